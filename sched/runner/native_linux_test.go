@@ -61,7 +61,7 @@ func TestProgramsThatCannotStart(t *testing.T) {
 		{"./text", "", 126, "cannot start ./text: permission denied"},
 		{"./binary", "", 126, "cannot start ./binary: exec format error"},
 		{"/usr", "", 126, "cannot start /usr: is a directory"},
-		{"true", "/nowhere", 1, "/nowhere"},
+		{"true", "/nowhere", 126, "/nowhere"},
 	} {
 		out := run(t, r, Job{Command: []string{c.command}, Dir: c.dir, Binds: []Bind{{Host: dir, Inside: "/dir"}}})
 		if out.Cause != Refused || out.ExitCode != c.code || !strings.Contains(out.Err, c.err) {
