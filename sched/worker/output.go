@@ -261,9 +261,9 @@ func (o *outputs) read(name string, from int64) (ps []Piece, next int64, err err
 	}
 	defer f.Close()
 	b := make([]byte, readMax)
-	n, err := f.ReadAt(b, from)
-	if err != nil && !errors.Is(err, io.EOF) {
-		return nil, from, fault.Because("task output", fault.Other, err)
+	n, err := o.readAt(f, name, b, from)
+	if err != nil {
+		return nil, from, err
 	}
 	next = from
 	for b = b[:n]; len(b) >= headBytes; {

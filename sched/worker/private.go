@@ -90,7 +90,11 @@ func (w *Worker) Secret(name string) (s Secret, err error) {
 }
 
 // Forget removes the secret with a name.
-func (w *Worker) Forget(name string) { os.Remove(w.secretPath(name)) }
+func (w *Worker) Forget(name string) {
+	w.secrets.RLock()
+	defer w.secrets.RUnlock()
+	os.Remove(w.secretPath(name))
+}
 
 // Hidden returns the names of secrets that are older than age.
 func (w *Worker) Hidden(age time.Duration) (names []string) {
@@ -113,6 +117,13 @@ func (w *Worker) writeSecret(name string, s Secret) error {
 	if err != nil {
 		return err
 	}
+	w.secrets.RLock()
+	defer w.secrets.RUnlock()
+	return w.storeSecret(name, b, cipher)
+}
+
+// storeSecret writes the file of a secret whose JSON is b. The caller holds w.secrets.
+func (w *Worker) storeSecret(name string, b []byte, cipher *seal.Local) error {
 	if cipher.On() {
 		b = cipher.Seal([]byte{secretMark}, b, secretPlace(name))
 	}

@@ -113,6 +113,7 @@ type Worker struct {
 	outputs outputs
 	turns   *turns
 	ended   sync.WaitGroup // of attempts
+	secrets sync.RWMutex   // changes of their files share it; encryptSecrets excludes them
 
 	mu      sync.Mutex
 	session uint64
@@ -163,6 +164,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	defer w.outputs.silent.close()
 	var all sync.WaitGroup
 	all.Go(func() { w.follow(ctx) })
+	all.Go(func() { w.encryptOlder(ctx) })
 	renewed, expire := context.WithCancel(context.WithoutCancel(ctx)) // while programs end, no other peer may run them
 	var lease sync.WaitGroup
 	lease.Go(func() { w.keep(renewed) })

@@ -21,6 +21,9 @@ type Holder interface {
 	LocalKey() (key [32]byte, encrypts bool)
 }
 
+// EncryptedFile is an empty file in DATA/tasks. The sidecar creates it once nothing in that directory is plain.
+const EncryptedFile = "encrypted"
+
 // localKey is the answer to a request for the key.
 type localKey struct {
 	Key      []byte `json:"key"`

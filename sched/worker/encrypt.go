@@ -1,0 +1,196 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"math"
+	"os"
+	"path/filepath"
+	"time"
+
+	"dfs/blockstore/disk"
+	"dfs/cluster/clock"
+	"dfs/cluster/fault"
+	"dfs/cluster/seal"
+	"dfs/sched/plane/link"
+)
+
+// Output that was stored before the peer began to encrypt is converted as a whole: the file gets the byte convertedMark
+// and then its former bytes, encrypted in chunks. So the positions of its pieces, which readers hold, stay valid.
+const (
+	convertedMark = 0xff // no stream has this number
+	chunkBytes    = 64 << 10
+	sealedChunk   = chunkBytes + seal.LocalExtra
+
+	encryptLook   = 2 * time.Second
+	encryptSeldom = time.Minute // after a failure
+)
+
+// encryptOlder waits until the peer encrypts, and then encrypts the output and the secrets that were stored before.
+// When nothing plain is left, it creates link.EncryptedFile and returns.
+func (w *Worker) encryptOlder(ctx context.Context) {
+	done := filepath.Join(w.o.Dir, link.EncryptedFile)
+	if _, err := os.Stat(done); err == nil {
+		return
+	}
+	for pause := time.Duration(0); clock.Sleep(ctx, pause); {
+		pause = encryptLook
+		cipher, err := w.o.Cipher(ctx)
+		if err != nil || !cipher.On() {
+			continue // the daemon is not there yet, or does not encrypt
+		}
+		left, err := w.outputs.encryptAll(ctx, cipher)
+		if err = errors.Join(err, w.encryptSecrets(cipher)); err == nil && left == 0 {
+			if err = os.WriteFile(done, nil, 0o600); err == nil {
+				return
+			}
+		}
+		if err != nil && ctx.Err() == nil {
+			w.o.Logger.Warn("cannot encrypt the data of earlier tasks yet", "err", err)
+			pause = encryptSeldom
+		}
+	}
+}
+
+// encryptAll converts the plain files of ended attempts. It returns the number of running attempts with plain output.
+func (o *outputs) encryptAll(ctx context.Context, cipher *seal.Local) (left int, err error) {
+	o.mu.Lock()
+	live := maps.Clone(o.live)
+	o.mu.Unlock()
+	for _, out := range live {
+		out.Lost() // waits for a write that began before the encryption
+	}
+	entries, err := os.ReadDir(o.dir)
+	for _, e := range entries {
+		if ctx.Err() != nil {
+			return left, ctx.Err()
+		}
+		running, ferr := o.encrypt(e.Name(), cipher)
+		if running {
+			left++
+		}
+		if !errors.Is(ferr, fs.ErrNotExist) { // else it was pruned meanwhile
+			err = errors.Join(err, ferr)
+		}
+	}
+	return left, errors.Join(err, disk.Dir(o.dir).Sync())
+}
+
+// encrypt converts a file that begins with a plain piece, unless its attempt is still running.
+func (o *outputs) encrypt(name string, cipher *seal.Local) (running bool, err error) {
+	o.mu.Lock()
+	running = o.live[name] != nil
+	o.mu.Unlock()
+	path, fresh := filepath.Join(o.dir, name), o.dir+".new"
+	old, err := os.Open(path)
+	if err != nil {
+		return false, err
+	}
+	defer old.Close()
+	if first, err := firstByte(old); err != nil || first == 0 || first&encrypted != 0 {
+		return false, err
+	}
+	if running {
+		return true, nil
+	}
+	info, err := old.Stat()
+	if err != nil {
+		return false, err
+	}
+	f, err := os.OpenFile(fresh, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+	if err != nil {
+		return false, err
+	}
+	defer os.Remove(fresh)
+	if err := errors.Join(convert(f, old, name, cipher), f.Sync(), f.Close(), old.Close()); err != nil {
+		return false, err
+	}
+	if err := os.Chtimes(fresh, info.ModTime(), info.ModTime()); err != nil { // the oldest files are pruned first
+		return false, err
+	}
+	return false, os.Rename(fresh, path)
+}
+
+// firstByte returns 0 for an empty file.
+func firstByte(f io.ReaderAt) (byte, error) {
+	var b [1]byte
+	if _, err := f.ReadAt(b[:], 0); err != nil && !errors.Is(err, io.EOF) {
+		return 0, err
+	}
+	return b[0], nil
+}
+
+func convert(to io.Writer, from io.ReaderAt, name string, cipher *seal.Local) error {
+	plain, sealed := make([]byte, chunkBytes), []byte{convertedMark}
+	for chunk := int64(0); ; chunk++ {
+		n, err := from.ReadAt(plain, chunk*chunkBytes)
+		if err != nil && !errors.Is(err, io.EOF) {
+			return err
+		}
+		if n == 0 {
+			return nil
+		}
+		sealed = cipher.Seal(sealed, plain[:n], chunkPlace(name, chunk))
+		if _, err := to.Write(sealed); err != nil {
+			return err
+		}
+		sealed = sealed[:0]
+	}
+}
+
+// chunkPlace returns the associated data of a chunk.
+func chunkPlace(name string, chunk int64) []byte { return fmt.Appendf(nil, "chunk %s %d", name, chunk) }
+
+// readAt fills b with the pieces of a file from a position on, whether it was converted or not. It returns fewer bytes
+// at the end of the file.
+func (o *outputs) readAt(f io.ReaderAt, name string, b []byte, from int64) (n int, err error) {
+	failed := func(err error) error {
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		return fault.Because("task output", fault.Other, err)
+	}
+	first, err := firstByte(f)
+	if err != nil {
+		return 0, failed(err)
+	}
+	if first != convertedMark || from < 0 || from > math.MaxInt64/2 { // the file itself answers impossible positions
+		n, err = f.ReadAt(b, from)
+		return n, failed(err)
+	}
+	for chunk, skip := from/chunkBytes, int(from%chunkBytes); n < len(b); chunk, skip = chunk+1, 0 {
+		sealed := make([]byte, sealedChunk)
+		size, err := f.ReadAt(sealed, 1+chunk*sealedChunk)
+		if err = failed(err); err != nil || size == 0 {
+			return n, err
+		}
+		plain, err := o.decrypt(sealed[:size], chunkPlace(name, chunk))
+		if err != nil {
+			return n, err
+		}
+		n += copy(b[n:], plain[min(skip, len(plain)):])
+	}
+	return n, nil
+}
+
+// encryptSecrets encrypts the plain files of confidential tasks.
+func (w *Worker) encryptSecrets(cipher *seal.Local) error {
+	w.secrets.Lock()
+	defer w.secrets.Unlock()
+	entries, err := os.ReadDir(filepath.Dir(w.secretPath("x")))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	for _, e := range entries {
+		b, ferr := os.ReadFile(w.secretPath(e.Name()))
+		if ferr == nil && len(b) > 0 && b[0] != secretMark {
+			ferr = w.storeSecret(e.Name(), b, cipher)
+		}
+		err = errors.Join(err, ferr)
+	}
+	return err
+}

@@ -1,0 +1,97 @@
+package worker
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"reflect"
+	"testing"
+
+	"dfs/cluster/fault"
+	"dfs/cluster/seal"
+	"dfs/sched/plane"
+	"dfs/sched/plane/link"
+)
+
+// Output and secrets from before the encryption are encrypted afterwards. Readers keep their positions, and the output
+// of a running attempt follows when that has ended.
+func TestOlderTasksAreEncrypted(t *testing.T) {
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	dir, cipher, text := t.TempDir(), seal.NewLocal(seal.Key{1}), []byte("an old text")
+	w := New(Options{Dir: dir, Cipher: func(context.Context) (*seal.Local, error) { return cipher, nil }})
+	must(w.outputs.open())
+	t.Cleanup(w.outputs.silent.close)
+	write := func(o *Output, stream byte, b []byte) {
+		t.Helper()
+		_, err := o.Writer(stream).Write(b)
+		must(err)
+	}
+	plainFiles := func() (n int) {
+		must(filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+			if err != nil || d.IsDir() {
+				return err
+			}
+			b, err := os.ReadFile(path)
+			if bytes.Contains(b, text) {
+				n++
+			}
+			return err
+		}))
+		return n
+	}
+	reads := func(task uint64) map[int64][]Piece {
+		all := map[int64][]Piece{}
+		for at, ended := int64(0), false; !ended; {
+			ps, next, end, err := w.Read(t.Context(), task, 1, at)
+			must(err)
+			all[at], at, ended = ps, next, end
+		}
+		return all
+	}
+
+	long, exact, running := w.outputs.create(1, 1), w.outputs.create(2, 1), w.outputs.create(3, 1)
+	for i := range 20 {
+		write(long, byte(Stdout+i%2), bytes.Repeat(text, 1+i*400))
+	}
+	write(exact, Stdout, append(make([]byte, chunkBytes-headBytes-len(text)), text...))
+	write(running, Stdout, text)
+	must(errors.Join(long.Close(), exact.Close()))
+	name, err := w.Hide(Secret{Spec: plane.Spec{Command: []string{string(text)}}})
+	must(err)
+	before := []map[int64][]Piece{reads(1), reads(2)}
+	if n := plainFiles(); n != 4 || len(before[0]) < 4 {
+		t.Fatalf("%d plain files and %d reads: this test shows nothing", n, len(before[0]))
+	}
+
+	cipher.Begin()
+	if left, err := w.outputs.encryptAll(t.Context(), cipher); left != 1 || err != nil || plainFiles() != 2 {
+		t.Errorf("%d attempts are left, and %d plain files, %v", left, plainFiles(), err)
+	}
+	write(running, Stderr, []byte("a new text"))
+	must(running.Close())
+	before = append(before, reads(3))
+	w.encryptOlder(t.Context())
+	if _, err := os.Stat(filepath.Join(dir, link.EncryptedFile)); err != nil || plainFiles() != 0 {
+		t.Errorf("%d plain files, %v", plainFiles(), err)
+	}
+	for i, want := range before {
+		if !reflect.DeepEqual(reads(uint64(i+1)), want) {
+			t.Errorf("task %d has other output", i+1)
+		}
+	}
+	if s, err := w.Secret(name); err != nil || s.Spec.Command[0] != string(text) {
+		t.Errorf("the secret is %+v, %v", s, err)
+	}
+	cipher = seal.NewLocal(seal.Key{2})
+	if _, _, _, err := w.Read(t.Context(), 1, 1, 0); !errors.Is(err, fault.Corrupt) {
+		t.Errorf("with another key: %v", err)
+	}
+}
