@@ -31,12 +31,21 @@ type Edge struct {
 }
 
 // deadlocks serves the wait-for graph of the cluster.
-type deadlocks struct{ log planeLog }
+type deadlocks struct {
+	log   planeLog
+	audit *audit
+}
 
 func (d *deadlocks) routes(mux *http.ServeMux) {
 	handle(mux, "deadlock/check", d.check)
 	handle(mux, "deadlock/graph", d.graph)
-	handleOp(d.log, mux, "plane/resume", func(struct{}) (plane.Op, string) { return &plane.Resume{}, "" })
+	handle(mux, "plane/resume", d.resume)
+}
+
+func (d *deadlocks) resume(ctx context.Context, _ struct{}) (Done, error) {
+	res, err := d.log.propose(ctx, &plane.Resume{})
+	d.audit.record(ctx, "plane resume", "", err)
+	return Done{Schema: Schema, Again: res.Outcome == plane.Repeat}, err
 }
 
 func (d *deadlocks) check(ctx context.Context, _ struct{}) (Deadlock, error) {

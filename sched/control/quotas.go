@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"dfs/cluster/admin"
 	"dfs/cluster/fault"
 	"dfs/sched/plane"
 	"dfs/sched/plane/link"
@@ -47,18 +46,9 @@ type Quotas struct {
 
 // quotas serves the limits of users and peers.
 type quotas struct {
-	log  planeLog
-	acts recorder // nil: nobody remembers them
+	log   planeLog
+	audit *audit
 }
-
-// recorder remembers administrative acts.
-type recorder interface {
-	Record(ctx context.Context, a admin.Act) error
-}
-
-var _ recorder = (*admin.Client)(nil)
-
-const recordWithin = 2 * time.Second
 
 func (q *quotas) routes(mux *http.ServeMux) {
 	handle(mux, "quota/set", q.set)
@@ -76,29 +66,11 @@ func (q *quotas) set(ctx context.Context, a QuotaAsk) (Quota, error) {
 		}
 	}
 	_, err := q.log.propose(ctx, op)
-	q.record(ctx, a, err)
+	q.audit.record(ctx, "quota set "+limitsText(a.Limits), a.Account, err)
 	if err != nil {
 		return Quota{}, err
 	}
 	return q.get(ctx, QuotaAsk{Account: a.Account})
-}
-
-// record adds a change of limits to the audit, also a refused one.
-func (q *quotas) record(ctx context.Context, a QuotaAsk, result error) {
-	if q.acts == nil {
-		return
-	}
-	who := "unknown"
-	if id := identityOf(ctx); id != nil {
-		who = admin.UserName(int(id.UID))
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordWithin)
-	defer cancel()
-	err := q.acts.Record(ctx, admin.Act{Who: who, What: "quota set " + limitsText(a.Limits), On: a.Account,
-		Result: admin.ResultOf(result)})
-	if err != nil {
-		q.log.logger.Warn("a change of a quota is missing in the audit", "err", err)
-	}
 }
 
 // limitsText returns limits in the form of the command line.

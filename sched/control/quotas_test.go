@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"slices"
 	"testing"
 	"time"
 
@@ -20,7 +21,7 @@ func (a *acts) Record(_ context.Context, act admin.Act) error {
 func TestQuotasAreRecorded(t *testing.T) {
 	var did acts
 	s := serve(t, newLog(t))
-	s.quotas.acts = &did
+	s.audit.acts = &did
 	ctx := as(t.Context(), &plane.Identity{UID: 4242})
 	limits := map[string]*QuotaLimit{"tasks": {Most: 5, Within: time.Hour}, "keys": nil}
 	if _, err := s.quotas.set(ctx, QuotaAsk{Account: "user:ann", Limits: limits}); err != nil {
@@ -33,5 +34,26 @@ func TestQuotasAreRecorded(t *testing.T) {
 	if len(did) != 2 || did[0] != (admin.Act{Who: "4242", What: what, On: "user:ann", Result: admin.Done}) ||
 		did[1].What != what || did[1].Result == admin.Done {
 		t.Errorf("%+v", did)
+	}
+}
+
+// The audit has the other acts that need the role admin.
+func TestSchedulingIsRecorded(t *testing.T) {
+	var did acts
+	s := serve(t, newLog(t))
+	s.audit.acts = &did
+	ctx := as(t.Context(), &plane.Identity{UID: 4242})
+	_, set := s.schedule.setDiscipline(ctx, DisciplineAsk{Discipline: "sjf"})
+	_, unknown := s.schedule.setDiscipline(ctx, DisciplineAsk{Discipline: "none"})
+	_, cache := s.schedule.setResults(ctx, Results{Most: 5, Fresh: time.Hour})
+	_, resume := s.deadlocks.resume(ctx, struct{}{})
+	want := acts{
+		{Who: "4242", What: "sched discipline set sjf", Result: admin.Done},
+		{Who: "4242", What: "sched discipline set none", Result: admin.ResultOf(unknown)},
+		{Who: "4242", What: "sched cache set --entries 5 --keep 1h0m0s", Result: admin.Done},
+		{Who: "4242", What: "plane resume", Result: admin.ResultOf(resume)},
+	}
+	if set != nil || unknown == nil || cache != nil || !slices.Equal(did, want) {
+		t.Errorf("%+v; %v, %v, %v", did, set, unknown, cache)
 	}
 }

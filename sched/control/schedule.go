@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"time"
 
@@ -53,7 +54,10 @@ type WorkingPeer struct {
 }
 
 // schedule serves the order of tasks, and the cache of their results.
-type schedule struct{ log planeLog }
+type schedule struct {
+	log   planeLog
+	audit *audit
+}
 
 func (s *schedule) routes(mux *http.ServeMux) {
 	handle(mux, "sched/get", func(ctx context.Context, _ struct{}) (Discipline, error) {
@@ -61,23 +65,30 @@ func (s *schedule) routes(mux *http.ServeMux) {
 		q := r.Schedule
 		return Discipline{Schema, q.Discipline, time.Duration(q.Quantum), time.Duration(q.Aging)}, err
 	})
-	handle(mux, "sched/set", func(ctx context.Context, a DisciplineAsk) (Done, error) {
-		op := &plane.SetDiscipline{Discipline: a.Discipline, Quantum: int64(a.Quantum), Aging: int64(a.Aging)}
-		for {
-			res, err := s.log.propose(ctx, op)
-			if err != nil || res.Outcome != plane.More {
-				return Done{Schema: Schema, Name: a.Discipline}, err
-			}
-		}
-	})
+	handle(mux, "sched/set", s.setDiscipline)
 	handle(mux, "sched/queue", s.queue)
 	handle(mux, "cache/get", s.results)
-	handle(mux, "cache/set", func(ctx context.Context, a Results) (Results, error) {
-		if _, err := s.log.propose(ctx, &plane.SetResults{Most: a.Most, Fresh: int64(a.Fresh)}); err != nil {
-			return Results{}, err
+	handle(mux, "cache/set", s.setResults)
+}
+
+func (s *schedule) setDiscipline(ctx context.Context, a DisciplineAsk) (Done, error) {
+	op := &plane.SetDiscipline{Discipline: a.Discipline, Quantum: int64(a.Quantum), Aging: int64(a.Aging)}
+	for {
+		res, err := s.log.propose(ctx, op)
+		if err != nil || res.Outcome != plane.More {
+			s.audit.record(ctx, "sched discipline set "+a.Discipline, "", err)
+			return Done{Schema: Schema, Name: a.Discipline}, err
 		}
-		return s.results(ctx, struct{}{})
-	})
+	}
+}
+
+func (s *schedule) setResults(ctx context.Context, a Results) (Results, error) {
+	_, err := s.log.propose(ctx, &plane.SetResults{Most: a.Most, Fresh: int64(a.Fresh)})
+	s.audit.record(ctx, fmt.Sprintf("sched cache set --entries %d --keep %v", a.Most, a.Fresh), "", err)
+	if err != nil {
+		return Results{}, err
+	}
+	return s.results(ctx, struct{}{})
 }
 
 func (s *schedule) results(ctx context.Context, _ struct{}) (Results, error) {

@@ -19,6 +19,7 @@ type Service struct {
 	log      planeLog
 	topics   *topics
 	sessions *sessions
+	audit    *audit
 
 	keys       *keys
 	semaphores *semaphores
@@ -43,15 +44,15 @@ func New(daemon link.Daemon, logger *slog.Logger) *Service {
 		logger = slog.New(slog.DiscardHandler)
 	}
 	l := planeLog{accounted{daemon}, logger}
-	s := &Service{log: l, topics: newTopics(), sessions: newSessions(l)}
+	s := &Service{log: l, topics: newTopics(), sessions: newSessions(l), audit: &audit{logger: logger}}
 	s.keys = &keys{l, s.topics, s.sessions}
 	s.semaphores = &semaphores{l, s.topics, s.sessions, newQuestions(l)}
 	s.queues = &queues{l, s.topics, s.sessions, newLines()}
 	s.bank = &bank{l, s.topics, s.sessions}
 	s.memories = &memories{l}
-	s.deadlocks = &deadlocks{l}
-	s.schedule = &schedule{l}
-	s.quotas = &quotas{log: l}
+	s.deadlocks = &deadlocks{l, s.audit}
+	s.schedule = &schedule{l, s.audit}
+	s.quotas = &quotas{l, s.audit}
 	s.signals = &signals{log: l}
 	s.tasks = &tasks{log: l, topics: s.topics, signals: s.signals}
 	s.processes = &processes{
@@ -72,7 +73,7 @@ func (s *Service) Work(w *worker.Worker) {
 
 // UseDaemon connects the Service with the daemon of a data directory, which knows how the other peers are, and
 // remembers administrative acts. Call it before Register.
-func (s *Service) UseDaemon(daemon *admin.Client) { s.processes.peers, s.quotas.acts = daemon, daemon }
+func (s *Service) UseDaemon(daemon *admin.Client) { s.processes.peers, s.audit.acts = daemon, daemon }
 
 // Run follows changes of the state, renews sessions and removes old secrets until ctx ends.
 func (s *Service) Run(ctx context.Context) error {

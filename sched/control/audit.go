@@ -1,0 +1,40 @@
+package control
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"dfs/cluster/admin"
+)
+
+// audit records the acts that only machines with the role admin may carry out.
+type audit struct {
+	logger *slog.Logger
+	acts   recorder // nil: nobody remembers them
+}
+
+// recorder remembers administrative acts.
+type recorder interface {
+	Record(ctx context.Context, a admin.Act) error
+}
+
+var _ recorder = (*admin.Client)(nil)
+
+const recordWithin = 2 * time.Second
+
+// record adds an act to the audit, also a refused one. what is the command, and on its object.
+func (a *audit) record(ctx context.Context, what, on string, result error) {
+	if a.acts == nil {
+		return
+	}
+	who := "unknown"
+	if id := identityOf(ctx); id != nil {
+		who = admin.UserName(int(id.UID))
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordWithin)
+	defer cancel()
+	if err := a.acts.Record(ctx, admin.Act{Who: who, What: what, On: on, Result: admin.ResultOf(result)}); err != nil {
+		a.logger.Warn("an act is missing in the audit", "what", what, "err", err)
+	}
+}
