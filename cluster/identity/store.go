@@ -105,6 +105,20 @@ func (d Dir) Save(i *Identity) error {
 	return nil
 }
 
+// Missing returns the name of the one file that the identity lacks, and "" if it lacks none or several.
+func (d Dir) Missing() string {
+	var lacks []string
+	for _, name := range []string{keyFile, secretFile, caFile, certFile, clusterFile} {
+		if _, err := os.Stat(filepath.Join(d.Path, name)); errors.Is(err, fs.ErrNotExist) {
+			lacks = append(lacks, name)
+		}
+	}
+	if len(lacks) != 1 {
+		return ""
+	}
+	return lacks[0]
+}
+
 // Load is Dir.Load of a directory that is not locked.
 func Load(dir string, now func() time.Time) (*Identity, error) { return Dir{Path: dir}.Load(now) }
 

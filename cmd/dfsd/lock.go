@@ -131,7 +131,7 @@ func (l *locking) open(ended bool) (slots vault.Slots, err error) {
 		case ended:
 			return slots, cli.Hint(fault.New("lock", fault.Invalid,
 				"the present passphrase is missing: standard input has one line, which is the new one"),
-				"write two lines: %s, then %s", thePresent, theNew)
+				"write two lines: %s, then %s; or name the present key file in DFS_UNLOCK_FILE", thePresent, theNew)
 		case l.talk.tty != nil:
 			l.present, err = l.talk.ask("present passphrase: ")
 		default:
@@ -215,7 +215,7 @@ func (l *locking) set(file string, only bool) (err error) {
 			return err
 		}
 	}
-	fmt.Fprintf(l.c.OutOrStdout(), "%s: the private key in %s is locked; %s\nto start the peer: %s\n", did,
+	fmt.Fprintf(l.c.OutOrStdout(), "%s: the private key in %s is locked with %s\nto start the peer: %s\n", did,
 		l.dir.Path, waysText(slots), cli.StartCommand(l.data))
 	return nil
 }

@@ -1,11 +1,14 @@
 package main
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
 )
@@ -93,9 +96,38 @@ func TestLock(t *testing.T) {
 	locked(true)
 	busy = cli.Conflict
 	serves("", up...)
+
+	// A credential of systemd replaces the key file.
+	credentials := t.TempDir()
+	if err := os.Rename(key, filepath.Join(credentials, credentialName)); err != nil {
+		t.Fatal(err)
+	}
+	run("", cli.NotFound, "no such file", up...)
+	t.Setenv("CREDENTIALS_DIRECTORY", credentials)
+	serves("", up...)
+
 	if err := os.Rename(filepath.Join(data, "identity", "lock.json"), key+".json"); err != nil {
 		t.Fatal(err)
 	}
 	run("", cli.NotFound, "put lock.json back", up...)
 	run("new\n", cli.NotFound, "put lock.json back", "lock", "--data", data)
+}
+
+// A peer whose private key and secret are away is not taken for a new one: lock.json must still open them.
+func TestLockOutlivesMissingSecrets(t *testing.T) {
+	data := t.TempDir()
+	cfg := cli.Config{Data: data, UnlockFile: filepath.Join(data, "key")}
+	if err := os.WriteFile(cfg.UnlockFile, []byte("words"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	key, err := unlock(&cobra.Command{}, cfg, false, true)
+	if err = errors.Join(err, os.WriteFile(filepath.Join(data, "parts.json"), []byte("{}"), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := unlock(&cobra.Command{}, cfg, false, true); err != nil {
+		t.Fatal(err)
+	}
+	if now, err := open(identityOf(data), secret{text: []byte("words")}); err != nil || now != key || key.IsZero() {
+		t.Errorf("the lock holds another key: %v", err)
+	}
 }

@@ -15,6 +15,7 @@ import (
 	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cluster/vault"
+	"dfs/cmd/dfsd/node"
 	"dfs/cmd/internal/cli"
 )
 
@@ -40,6 +41,9 @@ func unlock(c *cobra.Command, cfg cli.Config, asks, fresh bool) (k vault.Key, er
 	locked, err := d.Locked()
 	if err != nil {
 		return k, err
+	}
+	if !locked && fresh && node.Inhabited(cfg.Data) {
+		return k, nil // the daemon reports the missing identity; new slots would replace those that open it
 	}
 	if !locked && !fresh {
 		if asks {
@@ -91,9 +95,8 @@ func open(d identity.Dir, s secret) (k vault.Key, err error) {
 		return k, err
 	}
 	if k, err = slots.Open(s.text); err != nil {
-		return k, cli.Hint(fault.New("unlock", fault.Refused, "%s does not open the private key in %s; %s", s.from,
-			d.Path, waysText(slots)),
-			"try again. If nothing opens it any more: %s", anew)
+		return k, cli.Hint(fault.New("unlock", fault.Refused, "%s does not open the private key in %s, which is "+
+			"locked with %s", s.from, d.Path, waysText(slots)), "try again. If nothing opens it any more: %s", anew)
 	}
 	return k, nil
 }
@@ -114,7 +117,8 @@ func insteadOfKeyFile(d identity.Dir, data string) string {
 	if err == nil && slices.Contains(slots.Ways(), vault.Passphrase) {
 		return fmt.Sprintf("put its contents back, or type the passphrase: dfsd up --data %s --unlock", data)
 	}
-	return "put its contents back from a copy. If there is none: " + anew
+	return "put its contents back from a copy, or start the service that has the credential " + credentialName +
+		". If there is neither: " + anew
 }
 
 // anew is the way out if a locked peer is lost.
@@ -122,9 +126,9 @@ const anew = "remove the peer (dfsctl peer remove, on another one), move its dat
 
 func waysText(slots vault.Slots) string {
 	if ways := slots.Ways(); len(ways) == 1 {
-		return fmt.Sprintf("its %s opens it", ways[0])
+		return fmt.Sprintf("a %s", ways[0])
 	}
-	return "its passphrase opens it, and so does its key file"
+	return "a passphrase or a key file"
 }
 
 // givenSecret returns the secret that the service manager passes as a credential, or else the one in file, or none.

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"crypto/ed25519"
 	"encoding/hex"
@@ -51,6 +52,12 @@ func (m *misfit) Unwrap() error { return m.error }
 
 func misfits(next, format string, args ...any) error {
 	return &misfit{fault.Advise(fault.New("data directory", fault.Conflict, format, args...), "%s", next)}
+}
+
+// Inhabited reports whether a peer has lived in a data directory, even if its identity is missing now.
+func Inhabited(data string) bool {
+	_, err := os.Stat(filepath.Join(data, partsFile))
+	return err == nil
 }
 
 // readParts returns the contents of partsFile. marked is false if no peer has lived here yet.
@@ -183,8 +190,9 @@ func (d *directory) unborn() error {
 		return err
 	}
 	if marked {
-		return misfits(d.anew(p.Peer), "%s is the directory of peer %s, but its identity is missing from %s",
-			d.path, p.Peer.Short(), d.at("identity"))
+		what := cmp.Or(d.identity().Missing(), "its identity")
+		return misfits(d.anew(p.Peer), "%s is the directory of peer %s, but %s is missing from %s",
+			d.path, p.Peer.Short(), what, d.at("identity"))
 	}
 	_, owner, err := raft.OwnerOf(d.at("log"))
 	if err != nil || owner.IsZero() {

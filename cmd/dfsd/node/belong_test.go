@@ -56,6 +56,7 @@ func TestADirectoryBelongsTogether(t *testing.T) {
 		{"the log is gone", remove("log"), []string{idb, "log"}},
 		{"the blocks are gone", remove("blocks"), []string{idb, "blocks"}},
 		{"the identity is gone", remove("identity"), []string{idb, "identity"}},
+		{"the private key is gone", remove(filepath.Join("identity", "key.pem")), []string{idb, "key.pem is missing"}},
 		{"the log of another peer", swap("log", a), []string{ida, idb}},
 		{"the blocks of another peer", swap("blocks", a), []string{ida, idb}},
 		{"the identity of another peer", swap("identity", a), []string{ida, idb}},
