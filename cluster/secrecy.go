@@ -8,7 +8,8 @@ type Secrecy uint8
 const (
 	SecrecyReported Secrecy = 1 << iota
 	KeyLocked               // the peer's private key is encrypted, and needs a passphrase or a key file
-	PlainLeft               // the disk still has contents of files from before the cluster encrypted them
+	PlainLeft               // the disk has users' data that is not encrypted, or the peer has not looked yet
+	PlainState              // the state cannot be encrypted while the daemon runs: it must be restarted
 )
 
 // Has reports whether s has all bits of b.

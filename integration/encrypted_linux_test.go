@@ -6,12 +6,14 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
 
 	"dfs/cluster/identity"
+	"dfs/cluster/level"
 	"dfs/cluster/raft"
 	"dfs/cluster/seal"
 	"dfs/integration/harness"
@@ -84,6 +86,49 @@ func marksAreHidden(t *testing.T, p *harness.Peer, when string) {
 	}))
 	if files < 10 {
 		t.Errorf("%s, %s: only %d files were searched", p.Name(), when, files)
+	}
+}
+
+// A cluster of the first release is encrypted, although all peers are killed meanwhile and one stays away. When the
+// command says that it is done, no disk shows a mark.
+func TestOlderClusterIsEncrypted(t *testing.T) {
+	if !harness.Soak() {
+		t.Skip("takes a minute: DFS_SOAK=1 runs it")
+	}
+	c := harness.Start(t, 3, harness.Options{From: harness.Released(t)})
+	first, late := c.Peer(1), c.Peer(3)
+	mark(t, first)
+	for _, p := range c.Peers() {
+		p.Terminate()
+		p.From = ""
+	}
+	c.RestartAll()
+	until(t, "the new format level begins", func() bool { return first.Status().Cluster.FormatLevel == level.Newest })
+	late.Kill()
+	until(t, "the encryption begins", func() bool {
+		_, err := first.Admin.Encrypt(t.Context(), false)
+		return err == nil
+	})
+	for _, p := range others(c, late) {
+		p.Kill()
+	}
+	first.Up()
+	c.Peer(2).Restart()
+	until(t, "only the absent peer is left", func() bool {
+		st, err := first.Admin.Status(t.Context())
+		e, want := st.Encryption, []string{late.Name()}
+		return err == nil && !e.Running && slices.Equal(e.Remains, want) && slices.Equal(e.Away, want)
+	})
+	for _, p := range others(c, late) {
+		marksAreHidden(t, p, "finished")
+	}
+	late.Restart()
+	if out, code := first.Ctl("cluster", "encrypt", "--wait", "--timeout", "2m"); code != 0 {
+		t.Fatalf("exit code %d: %s", code, out)
+	}
+	for _, p := range c.Peers() {
+		marksAreHidden(t, p, "all finished")
+		marksAreThere(t, p)
 	}
 }
 

@@ -27,8 +27,11 @@ type Encryption struct {
 	Ended       *time.Time `json:"ended,omitempty"`
 	Note        string     `json:"note,omitempty"` // why it does not go on at the moment
 
-	// Remains names the peers whose disks still have plain bytes of deleted data.
+	// Remains names the peers whose disks still have plain data, or may have: deleted contents, names or tasks.
 	Remains []string `json:"remains"`
+	// Away names those of them that do not answer, and Restart those whose daemons must be restarted to finish.
+	Away    []string `json:"away,omitempty"`
+	Restart []string `json:"restart,omitempty"`
 }
 
 func (c *Client) Encrypt(ctx context.Context, rotate bool) (e Encryption, err error) {

@@ -110,7 +110,8 @@ type Group struct {
 	alarmed  time.Duration // when the alarm goes off; 0: never. Only used in a turn
 	closed   chan struct{} // closed when Run has ended
 
-	over chan error // one slot: ends the loop
+	over      chan error  // one slot: ends the loop
+	encrypted atomic.Bool // see Encrypted
 
 	// The following fields are only used in a turn. A turn runs on the goroutine that currently works through the
 	// inbox.

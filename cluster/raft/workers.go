@@ -97,18 +97,23 @@ func (g *Group) write(ctx context.Context) error {
 }
 
 func (g *Group) forget(c *compaction) error {
-	if err := g.log.Seal(); err != nil || c.most == 0 {
+	if err := g.log.Seal(); err != nil {
 		return err
 	}
-	if err := g.log.Compact(c.to, c.conf); err != nil {
-		return err
-	}
+	encrypts := g.o.Cipher.On()
 	plain, err := g.log.Plain()
 	if err != nil {
 		return err
 	}
+	g.encrypted.Store(encrypts && !plain)
 	if plain && g.flusher != nil {
 		g.flusher.ask() // entries that are only in the log cannot be deleted
+	}
+	if c.most == 0 {
+		return nil
+	}
+	if err := g.log.Compact(c.to, c.conf); err != nil {
+		return err
 	}
 	if plain || g.o.Scarce != nil && g.o.Scarce() {
 		return g.log.Compact(c.most, c.conf)
@@ -118,6 +123,9 @@ func (g *Group) forget(c *compaction) error {
 	}
 	return nil
 }
+
+// Encrypted reports whether all proposals in the log on disk are known to be encrypted.
+func (g *Group) Encrypted() bool { return g.encrypted.Load() }
 
 // install makes the applier fetch a snapshot, and waits for it.
 func (g *Group) install(ctx context.Context, in *Install) error {

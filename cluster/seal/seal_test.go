@@ -5,8 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"runtime"
 	"sync"
 	"testing"
+
+	"golang.org/x/sys/cpu"
 
 	"dfs/blockstore"
 	"dfs/cluster/fault"
@@ -100,6 +103,22 @@ const (
 	golden2 = "cd2b5739b331184ada4b50acdf83d41ec3c1c2a0abb948c7"
 	golden3 = "d2f996485bdcad9652ba32ba260761e33ca22195499269cf"
 )
+
+// The processor decides the cipher of new extents.
+func TestChaChaWithoutAES(t *testing.T) {
+	if runtime.GOARCH != "amd64" {
+		t.Skip("the test knows only the flags of amd64")
+	}
+	before := cpu.X86
+	defer func() { cpu.X86 = before }()
+	cpu.X86.HasPCLMULQDQ = true
+	for aes, want := range map[bool]Number{true: 10, false: 11} {
+		cpu.X86.HasAES = aes
+		if n := NumberOf(5); n != want || n.Generation() != 5 {
+			t.Errorf("AES %v: number %d", aes, n)
+		}
+	}
+}
 
 // A key that the cluster gets is used for the next extent, and one that cannot be read stops writes.
 func TestRing(t *testing.T) {

@@ -118,14 +118,13 @@ func statusText(w io.Writer, st admin.Status) {
 	if st.PendingBytes > 0 {
 		fmt.Fprintf(w, "; waiting to be placed: %s", admin.Bytes(st.PendingBytes))
 	}
-	if st.Cluster.DataKey > 0 {
-		fmt.Fprint(w, "; disks are encrypted")
-	} else {
-		fmt.Fprint(w, "; disks are not encrypted (dfsctl cluster encrypt)")
-	}
-	fmt.Fprintln(w)
-	if e := st.Encryption; e.Running || len(e.Remains) > 0 {
-		fmt.Fprintln(w, encryptionLine(e))
+	switch e := st.Encryption; {
+	case st.Cluster.DataKey == 0:
+		fmt.Fprintln(w, "; disks are not encrypted (dfsctl cluster encrypt)")
+	case unfinished(e):
+		fmt.Fprintf(w, "; disks are being encrypted\n%s\n", encryptionLine(e))
+	default:
+		fmt.Fprintln(w, "; disks are encrypted")
 	}
 	privateKeysText(w, st)
 }

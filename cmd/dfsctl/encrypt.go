@@ -51,7 +51,7 @@ With --rotate, the cluster gets another key for everything that is written from 
 		if err != nil {
 			return notRunning(client, err)
 		}
-		return x.answer(c, e, func(w io.Writer) { encryptionText(w, before.Encryption.DataKey, e) })
+		return x.answer(c, e, func(w io.Writer) { encryptionText(w, before.Encryption, e) })
 	}
 	return c
 }
@@ -71,6 +71,9 @@ func counted(ctx context.Context, client *admin.Client, e admin.Encryption) admi
 	}
 	return e
 }
+
+// unfinished reports whether any disk may still have plain data.
+func unfinished(e admin.Encryption) bool { return e.Running || len(e.Remains) > 0 }
 
 // looks reports whether the leader has not found plain files yet, and still looks for them.
 func looks(e admin.Encryption) bool { return e.Running && e.DoneBytes+e.LeftBytes == 0 }
@@ -92,7 +95,7 @@ func encrypted(ctx context.Context, client *admin.Client, patience time.Duration
 		if err == nil {
 			e = st.Encryption
 			e.Schema = admin.Schema
-			if !e.Running && len(e.Remains) == 0 {
+			if !unfinished(e) {
 				return e, nil
 			}
 		}
@@ -107,14 +110,14 @@ func encrypted(ctx context.Context, client *admin.Client, patience time.Duration
 	}
 }
 
-// encryptionText tells what the command has done. The newest key was before.
-func encryptionText(w io.Writer, before uint32, e admin.Encryption) {
-	busy := e.Running || len(e.Remains) > 0
+// encryptionText tells what the command has done. before is the progress before the command.
+func encryptionText(w io.Writer, before, e admin.Encryption) {
+	busy := unfinished(e)
 	switch {
-	case before > 0 && e.DataKey > before:
+	case before.DataKey > 0 && e.DataKey > before.DataKey:
 		fmt.Fprintf(w, "new data gets another key from now on (key %d); older data keeps its key\n", e.DataKey)
 	case busy:
-	case before > 0 && e.DoneBytes == 0:
+	case before.DataKey > 0 && !unfinished(before) && e.DoneBytes == 0:
 		fmt.Fprintf(w, "already encrypted, nothing to do (key %d)\n", e.DataKey)
 	default:
 		fmt.Fprintf(w, "the contents of all files are encrypted (key %d)\n", e.DataKey)
@@ -127,8 +130,14 @@ func encryptionText(w io.Writer, before uint32, e admin.Encryption) {
 // encryptionLine tells how far the encryption of older data is.
 func encryptionLine(e admin.Encryption) string {
 	if !e.Running {
-		return "all files are encrypted; plain bytes of deleted data are being removed from the disk of " +
-			strings.Join(e.Remains, ", ")
+		text := "all files are encrypted; plain data may still be on the disk of " + strings.Join(e.Remains, ", ")
+		if len(e.Away) > 0 {
+			text += "; start dfsd on " + strings.Join(e.Away, ", ")
+		}
+		if len(e.Restart) > 0 {
+			text += "; restart dfsd on " + strings.Join(e.Restart, ", ")
+		}
+		return text
 	}
 	if looks(e) {
 		return "encrypting older files: looking for them"

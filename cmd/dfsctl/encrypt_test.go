@@ -22,10 +22,18 @@ func TestEncryptionText(t *testing.T) {
 		{0, admin.Encryption{DataKey: 1, Running: true}, "encrypting older files: looking for them\n"},
 		{1, admin.Encryption{DataKey: 2, Running: true, LeftBytes: 7}, rotated +
 			"encrypting older files: 0 B done, 7 B left\n"},
+		{0, admin.Encryption{DataKey: 1, Remains: []string{"a", "b"}, Away: []string{"a"}, Restart: []string{"b"}},
+			"all files are encrypted; plain data may still be on the disk of a, b; start dfsd on a; " +
+				"restart dfsd on b\n"},
 	} {
 		var out strings.Builder
-		if encryptionText(&out, c.before, c.after); out.String() != c.want {
+		if encryptionText(&out, admin.Encryption{DataKey: c.before}, c.after); out.String() != c.want {
 			t.Errorf("after key %d, %+v: %q, want %q", c.before, c.after, out.String(), c.want)
 		}
+	}
+	var out strings.Builder
+	encryptionText(&out, admin.Encryption{DataKey: 1, Remains: []string{"a"}}, admin.Encryption{DataKey: 1})
+	if want := "the contents of all files are encrypted (key 1)\n"; out.String() != want {
+		t.Errorf("after waiting for a peer: %q, want %q", out.String(), want)
 	}
 }

@@ -15,8 +15,9 @@ func (x *ctl) peerRole() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "role PEER admin|user|reader",
 		Short: "change what a machine may do",
-		Long: `role changes what a machine may do. "dfsctl token create" describes the roles. The change holds at once,
-after the machine has sent what its programs have written. One machine always remains admin.`,
+		Long: `role changes what a machine may do. "dfsctl token create" describes the roles. A machine loses rights
+at once, after it has sent what its programs have written. The mount of a reader that gets more rights becomes writable
+within a second. One machine always remains admin.`,
 		Args: cobra.ExactArgs(2),
 	}
 	c.ValidArgsFunction = func(c *cobra.Command, args []string, text string) ([]string, cobra.ShellCompDirective) {

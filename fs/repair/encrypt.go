@@ -16,10 +16,10 @@ import (
 
 // Encryption of data that was stored before the cluster had a data key. The pool encrypts everything that it writes, so
 // each plain piece is read, written as a new extent and committed, like pieces that are defragmented. Pieces for
-// stripes are packed. Files that share blocks go on to share them.
+// stripes are packed. Files that share blocks still share them afterwards.
 //
-// A walk keeps no state for the next one, except that files of which one got a new extent and others did not, because
-// the walk was interrupted, share less.
+// A walk keeps no state for the next one. So if it is interrupted between two files that share blocks, each of them
+// gets blocks of its own.
 
 // Encrypting is the task of Encrypt.
 type Encrypting struct {

@@ -4,6 +4,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"path/filepath"
+	"sync/atomic"
 
 	"dfs/cluster/identity"
 	"dfs/cluster/seal"
@@ -18,6 +19,8 @@ type directory struct {
 	log      *slog.Logger
 	id       *identity.Identity // nil until this peer knows who it is
 	cipher   *seal.Local        // encrypts what only this peer reads
+
+	stateTried atomic.Bool // the state is encrypted by now, unless that has failed
 
 	places map[string]fs.FileInfo // used only by guardParts: the parts at the first check
 	peers  []byte                 // used only by records: the list of members that was last written

@@ -26,7 +26,8 @@ const (
 	encryptReport = 2 * time.Second // time between two records of the progress in the log
 	encryptSeldom = time.Minute     // longest pause between two walks that could not encrypt everything
 
-	remainsReported = 10 * time.Second // within which all peers know whether they have plain bytes of deleted data
+	remainsReported = 10 * time.Second // within which all peers have reported whether they have plain data left
+	remainsGone     = 24 * time.Hour   // within which a peer that runs has removed it
 )
 
 // encrypter encrypts data that was stored before the cluster had a data key. It works on the leader. The run is
@@ -192,13 +193,39 @@ func (e *encrypter) status() admin.Encryption {
 		seconds := float64(known.Left) / float64(e.rate)
 		s.SecondsLeft = &seconds
 	}
-	// Until the peers have reported it, all of them count.
-	fresh := known.Done > 0 && known.Ended > 0 && time.Since(time.Unix(0, known.Ended)) < remainsReported
-	for _, p := range e.roster.view().Peers {
-		if p.Secrecy.Has(cluster.PlainLeft) || fresh {
-			s.Remains = append(s.Remains, p.Name)
+	if known.Began == 0 {
+		return s
+	}
+	var absences map[cluster.PeerID]state.Absence
+	_ = e.store.facts(func(v state.View) (err error) { // without them, more peers count
+		absences, err = v.Absences()
+		return err
+	})
+	peers := slices.SortedFunc(slices.Values(e.roster.view().Peers),
+		func(p, q cluster.Peer) int { return strings.Compare(p.Name, q.Name) })
+	for _, p := range peers {
+		away := absences[p.ID].Since
+		if !mayHavePlain(known, p.Secrecy, away, time.Now().UnixNano()) {
+			continue
+		}
+		s.Remains = append(s.Remains, p.Name)
+		if away != 0 {
+			s.Away = append(s.Away, p.Name)
+		} else if p.Secrecy.Has(cluster.PlainState) {
+			s.Restart = append(s.Restart, p.Name)
 		}
 	}
-	slices.Sort(s.Remains)
 	return s
+}
+
+// mayHavePlain reports whether a peer's disk may still have plain data. s is its last report, and away the time since
+// which it is absent, or 0.
+func mayHavePlain(run state.Encryption, s cluster.Secrecy, away, now int64) bool {
+	switch {
+	case s.Has(cluster.PlainLeft):
+		return true
+	case s.Has(cluster.SecrecyReported): // the report may be older than the run
+		return run.Done > 0 && run.Ended > 0 && now-run.Ended < int64(remainsReported)
+	}
+	return run.Runs() || cmp.Or(away, now)-run.Ended < int64(remainsGone)
 }

@@ -58,7 +58,8 @@ func (n *Node) openBlocks() (err error) {
 // rewrites extents, settles commits, and ends the locks and delegations of dead mounts.
 func (n *Node) openKeepers() {
 	n.upkeep.dropper = repair.Dropper{Self: n.id.ID(), View: n.store.newest, Store: n.upkeep.blocks}
-	n.upkeep.purger = &purger{data: n.data, log: n.log, store: n.store, blocks: n.upkeep.blocks}
+	n.upkeep.purger = &purger{data: n.data, log: n.log, store: n.store, blocks: n.upkeep.blocks,
+		state: n.state.disk, mounted: n.mounted}
 	n.upkeep.sweeper = repair.Sweeper{Store: n.upkeep.blocks, Latest: n.upkeep.latest, Released: n.store.Released,
 		Rest: rest}
 	n.lead.keeper = repair.New(repair.Options{

@@ -7,14 +7,17 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"sync/atomic"
 	"time"
 
+	"dfs/blockstore/kv/badger"
 	"dfs/blockstore/segment"
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cluster/state"
+	"dfs/sched/plane/link"
 )
 
 const (
@@ -22,7 +25,7 @@ const (
 	purgeSeldom = 10 * time.Minute // longest pause
 )
 
-// purgedFile records for which run of the encryption this peer's disk has nothing plain any more.
+// purgedFile records for which run of the encryption this peer's blocks have nothing plain any more.
 const purgedFile = "encrypted.json"
 
 type purged struct {
@@ -30,51 +33,80 @@ type purged struct {
 	Began  int64 `json:"began"` // of the run, as in the log
 }
 
-// purger removes plain bytes of deleted extents from this peer's disk, once the cluster has encrypted its data.
+// purger removes plain bytes of deleted data from this peer's blocks and journal, once the cluster has encrypted its
+// files. It also finds out whether the other parts of the data directory have anything plain left.
 type purger struct {
-	data   *directory
-	log    *slog.Logger
-	store  *store
-	blocks *segment.Store
+	data    *directory
+	log     *slog.Logger
+	store   *store
+	blocks  *segment.Store
+	state   *badger.Store
+	mounted *mounted
 
-	left atomic.Bool // the disk has plain contents of files, or may have
+	clean atomic.Bool // the disk has no plain data of users
+
+	// used only by run
+	done  int64         // the last run after which the blocks were purged
+	pause time.Duration // between two attempts to purge them
+	next  time.Duration // by clock.Boot: time of the next attempt
 }
 
-func (p *purger) run(ctx context.Context) error {
-	done, err := p.load()
-	if err != nil {
+func (p *purger) run(ctx context.Context) (err error) {
+	if p.done, err = p.load(); err != nil {
 		return err
 	}
-	for pause := purgeLook; ; {
-		run, err := p.encryption()
-		switch {
-		case err != nil: // the state is being fetched
-		case run.Began == 0 || run.Began == done:
-			p.left.Store(false)
-			pause = purgeLook
-		default:
-			p.left.Store(true)
-			if run.Runs() {
-				break
-			}
-			if left, err := p.blocks.Purge(ctx); err != nil || left > 0 {
-				if err != nil && ctx.Err() == nil {
-					p.log.Warn("cannot remove the plain bytes of deleted data", "err", err)
+	for local := false; ; {
+		local = local || p.localDataEncrypted()     // it stays so
+		if run, err := p.encryption(); err == nil { // else the state is being fetched
+			purged := run.Began == 0 || run.Began == p.done
+			p.clean.Store(local && purged)
+			if !purged && !run.Runs() {
+				if err := p.purge(ctx, run.Began); err != nil {
+					return err
 				}
-				pause = min(2*pause, purgeSeldom)
-				break
 			}
-			if err := p.save(run.Began); err != nil {
-				return err
-			}
-			done = run.Began
-			p.log.Info("this peer's disk has no plain contents of files any more")
-			continue
 		}
-		if !clock.Sleep(ctx, pause) {
+		if !clock.Sleep(ctx, purgeLook) {
 			return nil
 		}
 	}
+}
+
+// purge makes an attempt to purge the blocks after a run, if one is due.
+func (p *purger) purge(ctx context.Context, began int64) error {
+	if clock.Boot() < p.next {
+		return nil
+	}
+	if left, err := p.blocks.Purge(ctx); err != nil || left > 0 {
+		if err != nil && ctx.Err() == nil {
+			p.log.Warn("cannot remove the plain bytes of deleted data", "err", err)
+		}
+		p.pause = min(max(2*p.pause, purgeLook), purgeSeldom)
+		p.next = clock.Boot() + p.pause
+		return nil
+	}
+	p.done, p.pause = began, 0
+	p.log.Info("this peer's disk has no plain contents of files any more")
+	return p.save(began)
+}
+
+// localDataEncrypted reports whether nothing is plain in the state, the log, the journal and the data of tasks.
+func (p *purger) localDataEncrypted() bool {
+	if !p.data.cipher.On() {
+		return false
+	}
+	if j := p.mounted.journal; j != nil {
+		left, err := j.Purge()
+		if err != nil {
+			p.log.Warn("cannot remove plain records from the journal", "err", err)
+		}
+		if left || !p.mounted.redone.Load() { // the last daemon's files stay until then
+			return false
+		}
+	}
+	_, noTasks := os.Stat(p.data.at("tasks"))
+	_, noMark := os.Stat(filepath.Join(p.data.at("tasks"), link.EncryptedFile))
+	return p.state.Encrypted() && p.store.group.Encrypted() && (noMark == nil || errors.Is(noTasks, fs.ErrNotExist))
 }
 
 func (p *purger) encryption() (run state.Encryption, err error) {

@@ -89,6 +89,7 @@ func (r *records) renewCertificate() error {
 // encryptLocalData begins to encrypt the data that only this peer reads, once the cluster has a data key.
 func (r *records) encryptLocalData() error {
 	if r.data.cipher.On() {
+		r.data.stateTried.Store(true) // below, or when the state was opened
 		return nil
 	}
 	number, _, err := r.keys.Current()

@@ -11,8 +11,11 @@ func (n *Node) secrecy() cluster.Secrecy {
 	if !n.cfg.Lock.IsZero() {
 		s |= cluster.KeyLocked
 	}
-	if n.upkeep.purger.left.Load() {
+	if !n.upkeep.purger.clean.Load() {
 		s |= cluster.PlainLeft
+	}
+	if n.data.stateTried.Load() && !n.state.disk.Encrypted() {
+		s |= cluster.PlainState
 	}
 	return s
 }

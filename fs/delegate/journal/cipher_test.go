@@ -40,3 +40,31 @@ func TestAJournalBecomesEncrypted(t *testing.T) {
 		}
 	}
 }
+
+// Plain records leave the disk once they do not count any more, also if nothing else is written.
+func TestPurge(t *testing.T) {
+	dir := t.TempDir()
+	o := Options{Boot: on("this"), Cipher: seal.NewLocal(seal.Key{1})}
+	j, _ := mustOpen(t, dir, 7, o)
+	old := add(t, j, 1, "an old name")
+	o.Cipher.Begin()
+	purge := func(want bool) {
+		t.Helper()
+		left, err := j.Purge()
+		b, rerr := os.ReadFile(filepath.Join(dir, "journal.00000000"))
+		if err != nil || rerr != nil || left != want || bytes.Contains(b, []byte("an old name")) != want {
+			t.Errorf("left: %v, want %v; on disk: %q; %v, %v", left, want, b, err, rerr)
+		}
+	}
+	purge(true)
+	next := add(t, j, 2, "a new name")
+	j.Done(old)
+	purge(true)
+	j.Done(next)
+	purge(false)
+	add(t, j, 3, "the last name")
+	purge(false)
+	if _, left := mustOpen(t, dir, 8, o); len(left) != 1 || len(left[0].Records) != 1 || left[0].Records[0].Kind != 3 {
+		t.Errorf("left %v", left)
+	}
+}

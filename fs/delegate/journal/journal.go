@@ -100,6 +100,8 @@ type file struct {
 	path string
 	size int64
 	open int // number of records that count
+
+	plain bool // some of its records are not encrypted
 }
 
 // Ticket identifies a record that counts.
@@ -270,6 +272,7 @@ func (j *Journal) Append(kind byte, parts ...[]byte) (Ticket, error) {
 	f.size += int64(len(b))
 	j.size += int64(len(b))
 	f.open++
+	f.plain = f.plain || b[8]&encrypted == 0
 	return Ticket{f}, nil
 }
 
@@ -311,11 +314,9 @@ func (j *Journal) current() (*file, error) {
 	if k := len(j.files); k > 0 {
 		f := j.files[k-1]
 		if k == 1 && f.open == 0 && f.size > min(trimAt, j.o.Max/2) {
-			if err := f.f.Truncate(headLen); err != nil {
-				return nil, fault.Because("journal", kindOf(err), err)
+			if err := j.empty(f); err != nil {
+				return nil, err
 			}
-			j.size -= f.size - headLen
-			f.size = headLen
 		}
 		if f.size < rotateAt {
 			return f, nil
@@ -337,6 +338,27 @@ func (j *Journal) current() (*file, error) {
 	j.files = append(j.files, n)
 	j.drop()
 	return n, nil
+}
+
+// empty removes all records of the only file. None of them may count. The caller holds mu.
+func (j *Journal) empty(f *file) error {
+	if err := f.f.Truncate(headLen); err != nil {
+		return fault.Because("journal", kindOf(err), err)
+	}
+	j.size -= f.size - headLen
+	f.size, f.plain = headLen, false
+	return nil
+}
+
+// Purge removes the records that are not encrypted, unless other records still count. It reports whether this session's
+// files have such records left: repeat it until they have none.
+func (j *Journal) Purge() (left bool, err error) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if len(j.files) == 1 && j.files[0].plain && j.files[0].open == 0 {
+		err = j.empty(j.files[0])
+	}
+	return slices.ContainsFunc(j.files, func(f *file) bool { return f.plain }), err
 }
 
 // Done marks records as no longer needed. It ignores zero Tickets.
