@@ -11,6 +11,7 @@ import (
 	"dfs/cluster/fault"
 	"dfs/cluster/placement"
 	"dfs/cluster/seal"
+	"dfs/cluster/spare"
 )
 
 // ring returns the keys of a cluster with so many generations.
@@ -81,7 +82,7 @@ func TestEncrypted(t *testing.T) {
 	}
 }
 
-// Every extent gets a buffer of its length, and the memory goes back to the pool of its size.
+// Every extent gets a buffer of its length.
 func TestBuffers(t *testing.T) {
 	for blocks := uint32(1); blocks <= blockstore.MaxBlocks; blocks += 7 {
 		n := blockstore.SealedBytes(blocks)
@@ -91,15 +92,8 @@ func TestBuffers(t *testing.T) {
 		}
 		release()
 	}
-	for k := range buffers {
-		if whole, _ := buffers[k].Get().(*[]byte); whole != nil && int64(len(*whole)) != shortest<<k {
-			t.Errorf("%d bytes among those of %d", len(*whole), shortest<<k)
-		}
-	}
-	b, release := buffer(blockstore.SealedBytes(blockstore.MaxBlocks))
-	defer release()
-	if len(b) == 0 {
-		t.Error("the longest extent has no buffer")
+	if longest := blockstore.SealedBytes(blockstore.MaxBlocks); longest > spare.Max {
+		t.Errorf("the longest extent has %d bytes, and its buffer is not kept", longest)
 	}
 }
 

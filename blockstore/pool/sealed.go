@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 
 	"dfs/blockstore"
 	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/cluster/placement"
 	"dfs/cluster/seal"
+	"dfs/cluster/spare"
 )
 
 // Keys are the data keys of the cluster.
@@ -29,28 +29,10 @@ func (unsealed) Key(n seal.Number) (k seal.Key, err error) {
 	return k, fault.New("data key", fault.Refused, "the extent is encrypted with key %d, and this pool has no keys", n)
 }
 
-// buffers keeps the memory of encrypted extents between uses. Each pool's buffers are twice as long as those of the one
-// before; the last have room for the longest extent.
-var buffers [5]sync.Pool
-
-// shortest is the length of the shortest buffers that are kept. New memory of that size costs less than the encryption.
-var shortest = blockstore.SealedBytes(blockstore.MaxBlocks) >> (len(buffers) - 1)
-
-// buffer returns n bytes, at most those of the longest extent, and a function that gives them back.
+// buffer returns n bytes with any contents, and a function that gives them back.
 func buffer(n int64) (b []byte, release func()) {
-	if n < shortest {
-		return make([]byte, n), func() {}
-	}
-	k, size := 0, shortest
-	for ; size < n; size *= 2 {
-		k++
-	}
-	whole, _ := buffers[k].Get().(*[]byte)
-	if whole == nil {
-		fresh := make([]byte, size)
-		whole = &fresh
-	}
-	return (*whole)[:n:n], func() { buffers[k].Put(whole) }
+	whole := spare.Get(int(n))
+	return whole[:n:n], func() { spare.Put(whole) }
 }
 
 // locationOf returns the location of a written extent.

@@ -6,6 +6,7 @@ import (
 
 	"dfs/blockstore"
 	"dfs/cluster/fault"
+	"dfs/cluster/spare"
 	"dfs/net/wire"
 )
 
@@ -194,6 +195,14 @@ func (m *blocks) SetPayload(p []byte) error {
 	m.data = p
 	return nil
 }
+
+// lent is a reply whose data is a spare buffer.
+type lent struct{ blocks }
+
+var _ wire.Lender = (*lent)(nil)
+
+// Sent implements wire.Lender.
+func (m *lent) Sent() { spare.Put(m.data) }
 
 // remove deletes at most spansMax spans.
 type remove struct{ spans []blockstore.Span }

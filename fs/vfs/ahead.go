@@ -8,6 +8,7 @@ import (
 
 	"dfs/blockstore"
 	"dfs/cluster/fault"
+	"dfs/cluster/spare"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 )
@@ -90,12 +91,13 @@ type step struct {
 // fetched is the part of a step that one extent of a file's map covers.
 type fetched struct {
 	step
-	ino  meta.Ino
-	span blockstore.Span
-	left int64         // bytes not read yet; guarded by ahead.mu
-	done chan struct{} // closed when data or err is set
-	data []byte
-	err  error
+	ino   meta.Ino
+	span  blockstore.Span
+	left  int64         // bytes not read yet; guarded by ahead.mu
+	users int           // the cache, the job that fills data, and readers; guarded by ahead.mu
+	done  chan struct{} // closed when data or err is set
+	data  []byte
+	err   error
 }
 
 func newAhead(b Blocks, limit int64, t *tasks) *ahead {
@@ -128,11 +130,11 @@ func (a *ahead) begin(ino meta.Ino, e extent.Extent, s step, span blockstore.Spa
 	if a.jobs >= aheadJobs {
 		return false
 	}
-	x := &fetched{step: s, ino: ino, span: span, left: span.Bytes(), done: make(chan struct{})}
+	x := &fetched{step: s, ino: ino, span: span, left: span.Bytes(), users: 2, done: make(chan struct{})}
 	started := a.tasks.start(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), aheadWait)
 		defer cancel()
-		data := make([]byte, span.Bytes())
+		data := spare.Get(int(span.Bytes()))
 		x.err = a.blocks.Read(ctx, span, e.Location, data)
 		x.data = data
 		close(x.done)
@@ -142,6 +144,7 @@ func (a *ahead) begin(ino meta.Ino, e extent.Extent, s step, span blockstore.Spa
 		if x.err != nil {
 			a.dropLocked(x)
 		}
+		x.leaveLocked()
 	})
 	if !started {
 		return false
@@ -167,6 +170,15 @@ func (a *ahead) dropLocked(x *fetched) {
 	a.order.Remove(el)
 	delete(a.steps, x.step)
 	a.bytes -= x.span.Bytes()
+	x.leaveLocked()
+}
+
+// leaveLocked ends one use of x. The last one gives its memory back.
+func (x *fetched) leaveLocked() {
+	if x.users--; x.users == 0 {
+		spare.Put(x.data)
+		x.data = nil
+	}
 }
 
 // read fills p from file offset off inside e if all of it is cached or being read; ok reports that.
@@ -186,11 +198,13 @@ func (a *ahead) read(ctx context.Context, e extent.Extent, off int64, p []byte) 
 			break
 		}
 		a.order.MoveToFront(el)
+		x.users++
 		have = append(have, x)
 		at = from + x.span.Bytes()
 		ok = at >= end
 	}
 	a.mu.Unlock()
+	defer a.leave(have)
 	if !ok {
 		return false, nil
 	}
@@ -213,6 +227,18 @@ func (a *ahead) read(ctx context.Context, e extent.Extent, off int64, p []byte) 
 		a.taken(x, n)
 	}
 	return true, nil
+}
+
+// leave ends a reader's use of steps.
+func (a *ahead) leave(steps []*fetched) {
+	if len(steps) == 0 {
+		return
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, x := range steps {
+		x.leaveLocked()
+	}
 }
 
 // taken records that n bytes of x were read.

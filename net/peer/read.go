@@ -274,6 +274,7 @@ func (n *Net) encodeAnswer(h wire.Header, reply wire.Message, err error) (*outgo
 		}
 		var o *outgoing
 		if o, err = n.encode(wire.Header{Type: wire.Reply, Kind: kind, ID: h.ID}, reply); err == nil {
+			o.lender, _ = reply.(wire.Lender)
 			return o, nil
 		}
 	}

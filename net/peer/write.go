@@ -20,6 +20,7 @@ type outgoing struct {
 	bytes   int64
 	state   atomic.Int32
 	done    chan struct{} // closed when the payload is no longer read; nil without a payload
+	lender  wire.Lender   // gets the payload back when it was written; nil: nobody does
 }
 
 // States of an outgoing frame. The side that changes the state from queued owns the payload.
@@ -253,5 +254,8 @@ func (c *conn) finish(o *outgoing) {
 	c.room.Release(o.bytes)
 	if o.done != nil {
 		close(o.done)
+	}
+	if o.lender != nil {
+		o.lender.Sent()
 	}
 }

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
-	"sync"
 
 	"dfs/cluster/fault"
+	"dfs/cluster/spare"
 )
 
 // A frame is one message on a stream: a header of fixed size, the fields, the payload. Numbers are big-endian.
@@ -164,7 +164,7 @@ func (f *FrameReader) Header() (Header, error) {
 // Body reads the fields and payload of h. It allocates memory in steps as bytes arrive, so that a lone header with a
 // huge length costs little. It returns fault.Corrupt when the sum is wrong.
 func (f *FrameReader) Body(h Header) (Body, error) {
-	fields, err := readSteps(f.r, h.Fields)
+	fields, err := readSteps(f.r, h.Fields, func(n int) []byte { return make([]byte, n) })
 	if err != nil {
 		return Body{}, err
 	}
@@ -172,80 +172,47 @@ func (f *FrameReader) Body(h Header) (Body, error) {
 		return Body{}, fault.New("frame", fault.Corrupt, "%v of kind %v", h.Type, h.Kind)
 	}
 	payload, err := readPayload(f.r, h.Payload)
-	return Body{Fields: fields, Payload: payload, spare: sparesOf(cap(payload)) != nil}, err
+	return Body{Fields: fields, Payload: payload, spare: true}, err
 }
 
-// The memory of payloads that was given back by Reuse. It is allocated already, so readPayload uses it without steps.
-var spares, smallSpares sync.Pool // of *[]byte, with a capacity of spareBytes and smallBytes
-
-const (
-	spareBytes = 4 << 20
-	smallBytes = 1 << 20
-	spareFor   = 512 << 10 // smaller payloads are allocated anew
-)
-
-// sparesOf returns the pool for memory of a capacity, or nil.
-func sparesOf(capacity int) *sync.Pool {
-	switch capacity {
-	case spareBytes:
-		return &spares
-	case smallBytes:
-		return &smallSpares
-	}
-	return nil
-}
-
+// readPayload prefers memory that Reuse has given back. It is allocated already, so it needs no steps.
 func readPayload(r io.Reader, n int) ([]byte, error) {
-	if n < spareFor || n > spareBytes {
-		return readSteps(r, n)
+	b := spare.Unused(n)
+	if b == nil {
+		return readSteps(r, n, spare.Get)
 	}
-	pool := &spares
-	if n <= smallBytes {
-		pool = &smallSpares
-	}
-	s, _ := pool.Get().(*[]byte)
-	if s == nil {
-		return readSteps(r, n)
-	}
-	if _, err := io.ReadFull(r, (*s)[:n]); err != nil {
-		pool.Put(s)
+	if _, err := io.ReadFull(r, b); err != nil {
+		spare.Put(b)
 		if err == io.EOF {
 			err = io.ErrUnexpectedEOF
 		}
 		return nil, err
 	}
-	return (*s)[:n], nil
+	return b, nil
 }
 
-// Body allocates stepFirst bytes once it has the header, and then at most stepGrowth times the bytes received so far.
+// Body allocates stepFirst bytes once it has the header, and then about stepGrowth times the bytes received so far.
 const (
 	stepFirst  = 64 << 10
 	stepGrowth = 4
 )
 
-func readSteps(r io.Reader, n int) ([]byte, error) {
-	if n == 0 {
-		return nil, nil
-	}
-	b := make([]byte, min(n, stepFirst))
-	for got := 0; ; {
-		if _, err := io.ReadFull(r, b[got:]); err != nil {
+// readSteps reads n bytes. whole returns the memory for the last step.
+func readSteps(r io.Reader, n int, whole func(n int) []byte) (b []byte, err error) {
+	for len(b) < n {
+		var next []byte
+		if size := max(stepFirst, len(b)*stepGrowth); size+size/64 < n { // tags alone need no further step
+			next = make([]byte, size)
+		} else {
+			next = whole(n)
+		}
+		if _, err := io.ReadFull(r, next[copy(next, b):]); err != nil {
 			if err == io.EOF {
 				err = io.ErrUnexpectedEOF
 			}
 			return nil, err
 		}
-		got = len(b)
-		if got == n {
-			return b, nil
-		}
-		size := min(n, got*stepGrowth)
-		room := size
-		if n >= spareFor && sparesOf(got*stepGrowth) != nil {
-			room = got * stepGrowth // so that Reuse can keep it
-		}
-		next := make([]byte, size, room)
-		copy(next, b)
 		b = next
 	}
+	return b, nil
 }

@@ -5,19 +5,21 @@ import (
 	"errors"
 	"io"
 	"testing"
+
+	"dfs/cluster/spare"
 )
 
 // The memory of a returned payload serves the next one, whatever its length. Small payloads get memory of their own.
 func TestPayloadsReuseMemory(t *testing.T) {
 	for range 3 {
-		for _, n := range []int{100, 600 << 10, 2 << 20, 4 << 20} {
+		for _, n := range []int{100, 600 << 10, 2 << 20, 4 << 20, 4<<20 + 16<<10} {
 			want := bytes.Repeat([]byte{byte(n >> 16), byte(n), 7}, n/3+1)[:n]
 			got, err := readPayload(bytes.NewReader(want), n)
 			if err != nil || !bytes.Equal(got, want) {
 				t.Fatalf("%d bytes: %d of them, %v", n, len(got), err)
 			}
-			b := Body{Payload: got, spare: sparesOf(cap(got)) != nil}
-			if b.Reuse(); n >= spareFor && b.Payload != nil {
+			b := Body{Payload: got, spare: true}
+			if b.Reuse(); b.Payload != nil {
 				t.Errorf("the memory of %d bytes was not kept for reuse", n)
 			}
 			if _, err := readPayload(bytes.NewReader(want[1:]), n); !errors.Is(err, io.ErrUnexpectedEOF) {
@@ -25,7 +27,7 @@ func TestPayloadsReuseMemory(t *testing.T) {
 			}
 		}
 	}
-	theirs := make([]byte, spareBytes)
+	theirs := make([]byte, spare.Max)
 	b := Body{Payload: theirs}
 	if b.Reuse(); b.Payload == nil {
 		t.Error("Reuse took memory that the reader did not allocate")

@@ -2,7 +2,11 @@
 // for their fields that works without reflection.
 package wire
 
-import "fmt"
+import (
+	"fmt"
+
+	"dfs/cluster/spare"
+)
 
 // Kind is the type of a message. Each range belongs to the package that serves it; numbers are never reused.
 type Kind uint16
@@ -45,6 +49,13 @@ type Copier interface {
 	Received(Body)
 }
 
+// Lender is a Bulk reply that wants the memory of its payload back. A transport may call Sent, once, when it no longer
+// reads the payload.
+type Lender interface {
+	Bulk
+	Sent()
+}
+
 // Body is a received message that is not yet decoded. The receiver owns Fields and Payload.
 type Body struct {
 	Fields  []byte
@@ -56,8 +67,7 @@ type Body struct {
 // Reuse lets later payloads use this one's memory. Call it only when nothing refers to the payload any more.
 func (b *Body) Reuse() {
 	if b.spare {
-		whole := b.Payload[:cap(b.Payload)]
-		sparesOf(cap(whole)).Put(&whole)
+		spare.Put(b.Payload)
 		b.Payload, b.spare = nil, false
 	}
 }

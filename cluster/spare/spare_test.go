@@ -1,0 +1,42 @@
+package spare
+
+import "testing"
+
+func TestBuffersHaveTheirLengthAndLittleMore(t *testing.T) {
+	for n := 0; n < 2*Max; n += 1 + n/50 {
+		b := Get(n)
+		if len(b) != n || cap(b) > 2*n+n/16 {
+			t.Fatalf("%d bytes: length %d, capacity %d", n, len(b), cap(b))
+		}
+		Put(b)
+	}
+}
+
+// An encrypted megabyte has 16 bytes more for every 4 KiB. It must not take the memory of two.
+func TestEncryptedBlocksFitIntoTheBufferOfPlainOnes(t *testing.T) {
+	for _, n := range []int{128 << 10, 1 << 20, 4 << 20} {
+		plain, _ := class(n)
+		if sealed, _ := class(n + n/256); sealed != plain || plain == nil {
+			t.Errorf("%d bytes", n)
+		}
+	}
+}
+
+func TestBuffersAreUsedAgain(t *testing.T) {
+	for range 100 { // under the race detector a pool drops some
+		b := Get(1 << 20)
+		Put(b)
+		if again := Unused(1<<20 - 100); again != nil && &again[0] == &b[0] {
+			return
+		}
+	}
+	t.Error("no buffer came back")
+}
+
+func TestOtherMemoryIsNotKept(t *testing.T) {
+	theirs := make([]byte, 100<<10)
+	Put(theirs)
+	if b := Get(len(theirs)); &b[0] == &theirs[0] {
+		t.Error("a slice that Get did not return was kept")
+	}
+}
