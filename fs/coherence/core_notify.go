@@ -101,12 +101,13 @@ func (m *Core) Dropped() {
 }
 
 // Hold notes that the daemon has a request for which the kernel locks these directories exclusively. Free must follow
-// when the request is answered.
-func (m *Core) Hold(dirs ...meta.Ino) {
+// when the request is answered. Hold reports whether notifies wait to be sent.
+func (m *Core) Hold(dirs ...meta.Ino) (notifies bool) {
 	for _, ino := range dirs {
 		m.dirOf(ino).held++
 	}
 	m.unblock()
+	return len(m.out) > 0
 }
 
 // Free undoes one Hold.

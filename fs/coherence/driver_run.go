@@ -15,9 +15,11 @@ func (d *Driver) Hold(exclusive bool, dirs ...meta.Ino) (end func()) {
 		return func() {}
 	}
 	d.mu.Lock()
-	d.core.Hold(dirs...)
+	notifies := d.core.Hold(dirs...)
 	d.mu.Unlock()
-	d.wakeRun()
+	if notifies { // otherwise every change of a name would wake another thread
+		d.wakeRun()
+	}
 	return func() {
 		d.mu.Lock()
 		defer d.mu.Unlock()
