@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -16,6 +15,8 @@ import (
 type fuzzed struct {
 	pkg, dir string
 	targets  []string
+	program  string // the tests of the package
+	built    result
 	results  chan result // one for each target, in their order
 }
 
@@ -24,22 +25,29 @@ type result struct {
 	err error
 }
 
+// buildFuzzed builds the tests of all packages with fuzz targets as programs in dir.
+func buildFuzzed(ctx context.Context, patterns []string, dir string) ([]*fuzzed, error) {
+	packages, err := fuzzTargets(ctx, patterns)
+	for i, p := range packages {
+		p.program = filepath.Join(dir, fmt.Sprint(i))
+		p.built = inBackground(command(ctx, "go", "test", "-c", "-vet=off", "-fuzz", ".", "-o", p.program, p.pkg))
+	}
+	return packages, err
+}
+
 // fuzz runs every fuzz target for o.fuzz. Each uses one processor, so several packages run at the same time.
-func fuzz(ctx context.Context, t *totals, o options) {
-	packages, err := fuzzTargets(ctx, o.packages)
-	programs, derr := os.MkdirTemp("", "dfs-fuzz-")
-	defer os.RemoveAll(programs)
-	cache, cerr := command(ctx, "go", "env", "GOCACHE").Output()
-	if err := errors.Join(err, derr, cerr); err != nil {
-		t.fail("fuzz targets", err.Error()+"\n")
+func fuzz(ctx context.Context, t *totals, o options, packages []*fuzzed) {
+	cache, err := command(ctx, "go", "env", "GOCACHE").Output()
+	if err != nil {
+		t.fail("go env", err.Error()+"\n")
 		return
 	}
 	slots := make(chan struct{}, runtime.NumCPU())
-	for i, p := range packages {
+	for _, p := range packages {
 		go func() {
 			slots <- struct{}{}
 			defer func() { <-slots }()
-			p.run(ctx, o, filepath.Join(programs, fmt.Sprint(i)), strings.TrimSpace(string(cache)))
+			p.run(ctx, o, strings.TrimSpace(string(cache)))
 		}()
 	}
 	for _, p := range packages {
@@ -55,16 +63,15 @@ func fuzz(ctx context.Context, t *totals, o options) {
 	}
 }
 
-// run builds the package's tests as a program, and runs its targets one after the other.
-func (p *fuzzed) run(ctx context.Context, o options, program, cache string) {
-	out, err := command(ctx, "go", "test", "-c", "-vet=off", "-fuzz", ".", "-o", program, p.pkg).CombinedOutput()
+// run runs the package's targets one after the other.
+func (p *fuzzed) run(ctx context.Context, o options, cache string) {
 	for _, name := range p.targets {
-		if err != nil {
-			p.results <- result{out, err}
+		if p.built.err != nil {
+			p.results <- p.built
 			continue
 		}
-		cmd := command(ctx, program, "-test.run", "^$", "-test.fuzz", "^"+name+"$", "-test.fuzztime", o.fuzz.String(),
-			"-test.parallel", "1", "-test.timeout", "10m",
+		cmd := command(ctx, p.program, "-test.run", "^$", "-test.fuzz", "^"+name+"$",
+			"-test.fuzztime", o.fuzz.String(), "-test.parallel", "1", "-test.timeout", "10m",
 			"-test.fuzzcachedir", filepath.Join(cache, "fuzz", p.pkg)) // as `go test` has it
 		cmd.Dir = p.dir
 		out, err := cmd.CombinedOutput()

@@ -3,9 +3,9 @@
 //
 //	N passed, N failed, N skipped
 //
-// With -check the static checks run first, and with -fuzz each fuzz target runs for the given time. Each of them counts
-// as a test. The exit code is 1 if anything failed. With CI=true, a test that was skipped because of missing /dev/fuse
-// or libfuse counts as failed.
+// With -check the static checks run beside the last tests, and with -fuzz each fuzz target then runs for the given
+// time. Each of them counts as a test. The exit code is 1 if anything failed. With CI=true, a test that was skipped
+// because of missing /dev/fuse or libfuse counts as failed.
 package main
 
 import (
@@ -15,6 +15,7 @@ import (
 	"os"
 	"os/signal"
 	"slices"
+	"sync"
 	"syscall"
 	"time"
 )
@@ -34,7 +35,7 @@ type options struct {
 
 func main() {
 	var o options
-	flag.BoolVar(&o.check, "check", false, "run gofmt, vet (Linux and Windows) and staticcheck first")
+	flag.BoolVar(&o.check, "check", false, "also run gofmt, vet (Linux and Windows) and staticcheck")
 	flag.BoolVar(&o.race, "race", false, "with the race detector")
 	flag.StringVar(&o.run, "run", "", "only tests that match")
 	flag.DurationVar(&o.fuzz, "fuzz", 0, "then run every fuzz target for this long")
@@ -56,16 +57,38 @@ func main() {
 func run(ctx context.Context, o options) int {
 	t := newTotals(os.Stdout, o.ci)
 	t.slow = o.slow
-	if o.check {
-		check(ctx, t, o)
+	programs, err := os.MkdirTemp("", "dfs-fuzz-")
+	if err != nil {
+		t.fail("directory for fuzz programs", err.Error()+"\n")
+		return t.print()
 	}
-	for _, packages := range split(ctx, o.packages) {
+	defer os.RemoveAll(programs)
+	var checks []checked
+	var targets []*fuzzed
+	var meanwhile sync.WaitGroup
+	groups := split(ctx, o.packages)
+	for i, packages := range groups {
+		if i == len(groups)-1 { // the tests of whole clusters leave a third of the processor time unused
+			meanwhile.Go(func() {
+				if o.check {
+					checks = check(ctx)
+				}
+				if o.fuzz > 0 {
+					targets, err = buildFuzzed(ctx, o.packages, programs)
+				}
+			})
+		}
 		test(ctx, t, o, packages)
 		testLibfuse(ctx, t, o, packages)
 	}
-	if o.fuzz > 0 {
-		fuzz(ctx, t, o)
+	meanwhile.Wait()
+	for _, c := range checks {
+		c.count(t)
 	}
+	if err != nil {
+		t.fail("fuzz targets", err.Error()+"\n")
+	}
+	fuzz(ctx, t, o, targets)
 	if ctx.Err() != nil {
 		t.fail("interrupted", "")
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"os/exec"
 )
 
 // step is one static check. It passes if the command succeeds and, with silent, prints nothing.
@@ -27,24 +28,51 @@ var steps = []step{
 		args: []string{"go", "tool", "staticcheck", "-tags", libfuseTag, windowsFront}},
 }
 
-func check(ctx context.Context, t *totals, _ options) {
+// checked is the outcome of a step.
+type checked struct {
+	step
+	result
+	missing string // the step was skipped for want of this
+}
+
+// check runs all steps.
+func check(ctx context.Context) (all []checked) {
 	for _, s := range steps {
+		c := checked{step: s}
 		if s.wants != nil {
-			if missing := s.wants(); missing != "" {
-				t.skip(s.name, missing)
-				continue
-			}
+			c.missing = s.wants()
 		}
-		cmd := command(ctx, s.args[0], s.args[1:]...)
-		cmd.Env = append(os.Environ(), s.env...)
-		out, err := cmd.CombinedOutput()
-		if err != nil || s.silent && len(bytes.TrimSpace(out)) > 0 {
-			t.fail(s.name, fmt.Sprintf("%s%v\n", out, errText(err)))
-			continue
+		if c.missing == "" {
+			cmd := command(ctx, s.args[0], s.args[1:]...)
+			cmd.Env = append(os.Environ(), s.env...)
+			c.result = inBackground(cmd)
 		}
-		fmt.Fprintf(t.out, "ok   %s\n", s.name)
+		all = append(all, c)
+	}
+	return all
+}
+
+func (c checked) count(t *totals) {
+	switch {
+	case c.missing != "":
+		t.skip(c.name, c.missing)
+	case c.err != nil || c.silent && len(bytes.TrimSpace(c.out)) > 0:
+		t.fail(c.name, fmt.Sprintf("%s%v\n", c.out, errText(c.err)))
+	default:
+		fmt.Fprintf(t.out, "ok   %s\n", c.name)
 		t.pass()
 	}
+}
+
+// inBackground runs a command with the lowest priority, so that tests beside it keep their times.
+func inBackground(cmd *exec.Cmd) result {
+	var out bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &out, &out
+	err := startLast(cmd)
+	if err == nil {
+		err = cmd.Wait()
+	}
+	return result{out.Bytes(), err}
 }
 
 func errText(err error) string {
