@@ -163,6 +163,29 @@ func TestProgramsEndInTheirOwnWay(t *testing.T) {
 	}
 }
 
+// A shell without a trap dies of TERM at once. Its command still has time to clean up, but no more than the grace.
+func TestChildrenHaveTimeToEnd(t *testing.T) {
+	r := sandboxed(t)
+	// The handler goes on only when the shell, whose pid is $0, has been reaped.
+	const polite = `trap 'while kill -0 $0; do :; done; sleep 0.1; echo bye; exit' TERM; echo hi; while :; do :; done`
+	for _, c := range []struct {
+		child string
+		grace time.Duration
+		out   string
+	}{
+		{polite, time.Minute, "hi\nbye\n"},
+		{"trap '' TERM; echo hi; while :; do sleep 0.01; done", 2 * time.Second, "hi\n"},
+	} {
+		var text buffer
+		p := begin(t, r, Job{Command: []string{"sh", "-c", `sh -c "$0" $$; exit 1`, c.child}, Stdout: &text})
+		await(t, "its start", func() bool { return text.String() != "" })
+		p.Stop(c.grace)
+		if out := p.Wait(); out.Cause != Killed || out.ExitCode != 128+15 || text.String() != c.out {
+			t.Errorf("%s: %+v %q", c.child, out, text.String())
+		}
+	}
+}
+
 // Whole process trees share one processor by being frozen in turns, as the scheduler does it.
 func TestRoundRobin(t *testing.T) {
 	r := sandboxed(t)

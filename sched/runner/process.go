@@ -80,8 +80,10 @@ func (p *Process) run(begin engine) Outcome {
 	defer p.mu.Unlock()
 	switch {
 	case p.cause != Exited:
+		if p.asked == nil || p.cause != p.asked.cause || out.Cause != Exited { // else only its children were killed
+			out.ExitCode = 128 + 9
+		}
 		out.Cause, out.Err, out.Result = p.cause, p.why, nil
-		out.ExitCode = 128 + 9
 	case p.asked != nil && out.Cause != Refused: // it has ended in its own way, and its exit code counts
 		out.Cause, out.Err, out.Result = p.asked.cause, p.asked.why, nil
 	}

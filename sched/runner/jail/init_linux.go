@@ -12,6 +12,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"strings"
+	"sync/atomic"
 	"syscall"
 
 	"github.com/landlock-lsm/go-landlock/landlock"
@@ -51,8 +52,8 @@ func init() {
 }
 
 // first is the first process of a sandbox. It sets up the isolation, starts the program in it, reaps processes that
-// end, and ends with the program; then the kernel ends all others. It stays outside the inner layers itself, and the
-// program cannot reach it.
+// end, and ends with the program, or after TERM with its process group; then the kernel ends all others. It stays
+// outside the inner layers itself, and the program cannot reach it.
 func first() int {
 	debug.SetGCPercent(-1)
 	unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0)
@@ -66,14 +67,17 @@ func first() int {
 	if d.Decode(&s) != nil {
 		return 1
 	}
-	var r report
-	if program, err := s.enter(); err != nil {
-		r.Refused, r.Code = err.Error(), shellCode(err)
-	} else {
-		go obey(d, program) // it ends with the process
-		r.Code = bury(program)
+	program, err := s.enter()
+	if err != nil {
+		json.NewEncoder(out).Encode(report{Refused: err.Error(), Code: shellCode(err)})
+		return 0
 	}
-	json.NewEncoder(out).Encode(r)
+	var terminated atomic.Bool
+	go obey(d, program, &terminated) // it ends with the process
+	json.NewEncoder(out).Encode(report{Code: bury(program)})
+	if terminated.Load() {
+		buryGroup(program)
+	}
 	return 0
 }
 
@@ -128,13 +132,17 @@ func interpreterOf(file string) string {
 	return name
 }
 
-func obey(d *json.Decoder, program int) {
+// obey delivers signals to the program and its process group. It sets terminated before it delivers TERM.
+func obey(d *json.Decoder, program int, terminated *atomic.Bool) {
 	for {
 		var o order
 		if d.Decode(&o) != nil {
 			return
 		}
 		if s := unix.SignalNum("SIG" + o.Signal); s != 0 {
+			if s == unix.SIGTERM {
+				terminated.Store(true)
+			}
 			unix.Kill(-program, s)
 		}
 	}
@@ -154,6 +162,16 @@ func bury(program int) int {
 			return 128 + int(status.Signal())
 		default:
 			return status.ExitStatus()
+		}
+	}
+}
+
+// buryGroup reaps processes until a process group is empty. A shell without a trap dies of TERM at once, and the
+// command that it has started still needs time for its own handler.
+func buryGroup(group int) {
+	for unix.Kill(-group, 0) == nil {
+		if _, err := unix.Wait4(-1, nil, 0, nil); err != nil && err != unix.EINTR {
+			return
 		}
 	}
 }
