@@ -22,6 +22,32 @@ type call struct {
 	ask    bool     // our process decides: see serveConnects
 }
 
+// plain reports whether the call is allowed with any arguments.
+func (c call) plain() bool { return c.mask == 0 && !c.ask }
+
+// span is a half-open range of numbers of calls.
+type span struct{ from, to uint32 }
+
+// ranges joins the plain calls that have consecutive numbers. The kernel compiles the filter anew for each sandbox and
+// tries it with every number, so a shorter filter saves time for each command.
+func ranges(calls []call) (all []span) {
+	var numbers []uint32
+	for _, c := range calls {
+		if c.plain() {
+			numbers = append(numbers, c.nr)
+		}
+	}
+	slices.Sort(numbers)
+	for _, nr := range numbers {
+		if last := len(all) - 1; last >= 0 && nr <= all[last].to {
+			all[last].to = nr + 1
+		} else {
+			all = append(all, span{nr, nr + 1})
+		}
+	}
+	return all
+}
+
 const socketTypes = 0xf // of their types, without flags
 
 // Offsets in struct seccomp_data.
@@ -47,14 +73,17 @@ func program(arch uint32, calls []call) ([]bpf.RawInstruction, error) {
 		bpf.RetConstant{Val: unix.SECCOMP_RET_KILL_PROCESS},
 		bpf.LoadAbsolute{Off: offsetNr, Size: 4},
 	}
+	for _, r := range ranges(calls) {
+		p = append(p, bpf.JumpIf{Cond: bpf.JumpLessThan, Val: r.from, SkipTrue: 2},
+			bpf.JumpIf{Cond: bpf.JumpGreaterOrEqual, Val: r.to, SkipTrue: 1}, allow)
+	}
 	for _, c := range calls {
+		if c.plain() {
+			continue
+		}
 		if c.ask {
 			p = append(p, bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: c.nr, SkipTrue: 1},
 				bpf.RetConstant{Val: unix.SECCOMP_RET_USER_NOTIF})
-			continue
-		}
-		if c.mask == 0 {
-			p = append(p, bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: c.nr, SkipTrue: 1}, allow)
 			continue
 		}
 		match, other := bpf.Instruction(allow), answer(unix.EPERM)

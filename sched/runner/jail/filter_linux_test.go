@@ -53,6 +53,49 @@ func TestFilter(t *testing.T) {
 	}
 }
 
+// Joining calls into ranges allows no call that is not listed, and none without the check of its arguments.
+func TestFilterOfEveryNumber(t *testing.T) {
+	const arch = unix.AUDIT_ARCH_X86_64
+	for _, calls := range [][]call{sandboxCalls(false), sandboxCalls(true), interpreterCalls} {
+		raw, err := program(arch, calls)
+		if err != nil {
+			t.Fatal(err)
+		}
+		want := map[int]uint32{unix.SYS_CLONE3: absent}
+		args := map[int][3]uint64{}
+		for _, c := range calls {
+			nr := int(c.nr)
+			if _, twice := want[nr]; twice && !c.plain() {
+				t.Errorf("call %d is listed twice", nr)
+			}
+			var forbidden [3]uint64
+			forbidden[c.arg] = uint64(c.mask)
+			switch {
+			case c.ask:
+				want[nr] = unix.SECCOMP_RET_USER_NOTIF
+			case c.mask == 0:
+				want[nr] = allowed
+			case c.not:
+				forbidden[c.arg] = uint64(c.values[0])
+				fallthrough
+			default:
+				want[nr], args[nr] = refused, forbidden
+			}
+		}
+		for nr := range 2 * unknownCall {
+			verdict, listed := want[nr]
+			if !listed {
+				if verdict = refused; nr >= unknownCall {
+					verdict = absent
+				}
+			}
+			if got := judge(t, raw, arch, nr, args[nr]); got != verdict {
+				t.Errorf("call %d: %#x, want %#x", nr, got, verdict)
+			}
+		}
+	}
+}
+
 const (
 	allowed = unix.SECCOMP_RET_ALLOW
 	refused = unix.SECCOMP_RET_ERRNO | uint32(unix.EPERM)

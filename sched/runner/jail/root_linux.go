@@ -85,20 +85,8 @@ func buildRoot(s *Spec) error {
 }
 
 func fillRoot(s *Spec) error {
-	for _, name := range system {
-		if err := show(name, unix.MOUNT_ATTR_RDONLY); err != nil {
-			return err
-		}
-	}
-	for _, name := range settings {
-		if err := show("etc/"+name, unix.MOUNT_ATTR_RDONLY); err != nil {
-			return err
-		}
-	}
-	for _, name := range devices {
-		if err := show("dev/"+name, 0); err != nil {
-			return err
-		}
+	if err := showMachine(); err != nil {
+		return err
 	}
 	if err := fillDev(); err != nil {
 		return err
@@ -146,6 +134,30 @@ func fillRoot(s *Spec) error {
 	return unix.MountSetattr(-1, stage, 0, &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY})
 }
 
+// showMachine shows the system, the settings and the devices, all read-only. A device on a read-only mount can still be
+// written, but its owner cannot change its mode.
+func showMachine() error {
+	for _, part := range []struct {
+		dir   string
+		names []string
+	}{{"/", system}, {"/etc/", settings}, {"/dev/", devices}} {
+		if err := os.MkdirAll(stage+part.dir, 0o755); err != nil {
+			return err
+		}
+		for _, name := range part.names {
+			if err := show(part.dir + name); err != nil {
+				return fmt.Errorf("show %s: %w", part.dir+name, err)
+			}
+		}
+	}
+	// One call for all mounts is much cheaper than one for each. The new root itself is not complete yet.
+	all := unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY | unix.MOUNT_ATTR_NOSUID}
+	if err := unix.MountSetattr(-1, stage, unix.AT_RECURSIVE, &all); err != nil {
+		return fmt.Errorf("make the system read-only: %w", err)
+	}
+	return unix.MountSetattr(-1, stage, 0, &unix.MountAttr{Attr_clr: unix.MOUNT_ATTR_RDONLY})
+}
+
 func fillDev() error {
 	dev := stage + "/dev"
 	for link, to := range map[string]string{
@@ -178,7 +190,7 @@ func fillProc() error {
 		return nil // inside a container the kernel may refuse this: then /proc is empty
 	}
 	for _, name := range rootsOnly {
-		err := attach(old+"/dev/null", path.Join(proc, name), unix.MOUNT_ATTR_RDONLY)
+		err := unix.Mount(stage+"/dev/null", path.Join(proc, name), "", unix.MS_BIND, "") // read-only, like its source
 		if err != nil && !errors.Is(err, unix.ENOENT) {
 			return fmt.Errorf("hide /proc/%s: %w", name, err)
 		}
@@ -197,16 +209,18 @@ func fillProgram(s *Spec) error {
 	return nil
 }
 
-// show shows a name of the old root at the same place of the new one. A missing name is left out; a symbolic link
-// becomes the same link.
-func show(name string, attributes uint64) error {
-	from, to := filepath.Join(old, name), filepath.Join(stage, name)
+// show shows a path of the old root at the same place of the new one. A missing path is left out; a symbolic link
+// becomes the same link. Only root can change these paths, so they need not be held open as in attach.
+func show(name string) error {
+	from, to := old+name, stage+name
 	info, err := os.Lstat(from)
 	if err != nil {
 		return nil
 	}
-	if err := os.MkdirAll(filepath.Dir(to), 0o755); err != nil {
-		return err
+	if strings.Count(name, "/") > 2 { // such as /etc/ssl/certs
+		if err := os.MkdirAll(path.Dir(to), 0o755); err != nil {
+			return err
+		}
 	}
 	if info.Mode()&os.ModeSymlink != 0 {
 		target, err := os.Readlink(from)
@@ -216,14 +230,14 @@ func show(name string, attributes uint64) error {
 		return os.Symlink(target, to)
 	}
 	if info.IsDir() {
-		err = os.MkdirAll(to, 0o755)
+		err = os.Mkdir(to, 0o755)
 	} else {
 		err = unix.Mknod(to, unix.S_IFREG|0o644, 0)
 	}
 	if err != nil {
 		return err
 	}
-	return attach(from, to, attributes|unix.MOUNT_ATTR_NOSUID)
+	return unix.Mount(from, to, "", unix.MS_BIND|unix.MS_REC, "")
 }
 
 // bind shows a directory of the task. Its place may be in another one, whose owner could have put symbolic links there.
