@@ -197,3 +197,36 @@ func BenchmarkSandbox(b *testing.B) {
 		})
 	}
 }
+
+// Everything that a sandbox shows of the machine is read-only, and the devices still work.
+func TestTheMachineIsReadOnly(t *testing.T) {
+	var text buffer
+	out := run(t, sandboxed(t), Job{Command: []string{"sh", "-c", "echo >/dev/null && cat /proc/self/mountinfo"},
+		Stdout: &text})
+	if out.ExitCode != 0 || !strings.Contains(text.String(), " /dev/null ") {
+		t.Fatalf("%+v %s", out, text.String())
+	}
+	for line := range strings.Lines(text.String()) {
+		f := strings.Fields(line)
+		if at, flags := f[4], f[5]; at != "/tmp" && at != "/dev/pts" && !strings.HasPrefix(flags, "ro,nosuid") {
+			t.Errorf("%s is mounted with %s", at, flags)
+		}
+	}
+}
+
+// The start methods spawn and forkserver read the main module from its file, also if the program was sent here.
+func TestMultiprocessingOfAProgramThatWasSent(t *testing.T) {
+	const program = `import multiprocessing
+def square(x): return x * x
+if __name__ == "__main__":
+    for how in "spawn", "forkserver":
+        with multiprocessing.get_context(how).Pool(1) as pool:
+            print(__file__, pool.map_async(square, [2, 3]).get(50))
+`
+	var text, errors buffer
+	out := run(t, sandboxed(t), Job{Name: "pool.py", Program: []byte(program), Runtime: Native, Stdout: &text,
+		Stderr: &errors})
+	if out.ExitCode != 0 || text.String() != "pool.py [4, 9]\npool.py [4, 9]\n" {
+		t.Errorf("%+v %q %.500s", out, text.String(), errors.String())
+	}
+}

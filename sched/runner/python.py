@@ -78,7 +78,26 @@ def _start():
         m.__dict__.update(members)
         return m
 
-    program = module_type("__main__")
+    class Main(module_type):
+        # The start methods spawn and forkserver of multiprocessing read the program from the file of its module.
+        # A program that was sent here has no file, so this property makes one. The variable __file__ stays the name.
+        @property
+        def __file__(self):
+            name = names.get("__file__", run["name"])
+            if name != run["name"] or os.path.exists(name):
+                return name
+            copy = "/tmp/.program/" + os.path.basename(name)
+            if not os.path.exists(copy):
+                os.makedirs(os.path.dirname(copy), exist_ok=True)
+                with open(copy, "wb") as f:
+                    f.write(source)
+            return copy
+
+        @__file__.setter
+        def __file__(self, name):
+            names["__file__"] = name
+
+    program = Main("__main__")
     sys.modules["__main__"] = program
     names = program.__dict__
     modules = {}
