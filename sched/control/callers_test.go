@@ -2,12 +2,16 @@ package control
 
 import (
 	"bufio"
+	"context"
 	"encoding/json"
 	"fmt"
 	"net"
 	"strings"
 	"testing"
 	"time"
+
+	"dfs/sched/plane"
+	"dfs/sched/plane/link/linktest"
 )
 
 // person is a client that sends lines of text.
@@ -153,4 +157,55 @@ func TestBroadcasts(t *testing.T) {
 	carl.wants(`{"type": "RECEIVE_MESSAGE", "queue": "carl"}`, `"message":"three"`)
 	ann.wants(`{"type": "SEND_MESSAGE", "queue": "news", "receiver": "bob", "message": 1}`,
 		`\"bob\"`, `\"*\"`, `"next":`)
+}
+
+// A named process gets the broadcasts that were sent between two of its connections.
+func TestBroadcastsBetweenConnections(t *testing.T) {
+	d := newDoor(t, nil)
+	const receive = `{"type": "RECEIVE_MESSAGE", "receiver": "bob", "process": "bob"}`
+	bob := d.person()
+	bob.wants(receive, `"message":null`)
+	bob.conn.Close()
+	d.person().wants(`{"type": "SEND_MESSAGE", "receiver": "*", "message": "one"}`, `"copies":1`)
+	d.person().wants(receive, `"message":"one"`)
+}
+
+// overtaking is a log in which the same signal of another client arrives just before each signal.
+type overtaking struct{ *linktest.Peer }
+
+func (l overtaking) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
+	if _, signal := op.(*plane.Signal); signal {
+		if _, err := l.Peer.Propose(ctx, op); err != nil {
+			return plane.Result{}, err
+		}
+	}
+	return l.Peer.Propose(ctx, op)
+}
+
+// Signals that meet at a binary semaphore both succeed, whether it is held or has no permit.
+func TestSignalsAtTheSameTime(t *testing.T) {
+	g := must[*Gate](t)(New(overtaking{newLog(t)}, nil).NewGate(t.TempDir(), true, func() string { return "" }))
+	says := func(text string) map[string]any {
+		t.Helper()
+		return must[map[string]any](t)(g.answer(t.Context(), heardBy(g, text)))
+	}
+	says(`{"type": "CREATE_SEMAPHORE", "name": "b", "binary": true, "value": 0}`)
+	for range 2 {
+		if a := says(`{"type": "SIGNAL_SEMAPHORE", "name": "b"}`); a["value"] != int64(1) {
+			t.Error(a)
+		}
+		says(`{"type": "WAIT_SEMAPHORE", "name": "b", "hold": 3600}`)
+	}
+}
+
+// A caller can claim several resources with its first request, as the banker's algorithm needs it.
+func TestClaimsOfSeveralResources(t *testing.T) {
+	d := newDoor(t, nil)
+	ann, bob := d.person(), d.person()
+	ann.says(`{"type": "SET_RESOURCE", "resource": "tape"}`)
+	ann.says(`{"type": "SET_RESOURCE", "resource": "disk"}`)
+	ann.wants(`{"type": "REQUEST_RESOURCE", "resource": "tape", "max": {"disk": "one"}}`, `"invalid"`, "max.disk")
+	ann.wants(`{"type": "REQUEST_RESOURCE", "resource": "tape", "max": {"disk": 1}}`, `"granted":true`)
+	bob.wants(`{"type": "REQUEST_RESOURCE", "resource": "disk", "max": {"tape": 1, "disk": 1}}`, "unsafe")
+	ann.wants(`{"type": "REQUEST_RESOURCE", "resource": "disk"}`, `"granted":true`)
 }

@@ -119,7 +119,7 @@ func (f *fields) integer(name string, usual int64) int64 {
 	}
 	x, err := text.Float64()
 	if err != nil || x != math.Trunc(x) || math.Abs(x) > 1<<53 {
-		f.fail("the field %s is a whole number from 0 on, not %s", name, text)
+		f.fail("the field %s is a whole number, not %s", name, text)
 		return usual
 	}
 	return int64(x)

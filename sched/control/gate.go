@@ -122,7 +122,7 @@ func (g *Gate) talk(ctx context.Context, raw net.Conn, known func()) {
 		}
 		var answer map[string]any
 		f := &fields{m: x.m, body: x.body, own: own, from: from}
-		if err = x.bad; err == nil { // a stranger may know that: it is about its message alone
+		if err = x.bad; err == nil { // the error of a malformed message needs no token
 			err = g.admit(ctx, who, x.m)
 		}
 		if err == nil {

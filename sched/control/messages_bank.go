@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 
 	"dfs/cluster/fault"
@@ -29,7 +30,7 @@ func (b bankMessages) request(ctx context.Context, f *fields) (map[string]any, e
 		Process: process, Amounts: map[string]int64{resource: amount}, Try: !f.yes("wait", false),
 		Timeout: f.seconds("timeout"),
 	}
-	claim := BankAsk{Process: process, Amounts: map[string]int64{resource: int64(f.whole("max", uint64(amount)))}}
+	claim := BankAsk{Process: process, Amounts: claimOf(f, resource, amount)}
 	if f.err != nil {
 		return nil, f.err
 	}
@@ -58,6 +59,21 @@ func (b bankMessages) request(ctx context.Context, f *fields) (map[string]any, e
 		err = nil
 	}
 	return answer, err
+}
+
+// claimOf returns the claim in the field max: a number for the requested resource, or an object with one for each.
+func claimOf(f *fields, resource string, amount int64) map[string]int64 {
+	each, ok := f.m["max"].(map[string]any)
+	if !ok {
+		return map[string]int64{resource: int64(f.whole("max", uint64(amount)))}
+	}
+	claim := map[string]int64{resource: amount}
+	for name, n := range each {
+		one := fields{m: map[string]any{"max." + name: n}}
+		claim[name] = int64(one.whole("max."+name, 0))
+		f.err = cmp.Or(f.err, one.err)
+	}
+	return claim
 }
 
 func (b bankMessages) release(ctx context.Context, f *fields) (map[string]any, error) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"dfs/cluster/fault"
 	"dfs/sched/plane"
@@ -52,7 +53,7 @@ func (t *taskMessages) batch(ctx context.Context, f *fields) (map[string]any, er
 		}
 		x, err := t.tasks.wait(ctx, TaskName{ID: id})
 		if err != nil {
-			for _, id := range doc.IDs[i:] {
+			for _, id := range slices.Backward(doc.IDs[i:]) { // so that none gets the slot of a cancelled one
 				t.cancel(ctx, id)
 			}
 			return nil, err

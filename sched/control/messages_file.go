@@ -9,6 +9,7 @@ import (
 	"path"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"dfs/cluster/fault"
@@ -40,16 +41,22 @@ func (d fileMessages) open(f *fields) (*os.Root, string, error) {
 	return root, name, fault.Because("plane file", fault.Unreachable, err)
 }
 
+// fileError gives an error of the mount one of the kinds that the protocol documents.
 func fileError(name string, err error) error {
+	for errors.Unwrap(err) != nil { // the paths in it are those of this machine, not the client's
+		err = errors.Unwrap(err)
+	}
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return fault.New("plane file", fault.NotExist, "%s", name)
-	case errors.Is(err, fs.ErrPermission):
-		return fault.New("plane file", fault.Permission, "%s", name)
-	}
-	var of *fs.PathError // its path is that of this machine: the client gets its own path instead
-	if errors.As(err, &of) {
-		err = of.Err
+	case errors.Is(err, fs.ErrPermission), err == syscall.EROFS:
+		err = fault.New("plane file", fault.Permission, "%s: %v", name, err)
+		return fault.Advise(err, "use a path for which the daemon's user has the right")
+	case err == syscall.ENOSPC, err == syscall.EDQUOT:
+		err = fault.New("plane file", fault.Quota, "%s: %v", name, err)
+		return fault.Advise(err, "delete files, or see dfsctl status")
+	case err == syscall.EIO, err == syscall.ENOTCONN, err == syscall.ETIMEDOUT, err == syscall.EHOSTUNREACH:
+		return fault.New("plane file", fault.Unreachable, "%s: %v", name, err)
 	}
 	return fault.New("plane file", fault.Invalid, "%s: %v", name, err)
 }

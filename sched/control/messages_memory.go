@@ -48,7 +48,7 @@ func strategy(f *fields) string {
 // allocate allocates in a simulated memory. It creates the memory if there is none.
 func (m memoryMessages) allocate(ctx context.Context, f *fields) (map[string]any, error) {
 	op := &plane.Place{
-		Arena: memoryName(f), Process: f.text("process"), Size: int64(f.whole("size", 0)), Fit: strategy(f),
+		Arena: memoryName(f), Process: f.id("process"), Size: int64(f.whole("size", 0)), Fit: strategy(f),
 	}
 	units := int64(f.whole("units", usualUnits))
 	create := &plane.CreateArena{Name: op.Arena, Fit: cmp.Or(op.Fit, "first"), Size: units}
@@ -77,8 +77,8 @@ func (m memoryMessages) allocate(ctx context.Context, f *fields) (map[string]any
 	}, err
 }
 
-// place proposes op, or its likeness that members of earlier versions know: one block for a process, by the strategy of
-// the memory.
+// place proposes op. If members of an earlier version do not know it, place proposes Allocate instead, which allows one
+// block for each process and only the strategy of the memory.
 func (m memoryMessages) place(ctx context.Context, op *plane.Place) (plane.Result, error) {
 	res, err := m.log.propose(ctx, op)
 	if fault.KindOf(err) != fault.Unsupported {
@@ -93,7 +93,7 @@ func (m memoryMessages) place(ctx context.Context, op *plane.Place) (plane.Resul
 
 // free frees the block of a process at an address, or all its blocks.
 func (m memoryMessages) free(ctx context.Context, f *fields) (map[string]any, error) {
-	a := ArenaAsk{Name: memoryName(f), Block: f.text("process")}
+	a := ArenaAsk{Name: memoryName(f), Block: f.id("process")}
 	if f.m["address"] != nil {
 		at := int64(f.whole("address", 0))
 		a.Address = &at

@@ -119,13 +119,18 @@ func (q queueMessages) receive(ctx context.Context, f *fields) (map[string]any, 
 	}
 	m, err := q.queues.receive(ctx, a)
 	if fault.KindOf(err) == fault.Timeout {
-		if a.session == 0 {
+		first := a.session == 0
+		if first {
 			a.session = q.hear(ctx, f, caller, name)
 		}
-		if a.Timeout = timeout; timeout > 0 {
+		switch {
+		case timeout > 0:
+			a.Timeout = timeout
 			done := f.waits(ctx, caller)
 			m, err = q.queues.receive(ctx, a)
 			done()
+		case first && f.m["process"] != nil: // it may have copies since an earlier connection
+			m, err = q.queues.receive(ctx, a)
 		}
 	}
 	answer := map[string]any{"type": "RECEIVE_MESSAGE", "queue": name, "message": nil}

@@ -69,26 +69,40 @@ func (s semaphoreMessages) wait(ctx context.Context, f *fields) (map[string]any,
 
 // signal gives back a grant, or else the newest grant of the caller. A caller that has none adds a permit.
 func (s semaphoreMessages) signal(ctx context.Context, f *fields) (map[string]any, error) {
-	op := &plane.Signal{Name: f.text("name"), Token: f.whole("grant", 0)}
-	caller := f.caller()
+	name, grant, caller := f.text("name"), f.whole("grant", 0), f.caller()
 	if f.err != nil {
 		return nil, f.err
 	}
-	if op.Token == 0 {
-		info, err := s.semaphores.info(ctx, SemaphoreAsk{Name: op.Name})
+	var res plane.Result
+	var err error
+	if grant != 0 {
+		res, err = s.log.propose(ctx, &plane.Signal{Name: name, Token: grant})
+	} else {
+		res.Count, err = s.signalAs(ctx, name, caller)
+	}
+	return map[string]any{"type": "SIGNAL_SEMAPHORE", "name": name, "value": res.Count}, err
+}
+
+// signalAs carries out a signal without a grant, and returns the number of free permits. It starts again if another
+// signal has changed the semaphore between the read and the op.
+func (s semaphoreMessages) signalAs(ctx context.Context, name, caller string) (int64, error) {
+	for {
+		info, err := s.semaphores.info(ctx, SemaphoreAsk{Name: name})
 		if err != nil {
-			return nil, err
+			return 0, err
 		}
-		op.Token = info.signalled(caller)
+		op := &plane.Signal{Name: name, Token: info.signalled(caller)}
 		if op.Token == 0 && info.Binary && info.Permits > 0 {
-			return map[string]any{"type": "SIGNAL_SEMAPHORE", "name": op.Name, "value": info.Free}, nil
+			return int64(info.Free), nil
 		}
 		if op.Token == 0 {
 			op.Permits = 1
 		}
+		res, err := s.log.propose(ctx, op)
+		if kind := fault.KindOf(err); kind != fault.Stale && (kind != fault.Quota || !info.Binary) {
+			return res.Count, err
+		}
 	}
-	res, err := s.log.propose(ctx, op)
-	return map[string]any{"type": "SIGNAL_SEMAPHORE", "name": op.Name, "value": res.Count}, err
 }
 
 // signalled returns the grant that a signal of a caller gives back, 0 if it adds a permit. A binary semaphore has one

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"dfs/cluster/fault"
 	"dfs/sched/plane"
@@ -34,6 +35,9 @@ func (t *taskMessages) askOf(f *fields) TaskAsk {
 		Args: f.raw("args"), Confidential: f.yes("confidential", false), Priority: f.integer("priority", 0),
 		Retries: f.whole("max_retries", 0), Timeout: f.seconds("timeout"), Owner: protocolUser,
 	}
+	if a.Timeout > time.Minute {
+		a.CPU = Unlimited // the protocol has no field for it, so its default must not end the task before the timeout
+	}
 	field[[]any](f, "args", false) // ignored without a function
 	if f.m["cached"] != nil {
 		cached := f.yes("cached", true)
@@ -44,11 +48,11 @@ func (t *taskMessages) askOf(f *fields) TaskAsk {
 
 // submit runs a program. It answers when the program has ended, or at once if the client does not wait.
 func (t *taskMessages) submit(ctx context.Context, f *fields) (map[string]any, error) {
-	a, wait := t.askOf(f), f.yes("wait", true)
+	a, wait, peer := t.askOf(f), f.yes("wait", true), field[string](f, "peer", false)
 	if f.err != nil {
 		return nil, f.err
 	}
-	doc, err := t.submitTo(ctx, a, field[string](f, "peer", false))
+	doc, err := t.submitTo(ctx, a, peer)
 	if err != nil {
 		return nil, err
 	}
@@ -94,7 +98,7 @@ func pending(id string) map[string]any {
 func (t *taskMessages) cancel(ctx context.Context, id string) {
 	bound, cancel := context.WithTimeout(context.WithoutCancel(ctx), endWithin)
 	defer cancel()
-	if _, err := t.tasks.cancel(bound, TaskName{ID: id}); err != nil {
+	if _, err := t.tasks.cancel(bound, TaskName{ID: id, Now: true}); err != nil {
 		t.log.logger.Warn("cannot cancel the task of a client that has gone", "task", id, "err", err)
 	}
 }

@@ -58,3 +58,15 @@ func TestResultsOfTasks(t *testing.T) {
 		}
 	}
 }
+
+// A task with a long timeout is not ended earlier by the default limit of CPU time.
+func TestLongTimeoutsAreTheOnlyLimit(t *testing.T) {
+	s := serve(t, newLog(t))
+	g := must[*Gate](t)(s.NewGate(t.TempDir(), true, func() string { return "" }))
+	answer := must[map[string]any](t)(g.answer(t.Context(),
+		heardBy(g, `{"type": "CPU_TASK", "program": "x", "timeout": 7200, "wait": false}`)))
+	x := must[plane.Task](t)(s.tasks.find(t.Context(), answer["id"].(string)))
+	if time.Duration(x.Timeout) != 2*time.Hour || time.Duration(x.CPU) != Unlimited {
+		t.Errorf("%+v", x.Spec)
+	}
+}

@@ -6,7 +6,9 @@ import (
 	"encoding/json"
 	"io"
 	"net"
+	"os"
 	"strings"
+	"syscall"
 	"testing"
 
 	"dfs/cluster/fault"
@@ -76,6 +78,20 @@ func TestClientsThatHaveGoneGetNothing(t *testing.T) {
 	says(`{"type": "WAIT_SEMAPHORE", "name": "s", "timeout": 1}`)
 }
 
+// A full or failing drive is not reported as a mistake in the message.
+func TestErrorsOfFiles(t *testing.T) {
+	for errno, kind := range map[syscall.Errno]fault.Kind{
+		syscall.ENOSPC: fault.Quota, syscall.EIO: fault.Unreachable, syscall.EROFS: fault.Permission,
+		syscall.EACCES: fault.Permission, syscall.ENOENT: fault.NotExist, syscall.ENAMETOOLONG: fault.Invalid,
+	} {
+		a := refusal(map[string]any{"type": "PUT_FILE"}, fileError("f", &os.LinkError{Old: "/mount/f", Err: errno}))
+		if said := string(compact(a)); a["kind"] != kind.String() || strings.Contains(said, "token") ||
+			strings.Contains(said, "/mount") {
+			t.Errorf("%v: %s", errno, said)
+		}
+	}
+}
+
 // Numbers keep their digits, fields may be null, and an error names the field that is missing or wrong.
 func TestFieldsOfMessages(t *testing.T) {
 	g, err := serve(t, newLog(t)).NewGate(t.TempDir(), true, func() string { return t.TempDir() })
@@ -94,6 +110,11 @@ func TestFieldsOfMessages(t *testing.T) {
 		{`{"type": "CPU_TASK", "program": "x", "timeout": 1e300}`,
 			"the field timeout is a number of seconds from 0 to 2592000"},
 		{`{"type": "CPU_TASK", "program": "x", "wait": "no"}`, "the field wait is of the wrong type"},
+		{`{"type": "CPU_TASK", "program": "x", "wait": false, "peer": 5}`, "the field peer is of the wrong type"},
+		{`{"type": "CPU_TASK", "program": "x", "priority": -1.5}`, "the field priority is a whole number, not -1.5"},
+		{`{"type": "STATUS"}`, `"pending":0`}, // no wrong message has submitted a task
+		{`{"type": "ALLOCATE_MEMORY", "process": 7, "size": 1}`, `"address":0`},
+		{`{"type": "FREE_MEMORY", "process": 7}`, `"size":1`},
 		{`{"type": "RELEASE_RESOURCE", "process": "p"}`, "there is none yet"},
 		{`{"type": "GET_FILE", "path": "/"}`, "the field path names no file"},
 	} {

@@ -23,12 +23,12 @@ func refusal(m map[string]any, err error) map[string]any {
 	return a
 }
 
-// lists name the messages that create an object which others need, and those that list such objects.
+// lists has, for each kind of object, the message that creates one and the way to see those that exist.
 var lists = []struct{ of, makes, shows string }{
 	{"QUEUE", "CREATE_QUEUE", "LIST_QUEUES"}, {"MESSAGE", "CREATE_QUEUE", "LIST_QUEUES"},
 	{"SEMAPHORE", "CREATE_SEMAPHORE", "LIST_SEMAPHORES"}, {"PROCESS", "CREATE_PROCESS", "PROCESS_TREE"},
-	{"RESOURCE", "SET_RESOURCE", "LIST_RESOURCES"}, {"CPU_", "CPU_TASK", "HISTORY"}, {"_MEMORY", "ALLOCATE_MEMORY", ""},
-	{"_FILE", "PUT_FILE", ""},
+	{"RESOURCE", "SET_RESOURCE", "LIST_RESOURCES"}, {"CPU_", "CPU_TASK", "HISTORY"},
+	{"_MEMORY", "ALLOCATE_MEMORY", "dfsctl mem show NAME"}, {"_FILE", "PUT_FILE", "ls on a mount"},
 }
 
 // commands are those of next steps that have a message which does the same.
@@ -64,9 +64,9 @@ func nextStep(of string, kind fault.Kind) string {
 				continue
 			}
 			if kind != fault.NotExist {
-				return "look first: " + cmp.Or(l.shows, l.makes)
+				return "look first: " + l.shows
 			}
-			return strings.TrimSuffix(l.makes+", or "+l.shows, ", or ")
+			return l.makes + ", or " + l.shows
 		}
 	case fault.TooBig:
 		return "write it to the drive with PUT_FILE or on a mount, and send its path"

@@ -128,7 +128,7 @@ func (v *visitors) find(ctx context.Context, name string) (uint64, error) {
 	return res.ID, err
 }
 
-// holds reports whether something may end with the connection.
+// holds reports whether closing the connection could end a grant, a claim or a subscription.
 func (x *visitor) holds() bool { return x.self.session != 0 || len(x.named) > 0 }
 
 // leave releases everything that only this connection held. A named process keeps what it has for a while after its
