@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -12,10 +13,12 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"time"
 
 	"dfs/cluster/admin"
+	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 )
@@ -25,7 +28,15 @@ const (
 	hookEvery  = 2 * time.Second  // time between two checks for events
 	hookWithin = 30 * time.Second // time limit for one call
 	hookTries  = 3
+	hookAgain  = 5 * time.Second // pause between two tries
 )
+
+// withinGrace lists the kinds of events that a closed laptop causes. They are not passed on: if its absence outlasts
+// the grace time, "peer away" follows.
+var withinGrace = []string{"peer silent", "peer stopped", "peer back", "cut off", "connected", majorityAway}
+
+// majorityAway is the kind of an event that gets no number while it holds, because the log has stopped.
+const majorityAway = "majority away"
 
 // hook passes the cluster's events to a program or a web address. It runs beside the daemon, which starts no programs,
 // and remembers across restarts which events it has passed on.
@@ -34,6 +45,17 @@ type hook struct {
 	data   string
 	log    *slog.Logger
 	events func(ctx context.Context, after uint64) (admin.Events, error)
+	grace  time.Duration // how long a majority must be away before the hook is called
+	again  time.Duration // pause between two tries
+
+	outage outage
+}
+
+// outage is the newest loss of the majority that this peer has reported.
+type outage struct {
+	event time.Time // of its event
+	seen  time.Time // when the hook first saw that
+	told  bool
 }
 
 // hookMark is the content of hookFile.
@@ -71,12 +93,15 @@ func (h *hook) look(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	h.lookAtOutage(ctx, doc.Events, time.Now())
+	// A peer lists its own events before the log numbers them, so they may precede others with lower numbers.
+	slices.SortStableFunc(doc.Events, func(a, b admin.Event) int { return cmp.Compare(a.Number, b.Number) })
 	next := mark
 	for _, e := range doc.Events {
 		if e.Number <= next.Told {
 			continue
 		}
-		if known {
+		if known && !slices.Contains(withinGrace, e.Kind) {
 			h.tell(ctx, e)
 			if ctx.Err() != nil {
 				return ctx.Err() // these events are passed on again after the next start
@@ -93,6 +118,27 @@ func (h *hook) look(ctx context.Context) error {
 		return h.write(next)
 	}
 	return nil
+}
+
+// lookAtOutage passes on this peer's event that most voters are away, once they have been for the grace time. Without
+// them no peer can be declared dead, so no other event would tell of it.
+func (h *hook) lookAtOutage(ctx context.Context, events []admin.Event, now time.Time) {
+	for _, e := range slices.Backward(events) {
+		if e.Number != 0 {
+			return // the log has worked since the earlier events
+		}
+		if e.Kind != majorityAway {
+			continue
+		}
+		if !e.Time.Equal(h.outage.event) {
+			h.outage = outage{event: e.Time, seen: now}
+		}
+		if !h.outage.told && now.Sub(h.outage.seen) >= h.grace {
+			h.outage.told = true
+			h.tell(ctx, e)
+		}
+		return
+	}
 }
 
 func (h *hook) read() (m hookMark, known bool, err error) {
@@ -121,7 +167,7 @@ func (h *hook) tell(ctx context.Context, e admin.Event) {
 	if err == nil {
 		err = h.call(ctx, e, text)
 	}
-	for try := 1; err != nil && try < hookTries && ctx.Err() == nil; try++ {
+	for try := 1; err != nil && try < hookTries && clock.Sleep(ctx, h.again); try++ {
 		err = h.call(ctx, e, text)
 	}
 	if err == nil {

@@ -10,7 +10,9 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"sync"
 	"testing"
+	"time"
 
 	"dfs/cluster/admin"
 )
@@ -49,6 +51,63 @@ func TestHookGetsEachEventOnce(t *testing.T) {
 		admin.Event{Number: 6, Text: "six"})
 	look("five", "six")
 	look("five", "six")
+	all = append(all, admin.Event{Number: 8, Text: "own"}, admin.Event{Number: 7, Text: "another peer's"})
+	look("five", "six", "another peer's", "own")
+}
+
+// listening returns a hook that notes the kinds of its events.
+func listening(t *testing.T, events *[]admin.Event) (h *hook, kinds func() []string) {
+	var mu sync.Mutex
+	var got []string
+	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		var e admin.Event
+		if err := json.NewDecoder(r.Body).Decode(&e); err != nil {
+			t.Error(err)
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		got = append(got, e.Kind)
+	}))
+	t.Cleanup(server.Close)
+	h = &hook{target: server.URL, data: t.TempDir(), log: slog.New(slog.DiscardHandler), grace: 10 * time.Minute,
+		events: func(context.Context, uint64) (admin.Events, error) { return admin.Events{Events: *events}, nil }}
+	return h, func() []string {
+		mu.Lock()
+		defer mu.Unlock()
+		return slices.Clone(got)
+	}
+}
+
+func TestAClosedLaptopDoesNotCallTheHook(t *testing.T) {
+	var all []admin.Event
+	h, kinds := listening(t, &all)
+	for i, kind := range []string{"before the hook was set", "peer stopped", "peer silent", "peer back", "cut off",
+		"majority away", "connected", "peer silent", "peer away", "repair done", "peer returned"} {
+		all = append(all, admin.Event{Number: uint64(i + 1), Kind: kind})
+		if err := h.look(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if want := []string{"peer away", "repair done", "peer returned"}; !slices.Equal(kinds(), want) {
+		t.Errorf("called for %q, want %q", kinds(), want)
+	}
+}
+
+func TestALostMajorityCallsTheHookAfterTheGraceTime(t *testing.T) {
+	began := time.Unix(100, 0)
+	lost := []admin.Event{{Number: 1, Kind: "disk"}, {Kind: majorityAway, Time: began}, {Kind: "cut off"}}
+	over := []admin.Event{{Number: 2, Kind: majorityAway, Time: began.Add(time.Hour)}}
+	h, kinds := listening(t, nil)
+	for i, step := range []struct {
+		events []admin.Event
+		after  time.Duration
+		calls  int
+	}{{lost, 0, 0}, {lost, h.grace - 1, 0}, {lost, h.grace, 1}, {lost, 2 * h.grace, 1}, {over, time.Hour, 1},
+		{over, 2 * time.Hour, 1}} {
+		if h.lookAtOutage(t.Context(), step.events, began.Add(step.after)); len(kinds()) != step.calls {
+			t.Errorf("step %d: called for %q", i, kinds())
+		}
+	}
 }
 
 func TestTheHookIsACommand(t *testing.T) {

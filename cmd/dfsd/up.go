@@ -341,7 +341,8 @@ func (s *supervisor) run(ctx context.Context) error {
 	parts := 2
 	ended := make(chan struct{}, 3)
 	go func() {
-		h := hook{target: s.cfg.OnEvent, data: s.cfg.Data, log: s.log, events: admin.NewClient(s.cfg.Data).Events}
+		h := hook{target: s.cfg.OnEvent, data: s.cfg.Data, log: s.log, events: admin.NewClient(s.cfg.Data).Events,
+			grace: s.cfg.RepairAfter, again: hookAgain}
 		h.run(ctx)
 		ended <- struct{}{}
 	}()

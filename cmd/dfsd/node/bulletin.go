@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"log/slog"
+	"strings"
 	"sync"
 	"time"
 
@@ -15,7 +16,8 @@ import (
 
 const (
 	bulletinMax  = 64          // events waiting to be logged; further ones stay on this peer
-	bulletinRest = time.Minute // minimal time between two shared events of one kind, because rot causes thousands
+	bulletinRest = time.Minute // period for which the shared events of each kind are counted
+	bulletinMost = 32          // shared events of a kind in that period: a rack of peers may die at once
 )
 
 // bulletin shares this peer's events with all others through the log, and receives theirs. Events in the log survive
@@ -31,22 +33,34 @@ type bulletin struct {
 	queue chan admin.Event
 
 	mu   sync.Mutex
-	last map[string]time.Time // last shared event of each kind
+	last map[string]period // by kind
+}
+
+// period counts the shared events of one kind.
+type period struct {
+	began  time.Time
+	shared int
 }
 
 func newBulletin() *bulletin {
-	return &bulletin{queue: make(chan admin.Event, bulletinMax), last: map[string]time.Time{}}
+	return &bulletin{queue: make(chan admin.Event, bulletinMax), last: map[string]period{}}
 }
 
-// offer shares an event, unless another one of its kind was shared lately. It never blocks.
+// offer shares an event, unless too many of its kind were shared lately. It never blocks.
 func (b *bulletin) offer(e admin.Event) {
-	b.mu.Lock()
-	fresh := e.Time.Sub(b.last[e.Kind]) >= bulletinRest
-	if fresh {
-		b.last[e.Kind] = e.Time
+	most := bulletinMost
+	if strings.HasPrefix(e.Kind, "replica ") { // rot causes thousands, and one is enough to alarm people
+		most = 1
 	}
+	b.mu.Lock()
+	p := b.last[e.Kind]
+	if e.Time.Sub(p.began).Abs() >= bulletinRest {
+		p = period{began: e.Time}
+	}
+	p.shared++
+	b.last[e.Kind] = p
 	b.mu.Unlock()
-	if !fresh {
+	if p.shared > most {
 		return
 	}
 	select {
@@ -58,7 +72,7 @@ func (b *bulletin) offer(e admin.Event) {
 func (b *bulletin) run(ctx context.Context) error {
 	tick := clock.NewTicker(choreEvery)
 	defer tick.Stop()
-	seen := uint64(0)
+	seen, began := uint64(0), time.Now()
 	var waiting []admin.Event
 	for {
 		select {
@@ -69,7 +83,7 @@ func (b *bulletin) run(ctx context.Context) error {
 				waiting = append(waiting, e)
 			}
 		case <-tick.C:
-			seen = b.hear(seen)
+			seen = b.hear(seen, began)
 		}
 		for len(waiting) > 0 && b.levels.Level() >= level.Absences && b.tell(ctx, waiting[0]) {
 			waiting = waiting[1:]
@@ -85,8 +99,9 @@ func (b *bulletin) tell(ctx context.Context, e admin.Event) bool {
 	return err == nil
 }
 
-// hear adds the logged events after number after, and returns the number of the last one.
-func (b *bulletin) hear(after uint64) uint64 {
+// hear adds the logged events after number after, and returns the number of the last one. It writes those that
+// other peers had since began to this peer's log output.
+func (b *bulletin) hear(after uint64, began time.Time) uint64 {
 	var all []state.Notice
 	err := b.store.facts(func(v state.View) (err error) {
 		all, err = v.Notices(after)
@@ -102,6 +117,9 @@ func (b *bulletin) hear(after uint64) uint64 {
 		who := e.Peer.Short()
 		if m, ok := b.roster.member(e.Peer); ok {
 			who = m.Name
+		}
+		if e.Peer != b.self && e.Time >= began.UnixNano() {
+			b.log.Info("event", "peer", who, "kind", e.Kind, "text", e.Text)
 		}
 		b.events.heard(admin.Event{Time: time.Unix(0, e.Time).UTC(), Kind: e.Kind, Text: e.Text, Number: e.Seq,
 			Peer: who})

@@ -51,9 +51,14 @@ func TestAFloodOfEventsIsOneForAll(t *testing.T) {
 	for range 500 {
 		a.events.add("replica rotten", "1 blocks")
 	}
+	a.events.add("peer away", "b")
+	a.events.add("peer away", "c")
 	a.events.add("last", "")
 	a.until("the last one is told", func() bool { return a.told("last", "") == 1 })
 	if n := a.told("replica rotten", ""); n != 1 {
 		t.Errorf("%d are told", n)
+	}
+	if n := a.told("peer away", ""); n != 2 {
+		t.Errorf("%d of two deaths at once are told", n)
 	}
 }

@@ -80,6 +80,7 @@ type leadership struct {
 	unledSince map[cluster.PeerID]time.Time // members that only others hear, and since when
 	handed     time.Time                    // when this peer last handed over leadership
 	settling   time.Time                    // before that, commits are not settled again
+	recopying  recopying
 
 	mu        sync.Mutex
 	words     map[cluster.PeerID]repair.Word // reports of the peers in this term
@@ -94,7 +95,7 @@ type leadership struct {
 func (l *leadership) run(ctx context.Context) error {
 	tick := clock.NewTicker(choreEvery)
 	defer tick.Stop()
-	raised := make(chan struct{}, 1)
+	raised := make(chan int, 1)
 	var next time.Time
 	var pause time.Duration
 	looked := time.Now()
@@ -105,7 +106,8 @@ func (l *leadership) run(ctx context.Context) error {
 				<-raised
 			}
 			return nil
-		case <-raised:
+		case n := <-raised:
+			l.recopying.copied += n
 			l.raising.Store(false)
 			next = time.Now().Add(pause)
 		case <-l.lapsed: // others wait for the delegations of such a mount
@@ -117,6 +119,7 @@ func (l *leadership) run(ctx context.Context) error {
 				l.hearAnew() // this process was stopped and heard no session
 			}
 			looked = time.Now()
+			l.tellOfRepair()
 			if !l.leading.Load() {
 				l.unledSince = nil // the next term starts counting again
 				l.levels.since = time.Time{}
@@ -133,7 +136,7 @@ func (l *leadership) run(ctx context.Context) error {
 					if pause = raiseAgain; n == 0 { // the walk over all extents found nothing to do
 						pause = min(max(9*time.Since(began), raiseAgain), raiseSeldom)
 					}
-					raised <- struct{}{}
+					raised <- n
 				}()
 			}
 		}
@@ -235,15 +238,16 @@ func (l *leadership) raise(ctx context.Context) (raised int) {
 			"took", time.Since(began).Round(time.Millisecond),
 			"err", err)
 	}
-	if raised > 0 && left == 0 && err == nil && l.someDead() {
-		l.events.add("repair done", fmt.Sprintf("%d extents were copied: all have their copies again", raised))
-	}
 	return raised
 }
 
-// someDead reports whether copies are being made because a member has been away for long.
-func (l *leadership) someDead() bool {
-	return slices.ContainsFunc(l.roster.view().Peers, func(p cluster.Peer) bool { return p.State == cluster.Dead })
+// tellOfRepair records an event when a repair by this peer has ended.
+func (l *leadership) tellOfRepair() {
+	complete := func() bool { return !l.raising.Load() && l.store.usage().BelowExtents == 0 }
+	if n := l.recopying.look(l.roster.view().Peers, complete); n > 0 {
+		l.log.Info("the repair is done", "extents", n)
+		l.events.add("repair done", fmt.Sprintf("%d extents were copied: all have their copies again", n))
+	}
 }
 
 func sessionIDs(all []state.Session) []uint64 {

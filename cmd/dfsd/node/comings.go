@@ -16,6 +16,7 @@ type comings struct {
 type coming struct {
 	name string
 	away bool
+	dead bool // this absence has outlasted the grace time
 }
 
 // told is an event for people.
@@ -26,9 +27,11 @@ type told struct{ kind, text string }
 func (c *comings) look(members []cluster.Peer, away map[cluster.PeerID]state.Absence) (news []told) {
 	now := map[cluster.PeerID]coming{}
 	for _, p := range members {
-		is := coming{p.Name, away[p.ID].Since != 0}
+		was, known := c.seen[p.ID]
+		is := coming{name: p.Name, away: away[p.ID].Since != 0}
+		is.dead = is.away && (was.dead || p.State == cluster.Dead)
 		now[p.ID] = is
-		switch was, known := c.seen[p.ID]; {
+		switch {
 		case c.seen == nil || known && was.away == is.away:
 		case !known:
 			news = append(news, told{"peer joined", p.Name + " is a member now"})
@@ -36,6 +39,8 @@ func (c *comings) look(members []cluster.Peer, away map[cluster.PeerID]state.Abs
 			news = append(news, told{"peer stopped", p.Name + " was stopped or suspended"})
 		case is.away:
 			news = append(news, told{"peer silent", p.Name + " does not answer"})
+		case was.dead:
+			news = append(news, told{"peer returned", p.Name + " is back after a long absence: its copies count again"})
 		case was.away:
 			news = append(news, told{"peer back", p.Name + " answers again"})
 		}

@@ -19,6 +19,8 @@ func TestPeopleAreToldWhoComesAndGoes(t *testing.T) {
 		}
 		return all
 	}
+	dead := peer("c")
+	dead.State = cluster.Dead
 	var c comings
 	for _, step := range []struct {
 		members []cluster.Peer
@@ -33,6 +35,10 @@ func TestPeopleAreToldWhoComesAndGoes(t *testing.T) {
 		{[]cluster.Peer{peer("a"), peer("b"), peer("c")}, away(false, "b"), nil},
 		{[]cluster.Peer{peer("a"), peer("c")}, away(true, "c"),
 			[]told{{"peer removed", "b is no member any more"}, {"peer stopped", "c was stopped or suspended"}}},
+		{[]cluster.Peer{peer("a"), dead}, away(true, "c"), nil},
+		{[]cluster.Peer{peer("a"), peer("c")}, away(true, "c"), nil},
+		{[]cluster.Peer{peer("a"), peer("c")}, nil,
+			[]told{{"peer returned", "c is back after a long absence: its copies count again"}}},
 	} {
 		if got := c.look(step.members, step.away); !slices.Equal(got, step.want) {
 			t.Errorf("%v, want %v", got, step.want)

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"runtime"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -48,6 +49,7 @@ type presence struct {
 	started *atomic.Bool // see Node
 
 	troubled string // used only by run: the last reported problem
+	full     bool   // used only by run: the last report said that no more data fits
 }
 
 // run renews this peer's session and reports its condition to the others. It must never wait for the block store,
@@ -161,6 +163,9 @@ func (p *presence) say() {
 		Level:    level.Newest,
 		Secrecy:  p.secrecy(),
 	}
+	if trouble == "" {
+		p.tellFull(report.Capacity - report.Reserve - report.Stored)
+	}
 	report.SetAddrs(p.location.addrs())
 	p.gossip.SetReport(report)
 	p.heard()
@@ -188,15 +193,29 @@ func (p *presence) misses() uint64 {
 // tellTrouble logs a problem of this peer when it begins and when it ends.
 func (p *presence) tellTrouble(now string) {
 	was := p.troubled
-	p.troubled = now
+	p.troubled, _, _ = strings.Cut(now, ":") // the details change all the time
 	switch kind := "disk"; {
-	case (was == "") == (now == ""):
+	case was == p.troubled:
 	case now == "":
 		p.log.Info("the problem of this peer is solved")
 		p.events.add(kind, "the problem of this peer is solved")
 	default:
 		p.log.Error("this peer has a problem", "what", now)
 		p.events.add(kind, now)
+	}
+}
+
+// tellFull reports when this peer's room for data runs out, and when it has room again.
+func (p *presence) tellFull(room int64) {
+	was := p.full
+	switch p.full = isFull(was, room, p.volume.offer); {
+	case p.full == was:
+	case p.full:
+		p.log.Warn("this peer is full and takes no more data")
+		p.events.add("disk", "it is full and takes no more data")
+	default:
+		p.log.Info("this peer has room again")
+		p.events.add("disk", "it has room again")
 	}
 }
 

@@ -1,0 +1,50 @@
+package node
+
+import (
+	"dfs/blockstore"
+	"dfs/cluster"
+)
+
+// recopying notices the end of a repair that was needed because a member died, is drained or was removed. Copies that
+// a short absence has left missing are not worth an event. Every peer keeps track, because any may lead at the end.
+type recopying struct {
+	counted map[cluster.PeerID]bool // members at the last look, and whether their replicas counted
+	running bool
+	copied  int // extents that this peer has raised since no copy was missing
+}
+
+// look takes the members, and a function that reports whether all copies exist. At the end of a repair it returns how
+// many extents this peer has copied for it, otherwise 0.
+func (r *recopying) look(members []cluster.Peer, complete func() bool) (copied int) {
+	now := make(map[cluster.PeerID]bool, len(members))
+	for i := range members {
+		p := &members[i]
+		_, known := r.counted[p.ID]
+		now[p.ID] = p.Counts()
+		r.running = r.running || !known && !p.Counts()
+	}
+	for id, counted := range r.counted {
+		r.running = r.running || counted && !now[id]
+	}
+	r.counted = now
+	if !r.running && r.copied == 0 || !complete() {
+		return 0
+	}
+	if r.running {
+		copied = r.copied
+	}
+	r.running, r.copied = false, 0
+	return copied
+}
+
+// fullBelow is the room below which a peer counts as full: the largest extent does not fit any more.
+const fullBelow = blockstore.MaxBlocks * blockstore.Size
+
+// isFull reports whether a peer that offers so many bytes counts as full with this much room. One that was full needs a
+// twentieth of its offer, so that a peer at the limit causes one event and not many.
+func isFull(was bool, room, offer int64) bool {
+	if was {
+		return room < fullBelow+offer/20
+	}
+	return room < fullBelow
+}

@@ -1,0 +1,52 @@
+package node
+
+import (
+	"path/filepath"
+	"testing"
+
+	"dfs/cluster"
+	"dfs/fs/meta"
+)
+
+func TestWhichRepairsEndWithAnEvent(t *testing.T) {
+	members := func(states ...cluster.State) (all []cluster.Peer) {
+		for i, s := range states {
+			all = append(all, cluster.Peer{Member: cluster.Member{ID: cluster.PeerID{byte(i)}, State: s}})
+		}
+		return all
+	}
+	const alive, dead, drained = cluster.Alive, cluster.Dead, cluster.Draining
+	var r recopying
+	for _, step := range []struct {
+		what     string
+		members  []cluster.Peer
+		copied   int
+		complete bool
+		want     int
+	}{
+		{"a repair runs at the start", members(alive, alive, alive, dead), 0, false, 0},
+		{"its first walk", members(alive, alive, alive, dead), 3, false, 0},
+		{"its last walk", members(alive, alive, alive, dead), 2, true, 5},
+		{"a write lacked a copy", members(alive, alive, alive, dead), 1, true, 0},
+		{"the dead member is removed", members(alive, alive, alive), 0, true, 0},
+		{"a member is drained", members(alive, alive, drained), 4, true, 4},
+		{"it is undrained", members(alive, alive, alive), 0, true, 0},
+		{"it is removed", members(alive, alive), 0, false, 0},
+		{"its data is copied", members(alive, alive), 7, true, 7},
+	} {
+		r.copied += step.copied
+		if got := r.look(step.members, func() bool { return step.complete }); got != step.want {
+			t.Errorf("%s: %d, want %d", step.what, got, step.want)
+		}
+	}
+}
+
+func TestAPeerThatFillsCausesAnEvent(t *testing.T) {
+	t.Parallel()
+	a := up(t, filepath.Join(t.TempDir(), "a"), func(c *Config) { c.Capacity = 8 << 20 })
+	a.write("f", content(10<<10))
+	a.until("it says that it is full", func() bool { return a.told("disk", "is full") == 1 })
+	_, err := a.store.Apply(t.Context(), meta.Unlink{Dir: meta.Root, Name: "f"})
+	must(t, err)
+	a.until("it says that it has room", func() bool { return a.told("disk", "has room again") == 1 })
+}
