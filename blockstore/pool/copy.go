@@ -2,6 +2,7 @@ package pool
 
 import (
 	"context"
+	"errors"
 
 	"dfs/blockstore"
 	"dfs/cluster"
@@ -9,29 +10,96 @@ import (
 	"dfs/cluster/placement"
 )
 
+// pullFrom is the size from which the receiver of a copy reads it by itself. That costs it a sync, so smaller extents
+// pass through the caller, which syncs many at once.
+const pullFrom = 256 << 10
+
+// Order describes an extent that is to be copied.
+type Order struct {
+	Span blockstore.Span // the whole extent
+	Note blockstore.Note
+	From placement.Location
+}
+
+func (o Order) check() error {
+	s := o.Span
+	if s.First != 0 || s.Count == 0 || s.Count > blockstore.MaxBlocks || o.From.Sealed() && s.Count != o.From.Blocks {
+		return fault.New("pool copy", fault.Invalid, "not a whole extent: %+v", s)
+	}
+	return nil
+}
+
 // Copy copies the whole extent that s spans from one of from's replicas to peer to. On return it is in to's store, but
-// not synced yet. Copy needs no key. An existing replica there is no error; delete a rotten one first. The kinds of
-// errors are those of Read, then those of Store.Put.
+// perhaps not synced yet. Copy needs no key. An existing replica there is no error; delete a rotten one first. The
+// kinds of errors are those of Read, then those of Store.Put.
+//
+// The receiver reads a large extent by itself, so that the caller's link does not limit a repair. If it cannot, because
+// it runs an older version or does not reach the holders, the bytes pass through the caller.
 func (p *Pool) Copy(
 	ctx context.Context, s blockstore.Span, note blockstore.Note, from placement.Location, to cluster.PeerID,
 ) error {
-	if s.First != 0 || s.Count == 0 || s.Count > blockstore.MaxBlocks || from.Sealed() && s.Count != from.Blocks {
-		return fault.New("pool copy", fault.Invalid, "not a whole extent: %+v", s)
+	o := Order{s, note, from}
+	if err := o.check(); err != nil {
+		return err
 	}
+	if p.o.Ask != nil && to != p.o.Self && s.Bytes() >= pullFrom {
+		err := p.ask(ctx, to, o)
+		if err == nil || ctx.Err() != nil || errors.Is(err, fault.NoSpace) || errors.Is(err, fault.Exist) {
+			return fault.Wrap("pool copy", err)
+		}
+		p.o.Log.Debug("a peer did not read its copy by itself", "peer", to.Short(), "err", err)
+	}
+	return p.copy(ctx, o, to, false)
+}
+
+// Pull copies an extent into this peer's own store, and syncs it. The peer that asked has not seen the put, so it could
+// not tell whether this store restarts before a later sync.
+func (p *Pool) Pull(ctx context.Context, o Order) error {
+	if err := o.check(); err != nil {
+		return err
+	}
+	return p.copy(ctx, o, p.o.Self, true)
+}
+
+// ask makes a peer pull an extent. The bytes count as in flight to it, but the time says nothing about its store.
+func (p *Pool) ask(ctx context.Context, to cluster.PeerID, o Order) (err error) {
+	bytes := o.Span.Bytes()
+	p.mu.Lock()
+	g := p.gaugeLocked(to)
+	g.sending += bytes
+	queue := g.sending
+	p.mu.Unlock()
+	defer func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		if g.sending -= bytes; err == nil {
+			g.sent[0] += bytes
+		}
+	}()
+	reads := queue * int64(max(1, o.From.Data))
+	ctx, cancel := context.WithTimeout(ctx, p.o.SyncTimeout+transferTime(thinRate, reads))
+	defer cancel()
+	ctx, letGo := p.unlessSilent(ctx, to)
+	defer letGo()
+	return p.o.Ask(ctx, to, o)
+}
+
+func (p *Pool) copy(ctx context.Context, o Order, to cluster.PeerID, hard bool) error {
 	store := p.o.Store(to)
 	if store == nil {
 		return unknown(to)
 	}
+	s, sealed := o.Span, o.From.Sealed()
 	release, err := p.within(ctx, int(s.Bytes()))
 	if err != nil {
 		return err
 	}
 	defer release()
-	data := make([]byte, blockstore.BytesOf(s.Count, from.Sealed()))
-	if err := p.ReadStored(ctx, s, from, data); err != nil {
+	data := make([]byte, blockstore.BytesOf(s.Count, sealed))
+	if err := p.ReadStored(ctx, s, o.From, data); err != nil {
 		return fault.Wrap("pool copy", err)
 	}
-	b := blockstore.Extent{ID: s.Extent, Data: data, Sums: blockstore.SumsOf(data, s.Count, from.Sealed()), Note: note,
-		Key: from.Key}
-	return fault.Wrap("pool copy", p.putExtents(ctx, to, store, s.Bytes(), []blockstore.Extent{b}, false, false))
+	b := blockstore.Extent{ID: s.Extent, Data: data, Sums: blockstore.SumsOf(data, s.Count, sealed), Note: o.Note,
+		Key: o.From.Key}
+	return fault.Wrap("pool copy", p.putExtents(ctx, to, store, s.Bytes(), []blockstore.Extent{b}, hard, false))
 }

@@ -58,6 +58,9 @@ type Options struct {
 	// the pool keeps the replica, because repair may be making it at this moment. nil: no extent is named.
 	Named func(ctx context.Context, strays []Stray) ([]bool, error)
 
+	// Ask makes another peer carry out Pull. nil: all copies pass through this peer.
+	Ask func(ctx context.Context, to cluster.PeerID, o Order) error
+
 	Keys Keys // nil: extents are not encrypted
 
 	// PutTimeout is the limit for one put, plus the time for its peer's queue at 16 MiB/s. Where no other peer is left

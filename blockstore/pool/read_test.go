@@ -185,6 +185,42 @@ func TestCopy(t *testing.T) {
 	}
 }
 
+// The receiver reads a large copy by itself and syncs it. If it cannot, the bytes pass through the caller.
+func TestTheReceiverPullsALargeCopy(t *testing.T) {
+	for _, answer := range []error{nil, fault.Unsupported, fault.Unreachable, fault.NoSpace} {
+		r := newRig(3, 1)
+		data := blocks(pullFrom/blockstore.Size, 1)
+		s := blockstore.Span{Extent: blockstore.ID{1}, Count: pullFrom / blockstore.Size}
+		r.stores[1].extents[s.Extent] = data
+		o := r.o
+		o.Self = r.ids[2]
+		receiver := New(o)
+		r.o.Ask = func(ctx context.Context, _ cluster.PeerID, o Order) error {
+			if answer != nil {
+				return answer
+			}
+			return receiver.Pull(ctx, o)
+		}
+		err := r.Copy(t.Context(), s, blockstore.Note{}, placement.Location{Data: 1, Peers: r.ids[1:2]}, r.ids[2])
+		readHere, copied := r.Stats(r.ids[1]).Get > 0, bytes.Equal(r.stores[2].extents[s.Extent], data)
+		switch answer {
+		case nil:
+			if err != nil || readHere || !copied || r.stores[2].count("sync") == 0 ||
+				r.Stats(r.ids[2]).InFlight != pullFrom {
+				t.Errorf("%v; read by the caller: %v; copied: %v; %+v", err, readHere, copied, r.Stats(r.ids[2]))
+			}
+		case fault.NoSpace:
+			if !errors.Is(err, fault.NoSpace) || readHere {
+				t.Errorf("a full receiver: %v; read by the caller: %v", err, readHere)
+			}
+		default:
+			if err != nil || !copied {
+				t.Errorf("after %v: %v; copied: %v", answer, err, copied)
+			}
+		}
+	}
+}
+
 // TestSyncIsShared: callers that arrive during a sync share the next one. A sync that began before a call never
 // serves it.
 func TestSyncIsShared(t *testing.T) {

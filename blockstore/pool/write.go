@@ -41,7 +41,7 @@ type draft struct {
 // may take an extent, and fault.Unreachable when the chosen peers did not answer. Data for a stripe is written as
 // replicas first. The caller owns data and must not change it before Write has returned.
 func (p *Pool) Write(ctx context.Context, data []byte, note blockstore.Note, w placement.Layout) ([]Piece, error) {
-	return only(p.write(ctx, [][]byte{data}, []blockstore.Note{note}, w, false))
+	return only(p.write(ctx, [][]byte{data}, []blockstore.Note{note}, w, manner{}))
 }
 
 // WriteAll is Write of several data, each as extents of its own with its own note. Each peer gets one request for all
@@ -49,14 +49,24 @@ func (p *Pool) Write(ctx context.Context, data []byte, note blockstore.Note, w p
 func (p *Pool) WriteAll(
 	ctx context.Context, data [][]byte, notes []blockstore.Note, w placement.Layout,
 ) ([][]Piece, error) {
-	return p.write(ctx, data, notes, w, false)
+	return p.write(ctx, data, notes, w, manner{})
 }
 
 // WriteHard is Write, but the peers also sync the extents, in the same requests. It allows Options.SyncTimeout more
 // for each request; the link notices a dead peer earlier.
 func (p *Pool) WriteHard(ctx context.Context, data []byte, note blockstore.Note, w placement.Layout) ([]Piece, error) {
-	return only(p.write(ctx, [][]byte{data}, []blockstore.Note{note}, w, true))
+	return only(p.write(ctx, [][]byte{data}, []blockstore.Note{note}, w, manner{hard: true}))
 }
+
+// WriteSparing is Write, but it leaves each peer the share that placement.KeepFree keeps.
+func (p *Pool) WriteSparing(
+	ctx context.Context, data []byte, note blockstore.Note, w placement.Layout,
+) ([]Piece, error) {
+	return only(p.write(ctx, [][]byte{data}, []blockstore.Note{note}, w, manner{sparing: true}))
+}
+
+// manner distinguishes Write, WriteHard and WriteSparing.
+type manner struct{ hard, sparing bool }
 
 // only returns the pieces of the only data.
 func only(pieces [][]Piece, err error) ([]Piece, error) {
@@ -67,7 +77,7 @@ func only(pieces [][]Piece, err error) ([]Piece, error) {
 }
 
 func (p *Pool) write(
-	ctx context.Context, data [][]byte, notes []blockstore.Note, w placement.Layout, hard bool,
+	ctx context.Context, data [][]byte, notes []blockstore.Note, w placement.Layout, m manner,
 ) ([][]Piece, error) {
 	bytes := 0
 	for _, d := range data {
@@ -92,7 +102,7 @@ func (p *Pool) write(
 			return nil, err
 		}
 	}
-	want, err := p.place(ctx, drafts, w, hard)
+	want, err := p.place(ctx, drafts, w, m)
 	pieces := make([][]Piece, len(data))
 	i, off := 0, int64(0)
 	for _, d := range drafts {
@@ -146,10 +156,13 @@ func (p *Pool) newID() (blockstore.ID, error) {
 }
 
 // place puts every draft on as many peers as w requests if possible. It fails if a draft is on none.
-func (p *Pool) place(ctx context.Context, drafts []*draft, w placement.Layout, hard bool) (want int, err error) {
+func (p *Pool) place(ctx context.Context, drafts []*draft, w placement.Layout, m manner) (want int, err error) {
 	var causes []error
 	for try := range p.o.Tries {
 		v := p.View()
+		if m.sparing {
+			v = placement.KeepFree(v)
+		}
 		var missing bool
 		if want, missing, err = p.pick(v, drafts, w); err != nil {
 			causes = append(causes, err)
@@ -160,7 +173,7 @@ func (p *Pool) place(ctx context.Context, drafts []*draft, w placement.Layout, h
 		if try == p.o.Tries-1 {
 			v.Peers = nil // in the last round wait even for silent peers
 		}
-		failed := p.putAll(ctx, v, drafts, hard)
+		failed := p.putAll(ctx, v, drafts, m.hard)
 		causes = append(causes, failed...)
 		if len(failed) == 0 || ctx.Err() != nil {
 			break

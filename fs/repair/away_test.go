@@ -2,6 +2,7 @@ package repair_test
 
 import (
 	"slices"
+	"sync"
 	"testing"
 
 	"dfs/blockstore"
@@ -107,6 +108,36 @@ func TestTheMostEndangeredIsCopiedFirst(t *testing.T) {
 	}
 	if !slices.Equal(order.inos, []meta.Ino{risky, risky, safe}) && !slices.Equal(order.inos, []meta.Ino{risky, safe}) {
 		t.Errorf("copied in the order %v, and %d had one copy", order.inos, risky)
+	}
+}
+
+// A second member dies during a repair. The extent that has one copy left does not wait for the rest of the walk.
+func TestASecondDeathChangesTheOrder(t *testing.T) {
+	r := newRig(t, 6)
+	only := func(peers ...int) {
+		r.setAway(true, r.ids...)
+		for _, i := range peers {
+			r.setAway(false, r.ids[i])
+		}
+	}
+	three := placement.Layout{Copies: 3, UnitBlocks: 1}
+	only(0, 1, 3)
+	many := r.file("many", three)
+	r.mustWrite(many, 0, blocks(1100, 1)) // more than a batch
+	only(0, 1, 2)
+	risky := r.file("risky", three)
+	r.mustWrite(risky, 0, blocks(1, 2))
+	only(0, 2, 3, 4, 5)
+	r.declare(r.ids[1], cluster.Dead)
+	r.before = func() func(meta.Op) {
+		var once sync.Once
+		return func(meta.Op) { once.Do(func() { r.declare(r.ids[2], cluster.Dead) }) }
+	}()
+	order := &order{}
+	r.machine.Subscribe(order)
+	r.raise()
+	if at := slices.Index(order.inos, risky); at != 1024 {
+		t.Errorf("it was copied as number %d of %d, not after the first batch", at, len(order.inos))
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"dfs/blockstore"
 	"dfs/cluster"
 	"dfs/cluster/placement"
+	"dfs/fs/extent"
 	"dfs/fs/meta"
 )
 
@@ -32,7 +33,8 @@ type Mended interface {
 //
 // An extent never changes, so a healed replica equals the old one. No op is needed, and no other replica is touched.
 // Whatever fails, no good block is given up. There is one exception. If this store accepts no more bytes, and another
-// replica was read completely, an op removes this replica from the map, and the leader has it made elsewhere.
+// replica was read completely, an op removes this replica from the map, and the leader has it made elsewhere. A
+// shard is rebuilt on another peer instead.
 type Healer struct {
 	Self  cluster.PeerID
 	Store Mended
@@ -42,6 +44,8 @@ type Healer struct {
 	// Read reads blocks from other replicas as the stores have them, see pool.ReadStored.
 	Read    func(ctx context.Context, s blockstore.Span, l placement.Location, p []byte) error
 	Propose func(context.Context, meta.Op) (meta.Result, error)
+	// MoveShard rebuilds a shard on another peer, see Keeper.MoveShard.
+	MoveShard func(context.Context, extent.Extent) error
 
 	Log   *slog.Logger                         // nil discards
 	Now   func() time.Time                     // nil: time.Now

@@ -306,10 +306,14 @@ func (h *Healer) recheck(ctx context.Context, s *suspect, set runs.Set) error {
 }
 
 // retire removes this peer from the locations of the pieces, including those of other files. Before that it reads every
-// block from another peer.
+// block from another peer. A shard moves to another peer.
 func (h *Healer) retire(ctx context.Context, v *meta.Image, s *suspect, pieces []meta.Kept) (outcome, error) {
 	if pieces[0].Extent.Location.Striped() {
-		return again, fault.New("heal", fault.NoSpace, "this store cannot heal its shard; readers rebuild it")
+		if err := h.MoveShard(ctx, pieces[0].Extent); err != nil {
+			return again, err // readers rebuild the shard meanwhile
+		}
+		h.tell(s, Retired, pieces, lacks(pieces, blockstore.Condition{}))
+		return retired, nil
 	}
 	all, err := h.allPieces(v, s.id, pieces)
 	if err != nil {

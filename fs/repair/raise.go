@@ -23,49 +23,75 @@ const (
 	parallel   = 4         // most concurrent pieces of work that may take 4 MiB each
 	copies     = 64        // most concurrent copies
 	copyBytes  = 16 << 20  // most bytes of those copies
+
+	// Receivers read their copies by themselves, so a larger cluster repairs more at once: copyBytes for every so many
+	// peers, up to widest times.
+	peersPerCopyBytes = 4
+	widest            = 8
 )
 
 // Raise makes the missing copies of extents if a peer is available. It returns how many extents it has raised, and how
-// many it could not. It walks over all extents twice if some can lose fewer replicas than others: for those first.
+// many it could not. It walks over all extents once for each degree of danger, the most endangered first. If another
+// failure leaves extents in more danger meanwhile, it begins again.
 func (k *Keeper) Raise(ctx context.Context) (raised, left int, err error) {
-	v, err := k.o.View()
-	if err != nil {
-		return 0, 0, err
-	}
-	spares, err := v.Spares()
-	v.Close()
-	if err != nil {
-		return 0, 0, err
-	}
-	if len(spares) > 1 {
-		if raised, _, err = k.raiseTo(ctx, spares[0]); err != nil {
+	for again := true; again && err == nil; {
+		var spares []int
+		if spares, err = k.spares(); err != nil {
 			return raised, 0, err
 		}
+		r := raising{Keeper: k, known: spares}
+		for i := 0; i < len(spares)-1 && !r.worse && err == nil; i++ {
+			_, err = r.walk(ctx, spares[i])
+		}
+		if !r.worse && err == nil {
+			left, err = r.walk(ctx, math.MaxInt)
+		}
+		raised, again = raised+r.raised, r.worse
 	}
-	rest, left, err := k.raiseTo(ctx, math.MaxInt)
-	return raised + rest, left, err
+	return raised, left, err
 }
 
-// raiseTo is one walk, for extents that can lose at most so many replicas or shards.
-func (k *Keeper) raiseTo(ctx context.Context, spare int) (raised, left int, err error) {
+// spares returns how many more replicas or shards the extents below their target can lose, the lowest number first.
+func (k *Keeper) spares() ([]int, error) {
+	v, err := k.o.View()
+	if err != nil {
+		return nil, err
+	}
+	defer v.Close()
+	return v.Spares()
+}
+
+// raising is one round of Raise.
+type raising struct {
+	*Keeper
+	known  []int // spares at its beginning
+	raised int
+	worse  bool // some extents are in more danger than any was at its beginning
+}
+
+// walk raises the extents that can lose at most so many replicas or shards. It ends early if it sets r.worse.
+func (r *raising) walk(ctx context.Context, spare int) (left int, err error) {
 	var at meta.Place
 	for done := false; !done; {
 		var below []plan
-		if below, at, done, err = k.look(at, spare); err != nil {
-			return raised, left, err
+		if below, at, done, err = r.look(at, spare); err != nil {
+			return left, err
 		}
 		for len(below) > 0 && ctx.Err() == nil {
 			n := batchOf(below)
-			k.chosen.reset()
-			ok := k.raiseSome(ctx, below[:n])
-			raised, left = raised+ok, left+n-ok
+			ok := r.raiseSome(ctx, below[:n])
+			r.raised, left = r.raised+ok, left+n-ok
 			below = below[n:]
+			now, err := r.spares()
+			if r.worse = len(now) > 0 && len(r.known) > 0 && now[0] < r.known[0]; r.worse || err != nil {
+				return left, err
+			}
 		}
 		if ctx.Err() != nil {
-			return raised, left, ctx.Err()
+			return left, ctx.Err()
 		}
 	}
-	return raised, left, nil
+	return left, nil
 }
 
 // batchOf returns the number of plans in the next batch.
@@ -171,8 +197,10 @@ func (k *Keeper) tidyUp(p *plan) {
 // raiseSome copies a batch of extents, syncs the peers that received copies, and commits the successful ones.
 func (k *Keeper) raiseSome(ctx context.Context, plans []plan) (raised int) {
 	since := k.o.Pool.Moment()
-	size := func(i int) int64 { return plans[i].Extent.Span.Bytes() }
-	eachCopy(len(plans), size, func(i int) { plans[i].err = k.copy(ctx, &plans[i]) })
+	width := int64(min(max(len(k.o.Members().Peers)/peersPerCopyBytes, 1), widest))
+	size := func(i int) int64 { return plans[i].Extent.Span.Bytes() / width }
+	var taken chosen
+	eachCopy(len(plans), size, func(i int) { plans[i].err = k.copy(ctx, &plans[i], &taken) })
 	synced := k.sync(ctx, plans, since)
 	eachCopy(len(plans), func(int) int64 { return 0 }, func(i int) {
 		if p := &plans[i]; p.err == nil {
@@ -231,9 +259,9 @@ func eachCopy(n int, size func(i int) int64, fn func(i int)) {
 }
 
 // copy makes the missing replicas of p on peers that the file's layout selects. One new replica counts as a success.
-func (k *Keeper) copy(ctx context.Context, p *plan) error {
+func (k *Keeper) copy(ctx context.Context, p *plan, taken *chosen) error {
 	if p.Ino == meta.Striped {
-		return k.copyShard(ctx, p)
+		return k.copyShard(ctx, p, taken)
 	}
 	v, err := k.o.View()
 	if err != nil {
@@ -377,6 +405,14 @@ func (k *Keeper) rewrite(ctx context.Context, p *plan, note blockstore.Note, fil
 		if _, _, err := k.o.Pick(file.Layout, have).Pick(k.room(p), 1, e.Span.Count, have); err != nil {
 			return err // there are only the peers that have it
 		}
+	} else {
+		picked, _, err := k.o.Pick(file.Layout, nil).Pick(k.room(p), p.Target, e.Span.Count, nil)
+		if err != nil {
+			return err
+		}
+		if len(picked) <= p.Have {
+			return fault.New("raise", fault.NoSpace, "only %d peers can take a replica", len(picked))
+		}
 	}
 	if err := k.recall(ctx, file); err != nil {
 		return err
@@ -389,7 +425,11 @@ func (k *Keeper) rewrite(ctx context.Context, p *plan, note blockstore.Note, fil
 		return err
 	}
 	note.Session = k.session.Load()
-	pieces, err := k.o.Pool.Write(ctx, data, note, file.Layout)
+	write := k.o.Pool.Write
+	if p.around {
+		write = k.o.Pool.WriteSparing
+	}
+	pieces, err := write(ctx, data, note, file.Layout)
 	if err != nil {
 		return err
 	}

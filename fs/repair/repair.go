@@ -30,6 +30,7 @@ type Pool interface {
 	Read(ctx context.Context, s blockstore.Span, l placement.Location, p []byte) error
 	Verify(ctx context.Context, s blockstore.Span, l placement.Location, at cluster.PeerID) error
 	Write(ctx context.Context, data []byte, note blockstore.Note, w placement.Layout) ([]pool.Piece, error)
+	WriteSparing(ctx context.Context, data []byte, note blockstore.Note, w placement.Layout) ([]pool.Piece, error)
 	WriteStripe(ctx context.Context, data []byte, note blockstore.Note, w placement.Layout) (pool.Stripe, error)
 	SyncEach(ctx context.Context, peers []cluster.PeerID) []error
 	Moment() uint64
@@ -60,7 +61,6 @@ type Options struct {
 type Keeper struct {
 	o       Options
 	session atomic.Uint64
-	chosen  chosen // peers selected for shards that Raise makes again
 	pace    pace   // of Raise
 	moving  pace   // of Balance
 	sealing pace   // of Encrypt

@@ -37,6 +37,7 @@ type rig struct {
 	t       *testing.T
 	machine *state.Machine
 	pool    *pool.Pool
+	keys    pool.Keys
 	ids     []cluster.PeerID
 	members []cluster.Member
 	stores  []*blockmem.Store
@@ -63,7 +64,7 @@ func newRig(t *testing.T, peers int) *rig {
 
 func newRigWith(t *testing.T, peers int, keys pool.Keys) *rig {
 	t.Helper()
-	r := &rig{t: t, seqs: map[uint64]uint64{}, session: 1, away: map[cluster.PeerID]bool{}}
+	r := &rig{t: t, keys: keys, seqs: map[uint64]uint64{}, session: 1, away: map[cluster.PeerID]bool{}}
 	m, err := state.New(mem.New(), state.Options{Parts: map[byte]state.Part{state.TagMeta: meta.Part{}}})
 	if err != nil {
 		t.Fatal(err)

@@ -14,6 +14,7 @@ import (
 	"dfs/cluster/fault"
 	"dfs/cluster/placement"
 	"dfs/cluster/striping"
+	"dfs/fs/extent"
 	"dfs/fs/meta"
 )
 
@@ -365,16 +366,10 @@ func (k *Keeper) forgetStripe(s *meta.Stripe) {
 }
 
 // chosen remembers the peers selected for shards of a stripe, so that two shards that are rebuilt at once go to
-// different peers.
+// different peers. The zero value is empty.
 type chosen struct {
 	mu sync.Mutex
 	by map[blockstore.ID][]cluster.PeerID
-}
-
-func (t *chosen) reset() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.by = map[blockstore.ID][]cluster.PeerID{}
 }
 
 // pick selects a peer for a shard of a stripe with fn, which must avoid the peers selected before.
@@ -383,6 +378,9 @@ func (t *chosen) pick(
 ) (cluster.PeerID, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if t.by == nil {
+		t.by = map[blockstore.ID][]cluster.PeerID{}
+	}
 	id, err := fn(t.by[stripe])
 	if err == nil {
 		t.by[stripe] = append(t.by[stripe], id)
@@ -390,13 +388,32 @@ func (t *chosen) pick(
 	return id, err
 }
 
-// copyShard rebuilds a shard whose peer is gone, on a peer without another shard of the stripe.
-func (k *Keeper) copyShard(ctx context.Context, p *plan) error {
+// MoveShard rebuilds a whole shard on another peer, because its own can neither read nor heal it. It is safe for
+// concurrent use.
+func (k *Keeper) MoveShard(ctx context.Context, shard extent.Extent) error {
+	plans := []plan{{Short: meta.Short{Ino: meta.Striped, Extent: shard}}}
+	v, err := k.o.View()
+	if err != nil {
+		return err
+	}
+	for _, m := range k.o.Members().Peers {
+		err = cmp.Or(err, findDropping(v, m.ID, map[blockstore.ID][]*plan{shard.Span.Extent: {&plans[0]}}))
+	}
+	v.Close()
+	if err != nil {
+		return err
+	}
+	k.raiseSome(ctx, plans)
+	return plans[0].err
+}
+
+// copyShard rebuilds a shard on a peer without another shard of the stripe.
+func (k *Keeper) copyShard(ctx context.Context, p *plan, taken *chosen) error {
 	e := p.Extent
 	members := k.room(p)
 	gone := func(id cluster.PeerID) bool { return members.Find(id) == nil }
 	have := slices.DeleteFunc(slices.Clone(e.Location.Peers), gone)
-	to, err := k.chosen.pick(placement.ShardOf(e.Span.Extent, 0), func(avoid []cluster.PeerID) (cluster.PeerID, error) {
+	to, err := taken.pick(placement.ShardOf(e.Span.Extent, 0), func(avoid []cluster.PeerID) (cluster.PeerID, error) {
 		avoid = slices.Concat(avoid, e.Location.Peers, p.dropping)
 		picked, _, err := k.o.Pick(placement.Layout{}, have).Pick(members, 1, e.Span.Count, avoid)
 		if err != nil {

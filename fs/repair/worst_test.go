@@ -8,7 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"dfs/blockstore"
 	"dfs/blockstore/faulty"
+	"dfs/blockstore/pool"
 	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/cluster/placement"
@@ -167,4 +169,56 @@ func TestATinyRestStaysReplicated(t *testing.T) {
 	if done := r.convert(ino); done.Stripes != 1 {
 		t.Fatalf("%+v", done)
 	}
+}
+
+// A disk fails and accepts no more bytes. Its shard is rebuilt on another peer.
+func TestTheShardOfAFailedDiskMoves(t *testing.T) {
+	r, inos, want := stripes(t, 7)
+	e := r.extents(inos[0])[0]
+	failed := slices.Index(r.ids, e.Holders()[0])
+	r.stores[failed].Lose(e.Span.Extent)
+	w := newWard(r, failed)
+	w.store.kind = fault.ReadOnly
+	w.Suspect(e.Span.Extent, 0)
+	w.rest(0)
+	w.want(repair.Missing, repair.Retired)
+	r.quiet()
+	r.eachTwo(func() { r.sameAll(want) })
+	r.exact(inos...)
+}
+
+// Stripes that become replicas because a member is away leave a tenth of each peer free, like other repairs.
+func TestATenthStaysFreeWhenStripesAreGivenUp(t *testing.T) {
+	r := newRig(t, 6)
+	ino := r.file("f", fourAndTwo)
+	r.mustWrite(ino, 0, blocks(120, 1))
+	r.convert(ino)
+	r.quiet()
+	r.declare(r.ids[5], cluster.Dead)
+	r.setAway(true, r.ids[5])
+	offer := func(blocks int64, peers ...int) {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		for _, i := range peers {
+			r.members[i].Capacity = blocks * blockstore.Size
+		}
+	}
+	r.pool = pool.New(pool.Options{View: r.view, Store: r.store, Keys: r.keys}) // forgets the bytes in flight
+	r.elect()
+	offer(32, 0, 1, 2, 3, 4)
+	if raised, left := r.raise(); raised != 0 || left != 4 {
+		t.Fatalf("30 blocks of 32: raised %d, left %d", raised, left)
+	}
+	offer(1<<20, 2, 3, 4)
+	r.do(meta.SetAttr{Ino: ino, Mask: meta.SetLayout,
+		Layout: placement.Layout{Data: 4, Parity: 2, Policy: placement.LocalFirst}})
+	r.pool = pool.New(pool.Options{Self: r.ids[0], View: r.view, Store: r.store, Keys: r.keys})
+	r.elect()
+	r.quiet()
+	for _, e := range r.extents(ino) {
+		if on := e.Location.Peers; e.Location.Striped() || slices.Contains(on, r.ids[0]) {
+			t.Errorf("%v lies on %v, and %v has too little room", e.Span, on, r.ids[0])
+		}
+	}
+	r.same(ino, blocks(120, 1))
 }

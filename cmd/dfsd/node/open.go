@@ -120,6 +120,7 @@ func (n *Node) serveOthers() {
 	n.net.Serve(kindWord, kindWord, n.epochs.serveWord)
 	n.net.Serve(message.KindNewcomers, message.KindNewcomers, n.introductions.serve)
 	n.net.Serve(kindScrub, kindScrub, only(may.admin, n.upkeep.serveScrub))
+	n.net.Serve(kindPull, kindPull, only(may.admin, n.upkeep.servePull))
 	n.net.Serve(kindSettle, kindSettle, only(may.admin, n.membership.serveSettle))
 	n.net.Serve(kindUsers, kindUsers, n.serveUsers)
 	n.net.Serve(kindLocalDo, kindLocalDo, only(may.changes, n.plane.serveLocal))

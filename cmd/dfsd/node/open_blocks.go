@@ -43,6 +43,7 @@ func (n *Node) openBlocks() (err error) {
 		View:    n.roster.view,
 		Store:   all.of,
 		Named:   n.upkeep.named,
+		Ask:     n.upkeep.askToPull,
 		Silent:  n.net.Silent,
 		Relayed: n.net.Relayed,
 		Answers: func(id cluster.PeerID) bool { return answers(n.net, id) },
@@ -74,6 +75,7 @@ func (n *Node) openKeepers() {
 		Rate:         n.cfg.RepairRate,
 		Log:          n.log,
 	})
+	n.upkeep.healer.MoveShard = n.lead.keeper.MoveShard
 	h := &n.house
 	h.progress = &progress{usage: n.store.belowBytes}
 	n.caretaker.copying = h.progress

@@ -1,0 +1,55 @@
+package node
+
+import (
+	"context"
+
+	"dfs/blockstore/pool"
+	"dfs/cluster"
+	"dfs/cluster/placement"
+	"dfs/net/wire"
+)
+
+const kindPull = wire.KindAdmin + 25
+
+// pull asks a peer to copy an extent from its holders into its own store. Older versions answer fault.Unsupported.
+type pull pool.Order
+
+// pulled is its answer: the copy is on disk.
+type pulled struct{}
+
+func (*pull) Kind() wire.Kind { return kindPull }
+func (m *pull) Append(b []byte) []byte {
+	b = wire.AppendUint(append(b, m.Span.Extent[:]...), uint64(m.Span.Count))
+	b = wire.AppendInt(wire.AppendUint(b, m.Note.Ino), m.Note.Off)
+	b = wire.AppendInt(wire.AppendUint(b, m.Note.Session), m.Note.Time)
+	return m.From.Append(b)
+}
+
+func (m *pull) Decode(b []byte) error {
+	r := wire.NewReader(b)
+	copy(m.Span.Extent[:], r.Fixed(len(m.Span.Extent)))
+	m.Span.Count = r.Uint32()
+	m.Note.Ino, m.Note.Off, m.Note.Session, m.Note.Time = r.Uint(), r.Int(), r.Uint(), r.Int()
+	m.From = placement.ReadLocation(r)
+	return r.Done()
+}
+
+func (*pulled) Kind() wire.Kind        { return kindPull }
+func (*pulled) Append(b []byte) []byte { return b }
+func (*pulled) Decode(b []byte) error  { return wire.NewReader(b).Done() }
+
+// askToPull is the pool's Ask.
+func (u *upkeep) askToPull(ctx context.Context, to cluster.PeerID, o pool.Order) error {
+	return u.net.Call(ctx, to, (*pull)(&o), &pulled{})
+}
+
+func (u *upkeep) servePull(ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message, error) {
+	var m pull
+	if err := body.Into(&m); err != nil {
+		return nil, err
+	}
+	if err := u.pool.Pull(ctx, pool.Order(m)); err != nil {
+		return nil, err
+	}
+	return &pulled{}, nil
+}
