@@ -39,6 +39,7 @@ type Maintenance struct {
 	Peer   string        `json:"peer"`
 	For    time.Duration `json:"for_ns"`          // 0 ends it
 	Until  *time.Time    `json:"until,omitempty"` // of the answer
+	Late   bool          `json:"late,omitempty"`  // of the answer: its copies are already being made elsewhere
 }
 
 func caring[T any](n Node, fn func(Caretaker) (T, error)) (doc T, err error) {

@@ -13,7 +13,10 @@ import (
 	"dfs/cmd/internal/cli"
 )
 
-const drainPoll = time.Second
+const (
+	drainPoll  = time.Second
+	drainStall = 30 * time.Second // time without progress after which the likely reasons are printed
+)
 
 func (x *ctl) peerDrain() *cobra.Command {
 	c := &cobra.Command{
@@ -29,6 +32,10 @@ wait for the end. "peer undrain PEER" stops the draining.`,
 	wait := c.Flags().Bool("wait", false, "return when the machine is empty, and print the progress")
 	timeout := c.Flags().String("timeout", "0", "how long to wait; 0 for ever")
 	c.RunE = func(c *cobra.Command, args []string) error {
+		patience, err := cli.ParseDuration(*timeout)
+		if err != nil {
+			return err
+		}
 		client, err := x.client(c)
 		if err != nil {
 			return err
@@ -38,10 +45,6 @@ wait for the end. "peer undrain PEER" stops the draining.`,
 			return notRunning(client, err)
 		}
 		if *wait {
-			patience, err := cli.ParseDuration(*timeout)
-			if err != nil {
-				return err
-			}
 			if d, err = followDrain(c.Context(), client, d, patience, c.ErrOrStderr()); err != nil {
 				return err
 			}
@@ -55,7 +58,7 @@ wait for the end. "peer undrain PEER" stops the draining.`,
 func followDrain(
 	ctx context.Context, client *admin.Client, d admin.Drain, patience time.Duration, w io.Writer,
 ) (admin.Drain, error) {
-	began, told := time.Now(), time.Now()
+	began, told, moved := time.Now(), time.Now(), time.Now()
 	tick := time.NewTicker(drainPoll)
 	defer tick.Stop()
 	for d.HeldExtents > 0 && d.State == "draining" {
@@ -73,7 +76,14 @@ func followDrain(
 		if err != nil {
 			return d, err
 		}
+		if next.HeldBytes != d.HeldBytes || next.CopyBytes != d.CopyBytes {
+			moved = time.Now()
+		}
 		d = next
+		if time.Since(moved) >= drainStall {
+			moved = time.Now()
+			fmt.Fprintln(w, "no progress: the other machines may be too few, full or away; see dfsctl status")
+		}
 		if time.Since(told) >= 5*time.Second {
 			told = time.Now()
 			fmt.Fprintf(w, "%s to be copied from %s%s\n", admin.Bytes(d.CopyBytes), d.Peer, timeLeft(d.SecondsLeft))

@@ -140,6 +140,9 @@ after it was stopped (--repair-after and --repair-after-stop of dfsd). The machi
 				return
 			}
 			fmt.Fprintf(w, "%s may be away until %s\n", m.Peer, m.Until.Local().Format("2006-01-02 15:04"))
+			if m.Late {
+				fmt.Fprintln(w, "its grace time was already over, so its copies are still made elsewhere")
+			}
 		})
 	}
 	return c

@@ -19,6 +19,13 @@ func (x *ctl) rebalance() *cobra.Command {
 	verb := func(use, short, long string) *cobra.Command {
 		c := &cobra.Command{Use: use, Short: short, Long: long, Args: cobra.NoArgs}
 		c.RunE = func(c *cobra.Command, _ []string) error {
+			var patience time.Duration
+			if timeout := c.Flags().Lookup("timeout"); timeout != nil {
+				var err error
+				if patience, err = cli.ParseDuration(timeout.Value.String()); err != nil {
+					return err
+				}
+			}
 			client, err := x.client(c)
 			if err != nil {
 				return err
@@ -28,7 +35,7 @@ func (x *ctl) rebalance() *cobra.Command {
 				return notRunning(client, err)
 			}
 			if wait := c.Flags().Lookup("wait"); wait != nil && wait.Value.String() == "true" {
-				if r, err = followRebalance(c, client); err != nil {
+				if r, err = followRebalance(c, client, patience); err != nil {
 					return err
 				}
 			}
@@ -52,12 +59,7 @@ most 2 points. A tenth of each machine stays free. Missing copies are repaired f
 }
 
 // followRebalance returns when no data moves any more. It prints the progress every few seconds.
-func followRebalance(c *cobra.Command, client *admin.Client) (r admin.Rebalance, err error) {
-	text, _ := c.Flags().GetString("timeout")
-	patience, err := cli.ParseDuration(text)
-	if err != nil {
-		return r, err
-	}
+func followRebalance(c *cobra.Command, client *admin.Client, patience time.Duration) (r admin.Rebalance, err error) {
 	ctx := c.Context()
 	if patience > 0 {
 		var cancel context.CancelFunc

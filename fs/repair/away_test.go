@@ -71,6 +71,24 @@ func TestASurplusStaysWhileAPeerIsAway(t *testing.T) {
 }
 
 // What was freed while a member was dead is deleted there once it is back.
+// While a member is dead, a drained one keeps its replica if only one other would remain.
+func TestEmptyKeepsTheSecondCopy(t *testing.T) {
+	r := newRig(t, 3)
+	r.setAway(true, r.ids[2])
+	ino := r.file("f", placement.Layout{})
+	r.mustWrite(ino, 0, blocks(3, 1))
+	r.declare(r.ids[2], cluster.Dead)
+	r.declare(r.ids[1], cluster.Draining)
+	if n, err := r.Empty(ctx); n != 0 || err != nil {
+		t.Fatalf("thinned %d down to one copy: %v", n, err)
+	}
+	r.join()
+	r.raise()
+	if n, err := r.Empty(ctx); n != 1 || err != nil || slices.Contains(r.extents(ino)[0].Location.Peers, r.ids[1]) {
+		t.Fatalf("thinned %d, %v: %v", n, err, r.extents(ino))
+	}
+}
+
 func TestADeadMemberDeletesWhatWasFreed(t *testing.T) {
 	r := newRig(t, 2)
 	ino := r.file("f", two)

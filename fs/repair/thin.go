@@ -3,6 +3,7 @@ package repair
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync/atomic"
 
 	"dfs/cluster"
@@ -16,13 +17,45 @@ import (
 // was away, and then it came back with its own; or a member is drained, and others have copies. As many as the layout
 // wants remain, all of them on members that are there. It returns how many extents it thinned.
 func (k *Keeper) Thin(ctx context.Context) (thinned int, err error) {
+	return k.thinAll(ctx, k.o.Members, func(*cluster.View, meta.Short, meta.Inode) bool { return true })
+}
+
+// Empty is Thin for a cluster in which not all is well. It thins only extents with a replica on a drained member, and
+// only if members without a problem keep as many replicas as the layout wants once the dead ones are back.
+func (k *Keeper) Empty(ctx context.Context) (thinned int, err error) {
+	reliable := func() cluster.View {
+		v := k.o.Members()
+		v.Peers = slices.Clone(v.Peers)
+		for i := range v.Peers {
+			if v.Peers[i].Trouble != "" {
+				v.Peers[i].Seen = cluster.Suspect
+			}
+		}
+		return v
+	}
+	return k.thinAll(ctx, reliable, func(v *cluster.View, s meta.Short, file meta.Inode) bool {
+		staying, drained := 0, false
+		for _, p := range v.Peers {
+			if p.Counts() || p.State == cluster.Dead {
+				staying++
+			}
+			drained = drained || p.State == cluster.Draining && slices.Contains(s.Extent.Location.Peers, p.ID)
+		}
+		return drained && s.Target >= placement.Target(file.Layout, staying)
+	})
+}
+
+// thinAll thins the extents that may accepts.
+func (k *Keeper) thinAll(
+	ctx context.Context, view func() cluster.View, may func(*cluster.View, meta.Short, meta.Inode) bool,
+) (thinned int, err error) {
 	var at meta.Place
 	for done := false; !done; {
 		v, err := k.o.View()
 		if err != nil {
 			return thinned, err
 		}
-		members := k.o.Members()
+		members := view()
 		var list []meta.Short
 		list, at, done, err = v.SurplusIn(Drained(members), at, examine)
 		var files []meta.Inode
@@ -37,6 +70,9 @@ func (k *Keeper) Thin(ctx context.Context) (thinned int, err error) {
 		}
 		var n atomic.Int64
 		eachCopy(len(list), func(int) int64 { return 0 }, func(i int) {
+			if !may(&members, list[i], files[i]) {
+				return
+			}
 			switch err := k.thin(ctx, members, list[i], files[i]); {
 			case err == nil:
 				n.Add(1)

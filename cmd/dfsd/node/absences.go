@@ -179,6 +179,9 @@ func (a *absences) describe(peers []admin.PeerStatus) {
 		k := known[id]
 		if k.Since != 0 {
 			since, due := time.Unix(0, k.Since).UTC(), a.grace.Due(k).UTC()
+			if m, _ := a.roster.member(id); m.State == cluster.Dead && due.After(time.Now()) {
+				due = time.Now().UTC() // maintenance was announced too late, or the leader's grace time is shorter
+			}
 			peers[i].AwaySince, peers[i].RepairAt = &since, &due
 		}
 		if k.Until > time.Now().UnixNano() {

@@ -108,6 +108,10 @@ func TestAPeerInMaintenanceIsNotRepairedAround(t *testing.T) {
 		t.Fatal(err)
 	}
 	a.until("it is declared dead", func() bool { return a.stateOf(b) == cluster.Dead })
+	m, err = a.MaintainPeer(t.Context(), admin.Maintenance{Peer: "b", For: time.Hour})
+	if err != nil || !m.Late || due().After(time.Now()) {
+		t.Errorf("announced after the grace time: %+v, %v; repaired at %v", m, err, due())
+	}
 }
 
 // A machine that is about to be suspended says so. It takes that back when it is awake, and not before.

@@ -38,7 +38,7 @@ func (c *caretaker) MaintainPeer(ctx context.Context, ask admin.Maintenance) (ad
 	ask.Peer = p.Name
 	if ask.For > 0 {
 		until := time.Now().Add(ask.For).UTC()
-		ask.Until = &until
+		ask.Until, ask.Late = &until, p.State == cluster.Dead
 	}
 	return ask, nil
 }

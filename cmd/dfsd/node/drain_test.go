@@ -46,6 +46,35 @@ func TestADrainedPeerIsEmptied(t *testing.T) {
 	}
 }
 
+// A dead member does not hold up a drain.
+func TestAPeerIsDrainedWhileAnotherIsDead(t *testing.T) {
+	t.Parallel()
+	a, _, c := three(t)
+	d := up(t, filepath.Join(t.TempDir(), "d"), a.token())
+	a.until("all is well", func() bool { return a.healthy() && a.sees(d, cluster.Alive)() })
+	d.stop()
+	must(t, a.membership.declare(t.Context(), d.id.ID(), cluster.Dead))
+	c.until("it knows", func() bool { return c.stateOf(d) == cluster.Dead })
+	for _, name := range []string{"f", "g", "h"} {
+		c.write(name, content(7))
+	}
+	if d, err := a.DrainPeer(t.Context(), admin.Drain{Peer: "c"}); err != nil || d.HeldExtents == 0 {
+		t.Fatalf("%+v, %v", d, err)
+	}
+	a.until("c is empty", func() bool {
+		d, err := a.DrainPeer(t.Context(), admin.Drain{Peer: "c", Look: true})
+		return err == nil && d.HeldExtents == 0
+	})
+}
+
+func TestADrainedPeerThatIsAwayDegradesTheCluster(t *testing.T) {
+	gone := cluster.Peer{Member: cluster.Member{Name: "c", State: cluster.Draining}, Seen: cluster.Dead}
+	s := admin.Status{Self: admin.SelfStatus{Ready: true}, Cluster: admin.ClusterStatus{Leader: "a"}}
+	if h, why := health(cluster.View{Peers: []cluster.Peer{gone}}, s, nil); h != admin.Degraded || why != "c is dead" {
+		t.Errorf("%s: %s", h, why)
+	}
+}
+
 func TestTheOnlyPeerIsNotDrained(t *testing.T) {
 	t.Parallel()
 	a := up(t, filepath.Join(t.TempDir(), "a"))

@@ -248,7 +248,9 @@ func health(v cluster.View, s admin.Status, strangers map[cluster.PeerID]string)
 		}
 		switch st := stateOf(p); st {
 		case cluster.Alive, cluster.Draining:
-			if p.Trouble != "" {
+			if p.Seen == cluster.Dead {
+				away = append(away, p.Name+" is dead")
+			} else if p.Trouble != "" {
 				away = append(away, p.Name+": "+p.Trouble)
 			}
 		case cluster.Lost: // it is removed once nothing depends on it

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"dfs/cluster"
+	"dfs/cluster/clock"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/fs/repair"
@@ -52,6 +53,8 @@ func (t *thinner) run(ctx context.Context) error {
 			since = time.Time{}
 			if !t.leading.Load() {
 				names.reset()
+			} else if t.levels.Level() >= level.Absences {
+				t.empty(ctx, view)
 			}
 			continue
 		}
@@ -76,6 +79,29 @@ func (t *thinner) run(ctx context.Context) error {
 		if n > 0 || err != nil && ctx.Err() == nil {
 			t.log.Info("deleted surplus copies", "extents", n, "err", err)
 		}
+	}
+}
+
+// empty deletes the replicas of drained members while not all is well. Otherwise a dead member would hold up the
+// drain for ever, and so would the full or failing disk that is the reason for it.
+func (t *thinner) empty(ctx context.Context, view cluster.View) {
+	drained := repair.Drained(view)
+	if bad, _ := t.roster.replicas(); len(drained) == 0 || bad > 0 {
+		return
+	}
+	v := t.store.image(0)
+	held, err := v.Without(drained, nil)
+	v.Close()
+	if err != nil || held.Held.Extents == 0 {
+		return
+	}
+	began := time.Now()
+	n, err := t.keeper.Empty(ctx)
+	if n > 0 || err != nil && ctx.Err() == nil {
+		t.log.Info("deleted the copies of drained peers", "extents", n, "err", err)
+	}
+	if n == 0 {
+		clock.Sleep(ctx, 9*time.Since(began)) // useless walks take a tenth of a core
 	}
 }
 
