@@ -259,6 +259,29 @@ func TestAPartThatHappenedUnheard(t *testing.T) {
 	}
 }
 
+// A mount was away for so long that nobody knows whether its commit has happened. If so, defragmentation or conversion
+// may have freed the extents meanwhile. So the next commit names new ones.
+func TestExtentsOfAnUnknownOutcomeAreNeverProposedAgain(t *testing.T) {
+	l := newLab(t)
+	l.write(0, strings.Repeat("a", gatherBelow))
+	l.answer = func(a Answer) Answer {
+		if _, ok := a.(Proposed); !ok {
+			return a
+		}
+		l.answer = nil
+		outcome := func(context.Context) (bool, uint64, error) { return false, 0, fault.Ended }
+		return Proposed{Err: &meta.Unheard{Err: fault.CutOff, Outcome: outcome}}
+	}
+	for _, want := range []error{fault.CutOff, fault.Ended, nil} {
+		if err := l.flush(How{}); !errors.Is(err, want) {
+			t.Fatalf("%v, want %v", err, want)
+		}
+	}
+	if len(l.ops) != 2 || l.ops[0].Extents[0].Span.Extent == l.ops[1].Extents[0].Span.Extent {
+		t.Errorf("%+v", l.ops)
+	}
+}
+
 // A peer that has restarted before it synced may have lost what it was given. It is placed again, and synced then.
 func TestAPeerRestartsBeforeItSyncs(t *testing.T) {
 	l := newLab(t)
