@@ -11,6 +11,19 @@ type recopying struct {
 	counted map[cluster.PeerID]bool // members at the last look, and whether their replicas counted
 	running bool
 	copied  int // extents that this peer has raised since no copy was missing
+	idle    int // walks in a row that raised nothing
+}
+
+// stuckAfter is the number of useless walks after which a repair counts as stuck, and not only as disturbed.
+const stuckAfter = 3
+
+// walked takes the result of a walk. It returns true once when a repair gets stuck.
+func (r *recopying) walked(raised int) (stuck bool) {
+	r.copied += raised
+	if r.idle++; raised > 0 || !r.running {
+		r.idle = 0
+	}
+	return r.idle == stuckAfter
 }
 
 // look takes the members, and a function that reports whether all copies exist. At the end of a repair it returns how
@@ -33,7 +46,7 @@ func (r *recopying) look(members []cluster.Peer, complete func() bool) (copied i
 	if r.running {
 		copied = r.copied
 	}
-	r.running, r.copied = false, 0
+	r.running, r.copied, r.idle = false, 0, 0
 	return copied
 }
 

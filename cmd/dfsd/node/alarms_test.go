@@ -41,6 +41,15 @@ func TestWhichRepairsEndWithAnEvent(t *testing.T) {
 	}
 }
 
+func TestAStuckRepairIsReportedOnce(t *testing.T) {
+	r := recopying{running: true}
+	for i, raised := range []int{0, 0, 5, 0, 0, 0, 0, 0} {
+		if got := r.walked(raised); got != (i == 5) {
+			t.Errorf("walk %d: %v", i, got)
+		}
+	}
+}
+
 func TestAPeerThatFillsCausesAnEvent(t *testing.T) {
 	t.Parallel()
 	a := up(t, filepath.Join(t.TempDir(), "a"), func(c *Config) { c.Capacity = 8 << 20 })

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"dfs/cluster"
+	"dfs/cluster/admin"
 	"dfs/cluster/clock"
 	"dfs/cluster/identity"
 	"dfs/cluster/raft"
@@ -107,7 +108,9 @@ func (l *leadership) run(ctx context.Context) error {
 			}
 			return nil
 		case n := <-raised:
-			l.recopying.copied += n
+			if l.recopying.walked(n) {
+				l.tellStuck()
+			}
 			l.raising.Store(false)
 			next = time.Now().Add(pause)
 		case <-l.lapsed: // others wait for the delegations of such a mount
@@ -239,6 +242,14 @@ func (l *leadership) raise(ctx context.Context) (raised int) {
 			"err", err)
 	}
 	return raised
+}
+
+// tellStuck records an event for a repair that cannot go on.
+func (l *leadership) tellStuck() {
+	if below := l.store.belowBytes(); below > 0 {
+		l.log.Warn("the repair is stuck", "bytes", below)
+		l.events.add("repair stuck", admin.Bytes(below)+" cannot be copied: the other peers are too few, full or away")
+	}
 }
 
 // tellOfRepair records an event when a repair by this peer has ended.
