@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"dfs/blockstore"
+	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/cluster/placement"
 )

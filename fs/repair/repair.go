@@ -61,9 +61,9 @@ type Options struct {
 type Keeper struct {
 	o       Options
 	session atomic.Uint64
-	pace    pace   // of Raise
-	moving  pace   // of Balance
-	sealing pace   // of Encrypt
+	pace    pace // of Raise
+	moving  pace // of Balance
+	sealing pace // of Encrypt
 
 	orphans    []meta.Ino // for Bury: orphans that were seen, and may still be open
 	orphansAt  uint64     // index of the state in which they were seen

@@ -68,7 +68,9 @@ until_mounted "$work/run/3/mnt" "$dev" # the last one
 "$top/bin/dfsctl" wait healthy --data "$work/run/1/data" --timeout 60s >/dev/null || { cat "$work/dev.log" >&2; exit 1; }
 measure --tasks "$work/run/1/data" --pids "cat $work/run/*/data/*.lock" --disk "du -s -B1 $work/run/*/data | awk '{s+=\$1} END {print s}'" "$work/run/1/mnt" dfs
 case ",$only," in *,stripes,*)
-  "$here/stripes.sh" "$top/bin/dfsctl" "$work/run/1/mnt" "$work/run/2/mnt" > "$work/stripes" || echo "stripes: failed" >> "$work/stripes";;
+  { kill -INT "$dev" && wait "$dev"; } 2>/dev/null || true # stripes.sh has six peers of its own
+  dev=
+  "$here/stripes.sh" "$top/bin" "$work" > "$work/stripes" || echo "stripes: failed" >> "$work/stripes";;
 esac
 case ",$only," in *,encryption,*)
   "$here/encryption.sh" "$top/bin" "$work" > "$work/encryption" || echo "encryption: failed" >> "$work/encryption";;
