@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -79,8 +80,9 @@ once, instead of an hour after the last write. With --wait the command returns w
 			return err
 		}
 		if !doc.Running && doc.Left > 0 {
-			return fault.New("convert", fault.Unreachable, "%d pieces of files are not converted yet: %s",
-				doc.Left, doc.Note)
+			why := strings.TrimPrefix(doc.Note, "convert: ")
+			return cli.Hint(fault.New("convert", fault.Other, "not all files are converted yet: %s", why),
+				"dfsctl status")
 		}
 		return nil
 	}

@@ -297,9 +297,6 @@ func (k *Keeper) copyOver(ctx context.Context, m *move) error {
 		return fault.New("balance", fault.Unreachable, "%s takes nothing any more", m.to.Short())
 	}
 	note := blockstore.Note{Ino: uint64(m.Ino), Off: m.Extent.Off, Time: time.Now().UnixNano()}
-	if m.Ino == meta.Striped {
-		note.Session = k.session.Load()
-	}
 	return k.o.Pool.Copy(ctx, m.Extent.Span, note, m.Extent.Location, m.to)
 }
 

@@ -427,7 +427,8 @@ func (k *Keeper) copyShard(ctx context.Context, p *plan, taken *chosen) error {
 	if err := k.pace.wait(ctx, int64(e.Location.Data)*e.Span.Bytes()); err != nil {
 		return err
 	}
-	note := blockstore.Note{Ino: uint64(meta.Striped), Session: k.session.Load(), Time: time.Now().UnixNano()}
+	// Without a session, so that the sweep deletes an uncommitted copy as soon as its stripe is gone.
+	note := blockstore.Note{Ino: uint64(meta.Striped), Time: time.Now().UnixNano()}
 	if err := k.o.Pool.Copy(ctx, e.Span, note, e.Location, to); err != nil {
 		return err
 	}

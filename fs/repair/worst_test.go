@@ -222,3 +222,24 @@ func TestATenthStaysFreeWhenStripesAreGivenUp(t *testing.T) {
 	}
 	r.same(ino, blocks(120, 1))
 }
+
+// A shard was rebuilt and never committed. It is swept once its stripe is gone, although the leader lives on.
+func TestAnUncommittedShardIsSwept(t *testing.T) {
+	r, inos, _ := stripes(t, 7)
+	e := r.extents(inos[0])[0]
+	spare := slices.IndexFunc(r.ids, func(id cluster.PeerID) bool { return !slices.Contains(e.Location.Peers, id) })
+	r.faults[spare].Set(faulty.Rule{Method: faulty.Sync, Err: fault.New("sync", fault.Timeout, "too busy")})
+	if err := r.MoveShard(ctx, r.shardAt(e, e.Location.Peers[0])); err == nil || len(r.held(spare)) != 1 {
+		t.Fatalf("%v; the spare peer holds %v", err, r.held(spare))
+	}
+	if n := r.sweepAll(); n != 0 {
+		t.Fatalf("%d shards of a living stripe were swept", n)
+	}
+	r.faults[spare].Set()
+	for i := range inos {
+		r.do(meta.Unlink{Dir: meta.Root, Name: fmt.Sprint("f", i)})
+	}
+	r.quiet()
+	r.sweepAll()
+	r.exact()
+}

@@ -110,7 +110,8 @@ func (a *absences) propose(ctx context.Context, facts []state.Fact) {
 		}
 		if m, ok := f.(state.SetMember); ok {
 			who, _ := a.roster.member(m.ID)
-			a.log.Warn("a member has been away for long: its copies are made elsewhere", "peer", m.ID.Short())
+			a.log.Warn("a member has been away for long: its copies are made elsewhere", "peer", m.ID.Short(),
+				"name", who.Name)
 			a.events.add("peer away", who.Name+" has been away for long: its copies are made elsewhere")
 		}
 	}

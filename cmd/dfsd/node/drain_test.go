@@ -107,6 +107,21 @@ func TestAPeerLeavesWhileAnotherIsDead(t *testing.T) {
 	}
 }
 
+func TestNothingIsMissingAfterAPeerHasLeft(t *testing.T) {
+	t.Parallel()
+	a, _, c := three(t)
+	c.write("f", content(7))
+	must(t, c.Leave(t.Context()))
+	a.until("c is gone", func() bool { return len(a.roster.view().Peers) == 2 })
+	w, err := a.Where(t.Context(), "/f")
+	if must(t, err); len(w.Extents[0].Replicas) != 2 {
+		t.Errorf("where lists %+v", w.Extents[0].Replicas)
+	}
+	if f, err := a.Fsck(t.Context(), "/", false); err != nil || f.Bad > 0 {
+		t.Errorf("fsck finds %+v, %v", f, err)
+	}
+}
+
 func TestConditionsForLeaving(t *testing.T) {
 	none, some := meta.Parting{}, meta.Parting{Less: meta.Amount{Extents: 1}}
 	lost := meta.Parting{Only: meta.Amount{Extents: 1}}

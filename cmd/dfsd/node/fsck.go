@@ -71,6 +71,7 @@ func (f *fsck) file(ctx context.Context, name string, i meta.Inode) error {
 		return goneIsFine(err)
 	}
 	var bad []admin.DamagedRange
+	members := f.in.roster.view()
 	for _, e := range m {
 		if err := ctx.Err(); err != nil {
 			return err
@@ -80,7 +81,7 @@ func (f *fsck) file(ctx context.Context, name string, i meta.Inode) error {
 		if e.Inline != "" { // its bytes came with the map
 			continue
 		}
-		lost, state := f.extent(ctx, e)
+		lost, state := f.extent(ctx, withoutReplaced(e, i.Layout, &members))
 		for _, r := range lost {
 			bad = append(bad, admin.DamagedRange{State: state,
 				Offset: e.Off + int64(r.First-e.Span.First)*blockstore.Size, Bytes: int64(

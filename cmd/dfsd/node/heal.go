@@ -65,8 +65,11 @@ func (u *upkeep) newHealer() *repair.Healer {
 
 // toldOfReplica records an event about one of this peer's replicas.
 func (u *upkeep) toldOfReplica(f repair.Finding) {
-	u.events.add("replica "+string(f.State), fmt.Sprintf("%d blocks of inode %d at %d", f.Blocks, f.Ino, f.Off),
-		"ino", f.Ino, "extent", f.Extent, "offset", f.Off, "blocks", f.Blocks)
+	text := fmt.Sprintf("%d blocks of inode %d at %d", f.Blocks, f.Ino, f.Off)
+	if f.Ino == meta.Striped {
+		text = fmt.Sprintf("%d blocks of shard %v at %d", f.Blocks, f.Extent, f.Off)
+	}
+	u.events.add("replica "+string(f.State), text, "ino", f.Ino, "extent", f.Extent, "offset", f.Off, "blocks", f.Blocks)
 }
 
 const (

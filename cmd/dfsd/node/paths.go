@@ -268,7 +268,9 @@ func (in *inspector) WhereFrom(ctx context.Context, path string, from int64) (w 
 		var asked errgroup.Group
 		asked.SetLimit(whereAsked)
 		var silent sync.Map // peers that did not answer any attempt
+		members := in.roster.view()
 		for _, e := range m {
+			e = withoutReplaced(e, i.Layout, &members)
 			x := admin.Extent{Offset: e.Off, Blocks: int(e.Span.Count), ID: e.Span.Extent.String(),
 				Replicas: make([]admin.Replica, len(e.Location.Peers))}
 			if e.Inline != "" {
@@ -289,6 +291,16 @@ func (in *inspector) WhereFrom(ctx context.Context, path string, from int64) (w 
 		return asked.Wait()
 	})
 	return w, err
+}
+
+// withoutReplaced returns e without the replicas of former members, if members have as many as w wants. The map goes on
+// naming a member that has left, but nothing is missing then.
+func withoutReplaced(e extent.Extent, w placement.Layout, v *cluster.View) extent.Extent {
+	now := slices.DeleteFunc(slices.Clone(e.Location.Peers), func(id cluster.PeerID) bool { return v.Find(id) == nil })
+	if !e.Location.Striped() && len(now) >= placement.Target(w, len(v.Peers)) {
+		e.Location.Peers = now
+	}
+	return e
 }
 
 // replicaState asks a store to check the blocks themselves, and repeats the request if a live peer was too busy to
