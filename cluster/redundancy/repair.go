@@ -97,7 +97,7 @@ func (w *world) work() {
 			for _, at := range w.dead {
 				w.r.Repairs = append(w.r.Repairs, w.now-at)
 			}
-			w.note("all has its copies again, %s after the first death", short(w.now-w.dead[0]))
+			w.note("all data has its copies again, %s after the first death", short(w.now-w.dead[0]))
 			w.dead = nil
 			continue
 		case len(w.moves) > 0:

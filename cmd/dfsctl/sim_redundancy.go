@@ -83,7 +83,7 @@ type redundancyDoc struct {
 		Repaired   int64 `json:"repaired"`
 		Rebalanced int64 `json:"rebalanced"`
 	} `json:"traffic_bytes"`
-	Repair *spread           `json:"repair_seconds"` // from a death until all has its copies again; null: nobody died
+	Repair *spread           `json:"repair_seconds"` // from a death until its repair ends; null: nobody died
 	Loss   *lossDoc          `json:"loss"`           // null with --runs 0 or without failures
 	Events []redundancyEvent `json:"events"`
 }
@@ -225,7 +225,7 @@ func redundancyText(w io.Writer, d redundancyDoc) {
 		admin.Bytes(d.Traffic.Repaired), admin.Bytes(d.Traffic.Rebalanced), admin.Bytes(d.Traffic.Written),
 		admin.Bytes(d.Traffic.Converted))
 	if r := d.Repair; r != nil {
-		fmt.Fprintf(w, "deaths\t%d; all had its copies again after %s on average, %s at most\n", d.Deaths,
+		fmt.Fprintf(w, "deaths\t%d; all data had its copies again after %s on average, %s at most\n", d.Deaths,
 			days(r.Mean), days(r.Most))
 	} else if d.Deaths > 0 {
 		fmt.Fprintf(w, "deaths\t%d; some data still has too few copies\n", d.Deaths)

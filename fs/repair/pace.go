@@ -10,7 +10,7 @@ import (
 	"dfs/cluster/placement"
 )
 
-// room returns the members as places for what p lacks.
+// room returns the members that may take p's missing copies. A repair around a dead member leaves a tenth of each free.
 func (k *Keeper) room(p *plan) cluster.View {
 	if !p.around {
 		return k.o.Members()

@@ -24,10 +24,9 @@ const (
 	copies     = 64        // most concurrent copies
 	copyBytes  = 16 << 20  // most bytes of those copies
 
-	// Receivers read their copies by themselves, so a larger cluster repairs more at once: copyBytes for every so many
-	// peers, up to widest times.
-	peersPerCopyBytes = 4
-	widest            = 8
+	// Receivers read their copies by themselves, so a larger cluster repairs more at once.
+	peersPerCopyBytes = 4 // so many peers allow another copyBytes
+	widest            = 8 // the highest multiple of copyBytes
 )
 
 // Raise makes the missing copies of extents if a peer is available. It returns how many extents it has raised, and how

@@ -33,7 +33,7 @@ type absences struct {
 	leading *atomic.Bool
 	events  *events
 
-	ending sync.WaitGroup // limit for leave
+	ending sync.WaitGroup // waits for leave
 	asleep atomic.Int64   // by clock.Boot: until then this peer does not note that it is back
 }
 

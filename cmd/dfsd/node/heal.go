@@ -69,7 +69,8 @@ func (u *upkeep) toldOfReplica(f repair.Finding) {
 	if f.Ino == meta.Striped {
 		text = fmt.Sprintf("%d blocks of shard %v at %d", f.Blocks, f.Extent, f.Off)
 	}
-	u.events.add("replica "+string(f.State), text, "ino", f.Ino, "extent", f.Extent, "offset", f.Off, "blocks", f.Blocks)
+	u.events.add("replica "+string(f.State), text,
+		"ino", f.Ino, "extent", f.Extent, "offset", f.Off, "blocks", f.Blocks)
 }
 
 const (

@@ -21,7 +21,7 @@ const (
 	stripeRate   = 32 << 20    // rate limit of a walk, in bytes per second
 	convertRate  = 256 << 20   // rate limit of requested conversions
 	convertAgain = time.Second // pause between attempts, because commits reach the disk with a delay
-	convertTries = 100         // time without progress after which the rest is left to the walk
+	convertTries = 100         // attempts without progress after which the rest is left to the walk
 	// Data that is written after a request is left to the walk, or a busy directory would keep the request busy for
 	// ever. The clock of a writer may be ahead by so much.
 	clocksApart  = time.Minute
