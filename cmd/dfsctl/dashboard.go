@@ -143,9 +143,11 @@ func (x *ctl) openWindow(c *cobra.Command, address string, browse bool, o window
 	first := link()
 	fmt.Fprintln(out, first)
 	if browse {
-		if err := openBrowser(first); err != nil {
-			fmt.Fprintf(c.ErrOrStderr(), "no browser opened (%v); open the link yourself\n", err)
-		}
+		go func() { // xdg-open may return only when the browser ends
+			if err := openBrowser(first); err != nil {
+				fmt.Fprintf(c.ErrOrStderr(), "no browser opened (%v); open the link yourself\n", err)
+			}
+		}()
 	}
 	readInBackground()
 	go func() { // ends with dfsctl

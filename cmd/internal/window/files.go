@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"container/heap"
 	"context"
+	"crypto/rand"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"mime"
@@ -90,7 +90,7 @@ func (s *Server) namesIn(link string) answer {
 	return answer{Out: strconv.FormatInt(info.ModTime().UnixNano(), 10)}
 }
 
-// refuse answers with what went wrong, in a sentence.
+// refuse answers with the cause of err and a fitting status.
 func refuse(w http.ResponseWriter, err error) {
 	code := http.StatusInternalServerError
 	switch {
@@ -253,6 +253,9 @@ func escaped(name string) string {
 var seen = []string{"image/png", "image/jpeg", "image/gif", "image/webp", "image/avif", "video/mp4", "video/webm",
 	"audio/mpeg", "audio/ogg", "audio/wav", "audio/flac", "text/plain"}
 
+// texts lists the extensions of text files that not every machine knows as such.
+var texts = []string{"", ".txt", ".md", ".log", ".go", ".toml"}
+
 // download sends a file, or a part of one. With ?show it is shown in the browser, if it is of a kind without scripts.
 func (s *Server) download(w http.ResponseWriter, r *http.Request) {
 	root, _, err := s.drive()
@@ -281,9 +284,7 @@ func (s *Server) download(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	kind, _, _ := mime.ParseMediaType(mime.TypeByExtension(path.Ext(name)))
-	if strings.HasPrefix(kind, "text/") || kind == "application/json" || path.Ext(name) == "" ||
-		path.Ext(name) == ".md" ||
-		path.Ext(name) == ".log" || path.Ext(name) == ".go" || path.Ext(name) == ".toml" {
+	if strings.HasPrefix(kind, "text/") || kind == "application/json" || slices.Contains(texts, path.Ext(name)) {
 		kind = "text/plain"
 	}
 	h := w.Header()
@@ -310,21 +311,17 @@ func (s *Server) upload(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer root.Close()
+	s.uploads.RLock()
+	defer s.uploads.RUnlock()
 	name := inside(r)
 	replace := r.URL.Query().Has("replace")
-	if _, err := root.Lstat(name); err == nil && !replace {
+	old, err := root.Lstat(name)
+	if err == nil && !replace {
 		refuse(w, fs.ErrExist)
 		return
 	}
-	part := path.Join(path.Dir(name),
-		fmt.Sprintf(".%.180s.part%s", path.Base(name), strconv.FormatInt(time.Now().UnixNano(), 36)))
-	f, err := root.OpenFile(part, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
-	if err != nil {
-		refuse(w, err)
-		return
-	}
-	_, err = io.Copy(f, r.Body)
-	err = errors.Join(err, f.Close())
+	part := path.Join(path.Dir(name), ".upload-"+rand.Text())
+	err = receive(root, part, r.Body, old)
 	switch {
 	case err != nil:
 	case replace:
@@ -340,6 +337,30 @@ func (s *Server) upload(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	w.WriteHeader(http.StatusCreated)
+}
+
+// receive writes a new file and makes it durable. If it is to replace the file old, it gets the mode of that file, and
+// its owner as far as this user may give files away.
+func receive(root *os.Root, name string, from io.Reader, old fs.FileInfo) error {
+	mode, inherits := fs.FileMode(0o666), old != nil && old.Mode().IsRegular()
+	if inherits {
+		mode = 0o600
+	}
+	f, err := root.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
+	if err != nil {
+		return err
+	}
+	if inherits {
+		copyOwner(f, old)
+		err = f.Chmod(old.Mode().Perm())
+	}
+	if err == nil {
+		_, err = io.Copy(f, from)
+	}
+	if err == nil {
+		err = f.Sync()
+	}
+	return errors.Join(err, f.Close())
 }
 
 func (s *Server) makeFolder(w http.ResponseWriter, r *http.Request) {

@@ -12,26 +12,24 @@ import (
 	"strings"
 	"sync"
 	"time"
+	"unicode/utf8"
+
+	"dfs/cluster/clock"
 )
 
 // shown lists the documents that a view can watch, with the command that prints each.
 var shown = map[string][]string{
-	"status":    {"status"},
-	"tasks":     {"task", "list", "--limit", "1000"},
-	"history":   {"task", "history", "--limit", "200"},
-	"stats":     {"task", "stats"},
-	"queue":     {"sched", "queue"},
-	"gantt":     {"sched", "gantt", "--limit", "200"},
-	"keys":      {"kv", "list", "--limit", "200"},
-	"queues":    {"queue", "list"},
-	"sems":      {"sem", "list"},
-	"bank":      {"bank", "state"},
-	"deadlock":  {"deadlock", "check"},
-	"graph":     {"deadlock", "graph"},
-	"processes": {"proc", "list"},
-	"tokens":    {"token", "list"},
-	"repair":    {"repair", "status"},
-	"locks":     {"lock", "list"},
+	"status":   {"status"},
+	"tasks":    {"task", "list", "--limit", "1000"},
+	"history":  {"task", "history", "--limit", "200"},
+	"queue":    {"sched", "queue"},
+	"gantt":    {"sched", "gantt", "--limit", "200"},
+	"keys":     {"kv", "list", "--limit", "200"},
+	"queues":   {"queue", "list"},
+	"sems":     {"sem", "list"},
+	"bank":     {"bank", "state"},
+	"deadlock": {"deadlock", "check"},
+	"graph":    {"deadlock", "graph"},
 }
 
 // directory is the document that changes with the names in a directory. No command prints it.
@@ -39,7 +37,9 @@ const directory = "directory"
 
 const (
 	freshFor    = time.Second
-	restFor     = 9 // times as long as a command took; so the commands for a large cluster take a tenth of the time
+	restFor     = 9                // times as long as a command took, so that a large cluster is asked less often
+	longestRest = 4 * time.Second  // a command is also slow while a machine fails, and then the page must keep up
+	silentAfter = 10 * time.Second // the page then says that the daemon does not answer
 	forgetAfter = time.Minute
 	beatEvery   = 15 * time.Second // keeps proxies from closing a stream without news
 	mostWatched = 20               // documents in one stream
@@ -98,15 +98,22 @@ func (f *feeds) get(ctx context.Context, t topic) (answer, uint64) {
 	d := f.feed(t)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if began := time.Now(); began.After(d.next) {
-		ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
-		defer cancel()
-		a := f.ask(ctx, t)
-		if ctx.Err() == nil || d.next.IsZero() { // a page that was closed says nothing about the cluster
-			d.answer, d.sum = a, maphash.String(f.seed, fmt.Sprint(a.Code, a.Out, a.Err))
-		}
-		d.next = began.Add(max(freshFor, restFor*time.Since(began)))
+	began := time.Now()
+	if began.Before(d.next) {
+		return d.answer, d.sum
 	}
+	bounded, cancel := context.WithTimeout(ctx, silentAfter)
+	defer cancel()
+	a := f.ask(bounded, t)
+	switch {
+	case ctx.Err() != nil: // the page was closed, which says nothing about the cluster
+		return d.answer, d.sum
+	case bounded.Err() != nil:
+		a = answer{Code: 1, Err: fmt.Sprintf("No answer within %v.", silentAfter)}
+	}
+	took := time.Since(began)
+	d.answer, d.sum = a, maphash.String(f.seed, fmt.Sprint(a.Code, a.Out, a.Err))
+	d.next = began.Add(max(freshFor, took+min(restFor*took, longestRest)))
 	return d.answer, d.sum
 }
 
@@ -129,8 +136,6 @@ type news struct {
 
 // watch sends the document now and whenever it has changed, until ctx ends.
 func (f *feeds) watch(ctx context.Context, t topic, to chan<- news) {
-	tick := time.NewTicker(freshFor)
-	defer tick.Stop()
 	for last, first := uint64(0), true; ; first = false {
 		if a, sum := f.get(ctx, t); first || sum != last {
 			last = sum
@@ -139,10 +144,8 @@ func (f *feeds) watch(ctx context.Context, t topic, to chan<- news) {
 			case <-ctx.Done():
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if !clock.Sleep(ctx, freshFor) {
 			return
-		case <-tick.C:
 		}
 	}
 }
@@ -213,7 +216,6 @@ func (s *stream) send(event string, doc any) error {
 var followed = map[string][]string{
 	"events": {"events", "--follow", "--json"},
 	"logs":   {"task", "logs", "--follow"},
-	"keys":   {"kv", "watch", "--json"},
 }
 
 // follow sends the output of a command while it runs.
@@ -233,8 +235,13 @@ func (s *Server) follow(w http.ResponseWriter, r *http.Request) {
 	}
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	errs := &limited{most: 64 << 10}
-	code := s.o.Command(ctx, args, strings.NewReader(""), &piped{out, cancel}, errs)
+	printed, errs := &piped{out: out, stop: cancel}, &limited{most: 64 << 10}
+	stderr := io.Writer(errs)
+	if q.Get("what") == "logs" { // the output of a task includes its standard error
+		stderr = printed
+	}
+	code := s.o.Command(ctx, args, strings.NewReader(""), printed, stderr)
+	_ = printed.send(len(printed.held))
 	_ = out.send("end", answer{Code: code, Err: strings.TrimSpace(errs.String())})
 }
 
@@ -242,12 +249,30 @@ func (s *Server) follow(w http.ResponseWriter, r *http.Request) {
 type piped struct {
 	out  *stream
 	stop func()
+	held []byte // the start of a character whose other bytes are in the next piece
 }
 
 func (p *piped) Write(b []byte) (int, error) {
-	if err := p.out.send("out", strings.ToValidUTF8(string(b), "\uFFFD")); err != nil {
+	p.held = append(p.held, b...)
+	whole := len(p.held)
+	for i := max(0, whole-utf8.UTFMax+1); i < whole; i++ {
+		if !utf8.FullRune(p.held[i:]) {
+			whole = i
+		}
+	}
+	if err := p.send(whole); err != nil {
 		p.stop()
 		return 0, err
 	}
 	return len(b), nil
+}
+
+// send sends the first n bytes that are held.
+func (p *piped) send(n int) error {
+	if n == 0 {
+		return nil
+	}
+	text := strings.ToValidUTF8(string(p.held[:n]), "\uFFFD")
+	p.held = slices.Delete(p.held, 0, n)
+	return p.out.send("out", text)
 }

@@ -37,3 +37,11 @@ func readNames(d *os.File, from int64, visit func(name string, next int64) bool)
 		}
 	}
 }
+
+// copyOwner gives f the group and the owner of another file, as far as this user may.
+func copyOwner(f *os.File, of os.FileInfo) {
+	if st, ok := of.Sys().(*syscall.Stat_t); ok {
+		_ = f.Chown(-1, int(st.Gid))
+		_ = f.Chown(int(st.Uid), -1)
+	}
+}

@@ -26,3 +26,6 @@ func readNames(d *os.File, _ int64, visit func(name string, next int64) bool) er
 		}
 	}
 }
+
+// copyOwner does nothing: here a new file belongs to the user who made it.
+func copyOwner(*os.File, os.FileInfo) {}

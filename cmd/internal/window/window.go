@@ -16,6 +16,7 @@ import (
 	"log"
 	"net"
 	"net/http"
+	"sync"
 	"time"
 
 	"dfs/cluster/admin"
@@ -46,6 +47,7 @@ type Server struct {
 	feeds    *feeds
 	commands chan struct{} // one token for each command that may run at once
 	sorted   int           // the most names of a directory that are sorted
+	uploads  sync.RWMutex  // each upload holds it for reading, so that Serve can wait for them
 	handler  http.Handler
 }
 
@@ -100,9 +102,20 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 		err = srv.Serve(l)
 	}
 	if errors.Is(err, http.ErrServerClosed) {
+		s.awaitUploads()
 		return nil
 	}
 	return fault.Because("window", fault.Other, err)
+}
+
+// awaitUploads gives interrupted uploads time to delete their partial files. It does not wait for a drive that hangs.
+func (s *Server) awaitUploads() {
+	for end := time.Now().Add(10 * time.Second); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+		if s.uploads.TryLock() {
+			s.uploads.Unlock()
+			return
+		}
+	}
 }
 
 // guard refuses requests from foreign pages and names, and tells browsers how little the page needs.
@@ -114,7 +127,8 @@ func (s *Server) guard(next http.Handler) http.Handler {
 				"img-src 'self' data: blob:; media-src 'self'; form-action 'self'; base-uri 'none'; "+
 				"frame-ancestors 'none'")
 		h.Set("X-Content-Type-Options", "nosniff")
-		h.Set("Referrer-Policy", "no-referrer")
+		// With no-referrer, browsers send the password form with "Origin: null", which is refused below.
+		h.Set("Referrer-Policy", "same-origin")
 		h.Set("Cache-Control", "no-store")
 		if code, why := admin.Foreign(r, s.o.Host); code != 0 {
 			http.Error(w, why, code)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"net"
 	"net/http"
 	"net/http/cookiejar"
 	"net/http/httptest"
@@ -17,6 +18,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -439,5 +441,118 @@ func TestDocumentsOfAPart(t *testing.T) {
 	keys, ok := topicOf("keys:-a:b")
 	if got, _ := p.s.feeds.get(t.Context(), keys); !ok || !strings.Contains(got.Out, `"--json","--","-a:b"`) {
 		t.Errorf("keys: %v %v", ok, got)
+	}
+}
+
+// The page shows no old document for long: not while the daemon hangs, and not after it has answered slowly once.
+func TestASlowDaemon(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var takes time.Duration
+		var health string
+		s := New(Options{Command: func(ctx context.Context, _ []string, _ io.Reader, out, _ io.Writer) int {
+			select {
+			case <-time.After(takes):
+				fmt.Fprint(out, health)
+				return 0
+			case <-ctx.Done():
+				return 1
+			}
+		}})
+		closed, cancel := context.WithCancel(t.Context())
+		cancel()
+		takes = time.Second
+		s.feeds.get(closed, topic{name: "status"}) // the next page does not get the error of this one
+		for _, c := range []struct {
+			takes  time.Duration
+			health string
+			want   answer
+		}{
+			{0, "healthy", answer{Out: "healthy"}},
+			{time.Hour, "healthy", answer{Code: 1, Err: "No answer within 10s."}},
+			{8 * time.Second, "unavailable", answer{Out: "unavailable"}},
+			{0, "degraded", answer{Out: "degraded"}},
+		} {
+			takes, health = c.takes, c.health
+			if got, _ := s.feeds.get(t.Context(), topic{name: "status"}); got != c.want {
+				t.Errorf("%v, want %v", got, c.want)
+			}
+			time.Sleep(5 * time.Second)
+		}
+	})
+}
+
+func TestTheOutputOfATask(t *testing.T) {
+	p := serve(t, Options{Command: func(_ context.Context, _ []string, _ io.Reader, out, errs io.Writer) int {
+		for _, b := range []byte("ü😀\xff.") { // pieces may end within a character
+			_, _ = out.Write([]byte{b})
+		}
+		fmt.Fprint(errs, "warning\xc3")
+		return 0
+	}})
+	_, text := p.ask(http.MethodGet, "/follow?what=logs&of=1", "")
+	got := ""
+	for event := range strings.SplitSeq(text, "\n\n") {
+		if data, ok := strings.CutPrefix(event, "event: out\ndata: "); ok {
+			var piece string
+			if err := json.Unmarshal([]byte(data), &piece); err != nil {
+				t.Fatal(err)
+			}
+			got += piece
+		}
+	}
+	if want := "ü😀\uFFFD.warning\uFFFD"; got != want {
+		t.Errorf("%q, want %q", got, want)
+	}
+}
+
+func TestAnUploadKeepsTheModeOfTheFileThatItReplaces(t *testing.T) {
+	p := serve(t, Options{})
+	name := strings.Repeat("長", 85) // 255 bytes, the longest name
+	full := filepath.Join(p.drive, name)
+	if err := os.WriteFile(full, nil, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	before, _ := os.Stat(full)
+	if code, text := p.ask(http.MethodPut, "/file/"+escaped(name)+"?replace", "new"); code != http.StatusCreated {
+		t.Fatalf("%d %s", code, text)
+	}
+	if after, err := os.Stat(full); err != nil || after.Mode() != before.Mode() || after.Size() != 3 {
+		t.Errorf("%v %v", after, err)
+	}
+}
+
+func TestAnInterruptedUploadLeavesNoFile(t *testing.T) {
+	p := serve(t, Options{})
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, interrupt := context.WithCancel(t.Context())
+	ended := make(chan error)
+	go func() { ended <- p.s.Serve(ctx, l) }()
+	p.url = "http://" + l.Addr().String()
+	p.ask(http.MethodGet, p.s.Link(), "")
+	body, more := io.Pipe()
+	defer more.Close()
+	r, err := http.NewRequest(http.MethodPut, p.url+"/file/large", body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	go func() {
+		if res, err := p.client.Do(r); err == nil {
+			res.Body.Close()
+		}
+	}()
+	for names := []os.DirEntry(nil); len(names) == 0; names, _ = os.ReadDir(p.drive) {
+		if _, err := more.Write(make([]byte, 4096)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	interrupt()
+	if err := <-ended; err != nil {
+		t.Error(err)
+	}
+	if names, err := os.ReadDir(p.drive); err != nil || len(names) > 0 {
+		t.Errorf("left: %v %v", names, err)
 	}
 }
