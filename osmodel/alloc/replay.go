@@ -247,7 +247,7 @@ func SVG(r *Replay, ops []Op, title string) *draw.Picture {
 	}
 	s := r.Stats()
 	p.Text(left, p.Height-16, "start", 12, draw.Ink,
-		fmt.Sprintf("free %d in %d holes, largest %d; external fragmentation %.1f%%, internal %.1f%%",
+		fmt.Sprintf("free %d, holes %d, largest %d; external fragmentation %.1f%%, internal %.1f%%",
 			s.Free, s.Holes, s.LargestHole, 100*s.External, 100*s.Internal))
 	if shown < len(ops) {
 		p.Text(left+chart, 28, "end", 12, draw.Alarm, fmt.Sprintf("the first %d of %d steps", shown, len(ops)))

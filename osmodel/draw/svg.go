@@ -25,7 +25,7 @@ var palette = []string{"#a6cee3", "#fdbf6f", "#b2df8a", "#fb9a99", "#cab2d6", "#
 // Colours with the same meaning in every picture.
 const (
 	Empty  = "#f4f4f4" // nothing there
-	Alarm  = "#e86a5e" // faults, deadlocked processes
+	Alarm  = "#f0857a" // faults, deadlocked processes
 	Behind = "#fdbf6f" // waits for something in Alarm
 	Good   = "#7fc97f"
 	Ink    = "#222222"

@@ -29,7 +29,8 @@ export function redraw() {
   planned = true
   requestAnimationFrame(() => {
     planned = false
-    const lost = seen.trouble && h('p', { class: 'bad wrap', role: 'alert' }, seen.trouble)
+    const lost = seen.trouble && h('p', { class: 'bad lost', role: 'alert', 'data-key': 'lost' }, seen.trouble)
+    main.classList.toggle('stale', !!lost)
     draw(main, lost, view.show(seen, redraw))
     if (!reveal) return
     reveal = false
@@ -46,7 +47,7 @@ function open() {
   close()
   reveal = next === view
   if (next !== view) {
-    seen = { names: seen.names }
+    seen = { names: seen.names, status: seen.status, trouble: seen.trouble } // every view watches the status
     view = next
     main.replaceChildren()
     hush()
@@ -68,8 +69,8 @@ function open() {
 function watch(docs) {
   if (docs.join('\n') === watched) return
   for (const d of watched.split('\n')) {
-    // of another directory, say
-    if (d.includes(':') && !docs.includes(d)) delete seen[d.split(':')[0]]
+    // Forget the document of another directory or prefix.
+    if (d.includes(':') && docs.length && !docs.includes(d)) delete seen[d.split(':')[0]]
   }
   watched = docs.join('\n')
   stop()
@@ -99,5 +100,6 @@ document.querySelector('.skip').addEventListener('click', event => {
   main.focus()
 })
 addEventListener('hashchange', open)
+addEventListener('resize', () => view && redraw()) // charts have labels where these fit
 alone = (await (await fetch('about')).json()).lab
 open()

@@ -12,6 +12,8 @@ async function post(path, body) {
     method: 'POST',
     headers: { 'Content-Type': 'application/json' },
     body: JSON.stringify(body)
+  }).catch(() => {
+    throw new Error('dfsctl does not answer. Start it again where it ran.')
   })
   if (r.status === 401) location.reload()
   if (!r.ok) throw new Error((await r.text()).trim())
@@ -62,7 +64,7 @@ export function live(docs, news) {
   return () => source.close()
 }
 
-// follow calls more with what a command prints while it runs.
+// follow calls more with the output of a command while it runs, and ended with its exit code.
 export function follow(what, of, more, ended = () => {}) {
   const source = new EventSource('follow?' + new URLSearchParams({ what, of }))
   source.addEventListener('out', event => more(JSON.parse(event.data)))
@@ -70,8 +72,30 @@ export function follow(what, of, more, ended = () => {}) {
     source.close()
     ended(JSON.parse(event.data))
   })
-  source.onerror = () => source.close()
+  source.onerror = () => {
+    source.close()
+    ended({ code: 1, err: 'The connection to dfsctl dashboard broke.' })
+  }
   return () => source.close()
+}
+
+// repeat calls ask now and then again and again, and passes each answer to take. It rests for ms between calls, and
+// longer after a slow one. It returns a function that ends this; an answer that comes after the end is dropped.
+export function repeat(ms, ask, take) {
+  let timer,
+    ended = false
+  const once = async () => {
+    const began = Date.now()
+    const answer = await ask().catch(err => ({ code: 1, out: '', err: err.message }))
+    if (ended) return
+    timer = setTimeout(once, Math.max(ms, Math.min(5 * (Date.now() - began), 5 * ms)))
+    take(answer)
+  }
+  once()
+  return () => {
+    ended = true
+    clearTimeout(timer)
+  }
 }
 
 // line shows a command with a button that copies it.
@@ -103,16 +127,14 @@ async function copy(button, text) {
 
 const panel = document.getElementById('console')
 
-// hush takes the panel away when the user goes on to another view, unless its command has just been typed.
-let shownAt = 0
+// hush takes the panel away when the user goes on to another view.
 export const hush = () => {
-  if (Date.now() - shownAt > 1000) panel.hidden = true
+  panel.hidden = true
 }
 
 // said shows a command and what it answered at the foot of the page.
 export function said(text, answer) {
   panel.hidden = false
-  shownAt = Date.now()
   const out = answer && [answer.out, answer.err].filter(Boolean).join('\n').trim()
   draw(
     panel,

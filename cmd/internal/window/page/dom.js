@@ -49,32 +49,23 @@ export function draw(place, ...kids) {
   for (const e of place.querySelectorAll('[data-width]')) e.style.width = e.dataset.width + '%'
 }
 
+// children reuses a child with the same tag and key; those without a key in their order. It removes the others first,
+// because an element that is moved loses the focus.
 function children(old, wanted) {
-  const keyed = new Map()
-  for (const k of old.children) if (k.dataset?.key) keyed.set(k.dataset.key, k)
+  const spare = Map.groupBy([...old.childNodes].reverse(), kindOf)
+  const pairs = [...wanted.childNodes].map(w => [spare.get(kindOf(w))?.pop(), w])
+  for (const left of spare.values()) left.forEach(k => k.remove())
   let at = old.firstChild
-  for (const w of [...wanted.childNodes]) {
-    const key = w.dataset?.key
-    let match = key ? keyed.get(key) : at
-    if (match && !alike(match, w)) match = undefined
-    if (!match) {
-      old.insertBefore(w, at)
-      continue
-    }
-    if (match !== at) old.insertBefore(match, at)
-    else at = at.nextSibling
-    change(match, w)
-  }
-  while (at) {
-    const next = at.nextSibling
-    at.remove()
-    at = next
+  for (const [match, w] of pairs) {
+    if (match && match === at) at = at.nextSibling
+    else old.insertBefore(match ?? w, at)
+    if (match) change(match, w)
   }
 }
 
-function alike(a, b) {
-  return a.nodeType === b.nodeType && a.nodeName === b.nodeName && a.dataset?.key === b.dataset?.key
-}
+const kindOf = node => `${node.nodeName} ${node.dataset?.key ?? ''}`
+
+const typedIn = input => document.activeElement === input && input.type !== 'range'
 
 function change(old, wanted) {
   if (old.nodeType === Node.TEXT_NODE) {
@@ -94,7 +85,7 @@ function change(old, wanted) {
     return
   }
   if (old.nodeName === 'INPUT') {
-    if (wanted.hasAttribute('value') && document.activeElement !== old) old.value = wanted.getAttribute('value')
+    if (wanted.hasAttribute('value') && !typedIn(old)) old.value = wanted.getAttribute('value')
     if (old.type === 'checkbox') old.checked = wanted.hasAttribute('checked')
     return
   }
@@ -119,13 +110,22 @@ export const bytes = n => {
 export const seconds = s => {
   if (s === undefined || s === null) return '-'
   if (s < 1) return Math.round(s * 1000) + ' ms'
-  if (s < 60) return s.toFixed(s < 10 ? 1 : 0) + ' s'
-  if (s < 3600) return Math.floor(s / 60) + ' min ' + Math.round(s % 60) + ' s'
-  if (s < 86400 * 2) return Math.floor(s / 3600) + ' h ' + Math.round((s % 3600) / 60) + ' min'
+  if (s < 10) return s.toFixed(1) + ' s'
+  s = Math.round(s)
+  if (s < 60) return s + ' s'
+  if (s < 3600) return `${Math.floor(s / 60)} min ${s % 60} s`
+  if (s < 86400 * 2) return `${Math.floor(s / 3600)} h ${Math.floor((s % 3600) / 60)} min`
   return Math.round(s / 86400) + ' days'
 }
 
 export const clock = t => (t ? new Date(t).toLocaleString(undefined, { dateStyle: 'short', timeStyle: 'medium' }) : '-')
+// moment writes a time for a narrow column: the time of day for today, else the date. The whole time is its title.
+export function moment(t) {
+  const today = new Date(t).toDateString() === new Date().toDateString()
+  const text = new Date(t).toLocaleString(undefined, today ? { timeStyle: 'medium' } : { dateStyle: 'medium' })
+  return h('time', { datetime: t, title: clock(t) }, text)
+}
+
 export const count = (n, one, many = one + 's') => `${n.toLocaleString()} ${n === 1 ? one : many}`
 export const dash = s => (s === undefined || s === null || s === '' ? '-' : s)
 
@@ -135,6 +135,38 @@ export const bar = (part, whole) => {
     'div',
     { class: 'bar', role: 'img', 'aria-label': percent.toFixed(0) + ' % used' },
     h('i', { 'width%': percent.toFixed(1), class: percent > 90 && 'full' })
+  )
+}
+
+// lanes draws a row of slices for each { name, slices }, from 0 to end. A slice is { start, end, fill, title }, and may
+// have a label and be one level of several. The rows stretch with the window and the text keeps its size.
+export function lanes(about, list, end, { levels = 1, scale } = {}) {
+  const tall = Math.max(20, Math.min(48, 6 * levels))
+  const room = Math.min(innerWidth, 1170) - 170 // pixels, roughly
+  const percent = n => (100 * n) / end + '%'
+  const slice = s => [
+    h(
+      'rect',
+      {
+        x: percent(s.start),
+        width: percent(Math.max(s.end - s.start, end / 500)),
+        y: ((s.level ?? 0) * tall) / levels,
+        height: tall / levels,
+        fill: s.fill,
+        class: (room * (s.end - s.start)) / end > 4 && 'parted'
+      },
+      h('title', null, s.title)
+    ),
+    s.label &&
+      levels === 1 &&
+      (room * (s.end - s.start)) / end > 8 * s.label.length + 2 &&
+      h('text', { x: percent((s.start + s.end) / 2), y: 14, 'text-anchor': 'middle' }, s.label)
+  ]
+  return h(
+    'div',
+    { class: 'lanes', role: 'img', 'aria-label': about },
+    list.map(l => [h('span', { title: l.name }, l.name), h('svg', { height: tall }, l.slices.map(slice))]),
+    scale && [h('span'), h('div', { class: 'row apart faint' }, h('span', null, '0'), h('span', null, scale))]
   )
 }
 

@@ -1,10 +1,9 @@
-import { h, clock, table, dash, rows } from './dom.js'
+import { h, moment, table, dash, rows } from './dom.js'
 import { follow, same } from './ask.js'
 
 const most = 1000
 let list = []
-let rest = ''
-let note = ''
+let note = '' // why no events come
 let begun = false
 
 const details = o =>
@@ -12,41 +11,51 @@ const details = o =>
     .map(([k, v]) => `${k} ${v}`)
     .join(', ')
 
+// listen fills the list with events. If the daemon stops, it tries again until the daemon is back.
+function listen(redraw) {
+  let stop, timer
+  const connect = () => {
+    let rest = '',
+      got = []
+    // The command prints nothing while there are no events.
+    timer = setTimeout(() => {
+      begun = true
+      note = ''
+      redraw()
+    }, 1500)
+    const more = text => {
+      const lines = (rest + text).split('\n')
+      rest = lines.pop()
+      got.push(...lines.filter(Boolean).flatMap(l => JSON.parse(l).events ?? []))
+      list = got = got.sort((a, b) => new Date(b.time) - new Date(a.time) || b.seq - a.seq).slice(0, most)
+      redraw()
+    }
+    stop = follow('events', '', more, a => {
+      note = a.err
+      clearTimeout(timer)
+      timer = setTimeout(connect, 2000)
+      redraw()
+    })
+  }
+  connect()
+  return () => {
+    stop()
+    clearTimeout(timer)
+  }
+}
+
 export default {
   title: 'Events',
   open(_, redraw) {
-    list = []
-    rest = note = ''
+    note = ''
     begun = false
-    setTimeout(() => {
-      begun = true
-      redraw()
-    }, 1500) // the command says nothing where nothing has happened
-    return follow(
-      'events',
-      '',
-      text => {
-        rest += text
-        const lines = rest.split('\n')
-        rest = lines.pop()
-        for (const l of lines.filter(Boolean)) {
-          const doc = JSON.parse(l)
-          list.unshift(...(doc.events ?? [doc]).toReversed())
-        }
-        list.length = Math.min(list.length, most)
-        redraw()
-      },
-      a => {
-        note = a.err
-        redraw()
-      }
-    )
+    return listen(redraw)
   },
-  show({ names = {}, status }, redraw) {
+  show({ names = {}, status, trouble }, redraw) {
     return [
       h('h1', null, 'Events'),
       h('p', { class: 'lead faint' }, 'Who came and went, what failed and what was repaired. The newest is first.'),
-      note && h('p', { class: 'bad' }, note),
+      note && !trouble && h('p', { class: 'bad' }, note),
       h(
         'div',
         { class: 'card' },
@@ -59,14 +68,13 @@ export default {
                 e =>
                   h(
                     'tr',
-                    { 'data-key': `${e.number || e.seq}${e.peer ?? ''}` },
-                    h('td', { class: 'when' }, clock(e.time)),
-                    h('td', { class: 'tight' }, dash(names[e.peer] ?? e.peer ?? status?.self.name)),
+                    { 'data-key': e.seq },
+                    h('td', { class: 'when' }, moment(e.time)),
+                    h('td', { class: 'when' }, dash(names[e.peer] ?? e.peer ?? status?.self.name)),
                     h(
                       'td',
                       { class: 'long' },
-                      h('b', null, e.kind),
-                      ' ',
+                      h('b', null, e.kind + ': '),
                       e.text,
                       h('div', { class: 'small faint' }, details(e.with))
                     )

@@ -1,10 +1,10 @@
-import { h, bytes, clock, count, dash, table } from './dom.js'
-import { does, run, same, said } from './ask.js'
+import { h, bytes, clock, count, dash, lanes, moment, table } from './dom.js'
+import { does, quoted, repeat, run, same, said } from './ask.js'
+import { byName } from './home.js'
 
 let dir = '' // of the shown directory, written for a link
 let chosen = '' // of the shown file
 let list, wrong, where, layout, locks, open
-let asked = 0
 let find = ''
 let extended = false // the user has asked for more than the first page of names
 let sending = []
@@ -22,9 +22,9 @@ const readable = path => {
 
 // load asks for names in the directory: the first ones, or those that the more of an earlier answer asks for. A later
 // question ends an earlier one.
-let loading = new AbortController()
+let loading
 async function load(further = '') {
-  loading.abort()
+  loading?.abort()
   const mine = (loading = new AbortController())
   const began = Date.now()
   try {
@@ -42,6 +42,7 @@ async function load(further = '') {
     if (mine.signal.aborted) return
     wrong = err.message
   }
+  loading = undefined
   took = Date.now() - began
   refresh()
 }
@@ -53,53 +54,65 @@ function later() {
   typing = setTimeout(load, 200)
 }
 
-// again loads the names once more because somebody has changed them: the longer that takes, the less often.
+// update loads the first page of names again, unless that would take away something that the user has asked for.
+const update = async () => {
+  if (!loading && !extended) await load()
+}
+
+// again updates the names because somebody has changed them: the longer that takes, the less often.
 let pending,
   took = 0
 function again() {
   pending ??= setTimeout(() => {
     pending = undefined
-    load()
+    update()
   }, 5 * took)
 }
 
-// look asks who holds the chosen file, or how the directory is stored.
+// look keeps asking how the directory or the chosen file is stored, and who holds the file. It returns functions that
+// end this.
 function look() {
   where = layout = locks = open = undefined
-  const mine = ++asked
-  const ask = async (args, take) => {
-    const a = await run([...args, '{}', '--json'], { file: chosen || dir })
-    if (mine !== asked) return // another file was chosen meanwhile
-    take(a.doc, a.err)
-    refresh()
-  }
-  ask(['layout', 'get'], d => {
-    layout = d
-  })
-  if (!chosen) return
-  ask(['where'], (d, err) => {
-    where = d ?? { wrong: err }
-  })
-  ask(['lock', 'list'], d => {
-    locks = d
-  })
-  ask(['lsof'], d => {
-    open = d
-  })
+  const file = chosen || dir
+  const ask = (args, take) =>
+    repeat(
+      3000,
+      () => run([...args, '{}', '--json'], { file }),
+      a => {
+        take(a.doc, a.err)
+        refresh()
+      }
+    )
+  const stored = ask(['layout', 'get'], d => (layout = d))
+  if (!chosen) return [stored]
+  return [
+    stored,
+    ask(['where'], (d, err) => (where = d?.extents ? d : { wrong: err })),
+    ask(['lock', 'list'], d => (locks = d)),
+    ask(['lsof'], d => (open = d))
+  ]
 }
 
+// send uploads files into the directory that is shown now, also if the user goes on to another one meanwhile.
 async function send(files) {
+  const into = dir ? dir + '/' : ''
+  const command = quoted(['cp', '--', ...files.map(f => f.name), (list?.full ?? readable(dir)) + '/'])
+  const errors = []
+  said(command)
   for (const file of files) {
-    const at = (dir ? dir + '/' : '') + encodeURIComponent(file.name)
+    const at = into + encodeURIComponent(file.name)
     const job = { name: file.name, size: file.size, done: 0 }
     sending.push(job)
     let code = await put(at, file, job)
-    if (code === 409 && confirm(`${file.name} is there already. Replace it?`))
+    if (code === 409 && confirm(`${file.name} is there already. Replace it?`)) {
       code = await put(at + '?replace', file, job)
+    }
     sending = sending.filter(j => j !== job)
-    if (code !== 201 && code !== 409) said('upload of ' + file.name, { code: 1, out: '', err: job.wrong || 'failed' })
-    await load()
+    if (code !== 201) errors.push(`${file.name}: ${job.wrong || 'failed'}`)
+    refresh()
+    again()
   }
+  said(command, { code: errors.length ? 1 : 0, err: errors.join('\n') })
 }
 
 // put sends one file. Only this old interface tells how much has gone.
@@ -150,54 +163,31 @@ const crumbs = () => {
   )
 }
 
+const fills = { ok: 'var(--fill)', unreachable: 'var(--warn)', writing: 'var(--warn)' }
+
 // holders draws the pieces of a file: one row for each machine, filled where it has a good copy.
 function holders(names) {
   if (!where) return h('p', { class: 'faint' }, 'Asking the machines …')
   if (where.wrong) return h('pre', { class: 'wrap bad' }, where.wrong)
   const peers = [...new Set(where.extents.flatMap(e => e.replicas.map(r => r.peer)))]
   if (!peers.length) return h('p', null, 'It has no blocks.')
-  const end = Math.max(where.size, 1)
+  const slice = (e, r) => ({
+    start: e.offset,
+    end: e.offset + e.blocks * 512,
+    fill: fills[r.state] ?? 'var(--bad)',
+    title: `${bytes(e.blocks * 512)} from ${bytes(e.offset)}: ${r.state}`
+  })
+  const row = peer => ({
+    name: names[peer] ?? peer,
+    slices: where.extents.flatMap(e => e.replicas.filter(r => r.peer === peer).map(r => slice(e, r)))
+  })
   return [
-    h(
-      'svg',
-      {
-        class: 'chart',
-        'data-key': 'holders',
-        viewBox: `0 0 600 ${peers.length * 24}`,
-        role: 'img',
-        'aria-label': 'which machine has which part'
-      },
-      peers.map((peer, y) => [
-        h('text', { x: 0, y: y * 24 + 15 }, (names[peer] ?? peer).slice(0, 16)),
-        h('rect', { x: 130, y: y * 24 + 3, width: 470, height: 16, fill: 'var(--edge)' }),
-        where.extents.flatMap(e =>
-          e.replicas
-            .filter(r => r.peer === peer)
-            .map(r =>
-              h(
-                'rect',
-                {
-                  x: 130 + (470 * e.offset) / end,
-                  y: y * 24 + 3,
-                  height: 16,
-                  width: Math.max(1, (470 * Math.min(e.blocks * 512, end - e.offset)) / end - 0.5),
-                  fill:
-                    r.state === 'ok'
-                      ? 'var(--fill)'
-                      : r.state === 'unreachable' || r.state === 'writing'
-                        ? 'var(--warn)'
-                        : 'var(--bad)'
-                },
-                h('title', null, `${bytes(e.blocks * 512)} from ${bytes(e.offset)}: ${r.state}`)
-              )
-            )
-        )
-      ])
-    ),
+    lanes('which machine has which part', byName(peers.map(row)), Math.max(where.size, 1)),
     h(
       'p',
       { class: 'small faint' },
-      `${count(where.extents.length, 'piece')}${where.next ? ' and more' : ''}; blue is a good copy`
+      `${count(where.extents.length, 'piece')}${where.next ? ' and more' : ''}. `,
+      'Blue is a good copy, amber is out of reach or being written, red is bad.'
     )
   ]
 }
@@ -252,7 +242,7 @@ function settings() {
       {
         class: 'row',
         onsubmit: (_, f) =>
-          does(['layout', 'set', '{}', f.elements.text.value.trim()], { file: dir, full: list?.full, then: look })
+          does(['layout', 'set', '{}', f.elements.text.value.trim()], { file: dir, full: list?.full })
       },
       h('input', {
         name: 'text',
@@ -275,8 +265,13 @@ const nothing = () => {
 async function makeFolder() {
   const name = prompt('Name of the new folder')
   if (!name) return
-  const r = await fetch('folder/' + (dir ? dir + '/' : '') + encodeURIComponent(name), { method: 'POST' })
-  if (!r.ok) said('mkdir ' + name, { code: 1, out: '', err: (await r.text()).trim() })
+  const command = quoted(['mkdir', `${list?.full ?? readable(dir)}/${name}`])
+  try {
+    const r = await fetch('folder/' + (dir ? dir + '/' : '') + encodeURIComponent(name), { method: 'POST' })
+    said(command, { code: r.ok ? 0 : 1, err: await r.text() })
+  } catch (err) {
+    said(command, { code: 1, err: err.message })
+  }
   load()
 }
 
@@ -284,9 +279,9 @@ const entry = e =>
   h(
     'tr',
     { 'data-key': e.path, class: e.path === chosen && 'here' },
-    h('td', { class: 'long' }, sign(e.kind), h('a', { href: link(e.path) + (e.dir ? '' : '?file') }, e.name)),
+    h('td', { class: 'long name' }, sign(e.kind), h('a', { href: link(e.path) + (e.dir ? '' : '?file') }, e.name)),
     h('td', { class: 'n' }, size(e)),
-    h('td', { class: 'when' }, clock(e.time))
+    h('td', { class: 'when' }, moment(e.time))
   )
 
 let changed // when the names changed last
@@ -298,25 +293,22 @@ export default {
     const file = query.has('file')
     const to = file ? parent(path) : path
     chosen = file ? path : ''
-    const moved = to !== dir || !list
     if (to !== dir) {
-      list = undefined
+      list = wrong = changed = undefined
       find = ''
-    }
-    dir = to
-    if (moved) {
-      changed = undefined
+      dir = to
       load()
     }
-    look()
+    const stops = [repeat(5000, update, () => {}), ...look()] // sizes change while the names stay
     return () => {
+      stops.forEach(stop => stop())
       clearTimeout(typing)
       clearTimeout(pending)
       pending = undefined
     }
   },
   show({ names = {}, directory }) {
-    if (directory && changed && directory !== changed && !extended) again()
+    if (directory && changed && directory !== changed) again()
     changed = directory ?? changed
     const pick = h('input', {
       type: 'file',
@@ -336,7 +328,8 @@ export default {
         { class: 'row lead' },
         h('input', {
           type: 'search',
-          placeholder: 'find in this directory',
+          class: 'find',
+          placeholder: 'find here',
           value: find,
           'aria-label': 'find in this directory',
           oninput: (_, e) => {
@@ -351,7 +344,7 @@ export default {
       sending.map(j => h('p', { class: 'small', role: 'status' }, `${j.name}: ${bytes(j.done)} of ${bytes(j.size)}`)),
       h(
         'div',
-        { class: 'halves' },
+        { class: 'halves files' },
         h(
           'section',
           {
@@ -381,10 +374,11 @@ export default {
               h(
                 'span',
                 { class: 'faint' },
-                ` ${list.entries.length.toLocaleString()} ${list.total ? 'of ' + list.total.toLocaleString() : 'until now'}`
+                ` ${list.entries.length.toLocaleString()} `,
+                list.total ? 'of ' + list.total.toLocaleString() : 'until now'
               )
             ),
-          list && h('p', { class: 'same' }, 'On the command line: ', h('code', null, list.full))
+          list && h('p', { class: 'same' }, 'On the command line: ', h('code', null, quoted(['ls', '-l', list.full])))
         ),
         chosen ? details(names) : settings()
       )

@@ -3,7 +3,11 @@ import { same } from './ask.js'
 
 const colour = { healthy: 'good', degraded: 'warn', unavailable: 'bad' }
 const capital = s => s.charAt(0).toUpperCase() + s.slice(1)
-const sentence = s => capital(s) + (/[.!?]$/.test(s) ? '' : '.')
+// sentence begins with a capital, unless it begins with the name of a machine.
+const sentence = (s, peers) =>
+  (peers.some(p => p.name === s.split(/[ ,:]/)[0]) ? s : capital(s)) + (/[.!?]$/.test(s) ? '' : '.')
+
+const copies = n => (n > 1 ? `each file on ${n} of them` : 'one copy of each file')
 
 export const byName = peers => peers.toSorted((a, b) => a.name.localeCompare(b.name, undefined, { numeric: true }))
 const gone = p => ['dead', 'lost'].includes(p.state)
@@ -14,7 +18,8 @@ function away(p) {
   if (!p.away_since) return ''
   const since = seconds((Date.now() - new Date(p.away_since)) / 1000)
   const at = new Date(p.repair_at)
-  return `away for ${since}; its copies are made elsewhere ${at > Date.now() ? 'in ' + seconds((at - Date.now()) / 1000) : 'now'}`
+  const when = at > Date.now() ? 'in ' + seconds((at - Date.now()) / 1000) : 'now'
+  return `away for ${since}; its copies are made elsewhere ${when}`
 }
 
 const well = p => (p.state === 'alive' && !p.trouble ? 1 : 0)
@@ -91,6 +96,7 @@ const balancing = b =>
 
 // traffic compares the bytes that programs here have read and written with those of some seconds ago.
 const lookBack = 2500
+const speed = n => bytes(n).replace(' ', '\u00a0') + '/s'
 let last, rate
 function traffic(self) {
   const now = { at: Date.now(), read: self.read_bytes, wrote: self.written_bytes }
@@ -102,7 +108,7 @@ function traffic(self) {
   return h(
     'p',
     { class: 'small' },
-    rate ? `Programs read ${bytes(rate.read)}/s and write ${bytes(rate.wrote)}/s.` : ' '
+    rate ? `Programs read ${speed(rate.read)} and write ${speed(rate.wrote)}.` : '\u00a0'
   )
 }
 
@@ -119,38 +125,32 @@ export default {
     const there = s.peers.filter(p => !gone(p))
     const stored = there.reduce((n, p) => n + p.stored_bytes, 0)
     const room = there.reduce((n, p) => n + p.capacity_bytes, 0)
+    const free = Math.max(0, room - stored)
+    const reason = s.cluster.reason || `${count(s.peers.length, 'machine')}, ${copies(s.cluster.copies)}`
+    const own = s.self.reason && s.self.reason !== reason ? ': ' + s.self.reason : ''
     const fine = s.cluster.health === 'healthy'
     return [
       h('h1', null, s.cluster.name, ' is ', h('span', { class: colour[s.cluster.health] }, s.cluster.health)),
       h(
         'div',
         { class: 'lead', role: 'status' },
-        h(
-          'p',
-          null,
-          s.cluster.reason
-            ? sentence(s.cluster.reason)
-            : `${count(s.peers.length, 'machine')}, ${s.cluster.copies > 1 ? `each file on ${s.cluster.copies} of them` : 'one copy of each file'}.`
-        ),
-        s.cluster.next_failure && h('p', { class: fine ? 'faint' : 'warn' }, sentence(s.cluster.next_failure)),
-        !s.self.ready &&
-          h(
-            'p',
-            { class: 'bad' },
-            `This machine does not serve the drive now${s.self.reason ? ': ' + s.self.reason : ''}.`
-          ),
+        h('p', null, sentence(reason, s.peers)),
+        s.cluster.next_failure && h('p', { class: fine ? 'faint' : 'warn' }, sentence(s.cluster.next_failure, s.peers)),
+        !s.self.ready && h('p', { class: 'bad' }, `This machine does not serve the drive now${own}.`),
         s.self.next && h('p', null, 'Next: ', h('code', null, s.self.next))
       ),
       h(
         'div',
-        { class: 'cards' },
+        { class: 'cards four' },
         h(
           'section',
           { class: 'card' },
           h('h2', null, 'Space'),
-          h('div', { class: 'number' }, bytes(Math.max(0, room - stored)), ' free'),
+          h('div', { class: 'number' }, bytes(free), ' free'),
           bar(stored, room),
-          h('div', { class: 'small faint' }, `${bytes(stored)} stored, all copies counted`)
+          h('div', { class: 'small faint' }, `${bytes(stored)} stored, with copies`),
+          s.cluster.copies > 1 &&
+            h('div', { class: 'small faint' }, `up to ${bytes(free / s.cluster.copies)} of files fit`)
         ),
         h('section', { class: 'card' }, h('h2', null, 'Safety'), repair(s.repair, s.peers), balancing(s.rebalance)),
         h(
@@ -162,11 +162,7 @@ export default {
                 h('div', { class: 'number' }, h('a', { href: '#/jobs' }, count(queue.running, 'task'), ' running')),
                 h('div', { class: 'small faint' }, `${queue.pending.toLocaleString()} waiting`)
               ]
-            : h(
-                'p',
-                { class: 'faint' },
-                queueTrouble ? 'No tasks can run here: the control plane is off.' : 'One moment …'
-              )
+            : h('p', { class: 'faint' }, queueTrouble ? 'The control plane does not answer.' : 'One moment …')
         ),
         h(
           'section',
@@ -178,6 +174,7 @@ export default {
           s.pending_bytes > 0 && h('p', { class: 'small' }, `${bytes(s.pending_bytes)} wait to be placed.`)
         )
       ),
+      h('h2', null, 'Machines'),
       h(
         'div',
         { class: 'cards' },

@@ -1,5 +1,5 @@
-import { h, bytes, clock, count, dash, none, rows, seconds, table } from './dom.js'
-import { act, does, follow, quoted, run, same, shell } from './ask.js'
+import { h, bytes, clock, count, dash, lanes, none, rows, seconds, table } from './dom.js'
+import { act, does, follow, quoted, repeat, run, same, shell } from './ask.js'
 
 let chosen = ''
 let task,
@@ -32,6 +32,7 @@ export function words(text) {
 }
 
 const said = t => (t.command ? quoted(t.command) : t.name + (t.function ? ` ${t.function}()` : ''))
+const lives = t => t.state === 'pending' || t.state === 'running'
 const state = t => [h('i', { class: 'dot ' + t.state }), t.state, t.exit_code ? ` (${t.exit_code})` : '']
 
 const list = (name, tasks, redraw, rest) =>
@@ -50,7 +51,7 @@ const list = (name, tasks, redraw, rest) =>
           h('td', { class: 'tight' }, dash(t.peer)),
           h('td', null, t.owner),
           h('td', { class: 'n' }, seconds(t.waiting_seconds)),
-          h('td', { class: 'n' }, seconds(t.execution_seconds))
+          h('td', { class: 'n' }, t.state === 'pending' ? '-' : seconds(t.execution_seconds))
         ),
       redraw,
       rest
@@ -58,42 +59,24 @@ const list = (name, tasks, redraw, rest) =>
   )
 
 // chart draws which task ran when, one row for each slot of a machine.
-function chart(lanes) {
-  const end = Math.max(1, ...lanes.flatMap(l => l.tasks.map(t => t.end)))
-  const x = t => 110 + (690 * t) / end
-  return h(
-    'svg',
-    { class: 'chart', viewBox: `0 0 810 ${lanes.length * 24 + 24}`, role: 'img', 'aria-label': 'tasks over time' },
-    lanes.map((l, y) => [
-      h('text', { x: 0, y: y * 24 + 16 }, l.peer.slice(0, 14)),
-      h('line', { class: 'axis', x1: 110, x2: 800, y1: y * 24 + 23, y2: y * 24 + 23 }),
-      l.tasks.map(t =>
-        h(
-          'rect',
-          {
-            x: x(t.start),
-            y: y * 24 + 4,
-            width: Math.max(1.5, x(t.end) - x(t.start) - 0.5),
-            height: 16,
-            rx: 2,
-            fill: `hsl(${(Number(t.id) * 47) % 360} 55% 58%)`
-          },
-          h('title', null, `${t.id} ${t.name}: ${seconds((t.end - t.start) / 1000)}`)
-        )
-      )
-    ]),
-    h('text', { class: 'quiet', x: 110, y: lanes.length * 24 + 18 }, '0'),
-    h('text', { class: 'quiet', x: 800, y: lanes.length * 24 + 18, 'text-anchor': 'end' }, seconds(end / 1000))
-  )
+function chart(slots) {
+  const end = Math.max(1, ...slots.flatMap(l => l.tasks.map(t => t.end)))
+  const slice = t => ({
+    ...t,
+    label: t.id,
+    fill: `hsl(${(Number(t.id) * 47) % 360} 55% 68%)`,
+    title: `${t.id} ${t.name}: ${seconds((t.end - t.start) / 1000)}`
+  })
+  const list = slots.map(l => ({ name: l.peer, slices: l.tasks.map(slice) }))
+  return lanes('tasks over time', list, end, { scale: seconds(end / 1000) })
 }
 
 function details() {
-  if (!task)
-    return h('section', { class: 'card', 'data-key': 'task', id: 'chosen' }, h('p', { class: 'faint' }, 'One moment …'))
-  const lives = ['pending', 'running'].includes(task.state)
+  const card = { class: 'card', 'data-key': 'task', id: 'chosen' }
+  if (!task) return h('section', card, h('p', { class: 'faint' }, 'One moment …'))
   return h(
     'section',
-    { class: 'card', 'data-key': 'task', id: 'chosen' },
+    card,
     h(
       'div',
       { class: 'row apart' },
@@ -106,9 +89,10 @@ function details() {
       null,
       state(task),
       task.peer && ` on ${task.peer}`,
+      task.attempt > 1 && `, attempt ${task.attempt}`,
       task.submitted && `, submitted ${clock(task.submitted)} by ${task.owner}`
     ),
-    task.error && h('p', { class: 'bad' }, task.error),
+    task.error && task.error !== task.state && h('p', { class: 'bad' }, task.error),
     task.memory_peak_bytes > 0 &&
       h(
         'p',
@@ -129,44 +113,45 @@ function details() {
     h(
       'div',
       { class: 'row' },
-      lives && act('Cancel', ['task', 'cancel', task.id], { class: 'danger' }),
+      lives(task) && act('Cancel', ['task', 'cancel', task.id], { class: 'danger' }),
       ['failed', 'cancelled'].includes(task.state) && act('Run again', ['task', 'retry', task.id])
     ),
-    h('h3', null, lives ? 'Output, live' : 'Output'),
+    h('h3', null, lives(task) ? 'Output, live' : 'Output'),
     output
       ? h('pre', { class: 'wrap', tabindex: 0, id: 'output' }, output)
-      : h('p', { class: 'faint' }, ended?.code ? ended.err : 'It has printed nothing.'),
+      : h('p', { class: 'faint' }, ended?.err || (ended ? 'It has printed nothing.' : 'Nothing yet.')),
     same('task logs -f ' + task.id, 'task why ' + task.id)
   )
 }
 
-// follows shows one task until the user goes on. What another one prints meanwhile belongs to nobody.
+// follows shows the chosen task and its output until the user goes on. A task that is run again gets a new output.
 function follows(redraw) {
-  let here = true
-  const ask = async () => {
-    const a = await run(['task', 'info', '--json', '--', chosen])
-    if (!here) return
-    task = a.doc ?? { id: chosen, state: '', name: '', error: a.err }
-    redraw()
-  }
-  ask()
-  const timer = setInterval(() => ['pending', 'running'].includes(task?.state) && ask(), 1000)
-  const quiet = follow(
-    'logs',
-    chosen,
-    text => {
+  let quiet
+  const listen = () => {
+    output = ''
+    ended = undefined
+    const more = text => {
       output = (output + text).slice(-mostOutput)
       redraw()
-    },
-    a => {
-      if (!here) return
+    }
+    quiet = follow('logs', chosen, more, a => {
       ended = a
-      ask()
+      redraw()
+    })
+  }
+  listen()
+  const stop = repeat(
+    1000,
+    () => run(['task', 'info', '--json', '--', chosen]),
+    a => {
+      const before = task
+      task = a.doc?.id ? a.doc : { id: chosen, state: '', name: '', error: a.err }
+      if (ended && before && task.state && (lives(task) > lives(before) || task.attempt !== before.attempt)) listen()
+      redraw()
     }
   )
   return () => {
-    here = false
-    clearInterval(timer)
+    stop()
     quiet()
   }
 }
@@ -179,6 +164,9 @@ async function submit(form) {
   location.hash = '#/jobs/' + a.out.trim()
 }
 
+const backlog = q =>
+  `${count(q.running, 'task')} running, ${q.pending.toLocaleString()} waiting, ordered by ${q.discipline}.`
+
 const running = t => t.state === 'running'
 
 export default {
@@ -187,8 +175,6 @@ export default {
   open({ rest }, redraw) {
     if (rest[0] !== chosen) task = undefined
     chosen = rest[0] ?? ''
-    ended = undefined
-    output = ''
     return chosen ? follows(redraw) : undefined
   },
   show({ tasks, tasksTrouble, history, queue, gantt }, redraw) {
@@ -199,9 +185,7 @@ export default {
       h(
         'p',
         { class: 'lead faint' },
-        queue
-          ? `${count(queue.running, 'task')} running, ${queue.pending.toLocaleString()} waiting, ordered by ${queue.discipline}.`
-          : ' '
+        queue ? backlog(queue) : '\u00a0'
       ),
       tasksTrouble && h('p', { class: 'bad' }, tasksTrouble),
       h(
@@ -223,7 +207,7 @@ export default {
       chosen && details(),
       h(
         'section',
-        { class: 'card', 'data-key': 'now' },
+        { class: 'card tasks', 'data-key': 'now' },
         h('h2', null, 'Waiting and running'),
         now.length
           ? list('now', [...now.filter(running), ...now.filter(t => !running(t))], redraw, beyond)
@@ -238,7 +222,7 @@ export default {
         ),
       h(
         'section',
-        { class: 'card', 'data-key': 'past' },
+        { class: 'card tasks', 'data-key': 'past' },
         h('h2', null, 'Ended'),
         history?.tasks.length
           ? list('past', history.tasks.toReversed(), redraw)

@@ -1,6 +1,6 @@
 // The lab. Every number and every drawing comes from the simulators of dfsctl sim.
 
-import { h, count, table } from './dom.js'
+import { h, count, lanes, seconds, table } from './dom.js'
 import { lab, line, shell, run } from './ask.js'
 
 const kinds = {
@@ -20,8 +20,8 @@ const kinds = {
     { policy: 'fifo lru clock opt lfu second-chance working-set', frames: 0, 'page-bytes': 0, tlb: 0 }
   ],
   banker: ['Banker', {}],
-  deadlock: ['Deadlock', { prevent: ' wait-die wound-wait', chase: '' }],
-  ipc: ['Communication', { object: ' monitor posix sysv', signal: ' mesa hoare' }]
+  deadlock: ['Deadlock', { prevent: 'wait-die wound-wait', chase: '' }],
+  ipc: ['Communication', { object: 'monitor posix sysv', signal: 'mesa hoare' }]
 }
 const beside = { mem: 'fit', paging: 'policy' } // what is compared, where the simulator has no --compare
 const spans = { '1h': 'hour', '24h': 'day', '168h': 'week' } // of the replay
@@ -44,14 +44,11 @@ let kind = 'sched',
   real = false,
   since = '1h'
 let flags = {}
-let solved = '' // the address whose problem is shown
-let trace,
-  result,
-  others,
-  step = 0,
-  answer,
-  asked = 0,
-  busy = false
+let trace
+
+// work holds the answers to one problem and the user's step in them. Every problem gets a new object, so the page never
+// shows the answer to an earlier problem, and a late answer changes nothing that is shown.
+let work = {}
 
 const longest = 20000 // characters of a problem that a link can have
 const kept = new Map() // longer ones, by number
@@ -70,48 +67,61 @@ function address() {
   for (const [k, v] of Object.entries(flags)) q.set('-' + k, v)
   return `#/lab/${kind}?${q}`
 }
-const go = () => {
-  location.hash = address()
+
+function go() {
+  if (location.hash === address()) solve()
+  else location.hash = address()
 }
 
-const problem = more => ({
+const problem = () => ({
   kind,
   exercise: trace === undefined ? exercise : '',
   trace,
   seed: seed === undefined || trace !== undefined ? null : seed,
-  flags,
-  ...more
+  flags: { ...flags }
 })
 
+const withFlags = (p, more) => ({ ...p, flags: { ...p.flags, ...more } })
+
+// solve asks the simulators about the problem in the address.
 async function solve() {
-  const mine = ++asked
-  busy = true
-  answer = others = undefined
+  const mine = (work = { address: location.hash, step: 0 })
   refresh()
-  let got
   try {
-    if (real) got = { code: 0, ...(await replay()) }
-    else if (quiz) got = await lab(problem({ quiz: true }))
-    else if (compare && kind === 'sched')
-      got = await lab(problem({ flags: { ...flags, discipline: undefined, compare: 'true' } }))
-    else got = await lab(problem())
-    if (mine !== asked) return
-    if (compare && beside[kind] && !quiz) {
-      const rows = []
-      for (const value of kinds[kind][1][beside[kind]].split(' ')) {
-        const one = await lab(problem({ flags: { ...flags, [beside[kind]]: value } }))
-        if (mine !== asked) return // another problem was chosen meanwhile
-        if (one.result) rows.push([value, one.result])
-      }
-      others = rows
+    if (!exercises.length) exercises = (await lab({ kind: 'list' })).result?.exercises ?? []
+    if (mine !== work) return
+    if (!exercise && seed === undefined && trace === undefined) {
+      exercise = exercises.find(e => e.kind === kind)?.name ?? ''
     }
+    mine.problem = problem()
+    refresh()
+    mine.result = await answerTo(mine.problem)
   } catch (err) {
-    got = { code: 1, err: err.message }
+    mine.result = { code: 1, err: err.message }
   }
-  if (mine !== asked) return // another problem was chosen meanwhile
-  result = got
-  step = 0
-  busy = false
+  refresh()
+}
+
+async function answerTo(p) {
+  if (real) return replay()
+  if (quiz) return lab({ ...p, quiz: true })
+  if (!compare) return lab(p)
+  if (kind === 'sched') return lab(withFlags(p, { discipline: undefined, compare: 'true' }))
+  const flag = beside[kind]
+  const values = flag ? kinds[kind][1][flag].split(' ') : []
+  const [own, ...all] = await Promise.all([lab(p), ...values.map(v => lab(withFlags(p, { [flag]: v })))])
+  return { ...own, others: flag && values.map((v, i) => [v, all[i].result]).filter(([, r]) => r) }
+}
+
+// check asks whether the user's answer to the quiz is right.
+async function check(mine, text) {
+  const turn = (mine.turn = {})
+  mine.answer = mine.wrong = undefined
+  refresh()
+  const a = await lab({ ...mine.problem, quiz: true, answer: text }).catch(err => ({ err: err.message }))
+  if (turn !== mine.turn) return // the user has answered again
+  mine.answer = a.result
+  mine.wrong = a.err
   refresh()
 }
 
@@ -124,15 +134,18 @@ async function replay() {
 
 // opened shows a file from an editor or a spreadsheet.
 async function opened(input) {
-  const r = await fetch('text', { method: 'POST', body: input.files[0] })
+  const mine = work
+  const file = input.files[0]
   input.value = '' // the same file may be opened again
-  const text = await r.text()
-  if (r.ok) {
+  try {
+    const r = await fetch('text', { method: 'POST', body: file })
+    const text = await r.text()
+    if (!r.ok) throw new Error(text.trim())
+    if (mine !== work || !location.hash.startsWith('#/lab')) return
     trace = text
     go()
-  } else {
-    asked++
-    result = { code: 1, err: text.trim() }
+  } catch (err) {
+    if (mine === work) work = { result: { code: 1, err: err.message } }
     refresh()
   }
 }
@@ -147,8 +160,8 @@ const choice = (name, of) => {
       h(
         'select',
         { onchange: (_, e) => set(name, e.value) },
-        h('option', { value: '', selected: !flags[name] }, values[0] === '' ? 'usual' : 'as given'),
-        values.filter(Boolean).map(v => h('option', { value: v, selected: flags[name] === v }, v))
+        h('option', { value: '', selected: !flags[name] }, 'as given'),
+        values.map(v => h('option', { value: v, selected: flags[name] === v }, v))
       )
     )
   }
@@ -183,64 +196,50 @@ function set(name, value) {
   go()
 }
 
-const mostSlices = 6000
+const mostSlices = 1000 // of one discipline
+
+// time writes ticks. In the replay of a cluster's tasks they are milliseconds.
+const time = (ticks, digits) => (real ? seconds(ticks / 1000) : ticks.toFixed(digits))
 
 // timeline draws what runs when, a row for each discipline. Wide slices have the name of their process.
 function timeline(list, cpus) {
-  const end = Math.max(...list.flatMap(d => d.gantt.map(g => g.end)))
-  if (!(end > 0)) return
-  if (list.reduce((n, d) => n + d.gantt.length, 0) > mostSlices) {
-    return h('p', { class: 'small faint' }, 'There are too many slices to draw.')
-  }
+  const drawn = list.filter(d => d.gantt.length <= mostSlices)
+  const left = list.filter(d => !drawn.includes(d)).map(d => d.discipline)
+  const end = Math.max(0, ...drawn.flatMap(d => d.gantt.map(g => g.end)))
   const ids = new Map(list[0].processes.map((p, i) => [p.id, i]))
-  const tall = 20 / cpus
-  const slice = (g, y) => {
-    const x = 80 + (715 * g.start) / end,
-      width = Math.max(0.5, (715 * (g.end - g.start)) / end - 0.3)
-    const top = y * 26 + 3 + tall * (g.cpu ?? 0)
-    return [
-      h(
-        'rect',
-        { x, width, y: top, height: tall, fill: `hsl(${(ids.get(g.id) * 67) % 360} 55% 62%)` },
-        h('title', null, `${g.id}: ${g.start} to ${g.end}`)
-      ),
-      cpus === 1 &&
-        width > 8 * g.id.length + 4 &&
-        h('text', { class: 'inside', x: x + width / 2, y: top + 14, 'text-anchor': 'middle' }, g.id)
-    ]
-  }
-  return h(
-    'div',
-    { class: 'scroll' },
-    h(
-      'svg',
-      {
-        class: 'chart',
-        viewBox: `0 0 800 ${list.length * 26 + 4}`,
-        role: 'img',
-        'aria-label': 'what runs when under each discipline'
-      },
-      list.map((d, y) => [h('text', { x: 0, y: y * 26 + 17 }, d.discipline), d.gantt.map(g => slice(g, y))])
-    )
-  )
+  const slice = g => ({
+    ...g,
+    level: g.cpu,
+    label: g.id,
+    fill: ids.has(g.id) ? `hsl(${(ids.get(g.id) * 67) % 360} 55% 68%)` : 'var(--edge)',
+    title: `${g.id}: ${time(g.start, 0)} to ${time(g.end, 0)}`
+  })
+  const rows = drawn.map(d => ({ name: d.discipline, slices: d.gantt.map(slice) }))
+  return [
+    end > 0 && lanes('what runs when under each discipline', rows, end, { levels: cpus, scale: time(end, 0) }),
+    left.length > 0 && h('p', { class: 'small faint' }, `Too many slices to draw: ${left.join(', ')}.`)
+  ]
 }
+
+const times = ['waiting', 'turnaround', 'response']
 
 function compared(list, cpus) {
   const waits = list.map(d => d.mean.waiting)
   const best = Math.max(...waits) > Math.min(...waits) && Math.min(...waits) // if it matters
   return [
     table(
-      ['Discipline', '#Mean waiting', '#Turnaround', '#Response', '#Switches'],
+      ['Discipline', '#Waiting', '#Turnaround', '#Response', '#Switches'],
       list.map(d =>
         h(
           'tr',
           { class: d.mean.waiting === best && 'here' },
           h('td', null, d.discipline),
-          ...['waiting', 'turnaround', 'response'].map(k => h('td', { class: 'n' }, d.mean[k].toFixed(2))),
+          times.map(k => h('td', { class: 'n' }, time(d.mean[k], 2))),
           h('td', { class: 'n' }, d.switches)
         )
       )
     ),
+    h('p', { class: 'small faint' }, 'The times are means. The least waiting is marked.'),
     timeline(list, cpus ?? 1)
   ]
 }
@@ -283,8 +282,9 @@ const rivals = rows =>
         )
   )
 
-function asking() {
-  const r = result.result
+function asking(mine) {
+  const { answer, wrong } = mine
+  const r = mine.result.result
   return h(
     'section',
     { class: 'card', 'data-key': 'quiz' },
@@ -293,16 +293,11 @@ function asking() {
     h('p', null, r.question),
     h(
       'form',
-      {
-        class: 'row',
-        onsubmit: async (_, f) => {
-          answer = (await lab(problem({ quiz: true, answer: f.elements.answer.value }))).result
-          refresh()
-        }
-      },
+      { class: 'row', onsubmit: (_, f) => check(mine, f.elements.answer.value) },
       h('input', { name: 'answer', class: 'wide', 'aria-label': 'your answer', autocomplete: 'off', required: true }),
       h('button', { class: 'main' }, 'Check')
     ),
+    wrong && h('p', { class: 'bad', role: 'alert' }, wrong),
     answer &&
       h(
         'p',
@@ -342,12 +337,12 @@ function asking() {
 
 const random = () => Math.floor(Math.random() * 1e6)
 
-function steps(r) {
-  const frames = r.step_texts ?? []
+function steps(mine) {
+  const frames = mine.result.result.step_texts ?? []
   if (!frames.length) return
-  step = Math.min(step, frames.length - 1)
+  const { step } = mine
   const to = n => {
-    step = Math.max(0, Math.min(frames.length - 1, n))
+    mine.step = Math.max(0, Math.min(frames.length - 1, n))
     refresh()
   }
   return h(
@@ -356,7 +351,7 @@ function steps(r) {
     h(
       'div',
       { class: 'row' },
-      h('button', { onclick: () => to(step - 1), disabled: step === 0, 'aria-label': 'step back' }, '◀'),
+      h('button', { onclick: () => to(mine.step - 1), disabled: step === 0, 'aria-label': 'step back' }, '◀'),
       h('input', {
         type: 'range',
         min: 0,
@@ -367,7 +362,7 @@ function steps(r) {
       }),
       h(
         'button',
-        { onclick: () => to(step + 1), disabled: step === frames.length - 1, 'aria-label': 'step forward' },
+        { onclick: () => to(mine.step + 1), disabled: step === frames.length - 1, 'aria-label': 'step forward' },
         '▶'
       ),
       h('span', { class: 'faint tight' }, `step ${step + 1} of ${frames.length}`)
@@ -376,29 +371,29 @@ function steps(r) {
   )
 }
 
-const means = r =>
-  r.mean
-    ? `mean waiting ${r.mean.waiting.toFixed(2)}, turnaround ${r.mean.turnaround.toFixed(2)}, response ${r.mean.response.toFixed(2)}`
-    : r.faults !== undefined
-      ? `${count(r.faults, 'fault')}, ${count(r.hits, 'hit')}`
-      : r.fragmentation
-        ? `${count(r.failed, 'request')} failed, ${count(r.fragmentation.holes, 'hole')} left`
-        : r.safe !== undefined
-          ? r.safe
-            ? `the state is safe: ${r.safe_sequence.join(', ')}`
-            : 'the state is not safe'
-          : r.deadlocked
-            ? r.deadlocked.length
-              ? `deadlocked: ${r.deadlocked.join(', ')}`
-              : 'no deadlock'
-            : ''
+// summary says the result of any simulator in one line.
+function summary(r) {
+  if (r.mean) return 'mean ' + times.map(k => `${k} ${r.mean[k].toFixed(2)}`).join(', ')
+  if (r.faults !== undefined) return `${count(r.faults, 'fault')}, ${count(r.hits, 'hit')}`
+  if (r.fragmentation) return `${count(r.failed, 'request')} failed, ${count(r.fragmentation.holes, 'hole')} left`
+  if (r.safe !== undefined) return r.safe ? `the state is safe: ${r.safe_sequence.join(', ')}` : 'the state is not safe'
+  if (r.deadlocked) return r.deadlocked.length ? `deadlocked: ${r.deadlocked.join(', ')}` : 'no deadlock'
+  return ''
+}
+
+// enlarge switches between a picture that fits a narrow screen and one of its own size.
+function enlarge() {
+  work.large = !work.large
+  refresh()
+}
 
 function shown() {
+  const { result } = work
   if (!result) return h('p', { class: 'faint' }, 'One moment …')
   if (result.code) return h('section', { class: 'card' }, h('pre', { class: 'wrap bad', role: 'alert' }, result.err))
   const r = result.result
   if (!r) return
-  if (quiz && r.question) return asking()
+  if (quiz && r.question) return asking(work)
   if (r.disciplines) {
     return h(
       'section',
@@ -409,18 +404,18 @@ function shown() {
     )
   }
   return [
-    means(r) && h('p', { class: 'lead', role: 'status' }, means(r)),
-    steps(r),
+    summary(r) && h('p', { class: 'lead', role: 'status' }, summary(r)),
+    result.others && rivals(result.others),
+    steps(work),
     result.picture &&
       h(
         'div',
-        { class: 'picture card' },
+        { class: 'picture card' + (work.large ? ' large' : ''), onclick: enlarge },
         h('img', {
           src: 'data:image/svg+xml;charset=utf-8,' + encodeURIComponent(result.picture),
           alt: 'the whole run'
         })
       ),
-    others && rivals(others),
     command(result.line)
   ]
 }
@@ -429,8 +424,7 @@ export default {
   title: 'Lab',
   open({ rest, query }, redraw) {
     refresh = redraw
-    if (location.hash === solved && result && !busy) return // the user comes back to it
-    solved = location.hash
+    if (location.hash === work.address && !work.result?.code && !real) return // the user comes back to the same step
     kind = kinds[rest[0]] ? rest[0] : 'sched'
     real = rest[0] === 'cluster'
     exercise = query.get('exercise') ?? ''
@@ -440,16 +434,7 @@ export default {
     quiz = query.has('quiz')
     compare = query.has('compare')
     flags = Object.fromEntries([...query].filter(([k]) => k.startsWith('-')).map(([k, v]) => [k.slice(1), v]))
-    const ready = exercises.length
-      ? Promise.resolve()
-      : lab({ kind: 'list' }).then(a => {
-          exercises = a.result?.exercises ?? []
-        })
-    ready.then(() => {
-      if (!real && !exercise && seed === undefined && trace === undefined)
-        exercise = exercises.find(e => e.kind === kind)?.name ?? ''
-      solve()
-    })
+    solve()
   },
   show(seen) {
     const mine = exercises.filter(e => e.kind === kind)
@@ -482,7 +467,7 @@ export default {
               Object.entries(spans).map(([value, text]) => h('option', { value, selected: value === since }, text))
             )
           ),
-          h('span', { class: 'faint' }, 'as each discipline would have ordered them; times in milliseconds')
+          h('span', { class: 'faint' }, 'as each discipline would have ordered them')
         ),
       !real &&
         h(
@@ -490,7 +475,7 @@ export default {
           { class: 'card', 'data-key': 'problem' + kind },
           h(
             'div',
-            { class: 'row' },
+            { class: 'row settings' },
             h(
               'label',
               null,
@@ -554,7 +539,7 @@ export default {
               'quiz'
             )
           ),
-          about && h('p', { class: 'small faint' }, about.source),
+          about && h('p', { class: 'small faint' }, 'Source: ' + about.source),
           trace !== undefined &&
             h(
               'form',
@@ -570,7 +555,10 @@ export default {
                 {
                   name: 'trace',
                   rows: 8,
-                  spellcheck: false,
+                  spellcheck: 'false',
+                  onchange: (_, e) => {
+                    trace = e.value // a setting that is changed next applies to this text
+                  },
                   'aria-label': 'the problem, one line for each process or request'
                 },
                 trace
@@ -579,15 +567,13 @@ export default {
                 'div',
                 { class: 'row' },
                 h('button', { class: 'main' }, 'Run it'),
-                h('input', {
-                  type: 'file',
-                  'aria-label': 'a file from an editor or a spreadsheet',
-                  onchange: (_, e) => opened(e)
-                })
+                h('button', { type: 'button', onclick: (_, e) => e.nextSibling.click() }, 'Open a file'),
+                h('input', { type: 'file', hidden: true, onchange: (_, e) => opened(e) }),
+                h('span', { class: 'small faint' }, 'text or CSV, as an editor or a spreadsheet saved it')
               )
             )
         ),
-      busy && !result ? h('p', { class: 'faint' }, 'One moment …') : shown(),
+      shown(),
       !real &&
         !(trace?.length > longest) &&
         h('p', { class: 'same' }, 'The address of this page leads to the same problem on every machine with dfs.')

@@ -1,9 +1,9 @@
 import { h, bytes, count, table, dash } from './dom.js'
-import { act, line, run, said, same, shell } from './ask.js'
+import { act, line, repeat, run, said, same, shell } from './ask.js'
 import { byName, machine } from './home.js'
 
 let chosen = ''
-let about // everything known of the chosen machine
+let about // the answer of peer info for the chosen machine
 let token
 
 const facts = p =>
@@ -22,38 +22,37 @@ const facts = p =>
     ].map(([k, v]) => h('tr', null, h('td', { class: 'faint tight' }, k), h('td', null, v)))
   )
 
+const invite = ['token', 'create', '--uses', '1']
+
+async function makeToken(redraw) {
+  const a = await run([...invite, '--json']).catch(err => ({ code: 1, err: err.message }))
+  if (a.doc && !a.code) token = a.doc.token
+  else said(shell(invite), a)
+  redraw()
+}
+
 const joining = redraw =>
   h(
     'section',
     { class: 'card', 'data-key': 'join' },
     h('h2', null, 'Join another machine'),
-    h('p', null, 'Install dfs there, then type the command that this makes. It is valid for 24 hours and one machine.'),
-    token
-      ? [
-          line(`dfsd join ${token} --mount ~/dfs`),
-          h(
-            'p',
-            { class: 'small faint' },
-            'Whoever has this token can join. ',
-            h('code', null, 'dfsctl token revoke'),
-            ' ends it.'
-          )
-        ]
-      : h(
-          'button',
-          {
-            class: 'main',
-            title: shell(['token', 'create', '--uses', '1']),
-            onclick: async () => {
-              const a = await run(['token', 'create', '--uses', '1', '--json'])
-              if (a.doc) token = a.doc.token
-              else said(shell(['token', 'create', '--uses', '1']), a)
-              redraw()
-            }
-          },
-          'Make the command'
-        ),
-    same('token create --uses 1')
+    h('p', null, 'Install dfs there and run one command. The command works once, within 24 hours.'),
+    token && [
+      line(`dfsd join ${token} --mount ~/dfs`),
+      h(
+        'p',
+        { class: 'small faint' },
+        'Anybody with this token can join. ',
+        h('code', null, 'dfsctl token revoke'),
+        ' ends it.'
+      )
+    ],
+    h(
+      'button',
+      { class: !token && 'main', 'data-key': 'invite', title: shell(invite), onclick: () => makeToken(redraw) },
+      token ? 'Make another one' : 'Make the command'
+    ),
+    same(invite.join(' '))
   )
 
 const one = p =>
@@ -81,7 +80,7 @@ const one = p =>
           sure: `${p.name} ends its membership. Its copies are made from those of the others.`
         })
     ),
-    about ? facts(about) : h('p', { class: 'faint' }, 'One moment …'),
+    about?.doc ? facts(about.doc) : h('p', { class: about ? 'bad' : 'faint' }, about?.err ?? 'One moment …'),
     same('peer info ' + p.name)
   )
 
@@ -91,19 +90,14 @@ export default {
     if (rest[0] !== chosen) about = undefined
     chosen = rest[0] ?? ''
     if (!chosen) return
-    let here = true
-    const ask = async () => {
-      const a = await run(['peer', 'info', '--json', '--', chosen])
-      if (!here) return // another machine was chosen meanwhile
-      about = a.doc
-      redraw()
-    }
-    ask()
-    const timer = setInterval(ask, 3000)
-    return () => {
-      here = false
-      clearInterval(timer)
-    }
+    return repeat(
+      3000,
+      () => run(['peer', 'info', '--json', '--', chosen]),
+      a => {
+        about = a
+        redraw()
+      }
+    )
   },
   show({ status: s, trouble }, redraw) {
     if (!s) return !trouble && h('p', { class: 'faint' }, 'One moment …')

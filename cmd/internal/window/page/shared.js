@@ -1,44 +1,47 @@
 import { h, bytes, dash, none, rows, table } from './dom.js'
 import { act, does, run, same, said, shell } from './ask.js'
 
-const mostEdges = 60 // more are a ball of wool
+const mostEdges = 60 // more cannot be read
+const mostLabels = 12
 
 // graph draws who waits for whom on a circle.
 function graph(edges, stuck) {
   const names = [...new Set(edges.flatMap(e => [e.from, e.to]))]
+  const middle = names.length > 2 ? 160 : 50
   const at = new Map(
     names.map((n, i) => {
-      const a = (2 * Math.PI * i) / names.length - Math.PI / 2
-      return [n, [300 + 210 * Math.cos(a), 165 + 130 * Math.sin(a)]]
+      const a = (2 * Math.PI * i) / names.length + Math.PI
+      return [n, [200 + 140 * Math.cos(a), middle + (middle - 40) * Math.sin(a)]]
     })
   )
   const label = (x, y, text, kind) => h('text', { x, y, class: kind, 'text-anchor': 'middle' }, text.slice(0, 30))
+  // Each arrow bends to its left, so that two that wait for each other have an arrow and a label each.
+  const arrow = e => {
+    const [x1, y1] = at.get(e.from)
+    const [x2, y2] = at.get(e.to)
+    const along = Math.atan2(y2 - y1, x2 - x1)
+    const beside = by => [(x1 + x2) / 2 + by * Math.sin(along), (y1 + y2) / 2 - by * Math.cos(along)]
+    const [bx, by] = beside(40)
+    const a = Math.atan2(y2 - by, x2 - bx)
+    const [x, y] = [x2 - 11 * Math.cos(a), y2 - 11 * Math.sin(a)]
+    const barbs = [a - 0.4, a + 0.4].map(side => [x - 9 * Math.cos(side), y - 9 * Math.sin(side)])
+    const [lx, ly] = beside(20)
+    return [
+      h('path', { d: `M${x1} ${y1}Q${bx} ${by} ${x} ${y}`, class: 'wait' }, h('title', null, e.over)),
+      h('polygon', { fill: 'var(--faint)', points: [[x, y], ...barbs].join(' ') }),
+      edges.length <= mostLabels && label(lx, ly + 4, e.over ?? '', 'quiet')
+    ]
+  }
   return h(
     'svg',
-    { class: 'chart waits', viewBox: '0 0 600 350', role: 'img', 'aria-label': 'who waits for whom' },
-    edges.map(e => {
-      const [x1, y1] = at.get(e.from)
-      const [x2, y2] = at.get(e.to)
-      const a = Math.atan2(y2 - y1, x2 - x1)
-      const [x, y] = [x2 - 11 * Math.cos(a), y2 - 11 * Math.sin(a)]
-      const points = [a - 0.4, a + 0.4].map(side => [x - 9 * Math.cos(side), y - 9 * Math.sin(side)])
-      return [
-        h('line', { x1, y1, x2: x, y2: y, class: 'wait' }),
-        h('polygon', { fill: 'var(--faint)', points: [[x, y], ...points].join(' ') })
-      ]
-    }),
+    { class: 'waits', viewBox: `0 0 400 ${2 * middle}`, role: 'img', 'aria-label': 'who waits for whom' },
+    edges.map(arrow),
     names.map(n => {
       const [cx, cy] = at.get(n)
-      return h('circle', { cx, cy, r: 9, fill: stuck.includes(n) ? 'var(--bad)' : 'var(--fill)' })
-    }),
-    edges.map(e => {
-      const [x1, y1] = at.get(e.from)
-      const [x2, y2] = at.get(e.to)
-      return label((x1 + x2) / 2, (y1 + y2) / 2 + 4, e.resource ?? '', 'quiet')
-    }),
-    names.map(n => {
-      const [x, y] = at.get(n)
-      return label(x, y < 100 ? y - 15 : y + 24, n) // not on the lines
+      return [
+        h('circle', { cx, cy, r: 9, fill: stuck.includes(n) ? 'var(--bad)' : 'var(--fill)' }),
+        label(cx, cy < middle - 1 ? cy - 15 : cy + 24, n)
+      ]
     })
   )
 }
@@ -71,13 +74,14 @@ function keysOf(s, redraw) {
         onsubmit: (_, f) =>
           does(['kv', 'set', '--', f.elements.key.value, f.elements.value.value], { then: () => f.reset() })
       },
-      h('input', { name: 'key', placeholder: 'key', 'aria-label': 'key', required: true, size: 12 }),
+      h('input', { name: 'key', placeholder: 'key', 'aria-label': 'key', required: true, size: 8 }),
       h('input', { name: 'value', class: 'wide', placeholder: 'value', 'aria-label': 'value' }),
       h('button', null, 'Set')
     ),
     (keys.length > 20 || prefix) &&
       h('input', {
         type: 'search',
+        'data-key': 'prefix',
         value: prefix,
         placeholder: 'keys that begin with …',
         'aria-label': 'keys that begin with',
@@ -163,7 +167,7 @@ const queuesOf = (s, redraw) =>
         onsubmit: (_, f) =>
           does(['queue', 'send', '--', f.elements.name.value, f.elements.text.value], { then: () => f.reset() })
       },
-      h('input', { name: 'name', placeholder: 'queue', 'aria-label': 'queue', required: true, size: 10 }),
+      h('input', { name: 'name', placeholder: 'queue', 'aria-label': 'queue', required: true, size: 8 }),
       h('input', { name: 'text', class: 'wide', placeholder: 'message', 'aria-label': 'message' }),
       h('button', null, 'Send')
     ),
