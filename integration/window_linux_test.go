@@ -16,10 +16,14 @@ import (
 	"dfs/integration/harness"
 )
 
-// openWindow starts a command of dfsctl that serves a page, and returns the link that it prints.
-func openWindow(t *testing.T, args ...string) (link string) {
+// openWindow starts a command of dfsctl that serves a page, and returns a function that asks it for a link.
+func openWindow(t *testing.T, args ...string) (link func() string) {
 	t.Helper()
 	c := exec.Command(harness.Program("dfsctl"), append(args, "--listen", "127.0.0.1:0")...)
+	keys, err := c.StdinPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
 	out, err := c.StdoutPipe()
 	if err == nil {
 		c.Stderr = os.Stderr
@@ -34,11 +38,30 @@ func openWindow(t *testing.T, args ...string) (link string) {
 			t.Errorf("dfsctl %s: %v", args[0], err)
 		}
 	})
-	link, err = bufio.NewReader(out).ReadString('\n')
-	if err != nil {
-		t.Fatal(err)
+	links := bufio.NewReader(out)
+	return func() string {
+		link, err := links.ReadString('\n')
+		if err == nil {
+			_, err = keys.Write([]byte("\n")) // for the next call
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		return strings.TrimSpace(link)
 	}
-	return strings.TrimSpace(link)
+}
+
+// says is true in a page that shows text. Entries of menus do not count.
+func says(text string) string {
+	return fmt.Sprintf(`[...document.querySelectorAll('main :is(h1, h2, p, td, pre, code, span)')]
+		.some(e => e.textContent.includes(%q))`, text)
+}
+
+// press presses the first button with a label.
+func press(b *browser.Browser, label string) {
+	button := fmt.Sprintf("[...document.querySelectorAll('button')].find(x => x.textContent === %q)", label)
+	b.Wait("the button "+label, button)
+	b.Eval(button+".click()", nil)
 }
 
 // pictures writes what the views look like into DFS_PICTURES, if somebody wants to look at them.
@@ -52,7 +75,7 @@ func pictures(b *browser.Browser, names ...string) {
 			name  string
 			width int
 			dark  bool
-		}{{"light", 1280, false}, {"dark", 1280, true}, {"phone", 390, false}} {
+		}{{"light", 1280, false}, {"dark", 1280, true}, {"phone", 390, false}, {"phone-dark", 390, true}} {
 			b.Look(look.width, 900, look.dark)
 			b.Picture(filepath.Join(dir, name+"-"+look.name+".png"))
 		}
@@ -92,12 +115,17 @@ func TestWindow(t *testing.T) {
 		}
 	}
 	b.Look(1280, 900, false)
-	b.Go(openWindow(t, "dashboard", "--data", p.Data))
-	says := func(text string) string {
-		return fmt.Sprintf("document.querySelector('main')?.innerText.includes(%q)", text)
-	}
+	link := openWindow(t, "dashboard", "--data", p.Data)
+	b.Go(link())
 	b.Wait("health", says("is healthy")+" && document.querySelectorAll('main .dot.alive').length === 3")
 	pictures(b, "home")
+	// The password of other machines is sent by a form. Browsers name its origin only under some referrer policies.
+	b.Eval(fmt.Sprintf(`{
+		window.before = true
+		const form = Object.assign(document.createElement('form'), { method: 'post', action: %q })
+		document.body.appendChild(form).submit()
+	}`, link()), nil)
+	b.Wait("a login by a form", "!window.before && "+says("is healthy"))
 
 	b.Eval("location.hash = '#/files/'", nil)
 	b.Wait("files", says(hostile)+" && "+says("many"))
@@ -113,41 +141,48 @@ func TestWindow(t *testing.T) {
 	if got, err := os.ReadFile(c.Peer(2).Path("up & down.txt")); err != nil || string(got) != "from the page" {
 		t.Errorf("uploaded: %q %v", got, err)
 	}
+	b.Wait("its command", `document.getElementById('console').textContent.includes("cp -- 'up & down.txt' /")`)
 	b.Eval(uploaded+".click()", nil)
-	b.Wait("who holds it", "document.querySelectorAll('svg.chart rect').length >= 4")
+	b.Wait("who holds it", "document.querySelectorAll('.lanes rect').length >= 2")
 	pictures(b, "file")
 	b.Eval("location.hash = '#/files/many'", nil)
 	b.Wait("a large directory", "document.querySelectorAll('main tbody tr').length === 500")
-	b.Eval("[...document.querySelectorAll('button')].find(x => x.textContent === 'Show more').click()", nil)
+	press(b, "Show more")
 	b.Wait("more of it", "document.querySelectorAll('main tbody tr').length === 1000")
 
 	b.Eval("location.hash = '#/jobs'", nil)
 	b.Wait("jobs", "document.querySelector('input[name=command]')")
 	b.Eval(`{
 		const form = document.querySelector('main form')
-		form.elements.command.value = "sh -c 'echo $((6 * 7)); echo \"<b>bold</b>\"'"
+		form.elements.command.value = "sh -c 'echo $((6 * 7)); date +%N; echo \"<b>bold</b>\" >&2; exit 3'"
 		form.requestSubmit()
 	}`, nil)
-	b.Wait("the output of a task", `document.getElementById('output')?.textContent === '42\n<b>bold</b>\n'`)
-	b.Wait("its end", "document.querySelector('.card .dot.done')")
+	b.Wait("the output of a task, and its errors",
+		`[/^42$/m, /^\d{9}$/m, /^<b>bold<.b>$/m].every(x => x.test(document.getElementById('output')?.textContent))`)
+	b.Wait("its end", "document.querySelector('#chosen .dot.failed')")
 	pictures(b, "jobs")
+	b.Eval("window.output = document.getElementById('output').textContent", nil)
+	press(b, "Run again")
+	b.Wait("the output of the second attempt",
+		says("attempt 2")+" && ![undefined, window.output].includes(document.getElementById('output')?.textContent)")
 
 	b.Eval("location.hash = '#/shared'", nil)
 	b.Wait("shared objects", says("onerror")+" && "+says("mail"))
 	pictures(b, "shared")
 	b.Eval("location.hash = '#/machines/peer-2'", nil)
 	b.Wait("what is known of a machine", says("only there"))
-	b.Eval("[...document.querySelectorAll('button')].find(x => x.textContent === 'Make the command').click()", nil)
+	press(b, "Make the command")
 	b.Wait("the command to join", says("dfsd join dfs1"))
 	pictures(b, "machines")
 
-	c.Peer(3).Kill()
 	b.Eval("location.hash = '#/'", nil)
+	b.Wait("health again", says("is healthy"))
+	c.Peer(3).Kill()
 	b.Wait("a death", "document.querySelector('main .dot.dead, main .dot.suspect')")
 	b.Wait("what it means", says("is degraded"))
 	pictures(b, "degraded")
 	b.Eval("location.hash = '#/events'", nil)
-	b.Wait("events", says("Events"))
+	b.Wait("events", says("peer-3")+" && "+says("Who came and went"))
 	pictures(b, "events")
 
 	owned := false
@@ -164,7 +199,7 @@ func TestLabInTheBrowser(t *testing.T) {
 	harness.Together(t)
 	b := browser.Open(t)
 	b.Look(1280, 900, false)
-	link := openWindow(t, "lab")
+	link := openWindow(t, "lab")()
 	for _, c := range []struct{ at, want string }{
 		{"sched?exercise=sched-rr", "mean waiting 5.67"},
 		{"sched?exercise=sched-sjf&compare=1", "srtf"},
@@ -172,12 +207,12 @@ func TestLabInTheBrowser(t *testing.T) {
 		{"paging?exercise=paging-belady&compare=1", "second-chance"},
 		{"banker", "P1, P3, P4, P0, P2"},
 		{"deadlock?exercise=deadlock-seven", "deadlocked: D, E, G"},
-		{"ipc", "step 1 of"},
-		{"sched?trace=name;arrival;burst%0D%0AA;0;3%0D%0AB;1;2%0D%0A", "mean waiting"},
+		{"ipc", "dfsctl sim ipc"},
+		{"sched?trace=name;arrival;burst%0D%0AA;0;3%0D%0AB;1;2%0D%0A", "mean waiting 1.00"},
 		{"paging?seed=7&quiz=1", "How many page faults"},
 	} {
 		b.Go(link + "#/lab/" + c.at)
-		b.Wait(c.at, fmt.Sprintf("document.querySelector('main')?.textContent.includes(%q)", c.want))
+		b.Wait(c.at, says(c.want))
 		name, _, _ := strings.Cut(c.at, "?")
 		pictures(b, "lab-"+name)
 	}
@@ -186,7 +221,7 @@ func TestLabInTheBrowser(t *testing.T) {
 		form.elements.answer.value = '-1'
 		form.requestSubmit()
 	}`, nil)
-	b.Wait("a wrong answer", "document.querySelector('main')?.textContent.includes('Wrong: it is')")
+	b.Wait("a wrong answer", says("Wrong: it is"))
 	b.Go(link + "#/lab/sched?trace=A%200%205")
 	b.Wait("a problem of one's own", "document.querySelector('textarea')?.value === 'A 0 5'")
 	b.Eval(`{
@@ -198,13 +233,61 @@ func TestLabInTheBrowser(t *testing.T) {
 		pick.dispatchEvent(new Event('change', { bubbles: true }))
 	}`, nil)
 	b.Wait("a file that was opened", "document.querySelector('textarea').value === 'id;arrival;burst\\nB;0;7\\n'")
-	b.Wait("its answer", "document.querySelector('main').textContent.includes('turnaround 7.00')")
-	b.Go(link + "#/lab/sched?exercise=sched-rr")
-	b.Wait("another problem", "document.querySelector('main')?.textContent.includes('step 1 of 11')")
-	b.Eval(`document.querySelector('[aria-label="step forward"]').click()`, nil)
-	b.Wait("the next step", "document.querySelector('main')?.textContent.includes('step 2 of')")
+	b.Wait("its answer", says("turnaround 7.00"))
+	lateAnswers(t, b)
+	typingGoesOn(t, b)
 	for _, e := range b.Errors() {
 		t.Error(e)
+	}
+}
+
+// lateAnswers holds back the simulators' answers. The lab must not offer the steps of the problem before meanwhile,
+// and an answer that comes after a newer one must change nothing.
+func lateAnswers(t *testing.T, b *browser.Browser) {
+	b.Eval(`{
+		const ask = fetch
+		window.held = []
+		window.fetch = async (...args) => {
+			const answer = await (await ask(...args)).json()
+			await new Promise(release => held.push(release))
+			return { ok: true, json: async () => answer }
+		}
+	}`, nil)
+	for i, exercise := range []string{"sched-fcfs", "sched-rr"} {
+		b.Eval("location.hash = '#/lab/sched?exercise="+exercise+"'", nil)
+		b.Wait("the answer to "+exercise, fmt.Sprint("held.length === ", i+1))
+	}
+	b.Frame()
+	stale := false
+	if b.Eval(says("step 1 of"), &stale); stale {
+		t.Error("the lab shows the steps of the problem before")
+	}
+	b.Eval("held[1]()", nil)
+	b.Wait("the newer problem", says("step 1 of 11"))
+	b.Eval(`document.querySelector('[aria-label="step forward"]').click()`, nil)
+	b.Wait("the next step", says("step 2 of 11"))
+	b.Eval("held[0]()", nil)
+	b.Frame()
+	b.Wait("the same step after the late answer", says("step 2 of 11"))
+}
+
+// typingGoesOn checks that a field keeps its text and the focus when a message above it comes and goes.
+func typingGoesOn(t *testing.T, b *browser.Browser) {
+	kept := false
+	b.Eval(`import('./dom.js').then(({ h, draw }) => {
+		const place = document.body.appendChild(h('div'))
+		const show = message => draw(place, message && h('p', null, message), h('form', null, h('input')))
+		show('a deadlock')
+		const field = place.querySelector('input')
+		field.value = 'typed'
+		field.focus()
+		return [undefined, 'another one'].every(message => {
+			show(message)
+			return document.activeElement === field && field.value === 'typed' && place.textContent === (message ?? '')
+		})
+	})`, &kept)
+	if !kept {
+		t.Error("a redraw took the user's text or the focus away")
 	}
 }
 
@@ -228,7 +311,7 @@ func TestTheLabServesAsABackgroundJob(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	client := http.Client{Timeout: 10 * time.Second} // a stopped process still accepts connections
+	client := http.Client{Timeout: time.Minute} // a stopped process still accepts connections
 	answer, err := client.Get(strings.TrimSpace(link))
 	if err != nil {
 		t.Error(err)

@@ -67,7 +67,7 @@ func large(streams *atomic.Int64) http.Handler {
 		})},
 		"bank": {"resources": []doc{}, "processes": []doc{}},
 		"graph": {"edges": list(5000, func(i int) doc {
-			return doc{"from": name("p", i), "to": name("p", i+1), "resource": "r"}
+			return doc{"from": name("p", i), "to": name("p", i+1), "over": "r"}
 		})},
 		"deadlock":  {"deadlocked": []string{}, "victims": []string{}},
 		"directory": {},
@@ -87,6 +87,9 @@ func large(streams *atomic.Int64) http.Handler {
 		streams.Add(1)
 		defer streams.Add(-1)
 		<-r.Context().Done()
+	})
+	mux.HandleFunc("/follow", func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "text/event-stream")
 	})
 	mux.HandleFunc("/list/", func(w http.ResponseWriter, _ *http.Request) {
 		_ = json.NewEncoder(w).Encode(doc{"full": "/mnt", "total": 0, "more": "from=499",
@@ -130,16 +133,21 @@ func TestTheWindowOnALargeCluster(t *testing.T) {
 			t.Errorf("%q has %d elements, more than %d", c.view, elements, c.most)
 		}
 	}
+	// The status is sent once here. Views that watch nothing else must still have it.
+	b.Eval("location.hash = '#/events'", nil)
+	b.Wait("events", says("Who came and went"))
+	b.Eval("location.hash = '#/machines'", nil)
+	b.Wait("machines after events", says("Join another machine"))
 	b.Eval("location.hash = '#/jobs'", nil)
 	b.Wait("running tasks first", "document.querySelector('main tbody tr')?.innerText.startsWith('997')")
-	b.Eval("[...document.querySelectorAll('button')].find(x => x.textContent === 'Show more').click()", nil)
+	press(b, "Show more")
 	b.Wait("more of the tasks",
 		"document.querySelectorAll('main section')[0].querySelectorAll('tbody tr').length === 221")
 	// A browser opens six connections to one server for all tabs together, so hidden ones close theirs.
 	for _, hidden := range []bool{true, false} {
 		b.Eval(fmt.Sprintf(`Object.defineProperty(document, 'hidden', { value: %v, configurable: true })
 			document.dispatchEvent(new Event('visibilitychange'))`, hidden), nil)
-		end := time.Now().Add(20 * time.Second)
+		end := time.Now().Add(time.Minute)
 		for ; (streams.Load() == 0) != hidden; time.Sleep(10 * time.Millisecond) {
 			if time.Now().After(end) {
 				t.Fatalf("hidden: %v, and %d streams", hidden, streams.Load())

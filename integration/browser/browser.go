@@ -9,6 +9,7 @@ import (
 	"bufio"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -18,11 +19,15 @@ import (
 	"time"
 )
 
+// patience bounds every wait. It is long because a loaded machine is slow; no test measures speed with it.
+const patience = 90 * time.Second
+
 // Browser is a running Chromium with one page.
 type Browser struct {
 	t       *testing.T
 	to      *os.File
 	session string
+	ended   chan struct{} // closed when Chromium has closed its pipe
 
 	mu      sync.Mutex
 	last    int
@@ -69,20 +74,26 @@ func Open(t *testing.T) *Browser {
 	}
 	c := exec.Command(program, args...)
 	c.ExtraFiles = []*os.File{theirIn, theirOut} // descriptors 3 and 4
+	// Its helper processes inherit standard error. So Wait also waits for them, and none still writes into the
+	// directory when the test deletes it.
+	said := &strings.Builder{}
+	c.Stderr, c.WaitDelay = said, 10*time.Second
 	if err := c.Start(); err != nil {
 		t.Fatal(err)
 	}
 	theirIn.Close()
 	theirOut.Close()
-	b := &Browser{t: t, to: to, waiting: map[int]chan reply{}}
-	done := make(chan struct{})
-	go func() { b.listen(from); close(done) }()
+	b := &Browser{t: t, to: to, waiting: map[int]chan reply{}, ended: make(chan struct{})}
+	go func() { b.listen(from); close(b.ended) }()
 	t.Cleanup(func() {
-		b.Ask("", "Browser.close", nil, nil)
+		_ = b.try("", "Browser.close", nil, nil) // it may end before it answers
 		to.Close()
-		_ = c.Wait()
-		<-done
+		defer time.AfterFunc(patience, func() { _ = c.Process.Kill() }).Stop()
+		if err := c.Wait(); err != nil && t.Failed() {
+			t.Logf("chromium: %v\n%s", err, said)
+		}
 		from.Close()
+		<-b.ended
 	})
 	var target struct {
 		ID string `json:"targetId"`
@@ -126,6 +137,17 @@ func (b *Browser) listen(from *os.File) {
 // Ask sends one command of the protocol and decodes its result.
 func (b *Browser) Ask(session, method string, params, into any) {
 	b.t.Helper()
+	if err := b.try(session, method, params, into); err != nil {
+		b.t.Fatalf("%s: %v", method, err)
+	}
+}
+
+// refusal is an error that Chromium answered.
+type refusal string
+
+func (r refusal) Error() string { return string(r) }
+
+func (b *Browser) try(session, method string, params, into any) error {
 	if params == nil {
 		params = struct{}{}
 	}
@@ -143,20 +165,21 @@ func (b *Browser) Ask(session, method string, params, into any) {
 	}
 	b.mu.Unlock()
 	if err != nil {
-		b.t.Fatalf("%s: %v", method, err)
+		return err
 	}
 	select {
 	case m := <-c:
 		if m.Error != nil {
-			b.t.Fatalf("%s: %s", method, m.Error.Message)
+			return refusal(m.Error.Message)
 		}
-		if into != nil {
-			if err := json.Unmarshal(m.Result, into); err != nil {
-				b.t.Fatalf("%s: %v", method, err)
-			}
+		if into == nil {
+			return nil
 		}
-	case <-time.After(time.Minute):
-		b.t.Fatalf("%s: no answer", method)
+		return json.Unmarshal(m.Result, into)
+	case <-b.ended:
+		return errors.New("chromium has ended")
+	case <-time.After(patience):
+		return errors.New("no answer")
 	}
 }
 
@@ -169,6 +192,12 @@ func (b *Browser) Go(url string) {
 // Eval runs JavaScript in the page, waits for promises, and decodes the value.
 func (b *Browser) Eval(script string, into any) {
 	b.t.Helper()
+	if err := b.eval(script, into); err != nil {
+		b.t.Fatalf("%s: %v", script, err)
+	}
+}
+
+func (b *Browser) eval(script string, into any) error {
 	var r struct {
 		Result struct {
 			Value json.RawMessage `json:"value"`
@@ -180,35 +209,44 @@ func (b *Browser) Eval(script string, into any) {
 			} `json:"exception"`
 		} `json:"exceptionDetails"`
 	}
-	b.Ask(b.session, "Runtime.evaluate", map[string]any{"expression": script, "awaitPromise": true,
-		"returnByValue": true,
-		"userGesture":   true}, &r)
-	if r.Exception != nil {
-		b.t.Fatalf("%s: %s %s", script, r.Exception.Text, r.Exception.Exception.Description)
+	err := b.try(b.session, "Runtime.evaluate",
+		map[string]any{"expression": script, "awaitPromise": true, "returnByValue": true, "userGesture": true}, &r)
+	switch {
+	case err != nil:
+		return err
+	case r.Exception != nil:
+		return fmt.Errorf("%s %s", r.Exception.Text, r.Exception.Exception.Description)
+	case into != nil && len(r.Result.Value) > 0:
+		return json.Unmarshal(r.Result.Value, into)
 	}
-	if into != nil && len(r.Result.Value) > 0 {
-		if err := json.Unmarshal(r.Result.Value, into); err != nil {
-			b.t.Fatalf("%s: %v", script, err)
-		}
-	}
+	return nil
 }
 
-// Wait waits until an expression is true in the page.
+// Wait waits until an expression is true in the page. It asks again if one page has just replaced another.
 func (b *Browser) Wait(what, expression string) {
 	b.t.Helper()
-	for end := time.Now().Add(30 * time.Second); ; {
+	for end := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
 		ok := false
-		b.Eval("!!("+expression+")", &ok)
+		err := b.eval("!!("+expression+")", &ok)
 		if ok {
 			return
+		}
+		if _, refused := errors.AsType[refusal](err); err != nil && !refused {
+			b.t.Fatalf("%s: %v", what, err)
 		}
 		if time.Now().After(end) {
 			text := ""
 			b.Eval("document.body.innerText", &text)
-			b.t.Fatalf("%s: not within 30 s; the page says:\n%s\n%s", what, text, strings.Join(b.Errors(), "\n"))
+			b.t.Fatalf("%s: not within %v; the page says:\n%s\n%s", what, patience, text,
+				strings.Join(b.Errors(), "\n"))
 		}
-		time.Sleep(50 * time.Millisecond)
 	}
+}
+
+// Frame waits until the page has drawn all that it has planned to draw.
+func (b *Browser) Frame() {
+	b.t.Helper()
+	b.Eval("new Promise(done => requestAnimationFrame(() => requestAnimationFrame(() => done())))", nil)
 }
 
 // Look sets the size of the window, and whether its user likes it dark.
