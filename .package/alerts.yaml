@@ -2,6 +2,13 @@
 groups:
   - name: dfs
     rules:
+      - alert: DfsDaemonIsDown
+        expr: up == 0 and on (job, instance) last_over_time(dfs_ready[7d])
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "dfsd on {{ $labels.instance }} does not answer"
+          description: "dfsd status there says whether it runs; its log says why it ended."
       - alert: DfsDriveDoesNotServe
         expr: dfs_ready == 0
         for: 2m

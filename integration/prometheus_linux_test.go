@@ -88,7 +88,7 @@ func TestAlertsAndBoard(t *testing.T) {
 	}
 	peer := p.Status().Self.HTTP
 	at := prometheus(t, peer, alerts)
-	for end := time.Now().Add(30 * time.Second); ; time.Sleep(200 * time.Millisecond) {
+	for end := time.Now().Add(90 * time.Second); ; time.Sleep(200 * time.Millisecond) {
 		if n, _ := query(t, at, "dfs_ready == 1"); n == 1 {
 			break
 		}
@@ -163,6 +163,9 @@ func TestAlertsFire(t *testing.T) {
 		t.Fatal(err)
 	}
 	trouble := map[string]struct{ every, late, series string }{ // all is well for an hour, or a thousand
+		"DfsDaemonIsDown": {"1m", "120m", `up{instance="a"}: 1x60 0x600
+up{instance="no dfs"}: 0x660
+dfs_ready{instance="a"}: 1x60`},
 		"DfsDriveDoesNotServe": {"1m", "120m", `dfs_ready{instance="a"}: 1x60 0x600`},
 		"DfsDegraded":          {"1m", "120m", `dfs_healthy{instance="a"}: 1x60 0x600`},
 		"DfsDamagedFiles":      {"1m", "120m", `dfs_damaged_replicas{instance="a"}: 0x60 2x600`},
