@@ -3,16 +3,20 @@ package main
 import (
 	"archive/tar"
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -22,7 +26,7 @@ import (
 	"dfs/cmd/internal/cli"
 )
 
-// bundled lists the commands whose documents a support archive has. None of them names files, keys, queues or
+// bundled lists the commands whose output is in a support archive. None of them names files, keys, queues or
 // programs, and none prints a secret.
 var bundled = [][]string{
 	{"status"}, {"peer", "list"}, {"repair", "status"}, {"scrub", "status"}, {"events"}, {"session", "list"},
@@ -36,7 +40,7 @@ func (x *ctl) bundle() *cobra.Command {
 		Long: `bundle writes a .tar.gz with the status, events, repairs, metrics, the result of "dfsd doctor", and a
 list of what the daemon is doing. The archive contains the names and addresses of the machines and the path of the data
 directory. It contains no secrets, no contents of files, and no names of files, keys, queues or programs. Look into it
-before you send it.`,
+before you send it. If the daemon does not answer, the archive has the versions and the result of "dfsd doctor".`,
 		Args: cobra.MaximumNArgs(1),
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -44,19 +48,31 @@ before you send it.`,
 		if err != nil {
 			return err
 		}
-		st, err := client.Status(c.Context())
-		if err != nil {
-			return notRunning(client, err)
+		ctx, cancel := context.WithTimeout(c.Context(), bundlePatience)
+		defer cancel()
+		st, silent := client.Status(ctx)
+		if silent != nil && (cli.NoPeer(client.Data()) || c.Context().Err() != nil) {
+			return notRunning(client, silent)
 		}
-		name := fmt.Sprintf("dfs-%s-%s.tar.gz", st.Self.Name, time.Now().Format("20060102-150405"))
+		name := fmt.Sprintf("dfs-%s-%s.tar.gz", cmp.Or(st.Self.Name, "peer"), time.Now().Format("20060102-150405"))
 		if len(args) == 1 {
 			name = args[0]
 		}
 		f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-		if err != nil {
+		if errors.Is(err, os.ErrExist) {
 			return fault.Because(c.CommandPath(), fault.Exist, err)
+		} else if err != nil {
+			return fault.Because(c.CommandPath(), fault.Invalid, err)
 		}
-		if err := errors.Join(x.writeBundle(c, f, client, st), f.Close()); err != nil {
+		parts := machineParts(client.Data())
+		if silent == nil {
+			parts = append(parts, x.daemonParts(client, st)...)
+		} else {
+			fmt.Fprintln(c.ErrOrStderr(), "dfsctl: the daemon does not answer; the archive describes only this machine")
+			why := func(context.Context) []byte { return orError(nil, silent) }
+			parts = append(parts, bundlePart{"status.txt", why})
+		}
+		if err := errors.Join(writeBundle(c.Context(), f, parts), f.Close()); err != nil {
 			_ = os.Remove(name)
 			return fault.Because(c.CommandPath(), fault.Other, err)
 		}
@@ -69,40 +85,90 @@ before you send it.`,
 	return c
 }
 
-func (x *ctl) writeBundle(c *cobra.Command, w io.Writer, client *admin.Client, st admin.Status) error {
-	packed := gzip.NewWriter(w)
-	archive := tar.NewWriter(packed)
-	now := time.Now().Truncate(time.Second) // tar rounds, and warns of times in the future
-	add := func(name string, content []byte) error {
-		err := archive.WriteHeader(&tar.Header{Name: "dfs/" + name, Mode: 0o600,
-			Size: int64(len(content)), ModTime: now})
-		if err == nil {
-			_, err = archive.Write(content)
-		}
-		return err
+// bundlePatience is the time for each part of an archive. Archives are made when something hangs, and a part that hangs
+// must not cost the others.
+const bundlePatience = 15 * time.Second
+
+// bundlePart is a file of the archive. If its content cannot be read, read returns the reason.
+type bundlePart struct {
+	name string
+	read func(context.Context) []byte
+}
+
+// machineParts returns the parts that need no daemon.
+func machineParts(data string) []bundlePart {
+	return []bundlePart{
+		{"version.txt", func(context.Context) []byte {
+			kernel, _ := os.ReadFile("/proc/version") // only Linux has it
+			return fmt.Appendf(nil, "dfsctl %s, %s, %s/%s\n%s", cli.Version, runtime.Version(), runtime.GOOS,
+				runtime.GOARCH, kernel)
+		}},
+		{"doctor.json", func(ctx context.Context) []byte { return doctorOf(ctx, data) }},
 	}
-	ctx, cancel := context.WithTimeout(c.Context(), time.Minute)
-	defer cancel()
-	commands := bundled
+}
+
+// daemonParts returns the parts that the daemon answers.
+func (x *ctl) daemonParts(client *admin.Client, st admin.Status) []bundlePart {
+	parts := []bundlePart{
+		{"goroutines.txt", func(ctx context.Context) []byte { return orError(client.Goroutines(ctx)) }},
+		{"metrics.txt", func(ctx context.Context) []byte {
+			return withoutNames(orError(metricsOf(ctx, st.Self.HTTP, client.Data())))
+		}},
+	}
+	commands := slices.Clone(bundled)
 	for _, p := range st.Peers {
-		commands = append(commands[:len(commands):len(commands)], []string{"peer", "info", p.ID})
+		commands = append(commands, []string{"peer", "info", p.ID})
 	}
 	run := x.again(client.Data())
 	for _, args := range commands {
-		var out, errs bytes.Buffer
-		run(ctx, append(args[:len(args):len(args)], "--json"), strings.NewReader(""), &out, &errs)
-		if err := add(strings.Join(args, "-")+".json", append(out.Bytes(), errs.Bytes()...)); err != nil {
+		parts = append(parts, bundlePart{strings.Join(args, "-") + ".json", func(ctx context.Context) []byte {
+			var out, errs bytes.Buffer
+			run(ctx, append(slices.Clone(args), "--json"), strings.NewReader(""), &out, &errs)
+			return append(out.Bytes(), errs.Bytes()...)
+		}})
+	}
+	return parts
+}
+
+// writeBundle reads the parts, several at a time, and writes them as a .tar.gz.
+func writeBundle(ctx context.Context, w io.Writer, parts []bundlePart) error {
+	contents := make([][]byte, len(parts))
+	var readers sync.WaitGroup
+	turns := make(chan struct{}, 16)
+	for i, p := range parts {
+		turns <- struct{}{}
+		readers.Go(func() {
+			defer func() { <-turns }()
+			ctx, cancel := context.WithTimeout(ctx, bundlePatience)
+			defer cancel()
+			contents[i] = p.read(ctx)
+		})
+	}
+	readers.Wait()
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	packed := gzip.NewWriter(w)
+	archive := tar.NewWriter(packed)
+	now := time.Now().Truncate(time.Second) // tar rounds, and warns of times in the future
+	for i, p := range parts {
+		header := &tar.Header{Name: "dfs/" + p.name, Mode: 0o600, Size: int64(len(contents[i])), ModTime: now}
+		if err := archive.WriteHeader(header); err != nil {
+			return err
+		}
+		if _, err := archive.Write(contents[i]); err != nil {
 			return err
 		}
 	}
-	version := fmt.Sprintf("dfsctl %s, %s, %s/%s\n", cli.Version, runtime.Version(), runtime.GOOS, runtime.GOARCH)
-	kernel, _ := os.ReadFile("/proc/version") // only Linux has it
-	doing, err := client.Goroutines(ctx)
-	return errors.Join(add("version.txt", append([]byte(version), kernel...)),
-		add("doctor.json", doctorOf(ctx, client.Data())),
-		add("metrics.txt", withoutNames(metricsOf(ctx, st.Self.HTTP))),
-		add("goroutines.txt", append(doing, []byte(fmt.Sprintln(err))...)),
-		archive.Close(), packed.Close())
+	return errors.Join(archive.Close(), packed.Close())
+}
+
+// orError returns content, followed by the text of err if there is one.
+func orError(content []byte, err error) []byte {
+	if err != nil {
+		return fmt.Appendln(content, err)
+	}
+	return content
 }
 
 // doctorOf runs the dfsd that was installed with this program, or the one on the path.
@@ -120,12 +186,13 @@ func doctorOf(ctx context.Context, data string) []byte {
 	return out
 }
 
-func metricsOf(ctx context.Context, address string) []byte {
-	text, err := admin.Fetch(ctx, "http://"+address+"/metrics")
-	if err != nil {
-		return []byte(err.Error())
+// metricsOf reads the daemon's metrics. On another address than loopback the daemon asks for its password.
+func metricsOf(ctx context.Context, address, data string) ([]byte, error) {
+	page := url.URL{Scheme: "http", Host: address, Path: "/metrics"}
+	if key, err := os.ReadFile(filepath.Join(data, "http.key")); err == nil {
+		page.User = url.UserPassword("dfsctl", strings.TrimSpace(string(key)))
 	}
-	return text
+	return admin.Fetch(ctx, page.String())
 }
 
 // withoutNames leaves out the metrics that name queues.

@@ -13,13 +13,8 @@ import (
 	"dfs/cmd/internal/cli"
 )
 
-// A support archive has the status and the events. It never replaces a file.
-func TestBundle(t *testing.T) {
-	b := serve(t)
-	name := filepath.Join(t.TempDir(), "help.tar.gz")
-	if code, out, errs := b.ctl(t, "bundle", name, "--data", b.data); code != 0 || out != name+"\n" {
-		t.Fatalf("%d %q %q", code, out, errs)
-	}
+func unpacked(t *testing.T, name string) map[string]string {
+	t.Helper()
 	f, err := os.Open(name)
 	if err != nil {
 		t.Fatal(err)
@@ -43,6 +38,17 @@ func TestBundle(t *testing.T) {
 		}
 		found[h.Name] = string(text)
 	}
+	return found
+}
+
+// A support archive has the status and the events. It never replaces a file.
+func TestBundle(t *testing.T) {
+	b := serve(t)
+	name := filepath.Join(t.TempDir(), "help.tar.gz")
+	if code, out, errs := b.ctl(t, "bundle", name, "--data", b.data); code != 0 || out != name+"\n" {
+		t.Fatalf("%d %q %q", code, out, errs)
+	}
+	found := unpacked(t, name)
 	for name, want := range map[string]string{"dfs/status.json": "amber-otter", "dfs/events.json": `"schema":1`,
 		"dfs/goroutines.txt": "goroutine profile", "dfs/version.txt": "dfsctl"} {
 		if !strings.Contains(found[name], want) {
@@ -51,6 +57,24 @@ func TestBundle(t *testing.T) {
 	}
 	if code, _, _ := b.ctl(t, "bundle", name, "--data", b.data); code != cli.Conflict {
 		t.Errorf("over a file: exit code %d", code)
+	}
+}
+
+// Help is needed most when the daemon does not start.
+func TestBundleWithoutADaemon(t *testing.T) {
+	b := serve(t)
+	data, name := t.TempDir(), filepath.Join(t.TempDir(), "help.tar.gz")
+	if code, _, errs := b.ctl(t, "bundle", name, "--data", data); code == 0 || !strings.Contains(errs, "dfsd join") {
+		t.Errorf("a directory without a peer: %d %q", code, errs)
+	}
+	if err := os.Mkdir(filepath.Join(data, "identity"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if code, _, errs := b.ctl(t, "bundle", name, "--data", data); code != 0 || !strings.Contains(errs, "not answer") {
+		t.Fatalf("%d %q", code, errs)
+	}
+	if found := unpacked(t, name); found["dfs/status.txt"] == "" || found["dfs/version.txt"] == "" {
+		t.Errorf("%q", found)
 	}
 }
 
@@ -64,7 +88,8 @@ func TestMetricsWithoutNames(t *testing.T) {
 func TestTop(t *testing.T) {
 	b := serve(t)
 	code, out, errs := b.ctl(t, "top", "--data", b.data)
-	if code != 0 || !strings.HasPrefix(out, "amber-otter is healthy\n") || !strings.Contains(out, "host-a") {
+	if code != 0 || !strings.HasPrefix(out, "amber-otter is healthy\ntasks: unknown (") ||
+		!strings.Contains(out, "host-a") {
 		t.Errorf("%d %q %q", code, out, errs)
 	}
 	code, out, _ = b.ctl(t, "top", "--data", b.data, "--json")

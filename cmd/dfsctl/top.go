@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"io"
 	"os"
@@ -19,31 +20,33 @@ import (
 	"dfs/sched/control"
 )
 
-// topEvery is the time between two pictures of top.
-const topEvery = 2 * time.Second
+const (
+	topEvery    = 2 * time.Second  // between two pictures
+	topPatience = 10 * time.Second // for the status, and again for the tasks
+)
 
 // topDoc is what top shows.
 type topDoc struct {
 	Schema int              `json:"schema"`
 	Status admin.Status     `json:"status"`
 	Work   control.RunQueue `json:"work"`
-	Tasks  []topTask        `json:"tasks"` // that run, the one with the most processor time first
+	Tasks  []topTask        `json:"tasks"`                // that run, the longest first
+	NoWork string           `json:"work_error,omitempty"` // why Work and Tasks are unknown
 }
 
 type topTask struct {
-	ID      string  `json:"id"`
-	Name    string  `json:"name"`
-	Owner   string  `json:"owner"`
-	Peer    string  `json:"peer"`
-	Running float64 `json:"execution_seconds"`
-	CPU     float64 `json:"cpu_seconds"`
-	Memory  int64   `json:"memory_peak_bytes"`
+	ID       string  `json:"id"`
+	Name     string  `json:"name"`
+	Owner    string  `json:"owner"`
+	Peer     string  `json:"peer"`
+	Running  float64 `json:"execution_seconds"`
+	Expected float64 `json:"expected_seconds"` // 0: unknown
 }
 
 func (x *ctl) top() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "top",
-		Short: "machines and running tasks, with what they use",
+		Short: "how busy and full the machines are, and the running tasks",
 		Long: `top shows how busy and full each machine is, and the running tasks, every two seconds until Ctrl-C. With
 --json, or where the output is no terminal, it shows that once.`,
 		Args: cobra.NoArgs,
@@ -57,6 +60,9 @@ func (x *ctl) top() *cobra.Command {
 		screen = screen && !x.json && term.IsTerminal(int(f.Fd()))
 		for {
 			doc, err := topOf(c, client)
+			if screen && c.Context().Err() != nil {
+				return nil
+			}
 			if err != nil && !screen {
 				return notRunning(client, err)
 			}
@@ -78,22 +84,36 @@ func (x *ctl) top() *cobra.Command {
 
 func topOf(c *cobra.Command, client *admin.Client) (doc topDoc, err error) {
 	doc = topDoc{Schema: admin.Schema, Tasks: []topTask{}}
-	if doc.Status, err = client.Status(c.Context()); err != nil {
+	ctx, cancel := context.WithTimeout(c.Context(), topPatience)
+	defer cancel()
+	if doc.Status, err = client.Status(ctx); err != nil {
 		return doc, err
 	}
-	if doc.Work, err = planeAsk[control.RunQueue](c, "sched/queue", struct{}{}); err != nil {
-		return doc, nil // the drive works without a control plane
+	var tasks control.Tasks
+	if doc.Work, tasks, err = workOf(c); err != nil { // the drive works without a control plane
+		doc.NoWork = err.Error()
 	}
-	tasks, err := planeAsk[control.Tasks](c, "task/list", struct{}{})
 	for _, t := range tasks.Tasks {
 		if t.State == "running" {
-			doc.Tasks = append(doc.Tasks, topTask{t.ID, t.Name, t.Owner, t.Peer, t.Execution, t.CPU, t.Memory})
+			doc.Tasks = append(doc.Tasks, topTask{t.ID, t.Name, t.Owner, t.Peer, t.Execution, t.Expected})
 		}
 	}
-	slices.SortStableFunc(doc.Tasks, func(a, b topTask) int {
-		return cmp.Or(cmp.Compare(b.CPU, a.CPU), cmp.Compare(b.Running, a.Running))
-	})
-	return doc, err
+	slices.SortStableFunc(doc.Tasks, func(a, b topTask) int { return cmp.Compare(b.Running, a.Running) })
+	return doc, nil
+}
+
+// workOf asks the control plane for its queue, and for the tasks if any run.
+func workOf(c *cobra.Command) (queue control.RunQueue, tasks control.Tasks, err error) {
+	client, err := planeClient(c)
+	if err != nil {
+		return queue, tasks, err
+	}
+	ctx, cancel := context.WithTimeout(c.Context(), topPatience)
+	defer cancel()
+	if err = client.Ask(ctx, "sched/queue", struct{}{}, &queue); err == nil && queue.Running > 0 {
+		err = client.Ask(ctx, "task/list", struct{}{}, &tasks)
+	}
+	return queue, tasks, err
 }
 
 func topText(w io.Writer, doc topDoc) {
@@ -102,7 +122,11 @@ func topText(w io.Writer, doc topDoc) {
 	if st.Cluster.Reason != "" {
 		fmt.Fprintf(w, ": %s", st.Cluster.Reason)
 	}
-	fmt.Fprintf(w, "\ntasks: %d run, %d wait\n\n", doc.Work.Running, doc.Work.Pending)
+	if doc.NoWork != "" {
+		fmt.Fprintf(w, "\ntasks: unknown (%s)\n\n", doc.NoWork)
+	} else {
+		fmt.Fprintf(w, "\ntasks: %d run, %d wait\n\n", doc.Work.Running, doc.Work.Pending)
+	}
 	fmt.Fprintln(w, "MACHINE\tSTATE\tSTORED\tFULL\t\tTASKS\tOTHER WORK\tFREE MEMORY")
 	byName := func(a, b admin.PeerStatus) int { return cmp.Compare(a.Name, b.Name) }
 	peers := slices.SortedFunc(slices.Values(st.Peers), byName)
@@ -124,12 +148,20 @@ func topText(w io.Writer, doc topDoc) {
 	if len(doc.Tasks) == 0 {
 		return
 	}
-	fmt.Fprintln(w, "\nTASK\tPROGRAM\tMACHINE\tOWNER\tTIME\tCPU TIME\tMEMORY")
+	fmt.Fprintln(w, "\nTASK\tPROGRAM\tMACHINE\tOWNER\tTIME\tEXPECTED")
 	for _, t := range doc.Tasks[:min(len(doc.Tasks), 20)] {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%v\t%.1f s\t%s\n", t.ID, cli.Printable(t.Name), t.Peer, t.Owner,
-			time.Duration(t.Running*float64(time.Second)).Round(time.Second), t.CPU, admin.Bytes(t.Memory))
+		expected := "-"
+		if t.Expected > 0 {
+			expected = wholeSeconds(t.Expected).String()
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%v\t%s\n", t.ID, cli.Printable(t.Name), t.Peer, t.Owner,
+			wholeSeconds(t.Running), expected)
 	}
 	if more := len(doc.Tasks) - 20; more > 0 {
 		fmt.Fprintf(w, "and %d more\n", more)
 	}
+}
+
+func wholeSeconds(s float64) time.Duration {
+	return time.Duration(s * float64(time.Second)).Round(time.Second)
 }
