@@ -29,7 +29,7 @@ func (n *Node) identify(ctx context.Context) ([]cluster.Member, error) {
 			}
 		}
 		n.id = id
-		return nil, n.listen()
+		return nil, n.listen(ctx)
 	case !errors.Is(err, fault.NotExist):
 		return nil, err
 	}
@@ -54,7 +54,7 @@ func (n *Node) identify(ctx context.Context) ([]cluster.Member, error) {
 			return nil, err
 		}
 		n.id.Encrypts.Store(true) // see create
-		return nil, n.listen()
+		return nil, n.listen(ctx)
 	}
 	var reply identity.JoinReply
 	n.id, reply, err = identity.Join(ctx, token, key, identity.JoinRequest{
@@ -78,7 +78,7 @@ func (n *Node) identify(ctx context.Context) ([]cluster.Member, error) {
 		return nil, err
 	}
 	n.log.Info("joined", "cluster", n.id.Name, "as", reply.Self.Name, "members", len(reply.Members))
-	return reply.Members, n.listen()
+	return reply.Members, n.listen(ctx)
 }
 
 // sameCluster refuses a token of another cluster than the one this peer belongs to.
@@ -96,12 +96,9 @@ func sameCluster(c *Config, id *identity.Identity) error {
 	return nil
 }
 
-func (n *Node) listen() (err error) {
+func (n *Node) listen(ctx context.Context) (err error) {
 	n.data.belongTo(n.id)
-	if n.cfg.Listen, err = freeAddr(n.cfg.Listen); err != nil {
-		return err
-	}
-	n.net = peer.New(peer.Options{
+	transport := peer.New(peer.Options{
 		Identity: n.id,
 		Addrs:    func(id cluster.PeerID) []string { return n.roster.addrsOf(id) },
 		Allowed:  func(id cluster.PeerID) bool { return n.roster.isMember(id) },
@@ -110,6 +107,13 @@ func (n *Node) listen() (err error) {
 		Log:      n.log,
 		Record:   n.cfg.Record,
 	})
+	if err := n.data.refuseClone(ctx, transport); err != nil {
+		return err
+	}
+	if n.cfg.Listen, err = freeAddr(n.cfg.Listen); err != nil {
+		return err
+	}
+	n.net = transport
 	at, err := n.net.Listen(n.cfg.Listen)
 	if err != nil {
 		return err

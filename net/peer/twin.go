@@ -1,0 +1,40 @@
+package peer
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+	"time"
+
+	"dfs/cluster/fault"
+	"dfs/net/addr"
+)
+
+// twinWithin is how long Twin waits for an address to accept a connection. It delays the start of a machine whose
+// former address is silent.
+const twinWithin = 500 * time.Millisecond
+
+// Twin returns the one of addrs at which another process proves that it has this peer's identity, or "". Call it before
+// Listen, so that this process cannot be the one that answers.
+func (n *Net) Twin(ctx context.Context, addrs []string) string {
+	ctx, cancel := context.WithTimeout(ctx, n.o.Handshake)
+	defer cancel()
+	config := n.clientTLS(inEpoch(protoGossip, n.o.Epoch), n.self)
+	config.VerifyConnection = func(s tls.ConnectionState) error { // the usual check refuses this peer's own identity
+		id, err := n.o.Identity.Verify(s.PeerCertificates)
+		if err == nil && id != n.self {
+			err = fault.New("handshake", fault.Refused, "%v is another peer", id.Short())
+		}
+		return err
+	}
+	dialer := net.Dialer{Deadline: time.Now().Add(twinWithin)}
+	_, at, _ := addr.First(ctx, addrs, func(ctx context.Context, at string) (none struct{}, err error) {
+		raw, err := dialer.DialContext(ctx, "tcp", at)
+		if err != nil {
+			return none, err
+		}
+		defer raw.Close()
+		return none, tls.Client(raw, config).HandshakeContext(ctx)
+	}, func(struct{}) {})
+	return at
+}
