@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cmd/dfsd/node"
@@ -48,7 +49,11 @@ func serveCommand() *cobra.Command {
 		if err := cfg.readTuning(os.LookupEnv); err != nil {
 			return err
 		}
-		return serve(ctx, stop, cfg, newLog(cfg.LogLevel))
+		log := newLog(cfg.LogLevel)
+		if clock.CountResumes() {
+			log.Info("the hypervisor reports restored snapshots and migrations of this machine")
+		}
+		return serve(ctx, stop, cfg, log)
 	}
 	return c
 }

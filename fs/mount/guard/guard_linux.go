@@ -93,7 +93,12 @@ func leaseIn(page []byte) *atomic.Int64 {
 }
 
 // Watch implements coherence.Guard.
-func (g *Guard) Watch(lease time.Duration) { g.lease.Store(int64(lease)) }
+func (g *Guard) Watch(lease time.Duration) {
+	if lease != 0 {
+		lease -= clock.Paused()
+	}
+	g.lease.Store(int64(lease))
+}
 
 // Working implements coherence.Guard.
 func (g *Guard) Working() bool { return g.pid.Load() != 0 }

@@ -1,0 +1,76 @@
+package clock
+
+import (
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// The clocks of a virtual machine stand still while it is saved or moved to another host, and the leases of other peers
+// run out meanwhile. A hypervisor with a VMClock device changes a number in a shared page before the machine goes on.
+// Each reading of Boot checks that number, so no answer is given under a lease from before.
+
+// Layout of the page, from linux/vmclock-abi.h.
+const (
+	vmclockMagic  = "VCLK"
+	vmclockMarker = 16 // offset of disruption_marker
+)
+
+// pause is added to Boot at each resume, because the true length is unknown. It is longer than a lease and an election.
+const pause = 3 * time.Second
+
+// resumes counts the changes of a VMClock's marker.
+type resumes struct {
+	marker *atomic.Uint64 // in the page
+
+	mu    sync.Mutex // serializes changes of the fields below
+	seen  atomic.Uint64
+	count atomic.Int64
+}
+
+var hypervisor atomic.Pointer[resumes]
+
+// CountResumes makes Boot jump whenever the hypervisor reports that this virtual machine was stopped. It returns false
+// if the machine has no such report, or this user may not read it. Call it once, before the first Boot.
+func CountResumes() bool { return countResumes("/dev/vmclock0") }
+
+func countResumes(device string) bool {
+	f, err := os.Open(device)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	page, err := unix.Mmap(int(f.Fd()), 0, os.Getpagesize(), unix.PROT_READ, unix.MAP_SHARED)
+	if err != nil {
+		return false
+	}
+	if string(page[:len(vmclockMagic)]) != vmclockMagic {
+		unix.Munmap(page)
+		return false
+	}
+	r := &resumes{marker: (*atomic.Uint64)(unsafe.Pointer(&page[vmclockMarker]))}
+	r.seen.Store(r.marker.Load())
+	hypervisor.Store(r)
+	return true
+}
+
+// Paused returns how far Boot is ahead of CLOCK_BOOTTIME, which other processes read.
+func Paused() time.Duration {
+	r := hypervisor.Load()
+	if r == nil {
+		return 0
+	}
+	if r.marker.Load() != r.seen.Load() {
+		r.mu.Lock()
+		if marker := r.marker.Load(); marker != r.seen.Load() {
+			r.count.Add(1) // first, because readers without the lock trust the count once seen is current
+			r.seen.Store(marker)
+		}
+		r.mu.Unlock()
+	}
+	return time.Duration(r.count.Load()) * pause
+}

@@ -1,0 +1,49 @@
+package clock
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+)
+
+// A file stands in for the hypervisor's page.
+func TestAResumeMovesTheClockOn(t *testing.T) {
+	t.Cleanup(func() { hypervisor.Store(nil) })
+	device := filepath.Join(t.TempDir(), "vmclock0")
+	if countResumes(device) {
+		t.Fatal("a missing device is used")
+	}
+	f, err := os.Create(device)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	write := func(at int64, text string) {
+		if _, err := f.WriteAt([]byte(text), at); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write(16, "marker 0")
+	if countResumes(device) {
+		t.Fatal("a page of another format is used")
+	}
+	write(0, "VCLK")
+	if !countResumes(device) {
+		t.Fatal("the device is not used")
+	}
+	write(12, "seq2") // the hypervisor also changes other fields, to correct the time
+	if Paused() != 0 {
+		t.Errorf("paused for %v without a resume", Paused())
+	}
+	for i, marker := range []string{"marker 1", "marker 2"} {
+		before := Boot()
+		write(16, marker)
+		if passed := Boot() - before; passed < pause {
+			t.Errorf("resume %d took %v", i+1, passed)
+		}
+		if want := time.Duration(i+1) * pause; Paused() != want {
+			t.Errorf("paused for %v after %d resumes, want %v", Paused(), i+1, want)
+		}
+	}
+}
