@@ -6,6 +6,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -86,6 +87,12 @@ func TestMachinesThatNobodyCanDial(t *testing.T) {
 	c.linked()
 	if i, err := c.Peer(1).Admin.PeerInfo(t.Context(), "peer-2"); err != nil || i.Relayed < 300_000 {
 		t.Errorf("relayed for peer 2: %+v, %v", i, err)
+	}
+	for i, p := range c.Peers() {
+		if cost := p.Status().Cluster.NextFailure; !strings.Contains(cost, "the others") ||
+			!strings.Contains(cost, "peer-1") {
+			t.Errorf("peer %d does not warn that all depend on peer 1: %s", i+1, cost)
+		}
 	}
 	c.Peer(1).Kill()
 	c.Peer(1).Restart()

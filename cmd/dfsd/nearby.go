@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -58,8 +59,8 @@ func clustersOf(all []discover.Heard) (lines []string) {
 			order = append(order, h)
 		}
 		at := ""
-		if len(h.At) > 0 {
-			at = " (" + h.At[0] + ")"
+		if i := slices.IndexFunc(h.At, func(a string) bool { return !strings.Contains(a, "%") }); i >= 0 {
+			at = " (" + h.At[i] + ")" // people do not know their machines by link-local addresses
 		}
 		peers[h.Cluster] = append(peers[h.Cluster], cli.Printable(h.PeerName)+at)
 	}

@@ -2,6 +2,7 @@ package node
 
 import (
 	"fmt"
+	"strings"
 
 	"dfs/blockstore"
 	"dfs/cluster"
@@ -64,5 +65,16 @@ func costOfNext(v cluster.View, sole map[cluster.PeerID]meta.Amount) string {
 	case lost > 0:
 		return fmt.Sprintf("if %s fails%s, %s cannot be read until a peer that has it is back", worst, too, bytes)
 	}
-	return fmt.Sprintf("if one%s peer fails, the drive goes on and all data can be read", more)
+	return fmt.Sprintf("if one%s peer fails, %s", more, noCost)
+}
+
+const noCost = "the drive goes on and all data can be read"
+
+// withRelay corrects a result of costOfNext for a cluster in which only relay connects the other machines.
+func withRelay(cost, relay string) string {
+	if cost == "" || strings.HasSuffix(cost, noCost) {
+		return fmt.Sprintf("if %s fails, the drive stops until it is back: the others reach each other only through it",
+			relay)
+	}
+	return fmt.Sprintf("%s; %s is the only machine that connects the others", cost, relay)
 }

@@ -17,6 +17,27 @@ func linkOf(net *peer.Net, members *roster, id cluster.PeerID) (link, relay stri
 	return way.String(), relay
 }
 
+// soleRelay returns the name of the only machine that connects the others, or "" if the links of this peer do not show
+// one. relays reports whether this peer relays connections now.
+func soleRelay(s admin.Status, relays bool) string {
+	links, relay := map[string]int{}, ""
+	others := 0
+	for _, p := range s.Peers {
+		if p.ID != s.Self.ID && p.State != cluster.Dead.String() {
+			others++
+			links[p.Link]++
+			relay = cmp.Or(relay, p.Relay)
+		}
+	}
+	switch {
+	case relays && links[peer.Inbound.String()] == others:
+		return s.Self.Name
+	case links[peer.Relayed.String()] == others-1:
+		return relay
+	}
+	return ""
+}
+
 // relayedFor returns how many bytes this peer has relayed between id and others, and the connections that it relays
 // now.
 func relayedFor(net *peer.Net, id cluster.PeerID) (bytes uint64, conns int) {

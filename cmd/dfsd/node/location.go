@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"log/slog"
 	"net"
@@ -87,7 +86,18 @@ func (a addresses) best(id cluster.PeerID) string {
 	if id == a.roster.self {
 		return a.own.first()
 	}
-	return cmp.Or(a.net.At(id), append(a.roster.addrsOf(id), "")[0])
+	return portable(append([]string{a.net.At(id)}, a.roster.addrsOf(id)...))
+}
+
+// portable returns the first of addrs that means something on other machines, or "". A link-local address such as
+// fe80::1%eth0 names an interface of this machine.
+func portable(addrs []string) string {
+	for _, a := range addrs {
+		if a != "" && !strings.Contains(a, "%") {
+			return a
+		}
+	}
+	return ""
 }
 
 // of returns all known addresses of a peer, the most promising first.

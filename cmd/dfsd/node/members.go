@@ -122,7 +122,7 @@ func (r *roster) joinedSince(index uint64) (all []message.Newcomer) {
 	defer r.mu.Unlock()
 	for id, m := range r.members {
 		if m.Joined > index && len(all) < message.NewcomersMax {
-			all = append(all, message.Newcomer{ID: id, Addr: append(r.addrsWith(id), "")[0]})
+			all = append(all, message.Newcomer{ID: id, Addr: portable(r.addrsWith(id))})
 		}
 	}
 	return all

@@ -108,18 +108,10 @@ func (mb *membership) refusal() string {
 		return disowned(who, mb.id.Name, time.Now())
 	}
 	if who := mb.estranged(func(l peer.LinkState) bool { return l.Untimely }); len(who) > 0 {
-		return fmt.Sprintf("a clock is wrong: here it is %s, and what %s is not valid then", onClock(time.Now()),
-			proves(who))
+		return fmt.Sprintf("a clock is wrong: here it is %s, and the certificate of %s is not valid then",
+			onClock(time.Now()), strings.Join(who, " and of "))
 	}
 	return ""
-}
-
-// proves returns the end of a sentence about the certificates of some peers.
-func proves(names []string) string {
-	if len(names) == 1 {
-		return names[0] + " shows to prove who it is"
-	}
-	return strings.Join(names, " and ") + " show to prove who they are"
 }
 
 func disowned(by []string, from string, now time.Time) string {

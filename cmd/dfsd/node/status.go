@@ -128,6 +128,10 @@ func (o *observer) Status(context.Context) (admin.Status, error) {
 		if err != nil {
 			o.log.Warn("cannot tell what the next failure would cost", "err", err)
 		}
+		relays := slices.ContainsFunc(o.net.Relays(), func(r peer.Relay) bool { return r.Conns > 0 })
+		if relay := soleRelay(s, relays); relay != "" {
+			cost = withRelay(cost, relay)
+		}
 		s.Cluster.NextFailure = cost
 	}
 	return s, nil
