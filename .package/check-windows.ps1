@@ -7,7 +7,8 @@
 # failures.
 param(
     [string]$Drive = 'X:',
-    [string]$Programs = $PSScriptRoot
+    [string]$Programs = $PSScriptRoot,
+    [string]$Data = "$env:ProgramData\dfs"
 )
 $ErrorActionPreference = 'Stop'
 $script:failures = 0
@@ -50,6 +51,11 @@ Check 'service' {
 Check 'firewall' {
     $rule = Get-NetFirewallRule -DisplayName 'dfsd' | Select-Object -First 1
     Must ("$($rule.Enabled)" -eq 'True' -and "$($rule.Action)" -eq 'Allow') 'the rule does not let others in'
+}
+Check 'private data' {
+    $everybody = 'S-1-1-0', 'S-1-5-11', 'S-1-5-32-545'
+    $rules = (Get-Acl $Data).GetAccessRules($true, $true, [Security.Principal.SecurityIdentifier])
+    Must (-not ($rules | Where-Object { $everybody -contains $_.IdentityReference.Value })) "all users can open $Data"
 }
 Check 'cluster' { (Run 'dfsctl' @('status') @(0, 6)) -split "`r?`n" | Select-Object -First 1 }
 

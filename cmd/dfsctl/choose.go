@@ -24,6 +24,7 @@ type surroundings struct {
 	daemons []string    // data directories of running peers
 	home    string      // the default data directory
 	known   bool        // home has a peer
+	service string      // data directory of the machine's service; "": none
 }
 
 // pick returns the data directory of the peer to ask: that of the mount around the current directory, else the default
@@ -33,6 +34,9 @@ func (s surroundings) pick() (data string, err error) {
 		return m.Data, nil
 	}
 	switch others := len(s.daemons); {
+	case !s.known && others == 0 && s.service != "": // the advice for home would create a second cluster
+		return "", cli.Hint(fault.New("dfsctl", fault.NotExist, "no daemon runs on %s", s.service), "%s",
+			cli.StartCommand(s.service))
 	case s.known && (others == 0 || slices.Contains(s.daemons, s.home)), others == 0:
 		return s.home, nil
 	case s.known:
@@ -76,12 +80,14 @@ func (x *ctl) choose(c *cobra.Command) error {
 		s.daemons = append(s.daemons, m.Data)
 	}
 	if x.daemons != nil {
-		s.daemons = x.daemons(s.mounts)
+		s.daemons, s.service = x.daemons(s.mounts), cli.MachineService()
 	}
 	s.dir, _ = syscall.Getwd() // os.Getwd calls stat in the mount, and would wait for a daemon that hangs
 	data, err := s.pick()
 	if err != nil {
-		err = cli.Hint(err, "%s --data %s, or the same command from within a mount", c.CommandPath(), s.daemons[0])
+		if len(s.daemons) > 0 {
+			err = cli.Hint(err, "%s --data %s, or the same command from within a mount", c.CommandPath(), s.daemons[0])
+		}
 		c.SetContext(context.WithValue(c.Context(), unsure{}, err))
 		return nil
 	}

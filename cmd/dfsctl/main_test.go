@@ -254,6 +254,7 @@ func TestWhichPeerIsAsked(t *testing.T) {
 			""},
 		{"the user's is off", surroundings{home: "/h", known: true, daemons: []string{"/d/1"}}, "",
 			"no daemon runs on /h"},
+		{"the service is off", surroundings{home: "/h", service: "/s"}, "", "no daemon runs on /s"},
 		{"one without a mount", surroundings{home: "/h", daemons: []string{"/d/9"}}, "/d/9", ""},
 		{"two", surroundings{home: "/h", mounts: mounts, daemons: []string{"/d/1", "/d/9"}}, "", "/m/1, /d/9"},
 		{"in a mount of two", surroundings{dir: "/m/2/x", home: "/h", known: true, mounts: mounts,

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"dfs/cluster/admin"
 	"dfs/cluster/fault"
@@ -57,15 +58,10 @@ same flags as "dfsd up". The exit code is 6 if it finds a problem.`,
 	cli.Flags(c.Flags())
 	asJSON := c.Flags().Bool("json", false, "as JSON")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		data, err := cli.ResolveData(c.Flags(), os.LookupEnv)
+		found, err := diagnose(c)
 		if err != nil {
 			return err
 		}
-		cfg, _, err := cli.Resolve(data, c.Flags(), os.LookupEnv)
-		if err != nil {
-			return err
-		}
-		found := examine(c.Context(), cfg)
 		problems := 0
 		for _, f := range found {
 			if !f.OK {
@@ -87,6 +83,39 @@ same flags as "dfsd up". The exit code is 6 if it finds a problem.`,
 		return nil
 	}
 	return c
+}
+
+// diagnose runs the checks for the peer that the command line means. Without settings, that may be the machine's
+// service, whose ports an ordinary user must not be told to free.
+func diagnose(c *cobra.Command) ([]finding, error) {
+	resolve := cli.ExistingData
+	c.Flags().Visit(func(f *pflag.Flag) {
+		if f.Name != "json" {
+			resolve = cli.ResolveData
+		}
+	})
+	data, err := resolve(c.Flags(), os.LookupEnv)
+	if err != nil {
+		return nil, err
+	}
+	if data == cli.MachineService() && os.Geteuid() != 0 {
+		return examineService(c.Context(), data), nil
+	}
+	cfg, _, err := cli.Resolve(data, c.Flags(), os.LookupEnv)
+	if err != nil {
+		return nil, err
+	}
+	return examine(c.Context(), cfg), nil
+}
+
+// examineService runs the checks of the machine's service for which an ordinary user has the rights.
+func examineService(ctx context.Context, data string) []finding {
+	found := []finding{good("data", "%s belongs to the machine's service; sudo dfsd doctor checks more", data),
+		checkMemory(), checkClock(), checkMounts()}
+	if _, err := os.Stat(admin.PublicSocket(data)); err != nil {
+		return append(found, bad("peer", cli.StartCommand(data), "the machine's service does not run"))
+	}
+	return append(found, checkPeer(ctx, data), checkBeacons(ctx, data))
 }
 
 func printFindings(out io.Writer, found []finding, problems int) {

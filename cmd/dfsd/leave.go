@@ -35,7 +35,7 @@ If other machines reach each other only through this one, leave refuses. With --
 	c.Flags().String("data", "", "the peer's data directory (default: the user's)")
 	yes := c.Flags().Bool("yes", false, "leave although other machines are connected through this one")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		data, err := cli.ResolveData(c.Flags(), os.LookupEnv)
+		data, err := cli.ExistingData(c.Flags(), os.LookupEnv)
 		if err != nil {
 			return err
 		}

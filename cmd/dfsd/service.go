@@ -99,7 +99,10 @@ func prepare(c *cobra.Command, data, token, main string) (undo func() bool, err 
 	if err := cli.CheckMount(data, cfg.Mount, hasIdentity(data)); err != nil {
 		return nil, err
 	}
-	if err := os.MkdirAll(data, 0o700); err != nil {
+	if err = os.MkdirAll(data, 0o700); err == nil {
+		err = keepPrivate(data)
+	}
+	if err != nil {
 		return nil, cli.Hint(fault.Because("data directory", fault.Permission, err), "choose another --data")
 	}
 	known := cli.KnownPeer(data)

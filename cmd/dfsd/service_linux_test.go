@@ -68,6 +68,8 @@ func TestService(t *testing.T) {
 	run(cli.NotFound, "not installed", "status")
 	run(cli.NotFound, "not installed", "remove")
 	run(cli.Usage, "no mount point", "install", "--data", data)
+	run(cli.Failed, "no such token", append(flags, "wrong")...)
+	run(cli.NotFound, "not installed", "status")
 	run(cli.OK, "runs as a service of cluster amber-otter", append(flags, "dfs1good")...)
 	t.Cleanup(func() { stopPeer(data) })
 	if left, err := cli.PendingToken(data); left != "" || err != nil {

@@ -24,6 +24,9 @@ import (
 // asService does nothing: systemd runs "dfsd up" like anybody else.
 func asService(context.Context) (code int, is bool) { return 0, false }
 
+// keepPrivate closes the data directory to other users. It may have existed before, with another mode.
+func keepPrivate(data string) error { return os.Chmod(data, 0o700) }
+
 func installService(c *cobra.Command, token string) error {
 	if runtime.GOOS != "linux" {
 		return noSystemd("this is " + runtime.GOOS)
@@ -48,10 +51,14 @@ func installService(c *cobra.Command, token string) error {
 	for _, args := range [][]string{{"daemon-reload"}, {"enable", unitName}, {"restart", unitName}} {
 		if _, err := manager.ask(c.Context(), args...); err != nil {
 			why := manager.reason(c.Context(), began)
-			// If systemd does not try again, the flags are wrong, or the token.
-			if known, perr := manager.properties(c.Context()); perr == nil &&
-				known["ActiveState"] == "failed" && undo() {
+			switch now, _ := manager.properties(c.Context()); {
+			case now["ActiveState"] == "activating":
+				fmt.Fprintln(c.ErrOrStderr(), "the service is installed and tries again until dfsd service remove")
+			case now["ActiveState"] != "failed":
+			case undo(): // systemd has given up, so the flags are wrong, or the token
 				_, _ = manager.ask(c.Context(), "restart", unitName) // the peer ran before
+			case !enabled(known) && !hasIdentity(data):
+				_ = manager.remove(c.Context()) // the first error says more
 			}
 			if why != nil {
 				return why
@@ -128,6 +135,21 @@ func forgetUnit(path string) error {
 	return fault.Because("service", fault.Permission, err)
 }
 
+// remove stops the service, and undoes place and "systemctl enable".
+func (s systemd) remove(ctx context.Context) error {
+	if _, err := s.ask(ctx, "disable", "--now", unitName); err != nil {
+		return cli.Hint(err, "%s", s.log())
+	}
+	dir, err := s.dir()
+	if err == nil {
+		err = forgetUnit(filepath.Join(dir, unitName))
+	}
+	if err == nil {
+		_, err = s.ask(ctx, "daemon-reload")
+	}
+	return err
+}
+
 func removeService(c *cobra.Command) error {
 	if runtime.GOOS != "linux" {
 		return noSystemd("this is " + runtime.GOOS)
@@ -141,17 +163,7 @@ func removeService(c *cobra.Command) error {
 		return cli.Hint(fault.New("service", fault.NotExist, "it is not installed"),
 			"dfsd service install --mount /dfs")
 	}
-	if _, err := manager.ask(c.Context(), "disable", "--now", unitName); err != nil {
-		return cli.Hint(err, "%s", manager.log())
-	}
-	dir, err := manager.dir()
-	if err == nil {
-		err = forgetUnit(filepath.Join(dir, unitName))
-	}
-	if err == nil {
-		_, err = manager.ask(c.Context(), "daemon-reload")
-	}
-	if err != nil {
+	if err := manager.remove(c.Context()); err != nil {
 		return err
 	}
 	fmt.Fprintln(c.OutOrStdout(),
@@ -159,16 +171,24 @@ func removeService(c *cobra.Command) error {
 	return nil
 }
 
+// enabled reports whether a unit with these properties starts with its manager.
+func enabled(properties map[string]string) bool {
+	return strings.HasPrefix(properties["UnitFileState"], "enabled")
+}
+
 func serviceStatus(c *cobra.Command, asJSON bool) error {
 	if runtime.GOOS != "linux" {
 		return noSystemd("this is " + runtime.GOOS)
 	}
 	known, err := here().properties(c.Context())
+	if here().user && cli.MachineService() != "" && !enabled(known) && known["ActiveState"] != "active" {
+		known, err = systemd{}.properties(c.Context()) // the user has no service of their own
+	}
 	if err != nil {
 		return err
 	}
 	installed, active := known["LoadState"] == "loaded", known["ActiveState"]
-	boot := strings.HasPrefix(known["UnitFileState"], "enabled")
+	boot := enabled(known)
 	if asJSON {
 		err = json.NewEncoder(c.OutOrStdout()).Encode(map[string]any{"schema": 1, "installed": installed,
 			"state":          active,

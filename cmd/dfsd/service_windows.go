@@ -161,10 +161,14 @@ func installService(c *cobra.Command, token string) error {
 				return fault.Because("service", fault.Other, err)
 			}
 		}
+		_ = firewall("delete") // the rule of an earlier install, if there is one
 		again := []mgr.RecoveryAction{{Type: mgr.ServiceRestart, Delay: 5 * time.Second}}
-		if err := errors.Join(s.SetRecoveryActions(again, 3600), firewall("add", "dir=in", "action=allow",
-			"program="+self,
-			"profile=private,domain"), s.Start()); err != nil {
+		if err := errors.Join(
+			s.SetRecoveryActions(again, 3600),
+			s.SetRecoveryActionsOnNonCrashFailures(true), // otherwise an exit code is no reason for a restart
+			firewall("add", "dir=in", "action=allow", "program="+self, "profile=private,domain"),
+			s.Start(),
+		); err != nil {
 			return cli.Hint(fault.Because("service", fault.Other, err), "look into %s", filepath.Join(data, serviceLog))
 		}
 		return awaitService(c, data)
@@ -177,6 +181,26 @@ func serviceData(c *cobra.Command) (string, error) {
 		return filepath.Join(common, "dfs"), nil
 	}
 	return cli.ResolveData(c.Flags(), os.LookupEnv)
+}
+
+// keepPrivate lets only the system, administrators and this user into the data directory. Windows ignores the mode of
+// a new directory, and every user may read what is created below ProgramData.
+func keepPrivate(data string) error {
+	user, err := windows.GetCurrentProcessToken().GetTokenUser()
+	if err != nil {
+		return err
+	}
+	rights, err := windows.SecurityDescriptorFromString(
+		"D:P(A;OICI;FA;;;SY)(A;OICI;FA;;;BA)(A;OICI;FA;;;" + user.User.Sid.String() + ")")
+	if err != nil {
+		return err
+	}
+	list, _, err := rights.DACL()
+	if err != nil {
+		return err
+	}
+	return windows.SetNamedSecurityInfo(data, windows.SE_FILE_OBJECT,
+		windows.DACL_SECURITY_INFORMATION|windows.PROTECTED_DACL_SECURITY_INFORMATION, nil, nil, list, nil)
 }
 
 // awaitService returns when the peer answers.

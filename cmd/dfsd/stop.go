@@ -23,7 +23,7 @@ drive is unmounted. The peer remains a member of its cluster. "dfsd up" starts i
 	}
 	c.Flags().String("data", "", "the peer's data directory (default: the user's)")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		data, err := cli.ResolveData(c.Flags(), os.LookupEnv)
+		data, err := cli.ExistingData(c.Flags(), os.LookupEnv)
 		if err != nil {
 			return err
 		}

@@ -21,6 +21,7 @@ func here() systemd { return systemd{user: os.Geteuid() != 0} }
 
 // ask runs systemctl and returns its output.
 func (s systemd) ask(ctx context.Context, args ...string) (string, error) {
+	verb := args[0]
 	if s.user {
 		args = append([]string{"--user"}, args...)
 	}
@@ -31,8 +32,12 @@ func (s systemd) ask(ctx context.Context, args ...string) (string, error) {
 	if errors.Is(err, exec.ErrNotFound) {
 		return "", noSystemd("there is no systemctl")
 	}
-	if err != nil && args[0] == "show" { // systemctl accepts every unit name if there is a manager
+	if err != nil && verb == "show" { // systemctl accepts every unit name if there is a manager
 		why, _, _ := strings.Cut(strings.TrimSpace(said.String()), "\n")
+		if s.user { // as after su, which starts no manager for the user
+			return "", cli.Hint(fault.New("service", fault.Unsupported, "this user has no systemd: %s", why),
+				"the same command with sudo, for a service of the machine; or dfsd up, which stays in the foreground")
+		}
 		return "", noSystemd(strings.TrimSuffix(why, "."))
 	}
 	if err != nil {

@@ -141,7 +141,11 @@ func up(c *cobra.Command, token string) error {
 	}
 	fresh := !hasIdentity(data)
 	if token != "" && !fresh {
-		start := fmt.Sprintf("%s%s to start it, or join with another --data", cli.StartCommand(data), mountFlag(cfg))
+		start := cli.StartCommand(data)
+		if strings.HasPrefix(start, "dfsd up") { // a service has its flags
+			start += mountFlag(cfg)
+		}
+		start += " to start it, or join with another --data"
 		if node.Alone(data) {
 			start += fmt.Sprintf("; to give up that cluster and all its files: dfsd stop --data %s, rm -r %s, join "+
 				"again",

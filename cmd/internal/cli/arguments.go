@@ -50,7 +50,7 @@ func wrongArguments(use string, args []string) string {
 	if len(args) <= len(words) || many {
 		return ""
 	}
-	return "there is no place for " + Printable(args[len(words)])
+	return "unexpected argument " + Printable(args[len(words)])
 }
 
 // unknown returns the error for a word that is none of c's commands. It suggests a similar one.

@@ -106,7 +106,7 @@ func TestArgumentsAreNamed(t *testing.T) {
 	for _, c := range []struct{ args, problem, next string }{
 		{"layout set", "layout set: PATH is missing", "dfsx layout set PATH LAYOUT"},
 		{"layout set /d", "layout set: LAYOUT is missing", "dfsx layout set PATH LAYOUT"},
-		{"layout list a b", "layout list: there is no place for b", "dfsx layout list [PATH]"},
+		{"layout list a b", "layout list: unexpected argument b", "dfsx layout list [PATH]"},
 		{"layout send", "layout send: NAME=N... is missing", "dfsx layout send NAME=N..."},
 		{"layout pick", "received 0", "dfsx layout pick A | B"},
 		{"layout", "a command is missing: list, pick, send, set", "dfsx layout --help"},

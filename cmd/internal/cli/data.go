@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
 	"os"
@@ -136,7 +137,7 @@ func LeaveToken(data, token string) error {
 }
 
 // StartCommand returns the command that starts the peer in data. It asks for the passphrase if nothing else unlocks the
-// peer's private key.
+// peer's private key. Otherwise it starts the peer's service, if there is one.
 func StartCommand(data string) string {
 	start := "dfsd up --data " + data
 	c, _, err := Resolve(data, pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
@@ -144,7 +145,7 @@ func StartCommand(data string) string {
 	if err == nil && lerr == nil && locked && c.UnlockFile == "" {
 		return start + " --unlock"
 	}
-	return start
+	return cmp.Or(serviceStart(data), start)
 }
 
 // NoPeer reports whether no peer has ever run in data. A directory that this user cannot read may have one.

@@ -1,0 +1,50 @@
+package cli
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/pflag"
+)
+
+// enabledUnit is the link that systemd creates if the machine's service starts at boot. It is a variable for tests.
+var enabledUnit = "/etc/systemd/system/multi-user.target.wants/dfsd.service"
+
+// MachineService returns the data directory of the peer that runs as the machine's service, or "" if there is none.
+func MachineService() string { return dataOfUnit(enabledUnit) }
+
+// ExistingData is ResolveData for commands that need an existing peer. If the user has named none and has none, it
+// returns the data directory of the machine's service, if there is one.
+func ExistingData(f *pflag.FlagSet, env Env) (string, error) {
+	data, err := ResolveData(f, env)
+	named, _ := env(variable("data"))
+	if service := MachineService(); service != "" && named == "" && !f.Changed("data") && (err != nil || NoPeer(data)) {
+		return service, nil
+	}
+	return data, err
+}
+
+// serviceStart returns the command that starts the service of the peer in data, or "" if the peer has none.
+func serviceStart(data string) string {
+	if data == MachineService() {
+		return "sudo systemctl start dfsd"
+	}
+	config, err := ConfigDir()
+	if err == nil && data == dataOfUnit(filepath.Join(config, "../systemd/user/default.target.wants/dfsd.service")) {
+		return "systemctl --user start dfsd"
+	}
+	return ""
+}
+
+// dataOfUnit returns the data directory that a unit of dfsd names, or "".
+func dataOfUnit(path string) string {
+	text, _ := os.ReadFile(path) // most machines have none
+	for line := range strings.Lines(string(text)) {
+		if data, ok := strings.CutPrefix(strings.TrimSpace(line), "RequiresMountsFor="); ok {
+			home, _ := os.UserHomeDir()
+			return strings.NewReplacer("%%", "%", "%h", home).Replace(data)
+		}
+	}
+	return ""
+}
