@@ -1,4 +1,4 @@
-# What deb and rpm say of themselves. .package/package puts the files of an installed dfs behind the contents.
+# The description of the deb and rpm packages. .package/package appends the installed files to the contents.
 name: dfs
 arch: ${ARCH}
 platform: linux

@@ -11,7 +11,7 @@ func interfaces() []Interface {
 	if err != nil {
 		return nil
 	}
-	know := facts()
+	more := readDetails()
 	var found []Interface
 	for _, i := range all {
 		if i.Flags&net.FlagUp == 0 || i.Flags&net.FlagLoopback != 0 {
@@ -21,11 +21,11 @@ func interfaces() []Interface {
 		if err != nil {
 			continue
 		}
-		one := Interface{Name: i.Name, Default: know.leads(i.Name), Bridge: know.bridge(i.Name),
+		one := Interface{Name: i.Name, Default: more.isDefault(i.Name), Bridge: more.isBridge(i.Name),
 			Tunnel: i.Flags&net.FlagPointToPoint != 0}
 		for _, a := range addrs {
 			if n, ok := a.(*net.IPNet); ok {
-				if ip, ok := netip.AddrFromSlice(n.IP); ok && !know.passing(ip.Unmap()) {
+				if ip, ok := netip.AddrFromSlice(n.IP); ok && !more.isUnstable(ip.Unmap()) {
 					one.Addrs = append(one.Addrs, ip.Unmap())
 				}
 			}

@@ -11,14 +11,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// known is what the kernel tells about interfaces beyond package net.
-type known struct {
+// details are the facts about interfaces that package net lacks.
+type details struct {
 	defaults map[string]bool     // interfaces with a default route
-	briefly  map[netip.Addr]bool // IPv6 addresses that are replaced daily, or not usable
+	unstable map[netip.Addr]bool // IPv6 addresses that are replaced daily, or not usable
 }
 
-func facts() known {
-	k := known{map[string]bool{}, map[netip.Addr]bool{}}
+func readDetails() details {
+	k := details{map[string]bool{}, map[netip.Addr]bool{}}
 	for _, f := range lines("/proc/net/route") {
 		if len(f) > 7 && f[1] == "00000000" && f[7] == "00000000" {
 			k.defaults[f[0]] = true
@@ -36,9 +36,9 @@ func facts() known {
 		b, err := hex.DecodeString(f[0])
 		ip, ok := netip.AddrFromSlice(b)
 		flags, ferr := strconv.ParseUint(f[4], 16, 32)
-		const brief = unix.IFA_F_TEMPORARY | unix.IFA_F_DEPRECATED | unix.IFA_F_TENTATIVE | unix.IFA_F_DADFAILED
-		if err == nil && ferr == nil && ok && flags&brief != 0 {
-			k.briefly[ip] = true
+		const unstable = unix.IFA_F_TEMPORARY | unix.IFA_F_DEPRECATED | unix.IFA_F_TENTATIVE | unix.IFA_F_DADFAILED
+		if err == nil && ferr == nil && ok && flags&unstable != 0 {
+			k.unstable[ip] = true
 		}
 	}
 	return k
@@ -56,11 +56,11 @@ func lines(path string) (all [][]string) {
 	return all
 }
 
-func (k known) leads(name string) bool { return k.defaults[name] }
+func (k details) isDefault(name string) bool { return k.defaults[name] }
 
-func (k known) bridge(name string) bool {
+func (k details) isBridge(name string) bool {
 	_, err := os.Stat(filepath.Join("/sys/class/net", name, "bridge"))
 	return err == nil
 }
 
-func (k known) passing(ip netip.Addr) bool { return k.briefly[ip] }
+func (k details) isUnstable(ip netip.Addr) bool { return k.unstable[ip] }

@@ -4,10 +4,10 @@ package addr
 
 import "net/netip"
 
-// known is what the system tells about interfaces beyond package net: nothing here. Their names decide.
-type known struct{}
+// details are the facts about interfaces that package net lacks. None are known here, so the names decide.
+type details struct{}
 
-func facts() known                    { return known{} }
-func (known) leads(string) bool       { return false }
-func (known) bridge(string) bool      { return false }
-func (known) passing(netip.Addr) bool { return false }
+func readDetails() details                 { return details{} }
+func (details) isDefault(string) bool      { return false }
+func (details) isBridge(string) bool       { return false }
+func (details) isUnstable(netip.Addr) bool { return false }

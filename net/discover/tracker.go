@@ -10,7 +10,7 @@ import (
 )
 
 // tracker passes beacons on to members in other networks, which have registered here. Every peer does that. Its loss
-// disturbs nobody: what members have heard they keep, and they can register with several.
+// disturbs nobody: members keep the addresses that they have heard, and they can register with several trackers.
 type tracker struct {
 	mu      sync.Mutex
 	members map[cluster.PeerID]registered

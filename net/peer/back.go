@@ -14,9 +14,9 @@ import (
 	"dfs/net/wire"
 )
 
-// A peer behind a NAT or a closed firewall can dial others, and nobody can dial it. Whoever needs a connection to it
-// asks it, over a connection that it has dialled, to dial once more. On the new TCP connection the roles are turned
-// round: the side that asked does the client's handshake, as if it had dialled.
+// A peer behind a NAT or a closed firewall can dial others, and nobody can dial it. A member that needs a
+// connection asks that peer, over an existing one, to dial once more. On the new TCP connection the roles are
+// swapped: the side that asked does the client's handshake, as if it had dialled.
 //
 // The first handshake of such a connection only passes the ticket that came with the question. No byte may follow the
 // ticket before the side that asked begins the second handshake, because the first one's reader could swallow it.
@@ -41,7 +41,7 @@ func (m *dialMe) Decode(b []byte) error {
 	return r.Err() // a later version may append fields
 }
 
-// tickets are those whose connections have not arrived yet. Safe for concurrent use.
+// tickets holds the tickets whose connections have not arrived yet. Safe for concurrent use.
 type tickets struct {
 	mu  sync.Mutex
 	all map[ticket]chan net.Conn
@@ -129,7 +129,7 @@ func (n *Net) askBack(ctx context.Context, to cluster.PeerID) (net.Conn, error) 
 	return nil, err
 }
 
-// takeBack passes a connection that this peer asked for to whoever waits for it.
+// takeBack passes a connection that this peer asked for to the call that waits for it.
 func (n *Net) takeBack(c *tls.Conn, raw net.Conn) {
 	var k ticket
 	c.SetDeadline(time.Now().Add(n.o.Handshake))
