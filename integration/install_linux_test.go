@@ -71,7 +71,7 @@ func cleanRoot(t *testing.T) string {
 	if err != nil {
 		t.Skip(err)
 	}
-	root := filepath.Join(cache, "dfs-test", "bookworm")
+	root := filepath.Join(cache, "dfs-test", "bookworm-systemd")
 	if _, err := os.Stat(root); err == nil {
 		return root
 	}
@@ -84,7 +84,7 @@ func cleanRoot(t *testing.T) string {
 		t.Fatal(err)
 	}
 	defer os.RemoveAll(making)
-	out, err := exec.Command(debootstrap, "--variant=minbase", "--include=fuse3,mount", "bookworm",
+	out, err := exec.Command(debootstrap, "--variant=minbase", "--include=fuse3,mount,systemd,dbus", "bookworm",
 		making).CombinedOutput()
 	if err != nil {
 		t.Skipf("debootstrap: %v\n%s", err, out)
@@ -96,7 +96,8 @@ func cleanRoot(t *testing.T) string {
 }
 
 // On a clean machine, the package installs, runs a cluster of two peers, and can be removed. The files of `make
-// install` work without their source. The package also takes over a drive of the first release.
+// install` work without their source. The package also takes over a drive of the first release. Three machines with
+// NATs between them have their drive back after restarts in every order.
 func TestInstallation(t *testing.T) {
 	if !harness.Soak() {
 		t.Skip("takes minutes: DFS_SOAK=1 runs it")
@@ -131,4 +132,9 @@ func TestInstallation(t *testing.T) {
 			}
 		})
 	}
+	t.Run("restarts", func(t *testing.T) {
+		harness.NeedNet(t)
+		shell(t, scripts, `timeout 30m unshare --mount --pid --net --kill-child --mount-proc \
+			bash "$PWD/three-machines.sh" "$0" "$1" "$2"/*.deb`, root, t.TempDir(), dist)
+	})
 }
