@@ -96,8 +96,10 @@ func prepare(c *cobra.Command, data, token, main string) (undo func() bool, err 
 	} else if err := cli.CheckFresh(data, cfg.Mount); err != nil {
 		return nil, err
 	}
-	if err := cli.CheckMount(data, cfg.Mount, hasIdentity(data)); err != nil {
-		return nil, err
+	if mountedAt(data) != cfg.Mount { // a look into the drive would wait while the peer has no majority
+		if err := cli.CheckMount(data, cfg.Mount, hasIdentity(data)); err != nil {
+			return nil, err
+		}
 	}
 	if err = os.MkdirAll(data, 0o700); err == nil {
 		err = keepPrivate(data)

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"fmt"
 	"path/filepath"
 	"testing"
@@ -48,4 +49,19 @@ func TestStatusOfAPeerWithoutState(t *testing.T) {
 	if s, err := n.Status(t.Context()); err != nil || s.Self.Name != "early" || s.Self.Ready {
 		t.Errorf("%+v, %v", s.Self, err)
 	}
+}
+
+// A peer that is stopped while it waits for the others has not failed.
+func TestAStopWhileWaitingIsNoError(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	a := up(t, filepath.Join(dir, "a"))
+	b := up(t, filepath.Join(dir, "b"), a.token())
+	b.stop()
+	a.stop()
+	n, err := Open(t.Context(), Config{Data: b.data, Listen: "127.0.0.1:0", Capacity: 1 << 30})
+	must(t, err)
+	ctx, stop := context.WithCancel(t.Context())
+	stop()
+	must(t, n.Run(ctx))
 }

@@ -87,6 +87,8 @@ func (n *Node) runToEnd(ctx context.Context) error {
 			errors.Is(err, context.Canceled) { // err is a consequence of cause
 			err = cause
 		}
+	} else if cause != nil && errors.Is(err, context.Canceled) && !n.started.Load() {
+		err = nil // it was stopped while it waited for the others
 	}
 	var strange *misfit
 	if err != nil && !errors.As(err, &strange) {
