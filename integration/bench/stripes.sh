@@ -65,8 +65,8 @@ settled on_disks >/dev/null
 figure "sequential reads, 4+2 to two copies" "$(read_cold "$r/stripes/large")" "$(read_cold "$r/replicas/large")" \
   0.8 least
 
-cd "$here/../.." && go test ./blockstore/erasure -run '^$' -bench 'Erasure' -cpu 1 -benchtime 300ms > "$tmp/code"
-rate() { awk -v name="/$1/4\\\\+2" '$1 ~ name {print $5}' "$tmp/code"; }
+cd "$here/../.." && go test ./blockstore/erasure -run '^$' -bench 'Erasure' -cpu 1 -benchtime 200ms -count 3 > "$tmp/code"
+rate() { awk -v name="/$1/4\\\\+2" '$1 ~ name {print $5}' "$tmp/code" | sort -n | tail -1; } # the best of three
 for what in encode rebuild; do
   figure "$what, 4+2, to the library's own rate" "$(rate $what)" "$(rate $what-library)" 0.6 least
 done
