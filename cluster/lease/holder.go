@@ -28,6 +28,7 @@ type Holder struct {
 	note     []byte
 	released Seen
 	prepared uint64 // highest index that Prepared has announced to the leader
+	relied   uint64 // the same for all leaders
 
 	lastRenewal, lastReport time.Duration
 	dirty                   bool // send a report before the next renewal
@@ -62,8 +63,13 @@ func (h *Holder) Prepared(now time.Duration, index, term uint64) (Prepared, bool
 	if h.check(now); h.state != Held {
 		return Prepared{}, false
 	}
-	h.prepared = max(h.prepared, index)
+	h.prepared, h.relied = max(h.prepared, index), max(h.relied, index)
 	return Prepared{Lease: h.lease, Index: index, Term: term}, true
+}
+
+// Acknowledged reports whether the lease of this number is held, and the kernel has acknowledged all up to index.
+func (h *Holder) Acknowledged(now time.Duration, lease, index uint64) bool {
+	return h.State(now) == Held && h.lease == lease && h.seen.Prefix >= index
 }
 
 // Report returns the report that is due now, if any. The caller must send it to the leader, and must not call Report
@@ -127,8 +133,8 @@ func (h *Holder) Granted(now time.Duration, g Grant) {
 	}
 }
 
-// Release records the changes that the leader has released; Resign gives up the lease. Messages may be late or from
-// earlier leaders: a released change stays released.
+// Release records the changes that the leader has released. Messages may be late or from earlier leaders: a released
+// change stays released.
 func (h *Holder) Release(r Release) { h.released = h.released.union(r.Released) }
 
 // Released returns the changes known to be released.
@@ -145,7 +151,7 @@ func (h *Holder) Installed(index uint64) {
 // Undone records that changes which Prepared announced have left the log here. If the kernel has not acknowledged them
 // again, the leader may have released changes that this mount does not show, and the lease is lost.
 func (h *Holder) Undone() {
-	if h.state == Held && h.prepared > h.seen.Prefix {
+	if h.state == Held && h.relied > h.seen.Prefix {
 		h.lose()
 	}
 }

@@ -455,3 +455,48 @@ func TestStoppedLeaderAsksQuorumBeforeRelease(t *testing.T) {
 		t.Fatalf("released %+v after a quorum confirmed", r)
 	}
 }
+
+// A proposer that releases an entry itself does not wait for mounts that came later. So they must show the entry.
+func TestJoinerNeedsAnEntrustedEntry(t *testing.T) {
+	tab := NewTable(0, nil, false)
+	tab.Committed(0, 7, 3)
+	if holders, ok := tab.Entrust(8); !ok || len(holders) != 0 {
+		t.Fatalf("waits for %v, %v", holders, ok)
+	}
+	h := NewHolder(true, 1)
+	h.Acked(NewSeen(7, nil), nil)
+	if l := grant(t, tab, h, id(1), 0, 7); len(l) != 0 {
+		t.Fatalf("granted at 7, and 8 may be released: %+v", l)
+	}
+	h.Acked(NewSeen(8, nil), nil)
+	if l := grant(t, tab, h, id(1), moment, 7); len(l) != 1 {
+		t.Fatalf("not granted at 8: %+v", l)
+	}
+	if holders, _ := tab.Entrust(9); len(holders) != 1 || holders[0] != (Waited{id(1), 1}) {
+		t.Errorf("9 waits for %v", holders)
+	}
+}
+
+func TestNothingIsEntrustedWhileUnknownLeasesMayRun(t *testing.T) {
+	tab := NewTable(0, []cluster.PeerID{id(1)}, false)
+	tab.Committed(0, 7, 3)
+	if _, ok := tab.Entrust(8); ok {
+		t.Error("entrusted during the hold-off")
+	}
+}
+
+// The earlier leader may have released the entry.
+func TestLeaseEndsWithAPreparedEntryOfAnEarlierLeader(t *testing.T) {
+	tab := NewTable(0, nil, false)
+	tab.Committed(0, 7, 3)
+	h := NewHolder(true, 1)
+	h.Acked(NewSeen(7, nil), nil)
+	h.Granted(0, grant(t, tab, h, id(1), 0, 7)[0].Grant)
+	if _, ok := h.Prepared(0, 8, 2); !ok {
+		t.Fatal("no lease")
+	}
+	h.LeaderChanged()
+	if h.Undone(); h.State(0) != Lost {
+		t.Error("the mount still answers")
+	}
+}

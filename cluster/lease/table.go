@@ -11,16 +11,17 @@ import (
 // and releases no change until every member has reported, or every earlier lease has certainly run out. Not safe for
 // concurrent use.
 type Table struct {
-	holdOff time.Duration // until then no change is released, unless all members have reported
-	waitFor map[cluster.PeerID]bool
-	ready   bool
-	own     uint64 // index of the term's first entry; 0: not committed yet
-	commit  uint64
-	holders map[cluster.PeerID]*holder
-	rounds  map[uint64]round // quorum rounds in progress, by number
-	round   uint64
-	proven  time.Duration            // the latest time at which this was certainly still the leader
-	asking  map[cluster.PeerID]asked // renewals that the next round will answer
+	holdOff   time.Duration // until then no change is released, unless all members have reported
+	waitFor   map[cluster.PeerID]bool
+	ready     bool
+	own       uint64 // index of the term's first entry; 0: not committed yet
+	commit    uint64
+	entrusted uint64 // another peer may release this index, see Entrust
+	holders   map[cluster.PeerID]*holder
+	rounds    map[uint64]round // quorum rounds in progress, by number
+	round     uint64
+	proven    time.Duration            // the latest time at which this was certainly still the leader
+	asking    map[cluster.PeerID]asked // renewals that the next round will answer
 	// mounts whose renewal was refused because they acknowledged no change, with the prefix each had reached
 	stuck    map[cluster.PeerID]uint64
 	released Seen
@@ -38,6 +39,7 @@ type holder struct {
 	granted bool // has or may have a running lease of this number
 	end     time.Duration
 	seen    Seen
+	needs   uint64        // it gets no grant before it has acknowledged this index, whose release does not wait for it
 	missing uint64        // the first committed index it has not acknowledged; 0: none
 	since   time.Duration // when missing got its value
 }
@@ -114,7 +116,7 @@ func (t *Table) Reported(now time.Duration, from cluster.PeerID, r Report) {
 			t.asking[from] = asked{r.Lease, r.Seq, true}
 			return
 		}
-		h = &holder{lease: r.Lease, granted: r.Holding, end: now + Length + Slack}
+		h = &holder{lease: r.Lease, granted: r.Holding, end: now + Length + Slack, needs: t.entrusted}
 		t.holders[from] = h
 		delete(t.stuck, from)
 	}
@@ -146,6 +148,28 @@ func (t *Table) Prepared(now time.Duration, from cluster.PeerID, e Prepared) {
 func (t *Table) Lacks(id cluster.PeerID, index uint64) bool {
 	h := t.holders[id]
 	return h != nil && h.seen.Prefix < index
+}
+
+// Waited is a holder for which a release waits, with the number of its lease.
+type Waited struct {
+	Peer  cluster.PeerID
+	Lease uint64
+}
+
+// Entrust lets another peer release everything up to index, an entry of this term, once that is committed and the
+// returned holders have acknowledged it. They are sorted. ok is false while other peers may hold leases.
+func (t *Table) Entrust(index uint64) (holders []Waited, ok bool) {
+	ids, known := t.Holders()
+	if !known {
+		return nil, false
+	}
+	t.entrusted = max(t.entrusted, index)
+	for _, id := range ids {
+		if t.Lacks(id, index) {
+			holders = append(holders, Waited{id, t.holders[id].lease})
+		}
+	}
+	return holders, true
 }
 
 // Holds reports whether a peer is in the wait set.
@@ -224,7 +248,7 @@ func (t *Table) Confirmed(now time.Duration, number, index uint64) {
 		if h == nil || h.lease != a.lease {
 			continue
 		}
-		if !h.granted && h.seen.Prefix < index {
+		if !h.granted && h.seen.Prefix < max(index, h.needs) {
 			continue // a joining mount that has not caught up; its next renewal asks again
 		}
 		h.granted = true

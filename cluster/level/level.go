@@ -57,7 +57,10 @@ const (
 	// and the op Renew for shared extents.
 	Encryption uint32 = 14
 
-	Newest = Encryption // the highest level that this program understands
+	// Shortcuts adds messages with which a distant proposer learns sooner that its entry is committed and released.
+	Shortcuts uint32 = 15
+
+	Newest = Shortcuts // the highest level that this program understands
 )
 
 // Source returns the level of the cluster as known to this peer. The level never goes down. state.Machine is a

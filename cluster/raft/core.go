@@ -97,6 +97,7 @@ type Core struct {
 	prepared *Prepare  // the entry last handed out for preparing, until it is applied or dropped
 	acks     bool      // the entry in prepared was acknowledged to the leader
 	preps    uint64
+	short    shortcuts
 
 	reads    []uint64 // tokens that wait for a round
 	rounds   []*round
@@ -137,6 +138,8 @@ type CoreOptions struct {
 	Owns func(peer cluster.PeerID, session uint64, body []byte) bool
 	// reports whether a peer without a vote may become the leader, see Owner; nil: every peer may
 	MayLead func(peer cluster.PeerID) bool
+	// reports whether a proposer is so far away that it gets shortcuts, see shortcut.go; nil: none is
+	Far func(peer cluster.PeerID) bool
 }
 
 type proposalKey struct{ session, seq uint64 }
@@ -309,6 +312,20 @@ func (c *Core) Receive(now time.Duration, from cluster.PeerID, kind wire.Kind, b
 		}
 		c.enqueue(from, c.filter(from, m.ps))
 		return nil
+	case kindCopyTo:
+		var m copyTo
+		err := body.Into(&m)
+		if err == nil && from == c.leader {
+			c.short.copyTo = m
+		}
+		return err
+	case kindTerms:
+		var m terms
+		err := body.Into(&m)
+		if err == nil && from == c.leader && m.term == c.term {
+			c.short.terms = &m
+		}
+		return err
 	}
 	return c.receiveLease(from, kind, body)
 }
@@ -389,6 +406,9 @@ func (c *Core) Persisted(now time.Duration, w *Write) {
 		c.kernelAcked, c.empties = lease.NewSeen(max(in.Index, c.kernelAcked.Prefix), nil), nil
 		c.holder.Installed(c.kernelAcked.Prefix)
 	}
+	if n := len(w.Batch.Entries); n > 0 && !w.Batch.Lazy {
+		c.short.synced = wal.Mark{Index: w.Batch.Entries[n-1].Index, Term: w.Batch.Entries[n-1].Term}
+	}
 	c.respond(w.responses)
 }
 
@@ -406,6 +426,9 @@ func (c *Core) send(m *pb.Message) {
 	to, ok := c.names[m.GetTo()]
 	if !ok || c.balance.withholds(m) {
 		return
+	}
+	if m.GetType() == pb.MsgReadIndexResp {
+		m.Index = new(max(m.GetIndex(), c.short.promised))
 	}
 	if m.GetType() == pb.MsgSnap {
 		c.active[m.GetTo()] = c.now

@@ -13,6 +13,7 @@ import (
 // Next returns the actions to carry out now.
 func (c *Core) Next() Effects {
 	c.observe()
+	c.takeShortcut()
 	c.flushQueue()
 	c.startRounds()
 	c.lease()
@@ -23,6 +24,7 @@ func (c *Core) Next() Effects {
 		c.startRounds()
 		c.lease()
 	}
+	c.sendTerms()
 	c.release()
 	c.prepare()
 	c.out.Wake = c.wake()
@@ -153,7 +155,7 @@ func (c *Core) leaderChanged(term uint64, leader cluster.PeerID, leading bool) {
 	changed := leader != c.leader || term != c.term
 	c.term, c.leader, c.leading = term, leader, leading
 	if fresh || !leading {
-		c.own, c.table, c.gathered = 0, nil, 0
+		c.own, c.table, c.gathered, c.short.offered = 0, nil, 0, nil
 		c.queue = nil
 		clear(c.accepted)
 		clear(c.active)

@@ -27,6 +27,8 @@
 // follower receives one message and sends one message per op. Each is a TLS record: one system call for the sender, two
 // for the receiver.
 //
+// A distant proposer does not wait for the leader's word. It gets the acknowledgements directly (shortcut.go).
+//
 // An entry that arrives before its predecessor is committed is not prepared. It costs one more round, for the commit
 // and for the reports. During a sync, the next entry collects new proposals, up to 256 ops or 512 KiB.
 //

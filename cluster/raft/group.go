@@ -55,6 +55,9 @@ type Options struct {
 	CacheBytes   int64
 	Cipher       *seal.Local // encrypts proposals in the log; nil: they are stored as they are
 
+	// reports whether a peer is so far away that shortcuts pay, and all peers know them, see shortcut.go; nil: never
+	Far func(cluster.PeerID) bool
+
 	// Hooks. All may be nil; OnPrepared and OnUnprepared go together.
 	//
 	// The goroutine that applies entries calls OnApplied (after each entry), OnReset (after each snapshot), OnPrepared
@@ -217,7 +220,7 @@ func (g *Group) begin() (err error) {
 	}
 	o := CoreOptions{
 		Self: g.o.Self, Session: g.o.Session, Applied: g.o.Machine.Applied(), Mounted: g.o.Mounted,
-		Lease: uint64(g.o.Wall().UnixNano()), Log: g.o.Log,
+		Lease: uint64(g.o.Wall().UnixNano()), Log: g.o.Log, Far: g.o.Far,
 	}
 	if m, ok := g.o.Machine.(Knower); ok {
 		o.Knows = m.Knows

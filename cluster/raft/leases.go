@@ -270,7 +270,7 @@ func (c *Core) confirmed(ctx string, index uint64) {
 		c.table.Confirmed(c.now, r.lease, index)
 	}
 	for _, token := range r.tokens {
-		c.out.Reads = append(c.out.Reads, ReadPoint{token, index})
+		c.out.Reads = append(c.out.Reads, ReadPoint{token, max(index, c.short.promised)})
 	}
 }
 

@@ -53,6 +53,9 @@ func (c *Core) asking(es []*pb.Entry) {
 			}
 		}
 	}
+	if c.solo == es[0].GetIndex() {
+		c.offerShortcut(c.solo)
+	}
 }
 
 // drop discards the prepared entry, because the log has another one in its place.
@@ -64,10 +67,14 @@ func (c *Core) drop() {
 	c.out.Drop = true
 }
 
-// prepare hands out the entry that is being written, if it is the next one to apply and another peer leads.
+// prepare hands out the entry that is being written, if it is the next one to apply. A leader prepares only entries
+// with a shortcut.
 func (c *Core) prepare() {
 	e := c.tail
-	if c.tail = nil; e == nil || c.leading || e.GetIndex() != c.handed+1 || e.GetTerm() != c.term {
+	if c.tail = nil; e == nil || e.GetIndex() != c.handed+1 || e.GetTerm() != c.term {
+		return
+	}
+	if o := c.short.offered; c.leading && (o == nil || o.index != e.GetIndex()) {
 		return
 	}
 	ps, err := readProposals(e.GetData())
@@ -92,17 +99,26 @@ func (c *Core) KernelAckedPrepared(now time.Duration, id uint64) {
 
 // tellPrepared reports to the leader once the prepared entry is acknowledged by the kernel and for the log.
 func (c *Core) tellPrepared() {
-	if e := c.prepared; e.kernelAcked && c.acks && !c.leading && !c.leader.IsZero() {
-		if m, ok := c.holder.Prepared(c.now, e.Index, e.Term); ok {
-			c.out.Send = append(c.out.Send, Letter{c.leader, &m})
-		}
+	e := c.prepared
+	if !e.kernelAcked || !c.acks && !c.leading || c.leader.IsZero() {
+		return
+	}
+	m, ok := c.holder.Prepared(c.now, e.Index, e.Term)
+	switch {
+	case !ok:
+	case c.leading:
+		c.peerAckedPrepared(c.o.Self, m)
+	default:
+		c.out.Send = append(c.out.Send, Letter{c.leader, &m})
+		c.copyPrepared(m)
 	}
 }
 
-// peerAckedPrepared handles that report at the leader. Only an entry of the leader's own term is certain to be in its
-// log.
+// peerAckedPrepared handles that report. Only an entry of the leader's own term is certain to be in its log.
 func (c *Core) peerAckedPrepared(from cluster.PeerID, e lease.Prepared) {
-	if c.leading && e.Term == c.term {
+	if !c.leading {
+		c.heardPrepared(from, e)
+	} else if e.Term == c.term {
 		c.prompt[from] = true
 		c.table.Prepared(c.now, from, e)
 	}

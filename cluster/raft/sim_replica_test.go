@@ -35,6 +35,7 @@ type simReplica struct {
 	applies []*raft.Apply
 	bodies  map[uint64]string // by seq
 	indexes map[uint64]uint64
+	reads   map[uint64]uint64 // by token: the newest index of which a proposer knew when the read began
 	acked   uint64
 	prep    *raft.Prepare
 	early   uint64 // index that is acknowledged before it is applied; 0: none
@@ -66,7 +67,7 @@ func (r *simReplica) start() {
 	r.era++
 	r.session++
 	r.writes, r.applies, r.busy, r.lost = nil, nil, false, false
-	r.prep, r.early, r.wake = nil, 0, 0
+	r.prep, r.early, r.wake, r.reads = nil, 0, 0, map[uint64]uint64{}
 	r.bodies, r.indexes, r.term = map[uint64]string{}, map[uint64]uint64{}, 0
 	log, err := wal.Open(r.disk, "sim", wal.Options{SegmentBytes: 2 << 10, CacheBytes: 4 << 10})
 	if err != nil {
@@ -97,7 +98,7 @@ func (r *simReplica) start() {
 	r.replay()
 	core, err := raft.NewCore(raft.CoreOptions{
 		Self: r.id, Session: r.session, Applied: r.machine.Applied(), Mounted: true, Lease: uint64(r.session) << 8,
-		SnapshotWeight: s.snapshot,
+		SnapshotWeight: s.snapshot, Far: func(cluster.PeerID) bool { return s.far },
 	}, log, r.clock())
 	if err != nil {
 		s.failf("replica %d: %v", r.n, err)
@@ -230,6 +231,13 @@ func (r *simReplica) work() {
 	}
 	for _, out := range e.Applied {
 		r.indexes[out.Seq] = out.Index
+		r.applied(out.Index)
+	}
+	for _, p := range e.Reads {
+		if p.Index < r.reads[p.Token] {
+			s.failf("replica %d may read at %d, and a proposer knew of %d before", r.n, p.Index, r.reads[p.Token])
+		}
+		delete(r.reads, p.Token)
 	}
 	for _, seq := range e.Released {
 		r.released(seq)
@@ -247,6 +255,22 @@ func (r *simReplica) work() {
 			r.core.KernelAcked(r.clock(), lease.NewSeen(r.acked, nil))
 			r.core.Rejoin(r.clock())
 			r.work()
+		})
+	}
+}
+
+// applied handles the outcome of a proposal. Its caller tells a program on another machine, which reads at once.
+func (r *simReplica) applied(index uint64) {
+	s := r.s
+	if !slices.ContainsFunc(s.all, func(o *simReplica) bool {
+		return o != r && o.core != nil && o.core.Status(o.clock()).Commit >= index
+	}) {
+		s.counts.Shortcuts++
+	}
+	if other := s.all[s.rng.IntN(len(s.all))]; other.core != nil && other.epoch == r.epoch {
+		other.during(0, func() {
+			other.reads[other.core.ReadIndex(other.clock())] = index
+			other.work()
 		})
 	}
 }

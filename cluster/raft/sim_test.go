@@ -26,8 +26,8 @@ var (
 
 // TestSimulation runs three to five replicas with crashes, power failures, partitions, message loss, membership
 // changes and leadership transfers. It checks after every step that all replicas have the same entries, that nothing
-// is applied twice, that no acknowledged op is lost, and that no op is acknowledged before every mount with a lease
-// has acknowledged it.
+// is applied twice, that no acknowledged op is lost, that no read misses one, and that no op is acknowledged before
+// every mount with a lease has acknowledged it.
 func TestSimulation(t *testing.T) {
 	var total simCounts
 	for i := range *simRuns {
@@ -41,7 +41,7 @@ func TestSimulation(t *testing.T) {
 	}
 	t.Logf("%+v", total)
 	if *simRuns >= 40 && (total.Snapshots == 0 || total.Cheaper == 0 || total.Cuts == 0 || total.Elections == 0 ||
-		total.Members == 0 || total.Early == 0) {
+		total.Members == 0 || total.Early == 0 || total.Shortcuts == 0) {
 		t.Error("a state that must be reached was not")
 	}
 }
@@ -66,6 +66,8 @@ func TestSimulationRepeats(t *testing.T) {
 
 type simCounts struct {
 	Proposed, Released, Crashes, Cuts, Partitions, Snapshots, Cheaper, Rebuilt, Elections, Members, Early, Events int
+
+	Shortcuts int // proposals whose commit no other replica knew when they were applied
 }
 
 func (a *simCounts) add(b simCounts) {
@@ -81,6 +83,7 @@ func (a *simCounts) add(b simCounts) {
 	a.Members += b.Members
 	a.Early += b.Early
 	a.Events += b.Events
+	a.Shortcuts += b.Shortcuts
 }
 
 type sim struct {
@@ -92,6 +95,7 @@ type sim struct {
 	order    uint64
 	all      []*simReplica
 	quiet    bool  // no more faults, no more proposals
+	far      bool  // proposals take shortcuts
 	snapshot int64 // weight of a snapshot
 	history  map[uint64]string
 	told     map[string]uint64 // acknowledged bodies with their indexes; in the newest epoch
@@ -126,7 +130,7 @@ func newSim(t *testing.T, seed uint64) *sim {
 	rng := rand.New(rand.NewPCG(seed, 99))
 	s := &sim{
 		t: t, rng: rng, net: simnet.NewNet(rng),
-		history: map[uint64]string{}, told: map[string]uint64{}, trace: sha256.New(),
+		history: map[uint64]string{}, told: map[string]uint64{}, trace: sha256.New(), far: seed%3 != 0,
 	}
 	s.snapshot = []int64{16 << 20, 400 << 10, 80 << 10, 1}[rng.IntN(4)] // as heavy as 2000, 50, 10 and no entries
 	s.net.SetWeather(simnet.Weather{Min: 200 * time.Microsecond, Max: 20 * time.Millisecond, Loss: 0.01})

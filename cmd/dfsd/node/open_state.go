@@ -18,6 +18,7 @@ import (
 	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cluster/lease"
+	"dfs/cluster/level"
 	"dfs/cluster/raft"
 	"dfs/cluster/seal"
 	"dfs/cluster/state"
@@ -216,6 +217,7 @@ func (n *Node) openGroup(f *subscriber) error {
 
 		Log:          n.log,
 		Scarce:       n.data.scarce,
+		Far:          n.far,
 		Lost:         n.ownLog.lost.Load(),
 		Readmit:      n.ownLog.ask,
 		Members:      n.roster.everyone,
@@ -274,4 +276,12 @@ func whenCutOff(text string) coherence.CutOff {
 		return coherence.Read
 	}
 	return coherence.Fail
+}
+
+// farFrom is the round trip from which a shortcut for proposals saves more time than its two or three messages take.
+const farFrom = time.Millisecond
+
+// far reports whether the proposals of a peer take shortcuts.
+func (n *Node) far(id cluster.PeerID) bool {
+	return n.store.machine.Level() >= level.Shortcuts && n.net.RTT(id) >= farFrom
 }

@@ -1,0 +1,222 @@
+package raft
+
+import (
+	"slices"
+
+	"dfs/cluster"
+	"dfs/cluster/lease"
+	"dfs/cluster/raft/wal"
+	"dfs/net/wire"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+)
+
+// A follower's proposal takes two round trips: to the leader, to all followers, to the leader and back. With a
+// shortcut, the proposer counts the acknowledgements itself, by the leader's rules:
+//
+//  1. With the entry, the leader asks the other followers to send their lease.Prepared to the proposer too (copyTo).
+//  2. The leader prepares the entry like a follower. Once it has synced it, it tells the proposer whose
+//     acknowledgements commit the entry, and whose release it (terms).
+//  3. Among three voters, the leader and the proposer are a majority. So the proposer applies the entry after one round
+//     trip. It has the other acknowledgements half a trip later, and the entry is released there.
+//
+// The leader still counts, too, and tells everybody. So a lost message only costs the gain. DESIGN.md says why this is
+// safe.
+
+// shortcutPeersMax is the size of the largest group with shortcuts. They need a link between any two peers.
+const shortcutPeersMax = 16
+
+// shortcuts is a Core's state for the newest shortcut in each of three roles.
+type shortcuts struct {
+	synced wal.Mark // the newest entry that this run has synced
+
+	offered  *offer // at the leader
+	promised uint64 // a proposer may know that this entry is committed, before this peer as the leader does
+
+	copyTo copyTo // at another follower
+
+	terms *terms                    // at the proposer, until the entry is released
+	heard map[uint64]lease.Prepared // at the proposer: the newest one of each follower
+}
+
+// offer is an entry for whose proposer the leader has not sent all terms yet.
+type offer struct {
+	index     uint64
+	to        cluster.PeerID
+	committed bool // the terms of the commit were sent
+}
+
+// offerShortcut begins a shortcut at the leader, for an entry whose predecessors are committed.
+func (c *Core) offerShortcut(index uint64) {
+	c.short.offered = nil
+	if c.o.Far == nil || len(c.conf.peers) > shortcutPeersMax {
+		return
+	}
+	n := slices.IndexFunc(c.conf.peers, func(id cluster.PeerID) bool {
+		return slices.Contains(c.asked[id], index) && c.o.Far(id)
+	})
+	if n < 0 {
+		return
+	}
+	to := c.conf.peers[n]
+	c.short.offered = &offer{index: index, to: to}
+	for _, id := range c.conf.peers {
+		if id != to && id != c.o.Self {
+			c.out.Send = append(c.out.Send, Letter{id, &copyTo{index, to.Raft()}})
+		}
+	}
+}
+
+// sendTerms sends the terms of the offered entry once the leader has synced it. If the leader's kernel acknowledges the
+// entry later than that, it sends them again with those of the release.
+func (c *Core) sendTerms() {
+	o := c.short.offered
+	if o == nil {
+		return
+	}
+	if !c.leading || c.commit >= o.index || c.changing() {
+		c.short.offered = nil
+		return
+	}
+	// The configuration is that of the applied entries, so all before this one must be applied.
+	if !c.hasSynced(c.term, o.index) || c.applied+1 < o.index {
+		return
+	}
+	t := &terms{term: c.term, index: o.index, voters: slices.Clone(c.conf.state.GetVoters())}
+	if !c.table.Lacks(c.o.Self, o.index) {
+		var holders []lease.Waited
+		holders, t.releases = c.table.Entrust(o.index)
+		for _, h := range holders {
+			t.holders = append(t.holders, holder{h.Peer.Raft(), h.Lease})
+		}
+	}
+	if t.releases {
+		c.short.offered = nil
+	} else if o.committed {
+		return
+	}
+	o.committed, c.short.promised = true, o.index
+	c.out.Send = append(c.out.Send, Letter{o.to, t})
+}
+
+// hasSynced reports whether the log on disk has the entry that the leader of term made at index.
+func (c *Core) hasSynced(term, index uint64) bool {
+	return c.short.synced.Term == term && c.short.synced.Index >= index
+}
+
+// copyPrepared sends a follower's acknowledgement to the proposer, if the leader has asked for that.
+func (c *Core) copyPrepared(m lease.Prepared) {
+	if to, ok := c.names[c.short.copyTo.peer]; ok && c.short.copyTo.index == m.Index {
+		c.out.Send = append(c.out.Send, Letter{to, &m})
+	}
+}
+
+// heardPrepared records a copy of another follower's acknowledgement.
+func (c *Core) heardPrepared(from cluster.PeerID, m lease.Prepared) {
+	if c.short.heard == nil || len(c.short.heard) > 2*shortcutPeersMax { // most of them are no members any more
+		c.short.heard = map[uint64]lease.Prepared{}
+	}
+	c.short.heard[from.Raft()] = m
+}
+
+// takeShortcut commits and releases the entry of the newest terms at the proposer, as far as they are met.
+func (c *Core) takeShortcut() {
+	t := c.short.terms
+	if t == nil {
+		return
+	}
+	if t.term != c.term || c.leader.IsZero() || c.leading || c.holder.Released().Has(t.index) {
+		c.short.terms = nil
+		return
+	}
+	if !c.hasSynced(t.term, t.index) {
+		return
+	}
+	if c.commit < t.index && !t.stepped && c.majority(t) {
+		t.stepped = true
+		// The leader will send the same message.
+		_ = c.node.Step(&pb.Message{
+			Type: pb.MsgApp.Enum(), From: new(c.leader.Raft()), To: new(c.id), Term: new(t.term),
+			Index: new(t.index), LogTerm: new(t.term), Commit: new(t.index),
+		})
+	}
+	owes := func(h holder) bool { return c.owes(t, h) }
+	if c.applied >= t.index && t.releases && !slices.ContainsFunc(t.holders, owes) {
+		c.holder.Release(lease.Release{Released: lease.NewSeen(t.index, nil)})
+		c.short.terms = nil
+	}
+}
+
+// majority reports whether a majority of the voters has synced the entry. The leader and this peer have.
+func (c *Core) majority(t *terms) bool {
+	n := 0
+	for _, v := range t.voters {
+		if m := c.short.heard[v]; v == c.id || v == c.leader.Raft() || m.Term == t.term && m.Index >= t.index {
+			n++
+		}
+	}
+	return n > len(t.voters)/2
+}
+
+// owes reports whether the kernel of a holder is not known to have acknowledged the entry.
+func (c *Core) owes(t *terms, h holder) bool {
+	if h.peer == c.id {
+		return !c.holder.Acknowledged(c.now, h.lease, t.index)
+	}
+	m := c.short.heard[h.peer]
+	return m.Lease != h.lease || m.Term != t.term || m.Index < t.index
+}
+
+// copyTo asks a follower to send its lease.Prepared of an entry to another peer, too.
+type copyTo struct{ index, peer uint64 }
+
+func (*copyTo) Kind() wire.Kind { return kindCopyTo }
+
+func (m *copyTo) Append(b []byte) []byte { return wire.AppendUint(wire.AppendUint(b, m.index), m.peer) }
+
+func (m *copyTo) Decode(b []byte) error {
+	r := wire.NewReader(b)
+	*m = copyTo{index: r.Uint(), peer: r.Uint()}
+	return r.Err()
+}
+
+// terms says that the leader has synced an entry of its term, and what else commits and releases it.
+type terms struct {
+	term, index uint64
+	voters      []uint64 // it is committed when a majority of these has synced it
+	releases    bool     // it is released when it is committed and all holders have acknowledged it
+	holders     []holder
+
+	stepped bool // not sent: the proposer has told its consensus library of the commit
+}
+
+// holder is a peer with a lease of this number.
+type holder struct{ peer, lease uint64 }
+
+func (*terms) Kind() wire.Kind { return kindTerms }
+
+func (m *terms) Append(b []byte) []byte {
+	b = wire.AppendUint(wire.AppendUint(b, m.term), m.index)
+	b = wire.AppendUint(b, uint64(len(m.voters)))
+	for _, v := range m.voters {
+		b = wire.AppendUint(b, v)
+	}
+	b = wire.AppendUint(wire.AppendBool(b, m.releases), uint64(len(m.holders)))
+	for _, h := range m.holders {
+		b = wire.AppendUint(wire.AppendUint(b, h.peer), h.lease)
+	}
+	return b
+}
+
+func (m *terms) Decode(b []byte) error {
+	r := wire.NewReader(b)
+	*m = terms{term: r.Uint(), index: r.Uint()}
+	for range r.Count(membersMax) {
+		m.voters = append(m.voters, r.Uint())
+	}
+	m.releases = r.Bool()
+	for range r.Count(membersMax) {
+		m.holders = append(m.holders, holder{r.Uint(), r.Uint()})
+	}
+	return r.Err()
+}

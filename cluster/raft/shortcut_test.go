@@ -1,0 +1,82 @@
+package raft_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/lease"
+	"dfs/net/simnet"
+)
+
+// mount restarts the replica with a kernel that acknowledges every change a moment later.
+func (r *replica) mount(far bool) {
+	const slow = time.Millisecond
+	r.kill(nil)
+	r.o.Mounted = true
+	r.o.Far = func(cluster.PeerID) bool { return far }
+	r.o.OnApplied = func(index uint64) {
+		g := r.Group
+		time.AfterFunc(slow, func() { g.KernelAcked(lease.NewSeen(index, nil)) })
+	}
+	r.o.OnPrepared = func(id uint64) {
+		g := r.Group
+		time.AfterFunc(slow, func() { g.KernelAckedPrepared(id) })
+	}
+	r.o.OnUnprepared = func() {}
+	r.o.OnLease = func(until time.Duration) {
+		if until == 0 {
+			go r.Rejoin()
+		}
+	}
+	r.start()
+}
+
+// The clock is virtual, so the times count messages.
+func TestShortcutsSaveTrips(t *testing.T) {
+	const way = 20 * time.Millisecond
+	for _, c := range []struct {
+		peers, voters     int
+		far               bool
+		applied, released time.Duration // in ways
+	}{
+		{3, 3, false, 4, 4},
+		{3, 3, true, 2, 3},
+		{5, 5, true, 3, 3},
+		{4, 3, true, 3, 3}, // the proposer has no vote
+	} {
+		t.Run(fmt.Sprintf("%d peers, %d voters, far %v", c.peers, c.voters, c.far), func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				all := newPeers(t, c.peers)
+				all.members(c.voters)
+				for _, r := range all.all {
+					r.mount(c.far)
+				}
+				all.net.SetWeather(simnet.Weather{Min: way, Max: way})
+				time.Sleep(10 * time.Second) // for a leader and leases
+				leader := all.leader()
+				followers := slices.DeleteFunc(slices.Clone(all.all), func(r *replica) bool { return r == leader })
+				r := followers[len(followers)-1]
+				for i := range 5 {
+					began := time.Now()
+					if _, _, err := r.ProposeApplied(t.Context(), 0, fmt.Append(nil, "a", i)); err != nil {
+						t.Fatal(err)
+					}
+					applied := time.Since(began)
+					time.Sleep(time.Second)
+					began = time.Now()
+					r.mustPropose(fmt.Sprint("r", i))
+					if released := time.Since(began); applied/way != c.applied || released/way != c.released {
+						t.Errorf("applied after %v, released after %v", applied, released)
+					}
+					time.Sleep(time.Second)
+				}
+				if ops := all.agree(); len(ops) != 10 {
+					t.Errorf("ops: %q", ops)
+				}
+			})
+		})
+	}
+}
