@@ -29,7 +29,7 @@ function Must([bool]$Holds, [string]$Otherwise) {
 
 # Runs a program of dfs and returns what it prints. Its exit code must be one of those given.
 function Run([string]$Program, [string[]]$Arguments, [int[]]$Codes = @(0)) {
-    $path = Join-Path $Programs $Program
+    $path = Join-Path $Programs "$Program.exe"
     if (-not (Test-Path $path)) { $path = $Program }
     $out = & $path @Arguments 2>&1 | Out-String
     Must ($Codes -contains $LASTEXITCODE) "exit code $LASTEXITCODE`: $($out.Trim())"
@@ -42,7 +42,7 @@ Check 'WinFsp' {
     Must (Test-Path $key) 'WinFsp is not installed: https://winfsp.dev'
     (Get-ItemProperty $key).InstallDir
 }
-Check 'doctor' { Run 'dfsd' @('doctor') }
+Check 'doctor' { Run 'dfsd' @('doctor', '--data', $Data) }
 Check 'service' {
     $service = Get-Service 'dfsd'
     Must ($service.Status -eq 'Running') "it is $($service.Status)"
@@ -57,7 +57,7 @@ Check 'private data' {
     $rules = (Get-Acl $Data).GetAccessRules($true, $true, [Security.Principal.SecurityIdentifier])
     Must (-not ($rules | Where-Object { $everybody -contains $_.IdentityReference.Value })) "all users can open $Data"
 }
-Check 'cluster' { (Run 'dfsctl' @('status') @(0, 6)) -split "`r?`n" | Select-Object -First 1 }
+Check 'cluster' { (Run 'dfsctl' @('status', '--data', $Data) @(0, 6)) -split "`r?`n" | Select-Object -First 1 }
 
 $root = Join-Path $Drive ''
 Check 'mount' { Must (Test-Path $root) "there is no drive $Drive" }
