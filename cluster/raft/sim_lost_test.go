@@ -9,7 +9,6 @@ import (
 
 	"dfs/cluster/raft"
 	"dfs/cluster/raft/wal"
-	"dfs/net/simnet"
 )
 
 // TestSimulationOfALostMajority kills all replicas but one, at any moment during the usual faults. The survivor is
@@ -23,27 +22,23 @@ func TestSimulationOfALostMajority(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			cryptotest.SetGlobalRandom(t, seed)
 			s := newSim(t, seed)
-			s.at(0, s.fault)
-			s.at(time.Second, s.members)
-			s.until(*simFor / 4)
+			s.After(0, s.Disturb)
+			s.After(time.Second, s.members)
+			s.Until(*simFor / 4)
 			survivor := s.loseMajority()
 			if survivor == nil {
 				t.Skip("no replica had the whole state at that moment")
 			}
 			recovered++
-			s.until(*simFor / 2)
+			s.Until(*simFor / 2)
 			for _, r := range s.all {
 				if r != survivor {
-					s.at(s.between(0, 5*time.Second), func() {
-						if r.core == nil {
-							r.start()
-						}
-					})
+					s.After(s.Between(0, 5*time.Second), r.Start)
 				}
 			}
-			s.until(*simFor * 3 / 4)
+			s.Until(*simFor * 3 / 4)
 			last := uint64(0)
-			for index, bodies := range s.history {
+			for index, bodies := range s.History {
 				if index < raft.Leap && bodies != "" {
 					last = max(last, index)
 				}
@@ -53,10 +48,10 @@ func TestSimulationOfALostMajority(t *testing.T) {
 			}
 			for _, r := range s.all {
 				if r != survivor {
-					s.at(s.between(0, 3*time.Second), r.rejoin)
+					s.After(s.Between(0, 3*time.Second), r.rejoin)
 				}
 			}
-			s.until(*simFor)
+			s.Until(*simFor)
 			s.calm()
 		})
 	}
@@ -71,33 +66,33 @@ func TestSimulationOfALostMajority(t *testing.T) {
 func (s *sim) loseMajority() *simReplica {
 	had := map[*simReplica][]string{}
 	for _, r := range s.all {
-		if r.core != nil {
+		if r.Core != nil {
 			had[r] = r.machine.list() // only entries on its disk are applied
-			r.crash(s.rng.IntN(2) == 0)
+			r.Crash(s.Rand.IntN(2) == 0)
 		}
 	}
-	for index := range s.history {
+	for index := range s.History {
 		s.lostAt = max(s.lostAt, index)
 	}
-	for _, i := range s.rng.Perm(len(s.all)) {
+	for _, i := range s.Rand.Perm(len(s.all)) {
 		r := s.all[i]
-		log, err := wal.Open(r.disk, "sim", wal.Options{SegmentBytes: 2 << 10, CacheBytes: 4 << 10})
+		log, err := r.OpenLog()
 		if err != nil {
-			s.failf("replica %d: %v", r.n, err)
+			s.failf("replica %d: %v", r.N, err)
 		}
-		left := raft.SurvivorOf(log, r.id)
+		left := raft.SurvivorOf(log, r.ID)
 		last, term := left.End()
 		if last.Index == 0 || left.Check(r.machine) != nil {
 			log.Close()
 			continue
 		}
 		if err := left.Replay(r.machine); err != nil {
-			s.failf("replica %d: %v", r.n, err)
+			s.failf("replica %d: %v", r.N, err)
 		}
 		ops := r.machine.list()
 		for _, op := range had[r] {
 			if !slices.Contains(ops, op) {
-				s.failf("%q was applied on replica %d and is lost with the recovery", op, r.n)
+				s.failf("%q was applied on replica %d and is lost with the recovery", op, r.N)
 			}
 		}
 		for op := range s.told {
@@ -109,14 +104,14 @@ func (s *sim) loseMajority() *simReplica {
 		r.machine.applied, r.machine.durable = at.Index, at.Index
 		r.kept = r.machine.clone()
 		if err := left.Begin(at); err != nil {
-			s.failf("replica %d: %v", r.n, err)
+			s.failf("replica %d: %v", r.N, err)
 		}
 		if err := left.Close(); err != nil {
-			s.failf("replica %d: %v", r.n, err)
+			s.failf("replica %d: %v", r.N, err)
 		}
 		s.epoch++
-		r.epoch = s.epoch
-		r.start()
+		r.Epoch = s.epoch
+		r.Start()
 		return r
 	}
 	return nil
@@ -124,26 +119,19 @@ func (s *sim) loseMajority() *simReplica {
 
 // rejoin discards a replica's state of an earlier epoch, and makes it a new replica of the newest epoch.
 func (r *simReplica) rejoin() {
-	if r.core != nil {
-		r.crash(false)
+	if r.Core != nil {
+		r.Crash(false)
 	}
-	if err := wal.Discard(r.disk); err != nil {
-		r.s.failf("replica %d: %v", r.n, err)
+	if err := wal.Discard(r.Disk); err != nil {
+		r.s.failf("replica %d: %v", r.N, err)
 	}
-	r.machine, r.kept, r.epoch = newJournal(), newJournal(), r.s.epoch
-	r.start()
+	r.machine, r.kept, r.Epoch = newJournal(), newJournal(), r.s.epoch
+	r.Start()
 }
 
 // calm ends all faults, and checks that all replicas recover.
 func (s *sim) calm() {
-	s.quiet = true
-	s.net.Heal()
-	s.net.SetWeather(simnet.Weather{Min: time.Millisecond, Max: 2 * time.Millisecond})
-	for _, r := range s.all {
-		if r.core == nil {
-			r.start()
-		}
-	}
-	s.until(s.now + 40*time.Second)
+	s.Calm()
+	s.Until(s.Now + 40*time.Second)
 	s.whole()
 }

@@ -1,0 +1,214 @@
+// Package rafttest runs several raft.Cores against each other in virtual time, for simulators.
+//
+// Each Replica has a real Core, and a real log on a disk in memory. The replicas talk through a simnet.Net, and their
+// clocks have different speeds. Writes, applies and snapshots take random times. The simulator supplies a Host for each
+// replica: its state machine and its mount. The package itself checks that all replicas apply the same entries.
+//
+// The same random numbers give the same run if the test also fixes the election timeouts, see raft.Core.
+package rafttest
+
+import (
+	"container/heap"
+	"crypto/sha256"
+	"fmt"
+	"hash"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"dfs/blockstore/disk"
+	"dfs/cluster"
+	"dfs/net/simnet"
+)
+
+// Cluster is the replicas, their network and the clock. It is not safe for concurrent use.
+type Cluster struct {
+	Rand     *rand.Rand
+	Net      *simnet.Net
+	Now      time.Duration
+	Replicas []*Replica
+	History  map[uint64]string // the Bodies of every entry that some replica has applied
+	Counts   Counts
+	Quiet    bool // Calm was called
+
+	fail     func(format string, args ...any)
+	failed   bool
+	snapshot int64 // weight of a snapshot
+	far      bool  // proposals take shortcuts
+	events   queue
+	order    uint64
+	trace    hash.Hash
+}
+
+// Counts tells what has happened in a run.
+type Counts struct {
+	Crashes, Cuts, Partitions, Snapshots, Cheaper, Rebuilt, Elections, LostLeases, Events int
+}
+
+// Add adds the counts of another run.
+func (a *Counts) Add(b Counts) {
+	a.Crashes += b.Crashes
+	a.Cuts += b.Cuts
+	a.Partitions += b.Partitions
+	a.Snapshots += b.Snapshots
+	a.Cheaper += b.Cheaper
+	a.Rebuilt += b.Rebuilt
+	a.Elections += b.Elections
+	a.LostLeases += b.LostLeases
+	a.Events += b.Events
+}
+
+// New returns a cluster without replicas. It reports a broken rule to fail, and runs no event after that.
+func New(rng *rand.Rand, fail func(format string, args ...any)) *Cluster {
+	c := &Cluster{Rand: rng, Net: simnet.NewNet(rng), History: map[uint64]string{}, fail: fail, trace: sha256.New()}
+	c.snapshot = []int64{16 << 20, 400 << 10, 80 << 10, 1}[rng.IntN(4)] // as heavy as 2000, 50, 10 and no entries
+	c.far = rng.IntN(3) != 0
+	c.Net.SetWeather(simnet.Weather{Min: 200 * time.Microsecond, Max: 20 * time.Millisecond, Loss: 0.01})
+	return c
+}
+
+// Add adds a replica that is not started yet. The first one begins as the only voter; the others know nothing.
+func (c *Cluster) Add(id cluster.PeerID, h Host) *Replica {
+	n := len(c.Replicas)
+	r := &Replica{
+		c: c, host: h, N: n, ID: id, Disk: disk.NewMemory(), Session: uint64(n+1) << 32,
+		skew: 1 + (c.Rand.Float64()-0.5)/25, offset: time.Duration(c.Rand.Int64N(int64(time.Hour))),
+	}
+	c.Replicas = append(c.Replicas, r)
+	return r
+}
+
+func (c *Cluster) replica(id cluster.PeerID) *Replica {
+	return c.Replicas[slices.IndexFunc(c.Replicas, func(r *Replica) bool { return r.ID == id })]
+}
+
+// After runs fn when d has passed.
+func (c *Cluster) After(d time.Duration, fn func()) {
+	c.order++
+	heap.Push(&c.events, event{c.Now + d, c.order, fn})
+}
+
+// Between returns a random time from lo up to hi.
+func (c *Cluster) Between(lo, hi time.Duration) time.Duration {
+	return lo + time.Duration(c.Rand.Int64N(int64(hi-lo)))
+}
+
+// Trace returns a hash of all events so far.
+func (c *Cluster) Trace() string { return fmt.Sprintf("%x", c.trace.Sum(nil)) }
+
+func (c *Cluster) failf(format string, args ...any) {
+	c.failed = true
+	c.fail(format, args...)
+}
+
+// Until runs all events up to the time end.
+func (c *Cluster) Until(end time.Duration) {
+	for !c.failed {
+		at, arrives := c.Net.Due()
+		switch {
+		case arrives && at <= end && (len(c.events) == 0 || at <= c.events[0].at):
+			c.deliver()
+		case len(c.events) > 0 && c.events[0].at <= end:
+			e := heap.Pop(&c.events).(event)
+			c.Now = e.at
+			fmt.Fprint(c.trace, "e", e.at, e.order)
+			e.fn()
+		default:
+			c.Now = end
+			return
+		}
+		c.Counts.Events++
+	}
+}
+
+// deliver passes the next message to its receiver.
+func (c *Cluster) deliver() {
+	e, _ := c.Net.Next()
+	c.Now = e.At
+	from, to := c.replica(e.From), c.replica(e.To)
+	fmt.Fprint(c.trace, "n", e.At, from.N, to.N, e.Kind)
+	c.trace.Write(e.Body.Fields)
+	if to.Core == nil || to.Epoch != from.Epoch {
+		return
+	}
+	if err := to.Core.Receive(to.Clock(), e.From, e.Kind, e.Body); err != nil {
+		c.failf("message from %d to %d: %v", from.N, to.N, err)
+	}
+	to.Work()
+}
+
+// Disturb causes a fault now, and further ones until Calm: crashes, power cuts, partitions, slow or lossy links, and
+// transfers of the leadership.
+func (c *Cluster) Disturb() {
+	if c.Quiet {
+		return
+	}
+	c.After(c.Between(300*time.Millisecond, 3*time.Second), c.Disturb)
+	r := c.Replicas[c.Rand.IntN(len(c.Replicas))]
+	other := c.Replicas[c.Rand.IntN(len(c.Replicas))]
+	switch c.Rand.IntN(8) {
+	case 0, 1, 2:
+		if r.Core == nil {
+			return
+		}
+		r.Crash(c.Rand.IntN(2) == 0)
+		c.After(c.Between(0, 4*time.Second), r.Start)
+	case 3:
+		c.Counts.Partitions++
+		c.Net.Cut(r.ID, other.ID)
+	case 4:
+		c.Counts.Partitions++
+		for _, o := range c.Replicas {
+			if o != r {
+				c.Net.Cut(r.ID, o.ID)
+				c.Net.Cut(o.ID, r.ID)
+			}
+		}
+	case 5:
+		c.Net.Heal()
+	case 6:
+		c.Net.SetWeather(simnet.Weather{
+			Min: 100 * time.Microsecond, Max: c.Between(time.Millisecond, 60*time.Millisecond),
+			Loss: c.Rand.Float64() / 15,
+		})
+	case 7:
+		if r.Core != nil && r.Core.Transfer(r.Clock(), other.ID) == nil {
+			r.Work()
+		}
+	}
+	if c.Rand.IntN(2) == 0 {
+		c.Net.Heal()
+	}
+}
+
+// Calm ends all faults, and starts the replicas that are stopped.
+func (c *Cluster) Calm() {
+	c.Quiet = true
+	c.Net.Heal()
+	c.Net.SetWeather(simnet.Weather{Min: time.Millisecond, Max: 2 * time.Millisecond})
+	for _, r := range c.Replicas {
+		r.Start()
+	}
+}
+
+type event struct {
+	at    time.Duration
+	order uint64
+	fn    func()
+}
+
+// queue is a heap of events, ordered by their time and then by their creation.
+type queue []event
+
+func (q queue) Len() int { return len(q) }
+func (q queue) Less(i, j int) bool {
+	return q[i].at < q[j].at || q[i].at == q[j].at && q[i].order < q[j].order
+}
+func (q queue) Swap(i, j int) { q[i], q[j] = q[j], q[i] }
+func (q *queue) Push(x any)   { *q = append(*q, x.(event)) }
+func (q *queue) Pop() any {
+	old := *q
+	e := old[len(old)-1]
+	*q = old[:len(old)-1]
+	return e
+}

@@ -1,0 +1,377 @@
+package rafttest
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"dfs/blockstore/disk"
+	"dfs/cluster"
+	"dfs/cluster/lease"
+	"dfs/cluster/raft"
+	"dfs/cluster/raft/wal"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+)
+
+// Host is the rest of a replica's daemon. Its methods may pass events to the Core, but must not call Work.
+type Host interface {
+	Storage
+	Mount
+}
+
+// Storage keeps the state machine of a replica.
+type Storage interface {
+	Open() raft.Machine // returns the machine for a daemon that starts
+	Flush()             // makes the present state survive a power cut
+	Wipe()              // deletes the state
+	Crashed(power bool) // the daemon has ended; a power cut restores the state of the last Flush
+}
+
+// Mount follows the log, and reports to the Core what its kernel has acknowledged.
+type Mount interface {
+	Started()                 // there is a new Core, with a new Session
+	Prepared(p *raft.Prepare) // p is the next entry, if it is committed
+	Unprepared()              // the prepared entry, if there is one, will not be applied
+	Applied(e *raft.Entry)    // the machine has e; perhaps it had it before
+	Reset(index uint64)       // a snapshot has replaced the state
+	DropCaches()              // the lease is lost; the replica asks for another one afterwards
+	Worked(e raft.Effects)    // the Core has returned e
+}
+
+// Replica is one peer. It carries out the effects of its Core, as raft.Group does.
+type Replica struct {
+	N       int // its index in Cluster.Replicas
+	ID      cluster.PeerID
+	Epoch   int // replicas of different epochs exchange no messages
+	Disk    *disk.Memory
+	Core    *raft.Core // nil while the replica is stopped
+	Session uint64
+	Through uint64 // the newest entry that was applied or installed
+
+	c       *Cluster
+	host    Host
+	machine raft.Machine
+	durable uint64 // the machine's index at its last Flush
+	log     *wal.Log
+	era     int // counts starts; events of an earlier era are void
+	writes  []*raft.Write
+	busy    bool
+	jobs    []func() // for the machine, in order
+	wake    time.Duration
+	lost    bool
+	skew    float64
+	offset  time.Duration
+	term    uint64 // the newest term that this replica led
+}
+
+// Clock returns the time on this replica's machine.
+func (r *Replica) Clock() time.Duration {
+	return r.offset + time.Duration(float64(r.c.Now)*r.skew)
+}
+
+// After runs fn and then Work when d has passed, unless the replica was stopped by then.
+func (r *Replica) After(d time.Duration, fn func()) {
+	era := r.era
+	r.c.After(d, func() {
+		if r.era == era && r.Core != nil {
+			fn()
+			r.Work()
+		}
+	})
+}
+
+// OpenLog opens the log of a stopped replica.
+func (r *Replica) OpenLog() (*wal.Log, error) {
+	return wal.Open(r.Disk, "sim", wal.Options{SegmentBytes: 2 << 10, CacheBytes: 4 << 10})
+}
+
+// ok reports whether err is nil. Otherwise the run fails.
+func (r *Replica) ok(what string, err error) bool {
+	if err != nil {
+		r.c.failf("replica %d: %s: %v", r.N, what, err)
+	}
+	return err == nil
+}
+
+// Start starts the replica, unless it runs. If it needs the state of another replica and finds none, it tries again
+// later.
+func (r *Replica) Start() {
+	if r.Core != nil {
+		return
+	}
+	c := r.c
+	r.era++
+	r.Session++
+	r.writes, r.jobs, r.busy, r.lost, r.wake, r.term = nil, nil, false, false, 0, 0
+	log, err := r.OpenLog()
+	if !r.ok("open", err) {
+		return
+	}
+	r.log = log
+	if r.N == 0 && r.Epoch == 0 && log.Last() == 0 {
+		entry, conf := raft.Bootstrap(r.ID)
+		r.save(wal.Batch{
+			Entries: []wal.Entry{{Index: 1, Term: 1, Kind: uint8(pb.EntryConfChangeV2), Data: entry}},
+			Hard:    &wal.Hard{Term: 1, Commit: 1}, Conf: &wal.Conf{Index: 1, Data: conf},
+		})
+	}
+	if !r.restore() {
+		log.Close()
+		r.Disk.Cut(nil)
+		c.After(c.Between(100*time.Millisecond, time.Second), r.Start)
+		return
+	}
+	r.Core, err = raft.NewCore(raft.CoreOptions{
+		Self: r.ID, Session: r.Session, Applied: r.machine.Applied(), Mounted: true, Lease: r.Session << 8,
+		SnapshotWeight: c.snapshot, Far: func(cluster.PeerID) bool { return c.far },
+	}, log, r.Clock())
+	if !r.ok("start", err) {
+		return
+	}
+	r.Through = max(r.machine.Applied(), log.Conf().Index)
+	c.Net.Up(r.ID)
+	r.After(c.Between(0, raft.Tick), r.tick)
+	r.host.Started()
+	r.Work()
+}
+
+// restore opens the machine, and brings it to the index at which the Core begins. It reports whether that is possible.
+func (r *Replica) restore() bool {
+	log := r.log
+	r.machine, r.durable = r.host.Open(), 0
+	if a := r.machine.Applied(); a+1 < log.First() || a > log.Last() {
+		r.host.Wipe()
+		r.machine = r.host.Open()
+	}
+	if r.machine.Applied() == 0 && log.First() > 1 && !r.rebuild() {
+		return false
+	}
+	for i := max(r.machine.Applied()+1, log.First()); i <= log.Conf().Index && i <= log.Last(); i++ {
+		r.ok("replay", raft.Replay(log, i, r.machine))
+	}
+	return true
+}
+
+func (r *Replica) save(b ...wal.Batch) { r.ok("save", r.log.Save(b...)) }
+
+// rebuild copies the state of any other running replica.
+func (r *Replica) rebuild() bool {
+	for _, from := range r.c.Replicas {
+		if from.Core == nil || from == r || from.Epoch != r.Epoch || from.Through+1 < r.log.First() {
+			continue
+		}
+		term, err := from.log.Term(from.Through)
+		if err != nil || from.machine.Applied() > from.Through { // its snapshot was newer than its log
+			continue
+		}
+		r.copyState(from)
+		if from.Through > r.log.Last() {
+			conf := from.Core.Conf()
+			r.save(wal.Batch{Base: &wal.Mark{Index: from.Through, Term: term}, Conf: &conf})
+		}
+		r.c.Counts.Rebuilt++
+		return true
+	}
+	return false
+}
+
+// copyState replaces the state with a snapshot of another replica.
+func (r *Replica) copyState(from *Replica) {
+	s, err := from.machine.Snapshot()
+	if !r.ok("snapshot", err) {
+		return
+	}
+	defer s.Close()
+	r.ok("restore", r.machine.Restore(max(from.Through, s.Index()), s.Next))
+	r.flush()
+}
+
+func (r *Replica) flush() {
+	r.host.Flush()
+	r.durable = r.machine.Applied()
+}
+
+func (r *Replica) tick() {
+	r.After(raft.Tick, r.tick)
+	r.Core.Tick(r.Clock())
+	if st := r.Core.Status(r.Clock()); st.Leading && st.Term != r.term {
+		r.c.Counts.Elections++
+		r.term = st.Term
+	}
+	if r.c.Rand.IntN(10) == 0 {
+		r.flush()
+	}
+	if r.c.Rand.IntN(20) == 0 && !r.busy {
+		conf := r.Core.Conf()
+		if to := min(r.durable, conf.Index); to > 30 {
+			r.ok("compact", r.log.Compact(to-30, conf))
+		}
+	}
+}
+
+// Work carries out the Core's effects. Call it after passing an event to the Core.
+func (r *Replica) Work() {
+	c := r.c
+	e := r.Core.Next()
+	for _, l := range e.Send {
+		c.Net.Send(c.Now, r.ID, l.To, l.Message)
+	}
+	r.writes = append(r.writes, e.Write...)
+	r.startWrites()
+	if e.Drop {
+		r.enqueue(r.host.Unprepared)
+	}
+	for _, a := range e.Apply {
+		r.enqueue(func() { r.apply(a) })
+	}
+	if p := e.Prepare; p != nil {
+		r.enqueue(func() {
+			if p.Index == r.Through+1 {
+				r.host.Prepared(p)
+			}
+		})
+	}
+	if e.Wake != 0 && r.wake == 0 {
+		r.wake = e.Wake
+		r.After(max(e.Wake-r.Clock(), 0), func() {
+			r.wake = 0
+			r.Core.Flush(r.Clock())
+		})
+	}
+	if e.Snapshot {
+		r.enqueue(func() {
+			if r.Through == r.Core.Conf().Index {
+				r.Core.SnapshotOpened(r.Clock(), r.Through)
+			}
+		})
+	}
+	r.host.Worked(e)
+	r.watchLease()
+}
+
+// enqueue runs a job for the machine a moment later, after all earlier jobs.
+func (r *Replica) enqueue(job func()) {
+	r.jobs = append(r.jobs, job)
+	r.After(r.c.Between(0, 5*time.Millisecond), func() {
+		next := r.jobs[0]
+		r.jobs = r.jobs[1:]
+		next()
+	})
+}
+
+// watchLease asks for a new lease a while after one was lost.
+func (r *Replica) watchLease() {
+	c := r.c
+	if state, _ := r.Core.Lease(r.Clock()); state == lease.Lost && !r.lost {
+		c.Counts.LostLeases++
+		r.lost = true
+		r.After(c.Between(0, 50*time.Millisecond), func() {
+			r.lost = false
+			r.host.DropCaches()
+			r.Core.Rejoin(r.Clock())
+		})
+	}
+}
+
+// startWrites begins one sync for all waiting writes.
+func (r *Replica) startWrites() {
+	if r.busy || len(r.writes) == 0 {
+		return
+	}
+	r.busy = true
+	r.After(r.c.Between(50*time.Microsecond, 10*time.Millisecond), r.finishWrites)
+}
+
+func (r *Replica) finishWrites() {
+	ws := r.writes
+	if in := ws[0].Install; in != nil {
+		ws = ws[:1]
+		if len(r.jobs) > 0 { // they come first
+			r.After(time.Millisecond, r.finishWrites)
+			return
+		}
+		if !r.install(in) {
+			r.After(100*time.Millisecond, r.finishWrites)
+			return
+		}
+	} else if n := slices.IndexFunc(ws, func(w *raft.Write) bool { return w.Install != nil }); n > 0 {
+		ws = ws[:n]
+	}
+	r.writes = r.writes[len(ws):]
+	var batches []wal.Batch
+	for _, w := range ws {
+		batches = append(batches, w.Batch)
+	}
+	r.save(batches...)
+	for _, w := range ws {
+		r.Core.Persisted(r.Clock(), w)
+	}
+	r.busy = false
+}
+
+// install copies the state of the sender, or of another replica that has applied enough entries.
+func (r *Replica) install(in *raft.Install) bool {
+	c := r.c
+	for _, from := range append([]*Replica{c.replica(in.From)}, c.Replicas...) {
+		if from == r || from.Epoch != r.Epoch || from.Core == nil || from.Through < in.Index ||
+			!c.Net.Open(from.ID, r.ID) || !c.Net.Open(r.ID, from.ID) {
+			continue
+		}
+		r.host.Unprepared()
+		r.copyState(from)
+		r.Through = max(in.Index, r.Through)
+		r.host.Reset(r.machine.Applied())
+		c.Counts.Snapshots++
+		if from.log.First() <= r.log.Last()+1 { // the log would have been enough
+			c.Counts.Cheaper++
+		}
+		return true
+	}
+	return false
+}
+
+func (r *Replica) apply(a *raft.Apply) {
+	for i := range a.Entries {
+		e := &a.Entries[i]
+		bodies := Bodies(e.Proposals)
+		if was, known := r.c.History[e.Index]; known && was != bodies {
+			r.c.failf("entry %d is %q on replica %d and %q elsewhere", e.Index, bodies, r.N, was)
+		}
+		r.c.History[e.Index] = bodies
+		if len(e.Proposals) > 0 && e.Index > r.machine.Applied() {
+			var err error
+			if e.Results, err = r.machine.Apply(e.Index, e.Proposals); !r.ok("apply", err) {
+				return
+			}
+		}
+		r.Through = e.Index
+		r.host.Applied(e)
+	}
+	r.Core.Applied(r.Clock(), a)
+}
+
+// Bodies returns the contents of an entry as one text.
+func Bodies(ps []raft.Proposal) string {
+	var bodies []string
+	for _, p := range ps {
+		bodies = append(bodies, string(p.Body))
+	}
+	return strings.Join(bodies, ",")
+}
+
+// Crash ends the replica's daemon. A power cut also loses writes that were not synced.
+func (r *Replica) Crash(power bool) {
+	c := r.c
+	r.Core = nil
+	c.Net.Forget(r.ID)
+	c.Net.Down(r.ID)
+	if power {
+		c.Counts.Cuts++
+		r.Disk.Cut(c.Rand)
+	} else {
+		c.Counts.Crashes++
+		r.Disk.Cut(nil)
+	}
+	r.host.Crashed(power)
+}
