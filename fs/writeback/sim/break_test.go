@@ -17,13 +17,21 @@ func TestSimNoticesBrokenRules(t *testing.T) {
 		{ForgetTaken, Options{Crashes: true}},
 		{KeepPlaces, Options{Ends: true}},
 		{AppendTwice, Options{Appends: true, Faults: true}},
+		{ReleaseEarly, Options{Raft: true, Shared: true}},
+		{AckEarly, Options{Raft: true, Shared: true}},
+		{CloseEarly, Options{Raft: true, Shared: true}},
+		{CloseEarly, Options{Raft: true}},
+		{IgnoreLease, Options{Raft: true, Shared: true, Crashes: true}},
+		{AppendTwice, Options{Raft: true, Appends: true, Faults: true}},
 	} {
-		t.Run(fmt.Sprintf("%s, %v", c.rule, c.o.Shared), func(t *testing.T) {
-			t.Parallel()
+		t.Run(fmt.Sprintf("%s, shared %v, raft %v", c.rule, c.o.Shared, c.o.Raft), func(t *testing.T) {
+			if !c.o.Raft {
+				t.Parallel()
+			}
 			for seed := range uint64(300) {
 				o := c.o
 				o.Seed, o.Break = seed, c.rule
-				if r := Run(o); r.Fault != "" {
+				if r := run(t, o); r.Fault != "" {
 					t.Logf("seed %d: %.200s", seed, r.Fault)
 					return
 				}

@@ -27,7 +27,11 @@ const (
 type cell struct {
 	newest int // last written
 	floor  int // an older one may not be read any more
+	own    int // the writing mount reads no older one; 0 after the end of its daemon
 }
+
+// promise records that no mount may read older contents than n any more.
+func (c *cell) promise(n int) { c.floor = max(c.floor, n) }
 
 // coherent is a mount's part in the coherence of the drive.
 type coherent struct {
@@ -69,8 +73,32 @@ func (m *mount) newest() meta.View {
 	if m.coherent != nil {
 		at = m.core.Applied()
 	}
-	v, _ := m.log.At(at)
+	return m.at(at)
+}
+
+// at returns the state after index.
+func (m *mount) at(index uint64) meta.View {
+	if m.daemon != nil {
+		return meta.NewView(m.daemon.machine.At(index))
+	}
+	v, _ := m.log.At(index)
 	return v
+}
+
+// answer updates the view to the state that coherence permits for q. It returns false if q must wait.
+func (m *mount) answer(q *coherence.Question) bool {
+	if m.daemon != nil && !m.daemon.leased() {
+		return false
+	}
+	d := m.core.Answer(q)
+	if d.Wait {
+		return false
+	}
+	if m.view != nil {
+		m.view.Close()
+	}
+	m.view = m.at(d.At)
+	return true
 }
 
 // catchUp applies the log here up to index.
@@ -113,6 +141,9 @@ func (m *mount) notifyNext() bool {
 	if !m.begun[id] {
 		m.begun[id] = true
 		m.core.Begun(id)
+		if m.daemon != nil && m.sent[i].Kind == coherence.InvalBytes {
+			m.daemon.pages = nil
+		}
 		return true
 	}
 	delete(m.begun, id)
@@ -142,6 +173,8 @@ func (s *sim) sharer(m *mount) func() {
 			return
 		}
 		switch k := s.r.IntN(6); {
+		case m.n > 1: // the third mount of Options.Raft has no cells
+			now = m.readShared()
 		case k < 3:
 			now = m.writeCell(2*s.r.IntN(len(s.cells)/2) + m.n)
 		case k == 3:
@@ -159,6 +192,10 @@ func (m *mount) writeCell(i int) call {
 		done := m.file.Write(m.moment(m), int64(i)*cellBytes, []byte(p))
 		if done {
 			m.cells[i].newest++
+			m.cells[i].own = m.cells[i].newest
+			if d := m.daemon; d != nil && d.pages != nil {
+				copy(d.pages[i*cellBytes:], p)
+			}
 		}
 		return done
 	})
@@ -178,15 +215,21 @@ func (m *mount) closeShared() call {
 			x = m.flushAll()
 			return false
 		}
-		if _, newest := m.file.Unreleased(); !m.released.Has(newest) {
+		if !m.allReleased() {
 			return false
 		}
 		for i := m.n; i < len(state); i += 2 {
-			m.cells[i].floor = max(m.cells[i].floor, state[i].newest)
+			m.cells[i].promise(state[i].own)
 		}
 		m.note("mount %d: closed", m.n)
 		return true
 	}
+}
+
+// allReleased reports whether this mount's commits are released. A close waits for that.
+func (m *mount) allReleased() bool {
+	_, newest := m.file.Unreleased()
+	return m.released.Has(newest) || m.o.Break == CloseEarly
 }
 
 // readShared reads the file and checks what it shows.
@@ -194,27 +237,39 @@ func (m *mount) readShared() call {
 	q := coherence.Ask(coherence.Bytes(m.ino))
 	least := slices.Clone(m.cells) // when the read begins
 	return func() bool {
-		d := m.core.Answer(q)
-		if d.Wait {
-			return false
-		}
-		m.view.Close()
-		m.view, _ = m.log.At(d.At)
-		got, ok := m.read()
+		data, ok := m.readPages(q)
 		if !ok {
 			return false
 		}
 		for i := range m.cells {
-			m.checkCell(i, least[i].floor, got.data[i*cellBytes:(i+1)*cellBytes])
+			m.checkCell(i, least[i].floor, data[i*cellBytes:(i+1)*cellBytes])
 		}
 		return true
 	}
 }
 
+// readPages returns the file from the kernel's cache, or else from the daemon. ok is false if the read must wait.
+func (m *mount) readPages(q *coherence.Question) (data string, ok bool) {
+	d := m.daemon
+	if d != nil && d.pages != nil && d.Clock() < d.leaseUntil {
+		m.report.Cached++
+		return string(d.pages), true
+	}
+	if !m.answer(q) {
+		return "", false
+	}
+	got, ok := m.read()
+	if ok && d != nil {
+		d.pages = []byte(got.data)
+		d.acknowledge() // old bytes need another notify
+	}
+	return got.data, ok
+}
+
 func (m *mount) checkCell(i, least int, data string) {
 	c := &m.cells[i]
 	if i%2 == m.n {
-		least = c.newest
+		least = max(least, c.own)
 	}
 	for n := c.newest; n >= least; n-- {
 		want := byte(0)
@@ -223,7 +278,7 @@ func (m *mount) checkCell(i, least int, data string) {
 		}
 		if strings.Count(data, string([]byte{want})) == cellBytes {
 			if i%2 != m.n { // its own writes may not be committed yet
-				c.floor = max(c.floor, n)
+				c.promise(n)
 			}
 			return
 		}

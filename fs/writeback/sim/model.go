@@ -49,8 +49,15 @@ type model struct {
 	states []content
 	first  int // number of states[0]
 
-	records [2][]string // appended by each mount; see Options.Appends
-	header  string      // before the records
+	records [raftPeers][]record // appended by each mount; see Options.Appends
+	header  string              // before the records
+}
+
+// record is the bytes of one append.
+type record struct {
+	text   string
+	closed bool // a close has succeeded since
+	unsure bool // its daemon ended before such a close, so it may be missing
 }
 
 func newModel(region int64, mode uint32) model {
@@ -67,6 +74,13 @@ func (m *model) change(fn func(content) content) { m.states = append(m.states, f
 func (m *model) commit(fn func(content) content) {
 	for i, c := range m.states {
 		m.states[i] = fn(c)
+	}
+}
+
+// mayCommit records a change that perhaps went through the log before its daemon ended.
+func (m *model) mayCommit(fn func(content) content) {
+	for _, c := range m.states {
+		m.states = append(m.states, fn(c))
 	}
 }
 

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"dfs/blockstore"
@@ -21,7 +22,8 @@ var (
 type mount struct {
 	*sim
 	n       int
-	log     *meta.Local
+	log     *meta.Local // nil with Options.Raft
+	daemon  *daemon     // nil without Options.Raft
 	session uint64
 	file    *writeback.File
 	view    meta.View // the state that this mount may show; older than the log
@@ -49,6 +51,8 @@ type flight struct {
 	begun  bool
 	ended  bool
 	err    error
+
+	proposal *proposal // with Options.Raft: the op for which it waits
 }
 
 // restart starts a daemon that has only the journal.
@@ -102,7 +106,7 @@ func (m *mount) fly(fl *writeback.Flush) *flight {
 func (m *mount) carry(x *flight) {
 	if x.begun && x.answer == nil {
 		if _, waits := x.action.(writeback.Await); !waits {
-			x.answer = m.act(x.action)
+			x.answer = m.act(x)
 			return
 		}
 	}
@@ -124,11 +128,14 @@ func (m *mount) carry(x *flight) {
 	}
 }
 
-// act carries out an action for a flush.
-func (m *mount) act(a writeback.Action) writeback.Answer {
-	switch a := a.(type) {
+// act carries out the action of a flush. It returns nil if the flush must wait.
+func (m *mount) act(x *flight) writeback.Answer {
+	switch a := x.action.(type) {
 	case writeback.Ask:
 		happened, index, err := a.Commit.Outcome(bg)
+		if errors.Is(err, fault.Timeout) && !m.chance(50) {
+			return nil
+		}
 		return writeback.Asked{Happened: happened, Index: index, Err: err}
 	case writeback.Look:
 		v := m.newest()
@@ -166,6 +173,9 @@ func (m *mount) act(a writeback.Action) writeback.Answer {
 		m.disk.sync()
 		return writeback.Synced{Outcome: o}
 	case writeback.Propose:
+		if m.daemon != nil {
+			return m.daemon.commit(x, a)
+		}
 		return m.propose(a)
 	}
 	return nil
@@ -232,11 +242,16 @@ func (m *mount) apply(op meta.Commit) (meta.Result, error) {
 	res, err := m.log.Apply(bg, op)
 	m.catchUp(res.Index)
 	if err == nil {
-		m.report.Commits++
-		m.disk.note(op, func(x *stored) { x.named = true })
+		m.committed(op)
 		m.note("mount %d: commit %d at %d", m.n, len(op.Extents), res.Index)
 	}
 	return res, err
+}
+
+// committed records that the log has applied op.
+func (s *sim) committed(op meta.Commit) {
+	s.report.Commits++
+	s.disk.note(op, func(x *stored) { x.named = true })
 }
 
 // lose loses the answer of an op.

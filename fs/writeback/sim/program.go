@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -60,7 +61,9 @@ func (s *sim) next(m *mount) call {
 	case k == 10:
 		return m.chmod(uint32(s.r.IntN(0o1000)))
 	case k < 13:
-		return m.close(s.chance(2) && s.o.Crashes)
+		return m.close(s.chance(2) && s.o.Crashes && !s.o.Raft)
+	case m.daemon != nil: // its faults come from outside
+		return m.check()
 	case k == 13:
 		m.look()
 	case k == 14 && s.o.Crashes && s.chance(2):
@@ -102,7 +105,7 @@ func (m *mount) check() call {
 			first = m.flushAll()
 			return false
 		}
-		got, ok := m.read()
+		got, ok := m.readAnswered()
 		if ok && got != m.model.newest() {
 			m.fail("mount %d reads\n\t%v, want\n\t%v", m.n, got, m.model.newest())
 		}
@@ -162,6 +165,10 @@ func (m *mount) truncate(size, off int64) call {
 		}
 		moot := m.file.Moot(size)
 		was, err := m.setattr(meta.SetAttr{Ino: m.ino, Mask: meta.SetSize, Size: size, Time: 1})
+		if errors.Is(err, errKilled) {
+			m.model.mayCommit(fn)
+			return false
+		}
 		if err != nil {
 			m.fail("truncate: %v", err)
 		}
@@ -175,6 +182,9 @@ func (m *mount) truncate(size, off int64) call {
 
 // setattr changes attributes through the log, and returns the previous ones.
 func (m *mount) setattr(op meta.SetAttr) (was meta.Inode, err error) {
+	if m.daemon != nil {
+		return m.daemon.setattr(op)
+	}
 	if m.late != nil && m.chance(2) {
 		m.late()
 	}
@@ -208,7 +218,12 @@ func (m *mount) chmod(mode uint32) call {
 			first = m.flushAll()
 			return false
 		}
-		if _, err := m.setattr(op); err != nil {
+		_, err := m.setattr(op)
+		if errors.Is(err, errKilled) {
+			m.model.mayCommit(fn)
+			return false
+		}
+		if err != nil {
 			m.fail("chmod: %v", err)
 		}
 		m.model.commit(fn)
@@ -237,8 +252,14 @@ func (m *mount) close(delayed bool) call {
 		if x != nil && !x.ended {
 			return false
 		}
+		if m.daemon != nil && !m.allReleased() {
+			return false
+		}
 		if x == nil || x.err == nil && !m.file.Pending() {
 			m.model.promise(state)
+			for i := range m.model.records[m.n] {
+				m.model.records[m.n][i].closed = true
+			}
 			m.note("mount %d: closed, state %d is committed", m.n, state)
 		}
 		return true
@@ -272,7 +293,6 @@ func (s *sim) compare(m *mount) {
 // appender returns a program that appends records to the file through m, and sometimes closes it. While the file is
 // delegated to the first mount, the second program waits. The first one also writes the header of the file.
 func (s *sim) appender(m *mount) func() {
-	count := 0
 	var now call
 	return func() {
 		if m.n == 1 && s.mounts[0].file.Delegated() || now != nil && !now() {
@@ -291,12 +311,11 @@ func (s *sim) appender(m *mount) func() {
 			now = m.writeHeader()
 			return
 		}
-		count++
-		text := fmt.Sprintf("<%d %d %s>", m.n, count, strings.Repeat("x", s.r.IntN(700)))
+		text := fmt.Sprintf("<%d %d %s>", m.n, len(s.model.records[m.n])+1, strings.Repeat("x", s.r.IntN(700)))
 		now = m.untilDone(func() bool {
 			done := m.file.Append(m.moment(m), []byte(text))
 			if done {
-				s.model.records[m.n] = append(s.model.records[m.n], text)
+				s.model.records[m.n] = append(s.model.records[m.n], record{text: text})
 			}
 			return done
 		})
@@ -330,9 +349,8 @@ func (m *mount) untilDone(event func() bool) call {
 	}
 }
 
-// compareRecords expects the newest header, and every record once, in the order of its writer.
-func (s *sim) compareRecords() {
-	m := s.mounts[0]
+// compareRecords expects the newest header, and every record once, in the order of its writer, in the view of m.
+func (s *sim) compareRecords(m *mount) {
 	st, _ := m.view.Stat(m.ino)
 	data := make([]byte, st.Size)
 	list, _ := m.view.Extents(m.ino, 0, st.Size)
@@ -344,18 +362,23 @@ func (s *sim) compareRecords() {
 		s.fail("the file begins with %.12q, want %.12q", got, s.model.header)
 		return
 	}
+	want := 0
 	for n, records := range s.model.records {
 		at := 0
 		for _, r := range records {
-			i := strings.Index(got[at:], r)
+			i := strings.Index(got[at:], r.text)
+			if i < 0 && r.unsure {
+				continue
+			}
 			if i < 0 {
-				s.fail("record %.12s of mount %d is missing or out of order", r, n)
+				s.fail("record %.12s of mount %d is missing or out of order", r.text, n)
 				return
 			}
-			at += i + len(r)
+			at += i + len(r.text)
+			want += len(r.text)
 		}
 	}
-	if want := len(strings.Join(s.model.records[0], "") + strings.Join(s.model.records[1], "")); len(got) != want {
+	if len(got) != want {
 		s.fail("the file has %d bytes, the records have %d", len(got), want)
 	}
 	s.report.Reads++

@@ -22,6 +22,11 @@
 // With Options.Shared both mounts write to the file at the same time, and the real coherence.Core of each decides which
 // state it shows.
 //
+// With Options.Raft there are three mounts, and each has a real raft.Core and log. Their messages carry the ops of
+// the flushes, the kernels' acknowledgements, the leases and the releases, and these drive each coherence.Core.
+// Meanwhile leaders change, messages are lost, peers are cut off or crash, and snapshots are installed. The programs
+// and the models are those above, but the file is not delegated and there is no journal.
+//
 // Break switches one rule off. The model must notice each break within a few seeds.
 package sim
 
@@ -33,6 +38,7 @@ import (
 	"time"
 
 	"dfs/blockstore/kv/mem"
+	"dfs/cluster/raft/rafttest"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/writeback"
@@ -48,6 +54,9 @@ const (
 	ForgetTaken   Break = "nothing revokes the journal records of a flush"
 	KeepPlaces    Break = "extents of an ended session are committed"
 	AppendTwice   Break = "an append with an unknown outcome is taken for refused"
+	AckEarly      Break = "a mount acknowledges a change before its kernel has dropped the old bytes"
+	CloseEarly    Break = "a close returns before its commit is released"
+	IgnoreLease   Break = "a mount answers without a lease"
 )
 
 // Options are the options of a run. The zero value is a history without faults from seed 0.
@@ -59,10 +68,13 @@ type Options struct {
 	Cuts    bool // peers lose power; every flush syncs
 	Appends bool // both mounts append, and nothing else happens
 	Shared  bool // both mounts write to the file, see cells.go
-	Tiny    bool // the file is often so small that it lives in its inode
-	Break   Break
-	Steps   int          // default 400
-	Trace   func(string) // receives every event
+	// The log is real, see joined.go. Crashes then causes all faults of package rafttest.
+	// A seed repeats only if the caller fixes the election timeouts, see raft.Core.
+	Raft  bool
+	Tiny  bool // the file is often so small that it lives in its inode
+	Break Break
+	Steps int          // default 400; with Raft 6000
+	Trace func(string) // receives every event
 }
 
 // Report is the result of a run.
@@ -73,6 +85,12 @@ type Report struct {
 	Reads   int // states compared with the model
 	Crashes int
 	Inline  int // times that the bytes went to the inode
+
+	// With Options.Raft:
+	Raft     rafttest.Counts
+	Prepared int // entries that a mount has prepared
+	Unheard  int // commits for which a flush has stopped waiting
+	Cached   int // reads that a kernel has answered
 }
 
 type sim struct {
@@ -81,7 +99,7 @@ type sim struct {
 	now     time.Duration
 	record  uint64
 	disk    *disk
-	mounts  [2]*mount
+	mounts  []*mount
 	ino     meta.Ino
 	region  writeback.Range // the region of the file that programs write
 	model   model
@@ -91,16 +109,37 @@ type sim struct {
 	fault   string
 	report  Report
 	hash    func(string)
+
+	turn    *mount                    // it writes, see turns.go
+	killed  bool                      // its daemon has ended, and the next has not read the file yet
+	cluster *rafttest.Cluster         // see Options.Raft
+	commits map[[2]uint64]meta.Commit // proposed and not applied anywhere, by session and Seq
 }
 
 // Run simulates one history.
 func Run(o Options) Report {
 	if o.Steps == 0 {
 		o.Steps = 400
+		if o.Raft {
+			o.Steps = raftSteps
+		}
 	}
 	s := &sim{o: o, r: rand.New(rand.NewPCG(o.Seed, 0x5eed)), disk: newDisk()}
 	h := fnv.New64a()
 	s.hash = func(line string) { h.Write([]byte(line)) }
+	if o.Raft {
+		s.runJoined()
+		s.hash(s.cluster.Trace())
+	} else {
+		s.run()
+	}
+	s.report.Fault, s.report.Hash = s.fault, h.Sum64()
+	return s.report
+}
+
+// run simulates a history with a simulated log.
+func (s *sim) run() {
+	o := s.o
 	if err := s.begin(); err != nil {
 		s.fail("begin: %v", err)
 	}
@@ -125,8 +164,6 @@ func Run(o Options) Report {
 	} else {
 		s.settle()
 	}
-	s.report.Fault, s.report.Hash = s.fault, h.Sum64()
-	return s.report
 }
 
 // begin creates the log and the file.
@@ -139,7 +176,7 @@ func (s *sim) begin() error {
 	if err != nil {
 		return err
 	}
-	s.mounts = [2]*mount{{sim: s, n: 0, log: l, session: 1}, {sim: s, n: 1, log: second, session: 2}}
+	s.mounts = []*mount{{sim: s, n: 0, log: l, session: 1}, {sim: s, n: 1, log: second, session: 2}}
 	res, err := l.Apply(bg, meta.Create{Dir: meta.Root, Name: "f", Type: meta.File, Mode: 0o644, Time: 1,
 		Delegate: !s.o.Appends && !s.o.Shared})
 	if err != nil {
@@ -231,7 +268,7 @@ func (s *sim) settle() {
 		return
 	}
 	if s.o.Appends {
-		s.compareRecords()
+		s.compareRecords(s.mounts[0])
 		return
 	}
 	for _, m := range s.mounts {

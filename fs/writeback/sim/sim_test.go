@@ -4,6 +4,7 @@ import (
 	"flag"
 	"os"
 	"testing"
+	"testing/cryptotest"
 )
 
 var (
@@ -30,20 +31,48 @@ var kinds = []struct {
 	{"SharedAndFaults", Options{Shared: true, Faults: true}},
 	{"Appends", Options{Appends: true}},
 	{"AppendsAndFaults", Options{Appends: true, Faults: true}},
+	{"Raft", Options{Raft: true, Faults: true}},
+	{"RaftShared", Options{Raft: true, Shared: true, Crashes: true}},
+	{"RaftEverything", Options{Raft: true, Shared: true, Crashes: true, Faults: true, Ends: true, Cuts: true}},
+	// Without Ends: an append may be repeated if its session ends while a snapshot hides its outcome.
+	{"RaftCrashes", Options{Raft: true, Crashes: true, Faults: true, Cuts: true}},
+	{"RaftTiny", Options{Raft: true, Tiny: true, Crashes: true, Faults: true}},
+	{"RaftAppends", Options{Raft: true, Appends: true, Crashes: true, Faults: true, Cuts: true}},
+}
+
+// run is Run with election timeouts that depend on the seed. They come from a source of the whole process, so
+// histories with Options.Raft cannot run in parallel with others.
+func run(t *testing.T, o Options) Report {
+	if o.Raft {
+		cryptotest.SetGlobalRandom(t, o.Seed)
+	}
+	return Run(o)
+}
+
+// histories returns how many histories of a kind are simulated.
+func histories(o Options) int {
+	soak := os.Getenv("DFS_SOAK") != ""
+	switch {
+	case *runs > 0:
+		return *runs
+	case o.Raft && soak:
+		return 400
+	case o.Raft:
+		return 2
+	case soak:
+		return 5000
+	}
+	return 25
 }
 
 // TestSim simulates histories and expects that no promise is broken.
 func TestSim(t *testing.T) {
-	n := *runs
-	if n == 0 {
-		n = 25
-		if os.Getenv("DFS_SOAK") != "" {
-			n = 5000
-		}
-	}
 	for _, k := range kinds {
 		t.Run(k.name, func(t *testing.T) {
-			t.Parallel()
+			if !k.o.Raft {
+				t.Parallel()
+			}
+			n := histories(k.o)
 			var sum Report
 			failed := 0
 			for i := range n {
@@ -52,9 +81,11 @@ func TestSim(t *testing.T) {
 				if *runs == 1 {
 					o.Trace = func(line string) { t.Log(line) }
 				}
-				r := Run(o)
+				r := run(t, o)
 				sum.Commits, sum.Reads, sum.Crashes = sum.Commits+r.Commits, sum.Reads+r.Reads, sum.Crashes+r.Crashes
-				sum.Inline += r.Inline
+				sum.Inline, sum.Cached = sum.Inline+r.Inline, sum.Cached+r.Cached
+				sum.Prepared, sum.Unheard = sum.Prepared+r.Prepared, sum.Unheard+r.Unheard
+				sum.Raft.Add(r.Raft)
 				if r.Fault != "" {
 					t.Errorf("seed %d: %s\n\tgo test ./fs/writeback/sim -run TestSim/%s$ -sim.seed=%d -sim.runs=1 -v",
 						o.Seed, r.Fault, k.name, o.Seed)
@@ -62,7 +93,7 @@ func TestSim(t *testing.T) {
 						break
 					}
 				}
-				if i%50 == 0 && *runs != 1 && Run(o).Hash != r.Hash {
+				if i%50 == 0 && *runs != 1 && run(t, o).Hash != r.Hash {
 					t.Fatalf("seed %d: two runs of the same seed differ", o.Seed)
 				}
 			}
@@ -70,6 +101,22 @@ func TestSim(t *testing.T) {
 				t.Errorf("the file was in its inode only %d times", sum.Inline)
 			}
 			t.Logf("%d histories: %d commits, %d states compared, %d crashes", n, sum.Commits, sum.Reads, sum.Crashes)
+			if k.o.Raft {
+				checkReached(t, k.o, n, sum)
+			}
 		})
+	}
+}
+
+// checkReached expects that n histories with Options.Raft have reached the states for which they exist.
+func checkReached(t *testing.T, o Options, n int, sum Report) {
+	c := sum.Raft
+	t.Logf("%d prepared, %d unheard, %d reads from a cache; %+v", sum.Prepared, sum.Unheard, sum.Cached, c)
+	if sum.Commits < 10*n || sum.Prepared == 0 || o.Shared && sum.Cached == 0 {
+		t.Error("the mounts did too little")
+	}
+	if o.Crashes && n >= 40 && (c.Elections <= n || c.Crashes == 0 || c.Cuts == 0 || c.Partitions == 0 ||
+		c.LostLeases == 0 || c.Snapshots == 0 || sum.Unheard == 0) {
+		t.Error("a state that must be reached was not")
 	}
 }

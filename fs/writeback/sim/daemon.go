@@ -1,0 +1,317 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"dfs/blockstore/kv/mem"
+	"dfs/cluster/fault"
+	"dfs/cluster/lease"
+	"dfs/cluster/raft"
+	"dfs/cluster/raft/rafttest"
+	"dfs/cluster/state"
+	"dfs/fs/coherence"
+	"dfs/fs/meta"
+	"dfs/fs/writeback"
+)
+
+// daemon connects a mount to its raft.Core, as cmd/dfsd/node does. See Options.Raft.
+type daemon struct {
+	*rafttest.Replica
+	m       *mount
+	store   *mem.Store
+	kept    *mem.Store // the store after a power cut
+	machine *state.Machine
+	entry   []meta.Change // of the entry that the machine has just applied or prepared
+	ended   []uint64      // sessions that this entry ends
+
+	prepared  uint64 // ID of the prepared entry
+	reported  lease.Seen
+	proposals map[uint64]*proposal // by Seq, until their outcome is known
+	opening   *proposal            // of the session
+	skips     int                  // installed snapshots
+	program   func()
+
+	pages      []byte        // the kernel's cache of the file; nil: empty
+	leaseUntil time.Duration // the kernel uses its cache until then
+}
+
+var (
+	_ rafttest.Host  = (*daemon)(nil)
+	_ state.Foreseer = follower{}
+)
+
+// proposal is an op on its way through the log.
+type proposal struct {
+	seq    uint64
+	done   bool
+	result []byte
+	skips  int           // daemon.skips when it was proposed
+	giveUp time.Duration // when its caller stops waiting
+}
+
+// Open implements rafttest.Storage.
+func (d *daemon) Open() raft.Machine {
+	var err error
+	d.machine, err = state.New(d.store, state.Options{Parts: map[byte]state.Part{state.TagMeta: meta.Part{}}})
+	if err != nil {
+		panic(err) // unreachable: a store in memory is always whole
+	}
+	d.machine.Subscribe(follower{d})
+	return d.machine
+}
+
+// Flush implements rafttest.Storage.
+func (d *daemon) Flush() { d.kept = d.store.Clone() }
+
+// Wipe implements rafttest.Storage.
+func (d *daemon) Wipe() { d.store, d.kept = mem.New(), mem.New() }
+
+// Crashed implements rafttest.Storage.
+func (d *daemon) Crashed(power bool) {
+	m := d.m
+	m.note("mount %d: killed; power cut: %v", m.n, power)
+	m.report.Crashes++
+	d.Unprepared()
+	if power {
+		d.store = d.kept.Clone()
+		if m.o.Cuts {
+			m.disk.cut()
+		}
+	}
+	m.flights = nil
+	m.mayLoseUnclosed()
+}
+
+// Started implements rafttest.Mount.
+func (d *daemon) Started() {
+	m := d.m
+	m.file = &writeback.File{Ino: m.ino}
+	m.coherent = &coherent{core: coherence.NewCore(d.Session, d.machine.Applied(), true), begun: map[uint64]bool{}}
+	d.entry, d.ended, d.reported, d.pages, d.leaseUntil = nil, nil, lease.Seen{}, nil, 0
+	d.proposals, d.opening, d.program = map[uint64]*proposal{}, nil, nil
+	m.session = d.Session
+	d.After(0, d.keepSession)
+}
+
+// keepSession opens a session, and the next one when that has ended.
+func (d *daemon) keepSession() {
+	d.After(20*time.Millisecond, d.keepSession)
+	switch {
+	case d.N > 0 && d.m.ino == 0: // it is no member yet
+		return
+	case d.opening == nil:
+	case !d.opening.done || d.hasSession():
+		return
+	default:
+		d.Session++
+		d.m.session = d.Session
+		d.m.note("mount %d: its session has ended", d.N)
+		d.Core.Renew(d.Clock(), d.Session)
+	}
+	d.opening = d.propose(state.Encode(state.OpenSession{Peer: d.ID, Incarnation: d.Session}))
+}
+
+// hasSession reports whether the present session is open.
+func (d *daemon) hasSession() bool {
+	r, _ := d.machine.At(0)
+	defer r.Close()
+	_, err := state.NewView(r).Session(d.Session)
+	return err == nil
+}
+
+// follower passes the changes of the state to a daemon.
+type follower struct{ d *daemon }
+
+func (f follower) Reset(uint64) {}
+
+func (f follower) Prepared(a state.Applied) {
+	f.d.entry = []meta.Change{{Index: a.Index, ShowsEarlier: a.ShowsEarlier}}
+	for _, c := range a.Changes {
+		if what, ok := c.What.(*meta.Change); ok {
+			f.d.entry = append(f.d.entry, *what)
+		}
+	}
+}
+
+func (f follower) Applied(a state.Applied) {
+	f.Prepared(a)
+	for _, c := range a.Changes {
+		if facts, ok := c.What.(*state.Facts); ok {
+			f.d.ended = append(f.d.ended, facts.Ended...)
+		}
+	}
+}
+
+// Prepared implements rafttest.Mount.
+func (d *daemon) Prepared(p *raft.Prepare) {
+	if d.machine.Prepare(p.Index, p.Proposals) != nil {
+		return // the machine has the entry from a snapshot
+	}
+	d.m.report.Prepared++
+	d.m.core.Prepare(d.entry...)
+	d.entry, d.prepared = nil, p.ID
+	d.acknowledge()
+}
+
+// Unprepared implements rafttest.Mount.
+func (d *daemon) Unprepared() {
+	d.machine.Unprepare()
+	d.m.core.Unprepare()
+}
+
+// Applied implements rafttest.Mount.
+func (d *daemon) Applied(e *raft.Entry) {
+	m := d.m
+	for i, raw := range e.Results {
+		m.recordCommit(e.Proposals[i], raw)
+	}
+	for _, session := range d.ended {
+		m.disk.sweep(session)
+	}
+	if d.entry == nil {
+		d.entry = []meta.Change{{Index: e.Index}}
+	}
+	if e.Index > m.core.Applied() {
+		m.core.Apply(d.entry...)
+	}
+	d.entry, d.ended = nil, nil
+	d.acknowledge()
+}
+
+// Reset implements rafttest.Mount.
+func (d *daemon) Reset(index uint64) {
+	d.skips++
+	d.m.core.Reset(index)
+	d.m.sent = nil
+}
+
+// DropCaches implements rafttest.Mount.
+func (d *daemon) DropCaches() {
+	d.pages, d.m.sent = nil, nil
+	d.m.core.Dropped()
+	d.acknowledge()
+}
+
+// acknowledge gives the kernel its new notifies, and tells the Core what the kernel has acknowledged.
+func (d *daemon) acknowledge() {
+	m := d.m
+	m.sent = append(m.sent, m.core.Notifies()...)
+	acked := m.core.Acked()
+	if m.o.Break == AckEarly {
+		acked = lease.NewSeen(m.core.Applied(), nil)
+	}
+	if acked.Prefix != d.reported.Prefix || len(acked.Except) != len(d.reported.Except) {
+		d.reported = acked
+		d.Core.KernelAcked(d.Clock(), acked)
+	}
+	if d.prepared != 0 && m.core.AckedPrepared() {
+		d.Core.KernelAckedPrepared(d.Clock(), d.prepared)
+		d.prepared = 0
+	}
+}
+
+// Worked implements rafttest.Mount.
+func (d *daemon) Worked(e raft.Effects) {
+	m := d.m
+	for _, out := range e.Applied {
+		p := d.proposals[out.Seq]
+		delete(d.proposals, out.Seq)
+		p.done, p.result = true, out.Result
+		if out.Ended {
+			p.result = state.EncodeResult(nil, fault.New("propose", fault.Ended, ""))
+		}
+	}
+	m.released = d.Core.Released()
+	m.core.Release(m.released)
+	m.release()
+	if st, until := d.Core.Lease(d.Clock()); st == lease.Held {
+		d.leaseUntil = until
+		m.core.Leased()
+	}
+}
+
+// leased reports whether the mount may answer.
+func (d *daemon) leased() bool {
+	st, _ := d.Core.Lease(d.Clock())
+	return st == lease.Held || d.m.o.Break == IgnoreLease
+}
+
+// propose sends a body to the log.
+func (d *daemon) propose(body []byte) *proposal {
+	seq, err := d.Core.Propose(d.Clock(), d.m.clock().UnixNano(), body)
+	if err != nil {
+		d.m.fail("propose: %v", err)
+	}
+	p := &proposal{seq: seq, skips: d.skips}
+	d.proposals[seq] = p
+	return p
+}
+
+// commit carries out the Propose of a flush. It returns nil while the flush waits for the outcome.
+func (d *daemon) commit(x *flight, a writeback.Propose) writeback.Answer {
+	m := d.m
+	if x.proposal == nil {
+		if a.Session != d.Session {
+			return writeback.Proposed{Err: fault.Conflict}
+		}
+		if !d.hasSession() {
+			return nil
+		}
+		x.proposal = d.propose(meta.Encode(a.Op))
+		m.commits[[2]uint64{d.Session, x.proposal.seq}] = a.Op
+		x.proposal.giveUp = m.now + 2*time.Second
+		if m.unlucky(6) {
+			x.proposal.giveUp = m.now + m.cluster.Between(0, 50*time.Millisecond)
+		}
+	}
+	p := x.proposal
+	if !p.done && m.now < p.giveUp {
+		return nil
+	}
+	x.proposal = nil
+	if !p.done {
+		m.report.Unheard++
+		return writeback.Proposed{Err: d.unheard(p, a.Op)}
+	}
+	res, err := meta.ResultOf(p.result)
+	switch {
+	case errors.Is(err, fault.Ended) && p.skips != d.skips:
+		m.disk.note(a.Op, func(x *stored) { x.unknown = true })
+		err = fault.New("propose", fault.Other, "the op may be in a snapshot")
+	case errors.Is(err, fault.Ended):
+		err = fault.Conflict
+	}
+	return writeback.Proposed{Result: res, Err: err}
+}
+
+// unheard returns the error for a flush that has stopped waiting for p.
+func (d *daemon) unheard(p *proposal, op meta.Commit) error {
+	d.m.disk.note(op, func(x *stored) { x.unknown = true })
+	late := fault.New("propose", fault.Timeout, "no answer yet")
+	if op.Appends() && d.m.o.Break == AppendTwice {
+		return late
+	}
+	return &meta.Unheard{Err: late, Outcome: func(context.Context) (bool, uint64, error) {
+		if !p.done {
+			return false, 0, late
+		}
+		res, err := meta.ResultOf(p.result)
+		if errors.Is(err, fault.Ended) && p.skips != d.skips {
+			return false, 0, err
+		}
+		return err == nil, res.Index, nil
+	}}
+}
+
+// recordCommit records the result of a proposal if it is a commit, and no other replica has applied it before.
+func (s *sim) recordCommit(p raft.Proposal, result []byte) {
+	key := [2]uint64{p.Session, p.Seq}
+	op, first := s.commits[key]
+	delete(s.commits, key)
+	if res, err := meta.ResultOf(result); first && err == nil {
+		s.committed(op)
+		s.note("session %x: commit %d at %d", p.Session, len(op.Extents), res.Index)
+	}
+}

@@ -1,0 +1,215 @@
+package sim
+
+import (
+	"slices"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/raft/rafttest"
+	"dfs/cluster/state"
+	"dfs/fs/coherence"
+	"dfs/fs/meta"
+	"dfs/fs/writeback"
+)
+
+// With Options.Raft there are three peers. Each has a real raft.Core with its log and its lease, a real state.Machine,
+// a real coherence.Core, and a mount whose kernel caches the file. Ops, acknowledgements and releases travel as
+// messages, see package rafttest.
+//
+// The file is not delegated, so a crash may lose what its mount has written since the last close, and nothing else.
+
+const (
+	raftPeers = 3
+	raftSteps = 6000        // about nine seconds
+	patience  = time.Minute // for work without faults
+)
+
+// runJoined simulates a history with Options.Raft.
+func (s *sim) runJoined() {
+	s.calm = true
+	s.beginJoined()
+	s.calm = false
+	if s.o.Crashes {
+		s.cluster.After(s.cluster.Between(0, time.Second), s.cluster.Disturb)
+	}
+	for step := 0; step < s.o.Steps && s.fault == ""; step++ {
+		s.stepJoined(func(m *mount) {
+			if m.daemon.program == nil {
+				m.daemon.program = s.programOf(m)
+			}
+			m.daemon.program()
+		})
+		if s.o.Ends && s.chance(1500) {
+			s.endSession()
+		}
+	}
+	s.calm = true
+	s.cluster.Calm()
+	s.settleJoined()
+	s.report.Raft = s.cluster.Counts
+}
+
+func (s *sim) programOf(m *mount) func() {
+	switch {
+	case s.o.Shared:
+		return s.sharer(m)
+	case s.o.Appends:
+		return s.appender(m)
+	}
+	return s.taker(m)
+}
+
+// beginJoined starts the cluster and creates the file.
+func (s *sim) beginJoined() {
+	s.cluster, s.commits = rafttest.New(s.r, s.fail), map[[2]uint64]meta.Commit{}
+	var ids []cluster.PeerID
+	for n := range raftPeers {
+		m := &mount{sim: s, n: n}
+		m.daemon = &daemon{m: m}
+		m.daemon.Wipe()
+		ids = append(ids, meta.LocalMember(n).ID)
+		m.daemon.Replica = s.cluster.Add(ids[n], m.daemon)
+		s.mounts = append(s.mounts, m)
+		m.daemon.Start()
+	}
+	first := s.mounts[0]
+	d := first.daemon
+	s.await("the first session", nil, d.hasSession)
+	if _, err := d.Core.SetMembers(d.Clock(), ids, nil); err != nil {
+		s.fail("set members: %v", err)
+	}
+	apply := func(body []byte) []byte {
+		p := d.propose(body)
+		s.await("an op of the beginning", nil, func() bool { return p.done })
+		if _, err := state.DecodeResult(p.result); err != nil {
+			s.fail("begin: %v", err)
+		}
+		return p.result
+	}
+	token := state.Token{ID: state.TokenID{1}, Uses: raftPeers}
+	apply(state.Encode(state.Genesis{First: meta.LocalMember(0)}))
+	apply(state.Encode(state.TokenCreate{Token: token}))
+	for n := 1; n < raftPeers; n++ {
+		apply(state.Encode(state.Admit{Token: token.ID, Member: meta.LocalMember(n)}))
+	}
+	apply(meta.Encode(meta.Format{Mode: 0o755, Time: 1}))
+	res, _ := meta.ResultOf(apply(meta.Encode(meta.Create{Dir: meta.Root, Name: "f", Type: meta.File, Time: 1})))
+	s.ino, s.region.End = res.Inode.Ino, 2<<10
+	if s.o.Tiny {
+		s.region.End = 600
+	}
+	s.turn, s.model = first, newModel(s.size(), res.Inode.Mode)
+	for _, m := range s.mounts {
+		m.file.Ino = s.ino
+	}
+	if s.o.Shared {
+		s.cells = make([]cell, s.size()/cellBytes)
+		first.file.Write(s.moment(first), 0, make([]byte, s.size()))
+	}
+	s.commitAll()
+	for _, m := range s.mounts {
+		s.await("the first lease", nil, func() bool { return m.daemon.leaseUntil > 0 })
+	}
+}
+
+// stepJoined lets a moment pass. Then each running mount continues its program, one of its flushes, or its kernel.
+func (s *sim) stepJoined(program func(*mount)) {
+	s.cluster.Until(s.now + s.cluster.Between(0, 3*time.Millisecond))
+	s.now = s.cluster.Now
+	for _, m := range s.mounts {
+		d := m.daemon
+		if d.Core == nil || s.fault != "" {
+			continue
+		}
+		switch k := s.r.IntN(8); {
+		case k < 2 && program != nil:
+			if d.opening != nil && d.opening.done {
+				program(m)
+			}
+		case k < 4:
+			if m.notifyNext() {
+				d.acknowledge()
+			}
+		case len(m.flights) > 0:
+			m.carry(m.flights[s.r.IntN(len(m.flights))])
+		}
+		if d.Core != nil { // a program may have let time pass
+			d.Work()
+		}
+	}
+}
+
+// await runs steps until done returns true.
+func (s *sim) await(what string, program func(*mount), done func() bool) {
+	for end := s.now + patience; s.fault == "" && !done(); s.stepJoined(program) {
+		if s.now > end {
+			s.fail("%s takes more than %v without faults", what, patience)
+		}
+	}
+}
+
+// endSession lets one peer end the session of another, as a leader does with a silent peer.
+func (s *sim) endSession() {
+	by, of := s.mounts[s.r.IntN(raftPeers)].daemon, s.mounts[s.r.IntN(raftPeers)].daemon
+	if by != of && by.Core != nil && by.hasSession() && of.opening != nil && of.opening.done {
+		by.propose(state.Encode(state.EndSession{Session: of.Session}))
+	}
+}
+
+// commitAll returns when all mounts have a session, and all their changes are committed and released.
+func (s *sim) commitAll() {
+	flush := func(m *mount) {
+		if len(m.flights) == 0 {
+			m.flush(writeback.How{})
+		}
+	}
+	s.await("the last flush", flush, func() bool {
+		return !slices.ContainsFunc(s.mounts, func(m *mount) bool {
+			d := m.daemon
+			return d.Core == nil || !d.hasSession() || len(d.proposals) > 0 || !m.file.Idle()
+		})
+	})
+}
+
+// settleJoined completes all remaining work without faults, and compares the file on each mount with the model.
+func (s *sim) settleJoined() {
+	s.commitAll()
+	for i := range s.cells {
+		s.cells[i].promise(s.cells[i].own)
+	}
+	if !s.o.Shared && !s.o.Appends {
+		s.await("the first read of a daemon", nil, func() bool { return !s.killed || s.turn.resume() })
+		s.model.promise(s.model.number())
+	}
+	var sessions []uint64
+	for _, m := range s.mounts {
+		read := m.observe()
+		switch {
+		case s.o.Shared:
+			read = m.readShared()
+		case s.o.Appends:
+			read = func() bool { return m.answer(coherence.Ask(coherence.Bytes(s.ino))) }
+		}
+		if s.await("the last read", nil, read); s.o.Appends && s.fault == "" {
+			s.compareRecords(m)
+		}
+		sessions = append(sessions, m.session)
+	}
+	if n := s.disk.orphans(sessions...); n > 0 {
+		s.fail("%d extents are stored that no file needs", n)
+	}
+}
+
+// mayLoseUnclosed tells the model that this mount's daemon has ended.
+func (m *mount) mayLoseUnclosed() {
+	m.killed = m.killed || m == m.turn
+	for i := range m.cells {
+		if i%2 == m.n {
+			m.cells[i].own = 0
+		}
+	}
+	for i := range m.model.records[m.n] {
+		r := &m.model.records[m.n][i]
+		r.unsure = r.unsure || !r.closed
+	}
+}

@@ -1,0 +1,108 @@
+package sim
+
+import (
+	"errors"
+	"slices"
+
+	"dfs/fs/coherence"
+	"dfs/fs/meta"
+	"dfs/fs/writeback"
+)
+
+// With Options.Raft, and without Shared and Appends, the mounts take turns. One runs the program that writes, appends,
+// truncates and changes the mode. The others read all the time, and must find a state of the model.
+
+var errKilled = errors.New("the daemon has ended")
+
+// taker returns the program of m.
+func (s *sim) taker(m *mount) func() {
+	var now call
+	return func() {
+		if now != nil && !now() {
+			return
+		}
+		switch {
+		case m != s.turn:
+			now = m.observe()
+		case s.killed:
+			now = m.resume
+		case s.chance(40):
+			now = m.passOn()
+		default:
+			now = s.next(m)
+		}
+	}
+}
+
+// readAnswered reads the file in the state that coherence permits for its attributes, which every op changes. ok is
+// false if the read must wait.
+func (m *mount) readAnswered() (c content, ok bool) {
+	if m.daemon != nil && !m.answer(coherence.Ask(coherence.Attr(m.ino))) {
+		return c, false
+	}
+	return m.read()
+}
+
+// observe reads the file on a mount that does not write.
+func (m *mount) observe() call {
+	return func() bool {
+		got, ok := m.readAnswered()
+		if ok && !slices.Contains(m.model.states, got) {
+			m.fail("mount %d finds\n\t%v, want one of\n\t%v", m.n, got, m.model.states)
+		}
+		return ok
+	}
+}
+
+// resume finds out which state the last daemon has left. No op of that daemon is applied once the next session is open.
+func (m *mount) resume() bool {
+	if !m.daemon.hasSession() || m.released.Prefix < m.core.Applied() {
+		return false
+	}
+	if _, ok := m.readAnswered(); !ok {
+		return false
+	}
+	m.compare(m)
+	m.model.promise(m.model.number())
+	m.killed = false
+	return true
+}
+
+// passOn commits all changes, and gives the turn to another mount when they are released.
+func (m *mount) passOn() call {
+	return func() bool {
+		if len(m.flights) == 0 {
+			m.flush(writeback.How{})
+		}
+		if !m.file.Idle() {
+			return false
+		}
+		m.model.promise(m.model.number())
+		m.turn = m.mounts[m.r.IntN(len(m.mounts))]
+		m.note("mount %d has the file", m.turn.n)
+		return true
+	}
+}
+
+// setattr changes attributes through the log, and returns the previous ones when the change is released. Meanwhile
+// everything goes on but the programs.
+func (d *daemon) setattr(op meta.SetAttr) (was meta.Inode, err error) {
+	m, core := d.m, d.Core
+	v := m.newest()
+	was, err = v.Stat(m.ino)
+	v.Close()
+	if err != nil {
+		return was, err
+	}
+	p := d.propose(meta.Encode(op))
+	m.await("a change of attributes", nil, func() bool {
+		if d.Core != core {
+			err = errKilled
+			return true
+		}
+		var res meta.Result
+		res, err = meta.ResultOf(p.result)
+		return p.done && (err != nil || m.released.Has(res.Index))
+	})
+	return was, err
+}
