@@ -118,9 +118,19 @@ func (s *sim) members() {
 		peers[s.all[i].Epoch] = append(peers[s.all[i].Epoch], s.all[i].ID)
 	}
 	wish := []int{1, 3, 3, 5}[s.Rand.IntN(4)]
+	s.askLeaders(peers, wish)
 	if !s.Quiet {
 		s.After(s.Between(2*time.Second, 8*time.Second), s.members)
+		return
 	}
+	// The last request must be met. A leader that hands over forgets it, so it is repeated, as a daemon does.
+	for n := range time.Duration(5) {
+		s.After((n+1)*3*time.Second, func() { s.askLeaders(peers, wish) })
+	}
+}
+
+// askLeaders asks the leader of each epoch for its peers as members, with up to wish voters.
+func (s *sim) askLeaders(peers map[int][]cluster.PeerID, wish int) {
 	for _, r := range s.all {
 		if r.Core == nil {
 			continue
