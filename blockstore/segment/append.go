@@ -309,7 +309,7 @@ func (s *Store) accountLocked(e *entry, sign int64) {
 		return
 	}
 	if seg := s.segments[e.segment]; seg != nil {
-		seg.live += sign * e.liveBytes()
+		seg.live += sign * e.neededBytes()
 		s.liveBytes += sign * e.liveBytes()
 		if sign < 0 && float64(seg.live) < mostAlive*float64(seg.size) {
 			s.wakeLocked()

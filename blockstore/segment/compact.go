@@ -15,7 +15,7 @@ import (
 // A segment is compacted when a smaller share of it than this is alive.
 const (
 	fewAlive  = 0.5
-	mostAlive = 0.9 // when the store is nearly full
+	mostAlive = 0.9 // when the store is nearly full, or at rest
 )
 
 // lookEvery is the interval at which compaction checks without a signal, because other programs may have filled the
@@ -29,6 +29,7 @@ const paceBytes = 1 << 20
 // compactLoop compacts whenever a segment has become worth it.
 func (s *Store) compactLoop(ctx context.Context) {
 	pace := s.pacer()
+	tidied := int64(-1) // live bytes at the last call of tidy
 	for {
 		for {
 			did, err := s.compact(ctx, pace)
@@ -39,11 +40,18 @@ func (s *Store) compactLoop(ctx context.Context) {
 				break
 			}
 		}
+		live := s.Usage().Live
 		select {
 		case <-ctx.Done():
 			return
 		case <-s.kick:
 		case <-s.o.After(lookEvery):
+			if s.Usage().Live == live && live != tidied {
+				tidied = live
+				if err := s.tidy(); err != nil {
+					s.o.Log.Error("segment: compaction", "err", err)
+				}
+			}
 		}
 		select { // wait for further signals
 		case <-ctx.Done():
@@ -51,6 +59,26 @@ func (s *Store) compactLoop(ctx context.Context) {
 		case <-s.o.After(s.o.SyncEvery):
 		}
 	}
+}
+
+// tidy marks segments for compaction if a store at rest has more than a tenth of dead bytes. That happens when data
+// has become stripes: its old replicas lie between the shards. A busy store would only copy blocks that die soon.
+func (s *Store) tidy() error {
+	s.mu.Lock()
+	var needed int64
+	for _, seg := range s.segments {
+		needed += seg.live
+	}
+	worth := float64(needed) < mostAlive*float64(s.diskBytes) && s.diskBytes-needed >= s.o.SegmentBytes/256
+	for _, seg := range s.segments {
+		seg.untidy = worth && float64(seg.live) < mostAlive*float64(seg.size)
+	}
+	active := s.active != nil && s.active.untidy
+	s.mu.Unlock()
+	if active {
+		return s.endActive()
+	}
+	return nil
 }
 
 // pacer returns a function to call after each n copied bytes. Now and then it waits as long as the copied bytes may
@@ -188,8 +216,9 @@ func (s *Store) chooseVictim() *segment {
 }
 
 // emptiestLocked returns the segment with the smallest live share, or nil. The share must be below the given one,
-// unless the segment must be purged, and the live bytes at most most.
+// unless the segment is untidy or must be purged, and the live bytes at most most.
 func (s *Store) emptiestLocked(share float64, most int64) (best *segment) {
+	var least float64
 	for _, seg := range s.segments {
 		if seg == s.active || seg.stuck && (seg.live > 0 || seg.spent) || seg.live > most {
 			continue
@@ -198,8 +227,8 @@ func (s *Store) emptiestLocked(share float64, most int64) (best *segment) {
 		if seg.purge {
 			mine -= 2 // before all others
 		}
-		if mine < share {
-			best, share = seg, mine
+		if (mine < share || seg.untidy) && (best == nil || mine < least) {
+			best, least = seg, mine
 		}
 	}
 	return best

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"dfs/blockstore"
@@ -334,6 +335,47 @@ func TestRun(t *testing.T) {
 	}
 	cancel()
 	ok(t, <-done)
+}
+
+// A quarter of the bytes is dead, as after a conversion to stripes. Only a store at rest frees them.
+func TestStoreAtRestIsCompacted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := open(t, "", Options{Disk: disk.NewMemory(), KV: mem.New(), SegmentBytes: 1 << 20})
+		run, cancel := context.WithCancel(ctx)
+		done := make(chan error)
+		go func() { done <- s.Run(run) }()
+		for i := range uint64(100) {
+			b := storetest.Extent(i+1, 64)
+			ok(t, s.Put(ctx, b))
+			if i%4 == 0 {
+				ok(t, s.Delete(ctx, blockstore.Span{Extent: b.ID, Count: 64}))
+			}
+			time.Sleep(lookEvery / 2)
+		}
+		if u := s.Usage(); u.Disk < u.Live*13/10 {
+			t.Errorf("a busy store was compacted: %+v", u)
+		}
+		time.Sleep(3 * lookEvery)
+		if u := s.Usage(); u.Live != 75*64*blockstore.Size || u.Disk > u.Live*103/100 {
+			t.Errorf("at rest: %+v", u)
+		}
+		cancel()
+		ok(t, <-done)
+	})
+}
+
+// Their headers take more than a tenth of such extents. Compaction cannot free that, and would never end.
+func TestSingleBlocksAreNotCompactedInAFullStore(t *testing.T) {
+	free := int64(1 << 30)
+	s := open(t, "", Options{Disk: disk.NewMemory(), KV: mem.New(), SegmentBytes: 16 << 10, Reserve: 1,
+		Free: func() (int64, error) { return free, nil }})
+	for i := range uint64(600) {
+		ok(t, s.Put(ctx, storetest.Extent(i+1, 1)))
+	}
+	free = 32 << 10
+	if did, err := s.Compact(ctx); did || err != nil {
+		t.Errorf("compacted %v, %v: %+v", did, err, s.Usage())
+	}
 }
 
 // Concurrent syncs share disk syncs.

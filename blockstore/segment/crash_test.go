@@ -374,7 +374,7 @@ func withFaults(t *testing.T, what string, d *faults, index *mem.Store, faulty k
 		}
 	}
 	o := newOracle()
-	for n := range 70 {
+	for n := range 90 {
 		err := o.step(rng, s, n)
 		if err == nil {
 			continue

@@ -48,6 +48,19 @@ func (e *entry) liveBytes() int64 {
 	return int64(held-e.dead.Len()) * blockstore.Size
 }
 
+// neededBytes returns the length of a record with only the live blocks of e. Small extents need much more than their
+// blocks, and compaction cannot free that.
+func (e *entry) neededBytes() int64 {
+	h := e.header()
+	switch {
+	case e.liveBytes() == 0:
+		return 0
+	case len(e.dead) > 0:
+		h.held = e.readable().Len()
+	}
+	return h.size()
+}
+
 // header returns the part of the record's header that determines its lengths. The key is only zero or not.
 func (e *entry) header() header {
 	h := header{held: e.blocks}

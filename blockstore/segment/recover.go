@@ -391,7 +391,7 @@ func (s *Store) count() error {
 			lost[id] = nil
 			return true
 		}
-		seg.live += e.liveBytes()
+		seg.live += e.neededBytes()
 		s.liveBytes += e.liveBytes()
 		return true
 	})

@@ -32,8 +32,9 @@
 // # Space
 //
 // A segment is compacted when less than half of it is alive. The limit is nine tenths once the store is more than
-// three times as large as the space that it, or the disk, still has. Compaction appends the live blocks to the
-// stream, syncs that, and only then removes the file.
+// three times as large as the space that it, or the disk, still has. It is nine tenths, too, when the store
+// has not changed for a minute and less than nine tenths of all of it is alive. Compaction appends the live blocks to
+// the stream, syncs that, and only then removes the file.
 //
 // It moves the records of one segment at a time and finishes an interrupted one first. Such a segment may still hold
 // records of extents that were moved out of it and deleted since. A rebuilt index would bring these back if the
@@ -208,11 +209,12 @@ type segment struct {
 	number uint64
 	file   disk.File
 	size   int64         // end of the last record
-	live   int64         // bytes of its live blocks, according to the index
+	live   int64         // bytes that its live blocks need, according to the index
 	refs   int           // users of file, including the store
 	ahead  disk.Ahead    // guarded by appendMu
 	stuck  bool          // compaction could not read all of it: skip it until it has no live blocks
 	purge  bool          // compaction must remove it, because it has plain bytes of deleted extents
+	untidy bool          // compact it although more than half of it is alive: see tidy
 	spent  bool          // it had no live blocks when it got stuck: skip it until the store is reopened
 	idle   chan struct{} // closed by the last release while the segment is being retired; otherwise nil
 }

@@ -35,7 +35,7 @@ figure() { # NAME A B FLOOR RULE: A divided by B is at least the floor, or at mo
 }
 on_disks() { sync; du -c -B1 "$tmp"/run/*/data/blocks/*.seg | tail -1 | cut -f1; }
 stored() { ctl status --json --data "$tmp/run/1/data" | jq '[.peers[].stored_bytes] | add'; }
-settled() { # COMMAND: its number, once that has not changed for 15 seconds; peers delete and compact in the background
+settled() { # COMMAND: its number, once that has not changed for 15 seconds; peers delete in the background
   local last= now same=0
   for _ in $(seq 60); do
     now=$("$@")
@@ -57,6 +57,7 @@ cp -r "$(go env GOROOT)/src" "$w/stripes/tree"
 ctl layout convert --wait "$w/stripes" >/dev/null
 logical=$(find "$w/stripes/tree" -type f -printf '%s\n' | awk '{s+=$1} END {print s}')
 figure "bytes stored for each byte of small files, 4+2" "$(settled stored)" "$logical" 1.6 most
+sleep 130 # block stores compact most when they have rested for a minute
 figure "the same in the files of the block stores" "$(settled on_disks)" "$logical" 1.6 most
 
 for kind in replicas stripes; do "$tmp/fsprobe" seqwrite "$w/$kind/large" 256 >/dev/null; done
