@@ -58,6 +58,8 @@ type Core struct {
 	confAt  uint64 // the newest applied entry that changed conf, or the index at which conf was loaded
 	names   map[uint64]cluster.PeerID
 
+	handedConf uint64 // the newest change of conf that was handed out for applying
+
 	leader  cluster.PeerID // zero: no known leader
 	term    uint64
 	leading bool
@@ -355,6 +357,11 @@ func (c *Core) step(from cluster.PeerID, m *pb.Message) error {
 		}
 		c.learn(conf.peers...)
 		if c.installing() { // the installation takes longer than the leader expected; its result will do as well
+			return nil
+		}
+		// The library would take the snapshot's members at once, and then apply the older change to them. The leader
+		// offers the snapshot again.
+		if c.handedConf > c.applied {
 			return nil
 		}
 		c.snapFrom, c.snapSize = from, snapshotSize(m)

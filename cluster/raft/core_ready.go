@@ -112,6 +112,9 @@ func (c *Core) apply(m *pb.Message) {
 		}
 		a.Entries = append(a.Entries, out)
 		c.handed = out.Index
+		if out.change != nil {
+			c.handedConf = out.Index
+		}
 	}
 	if c.prepared != nil && c.prepared.Index <= c.handed {
 		c.prepared = nil

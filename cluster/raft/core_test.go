@@ -1,0 +1,64 @@
+package raft
+
+import (
+	"slices"
+	"testing"
+
+	"dfs/blockstore/disk"
+	"dfs/cluster"
+	"dfs/cluster/raft/wal"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+)
+
+// A snapshot may arrive while the machine applies an older change of the members. That change must not alter the
+// members of the snapshot.
+func TestSnapshotOvertakesAChangeOfMembers(t *testing.T) {
+	self, first, leader := cluster.PeerID{1}, cluster.PeerID{2}, cluster.PeerID{3}
+	log, err := wal.Open(disk.NewMemory(), "test", wal.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer log.Close()
+	c, err := NewCore(CoreOptions{Self: self, Session: 1}, log, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var applies []*Apply
+	receive := func(m *pb.Message) {
+		m.From, m.To, m.Term = new(leader.Raft()), new(self.Raft()), new(uint64(2))
+		if err := c.step(leader, m); err != nil {
+			t.Fatal(err)
+		}
+		for range 2 { // entries are applied after they are written
+			e := c.Next()
+			applies = append(applies, e.Apply...)
+			for _, w := range e.Write {
+				if err := log.Save(w.Batch); err != nil {
+					t.Fatal(err)
+				}
+				c.Persisted(0, w)
+			}
+		}
+	}
+	addsFirst, _ := Bootstrap(first)
+	receive(&pb.Message{Type: pb.MsgApp.Enum(), Commit: new(uint64(1)), Entries: []*pb.Entry{
+		{Index: new(uint64(1)), Term: new(uint64(1)), Type: pb.EntryConfChangeV2.Enum(), Data: addsFirst},
+	}})
+	if len(applies) != 1 {
+		t.Fatalf("%d batches to apply", len(applies))
+	}
+	snapshot := func() *pb.Message {
+		state := &pb.ConfState{Voters: []uint64{leader.Raft()}, Learners: []uint64{self.Raft()}}
+		return &pb.Message{Type: pb.MsgSnap.Enum(), Snapshot: &pb.Snapshot{
+			Data:     config{state, []cluster.PeerID{self, leader}}.append(nil),
+			Metadata: &pb.SnapshotMetadata{Index: new(uint64(10)), Term: new(uint64(2)), ConfState: state},
+		}}
+	}
+	receive(snapshot())
+	c.Applied(0, applies[0])
+	receive(snapshot()) // the leader repeats it
+	if got := c.node.Status().Config.Voters[0].Slice(); !slices.Equal(got, []uint64{leader.Raft()}) {
+		t.Errorf("the voters are %x, want only %x", got, leader.Raft())
+	}
+}
