@@ -12,8 +12,8 @@ import (
 
 // Files of up to 256 bytes live in their inodes, so that storing them takes no request to a peer.
 
-// inlines reports whether a file of this size and layout lives in its inode. With the unit of one block, every block
-// has an extent of its own, to be looked at.
+// inlines reports whether a file of this size and layout lives in its inode. A layout with the unit of one block is an
+// exception, because its users want to see each block on a peer.
 func (f *FS) inlines(size int64, w placement.Layout) bool {
 	return size <= extent.InlineMax && w.UnitBlocks != 1 && f.o.Inline != nil && f.o.Inline()
 }
