@@ -1,9 +1,9 @@
 // Package pool distributes extents over the stores of many peers. It cuts written bytes into extents, lets placement
 // choose their peers, writes all replicas in parallel, and reads from the best replica that answers.
 //
-// A write makes one pass over the data for its sums, and sends one request to each peer, however many extents go
-// there; it copies data only to encrypt it. A read sends one request and stores the answer directly in the caller's
-// buffer. Only if the answer is late, it sends a second request with a buffer of its own.
+// A write makes one pass over the data to compute checksums, and sends one request to each peer, however many extents
+// go there. It copies data only to encrypt it. A read sends one request and stores the answer directly in the caller's
+// buffer. If the answer is late, the read sends a second request, which has a buffer of its own.
 //
 // Locks: Pool.mu and syncer.mu are never held together, and neither is held during a call of a store.
 package pool
@@ -46,8 +46,8 @@ type Options struct {
 	// wait for it. nil: no peer is silent.
 	Silent func(cluster.PeerID) bool
 
-	// Relayed reports whether a peer is reached by way of a third one. Others are preferred, to write and to read. nil:
-	// none is.
+	// Relayed reports whether a peer is reached by way of a third one. Writes and reads prefer peers that are reached
+	// directly. nil: no peer is relayed.
 	Relayed func(cluster.PeerID) bool
 
 	// Answers reports whether a peer answers this one now. It is called for peers that View regards as dead, because
@@ -63,8 +63,8 @@ type Options struct {
 
 	Keys Keys // nil: extents are not encrypted
 
-	// PutTimeout is the limit for one put, plus the time for its peer's queue at 16 MiB/s. Where no other peer is left
-	// for the bytes, it follows their progress instead. Default 1 s.
+	// PutTimeout is the limit for one put, plus the time for its peer's queue at 16 MiB/s. If no other peer is left for
+	// the bytes, the limit depends on the progress of the transfer instead. Default 1 s.
 	PutTimeout  time.Duration
 	GetTimeout  time.Duration // for one get; default 1 s, about one lease
 	SyncTimeout time.Duration // for one sync; default 10 s
@@ -179,7 +179,7 @@ func (p *Pool) Policy(w placement.Layout, have []cluster.PeerID) placement.Polic
 	return placement.New(placement.Options{Name: w.PolicyName(), Zones: int(w.Zones), Have: have}, rng)
 }
 
-// target returns the number of replicas that w requests in v, counting only members that count.
+// target returns the number of replicas that w requests in v, given the members whose replicas count.
 func target(w placement.Layout, v *cluster.View) int {
 	members := 0
 	for i := range v.Peers {
@@ -190,8 +190,8 @@ func target(w placement.Layout, v *cluster.View) int {
 	return placement.Target(w, members)
 }
 
-// within reserves n of the bytes that may be in use at once, or all of them if n is larger. It returns a function
-// that releases them.
+// within reserves n bytes of the budget Options.Bytes, or the whole budget if n is larger. It returns a function that
+// releases the reservation.
 func (p *Pool) within(ctx context.Context, n int) (release func(), err error) {
 	weight := min(int64(n), p.o.Bytes)
 	if err := p.bytes.Acquire(ctx, weight); err != nil {

@@ -15,14 +15,15 @@ import (
 	"dfs/cluster/placement"
 )
 
-// putRate is in bytes a second. A put is late if its peer takes the bytes queued before it more slowly than that.
+// putRate is in bytes a second. A put is late if its peer accepts the queued bytes at less than this rate.
 const putRate = 16 << 20
 
-// thinRate is the same where no other peer is left for the bytes. It is the rate of the thinnest link that can be used.
+// thinRate replaces putRate if no other peer is left for the bytes. It is the rate of the slowest usable link.
 const thinRate = 64 << 10
 
-// draft is an extent being written. Invariant: a peer is in at most one of have and failed. It is in tried if it ever
-// was in either, unless it answered fault.Exist: then it has another extent under this ID, which must not be deleted.
+// draft is an extent being written. Invariant: a peer is in at most one of have and failed. A peer that ever was in
+// have or failed is also in tried, unless it answered fault.Exist. Such a peer has another extent under this ID, which
+// must not be deleted.
 type draft struct {
 	extent blockstore.Extent
 	have   []cluster.PeerID // peers that have acknowledged it
@@ -32,20 +33,20 @@ type draft struct {
 }
 
 // Write stores data, whose length must be a positive multiple of blockstore.Size, as extents of at most w's unit. It
-// returns them in order; together they cover data. Each extent is on at least one peer and survives a crash of that
-// peer's process. After a Sync it also survives a crash of the machine. Write replaces peers that fail or are late,
-// in at most Options.Tries rounds. An extent that then has fewer replicas than requested is Degraded. A replica of
-// unknown outcome is not listed.
+// returns the extents in order; together they cover data. Each extent is on at least one peer and survives a crash of
+// that peer's process. After a Sync the extent also survives a crash of the machine. Write replaces peers that fail or
+// are late, in at most Options.Tries rounds. An extent that then has fewer replicas than requested is Degraded. A
+// replica of unknown outcome is not listed.
 //
-// After an error no extent was written, except those that Run will delete. The error is fault.NoSpace when no peer
-// may take an extent, and fault.Unreachable when the chosen peers did not answer. Data for a stripe is written as
-// replicas first. The caller owns data and must not change it before Write has returned.
+// After an error no extent counts as written, and Run deletes the replicas that were stored. The error is fault.NoSpace
+// when no peer may take an extent, and fault.Unreachable when the chosen peers did not answer. Data for a stripe is
+// written as replicas first. The caller owns data and must not change it before Write has returned.
 func (p *Pool) Write(ctx context.Context, data []byte, note blockstore.Note, w placement.Layout) ([]Piece, error) {
 	return only(p.write(ctx, [][]byte{data}, []blockstore.Note{note}, w, manner{}))
 }
 
-// WriteAll is Write of several data, each as extents of its own with its own note. Each peer gets one request for all
-// of them. After an error none of them was written.
+// WriteAll is like Write, for several buffers. Each buffer gets its own extents and its own note. Each peer gets one
+// request for all buffers. After an error no buffer was written.
 func (p *Pool) WriteAll(
 	ctx context.Context, data [][]byte, notes []blockstore.Note, w placement.Layout,
 ) ([][]Piece, error) {
@@ -68,7 +69,7 @@ func (p *Pool) WriteSparing(
 // manner distinguishes Write, WriteHard and WriteSparing.
 type manner struct{ hard, sparing bool }
 
-// only returns the pieces of the only data.
+// only returns the pieces of a write that had a single buffer.
 func only(pieces [][]Piece, err error) ([]Piece, error) {
 	if err != nil {
 		return nil, err
@@ -124,8 +125,8 @@ func (p *Pool) write(
 	return pieces, nil
 }
 
-// cut divides data into extents of at most unit blocks, and appends them to drafts. It encrypts them if the cluster
-// does so. Otherwise they share the memory of data.
+// cut divides data into extents of at most unit blocks, and appends them to drafts. It encrypts the extents if the
+// cluster uses encryption. Otherwise the extents share the memory of data.
 func (p *Pool) cut(
 	drafts []*draft, data []byte, note blockstore.Note, unit uint32, sealer *sealer,
 ) ([]*draft, error) {
@@ -155,7 +156,7 @@ func (p *Pool) newID() (blockstore.ID, error) {
 	return id, nil
 }
 
-// place puts every draft on as many peers as w requests if possible. It fails if a draft is on none.
+// place puts every draft on as many peers as w requests if possible. It fails if a draft is on no peer.
 func (p *Pool) place(ctx context.Context, drafts []*draft, w placement.Layout, m manner) (want int, err error) {
 	var causes []error
 	for try := range p.o.Tries {
@@ -194,8 +195,8 @@ func (p *Pool) place(ctx context.Context, drafts []*draft, w placement.Layout, m
 	return want, fault.Because("pool write", kind, errors.Join(causes...))
 }
 
-// pick chooses this round's peers for every draft that lacks replicas. Bytes for one draft count as in flight when it
-// chooses for the next. The error is the reason why some drafts got no peer.
+// pick chooses this round's peers for every draft that lacks replicas. The bytes of each draft count as in flight when
+// pick chooses peers for the next draft. The error is the reason why some drafts got no peer.
 func (p *Pool) pick(v cluster.View, drafts []*draft, w placement.Layout) (want int, missing bool, err error) {
 	want = target(w, &v)
 	first := p.Policy(w, nil)
@@ -232,9 +233,9 @@ func (p *Pool) pick(v cluster.View, drafts []*draft, w placement.Layout) (want i
 	return want, missing, err
 }
 
-// putAll sends every draft to the peers chosen for it, one request for each peer. It records which peers have it, and
-// returns the failures once every request was answered or given up. It soon gives up a peer that falls silent if v
-// has other peers for the drafts.
+// putAll sends every draft to the peers chosen for it, one request for each peer. It records which peers have each
+// draft, and returns the failures once every request was answered or given up. If a peer falls silent and v has other
+// peers for its drafts, putAll soon stops waiting for that peer.
 func (p *Pool) putAll(ctx context.Context, v cluster.View, drafts []*draft, hard bool) (failed []error) {
 	byPeer := map[cluster.PeerID][]*draft{}
 	for _, d := range drafts {
@@ -283,8 +284,8 @@ func (p *Pool) putAll(ctx context.Context, v cluster.View, drafts []*draft, hard
 	return failed
 }
 
-// needed reports whether the drafts cannot do without peer: one of them is on no peer yet, and no other peer that
-// answers is left for it.
+// needed reports whether the drafts cannot do without peer: some draft is not stored anywhere yet, and no other
+// answering peer is left to take it.
 func needed(v cluster.View, peer cluster.PeerID, ds []*draft) bool {
 	return slices.ContainsFunc(ds, func(d *draft) bool {
 		return len(d.have) == 0 && !slices.ContainsFunc(v.Peers, func(q cluster.Peer) bool {
@@ -349,7 +350,7 @@ func transferTime(rate float64, bytes int64) time.Duration {
 }
 
 // outcome returns err with a definite kind, however the store reports it: Canceled when the caller's context has
-// ended, Timeout when only the pool's has.
+// ended, Timeout when only the pool's context has ended.
 func outcome(caller, ours context.Context, err error) error {
 	switch {
 	case err == nil:

@@ -1,43 +1,44 @@
 // Package lease decides when a mount may answer from its own replica.
 //
-// Every mount reads metadata from its own replica and lets its kernel cache the results. Two rules keep that
-// coherent. Both are pure: the caller passes in the time. A mount acknowledges a change when its kernel has dropped
-// everything it had cached of the changed objects. The leader then releases the change: mounts may show it.
+// Every mount reads metadata from its own replica and lets its kernel cache the results. A mount acknowledges a change
+// when its kernel has dropped everything it had cached of the changed objects. The leader then releases the change:
+// mounts may show it. Two types keep the mounts coherent. Both are pure: the caller passes in the time.
 //
 //   - A Holder (one for each peer) answers only while its lease lasts, and knows which log indexes the leader has
 //     released.
 //   - A Table (the leader's, one for each term) releases an index only when every holder has acknowledged it, or
 //     has certainly lost its lease.
 //
-// A Holder sends Reports. They say which changes the kernel has acknowledged and, every Renew, ask for a renewal. The
-// leader answers a renewal with a Grant once a quorum, asked after the renewal arrived, has confirmed that it still
-// leads. The holder counts its lease from the moment it sent the renewal. The leader counts from the moment the
-// renewal arrived and adds Slack, so it never treats a running lease as over.
+// A Holder sends Reports. A Report says which changes the kernel has acknowledged. Once in each Renew interval, a
+// Report also asks for a renewal. When a renewal has arrived, the leader asks a quorum to confirm that it still leads,
+// and then answers with a Grant. The holder counts its lease from the moment it sent the renewal. The leader counts
+// from the moment the renewal arrived and adds Slack, so it never treats a running lease as over.
 //
-// A leader that may have been replaced cannot rely on a lease that ran out: if it was stopped for a while, it finds
-// all leases over, while the mounts hold new ones from its successor. So when a lease has ended, the leader first asks
-// a quorum whether it still leads. Only then does it release changes that the former holder has not acknowledged.
+// An expired lease proves nothing to a leader that may have been replaced. If the leader was stopped for a while, it
+// finds all leases expired, although the mounts hold new leases from its successor. So when a lease has ended, the
+// leader first asks a quorum whether it still leads. It needs this confirmation before it releases changes that the
+// former holder has not acknowledged.
 //
-// Each message carries the whole state, so a lost one costs only time.
+// Each message carries the whole state, so a lost message costs only time.
 //
-// Prepared saves a round trip. It announces that a kernel has acknowledged a change that is not committed yet. Until
-// the sender knows that the change is released, or will never be committed, it must not answer requests that the change
-// affects.
+// The message Prepared saves a round trip. It announces that a kernel has acknowledged a change that is not committed
+// yet. Until the sender knows that the change is released, or will never be committed, it must not answer requests that
+// the change affects.
 //
 // # Length of a lease
 //
 // A silent mount (its machine is frozen, or cut off) delays changes until its lease is over. That takes 0.83 s: Length
 // and Slack from its last renewal, one tick of the leader's clock (50 ms), and two trips over the network.
 // docs/performance.md promises less than a second. A mount may miss six renewals in a row before it loses its lease by
-// mistake, which costs it its caches.
+// mistake, and with the lease its caches.
 //
 // Without a guard, the kernel may cache an answer only until the lease ends. That is 0.6 s on average, and costs 2 % of
 // one core for 1,000 names in use. A renewal costs two small messages to the leader. All mounts renew at about the same
 // moment, so that their renewals share one round of heartbeats.
 //
-// A new leader comes after 1 to 2 s of silence (consensus core) and waits for one lease. So changes stop for up to 3 s,
-// and for 5 s if two candidates collide. Rejected: leases that are longer than an election. The other mounts would keep
-// their caches, but changes would still wait.
+// A new leader comes after 1 to 2 s of silence (consensus core) and waits for the length of one lease. So changes stop
+// for up to 3 s, and for 5 s if two candidates collide. Rejected: leases that are longer than an election. The other
+// mounts would keep their caches, but changes would still wait.
 //
 // Times are CLOCK_BOOTTIME readings, because a machine that was suspended must notice that its lease is over.
 package lease
@@ -97,7 +98,8 @@ func NewSeen(prefix uint64, except []uint64) Seen {
 	return Seen{Prefix: prefix, Except: except}
 }
 
-// append encodes the set with at most exceptMax indexes beyond the prefix. A later message carries the others.
+// append encodes the set with at most exceptMax indexes beyond the prefix. A later message carries the remaining
+// indexes.
 func (s Seen) append(b []byte) []byte {
 	except := s.Except[:min(len(s.Except), exceptMax)]
 	b = wire.AppendUint(b, s.Prefix)
@@ -131,7 +133,7 @@ func readSeen(r *wire.Reader) Seen {
 type Report struct {
 	Lease   uint64 // number of the holder's lease; a new one starts each time the lease is lost. 0: no mount
 	Seq     uint64 // number of a renewal; 0: no renewal
-	Holding bool   // by its own clock the holder has a lease, or caches from one that was cut short
+	Holding bool   // by its own clock the holder has a lease, or still has caches from a lease that was cut short
 	Seen    Seen   // changes that its kernel has acknowledged
 	Note    []byte // for other tasks of the leader; opaque here; empty: no change
 }
@@ -139,7 +141,7 @@ type Report struct {
 // Grant answers a renewal.
 type Grant struct {
 	Lease, Seq uint64
-	Refused    bool // this lease is over: drop every cache and begin another
+	Refused    bool // this lease is over: drop every cache and begin a new lease
 	Released   Seen
 }
 

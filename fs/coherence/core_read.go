@@ -8,7 +8,7 @@ import (
 	"dfs/fs/meta"
 )
 
-// Question is the question of one request, which repeats it until there is an answer.
+// Question is what one request asks about an object. The request passes it to Answer until there is an answer.
 type Question struct {
 	about Object
 	asked bool   // Answer was called, and since is fixed
@@ -21,10 +21,11 @@ func Ask(obj Object) *Question {
 	return &Question{about: obj.changed(), asked: obj.kind == rest, since: obj.seen, seen: obj.seen}
 }
 
-// fixSince sets the changes that the question waits for, when it is first asked: those that exist now. Nobody was told
-// of later changes before the question, so the state before them is a valid answer. Otherwise a request for an object
-// that changes all the time would never end. Questions about bytes wait for all changes, or the kernel would cache old
-// pages. Questions about names do so, too, because names change seldom.
+// fixSince decides which changes a question waits for: the changes that exist when it is first asked. No program was
+// told of a later change before the question was asked, so the state before such a change is a valid answer. Without
+// this limit, a request for an object that changes all the time would never end. Questions about bytes wait for all
+// changes, or the kernel would cache old pages. Questions about names also wait for all changes, because names seldom
+// change.
 func (m *Core) fixSince(q *Question) {
 	if q.asked {
 		return
@@ -42,8 +43,8 @@ func (m *Core) fixSince(q *Question) {
 func (m *Core) Read(obj Object) Decision { return m.Answer(Ask(obj)) }
 
 // Answer decides how to answer a question. Call it only under a lease: without one, other mounts may have been told of
-// changes that are not applied here yet. If the answer is old bytes whose pages the kernel was already told to drop,
-// the notify is sent again.
+// changes that are not applied here yet. The answer may be old bytes whose pages the kernel was already told to drop.
+// Then the notify is sent again.
 func (m *Core) Answer(q *Question) Decision {
 	m.fixSince(q)
 	obj := q.about
@@ -76,7 +77,8 @@ func (m *Core) Answer(q *Question) Decision {
 	return d
 }
 
-// dropAgain makes the kernel drop the pages of ino once more, after this moment. o waits for that.
+// dropAgain makes the kernel drop the pages of ino once more, with a notify that starts after this call. o waits for
+// that notify.
 func (m *Core) dropAgain(o *op, ino meta.Ino) {
 	for _, n := range m.waiting {
 		if n.op == o && n.Kind == InvalBytes && n.Ino == ino {
@@ -113,8 +115,8 @@ func (m *Core) dirOf(ino meta.Ino) *dir {
 	return d
 }
 
-// prune removes a directory that has no locks, notifies or validities. On old kernels validities have to pass first;
-// Sweep bounds their number.
+// prune removes a directory that has no locks, notifies or validities. On old kernels a directory stays until its
+// validities have passed; Sweep bounds the number of such directories.
 func (m *Core) prune(ino meta.Ino) {
 	if d := m.dirs[ino]; d != nil && d.held == 0 && d.pending == 0 && d.until == 0 {
 		delete(m.dirs, ino)

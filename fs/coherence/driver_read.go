@@ -10,10 +10,10 @@ import (
 
 // Read runs fn on a view that may be used to answer about obj now. It waits for a lease, and for the release of
 // changes. It may run fn more than once; only the last run counts. valid is how long the kernel may cache the answer; 0
-// forbids it.
+// forbids caching.
 //
-// When the mount is cut off, Read returns fault.CutOff. With WhenCutOff Read, it uses the newest state of this peer
-// instead, and valid is 0. Read returns fault.Timeout when ctx ends, else the error of fn.
+// When the mount is cut off, Read returns fault.CutOff. If the option WhenCutOff is Read, it uses the newest state of
+// this peer instead, and valid is 0. Read returns fault.Timeout when ctx ends. Otherwise it returns the error of fn.
 func (d *Driver) Read(ctx context.Context, obj Object, fn func(meta.View) error) (valid time.Duration, err error) {
 	q := Ask(obj)
 	for {
@@ -32,11 +32,11 @@ func (d *Driver) Read(ctx context.Context, obj Object, fn func(meta.View) error)
 	}
 }
 
-// Own runs fn to answer about obj, which is delegated to this mount. No other mount can change it, so Own waits only
+// Own runs fn to answer about obj, which is delegated to this mount. No other mount can change obj, so Own waits only
 // for the lease. valid is how long the kernel may cache the answer. Errors are those of Read.
 func (d *Driver) Own(ctx context.Context, obj Object, fn func() error) (valid time.Duration, err error) {
 	d.mu.Lock()
-	held := d.held // perhaps no longer: that is checked after fn, and costs a system call
+	held := d.held // the lease may have ended; that check costs a system call, so it comes after fn
 	d.mu.Unlock()
 	for stale := false; ; held = false {
 		if !held {
@@ -74,7 +74,7 @@ func (d *Driver) Doubt(ino meta.Ino) {
 	}
 }
 
-// Ready waits for a lease, which every change needs. Errors are those of Read. It also returns fault.CutOff where reads
+// Ready waits for a lease, which every change needs. Errors are those of Read. Ready returns fault.CutOff even if reads
 // are still answered without a lease.
 func (d *Driver) Ready(ctx context.Context) error {
 	stale, err := d.lease(ctx)
@@ -84,7 +84,7 @@ func (d *Driver) Ready(ctx context.Context) error {
 	return err
 }
 
-// lease waits for a lease. stale means that there is none, and that reads are answered without one.
+// lease waits for a lease. stale means that the mount has no lease, but answers reads anyway.
 func (d *Driver) lease(ctx context.Context) (stale bool, err error) {
 	for {
 		d.mu.Lock()
@@ -116,7 +116,7 @@ func (d *Driver) cutOff() error {
 	return fault.New("read metadata", fault.CutOff, "no lease for %v: this peer cannot reach a quorum", d.o.CutOffAfter)
 }
 
-// view opens the view for an answer to q. stale means that it is the state from before the lease was lost.
+// view opens the view for an answer to q. stale means that the view shows the state from before the lease was lost.
 func (d *Driver) view(ctx context.Context, q *Question) (v meta.View, cache, stale bool, err error) {
 	for {
 		d.mu.Lock()
@@ -124,7 +124,7 @@ func (d *Driver) view(ctx context.Context, q *Question) (v meta.View, cache, sta
 		leased := d.held && now < d.until
 		if leased && !d.stalePages(q.about) {
 			if dec := d.core.Answer(q); !dec.Wait {
-				v, err = d.o.Views(dec.At) // under mu, so that Floor cannot pass it
+				v, err = d.o.Views(dec.At) // under mu, so that Floor cannot pass dec.At
 				d.mu.Unlock()
 				return v, dec.Cache, false, err
 			}
@@ -175,7 +175,7 @@ func await(ctx context.Context, changed <-chan struct{}, left time.Duration) err
 }
 
 // validity returns how long the kernel may cache an answer about obj that was just read. It returns false if the lease
-// has ended since, so that the answer must not be given at all.
+// has ended since the read. Then the answer must not be given at all.
 func (d *Driver) validity(obj Object, cache bool) (time.Duration, bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -6,17 +6,17 @@ import (
 	"dfs/fs/meta"
 )
 
-// The guard. A kernel answers from its cache even if the daemon is frozen or dead. So validities would have to end with
-// the lease. But leases are short, because other mounts must wait for the lease of a silent one.
+// The guard. A kernel answers from its cache even if the daemon is frozen or dead. So without a guard, validities must
+// end with the lease. But leases are short, because other mounts must wait until the lease of a silent mount has ended.
 //
 // With a guard, names and attributes may be valid for longer than a lease. The guard is another process that has the
 // mount's device open. If a lease is not renewed, the guard makes the kernel forget every name just before the lease
 // ends. Programs then need the daemon for every path, and the daemon gives no answer without a lease.
 //
-// The root has no name, so its attributes may not outlast the lease. A program can also ask for other attributes
-// without a name: those of open files, of working directories, and of directories that are mounted elsewhere. The
-// daemon makes the kernel forget these at the same moment. If the daemon itself is frozen, they stay. Users are told of
-// this exception.
+// The root has no name, so its attributes may not outlast the lease. Programs also reach other inodes without a name:
+// open files, working directories, and directories that are mounted elsewhere. The daemon makes the kernel forget the
+// attributes of these inodes when the guard would act. If the daemon itself is frozen, these attributes stay in the
+// cache. Users are told of this exception.
 
 const (
 	// GuardedValidity is how long a kernel may cache names and attributes under a guard. A program that returns to a
@@ -32,8 +32,8 @@ const (
 type Guard interface {
 	// Watch sets the end of the lease.
 	Watch(lease time.Duration)
-	// Working reports whether the guard's process is running. If it ends, another one is started, which gets the last
-	// value of Watch.
+	// Working reports whether the guard's process is running. If that process ends, a new process is started, which
+	// gets the last value of Watch.
 	Working() bool
 }
 

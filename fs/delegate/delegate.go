@@ -1,29 +1,31 @@
-// Package delegate lets a mount change files that it alone uses without waiting for other mounts.
+// Package delegate lets a mount change files without waiting for other mounts, as long as no other mount uses them.
 //
 // A new directory is delegated to the mount that created it, and so are new files in it, until another mount reads
-// them. The delegation is recorded in the state (meta.Inode.Grant). The mount that has it is its holder; package lease
-// uses the same word for a mount that has a lease. An op that touches only delegated inodes is carried out here and
-// answered at once. It travels to the log in ordered batches, one at a time.
+// them. The delegation is recorded in the state (meta.Inode.Grant). The mount that has a delegation is its holder;
+// package lease uses the same word for a mount that has a lease. An op that touches only delegated inodes is carried
+// out here and answered at once. Such ops travel to the log in ordered batches, one batch at a time.
 //
 // A mount also takes directories that existed before, if it changes them and no other mount looks at them (take.go).
-// They count as delegated once that is released: until then other kernels may have them in their caches. In a taken
-// directory only removals are answered at once. Other ops are answered when they are in the log.
+// Such a directory counts as delegated once the Take op is released, because until then other kernels may have it in
+// their caches. In a taken directory only removals are answered at once. Other ops are answered when they are in the
+// log.
 //
 // Before another mount may read a delegated inode, this mount sends its batches and ends the delegation. So other
 // mounts see no difference, except after a power cut. A crash of this machine loses the ops that were not sent, at most
-// those of the last second. If an op survives, so do all earlier ones, with one exception: the bytes of a closed file
+// the ops of the last second. If an op survives, so do all earlier ones, with one exception: the bytes of a closed file
 // can be lost alone if the peers took more than half a second to store them. A crash of the daemon loses nothing: the
 // ops are in a journal, and the next daemon sends them (Redo). fsync sends all waiting ops and waits for them.
 //
-// The ops are those of package meta. Each is tried on the newest state with an overlay, which has the writes of all ops
-// that are not applied yet. The result is exact, because nobody else changes delegated inodes: applying the batch later
-// does the same. Reads of such inodes use the overlay, too. They need no release, and no other kernel is involved. When
-// a batch has been applied, its writes leave the overlay, because the state contains them.
+// The ops are those of package meta. Each op is first tried: it runs locally on the newest state plus an overlay, which
+// has the writes of all ops that are not applied yet. The result is exact, because nobody else changes delegated
+// inodes: applying the batch later gives the same result. Reads of delegated inodes use the overlay, too. Such reads
+// need no release, and no other kernel is involved. When a batch has been applied, its writes leave the overlay,
+// because the state contains them.
 //
-// An inode is delegated from the moment the log or a try says so, a taken one only from the release of that op. This
-// lasts until the end of the delegation is requested (ending). An op that also touches other inodes goes through the
-// log as usual, after the ops that it depends on. Meanwhile its inodes are busy, and ops on them go through the log,
-// too.
+// A new inode counts as delegated as soon as the log or a try has delegated it. A taken inode counts as delegated only
+// after the release of the Take op. Both count as delegated until the end of the delegation is requested (ending). An
+// op that also touches other inodes goes through the log as usual, after the ops that it depends on. Meanwhile its
+// inodes are busy, and ops on them go through the log, too.
 //
 // An op costs a try (some 5 map reads, 50 us) and its share of a batch: with 500 ops in a batch, a few microseconds of
 // messages and syncs.
@@ -51,8 +53,8 @@ import (
 const (
 	batchKeys  = 4096                   // most keys that the ops of a batch may write, by their own count
 	batchBytes = 256 << 10              // most bytes of a batch's ops, or of their writes
-	batchEvery = 100 * time.Millisecond // an op waits so long for others, unless a caller waits for it
-	syncingMax = 500 * time.Millisecond // and so long for the commit of an fsync
+	batchEvery = 100 * time.Millisecond // an op waits this long for more ops, unless a caller waits for it
+	syncingMax = 500 * time.Millisecond // an op waits this long for the commit of an fsync
 	queueMax   = 16384                  // most ops that are not applied yet; further ones wait
 	bytesMax   = 16 << 20               // most bytes of those ops
 	oldestMax  = time.Second            // if the oldest op that is not applied is older, new ones wait
@@ -66,14 +68,14 @@ type Below interface {
 	meta.Store
 	// ApplyUnreleased returns when op is committed and applied here.
 	ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, error)
-	// ApplyUnder is ApplyUnreleased of an op that relies on earlier ops of a session. If that session has ended, it
-	// returns fault.Conflict.
+	// ApplyUnder is like ApplyUnreleased, for an op that relies on earlier ops of a session. If that session has ended,
+	// it returns fault.Conflict.
 	ApplyUnder(ctx context.Context, session uint64, op meta.Op) (meta.Result, error)
 	// Released returns when the entry at index is released.
 	Released(ctx context.Context, index uint64) error
 	// Newest returns the newest applied state.
 	Newest() (kv.Reader, uint64)
-	// Carry is ApplyUnreleased of a batch. It retries until ctx ends.
+	// Carry is like ApplyUnreleased, for a batch. It retries until ctx ends.
 	Carry(ctx context.Context, b meta.Batch) ([]meta.Failure, error)
 	// Admit refuses an op that does not fit on the disks.
 	Admit(op meta.Op) error
@@ -107,8 +109,8 @@ type Options struct {
 	Peer    cluster.PeerID // the owner of the journal
 	// InUse reports whether a file is open, or has bytes that are not committed. nil means never.
 	InUse func(meta.Ino) bool
-	// HeldMax is the most delegated inodes. Before there are so many, the delegations of those that were not touched
-	// for longest end. Inodes created beyond that are not delegated. Default 131,072.
+	// HeldMax limits the number of delegated inodes. Near the limit, the least recently used delegations end. Inodes
+	// that are created beyond the limit are not delegated. Default 131,072.
 	HeldMax int
 	// Recall asks the mount of another session to end its delegation of an inode. nil: there is no other mount.
 	Recall func(ctx context.Context, session uint64, ino meta.Ino) error
@@ -170,7 +172,7 @@ type delegation struct {
 	ending     bool   // the end of the delegation was requested
 	cached     bool   // the kernel may have cached its attributes since the newest op
 	made       uint64 // number of the op that created it; 0 if that op is applied
-	// directory in which it was created, or to which it was renamed, here; 0 if that is not known
+	// directory in which this mount created the inode, or to which it moved the inode; 0 if that is not known
 	dir meta.Ino
 	at  time.Duration // last op on it, since Manager.began
 }
@@ -216,8 +218,9 @@ func (m *Manager) clear() {
 	m.overlay, m.wrote, m.touched = meta.Writes{}, map[string]uint64{}, map[meta.Ino]uint64{}
 }
 
-// Applied queues the changes of a log entry, in log order, after its state can be read. It must not wait, because the
-// log must not stand still. So it does not take mu, which is held while ops are tried and the journal is written.
+// Applied queues the changes of a log entry, in log order, once the state after the entry can be read. Applied must not
+// wait, because that would stall the log. So it does not take mu, which is held while ops are tried and the journal is
+// written.
 func (m *Manager) Applied(c meta.Change) {
 	if len(c.Delegated)+len(c.Taken)+len(c.Ended)+len(c.Gone) == 0 {
 		return
@@ -310,8 +313,9 @@ func (m *Manager) Reset() error {
 	return nil
 }
 
-// Begin records in the state that session has a journal. Until End, or Redo by a later daemon, extents placed for that
-// session are not deleted as orphans. Call it before the first op, and for every session that Renew sets.
+// Begin records in the state that session has a journal. Extents placed for that session are then not deleted as
+// orphans until this daemon calls End or a later daemon calls Redo. Call Begin before the first op, and for every
+// session that Renew sets.
 func (m *Manager) Begin(ctx context.Context, session uint64) error {
 	_, err := m.below.Carry(ctx, meta.Batch{For: session, Upto: registered, Peer: m.o.Peer, In: m.o.Session})
 	if err != nil {
@@ -330,7 +334,8 @@ func (m *Manager) Begun(session uint64) bool {
 	return slices.Contains(m.begun, session)
 }
 
-// End removes the records of Begin. It does nothing while ops are not applied or journal records still count.
+// End removes the records of Begin. It does nothing while some ops are not applied yet, or while some journal records
+// are still valid.
 func (m *Manager) End(ctx context.Context) error {
 	m.lock()
 	begun, left := m.begun, m.last-m.applied
@@ -346,8 +351,7 @@ func (m *Manager) End(ctx context.Context) error {
 	return nil
 }
 
-// Renew sets another session, because the old one was ended. All delegations have ended. Ops that were not sent are
-// still sent.
+// Renew sets another session, because the old one was ended. All delegations have ended. Unsent ops will still be sent.
 func (m *Manager) Renew(session uint64) {
 	m.lock()
 	defer m.mu.Unlock()
@@ -366,16 +370,16 @@ func (m *Manager) delegated(ino meta.Ino) bool {
 	return h != nil && !h.ending && !h.unreleased && !m.redoes
 }
 
-// InNewDir reports whether ino is delegated and was created in a new directory of this mount. Closing it need not
-// commit it. Without a lease it reports false.
+// InNewDir reports whether ino is delegated and was created in a new directory of this mount. A close need not commit
+// such a file. Without a lease InNewDir reports false.
 func (m *Manager) InNewDir(ino meta.Ino) bool {
 	m.lock()
 	defer m.mu.Unlock()
 	return m.delegated(ino) && m.delegations[ino].newDir && m.leased()
 }
 
-// InOldDir reports whether ino is delegated and belongs to a directory that existed before this mount took it. Closing
-// it must commit it, but does not end the delegation.
+// InOldDir reports whether ino is delegated and belongs to a directory that existed before this mount took it. A close
+// must commit such a file, but does not end the delegation.
 func (m *Manager) InOldDir(ino meta.Ino) bool {
 	m.lock()
 	defer m.mu.Unlock()

@@ -1,15 +1,16 @@
-// Package meta holds the drive's metadata: inodes, names and maps of files. Every change is an Op. Part, behind the log
-// in cluster/state, applies ops deterministically, so that the same ops in the same order produce the same state on
-// every peer.
+// Package meta holds the drive's metadata: inodes, names and maps of files. Every change is an Op. The type Part is the
+// state machine that cluster/state runs behind the log. It applies ops deterministically, so that the same ops in the
+// same order produce the same state on every peer.
 //
 // Reads never change anything, and always belong to one log index (a View). An Image offers further reads to the loops
-// that repair, reap and free. Everything that must follow a change (kernel caches, freeing of blocks, repair, events)
-// follows the Changes that applying ops produces.
+// that repair, reap and free. Applying ops produces Changes, which drive everything that must react to a change: kernel
+// caches, freeing of blocks, repair and events.
 //
-// Estimated costs, in keys of the map: a create writes 4 (inode, directory, dentry, counters), and a commit of one
-// extent 6 (inode, extent, bucket, counters, and 2 while it is unsynced). A lookup reads 3 keys, and reading a map is
-// one short scan. A record of a file's map takes some 26 bytes, and 20 more for each replica. A Clone writes a record
-// for each record that it copies, and a count for each replica of their extents. DESIGN.md has the decisions.
+// Estimated costs in the key-value map: a create writes 4 keys (inode, directory, dentry, counters), and a commit of
+// one extent writes 6 (inode, extent, bucket, counters, and 2 while it is unsynced). A lookup reads 3 keys, and reading
+// a file's map is one short scan. A record of a file's map takes some 26 bytes, and 20 more for each replica. A Clone
+// writes a record for each record that it copies, and a count for each replica of their extents. DESIGN.md has the
+// decisions.
 package meta
 
 import (
@@ -136,8 +137,8 @@ type View interface {
 	Index() uint64
 	Stat(ino Ino) (Inode, error)                // fault.NotExist
 	Lookup(dir Ino, name string) (Inode, error) // fault.NotExist, fault.NotDir, fault.NameTooLong
-	// LookupFold is Lookup without regard to case. It also returns the name as spelled in the directory. An exact match
-	// comes before other names with the same Fold; of those it returns the first. It costs one short scan more,
+	// LookupFold is Lookup without regard to case. It also returns the name as spelled in the directory. LookupFold
+	// prefers an exact match, and otherwise returns the first name with the same Fold. It costs one short scan more,
 	// whatever the size of the directory. Only directories from before folds existed are read completely.
 	LookupFold(dir Ino, name string) (Inode, string, error)
 	List(dir Ino, after Cursor, max int) ([]Dentry, error) // fewer than max entries mean the end; without "." and ".."
@@ -147,8 +148,8 @@ type View interface {
 	// ExtentsFrom returns the first pieces that end after off, at most limit of them. So a hole costs nothing, whatever
 	// its size.
 	ExtentsFrom(ino Ino, off int64, limit int) (extent.Map, error)
-	// Blocks returns the number of blocks of st, an inode of this view. That is st.Blocks, except for a while after the
-	// truncation of a file with very many pieces in the middle. Then the pieces are counted here.
+	// Blocks returns the number of blocks of st, an inode of this view. That is usually st.Blocks. But if a file with
+	// very many pieces was truncated in the middle, st.Blocks is too high for a while, and Blocks counts the pieces.
 	Blocks(st Inode) (uint64, error)
 	Xattr(ino Ino, name string) ([]byte, error) // fault.NotExist
 	Xattrs(ino Ino) ([]string, error)           // the sorted names
@@ -183,12 +184,12 @@ type Store interface {
 }
 
 // Unheard is the error of a caller that stopped waiting for an op with an unknown outcome. If the caller proposes the
-// same change again before the outcome is known, it may happen twice.
+// same change again before the outcome is known, the change may happen twice.
 type Unheard struct {
 	Err error // why the caller stopped waiting
-	// Outcome waits until the op has happened or never will, and says which. Index is that of the op, 0 if every view
-	// from now on has it. An error means that the outcome is still unknown, and that the caller may ask again. After
-	// fault.Ended it will never be known.
+	// Outcome waits until the op has happened or never will, and says which. index is the log index of the op, or 0 if
+	// every view from now on contains the op. An error means that the outcome is still unknown, and that the caller may
+	// ask again. After fault.Ended the outcome will never be known.
 	Outcome func(ctx context.Context) (happened bool, index uint64, err error)
 }
 
@@ -199,8 +200,8 @@ func (u *Unheard) Unwrap() error { return u.Err }
 type Result struct {
 	Index uint64
 	Inode Inode
-	// More is the result of a bounded op (EndDelegation, Reap, Trim, Stable, Confirm, Punch, EndLocks) with work left:
-	// repeat it. For Lock and Unlock it has other meanings.
+	// More says that a bounded op (EndDelegation, Reap, Trim, Stable, Confirm, Punch, EndLocks) has work left, and must
+	// be repeated. For Lock and Unlock, More has other meanings.
 	More bool
 }
 
@@ -291,7 +292,7 @@ type Unlink struct {
 	Ino  Ino
 }
 
-// Rmdir removes an empty directory. Ino has the meaning of Unlink. Errors: fault.NotExist, NotDir, NotEmpty.
+// Rmdir removes an empty directory. Ino has the same meaning as in Unlink. Errors: fault.NotExist, NotDir, NotEmpty.
 type Rmdir struct {
 	Dir  Ino
 	Name string
@@ -307,8 +308,8 @@ const (
 
 // Rename renames an inode, and replaces the one under the new name. The rules of rename(2) hold: files replace files,
 // empty directories replace directories, two names of one inode stay as they are, and a directory never moves below
-// itself. Ino is the inode that the old name must have, Over the one that the new name must have; 0 is any. If Over is
-// Nothing, the new name must not exist.
+// itself. Ino is the inode that the old name must have, and Over is the inode that the new name must have; 0 matches
+// any inode. If Over is Nothing, the new name must not exist.
 //
 // Errors: fault.NotExist (also for Ino), Exist (NoReplace), NotDir, IsDir, NotEmpty, Loop; Conflict (Over).
 type Rename struct {
@@ -344,12 +345,13 @@ const (
 )
 
 // SetAttr changes attributes. A new Size truncates or extends the file (with a hole). Truncation raises TruncGen. One
-// op drops a bounded number of the extents beyond the new end. The others are invisible at once, and Trim drops them. A
-// truncation inside a block leaves a Tail.
+// op drops a bounded number of the extents beyond the new end. The remaining extents there are invisible at once, and
+// Trim drops them. A truncation inside a block leaves a Tail.
 //
 // Ctime is set to Time, unless it is given or already later. With a size, Mtime is set, too. A change of owner or group
-// removes setuid from files, and setgid if the group may execute, unless SetMode is also given. KillPriv does only
-// that. A change of owner, group or size also removes the capabilities of a program. An access ACL follows the mode.
+// removes setuid from files, and setgid if the group may execute, unless SetMode is also given. KillPriv removes these
+// bits in the same way, without a change of owner. A change of owner, group or size also removes the capabilities of a
+// program. An access ACL follows the mode.
 //
 // Errors: fault.Stale (the inode is gone), IsDir and Invalid (the size of other types), TooBig, Busy (too many
 // truncations wait for Trim).
@@ -374,22 +376,22 @@ type Accessed struct {
 	Times []Time
 }
 
-// Commit is the only way to enter written data in a file's map: the extents, size and times of one flush together. It
-// merges. Extents replace the part of the map below them, and the size becomes the larger of the current size and End.
-// So writers of different blocks never fail each other. If two write parts of one block, the later one gets
-// fault.Conflict.
+// Commit is the only way to enter written data in a file's map: the extents, size and times of one flush together. A
+// commit merges with the file: Extents replace the part of the map that they cover, and the size becomes the larger of
+// the current size and End. So writers of different blocks never fail each other. If two writers change parts of one
+// block, the later commit gets fault.Conflict.
 //
 // A write may cover its first or last block only in part. Then the rest of that block was copied from the file's old
-// block, and Edges lists these old blocks. The op changes nothing and returns fault.Conflict if the file has other
-// blocks there now, if TruncGen differs, or (with Append, or an AppendAt that is not 0) if Size is no longer AppendAt.
-// The caller must then read again and redo the commit.
+// block, and Edges lists these old blocks. The op changes nothing and returns fault.Conflict if the file no longer has
+// these blocks, if TruncGen differs, or (with Append, or an AppendAt that is not 0) if Size is no longer AppendAt. The
+// caller must then read again and redo the commit.
 //
 // fault.Stale means that the inode is gone, or that no peer with one of the Extents is a member any more; then the
-// caller must place it elsewhere. (In a Batch such an extent is accepted, and cannot be read.) A commit to an orphan
-// works like any other. fault.TooBig means more than CommitExtents; commit in parts.
+// caller must place that extent elsewhere. (In a Batch such an extent is accepted, and cannot be read.) A commit to an
+// orphan works like any other. fault.TooBig means more than CommitExtents; commit in parts.
 //
-// The extents are unsynced until a Stable op covers them, and the extents that they replaced are not freed before that.
-// With Synced the writer asserts that all replicas of Extents are synced already.
+// The extents are unsynced until a Stable op covers them, and the extents that they replaced are not freed before that
+// op. With Synced the writer asserts that all replicas of Extents are synced already.
 //
 // Extents must not extend beyond the last block of the file. A session whose delegation has ended commits like any
 // other.
@@ -399,9 +401,9 @@ type Commit struct {
 	TruncGen uint64
 	Extents  []extent.Extent // disjoint, sorted; the first may bring its bytes (extent.InInode)
 	End      int64           // offset after the last written byte; 0 does not change the size
-	// Append says that the writer's kernel does not know the offset of Extents, because they are appended bytes. So it
-	// must drop its pages, too. It is also set for bytes that are appended to an empty file, because an AppendAt of 0
-	// alone permits any size.
+	// Append says that the writer's kernel does not know the offset of Extents, because they are appended bytes. So
+	// that kernel must drop its pages, too. Append is also set for bytes that are appended to an empty file, because an
+	// AppendAt of 0 alone permits any size.
 	Append bool
 	// AppendAt is the size that the file must still have, because bytes are appended there.
 	AppendAt      int64
@@ -439,7 +441,8 @@ type Trim struct{ Ino Ino }
 
 // Stable says which commits are synced, and so survive a power cut. The peer Marks[i].Peer has synced everything that
 // it received for commits up to Marks[i].Index. Peers in Absent are not waited for, but at least one replica must be
-// synced. Then a commit is called stable, and the extents that it replaced are freed. The op is bounded (Result.More).
+// synced. A commit that is synced in this sense is called stable, and the extents that it replaced are freed. The op is
+// bounded (Result.More).
 type Stable struct {
 	Marks  []Mark
 	Absent []cluster.PeerID
@@ -453,11 +456,11 @@ type Mark struct {
 	Index uint64
 }
 
-// Replace replaces records of a file's map by others with the same bytes: with one replica more or fewer (repair), or
-// as fewer, larger extents (defragmentation). Timestamps do not change. If the map does not contain exactly Old any
-// more, the error is fault.Conflict. New covers the same blocks with the same tails, and is synced. Blocks that New no
-// longer names are freed at once. fault.Stale means that the inode is gone, or that the peers with new extents are no
-// members any more.
+// Replace replaces records of a file's map by other records with the same bytes: with one replica more or fewer
+// (repair), or as fewer, larger extents (defragmentation). Timestamps do not change. If the map does not contain
+// exactly Old any more, the error is fault.Conflict. New covers the same blocks with the same tails, and is synced.
+// Blocks that New no longer names are freed at once. fault.Stale means that the inode is gone, or that the peers with
+// new extents are no longer members.
 type Replace struct {
 	Ino Ino
 	Old []extent.Extent
@@ -476,15 +479,16 @@ type Confirm struct {
 type Reserve struct{ Count uint64 }
 
 // Batch contains ops that a mount has already carried out, on inodes delegated to it (see fs/delegate). Each op is
-// applied separately, in order. A failure does not affect the others; FailuresOf returns the failures. If the whole
-// batch touched only inodes delegated to the session, no other kernel can have cached them (Change.Local). A batch may
-// arrive after the delegations have ended. Then an op on bytes that another session has written since is
-// fault.Conflict.
+// applied separately, in order. A failed op does not affect the other ops; FailuresOf returns the failures. If the
+// whole batch touched only inodes delegated to the session, no other kernel can have cached them (Change.Local). A
+// batch may arrive after the delegations have ended. Then an op fails with fault.Conflict if another session has
+// written to its bytes since.
 //
-// For is the session that carried the ops out. It numbers its ops without gaps, and Upto is the number of the last one
-// in this batch. The state stores that number for each such session, and skips ops that it has. So no op is applied
-// twice, whatever session and batch it comes in. Upto 0 removes the record of the session. The first batch of a session
-// also sets Peer, the session's peer, and In, if the session writes into the journal of that other session.
+// The field For is the session that carried the ops out. That session numbers its ops without gaps, and Upto is the
+// number of the last one in this batch. The state stores that number for each such session, and skips ops that it has
+// already applied. So no op is applied twice, whatever session and batch it comes in. Upto 0 removes the record of the
+// session. The first batch of a session also sets Peer to the session's peer. If the session writes into the journal of
+// another session, the first batch sets In to that other session.
 type Batch struct {
 	For  uint64
 	Upto uint64
@@ -503,7 +507,7 @@ const (
 	CutsMax       = 16   // truncations of one file that may wait for Trim
 )
 
-// Change is the effect of one applied log entry. Everything that follows the log follows the Changes. After the
+// Change is the effect of one applied log entry. Code that must react to the log subscribes to the Changes. After the
 // installation of a snapshot there are no Changes for the skipped entries, and subscribers get Reset(index) instead.
 type Change struct {
 	Index     uint64
@@ -522,8 +526,7 @@ type Change struct {
 	Woken     []Woken // waiting requests for locks that were granted
 	Members   bool    // the members or their facts changed
 	Local     bool    // a Batch that touched only inodes delegated to Session
-	// An op of the entry failed, was repeated or changed nothing. Its reply then tells of earlier changes, and nobody
-	// knows which.
+	// An op of the entry failed, was repeated or changed nothing. Its reply may then reveal any earlier change.
 	ShowsEarlier bool
 }
 

@@ -16,10 +16,10 @@ func (f *FS) Getattr(ctx context.Context, ino meta.Ino) (Attr, error) {
 	return f.stat(ctx, ino, nil, nil)
 }
 
-// stat returns attributes that the coherence rules allow. refs counts the inode if it is not nil. If the file is
-// delegated to another mount, stat recalls it, as often as necessary, because that mount's programs may have seen newer
-// attributes than the committed ones. also, if not nil, reads from the same view. It may be called several times, and
-// the last call counts.
+// stat returns attributes that the coherence rules allow. If refs is not nil, stat counts the inode in refs. If the
+// file is delegated to another mount, stat recalls it, as often as necessary, because that mount's programs may have
+// seen newer attributes than the committed ones. If the function also is not nil, stat calls it with the same view. It
+// may be called several times, and the last call counts.
 func (f *FS) stat(ctx context.Context, ino meta.Ino, refs Refs, also func(meta.View)) (Attr, error) {
 	obj := coherence.Attr(ino)
 	var ask recaller
@@ -33,8 +33,8 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs Refs, also func(meta.V
 				return Attr{}, err
 			}
 		}
-		// While an inode is counted in refs, invalidations wait for this reply. So this function must not wait for them
-		// while the inode is counted:
+		// While an inode is counted in refs, invalidations wait for this reply. So this function must not wait for an
+		// invalidation while the inode is counted:
 		//
 		//  1. Count the inode, and read without waiting.
 		//  2. If the read would have to wait, stop counting, wait, and go back to 1.
@@ -81,8 +81,8 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs Refs, also func(meta.V
 			}
 			continue
 		}
-		// Stop counting before the recall: the other mount answers only when its last changes are released. That needs
-		// an invalidation here, which would wait for this reply.
+		// Stop counting before the recall: the other mount answers only when its last changes are released. The release
+		// needs an invalidation here, which would wait for this reply.
 		drop(refs, ino)
 		if errors.Is(err, fault.NotExist) {
 			if a, ok := f.lastKnown(ino); ok && refs == nil {
@@ -99,9 +99,10 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs Refs, also func(meta.V
 	}
 }
 
-// lastKnown returns the attributes of a removed file that this mount has created and still has open. It was removed by
-// another mount, and the session that kept it has ended. The kernel asks for the attributes before open(2) returns a
-// new file. Without an answer it would start open(2) again, and the program would get an error or another file.
+// lastKnown returns the attributes of a removed file that this mount has created and still has open. Another mount
+// removed the file, and the session that kept the file from being deleted has ended. The kernel asks for the attributes
+// before open(2) returns a new file. Without an answer the kernel would start open(2) again, and the program would get
+// an error or another file.
 func (f *FS) lastKnown(ino meta.Ino) (Attr, bool) {
 	n := f.known(ino)
 	if n == nil {
@@ -119,7 +120,8 @@ func (f *FS) lastKnown(ino meta.Ino) (Attr, bool) {
 }
 
 // Setattr changes the attributes that s selects, at the time s.Time. It sets s.Ino. If the file is delegated and open,
-// the change is committed at its close. Otherwise every mount sees it when Setattr returns. fault.Stale, TooBig.
+// the change is committed at its close. Otherwise every mount sees the change when Setattr returns. fault.Stale,
+// TooBig.
 func (f *FS) Setattr(ctx context.Context, ino meta.Ino, s meta.SetAttr) (Attr, error) {
 	return f.setattr(ctx, ino, nil, s)
 }
@@ -205,8 +207,8 @@ func (f *FS) setLocally(n *node, s meta.SetAttr) bool {
 }
 
 // resize sets the size in s. If the file is delegated and the log has no bytes beyond the size, the change waits for
-// the next commit. Otherwise s goes through the log with all its attributes, and resize clears its mask. Only then are
-// buffered bytes beyond the size dropped, because the log may refuse s.
+// the next commit. Otherwise s goes through the log with all its attributes, and resize clears its mask. Buffered bytes
+// beyond the size are dropped only after that op, because the log may refuse s.
 func (f *FS) resize(ctx context.Context, n *node, h *handle, s *meta.SetAttr) error {
 	index, err := f.resizeUnreleased(ctx, n, h, s)
 	if err != nil || index == 0 {
@@ -254,7 +256,7 @@ func (f *FS) resizeUnreleased(ctx context.Context, n *node, h *handle, s *meta.S
 }
 
 // truncate changes the size, and all other attributes in s, through the log. moot is the result of File.Moot. The
-// caller has the turn, so no flush of this mount comes between.
+// caller has the turn, so no flush of this mount can start meanwhile.
 func (f *FS) truncate(ctx context.Context, n *node, h *handle, s *meta.SetAttr, moot int) (index uint64, err error) {
 	var st meta.Inode
 	err = f.awaited(ctx, func(v meta.View) (err error) {

@@ -24,7 +24,7 @@ type delayedFlushes struct {
 	workers int
 	wanted  time.Time   // files that were closed before this time are flushed now
 	full    bool        // the drive is nearly full: every close flushes, to report errors
-	stuck   atomic.Bool // a file of an earlier daemon could not be flushed: do not wait for the others
+	stuck   atomic.Bool // a file of an earlier daemon could not be flushed: do not wait for its other files
 }
 
 // closedFile is an entry of that queue.
@@ -37,8 +37,9 @@ type closedFile struct {
 // inNewDir reports whether closing n need not commit it; see Delegations.InNewDir.
 func (f *FS) inNewDir(n *node) bool { return f.delegations != nil && f.delegations.InNewDir(n.ino) }
 
-// delay leaves the flush of a closed file to the background, and reports whether it could. It cannot while programs
-// have locks on the file: if these are lost, uncommitted bytes are dropped, although the close has succeeded.
+// delay leaves the flush of a closed file to the background, and reports whether it could. A flush cannot be delayed
+// while programs have locks on the file: if the locks were lost, uncommitted bytes would be dropped, although the close
+// has succeeded.
 func (f *FS) delay(n *node) bool {
 	if f.o.Journal == nil || !f.inNewDir(n) || f.locks.any(n.ino) || f.quick(n) {
 		return false
@@ -123,7 +124,7 @@ func (f *FS) delayedWorker() {
 	}
 }
 
-// takeDelayed removes the files that the worker flushes next from the queue. If there are none, the worker has ended.
+// takeDelayed takes the worker's next files from the queue. If there are none, it counts the worker as ended.
 func (f *FS) takeDelayed() (files []closedFile) {
 	f.delayed.mu.Lock()
 	defer f.delayed.mu.Unlock()

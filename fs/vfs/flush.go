@@ -17,8 +17,8 @@ type how struct {
 }
 
 // flushNode commits all changes of n. It returns when every mount sees them, or with how.skipRelease when they are
-// applied here. Each of its waits has a limit, but the flush has none: a large file takes long on a thin link. If ctx
-// ends, it returns fault.Canceled, but the flush continues.
+// applied here. Each single wait has a time limit, but the whole flush has none, because a large file takes long on a
+// slow link. If ctx ends, flushNode returns fault.Canceled, but the flush continues.
 func (f *FS) flushNode(ctx context.Context, n *node, h how) error {
 	work := context.WithoutCancel(ctx)
 	if ctx.Done() == nil {
@@ -41,7 +41,7 @@ func (f *FS) flushNode(ctx context.Context, n *node, h how) error {
 }
 
 func (f *FS) flushNow(ctx context.Context, n *node, h how) error {
-	if h.endDelegation { // others may ask for locks afterwards
+	if h.endDelegation { // other mounts may ask for locks afterwards
 		if err := f.handOverAll(ctx, n.ino); err != nil {
 			return err
 		}
@@ -139,8 +139,9 @@ func (f *FS) background(n *node, fn func(context.Context)) {
 }
 
 // makeRoom makes room for more bytes in n's buffer. The writer does the work itself: it flushes its own file, then the
-// largest others, without waiting for releases. If they fail, it returns the error. Files whose last flush failed are
-// not tried: if only these are left, the error is fault.NoSpace and names their failure.
+// other files with the most buffered bytes, without waiting for releases. If these flushes fail, makeRoom returns the
+// error. It skips files whose last flush failed. If only such files are left, the error is fault.NoSpace and names
+// their failure.
 func (f *FS) makeRoom(ctx context.Context, n *node, bytes int64) error {
 	n.mu.Lock()
 	own := n.file.Cost()
@@ -165,8 +166,9 @@ func (f *FS) makeRoom(ctx context.Context, n *node, bytes int64) error {
 	return nil
 }
 
-// flushLargest flushes the file with the most bytes whose flush succeeds. found reports whether there was a file to
-// flush. If all flushes fail, it returns the last error. Another writer may use the room at once.
+// flushLargest flushes files, the one with the most buffered bytes first, until one flush succeeds. found reports
+// whether there was a file to flush. If all flushes fail, it returns the last error. Another writer may use the room at
+// once.
 func (f *FS) flushLargest(ctx context.Context) (found bool, err error) {
 	nodes := f.all()
 	defer func() {
@@ -201,7 +203,7 @@ func (f *FS) lastFailure() (err error) {
 	return err
 }
 
-// largest returns the index of the node with the most bytes whose last flush did not fail, or -1.
+// largest returns the index of the node with the most bytes, or -1. It skips nodes whose last flush failed.
 func largest(nodes []*node) int {
 	most, cost := -1, int64(0)
 	for i, n := range nodes {

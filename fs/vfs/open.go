@@ -26,7 +26,7 @@ type Mode struct {
 	NoAtime     bool   // reads do not change the atime
 	Uncached    bool   // the kernel does not cache what is read
 	Busy        bool   // another mount has changed the file in the last seconds
-	Changing    bool   // and will probably change it again soon
+	Changing    bool   // another mount will probably change the file again soon
 }
 
 // Opened is the result of an open.
@@ -35,8 +35,9 @@ type Opened struct {
 	Direct bool // the kernel must not cache this open's reads and writes
 	Keep   bool // the kernel may keep the file's pages in its cache
 	// NoFlush reports that the kernel need not report closes of this open's descriptors (Flush, Closed): nothing will
-	// be written, and no range of the file was ever locked here. If a range is locked later, its locks end with Release
-	// instead. That is later than with a reported close if a memory map or another process still has the file open.
+	// be written, and no range of the file was ever locked here. If a range is locked later, the lock ends at Release
+	// instead of at the close. Release comes later than the close if a memory map or another process still has the file
+	// open.
 	NoFlush bool
 }
 
@@ -68,7 +69,8 @@ func (f *FS) handle(id Handle) (*handle, error) {
 	return h, nil
 }
 
-// Open opens a file. If it is delegated to another mount, it recalls the delegation first. fault.Stale, fault.IsDir.
+// Open opens a file. If the file is delegated to another mount, Open recalls the delegation first. fault.Stale,
+// fault.IsDir.
 func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
 	if m.Write || m.Trunc {
 		if err := f.Writable(); err != nil {
@@ -99,18 +101,20 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
 		}
 		defer end()
 	}
-	// The kernel may cache a wrong size of a file that other mounts change all the time, because it ignores attributes
-	// that the next change overtakes. If they rewrite the file, the cached size may be too large, and reads end in
-	// zeros. If they append to it, the size may be too small. So such a file is read around the kernel's cache.
+	// The kernel may cache a wrong size of a file that other mounts change all the time, because the kernel ignores a
+	// reply with attributes if the next change overtakes that reply. If the other mounts rewrite the file, the cached
+	// size may be too large, and reads end in zeros. If they append to the file, the size may be too small. So reads of
+	// such a file bypass the kernel's cache.
 	around := !m.Write && (m.Changing || m.Busy && a.Inode.TruncGen > 0)
 	m.Uncached = m.Uncached || around
 	o := f.opened(n, m)
 	o.Direct = o.Direct || around
-	// The kernel drops pages before a change of them is released, and all pages after a lost lease. So its pages are
-	// valid whenever the reply may be cached, unless it has written bytes that were dropped.
+	// The kernel drops pages before a change of them is released, and it drops all pages after a lost lease. So its
+	// pages are valid whenever the reply may be cached. The exception is written bytes that this mount has dropped: the
+	// kernel may still have them.
 	o.Keep = !o.Direct && !m.Trunc && f.Left(a.Until) > 0 && f.coh.Clean(coherence.Bytes(ino)) && !f.lostBytes.Load()
-	// Reads from the kernel's cache do not reach the daemon. After a program has set the atime back, the first read
-	// must.
+	// Reads from the kernel's cache do not reach the daemon. But after a program has set the atime back, the daemon
+	// must see the first read.
 	o.Keep = o.Keep && a.Inode.Atime >= a.Inode.Btime
 	return o, nil
 }
@@ -156,7 +160,7 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 	return h.report(err)
 }
 
-// Fsync flushes the file now and syncs its bytes on their peers, even those that other mounts have written.
+// Fsync flushes the file now and syncs its bytes on their peers, including bytes that other mounts have written.
 func (f *FS) Fsync(ctx context.Context, id Handle) error {
 	h, err := f.handle(id)
 	if err != nil || h.n == nil {
@@ -187,8 +191,8 @@ func (h *handle) report(err error) error {
 	return err
 }
 
-// Release ends a handle. Uncommitted bytes, written through a map after the last close, are flushed in the
-// background.
+// Release ends a handle. Bytes that were written through a memory map after the last close are still uncommitted, and
+// are flushed in the background.
 func (f *FS) Release(id Handle) {
 	f.mu.Lock()
 	h := f.handles[id]
@@ -248,7 +252,7 @@ func (f *FS) Held() []meta.Ino {
 		return nil
 	})
 	for _, n := range nodes {
-		if err != nil { // it is unknown which have a name
+		if err != nil { // it is unknown which inodes still have a name
 			out = append(out, n.ino)
 		}
 		f.unpin(n)

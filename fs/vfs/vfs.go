@@ -1,25 +1,27 @@
 // Package vfs implements the file system of a mount: files, directories and handles, by inode number. The fronts
-// (fs/mount/fuse, fs/mount/winfsp) call it for every request of the kernel. It uses no FUSE library and stores nothing
-// durable. It reads names and attributes from views of the metadata, at the index that the coherence rules allow.
-// Changes go through the log, and bytes to and from the peers.
+// (fs/mount/fuse, fs/mount/winfsp) call it for every request of the kernel. The package uses no FUSE library and stores
+// nothing durable. It reads names and attributes from views of the metadata, at the index that the coherence rules
+// allow. Changes of metadata go through the log. The bytes of files go directly to and from the peers.
 //
 // Package writeback decides what happens to written bytes, and this package carries out its actions (carry.go). The
-// handles of a file share one buffer. A flush takes bytes from it, divides them at blocks of 512 bytes, stores them at
-// peers as extents, and enters them in the file's map with one Commit. A file is flushed when it is closed or synced,
-// when a window of 4 MiB is full, when memory is short, after a second without writes or five with them, and when
-// another mount asks for it (AnswerRecall).
+// handles of a file share one buffer. A flush takes bytes from the buffer, divides them at blocks of 512 bytes, stores
+// them at peers as extents, and enters them in the file's map with one Commit. A file is flushed when it is closed or
+// synced, when a window of 4 MiB is full, when memory is short, after one second without writes, after five seconds of
+// continued writes, and when another mount asks for it (AnswerRecall).
 //
 // Costs: a WRITE of 1 MiB is one copy into the buffer, without a round trip. A full window, or the close of a small
 // file, costs one Put for each replica and one Commit. A READ costs one local view. It needs no round trip if the bytes
 // were read ahead, or if the same megabyte is read again and again (heat.go, push.go).
 //
-// A flush ends when its commit is applied here. A caller that promises that other mounts see the bytes also waits for
-// the release: fsync, AnswerRecall, Seek, locks, Allocate, and close, except in a delegated directory.
+// A flush ends when its commit is applied here. Some calls promise that other mounts see the bytes, so they also wait
+// for the release: fsync, AnswerRecall, Seek, locks, Allocate and close. In a delegated directory, close does not wait
+// for a release.
 //
 // A new file is delegated to the mount that created it until it is closed. Attributes that are set meanwhile are part
-// of the close's Commit. In a delegated directory it stays delegated after the close. If that directory is new, the
-// flush follows in the background (delay.go), a tenth of a second later or when another mount looks at the file. Many
-// such files share their puts (together.go). Until then the bytes are in the journal (journal.go).
+// of the close's Commit. In a delegated directory the file stays delegated after the close. If that directory is new,
+// the flush follows in the background (delay.go), a tenth of a second later or when another mount looks at the file.
+// Until the flush, the bytes are in the journal (journal.go). The flushes of many such files share their puts
+// (together.go).
 //
 // Locks, outer first. No mutex is held during a call of Store, Blocks or Coherence. node.turn is held while a flush is
 // taken from the buffer, and during a whole truncation:
@@ -61,28 +63,28 @@ type Blocks interface {
 	Write(
 		ctx context.Context, data []byte, note blockstore.Note, w placement.Layout, hard bool,
 	) ([]extent.Extent, error)
-	// WriteAll is Write of several data with a note each, and without hard. Each peer gets one request for all of them.
-	// After an error none was written.
+	// WriteAll is like Write without hard, for several buffers with a note each. Each peer gets one request for all
+	// buffers. After an error no buffer was written.
 	WriteAll(
 		ctx context.Context, data [][]byte, notes []blockstore.Note, w placement.Layout,
 	) ([][]extent.Extent, error)
 	// Read fills p, which is s.Bytes() long, with verified blocks. fault.NotExist, fault.Damaged: there is no valid
 	// replica.
 	Read(ctx context.Context, s blockstore.Span, l placement.Location, p []byte) error
-	// Discard reports that an extent was never committed and never will be. It is at peers, and was written with note.
-	// It is deleted later.
+	// Discard reports that an extent was never committed and never will be. The extent is stored at peers, and was
+	// written with note. It is deleted later.
 	Discard(s blockstore.Span, note blockstore.Note, peers []cluster.PeerID)
 	Syncer
 }
 
 // Syncer syncs extents to disk.
 type Syncer interface {
-	// Sync returns when all peers at these locations have synced their extents, or at least one peer of each location
-	// if others do not answer. failed lists the peers that did not.
+	// Sync returns when all peers at these locations have synced their extents. If some peers do not answer, one synced
+	// peer for each location is enough. failed lists the peers that did not sync.
 	Sync(ctx context.Context, at []placement.Location) (failed []cluster.PeerID, err error)
 	// Moment returns a number for the present moment, never 0. StartedSince reports whether a peer has restarted since
-	// a moment, according to its last answer. If it has, it may have lost extents that it received before a successful
-	// Sync.
+	// a moment, according to its last answer. A restarted peer may have lost extents that it received earlier, even if
+	// a later Sync succeeds.
 	Moment() uint64
 	StartedSince(peer cluster.PeerID, moment uint64) bool
 }
@@ -92,15 +94,15 @@ type Coherence interface {
 	// Read runs fn on a view that may answer requests about obj. It waits for the lease, and while a change of obj is
 	// being released. valid is how long the kernel may cache the answer; 0: not at all.
 	Read(ctx context.Context, obj coherence.Object, fn func(meta.View) error) (valid time.Duration, err error)
-	// Hold reports that the daemon has a request for which the kernel has locked dirs. end must be called when it is
-	// answered. exclusive is true for requests that change names, and false for look-ups and listings.
+	// Hold reports that the daemon has a request for which the kernel has locked dirs. end must be called when the
+	// request is answered. exclusive is true for requests that change names, and false for look-ups and listings.
 	Hold(exclusive bool, dirs ...meta.Ino) (end func())
 	// Clean reports whether no change of obj is being released.
 	Clean(obj coherence.Object) bool
 	// Doubt makes the kernel drop the attributes and ACLs of an inode, and ignore replies with them that are in flight.
 	Doubt(ino meta.Ino)
 	// Lease returns the number of the current lease. The kernel may not cache an answer that was read under another
-	// one.
+	// lease.
 	Lease() uint64
 }
 
@@ -136,11 +138,11 @@ func (waiting) Released(context.Context, uint64) error { return nil }
 type Delegations interface {
 	// Delegated reports whether ino is delegated to this mount.
 	Delegated(ino meta.Ino) bool
-	// InNewDir reports whether ino is delegated and was created in a new directory of this mount. Closing it need not
-	// commit it, because another mount recalls it before it looks.
+	// InNewDir reports whether ino is delegated and was created in a new directory of this mount. A close need not
+	// commit such a file, because another mount recalls the delegation before it looks at the file.
 	InNewDir(ino meta.Ino) bool
-	// InOldDir reports whether ino is delegated and belongs to an older directory, which this mount has taken. Closing
-	// it must commit it, but does not end the delegation.
+	// InOldDir reports whether ino is delegated and belongs to an older directory, which this mount has taken. A close
+	// must commit such a file, but does not end the delegation.
 	InOldDir(ino meta.Ino) bool
 	// Syncing reports that an fsync is in progress, until end is called. Settle follows.
 	Syncing() (end func())
@@ -191,7 +193,7 @@ type Options struct {
 	PageBytes  int   // page size of this machine's kernel, a power of two; default os.Getpagesize
 	CloneMin   int64 // smallest copy that shares blocks, because copying less is faster; default 1 MiB
 
-	Idle         time.Duration // after such a time without writes a buffer is flushed; default 1 s
+	Idle         time.Duration // a buffer is flushed after this time without writes; default 1 s
 	FlushTimeout time.Duration // limit on each wait of a flush except the transfer of bytes; default 60 s
 	RecallWait   time.Duration // limit on the wait until another mount gives up a file; default FlushTimeout
 
@@ -218,8 +220,8 @@ type Options struct {
 	Crowded  func(ino meta.Ino, off int64)
 	CrowdMax int // default 1024
 
-	// LayoutSet is called after a program has set the attribute Layout of a directory, or was refused that. It must not
-	// block. nil: no calls.
+	// LayoutSet is called after a program has set the attribute Layout of a directory, or has tried to and was refused.
+	// It must not block. nil: no calls.
 	LayoutSet func(c Caller, ino meta.Ino, text string, err error)
 
 	// Inline reports whether tiny files may live in their inodes. nil: never.
@@ -317,7 +319,7 @@ func New(m meta.Store, b Blocks, c Coherence, o Options) *FS {
 	f.locks = newLocks()
 	f.reserved = reservations{all: map[lockKind]*reservation{}, contended: map[lockKind]time.Time{}}
 	f.session.Store(o.Session)
-	f.records.Store(uint64(o.Now().UnixNano())) // above those of earlier daemons
+	f.records.Store(uint64(o.Now().UnixNano())) // above the record numbers of earlier daemons
 	f.ahead = newAhead(b, o.AheadBytes, &f.tasks)
 	f.endings.recalled = map[meta.Ino]bool{}
 	f.recent.files = map[meta.Ino]unsyncedAt{}
@@ -343,8 +345,8 @@ func (f *FS) newest(fn func(meta.View) error) error {
 // statePoll is the pause between checks whether the state has been fetched.
 const statePoll = 20 * time.Millisecond
 
-// awaited is newest, but waits while the state is being fetched. It does not wait for the lease, which may depend on a
-// lock that the kernel holds for this request.
+// awaited is like newest, but waits while the state is being fetched. It does not wait for the lease, which may depend
+// on a lock that the kernel holds for this request.
 func (f *FS) awaited(ctx context.Context, fn func(meta.View) error) error {
 	for {
 		err := f.newest(fn)

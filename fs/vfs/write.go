@@ -12,10 +12,10 @@ import (
 // AtEnd as the offset of a Write means the end that the file has when the write is committed.
 const AtEnd = int64(-1)
 
-// Write copies p into the file's buffer at off, or to the end if the handle appends or off is AtEnd. It may wait for
-// room in the buffer or for the commit of earlier changes, but not for their release. But if the handle has Mode.Sync,
-// it ends with an Fsync, which waits until every mount can see the bytes. Flush and Fsync report later failures. With
-// killPriv the write removes the file's setuid and setgid bits.
+// Write copies p into the file's buffer at off, or to the end if the handle appends or off is AtEnd. Write may wait for
+// room in the buffer or for the commit of earlier changes, but not for their release. The exception is a handle with
+// Mode.Sync: its Write ends with an Fsync, which waits until every mount can see the bytes. Flush and Fsync report
+// later failures. With killPriv the write removes the file's setuid and setgid bits.
 func (f *FS) Write(ctx context.Context, id Handle, off int64, p []byte, killPriv bool) (int, error) {
 	if err := f.o.Leaving(); err != nil {
 		return 0, err
@@ -23,8 +23,8 @@ func (f *FS) Write(ctx context.Context, id Handle, off int64, p []byte, killPriv
 	return f.WriteMapped(ctx, id, off, p, killPriv)
 }
 
-// WriteMapped is Write of pages that a program has changed earlier through a memory map. It works even if this peer is
-// leaving.
+// WriteMapped is like Write, for pages that a program has changed earlier through a memory map. It works even if this
+// peer is leaving.
 func (f *FS) WriteMapped(ctx context.Context, id Handle, off int64, p []byte, killPriv bool) (int, error) {
 	h, err := f.handle(id)
 	if err != nil {
@@ -93,8 +93,8 @@ func (f *FS) put(ctx context.Context, n *node, off int64, p []byte) error {
 	return nil
 }
 
-// change calls fn, an event of n's file. If fn returns false, uncommitted changes must be flushed first, and change
-// calls it again after that.
+// change calls fn, an event of n's file. fn returns false if uncommitted changes must be flushed first. Then change
+// calls fn again after the flush.
 func (f *FS) change(ctx context.Context, n *node, fn func(writeback.Moment) bool) error {
 	for {
 		at := f.lockNode(n)
@@ -109,9 +109,9 @@ func (f *FS) change(ctx context.Context, n *node, fn func(writeback.Moment) bool
 	}
 }
 
-// killPriv removes the capabilities of a file whose bytes change. With modes it also removes the setuid bit, and the
-// setgid bit if the group may execute; the commit of the write contains the new mode. Before writes into its cache the
-// kernel removes capabilities by itself.
+// killPriv removes the capabilities of a file whose bytes change. If modes is true, it also removes the setuid bit, and
+// the setgid bit if the group may execute; the commit of the write contains the new mode. For writes that go into its
+// cache, the kernel removes the capabilities itself.
 func (f *FS) killPriv(ctx context.Context, n *node, modes bool) error {
 	st, err := f.own(ctx, n)
 	if err != nil {

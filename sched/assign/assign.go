@@ -1,10 +1,10 @@
-// Package assign decides which peer runs which task. Of the peers that can run a task it chooses the one with the least
-// load, and between similar loads the one that holds most of the input.
+// Package assign decides which peer runs which task. Among the peers that can run a task, it chooses the peer with the
+// least load. If loads are similar, it chooses the peer that holds most of the input.
 //
 // There is no central scheduler. Every peer computes the Plan itself, from the same list of tasks and nearly the same
 // hints, and takes the tasks that the plan gives to it. So the plans rarely differ. The log gives each task to one peer
-// only (plane.Take), so a wrong hint costs a moment but causes no error. No peer has to detect that another one died:
-// if a peer does not take its task, Turn decides which one may take it next.
+// only (plane.Take), so a wrong hint costs a moment but causes no error. No peer has to detect that another peer died:
+// if the planned peer does not take its task, Turn decides which peer may take the task next.
 package assign
 
 import (
@@ -56,7 +56,7 @@ func (p *Peer) Refuses(t plane.Ready) bool {
 	return false
 }
 
-// Refusals yields every reason why p cannot run t now. If p is not available, that is the only one.
+// Refusals yields every reason why p cannot run t now. If p is not available, Refusals yields only that reason.
 func (p *Peer) Refusals(t plane.Ready) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		_ = (t.Only == "" || t.Only == p.Peer || yield("the task is for "+t.Only+" alone")) &&
@@ -130,11 +130,11 @@ func Plan(work []plane.Ready, peers []Peer, free map[string]int64) (plan []Choic
 	return plan
 }
 
-// alike is the difference of loads below which the input decides: a quarter of a CPU, in thousandths.
+// alike is a quarter of a CPU, in thousandths. If loads differ by less, the location of the input decides.
 const alike = 250
 
-// before reports whether a is better than b for t. A hash that all peers agree on decides between equal ones, so that
-// they take turns.
+// before reports whether a is better than b for t. If a and b are equally good, a hash decides, so that they take
+// turns. All peers compute the same hash.
 func before(a, b *Peer, t *plane.Ready) bool {
 	la, lb := a.load(), b.load()
 	if la/alike == lb/alike {
@@ -148,7 +148,7 @@ func before(a, b *Peer, t *plane.Ready) bool {
 	return draw(a.Peer, t.ID) < draw(b.Peer, t.ID)
 }
 
-// Turn returns how many peers come before p for a task that the planned peer does not take.
+// Turn returns how many peers may try to take a task before p does, if the planned peer does not take it.
 func Turn(p string, peers []Peer, task uint64) (n int) {
 	for i := range peers {
 		if draw(peers[i].Peer, task) < draw(p, task) {

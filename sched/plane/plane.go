@@ -1,21 +1,22 @@
-// Package plane is the state of the control plane: the second state machine behind the log, beside that of the file
-// system.
+// Package plane is the state of the control plane: the second state machine behind the log, beside the state machine of
+// the file system.
 //
 // Sessions, a shared memory of keys and values, message queues, semaphores, a bank of resources, simulated memories and
 // tasks live in the replicated map under a tag of their own. Only ops of this package change them. So all clients see
 // one order, any peer may die, and nothing is lost. The bank and the simulated memories are models of osmodel: this
-// package stores their state, calls them, and stores the result. It is part of sched, because cluster knows no models.
+// package stores their state, calls them, and stores the result. The package is part of sched, because the packages in
+// cluster do not import osmodel.
 //
-// Part is deterministic: the same ops make the same records, byte for byte. It has no clock. Something that ends by
-// itself, such as a session that is not renewed or a message that is not acknowledged, has an alarm: a duration, and a
-// stamp that each renewal changes. Each peer measures with its own monotonic clock how long it has known a stamp. The
-// leader proposes Ring when the time is over; a Ring with an old stamp does nothing. After a restart or a change of
-// leaders an alarm may be late. The state is correct whatever the clocks do: a grant has a token, tokens only grow, and
-// a holder that may have slept must show its token (Fence, Signal, Settle). Only the promise that a task never runs
-// twice at the same time needs clocks of about the same speed.
+// The state machine (Part) is deterministic: the same ops make the same records, byte for byte. It has no clock.
+// Something that ends by itself, such as a session that is not renewed or a message that is not acknowledged, has an
+// alarm: a duration, and a stamp that each renewal changes. Each peer measures with its own monotonic clock how long it
+// has known a stamp. The leader proposes Ring when the time is over; a Ring with an old stamp does nothing. After a
+// restart or a change of leaders an alarm may be late. The state is correct whatever the clocks do: a grant has a
+// token, tokens only grow, and a holder that may have slept must show its token (Fence, Signal, Settle). Only the
+// promise that a task never runs twice at the same time needs clocks of about the same speed.
 //
 // A panic in an op is a bug of this package. Then nothing of that op is stored, and the plane is marked as stopped, on
-// all peers alike. It refuses every later op until Resume. The rest of the log goes on.
+// all peers alike. The plane refuses every later op until Resume. The rest of the log goes on.
 //
 // Everything has a limit: see limits.go. Ops beyond a limit are refused with fault.Quota or fault.TooBig.
 package plane
@@ -47,8 +48,8 @@ func (Part) Knows(body []byte) bool {
 	return state.Known(err)
 }
 
-// leveled is an Op that came after level.First, or has fields that did. Level returns the lowest format level at which
-// all members know it as it is.
+// leveled is an Op that was added after level.First, or has fields that were added later. level returns the lowest
+// format level at which all members understand the op with these fields.
 type leveled interface{ level() uint32 }
 
 // LevelOf implements state.Leveled.
@@ -139,7 +140,8 @@ const (
 	answerMax = 60 << 10 // the log stores an answer as a single value
 )
 
-// stop marks the plane as stopped. The answer says so; it is not an error for the log, which would drop the mark.
+// stop marks the plane as stopped. stop reports this in the answer and returns no error, because after an error the log
+// would drop the mark.
 func (p Part) stop(tx state.Tx, op Op, bug *state.Panic) ([]byte, any, error) {
 	why := nameOf(op) + ": " + bug.Error()
 	why = why[:min(len(why), whyMax)]

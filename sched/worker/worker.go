@@ -1,12 +1,12 @@
 // Package worker runs the tasks of one peer. It takes the tasks that assign.Plan gives to this peer, runs them with a
 // Launcher, stores their output, and reports how they ended.
 //
-// The log decides which attempts run here. The worker starts the attempts that it finds in the log, and ends those that
-// are no longer there. So lost answers, restarts of the sidecar and partitions need no code of their own.
+// The log decides which attempts run here. The worker starts the attempts that it finds in the log, and ends the
+// attempts that are no longer there. So lost answers, restarts of the sidecar and partitions need no code of their own.
 //
-// All attempts belong to one session, which is renewed until a minute after the last one. If renewals fail for too
-// long, the attempts are frozen, and they have ended before the log gives their tasks to other peers. The session of an
-// earlier sidecar of this machine is closed at once, because its programs died with it.
+// All attempts belong to one session, which is renewed until a minute after the last attempt has ended. If renewals
+// fail for too long, the worker freezes the attempts, and ends them before the log gives their tasks to other peers.
+// The session of an earlier sidecar of this machine is closed at once, because its programs died with it.
 package worker
 
 import (
@@ -36,7 +36,7 @@ type Options struct {
 	Mount    func() string // where the drive is mounted, "" if it is not; may be nil
 	Logger   *slog.Logger  // may be nil
 
-	// Cipher returns the cipher for everything in Dir. nil: it is stored as it is.
+	// Cipher returns the cipher for everything in Dir. nil: the files are not encrypted.
 	Cipher func(context.Context) (*seal.Local, error)
 }
 
@@ -44,8 +44,8 @@ type Options struct {
 type Launcher interface {
 	// Runtimes returns the runtimes that work here, with the names of plane.Runtimes.
 	Runtimes() []string
-	// Start starts an attempt. It ends with ctx, and none of its processes is left when Wait returns. An error is
-	// final: the task fails, and no other peer tries it.
+	// Start starts an attempt. The attempt ends with ctx, and none of its processes is left when Wait returns. An error
+	// is final: the task fails, and no other peer tries it.
 	Start(ctx context.Context, j Job) (Process, error)
 }
 
@@ -65,7 +65,8 @@ type Hearer interface{ Signal(name string) error }
 
 // Picky is a Process whose program may need a runtime that this machine lacks.
 type Picky interface {
-	// Unfit reports, after Wait, that another machine may be able to run the program, which has had no effect here.
+	// Unfit reports, after Wait, that the program has had no effect here, and that another machine may be able to run
+	// it.
 	Unfit() bool
 }
 
@@ -94,13 +95,13 @@ const (
 	tellEvery   = time.Second
 	againAfter  = 200 * time.Millisecond
 	stepEvery   = 5 * time.Millisecond   // least time between two looks at the list of tasks
-	fullEvery   = 25 * time.Millisecond  // the same for news of others, while this peer has no room
+	fullEvery   = 25 * time.Millisecond  // replaces stepEvery for other peers' changes while this peer has no room
 	aheadFor    = 100 * time.Millisecond // work for each slot that is taken before the slot is free
 	aheadMax    = 8                      // tasks taken ahead for each slot
 	givenBack   = 500 * time.Millisecond // a task that has no slot by then is given back
 	comesWithin = 150 * time.Millisecond // a peer that has not taken a task by then is passed over
-	comesNext   = 50 * time.Millisecond  // after that, between the tries of one further peer after the other
-	behindEvery = 100 * time.Millisecond // between two searches for tasks behind others that cannot run now
+	comesNext   = 50 * time.Millisecond  // after that, one more peer may try after each such interval
+	behindEvery = 100 * time.Millisecond // between two searches for runnable tasks behind blocked tasks
 )
 
 // Worker runs tasks. Safe for concurrent use.
@@ -113,7 +114,7 @@ type Worker struct {
 	outputs outputs
 	turns   *turns
 	ended   sync.WaitGroup // of attempts
-	secrets sync.RWMutex   // changes of their files share it; encryptSecrets excludes them
+	secrets sync.RWMutex   // read-locked to change a secret's file; write-locked by encryptSecrets
 
 	mu      sync.Mutex
 	session uint64
@@ -126,7 +127,7 @@ type Worker struct {
 	// used by work only
 	full     bool                     // this peer has no room for more tasks
 	later    *time.Timer              // calls look, nil: no step has asked for it
-	laterAt  time.Duration            // when it does
+	laterAt  time.Duration            // when later fires
 	behind   time.Duration            // when it last looked behind tasks that cannot run now
 	waiting  map[uint64]time.Duration // since when the plan gives a task to other peers
 	unfit    unfit
@@ -156,7 +157,8 @@ func New(o Options) *Worker {
 		own:     map[uint64]*attempt{}, feeds: map[uint64]*Feed{}, undriven: undriven{}}
 }
 
-// Run takes and runs tasks until ctx ends. Then it ends the running ones, which may take graceMax, and gives them back.
+// Run takes and runs tasks until ctx ends. Then it ends the running ones, which may take graceMax, and gives their
+// tasks back to the cluster.
 func (w *Worker) Run(ctx context.Context) error {
 	if err := w.outputs.open(); err != nil {
 		return err
@@ -210,7 +212,7 @@ func (w *Worker) lookIn(d time.Duration) {
 	}
 }
 
-// follow tells work whenever tasks have changed.
+// follow wakes the work loop whenever tasks have changed.
 func (w *Worker) follow(ctx context.Context) {
 	for ctx.Err() == nil {
 		_ = w.o.Daemon.Follow(ctx, func(topics []string) { // however it ends, it is started again
@@ -257,8 +259,8 @@ func (w *Worker) work(ctx context.Context) {
 	}
 }
 
-// doze waits for the end of an attempt of this peer. Until then it has no room, and the tasks of others do not matter.
-// It does not wait for long, because its own may be cancelled.
+// doze waits for the end of an attempt of this peer. Until then this peer has no room, and the tasks of other peers do
+// not matter. doze does not wait for long, because this peer's own tasks may be cancelled meanwhile.
 func (w *Worker) doze(ctx context.Context) {
 	over := time.NewTimer(fullEvery)
 	defer over.Stop()
@@ -368,9 +370,9 @@ func (w *Worker) rests() bool {
 	return len(w.own) == 0
 }
 
-// plan returns the tasks that this peer should take: those that the common plan gives to it, and those that another
-// peer should have taken but has not. That peer may be gone, or may have planned with other hints. Idle means that this
-// peer has room for more tasks than there are for it.
+// plan returns the tasks that this peer should take: the tasks that the common plan gives to it, and the tasks that
+// another peer should have taken but has not. That peer may be gone, or may have planned with other hints. idle means
+// that this peer has room for more tasks than it gets.
 func (w *Worker) plan(r plane.Reply, self string) (mine []assign.Choice, idle bool) {
 	now := w.clock()
 	r.Work = w.undriven.others(r.Work)
