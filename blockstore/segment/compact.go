@@ -29,7 +29,7 @@ const paceBytes = 1 << 20
 // compactLoop compacts whenever a segment has become worth it.
 func (s *Store) compactLoop(ctx context.Context) {
 	pace := s.pacer()
-	tidied := int64(-1) // live bytes at the last call of tidy
+	tidying, tidied := false, uint64(math.MaxUint64) // tidied is the newest record when tidying last ended
 	for {
 		for {
 			did, err := s.compact(ctx, pace)
@@ -40,14 +40,17 @@ func (s *Store) compactLoop(ctx context.Context) {
 				break
 			}
 		}
-		live := s.Usage().Live
+		newest := s.Mark()
+		if tidying {
+			tidying, tidied = false, newest
+		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-s.kick:
 		case <-s.o.After(lookEvery):
-			if s.Usage().Live == live && live != tidied {
-				tidied = live
+			if s.Mark() == newest && newest != tidied {
+				tidying = true
 				if err := s.tidy(); err != nil {
 					s.o.Log.Error("segment: compaction", "err", err)
 				}

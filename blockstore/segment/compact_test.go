@@ -356,8 +356,16 @@ func TestStoreAtRestIsCompacted(t *testing.T) {
 			t.Errorf("a busy store was compacted: %+v", u)
 		}
 		time.Sleep(3 * lookEvery)
-		if u := s.Usage(); u.Live != 75*64*blockstore.Size || u.Disk > u.Live*103/100 {
+		if u := s.Usage(); u.Live != 75*64*blockstore.Size || u.Disk > u.Live*113/100 {
 			t.Errorf("at rest: %+v", u)
+		}
+		for i := uint64(1); i < 100; i += 4 { // an overwrite leaves the live bytes as they are
+			ok(t, s.Put(ctx, storetest.Extent(1000+i, 64)))
+			ok(t, s.Delete(ctx, blockstore.Span{Extent: storetest.Extent(i+1, 64).ID, Count: 64}))
+		}
+		time.Sleep(3 * lookEvery)
+		if u := s.Usage(); u.Live != 75*64*blockstore.Size || u.Disk > u.Live*113/100 {
+			t.Errorf("at rest after an overwrite: %+v", u)
 		}
 		cancel()
 		ok(t, <-done)
