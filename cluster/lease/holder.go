@@ -28,7 +28,7 @@ type Holder struct {
 	note     []byte
 	released Seen
 	prepared uint64 // highest index that Prepared has announced to the leader
-	relied   uint64 // the same for all leaders
+	relied   uint64 // highest index that Prepared has announced to any leader
 
 	lastRenewal, lastReport time.Duration
 	dirty                   bool // send a report before the next renewal

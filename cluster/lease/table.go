@@ -39,7 +39,7 @@ type holder struct {
 	granted bool // has or may have a running lease of this number
 	end     time.Duration
 	seen    Seen
-	needs   uint64        // it gets no grant before it has acknowledged this index, whose release does not wait for it
+	needs   uint64        // entrusted before this mount joined; the mount must acknowledge it for its first grant
 	missing uint64        // the first committed index it has not acknowledged; 0: none
 	since   time.Duration // when missing got its value
 }

@@ -22,13 +22,13 @@ const (
 
 // Message kinds between replicas.
 const (
-	kindRaft     = wire.KindRaft     // notice: one message of the consensus library
-	kindForward  = wire.KindRaft + 1 // notice: proposals for the leader
-	kindSnapOpen = wire.KindRaft + 2 // request: start pulling a snapshot
-	kindSnapNext = wire.KindRaft + 3 // request: one chunk of the snapshot
-	kindCopyTo   = wire.KindRaft + 4 // notice: acknowledge an entry to its proposer, too
-	kindTerms    = wire.KindRaft + 5 // notice: what commits and releases an entry
-	kindLast     = wire.KindRaft + 15
+	kindRaft       = wire.KindRaft     // notice: one message of the consensus library
+	kindForward    = wire.KindRaft + 1 // notice: proposals for the leader
+	kindSnapOpen   = wire.KindRaft + 2 // request: start pulling a snapshot
+	kindSnapNext   = wire.KindRaft + 3 // request: one chunk of the snapshot
+	kindCopyTo     = wire.KindRaft + 4 // notice: acknowledge an entry to its proposer, too
+	kindConditions = wire.KindRaft + 5 // notice: the peers that must acknowledge an entry
+	kindLast       = wire.KindRaft + 15
 )
 
 func appendProposal(b []byte, p Proposal) []byte {

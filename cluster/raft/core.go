@@ -321,11 +321,11 @@ func (c *Core) Receive(now time.Duration, from cluster.PeerID, kind wire.Kind, b
 			c.short.copyTo = m
 		}
 		return err
-	case kindTerms:
-		var m terms
+	case kindConditions:
+		var m conditions
 		err := body.Into(&m)
 		if err == nil && from == c.leader && m.term == c.term {
-			c.short.terms = &m
+			c.short.conditions = &m
 		}
 		return err
 	}

@@ -24,7 +24,7 @@ func (c *Core) Next() Effects {
 		c.startRounds()
 		c.lease()
 	}
-	c.sendTerms()
+	c.sendConditions()
 	c.release()
 	c.prepare()
 	c.out.Wake = c.wake()

@@ -29,8 +29,8 @@
 // In a stream of ops each follower receives one message and sends one message per op. Each message is one TLS record:
 // one system call for the sender, two for the receiver.
 //
-// A distant proposer does not wait to hear of the commit from the leader. It gets the acknowledgements directly
-// (shortcut.go).
+// A distant proposer does not wait for the leader's commit index and release. It gets the acknowledgements directly,
+// and the leader prepares such an entry, too (shortcut.go).
 //
 // An entry that arrives before its predecessor is committed is not prepared. It costs one more round, for the commit
 // and for the reports. During a sync, the next entry collects new proposals, up to 256 ops or 512 KiB.

@@ -15,10 +15,11 @@ import (
 // shortcut, the proposer counts the acknowledgements itself, by the leader's rules:
 //
 //  1. With the entry, the leader asks the other followers to send their lease.Prepared to the proposer too (copyTo).
-//  2. The leader prepares the entry like a follower. Once it has synced it, it tells the proposer whose
-//     acknowledgements commit the entry, and whose release it (terms).
+//  2. The leader prepares the entry like a follower. Once it has synced it, it tells the proposer which peers must
+//     acknowledge the entry for its commit, and which for its release (conditions).
 //  3. Among three voters, the leader and the proposer are a majority. So the proposer applies the entry after one round
-//     trip. It has the other acknowledgements half a trip later, and the entry is released there.
+//     trip. It has the other acknowledgements half a trip later, and the entry is released there. Only followers with
+//     a lease send them, so voters without a mount do not help.
 //
 // The leader still counts, too, and tells everybody. So a lost message only costs the gain. DESIGN.md says why this is
 // safe.
@@ -35,15 +36,15 @@ type shortcuts struct {
 
 	copyTo copyTo // at another follower
 
-	terms *terms                    // at the proposer, until the entry is released
-	heard map[uint64]lease.Prepared // at the proposer: the newest one of each follower
+	conditions *conditions               // at the proposer, until the entry is released
+	heard      map[uint64]lease.Prepared // at the proposer: the newest one of each follower
 }
 
-// offer is an entry for whose proposer the leader has not sent all terms yet.
+// offer is a shortcut at the leader, until the leader has sent all its conditions.
 type offer struct {
 	index     uint64
 	to        cluster.PeerID
-	committed bool // the terms of the commit were sent
+	committed bool // the conditions of the commit were sent
 }
 
 // offerShortcut begins a shortcut at the leader, for an entry whose predecessors are committed.
@@ -67,9 +68,9 @@ func (c *Core) offerShortcut(index uint64) {
 	}
 }
 
-// sendTerms sends the terms of the offered entry once the leader has synced it. If the leader's kernel acknowledges the
-// entry later than that, it sends them again with those of the release.
-func (c *Core) sendTerms() {
+// sendConditions sends the conditions of the offered entry once the leader has synced it. If the leader's kernel
+// acknowledges the entry later than that, it sends them again with those of the release.
+func (c *Core) sendConditions() {
 	o := c.short.offered
 	if o == nil {
 		return
@@ -82,7 +83,7 @@ func (c *Core) sendTerms() {
 	if !c.hasSynced(c.term, o.index) || c.applied+1 < o.index {
 		return
 	}
-	t := &terms{term: c.term, index: o.index, voters: slices.Clone(c.conf.state.GetVoters())}
+	t := &conditions{term: c.term, index: o.index, voters: slices.Clone(c.conf.state.GetVoters())}
 	if !c.table.Lacks(c.o.Self, o.index) {
 		var holders []lease.Waited
 		holders, t.releases = c.table.Entrust(o.index)
@@ -119,14 +120,14 @@ func (c *Core) heardPrepared(from cluster.PeerID, m lease.Prepared) {
 	c.short.heard[from.Raft()] = m
 }
 
-// takeShortcut commits and releases the entry of the newest terms at the proposer, as far as they are met.
+// takeShortcut commits and releases an entry at its proposer, as far as the conditions are met.
 func (c *Core) takeShortcut() {
-	t := c.short.terms
+	t := c.short.conditions
 	if t == nil {
 		return
 	}
 	if t.term != c.term || c.leader.IsZero() || c.leading || c.holder.Released().Has(t.index) {
-		c.short.terms = nil
+		c.short.conditions = nil
 		return
 	}
 	if !c.hasSynced(t.term, t.index) {
@@ -143,12 +144,12 @@ func (c *Core) takeShortcut() {
 	owes := func(h holder) bool { return c.owes(t, h) }
 	if c.applied >= t.index && t.releases && !slices.ContainsFunc(t.holders, owes) {
 		c.holder.Release(lease.Release{Released: lease.NewSeen(t.index, nil)})
-		c.short.terms = nil
+		c.short.conditions = nil
 	}
 }
 
 // majority reports whether a majority of the voters has synced the entry. The leader and this peer have.
-func (c *Core) majority(t *terms) bool {
+func (c *Core) majority(t *conditions) bool {
 	n := 0
 	for _, v := range t.voters {
 		if m := c.short.heard[v]; v == c.id || v == c.leader.Raft() || m.Term == t.term && m.Index >= t.index {
@@ -159,7 +160,7 @@ func (c *Core) majority(t *terms) bool {
 }
 
 // owes reports whether the kernel of a holder is not known to have acknowledged the entry.
-func (c *Core) owes(t *terms, h holder) bool {
+func (c *Core) owes(t *conditions, h holder) bool {
 	if h.peer == c.id {
 		return !c.holder.Acknowledged(c.now, h.lease, t.index)
 	}
@@ -180,8 +181,9 @@ func (m *copyTo) Decode(b []byte) error {
 	return r.Err()
 }
 
-// terms says that the leader has synced an entry of its term, and what else commits and releases it.
-type terms struct {
+// conditions says that the leader has synced an entry of its term. It names the other peers that must acknowledge the
+// entry.
+type conditions struct {
 	term, index uint64
 	voters      []uint64 // it is committed when a majority of these has synced it
 	releases    bool     // it is released when it is committed and all holders have acknowledged it
@@ -193,9 +195,9 @@ type terms struct {
 // holder is a peer with a lease of this number.
 type holder struct{ peer, lease uint64 }
 
-func (*terms) Kind() wire.Kind { return kindTerms }
+func (*conditions) Kind() wire.Kind { return kindConditions }
 
-func (m *terms) Append(b []byte) []byte {
+func (m *conditions) Append(b []byte) []byte {
 	b = wire.AppendUint(wire.AppendUint(b, m.term), m.index)
 	b = wire.AppendUint(b, uint64(len(m.voters)))
 	for _, v := range m.voters {
@@ -208,9 +210,9 @@ func (m *terms) Append(b []byte) []byte {
 	return b
 }
 
-func (m *terms) Decode(b []byte) error {
+func (m *conditions) Decode(b []byte) error {
 	r := wire.NewReader(b)
-	*m = terms{term: r.Uint(), index: r.Uint()}
+	*m = conditions{term: r.Uint(), index: r.Uint()}
 	for range r.Count(membersMax) {
 		m.voters = append(m.voters, r.Uint())
 	}
