@@ -5,11 +5,15 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"testing"
 )
 
 // bin is the directory with the programs of this run.
 var bin string
+
+// forksMax is how many forks may wait for a frozen mount at once. Each keeps one of Go's processors: see frozenPeers.
+const forksMax = 4
 
 // Main builds the programs, runs the tests and deletes the programs. Call it from TestMain.
 func Main(m *testing.M) {
@@ -35,6 +39,7 @@ func buildAndRun(m *testing.M) (int, error) {
 		return 1, fmt.Errorf("build: %w\n%s", err, out)
 	}
 	bin = dir
+	runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + forksMax)
 	os.Setenv("DFS_NO_BEACON", "true") // tests announce nothing on the machine's own networks
 	return m.Run(), nil
 }

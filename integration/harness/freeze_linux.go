@@ -1,23 +1,59 @@
 package harness
 
 import (
+	"runtime/debug"
 	"slices"
+	"sync"
 	"syscall"
 	"testing"
 )
 
 // Freeze stops the peer like a suspended machine: it sends SIGSTOP to `dfsd up` and the processes that it started.
 // Programs that use the mount hang until Thaw.
-func (p *Peer) Freeze() { p.signal(syscall.SIGSTOP, p.processes()...) }
+func (p *Peer) Freeze() { p.freeze(p.processes()...) }
 
 // FreezeDaemon stops only the daemon, which serves the mount.
-func (p *Peer) FreezeDaemon() { p.signal(syscall.SIGSTOP, p.Daemon()) }
+func (p *Peer) FreezeDaemon() { p.freeze(p.Daemon()) }
+
+func (p *Peer) freeze(pids ...int) {
+	frozen.set(p, true)
+	p.c.t.Cleanup(func() { frozen.set(p, false) })
+	p.signal(syscall.SIGSTOP, pids...)
+}
+
+// frozenPeers turns the garbage collector off while any peer is frozen. Another test may start a program meanwhile. Its
+// child may close an inherited file of the frozen mount before exec, and then waits for the thaw. The forking thread
+// cannot be preempted until then. A collection would wait for that thread and stop all others, so no thaw would come.
+type frozenPeers struct {
+	mu      sync.Mutex
+	peers   map[*Peer]bool
+	percent int // of the collector, before the first peer froze
+}
+
+var frozen = frozenPeers{peers: map[*Peer]bool{}}
+
+func (f *frozenPeers) set(p *Peer, now bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	switch {
+	case f.peers[p] == now:
+	case now:
+		if f.peers[p] = true; len(f.peers) == 1 {
+			f.percent = debug.SetGCPercent(-1)
+		}
+	default:
+		if delete(f.peers, p); len(f.peers) == 0 {
+			debug.SetGCPercent(f.percent)
+		}
+	}
+}
 
 // Thaw continues all processes of the peer.
 func (p *Peer) Thaw() {
 	all := p.processes()
 	slices.Reverse(all) // the daemon first, or its supervisor might find it silent
 	p.signal(syscall.SIGCONT, all...)
+	frozen.set(p, false)
 }
 
 func (p *Peer) processes() []int {
