@@ -53,8 +53,8 @@ func (p *Pool) WriteAll(
 	return p.write(ctx, data, notes, w, manner{})
 }
 
-// WriteHard is Write, but the peers also sync the extents, in the same requests. It allows Options.SyncTimeout more
-// for each request; the link notices a dead peer earlier.
+// WriteHard is Write, but the peers also sync the extents, in the same requests. The time limit of each request is
+// longer by Options.SyncTimeout. The link detects a dead peer before that limit.
 func (p *Pool) WriteHard(ctx context.Context, data []byte, note blockstore.Note, w placement.Layout) ([]Piece, error) {
 	return only(p.write(ctx, [][]byte{data}, []blockstore.Note{note}, w, manner{hard: true}))
 }

@@ -30,9 +30,14 @@ func (x *ctl) run() *cobra.Command {
 		Long: `run submits a task, shows its output while it runs, and ends with its exit code. Ctrl-C cancels
 the task: its program gets SIGTERM and 10 s to end; a second Ctrl-C kills it. The task is also
 cancelled if the terminal is closed, or if nobody reads the output any more. Only with --detach
-does it go on alone. Exit code 130 means that the task was cancelled, by anybody, or because a
-task of --after has failed, 124 that it took longer than --timeout, 125 that run itself failed,
-126 that the program cannot be started, 127 that its peer has no such program.
+does it go on alone.
+
+Other exit codes:
+  124  the task took longer than --timeout
+  125  run itself failed
+  126  the program cannot be started
+  127  the peer has no such program
+  130  somebody cancelled the task, or a task named in --after failed
 
 PROGRAM is a script or a WebAssembly module on this machine; run sends it to the peer that runs
 the task. COMMAND is a program of the system on that peer, or one on the drive. If the current directory is on

@@ -93,7 +93,7 @@ func (x *ctl) untilEnded(c *cobra.Command, ids []string, results bool,
 
 // viewer shows the output of tasks.
 type viewer struct {
-	patience time.Duration // a task that waits for so long is explained, and no other; 0: none is
+	patience time.Duration // after so long, say why the first task still waits; 0: never
 }
 
 const runPatience = 1500 * time.Millisecond // patience of run: most tasks begin earlier
@@ -170,7 +170,7 @@ func writePieces(c *cobra.Command, ps []worker.Piece) error {
 
 // showEnd prints the result of a function, or the error of a failed task.
 func (x *ctl) showEnd(c *cobra.Command, t control.TaskInfo, result bool) error {
-	if t.Error != "" { // of a task that is done: a note, such as that a child was killed
+	if t.Error != "" { // the task succeeded: Error is only a note, for example that a child was killed
 		fmt.Fprintln(c.ErrOrStderr(), strings.TrimSuffix(t.Error, "\n"))
 	}
 	if t.State == "done" && result {

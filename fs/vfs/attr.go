@@ -18,9 +18,9 @@ func (f *FS) Getattr(ctx context.Context, ino meta.Ino) (Attr, error) {
 
 // stat returns attributes that the coherence rules allow. If refs is not nil, stat counts the inode in refs. If the
 // file is delegated to another mount, stat recalls it, as often as necessary, because that mount's programs may have
-// seen newer attributes than the committed ones. If the function also is not nil, stat calls it with the same view. It
-// may be called several times, and the last call counts.
-func (f *FS) stat(ctx context.Context, ino meta.Ino, refs Refs, also func(meta.View)) (Attr, error) {
+// seen newer attributes than the committed ones. If onView is not nil, stat calls it with the view from which it read
+// the attributes. It may be called several times, and the last call counts.
+func (f *FS) stat(ctx context.Context, ino meta.Ino, refs Refs, onView func(meta.View)) (Attr, error) {
 	obj := coherence.Attr(ino)
 	var ask recaller
 	waits := 0
@@ -51,8 +51,8 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs Refs, also func(meta.V
 		until, err := f.read(reading, obj, func(v meta.View) (err error) {
 			at = v.Index()
 			if st, err = v.Stat(ino); err == nil {
-				if also != nil {
-					also(v)
+				if onView != nil {
+					onView(v)
 				}
 				st.Blocks, err = f.blocksOf(v, st)
 			}

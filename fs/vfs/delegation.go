@@ -19,8 +19,8 @@ const (
 	recallTry  = 100 * time.Millisecond // limit on one try; the holder's flush goes on, and the next try asks again
 )
 
-// endings has the delegations of files that will be given up, and the creates in progress: their files may be recalled
-// before this mount knows their inodes.
+// endings has the delegations that this mount will give up. It also tracks creates in progress, because a new file may
+// be recalled before this mount knows its inode.
 type endings struct {
 	mu       sync.Mutex
 	ends     []*node

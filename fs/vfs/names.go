@@ -31,7 +31,8 @@ func (f *FS) lookup(ctx context.Context, dir meta.Ino, name string, refs Refs) (
 		if err != nil {
 			return Entry{}, err
 		}
-		// This may wait while the name's validity runs. So until is a moment, and FS.Left returns the remaining time.
+		// stat may wait, which uses up some of the name's validity. So the entry has a deadline, and FS.Left turns that
+		// into the remaining time.
 		a, err := f.stat(ctx, st.Ino, refs, nil)
 		if f.coh.Lease() != lease {
 			until = 0

@@ -131,9 +131,9 @@ func (f *FS) opened(n *node, m Mode) Opened {
 	return Opened{Handle: f.newHandle(h), Direct: m.Append, NoFlush: !m.Write && f.locks.neverRangeLocked(n.ino)}
 }
 
-// Flush is close(2), and is called for every descriptor of the handle. After it has returned nil, a read on any mount
-// returns all written bytes, and first waits for their commit if necessary. The bytes are on peers or, if the flush is
-// delayed, in this machine's journal. A failed earlier flush is reported once for each open.
+// Flush is close(2), and is called for every descriptor of the handle. After Flush has returned nil, a read on any
+// mount sees all written bytes. If they are not committed yet, the read waits for the commit. The bytes are on peers
+// or, if the flush is delayed, in this machine's journal. A failed earlier flush is reported once for each open.
 func (f *FS) Flush(ctx context.Context, id Handle) error {
 	h, err := f.handle(id)
 	if err != nil || h.n == nil {

@@ -48,7 +48,7 @@ var atOnce = func() context.Context {
 func (f *FS) read(
 	ctx context.Context, obj coherence.Object, fn func(meta.View) error,
 ) (until time.Duration, err error) {
-	var begun time.Duration // not after the validity was measured
+	var begun time.Duration // before Read computes the validity, so that the deadline is never late
 	valid, err := f.coh.Read(ctx, obj, func(v meta.View) error {
 		begun = f.o.Boot()
 		return fn(v)

@@ -14,8 +14,8 @@
 // were read ahead, or if the same megabyte is read again and again (heat.go, push.go).
 //
 // A flush ends when its commit is applied here. Some calls promise that other mounts see the bytes, so they also wait
-// for the release: fsync, AnswerRecall, Seek, locks, Allocate and close. In a delegated directory, close does not wait
-// for a release.
+// for the release: fsync, AnswerRecall, Seek, locks, Allocate and close. Changes in a delegated directory need no
+// release.
 //
 // A new file is delegated to the mount that created it until it is closed. Attributes that are set meanwhile are part
 // of the close's Commit. In a delegated directory the file stays delegated after the close. If that directory is new,

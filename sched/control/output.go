@@ -154,8 +154,8 @@ func (o *outputs) look(ctx context.Context, t plane.Task, a OutputAsk) (doc Outp
 		}
 	}
 	if t.Attempt == 0 || t.Of != 0 && !t.Certain {
-		// It has not begun, or it got the result of a task that printed nothing: only such results are used again
-		// unless the submitter vouches for them.
+		// There is no output: the task has not begun, or it reused an earlier result. Without --cached, a result is
+		// reused only if its task printed nothing.
 		ended()
 		return doc, 0, nil
 	}

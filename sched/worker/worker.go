@@ -202,7 +202,7 @@ func signal(c chan struct{}) {
 	}
 }
 
-// lookIn calls look after a while, or earlier if that was asked for since the last step. Only step uses it.
+// lookIn schedules a call of look after d, unless an earlier call is scheduled already. Only step uses it.
 func (w *Worker) lookIn(d time.Duration) {
 	if at := w.clock() + d; w.later == nil || at < w.laterAt {
 		if w.later != nil {
@@ -330,7 +330,7 @@ func (w *Worker) step(ctx context.Context, fresh bool) error {
 		return nil
 	}
 	mine, idle := w.plan(r, self)
-	if now := w.clock(); len(mine) > 0 || !r.More || !idle { // there is something to do, nothing behind, or no room
+	if now := w.clock(); len(mine) > 0 || !r.More || !idle { // enough tasks to take, a complete list, or a full peer
 	} else if left := w.behind + behindEvery - now; left > 0 {
 		w.lookIn(left)
 	} else {
@@ -357,7 +357,7 @@ func (w *Worker) step(ctx context.Context, fresh bool) error {
 	if err != nil || slices.ContainsFunc(res.Tokens, func(t uint64) bool { return t != 0 }) {
 		w.look() // taken tasks are found in the log, even if the answer is lost
 		if err == nil && w.rests() {
-			return w.step(ctx, false) // nobody waits for the first task of an idle peer longer than necessary
+			return w.step(ctx, false) // this peer is idle, so start the task now instead of in the next step
 		}
 	}
 	return err

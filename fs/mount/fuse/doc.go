@@ -6,7 +6,7 @@
 // needs the number of references that the kernel holds. It grows with the kernel's cache and shrinks with FORGET
 // requests.
 //
-// This package mounts the device itself, instead of go-fuse, so that it has a second descriptor of it. On that
+// This package does not leave the mounting to go-fuse, because it needs a second descriptor of the FUSE device. On that
 // descriptor it sends the notify that expires all names, which go-fuse does not know (mount.Device). Both descriptors
 // are close-on-exec.
 //
