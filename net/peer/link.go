@@ -22,6 +22,7 @@ type link struct {
 	bulk    [bulkConns]pipe
 	turn    atomic.Uint32 // selects the next bulk pipe
 	rtt     atomic.Int64  // smoothed round-trip time in nanoseconds
+	least   atomic.Int64  // see Net.Distance
 	at      atomic.Value  // string: the address that answered last
 }
 
@@ -347,6 +348,7 @@ func (p *pipe) measure(first func()) func(sent int64) {
 	return func(sent int64) {
 		if p.lead == nil {
 			took := max(p.net.clock()-sent, 1)
+			p.link.least.Store(nextLeast(p.link.least.Load(), took))
 			if old := p.link.rtt.Load(); old != 0 {
 				took = max(old+(took-old)/8, 1)
 			}
@@ -360,4 +362,12 @@ func (p *pipe) measure(first func()) func(sent int64) {
 // cause describes the link, not the call.
 func unreachable(peer cluster.PeerID, cause error) error {
 	return fault.New("call", fault.Unreachable, "%s: %v", peer.Short(), cause)
+}
+
+// nextLeast follows shorter round trips at once, and longer ones by a hundredth with each ping.
+func nextLeast(least, took int64) int64 {
+	if least == 0 {
+		return took
+	}
+	return min(took, least+least/100)
 }

@@ -263,6 +263,16 @@ func (n *Net) RTT(to cluster.PeerID) time.Duration {
 	return time.Duration(l.rtt.Load())
 }
 
+// Distance returns about the shortest recent round trip to a peer, or zero if none was measured. Unlike RTT, it does
+// not grow when the machines are only busy.
+func (n *Net) Distance(to cluster.PeerID) time.Duration {
+	l := n.known(to)
+	if l == nil {
+		return 0
+	}
+	return time.Duration(l.least.Load())
+}
+
 // Unreached returns how long this peer has been listening without a call from any member, or 0 once a member has
 // called.
 func (n *Net) Unreached() time.Duration {

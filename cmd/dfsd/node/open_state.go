@@ -283,5 +283,5 @@ const farFrom = time.Millisecond
 
 // far reports whether the proposals of a peer take shortcuts.
 func (n *Node) far(id cluster.PeerID) bool {
-	return n.store.machine.Level() >= level.Shortcuts && n.net.RTT(id) >= farFrom
+	return n.store.machine.Level() >= level.Shortcuts && n.net.Distance(id) >= farFrom
 }
