@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -67,37 +68,45 @@ func TestFilesLostInAPowerCutAreNamed(t *testing.T) {
 	d := harness.NewLoopDisk(t, "ext4", 4<<30)
 	c := harness.Start(t, 3, harness.Options{Data: filepath.Join(d.Dir, "peers")})
 	written := map[string][]byte{}
-	for k := range 30 {
-		name, data := fmt.Sprint("f-", k), content(uint64(k), 1+k*7919%100_000)
-		if err := put(c.Peer(k%3+1).Path(name), data); err != nil {
-			t.Fatal(err)
-		}
-		written[name] = data
-	}
-	d.Cut(t)
-	c.KillAll()
-	d.Replug(t)
-	for _, p := range c.Peers() {
-		p.Up()
-	}
-	for _, p := range c.Peers() {
-		p.WaitReady()
-	}
-	eventually(t, "the peers to find out what they have lost", func() error {
-		if st := c.Peer(1).Status(); st.Repair.DamagedReplicas == 0 || st.Cluster.Health == "healthy" {
-			return fmt.Errorf("%s: %+v", st.Cluster.Health, st.Repair)
-		}
-		return nil
-	})
 	var lost []string
-	for name, data := range written {
-		got, err := os.ReadFile(c.Peer(2).Path(name))
-		switch {
-		case errors.Is(err, unix.EIO):
-			lost = append(lost, name)
-		case errors.Is(err, fs.ErrNotExist), err == nil && bytes.Equal(got, data):
-		default:
-			t.Errorf("%s: %d of %d bytes, or others, %v", name, len(got), len(data), err)
+	for cut := 0; len(lost) == 0; cut++ { // by chance the peers may have synced everything just before a cut
+		if cut == 5 {
+			t.Fatal("no power cut has taken a file")
+		}
+		for k := range 30 {
+			name, data := fmt.Sprint("f-", cut, "-", k), content(uint64(k), 1+k*7919%100_000)
+			if err := put(c.Peer(k%3+1).Path(name), data); err != nil {
+				t.Fatal(err)
+			}
+			written[name] = data
+		}
+		d.Cut(t)
+		c.KillAll()
+		d.Replug(t)
+		for _, p := range c.Peers() {
+			p.Up()
+		}
+		for _, p := range c.Peers() {
+			p.WaitReady()
+		}
+		counted := false // the peers must find out before any program reads
+		for end := time.Now().Add(45 * time.Second); !counted && time.Now().Before(end); {
+			<-time.After(100 * time.Millisecond)
+			st := c.Peer(1).Status()
+			counted = st.Repair.DamagedReplicas > 0 && st.Cluster.Health != "healthy"
+		}
+		for name, data := range written {
+			got, err := os.ReadFile(c.Peer(2).Path(name))
+			switch {
+			case errors.Is(err, unix.EIO):
+				lost = append(lost, name)
+			case errors.Is(err, fs.ErrNotExist), err == nil && bytes.Equal(got, data):
+			default:
+				t.Errorf("%s: %d of %d bytes, or others, %v", name, len(got), len(data), err)
+			}
+		}
+		if counted != (len(lost) > 0) {
+			t.Fatalf("%v cannot be read; the status has counted a loss: %v", lost, counted)
 		}
 	}
 	var doc admin.Fsck
@@ -108,7 +117,7 @@ func TestFilesLostInAPowerCutAreNamed(t *testing.T) {
 	}
 	slices.Sort(lost)
 	slices.Sort(named)
-	if len(lost) == 0 || !slices.Equal(lost, named) {
+	if !slices.Equal(lost, named) {
 		t.Errorf("%v cannot be read, and fsck names %v", lost, named)
 	}
 	for _, name := range lost {
