@@ -11,7 +11,7 @@ set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 top=$(cd "$here/../.." && pwd)
 [ -z "${RTT:-}" ] || exec "$here/far.sh" ${ONLY:+"$ONLY"}
-only=${ONLY:-seq,rand,small,meta,tree,tasks,stripes,encryption} cap=${CAP:-6}
+only=${ONLY:-idle,seq,rand,small,meta,tree,tasks,stripes,encryption} cap=${CAP:-6}
 for tool in fio jq git go; do
   command -v "$tool" >/dev/null || { echo "bench: $tool is missing" >&2; exit 1; }
 done
