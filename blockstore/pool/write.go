@@ -59,7 +59,7 @@ func (p *Pool) WriteHard(ctx context.Context, data []byte, note blockstore.Note,
 	return only(p.write(ctx, [][]byte{data}, []blockstore.Note{note}, w, manner{hard: true}))
 }
 
-// WriteSparing is Write, but it leaves each peer the share that placement.KeepFree keeps.
+// WriteSparing is Write, but does not use the disk space that placement.KeepFree reserves on each peer.
 func (p *Pool) WriteSparing(
 	ctx context.Context, data []byte, note blockstore.Note, w placement.Layout,
 ) ([]Piece, error) {

@@ -125,8 +125,8 @@ func (x *ctl) showFed(c *cobra.Command, ids []string, results bool, screen int) 
 	})
 }
 
-// sit lets the task read the standard input of this command, and with terminal gives it a terminal like this one. It
-// returns the descriptor of this terminal, or -1.
+// sit connects the standard input of this command to the task. If terminal is true, the task also gets a terminal of
+// the same size and type as the user's. It returns the descriptor of this terminal, or -1.
 func sit(c *cobra.Command, ask *control.TaskAsk, terminal bool) (screen int, err error) {
 	ask.Fed = true
 	if !terminal {

@@ -170,7 +170,7 @@ func writePieces(c *cobra.Command, ps []worker.Piece) error {
 
 // showEnd prints the result of a function, or the error of a failed task.
 func (x *ctl) showEnd(c *cobra.Command, t control.TaskInfo, result bool) error {
-	if t.Error != "" { // the task succeeded: Error is only a note, for example that a child was killed
+	if t.Error != "" { // if the task succeeded, Error is only a note, such as that a child was killed
 		fmt.Fprintln(c.ErrOrStderr(), strings.TrimSuffix(t.Error, "\n"))
 	}
 	if t.State == "done" && result {

@@ -132,8 +132,9 @@ func (f *FS) opened(n *node, m Mode) Opened {
 }
 
 // Flush is close(2), and is called for every descriptor of the handle. After Flush has returned nil, a read on any
-// mount sees all written bytes. If they are not committed yet, the read waits for the commit. The bytes are on peers
-// or, if the flush is delayed, in this machine's journal. A failed earlier flush is reported once for each open.
+// mount sees all written bytes. If they are not committed yet, the read waits for the commit. When Flush returns, the
+// bytes are on peers. If sending them was delayed, they are in this machine's journal. A failed earlier flush is
+// reported once for each open.
 func (f *FS) Flush(ctx context.Context, id Handle) error {
 	h, err := f.handle(id)
 	if err != nil || h.n == nil {

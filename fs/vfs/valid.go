@@ -43,8 +43,8 @@ var atOnce = func() context.Context {
 	return ctx
 }()
 
-// read is Coherence.Read, but returns the time at which the validity ends, or 0 for none. So later waits do not extend
-// it.
+// read is Coherence.Read, but returns the time at which the validity ends, or 0 for none. The result is a deadline, so
+// a wait before the reply does not extend the validity.
 func (f *FS) read(
 	ctx context.Context, obj coherence.Object, fn func(meta.View) error,
 ) (until time.Duration, err error) {

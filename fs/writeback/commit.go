@@ -10,8 +10,8 @@ import (
 	"dfs/fs/meta"
 )
 
-// propose returns the op that commits the stored extents. If they are too many for one op, or replace too many, it
-// returns the first of a series.
+// propose returns the op that commits the stored extents. If one op cannot hold all new extents, or would replace too
+// many old ones, propose returns the first of several ops.
 func (f *File) propose(at Moment, fl *Flush) Action {
 	t := &fl.try
 	if t.most == 0 {
@@ -54,7 +54,7 @@ func (fl *Flush) op(at Moment, ino meta.Ino, some []chunk, all, last bool) (op *
 		op.Edges = append(op.Edges, c.edges...)
 	}
 	if len(op.Extents) == 1 && op.Extents[0].Inline != "" && !fl.asked {
-		op.Synced = false // the log need not have it before the flush ends
+		op.Synced = false // nobody asked for a sync, so the flush may end before the op is in the log
 	}
 	from = everything
 	if !all {
@@ -119,7 +119,8 @@ func (f *File) answered(at Moment, fl *Flush, a Proposed) Action {
 	return f.fail(at, fl, err, a.Gone)
 }
 
-// keep says that the file has these extents. From now on the map decides what is freed of them.
+// keep records that these extents now belong to the file. From now on the file's map decides which of their blocks are
+// freed.
 func (fl *Flush) keep(es []extent.Extent) {
 	named := map[blockstore.ID]bool{}
 	for _, e := range es {

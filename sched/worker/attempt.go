@@ -36,7 +36,8 @@ func (a *attempt) isOver() bool {
 }
 
 // align starts the attempts that the log has for this peer. It ends those that are cancelled or no longer in the log.
-// An answer that is not fresh may be older than an attempt: then align ends none and returns false.
+// If fresh is false, the list may lack an attempt that has just started. So align leaves a missing attempt running, and
+// returns false.
 func (w *Worker) align(ctx context.Context, there []plane.Attempt, fresh bool) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
