@@ -208,10 +208,18 @@ func openWith(dir string, o Options, encrypted bool, tune func(*bdg.Options)) (g
 		tuning = withKey(tuning, *o.Key)
 	}
 	tune(&tuning)
+	files, err := verifyClosed(tuning)
+	if err != nil {
+		return nil, fault.Because("kv open "+dir, kindOf(err), err)
+	}
+	reverted, err := files.trimLogs()
+	if err != nil {
+		return nil, fault.Wrap("kv open "+dir, err)
+	}
+	if reverted {
+		o.Log.Warn("kv: a file is damaged; reverted to the last version before the damage", "dir", dir)
+	}
 	if encrypted {
-		if err := verifyClosed(tuning); err != nil {
-			return nil, fault.Because("kv open "+dir, kindOf(err), err)
-		}
 		tuning = tuning.WithChecksumVerificationMode(options.NoVerification)
 	}
 	db, err := bdg.OpenManaged(tuning)

@@ -44,14 +44,12 @@ func (s *Store) dropUnsynced(dir string) error {
 	if s.boot.Lasted(disk.Boot(was)) {
 		return nil // the process stopped but the machine did not: the page cache has all writes
 	}
-	logs, err := filepath.Glob(filepath.Join(dir, "*.mem"))
-	if err != nil {
-		return fault.Wrap("kv open", err)
+	logs, err := filesOf(dir, ".mem")
+	if err == nil {
+		err = removeAll(logs)
 	}
-	for _, l := range logs {
-		if err := os.Remove(l); err != nil {
-			return fault.Wrap("kv open", err)
-		}
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return fault.Wrap("kv open", err)
 	}
 	if len(logs) > 0 {
 		s.options.Log.Warn("kv: possible machine crash; reverted to the last flushed version", "dir", s.dir)

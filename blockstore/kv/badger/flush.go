@@ -2,7 +2,6 @@ package badger
 
 import (
 	"context"
-	"path/filepath"
 	"time"
 
 	bdg "github.com/dgraph-io/badger/v4"
@@ -78,11 +77,9 @@ func (gen *generation) fill(ctx context.Context, version uint64) error {
 
 // memtable returns the file name of the memtable that badger writes to.
 func (gen *generation) memtable() (newest string, err error) {
-	names, err := filepath.Glob(filepath.Join(gen.dir, "*.mem"))
-	for _, name := range names { // numbered names, with five digits at least
-		if len(name) > len(newest) || len(name) == len(newest) && name > newest {
-			newest = name
-		}
+	names, err := filesOf(gen.dir, ".mem")
+	if len(names) > 0 {
+		newest = names[len(names)-1]
 	}
 	return newest, err
 }

@@ -1,0 +1,242 @@
+package badger
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"runtime/metrics"
+	"slices"
+	"strings"
+	"testing"
+
+	"dfs/cluster/fault"
+)
+
+// image is the content of a store's files by their relative paths, without the zeros at the end of large files.
+type image map[string][]byte
+
+func imageOf(t *testing.T, dir string) image {
+	t.Helper()
+	files := image{}
+	err := fs.WalkDir(os.DirFS(dir), ".", func(name string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() || name == "LOCK" {
+			return err
+		}
+		b, err := os.ReadFile(filepath.Join(dir, name))
+		if len(b) >= 1<<20 {
+			b = b[:len(bytes.TrimRight(b, "\x00"))+64]
+		}
+		files[name] = b
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return files
+}
+
+// with returns a copy in which one file has another content. With nil, the file is missing.
+func (files image) with(name string, content []byte) image {
+	files = maps.Clone(files)
+	if files[name] = content; content == nil {
+		delete(files, name)
+	}
+	return files
+}
+
+func (files image) named(suffix string) []string {
+	names := slices.Sorted(maps.Keys(files))
+	return slices.DeleteFunc(names, func(s string) bool { return !strings.HasSuffix(s, suffix) })
+}
+
+// imageVersions is the number of versions in the image of killedImage. Each version has one key of its own.
+const imageVersions = 12
+
+func valueOf(version uint64) string { return strings.Repeat(fmt.Sprint(version, " "), 20) }
+
+// killedImage returns the files of a killed store with one table and two logs of memtables.
+func killedImage(t *testing.T, o Options) image {
+	t.Helper()
+	dir := t.TempDir()
+	logs := image{}
+	var files image
+	for part := range uint64(3) {
+		s := open(t, dir, o)
+		for v := part*imageVersions/3 + 1; v <= (part+1)*imageVersions/3; v++ {
+			x := s.Begin(v)
+			if err := errors.Join(x.Set(fmt.Append(nil, v), []byte(valueOf(v))), x.Commit()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if part > 0 {
+			now := imageOf(t, dir)
+			logs[fmt.Sprintf("000001/%05d.mem", part)] = now[now.named(".mem")[0]]
+			if files == nil {
+				files = now
+			}
+		}
+		if err := s.Close(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	maps.Copy(files, logs)
+	return files
+}
+
+// reopen opens an image in dir, and returns its newest version. The store must have all keys up to that version.
+func reopen(t *testing.T, dir string, files image, o Options) (uint64, error) {
+	t.Helper()
+	if err := errors.Join(os.RemoveAll(dir), os.MkdirAll(filepath.Join(dir, "000001"), 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	for name, b := range files {
+		if err := os.WriteFile(filepath.Join(dir, name), b, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s, err := Open(dir, o)
+	if err != nil {
+		return 0, err
+	}
+	newest := s.Newest()
+	for v := uint64(1); v <= imageVersions; v++ {
+		if got, found := get(t, s, newest, fmt.Sprint(v)); found != (v <= newest) || found && got != valueOf(v) {
+			err = fmt.Errorf("version %d has %q for key %d", newest, got, v)
+		}
+	}
+	return newest, errors.Join(err, s.Close())
+}
+
+func allocated() uint64 {
+	sample := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}}
+	metrics.Read(sample)
+	return sample[0].Value.Uint64()
+}
+
+func plainAndEncrypted(t *testing.T, test func(t *testing.T, o Options)) {
+	for name, o := range map[string]Options{"plain": {}, "encrypted": encrypting} {
+		o.MemtableBytes, o.Boot = 1<<20, onBoot("one")
+		t.Run(name, func(t *testing.T) { test(t, o) })
+	}
+}
+
+type damage struct {
+	what    string
+	content []byte
+}
+
+// damages returns copies of b with three kinds of damage at an offset.
+func damages(rng *rand.Rand, b []byte, at int) []damage {
+	bit, ones, zeros := bytes.Clone(b), bytes.Clone(b), bytes.Clone(b)
+	bit[at] ^= 1 << rng.IntN(8)
+	copy(ones[at:], "\xff\xff\xff\xff\x07") // a huge length, as a varint or not
+	clear(zeros[at:min(at+12, len(b))])
+	return []damage{{"a flipped bit", bit}, {"a huge number", ones}, {"zeros", zeros}}
+}
+
+// No damage to any file ends the process or takes much memory. The store is reported as corrupt, or it has all keys
+// up to some version. DFS_SOAK=1 damages every byte.
+func TestDamageAnywhere(t *testing.T) {
+	plainAndEncrypted(t, func(t *testing.T, o Options) {
+		files, dir, rng := killedImage(t, o), t.TempDir(), rand.New(rand.NewPCG(1, 2))
+		if newest, err := reopen(t, dir, files, o); newest != imageVersions || err != nil {
+			t.Fatalf("without damage: version %d, %v", newest, err)
+		}
+		for _, name := range files.named("") {
+			whole := files[name]
+			try := func(what string, content []byte) {
+				before := allocated()
+				_, err := reopen(t, dir, files.with(name, content), o)
+				// A damaged log costs only the versions from the damage on.
+				if isLog := strings.HasSuffix(name, ".mem"); err != nil && (isLog || !errors.Is(err, fault.Corrupt)) {
+					t.Errorf("%s of %d bytes, %s: %v", name, len(whole), what, err)
+				}
+				if n := allocated() - before; n > 512<<20 {
+					t.Errorf("%s of %d bytes, %s: %d MiB allocated", name, len(whole), what, n>>20)
+				}
+			}
+			if !strings.HasSuffix(name, ".mem") {
+				try("missing", nil)
+				try("empty", []byte{})
+			}
+			for at := range whole {
+				for _, d := range damages(rng, whole, at) {
+					what, content := d.what, d.content
+					if os.Getenv("DFS_SOAK") != "" || rng.IntN(len(whole)) < 2 {
+						try(fmt.Sprint(what, " at ", at), content)
+					}
+				}
+			}
+		}
+	})
+}
+
+// The checks before an opening find damage to every byte of a table, the manifest and the key registry.
+func TestEveryByteIsVerified(t *testing.T) {
+	plainAndEncrypted(t, func(t *testing.T, o Options) {
+		files, dir, rng := killedImage(t, o), t.TempDir(), rand.New(rand.NewPCG(3, 4))
+		tuning := tuned(dir, o.MemtableBytes, nil)
+		if o.Key != nil {
+			tuning = withKey(tuning, *o.Key)
+		}
+		write := func(name string, b []byte) {
+			f, err := os.OpenFile(filepath.Join(dir, filepath.Base(name)), os.O_WRONLY|os.O_CREATE, 0o600)
+			if err == nil {
+				_, err = f.Write(b)
+			}
+			if err := errors.Join(err, f.Close()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for name, b := range files {
+			write(name, b)
+		}
+		for _, name := range slices.Concat(files.named(".sst"), files.named("MANIFEST"), files.named("KEYREGISTRY")) {
+			whole, first := files[name], 0
+			if o.Key == nil && strings.HasSuffix(name, "KEYREGISTRY") {
+				first = registryNonce // a plain registry does not use its nonce
+			}
+			for at := first; at < len(whole); at++ {
+				for _, d := range damages(rng, whole, at) {
+					what, content := d.what, d.content
+					write(name, content)
+					if c, err := verifyClosed(tuning); err != nil || c.torn || bytes.Equal(content, whole) {
+						continue
+					}
+					// Damage to a compressed block may leave its content the same.
+					newest, err := reopen(t, t.TempDir(), files.with(name, content), o)
+					if o.Key == nil || newest != imageVersions || err != nil {
+						t.Errorf("%s: %s at %d is not found: version %d, %v", name, what, at, newest, err)
+					}
+				}
+			}
+			write(name, whole)
+		}
+	})
+}
+
+// A kill leaves an empty file while badger creates or deletes a log, and a power cut may leave half a record in the
+// manifest. Neither is damage.
+func TestInterruptedWritesAreNoDamage(t *testing.T) {
+	plainAndEncrypted(t, func(t *testing.T, o Options) {
+		files, dir := killedImage(t, o), t.TempDir()
+		torn := append(bytes.Clone(files["000001/MANIFEST"]), 0, 0, 0, 9, 1, 2, 3, 4, 5, 6)
+		newest, err := reopen(t, dir, files.with("000001/MANIFEST", torn), o)
+		if newest != imageVersions/3 || err != nil {
+			t.Errorf("a torn manifest: version %d, %v", newest, err)
+		}
+		for name, content := range map[string][]byte{
+			"00000.mem": {}, "00003.mem": {}, "00004.mem": make([]byte, 4096), "000009.vlog": {},
+		} {
+			newest, err := reopen(t, dir, files.with("000001/"+name, content), o)
+			if newest != imageVersions || err != nil {
+				t.Errorf("%s: version %d, %v", name, newest, err)
+			}
+		}
+	})
+}
