@@ -3,6 +3,7 @@ package raft_test
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"dfs/cluster/raft"
@@ -99,6 +100,7 @@ func TestLongLogFlushesState(t *testing.T) {
 		c.all[0].start()
 		c.propose(100)
 		time.Sleep(10 * time.Second)
+		synctest.Wait() // a compaction is due at this instant, and would flush among the next proposals
 		if s := c.all[0].Status(); s.First != 1 || c.all[0].machine.Durable() != 0 {
 			t.Fatalf("flushed after 100 entries: %v", s)
 		}
