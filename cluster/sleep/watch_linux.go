@@ -18,6 +18,13 @@ const (
 // Watch tells s of suspensions until ctx ends. It asks systemd-logind over the system's D-Bus. It returns
 // fault.Unsupported on machines without one of them.
 func Watch(ctx context.Context, s Sleeper) error {
+	if err := watch(ctx, s); ctx.Err() == nil {
+		return err
+	}
+	return nil // the end of ctx closes the connection, which is no failure
+}
+
+func watch(ctx context.Context, s Sleeper) error {
 	bus, err := dbus.ConnectSystemBus(dbus.WithContext(ctx))
 	if err != nil {
 		return fault.Because("D-Bus", fault.Unsupported, err)
@@ -53,7 +60,7 @@ func Watch(ctx context.Context, s Sleeper) error {
 			}
 			s.Wake()
 			lock.Close()
-			if lock, err = delay(ctx, at); err != nil && ctx.Err() == nil {
+			if lock, err = delay(ctx, at); err != nil {
 				return err
 			}
 		}
