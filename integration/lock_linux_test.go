@@ -30,6 +30,7 @@ func TestLocksAcrossMounts(t *testing.T) {
 	}
 	t.Run("counter under fcntl", func(t *testing.T) { countUnderLocks(t, mounts, "fcntl", setLock) })
 	t.Run("counter under flock", func(t *testing.T) { countUnderLocks(t, mounts, "flock", setFlock) })
+	t.Run("size", func(t *testing.T) { growUnderLocks(t, mounts) })
 	t.Run("deadlock", func(t *testing.T) { lockEachOther(t, mounts[0], mounts[1]) })
 	t.Run("sqlite", func(t *testing.T) { shareADatabase(t, mounts) })
 	t.Run("listed", func(t *testing.T) { listOwnLocks(t, c.Peer(1), c.Peer(2)) })
@@ -63,6 +64,52 @@ func countUnderLocks(t *testing.T, mounts []string, name string, set locker) {
 		if b, err := os.ReadFile(m + "/" + name); err != nil || string(b) != strconv.Itoa(rounds*len(mounts)) {
 			t.Errorf("%s: %q, %v, want %d", m, b, err, rounds*len(mounts))
 		}
+	}
+}
+
+// growUnderLocks has two mounts read a file to its end and add a byte, under a lock. A third one changes the file's
+// mode all the time, so that the kernels ignore many replies with its size.
+func growUnderLocks(t *testing.T, mounts []string) {
+	const rounds = 60
+	if err := os.WriteFile(mounts[0]+"/grows", nil, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	grow := func(path string) error {
+		f, err := os.OpenFile(path, os.O_RDWR, 0)
+		if err != nil {
+			return err
+		}
+		defer f.Close()
+		fd, b := int(f.Fd()), make([]byte, 4*rounds)
+		for range rounds {
+			if err := setFlock(fd, unix.F_WRLCK); err != nil {
+				return err
+			}
+			n, err := unix.Pread(fd, b, 0)
+			if err == nil {
+				_, err = unix.Pwrite(fd, []byte{1}, int64(n))
+			}
+			if err := errors.Join(err, setFlock(fd, unix.F_UNLCK)); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	ended := make(chan error, 2)
+	for _, m := range mounts[:2] {
+		go func() { ended <- grow(m + "/grows") }()
+	}
+	for k := 0; len(ended) < 2; k++ {
+		if err := os.Chmod(mounts[2]+"/grows", 0o640|os.FileMode(k%2*4)); err != nil {
+			t.Error(err)
+			break
+		}
+	}
+	if err := errors.Join(<-ended, <-ended); err != nil {
+		t.Fatal(err)
+	}
+	if b, err := os.ReadFile(mounts[2] + "/grows"); err != nil || len(b) != 2*rounds {
+		t.Errorf("%d bytes of %d, %v", len(b), 2*rounds, err)
 	}
 }
 

@@ -74,18 +74,18 @@ func (r *raw) left(until time.Duration) time.Duration {
 }
 
 // fillEntry fills the reply to a lookup. A name that does not exist has inode 0; the kernel caches it like any other.
-func (r *raw) fillEntry(out *fuse.EntryOut, e *vfs.Entry) {
+func (r *raw) fillEntry(to asker, out *fuse.EntryOut, e *vfs.Entry) {
 	out.NodeId = uint64(e.Inode.Ino)
 	out.SetEntryTimeout(r.left(e.EntryUntil))
 	if e.Inode.Ino != 0 {
 		fillAttr(&out.Attr, &e.Inode)
-		out.SetAttrTimeout(r.left(e.AttrUntil))
+		out.SetAttrTimeout(r.attrsLeft(to, &e.Inode, e.AttrUntil))
 	}
 }
 
-func (r *raw) fillAttrOut(out *fuse.AttrOut, a *vfs.Attr) {
+func (r *raw) fillAttrOut(to asker, out *fuse.AttrOut, a *vfs.Attr) {
 	fillAttr(&out.Attr, &a.Inode)
-	out.SetTimeout(r.left(a.Until))
+	out.SetTimeout(r.attrsLeft(to, &a.Inode, a.Until))
 }
 
 // changes converts a SETATTR request to an op of the metadata.

@@ -30,11 +30,10 @@ const dyingEvery = 200 * time.Millisecond
 // call is the context of one request. It ends when the thread that made the request is dying. It costs nothing until a
 // caller waits for Done.
 type call struct {
+	asker
 	calls *calls
-	pid   uint32 // of the thread; 0 where the kernel does not say
 	meter *mount.Meter
 	kind  uint32
-	began time.Time
 
 	mu   sync.Mutex
 	ctx  context.Context // nil until a caller waits for Done
@@ -51,7 +50,7 @@ type calls struct {
 
 // call returns the context of a new request. The caller must end it.
 func (r *raw) call(h *fuse.InHeader) *call {
-	return &call{calls: &r.calls, pid: h.Pid, meter: r.meter, kind: h.Opcode, began: time.Now()}
+	return &call{asker: asker{h.Pid, time.Now()}, calls: &r.calls, meter: r.meter, kind: h.Opcode}
 }
 
 // end marks the request as answered.
@@ -122,7 +121,7 @@ func (cs *calls) run(ctx context.Context) {
 		}
 		now := cs.all()
 		for _, c := range now {
-			if slices.Contains(before, c) && dying(c.pid) {
+			if slices.Contains(before, c) && dying(c.thread) {
 				c.stop()
 			}
 		}

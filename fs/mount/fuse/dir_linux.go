@@ -37,20 +37,24 @@ func (r *raw) FsyncDir(_ <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
 }
 
 func (r *raw) ReadDir(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEntryList) fuse.Status {
-	return r.list(in, nameBytes, false, out.AddDirEntry, func(e fuse.DirEntry, _ *vfs.Listed) bool {
+	ctx := r.call(&in.InHeader)
+	defer ctx.end()
+	return r.list(ctx, in, nameBytes, false, out.AddDirEntry, func(e fuse.DirEntry, _ *vfs.Listed) bool {
 		return out.AddDirEntry(e)
 	})
 }
 
 func (r *raw) ReadDirPlus(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEntryList) fuse.Status {
+	ctx := r.call(&in.InHeader)
+	defer ctx.end()
 	dot := func(e fuse.DirEntry) bool { return out.AddDirLookupEntry(e) != nil }
-	return r.list(in, entryBytes, true, dot, func(e fuse.DirEntry, l *vfs.Listed) bool {
+	return r.list(ctx, in, entryBytes, true, dot, func(e fuse.DirEntry, l *vfs.Listed) bool {
 		x := out.AddDirLookupEntry(e)
 		if x == nil {
 			return false
 		}
 		if l.Full { // otherwise inode 0: the kernel looks the name up when it needs it
-			r.fillEntry(x, &l.Entry)
+			r.fillEntry(ctx.asker, x, &l.Entry)
 		}
 		return true
 	})
@@ -58,11 +62,9 @@ func (r *raw) ReadDirPlus(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEntry
 
 // list adds entries from in.Offset on until one does not fit. each is the approximate size of an entry.
 func (r *raw) list(
-	in *fuse.ReadIn, each int, plus bool, dot func(fuse.DirEntry) bool,
+	ctx *call, in *fuse.ReadIn, each int, plus bool, dot func(fuse.DirEntry) bool,
 	add func(fuse.DirEntry, *vfs.Listed) bool,
 ) fuse.Status {
-	ctx := r.call(&in.InHeader)
-	defer ctx.end()
 	dir, at := meta.Ino(in.NodeId), in.Offset
 	if at < afterDot && !dot(fuse.DirEntry{Name: ".", Ino: uint64(dir), Mode: formats[meta.Dir], Off: afterDot}) {
 		return fuse.OK

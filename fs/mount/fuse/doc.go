@@ -17,6 +17,9 @@
 // are invalidated or the file is opened again. The kernel accepts the attributes in replies to LINK and SETATTR without
 // checking whether they were overtaken. So these replies have validity 0.
 //
+// The kernel ignores a reply that a notify has overtaken, and goes on with the file's old size. resize_linux.go keeps
+// notifies about attributes away from a reply that has a new size.
+//
 // The kernel checks access, including ACLs (FUSE_POSIX_ACL). fs/meta computes the modes, ACLs and privileges of new and
 // changed files. ACLs have no validity of their own. The kernel asks for an ACL that it does not have, uses it for
 // access only while the attributes are valid, and drops it with them, at INVAL_INODE and at every refresh. So a reply

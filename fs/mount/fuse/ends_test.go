@@ -35,6 +35,7 @@ func TestNoZerosBeyondTheNewEnd(t *testing.T) {
 			if err := s.InvalInode(ino, 0, 0); err != nil {
 				t.Fatal(err)
 			}
+			s.raw.refs.settle(ino) // the kernel may cache the size
 			if fi, err := f.Stat(); err != nil || fi.Size() != 3000 {
 				t.Fatal(fi, err)
 			}
@@ -49,7 +50,11 @@ func TestNoZerosBeyondTheNewEnd(t *testing.T) {
 				n, err := f.ReadAt(p, 0)
 				got <- fmt.Sprintf("%q, %v", p[:n], err)
 			}()
-			<-st.read
+			select {
+			case <-st.read:
+			case got := <-got:
+				t.Fatalf("read %s without a request", got)
+			}
 			go func() { told <- s.InvalInode(ino, off, 0) }()
 			for len(told) == 0 && waiting() < 2 { // the read, and the notify that waits for its page
 			}

@@ -18,7 +18,7 @@ func (r *raw) Create(_ <-chan struct{}, in *fuse.CreateIn, name string, out *fus
 	if err != nil {
 		return r.named(err, entry{in.NodeId, name})
 	}
-	r.fillEntry(&out.EntryOut, &e)
+	r.fillEntry(ctx.asker, &out.EntryOut, &e)
 	r.fillOpen(&out.OpenOut, o, m, in.Flags)
 	return fuse.OK
 }
@@ -32,7 +32,7 @@ func (r *raw) Tmpfile(_ <-chan struct{}, in *fuse.CreateIn, out *fuse.CreateOut)
 	if err != nil {
 		return r.status(err)
 	}
-	r.fillEntry(&out.EntryOut, &e)
+	r.fillEntry(ctx.asker, &out.EntryOut, &e)
 	r.fillOpen(&out.OpenOut, o, m, in.Flags)
 	return fuse.OK
 }

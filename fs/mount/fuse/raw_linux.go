@@ -53,11 +53,11 @@ func makerOf(h *fuse.InHeader, umask uint32) vfs.Caller {
 }
 
 // newEntry answers a request that links an inode under these names.
-func (r *raw) newEntry(out *fuse.EntryOut, e vfs.Entry, err error, names ...entry) fuse.Status {
+func (r *raw) newEntry(ctx *call, out *fuse.EntryOut, e vfs.Entry, err error, names ...entry) fuse.Status {
 	if err != nil {
 		return r.named(err, names...)
 	}
-	r.fillEntry(out, &e)
+	r.fillEntry(ctx.asker, out, &e)
 	return fuse.OK
 }
 
@@ -87,13 +87,12 @@ func (r *raw) Lookup(_ <-chan struct{}, h *fuse.InHeader, name string, out *fuse
 	if name == "." || name == ".." {
 		return r.lookupDot(ctx, dir, name, out)
 	}
-	asked := time.Now()
 	e, err := r.fs.Lookup(ctx, dir, name, &r.refs)
 	if err != nil {
 		return r.status(err)
 	}
-	disguised := r.disguise(&e, h.Pid, asked)
-	r.fillEntry(out, &e)
+	disguised := r.disguise(&e, h.Pid, ctx.began)
+	r.fillEntry(ctx.asker, out, &e)
 	if disguised {
 		out.SetAttrTimeout(time.Minute) // a disguise has no attributes that the kernel could ask for
 	}
@@ -101,7 +100,7 @@ func (r *raw) Lookup(_ <-chan struct{}, h *fuse.InHeader, name string, out *fuse
 }
 
 // lookupDot serves NFS export, which looks up "." and ".." by inode number.
-func (r *raw) lookupDot(ctx context.Context, dir meta.Ino, name string, out *fuse.EntryOut) fuse.Status {
+func (r *raw) lookupDot(ctx *call, dir meta.Ino, name string, out *fuse.EntryOut) fuse.Status {
 	ino, err := dir, error(nil)
 	if name == ".." {
 		if ino, err = r.fs.Parent(ctx, dir); err != nil {
@@ -116,7 +115,7 @@ func (r *raw) lookupDot(ctx context.Context, dir meta.Ino, name string, out *fus
 	if err != nil {
 		r.refs.Drop(ino)
 	}
-	return r.newEntry(out, vfs.Entry{Inode: a.Inode}, err)
+	return r.newEntry(ctx, out, vfs.Entry{Inode: a.Inode}, err)
 }
 
 func (r *raw) Forget(nodeid, n uint64) { r.refs.forget(meta.Ino(nodeid), n) }
@@ -128,7 +127,7 @@ func (r *raw) GetAttr(_ <-chan struct{}, in *fuse.GetAttrIn, out *fuse.AttrOut) 
 	if err != nil {
 		return r.status(err)
 	}
-	r.fillAttrOut(out, &a)
+	r.fillAttrOut(ctx.asker, out, &a)
 	return fuse.OK
 }
 
@@ -141,7 +140,7 @@ func (r *raw) Statx(_ <-chan struct{}, in *fuse.StatxIn, out *fuse.StatxOut) fus
 		return r.status(err)
 	}
 	fillStatx(out, &a.Inode)
-	out.SetTimeout(r.left(a.Until))
+	out.SetTimeout(r.attrsLeft(ctx.asker, &a.Inode, a.Until))
 	return fuse.OK
 }
 
@@ -154,7 +153,7 @@ func (r *raw) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.AttrOut) 
 		return r.status(err)
 	}
 	a.Until = 0
-	r.fillAttrOut(out, &a)
+	r.fillAttrOut(ctx.asker, out, &a)
 	return fuse.OK
 }
 
@@ -174,21 +173,21 @@ func (r *raw) Mknod(_ <-chan struct{}, in *fuse.MknodIn, name string, out *fuse.
 	}
 	e, err := r.fs.Mknod(ctx, makerOf(&in.InHeader, in.Umask), meta.Ino(in.NodeId), name, t, in.Mode&07777, in.Rdev,
 		&r.refs)
-	return r.newEntry(out, e, err, entry{in.NodeId, name})
+	return r.newEntry(ctx, out, e, err, entry{in.NodeId, name})
 }
 
 func (r *raw) Mkdir(_ <-chan struct{}, in *fuse.MkdirIn, name string, out *fuse.EntryOut) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
 	e, err := r.fs.Mkdir(ctx, makerOf(&in.InHeader, in.Umask), meta.Ino(in.NodeId), name, in.Mode&07777, &r.refs)
-	return r.newEntry(out, e, err, entry{in.NodeId, name})
+	return r.newEntry(ctx, out, e, err, entry{in.NodeId, name})
 }
 
 func (r *raw) Symlink(_ <-chan struct{}, h *fuse.InHeader, target, name string, out *fuse.EntryOut) fuse.Status {
 	ctx := r.call(h)
 	defer ctx.end()
 	e, err := r.fs.Symlink(ctx, callerOf(h), meta.Ino(h.NodeId), name, target, &r.refs)
-	return r.newEntry(out, e, err, entry{h.NodeId, name})
+	return r.newEntry(ctx, out, e, err, entry{h.NodeId, name})
 }
 
 func (r *raw) Readlink(_ <-chan struct{}, h *fuse.InHeader) ([]byte, fuse.Status) {
@@ -202,7 +201,7 @@ func (r *raw) Link(_ <-chan struct{}, in *fuse.LinkIn, name string, out *fuse.En
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
 	e, err := r.fs.Link(ctx, meta.Ino(in.Oldnodeid), meta.Ino(in.NodeId), name, &r.refs)
-	return r.newEntry(out, e, err, entry{in.NodeId, name})
+	return r.newEntry(ctx, out, e, err, entry{in.NodeId, name})
 }
 
 func (r *raw) Unlink(_ <-chan struct{}, h *fuse.InHeader, name string) fuse.Status {

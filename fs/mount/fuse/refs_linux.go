@@ -19,9 +19,15 @@ type refs [refShards]struct {
 
 // ref is the state of one inode that the kernel knows.
 type ref struct {
-	n       uint64
-	changed time.Time // when the kernel last got a notify about bytes changed by others; zero: never
+	n      uint64
+	change *change // nil if the kernel never got a notify about bytes changed by others
+}
+
+// change is the state of an inode whose bytes others have changed.
+type change struct {
+	at      time.Time // of the last notify about the bytes
 	refused int64     // 1 + the lowest offset beyond the end at which a READ was refused since; 0: none
+	resize
 }
 
 var _ vfs.Refs = (*refs)(nil)
@@ -57,15 +63,21 @@ func (r *refs) forget(ino meta.Ino, n uint64) {
 	s.counts[ino] = c
 }
 
-// change notes that others have changed the bytes of ino.
-func (r *refs) change(ino meta.Ino) {
+// changed notes that others have changed the bytes of ino. Call it before the notify.
+func (r *refs) changed(ino meta.Ino) {
 	s := &r[ino%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if c, there := s.counts[ino]; there {
-		c.changed, c.refused = time.Now(), 0
+	c, there := s.counts[ino]
+	if !there {
+		return
+	}
+	if c.change == nil {
+		c.change = &change{}
 		s.counts[ino] = c
 	}
+	c.change.at, c.change.refused = time.Now(), 0
+	c.change.notifyBegins()
 }
 
 const (
@@ -78,12 +90,11 @@ const (
 func (r *refs) changedAgo(ino meta.Ino) time.Duration {
 	s := &r[ino%refShards]
 	s.mu.Lock()
-	at := s.counts[ino].changed
-	s.mu.Unlock()
-	if at.IsZero() {
-		return math.MaxInt64
+	defer s.mu.Unlock()
+	if c := s.counts[ino].change; c != nil {
+		return time.Since(c.at)
 	}
-	return time.Since(at)
+	return math.MaxInt64
 }
 
 // has reports whether the kernel knows the inode, or a reply with it is in flight.
@@ -128,11 +139,10 @@ func (r *refs) refuse(ino meta.Ino, off int64) bool {
 	s := &r[ino%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	c, there := s.counts[ino]
-	if !there || c.changed.IsZero() || c.refused > 0 && c.refused <= off+1 {
+	c := s.counts[ino].change
+	if c == nil || c.refused > 0 && c.refused <= off+1 {
 		return false
 	}
 	c.refused = off + 1
-	s.counts[ino] = c
 	return true
 }

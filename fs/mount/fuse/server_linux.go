@@ -314,6 +314,9 @@ func (s *Server) Has(ino meta.Ino) bool { return s.raw.refs.has(ino) }
 
 // InvalAttrNow implements coherence.Kernel.
 func (s *Server) InvalAttrNow(ino meta.Ino) bool {
+	if s.raw.refs.skipNotify(ino) {
+		return true
+	}
 	counted := s.raw.refs.has(ino)
 	switch st := s.fuse.InodeNotify(uint64(ino), -1, 0); st {
 	case fuse.ENOENT:
@@ -328,12 +331,27 @@ func (s *Server) InvalAttrNow(ino meta.Ino) bool {
 // its lease, rather than report the change as acknowledged.
 const installMax = 500 * time.Millisecond
 
-// InvalInode implements coherence.Kernel. The kernel may not know an inode to which we have counted a reference. Then
-// our reply is in flight, and the notify is repeated.
+// InvalInode implements coherence.Kernel.
 func (s *Server) InvalInode(ino meta.Ino, off, n int64) error {
-	if off >= 0 {
-		s.raw.refs.change(ino)
+	if off < 0 {
+		if s.raw.refs.skipNotify(ino) {
+			return nil
+		}
+		return s.invalInode(ino, off, n)
 	}
+	s.raw.refs.changed(ino)
+	err := s.invalInode(ino, off, n)
+	if err == nil {
+		s.raw.refs.resized(ino, func(z *resize) { z.notifyEnded(time.Now()) })
+	} else {
+		s.raw.refs.settle(ino)
+	}
+	return err
+}
+
+// invalInode sends the notify. The kernel may not know an inode to which we have counted a reference. Then our reply is
+// in flight, and the notify is repeated.
+func (s *Server) invalInode(ino meta.Ino, off, n int64) error {
 	waited, pause := time.Duration(0), time.Duration(0)
 	for {
 		// Check this before the notify. A reference that is counted later belongs to a state that is read later.

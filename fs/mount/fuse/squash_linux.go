@@ -52,7 +52,7 @@ func (s *squash) check(h *fuse.InHeader) *request {
 	if !s.on() {
 		return nil
 	}
-	r := &request{fs: s.fs, ctx: &call{calls: &s.calls, pid: h.Pid}}
+	r := &request{fs: s.fs, ctx: &call{calls: &s.calls, asker: asker{thread: h.Pid}}}
 	if h.Uid == 0 {
 		h.Uid, h.Gid, r.read = nobody, nobody, true // root could have chosen any group
 	}
@@ -75,9 +75,9 @@ func (r *request) end() {
 
 // further returns the further groups of the program. Only few decisions depend on them.
 func (r *request) further() []uint32 {
-	if !r.read && r.ctx.pid != 0 {
+	if !r.read && r.ctx.thread != 0 {
 		// Without the file there are none.
-		text, _ := os.ReadFile("/proc/" + strconv.FormatUint(uint64(r.ctx.pid), 10) + "/status")
+		text, _ := os.ReadFile("/proc/" + strconv.FormatUint(uint64(r.ctx.thread), 10) + "/status")
 		for line := range strings.Lines(string(text)) {
 			if list, ok := strings.CutPrefix(line, "Groups:"); ok {
 				for _, f := range strings.Fields(list) {
@@ -222,7 +222,9 @@ func (s *squash) ReadDirPlus(c <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEn
 		return s.raw.ReadDirPlus(c, in, out)
 	}
 	add := func(e fuse.DirEntry) bool { return out.AddDirLookupEntry(e) != nil }
-	return s.list(in, entryBytes, false, add, func(e fuse.DirEntry, _ *vfs.Listed) bool { return add(e) })
+	ctx := s.call(&in.InHeader)
+	defer ctx.end()
+	return s.list(ctx, in, entryBytes, false, add, func(e fuse.DirEntry, _ *vfs.Listed) bool { return add(e) })
 }
 
 func (s *squash) Create(c <-chan struct{}, in *fuse.CreateIn, name string, out *fuse.CreateOut) fuse.Status {

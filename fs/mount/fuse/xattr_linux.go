@@ -39,6 +39,9 @@ func fill(dest, data []byte) (uint32, fuse.Status) {
 func (r *raw) GetXAttr(_ <-chan struct{}, h *fuse.InHeader, name string, dest []byte) (uint32, fuse.Status) {
 	ctx := r.call(h)
 	defer ctx.end()
+	if meta.IsACL(name) { // the kernel caches it until a notify
+		r.refs.settle(meta.Ino(h.NodeId))
+	}
 	value, err := r.fs.Getxattr(ctx, meta.Ino(h.NodeId), name)
 	if err != nil {
 		return 0, xattrStatus(err)

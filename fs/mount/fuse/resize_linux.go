@@ -1,0 +1,119 @@
+package fuse
+
+import (
+	"time"
+
+	"dfs/fs/meta"
+)
+
+// Before a read or a seek to the end, the kernel asks for the file's size. If a notify about the file overtakes the
+// reply, the kernel ignores the reply and does not ask again: it goes on with the size that it had before. So after
+// another mount has made the file longer, a new access time could end a read at the old size, even under a file lock.
+//
+// Therefore a file is unsettled from a change of its bytes by others until the kernel has taken a reply with the new
+// size. The kernel must not cache the attributes of an unsettled file. So it needs no notify about these attributes,
+// and gets none that could overtake a reply.
+//
+// The kernel does not say whether it has taken a reply. But a reply is taken if its request was sent after the last
+// notify. So a file is settled by a series of two requests. The first follows the notify, so its reply is taken. The
+// second follows that reply. A request follows another one if the same thread makes both, or if settleTime lies between
+// them.
+
+// settleTime is much longer than a request needs to get here, or a reply to be taken.
+const settleTime = time.Second
+
+// phase says what is known about the kernel's size of a file.
+type phase uint8
+
+const (
+	settled   phase = iota // the kernel has the size
+	notifying              // a notify about the bytes is being sent
+	notified               // no request is known to follow the notify
+	answered               // a reply is on its way, and the kernel will take it
+)
+
+// resize tracks the kernel's size of one file.
+type resize struct {
+	phase   phase
+	last    asker     // the request that the next one must follow
+	since   time.Time // the begin of the phase
+	skipped time.Time // when a notify was last skipped
+}
+
+// asker describes the request that a reply answers.
+type asker struct {
+	thread uint32 // 0 if unknown
+	began  time.Time
+}
+
+// notifyBegins must be called before a notify about the bytes, and notifyEnded after it.
+func (z *resize) notifyBegins() { z.phase = notifying }
+
+func (z *resize) notifyEnded(now time.Time) {
+	if z.phase != settled {
+		z.phase, z.last, z.since = notified, asker{}, now
+	}
+}
+
+// skip reports whether a notify about the attributes must be skipped.
+func (z *resize) skip(now time.Time) bool {
+	if z.phase < notified {
+		return false
+	}
+	z.skipped = now
+	return true
+}
+
+// reply notes a reply with the current size, and reports whether the kernel may cache it.
+func (z *resize) reply(to asker, now time.Time) bool {
+	if z.phase >= notified {
+		follows := to.began.Sub(z.since) >= settleTime ||
+			to.thread != 0 && to.thread == z.last.thread && to.began.After(z.last.began)
+		switch {
+		case follows && z.phase == notified:
+			z.phase, z.last, z.since = answered, to, now
+		case follows:
+			z.phase = settled
+		case z.phase == notified:
+			z.last = to
+		}
+	}
+	// The state for an earlier request may be from before the change whose notify was skipped.
+	return z.phase == settled && to.began.After(z.skipped)
+}
+
+// resized calls f with the resize of ino, if others have changed the inode's bytes.
+func (r *refs) resized(ino meta.Ino, f func(z *resize)) {
+	s := &r[ino%refShards]
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if c := s.counts[ino].change; c != nil {
+		f(&c.resize)
+	}
+}
+
+// skipNotify reports whether a notify about the attributes of ino must be skipped.
+func (r *refs) skipNotify(ino meta.Ino) (skip bool) {
+	r.resized(ino, func(z *resize) { skip = z.skip(time.Now()) })
+	return skip
+}
+
+// settle makes the kernel get all further notifies about ino.
+func (r *refs) settle(ino meta.Ino) { r.resized(ino, func(z *resize) { z.phase = settled }) }
+
+// attrsLeft is left for the attributes in a reply.
+func (r *raw) attrsLeft(to asker, st *meta.Inode, until time.Duration) time.Duration {
+	left := r.left(until)
+	if left == 0 { // the size may be about to change
+		return 0
+	}
+	r.refs.resized(st.Ino, func(z *resize) {
+		if st.Type != meta.File {
+			z.phase = settled
+		}
+		if !z.reply(to, time.Now()) {
+			left = 0
+		}
+	})
+	return left
+}

@@ -1,0 +1,55 @@
+//go:build linux
+
+package fuse
+
+import (
+	"testing"
+	"time"
+)
+
+// Each case begins with a notify about the bytes. Only the reply to its last request may be cached.
+func TestSizeSettles(t *testing.T) {
+	type request struct {
+		thread uint32
+		at     time.Duration
+	}
+	const ms = time.Millisecond
+	for name, requests := range map[string][]request{
+		"one thread":                        {{7, ms}, {7, 2 * ms}, {7, 3 * ms}},
+		"one thread, long after the notify": {{7, settleTime}, {7, settleTime + ms}},
+		"two names in one listing":          {{7, ms}, {7, ms}, {7, ms}, {7, 2 * ms}, {7, 2 * ms}, {7, 3 * ms}},
+		"new threads": {
+			{7, ms}, {8, 2 * ms}, {9, settleTime}, {10, settleTime + ms}, {11, 2 * settleTime},
+		},
+		"unknown threads": {{0, ms}, {0, 2 * ms}, {0, 3 * ms}, {0, settleTime}, {0, 2 * settleTime}},
+	} {
+		zero := time.Unix(1000, 0)
+		var z resize
+		z.notifyBegins()
+		if z.skip(zero) || z.reply(asker{7, zero}, zero) {
+			t.Errorf("%s: during the notify, another one is skipped or a reply is cached", name)
+		}
+		z.notifyEnded(zero)
+		for i, r := range requests {
+			now, last := zero.Add(r.at), i == len(requests)-1
+			if cached := z.reply(asker{r.thread, now}, now); cached != last {
+				t.Errorf("%s: reply %d is cached: %v", name, i, cached)
+			}
+			if skipped := z.skip(now); skipped == last {
+				t.Errorf("%s: the notify after reply %d is skipped: %v", name, i, skipped)
+			}
+		}
+	}
+}
+
+func TestReplyFromBeforeASkippedNotifyIsNotCached(t *testing.T) {
+	at := func(seconds int64) time.Time { return time.Unix(seconds, 0) }
+	var z resize
+	z.notifyBegins()
+	z.notifyEnded(at(10))
+	z.reply(asker{7, at(20)}, at(20))
+	z.skip(at(22))
+	if !z.reply(asker{7, at(23)}, at(23)) || z.reply(asker{8, at(21)}, at(24)) {
+		t.Errorf("%+v", z)
+	}
+}
