@@ -2,14 +2,9 @@ package main
 
 import (
 	"cmp"
-	"context"
-	"errors"
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
-	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -153,51 +148,6 @@ with the exit code of COMMAND. If COMMAND calls dfsctl, both are one process in 
 	return c
 }
 
-// commandAfter wants n arguments, and allows a command after --.
-func commandAfter(n int) cobra.PositionalArgs {
-	return func(c *cobra.Command, args []string) error {
-		if dash := c.ArgsLenAtDash(); dash >= 0 {
-			if dash != n || len(args) == n {
-				return fmt.Errorf("want %d arguments, then -- and a command", n)
-			}
-			return nil
-		}
-		return cobra.ExactArgs(n)(c, args)
-	}
-}
-
-// runCommand runs a command with additional variables. It returns the exit code as an error.
-func runCommand(c *cobra.Command, command []string, stdin io.Reader, env ...string) error {
-	cmd := exec.CommandContext(c.Context(), command[0], command[1:]...)
-	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
-	cmd.WaitDelay = 5 * time.Second
-	if stdin == nil {
-		stdin = c.InOrStdin()
-	}
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = stdin, c.OutOrStdout(), c.ErrOrStderr()
-	cmd.Env = append(os.Environ(), env...)
-	dieWith(cmd)
-	err := cmd.Run()
-	var exit *exec.ExitError
-	switch {
-	case errors.As(err, &exit) && exit.ExitCode() > 0:
-		return cli.Code(exit.ExitCode())
-	case errors.Is(err, exec.ErrNotFound) || errors.Is(err, os.ErrNotExist):
-		return fault.New("run", fault.NotExist, "%s", command[0])
-	}
-	return fault.Because("run "+command[0], fault.Other, err)
-}
-
-// planeAskAfter is planeAsk for questions that must be sent even if Ctrl-C has ended the context of the command.
-func planeAskAfter[D any](c *cobra.Command, verb string, ask any) (doc D, err error) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.Context()), 10*time.Second)
-	defer cancel()
-	before := c.Context()
-	c.SetContext(ctx)
-	defer c.SetContext(before)
-	return planeAsk[D](c, verb, ask)
-}
-
 func noSem(err error) error {
 	if fault.KindOf(err) == fault.NotExist && fault.NextStep(err) == "" {
 		return cli.Hint(err, "dfsctl sem create NAME, or dfsctl sem list")
@@ -295,61 +245,4 @@ func (x *ctl) semDelete() *cobra.Command {
 		return x.answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "deleted %s\n", args[0]) })
 	}
 	return c
-}
-
-func (x *ctl) deadlock() *cobra.Command {
-	check := &cobra.Command{Use: "check",
-		Short: "find deadlocked processes, and which of them to end; exit code 7 if there are any", Args: cobra.NoArgs}
-	check.RunE = func(c *cobra.Command, _ []string) error {
-		doc, err := planeAsk[control.Deadlock](c, "deadlock/check", struct{}{})
-		if err != nil {
-			return err
-		}
-		err = x.answer(c, doc, func(w io.Writer) {
-			if len(doc.Deadlocked) == 0 {
-				fmt.Fprintln(w, "nobody is deadlocked")
-				return
-			}
-			fmt.Fprintf(w, "deadlocked: %s\n", strings.Join(doc.Deadlocked, ", "))
-			for _, cycle := range doc.Cycles {
-				fmt.Fprintf(w, "cycle\t%s\n", strings.Join(append(cycle, cycle[0]), " waits for "))
-			}
-			if len(doc.BlockedBehind) > 0 {
-				fmt.Fprintf(w, "blocked behind them\t%s\n", strings.Join(doc.BlockedBehind, ", "))
-			}
-			fmt.Fprintf(w, "victim\t%s\n", strings.Join(doc.Victims, ", then "))
-		})
-		if err == nil && len(doc.Deadlocked) > 0 {
-			return cli.Code(cli.Conflict)
-		}
-		return err
-	}
-	graph := &cobra.Command{Use: "graph", Short: "print the wait-for graph", Args: cobra.NoArgs}
-	dot := graph.Flags().Bool("dot", false, "in Graphviz's language, for dot -Tsvg")
-	graph.RunE = func(c *cobra.Command, _ []string) error {
-		doc, err := planeAsk[control.Graph](c, "deadlock/graph", struct{}{})
-		if err != nil {
-			return err
-		}
-		if *dot && !x.json {
-			_, err := io.WriteString(c.OutOrStdout(), doc.DOT)
-			return err
-		}
-		return x.answer(c, doc, func(w io.Writer) {
-			fmt.Fprintf(w, "%d wait\n", len(doc.Edges))
-			for _, e := range doc.Edges {
-				fmt.Fprintf(w, "%s\twaits for\t%s\tover %s\n", e.From, e.To, e.Over)
-			}
-		})
-	}
-	return cli.Group(&cobra.Command{
-		Use:   "deadlock",
-		Short: "deadlocks over semaphores, messages, the bank and file locks",
-		Long: `deadlock checks the wait-for graph of the cluster: the processes that hold or wait for permits
-of semaphores, resources of the bank and locks on files of the drive, all at the same moment.
-
-A process that waits for a message is in the graph if it named the possible senders ("dfsctl
-queue receive --from" or --lent). It is deadlocked if all of them are. A process that accepts a
-message from anybody is never deadlocked.`,
-	}, check, graph)
 }

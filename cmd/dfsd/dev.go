@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -273,94 +272,6 @@ func tail(path string) string {
 		_, text, _ = bytes.Cut(text, []byte("\n"))
 	}
 	return strings.TrimSpace(string(text))
-}
-
-func (d *dev) announce(ctx context.Context, n int, started time.Time) {
-	d.mu.Lock()
-	one := slices.Min(slices.Collect(maps.Keys(d.ended)))
-	all := len(d.ended) == n
-	d.mu.Unlock()
-	first := admin.NewClient(d.data(one))
-	var werr error
-	if all {
-		werr = first.Wait(ctx, admin.WaitHealthy, "", devHealthy)
-	}
-	st, err := first.Status(ctx)
-	if err != nil {
-		return // ctx ended, or the peer did
-	}
-	fmt.Fprintf(d.out, "cluster %s: %s, %s after %.1f s\n", st.Cluster.Name, peers(len(st.Peers)), st.Cluster.Health,
-		time.Since(started).Seconds())
-	if werr != nil && st.Cluster.Reason != "" {
-		fmt.Fprintf(d.out, "note: %s\n", st.Cluster.Reason)
-	}
-	sidecars, cancel := context.WithTimeout(ctx, devPlane) // they start after the daemons
-	defer cancel()
-	for i := 1; i <= n; i++ {
-		st, err := admin.NewClient(d.data(i)).Status(ctx)
-		if err != nil {
-			continue
-		}
-		mnt := "(no mount)"
-		if !d.noMount {
-			mnt = filepath.Join(d.shown, strconv.Itoa(i), "mnt")
-		}
-		json := ""
-		if at := d.plane(sidecars, i); at != "" {
-			json = "   JSON protocol " + at
-		}
-		fmt.Fprintf(d.out, "  peer %d   %s   dashboard http://%s/%s\n", i, mnt, st.Self.HTTP, json)
-	}
-	fmt.Fprintf(d.out, "Ask it with: %s status --data %s\n", d.typed("dfsctl"), d.shownData(one))
-	fmt.Fprintf(d.out, "Ctrl-C unmounts and stops everything. A killed peer starts again with: %s up --data %s\n",
-		d.typed("dfsd"), d.shownData(min(2, n)))
-}
-
-// plane returns the address of peer i's sidecar, or "" if there is none when ctx ends.
-func (d *dev) plane(ctx context.Context, i int) string {
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		st, err := admin.NewClient(d.data(i)).Status(ctx)
-		if err == nil && st.Self.Plane != "" {
-			return st.Self.Plane
-		}
-		select {
-		case <-ctx.Done():
-			return ""
-		case <-tick.C:
-		}
-	}
-}
-
-// typed returns how to call a program that lies beside this one: by its name if the shell finds it there, else by its
-// path.
-func (d *dev) typed(program string) string {
-	beside := filepath.Join(filepath.Dir(d.self), program+filepath.Ext(d.self))
-	if found, err := exec.LookPath(program); err == nil {
-		if a, aerr := os.Stat(found); aerr == nil {
-			if b, berr := os.Stat(beside); berr == nil && os.SameFile(a, b) {
-				return program
-			}
-		}
-	}
-	if dir, err := os.Getwd(); err == nil {
-		if near, err := filepath.Rel(dir, beside); err == nil && !strings.HasPrefix(near, "..") {
-			beside = "." + string(filepath.Separator) + near
-		}
-	}
-	return quoted(beside)
-}
-
-// shownData returns the data directory of peer i for a command line.
-func (d *dev) shownData(i int) string { return quoted(filepath.Join(d.shown, strconv.Itoa(i), "data")) }
-
-// quoted quotes a path for a shell if it needs that.
-func quoted(path string) string {
-	if strings.ContainsFunc(path, func(r rune) bool { return strings.ContainsRune(" \t\n'\"$&;()<>|*?[]#~`!{}", r) }) {
-		return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
-	}
-	return path
 }
 
 // watch reports peers that end, until ctx does.

@@ -177,39 +177,6 @@ func (j Job) complete(d Limits) (Job, error) {
 	return j, nil
 }
 
-// Cause is the reason for the end of an attempt.
-type Cause int
-
-const (
-	Exited        Cause = iota // it ended by itself with ExitCode
-	TimedOut                   // Limits.Time
-	Killed                     // Kill, Signal, or the end of its context
-	OutOfMemory                // Limits.Memory
-	OutOfCPU                   // Limits.CPU or Limits.Steps
-	TooMuchOutput              // Limits.Output
-	Crashed                    // by a signal from elsewhere, or it broke the protocol
-	Refused                    // it never started: Err says what is missing and how to get it; ExitCode as in a shell
-)
-
-var causeText = []string{
-	"exited", "timed out", "killed", "out of memory", "out of CPU time", "too much output", "crashed", "refused",
-}
-
-func (c Cause) String() string { return causeText[c] }
-
-// Outcome is the end of an attempt.
-type Outcome struct {
-	Cause      Cause
-	ExitCode   int             // 128 + the signal that ended it; 1 after an error in a function
-	Result     json.RawMessage // of Function
-	Err        string          // the error of the program with its traceback, or the exceeded limit
-	Runtime    string          // the runtime that ran it, which Auto chose
-	Unfit      bool            // it needs python3, which does not run here, and has had no effect: try another machine
-	Same       bool            // the result depends only on program and arguments, and there was no other effect
-	CPU        time.Duration   // of all its processes
-	MemoryPeak int64           // highest number of bytes; of a warm worker since its start
-}
-
 // Signal is a signal of the process table.
 type Signal int
 

@@ -2,7 +2,6 @@ package runner
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -12,7 +11,6 @@ import (
 	"time"
 
 	"dfs/cluster/fault"
-	"dfs/sched/runner/talk"
 )
 
 // Process is an attempt after Start. Safe for concurrent use.
@@ -323,89 +321,4 @@ func (p *Process) write(w io.Writer, b []byte) {
 	if room < int64(len(b)) {
 		p.end(TooMuchOutput, "wrote more than "+readable(p.job.Limits.Output)+": --output allows more")
 	}
-}
-
-// converse answers the calls of a program until it ends. An error means that it has gone or broke the protocol.
-func (p *Process) converse(c *talk.Conn) (talk.Done, error) {
-	for {
-		m, err := c.Read()
-		switch {
-		case err != nil:
-			return talk.Done{}, err
-		case m.Done != nil:
-			return *m.Done, nil
-		case m.Output != nil && m.Output.Error:
-			p.write(p.job.Stderr, m.Output.Bytes)
-		case m.Output != nil:
-			p.write(p.job.Stdout, m.Output.Bytes)
-		case m.Call != nil:
-			answer := p.answer(m.Call)
-			if err := c.Write(talk.Message{Answer: &answer}); err != nil {
-				return talk.Done{}, err
-			}
-		default:
-			return talk.Done{}, fault.New("runner", fault.Invalid, "a program sent what only the runner sends")
-		}
-	}
-}
-
-func (p *Process) answer(call *talk.Call) talk.Answer {
-	var result json.RawMessage
-	err := errors.New("this task has no control plane")
-	switch {
-	case call.Name == talk.Input:
-		result, err = p.input()
-	case talk.Calls[call.Name] == nil:
-		err = fmt.Errorf("there is no call %q", call.Name)
-	case p.job.Host != nil:
-		result, err = p.job.Host.Call(p.calls, call.Name, call.Args)
-	}
-	if err != nil {
-		return talk.Answer{Err: err.Error()}
-	}
-	return talk.Answer{Result: result}
-}
-
-// input reads standard input for a program in a worker. A blocked read does not keep the attempt from ending.
-func (p *Process) input() (json.RawMessage, error) {
-	if p.job.Stdin == nil {
-		return json.RawMessage(`""`), nil
-	}
-	type piece struct {
-		bytes []byte
-		err   error
-	}
-	read := make(chan piece, 1)
-	go func() {
-		b := make([]byte, 32<<10)
-		n, err := p.job.Stdin.Read(b)
-		read <- piece{b[:n], err}
-	}()
-	select {
-	case <-p.calls.Done():
-		return nil, p.calls.Err()
-	case got := <-read:
-		if len(got.bytes) == 0 && got.err != nil && got.err != io.EOF {
-			return nil, got.err
-		}
-		return json.Marshal(got.bytes)
-	}
-}
-
-// outcome returns the outcome that a program reports.
-func (p *Process) outcome(d talk.Done) Outcome {
-	out := Outcome{ExitCode: d.ExitCode, Result: d.Result, Err: d.Err}
-	switch d.End {
-	case talk.Steps:
-		out.Cause = OutOfCPU
-	case talk.Memory:
-		out.Cause = OutOfMemory
-	case talk.Refused:
-		out.Cause = Refused
-	}
-	if int64(len(d.Result)) > p.job.Limits.Output {
-		return Outcome{Cause: TooMuchOutput, ExitCode: 1,
-			Err: fmt.Sprintf("a result of more than %d bytes", p.job.Limits.Output)}
-	}
-	return out
 }

@@ -1,0 +1,83 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/admin"
+)
+
+func (x *ctl) events() *cobra.Command {
+	c := &cobra.Command{Use: "events", Short: "recent events on all peers", Args: cobra.NoArgs}
+	follow := c.Flags().BoolP("follow", "f", false, "continue, and print new events")
+	acts := c.Flags().Bool("audit", false, "who did what instead: the last 1000 administrative acts, also refused ones")
+	c.MarkFlagsMutuallyExclusive("follow", "audit")
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		client, err := x.client(c)
+		if err != nil {
+			return err
+		}
+		if *acts {
+			doc, err := client.Audit(c.Context())
+			if err != nil {
+				return notRunning(client, err)
+			}
+			return x.answer(c, doc, func(w io.Writer) { auditText(w, doc) })
+		}
+		tick := time.NewTicker(500 * time.Millisecond)
+		defer tick.Stop()
+		for after := uint64(0); ; {
+			doc, err := client.Events(c.Context(), after)
+			if err != nil {
+				return notRunning(client, err)
+			}
+			doc.Schema = admin.Schema
+			if len(doc.Events) > 0 || !*follow {
+				if err := x.answer(c, doc, func(w io.Writer) { eventsText(w, doc) }); err != nil {
+					return err
+				}
+			}
+			after = doc.Next
+			if !*follow {
+				return nil
+			}
+			select {
+			case <-c.Context().Done():
+				return nil
+			case <-tick.C:
+			}
+		}
+	}
+	return c
+}
+
+func auditText(w io.Writer, doc admin.Audit) {
+	fmt.Fprintln(w, "TIME\tPEER\tWHO\tWHAT\tON\tRESULT")
+	for _, a := range doc.Acts {
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", a.Time.Local().Format(time.DateTime), a.Peer, a.Who, a.What,
+			dash(a.On), a.Result)
+	}
+}
+
+func eventsText(w io.Writer, doc admin.Events) {
+	if len(doc.Events) == 0 {
+		fmt.Fprintln(w, "no events yet")
+	}
+	for _, e := range doc.Events {
+		var with []string
+		if e.Peer != "" {
+			with = append(with, "peer="+e.Peer)
+		}
+		for _, k := range slices.Sorted(maps.Keys(e.With)) {
+			with = append(with, k+"="+e.With[k])
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", e.Time.Local().Format(time.DateTime), e.Kind, e.Text,
+			strings.Join(with, " "))
+	}
+}

@@ -1,0 +1,67 @@
+package main
+
+import (
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/internal/cli"
+)
+
+func (x *ctl) repair() *cobra.Command {
+	status := &cobra.Command{Use: "status", Short: "missing copies, bad replicas and completed repairs",
+		Args: cobra.NoArgs}
+	status.RunE = func(c *cobra.Command, _ []string) error {
+		client, err := x.client(c)
+		if err != nil {
+			return err
+		}
+		st, err := client.Status(c.Context())
+		if err != nil {
+			return notRunning(client, err)
+		}
+		scrub, err := client.Scrub(c.Context(), admin.ScrubStatus)
+		if err != nil {
+			return notRunning(client, err)
+		}
+		doc := struct {
+			Schema int                `json:"schema"`
+			Repair admin.RepairStatus `json:"repair"`
+			Peers  []admin.ScrubPeer  `json:"peers"`
+		}{admin.Schema, st.Repair, scrub.Peers}
+		return x.answer(c, doc, func(w io.Writer) {
+			r := st.Repair
+			if r.ExtentsBelowTarget == 0 && r.BadReplicas == 0 {
+				fmt.Fprintln(w, "nothing to repair")
+			}
+			if r.ExtentsBelowTarget > 0 {
+				fmt.Fprintf(w, "below their copies: %d extents, %s", r.ExtentsBelowTarget,
+					admin.Bytes(r.BytesBelowTarget))
+				if r.Running {
+					fmt.Fprint(w, ", being copied")
+				}
+				if r.DoneBytes > 0 {
+					fmt.Fprintf(w, ", %d %% done", r.DoneBytes*100/(r.DoneBytes+r.BytesBelowTarget))
+				}
+				fmt.Fprintln(w, timeLeft(r.SecondsLeft))
+			}
+			if r.BadReplicas > 0 {
+				fmt.Fprintf(w, "rotten or missing replicas: %d, of which %d have no good replica left (dfsctl fsck)\n",
+					r.BadReplicas, r.DamagedReplicas)
+			}
+			fmt.Fprintln(w)
+			fmt.Fprintln(w, "PEER\tFOUND ROTTEN\tFOUND MISSING\tHEALED\tMADE ELSEWHERE\tWAITING\tDAMAGED")
+			for _, p := range scrub.Peers {
+				if p.State == "unreachable" {
+					fmt.Fprintf(w, "%s\tunreachable\n", p.Name)
+					continue
+				}
+				fmt.Fprintf(w, "%s\t%d\t%d\t%d\t%d\t%d\t%d\n", p.Name, p.Rotten, p.Missing, p.Healed, p.Retired,
+					p.Waiting, p.Damaged)
+			}
+		})
+	}
+	return cli.Group(&cobra.Command{Use: "repair", Short: "missing copies and bad replicas"}, status)
+}

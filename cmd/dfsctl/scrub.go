@@ -1,0 +1,101 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/fault"
+	"dfs/cmd/internal/cli"
+)
+
+func (x *ctl) scrub() *cobra.Command {
+	verb := func(use, verb, short string) *cobra.Command {
+		c := &cobra.Command{Use: use, Short: short, Args: cobra.NoArgs}
+		c.RunE = func(c *cobra.Command, _ []string) error {
+			client, err := x.client(c)
+			if err != nil {
+				return err
+			}
+			doc, err := client.Scrub(c.Context(), verb)
+			if err != nil {
+				return notRunning(client, err)
+			}
+			if wait := c.Flags().Lookup("wait"); wait != nil && wait.Value.String() == "true" {
+				if doc, err = awaitScrub(c, client); err != nil {
+					return notRunning(client, err)
+				}
+			}
+			return x.answer(c, doc, func(w io.Writer) { scrubText(w, doc) })
+		}
+		return c
+	}
+	start := verb("start", admin.ScrubStart, "verify all data on all peers now")
+	start.Flags().Bool("wait", false, "return when all data is verified and repaired")
+	start.Flags().String("timeout", "0", "with --wait: how long to wait; 0 for ever")
+	return cli.Group(&cobra.Command{
+		Use:   "scrub",
+		Short: "verify the peers' data, and repair it",
+		Long: `Every peer reads all its replicas once in two weeks, at 1 MiB/s or at the higher rate that this needs. It
+compares each block with its checksum, and replaces rotten and missing replicas with copies from other peers. start
+begins such a pass at once, at 64 MiB/s.`,
+	}, start, verb("status", admin.ScrubStatus, "the progress and the results of the scrub"),
+		verb("pause", admin.ScrubPause, "stop until the next start, which continues there"))
+}
+
+// awaitScrub waits until no peer scrubs any more and all possible repairs are done.
+func awaitScrub(c *cobra.Command, client *admin.Client) (doc admin.Scrub, err error) {
+	text, _ := c.Flags().GetString("timeout")
+	d, err := cli.ParseDuration(text)
+	if err != nil {
+		return doc, err
+	}
+	ctx := c.Context()
+	if d > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, d)
+		defer cancel()
+	}
+	tick := time.NewTicker(200 * time.Millisecond)
+	defer tick.Stop()
+	for {
+		doc, err = client.Scrub(ctx, admin.ScrubStatus)
+		busy := slices.ContainsFunc(doc.Peers, func(p admin.ScrubPeer) bool {
+			return p.State != "idle" && p.State != "paused" || p.Pending > 0
+		})
+		if err == nil && !busy {
+			return doc, nil
+		}
+		if err != nil && fault.KindOf(err) != fault.Unreachable {
+			return doc, err
+		}
+		select {
+		case <-ctx.Done():
+			return doc, fault.New("scrub start", fault.Timeout,
+				"the scrub is not done yet, and continues; dfsctl scrub status shows its progress")
+		case <-tick.C:
+		}
+	}
+}
+
+func scrubText(w io.Writer, doc admin.Scrub) {
+	fmt.Fprintln(w, "PEER\tSCRUB\tVERIFIED\tLEFT\tLAST WHOLE PASS\tBAD\tHEALED\tWAITING\tDAMAGED")
+	for _, p := range doc.Peers {
+		left := "-"
+		if p.State == "running" {
+			left = (time.Duration(p.ETA) * time.Second).String()
+		}
+		verified := fmt.Sprintf("%s of %s", admin.Bytes(p.Looked), admin.Bytes(p.Total))
+		ended := "-"
+		if !p.Ended.IsZero() {
+			ended = p.Ended.Local().Format(time.DateTime)
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d\t%d\n", p.Name, p.State, verified, left, ended,
+			p.Rotten+p.Missing, p.Healed+p.Retired, p.Waiting, p.Damaged)
+	}
+}

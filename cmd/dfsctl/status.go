@@ -1,0 +1,183 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/internal/cli"
+)
+
+const watchEvery = time.Second
+
+func (x *ctl) status() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "status",
+		Short: "the cluster's health and its peers; exit code 6 unless healthy",
+		Args:  cobra.NoArgs,
+	}
+	watch := c.Flags().Bool("watch", false, "show it again every second")
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		client, err := x.client(c)
+		if err != nil {
+			return err
+		}
+		if !*watch {
+			return x.showStatus(c, client)
+		}
+		tick := time.NewTicker(watchEvery)
+		defer tick.Stop()
+		for {
+			if !x.json {
+				fmt.Fprint(c.OutOrStdout(), "\033[H\033[2J")
+			}
+			if err := x.showStatus(c, client); err != nil && cli.ExitCode(err) != cli.Degraded {
+				cli.PrintError(c.ErrOrStderr(), "dfsctl", err)
+			}
+			select {
+			case <-c.Context().Done():
+				return nil
+			case <-tick.C:
+			}
+		}
+	}
+	return c
+}
+
+func (x *ctl) showStatus(c *cobra.Command, client *admin.Client) error {
+	ctx, cancel := context.WithTimeout(c.Context(), 10*time.Second)
+	defer cancel()
+	st, err := client.Status(ctx)
+	if err != nil {
+		return notRunning(client, err)
+	}
+	if err := x.answer(c, st, func(w io.Writer) { statusText(w, st) }); err != nil {
+		return err
+	}
+	if st.Cluster.Health != admin.Healthy {
+		return cli.Code(cli.Degraded)
+	}
+	return nil
+}
+
+func statusText(w io.Writer, st admin.Status) {
+	fmt.Fprintf(w, "%s is %s", st.Cluster.Name, st.Cluster.Health)
+	if st.Cluster.Reason != "" {
+		fmt.Fprintf(w, ": %s", st.Cluster.Reason)
+	}
+	fmt.Fprintln(w)
+	if st.Cluster.NextFailure != "" {
+		fmt.Fprintln(w, st.Cluster.NextFailure)
+	}
+	fmt.Fprintf(w, "this is %s", st.Self.Name)
+	if st.Self.Mount != "" {
+		fmt.Fprintf(w, ", mounted at %s", st.Self.Mount)
+	}
+	if !st.Self.Ready {
+		fmt.Fprintf(w, ", which does not serve now")
+		if st.Self.Reason != "" && st.Self.Reason != st.Cluster.Reason {
+			fmt.Fprintf(w, " (%s)", st.Self.Reason)
+		}
+	}
+	fmt.Fprintln(w)
+	if st.Self.Next != "" {
+		fmt.Fprintf(w, "next: %s\n", st.Self.Next)
+	}
+	if st.Cluster.FormatReason != "" {
+		fmt.Fprintf(w, "format level %d: %s\n", st.Cluster.FormatLevel, st.Cluster.FormatReason)
+	}
+	fmt.Fprintln(w)
+	peersText(w, st)
+	for _, p := range st.Peers {
+		absenceText(w, p, time.Now())
+	}
+	fmt.Fprintf(w, "\ncopies %d", st.Cluster.Copies)
+	if st.Repair.ExtentsBelowTarget > 0 {
+		fmt.Fprintf(w, "; below that: %d extents, %s", st.Repair.ExtentsBelowTarget,
+			admin.Bytes(st.Repair.BytesBelowTarget))
+		if st.Repair.Running {
+			fmt.Fprint(w, ", being copied")
+		}
+		if done := st.Repair.DoneBytes; done > 0 {
+			fmt.Fprintf(w, ", %d %% done", done*100/(done+st.Repair.BytesBelowTarget))
+		}
+		fmt.Fprint(w, timeLeft(st.Repair.SecondsLeft))
+	}
+	switch b := st.Rebalance; b.State {
+	case admin.BalancingRuns, admin.BalancingWaits:
+		fmt.Fprintf(w, "; rebalancing: %s", progressOf(b))
+	case admin.BalancingStopped:
+		fmt.Fprint(w, "; rebalancing is stopped")
+	}
+	if st.PendingBytes > 0 {
+		fmt.Fprintf(w, "; waiting to be placed: %s", admin.Bytes(st.PendingBytes))
+	}
+	switch e := st.Encryption; {
+	case st.Cluster.DataKey == 0:
+		fmt.Fprintln(w, "; disks are not encrypted (dfsctl cluster encrypt)")
+	case unfinished(e):
+		fmt.Fprintf(w, "; disks are being encrypted\n%s\n", encryptionLine(e))
+	default:
+		fmt.Fprintln(w, "; disks are encrypted")
+	}
+	privateKeysText(w, st)
+}
+
+func peersText(w io.Writer, st admin.Status) {
+	fmt.Fprintln(w, "PEER\tID\tSTATE\tROLE\tZONE\tSTORED\tCAPACITY\tLATENCY\tLINK\tADDRESS")
+	for _, p := range st.Peers {
+		role := partOf(p, p.ID == st.Cluster.Leader)
+		latency := "-"
+		if p.LatencyNS > 0 {
+			latency = time.Duration(p.LatencyNS).Round(10 * time.Microsecond).String()
+		}
+		fmt.Fprintf(w, "%s\t%.7s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", p.Name, p.ID, p.State, role, dash(p.Zone),
+			admin.Bytes(p.StoredBytes), admin.Bytes(p.CapacityBytes), latency, linkText(p), p.Addr)
+	}
+}
+
+// partOf returns a member's part in the cluster. Without the role admin it has no vote.
+func partOf(p admin.PeerStatus, leads bool) string {
+	switch {
+	case leads:
+		return "leader"
+	case p.Voter:
+		return "voter"
+	case p.Role != "" && p.Role != "admin":
+		return p.Role
+	}
+	return "learner"
+}
+
+// linkText says how a peer is reached.
+func linkText(p admin.PeerStatus) string {
+	if p.Relay != "" {
+		return p.Link + " by " + p.Relay
+	}
+	return dash(p.Link)
+}
+
+// absenceText tells when the copies of a member that is away are made elsewhere.
+func absenceText(w io.Writer, p admin.PeerStatus, now time.Time) {
+	in := func(t *time.Time) time.Duration { return t.Sub(now).Abs().Round(time.Second) }
+	switch {
+	case p.AwaySince != nil && p.RepairAt.After(now):
+		fmt.Fprintf(w, "%s has been away for %s; its copies are made elsewhere in %s\n", p.Name, in(p.AwaySince),
+			in(p.RepairAt))
+	case p.AwaySince != nil:
+		fmt.Fprintf(w, "%s has been away for %s; its copies are made elsewhere\n", p.Name, in(p.AwaySince))
+	case p.MaintenanceUntil != nil:
+		fmt.Fprintf(w, "%s is in maintenance for another %s\n", p.Name, in(p.MaintenanceUntil))
+	}
+}
+
+func dash(s string) string {
+	if s == "" {
+		return "-"
+	}
+	return s
+}

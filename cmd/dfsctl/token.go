@@ -1,0 +1,96 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/fault"
+	"dfs/cmd/internal/cli"
+)
+
+func (x *ctl) token() *cobra.Command {
+	create := &cobra.Command{
+		Use:   "create",
+		Short: "create a token with which machines can join",
+		Long: `create prints a token with which machines can join. --role says what they may do:
+
+  admin    everything
+  user     read and write files, and run tasks, with the rights of the machine's users. Its root is nobody
+           on the drive. No administration.
+  reader   read files
+
+"dfsctl peer role" changes the role of a member.`,
+		Args: cobra.NoArgs,
+	}
+	ttl := create.Flags().String("ttl", "24h", "how long it is valid")
+	uses := create.Flags().Int("uses", 0, "how many machines may join with it; 0 for any number")
+	role := create.Flags().String("role", "", "what these machines may do: admin, user or reader (default admin)")
+	_ = create.RegisterFlagCompletionFunc("role", cobra.FixedCompletions(roleNames, cobra.ShellCompDirectiveNoFileComp))
+	create.RunE = func(c *cobra.Command, _ []string) error {
+		d, err := cli.ParseDuration(*ttl)
+		if err != nil {
+			return err
+		}
+		if d <= 0 || *uses < 0 {
+			return fault.New("token create", fault.Invalid, "--ttl must be above zero, and --uses zero or more")
+		}
+		client, err := x.client(c)
+		if err != nil {
+			return err
+		}
+		t, err := client.CreateToken(c.Context(), admin.TokenAsk{TTL: d, Uses: *uses, Role: *role})
+		if err != nil {
+			return notRunning(client, err)
+		}
+		return x.answer(c, t, func(w io.Writer) { fmt.Fprintln(w, t.Text) })
+	}
+	list := &cobra.Command{Use: "list", Short: "the valid tokens", Args: cobra.NoArgs}
+	list.RunE = func(c *cobra.Command, _ []string) error {
+		client, err := x.client(c)
+		if err != nil {
+			return err
+		}
+		ts, err := client.Tokens(c.Context())
+		if err != nil {
+			return notRunning(client, err)
+		}
+		if ts == nil {
+			ts = []admin.Token{}
+		}
+		doc := struct {
+			Schema int           `json:"schema"`
+			Tokens []admin.Token `json:"tokens"`
+		}{admin.Schema, ts}
+		return x.answer(c, doc, func(w io.Writer) {
+			fmt.Fprintln(w, "TOKEN\tEXPIRES\tUSES LEFT\tROLE")
+			for _, t := range ts {
+				left := "any"
+				if t.Uses > 0 {
+					left = fmt.Sprint(t.Uses)
+				}
+				fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", t.ID, t.Expires.Local().Format(time.DateTime), left, dash(t.Role))
+			}
+		})
+	}
+	revoke := &cobra.Command{Use: "revoke ID", Short: "invalidate a token, so that no more machines join with it",
+		Args: cobra.ExactArgs(1)}
+	revoke.RunE = func(c *cobra.Command, args []string) error {
+		client, err := x.client(c)
+		if err != nil {
+			return err
+		}
+		if err := client.RevokeToken(c.Context(), args[0]); err != nil {
+			return cli.Hint(notRunning(client, err), "dfsctl token list")
+		}
+		doc := struct {
+			Schema  int    `json:"schema"`
+			Revoked string `json:"revoked"`
+		}{admin.Schema, args[0]}
+		return x.answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "revoked %s\n", args[0]) })
+	}
+	return cli.Group(&cobra.Command{Use: "token", Short: "tokens with which machines join"}, create, list, revoke)
+}

@@ -1,0 +1,85 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/clock"
+	"dfs/cluster/fault"
+	"dfs/cmd/internal/cli"
+)
+
+func (x *ctl) wait() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "wait ready|healthy|durable PATH",
+		Short: "wait until this mount serves, the cluster is healthy, or a file is durable",
+		Long: `wait returns with exit code 0 when the state is reached, or with 5 when --timeout has passed.
+
+  ready         this mount serves reads and writes
+  healthy       all members are alive, the number of voters is right, and no copies are missing
+  durable PATH  all data of PATH is synced on as many peers as its layout requires
+
+ready also waits for a daemon that is just starting.`,
+		Args: cobra.RangeArgs(1, 2),
+	}
+	timeout := c.Flags().String("timeout", "60s", "how long to wait; 0 for ever")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		d, err := cli.ParseDuration(*timeout)
+		if err != nil {
+			return err
+		}
+		if (len(args) == 2) != (args[0] == admin.WaitDurable) || args[0] != admin.WaitReady &&
+			args[0] != admin.WaitHealthy && args[0] != admin.WaitDurable {
+			return fault.New("wait", fault.Invalid, "wait for ready, healthy or durable PATH")
+		}
+		client, path := (*admin.Client)(nil), ""
+		if len(args) == 2 {
+			client, path, err = x.forPath(c, args[1])
+		} else {
+			client, err = x.client(c)
+		}
+		if err != nil {
+			return err
+		}
+		if err := waitFor(c.Context(), client, args[0], path, d); err != nil {
+			return notRunning(client, err)
+		}
+		doc := struct {
+			Schema int    `json:"schema"`
+			State  string `json:"state"`
+		}{admin.Schema, args[0]}
+		return x.answer(c, doc, func(w io.Writer) { fmt.Fprintln(w, args[0]) })
+	}
+	return c
+}
+
+// waitFor asks the daemon to wait for a state. If no daemon answers, it tries again until the time is over.
+func waitFor(ctx context.Context, client *admin.Client, what, path string, timeout time.Duration) error {
+	if timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, timeout)
+		defer cancel()
+	}
+	for {
+		left := time.Duration(0)
+		if end, ok := ctx.Deadline(); ok {
+			left = time.Until(end)
+			// End the daemon's wait a little earlier, because its answer gives the reason.
+			left = max(left-min(left/10, 100*time.Millisecond), time.Millisecond)
+		}
+		_, err := client.Status(ctx)
+		if err == nil {
+			if err = client.Wait(ctx, what, path, left); fault.KindOf(err) != fault.Unreachable {
+				return err
+			}
+		}
+		if !clock.Sleep(ctx, 100*time.Millisecond) {
+			return fault.New("wait "+what, fault.Timeout, "%v", err)
+		}
+	}
+}

@@ -1,0 +1,155 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/internal/cli"
+)
+
+const readyPoll = 50 * time.Millisecond
+
+// announce waits until the daemon serves, and then prints the first lines. It remembers the settings with the actual
+// port, under which other peers know this one.
+func (s *supervisor) announce(ctx context.Context) {
+	client := admin.NewClient(s.cfg.Data)
+	member := s.token == ""
+	st, err := awaitReady(ctx, client, s.out, func(answers bool) {
+		s.answered.Store(s.answered.Load() || answers)
+		if !member && hasIdentity(s.cfg.Data) { // a joining peer is a member before it serves, and may be killed
+			member = true
+			s.remember()
+		}
+	})
+	if err != nil {
+		return // ctx ended
+	}
+	s.ready.Store(true)
+	s.manager.tell("READY=1")
+	if strings.HasSuffix(s.cfg.Listen, ":0") && st.Self.Listen != "" {
+		s.keep["listen"] = st.Self.Listen
+		s.mu.Lock()
+		s.cfg.Listen = st.Self.Listen
+		s.mu.Unlock()
+	}
+	s.remember()
+	switch {
+	case s.token != "":
+		s.joined(ctx, client, st)
+	case s.fresh:
+		s.created(ctx, client, st)
+	default:
+		fmt.Fprintf(s.out, "started %s of cluster %s (%s)\n", st.Self.Name, st.Cluster.Name, peers(len(st.Peers)))
+		s.place(st)
+	}
+}
+
+// awaitReady returns the first status in which the daemon serves. Before each request it calls meanwhile with the
+// result of the last one: whether the daemon has answered. It prints to out how far a peer has caught up, and whether a
+// person must decide before it can serve.
+func awaitReady(ctx context.Context, client *admin.Client, out io.Writer, meanwhile func(answers bool)) (admin.Status,
+	error) {
+	told, answers, catchUp := "", false, catchUpLines{out: out}
+	tick := time.NewTicker(readyPoll)
+	defer tick.Stop()
+	for {
+		meanwhile(answers)
+		st, err := client.Status(ctx)
+		answers = err == nil
+		switch {
+		case err != nil:
+		case st.Self.Ready:
+			return st, nil
+		case st.Self.Next != "" && st.Self.Next != told:
+			told = st.Self.Next
+			fmt.Fprintf(out, "%s does not serve: %s\nnext: %s --data %s\n", st.Self.Name, st.Self.Reason, told,
+				client.Data())
+		default:
+			catchUp.see(st)
+		}
+		select {
+		case <-ctx.Done():
+			return admin.Status{}, ctx.Err()
+		case <-tick.C:
+		}
+	}
+}
+
+func (s *supervisor) created(ctx context.Context, client *admin.Client, st admin.Status) {
+	copies := "copies 1 until a second peer joins" // the status may already contain one
+	if s.cfg.Copies == 1 {
+		copies = "copies 1"
+	} else if s.cfg.Copies > 1 {
+		copies = fmt.Sprintf("1 of %d copies until more join", s.cfg.Copies)
+	}
+	fmt.Fprintf(s.out, "created cluster %s (1 peer, %s)\n", st.Cluster.Name, copies)
+	s.place(st)
+	if toJournal(s.out, os.LookupEnv) { // it is kept for long
+		fmt.Fprintf(s.out,
+			"join from another machine:   dfsd join TOKEN --mount %s      (a token: dfsctl token create)\n",
+			cli.Home(s.mountForOthers()))
+		return
+	}
+	t, err := client.CreateToken(ctx, admin.TokenAsk{})
+	if err != nil {
+		s.log.Warn("no token could be created", "err", err)
+		return
+	}
+	fmt.Fprintf(
+		s.out, "join from another machine:   dfsd join %s --mount %s      (valid 24 h; new one: dfsctl token create)\n",
+		t.Text, cli.Home(s.mountForOthers()))
+}
+
+func (s *supervisor) mountForOthers() string {
+	if s.cfg.Mount == "" {
+		return "~/dfs"
+	}
+	return s.cfg.Mount
+}
+
+func (s *supervisor) joined(ctx context.Context, client *admin.Client, st admin.Status) {
+	line := fmt.Sprintf("joined %s as %s", st.Cluster.Name, st.Self.Name)
+	if below := st.Repair.BytesBelowTarget; below > 0 && st.Cluster.Copies > 1 {
+		line += fmt.Sprintf("; raising copies %d -> %d for %s", st.Cluster.Copies-1, st.Cluster.Copies,
+			admin.Bytes(below))
+	}
+	fmt.Fprintln(s.out, line)
+	s.place(st)
+	if len(st.Peers) == 2 {
+		for _, p := range st.Peers {
+			if p.Voter && !slices.ContainsFunc(st.Peers, func(p admin.PeerStatus) bool { return p.Role != "admin" }) {
+				fmt.Fprintf(s.out, "note: two peers have one voter (%s). A third peer removes this limit.\n", p.Name)
+			}
+		}
+	}
+	if below := st.Repair.BytesBelowTarget; below > 0 && isTerminal(os.Stderr) {
+		progress(ctx, os.Stderr, client, below)
+	}
+}
+
+// place tells where the drive is mounted and where the dashboard is.
+func (s *supervisor) place(st admin.Status) {
+	var parts []string
+	if st.Self.Mount != "" {
+		parts = append(parts, "mounted  "+st.Self.Mount)
+	}
+	if st.Self.HTTP != "" {
+		parts = append(parts, "dashboard http://"+st.Self.HTTP+"/")
+	}
+	if len(parts) > 0 {
+		fmt.Fprintln(s.out, strings.Join(parts, "      "))
+	}
+}
+
+func peers(n int) string {
+	if n == 1 {
+		return "1 peer"
+	}
+	return fmt.Sprintf("%d peers", n)
+}

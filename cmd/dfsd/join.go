@@ -1,0 +1,84 @@
+package main
+
+import (
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/fault"
+	"dfs/cluster/identity"
+	"dfs/cmd/dfsd/node"
+	"dfs/cmd/internal/cli"
+)
+
+const lineMax = 4 << 10 // bytes of a token or a passphrase
+
+func joinCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "join [TOKEN|-]",
+		Short: "join a cluster with a token, then do as up",
+		Long: `join makes this machine a peer of the cluster that TOKEN comes from ("dfsctl token create" there), then
+does as up. "join -" reads the token from standard input, where no other user of this machine can see it. Without
+TOKEN, join lists the clusters that announce themselves on the local network, and asks for a token of one.`,
+		Args: cobra.MaximumNArgs(1),
+	}
+	cli.Flags(c.Flags())
+	unlockFlag(c)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		read := func() (string, error) { return askForToken(c) }
+		if len(args) > 0 {
+			read = func() (string, error) { return readToken(c, args[0]) }
+		}
+		token, err := read()
+		if err != nil {
+			return err
+		}
+		return up(c, token)
+	}
+	return c
+}
+
+// readToken returns the given token, or for "-" the first line of standard input.
+func readToken(c *cobra.Command, token string) (string, error) {
+	if token == "-" {
+		line, err := readLine(c.InOrStdin())
+		if err != nil {
+			return "", fault.Wrap(c.Name(), err)
+		}
+		token = strings.TrimSpace(line)
+	}
+	if token == "" {
+		return "", cli.Hint(fault.New(c.Name(), fault.Invalid, "the token is empty"),
+			"dfsctl token create, on a machine of the cluster")
+	}
+	return token, nil
+}
+
+// mountFlag returns cfg's mount point as a flag, because a peer that was killed while it joined remembers none.
+func mountFlag(cfg cli.Config) string {
+	if cfg.NoMount {
+		return " --no-mount"
+	}
+	return " --mount " + cfg.Mount
+}
+
+// isMember is the error of a join in the data directory of a member, whose next step is given, or of a former one.
+func isMember(data, token, next string) error {
+	if left := node.Left(data); left != nil {
+		return cli.Coded(left, cli.Conflict)
+	}
+	return cli.Hint(ofCluster(data, token), "%s", next)
+}
+
+// ofCluster says of which cluster the peer in data is a member.
+func ofCluster(data, token string) error {
+	id, name, err := identityOf(data).Cluster()
+	if err != nil {
+		return fault.New("join", fault.Conflict, "%s belongs to a member of a cluster already", data)
+	}
+	if t, err := identity.ParseToken(token); err == nil && t.Cluster != id {
+		return fault.New("join", fault.Conflict, "%s belongs to a member of cluster %s already, and the token is of %s",
+			data, name, t.Cluster.Name())
+	}
+	return fault.New("join", fault.Conflict, "%s belongs to a member of cluster %s already", data, name)
+}

@@ -1,0 +1,215 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"io/fs"
+	"log/slog"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/fault"
+	"dfs/cluster/vault"
+	"dfs/cmd/internal/cli"
+)
+
+// supervisor is `dfsd up`. It keeps the daemon and the sidecar running, and prints messages for people.
+type supervisor struct {
+	token string
+	lock  vault.Key // of the identity
+	log   *slog.Logger
+	self  string // this program
+	plane string // path of the sidecar; "": off
+	keep  map[string]string
+	fresh bool // no peer has lived here before
+	out   io.Writer
+
+	manager manager
+
+	answered atomic.Bool // the daemon has answered since this start, so its settings are valid
+	ready    atomic.Bool // the daemon has served since this start
+	// Number of successive ends with a locked data directory; used only by the goroutine that runs the daemon.
+	conflicts int
+
+	mu  sync.Mutex
+	cfg cli.Config // Listen gets its actual port once that is known
+}
+
+func newSupervisor(cfg cli.Config, token string, log *slog.Logger) (*supervisor, error) {
+	s := &supervisor{cfg: cfg, token: token, log: log, manager: serviceManager()}
+	var err error
+	if s.self, err = os.Executable(); err != nil {
+		return nil, fault.Because("start", fault.Other, err)
+	}
+	if cfg.Plane == "off" {
+		return s, nil
+	}
+	s.plane = sidecarBeside(s.self)
+	if _, err := exec.LookPath(s.plane); err != nil {
+		if errors.Is(err, fs.ErrNotExist) {
+			err = fault.New("start", fault.NotExist, "there is no sidecar at %s", s.plane)
+		}
+		return nil, cli.Hint(err,
+			"put dfsplane into the same directory (make build makes both), or dfsd up --plane off")
+	}
+	return s, nil
+}
+
+// sidecarBeside returns the sidecar that belongs to a program of dfs.
+func sidecarBeside(self string) string {
+	name := filepath.Join(filepath.Dir(self), "dfsplane")
+	if runtime.GOOS == "windows" {
+		name += ".exe"
+	}
+	return name
+}
+
+// planeWithin is the time limit for the sidecar's end, before the daemon is told to end.
+const planeWithin = 4500 * time.Millisecond
+
+// run returns when both processes have ended. The sidecar is told to end first, because the programs that it runs may
+// still write to the drive.
+func (s *supervisor) run(ctx context.Context) error {
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	serving, release := context.WithCancel(context.WithoutCancel(ctx))
+	defer release()
+	alone := make(chan struct{}) // closed when the sidecar has ended
+	late, kill := context.WithCancel(context.WithoutCancel(ctx))
+	defer kill()
+	defer context.AfterFunc(ctx, func() {
+		time.AfterFunc(killAfter, kill)
+		select {
+		case <-alone:
+		case <-time.After(planeWithin):
+		}
+		release()
+	})()
+	parts := 2
+	ended := make(chan struct{}, 3)
+	go func() {
+		h := hook{target: s.cfg.OnEvent, data: s.cfg.Data, log: s.log, events: admin.NewClient(s.cfg.Data).Events,
+			grace: s.cfg.RepairAfter, again: hookAgain}
+		h.run(ctx)
+		ended <- struct{}{}
+	}()
+	go func() {
+		s.announce(ctx)
+		ended <- struct{}{}
+	}()
+	if s.plane != "" {
+		parts++
+		go func() {
+			s.sidecar().run(ctx, s.log)
+			close(alone)
+			ended <- struct{}{}
+		}()
+	} else {
+		close(alone)
+	}
+	context.AfterFunc(ctx, func() { s.manager.tell("STOPPING=1") })
+	daemon := s.daemon()
+	daemon.late = late
+	code, err := daemon.run(serving, s.log)
+	switch {
+	case err != nil || code == 0:
+	case code < 0: // a signal ended it before it answered, so it could not give a reason
+		err = cli.Hint(fault.New("start", fault.Other, "the daemon was killed before it served"),
+			"dfsd doctor; dmesg tells whether memory was short")
+	default:
+		err = cli.Code(code) // the daemon has printed the reason
+	}
+	stop()
+	for range parts {
+		<-ended
+	}
+	s.clear()
+	return err
+}
+
+// daemon restarts the daemon whenever it ends by itself. If the daemon has never served, its error is the supervisor's.
+// A daemon that was killed while it waited for the other peers had no error.
+func (s *supervisor) daemon() process {
+	return process{
+		name: "daemon", path: s.self, args: []string{"serve", "--supervised", "--data", s.cfg.Data}, out: os.Stderr,
+		stdin: func() []byte {
+			s.mu.Lock()
+			cfg := Config{Config: s.cfg, Lock: s.lock}
+			s.mu.Unlock()
+			cfg.Existing = s.ready.Load()
+			if !hasIdentity(s.cfg.Data) && !cfg.Existing {
+				cfg.Token = s.token
+			}
+			line, err := json.Marshal(cfg)
+			if err != nil {
+				panic(err) // plain data
+			}
+			return append(line, '\n')
+		},
+		final: s.final,
+	}
+}
+
+// conflictsMax is how many times in a row the daemon may find its data directory locked before it is no longer
+// restarted. A slow predecessor releases the lock in time. Another owner of the directory never does.
+const conflictsMax = 3
+
+// final reports whether the daemon must not be restarted: it was told to end, it has never served, the cluster has
+// refused it, or its data directory belongs to another process or has lost its identity.
+func (s *supervisor) final(code int) bool {
+	if code < 0 && s.answered.Load() {
+		return false
+	}
+	if code != cli.Conflict {
+		s.conflicts = 0
+		return code == 0 || !s.ready.Load() || code == cli.Refused
+	}
+	s.conflicts++
+	return !s.ready.Load() || s.conflicts >= conflictsMax || !hasIdentity(s.cfg.Data)
+}
+
+func (s *supervisor) sidecar() process {
+	args := []string{"--supervised", "--data", s.cfg.Data, "--listen", s.cfg.Plane}
+	if s.cfg.PlaneOpen {
+		args = append(args, "--open")
+	}
+	if s.cfg.Weaker {
+		args = append(args, "--weaker-sandbox")
+	}
+	var in func() []byte
+	if !s.lock.IsZero() {
+		args, in = append(args, "--locked"), func() []byte { return s.lock[:] }
+	}
+	return process{
+		name: "sidecar", path: s.plane, args: args, stdin: in, out: os.Stderr,
+		final: func(int) bool { return false }, // a usage error has the same exit code as a panic, so no code is final
+	}
+}
+
+// clear removes the mount if the daemon was killed and could not.
+func (s *supervisor) clear() {
+	mounts, _ := cli.Mounts()
+	for _, m := range mounts {
+		if m.Data == s.cfg.Data {
+			cli.Detach(m.Point)
+		}
+	}
+}
+
+// remember stores the flags for a start without any.
+func (s *supervisor) remember() {
+	if err := cli.Remember(s.cfg.Data, s.keep); err != nil {
+		s.log.Warn("the flags could not be stored; the next start needs them again", "err", err)
+	}
+	if s.token != "" { // the peer is a member now
+		os.Remove(filepath.Join(s.cfg.Data, cli.TokenFile))
+	}
+}

@@ -1,0 +1,241 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"dfs/cluster/clock"
+	"dfs/cluster/fault"
+	"dfs/sched/assign"
+	"dfs/sched/plane"
+)
+
+// look makes work look at the list of tasks again.
+func (w *Worker) look() { signal(w.wake) }
+
+func signal(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// lookIn schedules a call of look after d, unless an earlier call is scheduled already. Only step uses it.
+func (w *Worker) lookIn(d time.Duration) {
+	if at := w.clock() + d; w.later == nil || at < w.laterAt {
+		if w.later != nil {
+			w.later.Stop()
+		}
+		w.later, w.laterAt = time.AfterFunc(d, w.look), at
+	}
+}
+
+// follow wakes the work loop whenever tasks have changed.
+func (w *Worker) follow(ctx context.Context) {
+	for ctx.Err() == nil {
+		_ = w.o.Daemon.Follow(ctx, func(topics []string) { // however it ends, it is started again
+			for _, t := range topics {
+				if t == plane.TopicTasks {
+					signal(w.news)
+				}
+			}
+			if topics == nil {
+				signal(w.news)
+			}
+		})
+		clock.Sleep(ctx, againAfter)
+	}
+}
+
+// work looks at the list of tasks when it has changed, and every second, because other peers may have become slow.
+func (w *Worker) work(ctx context.Context) {
+	for !w.buryPredecessor(ctx) {
+		if ctx.Err() != nil {
+			return
+		}
+		clock.Sleep(ctx, againAfter)
+	}
+	tick := time.NewTicker(tellEvery)
+	defer tick.Stop()
+	w.tell(ctx)
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+			w.tell(ctx)
+		case <-w.wake:
+		case <-w.news:
+		}
+		if err := w.step(ctx, false); err != nil && ctx.Err() == nil && !errors.Is(err, fault.Unreachable) {
+			w.o.Logger.Warn("cannot read the list of tasks", "err", err)
+		}
+		clock.Sleep(ctx, stepEvery)
+		if w.full {
+			w.doze(ctx)
+		}
+	}
+}
+
+// doze waits for the end of an attempt of this peer. Until then this peer has no room, and the tasks of other peers do
+// not matter. doze does not wait for long, because this peer's own tasks may be cancelled meanwhile.
+func (w *Worker) doze(ctx context.Context) {
+	over := time.NewTimer(fullEvery)
+	defer over.Stop()
+	select {
+	case <-ctx.Done():
+	case <-over.C:
+	case <-w.wake:
+		w.look()
+	}
+}
+
+// tell reports the capacity of this machine.
+func (w *Worker) tell(ctx context.Context) {
+	bound, cancel := context.WithTimeout(ctx, tellEvery)
+	defer cancel()
+	runtimes := plane.RuntimesOf(w.o.Launcher.Runtimes()...)
+	if w.o.Mount() == "" {
+		runtimes |= plane.Unmounted
+	}
+	_ = w.o.Daemon.Tell(bound, plane.Report{ // an error: the next report follows soon
+		Slots: uint64(w.o.Slots), Room: w.room(), Busy: w.meter.others(w.used()), Memory: memoryFree(),
+		Runtimes: runtimes, Gate: w.o.Gate(),
+	})
+}
+
+// room returns how many tasks this peer takes: one for each slot. If tasks are short it takes more, as many as run
+// within aheadFor and at most aheadMax for each slot.
+func (w *Worker) room() uint64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	ahead := 0
+	if w.usual > 0 {
+		ahead = min(int(aheadFor/w.usual), aheadMax)
+	}
+	return uint64(w.o.Slots * (1 + ahead))
+}
+
+// took adds the time of an attempt to the average.
+func (w *Worker) took(d time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.usual += (max(d, time.Millisecond) - w.usual) / 4
+}
+
+// step aligns the running attempts with the log, and takes the tasks of this peer.
+func (w *Worker) step(ctx context.Context, fresh bool) error {
+	w.full = false
+	if w.later != nil {
+		w.later.Stop()
+		w.later = nil
+	}
+	bound, cancel := context.WithTimeout(ctx, opWithin)
+	defer cancel()
+	r, _, err := w.o.Daemon.Ask(bound, plane.Ask{What: plane.AskWork}, fresh)
+	if err != nil {
+		return err
+	}
+	if err := w.turns.follow(r.Schedule); err != nil {
+		return err
+	}
+	if !w.align(ctx, r.Attempts, fresh) {
+		return w.step(ctx, true) // an old answer cannot end an attempt
+	}
+	self := w.o.Daemon.Self()
+	if w.vacate(ctx, slices.ContainsFunc(r.Reports,
+		func(x plane.Report) bool { return x.Peer == self && x.Drains() })) {
+		return nil
+	}
+	mine, idle := w.plan(r, self)
+	if now := w.clock(); len(mine) > 0 || !r.More || !idle { // enough tasks to take, a complete list, or a full peer
+	} else if left := w.behind + behindEvery - now; left > 0 {
+		w.lookIn(left)
+	} else {
+		w.behind = now
+		if r, _, err = w.o.Daemon.Ask(bound, plane.Ask{What: plane.AskWork, Own: true}, fresh); err != nil {
+			return err
+		}
+		mine, _ = w.plan(r, self)
+	}
+	if mine, err = w.ableTo(bound, mine); err != nil {
+		return err
+	}
+	take := &plane.Take{Peer: self}
+	for _, c := range mine {
+		take.IDs, take.Why = append(take.IDs, c.Task), append(take.Why, c.Why)
+	}
+	if len(take.IDs) == 0 {
+		return nil
+	}
+	if take.Session, err = w.open(bound, self); err != nil {
+		return err
+	}
+	res, err := w.o.Daemon.Propose(bound, take)
+	if err != nil || slices.ContainsFunc(res.Tokens, func(t uint64) bool { return t != 0 }) {
+		w.look() // taken tasks are found in the log, even if the answer is lost
+		if err == nil && w.rests() {
+			return w.step(ctx, false) // this peer is idle, so start the task now instead of in the next step
+		}
+	}
+	return err
+}
+
+// rests reports whether this peer has no attempts.
+func (w *Worker) rests() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return len(w.own) == 0
+}
+
+// plan returns the tasks that this peer should take: the tasks that the common plan gives to it, and the tasks that
+// another peer should have taken but has not. That peer may be gone, or may have planned with other hints. idle means
+// that this peer has room for more tasks than it gets.
+func (w *Worker) plan(r plane.Reply, self string) (mine []assign.Choice, idle bool) {
+	now := w.clock()
+	r.Work = w.undriven.others(r.Work)
+	ready := map[uint64]plane.Ready{}
+	for _, t := range r.Work {
+		ready[t.ID] = t
+	}
+	peers := assign.Peers(r)
+	plan := assign.Plan(r.Work, peers, r.Bank.Free())
+	me := slices.IndexFunc(peers, func(p assign.Peer) bool { return p.Peer == self })
+	if me < 0 {
+		return nil, false // this peer is not a member yet
+	}
+	waiting := map[uint64]time.Duration{}
+	next := time.Duration(0)
+	for _, c := range plan {
+		if w.unfit.avoids(c.Task, now) {
+			continue
+		}
+		if c.Peer == self {
+			mine = append(mine, c)
+			continue
+		}
+		since, seen := w.waiting[c.Task]
+		if !seen {
+			since = now
+		}
+		waiting[c.Task] = since
+		switch left := comesWithin + time.Duration(assign.Turn(self, peers, c.Task))*comesNext - (now - since); {
+		case left > 0:
+			if next == 0 || left < next {
+				next = left
+			}
+		case !peers[me].Refuses(ready[c.Task]):
+			why := c.Peer + " was chosen and did not take it"
+			mine = append(mine, assign.Choice{Task: c.Task, Peer: self, Why: why})
+			peers[me].Gets(ready[c.Task])
+		}
+	}
+	w.waiting = waiting
+	if next > 0 {
+		w.lookIn(next)
+	}
+	w.full = peers[me].Running >= peers[me].Room
+	return mine, peers[me].Here && !w.full
+}
