@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"dfs/cluster/fault"
+	"dfs/net/bytetext"
 	"dfs/sched/control"
 	"dfs/sched/plane"
 	"dfs/sched/runner"
@@ -45,12 +46,16 @@ func (s *Launcher) Runtimes() (names []string) {
 // Start implements worker.Launcher.
 func (s *Launcher) Start(ctx context.Context, j worker.Job) (worker.Process, error) {
 	t := j.Task
+	if t.OnDrive() && j.Mount == "" {
+		return nil, fault.New("task", fault.Unsupported, "the drive is not mounted on this peer")
+	}
 	orders, env := t.Orders()
 	host := s.service.NewHost(j)
 	job := runner.Job{
-		ID: j.ID, User: t.Owner, Runtime: t.Runtime, Name: t.Name, Program: j.Program, Function: t.Function,
-		Args: t.Args, Command: t.Command,
-		Env: env, Grace: orders.Grace, Network: t.Network, Restored: j.Restored, Host: host,
+		ID: j.ID, User: t.Owner, Runtime: t.Runtime, Command: t.Command,
+		Code:  runner.Code{Name: t.Name, Program: j.Program, Function: t.Function, Args: t.Args, Restored: j.Restored},
+		View:  view(j, env, orders.As),
+		Grace: orders.Grace, Network: t.Network, Host: host,
 		Limits: runner.Limits{Time: time.Duration(t.Timeout), CPU: time.Duration(t.CPU), Memory: t.Memory,
 			Output: t.Output},
 		Stdout: j.Output.Writer(worker.Stdout), Stderr: j.Output.Writer(worker.Stderr),
@@ -64,32 +69,6 @@ func (s *Launcher) Start(ctx context.Context, j worker.Job) (worker.Process, err
 	if t.Columns > 0 {
 		job.Terminal = &runner.Size{Columns: uint16(t.Columns), Rows: uint16(t.Rows)}
 	}
-	if t.OnDrive() && j.Mount == "" {
-		return nil, fault.New("task", fault.Unsupported, "the drive is not mounted on this peer")
-	}
-	if id := orders.As; id != nil {
-		job.As = &runner.Identity{UID: id.UID, GID: id.GID, Groups: id.Groups}
-	}
-	if j.Mount != "" {
-		// a submitter without a mount knows no other path than that of this peer
-		drive := runner.Bind{Host: j.Mount, Inside: cmp.Or(t.Mount, filepath.ToSlash(j.Mount)), Writable: true}
-		if t.OnDrive() {
-			job.Binds = append(job.Binds, drive)
-		} else if !t.Certain { // its result must not depend on the drive
-			job.Drive = &drive
-		}
-	}
-	switch { // without a directory of its own it works where its first input is, or else its output
-	case t.Dir != "":
-		job.Dir = path.Join(t.Mount, t.Dir)
-	case len(t.Reads) > 0:
-		job.Dir = path.Join(t.Mount, t.Reads[0])
-	case j.Out != "":
-		job.Dir = path.Join(t.Mount, j.Out)
-	}
-	if j.Out != "" {
-		job.Env = append(slices.Clip(job.Env), "DFS_OUT="+path.Join(t.Mount, j.Out))
-	}
 	p, err := s.runner.Start(ctx, job)
 	if err != nil {
 		return nil, err
@@ -99,6 +78,33 @@ func (s *Launcher) Start(ctx context.Context, j worker.Job) (worker.Process, err
 		j.Feed.Resized(func(columns, rows uint16) { _ = p.Resize(runner.Size{Columns: columns, Rows: rows}) })
 	}
 	return process{p, host, j.Feed}, nil
+}
+
+// view returns the directories and variables that the program of j sees.
+func view(j worker.Job, env []string, as *plane.Identity) runner.View {
+	t := j.Task
+	v := runner.View{Env: env, As: (*runner.Identity)(as)}
+	if j.Mount != "" {
+		// The program finds the drive at the submitter's mount point, or at this peer's if the submitter has none.
+		drive := runner.Bind{Host: j.Mount, Inside: cmp.Or(t.Mount, filepath.ToSlash(j.Mount)), Writable: true}
+		if t.OnDrive() {
+			v.Binds = []runner.Bind{drive}
+		} else if !t.Certain { // with --cached, the result must not depend on the drive
+			v.Drive = &drive
+		}
+	}
+	switch { // a task without a working directory starts in its first input, or else in its output directory
+	case t.Dir != "":
+		v.Dir = bytetext.Text(path.Join(t.Mount, t.Dir))
+	case len(t.Reads) > 0:
+		v.Dir = bytetext.Text(path.Join(t.Mount, t.Reads[0]))
+	case j.Out != "":
+		v.Dir = bytetext.Text(path.Join(t.Mount, j.Out))
+	}
+	if j.Out != "" {
+		v.Env = append(slices.Clip(v.Env), "DFS_OUT="+path.Join(t.Mount, j.Out))
+	}
+	return v
 }
 
 var (

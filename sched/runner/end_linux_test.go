@@ -140,7 +140,7 @@ func TestProgramsEndInTheirOwnWay(t *testing.T) {
 		out   string
 	}{
 		{Job{Command: polite}, time.Minute, Killed, 5, "hi\nbye\n"},
-		{Job{Program: []byte(python), Runtime: Native}, time.Minute, Killed, 5, "hi\nbye\n"},
+		{Job{Code: Code{Program: []byte(python)}, Runtime: Native}, time.Minute, Killed, 5, "hi\nbye\n"},
 		{Job{Command: polite, Limits: Limits{Time: time.Second}}, 0, TimedOut, 5, "hi\nbye\n"},
 		{Job{Command: stubborn}, 50 * time.Millisecond, Killed, 137, "hi\n"},
 		{Job{Command: stubborn, Limits: Limits{Time: time.Second}, Grace: 50 * time.Millisecond}, 0, TimedOut, 137,

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"dfs/cluster/fault"
-	"dfs/net/bytetext"
 	"dfs/sched/runner/jail"
 	"dfs/sched/runner/talk"
 )
@@ -32,7 +31,7 @@ func (r *Runner) inWorker(p *Process, runtime string) try {
 	}
 	w.begin(p)
 	order := j.order()
-	order.Runtime, order.Env, order.Dir = runtime, j.Env, bytetext.Text(j.Dir)
+	order.Runtime, order.Env, order.Dir = runtime, j.Env, j.Dir
 	order.Binds, order.Steps = j.Binds, j.Limits.Steps
 	err = w.conn.Write(talk.Message{Run: order})
 	var done talk.Done

@@ -38,8 +38,9 @@ func TestLinksDoNotWidenDirectories(t *testing.T) {
 			{{Host: filepath.Join(drive, "rel"), Inside: "/d"}},
 			{{Host: drive, Inside: "/d", Writable: true}, {Host: drive, Inside: "/d/up/made"}},
 		} {
-			out := run(t, r, Job{Runtime: runtime, Program: []byte("def main(): return files.list('/d')"),
-				Function: "main", Binds: binds})
+			out := run(t, r, Job{Runtime: runtime,
+				Code: Code{Program: []byte("def main(): return files.list('/d')"), Function: "main"},
+				View: View{Binds: binds}})
 			if strings.Contains(string(out.Result), "secret") || runtime == Native && out.Cause != Refused {
 				t.Errorf("%s %v: %s %+v", runtime, binds, out.Result, out)
 			}
@@ -72,7 +73,7 @@ func TestProgramsOfOtherUsers(t *testing.T) {
 	bind := Bind{Host: drive, Inside: "/root/dfs", Writable: true}
 	const script = "id -u; id -G; cat team; cat secret || echo >/dev/stderr refused; echo x >new || echo refused; " +
 		"echo x >ann/new"
-	for _, j := range []Job{{Binds: []Bind{bind}}, {Drive: &bind}} {
+	for _, j := range []Job{{View: View{Binds: []Bind{bind}}}, {View: View{Drive: &bind}}} {
 		var text, errs buffer
 		j.Command, j.As, j.Stdout, j.Stderr = []string{"sh", "-c", "cd /root/dfs; " + script}, ann, &text, &errs
 		out := run(t, r, j)
@@ -86,15 +87,15 @@ func TestProgramsOfOtherUsers(t *testing.T) {
 	}
 	for _, runtime := range []string{Starlark, Native} {
 		for _, file := range []string{"secret", "new"} {
-			out := run(t, r, Job{Runtime: runtime, Program: []byte("files.append('" + file + "', 'x')"),
-				Binds: []Bind{bind}, As: ann})
+			out := run(t, r, Job{Runtime: runtime, Code: Code{Program: []byte("files.append('" + file + "', 'x')")},
+				View: View{Binds: []Bind{bind}, As: ann}})
 			if out.ExitCode != 1 || !strings.Contains(out.Err, "ermission") {
 				t.Errorf("%s changed %s: %+v", runtime, file, out)
 			}
 		}
 		out := run(t, r, Job{Runtime: runtime,
-			Program: []byte("files.write('ann/" + runtime + "', files.read('team'))"),
-			Binds:   []Bind{bind}, As: ann})
+			Code: Code{Program: []byte("files.write('ann/" + runtime + "', files.read('team'))")},
+			View: View{Binds: []Bind{bind}, As: ann}})
 		if i, err := os.Stat(filepath.Join(drive, "ann", runtime)); err != nil ||
 			i.Sys().(*syscall.Stat_t).Uid != 1234 {
 			t.Errorf("%s: %v, %v %+v", runtime, i, err, out)
@@ -150,9 +151,10 @@ def main(port):
     return [ask(socket.AF_UNIX, "/tmp/s"), ask(socket.AF_UNIX, "inside"), ask(socket.AF_UNIX, "\0abstract"),
         ask(socket.AF_INET, ("127.0.0.1", 0)), shared, refused("outside"), refused("/d/outside"),
         unreachable(port)]`
-	out := run(t, r, Job{Runtime: Native, Program: []byte(program), Function: "main",
-		Args:  fmt.Appendf(nil, "[%d]", service.Addr().(*net.TCPAddr).Port),
-		Binds: []Bind{{Host: dir, Inside: "/d", Writable: true}}})
+	out := run(t, r, Job{Runtime: Native,
+		Code: Code{Program: []byte(program), Function: "main",
+			Args: fmt.Appendf(nil, "[%d]", service.Addr().(*net.TCPAddr).Port)},
+		View: View{Binds: []Bind{{Host: dir, Inside: "/d", Writable: true}}}})
 	want := `["HELLO","HELLO","HELLO","HELLO",[1,2],true,true,true]`
 	if got := strings.ReplaceAll(string(out.Result), " ", ""); got != want {
 		t.Errorf("%s, want %s: %+v", got, want, out)
@@ -169,7 +171,8 @@ func TestNetworkIfAsked(t *testing.T) {
 	connect := fmt.Sprintf("import socket\nsocket.create_connection(('127.0.0.1', %d), 5)",
 		l.Addr().(*net.TCPAddr).Port)
 	for _, network := range []bool{false, true} {
-		if out := run(t, r, Job{Program: []byte(connect), Network: network}); (out.ExitCode == 0) != network {
+		if out := run(t, r, Job{Code: Code{Program: []byte(connect)},
+			Network: network}); (out.ExitCode == 0) != network {
 			t.Errorf("network %v: %+v", network, out)
 		}
 	}
@@ -179,8 +182,8 @@ func TestNetworkIfAsked(t *testing.T) {
 func TestWorkersCloseDirectories(t *testing.T) {
 	r := start(t, Options{Warm: -1})
 	dir := filepath.Join(t.TempDir(), "d")
-	j := Job{Runtime: Starlark, Program: []byte("def main(): return files.list()"), Function: "main",
-		Binds: []Bind{{Host: dir, Inside: "/d"}}}
+	j := Job{Runtime: Starlark, Code: Code{Program: []byte("def main(): return files.list()"), Function: "main"},
+		View: View{Binds: []Bind{{Host: dir, Inside: "/d"}}}}
 	if out := run(t, r, j); out.Cause != Refused {
 		t.Errorf("a directory that is not there: %+v", out)
 	}
@@ -239,8 +242,8 @@ func TestEscapes(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := sandboxed(t)
-	out := run(t, r, Job{Runtime: Native, Program: probes, Function: "main",
-		Env: []string{"VICTIM=" + strconv.Itoa(victim.Process.Pid)}})
+	out := run(t, r, Job{Runtime: Native, Code: Code{Program: probes, Function: "main"},
+		View: View{Env: []string{"VICTIM=" + strconv.Itoa(victim.Process.Pid)}}})
 	var got map[string]string
 	if err := json.Unmarshal(out.Result, &got); err != nil {
 		t.Fatalf("%v %+v", err, out)
@@ -292,11 +295,12 @@ func TestOrdinaryUser(t *testing.T) {
 	if out := run(t, r, j); out.ExitCode != 1 || text.String() != fmt.Sprintln(os.Getuid()) {
 		t.Errorf("%+v %q", out, text.String())
 	}
-	j = Job{Runtime: Native, Program: []byte("x = bytearray(1 << 30)"), Limits: Limits{Memory: 128 << 20}, Weaker: true}
+	j = Job{Runtime: Native, Code: Code{Program: []byte("x = bytearray(1 << 30)")},
+		Limits: Limits{Memory: 128 << 20}, Weaker: true}
 	if out := run(t, r, j); out.Cause != OutOfMemory {
 		t.Errorf("%+v", out)
 	}
-	if out := run(t, r, Job{Runtime: Starlark, Program: []byte("exit(3)")}); out.ExitCode != 3 {
+	if out := run(t, r, Job{Runtime: Starlark, Code: Code{Program: []byte("exit(3)")}}); out.ExitCode != 3 {
 		t.Errorf("%+v", out)
 	}
 	p := begin(t, r, Job{Command: []string{"sh", "-c", "sh -c 'while :; do :; done' & while :; do :; done"},

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"dfs/cluster/fault"
+	"dfs/net/bytetext"
 	"dfs/sched/runner/files"
 	"dfs/sched/runner/jail"
 	"dfs/sched/runner/talk"
@@ -26,30 +27,31 @@ const (
 
 // Job describes an attempt of a task.
 type Job struct {
-	ID       string          // of the attempt, unique on this peer while it runs
-	User     string          // a process that has run a program of one user never runs one of another
-	Runtime  string          // "" is Auto
-	Name     string          // file name of Program, for messages
-	Program  []byte          // source, or a wasm module; nil for a command line
-	Function string          // function of Program: Args are its arguments, and Outcome.Result is its result
-	Args     json.RawMessage // a JSON array; default []
-	Command  []string        // a command line; with a Program, its arguments
-	Dir      string          // working directory inside; default the first bind, else /tmp
-	Binds    []Bind          // the directories that the program sees
-	Drive    *Bind           // a directory that commands see too, unless As may not
-	As       *Identity       // the user as whom it runs, if this process is root's; nil: the user of this process
-	Env      []string        // NAME=value, added to a small environment
+	ID      string   // of the attempt, unique on this peer while it runs
+	User    string   // a process that has run a program of one user never runs one of another
+	Runtime string   // "" is Auto
+	Command []string // a command line; with a Program, its arguments
+	Code
+	// Env is added to a small default environment. Dir defaults to the first bind, else to /tmp. Starlark and wasm
+	// programs do not see Drive.
+	View
+
 	Limits   Limits
-	Grace    time.Duration   // between TERM and KILL after Limits.Time; 0 is limitGrace, below 0 is none
-	Network  bool            // the network of the machine, with its loopback services
-	Weaker   bool            // allow this machine to lack a layer of the sandbox
-	Terminal *Size           // the program has a terminal: Stdin is its keyboard, Stdout its screen
-	Stdin    io.Reader       // nil: empty. A blocked read does not keep the attempt from ending
-	Stdout   io.Writer       // nil: discarded. Nobody else may write to the writers, and they must not block for ever
-	Stderr   io.Writer       // may be Stdout
-	Host     Host            // for calls to the control plane; nil: every call fails
-	Restored json.RawMessage // the last checkpoint of an earlier attempt, or nil
+	Grace    time.Duration // between TERM and KILL after Limits.Time; 0 is limitGrace, below 0 is none
+	Network  bool          // the network of the machine, with its loopback services
+	Weaker   bool          // allow this machine to lack a layer of the sandbox
+	Terminal *Size         // the program has a terminal: Stdin is its keyboard, Stdout its screen
+	Stdin    io.Reader     // nil: empty. A blocked read does not keep the attempt from ending
+	Stdout   io.Writer     // nil: discarded. Nobody else may write to the writers, and they must not block for ever
+	Stderr   io.Writer     // may be Stdout
+	Host     Host          // for calls to the control plane; nil: every call fails
 }
+
+// Code is a program with its arguments.
+type Code = talk.Code
+
+// View is the part of the machine that a program sees.
+type View = jail.View
 
 // Size is the size of a terminal.
 type Size struct{ Columns, Rows uint16 }
@@ -114,10 +116,7 @@ func readable(size int64) string {
 
 // order returns the part of the job that every interpreter needs.
 func (j *Job) order() *talk.Run {
-	return &talk.Run{
-		Name: j.Name, Program: j.Program, Function: j.Function, Args: j.Args, Restored: j.Restored, Command: j.Command,
-		Memory: j.Limits.Memory, As: j.As,
-	}
+	return &talk.Run{Code: j.Code, Command: j.Command, Memory: j.Limits.Memory, As: j.As}
 }
 
 // programMax leaves room for the encoding in a line of package talk.
@@ -137,9 +136,9 @@ func (j Job) complete(d Limits) (Job, error) {
 		j.Args = json.RawMessage("[]")
 	}
 	if j.Dir == "" && len(j.Binds) > 0 {
-		j.Dir = j.Binds[0].Inside
+		j.Dir = bytetext.Text(j.Binds[0].Inside)
 	}
-	j.Dir = path.Clean("/" + j.Dir)
+	j.Dir = bytetext.Text(path.Clean("/" + string(j.Dir)))
 	if j.Dir == "/" {
 		j.Dir = "/tmp"
 	}

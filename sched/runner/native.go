@@ -8,9 +8,9 @@ import (
 	"io"
 	"os"
 	"path"
+	"slices"
 	"strings"
 
-	"dfs/net/bytetext"
 	"dfs/sched/runner/jail"
 	"dfs/sched/runner/talk"
 )
@@ -49,13 +49,12 @@ func (r *Runner) native(p *Process) Outcome {
 	j := &p.job
 	refused := func(why string) Outcome { return Outcome{Cause: Refused, ExitCode: 1, Err: why, Runtime: Native} }
 	spec := jail.Spec{
-		Argv: j.Command, Dir: bytetext.Text(j.Dir), Binds: append([]Bind(nil), j.Binds...), Network: j.Network,
-		Drive: j.Drive, As: j.As,
-		Terminal: j.Terminal != nil,
-		Memory:   j.Limits.Memory, Scratch: j.Limits.Memory / 2, Processes: j.Limits.Processes, Weaker: j.Weaker,
-		Env: append([]string{"PATH=" + jail.Path, "HOME=/tmp", "LANG=C.UTF-8", "TMPDIR=/tmp", "DFS_TASK=" + j.ID},
-			j.Env...),
+		Argv: j.Command, View: j.View, Network: j.Network, Terminal: j.Terminal != nil, Weaker: j.Weaker,
+		Memory: j.Limits.Memory, Scratch: j.Limits.Memory / 2, Processes: j.Limits.Processes,
 	}
+	spec.Binds = slices.Clone(j.Binds)
+	spec.Env = append([]string{"PATH=" + jail.Path, "HOME=/tmp", "LANG=C.UTF-8", "TMPDIR=/tmp", "DFS_TASK=" + j.ID},
+		j.Env...)
 	switch {
 	case j.Program == nil:
 	case isExecutable(j.Program):

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"dfs/net/bytetext"
 )
 
 func TestCommands(t *testing.T) {
@@ -23,8 +25,9 @@ func TestCommands(t *testing.T) {
 		// the last one is the directory itself
 		{Job{Command: []string{"sh", "-c", "exec ls /proc/self/fd"}}, 0, "0\n1\n2\n3\n"},
 		{Job{Command: []string{"cat"}, Stdin: strings.NewReader("typed")}, 0, "typed"},
-		{Job{Command: []string{"sh", "-c", "echo $A $PWD $HOME"}, Env: []string{"A=b", "HOME=/"}}, 0, "b /tmp /\n"},
-		{Job{Program: []byte("#!/bin/sh\necho $0 $1"), Name: "dir/hi.sh", Command: []string{"one"}}, 0,
+		{Job{Command: []string{"sh", "-c", "echo $A $PWD $HOME"},
+			View: View{Env: []string{"A=b", "HOME=/"}}}, 0, "b /tmp /\n"},
+		{Job{Code: Code{Program: []byte("#!/bin/sh\necho $0 $1"), Name: "dir/hi.sh"}, Command: []string{"one"}}, 0,
 			"/run/hi.sh one\n"},
 		{Job{Command: []string{"sh", "-c", "mktemp -u | cut -c1-5; test -t 0 || echo no terminal"}}, 0,
 			"/tmp/\nno terminal\n"},
@@ -63,7 +66,8 @@ func TestProgramsThatCannotStart(t *testing.T) {
 		{"/usr", "", 126, "cannot start /usr: is a directory"},
 		{"true", "/nowhere", 126, "/nowhere"},
 	} {
-		out := run(t, r, Job{Command: []string{c.command}, Dir: c.dir, Binds: []Bind{{Host: dir, Inside: "/dir"}}})
+		out := run(t, r, Job{Command: []string{c.command},
+			View: View{Dir: bytetext.Text(c.dir), Binds: []Bind{{Host: dir, Inside: "/dir"}}}})
 		if out.Cause != Refused || out.ExitCode != c.code || !strings.Contains(out.Err, c.err) {
 			t.Errorf("%s: %+v", c.command, out)
 		}
@@ -94,7 +98,8 @@ func TestDirectoriesAreAtTheirPaths(t *testing.T) {
 	for _, runtime := range []string{Starlark, Native} {
 		program := "def main():\n  files.write('result', files.read('../in') + '!')\n  files.mkdir('d')\n" +
 			"  files.rename('result', 'd/r')\n  return [files.list(), files.exists('/home/ann/dfs/in')]"
-		out := run(t, r, Job{Runtime: runtime, Program: []byte(program), Function: "main", Binds: binds})
+		out := run(t, r, Job{Runtime: runtime, Code: Code{Program: []byte(program), Function: "main"},
+			View: View{Binds: binds}})
 		if got := strings.ReplaceAll(string(out.Result), " ", ""); got != `[["d"],true]` {
 			t.Errorf("%s: %s %+v", runtime, got, out)
 		}
@@ -102,7 +107,8 @@ func TestDirectoriesAreAtTheirPaths(t *testing.T) {
 			t.Errorf("%s: %q %v", runtime, b, err)
 		}
 		os.RemoveAll(filepath.Join(drive, "d"))
-		out = run(t, r, Job{Runtime: runtime, Program: []byte("files.write('/home/ann/dfs/in', 'x')"), Binds: binds})
+		out = run(t, r, Job{Runtime: runtime, Code: Code{Program: []byte("files.write('/home/ann/dfs/in', 'x')")},
+			View: View{Binds: binds}})
 		if b, _ := os.ReadFile(filepath.Join(inputs, "in")); out.ExitCode != 1 || string(b) != "data" {
 			t.Errorf("%s wrote to a read-only directory: %q %+v", runtime, b, out)
 		}
@@ -112,7 +118,7 @@ func TestDirectoriesAreAtTheirPaths(t *testing.T) {
 func TestCallsEndWithTheirProgram(t *testing.T) {
 	r := sandboxed(t)
 	program := "import os, threading\nthreading.Timer(0.05, os._exit, [3]).start()\nsem.wait('s')"
-	out := run(t, r, Job{Program: []byte(program), Host: &plane{values: map[string]json.RawMessage{}}})
+	out := run(t, r, Job{Code: Code{Program: []byte(program)}, Host: &plane{values: map[string]json.RawMessage{}}})
 	if out.Cause != Exited || out.ExitCode != 3 {
 		t.Errorf("%+v", out)
 	}
@@ -131,7 +137,7 @@ func TestAuto(t *testing.T) {
 		{"def main(x): return 1 // 0", Native, ""},
 		{"def main(x): fail('no')", Starlark, ""},
 	} {
-		out := run(t, r, Job{Program: []byte(c.program), Function: "main", Args: json.RawMessage("[5]")})
+		out := run(t, r, Job{Code: Code{Program: []byte(c.program), Function: "main", Args: json.RawMessage("[5]")}})
 		if out.Runtime != c.runtime || string(out.Result) != c.result || (out.ExitCode == 0) != (c.result != "") {
 			t.Errorf("%s: %s %+v", c.program, out.Result, out)
 		}
@@ -139,7 +145,7 @@ func TestAuto(t *testing.T) {
 	r.python = ""
 	for program, unfit := range map[string]bool{"import math": true, "print(1)\n[c for c in 'a']": false,
 		"fail('no')": false} {
-		if out := run(t, r, Job{Program: []byte(program)}); out.ExitCode != 1 || out.Unfit != unfit {
+		if out := run(t, r, Job{Code: Code{Program: []byte(program)}}); out.ExitCode != 1 || out.Unfit != unfit {
 			t.Errorf("without python3, %s: %+v", program, out)
 		}
 	}
@@ -185,8 +191,8 @@ func BenchmarkSandbox(b *testing.B) {
 	r := sandboxed(b)
 	for name, c := range map[string]Job{
 		"command": {Command: []string{"true"}},
-		"python3": {Runtime: Native, Program: []byte("def main(x): return x * x"), Function: "main",
-			Args: json.RawMessage(`[5]`)},
+		"python3": {Runtime: Native,
+			Code: Code{Program: []byte("def main(x): return x * x"), Function: "main", Args: json.RawMessage(`[5]`)}},
 	} {
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {
@@ -224,8 +230,8 @@ if __name__ == "__main__":
             print(__file__, pool.map_async(square, [2, 3]).get(50))
 `
 	var text, errors buffer
-	out := run(t, sandboxed(t), Job{Name: "pool.py", Program: []byte(program), Runtime: Native, Stdout: &text,
-		Stderr: &errors})
+	out := run(t, sandboxed(t), Job{Code: Code{Name: "pool.py", Program: []byte(program)}, Runtime: Native,
+		Stdout: &text, Stderr: &errors})
 	if out.ExitCode != 0 || text.String() != "pool.py [4, 9]\npool.py [4, 9]\n" {
 		t.Errorf("%+v %q %.500s", out, text.String(), errors.String())
 	}

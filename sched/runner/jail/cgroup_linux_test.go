@@ -83,8 +83,9 @@ func TestSandboxesBeginInTheirGroup(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer null.Close()
-	b, err := Start("/proc/self/exe", Spec{Argv: []string{"sleep", "1000"}, Env: []string{"PATH=" + Path}, Dir: "/tmp",
-		Memory: 64 << 20, Scratch: 1 << 20, Processes: 8, Weaker: true}, Pipes{Stdin: null, Stdout: null, Stderr: null})
+	b, err := Start("/proc/self/exe", Spec{Argv: []string{"sleep", "1000"},
+		View: View{Env: []string{"PATH=" + Path}, Dir: "/tmp"}, Memory: 64 << 20, Scratch: 1 << 20, Processes: 8,
+		Weaker: true}, Pipes{Stdin: null, Stdout: null, Stderr: null})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -106,7 +107,7 @@ func TestSandboxWithoutItsGroup(t *testing.T) {
 	}
 	defer null.Close()
 	b := &Sandbox{group: &group{pids: filepath.Join(t.TempDir(), "gone")}, ended: make(chan struct{})}
-	err = b.start("/proc/self/exe", Spec{Argv: []string{"true"}, Dir: "/tmp"},
+	err = b.start("/proc/self/exe", Spec{Argv: []string{"true"}, View: View{Dir: "/tmp"}},
 		Pipes{Stdin: null, Stdout: null, Stderr: null})
 	if !errors.Is(err, fs.ErrNotExist) {
 		t.Error(err)
@@ -139,8 +140,9 @@ func TestARemovedGroupIsMadeAgain(t *testing.T) {
 				removed = len(all) > 0 && os.Remove(all[0]) == nil
 			}
 		}()
-		b, err := Start("/proc/self/exe", Spec{Argv: []string{"true"}, Env: []string{"PATH=" + Path}, Dir: "/tmp",
-			Memory: 64 << 20, Scratch: 1 << 20, Processes: 8}, Pipes{Stdin: null, Stdout: null, Stderr: null})
+		b, err := Start("/proc/self/exe", Spec{Argv: []string{"true"},
+			View: View{Env: []string{"PATH=" + Path}, Dir: "/tmp"}, Memory: 64 << 20, Scratch: 1 << 20,
+			Processes: 8}, Pipes{Stdin: null, Stdout: null, Stderr: null})
 		close(started)
 		<-over
 		if err != nil {

@@ -13,7 +13,7 @@ func TestTheFirstLandlockIsUsed(t *testing.T) {
 		t.Skip("no Landlock in this kernel")
 	}
 	for abi, used := range map[int]bool{1: true, 2: false} { // version 1 cannot do what a rule for version 2 asks
-		spec := Spec{Binds: []Bind{{Inside: t.TempDir(), Writable: true}}}
+		spec := Spec{View: View{Binds: []Bind{{Inside: t.TempDir(), Writable: true}}}}
 		fd, _, err := landlock.V1.BestEffort().NewRulesetFD(spec.fileRules(abi)...)
 		if fd >= 0 != used || err == nil != used {
 			t.Errorf("with a rule for version %d: %d, %v", abi, fd, err)

@@ -37,8 +37,9 @@ func SandboxMissing(binary string, weaker bool) needs.Lack {
 		return needs.Lack{Problem: err.Error()}
 	}
 	defer null.Close()
-	s := Spec{Argv: []string{"true"}, Env: []string{"PATH=" + Path}, Dir: "/", Memory: 64 << 20, Scratch: 1 << 20,
-		Processes: 8, Weaker: weaker}
+	s := Spec{Argv: []string{"true"},
+		View: View{Env: []string{"PATH=" + Path}, Dir: "/"}, Memory: 64 << 20, Scratch: 1 << 20, Processes: 8,
+		Weaker: weaker}
 	if !weaker && !ours().bounds() {
 		return needs.Groups(here{})
 	}

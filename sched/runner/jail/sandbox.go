@@ -32,15 +32,20 @@ func (i *Identity) String() string {
 	return fmt.Sprint(i.UID, i.GID, i.Groups)
 }
 
+// View is the part of the machine that a program sees, and the user as whom it runs.
+type View struct {
+	Env   bytetext.Words // NAME=value
+	Dir   bytetext.Text  // working directory, as the program sees it
+	Binds []Bind         // the directories that the program sees
+	Drive *Bind          // one more directory, which is left out if the user may not look at it
+	As    *Identity      // nil: the user of this process. Only root can run programs as another user
+}
+
 // Spec describes a sandbox.
 type Spec struct {
-	Argv      bytetext.Words
-	Env       bytetext.Words
-	Dir       bytetext.Text // as the program sees it
-	Binds     []Bind
-	Drive     *Bind     // shown if the user may look at it
-	As        *Identity // only root can run programs of others; nil: the user of this process
-	Program   []byte    // content of a file Name in a directory of its own, see ProgramPath; may be nil
+	Argv bytetext.Words
+	View
+	Program   []byte // content of a file Name in a directory of its own, see ProgramPath; may be nil
 	Name      string
 	Network   bool  // the network of the machine
 	Terminal  bool  // standard input is a terminal, which the program controls

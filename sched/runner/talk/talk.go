@@ -38,14 +38,19 @@ type Message struct {
 	Done   *Done   `json:"done,omitempty"`
 }
 
-// Run describes the program to run. Only workers use the fields from Runtime on; a sandbox provides them in other ways.
+// Code is a program with its arguments.
+type Code struct {
+	Name     string          `json:"name"`               // file name of Program, for messages
+	Program  []byte          `json:"program,omitempty"`  // source, or a wasm module; nil for a command line
+	Function string          `json:"function,omitempty"` // the function of Program to call; "": run the whole program
+	Args     json.RawMessage `json:"args,omitempty"`     // arguments of Function: a JSON array; default []
+	Restored json.RawMessage `json:"restored,omitempty"` // the last checkpoint of an earlier attempt, or nil
+}
+
+// Run tells an interpreter what to run. python3 ignores the fields from Runtime on, because its sandbox applies them.
 type Run struct {
-	Name     string              `json:"name"`
-	Program  []byte              `json:"program,omitempty"`
-	Function string              `json:"function,omitempty"`
-	Args     json.RawMessage     `json:"args,omitempty"`
-	Restored json.RawMessage     `json:"restored,omitempty"`
-	Calls    map[string][]string `json:"calls,omitempty"` // a copy of Calls for python3
+	Code
+	Calls map[string][]string `json:"calls,omitempty"` // a copy of Calls for python3
 
 	Runtime string         `json:"runtime,omitempty"`
 	Command bytetext.Words `json:"command,omitempty"` // arguments of a wasm program, its name first
