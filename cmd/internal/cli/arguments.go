@@ -61,16 +61,29 @@ func unknown(c *cobra.Command, word string) error {
 	}
 	c.SuggestionsMinimumDistance = 2
 	if similar := c.SuggestionsFor(word); word != "" && len(similar) > 0 {
-		best := similar[0]
-		for _, s := range similar {
-			if s[0] == word[0] { // people rarely mistype the first letter
-				best = s
-				break
-			}
-		}
+		best := slices.MinFunc(similar, func(a, b string) int { return unlikeness(word, a) - unlikeness(word, b) })
 		return Hint(err, "%s %s", c.CommandPath(), best)
 	}
 	return Hint(err, "%s --help", c.CommandPath())
+}
+
+// unlikeness ranks the commands that are similar to a mistyped word; the lowest is the best. It counts the letters that
+// only one of the two has, so swapped letters cost nothing. People rarely mistype the first letter, so that costs more.
+func unlikeness(word, command string) (n int) {
+	surplus := map[rune]int{}
+	for _, r := range strings.ToLower(word) {
+		surplus[r]++
+	}
+	for _, r := range command {
+		surplus[r]--
+	}
+	for _, count := range surplus {
+		n += max(count, -count)
+	}
+	if !strings.EqualFold(word[:1], command[:1]) {
+		n += len(word) + len(command)
+	}
+	return n
 }
 
 // commands lists the first words of the two programs that people type, because they mix them up.

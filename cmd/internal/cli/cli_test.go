@@ -87,6 +87,21 @@ func TestUsageErrors(t *testing.T) {
 	}
 }
 
+func TestTheClosestCommandIsSuggested(t *testing.T) {
+	root := &cobra.Command{Use: "dfsx"}
+	for _, name := range []string{"mem", "sem", "sim", "stat", "status"} {
+		root.AddCommand(&cobra.Command{Use: name, Run: func(*cobra.Command, []string) {}})
+	}
+	for word, want := range map[string]string{
+		"stauts": "status", "statsu": "status", "STAUTS": "status", "sttus": "status", "stta": "stat", "sta": "stat",
+		"smi": "sim", "sme": "sem", "mme": "mem",
+	} {
+		if got := fault.NextStep(unknown(root, word)); got != "dfsx "+want {
+			t.Errorf("%s: got %q, want %s", word, got, want)
+		}
+	}
+}
+
 func TestArgumentsAreNamed(t *testing.T) {
 	run := func(args ...string) string {
 		do := func(*cobra.Command, []string) error { return nil }
