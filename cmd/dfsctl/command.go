@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -28,7 +29,8 @@ func commandAfter(n int) cobra.PositionalArgs {
 	}
 }
 
-// runCommand runs a command with additional variables. It returns the exit code as an error.
+// runCommand runs a command with additional variables. It returns the exit code as an error. As in a
+// shell, the code is 128 + N if signal N has killed the command.
 func runCommand(c *cobra.Command, command []string, stdin io.Reader, env ...string) error {
 	cmd := exec.CommandContext(c.Context(), command[0], command[1:]...)
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
@@ -42,7 +44,10 @@ func runCommand(c *cobra.Command, command []string, stdin io.Reader, env ...stri
 	err := cmd.Run()
 	var exit *exec.ExitError
 	switch {
-	case errors.As(err, &exit) && exit.ExitCode() > 0:
+	case errors.As(err, &exit):
+		if status, ok := exit.Sys().(syscall.WaitStatus); ok && status.Signaled() {
+			return cli.Code(128 + int(status.Signal()))
+		}
 		return cli.Code(exit.ExitCode())
 	case errors.Is(err, exec.ErrNotFound) || errors.Is(err, os.ErrNotExist):
 		return fault.New("run", fault.NotExist, "%s", command[0])

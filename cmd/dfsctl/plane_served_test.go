@@ -47,6 +47,20 @@ func TestSemaphores(t *testing.T) {
 	s.want(0, "deleted s\n", "sem", "delete", "s", "--force")
 }
 
+func TestCommandKilledByASignal(t *testing.T) {
+	s := newSidecar(t)
+	s.want(0, "", "sem", "create", "s")
+	s.want(0, "", "queue", "create", "q")
+	s.want(0, "", "queue", "send", "q", "m")
+	for _, verb := range [][]string{{"sem", "wait", "s"}, {"queue", "receive", "q"}} {
+		if code, _, errs := s.ctl(append(verb, "--", "sh", "-c", "kill -TERM $$")...); code != 128+15 {
+			t.Errorf("%s: exit code %d: %s", verb, code, errs)
+		}
+	}
+	s.want(0, "s has 1 of 1 permits free; 0 hold it, 0 wait\n", "sem", "info", "s")
+	s.want(0, "m\n", "queue", "receive", "q", "--timeout", "20s", "--ack")
+}
+
 // A command waits for one permit while dfsctl holds another for it. Both are one process, also in a deadlock.
 func TestDeadlocksOfCommands(t *testing.T) {
 	s := newSidecar(t)

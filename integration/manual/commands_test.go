@@ -46,7 +46,8 @@ All three programs use these. An error is one line, followed by one next step.
 `
 
 const codesTail = `
-'dfsctl run' and 'dfsctl task wait' end with the exit code of the task, 'dfsctl sem wait' with that of its command.
+'dfsctl run' and 'dfsctl task wait' end with the exit code of the task. 'dfsctl sem wait' and 'dfsctl queue receive'
+end with the exit code of their command, or with 128 + N if signal N has killed the command.
 `
 
 func quoted(s string) string { return strings.ReplaceAll(s, "'", "`") }
