@@ -17,24 +17,25 @@ import (
 	"dfs/cmd/internal/cli"
 )
 
-// surroundings is what dfsctl finds on this machine when the user has named no peer.
+// surroundings holds the facts from which dfsctl selects a peer when the user has named none.
 type surroundings struct {
 	dir     string      // the current directory
-	mounts  []cli.Mount // of drives
+	mounts  []cli.Mount // the mounts of dfs drives
 	daemons []string    // data directories of running peers
 	home    string      // the default data directory
 	known   bool        // home has a peer
 	service string      // data directory of the machine's service; "": none
 }
 
-// pick returns the data directory of the peer to ask: that of the mount around the current directory, else the default
-// one, else that of the only daemon. It returns an error that lists the daemons if several fit.
+// pick returns the data directory of the peer to ask. It prefers the peer whose mount contains the current directory,
+// then the peer in the default data directory, then the only running daemon. If several peers fit, the error lists
+// them.
 func (s surroundings) pick() (data string, err error) {
 	if m, _, ok := cli.Containing(s.mounts, s.dir); ok {
 		return m.Data, nil
 	}
 	switch others := len(s.daemons); {
-	case !s.known && others == 0 && s.service != "": // the advice for home would create a second cluster
+	case !s.known && others == 0 && s.service != "": // do not advise "dfsd up", which would create a second cluster
 		return "", cli.Hint(fault.New("dfsctl", fault.NotExist, "no daemon runs on %s", s.service), "%s",
 			cli.StartCommand(s.service))
 	case s.known && (others == 0 || slices.Contains(s.daemons, s.home)), others == 0:
@@ -61,8 +62,9 @@ func (s surroundings) list() string {
 	return strings.Join(all, ", ")
 }
 
-// choose sets --data if the user has named no peer. If several fit, it notes the error for commands that need one: a
-// path argument may still select a peer.
+// choose sets --data if the user has named no peer. If several peers fit, choose does not fail, because a path argument
+// may still select a peer. It stores the error in the context, and chosen returns the error to commands that need a
+// peer.
 func (x *ctl) choose(c *cobra.Command) error {
 	said := c.Flags().Lookup("data")
 	if said == nil || said.Changed || os.Getenv("DFS_DATA") != "" {
@@ -88,7 +90,7 @@ func (x *ctl) choose(c *cobra.Command) error {
 		if len(s.daemons) > 0 {
 			err = cli.Hint(err, "%s --data %s, or the same command from within a mount", c.CommandPath(), s.daemons[0])
 		}
-		c.SetContext(context.WithValue(c.Context(), unsure{}, err))
+		c.SetContext(context.WithValue(c.Context(), choiceError{}, err))
 		return nil
 	}
 	if data == home {
@@ -98,13 +100,13 @@ func (x *ctl) choose(c *cobra.Command) error {
 	return said.Value.Set(data)
 }
 
-// unsure is the key for the error of choose in the context of a command.
-type unsure struct{}
+// choiceError is the context key under which choose stores its error.
+type choiceError struct{}
 
 // chosen returns the data directory of the peer that the user or choose has selected.
 func chosen(c *cobra.Command) (string, error) {
 	if ctx := c.Context(); ctx != nil {
-		if err, ok := ctx.Value(unsure{}).(error); ok {
+		if err, ok := ctx.Value(choiceError{}).(error); ok {
 			return "", err
 		}
 	}
@@ -120,9 +122,9 @@ func (x *ctl) client(c *cobra.Command) (*admin.Client, error) {
 	return admin.NewClient(data).Through(x.through), nil
 }
 
-// forPath returns the client for the peer whose mount contains path, and the path within the drive. A path outside of
-// all mounts is in no drive, unless the user has named a peer, or the selected one has no mount: then it is a path
-// within the drive.
+// forPath returns the client for the peer whose mount contains path, and the path within the drive. An absolute path
+// outside all mounts counts as a path within the drive in two cases: the user has named a peer, or the selected peer
+// has no mount. Any other path outside all mounts is an error.
 func (x *ctl) forPath(c *cobra.Command, path string) (*admin.Client, string, error) {
 	mounts, err := x.mounts()
 	if err != nil {

@@ -55,7 +55,7 @@ func runCommand(c *cobra.Command, command []string, stdin io.Reader, env ...stri
 	return fault.Because("run "+command[0], fault.Other, err)
 }
 
-// planeAskAfter is planeAsk for questions that must be sent even if Ctrl-C has ended the context of the command.
+// planeAskAfter is like planeAsk, but sends the request even after Ctrl-C.
 func planeAskAfter[D any](c *cobra.Command, verb string, ask any) (doc D, err error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.Context()), 10*time.Second)
 	defer cancel()

@@ -1,7 +1,8 @@
 // Command dfsctl shows and changes a cluster through a running peer. Its commands consist of a noun and a verb.
 //
-// A path inside a mount selects the peer of that mount. Otherwise see surroundings.pick. All requests use the peer's
-// control socket. With --json the commands print documents with a stable format for scripts.
+// A path inside a mount selects the peer of that mount. Without such a path, surroundings.pick selects the peer.
+// Requests go to a unix socket of the peer's daemon or sidecar. With --json the commands print documents with a stable
+// format for scripts.
 package main
 
 import (

@@ -13,7 +13,7 @@ import (
 	"dfs/sched/control"
 )
 
-// planeDo asks the sidecar verb and prints the document, as JSON or in the form of text.
+// planeDo sends a request to the sidecar and prints the answer: as JSON with --json, otherwise by calling text.
 func planeDo[D any](x *ctl, c *cobra.Command, verb string, ask any, text func(w io.Writer, doc D)) error {
 	doc, err := planeAsk[D](c, verb, ask)
 	if err != nil {
@@ -22,7 +22,7 @@ func planeDo[D any](x *ctl, c *cobra.Command, verb string, ask any, text func(w 
 	return x.answer(c, doc, func(w io.Writer) { text(w, doc) })
 }
 
-// planeAsk asks the sidecar that --data or the default selects.
+// planeAsk sends a request to the sidecar of the selected peer. verb names the request, such as "task/submit".
 func planeAsk[D any](c *cobra.Command, verb string, ask any) (doc D, err error) {
 	client, err := planeClient(c)
 	if err != nil {
@@ -66,7 +66,8 @@ func duration(text string) (time.Duration, error) {
 	return cli.ParseDuration(text)
 }
 
-// planeNames completes names that verb lists. Names returns them from its document.
+// planeNames returns a shell completion function. That function sends the request verb, and calls names to extract the
+// completions from the answer.
 func planeNames[D any](verb string, names func(D) []string) func(*cobra.Command, []string, string) ([]string,
 	cobra.ShellCompDirective) {
 	return func(c *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
@@ -90,7 +91,7 @@ func input(c *cobra.Command, arg string, limit int64) ([]byte, error) {
 	return b, fault.Because("standard input", fault.Other, err)
 }
 
-// raw prints bytes as they are, and a line end if there is none.
+// raw prints b unchanged, and adds a newline if b does not end with one.
 func raw(w io.Writer, b []byte) {
 	w.Write(b)
 	if len(b) == 0 || b[len(b)-1] != '\n' {

@@ -16,9 +16,9 @@ import (
 	"dfs/sched/control"
 )
 
-// Exit codes of run itself.
+// Exit codes that dfsctl run uses in place of the program's exit code.
 const (
-	runFailed    = 125 // run failed
+	runFailed    = 125 // dfsctl could not submit or watch the task
 	runTimedOut  = 124
 	runCancelled = 130
 )
@@ -74,11 +74,11 @@ document with a list of them, "tasks".`,
 		}
 		screen := -1
 		if *stdin || *terminal {
-			if screen, err = sit(c, &ask, *terminal); err != nil {
+			if screen, err = connectInput(c, &ask, *terminal); err != nil {
 				return runError(err)
 			}
 		}
-		doc, err := submitted(c, ask)
+		doc, err := submitTask(c, ask)
 		if err != nil {
 			return runError(err)
 		}
@@ -86,15 +86,16 @@ document with a list of them, "tasks".`,
 			return x.answer(c, doc, func(w io.Writer) { fmt.Fprintln(w, strings.Join(doc.IDs, "\n")) })
 		}
 		if ask.Fed {
-			return x.showFed(c, doc.IDs, ask.Function != "", screen)
+			return x.showWithInput(c, doc.IDs, ask.Function != "", screen)
 		}
 		return x.showTasks(c, doc.IDs, ask.Function != "", (&viewer{runPatience}).stream)
 	}
 	return c
 }
 
-// submitted submits a task. After Ctrl-C it still waits a moment for the answer, because cancelling needs the ids.
-func submitted(c *cobra.Command, ask control.TaskAsk) (control.Submitted, error) {
+// submitTask submits a task. After Ctrl-C it waits up to answersWithin for the answer, because the caller needs the ids
+// in the answer to cancel the tasks.
+func submitTask(c *cobra.Command, ask control.TaskAsk) (control.Submitted, error) {
 	before := c.Context()
 	ctx, cancel := context.WithCancel(context.WithoutCancel(before))
 	defer cancel()
@@ -110,13 +111,13 @@ func submitted(c *cobra.Command, ask control.TaskAsk) (control.Submitted, error)
 
 const answersWithin = 3 * time.Second
 
-// showFed is showTasks for a task that gets standard input while it runs.
-func (x *ctl) showFed(c *cobra.Command, ids []string, results bool, screen int) error {
+// showWithInput is like showTasks, but also sends standard input to the running task.
+func (x *ctl) showWithInput(c *cobra.Command, ids []string, results bool, screen int) error {
 	ctx, interrupt := context.WithCancel(c.Context())
 	defer interrupt()
 	c.SetContext(ctx)
 	return x.showTasks(c, ids, results, func(c *cobra.Command, id string) (control.TaskInfo, error) {
-		a, err := attend(c, id, screen, interrupt)
+		a, err := sendInput(c, id, screen, interrupt)
 		if err != nil {
 			return control.TaskInfo{}, err
 		}
@@ -125,9 +126,9 @@ func (x *ctl) showFed(c *cobra.Command, ids []string, results bool, screen int) 
 	})
 }
 
-// sit connects the standard input of this command to the task. If terminal is true, the task also gets a terminal of
-// the same size and type as the user's. It returns the descriptor of this terminal, or -1.
-func sit(c *cobra.Command, ask *control.TaskAsk, terminal bool) (screen int, err error) {
+// connectInput changes ask so that the task reads the standard input of dfsctl. If terminal is true, the task also gets
+// a terminal of the same size and type as the user's. screen is the descriptor of the user's terminal, or -1.
+func connectInput(c *cobra.Command, ask *control.TaskAsk, terminal bool) (screen int, err error) {
 	ask.Fed = true
 	if !terminal {
 		return -1, nil
@@ -139,5 +140,5 @@ func sit(c *cobra.Command, ask *control.TaskAsk, terminal bool) (screen int, err
 	return screen, err
 }
 
-// runError gives an error of run itself an exit code that no task has.
+// runError gives err the exit code runFailed, so that scripts can tell a failure of dfsctl from a failure of the task.
 func runError(err error) error { return cli.Coded(err, runFailed) }

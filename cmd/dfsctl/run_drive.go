@@ -12,12 +12,12 @@ import (
 	"dfs/sched/control"
 )
 
-// place lets the task work in the current directory if that is on the drive: on every peer the task finds the directory
-// at the same path. A task that accepts an earlier result must not depend on a directory, so it gets none.
+// place makes the current directory the task's working directory, if the directory is on the drive. With --cached the
+// task gets no working directory, because a reusable result must not depend on the files there.
 func (x *ctl) place(c *cobra.Command, ask *control.TaskAsk) error {
 	here, err := os.Getwd()
 	if err != nil {
-		return nil // the directory was removed: the task gets none
+		return nil // the current directory was removed, so the task gets no working directory
 	}
 	mounts, err := x.mounts()
 	if err != nil {
@@ -27,7 +27,7 @@ func (x *ctl) place(c *cobra.Command, ask *control.TaskAsk) error {
 	if !ok {
 		return nil
 	}
-	if ok, err = runsThere(c, m); !ok {
+	if ok, err = isTaskCluster(c, m); !ok {
 		return err
 	}
 	if ask.Mount = m.Point; ask.Cached == nil || !*ask.Cached {
@@ -36,9 +36,9 @@ func (x *ctl) place(c *cobra.Command, ask *control.TaskAsk) error {
 	return nil
 }
 
-// runsThere reports whether the cluster of the drive at m runs the task. If no cluster was selected yet, it selects
-// that one.
-func runsThere(c *cobra.Command, m cli.Mount) (bool, error) {
+// isTaskCluster reports whether mount m belongs to the cluster that will run the task. If no peer is selected yet,
+// isTaskCluster selects the peer of m.
+func isTaskCluster(c *cobra.Command, m cli.Mount) (bool, error) {
 	if said := c.Flags().Lookup("data"); !said.Changed && os.Getenv("DFS_DATA") == "" {
 		if err := said.Value.Set(m.Data); err != nil {
 			return false, fault.Because("run", fault.Invalid, err)
@@ -56,7 +56,8 @@ func sameCluster(a, b string) bool {
 	return err == nil && unread == nil && its == other
 }
 
-// onDrive returns the path of a file within the drive. The task finds the drive at its mount point on this machine.
+// onDrive returns the path of a file relative to the root of the drive. It also stores this machine's mount point in
+// ask, so that the task finds the drive at the same path.
 func (x *ctl) onDrive(c *cobra.Command, ask *control.TaskAsk, name string) (string, error) {
 	abs, err := filepath.Abs(name)
 	if err != nil {
@@ -70,7 +71,7 @@ func (x *ctl) onDrive(c *cobra.Command, ask *control.TaskAsk, name string) (stri
 	if !ok {
 		return "", fault.New("run", fault.Invalid, "%s is not on a drive that is mounted here", name)
 	}
-	if ok, err = runsThere(c, m); err != nil {
+	if ok, err = isTaskCluster(c, m); err != nil {
 		return "", err
 	}
 	if !ok {

@@ -19,10 +19,11 @@ import (
 	"dfs/sched/plane"
 )
 
-// taskFlags are the options of a task. Most set a field of the request; those that need the drive are read later.
+// taskFlags holds the flags that describe a task. Most flags set a field of ask directly. --out and --input are
+// resolved later, by the method files.
 type taskFlags struct {
 	ask    control.TaskAsk
-	parse  []func() error // read flags whose text is checked when the command runs
+	parse  []func() error // parsers of the flags that were added as text
 	cached bool
 	out    string
 	inputs []string
@@ -83,8 +84,8 @@ func (f *taskFlags) add(c *cobra.Command) {
 	s.StringArrayVar(&a.Env, "env", nil, "NAME=VALUE for its environment")
 }
 
-// text adds a flag whose text set reads when the command runs. So a mistake in it is an error of run, with its exit
-// code.
+// text adds a string flag. The function set parses the string later, when the command runs. So a bad value ends dfsctl
+// with runFailed, and not with cobra's usage error.
 func (f *taskFlags) text(s *pflag.FlagSet, name, usual, usage string, set func(text string) error) {
 	text := s.String(name, usual, usage)
 	f.parse = append(f.parse, func() error {
@@ -103,7 +104,8 @@ func into[T any](to *T, parse func(string) (T, error)) func(string) error {
 	}
 }
 
-// request returns the request of a task. Args are a program and its arguments, or a command line if command is true.
+// request builds the request that submits the task. If command is true, args is a command line. Otherwise args[0] is a
+// program file, followed by its arguments.
 func (f *taskFlags) request(x *ctl, c *cobra.Command, args []string, command bool) (ask control.TaskAsk, err error) {
 	if !command {
 		if f.ask.Program, err = program(args[0]); err != nil {
@@ -126,12 +128,12 @@ func (f *taskFlags) request(x *ctl, c *cobra.Command, args []string, command boo
 	return ask, err
 }
 
-// unlimited lets a task run as long as it takes if nobody has set a limit.
+// unlimited removes the default limits of wall time and CPU time. Limits that the user has set remain.
 func unlimited(a *control.TaskAsk) {
 	a.Timeout, a.CPU = cmp.Or(a.Timeout, control.Unlimited), cmp.Or(a.CPU, control.Unlimited)
 }
 
-// files adds the directories and files of the drive that the task sees.
+// files sets the task's working directory, inputs and output directory.
 func (f *taskFlags) files(x *ctl, c *cobra.Command, ask *control.TaskAsk) error {
 	if err := x.place(c, ask); err != nil {
 		return err
@@ -160,7 +162,7 @@ func program(path string) ([]byte, error) {
 	switch {
 	case errors.Is(err, os.ErrNotExist):
 		err := fault.New("run", fault.NotExist, "%s", path)
-		if filepath.Base(path) == path { // perhaps a program of the system
+		if filepath.Base(path) == path { // a bare name: the user may have meant a command, such as ls
 			return nil, cli.Hint(err, "dfsctl run -- %s", cli.Printable(path))
 		}
 		return nil, err

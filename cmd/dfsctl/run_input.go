@@ -19,22 +19,22 @@ import (
 
 const (
 	feedPiece = 32 << 10        // bytes of one request
-	feedAhead = 256             // pieces, or keys, that are read ahead
-	feedEvery = 5 * time.Second // longest time between two requests, which also tell whether the task still runs
-	deafAfter = 3 * time.Second // after so long without an answer, Ctrl-C ends dfsctl, because the task does not get it
+	feedAhead = 256             // pieces that are read before they can be sent
+	feedEvery = 5 * time.Second // longest pause between two requests; the task is ended if requests stop
+	deafAfter = 3 * time.Second // if the task's peer is silent for this long, Ctrl-C interrupts dfsctl itself
 	ctrlC     = 3
 )
 
-// attendance sends standard input to a running task. A terminal belongs to the task until it ends: keys are sent as
-// they are pressed, even Ctrl-C, and the terminal on the peer of the task interprets them.
-type attendance struct {
+// inputSender sends standard input to a running task. With -t the user's terminal is in raw mode until the task ends.
+// Every key, even Ctrl-C, is then sent at once, and the task's own terminal interprets the key.
+type inputSender struct {
 	client    *control.Client
 	in        io.Reader
 	screen    int // descriptor of the terminal, or -1
 	interrupt func()
 
 	typed  chan []byte  // closed at the end of standard input
-	asked  atomic.Int64 // time of the request that was not answered yet, UTC nanoseconds; 0: none
+	asked  atomic.Int64 // when the unanswered request was first sent, in UTC nanoseconds; 0: none
 	before *term.State  // earlier state of the terminal; nil: it was not changed
 	cancel context.CancelFunc
 	ended  chan struct{}
@@ -54,31 +54,31 @@ func terminalOf(c *cobra.Command) (fd int, columns, rows uint16, err error) {
 		"dfsctl run -i, without -t")
 }
 
-// attend starts to send the standard input of c to a task. The caller must call stop, which restores the terminal.
-func attend(c *cobra.Command, id string, screen int, interrupt func()) (*attendance, error) {
+// sendInput starts to send the standard input of c to a task. The caller must call stop.
+func sendInput(c *cobra.Command, id string, screen int, interrupt func()) (*inputSender, error) {
 	client, err := planeClient(c)
 	if err != nil {
 		return nil, err
 	}
-	a := &attendance{client: client, in: c.InOrStdin(), screen: screen, interrupt: interrupt,
+	a := &inputSender{client: client, in: c.InOrStdin(), screen: screen, interrupt: interrupt,
 		typed: make(chan []byte, feedAhead), ended: make(chan struct{})}
 	ctx, cancel := context.WithCancel(c.Context())
 	a.cancel = cancel
-	go a.read(ctx) // a blocked read ends with dfsctl
+	go a.read(ctx) // this goroutine may stay blocked in Read until dfsctl exits
 	go a.send(ctx, id)
 	return a, nil
 }
 
-// stop ends the attendance and restores the terminal.
-func (a *attendance) stop() {
+// stop stops sending and restores the terminal.
+func (a *inputSender) stop() {
 	a.cancel()
 	<-a.ended
 	if a.before != nil {
-		_ = term.Restore(a.screen, a.before) // an error: the terminal is gone
+		_ = term.Restore(a.screen, a.before) // fails only if the terminal is gone
 	}
 }
 
-func (a *attendance) read(ctx context.Context) {
+func (a *inputSender) read(ctx context.Context) {
 	defer close(a.typed)
 	b := make([]byte, feedPiece)
 	for {
@@ -98,8 +98,9 @@ func (a *attendance) read(ctx context.Context) {
 	}
 }
 
-// send sends input until the task has ended. It reports no errors: those of the task's output are shown instead.
-func (a *attendance) send(ctx context.Context, id string) {
+// send sends input until the task has ended. It reports no errors, because viewer.stream meets and reports the same
+// ones.
+func (a *inputSender) send(ctx context.Context, id string) {
 	defer close(a.ended)
 	resized, forget := resizes()
 	defer forget()
@@ -132,14 +133,15 @@ func (a *attendance) send(ctx context.Context, id string) {
 	}
 }
 
-// feed sends the next part, and removes from ask what has arrived. It returns false if the task or ctx has ended.
-func (a *attendance) feed(ctx context.Context, ask *control.FeedAsk) bool {
+// feed sends ask.Data and then removes the bytes that the task has accepted. It returns false if the task or ctx has
+// ended.
+func (a *inputSender) feed(ctx context.Context, ask *control.FeedAsk) bool {
 	for ctx.Err() == nil {
 		a.asked.CompareAndSwap(0, time.Now().UnixNano())
 		var doc control.Fed
 		err := a.client.Ask(ctx, "task/feed", ask, &doc)
 		switch {
-		case err != nil: // a restarted sidecar still knows the task; stream notices if the task has ended
+		case err != nil: // the sidecar may be restarting, so try again
 			clock.Sleep(ctx, time.Second)
 			continue
 		case doc.State == "pending":

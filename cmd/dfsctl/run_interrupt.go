@@ -18,11 +18,12 @@ import (
 
 const (
 	cancelWithin = 10 * time.Second       // time limit for the requests that cancel all tasks of a command
-	sameSignal   = 500 * time.Millisecond // signals within this time are one: timeout(1) sends SIGTERM twice
+	sameSignal   = 500 * time.Millisecond // signals this close together count as one: timeout(1) sends two
 )
 
-// interrupt cancels tasks after Ctrl-C, SIGTERM or SIGHUP. Their programs may clean up, and their output is still
-// shown. So the command continues with its own context until they have ended. A second signal kills them.
+// interrupt cancels tasks when dfsctl gets Ctrl-C, SIGTERM or SIGHUP. The programs get time to clean up, and dfsctl
+// keeps showing their output. For that, interrupt gives the command a context that the signal does not cancel. A second
+// signal kills the programs.
 type interrupt struct {
 	before context.Context // ends with the first signal
 	ctx    context.Context
@@ -43,7 +44,7 @@ func cancelOnInterrupt(c *cobra.Command, ids []string) *interrupt {
 		defer more.Wait()
 		more.Go(func() { i.killOnAnother(c, ids) })
 		if i.err = cancelTasks(c, ids, nil); i.err != nil {
-			i.cancel() // without the sidecar, the end of the tasks cannot be seen
+			i.cancel() // the sidecar is unreachable, so dfsctl cannot wait for the tasks to end
 		}
 	})
 	return i
@@ -60,18 +61,18 @@ func (i *interrupt) killOnAnother(c *cobra.Command, ids []string) {
 	for {
 		select {
 		case <-again:
-			_ = cancelTasks(c, ids, new(time.Duration)) // an error: the next signal tries again
+			_ = cancelTasks(c, ids, new(time.Duration)) // after an error, the next signal tries again
 		case <-i.ctx.Done():
 			return
 		}
 	}
 }
 
-// attach lets the sidecar cancel tasks if this process is killed, until detach is called.
+// attach asks the sidecar to cancel the tasks if dfsctl is killed. Calling detach withdraws the request.
 func attach(c *cobra.Command, ids []string) (detach func()) {
 	client, err := planeClient(c)
 	if err != nil {
-		return func() {} // the next question fails with the reason
+		return func() {} // the next request to the sidecar reports the error
 	}
 	ctx, cancel := context.WithCancel(context.WithoutCancel(c.Context()))
 	var asks sync.WaitGroup
@@ -88,10 +89,10 @@ func attach(c *cobra.Command, ids []string) (detach func()) {
 	}
 }
 
-// pressed reports whether a signal has come.
-func (i *interrupt) pressed() bool { return i.before.Err() != nil }
+// signalled reports whether dfsctl has received a signal.
+func (i *interrupt) signalled() bool { return i.before.Err() != nil }
 
-// end restores the context of c. After an error, the tasks may still run.
+// end restores the context of c. It returns an error if cancelling failed; the tasks may then still be running.
 func (i *interrupt) end(c *cobra.Command) error {
 	i.cancel()
 	c.SetContext(i.before)
@@ -102,7 +103,7 @@ func (i *interrupt) end(c *cobra.Command) error {
 	return i.err
 }
 
-// cancelTasks is cancelAll for a command whose own context may have ended.
+// cancelTasks calls cancelAll, even if the context of c has ended.
 func cancelTasks(c *cobra.Command, ids []string, grace *time.Duration) error {
 	client, err := planeClient(c)
 	if err != nil {
@@ -111,8 +112,8 @@ func cancelTasks(c *cobra.Command, ids []string, grace *time.Duration) error {
 	return cancelAll(context.WithoutCancel(c.Context()), client, ids, grace)
 }
 
-// cancelAll cancels tasks, the last one first, so that waiting tasks of an array do not start meanwhile. Grace is the
-// time that programs have to end; nil means the default. Tasks that have already ended cause no error.
+// cancelAll cancels tasks in reverse order, so that waiting tasks of an array do not start meanwhile. grace is the time
+// between SIGTERM and SIGKILL; nil means the default. Tasks that have already ended cause no error.
 func cancelAll(ctx context.Context, client *control.Client, ids []string, grace *time.Duration) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, cancelWithin)
 	defer cancel()

@@ -19,14 +19,14 @@ import (
 	"dfs/sched/worker"
 )
 
-// showTasks calls show for each task; show prints the output of a task until it ends. The exit code is that of the
-// first task that failed. With --json, standard output gets a document about the ended tasks, and their output goes to
-// standard error.
+// showTasks calls show for each task. show prints the output of a task until the task ends. The first task that fails
+// determines the exit code. With --json, the tasks' output goes to standard error, and standard output gets one JSON
+// document that describes the ended tasks.
 func (x *ctl) showTasks(c *cobra.Command, ids []string, results bool,
 	show func(*cobra.Command, string) (control.TaskInfo, error)) error {
 	out := c.OutOrStdout()
 	if x.json {
-		results = false // the document has them
+		results = false // the JSON document contains the results
 		c.SetOut(c.ErrOrStderr())
 		defer c.SetOut(out)
 	}
@@ -36,7 +36,7 @@ func (x *ctl) showTasks(c *cobra.Command, ids []string, results bool,
 		err = x.answer(c, endings(ended), nil)
 	}
 	switch {
-	case errors.Is(err, syscall.EPIPE): // as with head: nobody wants to hear more
+	case errors.Is(err, syscall.EPIPE): // the reader of the output has exited, as in "dfsctl run ... | head"
 		return cli.Code(runCancelled)
 	case err != nil:
 		return runError(err)
@@ -47,7 +47,7 @@ func (x *ctl) showTasks(c *cobra.Command, ids []string, results bool,
 	return nil
 }
 
-// endings returns the document of ended tasks: that of task info for a single task, a list for an array.
+// endings returns the JSON document for ended tasks: a TaskInfo for one task, and a list for several.
 func endings(ts []control.TaskInfo) any {
 	if len(ts) != 1 {
 		return control.Tasks{Schema: control.Schema, Tasks: ts}
@@ -56,12 +56,13 @@ func endings(ts []control.TaskInfo) any {
 	return ts[0]
 }
 
-// untilEnded shows tasks until they have ended, and returns them with the exit code. It cancels them after a signal,
-// and if it cannot show them to their end: no task goes on without its user.
+// untilEnded shows tasks until they have ended, and returns them with the exit code. It cancels the tasks if dfsctl
+// gets a signal or cannot show the output, so that no task keeps running unwatched.
 func (x *ctl) untilEnded(c *cobra.Command, ids []string, results bool,
 	show func(*cobra.Command, string) (control.TaskInfo, error)) (
 	ended []control.TaskInfo, code int, err error) {
-	closed := make(chan os.Signal, 1) // while it is notified, a write to a closed pipe fails and does not kill dfsctl
+	// Catch SIGPIPE, so that a write to a closed pipe returns an error instead of killing dfsctl.
+	closed := make(chan os.Signal, 1)
 	signal.Notify(closed, syscall.SIGPIPE)
 	defer signal.Stop(closed)
 	defer attach(c, ids)()
@@ -70,15 +71,15 @@ func (x *ctl) untilEnded(c *cobra.Command, ids []string, results bool,
 		if e := i.end(c); e != nil && err != nil {
 			err = e
 		}
-		if i.pressed() {
+		if i.signalled() {
 			code = runCancelled
 		} else if err != nil {
-			_ = cancelTasks(c, ids, nil) // err is the cause
+			_ = cancelTasks(c, ids, nil) // err is the error to report
 		}
 	}()
 	for _, id := range ids {
 		t, err := show(c, id)
-		if err == nil && !(i.pressed() && t.State == "cancelled") {
+		if err == nil && !(i.signalled() && t.State == "cancelled") {
 			err = x.showEnd(c, t, results)
 		}
 		if err != nil {
@@ -93,10 +94,10 @@ func (x *ctl) untilEnded(c *cobra.Command, ids []string, results bool,
 
 // viewer shows the output of tasks.
 type viewer struct {
-	patience time.Duration // after so long, say why the first task still waits; 0: never
+	patience time.Duration // if the first task has not started after this time, print why; 0: never
 }
 
-const runPatience = 1500 * time.Millisecond // patience of run: most tasks begin earlier
+const runPatience = 1500 * time.Millisecond // most tasks start sooner
 
 // stream shows the output of a task until it has ended, and returns the task.
 func (v *viewer) stream(c *cobra.Command, id string) (control.TaskInfo, error) {
@@ -119,7 +120,7 @@ func (v *viewer) stream(c *cobra.Command, id string) (control.TaskInfo, error) {
 			continue
 		}
 		if fault.KindOf(err) == fault.Unreachable && c.Context().Err() == nil {
-			clock.Sleep(c.Context(), time.Second) // a restarted sidecar still knows the task
+			clock.Sleep(c.Context(), time.Second) // the sidecar may be restarting; the task survives in the log
 			continue
 		}
 		if err != nil {
@@ -145,7 +146,7 @@ func (v *viewer) stream(c *cobra.Command, id string) (control.TaskInfo, error) {
 func explainWait(c *cobra.Command, client *control.Client, id string) {
 	var t control.TaskInfo
 	err := client.Ask(c.Context(), "task/info", control.TaskName{ID: id}, &t)
-	if err != nil || t.State != "pending" { // the next question for output gets the same error
+	if err != nil || t.State != "pending" { // the next request for output reports a lasting error
 		return
 	}
 	fmt.Fprintf(c.ErrOrStderr(), "dfsctl: task %s waits:\n", id)
@@ -154,7 +155,7 @@ func explainWait(c *cobra.Command, client *control.Client, id string) {
 	}
 }
 
-// writePieces writes output to standard output or standard error, like the task did.
+// writePieces writes each piece to the stream on which the task wrote it: standard output or standard error.
 func writePieces(c *cobra.Command, ps []worker.Piece) error {
 	for _, p := range ps {
 		w := c.OutOrStdout()

@@ -2,9 +2,9 @@
 // least load. If loads are similar, it chooses the peer that holds most of the input.
 //
 // There is no central scheduler. Every peer computes the Plan itself, from the same list of tasks and nearly the same
-// hints, and takes the tasks that the plan gives to it. So the plans rarely differ. The log gives each task to one peer
-// only (plane.Take), so a wrong hint costs a moment but causes no error. No peer has to detect that another peer died:
-// if the planned peer does not take its task, Turn decides which peer may take the task next.
+// hints, and takes the tasks that the plan gives to it. So the plans rarely differ. The log gives each task to only one
+// peer (plane.Take), so a wrong hint can delay a task but cannot run it twice. If the planned peer does not take its
+// task, the other peers try in the order that Turn defines. So no peer has to detect that another peer has died.
 package assign
 
 import (
@@ -20,16 +20,16 @@ import (
 type Peer struct {
 	plane.Report
 	Running uint64 // number of running tasks
-	Sitting uint64 // tasks with a terminal, which take no slot
+	Sitting uint64 // number of running tasks with a terminal; these use no CPU slot
 }
 
-// sharers is the limit of tasks for each slot if tasks take turns.
-const sharers = 8
+// tasksPerSlot is the number of tasks that may share one CPU slot if the discipline has time slices.
+const tasksPerSlot = 8
 
-// seats is the limit of terminals on a peer.
-const seats = 32
+// terminalsMax is the number of tasks with a terminal that one peer may run.
+const terminalsMax = 32
 
-// Peers returns the peers of an answer to plane.AskWork.
+// Peers returns the peers that are listed in r, which is an answer to plane.AskWork.
 func Peers(r plane.Reply) (peers []Peer) {
 	running, sitting := map[string]uint64{}, map[string]uint64{}
 	for _, a := range r.Attempts {
@@ -41,7 +41,7 @@ func Peers(r plane.Reply) (peers []Peer) {
 	}
 	for _, w := range r.Reports {
 		if r.Schedule.Turns() {
-			w.Room = sharers * w.Slots
+			w.Room = tasksPerSlot * w.Slots
 		}
 		peers = append(peers, Peer{Report: w, Running: running[w.Peer], Sitting: sitting[w.Peer]})
 	}
@@ -64,13 +64,13 @@ func (p *Peer) Refusals(t plane.Ready) iter.Seq[string] {
 			(p.Has(t.Runtime) || yield("it cannot run "+t.Runtime+" programs")) &&
 			(t.Memory <= 0 || uint64(t.Memory) <= p.Memory ||
 				yield(fmt.Sprintf("it has %d MiB of memory free, the task may need %d", p.Memory>>20, t.Memory>>20))) &&
-			(!t.Sits || p.Sitting < seats || yield(fmt.Sprintf("it has %d tasks at terminals, and room for %d",
-				p.Sitting, seats))) &&
+			(!t.Sits || p.Sitting < terminalsMax || yield(fmt.Sprintf("it has %d tasks at terminals, and room for %d",
+				p.Sitting, terminalsMax))) &&
 			(t.Sits || p.Running < p.Room || yield(fmt.Sprintf("it has %d tasks, and room for %d", p.Running, p.Room)))
 	}
 }
 
-// Gets counts a task that p gets.
+// Gets adds t to the count of p's tasks.
 func (p *Peer) Gets(t plane.Ready) {
 	if t.Sits {
 		p.Sitting++
@@ -79,7 +79,7 @@ func (p *Peer) Gets(t plane.Ready) {
 	}
 }
 
-// load returns the work of each CPU of p with one more task, in thousandths.
+// load returns the load per CPU slot that p would have with one more task. 1000 means one fully used CPU.
 func (p *Peer) load() uint64 { return ((p.Running+1)*1000 + p.Busy) / max(p.Slots, 1) }
 
 // Choice gives a task to a peer.
@@ -99,8 +99,9 @@ func Lacks(t plane.Ready, free map[string]int64) (short []plane.Amount) {
 	return short
 }
 
-// Plan gives tasks to peers in the order of work, while peers have room and the claimed resources are free. It leaves
-// out tasks that no peer can run now. It updates peers and free.
+// Plan assigns the tasks of work to peers, in order. It skips a task if no peer can run the task now, or if the
+// resources that the task claims are not free. Plan counts each assigned task in peers, and subtracts its claims from
+// free.
 func Plan(work []plane.Ready, peers []Peer, free map[string]int64) (plan []Choice) {
 	for _, t := range work {
 		if len(Lacks(t, free)) > 0 {
@@ -113,7 +114,7 @@ func Plan(work []plane.Ready, peers []Peer, free map[string]int64) (plan []Choic
 				continue
 			}
 			able++
-			if best < 0 || before(&peers[i], &peers[best], &t) {
+			if best < 0 || better(&peers[i], &peers[best], &t) {
 				best = i
 			}
 		}
@@ -130,14 +131,14 @@ func Plan(work []plane.Ready, peers []Peer, free map[string]int64) (plan []Choic
 	return plan
 }
 
-// alike is a quarter of a CPU, in thousandths. If loads differ by less, the location of the input decides.
-const alike = 250
+// loadStep is a quarter of a CPU. Loads are compared in these steps. Within one step, the peer with more input wins.
+const loadStep = 250
 
-// before reports whether a is better than b for t. If a and b are equally good, a hash decides, so that they take
-// turns. All peers compute the same hash.
-func before(a, b *Peer, t *plane.Ready) bool {
+// better reports whether peer a suits t better than peer b. A hash of peer and task breaks ties. So tasks spread over
+// equal peers, and all peers reach the same result.
+func better(a, b *Peer, t *plane.Ready) bool {
 	la, lb := a.load(), b.load()
-	if la/alike == lb/alike {
+	if la/loadStep == lb/loadStep {
 		if sa, sb := t.Share(a.Peer), t.Share(b.Peer); sa != sb {
 			return sa > sb
 		}
@@ -145,20 +146,20 @@ func before(a, b *Peer, t *plane.Ready) bool {
 	if la != lb {
 		return la < lb
 	}
-	return draw(a.Peer, t.ID) < draw(b.Peer, t.ID)
+	return tieBreak(a.Peer, t.ID) < tieBreak(b.Peer, t.ID)
 }
 
 // Turn returns how many peers may try to take a task before p does, if the planned peer does not take it.
 func Turn(p string, peers []Peer, task uint64) (n int) {
 	for i := range peers {
-		if draw(peers[i].Peer, task) < draw(p, task) {
+		if tieBreak(peers[i].Peer, task) < tieBreak(p, task) {
 			n++
 		}
 	}
 	return n
 }
 
-func draw(peer string, task uint64) uint64 {
+func tieBreak(peer string, task uint64) uint64 {
 	h := fnv.New64a()
 	h.Write([]byte(peer))
 	return rand.NewPCG(task, h.Sum64()).Uint64()

@@ -66,7 +66,7 @@ func TestTerminalsTakeNoSlot(t *testing.T) {
 		t.Errorf("%v", given)
 	}
 	full := peer("a", 0, 0)
-	full.Sitting = seats
+	full.Sitting = terminalsMax
 	if !full.Refuses(work[0]) || full.Refuses(work[3]) {
 		t.Error("it has more terminals than there are, or no room for work")
 	}

@@ -9,9 +9,9 @@ import (
 	"dfs/sched/plane"
 )
 
-// like returns hashes that find the execution times of similar earlier tasks: first those with the same program and
-// arguments, then those with the same program (for a command line: the same first word). A task that is fed has none,
-// because its time depends on the person or program that feeds it.
+// like returns the hashes under which the log stores the execution times of similar tasks. The first hash covers the
+// program and its arguments. The second covers only the program, or the first word of a command line. A task with
+// standard input gets no hashes, because its time depends on the sender of the input.
 func like(a TaskAsk) []uint64 {
 	if a.Fed {
 		return nil
@@ -24,11 +24,11 @@ func like(a TaskAsk) []uint64 {
 	return []uint64{binary.BigEndian.Uint64(same[:]), binary.BigEndian.Uint64(program[:])}
 }
 
-// same returns the digest of everything on which the result of a task depends: an earlier result with the same digest
-// can replace this one. It is nil if the task must run.
+// same returns the key of a task in the cache of results: a digest of everything on which the result depends. It
+// returns nil if the task must run.
 //
-// If the submitter asks for a cached result, he vouches that the result depends on program, arguments and inputs alone.
-// Otherwise only results count for which the runtime has observed this.
+// With --cached, the submitter promises that the result depends only on program, arguments and inputs. Without
+// --cached, a result is reused only if the Starlark runtime has verified that.
 func same(a TaskAsk, inputs []plane.Input) ([]byte, error) {
 	starlark := a.Runtime == "" || a.Runtime == "auto" || a.Runtime == "starlark"
 	observable := a.Function != "" && len(a.Inputs) == 0 && starlark

@@ -21,8 +21,9 @@ type Attach struct {
 	PID int      `json:"pid"`
 }
 
-// attach lasts as long as its client wants, and returns no result. If the process was killed meanwhile, it cancels the
-// tasks that have not ended. A client that lives has hung up, or this sidecar ends: then they go on.
+// attach cancels tasks if their client is killed. It blocks until the connection closes or the sidecar ends. If process
+// a.PID is dead within diesWithin after that, attach cancels the tasks that have not ended. Otherwise the tasks keep
+// running.
 func (t *tasks) attach(ctx context.Context, a Attach) (Done, error) {
 	start := started(a.PID)
 	<-ctx.Done()

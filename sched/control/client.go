@@ -24,7 +24,7 @@ type Client struct {
 	http http.Client
 }
 
-// NewClient returns a client. It connects with the first question.
+// NewClient returns a client, which connects when it sends its first request.
 func NewClient(data string) *Client {
 	c := &Client{data: data}
 	c.http.Transport = &http.Transport{
@@ -36,8 +36,8 @@ func NewClient(data string) *Client {
 	return c
 }
 
-// Ask asks NOUN/VERB and decodes the answer into doc. Errors keep their kind. After fault.Timeout and fault.Unreachable
-// the outcome is unknown.
+// Ask sends the request verb, such as "task/info", and decodes the answer into doc. An error has the fault.Kind that
+// the sidecar gave it. After fault.Timeout or fault.Unreachable, the request may or may not have been carried out.
 func (c *Client) Ask(ctx context.Context, verb string, ask, doc any) error {
 	body, err := json.Marshal(ask)
 	if err != nil {

@@ -12,8 +12,8 @@ import (
 	"dfs/sched/worker"
 )
 
-// FeedAsk is the next part of the standard input of a task. The client sends one every few seconds, even an empty one:
-// otherwise the task is ended.
+// FeedAsk carries the next part of a task's standard input. The client must send a FeedAsk every few seconds, even
+// without data. Otherwise the task is ended.
 type FeedAsk struct {
 	ID string `json:"id"` // the whole id
 	worker.Food
@@ -59,7 +59,8 @@ func (f *feeder) local(ctx context.Context, a remoteFeed) (int64, error) {
 	return f.attempts.Feed(bound, a.Task, a.Food)
 }
 
-// feed brings a part to the peer that runs the task. It waits a while until the task runs and has read earlier parts.
+// feed forwards a part to the peer that runs the task. It waits up to outputWithin for the task to start and to read
+// earlier parts.
 func (f *feeder) feed(ctx context.Context, a FeedAsk) (doc Fed, err error) {
 	id, err := strconv.ParseUint(a.ID, 10, 64)
 	if err != nil {

@@ -12,21 +12,21 @@ import (
 	"dfs/sched/plane"
 )
 
-const askMax = 4 << 20 // bytes in a question
+const askMax = 4 << 20 // bytes in a request
 
 // Done answers verbs that have no result.
 type Done struct {
 	Schema int    `json:"schema"`
 	Name   string `json:"name,omitempty"`
-	Again  bool   `json:"again,omitempty"` // it was done before
+	Again  bool   `json:"again,omitempty"` // the request repeated an earlier one, and changed nothing
 }
 
-// handle answers questions of type A to path with documents of type D, made by fn.
+// handle registers fn for path. The JSON request is decoded into an A, and fn's result is sent back as JSON.
 func handle[A, D any](mux *http.ServeMux, path string, fn func(context.Context, A) (D, error)) {
 	handleUpTo(mux, path, askMax, fn)
 }
 
-// handleUpTo is handle with another limit on the bytes of a question.
+// handleUpTo is like handle, but with a different limit on the bytes of a request.
 func handleUpTo[A, D any](mux *http.ServeMux, path string, most int64, fn func(context.Context, A) (D, error)) {
 	mux.HandleFunc("POST /v1/"+path, func(w http.ResponseWriter, r *http.Request) {
 		var a A
@@ -45,7 +45,7 @@ func handleUpTo[A, D any](mux *http.ServeMux, path string, most int64, fn func(c
 	})
 }
 
-// decode reads a question of at most most bytes into a.
+// decode reads the JSON request into a. The parameter most limits the bytes of the request.
 func decode(w http.ResponseWriter, r *http.Request, most int64, a any) error {
 	d := json.NewDecoder(http.MaxBytesReader(w, r.Body, most))
 	d.DisallowUnknownFields()
@@ -60,7 +60,7 @@ func decode(w http.ResponseWriter, r *http.Request, most int64, a any) error {
 	return fault.Because("plane", fault.Invalid, err)
 }
 
-// handleOp answers questions to path by proposing one op, which op makes together with the name for the answer.
+// handleOp registers a handler that proposes one op. The function op returns that op and the Name for the answer.
 func handleOp[A any](log planeLog, mux *http.ServeMux, path string, op func(A) (plane.Op, string)) {
 	handle(mux, path, func(ctx context.Context, a A) (Done, error) {
 		o, name := op(a)

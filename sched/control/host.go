@@ -125,7 +125,7 @@ func (h *Host) call(ctx context.Context, name string, a hostAsk) (any, error) {
 	return nil, fault.New("call", fault.Unsupported, "there is no %s", name)
 }
 
-// patience returns Timeout as the services expect it: 0 for no limit, below 0 for no waiting.
+// patience converts Timeout for QueueAsk and SemaphoreAsk: 0 means no limit, and below 0 means no waiting.
 func (a hostAsk) patience() time.Duration {
 	if a.Timeout == nil {
 		return 0
@@ -183,7 +183,7 @@ func (h *Host) spawn(ctx context.Context, a hostAsk) (any, error) {
 		Name: t.Name, Program: h.job.Program, Function: a.Function, Args: a.Args, Runtime: t.Runtime, Dir: t.Dir,
 		Mount: t.Mount, Priority: t.Priority, Owner: t.Owner, Parent: t.PID, Confidential: t.Private != "",
 	}
-	if most := time.Duration(t.Timeout); most > time.Minute { // it may do as much as its parent
+	if most := time.Duration(t.Timeout); most > time.Minute { // a child inherits time limits that exceed the default
 		ask.Timeout, ask.CPU = most, time.Duration(t.CPU)
 	}
 	if a.Program != "" {

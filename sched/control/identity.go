@@ -9,19 +9,19 @@ import (
 
 type identityKey struct{}
 
-// as returns ctx for questions whose tasks run as id.
+// as returns a context in which submitted tasks run as the user id.
 func as(ctx context.Context, id *plane.Identity) context.Context {
 	return context.WithValue(ctx, identityKey{}, id)
 }
 
-// identityOf returns the user behind a question, nil if unknown.
+// identityOf returns the user who sent a request, or nil if the user is unknown.
 func identityOf(ctx context.Context) *plane.Identity {
 	id, _ := ctx.Value(identityKey{}).(*plane.Identity)
 	return id
 }
 
-// Caller is the ConnContext of a server whose clients connect by a unix socket: their tasks run as the user of the
-// process that connects.
+// Caller is the ConnContext for a server on a unix socket. It records the user of the connecting process, so that the
+// submitted tasks run as that user.
 func Caller(ctx context.Context, conn net.Conn) context.Context {
 	if id := callerOf(conn); id != nil {
 		return as(ctx, id)
@@ -31,8 +31,8 @@ func Caller(ctx context.Context, conn net.Conn) context.Context {
 
 const nobody = 65534
 
-// protocolIdentity is the user of tasks that come by the JSON protocol: the owner of the data directory, or nobody
-// where that is root.
+// protocolIdentity returns the user for tasks that are submitted through the JSON protocol. That is the owner of the
+// data directory. If the owner is root, it is the user "nobody".
 func protocolIdentity(data string) *plane.Identity {
 	id := ownerOf(data)
 	if id != nil && id.UID == 0 {

@@ -10,7 +10,7 @@ import (
 	"dfs/sched/plane"
 )
 
-// inputs asks for the inputs of a task, and which peers hold their blocks. The answer serves all attempts.
+// inputs looks up the input files of a task, and the peers that hold their blocks. Later attempts reuse the answer.
 func (s *submitter) inputs(ctx context.Context, a TaskAsk) (all []plane.Input, err error) {
 	if len(a.Inputs) > 0 && a.Mount == "" {
 		return nil, fault.New("task input", fault.Invalid,
@@ -26,8 +26,8 @@ func (s *submitter) inputs(ctx context.Context, a TaskAsk) (all []plane.Input, e
 	return all, nil
 }
 
-// readDirs returns the directories that the task must see to read its inputs: for a file the directory that contains
-// it. The task sees its working directory anyway.
+// readDirs returns the directories that the sandbox must show so that the task can read its inputs. For an input file,
+// that is the file's parent. Directories inside the working directory are left out.
 func readDirs(a TaskAsk, inputs []plane.Input) (dirs []string) {
 	for i, name := range a.Inputs {
 		if !inputs[i].Dir {

@@ -14,18 +14,18 @@ import (
 )
 
 const (
-	opWithin     = 30 * time.Second       // an op or a question whose client sets no time limit
-	endWithin    = 5 * time.Second        // to undo the requests of a client that has gone
+	opWithin     = 30 * time.Second       // time limit of an op or a query, if the client sets none
+	endWithin    = 5 * time.Second        // time limit for cleaning up after a client that has gone
 	proposeAgain = 200 * time.Millisecond // between the tries of insist
 )
 
-// planeLog is the replicated log of the control plane, with the ways in which the services use it.
+// planeLog adds time limits and retries to the connection to the daemon.
 type planeLog struct {
 	link.Daemon
 	logger *slog.Logger
 }
 
-// propose proposes an op that does not wait for anything.
+// propose proposes op once, with the time limit opWithin.
 func (l planeLog) propose(ctx context.Context, op plane.Op) (plane.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, opWithin)
 	defer cancel()
@@ -38,7 +38,7 @@ func (l planeLog) insist(ctx context.Context, op plane.Op) (plane.Result, error)
 	return res, err
 }
 
-// repeat is insist. It also reports whether an earlier try may still be carried out.
+// repeat is like insist. pending reports whether a try with an unknown outcome may still reach the log.
 func (l planeLog) repeat(ctx context.Context, op plane.Op) (res plane.Result, pending bool, err error) {
 	for {
 		res, err = l.Propose(ctx, op)
@@ -50,7 +50,7 @@ func (l planeLog) repeat(ctx context.Context, op plane.Op) (res plane.Result, pe
 	}
 }
 
-// question asks the cluster for the current state, which needs a quorum.
+// question reads the current state of the cluster. It needs a quorum.
 func (l planeLog) question(ctx context.Context, a plane.Ask) (plane.Reply, error) {
 	ctx, cancel := context.WithTimeout(ctx, opWithin)
 	defer cancel()
@@ -74,8 +74,8 @@ func (l planeLog) member(ctx context.Context, op, name string) error {
 		strings.Join(names, ", ")), "dfsctl peer list")
 }
 
-// end proposes an op that cleans up after a client. If it fails, the session or the time limit of what it would have
-// ended does the same later.
+// end proposes an op that cleans up after a client. A failure is only logged, because the client's grants and messages
+// also expire by themselves.
 func (l planeLog) end(op plane.Op) {
 	ctx, cancel := context.WithTimeout(context.Background(), endWithin)
 	defer cancel()
@@ -97,7 +97,7 @@ func within(ctx context.Context, d time.Duration) (context.Context, context.Canc
 	return context.WithCancel(ctx)
 }
 
-// patient is within for calls that should end soon: 0 means opWithin.
+// patient is like within, but 0 means opWithin.
 func patient(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
 	if d <= 0 {
 		d = opWithin

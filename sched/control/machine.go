@@ -12,10 +12,10 @@ import (
 	"dfs/sched/plane"
 )
 
-// A process that "proc create" has made stands for a program of this machine, and ends with the machine. So it is bound
-// to a session that this sidecar, or the next one, renews while the machine runs (its first process lives).
+// A process that "dfsctl proc create" adds to the process table must end when its machine dies. So the process is bound
+// to a session of the machine. The sidecar renews this session for as long as the machine's process 1 lives.
 
-const unbindEvery = 30 * time.Second // to look whether there are such processes
+const unbindEvery = 30 * time.Second // interval of checks whether the machine's session is still needed
 
 func (p *processes) machine() Hold { return Hold{PID: 1, Owner: "machine"} }
 
@@ -25,7 +25,7 @@ func (p *processes) session() uint64 {
 	return p.sessions.of(home(p.log.Self(), hold.PID, hold.Owner))
 }
 
-// bind binds the created processes of this peer to its machine. Members of earlier versions cannot do it.
+// bind binds this peer's created processes to the machine's session. It fails if a member's version is too old.
 func (p *processes) bind(ctx context.Context) {
 	if p.binding.take(ctx) != nil {
 		return
@@ -87,7 +87,7 @@ func (p *processes) tidy(ctx context.Context) {
 	}
 }
 
-// peerLister says how the members are. *admin.Client asks the daemon.
+// peerLister reports the state of the members. *admin.Client implements it.
 type peerLister interface {
 	Status(ctx context.Context) (admin.Status, error)
 }
@@ -111,8 +111,8 @@ func (p *processes) deadPeers(ctx context.Context) (names []string) {
 	return names
 }
 
-// withoutDead shows the first process of a dead peer as ended once all others there have ended. The table keeps it in
-// case that the peer comes back.
+// withoutDead shows the root process of a dead peer as terminated, once all other processes of that peer have ended.
+// The stored table keeps the root process, because the peer may come back.
 func withoutDead(all []plane.Process, dead []string) []plane.Process {
 	for i := range all {
 		x := &all[i]

@@ -11,7 +11,7 @@ import (
 	"dfs/sched/plane"
 )
 
-const offersFor = time.Second // what peers say of themselves is about as old
+const offersFor = time.Second // how long reports are cached; peers renew them about as often
 
 // offers knows which runtimes the peers have. Safe for concurrent use.
 type offers struct {
@@ -22,8 +22,9 @@ type offers struct {
 	workers []plane.Report
 }
 
-// runtime returns the runtime that a task needs, so that only peers that have it take the task. If no peer has it, any
-// may take it, and says what it lacks. The error is that of a runtime that the submitter chose and no peer has.
+// runtime returns the runtime to store in the task, so that only peers with that runtime take the task. If no peer has
+// the runtime that the program needs, the result is "auto": any peer may then take the task, and fails it with an
+// explanation. If no peer has a runtime that the submitter has chosen, runtime returns an error.
 func (o *offers) runtime(ctx context.Context, a TaskAsk) (string, error) {
 	need := needs(a)
 	if need == "auto" {

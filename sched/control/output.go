@@ -16,15 +16,15 @@ import (
 )
 
 const (
-	outputWithin = 10 * time.Second       // a question for output is answered by then, if need be with nothing
-	beginsSoon   = 20 * time.Millisecond  // before asking again a peer that has the task and no output of it yet
-	peerAgain    = 500 * time.Millisecond // before asking again a peer that does not answer
+	outputWithin = 10 * time.Second       // a request for output is answered within this time, even if empty
+	beginsSoon   = 20 * time.Millisecond  // pause before asking again, if the task's peer has no output yet
+	peerAgain    = 500 * time.Millisecond // pause before asking again, if the task's peer does not answer
 )
 
 // OutputAsk asks for the output of a task from a position on.
 type OutputAsk struct {
 	ID      string `json:"id"`
-	Attempt uint64 `json:"attempt,omitempty"` // the attempt to which From belongs; the output of another starts at 0
+	Attempt uint64 `json:"attempt,omitempty"` // the attempt that From refers to; a newer attempt is read from 0
 	From    int64  `json:"from,omitempty"`
 	Now     bool   `json:"now,omitempty"` // do not wait for more
 }
@@ -54,7 +54,8 @@ type remoteOutput struct {
 	Ended  bool           `json:"ended"`
 }
 
-// outputs serves what tasks print. Output stays on the peer that ran the task; other peers ask it.
+// outputs serves the output of tasks. Output is stored on the peer that ran the task, and other peers fetch it from
+// there.
 type outputs struct {
 	log      planeLog
 	topics   *topics
@@ -62,7 +63,7 @@ type outputs struct {
 	attempts attempts // nil: this peer runs no tasks
 }
 
-// taskView finds tasks and describes them. *tasks does.
+// taskView is the part of *tasks that outputs needs.
 type taskView interface {
 	taskFinder
 	describe(plane.Task) TaskInfo
@@ -92,8 +93,8 @@ func (o *outputs) local(ctx context.Context, a remoteAsk) (doc remoteOutput, err
 	return doc, err
 }
 
-// next waits for the next output of a task. A client that keeps asking from Next on gets the whole output of the newest
-// attempt and finally the task.
+// next waits for more output of a task. The client repeats the request with From set to the last answer's Next. So it
+// gets the whole output of the newest attempt. The last answer contains the ended task.
 func (o *outputs) next(ctx context.Context, a OutputAsk) (doc Output, err error) {
 	t, err := o.task(ctx, a)
 	if err != nil {
@@ -129,8 +130,8 @@ func (o *outputs) next(ctx context.Context, a OutputAsk) (doc Output, err error)
 	return doc, err
 }
 
-// task returns the task that a is about. The first question of a stream asks the cluster. The many that follow are
-// answered from the local replica.
+// task returns the task that the request names. For a client's first request it asks the cluster. For later requests it
+// reads the local replica.
 func (o *outputs) task(ctx context.Context, a OutputAsk) (plane.Task, error) {
 	if id, err := strconv.ParseUint(a.ID, 10, 64); err == nil && a.Attempt > 0 {
 		if r, _, err := o.log.Ask(ctx, plane.Ask{What: plane.AskTask, Number: id}, false); err == nil {
@@ -140,8 +141,8 @@ func (o *outputs) task(ctx context.Context, a OutputAsk) (plane.Task, error) {
 	return o.tasks.find(ctx, a.ID)
 }
 
-// look asks the last peer of t for output. If again is not 0, there may be more after that time. If it is 0 and doc has
-// no pieces, only a change of t can bring more.
+// look fetches output from the peer of t's newest attempt. If again is not 0, the caller should call look again after
+// that time. If again is 0 and doc has no pieces, the caller should wait until t changes.
 func (o *outputs) look(ctx context.Context, t plane.Task, a OutputAsk) (doc Output, again time.Duration, err error) {
 	doc = Output{Attempt: t.Attempt, Peer: t.Peer, Pieces: []worker.Piece{}}
 	if t.Attempt == a.Attempt {
@@ -173,7 +174,7 @@ func (o *outputs) look(ctx context.Context, t plane.Task, a OutputAsk) (doc Outp
 		} else if there.Ended {
 			ended()
 		} else {
-			again = beginsSoon // that peer has already waited
+			again = beginsSoon // the task's peer has already waited for output, so a short pause is enough
 		}
 	case ctx.Err() != nil:
 	case t.State.Ended():

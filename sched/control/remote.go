@@ -11,15 +11,14 @@ import (
 	"dfs/sched/worker"
 )
 
-// attempts are the input, the output and the programs of the tasks that run, or ran, on this peer. *worker.Worker has
-// them.
+// attempts gives access to the input, output and programs of this peer's tasks. *worker.Worker implements it.
 type attempts interface {
 	Read(ctx context.Context, task, attempt uint64, from int64) (ps []worker.Piece, next int64, ended bool, err error)
 	Feed(ctx context.Context, task uint64, x worker.Food) (next int64, err error)
 	Signal(ctx context.Context, task uint64, name string, grace *time.Duration) error
 }
 
-// askRemote asks the sidecar of peer the question a. If that is this peer, local answers.
+// askRemote sends a request to the sidecar of peer. If peer is this peer, askRemote calls local instead.
 func askRemote[A, D any](ctx context.Context, log planeLog, peer, verb string, a A,
 	local func(context.Context, A) (D, error)) (doc D, err error) {
 	if peer == log.Self() {
@@ -36,7 +35,8 @@ func askRemote[A, D any](ctx context.Context, log planeLog, peer, verb string, a
 	return doc, err
 }
 
-// shared returns an error if a task is confidential, or unknown: another peer may not see its input and output.
+// shared returns an error unless other peers may see the input and output of a task. They may not if the task is
+// confidential or unknown.
 func shared(ctx context.Context, log planeLog, op string, task uint64) error {
 	r, _, err := log.Ask(ctx, plane.Ask{What: plane.AskTask, Number: task}, false)
 	if err == nil && first(r.Tasks).Private != "" {

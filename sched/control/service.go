@@ -64,15 +64,15 @@ func New(daemon link.Daemon, logger *slog.Logger) *Service {
 	return s
 }
 
-// Work connects the Service with the worker of this peer, which keeps the secrets of confidential tasks and has their
-// input and output. Call it before Run and Register. Without it this peer runs no tasks.
+// Work connects the Service with this peer's worker. The worker stores the secrets of confidential tasks, and the input
+// and output of all tasks that run here. Call Work before Run and Register. Without it, this peer runs no tasks.
 func (s *Service) Work(w *worker.Worker) {
 	s.submitter.secrets, s.tasks.secrets, s.submitter.mount = w, w, w.Mount
 	s.outputs.attempts, s.feeder.attempts, s.signals.attempts = w, w, w
 }
 
-// UseDaemon connects the Service with the daemon of a data directory, which knows how the other peers are, and
-// remembers administrative acts. Call it before Register.
+// UseDaemon gives the Service a client of the daemon's admin socket. The Service uses it to learn which peers are dead,
+// and to record administrative acts. Call UseDaemon before Register.
 func (s *Service) UseDaemon(daemon *admin.Client) { s.processes.peers, s.audit.acts = daemon, daemon }
 
 // Run follows changes of the state, renews sessions and removes old secrets until ctx ends.
@@ -86,8 +86,8 @@ func (s *Service) Run(ctx context.Context) error {
 	return nil
 }
 
-// Register adds the verbs to mux, each as POST /v1/NOUN/VERB. They call admin.Asked, so the handler of the server must
-// be admin.Hurry of mux.
+// Register adds the verbs to mux, each as POST /v1/NOUN/VERB. The server must wrap mux in admin.Hurry, because the
+// handlers call admin.Asked.
 func (s *Service) Register(mux *http.ServeMux) {
 	for _, part := range []interface{ routes(*http.ServeMux) }{
 		s.keys, s.semaphores, s.queues, s.bank, s.memories, s.deadlocks, s.processes, s.schedule, s.quotas,

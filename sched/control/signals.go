@@ -40,8 +40,8 @@ func (s *signals) send(ctx context.Context, task uint64, name string) error {
 	return s.ask(ctx, remoteSignal{Task: task, Name: name})
 }
 
-// limit sets how long a task may still run once it was told to end. The log tells it to end in any case, so an error
-// only means that its peer chooses the time.
+// limit tells a task's peer how long the task may take to end. If that fails, the task is still cancelled through the
+// log, but with its own grace.
 func (s *signals) limit(ctx context.Context, task uint64, grace time.Duration) {
 	if err := s.ask(ctx, remoteSignal{Task: task, Name: string(proc.Term), Grace: &grace}); err != nil {
 		s.log.logger.Debug("cannot limit the end of a task", "task", task, "err", err)
@@ -63,14 +63,14 @@ func (s *signals) ask(ctx context.Context, a remoteSignal) error {
 	return err
 }
 
-// modeled are the signals that the process table knows. It carries them out for processes without a program.
+// modeled lists the signals that the process table can apply by itself, even to a process without a program.
 var modeled = []string{string(proc.Stop), string(proc.Cont), string(proc.Term), string(proc.Kill)}
 
 // handled are the signals that only a program can receive.
 var handled = []string{"INT", "HUP", "USR1", "USR2"}
 
-// signal sends a signal to a process, or to all members of a group. The processes of tasks get TERM and the signals of
-// handled themselves, and stay in the table until they have ended. The table carries out all others.
+// signal sends a signal to a process, or to all members of a group. If the process is a task, TERM and the signals in
+// handled go to the real program. All other signals are applied by the process table.
 func (p *processes) signal(ctx context.Context, a ProcessAsk, group bool) (ProcessDone, error) {
 	name := strings.TrimPrefix(strings.ToUpper(a.Signal), "SIG")
 	do := plane.ProcessSignal

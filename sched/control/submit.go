@@ -25,7 +25,7 @@ type submitter struct {
 	offers  *offers
 }
 
-// taskFinder finds a task by its id or the beginning of its id. *tasks does.
+// taskFinder finds a task by its id or a prefix of its id. *tasks implements it.
 type taskFinder interface {
 	find(ctx context.Context, id string) (plane.Task, error)
 }
@@ -47,7 +47,7 @@ func (s *submitter) submit(ctx context.Context, a TaskAsk) (Submitted, error) {
 	return s.propose(ctx, op)
 }
 
-// op returns the checked op for a task or an array.
+// op builds and checks the Submit op for a task or an array.
 func (s *submitter) op(ctx context.Context, a TaskAsk) (*plane.Submit, error) {
 	spec, err := s.spec(ctx, a)
 	if err != nil {
@@ -67,7 +67,7 @@ func (s *submitter) op(ctx context.Context, a TaskAsk) (*plane.Submit, error) {
 		}
 	}
 	if a.Confidential {
-		return op, nil // proposeConfidential replaces its contents, which the log then checks
+		return op, nil // checked later, after proposeConfidential has removed the secret parts
 	}
 	return op, plane.Check(op)
 }
@@ -119,8 +119,7 @@ func (s *submitter) spec(ctx context.Context, a TaskAsk) (plane.Spec, error) {
 	return x, nil
 }
 
-// printable returns a name that people can read. Bytes that are no text become U+FFFD, and a long path loses its
-// beginning.
+// printable replaces unprintable characters in name by U+FFFD. If name is too long, printable keeps its end.
 func printable(name string) string {
 	name = strings.Map(func(r rune) rune {
 		if unicode.IsPrint(r) {
@@ -135,7 +134,8 @@ func printable(name string) string {
 	return name
 }
 
-// propose brings op into the log. With a key, repeating it is harmless: it is repeated until its outcome is known.
+// propose proposes op. If op has an idempotency key, a repetition is harmless, so propose retries until the outcome is
+// known.
 func (s *submitter) propose(ctx context.Context, op *plane.Submit) (doc Submitted, err error) {
 	bound, cancel := patient(ctx, 0)
 	defer cancel()
@@ -152,7 +152,7 @@ func (s *submitter) propose(ctx context.Context, op *plane.Submit) (doc Submitte
 	return doc, s.aboutClaims(ctx, op, err)
 }
 
-// aboutClaims adds the next step to the error of tasks that claim more of a resource than the bank has in all.
+// aboutClaims adds advice to err if a task claims more of a resource than the bank's total.
 func (s *submitter) aboutClaims(ctx context.Context, op *plane.Submit, err error) error {
 	if k := fault.KindOf(err); k != fault.Refused && k != fault.NotExist {
 		return err
@@ -172,7 +172,8 @@ func (s *submitter) aboutClaims(ctx context.Context, op *plane.Submit, err error
 	return err
 }
 
-// proposeConfidential hides the contents of op on this peer and proposes tasks that only name them.
+// proposeConfidential stores the program and arguments of op on this peer only. The proposed tasks refer to these
+// secrets by name.
 func (s *submitter) proposeConfidential(ctx context.Context, op *plane.Submit) (doc Submitted, err error) {
 	if s.secrets == nil {
 		return doc, fault.New("task submit", fault.Refused,
@@ -197,7 +198,8 @@ func (s *submitter) proposeConfidential(ctx context.Context, op *plane.Submit) (
 	op.Program = nil
 	doc, err = s.propose(ctx, op)
 	if doc.Again && err == nil {
-		// The key was used before. If that was an earlier try of this op, the task has the name that was just hidden.
+		// The key was used before, perhaps only by an earlier try of this very op. In that case the stored task refers
+		// to the secret that was just stored, and the submission does not count as a repetition.
 		var r plane.Reply
 		r, err = s.log.question(ctx, plane.Ask{What: plane.AskTask, Number: doc.first})
 		doc.Again = err == nil && first(r.Tasks).Private != names[0]

@@ -9,7 +9,8 @@ import (
 	"dfs/sched/plane"
 )
 
-// TaskAsk submits a task: a Program with Command as its arguments, or only a Command, which is a command line.
+// TaskAsk is the request that submits a task. If Program is set, Command has its arguments. Otherwise Command is a
+// command line.
 type TaskAsk struct {
 	Name         string           `json:"name,omitempty"` // of the program, for people
 	Program      []byte           `json:"program,omitempty"`
@@ -20,7 +21,7 @@ type TaskAsk struct {
 	Dir          string           `json:"dir,omitempty"`     // working directory: a path on the drive
 	Mount        string           `json:"mount,omitempty"`   // where the drive is mounted on the submitting machine
 	Out          string           `json:"out,omitempty"`     // directory on the drive: gets the files of DFS_OUT
-	Inputs       []string         `json:"inputs,omitempty"`  // paths on the drive that it reads
+	Inputs       []string         `json:"inputs,omitempty"`  // paths on the drive that the task reads
 	Env          []string         `json:"env,omitempty"`
 	Priority     int64            `json:"priority,omitempty"`
 	Estimate     time.Duration    `json:"estimate_ns,omitempty"` // default: the time of earlier runs
@@ -31,7 +32,7 @@ type TaskAsk struct {
 	Memory       int64            `json:"memory,omitempty"`
 	Output       int64            `json:"output,omitempty"`
 	Network      bool             `json:"network,omitempty"`
-	Fed          bool             `json:"fed,omitempty"`     // task/feed sends its input: one attempt only
+	Fed          bool             `json:"fed,omitempty"`     // standard input comes by task/feed; one attempt
 	Columns      uint16           `json:"columns,omitempty"` // of its terminal; 0: no terminal
 	Rows         uint16           `json:"rows,omitempty"`
 	Once         bool             `json:"at_most_once,omitempty"`
@@ -42,10 +43,10 @@ type TaskAsk struct {
 	Key          string           `json:"key,omitempty"` // idempotency key
 	Owner        string           `json:"owner,omitempty"`
 	Parent       uint64           `json:"parent,omitempty"` // the process that spawned it
-	Cached       *bool            `json:"cached,omitempty"` // accept an earlier result; nil: if certainly the same
+	Cached       *bool            `json:"cached,omitempty"` // reuse an earlier result; nil: only if verified
 }
 
-// Unlimited is a Timeout, or a limit of CPU time, that no task reaches. 0 is the default, which is short.
+// Unlimited is the value of TaskAsk.Timeout or TaskAsk.CPU that means no limit. The value 0 selects the default limit.
 const Unlimited = 100 * 365 * 24 * time.Hour
 
 // Array submits a task for each number from First to Last. A task finds its number in DFS_INDEX.
@@ -104,7 +105,7 @@ type TaskInfo struct {
 	Expected     float64         `json:"expected_seconds"` // estimated execution time; 0: unknown
 	Memory       int64           `json:"memory_peak_bytes"`
 	Reasons      []string        `json:"reasons"`             // why it waits, or why this peer runs it
-	Of           string          `json:"result_of,omitempty"` // the task whose result it got; it has not run itself
+	Of           string          `json:"result_of,omitempty"` // the earlier task whose result was reused
 }
 
 // TaskPage limits a list of tasks.
@@ -128,7 +129,7 @@ func first(ts []plane.Task) (t plane.Task) {
 	return t
 }
 
-// describe returns the document of a task.
+// describe converts a stored task to its JSON form.
 func describe(t plane.Task) TaskInfo {
 	doc := TaskInfo{
 		ID: taskID(t.ID), Name: t.Name, Function: t.Function, Command: t.Command, State: t.State.String(),

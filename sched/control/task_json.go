@@ -7,8 +7,8 @@ import (
 	"dfs/net/bytetext"
 )
 
-// Arguments, variables and paths may have any bytes, which JSON cannot carry as they are. So these types hide the
-// fields of a task that have the same name.
+// Arguments, variables and paths may contain bytes that are not UTF-8, which a JSON string cannot carry. So the types
+// in this file shadow those fields with types of package bytetext.
 
 type (
 	askFields  TaskAsk // without methods

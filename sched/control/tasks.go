@@ -86,7 +86,7 @@ func (t *tasks) each(ctx context.Context, from uint64, fn func(plane.Task)) erro
 	}
 }
 
-// describe returns the document of a task. Confidential parts are filled in on the peer where it was submitted.
+// describe returns the TaskInfo of x. For a confidential task, only the submitting peer can add the secret fields.
 func (t *tasks) describe(x plane.Task) TaskInfo {
 	if x.Private != "" && t.secrets != nil && x.Home == t.log.Self() {
 		if secret, err := t.secrets.Secret(x.Private); err == nil {
@@ -100,7 +100,7 @@ func (t *tasks) describe(x plane.Task) TaskInfo {
 	return describe(x)
 }
 
-// document is describe for an answer that is a single task.
+// document is like describe, but also sets Schema, as a top-level answer needs.
 func (t *tasks) document(x plane.Task) TaskInfo {
 	doc := t.describe(x)
 	doc.Schema = Schema
@@ -143,7 +143,7 @@ func (t *tasks) wait(ctx context.Context, a TaskName) (TaskInfo, error) {
 	if err == nil {
 		x, err = t.ended(bound, id)
 	}
-	if err != nil && bound.Err() == nil { // the beginning of an id, or a task that this replica does not know yet
+	if err != nil && bound.Err() == nil { // a.ID may be a prefix, or this replica may not know the task yet
 		if x, err = t.find(ctx, a.ID); err != nil {
 			return TaskInfo{}, err
 		}
@@ -155,10 +155,11 @@ func (t *tasks) wait(ctx context.Context, a TaskName) (TaskInfo, error) {
 	return t.document(x), err
 }
 
-// ended returns a task once it has ended. This replica may not know yet that a failed or cancelled task runs again.
-// Only then the first look asks the cluster, so that a thousand waiting clients cost no more than their connections.
+// ended waits until a task has ended, and returns it. It reads the local replica, so that waiting clients cost the
+// cluster nothing. There is one exception. If the first read shows a failed or cancelled task, ended asks the cluster,
+// because the replica may have missed a recent retry.
 func (t *tasks) ended(ctx context.Context, id uint64) (x plane.Task, err error) {
-	var failed error // of the first look; later ones wait until the daemon answers again
+	var failed error // error of the first read; after errors of later reads, ended keeps waiting
 	again := false
 	err = t.topics.until(ctx, plane.TopicTask(id), func(ctx context.Context) (bool, error) {
 		r, _, err := t.log.Ask(ctx, plane.Ask{What: plane.AskTask, Number: id}, false)
@@ -176,7 +177,7 @@ func (t *tasks) ended(ctx context.Context, id uint64) (x plane.Task, err error) 
 	return x, cmp.Or(failed, err)
 }
 
-// until returns a task once its state is as wanted.
+// until waits until wanted accepts the state of a task, and returns the task.
 func (t *tasks) until(ctx context.Context, id uint64, wanted func(plane.TaskState) bool) (x plane.Task, err error) {
 	err = t.topics.until(ctx, plane.TopicTask(id), func(ctx context.Context) (bool, error) {
 		r, _, err := t.log.Ask(ctx, plane.Ask{What: plane.AskTask, Number: id}, false)
@@ -186,8 +187,8 @@ func (t *tasks) until(ctx context.Context, id uint64, wanted func(plane.TaskStat
 	return x, err
 }
 
-// cancel ends a task: its program gets TERM, and KILL if it does not end in time. It returns when none of its processes
-// runs any more, or with Now when they were told.
+// cancel ends a task. The program gets TERM, and KILL if it does not end in time. cancel returns when all processes of
+// the task have ended. With a.Now it returns as soon as the cancellation is in the log.
 func (t *tasks) cancel(ctx context.Context, a TaskName) (TaskInfo, error) {
 	x, err := t.find(ctx, a.ID)
 	if err != nil {

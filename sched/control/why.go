@@ -10,8 +10,8 @@ import (
 	"dfs/sched/plane"
 )
 
-// reasons returns everything that a pending task waits for: earlier tasks, resources, and for each peer all that keeps
-// it from running the task.
+// reasons explains why a task is pending. It lists the tasks and resources that the task waits for. For each peer, it
+// also lists why the peer cannot run the task.
 func (t *tasks) reasons(ctx context.Context, x plane.Task) ([]string, error) {
 	reasons, err := t.before(ctx, x)
 	if err != nil {
@@ -50,7 +50,7 @@ func (t *tasks) before(ctx context.Context, x plane.Task) (reasons []string, err
 	case plane.ForOther:
 		for _, id := range x.After {
 			r, err := t.log.question(ctx, plane.Ask{What: plane.AskTask, Number: id})
-			if err != nil && fault.KindOf(err) != fault.NotExist { // a missing one ended long ago
+			if err != nil && fault.KindOf(err) != fault.NotExist { // a task that the log has forgotten ended long ago
 				return nil, err
 			}
 			if err == nil && first(r.Tasks).State != plane.TaskDone {

@@ -1,5 +1,5 @@
-// Package launch connects the runner of programs (sched/runner) with the worker of tasks (sched/worker), and gives
-// programs access to the control plane (sched/control).
+// Package launch translates a task of sched/worker into a job of sched/runner. It also gives the task's program access
+// to the control plane (sched/control).
 package launch
 
 import (
@@ -74,7 +74,7 @@ func (s *Launcher) Start(ctx context.Context, j worker.Job) (worker.Process, err
 		return nil, err
 	}
 	if job.Terminal != nil && j.Feed != nil {
-		// an error: it has ended
+		// Resize fails only if the program has ended.
 		j.Feed.Resized(func(columns, rows uint16) { _ = p.Resize(runner.Size{Columns: columns, Rows: rows}) })
 	}
 	return process{p, host, j.Feed}, nil

@@ -35,7 +35,7 @@ func (x *memo) fields(f *fields) {
 	f.uint(&x.Number)
 }
 
-// keepResult stores that the result of t can be used again, if it is certain to depend only on the inputs of Same.
+// keepResult enters the result of t in the cache, if the submitter or the runtime guarantees that it is repeatable.
 func (m *machine) keepResult(s *Schedule, t *Task) {
 	if len(t.Same) == 0 || s.Results == 0 || !t.Certain && !t.Repeatable {
 		return
@@ -65,9 +65,9 @@ func (m *machine) forgetResults(s *Schedule) {
 	}
 }
 
-// useResult gives t the result of an earlier task, if there is one, and the caller must then end t. If the submitter of
-// t vouches that the result depends on nothing else, any result will do. Otherwise the runtime must have observed that
-// it is repeatable; the word of an earlier submitter does not count.
+// useResult looks for t in the cache of results. If it returns true, it has copied the result into t, and the caller
+// must end t. With --cached, t accepts any cached result. Without --cached, t accepts only a result that the runtime
+// has verified as repeatable.
 func (m *machine) useResult(s *Schedule, t *Task) bool {
 	if len(t.Same) == 0 || s.Results == 0 {
 		return false

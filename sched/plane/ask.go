@@ -23,7 +23,7 @@ const (
 	AskGraph                   // everything that the wait-for graph needs
 	AskTask                    // Number; with Own also its program and checkpoint
 	AskTasks                   // From: the first id; Limit
-	// the newest Limit tasks that have ended, before the one whose End is From, if From is not 0
+	// Limit: the newest ended tasks; if From is not 0, only tasks whose End is below From
 	AskEnded
 	AskProcesses // the process table
 	AskWork      // tasks that can be taken, running attempts, workers, and the schedule
@@ -43,7 +43,7 @@ type Ask struct {
 	After  string
 	From   uint64
 	Number uint64
-	Own    bool // of AskReady: only copies of broadcasts; of AskWork: also tasks behind many that cannot run now
+	Own    bool // AskReady: only copies of broadcasts; AskTask: with the program; AskWork: see View.Work
 	Limit  uint64
 }
 

@@ -8,13 +8,13 @@ import (
 	"dfs/cluster/fault"
 )
 
-// Take gives tasks to a peer until its session ends. Result: Tokens has a token for each of IDs, 0 if the task could no
-// longer be taken. Finish shows the token; it is worthless once another attempt has the task.
+// Take starts an attempt of each task on Peer. The attempts belong to Session, and are lost if it ends. Result.Tokens
+// has a fencing token for each of IDs, or 0 if the task could not be taken. Finish must present the token.
 type Take struct {
 	Session uint64
 	Peer    string
 	IDs     []uint64
-	Why     []string // reasons for this peer, for people; one for each of IDs
+	Why     []string // for each of IDs: why this peer was chosen, for people
 }
 
 func (o *Take) fields(f *fields) {
@@ -73,10 +73,10 @@ func (m *machine) saveAttempt(t *Task) {
 	m.topic(TopicTasks)
 }
 
-// Finish reports the end of an attempt. fault.Stale: another attempt has the task, and this one does not count.
+// Finish reports the end of an attempt. The error is fault.Stale if Token does not belong to the running attempt.
 type Finish struct {
 	ID, Token uint64
-	Final     bool // another attempt would fail as well
+	Final     bool // do not retry: another attempt would fail too
 	Back      bool // the attempt had no effect: the task can go to another peer
 	Ending
 }
@@ -99,7 +99,7 @@ func (o *Finish) apply(m *machine) (Result, error) {
 	return Result{ID: o.ID}, nil
 }
 
-// report ends the attempt. If that is refused, nothing has changed.
+// report applies the end of the attempt. If it returns an error, it has changed nothing.
 func (o *Finish) report(m *machine, s *Schedule) error {
 	t, err := m.held(o.ID, o.Token)
 	if err != nil {
@@ -165,8 +165,8 @@ func (m *machine) release(s *Schedule, t *Task) {
 	m.topic(TopicTasks)
 }
 
-// ringTask handles the alarm of a task: its pause is over, or more of its followers must be told. Ids are unique, so an
-// alarm whose id is not that of a task belongs to something else.
+// ringTask handles the alarm of a task. Either the pause before a retry is over, or tellFollowers must continue. If id
+// is not a task, ringTask does nothing.
 func (m *machine) ringTask(id uint64) {
 	var t Task
 	if !m.load(key(keyTask, id), &t) {
@@ -193,7 +193,7 @@ func (m *machine) loseTask(id uint64) {
 	m.release(s, &t)
 	t.Lost++
 	if t.Only == t.Peer {
-		t.Only = "" // Move had bound the task to that peer, but it must not be lost with the peer
+		t.Only = "" // the task was bound to the lost peer; now any peer may run it
 	}
 	t.Ending = Ending{Cause: "lost", Error: t.Peer + " was gone before it had ended"}
 	switch {
@@ -210,7 +210,8 @@ func (m *machine) loseTask(id uint64) {
 	m.saveSchedule(s)
 }
 
-// Cancel ends a task. Outcome Waits: it runs, and its peer is told. Outcome Repeat: it had ended.
+// Cancel cancels a task. If the task is running, its peer must still stop the program, and the Outcome is Waits. If the
+// task had already ended, the Outcome is Repeat.
 type Cancel struct{ ID uint64 }
 
 func (o *Cancel) fields(f *fields) { f.uint(&o.ID) }
@@ -237,7 +238,7 @@ func (o *Cancel) apply(m *machine) (Result, error) {
 	return Result{}, nil
 }
 
-// drop removes a pending task from everything it waits for.
+// drop removes a pending task from the index or list in which it waits.
 func (m *machine) drop(s *Schedule, t *Task) {
 	switch t.Waits {
 	case ForPeer:
@@ -255,7 +256,8 @@ func (m *machine) drop(s *Schedule, t *Task) {
 	t.Ended = m.c.Time
 }
 
-// Move binds a task to one peer. If it runs elsewhere it ends there and continues from its checkpoint.
+// Move binds a task to one peer. If the task runs on another peer, that attempt is stopped, and the task continues from
+// its checkpoint.
 type Move struct {
 	ID   uint64
 	Peer string
@@ -298,8 +300,7 @@ func (o *Move) apply(m *machine) (Result, error) {
 	return Result{ID: t.ID}, nil
 }
 
-// Retry runs a task again that failed or was cancelled, with the same id. fault.Conflict: it has not ended, or
-// succeeded.
+// Retry runs a failed or cancelled task again, with the same id. For any other task the error is fault.Conflict.
 type Retry struct{ ID uint64 }
 
 func (o *Retry) fields(f *fields) { f.uint(&o.ID) }
@@ -324,7 +325,7 @@ func (o *Retry) apply(m *machine) (Result, error) {
 	s.Pending++
 	t.State, t.Cancelled, t.Moving, t.Failures, t.Lost, t.end = TaskPending, false, false, 0, 0, 0
 	t.Submitted, t.After, t.Only = m.c.Time, nil, ""
-	m.disarm(t.ID) // followers that were not yet told of the failure wait for it again
+	m.disarm(t.ID) // tasks that follow t and are not cancelled yet now wait for the retry
 	m.admitTask(s, &b, &t)
 	m.saveTask(&t)
 	m.save(key(keyBatch, b.First), &b)

@@ -6,11 +6,11 @@ import (
 	"dfs/osmodel/banker"
 )
 
-// banked returns the name of a task in the bank.
-func banked(id uint64) string { return fmt.Sprintf("task %d", id) }
+// bankName returns the name of a task in the bank.
+func bankName(id uint64) string { return fmt.Sprintf("task %d", id) }
 
-// claim takes everything that t claims from the bank, or nothing. A running task needs no more, so it can always end.
-// Therefore it is safe to grant free units, whatever other processes may still request.
+// claim takes all of t's claims from the bank, or none. Granting free units to a task is always safe in the sense of
+// Banker's algorithm: the task asks for nothing more, so it can always finish and return them.
 func (m *machine) claim(t *Task) bool {
 	if len(t.Claims) == 0 {
 		return true
@@ -24,10 +24,10 @@ func (m *machine) claim(t *Task) bool {
 	if err != nil {
 		return false
 	}
-	if err := model.Register(banked(t.ID), want, make([]int64, len(want))); err != nil {
+	if err := model.Register(bankName(t.ID), want, make([]int64, len(want))); err != nil {
 		return false
 	}
-	if outcome, err := model.Request(banked(t.ID), want); err != nil || outcome != banker.Granted {
+	if outcome, err := model.Request(bankName(t.ID), want); err != nil || outcome != banker.Granted {
 		return false
 	}
 	b.take(model)
@@ -39,7 +39,7 @@ func (m *machine) claim(t *Task) bool {
 // unclaim gives the claims of t back.
 func (m *machine) unclaim(t *Task) {
 	if len(t.Claims) > 0 {
-		m.leaveBank(banked(t.ID))
+		m.leaveBank(bankName(t.ID))
 	}
 }
 

@@ -5,7 +5,8 @@ import (
 	"fmt"
 )
 
-// end ends a task. Its followers may start, or end with it, and the next task of its array gets its place.
+// end gives a task its final state. It then admits the next task of the array, and starts or cancels the followers (the
+// tasks that name t in After).
 func (m *machine) end(s *Schedule, t *Task, how TaskState) {
 	active := t.Waits == ForPeer || t.Waits == ForRest
 	t.State, t.Waits, t.end = how, ForPeer, m.token()
@@ -52,9 +53,10 @@ func lastID(k []byte) uint64 { return binary.BigEndian.Uint64(k[len(k)-8:]) }
 // toldAtOnce limits the changes of one op. A task may have thousands of followers, which have followers themselves.
 const toldAtOnce = 100
 
-// tellFollowers handles the tasks that wait for t. If t has succeeded, those that wait for no other task may start;
-// otherwise they are cancelled. After toldAtOnce of them, an alarm that rings at once continues. The followers of
-// cancelled tasks are handled in the same way.
+// tellFollowers handles the tasks that wait for t. If t has succeeded, a follower becomes ready unless it waits for
+// another task too. Otherwise the followers are cancelled. One op handles at most toldAtOnce followers, and sets an
+// alarm without delay for the rest. Cancellations always begin with such an alarm, so that a long chain of followers
+// does not become one huge op.
 func (m *machine) tellFollowers(s *Schedule, t *Task) {
 	if _, armed, _ := m.tx.Get(key(keyAlarm, t.ID)); t.State != TaskDone && !armed {
 		m.arm(Alarm{ID: t.ID})

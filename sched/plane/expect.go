@@ -5,23 +5,22 @@ import "dfs/osmodel/cpu"
 // Keys of the execution times of earlier tasks:
 //
 //	03 'H' place    time of the tasks with one hash
-const keyHabit = 'H'
+const keyRunTime = 'H'
 
-// habitPlaces is the number of remembered times. A hash has one place, its remainder; another hash with the same place
-// replaces it.
-const habitPlaces = 4096
+// runTimePlaces is the size of the hash table of execution times. After a collision, the newer hash replaces the older.
+const runTimePlaces = 4096
 
-// halfAsMuch is the weight of the newest run, as in textbooks. Multiplying by 0.5 is exact on every processor, so all
-// peers get the same state.
-const halfAsMuch = 0.5
+// newestWeight is the weight of the newest run in the exponential average. Multiplying by 0.5 is exact on every
+// processor, so all peers get the same state.
+const newestWeight = 0.5
 
-// habit is the execution time of tasks with one hash.
-type habit struct {
+// runTime is the execution time of tasks with one hash.
+type runTime struct {
 	Hash  uint64
 	Takes int64 // nanoseconds
 }
 
-func (h *habit) fields(f *fields) {
+func (h *runTime) fields(f *fields) {
 	f.uint(&h.Hash)
 	f.int(&h.Takes)
 }
@@ -33,31 +32,31 @@ func (m *machine) expect(t *Task) int64 {
 		return t.Estimate
 	}
 	for _, hash := range t.Like {
-		if h := m.habit(hash); h.Hash == hash {
+		if h := m.runTime(hash); h.Hash == hash {
 			return h.Takes
 		}
 	}
 	return 0
 }
 
-func (m *machine) habit(hash uint64) (h habit) {
-	m.load(key(keyHabit, hash%habitPlaces), &h)
+func (m *machine) runTime(hash uint64) (h runTime) {
+	m.load(key(keyRunTime, hash%runTimePlaces), &h)
 	return h
 }
 
-// learn remembers the execution time of t, which has succeeded: the time for which it had a slot, or its CPU time if
-// tasks take turns.
+// learn adds the execution time of a successful task to the averages. That time is the task's wall time, or its CPU
+// time if the discipline has time slices.
 func (m *machine) learn(s *Schedule, t *Task) {
 	took := t.Ran
 	if s.Turns() {
 		took = t.Used
 	}
 	for _, hash := range t.Like {
-		h := m.habit(hash)
+		h := m.runTime(hash)
 		if h.Hash != hash {
-			h = habit{hash, took}
+			h = runTime{hash, took}
 		}
-		h.Takes = int64(cpu.Predictions(halfAsMuch, float64(h.Takes), []float64{float64(took)})[1])
-		m.save(key(keyHabit, hash%habitPlaces), &h)
+		h.Takes = int64(cpu.Predictions(newestWeight, float64(h.Takes), []float64{float64(took)})[1])
+		m.save(key(keyRunTime, hash%runTimePlaces), &h)
 	}
 }

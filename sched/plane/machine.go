@@ -57,7 +57,7 @@ type reader interface {
 	Scan(prefix, from []byte, fn func(key, value []byte) bool) error
 }
 
-// machine carries out one op. An error of the store stays in err, and then the op does not count.
+// machine applies one op. The first error of the store is kept in err, and makes the whole op fail.
 type machine struct {
 	tx       state.Tx
 	c        state.Context
@@ -65,7 +65,7 @@ type machine struct {
 	count    counters
 	loaded   bool
 	accounts map[string]*Account // the accounts that the op has used
-	table    *processes          // of an op that ends many tasks; nil: each change loads and stores it
+	table    *processes          // cached by an op that ends many tasks; nil: each change loads and stores the table
 	err      error
 }
 
@@ -108,7 +108,7 @@ func (m *machine) finish() {
 	}
 }
 
-// token returns a new number above all earlier ones: the log index if that is higher.
+// token returns a number that is higher than all earlier tokens, and at least the log index.
 func (m *machine) token() uint64 {
 	c := m.counters()
 	c.Last = max(c.Last+1, m.c.Index)
@@ -181,7 +181,7 @@ func (m *machine) keys(prefix, from []byte, limit int) (ks, vs [][]byte) {
 	return ks, vs
 }
 
-// Alarm ends something unless its stamp changes first.
+// Alarm is a time limit. It rings when its Stamp has been unchanged for the time After.
 type Alarm struct {
 	ID    uint64 // of a session or a task, or the receipt of a message
 	Stamp uint64

@@ -1,22 +1,22 @@
-// Package plane is the state of the control plane: the second state machine behind the log, beside the state machine of
-// the file system.
+// Package plane is the replicated state of the control plane. The Raft log drives two state machines: this one, and the
+// file system's (fs/meta).
 //
-// Sessions, a shared memory of keys and values, message queues, semaphores, a bank of resources, simulated memories and
-// tasks live in the replicated map under a tag of their own. Only ops of this package change them. So all clients see
-// one order, any peer may die, and nothing is lost. The bank and the simulated memories are models of osmodel: this
-// package stores their state, calls them, and stores the result. The package is part of sched, because the packages in
-// cluster do not import osmodel.
+// The state contains sessions, keys and values (the "shared memory"), message queues, semaphores, a bank of resources,
+// simulated memories and tasks. Its keys in the replicated map begin with state.TagPlane. Only ops of this package
+// change the state, so all clients see the changes in one order. For the bank and the simulated memories, an op loads a
+// model of osmodel, calls it, and stores the result.
 //
-// The state machine (Part) is deterministic: the same ops make the same records, byte for byte. It has no clock.
-// Something that ends by itself, such as a session that is not renewed or a message that is not acknowledged, has an
-// alarm: a duration, and a stamp that each renewal changes. Each peer measures with its own monotonic clock how long it
-// has known a stamp. The leader proposes Ring when the time is over; a Ring with an old stamp does nothing. After a
-// restart or a change of leaders an alarm may be late. The state is correct whatever the clocks do: a grant has a
-// token, tokens only grow, and a holder that may have slept must show its token (Fence, Signal, Settle). Only the
-// promise that a task never runs twice at the same time needs clocks of about the same speed.
+// The state machine (Part) is deterministic: the same ops make the same records, byte for byte. It has no clock. A time
+// limit, such as the lifetime of a session, is an Alarm: a duration, and a stamp that each renewal changes. Each peer
+// measures with its own monotonic clock how long it has known a stamp. When the duration has passed, the leader
+// proposes Ring. A Ring with an old stamp does nothing. After a restart or a change of the leader, an alarm may be
+// late.
 //
-// A panic in an op is a bug of this package. Then nothing of that op is stored, and the plane is marked as stopped, on
-// all peers alike. The plane refuses every later op until Resume. The rest of the log goes on.
+// The state is correct whatever the clocks do, because every grant has a fencing token, and ops with an old token are
+// refused. Only the promise that a task never runs twice at the same time needs clocks of about the same speed.
+//
+// A panic in an op is a bug of this package. The op then changes nothing, and every peer marks the plane as stopped.
+// The plane refuses all later ops until a Resume op. The file system is not affected.
 //
 // Everything has a limit: see limits.go. Ops beyond a limit are refused with fault.Quota or fault.TooBig.
 package plane
@@ -58,7 +58,7 @@ func (Part) LevelOf(body []byte) uint32 {
 	if l, ok := op.(leveled); ok && err == nil {
 		return l.level()
 	}
-	return level.First // or it is refused: by every version, or by Knows
+	return level.First // also for an op that cannot be decoded, which is refused elsewhere
 }
 
 // Change tells waiting clients what an op has changed.
@@ -124,8 +124,8 @@ func (p Part) Apply(tx state.Tx, c state.Context, body []byte) ([]byte, any, err
 	return answer, m.ch.orNil(), nil
 }
 
-// Event implements state.Part. The sessions here are those of clients. They outlive a daemon that restarts, so the end
-// of its session changes nothing.
+// Event implements state.Part. It ignores the end of a daemon's session, because the sessions of this package belong to
+// clients, and outlive a restart of the daemon.
 func (Part) Event(state.Tx, state.Context, state.Event) (any, error) { return nil, nil }
 
 func (c *Change) orNil() any {
@@ -140,8 +140,8 @@ const (
 	answerMax = 60 << 10 // the log stores an answer as a single value
 )
 
-// stop marks the plane as stopped. stop reports this in the answer and returns no error, because after an error the log
-// would drop the mark.
+// stop marks the plane as stopped. It returns no error, because an error would undo the mark. The caller learns of the
+// stop from Result.Stopped.
 func (p Part) stop(tx state.Tx, op Op, bug *state.Panic) ([]byte, any, error) {
 	why := nameOf(op) + ": " + bug.Error()
 	why = why[:min(len(why), whyMax)]

@@ -15,8 +15,8 @@ type Schedule struct {
 	Quantum    int64  // nanoseconds of a turn, if the discipline has turns
 	Aging      int64  // priority: nanoseconds of waiting that count like one step of priority; 0: never
 
-	order    uint64 // new ready tasks have this number in their keys; tasks with the last number are moved to it
-	oldest   uint64 // the oldest number with ready tasks
+	order    uint64 // version of the sort order of ready tasks; SetDiscipline increments it
+	oldest   uint64 // the lowest version under which ready tasks are still indexed
 	Pending  uint64
 	Running  uint64
 	Kept     uint64 // ended tasks that are remembered
@@ -27,7 +27,7 @@ type Schedule struct {
 	Misses   uint64 // tasks for which there was no such result
 
 	Results uint64 // how many results can be used again
-	Fresh   int64  // for how many nanoseconds
+	Fresh   int64  // nanoseconds for which a result can be reused
 	memos   uint64
 }
 
@@ -67,8 +67,8 @@ func (s *Schedule) Turns() bool {
 var disciplines = []discipline.Name{discipline.FCFS, discipline.SJF, discipline.Priority, discipline.RR,
 	discipline.MLFQ}
 
-// rankOf returns the place of a waiting task: lower ranks first, equal ones in the order of submission. It does not
-// change while the task waits, even with aging: all tasks age alike, so of two tasks the same one stays ahead.
+// rankOf returns the sort key of a waiting task. Lower ranks run first, and equal ranks in the order of submission. The
+// rank is constant even with aging, because all tasks age at the same rate.
 func (s *Schedule) rankOf(t *Task) uint64 {
 	v := int64(0)
 	switch discipline.Name(s.Discipline) {
@@ -84,7 +84,7 @@ func (s *Schedule) rankOf(t *Task) uint64 {
 	return uint64(v) ^ 1<<63 // so that negative numbers come first as bytes too
 }
 
-// Ready returns the part of t that decides which peer takes it.
+// Ready returns the fields of t that sched/assign needs.
 func (t *Task) Ready() Ready {
 	return Ready{ID: t.ID, Runtime: t.Runtime, Memory: t.Memory, Estimate: t.Expected, Only: t.only(), Claims: t.Claims,
 		Input: t.Input, Near: t.Near, Sits: t.Sits()}
@@ -107,7 +107,7 @@ func (m *machine) offer(s *Schedule, t *Task) {
 	m.topic(TopicTasks)
 }
 
-// withdraw makes t not ready.
+// withdraw removes t from the index of ready tasks.
 func (m *machine) withdraw(t *Task) { m.delete(t.readyKey()) }
 
 func (m *machine) schedule() *Schedule {

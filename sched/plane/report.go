@@ -2,13 +2,13 @@ package plane
 
 import "slices"
 
-// Report is the report of a sidecar about its machine. It is a hint that is a second or two old.
+// Report describes the capacity of a peer. It travels by gossip, so it is a second or two old.
 type Report struct {
 	Peer  string
 	Here  bool   // the peer answers, is not being drained, and its sidecar takes tasks
 	Slots uint64 // tasks that it runs at once
-	// Room is the number of tasks that it takes: a few more than Slots if they are short, so that the next one is there
-	// when one ends. 0: the peer is being drained.
+	// Room is the number of tasks that the peer accepts. If tasks are short, Room exceeds Slots, so that a free slot
+	// need not wait for a Take. Room is 0 while the peer is being drained.
 	Room     uint64
 	Busy     uint64 // thousandths of a CPU that are busy with other work than tasks
 	Memory   uint64 // free bytes
@@ -31,7 +31,7 @@ func (w *Report) fields(f *fields) {
 	}
 }
 
-// Has reports whether the peer has a runtime. A confidential task has none here; its own peer decides.
+// Has reports whether the peer has a runtime. It is true for the empty runtime of a confidential task.
 func (w *Report) Has(runtime string) bool {
 	i := slices.Index(Runtimes, runtime)
 	return i < 0 || w.Runtimes&(1<<i) != 0

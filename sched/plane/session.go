@@ -8,7 +8,8 @@ import (
 	"dfs/cluster/fault"
 )
 
-// Session is a client that lives as long as somebody renews it. Everything that it holds ends with it.
+// Session represents a client, and lasts as long as it is renewed. When the session ends, the log releases everything
+// that the client holds: permits, messages, claims, keys and tasks.
 type Session struct {
 	ID    uint64
 	TTL   int64    // nanoseconds without a renewal after which it ends
@@ -101,8 +102,8 @@ func (o *Close) apply(m *machine) (Result, error) {
 	return Result{}, nil
 }
 
-// session returns an existing session. Otherwise the error is of kind fault.Stale, because the log uses fault.Ended for
-// the sessions of daemons.
+// session returns a session, or fault.Stale if the session has ended. (fault.Ended is reserved for sessions of
+// daemons.)
 func (m *machine) session(id uint64) (Session, error) {
 	var s Session
 	if !m.load(key(keySession, id), &s) {
@@ -111,7 +112,7 @@ func (m *machine) session(id uint64) (Session, error) {
 	return s, nil
 }
 
-// takeBack remembers a cancelled wait of a session, in case the wait arrives later.
+// takeBack records a cancelled wait in its session, so that the Wait op is refused if it arrives late.
 func (m *machine) takeBack(id, ask uint64) {
 	var s Session
 	if !m.load(key(keySession, id), &s) {

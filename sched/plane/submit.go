@@ -7,8 +7,8 @@ import (
 	"dfs/cluster/level"
 )
 
-// Submit submits tasks that share a program. Result: ID is the id of the first task, and Count their number; the other
-// ids follow the first. If the Key was used before, it submits nothing: Outcome Repeat, with the tasks of that time.
+// Submit submits tasks that share a program. The tasks get consecutive ids: Result.ID is the first, and Result.Count is
+// their number. If Key was used before, Submit adds no task. The Result then has Outcome Repeat and the earlier ids.
 type Submit struct {
 	Owner   string
 	Key     string // idempotency key; "": none
@@ -16,7 +16,7 @@ type Submit struct {
 	AtOnce  uint64 // limit on the tasks that run at once; 0: none
 	Tasks   []Spec
 
-	only string // of SubmitTo
+	only string // SubmitTo.Peer, or ""
 }
 
 func (o *Submit) fields(f *fields) {
@@ -70,7 +70,9 @@ func (o *Submit) apply(m *machine) (Result, error) {
 		return Result{}, over("task submit", TasksMax, "tasks that have not ended")
 	}
 	b := Batch{Key: o.Key, AtOnce: o.AtOnce}
-	var done []Task // they end at once, after all have their ids, which must be consecutive
+	// Tasks that reuse a result are ended after the loop. Ending a task draws a token, which would leave a gap in the
+	// ids.
+	var done []Task
 	for i := range o.Tasks {
 		t := Task{ID: m.token(), Owner: o.Owner, Spec: o.Tasks[i], Submitted: m.c.Time, Only: o.only}
 		if b.First == 0 {
@@ -132,7 +134,7 @@ func (o *SubmitTo) apply(m *machine) (Result, error) {
 	return o.Submit.apply(m)
 }
 
-// known returns an error if tasks claim more than the total of a resource.
+// known returns an error if a task claims an unknown resource, or more than the total of a resource.
 func (m *machine) known(specs []Spec) error {
 	for i := range specs {
 		if len(specs[i].Claims) == 0 {
@@ -153,7 +155,8 @@ func (m *machine) known(specs []Spec) error {
 	return nil
 }
 
-// follow lets t wait for the tasks that it follows and that have not succeeded yet. fault.Refused: one has failed.
+// follow makes t wait for the tasks in t.After that have not succeeded yet. The error is fault.Refused if one of them
+// has failed or was cancelled.
 func (m *machine) follow(t *Task) error {
 	slices.Sort(t.After)
 	t.After = slices.Compact(t.After)

@@ -12,12 +12,12 @@ import (
 // Keys of tasks:
 //
 //	03 'T' id                       task
-//	03 'G' first                    batch: the tasks of one submission, with the id of the first
-//	03 'B' first                    their program: source or a module; command lines and confidential tasks have none
-//	03 'R' order kind 00 rank id    ready task, by the order of the discipline among tasks that the same peers can run
+//	03 'G' first                    batch: the tasks of one submission; first is the id of its first task
+//	03 'B' first                    program of a batch; command lines and confidential tasks have none
+//	03 'R' order kind 00 rank id    index of ready tasks; kind is the runtime, or @ and the only allowed peer
 //	03 'U' id                       running attempt
 //	03 'P' batch id                 task of an array that waits for its turn
-//	03 'A' id follower              task that waits for the end of id
+//	03 'A' id follower              task follower waits for the end of task id (--after)
 //	03 'E' end id                   ended task, oldest first
 //	03 'Y' key                      idempotency key: the batch that was submitted with it
 //	03 'C' id                       checkpoint, from which the task resumes
@@ -86,16 +86,16 @@ type Spec struct {
 	Args     []byte   // of the function: a JSON array
 	Command  []string // a command line; with a program, its arguments
 	Dir      string   // working directory: a path on the drive, or ""
-	Mount    string   // mount point of the drive at the submitter: the program finds the drive there
+	Mount    string   // the submitter's mount point; the program finds the drive at the same path
 	Out      string   // directory on the drive that gets the files of DFS_OUT after a success
-	Reads    []string // more directories on the drive that it can read
+	Reads    []string // directories on the drive that contain the inputs
 	Env      []string
 
 	Priority int64  // higher first
 	Estimate int64  // expected nanoseconds; 0: the time of similar earlier tasks
 	Retries  uint64 // further attempts after a failure
 	Timeout  int64  // nanoseconds; 0 the default
-	CPU      int64  // nanoseconds of all its processes; 0 the default
+	CPU      int64  // CPU time of all its processes in nanoseconds; 0 the default
 	Memory   int64  // bytes; 0 the default
 	Output   int64  // bytes; 0 the default
 	Network  bool
@@ -104,19 +104,19 @@ type Spec struct {
 	Rows     uint64
 	Once     bool // no second attempt if the peer of the first is lost
 
-	Input uint64    // blocks of its input files
-	Near  []Holding // peers that held most of them when it was submitted
+	Input uint64    // number of blocks of the input files
+	Near  []Holding // the peers that held most of these blocks at submission
 
 	Home    string // the peer where it was submitted
-	Private string // name of a confidential task, under which Home has the rest
+	Private string // for a confidential task: the name of its secret on peer Home
 	After   []uint64
 	Claims  []Amount // claims of the bank's resources while it runs
 	Index   uint64   // index in its array
 	Parent  uint64   // the process that spawned it; 0: none
-	// digest of everything that its result depends on; a result with the same digest can be used again; empty: run it
+	// Same is the key in the cache of results: a digest of all that the result depends on. Empty: always run the task.
 	Same    []byte
-	Certain bool     // the submitter vouches for Same; otherwise the runtime must observe it
-	Like    []uint64 // hashes that similar tasks share, the most similar first
+	Certain bool     // --cached: the submitter promises that Same covers everything
+	Like    []uint64 // hashes for finding the times of similar tasks, the most specific first
 }
 
 func (s *Spec) fields(f *fields) {
@@ -206,7 +206,8 @@ func (s *Spec) check() error {
 // Runtimes has the names of the runtimes. With auto, the peer that takes a task chooses.
 var Runtimes = []string{"auto", "starlark", "native", "wasm"}
 
-// Ending is the end of an attempt. For a confidential task the log only knows whether it succeeded: ExitCode is 0 or 1.
+// Ending says how an attempt ended. For a confidential task the log only knows whether it succeeded: ExitCode is 0 or
+// 1.
 type Ending struct {
 	Cause    string // exited, timed out and so on
 	ExitCode int64
@@ -236,8 +237,7 @@ const Exited = "exited"
 // OK reports whether the attempt succeeded.
 func (e *Ending) OK() bool { return e.Cause == Exited && e.ExitCode == 0 }
 
-// Task is a program to run, with its state. Times are UTC nanoseconds by the clock of the peer that reported them;
-// nothing depends on them.
+// Task is a program to run, with its state. Times are UTC nanoseconds by the clock of the peer that proposed the op.
 type Task struct {
 	ID    uint64
 	Batch uint64 // the first task of its submission
@@ -249,24 +249,24 @@ type Task struct {
 	Attempt   uint64 // number of attempts so far
 	Failures  uint64 // failed attempts since the submission or the last retry
 	Lost      uint64 // attempts whose peer was lost
-	Token     uint64 // of the running attempt, which shows it when it ends
+	Token     uint64 // fencing token of the running attempt
 	Session   uint64 // of the peer that runs it
 	Peer      string // the peer that runs it, or ran it last
-	Why       string // the reason for that peer
+	Why       string // why that peer was chosen
 	Cancelled bool   // it must end
 	Stopped   bool   // it must not use the CPU
-	Moving    bool   // it must end here and continue elsewhere
+	Moving    bool   // the attempt must end, so that the task continues on peer Only
 	Only      string // the only peer that may run it; "": any
 	PID       uint64 // process of the running or last attempt; 0: none
-	Of        uint64 // the task whose result it got; then the fields of attempts are those of that task; 0: none
+	Of        uint64 // the task whose result was reused, and from which Peer and Attempt are copied; 0: none
 
 	Expected                  int64 // expected nanoseconds when it last became ready; 0: unknown
 	Submitted, Started, Ended int64
 	Ending
 
-	order uint64 // number of the order in which it is ready
+	order uint64 // Schedule.order when the task became ready
 	rank  uint64
-	end   uint64 // token of its end
+	end   uint64 // sequence number among ended tasks
 }
 
 func (t *Task) fields(f *fields) {
@@ -299,7 +299,7 @@ type Batch struct {
 	Key    string // idempotency key
 	AtOnce uint64 // limit on active tasks; 0: none
 	Active uint64 // tasks that can run or do run
-	Left   uint64 // tasks that are remembered
+	Left   uint64 // tasks whose records are still stored
 	Size   uint64 // submitted tasks
 }
 
@@ -312,7 +312,7 @@ func (b *Batch) fields(f *fields) {
 	f.uint(&b.Size)
 }
 
-// Ready has the part of a ready task that decides which peer takes it.
+// Ready has the fields of a ready task that sched/assign needs in order to choose a peer.
 type Ready struct {
 	ID       uint64
 	Runtime  string
@@ -342,7 +342,7 @@ func (r *Ready) fields(f *fields) {
 // OnDrive reports whether a task needs a peer that has mounted the drive. It is false for a confidential task.
 func (s *Spec) OnDrive() bool { return s.Dir+s.Out != "" || len(s.Reads) > 0 }
 
-// Sits reports whether a task has a terminal. Such a task mostly waits for keys, so it takes no slot.
+// Sits reports whether a task has a terminal. Such a task mostly waits for keystrokes, so it takes no CPU slot.
 func (s *Spec) Sits() bool { return s.Columns > 0 }
 
 // only returns the only peer that may run t, "" if any may.

@@ -59,8 +59,8 @@ func (v View) Tasks(from uint64, limit int) (all []Task, err error) {
 	return all, err
 }
 
-// Ended returns the newest ended tasks, the latest last. If before is not 0, it returns only tasks that ended before
-// the one with this End. More means that there are older ones.
+// Ended returns the newest ended tasks, the latest last. If before is not 0, it returns only tasks whose End is below
+// before. more reports whether there are older tasks.
 func (v View) Ended(before uint64, limit int) (all []Task, more bool, err error) {
 	var ids []uint64
 	if err := v.r.Scan(key(keyEnded), nil, func(k, _ []byte) bool {
@@ -92,9 +92,10 @@ func (v View) Ended(before uint64, limit int) (all []Task, more bool, err error)
 // End returns a number that grows with each ended task. It is 0 for a task that has not ended.
 func (t *Task) End() uint64 { return t.end }
 
-// Work returns ready tasks, the next one first. It returns at most readyOfAKind tasks that the same peers can run, so
-// that tasks without a peer do not hide others. More means that there are more. These may all wait for memory, or for a
-// resource of the bank; behind looks at every ready task, and returns as many for each of such needs.
+// Work returns ready tasks in the order of the discipline. It returns at most readyOfAKind tasks from each list of the
+// index, and more reports whether it has left out any. The returned tasks may all be blocked by a lack of memory or of
+// the bank's resources. So if behind is true, Work reads the whole lists, and returns up to readyOfAKind tasks for each
+// combination of memory, terminal and claims.
 func (v View) Work(behind bool) (all []Ready, more bool, err error) {
 	var from []byte
 	for {

@@ -5,10 +5,9 @@ import (
 	"dfs/cluster/level"
 )
 
-// Many short tasks begin and end at the same time. Ops for several of them cost the log little more than one.
+// The ops in this file combine many submissions or ends of tasks, because one large op costs less than many small ones.
 
-// FinishAll reports the ends of several attempts. Result: Gone has the tasks that another attempt has: the ends of
-// their attempts do not count.
+// FinishAll reports the ends of several attempts. Result.Gone lists the tasks whose ends were refused as stale.
 type FinishAll struct{ Ends []Finish }
 
 func (o *FinishAll) fields(f *fields) { list(f, &o.Ends, TogetherMax, func(e *Finish) { e.fields(f) }) }
@@ -33,8 +32,8 @@ func (o *FinishAll) apply(m *machine) (res Result, err error) {
 	return res, nil
 }
 
-// SubmitAll carries out several Submit ops without a Key. If one of them is refused, all are. Result: Tokens has the id
-// of the first task of each.
+// SubmitAll applies several Submit ops, none of which may have a Key. If one is refused, all are. Result.Tokens has the
+// id of the first task of each Submit.
 type SubmitAll struct{ All []Submit }
 
 func (o *SubmitAll) fields(f *fields) { list(f, &o.All, TogetherMax, func(s *Submit) { s.fields(f) }) }

@@ -10,7 +10,8 @@ import (
 	"dfs/sched/runner/talk"
 )
 
-// converse answers the calls of a program until it ends. An error means that it has gone or broke the protocol.
+// converse answers the calls of a program until the program reports its end. It returns an error if the program has
+// died or has broken the protocol.
 func (p *Process) converse(c *talk.Conn) (talk.Done, error) {
 	for {
 		m, err := c.Read()

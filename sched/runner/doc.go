@@ -1,5 +1,5 @@
-// Package runner runs an attempt of a task on this machine: a foreign program in a sandbox, with limits, and with a
-// certain end.
+// Package runner runs an untrusted program on this machine, isolated and with limits. When the attempt ends, none of
+// its processes is left.
 //
 //	r, err := runner.New(runner.Options{})
 //	go r.Run(ctx)
@@ -8,22 +8,25 @@
 //	})
 //	out := p.Wait() // out.Result is 25
 //
-// Workers (here: processes with an interpreter) and sandboxes are the same binary as the program that calls New. So its
-// main function must call Main first, which runs workers. Sandboxes begin even earlier, see package jail.
+// Starlark and wasm programs run in a worker. In this package, a worker is a child process with an interpreter; it is
+// unrelated to package sched/worker. All other programs run in a sandbox. Workers and sandboxes are started from the
+// same binary that calls New. So the main function of that binary must call Main first.
 //
 //	dfsplane                       each name with @ is a process of its own
 //	├─ pool ──── @worker ───────── Starlark and wasm programs of one user, one after the other
 //	└─ native ── @sandbox ──────── attempt: process 1 of its namespaces
 //	                └─ program, and everything that it starts
 //
-// Package talk has the protocol between them, script the language and its library, wasm the modules, files the
-// directories that both see, and jail the isolation. Auto tries Starlark first, and python3 for programs that Starlark
-// cannot run, unless the first try has had an effect outside.
+// Package talk is the protocol between the runner and its children. Package script runs Starlark, and package wasm runs
+// WebAssembly. Package files gives both access to directories. Package jail isolates the processes.
+//
+// The runtime Auto tries a source file as Starlark first. If that fails before the program has had any effect, Auto
+// runs the file with python3.
 //
 // # Layers
 //
-// Each layer protects in case the one before it has a hole. Job.Weaker allows a machine to lack the layers marked *. If
-// another one is missing, the job is refused with an error that says what to do.
+// The layers of isolation overlap, so one hole is not enough to escape. With Job.Weaker, a machine may lack the layers
+// marked *. If any other layer is missing, the job is refused with an error that says what to do.
 //
 //	                          worker                        sandbox
 //	memory                    RLIMIT_DATA                   control group, 1 or 2 *; python3 also RLIMIT_DATA
@@ -46,8 +49,9 @@
 //
 // # Costs
 //
-// Measured on two busy cores, the best of many runs; medians were twice that. A Starlark call in a warm worker takes 24
-// µs, with a directory 27 µs, in a new worker 4 ms. A small wasm function takes 0.26 ms once it is compiled. `true` in
-// a sandbox takes 6 ms (two starts of this binary 3, namespaces 1.6, the root 0.8), a python3 function 18 ms. Freezing
-// a process tree takes 0.1 ms, thawing 0.03 ms, killing 0.7 ms. A warm worker takes 15 MB.
+// These are the best of many runs on two busy cores; the medians were twice as long. A Starlark call takes 24 µs in a
+// running worker (27 µs with a directory), and 4 ms in a new worker. A small wasm function takes 0.26 ms once it is
+// compiled. `true` in a sandbox takes 6 ms: 3 ms for two starts of this binary, 1.6 ms for the namespaces, and 0.8 ms
+// for the root directory. A python3 function takes 18 ms. Freezing a process tree takes 0.1 ms, thawing 0.03 ms,
+// killing 0.7 ms. A warm worker takes 15 MB.
 package runner

@@ -16,10 +16,10 @@ import (
 	"dfs/sched/runner/talk"
 )
 
-// try is the Outcome of a program in one language. It may have to be tried in another.
+// try is the Outcome of running a program in a worker.
 type try struct {
 	Outcome
-	foreign bool // it is not Starlark, or behaves differently there, and the try had no effect outside
+	foreign bool // the program failed without any effect, so python3 may try it
 }
 
 // inWorker runs the program of p in a worker.
@@ -45,7 +45,7 @@ func (r *Runner) inWorker(p *Process, runtime string) try {
 	whole := w.end(p)
 	out := p.outcome(done)
 	if err != nil {
-		out = w.autopsy(err)
+		out = w.whyDied(err)
 	}
 	if whole && out.Cause == Exited && w.tasks < tasksMax {
 		r.pool.give(w)
@@ -53,7 +53,8 @@ func (r *Runner) inWorker(p *Process, runtime string) try {
 		w.quit()
 	}
 	if whole && out.Cause == Refused && w.tasks > 1 {
-		// its directories have changed, for example by a new mount, and its isolation excludes them
+		// A reused worker cannot open directories that were replaced since its start, for example by a new mount. Try
+		// again with another worker.
 		return r.inWorker(p, runtime)
 	}
 	out.Runtime, out.Same = runtime, done.Same && out.Cause == Exited
@@ -77,7 +78,7 @@ type interpreter struct {
 	cpuThen time.Duration // CPU time when its task started
 
 	mu     sync.Mutex
-	orphan func() // called if it dies: ends everything that its task waits for
+	orphan func() // called if the worker dies; cancels the task's pending call
 }
 
 func startInterpreter(binary string) (*interpreter, error) {
@@ -147,7 +148,7 @@ var _ body = (*interpreter)(nil)
 
 func (w *interpreter) Freeze() error       { return w.limits.Freeze() }
 func (w *interpreter) Thaw() error         { return w.limits.Thaw() }
-func (w *interpreter) Signal(string) error { return errDeaf }
+func (w *interpreter) Signal(string) error { return errNoSignals }
 func (w *interpreter) Kill()               { w.cmd.Process.Kill() }
 func (w *interpreter) CPU() time.Duration  { return w.clock() - w.cpuThen }
 
@@ -169,16 +170,17 @@ func (w *interpreter) peak() int64 {
 	}
 }
 
-// starved has the last words of a Go program that gets no memory. Sometimes that is a SIGSEGV in the garbage collector.
-var starved = []string{"out of memory", "cannot allocate memory", "failed to allocate", "SIGSEGV"}
+// outOfMemoryTexts are the messages with which a Go program dies when it gets no memory. The garbage collector may die
+// by SIGSEGV.
+var outOfMemoryTexts = []string{"out of memory", "cannot allocate memory", "failed to allocate", "SIGSEGV"}
 
-// autopsy returns the reason why a worker died, or was killed, before its program ended.
-func (w *interpreter) autopsy(err error) Outcome {
-	if broken, ok := nonsense(err); ok {
+// whyDied returns the reason why a worker died, or was killed, before its program ended.
+func (w *interpreter) whyDied(err error) Outcome {
+	if broken, ok := protocolError(err); ok {
 		return broken
 	}
 	text, code := w.stderr.String(), w.cmd.ProcessState.ExitCode()
-	if slices.ContainsFunc(starved, func(word string) bool { return strings.Contains(text, word) }) {
+	if slices.ContainsFunc(outOfMemoryTexts, func(word string) bool { return strings.Contains(text, word) }) {
 		return outOfMemory(w.key.memory)
 	}
 	if code < 0 {
@@ -195,8 +197,8 @@ func outOfMemory(limit int64) Outcome {
 		Err: fmt.Sprintf("needs more than %d MiB of memory: --memory gives it more", limit>>20)}
 }
 
-// nonsense returns the outcome of a program that broke the protocol.
-func nonsense(err error) (Outcome, bool) {
+// protocolError returns the outcome of a program that broke the protocol.
+func protocolError(err error) (Outcome, bool) {
 	switch {
 	case errors.Is(err, fault.TooBig):
 		return Outcome{Cause: TooMuchOutput, ExitCode: 1,
@@ -207,7 +209,7 @@ func nonsense(err error) (Outcome, bool) {
 	return Outcome{}, false
 }
 
-// stderrMax is a number of bytes. The first words of a dying interpreter tell most.
+// stderrMax is how many bytes of a worker's standard error are kept. The cause of a crash is at the beginning.
 const stderrMax = 8 << 10
 
 // head keeps the first bytes that are written to it.

@@ -27,8 +27,8 @@ const (
 
 // Job describes an attempt of a task.
 type Job struct {
-	ID      string   // of the attempt, unique on this peer while it runs
-	User    string   // a process that has run a program of one user never runs one of another
+	ID      string   // identifies the attempt on this peer
+	User    string   // a worker is reused only for programs of the same User
 	Runtime string   // "" is Auto
 	Command []string // a command line; with a Program, its arguments
 	Code
@@ -38,11 +38,11 @@ type Job struct {
 
 	Limits   Limits
 	Grace    time.Duration // between TERM and KILL after Limits.Time; 0 is limitGrace, below 0 is none
-	Network  bool          // the network of the machine, with its loopback services
+	Network  bool          // allow the machine's network, including its loopback services
 	Weaker   bool          // allow this machine to lack a layer of the sandbox
 	Terminal *Size         // the program has a terminal: Stdin is its keyboard, Stdout its screen
 	Stdin    io.Reader     // nil: empty. A blocked read does not keep the attempt from ending
-	Stdout   io.Writer     // nil: discarded. Nobody else may write to the writers, and they must not block for ever
+	Stdout   io.Writer     // nil: discarded. Must have no other writer, and must not block for ever
 	Stderr   io.Writer     // may be Stdout
 	Host     Host          // for calls to the control plane; nil: every call fails
 }
@@ -62,7 +62,7 @@ type Bind = files.Bind
 // Identity is a user with his groups.
 type Identity = jail.Identity
 
-// Host answers the calls of a program to the control plane: those of talk.Calls, with args as an object of their
+// Host answers a program's calls to the control plane. talk.Calls lists the calls, and args is a JSON object with the
 // parameters. An attempt makes one call at a time. ctx ends with the attempt. The program sees the text of an error.
 type Host interface {
 	Call(ctx context.Context, name string, args json.RawMessage) (json.RawMessage, error)
@@ -114,16 +114,15 @@ func readable(size int64) string {
 	return fmt.Sprintf("%d bytes", size)
 }
 
-// order returns the part of the job that every interpreter needs.
+// order returns the Run message for an interpreter, with the fields that all interpreters need.
 func (j *Job) order() *talk.Run {
 	return &talk.Run{Code: j.Code, Command: j.Command, Memory: j.Limits.Memory, As: j.As}
 }
 
-// programMax leaves room for the encoding in a line of package talk.
+// programMax is small enough that the program, encoded as base64, fits into talk.ToProgramMax.
 const programMax = 64 << 20
 
-// complete returns the job with its defaults. The errors, of kind fault.Invalid and fault.TooBig, are those of jobs
-// that no machine can run.
+// complete fills in the defaults of j. It returns fault.Invalid or fault.TooBig if no machine could run the job.
 func (j Job) complete(d Limits) (Job, error) {
 	const op = "runner"
 	j.Limits = j.Limits.or(d.or(DefaultLimits))

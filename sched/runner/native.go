@@ -18,8 +18,8 @@ import (
 //go:embed python.py
 var prelude string
 
-// Only the directories of the system are searched for python3. The shim of a version manager on PATH takes a third of a
-// second, and leads to a home directory that a sandbox does not show.
+// Only the directories of the system are searched for python3. PATH may lead to the shim of a version manager, which
+// takes a third of a second, and needs a home directory that the sandbox hides.
 var pythonFiles = []string{"/usr/bin/python3", "/usr/local/bin/python3"}
 
 func findPython() string {
@@ -94,14 +94,14 @@ func (r *Runner) native(p *Process) Outcome {
 		out.Err = fmt.Sprintf("one of its processes was killed: together they may use %d MiB of memory; "+
 			"--memory gives them more", j.Limits.Memory>>20)
 	}
-	if broken, ok := nonsense(err); ok {
+	if broken, ok := protocolError(err); ok {
 		out = broken
 	}
 	out.Runtime, out.MemoryPeak = Native, end.Peak
 	return out
 }
 
-// judge combines the reports of the kernel and of a program that talks.
+// judge derives the Outcome from the end of the sandbox and, for python3, from the program's own report.
 func judge(p *Process, end jail.End, done *talk.Done) Outcome {
 	switch {
 	case end.Refused != "":

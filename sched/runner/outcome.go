@@ -16,7 +16,7 @@ const (
 	OutOfCPU                   // Limits.CPU or Limits.Steps
 	TooMuchOutput              // Limits.Output
 	Crashed                    // by a signal from elsewhere, or it broke the protocol
-	Refused                    // it never started: Err says what is missing and how to get it; ExitCode as in a shell
+	Refused                    // the program never started; Err says what is missing, and ExitCode is as in a shell
 )
 
 var causeText = []string{
@@ -25,15 +25,15 @@ var causeText = []string{
 
 func (c Cause) String() string { return causeText[c] }
 
-// Outcome is the end of an attempt.
+// Outcome says how an attempt ended.
 type Outcome struct {
 	Cause      Cause
 	ExitCode   int             // 128 + the signal that ended it; 1 after an error in a function
 	Result     json.RawMessage // of Function
 	Err        string          // the error of the program with its traceback, or the exceeded limit
 	Runtime    string          // the runtime that ran it, which Auto chose
-	Unfit      bool            // it needs python3, which does not run here, and has had no effect: try another machine
+	Unfit      bool            // python3 is needed but cannot run here; another machine may try
 	Same       bool            // the result depends only on program and arguments, and there was no other effect
 	CPU        time.Duration   // of all its processes
-	MemoryPeak int64           // highest number of bytes; of a warm worker since its start
+	MemoryPeak int64           // bytes; for a reused worker, the peak since the worker started
 }

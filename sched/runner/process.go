@@ -18,42 +18,42 @@ type Process struct {
 	job    Job
 	ctx    context.Context // ends with the attempt at the latest
 	cancel context.CancelFunc
-	calls  context.Context // ends with ctx, and with the program that made a call
+	calls  context.Context // for calls to the Host; ends with ctx, or when the calling process dies
 	hangUp context.CancelFunc
 	done   chan struct{}
 	out    Outcome // valid once done is closed
 
 	changed chan struct{} // tells watch that frozen has changed
 
-	mu     sync.Mutex // held during system calls about body, never while waiting for a program
+	mu     sync.Mutex // may be held during system calls on body, but never while waiting for the program
 	body   body       // nil before its processes start and after they end
 	spent  time.Duration
-	cause  Cause // why it is being killed; Exited: it is not
+	cause  Cause // why the attempt is being killed; Exited if it is not
 	why    string
-	asked  *request // why its program was asked to end; nil: it was not
+	asked  *request // set once the program has been sent TERM
 	frozen bool
-	ran    time.Duration // before since
-	since  time.Time     // start of the current run; it does not count while frozen
+	ran    time.Duration // wall time that the attempt had run at the time since
+	since  time.Time     // when the attempt started or was last thawed
 	output int64         // bytes passed on
 	screen *os.File      // our end of its terminal, or nil
 }
 
-// body is the processes of an attempt.
+// body controls the processes of an attempt: a worker or a sandbox.
 type body interface {
-	Freeze() error // returns when they use no CPU
+	Freeze() error // returns once the processes have stopped
 	Thaw() error
-	Signal(name string) error // such as TERM, to the program; errDeaf: it cannot hear any
+	Signal(name string) error // errNoSignals: the program cannot receive signals
 	Kill()                    // does not wait
 	CPU() time.Duration
 }
 
-var errDeaf = errors.New("cannot receive signals")
+var errNoSignals = errors.New("cannot receive signals")
 
-// request is a request to the program to end by itself.
+// request records that the program was sent TERM, and why.
 type request struct {
 	cause Cause
 	why   string
-	until time.Time // then kill kills it
+	until time.Time // deadline at which the timer kills the program
 	kill  *time.Timer
 }
 
@@ -64,7 +64,7 @@ func newProcess(ctx context.Context, j Job) *Process {
 	return p
 }
 
-// run lets begin run the program, and enforces the limits meanwhile.
+// run calls begin, which runs the program. Meanwhile run enforces the time limits.
 func (p *Process) run(begin engine) Outcome {
 	stop := context.AfterFunc(p.ctx, func() { p.end(Killed, "cancelled") })
 	watched := make(chan struct{})
@@ -78,11 +78,12 @@ func (p *Process) run(begin engine) Outcome {
 	defer p.mu.Unlock()
 	switch {
 	case p.cause != Exited:
-		if p.asked == nil || p.cause != p.asked.cause || out.Cause != Exited { // else only its children were killed
+		// Keep the exit code if the program exited after TERM, and only its children had to be killed.
+		if p.asked == nil || p.cause != p.asked.cause || out.Cause != Exited {
 			out.ExitCode = 128 + 9
 		}
 		out.Cause, out.Err, out.Result = p.cause, p.why, nil
-	case p.asked != nil && out.Cause != Refused: // it has ended in its own way, and its exit code counts
+	case p.asked != nil && out.Cause != Refused: // the program ended after TERM, and keeps its exit code
 		out.Cause, out.Err, out.Result = p.asked.cause, p.asked.why, nil
 	}
 	if p.asked != nil {
@@ -154,20 +155,21 @@ func (p *Process) Signal(s Signal) error {
 		return nil
 	}
 	p.mu.Lock()
-	err := errDeaf
+	err := errNoSignals
 	if p.body != nil {
 		err = p.body.Signal(s.String())
 	}
 	p.mu.Unlock()
-	if err == errDeaf {
+	if err == errNoSignals {
 		p.end(Killed, "ended by SIG"+s.String())
 		return nil
 	}
 	return fault.Wrap("runner signal", err)
 }
 
-// Stop asks the program to end, by TERM, and kills what is left of the attempt after grace. It does not wait. If the
-// program ends in time its exit code counts, but the outcome is Killed. A later request can only shorten the time.
+// Stop sends TERM to the program, and kills all remaining processes of the attempt after grace. It does not wait. If
+// the program ends in time, the Outcome has its exit code, but the Cause is Killed. A second call can only shorten the
+// grace.
 func (p *Process) Stop(grace time.Duration) { p.stop(Killed, "cancelled", grace) }
 
 func (p *Process) stop(cause Cause, why string, grace time.Duration) {
@@ -190,7 +192,7 @@ func (p *Process) stop(cause Cause, why string, grace time.Duration) {
 	}
 }
 
-func (p *Process) sitAt(screen *os.File) {
+func (p *Process) setTerminal(screen *os.File) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.screen = screen
@@ -247,7 +249,8 @@ func (p *Process) attach(b body) {
 	}
 }
 
-// detach separates the attempt from its processes, which may then serve another one. It reports whether they still can.
+// detach separates the attempt from its processes. It returns true if they were not killed, so that a worker can be
+// reused.
 func (p *Process) detach() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -293,7 +296,7 @@ func (p *Process) watch(over <-chan struct{}) {
 // lookMin keeps the last checks before a limit of CPU time from becoming a busy loop.
 const lookMin = 5 * time.Millisecond
 
-// due returns the exceeded limit, or the time until which no limit can be exceeded.
+// due returns the cause if a time limit is exceeded. Otherwise it returns Exited, and the time until the next check.
 func due(l Limits, ran, cpu time.Duration, frozen bool) (time.Duration, Cause) {
 	switch {
 	case cpu >= l.CPU:

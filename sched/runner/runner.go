@@ -17,8 +17,8 @@ import (
 // workerEntry is the first argument of this binary when it runs as a worker.
 const workerEntry = "@worker"
 
-// Main runs a worker if the runner has started this process as one, and does not return then. Otherwise it returns at
-// once. Commands and tests with a Runner must call it first. Sandboxes begin earlier, see package jail.
+// Main never returns if this process was started as a worker. Otherwise it returns at once. Every program or test that
+// uses a Runner must call Main first. (Sandboxes start in the init function of package jail.)
 func Main() {
 	if len(os.Args) > 1 && os.Args[1] == workerEntry {
 		os.Exit(child.Main())
@@ -47,8 +47,8 @@ type Runner struct {
 	ended   sync.WaitGroup // counts running
 }
 
-// New finds out which runtimes work on this machine. This takes as long as a command in a sandbox. Start works at once,
-// but Run is needed to start workers in advance and to end them.
+// New finds out which runtimes work on this machine. For that it runs one command in a sandbox. The caller must also
+// call Run, which starts workers in advance and ends them.
 func New(o Options) (*Runner, error) {
 	switch {
 	case o.Binary != "":
@@ -110,9 +110,9 @@ func (r *Runner) missing(runtime string) string {
 	return "there is no runtime " + runtime
 }
 
-// Start starts an attempt. It ends by itself, at a limit, by Kill, or with ctx. The kinds of errors are fault.Invalid
-// (no machine can run the job), fault.Unsupported (this machine cannot; the text says why), fault.Exist (an attempt
-// with this id runs) and fault.Closed.
+// Start starts an attempt. The attempt ends when its program exits, at a limit, by Kill, or when ctx ends. The error is
+// fault.Invalid if no machine can run the job, and fault.Unsupported if this machine cannot. It is fault.Exist if an
+// attempt with this id is running, and fault.Closed after the end of Run.
 func (r *Runner) Start(ctx context.Context, j Job) (*Process, error) {
 	j.Weaker = j.Weaker || r.o.Weaker
 	j, err := j.complete(r.o.Limits)
@@ -148,7 +148,7 @@ func (r *Runner) Start(ctx context.Context, j Job) (*Process, error) {
 // engine runs the program of p to its end.
 type engine func(p *Process) Outcome
 
-// begin chooses the runtime, or returns the error of a missing one.
+// begin chooses the runtime for j. It returns an error if this machine lacks that runtime.
 func (r *Runner) begin(j Job) (engine, error) {
 	name, run := j.Runtime, r.auto
 	switch j.Runtime {
@@ -178,8 +178,8 @@ func (r *Runner) inWorkerAs(name string) engine {
 	return func(p *Process) Outcome { return r.inWorker(p, name).Outcome }
 }
 
-// auto tries Starlark, which takes a hundredth of the time of python3. If the program needs something that Starlark
-// lacks, in its syntax or when it runs, auto tries python3, unless the first try has had an effect outside.
+// auto runs the program as Starlark, which starts a hundred times faster than python3. If the program turns out not to
+// be Starlark, and has had no effect yet, auto runs it again with python3.
 func (r *Runner) auto(p *Process) Outcome {
 	first := r.inWorker(p, Starlark)
 	if !first.foreign || first.Cause != Exited || p.ctx.Err() != nil {

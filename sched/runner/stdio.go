@@ -17,7 +17,7 @@ type stdio struct {
 	copying sync.WaitGroup
 }
 
-// open makes the program's ends, and with talks also a connection for calls.
+// open creates the pipes of the program. If talks is true, it also creates a connection for calls.
 func (s *stdio) open(talks bool) (jail.Pipes, *talk.Conn, error) {
 	var p jail.Pipes
 	var conn *talk.Conn
@@ -61,7 +61,7 @@ func (s *stdio) terminal(size Size) (*os.File, error) {
 		return nil, err
 	}
 	s.theirs, s.ours = append(s.theirs, theirs), append(s.ours, ours)
-	s.p.sitAt(ours)
+	s.p.setTerminal(ours)
 	if in := s.p.job.Stdin; in != nil {
 		go io.Copy(ours, in) // a blocked read outlives the attempt
 	}
@@ -123,7 +123,7 @@ func (s *stdio) pass(from *os.File, w io.Writer) {
 	})
 }
 
-// started closes our copies of the program's ends, which it has now or will never need.
+// started closes this process's copies of the program's pipe ends.
 func (s *stdio) started() {
 	for _, f := range s.theirs {
 		f.Close()

@@ -11,19 +11,19 @@ import (
 	"dfs/sched/plane"
 )
 
-// attempt is an attempt that runs on this peer, or whose end the log does not know yet.
+// attempt is one run of a task on this peer. It is kept until the log has recorded its end.
 type attempt struct {
 	plane.Attempt
 	cancel  context.CancelFunc // ends the program
 	abandon context.CancelFunc // ends the program without telling the log
 	told    atomic.Bool        // the program has ended, and its end is being proposed
-	over    chan struct{}      // closed when the log knows the end, or never will
+	over    chan struct{}      // closed when the end is in the log, or the attempt was abandoned
 
 	// guarded by the worker's mu
 	proc     Process        // set once the program has started
-	ending   bool           // it must end
-	giveBack bool           // it must end because the worker does: its task is given back
-	grace    *time.Duration // between TERM and KILL; nil: that of the task
+	ending   bool           // the attempt was told to end
+	giveBack bool           // the worker shuts down or is drained: give the task back
+	grace    *time.Duration // between TERM and KILL; nil: the task's own setting
 }
 
 func (a *attempt) isOver() bool {
@@ -35,10 +35,10 @@ func (a *attempt) isOver() bool {
 	}
 }
 
-// align starts the attempts that the log has for this peer. It ends those that are cancelled or no longer in the log.
-// If fresh is false, the list may lack an attempt that has just started. So align leaves a missing attempt running, and
-// returns false.
-func (w *Worker) align(ctx context.Context, there []plane.Attempt, fresh bool) bool {
+// reconcile starts the attempts that the log lists for this peer. It ends the attempts that are cancelled or no longer
+// listed. If fresh is false, the list may be too old to contain a new attempt. Then reconcile does not end an unlisted
+// attempt, but returns false.
+func (w *Worker) reconcile(ctx context.Context, there []plane.Attempt, fresh bool) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	known := map[uint64]bool{}
@@ -119,7 +119,7 @@ func (w *Worker) run(ctx context.Context, a *attempt) *plane.Finish {
 	}
 	defer w.turns.leave(j.ID)
 	if turn.gone {
-		w.took(givenBack) // no tasks are taken ahead for a while
+		w.took(giveBackAfter) // raises the average, so that fewer tasks are taken in advance
 		op.Back = true
 		return op
 	}
@@ -133,7 +133,7 @@ func (w *Worker) run(ctx context.Context, a *attempt) *plane.Finish {
 	if err := w.prepare(&j, a.Token); err != nil {
 		return w.conceal(private, refused(op, fault.Wrap(w.o.Daemon.Self(), err)))
 	}
-	w.untilCertain(ctx, a.Session) // if ctx has ended, the program will end too
+	w.awaitSession(ctx, a.Session) // if ctx has ended, the program will end too
 	began := w.clock()
 	p, err := w.o.Launcher.Start(ctx, j)
 	if err != nil {
@@ -146,8 +146,8 @@ func (w *Worker) run(ctx context.Context, a *attempt) *plane.Finish {
 		a.grace = &orders.Grace
 	}
 	a.proc = p
-	if a.ending { // meanwhile
-		w.askLocked(a)
+	if a.ending { // the attempt was told to end while the program started
+		w.stopLocked(a)
 	}
 	w.mu.Unlock()
 	op.Ending = p.Wait()
@@ -168,7 +168,7 @@ func (w *Worker) run(ctx context.Context, a *attempt) *plane.Finish {
 	return w.conceal(private, op)
 }
 
-// task asks for a task with its program and checkpoint, until the daemon answers.
+// task reads a task with its program and checkpoint. It retries until the daemon answers.
 func (w *Worker) task(ctx context.Context, id uint64) (plane.Reply, error) {
 	for {
 		bound, cancel := context.WithTimeout(ctx, opWithin)
@@ -183,7 +183,7 @@ func (w *Worker) task(ctx context.Context, id uint64) (plane.Reply, error) {
 
 const refusedCause = "refused" // of an attempt whose program never started
 
-// refused returns the end of an attempt that never started.
+// refused fills op with the result of an attempt whose program could not start.
 func refused(op *plane.Finish, err error) *plane.Finish {
 	op.Final = true
 	op.Ending = plane.Ending{Cause: refusedCause, ExitCode: 126, Error: cut(err.Error(), plane.ErrorMax)}
@@ -192,7 +192,7 @@ func refused(op *plane.Finish, err error) *plane.Finish {
 
 func cut(s string, limit int) string { return s[:min(len(s), limit)] }
 
-// finish proposes the end of an attempt until the log has it, or ctx ends.
+// finish proposes op, and retries until the log has accepted op or refused it as stale, or ctx ends.
 func (w *Worker) finish(ctx context.Context, op *plane.Finish) {
 	op.Error = cut(op.Error, plane.ErrorMax)
 	if len(op.Result) > plane.ResultMax {
@@ -218,8 +218,8 @@ func (w *Worker) finish(ctx context.Context, op *plane.Finish) {
 	}
 }
 
-// used returns the CPU time of all attempts that have a slot. Tasks with a terminal have none: their CPU time counts as
-// other work.
+// used returns the CPU time of the running attempts. It leaves out tasks with a terminal: they use no slot, so their
+// CPU time is reported as other load of the machine.
 func (w *Worker) used() (sum time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

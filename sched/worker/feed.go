@@ -12,13 +12,13 @@ import (
 )
 
 const (
-	feedRoom   = 256 << 10        // unread bytes
-	feedWithin = 30 * time.Second // without a part for so long, even an empty one, the task is ended
+	feedRoom   = 256 << 10        // limit on the bytes that the program has not read yet
+	feedWithin = 30 * time.Second // the task is ended if no part, not even an empty one, arrives for this long
 )
 
 // Food is the next part of the standard input of a task.
 type Food struct {
-	From    int64  `json:"from"` // position of the part; a part that arrives twice counts once
+	From    int64  `json:"from"` // offset of Data in the input, so that repeated bytes are dropped
 	Data    []byte `json:"data,omitempty"`
 	End     bool   `json:"end,omitempty"`     // this is the last part
 	Columns uint16 `json:"columns,omitempty"` // size of the terminal, if there is one
@@ -85,8 +85,8 @@ func (f *Feed) Read(b []byte) (int, error) {
 	}
 }
 
-// take adds the next part as soon as there is room, and returns the position of the part after it. If ctx ends first,
-// it has added nothing.
+// take waits for room in the buffer, appends x, and returns the position of the next part. If ctx ends first, take
+// appends nothing.
 func (f *Feed) take(ctx context.Context, x Food) (next int64, err error) {
 	for {
 		f.mu.Lock()
@@ -147,8 +147,8 @@ func (f *Feed) close() {
 	f.changed.Send()
 }
 
-// Feed gives the next part of standard input to a task that runs here, and returns the position of the part after it.
-// fault.NotExist: the task does not run here, or takes no input.
+// Feed passes a part of standard input to a task, and returns the position of the next part. The error is
+// fault.NotExist if the task does not run here or takes no input.
 func (w *Worker) Feed(ctx context.Context, task uint64, x Food) (next int64, err error) {
 	w.mu.Lock()
 	f := w.feeds[task]
@@ -159,7 +159,8 @@ func (w *Worker) Feed(ctx context.Context, task uint64, x Food) (next int64, err
 	return f.take(ctx, x)
 }
 
-// feed opens the standard input of a task, and returns a function that closes it. End ends the task.
+// feed opens the standard input of a task, and returns a function that closes it. end is called if the submitter stops
+// sending.
 func (w *Worker) feed(task uint64, end func()) (*Feed, func()) {
 	f := newFeed(end)
 	w.mu.Lock()

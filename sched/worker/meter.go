@@ -6,15 +6,15 @@ import (
 	"dfs/cluster/clock"
 )
 
-// meter measures the load of other work than tasks.
+// meter measures the CPU load that does not come from tasks.
 type meter struct {
 	at, busy, own time.Duration // time of the last reading, and its values
 }
 
 const coarse = 50 // thousandths of a CPU: smaller changes are not reported
 
-// others returns how many thousandths of a CPU other work has used since the last call. Own is the CPU time of the
-// running tasks.
+// others returns the CPU load that did not come from tasks since the last call, in thousandths of a CPU. own is the CPU
+// time of the running tasks.
 func (m *meter) others(own time.Duration) uint64 {
 	last := *m
 	*m = meter{at: clock.Boot(), busy: busyTime(), own: own}

@@ -32,8 +32,8 @@ type Piece struct {
 }
 
 const (
-	headBytes  = 5         // before each piece: its stream and length
-	encrypted  = 1 << 7    // bit of a piece's stream
+	headBytes  = 5         // size of the header of a piece: stream and length
+	encrypted  = 1 << 7    // set in the stream byte of an encrypted piece
 	pieceMax   = 64 << 10  // bytes of a piece
 	readMax    = 256 << 10 // bytes of one read
 	keptFiles  = 1_000
@@ -41,8 +41,8 @@ const (
 	pruneAfter = 50 // attempts between two rounds of removing old files
 )
 
-// outputs are files with the output of attempts, one for each that has written something. The oldest are removed if
-// there are too many.
+// outputs stores the output of attempts, in one file for each attempt that has written something. The oldest files are
+// removed when keptFiles or keptBytes is exceeded.
 type outputs struct {
 	dir    string
 	cipher func(context.Context) (*seal.Local, error)
@@ -83,7 +83,7 @@ func (o *outputs) create(task, attempt uint64) *Output {
 }
 
 func (o *outputs) file(name string) (*os.File, *seal.Local, error) {
-	cipher, err := o.cipher(context.Background()) // which has a time limit
+	cipher, err := o.cipher(context.Background()) // cipher has its own time limit
 	if err != nil {
 		return nil, nil, err
 	}
@@ -134,7 +134,7 @@ type Output struct {
 	size   int64
 	closed bool
 	lost   error        // of the first write that failed
-	more   clock.Signal // there is more output, or it ends
+	more   clock.Signal // signalled when output is added, and on Close
 }
 
 // Writer returns the writer of a stream.
@@ -179,7 +179,7 @@ func (o *Output) appendLocked(stream byte, b []byte) (err error) {
 		stream |= encrypted
 	}
 	framed := append(binary.BigEndian.AppendUint32([]byte{stream}, uint32(len(b))), b...)
-	if _, err = o.f.WriteAt(framed, o.size); err != nil { // the next piece replaces a torn one
+	if _, err = o.f.WriteAt(framed, o.size); err != nil { // after a partial write, the next piece overwrites it
 		return fault.Because("task output", fault.NoSpace, err)
 	}
 	o.size += int64(len(framed))
@@ -191,7 +191,7 @@ func placeOf(name string, at int64, stream byte) []byte {
 	return fmt.Appendf(nil, "output %s %d %d", name, at, stream)
 }
 
-// Lost returns the error because of which some of the output is missing, or nil.
+// Lost returns the error of the first write that failed, or nil if the output is complete.
 func (o *Output) Lost() error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -218,9 +218,9 @@ func (o *Output) Close() error {
 	return o.f.Close()
 }
 
-// Read returns the output of an attempt from a position on, the position after it, and whether it is complete. If there
-// is none yet it waits; the end of ctx is not an error. fault.NotExist: the attempt did not run here, or its output was
-// removed.
+// Read returns the output of an attempt, beginning at position from. next is the position for the next call, and ended
+// reports whether all output has been returned. If there is no new output, Read waits; the end of ctx is then not an
+// error. The error is fault.NotExist if the attempt did not run here, or if its output was removed.
 func (w *Worker) Read(ctx context.Context, task, attempt uint64, from int64) (ps []Piece, next int64, ended bool,
 	err error) {
 	name := outputName(task, attempt)

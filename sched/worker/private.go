@@ -25,7 +25,7 @@ type Secret struct {
 	Ending  *plane.Ending // of the last attempt that ended by itself
 }
 
-// secretJSON is a Secret on disk: arguments, variables and paths may have any bytes.
+// secretJSON is the stored form of a Secret. It uses bytetext, because arguments, variables and paths may not be UTF-8.
 type secretJSON struct {
 	secretFields
 	Spec struct {
@@ -130,13 +130,13 @@ func (w *Worker) storeSecret(name string, b []byte, cipher *seal.Local) error {
 	return identity.WriteFile(filepath.Dir(w.secretPath(name)), filepath.Base(w.secretPath(name)), b)
 }
 
-// secretMark begins an encrypted secret. Others begin with "{".
+// secretMark is the first byte of an encrypted secret. An unencrypted secret begins with "{".
 const secretMark = 1
 
 // secretPlace returns the associated data of an encrypted secret.
 func secretPlace(name string) []byte { return []byte("private " + filepath.Base(name)) }
 
-// reveal adds to a job the parts that the log does not have.
+// reveal completes the job of a confidential task from its secret.
 func (w *Worker) reveal(j *Job) error {
 	s, err := w.Secret(j.Task.Private)
 	if err != nil {
@@ -161,7 +161,8 @@ func (w *Worker) keepSecretly(private string, op *plane.Keep) error {
 	return w.writeSecret(private, s)
 }
 
-// conceal stores the end of a confidential attempt on this peer. It leaves in op only whether the attempt succeeded.
+// conceal stores the result of a confidential attempt on this peer. It returns an op for the log that tells only
+// whether the attempt succeeded, and how long it ran.
 func (w *Worker) conceal(private string, op *plane.Finish) *plane.Finish {
 	if private == "" {
 		return op

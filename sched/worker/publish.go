@@ -14,9 +14,9 @@ import (
 	"dfs/sched/plane"
 )
 
-// An attempt with an output directory writes into a directory of its own beside it. After a success, and before anybody
-// hears of it, its files are renamed into place. So readers see a whole file or none, and no file of an attempt that
-// failed or was lost.
+// With --out, an attempt writes its files into a hidden directory beside the output directory. If the attempt succeeds,
+// the worker renames the files into the output directory, and only then reports the success. So readers never see a
+// partial file, or a file of a failed attempt.
 
 // attemptDir returns the directory into which an attempt writes: a hidden one beside out.
 func attemptDir(out string, task, token uint64) string {
@@ -27,7 +27,8 @@ func attemptPrefix(out string, task uint64) string {
 	return fmt.Sprintf(".%s.task-%d.", path.Base(out), task)
 }
 
-// prepare makes the directory of the attempt, and removes those that attempts of lost peers have left.
+// prepare creates the hidden directory of the attempt. It removes the hidden directories of the task's earlier
+// attempts.
 func (w *Worker) prepare(j *Job, token uint64) error {
 	out := j.Task.Out
 	if out == "" {
@@ -57,8 +58,8 @@ func makeAttemptDir(j *Job, token uint64) error {
 		os.Mkdir(filepath.Join(j.Mount, filepath.FromSlash(j.Out)), 0o755)))
 }
 
-// publish moves the files of a successful attempt into place, and removes those of a failed one. If the session of this
-// peer may have ended, it publishes nothing, because another peer may run the task already.
+// publish moves the files of a successful attempt into the output directory, and removes the files of a failed attempt.
+// If the session may have expired, publish moves nothing, because another peer may already run the task.
 func (w *Worker) publish(ctx context.Context, a *attempt, j *Job, op *plane.Finish) {
 	if j.Out == "" {
 		return
@@ -68,7 +69,7 @@ func (w *Worker) publish(ctx context.Context, a *attempt, j *Job, op *plane.Fini
 	var err error
 	id, _ := j.Task.Orders()
 	if op.OK() {
-		if !w.untilCertain(ctx, a.Session) {
+		if !w.awaitSession(ctx, a.Session) {
 			err = fault.New("task output", fault.Stale, "this peer's time was over")
 		} else {
 			err = as(id.As, func() error { return moveInto(from, to) })
@@ -83,7 +84,8 @@ func (w *Worker) publish(ctx context.Context, a *attempt, j *Job, op *plane.Fini
 	}
 }
 
-// moveInto renames a directory to to. If to exists, it moves the contents instead, and replaces files of the same name.
+// moveInto renames a directory. If the target exists, moveInto moves the contents instead, and replaces files of the
+// same name.
 func moveInto(from, to string) error {
 	if _, err := os.Lstat(to); errors.Is(err, fs.ErrNotExist) {
 		return os.Rename(from, to)

@@ -11,11 +11,11 @@ import (
 	"dfs/sched/plane"
 )
 
-// home returns the home of the session of a peer's worker.
+// home returns the value of plane.Session.Home that marks the sessions of a peer's worker.
 func home(peer string) string { return "tasks:" + peer }
 
-// buryPredecessor closes the sessions of earlier sidecars of this machine. It reports whether it could.
-func (w *Worker) buryPredecessor(ctx context.Context) bool {
+// closeOldSessions closes the sessions of earlier sidecars of this machine. It reports whether it succeeded.
+func (w *Worker) closeOldSessions(ctx context.Context) bool {
 	bound, cancel := context.WithTimeout(ctx, opWithin)
 	defer cancel()
 	self := w.o.Daemon.Self()
@@ -40,7 +40,7 @@ func (w *Worker) open(ctx context.Context, self string) (uint64, error) {
 	if id != 0 {
 		return id, nil
 	}
-	if !w.buryPredecessor(ctx) { // this also closes a session of our own that was lost
+	if !w.closeOldSessions(ctx) { // also closes a session that this worker has given up
 		return 0, fault.New("task take", fault.Unreachable, "the cluster does not answer")
 	}
 	began := w.clock()
@@ -54,8 +54,8 @@ func (w *Worker) open(ctx context.Context, self string) (uint64, error) {
 	return res.ID, nil
 }
 
-// keep renews the session until a minute after the last attempt. It ends the attempts if it cannot.
-func (w *Worker) keep(ctx context.Context) {
+// keepSession renews the session every second. It closes the session when this peer has had no attempt for idleFor.
+func (w *Worker) keepSession(ctx context.Context) {
 	tick := time.NewTicker(renewEvery)
 	defer tick.Stop()
 	for {
@@ -77,8 +77,8 @@ func (w *Worker) keep(ctx context.Context) {
 	}
 }
 
-// renew renews the session, and repeats this until it succeeds. If the session has less than leaseMargin left, the
-// attempts are frozen. They have ended before the session is over and other peers may run the tasks.
+// renew renews the session, and retries until it succeeds. When the session has less than leaseMargin left, renew
+// freezes the attempts. When no time is left, renew kills them, because other peers may then run the tasks.
 func (w *Worker) renew(ctx context.Context, id uint64) {
 	for {
 		began := w.clock()
@@ -105,8 +105,8 @@ func (w *Worker) renew(ctx context.Context, id uint64) {
 			w.mu.Lock()
 			w.renewed = began
 			w.mu.Unlock()
-			if w.certain(id) {
-				w.turns.goOn()
+			if w.sessionIsSafe(id) {
+				w.turns.resumeAll()
 				return
 			}
 		case ctx.Err() != nil:
@@ -118,16 +118,17 @@ func (w *Worker) renew(ctx context.Context, id uint64) {
 	}
 }
 
-// certain reports whether the session lasts for a while in any case, so that no other peer runs its tasks.
-func (w *Worker) certain(session uint64) bool {
+// sessionIsSafe reports whether the session is sure to last for at least leaseMargin. For that time no other peer can
+// run the session's tasks.
+func (w *Worker) sessionIsSafe(session uint64) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.session == session && w.clock()-w.renewed < leaseTTL-leaseMargin
 }
 
-// untilCertain waits until certain is true, or ctx ends, which happens with the attempt at the latest.
-func (w *Worker) untilCertain(ctx context.Context, session uint64) bool {
-	for !w.certain(session) {
+// awaitSession waits until sessionIsSafe is true. It returns false if ctx ends first.
+func (w *Worker) awaitSession(ctx context.Context, session uint64) bool {
+	for !w.sessionIsSafe(session) {
 		if ctx.Err() != nil {
 			return false
 		}
@@ -136,14 +137,14 @@ func (w *Worker) untilCertain(ctx context.Context, session uint64) bool {
 	return true
 }
 
-// lose ends all attempts, because other peers run their tasks now or soon.
+// lose gives up the session and kills all attempts, because other peers may now run their tasks.
 func (w *Worker) lose(why string) {
 	w.o.Logger.Warn("running tasks abandoned: other peers may run them now", "why", why)
 	w.mu.Lock()
 	w.session = 0
 	w.mu.Unlock()
 	w.abandon()
-	w.turns.forsake()
+	w.turns.resetHalt()
 }
 
 // abandon ends all attempts without telling the log.
@@ -155,7 +156,7 @@ func (w *Worker) abandon() {
 	}
 }
 
-// close closes the session, which gives back its tasks.
+// close closes the session. The log then makes the session's unfinished tasks ready again.
 func (w *Worker) close(ctx context.Context) {
 	w.mu.Lock()
 	id := w.session

@@ -14,8 +14,8 @@ import (
 // silentMax is the number of attempts without output that a peer remembers.
 const silentMax = 10_000
 
-// silent has the names of attempts that wrote nothing. Most short tasks are silent, and a line in one file costs less
-// than an empty file for each. Safe for concurrent use.
+// silent lists the attempts that wrote no output, so that Read can tell them from attempts whose output was removed. A
+// line in one file costs less than an empty file for each attempt. Safe for concurrent use.
 type silent struct {
 	path string
 	most int // names
@@ -52,7 +52,7 @@ func (s *silent) rememberLocked(name string) {
 	s.order = append(s.order, name)
 }
 
-// add notes an attempt. A full disk only means that its silence is forgotten with this process.
+// add records an attempt. If the disk is full, the record lasts only until this process ends.
 func (s *silent) add(name string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -65,7 +65,7 @@ func (s *silent) add(name string) {
 	}
 }
 
-// rewriteLocked leaves out what is forgotten.
+// rewriteLocked rewrites the file with only the names that are still remembered.
 func (s *silent) rewriteLocked() error {
 	fresh := s.path + ".new"
 	text := strings.Join(s.order, "\n")

@@ -110,7 +110,7 @@ func TestUnfitTasksGoToOtherPeers(t *testing.T) {
 		time.Sleep(time.Second)
 		begun := time.Now()
 		x := l.wait(l.submit(picky))
-		if took := time.Since(begun); x.State != plane.TaskFailed || x.ExitCode != 1 || took > otherwise+2*time.Second {
+		if took := time.Since(begun); x.State != plane.TaskFailed || x.ExitCode != 1 || took > avoidFor+2*time.Second {
 			t.Errorf("%v after %v: %+v", x.State, took, x)
 		}
 	})

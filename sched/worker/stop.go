@@ -7,10 +7,10 @@ import (
 	"dfs/cluster/fault"
 )
 
-// stopGrace is the time between TERM and KILL of a task that asks for no other.
+// stopGrace is the default time between TERM and KILL.
 const stopGrace = 10 * time.Second
 
-// endLocked ends an attempt: at once if its program has not started, otherwise as askLocked does.
+// endLocked ends an attempt. A program that has not started is cancelled. A running program is stopped by stopLocked.
 func (w *Worker) endLocked(a *attempt) {
 	if a.ending {
 		return
@@ -19,7 +19,7 @@ func (w *Worker) endLocked(a *attempt) {
 		a.cancel()
 		return
 	}
-	w.askLocked(a)
+	w.stopLocked(a)
 }
 
 func (w *Worker) end(a *attempt) {
@@ -28,8 +28,8 @@ func (w *Worker) end(a *attempt) {
 	w.endLocked(a)
 }
 
-// askLocked asks the program of an attempt to end, and lets it run until it does, whoever else has the turn.
-func (w *Worker) askLocked(a *attempt) {
+// stopLocked sends TERM to the program of an attempt. The program may use the CPU until it ends, even out of its turn.
+func (w *Worker) stopLocked(a *attempt) {
 	grace := stopGrace
 	if a.grace != nil {
 		grace = *a.grace
@@ -38,7 +38,7 @@ func (w *Worker) askLocked(a *attempt) {
 	a.proc.Stop(grace)
 }
 
-// endAll ends all attempts because the worker ends.
+// endAll ends all attempts when the worker shuts down.
 func (w *Worker) endAll() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -54,9 +54,9 @@ func (w *Worker) endAllLocked() {
 	}
 }
 
-// vacate ends all attempts if this peer is being drained. When the last program has ended, it closes the session, so
-// that the unfinished tasks run elsewhere. It returns true as long as this peer must take no tasks.
-func (w *Worker) vacate(ctx context.Context, drained bool) bool {
+// endIfDrained ends all attempts if this peer is being drained. When the last program has ended, it closes the session,
+// so that the unfinished tasks run elsewhere. It returns true as long as this peer must take no tasks.
+func (w *Worker) endIfDrained(ctx context.Context, drained bool) bool {
 	w.mu.Lock()
 	if drained {
 		w.endAllLocked()
@@ -82,8 +82,8 @@ func (w *Worker) givesBack(a *attempt) bool {
 	return a.giveBack
 }
 
-// Signal sends a signal, such as INT, to the program of a task that runs here. KILL ends it at once, and with grace
-// TERM ends it too, but only after that time. fault.NotExist: it does not run here.
+// Signal sends a signal, such as INT, to the program of a task. If grace is not nil, Signal ignores name: it sends
+// TERM, and KILL after grace. The error is fault.NotExist if the task does not run on this peer.
 func (w *Worker) Signal(_ context.Context, task uint64, name string, grace *time.Duration) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -93,7 +93,7 @@ func (w *Worker) Signal(_ context.Context, task uint64, name string, grace *time
 		}
 		if grace != nil {
 			a.grace, a.ending = grace, true
-			w.askLocked(a)
+			w.stopLocked(a)
 			return nil
 		}
 		if p, ok := a.proc.(Hearer); ok {

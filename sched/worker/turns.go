@@ -14,8 +14,9 @@ import (
 	"dfs/sched/queue"
 )
 
-// turns shares the slots of this peer between its attempts, as the discipline says. Without turns, an attempt keeps its
-// slot to its end. Safe for concurrent use.
+// turns shares the CPU slots of this peer among its attempts, by the scheduling discipline. A turn is the time for
+// which an attempt has a slot. If the discipline has no time slices, an attempt keeps its slot until it ends. Safe for
+// concurrent use.
 type turns struct {
 	q *queue.Queue
 
@@ -26,19 +27,19 @@ type turns struct {
 	changed clock.Signal // an attempt joins or the discipline changes
 }
 
-// turn is the share of one attempt.
+// turn is the scheduling state of one attempt.
 type turn struct {
-	begin chan struct{} // closed when it may start
-	over  chan struct{} // closed when it has ended
+	begin chan struct{} // closed when the attempt first gets a slot
+	over  chan struct{} // closed when the attempt has ended
 
 	mu     sync.Mutex
 	proc   Process // nil until the program has started
 	used   time.Duration
-	frozen bool // until told otherwise, even during its turn
-	halted bool // the same, for halt
-	turn   bool // it has the CPU
-	ending bool // it was asked to end, and keeps the CPU until it has
-	gone   bool // it did not wait for its first turn
+	frozen bool // stopped by the user; stays frozen even during its turn
+	halted bool // frozen by halt, because the session may expire
+	turn   bool // the attempt has a slot now
+	ending bool // the program got TERM, and may use the CPU until it ends
+	gone   bool // the attempt has stopped waiting for its first turn
 }
 
 func newTurns() *turns {
@@ -58,7 +59,7 @@ func (t *turns) follow(s plane.Schedule) error {
 	}
 	ms := int64(time.Millisecond) // a tick of the queue
 	o := discipline.Options{Name: discipline.Name(s.Discipline), Aging: s.Aging / ms}
-	if s.Turns() { // without turns there must be no quantum, or equal priorities would take turns
+	if s.Turns() { // otherwise no quantum, which would make tasks of equal priority take turns
 		o.Quantum, o.Boost = max(1, s.Quantum/ms), boostTurns*s.Quantum/ms
 	}
 	if err := t.q.Switch(o); err != nil {
@@ -75,13 +76,13 @@ func (t *turns) tellLocked() {
 	t.changed.Send()
 }
 
-// join lets an attempt wait for a slot. It returns when the attempt may start, or ctx has ended. If tasks take no turns
-// it does not wait for long: then it sets turn.gone, and the task is given back for another peer.
+// join queues an attempt for a slot. It returns when the attempt may start, or when ctx has ended. If the discipline
+// has no time slices, join waits at most giveBackAfter. Then it sets turn.gone, and the caller gives the task back.
 func (t *turns) join(ctx context.Context, id string, x plane.Task) (*turn, error) {
 	e := &turn{begin: make(chan struct{}), over: make(chan struct{})}
 	t.mu.Lock()
 	e.halted = t.halted
-	if x.Sits() { // it needs no slot, and its turn lasts to its end
+	if x.Sits() { // a task with a terminal needs no slot, and runs at once
 		t.all[id] = e
 		t.mu.Unlock()
 		e.resume()
@@ -96,7 +97,7 @@ func (t *turns) join(ctx context.Context, id string, x plane.Task) (*turn, error
 	shared := t.set.Turns()
 	t.tellLocked()
 	t.mu.Unlock()
-	patience := time.NewTimer(givenBack)
+	patience := time.NewTimer(giveBackAfter)
 	defer patience.Stop()
 	select {
 	case <-e.begin:
@@ -115,7 +116,7 @@ func (t *turns) join(ctx context.Context, id string, x plane.Task) (*turn, error
 	return e, nil
 }
 
-// giveUp gives up a first turn that has not started.
+// giveUp stops waiting for the first turn. It returns false if that turn has already begun.
 func (e *turn) giveUp() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -127,7 +128,7 @@ func (e *turn) giveUp() bool {
 	return e.gone
 }
 
-// leave ends the share of an attempt.
+// leave removes an attempt that has ended.
 func (t *turns) leave(id string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -142,11 +143,11 @@ func (t *turns) freeze(id string, frozen bool) {
 	e := t.all[id]
 	t.mu.Unlock()
 	if e != nil {
-		e.stand(&e.frozen, frozen)
+		e.setFrozenBy(&e.frozen, frozen)
 	}
 }
 
-// dismiss lets an attempt run to its end, which it was asked for. Only halt still freezes it.
+// dismiss lets an attempt that got TERM run until it ends, even without a slot. Only halt can still freeze it.
 func (t *turns) dismiss(id string) {
 	t.mu.Lock()
 	e := t.all[id]
@@ -157,18 +158,18 @@ func (t *turns) dismiss(id string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.ending, e.frozen = true, false; e.proc != nil && !e.halted {
-		_ = e.proc.Thaw() // an error: it has ended
+		_ = e.proc.Thaw() // fails only if the program has ended
 	}
 }
 
-// halt returns when all attempts are frozen. Later ones are frozen too, until goOn or forsake.
+// halt freezes all attempts and waits until they are frozen. New attempts are frozen too, until resumeAll or resetHalt.
 func (t *turns) halt() { t.haltAll(true) }
 
-// goOn ends halt.
-func (t *turns) goOn() { t.haltAll(false) }
+// resumeAll undoes halt.
+func (t *turns) resumeAll() { t.haltAll(false) }
 
-// forsake ends halt for later attempts. The present ones never continue.
-func (t *turns) forsake() {
+// resetHalt lets new attempts run again after halt. The attempts that halt has frozen stay frozen.
+func (t *turns) resetHalt() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.halted = false
@@ -185,7 +186,8 @@ func (t *turns) haltAll(halted bool) {
 	t.mu.Unlock()
 	var done sync.WaitGroup
 	for _, e := range all {
-		done.Go(func() { e.stand(&e.halted, halted) }) // an attempt within a system call takes long to freeze
+		// In parallel, because a process inside a system call is slow to freeze.
+		done.Go(func() { e.setFrozenBy(&e.halted, halted) })
 	}
 	done.Wait()
 }
@@ -206,7 +208,7 @@ func (t *turns) slot(ctx context.Context) {
 			continue
 		}
 		if e == nil {
-			continue // it has just ended
+			continue // the attempt has just ended
 		}
 		e.resume()
 		if t.stay(ctx, id, e, slice) {
@@ -216,7 +218,7 @@ func (t *turns) slot(ctx context.Context) {
 	}
 }
 
-// stay returns when a turn is over. It returns true if the attempt must continue later.
+// stay waits for the end of a turn. It returns true if the attempt has not ended, and needs another turn.
 func (t *turns) stay(ctx context.Context, id string, e *turn, slice time.Duration) bool {
 	var end <-chan time.Time
 	if slice > 0 {
@@ -246,8 +248,8 @@ func (t *turns) stay(ctx context.Context, id string, e *turn, slice time.Duratio
 	}
 }
 
-// stand sets or clears one of the reasons, frozen or halted, for which an attempt is frozen even during its turn.
-func (e *turn) stand(reason *bool, still bool) {
+// setFrozenBy sets or clears reason, which points to e.frozen or e.halted. The attempt is frozen while either is set.
+func (e *turn) setFrozenBy(reason *bool, still bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if *reason == still {
@@ -257,7 +259,7 @@ func (e *turn) stand(reason *bool, still bool) {
 	switch {
 	case e.proc == nil:
 	case e.frozen || e.halted:
-		_ = e.proc.Freeze() // an error: it has ended
+		_ = e.proc.Freeze() // fails only if the program has ended
 	case e.turn || e.ending:
 		_ = e.proc.Thaw()
 	}
@@ -268,7 +270,7 @@ func (e *turn) started(p Process) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.proc = p; e.frozen || e.halted {
-		_ = p.Freeze() // an error: it has ended
+		_ = p.Freeze() // fails only if the program has ended
 	}
 }
 
@@ -282,15 +284,15 @@ func (e *turn) resume() {
 	select {
 	case <-e.begin:
 		if e.proc != nil && !e.frozen && !e.halted {
-			_ = e.proc.Thaw() // an error: it has ended
+			_ = e.proc.Thaw() // fails only if the program has ended
 		}
 	default:
 		close(e.begin)
 	}
 }
 
-// suspend freezes the attempt and returns the length of its turn. An attempt that is still starting is not frozen, and
-// its next turn counts.
+// suspend freezes the attempt and returns the CPU time that it has used in this turn. An attempt whose program is still
+// starting is not frozen; its CPU time is charged to its next turn.
 func (e *turn) suspend() time.Duration {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -6,17 +6,18 @@ import (
 	"time"
 )
 
-// otherwise is the time for which the other peers can take a task whose program this machine cannot run.
-const otherwise = 2 * time.Second
+// avoidFor is how long this peer leaves an unfit task to the other peers.
+const avoidFor = 2 * time.Second
 
-// unfit has the tasks that this peer has given back, because their programs turned out to need a runtime that it lacks.
-// If no other peer takes such a task, it comes back, and then fails with the reason. Safe for concurrent use.
+// unfit lists the tasks that this peer has given back because it lacks a runtime that they need. If no other peer takes
+// such a task within avoidFor, this peer takes it again, and the task fails with an explanation. Safe for concurrent
+// use.
 type unfit struct {
 	mu    sync.Mutex
 	since map[uint64]time.Duration // by task
 }
 
-// first notes that a task is unfit for this machine, and reports whether that is news.
+// first records that this machine cannot run a task. It returns true the first time, and false the second time.
 func (u *unfit) first(task uint64, now time.Duration) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -37,5 +38,5 @@ func (u *unfit) avoids(task uint64, now time.Duration) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	since, known := u.since[task]
-	return known && now-since < otherwise
+	return known && now-since < avoidFor
 }

@@ -12,7 +12,7 @@ import (
 	"dfs/sched/plane"
 )
 
-// look makes work look at the list of tasks again.
+// look wakes the work loop for another step.
 func (w *Worker) look() { signal(w.wake) }
 
 func signal(c chan struct{}) {
@@ -35,7 +35,7 @@ func (w *Worker) lookIn(d time.Duration) {
 // follow wakes the work loop whenever tasks have changed.
 func (w *Worker) follow(ctx context.Context) {
 	for ctx.Err() == nil {
-		_ = w.o.Daemon.Follow(ctx, func(topics []string) { // however it ends, it is started again
+		_ = w.o.Daemon.Follow(ctx, func(topics []string) { // Follow is called again after any error
 			for _, t := range topics {
 				if t == plane.TopicTasks {
 					signal(w.news)
@@ -49,9 +49,10 @@ func (w *Worker) follow(ctx context.Context) {
 	}
 }
 
-// work looks at the list of tasks when it has changed, and every second, because other peers may have become slow.
+// work calls step whenever the list of tasks changes. It also calls step every second, because the loads of peers
+// change without a change of the list.
 func (w *Worker) work(ctx context.Context) {
-	for !w.buryPredecessor(ctx) {
+	for !w.closeOldSessions(ctx) {
 		if ctx.Err() != nil {
 			return
 		}
@@ -74,14 +75,14 @@ func (w *Worker) work(ctx context.Context) {
 		}
 		clock.Sleep(ctx, stepEvery)
 		if w.full {
-			w.doze(ctx)
+			w.awaitRoom(ctx)
 		}
 	}
 }
 
-// doze waits for the end of an attempt of this peer. Until then this peer has no room, and the tasks of other peers do
-// not matter. doze does not wait for long, because this peer's own tasks may be cancelled meanwhile.
-func (w *Worker) doze(ctx context.Context) {
+// awaitRoom pauses the work loop while this peer has no room for more tasks. The pause ends when an attempt of this
+// peer ends. It lasts at most fullEvery, so that cancellations of this peer's tasks are noticed soon.
+func (w *Worker) awaitRoom(ctx context.Context) {
 	over := time.NewTimer(fullEvery)
 	defer over.Stop()
 	select {
@@ -92,7 +93,7 @@ func (w *Worker) doze(ctx context.Context) {
 	}
 }
 
-// tell reports the capacity of this machine.
+// tell sends the capacity of this machine to the daemon, which gossips it to the other peers.
 func (w *Worker) tell(ctx context.Context) {
 	bound, cancel := context.WithTimeout(ctx, tellEvery)
 	defer cancel()
@@ -100,14 +101,14 @@ func (w *Worker) tell(ctx context.Context) {
 	if w.o.Mount() == "" {
 		runtimes |= plane.Unmounted
 	}
-	_ = w.o.Daemon.Tell(bound, plane.Report{ // an error: the next report follows soon
+	_ = w.o.Daemon.Tell(bound, plane.Report{ // after an error, the next report follows within a second
 		Slots: uint64(w.o.Slots), Room: w.room(), Busy: w.meter.others(w.used()), Memory: memoryFree(),
 		Runtimes: runtimes, Gate: w.o.Gate(),
 	})
 }
 
-// room returns how many tasks this peer takes: one for each slot. If tasks are short it takes more, as many as run
-// within aheadFor and at most aheadMax for each slot.
+// room returns how many tasks this peer accepts at one time. Each slot counts for one task. If tasks are short, each
+// slot also counts for as many more as fit into aheadFor, up to aheadMax.
 func (w *Worker) room() uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -125,7 +126,8 @@ func (w *Worker) took(d time.Duration) {
 	w.usual += (max(d, time.Millisecond) - w.usual) / 4
 }
 
-// step aligns the running attempts with the log, and takes the tasks of this peer.
+// step starts and ends attempts to match the log. Then it takes the tasks that the plan gives to this peer. If fresh is
+// true, step reads the current state of the cluster; otherwise the local replica is enough.
 func (w *Worker) step(ctx context.Context, fresh bool) error {
 	w.full = false
 	if w.later != nil {
@@ -141,16 +143,18 @@ func (w *Worker) step(ctx context.Context, fresh bool) error {
 	if err := w.turns.follow(r.Schedule); err != nil {
 		return err
 	}
-	if !w.align(ctx, r.Attempts, fresh) {
-		return w.step(ctx, true) // an old answer cannot end an attempt
+	if !w.reconcile(ctx, r.Attempts, fresh) {
+		return w.step(ctx, true) // only a current answer may cause an attempt to be killed
 	}
 	self := w.o.Daemon.Self()
-	if w.vacate(ctx, slices.ContainsFunc(r.Reports,
+	if w.endIfDrained(ctx, slices.ContainsFunc(r.Reports,
 		func(x plane.Report) bool { return x.Peer == self && x.Drains() })) {
 		return nil
 	}
 	mine, idle := w.plan(r, self)
-	if now := w.clock(); len(mine) > 0 || !r.More || !idle { // enough tasks to take, a complete list, or a full peer
+	// AskWork lists only the first ready tasks. If this peer has room but gets none of them, it reads the whole list,
+	// at most once in behindEvery.
+	if now := w.clock(); len(mine) > 0 || !r.More || !idle {
 	} else if left := w.behind + behindEvery - now; left > 0 {
 		w.lookIn(left)
 	} else {
@@ -175,27 +179,27 @@ func (w *Worker) step(ctx context.Context, fresh bool) error {
 	}
 	res, err := w.o.Daemon.Propose(bound, take)
 	if err != nil || slices.ContainsFunc(res.Tokens, func(t uint64) bool { return t != 0 }) {
-		w.look() // taken tasks are found in the log, even if the answer is lost
-		if err == nil && w.rests() {
+		w.look() // the next step finds the taken tasks in the log, even if this answer was lost
+		if err == nil && w.isIdle() {
 			return w.step(ctx, false) // this peer is idle, so start the task now instead of in the next step
 		}
 	}
 	return err
 }
 
-// rests reports whether this peer has no attempts.
-func (w *Worker) rests() bool {
+// isIdle reports whether this peer has no attempts.
+func (w *Worker) isIdle() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return len(w.own) == 0
 }
 
-// plan returns the tasks that this peer should take: the tasks that the common plan gives to it, and the tasks that
-// another peer should have taken but has not. That peer may be gone, or may have planned with other hints. idle means
-// that this peer has room for more tasks than it gets.
+// plan returns the tasks that this peer should take. These are the tasks that assign.Plan gives to this peer, and the
+// tasks that their planned peer has not taken in time. (That peer may be dead, or its own plan may differ.) idle
+// reports whether this peer still has room after these tasks.
 func (w *Worker) plan(r plane.Reply, self string) (mine []assign.Choice, idle bool) {
 	now := w.clock()
-	r.Work = w.undriven.others(r.Work)
+	r.Work = w.needDrive.others(r.Work)
 	ready := map[uint64]plane.Ready{}
 	for _, t := range r.Work {
 		ready[t.ID] = t
@@ -221,7 +225,7 @@ func (w *Worker) plan(r plane.Reply, self string) (mine []assign.Choice, idle bo
 			since = now
 		}
 		waiting[c.Task] = since
-		switch left := comesWithin + time.Duration(assign.Turn(self, peers, c.Task))*comesNext - (now - since); {
+		switch left := takeWithin + time.Duration(assign.Turn(self, peers, c.Task))*takeNextEvery - (now - since); {
 		case left > 0:
 			if next == 0 || left < next {
 				next = left

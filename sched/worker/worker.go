@@ -1,12 +1,13 @@
 // Package worker runs the tasks of one peer. It takes the tasks that assign.Plan gives to this peer, runs them with a
 // Launcher, stores their output, and reports how they ended.
 //
-// The log decides which attempts run here. The worker starts the attempts that it finds in the log, and ends the
-// attempts that are no longer there. So lost answers, restarts of the sidecar and partitions need no code of their own.
+// An attempt is one run of a task. A slot is the right to use one CPU. The log decides which attempts run here. The
+// worker starts the attempts that it finds in the log, and ends the attempts that are no longer there. So lost answers,
+// restarts of the sidecar and partitions need no code of their own.
 //
-// All attempts belong to one session, which is renewed until a minute after the last attempt has ended. If renewals
-// fail for too long, the worker freezes the attempts, and ends them before the log gives their tasks to other peers.
-// The session of an earlier sidecar of this machine is closed at once, because its programs died with it.
+// All attempts belong to one session (plane.Session), which the worker renews every second. If renewals fail, the
+// worker first freezes the attempts. It then kills them before the log gives their tasks to other peers. A restarted
+// sidecar closes the old session at once, because the programs died with the old sidecar.
 package worker
 
 import (
@@ -27,12 +28,12 @@ type Options struct {
 	Daemon   link.Daemon
 	Launcher Launcher
 	Dir      string        // a local directory for output and secrets
-	Slots    int           // tasks that run at once; default one for each CPU that this process may use
+	Slots    int           // number of tasks that run at once; default: one for each usable CPU
 	Gate     func() string // HOST:PORT of the JSON protocol, for reports; may be nil
 	Mount    func() string // where the drive is mounted, "" if it is not; may be nil
 	Logger   *slog.Logger  // may be nil
 
-	// Cipher returns the cipher for everything in Dir. nil: the files are not encrypted.
+	// Cipher returns the cipher for the files in Dir. If Cipher is nil, the files are not encrypted.
 	Cipher func(context.Context) (*seal.Local, error)
 }
 
@@ -40,19 +41,19 @@ type Options struct {
 type Launcher interface {
 	// Runtimes returns the runtimes that work here, with the names of plane.Runtimes.
 	Runtimes() []string
-	// Start starts an attempt. The attempt ends with ctx, and none of its processes is left when Wait returns. An error
-	// is final: the task fails, and no other peer tries it.
+	// Start starts an attempt. Cancelling ctx kills the attempt. No process of the attempt may be left when Wait
+	// returns. If Start returns an error, the task fails, and no other peer tries it.
 	Start(ctx context.Context, j Job) (Process, error)
 }
 
 // Process is a running attempt.
 type Process interface {
 	Wait() plane.Ending
-	Freeze() error // returns when it uses no CPU
+	Freeze() error // returns once the attempt's processes have stopped
 	Thaw() error
 	CPU() time.Duration // CPU time so far
-	// Stop asks the program to end, and kills it after grace. It does not wait. The attempt has failed then, with the
-	// exit code of the program.
+	// Stop sends TERM to the program, and KILL after grace. It does not wait. A stopped attempt counts as failed, but
+	// keeps the program's exit code.
 	Stop(grace time.Duration)
 }
 
@@ -61,19 +62,19 @@ type Hearer interface{ Signal(name string) error }
 
 // Picky is a Process whose program may need a runtime that this machine lacks.
 type Picky interface {
-	// Unfit reports, after Wait, that the program has had no effect here, and that another machine may be able to run
-	// it.
+	// Unfit reports whether the program needed a missing runtime and has had no effect. Another machine may then run
+	// the task. Call Unfit after Wait.
 	Unfit() bool
 }
 
 // Job describes an attempt for a Launcher.
 type Job struct {
-	ID       string // unique on this peer while it runs
+	ID       string // identifies the attempt on this peer
 	Task     plane.Task
 	Program  []byte
 	Restored []byte // the newest checkpoint of an earlier attempt, or nil
 	Mount    string // where the drive is mounted, or ""
-	Out      string // directory on the drive for the files of the task, or ""
+	Out      string // directory on the drive for this attempt's output files, or ""
 	Output   *Output
 	Feed     *Feed                                         // standard input, or nil
 	Keep     func(ctx context.Context, state []byte) error // stores a checkpoint
@@ -81,31 +82,31 @@ type Job struct {
 
 // Times of a worker.
 const (
-	leaseTTL    = 6 * time.Second // without a renewal for so long, the tasks of a peer run elsewhere
-	renewEvery  = time.Second
-	leaseMargin = 3 * time.Second // all attempts are frozen so long before the session ends
-	idleFor     = time.Minute     // without attempts for so long, the session is closed
-	closeWithin = 2 * time.Second
-	graceMax    = 4 * time.Second // between TERM and KILL when the worker ends
-	opWithin    = 10 * time.Second
-	tellEvery   = time.Second
-	againAfter  = 200 * time.Millisecond
-	stepEvery   = 5 * time.Millisecond   // least time between two looks at the list of tasks
-	fullEvery   = 25 * time.Millisecond  // replaces stepEvery for other peers' changes while this peer has no room
-	aheadFor    = 100 * time.Millisecond // work for each slot that is taken before the slot is free
-	aheadMax    = 8                      // tasks taken ahead for each slot
-	givenBack   = 500 * time.Millisecond // a task that has no slot by then is given back
-	comesWithin = 150 * time.Millisecond // a peer that has not taken a task by then is passed over
-	comesNext   = 50 * time.Millisecond  // after that, one more peer may try after each such interval
-	behindEvery = 100 * time.Millisecond // between two searches for runnable tasks behind blocked tasks
+	leaseTTL      = 6 * time.Second // the session expires after this time without a renewal
+	renewEvery    = time.Second
+	leaseMargin   = 3 * time.Second // attempts are frozen this long before the session expires
+	idleFor       = time.Minute     // the session is closed after this time without attempts
+	closeWithin   = 2 * time.Second
+	graceMax      = 4 * time.Second // time between TERM and KILL when the worker shuts down
+	opWithin      = 10 * time.Second
+	tellEvery     = time.Second
+	againAfter    = 200 * time.Millisecond
+	stepEvery     = 5 * time.Millisecond   // shortest pause between two steps
+	fullEvery     = 25 * time.Millisecond  // additional pause between two steps while this peer has no room
+	aheadFor      = 100 * time.Millisecond // short tasks are taken in advance, up to this much work per slot
+	aheadMax      = 8                      // limit on the tasks taken in advance for each slot
+	giveBackAfter = 500 * time.Millisecond // a task that has waited this long for a slot is given back
+	takeWithin    = 150 * time.Millisecond // time in which the planned peer must take a task
+	takeNextEvery = 50 * time.Millisecond  // after takeWithin, one more peer may try after each such interval
+	behindEvery   = 100 * time.Millisecond // pause between two reads of the whole list of ready tasks
 )
 
 // Worker runs tasks. Safe for concurrent use.
 type Worker struct {
 	o       Options
 	clock   func() time.Duration
-	wake    chan struct{} // one slot: look at the list of tasks again
-	news    chan struct{} // one slot: the list has changed
+	wake    chan struct{} // capacity 1: this worker wants another step
+	news    chan struct{} // capacity 1: the list of tasks has changed
 	meter   meter
 	outputs outputs
 	turns   *turns
@@ -114,23 +115,23 @@ type Worker struct {
 
 	mu      sync.Mutex
 	session uint64
-	renewed time.Duration       // by clock: begin of the last successful renewal
-	busy    time.Duration       // when there was an attempt last
-	usual   time.Duration       // average time of attempts
-	own     map[uint64]*attempt // by token, until the log has forgotten them
-	feeds   map[uint64]*Feed    // by task, of running tasks that are fed
+	renewed time.Duration       // when the last successful renewal was sent, by clock
+	busy    time.Duration       // when this peer last had an attempt
+	usual   time.Duration       // average duration of attempts
+	own     map[uint64]*attempt // by token; an attempt stays until the log no longer lists it
+	feeds   map[uint64]*Feed    // by task id: the standard input of running tasks
 
-	// used by work only
-	full     bool                     // this peer has no room for more tasks
-	later    *time.Timer              // calls look, nil: no step has asked for it
-	laterAt  time.Duration            // when later fires
-	behind   time.Duration            // when it last looked behind tasks that cannot run now
-	waiting  map[uint64]time.Duration // since when the plan gives a task to other peers
-	unfit    unfit
-	undriven undriven
+	// Only the goroutine of work uses the following fields.
+	full      bool                     // this peer has no room for more tasks
+	later     *time.Timer              // calls look; nil if no step is scheduled
+	laterAt   time.Duration            // when later fires
+	behind    time.Duration            // when step last read the whole list of ready tasks
+	waiting   map[uint64]time.Duration // by task id: since when the plan gives the task to another peer
+	unfit     unfit
+	needDrive needDrive
 }
 
-// New makes a Worker. It works while Run runs.
+// New returns a Worker, which does nothing until Run is called.
 func New(o Options) *Worker {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
@@ -150,10 +151,10 @@ func New(o Options) *Worker {
 	return &Worker{o: o, clock: clock.Boot, wake: make(chan struct{}, 1),
 		news: make(chan struct{}, 1), turns: newTurns(),
 		outputs: outputs{dir: filepath.Join(o.Dir, "output"), cipher: o.Cipher, silent: silent{most: silentMax}},
-		own:     map[uint64]*attempt{}, feeds: map[uint64]*Feed{}, undriven: undriven{}}
+		own:     map[uint64]*attempt{}, feeds: map[uint64]*Feed{}, needDrive: needDrive{}}
 }
 
-// Run takes and runs tasks until ctx ends. Then it ends the running ones, which may take graceMax, and gives their
+// Run takes and runs tasks until ctx ends. Then it stops the running programs, which may take graceMax, and gives their
 // tasks back to the cluster.
 func (w *Worker) Run(ctx context.Context) error {
 	if err := w.outputs.open(); err != nil {
@@ -163,10 +164,12 @@ func (w *Worker) Run(ctx context.Context) error {
 	var all sync.WaitGroup
 	all.Go(func() { w.follow(ctx) })
 	all.Go(func() { w.encryptOlder(ctx) })
-	renewed, expire := context.WithCancel(context.WithoutCancel(ctx)) // while programs end, no other peer may run them
+	// The session outlives ctx, so that no other peer starts a task whose program is still ending here.
+	renewed, expire := context.WithCancel(context.WithoutCancel(ctx))
 	var lease sync.WaitGroup
-	lease.Go(func() { w.keep(renewed) })
-	slots, stop := context.WithCancel(context.WithoutCancel(ctx)) // a frozen attempt must continue to its end
+	lease.Go(func() { w.keepSession(renewed) })
+	// The slots outlive ctx too, because a frozen program needs a turn in order to end.
+	slots, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var cpus sync.WaitGroup
 	for range w.o.Slots {
 		cpus.Go(func() { w.turns.slot(slots) })

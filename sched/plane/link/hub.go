@@ -6,7 +6,7 @@ import (
 	"sync"
 )
 
-const topicsMax = 1_000 // topics for a follower; more are replaced by nil, which means all
+const topicsMax = 1_000 // if more topics are pending for a follower, it gets nil, which means all
 
 // Hub tells followers which topics have changed. Tell never waits: changes that a follower has not taken yet are
 // joined. The zero value works. Safe for concurrent use.

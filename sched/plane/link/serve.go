@@ -14,11 +14,11 @@ import (
 
 const (
 	bodyMax   = 2 << 20
-	beatEvery = time.Second // between lines of the stream of changes: both ends notice a broken connection
+	beatEvery = time.Second // interval of heartbeats in the stream of changes, which reveal a broken connection
 	ageHeader = "Dfs-Age"   // age of an answer in nanoseconds
 )
 
-// Serve answers the requests of Dial for l, and those for the key if l is a Holder.
+// Serve returns the handler for the requests of a Remote. If l is a Holder, the handler also serves the local key.
 func Serve(l Daemon) http.Handler {
 	mux := http.NewServeMux()
 	handle := func(path string, answer func(w http.ResponseWriter, r *http.Request, body []byte) ([]byte, error)) {

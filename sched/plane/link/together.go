@@ -9,15 +9,15 @@ import (
 	"dfs/sched/plane"
 )
 
-// aloneFor is how long ops are proposed one by one after the cluster did not know those for many.
+// aloneFor is how long ops are proposed one by one after the cluster has refused a combined op as unsupported.
 const aloneFor = 10 * time.Second
 
-// joinedMax is the limit on the bytes that ops may have to be proposed as one.
+// joinedMax limits the bytes of a combined op.
 const joinedMax = 256 << 10
 
-// Together returns l with another Propose. While the end of an attempt is being proposed, other ends wait; then they
-// are proposed as one op. Submissions do the same. So many short tasks cost the log little more than one, and a single
-// task does not wait.
+// Together wraps l so that Propose combines ops. While one Finish is being proposed, further Finish ops wait, and are
+// then proposed as one FinishAll. Submit ops are combined in the same way. An op that finds no other op under way is
+// proposed at once.
 func Together(l Daemon) Daemon {
 	return &together{Daemon: l, ends: group{log: l, join: joinEnds}, submits: group{log: l, join: joinSubmits}}
 }
@@ -52,7 +52,7 @@ type answer struct {
 	err error
 }
 
-// group proposes ops of one kind. One proposal is under way at a time, with every op that has waited for it.
+// group combines the ops of one kind. It has at most one proposal under way.
 type group struct {
 	log  Daemon
 	join func([]*proposal) (op plane.Op, split func(plane.Result) []answer)
@@ -60,7 +60,7 @@ type group struct {
 	mu      sync.Mutex
 	flying  bool
 	waiting []*proposal
-	alone   time.Time // until then the cluster does not know ops for many
+	alone   time.Time // until this time, ops are not combined
 }
 
 func (g *group) propose(ctx context.Context, op plane.Op) (plane.Result, error) {
@@ -76,7 +76,7 @@ func (g *group) propose(ctx context.Context, op plane.Op) (plane.Result, error) 
 	g.waiting = append(g.waiting, p)
 	if !g.flying {
 		g.flying = true
-		go g.fly() // it ends when nobody waits
+		go g.proposeWaiting() // ends when no op is waiting
 	}
 	g.mu.Unlock()
 	select {
@@ -88,8 +88,8 @@ func (g *group) propose(ctx context.Context, op plane.Op) (plane.Result, error) 
 	}
 }
 
-// fly proposes what waits until nothing does.
-func (g *group) fly() {
+// proposeWaiting proposes the waiting ops until none is left.
+func (g *group) proposeWaiting() {
 	for {
 		g.mu.Lock()
 		all := g.nextLocked()
@@ -102,7 +102,7 @@ func (g *group) fly() {
 	}
 }
 
-// nextLocked takes the next ops from those that wait, without those whose proposer has gone.
+// nextLocked removes and returns the next ops to combine. It drops ops whose proposer has stopped waiting.
 func (g *group) nextLocked() (all []*proposal) {
 	size := 0
 	for len(g.waiting) > 0 && len(all) < plane.TogetherMax {
@@ -121,7 +121,7 @@ func (g *group) nextLocked() (all []*proposal) {
 	return all
 }
 
-// carry proposes ops as one. It ends when all their proposers have their answers or have gone.
+// carry proposes the ops as one op. It returns when every proposer has its answer or has stopped waiting.
 func (g *group) carry(all []*proposal) {
 	ctx, cancel := context.WithCancel(context.Background())
 	over := make(chan struct{})
@@ -160,7 +160,7 @@ func (g *group) carry(all []*proposal) {
 			}
 		}
 	}
-	var each sync.WaitGroup // one refused op must not keep the others from happening
+	var each sync.WaitGroup // propose the ops one by one, so that a refused op does not block the others
 	for _, p := range all {
 		each.Go(func() {
 			res, err := g.log.Propose(ctx, p.op)

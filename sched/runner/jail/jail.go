@@ -1,8 +1,8 @@
 // Package jail isolates processes with several layers of the kernel.
 //
-// A worker (StartWorker, then Confine in the worker) runs our own interpreters. These give programs no access to
-// anything, and the layers protect against holes in them: no new programs, no sockets, no files but the given
-// directories, and a hard limit of memory.
+// A worker runs the Starlark and wasm interpreters. The parent calls StartWorker, and the worker then calls Confine.
+// The interpreters already restrict their programs; the kernel's layers guard against bugs in the interpreters. A
+// worker cannot start programs, open sockets, or open files outside the given directories, and its memory is limited.
 //
 // A sandbox (Start) runs any program.
 package jail

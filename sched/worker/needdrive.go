@@ -1,0 +1,51 @@
+package worker
+
+import (
+	"context"
+	"slices"
+
+	"dfs/sched/assign"
+	"dfs/sched/plane"
+)
+
+const needDriveMax = 10_000
+
+// needDrive is the set of waiting tasks that are known to need the drive. A peer without a mount leaves these tasks to
+// other peers. plane.Ready does not say whether a task needs the drive, so such a peer looks up each task before taking
+// it.
+type needDrive map[uint64]bool
+
+// others returns the tasks of work that are not in u.
+func (u needDrive) others(work []plane.Ready) []plane.Ready {
+	if len(u) == 0 {
+		return work
+	}
+	return slices.DeleteFunc(slices.Clone(work), func(t plane.Ready) bool { return u[t.ID] })
+}
+
+// ableTo removes from mine the tasks that need the drive, if this peer has no mount. After a removal it requests
+// another step, because this peer may have room for a different task.
+func (w *Worker) ableTo(ctx context.Context, mine []assign.Choice) ([]assign.Choice, error) {
+	if w.o.Mount() != "" {
+		clear(w.needDrive)
+		return mine, nil
+	}
+	if len(w.needDrive) > needDriveMax {
+		clear(w.needDrive)
+	}
+	var able []assign.Choice
+	for _, c := range mine {
+		r, _, err := w.o.Daemon.Ask(ctx, plane.Ask{What: plane.AskTask, Number: c.Task}, false)
+		if err != nil {
+			return nil, err
+		}
+		// A task that is bound to this peer is taken anyway, and fails with an explanation.
+		if t := &r.Tasks[0]; t.OnDrive() && t.Only == "" {
+			w.needDrive[c.Task] = true
+			w.look()
+			continue
+		}
+		able = append(able, c)
+	}
+	return able, nil
+}
