@@ -16,10 +16,11 @@ func (f *FS) Getattr(ctx context.Context, ino meta.Ino) (Attr, error) {
 	return f.stat(ctx, ino, nil, nil)
 }
 
-// stat returns attributes that the coherence rules allow. If refs is not nil, stat counts the inode in refs. If the
-// file is delegated to another mount, stat recalls it, as often as necessary, because that mount's programs may have
-// seen newer attributes than the committed ones. If onView is not nil, stat calls it with the view from which it read
-// the attributes. It may be called several times, and the last call counts.
+// stat returns the attributes of ino, from a view that the coherence rules allow. If the file is delegated to another
+// mount, that mount may have newer attributes. Then stat recalls the delegation and reads again.
+//
+// If refs is not nil, stat adds the inode to refs. If onView is not nil, stat calls it with each view that it reads.
+// The last call has the view of the result.
 func (f *FS) stat(ctx context.Context, ino meta.Ino, refs Refs, onView func(meta.View)) (Attr, error) {
 	obj := coherence.Attr(ino)
 	var ask recaller
@@ -33,13 +34,13 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs Refs, onView func(meta
 				return Attr{}, err
 			}
 		}
-		// While an inode is counted in refs, invalidations wait for this reply. So this function must not wait for an
-		// invalidation while the inode is counted:
+		// While the inode is counted in refs, its invalidations wait for this reply. Waiting here for a release would
+		// then deadlock, because the release waits for the invalidation. So:
 		//
 		//  1. Count the inode, and read without waiting.
 		//  2. If the read would have to wait, stop counting, wait, and go back to 1.
-		//  3. If the inode has changed again, this could repeat forever. Then read without counting, for as long as it
-		//     takes, count the inode afterwards, and do not let the kernel cache the reply.
+		//  3. If the read would have to wait a second time, the loop might never end. So wait and read without
+		//     counting, count the inode afterwards, and do not let the kernel cache the reply.
 		reading, late := ctx, waits > 1
 		if refs != nil && !late {
 			reading = atOnce
@@ -99,10 +100,10 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs Refs, onView func(meta
 	}
 }
 
-// lastKnown returns the attributes of a removed file that this mount has created and still has open. Another mount
-// removed the file, and the session that kept the file from being deleted has ended. The kernel asks for the attributes
-// before open(2) returns a new file. Without an answer the kernel would start open(2) again, and the program would get
-// an error or another file.
+// lastKnown returns the attributes of a deleted file that this mount has created and still has open. That happens if
+// another mount removes the file and this mount's session ends. The kernel asks for the attributes before open(2)
+// returns a new file. If that request failed, the kernel would restart open(2), and the program would get an error or
+// another file.
 func (f *FS) lastKnown(ino meta.Ino) (Attr, bool) {
 	n := f.known(ino)
 	if n == nil {
@@ -168,7 +169,7 @@ func (f *FS) setattr(ctx context.Context, ino meta.Ino, h *handle, s meta.SetAtt
 		}
 	}
 	if s.Mask != 0 && !f.setLocally(n, s) {
-		// The commit of earlier writes must not bring back their own times and attributes.
+		// Flush first if a later commit of earlier writes would overwrite these attributes.
 		n.mu.Lock()
 		first := n.file.AttrsFirst(s)
 		n.mu.Unlock()
@@ -206,9 +207,9 @@ func (f *FS) setLocally(n *node, s meta.SetAttr) bool {
 	return n.file.SetAttrs(at, s)
 }
 
-// resize sets the size in s. If the file is delegated and the log has no bytes beyond the size, the change waits for
-// the next commit. Otherwise s goes through the log with all its attributes, and resize clears its mask. Buffered bytes
-// beyond the size are dropped only after that op, because the log may refuse s.
+// resize applies the size in s. If the file is delegated and no committed bytes are cut off, the new size becomes part
+// of the next commit. Otherwise resize proposes s with all its attributes, and clears s.Mask. Buffered bytes beyond the
+// size are dropped only after that op, because the log may refuse it.
 func (f *FS) resize(ctx context.Context, n *node, h *handle, s *meta.SetAttr) error {
 	index, err := f.resizeUnreleased(ctx, n, h, s)
 	if err != nil || index == 0 {
@@ -234,7 +235,8 @@ func (f *FS) resizeUnreleased(ctx context.Context, n *node, h *handle, s *meta.S
 				s.Mask &^= meta.SetSize
 				return 0, nil
 			}
-			// After a crash the journal must not bring back bytes that the op has removed.
+			// If the journal has bytes of this file, commit them first, unless their record can be rewritten. Otherwise
+			// a replay after a crash would bring back truncated bytes.
 			if !full && n.file.Recorded() && !(f.inNewDir(n) && n.file.Recordable()) {
 				fl = n.file.Take(writeback.How{})
 			}
@@ -245,7 +247,8 @@ func (f *FS) resizeUnreleased(ctx context.Context, n *node, h *handle, s *meta.S
 			return f.truncate(ctx, n, h, s, moot)
 		}
 		err := f.carry(ctx, n, fl)
-		full = recorded && s.Size == 0 && errors.Is(err, fault.NoSpace) // the bytes would be removed anyway
+		// On a full drive, a truncation to 0 need not wait for bytes that it removes anyway.
+		full = recorded && s.Size == 0 && errors.Is(err, fault.NoSpace)
 		if err != nil && !full {
 			f.lockNode(n)
 			n.file.NotTruncated()
@@ -264,7 +267,7 @@ func (f *FS) truncate(ctx context.Context, n *node, h *handle, s *meta.SetAttr, 
 		return err
 	})
 	var res meta.Result
-	if err == nil || errors.Is(err, fault.NotExist) { // the op returns the error
+	if err == nil || errors.Is(err, fault.NotExist) { // if the file is gone, the op reports that
 		res, err = f.appliedUnderLocks(ctx, *s, h)
 		err = stale(err)
 	}
@@ -287,7 +290,7 @@ func stale(err error) error {
 	return err
 }
 
-// own returns the newest attributes of n, with uncommitted changes.
+// own returns the newest attributes of n, including this mount's uncommitted changes.
 func (f *FS) own(ctx context.Context, n *node) (st meta.Inode, err error) {
 	for {
 		var at uint64

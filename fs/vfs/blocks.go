@@ -7,8 +7,8 @@ import (
 )
 
 // blocksOf returns the number of blocks of the file st, including this mount's writes that v does not have. Overwritten
-// blocks count once. It reads the map under every window with such writes, which takes some 5 us each. If the 32 MiB
-// that a file may have in its buffer are widely scattered, that takes a fraction of a second.
+// blocks count once. For that it reads the map of every window with such writes, which takes about 5 us per window.
+// With a full buffer of widely scattered writes, the call takes a fraction of a second.
 func (f *FS) blocksOf(v meta.View, st meta.Inode) (uint64, error) {
 	held, err := v.Blocks(st)
 	if err != nil {

@@ -12,15 +12,15 @@ import (
 )
 
 const (
-	triesMax  = 100 // tries of a look-up, create or copy while changes of other mounts overtake it
-	placesMax = 4   // extents of one flush that are written at once, or of one read that are read at once
+	triesMax  = 100 // limit on the tries of a look-up, create or copy that conflicts with other mounts
+	placesMax = 4   // limit on the extents that one flush writes, or one read reads, in parallel
 )
 
 // flight is a flush that is being carried out.
 type flight struct {
 	n        *node
 	flush    *writeback.Flush
-	next     writeback.Action // what the flush needs
+	next     writeback.Action // the action to carry out next
 	progress <-chan struct{}  // for writeback.Await: closed when another flush has made progress
 }
 
@@ -47,8 +47,8 @@ func (f *FS) finish(ctx context.Context, t *flight) error {
 	}
 }
 
-// do carries out the next action of a flush. FlushTimeout limits it, with two exceptions that may take long and end by
-// themselves: the transfer of bytes, which the data plane gives up if nothing moves, and the wait for another flush.
+// do carries out the next action of a flush, with the time limit FlushTimeout. Two actions have no such limit. Place
+// may take long on a slow link, and the pool aborts a transfer that stalls. Await ends when the other flush ends.
 func (f *FS) do(ctx context.Context, t *flight) (answer writeback.Answer) {
 	switch a := t.next.(type) {
 	case writeback.Await:
@@ -109,7 +109,7 @@ func (f *FS) step(t *flight, answer writeback.Answer) {
 		f.noteUnsynced(n.ino, a.Unsynced) // before n.unflushed returns false: see syncRecent
 		n.progress.Send()
 	default:
-		if ok { // readers may wait to know which views have the op, or that it was refused
+		if ok { // wake the readers that wait for the outcome of this op
 			n.progress.Send()
 		}
 	}
@@ -186,7 +186,8 @@ func (f *FS) place(ctx context.Context, ino meta.Ino, a writeback.Place) writeba
 	return p
 }
 
-// note returns the note for the extents of a lot.
+// note returns the note that is stored with the extents of a lot. It says for which file, offset and session they were
+// written.
 func (f *FS) note(ino meta.Ino, l writeback.Lot, session uint64) blockstore.Note {
 	return blockstore.Note{Ino: uint64(ino), Off: l.Off(), Session: session, Time: int64(f.now())}
 }

@@ -15,7 +15,8 @@ import (
 )
 
 const (
-	// blocks of an extent at this distance are read in one request, because the gap costs less than a request
+	// Blocks of an extent that are at most this far apart are read in one request, because reading the gap costs less
+	// than a second request.
 	nearBlocks   = 32
 	togetherMost = 1 << 20 // limit on the bytes of such a request
 )

@@ -5,9 +5,9 @@ import (
 	"dfs/fs/writeback"
 )
 
-// crowdLocked counts the extents that this mount has committed to each window. It returns the windows that have more
-// than most now, because many small writes leave an extent each, and counts those from 0 again. The counts are lost
-// with the node; the walk of repair finds the remaining windows.
+// crowdLocked counts the extents that this mount has committed to each window of n. It returns the windows whose count
+// now exceeds most, and resets their counts. The counts are lost with the node; the leader's background scan
+// (fs/repair) finds the windows that are missed.
 func (n *node) crowdLocked(list []extent.Extent, most int) (windows []int64) {
 	for _, e := range list {
 		off := e.Off / writeback.WindowBytes * writeback.WindowBytes

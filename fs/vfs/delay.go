@@ -11,10 +11,10 @@ import (
 
 const (
 	delayAfter   = 100 * time.Millisecond // delay between the close of a file and its flush
-	delayWorkers = 8                      // goroutines that flush them
-	delayFiles   = 64                     // limit for one worker at a time
-	delayBytes   = 1 << 20                // limit for one worker at a time, unless one file has more
-	delayShare   = 4                      // if more than a quarter of DirtyBytes is dirty, nothing is delayed
+	delayWorkers = 8                      // goroutines that carry out delayed flushes
+	delayFiles   = 64                     // files that a worker flushes together
+	delayBytes   = 1 << 20                // bytes that a worker flushes together, unless one file has more
+	delayShare   = 4                      // above 1/delayShare of DirtyBytes, delayed flushes start at once
 )
 
 // delayedFlushes is the queue of closed files that must be flushed, in the order of their closes.
@@ -24,22 +24,22 @@ type delayedFlushes struct {
 	workers int
 	wanted  time.Time   // files that were closed before this time are flushed now
 	full    bool        // the drive is nearly full: every close flushes, to report errors
-	stuck   atomic.Bool // a file of an earlier daemon could not be flushed: do not wait for its other files
+	stuck   atomic.Bool // a replayed file could not be flushed, so Redo no longer waits for flushes
 }
 
 // closedFile is an entry of that queue.
 type closedFile struct {
 	*node // pinned
 	at    time.Time
-	slot  uint64 // for its commit, before the ops that follow the close; see Delegations.ReserveSlot
+	slot  uint64 // the place of its commit in the queue of ops; see Delegations.ReserveSlot
 }
 
 // inNewDir reports whether closing n need not commit it; see Delegations.InNewDir.
 func (f *FS) inNewDir(n *node) bool { return f.delegations != nil && f.delegations.InNewDir(n.ino) }
 
-// delay leaves the flush of a closed file to the background, and reports whether it could. A flush cannot be delayed
-// while programs have locks on the file: if the locks were lost, uncommitted bytes would be dropped, although the close
-// has succeeded.
+// delay writes a closed file to the journal and queues its flush. It returns false if the caller must flush the file
+// now. A file with locks is never delayed. If the locks were lost, its uncommitted bytes would be dropped although
+// close had reported success.
 func (f *FS) delay(n *node) bool {
 	if f.o.Journal == nil || !f.inNewDir(n) || f.locks.any(n.ino) || f.quick(n) {
 		return false
@@ -55,14 +55,14 @@ func (f *FS) delay(n *node) bool {
 	add := delayed && n.file.Queue()
 	c := closedFile{node: n, at: f.o.Now()}
 	if add {
-		c.slot = f.delegations.ReserveSlot(n.ino) // before n can be flushed
+		c.slot = f.delegations.ReserveSlot(n.ino) // under the node's lock, so that no flush begins first
 	}
 	f.unlockNode(n)
 	switch {
 	case !delayed:
 		return false // the close flushes, and returns the error
 	case !add:
-		return f.inNewDir(n) // check again that the mount has a lease
+		return f.inNewDir(n) // false if the lease was lost meanwhile
 	}
 	f.mu.Lock()
 	n.refs++
@@ -95,18 +95,18 @@ func (f *FS) flushDelayed() {
 	}
 }
 
-// due reports whether c has waited for long, memory is short, or somebody waits for the flush. The caller holds
-// f.delayed.mu.
+// due reports whether c must be flushed now: it has waited for the time long, memory is short, or FlushClosed was
+// called after its close. The caller holds f.delayed.mu.
 func (f *FS) due(c closedFile, long time.Duration) bool {
 	return f.dirty.Load() > f.o.DirtyBytes/delayShare || f.o.Now().Sub(c.at) >= long || !c.at.After(f.delayed.wanted)
 }
 
-// FlushClosed starts the flushes of all files that were closed before, because somebody waits for them.
+// FlushClosed starts all delayed flushes now. It is called when another operation waits for them.
 func (f *FS) FlushClosed() {
 	f.delayed.mu.Lock()
 	f.delayed.wanted = f.o.Now()
 	f.delayed.mu.Unlock()
-	f.tasks.start(f.flushDelayed) // when Run ends, it flushes everything
+	f.tasks.start(f.flushDelayed) // if Run has ended, it has already flushed everything
 }
 
 // delayedWorker carries out delayed flushes, many at a time, until none is due.
@@ -172,7 +172,7 @@ func (f *FS) discard(n *node) bool {
 	return n.refs <= 1 && n.file.Discard()
 }
 
-// checkSpace records whether the drive is nearly full. Then every close flushes, to report whether there was room.
+// checkSpace records whether the drive is nearly full. No flush is delayed then, so that close can report ENOSPC.
 func (f *FS) checkSpace() {
 	if f.o.Statfs == nil {
 		return

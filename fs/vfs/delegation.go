@@ -19,8 +19,8 @@ const (
 	recallTry  = 100 * time.Millisecond // limit on one try; the holder's flush goes on, and the next try asks again
 )
 
-// endings has the delegations that this mount will give up. It also tracks creates in progress, because a new file may
-// be recalled before this mount knows its inode.
+// endings queues the delegations that this mount will give up. It also records recalls that arrive during a create,
+// because another mount may recall a new file before this mount has learned the file's inode number.
 type endings struct {
 	mu       sync.Mutex
 	ends     []*node
@@ -90,7 +90,7 @@ func (r *recaller) recall(ctx context.Context, f *FS, st meta.Inode) error {
 	if err == nil && r.tries == 1 {
 		return nil
 	}
-	pause := recallPoll // the holder may not know of the delegation yet, or its session is about to end
+	pause := recallPoll // after an error: the holder may not know of the delegation yet, or may be dead
 	if err == nil {     // the delegation has ended, but this peer has not applied that yet
 		pause = min(pause, time.Millisecond<<min(r.tries-2, recallLog))
 	}
@@ -148,8 +148,9 @@ func (f *FS) flushToEnd(ctx context.Context, n *node) (ended bool, err error) {
 	}
 }
 
-// withoutRoom returns nil if err means that the drive is full and the writer has been told. Then other mounts see the
-// committed file, and can remove it. The bytes without room stay in the buffer, and this mount repeats the flush.
+// withoutRoom handles a flush that failed during a recall. If the drive is full and the writer will get that error,
+// withoutRoom ends the delegation anyway and returns nil. Other mounts then see the file as it is committed, and can
+// remove it. The remaining bytes stay in the buffer, and this mount retries the flush. Any other error is returned.
 func (f *FS) withoutRoom(ctx context.Context, n *node, err error) error {
 	if !errors.Is(err, fault.NoSpace) {
 		return err
@@ -166,15 +167,15 @@ func (f *FS) withoutRoom(ctx context.Context, n *node, err error) error {
 	}
 	f.lockNode(n)
 	defer f.unlockNode(n)
-	if n.file.Recorded() { // its close succeeded
+	if n.file.Recorded() { // close has reported success, so other mounts must see these bytes
 		return err
 	}
 	n.file.HandOver(st.DataGen)
 	return nil
 }
 
-// Forfeit reports that this mount has lost its lease, so other mounts may have its delegations. It starts all delayed
-// flushes.
+// Forfeit is called when this mount has lost its lease, so the leader may have ended its delegations. Forfeit marks all
+// files as not delegated, and starts their flushes.
 func (f *FS) Forfeit() {
 	for _, n := range f.all() {
 		f.lockNode(n)
@@ -189,7 +190,7 @@ func (f *FS) Forfeit() {
 	}
 }
 
-// Renew reports that this mount has a new session. The old one has ended, and all its delegations with it.
+// Renew is called when this mount has a new session. The delegations of the old session have ended.
 func (f *FS) Renew(session uint64) {
 	f.LoseLocks() // before any op of the new session
 	f.session.Store(session)

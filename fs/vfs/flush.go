@@ -41,7 +41,7 @@ func (f *FS) flushNode(ctx context.Context, n *node, h how) error {
 }
 
 func (f *FS) flushNow(ctx context.Context, n *node, h how) error {
-	if h.endDelegation { // other mounts may ask for locks afterwards
+	if h.endDelegation { // local locks move to the log first, where other mounts can see them
 		if err := f.handOverAll(ctx, n.ino); err != nil {
 			return err
 		}
@@ -138,10 +138,9 @@ func (f *FS) background(n *node, fn func(context.Context)) {
 	})
 }
 
-// makeRoom makes room for more bytes in n's buffer. The writer does the work itself: it flushes its own file, then the
-// other files with the most buffered bytes, without waiting for releases. If these flushes fail, makeRoom returns the
-// error. It skips files whose last flush failed. If only such files are left, the error is fault.NoSpace and names
-// their failure.
+// makeRoom frees buffer space for a write to n. It first flushes n, and then the files with the most buffered bytes. It
+// does not wait for releases. It skips other files whose last flush failed. If only such files are left, it returns
+// fault.NoSpace with their failure in the message.
 func (f *FS) makeRoom(ctx context.Context, n *node, bytes int64) error {
 	n.mu.Lock()
 	own := n.file.Cost()
@@ -166,9 +165,9 @@ func (f *FS) makeRoom(ctx context.Context, n *node, bytes int64) error {
 	return nil
 }
 
-// flushLargest flushes files, the one with the most buffered bytes first, until one flush succeeds. found reports
-// whether there was a file to flush. If all flushes fail, it returns the last error. Another writer may use the room at
-// once.
+// flushLargest flushes the file with the most buffered bytes. If that fails, it tries the next largest, and so on. If
+// all flushes fail, it returns the last error. found reports whether there was a file to flush. The freed space is not
+// reserved for the caller.
 func (f *FS) flushLargest(ctx context.Context) (found bool, err error) {
 	nodes := f.all()
 	defer func() {

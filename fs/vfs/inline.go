@@ -12,13 +12,13 @@ import (
 
 // Files of up to 256 bytes live in their inodes, so that storing them takes no request to a peer.
 
-// inlines reports whether a file of this size and layout lives in its inode. A layout with the unit of one block is an
-// exception, because its users want to see each block on a peer.
+// inlines reports whether a file of this size and layout lives in its inode. It never does if the layout's unit is one
+// block, because users choose that layout to watch each block being placed.
 func (f *FS) inlines(size int64, w placement.Layout) bool {
 	return size <= extent.InlineMax && w.UnitBlocks != 1 && f.o.Inline != nil && f.o.Inline()
 }
 
-// inline answers a Place if the file lives in its inode.
+// inline carries out a Place action without any peer, if the file is small enough to live in its inode.
 func (f *FS) inline(ino meta.Ino, a writeback.Place) (p writeback.Placed, ok bool) {
 	if len(a.Lots) != 1 || !f.inlines(a.Size, a.Layout) {
 		return p, false

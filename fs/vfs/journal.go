@@ -12,8 +12,8 @@ import (
 	"dfs/fs/writeback"
 )
 
-// writeRecords writes the journal records that n's file has ready. It returns false if the journal did not take the
-// bytes of a delayed flush. The caller holds n.mu.
+// writeRecords appends the pending records of n.file to the journal. It returns false if a record with the bytes of a
+// delayed flush could not be written. The caller holds n.mu.
 func (f *FS) writeRecords(n *node) (ok bool) {
 	ok = true
 	for _, r := range n.file.Journal() {
@@ -26,7 +26,8 @@ func (f *FS) writeRecords(n *node) (ok bool) {
 		case err != nil && r.Kind == writeback.Kept:
 			n.file.Unrecorded(r.Number) // so the close must flush
 			ok = false
-		case err != nil: // otherwise a crash would bring back old bytes
+		case err != nil:
+			// A revocation was not written. The journal must be given up, or a replay would bring back old bytes.
 			f.o.Log.Error("cannot write to the journal; from now on, closing a file waits for the log", "err", err)
 			f.o.Journal.Spoil()
 			n.file.Unjournaled()
@@ -40,14 +41,14 @@ func (f *FS) writeRecords(n *node) (ok bool) {
 			}
 			f.o.Journal.Done(t)
 		default:
-			f.o.Journal.Done(t) // the records that it revokes stay valid
+			f.o.Journal.Done(t) // a Taking record revokes nothing yet
 		}
 	}
 	return ok
 }
 
-// Revoked returns a function that reports whether a record of earlier daemons was revoked. These daemons may have had
-// several sessions. v is the newest state. An error comes from reading it.
+// Revoked reads the journals that earlier daemons have left. It returns a function that reports whether a record is
+// obsolete, and so must not be replayed. v is the newest state.
 func Revoked(lefts []journal.Left, v meta.View) (func(journal.Record) bool, error) {
 	taken := map[meta.Ino]uint64{}
 	for _, left := range lefts {
@@ -98,9 +99,9 @@ func (f *FS) FileOf(r journal.Record) (meta.Ino, bool) {
 	return ino, err == nil
 }
 
-// Redo replays a writeback.Kept record of a daemon with earlier sessions. On success, the file's bytes are committed,
-// or they are in this daemon's journal and Run repeats the flush. changed says that other mounts have set attributes of
-// the file since; these stay.
+// Redo replays a writeback.Kept record that an earlier daemon has left. sessions are the sessions of the earlier
+// daemons. On success, the bytes are either committed, or are in this daemon's journal and Run retries the flush. If
+// changed is true, another mount has set attributes of the file since, and Redo does not overwrite them.
 //
 // fault.Conflict: another mount has written the file since, and it stays as it is. fault.Stale: the file is gone.
 // fault.Corrupt: the record is unreadable. After other errors, replay the record again.

@@ -10,8 +10,8 @@ import (
 	"dfs/fs/meta"
 )
 
-// Lookup returns the inode with a name in dir. The name and the attributes have separate validities. A missing name is
-// no error: see Entry.
+// Lookup returns the inode with a name in dir. The kernel may cache the name and the attributes for different times. A
+// missing name is not an error: see Entry.
 func (f *FS) Lookup(ctx context.Context, dir meta.Ino, name string, refs Refs) (Entry, error) {
 	defer f.coh.Hold(false, dir)()
 	return f.lookup(ctx, dir, name, refs)
@@ -31,8 +31,7 @@ func (f *FS) lookup(ctx context.Context, dir meta.Ino, name string, refs Refs) (
 		if err != nil {
 			return Entry{}, err
 		}
-		// stat may wait, which uses up some of the name's validity. So the entry has a deadline, and FS.Left turns that
-		// into the remaining time.
+		// stat may wait. If the lease has changed meanwhile, the kernel must not cache the name that was read before.
 		a, err := f.stat(ctx, st.Ino, refs, nil)
 		if f.coh.Lease() != lease {
 			until = 0
@@ -40,16 +39,16 @@ func (f *FS) lookup(ctx context.Context, dir meta.Ino, name string, refs Refs) (
 		if err == nil {
 			return Entry{Inode: a.Inode, EntryUntil: until, AttrUntil: a.Until}, nil
 		}
-		// otherwise the inode was removed after the first read: look again
+		// fault.Stale means that the inode was removed after the first read: look the name up again.
 		if !errors.Is(err, fault.Stale) || try == triesMax {
 			return Entry{}, err
 		}
 	}
 }
 
-// made returns the entry of a new inode that is counted in refs. The kernel uses the attributes of this reply as they
-// are. While the inode has no other name, no other reply about it is in flight, and the kernel is told of all its
-// changes from now on. So the kernel may cache the name and the attributes if no other mount is changing them.
+// made returns the entry for a new inode that is already counted in refs. The kernel may cache the name and the
+// attributes, unless another mount is changing them. The attributes are cached only if the inode has no second name.
+// Then no other reply about the inode can be in flight, and the kernel is told of every later change.
 func (f *FS) made(dir meta.Ino, name string, st meta.Inode) Entry {
 	e := f.named(dir, name, st)
 	if e.EntryUntil == 0 {
@@ -89,10 +88,11 @@ func (f *FS) named(dir meta.Ino, name string, st meta.Inode) Entry {
 	return e
 }
 
-// Create creates a regular file and opens it. If the name exists, it opens that file, or returns fault.Exist with
-// m.Excl. The kernel has not checked whether the caller may open an existing file. Here only an owner whose mode bits
-// allow it can. For other callers, and for names that are no regular files, fault.Stale makes the kernel look up the
-// name and check.
+// Create creates a regular file and opens it. If the name exists and m.Excl is set, Create returns fault.Exist.
+//
+// If the name exists and m.Excl is not set, the kernel has not checked the caller's permissions for that file. So
+// Create opens the file only if it is a regular file, the caller owns it, and the mode bits allow the open. Otherwise
+// Create returns fault.Stale, which makes the kernel look up the name again and do its own check.
 func (f *FS) Create(
 	ctx context.Context, c Caller, dir meta.Ino, name string, perm uint32, m Mode, refs Refs,
 ) (Entry, Opened, error) {
@@ -115,7 +115,7 @@ func (f *FS) Create(
 			return Entry{}, Opened{}, err
 		}
 		e, o, err := f.openExisting(ctx, c, dir, name, m, refs)
-		// otherwise the name has been removed meanwhile: try again
+		// fault.NotExist means that the name was removed meanwhile: try to create it again.
 		if !errors.Is(err, fault.NotExist) || try == triesMax {
 			return e, o, err
 		}
@@ -260,7 +260,7 @@ func (f *FS) Link(ctx context.Context, ino, dir meta.Ino, name string, refs Refs
 	e := f.named(dir, name, res.Inode)
 	a, err := f.overlay(ctx, Attr{Inode: e.Inode}, res.Index) // may wait
 	e.Inode = a.Inode
-	if f.coh.Lease() != lease || err != nil { // after an error the program is dying, but the link exists
+	if f.coh.Lease() != lease || err != nil { // an error means an interrupt; the link exists, so report success
 		e.EntryUntil = 0
 	}
 	return e, nil
@@ -286,13 +286,14 @@ func (f *FS) Rmdir(ctx context.Context, dir meta.Ino, name string) error {
 	return err
 }
 
-// Rename moves a name, with the rules and flags of meta.Rename. If it replaces a file, it first syncs the bytes that
-// this mount has written to the new one. So after a power cut either the old or the new file exists.
+// Rename moves a name, with the rules and flags of meta.Rename. If the rename replaces a file, Rename first syncs the
+// bytes that this mount has written to the moved file. So after a power cut the name has either the old or the new
+// content.
 func (f *FS) Rename(
 	ctx context.Context, oldDir meta.Ino, oldName string, newDir meta.Ino, newName string, flags uint32,
 ) error {
-	// This state may not be released, and decides only which directories are held and whether to sync. The op checks
-	// the names.
+	// This look-up may see an unreleased state. That is harmless, because it only decides which directories to hold and
+	// whether to sync. The op checks the names again.
 	held := []meta.Ino{oldDir}
 	if newDir != oldDir {
 		held = append(held, newDir)

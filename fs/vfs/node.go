@@ -19,7 +19,7 @@ type node struct {
 	refs int           // handles and requests; guarded by FS.mu
 
 	mu       sync.Mutex
-	file     writeback.File // uncommitted writes. Its events need FS.lockNode
+	file     writeback.File // uncommitted writes; change them only under FS.lockNode
 	charged  int64          // the file's part of FS.dirty
 	progress clock.Signal   // a flush has made progress
 	tickets  []ticket       // valid journal records, in order
@@ -27,7 +27,7 @@ type node struct {
 	writers  int            // handles open for writing
 	crowds   map[int64]int
 	pushed   pushState
-	made     *meta.Inode // as this mount created it; nil if it did not, or after the last close
+	made     *meta.Inode // the inode as this mount created it; nil if it did not, or after the last close
 }
 
 // ticket is a record of a file in the journal.
@@ -36,14 +36,14 @@ type ticket struct {
 	journal.Ticket
 }
 
-// lockNode locks n for events of its file. unlockNode must follow.
+// lockNode locks n for a change of n.file, and returns the Moment that the methods of n.file need. unlockNode must
+// follow.
 func (f *FS) lockNode(n *node) writeback.Moment {
 	n.mu.Lock()
 	return writeback.Moment{Now: f.o.Now(), Session: f.session.Load(), Record: f.records.Add(1)}
 }
 
-// unlockNode writes the journal records that the events since lockNode need, updates the count of dirty bytes, and
-// unlocks n.
+// unlockNode writes the pending journal records of n.file, updates the count of dirty bytes, and unlocks n.
 func (f *FS) unlockNode(n *node) {
 	f.writeRecords(n)
 	cost := n.file.Cost()
@@ -52,7 +52,8 @@ func (f *FS) unlockNode(n *node) {
 	n.mu.Unlock()
 }
 
-// until returns when done returns true. It calls done under n.mu, at once and after each progress of a flush.
+// until waits until done returns true. It calls done under n.mu: first at once, and then whenever a flush makes
+// progress.
 func (n *node) until(ctx context.Context, done func() bool) error {
 	for {
 		n.mu.Lock()
@@ -160,7 +161,7 @@ func (n *node) tryTurn() bool {
 
 func (n *node) endTurn() { <-n.turn }
 
-// takeTurnAlone takes the node's turn, and waits until no flush is in progress. None begins until endTurn.
+// takeTurnAlone takes the node's turn, and waits until no flush is in progress. No new flush begins until endTurn.
 func (n *node) takeTurnAlone(ctx context.Context) error {
 	if err := n.takeTurn(ctx); err != nil {
 		return err

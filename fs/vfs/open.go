@@ -34,10 +34,9 @@ type Opened struct {
 	Handle Handle
 	Direct bool // the kernel must not cache this open's reads and writes
 	Keep   bool // the kernel may keep the file's pages in its cache
-	// NoFlush reports that the kernel need not report closes of this open's descriptors (Flush, Closed): nothing will
-	// be written, and no range of the file was ever locked here. If a range is locked later, the lock ends at Release
-	// instead of at the close. Release comes later than the close if a memory map or another process still has the file
-	// open.
+	// NoFlush tells the kernel not to send FLUSH when a descriptor of this open is closed. It is set if the open is
+	// read-only and no program here has locked a range of the file. The price: a range lock that is taken later ends
+	// only at Release. Release can come after the close, if a memory map or another process still has the file open.
 	NoFlush bool
 }
 
@@ -46,9 +45,9 @@ type handle struct {
 	dir     meta.Ino
 	listed  atomic.Uint64 // index of the state that was last read for a listing
 	mode    Mode
-	errSeen uint64 // guarded by node.mu
+	errSeen uint64 // number of the file's failures that this handle has reported; guarded by node.mu
 	seq     sequence
-	lost    atomic.Bool // locks taken through it ended with the mount's session
+	lost    atomic.Bool // the handle's locks were lost, because the mount's session ended
 }
 
 func (f *FS) newHandle(h *handle) Handle {
@@ -101,25 +100,24 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
 		}
 		defer end()
 	}
-	// The kernel may cache a wrong size of a file that other mounts change all the time, because the kernel ignores a
-	// reply with attributes if the next change overtakes that reply. If the other mounts rewrite the file, the cached
-	// size may be too large, and reads end in zeros. If they append to the file, the size may be too small. So reads of
-	// such a file bypass the kernel's cache.
+	// Reads bypass the kernel's cache if other mounts change the file all the time. The kernel ignores the attributes
+	// in a reply if an invalidation arrives first, so it may keep an old size of such a file. With too large a size,
+	// cached reads would end in zeros. With too small a size, they would miss appended bytes.
 	around := !m.Write && (m.Changing || m.Busy && a.Inode.TruncGen > 0)
 	m.Uncached = m.Uncached || around
 	o := f.opened(n, m)
 	o.Direct = o.Direct || around
-	// The kernel drops pages before a change of them is released, and it drops all pages after a lost lease. So its
-	// pages are valid whenever the reply may be cached. The exception is written bytes that this mount has dropped: the
-	// kernel may still have them.
+	// The kernel may keep its cached pages if it may cache the attributes. That is safe, because it drops the pages
+	// before a change is released, and after a lost lease. There is one exception: after this mount has dropped written
+	// bytes, the kernel may still have them.
 	o.Keep = !o.Direct && !m.Trunc && f.Left(a.Until) > 0 && f.coh.Clean(coherence.Bytes(ino)) && !f.lostBytes.Load()
-	// Reads from the kernel's cache do not reach the daemon. But after a program has set the atime back, the daemon
-	// must see the first read.
+	// If a program has set the atime to before the file's creation, drop the cached pages. The next read then reaches
+	// the daemon, which updates the atime.
 	o.Keep = o.Keep && a.Inode.Atime >= a.Inode.Btime
 	return o, nil
 }
 
-// opened returns a new handle of a pinned node, and owns the pin from then on.
+// opened returns a new handle of n. The handle takes over the caller's pin of n.
 func (f *FS) opened(n *node, m Mode) Opened {
 	n.mu.Lock()
 	seen, _ := n.file.Failures()
@@ -131,10 +129,10 @@ func (f *FS) opened(n *node, m Mode) Opened {
 	return Opened{Handle: f.newHandle(h), Direct: m.Append, NoFlush: !m.Write && f.locks.neverRangeLocked(n.ino)}
 }
 
-// Flush is close(2), and is called for every descriptor of the handle. After Flush has returned nil, a read on any
-// mount sees all written bytes. If they are not committed yet, the read waits for the commit. When Flush returns, the
-// bytes are on peers. If sending them was delayed, they are in this machine's journal. A failed earlier flush is
-// reported once for each open.
+// Flush implements close(2), and is called for each descriptor of the handle. After Flush has returned nil, a read on
+// any mount sees all written bytes. Usually the bytes are then on peers and committed. If the flush was delayed, they
+// are only in this machine's journal, and a read on another mount waits for the commit. Each handle reports the failure
+// of an earlier flush once.
 func (f *FS) Flush(ctx context.Context, id Handle) error {
 	h, err := f.handle(id)
 	if err != nil || h.n == nil {
@@ -148,7 +146,7 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 	if clean && !h.mode.Write {
 		return nil
 	}
-	if f.inNewDir(n) { // another mount recalls the file before it looks
+	if f.inNewDir(n) { // no release is needed: another mount must recall the file before it can look
 		return h.report(f.flushNode(ctx, n, how{skipRelease: true}))
 	}
 	if f.inOldDir(n) {

@@ -8,10 +8,10 @@ import (
 	"dfs/fs/writeback"
 )
 
-// A commit moves written bytes from the overlay into the state. A reader with an older view that looks at the overlay
-// afterwards would find the bytes in neither. A commit that this mount applied by itself has no index that would show
-// this. So these merges are counted: a reader notes the count before it opens its view, and starts again if the count
-// has grown when it has read the overlay.
+// A reader first opens a view, and then adds the overlay: this mount's changes that the view lacks. Between these two
+// steps a commit may move bytes from the overlay into the state. The reader would then find the bytes in neither. Log
+// indexes cannot reveal this race, because commits in delegated directories have no index yet. So FS.merged counts
+// these moves. A reader notes the count before it opens its view, and starts again if the count has changed afterwards.
 
 // merges counts how often an overlay was merged into the state. Many files share a counter.
 type merges [64]atomic.Uint64
@@ -35,8 +35,8 @@ func (f *FS) applyOverlay(ctx context.Context, ino meta.Ino, l writeback.Overlay
 	return nil
 }
 
-// overlay applies this mount's uncommitted changes to the attributes in the view at. The kernel may not cache such an
-// answer.
+// overlay adds this mount's uncommitted changes to a, which was read from the view with index at. If there are such
+// changes, the kernel may not cache the result.
 func (f *FS) overlay(ctx context.Context, a Attr, at uint64) (Attr, error) {
 	if n := f.known(a.Inode.Ino); n != nil {
 		defer f.unpin(n)
@@ -44,11 +44,11 @@ func (f *FS) overlay(ctx context.Context, a Attr, at uint64) (Attr, error) {
 			return a, err
 		}
 	}
-	f.accessed.over(&a.Inode) // the kernel may cache this: the state will contain it
+	f.accessed.over(&a.Inode) // a pending atime does not prevent caching, because it will be committed unchanged
 	return a, nil
 }
 
-// tryOverlay is overlay; ok is false if it would have to wait.
+// tryOverlay is like overlay, but returns false instead of waiting.
 func (f *FS) tryOverlay(a Attr, at uint64) (over Attr, ok bool) {
 	if n := f.known(a.Inode.Ino); n != nil {
 		defer f.unpin(n)
@@ -62,8 +62,8 @@ func (f *FS) tryOverlay(a Attr, at uint64) (over Attr, ok bool) {
 	return a, true
 }
 
-// addChanges applies n's uncommitted changes to a. It returns false while it is unknown whether the view has a change
-// that is being committed.
+// addChanges adds n's uncommitted changes to a. It returns false if a commit is in flight and the view may or may not
+// contain that commit.
 func (n *node) addChanges(a *Attr, at uint64) bool {
 	if !n.file.Settled(a.Inode.Changed) {
 		return false

@@ -10,9 +10,10 @@ import (
 )
 
 // A small read that misses the kernel's cache costs a request and a disk access or a round trip, some 50 to 200 us. A
-// page in the cache costs half a microsecond. So if scattered reads return to the same megabyte of a file, all of it is
-// put into the kernel's cache (coherence.Driver.Push), which takes 1 to 2 ms. Only the last 1,024 such stretches are
-// counted: reads that are scattered over much more than a machine's memory hardly ever return to one.
+// page in the cache costs half a microsecond. So if scattered reads keep returning to the same megabyte of a file (a
+// stretch), the whole stretch is pushed into the kernel's cache (coherence.Driver.Push). That takes 1 to 2 ms. Reads
+// are counted only for the last 1,024 stretches. So a program that reads at random from a huge file causes hardly any
+// pushes.
 //
 // Pushed pages replace those in the cache, even if a program has changed them. So only files that no program here may
 // write are pushed. A request that opens a file for writing, or changes its size, waits until no push is in progress,
@@ -24,7 +25,7 @@ const (
 	pushMax   = 4 // pushes at once
 )
 
-// stretch is the nth part of a file with pushBytes.
+// stretch identifies the bytes from n*pushBytes to (n+1)*pushBytes of a file.
 type stretch struct {
 	ino meta.Ino
 	n   int64
@@ -64,8 +65,7 @@ func (p *pushing) putBuffer(b []byte) {
 	}
 }
 
-// noteScattered counts a read that the kernel did not foresee. If the stretch around it is read again and again, it is
-// pushed.
+// noteScattered counts a small read that is not sequential. After pushReads such reads, their stretch is pushed.
 func (f *FS) noteScattered(h *handle, off int64, size int) {
 	if f.o.Pusher == nil || h.mode.Uncached || !f.small(size) || h.seq.proven() {
 		return
@@ -87,7 +87,7 @@ func (f *FS) push(s stretch) {
 		return
 	}
 	defer f.pushing.putBuffer(buf)
-	n := f.pin(s.ino) // the reader may have closed the file, but a writer must find the push
+	n := f.pin(s.ino) // keep the node even if the file is closed, so that a new writer finds this push
 	defer f.unpin(n)
 	wanted, ok := n.beginPush()
 	if !ok {
@@ -141,8 +141,8 @@ func (n *node) endPush() {
 	}
 }
 
-// blockPushes returns when no push of n is in progress. No other begins until end is called, or while the file is open
-// for writing. If ctx ends first, it returns fault.Timeout, and end must not be called.
+// blockPushes stops the pushes of n and waits for them. No new push begins until the caller calls end. After an error
+// (fault.Timeout), the caller must not call end.
 func (n *node) blockPushes(ctx context.Context) (end func(), err error) {
 	end = func() {
 		n.mu.Lock()

@@ -45,8 +45,9 @@ func (f *FS) Read(ctx context.Context, id Handle, off int64, p []byte) (int, err
 	return f.readUnder(ctx, h, off, p)
 }
 
-// readDirty fills p if a single write that no flush has taken contains all of it. Appended bytes are committed first,
-// because only the commit determines their offset. If the commit fails, they are shown where they would go now.
+// readDirty fills p from the buffer, if one unflushed run of bytes covers all of p. Appended bytes are committed first,
+// because only the commit determines their offset. If that commit fails, reads show them at the current end of the
+// file.
 func (f *FS) readDirty(ctx context.Context, n *node, off int64, p []byte) (done bool, err error) {
 	n.mu.Lock()
 	for err == nil && n.file.Appending() {
@@ -60,8 +61,8 @@ func (f *FS) readDirty(ctx context.Context, n *node, off int64, p []byte) (done 
 	return n.file.Read(off, p), nil
 }
 
-// readUnder fills p from the committed map and this mount's overlay, and returns the number of bytes. If extents are
-// gone, a released change has replaced them, and it reads the map again.
+// readUnder fills p from the committed map and this mount's overlay, and returns the number of bytes. If an extent is
+// missing, a newer change may have replaced it, so readUnder reads the map again.
 func (f *FS) readUnder(ctx context.Context, h *handle, off int64, p []byte) (int, error) {
 	n := h.n
 	far := h.seq.ahead(off, len(p))

@@ -10,7 +10,7 @@ import (
 // settleWithin limits the wait for the log when Run ends. The journal has the remaining changes.
 const settleWithin = 5 * time.Second
 
-// Run does the background work. It flushes files after Idle without writes or a longer time with them, repeats failed
+// Run does the background work. It flushes files that are idle or have had changes for too long, retries failed
 // flushes, and gives up delegations in batches. When ctx ends, it flushes everything once more. It returns when its
 // last goroutine has ended.
 func (f *FS) Run(ctx context.Context) error {
@@ -49,7 +49,7 @@ func (f *FS) Run(ctx context.Context) error {
 // flushIdle starts the flushes that are due, in the background.
 func (f *FS) flushIdle(now time.Time) {
 	if f.o.CutOff() != nil {
-		return // every try would only store the bytes once more
+		return // no commit can succeed, so a flush would only leave orphaned extents
 	}
 	for _, n := range f.all() {
 		f.forgetReleased(n)

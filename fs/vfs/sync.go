@@ -14,12 +14,11 @@ import (
 	"dfs/fs/writeback"
 )
 
-// Bytes are unsynced until their peers have synced them. A peer that loses power before that may be back in time for
-// the sync, and then reports no error. So this mount remembers since when it has had unsynced bytes. If all peers of an
-// extent have restarted since then, an fsync checks whether the extent still exists. It does if only the daemons were
-// killed.
+// A successful sync does not prove that the bytes are safe. A peer may lose them in a power cut, restart, and then
+// answer the sync without an error. So this mount remembers since when it has had unsynced bytes. If all peers of an
+// extent have restarted since then, fsync reads the extent to check that it still exists.
 
-// sync syncs the extents at these locations, which have been unsynced since a moment.
+// sync syncs the extents at the given locations. since is the Syncer.Moment before they were stored.
 func (f *FS) sync(ctx context.Context, at []placement.Location, since uint64) (o writeback.Outcome, err error) {
 	if o.Failed, err = f.blocks.Sync(ctx, at); err != nil {
 		return o, err
@@ -71,7 +70,8 @@ func (f *FS) checkLost(ctx context.Context, ino meta.Ino, o writeback.Outcome) e
 	return nil
 }
 
-// checkLostAt is checkLost of one extent. Stores lose extents whole or not at all, so it reads one block.
+// checkLostAt does the work of checkLost for one extent. A store loses an extent whole or not at all, so reading one
+// block is enough.
 func (f *FS) checkLostAt(ctx context.Context, ino meta.Ino, e extent.Extent, o writeback.Outcome) error {
 	for {
 		one, at := e.Span, e.Location
@@ -97,12 +97,12 @@ func (f *FS) checkLostAt(ctx context.Context, ino meta.Ino, e extent.Extent, o w
 		case slices.Equal(now.Location.Peers, e.Location.Peers):
 			return fault.Because("vfs sync", fault.Damaged, err)
 		}
-		e.Location = now.Location // peers that lost it have reported that meanwhile
+		e.Location = now.Location // the extent's peers have changed meanwhile, so check the new ones
 	}
 }
 
-// syncAll syncs the committed extents of n that may be unsynced. If bytes of this mount were lost before, every open
-// handle of the file gets fault.Damaged.
+// syncAll syncs the committed extents of n that may be unsynced. If it finds that bytes of this mount were lost before
+// the sync, it reports fault.Damaged to every open handle of the file.
 func (f *FS) syncAll(ctx context.Context, n *node) error {
 	since, here, commits := f.unsyncedSince(n)
 	st, at, err := f.unsynced(ctx, n, here != 0)
@@ -123,15 +123,15 @@ func (f *FS) syncAll(ctx context.Context, n *node) error {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.file.Synced(st.DataGen, commits) { // otherwise more was committed meanwhile
+	if n.file.Synced(st.DataGen, commits) { // false if more was committed during the sync
 		f.recent.forget(n.ino)
 	}
 	return nil
 }
 
-// unsynced returns the locations of committed bytes of n that may be unsynced. With own, this mount has written such
-// bytes. Then all locations count, even if the peers have agreed since that nothing is unsynced: they may have agreed
-// that the bytes are lost.
+// unsynced returns the locations of committed bytes of n that may be unsynced. own says that this mount has written
+// such bytes. In that case unsynced returns all locations of the file, even if the state lists none as unsynced. The
+// state also stops listing bytes that were lost, and the writer must learn of the loss.
 func (f *FS) unsynced(ctx context.Context, n *node, own bool) (st meta.Inode, at []placement.Location, err error) {
 	err = f.awaited(ctx, func(v meta.View) (err error) {
 		if st, err = v.Stat(n.ino); err != nil {

@@ -9,8 +9,8 @@ import (
 	"dfs/fs/writeback"
 )
 
-// flushTogether flushes closed files. Files with one lot share their puts: one for each replica, for any number of
-// files. It does not wait for releases.
+// flushTogether flushes closed files, without waiting for releases. Files that need only one extent (one writeback.Lot)
+// are stored together, with one request to each peer.
 func (f *FS) flushTogether(ctx context.Context, files []closedFile) {
 	var all []*flight
 	var slow []func() error
@@ -47,11 +47,11 @@ func (f *FS) flushTogether(ctx context.Context, files []closedFile) {
 	f.placeTogether(ctx, all)
 	for _, t := range all {
 		land := func() error {
-			_ = f.finish(ctx, t) // the next close or fsync reports it
+			_ = f.finish(ctx, t) // the file's next close or fsync reports an error
 			return nil
 		}
 		if _, propose := t.next.(writeback.Propose); propose && f.inNewDir(t.n) {
-			_ = land() // without a round trip
+			_ = land() // needs no round trip, so no goroutine either
 		} else {
 			slow = append(slow, land)
 		}
@@ -59,8 +59,8 @@ func (f *FS) flushTogether(ctx context.Context, files []closedFile) {
 	_ = together(slow)
 }
 
-// placeTogether writes the lots of flushes that have only one, in one put for each layout. If that fails, each flush
-// writes its own.
+// placeTogether stores the bytes of all flushes that have only one lot, with one WriteAll for each layout. If WriteAll
+// fails, these flushes later store their bytes separately.
 func (f *FS) placeTogether(ctx context.Context, all []*flight) {
 	shared := map[placement.Layout][]*flight{}
 	for _, t := range all {

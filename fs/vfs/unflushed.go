@@ -29,16 +29,16 @@ func (f *FS) AnyUnflushed() bool {
 	return owes
 }
 
-// InUse reports whether ino is open or has uncommitted changes. Then its delegation must not end, even if nothing
-// happens to it.
+// InUse reports whether ino is open or has uncommitted changes. The delegation of such a file must not end for being
+// idle.
 func (f *FS) InUse(ino meta.Ino) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.nodes[ino] != nil || f.reserved.has(ino)
 }
 
-// Refused reports that the log has refused a change of ino that had succeeded here. The next close or fsync of the file
-// returns err, and the next fsync of the directory.
+// Refused is called when the log refuses a change of ino after the program was told that it had succeeded. If ino is a
+// file, its next close or fsync returns err. If it is a directory, its next fsync does.
 func (f *FS) Refused(ino meta.Ino, err error) {
 	f.refusals.add(ino, err)
 	n := f.known(ino)

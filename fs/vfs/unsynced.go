@@ -11,13 +11,13 @@ import (
 )
 
 const (
-	recentMax  = 4096            // files with an entry each; recent.all has the others, and is part of every sync
+	recentMax  = 4096            // limit on the files with an entry of their own; the others share recent.all
 	recentLife = 5 * time.Second // peers sync within a second by themselves
 	sweepEvery = recentLife / 50 // shortest time between two searches for old entries
 )
 
-// recent has the locations of files that were committed lately without a sync. A rename over an existing file syncs
-// them first.
+// recent remembers where the unsynced extents of recently committed files are. Before such a file is renamed over
+// another file, these extents are synced.
 type recent struct {
 	mu    sync.Mutex
 	files map[meta.Ino]unsyncedAt
@@ -98,8 +98,8 @@ func (f *FS) markUnsynced(n *node, at []placement.Location, since uint64) {
 	f.recent.note(n.ino, at, since, f.o.Now()) // after LeaveUnsynced: see syncAll
 }
 
-// unsyncedSince returns since when peers may have had unsynced bytes of n, or 0 if they have none. It includes files
-// that were closed a moment ago and opened again. here and commits are the values of n's own file.
+// unsyncedSince returns the moment since which peers may have unsynced bytes of n, or 0. It also consults f.recent,
+// because the file may have been closed and opened again. here and commits are the results of n.file.UnsyncedSince.
 func (f *FS) unsyncedSince(n *node) (since, here, commits uint64) {
 	_, since = f.recent.of(n.ino, f.o.Now())
 	n.mu.Lock()

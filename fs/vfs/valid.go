@@ -8,9 +8,9 @@ import (
 	"dfs/fs/meta"
 )
 
-// Refs counts the inodes that a kernel knows or is about to know. An inode is added before the state is read for the
-// reply. So whoever changes that state afterwards waits until the kernel can be told to drop it. An inode that is in
-// the reply keeps one reference; all others are dropped before the method returns.
+// Refs counts the kernel's references to inodes. Only counted inodes are invalidated in the kernel. So an inode must be
+// added before its state is read for a reply; otherwise a change between the read and the reply would be missed. A
+// method that takes a Refs leaves one reference for each inode in its reply, and drops all others.
 type Refs interface {
 	Add(ino meta.Ino)
 	Drop(ino meta.Ino)
@@ -28,7 +28,7 @@ func drop(r Refs, ino meta.Ino) {
 	}
 }
 
-// Left turns the end of a reply's validity into a duration. Call it just before the reply is sent.
+// Left returns the time that remains before the deadline until. Call it just before the reply is sent.
 func (f *FS) Left(until time.Duration) time.Duration {
 	if until == 0 {
 		return 0
@@ -43,12 +43,12 @@ var atOnce = func() context.Context {
 	return ctx
 }()
 
-// read is Coherence.Read, but returns the time at which the validity ends, or 0 for none. The result is a deadline, so
-// a wait before the reply does not extend the validity.
+// read is like Coherence.Read, but returns a deadline for the kernel's cache in place of a duration; 0 means no
+// caching. With a deadline, a later wait cannot extend the time for which the reply is cached.
 func (f *FS) read(
 	ctx context.Context, obj coherence.Object, fn func(meta.View) error,
 ) (until time.Duration, err error) {
-	var begun time.Duration // before Read computes the validity, so that the deadline is never late
+	var begun time.Duration // taken before Read computes valid, so the deadline errs on the early side
 	valid, err := f.coh.Read(ctx, obj, func(v meta.View) error {
 		begun = f.o.Boot()
 		return fn(v)

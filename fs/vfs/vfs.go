@@ -1,30 +1,31 @@
 // Package vfs implements the file system of a mount: files, directories and handles, by inode number. The fronts
 // (fs/mount/fuse, fs/mount/winfsp) call it for every request of the kernel. The package uses no FUSE library and stores
-// nothing durable. It reads names and attributes from views of the metadata, at the index that the coherence rules
-// allow. Changes of metadata go through the log. The bytes of files go directly to and from the peers.
+// nothing durable. It reads names and attributes from views. A view is a snapshot of the metadata at one log index, and
+// fs/coherence chooses that index. Changes of metadata go through the log. The bytes of files go directly to and from
+// the peers.
 //
 // Package writeback decides what happens to written bytes, and this package carries out its actions (carry.go). The
-// handles of a file share one buffer. A flush takes bytes from the buffer, divides them at blocks of 512 bytes, stores
-// them at peers as extents, and enters them in the file's map with one Commit. A file is flushed when it is closed or
-// synced, when a window of 4 MiB is full, when memory is short, after one second without writes, after five seconds of
-// continued writes, and when another mount asks for it (AnswerRecall).
+// handles of a file share one buffer. A flush takes bytes from the buffer, stores them at peers as extents, and enters
+// them in the file's map with one Commit. A file is flushed when it is closed or synced, when memory is short, and when
+// another mount asks for it (AnswerRecall). It is also flushed after one second without writes, or after five seconds
+// of continued writes. The buffer is divided into aligned windows of 4 MiB, and a full window is flushed at once.
 //
 // Costs: a WRITE of 1 MiB is one copy into the buffer, without a round trip. A full window, or the close of a small
 // file, costs one Put for each replica and one Commit. A READ costs one local view. It needs no round trip if the bytes
 // were read ahead, or if the same megabyte is read again and again (heat.go, push.go).
 //
-// A flush ends when its commit is applied here. Some calls promise that other mounts see the bytes, so they also wait
-// for the release: fsync, AnswerRecall, Seek, locks, Allocate and close. Changes in a delegated directory need no
-// release.
+// A flush ends when this peer has applied its Commit. Other mounts show the change only after the leader has released
+// it (fs/coherence). These calls promise that other mounts see the bytes, so they also wait for the release: close,
+// fsync, locks, Seek, Allocate and AnswerRecall. Changes in a delegated directory need no release.
 //
-// A new file is delegated to the mount that created it until it is closed. Attributes that are set meanwhile are part
-// of the close's Commit. In a delegated directory the file stays delegated after the close. If that directory is new,
-// the flush follows in the background (delay.go), a tenth of a second later or when another mount looks at the file.
-// Until the flush, the bytes are in the journal (journal.go). The flushes of many such files share their puts
-// (together.go).
+// A new file is delegated to the mount that created it, until the file is closed. Attributes that are set meanwhile
+// need no op of their own: they become part of the Commit at the close. In a delegated directory the file stays
+// delegated after the close. If this mount has also created the directory, close only writes the bytes to the journal
+// (journal.go). The flush is delayed by a tenth of a second, or until another mount looks at the file (delay.go).
+// Delayed flushes of many files share their requests to the peers (together.go).
 //
-// Locks, outer first. No mutex is held during a call of Store, Blocks or Coherence. node.turn is held while a flush is
-// taken from the buffer, and during a whole truncation:
+// Locks, outer first. No mutex is held during a call of Store, Blocks or Coherence. node.turn is held while a flush
+// takes bytes from the buffer, and during a whole truncation:
 //
 //	node.turn             a one-slot channel: the order of flushes and truncations of one file
 //	  FS.mu               tables of nodes and handles
@@ -58,21 +59,21 @@ import (
 // Blocks stores extents at peers and reads them.
 type Blocks interface {
 	// Write stores data, a multiple of blockstore.Size, at peers. It returns extents that cover it, in order; their Off
-	// is relative to data's start. The caller keeps data. With hard, the extents survive a power cut of all their peers
-	// when Write returns, without a Sync.
+	// is relative to data's start. The caller keeps data. If hard is true, the peers sync the extents to disk before
+	// Write returns.
 	Write(
 		ctx context.Context, data []byte, note blockstore.Note, w placement.Layout, hard bool,
 	) ([]extent.Extent, error)
-	// WriteAll is like Write without hard, for several buffers with a note each. Each peer gets one request for all
-	// buffers. After an error no buffer was written.
+	// WriteAll is like Write with hard set to false, but stores several buffers. notes has one note for each buffer.
+	// Each peer gets one request for all buffers. After an error no buffer was written.
 	WriteAll(
 		ctx context.Context, data [][]byte, notes []blockstore.Note, w placement.Layout,
 	) ([][]extent.Extent, error)
 	// Read fills p, which is s.Bytes() long, with verified blocks. fault.NotExist, fault.Damaged: there is no valid
 	// replica.
 	Read(ctx context.Context, s blockstore.Span, l placement.Location, p []byte) error
-	// Discard reports that an extent was never committed and never will be. The extent is stored at peers, and was
-	// written with note. It is deleted later.
+	// Discard schedules the deletion of an extent that was stored but will never be committed. note is the note that
+	// was passed to Write.
 	Discard(s blockstore.Span, note blockstore.Note, peers []cluster.PeerID)
 	Syncer
 }
@@ -82,40 +83,45 @@ type Syncer interface {
 	// Sync returns when all peers at these locations have synced their extents. If some peers do not answer, one synced
 	// peer for each location is enough. failed lists the peers that did not sync.
 	Sync(ctx context.Context, at []placement.Location) (failed []cluster.PeerID, err error)
-	// Moment returns a number for the present moment, never 0. StartedSince reports whether a peer has restarted since
-	// a moment, according to its last answer. A restarted peer may have lost extents that it received earlier, even if
-	// a later Sync succeeds.
+	// Moment returns a timestamp for StartedSince, which is never 0. StartedSince reports whether a peer has restarted
+	// after that timestamp, according to the peer's latest answer. A restarted peer may have lost extents that it
+	// received earlier, even if a later Sync succeeds.
 	Moment() uint64
 	StartedSince(peer cluster.PeerID, moment uint64) bool
 }
 
 // Coherence decides which state may answer a request, and whether the kernel may cache the answer.
 type Coherence interface {
-	// Read runs fn on a view that may answer requests about obj. It waits for the lease, and while a change of obj is
-	// being released. valid is how long the kernel may cache the answer; 0: not at all.
+	// Read calls fn with a view that is recent enough to answer a request about obj. Read first waits until this mount
+	// has a lease, and until a pending change of obj is released. valid is how long the kernel may cache the answer; 0:
+	// not at all.
 	Read(ctx context.Context, obj coherence.Object, fn func(meta.View) error) (valid time.Duration, err error)
-	// Hold reports that the daemon has a request for which the kernel has locked dirs. end must be called when the
-	// request is answered. exclusive is true for requests that change names, and false for look-ups and listings.
+	// Hold announces a request during which the kernel holds its locks on dirs. Invalidations in these directories
+	// would block until the request is answered. The caller must call end when it answers. exclusive is true for
+	// requests that change names, and false for look-ups and listings.
 	Hold(exclusive bool, dirs ...meta.Ino) (end func())
 	// Clean reports whether no change of obj is being released.
 	Clean(obj coherence.Object) bool
-	// Doubt makes the kernel drop the attributes and ACLs of an inode, and ignore replies with them that are in flight.
+	// Doubt makes the kernel drop the cached attributes and ACLs of an inode. The kernel also ignores the attributes in
+	// replies that are already on their way.
 	Doubt(ino meta.Ino)
 	// Lease returns the number of the current lease. The kernel may not cache an answer that was read under another
 	// lease.
 	Lease() uint64
 }
 
-// Proposer changes the metadata without waiting for the release. A flush in the background must not wait until another
-// mount's kernel has dropped its caches, because that kernel may wait for pages which the flush has locked.
+// Proposer changes the metadata without waiting for the release. A background flush must not wait for the release,
+// because that could deadlock. The release needs kernels to drop their cached pages, and a kernel may have locked such
+// a page for a request that waits for the flush.
 type Proposer interface {
 	// ApplyUnreleased returns when op is committed and applied here.
 	ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, error)
-	// ApplyUnder is ApplyUnreleased for an op that relies on earlier ops of a session. If another session has begun, it
-	// changes nothing and returns fault.Conflict. If the outcome of an append is unknown, the error is a *meta.Unheard.
+	// ApplyUnder is like ApplyUnreleased, but applies op only within the given session of this daemon. If that session
+	// has ended, it changes nothing and returns fault.Conflict. If the outcome of an append is unknown, the error is a
+	// *meta.Unheard.
 	ApplyUnder(ctx context.Context, session uint64, op meta.Op) (meta.Result, error)
-	// Released returns when the entry at index is released. If it is released already, Released returns nil at once,
-	// even if ctx has ended. From then on every view that Coherence gives contains the entry.
+	// Released returns when the entry at index is released. From then on, every view from Coherence contains the entry.
+	// If the entry is already released, Released returns nil even if ctx has ended.
 	Released(ctx context.Context, index uint64) error
 }
 
@@ -141,18 +147,19 @@ type Delegations interface {
 	// InNewDir reports whether ino is delegated and was created in a new directory of this mount. A close need not
 	// commit such a file, because another mount recalls the delegation before it looks at the file.
 	InNewDir(ino meta.Ino) bool
-	// InOldDir reports whether ino is delegated and belongs to an older directory, which this mount has taken. A close
-	// must commit such a file, but does not end the delegation.
+	// InOldDir reports whether ino is delegated as part of an existing directory that this mount has taken over. A
+	// close must commit such a file, but does not end the delegation.
 	InOldDir(ino meta.Ino) bool
-	// Syncing reports that an fsync is in progress, until end is called. Settle follows.
+	// Syncing announces an fsync, which will call Settle. The caller must call end when the fsync returns.
 	Syncing() (end func())
-	// ReserveSlot reserves a slot among the ops for the next commit of ino, before all later ops. FreeSlot must follow
-	// when the flush has ended, whether it succeeded or not. The result is 0 if there is no new slot.
+	// ReserveSlot reserves a place in the queue of ops for the next commit of ino, so that the commit reaches the log
+	// before later ops. It returns 0 if it has reserved no new place. The caller must call FreeSlot when the flush has
+	// ended, even after an error.
 	ReserveSlot(ino meta.Ino) (slot uint64)
 	FreeSlot(ino meta.Ino, slot uint64)
 	// Settle returns when all earlier ops are in the log.
 	Settle(ctx context.Context) error
-	// Ending reports that GiveUp of ino follows. From now on ops on ino go through the log.
+	// Ending announces that GiveUp of ino will follow. From now on, ops on ino wait for the log.
 	Ending(ino meta.Ino)
 	// GiveUp ends the delegation of ino after all earlier ops.
 	GiveUp(ctx context.Context, ino meta.Ino) error
@@ -171,8 +178,8 @@ type Attr struct {
 	Until time.Duration
 }
 
-// Entry is the answer to a look-up of a name. If there is no such name, Inode.Ino is 0, and the kernel may cache that
-// until EntryUntil.
+// Entry is the answer to a look-up of a name. If there is no such name, Inode.Ino is 0. The kernel may cache the name,
+// or its absence, until EntryUntil, and the attributes until AttrUntil.
 type Entry struct {
 	Inode      meta.Inode
 	EntryUntil time.Duration
@@ -208,15 +215,16 @@ type Options struct {
 	// Recall asks the mount with the given session to flush ino and to give up its delegation. That mount calls
 	// AnswerRecall. nil: there is no other mount.
 	Recall func(ctx context.Context, session uint64, ino meta.Ino) error
-	// CutOff returns the reason why nothing can be changed now, or nil. Requests for changes fail with it, and nothing
-	// is flushed in the background. With fault.ReadOnly reads are still answered, from a state that may be old. nil:
-	// this mount is never cut off.
+	// CutOff returns an error while this peer cannot reach a majority. Requests for changes then fail with that error,
+	// and nothing is flushed in the background. If the error is fault.ReadOnly, reads are still answered, from a state
+	// that may be old. nil: this mount is never cut off.
 	CutOff func() error
-	// Leaving returns the reason why programs may not write any more, or nil. Earlier changes are still flushed, and
-	// reads continue. The store refuses changes of names itself. nil: this mount stays.
+	// Leaving returns an error while this peer is leaving the cluster. Writes then fail with that error, but earlier
+	// changes are still flushed, and reads continue. (The store refuses changes of names by itself.) nil: this peer
+	// never leaves.
 	Leaving func() error
-	// Crowded is called with a window of a file, 4 MiB at off, to which this mount has committed more than CrowdMax
-	// extents. It must not block or call the FS. nil: no calls.
+	// Crowded asks for defragmentation. It is called when this mount has committed more than CrowdMax extents to the
+	// window of 4 MiB at off. It must not block or call the FS. nil: no calls.
 	Crowded  func(ino meta.Ino, off int64)
 	CrowdMax int // default 1024
 
@@ -272,8 +280,9 @@ func (o *Options) setDefaults() {
 	}
 }
 
-// FS is the file system of one mount. All methods are safe for concurrent use. Errors have the kinds of the ops that a
-// method proposes. In addition, fault.Stale means that the inode is gone, and fault.Invalid that the handle is unknown.
+// FS is the file system of one mount. All methods are safe for concurrent use. A method returns the errors of the ops
+// that it proposes. In addition, fault.Stale means that the inode is gone, and fault.Invalid that the handle is
+// unknown.
 type FS struct {
 	store       meta.Store
 	proposer    Proposer
@@ -328,8 +337,8 @@ func New(m meta.Store, b Blocks, c Coherence, o Options) *FS {
 
 func (f *FS) now() meta.Time { return meta.Time(f.o.Now().UnixNano()) }
 
-// newest runs fn on the newest applied state, released or not, as ops see it when they are applied. It returns
-// fault.Busy while the state is being fetched, because then a missing inode may exist.
+// newest calls fn with the newest applied state, even if that state is not released yet. It returns fault.Busy while
+// this peer is still fetching the state from others, because the empty state would make every inode look missing.
 func (f *FS) newest(fn func(meta.View) error) error {
 	v, err := f.store.At(0)
 	if err != nil {
@@ -345,8 +354,8 @@ func (f *FS) newest(fn func(meta.View) error) error {
 // statePoll is the pause between checks whether the state has been fetched.
 const statePoll = 20 * time.Millisecond
 
-// awaited is like newest, but waits while the state is being fetched. It does not wait for the lease, which may depend
-// on a lock that the kernel holds for this request.
+// awaited is like newest, but waits while the state is being fetched. It does not wait for the lease, because that
+// could deadlock: getting the lease may need a kernel lock that the current request holds.
 func (f *FS) awaited(ctx context.Context, fn func(meta.View) error) error {
 	for {
 		err := f.newest(fn)

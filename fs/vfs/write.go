@@ -13,9 +13,9 @@ import (
 const AtEnd = int64(-1)
 
 // Write copies p into the file's buffer at off, or to the end if the handle appends or off is AtEnd. Write may wait for
-// room in the buffer or for the commit of earlier changes, but not for their release. The exception is a handle with
-// Mode.Sync: its Write ends with an Fsync, which waits until every mount can see the bytes. Flush and Fsync report
-// later failures. With killPriv the write removes the file's setuid and setgid bits.
+// room in the buffer, or for the commit of earlier changes. It waits for a release only if the handle has Mode.Sync,
+// because it then calls Fsync. Flush and Fsync report later failures. With killPriv the write removes the file's setuid
+// and setgid bits.
 func (f *FS) Write(ctx context.Context, id Handle, off int64, p []byte, killPriv bool) (int, error) {
 	if err := f.o.Leaving(); err != nil {
 		return 0, err
@@ -55,7 +55,7 @@ func (f *FS) WriteMapped(ctx context.Context, id Handle, off int64, p []byte, ki
 		}
 	}
 	for at := 0; at < len(p); {
-		// Bytes that exceed the buffer are written in parts.
+		// A write that is larger than half of the file's buffer is split.
 		part := p[at:min(int64(len(p)), int64(at)+max(f.o.FileBytes/2, 1))]
 		place := off
 		if off != AtEnd {
@@ -93,8 +93,8 @@ func (f *FS) put(ctx context.Context, n *node, off int64, p []byte) error {
 	return nil
 }
 
-// change calls fn, an event of n's file. fn returns false if uncommitted changes must be flushed first. Then change
-// calls fn again after the flush.
+// change calls fn with n locked. fn changes n.file, or returns false if earlier changes must be flushed first. In that
+// case change flushes and calls fn again.
 func (f *FS) change(ctx context.Context, n *node, fn func(writeback.Moment) bool) error {
 	for {
 		at := f.lockNode(n)
@@ -109,9 +109,9 @@ func (f *FS) change(ctx context.Context, n *node, fn func(writeback.Moment) bool
 	}
 }
 
-// killPriv removes the capabilities of a file whose bytes change. If modes is true, it also removes the setuid bit, and
-// the setgid bit if the group may execute; the commit of the write contains the new mode. For writes that go into its
-// cache, the kernel removes the capabilities itself.
+// killPriv removes the security.capability attribute of a file that is being written. If modes is true, the next commit
+// also removes the setuid bit, and the setgid bit if the group may execute. (For writes through the page cache, the
+// kernel removes the capabilities itself.)
 func (f *FS) killPriv(ctx context.Context, n *node, modes bool) error {
 	st, err := f.own(ctx, n)
 	if err != nil {

@@ -3,8 +3,8 @@ package writeback
 import "slices"
 
 // While a file is delegated, appended bytes get their offset at once. If the delegation ends before they are committed,
-// another mount may append at the same offset. So the File remembers which bytes were appended, and their commit
-// requires that the file still ends where it would without other mounts. Otherwise they move to its new end.
+// another mount may append at the same offset. So the File remembers which bytes were appended, and their commit checks
+// that the file still has the expected size. If the size differs, the bytes move to the new end.
 
 // appended records that [off, end) was appended. Later writes to a part of it do not change that.
 func (c *change) appended(off, end int64) {
@@ -55,7 +55,8 @@ func (c *change) endsAppended() bool {
 	return len(c.appends) == 1 && c.extend == 0 && c.appends[0].End >= c.bytes.end()
 }
 
-// divide turns the appended bytes of c into its tail, and returns the others, which must be committed first.
+// divide turns the appended bytes of c into its tail. It removes and returns the other bytes, which must be committed
+// first.
 func (c *change) divide() (first change) {
 	first = change{mtime: c.mtime, replaces: c.replaces, handed: c.handed}
 	var tail []byte
@@ -76,8 +77,8 @@ func (fl *Flush) moves(size int64) bool {
 	return len(fl.appends) > 0 && fl.try.first && size != fl.size
 }
 
-// move takes their offsets from the appended bytes that are not committed yet. They follow the other bytes of the flush
-// at the end that the file has then.
+// move turns the flush's uncommitted appended bytes into fl.moved. They are committed last, at the end that the file
+// has then.
 func (fl *Flush) move() {
 	fl.bytes = fl.bytes.after(fl.from)
 	fl.bytes, fl.moved = fl.bytes.divide(fl.appends)

@@ -8,7 +8,8 @@ import (
 	"dfs/blockstore"
 )
 
-// WindowBytes is the part of a file that is collected and flushed together: the largest extent.
+// WindowBytes is the size of a window: an aligned range of a file that is buffered and flushed as a unit. It equals the
+// size of the largest extent.
 const WindowBytes = blockstore.MaxBlocks * blockstore.Size
 
 // RunCost is the memory charged for a run besides its bytes, so that many tiny writes are bounded, too.
@@ -31,8 +32,8 @@ func (r run) clip(from, to int64) (run, bool) {
 	return run{off: from, data: r.data[from-r.off : to-r.off]}, true
 }
 
-// buffer stores written bytes at their offsets, as runs by window. The runs of a window are sorted, disjoint and not
-// empty, and do not cross its borders; neighbours may touch. The zero value is empty.
+// buffer stores written bytes as runs, grouped by window. The runs of a window are sorted, disjoint and not empty, but
+// may touch each other. No run crosses the border of a window. The zero value is empty.
 type buffer struct {
 	windows map[int64][]run
 	cost    int64 // bytes and RunCost of all runs
@@ -135,8 +136,8 @@ func (b *buffer) full(w int64) bool {
 	return len(runs) == 1 && len(runs[0].data) == WindowBytes
 }
 
-// next returns the lowest full window, or the window before it if its bytes lead up to the full one: then other mounts
-// see no gap in a growing file. ok is false if no window is full.
+// next returns the window to flush next: the lowest full window. If the window before it has bytes that reach its end,
+// next returns that window first, so that other mounts see no gap in a growing file. ok is false if no window is full.
 func (b *buffer) next() (w int64, ok bool) {
 	for i := range b.windows {
 		if b.full(i) && (!ok || i < w) {

@@ -39,12 +39,12 @@ func (f *File) propose(at Moment, fl *Flush) Action {
 	return Propose{*p.op, t.base.session}
 }
 
-// op returns the op that commits some chunks, and the offset up to which the flush is committed by it. all says that
-// these are the remaining ones, and last that this op ends the flush.
+// op builds the op that commits the chunks in some. After that op, the flush is committed up to the offset from. all
+// says that no chunks remain, and last says that no further op follows.
 func (fl *Flush) op(at Moment, ino meta.Ino, some []chunk, all, last bool) (op *meta.Commit, from int64) {
 	t := &fl.try
 	op = &meta.Commit{Ino: ino, TruncGen: t.base.inode.TruncGen, Synced: fl.synced, Time: fl.mtime, End: fl.end}
-	if op.Time == 0 { // utimens has replaced the time of the write: the file changed no later
+	if op.Time == 0 { // The program has set the mtime after its last write. Use the time of that call.
 		if op.Time = fl.attrs.Time; op.Time == 0 {
 			op.Time = at.time()
 		}
@@ -67,9 +67,9 @@ func (fl *Flush) op(at Moment, ino meta.Ino, some []chunk, all, last bool) (op *
 		op.Append, op.AppendAt, op.End = true, size, size+int64(len(fl.tail))
 	case len(fl.appends) > 0:
 		op.AppendAt = fl.size
-		op.Append = op.AppendAt == 0 // otherwise 0 would permit any size
+		op.Append = op.AppendAt == 0 // without Append, an AppendAt of 0 would not be checked
 	}
-	if !last && fl.attrs.Mask&meta.KillPriv != 0 { // no mount may see new bytes with setuid
+	if !last && fl.attrs.Mask&meta.KillPriv != 0 { // clear setuid with the first op, before any mount sees new bytes
 		op.Attrs = meta.SetAttr{Ino: ino, Mask: meta.KillPriv, Time: max(fl.attrs.Time, fl.mtime)}
 	}
 	if last {
@@ -81,7 +81,7 @@ func (fl *Flush) op(at Moment, ino meta.Ino, some []chunk, all, last bool) (op *
 	return op, from
 }
 
-// answered goes on after an op.
+// answered handles the answer to a Propose, and returns the next action.
 func (f *File) answered(at Moment, fl *Flush, a Proposed) Action {
 	t := &fl.try
 	p, err := t.proposal, a.Err
@@ -104,23 +104,22 @@ func (f *File) answered(at Moment, fl *Flush, a Proposed) Action {
 	case errors.As(err, &unheard):
 		fl.unknown = &unknown{p.op, p.over, t.base.session, p.from, p.last, len(fl.tail) > 0, *unheard}
 		if p.op.Appends() {
-			// If it has happened, the file is longer than this mount believes. Later appends have no offset before
-			// their commit, as in a file of other mounts.
+			// If the op was applied, the file is longer than this mount knows. So later appends must go to the tail, as
+			// in a file that is not delegated.
 			f.delegated, f.leaving = false, false
 		}
 	case errors.Is(err, fault.TooBig) && len(p.op.Extents) > 1 && len(fl.tail) == 0:
 		t.most = len(p.op.Extents) / 2
 		t.chunks = split(t.chunks, t.most)
 		return f.next(at, fl)
-	case errors.Is(err, fault.Stale) && !a.Gone: // the file exists; a peer that was given its bytes has left
+	case errors.Is(err, fault.Stale) && !a.Gone: // a peer that stored the bytes has left the cluster
 		displace(fl.parts)
 		err = fault.Because("vfs flush", fault.Conflict, err)
 	}
 	return f.fail(at, fl, err, a.Gone)
 }
 
-// keep records that these extents now belong to the file. From now on the file's map decides which of their blocks are
-// freed.
+// keep removes committed extents from fl.stored, so that they are not discarded when the flush ends.
 func (fl *Flush) keep(es []extent.Extent) {
 	named := map[blockstore.ID]bool{}
 	for _, e := range es {
@@ -129,8 +128,8 @@ func (fl *Flush) keep(es []extent.Extent) {
 	fl.stored = slices.DeleteFunc(fl.stored, func(s Stored) bool { return named[s.Span.Extent] })
 }
 
-// unused returns the extents that were placed for the flush and are not used, if it ended with err. Extents of an op
-// with an unknown outcome are kept: it may still happen.
+// unused returns the extents that the flush has stored but no file uses. err is the result of the flush. Extents of an
+// op with an unknown outcome count as used, because the op may still be applied.
 func (fl *Flush) unused(err error) (unused []Stored) {
 	if len(fl.stored) == 0 {
 		return nil

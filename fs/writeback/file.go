@@ -24,21 +24,21 @@ type File struct {
 
 	open     change     // written, and not in a flush yet
 	waiting  []change   // from failed flushes; they are committed before open, in order
-	last     time.Time  // of the last change
-	first    time.Time  // of the first change in open, or earlier; zero: none
+	last     time.Time  // time of the last change
+	first    time.Time  // time of the first change in open, or earlier; zero: none
 	flushes  []*Flush   // in the order of their commits; a failed one stays until all have ended
 	overlays []*overlay // commits that are not known to be released, in order
 
 	delegated bool  // this mount alone may change the file
 	resizing  bool  // an op that sets the size is in progress
 	leaving   bool  // the delegation will be given up soon, unless something changes
-	base      int64 // committed size of the file, if no other mount has changed it since it was delegated
+	base      int64 // committed size of the file; valid while the file is delegated
 	bound     int64 // largest possible committed size: ops with an unknown outcome may have been applied
 	delayed   bool  // the file was closed, and its flush follows in the background
 
 	records  []uint64  // numbers of the valid journal records, in order
-	recorded time.Time // last, when the newest of them was written
-	journal  []Record  // to be written
+	recorded time.Time // the value of last when the newest record was written
+	journal  []Record  // records that the caller has yet to write
 
 	unsynced unsyncedState
 	synced   uint64 // Inode.DataGen when this mount last synced the whole file
@@ -48,25 +48,25 @@ type File struct {
 	failures int    // failed flushes in a row
 }
 
-// change has the writes between two flushes: first tail, then bytes.
+// change holds the writes between two flushes. The tail was written before the bytes.
 type change struct {
 	tail     []byte       // appended bytes; the commit determines their offset
 	bytes    buffer       // at known offsets
-	appends  []Range      // of bytes, appended while the file was delegated; sorted and disjoint
-	unknown  *unknown     // an earlier append of the head of tail, or an earlier commit of everything here
-	extend   int64        // size that was set, if it is beyond the bytes; 0: none
+	appends  []Range      // the ranges of bytes that were appended under a delegation; sorted and disjoint
+	unknown  *unknown     // an unanswered commit of the start of tail, or of this whole change
+	extend   int64        // size set by truncate or fallocate, if larger than the end of bytes; 0: none
 	mtime    meta.Time    // of the last write; 0 none
 	attrs    meta.SetAttr // attributes that were set here
-	replaces bool         // a truncation removed synced bytes, so these are synced before their commit
-	handed   *handed      // the delegation ended before the commit; nil: it did not
+	replaces bool         // these bytes follow a truncation, so they are synced before their commit
+	handed   *handed      // set by HandOver; otherwise nil
 }
 
-// unknown is a commit with an unknown outcome, because this mount was cut off. The file does not show the outcome,
-// because other mounts may have replaced its blocks since. So its bytes are not committed again before the log has told
-// the outcome.
+// unknown is a commit whose answer was lost because this mount was cut off. The file's map cannot tell whether the
+// commit was applied, because other mounts may have replaced its blocks since. So the bytes are not committed again
+// until the log has told the outcome (Ask).
 type unknown struct {
 	op      *meta.Commit
-	over    uint64 // views up to this index do not contain it
+	over    uint64 // views up to this index do not contain the op
 	session uint64 // in which it was proposed
 	from    int64  // the op has the flush's bytes up to this offset
 	last    bool   // the op also has the attributes
@@ -74,8 +74,8 @@ type unknown struct {
 	meta.Unheard
 }
 
-// shown returns how many of the bytes a state certainly has. That is known if this mount was the last writer, and only
-// this op can have made the change.
+// shown returns how many of the op's appended bytes st certainly contains. That is certain only if this mount was the
+// last writer, and the file has exactly the size that the op gives it. Otherwise shown returns 0.
 func (u *unknown) shown(st meta.Inode) int64 {
 	if u == nil || st.Writer != u.session || st.DataGen <= u.over || st.Size != u.op.End {
 		return 0
@@ -88,8 +88,9 @@ type handed struct {
 	written uint64 // Inode.DataGen
 }
 
-// HandOver ends the delegation of a file for whose changes the drive has no room. Their writers got an error. The
-// changes are committed later only if no other mount has written to the file by then. written is its Inode.DataGen.
+// HandOver ends the delegation of a file whose changes cannot be flushed because the drive is full. The writers get an
+// error. The changes are committed later only if no other mount has written to the file by then. written is the file's
+// current Inode.DataGen.
 func (f *File) HandOver(written uint64) {
 	f.EndDelegation()
 	if !f.open.empty() {
@@ -104,7 +105,7 @@ func (f *File) HandOver(written uint64) {
 	}
 }
 
-// overtaken returns an error if the file is st and another mount has written to it since c was handed over.
+// overtaken returns an error if st shows that another mount has written to the file since HandOver.
 func (c *change) overtaken(session uint64, st meta.Inode) error {
 	if c.handed == nil || st.DataGen <= c.handed.written || st.Writer == session {
 		return nil
@@ -131,7 +132,7 @@ func (f *File) Pending() bool { return !f.open.empty() || len(f.waiting) > 0 }
 // Unflushed reports whether there are uncommitted changes.
 func (f *File) Unflushed() bool { return f.Pending() || len(f.flushes) > 0 }
 
-// Idle reports whether the File can be dropped, because it is like a new one.
+// Idle reports whether the File has no changes and no overlays, so that the caller can drop it.
 func (f *File) Idle() bool { return !f.Unflushed() && len(f.overlays) == 0 }
 
 // Failing reports whether the last flush failed.
@@ -149,7 +150,7 @@ func (f *File) Cost() int64 {
 	return cost
 }
 
-// Within reports whether the file has pending changes, and is delegated and not larger than limit.
+// Within reports whether the file is delegated, has pending changes, and is at most limit bytes long.
 func (f *File) Within(limit int64) bool {
 	return f.delegated && f.Pending() && max(f.base, f.reach()) <= limit
 }
@@ -176,8 +177,9 @@ func (f *File) Write(at Moment, off int64, p []byte) bool {
 	return true
 }
 
-// Append writes p at the end of the file. The end is known only while the file is delegated and stays so. Otherwise the
-// bytes go to the tail. If something must be flushed first, Append does nothing and returns false.
+// Append writes p at the end of the file. While the file is delegated, its end is known, and the bytes get their offset
+// at once. Otherwise they go to the tail. If earlier changes must be flushed first, Append does nothing and returns
+// false.
 func (f *File) Append(at Moment, p []byte) bool {
 	c := &f.open
 	switch {
@@ -229,7 +231,7 @@ func (f *File) KillPriv(at Moment) {
 // touch records a write.
 func (f *File) touch(at Moment) {
 	f.open.mtime = max(at.time(), f.open.mtime+1)
-	f.open.attrs.Mask &^= meta.SetMtime // an earlier one
+	f.open.attrs.Mask &^= meta.SetMtime // this write is newer than an mtime that was set before
 	f.changed(at)
 }
 
@@ -241,8 +243,8 @@ func (f *File) changed(at Moment) {
 	f.leaving = false
 }
 
-// AttrsFirst reports whether uncommitted changes must be flushed before s goes through the log. Otherwise their commit
-// would bring back their own times and attributes.
+// AttrsFirst reports whether uncommitted changes must be flushed before s goes through the log. That is the case if
+// their commit would overwrite the times or attributes of s.
 func (f *File) AttrsFirst(s meta.SetAttr) bool {
 	return f.Attrs().Mask != 0 || s.Mask&meta.SetMtime != 0 && f.Unflushed() ||
 		slices.ContainsFunc(f.flushes, func(fl *Flush) bool { return fl.attrs.Mask != 0 })
@@ -276,8 +278,8 @@ func (f *File) AttrsCommitted(at Moment, s meta.SetAttr) {
 	f.renewRecord(at)
 }
 
-// Changed records that another attribute was changed through the log at t. The ctime of waiting attributes must not be
-// older.
+// Changed records that an op has changed an attribute of the file at time t. It keeps the next commit from setting an
+// older ctime.
 func (f *File) Changed(t meta.Time) {
 	if f.open.attrs.Mask != 0 {
 		f.open.attrs.Time = max(f.open.attrs.Time, t)
@@ -293,8 +295,8 @@ func (f *File) BeforeTruncate(size int64) *Flush {
 	return f.Take(How{})
 }
 
-// Moot returns how many appended bytes a truncation to size certainly removes. They need not be committed before, which
-// a full drive would refuse.
+// Moot returns the number of appended bytes that a truncation to size will certainly remove. These bytes need not be
+// committed first. So a file can be emptied even on a full drive.
 func (f *File) Moot(size int64) int {
 	if f.moot(size) {
 		return len(f.open.tail)
@@ -326,9 +328,9 @@ func (f *File) Truncate(at Moment, size int64) bool {
 // Truncated records that an op has changed the size from was to size. moot is the result of Moot before the op. Bytes
 // that were appended meanwhile stay.
 func (f *File) Truncated(at Moment, was, size int64, moot int) {
-	f.open.tail = f.open.tail[min(moot, len(f.open.tail)):] // lost locks may have dropped it
+	f.open.tail = f.open.tail[min(moot, len(f.open.tail)):] // LoseLocks may have dropped the tail meanwhile
 	f.open.attrs = f.Attrs()
-	f.waiting = nil // removed, or flushed by BeforeTruncate
+	f.waiting = nil // these changes were truncated away, or flushed by BeforeTruncate
 	f.cut(size)
 	f.resizing, f.open.appends = false, nil // the remaining bytes keep their offsets
 	f.open.replaces = f.open.replaces || size < was
@@ -386,8 +388,8 @@ func (f *File) Discard() bool {
 	return true
 }
 
-// Abandon drops the bytes of a closed file after many failed flushes. Their writers got an error from close, unless the
-// journal has the bytes. In that case it does nothing and returns false.
+// Abandon drops the bytes of a closed file after more than flushTries failed flushes, and reports whether it did. It
+// never drops bytes that are in the journal, because their close has reported success.
 func (f *File) Abandon() bool {
 	if f.failures <= flushTries || len(f.records) > 0 {
 		return false

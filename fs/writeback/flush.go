@@ -15,20 +15,20 @@ const (
 	tailMax    = 1 << 19 // most appended bytes in one commit
 	flushTries = 30      // failed flushes in a row after which the bytes of a closed file are dropped
 
-	// busyMax is the longest time before a change is flushed if the file never rests. It limits what a killed daemon
-	// loses of a log, and when other mounts see it.
+	// busyMax is the longest time for which a change stays unflushed while the file is written continuously. For a log
+	// file, it limits how much a crash loses, and how late other mounts see new lines.
 	busyMax = 5 * time.Second
 )
 
 // everything is larger than every number and offset.
 const everything = math.MaxInt64
 
-// Flush has the changes that one flush commits. They stay readable until then.
+// Flush holds the changes that one flush commits. Reads on this mount still see them.
 type Flush struct {
 	change
 	end           int64  // size that it gives the file; 0: none
 	sync          bool   // sync the bytes before the commit
-	asked         bool   // sync was asked for
+	asked         bool   // the caller asked for the sync; it is not only due to a truncation
 	endDelegation bool   // give up the delegation with the commit
 	record        uint64 // number of the newest journal record that it commits; 0: none
 	lent          bool   // readers share some of its memory
@@ -43,7 +43,7 @@ type Flush struct {
 
 	try try
 
-	done  bool  // an earlier commit of it was applied
+	done  bool  // an unanswered commit turned out to have applied the whole flush
 	from  int64 // bytes before this offset are committed
 	ended bool
 	err   error
@@ -51,10 +51,10 @@ type Flush struct {
 
 // try has the state of one try to commit a flush. A try fails if another mount changes the file meanwhile.
 type try struct {
-	n        int          // of earlier tries
+	n        int          // number of earlier tries
 	first    bool         // all earlier flushes were committed when it looked at the file
 	built    bool         // base is known
-	base     base         // state on which the commit builds
+	base     base         // the state on which the commit builds
 	old      []Old        // blocks to be read
 	syncDone bool         // the sync that was asked for has ended
 	maybe    *meta.Commit // a failed op that may still be applied
@@ -71,13 +71,14 @@ type base struct {
 	session uint64
 }
 
-// proposal is an op in progress. Its index in the log is not known yet. Views up to over do not contain it.
+// proposal is an op that has been proposed but not answered, so its log index is unknown. Views up to the index over do
+// not contain it.
 type proposal struct {
 	op     *meta.Commit
 	over   uint64
 	chunks int
 	last   bool
-	from   int64 // the flush covers the state from here on when the op is applied
+	from   int64 // the op commits the flush's bytes up to this offset
 }
 
 // How selects what a flush does.
@@ -97,9 +98,9 @@ func (f *File) ending() bool {
 	return slices.ContainsFunc(f.flushes, func(fl *Flush) bool { return fl.endDelegation })
 }
 
-// EndDelegation records that other mounts may change the file, and may have done so already. Appended bytes now go to
-// the end that the file has at their commit. Flushes in progress do not change, because they may be in the log already.
-// Bytes that a truncation in progress may remove do not change either, because it needs their offsets.
+// EndDelegation records that other mounts may now change the file, or have already done so. Pending appended bytes lose
+// their offsets and become a tail. They keep their offsets while a flush is in progress, because the log may already
+// have its op. They also keep them during a truncation, which needs the offsets.
 func (f *File) EndDelegation() {
 	f.delegated, f.leaving = false, false
 	if f.resizing || len(f.flushes) > 0 || !f.open.endsAppended() {
@@ -110,8 +111,8 @@ func (f *File) EndDelegation() {
 	}
 }
 
-// Leave records that the delegation will be given up in a batch, unless something changes before Left. It returns false
-// if that is not necessary.
+// Leave marks the delegation to be given up in the next batch. Any change of the file clears the mark. Leave returns
+// false if the file is not delegated, is already marked, or has uncommitted changes.
 func (f *File) Leave() bool {
 	if !f.delegated || f.leaving || f.Unflushed() {
 		return false
@@ -120,7 +121,7 @@ func (f *File) Leave() bool {
 	return true
 }
 
-// Left reports whether nothing has changed since Leave. Then the delegation has ended.
+// Left ends the delegation if the mark of Leave is still set, and reports whether it did.
 func (f *File) Left() bool {
 	left := f.leaving && f.delegated && !f.Unflushed()
 	f.delegated, f.leaving = f.delegated && !left, false
@@ -155,15 +156,16 @@ func (f *File) Take(h How) *Flush {
 	return f.start(fl)
 }
 
-// TakeFull starts a flush of a full window. It takes everything if scattered writes have filled an eighth of the room
-// for one file, so that the next ones are gathered while these are stored. It returns nil if there is nothing to flush,
-// or enough flushes are in progress.
+// TakeFull starts a flush of a full window. If scattered writes have filled an eighth of room, the size limit of this
+// file's buffer, it flushes all of them instead. So the program can keep writing while they are stored. TakeFull
+// returns nil if there is nothing to flush, or if enough flushes are in progress.
 func (f *File) TakeFull(room int64) *Flush {
 	if f.failures > 0 || len(f.waiting) > 0 {
 		return nil
 	}
 	if w, full := f.open.bytes.next(); full && len(f.flushes) < flushesMax {
-		if len(f.records) > 0 { // after a crash a commit stands for all earlier records
+		// The journal has bytes of this file. Flush everything, because a commit revokes all earlier records.
+		if len(f.records) > 0 {
 			return f.Take(How{})
 		}
 		return f.takeWindow(w)
@@ -188,8 +190,8 @@ func (f *File) takeWindow(w int64) *Flush {
 	return f.start(fl)
 }
 
-// takeKillPriv removes the attributes that clear setuid and setgid from c, and returns them: no mount may see new bytes
-// with these bits.
+// takeKillPriv removes and returns the attributes of c if they clear setuid and setgid. They must go into the first
+// commit, so that no mount sees new bytes with these bits still set.
 func (c *change) takeKillPriv() (s meta.SetAttr) {
 	if c.attrs.Mask&meta.KillPriv != 0 {
 		s, c.attrs = c.attrs, meta.SetAttr{}
@@ -292,8 +294,8 @@ func (f *File) forget(fl *Flush) {
 	f.flushes = slices.DeleteFunc(f.flushes, func(x *Flush) bool { return x == fl })
 }
 
-// giveBack merges the changes of failed flushes with later changes when no other flush is in progress. Appended bytes
-// lose their offsets if the file is no longer delegated.
+// giveBack returns the changes of failed flushes to the File, for another try. It does nothing while a flush is still
+// in progress. Appended bytes lose their offsets if the file is no longer delegated.
 func (f *File) giveBack() {
 	if len(f.flushes) == 0 || f.Flushing() {
 		return
@@ -304,7 +306,7 @@ func (f *File) giveBack() {
 	waiting := f.waiting
 	f.waiting = nil
 	for _, fl := range failed {
-		if fl.lost == nil { // otherwise its writers got the error
+		if fl.lost == nil { // the bytes of a lost flush are dropped; its writers got the error
 			fl.replaces = fl.replaces || fl.sync
 			f.add(fl.change, fl.from)
 			if len(fl.moved) > 0 {
@@ -318,7 +320,8 @@ func (f *File) giveBack() {
 	}
 }
 
-// add merges the part of c after the offset from into the open changes. Appended bytes never replace others: they wait.
+// add merges the bytes of c from the offset from on into f.open. If merging would reorder an append, the old f.open
+// moves to f.waiting first.
 func (f *File) add(c change, from int64) {
 	c.appends = clipped(c.appends, from, everything)
 	if !f.delegated && !c.alone() && c.endsAppended() {
@@ -342,7 +345,7 @@ func (f *File) add(c change, from int64) {
 	}
 	o.appends = merge(append(o.appends, c.appends...))
 	o.tail = append(o.tail, c.tail...)
-	if o.unknown == nil { // everything before it is committed
+	if o.unknown == nil { // keep the oldest unanswered commit
 		o.unknown = c.unknown
 	}
 	o.mtime, o.extend = max(o.mtime, c.mtime), max(o.extend, c.extend)
@@ -350,8 +353,8 @@ func (f *File) add(c change, from int64) {
 	o.attrs = then(o.attrs, c.attrs)
 }
 
-// heard handles the outcome of an earlier commit of this flush's bytes. After an error it is still unknown. With
-// fault.Ended it stays unknown forever, so the next try commits the bytes, perhaps a second time.
+// heard handles the answer to Ask. After an error, the outcome of the earlier commit is still unknown. After
+// fault.Ended it will never be known, so the next try commits the bytes, perhaps a second time.
 func (f *File) heard(fl *Flush, t Asked) error {
 	if t.Err != nil && !errors.Is(t.Err, fault.Ended) {
 		return t.Err
@@ -370,7 +373,8 @@ func (f *File) heard(fl *Flush, t Asked) error {
 	return t.Err
 }
 
-// happened records that u, the op at index, has committed all of the flush or the first part of its bytes.
+// happened records that the unanswered commit u was applied at index. It may have committed the whole flush, or only
+// the bytes before u.from.
 func (f *File) happened(fl *Flush, u *unknown, index uint64) {
 	f.cover(u.op, index, fl.written(u.from))
 	f.grown(u.op)

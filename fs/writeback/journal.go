@@ -11,11 +11,16 @@ import (
 	"dfs/net/wire"
 )
 
-// A file that is closed before it is flushed is in the journal, so that a daemon that dies loses nothing of it. A Kept
-// record has everything that the file owed when it was closed. When a flush has carried it out, or a truncation has
-// made it moot, a Taken record revokes it and all earlier ones of the file. The daemon may die between the log's answer
-// and that record: so before the op is proposed, a Taking record names an extent of it. By that extent the next daemon
-// finds out whether the log has the op.
+// If the flush of a closed file is delayed, the file's changes are written to the journal, so that they survive a crash
+// of the daemon. There are three kinds of records.
+//
+// A Kept record has all changes that were uncommitted at the close.
+//
+// A Taken record revokes the file's Kept records up to a number, after a commit or a truncation has made them obsolete.
+//
+// A Taking record is written before the commit is proposed, and names one extent of the commit. The daemon may die
+// after the commit but before the Taken record. The next daemon then looks for that extent in the file's map, and so
+// learns whether the commit was applied.
 
 // Kinds of records. fs/delegate has the other kinds of the same journal.
 const (
@@ -25,15 +30,15 @@ const (
 )
 
 const (
-	recordBytes = 512 << 10 // in one record; a file that owes more is flushed by its close
+	recordBytes = 512 << 10 // limit of one record; a file with more uncommitted bytes is flushed by its close
 	recordRuns  = 256
 )
 
-// Record is to be written to the journal before the file's lock is released.
+// Record is a journal record. The caller must write it before it unlocks the File.
 type Record struct {
 	Kind  byte
 	Parts [][]byte
-	// Number is that of a Kept record. A Taken one revokes all up to it.
+	// Number identifies a Kept record. In a Taken record, it is the number of the last revoked record.
 	Number uint64
 }
 
@@ -45,8 +50,8 @@ func (f *File) Journal() []Record {
 	return rs
 }
 
-// Delay delays the flush of a closed file. All its pending changes are in the journal when its records are written. It
-// returns false if the close must flush.
+// Delay prepares a Kept record with all pending changes of a closed file, so that the flush can be delayed. It returns
+// false if the close must flush the file instead.
 func (f *File) Delay(at Moment) (ok bool) {
 	if f.failures > 0 || len(f.flushes) > 0 {
 		return false
@@ -96,8 +101,8 @@ func (f *File) Recordable() bool {
 		len(f.open.bytes.all()) <= recordRuns
 }
 
-// renewRecord replaces the journal record after pending changes were removed. If the rest does not fit into a record,
-// the old one stays, because it has the state at the close.
+// renewRecord replaces the file's journal record after some pending changes were committed or truncated. If the
+// remaining changes do not fit into a record, the old record stays, because it still has the state at the close.
 func (f *File) renewRecord(at Moment) {
 	last := f.lastRecord()
 	if last == 0 {
@@ -127,7 +132,8 @@ func (f *File) retract(number uint64) {
 	f.records = f.records[k:]
 }
 
-// taking says that a commit which ends with last carries out the records up to number.
+// taking returns the Taking record for a commit whose last extent is last. The commit covers the Kept records up to
+// number.
 func taking(ino meta.Ino, number uint64, last extent.Extent) Record {
 	head := wire.AppendInt(wire.AppendUint(wire.AppendUint(nil, uint64(ino)), number), last.Off)
 	head = wire.AppendUint(head, uint64(last.Span.First))
@@ -141,7 +147,7 @@ func (f *File) lastRecord() uint64 {
 	return f.records[len(f.records)-1]
 }
 
-// Recorded reports whether the journal has something of the file.
+// Recorded reports whether the journal has a valid record of the file.
 func (f *File) Recorded() bool { return len(f.records) > 0 }
 
 // Unrecorded says that a Kept record was not written.
@@ -193,8 +199,8 @@ func (r Replay) WithoutAttrs() Replay {
 	return r
 }
 
-// Replay writes the changes of a record, and reports whether the new journal has them. No flush may be in progress,
-// because its commit would seem to have these bytes.
+// Replay adds the changes of a record to the File, and reports whether it has prepared a new record for them. No flush
+// may be in progress, because its commit would revoke the new record.
 func (f *File) Replay(at Moment, r Replay) bool {
 	f.touch(at)
 	f.add(r.change, 0)

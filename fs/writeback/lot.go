@@ -9,19 +9,18 @@ import (
 	"dfs/fs/meta"
 )
 
-// gatherBelow is the size from which a piece gets its own extent. Smaller ones share an extent, wherever they are in
-// the file. So a thousand scattered writes of 4 KiB are one put for each peer. The map names their blocks piece by
-// piece.
+// Pieces smaller than gatherBelow share one extent, wherever they are in the file. So a thousand scattered writes of 4
+// KiB need only one request to each peer. The file's map still has an entry for each piece.
 const gatherBelow = 64 << 10
 
-// part is one piece of a flush: first placed, then committed.
+// part is a piece with its state during a flush. A part is first placed (stored at peers), and then committed.
 type part struct {
 	piece
-	blocks    []int64          // partial blocks
-	edges     []meta.Edge      // spans from which the partial blocks are completed
-	old       map[int64][]byte // their earlier bytes
-	under     []under          // of each partial block, the earlier one
-	now       []extent.Extent  // the same in the newest state, only during a look
+	blocks    []int64          // offsets of the blocks that the piece writes only in part
+	edges     []meta.Edge      // the existing blocks from which these are completed; the commit checks them
+	old       map[int64][]byte // the existing bytes of the partial blocks, by offset
+	under     []under          // for each partial block: the existing block when the part was built
+	now       []extent.Extent  // for each partial block: the existing block now; set only within Flush.look
 	extents   []extent.Extent  // nil until placed
 	with      []*part          // parts that were placed in the same lot, including this one
 	session   uint64           // in which it was placed
@@ -39,7 +38,7 @@ func newParts(pieces []piece) []*part {
 	return out
 }
 
-// Lot has the bytes of one extent: those of one part, or of several small ones one after the other, at most
+// Lot is the bytes that are stored as one extent: one large part, or several small parts in a row. It has at most
 // WindowBytes.
 type Lot struct {
 	parts []*part
@@ -90,8 +89,8 @@ func (l Lot) Off() int64 {
 	return l.parts[0].off
 }
 
-// placed gives each part its share of the extents of the lot. They cover it in order; their offsets count from its
-// start.
+// placed gives each part its share of es, the extents of the lot. es covers the lot in order, with offsets relative to
+// the lot's start.
 func (l Lot) placed(es []extent.Extent, session, since uint64) {
 	from := int64(0)
 	for _, x := range l.parts {
@@ -115,19 +114,20 @@ func (l Lot) placed(es []extent.Extent, session, since uint64) {
 func isCommitted(x *part) bool { return x.committed }
 func isPending(x *part) bool   { return !x.committed }
 
-// under is the block below a partial one.
+// under is an existing block that a flush overwrites in part.
 type under struct {
 	span  blockstore.Span
 	shown int64 // end of its visible bytes
 	read  bool  // part.old has them, if they are needed
 }
 
-// below returns what e, the block at off, shows in a file of size bytes. Bytes beyond the end are zeros.
+// below describes e, the existing block at off, in a file of size bytes. Bytes beyond the end of the file count as
+// zeros.
 func below(e extent.Extent, off, size int64) under {
 	return under{span: e.Span, shown: min(size, e.Shown(), off+blockstore.Size)}
 }
 
-// changed reports whether another block than before is below a partial one.
+// changed reports whether the existing content of a partial block has changed since the part was built.
 func (x *part) changed(size int64) bool {
 	for i, e := range x.now {
 		if i >= len(x.under) || !x.under[i].same(below(e, x.blocks[i], size)) {
@@ -139,8 +139,7 @@ func (x *part) changed(size int64) bool {
 
 func (u under) same(v under) bool { return u.span == v.span && u.shown == v.shown }
 
-// build prepares the partial blocks for a file of size bytes. It returns those whose old bytes must be read, which an
-// earlier try may have done.
+// build prepares the partial blocks for a file of size bytes. It returns the blocks whose old bytes must still be read.
 func (x *part) build(size int64) (read []Old) {
 	was, had := x.under, x.old
 	x.under, x.edges, x.old = make([]under, len(x.now)), nil, map[int64][]byte{}
@@ -166,8 +165,9 @@ func (x *part) build(size int64) (read []Old) {
 	return read
 }
 
-// displaceLots takes back the place of parts for which again returns true, and of the parts in the same lot: an extent
-// must not stay if only some of its blocks are named. A lot stays if some of it is committed.
+// displaceLots marks the parts for which again returns true, so that they are stored again. It also marks the other
+// parts of their lots, because the unused blocks of a shared extent would never be freed. It does not mark these other
+// parts if some part of the lot is already committed.
 func displaceLots(parts []*part, again func(*part) bool) {
 	for _, x := range parts {
 		if again(x) || slices.ContainsFunc(x.with, again) && !slices.ContainsFunc(x.with, isCommitted) {
@@ -176,10 +176,10 @@ func displaceLots(parts []*part, again func(*part) bool) {
 	}
 }
 
-// disown takes back the places of parts that must be placed again before they are proposed again:
+// disown marks two kinds of parts, so that they are stored again:
 //   - Parts that were placed in another session. It has ended, and its uncommitted extents may have been deleted.
-//   - The part of which a series of commits has committed the beginning, up to from. Since then the file may have been
-//     defragmented or erasure-coded, and then these extents were freed.
+//   - A part that earlier ops have committed only up to the offset from. Defragmentation or erasure coding may have
+//     freed its extents since.
 func disown(parts []*part, session uint64, from int64) {
 	for _, x := range parts {
 		if !x.committed && (x.session != session || x.off < from) {
@@ -188,7 +188,7 @@ func disown(parts []*part, session uint64, from int64) {
 	}
 }
 
-// displace takes back the place of all parts that are not committed.
+// displace marks all uncommitted parts, so that they are stored again.
 func displace(parts []*part) {
 	for _, x := range parts {
 		if !x.committed {
@@ -197,8 +197,8 @@ func displace(parts []*part) {
 	}
 }
 
-// Locations returns where extents are, each location once. Stripes are left out: they are on disk before a file names
-// them. So are bytes in the inode.
+// Locations adds the locations of es to at, without duplicates. It leaves out stripes and bytes in the inode, which
+// never need a sync.
 func Locations(at []placement.Location, es ...extent.Extent) []placement.Location {
 	for _, e := range es {
 		if !e.Location.Striped() && e.Inline == "" {
@@ -243,7 +243,7 @@ func chunks(parts []*part, most int) []chunk {
 	return split(out, most)
 }
 
-// split returns the same in chunks of at most most extents.
+// split divides cs into chunks of at most most extents.
 func split(cs []chunk, most int) []chunk {
 	if !slices.ContainsFunc(cs, func(c chunk) bool { return len(c.extents) > most }) {
 		return cs

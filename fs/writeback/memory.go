@@ -2,13 +2,14 @@ package writeback
 
 import "sync"
 
-// largeRun is the size from which a run gets memory for a whole window: it is about to grow, and growing copies.
+// largeRun is the size from which a run gets memory for a whole window. Such a run will probably keep growing, and each
+// reallocation would copy it.
 const largeRun = 1 << 20
 
 // windows are unused buffers of windows. The garbage collector frees those that stay unused for long.
 var windows = sync.Pool{New: func() any { return new([WindowBytes]byte) }}
 
-// grown returns data with room for n more bytes. The room doubles up to limit, which is enough.
+// grown returns data with room for n more bytes. The capacity doubles, but not beyond limit.
 func grown(data []byte, n int, limit int64) []byte {
 	if cap(data)-len(data) >= n {
 		return data

@@ -8,10 +8,9 @@ import (
 	"dfs/fs/meta"
 )
 
-// An overlay shows this mount's bytes until the committed state contains them, and no longer. If it lasted longer, it
-// would hide later commits of other mounts, and the kernel would cache the wrong page. But readers may get a view from
-// before a commit of this mount, while another mount's earlier commit is being released. So every commit leaves an
-// overlay until it is released. It applies only to views with smaller indexes.
+// After a commit, readers on this mount may still get a view that lacks the commit, until the commit is released. So
+// each commit leaves an overlay, which adds its changes to such views. An overlay applies only to views with a smaller
+// index than its commit. On a newer view it would hide later commits of other mounts.
 
 // overlay has the changes of one committed op. It never changes.
 type overlay struct {
@@ -24,9 +23,9 @@ type overlay struct {
 	attrs   meta.SetAttr
 }
 
-// follows reports whether the overlay applies to a view in which the file has size bytes. An append does not apply to a
-// view without the appends before it, because there would be zeros between them. Its writer is still waiting, so no
-// reader can expect it.
+// follows reports whether the overlay applies to a view in which the file has size bytes. An append does not apply if
+// the view lacks earlier appends, because the gap would read as zeros. Hiding the append is allowed, because its writer
+// is still waiting for the release.
 func (o *overlay) follows(size int64) bool { return o.after <= size }
 
 // Range is the bytes [Off, End) of a file.
@@ -62,7 +61,8 @@ func (fl *Flush) written(end int64) (list []Range) {
 	return list
 }
 
-// cover adds an overlay for views without the op at index. written has the ranges of the op; nil for an append.
+// cover adds an overlay for op, which was applied at index. written has the ranges that op has written; nil for an
+// append.
 func (f *File) cover(op *meta.Commit, index uint64, written []Range) {
 	if index == 0 { // all views contain it
 		return
@@ -94,7 +94,8 @@ func (f *File) Released(index uint64) {
 	f.overlays = slices.DeleteFunc(f.overlays, func(o *overlay) bool { return o.index == index })
 }
 
-// unclear reports whether a state that last changed at index changed may contain an op whose index is not known yet.
+// unclear reports whether a view may or may not contain an op that is in flight. changed is the index of the file's
+// last change in that view.
 func (f *File) unclear(changed uint64) bool {
 	for _, fl := range f.flushes {
 		if p := fl.try.proposal; p != nil && changed > p.over {
@@ -104,11 +105,11 @@ func (f *File) unclear(changed uint64) bool {
 	return false
 }
 
-// Overlay has the bytes of a range that this mount has written and a view does not have. It is applied to the view in
-// this order: Committed, then the bytes that Copy copies.
+// Overlay holds the bytes that this mount has written to a range, and that a view lacks. The reader first applies
+// Committed, and then calls Copy.
 type Overlay struct {
 	Committed []Piece
-	End       int64 // size that this mount's writes give the file, in the range or not
+	End       int64 // the file's size after all writes of this mount, including those outside the range
 	own       []run
 }
 
@@ -118,7 +119,7 @@ type Piece struct {
 	Extent extent.Extent
 }
 
-// Copy copies the uncommitted bytes of the layer over p, which begins at off.
+// Copy copies the uncommitted bytes of l over p, which begins at off.
 func (l Overlay) Copy(off int64, p []byte) {
 	for _, r := range l.own {
 		if c, ok := r.clip(off, off+int64(len(p))); ok {
@@ -127,8 +128,9 @@ func (l Overlay) Copy(off int64, p []byte) {
 	}
 }
 
-// Overlay returns the overlay of [off, off+size) for the view at, in which the file has the attributes st. ok is false
-// while it is unknown whether the view contains an op in progress: ask again when a flush has made progress.
+// Overlay returns the overlay of [off, off+size) for the view with index at. st has the file's attributes in that view.
+// ok is false if the view may or may not contain an op that is in flight. Then ask again when a flush has made
+// progress.
 func (f *File) Overlay(at uint64, st meta.Inode, off, size int64) (l Overlay, ok bool) {
 	if f.unclear(st.DataGen) {
 		return Overlay{}, false
@@ -156,8 +158,9 @@ func (f *File) Overlay(at uint64, st meta.Inode, off, size int64) (l Overlay, ok
 	return l, true
 }
 
-// lineUp returns the size of the file after all uncommitted changes, if it is size before them, and calls fn for the
-// appended bytes with the place that they would get. st is the file in the view, which may have some of them.
+// lineUp returns the size of the file after all uncommitted changes, starting from size. It calls fn for each tail,
+// with the offset that the tail would get. st is the file in the reader's view; appended bytes that st already contains
+// are left out.
 func (f *File) lineUp(st meta.Inode, size int64, fn func(tail run)) int64 {
 	add := func(c *change) {
 		if tail := c.tail[min(c.unknown.shown(st), int64(len(c.tail))):]; len(tail) > 0 {
@@ -200,7 +203,7 @@ func (o *overlay) pieces(off, end int64) (ps []Piece) {
 	return ps
 }
 
-// Read fills p, which begins at off, if one run has all of it that no flush has taken.
+// Read fills p from the offset off, if one run of the open bytes covers all of p. It reports whether it did.
 func (f *File) Read(off int64, p []byte) bool {
 	n := 0
 	f.open.bytes.overlap(off, off+int64(len(p)), func(r run) {
@@ -211,8 +214,8 @@ func (f *File) Read(off int64, p []byte) bool {
 	return n == len(p)
 }
 
-// Stat applies changes that the view at does not have to its attributes st, except Blocks. It reports whether it
-// changed anything.
+// Stat adds this mount's changes to st, which was read from the view with index at. It does not update st.Blocks. It
+// reports whether there were any changes.
 func (f *File) Stat(at uint64, st *meta.Inode) (changed bool) {
 	was := *st
 	for _, o := range f.overlays {
@@ -223,7 +226,7 @@ func (f *File) Stat(at uint64, st *meta.Inode) (changed bool) {
 		if o.follows(st.Size) {
 			st.Size = max(st.Size, o.end)
 		} else {
-			st.Size += o.end - o.after // as before the commit
+			st.Size += o.end - o.after // report the same size as before the commit
 		}
 		setAttrs(st, o.attrs, o.mtime)
 	}
@@ -240,8 +243,8 @@ func (f *File) Stat(at uint64, st *meta.Inode) (changed bool) {
 	return true
 }
 
-// Settled reports whether it is known which ops of this mount a state has that last changed at changed. If not, ask
-// again when a flush has gone on.
+// Settled reports whether it is certain which ops of this mount a view contains. changed is the index of the file's
+// last change in that view. If Settled returns false, ask again when a flush has made progress.
 func (f *File) Settled(changed uint64) bool { return !f.unclear(changed) }
 
 // setAttrs sets attributes and the time of a write in st as the metadata will.
@@ -254,8 +257,8 @@ func setAttrs(st *meta.Inode, a meta.SetAttr, written meta.Time) {
 	}
 }
 
-// Blocks returns the whole blocks that this mount has written and the view at has not, in which the file is st. They
-// are sorted and disjoint.
+// Blocks returns the ranges that this mount has written and that the view with index at lacks, rounded to whole blocks.
+// st is the file in that view. The ranges are sorted and disjoint.
 func (f *File) Blocks(at uint64, st meta.Inode) []Range {
 	var list []Range
 	size := st.Size

@@ -12,7 +12,8 @@ type piece struct {
 	runs   []run // inside [off, off+n), in order
 }
 
-// cut rounds runs, which are in order, out to blocks. It joins those that then touch, within windows.
+// cut turns sorted runs into pieces. It rounds each run out to whole blocks, and joins runs that then touch within one
+// window.
 func cut(runs []run) []piece {
 	var out []piece
 	for i := range runs {
@@ -27,7 +28,7 @@ func cut(runs []run) []piece {
 	return out
 }
 
-// cutAt cuts data that begins at off. cut joins runs within windows, but does not split them.
+// cutAt turns data, which begins at off, into pieces. It splits data at the borders of windows, which cut does not do.
 func cutAt(off int64, data []byte) []piece {
 	var runs []run
 	for len(data) > 0 {

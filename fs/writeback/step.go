@@ -16,11 +16,11 @@ const (
 	extentsMax = 1024 // in one Commit op; a flush with more is a series of them, in the order of offsets
 )
 
-// Action is what a flush needs next. The driver does it and passes the answer to Step.
+// Action is the next thing to do for a flush. The caller (fs/vfs) carries it out, and passes the answer to Step.
 type Action interface{ action() }
 
 type (
-	// Await: another flush of the file must end first. Ask again when one has ended, or answer with Stopped.
+	// Await: wait until another flush of the file has made progress. Then call Step with nil, or answer with Stopped.
 	Await struct{}
 
 	// Ask: find out whether an earlier commit was applied. Answer with Asked.
@@ -38,7 +38,7 @@ type (
 		Layout  placement.Layout
 		Hard    bool   // sync the extents before the answer
 		Session uint64 // the session that owns the extents until they are committed
-		Size    int64  // of the file after the flush. If it is tiny, its inode may take the bytes: extent.InInode
+		Size    int64  // size of the file after the flush; a tiny file may be stored in its inode
 	}
 
 	// Sync: sync the extents at these locations, which have been unsynced since a moment. Answer with Synced.
@@ -93,7 +93,7 @@ type (
 		Index     uint64 // of the state
 		Inode     meta.Inode
 		Shortened bool            // see meta.View
-		Blocks    []extent.Extent // for each of Partial's blocks the one that is there; zero for a hole
+		Blocks    []extent.Extent // the current extent of each block that Look.Partial lists; zero for a hole
 	}
 
 	// Fetched answers Fetch: every Old.Block is filled, except those of blocks that were freed or moved meanwhile.
@@ -103,7 +103,7 @@ type (
 	Placed struct {
 		Lots  [][]extent.Extent // of each lot, covering it in order, with offsets from its start; nil if it failed
 		Notes []blockstore.Note // with which they were stored
-		Since uint64            // a moment before
+		Since uint64            // vfs.Syncer.Moment from before the extents were stored
 		Err   error
 	}
 
@@ -114,7 +114,7 @@ type (
 	Proposed struct {
 		Result meta.Result
 		Err    error
-		Gone   bool // the file exists nowhere
+		Gone   bool // the file no longer exists
 		Shown  bool // every later view contains the op
 	}
 )
@@ -127,10 +127,11 @@ func (Placed) answer()   {}
 func (Synced) answer()   {}
 func (Proposed) answer() {}
 
-// Old is a block that is written in part. The first Shown bytes of the earlier block are visible.
+// Old is the existing content of a block that the flush overwrites in part. Only its first Shown bytes are part of the
+// file.
 type Old struct {
 	extent.Extent
-	Block []byte // gets its bytes
+	Block []byte // Fetch reads the content into this buffer
 	Shown int64
 }
 
@@ -171,7 +172,8 @@ func (f *File) Step(at Moment, fl *Flush, answer Answer) Action {
 	return f.next(at, fl)
 }
 
-// next returns the next action of a flush: the first obstacle to its commit determines it.
+// next returns the next action of a flush. It checks the conditions for a commit in order (see DESIGN.md), and returns
+// the action for the first one that is not met.
 func (f *File) next(at Moment, fl *Flush) Action {
 	t := &fl.try
 	before := f.before(fl)
@@ -256,7 +258,8 @@ func (fl *Flush) look(at Moment, l Looked) {
 	}
 	t.built, t.base = true, base{l.Index, l.Inode, at.Session}
 	disown(fl.parts, at.Session, fl.from)
-	fl.sync = fl.sync || l.Shortened && (len(fl.tail) > 0 || fl.end > size) // the first bytes since a truncation
+	// The first bytes after a truncation are synced before their commit.
+	fl.sync = fl.sync || l.Shortened && (len(fl.tail) > 0 || fl.end > size)
 	if len(fl.tail) > 0 {
 		fl.parts = append(slices.DeleteFunc(fl.parts, isPending), newParts(cutAt(size, fl.tail))...)
 	}
@@ -315,7 +318,7 @@ func (fl *Flush) place(p Placed) error {
 		}
 		ls[i].placed(es, t.base.session, p.Since)
 	}
-	if p.Err == nil && fl.sync && len(ls) == 1 { // the put has synced it
+	if p.Err == nil && fl.sync && len(ls) == 1 { // Place.Hard was set, so the extents are synced
 		t.syncDone, fl.synced = true, fl.synced || !again
 	}
 	return p.Err

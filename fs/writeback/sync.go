@@ -13,7 +13,7 @@ type unsyncedState struct {
 	commits uint64 // number of commits that left unsynced bytes
 }
 
-// Earlier returns the earlier of two moments, of which 0 is none.
+// Earlier returns the earlier of two moments (see vfs.Syncer.Moment). It ignores an argument that is 0.
 func Earlier(a, b uint64) uint64 {
 	if a == 0 || b == 0 {
 		return a + b
@@ -31,11 +31,12 @@ func (f *File) LeaveUnsynced(since uint64) {
 // is for Synced.
 func (f *File) UnsyncedSince() (since, commits uint64) { return f.unsynced.since, f.unsynced.commits }
 
-// IsSynced reports whether this mount has synced the whole file since its bytes last changed, at written.
+// IsSynced reports whether this mount has synced the whole file since its last change. written is the file's
+// Inode.DataGen.
 func (f *File) IsSynced(written uint64) bool { return f.synced == written && written != 0 }
 
-// Synced records a finished sync. It has covered the file as it was at the log index written, and everything that was
-// unsynced when UnsyncedSince returned the number commits. Synced reports whether nothing else is unsynced.
+// Synced records a finished sync of the whole file. written is the file's Inode.DataGen, and commits is the result of
+// UnsyncedSince, both from before the sync. Synced returns false if another commit has left unsynced bytes meanwhile.
 func (f *File) Synced(written, commits uint64) bool {
 	f.synced = max(f.synced, written)
 	if f.unsynced.commits != commits {
@@ -51,17 +52,17 @@ type Unsynced struct {
 	Since uint64 // 0: there are none
 }
 
-// Outcome is the result of a sync: the peers that failed, and those that succeeded but have restarted since they got
-// the bytes. A peer that loses power may be back in time for the sync, and then reports no error.
+// Outcome is the result of a sync. Failed lists the peers that did not sync. Restarted lists the peers that have
+// restarted since they got the bytes; such a peer reports success even if it has lost the bytes.
 type Outcome struct{ Failed, Restarted []cluster.PeerID }
 
 // Whole reports whether all peers certainly have all bytes.
 func (o Outcome) Whole() bool { return len(o.Failed)+len(o.Restarted) == 0 }
 
-// Doubtful returns the peers of l that must be asked whether they have the extents there; none if one of them has them
-// for certain.
+// Doubtful returns the restarted peers of l, which must be asked whether they still have the extents. It returns nil if
+// another peer of l has certainly synced them.
 func (o Outcome) Doubtful(l placement.Location) (ask []cluster.PeerID) {
-	if l.Striped() { // on disk before a file names it
+	if l.Striped() { // stripes are always synced before their commit
 		return nil
 	}
 	for _, p := range l.Peers {
