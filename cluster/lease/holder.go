@@ -13,8 +13,8 @@ const (
 
 func (s State) String() string { return [...]string{"joining", "held", "lost"}[s] }
 
-// Holder is one peer's end of its lease. A peer without a mount has one too, which only sends reports. Not safe for
-// concurrent use.
+// Holder is one peer's side of a lease. A peer without a mount also has a Holder, which only sends reports. Not safe
+// for concurrent use.
 type Holder struct {
 	mounted  bool
 	state    State
@@ -47,7 +47,7 @@ func NewHolder(mounted bool, first uint64) *Holder {
 func (h *Holder) Acked(seen Seen, note []byte) {
 	h.seen = seen
 	if len(seen.Except) > 0 || seen.Prefix > h.prepared {
-		h.dirty = true // otherwise Prepared has told the leader; Resend covers a lost message
+		h.dirty = true // not needed if Prepared has already announced these changes
 	}
 	if note != nil {
 		h.note = note
@@ -57,8 +57,8 @@ func (h *Holder) Acked(seen Seen, note []byte) {
 // LeaderChanged makes the next Report due at once: a new leader waits for a report from every member.
 func (h *Holder) LeaderChanged() { h.lastRenewal, h.dirty, h.prepared = -Length, true, 0 }
 
-// Prepared returns the message that the kernel has acknowledged everything up to an entry that may not be committed
-// yet, or false if no lease is held. Send it to the leader that made the entry.
+// Prepared returns the message that announces the acknowledgement of an uncommitted entry and of all entries before it.
+// It returns false without a lease. Send the message to the leader of the entry's term.
 func (h *Holder) Prepared(now time.Duration, index, term uint64) (Prepared, bool) {
 	if h.check(now); h.state != Held {
 		return Prepared{}, false
@@ -67,18 +67,19 @@ func (h *Holder) Prepared(now time.Duration, index, term uint64) (Prepared, bool
 	return Prepared{Lease: h.lease, Index: index, Term: term}, true
 }
 
-// Acknowledged reports whether the lease of this number is held, and the kernel has acknowledged all up to index.
+// Acknowledged reports whether the holder has the lease with this number, and has acknowledged all entries up to index.
 func (h *Holder) Acknowledged(now time.Duration, lease, index uint64) bool {
 	return h.State(now) == Held && h.lease == lease && h.seen.Prefix >= index
 }
 
-// Report returns the report that is due now, if any. The caller must send it to the leader, and must not call Report
-// while it knows none.
+// Report returns the report that is due now, if any. The caller must send it to the leader. It must not call Report
+// while no leader is known.
 func (h *Holder) Report(now time.Duration) (Report, bool) {
 	h.check(now)
 	renew := now-h.lastRenewal >= Renew
 	again := h.seen.Prefix > h.released.Prefix && now-h.lastReport >= Resend
-	news := h.note != nil || h.mounted && (again || h.dirty) // no change waits for a peer without a mount
+	// A peer without a mount delays no release, so it need not report its progress early.
+	news := h.note != nil || h.mounted && (again || h.dirty)
 	if !renew && !news {
 		return Report{}, false
 	}
@@ -148,8 +149,9 @@ func (h *Holder) Installed(index uint64) {
 	h.seen = NewSeen(index, nil)
 }
 
-// Undone records that changes which Prepared announced have left the log here. If the kernel has not acknowledged them
-// again, the leader may have released changes that this mount does not show, and the lease is lost.
+// Undone records that entries which Prepared announced were removed from this peer's log. The leader may have released
+// them on the strength of that announcement. So the lease is lost, unless the kernel has acknowledged these indexes
+// again.
 func (h *Holder) Undone() {
 	if h.state == Held && h.relied > h.seen.Prefix {
 		h.lose()

@@ -9,36 +9,36 @@
 //   - A Table (the leader's, one for each term) releases an index only when every holder has acknowledged it, or
 //     has certainly lost its lease.
 //
-// A Holder sends Reports. A Report says which changes the kernel has acknowledged. Once in each Renew interval, a
-// Report also asks for a renewal. When a renewal has arrived, the leader asks a quorum to confirm that it still leads,
+// A Holder sends Reports. A Report says which changes the kernel has acknowledged. Every 100 ms (Renew), a Report also
+// asks for a renewal of the lease. When a renewal has arrived, the leader asks a quorum to confirm that it still leads,
 // and then answers with a Grant. The holder counts its lease from the moment it sent the renewal. The leader counts
 // from the moment the renewal arrived and adds Slack, so it never treats a running lease as over.
 //
-// An expired lease proves nothing to a leader that may have been replaced. If the leader was stopped for a while, it
-// finds all leases expired, although the mounts hold new leases from its successor. So when a lease has ended, the
-// leader first asks a quorum whether it still leads. It needs this confirmation before it releases changes that the
-// former holder has not acknowledged.
+// Before the leader stops waiting for a mount with an expired lease, it asks a quorum whether it still leads. The
+// reason: a leader that was frozen for a while finds all leases expired, although the mounts may have new leases from
+// its successor.
 //
-// Each message carries the whole state, so a lost message costs only time.
+// Each message carries the sender's whole set of acknowledged or released indexes, so the next message makes up for a
+// lost one.
 //
 // The message Prepared saves a round trip. It announces that a kernel has acknowledged a change that is not committed
-// yet. Until the sender knows that the change is released, or will never be committed, it must not answer requests that
-// the change affects.
+// yet. The sender must then hold back requests about the changed objects, until the change is released or is replaced
+// in the log.
 //
 // # Length of a lease
 //
-// A silent mount (its machine is frozen, or cut off) delays changes until its lease is over. That takes 0.83 s: Length
-// and Slack from its last renewal, one tick of the leader's clock (50 ms), and two trips over the network.
-// docs/performance.md promises less than a second. A mount may miss six renewals in a row before it loses its lease by
-// mistake, and with the lease its caches.
+// A silent mount (its machine is frozen, or cut off) delays changes until its lease is over. That takes 0.83 s after
+// its last renewal: Length, Slack, one tick of the leader's clock (50 ms), and two trips over the network.
+// docs/performance.md promises less than a second. A healthy mount can miss six renewals in a row before it loses its
+// lease and must drop its caches.
 //
-// Without a guard, the kernel may cache an answer only until the lease ends. That is 0.6 s on average, and costs 2 % of
-// one core for 1,000 names in use. A renewal costs two small messages to the leader. All mounts renew at about the same
-// moment, so that their renewals share one round of heartbeats.
+// Without a guard (fs/coherence), the kernel may cache an answer only until the lease ends, which is 0.6 s on average.
+// With 1,000 names in use, the repeated look-ups cost 2 % of one core. A renewal costs two small messages to the
+// leader. All mounts renew at about the same moment, so that their renewals share one round of heartbeats.
 //
-// A new leader comes after 1 to 2 s of silence (consensus core) and waits for the length of one lease. So changes stop
-// for up to 3 s, and for 5 s if two candidates collide. Rejected: leases that are longer than an election. The other
-// mounts would keep their caches, but changes would still wait.
+// If the leader dies, Raft elects a new one after 1 to 2 s. The new leader then waits until the old leases have ended.
+// So changes stop for up to 3 s, and for 5 s if two candidates collide. Rejected: leases that are longer than an
+// election. Mounts would keep their caches during an election, but every silent mount would delay changes for seconds.
 //
 // Times are CLOCK_BOOTTIME readings, because a machine that was suspended must notice that its lease is over.
 package lease
@@ -56,7 +56,7 @@ const (
 	Renew  = 100 * time.Millisecond // between renewals
 	Slack  = Length / 10            // added by the leader, because clocks of two machines run at different speeds
 	Resend = 100 * time.Millisecond // between repeated reports, and repeated rounds, that had no effect
-	Budget = 500 * time.Millisecond // to acknowledge one change; after that, the mount's lease is not renewed
+	Budget = 500 * time.Millisecond // a mount that needs longer to acknowledge a change gets no renewal
 
 	exceptMax = 4096 // indexes beyond the prefix in a Seen that is sent
 	noteMax   = 48 << 10
@@ -133,9 +133,9 @@ func readSeen(r *wire.Reader) Seen {
 type Report struct {
 	Lease   uint64 // number of the holder's lease; a new one starts each time the lease is lost. 0: no mount
 	Seq     uint64 // number of a renewal; 0: no renewal
-	Holding bool   // by its own clock the holder has a lease, or still has caches from a lease that was cut short
+	Holding bool   // the kernel may still answer from caches of this lease
 	Seen    Seen   // changes that its kernel has acknowledged
-	Note    []byte // for other tasks of the leader; opaque here; empty: no change
+	Note    []byte // extra data for the leader, which this package does not read; empty: no change
 }
 
 // Grant answers a renewal.
@@ -148,8 +148,8 @@ type Grant struct {
 // Release lists the released changes: those that every holder has acknowledged. It does not release a lease.
 type Release struct{ Released Seen }
 
-// Prepared announces that the holder's kernel has acknowledged everything up to Index, in the log whose entry at Index
-// has Term. These entries may not be committed yet.
+// Prepared announces that the holder's kernel has acknowledged all entries up to Index, even if they are not committed
+// yet. Term is the term of the entry at Index, so that the leader can check that its log has the same entries.
 type Prepared struct{ Lease, Index, Term uint64 }
 
 // Hurry asks the leader to send its released indexes at once.

@@ -7,44 +7,47 @@ import (
 	"dfs/cluster"
 )
 
-// Table is a leader's record of the holders, for one term. It is soft state: a new leader starts with an empty one
-// and releases no change until every member has reported, or every earlier lease has certainly run out. Not safe for
+// Table is the leader's record of the holders, for one term. It is not stored, so a new leader starts with an empty
+// Table. That leader releases no change until every member has reported, or until all leases of earlier terms have
+// ended (the hold-off). The holders in the Table are the wait set: a release waits for each of them. Not safe for
 // concurrent use.
 type Table struct {
-	holdOff   time.Duration // until then no change is released, unless all members have reported
+	holdOff   time.Duration // end of the hold-off
 	waitFor   map[cluster.PeerID]bool
 	ready     bool
 	own       uint64 // index of the term's first entry; 0: not committed yet
 	commit    uint64
-	entrusted uint64 // another peer may release this index, see Entrust
+	entrusted uint64 // highest index that another peer may release; see Entrust
 	holders   map[cluster.PeerID]*holder
 	rounds    map[uint64]round // quorum rounds in progress, by number
 	round     uint64
 	proven    time.Duration            // the latest time at which this was certainly still the leader
 	asking    map[cluster.PeerID]asked // renewals that the next round will answer
-	// mounts whose renewal was refused because they acknowledged no change, with the prefix each had reached
+	// stuck lists the mounts that got no renewal because they stopped acknowledging changes, with the index that each
+	// had reached.
 	stuck    map[cluster.PeerID]uint64
 	released Seen
 	out      []Letter
 	fresh    bool // released has grown since the last call of Released
-	lapsed   bool // since the last call of Lapsed a lease has run out, or all unknown leases have
+	lapsed   bool // the result of the next call of Lapsed
 }
 
-// joinLag is the most entries a mount may lack to enter the wait set.
+// joinLag is how many entries a mount may lag behind the log when it enters the wait set.
 const joinLag = 1024
 
-// holder is one mount in the wait set. No change is released before it has acknowledged it.
+// holder is one mount in the wait set.
 type holder struct {
 	lease   uint64
 	granted bool // has or may have a running lease of this number
 	end     time.Duration
 	seen    Seen
-	needs   uint64        // entrusted before this mount joined; the mount must acknowledge it for its first grant
+	// Table.entrusted when the mount joined; its first grant waits until it has acknowledged that index
+	needs   uint64
 	missing uint64        // the first committed index it has not acknowledged; 0: none
 	since   time.Duration // when missing got its value
 }
 
-// round is one question to a quorum, with the renewals that the answer allows.
+// round is one request to a quorum to confirm the leader. The renewals in asking are granted when it is confirmed.
 type round struct {
 	began  time.Duration
 	asking map[cluster.PeerID]asked
@@ -61,9 +64,9 @@ type Letter struct {
 	Grant Grant
 }
 
-// NewTable returns the table of a leader elected now. members are all peers that may hold a lease of an earlier term.
-// removedLately says that a member was removed less than a lease ago. It may still hold one and never reports, so the
-// table always waits for the hold-off to end.
+// NewTable returns the table of a leader that was elected now. members are all peers that may hold a lease of an
+// earlier term. removedLately says that a member was removed so recently that it may still hold a lease. A removed
+// member never reports, so the table then waits for the whole hold-off.
 func NewTable(now time.Duration, members []cluster.PeerID, removedLately bool) *Table {
 	t := &Table{
 		holdOff: now + Length + Slack,
@@ -112,7 +115,8 @@ func (t *Table) Reported(now time.Duration, from cluster.PeerID, r Report) {
 			return // every change would wait until the mount has caught up; it asks again later
 		}
 		if r.Holding && t.ready {
-			// The peer relies on a lease that is over, provided this is still the leader.
+			// The peer believes in a lease that this table has already ended. Refuse it, once a quorum confirms this
+			// leader.
 			t.asking[from] = asked{r.Lease, r.Seq, true}
 			return
 		}
@@ -129,7 +133,7 @@ func (t *Table) Reported(now time.Duration, from cluster.PeerID, r Report) {
 	}
 	if h.seen.Prefix < h.missing && now-h.since > Budget {
 		t.stuck[from] = h.seen.Prefix
-		return // the kernel or the disk is stuck: changes wait for this mount no longer than its lease
+		return // The mount is stuck. Without a renewal, it delays changes only until its lease ends.
 	}
 	h.end = max(h.end, now+Length+Slack)
 	t.asking[from] = asked{r.Lease, r.Seq, false}
@@ -156,8 +160,9 @@ type Waited struct {
 	Lease uint64
 }
 
-// Entrust lets another peer release everything up to index, an entry of this term, once that is committed and the
-// returned holders have acknowledged it. They are sorted. ok is false while other peers may hold leases.
+// Entrust allows another peer to release the entries up to index, which must be of this term. That peer may do so once
+// the entry is committed and the returned holders have acknowledged it. The holders are sorted. ok is false during the
+// hold-off.
 func (t *Table) Entrust(index uint64) (holders []Waited, ok bool) {
 	ids, known := t.Holders()
 	if !known {
@@ -209,8 +214,8 @@ func (t *Table) Urgent(now time.Duration) bool {
 // Asking reports whether a renewal waits for the next round.
 func (t *Table) Asking() bool { return len(t.asking) > 0 }
 
-// mustConfirm reports whether a lease or the hold-off has ended since a quorum last confirmed, or was asked to confirm,
-// that this is still the leader.
+// mustConfirm reports whether a lease or the hold-off has ended since the last round began. A round counts only if it
+// was confirmed or is recent.
 func (t *Table) mustConfirm(now time.Duration) bool {
 	asked := t.proven
 	for _, r := range t.rounds {
@@ -230,8 +235,8 @@ func (t *Table) mustConfirm(now time.Duration) bool {
 	return false
 }
 
-// Confirmed records that a quorum, asked after the round began, still followed this leader, and that the log was
-// committed up to index when the round began.
+// Confirmed records the answer to a round: a quorum has confirmed this leader. index is the commit index at the start
+// of the round.
 func (t *Table) Confirmed(now time.Duration, number, index uint64) {
 	r, known := t.rounds[number]
 	if !known {

@@ -1,48 +1,50 @@
-// Package coherence makes all mounts agree: an answer of one mount, or of its kernel's cache, never contradicts what
-// another mount was told.
+// Package coherence keeps the mounts consistent. Once a program on one mount has seen a change, no mount shows the old
+// state, not even from its kernel's cache. The unit of this promise is an Object: the attributes of an inode, one name,
+// the listing of a directory, or the bytes of a file.
 //
-// Each mount sees a change at three moments:
+// On each mount, a change passes through three stages:
 //   - Applied: the local replica of the metadata contains the change.
 //   - Acknowledged: the mount's kernel has dropped everything it had cached of the changed objects.
 //   - Released: the leader knows that every mount has acknowledged the change, or has no lease.
 //
-// Outside delegated directories, a close or a change of names returns when the change is released. To answer about an
-// object, a mount finds the object's oldest change that is not yet both acknowledged and released. The answer depends
-// on the stage of that change:
+// Outside delegated directories, a close or a change of names returns when the change is released. To answer a request,
+// a mount looks for the oldest change of the object that has not passed all three stages:
 //
 //	not acknowledged:           answer with the state before it; the kernel must not cache the answer
 //	acknowledged, not released: wait for the release
 //	there is no such change:    answer with the current state; the kernel may cache it (Keep)
 //
-// So no mount shows a change before every kernel has dropped the old state. And no mount shows the old state after the
-// program that made the change was told that it is done.
+// So no mount shows a change before every kernel has dropped the old state. And once the call that made the change has
+// returned, no mount shows the old state.
 //
-// A request for attributes or a listing waits only for changes that this mount had applied or prepared before the
-// request came (Question). The request treats later changes as not acknowledged, and gets the state before them.
-// Otherwise a request for an object that changes all the time would never end.
+// A request for attributes or a listing waits only for the changes that this mount knew when the request arrived
+// (Question). If later changes follow, the request gets the state before them. Otherwise it could wait for ever on an
+// object that changes all the time.
 //
-// A change may be prepared: its log entry is known, but not yet committed. The mount acknowledges a prepared change as
-// usual. From then on a request about the changed objects waits until the change is applied and released, or until
+// To save a round trip, a mount may acknowledge a change whose log entry is not committed yet. Such a change is called
+// prepared. From then on a request about the changed objects waits until the change is applied and released, or until
 // another entry replaces it in the log.
 //
-// Core implements these rules as a pure state machine. Its inputs are changes, finished notifies, requests and
-// releases. Its outputs are notifies: messages that make the kernel drop something from its cache. Driver is the thin
-// loop around Core.
+// Core implements these rules as a pure state machine. Its outputs are notifies: messages that make the kernel drop
+// something from its cache. Its inputs are changes, finished notifies, requests and releases. Driver connects Core with
+// the kernel and the log.
 //
-// A mount acknowledges the changes of one object in log order. So every wait is for a smaller index, and waits cannot
-// form a circle, with one exception. While a program changes a name, its kernel locks the directory until we reply, and
-// we reply when the change is released. A notify for an earlier change in that directory waits for the lock. Both
-// changes alter the directory's listing, so the program's change is acknowledged, and released, only after that notify.
-// To break this circle, the driver expires all names of the mount at once, which needs no lock (FUSE_NOTIFY_INC_EPOCH,
-// Linux 6.16). Older kernels get names with a short validity, and the driver waits until the validity has passed. The
-// driver uses the same remedies whenever a notify for a name takes long, because the kernel may hold a lock that the
-// daemon cannot see: a rename locks one directory while it waits for another, and look-ups lock directories, too.
+// A mount acknowledges the changes of one object in log order. So a change waits only for earlier changes, and cannot
+// deadlock. The kernel's directory locks are the exception. Suppose that a local program changes a name in a directory.
+// The kernel locks the directory until the daemon replies, and the daemon replies only after the release. If an earlier
+// change in that directory still needs a notify, the notify waits for the lock. The program's change waits for that
+// earlier change, so neither can finish.
 //
-// Even the reply to an op that failed or changed nothing tells of earlier changes: EEXIST says that a name exists. So
-// such an op is acknowledged, and released, after all earlier ops.
+// To break this deadlock, the driver expires all names of the mount at once, which needs no lock
+// (FUSE_NOTIFY_INC_EPOCH, Linux 6.16). On older kernels, names are cached only briefly, and the driver waits until they
+// have expired. The driver does the same whenever a notify for a name takes long, because the kernel also holds
+// directory locks that the daemon does not know of.
 //
-// There is one weaker promise. While a mount changes a name, its own programs may see the old file under that name
-// until the kernel has the reply. Programs on other mounts may see the new file earlier.
+// The reply to an op that failed or changed nothing can reveal earlier changes. For example, EEXIST reveals that a name
+// exists. So such an op is acknowledged only after all earlier ops.
+//
+// The promise has one exception. While a mount is changing a name, its own programs may see the old file under that
+// name until the kernel has the reply. Programs on other mounts may already see the new file.
 //
 // Package sim runs this package, the leases, the log and a fake kernel together over many seeds.
 package coherence
@@ -50,7 +52,8 @@ package coherence
 import "time"
 
 const (
-	// OldKernelValidity limits the validity of names on kernels that cannot expire all names at once.
+	// OldKernelValidity limits the validity of names on kernels that cannot expire all names at once. A validity is the
+	// time for which the kernel may cache an answer.
 	OldKernelValidity = 250 * time.Millisecond
 	// DeliverySlack is the longest time a reply may need to reach the kernel. A validity begins only when the reply
 	// arrives.

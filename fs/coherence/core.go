@@ -15,9 +15,9 @@ const (
 	InvalAttr   NotifyKind = iota // drop the inode's attributes; never waits
 	InvalBytes                    // drop attributes and pages; waits for pages that a read has locked
 	InvalEntry                    // drop a name; waits for requests that lock the directory
-	InvalNames                    // wait for requests that lock the directory: its names are about to be dropped
+	InvalNames                    // only wait until no request locks the directory; see core_take.go
 	ExpireNames                   // drop every name; never waits
-	// For the FUSE front end, not the kernel: another mount has renamed an inode; never waits.
+	// Moved tells the FUSE front, not the kernel, that another mount has renamed an inode. It never waits.
 	Moved
 )
 
@@ -44,14 +44,14 @@ type Decision struct {
 type Core struct {
 	session    uint64
 	canExpire  bool
-	namesUntil time.Duration // latest validity of names answered while canExpire; set when canExpire ends
-	// bare: there was no lease since the caches were dropped. The kernel's cache is empty, and stays so.
+	namesUntil time.Duration // names that were answered while canExpire was true may be cached until this time
+	// bare is true from the drop of the caches until the next lease. Meanwhile the kernel's cache stays empty.
 	bare     bool
 	applied  uint64
 	acked    lease.Seen // changes that the kernel has acknowledged
 	released lease.Seen
-	// The index of the last Reset, or 0 once all changes up to it are released. Until then nothing is answered, because
-	// these changes are unknown.
+	// barrier is the index of the last Reset. Core does not know which objects changed up to that index, so it answers
+	// nothing until all those changes are released. Then barrier becomes 0.
 	barrier uint64
 
 	prepared *op // the entry after applied, if it was prepared
@@ -73,7 +73,7 @@ type op struct {
 	objects      []Object
 	open         int        // number of notifies that must be done before the op is acknowledged
 	bytes        []meta.Ino // files whose pages the kernel must drop
-	showsEarlier bool       // a reply may show any earlier change: it is acknowledged after all of them
+	showsEarlier bool       // the op's reply may reveal any earlier change, so it is acknowledged after all of them
 	acked        bool
 	prepared     bool // it is prepared, and perhaps will never be applied
 }
@@ -82,8 +82,8 @@ type notify struct {
 	Notify
 	op       *op
 	begun    bool
-	again    bool          // old bytes were read after it was sent: send it once more
-	waits    bool          // a Tick has seen it
+	again    bool          // a request has read old bytes since the notify was sent, so it must be sent again
+	waits    bool          // a Tick has found it unfinished
 	since    time.Duration // time of that Tick
 	expiring bool          // the ExpireNames in progress replaces it
 	moot     bool          // the op no longer waits for it
@@ -97,16 +97,17 @@ type dir struct {
 	pending int           // number of name notifies that are neither done nor moot
 }
 
-// NewCore returns the state of a mount with an empty kernel cache and a replica at index applied. Changes by session
-// are the mount's own. canExpire says that the kernel can expire all names without a lock.
+// NewCore returns the state of a mount with an empty kernel cache and a replica at index applied. session identifies
+// the mount's own changes. canExpire says that the kernel can expire all names without a lock.
 func NewCore(session, applied uint64, canExpire bool) *Core {
 	m := &Core{session: session, canExpire: canExpire, bare: true}
 	m.Reset(applied)
 	return m
 }
 
-// CanExpire sets whether the kernel can expire all names without a lock. It cannot while something is mounted inside
-// the drive, because that would be detached. No name that was answered before this call is valid after the time until.
+// CanExpire sets whether the kernel can expire all names without a lock. That is not allowed while another file system
+// is mounted inside the drive, because the kernel would detach it. until is the time by which all names answered so far
+// will have expired.
 func (m *Core) CanExpire(ok bool, until time.Duration) {
 	if m.canExpire && !ok {
 		m.namesUntil = until
@@ -114,7 +115,7 @@ func (m *Core) CanExpire(ok bool, until time.Duration) {
 	m.canExpire = ok
 }
 
-// Reset sets the state to that after index, with an empty kernel cache. The changes up to index are unknown.
+// Reset restarts Core at index, with an empty kernel cache. Core does not learn what the changes up to index were.
 func (m *Core) Reset(index uint64) {
 	m.applied, m.barrier = index, index
 	m.acked = lease.NewSeen(index, nil)
@@ -131,8 +132,8 @@ func (m *Core) Reset(index uint64) {
 	m.out, m.expiry = nil, 0
 }
 
-// Apply takes the changes of the next log entry, whose state can be read already. There is one change for each
-// session's op, all with the same index.
+// Apply records the changes of the next log entry, after the replica has applied it. An entry may have ops of several
+// sessions, so there may be several changes with the same index.
 func (m *Core) Apply(cs ...meta.Change) {
 	index := cs[0].Index
 	o := m.prepared
@@ -152,9 +153,9 @@ func (m *Core) Apply(cs ...meta.Change) {
 	m.begin(&op{index: index}, cs)
 }
 
-// Prepare takes the changes of the entry after Applied. The entry is in the log, but another may still replace it.
-// Apply or Unprepare must follow. The changes are acknowledged like others. After that, an answer about their
-// objects waits until they are applied.
+// Prepare records the changes of the next log entry before that entry is committed. Apply must follow, or Unprepare if
+// another entry replaces it. Once the changes are acknowledged, requests about their objects wait until the entry is
+// applied.
 func (m *Core) Prepare(cs ...meta.Change) {
 	m.Unprepare()
 	if cs[0].Index != m.applied+1 {
@@ -253,7 +254,7 @@ func (m *Core) add(o *op, c meta.Change) {
 		}
 		m.notify(o, Notify{Kind: InvalEntry, Ino: n.Dir, Name: n.Name})
 	}
-	// A rename: the old name comes first. In an exchange it now belongs to the other inode.
+	// Two names mean a rename. If it is an exchange, two inodes have moved.
 	if n := c.Names; !own && len(n) == 2 {
 		m.notify(o, Notify{Kind: Moved, Ino: n[0].Child})
 		if n[1].Child != n[0].Child {
@@ -262,9 +263,9 @@ func (m *Core) add(o *op, c meta.Change) {
 	}
 }
 
-// addLocal records a change under a delegation of this mount. No other kernel can have cached its objects, and our own
-// kernel learned names and bytes when it asked for the change. But it may have old attributes of an inode that changed
-// along with another, such as a directory, from a reply that was overtaken.
+// addLocal records a change that this mount made under a delegation. No other kernel has cached its objects, and this
+// mount's kernel already knows the new names and bytes. But this kernel may have old attributes of inodes that changed
+// as a side effect, such as the parent directory.
 func (m *Core) addLocal(o *op, c meta.Change) {
 	m.carryValidity(c.Names)
 	told := make(map[meta.Ino]bool, len(c.Delegated))
@@ -281,7 +282,8 @@ func (m *Core) addLocal(o *op, c meta.Change) {
 	}
 }
 
-// carryValidity notes that our own rename moves the validity of the name to the other directory.
+// carryValidity handles a rename by this mount. The kernel keeps the moved name in its cache, so the name's validity
+// now counts for both directories.
 func (m *Core) carryValidity(names []meta.Name) {
 	if slices.ContainsFunc(names, func(n meta.Name) bool { return m.named.has(n.Dir) }) {
 		for _, n := range names {

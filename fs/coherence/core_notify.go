@@ -7,9 +7,9 @@ import (
 	"dfs/fs/meta"
 )
 
-// notify queues n for the kernel; o is acknowledged only after n is done. Without a lease the kernel's cache is empty,
-// and a name notify could wait for a request that waits for the lease. So only Moved is queued then, because those
-// requests need it, too.
+// notify queues n for the kernel; o is acknowledged only after n is done. Without a lease, the kernel's cache is empty,
+// so nothing needs to be dropped. A notify could even block then, behind a request that waits for the lease. So without
+// a lease only Moved is queued, which waiting renames still need.
 func (m *Core) notify(o *op, n Notify) {
 	if m.bare && n.Kind != Moved {
 		return
@@ -124,9 +124,9 @@ func (m *Core) unblock() {
 		return
 	}
 	m.expire()
-	// ExpireNames replaces only the notifies that are blocked now. Where no request of ours locks the directory, the
-	// reply to a listing may be in flight. Its old names would be cached after the expiry, because the kernel gives
-	// them the epoch at which they arrive.
+	// ExpireNames replaces only the notifies in directories that a request has locked. In any other directory, the
+	// reply to a listing may still be on its way. The kernel would cache its old names after the expiry, as if they
+	// were new.
 	for _, n := range m.waiting {
 		if n.Kind.locks() && !n.moot && m.dirOf(n.Ino).held > 0 {
 			n.expiring = true
@@ -166,11 +166,11 @@ func (m *Core) expiryDone() {
 	m.outdate()
 }
 
-// Tick handles name notifies that have not returned for a while. Such a notify waits for a lock that the daemon cannot
-// see: a rename of ours locks one directory while it waits for another, or a look-up waits for a release with two
-// directories locked. Such waits could form a circle. So Tick completes the notify without the kernel. It expires the
-// names as soon as no listing's reply from before the change can be in flight. On kernels that cannot do so it waits
-// until the validities given for names of the directory have passed.
+// Tick handles name notifies that have not returned for a while. Such a notify waits for a directory lock that the
+// daemon does not know of, which could be a deadlock. (For example, a rename locks one directory while it waits for a
+// second one.) So Tick stops waiting for the notify. It expires all names instead, after DeliverySlack, when older
+// replies have reached the kernel. If the kernel cannot expire names, Tick waits until the cached names of the
+// directory have timed out.
 func (m *Core) Tick(now time.Duration) {
 	var over []*notify
 	for _, n := range m.waiting {
@@ -180,7 +180,7 @@ func (m *Core) Tick(now time.Duration) {
 			n.waits, n.since = true, now
 		case m.canExpire && now-n.since > DeliverySlack:
 			over = append(over, n)
-			// n.since counts, because a reply may be about to be sent.
+			// n.since is included because a reply with a new validity may have been on its way at that time.
 		case !m.canExpire && now > max(m.namesUntil, m.dirOf(n.Ino).until, n.since)+DeliverySlack:
 			over = append(over, n)
 		}

@@ -8,7 +8,8 @@ import (
 	"dfs/fs/meta"
 )
 
-// Question is what one request asks about an object. The request passes it to Answer until there is an answer.
+// Question is one request about an object. The request passes the same Question to Answer until it need not wait any
+// more.
 type Question struct {
 	about Object
 	asked bool   // Answer was called, and since is fixed
@@ -21,11 +22,12 @@ func Ask(obj Object) *Question {
 	return &Question{about: obj.changed(), asked: obj.kind == rest, since: obj.seen, seen: obj.seen}
 }
 
-// fixSince decides which changes a question waits for: the changes that exist when it is first asked. No program was
-// told of a later change before the question was asked, so the state before such a change is a valid answer. Without
-// this limit, a request for an object that changes all the time would never end. Questions about bytes wait for all
-// changes, or the kernel would cache old pages. Questions about names also wait for all changes, because names seldom
-// change.
+// fixSince limits a question to the changes that exist when it is first asked. A later change was not complete when the
+// request began, so the state before it is a valid answer. Without this limit, a request could wait for ever on an
+// object that changes all the time.
+//
+// There are two exceptions, which wait for all changes. For bytes, the kernel would otherwise cache old pages. For
+// single names, waiting is cheap, because one name seldom changes.
 func (m *Core) fixSince(q *Question) {
 	if q.asked {
 		return
@@ -42,9 +44,9 @@ func (m *Core) fixSince(q *Question) {
 // Read answers a new question about one object.
 func (m *Core) Read(obj Object) Decision { return m.Answer(Ask(obj)) }
 
-// Answer decides how to answer a question. Call it only under a lease: without one, other mounts may have been told of
-// changes that are not applied here yet. The answer may be old bytes whose pages the kernel was already told to drop.
-// Then the notify is sent again.
+// Answer decides how to answer a question. Call it only under a lease, because without a lease this replica may lack
+// released changes. If the answer contains old bytes, the kernel will cache them, perhaps after it has dropped the
+// file's pages. So Answer queues that notify again.
 func (m *Core) Answer(q *Question) Decision {
 	m.fixSince(q)
 	obj := q.about
@@ -55,7 +57,7 @@ func (m *Core) Answer(q *Question) Decision {
 		o := m.ops[i]
 		if !o.acked && i > q.seen {
 			if obj.kind == content {
-				for _, later := range m.objects[obj][n:] { // the answer is older than all of them
+				for _, later := range m.objects[obj][n:] { // the answer lacks this change and all later ones
 					m.dropAgain(m.ops[later], obj.ino)
 				}
 			}
@@ -71,7 +73,7 @@ func (m *Core) Answer(q *Question) Decision {
 	d := Decision{At: m.applied, Cache: true}
 	if !m.canExpire && (obj.kind == entry || obj.kind == list) {
 		if at := m.dirs[obj.ino]; at != nil && at.pending > 0 {
-			d.Cache = false // or new validities would keep Tick from completing the notifies of the directory
+			d.Cache = false // new validities would keep Tick waiting for this directory
 		}
 	}
 	return d

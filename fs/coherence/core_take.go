@@ -6,18 +6,22 @@ import (
 	"dfs/fs/meta"
 )
 
-// Another mount may take a directory that our kernel knows: from the release on, it changes the directory alone. So our
-// kernel must drop all names of the directory, also absent ones, before the change is acknowledged. No list of them
-// exists, and so there are two steps. A name notify with an impossible name waits for all requests that lock the
-// directory. After that no reply with a name is in flight, and the epoch can be expired. On kernels without an epoch
-// the validities have to pass. Both are only necessary if names of the directory were answered lately. Usually they
-// were not, because mounts take only directories that nobody else seems to use.
+// When another mount takes over a directory (fs/delegate), its later changes there cause no notifies. So this mount's
+// kernel must first drop all cached names of the directory, including names that are cached as absent. The daemon has
+// no list of these names, so it uses two steps:
+//
+// First it invalidates a name that cannot exist (InvalNames). That notify waits for the directory's lock, so afterwards
+// no reply with a name is on its way.
+//
+// Then it expires all names of the mount, or on an old kernel waits until they time out. This step is skipped if no
+// name of the directory was answered recently, which is the usual case.
 
-// names is all names of a directory. It is changed when another mount takes the directory, and only Clean uses it.
+// names is the object that stands for all names of a directory. It changes when another mount takes the directory. Only
+// Clean uses it.
 func names(dir meta.Ino) Object { return Object{kind: every, ino: dir} }
 
-// addTaken records that a session has taken inodes. That changes no answer. But the mount that takes them must wait
-// until their earlier changes are released, so they count as changed for it, too.
+// addTaken records that a session has taken the delegation of inodes. No answer changes by that. Still, the inodes
+// count as changed, so that the Take op is released only after their earlier changes.
 func (m *Core) addTaken(o *op, taken []meta.Taken, own bool) {
 	for _, t := range taken {
 		o.objects = append(o.objects, Attr(t.Ino))
@@ -34,14 +38,14 @@ func (m *Core) addTaken(o *op, taken []meta.Taken, own bool) {
 			m.notify(o, Notify{Kind: InvalNames, Ino: t.Ino})
 		} else {
 			o.bytes = append(o.bytes, t.Ino)
-			m.notify(o, Notify{Kind: Moved, Ino: t.Ino}) // its renames will not be announced
+			m.notify(o, Notify{Kind: Moved, Ino: t.Ino}) // the holder's renames of the file will cause no notifies
 		}
 	}
 }
 
-// lately has the directories with names that the kernel may have cached.
+// lately is the set of directories whose names the kernel may still have cached.
 type lately struct {
-	now, before map[meta.Ino]bool // answered since turned, and in the period before
+	now, before map[meta.Ino]bool // directories with names answered in the current and in the previous period
 	turned      time.Duration
 }
 
@@ -54,15 +58,15 @@ func (l *lately) add(dir meta.Ino) {
 
 func (l *lately) has(dir meta.Ino) bool { return l.now[dir] || l.before[dir] }
 
-// turn begins a new period when every validity of the one before the current one has passed.
+// turn starts a new period, once all names answered in the previous period have expired.
 func (l *lately) turn(now time.Duration) {
 	if now-l.turned > GuardedValidity+DeliverySlack {
 		l.now, l.before, l.turned = nil, l.now, now
 	}
 }
 
-// waited handles an InvalNames notify that has returned. It reports whether the kernel has no name of the directory any
-// more. Otherwise n is done after the next epoch, or when Tick finds that the validities have passed.
+// waited handles an InvalNames notify that has returned. It returns true if the kernel has no cached name of the
+// directory. Otherwise n is done after the next ExpireNames, or when Tick finds that the names have timed out.
 func (m *Core) waited(n *notify) (done bool) {
 	if n.moot || !m.named.has(n.Ino) {
 		return true
@@ -72,8 +76,8 @@ func (m *Core) waited(n *notify) (done bool) {
 	return false
 }
 
-// outdate expires the epoch for InvalNames notifies that have returned. An epoch notify in progress may have been
-// carried out before that, so they need the next one.
+// outdate queues an ExpireNames for the InvalNames notifies that have returned. An ExpireNames that is already in
+// progress does not count, because it may have run before they returned.
 func (m *Core) outdate() {
 	if !m.canExpire || m.expiry != 0 {
 		return

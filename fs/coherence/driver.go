@@ -16,7 +16,8 @@ import (
 // not answered. An inode or name that the kernel does not know is no error.
 type Kernel interface {
 	Has(ino meta.Ino) bool // the kernel knows the inode, or a reply with it is in flight
-	// InvalInode of attributes, without waiting; false if it would have to wait, or failed.
+	// InvalAttrNow drops the attributes of ino without waiting. It returns false if it would have to wait, or has
+	// failed.
 	InvalAttrNow(ino meta.Ino) (told bool)
 	InvalInode(ino meta.Ino, off, n int64) error
 	InvalEntry(dir meta.Ino, name string) error
@@ -25,8 +26,8 @@ type Kernel interface {
 	//
 	// For a rename the kernel looks up both names, one after the other, and does nothing if both are the same file.
 	// Between the two replies another mount may move the file from the first name to the second. Both mounts would then
-	// report a successful rename, though only one did it. So the look-ups of a rename should return an inode that was
-	// just moved under a new identity.
+	// report a successful rename, though only one did it. To prevent that, the front gives a moved inode a new node id
+	// in the look-ups of a rename, so that the kernel sees two different files.
 	Moved(ino meta.Ino)
 	Remembered() []meta.Ino // the inodes that the kernel knows
 }
@@ -44,17 +45,17 @@ const (
 type Options struct {
 	Session uint64
 	Views   func(index uint64) (meta.View, error)
-	Acked   func(lease.Seen) // gets what the kernel has acknowledged, after each change of it
-	// The lease was lost: other mounts may now change objects delegated to this mount; may be nil.
+	Acked   func(lease.Seen) // called whenever the set of acknowledged changes has grown
+	// Lost is called when the lease is lost, because the mount's delegations may then end. It may be nil.
 	Lost          func()
-	AckedPrepared func(id uint64)      // everything up to the entry prepared under id is acknowledged; may be nil
-	Hurry         func()               // a request waits for a release; may be nil
-	Rejoin        func()               // the kernel's caches are empty: ask for a lease again
+	AckedPrepared func(id uint64)      // called when the entry that was prepared under id is acknowledged; may be nil
+	Hurry         func()               // called when a request waits for a release; may be nil
+	Rejoin        func()               // called when the kernel's caches are empty, to ask for a new lease
 	Open          func() []meta.Ino    // the inodes that programs have open; may be nil
 	Now           func() time.Duration // CLOCK_BOOTTIME
 	WhenCutOff    CutOff
 	CutOffAfter   time.Duration // default 15 s
-	Early         bool          // the mount appears before the cluster can serve it: no lease counts until Serve
+	Early         bool          // the drive is mounted before the peer is ready; leases are ignored until Serve
 	Log           *slog.Logger
 }
 
@@ -62,15 +63,15 @@ const (
 	cutOffAfter = 15 * time.Second
 	notifyMax   = 256 // most notifies in the kernel at once; each needs a goroutine
 	poll        = 50 * time.Millisecond
-	// Run ticks every poll; after a longer gap than this, the process or its machine was stopped.
+	// If two ticks of Run are further apart than this, the process or its machine was suspended.
 	stopped = time.Second
 )
 
 // Views, Kernel.Has, Kernel.Moved and the guard are called under mu, so none of them may call the driver. reporting is
 // held while Acked is called, so Acked must not wait for the driver.
 
-// Driver runs one Core. It passes the applied changes to the Core, sends its notifies to the kernel, and holds
-// requests back until they may be answered. It is safe for concurrent use.
+// Driver runs one Core. It passes applied changes to the Core, and sends the Core's notifies to the kernel. It makes
+// requests wait until they may be answered. It is safe for concurrent use.
 type Driver struct {
 	o Options
 
@@ -83,24 +84,24 @@ type Driver struct {
 	mu           sync.Mutex
 	kernel       Kernel // nil: there is no cache to invalidate
 	canExpire    bool   // the kernel can expire all names without a lock
-	guard        Guard  // nil: no other process makes the kernel forget
+	guard        Guard  // nil: the mount has no guard process
 	guarded      bool   // the guard was working when Run last checked
 	core         *Core
 	pushes       pushes
 	early        bool          // Options.Early, until Serve
-	newest       time.Duration // end of the newest lease; 0 none. Until Serve it does not count
-	until        time.Duration // end of the lease that counts; 0 none
-	held         bool          // until was set, and the caches have not been dropped since
-	lostAt       time.Duration // end of the last lease; later if this process was stopped or caught up since
+	newest       time.Duration // end of the newest granted lease, even before Serve; 0 none
+	until        time.Duration // end of the lease under which the mount answers; 0 none
+	held         bool          // the mount got a lease and has not noticed its loss; until may have passed
+	lostAt       time.Duration // start of the wait for CutOffAfter; usually the end of the last lease
 	lastTick     time.Duration // last tick of Run; 0 never
 	changed      clock.Signal  // wakes waiting requests, which then check again
 	work         chan struct{} // one slot: wakes Run for notifies or a reset
 	due          []Notify      // notifies that Run must send
 	id           uint64        // ID of the last prepared entry
 	drop         bool          // the caches must be dropped
-	dropAt       time.Duration // earliest time for it
+	dropAt       time.Duration // earliest time to drop them
 	stale        bool          // answers were given without a lease since the caches were dropped (CutOff Read)
-	noStaleUntil time.Duration // no such answers before this time, because the next lease is near
+	noStaleUntil time.Duration // no answers without a lease before this time, because a lease is expected
 	urgent       bool          // names and attributes must be dropped at once, before dropAt
 	validUntil   time.Duration // latest end of any validity given to the kernel under a guard
 	revoked      time.Duration // end of the lease for which revokeLong has already run
@@ -155,9 +156,8 @@ func (d *Driver) Renew(session uint64) {
 	d.core.session = session
 }
 
-// Applied passes on the changes of one log entry, in log order, once their state can be read. Entries without a change
-// are passed, too. When Applied returns, the kernel has acknowledged everything that needs no waiting. Run does the
-// rest.
+// Applied records the changes of one log entry, after the replica has applied it. Call it for every entry in log order,
+// even if the entry changed nothing. Applied sends the notifies that cannot block, and leaves the others to Run.
 func (d *Driver) Applied(cs ...meta.Change) {
 	d.mu.Lock()
 	prepared := d.core.prepared != nil
@@ -170,8 +170,8 @@ func (d *Driver) Applied(cs ...meta.Change) {
 	d.follow()
 }
 
-// Prepared passes on the changes of the entry after the last applied one. Another entry may still replace it. Applied
-// or Unprepared must follow. AckedPrepared gets id when the kernel has acknowledged the changes.
+// Prepared records the changes of the next log entry before that entry is committed. Applied or Unprepared must follow.
+// When the kernel has acknowledged the changes, the driver calls Options.AckedPrepared with id.
 func (d *Driver) Prepared(id uint64, cs ...meta.Change) {
 	d.mu.Lock()
 	d.core.Prepare(cs...)
@@ -189,7 +189,7 @@ func (d *Driver) Unprepared() {
 	d.recheck()
 }
 
-// follow sends the notifies of a new change. Those that need no waiting are done when it returns.
+// follow handles the notifies of a new change: it sends those that cannot block, and wakes Run for the others.
 func (d *Driver) follow() {
 	if d.notifyNow() {
 		d.wakeRun()
@@ -197,8 +197,9 @@ func (d *Driver) follow() {
 	d.report()
 }
 
-// notifyNow sends the notifies that need no waiting, and reports whether Run has others to send. It skips inodes that
-// the kernel does not know: a later reply with such an inode is read from the state after the change.
+// notifyNow sends the notifies that cannot block, and reports whether others are left for Run. It skips inodes that the
+// kernel does not know. That is safe, because later replies about such an inode are not cached unless they contain the
+// change.
 func (d *Driver) notifyNow() (left bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -8,9 +8,9 @@ import (
 	"dfs/fs/meta"
 )
 
-// updateGuard tells the guard when the lease ends, before any reply under that lease. While something is mounted inside
-// the drive, names cannot be expired, because the kernel would unmount it. Then the guard has no work once the last
-// long validity has passed. The caller holds mu.
+// updateGuard tells the guard when the lease ends. It must run before any reply under that lease. While another file
+// system is mounted inside the drive, names must not be expired, because the kernel would detach that mount. So the
+// guard is then switched off, as soon as all long validities have passed. The caller holds mu.
 func (d *Driver) updateGuard() {
 	switch {
 	case d.guard == nil || !d.held:
@@ -33,8 +33,8 @@ func (d *Driver) Leased(until time.Duration) {
 	d.leased(until)
 }
 
-// Serve reports that the cluster can serve the mount. From now on a lease counts, also one granted earlier. The cluster
-// was reachable a moment ago, so the wait for CutOffAfter begins anew.
+// Serve reports that the peer is ready to serve the mount. From now on leases count, including a lease that was granted
+// earlier. The wait for CutOffAfter starts again.
 func (d *Driver) Serve() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -50,8 +50,8 @@ func (d *Driver) leased(until time.Duration) {
 	switch {
 	case until > 0 && d.early:
 	case until > 0 && d.stale && !d.drop:
-		// Of the answers given without a lease, the kernel caches only pages. Drop them before the lease counts. The
-		// next renewal sets the lease again.
+		// The kernel may have cached pages that were read without a lease. Drop them first, and ignore this grant. The
+		// next renewal sets the lease.
 		d.drop, d.dropAt = true, d.o.Now()
 		d.noStaleUntil = d.dropAt + lease.Length
 		d.wakeRun()
@@ -66,8 +66,8 @@ func (d *Driver) leased(until time.Duration) {
 	}
 }
 
-// lose stops the answers and has the caches dropped. It waits for replies in flight first, because they would survive
-// the drop. Where names cannot be expired, their validity must pass, too.
+// lose stops all answers, and schedules the drop of the kernel's caches. The drop is delayed by DeliverySlack, so that
+// replies on their way arrive before it. On old kernels it is also delayed until the cached names have timed out.
 func (d *Driver) lose() {
 	if d.held || !d.drop {
 		d.dropAt = d.o.Now()
@@ -85,9 +85,9 @@ func (d *Driver) lose() {
 	d.pushes.lose()
 }
 
-// dropUrgently makes the kernel forget names and attributes at once. A daemon that was frozen may have had a reply in
-// its hands. When the daemon wakes, the kernel takes that reply for a fresh one, and would use it until the caches are
-// dropped for good.
+// dropUrgently makes the kernel forget names and attributes as soon as the lease is lost. This matters after the daemon
+// was frozen. On waking, it may send a reply that it had computed before. The kernel would treat that reply as fresh,
+// and use it until dropCaches runs.
 func (d *Driver) dropUrgently() {
 	d.mu.Lock()
 	k, epoch, urgent := d.kernel, d.canExpire, d.urgent
@@ -101,9 +101,9 @@ func (d *Driver) dropUrgently() {
 	}
 }
 
-// forget makes the kernel forget attributes, and names if that needs no lock. It returns the inodes that the kernel
-// knew. Names that may be valid for longer than the lease are expired even if something was mounted inside the drive
-// since. Detaching that mount is better than a stale answer.
+// forget makes the kernel forget all attributes, and returns the inodes that the kernel knew. If epoch is true, it also
+// expires all names. It does so in any case if names may be cached beyond the lease. That can detach a file system that
+// is mounted inside the drive, which is better than a stale answer.
 func (d *Driver) forget(k Kernel, epoch bool) []meta.Ino {
 	d.mu.Lock()
 	epoch = epoch || d.o.Now() < d.validUntil
@@ -112,7 +112,7 @@ func (d *Driver) forget(k Kernel, epoch bool) []meta.Ino {
 		d.expire(k)
 	}
 	inos := k.Remembered()
-	var inFlight []meta.Ino // a reply with them is in flight; they come last, so that no other inode waits for them
+	var inFlight []meta.Ino // inodes with a reply on its way; they come last, because their invalidation waits
 	for _, ino := range inos {
 		if !k.InvalAttrNow(ino) {
 			inFlight = append(inFlight, ino)
@@ -132,9 +132,9 @@ func (d *Driver) expire(k Kernel) {
 	}
 }
 
-// revokeLong revokes validities that are longer than the lease, shortly before the lease ends. It expires names, as the
-// guard also does. It drops attributes, too, because a program can read those of open files and working directories
-// without a name. From then on no reply has a validity beyond the lease (Keep).
+// revokeLong runs shortly before a lease ends without a renewal. It expires all names, as the guard does. It also drops
+// attributes, because programs can stat open files and working directories without a look-up. Later replies are not
+// cached beyond the lease (Keep).
 func (d *Driver) revokeLong(senders *sync.WaitGroup) {
 	d.mu.Lock()
 	k, now := d.kernel, d.o.Now()
@@ -152,7 +152,7 @@ func (d *Driver) revokeLong(senders *sync.WaitGroup) {
 		for _, ino := range inos {
 			if !told[ino] {
 				told[ino] = true
-				// An inode whose first reply is in flight was read a moment ago; dropCaches handles it.
+				// This fails if a reply with the inode is on its way. dropCaches handles such inodes.
 				k.InvalAttrNow(ino)
 			}
 		}
@@ -163,8 +163,8 @@ func (d *Driver) revokeLong(senders *sync.WaitGroup) {
 	senders.Go(func() { tell(k.Remembered()) }) // there may be many inodes, and Run must not miss the end of the lease
 }
 
-// checkGuard notices that the guard's process has ended, or that a new one works. Without a guard the kernel must at
-// once forget everything that it may cache for longer than the lease, and gets no such validity any more.
+// checkGuard notices when the guard's process has died or has been restarted. Without a guard, nothing may be cached
+// beyond the lease. So checkGuard then makes the kernel forget all names and attributes.
 func (d *Driver) checkGuard() {
 	d.mu.Lock()
 	k, g := d.kernel, d.guard
@@ -217,8 +217,8 @@ func (d *Driver) CutOff() (since time.Duration, cut bool) {
 	return d.lostAt, d.o.WhenCutOff != Wait && !(d.held && now < d.until) && d.patience(now) <= 0
 }
 
-// CatchingUp reports that another peer is sending the state to this one, which has missed much of the log. Without a
-// lease this peer is still not cut off: the wait for CutOffAfter begins anew.
+// CatchingUp reports that this peer is receiving a snapshot from another peer. So it is not cut off, although it has no
+// lease, and the wait for CutOffAfter starts again.
 func (d *Driver) CatchingUp() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -235,7 +235,7 @@ func (d *Driver) patience(now time.Duration) time.Duration {
 	return left
 }
 
-// checkLease ends the lease when its time is over, and lets the validities of old kernels pass.
+// checkLease ends the lease when its time is over, and advances the Core's timers.
 func (d *Driver) checkLease() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -251,12 +251,12 @@ func (d *Driver) checkLease() {
 	d.core.Sweep(now)
 }
 
-// dropCaches makes the kernel forget everything after the lease was lost, and then asks for a new lease. It reports
-// whether it was time for that.
+// dropCaches makes the kernel forget everything after the lease was lost, and then asks for a new lease. It returns
+// false if no drop was due.
 //
 // It always expires names and attributes, because under a guard they may be valid for longer than the lease. Pages are
-// dropped in the background while the mount rejoins, because a read that waits for the lease may hold one. Until then a
-// read finds its file's attributes expired, and so drops the pages of a changed file.
+// dropped in the background, because a read that waits for the new lease may have locked one. That delay is safe: a
+// read first fetches the expired attributes, and the kernel then drops the pages of a changed file.
 func (d *Driver) dropCaches(senders *sync.WaitGroup) bool {
 	d.mu.Lock()
 	k, epoch, drop := d.kernel, d.canExpire, d.drop && (d.kernel == nil || d.o.Now() >= d.dropAt)
@@ -270,14 +270,14 @@ func (d *Driver) dropCaches(senders *sync.WaitGroup) bool {
 		go func() {
 			defer senders.Done()
 			for _, ino := range inos {
-				_ = d.forgetBytes(k, ino) // only earlier than necessary: the attributes are gone already
+				_ = d.forgetBytes(k, ino) // an error is harmless, because the attributes are already gone
 			}
 		}()
 	}
 	d.mu.Lock()
 	d.drop, d.stale, d.due = false, false, nil
-	// No matter how long ago: if a process was stopped with a reply in its hands, the validity begins when the reply
-	// lands.
+	// If long validities were ever given, drop again later. A frozen daemon may still send an old reply, and its
+	// validity begins only when it arrives.
 	if d.validUntil > 0 {
 		d.dropAgainAt = d.o.Now() + landedAfter
 	}
@@ -288,8 +288,8 @@ func (d *Driver) dropCaches(senders *sync.WaitGroup) bool {
 	return true
 }
 
-// dropAgain drops names and attributes a second time, a while after the first. By then every reply has landed that was
-// in flight for longer than DeliverySlack and may be valid for longer than the lease.
+// dropAgain drops names and attributes a second time, landedAfter after the first time. This removes replies that took
+// longer than DeliverySlack to reach the kernel.
 func (d *Driver) dropAgain() {
 	d.mu.Lock()
 	k, epoch := d.kernel, d.canExpire

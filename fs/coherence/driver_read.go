@@ -8,9 +8,9 @@ import (
 	"dfs/fs/meta"
 )
 
-// Read runs fn on a view that may be used to answer about obj now. It waits for a lease, and for the release of
-// changes. It may run fn more than once; only the last run counts. valid is how long the kernel may cache the answer; 0
-// forbids caching.
+// Read calls fn with a view from which a request about obj may be answered. It first waits for a lease, and for the
+// release of pending changes of obj. It may call fn more than once; only the last call counts. valid is how long the
+// kernel may cache the answer; 0 forbids caching.
 //
 // When the mount is cut off, Read returns fault.CutOff. If the option WhenCutOff is Read, it uses the newest state of
 // this peer instead, and valid is 0. Read returns fault.Timeout when ctx ends. Otherwise it returns the error of fn.
@@ -32,11 +32,11 @@ func (d *Driver) Read(ctx context.Context, obj Object, fn func(meta.View) error)
 	}
 }
 
-// Own runs fn to answer about obj, which is delegated to this mount. No other mount can change obj, so Own waits only
-// for the lease. valid is how long the kernel may cache the answer. Errors are those of Read.
+// Own is like Read, for an object that is delegated to this mount. No other mount can change obj, so Own waits only for
+// the lease.
 func (d *Driver) Own(ctx context.Context, obj Object, fn func() error) (valid time.Duration, err error) {
 	d.mu.Lock()
-	held := d.held // the lease may have ended; that check costs a system call, so it comes after fn
+	held := d.held // the end of the lease is checked after fn, to save one reading of the clock
 	d.mu.Unlock()
 	for stale := false; ; held = false {
 		if !held {
@@ -61,7 +61,8 @@ func (d *Driver) Own(ctx context.Context, obj Object, fn func() error) (valid ti
 	}
 }
 
-// Doubt makes the kernel drop an inode's attributes, and ignore replies with them that are in flight.
+// Doubt makes the kernel drop an inode's attributes. The kernel also ignores the attributes in replies that are already
+// on their way.
 func (d *Driver) Doubt(ino meta.Ino) {
 	d.mu.Lock()
 	k := d.kernel

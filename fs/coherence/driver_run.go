@@ -17,7 +17,7 @@ func (d *Driver) Hold(exclusive bool, dirs ...meta.Ino) (end func()) {
 	d.mu.Lock()
 	notifies := d.core.Hold(dirs...)
 	d.mu.Unlock()
-	if notifies { // otherwise every change of a name would wake another thread
+	if notifies { // do not wake Run for every change of a name
 		d.wakeRun()
 	}
 	return func() {
@@ -27,15 +27,15 @@ func (d *Driver) Hold(exclusive bool, dirs ...meta.Ino) (end func()) {
 	}
 }
 
-// Run sends notifies and watches the lease until ctx ends. It returns when every notify has returned. Unmount first, or
-// some may never return.
+// Run sends notifies and watches the lease until ctx ends. It returns when every notify has returned. Unmount the drive
+// first, or a notify may block for ever.
 func (d *Driver) Run(ctx context.Context) error {
 	var senders sync.WaitGroup
 	defer senders.Wait()
 	slots, quicks := make(chan struct{}, notifyMax), make(chan struct{}, notifyMax)
 	tick := clock.NewTicker(poll)
 	defer tick.Stop()
-	// The queue is bounded by the changes during one lease. At the end of the lease it is emptied.
+	// jobs holds at most the notifies of one lease, because it is emptied when the lease is lost.
 	var jobs []func()
 	var quick []Notify // these never wait for a lock, only for replies in flight
 	for {
@@ -63,8 +63,8 @@ func (d *Driver) Run(ctx context.Context) error {
 				jobs = append(jobs, func() { d.send(n) })
 			}
 		}
-		// This loop must never wait for the kernel, because only the loop can free a stuck one: by expiring the names,
-		// or at the end of the lease.
+		// This loop must never wait for the kernel. Only this loop can unblock a stuck notify, by expiring the names or
+		// by ending the lease.
 		for len(jobs) > 0 && len(slots) < cap(slots) {
 			d.start(jobs[0], slots, &senders)
 			jobs = jobs[1:]
@@ -109,8 +109,8 @@ func (d *Driver) send(n Notify) {
 	d.mu.Unlock()
 	if k != nil {
 		if err := d.notify(k, n); err != nil {
-			// Without an acknowledgement the leader waits until this mount's lease has ended, and then the caches are
-			// dropped. So this is safe.
+			// The change stays unacknowledged, which is safe. The leader waits until this mount's lease has ended, and
+			// the mount then drops its caches.
 			d.o.Log.Warn("kernel refused an invalidation", "ino", n.Ino, "name", n.Name, "err", err)
 			return
 		}

@@ -6,17 +6,17 @@ import (
 	"dfs/fs/meta"
 )
 
-// The guard. A kernel answers from its cache even if the daemon is frozen or dead. So without a guard, validities must
-// end with the lease. But leases are short, because other mounts must wait until the lease of a silent mount has ended.
+// A kernel answers from its cache even if the daemon is frozen or dead. So by default nothing may be cached beyond the
+// end of the lease. That is less than a second, because a silent mount delays all changes until its lease ends.
 //
-// With a guard, names and attributes may be valid for longer than a lease. The guard is another process that has the
-// mount's device open. If a lease is not renewed, the guard makes the kernel forget every name just before the lease
-// ends. Programs then need the daemon for every path, and the daemon gives no answer without a lease.
+// A guard allows names and attributes to be cached for longer. The guard is a separate process that shares the mount's
+// descriptor of /dev/fuse. If a lease is not renewed, the guard makes the kernel forget every name just before the
+// lease ends. Programs then need the daemon for every path, and the daemon gives no answer without a lease.
 //
-// The root has no name, so its attributes may not outlast the lease. Programs also reach other inodes without a name:
-// open files, working directories, and directories that are mounted elsewhere. The daemon makes the kernel forget the
-// attributes of these inodes when the guard would act. If the daemon itself is frozen, these attributes stay in the
-// cache. Users are told of this exception.
+// Expiring names does not help for inodes that programs reach without a look-up. The root is one, so its attributes are
+// never cached beyond the lease. The others are open files, working directories and bind mounts. The daemon itself
+// drops their attributes just before the lease ends. If the daemon is frozen, these attributes can be stale
+// (docs/limits.md).
 
 const (
 	// GuardedValidity is how long a kernel may cache names and attributes under a guard. A program that returns to a
@@ -38,14 +38,16 @@ type Guard interface {
 }
 
 const (
-	guardRepeat = 50 * time.Millisecond // between two expirations: a late reply of the daemon may land after the first
-	// Between two checks for a lease; shorter than GuardMargin, so that none is missed.
+	// pause between two expirations; they are repeated because a late reply may arrive after the first
+	guardRepeat = 50 * time.Millisecond
+	// guardIdle is the pause between two checks for a new lease. It is shorter than GuardMargin, so that the guard is
+	// never late.
 	guardIdle   = 100 * time.Millisecond
 	landedAfter = time.Second // by then every reply that was in flight has reached the kernel
 )
 
-// GuardDue returns the next step of a guard. lease is the end of the newest lease it knows; 0 means none. expire says
-// that the kernel must forget all names now. The guard asks again after wait.
+// GuardDue decides what the guard does next. lease is the end of the newest lease that the guard knows; 0 means none.
+// If expire is true, the guard must expire all names now. It calls GuardDue again after wait.
 func GuardDue(now, lease time.Duration) (expire bool, wait time.Duration) {
 	switch begin := lease - GuardMargin; {
 	case lease == 0 || now > lease+GuardedValidity+landedAfter:

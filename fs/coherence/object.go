@@ -12,7 +12,7 @@ type Object struct {
 	kind kind
 	ino  meta.Ino
 	name string
-	seen uint64 // for a rest: the index whose state the beginning of the listing showed
+	seen uint64 // for Rest: the index at which the first part of the listing was read
 }
 
 type kind uint8
@@ -35,9 +35,9 @@ func Entry(dir meta.Ino, name string) Object { return Object{kind: entry, ino: d
 // List is the set of names in a directory.
 func List(dir meta.Ino) Object { return Object{kind: list, ino: dir} }
 
-// Rest is the remainder of a listing whose beginning was read in the state after the index seen. It may lack later
-// changes, so it does not wait for their release. But it is never read in an older state. Otherwise a file that was
-// renamed before seen could be missing under both names.
+// Rest is the remainder of a listing whose first part was read at the index seen. The remainder may lack later changes,
+// so it does not wait for their release. But it is never read from a state before seen. Otherwise a renamed file could
+// be missing under both names.
 func Rest(dir meta.Ino, seen uint64) Object { return Object{kind: rest, ino: dir, seen: seen} }
 
 // Bytes is the content of a file.

@@ -7,15 +7,14 @@ import (
 	"dfs/fs/meta"
 )
 
-// A program that reads at random places of a file causes one request per page. So the driver can push whole pieces that
-// the kernel did not ask for. A push must not come late. Bytes that were read before a change, and arrive after the
-// kernel was told to drop the file's pages, would stay. So a push is recorded before its bytes are read, and a change
-// of the file's bytes spoils it from then on. The kernel is told to drop the pages only when no push of them is in
-// flight.
+// A program that reads at random places of a file causes one request per page. To avoid that, the driver can push pages
+// into the kernel's cache unasked. Old bytes must not arrive after the invalidation of a newer change, or they would
+// stay in the cache. So a push is registered before its bytes are read, and any change of the file cancels (spoils) it.
+// If the bytes are already on their way, the invalidation waits for them.
 //
 // When the lease is lost, the driver cannot wait for a push: the push may wait for a page that a read holds, and that
-// read waits for the next lease. So Push itself makes the kernel drop the file's pages afterwards. Until then no
-// request for the file's attributes is answered, and without attributes the kernel does not answer from its pages.
+// read waits for the next lease. So Push itself makes the kernel drop the file's pages afterwards. Until then, requests
+// for the file's attributes wait. That keeps the kernel from using the pages, because it checks the attributes first.
 
 // Storer is implemented by kernels that accept bytes without asking for them.
 type Storer interface {
@@ -87,9 +86,9 @@ func (d *Driver) stalePages(obj Object) bool {
 	return obj.kind == attr && slices.ContainsFunc(d.pushes[obj.ino], func(p *push) bool { return p.late })
 }
 
-// Push gives the kernel the bytes that read returns, which are whole pages of ino at off. If they have changed since
-// Push was called, or the lease has ended, it drops them and returns nil. The caller must keep this mount's own
-// programs from changing them meanwhile. If the kernel accepts no bytes that it did not ask for, Push returns
+// Push gives the kernel the bytes that read returns, which are whole pages of ino at off. If the file has changed since
+// Push was called, or the lease has ended, Push discards the bytes and returns nil. The caller must keep this mount's
+// own programs from writing to the file meanwhile. If the kernel accepts no bytes that it did not ask for, Push returns
 // fault.Unsupported.
 func (d *Driver) Push(ino meta.Ino, read func() (off int64, p []byte, err error)) error {
 	d.mu.Lock()
@@ -149,7 +148,7 @@ func (d *Driver) forgetBytes(k Kernel, ino meta.Ino) error {
 	on := slices.Clone(d.pushes[ino])
 	d.mu.Unlock()
 	for _, p := range on {
-		if p.landed != nil { // set before the push was spoilt, or never
+		if p.landed != nil { // no lock is needed: landed does not change once the push is spoilt
 			<-p.landed
 		}
 	}

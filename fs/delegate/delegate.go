@@ -1,34 +1,35 @@
 // Package delegate lets a mount change files without waiting for other mounts, as long as no other mount uses them.
 //
-// A new directory is delegated to the mount that created it, and so are new files in it, until another mount reads
-// them. The delegation is recorded in the state (meta.Inode.Grant). The mount that has a delegation is its holder;
-// package lease uses the same word for a mount that has a lease. An op that touches only delegated inodes is carried
-// out here and answered at once. Such ops travel to the log in ordered batches, one batch at a time.
+// A new directory is delegated to the mount that created it, and so are the new files in it. The delegation lasts until
+// another mount looks at the inode and recalls it. The delegation is recorded in the state (meta.Inode.Grant). The
+// mount that has a delegation is its holder. An op that touches only delegated inodes is carried out here and answered
+// at once. Such ops travel to the log in ordered batches, one batch at a time.
 //
-// A mount also takes directories that existed before, if it changes them and no other mount looks at them (take.go).
-// Such a directory counts as delegated once the Take op is released, because until then other kernels may have it in
-// their caches. In a taken directory only removals are answered at once. Other ops are answered when they are in the
-// log.
+// A mount can also take the delegation of an existing directory, if it changes the directory often and no other mount
+// looks at it (take.go). Such a directory counts as delegated once the Take op is released, because until then other
+// kernels may have it in their caches. In a taken directory only removals are answered at once. Other ops are answered
+// when they are in the log.
 //
 // Before another mount may read a delegated inode, this mount sends its batches and ends the delegation. So other
-// mounts see no difference, except after a power cut. A crash of this machine loses the ops that were not sent, at most
-// the ops of the last second. If an op survives, so do all earlier ones, with one exception: the bytes of a closed file
-// can be lost alone if the peers took more than half a second to store them. A crash of the daemon loses nothing: the
-// ops are in a journal, and the next daemon sends them (Redo). fsync sends all waiting ops and waits for them.
+// mounts never notice a delegation, unless this machine crashes.
 //
-// The ops are those of package meta. Each op is first tried: it runs locally on the newest state plus an overlay, which
-// has the writes of all ops that are not applied yet. The result is exact, because nobody else changes delegated
-// inodes: applying the batch later gives the same result. Reads of delegated inodes use the overlay, too. Such reads
-// need no release, and no other kernel is involved. When a batch has been applied, its writes leave the overlay,
-// because the state contains them.
+// A crash of this machine loses the unsent ops, which are at most the ops of the last second. If an op survives, so do
+// all earlier ops. The exception is the bytes of a closed file, which can be lost if the peers took more than half a
+// second to store them. A crash of only the daemon loses nothing: the ops are in a journal, and the next daemon sends
+// them (Redo). fsync sends all queued ops and waits for them.
 //
-// A new inode counts as delegated as soon as the log or a try has delegated it. A taken inode counts as delegated only
-// after the release of the Take op. Both count as delegated until the end of the delegation is requested (ending). An
-// op that also touches other inodes goes through the log as usual, after the ops that it depends on. Meanwhile its
-// inodes are busy, and ops on them go through the log, too.
+// The ops are those of package meta. Each op is first tried: it runs locally on the newest state plus an overlay. The
+// overlay holds the writes of all ops that the log has not applied yet. The log will later compute the same result,
+// because no other mount changes delegated inodes. Reads of delegated inodes use the overlay, too. Such reads need no
+// release, and no other kernel is involved. When a batch has been applied, its writes leave the overlay, because the
+// state contains them.
 //
-// An op costs a try (some 5 map reads, 50 us) and its share of a batch: with 500 ops in a batch, a few microseconds of
-// messages and syncs.
+// An op that also touches an inode that is not delegated goes through the log as usual. It first waits for the queued
+// ops on its inodes. Until it is done, these inodes are marked busy, and other ops on them go through the log too. The
+// same holds for an inode whose delegation is about to end.
+//
+// A try costs about 5 reads of the state, or 50 us. In a batch of 500 ops, messages and syncs add a few microseconds
+// for each op.
 package delegate
 
 import (
@@ -51,19 +52,19 @@ import (
 )
 
 const (
-	batchKeys  = 4096                   // most keys that the ops of a batch may write, by their own count
+	batchKeys  = 4096                   // limit on the keys that the ops of a batch write, as estimated here
 	batchBytes = 256 << 10              // most bytes of a batch's ops, or of their writes
 	batchEvery = 100 * time.Millisecond // an op waits this long for more ops, unless a caller waits for it
-	syncingMax = 500 * time.Millisecond // an op waits this long for the commit of an fsync
+	syncingMax = 500 * time.Millisecond // while an fsync stores its bytes, a batch waits up to this long for its commit
 	queueMax   = 16384                  // most ops that are not applied yet; further ones wait
 	bytesMax   = 16 << 20               // most bytes of those ops
 	oldestMax  = time.Second            // if the oldest op that is not applied is older, new ones wait
 	heldMax    = 1 << 17                // most delegated inodes, some 100 bytes each
 	reserveLot = 8192                   // inode numbers reserved at once
-	registered = 1                      // op number that records the journal in the state; ops have higher ones
+	registered = 1                      // op number of Begin; real ops have higher numbers
 )
 
-// Below is the metadata behind the log.
+// Below is the replicated metadata, as it is without delegations.
 type Below interface {
 	meta.Store
 	// ApplyUnreleased returns when op is committed and applied here.
@@ -90,7 +91,7 @@ type Coherence interface {
 	Ready(ctx context.Context) error
 	Held() (until time.Duration, ok bool)
 	Lease() uint64
-	// Doubt makes the kernel drop an inode's attributes, and ignore replies with them that are in flight.
+	// Doubt makes the kernel drop an inode's attributes, including those in replies that are on their way.
 	Doubt(ino meta.Ino)
 	// ForgetAll makes the kernel drop all names and attributes.
 	ForgetAll()
@@ -114,8 +115,8 @@ type Options struct {
 	HeldMax int
 	// Recall asks the mount of another session to end its delegation of an inode. nil: there is no other mount.
 	Recall func(ctx context.Context, session uint64, ino meta.Ino) error
-	// FlushClosed starts the flushes of all closed files, because somebody waits for ops after their slots. It may be
-	// nil.
+	// FlushClosed starts the delayed flushes of all closed files. It is called when a caller waits for ops that are
+	// queued behind their slots. It may be nil.
 	FlushClosed func()
 }
 
@@ -128,11 +129,11 @@ type Manager struct {
 	began time.Time
 
 	mu          sync.Mutex
-	session     uint64 // the session that proposes ops. Options.Session names the journal and numbers the ops.
+	session     uint64 // the current session. Options.Session, the first one, still identifies the journal and its ops
 	redoes      bool   // Redo is running: nothing counts as delegated
 	delegations map[meta.Ino]*delegation
 	busy        map[meta.Ino]int    // number of ops that go through the log, by inode
-	overlay     meta.Writes         // writes of the ops that are not applied yet
+	overlay     meta.Writes         // writes of the ops that the log has not applied yet
 	wrote       map[string]uint64   // newest op that wrote a key of the overlay
 	touched     map[meta.Ino]uint64 // newest op that is not applied yet, by inode
 	queue       []queued            // ops that must be sent, in order
@@ -165,7 +166,8 @@ type Manager struct {
 type delegation struct {
 	typ    meta.Type // 0 if it is not known yet
 	newDir bool      // created in a new directory of this mount: closing it need not commit
-	// taken, or created in or moved to a taken directory: only removals are answered before they are in the log
+	// oldDir is set for a taken inode, and for a file that was created in or moved to a taken directory. Of its ops,
+	// only removals are answered before they are in the log.
 	oldDir     bool
 	unreleased bool   // taken, and other mounts may still have it in their caches
 	confirmed  bool   // the state contains the delegation
@@ -185,8 +187,8 @@ type queued struct {
 	keys       []string
 	inos       []meta.Ino
 	ticket     journal.Ticket
-	slot       meta.Ino       // op only keeps a slot for the next commit of this file; 0: it is an op of its own
-	slotTicket journal.Ticket // of the slot that op has filled
+	slot       meta.Ino       // if not 0, op is a placeholder for the next commit of this file
+	slotTicket journal.Ticket // journal record of the placeholder that op has replaced
 }
 
 // New returns the delegations of a mount over below and coh.
@@ -218,9 +220,9 @@ func (m *Manager) clear() {
 	m.overlay, m.wrote, m.touched = meta.Writes{}, map[string]uint64{}, map[meta.Ino]uint64{}
 }
 
-// Applied queues the changes of a log entry, in log order, once the state after the entry can be read. Applied must not
-// wait, because that would stall the log. So it does not take mu, which is held while ops are tried and the journal is
-// written.
+// Applied queues the changes of a log entry. Call it in log order, after the replica has applied the entry. Applied
+// must not block, because that would stall the log. So it does not take mu, which may be held during a write to the
+// journal.
 func (m *Manager) Applied(c meta.Change) {
 	if len(c.Delegated)+len(c.Taken)+len(c.Ended)+len(c.Gone) == 0 {
 		return
@@ -295,7 +297,7 @@ func (m *Manager) Reset() error {
 	m.delegations = map[meta.Ino]*delegation{}
 	for _, ino := range inos {
 		h := old[ino]
-		if h == nil { // perhaps it was taken, and its release is unknown
+		if h == nil { // the inode may have been taken by an op whose release is unknown
 			h = &delegation{at: now, unreleased: true}
 		}
 		h.confirmed = true
@@ -313,9 +315,9 @@ func (m *Manager) Reset() error {
 	return nil
 }
 
-// Begin records in the state that session has a journal. Extents placed for that session are then not deleted as
-// orphans until this daemon calls End or a later daemon calls Redo. Call Begin before the first op, and for every
-// session that Renew sets.
+// Begin records in the state that session has a journal. The journal may refer to extents that no file uses yet. So the
+// session's extents are not deleted as orphans until this daemon calls End, or a later daemon calls Redo. Call Begin
+// before the first op, and for every session that Renew sets.
 func (m *Manager) Begin(ctx context.Context, session uint64) error {
 	_, err := m.below.Carry(ctx, meta.Batch{For: session, Upto: registered, Peer: m.o.Peer, In: m.o.Session})
 	if err != nil {

@@ -13,21 +13,21 @@ import (
 )
 
 const (
-	// A directory that was touched within this time keeps its delegation when another mount looks at one above it,
-	// because a program here is probably working in it.
+	// When a directory is recalled, its subdirectories keep their delegations if they were changed within quietAfter. A
+	// local program is probably still working in them.
 	quietAfter = time.Second
 	lookMax    = 4 * meta.ListMax // most names that GiveUp looks at
-	// Number of inodes in the op for which the other mount waits, and in each op after it. Every replica writes a
-	// record for each of them, which takes long on a busy machine.
+	// endFirst is the number of further delegations that end together with the recalled one. endLot is the number in
+	// each later op. Both are small, because every replica writes a record for each inode.
 	endFirst = 64
 	endLot   = 256
 	// How long GiveUp continues after its caller has stopped waiting.
 	endWithin = 10 * time.Second
 )
 
-// GiveUp ends the delegation of ino for another mount, together with those of the inodes that this mount will probably
-// look at next. The nearest ones end in the same op, and the others ahead of the reader. So a listing of a tree costs a
-// few recalls, and not one for each inode.
+// GiveUp ends the delegation of ino, because another mount has recalled it. It also ends the delegations of the inodes
+// that the other mount will probably look at next. The nearest of them end in the same op, and the others in the
+// background. So listing a tree costs a few recalls, and not one for each inode.
 func (m *Manager) GiveUp(ctx context.Context, ino meta.Ino) error {
 	if err := m.awaitEnd(ctx, ino); err != nil {
 		return err
@@ -38,20 +38,20 @@ func (m *Manager) GiveUp(ctx context.Context, ino meta.Ino) error {
 	}
 	next := m.next(ino)
 	first := min(len(next), endFirst)
-	// If this takes long, the caller stops waiting and asks again. Then it finds the op under way.
+	// The op continues if the recall times out. The repeated recall then waits for it in awaitEnd.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), endWithin)
 	defer cancel()
 	err = m.endAll(ctx, append([]meta.Ino{ino}, m.claim(next[:first], false)...))
 	if len(next) > first {
 		select {
 		case m.ends.ahead <- next[first:]:
-		default: // others are being ended; these are recalled when the reader comes to them
+		default: // endAhead is busy; these inodes can still be recalled one by one
 		}
 	}
 	return err
 }
 
-// ends has the ops under way that end delegations. Manager.mu guards its maps and signals.
+// ends tracks the ops in flight that end delegations. Manager.mu guards its maps and signals.
 type ends struct {
 	under map[meta.Ino]int // number of such ops, by inode
 	done  clock.Signal     // one of them has returned
@@ -114,7 +114,7 @@ func (m *Manager) recalled(ino meta.Ino) (ours bool, err error) {
 		h.ending = true
 		return true, nil
 	}
-	v := m.view() // the entry with the delegation may be applied and not processed here yet
+	v := m.view() // the state may have a delegation that process has not seen yet
 	defer v.Close()
 	st, err := v.Stat(ino)
 	if errors.Is(err, fault.NotExist) {
@@ -123,9 +123,10 @@ func (m *Manager) recalled(ino meta.Ino) (ours bool, err error) {
 	return st.Grant == m.session, err
 }
 
-// next returns delegated inodes that a mount will probably look at after ino: for a directory those in it and in the
-// directories below, nearest first, and for a file the others of its directory. If there was another recall a moment
-// ago, that mount walks through a tree. Then next adds inodes that were created at about the same time as ino.
+// next returns the delegated inodes that the recalling mount will probably look at after ino. For a directory, these
+// are the inodes below it, nearest first. For a file, they are its siblings. If there was another recall a moment ago,
+// the other mount is probably walking through a tree. Then next adds inodes that were created at about the same time as
+// ino.
 func (m *Manager) next(ino meta.Ino) []meta.Ino {
 	m.lock()
 	now := m.now()
@@ -208,9 +209,10 @@ func (m *Manager) quiet(dir meta.Ino) bool {
 	return h != nil && !h.ending && m.now()-h.at >= quietAfter
 }
 
-// claim marks inodes as ending, and returns them: those that are delegated and not in use, and fewer than an op may
-// have. InUse is only asked after the mark is set, when no new op can start here. With applied, claim leaves out inodes
-// with ops that are not applied yet: Run sends these, so it must not wait for them.
+// claim selects the inodes whose delegations can end now, marks them as ending, and returns them. It skips inodes that
+// are in use, and returns fewer than meta.ListMax. It calls InUse after setting the mark, so that no new local op can
+// start in between. If applied is true, claim also skips inodes with queued ops. Run needs that, because it would
+// otherwise wait for ops that only it can send.
 func (m *Manager) claim(inos []meta.Ino, applied bool) (claimed []meta.Ino) {
 	m.lock()
 	for _, ino := range inos {

@@ -13,9 +13,9 @@ import (
 
 var _ meta.Store = (*Manager)(nil)
 
-// Apply carries out op. If op touches only delegated inodes, that happens here, and the Result has Index 0: there is
-// nothing to wait for. Otherwise op goes through the log, and Apply returns when it is released. Errors are those of
-// the op, of below and of Coherence.Ready.
+// Apply carries out op. If op touches only delegated inodes, Apply carries it out locally, and Result.Index is 0
+// because there is no release to wait for. Otherwise op goes through the log, and Apply returns when it is released.
+// Errors come from the op, from Below or from Coherence.Ready.
 func (m *Manager) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	return m.do(ctx, op, m.below.Apply)
 }
@@ -25,8 +25,8 @@ func (m *Manager) ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result,
 	return m.do(ctx, op, m.below.ApplyUnreleased)
 }
 
-// ApplyUnder is ApplyUnreleased of an op that relies on earlier ops of a session. An op carried out here does not check
-// that session, because its extents are kept while there is a journal.
+// ApplyUnder is like ApplyUnreleased, but applies op only within the given session. A local op skips that check,
+// because a session's extents are not deleted while the session has a journal.
 func (m *Manager) ApplyUnder(ctx context.Context, session uint64, op meta.Op) (meta.Result, error) {
 	return m.do(ctx, op, func(ctx context.Context, op meta.Op) (meta.Result, error) {
 		return m.below.ApplyUnder(ctx, session, op)
@@ -43,7 +43,7 @@ type apply func(ctx context.Context, op meta.Op) (meta.Result, error)
 func (m *Manager) do(ctx context.Context, op meta.Op, below apply) (meta.Result, error) {
 	var ask asker
 	below = m.recalling(below)
-	if l, ok := op.(meta.Lock); ok { // the log must have the file first
+	if l, ok := op.(meta.Lock); ok { // the file's creation may still be queued, and must reach the log first
 		m.lock()
 		after := m.touched[l.Ino]
 		m.mu.Unlock()
@@ -75,7 +75,8 @@ func (m *Manager) do(ctx context.Context, op meta.Op, below apply) (meta.Result,
 		n, fills := m.numberOf(op)
 		r, stale, err := m.tryLocally(op, t, n, fills)
 		var w *waiter
-		// Without a lease, another mount may have got these inodes meanwhile: wait for the answer of the log.
+		// Wait for the log if the directory is an old one, or if the lease is lost. Without a lease, another mount may
+		// have taken these inodes.
 		if err == nil && (!m.leased() || m.mustLog(op, t)) {
 			w = m.waitLocked(n, n)
 		}
@@ -135,7 +136,7 @@ func (m *Manager) inspect(op meta.Op) (t touches, err error) {
 	case meta.Create:
 		t.inos = []meta.Ino{op.Dir}
 		if op.Name == meta.Nameless {
-			return t, nil // the leader must know of an orphan before it is asked about it
+			return t, nil // not local: the leader must learn of a file without a name before mounts report it as open
 		}
 	case meta.Link:
 		t.inos = []meta.Ino{op.Dir, op.Ino}
@@ -186,8 +187,7 @@ func (m *Manager) inspect(op meta.Op) (t touches, err error) {
 	return t, err
 }
 
-// inspectName adds a directory and the inode under name in it. The inode may be delegated even if the directory is not;
-// then the log has the name.
+// inspectName adds to t a directory and the inode that has the name in it.
 func (m *Manager) inspectName(t *touches, dir meta.Ino, name string) error {
 	t.inos = append(t.inos, dir)
 	t.want = 0
@@ -220,8 +220,8 @@ func (m *Manager) view() *meta.Image {
 	return meta.NewView(meta.Over(r, m.overlay), index)
 }
 
-// writesMax is the most records that an op carried out here may write. The log would refuse a larger op later, when the
-// caller can no longer split it.
+// writesMax limits the records that a local op may write. A larger op must fail now, while the caller can still split
+// it. The log would refuse it only after the caller had been told of success.
 const writesMax = state.OpWrites * 3 / 4
 
 // Reasons why an op was not tried. The caller removes the cause and tries again.
@@ -231,12 +231,12 @@ var (
 	errNotJournaled = errors.New("the journal takes no more") // the log may still accept the op
 )
 
-// tryLocally carries op out on the overlay and queues it. The kernel may have old attributes of the inodes in stale.
-// The caller holds mu.
+// tryLocally applies op to the overlay and queues it with the number n. fills says that op is a commit that fills a
+// slot. stale lists the inodes whose attributes the kernel must drop. The caller holds mu.
 func (m *Manager) tryLocally(
 	op meta.Op, t touches, n uint64, fills bool,
 ) (res meta.Result, stale []meta.Ino, err error) {
-	if m.full() && !fills { // the sender may wait for this commit
+	if m.full() && !fills { // a commit for a slot must not wait, because the queue may be waiting for it
 		return res, nil, errFull
 	}
 	switch o := op.(type) {
@@ -349,7 +349,8 @@ func (m *Manager) queueUp(q queued) {
 	poke(m.work)
 }
 
-// ordered reports whether the kernel itself recognises replies with a file's attributes from before op.
+// ordered reports whether the kernel knows that op changes a file's attributes, so that it ignores older replies by
+// itself.
 func ordered(op meta.Op) bool {
 	switch op.(type) {
 	case meta.Commit, meta.SetAttr:
@@ -372,7 +373,7 @@ func (m *Manager) throughLog(ctx context.Context, op meta.Op, t touches, err err
 		return meta.Result{}, err
 	}
 	m.noteChange(op)
-	m.freeSlots(t.inos...) // otherwise op would wait for itself
+	m.freeSlots(t.inos...) // op must not wait behind a slot that only op could fill
 	after := uint64(0)
 	for _, ino := range t.inos {
 		after = max(after, m.touched[ino])
@@ -399,13 +400,12 @@ func (m *Manager) throughLog(ctx context.Context, op meta.Op, t touches, err err
 	return below(ctx, op)
 }
 
-// commitDirectly sends a commit with synced bytes to the log without a batch. The caller waits for the log in any case,
-// so trying the op here and queueing it would only add cost. No other op may be queued, because the commit would
-// overtake it. If the inode is still delegated when the commit is applied, no other mount is involved, and there is no
-// release to wait for. The caller holds mu, which commitDirectly releases.
+// commitDirectly proposes the commit of an fsync without a batch. An fsync waits for the log anyway, so a local try
+// would only add cost. The queue must be empty, or the commit would overtake earlier ops. If the inode is still
+// delegated afterwards, there is no release to wait for. The caller holds mu, which commitDirectly unlocks.
 func (m *Manager) commitDirectly(ctx context.Context, op meta.Commit, t touches, below apply) (meta.Result, error) {
 	r, err := m.throughLog(ctx, op, t, nil, below)
-	m.lock() // processes the end of the delegation, if that came before
+	m.lock() // lock also processes an end of the delegation that was applied meanwhile
 	defer m.mu.Unlock()
 	if err == nil && m.delegated(op.Ino) {
 		r.Index = 0
@@ -414,7 +414,7 @@ func (m *Manager) commitDirectly(ctx context.Context, op meta.Commit, t touches,
 	return r, err
 }
 
-// ready waits until an op can be carried out here: for the lease, room in the queue and inode numbers.
+// ready waits until an op can be tried locally. That needs a lease, room in the queue, and reserved inode numbers.
 func (m *Manager) ready(ctx context.Context, op meta.Op) error {
 	if err := m.coh.Ready(ctx); err != nil {
 		return err

@@ -12,9 +12,9 @@ import (
 	"dfs/fs/meta"
 )
 
-// Other mounts take inodes that this one knows. Reads that meet such an inode recall it, and so do ops that the log has
-// refused because of one. Attributes are an exception: fs/vfs itself recalls the inode, because it must not count an
-// inode for the kernel meanwhile.
+// This file handles inodes that are delegated to other mounts. A read of such an inode recalls it. So does an op that
+// the log has refused because of such an inode. Reads of attributes are the exception: fs/vfs recalls the inode itself,
+// because it must first drop the kernel's reference (see vfs.FS.stat).
 
 // heldByOther is the error of a read that met a delegation of another session.
 type heldByOther struct {
@@ -27,14 +27,14 @@ func (h *heldByOther) Error() string {
 }
 
 // others returns a *heldByOther if obj belongs to an inode that is delegated to another session in v. Without a lease
-// nobody can be asked, and the answer comes from an old state in any case.
+// it returns nil, because the holder cannot be reached, and the answer comes from an old state anyway.
 func (m *Manager) others(v meta.View, obj coherence.Object) error {
 	if m.o.Recall == nil || obj.IsAttr() {
 		return nil
 	}
 	st, err := v.Stat(obj.Ino())
 	if err != nil || st.Grant == 0 || !m.foreign(st.Grant) || !m.leased() {
-		return nil // fn reports the error
+		return nil // if Stat has failed, the caller's own read fails too
 	}
 	return &heldByOther{st.Grant, st.Ino}
 }
@@ -46,16 +46,16 @@ func (m *Manager) foreign(session uint64) bool {
 }
 
 const (
-	recallTry  = 100 * time.Millisecond // for one answer; the holder continues, and is asked again
+	recallTry  = 100 * time.Millisecond // time limit of one request; the holder continues, and is asked again
 	recallPoll = 20 * time.Millisecond  // longest pause between two requests
 )
 
 // asker recalls inodes for one request.
 type asker struct{ tries int }
 
-// recall asks for an inode. After nil, the caller looks again whether it is delegated: the answer may have been lost,
-// or this peer has not heard of the end yet. The leader ends the delegations of a mount whose lease is over, so a dead
-// holder does not block for long. If ctx has ended, the error is fault.Timeout.
+// recall asks the holder once to give up an inode. A nil result does not mean that the delegation has ended, so the
+// caller must check again. The leader ends the delegations of a mount whose lease is over, so a dead holder does not
+// block for long. If ctx has ended, the error is fault.Timeout.
 func (a *asker) recall(ctx context.Context, m *Manager, session uint64, ino meta.Ino) error {
 	if ctx.Err() == nil {
 		one, cancel := context.WithTimeout(ctx, recallTry)
@@ -75,7 +75,8 @@ func (a *asker) recall(ctx context.Context, m *Manager, session uint64, ino meta
 	return nil
 }
 
-// recalling returns below with a second try, and further ones, of ops on inodes that other mounts have taken.
+// recalling wraps below. If the log refuses an op because another mount has taken an inode, the wrapper recalls the
+// inode and proposes the op again.
 func (m *Manager) recalling(below apply) apply {
 	return func(ctx context.Context, op meta.Op) (meta.Result, error) {
 		var ask asker
@@ -121,12 +122,11 @@ func (m *Manager) recallAll(ctx context.Context, ask *asker, inos []meta.Ino) er
 	return nil
 }
 
-// regainWait bounds the wait for inodes of ops that were answered before. Within this time the leader ends the
-// delegations of a dead mount.
+// regainWait limits the recalls of regain. It is long enough for the leader to end the delegations of a dead mount.
 const regainWait = 10 * time.Second
 
-// regain recalls the inodes of a batch whose delegations were lost with a lease. Other mounts may have taken them
-// since, and the log would refuse the ops.
+// regain prepares a batch whose delegations were lost with the lease. Other mounts may have taken its inodes since, and
+// the log would then refuse the ops. So regain recalls these inodes.
 func (m *Manager) regain(ctx context.Context, b []queued) {
 	if m.o.Recall == nil {
 		return
@@ -144,7 +144,7 @@ func (m *Manager) regain(ctx context.Context, b []queued) {
 	if len(lost) > 0 {
 		ctx, cancel := context.WithTimeout(ctx, regainWait)
 		defer cancel()
-		_ = m.recallAll(ctx, &asker{}, lost) // without it, the log decides
+		_ = m.recallAll(ctx, &asker{}, lost) // after an error, the log may refuse the ops
 	}
 }
 
@@ -156,6 +156,6 @@ func (m *Manager) regainFor(ctx context.Context, ops []meta.Op) {
 	ctx, cancel := context.WithTimeout(ctx, regainWait)
 	defer cancel()
 	for _, op := range ops {
-		_ = m.recallFor(ctx, &asker{}, op) // without it, the log decides
+		_ = m.recallFor(ctx, &asker{}, op) // after an error, the log may refuse the op
 	}
 }

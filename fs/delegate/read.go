@@ -23,8 +23,9 @@ func (m *Manager) At(index uint64) (meta.View, error) {
 	return m.view(), nil
 }
 
-// Read runs fn on a view that may be used to answer about obj now. A delegated inode only needs the lease. The kernel
-// must not cache attributes that were just changed. Errors are those of coherence.Driver.Read.
+// Read calls fn with a view from which a request about obj may be answered. If the inode is delegated to this mount,
+// Read waits only for the lease, and the view includes the overlay. If it is delegated to another mount, Read recalls
+// it first, except for attributes (see others.go). Results are as for coherence.Driver.Read.
 func (m *Manager) Read(ctx context.Context, obj coherence.Object, fn func(meta.View) error) (time.Duration, error) {
 	var ask asker
 	for {
@@ -113,10 +114,9 @@ func (m *Manager) Clean(obj coherence.Object) bool {
 	return m.coh.Clean(obj)
 }
 
-// cacheable reports whether the kernel may cache the attributes of ino, which is delegated. It must not while a change
-// of a file's attributes is on its way to the log. The op that created the inode is an exception, because there is no
-// older reply to confuse it with. A directory's attributes change with every name in it, and each look-up of a path
-// needs them. The kernel updates them itself, except in replies that are in flight; Doubt handles those. The caller
+// cacheable reports whether the kernel may cache the attributes of the delegated inode ino. A file's attributes may not
+// be cached while a change of them is queued, unless that change is the file's creation. A directory's attributes may
+// always be cached, because every path look-up needs them. When they change, enqueue has them invalidated. The caller
 // holds mu.
 func (m *Manager) cacheable(v *meta.Image, ino meta.Ino) bool {
 	h := m.delegations[ino]

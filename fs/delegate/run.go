@@ -16,10 +16,10 @@ const (
 	sendAfterEnd = 5 * time.Second        // how long Run continues to send after its ctx has ended
 	retryAfter   = 100 * time.Millisecond // after the log has refused a batch
 	carryTries   = 100                    // for a batch that did not fit into the current entry
-	rushEvery    = 2 * time.Millisecond   // instead of batchEvery while somebody waits for a slot to be filled
+	rushEvery    = 2 * time.Millisecond   // replaces batchEvery while a caller waits for ops behind an empty slot
 )
 
-// Run sends the queued ops until ctx ends, and then the rest if the log still accepts it.
+// Run sends the queued ops until ctx ends. Then it tries for sendAfterEnd to send the remaining ops.
 func (m *Manager) Run(ctx context.Context) error {
 	sending, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
@@ -65,8 +65,8 @@ func (m *Manager) Run(ctx context.Context) error {
 	}
 }
 
-// gather waits a moment for more ops, unless a caller waits for the queued ones: then they are urgent. If an fsync is
-// storing bytes, it waits longer for their commit.
+// gather waits for more ops to join the batch. It returns at once, with urgent set, if a caller waits for the queued
+// ops. While an fsync is storing bytes, gather waits longer, so that the fsync's commit can join the batch.
 func (m *Manager) gather(ctx context.Context, every time.Duration) (urgent bool, err error) {
 	t := time.NewTimer(every)
 	defer t.Stop()
@@ -85,8 +85,8 @@ func (m *Manager) gather(ctx context.Context, every time.Duration) (urgent bool,
 	}
 }
 
-// Syncing reports that an fsync stores bytes, and will then wait for their commit and all earlier ops. A batch on its
-// way would delay them by up to two round trips. end must be called when the fsync ends.
+// Syncing announces an fsync. Batches are held back until its commit is queued, because a batch in flight would delay
+// that commit by up to two round trips. The caller must call end when the fsync returns.
 func (m *Manager) Syncing() (end func()) {
 	m.syncing.Add(1)
 	return func() { m.syncing.Add(-1) }
@@ -153,7 +153,7 @@ func (m *Manager) nextBatch(most int) (b []queued, stopped bool) {
 	n, keys, bytes := 0, 0, 0
 	for n < len(m.queue) && n < most {
 		q := m.queue[n]
-		keys += len(q.keys) + 8 // besides the keys of its inodes: counters, orphans, delegations, freed spans
+		keys += len(q.keys) + 8 // 8 more for counters, orphans, delegations and freed spans
 		bytes += q.bytes
 		if n > 0 && (keys > batchKeys || bytes > batchBytes) {
 			break
@@ -171,9 +171,9 @@ func (m *Manager) nextBatch(most int) (b []queued, stopped bool) {
 	return b, stopped
 }
 
-// settle removes a batch from the overlay, because the state contains it now. Before that it reports the refused ops,
-// so that a caller who waits for an op hears of its refusal first. If the caller of an op itself waits, the op has not
-// been answered yet, and may be tried again. So its refusal is not reported to others.
+// settle removes a batch from the overlay after the log has applied it. It first reports the refused ops, so that a
+// waiting fsync sees the error. An op whose own caller is still waiting is not reported here: that caller gets the
+// error, and may try again.
 func (m *Manager) settle(b []queued, failures []meta.Failure) {
 	refused := m.refusals(b, failures)
 	for _, r := range refused {
@@ -190,7 +190,7 @@ func (m *Manager) settle(b []queued, failures []meta.Failure) {
 	}
 	m.drop(b, refused)
 	if len(refused) > 0 {
-		m.coh.ForgetAll() // the kernel has replies that say they were done
+		m.coh.ForgetAll() // the kernel has cached the effects of the refused ops
 	}
 }
 
@@ -236,7 +236,7 @@ func (m *Manager) drop(b []queued, refused []refusal) {
 			}
 		}
 		if o, ok := q.op.(meta.Create); ok {
-			// The directory's layout has changed, or the op was refused.
+			// The log has not delegated the new inode: the op was refused, or the directory's layout has changed.
 			if h := m.delegations[o.Ino]; h != nil && !h.confirmed {
 				delete(m.delegations, o.Ino)
 			}
@@ -273,7 +273,7 @@ func (m *Manager) waitApplied(ctx context.Context, n uint64) error {
 			return nil
 		}
 		poke(m.urgent)
-		if empty { // the sender may have stopped at one
+		if empty { // the sender may have stopped at an empty slot
 			poke(m.work)
 		}
 		if err := m.below.Wait(ctx, progress); err != nil {

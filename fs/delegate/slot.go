@@ -11,17 +11,18 @@ import (
 	"dfs/net/wire"
 )
 
-// A closed file may be flushed later. If this machine were lost for good, the log could have names that were made after
-// the close, and the file without its bytes. So the close reserves a slot in the queue for the file's commit. The
-// sender stops there until the commit has filled the slot, or slotWait is over.
+// The flush of a closed file may be delayed, so its commit would reach the log after names that were created later. If
+// this machine were lost in between, the log would have these names but not the file's bytes. So the close reserves a
+// slot in the queue for the commit. The sender pauses at the slot until the commit fills it, or slotWait has passed.
 
-// slotWait is how long an empty slot holds up later ops. It is shorter than oldestMax, so no program waits for it.
+// slotWait is how long an empty slot holds up later ops. It is shorter than oldestMax, so that a slot alone never
+// blocks new ops.
 const slotWait = oldestMax / 2
 
 // slots are the empty slots in the queue. Manager.mu guards them.
 type slots struct {
 	of   map[meta.Ino]uint64 // the slot of a file's next commit: the number of its op
-	hold chan struct{}       // room for one: the sender has stopped at a slot, and somebody waits
+	hold chan struct{}       // capacity 1: the sender has stopped at a slot, and a caller waits for later ops
 }
 
 // none is the op in an empty slot. It changes nothing, and remains if no commit comes.
@@ -80,7 +81,8 @@ func commutes(op meta.Op) bool {
 	return false
 }
 
-// numberOf returns the number of the next op: that of its file's slot for a commit. The caller holds mu.
+// numberOf returns the number that op gets. A commit whose file has a slot gets the slot's number, and fills is true.
+// The caller holds mu.
 func (m *Manager) numberOf(op meta.Op) (n uint64, fills bool) {
 	if c, ok := op.(meta.Commit); ok && m.slots.of[c.Ino] != 0 {
 		return m.slots.of[c.Ino], true
@@ -103,8 +105,8 @@ func (m *Manager) empty(q queued) bool {
 	return q.slot != 0 && m.slots.of[q.slot] == q.n && m.delegated(q.slot) && m.o.Now().Sub(q.at) < slotWait
 }
 
-// held handles a slot at which the sender has stopped. The sender looks again soon. If somebody waits for later ops,
-// the closed files are flushed now.
+// held is called when the sender has stopped at an empty slot. It schedules another look. If rush is true, a caller
+// waits for later ops, and held starts the delayed flushes.
 func (m *Manager) held(rush bool) {
 	if rush {
 		poke(m.slots.hold)
@@ -126,7 +128,7 @@ func (m *Manager) flushClosed(ctx context.Context) {
 	}
 }
 
-// intoSlots moves the commits in a journal to the slots that they have filled. Both have the same number.
+// intoSlots replaces each placeholder in a journal by the later commit that has the same op number.
 func intoSlots(records []journal.Record) []journal.Record {
 	at := map[uint64]int{}
 	in := make([]journal.Record, 0, len(records))

@@ -10,36 +10,36 @@ import (
 	"dfs/fs/meta"
 )
 
-// A mount takes directories that existed before if it changes them and nobody else looks at them. Nobody can know the
-// latter, so a mount takes a directory after some changes, and leaves it alone for a while if another one then recalls
-// it, each time for longer.
+// Taking an existing directory pays off only if no other mount will look at it, and that cannot be known in advance. So
+// a mount takes a directory after a few changes in it. If another mount then recalls the directory, this mount does not
+// take it again for a while. Each recall makes that pause longer.
 
 const (
-	takeAfter  = 4                // changes of a directory's names within takeWithin
+	takeAfter  = 4                // a directory is taken after this many changes within takeWithin
 	takeWithin = time.Second      //
-	takeFirst  = 32               // inodes in the first op; each one soon after it has twice as many
-	takeWalk   = 10 * time.Second // takes in neighbouring directories within this time belong together
-	takeWait   = 5 * time.Second  // for the release
+	takeFirst  = 32               // inodes in the first Take op; each op that follows soon has twice as many
+	takeWalk   = 10 * time.Second // a Take within this time after the last one counts as following soon
+	takeWait   = 5 * time.Second  // time limit for the release of a Take
 	awayFirst  = 10 * time.Second // how long a recalled directory is left alone at first
 	awayMax    = 10 * time.Minute
 	takeNotes  = 4096        // most directories in each map of taking
-	depthMax   = 16          // directories above one that are checked for other mounts
+	depthMax   = 16          // ancestors of a directory that are checked for recent recalls
 	notYet     = time.Minute // pause after a failure
 )
 
 // taking decides what to take. The mount's mu guards it.
 type taking struct {
-	now     bool // an op is under way: every op of this mount must be inspected
-	passing int  // ops under way that were not inspected
+	now     bool // a Take is in flight, so the inodes of every op must be inspected
+	passing int  // ops in flight whose inodes were not inspected
 	want    meta.Ino
-	files   bool          // names of want were removed: its files come along. Other kernels drop their pages of them
+	files   bool          // also take the files below want, because its names are being removed or renamed
 	next    time.Duration // earliest time of the next op
 	lot     int           // inodes in the last op
 	last    time.Duration // its time
 	heat    map[meta.Ino]heat
 	away    map[meta.Ino]away
 	in      map[meta.Ino]meta.Ino // directories of the inodes in the op under way
-	failed  bool                  // inodes were taken, or may be, without a known release
+	failed  bool                  // a Take has failed, but may still have delegated its inodes
 }
 
 // heat is the recent changes of one directory.
@@ -75,8 +75,8 @@ func (t *taking) free(dir meta.Ino, now time.Duration) bool {
 	return dir != meta.Root && now >= t.away[dir].until
 }
 
-// seen notes that another mount looks at an inode, which is delegated as h says. Its directory is left alone, each time
-// for four times as long.
+// seen records a recall of ino, whose delegation is h. Neither ino nor its directory is taken again for a while. Each
+// recall makes this pause four times as long.
 func (t *taking) seen(now time.Duration, ino meta.Ino, h *delegation) {
 	if h == nil {
 		return
@@ -107,8 +107,8 @@ func (t *taking) size(now time.Duration) int {
 	return t.lot
 }
 
-// straight proposes an op without a look at its inodes, because none is delegated. The caller holds mu, which straight
-// releases.
+// straight proposes an op without inspecting its inodes, because this mount has no delegations. The caller holds mu,
+// which straight unlocks.
 func (m *Manager) straight(ctx context.Context, op meta.Op, below apply) (meta.Result, error) {
 	m.noteChange(op)
 	m.taking.passing++
@@ -147,8 +147,8 @@ func (m *Manager) noteChange(op meta.Op) {
 	}
 }
 
-// mustLog reports whether the caller of an op waits until it is in the log. So it is in directories that existed
-// before, except for removals.
+// mustLog reports whether the caller of a local op must wait until the op is in the log. That is the case in taken
+// directories, except for removals and changes of the atime.
 func (m *Manager) mustLog(op meta.Op, t touches) bool {
 	switch op.(type) {
 	case meta.Unlink, meta.Rmdir, meta.Accessed:
@@ -196,7 +196,8 @@ func refusesTakes(err error) bool {
 	return errors.Is(err, fault.Unsupported) || errors.Is(err, fault.Permission) || errors.Is(err, fault.ReadOnly)
 }
 
-// endFailed ends delegations that began without a known release. Until then their inodes are changed through the log.
+// endFailed ends the delegations of a Take whose release this mount has not seen. This mount never uses such
+// delegations.
 func (m *Manager) endFailed(ctx context.Context) {
 	var inos []meta.Ino
 	m.lock()
@@ -245,7 +246,7 @@ func (m *Manager) takeAll(ctx context.Context, all []candidate) error {
 		m.mu.Unlock()
 		err = m.below.Wait(ctx, progress)
 	}
-	return err // what is delegated all the same ends when another mount wants it
+	return err // inodes that were delegated anyway stay so until a recall or endFailed
 }
 
 // watched reports whether another mount has lately recalled a directory or one above it.
@@ -272,8 +273,8 @@ func (m *Manager) watched(v *meta.Image, dir meta.Ino, now time.Duration) bool {
 // candidate is an inode to take, and its directory.
 type candidate struct{ ino, dir meta.Ino }
 
-// worthTaking returns what to take when dir is changed: dir itself, and with files what is in it and below. If dir is
-// one of several such directories, its parent and the others come next: a program walks through a tree.
+// worthTaking returns the inodes to take after changes in dir. That is dir itself and, if files is true, everything
+// below it. If a program seems to be walking through a tree, worthTaking adds the parent and the siblings of dir.
 func (m *Manager) worthTaking(dir meta.Ino, files bool, now time.Duration) (all []candidate) {
 	m.lock()
 	v := m.view()
@@ -317,8 +318,9 @@ func (m *Manager) worthTaking(dir meta.Ino, files bool, now time.Duration) (all 
 	return all
 }
 
-// addCandidates adds the inodes of a directory that nobody has to all, up to limit. It appends the directories to look
-// into next to dirs, and leaves out those that another mount looks at, or another session has. The caller holds mu.
+// addCandidates adds the inodes of in that are not delegated to all, up to limit. dir is their directory. It appends
+// their subdirectories to dirs, for the caller to search next. It skips subdirectories that were recalled recently, or
+// that are delegated to another mount.
 func (m *Manager) addCandidates(
 	dirs []meta.Ino, all *[]candidate, now time.Duration, limit int, dir meta.Ino, in ...meta.Inode,
 ) []meta.Ino {
