@@ -4,7 +4,8 @@
 //	r, err := runner.New(runner.Options{})
 //	go r.Run(ctx)
 //	p, err := r.Start(ctx, runner.Job{
-//		ID: "7", Code: runner.Code{Program: []byte("def main(x): return x * x"), Function: "main", Args: []byte("[5]")},
+//		ID:   "7",
+//		Code: runner.Code{Program: []byte("def main(x): return x * x"), Function: "main", Args: []byte("[5]")},
 //	})
 //	out := p.Wait() // out.Result is 25
 //
