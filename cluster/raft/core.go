@@ -28,10 +28,11 @@ const (
 	retryMax    = 4 * time.Second
 	roundRetry  = 400 * time.Millisecond
 	snapSilence = 5 * time.Second // after this time without a pull, a follower is sent its snapshot again
-	writeTicks  = 40              // a leader hands over when its disk takes longer for one write
+	writeTicks  = 40              // a leader hands over its leadership if one write to its disk takes longer
 
 	heartbeatTicks = 2
-	// the minimum; a random part of up to as many ticks is added, in fine steps so that few candidates collide
+	// electionTicks is the shortest election timeout. A random time of up to the same length is added. Ticks are short,
+	// so that two candidates rarely draw the same timeout.
 	electionTicks    = 20
 	inflightMessages = 128
 	inflightBytes    = 8 << 20
@@ -67,14 +68,14 @@ type Core struct {
 	commit  uint64
 
 	holder *lease.Holder
-	table  *lease.Table  // while leading
+	table  *lease.Table  // the leases of all peers; nil unless this peer leads
 	leased time.Duration // start of the last lease round
-	// when the next lease round begins, because renewals wait for it; 0: none wait
+	// when the next lease round begins; 0: no renewal waits for one
 	gathered    time.Duration
 	removed     time.Duration // time of the last removal of a peer: it may still hold a lease
 	kernelAcked lease.Seen
 	note        []byte
-	empties     []uint64 // applied entries without proposals, above kernelAcked.Prefix: no kernel hears of them
+	empties     []uint64 // applied entries without proposals, above kernelAcked.Prefix; see tell
 
 	window []*pending // this peer's proposals, by Seq
 	seq    uint64
@@ -84,20 +85,20 @@ type Core struct {
 	refused  bool // the consensus library refused proposals: try again at the next tick
 
 	origin map[uint64]cluster.PeerID // at the leader: the peer that forwards a session's proposals
-	// at the leader: entries with a proposal of that peer that are not yet released to it
+	// at the leader, by peer: the entries with that peer's proposals whose release it has not been sent yet
 	asked  map[cluster.PeerID][]uint64
 	prompt map[cluster.PeerID]bool // at the leader: peers whose kernel acknowledges changes before they are committed
 	urged  map[cluster.PeerID]bool // at the leader: peers that asked to hear of the next release immediately
 	// at the leader: number of proposals that each peer has made in this term
 	proposed map[cluster.PeerID]uint64
-	solo     uint64 // at the leader: the newest entry written while all earlier ones were committed
+	solo     uint64 // at the leader: the newest entry that was written when all earlier ones were committed
 	waits    []*delayed
 	acked    uint64 // the newest index acknowledged to this term's leader
 
-	handed   uint64    // the newest entry handed out for applying
+	handed   uint64    // the newest entry that Next has returned for applying
 	tail     *pb.Entry // the newest entry written since the last Next; nil if it has no proposals
 	prepared *Prepare  // the entry last handed out for preparing, until it is applied or dropped
-	acks     bool      // the entry in prepared was acknowledged to the leader
+	acks     bool      // this peer has told the leader that it has synced the prepared entry
 	preps    uint64
 	short    shortcuts
 
@@ -156,7 +157,7 @@ type pending struct {
 // unreleased is a proposal that was applied here.
 type unreleased struct{ seq, index uint64 }
 
-// round is one question to a quorum: which peer leads, and how far is the log committed?
+// round is one ReadIndex request. A quorum confirms the leader, and the answer has the commit index.
 type round struct {
 	ctx    string
 	began  time.Duration
@@ -346,7 +347,8 @@ func (c *Core) step(from cluster.PeerID, m *pb.Message) error {
 			c.led = c.ticks
 		}
 	case pb.MsgReadIndex:
-		// A single voter would answer before it knows which entries its log has committed.
+		// Wait for an entry of this term. A single voter would otherwise answer with a commit index that may be too
+		// old.
 		if !c.leading || c.own == 0 {
 			return nil
 		}
@@ -356,11 +358,11 @@ func (c *Core) step(from cluster.PeerID, m *pb.Message) error {
 			return err
 		}
 		c.learn(conf.peers...)
-		if c.installing() { // the installation takes longer than the leader expected; its result will do as well
+		if c.installing() { // the leader has repeated its offer; the running installation will do
 			return nil
 		}
-		// The library would take the snapshot's members at once, and then apply the older change to them. The leader
-		// offers the snapshot again.
+		// A change of members is still being applied. The library would install the snapshot's members at once, and
+		// then apply that older change to them. So ignore the snapshot; the leader offers it again.
 		if c.handedConf > c.applied {
 			return nil
 		}
@@ -379,7 +381,7 @@ func (c *Core) step(from cluster.PeerID, m *pb.Message) error {
 	return nil
 }
 
-// leads reports whether only leaders and candidates send such a message. With it they write to the logs of others.
+// leads reports whether only leaders and candidates send messages of m's type.
 func leads(m *pb.Message) bool {
 	switch m.GetType() {
 	case pb.MsgApp, pb.MsgHeartbeat, pb.MsgSnap, pb.MsgTimeoutNow, pb.MsgReadIndexResp, pb.MsgVote, pb.MsgPreVote:
@@ -388,8 +390,8 @@ func leads(m *pb.Message) bool {
 	return false
 }
 
-// mayLead reports whether a peer may be a leader or a candidate. A leader that has just lost that right needs it until
-// it has handed over.
+// mayLead reports whether a peer may be a leader or a candidate. A current voter always may, because a leader that has
+// lost its role must still hand over.
 func (c *Core) mayLead(id cluster.PeerID) bool {
 	if c.o.MayLead == nil || c.o.MayLead(id) {
 		return true

@@ -52,7 +52,7 @@ func (c *Core) ready(rd etcd.Ready) {
 	}
 }
 
-// write hands out the entries and the hard state that the consensus library wants on disk.
+// write turns the library's request to store entries and hard state into a Write effect.
 func (c *Core) write(m *pb.Message) {
 	w := &Write{responses: m.GetResponses(), tick: c.ticks}
 	w.Batch.Entries = toWAL(m.GetEntries())
@@ -92,8 +92,8 @@ func (c *Core) write(m *pb.Message) {
 	c.out.Write = append(c.out.Write, w)
 }
 
-// follow sends responses that depend only on writes already handed out. The commit index is no promise to other
-// peers, so it is written together with the next necessary write.
+// follow sends responses once the pending writes are on disk, without a write of their own. A new commit index alone
+// needs no sync, so it is stored with the next write.
 func (c *Core) follow(responses []*pb.Message) {
 	if n := len(c.writing); n > 0 {
 		c.writing[n-1].responses = append(c.writing[n-1].responses, responses...)
@@ -102,7 +102,7 @@ func (c *Core) follow(responses []*pb.Message) {
 	c.respond(responses)
 }
 
-// apply hands out committed entries.
+// apply turns committed entries into an Apply effect.
 func (c *Core) apply(m *pb.Message) {
 	a := &Apply{responses: m.GetResponses(), Entries: make([]Entry, 0, len(m.GetEntries()))}
 	for _, e := range m.GetEntries() {

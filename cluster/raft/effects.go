@@ -55,9 +55,8 @@ type Apply struct {
 	responses []*pb.Message
 }
 
-// Prepare is an entry that is in the log here and may not be committed yet. If it is committed, it is the next one to
-// apply. The kernel can drop the affected caches early (KernelAckedPrepared). The leader then needs no further round
-// for that.
+// Prepare is the next entry to apply, if it gets committed. The caller makes the kernel drop the affected caches now,
+// and then calls KernelAckedPrepared. So the release needs no further round trip.
 type Prepare struct {
 	ID          uint64 // larger than the IDs of earlier ones
 	Index, Term uint64

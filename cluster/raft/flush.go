@@ -5,8 +5,8 @@ import (
 	"log/slog"
 )
 
-// flusher flushes the machine's state when the log since the last flush has become heavy. Entries are applied
-// meanwhile. One flush runs at a time.
+// flusher makes the machine's state durable when enough log has accumulated, so that the log can be cut. Entries are
+// applied meanwhile. One flush runs at a time.
 type flusher struct {
 	machine Flusher
 	flushed func() // called after each flush
@@ -35,7 +35,7 @@ func (f *flusher) run(ctx context.Context) error {
 		case <-f.due:
 		}
 		if err := f.machine.Flush(ctx); err != nil && ctx.Err() == nil {
-			// if the state is broken, applying the next entry fails
+			// A warning is enough: if the state is broken, applying the next entry fails.
 			f.log.Warn("cannot flush the state; the log keeps growing", "err", err)
 		}
 		f.flushed()

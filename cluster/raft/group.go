@@ -24,7 +24,7 @@ import (
 // Disk.
 type Options struct {
 	Self cluster.PeerID
-	// the log's cluster; it is stored in the log's directory, and the log of another cluster is refused
+	// Cluster names the cluster. The name is stored with the log, and Open refuses the log of another cluster.
 	Cluster   string
 	Dir       string    // directory of the log
 	Disk      disk.Disk // instead of Dir
@@ -49,13 +49,14 @@ type Options struct {
 	// entries are kept while they are cheaper for a follower than a snapshot, within 10,000 to 100,000.
 	Keep      uint64
 	KeepBytes int64 // limit for the log kept for followers; default 256 MiB
-	// reports that the disk has no room for that: keep only the entries that the machine needs; nil: never
+	// Scarce reports that the disk is nearly full. No entries are then kept for followers. nil: never.
 	Scarce       func() bool
 	SegmentBytes int64 // see wal.Options
 	CacheBytes   int64
 	Cipher       *seal.Local // encrypts proposals in the log; nil: they are stored as they are
 
-	// reports whether a peer is so far away that shortcuts pay, and all peers know them, see shortcut.go; nil: never
+	// Far reports whether a peer gets shortcuts (shortcut.go). It must be false until all members understand them. nil:
+	// never.
 	Far func(cluster.PeerID) bool
 
 	// Hooks. All may be nil; OnPrepared and OnUnprepared go together.
@@ -116,8 +117,8 @@ type Group struct {
 	over      chan error  // one slot: ends the loop
 	encrypted atomic.Bool // see Encrypted
 
-	// The following fields are only used in a turn. A turn runs on the goroutine that currently works through the
-	// inbox.
+	// The following fields are only used in a turn. A turn passes the events in the inbox to the core. Only one turn
+	// runs at a time, on the goroutine that has posted an event.
 	core     *Core
 	now      time.Duration // start of the turn
 	leaving  bool
@@ -270,18 +271,17 @@ func (g *Group) Propose(ctx context.Context, body []byte) (index uint64, result 
 	return g.propose(ctx, proposal{body: body, release: true})
 }
 
-// ProposeApplied is Propose without the wait for the release. Other mounts may not show the result yet, so do not
-// report success to a caller that could look there. The argument under is the session in which body must be proposed,
-// or 0 for any. ProposeApplied returns fault.Ended when another session has begun.
+// ProposeApplied is like Propose, but does not wait for the release. Other mounts may not show the change yet. If under
+// is not 0, body is proposed only in that session, and the error is fault.Ended if another session has begun.
 func (g *Group) ProposeApplied(
 	ctx context.Context, under uint64, body []byte,
 ) (index uint64, result []byte, err error) {
 	return g.propose(ctx, proposal{body: body, under: under})
 }
 
-// ProposeLasting is ProposeApplied for an op that must not happen twice. If ctx ends before the outcome is known, the
-// error is an *Unheard, which can wait for the outcome. The caller must not propose the op anew: the group continues to
-// send it under the same number, and a number takes effect only once.
+// ProposeLasting is like ProposeApplied, for an op that must not happen twice. If ctx ends before the outcome is known,
+// the error is an *Unheard, which can wait for the outcome. The caller must not propose the op again. The group keeps
+// sending it with the same Seq, so it is applied at most once.
 func (g *Group) ProposeLasting(
 	ctx context.Context, under uint64, body []byte,
 ) (index uint64, result []byte, err error) {
@@ -298,12 +298,12 @@ type Unheard struct {
 func (u *Unheard) Error() string { return u.Err.Error() }
 func (u *Unheard) Unwrap() error { return u.Err }
 
-// Renew begins a new session after the current one has ended. The body first opens the new session. Proposals that
-// are not applied yet end with fault.Ended. Renew returns when first is applied here. If ctx ends before that, the
+// Renew begins a new session after the current one has ended. first is the op that opens the new session. Proposals
+// that are not applied yet end with fault.Ended. Renew returns when first is applied here. If ctx ends before that, the
 // error is an *Unheard, and first is still sent.
 func (g *Group) Renew(ctx context.Context, session uint64, first []byte) (result []byte, err error) {
-	// The caller found the session's end in the state. Some proposals may have been applied before that end without
-	// the core knowing yet. The applier reports them first.
+	// Wait until the applier has reported all applied entries to the core. Otherwise a proposal that was applied just
+	// before the session ended would be reported as ended.
 	heard := make(chan struct{})
 	g.applier.push(applyJob{then: func() { close(heard) }})
 	select {
@@ -399,8 +399,8 @@ func (g *Group) await(ctx context.Context, p proposal, w *waiter, seq *uint64) (
 	}
 }
 
-// abandon records that the caller of w stopped waiting. A proposal that is not yet applied here and need not last is
-// not sent again. It may still happen. The value at seq is only read in a turn.
+// abandon records that the caller of w has stopped waiting. Unless lasts is true, an unapplied proposal is not sent
+// again, but it may still be applied. The value at seq is only read in a turn.
 func (g *Group) abandon(w *waiter, seq *uint64, lasts bool) {
 	g.inbox.post(func() {
 		w.gone = true

@@ -10,15 +10,15 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// Later is the longest time for which the core may delay a message that its receiver hardly needs:
+// Later is the longest delay of a message that is not urgent. These messages are not urgent:
 //
 //   - a higher commit index, if the receiver has already acknowledged the changes;
 //   - a release, if no caller waits for it;
 //   - an acknowledgement that confirms nothing new.
 //
-// The next urgent message to the same peer carries the delayed ones along. A stream of ops then costs one message
-// each way per op. A peer with a waiting caller sends Hurry. The shorter delay soon applies to a peer that has an
-// unreleased op of its own.
+// Delayed messages travel with the next urgent message to the same peer. So a stream of ops costs one message each way
+// per op. A peer with a waiting caller asks for them with Hurry. If a peer has an unreleased op of its own, the delay
+// is only soon.
 const (
 	Later = 20 * time.Millisecond
 	soon  = time.Millisecond
@@ -55,8 +55,8 @@ func (c *Core) Hurry(now time.Duration) {
 	}
 }
 
-// take removes and returns the delayed messages for a peer. The caller sends first next, and take omits messages that
-// first makes redundant. The argument first may be nil.
+// take removes and returns the delayed messages for a peer. first is the message that the caller is about to send, or
+// nil. take omits the delayed messages that first makes redundant.
 func (c *Core) take(to cluster.PeerID, first *pb.Message) (letters []Letter) {
 	n := slices.IndexFunc(c.waits, func(w *delayed) bool { return w.to == to })
 	if n < 0 {
@@ -88,7 +88,7 @@ func (c *Core) Flush(now time.Duration) {
 			continue
 		}
 		if w.app != nil && c.leading && c.table.Lacks(w.to, c.commit) {
-			delete(c.prompt, w.to) // it was expected to acknowledge the changes early, and did not
+			delete(c.prompt, w.to) // the peer did not acknowledge early, so stop delaying its commit index
 		}
 		c.out.Send = append(c.out.Send, c.take(w.to, nil)...)
 	}

@@ -38,11 +38,11 @@ func (c *Core) Resign(now time.Duration) {
 	c.holder.Resign()
 }
 
-// tell updates the report of the entries that are acknowledged. Entries without proposals change nothing, so they
-// always count as acknowledged.
+// tell passes the acknowledged entries to the lease holder. Entries without proposals change nothing, so they count as
+// acknowledged without the kernel.
 func (c *Core) tell() {
 	if n := len(c.empties); n > 1<<10 {
-		c.empties = slices.Delete(c.empties, 0, n-1<<10) // only without a mount, where entries are never acknowledged
+		c.empties = slices.Delete(c.empties, 0, n-1<<10) // this happens only on a peer without a mount
 	}
 	all := append(slices.Clone(c.kernelAcked.Except), c.empties...)
 	slices.Sort(all)
@@ -168,12 +168,12 @@ func (c *Core) lease() {
 	c.released()
 }
 
-// gather is how long a renewal waits for those of other mounts. All peers renew at about the same moment, see
-// clock.Ticker.
+// gather is how long a renewal waits for the renewals of other mounts. All peers renew at about the same moment
+// (clock.Ticker).
 const gather = 10 * time.Millisecond
 
-// renewAll begins a round for the renewals that have arrived. A round is a heartbeat to every peer, so many renewals
-// share one.
+// renewAll begins a round for the renewals that have arrived. A round costs a heartbeat to every peer, so many renewals
+// share one round.
 func (c *Core) renewAll() {
 	gap := min(time.Duration(len(c.conf.peers))*time.Millisecond, Tick)
 	if c.own == 0 || c.now-c.leased < gap {
@@ -222,8 +222,8 @@ func (c *Core) Lease(now time.Duration) (lease.State, time.Duration) {
 // Released returns the entries that are known to be released.
 func (c *Core) Released() lease.Seen { return c.holder.Released() }
 
-// ReadIndex asks for a read point. A read there includes everything that happened before the call. The answer is a
-// ReadPoint with the token. It may arrive only after a leader is elected.
+// ReadIndex asks for a log index whose state contains everything that happened before the call. The answer is a
+// ReadPoint with the returned token. It may arrive only after a leader is elected.
 func (c *Core) ReadIndex(now time.Duration) (token uint64) {
 	c.now = now
 	c.tokens++

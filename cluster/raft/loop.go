@@ -15,10 +15,10 @@ import (
 	"dfs/net/wire"
 )
 
-// Run runs the replica until ctx ends or the replica fails. It fails when a write, a sync or an apply fails, or when
-// the log does not contain the entries that it promised. Run first hands over leadership if that takes less than a
-// second. The transport must therefore run longer than Run. When Run returns, all goroutines have ended and the log
-// is closed. The error is nil if ctx ended.
+// Run runs the replica until ctx ends or the replica fails. The replica fails if a write, a sync or an apply fails, or
+// if the log lacks entries that this peer has acknowledged. When ctx ends, a leader tries for a second to hand over its
+// leadership. So the transport must run longer than Run. When Run returns, all goroutines have ended and the log is
+// closed. The error is nil if ctx ended.
 func (g *Group) Run(ctx context.Context) error {
 	work, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer stop(nil)

@@ -7,7 +7,7 @@ import (
 )
 
 // Proposal is one op on its way through the log. Session and Seq ensure that it is applied exactly once. The machine
-// keeps each session's results from Low on, and answers a repeated proposal with them.
+// keeps the results of a session's proposals from Low on. It answers a repeated proposal with the stored result.
 type Proposal struct {
 	Session uint64 // one run of a daemon
 	Seq     uint64 // 1, 2, 3, ... within the session
@@ -32,14 +32,14 @@ type Machine interface {
 	// Snapshot returns the state as of Applied. It stays readable while later entries are applied.
 	Snapshot() (Snapshot, error)
 
-	// Restore replaces the state with a snapshot. The snapshot arrives in chunks until next returns a nil chunk.
-	// Until Restore has returned without an error, the state is incomplete, and says so after a restart. When Restore
-	// has returned, the state is durable: the log begins after it.
+	// Restore replaces the state with a snapshot. The snapshot arrives in chunks until next returns a nil chunk. If
+	// Restore is interrupted, the machine must not report the partial state as complete after a restart. When Restore
+	// returns, the state must be durable, because the log before it is then deleted.
 	Restore(index uint64, next func() ([]byte, error)) error
 }
 
-// Flusher is a Machine that can make its state durable early, so that the log before it can be cut. It also knows how
-// much it would have to send to a peer without a state. Both methods are safe for concurrent use with all others.
+// Flusher is a Machine that can make its state durable on request, so that the log can be cut. Its methods are safe for
+// concurrent use with all others.
 type Flusher interface {
 	// Flush returns when everything applied before the call is durable.
 	Flush(ctx context.Context) error
@@ -56,18 +56,17 @@ type Preparer interface {
 	Unprepare()
 }
 
-// Knower is a Machine that recognizes proposals it cannot apply, because only a later version of the program knows
-// them. A leader keeps such proposals out of the log. In the log they would stop every replica that does not know
-// them.
+// Knower is a Machine that recognizes proposals which only a later version of the program can apply. A leader keeps
+// such proposals out of the log, where they would stop every replica of this version.
 type Knower interface{ Knows(body []byte) bool }
 
-// Gate is a Machine that recognizes proposals that come too early, because members with an earlier version do not
-// know them. The proposer's peer refuses them with the error of Admits, and a leader keeps them out of the log.
+// Gate is a Machine that recognizes proposals which some member's version cannot apply yet. The proposer's peer refuses
+// them with the error of Admits, and a leader keeps them out of the log.
 type Gate interface{ Admits(body []byte) error }
 
-// Owner is a Machine that knows the rights of peers. A leader accepts the proposals of a session only from the peer
-// that owns it. So a member cannot act with the rights of another one. Owns accepts a session that it does not know
-// yet, unless body opens it for another peer.
+// Owner is a Machine that knows which peer owns each session. A leader accepts the proposals of a session only from its
+// owner, so that a member cannot act with the rights of another. Owns is true for an unknown session, unless body opens
+// that session for another peer.
 //
 // MayLead reports whether a peer may ever be the leader. It is true for peers that the machine does not know yet.
 type Owner interface {

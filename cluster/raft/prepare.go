@@ -10,9 +10,9 @@ import (
 )
 
 // A follower prepares the next entry before it knows that the entry is committed. It computes the changes, and its
-// kernel drops the affected caches. Its acknowledgement for the log and that of its kernel then travel together, and a
-// release needs no round of its own. An index and its term identify one entry and all entries before it. The report
-// therefore applies to the leader's log if the leader has that same entry.
+// kernel drops the affected caches. The follower then reports in one message that it has synced the entry and that its
+// kernel has acknowledged it. So the release needs no round trip of its own. The report has the entry's index and term,
+// which identify the entry and all entries before it. The leader uses the report only if its log has the same entry.
 
 // appended records the entries that are being written to the log.
 func (c *Core) appended(es []*pb.Entry) {
@@ -29,8 +29,8 @@ func (c *Core) appended(es []*pb.Entry) {
 	}
 }
 
-// asking records, at the leader, the peers that wait for these entries. It also records whether an earlier entry is
-// still uncommitted.
+// asking records, at the leader, which peers have proposals in these entries. If there is a single entry and all
+// earlier ones are committed, it offers a shortcut.
 func (c *Core) asking(es []*pb.Entry) {
 	if !c.leading {
 		return
@@ -67,8 +67,8 @@ func (c *Core) drop() {
 	c.out.Drop = true
 }
 
-// prepare hands out the entry that is being written, if it is the next one to apply. A leader prepares only entries
-// with a shortcut.
+// prepare returns the entry that is being written as a Prepare effect, if it is the next one to apply. A leader
+// prepares only entries with a shortcut.
 func (c *Core) prepare() {
 	e := c.tail
 	if c.tail = nil; e == nil || e.GetIndex() != c.handed+1 || e.GetTerm() != c.term {
@@ -97,7 +97,7 @@ func (c *Core) KernelAckedPrepared(now time.Duration, id uint64) {
 	}
 }
 
-// tellPrepared reports to the leader once the prepared entry is acknowledged by the kernel and for the log.
+// tellPrepared sends lease.Prepared to the leader, once the entry is synced and the kernel has acknowledged it.
 func (c *Core) tellPrepared() {
 	e := c.prepared
 	if !e.kernelAcked || !c.acks && !c.leading || c.leader.IsZero() {
@@ -114,7 +114,8 @@ func (c *Core) tellPrepared() {
 	}
 }
 
-// peerAckedPrepared handles that report. Only an entry of the leader's own term is certain to be in its log.
+// peerAckedPrepared handles a lease.Prepared. The leader uses it only for an entry of its own term, because only such
+// an entry is certain to be in its log.
 func (c *Core) peerAckedPrepared(from cluster.PeerID, e lease.Prepared) {
 	if !c.leading {
 		c.heardPrepared(from, e)

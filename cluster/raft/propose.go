@@ -92,7 +92,7 @@ func (c *Core) filter(from cluster.PeerID, ps []Proposal) []Proposal {
 			return true
 		}
 		if c.o.Admits != nil {
-			// the proposer tries again, and may have newer information than this peer
+			// The proposer will retry. It may already know of a higher format level than this peer.
 			if err := c.o.Admits(p.Body); err != nil {
 				c.o.Log.Warn("proposal skipped", "peer", from.Short(), "err", err)
 				return true
@@ -132,9 +132,8 @@ func (c *Core) enqueue(from cluster.PeerID, ps []Proposal) {
 	}
 }
 
-// flushQueue packs waiting proposals into entries. It does so immediately when no write is in progress, and otherwise
-// only when an entry is full. During a sync the next entry collects proposals, because it could not be written
-// earlier anyway.
+// flushQueue packs waiting proposals into entries. While the log is being synced, it waits for more proposals, unless
+// an entry is full. That wait costs nothing, because the entry could not be written earlier.
 func (c *Core) flushQueue() {
 	c.sendDue()
 	if !c.leading || c.refused {

@@ -46,7 +46,7 @@ func (g *Group) Status() Status {
 		}
 		_ = g.ask(context.Background(), func() {
 			s := g.core.Status(g.now)
-			// the core learns of many entries at once
+			// the machine's index is more recent, because the core hears of applied entries in batches
 			s.CatchUp = g.core.lag.catchUp(max(s.Applied, g.o.Machine.Applied()))
 			if p := g.pulling.catchUp(); p.Active {
 				s.CatchUp = p
@@ -180,7 +180,7 @@ func (g *Group) KernelAcked(seen lease.Seen) {
 
 // Note attaches a note of at most 48 KiB to this peer's next report to the leader. The note may be lost.
 func (g *Group) Note(note []byte) {
-	// the core may not run for days, and notes would pile up until then
+	// offer drops the note if the inbox is full; otherwise notes would pile up while the core is not running
 	g.inbox.offer(func() { g.core.Note(g.now, note) })
 }
 
@@ -188,7 +188,7 @@ func (g *Group) Note(note []byte) {
 func (g *Group) Rejoin() {
 	g.inbox.post(func() {
 		g.core.Rejoin(g.now)
-		g.state, _ = g.core.Lease(g.now) // a loss later in this turn then counts as another one
+		g.state, _ = g.core.Lease(g.now) // so that OnLease reports a new loss, even within this turn
 	})
 }
 

@@ -11,28 +11,31 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// A follower's proposal takes two round trips: to the leader, to all followers, to the leader and back. With a
-// shortcut, the proposer counts the acknowledgements itself, by the leader's rules:
+// A follower's proposal normally takes two round trips. It goes to the leader, the entry goes to the followers, their
+// acknowledgements go to the leader, and the release goes to the proposer. With a shortcut, the proposer counts the
+// acknowledgements itself, by the leader's rules:
 //
 //  1. With the entry, the leader asks the other followers to send their lease.Prepared to the proposer too (copyTo).
-//  2. The leader prepares the entry like a follower. Once it has synced it, it tells the proposer which peers must
-//     acknowledge the entry for its commit, and which for its release (conditions).
+//  2. The leader prepares the entry like a follower. When it has synced the entry, it sends the proposer two lists
+//     (conditions): the voters, for the commit, and the holders of leases, for the release.
 //  3. Among three voters, the leader and the proposer are a majority. So the proposer applies the entry after one round
-//     trip. It has the other acknowledgements half a trip later, and the entry is released there. Only followers with
-//     a lease send them, so voters without a mount do not help.
+//     trip. The other follower's lease.Prepared arrives half a round trip later, and the proposer treats the entry as
+//     released. (Only followers with a lease send lease.Prepared, so a voter without a mount does not count towards
+//     this majority.)
 //
-// The leader still counts, too, and tells everybody. So a lost message only costs the gain. DESIGN.md says why this is
-// safe.
+// The leader still commits and releases the entry as usual. So if a message of the shortcut is lost, the proposal only
+// takes the normal time. DESIGN.md says why this is safe.
 
 // shortcutPeersMax is the size of the largest group with shortcuts. They need a link between any two peers.
 const shortcutPeersMax = 16
 
-// shortcuts is a Core's state for the newest shortcut in each of three roles.
+// shortcuts is a Core's state for the newest shortcut. A peer can take part as the leader, as the proposer, or as
+// another follower.
 type shortcuts struct {
-	synced wal.Mark // the newest entry that this run has synced
+	synced wal.Mark // the newest entry that this process has synced
 
 	offered  *offer // at the leader
-	promised uint64 // a proposer may know that this entry is committed, before this peer as the leader does
+	promised uint64 // at the leader: a proposer may already know that this index is committed; reads must include it
 
 	copyTo copyTo // at another follower
 
@@ -68,8 +71,9 @@ func (c *Core) offerShortcut(index uint64) {
 	}
 }
 
-// sendConditions sends the conditions of the offered entry once the leader has synced it. If the leader's kernel
-// acknowledges the entry later than that, it sends them again with those of the release.
+// sendConditions sends the conditions of the offered entry, once the leader has synced it. The conditions of the
+// release are included only after the leader's own kernel has acknowledged the entry. If that comes later,
+// sendConditions sends a second message.
 func (c *Core) sendConditions() {
 	o := c.short.offered
 	if o == nil {
@@ -114,7 +118,7 @@ func (c *Core) copyPrepared(m lease.Prepared) {
 
 // heardPrepared records a copy of another follower's acknowledgement.
 func (c *Core) heardPrepared(from cluster.PeerID, m lease.Prepared) {
-	if c.short.heard == nil || len(c.short.heard) > 2*shortcutPeersMax { // most of them are no members any more
+	if c.short.heard == nil || len(c.short.heard) > 2*shortcutPeersMax { // forget peers that have left
 		c.short.heard = map[uint64]lease.Prepared{}
 	}
 	c.short.heard[from.Raft()] = m
@@ -135,7 +139,7 @@ func (c *Core) takeShortcut() {
 	}
 	if c.commit < t.index && !t.stepped && c.majority(t) {
 		t.stepped = true
-		// The leader will send the same message.
+		// Tell the library of the commit with the message that the leader will send anyway.
 		_ = c.node.Step(&pb.Message{
 			Type: pb.MsgApp.Enum(), From: new(c.leader.Raft()), To: new(c.id), Term: new(t.term),
 			Index: new(t.index), LogTerm: new(t.term), Commit: new(t.index),
@@ -189,7 +193,7 @@ type conditions struct {
 	releases    bool     // it is released when it is committed and all holders have acknowledged it
 	holders     []holder
 
-	stepped bool // not sent: the proposer has told its consensus library of the commit
+	stepped bool // local to the proposer: it has told its consensus library of the commit
 }
 
 // holder is a peer with a lease of this number.

@@ -16,7 +16,7 @@ type writeJob struct {
 }
 
 type compaction struct {
-	to, most uint64 // the desired new beginning, and the latest possible one for a disk that is nearly full
+	to, most uint64 // cut the log up to to; if the disk is nearly full, up to most
 	conf     wal.Conf
 }
 
@@ -33,8 +33,8 @@ func (g *Group) compact() {
 	}
 }
 
-// keepFrom returns the newest index that followers no longer need. That covers followers that are catching up, and
-// those that were away for a while.
+// keepFrom returns the index up to which the log may be cut. Later entries are kept for followers that are catching up
+// or were away for a while.
 func (g *Group) keepFrom(applied uint64) uint64 {
 	behind := func(n uint64) uint64 { return applied - min(applied, n) }
 	needed := max(g.core.needed(), behind(holdMost))
@@ -107,7 +107,7 @@ func (g *Group) forget(c *compaction) error {
 	}
 	g.encrypted.Store(encrypts && !plain)
 	if plain && g.flusher != nil {
-		g.flusher.ask() // entries that are only in the log cannot be deleted
+		g.flusher.ask() // unencrypted entries can be deleted only after the state is flushed
 	}
 	if c.most == 0 {
 		return nil
