@@ -62,6 +62,9 @@ func TestTogether(t *testing.T) {
 					var all sync.WaitGroup
 					for i := range n {
 						all.Go(func() { rs[i], errs[i] = log.Propose(t.Context(), op(i)) })
+						if i == 0 {
+							synctest.Wait() // the first op is under way alone; otherwise all might form one proposal
+						}
 					}
 					all.Wait()
 					return rs, errs
