@@ -14,7 +14,7 @@ const (
 	forgetTries = 5
 	forgetBatch = 1024 // spans in one request
 
-	wasteEvery = time.Minute // spans wasted within this time are looked up in the maps together
+	wasteEvery = time.Minute // discarded spans are collected for this time, and then checked together
 
 	keptFirst = time.Minute // time until a stray that a map names is checked again; doubled each time
 	keptMax   = time.Hour
@@ -35,10 +35,9 @@ type forgotten struct {
 	kept  time.Duration // how long it was last kept
 }
 
-// Run deletes extents that failed writes may have left in the stores. It waits until none of their puts can still
-// arrive, and keeps extents that a file's map names: if a write failed at one peer and was committed on others,
-// repair may put the missing replica at that very peer. It tries each deletion a few times; the sweep finds the rest.
-// It returns when ctx has ended.
+// Run deletes extents that failed writes may have left in the stores. It first waits until no late put can still
+// arrive. It keeps an extent that a file uses, because repair may be putting a replica on the same peer (see
+// DESIGN.md). It tries each deletion a few times; the sweep finds the rest. It returns when ctx has ended.
 func (p *Pool) Run(ctx context.Context) error {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()

@@ -15,7 +15,7 @@ const (
 	plainBytes = 256 << 10        // a transfer of so many bytes is expected to take twice as long as an empty one
 	errorHalf  = 10 * time.Second // half-life of the error rate, so that a peer that was avoided is tried again
 	meanHalf   = 30 * time.Second // half-life of measured slowness, for the same reason
-	reportMax  = 5 * time.Second  // bytes written longer ago count as included in the owner's report
+	reportMax  = 5 * time.Second  // after this time without a report, a new report is assumed
 )
 
 // Stats holds this peer's measurements of another peer's store.
@@ -23,7 +23,7 @@ type Stats struct {
 	Put      time.Duration // moving average of an acknowledged put of few bytes, disk included; 0: not measured
 	Get      time.Duration // moving average of a get of few bytes; 0: not measured
 	Errors   float64       // moving average of the share of failed requests, 0 to 1; fades with time
-	InFlight int64         // bytes sent that the owner's last report does not include yet
+	InFlight int64         // bytes sent that the peer's last report does not include yet
 }
 
 // gauge measures one peer. Invariants: sending, reading >= 0.
@@ -34,7 +34,7 @@ type gauge struct {
 	sending     int64     // bytes of puts in progress
 	arrived     time.Time // when a put was last acknowledged
 	sent        [2]int64  // bytes of finished puts: since the last report, and between the two before
-	reported    int64     // stored bytes in the owner's last report
+	reported    int64     // stored bytes in the peer's last report
 	reportedAt  time.Time
 	reading     int // gets in progress
 }
@@ -67,9 +67,9 @@ func (p *Pool) Stats(peer cluster.PeerID) Stats {
 	return p.gaugeLocked(peer).stats(p.o.Now())
 }
 
-// Reported records that peer reports so many stored bytes. The bytes of a finished write count as in flight until the
-// second different report after it, because the first may have been sent before the write. Repeated calls with the
-// same report do no harm.
+// Reported records how many stored bytes peer reports. The bytes of a finished write count as in flight until the
+// reported number has changed twice, because the first new report may be older than the write. Repeated calls with the
+// same number do no harm.
 func (p *Pool) Reported(peer cluster.PeerID, stored int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -156,7 +156,8 @@ func (g *gauge) done(m *mean, d time.Duration, bytes int64, err error, now time.
 		bad = 1
 	case fault.KindOf(err) == fault.Canceled:
 		if d > m.v {
-			// the request would have taken at least as long, so a peer that always loses the race counts as slow
+			// Another replica has answered first. Record the time so far, so that a peer that always loses counts as
+			// slow.
 			m.add(d, now)
 		}
 		return

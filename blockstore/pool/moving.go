@@ -13,8 +13,8 @@ import (
 // connection each.
 const arriving = 2 * blockstore.MaxBlocks * blockstore.Size
 
-// whileMoving returns a context that ends when ctx ends or peer has acknowledged no put for so long, and a function
-// that releases it. So a put may wait behind many others on a thin link.
+// whileMoving returns a context for a put on a slow link, and a function that releases it. The context ends with ctx,
+// or when peer has acknowledged no put at all for the time long. So a put may wait behind many others.
 func (p *Pool) whileMoving(ctx context.Context, peer cluster.PeerID, long time.Duration) (context.Context, func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	began := p.o.Now()

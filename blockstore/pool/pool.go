@@ -54,17 +54,17 @@ type Options struct {
 	// a view may remain outdated for seconds after a partition. nil: no dead peer answers.
 	Answers func(cluster.PeerID) bool
 
-	// Named reports for each stray whether a file's map names its extent, in a state no older than the call. If so
-	// the pool keeps the replica, because repair may be making it at this moment. nil: no extent is named.
+	// Named reports for each stray whether a file's map refers to its extent, in a state no older than the call. The
+	// pool does not delete such a stray, because repair may be creating a replica in the same place. nil: always false.
 	Named func(ctx context.Context, strays []Stray) ([]bool, error)
 
-	// Ask makes another peer carry out Pull. nil: all copies pass through this peer.
+	// Ask tells another peer to fetch a replica itself, by calling its Pull. nil: all copies pass through this peer.
 	Ask func(ctx context.Context, to cluster.PeerID, o Order) error
 
 	Keys Keys // nil: extents are not encrypted
 
-	// PutTimeout is the limit for one put, plus the time for its peer's queue at 16 MiB/s. If no other peer is left for
-	// the bytes, the limit depends on the progress of the transfer instead. Default 1 s.
+	// PutTimeout is the time limit of one put. The time to send the peer's queued bytes at 16 MiB/s is added. If no
+	// other peer could take the bytes, the put instead continues as long as the transfer makes progress. Default 1 s.
 	PutTimeout  time.Duration
 	GetTimeout  time.Duration // for one get; default 1 s, about one lease
 	SyncTimeout time.Duration // for one sync; default 10 s
@@ -89,7 +89,8 @@ type Piece struct {
 type Pool struct {
 	o     Options
 	bytes *semaphore.Weighted
-	// bytes of shards read to rebuild others; separate, because a caller of Copy holds some of bytes already
+	// rebuilding limits the bytes of shards that are read to rebuild others. It is separate from bytes, because a
+	// caller of Copy already holds a part of that budget.
 	rebuilding *semaphore.Weighted
 
 	mu     sync.Mutex // guards the fields below
@@ -171,7 +172,7 @@ func (p *Pool) Delete(ctx context.Context, peer cluster.PeerID, s ...blockstore.
 	return fault.Wrap("pool delete", store.Delete(ctx, s...))
 }
 
-// Policy returns w's policy for extents that have replicas on the peers in have. It uses random numbers of its own.
+// Policy returns the placement policy of w, for extents that already have replicas on the peers in have.
 func (p *Pool) Policy(w placement.Layout, have []cluster.PeerID) placement.Policy {
 	p.mu.Lock()
 	rng := mathrand.New(mathrand.NewPCG(p.rng.Uint64(), p.rng.Uint64()))
@@ -179,7 +180,7 @@ func (p *Pool) Policy(w placement.Layout, have []cluster.PeerID) placement.Polic
 	return placement.New(placement.Options{Name: w.PolicyName(), Zones: int(w.Zones), Have: have}, rng)
 }
 
-// target returns the number of replicas that w requests in v, given the members whose replicas count.
+// target returns the number of replicas that w asks for, given the members in v.
 func target(w placement.Layout, v *cluster.View) int {
 	members := 0
 	for i := range v.Peers {

@@ -17,10 +17,10 @@ import (
 const hedgeMin = 50 * time.Millisecond
 
 // Read fills dst, which must be s.Bytes() long, with the blocks of s from one of l's replicas, and verifies every
-// block. It prefers the local replica, then the one that should answer first. It asks the next one when a replica
-// fails, and also when it takes more than three times as long as usual, and uses the first good answer. Missing or
-// rotten replicas are reported to OnBad; they do not fail the read while every block is good in some replica. For a
-// stripe it asks the peer that has the shard, or rebuilds the blocks from other shards: see readShard.
+// block. It prefers the local replica, then the one that should answer first. If a replica fails, or takes more than
+// three times as long as usual, Read also asks the next one. The first good answer wins. Missing or rotten replicas are
+// reported to OnBad; they do not fail the read while every block is good in some replica. For a stripe it asks the peer
+// that has the shard, or rebuilds the blocks from other shards: see readShard.
 //
 // Read returns fault.Damaged when a block is missing or rotten in every replica, and fault.Unreachable when a replica
 // that may be good did not answer in time. dst is undefined then. No store writes to dst after Read has returned.
@@ -164,9 +164,9 @@ func verdict(ctx context.Context, causes []error) error {
 	return fault.Because("pool read", kind, errors.Join(causes...))
 }
 
-// order sorts peers in the order to ask them: this one, then alive before suspect before others, and within each
-// class those without a relay first, and then the one that should answer first. It leaves out none, because a view may
-// be wrong.
+// order sorts peers into the order in which to ask them. This peer comes first. Live peers come before suspect peers,
+// and these before all others. Within each class, direct links come before relayed links, and fast peers before slow
+// peers. No peer is left out, because the view may be wrong.
 func (p *Pool) order(peers []cluster.PeerID) []cluster.PeerID {
 	if len(peers) == 0 || len(peers) == 1 || peers[0] == p.o.Self {
 		return peers // the common case must cost nothing; if this peer's replica fails, any order will do
@@ -180,7 +180,7 @@ func (p *Pool) order(peers []cluster.PeerID) []cluster.PeerID {
 		silent[i], relayed[i] = p.o.Silent(id), p.o.Relayed(id)
 	}
 	type rank struct {
-		class int // twice as many as above, and one more with a relay
+		class int // twice the class, plus one for a relayed link
 		wait  time.Duration
 	}
 	ranks := map[cluster.PeerID]rank{}

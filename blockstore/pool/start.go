@@ -2,10 +2,9 @@ package pool
 
 import "dfs/cluster"
 
-// When a peer's machine loses its power, its store loses all unsynced extents. After the restart its next sync
-// succeeds all the same. So each answer of a store contains a number that identifies the store's current run
-// (remote.Options.OnStart). After a sync, a caller checks with StartedSince whether the store was restarted since the
-// put.
+// A store that loses power loses its unsynced extents, but its next sync succeeds anyway. To reveal that, each answer
+// of a store contains a number that changes whenever the store starts (remote.Options.OnStart). After a sync, the
+// caller asks StartedSince whether the store has restarted since the put.
 
 // starts records which run of each peer's store answered last. Guarded by Pool.mu.
 type starts struct {

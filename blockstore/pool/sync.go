@@ -38,9 +38,9 @@ func (p *Pool) SyncEach(ctx context.Context, peers []cluster.PeerID) []error {
 	return errs
 }
 
-// SyncLocations syncs all peers of the locations. It succeeds if at least one peer of each location did, so a peer that
-// dies between a write and its fsync costs a replica, but does not fail the fsync. It returns the failed peers, whose
-// replicas must not count as synced. The error has the kind of one of their failures.
+// SyncLocations syncs all peers of the locations. It succeeds if at least one peer of each location has synced. So if a
+// peer dies between a write and its fsync, one replica is lost, but the fsync succeeds. It returns the failed peers,
+// whose replicas must not count as synced. The error has the kind of one of their failures.
 func (p *Pool) SyncLocations(ctx context.Context, locations []placement.Location) (failed []cluster.PeerID, err error) {
 	var peers []cluster.PeerID
 	for _, l := range locations {

@@ -21,9 +21,9 @@ const putRate = 16 << 20
 // thinRate replaces putRate if no other peer is left for the bytes. It is the rate of the slowest usable link.
 const thinRate = 64 << 10
 
-// draft is an extent being written. Invariant: a peer is in at most one of have and failed. A peer that ever was in
-// have or failed is also in tried, unless it answered fault.Exist. Such a peer has another extent under this ID, which
-// must not be deleted.
+// draft is an extent that is being written. A peer is in at most one of have and failed. tried has every peer that was
+// asked, except a peer that answered fault.Exist. Such a peer has a different extent under this ID, which must not be
+// deleted.
 type draft struct {
 	extent blockstore.Extent
 	have   []cluster.PeerID // peers that have acknowledged it
@@ -32,15 +32,16 @@ type draft struct {
 	next   []cluster.PeerID // peers chosen for this round
 }
 
-// Write stores data, whose length must be a positive multiple of blockstore.Size, as extents of at most w's unit. It
-// returns the extents in order; together they cover data. Each extent is on at least one peer and survives a crash of
-// that peer's process. After a Sync the extent also survives a crash of the machine. Write replaces peers that fail or
-// are late, in at most Options.Tries rounds. An extent that then has fewer replicas than requested is Degraded. A
-// replica of unknown outcome is not listed.
+// Write stores data as extents of at most w.Unit() blocks. The length of data must be a positive multiple of
+// blockstore.Size. It returns the extents in order; together they cover data. Each extent is on at least one peer and
+// survives a crash of that peer's process. After a Sync the extent also survives a crash of the machine. If a peer
+// fails or is late, Write tries another peer, in at most Options.Tries rounds. An extent that then has fewer replicas
+// than requested is Degraded. A peer that did not answer is not listed in the location.
 //
 // After an error no extent counts as written, and Run deletes the replicas that were stored. The error is fault.NoSpace
-// when no peer may take an extent, and fault.Unreachable when the chosen peers did not answer. Data for a stripe is
-// written as replicas first. The caller owns data and must not change it before Write has returned.
+// when no peer may take an extent, and fault.Unreachable when the chosen peers did not answer. Write makes replicas
+// even if w asks for erasure coding; fs/repair converts them later. The caller owns data and must not change it before
+// Write has returned.
 func (p *Pool) Write(ctx context.Context, data []byte, note blockstore.Note, w placement.Layout) ([]Piece, error) {
 	return only(p.write(ctx, [][]byte{data}, []blockstore.Note{note}, w, manner{}))
 }
@@ -53,13 +54,13 @@ func (p *Pool) WriteAll(
 	return p.write(ctx, data, notes, w, manner{})
 }
 
-// WriteHard is Write, but the peers also sync the extents, in the same requests. The time limit of each request is
-// longer by Options.SyncTimeout. The link detects a dead peer before that limit.
+// WriteHard is like Write, but the peers also sync the extents, in the same requests. The time limit of each request is
+// longer by Options.SyncTimeout. A dead peer is noticed earlier, by its broken connection.
 func (p *Pool) WriteHard(ctx context.Context, data []byte, note blockstore.Note, w placement.Layout) ([]Piece, error) {
 	return only(p.write(ctx, [][]byte{data}, []blockstore.Note{note}, w, manner{hard: true}))
 }
 
-// WriteSparing is Write, but does not use the disk space that placement.KeepFree reserves on each peer.
+// WriteSparing is like Write, but leaves alone the disk space that placement.KeepFree reserves on each peer.
 func (p *Pool) WriteSparing(
 	ctx context.Context, data []byte, note blockstore.Note, w placement.Layout,
 ) ([]Piece, error) {
@@ -195,8 +196,9 @@ func (p *Pool) place(ctx context.Context, drafts []*draft, w placement.Layout, m
 	return want, fault.Because("pool write", kind, errors.Join(causes...))
 }
 
-// pick chooses this round's peers for every draft that lacks replicas. The bytes of each draft count as in flight when
-// pick chooses peers for the next draft. The error is the reason why some drafts got no peer.
+// pick chooses this round's peers for every draft that lacks replicas. It counts each draft's bytes as in flight, so
+// that the following drafts spread over other peers. missing reports whether there is anything to send. The error says
+// why some draft got no peer.
 func (p *Pool) pick(v cluster.View, drafts []*draft, w placement.Layout) (want int, missing bool, err error) {
 	want = target(w, &v)
 	first := p.Policy(w, nil)
@@ -284,8 +286,8 @@ func (p *Pool) putAll(ctx context.Context, v cluster.View, drafts []*draft, hard
 	return failed
 }
 
-// needed reports whether the drafts cannot do without peer: some draft is not stored anywhere yet, and no other
-// answering peer is left to take it.
+// needed reports whether peer is the only choice for some draft: the draft is not stored anywhere yet, and no other
+// peer is left to take it.
 func needed(v cluster.View, peer cluster.PeerID, ds []*draft) bool {
 	return slices.ContainsFunc(ds, func(d *draft) bool {
 		return len(d.have) == 0 && !slices.ContainsFunc(v.Peers, func(q cluster.Peer) bool {
@@ -349,8 +351,8 @@ func transferTime(rate float64, bytes int64) time.Duration {
 	return time.Duration(float64(bytes) / rate * float64(time.Second))
 }
 
-// outcome returns err with a definite kind, however the store reports it: Canceled when the caller's context has
-// ended, Timeout when only the pool's context has ended.
+// outcome gives err a definite kind. The kind is fault.Canceled if the caller's context has ended, and fault.Timeout if
+// only the pool's own time limit has passed.
 func outcome(caller, ours context.Context, err error) error {
 	switch {
 	case err == nil:

@@ -15,14 +15,13 @@ import (
 	"dfs/fs/mount"
 )
 
-// Contexts of requests. A request may wait for minutes while this peer is cut off. The kernel interrupts it at every
-// signal, even if the program handles the signal and its call must not fail. And a program that is being killed still
-// waits for the reply.
+// A request may wait for minutes while this peer is cut off, and even a killed program waits for the reply. So the
+// daemon must be able to end a request early. It cannot use the kernel's INTERRUPT, which is sent for every signal,
+// even one that the program handles.
 //
-// So a request ends early only when the thread that made it is dying. The daemon looks for that: a SIGKILL is pending,
-// or a signal has ended the process, which is now closing its files. A process that exits by itself waits for its last
-// bytes as it would in close(2). Many programs leave their last close to exit, and others rely on the files once the
-// program has ended.
+// Therefore the daemon checks in /proc whether the calling thread is dying. That means that a SIGKILL is pending, or
+// that a signal has ended the process and it is closing its files. A process that exits normally does not count as
+// dying. Many programs leave their last close to exit, and that close must still flush their bytes.
 
 // dyingEvery is the time between two checks of the threads that wait.
 const dyingEvery = 200 * time.Millisecond
@@ -112,7 +111,7 @@ func (c *call) Deadline() (time.Time, bool) { return time.Time{}, false }
 func (cs *calls) run(ctx context.Context) {
 	tick := time.NewTicker(dyingEvery)
 	defer tick.Stop()
-	var before []*call // requests of the last check: most requests end before a second one
+	var before []*call // the waiting requests of the previous check; /proc is read only for those that still wait
 	for {
 		select {
 		case <-ctx.Done():
@@ -154,7 +153,8 @@ func dying(pid uint32) bool {
 	if killed || !ending {
 		return killed
 	}
-	// Only then may stat be read. The read waits for a program that is being started, and that program may wait for us.
+	// Read stat only for an ending process. For a process in execve, that read blocks, and the execve may be waiting
+	// for this daemon.
 	stat, err := os.ReadFile(dir + "/stat")
 	return err == nil && signalled(string(stat))
 }

@@ -53,7 +53,7 @@ func (r *raw) ReadDirPlus(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEntry
 		if x == nil {
 			return false
 		}
-		if l.Full { // otherwise inode 0: the kernel looks the name up when it needs it
+		if l.Full { // otherwise the entry has inode 0, and the kernel looks the name up later
 			r.fillEntry(ctx.asker, x, &l.Entry)
 		}
 		return true

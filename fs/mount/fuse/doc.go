@@ -1,37 +1,39 @@
 // Package fuse mounts a drive through the Linux kernel's FUSE. It converts the kernel's requests to calls of vfs.FS,
-// and the notifies of the coherence rules to messages for the kernel. It decides nothing itself.
+// and sends the invalidations (notifies) of fs/coherence to the kernel. It decides nothing itself.
 //
-// It uses the raw interface of go-fuse, and an inode table of its own that is only a count. The kernel's number of an
-// inode is the drive's number (with one exception, see moves_linux.go), and numbers are never reused. So the table only
-// needs the number of references that the kernel holds. It grows with the kernel's cache and shrinks with FORGET
-// requests.
+// It uses the raw interface of go-fuse. The kernel's number of an inode is the drive's number (with one exception, see
+// moves_linux.go), and numbers are never reused. So this package needs no table that translates numbers. It only counts
+// the kernel's references to each inode, until the kernel sends FORGET.
 //
 // This package does not leave the mounting to go-fuse, because it needs a second descriptor of the FUSE device. On that
 // descriptor it sends the notify that expires all names, which go-fuse does not know (mount.Device). Both descriptors
 // are close-on-exec.
 //
-// A mount ends in this order: replies get no validity any more, all names are expired, the connection ends. Otherwise
-// the kernel would go on answering names to programs that stay inside.
+// A mount ends in three steps. First, replies forbid caching. Then all cached names are expired. Only then the
+// connection ends. Otherwise the kernel would keep answering from its cache for programs that are still inside the
+// mount.
 //
-// vfs decides what the kernel may cache, and for how long: entries and attributes for their validity, pages until they
-// are invalidated or the file is opened again. The kernel accepts the attributes in replies to LINK and SETATTR without
-// checking whether they were overtaken. So these replies have validity 0.
+// vfs decides what the kernel may cache. Names and attributes are cached for a time, their validity. Pages are cached
+// until they are invalidated or the file is opened again. Replies to LINK and SETATTR always have validity 0, because
+// the kernel accepts their attributes even if a newer invalidation has arrived first.
 //
-// The kernel ignores a reply that a notify has overtaken, and goes on with the file's old size. resize_linux.go keeps
-// notifies about attributes away from a reply that has a new size.
+// For other requests, the kernel ignores the attributes in a reply if an invalidation arrives first. It then keeps
+// using the file's old size. So resize_linux.go holds back invalidations of attributes while a reply with a new size is
+// on its way.
 //
 // The kernel checks access, including ACLs (FUSE_POSIX_ACL). fs/meta computes the modes, ACLs and privileges of new and
-// changed files. ACLs have no validity of their own. The kernel asks for an ACL that it does not have, uses it for
-// access only while the attributes are valid, and drops it with them, at INVAL_INODE and at every refresh. So a reply
-// that must not be cached is followed by an INVAL_INODE.
+// changed files. The kernel caches an ACL together with the inode's attributes, and drops it whenever it drops or
+// refreshes them. A reply with an ACL cannot forbid caching. So if the ACL must not be cached, an INVAL_INODE follows
+// the reply.
 //
-// The kernel asks for a file's capabilities before the first write after each refresh, which costs one request for a
-// new file. This is unavoidable, because the protocol cannot say "has none".
+// Before the first write to a file, and again after each refresh of its attributes, the kernel asks for the attribute
+// security.capability. This request cannot be avoided, because FUSE has no way to say in advance that a file has no
+// such attribute.
 //
-// One behaviour differs from ext4, because the kernel does not tell us the caller's groups. A setgid bit without group
-// execution, which has no effect, stays when the file's owner writes to it, or gives it away, without being in that
-// group.
+// One behaviour differs from ext4, because the kernel does not send the caller's groups. It concerns a file with the
+// setgid bit but without group execution. If the owner is not in the file's group, ext4 clears that bit at a write or
+// chown; dfs keeps it.
 //
-// Only blocking waits for locks obey INTERRUPT. Go's scheduler sends signals to Go programs all the time, and a close
-// must not fail because of one.
+// The kernel sends INTERRUPT when the calling program gets a signal. Only waits for locks obey it. Go programs get
+// signals from their own scheduler all the time, and their close must not fail because of that.
 package fuse

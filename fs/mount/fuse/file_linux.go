@@ -85,10 +85,10 @@ func (r *raw) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadRes
 	return fuse.ReadResultData(buf[:n]), fuse.OK
 }
 
-// pastEnd reports whether an empty READ must fail. A kernel that caches pages reads nothing beyond the end of a file,
-// unless others have shortened the file since the kernel got its size. It takes an empty reply for the new end, with an
-// exception. If it got a notify about a change, or another such reply, after it sent the READ, it fills the page with
-// zeros, and a program gets them. A failed read-ahead has no effect: the kernel asks again, page by page.
+// pastEnd reports whether a READ that found no bytes must fail with an error. Such a READ means that another mount has
+// shortened the file since the kernel got its size. Normally the kernel takes an empty reply as the new end of the
+// file. But if an invalidation has arrived in between, the kernel fills the page with zeros, and the program reads
+// them. An error avoids that: after a failed read-ahead, the kernel simply asks again, page by page.
 func (r *raw) pastEnd(in *fuse.ReadIn) bool {
 	_, direct := r.direct.Load(in.Fh)
 	return !direct && r.refs.refuse(meta.Ino(in.NodeId), int64(in.Offset))

@@ -15,20 +15,20 @@ import (
 	"dfs/fs/vfs"
 )
 
-// Two mounts may rename one file to the same name, as programs do to claim a job. The second mount has a problem. Its
-// kernel looked up the old name before the first rename and looks up the new name after it. It finds the same inode
-// under both names, leaves them alone and reports success. It never sends a RENAME.
+// Two mounts may rename the same file to the same new name, as programs do to claim a job. Only one may succeed. But
+// the second mount's kernel may look up the old name before the first rename, and the new name after it. It then finds
+// the same inode under both names, and reports success without sending a RENAME.
 //
-// So a look-up by a rename gets a disguise if it finds a file that another mount has just renamed. A disguise is an
-// inode number that was never used before, with the attributes of the real inode. The kernel then takes the two for
-// different files and sends the RENAME, which the metadata decides by names alone. No other program sees the disguise,
-// because the name must not be cached. Directories and symbolic links are never disguised. They may be on the path to
-// the renamed file, and a disguise has no content.
+// So if a look-up within a rename finds a file that another mount has just renamed, the reply contains a disguise. A
+// disguise is an inode number that was never used before, with the attributes of the real inode. The kernel then sees
+// two different files and sends the RENAME, which fails because the old name is gone. No other program sees the
+// disguise, because the name must not be cached. Directories and symbolic links are never disguised. They may be on the
+// path to the renamed file, and a disguise has no content.
 
 const (
 	movesMax = 4096             // most inodes remembered; with more, all count as renamed
-	movesFor = 10 * time.Second // longer than a rename that knows the old name needs to look up the new one
-	// Longer than the answer to that look-up takes, even if another mount must be asked for the file.
+	movesFor = 10 * time.Second // longer than the time between the two look-ups of a rename
+	// answerMax is longer than a look-up takes, even with a recall.
 	answerMax   = 2 * time.Minute
 	disguiseBit = 1 << 63 // distinguishes disguises from inode numbers
 )
@@ -96,8 +96,8 @@ func (r *raw) disguise(e *vfs.Entry, thread uint32, asked time.Time) bool {
 	return true
 }
 
-// renames reports whether a thread is in rename(2) or a variant of it. It returns false if this process must not see
-// that.
+// renames reports whether a thread is in rename(2) or a variant of it. It returns false if the daemon may not inspect
+// the thread.
 func renames(thread uint32) bool {
 	for range 100 {
 		b, err := os.ReadFile("/proc/" + strconv.FormatUint(uint64(thread), 10) + "/syscall")

@@ -11,8 +11,8 @@ import (
 	"dfs/cluster/clock"
 )
 
-// A daemon mounts the drive before it has opened its data, which may take long after a power cut. Until then requests
-// wait in the kernel, where a killed program can end. A porter refuses them if the daemon takes too long.
+// A daemon mounts the drive before it opens its data, which may take long after a power cut. Meanwhile requests wait in
+// the kernel. If the daemon takes too long, a porter answers them with errors until the daemon is ready.
 
 // porterPoll is the time between two checks of whether the porter is still needed.
 const porterPoll = 50 * time.Millisecond

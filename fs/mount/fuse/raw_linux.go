@@ -15,8 +15,8 @@ import (
 	"dfs/fs/vfs"
 )
 
-// raw answers the kernel's requests. go-fuse runs each method in its own goroutine. No method but SetLkw obeys cancel,
-// because any signal triggers it; see call.
+// raw answers the kernel's requests. go-fuse runs each method in its own goroutine. Only SetLkw obeys the cancel
+// channel, because every signal triggers it; see call_linux.go.
 type raw struct {
 	fuse.RawFileSystem // answers ENOSYS to requests without a method here: ioctl
 	fs                 *vfs.FS
@@ -25,9 +25,9 @@ type raw struct {
 	calls              calls
 	meter              *mount.Meter
 	direct             sync.Map    // handles whose pages the kernel does not cache
-	mapsDirect         bool        // files can be mapped through such handles
+	mapsDirect         bool        // the kernel allows mmap through such handles
 	setxattrExt        bool        // SETXATTR has a flags field of its own
-	ending             atomic.Bool // the kernel may cache no reply any more
+	ending             atomic.Bool // the mount is ending, so no reply may be cached
 
 	space      func(ino meta.Ino) (total, free int64) // see Options
 	forgetName func(dir meta.Ino, name string) error
@@ -47,7 +47,7 @@ var background = context.Background()
 
 func callerOf(h *fuse.InHeader) vfs.Caller { return vfs.Caller{UID: h.Uid, GID: h.Gid} }
 
-// makerOf is callerOf with the umask, which the kernel leaves to us.
+// makerOf is like callerOf, and adds the umask, which the kernel does not apply itself.
 func makerOf(h *fuse.InHeader, umask uint32) vfs.Caller {
 	return vfs.Caller{UID: h.Uid, GID: h.Gid, Umask: umask & 0o777}
 }
@@ -67,9 +67,9 @@ type entry struct {
 	name string
 }
 
-// named answers a request that changes names. The kernel looked them up just before, and updates its cache by the
-// reply. If the reply cannot tell whether the change was made, the kernel must drop the names. That notify waits for
-// the directory's lock, which the request holds until it is answered.
+// named returns the status of a request that changes names. If the outcome of the change is unknown, the kernel's
+// cached names may be wrong, so named invalidates them. It does so in the background, because the invalidation needs
+// the directory's lock, which the kernel holds until this request is answered.
 func (r *raw) named(err error, names ...entry) fuse.Status {
 	switch fault.KindOf(err) {
 	case fault.Canceled, fault.Timeout, fault.CutOff:
@@ -94,7 +94,8 @@ func (r *raw) Lookup(_ <-chan struct{}, h *fuse.InHeader, name string, out *fuse
 	disguised := r.disguise(&e, h.Pid, ctx.began)
 	r.fillEntry(ctx.asker, out, &e)
 	if disguised {
-		out.SetAttrTimeout(time.Minute) // a disguise has no attributes that the kernel could ask for
+		// keep the kernel from asking for the attributes of an inode that does not exist
+		out.SetAttrTimeout(time.Minute)
 	}
 	return fuse.OK
 }
@@ -109,7 +110,7 @@ func (r *raw) lookupDot(ctx *call, dir meta.Ino, name string, out *fuse.EntryOut
 	}
 	r.refs.Add(ino)
 	a, err := r.fs.Getattr(ctx, ino)
-	if err == nil && a.Inode.Nlink == 0 { // a deleted file that is still open somewhere: no handle leads to it any more
+	if err == nil && a.Inode.Nlink == 0 { // the file is deleted, though still open somewhere
 		err = fault.New("look up a handle", fault.NotExist, "inode %d", ino)
 	}
 	if err != nil {
@@ -236,7 +237,7 @@ func (r *raw) StatFs(_ <-chan struct{}, h *fuse.InHeader, out *fuse.StatfsOut) f
 	}
 	if r.space != nil {
 		total, free := r.space(meta.Ino(h.NodeId))
-		if s.Total = total; s.Free > 0 { // else nothing can be written now, whatever the layout
+		if s.Total = total; s.Free > 0 { // if Free is 0, nothing can be written with any layout
 			s.Free = free
 		}
 	}

@@ -20,13 +20,13 @@ type refs [refShards]struct {
 // ref is the state of one inode that the kernel knows.
 type ref struct {
 	n      uint64
-	change *change // nil if the kernel never got a notify about bytes changed by others
+	change *change // nil until another mount changes the file's bytes
 }
 
-// change is the state of an inode whose bytes others have changed.
+// change is the state of an inode whose bytes another mount has changed.
 type change struct {
 	at      time.Time // of the last notify about the bytes
-	refused int64     // 1 + the lowest offset beyond the end at which a READ was refused since; 0: none
+	refused int64     // 1 + the lowest offset at which pastEnd has failed a READ since then; 0: none
 	resize
 }
 
@@ -82,7 +82,7 @@ func (r *refs) changed(ino meta.Ino) {
 
 const (
 	busyFor     = 10 * time.Second // time after a change by others during which a file counts as busy
-	changingFor = time.Second      // time during which others are assumed to go on changing it
+	changingFor = time.Second      // for this time after a change, another change is expected
 )
 
 // changedAgo returns the time since others changed the bytes of ino. If the kernel never got a notify about that, it is
@@ -134,7 +134,8 @@ func (r *refs) len() int {
 	return n
 }
 
-// refuse reports whether an empty READ at off must be refused. It refuses one after each change by others.
+// refuse reports whether an empty READ at off must fail. After each change by another mount, it fails the first such
+// READ, and any later one at a lower offset.
 func (r *refs) refuse(ino meta.Ino, off int64) bool {
 	s := &r[ino%refShards]
 	s.mu.Lock()

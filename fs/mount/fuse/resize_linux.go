@@ -6,20 +6,20 @@ import (
 	"dfs/fs/meta"
 )
 
-// Before a read or a seek to the end, the kernel asks for the file's size. If a notify about the file overtakes the
-// reply, the kernel ignores the reply and does not ask again: it goes on with the size that it had before. So after
-// another mount has made the file longer, a new access time could end a read at the old size, even under a file lock.
+// Before a read or a seek to the end, the kernel asks for the file's size. If a notify about the file arrives before
+// the reply, the kernel ignores the reply and keeps its old size. Suppose that another mount has made the file longer.
+// Then even a notify for a new access time could make a read end at the old size.
 //
-// Therefore a file is unsettled from a change of its bytes by others until the kernel has taken a reply with the new
-// size. The kernel must not cache the attributes of an unsettled file. So it needs no notify about these attributes,
-// and gets none that could overtake a reply.
+// Therefore, after another mount has changed a file's bytes, the file is unsettled until the kernel has accepted a
+// reply with the new size. The kernel may not cache the attributes of an unsettled file. So notifies about these
+// attributes are not needed, and are skipped.
 //
-// The kernel does not say whether it has taken a reply. But a reply is taken if its request was sent after the last
-// notify. So a file is settled by a series of two requests. The first follows the notify, so its reply is taken. The
-// second follows that reply. A request follows another one if the same thread makes both, or if settleTime lies between
+// The kernel does not say whether it has accepted a reply. But it accepts the reply to every request that it sent after
+// the last notify. So two requests settle a file. The first must be sent after the notify, and the second after the
+// reply to the first. The daemon knows this order if one thread makes both requests, or if settleTime lies between
 // them.
 
-// settleTime is much longer than a request needs to get here, or a reply to be taken.
+// settleTime is much longer than a request needs to reach the daemon, or a reply to reach the kernel.
 const settleTime = time.Second
 
 // phase says what is known about the kernel's size of a file.
@@ -78,7 +78,7 @@ func (z *resize) reply(to asker, now time.Time) bool {
 			z.last = to
 		}
 	}
-	// The state for an earlier request may be from before the change whose notify was skipped.
+	// A request that began before the last skipped notify may have read the state before that change.
 	return z.phase == settled && to.began.After(z.skipped)
 }
 
@@ -101,7 +101,7 @@ func (r *refs) skipNotify(ino meta.Ino) (skip bool) {
 // settle makes the kernel get all further notifies about ino.
 func (r *refs) settle(ino meta.Ino) { r.resized(ino, func(z *resize) { z.phase = settled }) }
 
-// attrsLeft is left for the attributes in a reply.
+// attrsLeft is like left, for the attributes in a reply. It returns 0 while the file is unsettled.
 func (r *raw) attrsLeft(to asker, st *meta.Inode, until time.Duration) time.Duration {
 	left := r.left(until)
 	if left == 0 { // the size may be about to change

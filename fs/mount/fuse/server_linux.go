@@ -194,10 +194,10 @@ func (s *Server) Run(ctx context.Context) error {
 	}
 	stop()
 	looks.Wait()
-	if err == nil { // otherwise a notify may wait for a lock whose holder gets no reply any more
+	if err == nil { // after an error, a notify may be blocked for ever
 		s.raw.forgetting.Wait()
 	}
-	// Another process may have ended the connection. Kernels before Linux 7 expire names even then.
+	// Expire the names even if another process has ended the connection. That works on kernels before Linux 7.
 	s.forgetNames()
 	unguard()
 	guards.Wait()
@@ -213,9 +213,8 @@ const (
 	forceWait = 2 * time.Second // how long a cut connection may take to end
 )
 
-// The end of a mount has an order: give no validity any more, expire the names, end the connection. The kernel answers
-// names from its cache after the connection has ended, to programs that are still inside. From Linux 7 on it refuses to
-// expire them then.
+// The names must be expired before the connection ends. Afterwards the kernel still answers from its cache, and from
+// Linux 7 on it refuses to expire the names.
 
 // leave unmounts. If programs stay inside for busyWait, it cuts the connection.
 func (s *Server) leave(served <-chan struct{}) error {
@@ -326,9 +325,8 @@ func (s *Server) InvalAttrNow(ino meta.Ino) bool {
 	}
 }
 
-// installMax limits the wait until the kernel has taken a reply in flight that introduces an inode. Nothing waits
-// between reading the state and that moment, so only a stalled machine needs so long. After that time the mount loses
-// its lease, rather than report the change as acknowledged.
+// installMax is how long an invalidation waits for the kernel to receive a reply that introduces the inode. That
+// normally takes microseconds. After installMax the change stays unacknowledged, and the mount loses its lease.
 const installMax = 500 * time.Millisecond
 
 // InvalInode implements coherence.Kernel.
@@ -349,12 +347,13 @@ func (s *Server) InvalInode(ino meta.Ino, off, n int64) error {
 	return err
 }
 
-// invalInode sends the notify. The kernel may not know an inode to which we have counted a reference. Then our reply is
-// in flight, and the notify is repeated.
+// invalInode sends the notify. If the kernel does not know an inode that refs has counted, the reply with that inode is
+// still on its way. Then invalInode repeats the notify until the reply has arrived.
 func (s *Server) invalInode(ino meta.Ino, off, n int64) error {
 	waited, pause := time.Duration(0), time.Duration(0)
 	for {
-		// Check this before the notify. A reference that is counted later belongs to a state that is read later.
+		// Check this before the notify. If the inode is counted only later, its state is also read later, after the
+		// change.
 		counted := s.raw.refs.has(ino)
 		st := s.fuse.InodeNotify(uint64(ino), off, n)
 		if st != fuse.ENOENT {
@@ -384,8 +383,8 @@ func (s *Server) Store(ino meta.Ino, off int64, p []byte) error {
 
 // InvalEntry implements coherence.Kernel.
 func (s *Server) InvalEntry(dir meta.Ino, name string) error {
-	// A directory or name that the kernel does not know needs no second notify. A reply in flight with the name holds
-	// the directory's lock, and the notify has waited for that.
+	// ENOENT needs no retry here. The kernel locks the directory while a reply with the name is on its way, and the
+	// notify waits for that lock.
 	st := s.fuse.EntryNotify(uint64(dir), name)
 	if st == fuse.ENOENT {
 		return nil
@@ -424,7 +423,7 @@ func (s *Server) ExpireNames() error {
 	if s.dup < 0 {
 		return nil
 	}
-	// This holds the lock, but only the end of Run also takes it, and the kernel answers within microseconds.
+	// Holding mu during this call is harmless, because the kernel answers within microseconds.
 	if err := s.kernel.ExpireNames(); err != nil && !errors.Is(err, mount.ErrEnded) {
 		return fault.Because("expire names", fault.Other, err)
 	}
