@@ -15,14 +15,14 @@ import (
 
 const readyPoll = 50 * time.Millisecond
 
-// announce waits until the daemon serves, and then prints the first lines. It remembers the settings with the actual
-// port, under which other peers know this one.
+// announce waits until the daemon serves, and then prints the first lines. If the port was chosen automatically,
+// announce remembers it, because the other peers know this peer by that port.
 func (s *supervisor) announce(ctx context.Context) {
 	client := admin.NewClient(s.cfg.Data)
 	member := s.token == ""
 	st, err := awaitReady(ctx, client, s.out, func(answers bool) {
 		s.answered.Store(s.answered.Load() || answers)
-		if !member && hasIdentity(s.cfg.Data) { // a joining peer is a member before it serves, and may be killed
+		if !member && hasIdentity(s.cfg.Data) { // store the flags as soon as the peer is a member; it may be killed
 			member = true
 			s.remember()
 		}
@@ -50,9 +50,9 @@ func (s *supervisor) announce(ctx context.Context) {
 	}
 }
 
-// awaitReady returns the first status in which the daemon serves. Before each request it calls meanwhile with the
-// result of the last one: whether the daemon has answered. It prints to out how far a peer has caught up, and whether a
-// person must decide before it can serve.
+// awaitReady polls the daemon's status until the daemon serves, and returns that status. Before each poll it calls
+// meanwhile, with true if the previous poll was answered. It prints to out how far the peer has caught up, and any
+// decision that the user must make first.
 func awaitReady(ctx context.Context, client *admin.Client, out io.Writer, meanwhile func(answers bool)) (admin.Status,
 	error) {
 	told, answers, catchUp := "", false, catchUpLines{out: out}
@@ -82,7 +82,7 @@ func awaitReady(ctx context.Context, client *admin.Client, out io.Writer, meanwh
 }
 
 func (s *supervisor) created(ctx context.Context, client *admin.Client, st admin.Status) {
-	copies := "copies 1 until a second peer joins" // the status may already contain one
+	copies := "copies 1 until a second peer joins" // not from st, which may already list a second peer
 	if s.cfg.Copies == 1 {
 		copies = "copies 1"
 	} else if s.cfg.Copies > 1 {
@@ -90,7 +90,7 @@ func (s *supervisor) created(ctx context.Context, client *admin.Client, st admin
 	}
 	fmt.Fprintf(s.out, "created cluster %s (1 peer, %s)\n", st.Cluster.Name, copies)
 	s.place(st)
-	if toJournal(s.out, os.LookupEnv) { // it is kept for long
+	if toJournal(s.out, os.LookupEnv) { // a token must not end up in the system's journal
 		fmt.Fprintf(s.out,
 			"join from another machine:   dfsd join TOKEN --mount %s      (a token: dfsctl token create)\n",
 			cli.Home(s.mountForOthers()))

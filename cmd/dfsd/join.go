@@ -54,7 +54,8 @@ func readToken(c *cobra.Command, token string) (string, error) {
 	return token, nil
 }
 
-// mountFlag returns cfg's mount point as a flag, because a peer that was killed while it joined remembers none.
+// mountFlag returns cfg's mount point as a flag, for advice. A peer that was killed while joining has not remembered
+// it.
 func mountFlag(cfg cli.Config) string {
 	if cfg.NoMount {
 		return " --no-mount"
@@ -62,7 +63,8 @@ func mountFlag(cfg cli.Config) string {
 	return " --mount " + cfg.Mount
 }
 
-// isMember is the error of a join in the data directory of a member, whose next step is given, or of a former one.
+// isMember returns the error of a join in a data directory that already belongs to a member, with next as the advice.
+// For a former member the error says that it has left.
 func isMember(data, token, next string) error {
 	if left := node.Left(data); left != nil {
 		return cli.Coded(left, cli.Conflict)

@@ -17,7 +17,7 @@ import (
 const (
 	backoffMin  = 200 * time.Millisecond
 	backoffMax  = 5 * time.Second
-	steadyAfter = time.Minute             // after running this long, a process counts as failed for a new reason
+	steadyAfter = time.Minute             // after running this long, a process is restarted with backoffMin again
 	killAfter   = 9500 * time.Millisecond // time between the request to end and the kill
 )
 
@@ -32,7 +32,7 @@ type process struct {
 	stdin func() []byte // returns its standard input; nil: none
 	out   io.Writer     // its standard output and error
 
-	late context.Context // the process is killed when this channel is closed; may be nil
+	late context.Context // the process is killed when this context ends; may be nil
 
 	// final reports whether a process with this exit code is not restarted.
 	final func(code int) bool

@@ -135,8 +135,7 @@ func (s *supervisor) run(ctx context.Context) error {
 	return err
 }
 
-// daemon restarts the daemon whenever it ends by itself. If the daemon has never served, its error is the supervisor's.
-// A daemon that was killed while it waited for the other peers had no error.
+// daemon describes the daemon's process. It is restarted whenever it ends, unless final says otherwise.
 func (s *supervisor) daemon() process {
 	return process{
 		name: "daemon", path: s.self, args: []string{"serve", "--supervised", "--data", s.cfg.Data}, out: os.Stderr,
@@ -158,8 +157,8 @@ func (s *supervisor) daemon() process {
 	}
 }
 
-// conflictsMax is how many times in a row the daemon may find its data directory locked before it is no longer
-// restarted. A slow predecessor releases the lock in time. Another owner of the directory never does.
+// conflictsMax is how many starts in a row may find the data directory locked before the supervisor gives up. The
+// previous daemon releases the lock within these tries, so after them another process owns the directory.
 const conflictsMax = 3
 
 // final reports whether the daemon must not be restarted: it was told to end, it has never served, the cluster has
@@ -194,7 +193,7 @@ func (s *supervisor) sidecar() process {
 	}
 }
 
-// clear removes the mount if the daemon was killed and could not.
+// clear unmounts the drive, in case the daemon was killed before it could.
 func (s *supervisor) clear() {
 	mounts, _ := cli.Mounts()
 	for _, m := range mounts {
@@ -204,7 +203,7 @@ func (s *supervisor) clear() {
 	}
 }
 
-// remember stores the flags for a start without any.
+// remember stores the flags as the defaults of the next start.
 func (s *supervisor) remember() {
 	if err := cli.Remember(s.cfg.Data, s.keep); err != nil {
 		s.log.Warn("the flags could not be stored; the next start needs them again", "err", err)

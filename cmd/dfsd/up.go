@@ -41,7 +41,7 @@ ends, it writes all data and unmounts the drive. The peer remains a member of it
 	return c
 }
 
-// unlockFlag adds --unlock, which is no setting: the next start must not ask because this one did.
+// unlockFlag adds --unlock. Unlike other flags, it is not remembered for the next start.
 func unlockFlag(c *cobra.Command) {
 	c.Flags().Bool("unlock", false, "ask for the passphrase of the peer's private key; a new peer gets one")
 }
@@ -144,13 +144,14 @@ func up(c *cobra.Command, token string) error {
 	if rerr != nil {
 		return rerr
 	}
-	if token == "" { // before the daemon serves, because it may be killed at any time after that
+	if token == "" { // store the flags now, because the daemon may be killed as soon as it serves
 		s.remember()
 	}
 	err = s.run(c.Context())
 	if known || hasIdentity(data) {
 		var refused cli.Code
-		// The next start must not fail for the same flags. The flags of a first start were good enough for an identity.
+		// If an existing peer has refused the new flags, restore the old ones, so that the next start does not fail
+		// too.
 		if known && errors.As(err, &refused) && !s.ready.Load() {
 			if rerr := cli.Remember(data, before); rerr != nil {
 				s.log.Warn("the flags of this failed start stay the defaults of the next one", "err", rerr)
@@ -164,7 +165,7 @@ func up(c *cobra.Command, token string) error {
 	return err
 }
 
-// besideRunning returns the next step for a user who starts a peer that runs. Usually its drive is in place.
+// besideRunning returns the advice for a user who starts a peer that is already running.
 func besideRunning(ctx context.Context, data string) string {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()

@@ -1,11 +1,10 @@
-// Command dfsplane is the control plane beside dfsd. It runs users' programs, so that the process with the mount need
-// not.
+// Command dfsplane is the control plane beside dfsd. It is also called the sidecar. It starts users' programs, because
+// the daemon could deadlock with its own mount if it started them.
 //
-// `dfsd up` starts it, and restarts it when it ends. On the unix socket DATA/plane.sock (mode 0600) it serves GET
-// /health and what package sched/control offers: shared memory, queues, semaphores, a bank of resources, simulated
-// memories, deadlocks. It keeps no state of these: that is replicated by the daemon's log, and reached over
-// DATA/machine.sock. It also runs tasks, in the sandboxes of sched/runner; what they write, and what is confidential,
-// stays below DATA/tasks. It ends on SIGTERM, on SIGINT, and when its supervisor does.
+// `dfsd up` starts it, and restarts it when it ends. It serves GET /health and the requests of package sched/control on
+// the unix socket DATA/plane.sock (mode 0600). The state of tasks, keys, queues and semaphores lives in the daemon's
+// log, which dfsplane reaches through DATA/machine.sock. dfsplane itself stores only the output of tasks and the
+// secrets of confidential tasks, below DATA/tasks. It ends on SIGTERM or SIGINT, and when `dfsd up` ends.
 package main
 
 import (
@@ -81,7 +80,7 @@ use it. It also runs those tasks of "dfsctl run" that the cluster has given to t
 			}
 		}
 		if *supervised {
-			// Owned by the process: it ends with standard input, that is with the supervisor.
+			// Standard input closes when the supervisor ends. This goroutine lasts as long as the process.
 			go func() {
 				io.Copy(io.Discard, c.InOrStdin())
 				stop()
@@ -120,7 +119,8 @@ type settings struct {
 // run serves until ctx ends.
 func run(ctx context.Context, c settings) error {
 	data := c.data
-	patience, cancel := context.WithTimeout(ctx, 5*time.Second) // a killed predecessor lets go of its lock
+	// a killed sidecar may need a moment to release the lock
+	patience, cancel := context.WithTimeout(ctx, 5*time.Second)
 	lock, err := cli.TakeWithin(patience, filepath.Join(data, lockName))
 	cancel()
 	if err != nil {
@@ -168,7 +168,8 @@ func run(ctx context.Context, c settings) error {
 			}
 		})
 	}
-	needed, release := context.WithCancel(context.WithoutCancel(ctx)) // programs that end may still use these
+	// The service and the runner outlive the worker, because programs may use them while they end.
+	needed, release := context.WithCancel(context.WithoutCancel(ctx))
 	start(needed, service.Run)
 	start(needed, tasks.Run)
 	start(ctx, door.Run)

@@ -13,19 +13,19 @@ import (
 )
 
 const (
-	sessionTTL    = 15 * time.Second // of a renewed session: how long it outlives this program or its machine
+	sessionTTL    = 15 * time.Second // how long a session lasts after its last renewal
 	renewEvery    = sessionTTL / 5
-	lookEvery     = 500 * time.Millisecond // for processes that have ended
+	lookEvery     = 500 * time.Millisecond // interval of checks for processes that have ended
 	renewedAtOnce = 500                    // sessions in one op
 )
 
-// Hold says how long something that was acquired is held: while a local process lives, or for a time.
+// Hold says how long a permit, message or claim is held: while the local process PID lives, or for the time TTL.
 type Hold struct {
 	PID   int           `json:"pid,omitempty"`
 	TTL   time.Duration `json:"ttl_ns,omitempty"`
 	Owner string        `json:"owner,omitempty"` // in the wait-for graph; default: PEER/PID
 
-	session uint64 // an open session instead of all others
+	session uint64 // if not 0, use this open session and ignore the other fields
 }
 
 // sessions opens sessions, renews those of living local processes, and closes those of processes that have ended.
@@ -110,8 +110,8 @@ func processOf(home, peer string) (pid int, start string, mine bool) {
 	return pid, start, n == 2
 }
 
-// session returns a session for h. The session of a process is opened once and renewed while the process lives; then
-// renewed is true. A session for a time only is always new, and nobody renews it.
+// session returns a session for h. If h names a process, the session is reused and is renewed while the process lives;
+// renewed is then true. If h has only a TTL, the session is new and is never renewed.
 func (s *sessions) session(ctx context.Context, h Hold) (id uint64, renewed bool, err error) {
 	if h.session != 0 {
 		return h.session, true, nil
@@ -197,7 +197,7 @@ func (s *sessions) closeEnded(ctx context.Context) {
 	s.mu.Lock()
 	open := maps.Clone(s.open)
 	s.mu.Unlock()
-	now := map[int]string{} // a process may have a thousand sessions, such as this one with one for each client
+	now := map[int]string{} // read each start time once, because one process may have a thousand sessions
 	for home, id := range open {
 		pid, start, mine := processOf(home, peer)
 		if _, known := now[pid]; !known {

@@ -23,12 +23,12 @@ func newTopics() *topics { return &topics{waiting: map[string]map[chan struct{}]
 // run follows the changes of the state until ctx ends.
 func (t *topics) run(ctx context.Context, daemon link.Daemon) {
 	for ctx.Err() == nil {
-		_ = daemon.Follow(ctx, t.changed) // a new stream begins by waking everybody: nothing is missed
+		_ = daemon.Follow(ctx, t.changed) // a new stream first wakes all waiters, so no change is missed
 		clock.Sleep(ctx, followAgain)
 	}
 }
 
-// on returns a channel that receives whenever topic has changed, and a function that ends this.
+// on returns a channel that receives a value whenever topic changes, and a function that unsubscribes.
 func (t *topics) on(topic string) (<-chan struct{}, func()) {
 	ch := make(chan struct{}, 1)
 	t.mu.Lock()
@@ -65,7 +65,7 @@ func (t *topics) wakeLocked(topic string) {
 	for ch := range t.waiting[topic] {
 		select {
 		case ch <- struct{}{}:
-		default: // it is about to look anyway
+		default: // the waiter has a wake-up pending
 		}
 	}
 }

@@ -73,7 +73,8 @@ const (
 	restFirst    = time.Second // pause after a failed attempt; it doubles with each further one
 	restMax      = time.Minute
 	ProcessesMax = 1_000 // living and zombies
-	// ended processes that are remembered: each op reads them all, and tasks have a history of their own
+	// ProcessesKept is the number of ended processes that stay in the table. It is small, because each op reads the
+	// whole table.
 	ProcessesKept = 20
 
 	readyOfAKind = 64 // tasks of one runtime and home in an answer about work

@@ -21,8 +21,8 @@ const (
 // TopicProcesses is the topic of the process table.
 const TopicProcesses = "x"
 
-// Process is an entry of the process table of the cluster (osmodel/proc). Each attempt of a task is one; Processes
-// makes others.
+// Process is an entry of the cluster's process table (osmodel/proc). Each attempt of a task has an entry. The op
+// Processes creates others.
 type Process struct {
 	proc.Process
 	Task uint64 // 0 none
@@ -94,7 +94,7 @@ func (m *machine) saveProcesses(ps *processes) {
 	m.save(key(keyNextProcess), &next)
 	for _, p := range ps.List() {
 		if is := (Process{p, ps.tasks[p.PID]}); !is.equal(ps.were[p.PID]) {
-			changed := is // few have, and only those are allocated
+			changed := is // copy here, so that only changed processes are allocated
 			m.save(key(keyProcess, uint64(p.PID)), &changed)
 		}
 		delete(ps.were, p.PID)
@@ -113,8 +113,8 @@ func (ps *processes) init(node string) (proc.PID, error) {
 	return ps.AddNode(node)
 }
 
-// birth makes a process for the new attempt of t: a child of the process that spawned it, if that still exists. It
-// makes none if the table is full. The caller saves ps if one was born.
+// birth adds a process for the new attempt of t, unless the table is full. Its parent is the process that spawned t, or
+// else the peer's init process. The caller must save ps if ps.born is set.
 func (ps *processes) birth(t *Task) {
 	parent, err := ps.init(t.Peer)
 	if err != nil {
@@ -156,14 +156,14 @@ const (
 	ProcessSignal                 // PID, Signal
 	ProcessSignalAll              // PID: a group; Signal. Result: Gone, its members
 	ProcessTerminate              // PID and all its descendants. Result: Gone
-	// PID takes the status of a child: Other, or any if that is 0. Result: ID, Count; or Outcome Waits
+	// PID reaps the child Other, or any child if Other is 0. Result: ID, Count; or Outcome Waits
 	ProcessWait
 	ProcessGroup // PID joins the group Other, or starts one if that is PID
 	ProcessExit  // PID ends with Status
 
 	// PID waits for something if Status is not 0; otherwise it goes on
 	ProcessPause
-	// From now on the processes of Node that are no tasks end with the session Other. With Status they outlive it again
+	// Binds the processes of Node that are not tasks to the session Other. A Status other than 0 unbinds them
 	ProcessBind
 )
 

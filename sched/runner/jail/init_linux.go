@@ -33,17 +33,18 @@ type order struct {
 	Signal string `json:"signal"` // such as TERM, for the program and its process group
 }
 
-// report is the end of a sandbox. With Refused, no program has run in it, and Code is that of a shell.
+// report says how a sandbox ended. If Refused is set, the program never started, and Code is 126 or 127 as in a shell.
 type report struct {
 	Refused string `json:"refused,omitempty"`
 	Code    int    `json:"code"`
 }
 
-// init runs the first process of a sandbox. By now everything that this package needs is ready. The other packages of
-// the binary, such as those for HTTP and metrics, would take as long as a fifth of the isolation, for every program.
+// init turns this binary into the first process of a sandbox, if it was started as one. That happens before main, so
+// that the binary's other packages (HTTP, metrics) are not initialised. They would add a fifth to the start time of
+// every sandbox.
 //
-// The process stays on its first thread: the kernel shows others the state of that thread as that of the process, and
-// the isolation of another thread does not apply to it.
+// The goroutine is locked to the first thread, so that enter restricts a different thread. The kernel treats the state
+// of the first thread as the state of the whole process.
 func init() {
 	if len(os.Args) > 1 && os.Args[1] == Entry {
 		runtime.LockOSThread()
@@ -51,13 +52,13 @@ func init() {
 	}
 }
 
-// first is the first process of a sandbox. It sets up the isolation, starts the program in it, reaps processes that
-// end, and ends with the program, or after TERM with its process group; then the kernel ends all others. It stays
-// outside the inner layers itself, and the program cannot reach it.
+// first is the main function of process 1 in a sandbox. It sets up the isolation, starts the program, and reaps
+// processes that end. It exits when the program does, or after TERM when the program's process group is empty. The
+// kernel then kills all other processes of the sandbox. The program cannot signal or trace process 1.
 func first() int {
 	debug.SetGCPercent(-1)
 	unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0)
-	// A daemon in the background may ignore these signals, and programs would inherit that.
+	// Catch these signals, because the program would inherit them as ignored if the daemon ignores them.
 	signal.Notify(make(chan os.Signal, 1), unix.SIGINT, unix.SIGQUIT, unix.SIGHUP, unix.SIGTERM, unix.SIGPIPE,
 		unix.SIGTSTP, unix.SIGTTIN, unix.SIGTTOU)
 	orders, out := os.NewFile(ordersFD, "orders"), os.NewFile(reportFD, "report")
@@ -74,9 +75,9 @@ func first() int {
 	}
 	var terminated atomic.Bool
 	go obey(d, program, &terminated) // it ends with the process
-	json.NewEncoder(out).Encode(report{Code: bury(program)})
+	json.NewEncoder(out).Encode(report{Code: reap(program)})
 	if terminated.Load() {
-		buryGroup(program)
+		reapGroup(program)
 	}
 	return 0
 }
@@ -94,7 +95,7 @@ func shellCode(err error) int {
 // startError is the error of a program that cannot be started.
 type startError struct {
 	program     string
-	interpreter string // it is what does not exist; "": the program
+	interpreter string // the script's interpreter, if there is one; "": the program itself is meant
 	cause       error
 }
 
@@ -148,9 +149,9 @@ func obey(d *json.Decoder, program int, terminated *atomic.Bool) {
 	}
 }
 
-// bury reaps every process that ends, orphans too, until the program has ended. It returns the exit code in the form of
-// a shell.
-func bury(program int) int {
+// reap reaps every process that ends, until the program has ended. It returns the program's exit code, or 128 + its
+// signal.
+func reap(program int) int {
 	for {
 		var status unix.WaitStatus
 		pid, err := unix.Wait4(-1, &status, 0, nil)
@@ -166,9 +167,9 @@ func bury(program int) int {
 	}
 }
 
-// buryGroup reaps processes until a process group is empty. A shell without a trap dies of TERM at once, and the
-// command that it has started still needs time for its own handler.
-func buryGroup(group int) {
+// reapGroup reaps processes until a process group is empty. A shell without a trap dies of TERM at once, but the
+// command that it has started still needs time to handle TERM.
+func reapGroup(group int) {
 	for unix.Kill(-group, 0) == nil {
 		if _, err := unix.Wait4(-1, nil, 0, nil); err != nil && err != unix.EINTR {
 			return
@@ -222,7 +223,7 @@ func (s *Spec) enter() (int, error) {
 	}
 	done := make(chan started)
 	go func() {
-		runtime.LockOSThread() // for good: the inner layers apply only to this thread and its children
+		runtime.LockOSThread() // never unlocked: the restrictions apply only to this thread and its children
 		if err := s.restrictThread(); err != nil {
 			done <- started{0, err}
 			return
@@ -234,7 +235,7 @@ func (s *Spec) enter() (int, error) {
 			err = &startError{s.Argv[0], interpreterOf(file), err}
 		}
 		done <- started{pid, err}
-		select {} // the end of the thread would go unnoticed, and an idle thread costs nothing
+		select {} // keep the restricted thread idle
 	}()
 	p := <-done
 	return p.pid, p.err

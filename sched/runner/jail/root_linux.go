@@ -240,9 +240,9 @@ func show(name string) error {
 	return unix.Mount(from, to, "", unix.MS_BIND|unix.MS_REC, "")
 }
 
-// bind shows a directory of the task. Its place may be in another one, whose owner could have put symbolic links there.
-// Making the place must not lead out of the new root. Tree is a descriptor of the directory, 0: it is found by its
-// path.
+// bind mounts a directory of the task in the new root. The mount point may lie inside another bind, where a user could
+// have put symbolic links, so bind follows none out of the new root. tree is a descriptor of the directory; 0 means
+// that bind opens b.Host.
 func bind(b Bind, tree int) error {
 	attributes := uint64(unix.MOUNT_ATTR_NOSUID | unix.MOUNT_ATTR_NODEV)
 	if !b.Writable {
@@ -270,9 +270,8 @@ func bind(b Bind, tree int) error {
 	return nil
 }
 
-// attach mounts the tree at from also at to. The error is unix.ELOOP if either path has a symbolic link. A person who
-// can change a link must not choose what is shown, not even between the check and the mount; so both ends are held
-// open.
+// attach bind-mounts from at to. The error is unix.ELOOP if either path contains a symbolic link. Both paths are held
+// open until the mount, so that a user cannot redirect them in between.
 func attach(from, to string, attributes uint64) error {
 	source, err := openPath(from)
 	if err != nil {

@@ -22,7 +22,7 @@ import (
 	"dfs/sched/runner/needs"
 )
 
-// ours is where this process makes control groups. That does not change while it runs.
+// ours is the place in which this process creates control groups.
 var ours = sync.OnceValue(func() hierarchy {
 	self, _ := os.ReadFile("/proc/self/cgroup")
 	mounts, _ := os.ReadFile("/proc/self/mountinfo")
@@ -31,8 +31,7 @@ var ours = sync.OnceValue(func() hierarchy {
 	return h
 })
 
-// keepOwn closes the inherited descriptors of this process in all processes that it starts. Go does the same with those
-// that it opens.
+// keepOwn marks the descriptors that this process has inherited as close-on-exec, so that programs do not get them.
 var keepOwn = sync.OnceFunc(func() { unix.CloseRange(3, ^uint(0)>>1, unix.CLOSE_RANGE_CLOEXEC) })
 
 // Sandbox is an isolated program with all processes that it starts. Safe for concurrent use.
@@ -53,8 +52,8 @@ type Sandbox struct {
 // initThreads is the number of threads that the first process of a sandbox may need.
 const initThreads = 12 + connectsMax
 
-// Start starts a sandbox by running binary, which must have this package. fault.Unsupported says which layer this
-// machine lacks. Wait reports layers that fail inside.
+// Start starts a sandbox by running binary, which must import this package. If this machine lacks a layer of the
+// isolation, the error is fault.Unsupported. Failures inside the sandbox are reported by Wait.
 func Start(binary string, s Spec, p Pipes) (*Sandbox, error) {
 	keepOwn()
 	h := ours()
@@ -121,10 +120,10 @@ func (b *Sandbox) start(binary string, s Spec, p Pipes) error {
 		s.Trees = append(s.Trees, ordersFD+len(files))
 		files = append(files, f)
 	}
-	if s.As != nil { // it may open /dev/stdout
+	if s.As != nil { // the program may open /dev/stdout, so its user must own the pipes
 		for _, f := range []*os.File{p.Stdin, p.Stdout, p.Stderr} {
 			if i, err := f.Stat(); err == nil && (i.Mode()&os.ModeNamedPipe != 0 || s.Terminal) {
-				_ = f.Chown(int(s.As.UID), int(s.As.GID)) // an error: it can still use what is open
+				_ = f.Chown(int(s.As.UID), int(s.As.GID)) // after an error, the open descriptors still work
 			}
 		}
 	}
@@ -141,7 +140,7 @@ func (b *Sandbox) start(binary string, s Spec, p Pipes) error {
 		return fault.Because("sandbox", fault.Unsupported, err)
 	}
 	inside.Close()
-	outside.Close()    // or wait would wait for us
+	outside.Close()    // otherwise wait would never see the end of the pipe
 	go b.wait(reports) // it ends with the sandbox
 	err = b.group.add(b.cmd.Process.Pid)
 	if err == nil {
@@ -155,8 +154,9 @@ func (b *Sandbox) start(binary string, s Spec, p Pipes) error {
 	return nil
 }
 
-// spawn starts the first process, in its group if that is possible. To move it there later can take the kernel 10 ms,
-// in which no process of the machine starts a thread. Groups of version 1 always need that. Command makes the command.
+// spawn starts the first process, directly in its control group if possible. Moving a process there later can take 10
+// ms, during which no process of the machine can start a thread. With cgroup version 1 the move is unavoidable. command
+// returns the command to start.
 func (b *Sandbox) spawn(command func() *exec.Cmd) error {
 	if b.group.memory == "" {
 		if dir, err := os.Open(b.group.unified); err == nil {
@@ -198,7 +198,8 @@ func (s *Spec) openTrees() (trees []*os.File, err error) {
 	return trees, nil
 }
 
-// separate asks for new namespaces. The user is as, or stays the same, and has no power over the machine.
+// separate returns the attributes that start a process in new namespaces. The process runs as the user as, or as this
+// process's user if as is nil.
 func separate(network bool, as *Identity) *syscall.SysProcAttr {
 	uid, gid := os.Getuid(), os.Getgid()
 	var groups []uint32
@@ -288,7 +289,7 @@ func (b *Sandbox) CPU() time.Duration {
 	return b.see(sum)
 }
 
-// see keeps the value from falling when a process has ended.
+// see records a reading of the CPU time and returns the highest reading so far. A reading can fall when a process ends.
 func (b *Sandbox) see(d time.Duration) time.Duration {
 	for {
 		last := b.used.Load()
