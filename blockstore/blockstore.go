@@ -150,6 +150,14 @@ type Raw interface {
 	GetRaw(ctx context.Context, s Span, p []byte, sums []Sum) error
 }
 
+// Lender is implemented by stores that can show unverified blocks in their own memory. That saves a copy for a reader
+// that decrypts the blocks into another buffer.
+type Lender interface {
+	// Lend is GetRaw, but passes the blocks and their sums to use, and returns its error. The blocks are in p or
+	// elsewhere. use must not change or keep them. After an error of use, Lend may read them again.
+	Lend(ctx context.Context, s Span, p []byte, use func(data []byte, sums []Sum) error) error
+}
+
 // Lister is implemented by stores that can enumerate their extents, for scrub, sweep and status.
 type Lister interface {
 	// List calls fn for each extent after the ID given, in ID order, with its number of live blocks, until fn returns

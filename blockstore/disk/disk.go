@@ -64,6 +64,19 @@ type Hinter interface {
 	Forget(off, n int64) // drop the written pages of this range: it will not be needed soon
 }
 
+// Bypasser is implemented by files that can be read past the page cache.
+type Bypasser interface {
+	// ReadCold reads n bytes at off from the disk into a part of b, which has Slack more, and returns that part. ok is
+	// false if ReadAt must read them: they are in the page cache, the system cannot do that, or the read has failed.
+	ReadCold(b []byte, off int64, n int) (data []byte, ok bool)
+}
+
+// Slack is the room that ReadCold needs to align the buffer, and both ends of the range.
+const Slack = 3 * sector
+
+// sector is a multiple of the alignment that disks demand for reads past the page cache.
+const sector = 4096
+
 // Error gives a system error its fault kind, above all fault.NoSpace. Error of nil is nil.
 func Error(op string, err error) error {
 	switch {

@@ -35,17 +35,17 @@ func (p *Pool) Read(ctx context.Context, s blockstore.Span, l placement.Location
 }
 
 // readWhole reads the whole span from one replica.
-func (p *Pool) readWhole(ctx context.Context, s blockstore.Span, from []cluster.PeerID, dst []byte) error {
+func (p *Pool) readWhole(ctx context.Context, s blockstore.Span, from []cluster.PeerID, dst []byte, by getter) error {
 	peers := p.order(from)
 	var causes []error
 	if len(peers) > 0 && peers[0] == p.o.Self {
-		err := p.get(ctx, p.o.Self, s, dst)
+		err := p.getBy(ctx, by, p.o.Self, s, dst)
 		if err == nil {
 			return nil
 		}
 		causes, peers = append(causes, err), peers[1:]
 	}
-	return p.race(ctx, peers, s, dst, causes)
+	return p.race(ctx, by, peers, s, dst, causes)
 }
 
 // answer is the result of one get in a race.
@@ -55,7 +55,9 @@ type answer struct {
 }
 
 // race asks peers, best first, until one gives a good answer. It returns when every get that it started has returned.
-func (p *Pool) race(ctx context.Context, peers []cluster.PeerID, s blockstore.Span, dst []byte, causes []error) error {
+func (p *Pool) race(
+	ctx context.Context, by getter, peers []cluster.PeerID, s blockstore.Span, dst []byte, causes []error,
+) error {
 	raceCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	answers := make(chan answer, len(peers))
@@ -87,7 +89,7 @@ func (p *Pool) race(ctx context.Context, peers []cluster.PeerID, s blockstore.Sp
 		dstFree = false
 		running++
 		hedge.Reset(p.patience(peer, s))
-		go func() { answers <- answer{p.get(raceCtx, peer, s, into), into} }() // the loop below waits for it
+		go func() { answers <- answer{p.getBy(raceCtx, by, peer, s, into), into} }() // the loop below waits for it
 	}
 
 	for ask(); running > 0; {
@@ -129,6 +131,13 @@ func (p *Pool) patience(peer cluster.PeerID, s blockstore.Span) time.Duration {
 
 // get reads from one peer and reports a missing or rotten replica.
 func (p *Pool) get(ctx context.Context, peer cluster.PeerID, s blockstore.Span, into []byte) error {
+	return p.getBy(ctx, blockstore.Store.Get, peer, s, into)
+}
+
+// getter is Store.Get, or a function with the same errors.
+type getter func(store blockstore.Store, ctx context.Context, s blockstore.Span, into []byte) error
+
+func (p *Pool) getBy(ctx context.Context, by getter, peer cluster.PeerID, s blockstore.Span, into []byte) error {
 	store := p.o.Store(peer)
 	if store == nil {
 		return unknown(peer)
@@ -136,7 +145,7 @@ func (p *Pool) get(ctx context.Context, peer cluster.PeerID, s blockstore.Span, 
 	done := p.startGet(peer, s)
 	getCtx, cancel := context.WithTimeout(ctx, p.o.GetTimeout)
 	defer cancel()
-	err := outcome(ctx, getCtx, store.Get(getCtx, s, into))
+	err := outcome(ctx, getCtx, by(store, getCtx, s, into))
 	done(err)
 	if err == nil {
 		return nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 
 	"dfs/blockstore"
 	"dfs/cluster"
@@ -93,7 +94,10 @@ func (p *Pool) readSealed(ctx context.Context, s blockstore.Span, l placement.Lo
 	whole := l.Stored(s)
 	sealed, release := buffer(blockstore.SealedBytes(whole.Count))
 	defer release()
-	if err := p.ReadStored(ctx, whole, l, sealed); err != nil {
+	o := opener{x: x, span: s, dst: dst}
+	if err := p.readStored(ctx, whole, l, sealed, o.get); o.done {
+		return nil
+	} else if err != nil {
 		return err
 	}
 	if err = x.Open(dst, s, sealed); err == nil || l.Striped() {
@@ -108,11 +112,50 @@ func (p *Pool) readSealed(ctx context.Context, s blockstore.Span, l placement.Lo
 	return changed(err)
 }
 
+// opener decrypts the runs of a replica where the store has them. The tags prove more than the sums do, so it computes
+// the sums only if a tag is wrong.
+type opener struct {
+	x    *seal.Extent
+	span blockstore.Span
+	dst  []byte
+
+	mu   sync.Mutex // a hedged read may get two answers at once
+	done bool       // dst has the blocks of span
+}
+
+// get is a getter. If it sets o.done, it need not fill into.
+func (o *opener) get(store blockstore.Store, ctx context.Context, s blockstore.Span, into []byte) error {
+	lender, can := store.(blockstore.Lender)
+	if !can {
+		return store.Get(ctx, s, into)
+	}
+	return lender.Lend(ctx, s, into, func(sealed []byte, sums []blockstore.Sum) error {
+		if o.open(sealed) {
+			return nil
+		}
+		copy(into, sealed)
+		return blockstore.Verify(sealed, sums)
+	})
+}
+
+// open decrypts sealed unless another answer was good, and reports whether dst has the blocks.
+func (o *opener) open(sealed []byte) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.done = o.done || o.x.Open(o.dst, o.span, sealed) == nil
+	return o.done
+}
+
 func changed(err error) error { return fault.Because("pool read", fault.Damaged, err) }
 
 // ReadStored is Read, but returns the blocks as the stores have them. Of a sealed extent these are whole runs,
 // encrypted and with their tags; it needs no key.
 func (p *Pool) ReadStored(ctx context.Context, s blockstore.Span, l placement.Location, dst []byte) error {
+	return p.readStored(ctx, s, l, dst, blockstore.Store.Get)
+}
+
+// readStored uses by for its first try with replicas.
+func (p *Pool) readStored(ctx context.Context, s blockstore.Span, l placement.Location, dst []byte, by getter) error {
 	if s.Count == 0 || s != l.Stored(s) || int64(len(dst)) != blockstore.BytesOf(s.Count, l.Sealed()) {
 		return fault.New("pool read", fault.Invalid, "%d bytes for %d blocks", len(dst), s.Count)
 	}
@@ -120,7 +163,7 @@ func (p *Pool) ReadStored(ctx context.Context, s blockstore.Span, l placement.Lo
 	if l.Striped() {
 		err = p.readShard(ctx, s, l, dst)
 	} else {
-		err = p.readWhole(ctx, s, l.Peers, dst)
+		err = p.readWhole(ctx, s, l.Peers, dst, by)
 	}
 	if len(l.Peers) < 2 || fault.KindOf(err) != fault.Damaged || !errors.Is(err, fault.Corrupt) {
 		return err

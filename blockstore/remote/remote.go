@@ -36,6 +36,7 @@ var (
 	_ blockstore.Lister = (*Store)(nil)
 	_ blockstore.Hard   = (*Store)(nil)
 	_ blockstore.Raw    = (*Store)(nil)
+	_ blockstore.Lender = (*Store)(nil)
 )
 
 // New returns the store of peer to. It does not connect: caller does that.
@@ -105,22 +106,27 @@ func (s *Store) put(ctx context.Context, hard bool, extents []blockstore.Extent)
 // Get returns fault.Corrupt when the blocks do not match their sums, whether the remote disk or the network spoilt
 // them.
 func (s *Store) Get(ctx context.Context, span blockstore.Span, p []byte) error {
-	return s.get(ctx, span, p, func(data []byte, sums []blockstore.Sum) error { return blockstore.Verify(data, sums) })
-}
-
-// GetRaw implements blockstore.Raw.
-func (s *Store) GetRaw(ctx context.Context, span blockstore.Span, p []byte, sums []blockstore.Sum) error {
-	return s.get(ctx, span, p, func(_ []byte, stored []blockstore.Sum) error {
-		if copy(sums, stored) != int(span.Count) {
-			return fault.New("sums", fault.Corrupt, "%d for %d blocks", len(stored), span.Count)
+	return s.Lend(ctx, span, p, func(data []byte, sums []blockstore.Sum) error {
+		if err := blockstore.Verify(data, sums); err != nil {
+			return fault.New("remote get", fault.Corrupt, "%v from %s: %v", span, s.to.Short(), err)
 		}
+		copy(p, data)
 		return nil
 	})
 }
 
-// get fills p with the blocks of span after check has accepted them.
-func (s *Store) get(
-	ctx context.Context, span blockstore.Span, p []byte, check func([]byte, []blockstore.Sum) error,
+// GetRaw implements blockstore.Raw.
+func (s *Store) GetRaw(ctx context.Context, span blockstore.Span, p []byte, sums []blockstore.Sum) error {
+	return s.Lend(ctx, span, p, func(data []byte, stored []blockstore.Sum) error {
+		copy(p, data)
+		copy(sums, stored)
+		return nil
+	})
+}
+
+// Lend implements blockstore.Lender.
+func (s *Store) Lend(
+	ctx context.Context, span blockstore.Span, p []byte, use func([]byte, []blockstore.Sum) error,
 ) error {
 	if err := span.Check(p); err != nil {
 		return err
@@ -131,12 +137,11 @@ func (s *Store) get(
 		return err
 	}
 	defer reply.body.Reuse()
-	if err := check(reply.data, reply.sums); err != nil || len(reply.data) != len(p) {
-		return fault.New("remote get", fault.Corrupt, "%v from %s: %d bytes, %v",
-			span, s.to.Short(), len(reply.data), err)
+	if len(reply.data) != len(p) || len(reply.sums) != int(span.Count) {
+		return fault.New("remote get", fault.Corrupt, "%v from %s: %d bytes, %d sums",
+			span, s.to.Short(), len(reply.data), len(reply.sums))
 	}
-	copy(p, reply.data)
-	return nil
+	return use(reply.data, reply.sums)
 }
 
 // spansMax is the most spans in one request.

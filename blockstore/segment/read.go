@@ -9,6 +9,7 @@ import (
 	"dfs/blockstore/disk"
 	"dfs/blockstore/runs"
 	"dfs/cluster/fault"
+	"dfs/cluster/spare"
 )
 
 // Get implements blockstore.Store. It reads only the requested blocks if their sums are cached. Otherwise it also
@@ -25,8 +26,45 @@ func (s *Store) GetRaw(ctx context.Context, span blockstore.Span, p []byte, sums
 	})
 }
 
+// Lend implements blockstore.Lender. It reads large spans past the page cache, unless they are in it (DESIGN.md).
+func (s *Store) Lend(
+	ctx context.Context, span blockstore.Span, p []byte, use func([]byte, []blockstore.Sum) error,
+) error {
+	return s.withSpan(ctx, span, p, func(seg *segment, e *entry) error {
+		if s.lendCold(seg, span, e, len(p), use) {
+			return nil
+		}
+		return s.read(seg, span, e, p, func(sums []blockstore.Sum) error { return use(p, sums) })
+	})
+}
+
+// lendCold reports whether use has accepted n bytes that were read past the page cache. Only an ordinary read may call
+// them rotten, because the page cache may have bytes that a failed disk lacks.
+func (s *Store) lendCold(
+	seg *segment, span blockstore.Span, e *entry, n int, use func([]byte, []blockstore.Sum) error,
+) bool {
+	f, can := seg.file.(disk.Bypasser)
+	if !can || span.Bytes() < warmBytes {
+		return false
+	}
+	b := spare.Get(n + disk.Slack)
+	defer spare.Put(b)
+	first, h := e.held().Rank(span.First), e.header()
+	data, ok := f.ReadCold(b, e.offset+h.dataAt()+h.lenOf(first), n)
+	if !ok {
+		return false
+	}
+	sums, err := s.readSums(seg, span.Extent, e)
+	return err == nil && use(data, sums[first:first+span.Count]) == nil
+}
+
 // get fills p and passes the sums of its blocks to done.
 func (s *Store) get(ctx context.Context, span blockstore.Span, p []byte, done func([]blockstore.Sum) error) error {
+	return s.withSpan(ctx, span, p, func(seg *segment, e *entry) error { return s.read(seg, span, e, p, done) })
+}
+
+// withSpan calls read with the record that has a span, if p suits the span.
+func (s *Store) withSpan(ctx context.Context, span blockstore.Span, p []byte, read func(*segment, *entry) error) error {
 	const op = "segment get"
 	if err := span.Check(p); err != nil {
 		return err
@@ -40,7 +78,7 @@ func (s *Store) get(ctx context.Context, span blockstore.Span, p []byte, done fu
 		if err := span.Asked(p, e.blocks, e.sealed); err != nil {
 			return err
 		}
-		return s.read(seg, span, e, p, done)
+		return read(seg, e)
 	})
 	if err == nil && !found {
 		return fault.New(op, fault.NotExist, "%v", span)

@@ -238,6 +238,7 @@ var (
 	_ blockstore.Lister = (*Store)(nil)
 	_ blockstore.Sizer  = (*Store)(nil)
 	_ blockstore.Raw    = (*Store)(nil)
+	_ blockstore.Lender = (*Store)(nil)
 	_ blockstore.Hard   = (*Store)(nil)
 )
 

@@ -1,0 +1,31 @@
+package disk
+
+import (
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+var _ Bypasser = file{}
+
+// ReadCold implements Bypasser. It needs cachestat(2), which Linux has since 6.5.
+func (f file) ReadCold(b []byte, off int64, n int) (data []byte, ok bool) {
+	var in unix.Cachestat_t
+	err := unix.Cachestat(uint(f.Fd()), &unix.CachestatRange{Off: uint64(off), Len: uint64(n)}, &in, 0)
+	if err != nil || in.Dirty+in.Writeback > 0 || int(in.Cache)*unix.Getpagesize() > n/2 {
+		return nil, false
+	}
+	// O_DIRECT belongs to the open file, so the other readers and the writer of f cannot share it.
+	fd, err := unix.Open(f.Name(), unix.O_RDONLY|unix.O_DIRECT|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return nil, false
+	}
+	defer unix.Close(fd)
+	skip := int(off % sector)
+	b = b[-uintptr(unsafe.Pointer(&b[0]))%sector:]
+	b = b[:(skip+n+sector-1)/sector*sector]
+	if got, err := unix.Pread(fd, b, off-int64(skip)); err != nil || got < skip+n {
+		return nil, false
+	}
+	return b[skip : skip+n], true
+}

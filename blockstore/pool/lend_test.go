@@ -1,0 +1,74 @@
+package pool
+
+import (
+	"bytes"
+	"context"
+	"testing"
+
+	"dfs/blockstore"
+	"dfs/blockstore/mem"
+	"dfs/cluster"
+	"dfs/cluster/fault"
+	"dfs/cluster/placement"
+)
+
+// lender is a store that lends its blocks from memory of its own, with one bit changed at each offset in rot.
+type lender struct {
+	*mem.Store
+	rot []int
+}
+
+func (l *lender) Lend(
+	ctx context.Context, s blockstore.Span, p []byte, use func([]byte, []blockstore.Sum) error,
+) error {
+	own, sums := make([]byte, len(p)), make([]blockstore.Sum, s.Count)
+	if err := l.GetRaw(ctx, s, own, sums); err != nil {
+		return err
+	}
+	for _, at := range l.rot {
+		own[at] ^= 1
+	}
+	return use(own, sums)
+}
+
+// A reader that relies on tags still reports a rotten block or tag, and reads the other replica.
+func TestRotInLentBlocksIsReported(t *testing.T) {
+	for name, rot := range map[string][]int{"none": nil, "block": {5000}, "tag": {4096 + 3}} {
+		for bad := range 2 { // this peer, and another one
+			stores := map[cluster.PeerID]*lender{}
+			var reported []cluster.PeerID
+			r := newRig(3, 1, func(o *Options) {
+				o.Keys = ring(1)
+				o.Store = func(id cluster.PeerID) blockstore.Store { return stores[id] }
+				o.OnBad = func(id cluster.PeerID, _ blockstore.Span, kind fault.Kind) {
+					if kind == fault.Corrupt {
+						reported = append(reported, id)
+					}
+				}
+			})
+			for _, id := range r.ids {
+				stores[id] = &lender{Store: mem.New()}
+			}
+			data := blocks(20, 1)
+			pieces, err := r.Write(t.Context(), data, blockstore.Note{}, placement.Layout{Copies: 3})
+			if err != nil {
+				t.Fatal(err)
+			}
+			x, got := pieces[0], make([]byte, len(data))
+			stores[r.ids[bad]].rot = rot
+			err = r.Read(t.Context(), x.Span, x.Location.At(r.ids[bad]), got)
+			if rot == nil {
+				if err != nil || !bytes.Equal(got, data) || len(reported) > 0 {
+					t.Errorf("no rot at peer %d: %v, %d reports", bad, err, len(reported))
+				}
+				continue
+			}
+			if fault.KindOf(err) != fault.Damaged || len(reported) != 1 || reported[0] != r.ids[bad] {
+				t.Errorf("a rotten %s at peer %d: %v, reports: %v", name, bad, err, reported)
+			}
+			if !bytes.Equal(r.whole(t, pieces), data) {
+				t.Errorf("a rotten %s at peer %d: other bytes with all replicas", name, bad)
+			}
+		}
+	}
+}
