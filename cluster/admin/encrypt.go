@@ -10,7 +10,7 @@ import (
 // Encrypter is implemented by nodes that can encrypt the data of their cluster.
 type Encrypter interface {
 	// Encrypt begins to encrypt everything that is plain, and returns at once. With rotate, it adds another key for
-	// data that is written from now on.
+	// data that is written from now on, and wraps the older keys anew.
 	Encrypt(ctx context.Context, rotate bool) (Encryption, error)
 }
 

@@ -15,7 +15,8 @@ import (
 )
 
 // Secret is shared by all members of a cluster and no one else. The key that wraps the authority's key and the gossip
-// keys are derived from it. Formatting does not reveal it; conversion to [32]byte does.
+// keys are derived from it. The wrapping key of the data keys has this type, too. Formatting does not reveal it;
+// conversion to [32]byte does.
 type Secret [32]byte
 
 // NewSecret returns a random secret.
@@ -91,8 +92,8 @@ func UnwrapKey(s Secret, c ClusterID, wrapped []byte) (ed25519.PrivateKey, error
 	return ed25519.NewKeyFromSeed(seed), nil
 }
 
-// WrapDataKey encrypts a key for the cluster's data under the cluster's secret, like WrapKey. The result is bound to
-// the cluster's id and to the key's generation.
+// WrapDataKey encrypts a key for the cluster's data under s, like WrapKey. s is the wrapping key, or the cluster's
+// secret if there is none. The result is bound to the cluster's id and to the data key's generation.
 func WrapDataKey(s Secret, c ClusterID, generation uint32, key [32]byte) []byte {
 	return wrapper(s, wrapDataPurpose).Seal([]byte{wrapVersion}, nil, key[:], dataKeyPlace(c, generation))
 }

@@ -60,7 +60,11 @@ const (
 	// Shortcuts adds messages with which a distant proposer learns sooner that its entry is committed and released.
 	Shortcuts uint32 = 15
 
-	Newest = Shortcuts // the highest level that this program understands
+	// Wrapping adds the wrapping key, which replaces the cluster's secret as the protection of data keys: the facts
+	// Rewrap and AdmitWithKey.
+	Wrapping uint32 = 16
+
+	Newest = Wrapping // the highest level that this program understands
 )
 
 // Source returns the level of the cluster as known to this peer. The level never goes down. state.Machine is a

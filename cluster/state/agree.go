@@ -60,6 +60,8 @@ func (a *agree) carry(f Fact) ([]byte, error) {
 	case Genesis:
 		return nil, a.genesis(f)
 	case Admit:
+		return a.admit(AdmitWithKey{Admit: f})
+	case AdmitWithKey:
 		return a.admit(f)
 	case SetMember:
 		return a.setMember(f)
@@ -85,6 +87,8 @@ func (a *agree) carry(f Fact) ([]byte, error) {
 		return nil, a.setBalancing(f)
 	case AddDataKey:
 		return nil, a.addDataKey(f)
+	case Rewrap:
+		return nil, a.rewrap(f)
 	case SetRole:
 		return a.setRole(f)
 	}
@@ -105,7 +109,7 @@ func (a *agree) genesis(f Genesis) error {
 	return err
 }
 
-func (a *agree) admit(f Admit) ([]byte, error) {
+func (a *agree) admit(f AdmitWithKey) ([]byte, error) {
 	old, known, err := a.member(f.Member.ID)
 	if err != nil {
 		return nil, err
@@ -116,6 +120,9 @@ func (a *agree) admit(f Admit) ([]byte, error) {
 	}
 	role, err := a.spend(f.Token)
 	if err != nil {
+		return nil, err
+	}
+	if err := a.handKey(f); err != nil {
 		return nil, err
 	}
 	return a.join(f.Member, role)

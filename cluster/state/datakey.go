@@ -8,15 +8,16 @@ import (
 	"dfs/net/wire"
 )
 
-// DataKey is a key with which the cluster encrypts its data. It is wrapped under the cluster's secret
-// (identity.WrapDataKey), which the state does not contain.
+// DataKey is a key with which the cluster encrypts its data. It is wrapped (identity.WrapDataKey) under the wrapping
+// key. Before the cluster has one, it is wrapped under the cluster's secret, which the state does not contain.
 type DataKey struct {
 	Generation uint32 // 1 for the first key
 	Wrapped    []byte
 }
 
 // AddDataKey adds the next generation of the data key. From then on new extents are encrypted with it. Earlier keys
-// stay, because older extents need them. It returns fault.Conflict if Generation is not the next one.
+// stay, because older extents need them. It returns fault.Conflict if Generation is not the next one, or if the
+// cluster has a wrapping key: then Rewrap adds data keys.
 type AddDataKey struct{ DataKey }
 
 func (AddDataKey) fact() byte    { return 13 }
@@ -35,6 +36,9 @@ func dataKeyKey(generation uint32) []byte {
 }
 
 func (a *agree) addDataKey(f AddDataKey) error {
+	if err := a.wrappingIs(0); err != nil {
+		return err
+	}
 	all, err := View{r: a.tx}.DataKeys()
 	if err != nil {
 		return err

@@ -44,7 +44,7 @@ type Token struct {
 //
 // The result is the current member (see DecodeMember); its name may have got a number to be unique. It returns
 // fault.NotExist for an unknown token, fault.Refused for an expired or used-up one, and fault.Invalid if ID does not
-// match the key.
+// match the key. Once the cluster has a wrapping key, a new member needs AdmitWithKey, and Admit is fault.Conflict.
 type Admit struct {
 	Token  TokenID
 	Member cluster.Member
@@ -169,6 +169,10 @@ func decodeFact(d *wire.Reader) (Fact, error) {
 		f = SetEncryption{readEncryption(d)}
 	case AddDataKey{}.fact():
 		f = readAddDataKey(d)
+	case Rewrap{}.fact():
+		f = readRewrap(d)
+	case AdmitWithKey{}.fact():
+		f = readAdmitWithKey(d)
 	case SetRole{}.fact():
 		f = SetRole{ID: cluster.PeerID(d.Fixed(20)), Role: cluster.Role(d.Byte())}
 	default:

@@ -33,6 +33,9 @@ func every() []Fact {
 		SetBalancing{Mask: SetWanted | SetRun, Balancing: Balancing{Held: true, Wanted: true, Began: 1, Ended: 2,
 			Moved: 3, Left: 4, Rest: 5, Note: "x"}},
 		AddDataKey{DataKey{Generation: 1, Wrapped: []byte("w")}},
+		Rewrap{Generation: 2, Holders: []Holder{{cluster.PeerID{1}, []byte("h")}}, Keys: [][]byte{[]byte("k")},
+			Added: []byte("a")},
+		AdmitWithKey{Admit{Token: TokenID{1}, Member: member(2, "b")}, 2, []byte("h")},
 	}
 }
 

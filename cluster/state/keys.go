@@ -20,6 +20,8 @@ import (
 //	01 'b'                  balancing
 //	01 'k' generation       data key, wrapped
 //	01 'K'                  the next data key is due
+//	01 'W'                  generation of the wrapping key
+//	01 'h' peer             the wrapping key, encrypted for a member
 //	01 'E'                  encryption of older data
 //	01 'n' seq              event
 //	01 'N'                  number of the last event
@@ -42,6 +44,8 @@ var (
 	absencePrefix = []byte{TagFacts, 'w'}
 	dataKeyPrefix = []byte{TagFacts, 'k'}
 	dataKeyDueKey = []byte{TagFacts, 'K'}
+	wrappingKey   = []byte{TagFacts, 'W'}
+	holderPrefix  = []byte{TagFacts, 'h'}
 	encryptionKey = []byte{TagFacts, 'E'}
 )
 

@@ -67,6 +67,8 @@ func TestFactsOfMembersWithoutTheRoleAdmin(t *testing.T) {
 		{Tell{Notice{Peer: other, Kind: "disk"}}, no},
 		{SetBalancing{Mask: SetWanted}, no},
 		{AddDataKey{DataKey{Generation: 1, Wrapped: []byte("w")}}, no},
+		{Rewrap{Generation: 1}, no},
+		{AdmitWithKey{Admit: Admit{Token: TokenID{1}, Member: member(5, "host-e")}}, no},
 		{EndSession{1}, no},
 		{OpenSession{Peer: other, Incarnation: 9}, no},
 	} {

@@ -23,10 +23,11 @@ func (x *ctl) clusterEncrypt() *cobra.Command {
 what they store, and in the background they write older files anew. "dfsctl status" shows the progress. The drive stays
 usable, and the work goes on after restarts. --repair-rate of dfsd limits its speed.
 
-With --rotate, the cluster gets another key for everything that is written from now on.`,
+With --rotate, the cluster gets another key for everything that is written from now on. The keys of older data are
+wrapped anew, under a key that only the present members get. No file is written anew.`,
 		Args: cobra.NoArgs,
 	}
-	rotate := c.Flags().Bool("rotate", false, "add another key")
+	rotate := c.Flags().Bool("rotate", false, "add another key, and wrap the older ones anew")
 	wait := c.Flags().Bool("wait", false, "return when nothing plain is left on any disk, and print the progress")
 	timeout := c.Flags().String("timeout", "0", "with --wait: how long to wait; 0 for ever")
 	c.RunE = func(c *cobra.Command, _ []string) error {

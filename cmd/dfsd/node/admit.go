@@ -64,10 +64,14 @@ func (a *admissions) TokenKey(id identity.TokenID) (key []byte, expiry time.Time
 
 // Admit implements identity.Admitter.
 func (a *admissions) Admit(ctx context.Context, req identity.JoinRequest) (reply identity.JoinReply, err error) {
-	raw, err := a.store.propose(ctx, state.Admit{Token: state.TokenID(req.TokenID), Member: cluster.Member{
+	f := state.Admit{Token: state.TokenID(req.TokenID), Member: cluster.Member{
 		ID: req.ID(), Key: req.PublicKey, Name: req.Name, Addr: req.Addr, Zone: req.Zone, Host: req.Host,
 		Capacity: req.Capacity,
-	}})
+	}}
+	raw, err := a.store.proposeKeys(ctx, func(v state.View) (state.Fact, error) { return admit(a.id, v, f) })
+	if errors.Is(err, errFetching) {
+		err = fault.Because("join", fault.CutOff, err)
+	}
 	if err != nil {
 		return reply, err
 	}

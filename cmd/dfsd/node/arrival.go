@@ -117,7 +117,14 @@ func (a *arrival) create(ctx context.Context) error {
 	if err := a.insist(ctx, state.SetLevel{Level: level.Newest}); err != nil {
 		return err
 	}
-	if err := a.insist(ctx, newDataKey(a.id, 1)); err != nil {
+	var firstKey state.Fact
+	if err := a.store.facts(func(v state.View) (err error) {
+		firstKey, err = newDataKey(a.id, v)
+		return err
+	}); err != nil {
+		return err
+	}
+	if err := a.insist(ctx, firstKey); err != nil {
 		return err
 	}
 	root := meta.Format{Mode: 0o755, UID: uint32(max(os.Getuid(), 0)), GID: uint32(max(os.Getgid(), 0)),

@@ -159,7 +159,7 @@ func (l *leadership) round(ctx context.Context) {
 	warn("voters are not as they should be", l.setVoters(ctx))
 	warn("members that leave cannot go yet", l.removeLeavers(ctx))
 	warn("the format level is not raised", l.levels.raise(ctx, time.Now(), l.store.propose))
-	warn("new files are still encrypted with a key that a removed peer knows", renewDataKey(ctx, l.id, l.store))
+	warn("keys that a removed peer may know are not replaced yet", renewKeys(ctx, l.id, l.store))
 	words := l.allWords()
 	view := l.roster.view()
 	var absent []cluster.PeerID

@@ -2,47 +2,172 @@ package node
 
 import (
 	"context"
+	"errors"
+	"slices"
 
+	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cluster/level"
 	"dfs/cluster/seal"
 	"dfs/cluster/state"
 )
 
-// newRing returns the data keys of the cluster. They are read from the state, and unwrapped with the cluster's secret.
+// keyTries is how often a fact with wrapped keys is made anew, because keys or members have changed meanwhile.
+const keyTries = 8
+
+// newRing returns the data keys of the cluster. They are read from the state, and unwrapped.
 func newRing(id *identity.Identity, s *store) *seal.Ring {
-	return seal.NewRing(func() (map[uint32]seal.Key, error) {
-		keys := map[uint32]seal.Key{}
-		return keys, s.facts(func(v state.View) error {
-			all, err := v.DataKeys()
-			for _, k := range all {
-				if err == nil {
-					keys[k.Generation], err = identity.UnwrapDataKey(id.Secret, id.Cluster, k.Generation, k.Wrapped)
-				}
-			}
+	return seal.NewRing(func() (keys map[uint32]seal.Key, err error) {
+		err = s.facts(func(v state.View) (err error) {
+			keys, err = dataKeys(id, v)
 			return err
 		})
+		return keys, err
 	})
 }
 
-// newDataKey returns the fact that adds a generation of the data key. The first one begins the encryption.
-func newDataKey(id *identity.Identity, generation uint32) state.AddDataKey {
-	wrapped := identity.WrapDataKey(id.Secret, id.Cluster, generation, seal.NewKey())
-	return state.AddDataKey{DataKey: state.DataKey{Generation: generation, Wrapped: wrapped}}
+// wrappingKey returns the key under which a state has the data keys. Generation 0 is the cluster's secret.
+func wrappingKey(id *identity.Identity, v state.View) (generation uint32, key identity.Secret, err error) {
+	if generation, err = v.Wrapping(); err != nil || generation == 0 {
+		return 0, id.Secret, err
+	}
+	wrapped, err := v.WrappingKeyOf(id.ID())
+	if err == nil {
+		key, err = id.Unwrap(generation, wrapped)
+	}
+	return generation, key, err
 }
 
-// renewDataKey adds the next data key if one is due, because a peer was removed that knows the newest one. Only the
-// leader calls it.
-func renewDataKey(ctx context.Context, id *identity.Identity, s *store) error {
-	var due uint32
-	err := s.facts(func(v state.View) (err error) {
-		due, err = v.NextDataKey()
-		return err
-	})
-	if err != nil || due == 0 {
+// dataKeys returns all data keys of a state by their generations.
+func dataKeys(id *identity.Identity, v state.View) (map[uint32]seal.Key, error) {
+	_, under, err := wrappingKey(id, v)
+	if err != nil {
+		return nil, err
+	}
+	all, err := v.DataKeys()
+	keys := map[uint32]seal.Key{}
+	for _, k := range all {
+		if err == nil {
+			keys[k.Generation], err = identity.UnwrapDataKey(under, id.Cluster, k.Generation, k.Wrapped)
+		}
+	}
+	return keys, err
+}
+
+// newDataKey returns the fact that adds the next data key, and wraps all data keys under a new wrapping key. The first
+// data key begins the encryption. While some member runs an older dfs, the fact only adds the data key.
+func newDataKey(id *identity.Identity, v state.View) (state.Fact, error) {
+	now, err := v.Level()
+	if err != nil {
+		return nil, err
+	}
+	if now >= level.Wrapping {
+		return rewrap(id, v, true)
+	}
+	all, err := v.DataKeys()
+	next := uint32(len(all)) + 1
+	wrapped := identity.WrapDataKey(id.Secret, id.Cluster, next, seal.NewKey())
+	return state.AddDataKey{DataKey: state.DataKey{Generation: next, Wrapped: wrapped}}, err
+}
+
+// rewrap returns the fact that replaces the wrapping key. With add, the fact also adds a data key.
+func rewrap(id *identity.Identity, v state.View, add bool) (f state.Rewrap, err error) {
+	keys, err := dataKeys(id, v)
+	if err != nil {
+		return f, err
+	}
+	members, err := v.Members()
+	if err != nil {
+		return f, err
+	}
+	if f.Generation, err = v.Wrapping(); err != nil {
+		return f, err
+	}
+	f.Generation++
+	under := identity.NewSecret()
+	for _, m := range members {
+		wrapped, err := identity.WrapFor(m.Key, id.Cluster, f.Generation, under)
+		if err != nil {
+			return f, err
+		}
+		f.Holders = append(f.Holders, state.Holder{Peer: m.ID, Wrapped: wrapped})
+	}
+	next := uint32(len(keys)) + 1
+	for g := uint32(1); g < next; g++ {
+		f.Keys = append(f.Keys, identity.WrapDataKey(under, id.Cluster, g, keys[g]))
+	}
+	if add {
+		f.Added = identity.WrapDataKey(under, id.Cluster, next, seal.NewKey())
+	}
+	return f, checkRewrap(id, f, keys)
+}
+
+// checkRewrap reads the data keys back from f, because f replaces their only stored form on all peers.
+func checkRewrap(id *identity.Identity, f state.Rewrap, keys map[uint32]seal.Key) error {
+	own := slices.IndexFunc(f.Holders, func(h state.Holder) bool { return h.Peer == id.ID() })
+	if own < 0 {
+		return fault.New("rewrap", fault.Refused, "this peer is no member")
+	}
+	under, err := id.Unwrap(f.Generation, f.Holders[own].Wrapped)
+	if err != nil {
 		return err
 	}
-	_, err = s.propose(ctx, newDataKey(id, due))
+	for i, wrapped := range f.Keys {
+		g := uint32(i) + 1
+		got, err := identity.UnwrapDataKey(under, id.Cluster, g, wrapped)
+		if want, known := keys[g]; err != nil || !known || got != want {
+			return fault.New("rewrap", fault.Corrupt, "data key %d cannot be read back: %v", g, err)
+		}
+	}
+	return nil
+}
+
+// admit returns the fact that admits a member, with its copy of the wrapping key if the cluster has one.
+func admit(id *identity.Identity, v state.View, f state.Admit) (state.Fact, error) {
+	generation, key, err := wrappingKey(id, v)
+	if err != nil || generation == 0 {
+		return f, err
+	}
+	wrapped, err := identity.WrapFor(f.Member.Key, id.Cluster, generation, key)
+	return state.AdmitWithKey{Admit: f, Generation: generation, Wrapped: wrapped}, err
+}
+
+// proposeKeys proposes the fact that decide makes from the newest state, unless that is nil. After a conflict this peer
+// has applied the change that came between, so decide is asked again.
+func (s *store) proposeKeys(ctx context.Context, decide func(state.View) (state.Fact, error)) (raw []byte, err error) {
+	for range keyTries {
+		var f state.Fact
+		err = s.facts(func(v state.View) (err error) {
+			f, err = decide(v)
+			return err
+		})
+		if err != nil || f == nil {
+			return nil, err
+		}
+		if raw, err = s.propose(ctx, f); !errors.Is(err, fault.Conflict) {
+			break
+		}
+	}
+	return raw, err
+}
+
+// renewKeys replaces keys that a removed peer knows, and gives a wrapping key to a cluster whose data keys are still
+// wrapped under its secret. Only the leader calls it.
+func renewKeys(ctx context.Context, id *identity.Identity, s *store) error {
+	_, err := s.proposeKeys(ctx, func(v state.View) (state.Fact, error) {
+		if due, err := v.NextDataKey(); err != nil {
+			return nil, err
+		} else if due != 0 {
+			return newDataKey(id, v)
+		}
+		if generation, err := v.Wrapping(); err != nil || generation != 0 || s.machine.Level() < level.Wrapping {
+			return nil, err
+		}
+		if all, err := v.DataKeys(); err != nil || len(all) == 0 {
+			return nil, err
+		}
+		return rewrap(id, v, false)
+	})
 	return err
 }
 

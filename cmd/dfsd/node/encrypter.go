@@ -68,11 +68,13 @@ func (e *encrypter) Encrypt(ctx context.Context, rotate bool) (admin.Encryption,
 			"install the newest dfs on every machine, then try again")
 	}
 	known, keys, err := e.known()
-	if err == nil && (keys == 0 || rotate) {
-		_, err = e.store.propose(ctx, newDataKey(e.id, uint32(keys)+1))
-		if keys == 0 && errors.Is(err, fault.Conflict) {
-			err = nil // somebody else has just added it
-		}
+	if err == nil {
+		_, err = e.store.proposeKeys(ctx, func(v state.View) (state.Fact, error) {
+			if all, err := v.DataKeys(); err != nil || len(all) > 0 && !rotate {
+				return nil, err
+			}
+			return newDataKey(e.id, v)
+		})
 	}
 	if err == nil && !known.Runs() && !(rotate && keys > 0) {
 		err = e.begin(ctx)

@@ -1,0 +1,46 @@
+package identity_test
+
+import (
+	"crypto/ed25519"
+	"errors"
+	"testing"
+
+	"dfs/cluster/fault"
+	"dfs/cluster/identity"
+)
+
+// Any peer can read a key that was encrypted for its public key, and no other peer can.
+func TestWrapFor(t *testing.T) {
+	var other *identity.Identity
+	for range 100 {
+		id, _, err := identity.Create(newKey(t), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		key := identity.NewSecret()
+		wrapped, err := identity.WrapFor(id.PublicKey(), id.Cluster, 3, key)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := id.Unwrap(3, wrapped); err != nil || got != key {
+			t.Fatalf("public key %x: %v", id.PublicKey(), err)
+		}
+		if _, err := id.Unwrap(4, wrapped); !errors.Is(err, fault.Refused) {
+			t.Errorf("another generation: %v", err)
+		}
+		if other != nil {
+			other.Cluster, other.Secret = id.Cluster, id.Secret
+			if _, err := other.Unwrap(3, wrapped); !errors.Is(err, fault.Refused) {
+				t.Errorf("another peer: %v", err)
+			}
+		}
+		other = id
+	}
+	neutral, weak := make([]byte, 32), make([]byte, 32)
+	neutral[0] = 1
+	for _, key := range []ed25519.PublicKey{nil, neutral, weak} {
+		if _, err := identity.WrapFor(key, other.Cluster, 1, other.Secret); !errors.Is(err, fault.Invalid) {
+			t.Errorf("public key %x: %v", key, err)
+		}
+	}
+}

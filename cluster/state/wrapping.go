@@ -1,0 +1,186 @@
+package state
+
+import (
+	"bytes"
+	"encoding/binary"
+	"slices"
+
+	"dfs/cluster"
+	"dfs/cluster/fault"
+	"dfs/cluster/level"
+	"dfs/net/wire"
+)
+
+// The wrapping key encrypts all data keys. The state has it once for each member, encrypted for that member's public
+// key (identity.WrapFor). Invariant: if there is a wrapping key, every member has its copy. So each member can read all
+// data from any state that lists it, whichever peers are lost.
+
+// dataKeysMax is more data keys than fit into a proposal.
+const dataKeysMax = 1 << 16
+
+// Holder is a member's copy of the wrapping key.
+type Holder struct {
+	Peer    cluster.PeerID
+	Wrapped []byte
+}
+
+// Rewrap replaces the wrapping key, and with it every data key's wrapped form. It may add one data key, which new
+// extents get from then on. It returns fault.Conflict if the wrapping key, the data keys or the members are not those
+// that the proposer saw.
+type Rewrap struct {
+	Generation uint32   // of the new wrapping key; 1 for the first
+	Holders    []Holder // one for each member, in the order of View.Members
+	Keys       [][]byte // the data keys that the cluster has, oldest first
+	Added      []byte   // the next data key; empty: none
+}
+
+func (Rewrap) fact() byte    { return 16 }
+func (Rewrap) level() uint32 { return level.Wrapping }
+
+func (f Rewrap) append(b []byte) []byte {
+	b = wire.AppendUint(wire.AppendUint(b, uint64(f.Generation)), uint64(len(f.Holders)))
+	for _, h := range f.Holders {
+		b = wire.AppendBytes(append(b, h.Peer[:]...), h.Wrapped)
+	}
+	b = wire.AppendUint(b, uint64(len(f.Keys)))
+	for _, k := range f.Keys {
+		b = wire.AppendBytes(b, k)
+	}
+	return wire.AppendBytes(b, f.Added)
+}
+
+func readRewrap(d *wire.Reader) Rewrap {
+	f := Rewrap{Generation: d.Uint32()}
+	for range d.Count(membersMax) {
+		f.Holders = append(f.Holders, Holder{cluster.PeerID(d.Fixed(20)), d.Bytes(bytesMax)})
+	}
+	for range d.Count(dataKeysMax) {
+		f.Keys = append(f.Keys, d.Bytes(bytesMax))
+	}
+	f.Added = d.Bytes(bytesMax)
+	return f
+}
+
+// AdmitWithKey is Admit in a cluster that has a wrapping key. It returns fault.Conflict if that key is another one by
+// now.
+type AdmitWithKey struct {
+	Admit
+	Generation uint32 // of the wrapping key
+	Wrapped    []byte // the new member's copy
+}
+
+func (AdmitWithKey) fact() byte    { return 17 }
+func (AdmitWithKey) level() uint32 { return level.Wrapping }
+
+func (f AdmitWithKey) append(b []byte) []byte {
+	return f.Admit.append(wire.AppendBytes(wire.AppendUint(b, uint64(f.Generation)), f.Wrapped))
+}
+
+func readAdmitWithKey(d *wire.Reader) AdmitWithKey {
+	f := AdmitWithKey{Generation: d.Uint32(), Wrapped: d.Bytes(bytesMax)}
+	f.Admit = Admit{Token: TokenID(d.Fixed(8)), Member: readMember(d)}
+	return f
+}
+
+func holderKey(id cluster.PeerID) []byte { return append(bytes.Clone(holderPrefix), id[:]...) }
+
+// wrappingIs returns fault.Conflict unless the wrapping key has a generation.
+func (a *agree) wrappingIs(generation uint32) error {
+	now, err := View{r: a.tx}.Wrapping()
+	if err == nil && now != generation {
+		err = fault.New("wrapping key", fault.Conflict, "it has generation %d, not %d", now, generation)
+	}
+	return err
+}
+
+// handKey stores a new member's copy of the wrapping key, if the cluster has one.
+func (a *agree) handKey(f AdmitWithKey) error {
+	if err := a.wrappingIs(f.Generation); err != nil || f.Generation == 0 {
+		return err
+	}
+	return a.setWrapped(holderKey(f.Member.ID), f.Wrapped)
+}
+
+func (a *agree) setWrapped(key, wrapped []byte) error {
+	if len(wrapped) == 0 {
+		return invalid("an empty key")
+	}
+	return a.tx.Set(key, bytes.Clone(wrapped))
+}
+
+func (a *agree) rewrap(f Rewrap) error {
+	if err := a.wrappingIs(f.Generation - 1); err != nil {
+		return err
+	}
+	v := View{r: a.tx}
+	had, err := v.DataKeys()
+	if err != nil {
+		return err
+	}
+	members, err := v.Members()
+	if err != nil {
+		return err
+	}
+	holds := func(m cluster.Member, h Holder) bool { return m.ID == h.Peer }
+	if len(had) != len(f.Keys) || !slices.EqualFunc(members, f.Holders, holds) {
+		return fault.New("rewrap", fault.Conflict, "the data keys or the members have changed")
+	}
+	keys := f.Keys
+	if len(f.Added) > 0 {
+		keys = append(slices.Clip(keys), f.Added)
+		if err := a.tx.Delete(dataKeyDueKey); err != nil {
+			return err
+		}
+	}
+	for i, k := range keys {
+		if err := a.setWrapped(dataKeyKey(uint32(i)+1), k); err != nil {
+			return err
+		}
+	}
+	if err := a.setHolders(f.Holders); err != nil {
+		return err
+	}
+	a.did.DataKeys = true
+	return a.tx.Set(wrappingKey, binary.BigEndian.AppendUint32(nil, f.Generation))
+}
+
+// setHolders replaces all copies of the wrapping key, also those of removed peers.
+func (a *agree) setHolders(holders []Holder) error {
+	var old [][]byte
+	err := View{r: a.tx}.each(holderPrefix, func(k, _ []byte) error {
+		old = append(old, bytes.Clone(k))
+		return nil
+	})
+	for _, k := range old {
+		if err == nil {
+			err = a.tx.Delete(k)
+		}
+	}
+	for _, h := range holders {
+		if err == nil {
+			err = a.setWrapped(holderKey(h.Peer), h.Wrapped)
+		}
+	}
+	return err
+}
+
+// Wrapping returns the generation of the wrapping key, or 0 if the cluster has none.
+func (v View) Wrapping() (generation uint32, err error) {
+	b, ok, err := v.r.Get(wrappingKey)
+	if err != nil || !ok {
+		return 0, err
+	}
+	if len(b) != 4 {
+		return 0, corrupt("wrapping key", invalid("%d bytes", len(b)))
+	}
+	return binary.BigEndian.Uint32(b), nil
+}
+
+// WrappingKeyOf returns a peer's copy of the wrapping key, or fault.Refused if it has none.
+func (v View) WrappingKeyOf(id cluster.PeerID) ([]byte, error) {
+	b, ok, err := v.r.Get(holderKey(id))
+	if err == nil && !ok {
+		err = fault.New("wrapping key", fault.Refused, "peer %s is no member, so it has no copy", id.Short())
+	}
+	return bytes.Clone(b), err
+}

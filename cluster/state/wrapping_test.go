@@ -1,0 +1,97 @@
+package state
+
+import (
+	"errors"
+	"testing"
+
+	"dfs/cluster/fault"
+)
+
+// rewrapOf returns a Rewrap for the present members. Every wrapped key is the text mark.
+func (l *log) rewrapOf(generation uint32, keys int, added bool, mark string) Rewrap {
+	members, err := l.view().Members()
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	f := Rewrap{Generation: generation}
+	for _, m := range members {
+		f.Holders = append(f.Holders, Holder{m.ID, []byte(mark)})
+	}
+	for range keys {
+		f.Keys = append(f.Keys, []byte(mark))
+	}
+	if added {
+		f.Added = []byte(mark)
+	}
+	return f
+}
+
+// wantWrapped checks that all data keys and the copies of all members have a mark.
+func (l *log) wantWrapped(keys int, mark string) {
+	l.t.Helper()
+	v := l.view()
+	all, err := v.DataKeys()
+	if err != nil || len(all) != keys {
+		l.t.Fatalf("%d data keys, want %d: %v", len(all), keys, err)
+	}
+	for _, k := range all {
+		if string(k.Wrapped) != mark {
+			l.t.Errorf("data key %d is %q, want %q", k.Generation, k.Wrapped, mark)
+		}
+	}
+	members, _ := v.Members()
+	for _, m := range members {
+		if got, err := v.WrappingKeyOf(m.ID); err != nil || string(got) != mark {
+			l.t.Errorf("%s has %q, want %q: %v", m.Name, got, mark, err)
+		}
+	}
+}
+
+// In whichever order admissions, removals and rotations arrive, no data key is dropped or left under an old wrapping
+// key, and every member has the present one.
+func TestRewrap(t *testing.T) {
+	l := begun(t)
+	seq := uint64(2)
+	try := func(want string, f Fact) {
+		t.Helper()
+		if seq++; want == "" {
+			l.ok(fact(1, seq, f))
+		} else {
+			l.want([]string{want}, fact(1, seq, f))
+		}
+	}
+	b, c := Admit{TokenID{1}, member(2, "b")}, Admit{TokenID{1}, member(3, "c")}
+	try("", TokenCreate{Token{ID: TokenID{1}, Uses: 2}})
+	first := l.rewrapOf(1, 0, true, "x")
+	try("", AddDataKey{DataKey{1, []byte("secret")}})
+	try("conflict", first) // it would replace the data key
+	first = l.rewrapOf(1, 1, false, "x")
+	try("", b)
+	try("conflict", first) // it would leave b without the key
+	try("", l.rewrapOf(1, 1, false, "one"))
+	l.wantWrapped(1, "one")
+
+	try("conflict", l.rewrapOf(1, 1, true, "x"))
+	try("conflict", AddDataKey{DataKey{2, []byte("secret")}})
+	try("conflict", c)
+	try("invalid", AdmitWithKey{c, 1, nil})
+	try("invalid", l.rewrapOf(2, 1, false, ""))
+	l.wantWrapped(1, "one")
+	try("", l.rewrapOf(2, 1, true, "two"))
+	try("conflict", AdmitWithKey{c, 1, []byte("one")})
+	try("", AdmitWithKey{c, 2, []byte("two")}) // the refusals have not used the token up
+	try("", AdmitWithKey{c, 1, []byte("one")}) // a repeat keeps the member's copy
+	l.wantWrapped(2, "two")
+
+	withB := l.rewrapOf(3, 2, true, "x")
+	try("", RemoveMember{b.Member.ID})
+	try("conflict", withB)
+	try("", l.rewrapOf(3, 2, true, "three"))
+	l.wantWrapped(3, "three")
+	if _, err := l.view().WrappingKeyOf(b.Member.ID); !errors.Is(err, fault.Refused) {
+		t.Errorf("the removed peer has a copy: %v", err)
+	}
+	if due, err := l.view().NextDataKey(); err != nil || due != 0 {
+		t.Errorf("generation %d is due: %v", due, err)
+	}
+}
