@@ -15,7 +15,8 @@ import (
 	"dfs/fs/repair"
 )
 
-// subscriber passes on the changes of each entry. It runs on the goroutine that applies the log.
+// subscriber passes the changes of each log entry to the mount, to repair and to the list of members. It runs on the
+// goroutine that applies the log.
 type subscriber struct {
 	log     *slog.Logger
 	store   *store
@@ -43,7 +44,7 @@ func (f *subscriber) Applied(e state.Applied) {
 			}
 		case *state.Facts:
 			if f.mounted.fs != nil && slices.Contains(what.Ended, f.store.session.id.Load()) {
-				// Before this mount can get a lease again, because other mounts have the locks now.
+				// Other mounts may have the locks now. Drop them here before this mount can get a lease again.
 				f.mounted.fs.LoseLocks()
 			}
 			if what.DataKeys {
@@ -143,7 +144,7 @@ func (f *subscriber) readMembers() error {
 	return nil
 }
 
-// owes reports whether the log still lacks a change that was made on this mount.
+// owes reports whether this mount has changes that are not in the log yet.
 func (d *mounted) owes() bool {
 	return !d.redone.Load() || d.fs.AnyUnflushed() || d.delegations.Status().Queue > 0
 }

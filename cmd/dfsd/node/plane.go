@@ -24,15 +24,16 @@ const (
 	ringEvery     = 250 * time.Millisecond
 	ringWithin    = 5 * time.Second
 	ringAtOnce    = 64                     // maximum of alarms proposed in one round
-	freshEnough   = time.Second            // an answer from a state of this age is as good as a new one
+	freshEnough   = time.Second            // a state of this age needs no check with the leader
 	freshWithin   = 100 * time.Millisecond // how long a request that accepts an old answer waits for a newer one
 	entryFull     = 5 * time.Millisecond   // pause before an op that did not fit into an entry is proposed again
 	planeConns    = 256
 	planePatience = 60 * time.Second // time limit for ops and requests without their own
 )
 
-// planeEnd is the daemon's side of the control plane. It proposes the sidecar's ops, answers from the local replica,
-// reports changes, and rings expired alarms on the leader. It also stores this peer's own memory.
+// planeEnd is the daemon's side of the control plane. It proposes the sidecar's ops, answers the sidecar's questions
+// from the local replica, and reports changes. On the leader it also proposes Ring for expired alarms. It stores this
+// peer's own keys and values (plane.Local).
 type planeEnd struct {
 	n     *Node
 	hub   link.Hub
@@ -69,7 +70,7 @@ func (p *planeEnd) LocalKey() (key [32]byte, encrypts bool) {
 	return p.n.id.LocalKey(), p.n.data.cipher.On()
 }
 
-// Run serves the sidecar and rings.
+// Run serves the sidecar and handles expired alarms, until ctx ends.
 func (p *planeEnd) Run(ctx context.Context) error {
 	l, err := admin.Listen(p.n.cfg.Data, link.SocketName)
 	if err != nil {
@@ -116,7 +117,7 @@ func (p *planeEnd) Reset(uint64) {
 	p.hub.Tell(nil)
 }
 
-// readAlarms starts to measure again how long each alarm has been known.
+// readAlarms reloads the alarms from the state, and restarts their timers.
 func (p *planeEnd) readAlarms() error {
 	r, _ := p.n.store.machine.At(0)
 	defer r.Close()
@@ -215,7 +216,7 @@ func (p *planeEnd) Ask(ctx context.Context, a plane.Ask, fresh bool) (plane.Repl
 		err = p.catchUp(ctx)
 	} else if p.age() > freshEnough {
 		short, cancel := context.WithTimeout(ctx, freshWithin)
-		_ = p.catchUp(short) // otherwise the answer states its age
+		_ = p.catchUp(short) // after an error, the old state is answered together with its age
 		cancel()
 	}
 	if err != nil {

@@ -101,7 +101,8 @@ func (p *planeEnd) serveRelay(ctx context.Context, from cluster.PeerID, _ wire.K
 	if err := r.Err(); err != nil {
 		return nil, err
 	}
-	if verb != link.SidecarVerb+"output" { // others feed or signal a task
+	// the other verbs feed or signal a task, which needs the right to make changes
+	if verb != link.SidecarVerb+"output" {
 		if err := (roles{p.n.roster}).changes(from); err != nil {
 			return nil, err
 		}

@@ -22,7 +22,7 @@ type recalls struct {
 }
 
 // recall implements vfs.Options.Recall. It sends the request to the peer whose session has the delegation. If that peer
-// is silent, it sends the request through a third peer, because only the connection between the two may be broken.
+// is silent, recall sends the request through a third peer, in case only the direct connection is broken.
 func (r *recalls) recall(ctx context.Context, session uint64, ino meta.Ino) error {
 	to, err := r.holderOf(session)
 	if err != nil {
@@ -37,7 +37,7 @@ func (r *recalls) recall(ctx context.Context, session uint64, ino meta.Ino) erro
 	return r.net.Call(ctx, to, m, &message.Recalled{})
 }
 
-// bridge returns a peer that this one can hear and that may reach to.
+// bridge returns a third peer through which the peer to may be reachable.
 func (r *recalls) bridge(to cluster.PeerID) (cluster.PeerID, bool) {
 	fit := func(id cluster.PeerID) bool { return id != to && id != r.self && !r.net.Silent(id) }
 	if lead := r.store.group.Status().Leader; !lead.IsZero() && fit(lead) {

@@ -16,14 +16,14 @@ const (
 	openAgain   = 30 * time.Second
 )
 
-// incarnation is the session in which this daemon proposes. Usually it lasts as long as the process. But if the process
-// is not heard for sessionExpiry, because it was frozen, suspended or cut off, the others end its session. If it has
-// locks, they do so after lockExpiry or waitedExpiry. Its locks are then free, and its pending proposals are refused.
-// Its delegations have ended earlier, with its lease. The daemon begins a new session and continues, and its mount and
-// open files stay.
+// incarnation is the session in which this daemon proposes ops. Usually it lasts as long as the process. But the leader
+// ends the session if the process is silent for sessionExpiry, for example because it is frozen or cut off. A session
+// with locks ends sooner, after lockExpiry or waitedExpiry. The session's locks are then freed, and its pending
+// proposals are refused. The daemon begins a new session, and keeps its mount and its open files.
 type incarnation struct {
 	id atomic.Uint64
-	// Number of installed snapshots: they skip a part of the log, so that the fate of ops in it is unknown.
+	// skips counts the installed snapshots. A snapshot skips a part of the log, so the outcome of ops in that part is
+	// unknown.
 	skips atomic.Uint64
 	begun atomic.Bool // the session is open, and is renewed until it ends
 

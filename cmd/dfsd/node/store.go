@@ -46,7 +46,8 @@ func (s *store) image(index uint64) *meta.Image {
 	return meta.NewView(r, at)
 }
 
-// newest returns the newest image for callers that act on missing keys. It returns fault.Busy while there is no state.
+// newest returns the newest state. While the state is still being fetched it returns fault.Busy, so that callers do not
+// take missing keys for deleted ones.
 func (s *store) newest() (*meta.Image, error) {
 	v := s.image(0)
 	if v.Index() == 0 {
@@ -58,7 +59,7 @@ func (s *store) newest() (*meta.Image, error) {
 
 var errFetching = fault.New("state", fault.Busy, "the state is being fetched from the others")
 
-// facts runs fn on the newest facts; errFetching while there is no state.
+// facts calls fn with the newest members, tokens and sessions. It returns errFetching while there is no state.
 func (s *store) facts(fn func(state.View) error) error {
 	r, at := s.machine.At(0)
 	defer r.Close()
@@ -104,7 +105,7 @@ func (s *store) ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, e
 // ApplyUnder implements vfs.Proposer.
 func (s *store) ApplyUnder(ctx context.Context, session uint64, op meta.Op) (meta.Result, error) {
 	propose := s.group.ProposeApplied
-	if _, ok := op.(meta.Commit); ok { // a repetition would replace newer bytes of other mounts
+	if _, ok := op.(meta.Commit); ok { // a commit must not be repeated: it could replace newer bytes of other mounts
 		propose = s.group.ProposeLasting
 	}
 	return s.apply(ctx, session, op, func(ctx context.Context, body []byte) ([]byte, error) {
@@ -113,8 +114,8 @@ func (s *store) ApplyUnder(ctx context.Context, session uint64, op meta.Op) (met
 	})
 }
 
-// apply proposes op and returns its result. If the session has ended, it proposes op again in the next one, because the
-// caller did nothing wrong. An op that is bound to one session then fails with fault.Conflict.
+// apply proposes op and returns its result. If this daemon's session has ended, apply waits for the next session and
+// proposes op again. But if under is not 0, op is bound to that session, and apply returns fault.Conflict instead.
 func (s *store) apply(ctx context.Context, under uint64, op meta.Op,
 	propose func(context.Context, []byte) ([]byte, error)) (meta.Result, error) {
 	if err := s.Admit(op); err != nil {
@@ -133,7 +134,8 @@ func (s *store) apply(ctx context.Context, under uint64, op meta.Op,
 		if err == nil {
 			res, err = meta.ResultOf(raw)
 		}
-		if errors.Is(err, fault.Busy) && ctx.Err() == nil { // its entry was full, or the file must be trimmed first
+		// the log entry was full, or an earlier truncation of the file is unfinished
+		if errors.Is(err, fault.Busy) && ctx.Err() == nil {
 			clock.Sleep(ctx, entryFull)
 			continue
 		}
@@ -159,9 +161,10 @@ func (s *store) apply(ctx context.Context, under uint64, op meta.Op,
 
 const nobodyKnows = "this peer was away for so long that nobody knows whether it happened"
 
-// unheard returns the error for a caller that stopped waiting for an op, with a way to ask for its outcome later.
-// Pending ops of an ended session never take effect. But if a snapshot was installed since skips was read, the op may
-// be in the skipped part of the log, and its outcome is unknown.
+// unheard returns the error for a caller that has stopped waiting for an op. The error lets the caller ask for the
+// outcome later. An op that was pending when its session ended is never applied. But if this peer has installed a
+// snapshot meanwhile, the snapshot may contain the op, and the outcome stays unknown. skips is the count of snapshots
+// before the proposal.
 func (s *store) unheard(why error, on *raft.Unheard, skips uint64) error {
 	return &meta.Unheard{Err: why, Outcome: func(ctx context.Context) (happened bool, index uint64, err error) {
 		ctx, end, err := s.cut.within(ctx)
@@ -210,8 +213,8 @@ func (s *store) Admit(op meta.Op) error {
 	return s.grows(op)
 }
 
-// renames reports whether op changes names or extended attributes. A leaving peer refuses these here. vfs refuses the
-// other changes of its programs.
+// renames reports whether op changes names or extended attributes. A leaving peer refuses such ops in Admit. All other
+// changes are refused by vfs.
 func renames(op meta.Op) bool {
 	switch op.(type) {
 	case meta.Create, meta.Link, meta.Unlink, meta.Rmdir, meta.Rename, meta.SetXattr, meta.RemoveXattr:
@@ -278,7 +281,7 @@ func untilThereIsRoom(ctx context.Context, propose func() ([]byte, error)) ([]by
 	}
 }
 
-// gate waits for an index to be released.
+// gate holds the set of released indexes, and lets callers wait for one.
 type gate struct {
 	mu   sync.Mutex
 	seen lease.Seen
