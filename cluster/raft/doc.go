@@ -23,15 +23,15 @@
 //
 // An op of the leader costs one round trip and one sync, because the leader and the followers sync in parallel. The
 // release needs no further round trip. While a follower syncs an entry, it also prepares the entry: it computes the
-// changes and makes its kernel drop the affected caches (Preparer). It reports both to the leader together
-// (lease.Prepared). The leader's own kernel drops its caches after the commit.
+// changes and makes its kernel drop the affected caches (Preparer). It then tells the leader of the sync and of the
+// dropped caches together (lease.Prepared). The leader's own kernel drops its caches after the commit.
 //
 // Followers learn of the commit and the release with the next entry, or after 20 ms (Later). If a caller on a follower
 // is waiting, the follower asks for them at once (Hurry). So in a stream of ops, each follower receives one message and
 // sends one message per op.
 //
-// A follower that is far from the leader does not wait for the leader's word on its own proposals. The other peers send
-// their acknowledgements directly to that follower, which counts them itself (shortcut.go).
+// A follower that is far from the leader does not wait for the leader to commit and release its proposals. The other
+// peers send their acknowledgements directly to that follower, which counts them itself (shortcut.go).
 //
 // An entry that arrives before its predecessor is committed is not prepared. Its release costs one more round trip,
 // because the kernels drop their caches only after the commit. During a sync, the next entry collects new proposals, up

@@ -17,8 +17,8 @@ import (
 //   - an acknowledgement that confirms nothing new.
 //
 // Delayed messages travel with the next urgent message to the same peer. So a stream of ops costs one message each way
-// per op. A peer with a waiting caller asks for them with Hurry. If a peer has an unreleased op of its own, the delay
-// is only soon.
+// per op. A peer with a waiting caller asks for them with Hurry. If a peer has an unreleased op of its own, the shorter
+// constant soon applies.
 const (
 	Later = 20 * time.Millisecond
 	soon  = time.Millisecond

@@ -10,9 +10,10 @@ import (
 )
 
 // A follower prepares the next entry before it knows that the entry is committed. It computes the changes, and its
-// kernel drops the affected caches. The follower then reports in one message that it has synced the entry and that its
-// kernel has acknowledged it. So the release needs no round trip of its own. The report has the entry's index and term,
-// which identify the entry and all entries before it. The leader uses the report only if its log has the same entry.
+// kernel drops the affected caches. The follower then reports at the same time that it has synced the entry and that
+// its kernel has acknowledged it. So the release needs no round trip of its own. The report has the entry's index and
+// term, which identify the entry and all entries before it. The leader uses the report only if its log has the same
+// entry.
 
 // appended records the entries that are being written to the log.
 func (c *Core) appended(es []*pb.Entry) {

@@ -24,7 +24,7 @@ import (
 //     this majority.)
 //
 // The leader still commits and releases the entry as usual. So if a message of the shortcut is lost, the proposal only
-// takes the normal time. DESIGN.md says why this is safe.
+// takes the normal time. DESIGN.md says why shortcuts are safe.
 
 // shortcutPeersMax is the size of the largest group with shortcuts. They need a link between any two peers.
 const shortcutPeersMax = 16

@@ -16,7 +16,7 @@ type writeJob struct {
 }
 
 type compaction struct {
-	to, most uint64 // cut the log up to to; if the disk is nearly full, up to most
+	to, most uint64 // the index up to which the log is cut: normally, and if the disk is nearly full
 	conf     wal.Conf
 }
 

@@ -22,8 +22,8 @@
 // object that changes all the time.
 //
 // To save a round trip, a mount may acknowledge a change whose log entry is not committed yet. Such a change is called
-// prepared. From then on a request about the changed objects waits until the change is applied and released, or until
-// another entry replaces it in the log.
+// prepared. After the acknowledgement, a request about the changed objects waits until the change is applied and
+// released, or until another entry replaces it in the log.
 //
 // Core implements these rules as a pure state machine. Its outputs are notifies: messages that make the kernel drop
 // something from its cache. Its inputs are changes, finished notifies, requests and releases. Driver connects Core with

@@ -7,7 +7,7 @@ import (
 )
 
 // A kernel answers from its cache even if the daemon is frozen or dead. So by default nothing may be cached beyond the
-// end of the lease. That is less than a second, because a silent mount delays all changes until its lease ends.
+// end of the lease. But a lease must be short, because a silent mount delays all changes until its lease ends.
 //
 // A guard allows names and attributes to be cached for longer. The guard is a separate process that shares the mount's
 // descriptor of /dev/fuse. If a lease is not renewed, the guard makes the kernel forget every name just before the

@@ -146,7 +146,8 @@ func (m *Manager) carry(ctx context.Context, b meta.Batch) (failures []meta.Fail
 	return failures, err
 }
 
-// nextBatch removes a batch of at most most ops from the queue. stopped says that an empty slot is next.
+// nextBatch removes the next batch from the queue. The parameter most limits its ops. stopped says that an empty slot
+// is next.
 func (m *Manager) nextBatch(most int) (b []queued, stopped bool) {
 	m.lock()
 	defer m.mu.Unlock()

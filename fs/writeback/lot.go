@@ -232,7 +232,7 @@ type chunk struct {
 	last    bool // of its part
 }
 
-// chunks returns the parts that are not committed, in chunks of at most most extents.
+// chunks returns the parts that are not committed, as chunks. The parameter most limits the extents of a chunk.
 func chunks(parts []*part, most int) []chunk {
 	out := make([]chunk, 0, len(parts))
 	for _, x := range parts {
@@ -243,7 +243,7 @@ func chunks(parts []*part, most int) []chunk {
 	return split(out, most)
 }
 
-// split divides cs into chunks of at most most extents.
+// split divides the chunks that have too many extents. The parameter most is the limit.
 func split(cs []chunk, most int) []chunk {
 	if !slices.ContainsFunc(cs, func(c chunk) bool { return len(c.extents) > most }) {
 		return cs

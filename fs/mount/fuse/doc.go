@@ -18,8 +18,8 @@
 // the kernel accepts their attributes even if a newer invalidation has arrived first.
 //
 // For other requests, the kernel ignores the attributes in a reply if an invalidation arrives first. It then keeps
-// using the file's old size. So resize_linux.go holds back invalidations of attributes while a reply with a new size is
-// on its way.
+// using the file's old size. So invalidations of attributes are skipped while the kernel has yet to learn a file's new
+// size (resize_linux.go).
 //
 // The kernel checks access, including ACLs (FUSE_POSIX_ACL). fs/meta computes the modes, ACLs and privileges of new and
 // changed files. The kernel caches an ACL together with the inode's attributes, and drops it whenever it drops or
