@@ -85,6 +85,7 @@ type generation struct {
 	refs    int            // one for the store, one for each reader
 	readers map[uint64]int // open readers by version
 	gaps    *gaps
+	rest    rest // has its own lock
 	wiped   bool // remove the directory when closed
 
 	encrypted bool
@@ -194,7 +195,10 @@ func (s *Store) pickGeneration() (string, error) {
 func (s *Store) numbered(n int) string { return filepath.Join(s.dir, fmt.Sprintf("%06d", n)) }
 
 func openGeneration(dir string, o Options, encrypted bool) (gen *generation, err error) {
-	return openWith(dir, o, encrypted, func(*bdg.Options) {})
+	if gen, err = openWith(dir, o, encrypted, func(*bdg.Options) {}); err == nil {
+		gen.rest.watch(gen, func() error { return o.room(0) })
+	}
+	return gen, err
 }
 
 func openWith(dir string, o Options, encrypted bool, tune func(*bdg.Options)) (gen *generation, err error) {
@@ -355,6 +359,7 @@ func (s *Store) releaseLocked(gen *generation) error {
 // close returns once all commits are in tables, or once badger has reported that it cannot write them: it would try
 // for ever.
 func (gen *generation) close() error {
+	gen.rest.end()
 	closed := make(chan error, 1)
 	go func() { closed <- gen.db.Close() }() // may never end; it is abandoned then, like badger's own goroutines
 	select {

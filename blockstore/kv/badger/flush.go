@@ -109,16 +109,18 @@ func (s *Store) awaitDurable(ctx context.Context, gen *generation, version uint6
 // commitAt commits b and waits for the result. Badger makes a commit wait for room in its memtables, for ever if they
 // cannot be flushed; commitAt then returns the error of the flush.
 func (gen *generation) commitAt(b *bdg.Txn, version uint64) error {
-	done := make(chan error, 1)
-	if err := b.CommitAt(version, func(err error) { done <- err }); err != nil {
-		return err
-	}
-	select {
-	case err := <-done:
-		return err
-	case <-gen.log.stuck:
-		return gen.log.flushed()
-	}
+	return gen.rest.during(func() error {
+		done := make(chan error, 1)
+		if err := b.CommitAt(version, func(err error) { done <- err }); err != nil {
+			return err
+		}
+		select {
+		case err := <-done:
+			return err
+		case <-gen.log.stuck:
+			return gen.log.flushed()
+		}
+	})
 }
 
 // Size returns the size of all tables. It leaves out the memtable, and counts dead entries until a compaction drops

@@ -102,18 +102,18 @@ func (s *Store) brokenLocked(gen *generation) error {
 }
 
 // spare returns fault.NoSpace when the disk is nearly full.
-func (s *Store) spare() error { return s.room(0) }
+func (s *Store) spare() error { return s.options.room(0) }
 
 // room returns fault.NoSpace when the disk would be nearly full after more bytes.
-func (s *Store) room(more int64) error {
-	if s.options.Free == nil {
+func (o *Options) room(more int64) error {
+	if o.Free == nil {
 		return nil
 	}
-	free, err := s.options.Free()
+	free, err := o.Free()
 	if err != nil {
 		return fault.Wrap("kv commit", err)
 	}
-	if need := s.options.Spare + more; free < need {
+	if need := o.Spare + more; free < need {
 		return fault.New("kv commit", fault.NoSpace, "%d MiB are free on the disk, and %d MiB are needed",
 			free>>20, need>>20)
 	}

@@ -1,0 +1,111 @@
+package badger
+
+import (
+	"path/filepath"
+	"sync"
+	"time"
+
+	bdg "github.com/dgraph-io/badger/v4"
+)
+
+// restAfter is the time between two looks at a database. It begins to rest if nothing was written in between.
+const restAfter = time.Second
+
+// rest stops badger's compactors while nothing is written, because each of them looks for work 20 times a second. A
+// resting database can be read. See DESIGN.md.
+type rest struct {
+	gen   *generation
+	spare func() error // fails when the disk is too full for a write
+
+	mu      sync.Mutex
+	timer   *time.Timer       // of the next look; nil before watch and after end
+	paused  *bdg.StreamWriter // keeps badger's goroutines stopped; nil while they run
+	writers int               // writes in progress
+	written bool              // a write has ended since the last look
+	filled  bool              // the memtable has an entry
+}
+
+// watch lets gen rest from now on.
+func (r *rest) watch(gen *generation, spare func() error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.gen, r.spare, r.timer = gen, spare, time.AfterFunc(restAfter, r.look)
+}
+
+// during runs a write, with badger's goroutines running.
+func (r *rest) during(write func() error) error {
+	r.mu.Lock()
+	r.writers++
+	if r.resumeLocked() {
+		r.timer.Reset(restAfter)
+	}
+	r.mu.Unlock()
+	err := write()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.writers--
+	r.written, r.filled = true, err == nil
+	return err
+}
+
+// end makes badger's goroutines run for good, because closing the database needs them.
+func (r *rest) end() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.resumeLocked()
+	if r.timer != nil {
+		r.timer.Stop()
+		r.timer = nil
+	}
+}
+
+func (r *rest) resumeLocked() (rested bool) {
+	if rested = r.paused != nil; rested {
+		r.paused.Cancel()
+		r.paused = nil
+	}
+	return rested
+}
+
+// look begins the rest, or sets the time of the next look.
+func (r *rest) look() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.timer == nil || r.paused != nil || r.gen.log.flushed() != nil {
+		return
+	}
+	if r.written || r.writers > 0 || r.gen.working() || !r.fillLocked() {
+		r.written = false
+		r.timer.Reset(restAfter)
+		return
+	}
+	r.paused = r.gen.db.NewStreamWriter()
+	_ = r.paused.PrepareIncremental() // stops the goroutines, and then refuses a memtable with entries
+}
+
+// fillLocked makes sure that the memtable has an entry, unless the whole database is empty. Otherwise
+// PrepareIncremental would go on to compact all tables.
+func (r *rest) fillLocked() bool {
+	if r.filled {
+		return true
+	}
+	version := r.gen.db.MaxVersion()
+	if version == 0 {
+		return true
+	}
+	b := r.gen.db.NewTransactionAt(version, true)
+	defer b.Discard()
+	r.filled = r.spare() == nil && b.Set(fillKey, nil) == nil && b.CommitAt(version, nil) == nil
+	return r.filled
+}
+
+// working reports whether badger has a memtable to flush or tables to compact.
+func (gen *generation) working() bool {
+	for _, level := range gen.db.Levels() {
+		if level.Score >= 1 {
+			return true
+		}
+	}
+	memtables, _ := filepath.Glob(filepath.Join(gen.dir, "*.mem"))
+	return len(memtables) != 1
+}

@@ -1,0 +1,89 @@
+package badger
+
+import (
+	"bytes"
+	"fmt"
+	"runtime/pprof"
+	"testing"
+	"time"
+)
+
+// compactors counts badger's compactors in this process.
+func compactors() int {
+	var stacks bytes.Buffer
+	pprof.Lookup("goroutine").WriteTo(&stacks, 2)
+	return bytes.Count(stacks.Bytes(), []byte("(*levelsController).startCompact in goroutine"))
+}
+
+func await(t *testing.T, what string, met func() bool) {
+	t.Helper()
+	for end := time.Now().Add(time.Minute); !met(); time.Sleep(5 * time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatalf("waited in vain until %s", what)
+		}
+	}
+}
+
+// rested returns when the store rests. It brings the looks forward.
+func rested(t *testing.T, s *Store) {
+	t.Helper()
+	r := &s.gen.rest
+	await(t, "the store rests", func() bool {
+		r.look()
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		return r.paused != nil
+	})
+}
+
+// A store without commits stops its compactors by itself. It can be read meanwhile, and compacts again after commits.
+func TestRest(t *testing.T) {
+	others := compactors() // of failed stores, which other tests leave behind
+	s := open(t, t.TempDir(), Options{})
+	commit(t, s, 1)
+	if compactors() == others {
+		t.Fatal("no compactor is seen")
+	}
+	await(t, "the compactors end", func() bool { return compactors() == others })
+	for v := uint64(2); v <= 3; v++ {
+		if got, _ := get(t, s, v-1, "applied"); got != fmt.Sprint(v-1) {
+			t.Fatalf("version %d reads as %q", v-1, got)
+		}
+		commit(t, s, v)
+		rested(t, s)
+		if err := s.Flush(t.Context()); err != nil || s.Durable() != v {
+			t.Fatalf("%d versions of %d are durable: %v", s.Durable(), v, err)
+		}
+		rested(t, s)
+	}
+	if n := s.gen.db.Levels()[0].NumTables; n != 0 {
+		t.Errorf("the store rests with %d tables that are due for compaction", n)
+	}
+}
+
+// A store that was only opened rests without rewriting its tables, and loses nothing by a kill or a Close.
+func TestRestAfterOpening(t *testing.T) {
+	dir, o := t.TempDir(), Options{Boot: onBoot("one")}
+	s := open(t, dir, o)
+	rested(t, s)
+	commit(t, s, 1)
+	rested(t, s)
+	if err := s.Close(); err != nil {
+		t.Fatal(err)
+	}
+	s = open(t, dir, o)
+	rested(t, s)
+	if n := s.gen.db.Levels()[0].NumTables; n != 1 {
+		t.Errorf("%d tables at level 0 instead of the one that Close wrote", n)
+	}
+	left := killed(t, s)
+	if err := s.Close(); err != nil {
+		t.Fatal(err)
+	}
+	for _, dir := range []string{left, dir} {
+		s := open(t, dir, o)
+		if got, _ := get(t, s, 1, "applied"); got != "1" || s.Newest() != 1 {
+			t.Errorf("version %d, which reads as %q", s.Newest(), got)
+		}
+	}
+}
