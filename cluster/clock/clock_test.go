@@ -75,3 +75,23 @@ func TestTickersTickTogether(t *testing.T) {
 		}
 	})
 }
+
+func TestRestingTickerLeavesOutOddTicks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const every = 50 * time.Millisecond
+		start, tick := time.Now(), NewTicker(every)
+		defer tick.Stop()
+		for _, step := range []struct {
+			after time.Duration // since the last tick
+			rest  bool
+			want  time.Duration
+		}{{0, false, 50}, {0, true, 100}, {0, true, 200}, {20, false, 250}, {45, true, 300}, {70, false, 370},
+			{0, false, 400}} {
+			time.Sleep(step.after * time.Millisecond)
+			tick.Rest(step.rest)
+			if got := (<-tick.C).Sub(start); got != step.want*time.Millisecond {
+				t.Fatalf("a tick at %v instead of %d ms", got, step.want)
+			}
+		}
+	})
+}

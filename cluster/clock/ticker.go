@@ -13,37 +13,57 @@ type Ticker struct {
 	ticks chan time.Time
 	every time.Duration
 
-	mu    sync.Mutex
-	timer *time.Timer // nil after Stop
+	mu      sync.Mutex
+	timer   *time.Timer // nil after Stop
+	last    time.Time   // of the last tick, or of the start
+	resting bool
 }
 
 // NewTicker returns a ticker. Like time.Ticker it drops ticks for a slow receiver.
 func NewTicker(every time.Duration) *Ticker {
-	t := &Ticker{ticks: make(chan time.Time, 1), every: every}
+	t := &Ticker{ticks: make(chan time.Time, 1), every: every, last: time.Now()}
 	t.C = t.ticks
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.timer = time.AfterFunc(t.left(time.Now()), t.tick)
+	t.timer = time.AfterFunc(t.leftLocked(), t.tick)
 	return t
 }
 
-// left returns the time until the next multiple of the period that is at least a quarter of the period away. A wall
-// clock that is slowed down may show a moment before the last multiple, which must not tick twice.
-func (t *Ticker) left(now time.Time) time.Duration {
-	least := t.every / 4
-	return t.every + least - time.Duration((now.UnixNano()+int64(least))%int64(t.every))
+// Rest makes the ticker leave out the ticks at odd multiples of its period, or ends that. A loop that has nothing to
+// watch closely rests.
+func (t *Ticker) Rest(resting bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if resting == t.resting {
+		return
+	}
+	t.resting = resting
+	if t.timer != nil && t.timer.Stop() { // otherwise tick is about to set the timer
+		t.timer.Reset(t.leftLocked())
+	}
+}
+
+// leftLocked returns the time until the next multiple of the period that is at least a quarter of the period after the
+// last tick. A wall clock that is slowed down may show a moment before the last multiple, which must not tick twice.
+func (t *Ticker) leftLocked() time.Duration {
+	every, least := t.every, t.every/4
+	if t.resting {
+		every *= 2
+	}
+	return every + least - time.Duration((t.last.UnixNano()+int64(least))%int64(every)) - time.Since(t.last)
 }
 
 func (t *Ticker) tick() {
-	now := time.Now()
-	select {
-	case t.ticks <- now:
-	default:
-	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.timer != nil {
-		t.timer.Reset(t.left(now))
+	if t.timer == nil {
+		return
+	}
+	t.last = time.Now()
+	t.timer.Reset(t.leftLocked())
+	select {
+	case t.ticks <- t.last:
+	default:
 	}
 }
 

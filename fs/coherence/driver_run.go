@@ -38,16 +38,21 @@ func (d *Driver) Run(ctx context.Context) error {
 	// jobs holds at most the notifies of one lease, because it is emptied when the lease is lost.
 	var jobs []func()
 	var quick []Notify // these never wait for a lock, only for replies in flight
+	worked := false    // since the last tick
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-d.work:
+			worked = true
+			tick.Rest(false)
 		case <-tick.C:
 			d.checkLease()
 			d.checkGuard()
 			d.revokeLong(&senders)
 			d.dropAgain()
+			tick.Rest(!worked && d.calm())
+			worked = false
 		}
 		d.dropUrgently()
 		if d.dropCaches(&senders) {
@@ -79,6 +84,16 @@ func (d *Driver) Run(ctx context.Context) error {
 		}
 		d.report()
 	}
+}
+
+// calm reports whether the next two ticks would find nothing to do.
+func (d *Driver) calm() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.drop || d.dropAgainAt > 0 || len(d.core.waiting) > 0 {
+		return false
+	}
+	return d.held && d.until-d.o.Now() > GuardMargin+4*poll || !d.held && d.kernel == nil
 }
 
 // start runs fn on a new goroutine that occupies a slot. Run waits for it.

@@ -27,6 +27,12 @@ type delayedFlushes struct {
 	stuck   atomic.Bool // a replayed file could not be flushed, so Redo no longer waits for flushes
 }
 
+func (d *delayedFlushes) any() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return len(d.nodes) > 0
+}
+
 // closedFile is an entry of that queue.
 type closedFile struct {
 	*node // pinned

@@ -22,9 +22,11 @@ func (f *FS) Run(ctx context.Context) error {
 	for {
 		select {
 		case <-ends.C:
-			if f.endings.anyEnds() { // an idle mount starts no goroutines
+			ending := f.endings.anyEnds()
+			if ending { // an idle mount starts no goroutines
 				f.tasks.run(f.sendEnds)
 			}
+			ends.Rest(!ending && !f.delayed.any())
 			f.flushDelayed()
 		case <-idle.C:
 			f.flushIdle(f.o.Now())

@@ -12,6 +12,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"dfs/cluster/clock"
 	"dfs/fs/mount"
 )
 
@@ -109,7 +110,7 @@ func (c *call) Deadline() (time.Time, bool) { return time.Time{}, false }
 
 // run ends the requests of dying threads until ctx ends.
 func (cs *calls) run(ctx context.Context) {
-	tick := time.NewTicker(dyingEvery)
+	tick := clock.NewTicker(dyingEvery)
 	defer tick.Stop()
 	var before []*call // the waiting requests of the previous check; /proc is read only for those that still wait
 	for {
