@@ -1,6 +1,10 @@
 package lease
 
-import "time"
+import (
+	"bytes"
+	"slices"
+	"time"
+)
 
 // State is the state of a holder's lease.
 type State uint8
@@ -25,13 +29,16 @@ type Holder struct {
 	seen     Seen          // changes that the kernel has acknowledged
 	lostEnd  time.Duration // end of the lost lease: until then the kernel may answer from its caches
 	kept     Seen          // value of seen when the lease was lost; reports repeat it until the caches are dropped
-	note     []byte
+	note     []byte        // for the next report
+	lastNote []byte
 	released Seen
 	prepared uint64 // highest index that Prepared has announced to the leader
 	relied   uint64 // highest index that Prepared has announced to any leader
 
 	lastRenewal, lastReport time.Duration
 	dirty                   bool // send a report before the next renewal
+	news                    bool // the note differs from the one before
+	early                   bool // the next report renews, although Renew has not quite passed
 }
 
 // NewHolder returns a Joining holder. Leases are numbered from first, which must be above every number that this peer
@@ -43,16 +50,22 @@ func NewHolder(mounted bool, first uint64) *Holder {
 }
 
 // Acked records the changes that the kernel has acknowledged. A note that is not nil replaces the last one; it is sent
-// once, with the next report.
+// once, with the next report. If it only repeats the last note, and the changes are the same, it waits for the renewal.
 func (h *Holder) Acked(seen Seen, note []byte) {
+	repeated := note != nil && bytes.Equal(note, h.lastNote) &&
+		seen.Prefix == h.seen.Prefix && slices.Equal(seen.Except, h.seen.Except)
 	h.seen = seen
-	if len(seen.Except) > 0 || seen.Prefix > h.prepared {
+	if !repeated && (len(seen.Except) > 0 || seen.Prefix > h.prepared) {
 		h.dirty = true // not needed if Prepared has already announced these changes
 	}
 	if note != nil {
-		h.note = note
+		h.note, h.lastNote, h.news = note, note, h.news || !repeated
 	}
 }
+
+// Tick makes a renewal due that would be due a moment later. So renewals stay with the caller's ticks, although those
+// are never exactly Renew apart.
+func (h *Holder) Tick(now time.Duration) { h.early = now-h.lastRenewal >= Renew*3/4 }
 
 // LeaderChanged makes the next Report due at once: a new leader waits for a report from every member.
 func (h *Holder) LeaderChanged() { h.lastRenewal, h.dirty, h.prepared = -Length, true, 0 }
@@ -76,14 +89,14 @@ func (h *Holder) Acknowledged(now time.Duration, lease, index uint64) bool {
 // while no leader is known.
 func (h *Holder) Report(now time.Duration) (Report, bool) {
 	h.check(now)
-	renew := now-h.lastRenewal >= Renew
+	renew := h.early || now-h.lastRenewal >= Renew
 	again := h.seen.Prefix > h.released.Prefix && now-h.lastReport >= Resend
 	// A peer without a mount delays no release, so it need not report its progress early.
-	news := h.note != nil || h.mounted && (again || h.dirty)
+	news := h.news || h.mounted && (again || h.dirty)
 	if !renew && !news {
 		return Report{}, false
 	}
-	h.lastReport, h.dirty = now, false
+	h.lastReport, h.dirty, h.news, h.early = now, false, false, false
 	r := Report{Seen: h.seen, Note: h.note}
 	h.note = nil
 	if !h.mounted {

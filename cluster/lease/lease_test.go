@@ -500,3 +500,64 @@ func TestLeaseEndsWithAPreparedEntryOfAnEarlierLeader(t *testing.T) {
 		t.Error("the mount still answers")
 	}
 }
+
+// A tick that comes a moment too early for a renewal still renews. Other events do not.
+func TestRenewalsStayWithTicks(t *testing.T) {
+	h := NewHolder(true, 1)
+	h.Report(0)
+	h.Tick(Renew / 2)
+	const early = Renew - time.Millisecond
+	if r, due := h.Report(early); due {
+		t.Errorf("a report between two ticks: %+v", r)
+	}
+	h.Tick(early)
+	if r, _ := h.Report(early); r.Seq != 2 {
+		t.Errorf("no renewal at the tick: %+v", r)
+	}
+	if r, due := h.Report(early); due {
+		t.Errorf("a second report: %+v", r)
+	}
+}
+
+// A new note is sent at once. A repeated note waits for the renewal, unless the kernel has acknowledged more.
+func TestRepeatedNoteWaitsForRenewal(t *testing.T) {
+	h := NewHolder(true, 1)
+	h.Release(Release{NewSeen(9, nil)})
+	h.Report(0)
+	for _, step := range []struct {
+		seen uint64
+		note string
+		due  bool
+	}{{5, "a", true}, {5, "b", true}, {6, "b", true}, {6, "b", false}} {
+		h.Acked(NewSeen(step.seen, nil), []byte(step.note))
+		if r, due := h.Report(1); due != step.due || due && string(r.Note) != step.note {
+			t.Errorf("%+v: due %v, %+v", step, due, r)
+		}
+	}
+	if r, _ := h.Report(Renew); string(r.Note) != "b" {
+		t.Errorf("the renewal lacks the note: %+v", r)
+	}
+}
+
+// The table tells when no further renewal is to be expected, and when a lease needs watching.
+func TestAllAskingAndCalm(t *testing.T) {
+	tab := NewTable(0, nil, false)
+	if tab.Calm(0) {
+		t.Error("calm before the first commit")
+	}
+	tab.Committed(0, 1, 1)
+	for n := range byte(2) {
+		h := NewHolder(true, 1)
+		h.Acked(NewSeen(1, nil), nil)
+		grant(t, tab, h, id(n+1), 0, 1)
+	}
+	if !tab.Calm(Renew) || tab.Calm(Length-2*Renew) {
+		t.Errorf("calm with fresh leases: %v, with ending ones: %v", tab.Calm(Renew), tab.Calm(Length-2*Renew))
+	}
+	for n := range byte(2) {
+		tab.Reported(Renew, id(n+1), Report{Lease: 1, Seq: 2, Holding: true, Seen: NewSeen(1, nil)})
+		if tab.AllAsking() != (n == 1) {
+			t.Errorf("after %d of 2 renewals all ask: %v", n+1, tab.AllAsking())
+		}
+	}
+}

@@ -214,6 +214,26 @@ func (t *Table) Urgent(now time.Duration) bool {
 // Asking reports whether a renewal waits for the next round.
 func (t *Table) Asking() bool { return len(t.asking) > 0 }
 
+// AllAsking reports whether the renewals of all holders wait for the next round.
+func (t *Table) AllAsking() bool {
+	for id := range t.holders {
+		if _, asks := t.asking[id]; !asks {
+			return false
+		}
+	}
+	return true
+}
+
+// Calm reports whether the hold-off is over, and every lease has at least half of its length left.
+func (t *Table) Calm(now time.Duration) bool {
+	for _, h := range t.holders {
+		if h.end-now < Length/2 {
+			return false
+		}
+	}
+	return t.ready
+}
+
 // mustConfirm reports whether a lease or the hold-off has ended since the last round began. A round counts only if it
 // was confirmed or is recent.
 func (t *Table) mustConfirm(now time.Duration) bool {

@@ -111,6 +111,7 @@ type Core struct {
 	balance  balance
 	active   map[uint64]time.Duration // the last time each follower pulled a part of a snapshot
 	heard    map[uint64]time.Duration // at the leader: the last answer of each follower
+	rounded  map[uint64]time.Duration // at the leader: the last heartbeat of a round to each follower
 	snapFrom cluster.PeerID
 	snapSize int64 // approximate size in bytes of the snapshot at snapFrom; 0: unknown
 	lag      lag
@@ -195,6 +196,7 @@ func NewCore(o CoreOptions, log *wal.Log, now time.Duration) (*Core, error) {
 		balance:  newBalance(log, o.SnapshotWeight),
 		accepted: map[proposalKey]struct{}{},
 		active:   map[uint64]time.Duration{},
+		rounded:  map[uint64]time.Duration{},
 		heard:    map[uint64]time.Duration{},
 		hard:     hard,
 		handed:   start,
@@ -277,6 +279,7 @@ func (c *Core) Tick(now time.Duration) {
 	c.now = now
 	c.ticks++
 	c.node.Tick()
+	c.holder.Tick(now)
 	c.forgetLeader()
 	c.sendDue()
 	c.retryRounds()
@@ -287,6 +290,31 @@ func (c *Core) Tick(now time.Duration) {
 	}
 	c.advanceChange()
 	c.refused = false
+}
+
+// Calm reports whether the next tick may be put off, and be made up together with the one after it. That is so while
+// the leader is heard, and no lease or request is about to time out.
+func (c *Core) Calm() bool {
+	if len(c.window) > 0 || len(c.queue) > 0 || len(c.writing) > 0 || c.change != nil {
+		return false
+	}
+	if c.leading {
+		return c.table.Calm(c.now)
+	}
+	return !c.leader.IsZero() && c.ticks-c.led <= 2*heartbeatTicks
+}
+
+// needless reports whether m is a plain heartbeat for a follower that has lately got the heartbeat of a round.
+func (c *Core) needless(m *pb.Message) bool {
+	if m.GetType() != pb.MsgHeartbeat {
+		return false
+	}
+	if len(m.GetContext()) > 0 {
+		c.rounded[m.GetTo()] = c.now
+		return false
+	}
+	at, ok := c.rounded[m.GetTo()]
+	return ok && c.now-at < (heartbeatTicks+1)*Tick
 }
 
 // forgetLeader clears a leader that has been silent for two election timeouts. A voter campaigns earlier. A replica
@@ -433,7 +461,7 @@ func (c *Core) respond(ms []*pb.Message) {
 
 func (c *Core) send(m *pb.Message) {
 	to, ok := c.names[m.GetTo()]
-	if !ok || c.balance.withholds(m) {
+	if !ok || c.balance.withholds(m) || c.needless(m) {
 		return
 	}
 	if m.GetType() == pb.MsgReadIndexResp {

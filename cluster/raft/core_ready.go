@@ -163,6 +163,7 @@ func (c *Core) leaderChanged(term uint64, leader cluster.PeerID, leading bool) {
 		clear(c.accepted)
 		clear(c.active)
 		clear(c.heard)
+		clear(c.rounded)
 		c.balance.reset()
 		clear(c.origin)
 		clear(c.asked)

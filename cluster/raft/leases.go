@@ -179,7 +179,7 @@ func (c *Core) renewAll() {
 	if c.own == 0 || c.now-c.leased < gap {
 		return
 	}
-	if c.table.Asking() && !c.table.Urgent(c.now) {
+	if c.table.Asking() && !c.table.AllAsking() && !c.table.Urgent(c.now) {
 		if c.gathered == 0 {
 			c.gathered = c.now + gather
 		}

@@ -100,7 +100,7 @@ func (g *Group) prepare(ctx context.Context) error {
 func (g *Group) loop(ctx, work context.Context) error {
 	tick := clock.NewTicker(Tick)
 	defer tick.Stop()
-	ticks := 0
+	ticks, last, resting := 0, time.Now(), false // used only in turns
 	stopping, patience := ctx.Done(), (<-chan time.Time)(nil)
 	g.alarm = time.AfterFunc(time.Hour, func() {
 		g.inbox.post(func() {
@@ -114,14 +114,20 @@ func (g *Group) loop(ctx, work context.Context) error {
 	g.looping.Store(true)
 	for {
 		select {
-		case <-tick.C:
-			ticks++
-			compact := ticks%compactEvery == 0
+		case at := <-tick.C:
 			g.inbox.post(func() {
-				g.core.Tick(g.now)
-				if compact {
-					g.compact()
+				due := 1
+				if resting && at.Sub(last) > Tick*3/2 {
+					due = 2
 				}
+				for range due {
+					g.core.Tick(g.now)
+					if ticks++; ticks%compactEvery == 0 {
+						g.compact()
+					}
+				}
+				last, resting = at, g.core.Calm()
+				tick.Rest(resting)
 			})
 			g.shelf.expire(g.o.Now())
 		case <-stopping:
@@ -208,6 +214,9 @@ func (g *Group) carryOut(e Effects) {
 	if e.Wake != 0 && (g.alarmed == 0 || e.Wake < g.alarmed) {
 		g.alarmed = e.Wake
 		g.alarm.Reset(max(e.Wake-g.now, 0))
+	} else if e.Wake == 0 && g.alarmed != 0 {
+		g.alarmed = 0
+		g.alarm.Stop()
 	}
 	if e.Snapshot && !g.opening { // the core asks repeatedly
 		g.opening = true

@@ -63,6 +63,8 @@ type Replica struct {
 	skew    float64
 	offset  time.Duration
 	term    uint64 // the newest term that this replica led
+	resting bool   // the core was calm at its last tick
+	behind  bool   // a tick was put off
 }
 
 // Clock returns the time on this replica's machine.
@@ -194,7 +196,16 @@ func (r *Replica) flush() {
 
 func (r *Replica) tick() {
 	r.After(raft.Tick, r.tick)
+	// Like raft.Group, a calm replica puts off every other tick.
+	if r.resting && !r.behind {
+		r.behind = true
+		return
+	}
+	if r.behind {
+		r.Core.Tick(r.Clock())
+	}
 	r.Core.Tick(r.Clock())
+	r.resting, r.behind = r.Core.Calm(), false
 	if st := r.Core.Status(r.Clock()); st.Leading && st.Term != r.term {
 		r.c.Counts.Elections++
 		r.term = st.Term
@@ -363,7 +374,7 @@ func Bodies(ps []raft.Proposal) string {
 // Crash ends the replica's daemon. A power cut also loses writes that were not synced.
 func (r *Replica) Crash(power bool) {
 	c := r.c
-	r.Core = nil
+	r.Core, r.resting, r.behind = nil, false, false
 	c.Net.Forget(r.ID)
 	c.Net.Down(r.ID)
 	if power {

@@ -1,0 +1,66 @@
+package raft
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"dfs/blockstore/disk"
+	"dfs/cluster"
+	"dfs/cluster/raft/wal"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+)
+
+func newLoneCore(t *testing.T) *Core {
+	log, err := wal.Open(disk.NewMemory(), "test", wal.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { log.Close() })
+	c, err := NewCore(CoreOptions{Self: cluster.PeerID{1}, Session: 1}, log, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+// A follower is calm only while it hears the leader, so that it times an election in single ticks.
+func TestFollowerIsCalmWhileLed(t *testing.T) {
+	c, leader := newLoneCore(t), cluster.PeerID{2}
+	if c.Calm() {
+		t.Error("calm without a leader")
+	}
+	beat := &pb.Message{Type: pb.MsgHeartbeat.Enum(), From: new(leader.Raft()), To: new(c.id), Term: new(uint64(1))}
+	if err := c.step(leader, beat); err != nil {
+		t.Fatal(err)
+	}
+	for _, w := range c.Next().Write {
+		c.Persisted(0, w)
+	}
+	for n := range electionTicks / 2 {
+		if want := n <= 2*heartbeatTicks; c.Calm() != want {
+			t.Errorf("%d ticks after a heartbeat calm is %v", n, c.Calm())
+		}
+		c.Tick(time.Duration(n) * Tick)
+	}
+}
+
+// The heartbeat of a round replaces the next plain one for that follower, and no other.
+func TestRoundReplacesHeartbeat(t *testing.T) {
+	c, a, b := newLoneCore(t), cluster.PeerID{2}, cluster.PeerID{3}
+	c.learn(a, b)
+	for _, step := range []struct {
+		ticks time.Duration
+		to    cluster.PeerID
+		round []byte
+		sent  bool
+	}{{0, a, nil, true}, {0, a, []byte{1}, true}, {1, a, []byte{2}, true}, {3, a, nil, false}, {3, b, nil, true},
+		{5, a, nil, true}, {7, a, nil, true}} {
+		c.now, c.out = step.ticks*Tick, Effects{}
+		c.send(&pb.Message{Type: pb.MsgHeartbeat.Enum(), To: new(step.to.Raft()), Context: step.round})
+		if sent := slices.ContainsFunc(c.out.Send, func(l Letter) bool { return l.To == step.to }); sent != step.sent {
+			t.Errorf("%+v: sent is %v", step, sent)
+		}
+	}
+}
