@@ -2,6 +2,7 @@ package clock
 
 import (
 	"time"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -10,7 +11,9 @@ import (
 // monotonic clock stops. Pauses of a virtual machine are added, see CountResumes.
 func Boot() time.Duration {
 	var ts unix.Timespec
-	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts); err != nil {
+	// A raw call, because it never blocks. Any other call would wake the runtime's monitor thread in an idle daemon.
+	_, _, err := unix.RawSyscall(unix.SYS_CLOCK_GETTIME, unix.CLOCK_BOOTTIME, uintptr(unsafe.Pointer(&ts)), 0)
+	if err != 0 {
 		panic("CLOCK_BOOTTIME: " + err.Error()) // Linux has it since 2.6.39
 	}
 	return time.Duration(ts.Nano()) + Paused()

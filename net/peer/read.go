@@ -173,7 +173,7 @@ func (c *conn) readRequest(frames *wire.FrameReader, h wire.Header) error {
 		if err != nil {
 			return err
 		}
-		return c.enqueue(c.ctx, o)
+		return c.send(c.ctx, o)
 	}
 	bytes := int64(h.Fields + h.Payload)
 	if err := c.waitForTurn(bytes); err != nil {

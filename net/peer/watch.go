@@ -108,7 +108,7 @@ func (c *conn) ping() {
 		return
 	}
 	if o, err := c.net.encode(wire.Header{Type: wire.Request, Kind: kindPing}, nil); err == nil {
-		c.offer(o) // a ping that does not fit into the queue counts as unanswered
+		c.post(o) // a ping that does not fit into the queue counts as unanswered
 	}
 }
 

@@ -34,8 +34,12 @@ func (n *Net) watched(raw net.Conn) *watched {
 }
 
 // Read implements net.Conn.
-func (w *watched) Read(p []byte) (int, error) {
-	n, err := w.Conn.Read(p)
+func (w *watched) Read(p []byte) (n int, err error) {
+	if w.raw != nil {
+		n, err = readRaw(w.Conn, w.raw, p)
+	} else {
+		n, err = w.Conn.Read(p)
+	}
 	if n > 0 {
 		w.heard.Store(w.net.clock())
 		w.passed(n, true)
