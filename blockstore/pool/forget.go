@@ -7,6 +7,7 @@ import (
 
 	"dfs/blockstore"
 	"dfs/cluster"
+	"dfs/cluster/clock"
 )
 
 const (
@@ -39,7 +40,7 @@ type forgotten struct {
 // arrive. It keeps an extent that a file uses, because repair may be putting a replica on the same peer (see
 // DESIGN.md). It tries each deletion a few times; the sweep finds the rest. It returns when ctx has ended.
 func (p *Pool) Run(ctx context.Context) error {
-	tick := time.NewTicker(time.Second)
+	tick := clock.NewTicker(time.Second)
 	defer tick.Stop()
 	for {
 		select {

@@ -68,11 +68,12 @@ type Gossip struct {
 	urgent    chan struct{} // capacity 1: send the report now
 
 	// guards the fields below; never call memberlist under it, because memberlist calls back under its own lock
-	mu     sync.Mutex
-	list   *memberlist.Memberlist
-	report Report
-	fresh  bool // report has not been sent yet
-	heard  map[cluster.PeerID]*heard
+	mu       sync.Mutex
+	list     *memberlist.Memberlist
+	report   Report
+	reported time.Time // when report was set
+	fresh    bool      // report has not been sent yet
+	heard    map[cluster.PeerID]*heard
 }
 
 // New listens on o.Listen for packets. The caller must call Run or Close on the result.
@@ -167,7 +168,7 @@ func (g *Gossip) config() *memberlist.Config {
 	c.ProbeInterval, c.ProbeTimeout = g.o.Probe, g.o.Probe*3/5
 	c.SuspicionMult, c.SuspicionMaxTimeoutMult = 4, 2 // dead after 4 to 8 probes without an answer
 	c.AwarenessMaxMultiplier = 4
-	c.GossipInterval = 100 * time.Millisecond
+	c.GossipInterval = 200 * time.Millisecond // the timer runs also when there is nothing to tell
 	c.PushPullInterval = 10 * time.Second
 	c.TCPTimeout = 2 * time.Second
 	c.RequireNodeNames = true
@@ -176,7 +177,11 @@ func (g *Gossip) config() *memberlist.Config {
 	return c
 }
 
-// SetReport sets this peer's report. A change is sent within Options.Refresh.
+// driftRounds is the number of Options.Refresh for which a report may ignore small changes of its measurements.
+const driftRounds = 5
+
+// SetReport sets this peer's report. A change is sent within Options.Refresh. Load and free space never stand still, so
+// a report that differs only a little in these is ignored while the last one is recent.
 func (g *Gossip) SetReport(r Report) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -186,8 +191,8 @@ func (g *Gossip) SetReport(r Report) {
 		default:
 		}
 	}
-	if r != g.report {
-		g.report, g.fresh = r, true
+	if r != g.report && !(r.near(g.report) && time.Since(g.reported) < driftRounds*g.o.Refresh) {
+		g.report, g.fresh, g.reported = r, true, time.Now()
 	}
 }
 
@@ -287,7 +292,7 @@ func (g *Gossip) change() {
 
 // every calls fn at once and then every d, until ctx ends.
 func every(ctx context.Context, d time.Duration, fn func()) {
-	tick := time.NewTicker(d)
+	tick := clock.NewTicker(d)
 	defer tick.Stop()
 	for {
 		fn()

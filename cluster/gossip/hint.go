@@ -39,6 +39,19 @@ type Report struct {
 	Secrecy cluster.Secrecy // how its disk is protected
 }
 
+// near reports whether two reports differ only in load and free space, and by little.
+func (r Report) near(old Report) bool {
+	bytes := func(a, b int64) bool { return max(a, b)-min(a, b) <= min(a, b)/200 }
+	load := func(a, b float64) bool { return max(a, b)-min(a, b) <= 0.05 }
+	same := r
+	same.Free, same.Capacity, same.Load = old.Free, old.Capacity, old.Load
+	same.Work.Busy, same.Work.Memory = old.Work.Busy, old.Work.Memory
+	taken := r.Reserve + r.Stored
+	return same == old && bytes(r.Free, old.Free) && bytes(r.Capacity-taken, old.Capacity-taken) &&
+		bytes(int64(r.Work.Memory), int64(old.Work.Memory)) && load(r.Load, old.Load) &&
+		load(float64(r.Work.Busy)/1000, float64(old.Work.Busy)/1000)
+}
+
 // SetAddrs sets the peer's addresses, HOST:PORT, the most promising first. Of those after the first it keeps IP
 // addresses with the port of the first.
 func (r *Report) SetAddrs(addrs []string) {

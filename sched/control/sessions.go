@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"dfs/cluster/clock"
 	"dfs/sched/plane"
 )
 
@@ -149,7 +150,7 @@ func (s *sessions) session(ctx context.Context, h Hold) (id uint64, renewed bool
 
 // run renews and closes sessions until ctx ends.
 func (s *sessions) run(ctx context.Context) {
-	look, renew := time.NewTicker(lookEvery), time.NewTicker(renewEvery)
+	look, renew := clock.NewTicker(lookEvery), time.NewTicker(renewEvery)
 	defer look.Stop()
 	defer renew.Stop()
 	adopted := false

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
 
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
@@ -56,7 +55,7 @@ func (w *Worker) open(ctx context.Context, self string) (uint64, error) {
 
 // keepSession renews the session every second. It closes the session when this peer has had no attempt for idleFor.
 func (w *Worker) keepSession(ctx context.Context) {
-	tick := time.NewTicker(renewEvery)
+	tick := clock.NewTicker(renewEvery)
 	defer tick.Stop()
 	for {
 		select {

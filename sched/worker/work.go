@@ -58,7 +58,7 @@ func (w *Worker) work(ctx context.Context) {
 		}
 		clock.Sleep(ctx, againAfter)
 	}
-	tick := time.NewTicker(tellEvery)
+	tick := clock.NewTicker(tellEvery)
 	defer tick.Stop()
 	w.tell(ctx)
 	for {

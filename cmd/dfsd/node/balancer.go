@@ -51,7 +51,7 @@ type balancer struct {
 }
 
 func (b *balancer) run(ctx context.Context) error {
-	tick := time.NewTicker(min(balanceLook, b.calm/4))
+	tick := clock.NewTicker(min(balanceLook, b.calm/4))
 	defer tick.Stop()
 	for {
 		select {

@@ -62,7 +62,9 @@ func (p *planeEnd) workers() (all []plane.Report) {
 	for _, m := range p.n.roster.view().Peers {
 		w := hints[m.ID].work
 		if m.ID == p.n.id.ID() {
+			told := w.Busy // to the other peers, whose plans should agree with this peer's
 			w = p.worker.work()
+			w.Busy = told
 		}
 		if m.State == cluster.Draining {
 			w.Room = 0

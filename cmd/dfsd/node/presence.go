@@ -142,33 +142,39 @@ func (p *presence) keepSession(ctx context.Context) error {
 
 // say reports this peer's condition to the others.
 func (p *presence) say() {
-	u := p.upkeep.blocks.Usage()
-	h := p.upkeep.healer.Health()
-	trouble := p.trouble()
-	p.tellTrouble(trouble)
+	own := p.own()
+	p.tellTrouble(own.trouble)
 	report := gossip.Report{
-		Free:     p.data.roomOfState(),
-		Trouble:  trouble,
-		Bad:      uint64(h.Waiting),
-		Damaged:  uint64(h.Damaged),
+		Free:     own.free,
+		Trouble:  own.trouble,
+		Bad:      own.bad,
+		Damaged:  own.damaged,
 		Version:  p.version,
-		Stored:   u.Live,
-		Capacity: p.volume.capacity(u.Live),
+		Stored:   own.stored,
+		Capacity: own.capacity,
 		Reserve:  p.volume.offer / 100,
-		Load:     load() / float64(runtime.NumCPU()),
+		Load:     own.load / float64(runtime.NumCPU()),
 		Synced:   p.upkeep.synced.Load(),
 		Unled:    p.unled(),
 		Misses:   p.misses(),
-		Work:     p.work(),
+		Work:     own.work,
 		Level:    level.Newest,
-		Secrecy:  p.secrecy(),
+		Secrecy:  own.secrecy,
 	}
-	if trouble == "" {
+	if own.trouble == "" {
 		p.tellFull(report.Capacity - report.Reserve - report.Stored)
 	}
 	report.SetAddrs(p.location.addrs())
 	p.gossip.SetReport(report)
-	p.heard()
+	p.hint(own)
+}
+
+// own measures this peer's condition.
+func (p *presence) own() hints {
+	stored, health, free := p.upkeep.blocks.Usage().Live, p.upkeep.healer.Health(), p.data.roomOfState()
+	return hints{seen: cluster.Alive, stored: stored, capacity: p.volume.capacity(stored), load: load(),
+		bad: uint64(health.Waiting), damaged: uint64(health.Damaged), free: free, trouble: p.trouble(free),
+		work: p.work(), secrecy: p.secrecy()}
 }
 
 // unled reports whether this peer does not reach the leader without a relay, or knows of none.
@@ -219,19 +225,22 @@ func (p *presence) tellFull(room int64) {
 	}
 }
 
-// trouble describes this peer's present problem, or returns "".
-func (p *presence) trouble() string {
+// trouble describes this peer's present problem, or returns "". free is the room on the disk of the state.
+func (p *presence) trouble(free int64) string {
 	if err := p.upkeep.blocks.Failed(); err != nil {
 		return "its block store has stopped: " + cause(err)
 	}
-	if free := p.data.roomOfState(); free > 0 && free < growReserve {
+	if free > 0 && free < growReserve {
 		return fmt.Sprintf("its disk is nearly full: %d MiB left", free>>20)
 	}
 	return ""
 }
 
 // heard updates the roster from the newest reports.
-func (p *presence) heard() {
+func (p *presence) heard() { p.hint(p.own()) }
+
+// hint updates the roster from the newest reports, and from this peer's own condition.
+func (p *presence) hint(own hints) {
 	all := map[cluster.PeerID]hints{}
 	for id, h := range p.gossip.Hints() {
 		if h.Report.Addr != "" && id != p.id {
@@ -240,16 +249,15 @@ func (p *presence) heard() {
 		if h.Reports > 0 {
 			p.pool.Reported(id, h.Report.Stored)
 		}
+		if id == p.id {
+			own.work = h.Report.Work // as the other peers know it
+		}
 		all[id] = hints{seen: h.Seen, stored: h.Report.Stored, capacity: h.Report.Capacity, load: h.Report.Load,
 			bad: h.Report.Bad, damaged: h.Report.Damaged, free: h.Report.Free, trouble: h.Report.Trouble,
 			unled: h.Report.Unled, misses: h.Report.Misses, work: h.Report.Work, level: levelOf(h),
 			secrecy: h.Report.Secrecy}
 	}
-	own := p.upkeep.blocks.Usage()
-	mine := p.upkeep.healer.Health()
-	all[p.id] = hints{seen: cluster.Alive, stored: own.Live, capacity: p.volume.capacity(own.Live), load: load(),
-		bad: uint64(mine.Waiting), damaged: uint64(mine.Damaged), free: p.data.roomOfState(), trouble: p.trouble(),
-		work: p.work(), secrecy: p.secrecy()}
+	all[p.id] = own
 	p.roster.hint(all)
 	voters := p.store.group.Status().Voters
 	p.roster.setVoters(voters)

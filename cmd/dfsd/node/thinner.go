@@ -32,7 +32,7 @@ type thinner struct {
 }
 
 func (t *thinner) run(ctx context.Context) error {
-	tick := time.NewTicker(min(max(t.calm/4, choreEvery), thinEvery))
+	tick := clock.NewTicker(min(max(t.calm/4, choreEvery), thinEvery))
 	defer tick.Stop()
 	var since time.Time // since when everything has been well; zero: it is not
 	names := aligner{

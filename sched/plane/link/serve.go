@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
+	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 	"dfs/sched/plane"
 )
@@ -109,7 +110,7 @@ func news(w http.ResponseWriter, r *http.Request, l Daemon) {
 			}
 		})
 	}()
-	tick := time.NewTicker(beatEvery)
+	tick := clock.NewTicker(beatEvery)
 	defer tick.Stop()
 	out, flush := json.NewEncoder(w), http.NewResponseController(w)
 	for {

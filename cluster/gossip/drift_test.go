@@ -1,0 +1,39 @@
+package gossip
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// Small changes of load and free space wait some rounds. All other changes count at once.
+func TestDriftWaits(t *testing.T) {
+	first := Report{Stored: 900e6, Capacity: 1000e6, Free: 1e9, Load: 0.5, Work: Work{Busy: 10, Memory: 1e9}}
+	for name, c := range map[string]struct {
+		change func(*Report)
+		waits  bool
+	}{
+		"drift": {func(r *Report) {
+			r.Free, r.Capacity, r.Load, r.Work.Busy, r.Work.Memory = 999e6, 1000.1e6, 0.52, 30, 1001e6
+		}, true},
+		"free":   {func(r *Report) { r.Free = 990e6 }, false},
+		"room":   {func(r *Report) { r.Capacity = 999e6 }, false},
+		"load":   {func(r *Report) { r.Load = 0.6 }, false},
+		"busy":   {func(r *Report) { r.Work.Busy = 100 }, false},
+		"memory": {func(r *Report) { r.Work.Memory = 990e6 }, false},
+		"stored": {func(r *Report) { r.Stored++ }, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			g, next := &Gossip{o: Options{Refresh: time.Second}}, first
+			c.change(&next)
+			g.SetReport(first)
+			if g.SetReport(next); (g.report == first) != c.waits {
+				t.Errorf("%s: the report is %+v", name, g.report)
+			}
+			time.Sleep(driftRounds * time.Second)
+			if g.SetReport(next); g.report != next {
+				t.Errorf("%s: later the report is %+v", name, g.report)
+			}
+		})
+	}
+}
