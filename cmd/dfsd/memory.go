@@ -2,54 +2,77 @@ package main
 
 import (
 	"context"
+	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
-	"time"
 
-	"dfs/cluster/clock"
 	"dfs/cmd/internal/cli"
 )
 
-// heapGrowth is the daemon's GOGC: the heap may grow by this percentage of the live heap between collections. Most of
-// the live heap consists of buffers, caches and badger's arenas. They are large, few and without pointers, so a
+// heapGrowth is the daemon's highest GOGC: the heap may grow by this percentage of the live heap between collections.
+// Most of the live heap consists of buffers, caches and badger's arenas. They are large, few and without pointers, so a
 // collection costs little. On three peers with a mix of writes, creates and copies, the collector takes 0.9 to 1.7 % of
 // the processor time at 50. At 100, Go's default, it takes 0.4 to 0.9 %, and the heaps are a quarter larger.
 const heapGrowth = 50
 
 const (
-	heapLeast = 104 << 20 // memory that the runtime may always keep
-	heapRest  = 24 << 20  // stacks and the runtime's own memory
-	heapLook  = 250 * time.Millisecond
+	heapRoom  = 24 << 20 // growth that is enough for a heap with few pointers
+	heapLeast = 80 << 20 // memory that the runtime may always keep
+	heapRest  = 16 << 20 // stacks and the runtime's own memory
 )
 
-// boundHeap sets the growth. Until ctx ends, it also keeps the runtime's memory limit a little above the memory in use.
-// The limit makes the runtime return the memory of a peak at once instead of after minutes. Because it follows the
-// heap, it never causes additional collections. GOGC or GOMEMLIMIT in the daemon's environment take precedence.
-func boundHeap(ctx context.Context, env cli.Env) {
-	if _, ok := env("GOGC"); !ok {
-		debug.SetGCPercent(heapGrowth)
-	}
-	if _, ok := env("GOMEMLIMIT"); ok {
-		return
-	}
-	debug.SetMemoryLimit(heapLeast)
-	go func() {
-		tick := clock.NewTicker(heapLook)
-		defer tick.Stop()
-		live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
-		for {
-			select {
-			case <-tick.C:
-				metrics.Read(live)
-				debug.SetMemoryLimit(heapLimit(int64(live[0].Value.Uint64())))
-			case <-ctx.Done():
-				return
-			}
-		}
-	}()
+// heap is the result of a collection, in bytes.
+type heap struct {
+	live    int64
+	scanned int64 // the part with pointers, and the stacks
 }
 
-// heapLimit returns the limit for a live heap of so many bytes.
-func heapLimit(live int64) int64 {
-	return max(heapLeast, live+live*heapGrowth/100+heapRest)
+// room returns how much the heap may grow until the next collection. The work of a collection depends only on the
+// scanned part. So the buffers of a large write, or of a table that badger builds, do not earn more garbage.
+func (h heap) room() int64 { return min(h.live*heapGrowth/100, max(heapRoom, 2*h.scanned)) }
+
+// growth returns room as a GOGC.
+func (h heap) growth() int {
+	if h.room() == h.live*heapGrowth/100 {
+		return heapGrowth
+	}
+	return int((100*h.room() + h.live - 1) / h.live)
+}
+
+// limit returns the memory that the runtime may keep.
+func (h heap) limit() int64 { return max(heapLeast, h.live+h.room()+heapRest) }
+
+// boundHeap sets the growth and the runtime's memory limit, and again after each collection until ctx ends. The limit
+// makes the runtime return the memory of a peak at once instead of after minutes. GOGC or GOMEMLIMIT in the daemon's
+// environment take precedence.
+func boundHeap(ctx context.Context, env cli.Env) {
+	_, ownGrowth := env("GOGC")
+	_, ownLimit := env("GOMEMLIMIT")
+	if !ownGrowth {
+		debug.SetGCPercent(heapGrowth)
+	}
+	if !ownLimit {
+		debug.SetMemoryLimit(heapLeast)
+	}
+	afterCollections(ctx, func() {
+		s := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/total:bytes"}}
+		metrics.Read(s)
+		h := heap{int64(s[0].Value.Uint64()), int64(s[1].Value.Uint64())}
+		if !ownGrowth {
+			debug.SetGCPercent(h.growth())
+		}
+		if !ownLimit {
+			debug.SetMemoryLimit(h.limit())
+		}
+	})
+}
+
+// afterCollections calls fn after each garbage collection, until ctx ends.
+func afterCollections(ctx context.Context, fn func()) {
+	runtime.AddCleanup(new(*byte), func(struct{}) {
+		if ctx.Err() == nil {
+			afterCollections(ctx, fn)
+			fn()
+		}
+	}, struct{}{})
 }

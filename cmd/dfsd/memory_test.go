@@ -1,8 +1,11 @@
 package main
 
 import (
+	"context"
+	"runtime"
 	"runtime/debug"
 	"testing"
+	"time"
 )
 
 // The daemon's heap is bounded more tightly than a Go program's, unless its environment says otherwise.
@@ -14,18 +17,46 @@ func TestHeapIsBounded(t *testing.T) {
 	if got := debug.SetGCPercent(100); got != 100 {
 		t.Errorf("%d although GOGC is set", got)
 	}
-	boundHeap(t.Context(), func(string) (string, bool) { return "", false })
+	over, cancel := context.WithCancel(t.Context())
+	cancel() // no collection changes the first values
+	boundHeap(over, func(string) (string, bool) { return "", false })
 	if got := debug.SetGCPercent(100); got != heapGrowth {
 		t.Errorf("%d, not %d", got, heapGrowth)
 	}
 }
 
-// The limit always leaves room for the collector.
+// The limit always leaves room for the collector. Buffers earn little room, and pointers the full growth.
 func TestTheHeapsLimitFollowsIt(t *testing.T) {
-	for live, want := range map[int64]int64{0: heapLeast, 40 << 20: heapLeast, 100 << 20: 174 << 20,
-		1 << 30: 1560 << 20} {
-		if got := heapLimit(live); got != want {
-			t.Errorf("%d MiB for %d in use, not %d", got>>20, live>>20, want>>20)
+	for _, c := range []struct {
+		live, scanned, limit int64 // MiB
+		growth               int
+	}{{0, 0, 80, heapGrowth}, {40, 4, 80, 50}, {120, 4, 160, 20}, {120, 20, 176, 34}, {1024, 800, 1552, 50},
+		{4096, 1, 4136, 1}} {
+		h := heap{c.live << 20, c.scanned << 20}
+		if h.limit() != c.limit<<20 || h.growth() != c.growth {
+			t.Errorf("%+v: a limit of %d MiB, a growth of %d", c, h.limit()>>20, h.growth())
 		}
 	}
+}
+
+// The bounds follow each collection: up with a large buffer, and down again without it.
+func TestBoundsFollowCollections(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(100))
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	boundHeap(ctx, func(string) (string, bool) { return "", false })
+	const size = 256 << 20
+	await := func(above bool) {
+		t.Helper()
+		for end := time.Now().Add(time.Minute); debug.SetMemoryLimit(-1) > size != above; runtime.GC() {
+			if time.Now().After(end) {
+				t.Fatalf("the limit stays at %d MiB", debug.SetMemoryLimit(-1)>>20)
+			}
+		}
+	}
+	buffer := make([]byte, size)
+	await(true)
+	runtime.KeepAlive(buffer)
+	await(false)
 }
