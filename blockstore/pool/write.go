@@ -67,6 +67,37 @@ func (p *Pool) WriteSparing(
 	return only(p.write(ctx, [][]byte{data}, []blockstore.Note{note}, w, manner{sparing: true}))
 }
 
+// WriteTo stores data as one extent on exactly these peers, and syncs it there. If one of them fails, nothing counts as
+// written, and Run deletes the replicas that were stored.
+func (p *Pool) WriteTo(ctx context.Context, data []byte, note blockstore.Note, peers []cluster.PeerID) (Piece, error) {
+	if n := len(data); n == 0 || n%blockstore.Size != 0 || n > blockstore.MaxBlocks*blockstore.Size || len(peers) == 0 {
+		return Piece{}, fault.New("pool write", fault.Invalid, "%d bytes for %d peers", n, len(peers))
+	}
+	release, err := p.within(ctx, len(data))
+	if err != nil {
+		return Piece{}, err
+	}
+	defer release()
+	sealer, err := p.sealer()
+	if err != nil {
+		return Piece{}, err
+	}
+	defer sealer.close()
+	drafts, err := p.cut(nil, data, note, blockstore.MaxBlocks, sealer)
+	if err != nil {
+		return Piece{}, err
+	}
+	d := drafts[0]
+	d.next = peers
+	if failed := p.putAll(ctx, p.View(), drafts, true); len(failed) > 0 {
+		for _, peer := range d.tried {
+			p.forgetLater(peer, span(d), note)
+		}
+		return Piece{}, fault.Wrap("pool write", errors.Join(failed...))
+	}
+	return Piece{Span: span(d), Location: locationOf(&d.extent, slices.Clone(peers))}, nil
+}
+
 // manner distinguishes Write, WriteHard and WriteSparing.
 type manner struct{ hard, sparing bool }
 

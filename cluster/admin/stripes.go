@@ -26,6 +26,7 @@ type Conversion struct {
 	Files   int    `json:"files"`
 	Bytes   int64  `json:"bytes"`   // moved to stripes, or from stripes to copies
 	Stripes int    `json:"stripes"` // created
+	Packed  int    `json:"packed"`  // pieces of small files that were moved into shared extents
 	Left    int    `json:"left"`    // pieces of files that could not be converted
 	Note    string `json:"note,omitempty"`
 }

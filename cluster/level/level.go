@@ -64,7 +64,10 @@ const (
 	// Rewrap and AdmitWithKey.
 	Wrapping uint32 = 16
 
-	Newest = Wrapping // the highest level that this program understands
+	// Packs adds the op PackSmall: small files share replicated extents.
+	Packs uint32 = 17
+
+	Newest = Packs // the highest level that this program understands
 )
 
 // Source returns the level of the cluster as known to this peer. The level never goes down. state.Machine is a

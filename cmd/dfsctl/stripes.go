@@ -59,7 +59,8 @@ func (x *ctl) layoutConvert() *cobra.Command {
 		Use:   "convert DIR",
 		Short: "store the files of a directory as its layout says, now",
 		Long: `convert gives everything below DIR the same number of copies or shards as DIR, and converts the files at
-once, instead of an hour after the last write. With --wait the command returns when all files are converted.`,
+once, instead of an hour after the last write. It also packs small files into shared extents. With --wait the command
+returns when all files are converted.`,
 		Example: "  dfsctl layout set ~/dfs/photos ec=4+2\n  dfsctl layout convert --wait ~/dfs/photos",
 		Args:    cobra.ExactArgs(1),
 	}
@@ -110,6 +111,9 @@ func conversionText(w io.Writer, d admin.Conversion) {
 	fmt.Fprintf(w, "%s: %d files; %d bytes converted", cli.Printable(d.Path), d.Files, d.Bytes)
 	if d.Stripes > 0 {
 		fmt.Fprintf(w, ", into %d new stripes", d.Stripes)
+	}
+	if d.Packed > 0 {
+		fmt.Fprintf(w, "; %d small files packed", d.Packed)
 	}
 	fmt.Fprintln(w)
 }

@@ -201,7 +201,7 @@ type Result struct {
 	Index uint64
 	Inode Inode
 	// More says that a bounded op (EndDelegation, Reap, Trim, Stable, Confirm, Punch, EndLocks) has work left, and must
-	// be repeated. For Lock and Unlock, More has other meanings.
+	// be repeated. For Lock, Unlock and PackSmall, More has other meanings.
 	More bool
 }
 

@@ -158,6 +158,8 @@ func decodeOp(b []byte) (Op, error) {
 		op, err = readAccessed(d)
 	case Pack{}.op():
 		op, err = readPack(d)
+	case PackSmall{}.op():
+		op = readPackSmall(d)
 	case MoveShard{}.op():
 		op = readMoveShard(d)
 	case Relayout{}.op():

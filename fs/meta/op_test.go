@@ -59,6 +59,9 @@ func every() []Op {
 		Clone{Src: 4, Dst: 5, SrcOff: 512, DstOff: 1024, N: 99, Mtime: 6, Time: 7},
 		Pack{Stripe: Stripe{ID: blockstore.ID{9}, Data: 2, Parity: 1, Blocks: 8, Peers: []cluster.PeerID{p, q, {4}}},
 			Pieces: []Packed{{Ino: 7, Off: 512, Span: es[0].Span, Tail: 3, At: 5}}},
+		PackSmall{Span: blockstore.Span{Extent: blockstore.ID{8}, Count: 9},
+			Location: placement.Location{Data: 1, Peers: []cluster.PeerID{p, q}, Key: 2, Blocks: 9},
+			Pieces:   []Packed{{Ino: 7, Off: 512, Span: es[0].Span, Tail: 3, At: 5}}},
 		MoveShard{Shard: blockstore.ID{9, 15: 2}, From: p, To: q},
 	}
 }
@@ -78,7 +81,7 @@ func TestOpsReadBack(t *testing.T) {
 			}
 		}
 	}
-	if len(seen) != 23 {
+	if len(seen) != 24 {
 		t.Errorf("%d kinds of ops", len(seen))
 	}
 }

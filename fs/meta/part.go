@@ -197,6 +197,8 @@ func (a *apply) carry(op Op) (Result, error) {
 		return Result{}, a.replace(op.Replace, func(n *node, rec record) error { return a.addShared(n, rec, op.Again) })
 	case Pack:
 		return Result{}, a.pack(op)
+	case PackSmall:
+		return a.packSmall(op)
 	case MoveShard:
 		return Result{}, a.moveShard(op)
 	case Relayout:

@@ -54,8 +54,8 @@ type Pack struct {
 	Pieces []Packed
 }
 
-// Packed is a piece of a file and its place in a stripe: the number of its first block, counted over all data shards.
-// The places must be ascending. Pieces with the same span may have the same place.
+// Packed is a piece of a file and its place in a stripe or a pack: the number of its first block, counted over all
+// data shards. The places must be ascending. Pieces with the same span may have the same place.
 type Packed struct {
 	Ino  Ino
 	Off  int64
@@ -84,9 +84,12 @@ func (o Pack) level() uint32 {
 func (MoveShard) level() uint32 { return level.Stripes }
 
 func (o Pack) append(b []byte) []byte {
-	b = o.Stripe.append(append(b, o.Stripe.ID[:]...))
-	b = wire.AppendUint(b, uint64(len(o.Pieces)))
-	for _, p := range o.Pieces {
+	return appendPacked(o.Stripe.append(append(b, o.Stripe.ID[:]...)), o.Pieces)
+}
+
+func appendPacked(b []byte, pieces []Packed) []byte {
+	b = wire.AppendUint(b, uint64(len(pieces)))
+	for _, p := range pieces {
 		b = appendSpan(wire.AppendInt(wire.AppendUint(b, uint64(p.Ino)), p.Off), p.Span)
 		b = appendUints(b, uint64(p.Tail), uint64(p.At))
 	}
@@ -98,13 +101,17 @@ func readPack(d *wire.Reader) (o Pack, err error) {
 	if o.Stripe, err = readStripe(d); err != nil {
 		return o, err
 	}
-	o.Stripe.ID = id
+	o.Stripe.ID, o.Pieces = id, readPacked(d)
+	return o, d.Err()
+}
+
+func readPacked(d *wire.Reader) (pieces []Packed) {
 	for range d.Count(PackMax) {
 		p := Packed{Ino: Ino(d.Uint()), Off: d.Int(), Span: readSpan(d)}
 		p.Tail, p.At = uint16(d.Uint()), d.Uint32()
-		o.Pieces = append(o.Pieces, p)
+		pieces = append(pieces, p)
 	}
-	return o, d.Err()
+	return pieces
 }
 
 func (o MoveShard) append(b []byte) []byte {
@@ -273,7 +280,7 @@ func (a *apply) pack(op Pack) error {
 	if err := s.check(); err != nil {
 		return err
 	}
-	if err := checkPacked(op); err != nil {
+	if err := checkPacked(op.Pieces, uint64(s.Data)*uint64(s.Blocks)); err != nil {
 		return err
 	}
 	for _, p := range s.Peers {
@@ -318,40 +325,49 @@ func (a *apply) member(p cluster.PeerID) error {
 	return err
 }
 
-// checkPacked refuses invalid pieces, and pieces that would share blocks by mistake.
-func checkPacked(op Pack) error {
+// checkPacked refuses invalid pieces, and pieces that would share blocks by mistake. room is in blocks.
+func checkPacked(pieces []Packed, room uint64) error {
 	end := uint64(0)
-	for i, p := range op.Pieces {
+	for i, p := range pieces {
 		m := extent.Map{{Off: p.Off, Span: p.Span, Tail: p.Tail}}
-		again := i > 0 && op.Pieces[i-1].At == p.At && op.Pieces[i-1].Span == p.Span
+		again := i > 0 && pieces[i-1].At == p.At && pieces[i-1].Span == p.Span
 		if m.Check() != nil || uint64(p.At) < end && !again {
 			return fault.New("pack", fault.Invalid, "piece %d of %v", i, p.Span.Extent)
 		}
 		end = uint64(p.At) + uint64(p.Span.Count)
 	}
-	if len(op.Pieces) == 0 || len(op.Pieces) > PackMax || end > uint64(op.Stripe.Data)*uint64(op.Stripe.Blocks) {
-		return fault.New("pack", fault.Invalid, "%d pieces that end at %d", len(op.Pieces), end)
+	if len(pieces) == 0 || len(pieces) > PackMax || end > room {
+		return fault.New("pack", fault.Invalid, "%d pieces that end at %d", len(pieces), end)
 	}
 	return nil
 }
 
-// packOne makes a file name s for one of its pieces, if the piece has not changed.
-func (a *apply) packOne(s *stripe, p Packed) error {
+// packable returns the file and the record of a piece. The file is nil if the piece has changed, or may be about to.
+func (a *apply) packable(p Packed) (*node, record, error) {
 	n, err := a.node(p.Ino)
 	if err != nil || n == nil || n.Type != File || n.Grant != 0 {
-		return err
+		return nil, record{}, err
 	}
 	cs, err := loadCuts(a.tx, &n.Inode)
 	if err != nil {
-		return err
+		return nil, record{}, err
 	}
 	old := extent.Extent{Off: p.Off, Span: p.Span, Tail: p.Tail}
 	rec, ok, err := a.record(n.Ino, old.End())
 	if err != nil || !ok || rec.Off != p.Off || rec.Span != p.Span || rec.Tail != p.Tail || cs.doomed(rec) {
-		return err
+		return nil, rec, err
 	}
 	if waits, err := isUnsynced(a.tx, n.Ino); err != nil || waits {
-		return err // a later walk finds the file again
+		return nil, rec, err // a later walk finds the file again
+	}
+	return n, rec, nil
+}
+
+// packOne makes a file name s for one of its pieces, if the piece has not changed.
+func (a *apply) packOne(s *stripe, p Packed) error {
+	n, rec, err := a.packable(p)
+	if err != nil || n == nil {
+		return err
 	}
 	if err := a.dropRecord(n, rec); err != nil {
 		return err

@@ -3,6 +3,7 @@ package meta
 import (
 	"time"
 
+	"dfs/blockstore"
 	"dfs/cluster/placement"
 	"dfs/cluster/striping"
 	"dfs/fs/extent"
@@ -24,6 +25,9 @@ type Misfits struct {
 	Recount []Spot // files with extents that want another number of replicas than the file's layout
 	Young   bool   // some pieces were written too recently, or may not be on disk yet
 	Plain   bool   // some replicas are not encrypted
+
+	Small  []Small // pieces that fit, and are worth packing
+	Unripe bool    // Young for such pieces
 }
 
 // Unfit checks up to examine extents after a place, and returns those that were written before a time and do not fit.
@@ -76,6 +80,7 @@ type misfits struct {
 	known bool // busy is known
 	busy  bool // the file has unsynced commits
 	found Misfits
+	live  map[blockstore.ID]uint32 // see liveOf
 }
 
 func (u *misfits) enter(ino Ino) (err error) {
@@ -99,36 +104,46 @@ func (u *misfits) look(rec record) error {
 	// what becomes a stripe keeps the replicas that it has
 	miscounted := !want.Striped() && rec.copies != want.Replicas()
 	fits, err := u.fits(rec)
-	if err != nil || fits && !miscounted {
+	if err != nil {
 		return err
 	}
 	if miscounted {
 		u.recount(rec)
 	}
-	if fits {
+	switch {
+	case fits && miscounted:
 		return nil
+	case fits:
+		return u.small(rec)
 	}
+	piece, young, err := u.ripe(rec)
+	u.found.Young = u.found.Young || young
+	if piece != nil {
+		u.found.Pieces = append(u.found.Pieces, *piece)
+	}
+	return err
+}
+
+// ripe returns rec as a piece that may be written anew, or nil. young says that it may be later.
+func (u *misfits) ripe(rec record) (piece *Unfit, young bool, err error) {
 	if !u.known {
 		if u.busy, err = isUnsynced(u.v.r, u.file.Ino); err != nil {
-			return err
+			return nil, false, err
 		}
 		u.known = true
 	}
 	if u.busy || !striping.Ripe(writtenAt(rec.Span.Extent), u.before) {
-		u.found.Young = true
-		return nil
+		return nil, true, nil
 	}
 	names, err := u.v.names(rec)
 	if err != nil || names == 0 {
-		return err
+		return nil, false, err
 	}
 	m := extent.Map{rec.Extent}
 	if err := u.v.locate(m); err != nil {
-		return err
+		return nil, false, err
 	}
-	u.found.Pieces = append(u.found.Pieces,
-		Unfit{Ino: u.file.Ino, Extent: m[0], Layout: want, Grant: u.file.Grant, Names: names})
-	return nil
+	return &Unfit{Ino: u.file.Ino, Extent: m[0], Layout: u.file.Layout, Grant: u.file.Grant, Names: names}, false, nil
 }
 
 // fits reports whether rec is stored as the file's layout asks, apart from the number of replicas.

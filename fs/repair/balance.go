@@ -83,8 +83,17 @@ type move struct {
 	plan
 	from, to cluster.PeerID
 	item     balance.Extent
-	shared   bool // other records name it, too
-	follows  bool // another record has moved already, so that there is a replica
+	shared   bool       // other records name it, too
+	follows  bool       // another record has moved already, so that there is a replica
+	packed   bool       // it is a piece of a pack, and moves by unpack
+	file     meta.Inode // of a packed piece
+}
+
+// peers returns the peers of the replicas after the move.
+func (m *move) peers() []cluster.PeerID {
+	peers := slices.Clone(m.Extent.Location.Peers)
+	peers[slices.Index(peers, m.from)] = m.to
+	return peers
 }
 
 // Balance walks over all extents once and moves what o.Plan says. A replica or shard is copied, synced and read back
@@ -180,7 +189,7 @@ func (k *Keeper) chooseMoves(o Balancing, at meta.Place) (moves []*move, next me
 		return nil, at, false, err
 	}
 	moves = slices.DeleteFunc(moves, func(m *move) bool {
-		back := !m.follows && slices.Contains(m.dropping, m.to)
+		back := !m.follows && !m.packed && slices.Contains(m.dropping, m.to)
 		if back {
 			p.Undo(m.item, m.from, m.to)
 			delete(o.Shared.moved, m.Extent.Span.Extent)
@@ -206,7 +215,8 @@ func movable(v *meta.Image, kept meta.Kept) (balance.Extent, error) {
 }
 
 // whole reports whether the record in the map is a whole extent, and its new peer never had a part of it for other
-// records: a store accepts an extent only once. Parts are moved only when they are written anew.
+// records: a store accepts an extent only once. Parts are moved only when they are written anew. For a piece of a pack
+// the move does that, so it counts as whole.
 func (k *Keeper) whole(v *meta.Image, around *vicinity, o Balancing, m *move) (bool, error) {
 	if m.Ino == meta.Striped {
 		return true, nil
@@ -216,6 +226,12 @@ func (k *Keeper) whole(v *meta.Image, around *vicinity, o Balancing, m *move) (b
 		return false, err
 	}
 	shared, err := v.Shared(m.Extent.Span.Extent)
+	if err == nil && len(shared) > 0 && !m.plan.whole(shared) {
+		if m.packed, err = v.AloneInPack(m.Extent); m.packed && err == nil {
+			m.file, err = v.Stat(m.Ino)
+		}
+		return m.packed, err
+	}
 	m.shared = len(shared) > 0
 	if err != nil || !m.plan.whole(shared) || slices.Contains(peersOf(shared), m.to) {
 		return false, err
@@ -264,6 +280,7 @@ func (k *Keeper) moveSome(ctx context.Context, o Balancing, moves []*move) {
 		m := moves[i]
 		if m.err == nil && !m.follows && !synced[m.to] {
 			m.err = fault.New("balance", fault.Unreachable, "%s could not sync its copy", m.to.Short())
+			k.tidyUp(&m.plan)
 		}
 		if m.err == nil {
 			m.err = k.handOver(ctx, m)
@@ -296,6 +313,9 @@ func (k *Keeper) copyOver(ctx context.Context, m *move) error {
 	if p := members.Find(m.to); p == nil || p.State != cluster.Alive || p.Seen != cluster.Alive {
 		return fault.New("balance", fault.Unreachable, "%s takes nothing any more", m.to.Short())
 	}
+	if m.packed {
+		return k.unpack(ctx, m)
+	}
 	note := blockstore.Note{Ino: uint64(m.Ino), Off: m.Extent.Off, Time: time.Now().UnixNano()}
 	return k.o.Pool.Copy(ctx, m.Extent.Span, note, m.Extent.Location, m.to)
 }
@@ -303,6 +323,9 @@ func (k *Keeper) copyOver(ctx context.Context, m *move) error {
 // handOver reads the synced copy back, which verifies it, and names its peer instead of the old one.
 func (k *Keeper) handOver(ctx context.Context, m *move) error {
 	e := m.Extent
+	if m.packed {
+		return k.replace(ctx, &m.plan, meta.Replace{Ino: m.Ino, Old: []extent.Extent{e}, New: m.next})
+	}
 	if !m.follows {
 		if err := k.o.Pool.Verify(ctx, e.Span, e.Location, m.to); err != nil {
 			return err
@@ -313,8 +336,7 @@ func (k *Keeper) handOver(ctx context.Context, m *move) error {
 		return err
 	}
 	next := e
-	next.Location.Peers = slices.Clone(e.Location.Peers)
-	next.Location.Peers[slices.Index(next.Location.Peers, m.from)] = m.to
+	next.Location.Peers = m.peers()
 	_, err := k.o.Propose(ctx, meta.Replace{Ino: m.Ino, Old: []extent.Extent{e}, New: []extent.Extent{next}})
 	return err
 }

@@ -78,6 +78,7 @@ func (h *Healer) tell(s *suspect, state FindingState, pieces []meta.Kept, bad ru
 	f := Finding{State: state, Ino: s.ino, Extent: s.id, Blocks: bad.Len()}
 	for _, k := range pieces {
 		if here := bad.And(blocksOf(k.Extent)); len(here) > 0 {
+			f.Ino = k.Ino
 			f.Off = k.Extent.Off + int64(here[0].First-k.Extent.Span.First)*blockstore.Size
 			break
 		}

@@ -23,9 +23,13 @@ func (h *Healer) heal(ctx context.Context, v *meta.Image, s *suspect, c blocksto
 	case noFile:
 		return dismissed, nil
 	}
-	pieces, err := h.pieces(v, s, c)
+	pieces, own, err := h.pieces(v, s, c)
 	if err != nil {
 		return again, err
+	}
+	if len(pieces) > 0 && own == 0 && !c.Noted {
+		s.ino = 0 // only the map of another file tells whether the extent is encrypted
+		return unknown, nil
 	}
 	if len(lacks(pieces, c)) == 0 {
 		return h.whole(s), nil
@@ -79,16 +83,16 @@ func (h *Healer) whole(s *suspect) outcome {
 }
 
 // pieces returns the parts of the extent that this peer should hold, for the suspect's file and for others that share
-// it.
-func (h *Healer) pieces(v *meta.Image, s *suspect, c blockstore.Condition) ([]meta.Kept, error) {
+// it. own is the number of the former.
+func (h *Healer) pieces(v *meta.Image, s *suspect, c blockstore.Condition) (all []meta.Kept, own int, err error) {
 	h.reading.Lock() // several suspects are healed at once with one view
 	defer h.reading.Unlock()
 	list, err := h.piecesOf(v, s, c)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	shared, err := v.Shared(s.id)
-	return append(list, h.sharedPieces(s, c, shared, list)...), err
+	return append(list, h.sharedPieces(s, c, shared, list)...), len(list), err
 }
 
 // sharedPieces returns the parts of an extent that this peer should hold only for other files than the suspect's. list
@@ -113,7 +117,11 @@ func (h *Healer) sharedPieces(s *suspect, c blockstore.Condition, shared []meta.
 	case len(list) > 0:
 		whole.Key, whole.Blocks = list[0].Extent.Location.Key, list[0].Extent.Location.Blocks
 	}
-	for _, r := range wanted {
+	ino := s.ino
+	if c.Noted && meta.Ino(c.Note.Ino) == meta.InPack {
+		ino = meta.InPack
+	}
+	for _, r := range byHolders(wanted, shared) {
 		span := blockstore.Span{Extent: s.id, First: r.First, Count: r.End - r.First}
 		e := extent.Extent{Off: int64(r.First) * blockstore.Size, Span: span, Location: whole}
 		if c.Noted {
@@ -124,9 +132,24 @@ func (h *Healer) sharedPieces(s *suspect, c blockstore.Condition, shared []meta.
 				e.Location.Peers = append(e.Location.Peers, x.Peer)
 			}
 		}
-		more = append(more, meta.Kept{Ino: s.ino, Extent: e})
+		more = append(more, meta.Kept{Ino: ino, Extent: e})
 	}
 	return more
+}
+
+// byHolders divides blocks into runs of which each peer holds all or nothing, so that one peer can answer a read of a
+// run. The files of a pack may have their other replicas on different peers.
+func byHolders(blocks runs.Set, shared []meta.Holding) []runs.Run {
+	list := []runs.Run(blocks)
+	for _, x := range shared {
+		var finer []runs.Run
+		for _, r := range list {
+			whole := runs.Set{r}
+			finer = append(append(finer, whole.And(x.Blocks)...), whole.Minus(x.Blocks)...)
+		}
+		list = finer
+	}
+	return list
 }
 
 func (h *Healer) piecesOf(v *meta.Image, s *suspect, c blockstore.Condition) ([]meta.Kept, error) {
@@ -288,7 +311,7 @@ func (h *Healer) recheck(ctx context.Context, s *suspect, set runs.Set) error {
 		return err
 	}
 	defer v.Close()
-	pieces, err := h.pieces(v, s, blockstore.Condition{})
+	pieces, _, err := h.pieces(v, s, blockstore.Condition{})
 	if err != nil {
 		return err
 	}

@@ -31,6 +31,7 @@ type Pool interface {
 	Verify(ctx context.Context, s blockstore.Span, l placement.Location, at cluster.PeerID) error
 	Write(ctx context.Context, data []byte, note blockstore.Note, w placement.Layout) ([]pool.Piece, error)
 	WriteSparing(ctx context.Context, data []byte, note blockstore.Note, w placement.Layout) ([]pool.Piece, error)
+	WriteTo(ctx context.Context, data []byte, note blockstore.Note, peers []cluster.PeerID) (pool.Piece, error)
 	WriteStripe(ctx context.Context, data []byte, note blockstore.Note, w placement.Layout) (pool.Stripe, error)
 	SyncEach(ctx context.Context, peers []cluster.PeerID) []error
 	Moment() uint64

@@ -40,6 +40,7 @@ type Conversion struct {
 	Rate   int64     // highest rate of reading, in bytes a second
 	// Files, unless nil, lists the files to convert. They are converted completely, even if the last stripe is small.
 	Files []meta.Ino
+	Pack  bool // small files are packed, too (small.go)
 }
 
 // Converted is the result of Convert.
@@ -52,6 +53,9 @@ type Converted struct {
 	Young   bool  // some pieces were written too recently
 	Plain   bool  // some replicas are not encrypted
 	Err     error // the reason for the pieces left, unless it was a concurrent change
+
+	Packed int  // pieces of small files that were moved into packs
+	Unripe bool // more of them may be packed later
 }
 
 // Convert walks over all extents once and converts those that are not stored as their files' layouts ask. Two
@@ -75,6 +79,7 @@ type converting struct {
 	o      Conversion
 	packer striping.Packer[meta.Unfit]
 	shared map[blockstore.Span][]meta.Unfit // pieces that share their blocks with others, not all of which were seen
+	packs  map[string]*load                 // by their peers
 	done   Converted
 }
 
@@ -178,7 +183,10 @@ func (c *converting) add(ctx context.Context, found meta.Misfits) error {
 			return err
 		}
 	}
-	return c.replicate(ctx, replicate)
+	if err := c.replicate(ctx, replicate); err != nil || !c.o.Pack {
+		return err
+	}
+	return c.addSmall(ctx, found)
 }
 
 // sharing returns u and all other pieces that name the same blocks, once all of them were seen. Then they can name the
@@ -238,8 +246,11 @@ func (c *converting) replicate(ctx context.Context, list []meta.Unfit) error {
 	return ctx.Err()
 }
 
-// rest packs the remaining stripes that are worth it.
+// rest makes the remaining packs and stripes that are worth it.
 func (c *converting) rest(ctx context.Context) error {
+	if err := c.restSmall(ctx); err != nil {
+		return err
+	}
 	for _, load := range c.packer.Rest(c.o.Files != nil) {
 		if err := c.pack(ctx, load); err != nil {
 			return err
@@ -267,7 +278,12 @@ func (c *converting) pack(ctx context.Context, load striping.Load[meta.Unfit]) e
 			c.done.Err = err
 		}
 	}
-	clock.Sleep(ctx, time.Duration(float64(load.Blocks)*blockstore.Size/float64(c.o.Rate)*float64(time.Second)))
+	return c.pace(ctx, load.Blocks)
+}
+
+// pace waits for the time that reading so many blocks may take.
+func (c *converting) pace(ctx context.Context, blocks uint32) error {
+	clock.Sleep(ctx, time.Duration(float64(blocks)*blockstore.Size/float64(c.o.Rate)*float64(time.Second)))
 	return ctx.Err()
 }
 

@@ -66,8 +66,11 @@ func (u *upkeep) newHealer() *repair.Healer {
 // toldOfReplica records an event about one of this peer's replicas.
 func (u *upkeep) toldOfReplica(f repair.Finding) {
 	text := fmt.Sprintf("%d blocks of inode %d at %d", f.Blocks, f.Ino, f.Off)
-	if f.Ino == meta.Striped {
+	switch f.Ino {
+	case meta.Striped:
 		text = fmt.Sprintf("%d blocks of shard %v at %d", f.Blocks, f.Extent, f.Off)
+	case meta.InPack:
+		text = fmt.Sprintf("%d blocks of the small files in extent %v at %d", f.Blocks, f.Extent, f.Off)
 	}
 	u.events.add("replica "+string(f.State), text,
 		"ino", f.Ino, "extent", f.Extent, "offset", f.Off, "blocks", f.Blocks)

@@ -22,14 +22,15 @@ const (
 	convertRate  = 256 << 20   // rate limit of requested conversions
 	convertAgain = time.Second // pause between attempts, because commits reach the disk with a delay
 	convertTries = 100         // attempts without progress after which the rest is left to the walk
+	packTries    = 5           // the same if only the packing of small files is left
 	// Data that is written after a request is left to the walk, or a busy directory would keep the request busy for
 	// ever. The clock of a writer may be ahead by so much.
 	clocksApart  = time.Minute
 	convertQueue = 64 // maximal number of conversions that wait or are remembered
 )
 
-// striper stores files as their layouts ask: as erasure-coded stripes or as replicas. On the leader it converts files
-// that were left alone, on any peer the directories that its user asks for.
+// striper stores files as their layouts ask: as erasure-coded stripes or as replicas. It also packs small files. On the
+// leader it converts files that were left alone, on any peer the directories that its user asks for.
 type striper struct {
 	log     *slog.Logger
 	store   *store
@@ -95,11 +96,15 @@ func (s *striper) run(ctx context.Context) error {
 	}
 }
 
+// packs reports whether all members know packs of small files.
+func (s *striper) packs() bool { return s.levels.Level() >= level.Packs }
+
 // work converts files until none are left, or no progress is possible.
 func (s *striper) work(ctx context.Context, c *conversion) {
 	before, lacking := time.Now().Add(clocksApart), 0
 	for idle := 0; ; idle++ {
-		done, err := s.keeper.Convert(ctx, repair.Conversion{Before: before, Rate: convertRate, Files: c.files})
+		done, err := s.keeper.Convert(ctx,
+			repair.Conversion{Before: before, Rate: convertRate, Files: c.files, Pack: s.packs()})
 		err = errors.Join(err, done.Err)
 		more := done.Young || done.Left+done.Recount+done.Lacking > 0
 		if done.Bytes > 0 || done.Recount > 0 || done.Lacking < lacking {
@@ -110,6 +115,7 @@ func (s *striper) work(ctx context.Context, c *conversion) {
 		s.mu.Lock()
 		c.doc.Bytes += done.Bytes
 		c.doc.Stripes += done.Stripes
+		c.doc.Packed += done.Packed
 		c.doc.Left, c.doc.Note = done.Left+done.Lacking, ""
 		switch {
 		case err != nil:
@@ -119,7 +125,7 @@ func (s *striper) work(ctx context.Context, c *conversion) {
 		case more && hopeless:
 			c.doc.Note = "some files are being written; they follow once they are left alone"
 		}
-		c.doc.Running = more && !hopeless && ctx.Err() == nil
+		c.doc.Running = (more || done.Unripe && idle < packTries) && !hopeless && ctx.Err() == nil
 		running := c.doc.Running
 		s.mu.Unlock()
 		if !running {
@@ -151,7 +157,8 @@ func (s *striper) walk(ctx context.Context) error {
 			s.log.Info("files and directories got the new layouts of the directories above them", "directories", dirs,
 				"err", err)
 		}
-		done, err := s.keeper.Convert(ctx, repair.Conversion{Before: began.Add(-s.calm), Rate: stripeRate})
+		done, err := s.keeper.Convert(ctx,
+			repair.Conversion{Before: began.Add(-s.calm), Rate: stripeRate, Pack: s.packs()})
 		if err = errors.Join(err, done.Err); err != nil && ctx.Err() == nil {
 			s.log.Warn("files are not stored as their layouts ask yet", "pieces", done.Left, "err", err)
 		}
@@ -162,7 +169,10 @@ func (s *striper) walk(ctx context.Context) error {
 			took := time.Since(began).Round(time.Millisecond)
 			s.log.Info("converted files to their layouts", "stripes", done.Stripes, "bytes", done.Bytes, "took", took)
 		}
-		if err == nil && !done.Young && done.Left+done.Recount == 0 {
+		if done.Packed > 0 {
+			s.log.Info("packed small files", "pieces", done.Packed)
+		}
+		if err == nil && !done.Young && !done.Unripe && done.Left+done.Recount == 0 {
 			seen = at
 		}
 	}

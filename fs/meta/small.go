@@ -1,0 +1,163 @@
+package meta
+
+import (
+	"dfs/blockstore"
+	"dfs/blockstore/runs"
+	"dfs/cluster/fault"
+	"dfs/cluster/level"
+	"dfs/cluster/placement"
+	"dfs/cluster/striping"
+	"dfs/fs/extent"
+	"dfs/net/wire"
+)
+
+// A pack is a replicated extent with the blocks of several small files. The state has no record of its own for it: it
+// is a shared extent (share.go) of which each file names another part.
+
+const (
+	SmallBlocks = 8                        // most blocks of a file that is packed
+	PackPlaces  = 256                      // most pieces with different blocks in a pack
+	packBlocks  = PackPlaces * SmallBlocks // most blocks in a pack
+)
+
+// InPack stands for the file in the note of a pack, which belongs to no single file.
+const InPack = ^Ino(2)
+
+// PackSmall makes files name the blocks of a new pack instead of their current ones. The pack is already on the disks
+// of its peers. A piece stays as it is if it has changed, if its file is delegated, or if its replicas are on other
+// peers than the pack's. So no file loses or moves a replica. The place of such a piece is freed, and Result.More is
+// set.
+//
+// Errors: fault.Conflict if every piece stays. Exist if the pack was proposed before; then it must not be deleted.
+type PackSmall struct {
+	Span     blockstore.Span // the whole pack
+	Location placement.Location
+	Pieces   []Packed
+}
+
+func (PackSmall) op() byte      { return 32 }
+func (PackSmall) level() uint32 { return level.Packs }
+
+func (o PackSmall) append(b []byte) []byte {
+	return appendPacked(o.Location.Append(appendSpan(b, o.Span)), o.Pieces)
+}
+
+func readPackSmall(d *wire.Reader) PackSmall {
+	return PackSmall{Span: readSpan(d), Location: placement.ReadLocation(d), Pieces: readPacked(d)}
+}
+
+func (a *apply) packSmall(op PackSmall) (r Result, err error) {
+	if err := checkExtents([]extent.Extent{{Span: op.Span, Location: op.Location}}); err != nil {
+		return r, err
+	}
+	if op.Span.First != 0 {
+		return r, fault.New("pack", fault.Invalid, "%v is no whole extent", op.Span)
+	}
+	if err := checkPacked(op.Pieces, uint64(op.Span.Count)); err != nil {
+		return r, err
+	}
+	if shared, err := a.isShared(op.Span.Extent); err != nil {
+		return r, err
+	} else if shared {
+		return r, fault.New("pack", fault.Exist, "the pack %v", op.Span.Extent)
+	}
+	unused := runs.Of(0, op.Span.Count)
+	for _, p := range op.Pieces {
+		packed, err := a.packSmallOne(op, p)
+		if err != nil {
+			return r, err
+		}
+		if packed {
+			unused = unused.Minus(runs.Of(p.At, p.Span.Count))
+		}
+		r.More = r.More || !packed
+	}
+	if unused.Len() == op.Span.Count {
+		return r, fault.New("pack", fault.Conflict, "all %d pieces have changed", len(op.Pieces))
+	}
+	for _, u := range unused {
+		a.free(blockstore.Span{Extent: op.Span.Extent, First: u.First, Count: u.End - u.First}, op.Location.Peers)
+	}
+	return r, nil
+}
+
+// packSmallOne makes a file name the pack for one of its pieces, unless the piece must stay.
+func (a *apply) packSmallOne(op PackSmall, p Packed) (packed bool, err error) {
+	n, rec, err := a.packable(p)
+	if err != nil || n == nil {
+		return false, err
+	}
+	have := rec.Location.Peers
+	if rec.striped() || len(have) != len(op.Location.Peers) || len(without(have, op.Location.Peers)) > 0 ||
+		rec.Location.Sealed() && !op.Location.Sealed() {
+		return false, nil
+	}
+	if err := a.dropRecord(n, rec); err != nil {
+		return false, err
+	}
+	if err := a.letGo(rec.freed()); err != nil {
+		return false, err
+	}
+	rec.Span = blockstore.Span{Extent: op.Span.Extent, First: p.At, Count: p.Span.Count}
+	rec.Location.Key, rec.Location.Blocks = op.Location.Key, op.Location.Blocks // the order of its peers stays
+	return true, a.addShared(n, rec, false)
+}
+
+// Small is a piece that would take less room in a new pack.
+type Small struct {
+	Unfit
+	Sparse bool // it is in a pack of which less than half is live
+}
+
+// small notes rec if it is alone in its extent and its file is small, or if it is in a sparse pack. Only encrypted
+// packs count as sparse, because a store frees the blocks of a plain one singly.
+func (u *misfits) small(rec record) error {
+	if rec.Span.Count > SmallBlocks || u.file.Layout.Striped() || u.file.Layout.Unit() < packBlocks {
+		return nil
+	}
+	tiny := u.file.Size <= SmallBlocks*blockstore.Size
+	live := rec.Span.Count
+	if rec.shared {
+		var err error
+		if live, err = u.liveOf(rec.Span.Extent); err != nil {
+			return err
+		}
+	}
+	sparse := rec.shared && rec.Location.Blocks <= packBlocks && striping.Sparse(live, 1, rec.Location.Blocks)
+	if !sparse && (!tiny || live > rec.Span.Count) {
+		return nil
+	}
+	piece, young, err := u.ripe(rec)
+	u.found.Unripe = u.found.Unripe || young
+	if piece != nil {
+		u.found.Small = append(u.found.Small, Small{*piece, sparse})
+	}
+	return err
+}
+
+// liveOf returns the number of blocks of a shared extent that any record names.
+func (u *misfits) liveOf(id blockstore.ID) (uint32, error) {
+	if n, known := u.live[id]; known {
+		return n, nil
+	}
+	list, err := u.v.Shared(id)
+	var all runs.Set
+	for _, h := range list {
+		all = all.Union(h.Blocks)
+	}
+	if u.live == nil {
+		u.live = map[blockstore.ID]uint32{}
+	}
+	u.live[id] = all.Len()
+	return all.Len(), err
+}
+
+// AloneInPack reports whether e is a small part of a shared extent that no other record names. Such a part can be
+// written anew without taking more room.
+func (v *Image) AloneInPack(e extent.Extent) (bool, error) {
+	if e.Span.Count > SmallBlocks || e.Location.Striped() {
+		return false, nil
+	}
+	names, err := v.names(record{Extent: e, shared: true})
+	return names == 1, err
+}

@@ -1,0 +1,218 @@
+package repair
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/blockstore/pool"
+	"dfs/cluster"
+	"dfs/cluster/fault"
+	"dfs/cluster/placement"
+	"dfs/fs/extent"
+	"dfs/fs/meta"
+)
+
+// Packing. Each small file is first written as an extent of its own. The walk of Convert later packs files that have
+// their replicas on the same peers into one extent on those peers. The pack is on their disks and was read back before
+// an op makes the files name it, and only that op frees the old extents.
+const (
+	packLeast = 16   // fewer pieces wait for more, unless somebody waits for them or they come from a sparse pack
+	loadsMost = 1024 // sets of peers for which pieces are collected at a time
+)
+
+// load is the data of one pack.
+type load struct {
+	peers  []cluster.PeerID
+	pieces []meta.Unfit
+	places int // pieces with different blocks
+	blocks uint32
+	sparse bool // some pieces come from a sparse pack
+}
+
+// peersKey returns the same text for the same peers in any order.
+func peersKey(peers []cluster.PeerID) string {
+	var key []byte
+	byID := func(a, b cluster.PeerID) int { return bytes.Compare(a[:], b[:]) }
+	for _, p := range slices.SortedFunc(slices.Values(peers), byID) {
+		key = append(key, p[:]...)
+	}
+	return string(key)
+}
+
+// addSmall collects the small pieces that were found in a view, and makes the packs that are full.
+func (c *converting) addSmall(ctx context.Context, found meta.Misfits) error {
+	c.done.Unripe = c.done.Unripe || found.Unripe
+	view := c.Keeper.o.Members()
+	members := counted(&view)
+	for _, s := range found.Small {
+		peers := s.Extent.Location.Peers
+		if len(peers) != placement.Target(s.Layout, members) {
+			continue // repair is about to add or drop a replica
+		}
+		list, key := []meta.Unfit{s.Unfit}, peersKey(peers)
+		if s.Names > 1 {
+			list = c.sharing(s.Unfit)
+		}
+		elsewhere := func(u meta.Unfit) bool { return peersKey(u.Extent.Location.Peers) != key }
+		if list == nil || slices.ContainsFunc(list, elsewhere) {
+			continue
+		}
+		l, err := c.loadFor(ctx, key, len(list))
+		if err != nil {
+			return err
+		}
+		l.peers, l.pieces, l.sparse = peers, append(l.pieces, list...), l.sparse || s.Sparse
+		l.places, l.blocks = l.places+1, l.blocks+s.Extent.Span.Count
+	}
+	return nil
+}
+
+// loadFor returns the load of some peers, with room for so many pieces in one place.
+func (c *converting) loadFor(ctx context.Context, key string, pieces int) (l *load, err error) {
+	switch l = c.packs[key]; {
+	case l == nil && len(c.packs) == loadsMost:
+		err = c.restSmall(ctx)
+	case l == nil:
+	case l.places == meta.PackPlaces || len(l.pieces)+pieces > meta.PackMax:
+		err = c.packSmall(ctx, l)
+	default:
+		return l, nil
+	}
+	if c.packs == nil {
+		c.packs = map[string]*load{}
+	}
+	c.packs[key] = &load{}
+	return c.packs[key], err
+}
+
+// restSmall makes the packs that are not full.
+func (c *converting) restSmall(ctx context.Context) error {
+	for key, l := range c.packs {
+		delete(c.packs, key)
+		if err := c.packSmall(ctx, l); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// packSmall makes a pack if it is worth it. After a failure the files stay as they are, which is as their layouts ask.
+// So it returns an error only if ctx has ended.
+func (c *converting) packSmall(ctx context.Context, l *load) error {
+	if !l.sparse && (l.places < 2 || l.places < packLeast && c.o.Files == nil) {
+		return nil
+	}
+	packed, err := c.Keeper.packSmall(ctx, l)
+	c.done.Packed += packed
+	c.done.Unripe = c.done.Unripe || packed < len(l.pieces)
+	if err != nil && ctx.Err() == nil {
+		c.Keeper.o.Log.Debug("small files are not packed yet", "pieces", len(l.pieces), "err", err)
+	}
+	return c.pace(ctx, l.blocks)
+}
+
+// packSmall makes one pack, and returns the number of pieces that are in it now.
+func (k *Keeper) packSmall(ctx context.Context, l *load) (int, error) {
+	if err := k.haveRoom(l.peers, l.blocks); err != nil {
+		return 0, err
+	}
+	if err := k.recallAll(ctx, l.pieces); err != nil {
+		return 0, err
+	}
+	data := make([]byte, int64(l.blocks)*blockstore.Size)
+	pieces := k.readPieces(ctx, l.pieces, data)
+	if len(pieces) == 0 {
+		return 0, fault.New("pack", fault.Unreachable, "none of %d pieces can be read", len(l.pieces))
+	}
+	note := blockstore.Note{Ino: uint64(meta.InPack), Session: k.session.Load(), Time: time.Now().UnixNano()}
+	x, err := k.writeTo(ctx, data, note, l.peers)
+	if err != nil {
+		return 0, err
+	}
+	r, err := k.o.ProposeUnder(ctx, note.Session, meta.PackSmall{Span: x.Span, Location: x.Location, Pieces: pieces})
+	if errors.Is(err, fault.Conflict) || errors.Is(err, fault.Stale) || errors.Is(err, fault.Unsupported) {
+		k.o.Pool.Forget(x.Span, l.peers...) // after other errors the outcome is unknown, and the sweep decides
+	}
+	switch {
+	case err != nil:
+		return 0, err
+	case r.More:
+		return k.countPacked(x.Span.Extent, pieces)
+	}
+	return len(pieces), nil
+}
+
+// countPacked returns how many of the pieces are in a pack.
+func (k *Keeper) countPacked(pack blockstore.ID, pieces []meta.Packed) (n int, err error) {
+	v, err := k.o.View()
+	if err != nil {
+		return 0, err
+	}
+	defer v.Close()
+	for _, p := range pieces {
+		found, err := v.Pieces(pack, p.Ino, p.Off, p.Span.Bytes())
+		if err != nil {
+			return n, err
+		}
+		n += min(1, len(found))
+	}
+	return n, nil
+}
+
+// haveRoom returns an error unless each peer answers and may take so many blocks without using its reserve.
+func (k *Keeper) haveRoom(peers []cluster.PeerID, blocks uint32) error {
+	view := placement.KeepFree(k.o.Members())
+	for _, id := range peers {
+		var others []cluster.PeerID
+		for _, p := range view.Peers {
+			if p.ID != id {
+				others = append(others, p.ID)
+			}
+		}
+		if _, _, err := k.o.Pick(placement.Layout{}, nil).Pick(view, 1, blocks, others); err != nil {
+			return fault.Wrap("pack on "+id.Short(), err)
+		}
+	}
+	return nil
+}
+
+// writeTo writes an extent to peers, and reads it back from each of them.
+func (k *Keeper) writeTo(
+	ctx context.Context, data []byte, note blockstore.Note, peers []cluster.PeerID,
+) (pool.Piece, error) {
+	x, err := k.o.Pool.WriteTo(ctx, data, note, peers)
+	if err != nil {
+		return x, err
+	}
+	for _, id := range peers {
+		if err := k.o.Pool.Verify(ctx, x.Span, x.Location, id); err != nil {
+			k.o.Pool.Forget(x.Span, peers...)
+			return x, err
+		}
+	}
+	return x, nil
+}
+
+// unpack moves a piece of a pack by writing it as an extent of its own, because a store takes only whole extents. A
+// later walk packs it on its new peers.
+func (k *Keeper) unpack(ctx context.Context, m *move) error {
+	e := m.Extent
+	if err := k.recall(ctx, m.file); err != nil {
+		return err
+	}
+	data := make([]byte, e.Span.Bytes())
+	if err := k.o.Pool.Read(ctx, e.Span, e.Location, data); err != nil {
+		return err
+	}
+	note := blockstore.Note{Ino: uint64(m.Ino), Off: e.Off, Session: k.session.Load(), Time: time.Now().UnixNano()}
+	x, err := k.writeTo(ctx, data, note, m.peers())
+	if err != nil {
+		return err
+	}
+	m.session, m.next = note.Session, []extent.Extent{{Off: e.Off, Span: x.Span, Location: x.Location, Tail: e.Tail}}
+	return nil
+}
