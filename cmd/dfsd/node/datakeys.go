@@ -151,24 +151,30 @@ func (s *store) proposeKeys(ctx context.Context, decide func(state.View) (state.
 	return raw, err
 }
 
-// renewKeys replaces keys that a removed peer knows, and gives a wrapping key to a cluster whose data keys are still
-// wrapped under its secret. Only the leader calls it.
+// renewKeys replaces keys that are due. Only the leader calls it.
 func renewKeys(ctx context.Context, id *identity.Identity, s *store) error {
-	_, err := s.proposeKeys(ctx, func(v state.View) (state.Fact, error) {
-		if due, err := v.NextDataKey(); err != nil {
-			return nil, err
-		} else if due != 0 {
-			return newDataKey(id, v)
-		}
-		if generation, err := v.Wrapping(); err != nil || generation != 0 || s.machine.Level() < level.Wrapping {
-			return nil, err
-		}
-		if all, err := v.DataKeys(); err != nil || len(all) == 0 {
-			return nil, err
-		}
-		return rewrap(id, v, false)
-	})
+	_, err := s.proposeKeys(ctx, func(v state.View) (state.Fact, error) { return dueKeys(id, v) })
 	return err
+}
+
+// dueKeys returns the fact that replaces keys that a removed peer knows, or that gives a wrapping key to a cluster
+// whose data keys are still wrapped under its secret. It returns nil if nothing is due.
+func dueKeys(id *identity.Identity, v state.View) (state.Fact, error) {
+	if due, err := v.NextDataKey(); err != nil {
+		return nil, err
+	} else if due != 0 {
+		return newDataKey(id, v)
+	}
+	if generation, err := v.Wrapping(); err != nil || generation != 0 {
+		return nil, err
+	}
+	if now, err := v.Level(); err != nil || now < level.Wrapping {
+		return nil, err
+	}
+	if all, err := v.DataKeys(); err != nil || len(all) == 0 {
+		return nil, err
+	}
+	return rewrap(id, v, false)
 }
 
 // inlines returns a function that reports whether tiny files may live in their inodes. Their bytes are then in the log
