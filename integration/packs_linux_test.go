@@ -126,7 +126,8 @@ func TestRoomOfSmallFiles(t *testing.T) {
 		t.Skip("takes minutes: DFS_SOAK=1 runs it")
 	}
 	const files = 10_000
-	for _, size := range []int{300, 1024, 4096} {
+	// The limits allow for the tenth of dead bytes that a store at rest may keep.
+	for size, most := range map[int]int64{300: 1200, 1024: 2350, 4096: 9250} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			harness.Together(t)
 			c := harness.Start(t, 3, harness.Options{})
@@ -151,7 +152,7 @@ func TestRoomOfSmallFiles(t *testing.T) {
 				t.Fatalf("exit code %d: %+v", code, doc)
 			}
 			// A store looks for dead bytes once it has been at rest for a minute or two.
-			for end := time.Now().Add(5 * time.Minute); each() > before-100; <-time.After(time.Second) {
+			for end := time.Now().Add(5 * time.Minute); each() > most; <-time.After(time.Second) {
 				if time.Now().After(end) {
 					t.Fatalf("a file takes %d bytes, and took %d before", each(), before)
 				}
