@@ -78,7 +78,7 @@ func run(ctx context.Context, o options) int {
 				}
 			})
 		}
-		test(ctx, t, o, packages)
+		test(ctx, t, o, packages, lessCollection(o, packages)...)
 		testLibfuse(ctx, t, o, packages)
 	}
 	meanwhile.Wait()
@@ -93,6 +93,16 @@ func run(ctx context.Context, o options) int {
 		t.fail("interrupted", "")
 	}
 	return t.print()
+}
+
+// lessCollection returns the environment that makes tests collect garbage less often. Most tests have small heaps, and
+// then take a quarter less processor time. Daemons of whole clusters keep their own settings, and the race detector and
+// long tests need their memory.
+func lessCollection(o options, packages []string) []string {
+	if o.race || slices.Contains(packages, heavy) || os.Getenv("DFS_SOAK") != "" || os.Getenv("GOGC") != "" {
+		return nil
+	}
+	return []string{"GOGC=400"}
 }
 
 // totals counts results, and prints those that people must see at once.
