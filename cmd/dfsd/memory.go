@@ -18,7 +18,7 @@ const heapGrowth = 50
 const (
 	heapRoom  = 24 << 20 // growth that is enough for a heap with few pointers
 	heapLeast = 80 << 20 // memory that the runtime may always keep
-	heapRest  = 16 << 20 // stacks and the runtime's own memory
+	heapRest  = 24 << 20 // stacks, partly used spans and the runtime's own memory
 )
 
 // heap is the result of a collection, in bytes.
