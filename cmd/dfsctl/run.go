@@ -35,7 +35,7 @@ does it go on alone.
 Other exit codes:
   124  the task took longer than --timeout
   125  run itself failed
-  126  the program cannot be started
+  126  the program cannot be started (but 1 if Python is missing, or no sandbox or worker starts)
   127  the peer has no such program
   130  somebody cancelled the task, or a task named in --after failed
 

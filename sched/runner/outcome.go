@@ -16,7 +16,7 @@ const (
 	OutOfCPU                   // Limits.CPU or Limits.Steps
 	TooMuchOutput              // Limits.Output
 	Crashed                    // by a signal from elsewhere, or it broke the protocol
-	Refused                    // the program never started; Err says what is missing, and ExitCode is as in a shell
+	Refused                    // the program never started; Err says what is missing
 )
 
 var causeText = []string{
@@ -25,7 +25,8 @@ var causeText = []string{
 
 func (c Cause) String() string { return causeText[c] }
 
-// Outcome says how an attempt ended.
+// Outcome says how an attempt ended. If Cause is Refused, ExitCode is 126 or 127, as in a shell, when a running sandbox
+// reported the failure. Otherwise ExitCode is 1, for example if Python is missing, or no sandbox or worker starts.
 type Outcome struct {
 	Cause      Cause
 	ExitCode   int             // 128 + the signal that ended it; 1 after an error in a function
