@@ -29,9 +29,9 @@ func (o Order) check() error {
 	return nil
 }
 
-// Copy copies the whole extent that s spans from one of from's replicas to peer to. On return it is in to's store, but
-// perhaps not synced yet. Copy needs no key. An existing replica there is no error; delete a rotten one first. The
-// kinds of errors are those of Read, then those of Store.Put.
+// Copy copies the whole extent that s spans from one of the replicas in "from" to the peer "to". On return the extent
+// is in that peer's store, but perhaps not synced yet. Copy needs no key. An existing replica there is no error; delete
+// a rotten one first. The kinds of errors are those of Read, then those of Store.Put.
 //
 // The receiver reads a large extent by itself, so that the caller's link does not limit a repair. If it cannot, because
 // it runs an older version or does not reach the holders, the bytes pass through the caller.

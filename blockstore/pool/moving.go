@@ -14,8 +14,8 @@ import (
 const arriving = 2 * blockstore.MaxBlocks * blockstore.Size
 
 // whileMoving returns a context for a put on a slow link, and a function that releases it. The context ends with ctx,
-// or when peer has acknowledged no put at all for the time long. So a put may wait behind many others.
-func (p *Pool) whileMoving(ctx context.Context, peer cluster.PeerID, long time.Duration) (context.Context, func()) {
+// or when peer has acknowledged no put at all within the given patience. So a put may wait behind many others.
+func (p *Pool) whileMoving(ctx context.Context, peer cluster.PeerID, patience time.Duration) (context.Context, func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	began := p.o.Now()
 	var mu sync.Mutex // guards timer, which check resets
@@ -27,7 +27,7 @@ func (p *Pool) whileMoving(ctx context.Context, peer cluster.PeerID, long time.D
 		if last.Before(began) {
 			last = began
 		}
-		left := long - p.o.Now().Sub(last)
+		left := patience - p.o.Now().Sub(last)
 		mu.Lock()
 		defer mu.Unlock()
 		switch {
@@ -39,7 +39,7 @@ func (p *Pool) whileMoving(ctx context.Context, peer cluster.PeerID, long time.D
 		}
 	}
 	mu.Lock()
-	timer = time.AfterFunc(long, check)
+	timer = time.AfterFunc(patience, check)
 	mu.Unlock()
 	return ctx, func() {
 		cancel()

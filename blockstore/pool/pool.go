@@ -172,7 +172,7 @@ func (p *Pool) Delete(ctx context.Context, peer cluster.PeerID, s ...blockstore.
 	return fault.Wrap("pool delete", store.Delete(ctx, s...))
 }
 
-// Policy returns the placement policy of w, for extents that already have replicas on the peers in have.
+// Policy returns the placement policy of w, for extents that already have replicas on the given peers.
 func (p *Pool) Policy(w placement.Layout, have []cluster.PeerID) placement.Policy {
 	p.mu.Lock()
 	rng := mathrand.New(mathrand.NewPCG(p.rng.Uint64(), p.rng.Uint64()))

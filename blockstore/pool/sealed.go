@@ -123,7 +123,7 @@ type opener struct {
 	done bool       // dst has the blocks of span
 }
 
-// get is a getter. If it sets o.done, it need not fill into.
+// get is a getter. If it sets o.done, it need not fill the buffer.
 func (o *opener) get(store blockstore.Store, ctx context.Context, s blockstore.Span, into []byte) error {
 	lender, can := store.(blockstore.Lender)
 	if !can {
@@ -154,7 +154,7 @@ func (p *Pool) ReadStored(ctx context.Context, s blockstore.Span, l placement.Lo
 	return p.readStored(ctx, s, l, dst, blockstore.Store.Get)
 }
 
-// readStored uses by for its first try with replicas.
+// readStored uses the given getter for its first try with replicas.
 func (p *Pool) readStored(ctx context.Context, s blockstore.Span, l placement.Location, dst []byte, by getter) error {
 	if s.Count == 0 || s != l.Stored(s) || int64(len(dst)) != blockstore.BytesOf(s.Count, l.Sealed()) {
 		return fault.New("pool read", fault.Invalid, "%d bytes for %d blocks", len(dst), s.Count)

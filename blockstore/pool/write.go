@@ -21,9 +21,9 @@ const putRate = 16 << 20
 // thinRate replaces putRate if no other peer is left for the bytes. It is the rate of the slowest usable link.
 const thinRate = 64 << 10
 
-// draft is an extent that is being written. A peer is in at most one of have and failed. tried has every peer that was
-// asked, except a peer that answered fault.Exist. Such a peer has a different extent under this ID, which must not be
-// deleted.
+// draft is an extent that is being written. A peer is in at most one of the fields "have" and "failed". The field
+// "tried" has every peer that was asked, except a peer that answered fault.Exist. Such a peer has a different extent
+// under this ID, which must not be deleted.
 type draft struct {
 	extent blockstore.Extent
 	have   []cluster.PeerID // peers that have acknowledged it

@@ -41,8 +41,8 @@ type Holder struct {
 	early                   bool // the next report renews, although Renew has not quite passed
 }
 
-// NewHolder returns a Joining holder. Leases are numbered from first, which must be above every number that this peer
-// used before; a wall clock reading in nanoseconds will do.
+// NewHolder returns a Joining holder. Leases are numbered upwards. The first number is given, and must be above every
+// number that this peer used before; a wall clock reading in nanoseconds will do.
 func NewHolder(mounted bool, first uint64) *Holder {
 	h := &Holder{mounted: mounted, lease: first, sent: map[uint64]time.Duration{}}
 	h.lastRenewal = -Length

@@ -86,8 +86,8 @@ func NewTable(now time.Duration, members []cluster.PeerID, removedLately bool) *
 	return t
 }
 
-// Committed records that the log is committed up to index. own is the index of the term's first entry, or 0 if that
-// is not committed yet.
+// Committed records that the log is committed up to index. The parameter "own" is the index of the term's first entry,
+// or 0 if that is not committed yet.
 func (t *Table) Committed(now time.Duration, index, own uint64) {
 	t.commit, t.own = max(t.commit, index), own
 	t.advance(now)

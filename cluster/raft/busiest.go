@@ -25,8 +25,8 @@ type busiest struct {
 	counts map[cluster.PeerID]uint64 // proposals at the last look
 }
 
-// look compares the proposals since the last look. It returns the peer that should lead instead of this one. The
-// function may reports whether a peer is fit to lead.
+// look compares the proposals since the last look. It returns the peer that should lead instead of this one. The given
+// function reports whether a peer is fit to lead.
 func (b *busiest) look(now time.Duration, st Status, may func(cluster.PeerID) bool) (to cluster.PeerID, ok bool) {
 	if !st.Leading {
 		*b = busiest{}
@@ -59,8 +59,8 @@ func (b *busiest) look(now time.Duration, st Status, may func(cluster.PeerID) bo
 	return cluster.PeerID{}, false
 }
 
-// FollowBusiest hands the leadership to the peer that proposes most, until ctx ends. The function may reports whether a
-// peer is fit to lead.
+// FollowBusiest hands the leadership to the peer that proposes most, until ctx ends. The given function reports whether
+// a peer is fit to lead.
 func (g *Group) FollowBusiest(ctx context.Context, may func(cluster.PeerID) bool) error {
 	var b busiest
 	tick := time.NewTicker(busyEvery)

@@ -271,8 +271,9 @@ func (g *Group) Propose(ctx context.Context, body []byte) (index uint64, result 
 	return g.propose(ctx, proposal{body: body, release: true})
 }
 
-// ProposeApplied is like Propose, but does not wait for the release. Other mounts may not show the change yet. If under
-// is not 0, body is proposed only in that session, and the error is fault.Ended if another session has begun.
+// ProposeApplied is like Propose, but does not wait for the release. Other mounts may not show the change yet. If the
+// session "under" is not 0, body is proposed only in that session, and the error is fault.Ended if another session has
+// begun.
 func (g *Group) ProposeApplied(
 	ctx context.Context, under uint64, body []byte,
 ) (index uint64, result []byte, err error) {
@@ -298,9 +299,9 @@ type Unheard struct {
 func (u *Unheard) Error() string { return u.Err.Error() }
 func (u *Unheard) Unwrap() error { return u.Err }
 
-// Renew begins a new session after the current one has ended. first is the op that opens the new session. Proposals
-// that are not applied yet end with fault.Ended. Renew returns when first is applied here. If ctx ends before that, the
-// error is an *Unheard, and first is still sent.
+// Renew begins a new session after the current one has ended. The op "first" opens the new session. Proposals
+// that are not applied yet end with fault.Ended. Renew returns when that op is applied here. If ctx ends before that,
+// the error is an *Unheard, and the op is still sent.
 func (g *Group) Renew(ctx context.Context, session uint64, first []byte) (result []byte, err error) {
 	// Wait until the applier has reported all applied entries to the core. Otherwise a proposal that was applied just
 	// before the session ended would be reported as ended.

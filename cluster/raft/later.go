@@ -55,8 +55,8 @@ func (c *Core) Hurry(now time.Duration) {
 	}
 }
 
-// take removes and returns the delayed messages for a peer. first is the message that the caller is about to send, or
-// nil. take omits the delayed messages that first makes redundant.
+// take removes and returns the delayed messages for a peer. The parameter "first" is the message that the caller is
+// about to send, or nil. take omits the delayed messages that this message makes redundant.
 func (c *Core) take(to cluster.PeerID, first *pb.Message) (letters []Letter) {
 	n := slices.IndexFunc(c.waits, func(w *delayed) bool { return w.to == to })
 	if n < 0 {

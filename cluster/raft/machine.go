@@ -32,9 +32,9 @@ type Machine interface {
 	// Snapshot returns the state as of Applied. It stays readable while later entries are applied.
 	Snapshot() (Snapshot, error)
 
-	// Restore replaces the state with a snapshot. The snapshot arrives in chunks until next returns a nil chunk. If
-	// Restore is interrupted, the machine must not report the partial state as complete after a restart. When Restore
-	// returns, the state must be durable, because the log before it is then deleted.
+	// Restore replaces the state with a snapshot. The snapshot arrives in chunks until the function next returns a nil
+	// chunk. If Restore is interrupted, the machine must not report the partial state as complete after a restart. When
+	// Restore returns, the state must be durable, because the log before it is then deleted.
 	Restore(index uint64, next func() ([]byte, error)) error
 }
 

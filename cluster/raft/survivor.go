@@ -113,7 +113,7 @@ func findIn(log *wal.Log, match func(body []byte) bool) (bool, error) {
 
 func (s *Survivor) each(after uint64, fn func(*Entry) error) error { return each(s.log, after, fn) }
 
-// each calls fn for every entry after the index after.
+// each calls fn for every entry whose index is above the given one.
 func each(log *wal.Log, after uint64, fn func(*Entry) error) error {
 	for next, last := max(after+1, log.First()), log.Last(); next <= last; {
 		es, err := log.Entries(next, last+1, applyBytes)
@@ -134,9 +134,9 @@ func each(log *wal.Log, after uint64, fn func(*Entry) error) error {
 	return nil
 }
 
-// Begin replaces the log with one that begins after at, in its term, with this peer as the only voter. The state of
-// at.Index must be on disk, because the old log is deleted. The replacement is atomic: a crash leaves either the old
-// log or the new one.
+// Begin replaces the log with one that begins after the given mark, in the mark's term, with this peer as the only
+// voter. The state of at.Index must be on disk, because the old log is deleted. The replacement is atomic: a crash
+// leaves either the old log or the new one.
 func (s *Survivor) Begin(at wal.Mark) error {
 	_, conf := Bootstrap(s.self)
 	return s.log.Save(wal.Batch{

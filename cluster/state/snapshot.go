@@ -103,9 +103,9 @@ func decodeChunk(b []byte) (c chunk, err error) {
 	return c, d.Done()
 }
 
-// Restore replaces the state with a snapshot at index, which next returns in chunks. If it fails, or the process ends
-// before it is done, the state is incomplete, and New reports that. Restore may be called again at once. When it
-// returns, the state is durable, because the log starts anew after it.
+// Restore replaces the state with a snapshot at index. The function next returns the snapshot in chunks. If Restore
+// fails, or the process ends before it is done, the state is incomplete, and New reports that. Restore may be called
+// again at once. When it returns, the state is durable, because the log starts anew after it.
 func (m *Machine) Restore(index uint64, next func() ([]byte, error)) error {
 	if index == 0 {
 		return fault.New("state restore", fault.Invalid, "index 0")

@@ -1,21 +1,21 @@
 // Package state is the state machine behind the log: one ordered map with everything that the cluster agrees on.
 //
 // A log entry is a list of proposals. The entry at index i makes version i of the map in one transaction. Each
-// proposal belongs to a session, which is one incarnation of a daemon. It is applied exactly once however often it is
-// retried, because the session's window keeps the results. The first byte of a proposal, its tag, decides its
+// proposal belongs to a session, which is one incarnation of a daemon. A proposal is applied exactly once however often
+// it is retried, because the session's window keeps the results. The first byte of a proposal, its tag, decides its
 // meaning. Tag 1 stands for the facts of this package (members, tokens, sessions). The other tags belong to Parts,
 // above all the file system's metadata. A part owns the keys that begin with its tag.
 //
 // Applying is deterministic: the same entries make the same map on every peer, byte for byte. A proposal that fails
-// changes only its result, because its writes are collected separately and join the entry's transaction only when it
-// succeeds.
+// changes only its result, because its writes are collected separately and join the entry's transaction only when the
+// proposal succeeds.
 //
 // After the commit of the transaction the subscribers receive the changes, in log order, on the goroutine that applies.
-// After a snapshot was installed they receive Reset instead. There is no other way to learn of a change.
+// But after a snapshot was installed they receive Reset instead. There is no other way to learn of a change.
 //
 // A proposal writes its part's keys and one result. Each proposal also says which results its session has received
 // (those below raft.Proposal.Low), and these are deleted. EntryBytes and EntryWrites limit the writes of an entry, so
-// that they always fit into one transaction of the map. A proposal that no longer fits gets fault.Busy and may be
+// that the writes always fit into one transaction of the map. A proposal that no longer fits gets fault.Busy and may be
 // proposed again.
 package state
 

@@ -111,7 +111,7 @@ func encrypted(ctx context.Context, client *admin.Client, patience time.Duration
 	}
 }
 
-// encryptionText tells what the command has done. before is the progress before the command.
+// encryptionText tells what the command has done. The parameter "before" is the progress before the command.
 func encryptionText(w io.Writer, before, e admin.Encryption) {
 	busy := unfinished(e)
 	switch {

@@ -54,13 +54,13 @@ func pid(text string) (uint64, error) {
 	return n, nil
 }
 
-// procDo makes a command for a process with up to most arguments. More reads those after the first.
-func (x *ctl) procDo(use, short, verb string, most int, more func(*control.ProcessAsk, []string) error) *cobra.Command {
-	least := most
+// procDo makes a command for a process with up to maxN arguments. The function more reads those after the first.
+func (x *ctl) procDo(use, short, verb string, maxN int, more func(*control.ProcessAsk, []string) error) *cobra.Command {
+	least := maxN
 	if verb == "proc/exit" {
 		least = 1
 	}
-	c := &cobra.Command{Use: use, Short: short, Args: cobra.RangeArgs(least, most)}
+	c := &cobra.Command{Use: use, Short: short, Args: cobra.RangeArgs(least, maxN)}
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		var ask control.ProcessAsk
 		if ask.PID, err = pid(args[0]); err != nil {

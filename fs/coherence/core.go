@@ -106,8 +106,8 @@ func NewCore(session, applied uint64, canExpire bool) *Core {
 }
 
 // CanExpire sets whether the kernel can expire all names without a lock. That is not allowed while another file system
-// is mounted inside the drive, because the kernel would detach it. until is the time by which all names answered so far
-// will have expired.
+// is mounted inside the drive, because the kernel would detach it. The parameter "until" is the time by which all names
+// answered so far will have expired.
 func (m *Core) CanExpire(ok bool, until time.Duration) {
 	if m.canExpire && !ok {
 		m.namesUntil = until

@@ -98,7 +98,7 @@ func (m *Core) Clean(obj Object) bool {
 	return len(m.objects[obj]) == 0 && (obj.kind != entry || len(m.objects[names(obj.ino)]) == 0)
 }
 
-// Named notes that a name of dir was answered with a validity that ends at until.
+// Named notes that a name of dir was answered with a validity that ends at the given time.
 func (m *Core) Named(dir meta.Ino, until time.Duration) {
 	m.named.add(dir)
 	if m.canExpire {

@@ -209,7 +209,7 @@ func (d *Driver) Held() (until time.Duration, ok bool) {
 func (d *Driver) Lease() uint64 { return d.leases.Load() }
 
 // CutOff reports whether the mount is cut off: it has had no lease for so long that operations no longer wait for one.
-// since is the time at which the last lease ended. A mount whose operations always wait is never cut off.
+// The first result is the time at which the last lease ended. A mount whose operations always wait is never cut off.
 func (d *Driver) CutOff() (since time.Duration, cut bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

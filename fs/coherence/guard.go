@@ -59,7 +59,8 @@ func GuardDue(now, lease time.Duration) (expire bool, wait time.Duration) {
 	}
 }
 
-// Keep returns how long a kernel may cache an answer about obj that is given now, under a lease that ends at until.
+// Keep returns how long a kernel may cache an answer about obj that is given now, under a lease that ends at the time
+// "until".
 func Keep(obj Object, now, until time.Duration, guarded bool) time.Duration {
 	left := until - now
 	if guarded && left > GuardMargin && (obj.kind == entry || obj.kind == attr && obj.ino != meta.Root) {

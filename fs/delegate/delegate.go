@@ -6,17 +6,18 @@
 // at once. Such ops travel to the log in ordered batches, one batch at a time.
 //
 // A mount can also take the delegation of an existing directory, if it changes the directory often and no other mount
-// looks at it (take.go). Such a directory counts as delegated once the Take op is released, because until then other
-// kernels may have it in their caches. In a taken directory only removals are answered at once. Other ops are answered
-// when they are in the log.
+// looks into the directory (take.go). Such a directory counts as delegated once the Take op is released, because until
+// then other kernels may have it in their caches. In a taken directory only removals are answered at once. Other ops in
+// that directory are answered when they are in the log.
 //
 // Before another mount may read a delegated inode, this mount sends its batches and ends the delegation. So other
 // mounts never notice a delegation, unless this machine crashes.
 //
 // A crash of this machine loses the unsent ops, which are at most the ops of the last second. If an op survives, so do
-// all earlier ops. The exception is the bytes of a closed file, which can be lost if the peers took more than half a
-// second to store them. A crash of only the daemon loses nothing: the ops are in a journal, and the next daemon sends
-// them (Redo). fsync sends all queued ops and waits for them.
+// all earlier ops. There is one exception: the commit of a closed file can be lost although later ops survive. That can
+// happen if the peers have not stored the file's bytes within half a second, or if the file is changed again meanwhile.
+// A crash of only the daemon loses nothing: the ops are in a journal, and the next daemon sends them (Redo). fsync
+// sends all queued ops and waits for them.
 //
 // The ops are those of package meta. Each op is first tried: it runs locally on the newest state plus an overlay. The
 // overlay holds the writes of all ops that the log has not applied yet. The log will later compute the same result,
@@ -24,9 +25,9 @@
 // release, and no other kernel is involved. When a batch has been applied, its writes leave the overlay, because the
 // state contains them.
 //
-// An op that also touches an inode that is not delegated goes through the log as usual. It first waits for the queued
-// ops on its inodes. Until it is done, these inodes are marked busy, and other ops on them go through the log too. The
-// same holds for an inode whose delegation is about to end.
+// An op that also touches an inode that is not delegated goes through the log as usual. That op first waits for the
+// queued ops on its inodes. Until that op is done, these inodes are marked busy, and other ops on them go through the
+// log too. The same holds for an inode whose delegation is about to end.
 //
 // A try costs about 5 reads of the state, or 50 us. In a batch of 500 ops, messages and syncs add a few microseconds
 // for each op.
@@ -191,7 +192,7 @@ type queued struct {
 	slotTicket journal.Ticket // journal record of the placeholder that op has replaced
 }
 
-// New returns the delegations of a mount over below and coh.
+// New returns the delegations of a mount. They build on the given Below and Coherence.
 func New(below Below, coh Coherence, o Options) *Manager {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)

@@ -75,8 +75,8 @@ func (a *asker) recall(ctx context.Context, m *Manager, session uint64, ino meta
 	return nil
 }
 
-// recalling wraps below. If the log refuses an op because another mount has taken an inode, the wrapper recalls the
-// inode and proposes the op again.
+// recalling wraps the given function. If the log refuses an op because another mount has taken an inode, the wrapper
+// recalls the inode and proposes the op again.
 func (m *Manager) recalling(below apply) apply {
 	return func(ctx context.Context, op meta.Op) (meta.Result, error) {
 		var ask asker

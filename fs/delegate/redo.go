@@ -169,7 +169,7 @@ func (m *Manager) changedSince(left journal.Left, files Files) (map[meta.Ino]boo
 	return changed, nil
 }
 
-// attrsOf returns the inode whose attributes op sets, or 0. only says that op does nothing else.
+// attrsOf returns the inode whose attributes op sets, or 0. The second result says that op does nothing else.
 func attrsOf(op meta.Op) (ino meta.Ino, only bool) {
 	if c, ok := op.(meta.Commit); ok && c.Attrs.Mask != 0 {
 		ino = c.Ino

@@ -318,9 +318,9 @@ func (m *Manager) worthTaking(dir meta.Ino, files bool, now time.Duration) (all 
 	return all
 }
 
-// addCandidates adds the inodes of in that are not delegated to all, up to limit. dir is their directory. It appends
-// their subdirectories to dirs, for the caller to search next. It skips subdirectories that were recalled recently, or
-// that are delegated to another mount.
+// addCandidates adds to the list "all" those inodes of the list "in" that are not delegated, up to limit. dir is their
+// directory. It appends their subdirectories to dirs, for the caller to search next. It skips subdirectories that were
+// recalled recently, or that are delegated to another mount.
 func (m *Manager) addCandidates(
 	dirs []meta.Ino, all *[]candidate, now time.Duration, limit int, dir meta.Ino, in ...meta.Inode,
 ) []meta.Ino {

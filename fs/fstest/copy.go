@@ -12,8 +12,8 @@ import (
 // Copier is an open file of a Tree that can be copied without passing its bytes through the program.
 type Copier interface {
 	Sparse
-	// CopyTo is copy_file_range(2): it copies n bytes from off to dst at at. It may copy fewer, and copies none at the
-	// end.
+	// CopyTo is copy_file_range(2): it copies n bytes from the offset "off" to the offset "at" of dst. It may copy
+	// fewer, and copies none at the end.
 	CopyTo(dst File, off, at, n int64) (int64, error)
 }
 
@@ -51,7 +51,7 @@ func copyAll(src Copier, dst File, off, at, n int64) (int64, error) {
 	}
 }
 
-// copied returns dst after n bytes of src were copied from off to at.
+// copied returns dst after n bytes of src were copied from the offset "off" to the offset "at".
 func copied(dst, src []byte, off, at, n int64) []byte {
 	off = min(off, int64(len(src)))
 	n = min(n, int64(len(src))-off)

@@ -261,7 +261,8 @@ func entries(fd, size int) (list []entry, err error) {
 	return list, err
 }
 
-// tick waits until the kernel's clock for timestamps is later than after. That clock advances every few milliseconds.
+// tick waits until the kernel's clock for timestamps is later than the given time. That clock advances every few
+// milliseconds.
 func (k kernel) tick(after time.Time) {
 	var now unix.Timespec
 	for {

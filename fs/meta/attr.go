@@ -141,7 +141,8 @@ func (a *apply) accessed(op Accessed) error {
 	return nil
 }
 
-// wrote notes that n's bytes changed. past says that the write bypassed the page cache of the writer's kernel.
+// wrote notes that n's bytes changed. The flag "past" says that the write bypassed the page cache of the writer's
+// kernel.
 func (a *apply) wrote(n *node, past bool) {
 	a.ch.Data = append(a.ch.Data, Data{Ino: n.Ino, Merged: past || n.Writer != 0 && n.Writer != a.c.Session})
 	n.DataGen, n.Writer = a.c.Index, a.c.Session
@@ -161,8 +162,9 @@ func (a *apply) dated(n *node, mtime, now Time) {
 // program.
 const ahead = Time(time.Minute)
 
-// Newer returns the time for a change made at at. It is not before least, which follows the previous change, because
-// the clock of another peer may have been ahead then. A least that a program has set to the future is ignored.
+// Newer returns the time for a change made at the time "at". The result is not before the time "least", which follows
+// the previous change, because the clock of another peer may have been ahead then. A "least" that a program has set to
+// the future is ignored.
 func Newer(least, at Time) Time {
 	if least-at > ahead {
 		return at

@@ -132,7 +132,7 @@ func (a *apply) insert(n *node, cs cuts, list []extent.Extent) (replaced []Freed
 	return replaced, nil
 }
 
-// carve removes [from, to) from the records in under. It returns the live pieces that were there, which the caller must
+// carve removes [from, to) from the given records. It returns the live pieces that were there, which the caller must
 // free. It drops and frees doomed records.
 func (a *apply) carve(n *node, cs cuts, under []record, from, to int64) (live []Freed, err error) {
 	for _, rec := range under {

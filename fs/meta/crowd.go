@@ -19,15 +19,15 @@ type Crowd struct {
 	Newest time.Time // when the youngest piece was written, by its writer's clock
 }
 
-// Crowds checks up to examine extents after a place. It returns the windows with more than most pieces, and the place
+// Crowds checks up to examine extents after a place. It returns the windows with more than limit pieces, and the place
 // to continue; done says that there are no more. A window that is not complete is checked again in the next call, so
 // examine must be larger than blockstore.MaxBlocks.
-func (v *Image) Crowds(after Place, examine, most int) (list []Crowd, next Place, done bool, err error) {
+func (v *Image) Crowds(after Place, examine, limit int) (list []Crowd, next Place, done bool, err error) {
 	next, done = after, true
 	before, last := after, after // the place where the window began; the last extent seen
 	var at Crowd
 	end := func() {
-		if at.Pieces > most {
+		if at.Pieces > limit {
 			list = append(list, at)
 		}
 	}

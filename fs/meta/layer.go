@@ -28,7 +28,7 @@ func (w Writes) Each(fn func(key, value []byte, set bool)) {
 	})
 }
 
-// With returns w with the changes of o whose keys keep accepts over it. They share their memory.
+// With returns w plus those changes of o for whose keys the function keep returns true. The changes share their memory.
 func (w Writes) With(o Writes, keep func(key []byte) bool) Writes {
 	e := w.t.Edit()
 	o.t.Ascend(nil, func(k, v []byte) bool {
@@ -65,7 +65,7 @@ type Layer struct {
 
 var _ kv.Reader = (*Layer)(nil)
 
-// Over returns w over below. Close of the layer closes below, too.
+// Over returns a layer that shows w on top of the given reader. Close of the layer closes that reader, too.
 func Over(below kv.Reader, w Writes) *Layer { return &Layer{below: below, writes: w.t.Edit()} }
 
 // Writes returns all writes so far. Later ones do not change it.

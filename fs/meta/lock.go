@@ -358,7 +358,7 @@ func (a *apply) countLocks(session uint64, more int64) error {
 // Locks implements View.
 func (v *Image) Locks(ino Ino) (lock.Table, error) { return readLocks(v.r, ino) }
 
-// Locked returns up to limit inodes after after that have locks or waiting requests, in order.
+// Locked returns up to limit inodes after the given one that have locks or waiting requests, in order.
 func (v *Image) Locked(after Ino, limit int) ([]Ino, error) {
 	return v.inos(prefix('k'), locksKey(after+1), 2, limit)
 }

@@ -7,10 +7,10 @@
 // caches, freeing of blocks, repair and events.
 //
 // Estimated costs in the key-value map: a create writes 4 keys (inode, directory, dentry, counters), and a commit of
-// one extent writes 6 (inode, extent, bucket, counters, and 2 while it is unsynced). A lookup reads 3 keys, and reading
-// a file's map is one short scan. A record of a file's map takes some 26 bytes, and 20 more for each replica. A Clone
-// writes a record for each record that it copies, and a count for each replica of their extents. DESIGN.md has the
-// decisions.
+// one extent writes 6 (inode, extent, bucket, counters, and 2 while the extent is unsynced). A lookup reads 3 keys, and
+// reading a file's map is one short scan. A record of a file's map takes some 26 bytes, and 20 more for each replica. A
+// Clone writes a record for each record that it copies, and a count for each replica of their extents. DESIGN.md has
+// the decisions.
 package meta
 
 import (

@@ -55,8 +55,8 @@ func caughtUp(r reader, marks map[cluster.PeerID]uint64, members []cluster.PeerI
 	return keys, err
 }
 
-// Missed returns, in order, up to limit inodes after after that a peer may lack extents of, because commits to them
-// became stable while it was away.
+// Missed returns, in order, up to limit inodes after the given one that a peer may lack extents of, because commits to
+// them became stable while it was away.
 func (v *Image) Missed(by cluster.PeerID, after Ino, limit int) (list []Ino, err error) {
 	err = v.r.Scan(missedBy(by), missedKey(by, after+1), func(k, _ []byte) bool {
 		list = append(list, Ino(number(k, 22)))

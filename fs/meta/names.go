@@ -222,8 +222,8 @@ func (a *apply) vacant(dir *node, name string) (dent, error) {
 	return e, err
 }
 
-// named returns a directory, one of its entries, and the entry's inode. If want is not 0, that inode must be want.
-// Otherwise the error is fault.NotExist.
+// named returns a directory, one of its entries, and the entry's inode. If the number "want" is not 0, the inode must
+// have that number. Otherwise the error is fault.NotExist.
 func (a *apply) named(dir Ino, name string, want Ino) (*node, dent, *node, error) {
 	d, err := a.dir(dir)
 	if err != nil {
@@ -252,7 +252,7 @@ func (a *apply) enter(dir *node, e dent, at Time) error {
 	return a.setDent(dir, e, e.ino, at)
 }
 
-// setDent writes an entry. was is the previous inode of the name, or the new one if the name is new.
+// setDent writes an entry. The parameter "was" is the previous inode of the name, or the new one if the name is new.
 func (a *apply) setDent(dir *node, e dent, was Ino, at Time) error {
 	a.stamp(dir, at)
 	a.ch.Names = append(a.ch.Names, Name{Dir: dir.Ino, Name: e.name, Child: was})

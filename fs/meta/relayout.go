@@ -130,7 +130,7 @@ func (a *apply) relayout(op Relayout) (Result, error) {
 	return Result{}, a.tx.Delete(relayoutKey(op.Dir))
 }
 
-// follow gives an inode a redundancy if it has one of those in was.
+// follow gives an inode a redundancy if its present redundancy is in the list "was".
 func (a *apply) follow(ino Ino, next placement.Redundancy, was []placement.Redundancy) error {
 	n, err := a.node(ino)
 	if err != nil || n == nil {

@@ -20,7 +20,7 @@ func (Renew) level() uint32 { return level.Encryption }
 
 func (o Renew) append(b []byte) []byte { return o.Replace.append(wire.AppendBool(b, o.Again)) }
 
-// addShared adds an extent to n's map, and counts it. With again, another record must name all of it.
+// addShared adds an extent to n's map, and counts it. If the flag "again" is set, another record must name all of it.
 func (a *apply) addShared(n *node, rec record, again bool) error {
 	if err := a.housed(rec.Location.Peers); err != nil {
 		return err

@@ -8,12 +8,12 @@ import (
 	"dfs/net/wire"
 )
 
-// Orphans returns, in order, up to limit inodes after after that have no name.
+// Orphans returns, in order, up to limit inodes after the given one that have no name.
 func (v *Image) Orphans(after Ino, limit int) ([]Ino, error) {
 	return v.inos(prefix('o'), orphanKey(after+1), 2, limit)
 }
 
-// TrimPending returns, in order, up to limit inodes after after with records left by a truncation.
+// TrimPending returns, in order, up to limit inodes after the given one with records left by a truncation.
 func (v *Image) TrimPending(after Ino, limit int) (list []Ino, err error) {
 	last := Ino(0)
 	err = v.r.Scan(prefix('t'), cutsOf(after+1), func(k, _ []byte) bool {
@@ -28,7 +28,7 @@ func (v *Image) TrimPending(after Ino, limit int) (list []Ino, err error) {
 	return list, err
 }
 
-// DelegatedTo returns, in order, up to limit inodes after after that are delegated to a session.
+// DelegatedTo returns, in order, up to limit inodes after the given one that are delegated to a session.
 func (v *Image) DelegatedTo(session uint64, after Ino, limit int) ([]Ino, error) {
 	return v.inos(delegationsOf(session), delegationKey(session, after+1), 10, limit)
 }
@@ -95,7 +95,7 @@ func (v *Image) Replaced(ino Ino) (map[blockstore.ID]bool, error) {
 	return list, err
 }
 
-// UnsyncedInos returns, in order, up to limit inodes after after with unsynced commits.
+// UnsyncedInos returns, in order, up to limit inodes after the given one with unsynced commits.
 func (v *Image) UnsyncedInos(after Ino, limit int) (list []Ino, err error) {
 	err = v.r.Scan(prefix('w'), unsyncedOf(after+1), func(k, _ []byte) bool {
 		if ino := Ino(number(k, 2)); len(list) == 0 || list[len(list)-1] != ino {

@@ -24,8 +24,8 @@ type Parting struct {
 	Less Amount // the part with fewer replicas than wanted, although the remaining peers are enough for more
 }
 
-// Without returns the effect on the data of the peers in gone if only those in stay were left. It reads the histogram,
-// not the extents.
+// Without returns the effect on the data of the peers in the list "gone" if only those in the list "stay" were left. It
+// reads the histogram, not the extents.
 func (v *Image) Without(gone, stay []cluster.PeerID) (p Parting, err error) {
 	stay = sortPeers(slices.Clone(stay))
 	err = eachBucket(v.r, func(b bucket) {
@@ -66,8 +66,8 @@ func (v *Image) Without(gone, stay []cluster.PeerID) (p Parting, err error) {
 	return p, err
 }
 
-// Sole returns, for each peer in there, the amount of data that would be unreachable if only that peer failed. Like
-// Without it reads the histogram.
+// Sole returns, for each of the given peers, the amount of data that would be unreachable if only that peer failed.
+// Like Without it reads the histogram.
 func (v *Image) Sole(there []cluster.PeerID) (map[cluster.PeerID]Amount, error) {
 	there = sortPeers(slices.Clone(there))
 	sole := map[cluster.PeerID]Amount{}
@@ -111,8 +111,8 @@ func (v *Image) readable(rec record, stay []cluster.PeerID) (bool, error) {
 	return have >= int(rec.Location.Data) || isMember(stay, m[0].Holders()[0]), nil
 }
 
-// Homeless returns up to limit files with an extent that has no replica on any peer in stay. It checks up to examine
-// extents after a place, and returns the place to continue; done says that there are no more.
+// Homeless returns up to limit files with an extent that has no replica on any of the given peers. It checks up to
+// examine extents after a place, and returns the place to continue; done says that there are no more.
 func (v *Image) Homeless(stay []cluster.PeerID, after Place, examine, limit int) (
 	inos []Ino, next Place, done bool, err error,
 ) {

@@ -171,7 +171,7 @@ func getXattr(r reader, n *Inode, name string) (value []byte, there bool, err er
 	return r.Get(xattrKey(n.Ino, name))
 }
 
-// putXattr stores an extended attribute. If it exists, was is its old size.
+// putXattr stores an extended attribute. If it exists, the parameter "was" is its old size.
 func (a *apply) putXattr(n *node, name string, value []byte, was int, there bool) error {
 	if !there {
 		n.Xattrs += uint32(len(name) + 1)
@@ -187,7 +187,7 @@ func (a *apply) putXattr(n *node, name string, value []byte, was int, there bool
 	return a.tx.Set(xattrKey(n.Ino, name), value)
 }
 
-// dropXattr removes an extended attribute of was bytes, if it exists.
+// dropXattr removes an extended attribute of the given size, if it exists.
 func (a *apply) dropXattr(n *node, name string, was int, there bool) error {
 	if !there {
 		return nil

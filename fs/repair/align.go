@@ -23,8 +23,8 @@ import (
 // Each file keeps its number of replicas. Those that it gets were named by another file before, and are synced and read
 // back first. The op is refused if one of them was freed meanwhile. So Align is safe beside a move, but may undo it.
 //
-// may is called before each batch, and returns an error if Align must end. It returns how many records it has changed,
-// and how many it could not change.
+// The given function is called before each batch, and returns an error if Align must end. Align returns how many
+// records it has changed, and how many it could not change.
 func (k *Keeper) Align(ctx context.Context, may func() error) (aligned, left int, err error) {
 	members := k.o.Members()
 	models := map[blockstore.ID]model{}

@@ -83,7 +83,7 @@ func (h *Healer) whole(s *suspect) outcome {
 }
 
 // pieces returns the parts of the extent that this peer should hold, for the suspect's file and for others that share
-// it. own is the number of the former.
+// it. The second result is the number of parts for the suspect's file.
 func (h *Healer) pieces(v *meta.Image, s *suspect, c blockstore.Condition) (all []meta.Kept, own int, err error) {
 	h.reading.Lock() // several suspects are healed at once with one view
 	defer h.reading.Unlock()
@@ -235,8 +235,8 @@ func (g *got) patch(s *suspect, pieces []meta.Kept, c blockstore.Condition) bloc
 	return p
 }
 
-// gather reads the bad blocks from other replicas. gone are the blocks without any good replica. err says why further
-// blocks could not be read now.
+// gather reads the bad blocks from other replicas. The second result has the blocks without any good replica. err says
+// why further blocks could not be read now.
 func (h *Healer) gather(ctx context.Context, pieces []meta.Kept, bad runs.Set) (g got, gone runs.Set, err error) {
 	for _, k := range pieces {
 		l := h.others(k.Extent.Location)

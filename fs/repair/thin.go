@@ -45,7 +45,7 @@ func (k *Keeper) Empty(ctx context.Context) (thinned int, err error) {
 	})
 }
 
-// thinAll thins the extents for which may returns true.
+// thinAll thins the extents for which the given function returns true.
 func (k *Keeper) thinAll(
 	ctx context.Context, view func() cluster.View, may func(*cluster.View, meta.Short, meta.Inode) bool,
 ) (thinned int, err error) {

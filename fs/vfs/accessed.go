@@ -90,7 +90,7 @@ func (f *FS) noteAccess(st *meta.Inode) {
 	a.some.Store(true)
 }
 
-// noteFileAccess is noteAccess of a file whose attributes in the view at are st.
+// noteFileAccess is noteAccess of a file whose attributes are st in the view with the given index.
 func (f *FS) noteFileAccess(n *node, st meta.Inode, at uint64) {
 	n.mu.Lock()
 	n.file.Stat(at, &st)

@@ -55,8 +55,8 @@ func (s *sequence) proven() bool {
 	return s.run >= provenBytes
 }
 
-// want reads ahead the part of e after file offset from, unless this handle has requested it before. It returns false
-// if there are too many reads already. Then the extents after e must not be requested either.
+// want reads ahead the part of e after the given file offset, unless this handle has requested it before. It returns
+// false if there are too many reads already. Then the extents after e must not be requested either.
 func (s *sequence) want(a *ahead, ino meta.Ino, e extent.Extent, from int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -104,8 +104,8 @@ func newAhead(b Blocks, limit int64, t *tasks) *ahead {
 	return &ahead{blocks: b, limit: limit, tasks: t, steps: map[step]*list.Element{}, order: list.New()}
 }
 
-// want starts to read e from file offset from, and returns how far it got: to the end of e, unless there are too many
-// reads already.
+// want starts to read e from the given file offset, and returns how far it got: to the end of e, unless there are too
+// many reads already.
 func (a *ahead) want(ino meta.Ino, e extent.Extent, from int64) int64 {
 	end := e.Span.First + e.Span.Count
 	for first := e.Span.First + uint32(max(0, from-e.Off)/blockstore.Size); first < end; {

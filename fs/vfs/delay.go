@@ -101,10 +101,10 @@ func (f *FS) flushDelayed() {
 	}
 }
 
-// due reports whether c must be flushed now: it has waited for the time long, memory is short, or FlushClosed was
+// due reports whether c must be flushed now: c has waited for the given delay, memory is short, or FlushClosed was
 // called after its close. The caller holds f.delayed.mu.
-func (f *FS) due(c closedFile, long time.Duration) bool {
-	return f.dirty.Load() > f.o.DirtyBytes/delayShare || f.o.Now().Sub(c.at) >= long || !c.at.After(f.delayed.wanted)
+func (f *FS) due(c closedFile, delay time.Duration) bool {
+	return f.dirty.Load() > f.o.DirtyBytes/delayShare || f.o.Now().Sub(c.at) >= delay || !c.at.After(f.delayed.wanted)
 }
 
 // FlushClosed starts all delayed flushes now. It is called when another operation waits for them.

@@ -35,8 +35,8 @@ func (f *FS) applyOverlay(ctx context.Context, ino meta.Ino, l writeback.Overlay
 	return nil
 }
 
-// overlay adds this mount's uncommitted changes to a, which was read from the view with index at. If there are such
-// changes, the kernel may not cache the result.
+// overlay adds this mount's uncommitted changes to a, which was read from the view with the given index. If there are
+// such changes, the kernel may not cache the result.
 func (f *FS) overlay(ctx context.Context, a Attr, at uint64) (Attr, error) {
 	if n := f.known(a.Inode.Ino); n != nil {
 		defer f.unpin(n)

@@ -130,7 +130,7 @@ func (f *FS) logReadError(ctx context.Context, n *node, err error) {
 	f.o.Log.Warn("read failed", "ino", n.ino, "err", err)
 }
 
-// overlayOf returns the overlay of a range for the view at, in which the file has the attributes st.
+// overlayOf returns the overlay of a range for the view with the index "at", in which the file has the attributes st.
 func (f *FS) overlayOf(
 	ctx context.Context, n *node, at uint64, st meta.Inode, off, size int64,
 ) (l writeback.Overlay, err error) {

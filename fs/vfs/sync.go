@@ -18,7 +18,7 @@ import (
 // answer the sync without an error. So this mount remembers since when it has had unsynced bytes. If all peers of an
 // extent have restarted since then, fsync reads the extent to check that it still exists.
 
-// sync syncs the extents at the given locations. since is the Syncer.Moment before they were stored.
+// sync syncs the extents at the given locations. The parameter "since" is the Syncer.Moment before they were stored.
 func (f *FS) sync(ctx context.Context, at []placement.Location, since uint64) (o writeback.Outcome, err error) {
 	if o.Failed, err = f.blocks.Sync(ctx, at); err != nil {
 		return o, err
@@ -129,9 +129,9 @@ func (f *FS) syncAll(ctx context.Context, n *node) error {
 	return nil
 }
 
-// unsynced returns the locations of committed bytes of n that may be unsynced. own says that this mount has written
-// such bytes. In that case unsynced returns all locations of the file, even if the state lists none as unsynced. The
-// state also stops listing bytes that were lost, and the writer must learn of the loss.
+// unsynced returns the locations of committed bytes of n that may be unsynced. The flag "own" says that this mount has
+// written such bytes. In that case unsynced returns all locations of the file, even if the state lists none as
+// unsynced. The state also stops listing bytes that were lost, and the writer must learn of the loss.
 func (f *FS) unsynced(ctx context.Context, n *node, own bool) (st meta.Inode, at []placement.Location, err error) {
 	err = f.awaited(ctx, func(v meta.View) (err error) {
 		if st, err = v.Stat(n.ino); err != nil {

@@ -28,7 +28,7 @@ func drop(r Refs, ino meta.Ino) {
 	}
 }
 
-// Left returns the time that remains before the deadline until. Call it just before the reply is sent.
+// Left returns the time that remains before the given deadline. Call it just before the reply is sent.
 func (f *FS) Left(until time.Duration) time.Duration {
 	if until == 0 {
 		return 0

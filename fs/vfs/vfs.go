@@ -16,16 +16,17 @@
 //
 // A flush ends when this peer has applied its Commit. Other mounts show the change only after the leader has released
 // it (fs/coherence). These calls promise that other mounts see the bytes, so they also wait for the release: close,
-// fsync, locks, Seek, Allocate and AnswerRecall. Changes in a delegated directory need no release.
+// fsync, locks, Seek, Allocate and AnswerRecall. The exception is a change in a delegated directory, which needs no
+// release.
 //
-// A new file is delegated to the mount that created it, until the file is closed. Attributes that are set meanwhile
-// need no op of their own: they become part of the Commit at the close. In a delegated directory the file stays
-// delegated after the close. If this mount has also created the directory, close only writes the bytes to the journal
-// (journal.go). The flush is delayed by a tenth of a second, or until another mount looks at the file (delay.go).
-// Delayed flushes of many files share their requests to the peers (together.go).
+// A new file is delegated to the mount that created it, normally until the file is closed. Attributes that are set
+// meanwhile need no op of their own: they become part of the Commit at the close. But in a delegated directory the file
+// stays delegated after the close. If this mount has also created the directory, close only writes the bytes to the
+// journal (journal.go). The flush is then delayed by a tenth of a second, or until another mount looks at the file
+// (delay.go). Delayed flushes of many files share their requests to the peers (together.go).
 //
-// Locks, outer first. No mutex is held during a call of Store, Blocks or Coherence. node.turn is held while a flush
-// takes bytes from the buffer, and during a whole truncation:
+// Locks, outer first. No mutex is held during a call of Store, Blocks or Coherence. But node.turn, which is no mutex,
+// is held while a flush takes bytes from the buffer, and during a whole truncation:
 //
 //	node.turn             a one-slot channel: the order of flushes and truncations of one file
 //	  FS.mu               tables of nodes and handles

@@ -39,8 +39,8 @@ func (f *File) propose(at Moment, fl *Flush) Action {
 	return Propose{*p.op, t.base.session}
 }
 
-// op builds the op that commits the chunks in some. After that op, the flush is committed up to the offset from. all
-// says that no chunks remain, and last says that no further op follows.
+// op builds the op that commits the given chunks. After that op, the flush is committed up to the returned offset. The
+// flag "all" says that no chunks remain, and the flag "last" says that no further op follows.
 func (fl *Flush) op(at Moment, ino meta.Ino, some []chunk, all, last bool) (op *meta.Commit, from int64) {
 	t := &fl.try
 	op = &meta.Commit{Ino: ino, TruncGen: t.base.inode.TruncGen, Synced: fl.synced, Time: fl.mtime, End: fl.end}

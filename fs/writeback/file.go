@@ -325,8 +325,8 @@ func (f *File) Truncate(at Moment, size int64) bool {
 	return true
 }
 
-// Truncated records that an op has changed the size from was to size. moot is the result of Moot before the op. Bytes
-// that were appended meanwhile stay.
+// Truncated records that an op has changed the file's size; "was" is the old size. moot is the result of Moot before
+// the op. Bytes that were appended meanwhile stay.
 func (f *File) Truncated(at Moment, was, size int64, moot int) {
 	f.open.tail = f.open.tail[min(moot, len(f.open.tail)):] // LoseLocks may have dropped the tail meanwhile
 	f.open.attrs = f.Attrs()

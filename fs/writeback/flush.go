@@ -71,8 +71,8 @@ type base struct {
 	session uint64
 }
 
-// proposal is an op that has been proposed but not answered, so its log index is unknown. Views up to the index over do
-// not contain it.
+// proposal is an op that has been proposed but not answered, so its log index is unknown. The field "over" is the index
+// of the view on which the op builds. Views up to that index do not contain the op.
 type proposal struct {
 	op     *meta.Commit
 	over   uint64
@@ -320,8 +320,8 @@ func (f *File) giveBack() {
 	}
 }
 
-// add merges the bytes of c from the offset from on into f.open. If merging would reorder an append, the old f.open
-// moves to f.waiting first.
+// add merges the bytes of c that begin at the given offset into f.open. If merging would reorder an append, the old
+// f.open moves to f.waiting first.
 func (f *File) add(c change, from int64) {
 	c.appends = clipped(c.appends, from, everything)
 	if !f.delegated && !c.alone() && c.endsAppended() {

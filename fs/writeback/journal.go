@@ -132,8 +132,8 @@ func (f *File) retract(number uint64) {
 	f.records = f.records[k:]
 }
 
-// taking returns the Taking record for a commit whose last extent is last. The commit covers the Kept records up to
-// number.
+// taking returns the Taking record for a commit that ends with the given extent. The commit covers the Kept records up
+// to number.
 func taking(ino meta.Ino, number uint64, last extent.Extent) Record {
 	head := wire.AppendInt(wire.AppendUint(wire.AppendUint(nil, uint64(ino)), number), last.Off)
 	head = wire.AppendUint(head, uint64(last.Span.First))

@@ -165,9 +165,9 @@ func (x *part) build(size int64) (read []Old) {
 	return read
 }
 
-// displaceLots marks the parts for which again returns true, so that they are stored again. It also marks the other
-// parts of their lots, because the unused blocks of a shared extent would never be freed. It does not mark these other
-// parts if some part of the lot is already committed.
+// displaceLots marks the parts for which the given function returns true, so that they are stored again. It also marks
+// the other parts of their lots, because the unused blocks of a shared extent would never be freed. It does not mark
+// these other parts if some part of the lot is already committed.
 func displaceLots(parts []*part, again func(*part) bool) {
 	for _, x := range parts {
 		if again(x) || slices.ContainsFunc(x.with, again) && !slices.ContainsFunc(x.with, isCommitted) {
@@ -178,7 +178,7 @@ func displaceLots(parts []*part, again func(*part) bool) {
 
 // disown marks two kinds of parts, so that they are stored again:
 //   - Parts that were placed in another session. It has ended, and its uncommitted extents may have been deleted.
-//   - A part that earlier ops have committed only up to the offset from. Defragmentation or erasure coding may have
+//   - A part that earlier ops have committed only up to the given offset. Defragmentation or erasure coding may have
 //     freed its extents since.
 func disown(parts []*part, session uint64, from int64) {
 	for _, x := range parts {
@@ -197,8 +197,8 @@ func displace(parts []*part) {
 	}
 }
 
-// Locations adds the locations of es to at, without duplicates. It leaves out stripes and bytes in the inode, which
-// never need a sync.
+// Locations adds the locations of es to the given list, without duplicates. It leaves out stripes and bytes in the
+// inode, which never need a sync.
 func Locations(at []placement.Location, es ...extent.Extent) []placement.Location {
 	for _, e := range es {
 		if !e.Location.Striped() && e.Inline == "" {

@@ -128,8 +128,8 @@ func (l Overlay) Copy(off int64, p []byte) {
 	}
 }
 
-// Overlay returns the overlay of [off, off+size) for the view with index at. st has the file's attributes in that view.
-// ok is false if the view may or may not contain an op that is in flight. Then ask again when a flush has made
+// Overlay returns the overlay of [off, off+size) for the view with the index "at". st has the file's attributes in that
+// view. ok is false if the view may or may not contain an op that is in flight. Then ask again when a flush has made
 // progress.
 func (f *File) Overlay(at uint64, st meta.Inode, off, size int64) (l Overlay, ok bool) {
 	if f.unclear(st.DataGen) {
@@ -214,8 +214,8 @@ func (f *File) Read(off int64, p []byte) bool {
 	return n == len(p)
 }
 
-// Stat adds this mount's changes to st, which was read from the view with index at. It does not update st.Blocks. It
-// reports whether there were any changes.
+// Stat adds this mount's changes to st, which was read from the view with the index "at". It does not update st.Blocks.
+// It reports whether there were any changes.
 func (f *File) Stat(at uint64, st *meta.Inode) (changed bool) {
 	was := *st
 	for _, o := range f.overlays {
@@ -257,8 +257,8 @@ func setAttrs(st *meta.Inode, a meta.SetAttr, written meta.Time) {
 	}
 }
 
-// Blocks returns the ranges that this mount has written and that the view with index at lacks, rounded to whole blocks.
-// st is the file in that view. The ranges are sorted and disjoint.
+// Blocks returns the ranges that this mount has written and that the view with the index "at" lacks, rounded to whole
+// blocks. st is the file in that view. The ranges are sorted and disjoint.
 func (f *File) Blocks(at uint64, st meta.Inode) []Range {
 	var list []Range
 	size := st.Size

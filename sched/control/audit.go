@@ -23,7 +23,7 @@ var _ recorder = (*admin.Client)(nil)
 
 const recordWithin = 2 * time.Second
 
-// record adds an act to the audit, also a refused one. what is the command, and on its object.
+// record adds an act to the audit, also a refused one. The parameter "what" is the command, and "on" is its object.
 func (a *audit) record(ctx context.Context, what, on string, result error) {
 	if a.acts == nil {
 		return

@@ -18,8 +18,8 @@ type caller struct {
 	known bool // it was admitted
 }
 
-// enter adds a connection, which it returns as in. The caller closes out, if there is one, to make room. Both are nil
-// if there is no room, because all others were admitted.
+// enter adds a connection, which is its first result. The caller closes the second result, if there is one, to make
+// room. Both are nil if there is no room, because all others were admitted.
 func (c *callers) enter(conn net.Conn) (in, out *caller) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -173,9 +173,9 @@ var (
 	errTooLong  = errors.New("the object is too long")
 )
 
-// readObject reads a JSON object up to its closing brace, and at most most bytes. It calls part whenever partBytes more
-// are about to be read. The text between the braces may be invalid.
-func readObject(in io.ByteReader, most int, part func()) (body []byte, err error) {
+// readObject reads a JSON object up to its closing brace, and at most limit bytes. It calls part whenever partBytes
+// more are about to be read. The text between the braces may be invalid.
+func readObject(in io.ByteReader, limit int, part func()) (body []byte, err error) {
 	depth, quoted, escaped := 0, false, false
 	for {
 		if len(body)%partBytes == 0 {
@@ -188,7 +188,7 @@ func readObject(in io.ByteReader, most int, part func()) (body []byte, err error
 		if len(body) == 0 && c != '{' {
 			return nil, errNoObject
 		}
-		if len(body) == most {
+		if len(body) == limit {
 			return nil, errTooLong
 		}
 		body = append(body, c)

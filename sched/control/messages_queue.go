@@ -31,7 +31,7 @@ func (q queueMessages) create(ctx context.Context, f *fields) (map[string]any, e
 	return map[string]any{"type": "CREATE_QUEUE", "name": name, "existed": res.Outcome == plane.Repeat}, err
 }
 
-// queueOf returns the queue that a message names. A receiver has a queue of its own name; own says so.
+// queueOf returns the queue that a message names. A receiver has a queue of its own name; the second result says so.
 func queueOf(f *fields) (name string, own bool) {
 	name, to := field[string](f, "queue", false), field[string](f, "receiver", false)
 	switch {
@@ -72,7 +72,7 @@ func (q queueMessages) send(ctx context.Context, f *fields) (map[string]any, err
 	return map[string]any{"type": "SEND_MESSAGE", "queue": name, "number": doc.Number}, err
 }
 
-// broadcast sends a copy to each client that receives from a queue, or with all from any queue.
+// broadcast sends a copy to each client that receives from a queue, or from any queue if the flag "all" is set.
 func (q queueMessages) broadcast(ctx context.Context, name string, all bool, body []byte) (map[string]any, error) {
 	to := []string{name}
 	if all {

@@ -53,7 +53,7 @@ func (f *fields) named(answer map[string]any) map[string]any {
 }
 
 // names maps the clients' names for tasks to ids, to the newest task of each name. It has read the tasks with ids below
-// next.
+// the field "next".
 type names struct {
 	tasks *tasks
 

@@ -141,8 +141,8 @@ func (o *outputs) task(ctx context.Context, a OutputAsk) (plane.Task, error) {
 	return o.tasks.find(ctx, a.ID)
 }
 
-// look fetches output from the peer of t's newest attempt. If again is not 0, the caller should call look again after
-// that time. If again is 0 and doc has no pieces, the caller should wait until t changes.
+// look fetches output from the peer of t's newest attempt. If the returned duration is not 0, the caller should call
+// look again after that time. If the duration is 0 and doc has no pieces, the caller should wait until t changes.
 func (o *outputs) look(ctx context.Context, t plane.Task, a OutputAsk) (doc Output, again time.Duration, err error) {
 	doc = Output{Attempt: t.Attempt, Peer: t.Peer, Pieces: []worker.Piece{}}
 	if t.Attempt == a.Attempt {

@@ -179,7 +179,7 @@ func (q *queues) receive(ctx context.Context, a QueueAsk) (Message, error) {
 // senderKnown reports whether the wait-for graph can show for whom the receiver waits.
 func (a QueueAsk) senderKnown() bool { return len(a.From) > 0 || a.Lent }
 
-// awaitFrom is await. Meanwhile the wait-for graph shows that the receiver waits for one of from.
+// awaitFrom is await. Meanwhile the wait-for graph shows that the receiver waits for one of the given senders.
 func (q *queues) awaitFrom(ctx context.Context, op *plane.Receive, from []string) (plane.Result, error) {
 	listen := plane.Listen{Name: op.Name, Session: op.Session, Ask: rand.Uint64(), From: from}
 	_, err := q.log.insist(ctx, &listen)

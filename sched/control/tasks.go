@@ -69,7 +69,7 @@ func (t *tasks) find(ctx context.Context, text string) (plane.Task, error) {
 	return plane.Task{}, fault.New("task", fault.Invalid, "%s begins the ids of %d tasks", text, len(found))
 }
 
-// each calls fn with all tasks whose id is at least from.
+// each calls fn with all tasks whose id is at least the given one.
 func (t *tasks) each(ctx context.Context, from uint64, fn func(plane.Task)) error {
 	for {
 		r, err := t.log.question(ctx, plane.Ask{What: plane.AskTasks, From: from})

@@ -53,14 +53,14 @@ func (v View) Task(id uint64) (t Task, err error) {
 	return t, must(v.r, key(keyTask, id), &t, "task")
 }
 
-// Tasks returns at most limit tasks whose id is at least from, in the order of their submission.
+// Tasks returns at most limit tasks whose id is at least the given one, in the order of their submission.
 func (v View) Tasks(from uint64, limit int) (all []Task, err error) {
 	err = each(v.r, key(keyTask), key(keyTask, from), limit, func(t *Task) bool { all = append(all, *t); return true })
 	return all, err
 }
 
-// Ended returns the newest ended tasks, the latest last. If before is not 0, it returns only tasks whose End is below
-// before. more reports whether there are older tasks.
+// Ended returns the newest ended tasks, the latest last. If the bound "before" is not 0, it returns only tasks whose
+// End is below that bound. The second result reports whether there are older tasks.
 func (v View) Ended(before uint64, limit int) (all []Task, more bool, err error) {
 	var ids []uint64
 	if err := v.r.Scan(key(keyEnded), nil, func(k, _ []byte) bool {
@@ -93,9 +93,9 @@ func (v View) Ended(before uint64, limit int) (all []Task, more bool, err error)
 func (t *Task) End() uint64 { return t.end }
 
 // Work returns ready tasks in the order of the discipline. It returns at most readyOfAKind tasks from each list of the
-// index, and more reports whether it has left out any. The returned tasks may all be blocked by a lack of memory or of
-// the bank's resources. So if behind is true, Work reads the whole lists, and returns up to readyOfAKind tasks for each
-// combination of memory, terminal and claims.
+// index, and the second result reports whether it has left out any. The returned tasks may all be blocked by a lack of
+// memory or of the bank's resources. So if the flag "behind" is set, Work reads the whole lists, and returns up to
+// readyOfAKind tasks for each combination of memory, terminal and claims.
 func (v View) Work(behind bool) (all []Ready, more bool, err error) {
 	var from []byte
 	for {

@@ -24,7 +24,7 @@ func (v View) Get(k string) (e kv.Entry, ok bool, err error) {
 	return kv.Entry(o.entry), ok, err
 }
 
-// List returns at most limit entries whose keys start with prefix and come after after, in order.
+// List returns at most limit entries whose keys start with prefix and come after the given key, in order.
 func (v View) List(prefix, after string, limit int) (es []kv.Entry, err error) {
 	from := key(keyEntry, after)
 	if after != "" {
@@ -43,8 +43,8 @@ func (v View) Revision() (uint64, error) {
 	return c.Revision, err
 }
 
-// Since returns the events of revision from and later. Revisions are whole, and there is at least one; the list ends
-// after about limit events or a number of bytes. fault.Stale: some of the events are removed.
+// Since returns the events of the given revision and later ones. Revisions are whole, and there is at least one; the
+// list ends after about limit events or a number of bytes. fault.Stale: some of the events are removed.
 func (v View) Since(from uint64, limit int) (es []kv.Event, err error) {
 	c, err := v.counters()
 	if err != nil {

@@ -107,7 +107,7 @@ func (s *stdio) output(w io.Writer) (*os.File, error) {
 	return outside, nil
 }
 
-// pass copies until the program's end of from is closed.
+// pass copies until the program's end of the given file is closed.
 func (s *stdio) pass(from *os.File, w io.Writer) {
 	s.copying.Go(func() {
 		b := make([]byte, 32<<10)

@@ -218,9 +218,10 @@ func (o *Output) Close() error {
 	return o.f.Close()
 }
 
-// Read returns the output of an attempt, beginning at position from. next is the position for the next call, and ended
-// reports whether all output has been returned. If there is no new output, Read waits; the end of ctx is then not an
-// error. The error is fault.NotExist if the attempt did not run here, or if its output was removed.
+// Read returns the output of an attempt, beginning at the given position. The result "next" is the position for the
+// next call, and "ended" reports whether all output has been returned. If there is no new output, Read waits; the end
+// of ctx is then not an error. The error is fault.NotExist if the attempt did not run here, or if its output was
+// removed.
 func (w *Worker) Read(ctx context.Context, task, attempt uint64, from int64) (ps []Piece, next int64, ended bool,
 	err error) {
 	name := outputName(task, attempt)

@@ -18,7 +18,7 @@ import (
 // the worker renames the files into the output directory, and only then reports the success. So readers never see a
 // partial file, or a file of a failed attempt.
 
-// attemptDir returns the directory into which an attempt writes: a hidden one beside out.
+// attemptDir returns the directory into which an attempt writes: a hidden one beside the task's output directory.
 func attemptDir(out string, task, token uint64) string {
 	return path.Join(path.Dir(out), attemptPrefix(out, task)+fmt.Sprint(token))
 }

@@ -148,13 +148,13 @@ func (l *Log) checkID(id string, used bool) error {
 	return nil
 }
 
-// readUpTo returns the contents of a file, but at most the first most bytes.
-func readUpTo(f disk.File, most int64) ([]byte, error) {
+// readUpTo returns the contents of a file, but at most the first limit bytes.
+func readUpTo(f disk.File, limit int64) ([]byte, error) {
 	size, err := f.Size()
 	if err != nil {
 		return nil, err
 	}
-	b := make([]byte, min(size, most))
+	b := make([]byte, min(size, limit))
 	if n, err := f.ReadAt(b, 0); err != nil && (err != io.EOF || n < len(b)) {
 		return nil, err
 	}

@@ -126,7 +126,7 @@ func (l *Log) put(k kind, size int, payload func([]byte) []byte) (*segment, int6
 	return seg, off, nil
 }
 
-// next begins a segment after the last entry. It has room for need bytes.
+// next begins a segment after the last entry. The segment has room for the given number of bytes.
 func (l *Log) next(need int64) error {
 	if err := l.flush(); err != nil {
 		return err

@@ -100,11 +100,11 @@ type Remains struct {
 	Hole bool   // an unreadable record after Last may have been an entry
 }
 
-// Salvage reads the remains of the log in d, which must not be open. It passes every readable entry to each, unless
-// each is nil. It needs no key, so entries whose data is encrypted come without data.
-func Salvage(d disk.Disk, each func(Entry)) (r Remains, err error) {
-	if each == nil {
-		each = func(Entry) {}
+// Salvage reads the remains of the log in d, which must not be open. It passes every readable entry to visit, unless
+// visit is nil. It needs no key, so entries whose data is encrypted come without data.
+func Salvage(d disk.Disk, visit func(Entry)) (r Remains, err error) {
+	if visit == nil {
+		visit = func(Entry) {}
 	}
 	names, err := segmentsOf(d)
 	if err != nil {
@@ -128,7 +128,7 @@ func Salvage(d disk.Disk, each func(Entry)) (r Remains, err error) {
 				off += align
 				continue
 			}
-			r.take(rec, each)
+			r.take(rec, visit)
 			off += rec.size
 		}
 	}

@@ -16,11 +16,11 @@ func (l *Log) push(slots ...slot) {
 	}
 }
 
-// Weight returns the weight of the entries after index. An entry weighs the bytes of its data plus each.
-func (l *Log) Weight(index uint64, each int64) int64 {
+// Weight returns the weight of the entries after index. An entry weighs the bytes of its data plus the overhead.
+func (l *Log) Weight(index uint64, overhead int64) int64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	return l.weight(index, each)
+	return l.weight(index, overhead)
 }
 
 func (l *Log) weight(index uint64, each int64) int64 {
@@ -33,10 +33,10 @@ func (l *Log) weight(index uint64, each int64) int64 {
 	return bytes + int64(n-skip)*each
 }
 
-// Within returns the lowest index after which all entries together weigh at most most.
-func (l *Log) Within(most, each int64) uint64 {
+// Within returns the lowest index after which all entries together weigh at most limit.
+func (l *Log) Within(limit, each int64) uint64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	skip := sort.Search(len(l.slots), func(i int) bool { return l.weight(l.base.Index+uint64(i), each) <= most })
+	skip := sort.Search(len(l.slots), func(i int) bool { return l.weight(l.base.Index+uint64(i), each) <= limit })
 	return l.base.Index + uint64(skip)
 }

@@ -99,8 +99,8 @@ func (b *bulletin) tell(ctx context.Context, e admin.Event) bool {
 	return err == nil
 }
 
-// hear adds the logged events after number after, and returns the number of the last one. It also prints the
-// events of other peers that are newer than began.
+// hear adds the logged events after the given number, and returns the number of the last one. It also prints the
+// events of other peers that are newer than the given time.
 func (b *bulletin) hear(after uint64, began time.Time) uint64 {
 	var all []state.Notice
 	err := b.store.facts(func(v state.View) (err error) {

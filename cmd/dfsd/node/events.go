@@ -57,7 +57,7 @@ func (e *events) keep(ev admin.Event) {
 	}
 }
 
-// since returns the events after number after.
+// since returns the events after the given number.
 func (e *events) since(after uint64) admin.Events {
 	e.mu.Lock()
 	defer e.mu.Unlock()

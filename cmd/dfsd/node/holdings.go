@@ -59,7 +59,7 @@ func (h *holdings) homeless(id cluster.PeerID, limit int) (paths []string, err e
 	return homeless(v, there, limit)
 }
 
-// homeless returns the paths of up to limit files with an extent that has no replica on any peer in there.
+// homeless returns the paths of up to limit files with an extent that has no replica on any of the given peers.
 func homeless(v *meta.Image, there []cluster.PeerID, limit int) (paths []string, err error) {
 	var inos []meta.Ino
 	for at, done := (meta.Place{}), false; !done && len(inos) < limit; {

@@ -62,7 +62,7 @@ func (l *location) run(ctx context.Context) error {
 	return nil
 }
 
-// advertise returns the addresses of a peer that listens at listen on a machine with the addresses own.
+// advertise returns the addresses of a peer that listens at listen on a machine with the addresses in "own".
 func advertise(given, listen string, own []netip.Addr) []string {
 	if given == "" {
 		return addr.Of(listen, own)

@@ -11,8 +11,8 @@
 //
 //	directory     the data directory: its parts and their owner, free space
 //	arrival       how a daemon joins the others when it starts, and creates a new cluster
-//	presence      its session, its condition and that of the others
-//	records       its certificate and the list of members
+//	presence      this daemon's session, its condition and that of the others
+//	records       this peer's certificate and the list of members
 //	ownLog        the log after it has rotted or was set back
 //	membership    this peer's membership; leaving and removing
 //	leadership    the leader's work: voters, sessions, delegations, missing copies

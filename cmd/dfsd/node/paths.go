@@ -30,8 +30,8 @@ const linksMax = 40
 // askAgain is the pause before the state is checked again, after another mount was asked to end a delegation.
 const askAgain = 10 * time.Millisecond
 
-// walk finds the inode at the end of a path. It stops at an inode that is delegated to a mount, unless through allows
-// it to pass.
+// walk finds the inode at the end of a path. It stops at an inode that is delegated to a mount, unless the given
+// function returns true for that inode.
 func walk(v meta.View, path string, through func(meta.Inode) bool) (meta.Inode, error) {
 	at, err := v.Stat(meta.Root)
 	if err != nil {

@@ -313,7 +313,7 @@ func (l *leadership) unadmitted(st raft.Status) (out []cluster.PeerID) {
 	return out
 }
 
-// without returns ids except those in out.
+// without returns ids except those in the second list.
 func without(ids, out []cluster.PeerID) []cluster.PeerID {
 	return slices.DeleteFunc(slices.Clone(ids), func(id cluster.PeerID) bool { return slices.Contains(out, id) })
 }

@@ -37,9 +37,9 @@ func (r *recalls) recall(ctx context.Context, session uint64, ino meta.Ino) erro
 	return r.net.Call(ctx, to, m, &message.Recalled{})
 }
 
-// bridge returns a third peer through which the peer to may be reachable.
-func (r *recalls) bridge(to cluster.PeerID) (cluster.PeerID, bool) {
-	fit := func(id cluster.PeerID) bool { return id != to && id != r.self && !r.net.Silent(id) }
+// bridge returns a third peer through which the target may be reachable.
+func (r *recalls) bridge(target cluster.PeerID) (cluster.PeerID, bool) {
+	fit := func(id cluster.PeerID) bool { return id != target && id != r.self && !r.net.Silent(id) }
 	if lead := r.store.group.Status().Leader; !lead.IsZero() && fit(lead) {
 		return lead, true
 	}

@@ -85,8 +85,9 @@ func (mb *membership) callAll() {
 	}
 }
 
-// estranged returns the names of the members whose links satisfy is, if no leader is known and no link is up.
-func (mb *membership) estranged(is func(peer.LinkState) bool) (names []string) {
+// estranged returns the names of the members whose links satisfy the function match, if no leader is known and no link
+// is up.
+func (mb *membership) estranged(match func(peer.LinkState) bool) (names []string) {
 	if !mb.group.Status().Leader.IsZero() {
 		return nil
 	}
@@ -94,7 +95,7 @@ func (mb *membership) estranged(is func(peer.LinkState) bool) (names []string) {
 		if l.Up {
 			return nil
 		}
-		if m, ok := mb.roster.member(l.Peer); ok && is(l) {
+		if m, ok := mb.roster.member(l.Peer); ok && match(l) {
 			names = append(names, m.Name)
 		}
 	}

@@ -176,7 +176,7 @@ type stall struct {
 	since time.Time
 }
 
-// over reports whether left has not decreased for patience. 0 means no limit.
+// over reports whether the remaining amount has not decreased for patience. 0 means no limit.
 func (s *stall) over(now time.Time, left uint64, patience time.Duration) bool {
 	if s.since.IsZero() || left < s.least {
 		s.least, s.since = left, now

@@ -44,10 +44,10 @@ func (r roles) changes(from cluster.PeerID) error {
 	return nil
 }
 
-// only returns h for the peers that may does not refuse.
-func only(may func(cluster.PeerID) error, h peer.Handler) peer.Handler {
+// only returns h for the peers for which check returns no error.
+func only(check func(cluster.PeerID) error, h peer.Handler) peer.Handler {
 	return func(ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.Body) (wire.Message, error) {
-		if err := may(from); err != nil {
+		if err := check(from); err != nil {
 			return nil, err
 		}
 		return h(ctx, from, kind, body)

@@ -115,7 +115,8 @@ func (s *store) ApplyUnder(ctx context.Context, session uint64, op meta.Op) (met
 }
 
 // apply proposes op and returns its result. If this daemon's session has ended, apply waits for the next session and
-// proposes op again. But if under is not 0, op is bound to that session, and apply returns fault.Conflict instead.
+// proposes op again. But if the session "under" is not 0, op is bound to that session, and apply returns fault.Conflict
+// instead.
 func (s *store) apply(ctx context.Context, under uint64, op meta.Op,
 	propose func(context.Context, []byte) ([]byte, error)) (meta.Result, error) {
 	if err := s.Admit(op); err != nil {

@@ -135,8 +135,8 @@ func (u *upkeep) lookAtClaims(ctx context.Context) (done bool) {
 	return done
 }
 
-// syncOwn syncs the extents that were stored for commits up to at, if a commit is not known to be on disk. It returns
-// false if the block store has stopped and no other peer has some unsynced extents.
+// syncOwn syncs the extents that were stored for commits up to the given index, if a commit is not known to be on disk.
+// It returns false if the block store has stopped and no other peer has some unsynced extents.
 func (u *upkeep) syncOwn(ctx context.Context, at uint64) bool {
 	v := u.store.image(0)
 	_, waiting, err := v.UnsyncedCommits()

@@ -47,7 +47,8 @@ func fromWindows(shown string) (name string, ok bool) {
 	return name, escape(shown, false) == toWindows(name)
 }
 
-// escape replaces characters that Windows does not allow. With own it also replaces characters from U+F000 to U+F0FF.
+// escape replaces characters that Windows does not allow. If the flag "own" is set, it also replaces characters from
+// U+F000 to U+F0FF.
 func escape(s string, own bool) string {
 	if plain(s) {
 		return s

@@ -270,8 +270,8 @@ func bind(b Bind, tree int) error {
 	return nil
 }
 
-// attach bind-mounts from at to. The error is unix.ELOOP if either path contains a symbolic link. Both paths are held
-// open until the mount, so that a user cannot redirect them in between.
+// attach bind-mounts the first path at the second. The error is unix.ELOOP if either path contains a symbolic link.
+// Both paths are held open until the mount, so that a user cannot redirect them in between.
 func attach(from, to string, attributes uint64) error {
 	source, err := openPath(from)
 	if err != nil {
@@ -287,7 +287,7 @@ func attach(from, to string, attributes uint64) error {
 	return attachTree(tree, to, attributes)
 }
 
-// attachTree mounts an open tree, which is mounted nowhere yet, at to.
+// attachTree mounts an open tree, which is mounted nowhere yet, at the given path.
 func attachTree(tree int, to string, attributes uint64) error {
 	target, err := openPath(to)
 	if err != nil {

@@ -198,13 +198,13 @@ func (s *Spec) openTrees() (trees []*os.File, err error) {
 	return trees, nil
 }
 
-// separate returns the attributes that start a process in new namespaces. The process runs as the user as, or as this
-// process's user if as is nil.
-func separate(network bool, as *Identity) *syscall.SysProcAttr {
+// separate returns the attributes that start a process in new namespaces. The process runs as the given user, or as
+// this process's user if none is given.
+func separate(network bool, who *Identity) *syscall.SysProcAttr {
 	uid, gid := os.Getuid(), os.Getgid()
 	var groups []uint32
-	if as != nil {
-		uid, gid, groups = int(as.UID), int(as.GID), as.Groups
+	if who != nil {
+		uid, gid, groups = int(who.UID), int(who.GID), who.Groups
 	}
 	a := &syscall.SysProcAttr{
 		Cloneflags: unix.CLONE_NEWUSER | unix.CLONE_NEWNS | unix.CLONE_NEWPID |

@@ -100,9 +100,10 @@ func become(i *Identity) error {
 	return unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGKILL), 0, 0, 0) // the change of the user has cleared it
 }
 
-// Confine isolates this process for good. It can use memory more bytes than now, the files in binds, and the system
-// calls of an interpreter, and has the rights of as. Landlock and seccomp are used as far as the kernel has them,
-// because the interpreters give no access without them either. The limit of memory is required.
+// Confine isolates this process for good. The process can use the given amount of additional memory, the files in
+// binds, and the system calls of an interpreter, and has the rights of the given identity. Landlock and seccomp are
+// used as far as the kernel has them, because the interpreters give no access without them either. The limit of memory
+// is required.
 func Confine(binds []Bind, memory int64, as *Identity) error {
 	mapped, err := dataBytes()
 	if err != nil {
