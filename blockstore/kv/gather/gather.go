@@ -45,6 +45,7 @@ type Store struct {
 	floor   uint64
 	held    []change // transactions not yet written below, ascending
 	bytes   int      // of held
+	recent  *recent  // values of the store below
 	closed  bool
 	failed  bool // the last write below failed; guarded by writing, like the next field
 	flushed int  // transactions written below; for tests
@@ -77,7 +78,7 @@ func New(below kv.Store, o Options) *Store {
 	def(&o.HeldVersions, 1024)
 	def(&o.HeldBytes, 2<<20)
 	def(&o.LargeBytes, 128<<10)
-	return &Store{o: o, below: below, newest: below.Newest()}
+	return &Store{o: o, below: below, newest: below.Newest(), recent: newRecent(below.Newest())}
 }
 
 // At implements kv.Store.
@@ -88,7 +89,8 @@ func (s *Store) At(version uint64) kv.Reader {
 }
 
 func (s *Store) readerLocked(version uint64) *reader {
-	r := &reader{Reader: s.below.At(version)} // under mu, so that no flush comes between reading below and held
+	r := &reader{base: min(version, s.below.Newest()), recent: s.recent}
+	r.Reader = s.below.At(version) // under mu, so that no flush comes between reading below and held
 	for i := len(s.held) - 1; i >= 0; i-- {
 		if s.held[i].version <= version {
 			r.over = s.held[i].all
@@ -103,7 +105,7 @@ func (s *Store) Begin(version uint64) kv.Txn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r := s.readerLocked(s.newest)
-	return &txn{reader: *r, edit: r.over.Edit(), store: s, base: s.newest, number: version}
+	return &txn{reader: *r, edit: r.over.Edit(), store: s, after: s.newest, number: version}
 }
 
 // Newest implements kv.Store.
@@ -159,7 +161,7 @@ func (s *Store) Wipe() error {
 	if err := s.below.Wipe(); err != nil {
 		return err
 	}
-	s.newest, s.floor, s.held, s.bytes = 0, 0, nil, 0
+	s.newest, s.floor, s.held, s.bytes, s.recent = 0, 0, nil, 0, newRecent(0)
 	return nil
 }
 
@@ -317,6 +319,7 @@ func (s *Store) write(version uint64, own tree.Tree) error {
 		return err
 	}
 	s.flushed++
+	s.recent.forget(version, own)
 	return x.Commit()
 }
 

@@ -10,7 +10,9 @@ import (
 // reader reads the store below, overlaid with the held transactions.
 type reader struct {
 	kv.Reader
-	over tree.Tree
+	base   uint64 // version of Reader, or an earlier one if a write below is in progress
+	recent *recent
+	over   tree.Tree
 }
 
 // Get implements kv.Reader.
@@ -23,11 +25,31 @@ func (r *reader) Get(key []byte) ([]byte, bool, error) {
 func (r *reader) found(key, v []byte, held bool) ([]byte, bool, error) {
 	switch {
 	case !held:
-		return r.Reader.Get(key)
+		return r.getBelow(key)
 	case v == nil:
 		return nil, false, nil
 	}
 	return append([]byte{}, v...), true, nil
+}
+
+func (r *reader) getBelow(key []byte) ([]byte, bool, error) {
+	if r.recent == nil { // closed
+		return r.Reader.Get(key)
+	}
+	if v, known := r.recent.get(key, r.base); known {
+		return bytes.Clone(v), v != nil, nil
+	}
+	v, found, err := r.Reader.Get(key)
+	if err == nil {
+		r.recent.add(key, r.base, v, found)
+	}
+	return v, found, err
+}
+
+// Close implements kv.Reader.
+func (r *reader) Close() {
+	r.recent = nil
+	r.Reader.Close()
 }
 
 // Scan implements kv.Reader.
@@ -40,7 +62,7 @@ type txn struct {
 	reader
 	edit   tree.Edit // starts as over and takes the transaction's writes
 	store  *Store
-	base   uint64 // newest version when it began
+	after  uint64 // newest version when it began
 	number uint64
 	own    []pair
 	bytes  int
@@ -85,7 +107,7 @@ func (t *txn) put(key, value []byte) {
 
 // Commit implements kv.Txn.
 func (t *txn) Commit() error {
-	err := t.store.commit(t.base, change{t.number, t.own, t.edit.Tree(), t.bytes})
+	err := t.store.commit(t.after, change{t.number, t.own, t.edit.Tree(), t.bytes})
 	if err == nil {
 		t.Close()
 	}
@@ -96,6 +118,6 @@ func (t *txn) Commit() error {
 func (t *txn) Close() {
 	if !t.done {
 		t.done = true
-		t.Reader.Close()
+		t.reader.Close()
 	}
 }

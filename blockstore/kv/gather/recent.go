@@ -1,0 +1,75 @@
+package gather
+
+import (
+	"sync"
+
+	"dfs/blockstore/kv/tree"
+)
+
+// A change of a name reads the same few keys several times: when the name is looked up, when the op is tried, and when
+// it is applied. A read from badger takes 2 to 5 us, and one from a map a fiftieth of that.
+
+const (
+	recentKeys  = 2048 // in each of two maps
+	recentBytes = 512  // a larger pair is not cached
+)
+
+// recent caches the values that were last read from the newest version of the store below.
+type recent struct {
+	mu         sync.Mutex
+	newest     uint64            // the version that was written last, or is being written
+	young, old map[string]cached // when young is full, it replaces old
+}
+
+type cached struct {
+	value []byte // nil if the key does not exist
+	since uint64 // the key has this value in this version and all later ones
+}
+
+func newRecent(newest uint64) *recent {
+	return &recent{newest: newest, young: map[string]cached{}, old: map[string]cached{}}
+}
+
+// get returns the value of key in a version, if it is cached. The caller must not change it.
+func (r *recent) get(key []byte, version uint64) (value []byte, known bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	c, known := r.young[string(key)]
+	if !known {
+		c, known = r.old[string(key)]
+	}
+	return c.value, known && c.since <= version
+}
+
+// add caches a value that was read from a version, unless a later version may have changed it.
+func (r *recent) add(key []byte, version uint64, value []byte, found bool) {
+	if len(key)+len(value) > recentBytes {
+		return
+	}
+	c := cached{since: version}
+	if found {
+		c.value = append([]byte{}, value...)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if version != r.newest {
+		return
+	}
+	if len(r.young) >= recentKeys {
+		r.young, r.old = r.old, r.young
+		clear(r.young)
+	}
+	r.young[string(key)] = c
+}
+
+// forget drops the keys that a version changes. Call it before that version is written.
+func (r *recent) forget(version uint64, changes tree.Tree) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.newest = version
+	changes.Ascend(nil, func(key, _ []byte) bool {
+		delete(r.young, string(key))
+		delete(r.old, string(key))
+		return true
+	})
+}
