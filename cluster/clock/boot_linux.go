@@ -1,20 +1,68 @@
 package clock
 
 import (
+	"sync/atomic"
 	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
 
-// Boot reads CLOCK_BOOTTIME. It goes on while the machine is suspended, as the leases of other peers do; Go's
-// monotonic clock stops. Pauses of a virtual machine are added, see CountResumes.
+// Go reads CLOCK_BOOTTIME only with a system call, which takes seven times as long as time.Now. That clock runs beside
+// Go's monotonic clock, except while the machine is suspended. A suspend also moves the wall clock away from the
+// monotonic one, and time.Now returns both. So the system call is needed only when these two have moved apart.
+
+// apartMax is how far the wall clock may seem to have moved, because time.Now reads two clocks one after the other.
+const apartMax = 20 * time.Microsecond
+
+// anchor is a reading of CLOCK_BOOTTIME, and Go's clocks at the same moment.
+type anchor struct {
+	boot time.Duration
+	at   time.Time
+}
+
+var (
+	anchored atomic.Pointer[anchor]
+	latest   atomic.Int64 // the largest result of sinceBoot
+)
+
+// Boot returns CLOCK_BOOTTIME, to within 20 us, and never goes back. It goes on while the machine is suspended, as the
+// leases of other peers do; Go's monotonic clock stops. Pauses of a virtual machine are added, see CountResumes.
 func Boot() time.Duration {
+	now := int64(sinceBoot())
+	for {
+		last := latest.Load()
+		if now <= last || latest.CompareAndSwap(last, now) {
+			return time.Duration(max(now, last)) + Paused()
+		}
+	}
+}
+
+func sinceBoot() time.Duration {
+	now := time.Now()
+	if a := anchored.Load(); a != nil {
+		if boot, ok := a.after(now.Sub(a.at), time.Duration(now.UnixNano()-a.at.UnixNano())); ok {
+			return boot
+		}
+	}
 	var ts unix.Timespec
 	// A raw call, because it never blocks. Any other call would wake the runtime's monitor thread in an idle daemon.
 	_, _, err := unix.RawSyscall(unix.SYS_CLOCK_GETTIME, unix.CLOCK_BOOTTIME, uintptr(unsafe.Pointer(&ts)), 0)
 	if err != 0 {
 		panic("CLOCK_BOOTTIME: " + err.Error()) // Linux has it since 2.6.39
 	}
-	return time.Duration(ts.Nano()) + Paused()
+	boot, after := time.Duration(ts.Nano()), time.Now()
+	if monotonic(now) && after.Sub(now) < apartMax && after.Round(0).Sub(now.Round(0)).Abs() < apartMax {
+		anchored.Store(&anchor{boot, after}) // the thread was not interrupted between the readings
+	}
+	return boot
+}
+
+// monotonic reports whether t has a reading of the monotonic clock. Fake clocks have none.
+func monotonic(t time.Time) bool { return t != t.Round(0) }
+
+// after returns CLOCK_BOOTTIME when the monotonic clock and the wall clock have advanced by so much. It returns false
+// if they disagree, or if the anchor is older than a second.
+func (a *anchor) after(monotonic, wall time.Duration) (boot time.Duration, ok bool) {
+	return a.boot + monotonic, 0 <= monotonic && monotonic < time.Second && (wall-monotonic).Abs() < apartMax
 }

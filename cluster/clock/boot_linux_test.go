@@ -1,0 +1,42 @@
+package clock
+
+import (
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+func TestBootFollowsTheKernel(t *testing.T) {
+	kernel := func() time.Duration {
+		var ts unix.Timespec
+		if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts); err != nil {
+			t.Fatal(err)
+		}
+		return time.Duration(ts.Nano())
+	}
+	var last time.Duration
+	for range 100_000 {
+		before, got, after := kernel(), Boot(), kernel()
+		if got < last || got < before-apartMax || got > after+apartMax {
+			t.Fatalf("%v follows %v, between %v and %v", got, last, before, after)
+		}
+		last = got
+	}
+}
+
+func TestAnchorIsNotUsedAfterASuspend(t *testing.T) {
+	const ms = time.Millisecond
+	a := anchor{boot: time.Hour}
+	if boot, ok := a.after(5*ms, 5*ms+time.Microsecond); !ok || boot != time.Hour+5*ms {
+		t.Errorf("%v, %v", boot, ok)
+	}
+	for name, c := range map[string][2]time.Duration{
+		"a suspend": {5 * ms, 6 * ms}, "a wall clock that was set back": {5 * ms, -time.Hour},
+		"an old anchor": {time.Second, time.Second}, "an anchor from the future": {-ms, -ms},
+	} {
+		if _, ok := a.after(c[0], c[1]); ok {
+			t.Errorf("%s is not noticed", name)
+		}
+	}
+}
