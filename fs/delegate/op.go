@@ -53,6 +53,7 @@ func (m *Manager) do(ctx context.Context, op meta.Op, below apply) (meta.Result,
 		return below(ctx, op)
 	}
 	for {
+		admitted := m.below.Admit(op) == nil
 		m.lock()
 		if len(m.delegations) == 0 && m.overlay.Len() == 0 && !m.taking.now {
 			return m.straight(ctx, op, below) // unlocks
@@ -64,13 +65,15 @@ func (m *Manager) do(ctx context.Context, op meta.Op, below apply) (meta.Result,
 		if c, commit := op.(meta.Commit); commit && c.Synced && m.applied == m.last {
 			return m.commitDirectly(ctx, c, t, below) // unlocks
 		}
-		m.mu.Unlock()
-		if err := m.ready(ctx, op); err != nil {
-			return meta.Result{}, err
-		}
-		m.lock()
-		if t, err = m.inspect(op); err != nil || !t.local {
-			return m.throughLog(ctx, op, t, err, below)
+		if !admitted || !m.leased() || m.full() || m.free == m.end {
+			m.mu.Unlock()
+			if err := m.ready(ctx, op); err != nil {
+				return meta.Result{}, err
+			}
+			m.lock()
+			if t, err = m.inspect(op); err != nil || !t.local {
+				return m.throughLog(ctx, op, t, err, below)
+			}
 		}
 		n, fills := m.numberOf(op)
 		r, stale, err := m.tryLocally(op, t, n, fills)

@@ -223,12 +223,13 @@ func (m *Manager) drop(b []queued, refused []refusal) {
 	m.lock()
 	defer m.mu.Unlock()
 	last := b[len(b)-1].n
+	var logged []string // keys whose newest value is in the state
 	for _, q := range b {
 		m.bytes -= q.bytes
 		for _, k := range q.keys {
 			if m.wrote[k] <= last {
 				delete(m.wrote, k)
-				m.overlay = m.overlay.Without([]byte(k))
+				logged = append(logged, k)
 			}
 		}
 		for _, ino := range q.inos {
@@ -243,6 +244,7 @@ func (m *Manager) drop(b []queued, refused []refusal) {
 			}
 		}
 	}
+	m.overlay = m.overlay.Without(logged)
 	for w := range m.waits {
 		for _, r := range refused {
 			if w.from == r.n || w.from < r.n && r.n <= w.upto && !r.awaited {

@@ -61,7 +61,7 @@ func number(k []byte, at int) uint64 {
 	return binary.BigEndian.Uint64(k[at:])
 }
 
-func prefix(kind byte) []byte { return append(make([]byte, 0, 40), tag, kind) }
+func prefix(kind byte) []byte { return append(make([]byte, 0, 24), tag, kind) }
 
 func inodeKey(i Ino) []byte            { return be(prefix('i'), uint64(i)) }
 func dirPrefix(dir Ino) []byte         { return be(prefix('d'), uint64(dir)) }

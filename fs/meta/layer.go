@@ -40,8 +40,14 @@ func (w Writes) With(o Writes, keep func(key []byte) bool) Writes {
 	return Writes{e.Tree()}
 }
 
-// Without returns w without any change of key.
-func (w Writes) Without(key []byte) Writes { return Writes{w.t.Delete(key)} }
+// Without returns w without any change of these keys.
+func (w Writes) Without(keys []string) Writes {
+	e := w.t.Edit()
+	for _, k := range keys {
+		e.Delete([]byte(k))
+	}
+	return Writes{e.Tree()}
+}
 
 // Private reports whether a key written by an op belongs to the inodes that the op touched, and not to the drive as a
 // whole.

@@ -19,14 +19,21 @@ func (e *Edit) Get(key []byte) ([]byte, bool) { return e.t.Get(key) }
 
 // Set maps key to value. The caller must not change them afterwards.
 func (e *Edit) Set(key, value []byte) {
-	if e.maker == nil {
-		e.maker = &maker{}
-	}
-	root, grew := insert(e.t.root, change{key, value, priority(key), e.maker})
+	root, grew := insert(e.t.root, change{key, value, priority(key), e.mark()})
 	e.t.root = root
 	if grew {
 		e.t.n++
 	}
+}
+
+// Delete removes key, if it is there.
+func (e *Edit) Delete(key []byte) { e.t = e.t.without(key, e.mark()) }
+
+func (e *Edit) mark() *maker {
+	if e.maker == nil {
+		e.maker = &maker{}
+	}
+	return e.maker
 }
 
 // Tree returns the tree with all changes so far. Later changes do not affect it.

@@ -74,10 +74,7 @@ func insert(n *node, c change) (*node, bool) {
 		return &node{priority: c.priority, key: c.key, value: c.value, maker: c.maker}, true
 	}
 	side := bytes.Compare(c.key, n.key)
-	up := n
-	if c.maker == nil || n.maker != c.maker {
-		up = &node{n.left, n.right, n.priority, n.key, n.value, c.maker}
-	}
+	up := n.writable(c.maker)
 	if side == 0 {
 		up.value = c.value
 		return up, false
@@ -102,46 +99,54 @@ func insert(n *node, c change) (*node, bool) {
 	return up, grew
 }
 
+// writable returns n if m has made it, and otherwise a copy that m has made. m may be nil.
+func (n *node) writable(m *maker) *node {
+	if m != nil && n.maker == m {
+		return n
+	}
+	return &node{n.left, n.right, n.priority, n.key, n.value, m}
+}
+
 // Delete returns the tree without key.
-func (t Tree) Delete(key []byte) Tree {
+func (t Tree) Delete(key []byte) Tree { return t.without(key, nil) }
+
+// without is Delete, but changes the nodes of m in place.
+func (t Tree) without(key []byte, m *maker) Tree {
 	if _, ok := t.Get(key); !ok {
 		return t
 	}
-	return Tree{remove(t.root, key), t.n - 1}
+	return Tree{remove(t.root, key, m), t.n - 1}
 }
 
-func remove(n *node, key []byte) *node {
+func remove(n *node, key []byte, m *maker) *node {
 	c := bytes.Compare(key, n.key)
 	if c == 0 {
-		return merge(n.left, n.right)
+		return merge(n.left, n.right, m)
 	}
-	up := *n
-	up.maker = nil
+	up := n.writable(m)
 	if c < 0 {
-		up.left = remove(n.left, key)
+		up.left = remove(n.left, key, m)
 	} else {
-		up.right = remove(n.right, key)
+		up.right = remove(n.right, key, m)
 	}
-	return &up
+	return up
 }
 
 // merge joins two trees, all keys of a below all keys of b.
-func merge(a, b *node) *node {
+func merge(a, b *node, m *maker) *node {
 	switch {
 	case a == nil:
 		return b
 	case b == nil:
 		return a
 	case a.priority >= b.priority:
-		up := *a
-		up.maker = nil
-		up.right = merge(a.right, b)
-		return &up
+		up := a.writable(m)
+		up.right = merge(a.right, b, m)
+		return up
 	}
-	up := *b
-	up.maker = nil
-	up.left = merge(a, b.left)
-	return &up
+	up := b.writable(m)
+	up.left = merge(a, b.left, m)
+	return up
 }
 
 // Ascend calls fn for each key >= from in order, until fn returns false. fn must not change the slices.

@@ -128,9 +128,11 @@ func TestEditModel(t *testing.T) {
 			other := e.Tree().Edit()
 			other.Set(k, []byte("other"))
 			other.Set([]byte("more"), nil)
-		case 2:
+			other.Delete(k)
+		case 2, 3, 4, 5, 6, 7, 8, 9:
 			k := fmt.Appendf(nil, "%d", rng.IntN(300))
-			plain, e = plain.Delete(k), e.Tree().Delete(k).Edit()
+			plain = plain.Delete(k)
+			e.Delete(k)
 		}
 	}
 	olds = append(olds, old{e.Tree(), contents(plain, "")})
