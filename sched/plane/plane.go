@@ -13,7 +13,8 @@
 // late.
 //
 // The state is correct whatever the clocks do, because every grant has a fencing token, and ops with an old token are
-// refused. Only the promise that a task never runs twice at the same time needs clocks of about the same speed.
+// refused. A task does not run twice at the same time if the clocks have about the same speed and its sidecar is not
+// frozen.
 //
 // A panic in an op is a bug of this package. The op then changes nothing, and every peer marks the plane as stopped.
 // The plane refuses all later ops until a Resume op. The file system is not affected.
