@@ -1,0 +1,105 @@
+//go:build linux
+
+package fuse
+
+import (
+	"bytes"
+	"context"
+	"os"
+	"path/filepath"
+	"runtime"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/fs/fstest"
+	"dfs/fs/vfs"
+)
+
+// lockers holds a lock on a new file, and starts n calls that wait for it. Each gives the lock back at once. It returns
+// when the mount has all their requests.
+func lockers(t *testing.T, s *Server, n int) (holder int, ended chan error) {
+	t.Helper()
+	open := func() int {
+		fd, err := unix.Open(filepath.Join(s.Point(), "locked"), unix.O_CREAT|unix.O_RDWR|unix.O_CLOEXEC, 0o644)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { unix.Close(fd) })
+		return fd
+	}
+	holder, ended = open(), make(chan error, n)
+	if err := unix.Flock(holder, unix.LOCK_EX); err != nil {
+		t.Fatal(err)
+	}
+	for range n {
+		fd := open()
+		go func() {
+			err := unix.Flock(fd, unix.LOCK_EX)
+			for err == unix.EINTR {
+				err = unix.Flock(fd, unix.LOCK_EX)
+			}
+			if err == nil {
+				err = unix.Flock(fd, unix.LOCK_UN)
+			}
+			ended <- err
+		}()
+	}
+	until(t, "all requests to arrive", func() bool {
+		stacks := make([]byte, 4<<20)
+		return bytes.Count(stacks[:runtime.Stack(stacks, true)], []byte(".SetLkw(")) >= n
+	})
+	return holder, ended
+}
+
+func until(t *testing.T, what string, done func() bool) {
+	t.Helper()
+	for began := time.Now(); !done(); time.Sleep(time.Millisecond) {
+		if time.Since(began) > time.Minute {
+			t.Fatal("waited in vain for " + what)
+		}
+	}
+}
+
+func TestWaitingRequestsHoldUpNoOthers(t *testing.T) {
+	const n = 100
+	s, _ := mountedWith(t, Options{}, func(d *fstest.Drive) { d.Meta.Machine().Subscribe(hears{d}) })
+	holder, ended := lockers(t, s, n)
+	if err := os.WriteFile(filepath.Join(s.Point(), "other"), make([]byte, 3<<20), 0o644); err != nil {
+		t.Error(err)
+	}
+	if err := unix.Flock(holder, unix.LOCK_UN); err != nil {
+		t.Fatal(err)
+	}
+	for range n {
+		if err := <-ended; err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+func TestMountEndsWhileALockIsAwaited(t *testing.T) {
+	needsFuse(t)
+	d := fstest.NewDrive(t, vfs.Options{})
+	s, err := Mount(context.Background(), t.TempDir(), d.FS, Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Unmount()
+	served := make(chan error, 1)
+	go func() { served <- s.Run(context.Background()) }()
+	_, ended := lockers(t, s, 3)
+	if err := s.Unmount(); err != nil {
+		t.Fatal(err)
+	}
+	until(t, "the end of Run", func() bool { return len(served) > 0 })
+	if err := <-served; err != nil {
+		t.Error(err)
+	}
+	for range 3 {
+		if <-ended == nil {
+			t.Error("a lock was granted twice")
+		}
+	}
+}
