@@ -68,7 +68,7 @@ func (c *Core) drop() {
 	c.out.Drop = true
 }
 
-// prepare returns the entry that is being written as a Prepare effect, if it is the next one to apply. A leader
+// prepare adds a Prepare effect to the output, if the entry that is being written is the next one to apply. A leader
 // prepares only entries with a shortcut.
 func (c *Core) prepare() {
 	e := c.tail

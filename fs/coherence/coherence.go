@@ -43,8 +43,9 @@
 // The reply to an op that failed or changed nothing can reveal earlier changes. For example, EEXIST reveals that a name
 // exists. So such an op is acknowledged only after all earlier ops.
 //
-// The promise has one exception. While a mount is changing a name, its own programs may see the old file under that
-// name until the kernel has the reply. Programs on other mounts may already see the new file.
+// The promise does not cover a mount that answers without a lease (Options.WhenCutOff), or the open files of a frozen
+// daemon (guard.go). There is one more exception. While a mount is changing a name, its own programs may see the old
+// file under that name until the kernel has the reply. Programs on other mounts may already see the new file.
 //
 // Package sim runs this package, the leases, the log and a fake kernel together over many seeds.
 package coherence

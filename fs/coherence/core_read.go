@@ -46,7 +46,7 @@ func (m *Core) Read(obj Object) Decision { return m.Answer(Ask(obj)) }
 
 // Answer decides how to answer a question. Call it only under a lease, because without a lease this replica may lack
 // released changes. If the answer contains old bytes, the kernel will cache them, perhaps after it has dropped the
-// file's pages. So Answer queues that notify again.
+// file's pages. So Answer queues another invalidation of the pages.
 func (m *Core) Answer(q *Question) Decision {
 	m.fixSince(q)
 	obj := q.about

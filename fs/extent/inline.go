@@ -13,8 +13,8 @@ const InlineMax = 256
 // InInode returns the extent of a file whose first block is in its inode: data, followed by zeros. No peer has to store
 // it, because every peer has the inode.
 //
-// Its ID is made of salt and a hash of the bytes. So it tells which write the bytes come from, like the ID of any
-// extent, and the inode stores only the salt. Equal bytes with one salt are the same write.
+// Every extent needs an ID that changes when the file is overwritten. This ID consists of the salt and a hash of the
+// bytes. The inode stores only the salt, because the hash can be computed.
 func InInode(salt uint32, data string) Extent {
 	var id blockstore.ID
 	binary.BigEndian.PutUint32(id[:], salt)

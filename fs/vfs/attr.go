@@ -34,8 +34,9 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs Refs, onView func(meta
 				return Attr{}, err
 			}
 		}
-		// While the inode is counted in refs, its invalidations wait for this reply. Waiting here for a release would
-		// then deadlock, because the release waits for the invalidation. So:
+		// refs counts the inodes that the kernel knows or is about to get. An invalidation of a counted inode is
+		// repeated until the kernel has the inode, which may need this reply. A release waits for the invalidation. So
+		// this request must not wait for a release while the inode is counted:
 		//
 		//  1. Count the inode, and read without waiting.
 		//  2. If the read would have to wait, stop counting, wait, and go back to 1.
@@ -121,8 +122,8 @@ func (f *FS) lastKnown(ino meta.Ino) (Attr, bool) {
 }
 
 // Setattr changes the attributes that s selects, at the time s.Time. It sets s.Ino. If the file is delegated and open,
-// the change is committed at its close. Otherwise every mount sees the change when Setattr returns. fault.Stale,
-// TooBig.
+// the change is committed at its close. Otherwise every mount sees the change when Setattr returns. It may fail with
+// fault.Stale or TooBig.
 func (f *FS) Setattr(ctx context.Context, ino meta.Ino, s meta.SetAttr) (Attr, error) {
 	return f.setattr(ctx, ino, nil, s)
 }

@@ -20,7 +20,7 @@ type Listed struct {
 	Entry
 }
 
-// Opendir opens a directory. fault.NotDir, Stale.
+// Opendir opens a directory. It may fail with fault.NotDir or Stale.
 func (f *FS) Opendir(ctx context.Context, ino meta.Ino) (Handle, error) {
 	a, err := f.Getattr(ctx, ino)
 	if err != nil {

@@ -196,7 +196,7 @@ func ownerMay(c Caller, st meta.Inode, m Mode) bool {
 	return c.UID == st.UID && st.Mode&want == want
 }
 
-// Mkdir creates a directory. fault.Exist.
+// Mkdir creates a directory. It may fail with fault.Exist.
 func (f *FS) Mkdir(ctx context.Context, c Caller, dir meta.Ino, name string, perm uint32, refs Refs) (Entry, error) {
 	return f.create(ctx, meta.Create{
 		Dir: dir, Name: name, Type: meta.Dir, Mode: perm, UID: c.UID, GID: c.GID, Umask: c.Umask,
@@ -204,7 +204,7 @@ func (f *FS) Mkdir(ctx context.Context, c Caller, dir meta.Ino, name string, per
 	}, refs)
 }
 
-// Mknod creates a file of any type except Dir and Symlink. fault.Exist.
+// Mknod creates a file of any type except Dir and Symlink. It may fail with fault.Exist.
 func (f *FS) Mknod(
 	ctx context.Context, c Caller, dir meta.Ino, name string, t meta.Type, perm, rdev uint32, refs Refs,
 ) (Entry, error) {
@@ -213,7 +213,7 @@ func (f *FS) Mknod(
 	}, refs)
 }
 
-// Symlink creates a symbolic link. fault.Exist, NameTooLong.
+// Symlink creates a symbolic link. It may fail with fault.Exist or NameTooLong.
 func (f *FS) Symlink(ctx context.Context, c Caller, dir meta.Ino, name, target string, refs Refs) (Entry, error) {
 	if target == "" || len(target) > meta.TargetMax {
 		return Entry{}, fault.New("vfs symlink", fault.NameTooLong, "target of %d bytes", len(target))
@@ -247,7 +247,7 @@ func (f *FS) Readlink(ctx context.Context, ino meta.Ino) (string, error) {
 	return a.Inode.Target, nil
 }
 
-// Link gives ino another name. fault.Exist, IsDir, TooManyLinks.
+// Link gives ino another name. It may fail with fault.Exist, IsDir or TooManyLinks.
 func (f *FS) Link(ctx context.Context, ino, dir meta.Ino, name string, refs Refs) (Entry, error) {
 	defer f.coh.Hold(true, dir)()
 	add(refs, ino)
@@ -266,14 +266,14 @@ func (f *FS) Link(ctx context.Context, ino, dir meta.Ino, name string, refs Refs
 	return e, nil
 }
 
-// Unlink removes the name of a file. fault.NotExist, IsDir.
+// Unlink removes the name of a file. It may fail with fault.NotExist or IsDir.
 func (f *FS) Unlink(ctx context.Context, dir meta.Ino, name string) error {
 	defer f.coh.Hold(true, dir)()
 	_, err := f.store.Apply(ctx, meta.Unlink{Dir: dir, Name: name, Time: f.now()})
 	return err
 }
 
-// Rmdir removes an empty directory. fault.NotExist, NotDir, NotEmpty.
+// Rmdir removes an empty directory. It may fail with fault.NotExist, NotDir or NotEmpty.
 func (f *FS) Rmdir(ctx context.Context, dir meta.Ino, name string) error {
 	held := []meta.Ino{dir}
 	_ = f.awaited(ctx, func(v meta.View) error {

@@ -68,8 +68,8 @@ func (f *FS) handle(id Handle) (*handle, error) {
 	return h, nil
 }
 
-// Open opens a file. If the file is delegated to another mount, Open recalls the delegation first. fault.Stale,
-// fault.IsDir.
+// Open opens a file. If the file is delegated to another mount, Open recalls the delegation first. It may fail with
+// fault.Stale or IsDir.
 func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
 	if m.Write || m.Trunc {
 		if err := f.Writable(); err != nil {

@@ -47,7 +47,7 @@ func (f *FS) Getxattr(ctx context.Context, ino meta.Ino, name string) ([]byte, e
 	return list.Chmod(a.Inode.Mode).Append(nil), nil // with the uncommitted mode
 }
 
-// Listxattr returns the names of an inode's extended attributes that c may see. fault.Stale.
+// Listxattr returns the names of an inode's extended attributes that c may see. It may fail with fault.Stale.
 func (f *FS) Listxattr(ctx context.Context, c Caller, ino meta.Ino) ([]string, error) {
 	var names []string
 	var failed error

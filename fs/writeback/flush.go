@@ -99,8 +99,8 @@ func (f *File) ending() bool {
 }
 
 // EndDelegation records that other mounts may now change the file, or have already done so. Pending appended bytes lose
-// their offsets and become a tail. They keep their offsets while a flush is in progress, because the log may already
-// have its op. They also keep them during a truncation, which needs the offsets.
+// their offsets, and their commit will put them at the end of the file. They keep their offsets while a flush is in
+// progress, because the log may already have its op. They also keep them during a truncation, which needs the offsets.
 func (f *File) EndDelegation() {
 	f.delegated, f.leaving = false, false
 	if f.resizing || len(f.flushes) > 0 || !f.open.endsAppended() {
@@ -156,10 +156,10 @@ func (f *File) Take(h How) *Flush {
 	return f.start(fl)
 }
 
-// TakeFull starts a flush of a full window. If scattered writes have filled an eighth of room, the size limit of this
-// file's buffer, it flushes all of them instead. So the program can keep writing while they are stored. TakeFull
-// returns nil if there is nothing to flush, or if enough flushes are in progress.
-func (f *File) TakeFull(room int64) *Flush {
+// TakeFull starts a flush of a full window. This file may buffer maxBytes. If scattered writes have filled an eighth of
+// that, TakeFull flushes all of them instead. So the program can keep writing while they are stored. TakeFull returns
+// nil if there is nothing to flush, or if enough flushes are in progress.
+func (f *File) TakeFull(maxBytes int64) *Flush {
 	if f.failures > 0 || len(f.waiting) > 0 {
 		return nil
 	}
@@ -171,7 +171,7 @@ func (f *File) TakeFull(room int64) *Flush {
 		return f.takeWindow(w)
 	}
 	scattered := len(f.open.bytes.windows) > 2*flushesMax // more windows than writers usually fill together
-	if len(f.flushes) < 2 && f.open.bytes.cost > room/8 && scattered {
+	if len(f.flushes) < 2 && f.open.bytes.cost > maxBytes/8 && scattered {
 		return f.Take(How{})
 	}
 	return nil

@@ -380,7 +380,7 @@ func Resolve(data string, f *pflag.FlagSet, env Env) (Config, map[string]string,
 	return c, keep, nil
 }
 
-// CheckOpen refuses a sidecar port that is open without tokens to other machines. fault.Invalid.
+// CheckOpen refuses a sidecar port that is open without tokens to other machines. It may fail with fault.Invalid.
 func CheckOpen(plane string, open bool) error {
 	if !open || plane == "off" {
 		return nil

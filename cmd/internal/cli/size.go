@@ -19,7 +19,7 @@ var sizeUnits = map[string]float64{
 }
 
 // ParseSize reads a number of bytes: "512", "64K", "4MiB", "1.5 GB". K, M, G, T, P and KiB ... are powers of 1024,
-// kB ... powers of 1000. fault.Invalid.
+// kB ... powers of 1000. It may fail with fault.Invalid.
 func ParseSize(s string) (int64, error) {
 	text := strings.TrimSpace(s)
 	end := len(text)
@@ -35,8 +35,8 @@ func ParseSize(s string) (int64, error) {
 	return int64(n * unit), nil
 }
 
-// ParseDuration reads "1.5s", "30m", "24h" and, beyond the standard library, "7d" and "2w" in front of them.
-// fault.Invalid.
+// ParseDuration reads "1.5s", "30m", "24h" and, beyond the standard library, "7d" and "2w" in front of them. It may
+// fail with fault.Invalid.
 func ParseDuration(s string) (time.Duration, error) {
 	rest, sum := strings.TrimSpace(s), time.Duration(0)
 	for _, u := range []struct {

@@ -13,8 +13,8 @@
 // names and aborts the connection, which frees both. Kernels before 6.16 cannot expire names; there a guard has only
 // this task.
 //
-// The process is not a child of the daemon, has its own session, and does not name the data directory. So commands that
-// stop a peer's processes do not stop the guard. Without a guard, the daemon lets the kernel cache names and attributes
-// only for the length of a lease. If the guard is stopped, and the daemon freezes or is killed at the same moment, the
-// kernel may answer from its cache for up to coherence.GuardedValidity.
+// The process is not a child of the daemon, and has called setsid(2). Its command line does not contain the data
+// directory. So commands that stop a peer's processes do not stop the guard. Without a guard, the daemon lets the
+// kernel cache names and attributes only for the length of a lease. If the guard is stopped, and the daemon freezes or
+// is killed at the same moment, the kernel may answer from its cache for up to coherence.GuardedValidity.
 package guard
