@@ -39,13 +39,16 @@ type admissions struct {
 
 var _ identity.Admitter = (*admissions)(nil)
 
+// tokenWait is the longest wait for the newest state before a token counts as unknown.
+const tokenWait = 3 * time.Second
+
 // TokenKey implements identity.Admitter.
 func (a *admissions) TokenKey(id identity.TokenID) (key []byte, expiry time.Time, left int, err error) {
 	if role := a.roster.role(); role != cluster.Admin {
 		return nil, expiry, 0, fault.New("join", fault.CutOff, "%s has the role %s and admits nobody",
 			a.roster.nameOf(a.id.ID()), role)
 	}
-	err = a.store.facts(func(v state.View) error {
+	find := func(v state.View) error {
 		t, err := v.Token(state.TokenID(id))
 		if err != nil {
 			return err
@@ -55,7 +58,14 @@ func (a *admissions) TokenKey(id identity.TokenID) (key []byte, expiry time.Time
 			expiry = time.Unix(0, t.Expiry)
 		}
 		return nil
-	})
+	}
+	if err = a.store.facts(find); errors.Is(err, fault.NotExist) { // another peer may have made the token just now
+		ctx, cancel := context.WithTimeout(context.Background(), tokenWait)
+		defer cancel()
+		if err = a.store.reached.newest(ctx); err == nil {
+			err = a.store.facts(find)
+		}
+	}
 	if errors.Is(err, errFetching) {
 		err = fault.Because("join", fault.CutOff, err)
 	}

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -8,6 +9,9 @@ import (
 	"testing"
 
 	"dfs/cluster"
+	"dfs/cluster/admin"
+	"dfs/cluster/fault"
+	"dfs/cluster/identity"
 	"dfs/cmd/dfsd/node/message"
 )
 
@@ -80,6 +84,25 @@ func TestBackByTheBookOfANewcomer(t *testing.T) {
 	must(t, os.WriteFile(away.Node.data.at(peersFile), text, 0o600))
 	away = up(t, away.data)
 	away.until("it knows everybody", func() bool { return len(away.roster.ids()) == 4 })
+}
+
+// A token names several peers. A follower may be asked before it has applied the token.
+func TestEveryMemberKnowsANewToken(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	leader := up(t, filepath.Join(dir, "leader"))
+	follower := up(t, filepath.Join(dir, "follower"), leader.token())
+	for range 30 {
+		made, err := leader.CreateToken(t.Context(), admin.TokenAsk{Uses: 1})
+		must(t, err)
+		token, err := identity.ParseToken(made.Text)
+		must(t, err)
+		_, _, _, err = follower.admissions.TokenKey(token.ID)
+		must(t, err)
+	}
+	if _, _, _, err := follower.admissions.TokenKey(identity.TokenID{1}); !errors.Is(err, fault.NotExist) {
+		t.Errorf("an unknown token: %v", err)
+	}
 }
 
 // replaced returns a stopped peer, the only peer that it knows, and one of two peers that have joined since. All except
