@@ -418,6 +418,10 @@ func TestFailedAppendWhenTheLeaseIsLost(t *testing.T) {
 				lose()
 			}
 			synctest.Wait()
+			// The flush that the lost lease started may have failed behind the first one, after the fsync had returned.
+			// The old handle would report that, too.
+			o, err = d.FS.Open(bg, e.Inode.Ino, appending)
+			must(t, err)
 			must(t, d.FS.Fsync(bg, o.Handle))
 			if got := content(t, other, e.Inode.Ino); got != "other one two " {
 				t.Errorf("%s: got %q", name, got)
