@@ -200,8 +200,10 @@ func (u *upkeep) verifyMaps() error {
 	if err := u.kv.Verify(); err != nil {
 		return u.distrust("the replicated state", err)
 	}
-	if err := u.blocks.VerifyIndex(); err != nil {
+	if err := u.blocks.VerifyIndex(); errors.Is(err, fault.Corrupt) {
 		return u.distrust("the block index", err)
+	} else if err != nil { // the disk may have failed, and then the scrub must go on to report the lost replicas
+		u.log.Warn("scrub: cannot verify the block index", "err", err)
 	}
 	if err := raft.VerifyLog(u.data.at("log")); err != nil {
 		return u.distrust("the log", err)
