@@ -20,7 +20,11 @@ func nameArguments(c *cobra.Command) {
 			if problem := wrongArguments(c.Use, args); problem != "" {
 				err = fault.New(below(c), fault.Invalid, "%s", problem)
 			}
-			return Hint(usage(err), "%s", strings.TrimSuffix(c.UseLine(), " [flags]"))
+			next := strings.TrimSuffix(c.UseLine(), " [flags]")
+			if next == c.CommandPath() { // the command takes no arguments
+				next += " --help"
+			}
+			return Hint(usage(err), "%s", next)
 		}
 	}
 	for _, sub := range c.Commands() {

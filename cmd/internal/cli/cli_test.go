@@ -110,6 +110,7 @@ func TestArgumentsAreNamed(t *testing.T) {
 			&cobra.Command{Use: "set PATH LAYOUT", Args: cobra.ExactArgs(2), RunE: do},
 			&cobra.Command{Use: "list [PATH]", Args: cobra.MaximumNArgs(1), RunE: do},
 			&cobra.Command{Use: "send NAME=N...", Args: cobra.MinimumNArgs(1), RunE: do},
+			&cobra.Command{Use: "show", Args: cobra.NoArgs, RunE: do},
 			&cobra.Command{Use: "pick A | B", Args: cobra.ExactArgs(1), RunE: do}))
 		root.SetArgs(args)
 		var errs strings.Builder
@@ -123,8 +124,9 @@ func TestArgumentsAreNamed(t *testing.T) {
 		{"layout set /d", "layout set: LAYOUT is missing", "dfsx layout set PATH LAYOUT"},
 		{"layout list a b", "layout list: unexpected argument b", "dfsx layout list [PATH]"},
 		{"layout send", "layout send: NAME=N... is missing", "dfsx layout send NAME=N..."},
+		{"layout show a", "layout show: unexpected argument a", "dfsx layout show --help"},
 		{"layout pick", "received 0", "dfsx layout pick A | B"},
-		{"layout", "a command is missing: list, pick, send, set", "dfsx layout --help"},
+		{"layout", "a command is missing: list, pick, send, set, show", "dfsx layout --help"},
 		{"layout lst", `layout: unknown command "lst"`, "dfsx layout list"},
 		{"layuot", `unknown command "layuot"`, "dfsx layout"},
 		{"other", `unknown command "other"`, "dfsx --help"},
