@@ -313,7 +313,7 @@ func (s *Store) Wipe() error {
 		return err
 	}
 	if err := errors.Join(syncDir(next.dir), syncDir(s.dir)); err != nil {
-		return errors.Join(fault.Wrap("kv wipe", err), next.db.Close())
+		return errors.Join(fault.Wrap("kv wipe", err), next.close())
 	}
 	old := s.gen
 	old.wiped = true
