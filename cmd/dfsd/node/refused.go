@@ -60,7 +60,7 @@ func (mb *membership) markLeft() {
 func (mb *membership) removed() error {
 	mb.markLeft()
 	return fault.Advise(fault.New("membership", fault.Refused,
-		"this peer was removed from %s: what it kept is copied from the others", mb.id.Name),
+		"this peer was removed from %s: its data is copied from the other peers", mb.id.Name),
 		"%s", mb.data.startOver())
 }
 
