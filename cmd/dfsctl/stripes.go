@@ -116,4 +116,7 @@ func conversionText(w io.Writer, d admin.Conversion) {
 		fmt.Fprintf(w, "; %d small files packed", d.Packed)
 	}
 	fmt.Fprintln(w)
+	if d.Left == 0 && d.Note != "" { // otherwise the command fails with the note
+		fmt.Fprintf(w, "note: %s\n", cli.Printable(d.Note))
+	}
 }

@@ -23,7 +23,7 @@ func (in *inspector) ConvertLayout(ctx context.Context, path string) (admin.Conv
 		return admin.Conversion{}, err
 	}
 	want := top.Layout.Redundancy()
-	var files []meta.Ino
+	files := []meta.Ino{} // nil would convert the whole drive
 	var set errgroup.Group
 	set.SetLimit(relayouts)
 	err = in.below(ctx, top, func(i meta.Inode) {
@@ -130,8 +130,9 @@ func (in *inspector) directory(ctx context.Context, path string) (top meta.Inode
 	return top, err
 }
 
-// below calls fn for all files and directories below a directory.
+// below calls fn for all files and directories below a directory, once for each inode.
 func (in *inspector) below(ctx context.Context, top meta.Inode, fn func(meta.Inode)) error {
+	linked := map[meta.Ino]bool{} // the files with several names that were seen
 	for todo := []meta.Ino{top.Ino}; len(todo) > 0; todo = todo[1:] {
 		for after, more := meta.Cursor(0), true; more; {
 			if err := ctx.Err(); err != nil {
@@ -152,8 +153,13 @@ func (in *inspector) below(ctx context.Context, top meta.Inode, fn func(meta.Ino
 			more = len(list) == 256
 			for _, d := range list {
 				after = d.Cursor
-				if d.Inode.Type == meta.Dir {
+				switch {
+				case d.Inode.Type == meta.Dir:
 					todo = append(todo, d.Inode.Ino)
+				case linked[d.Inode.Ino]:
+					continue
+				case d.Inode.Nlink > 1:
+					linked[d.Inode.Ino] = true
 				}
 				fn(d.Inode)
 			}

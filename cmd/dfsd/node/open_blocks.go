@@ -96,7 +96,7 @@ func (n *Node) openKeepers() {
 	n.Encrypter = h.encrypter
 	h.striper = &striper{
 		foundPlain: h.encrypter.foundPlain,
-		log:        n.log, store: n.store, levels: n.store.machine, keeper: n.lead.keeper,
+		log:        n.log, store: n.store, levels: n.store.machine, role: n.roster.role, keeper: n.lead.keeper,
 		calm:    cmp.Or(n.cfg.StripeAfter, striping.Calm),
 		started: &n.started, leading: &n.lead.leading, asked: make(chan *conversion, convertQueue),
 	}

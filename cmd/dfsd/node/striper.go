@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
@@ -35,6 +36,7 @@ type striper struct {
 	log     *slog.Logger
 	store   *store
 	levels  level.Source
+	role    func() cluster.Role
 	keeper  *repair.Keeper
 	calm    time.Duration // see Config
 	started *atomic.Bool  // set when this peer serves
@@ -56,6 +58,12 @@ type conversion struct {
 
 // convert begins to convert files, unless too many conversions wait.
 func (s *striper) convert(path string, files []meta.Ino) (admin.Conversion, error) {
+	if role := s.role(); role != cluster.Admin {
+		// The log would refuse the new stripes and packs, and the other peers would refuse to delete them.
+		return admin.Conversion{}, fault.Advise(fault.New("convert", fault.Permission,
+			"the files have the layout now, but a machine with the role %s cannot convert them", role),
+			"wait until the leader does it, an hour after their last write; or use an admin's machine")
+	}
 	c := &conversion{files: files, doc: admin.Conversion{Path: path, Running: true, Files: len(files)}}
 	doc := c.doc
 	select {
@@ -124,6 +132,8 @@ func (s *striper) work(ctx context.Context, c *conversion) {
 			c.doc.Note = "more copies are still being made"
 		case more && hopeless:
 			c.doc.Note = "some files are being written; they follow once they are left alone"
+		case done.Unripe && idle >= packTries:
+			c.doc.Note = "some small files are not packed yet; the leader packs them later"
 		}
 		c.doc.Running = (more || done.Unripe && idle < packTries) && !hopeless && ctx.Err() == nil
 		running := c.doc.Running
