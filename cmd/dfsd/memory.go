@@ -28,8 +28,9 @@ type heap struct {
 }
 
 // room returns how much the heap may grow until the next collection. The work of a collection depends only on the
-// scanned part. So the buffers of a large write, or of a table that badger builds, do not earn more garbage.
-func (h heap) room() int64 { return min(h.live*heapGrowth/100, max(heapRoom, 2*h.scanned)) }
+// scanned part. So the buffers of a large write, or of a table that badger builds, earn less garbage. They earn some,
+// because otherwise a large heap on a busy machine would be collected all the time.
+func (h heap) room() int64 { return min(h.live*heapGrowth/100, max(heapRoom, 2*h.scanned, h.live/4)) }
 
 // growth returns room as a GOGC.
 func (h heap) growth() int {
