@@ -116,8 +116,8 @@ type Options struct {
 	HeldMax int
 	// Recall asks the mount of another session to end its delegation of an inode. nil: there is no other mount.
 	Recall func(ctx context.Context, session uint64, ino meta.Ino) error
-	// FlushClosed starts the delayed flushes of all closed files. It is called when a caller waits for ops that are
-	// queued behind their slots. It may be nil.
+	// FlushClosed starts the delayed flushes of all closed files. The queue keeps a place for the commit of each closed
+	// file, and later ops wait for it. FlushClosed is called when a caller needs those later ops. It may be nil.
 	FlushClosed func()
 }
 

@@ -34,9 +34,9 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs Refs, onView func(meta
 				return Attr{}, err
 			}
 		}
-		// refs counts the inodes that the kernel knows or is about to get. An invalidation of a counted inode is
-		// repeated until the kernel has the inode, which may need this reply. A release waits for the invalidation. So
-		// this request must not wait for a release while the inode is counted:
+		// refs counts the inodes that the kernel knows or is about to get. If such an inode changes, its invalidation
+		// waits for this reply, because a later reply would bring the old attributes back. The release of the change
+		// waits for the invalidation. So this request must not wait for a release while the inode is counted:
 		//
 		//  1. Count the inode, and read without waiting.
 		//  2. If the read would have to wait, stop counting, wait, and go back to 1.

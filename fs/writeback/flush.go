@@ -128,8 +128,8 @@ func (f *File) Left() bool {
 	return left
 }
 
-// Take starts a flush of all pending changes, or returns nil if there are none. After failed flushes it may take only a
-// part: appended bytes are committed alone if other bytes were written before or after them.
+// Take starts a flush of all pending changes, or returns nil if there are none. If failed flushes have left changes
+// that must be committed separately (File.waiting), it takes only the oldest of these.
 func (f *File) Take(h How) *Flush {
 	c := &f.open
 	if len(f.waiting) > 0 {

@@ -1,5 +1,6 @@
 // Package writeback decides what happens to the bytes that programs write: when they leave the buffer, where they are
-// stored, which are committed together, and how long this mount must add them to the state that it reads.
+// stored, and which are committed together. It also tells readers on this mount which written bytes the replicated
+// state does not have yet.
 //
 // It is a state machine with one File for each file. It has no goroutines, locks, clock or I/O. The caller reports
 // events by calling methods of File. A Flush takes written bytes out of the File, and commits them in a series of
