@@ -161,7 +161,8 @@ func TestWindow(t *testing.T) {
 		`[/^42$/m, /^\d{9}$/m, /^<b>bold<.b>$/m].every(x => x.test(document.getElementById('output')?.textContent))`)
 	b.Wait("its end", "document.querySelector('#chosen .dot.failed')")
 	pictures(b, "jobs")
-	b.Eval("window.output = document.getElementById('output').textContent", nil)
+	b.Wait("the output of the ended task",
+		`/^\d{9}$/m.test(window.output = document.getElementById('output')?.textContent)`)
 	press(b, "Run again")
 	b.Wait("the output of the second attempt",
 		says("attempt 2")+" && ![undefined, window.output].includes(document.getElementById('output')?.textContent)")
