@@ -1,11 +1,22 @@
-// Package sched runs programs, called tasks, on the peers of the cluster that suit them best. This is the path of a
-// task:
+// Package sched runs users' programs on the peers of the cluster. A program that was submitted for running is a task,
+// and one run of a task is an attempt. Each peer has a daemon (dfsd), which has the Raft log and the replicated state,
+// and a sidecar (dfsplane), which schedules and starts the programs.
 //
-//   - dfsctl submits it to the sidecar (sched/control), which proposes a Submit op (sched/plane) through its connection
-//     to the daemon (sched/plane/link).
-//   - Every peer computes which peer should run the task, from the log and from hints about load (sched/assign).
-//   - The worker of that peer (sched/worker) takes the task and waits for a free CPU slot (sched/queue). Then it runs
-//     the program in isolation (sched/launch, sched/runner).
+// This is the path of "dfsctl run hello.py":
 //
-// The log also stores the objects that programs share: keys and values, queues, semaphores, resources and processes.
+//  1. dfsctl sends the program to the sidecar of its machine (sched/control). The sidecar proposes a Submit op
+//     (sched/plane) through its connection to the daemon (sched/plane/link).
+//  2. Every sidecar sees the new task in its peer's copy of the state, and computes which peer should run the task
+//     (sched/assign). All sidecars use the same rules, and learn the loads of peers by gossip.
+//  3. The sidecar of the chosen peer proposes a Take op (sched/worker). If several peers do that, the first Take in
+//     the log wins.
+//  4. That sidecar waits for a free CPU (sched/queue), and runs the program in isolation (sched/launch, sched/runner).
+//     It writes the program's output to a local file.
+//  5. Meanwhile dfsctl asks its own sidecar for the output again and again. That sidecar fetches the output from the
+//     sidecar that runs the task (sched/control/output.go).
+//  6. When the program ends, its sidecar proposes a Finish op with the exit code. The last answer to dfsctl contains
+//     the ended task, and dfsctl exits with the task's exit code.
+//
+// The replicated state also has the objects that programs share: keys and values, queues, semaphores, resources and
+// processes.
 package sched

@@ -150,8 +150,8 @@ type batchError string
 
 func (e batchError) Error() string { return string(e) }
 
-// sourceOf returns the program in a field: base64, or the text itself. A short word such as "pass" could be both; it is
-// base64 only if it stands for a text.
+// sourceOf returns the program in a field, which is either base64 or the source text itself. A short word such as
+// "pass" is valid in both forms. It counts as base64 only if it decodes to valid UTF-8.
 func sourceOf(field string) []byte {
 	const wordMax = 16
 	b, err := base64.StdEncoding.Strict().DecodeString(field)

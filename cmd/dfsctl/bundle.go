@@ -85,8 +85,8 @@ before you send it. If the daemon does not answer, the archive has the versions 
 	return c
 }
 
-// bundlePatience is the time for each part of an archive. Archives are made when something hangs, and a part that hangs
-// must not cost the others.
+// bundlePatience is the time limit for each part of an archive. People make an archive when something hangs, and one
+// part that hangs must not prevent the others.
 const bundlePatience = 15 * time.Second
 
 // bundlePart is a file of the archive. If its content cannot be read, read returns the reason.
@@ -186,7 +186,7 @@ func doctorOf(ctx context.Context, data string) []byte {
 	return out
 }
 
-// metricsOf reads the daemon's metrics. On another address than loopback the daemon asks for its password.
+// metricsOf reads the daemon's metrics. If they are not served on loopback, the daemon asks for its password.
 func metricsOf(ctx context.Context, address, data string) ([]byte, error) {
 	page := url.URL{Scheme: "http", Host: address, Path: "/metrics"}
 	if key, err := os.ReadFile(filepath.Join(data, "http.key")); err == nil {

@@ -8,8 +8,8 @@ import (
 	"dfs/sched/control"
 )
 
-// exposed returns a note about the parts of a confidential task that are on the drive, where other peers have copies of
-// them; "" if there are none. Program is the file from which the program was read.
+// confidentialNote returns a warning if a confidential task uses files on the drive, because other peers have copies of
+// such files. Otherwise it returns "". program is the path of the task's program.
 func (x *ctl) exposed(program string, ask *control.TaskAsk) string {
 	if !ask.Confidential {
 		return ""

@@ -23,7 +23,8 @@ import (
 	"dfs/net/addr"
 )
 
-// usualWindow is where the page is unless that port is taken. It stays the same so that links can be shared.
+// defaultDashboardAddr is the address of the page, unless its port is in use. The port is fixed so that links can be
+// shared.
 const usualWindow = "127.0.0.1:7421"
 
 func (x *ctl) dashboard() *cobra.Command {
@@ -159,7 +160,7 @@ func (x *ctl) openWindow(c *cobra.Command, address string, browse bool, o window
 	return s.Serve(c.Context(), l)
 }
 
-// listenWindow listens on address. Where nobody gave one, it takes another port if the usual one is in use.
+// listenWindow listens on address. If the user gave no address and the default port is in use, it takes another port.
 func listenWindow(c *cobra.Command, address string) (net.Listener, error) {
 	usual := address == ""
 	if usual {

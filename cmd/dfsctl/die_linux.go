@@ -5,6 +5,6 @@ import (
 	"syscall"
 )
 
-// dieWith ends the command together with dfsctl, even if dfsctl is killed, because its permit or message is returned
-// then.
+// dieWith makes the command end when dfsctl ends, even if dfsctl is killed. The command must not go on, because the
+// permit or message that dfsctl held for it is given back at that moment.
 func dieWith(cmd *exec.Cmd) { cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} }

@@ -76,7 +76,7 @@ func counted(ctx context.Context, client *admin.Client, e admin.Encryption) admi
 // unfinished reports whether any disk may still have plain data.
 func unfinished(e admin.Encryption) bool { return e.Running || len(e.Remains) > 0 }
 
-// looks reports whether the leader has not found plain files yet, and still looks for them.
+// stillSearching reports whether the leader is looking for plain files and has found none so far.
 func looks(e admin.Encryption) bool { return e.Running && e.DoneBytes+e.LeftBytes == 0 }
 
 // encrypted returns when no peer has plain data any more. It prints the progress every few seconds.

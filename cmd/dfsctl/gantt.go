@@ -91,7 +91,8 @@ func span(all []lane) (end int64) {
 	return end
 }
 
-// writeGantt draws tasks in lines of at most width characters, and in a number of lines that does not grow with theirs.
+// writeGantt draws tasks in lines of at most width characters. The number of lines is limited, however many tasks there
+// are.
 func writeGantt(w io.Writer, all []lane, width int) {
 	tasks, name := 0, 0
 	for _, l := range all {

@@ -14,7 +14,8 @@ import (
 	"golang.org/x/term"
 )
 
-// curve shows in a line of text how many tasks there were over time. A column has the mean number of its time.
+// curve shows in a line of text how many tasks there were over time. Each column stands for an interval, and shows the
+// mean number of tasks in it.
 type curve struct {
 	span    int64 // milliseconds of all columns
 	columns []float64

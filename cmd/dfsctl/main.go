@@ -1,6 +1,6 @@
 // Command dfsctl shows and changes a cluster through a running peer. Its commands consist of a noun and a verb.
 //
-// A path inside a mount selects the peer of that mount. Without such a path, surroundings.pick selects the peer.
+// A path inside a mount selects the peer of that mount. Without such a path, peerCandidates.pick selects the peer.
 // Requests go to a unix socket of the peer's daemon or sidecar. With --json the commands print documents with a stable
 // format for scripts.
 package main

@@ -274,7 +274,7 @@ func (x *ctl) kvList() *cobra.Command {
 	return c
 }
 
-// allKeys asks page by page. Each page is from one moment; a list of several pages is not.
+// allKeys reads the keys page by page. Each page is a consistent snapshot, but keys may change between pages.
 func allKeys(c *cobra.Command, ask control.KVAsk) (control.Entries, error) {
 	doc, err := planeAsk[control.Entries](c, "kv/list", ask)
 	for err == nil && doc.More && (ask.Limit == 0 || uint64(len(doc.Entries)) < ask.Limit) {

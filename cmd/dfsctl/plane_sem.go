@@ -73,14 +73,16 @@ func addHolding(c *cobra.Command) holding {
 	}
 }
 
-// processVariable names the process for which "sem wait -- COMMAND" holds its permit. COMMAND waits and holds under the
-// same name, so that a deadlock among both is found.
+// processVariable passes a process name from "sem wait -- COMMAND" to COMMAND. If COMMAND calls dfsctl again, its waits
+// and permits count under that same name. So the wait-for graph sees both calls as one process, and finds their
+// deadlocks.
 const processVariable = "DFS_PROCESS"
 
 // processNamed returns the process's name: that of --as, or of the command that called dfsctl.
 func processNamed(as string) string { return cmp.Or(as, os.Getenv(processVariable)) }
 
-// hold returns how long something is held: while dfsctl lives if it runs a command.
+// hold returns how long a permit or message is held. Without --hold or --pid, it is held while the process that called
+// dfsctl lives. If dfsctl runs a command, it is held while dfsctl itself lives.
 func (h holding) hold(command bool) (hold control.Hold, err error) {
 	hold = control.Hold{Owner: processNamed(*h.owner), PID: *h.pid}
 	if hold.TTL, err = duration(*h.ttl); err != nil {

@@ -23,6 +23,9 @@ const (
 	runCancelled = 130
 )
 
+// run returns the command "dfsctl run". The command works in three steps. taskFlags.request builds the request from the
+// flags. submitTask sends the request to the sidecar. showTasks prints the output until the task has ended, and returns
+// the exit code. There are several tasks only with --array.
 func (x *ctl) run() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "run PROGRAM [-- ARGUMENT...] | run -- COMMAND...",
@@ -93,8 +96,9 @@ document with a list of them, "tasks".`,
 	return c
 }
 
-// submitTask submits a task. After Ctrl-C it waits up to answersWithin for the answer, because the caller needs the ids
-// in the answer to cancel the tasks.
+// submitTask submits a task or an array, and returns the ids. If the user presses Ctrl-C while the request is under
+// way, the task may still be created, and dfsctl needs its id to cancel it. So submitTask keeps waiting for the answer
+// for submitGrace after Ctrl-C.
 func submitTask(c *cobra.Command, ask control.TaskAsk) (control.Submitted, error) {
 	before := c.Context()
 	ctx, cancel := context.WithCancel(context.WithoutCancel(before))

@@ -36,8 +36,8 @@ func (x *ctl) place(c *cobra.Command, ask *control.TaskAsk) error {
 	return nil
 }
 
-// isTaskCluster reports whether mount m belongs to the cluster that will run the task. If no peer is selected yet,
-// isTaskCluster selects the peer of m.
+// isTaskCluster reports whether mount m belongs to the cluster that will run the task. A machine may have mounts of
+// several clusters. If no peer has been selected for the command yet, isTaskCluster selects the peer that serves m.
 func isTaskCluster(c *cobra.Command, m cli.Mount) (bool, error) {
 	if said := c.Flags().Lookup("data"); !said.Changed && os.Getenv("DFS_DATA") == "" {
 		if err := said.Value.Set(m.Data); err != nil {

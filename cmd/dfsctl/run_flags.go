@@ -19,8 +19,8 @@ import (
 	"dfs/sched/plane"
 )
 
-// taskFlags holds the flags that describe a task. Most flags set a field of ask directly. --out and --input are
-// resolved later, by the method files.
+// taskFlags holds the flags that describe a task. Most flags set a field of ask directly. The paths of --out and
+// --input are first stored as typed; setPaths later translates them into paths on the drive.
 type taskFlags struct {
 	ask    control.TaskAsk
 	parse  []func() error // parsers of the flags that were added as text
@@ -84,8 +84,9 @@ func (f *taskFlags) add(c *cobra.Command) {
 	s.StringArrayVar(&a.Env, "env", nil, "NAME=VALUE for its environment")
 }
 
-// text adds a string flag. The function set parses the string later, when the command runs. So a bad value ends dfsctl
-// with runFailed, and not with cobra's usage error.
+// text adds a flag whose value must be parsed, such as a duration. If cobra parsed the value, a bad value would give
+// exit code 2, which the task's program may use too. So cobra stores only the string. The method request later calls
+// set to parse it, and a bad value gives runFailed.
 func (f *taskFlags) text(s *pflag.FlagSet, name, usual, usage string, set func(text string) error) {
 	text := s.String(name, usual, usage)
 	f.parse = append(f.parse, func() error {
@@ -128,7 +129,8 @@ func (f *taskFlags) request(x *ctl, c *cobra.Command, args []string, command boo
 	return ask, err
 }
 
-// unlimited removes the default limits of wall time and CPU time. Limits that the user has set remain.
+// liftDefaultLimits makes wall time and CPU time unlimited, unless the user has set a limit. Without this, the task
+// would get the runner's default limits, such as one minute of wall time.
 func unlimited(a *control.TaskAsk) {
 	a.Timeout, a.CPU = cmp.Or(a.Timeout, control.Unlimited), cmp.Or(a.CPU, control.Unlimited)
 }

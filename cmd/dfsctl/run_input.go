@@ -19,14 +19,16 @@ import (
 
 const (
 	feedPiece = 32 << 10        // bytes of one request
-	feedAhead = 256             // pieces that are read before they can be sent
-	feedEvery = 5 * time.Second // longest pause between two requests; the task is ended if requests stop
-	deafAfter = 3 * time.Second // if the task's peer is silent for this long, Ctrl-C interrupts dfsctl itself
+	feedAhead = 256             // pieces of input that may wait to be sent
+	feedEvery = 5 * time.Second // longest pause between requests; without requests the task is ended
+	deafAfter = 3 * time.Second // see inputSender
 	ctrlC     = 3
 )
 
 // inputSender sends standard input to a running task. With -t the user's terminal is in raw mode until the task ends.
-// Every key, even Ctrl-C, is then sent at once, and the task's own terminal interprets the key.
+// Every key, even Ctrl-C, is then sent at once, and the task's own terminal interprets the key. If the task's peer
+// stopped answering, the user would have no way to quit. So once a request has been unanswered for unresponsiveAfter,
+// Ctrl-C also interrupts dfsctl itself.
 type inputSender struct {
 	client    *control.Client
 	in        io.Reader
@@ -98,8 +100,8 @@ func (a *inputSender) read(ctx context.Context) {
 	}
 }
 
-// send sends input until the task has ended. It reports no errors, because viewer.stream meets and reports the same
-// ones.
+// send sends input until the task has ended. It reports no errors: viewer.stream talks to the same sidecar about the
+// same task, and reports them.
 func (a *inputSender) send(ctx context.Context, id string) {
 	defer close(a.ended)
 	resized, forget := resizes()
@@ -133,8 +135,8 @@ func (a *inputSender) send(ctx context.Context, id string) {
 	}
 }
 
-// feed sends ask.Data and then removes the bytes that the task has accepted. It returns false if the task or ctx has
-// ended.
+// feed sends ask.Data, and then removes from ask.Data the bytes that the task has accepted. It returns false if the
+// task or ctx has ended.
 func (a *inputSender) feed(ctx context.Context, ask *control.FeedAsk) bool {
 	for ctx.Err() == nil {
 		a.asked.CompareAndSwap(0, time.Now().UnixNano())

@@ -22,8 +22,8 @@ const (
 )
 
 // interrupt cancels tasks when dfsctl gets Ctrl-C, SIGTERM or SIGHUP. The programs get time to clean up, and dfsctl
-// keeps showing their output. For that, interrupt gives the command a context that the signal does not cancel. A second
-// signal kills the programs.
+// must keep showing their output meanwhile. Normally a signal cancels the command's context, and with it the requests
+// for output. So interrupt replaces that context by one that signals do not cancel. A second signal kills the programs.
 type interrupt struct {
 	before context.Context // ends with the first signal
 	ctx    context.Context
@@ -68,7 +68,8 @@ func (i *interrupt) killOnAnother(c *cobra.Command, ids []string) {
 	}
 }
 
-// attach asks the sidecar to cancel the tasks if dfsctl is killed. Calling detach withdraws the request.
+// attach asks the sidecar to watch this process, and to cancel the tasks if the process dies. That covers SIGKILL,
+// after which dfsctl cannot cancel them itself. Calling detach withdraws the request.
 func attach(c *cobra.Command, ids []string) (detach func()) {
 	client, err := planeClient(c)
 	if err != nil {
@@ -92,7 +93,8 @@ func attach(c *cobra.Command, ids []string) (detach func()) {
 // signalled reports whether dfsctl has received a signal.
 func (i *interrupt) signalled() bool { return i.before.Err() != nil }
 
-// end restores the context of c. It returns an error if cancelling failed; the tasks may then still be running.
+// end restores the context of c. It returns an error if a signal came and the tasks could not be cancelled. They may
+// still be running in that case.
 func (i *interrupt) end(c *cobra.Command) error {
 	i.cancel()
 	c.SetContext(i.before)
@@ -112,8 +114,9 @@ func cancelTasks(c *cobra.Command, ids []string, grace *time.Duration) error {
 	return cancelAll(context.WithoutCancel(c.Context()), client, ids, grace)
 }
 
-// cancelAll cancels tasks in reverse order, so that waiting tasks of an array do not start meanwhile. grace is the time
-// between SIGTERM and SIGKILL; nil means the default. Tasks that have already ended cause no error.
+// cancelAll cancels tasks, the last one first. In an array the later tasks wait for the earlier ones, so cancelling the
+// first would let another one start. grace is the time between SIGTERM and SIGKILL; nil means the task's own setting.
+// Tasks that have already ended cause no error.
 func cancelAll(ctx context.Context, client *control.Client, ids []string, grace *time.Duration) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, cancelWithin)
 	defer cancel()

@@ -19,9 +19,12 @@ import (
 	"dfs/sched/worker"
 )
 
-// showTasks calls show for each task. show prints the output of a task until the task ends. The first task that fails
-// determines the exit code. With --json, the tasks' output goes to standard error, and standard output gets one JSON
-// document that describes the ended tasks.
+// showTasks shows tasks one after the other, and returns the exit code of dfsctl as an error. The first task in ids
+// that has not succeeded determines the code. The function show prints the output of one task until that task has
+// ended. If results is true, the return value of each task's function (--function) is printed too.
+//
+// With --json, the tasks' output goes to standard error, and standard output gets one JSON document that describes the
+// ended tasks.
 func (x *ctl) showTasks(c *cobra.Command, ids []string, results bool,
 	show func(*cobra.Command, string) (control.TaskInfo, error)) error {
 	out := c.OutOrStdout()
@@ -99,7 +102,9 @@ type viewer struct {
 
 const runPatience = 1500 * time.Millisecond // most tasks start sooner
 
-// stream shows the output of a task until it has ended, and returns the task.
+// stream prints the output of a task until the task has ended, and returns the ended task. It uses long polling: each
+// request names the position from which dfsctl needs output, and the sidecar answers as soon as there is more. If the
+// task starts again, for example because its peer died, the new attempt's output is printed from its beginning.
 func (v *viewer) stream(c *cobra.Command, id string) (control.TaskInfo, error) {
 	client, err := planeClient(c)
 	if err != nil {
@@ -142,11 +147,11 @@ func (v *viewer) stream(c *cobra.Command, id string) (control.TaskInfo, error) {
 	}
 }
 
-// explainWait says why a task waits, if it does.
+// explainWait prints why a task has not started yet. It prints nothing if the task has started.
 func explainWait(c *cobra.Command, client *control.Client, id string) {
 	var t control.TaskInfo
 	err := client.Ask(c.Context(), "task/info", control.TaskName{ID: id}, &t)
-	if err != nil || t.State != "pending" { // the next request for output reports a lasting error
+	if err != nil || t.State != "pending" { // if the error persists, the next request for output reports it
 		return
 	}
 	fmt.Fprintf(c.ErrOrStderr(), "dfsctl: task %s waits:\n", id)

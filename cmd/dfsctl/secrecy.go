@@ -8,8 +8,8 @@ import (
 	"dfs/cluster/admin"
 )
 
-// privateKeysText tells on which peers the encryption protects the whole disk, and on which it does so only if the
-// disk was separated from the directory identity/.
+// privateKeysText tells on which peers the private key is locked. On the other peers, anybody who has the directory
+// identity/ can decrypt the disk.
 func privateKeysText(w io.Writer, st admin.Status) {
 	if st.Cluster.DataKey == 0 {
 		return

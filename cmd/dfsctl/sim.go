@@ -187,8 +187,8 @@ func readTraceFile(c *cobra.Command, name string) (string, error) {
 	return trace.Text(file)
 }
 
-// exerciseFlags sets the flags of an exercise that the user did not set. If the user chose another discipline, fit or
-// policy than the exercise, most of its flags would be foreign to that and are left out.
+// exerciseFlags sets the flags of an exercise that the user did not set. The user may have chosen another discipline,
+// fit or policy than the exercise. Most of the exercise's flags would then be invalid, so they are left out.
 func exerciseFlags(f *pflag.FlagSet, words []string) error {
 	chooses := []string{"--discipline", "--fit", "--policy", "--object"}
 	other := false
@@ -198,7 +198,7 @@ func exerciseFlags(f *pflag.FlagSet, words []string) error {
 			other = i+1 < len(words) && mine != words[i+1]
 		}
 	}
-	// they belong to the problem, whatever the choice
+	// These flags describe the problem itself, so they apply to every algorithm.
 	keep := []string{"--holes", "--size", "--frames", "--page-bytes", "--levels", "--tlb"}
 	for i := 0; i < len(words); i++ {
 		name, value := words[i], "true"
@@ -209,7 +209,7 @@ func exerciseFlags(f *pflag.FlagSet, words []string) error {
 		if f.Changed(name[2:]) || other && !slices.Contains(keep, name) {
 			continue
 		}
-		// it has no frames
+		// The working-set policy has no fixed number of frames.
 		if policy, err := f.GetString("policy"); err == nil && policy == "working-set" && name != "--page-bytes" {
 			continue
 		}

@@ -279,7 +279,7 @@ func compareSched(processes []cpu.Process, o cpu.Options) (*solution, error) {
 	return compared(cpu.Compare(processes, o), len(processes), o)
 }
 
-// compared returns the solution that a comparison of some processes is.
+// compared turns a comparison of disciplines into a solution.
 func compared(c cpu.Comparison, processes int, o cpu.Options) (*solution, error) {
 	if len(c.Entries) == 0 {
 		return nil, fmt.Errorf("no discipline can run this: %w", errors.Join(c.Skipped...))

@@ -21,7 +21,7 @@ type gate struct {
 	addr   atomic.Pointer[string] // as really bound
 }
 
-// Addr returns where it is served, "" nowhere.
+// Addr returns the address on which the protocol is served, or "" if it is not served.
 func (g *gate) Addr() string {
 	if a := g.addr.Load(); a != nil {
 		return *a

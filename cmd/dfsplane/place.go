@@ -10,7 +10,7 @@ import (
 // placeFor is how long a mount point is remembered: every task needs it, and the table of mounts may be long.
 const placeFor = time.Second
 
-// place is where the drive of a data directory is mounted. Safe for concurrent use.
+// mountCache remembers where the drive of a data directory is mounted. Safe for concurrent use.
 type place struct {
 	data string
 

@@ -7,8 +7,9 @@
 // not unique: verify them, never compare them. An unsafe state is not yet a deadlock.
 //
 // After every release the waiting requests are examined again, in the order of their arrival. A request may overtake
-// earlier ones, because they may wait for the very units that its process holds. But after MaxOvertakes of them, an
-// earlier request lets only processes overtake that hold something: so newcomers cannot starve it.
+// earlier ones, because they may wait for the very units that its process holds. But new processes must not starve a
+// waiting request. So once a request has been overtaken MaxOvertakes times by processes that held nothing, only
+// processes that already hold something may overtake it.
 //
 // A Bank is deterministic and not safe for concurrent use.
 package banker

@@ -3,8 +3,8 @@
 // Every change is a transaction: conditions on keys, steps for the case that all conditions hold, and steps for the
 // case that one does not. Set, delete and compare-and-swap are transactions of one step. A transaction that changes
 // something is a revision. Each entry has the revisions in which it was created and last changed, and the number of its
-// changes. A history of the newest revisions lets an observer follow from any of them on; if that revision is gone, he
-// gets an error.
+// changes. A history of the newest revisions lets an observer follow the changes from any of these revisions on.
+// Asking for an older revision is an error.
 //
 // Run carries out a transaction on any Memory, so that a replicated map and the Store in memory use the same algorithm.
 // The package has no clock. An entry may be bound to a lease; the owner of the leases drops the entries of those that

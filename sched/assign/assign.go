@@ -1,10 +1,14 @@
 // Package assign decides which peer runs which task. Among the peers that can run a task, it chooses the peer with the
 // least load. If loads are similar, it chooses the peer that holds most of the input.
 //
-// There is no central scheduler. Every peer computes the Plan itself, from the same list of tasks and nearly the same
-// hints, and takes the tasks that the plan gives to it. So the plans rarely differ. The log gives each task to only one
-// peer (plane.Take), so a wrong hint can delay a task but cannot run it twice. If the planned peer does not take its
-// task, the other peers try in the order that Turn defines. So no peer has to detect that another peer has died.
+// There is no central scheduler. Every peer calls Plan itself, and takes the tasks that the result gives to it. To take
+// a task means to propose a plane.Take op for it. All peers plan with the same list of tasks, which is in the
+// replicated state. The loads of peers travel by gossip, so two plans can differ for a moment. That is harmless: if two
+// peers try to take the same task, only the first Take in the log succeeds.
+//
+// The planned peer may also fail to take its task, for example because it has just died. After a short time the other
+// peers try to take the task, in the order that FallbackRank defines. So a task does not have to wait until gossip
+// reports the death.
 package assign
 
 import (
@@ -16,14 +20,15 @@ import (
 	"dfs/sched/plane"
 )
 
-// Peer is a peer that may run tasks.
+// Peer is a peer that may run tasks. It has one CPU slot for each CPU that tasks may use (Report.Slots).
 type Peer struct {
 	plane.Report
-	Running uint64 // number of running tasks
-	Sitting uint64 // number of running tasks with a terminal; these use no CPU slot
+	Running uint64 // number of running tasks without a terminal
+	Sitting uint64 // number of running tasks with a terminal, which use no CPU slot
 }
 
-// tasksPerSlot is the number of tasks that may share one CPU slot if the discipline has time slices.
+// tasksPerSlot is the number of tasks that may share one CPU slot if the scheduling discipline has time slices, as
+// round robin does.
 const tasksPerSlot = 8
 
 // terminalsMax is the number of tasks with a terminal that one peer may run.
@@ -56,7 +61,8 @@ func (p *Peer) Refuses(t plane.Ready) bool {
 	return false
 }
 
-// Refusals yields every reason why p cannot run t now. If p is not available, Refusals yields only that reason.
+// Refusals yields every reason why p cannot run t now. If p is not available, Refusals stops after saying so, because
+// the figures in p's report may be out of date.
 func (p *Peer) Refusals(t plane.Ready) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		_ = (t.Only == "" || t.Only == p.Peer || yield("the task is for "+t.Only+" alone")) &&
@@ -89,7 +95,8 @@ type Choice struct {
 	Why  string
 }
 
-// Lacks returns the claims of t that are not free now.
+// UnmetClaims returns the claims of t that exceed the free amount of their resource. A claim is an amount of a
+// cluster-wide resource that a task holds while it runs (dfsctl run --claim).
 func Lacks(t plane.Ready, free map[string]int64) (short []plane.Amount) {
 	for _, c := range t.Claims {
 		if free[c.Resource] < c.N {
@@ -99,9 +106,9 @@ func Lacks(t plane.Ready, free map[string]int64) (short []plane.Amount) {
 	return short
 }
 
-// Plan assigns the tasks of work to peers, in order. It skips a task if no peer can run the task now, or if the
-// resources that the task claims are not free. Plan counts each assigned task in peers, and subtracts its claims from
-// free.
+// Plan assigns the tasks of work to peers, in the order of work. It skips a task if no peer can run the task now, or if
+// the resources that the task claims are not free. Plan changes its arguments, so that later choices take earlier ones
+// into account: it adds each assigned task to its peer's count, and subtracts the task's claims from free.
 func Plan(work []plane.Ready, peers []Peer, free map[string]int64) (plan []Choice) {
 	for _, t := range work {
 		if len(Lacks(t, free)) > 0 {
@@ -131,7 +138,8 @@ func Plan(work []plane.Ready, peers []Peer, free map[string]int64) (plan []Choic
 	return plan
 }
 
-// loadStep is a quarter of a CPU. Loads are compared in these steps. Within one step, the peer with more input wins.
+// loadStep is a quarter of a CPU. Measured loads are hardly ever equal, so loads are compared in steps of this size. Of
+// two peers on the same step, the peer that stores more of the task's input wins.
 const loadStep = 250
 
 // better reports whether peer a suits t better than peer b. A hash of peer and task breaks ties. So tasks spread over
@@ -149,7 +157,8 @@ func better(a, b *Peer, t *plane.Ready) bool {
 	return tieBreak(a.Peer, t.ID) < tieBreak(b.Peer, t.ID)
 }
 
-// Turn returns how many peers may try to take a task before p does, if the planned peer does not take it.
+// FallbackRank returns the position of peer p in the order in which peers try to take a task that its planned peer has
+// not taken. The first position is 0. Each task has a different order.
 func Turn(p string, peers []Peer, task uint64) (n int) {
 	for i := range peers {
 		if tieBreak(peers[i].Peer, task) < tieBreak(p, task) {

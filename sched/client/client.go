@@ -4,8 +4,8 @@
 //	c, err := client.Dial(ctx, "127.0.0.1:9000", token)
 //	result, err := c.Run(ctx, client.Task{Program: source, Function: "main", Args: []any{5}})
 //
-// A Client has one connection. What it holds, such as permits of semaphores, is given back when that ends. Package
-// sched/control serves the protocol. dfs.py beside this file is the same for Python.
+// A Client has one connection. When the connection ends, the cluster takes back what the client holds, such as permits
+// of semaphores. Package sched/control serves the protocol. dfs.py beside this file is the same client for Python.
 package client
 
 import (

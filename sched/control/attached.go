@@ -21,9 +21,10 @@ type Attach struct {
 	PID int      `json:"pid"`
 }
 
-// attach cancels tasks if their client is killed. It blocks until the connection closes or the sidecar ends. If process
-// a.PID is dead within diesWithin after that, attach cancels the tasks that have not ended. Otherwise the tasks keep
-// running.
+// attach cancels tasks if their client is killed. The client keeps this request open while it shows the tasks' output,
+// and attach blocks until the request ends. That also happens if the client withdraws the request, or if the sidecar
+// shuts down. So attach then watches process a.PID for diesWithin, and cancels the unfinished tasks only if the process
+// dies.
 func (t *tasks) attach(ctx context.Context, a Attach) (Done, error) {
 	start := started(a.PID)
 	<-ctx.Done()

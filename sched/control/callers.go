@@ -6,8 +6,8 @@ import (
 	"sync"
 )
 
-// callers are the connections of a gate, oldest first, at most gateConns. A connection too many replaces the oldest one
-// that was not admitted yet, so that idle strangers cannot keep clients out.
+// connTable lists the connections of a gate, oldest first, at most gateConns. If the table is full, a new connection
+// replaces the oldest one that has not been admitted yet. So idle connections without a token cannot keep clients out.
 type callers struct {
 	mu  sync.Mutex
 	all []*caller
@@ -18,8 +18,8 @@ type caller struct {
 	known bool // it was admitted
 }
 
-// enter adds a connection, which is its first result. The caller closes the second result, if there is one, to make
-// room. Both are nil if there is no room, because all others were admitted.
+// enter adds a connection and returns its entry as in. If another connection had to make room, enter returns that one
+// as out, and the caller must close it. Both results are nil if the table is full of admitted connections.
 func (c *callers) enter(conn net.Conn) (in, out *caller) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

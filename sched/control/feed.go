@@ -13,7 +13,7 @@ import (
 )
 
 // FeedAsk carries the next part of a task's standard input. The client must send a FeedAsk every few seconds, even
-// without data. Otherwise the task is ended.
+// without data. If they stop, the task's peer assumes that the client is gone, and ends the task.
 type FeedAsk struct {
 	ID string `json:"id"` // the whole id
 	worker.Food

@@ -20,10 +20,10 @@ import (
 const (
 	tlsHello    = 0x16             // the first byte of TLS; a message that began with it would be longer than frameMax
 	greetWithin = 5 * time.Second  // a TLS handshake
-	memberFor   = 10 * time.Second // then the gate checks again whether a peer is such a member
+	memberFor   = 10 * time.Second // how long the gate trusts its last check that a peer is an admin
 )
 
-// guest is the client of a connection.
+// clientAuth says how the client of a connection has proved its identity.
 type guest struct {
 	known  bool           // it has shown the token, or needs none
 	peer   cluster.PeerID // the peer whose certificate it has shown, or zero

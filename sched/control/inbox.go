@@ -34,7 +34,7 @@ type inbox struct {
 	next  []heard // further objects of the last frame
 }
 
-// heard is a JSON object that a client has sent, or the reason why it is none.
+// inMessage is a JSON object that a client has sent, or the reason why its bytes are not such an object.
 type heard struct {
 	m    map[string]any
 	body []byte
@@ -257,9 +257,9 @@ func object(body []byte) map[string]any {
 	return nil
 }
 
-// gone waits until the client sends its next message or closes its connection, and reports whether it did the latter.
-// It returns when ctx ends. A client that has sent its whole text may still read: a space now and then, which JSON
-// ignores, shows whether it does.
+// gone waits until the client sends its next message or closes its connection, and reports whether it has closed the
+// connection. gone also returns when ctx ends. A client that sends text may close only its sending half, and still read
+// the answers. To find out whether it does, gone writes a space now and then, which JSON parsers ignore.
 func (b *inbox) gone(ctx context.Context) bool {
 	if !b.plain {
 		_, err := b.in.Peek(1)

@@ -7,8 +7,9 @@ import (
 	"dfs/sched/plane"
 )
 
-// lines has the calls that wait for the same thing, of which one at a time looks whether it is there. So a change costs
-// the same for one call and for a thousand.
+// lines groups the calls that wait for the same thing, such as a message of one queue. In each group, called a line,
+// only the call that holds the line's lock checks the state. So a change of the state costs the same for one waiting
+// call and for a thousand.
 type lines struct {
 	mu  sync.Mutex
 	all map[string]*line
@@ -40,7 +41,8 @@ func (l *lines) join(name string) (its turn, leave func()) {
 	}
 }
 
-// questions asks the local state once for all calls that have the same question. Each answer is newer than the call.
+// sharedReads lets concurrent calls with the same question share one read of the local replica. A call never joins a
+// read that has already begun, so its answer is at least as new as the call.
 type questions struct {
 	log planeLog
 
@@ -56,7 +58,8 @@ type question struct {
 
 func newQuestions(log planeLog) *questions { return &questions{log: log, last: map[string]*question{}} }
 
-// ask answers a, which is the only question about a topic. Nobody may change the reply.
+// ask answers a. All calls with the same topic must pass the same a. The callers share the reply, so they must not
+// change it.
 func (q *questions) ask(ctx context.Context, topic string, a plane.Ask) (plane.Reply, error) {
 	q.mu.Lock()
 	x := q.last[topic]

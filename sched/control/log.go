@@ -16,7 +16,7 @@ import (
 const (
 	opWithin     = 30 * time.Second       // time limit of an op or a query, if the client sets none
 	endWithin    = 5 * time.Second        // time limit for cleaning up after a client that has gone
-	proposeAgain = 200 * time.Millisecond // between the tries of insist
+	proposeAgain = 200 * time.Millisecond // between the tries of proposeUntilKnown
 )
 
 // planeLog adds time limits and retries to the connection to the daemon.
@@ -38,7 +38,8 @@ func (l planeLog) insist(ctx context.Context, op plane.Op) (plane.Result, error)
 	return res, err
 }
 
-// repeat is like insist. pending reports whether a try with an unknown outcome may still reach the log.
+// proposeRepeatedly is like proposeUntilKnown. pending reports whether a try with an unknown outcome may still reach
+// the log.
 func (l planeLog) repeat(ctx context.Context, op plane.Op) (res plane.Result, pending bool, err error) {
 	for {
 		res, err = l.Propose(ctx, op)

@@ -73,7 +73,7 @@ func (p *processes) run(ctx context.Context) {
 	}
 }
 
-// tidy closes the session of the machine if this peer has no created process.
+// tidy closes the session of the machine if no process that "dfsctl proc create" added on this peer is alive.
 func (p *processes) tidy(ctx context.Context) {
 	if p.session() == 0 || p.binding.take(ctx) != nil {
 		return

@@ -174,9 +174,10 @@ func (t *taskMessages) printed(ctx context.Context, id string) (output any, erro
 	return text(out), text(errs)
 }
 
-// find returns the task that a message means: by id the cluster's number, by task_id the client's name for it, or else
-// that number too. Among the tasks of other connections with the same name the newest counts. The error is of kind
-// fault.NotExist, or fault.Conflict if task_id is the name of one task and the number of another.
+// find returns the task that a message refers to. The field "id" is the cluster's id of the task. The field "task_id"
+// is the client's own name for it; if no task has that name, it is read as an id. Several tasks may have the same name.
+// A task of this connection is then preferred, and otherwise the newest. The error is fault.NotExist, or fault.Conflict
+// if task_id is the name of one task and the id of another.
 func (t *taskMessages) find(ctx context.Context, f *fields) (TaskInfo, error) {
 	if f.m["id"] != nil {
 		return t.exactly(ctx, f, f.id("id"))

@@ -22,9 +22,10 @@ type offers struct {
 	workers []plane.Report
 }
 
-// runtime returns the runtime to store in the task, so that only peers with that runtime take the task. If no peer has
-// the runtime that the program needs, the result is "auto": any peer may then take the task, and fails it with an
-// explanation. If no peer has a runtime that the submitter has chosen, runtime returns an error.
+// runtime returns the runtime to store in the task, so that only peers with that runtime take the task. It may be that
+// no peer has the runtime. If the submitter chose it against the program's type (--runtime), the result is normally an
+// error. If the runtime follows from the program's type, the result is "auto": any peer may then take the task, and
+// fails it with an explanation.
 func (o *offers) runtime(ctx context.Context, a TaskAsk) (string, error) {
 	need := needs(a)
 	if need == "auto" {

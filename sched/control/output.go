@@ -17,14 +17,14 @@ import (
 
 const (
 	outputWithin = 10 * time.Second       // a request for output is answered within this time, even if empty
-	beginsSoon   = 20 * time.Millisecond  // pause before asking again, if the task's peer has no output yet
-	peerAgain    = 500 * time.Millisecond // pause before asking again, if the task's peer does not answer
+	beginsSoon   = 20 * time.Millisecond  // pause before asking again if the task's peer has no output yet
+	peerAgain    = 500 * time.Millisecond // pause before asking again if the task's peer does not answer
 )
 
 // OutputAsk asks for the output of a task from a position on.
 type OutputAsk struct {
 	ID      string `json:"id"`
-	Attempt uint64 `json:"attempt,omitempty"` // the attempt that From refers to; a newer attempt is read from 0
+	Attempt uint64 `json:"attempt,omitempty"` // From is a position in this attempt; a newer one is read from 0
 	From    int64  `json:"from,omitempty"`
 	Now     bool   `json:"now,omitempty"` // do not wait for more
 }
@@ -93,8 +93,9 @@ func (o *outputs) local(ctx context.Context, a remoteAsk) (doc remoteOutput, err
 	return doc, err
 }
 
-// next waits for more output of a task. The client repeats the request with From set to the last answer's Next. So it
-// gets the whole output of the newest attempt. The last answer contains the ended task.
+// next serves "task/output". It returns the output that follows position a.From, and waits up to outputWithin if there
+// is none yet. The client repeats the request with From set to the previous answer's Next, until an answer contains the
+// ended task. By then the client has the whole output of the newest attempt.
 func (o *outputs) next(ctx context.Context, a OutputAsk) (doc Output, err error) {
 	t, err := o.task(ctx, a)
 	if err != nil {
@@ -130,8 +131,9 @@ func (o *outputs) next(ctx context.Context, a OutputAsk) (doc Output, err error)
 	return doc, err
 }
 
-// task returns the task that the request names. For a client's first request it asks the cluster. For later requests it
-// reads the local replica.
+// task returns the task that the request names. The task may have been submitted a moment ago, so that the local
+// replica does not have it yet. Therefore task reads with a quorum until the client knows of an attempt. After that the
+// local replica is enough.
 func (o *outputs) task(ctx context.Context, a OutputAsk) (plane.Task, error) {
 	if id, err := strconv.ParseUint(a.ID, 10, 64); err == nil && a.Attempt > 0 {
 		if r, _, err := o.log.Ask(ctx, plane.Ask{What: plane.AskTask, Number: id}, false); err == nil {
@@ -141,8 +143,9 @@ func (o *outputs) task(ctx context.Context, a OutputAsk) (plane.Task, error) {
 	return o.tasks.find(ctx, a.ID)
 }
 
-// look fetches output from the peer of t's newest attempt. If the returned duration is not 0, the caller should call
-// look again after that time. If the duration is 0 and doc has no pieces, the caller should wait until t changes.
+// fetch gets output from the peer that runs or ran t's newest attempt. There may be nothing to return yet. If again is
+// not 0, the caller should call fetch again after that time. If again is 0, only a change of t can bring more, such as
+// its start or its end.
 func (o *outputs) look(ctx context.Context, t plane.Task, a OutputAsk) (doc Output, again time.Duration, err error) {
 	doc = Output{Attempt: t.Attempt, Peer: t.Peer, Pieces: []worker.Piece{}}
 	if t.Attempt == a.Attempt {
@@ -155,8 +158,8 @@ func (o *outputs) look(ctx context.Context, t plane.Task, a OutputAsk) (doc Outp
 		}
 	}
 	if t.Attempt == 0 || t.Of != 0 && !t.Certain {
-		// There is no output: the task has not begun, or it reused an earlier result. Without --cached, a result is
-		// reused only if its task printed nothing.
+		// There is no output to fetch. Either the task has not started, or it did not run at all because it reused the
+		// result of an earlier task. Without --cached (Certain), such an earlier task has printed nothing.
 		ended()
 		return doc, 0, nil
 	}

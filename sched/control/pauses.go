@@ -8,11 +8,12 @@ import (
 	"dfs/sched/plane"
 )
 
-// pauseAfter is how long something must last before the process table shows that its process waits for it.
+// pauseAfter is how long a call must block before the process table shows the caller as WAITING.
 const pauseAfter = 50 * time.Millisecond
 
-// pausing shows a process of the table as WAITING from now on, unless done is called at once. Done shows it as RUNNING
-// again. Find chooses the process; nothing happens if there is none.
+// showWaiting is called before a call that may block. If the call takes longer than pauseAfter, the process table shows
+// the calling process as WAITING. Calling done shows the process as RUNNING again. The function find selects the
+// process in the table; if it selects none, nothing happens.
 func (p *processes) pausing(ctx context.Context, find func(plane.Process) bool) (done func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	paused := make(chan uint64, 1)
@@ -25,7 +26,8 @@ func (p *processes) pausing(ctx context.Context, find func(plane.Process) bool) 
 	}
 }
 
-// pause returns the process that it has shown as WAITING, 0 if it has shown none.
+// pause waits for pauseAfter, marks the process as WAITING, and returns its pid. It returns 0 if it has marked no
+// process.
 func (p *processes) pause(ctx context.Context, find func(plane.Process) bool) uint64 {
 	t := time.NewTimer(pauseAfter)
 	defer t.Stop()

@@ -10,7 +10,8 @@ import (
 )
 
 const (
-	// pendingPID is added to the id of a task that has not begun. Its process gets a number of its own when it does.
+	// A task gets a process only when it starts. Until then it is shown with a made-up pid: pendingPID plus the task's
+	// id.
 	pendingPID = 1 << 32
 	pendingMax = 1_000 // pending tasks in the list of processes
 )
@@ -61,7 +62,8 @@ func withPending(all []plane.Process, tasks []plane.Task) []plane.Process {
 	return all
 }
 
-// cancelPending carries out what would end the process of a pending task: it cancels the task.
+// cancelPending handles a request that would end the process of a pending task. There is no such process yet, so it
+// cancels the task.
 func (p *processes) cancelPending(ctx context.Context, do uint8, op *plane.Processes) (ProcessDone, error) {
 	ends := do == plane.ProcessTerminate || op.Signal == string(proc.Term) || op.Signal == string(proc.Kill)
 	doc := ProcessDone{Schema: Schema, PID: op.PID, PIDs: []uint64{op.PID}}

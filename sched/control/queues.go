@@ -194,7 +194,9 @@ func (q *queues) awaitFrom(ctx context.Context, op *plane.Receive, from []string
 	return res, err
 }
 
-// await waits for a message. Of all calls that wait here for one of a queue, the first looks for messages to anybody.
+// await waits for a message. Many calls on this peer may wait for the same queue, and only one of them can get the next
+// message. So they form a line, and only the first in the line tries to receive. Meanwhile the others watch only for
+// their own copies of broadcasts.
 func (q *queues) await(ctx context.Context, op *plane.Receive) (plane.Result, error) {
 	if op.Own {
 		return q.awaitOn(ctx, plane.TopicCopies(op.Session), op)
@@ -222,7 +224,7 @@ func (q *queues) await(ctx context.Context, op *plane.Receive) (plane.Result, er
 	}
 }
 
-// awaitOn waits for a message, for which it looks whenever topic has changed.
+// awaitOn waits for a message. It tries to receive one whenever topic has changed.
 func (q *queues) awaitOn(ctx context.Context, topic string, op *plane.Receive) (res plane.Result, err error) {
 	err = q.topics.until(ctx, topic, func(ctx context.Context) (received bool, err error) {
 		res, received, err = q.take(ctx, op)

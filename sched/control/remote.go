@@ -35,8 +35,8 @@ func askRemote[A, D any](ctx context.Context, log planeLog, peer, verb string, a
 	return doc, err
 }
 
-// shared returns an error unless other peers may see the input and output of a task. They may not if the task is
-// confidential or unknown.
+// checkNotConfidential guards requests from other peers for the input or output of a task. It returns an error if the
+// task is confidential, or if this peer does not know the task.
 func shared(ctx context.Context, log planeLog, op string, task uint64) error {
 	r, _, err := log.Ask(ctx, plane.Ask{What: plane.AskTask, Number: task}, false)
 	if err == nil && first(r.Tasks).Private != "" {

@@ -134,8 +134,8 @@ func (s *semaphores) grant(ctx context.Context, op *plane.Wait) (token uint64, p
 	return token, pending, err
 }
 
-// giveUp cancels a wait that failed with why. If the wait was granted in the meantime, the client gets the grant if it
-// is still there; otherwise the grant is given back.
+// giveUp cancels a wait that has failed with the error why. The wait may have been granted in the meantime. In that
+// case a client that is still connected gets the grant; otherwise the grant is given back.
 func (s *semaphores) giveUp(ctx context.Context, op *plane.Wait, why error) (uint64, error) {
 	bound, cancel := context.WithTimeout(context.WithoutCancel(ctx), endWithin)
 	defer cancel()

@@ -43,21 +43,21 @@ func newSessions(log planeLog) *sessions {
 	return &sessions{log: log, started: started, open: map[string]uint64{}, kept: map[uint64]struct{}{}}
 }
 
-// keep renews a session until drop is called with it.
+// startRenewing renews a session until stopRenewing is called for it.
 func (s *sessions) keep(id uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.kept[id] = struct{}{}
 }
 
-// drop ends keep. The session ends when its time is over.
+// stopRenewing undoes startRenewing. The session then expires after its TTL.
 func (s *sessions) drop(id uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.kept, id)
 }
 
-// forget stops renewing the session of a process, because somebody closes it.
+// forget stops renewing the session of a process. The caller is about to close that session.
 func (s *sessions) forget(id uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

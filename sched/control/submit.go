@@ -16,7 +16,7 @@ import (
 	"dfs/sched/worker"
 )
 
-// submitter brings new tasks into the log.
+// submitter serves "task/submit" and "task/batch". It turns the requests into Submit ops, and proposes the ops.
 type submitter struct {
 	log     planeLog
 	tasks   taskFinder
@@ -134,8 +134,8 @@ func printable(name string) string {
 	return name
 }
 
-// propose proposes op. If op has an idempotency key, a repetition is harmless, so propose retries until the outcome is
-// known.
+// propose proposes op. After a time-out it is unknown whether the tasks were created, and a second try could create
+// them twice. So propose tries again only if op has an idempotency key.
 func (s *submitter) propose(ctx context.Context, op *plane.Submit) (doc Submitted, err error) {
 	bound, cancel := patient(ctx, 0)
 	defer cancel()
@@ -198,8 +198,9 @@ func (s *submitter) proposeConfidential(ctx context.Context, op *plane.Submit) (
 	op.Program = nil
 	doc, err = s.propose(ctx, op)
 	if doc.Again && err == nil {
-		// The key was used before, perhaps only by an earlier try of this very op. In that case the stored task refers
-		// to the secret that was just stored, and the submission does not count as a repetition.
+		// The idempotency key was used before. There are two possible reasons. Either an earlier request used the key,
+		// or a try of this very op succeeded and its answer was lost. In the second case the stored task refers to the
+		// secret that was just saved. That secret must stay, and the client is told that the task is new.
 		var r plane.Reply
 		r, err = s.log.question(ctx, plane.Ask{What: plane.AskTask, Number: doc.first})
 		doc.Again = err == nil && first(r.Tasks).Private != names[0]

@@ -156,8 +156,8 @@ func (t *tasks) wait(ctx context.Context, a TaskName) (TaskInfo, error) {
 }
 
 // ended waits until a task has ended, and returns it. It reads the local replica, so that waiting clients cost the
-// cluster nothing. There is one exception. If the first read shows a failed or cancelled task, ended asks the cluster,
-// because the replica may have missed a recent retry.
+// cluster nothing. But a user may have run "dfsctl task retry" a moment ago, while the replica still shows the old
+// failure. So if the first read shows a failed or cancelled task, ended reads again with a quorum.
 func (t *tasks) ended(ctx context.Context, id uint64) (x plane.Task, err error) {
 	var failed error // error of the first read; after errors of later reads, ended keeps waiting
 	again := false

@@ -2,12 +2,12 @@ package control
 
 import "context"
 
-// turn lets one goroutine at a time do something that may take long.
+// ctxMutex is a mutex for long operations. A goroutine stops waiting for it when its context ends.
 type turn chan struct{}
 
 func newTurn() turn { return make(turn, 1) }
 
-// take waits for the turn, which the caller must give back. Its error is that of ctx.
+// lock locks t. It returns an error only if ctx ends first.
 func (t turn) take(ctx context.Context) error {
 	select {
 	case t <- struct{}{}:

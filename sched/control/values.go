@@ -11,9 +11,10 @@ import (
 	"dfs/sched/plane"
 )
 
-// Keys and messages have bytes. To the JSON protocol these are a JSON value if they are valid JSON, and otherwise a
-// text. A text of a client that is valid JSON itself, such as "5", ends with textMark. Earlier versions take it for
-// white space. Everything else shows such a text without the mark.
+// The log stores values and messages as bytes. The JSON protocol returns these bytes as a JSON value if they are valid
+// JSON, and otherwise as a string. So the string "5" would come back as a number. To prevent that, a string that is
+// valid JSON itself is stored with textMark at its end. Earlier versions read the mark as white space. All other
+// interfaces remove the mark.
 const textMark = "\t\r\t\r"
 
 // stored returns the bytes for a JSON value of a client of the JSON protocol.

@@ -16,35 +16,36 @@ const (
 	// namedTTL is how long a named process outlives its last connection, so that it may connect for each message.
 	namedTTL  = time.Minute
 	namedMax  = 1_000           // processes that a connection names
-	namedHome = "JSON protocol" // home of the sessions of named processes: every gate that knows one renews it
+	namedHome = "JSON protocol" // Session.Home of named processes; any gate may renew their sessions
 )
 
-// visitors are the callers of a gate. A caller is the process that a message names, or else the connection. Its grants
-// belong to one session, which lasts while one of its connections does, and for a named process namedTTL longer.
+// callerTable has the callers of a gate. A caller is the process that a message names, or else the connection. All
+// grants of a caller belong to one session. The session lasts as long as the caller has a connection. For a named
+// process it lasts namedTTL longer.
 type visitors struct {
 	log       planeLog
 	sessions  *sessions
 	processes *processes
 
 	mu    sync.Mutex
-	named map[string]*party // that a connection has named
+	named map[string]*party // the processes that open connections have named
 }
 
-// party is a process, or a connection that names none.
+// callerState is the state of one caller: a named process, or a connection without a name.
 type party struct {
 	name  string
-	conns int // that have named it; under visitors.mu
+	conns int // number of connections that have named it; guarded by callerTable.mu
 
-	opening turn // its holder may read and change session
+	opening turn // guards session
 	session uint64
 }
 
-// visitor is a connection. It belongs to one goroutine.
+// connState is the state of one connection. It belongs to one goroutine.
 type visitor struct {
 	all   *visitors
 	self  *party
 	addr  string            // of the gate, as the client knows it
-	named map[string]*party // that it has named
+	named map[string]*party // the processes that this connection has named
 	hears map[string]bool   // queues whose broadcasts it gets, with the caller
 }
 
@@ -52,7 +53,8 @@ func newVisitors(s *Service) *visitors {
 	return &visitors{log: s.log, sessions: s.sessions, processes: s.processes, named: map[string]*party{}}
 }
 
-// enter returns the visitor of a connection from an address to the gate at addr. It must leave.
+// enter returns the state for a new connection. from is the client's address, and addr is the gate's. The caller must
+// call leave when the connection ends.
 func (v *visitors) enter(from, addr string) *visitor {
 	return &visitor{
 		all: v, self: &party{name: v.log.Self() + "/" + from, opening: newTurn()}, addr: addr,
@@ -131,8 +133,8 @@ func (v *visitors) find(ctx context.Context, name string) (uint64, error) {
 // holds reports whether closing the connection could end a grant, a claim or a subscription.
 func (x *visitor) holds() bool { return x.self.session != 0 || len(x.named) > 0 }
 
-// leave releases everything that only this connection held. A named process keeps what it has for a while after its
-// last connection.
+// leave is called when the connection ends. It releases the grants of the unnamed caller. A named process keeps its
+// grants for namedTTL after its last connection.
 func (x *visitor) leave() {
 	x.all.mu.Lock()
 	for name, p := range x.named {
@@ -160,7 +162,8 @@ func (f *fields) caller() string {
 	return name
 }
 
-// hold returns how long a caller holds what it gets with this message: as long as it lives, or for a time of its own.
+// hold returns how long the caller keeps what this message acquires. That is the time in the field "hold" or, without
+// that field, the lifetime of the caller's session.
 func (f *fields) hold(ctx context.Context, caller string) (Hold, error) {
 	if ttl := f.seconds("hold"); ttl > 0 && f.err == nil {
 		return Hold{TTL: ttl, Owner: caller}, nil
@@ -172,7 +175,8 @@ func (f *fields) hold(ctx context.Context, caller string) (Hold, error) {
 	return Hold{session: id}, fault.Wrap(fmt.Sprintf("session of %s", caller), err)
 }
 
-// waits shows in the process table that a caller waits, if it is there by its pid or its name. Call done afterwards.
+// waits shows the caller as WAITING, if the process table has a process with the caller's pid or name. Call done when
+// the wait is over.
 func (f *fields) waits(ctx context.Context, caller string) (done func()) {
 	if caller == f.from.self.name {
 		return func() {}

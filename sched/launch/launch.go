@@ -1,5 +1,6 @@
-// Package launch translates a task of sched/worker into a job of sched/runner. It also gives the task's program access
-// to the control plane (sched/control).
+// Package launch connects sched/worker, which knows the cluster, with sched/runner, which knows only this machine. It
+// translates a worker.Job into a runner.Job, and the runner's Outcome into the plane.Ending that goes into the log. It
+// also lets the task's program call the control plane (control.Host), for example to read a shared key.
 package launch
 
 import (
@@ -89,11 +90,11 @@ func view(j worker.Job, env []string, as *plane.Identity) runner.View {
 		drive := runner.Bind{Host: j.Mount, Inside: cmp.Or(t.Mount, filepath.ToSlash(j.Mount)), Writable: true}
 		if t.OnDrive() {
 			v.Binds = []runner.Bind{drive}
-		} else if !t.Certain { // with --cached, the result must not depend on the drive
+		} else if !t.Certain { // Certain is --cached: such a task's result must not depend on the drive
 			v.Drive = &drive
 		}
 	}
-	switch { // a task without a working directory starts in its first input, or else in its output directory
+	switch { // without a working directory, start in the directory of the first input, or else in the output directory
 	case t.Dir != "":
 		v.Dir = bytetext.Text(path.Join(t.Mount, t.Dir))
 	case len(t.Reads) > 0:
@@ -120,7 +121,7 @@ type process struct {
 	feed *worker.Feed
 }
 
-// Signal implements worker.Hearer.
+// Signal implements worker.Signaler.
 func (p process) Signal(name string) error {
 	s, ok := runner.SignalOf(name)
 	if !ok {
@@ -129,7 +130,7 @@ func (p process) Signal(name string) error {
 	return p.Process.Signal(s)
 }
 
-// Unfit implements worker.Picky.
+// Unfit implements worker.RuntimeReporter.
 func (p process) Unfit() bool { return p.Process.Wait().Unfit }
 
 // Wait implements worker.Process.

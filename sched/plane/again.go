@@ -7,10 +7,10 @@ import (
 	"dfs/cluster/fault"
 )
 
-// Keys of results that can be used again:
+// Keys of the cache of results. A digest is the value of Spec.Same.
 //
-//	03 'V' same     the task with the result, and its time
-//	03 'v' number   same, oldest first
+//	03 'V' digest   the task that has the result, and when it ended
+//	03 'v' number   the digests, oldest first
 const (
 	keyMemo  = 'V'
 	keyMemos = 'v'
@@ -22,7 +22,7 @@ const (
 	usualFresh   = time.Hour
 )
 
-// memo says which task has a result.
+// cachedResult is an entry of the cache of results. It refers to the task whose record has the result.
 type memo struct {
 	Task   uint64
 	At     int64

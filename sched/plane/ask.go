@@ -43,7 +43,7 @@ type Ask struct {
 	After  string
 	From   uint64
 	Number uint64
-	Own    bool // AskReady: only copies of broadcasts; AskTask: with the program; AskWork: see View.Work
+	Own    bool // AskReady: only copies of broadcasts; AskTask: with the program; AskWork: read the whole lists
 	Limit  uint64
 }
 

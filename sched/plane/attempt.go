@@ -8,8 +8,11 @@ import (
 	"dfs/cluster/fault"
 )
 
-// Take starts an attempt of each task on Peer. The attempts belong to Session, and are lost if it ends. Result.Tokens
-// has a fencing token for each of IDs, or 0 if the task could not be taken. Finish must present the token.
+// Take gives ready tasks to Peer, and starts an attempt of each. The attempts belong to Session. If the session ends
+// first, they count as lost (see loseTask).
+//
+// Result.Tokens has one entry for each of IDs: the fencing token of the new attempt, which Finish must present. The
+// entry is 0 if Peer did not get the task, usually because another peer's Take came first.
 type Take struct {
 	Session uint64
 	Peer    string
@@ -73,7 +76,9 @@ func (m *machine) saveAttempt(t *Task) {
 	m.topic(TopicTasks)
 }
 
-// Finish reports the end of an attempt. The error is fault.Stale if Token does not belong to the running attempt.
+// Finish reports the end of an attempt. If the attempt succeeded, the task is done. Otherwise the task is cancelled,
+// fails, or becomes pending for another attempt. The error is fault.Stale if Token does not belong to the running
+// attempt, for example because the peer's session has expired and another peer has taken the task.
 type Finish struct {
 	ID, Token uint64
 	Final     bool // do not retry: another attempt would fail too
@@ -154,7 +159,8 @@ func (m *machine) held(id, token uint64) (Task, error) {
 	return t, nil
 }
 
-// release ends the running attempt of t.
+// endAttempt removes the running attempt of t, and gives the attempt's claims back to the bank. The caller sets the
+// next state of t.
 func (m *machine) release(s *Schedule, t *Task) {
 	m.disown(t.Session, keyTask, idName(t.ID))
 	m.delete(key(keyAttempt, t.ID))
@@ -165,8 +171,8 @@ func (m *machine) release(s *Schedule, t *Task) {
 	m.topic(TopicTasks)
 }
 
-// ringTask handles the alarm of a task. Either the pause before a retry is over, or tellFollowers must continue. If id
-// is not a task, ringTask does nothing.
+// taskAlarm handles the alarm of a task. A pending task has an alarm for the pause before its next attempt. An ended
+// task has one while updateDependents has work left. If id is not a task, taskAlarm does nothing.
 func (m *machine) ringTask(id uint64) {
 	var t Task
 	if !m.load(key(keyTask, id), &t) {
@@ -183,7 +189,9 @@ func (m *machine) ringTask(id uint64) {
 	m.saveSchedule(s)
 }
 
-// loseTask takes back a task whose session has ended, because the peer or its sidecar is gone.
+// loseTask ends an attempt whose session has ended, for example because its peer died. The task becomes ready for
+// another attempt. It fails instead if it may run only once, or has been lost LostMax times. A task that was being
+// cancelled ends as cancelled.
 func (m *machine) loseTask(id uint64) {
 	var t Task
 	if !m.load(key(keyTask, id), &t) || t.State != TaskRunning {
@@ -325,7 +333,7 @@ func (o *Retry) apply(m *machine) (Result, error) {
 	s.Pending++
 	t.State, t.Cancelled, t.Moving, t.Failures, t.Lost, t.end = TaskPending, false, false, 0, 0, 0
 	t.Submitted, t.After, t.Only = m.c.Time, nil, ""
-	m.disarm(t.ID) // tasks that follow t and are not cancelled yet now wait for the retry
+	m.disarm(t.ID) // stop cancelling the tasks that depend on t; the remaining ones wait for the retry
 	m.admitTask(s, &b, &t)
 	m.saveTask(&t)
 	m.save(key(keyBatch, b.First), &b)
@@ -333,7 +341,8 @@ func (o *Retry) apply(m *machine) (Result, error) {
 	return Result{ID: t.ID}, nil
 }
 
-// Keep stores the checkpoint from which a later attempt resumes. fault.Stale as for Finish.
+// Keep stores a checkpoint: data from which a later attempt of the task can resume. The error is fault.Stale if Token
+// does not belong to the running attempt.
 type Keep struct {
 	ID, Token uint64
 	State     []byte // JSON

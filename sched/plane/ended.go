@@ -5,8 +5,8 @@ import (
 	"fmt"
 )
 
-// end gives a task its final state. It then admits the next task of the array, and starts or cancels the followers (the
-// tasks that name t in After).
+// end gives a task its final state. It then admits the next task of the array, and makes the dependents of t ready or
+// cancels them. The dependents are the tasks that name t in After (dfsctl run --after).
 func (m *machine) end(s *Schedule, t *Task, how TaskState) {
 	active := t.Waits == ForPeer || t.Waits == ForRest
 	t.State, t.Waits, t.end = how, ForPeer, m.token()
@@ -50,13 +50,17 @@ func (m *machine) nextOfBatch(s *Schedule, batch uint64) {
 
 func lastID(k []byte) uint64 { return binary.BigEndian.Uint64(k[len(k)-8:]) }
 
-// toldAtOnce limits the changes of one op. A task may have thousands of followers, which have followers themselves.
+// dependentsAtOnce limits the changes of one op. A task may have thousands of dependents, which have dependents
+// themselves.
 const toldAtOnce = 100
 
-// tellFollowers handles the tasks that wait for t. If t has succeeded, a follower becomes ready unless it waits for
-// another task too. Otherwise the followers are cancelled. One op handles at most toldAtOnce followers, and sets an
-// alarm without delay for the rest. Cancellations always begin with such an alarm, so that a long chain of followers
-// does not become one huge op.
+// updateDependents handles the tasks that wait for the ended task t. If t has succeeded, each of them becomes ready,
+// unless it waits for another task too. If t has not succeeded, they are cancelled.
+//
+// The work is spread over several ops, so that no op becomes huge. One op handles at most dependentsAtOnce tasks. If
+// more are left, it sets an alarm without delay, and the Ring op of that alarm continues. Cancelling a dependent also
+// cancels its own dependents, and so on down the chain. Therefore the op that ends t cancels nothing itself, and only
+// sets the alarm.
 func (m *machine) tellFollowers(s *Schedule, t *Task) {
 	if _, armed, _ := m.tx.Get(key(keyAlarm, t.ID)); t.State != TaskDone && !armed {
 		m.arm(Alarm{ID: t.ID})

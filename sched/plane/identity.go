@@ -17,8 +17,9 @@ type Identity struct {
 // GroupsMax is the number of further groups that a task can have.
 const GroupsMax = 64
 
-// Orders say how a peer runs a task. They came after the first release, whose peers would stop at a new field in the
-// log. So they are among the variables of the task, which those peers pass on to its program.
+// RunOptions say how a peer runs a task. They were added after the first release, whose peers cannot decode a Spec with
+// more fields. So the options are stored as environment variables in Spec.Env. A peer of the first release just passes
+// these variables on to the program.
 type Orders struct {
 	As    *Identity     // nil: the user of the daemon
 	Grace time.Duration // between TERM and KILL; 0: the usual time
@@ -31,8 +32,8 @@ const (
 
 func isOrder(v string) bool { return strings.HasPrefix(v, orderAs) || strings.HasPrefix(v, orderGrace) }
 
-// Variables returns env with the orders. It drops orders that env had already, so that no user can choose another
-// identity.
+// Variables returns env with the options added. It first removes any options that env already has, so that a user
+// cannot choose another identity with --env.
 func (o Orders) Variables(env []string) []string {
 	env = slices.DeleteFunc(slices.Clone(env), isOrder)
 	if o.As != nil {
@@ -48,7 +49,7 @@ func (o Orders) Variables(env []string) []string {
 	return env
 }
 
-// Orders returns the orders among the variables of a task, and the variables for its program.
+// RunOptions splits s.Env into the options and the variables for the program.
 func (s *Spec) Orders() (o Orders, env []string) {
 	for _, v := range s.Env {
 		if text, ok := strings.CutPrefix(v, orderAs); ok {
@@ -62,7 +63,7 @@ func (s *Spec) Orders() (o Orders, env []string) {
 	return o, env
 }
 
-// identity reads UID:GID:GROUP:... A text that is none means a user without rights.
+// identity parses UID:GID:GROUP:... If text is malformed, identity returns the user nobody.
 func identity(text string) *Identity {
 	var numbers []uint32
 	for f := range strings.SplitSeq(text, ":") {

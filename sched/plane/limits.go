@@ -77,7 +77,7 @@ const (
 	// whole table.
 	ProcessesKept = 20
 
-	readyOfAKind = 64 // tasks of one runtime and home in an answer about work
+	readyOfAKind = 64 // tasks that View.Work returns from each list of ready tasks
 
 	renewedMax = 1_000
 )

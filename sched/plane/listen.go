@@ -12,9 +12,10 @@ import (
 //	03 'l' name 00 session
 const keyListener = 'l'
 
-// Listener is a session that waits for a message of a queue and has named who can send it: certain processes, or all
-// that have received a message and may give it back. One of them is enough, so the session is deadlocked only if all of
-// them are. A session that accepts messages from anybody is not a Listener: no graph can show that nobody will send.
+// Listener is a session that waits for a message of a queue, and has said where the message can come from. The possible
+// sources are the processes that it names, and the processes that hold a message of the queue and may give it back. One
+// message is enough, so the session is deadlocked only if all these processes are deadlocked. A session that accepts
+// messages from anybody is not a Listener, because no graph can show that nobody will send.
 type Listener struct {
 	Queue   string
 	Session uint64
@@ -31,9 +32,9 @@ func (l *Listener) fields(f *fields) {
 	f.bool(&l.Open)
 }
 
-// Listen notes that a session starts to wait for a message of From, or for one that is given back. The wait ends with
-// its next message from that queue, with the session, and with a Listen with the same Ask and Stop. A first Listen that
-// arrives after the one with Stop is fault.Stale.
+// Listen makes a session a Listener. It stays one until it receives a message from the queue, until it ends, or until a
+// second Listen with the same Ask has Stop set. If the first Listen reaches the log after the second, it is refused
+// with fault.Stale.
 type Listen struct {
 	Name         string
 	Session, Ask uint64

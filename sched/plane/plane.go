@@ -6,15 +6,20 @@
 // change the state, so all clients see the changes in one order. For the bank and the simulated memories, an op loads a
 // model of osmodel, calls it, and stores the result.
 //
-// The state machine (Part) is deterministic: the same ops make the same records, byte for byte. It has no clock. A time
-// limit, such as the lifetime of a session, is an Alarm: a duration, and a stamp that each renewal changes. Each peer
-// measures with its own monotonic clock how long it has known a stamp. When the duration has passed, the leader
-// proposes Ring. A Ring with an old stamp does nothing. After a restart or a change of the leader, an alarm may be
-// late.
+// The ops in the life of a task are Submit (submit.go), Take and Finish (attempt.go). A task is pending after Submit. A
+// pending task is called ready if it waits for nothing but a peer to take it. Take starts an attempt, which is one run
+// of the task on one peer, and Finish records how the attempt ended.
 //
-// The state is correct whatever the clocks do, because every grant has a fencing token, and ops with an old token are
-// refused. A task does not run twice at the same time if the clocks have about the same speed and its sidecar is not
-// frozen.
+// The state machine (Part) is deterministic: the same ops make the same records, byte for byte. So it cannot read a
+// clock. Instead it stores each time limit, such as the lifetime of a session, as an Alarm. An alarm has a duration,
+// and a number called its stamp, which each renewal changes. Each peer measures with its own monotonic clock how long
+// the stamp has been unchanged. When the duration has passed, the leader proposes a Ring op with that stamp, and the op
+// ends the session. If a renewal has changed the stamp meanwhile, the Ring does nothing. After a restart or a change of
+// the leader, an alarm may ring late.
+//
+// Wrong clocks cannot corrupt the state, because every grant and every attempt has a fencing token, and ops with an old
+// token are refused. One promise does depend on clocks: that a task never runs on two peers at once. It holds if the
+// clocks run at about the same speed, and the sidecar that runs the task is not frozen.
 //
 // A panic in an op is a bug of this package. The op then changes nothing, and every peer marks the plane as stopped.
 // The plane refuses all later ops until a Resume op. The file system is not affected.

@@ -192,7 +192,8 @@ func (o *DeleteQueue) apply(m *machine) (Result, error) {
 	return Result{}, nil
 }
 
-// land ends the alarm of an encoded message in flight, and the hold of its session on it.
+// clearInFlight disarms the alarm of a received message, and removes the message from the session that holds it. b is
+// the encoded message.
 func (m *machine) land(queue string, b []byte) {
 	msg := m.message(b)
 	m.disarm(msg.Receipt)

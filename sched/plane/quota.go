@@ -218,8 +218,8 @@ func (m *machine) spend(user, peer string, tasks uint64) error {
 	return nil
 }
 
-// checkMemory refuses an op that raises the memory of an account above its limit. Before has the accounts as they were:
-// usage above a limit may remain.
+// checkMemory refuses an op that raises an account's use of the shared memory above its limit. before has the accounts
+// as they were before the op. An account that was already above its limit may stay there, but may not grow.
 func (m *machine) checkMemory(before []Account) error {
 	for _, was := range before {
 		a := m.account(was.Name)

@@ -7,8 +7,8 @@ type Report struct {
 	Peer  string
 	Here  bool   // the peer answers, is not being drained, and its sidecar takes tasks
 	Slots uint64 // tasks that it runs at once
-	// Room is the number of tasks that the peer accepts. If tasks are short, Room exceeds Slots, so that a free slot
-	// need not wait for a Take. Room is 0 while the peer is being drained.
+	// Capacity is the number of tasks that the peer accepts. If tasks are short, Capacity exceeds Slots, so that a free
+	// slot need not wait for a Take. Capacity is 0 while the peer is being drained.
 	Room     uint64
 	Busy     uint64 // thousandths of a CPU that are busy with other work than tasks
 	Memory   uint64 // free bytes

@@ -7,8 +7,9 @@ import (
 	"dfs/cluster/level"
 )
 
-// Submit submits tasks that share a program. The tasks get consecutive ids: Result.ID is the first, and Result.Count is
-// their number. If Key was used before, Submit adds no task. The Result then has Outcome Repeat and the earlier ids.
+// Submit creates tasks that share a program. The tasks get consecutive ids: Result.ID is the first, and Result.Count is
+// their number. If an earlier Submit had the same Key, this one creates no task. Its Result then has the Outcome
+// Repeat, and the ids of the earlier tasks.
 type Submit struct {
 	Owner   string
 	Key     string // idempotency key; "": none
@@ -70,8 +71,8 @@ func (o *Submit) apply(m *machine) (Result, error) {
 		return Result{}, over("task submit", TasksMax, "tasks that have not ended")
 	}
 	b := Batch{Key: o.Key, AtOnce: o.AtOnce}
-	// Tasks that reuse a result are ended after the loop. Ending a task draws a token, which would leave a gap in the
-	// ids.
+	// A task that reuses a cached result ends at once, but only after the loop. m.end takes a number from the same
+	// counter as the ids (m.token), so calling it inside the loop would leave a gap in the ids.
 	var done []Task
 	for i := range o.Tasks {
 		t := Task{ID: m.token(), Owner: o.Owner, Spec: o.Tasks[i], Submitted: m.c.Time, Only: o.only}
@@ -109,7 +110,8 @@ func (o *Submit) apply(m *machine) (Result, error) {
 	return Result{ID: b.First, Count: int64(b.Size)}, nil
 }
 
-// SubmitTo is Submit for tasks that only one peer may run, unless that peer is lost.
+// SubmitTo is like Submit, but only Peer may run the tasks. If Peer is lost while it runs one of them, any peer may run
+// that task.
 type SubmitTo struct {
 	Submit
 	Peer string
@@ -176,7 +178,8 @@ func (m *machine) follow(t *Task) error {
 	return nil
 }
 
-// admitTask makes t ready, or lets it wait for its turn in its array.
+// admitTask makes t ready. But if t's array already has as many active tasks as it may run at once, t waits until one
+// of them ends.
 func (m *machine) admitTask(s *Schedule, b *Batch, t *Task) {
 	if b.AtOnce > 0 && b.Active >= b.AtOnce {
 		t.Waits = ForTurn

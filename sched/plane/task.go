@@ -17,7 +17,7 @@ import (
 //	03 'R' order kind 00 rank id    index of ready tasks; kind is the runtime, or @ and the only allowed peer
 //	03 'U' id                       running attempt
 //	03 'P' batch id                 task of an array that waits for its turn
-//	03 'A' id follower              task follower waits for the end of task id (--after)
+//	03 'A' id dependent             the task "dependent" waits for the end of task id (--after)
 //	03 'E' end id                   ended task, oldest first
 //	03 'Y' key                      idempotency key: the batch that was submitted with it
 //	03 'C' id                       checkpoint, from which the task resumes
@@ -71,14 +71,17 @@ type For uint8
 
 // The reasons.
 const (
-	ForPeer  For = iota // for a peer to take it
+	ForPeer  For = iota // for a peer to take it: the task is ready
 	ForRest             // for the end of the pause after a failed attempt
-	ForOther            // for the end of tasks that it follows
-	ForTurn             // for other tasks of its array
+	ForOther            // for the end of the tasks in its After
+	ForTurn             // for the end of another task of its array, which is at its limit (Batch.AtOnce)
 )
 
-// Spec describes what a task does. The program belongs to its Batch. A confidential task has only Home, Private,
-// Priority, Retries, Once and After here; only the peer Home knows the rest.
+// Spec describes what a task does. The program is not part of it, but is stored once for the whole Batch. For a
+// confidential task, the log has only the fields Home, Private, Priority, Retries, Once and After. The other fields are
+// stored on the peer Home.
+//
+// That peer stores a Spec and an Ending as JSON (worker.Secret), so the names of their fields must not change.
 type Spec struct {
 	Name     string   // of the program, for people
 	Runtime  string   // auto, starlark, native, wasm
@@ -253,9 +256,9 @@ type Task struct {
 	Session   uint64 // of the peer that runs it
 	Peer      string // the peer that runs it, or ran it last
 	Why       string // why that peer was chosen
-	Cancelled bool   // it must end
-	Stopped   bool   // it must not use the CPU
-	Moving    bool   // the attempt must end, so that the task continues on peer Only
+	Cancelled bool   // a user has cancelled it; its peer must stop the program
+	Stopped   bool   // it got the signal STOP; its peer must freeze the program
+	Moving    bool   // the attempt must end, so that the task continues on OnlyPeer
 	Only      string // the only peer that may run it; "": any
 	PID       uint64 // process of the running or last attempt; 0: none
 	Of        uint64 // the task whose result was reused, and from which Peer and Attempt are copied; 0: none
@@ -298,7 +301,7 @@ type Batch struct {
 	First  uint64
 	Key    string // idempotency key
 	AtOnce uint64 // limit on active tasks; 0: none
-	Active uint64 // tasks that can run or do run
+	Active uint64 // tasks that are ready, run, or pause before a retry
 	Left   uint64 // tasks whose records are still stored
 	Size   uint64 // submitted tasks
 }
@@ -324,7 +327,7 @@ type Ready struct {
 	Near     []Holding // peers that hold most of them
 	Sits     bool      // it has a terminal
 
-	place []byte // its place among all ready tasks
+	place []byte // its position among all ready tasks
 }
 
 func (r *Ready) fields(f *fields) {
@@ -339,7 +342,8 @@ func (r *Ready) fields(f *fields) {
 	f.bool(&r.Sits)
 }
 
-// OnDrive reports whether a task needs a peer that has mounted the drive. It is false for a confidential task.
+// OnDrive reports whether a task needs a peer that has mounted the drive. It is false for a confidential task, whose
+// paths are not in the log.
 func (s *Spec) OnDrive() bool { return s.Dir+s.Out != "" || len(s.Reads) > 0 }
 
 // Sits reports whether a task has a terminal. Such a task mostly waits for keystrokes, so it takes no CPU slot.

@@ -92,10 +92,13 @@ func (v View) Ended(before uint64, limit int) (all []Task, more bool, err error)
 // End returns a number that grows with each ended task. It is 0 for a task that has not ended.
 func (t *Task) End() uint64 { return t.end }
 
-// Work returns ready tasks in the order of the discipline. It returns at most readyOfAKind tasks from each list of the
-// index, and the second result reports whether it has left out any. The returned tasks may all be blocked by a lack of
-// memory or of the bank's resources. So if the flag "behind" is set, Work reads the whole lists, and returns up to
-// readyOfAKind tasks for each combination of memory, terminal and claims.
+// Work returns ready tasks in the order of the discipline, and reports whether it has left out any. The index of ready
+// tasks has one list for each runtime, and one for each peer to which tasks are bound. Normally Work returns the first
+// readyPerList tasks of each list.
+//
+// These first tasks may all be blocked by a lack of memory or of the bank's resources, while a later task could run. To
+// find such a task, set behind. Work then reads the whole lists, and returns from each list up to readyPerList tasks
+// for each combination of memory, terminal and claims.
 func (v View) Work(behind bool) (all []Ready, more bool, err error) {
 	var from []byte
 	for {

@@ -1,5 +1,5 @@
-// Package runner runs an untrusted program on this machine, isolated and with limits. When the attempt ends, none of
-// its processes is left.
+// Package runner runs an untrusted program on this machine, isolated and with limits. One run is called an attempt.
+// When the attempt ends, none of its processes is left.
 //
 //	r, err := runner.New(runner.Options{})
 //	go r.Run(ctx)
@@ -9,9 +9,14 @@
 //	})
 //	out := p.Wait() // out.Result is 25
 //
-// Starlark and wasm programs run in a worker. In this package, a worker is a child process with an interpreter; it is
-// unrelated to package sched/worker. All other programs run in a sandbox. Workers and sandboxes are started from the
-// same binary that calls New. So the main function of that binary must call Main first.
+// There are two ways to run a program:
+//
+//   - Starlark and wasm programs run in a worker. In this package, a worker is a child process with an interpreter; it
+//     is unrelated to package sched/worker. A pool keeps workers for reuse.
+//   - All other programs, such as commands and python3 scripts, run in a sandbox: a new set of Linux namespaces.
+//
+// To start a worker or a sandbox, the runner executes its own binary again, with the argument @worker or @sandbox. So
+// the main function of that binary must call Main first.
 //
 //	dfsplane                       each name with @ is a process of its own
 //	├─ pool ──── @worker ───────── Starlark and wasm programs of one user, one after the other
@@ -21,38 +26,35 @@
 // Package talk is the protocol between the runner and its children. Package script runs Starlark, and package wasm runs
 // WebAssembly. Package files gives both access to directories. Package jail isolates the processes.
 //
-// The runtime Auto tries a source file as Starlark first. If that fails before the program has had any effect, Auto
-// runs the file with python3.
+// Starlark is a subset of Python that starts much faster than python3. So the default runtime, Auto, tries a script
+// without a "#!" line as Starlark first. If that fails before the script has had any effect, such as printing, Auto
+// runs the script again with python3.
 //
 // # Layers
 //
-// The layers of isolation overlap, so one hole is not enough to escape. With Job.Weaker, a machine may lack the layers
-// marked *. If any other layer is missing, the job is refused with an error that says what to do.
+// The table shows how each resource is limited or hidden. The layers of isolation overlap, so one hole is not enough to
+// escape. If the machine lacks a layer, the job is refused with an error that says what to do. With Job.Weaker, the
+// layers marked * are optional. A bind is a directory of the machine that the program may see (type Bind).
 //
 //	                          worker                        sandbox
-//	memory                    RLIMIT_DATA                   control group, 1 or 2 *; python3 also RLIMIT_DATA
-//	number of processes       no system call for another    control group *
-//	CPU time                  measured here, then SIGKILL   the same
-//	wall time                 measured here, then SIGKILL   measured here, then SIGTERM, and SIGKILL after Job.Grace
-//	other processes           they have no names inside     process namespace; Landlock's signal scope
+//	memory                    RLIMIT_DATA                   cgroup v1 or v2 *; for python3 also RLIMIT_DATA
+//	number of processes       cannot start processes        cgroup *
+//	CPU time                  runner measures, then kills   the same
+//	wall time                 runner measures, then kills   runner measures, sends SIGTERM, kills after Job.Grace
+//	other processes           the program cannot name them  process namespace; Landlock's signal scope
 //	files                     os.Root below the binds;      a root of its own: the system read-only, /tmp in memory,
 //	                          Landlock                      the binds; Landlock *
-//	network, host's sockets   no system call for them       network namespace, connects inside only
-//	the kernel                about 190 calls, none that    about 250 calls; no capabilities, no new privileges
-//	                          start or reach another
-//	left-overs                one process                   the kernel ends a namespace with its first process
+//	network, host's sockets   no system call for them       network namespace; can connect only to its own sockets
+//	the kernel                about 190 system calls; none  about 250 system calls; no capabilities, no new privileges
+//	                          starts or reaches a process
+//	left-over processes       there is only one process     the kernel ends a namespace with its first process
 //
-// A program runs as its submitter if dfsplane runs as root, and otherwise as the user of dfsplane. It accesses files as
-// that user, without the powers of root. These are not prevented: side channels of the processor, holes in the allowed
-// system calls, and competition for disk and memory bandwidth. Processes are isolated, not machines. On Windows,
-// workers have a limit of memory. Commands run in a Job Object if the job allows weaker sandboxes, and can access all
-// files and the network.
+// If dfsplane runs as root, a program runs as the user who submitted it. Otherwise it runs as the user of dfsplane. It
+// accesses files as that user, and never has root's capabilities.
 //
-// # Costs
+// The isolation is weaker than a virtual machine. It does not protect against side channels of the processor, holes in
+// the allowed system calls, or competition for disk and memory bandwidth.
 //
-// These are the best of many runs on two busy cores; the medians were twice as long. A Starlark call takes 24 µs in a
-// running worker (27 µs with a directory), and 4 ms in a new worker. A small wasm function takes 0.26 ms once it is
-// compiled. `true` in a sandbox takes 6 ms: 3 ms for two starts of this binary, 1.6 ms for the namespaces, and 0.8 ms
-// for the root directory. A python3 function takes 18 ms. Freezing a process tree takes 0.1 ms, thawing 0.03 ms,
-// killing 0.7 ms. A warm worker takes 15 MB.
+// Windows has far fewer layers. Workers have a limit of memory. Commands run only with Job.Weaker. They run in a Job
+// Object, and can access all files and the network.
 package runner

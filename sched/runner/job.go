@@ -59,7 +59,7 @@ type Size struct{ Columns, Rows uint16 }
 // Bind shows a directory of this machine to a program.
 type Bind = files.Bind
 
-// Identity is a user with his groups.
+// Identity is a user with the user's groups.
 type Identity = jail.Identity
 
 // Host answers a program's calls to the control plane. talk.Calls lists the calls, and args is a JSON object with the

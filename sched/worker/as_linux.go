@@ -10,15 +10,16 @@ import (
 	"dfs/sched/plane"
 )
 
-// as calls fn with the file rights of id, if this process can take them on: only root can. The rights belong to one
-// thread, which ends then.
+// asUser calls fn with the file permissions of user id. Only root can switch users, so any other process calls fn with
+// its own permissions. fn runs on a thread of its own, which ends afterwards, so that no other goroutine gets the
+// changed permissions.
 func as(id *plane.Identity, fn func() error) error {
 	if id == nil || os.Getuid() != 0 || id.UID == 0 {
 		return fn()
 	}
 	done := make(chan error)
 	go func() {
-		runtime.LockOSThread() // for good
+		runtime.LockOSThread() // never unlocked, so the thread ends with this goroutine
 		groups := append([]uint32{id.GID}, id.Groups...)
 		_, _, errno := unix.RawSyscall(unix.SYS_SETGROUPS, uintptr(len(groups)), uintptr(unsafe.Pointer(&groups[0])), 0)
 		if errno != 0 {

@@ -22,7 +22,7 @@ type attempt struct {
 	// guarded by the worker's mu
 	proc     Process        // set once the program has started
 	ending   bool           // the attempt was told to end
-	giveBack bool           // the worker shuts down or is drained: give the task back
+	giveBack bool           // the worker shuts down or the peer is drained, so another peer should run the task
 	grace    *time.Duration // between TERM and KILL; nil: the task's own setting
 }
 
@@ -35,9 +35,12 @@ func (a *attempt) isOver() bool {
 	}
 }
 
-// reconcile starts the attempts that the log lists for this peer. It ends the attempts that are cancelled or no longer
-// listed. If fresh is false, the list may be too old to contain a new attempt. Then reconcile does not end an unlisted
-// attempt, but returns false.
+// reconcile compares the attempts that run here with there, the list of attempts in the replicated state. It starts the
+// listed attempts of this peer's session, stops the cancelled ones, and kills attempts that are not listed.
+//
+// If fresh is false, the list comes from the local replica, and may be too old to contain an attempt that has just
+// started. In that case reconcile kills nothing. It returns false if it finds an unlisted attempt, and the caller must
+// call it again with a fresh list.
 func (w *Worker) reconcile(ctx context.Context, there []plane.Attempt, fresh bool) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -72,7 +75,7 @@ func (w *Worker) reconcile(ctx context.Context, there []plane.Attempt, fresh boo
 
 func (w *Worker) beginLocked(ctx context.Context, x plane.Attempt) {
 	a := &attempt{Attempt: x, over: make(chan struct{})}
-	ctx, a.abandon = context.WithCancel(context.WithoutCancel(ctx)) // Run abandons running attempts, and waits for them
+	ctx, a.abandon = context.WithCancel(context.WithoutCancel(ctx)) // the attempt outlives ctx; Run ends it at shutdown
 	program, cancel := context.WithCancel(ctx)
 	a.cancel = cancel
 	w.own[x.Token] = a
@@ -82,7 +85,7 @@ func (w *Worker) beginLocked(ctx context.Context, x plane.Attempt) {
 		defer a.abandon()
 		op := w.run(program, a)
 		if w.givesBack(a) && !op.OK() {
-			return // the end of the session gives the task back
+			return // do not report a failure: closing the session makes the task ready for other peers
 		}
 		a.told.Store(true)
 		w.finish(ctx, op)
@@ -91,7 +94,7 @@ func (w *Worker) beginLocked(ctx context.Context, x plane.Attempt) {
 
 func jobID(task, token uint64) string { return fmt.Sprintf("%d.%d", task, token) }
 
-// run runs an attempt to its end.
+// run waits for a slot, runs the program of an attempt to its end, and returns the op that reports the end.
 func (w *Worker) run(ctx context.Context, a *attempt) *plane.Finish {
 	op := &plane.Finish{ID: a.ID, Token: a.Token}
 	r, err := w.task(ctx, a.ID)
@@ -133,7 +136,7 @@ func (w *Worker) run(ctx context.Context, a *attempt) *plane.Finish {
 	if err := w.prepare(&j, a.Token); err != nil {
 		return w.conceal(private, refused(op, fault.Wrap(w.o.Daemon.Self(), err)))
 	}
-	w.awaitSession(ctx, a.Session) // if ctx has ended, the program will end too
+	w.awaitSession(ctx, a.Session) // returns false only if ctx has ended, which kills the program anyway
 	began := w.clock()
 	p, err := w.o.Launcher.Start(ctx, j)
 	if err != nil {
@@ -192,7 +195,8 @@ func refused(op *plane.Finish, err error) *plane.Finish {
 
 func cut(s string, limit int) string { return s[:min(len(s), limit)] }
 
-// finish proposes op, and retries until the log has accepted op or refused it as stale, or ctx ends.
+// finish proposes op. It retries until the log has accepted op, or ctx ends. It also gives up if the log refuses op as
+// stale, which means that the task has been taken away from this attempt.
 func (w *Worker) finish(ctx context.Context, op *plane.Finish) {
 	op.Error = cut(op.Error, plane.ErrorMax)
 	if len(op.Result) > plane.ResultMax {

@@ -19,8 +19,10 @@ import (
 	"dfs/sched/plane/link"
 )
 
-// Output that was stored before the peer began to encrypt is converted as a whole: the file gets the byte convertedMark
-// and then its former bytes, encrypted in chunks. So the positions of its pieces, which readers hold, stay valid.
+// A cluster can turn on encryption after it has stored plain output. Readers remember positions in the output files,
+// and encrypting each piece would shift those positions. So an old file is converted as a whole: the new file has the
+// byte convertedMark, and then the old file's bytes, encrypted in chunks of a fixed size. readAt translates the
+// positions.
 const (
 	convertedMark = 0xff // no stream has this number
 	chunkBytes    = 64 << 10

@@ -25,7 +25,8 @@ type Food struct {
 	Rows    uint16 `json:"rows,omitempty"`
 }
 
-// Feed is the standard input of an attempt. The submitter sends it while the attempt runs. Safe for concurrent use.
+// Feed is the standard input of an attempt. The submitter (dfsctl run -i) sends it in parts while the attempt runs.
+// Safe for concurrent use.
 type Feed struct {
 	gone *time.Timer // ends the attempt
 

@@ -13,8 +13,8 @@ type meter struct {
 
 const coarse = 50 // thousandths of a CPU: smaller changes are not reported
 
-// others returns the CPU load that did not come from tasks since the last call, in thousandths of a CPU. The parameter
-// is the CPU time of the running tasks.
+// otherLoad returns the CPU load that did not come from tasks since the last call, in thousandths of a CPU. own is the
+// CPU time that the running tasks have used so far.
 func (m *meter) others(own time.Duration) uint64 {
 	last := *m
 	*m = meter{at: clock.Boot(), busy: busyTime(), own: own}

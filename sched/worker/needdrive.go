@@ -10,9 +10,9 @@ import (
 
 const needDriveMax = 10_000
 
-// needDrive is the set of waiting tasks that are known to need the drive. A peer without a mount leaves these tasks to
-// other peers. plane.Ready does not say whether a task needs the drive, so such a peer looks up each task before taking
-// it.
+// needDrive is the set of ready tasks that are known to need the drive. Only a peer without a mount uses the set: it
+// must leave these tasks to other peers. The list of ready tasks (plane.Ready) does not say whether a task needs the
+// drive. So such a peer looks up each task before taking it, and remembers the answer here.
 type needDrive map[uint64]bool
 
 // others returns the tasks of work that are not in u.

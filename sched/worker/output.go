@@ -41,8 +41,8 @@ const (
 	pruneAfter = 50 // attempts between two rounds of removing old files
 )
 
-// outputs stores the output of attempts, in one file for each attempt that has written something. The oldest files are
-// removed when keptFiles or keptBytes is exceeded.
+// outputs stores the output of attempts, in one file for each attempt that has written something. A file is a sequence
+// of pieces, each with a header. The oldest files are removed when outputFilesMax or outputBytesMax is exceeded.
 type outputs struct {
 	dir    string
 	cipher func(context.Context) (*seal.Local, error)
@@ -218,10 +218,10 @@ func (o *Output) Close() error {
 	return o.f.Close()
 }
 
-// Read returns the output of an attempt, beginning at the given position. The result "next" is the position for the
-// next call, and "ended" reports whether all output has been returned. If there is no new output, Read waits; the end
-// of ctx is then not an error. The error is fault.NotExist if the attempt did not run here, or if its output was
-// removed.
+// Read returns the output of an attempt, beginning at position from. next is the position for the next call, and ended
+// reports whether all output has been returned. If there is no new output, Read waits. If ctx ends during that wait,
+// Read returns no pieces and no error. The error is fault.NotExist if the attempt did not run here, or if its output
+// was removed.
 func (w *Worker) Read(ctx context.Context, task, attempt uint64, from int64) (ps []Piece, next int64, ended bool,
 	err error) {
 	name := outputName(task, attempt)

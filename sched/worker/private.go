@@ -161,8 +161,8 @@ func (w *Worker) keepSecretly(private string, op *plane.Keep) error {
 	return w.writeSecret(private, s)
 }
 
-// conceal stores the result of a confidential attempt on this peer. It returns an op for the log that tells only
-// whether the attempt succeeded, and how long it ran.
+// redact stores the result of a confidential attempt on this peer. It returns an op for the log that tells only whether
+// the attempt succeeded, and how long it ran. For other attempts private is "", and redact returns op unchanged.
 func (w *Worker) conceal(private string, op *plane.Finish) *plane.Finish {
 	if private == "" {
 		return op

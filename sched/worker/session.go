@@ -76,8 +76,9 @@ func (w *Worker) keepSession(ctx context.Context) {
 	}
 }
 
-// renew renews the session, and retries until it succeeds. When the session has less than leaseMargin left, renew
-// freezes the attempts. When no time is left, renew kills them, because other peers may then run the tasks.
+// renew renews the session, and retries until it succeeds. When the session has less than freezeMargin left, renew
+// freezes the attempts; they continue if a renewal succeeds after all. When no time is left, renew kills them, because
+// other peers may now run the tasks.
 func (w *Worker) renew(ctx context.Context, id uint64) {
 	for {
 		began := w.clock()
@@ -117,7 +118,7 @@ func (w *Worker) renew(ctx context.Context, id uint64) {
 	}
 }
 
-// sessionIsSafe reports whether the session is sure to last for at least leaseMargin. For that time no other peer can
+// sessionIsSafe reports whether the session is sure to last for at least freezeMargin. For that time no other peer can
 // run the session's tasks.
 func (w *Worker) sessionIsSafe(session uint64) bool {
 	w.mu.Lock()

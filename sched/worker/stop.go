@@ -28,7 +28,7 @@ func (w *Worker) end(a *attempt) {
 	w.endLocked(a)
 }
 
-// stopLocked sends TERM to the program of an attempt. The program may use the CPU until it ends, even out of its turn.
+// stopLocked sends TERM to the program of an attempt. From now on the program runs even without a slot.
 func (w *Worker) stopLocked(a *attempt) {
 	grace := stopGrace
 	if a.grace != nil {
@@ -55,7 +55,8 @@ func (w *Worker) endAllLocked() {
 }
 
 // endIfDrained ends all attempts if this peer is being drained. When the last program has ended, it closes the session,
-// so that the unfinished tasks run elsewhere. It returns true as long as this peer must take no tasks.
+// so that the unfinished tasks run elsewhere. It returns true while this peer must not take tasks: during the drain,
+// and until the attempts that it has ended are gone.
 func (w *Worker) endIfDrained(ctx context.Context, drained bool) bool {
 	w.mu.Lock()
 	if drained {

@@ -14,9 +14,10 @@ import (
 	"dfs/sched/queue"
 )
 
-// turns shares the CPU slots of this peer among its attempts, by the scheduling discipline. A turn is the time for
-// which an attempt has a slot. If the discipline has no time slices, an attempt keeps its slot until it ends. Safe for
-// concurrent use.
+// turns shares the CPU slots of this peer among its attempts. The cluster's scheduling discipline decides which attempt
+// gets a slot next. A turn is the time for which an attempt has a slot. With a discipline such as round robin, a turn
+// lasts one time slice, and the attempt is frozen between its turns. Without time slices, an attempt keeps its slot
+// until it ends. Safe for concurrent use.
 type turns struct {
 	q *queue.Queue
 
@@ -59,7 +60,7 @@ func (t *turns) follow(s plane.Schedule) error {
 	}
 	ms := int64(time.Millisecond) // a tick of the queue
 	o := discipline.Options{Name: discipline.Name(s.Discipline), Aging: s.Aging / ms}
-	if s.Turns() { // otherwise no quantum, which would make tasks of equal priority take turns
+	if s.Turns() { // other disciplines get no quantum, or tasks of equal priority would take turns
 		o.Quantum, o.Boost = max(1, s.Quantum/ms), boostTurns*s.Quantum/ms
 	}
 	if err := t.q.Switch(o); err != nil {
@@ -76,8 +77,11 @@ func (t *turns) tellLocked() {
 	t.changed.Send()
 }
 
-// join queues an attempt for a slot. It returns when the attempt may start, or when ctx has ended. If the discipline
-// has no time slices, join waits at most giveBackAfter. Then it sets turn.gone, and the caller gives the task back.
+// join queues an attempt for a slot. It returns when the attempt may start, or when ctx has ended.
+//
+// This peer may have taken the task in advance, and the task before it may turn out to be long. Without time slices,
+// the new attempt would wait for that task's end, although another peer may be idle. So in that case join waits at most
+// giveBackAfter. Then it sets turn.gaveUp, and the caller gives the task back to the cluster.
 func (t *turns) join(ctx context.Context, id string, x plane.Task) (*turn, error) {
 	e := &turn{begin: make(chan struct{}), over: make(chan struct{})}
 	t.mu.Lock()
@@ -168,7 +172,8 @@ func (t *turns) halt() { t.haltAll(true) }
 // resumeAll undoes halt.
 func (t *turns) resumeAll() { t.haltAll(false) }
 
-// resetHalt lets new attempts run again after halt. The attempts that halt has frozen stay frozen.
+// resetHalt is called when the session is lost. New attempts may run again. The attempts that halt has frozen stay
+// frozen, because they are being killed.
 func (t *turns) resetHalt() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -248,7 +253,7 @@ func (t *turns) stay(ctx context.Context, id string, e *turn, slice time.Duratio
 	}
 }
 
-// setFrozenBy sets or clears reason, which points to e.frozen or e.halted. The attempt is frozen while either is set.
+// setFrozenBy sets or clears reason, which points to e.stopped or e.halted. The attempt is frozen while either is set.
 func (e *turn) setFrozenBy(reason *bool, still bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

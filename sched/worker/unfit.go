@@ -6,18 +6,19 @@ import (
 	"time"
 )
 
-// avoidFor is how long this peer leaves an unfit task to the other peers.
+// avoidFor is how long this peer leaves a task to the other peers after it has lacked the task's runtime.
 const avoidFor = 2 * time.Second
 
-// unfit lists the tasks that this peer has given back because it lacks a runtime that they need. If no other peer takes
-// such a task within avoidFor, this peer takes it again, and the task fails with an explanation. Safe for concurrent
-// use.
+// missingRuntime lists the tasks that this peer has started and then given back, because they need a runtime that this
+// machine lacks. Other peers get avoidFor to take such a task. If none does, this peer takes the task again, and this
+// time lets it fail with an explanation. Safe for concurrent use.
 type unfit struct {
 	mu    sync.Mutex
 	since map[uint64]time.Duration // by task
 }
 
-// first records that this machine cannot run a task. It returns true the first time, and false the second time.
+// recordFirst records that this machine cannot run a task. It returns true the first time, when the caller should give
+// the task back. It returns false the second time, when the task should fail.
 func (u *unfit) first(task uint64, now time.Duration) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -22,7 +22,7 @@ func signal(c chan struct{}) {
 	}
 }
 
-// lookIn schedules a call of look after d, unless an earlier call is scheduled already. Only step uses it.
+// requestStepIn calls requestStep after d, unless an earlier call is scheduled already. Only the work loop may call it.
 func (w *Worker) lookIn(d time.Duration) {
 	if at := w.clock() + d; w.later == nil || at < w.laterAt {
 		if w.later != nil {
@@ -81,7 +81,7 @@ func (w *Worker) work(ctx context.Context) {
 }
 
 // awaitRoom pauses the work loop while this peer has no room for more tasks. The pause ends when an attempt of this
-// peer ends. It lasts at most fullEvery, so that cancellations of this peer's tasks are noticed soon.
+// peer ends. It lasts at most pauseWhenFull, so that cancellations of this peer's tasks are noticed soon.
 func (w *Worker) awaitRoom(ctx context.Context) {
 	over := time.NewTimer(fullEvery)
 	defer over.Stop()
@@ -107,8 +107,9 @@ func (w *Worker) tell(ctx context.Context) {
 	})
 }
 
-// room returns how many tasks this peer accepts at one time. Each slot counts for one task. If tasks are short, each
-// slot also counts for as many more as fit into aheadFor, up to aheadMax.
+// capacity returns how many tasks this peer accepts at one time. Normally that is one task for each slot. But with very
+// short tasks, a slot would be idle during each Take. So each slot also gets a few tasks in advance: as many tasks of
+// average duration as fit into prefetchFor, and at most prefetchMax.
 func (w *Worker) room() uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -119,15 +120,15 @@ func (w *Worker) room() uint64 {
 	return uint64(w.o.Slots * (1 + ahead))
 }
 
-// took adds the time of an attempt to the average.
+// recordDuration adds the duration of an attempt to the moving average that capacity uses.
 func (w *Worker) took(d time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.usual += (max(d, time.Millisecond) - w.usual) / 4
 }
 
-// step starts and ends attempts to match the log. Then it takes the tasks that the plan gives to this peer. If fresh is
-// true, step reads the current state of the cluster; otherwise the local replica is enough.
+// step starts and ends attempts to match the replicated state. Then it takes the tasks that the plan gives to this
+// peer. If fresh is true, step reads the state with a quorum. Otherwise it reads the local replica, which may lag.
 func (w *Worker) step(ctx context.Context, fresh bool) error {
 	w.full = false
 	if w.later != nil {
@@ -144,7 +145,7 @@ func (w *Worker) step(ctx context.Context, fresh bool) error {
 		return err
 	}
 	if !w.reconcile(ctx, r.Attempts, fresh) {
-		return w.step(ctx, true) // only a current answer may cause an attempt to be killed
+		return w.step(ctx, true) // an attempt is not listed: read with a quorum before killing it
 	}
 	self := w.o.Daemon.Self()
 	if w.endIfDrained(ctx, slices.ContainsFunc(r.Reports,
@@ -152,8 +153,9 @@ func (w *Worker) step(ctx context.Context, fresh bool) error {
 		return nil
 	}
 	mine, idle := w.plan(r, self)
-	// AskWork lists only the first ready tasks. If this peer has room but gets none of them, it reads the whole list,
-	// at most once in behindEvery.
+	// AskWork normally lists only the first ready tasks. They may all need more memory than this peer has, while a
+	// later task would fit. So a peer that has room but gets no task reads the whole list, at most once in
+	// fullReadEvery.
 	if now := w.clock(); len(mine) > 0 || !r.More || !idle {
 	} else if left := w.behind + behindEvery - now; left > 0 {
 		w.lookIn(left)

@@ -1,13 +1,19 @@
-// Package worker runs the tasks of one peer. It takes the tasks that assign.Plan gives to this peer, runs them with a
-// Launcher, stores their output, and reports how they ended.
+// Package worker runs the tasks of one peer. It is part of the sidecar. It takes the tasks that assign.Plan gives to
+// this peer, runs them with a Launcher, stores their output, and reports how they ended.
 //
-// An attempt is one run of a task. A slot is the right to use one CPU. The log decides which attempts run here. The
-// worker starts the attempts that it finds in the log, and ends the attempts that are no longer there. So lost answers,
-// restarts of the sidecar and partitions need no code of their own.
+// To take a task means to propose a plane.Take op. If the op succeeds, the replicated state lists an attempt for this
+// peer. An attempt is one run of a task. The attempt then waits for a slot, which is the right to use one CPU
+// (turns.go). When its program has ended, the worker proposes a plane.Finish op (attempt.go).
 //
-// All attempts belong to one session (plane.Session), which the worker renews every second. If renewals fail, the
-// worker first freezes the attempts. It then kills them before the log gives their tasks to other peers. A restarted
-// sidecar closes the old session at once, because the programs died with the old sidecar.
+// The work loop (work.go) repeats one step. It compares the attempts that the state lists for this peer with the
+// attempts that run here. It starts the missing ones, and kills those that are no longer listed. Then it takes new
+// tasks. So failures need no special code. If the answer to a Take is lost, for example, the next step still finds the
+// attempt in the state.
+//
+// All attempts belong to one session (plane.Session), which the worker renews every second (session.go). After six
+// seconds without a renewal the session expires, and other peers may take its tasks. A task should never run on two
+// peers at once. So a worker that cannot renew its session freezes its programs after three seconds, and kills them
+// after six. A restarted sidecar closes the old session at once, because the programs died with the old sidecar.
 package worker
 
 import (
@@ -60,7 +66,8 @@ type Process interface {
 // Hearer is a Process whose program receives signals, such as INT.
 type Hearer interface{ Signal(name string) error }
 
-// Picky is a Process whose program may need a runtime that this machine lacks.
+// RuntimeReporter is a Process that may find out only after its start that this machine cannot run the program. For
+// example, a script is first tried as Starlark, and then turns out to need python3, which is not installed.
 type Picky interface {
 	// Unfit reports whether the program needed a missing runtime and has had no effect. Another machine may then run
 	// the task. Call Unfit after Wait.
@@ -93,11 +100,11 @@ const (
 	againAfter    = 200 * time.Millisecond
 	stepEvery     = 5 * time.Millisecond   // shortest pause between two steps
 	fullEvery     = 25 * time.Millisecond  // additional pause between two steps while this peer has no room
-	aheadFor      = 100 * time.Millisecond // short tasks are taken in advance, up to this much work per slot
+	aheadFor      = 100 * time.Millisecond // each slot takes this much work in advance: see capacity
 	aheadMax      = 8                      // limit on the tasks taken in advance for each slot
-	giveBackAfter = 500 * time.Millisecond // a task that has waited this long for a slot is given back
+	giveBackAfter = 500 * time.Millisecond // see turns.join
 	takeWithin    = 150 * time.Millisecond // time in which the planned peer must take a task
-	takeNextEvery = 50 * time.Millisecond  // after takeWithin, one more peer may try after each such interval
+	takeNextEvery = 50 * time.Millisecond  // after takeWithin, other peers try at this interval
 	behindEvery   = 100 * time.Millisecond // pause between two reads of the whole list of ready tasks
 )
 
@@ -118,13 +125,13 @@ type Worker struct {
 	renewed time.Duration       // when the last successful renewal was sent, by clock
 	busy    time.Duration       // when this peer last had an attempt
 	usual   time.Duration       // average duration of attempts
-	own     map[uint64]*attempt // by token; an attempt stays until the log no longer lists it
+	own     map[uint64]*attempt // by fencing token; an attempt stays until the state no longer lists it
 	feeds   map[uint64]*Feed    // by task id: the standard input of running tasks
 
 	// Only the goroutine of work uses the following fields.
 	full      bool                     // this peer has no room for more tasks
-	later     *time.Timer              // calls look; nil if no step is scheduled
-	laterAt   time.Duration            // when later fires
+	later     *time.Timer              // calls requestStep; nil if no step is scheduled
+	laterAt   time.Duration            // when stepTimer fires
 	behind    time.Duration            // when step last read the whole list of ready tasks
 	waiting   map[uint64]time.Duration // by task id: since when the plan gives the task to another peer
 	unfit     unfit
@@ -168,7 +175,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	renewed, expire := context.WithCancel(context.WithoutCancel(ctx))
 	var lease sync.WaitGroup
 	lease.Go(func() { w.keepSession(renewed) })
-	// The slots outlive ctx too, because a frozen program needs a turn in order to end.
+	// The slots outlive ctx too, because a program that is frozen between its time slices must run in order to end.
 	slots, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var cpus sync.WaitGroup
 	for range w.o.Slots {

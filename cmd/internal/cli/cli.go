@@ -159,7 +159,7 @@ func Main(ctx context.Context, root *cobra.Command, stderr io.Writer) int {
 	return ExitCode(err)
 }
 
-// onward replaces the next step of err if it is the very command that failed with it.
+// avoidCircularHint replaces the next step of err if that step is the command that has just failed.
 func onward(ran *cobra.Command, err error) error {
 	if err == nil {
 		return nil
@@ -178,7 +178,8 @@ func onward(ran *cobra.Command, err error) error {
 	return Hint(err, "%s", lastResort)
 }
 
-// lastResort is the command that finds out what is wrong. What it advises are repairs, never commands that advise it.
+// lastResort is the command that finds out what is wrong. It advises only repairs, so following its advice never leads
+// back to it.
 const lastResort = "dfsd doctor"
 
 // usage turns err into a usage error with the same text.

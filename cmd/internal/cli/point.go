@@ -13,9 +13,11 @@ import (
 const otherMount = "choose another --mount, such as ~/dfs"
 
 // CheckMount refuses mount points that would hide the peer's data or the user's files, with fault.Conflict or NotEmpty.
-// member says that a peer lives in data. If its drive was mounted at point before, programs may have written there
-// while it was not: then the daemon refuses the mount, and advises to move those files. No other directory may be
-// moved. Both paths are absolute, and point is as Resolve returns it.
+// member says that a peer already lives in data. Both paths are absolute, and point is as Resolve returns it.
+//
+// If the peer has used point before, programs may have written files there while the drive was not mounted. CheckMount
+// accepts such a directory, because the daemon later refuses it with better advice: to move the files away. That advice
+// would be wrong for any other directory.
 func CheckMount(data, point string, member bool) error {
 	if _, letter := driveLetter(point); point == "" || letter {
 		return nil

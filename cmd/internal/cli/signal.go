@@ -8,7 +8,7 @@ import (
 )
 
 // EndSignals returns the signals that tell this process to end: Ctrl-C, SIGTERM, and SIGHUP, which comes when its
-// terminal is closed. If the process was started with SIGHUP ignored, as by nohup, it continues then.
+// terminal is closed. SIGHUP is left out if the process was started with that signal ignored, as by nohup.
 func EndSignals() []os.Signal {
 	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
 	if !signal.Ignored(syscall.SIGHUP) {

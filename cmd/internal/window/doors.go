@@ -19,7 +19,7 @@ const (
 	mostMisses   = 20 // wrong passwords for one link
 )
 
-// doors decides who may come in: whoever opens a link that was made for one use, and the browsers that did.
+// logins has the one-time links that have not been used yet, and the sessions of the browsers that have used one.
 type doors struct {
 	mu       sync.Mutex
 	links    map[[32]byte]*link // by the hash of the key
@@ -49,7 +49,8 @@ func (s *Server) Link() string {
 	return "/login/" + key
 }
 
-// open uses the link up and returns the secret of a new session. The password counts only where one is needed.
+// open uses up the link with this key, and returns the secret of a new session. If needed is not "", password must
+// equal it; otherwise the secret is "". known reports whether the link was valid.
 func (d *doors) open(key, password, needed string) (secret string, known bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -86,7 +87,8 @@ func (d *doors) knows(secret string) bool {
 	return ok
 }
 
-// cookie returns the name of the session's cookie. Browsers send cookies of one port to all others of a machine.
+// cookie returns the name of the session's cookie. The name contains the port, because a browser sends a cookie to all
+// ports of a machine, and two dashboards must not overwrite each other's cookie.
 func cookie(r *http.Request) string {
 	port := "dfs"
 	if a, ok := r.Context().Value(http.LocalAddrContextKey).(net.Addr); ok {
@@ -124,7 +126,7 @@ func showDoor(w http.ResponseWriter, code int, d door) {
 	_ = doorPage.Execute(w, d)
 }
 
-// login lets the browser in that opens a link. From another machine the password is needed too.
+// login starts a session for a browser that opens a link. From another machine the password is needed too.
 func (s *Server) login(w http.ResponseWriter, r *http.Request) {
 	needed, given := "", ""
 	if !admin.FromLoopback(r) {
@@ -154,14 +156,15 @@ func (s *Server) login(w http.ResponseWriter, r *http.Request) {
 	default:
 		http.SetCookie(w, &http.Cookie{Name: cookie(r), Value: secret, Path: "/", HttpOnly: true, Secure: r.TLS != nil,
 			SameSite: http.SameSiteStrictMode, MaxAge: int((30 * 24 * time.Hour).Seconds())})
-		// A redirect would be part of a request that another program began, and would not get the strict cookie.
+		// A redirect would not work. It would belong to a navigation that another program began, so the browser would
+		// not send the SameSite=Strict cookie with it.
 		w.Header().Set("Refresh", "0; url=/")
 		showDoor(w, http.StatusOK, door{Title: "Welcome", Text: "The page opens."})
 	}
 }
 
-// within lets only browsers in that have a session. The lab alone is open to all users of this machine: it has nothing
-// of anybody.
+// requireSession admits only browsers that have a session. The exception is "dfsctl lab", which has no mount and shows
+// no user's data. It is open to all users of this machine.
 func (s *Server) within(next http.HandlerFunc) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c, err := r.Cookie(cookie(r))

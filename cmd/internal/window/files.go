@@ -72,7 +72,7 @@ func (s *Server) full(link string) (string, error) {
 	return filepath.Join(point, filepath.FromSlash(relative(name))), err
 }
 
-// namesIn returns something that changes with the names in a directory.
+// namesIn returns a value that changes whenever the names in a directory change.
 func (s *Server) namesIn(link string) answer {
 	name, err := url.PathUnescape(link)
 	if err != nil {
@@ -109,8 +109,8 @@ func refuse(w http.ResponseWriter, err error) {
 	http.Error(w, text, code)
 }
 
-// list sends a part of a directory. However many names there are, it keeps only one page of them. It sorts them unless
-// that would mean to read a very large directory to its end.
+// list sends one page of the names in a directory, and never has more than one page in memory. It sorts the names,
+// except in a very large directory, which it would have to read to its end for each page.
 func (s *Server) list(w http.ResponseWriter, r *http.Request) {
 	root, point, err := s.drive()
 	if err != nil {
@@ -198,8 +198,9 @@ const (
 	mostLooked = 200_000 // names that one request looks at in a larger one
 )
 
-// firstNames returns the first names behind after that match, and how many do. Whole is false if the directory has more
-// names than most, which is checked only where readNames can go on.
+// firstNames returns one page of the matching names that sort after the name "after", and the total number of such
+// names. If the directory has more than most names, firstNames stops early and returns whole as false. It does so only
+// on systems where readNames can resume (canGoOn).
 func firstNames(ctx context.Context, d *os.File, after string, matches func(string) bool, most int) (
 	names []string, total int, whole bool, err error) {
 	kept, looked := &largestFirst{}, 0

@@ -51,7 +51,7 @@ func (s *Server) run(w http.ResponseWriter, r *http.Request) {
 	write(w, s.do(ctx, ask.Args, ask.In))
 }
 
-// do runs a command when one of a few places is free.
+// do runs a command. Only a few commands run at once, so do may have to wait.
 func (s *Server) do(ctx context.Context, args []string, in string) answer {
 	select {
 	case s.commands <- struct{}{}:

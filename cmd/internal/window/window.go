@@ -118,7 +118,8 @@ func (s *Server) awaitUploads() {
 	}
 }
 
-// guard refuses requests from foreign pages and names, and tells browsers how little the page needs.
+// guard refuses requests that come from other web pages or use a foreign host name. It also sets the headers that
+// restrict what the page may do in the browser.
 func (s *Server) guard(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()

@@ -8,8 +8,8 @@ import (
 
 const topicsMax = 1_000 // if more topics are pending for a follower, it gets nil, which means all
 
-// Hub tells followers which topics have changed. Tell never waits: changes that a follower has not taken yet are
-// joined. The zero value works. Safe for concurrent use.
+// Hub tells followers which topics have changed. A follower is a running call of Follow. Publish never waits: if a
+// follower is slow, its pending changes are merged. The zero value works. Safe for concurrent use.
 type Hub struct {
 	mu        sync.Mutex
 	followers map[*follower]struct{}

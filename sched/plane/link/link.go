@@ -41,7 +41,7 @@ type Daemon interface {
 	ProposeAt(ctx context.Context, peer string, op *plane.Commit) (plane.Result, error)
 	AskAt(ctx context.Context, peer string, a plane.Ask) (plane.Reply, error)
 
-	// Tell reports the capacity of this peer for tasks. The report is valid for WorkFor: repeat it.
+	// Tell tells the daemon how many tasks this peer accepts. The report is valid for ReportTTL.
 	Tell(ctx context.Context, w plane.Report) error
 
 	// Relay sends a JSON request to the sidecar of another peer, through both daemons. peer is a name or an id; ""

@@ -13,10 +13,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Programs without the network of the machine may use sockets among themselves. The names of unix sockets are files, so
-// a service outside could have one in a directory that the program sees. The kernel cannot tell these apart. So the
-// first process of the sandbox carries out every connect: it gets the call from the filter, takes the socket and a copy
-// of the address, and connects only to sockets that were made inside.
+// A program without access to the network may still use sockets among its own processes. But the name of a unix socket
+// is a file, so a service outside the sandbox could listen in a directory that the program sees. The kernel has no rule
+// that forbids connecting to such a socket. So the first process of the sandbox carries out every connect call for the
+// program. It gets the call from the seccomp filter, takes the socket and a copy of the address, and connects only to
+// sockets that were made inside the sandbox.
 
 // notification is struct seccomp_notif.
 type notification struct {

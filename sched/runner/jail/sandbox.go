@@ -18,7 +18,7 @@ const Entry = "@sandbox"
 // Path is the search path for programs inside.
 const Path = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
-// Identity is a user with his groups.
+// Identity is a user with the user's groups.
 type Identity struct {
 	UID    uint32   `json:"uid"`
 	GID    uint32   `json:"gid"`
