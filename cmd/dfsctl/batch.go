@@ -82,14 +82,14 @@ func (x *ctl) readBatch(c *cobra.Command, in io.Reader) (b control.Batch, err er
 		if t.Owner == "" {
 			t.Owner = owner()
 		}
-		unlimited(&t.TaskAsk)
+		liftDefaultLimits(&t.TaskAsk)
 		if dir := t.Dir; dir == "" || len(files.inputs) > 0 || files.out != "" {
-			if err := files.files(x, c, &t.TaskAsk); err != nil {
+			if err := files.setPaths(x, c, &t.TaskAsk); err != nil {
 				return err
 			}
 			t.Dir = cmp.Or(dir, t.Dir)
 		}
-		if note := x.exposed(t.File, &t.TaskAsk); note != "" && !slices.Contains(notes, note) {
+		if note := x.confidentialNote(t.File, &t.TaskAsk); note != "" && !slices.Contains(notes, note) {
 			notes = append(notes, note)
 			fmt.Fprintln(c.ErrOrStderr(), note)
 		}

@@ -119,7 +119,7 @@ func (x *ctl) daemonParts(client *admin.Client, st admin.Status) []bundlePart {
 	for _, p := range st.Peers {
 		commands = append(commands, []string{"peer", "info", p.ID})
 	}
-	run := x.again(client.Data())
+	run := x.commandRunner(client.Data())
 	for _, args := range commands {
 		parts = append(parts, bundlePart{strings.Join(args, "-") + ".json", func(ctx context.Context) []byte {
 			var out, errs bytes.Buffer

@@ -17,8 +17,8 @@ import (
 	"dfs/cmd/internal/cli"
 )
 
-// surroundings holds the facts from which dfsctl selects a peer when the user has named none.
-type surroundings struct {
+// peerCandidates holds the facts from which dfsctl selects a peer when the user has named none.
+type peerCandidates struct {
 	dir     string      // the current directory
 	mounts  []cli.Mount // the mounts of dfs drives
 	daemons []string    // data directories of running peers
@@ -30,7 +30,7 @@ type surroundings struct {
 // pick returns the data directory of the peer to ask. It prefers the peer whose mount contains the current directory,
 // then the peer in the default data directory, then the only running daemon. If several peers fit, the error lists
 // them.
-func (s surroundings) pick() (data string, err error) {
+func (s peerCandidates) pick() (data string, err error) {
 	if m, _, ok := cli.Containing(s.mounts, s.dir); ok {
 		return m.Data, nil
 	}
@@ -50,7 +50,7 @@ func (s surroundings) pick() (data string, err error) {
 }
 
 // list describes the running peers, for people: by their mounts, or else their data directories.
-func (s surroundings) list() string {
+func (s peerCandidates) list() string {
 	var all []string
 	for _, data := range s.daemons {
 		name := data
@@ -74,7 +74,7 @@ func (x *ctl) choose(c *cobra.Command) error {
 	if err != nil {
 		return nil // a command that needs the peer reports the error
 	}
-	s := surroundings{home: home, known: cli.KnownPeer(home)}
+	s := peerCandidates{home: home, known: cli.KnownPeer(home)}
 	if s.mounts, err = x.mounts(); err != nil {
 		return nil
 	}
@@ -142,7 +142,7 @@ func (x *ctl) forPath(c *cobra.Command, path string) (*admin.Client, string, err
 	}
 	client, err := x.client(c)
 	named := c.Flags().Changed("data") && !x.guessed || os.Getenv("DFS_DATA") != ""
-	hidden := err == nil && !nobodyRuns(client) &&
+	hidden := err == nil && !noDaemon(client) &&
 		!slices.ContainsFunc(mounts, func(m cli.Mount) bool { return m.Data == client.Data() })
 	if strings.HasPrefix(path, "/") && err == nil && (named || hidden) {
 		return client, filepath.ToSlash(filepath.Clean(path)), nil
@@ -154,8 +154,8 @@ func (x *ctl) forPath(c *cobra.Command, path string) (*admin.Client, string, err
 	return nil, "", cli.Hint(err, "give a path below %s, or --data DIR and a path that begins with /", mounts[0].Point)
 }
 
-// nobodyRuns reports whether the peer has no control socket.
-func nobodyRuns(client *admin.Client) bool {
+// noDaemon reports whether the peer has no control socket.
+func noDaemon(client *admin.Client) bool {
 	_, err := os.Stat(filepath.Join(client.Data(), admin.SocketName))
 	return errors.Is(err, fs.ErrNotExist)
 }

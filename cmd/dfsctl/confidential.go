@@ -10,7 +10,7 @@ import (
 
 // confidentialNote returns a warning if a confidential task uses files on the drive, because other peers have copies of
 // such files. Otherwise it returns "". program is the path of the task's program.
-func (x *ctl) exposed(program string, ask *control.TaskAsk) string {
+func (x *ctl) confidentialNote(program string, ask *control.TaskAsk) string {
 	if !ask.Confidential {
 		return ""
 	}

@@ -25,7 +25,7 @@ import (
 
 // defaultDashboardAddr is the address of the page, unless its port is in use. The port is fixed so that links can be
 // shared.
-const usualWindow = "127.0.0.1:7421"
+const defaultDashboardAddr = "127.0.0.1:7421"
 
 func (x *ctl) dashboard() *cobra.Command {
 	c := &cobra.Command{
@@ -61,7 +61,7 @@ fingerprint is printed.`,
 			}
 			return "", err
 		}
-		return x.openWindow(c, *listen, *browse, window.Options{Mount: mount, Command: x.again(client.Data()),
+		return x.openWindow(c, *listen, *browse, window.Options{Mount: mount, Command: x.commandRunner(client.Data()),
 			Entered: func(ctx context.Context, from string, ok bool) {
 				_ = client.Entered(ctx, from, ok) // the daemon records it, and refuses what it records as a refusal
 			}})
@@ -82,19 +82,19 @@ A link to a problem or a quiz works on every machine on which lab runs.`,
 	}
 	listen, browse := windowFlags(c)
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		return x.openWindow(c, *listen, *browse, window.Options{Command: x.again("")})
+		return x.openWindow(c, *listen, *browse, window.Options{Command: x.commandRunner("")})
 	}
 	return c
 }
 
 func windowFlags(c *cobra.Command) (listen *string, browse *bool) {
 	listen = c.Flags().String("listen", "",
-		"HOST:PORT of the page (default "+usualWindow+", or another port if that is taken)")
+		"HOST:PORT of the page (default "+defaultDashboardAddr+", or another port if that is taken)")
 	return listen, c.Flags().Bool("open", false, "open the link in this machine's browser")
 }
 
-// again returns a function that runs further commands in this process, for the same peer.
-func (x *ctl) again(data string) window.Command {
+// commandRunner returns a function that runs further commands in this process, for the same peer.
+func (x *ctl) commandRunner(data string) window.Command {
 	return func(ctx context.Context, args []string, in io.Reader, out, errs io.Writer) int {
 		c := root(&ctl{mounts: x.mounts, daemons: x.daemons, through: "dashboard"})
 		c.SetIn(in)
@@ -164,7 +164,7 @@ func (x *ctl) openWindow(c *cobra.Command, address string, browse bool, o window
 func listenWindow(c *cobra.Command, address string) (net.Listener, error) {
 	usual := address == ""
 	if usual {
-		address = usualWindow
+		address = defaultDashboardAddr
 	}
 	l, err := net.Listen("tcp", address)
 	if usual && errors.Is(err, syscall.EADDRINUSE) {

@@ -64,7 +64,7 @@ const countWithin = 5 * time.Second
 func counted(ctx context.Context, client *admin.Client, e admin.Encryption) admin.Encryption {
 	ctx, cancel := context.WithTimeout(ctx, countWithin)
 	defer cancel()
-	for looks(e) && clock.Sleep(ctx, convertLook) {
+	for stillSearching(e) && clock.Sleep(ctx, convertLook) {
 		if st, err := client.Status(ctx); err == nil {
 			e = st.Encryption
 			e.Schema = admin.Schema
@@ -77,7 +77,7 @@ func counted(ctx context.Context, client *admin.Client, e admin.Encryption) admi
 func unfinished(e admin.Encryption) bool { return e.Running || len(e.Remains) > 0 }
 
 // stillSearching reports whether the leader is looking for plain files and has found none so far.
-func looks(e admin.Encryption) bool { return e.Running && e.DoneBytes+e.LeftBytes == 0 }
+func stillSearching(e admin.Encryption) bool { return e.Running && e.DoneBytes+e.LeftBytes == 0 }
 
 // encrypted returns when no peer has plain data any more. It prints the progress every few seconds.
 func encrypted(ctx context.Context, client *admin.Client, patience time.Duration, w io.Writer) (
@@ -140,7 +140,7 @@ func encryptionLine(e admin.Encryption) string {
 		}
 		return text
 	}
-	if looks(e) {
+	if stillSearching(e) {
 		return "encrypting older files: looking for them"
 	}
 	text := fmt.Sprintf("encrypting older files: %s done, %s left", admin.Bytes(e.DoneBytes), admin.Bytes(e.LeftBytes))

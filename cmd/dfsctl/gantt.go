@@ -69,7 +69,7 @@ tasks it draws how many ran on each peer. The drawing is as wide as the terminal
 	c.MarkFlagsMutuallyExclusive("all", "limit")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if *whole {
-			f.Limit = plane.TasksKept
+			f.Limit = plane.TasksRemembered
 		}
 		ts, err := ran(c, f)
 		if err != nil {
@@ -79,7 +79,7 @@ tasks it draws how many ran on each peer. The drawing is as wide as the terminal
 		s := &solution{doc: ganttDoc{1, all}, text: func(w io.Writer) {
 			writeGantt(w, all, columnsOf(c))
 		}, picture: func() *draw.Picture { return drawLanes(all) }}
-		return x.drawn(c, s, *svg, false)
+		return x.showSolution(c, s, *svg, false)
 	}
 	return c
 }
@@ -116,7 +116,7 @@ func writeLanes(w io.Writer, all []lane, chart, width int) {
 		for _, s := range l.Tasks {
 			mark := marks[n]
 			n++
-			legend = append(legend, fmt.Sprintf("%c %s %s", mark, s.Task, curtailed(cli.Printable(s.Name), nameMax)))
+			legend = append(legend, fmt.Sprintf("%c %s %s", mark, s.Task, shorten(cli.Printable(s.Name), nameMax)))
 			from := int(s.Start * wide / max(end, 1))
 			for i := from; i < min(chart, max(from+1, int(s.End*wide/max(end, 1)))); i++ {
 				row[i] = mark
@@ -182,8 +182,8 @@ func writeWrapped(w io.Writer, words []string, width int) {
 	fmt.Fprintln(w, line)
 }
 
-// curtailed returns at most limit characters of a name.
-func curtailed(name string, limit int) string {
+// shorten returns at most limit characters of a name.
+func shorten(name string, limit int) string {
 	if r := []rune(name); len(r) > limit {
 		return string(r[:limit-1]) + "…"
 	}

@@ -33,7 +33,7 @@ names. find MOUNT -inum N prints the name.`,
 		}
 		doc, err := client.Locks(c.Context(), path)
 		if err != nil && path != "" {
-			return x.asked(c, client, name, err)
+			return x.pathHint(c, client, name, err)
 		} else if err != nil {
 			return notRunning(client, err)
 		}

@@ -244,20 +244,20 @@ func TestWhichPeerIsAsked(t *testing.T) {
 	mounts := []cli.Mount{{Point: "/m/1", Data: "/d/1"}, {Point: "/m/2", Data: "/d/2"}}
 	for _, c := range []struct {
 		what    string
-		s       surroundings
+		s       peerCandidates
 		want    string
 		problem string
 	}{
-		{"nobody runs", surroundings{home: "/h"}, "/h", ""},
-		{"nobody runs, the user has a peer", surroundings{home: "/h", known: true}, "/h", ""},
-		{"the user's runs beside others", surroundings{home: "/h", known: true, daemons: []string{"/d/1", "/h"}}, "/h",
-			""},
-		{"the user's is off", surroundings{home: "/h", known: true, daemons: []string{"/d/1"}}, "",
+		{"nobody runs", peerCandidates{home: "/h"}, "/h", ""},
+		{"nobody runs, the user has a peer", peerCandidates{home: "/h", known: true}, "/h", ""},
+		{"the user's runs beside others", peerCandidates{home: "/h", known: true, daemons: []string{"/d/1", "/h"}},
+			"/h", ""},
+		{"the user's is off", peerCandidates{home: "/h", known: true, daemons: []string{"/d/1"}}, "",
 			"no daemon runs on /h"},
-		{"the service is off", surroundings{home: "/h", service: "/s"}, "", "no daemon runs on /s"},
-		{"one without a mount", surroundings{home: "/h", daemons: []string{"/d/9"}}, "/d/9", ""},
-		{"two", surroundings{home: "/h", mounts: mounts, daemons: []string{"/d/1", "/d/9"}}, "", "/m/1, /d/9"},
-		{"in a mount of two", surroundings{dir: "/m/2/x", home: "/h", known: true, mounts: mounts,
+		{"the service is off", peerCandidates{home: "/h", service: "/s"}, "", "no daemon runs on /s"},
+		{"one without a mount", peerCandidates{home: "/h", daemons: []string{"/d/9"}}, "/d/9", ""},
+		{"two", peerCandidates{home: "/h", mounts: mounts, daemons: []string{"/d/1", "/d/9"}}, "", "/m/1, /d/9"},
+		{"in a mount of two", peerCandidates{dir: "/m/2/x", home: "/h", known: true, mounts: mounts,
 			daemons: []string{"/d/1", "/d/2", "/h"}}, "/d/2", ""},
 	} {
 		data, err := c.s.pick()

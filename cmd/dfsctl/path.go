@@ -29,7 +29,7 @@ writing, or unreachable if the peer does not answer. Every peer has the files of
 		}
 		doc, err := client.Where(c.Context(), path)
 		if err != nil {
-			return x.asked(c, client, args[0], err)
+			return x.pathHint(c, client, args[0], err)
 		}
 		if doc.Extents == nil {
 			doc.Extents = []admin.Extent{}
@@ -86,7 +86,7 @@ func (x *ctl) stat() *cobra.Command {
 		}
 		doc, err := client.Stat(c.Context(), path)
 		if err != nil {
-			return x.asked(c, client, args[0], err)
+			return x.pathHint(c, client, args[0], err)
 		}
 		return x.answer(c, doc, func(w io.Writer) {
 			fmt.Fprintf(w, "%s: %s, %d bytes, mode %s, owner %d:%d\n", named(doc.Path, doc.Name), doc.Type, doc.Size,
@@ -111,7 +111,7 @@ func (x *ctl) layout() *cobra.Command {
 		}
 		doc, err := client.Layout(c.Context(), path)
 		if err != nil {
-			return x.asked(c, client, args[0], err)
+			return x.pathHint(c, client, args[0], err)
 		}
 		return x.answer(c, doc, func(w io.Writer) { layoutLines(w, doc) })
 	}
@@ -134,7 +134,7 @@ when it has not changed for an hour, or at once by "dfsctl layout convert".
 		}
 		doc, err := client.SetLayout(c.Context(), path, args[1])
 		if err != nil {
-			return x.asked(c, client, args[0], err)
+			return x.pathHint(c, client, args[0], err)
 		}
 		return x.answer(c, doc, func(w io.Writer) { layoutLines(w, doc) })
 	}
@@ -164,8 +164,8 @@ func layoutText(l admin.Layout) string {
 	return fmt.Sprintf("copies=%d,policy=%s,unit=%d", l.Copies, l.Policy, l.UnitBlocks*512)
 }
 
-// asked adds a next step to the error of a request about path.
-func (x *ctl) asked(c *cobra.Command, client *admin.Client, path string, err error) error {
+// pathHint adds a next step to the error of a request about path.
+func (x *ctl) pathHint(c *cobra.Command, client *admin.Client, path string, err error) error {
 	err = notRunning(client, err)
 	if fault.NextStep(err) != "" || !x.mounted { // else path need not exist on this machine
 		return err

@@ -58,13 +58,13 @@ func (x *ctl) kvGet() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return x.aged(c, doc, *stale, func(w io.Writer) { raw(w, doc.Entries[0].Raw()) })
+		return x.answerWithAge(c, doc, *stale, func(w io.Writer) { raw(w, doc.Entries[0].Raw()) })
 	}
 	return c
 }
 
-// aged prints doc. If the answer may be old, its age goes to standard error.
-func (x *ctl) aged(c *cobra.Command, doc control.Entries, stale bool, text func(io.Writer)) error {
+// answerWithAge prints doc. If the answer may be old, its age goes to standard error.
+func (x *ctl) answerWithAge(c *cobra.Command, doc control.Entries, stale bool, text func(io.Writer)) error {
 	if stale && !x.json {
 		fmt.Fprintf(c.ErrOrStderr(), "as of %s ago at most\n", time.Duration(doc.AgeNS).Round(time.Millisecond))
 	}

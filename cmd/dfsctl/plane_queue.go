@@ -58,8 +58,8 @@ func noQueue(err error) error {
 func (x *ctl) queueCreate() *cobra.Command {
 	c := &cobra.Command{Use: "create NAME", Short: "make a queue, or change its settings", Args: cobra.ExactArgs(1)}
 	var ask control.QueueAsk
-	c.Flags().Uint64Var(&ask.Messages, "max", plane.MessagesUsual, "the most messages it holds")
-	visible := c.Flags().String("visible", plane.VisibleUsual.String(),
+	c.Flags().Uint64Var(&ask.Messages, "max", plane.MessagesDefault, "the most messages it holds")
+	visible := c.Flags().String("visible", plane.VisibleDefault.String(),
 		"time after which a message that was not acknowledged is delivered again")
 	c.Flags().Uint64Var(&ask.Tries, "tries", 0, "deliveries after which a message goes to --dead")
 	c.Flags().StringVar(&ask.Dead, "dead", "", "the queue for dead letters")

@@ -72,7 +72,7 @@ document with a list of them, "tasks".`,
 		if err != nil {
 			return runError(err)
 		}
-		if note := x.exposed(args[0], &ask); note != "" {
+		if note := x.confidentialNote(args[0], &ask); note != "" {
 			fmt.Fprintln(c.ErrOrStderr(), note)
 		}
 		screen := -1
@@ -91,7 +91,7 @@ document with a list of them, "tasks".`,
 		if ask.Fed {
 			return x.showWithInput(c, doc.IDs, ask.Function != "", screen)
 		}
-		return x.showTasks(c, doc.IDs, ask.Function != "", (&viewer{runPatience}).stream)
+		return x.showTasks(c, doc.IDs, ask.Function != "", (&viewer{explainWaitAfter}).stream)
 	}
 	return c
 }
@@ -104,7 +104,7 @@ func submitTask(c *cobra.Command, ask control.TaskAsk) (control.Submitted, error
 	ctx, cancel := context.WithCancel(context.WithoutCancel(before))
 	defer cancel()
 	stop := context.AfterFunc(before, func() {
-		clock.Sleep(ctx, answersWithin)
+		clock.Sleep(ctx, submitGrace)
 		cancel()
 	})
 	defer stop()
@@ -113,7 +113,7 @@ func submitTask(c *cobra.Command, ask control.TaskAsk) (control.Submitted, error
 	return planeAsk[control.Submitted](c, "task/submit", ask)
 }
 
-const answersWithin = 3 * time.Second
+const submitGrace = 3 * time.Second
 
 // showWithInput is like showTasks, but also sends standard input to the running task.
 func (x *ctl) showWithInput(c *cobra.Command, ids []string, results bool, screen int) error {
@@ -126,7 +126,7 @@ func (x *ctl) showWithInput(c *cobra.Command, ids []string, results bool, screen
 			return control.TaskInfo{}, err
 		}
 		defer a.stop()
-		return (&viewer{runPatience}).stream(c, id) // there is only one task
+		return (&viewer{explainWaitAfter}).stream(c, id) // there is only one task
 	})
 }
 

@@ -12,9 +12,9 @@ import (
 	"dfs/sched/control"
 )
 
-// place makes the current directory the task's working directory, if the directory is on the drive. With --cached the
-// task gets no working directory, because a reusable result must not depend on the files there.
-func (x *ctl) place(c *cobra.Command, ask *control.TaskAsk) error {
+// setWorkDir makes the current directory the task's working directory, if the directory is on the drive. With --cached
+// the task gets no working directory, because a reusable result must not depend on the files there.
+func (x *ctl) setWorkDir(c *cobra.Command, ask *control.TaskAsk) error {
 	here, err := os.Getwd()
 	if err != nil {
 		return nil // the current directory was removed, so the task gets no working directory
@@ -56,9 +56,9 @@ func sameCluster(a, b string) bool {
 	return err == nil && unread == nil && its == other
 }
 
-// onDrive returns the path of a file relative to the root of the drive. It also stores this machine's mount point in
+// drivePath returns the path of a file relative to the root of the drive. It also stores this machine's mount point in
 // ask, so that the task finds the drive at the same path.
-func (x *ctl) onDrive(c *cobra.Command, ask *control.TaskAsk, name string) (string, error) {
+func (x *ctl) drivePath(c *cobra.Command, ask *control.TaskAsk, name string) (string, error) {
 	abs, err := filepath.Abs(name)
 	if err != nil {
 		return "", fault.Because("run", fault.Invalid, err)

@@ -121,23 +121,23 @@ func (f *taskFlags) request(x *ctl, c *cobra.Command, args []string, command boo
 	}
 	ask = f.ask
 	ask.Command, ask.Owner = args, owner()
-	unlimited(&ask)
+	liftDefaultLimits(&ask)
 	if c.Flags().Changed("cached") {
 		ask.Cached = &f.cached
 	}
-	err = f.files(x, c, &ask)
+	err = f.setPaths(x, c, &ask)
 	return ask, err
 }
 
 // liftDefaultLimits makes wall time and CPU time unlimited, unless the user has set a limit. Without this, the task
 // would get the runner's default limits, such as one minute of wall time.
-func unlimited(a *control.TaskAsk) {
+func liftDefaultLimits(a *control.TaskAsk) {
 	a.Timeout, a.CPU = cmp.Or(a.Timeout, control.Unlimited), cmp.Or(a.CPU, control.Unlimited)
 }
 
-// files sets the task's working directory, inputs and output directory.
-func (f *taskFlags) files(x *ctl, c *cobra.Command, ask *control.TaskAsk) error {
-	if err := x.place(c, ask); err != nil {
+// setPaths sets the task's working directory, inputs and output directory.
+func (f *taskFlags) setPaths(x *ctl, c *cobra.Command, ask *control.TaskAsk) error {
+	if err := x.setWorkDir(c, ask); err != nil {
 		return err
 	}
 	for _, name := range f.inputs {
@@ -145,7 +145,7 @@ func (f *taskFlags) files(x *ctl, c *cobra.Command, ask *control.TaskAsk) error 
 		if err != nil {
 			return fault.New("run", fault.NotExist, "input %s", name)
 		}
-		if file, err = x.onDrive(c, ask, file); err != nil {
+		if file, err = x.drivePath(c, ask, file); err != nil {
 			return err
 		}
 		ask.Inputs = append(ask.Inputs, file)
@@ -153,7 +153,7 @@ func (f *taskFlags) files(x *ctl, c *cobra.Command, ask *control.TaskAsk) error 
 	if f.out == "" {
 		return nil
 	}
-	out, err := x.onDrive(c, ask, f.out)
+	out, err := x.drivePath(c, ask, f.out)
 	ask.Out = out
 	return err
 }

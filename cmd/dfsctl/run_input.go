@@ -18,11 +18,11 @@ import (
 )
 
 const (
-	feedPiece = 32 << 10        // bytes of one request
-	feedAhead = 256             // pieces of input that may wait to be sent
-	feedEvery = 5 * time.Second // longest pause between requests; without requests the task is ended
-	deafAfter = 3 * time.Second // see inputSender
-	ctrlC     = 3
+	feedPiece         = 32 << 10        // bytes of one request
+	feedAhead         = 256             // pieces of input that may wait to be sent
+	feedEvery         = 5 * time.Second // longest pause between requests; without requests the task is ended
+	unresponsiveAfter = 3 * time.Second // see inputSender
+	ctrlC             = 3
 )
 
 // inputSender sends standard input to a running task. With -t the user's terminal is in raw mode until the task ends.
@@ -35,11 +35,11 @@ type inputSender struct {
 	screen    int // descriptor of the terminal, or -1
 	interrupt func()
 
-	typed  chan []byte  // closed at the end of standard input
-	asked  atomic.Int64 // when the unanswered request was first sent, in UTC nanoseconds; 0: none
-	before *term.State  // earlier state of the terminal; nil: it was not changed
-	cancel context.CancelFunc
-	ended  chan struct{}
+	chunks     chan []byte  // closed at the end of standard input
+	askedAt    atomic.Int64 // when the unanswered request was first sent, in UTC nanoseconds; 0: none
+	savedState *term.State  // earlier state of the terminal; nil: it was not changed
+	cancel     context.CancelFunc
+	ended      chan struct{}
 }
 
 // terminalOf returns the descriptor and the size of the terminal that is the standard input of c.
@@ -63,7 +63,7 @@ func sendInput(c *cobra.Command, id string, screen int, interrupt func()) (*inpu
 		return nil, err
 	}
 	a := &inputSender{client: client, in: c.InOrStdin(), screen: screen, interrupt: interrupt,
-		typed: make(chan []byte, feedAhead), ended: make(chan struct{})}
+		chunks: make(chan []byte, feedAhead), ended: make(chan struct{})}
 	ctx, cancel := context.WithCancel(c.Context())
 	a.cancel = cancel
 	go a.read(ctx) // this goroutine may stay blocked in Read until dfsctl exits
@@ -75,22 +75,22 @@ func sendInput(c *cobra.Command, id string, screen int, interrupt func()) (*inpu
 func (a *inputSender) stop() {
 	a.cancel()
 	<-a.ended
-	if a.before != nil {
-		_ = term.Restore(a.screen, a.before) // fails only if the terminal is gone
+	if a.savedState != nil {
+		_ = term.Restore(a.screen, a.savedState) // fails only if the terminal is gone
 	}
 }
 
 func (a *inputSender) read(ctx context.Context) {
-	defer close(a.typed)
+	defer close(a.chunks)
 	b := make([]byte, feedPiece)
 	for {
 		n, err := a.in.Read(b)
-		if since := a.asked.Load(); a.screen >= 0 && bytes.IndexByte(b[:n], ctrlC) >= 0 && since > 0 &&
-			time.Since(time.Unix(0, since)) > deafAfter {
+		if since := a.askedAt.Load(); a.screen >= 0 && bytes.IndexByte(b[:n], ctrlC) >= 0 && since > 0 &&
+			time.Since(time.Unix(0, since)) > unresponsiveAfter {
 			a.interrupt()
 		}
 		select {
-		case a.typed <- bytes.Clone(b[:n]):
+		case a.chunks <- bytes.Clone(b[:n]):
 		case <-ctx.Done():
 			return
 		}
@@ -108,7 +108,7 @@ func (a *inputSender) send(ctx context.Context, id string) {
 	defer forget()
 	tick := time.NewTicker(feedEvery)
 	defer tick.Stop()
-	typed := a.typed
+	typed := a.chunks
 	ask := control.FeedAsk{ID: id}
 	for {
 		if a.screen >= 0 {
@@ -139,7 +139,7 @@ func (a *inputSender) send(ctx context.Context, id string) {
 // task or ctx has ended.
 func (a *inputSender) feed(ctx context.Context, ask *control.FeedAsk) bool {
 	for ctx.Err() == nil {
-		a.asked.CompareAndSwap(0, time.Now().UnixNano())
+		a.askedAt.CompareAndSwap(0, time.Now().UnixNano())
 		var doc control.Fed
 		err := a.client.Ask(ctx, "task/feed", ask, &doc)
 		switch {
@@ -149,12 +149,12 @@ func (a *inputSender) feed(ctx context.Context, ask *control.FeedAsk) bool {
 		case doc.State == "pending":
 			continue
 		}
-		a.asked.Store(0)
+		a.askedAt.Store(0)
 		if doc.State != "running" {
 			return false
 		}
-		if a.screen >= 0 && a.before == nil {
-			a.before, _ = term.MakeRaw(a.screen) // if this fails, whole lines are sent
+		if a.screen >= 0 && a.savedState == nil {
+			a.savedState, _ = term.MakeRaw(a.screen) // if this fails, whole lines are sent
 		}
 		arrived := min(max(0, doc.Next-ask.From), int64(len(ask.Data)))
 		ask.Data, ask.From = ask.Data[arrived:], ask.From+arrived

@@ -25,21 +25,21 @@ const (
 // must keep showing their output meanwhile. Normally a signal cancels the command's context, and with it the requests
 // for output. So interrupt replaces that context by one that signals do not cancel. A second signal kills the programs.
 type interrupt struct {
-	before context.Context // ends with the first signal
-	ctx    context.Context
-	cancel context.CancelFunc
-	stop   func() bool
-	told   chan struct{} // closed after the requests to cancel the tasks
-	err    error         // the error of these requests; valid once told is closed
+	parent    context.Context // ends with the first signal
+	ctx       context.Context
+	cancel    context.CancelFunc
+	stop      func() bool
+	requested chan struct{} // closed after the requests to cancel the tasks
+	err       error         // the error of these requests; valid once told is closed
 }
 
 // cancelOnInterrupt gives c a context that no signal cancels. The caller must call end.
 func cancelOnInterrupt(c *cobra.Command, ids []string) *interrupt {
-	i := &interrupt{before: c.Context(), told: make(chan struct{})}
-	i.ctx, i.cancel = context.WithCancel(context.WithoutCancel(i.before))
+	i := &interrupt{parent: c.Context(), requested: make(chan struct{})}
+	i.ctx, i.cancel = context.WithCancel(context.WithoutCancel(i.parent))
 	c.SetContext(i.ctx)
-	i.stop = context.AfterFunc(i.before, func() {
-		defer close(i.told)
+	i.stop = context.AfterFunc(i.parent, func() {
+		defer close(i.requested)
 		var more sync.WaitGroup
 		defer more.Wait()
 		more.Go(func() { i.killOnAnother(c, ids) })
@@ -91,17 +91,17 @@ func attach(c *cobra.Command, ids []string) (detach func()) {
 }
 
 // signalled reports whether dfsctl has received a signal.
-func (i *interrupt) signalled() bool { return i.before.Err() != nil }
+func (i *interrupt) signalled() bool { return i.parent.Err() != nil }
 
 // end restores the context of c. It returns an error if a signal came and the tasks could not be cancelled. They may
 // still be running in that case.
 func (i *interrupt) end(c *cobra.Command) error {
 	i.cancel()
-	c.SetContext(i.before)
+	c.SetContext(i.parent)
 	if i.stop() {
 		return nil
 	}
-	<-i.told
+	<-i.requested
 	return i.err
 }
 

@@ -36,7 +36,7 @@ func (x *ctl) showTasks(c *cobra.Command, ids []string, results bool,
 	ended, code, err := x.untilEnded(c, ids, results, show)
 	if err == nil && x.json {
 		c.SetOut(out)
-		err = x.answer(c, endings(ended), nil)
+		err = x.answer(c, endedDoc(ended), nil)
 	}
 	switch {
 	case errors.Is(err, syscall.EPIPE): // the reader of the output has exited, as in "dfsctl run ... | head"
@@ -50,8 +50,8 @@ func (x *ctl) showTasks(c *cobra.Command, ids []string, results bool,
 	return nil
 }
 
-// endings returns the JSON document for ended tasks: a TaskInfo for one task, and a list for several.
-func endings(ts []control.TaskInfo) any {
+// endedDoc returns the JSON document for ended tasks: a TaskInfo for one task, and a list for several.
+func endedDoc(ts []control.TaskInfo) any {
 	if len(ts) != 1 {
 		return control.Tasks{Schema: control.Schema, Tasks: ts}
 	}
@@ -97,10 +97,10 @@ func (x *ctl) untilEnded(c *cobra.Command, ids []string, results bool,
 
 // viewer shows the output of tasks.
 type viewer struct {
-	patience time.Duration // if the first task has not started after this time, print why; 0: never
+	explainAfter time.Duration // if the first task has not started after this time, print why; 0: never
 }
 
-const runPatience = 1500 * time.Millisecond // most tasks start sooner
+const explainWaitAfter = 1500 * time.Millisecond // most tasks start sooner
 
 // stream prints the output of a task until the task has ended, and returns the ended task. It uses long polling: each
 // request names the position from which dfsctl needs output, and the sidecar answers as soon as there is more. If the
@@ -113,9 +113,9 @@ func (v *viewer) stream(c *cobra.Command, id string) (control.TaskInfo, error) {
 	ask := control.OutputAsk{ID: id}
 	for {
 		ctx, cancel := c.Context(), func() {}
-		if v.patience > 0 {
-			ctx, cancel = context.WithTimeout(ctx, v.patience)
-			v.patience = 0
+		if v.explainAfter > 0 {
+			ctx, cancel = context.WithTimeout(ctx, v.explainAfter)
+			v.explainAfter = 0
 		}
 		var doc control.Output
 		err := client.Ask(ctx, "task/output", ask, &doc)

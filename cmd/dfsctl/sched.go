@@ -139,8 +139,8 @@ func began(t control.TaskInfo) int64 {
 	return t.Submitted.Add(time.Duration(t.Waiting * float64(time.Second))).UnixMilli()
 }
 
-// drawn prints a solution, with its drawing if the flags ask for one.
-func (x *ctl) drawn(c *cobra.Command, s *solution, svg string, chart bool) error {
+// showSolution prints a solution, with its drawing if the flags ask for one.
+func (x *ctl) showSolution(c *cobra.Command, s *solution, svg string, chart bool) error {
 	if svg != "" {
 		if err := writePicture(svg, s.picture()); err != nil {
 			return fault.Because(c.CommandPath(), fault.Other, err)

@@ -29,7 +29,7 @@ many CPUs as the cluster runs tasks at once. A tick is a millisecond; idle times
 		Args: cobra.NoArgs,
 	}
 	f := control.TaskFilter{}
-	svg := recorded(c, &f, plane.TasksKept)
+	svg := recorded(c, &f, plane.TasksRemembered)
 	cpus := c.Flags().Int("cpus", 0, "CPUs that share the tasks (default: as many as the peers have slots)")
 	quantum := c.Flags().String("quantum", "",
 		"how long a turn is (default: as in the cluster; longer if there were too many turns)")
@@ -61,7 +61,7 @@ many CPUs as the cluster runs tasks at once. A tick is a millisecond; idle times
 		results := s.doc.(compareDoc).results
 		s.text = func(w io.Writer) { writeDisciplines(w, results, o) }
 		s.chart = func(w io.Writer) { writeCompared(w, results, o.CPUs, columnsOf(c)) }
-		return x.drawn(c, s, *svg, *gantt)
+		return x.showSolution(c, s, *svg, *gantt)
 	}
 	return c
 }

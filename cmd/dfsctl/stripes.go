@@ -32,7 +32,7 @@ It also shows how many peers may fail at the same time, and how much must be rea
 		}
 		doc, err := client.PlanLayout(c.Context(), path, args[1])
 		if err != nil {
-			return x.asked(c, client, args[0], err)
+			return x.pathHint(c, client, args[0], err)
 		}
 		return x.answer(c, doc, func(w io.Writer) { planText(w, doc) })
 	}
@@ -75,7 +75,7 @@ returns when all files are converted.`,
 			doc, err = converted(c.Context(), client, path)
 		}
 		if err != nil {
-			return x.asked(c, client, args[0], err)
+			return x.pathHint(c, client, args[0], err)
 		}
 		if err := x.answer(c, doc, func(w io.Writer) { conversionText(w, doc) }); err != nil {
 			return err

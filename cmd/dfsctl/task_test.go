@@ -370,7 +370,8 @@ func TestConfidentialTaskWithFilesOnTheDrive(t *testing.T) {
 		{"", control.TaskAsk{Confidential: true, Dir: "/d", Out: "/out", Inputs: []string{"/in"}},
 			"its inputs, the directory it works in, its output directory"},
 	} {
-		if got := x.exposed(c.program, &c.ask); !strings.HasSuffix(got, c.want) || (got == "") != (c.want == "") {
+		if got := x.confidentialNote(c.program, &c.ask); !strings.HasSuffix(got, c.want) ||
+			(got == "") != (c.want == "") {
 			t.Errorf("%s %+v: %q, want %q", c.program, c.ask, got, c.want)
 		}
 	}

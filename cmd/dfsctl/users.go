@@ -110,7 +110,7 @@ only mapped into memory.`,
 		}
 		doc, err := client.Users(c.Context(), path)
 		if err != nil {
-			return x.asked(c, client, args[0], err)
+			return x.pathHint(c, client, args[0], err)
 		}
 		if x.json {
 			return x.answer(c, doc, nil)

@@ -19,7 +19,7 @@ import (
 )
 
 func main() {
-	ctx, stop := cli.UntilTold(context.Background())
+	ctx, stop := cli.UntilSignal(context.Background())
 	if code, is := asService(ctx); is {
 		stop()
 		os.Exit(code)

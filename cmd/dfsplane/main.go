@@ -43,7 +43,7 @@ const connsMax = 4096 // connections to the socket; most of them wait for someth
 
 func main() {
 	runner.Main() // does not return in a process that runs scripts for this one
-	ctx, stop := cli.UntilTold(context.Background())
+	ctx, stop := cli.UntilSignal(context.Background())
 	code := cli.Main(ctx, root(), os.Stderr)
 	stop()
 	os.Exit(code)
@@ -142,16 +142,17 @@ func run(ctx context.Context, c settings) error {
 		json.NewEncoder(w).Encode(map[string]any{"schema": 1, "health": "healthy", "pid": os.Getpid(),
 			"runtimes": tasks.Abilities()})
 	})
-	service := control.New(link.Together(link.Dial(data)), logger)
-	mount := (&place{data: data}).mount
+	service := control.New(link.CombineOps(link.Dial(data)), logger)
+	mount := (&mountCache{data: data}).mount
 	door := &gate{listen: c.listen, log: logger}
 	if door.Gate, err = service.NewGate(data, c.open, mount); err != nil {
 		return err
 	}
 	door.Lock = c.lock
 	work := worker.New(worker.Options{
-		Daemon: link.Together(link.Dial(data)), Launcher: launch.New(tasks, service), Dir: filepath.Join(data, "tasks"),
-		Mount: mount, Gate: door.Addr, Logger: logger, Cipher: link.Dial(data).Cipher().Local,
+		Daemon: link.CombineOps(link.Dial(data)), Launcher: launch.New(tasks, service),
+		Dir: filepath.Join(data, "tasks"), Mount: mount, Gate: door.Addr, Logger: logger,
+		Cipher: link.Dial(data).Cipher().Local,
 	})
 	service.Work(work)
 	service.UseDaemon(admin.NewClient(data))

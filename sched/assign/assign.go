@@ -23,8 +23,8 @@ import (
 // Peer is a peer that may run tasks. It has one CPU slot for each CPU that tasks may use (Report.Slots).
 type Peer struct {
 	plane.Report
-	Running uint64 // number of running tasks without a terminal
-	Sitting uint64 // number of running tasks with a terminal, which use no CPU slot
+	Running   uint64 // number of running tasks without a terminal
+	Terminals uint64 // number of running tasks with a terminal, which use no CPU slot
 }
 
 // tasksPerSlot is the number of tasks that may share one CPU slot if the scheduling discipline has time slices, as
@@ -38,17 +38,17 @@ const terminalsMax = 32
 func Peers(r plane.Reply) (peers []Peer) {
 	running, sitting := map[string]uint64{}, map[string]uint64{}
 	for _, a := range r.Attempts {
-		if a.Sits {
+		if a.Terminal {
 			sitting[a.Peer]++
 		} else {
 			running[a.Peer]++
 		}
 	}
 	for _, w := range r.Reports {
-		if r.Schedule.Turns() {
-			w.Room = tasksPerSlot * w.Slots
+		if r.Schedule.TimeSliced() {
+			w.Capacity = tasksPerSlot * w.Slots
 		}
-		peers = append(peers, Peer{Report: w, Running: running[w.Peer], Sitting: sitting[w.Peer]})
+		peers = append(peers, Peer{Report: w, Running: running[w.Peer], Terminals: sitting[w.Peer]})
 	}
 	return peers
 }
@@ -65,28 +65,39 @@ func (p *Peer) Refuses(t plane.Ready) bool {
 // the figures in p's report may be out of date.
 func (p *Peer) Refusals(t plane.Ready) iter.Seq[string] {
 	return func(yield func(string) bool) {
-		_ = (t.Only == "" || t.Only == p.Peer || yield("the task is for "+t.Only+" alone")) &&
-			(p.Here || yield("it does not answer, is being emptied, or its sidecar takes no tasks") && false) &&
-			(p.Has(t.Runtime) || yield("it cannot run "+t.Runtime+" programs")) &&
-			(t.Memory <= 0 || uint64(t.Memory) <= p.Memory ||
-				yield(fmt.Sprintf("it has %d MiB of memory free, the task may need %d", p.Memory>>20, t.Memory>>20))) &&
-			(!t.Sits || p.Sitting < terminalsMax || yield(fmt.Sprintf("it has %d tasks at terminals, and room for %d",
-				p.Sitting, terminalsMax))) &&
-			(t.Sits || p.Running < p.Room || yield(fmt.Sprintf("it has %d tasks, and room for %d", p.Running, p.Room)))
+		if t.OnlyPeer != "" && t.OnlyPeer != p.Peer && !yield("the task is for "+t.OnlyPeer+" alone") {
+			return
+		}
+		if !p.Available {
+			yield("it does not answer, is being emptied, or its sidecar takes no tasks")
+			return
+		}
+		if !p.Has(t.Runtime) && !yield("it cannot run "+t.Runtime+" programs") {
+			return
+		}
+		if t.Memory > 0 && uint64(t.Memory) > p.Memory &&
+			!yield(fmt.Sprintf("it has %d MiB of memory free, the task may need %d", p.Memory>>20, t.Memory>>20)) {
+			return
+		}
+		if t.Terminal && p.Terminals >= terminalsMax {
+			yield(fmt.Sprintf("it has %d tasks at terminals, and room for %d", p.Terminals, terminalsMax))
+		} else if !t.Terminal && p.Running >= p.Capacity {
+			yield(fmt.Sprintf("it has %d tasks, and room for %d", p.Running, p.Capacity))
+		}
 	}
 }
 
-// Gets adds t to the count of p's tasks.
-func (p *Peer) Gets(t plane.Ready) {
-	if t.Sits {
-		p.Sitting++
+// AddTask adds t to the count of p's tasks.
+func (p *Peer) AddTask(t plane.Ready) {
+	if t.Terminal {
+		p.Terminals++
 	} else {
 		p.Running++
 	}
 }
 
 // load returns the load per CPU slot that p would have with one more task. 1000 means one fully used CPU.
-func (p *Peer) load() uint64 { return ((p.Running+1)*1000 + p.Busy) / max(p.Slots, 1) }
+func (p *Peer) load() uint64 { return ((p.Running+1)*1000 + p.OtherLoad) / max(p.Slots, 1) }
 
 // Choice gives a task to a peer.
 type Choice struct {
@@ -97,7 +108,7 @@ type Choice struct {
 
 // UnmetClaims returns the claims of t that exceed the free amount of their resource. A claim is an amount of a
 // cluster-wide resource that a task holds while it runs (dfsctl run --claim).
-func Lacks(t plane.Ready, free map[string]int64) (short []plane.Amount) {
+func UnmetClaims(t plane.Ready, free map[string]int64) (short []plane.Amount) {
 	for _, c := range t.Claims {
 		if free[c.Resource] < c.N {
 			short = append(short, c)
@@ -111,7 +122,7 @@ func Lacks(t plane.Ready, free map[string]int64) (short []plane.Amount) {
 // into account: it adds each assigned task to its peer's count, and subtracts the task's claims from free.
 func Plan(work []plane.Ready, peers []Peer, free map[string]int64) (plan []Choice) {
 	for _, t := range work {
-		if len(Lacks(t, free)) > 0 {
+		if len(UnmetClaims(t, free)) > 0 {
 			continue
 		}
 		best := -1
@@ -133,7 +144,7 @@ func Plan(work []plane.Ready, peers []Peer, free map[string]int64) (plan []Choic
 		}
 		p := &peers[best]
 		plan = append(plan, Choice{t.ID, p.Peer, why(p, &t, able)})
-		p.Gets(t)
+		p.AddTask(t)
 	}
 	return plan
 }
@@ -159,7 +170,7 @@ func better(a, b *Peer, t *plane.Ready) bool {
 
 // FallbackRank returns the position of peer p in the order in which peers try to take a task that its planned peer has
 // not taken. The first position is 0. Each task has a different order.
-func Turn(p string, peers []Peer, task uint64) (n int) {
+func FallbackRank(p string, peers []Peer, task uint64) (n int) {
 	for i := range peers {
 		if tieBreak(peers[i].Peer, task) < tieBreak(p, task) {
 			n++
@@ -179,7 +190,7 @@ func why(p *Peer, t *plane.Ready, able int) string {
 		return "the only peer that can run it"
 	}
 	text := fmt.Sprintf("least loaded of %d: %d tasks and %.1f CPUs of other work on %d", able, p.Running,
-		float64(p.Busy)/1000, p.Slots)
+		float64(p.OtherLoad)/1000, p.Slots)
 	if t.Input > 0 {
 		text += fmt.Sprintf("; it has %d%% of the input", t.Share(p.Peer))
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 func peer(name string, running, busy uint64) Peer {
-	w := plane.Report{Peer: name, Here: true, Slots: 2, Room: 2, Busy: busy, Memory: 1 << 30,
+	w := plane.Report{Peer: name, Available: true, Slots: 2, Capacity: 2, OtherLoad: busy, Memory: 1 << 30,
 		Runtimes: plane.RuntimesOf("auto", "native")}
 	return Peer{Report: w, Running: running}
 }
@@ -32,7 +32,7 @@ func TestTheLeastLoadedRuns(t *testing.T) {
 
 func TestUnableOrBusyPeersGetNoTask(t *testing.T) {
 	away, full := peer("a", 0, 0), peer("a", 2, 0)
-	away.Here = false
+	away.Available = false
 	for _, x := range []struct {
 		p Peer
 		t plane.Ready
@@ -40,7 +40,7 @@ func TestUnableOrBusyPeersGetNoTask(t *testing.T) {
 		{away, plane.Ready{}}, {full, plane.Ready{}},
 		{peer("a", 0, 0), plane.Ready{Runtime: "wasm"}},
 		{peer("a", 0, 0), plane.Ready{Memory: 2 << 30}},
-		{peer("a", 0, 0), plane.Ready{Only: "b"}},
+		{peer("a", 0, 0), plane.Ready{OnlyPeer: "b"}},
 	} {
 		if !x.p.Refuses(x.t) {
 			t.Errorf("%+v runs %+v", x.p, x.t)
@@ -49,15 +49,15 @@ func TestUnableOrBusyPeersGetNoTask(t *testing.T) {
 			t.Errorf("%+v", plan)
 		}
 	}
-	if (&Peer{Report: peer("a", 0, 0).Report}).Refuses(plane.Ready{Only: "a"}) {
+	if (&Peer{Report: peer("a", 0, 0).Report}).Refuses(plane.Ready{OnlyPeer: "a"}) {
 		t.Error("a does not run what is for it alone")
 	}
 }
 
 // Tasks with a terminal take no slot, and find a place even if all peers are busy.
 func TestTerminalsTakeNoSlot(t *testing.T) {
-	work := []plane.Ready{{ID: 1, Sits: true}, {ID: 2, Sits: true}, {ID: 3, Sits: true}, {ID: 4}, {ID: 5}, {ID: 6},
-		{ID: 7, Sits: true}}
+	work := []plane.Ready{{ID: 1, Terminal: true}, {ID: 2, Terminal: true}, {ID: 3, Terminal: true}, {ID: 4}, {ID: 5},
+		{ID: 6}, {ID: 7, Terminal: true}}
 	given := map[uint64]bool{}
 	for _, c := range Plan(work, []Peer{peer("a", 0, 0)}, nil) {
 		given[c.Task] = true
@@ -66,7 +66,7 @@ func TestTerminalsTakeNoSlot(t *testing.T) {
 		t.Errorf("%v", given)
 	}
 	full := peer("a", 0, 0)
-	full.Sitting = terminalsMax
+	full.Terminals = terminalsMax
 	if !full.Refuses(work[0]) || full.Refuses(work[3]) {
 		t.Error("it has more terminals than there are, or no room for work")
 	}
@@ -106,7 +106,7 @@ func TestEqualsShare(t *testing.T) {
 
 // Among peers with similar load, the one that holds most of the input gets the task. A lower load comes first.
 func TestInputsDrawTasks(t *testing.T) {
-	task := plane.Ready{ID: 1, Input: 100, Near: []plane.Holding{{Peer: "c", Blocks: 80}, {Peer: "b", Blocks: 20}}}
+	task := plane.Ready{ID: 1, Input: 100, Near: []plane.PeerBlocks{{Peer: "c", Blocks: 80}, {Peer: "b", Blocks: 20}}}
 	for _, x := range []struct {
 		peers     []Peer
 		want, why string

@@ -95,7 +95,7 @@ func (b *bank) resource(ctx context.Context, a BankAsk) (BankState, error) {
 func (b *bank) register(ctx context.Context, a BankAsk) (BankDone, error) {
 	op := &plane.Register{Name: a.Process, Claim: amounts(a.Amounts)}
 	if a.Hold != nil {
-		open, cancel := patient(ctx, 0)
+		open, cancel := withinOrDefault(ctx, 0)
 		defer cancel()
 		var err error
 		if op.Session, _, err = b.sessions.session(open, *a.Hold); err != nil {
@@ -123,7 +123,7 @@ func (b *bank) request(ctx context.Context, a BankAsk) (BankDone, error) {
 		defer cancel()
 		err = b.await(bound, a.Process)
 	}
-	if err == nil || !unsure(err) && fault.KindOf(err) != fault.Canceled {
+	if err == nil || !outcomeUnknown(err) && fault.KindOf(err) != fault.Canceled {
 		return doc, err
 	}
 	return doc, b.giveUp(ctx, a.Process, err)
@@ -147,7 +147,7 @@ func (b *bank) await(ctx context.Context, process string) error {
 func (b *bank) giveUp(ctx context.Context, process string, why error) error {
 	bound, cancel := context.WithTimeout(context.WithoutCancel(ctx), endWithin)
 	defer cancel()
-	res, err := b.log.insist(bound, &plane.CancelRequest{Name: process})
+	res, err := b.log.proposeUntilKnown(bound, &plane.CancelRequest{Name: process})
 	if err == nil && res.Outcome == plane.Empty && ctx.Err() == nil {
 		return nil
 	}
@@ -163,7 +163,7 @@ func (b *bank) release(ctx context.Context, a BankAsk) (BankDone, error) {
 }
 
 func (b *bank) state(ctx context.Context, _ BankAsk) (BankState, error) {
-	r, err := b.log.question(ctx, plane.Ask{What: plane.AskBank})
+	r, err := b.log.askFresh(ctx, plane.Ask{What: plane.AskBank})
 	doc := BankState{
 		Schema: Schema, Resources: []Resource{}, Processes: []Banker{}, Waiting: []BankWait{},
 		Safe: true, SafeSequence: []string{},

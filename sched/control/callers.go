@@ -1,53 +1,187 @@
 package control
 
 import (
-	"net"
-	"slices"
+	"context"
+	"fmt"
+	"os"
+	"strconv"
 	"sync"
+	"time"
+
+	"dfs/cluster/fault"
+	"dfs/sched/plane"
 )
 
-// connTable lists the connections of a gate, oldest first, at most gateConns. If the table is full, a new connection
-// replaces the oldest one that has not been admitted yet. So idle connections without a token cannot keep clients out.
-type callers struct {
-	mu  sync.Mutex
-	all []*caller
+const (
+	// namedTTL is how long a named process outlives its last connection, so that it may connect for each message.
+	namedTTL  = time.Minute
+	namedMax  = 1_000           // processes that a connection names
+	namedHome = "JSON protocol" // Session.Home of named processes; any gate may renew their sessions
+)
+
+// callerTable has the callers of a gate. A caller is the process that a message names, or else the connection. All
+// grants of a caller belong to one session. The session lasts as long as the caller has a connection. For a named
+// process it lasts namedTTL longer.
+type callerTable struct {
+	log       planeLog
+	sessions  *sessions
+	processes *processes
+
+	mu    sync.Mutex
+	named map[string]*callerState // the processes that open connections have named
 }
 
-type caller struct {
-	conn  net.Conn
-	known bool // it was admitted
+// callerState is the state of one caller: a named process, or a connection without a name.
+type callerState struct {
+	name  string
+	conns int // number of connections that have named it; guarded by callerTable.mu
+
+	opening ctxMutex // guards session
+	session uint64
 }
 
-// enter adds a connection and returns its entry as in. If another connection had to make room, enter returns that one
-// as out, and the caller must close it. Both results are nil if the table is full of admitted connections.
-func (c *callers) enter(conn net.Conn) (in, out *caller) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if len(c.all) >= gateConns {
-		i := slices.IndexFunc(c.all, func(x *caller) bool { return !x.known })
-		if i < 0 {
-			return nil, nil
+// connState is the state of one connection. It belongs to one goroutine.
+type connState struct {
+	all        *callerTable
+	self       *callerState
+	addr       string                  // of the gate, as the client knows it
+	named      map[string]*callerState // the processes that this connection has named
+	subscribed map[string]bool         // queues whose broadcasts it gets, with the caller
+}
+
+func newCallerTable(s *Service) *callerTable {
+	return &callerTable{log: s.log, sessions: s.sessions, processes: s.processes, named: map[string]*callerState{}}
+}
+
+// enter returns the state for a new connection. from is the client's address, and addr is the gate's. The caller must
+// call leave when the connection ends.
+func (v *callerTable) enter(from, addr string) *connState {
+	return &connState{
+		all: v, self: &callerState{name: v.log.Self() + "/" + from, opening: newCtxMutex()}, addr: addr,
+		named: map[string]*callerState{}, subscribed: map[string]bool{},
+	}
+}
+
+// callerNamed returns the caller with a name.
+func (x *connState) callerNamed(name string) (*callerState, error) {
+	if name == x.self.name {
+		return x.self, nil
+	}
+	if p := x.named[name]; p != nil {
+		return p, nil
+	}
+	if len(x.named) >= namedMax {
+		return nil, fault.New("plane", fault.Quota, "at most %d processes on one connection", namedMax)
+	}
+	x.all.mu.Lock()
+	defer x.all.mu.Unlock()
+	p := x.all.named[name]
+	if p == nil {
+		p = &callerState{name: name, opening: newCtxMutex()}
+		x.all.named[name] = p
+	}
+	p.conns++
+	x.named[name] = p
+	return p, nil
+}
+
+// session returns the session of a caller.
+func (x *connState) session(ctx context.Context, name string) (uint64, error) {
+	p, err := x.callerNamed(name)
+	if err != nil {
+		return 0, err
+	}
+	if err := p.opening.lock(ctx); err != nil {
+		return 0, err
+	}
+	defer p.opening.unlock()
+	if p.session != 0 && x.all.sessions.isRenewed(p.session) {
+		return p.session, nil
+	}
+	ctx, cancel := withinOrDefault(ctx, 0)
+	defer cancel()
+	if p == x.self {
+		p.session, _, err = x.all.sessions.session(ctx, Hold{PID: os.Getpid(), Owner: p.name})
+		return p.session, err
+	}
+	if p.session, err = x.all.find(ctx, name); err != nil {
+		return 0, err
+	}
+	x.all.sessions.startRenewing(p.session)
+	return p.session, nil
+}
+
+// find returns the session of a named process: that of its earlier connections, or a new one.
+func (v *callerTable) find(ctx context.Context, name string) (uint64, error) {
+	r, _, err := v.log.Ask(ctx, plane.Ask{What: plane.AskSessions}, true)
+	if err != nil {
+		return 0, err
+	}
+	for _, s := range r.Sessions {
+		if s.Home != namedHome || s.Owner != name {
+			continue
 		}
-		out = c.all[i]
-		c.all = slices.Delete(c.all, i, i+1)
+		res, err := v.log.Propose(ctx, &plane.Renew{Sessions: []uint64{s.ID}})
+		if err != nil || len(res.Gone) == 0 {
+			return s.ID, err
+		}
 	}
-	in = &caller{conn: conn}
-	c.all = append(c.all, in)
-	return in, out
+	res, err := v.log.Propose(ctx, &plane.Open{TTL: int64(namedTTL), Owner: name, Home: namedHome})
+	return res.ID, err
 }
 
-// know notes that x was admitted.
-func (c *callers) know(x *caller) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	x.known = true
+// holds reports whether closing the connection could end a grant, a claim or a subscription.
+func (x *connState) holds() bool { return x.self.session != 0 || len(x.named) > 0 }
+
+// leave is called when the connection ends. It releases the grants of the unnamed caller. A named process keeps its
+// grants for namedTTL after its last connection.
+func (x *connState) leave() {
+	x.all.mu.Lock()
+	for name, p := range x.named {
+		if p.conns--; p.conns == 0 {
+			delete(x.all.named, name)
+			x.all.sessions.stopRenewing(p.session)
+		}
+	}
+	x.all.mu.Unlock()
+	if id := x.self.session; id != 0 {
+		x.all.sessions.forget(id)
+		x.all.log.cleanUp(&plane.Close{Session: id})
+	}
 }
 
-// leave removes x if it is still there.
-func (c *callers) leave(x *caller) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if i := slices.Index(c.all, x); i >= 0 {
-		c.all = slices.Delete(c.all, i, i+1)
+// caller returns the name of the caller of a message.
+func (f *fields) caller() string {
+	if f.m["process"] == nil {
+		return f.from.self.name
 	}
+	name := f.id("process")
+	if name == "" {
+		f.fail("the field process is empty")
+	}
+	return name
+}
+
+// hold returns how long the caller keeps what this message acquires. That is the time in the field "hold" or, without
+// that field, the lifetime of the caller's session.
+func (f *fields) hold(ctx context.Context, caller string) (Hold, error) {
+	if ttl := f.seconds("hold"); ttl > 0 && f.err == nil {
+		return Hold{TTL: ttl, Owner: caller}, nil
+	}
+	if f.err != nil {
+		return Hold{}, f.err
+	}
+	id, err := f.from.session(ctx, caller)
+	return Hold{session: id}, fault.Wrap(fmt.Sprintf("session of %s", caller), err)
+}
+
+// waits shows the caller as WAITING, if the process table has a process with the caller's pid or name. Call done when
+// the wait is over.
+func (f *fields) waits(ctx context.Context, caller string) (done func()) {
+	if caller == f.from.self.name {
+		return func() {}
+	}
+	return f.from.all.processes.showWaiting(ctx, func(x plane.Process) bool {
+		return strconv.FormatInt(int64(x.PID), 10) == caller || x.Name == caller && x.Task == 0
+	})
 }

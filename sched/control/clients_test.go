@@ -18,7 +18,7 @@ import (
 // The first message of a client may be large, because the shipped clients show their token in a small one before it.
 func TestClientsBeginWithALargeMessage(t *testing.T) {
 	d := newDoor(t, nil)
-	large := strings.Repeat("x", 2*strangerMax)
+	large := strings.Repeat("x", 2*unauthenticatedMax)
 	ctx := context.Background()
 	for _, token := range []string{d.token, "wrong"} {
 		c, err := client.Dial(ctx, d.addr, token)

@@ -49,7 +49,7 @@ func (d *deadlocks) resume(ctx context.Context, _ struct{}) (Done, error) {
 }
 
 func (d *deadlocks) check(ctx context.Context, _ struct{}) (Deadlock, error) {
-	r, err := d.log.question(ctx, plane.Ask{What: plane.AskGraph})
+	r, err := d.log.askFresh(ctx, plane.Ask{What: plane.AskGraph})
 	if err != nil {
 		return Deadlock{}, err
 	}
@@ -62,7 +62,7 @@ func (d *deadlocks) check(ctx context.Context, _ struct{}) (Deadlock, error) {
 }
 
 func (d *deadlocks) graph(ctx context.Context, _ struct{}) (Graph, error) {
-	r, err := d.log.question(ctx, plane.Ask{What: plane.AskGraph})
+	r, err := d.log.askFresh(ctx, plane.Ask{What: plane.AskGraph})
 	if err != nil {
 		return Graph{}, err
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 // FeedAsk carries the next part of a task's standard input. The client must send a FeedAsk every few seconds, even
-// without data. If they stop, the task's peer assumes that the client is gone, and ends the task.
+// without data. If the requests stop, the task's peer assumes that the client is gone, and ends the task.
 type FeedAsk struct {
 	ID string `json:"id"` // the whole id
 	worker.Food
@@ -29,7 +29,7 @@ type Fed struct {
 // remoteFeed is a part of standard input on its way to another peer.
 type remoteFeed struct {
 	Task uint64 `json:"task"`
-	worker.Food
+	worker.StdinChunk
 }
 
 // feeder brings standard input to running tasks.
@@ -42,7 +42,7 @@ type feeder struct {
 func (f *feeder) routes(mux *http.ServeMux) {
 	handle(mux, "task/feed", f.feed)
 	handle(mux, link.SidecarVerb+"feed", func(ctx context.Context, a remoteFeed) (int64, error) {
-		if err := shared(ctx, f.log, "task feed", a.Task); err != nil {
+		if err := checkNotConfidential(ctx, f.log, "task feed", a.Task); err != nil {
 			return 0, err
 		}
 		return f.local(ctx, a)
@@ -56,7 +56,7 @@ func (f *feeder) local(ctx context.Context, a remoteFeed) (int64, error) {
 	}
 	bound, cancel := context.WithTimeout(ctx, outputWithin/2)
 	defer cancel()
-	return f.attempts.Feed(bound, a.Task, a.Food)
+	return f.attempts.Feed(bound, a.Task, a.StdinChunk)
 }
 
 // feed forwards a part to the peer that runs the task. It waits up to outputWithin for the task to start and to read
@@ -82,7 +82,7 @@ func (f *feeder) feed(ctx context.Context, a FeedAsk) (doc Fed, err error) {
 			next, err := askRemote(ctx, f.log, t.Peer, "feed", remoteFeed{t.ID, a.Food}, f.local)
 			switch fault.KindOf(err) {
 			case fault.NotExist, fault.Unreachable, fault.Timeout: // the task is starting, or its peer is not reachable
-				if !clock.Sleep(ctx, beginsSoon) {
+				if !clock.Sleep(ctx, retrySoon) {
 					return false, nil
 				}
 				continue

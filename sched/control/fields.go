@@ -18,7 +18,7 @@ type fields struct {
 	body    []byte // the message as it was sent, nil if it is large
 	err     error
 	own     map[string]string // ids of the tasks submitted on this connection, by the client's names for them
-	from    *visitor
+	from    *connState
 	written func(ok bool) // set by an answer: called when it was written, or could not be
 }
 

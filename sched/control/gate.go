@@ -18,16 +18,16 @@ import (
 
 // Limits of the JSON protocol.
 const (
-	FileMax      = 100 << 20 // bytes of a file in a message
-	frameMax     = FileMax/3*4 + 1<<20
-	strangerMax  = 64 << 10 // bytes of a message from a client that has not shown the token
-	gateConns    = 2000
-	largeAtOnce  = 2                // messages of more than askMax bytes in memory
-	partBytes    = 4 << 20          // of a message must arrive within partWithin
-	partWithin   = time.Minute      // once the message has begun
-	idleGate     = 10 * time.Minute // between messages
-	tokenName    = "plane.token"
-	tokenMessage = "show the token of DATA/" + tokenName + " in the field token"
+	FileMax            = 100 << 20 // bytes of a file in a message
+	frameMax           = FileMax/3*4 + 1<<20
+	unauthenticatedMax = 64 << 10 // bytes of a message from a client that has not shown the token
+	gateConns          = 2000
+	largeAtOnce        = 2                // messages of more than askMax bytes in memory
+	partBytes          = 4 << 20          // of a message must arrive within partWithin
+	partWithin         = time.Minute      // once the message has begun
+	idleGate           = 10 * time.Minute // between messages
+	tokenName          = "plane.token"
+	tokenMessage       = "show the token of DATA/" + tokenName + " in the field token"
 )
 
 // Gate serves the JSON protocol on TCP; see the package comment.
@@ -38,7 +38,7 @@ type Gate struct {
 	token    string // "": everybody may ask
 	members  func(context.Context) ([]cluster.PeerID, error)
 	messages map[string]message // by type
-	visitors *visitors
+	callers  *callerTable
 	large    chan struct{} // one slot for each large message in memory
 }
 
@@ -47,8 +47,8 @@ type Gate struct {
 func (s *Service) NewGate(data string, open bool, mount func() string) (*Gate, error) {
 	g := &Gate{
 		data: data, members: membersOf(data), messages: messagesOf(s, data, mount),
-		large:    make(chan struct{}, largeAtOnce),
-		visitors: newVisitors(s),
+		large:   make(chan struct{}, largeAtOnce),
+		callers: newCallerTable(s),
 	}
 	if open {
 		return g, nil
@@ -67,7 +67,7 @@ func (g *Gate) Serve(ctx context.Context, l net.Listener) error {
 	var conns sync.WaitGroup
 	defer conns.Wait()
 	defer cancel()
-	in := &callers{}
+	in := &connTable{}
 	for {
 		conn, err := l.Accept()
 		if ctx.Err() != nil {
@@ -87,7 +87,7 @@ func (g *Gate) Serve(ctx context.Context, l net.Listener) error {
 		}
 		conns.Go(func() {
 			defer in.leave(c)
-			g.talk(ctx, conn, func() { in.know(c) })
+			g.talk(ctx, conn, func() { in.markAdmitted(c) })
 		})
 	}
 }
@@ -110,7 +110,7 @@ func (g *Gate) talk(ctx context.Context, raw net.Conn, known func()) {
 	}
 	in := bufio.NewReader(conn)
 	box := &inbox{conn: conn, in: in, large: g.large}
-	own, from := map[string]string{}, g.visitors.enter(raw.RemoteAddr().String(), raw.LocalAddr().String())
+	own, from := map[string]string{}, g.callers.enter(raw.RemoteAddr().String(), raw.LocalAddr().String())
 	defer from.leave()
 	for {
 		x, err := box.read(who.known || !who.peer.IsZero(), from.holds())

@@ -30,7 +30,7 @@ func TestSlowSendersAreDisconnected(t *testing.T) {
 	}{
 		{"nothing", nil, idleGate},
 		{"a part of a length", []byte{0}, partWithin},
-		{"a part of a message", framed(strangerMax, "{"), partWithin},
+		{"a part of a message", framed(unauthenticatedMax, "{"), partWithin},
 		{"a part of a TLS hello", []byte{tlsHello, 3, 1, 1, 0}, greetWithin},
 	} {
 		t.Run(x.what, func(t *testing.T) {
@@ -104,11 +104,11 @@ func TestMessagesAreBounded(t *testing.T) {
 		size  int
 		want  string
 	}{
-		{"a stranger", stranger, "", strangerMax, fault.Permission.String()},
-		{"a stranger with more", stranger, "", strangerMax + 1, fault.TooBig.String()},
-		{"a client that shows the token too late", d.connect(), d.token, strangerMax + 1, fault.TooBig.String()},
-		{"a client that shows the token", client, d.token, strangerMax, "MEM_RESPONSE"},
-		{"a client that has shown the token", client, "", 10 * strangerMax, "MEM_RESPONSE"},
+		{"a stranger", stranger, "", unauthenticatedMax, fault.Permission.String()},
+		{"a stranger with more", stranger, "", unauthenticatedMax + 1, fault.TooBig.String()},
+		{"a client that shows the token too late", d.connect(), d.token, unauthenticatedMax + 1, fault.TooBig.String()},
+		{"a client that shows the token", client, d.token, unauthenticatedMax, "MEM_RESPONSE"},
+		{"a client that has shown the token", client, "", 10 * unauthenticatedMax, "MEM_RESPONSE"},
 	} {
 		if got := ask(t, x.conn, message(x.token, x.size)); got != x.want {
 			t.Errorf("%s: %s, want %s", x.who, got, x.want)

@@ -20,7 +20,7 @@ type TaskFilter struct {
 	Brief bool   `json:"brief,omitempty"` // without results and errors
 }
 
-const historyUsual = 1_000
+const historyDefault = 1_000
 
 func (f *TaskFilter) selects(x *TaskInfo) bool {
 	return (f.State == "" || f.State == x.State) && (f.Owner == "" || f.Owner == x.Owner) &&
@@ -34,9 +34,9 @@ func (t *tasks) history(ctx context.Context, f TaskFilter) (Tasks, error) {
 		return doc, fault.New("task history", fault.Invalid, "%q is not the state of an ended task: %s",
 			f.State, strings.Join(states[1:], ", "))
 	}
-	most := int(min(cmp.Or(f.Limit, historyUsual), plane.TasksKept))
+	most := int(min(cmp.Or(f.Limit, historyDefault), plane.TasksRemembered))
 	for ask := (plane.Ask{What: plane.AskEnded}); ; {
-		r, err := t.log.question(ctx, ask)
+		r, err := t.log.askFresh(ctx, ask)
 		if err != nil {
 			return doc, err
 		}

@@ -50,7 +50,7 @@ func (h *Host) Close() {
 	ctx, cancel := context.WithTimeout(context.Background(), endWithin)
 	defer cancel()
 	if id, _, err := h.s.sessions.session(ctx, h.hold); err == nil {
-		h.s.log.end(&plane.Close{Session: id})
+		h.s.log.cleanUp(&plane.Close{Session: id})
 	}
 }
 
@@ -77,7 +77,7 @@ func (h *Host) Call(ctx context.Context, name string, args json.RawMessage) (jso
 
 func (h *Host) call(ctx context.Context, name string, a hostAsk) (any, error) {
 	if name == "queue.receive" || name == "sem.wait" {
-		defer h.s.processes.pausing(ctx, func(p plane.Process) bool { return uint64(p.PID) == h.job.Task.PID })()
+		defer h.s.processes.showWaiting(ctx, func(p plane.Process) bool { return uint64(p.PID) == h.job.Task.PID })()
 	}
 	switch name {
 	case "kv.get", "kv.set", "kv.cas", "kv.delete", "kv.list":
@@ -118,7 +118,7 @@ func (h *Host) call(ctx context.Context, name string, a hostAsk) (any, error) {
 		_, err := h.s.log.propose(ctx, op)
 		return nil, err
 	case "checkpoint":
-		return nil, h.job.Keep(ctx, a.State)
+		return nil, h.job.SaveCheckpoint(ctx, a.State)
 	case "spawn":
 		return h.spawn(ctx, a)
 	}
@@ -189,7 +189,7 @@ func (h *Host) spawn(ctx context.Context, a hostAsk) (any, error) {
 	if a.Program != "" {
 		ask.Program, ask.Name, ask.Runtime = []byte(a.Program), fmt.Sprintf("child of %d", t.ID), ""
 	}
-	orders, _ := t.Orders()
+	orders, _ := t.RunOptions()
 	ask.Grace = orders.Grace
 	doc, err := h.s.submitter.submit(as(ctx, orders.As), ask)
 	if err != nil {

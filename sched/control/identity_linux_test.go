@@ -33,7 +33,7 @@ func TestTasksBelongToTheCaller(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, x := range op.Tasks {
-		orders, env := x.Orders()
+		orders, env := x.RunOptions()
 		if orders.As == nil || int(orders.As.UID) != os.Getuid() || int(orders.As.GID) != os.Getgid() || len(env) != 2 {
 			t.Errorf("%+v %q", orders.As, env)
 		}

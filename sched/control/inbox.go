@@ -31,11 +31,11 @@ type inbox struct {
 
 	plain bool // the client sends text, and gets a line for each answer
 	begun bool
-	next  []heard // further objects of the last frame
+	next  []inMessage // further objects of the last frame
 }
 
 // inMessage is a JSON object that a client has sent, or the reason why its bytes are not such an object.
-type heard struct {
+type inMessage struct {
 	m    map[string]any
 	body []byte
 	bad  error
@@ -43,7 +43,7 @@ type heard struct {
 
 // read reads a message. An error of kind fault.Other means that the client has gone. Other errors are for the client,
 // and nothing more can be read from it. A client that holds something may be silent for as long as it lives.
-func (b *inbox) read(known, holds bool) (heard, error) {
+func (b *inbox) read(known, holds bool) (inMessage, error) {
 	if len(b.next) > 0 {
 		x := b.next[0]
 		b.next = b.next[1:]
@@ -54,7 +54,7 @@ func (b *inbox) read(known, holds bool) (heard, error) {
 	}
 	first, err := b.in.Peek(1)
 	if err != nil {
-		return heard{}, fault.Because("plane", fault.Other, err)
+		return inMessage{}, fault.Because("plane", fault.Other, err)
 	}
 	if !b.begun {
 		const noText = 0xF5 // no UTF-8 text has this byte, or one above it
@@ -62,14 +62,14 @@ func (b *inbox) read(known, holds bool) (heard, error) {
 	}
 	most := int64(frameMax)
 	if !known {
-		most = strangerMax
+		most = unauthenticatedMax
 	}
 	if b.plain {
 		return b.readText(int(most))
 	}
 	body, err := b.readFrame(most)
 	if err != nil {
-		return heard{}, err
+		return inMessage{}, err
 	}
 	all := parse(body)
 	b.next = all[1:]
@@ -84,7 +84,7 @@ func (b *inbox) readFrame(most int64) ([]byte, error) {
 	}
 	size := int64(binary.BigEndian.Uint32(head[:]))
 	switch reversed := binary.LittleEndian.Uint32(head[:]); {
-	case size > frameMax, size > most && reversed <= strangerMax: // most likely this is no length, or a reversed one
+	case size > frameMax, size > most && reversed <= unauthenticatedMax: // probably no length, or a reversed one
 		return nil, fault.Advise(tooLong(size, most), lengthAbout)
 	case size > most:
 		return nil, tooLong(size, most)
@@ -99,7 +99,7 @@ func (b *inbox) readFrame(most int64) ([]byte, error) {
 // tooLong is the error of a message of size bytes.
 func tooLong(size, most int64) error {
 	err := fault.New("plane", fault.TooBig, "a message of %d bytes, at most %d", size, most)
-	if most == strangerMax && size <= frameMax {
+	if most == unauthenticatedMax && size <= frameMax {
 		err = fault.Advise(err, "send the token in a small message first")
 	}
 	return err
@@ -120,9 +120,9 @@ func (b *inbox) readBody(size int64) (body []byte, err error) {
 
 // readText reads the next object of a text. The text may break it over lines, or have several on one. Text that is no
 // object ends the connection: so no web page can send messages inside an HTTP request.
-func (b *inbox) readText(most int) (heard, error) {
+func (b *inbox) readText(most int) (inMessage, error) {
 	if err := b.skip(); err != nil {
-		return heard{}, fault.Because("plane", fault.Other, err)
+		return inMessage{}, fault.Because("plane", fault.Other, err)
 	}
 	parts := 0
 	body, err := readObject(b.in, most, func() {
@@ -136,12 +136,12 @@ func (b *inbox) readText(most int) (heard, error) {
 	}
 	switch {
 	case errors.Is(err, errNoObject):
-		return heard{}, fault.Advise(fault.New("plane", fault.Unsupported, "%v", err),
+		return inMessage{}, fault.Advise(fault.New("plane", fault.Unsupported, "%v", err),
 			"send JSON objects as text, or in frames: "+lengthAbout)
 	case errors.Is(err, errTooLong):
-		return heard{}, tooLong(int64(most)+1, int64(most))
+		return inMessage{}, tooLong(int64(most)+1, int64(most))
 	case err != nil:
-		return heard{}, fault.Because("plane", fault.Other, err)
+		return inMessage{}, fault.Because("plane", fault.Other, err)
 	}
 	return parse(body)[0], nil
 }
@@ -210,10 +210,10 @@ func readObject(in io.ByteReader, limit int, part func()) (body []byte, err erro
 }
 
 // parse returns the objects in the body of a frame, at least one. Mostly it is one.
-func parse(body []byte) (all []heard) {
+func parse(body []byte) (all []inMessage) {
 	body = bytes.TrimPrefix(body, byteOrderMark)
 	if !utf8.Valid(body) {
-		return []heard{{bad: fault.New("plane", fault.Unsupported, "the message is not UTF-8")}}
+		return []inMessage{{bad: fault.New("plane", fault.Unsupported, "the message is not UTF-8")}}
 	}
 	d := json.NewDecoder(bytes.NewReader(body))
 	d.UseNumber() // a float64 cannot hold all numbers
@@ -225,9 +225,9 @@ func parse(body []byte) (all []heard) {
 		case err == io.EOF && len(all) > 0:
 			return all
 		case err != nil || m == nil:
-			return []heard{{bad: noObject(err)}}
+			return []inMessage{{bad: noObject(err)}}
 		}
-		x := heard{m: m}
+		x := inMessage{m: m}
 		if end := d.InputOffset(); end-begin <= askMax { // the fields of larger messages are no small values
 			x.body = body[begin:end]
 		}

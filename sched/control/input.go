@@ -17,7 +17,7 @@ func (s *submitter) inputs(ctx context.Context, a TaskAsk) (all []plane.Input, e
 			"a task with inputs needs the path where the drive is mounted")
 	}
 	for _, name := range a.Inputs {
-		r, err := s.log.question(ctx, plane.Ask{What: plane.AskInput, Name: name})
+		r, err := s.log.askFresh(ctx, plane.Ask{What: plane.AskInput, Name: name})
 		if err != nil {
 			return nil, fault.Wrap("task input", err)
 		}

@@ -67,7 +67,7 @@ func (k *keys) routes(mux *http.ServeMux) {
 
 // ask asks the cluster, or the peer that q names.
 func (k *keys) ask(ctx context.Context, q KVAsk, a plane.Ask) (Entries, plane.Reply, error) {
-	ctx, cancel := patient(ctx, q.Timeout)
+	ctx, cancel := withinOrDefault(ctx, q.Timeout)
 	defer cancel()
 	var r plane.Reply
 	var age time.Duration

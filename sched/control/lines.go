@@ -16,23 +16,23 @@ type lines struct {
 }
 
 type line struct {
-	turn
+	ctxMutex
 	members int
 }
 
 func newLines() *lines { return &lines{all: map[string]*line{}} }
 
 // join returns the line with a name. The caller must leave it.
-func (l *lines) join(name string) (its turn, leave func()) {
+func (l *lines) join(name string) (its ctxMutex, leave func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	x := l.all[name]
 	if x == nil {
-		x = &line{turn: newTurn()}
+		x = &line{ctxMutex: newCtxMutex()}
 		l.all[name] = x
 	}
 	x.members++
-	return x.turn, func() {
+	return x.ctxMutex, func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		if x.members--; x.members == 0 {
@@ -43,28 +43,30 @@ func (l *lines) join(name string) (its turn, leave func()) {
 
 // sharedReads lets concurrent calls with the same question share one read of the local replica. A call never joins a
 // read that has already begun, so its answer is at least as new as the call.
-type questions struct {
+type sharedReads struct {
 	log planeLog
 
 	mu   sync.Mutex
-	last map[string]*question // by topic: the newest, which may not have begun
+	last map[string]*sharedRead // by topic: the newest, which may not have begun
 }
 
-type question struct {
+type sharedRead struct {
 	begun, ended chan struct{}
 	reply        plane.Reply
 	err          error
 }
 
-func newQuestions(log planeLog) *questions { return &questions{log: log, last: map[string]*question{}} }
+func newSharedReads(log planeLog) *sharedReads {
+	return &sharedReads{log: log, last: map[string]*sharedRead{}}
+}
 
 // ask answers a. All calls with the same topic must pass the same a. The callers share the reply, so they must not
 // change it.
-func (q *questions) ask(ctx context.Context, topic string, a plane.Ask) (plane.Reply, error) {
+func (q *sharedReads) ask(ctx context.Context, topic string, a plane.Ask) (plane.Reply, error) {
 	q.mu.Lock()
 	x := q.last[topic]
 	if before := x; x == nil || closed(x.begun) {
-		x = &question{begun: make(chan struct{}), ended: make(chan struct{})}
+		x = &sharedRead{begun: make(chan struct{}), ended: make(chan struct{})}
 		q.last[topic] = x
 		go q.run(context.WithoutCancel(ctx), topic, a, x, before) // it ends within opWithin after the one before
 	}
@@ -73,11 +75,11 @@ func (q *questions) ask(ctx context.Context, topic string, a plane.Ask) (plane.R
 	case <-x.ended:
 		return x.reply, x.err
 	case <-ctx.Done():
-		return plane.Reply{}, waited(ctx)
+		return plane.Reply{}, waitError(ctx)
 	}
 }
 
-func (q *questions) run(ctx context.Context, topic string, a plane.Ask, x, before *question) {
+func (q *sharedReads) run(ctx context.Context, topic string, a plane.Ask, x, before *sharedRead) {
 	if before != nil {
 		<-before.ended
 	}

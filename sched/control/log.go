@@ -32,36 +32,36 @@ func (l planeLog) propose(ctx context.Context, op plane.Op) (plane.Result, error
 	return l.Propose(ctx, op)
 }
 
-// insist proposes op again until its outcome is known. A repetition of op must be harmless.
-func (l planeLog) insist(ctx context.Context, op plane.Op) (plane.Result, error) {
-	res, _, err := l.repeat(ctx, op)
+// proposeUntilKnown proposes op again until its outcome is known. A repetition of op must be harmless.
+func (l planeLog) proposeUntilKnown(ctx context.Context, op plane.Op) (plane.Result, error) {
+	res, _, err := l.proposeRepeatedly(ctx, op)
 	return res, err
 }
 
 // proposeRepeatedly is like proposeUntilKnown. pending reports whether a try with an unknown outcome may still reach
 // the log.
-func (l planeLog) repeat(ctx context.Context, op plane.Op) (res plane.Result, pending bool, err error) {
+func (l planeLog) proposeRepeatedly(ctx context.Context, op plane.Op) (res plane.Result, pending bool, err error) {
 	for {
 		res, err = l.Propose(ctx, op)
-		if !unsure(err) || ctx.Err() != nil {
-			return res, pending || unsure(err), err
+		if !outcomeUnknown(err) || ctx.Err() != nil {
+			return res, pending || outcomeUnknown(err), err
 		}
 		pending = true
 		clock.Sleep(ctx, proposeAgain)
 	}
 }
 
-// question reads the current state of the cluster. It needs a quorum.
-func (l planeLog) question(ctx context.Context, a plane.Ask) (plane.Reply, error) {
+// askFresh reads the current state of the cluster. It needs a quorum.
+func (l planeLog) askFresh(ctx context.Context, a plane.Ask) (plane.Reply, error) {
 	ctx, cancel := context.WithTimeout(ctx, opWithin)
 	defer cancel()
 	r, _, err := l.Ask(ctx, a, true)
 	return r, err
 }
 
-// member returns an error if no member has this name.
-func (l planeLog) member(ctx context.Context, op, name string) error {
-	r, err := l.question(ctx, plane.Ask{What: plane.AskWork})
+// checkMember returns an error if no member has this name.
+func (l planeLog) checkMember(ctx context.Context, op, name string) error {
+	r, err := l.askFresh(ctx, plane.Ask{What: plane.AskWork})
 	if err != nil {
 		return err
 	}
@@ -75,9 +75,9 @@ func (l planeLog) member(ctx context.Context, op, name string) error {
 		strings.Join(names, ", ")), "dfsctl peer list")
 }
 
-// end proposes an op that cleans up after a client. A failure is only logged, because the client's grants and messages
-// also expire by themselves.
-func (l planeLog) end(op plane.Op) {
+// cleanUp proposes an op that cleans up after a client. A failure is only logged, because the client's grants and
+// messages also expire by themselves.
+func (l planeLog) cleanUp(op plane.Op) {
 	ctx, cancel := context.WithTimeout(context.Background(), endWithin)
 	defer cancel()
 	if _, err := l.Propose(ctx, op); err != nil {
@@ -85,8 +85,8 @@ func (l planeLog) end(op plane.Op) {
 	}
 }
 
-// unsure reports whether an op that failed with err may still have been carried out.
-func unsure(err error) bool {
+// outcomeUnknown reports whether an op that failed with err may still have been carried out.
+func outcomeUnknown(err error) bool {
 	return errors.Is(err, fault.Unreachable) || errors.Is(err, fault.Timeout)
 }
 
@@ -98,8 +98,8 @@ func within(ctx context.Context, d time.Duration) (context.Context, context.Canc
 	return context.WithCancel(ctx)
 }
 
-// patient is like within, but 0 means opWithin.
-func patient(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
+// withinOrDefault is like within, but 0 means opWithin.
+func withinOrDefault(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
 	if d <= 0 {
 		d = opWithin
 	}

@@ -27,10 +27,10 @@ func (p *processes) session() uint64 {
 
 // bind binds this peer's created processes to the machine's session. It fails if a member's version is too old.
 func (p *processes) bind(ctx context.Context) {
-	if p.binding.take(ctx) != nil {
+	if p.binding.lock(ctx) != nil {
 		return
 	}
-	defer p.binding.give()
+	defer p.binding.unlock()
 	if p.session() != 0 {
 		return
 	}
@@ -56,7 +56,7 @@ func (p *processes) unbind(id uint64) {
 		return // it is tried again
 	}
 	p.sessions.forget(id)
-	p.log.end(&plane.Close{Session: id})
+	p.log.cleanUp(&plane.Close{Session: id})
 }
 
 // run ends the session of the machine once nothing needs it, until ctx ends.
@@ -75,10 +75,10 @@ func (p *processes) run(ctx context.Context) {
 
 // tidy closes the session of the machine if no process that "dfsctl proc create" added on this peer is alive.
 func (p *processes) tidy(ctx context.Context) {
-	if p.session() == 0 || p.binding.take(ctx) != nil {
+	if p.session() == 0 || p.binding.lock(ctx) != nil {
 		return
 	}
-	defer p.binding.give()
+	defer p.binding.unlock()
 	r, _, err := p.log.Ask(ctx, plane.Ask{What: plane.AskProcesses}, true)
 	if err == nil && !slices.ContainsFunc(r.Processes, func(x plane.Process) bool {
 		return x.Node == p.log.Self() && x.Parent != 0 && x.Task == 0 && x.Alive()

@@ -112,7 +112,7 @@ func (m *memories) free(ctx context.Context, a ArenaAsk) (Allocated, error) {
 }
 
 func (m *memories) show(ctx context.Context, a ArenaAsk) (ArenaInfo, error) {
-	r, err := m.log.question(ctx, plane.Ask{What: plane.AskArena, Name: a.Name})
+	r, err := m.log.askFresh(ctx, plane.Ask{What: plane.AskArena, Name: a.Name})
 	if err != nil {
 		return ArenaInfo{}, err
 	}
@@ -123,7 +123,7 @@ func (m *memories) show(ctx context.Context, a ArenaAsk) (ArenaInfo, error) {
 
 func (m *memories) list(ctx context.Context, _ struct{}) (Arenas, error) {
 	doc := Arenas{Schema: Schema, Memories: []ArenaInfo{}}
-	r, err := m.log.question(ctx, plane.Ask{What: plane.AskArenas})
+	r, err := m.log.askFresh(ctx, plane.Ask{What: plane.AskArenas})
 	for _, a := range r.Arenas {
 		i, err := arenaInfo(a)
 		if err != nil {

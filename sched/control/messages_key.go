@@ -30,7 +30,7 @@ func (k keyMessages) get(ctx context.Context, f *fields) (map[string]any, error)
 	if f.err != nil {
 		return nil, f.err
 	}
-	r, err := k.log.question(ctx, plane.Ask{What: plane.AskEntry, Name: name})
+	r, err := k.log.askFresh(ctx, plane.Ask{What: plane.AskEntry, Name: name})
 	answer := map[string]any{"type": "MEM_RESPONSE", "key": name, "found": err == nil, "value": nil}
 	if fault.KindOf(err) == fault.NotExist {
 		return answer, nil

@@ -13,8 +13,8 @@ import (
 
 // The simulated memory of clients that name none.
 const (
-	usualMemory = "memory"
-	usualUnits  = 1 << 20
+	defaultMemory = "memory"
+	defaultUnits  = 1 << 20
 )
 
 // memoryMessages allocates in simulated memories.
@@ -27,7 +27,7 @@ func (m memoryMessages) messages() map[string]message {
 	return map[string]message{"ALLOCATE_MEMORY": m.allocate, "FREE_MEMORY": m.free}
 }
 
-func memoryName(f *fields) string { return cmp.Or(field[string](f, "memory", false), usualMemory) }
+func memoryName(f *fields) string { return cmp.Or(field[string](f, "memory", false), defaultMemory) }
 
 // strategy returns the strategy that a message asks for, "" for that of the memory. "best_fit" is "best".
 func strategy(f *fields) string {
@@ -50,7 +50,7 @@ func (m memoryMessages) allocate(ctx context.Context, f *fields) (map[string]any
 	op := &plane.Place{
 		Arena: memoryName(f), Process: f.id("process"), Size: int64(f.whole("size", 0)), Fit: strategy(f),
 	}
-	units := int64(f.whole("units", usualUnits))
+	units := int64(f.whole("units", defaultUnits))
 	create := &plane.CreateArena{Name: op.Arena, Fit: cmp.Or(op.Fit, "first"), Size: units}
 	if f.err != nil {
 		return nil, f.err
@@ -84,7 +84,7 @@ func (m memoryMessages) place(ctx context.Context, op *plane.Place) (plane.Resul
 	if fault.KindOf(err) != fault.Unsupported {
 		return res, err
 	}
-	r, aerr := m.log.question(ctx, plane.Ask{What: plane.AskArena, Name: op.Arena})
+	r, aerr := m.log.askFresh(ctx, plane.Ask{What: plane.AskArena, Name: op.Arena})
 	if aerr != nil || op.Fit != "" && op.Fit != r.Arenas[0].Fit {
 		return res, cmp.Or(aerr, err)
 	}

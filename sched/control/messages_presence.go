@@ -48,7 +48,7 @@ func (p presenceMessages) updateLoad(ctx context.Context, f *fields) (map[string
 	}
 	for {
 		var before kv.Entry
-		r, err := p.log.question(ctx, plane.Ask{What: plane.AskEntry, Name: registered + name})
+		r, err := p.log.askFresh(ctx, plane.Ask{What: plane.AskEntry, Name: registered + name})
 		if err == nil {
 			before = r.Entries[0]
 		} else if fault.KindOf(err) != fault.NotExist {
@@ -100,7 +100,7 @@ func (p presenceMessages) unregister(ctx context.Context, f *fields) (map[string
 // requestCPU returns the peer that would run a task now, for the field peer of CPU_TASK, and the registered programs.
 // The address is that of this gate, which brings the task there: others may be out of the client's reach.
 func (p presenceMessages) requestCPU(ctx context.Context, f *fields) (map[string]any, error) {
-	r, err := p.log.question(ctx, plane.Ask{What: plane.AskWork})
+	r, err := p.log.askFresh(ctx, plane.Ask{What: plane.AskWork})
 	if err != nil {
 		return nil, err
 	}

@@ -48,7 +48,7 @@ func (p processMessages) wait(ctx context.Context, f *fields) (map[string]any, e
 	if f.err != nil {
 		return nil, f.err
 	}
-	defer f.from.all.processes.pausing(ctx, func(x plane.Process) bool { return uint64(x.PID) == a.PID })()
+	defer f.from.all.processes.showWaiting(ctx, func(x plane.Process) bool { return uint64(x.PID) == a.PID })()
 	doc, err := p.processes.wait(ctx, a)
 	return map[string]any{"type": "WAIT_PROCESS", "pid": doc.PID, "status": doc.Status}, err
 }

@@ -47,7 +47,7 @@ func queueOf(f *fields) (name string, own bool) {
 
 // mailbox makes the queue of a receiver if it is missing.
 func (q queueMessages) mailbox(ctx context.Context, name string) error {
-	_, err := q.log.question(ctx, plane.Ask{What: plane.AskReady, Name: name})
+	_, err := q.log.askFresh(ctx, plane.Ask{What: plane.AskReady, Name: name})
 	if fault.KindOf(err) == fault.NotExist {
 		_, err = q.log.propose(ctx, &plane.CreateQueue{Name: name})
 	}
@@ -76,7 +76,7 @@ func (q queueMessages) send(ctx context.Context, f *fields) (map[string]any, err
 func (q queueMessages) broadcast(ctx context.Context, name string, all bool, body []byte) (map[string]any, error) {
 	to := []string{name}
 	if all {
-		r, err := q.log.question(ctx, plane.Ask{What: plane.AskQueues})
+		r, err := q.log.askFresh(ctx, plane.Ask{What: plane.AskQueues})
 		if err != nil {
 			return nil, err
 		}
@@ -114,14 +114,14 @@ func (q queueMessages) receive(ctx context.Context, f *fields) (map[string]any, 
 		}
 	}
 	a := QueueAsk{Name: name, Timeout: -1}
-	if f.from.hears[caller+"\x00"+name] {
+	if f.from.subscribed[caller+"\x00"+name] {
 		a.session, _ = f.from.session(ctx, caller) // an error: it hears no broadcasts this time
 	}
 	m, err := q.queues.receive(ctx, a)
 	if fault.KindOf(err) == fault.Timeout {
 		first := a.session == 0
 		if first {
-			a.session = q.hear(ctx, f, caller, name)
+			a.session = q.subscribe(ctx, f, caller, name)
 		}
 		switch {
 		case timeout > 0:
@@ -147,14 +147,14 @@ func (q queueMessages) receive(ctx context.Context, f *fields) (map[string]any, 
 		if ok {
 			settle.How = plane.Ack
 		}
-		q.log.end(settle)
+		q.log.cleanUp(settle)
 	}
 	return answer, nil
 }
 
-// hear subscribes a caller to the broadcasts of a queue and returns its session. The session is 0 if the queue has too
-// many subscribers; the caller still gets messages.
-func (q queueMessages) hear(ctx context.Context, f *fields, caller, name string) uint64 {
+// subscribe lets a caller receive the broadcasts of a queue, and returns the caller's session. The session is 0 if the
+// queue has too many subscribers; the caller still gets messages.
+func (q queueMessages) subscribe(ctx context.Context, f *fields, caller, name string) uint64 {
 	id, err := f.from.session(ctx, caller)
 	if err == nil {
 		_, err = q.log.propose(ctx, &plane.Subscribe{Name: name, Session: id})
@@ -162,7 +162,7 @@ func (q queueMessages) hear(ctx context.Context, f *fields, caller, name string)
 	if err != nil {
 		return 0
 	}
-	f.from.hears[caller+"\x00"+name] = true
+	f.from.subscribed[caller+"\x00"+name] = true
 	return id
 }
 

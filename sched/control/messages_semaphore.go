@@ -50,7 +50,7 @@ func (s semaphoreMessages) wait(ctx context.Context, f *fields) (map[string]any,
 	answer := map[string]any{"type": "WAIT_SEMAPHORE", "name": a.Name, "grant": grant.Token}
 	f.written = func(ok bool) {
 		if !ok {
-			s.log.end(&plane.Signal{Name: a.Name, Token: grant.Token})
+			s.log.cleanUp(&plane.Signal{Name: a.Name, Token: grant.Token})
 		}
 	}
 	if !undo {
@@ -60,7 +60,7 @@ func (s semaphoreMessages) wait(ctx context.Context, f *fields) (map[string]any,
 		}
 		f.written = func(ok bool) {
 			if !ok {
-				s.log.end(&plane.Signal{Name: a.Name, Permits: 1})
+				s.log.cleanUp(&plane.Signal{Name: a.Name, Permits: 1})
 			}
 		}
 	}

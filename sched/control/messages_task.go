@@ -80,7 +80,7 @@ func (t *taskMessages) submitTo(ctx context.Context, a TaskAsk, peer string) (Su
 	}
 	op, err := t.submitter.op(ctx, a)
 	if err == nil {
-		err = t.log.member(ctx, "task", peer)
+		err = t.log.checkMember(ctx, "task", peer)
 	}
 	if err != nil {
 		return Submitted{}, err
@@ -212,7 +212,7 @@ func (t *taskMessages) exactly(ctx context.Context, f *fields, id string) (TaskI
 	if err != nil || f.err != nil {
 		return TaskInfo{}, cmp.Or(f.err, fault.New("task", fault.NotExist, "%s", id))
 	}
-	r, err := t.log.question(ctx, plane.Ask{What: plane.AskTask, Number: n})
+	r, err := t.log.askFresh(ctx, plane.Ask{What: plane.AskTask, Number: n})
 	if err != nil {
 		return TaskInfo{}, err
 	}

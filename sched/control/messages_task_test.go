@@ -46,7 +46,7 @@ func TestResultsOfTasks(t *testing.T) {
 		doc := must[Tasks](t)(s.tasks.list(t.Context(), TaskPage{}))
 		id := must[plane.Task](t)(s.tasks.find(t.Context(), doc.Tasks[0].ID)).ID
 		token := do(t, l, &plane.Take{Session: session, Peer: "host-a", IDs: []uint64{id}, Why: []string{""}}).Tokens[0]
-		do(t, l, &plane.Finish{ID: id, Token: token, Final: true, Ending: x.ending})
+		do(t, l, &plane.Finish{ID: id, Token: token, NoRetry: true, Ending: x.ending})
 		answer := ask(`{"type": "CPU_RESULT", "id": "` + taskID(id) + `"}`)
 		_, output := answer["output"]
 		if errors := answer["stderr"] == "careful"; errors != output {

@@ -18,7 +18,7 @@ import (
 // heardBy returns the fields of a message from a connection of its own.
 func heardBy(g *Gate, text string) *fields {
 	x := parse([]byte(text))[0]
-	return &fields{m: x.m, body: x.body, err: x.bad, from: g.visitors.enter("test", "gate:9000")}
+	return &fields{m: x.m, body: x.body, err: x.bad, from: g.callers.enter("test", "gate:9000")}
 }
 
 func owned(f *fields, own map[string]string) *fields {
@@ -39,7 +39,7 @@ func TestProtocolHasAQuota(t *testing.T) {
 	}
 	for _, m := range []map[string]any{{"type": "SET_MEM", "key": "k", "value": 1.0},
 		{"type": "REGISTER", "name": "n"}} {
-		f := &fields{m: m, from: g.visitors.enter("test", "")}
+		f := &fields{m: m, from: g.callers.enter("test", "")}
 		if _, err := g.answer(t.Context(), f); fault.KindOf(err) != fault.Quota {
 			t.Errorf("%v: %v", m, err)
 		}

@@ -66,7 +66,7 @@ type names struct {
 func (n *names) find(ctx context.Context, name string) (uint64, error) {
 	n.mu.Lock() // held during the question: other calls would ask the same
 	defer n.mu.Unlock()
-	if len(n.ids) > plane.TasksMax+plane.TasksKept {
+	if len(n.ids) > plane.TasksMax+plane.TasksRemembered {
 		n.next, n.ids = 0, nil // the cluster has forgotten most of them
 	}
 	ids := map[string]uint64{}

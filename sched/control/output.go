@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	outputWithin = 10 * time.Second       // a request for output is answered within this time, even if empty
-	beginsSoon   = 20 * time.Millisecond  // pause before asking again if the task's peer has no output yet
-	peerAgain    = 500 * time.Millisecond // pause before asking again if the task's peer does not answer
+	outputWithin     = 10 * time.Second       // a request for output is answered within this time, even if empty
+	retrySoon        = 20 * time.Millisecond  // pause before asking again if the task's peer has no output yet
+	retryUnreachable = 500 * time.Millisecond // pause before asking again if the task's peer does not answer
 )
 
 // OutputAsk asks for the output of a task from a position on.
@@ -72,7 +72,7 @@ type taskView interface {
 func (o *outputs) routes(mux *http.ServeMux) {
 	handle(mux, "task/output", o.next)
 	handle(mux, link.SidecarVerb+"output", func(ctx context.Context, a remoteAsk) (remoteOutput, error) {
-		if err := shared(ctx, o.log, "task output", a.Task); err != nil {
+		if err := checkNotConfidential(ctx, o.log, "task output", a.Task); err != nil {
 			return remoteOutput{}, err
 		}
 		return o.local(ctx, a)
@@ -102,7 +102,7 @@ func (o *outputs) next(ctx context.Context, a OutputAsk) (doc Output, err error)
 		return doc, err
 	}
 	if a.Now {
-		doc, _, err = o.look(ctx, t, a)
+		doc, _, err = o.fetch(ctx, t, a)
 		doc.Schema = Schema
 		return doc, err
 	}
@@ -116,7 +116,7 @@ func (o *outputs) next(ctx context.Context, a OutputAsk) (doc Output, err error)
 			}
 			t = r.Tasks[0]
 			var again time.Duration
-			if doc, again, err = o.look(ctx, t, a); again == 0 || err != nil {
+			if doc, again, err = o.fetch(ctx, t, a); again == 0 || err != nil {
 				return doc.Task != nil || len(doc.Pieces) > 0, err
 			}
 			if !clock.Sleep(ctx, again) {
@@ -146,7 +146,7 @@ func (o *outputs) task(ctx context.Context, a OutputAsk) (plane.Task, error) {
 // fetch gets output from the peer that runs or ran t's newest attempt. There may be nothing to return yet. If again is
 // not 0, the caller should call fetch again after that time. If again is 0, only a change of t can bring more, such as
 // its start or its end.
-func (o *outputs) look(ctx context.Context, t plane.Task, a OutputAsk) (doc Output, again time.Duration, err error) {
+func (o *outputs) fetch(ctx context.Context, t plane.Task, a OutputAsk) (doc Output, again time.Duration, err error) {
 	doc = Output{Attempt: t.Attempt, Peer: t.Peer, Pieces: []worker.Piece{}}
 	if t.Attempt == a.Attempt {
 		doc.Next = a.From
@@ -157,7 +157,7 @@ func (o *outputs) look(ctx context.Context, t plane.Task, a OutputAsk) (doc Outp
 			doc.Task = &x
 		}
 	}
-	if t.Attempt == 0 || t.Of != 0 && !t.Certain {
+	if t.Attempt == 0 || t.ResultFrom != 0 && !t.Certain {
 		// There is no output to fetch. Either the task has not started, or it did not run at all because it reused the
 		// result of an earlier task. Without --cached (Certain), such an earlier task has printed nothing.
 		ended()
@@ -168,7 +168,7 @@ func (o *outputs) look(ctx context.Context, t plane.Task, a OutputAsk) (doc Outp
 		ended()
 		return doc, 0, nil
 	}
-	ask := remoteAsk{Task: cmp.Or(t.Of, t.ID), Attempt: t.Attempt, From: doc.Next, Now: a.Now}
+	ask := remoteAsk{Task: cmp.Or(t.ResultFrom, t.ID), Attempt: t.Attempt, From: doc.Next, Now: a.Now}
 	there, err := askRemote(ctx, o.log, t.Peer, "output", ask, o.local)
 	switch {
 	case err == nil:
@@ -177,16 +177,16 @@ func (o *outputs) look(ctx context.Context, t plane.Task, a OutputAsk) (doc Outp
 		} else if there.Ended {
 			ended()
 		} else {
-			again = beginsSoon // the task's peer has already waited for output, so a short pause is enough
+			again = retrySoon // the task's peer has already waited for output, so a short pause is enough
 		}
 	case ctx.Err() != nil:
 	case t.State.Ended():
 		doc.Missing = err.Error()
 		ended()
 	case errors.Is(err, fault.NotExist):
-		again = beginsSoon
+		again = retrySoon
 	default:
-		again = peerAgain
+		again = retryUnreachable
 	}
 	return doc, again, nil
 }

@@ -14,14 +14,14 @@ const pauseAfter = 50 * time.Millisecond
 // showWaiting is called before a call that may block. If the call takes longer than pauseAfter, the process table shows
 // the calling process as WAITING. Calling done shows the process as RUNNING again. The function find selects the
 // process in the table; if it selects none, nothing happens.
-func (p *processes) pausing(ctx context.Context, find func(plane.Process) bool) (done func()) {
+func (p *processes) showWaiting(ctx context.Context, find func(plane.Process) bool) (done func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	paused := make(chan uint64, 1)
 	go func() { paused <- p.pause(ctx, find) }()
 	return func() {
 		cancel()
 		if pid := <-paused; pid != 0 {
-			p.log.end(&plane.Processes{Do: plane.ProcessPause, PID: pid})
+			p.log.cleanUp(&plane.Processes{Do: plane.ProcessPause, PID: pid})
 		}
 	}
 }
@@ -46,7 +46,7 @@ func (p *processes) pause(ctx context.Context, find func(plane.Process) bool) ui
 		}
 		op := &plane.Processes{Do: plane.ProcessPause, PID: uint64(x.PID), Status: 1}
 		// The op continues when ctx ends: otherwise nobody would know whether to show the process as RUNNING again.
-		if _, err := p.log.propose(context.WithoutCancel(ctx), op); err == nil || unsure(err) {
+		if _, err := p.log.propose(context.WithoutCancel(ctx), op); err == nil || outcomeUnknown(err) {
 			return uint64(x.PID)
 		} else if fault.KindOf(err) != fault.Unsupported { // some members cannot show it yet
 			p.log.logger.Warn("cannot show that a process waits", "pid", x.PID, "err", err)

@@ -18,7 +18,7 @@ const (
 
 // pending returns the oldest pending tasks.
 func (p *processes) pending(ctx context.Context) (all []plane.Task, err error) {
-	r, err := p.log.question(ctx, plane.Ask{What: plane.AskWork})
+	r, err := p.log.askFresh(ctx, plane.Ask{What: plane.AskWork})
 	if err != nil || r.Schedule.Pending == 0 {
 		return nil, err // most often, and this saves reading all tasks that have ended
 	}
@@ -70,6 +70,6 @@ func (p *processes) cancelPending(ctx context.Context, do uint8, op *plane.Proce
 	if !ends {
 		return doc, fault.New("process", fault.Refused, "%d has not begun: it can only be ended", op.PID)
 	}
-	_, err := p.log.insist(ctx, &plane.Cancel{ID: op.PID - pendingPID})
+	_, err := p.log.proposeUntilKnown(ctx, &plane.Cancel{ID: op.PID - pendingPID})
 	return doc, err
 }

@@ -59,7 +59,7 @@ type processes struct {
 	topics   *topics
 	sessions *sessions
 	tasks    taskWaiter
-	binding  turn
+	binding  ctxMutex
 	peers    peerLister // nil: nobody says which peers are dead
 
 	signals *signals
@@ -113,14 +113,14 @@ func (p *processes) change(ctx context.Context, do uint8, a ProcessAsk) (Process
 	if err != nil || do != plane.ProcessTerminate && op.Signal != string(proc.Kill) {
 		return doc, err
 	}
-	bound, cancel := patient(ctx, a.Timeout)
+	bound, cancel := withinOrDefault(ctx, a.Timeout)
 	defer cancel()
-	r, err := p.log.question(bound, plane.Ask{What: plane.AskProcesses})
+	r, err := p.log.askFresh(bound, plane.Ask{What: plane.AskProcesses})
 	r.Processes = slices.DeleteFunc(r.Processes, func(x plane.Process) bool {
 		return x.Task == 0 || !slices.Contains(res.Gone, uint64(x.PID))
 	})
 	for _, x := range r.Processes {
-		p.signals.limit(bound, x.Task, 0) // KILL leaves no time
+		p.signals.setGrace(bound, x.Task, 0) // KILL leaves no time
 	}
 	for _, x := range r.Processes {
 		if err == nil {
@@ -178,7 +178,7 @@ func (p *processes) info(ctx context.Context, a ProcessAsk) (ProcessInfo, error)
 
 func (p *processes) list(ctx context.Context, _ struct{}) (ProcessList, error) {
 	doc := ProcessList{Schema: Schema, Processes: []ProcessInfo{}}
-	r, err := p.log.question(ctx, plane.Ask{What: plane.AskProcesses})
+	r, err := p.log.askFresh(ctx, plane.Ask{What: plane.AskProcesses})
 	if err != nil {
 		return doc, err
 	}

@@ -114,11 +114,11 @@ func (q *queues) delete(ctx context.Context, a QueueAsk) (Done, error) {
 
 func (q *queues) send(ctx context.Context, a QueueAsk) (doc Sent, err error) {
 	op := &plane.Send{Name: a.Name, Body: a.Body, Key: a.Key}
-	bound, cancel := patient(ctx, a.Timeout)
+	bound, cancel := withinOrDefault(ctx, a.Timeout)
 	defer cancel()
 	var res plane.Result
 	if a.Key != "" { // the key makes a repetition harmless
-		res, err = q.log.insist(bound, op)
+		res, err = q.log.proposeUntilKnown(bound, op)
 	} else {
 		res, err = q.log.Propose(bound, op)
 	}
@@ -138,7 +138,7 @@ func (q *queues) receive(ctx context.Context, a QueueAsk) (Message, error) {
 			"a subscription, or a wait for a named sender, needs the process that it belongs to")
 	}
 	if a.Hold != nil {
-		open, cancel := patient(ctx, 0)
+		open, cancel := withinOrDefault(ctx, 0)
 		defer cancel()
 		id, _, err := q.sessions.session(open, *a.Hold)
 		if err != nil {
@@ -168,8 +168,8 @@ func (q *queues) receive(ctx context.Context, a QueueAsk) (Message, error) {
 	case err != nil:
 		return Message{}, err
 	case ctx.Err() != nil:
-		q.log.end(&plane.Settle{Name: a.Name, Receipt: res.ID, How: plane.Back})
-		return Message{}, waited(ctx)
+		q.log.cleanUp(&plane.Settle{Name: a.Name, Receipt: res.ID, How: plane.Back})
+		return Message{}, waitError(ctx)
 	}
 	m := messageOf(*res.Message)
 	m.Schema = Schema
@@ -182,14 +182,14 @@ func (a QueueAsk) senderKnown() bool { return len(a.From) > 0 || a.Lent }
 // awaitFrom is await. Meanwhile the wait-for graph shows that the receiver waits for one of the given senders.
 func (q *queues) awaitFrom(ctx context.Context, op *plane.Receive, from []string) (plane.Result, error) {
 	listen := plane.Listen{Name: op.Name, Session: op.Session, Ask: rand.Uint64(), From: from}
-	_, err := q.log.insist(ctx, &listen)
+	_, err := q.log.proposeUntilKnown(ctx, &listen)
 	var res plane.Result
 	if err == nil {
 		res, err = q.await(ctx, op)
 	}
 	if err != nil { // otherwise the delivery has removed it from the graph
 		listen.Stop = true
-		q.log.end(&listen)
+		q.log.cleanUp(&listen)
 	}
 	return res, err
 }
@@ -209,17 +209,17 @@ func (q *queues) await(ctx context.Context, op *plane.Receive) (plane.Result, er
 		if op.Session != 0 {
 			own := *op
 			own.Own = true
-			if res, received, err := q.take(ctx, &own); received || err != nil && !unsure(err) {
+			if res, received, err := q.take(ctx, &own); received || err != nil && !outcomeUnknown(err) {
 				return res, err
 			}
 		}
 		select {
 		case first <- struct{}{}:
-			defer first.give()
+			defer first.unlock()
 			return q.awaitOn(ctx, plane.TopicQueue(op.Name), op)
 		case <-copies:
 		case <-ctx.Done():
-			return plane.Result{}, waited(ctx)
+			return plane.Result{}, waitError(ctx)
 		}
 	}
 }
@@ -249,7 +249,7 @@ func (q *queues) take(ctx context.Context, op *plane.Receive) (res plane.Result,
 }
 
 func (q *queues) peek(ctx context.Context, a QueueAsk) (QueueInfo, error) {
-	r, err := q.log.question(ctx, plane.Ask{What: plane.AskQueue, Name: a.Name, Limit: a.Limit})
+	r, err := q.log.askFresh(ctx, plane.Ask{What: plane.AskQueue, Name: a.Name, Limit: a.Limit})
 	if err != nil {
 		return QueueInfo{}, err
 	}
@@ -262,7 +262,7 @@ func (q *queues) peek(ctx context.Context, a QueueAsk) (QueueInfo, error) {
 }
 
 func (q *queues) list(ctx context.Context, _ struct{}) (Queues, error) {
-	r, err := q.log.question(ctx, plane.Ask{What: plane.AskQueues})
+	r, err := q.log.askFresh(ctx, plane.Ask{What: plane.AskQueues})
 	doc := Queues{Schema: Schema, Queues: []QueueInfo{}}
 	for _, x := range r.Queues {
 		doc.Queues = append(doc.Queues, queueInfo(x))
@@ -272,7 +272,7 @@ func (q *queues) list(ctx context.Context, _ struct{}) (Queues, error) {
 
 func queueInfo(q plane.Queue) QueueInfo {
 	return QueueInfo{
-		Name: q.Name, Ready: q.Ready, InFlight: q.Flying, Bytes: q.Bytes, Sent: q.Sent, Max: q.MessagesMax,
+		Name: q.Name, Ready: q.Ready, InFlight: q.InFlight, Bytes: q.Bytes, Sent: q.Sent, Max: q.MessagesMax,
 		VisibleNS: q.Visible, Tries: q.TriesMax, Dead: q.Dead, Subscribers: len(q.Subscribers),
 	}
 }

@@ -94,7 +94,7 @@ func (q *quotas) get(ctx context.Context, a QuotaAsk) (Quota, error) {
 	if err := plane.Check(&plane.SetQuota{Account: a.Account}); err != nil {
 		return Quota{}, err
 	}
-	r, err := q.log.question(ctx, plane.Ask{What: plane.AskAccounts})
+	r, err := q.log.askFresh(ctx, plane.Ask{What: plane.AskAccounts})
 	if err != nil {
 		return Quota{}, err
 	}
@@ -111,7 +111,7 @@ func (q *quotas) get(ctx context.Context, a QuotaAsk) (Quota, error) {
 
 func (q *quotas) list(ctx context.Context, _ struct{}) (Quotas, error) {
 	doc := Quotas{Schema: Schema, Quotas: []Quota{}}
-	r, err := q.log.question(ctx, plane.Ask{What: plane.AskAccounts})
+	r, err := q.log.askFresh(ctx, plane.Ask{What: plane.AskAccounts})
 	for _, a := range r.Accounts {
 		doc.Quotas = append(doc.Quotas, quotaOf(a, r.Accounts))
 	}

@@ -14,7 +14,7 @@ import (
 // attempts gives access to the input, output and programs of this peer's tasks. *worker.Worker implements it.
 type attempts interface {
 	Read(ctx context.Context, task, attempt uint64, from int64) (ps []worker.Piece, next int64, ended bool, err error)
-	Feed(ctx context.Context, task uint64, x worker.Food) (next int64, err error)
+	Feed(ctx context.Context, task uint64, x worker.StdinChunk) (next int64, err error)
 	Signal(ctx context.Context, task uint64, name string, grace *time.Duration) error
 }
 
@@ -37,7 +37,7 @@ func askRemote[A, D any](ctx context.Context, log planeLog, peer, verb string, a
 
 // checkNotConfidential guards requests from other peers for the input or output of a task. It returns an error if the
 // task is confidential, or if this peer does not know the task.
-func shared(ctx context.Context, log planeLog, op string, task uint64) error {
+func checkNotConfidential(ctx context.Context, log planeLog, op string, task uint64) error {
 	r, _, err := log.Ask(ctx, plane.Ask{What: plane.AskTask, Number: task}, false)
 	if err == nil && first(r.Tasks).Private != "" {
 		err = fault.New(op, fault.Refused, "task %d is confidential", task)

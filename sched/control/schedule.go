@@ -61,7 +61,7 @@ type schedule struct {
 
 func (s *schedule) routes(mux *http.ServeMux) {
 	handle(mux, "sched/get", func(ctx context.Context, _ struct{}) (Discipline, error) {
-		r, err := s.log.question(ctx, plane.Ask{What: plane.AskWork})
+		r, err := s.log.askFresh(ctx, plane.Ask{What: plane.AskWork})
 		q := r.Schedule
 		return Discipline{Schema, q.Discipline, time.Duration(q.Quantum), time.Duration(q.Aging)}, err
 	})
@@ -92,13 +92,13 @@ func (s *schedule) setResults(ctx context.Context, a Results) (Results, error) {
 }
 
 func (s *schedule) results(ctx context.Context, _ struct{}) (Results, error) {
-	r, err := s.log.question(ctx, plane.Ask{What: plane.AskEnded, Limit: 1})
+	r, err := s.log.askFresh(ctx, plane.Ask{What: plane.AskEnded, Limit: 1})
 	q := r.Schedule
 	return Results{Schema: Schema, Most: q.Results, Fresh: time.Duration(q.Fresh), Hits: q.Hits, Misses: q.Misses}, err
 }
 
 func (s *schedule) queue(ctx context.Context, _ struct{}) (RunQueue, error) {
-	r, err := s.log.question(ctx, plane.Ask{What: plane.AskWork})
+	r, err := s.log.askFresh(ctx, plane.Ask{What: plane.AskWork})
 	doc := RunQueue{
 		Schema: Schema, Discipline: r.Schedule.Discipline, Pending: r.Schedule.Pending, Running: r.Schedule.Running,
 		Next: []string{}, Peers: []WorkingPeer{},
@@ -108,7 +108,7 @@ func (s *schedule) queue(ctx context.Context, _ struct{}) (RunQueue, error) {
 	}
 	for _, w := range r.Reports {
 		p := WorkingPeer{
-			Peer: w.Peer, Here: w.Here, Slots: w.Slots, Running: []string{}, Busy: float64(w.Busy) / 1000,
+			Peer: w.Peer, Here: w.Available, Slots: w.Slots, Running: []string{}, Busy: float64(w.OtherLoad) / 1000,
 			Memory: w.Memory,
 		}
 		for _, a := range r.Attempts {

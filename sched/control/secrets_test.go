@@ -29,7 +29,7 @@ func TestSecretsAreForgotten(t *testing.T) {
 	l := newLog(t)
 	s := New(l, nil)
 	s.Work(worker.New(worker.Options{Daemon: l, Dir: t.TempDir()}))
-	hide := func() string { return must[string](t)(s.tasks.secrets.Hide(worker.Secret{Program: []byte("x")})) }
+	hide := func() string { return must[string](t)(s.tasks.secrets.SaveSecret(worker.Secret{Program: []byte("x")})) }
 	known, gone := hide(), hide()
 	do(t, l, &plane.Submit{Owner: "ann", Tasks: []plane.Spec{{Home: "host-a", Private: known}}})
 	ctx, cancel := context.WithCancel(t.Context())

@@ -61,10 +61,10 @@ type Semaphores struct {
 
 // semaphores serves the semaphores of the cluster.
 type semaphores struct {
-	log       planeLog
-	topics    *topics
-	sessions  *sessions
-	questions *questions // of those who wait
+	log      planeLog
+	topics   *topics
+	sessions *sessions
+	reads    *sharedReads // of those who wait
 }
 
 func (s *semaphores) routes(mux *http.ServeMux) {
@@ -86,7 +86,7 @@ func (s *semaphores) wait(ctx context.Context, a SemaphoreAsk) (Grant, error) {
 	if g.Process == "" && a.Hold.PID != 0 {
 		g.Process = processName(s.log.Self(), a.Hold.PID)
 	}
-	open, cancel := patient(ctx, 0)
+	open, cancel := withinOrDefault(ctx, 0)
 	id, renewed, err := s.sessions.session(open, a.Hold)
 	cancel()
 	if err != nil {
@@ -100,24 +100,24 @@ func (s *semaphores) wait(ctx context.Context, a SemaphoreAsk) (Grant, error) {
 	defer cancel()
 	var pending bool
 	g.Token, pending, err = s.grant(bound, op)
-	if ctx.Err() != nil || err != nil && (pending || unsure(err) || fault.KindOf(err) == fault.Canceled) {
+	if ctx.Err() != nil || err != nil && (pending || outcomeUnknown(err) || fault.KindOf(err) == fault.Canceled) {
 		g.Token, err = s.giveUp(ctx, op, err)
 	}
 	if err != nil && !renewed {
-		s.log.end(&plane.Close{Session: id})
+		s.log.cleanUp(&plane.Close{Session: id})
 	}
 	return g, err
 }
 
 // grant returns the token once the wait is granted. Pending means that the op may still be carried out.
 func (s *semaphores) grant(ctx context.Context, op *plane.Wait) (token uint64, pending bool, err error) {
-	res, pending, err := s.log.repeat(ctx, op)
+	res, pending, err := s.log.proposeRepeatedly(ctx, op)
 	if err != nil || res.Outcome != plane.Waits {
 		return res.ID, pending, err
 	}
 	err = s.topics.until(ctx, plane.TopicSemaphore(op.Name), func(ctx context.Context) (bool, error) {
 		ask := plane.Ask{What: plane.AskSemaphore, Name: op.Name}
-		r, err := s.questions.ask(ctx, plane.TopicSemaphore(op.Name), ask)
+		r, err := s.reads.ask(ctx, plane.TopicSemaphore(op.Name), ask)
 		if err != nil {
 			return false, err
 		}
@@ -139,7 +139,7 @@ func (s *semaphores) grant(ctx context.Context, op *plane.Wait) (token uint64, p
 func (s *semaphores) giveUp(ctx context.Context, op *plane.Wait, why error) (uint64, error) {
 	bound, cancel := context.WithTimeout(context.WithoutCancel(ctx), endWithin)
 	defer cancel()
-	res, err := s.log.insist(bound, &plane.CancelWait{Name: op.Name, Session: op.Session, Ask: op.Ask})
+	res, err := s.log.proposeUntilKnown(bound, &plane.CancelWait{Name: op.Name, Session: op.Session, Ask: op.Ask})
 	switch {
 	case err != nil || res.Outcome == plane.Waits:
 		if fault.KindOf(why) == fault.Timeout {
@@ -147,8 +147,8 @@ func (s *semaphores) giveUp(ctx context.Context, op *plane.Wait, why error) (uin
 		}
 		return 0, why
 	case ctx.Err() != nil:
-		s.log.end(&plane.Signal{Name: op.Name, Token: res.ID})
-		return 0, waited(ctx)
+		s.log.cleanUp(&plane.Signal{Name: op.Name, Token: res.ID})
+		return 0, waitError(ctx)
 	}
 	return res.ID, nil
 }
@@ -184,7 +184,7 @@ func (s *semaphores) signal(ctx context.Context, a SemaphoreAsk) (SemaphoreInfo,
 }
 
 func (s *semaphores) info(ctx context.Context, a SemaphoreAsk) (SemaphoreInfo, error) {
-	r, err := s.log.question(ctx, plane.Ask{What: plane.AskGraph})
+	r, err := s.log.askFresh(ctx, plane.Ask{What: plane.AskGraph})
 	if err != nil {
 		return SemaphoreInfo{}, err
 	}
@@ -199,7 +199,7 @@ func (s *semaphores) info(ctx context.Context, a SemaphoreAsk) (SemaphoreInfo, e
 }
 
 func (s *semaphores) list(ctx context.Context, _ struct{}) (Semaphores, error) {
-	r, err := s.log.question(ctx, plane.Ask{What: plane.AskGraph})
+	r, err := s.log.askFresh(ctx, plane.Ask{What: plane.AskGraph})
 	doc := Semaphores{Schema: Schema, Semaphores: []SemaphoreInfo{}}
 	for _, sem := range r.Semaphores {
 		doc.Semaphores = append(doc.Semaphores, semaphoreInfo(sem, r))

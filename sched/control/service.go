@@ -46,7 +46,7 @@ func New(daemon link.Daemon, logger *slog.Logger) *Service {
 	l := planeLog{accounted{daemon}, logger}
 	s := &Service{log: l, topics: newTopics(), sessions: newSessions(l), audit: &audit{logger: logger}}
 	s.keys = &keys{l, s.topics, s.sessions}
-	s.semaphores = &semaphores{l, s.topics, s.sessions, newQuestions(l)}
+	s.semaphores = &semaphores{l, s.topics, s.sessions, newSharedReads(l)}
 	s.queues = &queues{l, s.topics, s.sessions, newLines()}
 	s.bank = &bank{l, s.topics, s.sessions}
 	s.memories = &memories{l}
@@ -56,9 +56,9 @@ func New(daemon link.Daemon, logger *slog.Logger) *Service {
 	s.signals = &signals{log: l}
 	s.tasks = &tasks{log: l, topics: s.topics, signals: s.signals}
 	s.processes = &processes{
-		log: l, topics: s.topics, sessions: s.sessions, tasks: s.tasks, binding: newTurn(), signals: s.signals,
+		log: l, topics: s.topics, sessions: s.sessions, tasks: s.tasks, binding: newCtxMutex(), signals: s.signals,
 	}
-	s.submitter = &submitter{log: l, tasks: s.tasks, offers: &offers{log: l}}
+	s.submitter = &submitter{log: l, tasks: s.tasks, runtimes: &peerRuntimes{log: l}}
 	s.outputs = &outputs{log: l, topics: s.topics, tasks: s.tasks}
 	s.feeder = &feeder{log: l, topics: s.topics}
 	return s

@@ -34,27 +34,27 @@ type sessions struct {
 	log     planeLog
 	started func(pid int) string // the start time of a process
 
-	mu   sync.Mutex
-	open map[string]uint64   // session by the home of its process
-	kept map[uint64]struct{} // further sessions that are renewed
+	mu    sync.Mutex
+	open  map[string]uint64   // session by the home of its process
+	extra map[uint64]struct{} // further sessions that are renewed
 }
 
 func newSessions(log planeLog) *sessions {
-	return &sessions{log: log, started: started, open: map[string]uint64{}, kept: map[uint64]struct{}{}}
+	return &sessions{log: log, started: started, open: map[string]uint64{}, extra: map[uint64]struct{}{}}
 }
 
 // startRenewing renews a session until stopRenewing is called for it.
-func (s *sessions) keep(id uint64) {
+func (s *sessions) startRenewing(id uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.kept[id] = struct{}{}
+	s.extra[id] = struct{}{}
 }
 
 // stopRenewing undoes startRenewing. The session then expires after its TTL.
-func (s *sessions) drop(id uint64) {
+func (s *sessions) stopRenewing(id uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.kept, id)
+	delete(s.extra, id)
 }
 
 // forget stops renewing the session of a process. The caller is about to close that session.
@@ -71,11 +71,11 @@ func (s *sessions) of(home string) uint64 {
 	return s.open[home]
 }
 
-// keeps reports whether a session is renewed.
-func (s *sessions) keeps(id uint64) bool {
+// isRenewed reports whether a session is renewed.
+func (s *sessions) isRenewed(id uint64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if _, kept := s.kept[id]; kept {
+	if _, kept := s.extra[id]; kept {
 		return true
 	}
 	for _, open := range s.open {
@@ -222,7 +222,7 @@ func (s *sessions) closeEnded(ctx context.Context) {
 // renew renews all sessions, and forgets those that the state no longer has.
 func (s *sessions) renew(ctx context.Context) {
 	s.mu.Lock()
-	ids := slices.AppendSeq(slices.Collect(maps.Keys(s.kept)), maps.Values(s.open))
+	ids := slices.AppendSeq(slices.Collect(maps.Keys(s.extra)), maps.Values(s.open))
 	s.mu.Unlock()
 	for chunk := range slices.Chunk(ids, renewedAtOnce) {
 		bound, cancel := context.WithTimeout(ctx, renewEvery)
@@ -234,7 +234,7 @@ func (s *sessions) renew(ctx context.Context) {
 		}
 		s.mu.Lock()
 		maps.DeleteFunc(s.open, func(_ string, id uint64) bool { return slices.Contains(res.Gone, id) })
-		maps.DeleteFunc(s.kept, func(id uint64, _ struct{}) bool { return slices.Contains(res.Gone, id) })
+		maps.DeleteFunc(s.extra, func(id uint64, _ struct{}) bool { return slices.Contains(res.Gone, id) })
 		s.mu.Unlock()
 	}
 }

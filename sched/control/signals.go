@@ -40,9 +40,9 @@ func (s *signals) send(ctx context.Context, task uint64, name string) error {
 	return s.ask(ctx, remoteSignal{Task: task, Name: name})
 }
 
-// limit tells a task's peer how long the task may take to end. If that fails, the task is still cancelled through the
-// log, but with its own grace.
-func (s *signals) limit(ctx context.Context, task uint64, grace time.Duration) {
+// setGrace tells a task's peer how long the task may take to end. If that fails, the task is still cancelled through
+// the log, but with its own grace.
+func (s *signals) setGrace(ctx context.Context, task uint64, grace time.Duration) {
 	if err := s.ask(ctx, remoteSignal{Task: task, Name: string(proc.Term), Grace: &grace}); err != nil {
 		s.log.logger.Debug("cannot limit the end of a task", "task", task, "err", err)
 	}
@@ -51,7 +51,7 @@ func (s *signals) limit(ctx context.Context, task uint64, grace time.Duration) {
 func (s *signals) ask(ctx context.Context, a remoteSignal) error {
 	bound, cancel := context.WithTimeout(ctx, endWithin)
 	defer cancel()
-	r, err := s.log.question(bound, plane.Ask{What: plane.AskTask, Number: a.Task})
+	r, err := s.log.askFresh(bound, plane.Ask{What: plane.AskTask, Number: a.Task})
 	if err != nil {
 		return err
 	}
@@ -102,7 +102,7 @@ func (p *processes) signal(ctx context.Context, a ProcessAsk, group bool) (Proce
 
 // members returns the living process pid, or those of the group pid.
 func (p *processes) members(ctx context.Context, pid uint64, group bool) (found []plane.Process, err error) {
-	r, err := p.log.question(ctx, plane.Ask{What: plane.AskProcesses})
+	r, err := p.log.askFresh(ctx, plane.Ask{What: plane.AskProcesses})
 	for _, x := range r.Processes {
 		if x.Alive() && (uint64(x.PID) == pid && !group || uint64(x.Group) == pid && group) {
 			found = append(found, x)
@@ -117,7 +117,7 @@ func (p *processes) members(ctx context.Context, pid uint64, group bool) (found 
 func (p *processes) signalOne(ctx context.Context, x plane.Process, name string) error {
 	switch {
 	case x.Task != 0 && name == string(proc.Term):
-		_, err := p.log.insist(ctx, &plane.Cancel{ID: x.Task})
+		_, err := p.log.proposeUntilKnown(ctx, &plane.Cancel{ID: x.Task})
 		return err
 	case x.Task != 0:
 		return p.signals.send(ctx, x.Task, name)

@@ -60,14 +60,14 @@ func (p *PeerStats) mean() {
 }
 
 func (t *tasks) stats(ctx context.Context, _ struct{}) (TaskStats, error) {
-	r, err := t.log.question(ctx, plane.Ask{What: plane.AskEnded})
+	r, err := t.log.askFresh(ctx, plane.Ask{What: plane.AskEnded})
 	q := r.Schedule
 	doc := TaskStats{
 		Schema: Schema, Pending: q.Pending, Running: q.Running, Done: q.Done, Failed: q.Failed, Cancelled: q.Canceled,
 		Hits: q.Hits, Misses: q.Misses, All: PeerStats{Peer: "all"}, Peers: []PeerStats{},
 	}
 	for _, ended := range r.Tasks {
-		if ended.Attempt == 0 || ended.Of != 0 {
+		if ended.Attempt == 0 || ended.ResultFrom != 0 {
 			continue
 		}
 		x := t.describe(ended)

@@ -18,11 +18,11 @@ import (
 
 // submitter serves "task/submit" and "task/batch". It turns the requests into Submit ops, and proposes the ops.
 type submitter struct {
-	log     planeLog
-	tasks   taskFinder
-	secrets secretStore // nil: this peer runs no tasks
-	mount   func() string
-	offers  *offers
+	log      planeLog
+	tasks    taskFinder
+	secrets  secretStore // nil: this peer runs no tasks
+	mount    func() string
+	runtimes *peerRuntimes
 }
 
 // taskFinder finds a task by its id or a prefix of its id. *tasks implements it.
@@ -74,18 +74,18 @@ func (s *submitter) op(ctx context.Context, a TaskAsk) (*plane.Submit, error) {
 
 // spec translates a request into a plane.Spec. It asks the cluster about inputs and earlier tasks.
 func (s *submitter) spec(ctx context.Context, a TaskAsk) (plane.Spec, error) {
-	runtime, err := s.offers.runtime(ctx, a)
+	runtime, err := s.runtimes.runtime(ctx, a)
 	if err != nil {
 		return plane.Spec{}, err
 	}
 	x := plane.Spec{
 		Name: a.Name, Runtime: runtime, Function: a.Function, Args: a.Args, Command: a.Command,
 		Dir: a.Dir, Mount: a.Mount, Out: a.Out,
-		Env:      plane.Orders{As: identityOf(ctx), Grace: a.Grace}.Variables(a.Env),
+		Env:      plane.RunOptions{As: identityOf(ctx), Grace: a.Grace}.Variables(a.Env),
 		Priority: a.Priority, Estimate: int64(a.Estimate), Retries: a.Retries, Timeout: int64(a.Timeout),
 		CPU: int64(a.CPU), Memory: a.Memory, Output: a.Output, Network: a.Network, Once: a.Once || a.Fed,
 		Fed: a.Fed, Columns: uint64(a.Columns), Rows: uint64(a.Rows), Home: s.log.Self(), Parent: a.Parent,
-		Claims: amounts(a.Claims), Like: like(a), Certain: a.Cached != nil && *a.Cached,
+		Claims: amounts(a.Claims), Like: similarityHashes(a), Certain: a.Cached != nil && *a.Cached,
 	}
 	if a.Fed && (a.Retries > 0 || a.Array != nil) {
 		return x, fault.New("task submit", fault.Invalid,
@@ -106,7 +106,7 @@ func (s *submitter) spec(ctx context.Context, a TaskAsk) (plane.Spec, error) {
 	}
 	x.Near, x.Input = plane.Nearest(inputs)
 	x.Reads = readDirs(a, inputs)
-	if x.Same, err = same(a, inputs); err != nil {
+	if x.Same, err = cacheKey(a, inputs); err != nil {
 		return x, err
 	}
 	for _, id := range a.After {
@@ -137,11 +137,11 @@ func printable(name string) string {
 // propose proposes op. After a time-out it is unknown whether the tasks were created, and a second try could create
 // them twice. So propose tries again only if op has an idempotency key.
 func (s *submitter) propose(ctx context.Context, op *plane.Submit) (doc Submitted, err error) {
-	bound, cancel := patient(ctx, 0)
+	bound, cancel := withinOrDefault(ctx, 0)
 	defer cancel()
 	var res plane.Result
 	if op.Key != "" {
-		res, err = s.log.insist(bound, op)
+		res, err = s.log.proposeUntilKnown(bound, op)
 	} else {
 		res, err = s.log.Propose(bound, op)
 	}
@@ -149,17 +149,17 @@ func (s *submitter) propose(ctx context.Context, op *plane.Submit) (doc Submitte
 	for i := range uint64(res.Count) {
 		doc.IDs = append(doc.IDs, taskID(res.ID+i))
 	}
-	return doc, s.aboutClaims(ctx, op, err)
+	return doc, s.adviseOnClaims(ctx, op, err)
 }
 
-// aboutClaims adds advice to err if a task claims more of a resource than the bank's total.
-func (s *submitter) aboutClaims(ctx context.Context, op *plane.Submit, err error) error {
+// adviseOnClaims adds advice to err if a task claims more of a resource than the bank's total.
+func (s *submitter) adviseOnClaims(ctx context.Context, op *plane.Submit, err error) error {
 	if k := fault.KindOf(err); k != fault.Refused && k != fault.NotExist {
 		return err
 	}
 	for _, t := range op.Tasks {
 		for _, c := range t.Claims {
-			r, unread := s.log.question(ctx, plane.Ask{What: plane.AskBank})
+			r, unread := s.log.askFresh(ctx, plane.Ask{What: plane.AskBank})
 			if unread != nil {
 				return err
 			}
@@ -185,7 +185,7 @@ func (s *submitter) proposeConfidential(ctx context.Context, op *plane.Submit) (
 			return doc, fault.New("task submit", fault.Refused,
 				"all peers see the bank: a confidential task cannot claim resources")
 		}
-		name, err := s.secrets.Hide(worker.Secret{Spec: spec, Program: op.Program})
+		name, err := s.secrets.SaveSecret(worker.Secret{Spec: spec, Program: op.Program})
 		if err != nil {
 			return doc, err
 		}
@@ -202,12 +202,12 @@ func (s *submitter) proposeConfidential(ctx context.Context, op *plane.Submit) (
 		// or a try of this very op succeeded and its answer was lost. In the second case the stored task refers to the
 		// secret that was just saved. That secret must stay, and the client is told that the task is new.
 		var r plane.Reply
-		r, err = s.log.question(ctx, plane.Ask{What: plane.AskTask, Number: doc.first})
+		r, err = s.log.askFresh(ctx, plane.Ask{What: plane.AskTask, Number: doc.first})
 		doc.Again = err == nil && first(r.Tasks).Private != names[0]
 	}
-	if doc.Again || err != nil && !unsure(err) {
+	if doc.Again || err != nil && !outcomeUnknown(err) {
 		for _, n := range names {
-			s.secrets.Forget(n)
+			s.secrets.DeleteSecret(n)
 		}
 	}
 	return doc, err

@@ -139,8 +139,8 @@ func describe(t plane.Task) TaskInfo {
 		CPU:       time.Duration(t.Used).Seconds(), Expected: time.Duration(t.Expected).Seconds(), Memory: t.Peak,
 		Reasons: []string{},
 	}
-	if t.Of != 0 {
-		doc.Of = taskID(t.Of)
+	if t.ResultFrom != 0 {
+		doc.Of = taskID(t.ResultFrom)
 	}
 	if t.Why != "" {
 		doc.Reasons = []string{t.Peer + ": " + t.Why}

@@ -64,12 +64,12 @@ func TestHistoryFindsOldTasks(t *testing.T) {
 		id := do(t, l, &plane.Submit{Owner: "ann", Program: []byte("x"),
 			Tasks: []plane.Spec{{Name: name, Runtime: "auto", Home: "host-a"}}}).ID
 		token := do(t, l, &plane.Take{Session: session, Peer: "host-a", IDs: []uint64{id}, Why: []string{""}}).Tokens[0]
-		do(t, l, &plane.Finish{ID: id, Token: token, Final: true,
+		do(t, l, &plane.Finish{ID: id, Token: token, NoRetry: true,
 			Ending: plane.Ending{Cause: plane.Exited, ExitCode: code}})
 	}
 	run("a", 1)
 	run("b", 1)
-	for range historyUsual {
+	for range historyDefault {
 		run("c", 0)
 	}
 	for _, x := range []struct {

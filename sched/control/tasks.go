@@ -23,10 +23,10 @@ type tasks struct {
 
 // secretStore keeps on this peer the parts of confidential tasks that must not enter the log. *worker.Worker is one.
 type secretStore interface {
-	Hide(worker.Secret) (name string, err error)
+	SaveSecret(worker.Secret) (name string, err error)
 	Secret(name string) (worker.Secret, error)
-	Forget(name string)
-	Hidden(age time.Duration) (names []string)
+	DeleteSecret(name string)
+	SecretsOlderThan(age time.Duration) (names []string)
 }
 
 func (t *tasks) routes(mux *http.ServeMux) {
@@ -48,7 +48,7 @@ func (t *tasks) find(ctx context.Context, text string) (plane.Task, error) {
 	if err != nil {
 		return plane.Task{}, fault.New("task", fault.Invalid, "%q is not the id of a task", text)
 	}
-	r, err := t.log.question(ctx, plane.Ask{What: plane.AskTask, Number: id})
+	r, err := t.log.askFresh(ctx, plane.Ask{What: plane.AskTask, Number: id})
 	if err == nil || fault.KindOf(err) != fault.NotExist {
 		return first(r.Tasks), err
 	}
@@ -72,7 +72,7 @@ func (t *tasks) find(ctx context.Context, text string) (plane.Task, error) {
 // each calls fn with all tasks whose id is at least the given one.
 func (t *tasks) each(ctx context.Context, from uint64, fn func(plane.Task)) error {
 	for {
-		r, err := t.log.question(ctx, plane.Ask{What: plane.AskTasks, From: from})
+		r, err := t.log.askFresh(ctx, plane.Ask{What: plane.AskTasks, From: from})
 		if err != nil {
 			return err
 		}
@@ -164,7 +164,7 @@ func (t *tasks) ended(ctx context.Context, id uint64) (x plane.Task, err error) 
 	err = t.topics.until(ctx, plane.TopicTask(id), func(ctx context.Context) (bool, error) {
 		r, _, err := t.log.Ask(ctx, plane.Ask{What: plane.AskTask, Number: id}, false)
 		if x = first(r.Tasks); err == nil && x.State.Ended() && x.State != plane.TaskDone && !again {
-			r, err = t.log.question(ctx, plane.Ask{What: plane.AskTask, Number: id})
+			r, err = t.log.askFresh(ctx, plane.Ask{What: plane.AskTask, Number: id})
 			x = first(r.Tasks)
 		}
 		if err != nil && !again {
@@ -196,12 +196,12 @@ func (t *tasks) cancel(ctx context.Context, a TaskName) (TaskInfo, error) {
 	}
 	patience := a.Timeout
 	if a.Grace != nil && x.State == plane.TaskRunning {
-		t.signals.limit(ctx, x.ID, *a.Grace)
+		t.signals.setGrace(ctx, x.ID, *a.Grace)
 		patience = max(patience, *a.Grace+opWithin)
 	}
-	bound, cancel := patient(ctx, patience)
+	bound, cancel := withinOrDefault(ctx, patience)
 	defer cancel()
-	res, err := t.log.insist(bound, &plane.Cancel{ID: x.ID})
+	res, err := t.log.proposeUntilKnown(bound, &plane.Cancel{ID: x.ID})
 	if err != nil {
 		return TaskInfo{}, err
 	}
@@ -233,7 +233,7 @@ func (t *tasks) retry(ctx context.Context, a TaskName) (Done, error) {
 }
 
 func (t *tasks) move(ctx context.Context, a TaskMove) (Done, error) {
-	if err := t.log.member(ctx, "task move", a.Peer); err != nil {
+	if err := t.log.checkMember(ctx, "task move", a.Peer); err != nil {
 		return Done{}, err
 	}
 	x, err := t.find(ctx, a.ID)

@@ -77,19 +77,19 @@ func (t *topics) until(ctx context.Context, topic string, look func(context.Cont
 	defer off()
 	for {
 		done, err := look(ctx)
-		if done || err != nil && !unsure(err) {
+		if done || err != nil && !outcomeUnknown(err) {
 			return err
 		}
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return waited(ctx)
+			return waitError(ctx)
 		}
 	}
 }
 
-// waited is the error of a call whose ctx ended while it waited.
-func waited(ctx context.Context) error {
+// waitError is the error of a call whose ctx ended while it waited.
+func waitError(ctx context.Context) error {
 	if ctx.Err() == context.DeadlineExceeded {
 		return fault.New("wait", fault.Timeout, "")
 	}

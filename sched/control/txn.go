@@ -62,7 +62,7 @@ func (k *keys) txn(ctx context.Context, q KVTxn) (doc Committed, err error) {
 	if err != nil {
 		return doc, err
 	}
-	bound, cancel := patient(ctx, q.Timeout)
+	bound, cancel := withinOrDefault(ctx, q.Timeout)
 	defer cancel()
 	doc.Schema = Schema
 	if q.Peer != nil {
@@ -86,8 +86,8 @@ func (k *keys) txn(ctx context.Context, q KVTxn) (doc Committed, err error) {
 		}
 	}
 	res, err := k.log.Propose(bound, op)
-	if doc.Lease != 0 && q.TTL > 0 && !unsure(err) && (err != nil || !res.KV.Held) {
-		k.log.end(&plane.Close{Session: doc.Lease}) // no key is bound to it
+	if doc.Lease != 0 && q.TTL > 0 && !outcomeUnknown(err) && (err != nil || !res.KV.Held) {
+		k.log.cleanUp(&plane.Close{Session: doc.Lease}) // no key is bound to it
 		doc.Lease = 0
 	}
 	return doc.with(res), err

@@ -64,7 +64,7 @@ func (k *keys) asStored(ctx context.Context, conditions []kv.Condition) error {
 		if c.Field != kv.Value || c.Absent || !json.Valid(c.Value) {
 			continue
 		}
-		r, err := k.log.question(ctx, plane.Ask{What: plane.AskEntry, Name: c.Key})
+		r, err := k.log.askFresh(ctx, plane.Ask{What: plane.AskEntry, Name: c.Key})
 		if fault.KindOf(err) == fault.NotExist {
 			continue
 		}

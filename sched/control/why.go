@@ -13,21 +13,21 @@ import (
 // reasons explains why a task is pending. It lists the tasks and resources that the task waits for. For each peer, it
 // also lists why the peer cannot run the task.
 func (t *tasks) reasons(ctx context.Context, x plane.Task) ([]string, error) {
-	reasons, err := t.before(ctx, x)
+	reasons, err := t.prerequisites(ctx, x)
 	if err != nil {
 		return nil, err
 	}
-	r, err := t.log.question(ctx, plane.Ask{What: plane.AskWork})
+	r, err := t.log.askFresh(ctx, plane.Ask{What: plane.AskWork})
 	if err != nil {
 		return nil, err
 	}
-	reasons = append(reasons, short(x.Ready(), r.Bank)...)
+	reasons = append(reasons, missingResources(x.Ready(), r.Bank)...)
 	able := "it is about to take it, or another that is before it"
 	if len(reasons) > 0 {
 		able = "it could run it"
 	}
 	for _, p := range assign.Peers(r) {
-		if p.Here && x.OnDrive() && p.Runtimes&plane.Unmounted != 0 {
+		if p.Available && x.OnDrive() && p.Runtimes&plane.Unmounted != 0 {
 			reasons = append(reasons, p.Peer+": it has not mounted the drive, on which the task works")
 		} else if !p.Refuses(x.Ready()) {
 			reasons = append(reasons, p.Peer+": "+able)
@@ -39,17 +39,17 @@ func (t *tasks) reasons(ctx context.Context, x plane.Task) ([]string, error) {
 	return reasons, nil
 }
 
-// before returns what must happen before any peer may take the task.
-func (t *tasks) before(ctx context.Context, x plane.Task) (reasons []string, err error) {
+// prerequisites returns what must happen before any peer may take the task.
+func (t *tasks) prerequisites(ctx context.Context, x plane.Task) (reasons []string, err error) {
 	switch x.Waits {
-	case plane.ForRest:
+	case plane.ForBackoff:
 		return []string{fmt.Sprintf("attempt %d has failed; it rests %v before the next", x.Attempt,
-			x.Rest().Round(time.Second))}, nil
-	case plane.ForTurn:
+			x.Backoff().Round(time.Second))}, nil
+	case plane.ForArray:
 		return []string{"as many tasks of its array run as may at once"}, nil
-	case plane.ForOther:
+	case plane.ForDependency:
 		for _, id := range x.After {
-			r, err := t.log.question(ctx, plane.Ask{What: plane.AskTask, Number: id})
+			r, err := t.log.askFresh(ctx, plane.Ask{What: plane.AskTask, Number: id})
 			if err != nil && fault.KindOf(err) != fault.NotExist { // a task that the log has forgotten ended long ago
 				return nil, err
 			}
@@ -61,10 +61,10 @@ func (t *tasks) before(ctx context.Context, x plane.Task) (reasons []string, err
 	return reasons, nil
 }
 
-// short returns the resources that t claims and that the bank cannot grant now.
-func short(t plane.Ready, b plane.Bank) (reasons []string) {
+// missingResources returns the resources that t claims and that the bank cannot grant now.
+func missingResources(t plane.Ready, b plane.Bank) (reasons []string) {
 	free := b.Free()
-	for _, c := range assign.Lacks(t, free) {
+	for _, c := range assign.UnmetClaims(t, free) {
 		reasons = append(reasons, fmt.Sprintf("it claims %d %s, and %d are free: dfsctl bank state", c.N, c.Resource,
 			free[c.Resource]))
 	}

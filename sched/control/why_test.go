@@ -15,9 +15,9 @@ func TestEveryReasonIsNamed(t *testing.T) {
 	a, b := c.Peer("host-a"), c.Peer("host-b")
 	c.Peer("host-c") // has no sidecar
 	s := serve(t, a)
-	native := plane.Report{Slots: 1, Room: 1, Memory: 8 << 20, Runtimes: plane.RuntimesOf("native")}
-	if a.Tell(t.Context(), native) != nil || b.Tell(t.Context(),
-		plane.Report{Room: 1, Memory: 1 << 40, Runtimes: plane.RuntimesOf("wasm") | plane.Unmounted}) != nil {
+	native := plane.Report{Slots: 1, Capacity: 1, Memory: 8 << 20, Runtimes: plane.RuntimesOf("native")}
+	if a.ReportCapacity(t.Context(), native) != nil || b.ReportCapacity(t.Context(),
+		plane.Report{Capacity: 1, Memory: 1 << 40, Runtimes: plane.RuntimesOf("wasm") | plane.Unmounted}) != nil {
 		t.Fatal("peers cannot announce their capacity")
 	}
 	do(t, a, &plane.SetResource{Name: "gpu", Total: 2})

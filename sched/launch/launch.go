@@ -50,7 +50,7 @@ func (s *Launcher) Start(ctx context.Context, j worker.Job) (worker.Process, err
 	if t.OnDrive() && j.Mount == "" {
 		return nil, fault.New("task", fault.Unsupported, "the drive is not mounted on this peer")
 	}
-	orders, env := t.Orders()
+	orders, env := t.RunOptions()
 	host := s.service.NewHost(j)
 	job := runner.Job{
 		ID: j.ID, User: t.Owner, Runtime: t.Runtime, Command: t.Command,
@@ -109,9 +109,9 @@ func view(j worker.Job, env []string, as *plane.Identity) runner.View {
 }
 
 var (
-	_ worker.Process = process{}
-	_ worker.Picky   = process{}
-	_ worker.Hearer  = process{}
+	_ worker.Process         = process{}
+	_ worker.RuntimeReporter = process{}
+	_ worker.Signaler        = process{}
 )
 
 // process is a runner.Process with the methods of worker.Process.
@@ -130,8 +130,8 @@ func (p process) Signal(name string) error {
 	return p.Process.Signal(s)
 }
 
-// Unfit implements worker.RuntimeReporter.
-func (p process) Unfit() bool { return p.Process.Wait().Unfit }
+// LackedRuntime implements worker.RuntimeReporter.
+func (p process) LackedRuntime() bool { return p.Process.Wait().LackedRuntime }
 
 // Wait implements worker.Process.
 func (p process) Wait() plane.Ending {
@@ -141,5 +141,5 @@ func (p process) Wait() plane.Ending {
 		o.Err = cmp.Or(p.feed.Lost(), o.Err)
 	}
 	return plane.Ending{Cause: o.Cause.String(), ExitCode: int64(o.ExitCode), Result: o.Result, Error: o.Err,
-		Used: int64(o.CPU), Peak: o.MemoryPeak, Repeatable: o.Same}
+		Used: int64(o.CPU), Peak: o.MemoryPeak, Repeatable: o.Repeatable}
 }

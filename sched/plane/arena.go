@@ -77,7 +77,7 @@ func (o *CreateArena) apply(m *machine) (Result, error) {
 	}
 	c := m.counters()
 	if c.Arenas >= ArenasMax {
-		return Result{}, over("memory", ArenasMax, "memories")
+		return Result{}, overLimit("memory", ArenasMax, "memories")
 	}
 	c.Arenas++
 	m.save(key(keyArena, o.Name), &Arena{Name: o.Name, Fit: o.Fit, Size: o.Size})

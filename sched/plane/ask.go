@@ -68,14 +68,14 @@ type Reply struct {
 	Semaphores []Semaphore
 	Queues     []Queue
 	Messages   []Message // ready
-	Flying     []Message
+	InFlight   []Message
 	Bank       Bank
 	Arenas     []Arena
 	Locks      []Lock // of AskGraph
 	Listeners  []Listener
 	Tasks      []Task
 	Program    []byte
-	Kept       []byte // a checkpoint
+	Checkpoint []byte // a checkpoint
 	Work       []Ready
 	Attempts   []Attempt
 	Reports    []Report // of AskWork: of all members, by name
@@ -102,7 +102,7 @@ func (r *Reply) fields(f *fields) {
 	list(f, &r.Semaphores, SemaphoresMax, func(s *Semaphore) { s.fields(f) })
 	list(f, &r.Queues, QueuesMax, func(q *Queue) { q.fields(f) })
 	list(f, &r.Messages, replyMax, func(m *Message) { m.fields(f) })
-	list(f, &r.Flying, replyMax, func(m *Message) { m.fields(f) })
+	list(f, &r.InFlight, replyMax, func(m *Message) { m.fields(f) })
 	r.Bank.fields(f)
 	list(f, &r.Arenas, ArenasMax, func(a *Arena) { a.fields(f) })
 	list(f, &r.Locks, replyMax, func(l *Lock) {
@@ -113,7 +113,7 @@ func (r *Reply) fields(f *fields) {
 	list(f, &r.Listeners, replyMax, func(l *Listener) { l.fields(f) })
 	list(f, &r.Tasks, replyMax, func(t *Task) { t.fields(f) })
 	f.bytes(&r.Program, ProgramMax)
-	f.bytes(&r.Kept, ValueMax)
+	f.bytes(&r.Checkpoint, ValueMax)
 	list(f, &r.Work, replyMax, func(x *Ready) { x.fields(f) })
 	list(f, &r.Attempts, replyMax, func(a *Attempt) { a.fields(f) })
 	list(f, &r.Reports, replyMax, func(w *Report) { w.fields(f) })
@@ -244,10 +244,10 @@ func (v View) answerQueue(a Ask) (r Reply, err error) {
 		return r, err
 	}
 	r.Messages, r.More = cut(r.Messages, a.limit(), size)
-	if r.Flying, err = v.Flying(q, a.limit()); err != nil {
+	if r.InFlight, err = v.InFlight(q, a.limit()); err != nil {
 		return r, err
 	}
-	r.Flying, _ = cut(r.Flying, a.limit(), size)
+	r.InFlight, _ = cut(r.InFlight, a.limit(), size)
 	return r, nil
 }
 

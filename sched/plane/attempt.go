@@ -49,18 +49,18 @@ func (o *Take) apply(m *machine) (Result, error) {
 		if err := m.own(o.Session, keyTask, idName(id)); err != nil {
 			return Result{}, err
 		}
-		m.withdraw(&t)
+		m.removeReady(&t)
 		s.Pending--
 		s.Running++
 		t.State, t.Token, t.Session, t.Peer, t.Why = TaskRunning, m.token(), o.Session, o.Peer, o.Why[i]
 		t.Attempt++
 		t.Started, t.Ended, t.Ending, t.Stopped = m.c.Time, 0, Ending{}, false
-		ps.birth(&t)
+		ps.addProcessOf(&t)
 		m.saveTask(&t)
 		m.saveAttempt(&t)
 		res.Tokens[i] = t.Token
 	}
-	if ps.born {
+	if ps.added {
 		m.saveProcesses(ps)
 	}
 	m.saveSchedule(s)
@@ -71,8 +71,8 @@ func (o *Take) apply(m *machine) (Result, error) {
 func idName(id uint64) string { return string(binary.BigEndian.AppendUint64(nil, id)) }
 
 func (m *machine) saveAttempt(t *Task) {
-	m.save(key(keyAttempt, t.ID), &Attempt{ID: t.ID, Token: t.Token, Session: t.Session, Peer: t.Peer, Sits: t.Sits(),
-		Cancelled: t.Cancelled || t.Moving, Stopped: t.Stopped})
+	m.save(key(keyAttempt, t.ID), &Attempt{ID: t.ID, Token: t.Token, Session: t.Session, Peer: t.Peer,
+		Terminal: t.HasTerminal(), Cancelled: t.Cancelled || t.Moving, Stopped: t.Stopped})
 	m.topic(TopicTasks)
 }
 
@@ -81,32 +81,32 @@ func (m *machine) saveAttempt(t *Task) {
 // attempt, for example because the peer's session has expired and another peer has taken the task.
 type Finish struct {
 	ID, Token uint64
-	Final     bool // do not retry: another attempt would fail too
-	Back      bool // the attempt had no effect: the task can go to another peer
+	NoRetry   bool // do not retry: another attempt would fail too
+	GiveBack  bool // the attempt had no effect: the task can go to another peer
 	Ending
 }
 
 func (o *Finish) fields(f *fields) {
 	f.uint(&o.ID)
 	f.uint(&o.Token)
-	f.bool(&o.Final)
-	f.bool(&o.Back)
+	f.bool(&o.NoRetry)
+	f.bool(&o.GiveBack)
 	o.Ending.fields(f)
 }
 func (*Finish) check() error { return nil }
 
 func (o *Finish) apply(m *machine) (Result, error) {
 	s := m.schedule()
-	if err := o.report(m, s); err != nil {
+	if err := o.record(m, s); err != nil {
 		return Result{}, err
 	}
 	m.saveSchedule(s)
 	return Result{ID: o.ID}, nil
 }
 
-// report applies the end of the attempt. If it returns an error, it has changed nothing.
-func (o *Finish) report(m *machine, s *Schedule) error {
-	t, err := m.held(o.ID, o.Token)
+// record applies the end of the attempt. If it returns an error, it has changed nothing.
+func (o *Finish) record(m *machine, s *Schedule) error {
+	t, err := m.runningTask(o.ID, o.Token)
 	if err != nil {
 		return err
 	}
@@ -114,27 +114,27 @@ func (o *Finish) report(m *machine, s *Schedule) error {
 	if t.Private != "" {
 		t.Result, t.Error = nil, ""
 	}
-	m.release(s, &t)
+	m.endAttempt(s, &t)
 	switch {
 	case o.OK():
-		m.learn(s, &t)
-		m.keepResult(s, &t)
+		m.recordRunTime(s, &t)
+		m.cacheResult(s, &t)
 		m.end(s, &t, TaskDone)
 	case t.Cancelled:
 		m.end(s, &t, TaskCancelled)
-	case t.Moving || o.Back:
-		if o.Back {
+	case t.Moving || o.GiveBack:
+		if o.GiveBack {
 			t.Attempt--
 		}
 		t.State, t.Moving = TaskPending, false
 		s.Pending++
-		m.offer(s, &t)
+		m.makeReady(s, &t)
 		m.saveTask(&t)
-	case t.Failures < t.Retries && !o.Final:
+	case t.Failures < t.Retries && !o.NoRetry:
 		t.Failures++
-		t.State, t.Waits = TaskPending, ForRest
+		t.State, t.Waits = TaskPending, ForBackoff
 		s.Pending++
-		m.arm(Alarm{ID: t.ID, After: int64(rest(t.Failures))})
+		m.arm(Alarm{ID: t.ID, After: int64(backoff(t.Failures))})
 		m.saveTask(&t)
 	default:
 		m.end(s, &t, TaskFailed)
@@ -142,16 +142,16 @@ func (o *Finish) report(m *machine, s *Schedule) error {
 	return nil
 }
 
-// rest returns the pause after a number of failed attempts.
-func rest(failures uint64) time.Duration {
-	return min(restFirst<<min(failures-1, 10), restMax)
+// backoff returns the pause after a number of failed attempts.
+func backoff(failures uint64) time.Duration {
+	return min(backoffFirst<<min(failures-1, 10), backoffMax)
 }
 
-// Rest returns the pause between the last failed attempt of t and the next.
-func (t *Task) Rest() time.Duration { return rest(max(t.Failures, 1)) }
+// Backoff returns the pause between the last failed attempt of t and the next.
+func (t *Task) Backoff() time.Duration { return backoff(max(t.Failures, 1)) }
 
-// held returns a task if its running attempt has this token. Otherwise the error is of kind fault.Stale.
-func (m *machine) held(id, token uint64) (Task, error) {
+// runningTask returns a task if its running attempt has this token. Otherwise the error is of kind fault.Stale.
+func (m *machine) runningTask(id, token uint64) (Task, error) {
 	var t Task
 	if !m.load(key(keyTask, id), &t) || t.State != TaskRunning || t.Token != token {
 		return t, fault.New("task", fault.Stale, "%d is not this attempt's any more", id)
@@ -161,10 +161,10 @@ func (m *machine) held(id, token uint64) (Task, error) {
 
 // endAttempt removes the running attempt of t, and gives the attempt's claims back to the bank. The caller sets the
 // next state of t.
-func (m *machine) release(s *Schedule, t *Task) {
+func (m *machine) endAttempt(s *Schedule, t *Task) {
 	m.disown(t.Session, keyTask, idName(t.ID))
 	m.delete(key(keyAttempt, t.ID))
-	m.death(t)
+	m.endProcessOf(t)
 	m.unclaim(t)
 	s.Running--
 	t.Token, t.Session, t.Ended = 0, 0, m.c.Time
@@ -173,17 +173,17 @@ func (m *machine) release(s *Schedule, t *Task) {
 
 // taskAlarm handles the alarm of a task. A pending task has an alarm for the pause before its next attempt. An ended
 // task has one while updateDependents has work left. If id is not a task, taskAlarm does nothing.
-func (m *machine) ringTask(id uint64) {
+func (m *machine) taskAlarm(id uint64) {
 	var t Task
 	if !m.load(key(keyTask, id), &t) {
 		return
 	}
 	s := m.schedule()
 	if t.State.Ended() {
-		m.tellFollowers(s, &t)
-	} else if t.Waits == ForRest {
+		m.updateDependents(s, &t)
+	} else if t.Waits == ForBackoff {
 		m.disarm(id)
-		m.offer(s, &t)
+		m.makeReady(s, &t)
 		m.saveTask(&t)
 	}
 	m.saveSchedule(s)
@@ -198,10 +198,10 @@ func (m *machine) loseTask(id uint64) {
 		panic(fmt.Sprintf("task %d is held and does not run", id))
 	}
 	s := m.schedule()
-	m.release(s, &t)
+	m.endAttempt(s, &t)
 	t.Lost++
-	if t.Only == t.Peer {
-		t.Only = "" // the task was bound to the lost peer; now any peer may run it
+	if t.OnlyPeer == t.Peer {
+		t.OnlyPeer = "" // the task was bound to the lost peer; now any peer may run it
 	}
 	t.Ending = Ending{Cause: "lost", Error: t.Peer + " was gone before it had ended"}
 	switch {
@@ -212,7 +212,7 @@ func (m *machine) loseTask(id uint64) {
 	default:
 		t.State, t.Moving = TaskPending, false
 		s.Pending++
-		m.offer(s, &t)
+		m.makeReady(s, &t)
 		m.saveTask(&t)
 	}
 	m.saveSchedule(s)
@@ -240,24 +240,24 @@ func (o *Cancel) apply(m *machine) (Result, error) {
 		return Result{Outcome: Waits}, nil
 	}
 	s := m.schedule()
-	m.drop(s, &t)
+	m.removePending(s, &t)
 	m.end(s, &t, TaskCancelled)
 	m.saveSchedule(s)
 	return Result{}, nil
 }
 
-// drop removes a pending task from the index or list in which it waits.
-func (m *machine) drop(s *Schedule, t *Task) {
+// removePending removes a pending task from the index or list in which it waits.
+func (m *machine) removePending(s *Schedule, t *Task) {
 	switch t.Waits {
 	case ForPeer:
-		m.withdraw(t)
-	case ForRest:
+		m.removeReady(t)
+	case ForBackoff:
 		m.disarm(t.ID)
-	case ForOther:
+	case ForDependency:
 		for _, id := range t.After {
-			m.delete(key(keyFollower, id, t.ID))
+			m.delete(key(keyDependent, id, t.ID))
 		}
-	case ForTurn:
+	case ForArray:
 		m.delete(key(keyParked, t.Batch, t.ID))
 	}
 	s.Pending--
@@ -294,11 +294,11 @@ func (o *Move) apply(m *machine) (Result, error) {
 			"%d has read some of its standard input, which another would lack", o.ID)
 	}
 	if t.State == TaskPending && t.Waits == ForPeer {
-		m.withdraw(&t)
-		t.Only = o.Peer
-		m.offer(m.schedule(), &t)
+		m.removeReady(&t)
+		t.OnlyPeer = o.Peer
+		m.makeReady(m.schedule(), &t)
 	} else {
-		t.Only = o.Peer
+		t.OnlyPeer = o.Peer
 	}
 	if t.State == TaskRunning {
 		t.Moving = true
@@ -324,15 +324,15 @@ func (o *Retry) apply(m *machine) (Result, error) {
 	}
 	s := m.schedule()
 	if s.Pending+s.Running >= TasksMax {
-		return Result{}, over("task retry", TasksMax, "tasks that have not ended")
+		return Result{}, overLimit("task retry", TasksMax, "tasks that have not ended")
 	}
 	var b Batch
 	m.load(key(keyBatch, t.Batch), &b)
 	m.delete(key(keyEnded, t.end, t.ID))
-	s.Kept--
+	s.Remembered--
 	s.Pending++
 	t.State, t.Cancelled, t.Moving, t.Failures, t.Lost, t.end = TaskPending, false, false, 0, 0, 0
-	t.Submitted, t.After, t.Only = m.c.Time, nil, ""
+	t.Submitted, t.After, t.OnlyPeer = m.c.Time, nil, ""
 	m.disarm(t.ID) // stop cancelling the tasks that depend on t; the remaining ones wait for the retry
 	m.admitTask(s, &b, &t)
 	m.saveTask(&t)
@@ -362,7 +362,7 @@ func (o *Keep) check() error {
 }
 
 func (o *Keep) apply(m *machine) (Result, error) {
-	if _, err := m.held(o.ID, o.Token); err != nil {
+	if _, err := m.runningTask(o.ID, o.Token); err != nil {
 		return Result{}, err
 	}
 	m.put(key(keyCheckpoint, o.ID), o.State)

@@ -114,7 +114,7 @@ func (o *SetResource) apply(m *machine) (Result, error) {
 	i := slices.Index(b.Types, o.Name)
 	if i < 0 {
 		if len(b.Types) >= ResourcesMax {
-			return Result{}, over("bank", ResourcesMax, "resources")
+			return Result{}, overLimit("bank", ResourcesMax, "resources")
 		}
 		i = len(b.Types)
 		b.grow(o.Name)
@@ -161,7 +161,7 @@ func checkBank(name string, as []Amount) error {
 		}
 	}
 	if len(as) > ResourcesMax {
-		return over("bank", ResourcesMax, "resources")
+		return overLimit("bank", ResourcesMax, "resources")
 	}
 	return checkName("bank", name)
 }
@@ -173,7 +173,7 @@ func (o *Register) apply(m *machine) (Result, error) {
 		return Result{}, err
 	}
 	if len(b.Processes) >= BankersMax {
-		return Result{}, over("bank", BankersMax, "processes")
+		return Result{}, overLimit("bank", BankersMax, "processes")
 	}
 	if o.Session != 0 {
 		if err := m.own(o.Session, keyBank, o.Name); err != nil {

@@ -70,8 +70,8 @@ func encodings() map[string]string {
 		&Alarm{}, &Arena{}, &Attempt{}, &Bank{}, &Batch{}, &Input{}, &Listener{}, &Message{}, &Process{}, &Queue{},
 		&Ready{},
 		&Result{}, &Schedule{}, &Semaphore{}, &Session{}, &Task{}, &Report{}, &Ask{}, &Reply{}, &Account{},
-		&counters{}, &entry{}, &event{}, &memo{}, &owned{}, &runTime{}, new(count), &Limit{}, &Claimant{}, &Spec{},
-		&Ending{},
+		&counters{}, &entry{}, &event{}, &cachedResult{}, &owned{}, &runTime{}, new(count), &Limit{}, &Claimant{},
+		&Spec{}, &Ending{},
 	} {
 		add(m)
 	}

@@ -8,7 +8,7 @@ import (
 // end gives a task its final state. It then admits the next task of the array, and makes the dependents of t ready or
 // cancels them. The dependents are the tasks that name t in After (dfsctl run --after).
 func (m *machine) end(s *Schedule, t *Task, how TaskState) {
-	active := t.Waits == ForPeer || t.Waits == ForRest
+	active := t.Waits == ForPeer || t.Waits == ForBackoff
 	t.State, t.Waits, t.end = how, ForPeer, m.token()
 	switch how {
 	case TaskDone:
@@ -21,14 +21,14 @@ func (m *machine) end(s *Schedule, t *Task, how TaskState) {
 	m.delete(key(keyCheckpoint, t.ID))
 	m.put(key(keyEnded, t.end, t.ID), nil)
 	m.saveTask(t)
-	s.Kept++
+	s.Remembered++
 	if active {
 		m.nextOfBatch(s, t.Batch)
 	}
-	if ks, _ := m.keys(key(keyFollower, t.ID), nil, 1); len(ks) > 0 {
-		m.tellFollowers(s, t)
+	if ks, _ := m.keys(key(keyDependent, t.ID), nil, 1); len(ks) > 0 {
+		m.updateDependents(s, t)
 	}
-	m.forget(s)
+	m.pruneEnded(s)
 }
 
 // nextOfBatch lets another task of a batch start in place of one that has ended.
@@ -52,7 +52,7 @@ func lastID(k []byte) uint64 { return binary.BigEndian.Uint64(k[len(k)-8:]) }
 
 // dependentsAtOnce limits the changes of one op. A task may have thousands of dependents, which have dependents
 // themselves.
-const toldAtOnce = 100
+const dependentsAtOnce = 100
 
 // updateDependents handles the tasks that wait for the ended task t. If t has succeeded, each of them becomes ready,
 // unless it waits for another task too. If t has not succeeded, they are cancelled.
@@ -61,34 +61,34 @@ const toldAtOnce = 100
 // more are left, it sets an alarm without delay, and the Ring op of that alarm continues. Cancelling a dependent also
 // cancels its own dependents, and so on down the chain. Therefore the op that ends t cancels nothing itself, and only
 // sets the alarm.
-func (m *machine) tellFollowers(s *Schedule, t *Task) {
+func (m *machine) updateDependents(s *Schedule, t *Task) {
 	if _, armed, _ := m.tx.Get(key(keyAlarm, t.ID)); t.State != TaskDone && !armed {
 		m.arm(Alarm{ID: t.ID})
 		return
 	}
-	ks, _ := m.keys(key(keyFollower, t.ID), nil, toldAtOnce)
+	ks, _ := m.keys(key(keyDependent, t.ID), nil, dependentsAtOnce)
 	for _, k := range ks {
 		m.delete(k)
 		var f Task
-		if m.load(key(keyTask, lastID(k)), &f) && f.State == TaskPending && f.Waits == ForOther {
-			m.tellFollower(s, t, &f)
+		if m.load(key(keyTask, lastID(k)), &f) && f.State == TaskPending && f.Waits == ForDependency {
+			m.updateDependent(s, t, &f)
 		}
 	}
-	if len(ks) == toldAtOnce {
+	if len(ks) == dependentsAtOnce {
 		m.arm(Alarm{ID: t.ID})
 	} else {
 		m.disarm(t.ID)
 	}
 }
 
-func (m *machine) tellFollower(s *Schedule, t, f *Task) {
+func (m *machine) updateDependent(s *Schedule, t, f *Task) {
 	if t.State != TaskDone {
-		m.drop(s, f)
+		m.removePending(s, f)
 		f.Ending = Ending{Cause: "cancelled", Error: fmt.Sprintf("task %d, which it follows, has %s", t.ID, t.State)}
 		m.end(s, f, TaskCancelled)
 		return
 	}
-	if m.follows(f) {
+	if m.hasOpenDependency(f) {
 		return
 	}
 	var b Batch
@@ -98,33 +98,33 @@ func (m *machine) tellFollower(s *Schedule, t, f *Task) {
 	m.save(key(keyBatch, b.First), &b)
 }
 
-// follows reports whether t still waits for another task.
-func (m *machine) follows(t *Task) bool {
+// hasOpenDependency reports whether t still waits for another task.
+func (m *machine) hasOpenDependency(t *Task) bool {
 	for _, id := range t.After {
-		if _, waits, err := m.tx.Get(key(keyFollower, id, t.ID)); err != nil || waits {
+		if _, waits, err := m.tx.Get(key(keyDependent, id, t.ID)); err != nil || waits {
 			return true
 		}
 	}
 	return false
 }
 
-// forget removes the oldest ended tasks above the limit.
-func (m *machine) forget(s *Schedule) {
-	if s.Kept <= TasksKept {
+// pruneEnded removes the oldest ended tasks above the limit.
+func (m *machine) pruneEnded(s *Schedule) {
+	if s.Remembered <= TasksRemembered {
 		return
 	}
-	ks, _ := m.keys(key(keyEnded), nil, int(s.Kept-TasksKept))
+	ks, _ := m.keys(key(keyEnded), nil, int(s.Remembered-TasksRemembered))
 	for _, k := range ks {
 		var t Task
 		m.load(key(keyTask, lastID(k)), &t)
 		m.delete(k)
 		m.delete(key(keyTask, t.ID))
-		s.Kept--
+		s.Remembered--
 		var b Batch
 		if !m.load(key(keyBatch, t.Batch), &b) {
 			continue
 		}
-		if b.Left--; b.Left > 0 {
+		if b.Stored--; b.Stored > 0 {
 			m.save(key(keyBatch, b.First), &b)
 			continue
 		}

@@ -50,17 +50,17 @@ func (g *Graph) Resource(name string, n int64) int {
 
 // Holds notes that process holds n units of a resource. Born orders processes by age.
 func (g *Graph) Holds(process, resource string, n int64, born uint64) {
-	p := g.meet(process, born)
+	p := g.addProcess(process, born)
 	p.holds = append(p.holds, units{g.Resource(resource, 0), n})
 }
 
 // Wants notes that process waits for n units of a resource.
 func (g *Graph) Wants(process, resource string, n int64, born uint64) {
-	p := g.meet(process, born)
+	p := g.addProcess(process, born)
 	p.wants = append(p.wants, units{g.Resource(resource, 0), n})
 }
 
-func (g *Graph) meet(name string, born uint64) *process {
+func (g *Graph) addProcess(name string, born uint64) *process {
 	i, known := g.process[name]
 	if !known {
 		i = len(g.processes)
@@ -86,7 +86,7 @@ type Deadlock struct {
 // matrix). Cycles are searched among the others.
 func (g *Graph) Check() (d Deadlock) {
 	stuck, free := g.stuck()
-	d.Deadlocked, d.Cycles = g.circles(stuck)
+	d.Deadlocked, d.Cycles = g.cycles(stuck)
 	if len(d.Deadlocked) == 0 {
 		return d
 	}
@@ -130,8 +130,8 @@ func (g *Graph) stuck() (left []int, free []int64) {
 	}
 }
 
-// circles returns the stuck processes that are on a cycle, and the cycles.
-func (g *Graph) circles(stuck []int) (on []string, circles [][]string) {
+// cycles returns the stuck processes that are on a cycle, and the cycles.
+func (g *Graph) cycles(stuck []int) (on []string, circles [][]string) {
 	r := waitfor.Analyse(g.names(stuck), g.edges(stuck))
 	return r.Deadlocked, r.Cycles
 }
@@ -302,8 +302,8 @@ func (g *Graph) addBank(b Bank, owner func(uint64) string) {
 	}
 }
 
-// circle returns the cycle on which the process of a session is, or nil.
-func (m *machine) circle(session uint64) []string {
+// cycleOf returns the cycle on which the process of a session is, or nil.
+func (m *machine) cycleOf(session uint64) []string {
 	r, err := View{r: m.tx}.answerGraph()
 	if err != nil {
 		m.fail(err)
@@ -315,7 +315,7 @@ func (m *machine) circle(session uint64) []string {
 	}
 	g := r.Graph()
 	stuck, _ := g.stuck()
-	_, circles := g.circles(stuck)
+	_, circles := g.cycles(stuck)
 	for _, c := range circles {
 		if slices.Contains(c, s.Process()) {
 			return c

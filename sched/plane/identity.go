@@ -20,41 +20,43 @@ const GroupsMax = 64
 // RunOptions say how a peer runs a task. They were added after the first release, whose peers cannot decode a Spec with
 // more fields. So the options are stored as environment variables in Spec.Env. A peer of the first release just passes
 // these variables on to the program.
-type Orders struct {
+type RunOptions struct {
 	As    *Identity     // nil: the user of the daemon
 	Grace time.Duration // between TERM and KILL; 0: the usual time
 }
 
 const (
-	orderAs    = "DFS_TASK_AS="
-	orderGrace = "DFS_TASK_GRACE="
+	optionAs    = "DFS_TASK_AS="
+	optionGrace = "DFS_TASK_GRACE="
 )
 
-func isOrder(v string) bool { return strings.HasPrefix(v, orderAs) || strings.HasPrefix(v, orderGrace) }
+func isRunOption(v string) bool {
+	return strings.HasPrefix(v, optionAs) || strings.HasPrefix(v, optionGrace)
+}
 
 // Variables returns env with the options added. It first removes any options that env already has, so that a user
 // cannot choose another identity with --env.
-func (o Orders) Variables(env []string) []string {
-	env = slices.DeleteFunc(slices.Clone(env), isOrder)
+func (o RunOptions) Variables(env []string) []string {
+	env = slices.DeleteFunc(slices.Clone(env), isRunOption)
 	if o.As != nil {
 		numbers := fmt.Sprintf("%d:%d", o.As.UID, o.As.GID)
 		for _, g := range o.As.Groups[:min(len(o.As.Groups), GroupsMax)] {
 			numbers += ":" + strconv.FormatUint(uint64(g), 10)
 		}
-		env = append(env, orderAs+numbers)
+		env = append(env, optionAs+numbers)
 	}
 	if o.Grace != 0 {
-		env = append(env, orderGrace+o.Grace.String())
+		env = append(env, optionGrace+o.Grace.String())
 	}
 	return env
 }
 
 // RunOptions splits s.Env into the options and the variables for the program.
-func (s *Spec) Orders() (o Orders, env []string) {
+func (s *Spec) RunOptions() (o RunOptions, env []string) {
 	for _, v := range s.Env {
-		if text, ok := strings.CutPrefix(v, orderAs); ok {
+		if text, ok := strings.CutPrefix(v, optionAs); ok {
 			o.As = identity(text)
-		} else if text, ok := strings.CutPrefix(v, orderGrace); ok {
+		} else if text, ok := strings.CutPrefix(v, optionGrace); ok {
 			o.Grace, _ = time.ParseDuration(text) // an error: the usual time
 		} else {
 			env = append(env, v)

@@ -6,20 +6,20 @@ import (
 	"time"
 )
 
-func TestOrdersTravelWithTheVariables(t *testing.T) {
-	o := Orders{As: &Identity{UID: 1000, GID: 100, Groups: []uint32{4, 27}}, Grace: 3 * time.Second}
+func TestRunOptionsTravelWithTheVariables(t *testing.T) {
+	o := RunOptions{As: &Identity{UID: 1000, GID: 100, Groups: []uint32{4, 27}}, Grace: 3 * time.Second}
 	s := Spec{Env: o.Variables([]string{"A=b", "DFS_TASK_AS=0:0", "DFS_TASK_GRACE=1h"})}
-	got, env := s.Orders()
+	got, env := s.RunOptions()
 	if !reflect.DeepEqual(got, o) || !reflect.DeepEqual(env, []string{"A=b"}) {
 		t.Errorf("%+v %q", got, env)
 	}
 	for _, text := range []string{"", "0", "x:0", "0:0:", "-1:0"} {
 		s := Spec{Env: []string{"DFS_TASK_AS=" + text}}
-		if got, _ := s.Orders(); got.As == nil || got.As.UID != 65534 {
+		if got, _ := s.RunOptions(); got.As == nil || got.As.UID != 65534 {
 			t.Errorf("%q: %+v", text, got.As)
 		}
 	}
-	if got, _ := (&Spec{Env: []string{"A=b"}}).Orders(); got.As != nil || got.Grace != 0 {
+	if got, _ := (&Spec{Env: []string{"A=b"}}).RunOptions(); got.As != nil || got.Grace != 0 {
 		t.Errorf("%+v", got)
 	}
 }

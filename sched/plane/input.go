@@ -10,8 +10,8 @@ type Input struct {
 	Ino     uint64
 	Written uint64 // changes with every change of a file's content
 	Dir     bool
-	Blocks  uint64    // of a directory: the blocks of the files in it that were counted
-	Near    []Holding // the peers that hold them
+	Blocks  uint64       // of a directory: the blocks of the files in it that were counted
+	Near    []PeerBlocks // the peers that hold them
 }
 
 func (i *Input) fields(f *fields) {
@@ -19,17 +19,17 @@ func (i *Input) fields(f *fields) {
 	f.uint(&i.Written)
 	f.bool(&i.Dir)
 	f.uint(&i.Blocks)
-	holdings(f, &i.Near)
+	peerBlocksList(f, &i.Near)
 }
 
-// Holding is the number of blocks that a peer holds.
-type Holding struct {
+// PeerBlocks is the number of blocks that a peer holds.
+type PeerBlocks struct {
 	Peer   string
 	Blocks uint64
 }
 
-func holdings(f *fields, v *[]Holding) {
-	list(f, v, replyMax, func(h *Holding) {
+func peerBlocksList(f *fields, v *[]PeerBlocks) {
+	list(f, v, replyMax, func(h *PeerBlocks) {
 		f.text(&h.Peer, OwnerMax)
 		f.uint(&h.Blocks)
 	})
@@ -39,11 +39,11 @@ func holdings(f *fields, v *[]Holding) {
 const nearMax = 8
 
 // Nearest returns the peers that hold most of several inputs, and the number of blocks of all inputs.
-func Nearest(inputs []Input) (near []Holding, blocks uint64) {
+func Nearest(inputs []Input) (near []PeerBlocks, blocks uint64) {
 	for _, in := range inputs {
 		blocks += in.Blocks
 		for _, h := range in.Near {
-			i := slices.IndexFunc(near, func(x Holding) bool { return x.Peer == h.Peer })
+			i := slices.IndexFunc(near, func(x PeerBlocks) bool { return x.Peer == h.Peer })
 			if i < 0 {
 				near = append(near, h)
 			} else {
@@ -51,7 +51,7 @@ func Nearest(inputs []Input) (near []Holding, blocks uint64) {
 			}
 		}
 	}
-	slices.SortFunc(near, func(a, b Holding) int {
+	slices.SortFunc(near, func(a, b PeerBlocks) int {
 		return cmp.Or(cmp.Compare(b.Blocks, a.Blocks), cmp.Compare(a.Peer, b.Peer))
 	})
 	return near[:min(len(near), nearMax)], blocks

@@ -27,21 +27,21 @@ const (
 	HistoryMax = 4096     // events that are kept for watches
 	HistoryLen = 8 << 20  // bytes of these events
 
-	SemaphoresMax = 2_000
-	PermitsMax    = 1_000_000
-	givenMax      = 64    // cancelled waits that a session remembers
-	HoldersMax    = 1_000 // holders of a semaphore, and as many waiters
+	SemaphoresMax     = 2_000
+	PermitsMax        = 1_000_000
+	cancelledWaitsMax = 64    // cancelled waits that a session remembers
+	HoldersMax        = 1_000 // holders of a semaphore, and as many waiters
 
-	QueuesMax      = 1_000
-	MessageMax     = 32 << 10
-	MessagesMax    = 100_000
-	MessagesUsual  = 10_000
-	QueueBytes     = 16 << 20 // bytes of the messages in a queue
-	SubscribersMax = 100
-	SendersMax     = 100   // senders that a receiver can name
-	RepeatsKept    = 1_000 // idempotency keys that a queue remembers
-	VisibleUsual   = 30 * time.Second
-	deletedAtOnce  = 2_000
+	QueuesMax       = 1_000
+	MessageMax      = 32 << 10
+	MessagesMax     = 100_000
+	MessagesDefault = 10_000
+	QueueBytes      = 16 << 20 // bytes of the messages in a queue
+	SubscribersMax  = 100
+	SendersMax      = 100   // senders that a receiver can name
+	RepeatsKept     = 1_000 // idempotency keys that a queue remembers
+	VisibleDefault  = 30 * time.Second
+	deletedAtOnce   = 2_000
 
 	ResourcesMax = 16
 	BankersMax   = 200 // processes with a claim
@@ -52,32 +52,32 @@ const (
 	ArenasMax = 100
 	BlocksMax = 500 // in one arena
 
-	TasksMax     = 20_000 // that have not ended
-	TasksAtOnce  = 1_000  // in one op
-	TogetherMax  = 100    // ends of attempts, or submissions, in one op
-	TasksKept    = 10_000 // ended tasks that are remembered
-	ArgsMax      = 16 << 10
-	ResultMax    = 24 << 10
-	ErrorMax     = 4 << 10
-	ProgramMax   = 60 << 10
-	WordsMax     = 1_000 // words of a command line, and variables
-	AfterMax     = 100
-	likeMax      = 4
-	ReadsMax     = 100
-	ResultsMax   = 1_000 // results that can be used again
-	sameMax      = 64
-	RetriesMax   = 100
-	PriorityMax  = 1_000_000
-	LostMax      = 5 // lost attempts after which a task fails, because it may be the reason why peers die
-	WhyMax       = 200
-	restFirst    = time.Second // pause after a failed attempt; it doubles with each further one
-	restMax      = time.Minute
-	ProcessesMax = 1_000 // living and zombies
+	TasksMax        = 20_000 // that have not ended
+	TasksAtOnce     = 1_000  // in one op
+	TogetherMax     = 100    // ends of attempts, or submissions, in one op
+	TasksRemembered = 10_000 // ended tasks that are remembered
+	ArgsMax         = 16 << 10
+	ResultMax       = 24 << 10
+	ErrorMax        = 4 << 10
+	ProgramMax      = 60 << 10
+	WordsMax        = 1_000 // words of a command line, and variables
+	AfterMax        = 100
+	likeMax         = 4
+	ReadsMax        = 100
+	ResultsMax      = 1_000 // results that can be used again
+	sameMax         = 64
+	RetriesMax      = 100
+	PriorityMax     = 1_000_000
+	LostMax         = 5 // lost attempts after which a task fails, because it may be the reason why peers die
+	WhyMax          = 200
+	backoffFirst    = time.Second // pause after a failed attempt; it doubles with each further one
+	backoffMax      = time.Minute
+	ProcessesMax    = 1_000 // living and zombies
 	// ProcessesKept is the number of ended processes that stay in the table. It is small, because each op reads the
 	// whole table.
 	ProcessesKept = 20
 
-	readyOfAKind = 64 // tasks that View.Work returns from each list of ready tasks
+	readyPerList = 64 // tasks that View.Work returns from each list of ready tasks
 
 	renewedMax = 1_000
 )
@@ -102,6 +102,6 @@ func checkTTL(what string, ttl int64) error {
 	return nil
 }
 
-func over(what string, limit int, of string) error {
+func overLimit(what string, limit int, of string) error {
 	return fault.New(what, fault.Quota, "at most %d %s", limit, of)
 }

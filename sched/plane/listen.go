@@ -52,7 +52,7 @@ func (o *Listen) fields(f *fields) {
 
 func (o *Listen) check() error {
 	if len(o.From) > SendersMax {
-		return over("queue", SendersMax, "senders that are waited for")
+		return overLimit("queue", SendersMax, "senders that are waited for")
 	}
 	for _, name := range o.From {
 		if err := checkName("queue", name); err != nil {
@@ -64,10 +64,10 @@ func (o *Listen) check() error {
 
 func (o *Listen) apply(m *machine) (Result, error) {
 	if o.Stop {
-		m.takeBack(o.Session, o.Ask)
+		m.recordCancelledWait(o.Session, o.Ask)
 		var l Listener
 		if m.load(key(keyListener, o.Name, end, o.Session), &l) && l.Ask == o.Ask {
-			m.heard(o.Name, o.Session)
+			m.endListen(o.Name, o.Session)
 		}
 		return Result{}, nil
 	}
@@ -78,7 +78,7 @@ func (o *Listen) apply(m *machine) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	if slices.Contains(s.Given, o.Ask) {
+	if slices.Contains(s.CancelledWaits, o.Ask) {
 		return Result{}, fault.New("queue", fault.Stale, "the wait for a message of %s was taken back", o.Name)
 	}
 	if err := m.own(o.Session, keyListener, o.Name); err != nil {
@@ -89,8 +89,8 @@ func (o *Listen) apply(m *machine) (Result, error) {
 	return Result{}, nil
 }
 
-// heard ends the wait of a session for a message, if there is one.
-func (m *machine) heard(queue string, session uint64) {
+// endListen ends the wait of a session for a message, if there is one.
+func (m *machine) endListen(queue string, session uint64) {
 	m.disown(session, keyListener, queue)
 	m.delete(key(keyListener, queue, end, session))
 }
@@ -100,15 +100,15 @@ func (v View) listeners(sessions []Session) (all []Listener, err error) {
 	err = each(v.r, key(keyListener), nil, replyMax, func(l *Listener) bool { all = append(all, *l); return true })
 	for i := range all {
 		if err == nil {
-			err = v.hear(&all[i], sessions)
+			err = v.addHolders(&all[i], sessions)
 		}
 	}
 	return all, err
 }
 
-// hear adds the processes that hold a message of the queue, because they may give it back. A message that no session
-// holds comes back by itself.
-func (v View) hear(l *Listener, sessions []Session) error {
+// addHolders adds the processes that hold a message of the queue, because they may give it back. A message that no
+// session holds comes back by itself.
+func (v View) addHolders(l *Listener, sessions []Session) error {
 	var q Queue
 	there, err := load(v.r, key(keyQueue, l.Queue), &q)
 	if err != nil {
@@ -117,7 +117,7 @@ func (v View) hear(l *Listener, sessions []Session) error {
 	if l.Open = !there || q.Ready > 0; l.Open {
 		return nil
 	}
-	flying, err := v.Flying(q, askedMax+1)
+	flying, err := v.InFlight(q, askedMax+1)
 	if l.Open = len(flying) > askedMax; l.Open {
 		return err // there are too many to list
 	}

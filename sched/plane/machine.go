@@ -224,10 +224,10 @@ func (o *Ring) apply(m *machine) (Result, error) {
 		return Result{}, nil
 	}
 	if a.Queue != "" {
-		m.comeBack(a.Queue, a.ID)
+		m.requeue(a.Queue, a.ID)
 	} else {
 		m.endSession(a.ID)
-		m.ringTask(a.ID)
+		m.taskAlarm(a.ID)
 	}
 	return Result{ID: a.ID}, nil
 }

@@ -80,7 +80,7 @@ func (o *Commit) fields(f *fields) {
 
 func (o *Commit) check() error {
 	if len(o.If) > StepsMax || len(o.Then) > StepsMax || len(o.Else) > StepsMax || len(o.Fences) > StepsMax {
-		return over("kv", StepsMax, "conditions and steps of a transaction")
+		return overLimit("kv", StepsMax, "conditions and steps of a transaction")
 	}
 	for _, c := range o.If {
 		if err := checkKV(c.Key, c.Value); err != nil {
@@ -134,10 +134,10 @@ func (o *Commit) apply(m *machine) (Result, error) {
 		return Result{}, err
 	}
 	if c.Keys > KeysMax && c.Keys > before.Keys {
-		return Result{}, over("kv", KeysMax, "keys")
+		return Result{}, overLimit("kv", KeysMax, "keys")
 	}
 	if c.KeyBytes > KeyBytes && c.KeyBytes > before.KeyBytes {
-		return Result{}, over("kv", KeyBytes, "bytes of keys and values")
+		return Result{}, overLimit("kv", KeyBytes, "bytes of keys and values")
 	}
 	m.record(out.Events)
 	out.Events = nil

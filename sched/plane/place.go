@@ -48,7 +48,7 @@ func divided(fit string) bool { return fit == string(alloc.Buddy) || fit == stri
 // allocate allocates a block and stores a. Fit is another strategy than that of a, or "".
 func (a *Arena) allocate(m *machine, name string, size int64, fit string) (Result, error) {
 	if len(a.Blocks) >= BlocksMax {
-		return Result{}, over("memory", BlocksMax, "blocks in one memory")
+		return Result{}, overLimit("memory", BlocksMax, "blocks in one memory")
 	}
 	by := *a
 	if fit != "" && fit != a.Fit {

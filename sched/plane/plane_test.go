@@ -52,7 +52,7 @@ func TestSessionsEndWithWhatTheyHave(t *testing.T) {
 		t.Fatalf("%+v", sem)
 	}
 	q, _ := w.view().Queue("q")
-	if q.Ready != 1 || q.Flying != 0 || q.Bytes != 4 || len(q.Subscribers) != 0 {
+	if q.Ready != 1 || q.InFlight != 0 || q.Bytes != 4 || len(q.Subscribers) != 0 {
 		t.Fatalf("%+v", q)
 	}
 	if b, _ := w.view().Bank(); len(b.Processes) != 0 {

@@ -56,19 +56,19 @@ func (p *Process) equal(q *Process) bool {
 // processes is the process table during an op.
 type processes struct {
 	*proc.Table
-	tasks map[proc.PID]uint64
-	were  map[proc.PID]*Process // as they are stored
-	born  bool                  // a birth is to be saved
-	dead  bool                  // a death is to be saved
+	tasks  map[proc.PID]uint64
+	stored map[proc.PID]*Process // as they are stored
+	added  bool                  // a birth is to be saved
+	ended  bool                  // a death is to be saved
 }
 
 func (m *machine) processes() *processes {
 	const usual = 2 * ProcessesKept
-	ps := &processes{tasks: make(map[proc.PID]uint64, usual), were: make(map[proc.PID]*Process, usual)}
+	ps := &processes{tasks: make(map[proc.PID]uint64, usual), stored: make(map[proc.PID]*Process, usual)}
 	all := make([]proc.Process, 0, usual)
 	if err := each(m.tx, key(keyProcess), nil, unbounded, func(p *Process) bool {
 		all = append(all, p.Process)
-		ps.tasks[p.PID], ps.were[p.PID] = p.Task, p
+		ps.tasks[p.PID], ps.stored[p.PID] = p.Task, p
 		return true
 	}); err != nil {
 		m.fail(err)
@@ -93,13 +93,13 @@ func (m *machine) saveProcesses(ps *processes) {
 	next := count(ps.Next())
 	m.save(key(keyNextProcess), &next)
 	for _, p := range ps.List() {
-		if is := (Process{p, ps.tasks[p.PID]}); !is.equal(ps.were[p.PID]) {
+		if is := (Process{p, ps.tasks[p.PID]}); !is.equal(ps.stored[p.PID]) {
 			changed := is // copy here, so that only changed processes are allocated
 			m.save(key(keyProcess, uint64(p.PID)), &changed)
 		}
-		delete(ps.were, p.PID)
+		delete(ps.stored, p.PID)
 	}
-	for pid := range ps.were { // in any order: each has a key of its own
+	for pid := range ps.stored { // in any order: each has a key of its own
 		m.delete(key(keyProcess, uint64(pid)))
 	}
 	m.topic(TopicProcesses)
@@ -113,9 +113,9 @@ func (ps *processes) init(node string) (proc.PID, error) {
 	return ps.AddNode(node)
 }
 
-// birth adds a process for the new attempt of t, unless the table is full. Its parent is the process that spawned t, or
-// else the peer's init process. The caller must save ps if ps.born is set.
-func (ps *processes) birth(t *Task) {
+// addProcessOf adds a process for the new attempt of t, unless the table is full. Its parent is the process that
+// spawned t, or else the peer's init process. The caller must save ps if ps.added is set.
+func (ps *processes) addProcessOf(t *Task) {
 	parent, err := ps.init(t.Peer)
 	if err != nil {
 		t.PID = 0
@@ -132,16 +132,16 @@ func (ps *processes) birth(t *Task) {
 	t.PID, ps.tasks[pid] = uint64(pid), t.ID
 	_ = ps.Move(pid, proc.Ready) // a new process can become ready
 	_ = ps.Move(pid, proc.Running)
-	ps.born = true
+	ps.added = true
 }
 
-// death ends the process of an attempt.
-func (m *machine) death(t *Task) {
+// endProcessOf ends the process of an attempt.
+func (m *machine) endProcessOf(t *Task) {
 	if t.PID == 0 {
 		return
 	}
 	if m.table != nil {
-		m.table.dead = m.table.Exit(proc.PID(t.PID), int(t.ExitCode)) == nil || m.table.dead
+		m.table.ended = m.table.Exit(proc.PID(t.PID), int(t.ExitCode)) == nil || m.table.ended
 		return
 	}
 	ps := m.processes()

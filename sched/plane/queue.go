@@ -29,11 +29,11 @@ type Queue struct {
 	Dead        string // name of the queue for dead letters
 	Ending      bool
 
-	Ready, Flying, Bytes uint64 // numbers of messages, and bytes of both
-	Sent                 uint64 // since the queue was created
-	Low                  uint64 // all ready messages for any session have at least this number
-	Repeats, FirstRepeat uint64 // number of remembered idempotency keys, and the first of them
-	Subscribers          []uint64
+	Ready, InFlight, Bytes uint64 // numbers of messages, and bytes of both
+	Sent                   uint64 // since the queue was created
+	Low                    uint64 // all ready messages for any session have at least this number
+	Repeats, FirstRepeat   uint64 // number of remembered idempotency keys, and the first of them
+	Subscribers            []uint64
 }
 
 func (q *Queue) fields(f *fields) {
@@ -41,8 +41,8 @@ func (q *Queue) fields(f *fields) {
 	f.int(&q.Visible)
 	f.text(&q.Dead, NameMax)
 	f.bool(&q.Ending)
-	for _, v := range []*uint64{&q.MessagesMax, &q.TriesMax, &q.Ready, &q.Flying, &q.Bytes, &q.Sent, &q.Low, &q.Repeats,
-		&q.FirstRepeat} {
+	for _, v := range []*uint64{&q.MessagesMax, &q.TriesMax, &q.Ready, &q.InFlight, &q.Bytes, &q.Sent, &q.Low,
+		&q.Repeats, &q.FirstRepeat} {
 		f.uint(v)
 	}
 	list(f, &q.Subscribers, SubscribersMax, f.uint)
@@ -92,7 +92,7 @@ func (o *CreateQueue) fields(f *fields) {
 
 func (o *CreateQueue) check() error {
 	if o.MessagesMax > MessagesMax {
-		return over("queue", MessagesMax, "messages in one queue")
+		return overLimit("queue", MessagesMax, "messages in one queue")
 	}
 	if (o.TriesMax > 0) != (o.Dead != "") {
 		return fault.New("queue", fault.Invalid,
@@ -122,7 +122,7 @@ func (o *CreateQueue) apply(m *machine) (Result, error) {
 	}
 	if c := m.counters(); !there {
 		if c.Queues >= QueuesMax {
-			return Result{}, over("queue", QueuesMax, "queues")
+			return Result{}, overLimit("queue", QueuesMax, "queues")
 		}
 		c.Queues++
 	}
@@ -133,10 +133,10 @@ func (o *CreateQueue) apply(m *machine) (Result, error) {
 	}
 	q.Name, q.TriesMax, q.Dead = o.Name, o.TriesMax, o.Dead
 	if q.MessagesMax = o.MessagesMax; q.MessagesMax == 0 {
-		q.MessagesMax = MessagesUsual
+		q.MessagesMax = MessagesDefault
 	}
 	if q.Visible = o.Visible; q.Visible == 0 {
-		q.Visible = ttl(VisibleUsual)
+		q.Visible = ttl(VisibleDefault)
 	}
 	m.saveQueue(&q)
 	if there {
@@ -164,8 +164,8 @@ func (o *DeleteQueue) apply(m *machine) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	if q.Ready+q.Flying > 0 && !o.Force && !q.Ending {
-		return Result{}, fault.New("queue", fault.Conflict, "%s has %d messages", o.Name, q.Ready+q.Flying)
+	if q.Ready+q.InFlight > 0 && !o.Force && !q.Ending {
+		return Result{}, fault.New("queue", fault.Conflict, "%s has %d messages", o.Name, q.Ready+q.InFlight)
 	}
 	q.Ending = true
 	left := deletedAtOnce
@@ -175,7 +175,7 @@ func (o *DeleteQueue) apply(m *machine) (Result, error) {
 		for i, k := range ks {
 			m.delete(k)
 			if kind == keyFlight {
-				m.land(o.Name, vs[i])
+				m.clearInFlight(o.Name, vs[i])
 			}
 		}
 	}
@@ -194,7 +194,7 @@ func (o *DeleteQueue) apply(m *machine) (Result, error) {
 
 // clearInFlight disarms the alarm of a received message, and removes the message from the session that holds it. b is
 // the encoded message.
-func (m *machine) land(queue string, b []byte) {
+func (m *machine) clearInFlight(queue string, b []byte) {
 	msg := m.message(b)
 	m.disarm(msg.Receipt)
 	m.disown(msg.Holder, keyFlight, flightName(queue, msg.Receipt))

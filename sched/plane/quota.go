@@ -187,7 +187,7 @@ func (m *machine) forgetAccount() {
 			return
 		}
 	}
-	m.fail(over("quota", AccountsMax, "users and peers that have something"))
+	m.fail(overLimit("quota", AccountsMax, "users and peers that have something"))
 }
 
 func (m *machine) limitOf(a *Account, of string) (Limit, bool) {
@@ -196,8 +196,8 @@ func (m *machine) limitOf(a *Account, of string) (Limit, bool) {
 	return a.Limit(of, &anybody)
 }
 
-// spend counts tasks that a user submits at a peer. fault.Quota: one of the two may not submit so many.
-func (m *machine) spend(user, peer string, tasks uint64) error {
+// chargeTasks counts tasks that a user submits at a peer. fault.Quota: one of the two may not submit so many.
+func (m *machine) chargeTasks(user, peer string, tasks uint64) error {
 	for _, name := range accountsOf(user, peer) {
 		a := m.account(name)
 		l, ok := m.limitOf(a, OfTasks)

@@ -110,15 +110,15 @@ func checkCounts(t *testing.T, w *world) {
 	flying := 0
 	for _, q := range queues {
 		ready, _ := v.Ready(q, 1<<20)
-		fly, _ := v.Flying(q, 1<<20)
+		fly, _ := v.InFlight(q, 1<<20)
 		for _, s := range q.Subscribers {
 			if own, _ := w.copies(q.Name, s); own > 0 {
 				ready = append(ready, make([]Message, own)...)
 			}
 		}
 		flying += len(fly)
-		if int(q.Ready) != len(ready) || int(q.Flying) != len(fly) {
-			t.Errorf("%s: counted %d and %d, there are %d and %d", q.Name, q.Ready, q.Flying, len(ready), len(fly))
+		if int(q.Ready) != len(ready) || int(q.InFlight) != len(fly) {
+			t.Errorf("%s: counted %d and %d, there are %d and %d", q.Name, q.Ready, q.InFlight, len(ready), len(fly))
 		}
 	}
 	alarms, _ := v.Alarms()

@@ -15,28 +15,28 @@ type Schedule struct {
 	Quantum    int64  // nanoseconds of a turn, if the discipline has turns
 	Aging      int64  // priority: nanoseconds of waiting that count like one step of priority; 0: never
 
-	order    uint64 // version of the sort order of ready tasks; SetDiscipline increments it
-	oldest   uint64 // the lowest version under which ready tasks are still indexed
-	Pending  uint64
-	Running  uint64
-	Kept     uint64 // ended tasks that are remembered
-	Done     uint64 // since the cluster was created
-	Failed   uint64
-	Canceled uint64
-	Hits     uint64 // tasks that got the result of an earlier one
-	Misses   uint64 // tasks for which there was no such result
+	order      uint64 // version of the sort order of ready tasks; SetDiscipline increments it
+	oldest     uint64 // the lowest version under which ready tasks are still indexed
+	Pending    uint64
+	Running    uint64
+	Remembered uint64 // ended tasks that are remembered
+	Done       uint64 // since the cluster was created
+	Failed     uint64
+	Canceled   uint64
+	Hits       uint64 // tasks that got the result of an earlier one
+	Misses     uint64 // tasks for which there was no such result
 
 	Results uint64 // how many results can be used again
 	Fresh   int64  // nanoseconds for which a result can be reused
-	memos   uint64
+	cached  uint64
 }
 
 func (s *Schedule) fields(f *fields) {
 	f.text(&s.Discipline, NameMax)
 	f.int(&s.Quantum)
 	f.int(&s.Aging)
-	for _, v := range []*uint64{&s.order, &s.oldest, &s.Pending, &s.Running, &s.Kept, &s.Done, &s.Failed, &s.Canceled,
-		&s.Hits, &s.Misses, &s.Results, &s.memos} {
+	for _, v := range []*uint64{&s.order, &s.oldest, &s.Pending, &s.Running, &s.Remembered, &s.Done, &s.Failed,
+		&s.Canceled, &s.Hits, &s.Misses, &s.Results, &s.cached} {
 		f.uint(v)
 	}
 	f.int(&s.Fresh)
@@ -44,18 +44,18 @@ func (s *Schedule) fields(f *fields) {
 
 // The schedule of a new cluster: by priority, with aging so that no task starves.
 const (
-	usualDiscipline = string(discipline.Priority)
-	usualQuantum    = 50 * time.Millisecond
-	usualAging      = 10 * time.Second
+	defaultDiscipline = string(discipline.Priority)
+	defaultQuantum    = 50 * time.Millisecond
+	defaultAging      = 10 * time.Second
 )
 
-func usualSchedule() Schedule {
-	return Schedule{Discipline: usualDiscipline, Quantum: int64(usualQuantum), Aging: int64(usualAging),
-		Results: usualResults, Fresh: int64(usualFresh)}
+func defaultSchedule() Schedule {
+	return Schedule{Discipline: defaultDiscipline, Quantum: int64(defaultQuantum), Aging: int64(defaultAging),
+		Results: defaultResults, Fresh: int64(defaultFresh)}
 }
 
-// Turns reports whether running tasks take turns.
-func (s *Schedule) Turns() bool {
+// TimeSliced reports whether running tasks take turns.
+func (s *Schedule) TimeSliced() bool {
 	switch discipline.Name(s.Discipline) {
 	case discipline.FCFS, discipline.SJF, discipline.Priority:
 		return false
@@ -86,32 +86,32 @@ func (s *Schedule) rankOf(t *Task) uint64 {
 
 // Ready returns the fields of t that sched/assign needs.
 func (t *Task) Ready() Ready {
-	return Ready{ID: t.ID, Runtime: t.Runtime, Memory: t.Memory, Estimate: t.Expected, Only: t.only(), Claims: t.Claims,
-		Input: t.Input, Near: t.Near, Sits: t.Sits()}
+	return Ready{ID: t.ID, Runtime: t.Runtime, Memory: t.Memory, Estimate: t.Expected, OnlyPeer: t.onlyPeer(),
+		Claims: t.Claims, Input: t.Input, Near: t.Near, Terminal: t.HasTerminal()}
 }
 
 func (t *Task) readyKey() []byte {
 	kind := t.Runtime
-	if only := t.only(); only != "" {
+	if only := t.onlyPeer(); only != "" {
 		kind = "@" + only
 	}
 	return key(keyReady, t.order, kind, end, t.rank, t.ID)
 }
 
-// offer makes t ready to be taken.
-func (m *machine) offer(s *Schedule, t *Task) {
-	t.Waits, t.Expected = ForPeer, m.expect(t)
+// makeReady makes t ready to be taken.
+func (m *machine) makeReady(s *Schedule, t *Task) {
+	t.Waits, t.Expected = ForPeer, m.expectedRunTime(t)
 	t.order, t.rank = s.order, s.rankOf(t)
 	r := t.Ready()
 	m.save(t.readyKey(), &r)
 	m.topic(TopicTasks)
 }
 
-// withdraw removes t from the index of ready tasks.
-func (m *machine) withdraw(t *Task) { m.delete(t.readyKey()) }
+// removeReady removes t from the index of ready tasks.
+func (m *machine) removeReady(t *Task) { m.delete(t.readyKey()) }
 
 func (m *machine) schedule() *Schedule {
-	s := usualSchedule()
+	s := defaultSchedule()
 	m.load(key(keySchedule), &s)
 	return &s
 }
@@ -145,7 +145,7 @@ func (o *SetDiscipline) check() error {
 
 func (o *SetDiscipline) apply(m *machine) (Result, error) {
 	s := m.schedule()
-	next := usualSchedule()
+	next := defaultSchedule()
 	next.Discipline = o.Discipline
 	if o.Quantum > 0 {
 		next.Quantum = o.Quantum
@@ -184,8 +184,8 @@ func (m *machine) reorder(s *Schedule) bool {
 		if !m.load(key(keyTask, binary.BigEndian.Uint64(k[len(k)-8:])), &t) {
 			panic(fmt.Sprintf("%x is ready and no task", k))
 		}
-		m.withdraw(&t)
-		m.offer(s, &t)
+		m.removeReady(&t)
+		m.makeReady(s, &t)
 		b := encode(&t)
 		m.put(key(keyTask, t.ID), b)
 		size += len(b)

@@ -46,7 +46,7 @@ func (o *Receive) apply(m *machine) (Result, error) {
 	msg.Receipt, msg.Holder = m.token(), o.Session
 	msg.Tries++
 	if o.Session != 0 {
-		m.heard(o.Name, o.Session)
+		m.endListen(o.Name, o.Session)
 		if err := m.own(o.Session, keyFlight, flightName(o.Name, msg.Receipt)); err != nil {
 			return Result{}, err
 		}
@@ -58,7 +58,7 @@ func (o *Receive) apply(m *machine) (Result, error) {
 	}
 	m.arm(Alarm{ID: msg.Receipt, After: after, Queue: o.Name})
 	q.Ready--
-	q.Flying++
+	q.InFlight++
 	m.saveQueue(&q)
 	return Result{ID: msg.Receipt, Message: &msg}, nil
 }
@@ -143,20 +143,20 @@ func (o *Settle) apply(m *machine) (Result, error) {
 		}
 		m.arm(Alarm{ID: o.Receipt, After: after, Queue: o.Name})
 	case Back:
-		m.comeBack(o.Name, o.Receipt)
+		m.requeue(o.Name, o.Receipt)
 	default:
 		m.delete(k)
 		m.disarm(o.Receipt)
 		m.disown(msg.Holder, keyFlight, flightName(o.Name, o.Receipt))
-		q.Flying--
+		q.InFlight--
 		q.Bytes -= uint64(len(msg.Body))
 		m.saveQueue(&q)
 	}
 	return Result{ID: msg.Number}, nil
 }
 
-// comeBack makes a received message ready again, at its old place, or makes it a dead letter.
-func (m *machine) comeBack(name string, receipt uint64) {
+// requeue makes a received message ready again, at its old place, or makes it a dead letter.
+func (m *machine) requeue(name string, receipt uint64) {
 	var msg Message
 	k := key(keyFlight, name, end, receipt)
 	q, err := m.queue(name)
@@ -166,14 +166,14 @@ func (m *machine) comeBack(name string, receipt uint64) {
 	m.delete(k)
 	m.disarm(receipt)
 	m.disown(msg.Holder, keyFlight, flightName(name, receipt))
-	q.Flying--
+	q.InFlight--
 	q.Bytes -= uint64(len(msg.Body))
 	msg.Receipt, msg.Holder = 0, 0
 	if msg.For != 0 && !slices.Contains(q.Subscribers, msg.For) {
 		m.saveQueue(&q) // its only receiver has gone
 		return
 	}
-	if q.TriesMax > 0 && msg.Tries >= q.TriesMax && m.bury(q.Dead, msg, name) {
+	if q.TriesMax > 0 && msg.Tries >= q.TriesMax && m.deadLetter(q.Dead, msg, name) {
 		m.saveQueue(&q)
 		return
 	}
@@ -181,8 +181,8 @@ func (m *machine) comeBack(name string, receipt uint64) {
 	m.saveQueue(&q)
 }
 
-// bury makes a message a dead letter. If that queue is missing or full, the message stays where it is.
-func (m *machine) bury(dead string, msg Message, from string) bool {
+// deadLetter makes a message a dead letter. If that queue is missing or full, the message stays where it is.
+func (m *machine) deadLetter(dead string, msg Message, from string) bool {
 	q, err := m.queue(dead)
 	if err != nil || q.room(len(msg.Body), 1) != nil {
 		return false

@@ -4,29 +4,29 @@ import "slices"
 
 // Report describes the capacity of a peer. It travels by gossip, so it is a second or two old.
 type Report struct {
-	Peer  string
-	Here  bool   // the peer answers, is not being drained, and its sidecar takes tasks
-	Slots uint64 // tasks that it runs at once
+	Peer      string
+	Available bool   // the peer answers, is not being drained, and its sidecar takes tasks
+	Slots     uint64 // tasks that it runs at once
 	// Capacity is the number of tasks that the peer accepts. If tasks are short, Capacity exceeds Slots, so that a free
 	// slot need not wait for a Take. Capacity is 0 while the peer is being drained.
-	Room     uint64
-	Busy     uint64 // thousandths of a CPU that are busy with other work than tasks
-	Memory   uint64 // free bytes
-	Runtimes uint64 // bit n is set if it has Runtimes[n]; or Unmounted
-	Gate     string // HOST:PORT of its JSON protocol; "" if it has none
+	Capacity  uint64
+	OtherLoad uint64 // thousandths of a CPU that are busy with other work than tasks
+	Memory    uint64 // free bytes
+	Runtimes  uint64 // bit n is set if it has Runtimes[n]; or Unmounted
+	Gate      string // HOST:PORT of its JSON protocol; "" if it has none
 }
 
 // Unmounted is a bit of Report.Runtimes: the peer has not mounted the drive. Earlier versions neither set nor read it.
 const Unmounted = 1 << 31
 
-// Drains reports whether the peer is being drained, so that its tasks have to run elsewhere.
-func (w *Report) Drains() bool { return w.Slots > 0 && w.Room == 0 }
+// Draining reports whether the peer is being drained, so that its tasks have to run elsewhere.
+func (w *Report) Draining() bool { return w.Slots > 0 && w.Capacity == 0 }
 
 func (w *Report) fields(f *fields) {
 	f.text(&w.Peer, OwnerMax)
-	f.bool(&w.Here)
+	f.bool(&w.Available)
 	f.text(&w.Gate, KeyMax)
-	for _, v := range []*uint64{&w.Slots, &w.Room, &w.Busy, &w.Memory, &w.Runtimes} {
+	for _, v := range []*uint64{&w.Slots, &w.Capacity, &w.OtherLoad, &w.Memory, &w.Runtimes} {
 		f.uint(v)
 	}
 }

@@ -23,7 +23,7 @@ func permit(role cluster.Role, op Op) error {
 		return fault.New("plane", fault.Permission, "this machine has the role %s, and only an admin may do that", role)
 	}
 	for _, s := range specsOf(op) {
-		if o, _ := s.Orders(); !o.As.plain() {
+		if o, _ := s.RunOptions(); !o.As.plain() {
 			return fault.New("plane", fault.Permission, "tasks of this machine never run as root")
 		}
 	}
@@ -38,7 +38,7 @@ func (i *Identity) plain() bool {
 // Squash makes the tasks that op submits run as nobody where they would run as root, or as an unknown user.
 func Squash(op Op) {
 	for _, s := range specsOf(op) {
-		o, env := s.Orders()
+		o, env := s.RunOptions()
 		if o.As.plain() {
 			continue
 		}

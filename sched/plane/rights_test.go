@@ -10,7 +10,7 @@ import (
 )
 
 func submits(as *Identity) *Submit {
-	return &Submit{Tasks: []Spec{{Env: Orders{As: as}.Variables([]string{"A=1"})}}}
+	return &Submit{Tasks: []Spec{{Env: RunOptions{As: as}.Variables([]string{"A=1"})}}}
 }
 
 func TestWhatRolesMayPropose(t *testing.T) {
@@ -51,7 +51,7 @@ func TestSquashKeepsOtherUsers(t *testing.T) {
 	} {
 		s := submits(x.as)
 		Squash(s)
-		o, env := s.Tasks[0].Orders()
+		o, env := s.Tasks[0].RunOptions()
 		if o.As == nil || o.As.UID != x.want.UID || o.As.GID != x.want.GID ||
 			!slices.Equal(o.As.Groups, x.want.Groups) || !slices.Equal(env, []string{"A=1"}) {
 			t.Errorf("%+v became %+v, with %q", x.as, o.As, env)

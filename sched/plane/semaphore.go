@@ -83,7 +83,7 @@ func (o *CreateSemaphore) apply(m *machine) (Result, error) {
 	}
 	c := m.counters()
 	if c.Semaphores >= SemaphoresMax {
-		return Result{}, over("semaphore", SemaphoresMax, "semaphores")
+		return Result{}, overLimit("semaphore", SemaphoresMax, "semaphores")
 	}
 	c.Semaphores++
 	m.saveSemaphore(&Semaphore{Name: o.Name, Permits: o.Permits, Binary: o.Binary})
@@ -164,7 +164,7 @@ func (o *Wait) apply(m *machine) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	if slices.Contains(session.Given, o.Ask) {
+	if slices.Contains(session.CancelledWaits, o.Ask) {
 		return Result{}, fault.New("semaphore", fault.Stale, "the wait for %s was taken back", o.Name)
 	}
 	if o.Permits > s.Permits && s.Binary {
@@ -172,7 +172,7 @@ func (o *Wait) apply(m *machine) (Result, error) {
 			o.Permits)
 	}
 	if len(s.Holders) >= HoldersMax || len(s.Waiters) >= HoldersMax {
-		return Result{}, over("semaphore", HoldersMax, "who hold one semaphore, and as many who wait")
+		return Result{}, overLimit("semaphore", HoldersMax, "who hold one semaphore, and as many who wait")
 	}
 	free := len(s.Waiters) == 0 && o.Permits <= s.Free()
 	if !free && o.Try {
@@ -189,7 +189,7 @@ func (o *Wait) apply(m *machine) (Result, error) {
 		return Result{ID: s.Holders[i].Token}, nil
 	}
 	if o.Avoid {
-		if circle := m.circle(o.Session); len(circle) > 0 {
+		if circle := m.cycleOf(o.Session); len(circle) > 0 {
 			return Result{}, deadlockError(circle)
 		}
 	}
@@ -219,7 +219,7 @@ func (o *CancelWait) apply(m *machine) (Result, error) {
 	if i := find(s.Holders, o.Session, o.Ask); i >= 0 {
 		return Result{ID: s.Holders[i].Token}, nil
 	}
-	m.takeBack(o.Session, o.Ask)
+	m.recordCancelledWait(o.Session, o.Ask)
 	if i := find(s.Waiters, o.Session, o.Ask); i >= 0 {
 		s.Waiters = slices.Delete(s.Waiters, i, i+1)
 		m.settle(&s, o.Session)

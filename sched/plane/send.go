@@ -60,7 +60,7 @@ func (q *Queue) room(bytes, n int) error {
 	if q.Ending {
 		return fault.New("queue", fault.Conflict, "%s is being deleted", q.Name)
 	}
-	if q.Ready+q.Flying+uint64(n) > q.MessagesMax {
+	if q.Ready+q.InFlight+uint64(n) > q.MessagesMax {
 		return fault.New("queue", fault.Quota, "%s is full: %d messages", q.Name, q.MessagesMax)
 	}
 	if q.Bytes+uint64(bytes*n) > QueueBytes {
@@ -138,7 +138,7 @@ func (o *Subscribe) apply(m *machine) (Result, error) {
 		return Result{}, err
 	}
 	if len(q.Subscribers) >= SubscribersMax {
-		return Result{}, over("queue", SubscribersMax, "subscribers of one queue")
+		return Result{}, overLimit("queue", SubscribersMax, "subscribers of one queue")
 	}
 	if err := m.own(o.Session, keyQueue, o.Name); err != nil {
 		return Result{}, err

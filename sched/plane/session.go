@@ -11,12 +11,12 @@ import (
 // Session represents a client, and lasts as long as it is renewed. When the session ends, the log releases everything
 // that the client holds: permits, messages, claims, keys and tasks.
 type Session struct {
-	ID    uint64
-	TTL   int64    // nanoseconds without a renewal after which it ends
-	Owner string   // the process of the client; sessions with one owner are one process in the wait-for graph
-	Home  string   // the peer whose sidecar renews it; "": none
-	Owned uint64   // number of things that it holds
-	Given []uint64 // its newest cancelled waits, which are refused if they arrive late
+	ID             uint64
+	TTL            int64    // nanoseconds without a renewal after which it ends
+	Owner          string   // the process of the client; sessions with one owner are one process in the wait-for graph
+	Home           string   // the peer whose sidecar renews it; "": none
+	Owned          uint64   // number of things that it holds
+	CancelledWaits []uint64 // its newest cancelled waits, which are refused if they arrive late
 }
 
 func (s *Session) fields(f *fields) {
@@ -25,7 +25,7 @@ func (s *Session) fields(f *fields) {
 	f.text(&s.Owner, OwnerMax)
 	f.text(&s.Home, OwnerMax)
 	f.uint(&s.Owned)
-	list(f, &s.Given, givenMax, f.uint)
+	list(f, &s.CancelledWaits, cancelledWaitsMax, f.uint)
 }
 
 // Process returns the name of the process in the wait-for graph.
@@ -63,7 +63,7 @@ func (o *Open) check() error {
 func (o *Open) apply(m *machine) (Result, error) {
 	c := m.counters()
 	if c.Sessions >= SessionsMax {
-		return Result{}, over("session", SessionsMax, "sessions")
+		return Result{}, overLimit("session", SessionsMax, "sessions")
 	}
 	c.Sessions++
 	s := Session{ID: m.token(), TTL: o.TTL, Owner: o.Owner, Home: o.Home}
@@ -112,14 +112,14 @@ func (m *machine) session(id uint64) (Session, error) {
 	return s, nil
 }
 
-// takeBack records a cancelled wait in its session, so that the Wait op is refused if it arrives late.
-func (m *machine) takeBack(id, ask uint64) {
+// recordCancelledWait records a cancelled wait in its session, so that the Wait op is refused if it arrives late.
+func (m *machine) recordCancelledWait(id, ask uint64) {
 	var s Session
 	if !m.load(key(keySession, id), &s) {
 		return
 	}
-	s.Given = append(s.Given, ask)
-	s.Given = s.Given[max(0, len(s.Given)-givenMax):]
+	s.CancelledWaits = append(s.CancelledWaits, ask)
+	s.CancelledWaits = s.CancelledWaits[max(0, len(s.CancelledWaits)-cancelledWaitsMax):]
 	m.save(key(keySession, id), &s)
 }
 
@@ -134,7 +134,7 @@ func (m *machine) own(id uint64, kind byte, name string) error {
 		return err
 	}
 	if s.Owned >= OwnedMax {
-		return over("session", OwnedMax, "things of one session")
+		return overLimit("session", OwnedMax, "things of one session")
 	}
 	s.Owned++
 	m.save(key(keySession, id), &s)
@@ -179,7 +179,7 @@ func (m *machine) endSession(id uint64) {
 			m.leaveSemaphore(name, id)
 		case keyFlight:
 			n := len(name) - 9
-			m.comeBack(name[:n], binary.BigEndian.Uint64([]byte(name[n+1:])))
+			m.requeue(name[:n], binary.BigEndian.Uint64([]byte(name[n+1:])))
 		case keyQueue:
 			m.unsubscribe(name, id)
 		case keyListener:

@@ -17,7 +17,7 @@ type Submit struct {
 	AtOnce  uint64 // limit on the tasks that run at once; 0: none
 	Tasks   []Spec
 
-	only string // SubmitTo.Peer, or ""
+	onlyPeer string // SubmitTo.Peer, or ""
 }
 
 func (o *Submit) fields(f *fields) {
@@ -61,36 +61,36 @@ func (o *Submit) apply(m *machine) (Result, error) {
 			return Result{ID: b.First, Count: int64(b.Size), Outcome: Repeat}, nil
 		}
 	}
-	if err := m.known(o.Tasks); err != nil {
+	if err := m.checkClaims(o.Tasks); err != nil {
 		return Result{}, err
 	}
-	if err := m.spend(o.Owner, o.Tasks[0].Home, uint64(len(o.Tasks))); err != nil {
+	if err := m.chargeTasks(o.Owner, o.Tasks[0].Home, uint64(len(o.Tasks))); err != nil {
 		return Result{}, err
 	}
 	if s.Pending+s.Running+uint64(len(o.Tasks)) > TasksMax {
-		return Result{}, over("task submit", TasksMax, "tasks that have not ended")
+		return Result{}, overLimit("task submit", TasksMax, "tasks that have not ended")
 	}
 	b := Batch{Key: o.Key, AtOnce: o.AtOnce}
 	// A task that reuses a cached result ends at once, but only after the loop. m.end takes a number from the same
 	// counter as the ids (m.token), so calling it inside the loop would leave a gap in the ids.
 	var done []Task
 	for i := range o.Tasks {
-		t := Task{ID: m.token(), Owner: o.Owner, Spec: o.Tasks[i], Submitted: m.c.Time, Only: o.only}
+		t := Task{ID: m.token(), Owner: o.Owner, Spec: o.Tasks[i], Submitted: m.c.Time, OnlyPeer: o.onlyPeer}
 		if b.First == 0 {
 			b.First = t.ID
 		}
 		t.Batch = b.First
-		b.Left++
+		b.Stored++
 		b.Size++
-		if m.useResult(s, &t) {
+		if m.reuseResult(s, &t) {
 			done = append(done, t)
 			continue
 		}
 		s.Pending++
-		if err := m.follow(&t); err != nil {
+		if err := m.awaitDependencies(&t); err != nil {
 			return Result{}, err
 		}
-		if t.Waits != ForOther {
+		if t.Waits != ForDependency {
 			m.admitTask(s, &b, &t)
 		}
 		m.save(key(keyTask, t.ID), &t)
@@ -132,12 +132,12 @@ func (o *SubmitTo) check() error {
 }
 
 func (o *SubmitTo) apply(m *machine) (Result, error) {
-	o.only = o.Peer
+	o.onlyPeer = o.Peer
 	return o.Submit.apply(m)
 }
 
-// known returns an error if a task claims an unknown resource, or more than the total of a resource.
-func (m *machine) known(specs []Spec) error {
+// checkClaims returns an error if a task claims an unknown resource, or more than the total of a resource.
+func (m *machine) checkClaims(specs []Spec) error {
 	for i := range specs {
 		if len(specs[i].Claims) == 0 {
 			continue
@@ -157,9 +157,9 @@ func (m *machine) known(specs []Spec) error {
 	return nil
 }
 
-// follow makes t wait for the tasks in t.After that have not succeeded yet. The error is fault.Refused if one of them
-// has failed or was cancelled.
-func (m *machine) follow(t *Task) error {
+// awaitDependencies makes t wait for the tasks in t.After that have not succeeded yet. The error is fault.Refused if
+// one of them has failed or was cancelled.
+func (m *machine) awaitDependencies(t *Task) error {
 	slices.Sort(t.After)
 	t.After = slices.Compact(t.After)
 	for _, id := range t.After {
@@ -172,8 +172,8 @@ func (m *machine) follow(t *Task) error {
 		case before.State.Ended():
 			return fault.New("task submit", fault.Refused, "task %d, which it follows, has %s", id, before.State)
 		}
-		m.put(key(keyFollower, id, t.ID), nil)
-		t.Waits = ForOther
+		m.put(key(keyDependent, id, t.ID), nil)
+		t.Waits = ForDependency
 	}
 	return nil
 }
@@ -182,12 +182,12 @@ func (m *machine) follow(t *Task) error {
 // of them ends.
 func (m *machine) admitTask(s *Schedule, b *Batch, t *Task) {
 	if b.AtOnce > 0 && b.Active >= b.AtOnce {
-		t.Waits = ForTurn
+		t.Waits = ForArray
 		m.put(key(keyParked, b.First, t.ID), nil)
 		return
 	}
 	b.Active++
-	m.offer(s, t)
+	m.makeReady(s, t)
 }
 
 // task returns an existing task. Otherwise the error is of kind fault.NotExist.

@@ -29,7 +29,7 @@ const (
 	keyReady      = 'R'
 	keyAttempt    = 'U'
 	keyParked     = 'P'
-	keyFollower   = 'A'
+	keyDependent  = 'A'
 	keyEnded      = 'E'
 	keySubmitted  = 'Y'
 	keyCheckpoint = 'C'
@@ -66,15 +66,15 @@ func (s TaskState) String() string {
 // Ended reports whether a task in this state has ended.
 func (s TaskState) Ended() bool { return s >= TaskDone }
 
-// For is the reason why a pending task does not run.
-type For uint8
+// WaitReason is the reason why a pending task does not run.
+type WaitReason uint8
 
 // The reasons.
 const (
-	ForPeer  For = iota // for a peer to take it: the task is ready
-	ForRest             // for the end of the pause after a failed attempt
-	ForOther            // for the end of the tasks in its After
-	ForTurn             // for the end of another task of its array, which is at its limit (Batch.AtOnce)
+	ForPeer       WaitReason = iota // for a peer to take it: the task is ready
+	ForBackoff                      // for the end of the pause after a failed attempt
+	ForDependency                   // for the end of the tasks in its After
+	ForArray                        // for the end of another task of its array, which is at its limit (Batch.AtOnce)
 )
 
 // Spec describes what a task does. The program is not part of it, but is stored once for the whole Batch. For a
@@ -107,8 +107,8 @@ type Spec struct {
 	Rows     uint64
 	Once     bool // no second attempt if the peer of the first is lost
 
-	Input uint64    // number of blocks of the input files
-	Near  []Holding // the peers that held most of these blocks at submission
+	Input uint64       // number of blocks of the input files
+	Near  []PeerBlocks // the peers that held most of these blocks at submission
 
 	Home    string // the peer where it was submitted
 	Private string // for a confidential task: the name of its secret on peer Home
@@ -155,7 +155,7 @@ func (s *Spec) fields(f *fields) {
 	f.bool(&s.Certain)
 	list(f, &s.Like, likeMax, f.uint)
 	f.uint(&s.Input)
-	holdings(f, &s.Near)
+	peerBlocksList(f, &s.Near)
 }
 
 // check returns the errors that do not depend on the state.
@@ -247,21 +247,21 @@ type Task struct {
 	Owner string // the user who submitted it
 	Spec
 	State TaskState
-	Waits For
+	Waits WaitReason
 
-	Attempt   uint64 // number of attempts so far
-	Failures  uint64 // failed attempts since the submission or the last retry
-	Lost      uint64 // attempts whose peer was lost
-	Token     uint64 // fencing token of the running attempt
-	Session   uint64 // of the peer that runs it
-	Peer      string // the peer that runs it, or ran it last
-	Why       string // why that peer was chosen
-	Cancelled bool   // a user has cancelled it; its peer must stop the program
-	Stopped   bool   // it got the signal STOP; its peer must freeze the program
-	Moving    bool   // the attempt must end, so that the task continues on OnlyPeer
-	Only      string // the only peer that may run it; "": any
-	PID       uint64 // process of the running or last attempt; 0: none
-	Of        uint64 // the task whose result was reused, and from which Peer and Attempt are copied; 0: none
+	Attempt    uint64 // number of attempts so far
+	Failures   uint64 // failed attempts since the submission or the last retry
+	Lost       uint64 // attempts whose peer was lost
+	Token      uint64 // fencing token of the running attempt
+	Session    uint64 // of the peer that runs it
+	Peer       string // the peer that runs it, or ran it last
+	Why        string // why that peer was chosen
+	Cancelled  bool   // a user has cancelled it; its peer must stop the program
+	Stopped    bool   // it got the signal STOP; its peer must freeze the program
+	Moving     bool   // the attempt must end, so that the task continues on OnlyPeer
+	OnlyPeer   string // the only peer that may run it; "": any
+	PID        uint64 // process of the running or last attempt; 0: none
+	ResultFrom uint64 // the task whose result was reused, and from which Peer and Attempt are copied; 0: none
 
 	Expected                  int64 // expected nanoseconds when it last became ready; 0: unknown
 	Submitted, Started, Ended int64
@@ -287,9 +287,9 @@ func (t *Task) fields(f *fields) {
 	f.bool(&t.Cancelled)
 	f.bool(&t.Stopped)
 	f.bool(&t.Moving)
-	f.text(&t.Only, OwnerMax)
+	f.text(&t.OnlyPeer, OwnerMax)
 	f.uint(&t.PID)
-	f.uint(&t.Of)
+	f.uint(&t.ResultFrom)
 	for _, v := range []*int64{&t.Expected, &t.Submitted, &t.Started, &t.Ended} {
 		f.int(v)
 	}
@@ -302,7 +302,7 @@ type Batch struct {
 	Key    string // idempotency key
 	AtOnce uint64 // limit on active tasks; 0: none
 	Active uint64 // tasks that are ready, run, or pause before a retry
-	Left   uint64 // tasks whose records are still stored
+	Stored uint64 // tasks whose records are still stored
 	Size   uint64 // submitted tasks
 }
 
@@ -311,7 +311,7 @@ func (b *Batch) fields(f *fields) {
 	f.text(&b.Key, NameMax)
 	f.uint(&b.AtOnce)
 	f.uint(&b.Active)
-	f.uint(&b.Left)
+	f.uint(&b.Stored)
 	f.uint(&b.Size)
 }
 
@@ -321,13 +321,13 @@ type Ready struct {
 	Runtime  string
 	Memory   int64
 	Estimate int64
-	Only     string // the only peer that may run it, because it is confidential or was moved there; "": any
+	OnlyPeer string // the only peer that may run it, because it is confidential or was moved there; "": any
 	Claims   []Amount
-	Input    uint64    // number of blocks that it reads
-	Near     []Holding // peers that hold most of them
-	Sits     bool      // it has a terminal
+	Input    uint64       // number of blocks that it reads
+	Near     []PeerBlocks // peers that hold most of them
+	Terminal bool         // it has a terminal
 
-	place []byte // its position among all ready tasks
+	sortKey []byte // its position among all ready tasks
 }
 
 func (r *Ready) fields(f *fields) {
@@ -335,29 +335,29 @@ func (r *Ready) fields(f *fields) {
 	f.text(&r.Runtime, NameMax)
 	f.int(&r.Memory)
 	f.int(&r.Estimate)
-	f.text(&r.Only, OwnerMax)
+	f.text(&r.OnlyPeer, OwnerMax)
 	amountList(f, &r.Claims)
 	f.uint(&r.Input)
-	holdings(f, &r.Near)
-	f.bool(&r.Sits)
+	peerBlocksList(f, &r.Near)
+	f.bool(&r.Terminal)
 }
 
 // OnDrive reports whether a task needs a peer that has mounted the drive. It is false for a confidential task, whose
 // paths are not in the log.
 func (s *Spec) OnDrive() bool { return s.Dir+s.Out != "" || len(s.Reads) > 0 }
 
-// Sits reports whether a task has a terminal. Such a task mostly waits for keystrokes, so it takes no CPU slot.
-func (s *Spec) Sits() bool { return s.Columns > 0 }
+// HasTerminal reports whether a task has a terminal. Such a task mostly waits for keystrokes, so it takes no CPU slot.
+func (s *Spec) HasTerminal() bool { return s.Columns > 0 }
 
-// only returns the only peer that may run t, "" if any may.
-func (t *Task) only() string {
+// onlyPeer returns the only peer that may run t, "" if any may.
+func (t *Task) onlyPeer() string {
 	if t.Private != "" {
 		return t.Home
 	}
-	return t.Only
+	return t.OnlyPeer
 }
 
-func (t *Task) runsOn(peer string) bool { return t.only() == "" || t.only() == peer }
+func (t *Task) runsOn(peer string) bool { return t.onlyPeer() == "" || t.onlyPeer() == peer }
 
 // Attempt is a running attempt.
 type Attempt struct {
@@ -367,7 +367,7 @@ type Attempt struct {
 	Peer      string
 	Cancelled bool
 	Stopped   bool
-	Sits      bool // it has a terminal
+	Terminal  bool // it has a terminal
 }
 
 func (a *Attempt) fields(f *fields) {
@@ -377,5 +377,5 @@ func (a *Attempt) fields(f *fields) {
 	f.text(&a.Peer, OwnerMax)
 	f.bool(&a.Cancelled)
 	f.bool(&a.Stopped)
-	f.bool(&a.Sits)
+	f.bool(&a.Terminal)
 }

@@ -76,7 +76,7 @@ func TestResultsAreUsedAgain(t *testing.T) {
 	runs(same("b")) // a task without Certain does not rely on the word of another submitter
 	first := w.submit(same("a"), same("c"), certain)
 	for i, of := range []uint64{a, 0, b} {
-		if x := w.task(first + uint64(i)); x.Of != of || x.State.Ended() != (of > 0) || of > 0 &&
+		if x := w.task(first + uint64(i)); x.ResultFrom != of || x.State.Ended() != (of > 0) || of > 0 &&
 			string(x.Result) != fmt.Sprint(of) {
 			t.Fatalf("%+v", x)
 		}
@@ -89,7 +89,7 @@ func TestResultsAreUsedAgain(t *testing.T) {
 	run(runs(same("c")), 0, true)
 	w.ok(&SetResults{})
 	runs(same("c"))
-	if x, _ := w.view().Schedule(); x.Hits != 2 || x.Misses != 8 || x.memos != 0 {
+	if x, _ := w.view().Schedule(); x.Hits != 2 || x.Misses != 8 || x.cached != 0 {
 		t.Fatalf("%+v", x)
 	}
 	w.tasksHold(map[uint64]uint64{})
@@ -153,7 +153,7 @@ func TestOldTasksAreForgotten(t *testing.T) {
 		specs[i] = program("a")
 	}
 	var first uint64
-	for n := 0; n <= TasksKept; n += len(specs) {
+	for n := 0; n <= TasksRemembered; n += len(specs) {
 		op := &Submit{Key: fmt.Sprint(n), Program: []byte("x"), Tasks: specs}
 		id := w.ok(op).ID
 		if first == 0 {
@@ -166,7 +166,7 @@ func TestOldTasksAreForgotten(t *testing.T) {
 	if _, err := w.view().Task(first); fault.KindOf(err) != fault.NotExist {
 		t.Fatal(err)
 	}
-	if s, _ := w.view().Schedule(); s.Kept != TasksKept || s.Pending != 0 {
+	if s, _ := w.view().Schedule(); s.Remembered != TasksRemembered || s.Pending != 0 {
 		t.Fatalf("%+v", s)
 	}
 	for _, k := range [][]byte{key(keyBatch, first), key(keyProgram, first), key(keySubmitted, "0")} {

@@ -94,7 +94,7 @@ func TestLateAttemptIsRefused(t *testing.T) {
 	}
 }
 
-func TestRetriesRest(t *testing.T) {
+func TestRetriesBackOff(t *testing.T) {
 	w := newWorld(t)
 	s := w.session("host-a")
 	spec := program("flaky")
@@ -113,8 +113,8 @@ func TestRetriesRest(t *testing.T) {
 	}
 	w.ok(&Retry{ID: id})
 	w.ok(ended(id, w.take(s, id), 0))
-	if rest(1) != time.Second || rest(3) != 4*time.Second || rest(100) != time.Minute {
-		t.Error(rest(1), rest(3), rest(100))
+	if backoff(1) != time.Second || backoff(3) != 4*time.Second || backoff(100) != time.Minute {
+		t.Error(backoff(1), backoff(3), backoff(100))
 	}
 }
 
@@ -138,7 +138,7 @@ func TestCancel(t *testing.T) {
 	}
 }
 
-func TestFollowersAndArrays(t *testing.T) {
+func TestDependentsAndArrays(t *testing.T) {
 	w := newWorld(t)
 	s := w.session("host-a")
 	first, second := w.submit(program("a")), w.submit(program("b"))
@@ -222,7 +222,7 @@ func TestMove(t *testing.T) {
 	}
 	token = w.ok(&Take{Session: s, Peer: "host-b", IDs: []uint64{id}, Why: []string{""}}).Tokens[0]
 	r, err := w.view().Answer(Ask{What: AskTask, Number: id, Own: true})
-	if err != nil || string(r.Kept) != "7" || r.Tasks[0].Failures != 0 || token == 0 {
+	if err != nil || string(r.Checkpoint) != "7" || r.Tasks[0].Failures != 0 || token == 0 {
 		t.Fatalf("%+v %v", r, err)
 	}
 	w.ok(ended(id, token, 0))
@@ -322,7 +322,7 @@ func TestDisciplinesOrderWhatWaits(t *testing.T) {
 
 // A task that waits long enough is ahead of every later one, however important that is.
 func TestAgingPreventsStarvation(t *testing.T) {
-	s := usualSchedule()
+	s := defaultSchedule()
 	old := Task{Submitted: 0}
 	for priority := range int64(100) {
 		later := Task{Spec: Spec{Priority: priority}, Submitted: priority*s.Aging + 1}
@@ -343,7 +343,7 @@ func TestWorkShowsEveryKind(t *testing.T) {
 	w.submit(strange...)
 	id := w.submit(program("behind"))
 	all, more, err := w.view().Work(false)
-	if err != nil || !more || len(all) != readyOfAKind+1 || all[len(all)-1].ID != id {
+	if err != nil || !more || len(all) != readyPerList+1 || all[len(all)-1].ID != id {
 		t.Fatal(len(all), more, err)
 	}
 }
@@ -378,14 +378,14 @@ func (w *world) tasksHold(tokens map[uint64]uint64) {
 		case t.State == TaskRunning:
 			running++
 			if !slices.Contains(attempts, Attempt{t.ID, t.Token, t.Session, t.Peer, t.Cancelled, t.Stopped,
-				t.Sits()}) || tokens[t.ID] != t.Token {
+				t.HasTerminal()}) || tokens[t.ID] != t.Token {
 				w.t.Fatalf("its peer does not know of %+v", t)
 			}
 		default:
 			kept++
 		}
 	}
-	if s.Pending != pending || s.Running != running || s.Kept != kept || uint64(len(ready)) != takeable ||
+	if s.Pending != pending || s.Running != running || s.Remembered != kept || uint64(len(ready)) != takeable ||
 		uint64(len(attempts)) != running {
 		w.t.Fatalf("%+v: %d pending, %d running, %d kept, %d takeable", s, pending, running, kept, takeable)
 	}

@@ -21,7 +21,7 @@ func (v View) answerTasks(a Ask) (r Reply, err error) {
 		if r.Program, _, err = v.r.Get(key(keyProgram, r.Tasks[0].Batch)); err != nil {
 			return r, err
 		}
-		r.Kept, _, err = v.r.Get(key(keyCheckpoint, a.Number))
+		r.Checkpoint, _, err = v.r.Get(key(keyCheckpoint, a.Number))
 	case AskTasks:
 		if r.Tasks, err = v.Tasks(a.From, a.limit()+1); err == nil {
 			r.Tasks, r.More = cut(r.Tasks, a.limit(), taskSize)
@@ -43,7 +43,7 @@ func taskSize(t Task) int { return len(t.Args) + len(t.Result) + len(t.Error) + 
 
 // Schedule returns the discipline and the counts of tasks.
 func (v View) Schedule() (Schedule, error) {
-	s := usualSchedule()
+	s := defaultSchedule()
 	_, err := load(v.r, key(keySchedule), &s)
 	return s, err
 }
@@ -111,7 +111,7 @@ func (v View) Work(behind bool) (all []Ready, more bool, err error) {
 				kind = bytes.Clone(its)
 			case !bytes.Equal(kind, its):
 				return false
-			case n == readyOfAKind:
+			case n == readyPerList:
 				more = true
 				return false
 			}
@@ -120,15 +120,15 @@ func (v View) Work(behind bool) (all []Ready, more bool, err error) {
 				return false
 			}
 			if behind {
-				need := fmt.Sprint(r.Memory, r.Sits, r.Claims)
-				if alike[need]++; alike[need] > readyOfAKind {
+				need := fmt.Sprint(r.Memory, r.Terminal, r.Claims)
+				if alike[need]++; alike[need] > readyPerList {
 					more = true
 					return true
 				}
 			} else {
 				n++
 			}
-			r.place = bytes.Clone(append(k[2:10:10], k[len(k)-16:]...))
+			r.sortKey = bytes.Clone(append(k[2:10:10], k[len(k)-16:]...))
 			all = append(all, r)
 			return true
 		})
@@ -140,7 +140,7 @@ func (v View) Work(behind bool) (all []Ready, more bool, err error) {
 		}
 		from = append(kind[:len(kind)-1], end+1)
 	}
-	slices.SortFunc(all, func(a, b Ready) int { return bytes.Compare(a.place, b.place) })
+	slices.SortFunc(all, func(a, b Ready) int { return bytes.Compare(a.sortKey, b.sortKey) })
 	return all, more, nil
 }
 

@@ -119,8 +119,8 @@ func (v View) Ready(q Queue, limit int) (all []Message, err error) {
 	return all, err
 }
 
-// Flying returns at most limit received messages of a queue that are not settled.
-func (v View) Flying(q Queue, limit int) (all []Message, err error) {
+// InFlight returns at most limit received messages of a queue that are not settled.
+func (v View) InFlight(q Queue, limit int) (all []Message, err error) {
 	err = each(v.r, key(keyFlight, q.Name, end), nil, limit, func(m *Message) bool {
 		all = append(all, *m)
 		return true

@@ -16,27 +16,27 @@ import (
 	"dfs/sched/runner/talk"
 )
 
-// try is the Outcome of running a program in a worker.
-type try struct {
+// workerOutcome is the Outcome of running a program in a worker.
+type workerOutcome struct {
 	Outcome
-	foreign bool // the program failed without any effect, so python3 may try it
+	tryPython bool // the program failed without any effect, so python3 may try it
 }
 
 // inWorker runs the program of p in a worker.
-func (r *Runner) inWorker(p *Process, runtime string) try {
+func (r *Runner) inWorker(p *Process, runtime string) workerOutcome {
 	j := &p.job
 	w, err := r.pool.take(key{j.User, j.As.String(), j.Limits.Memory, fmt.Sprint(j.Binds)})
 	if err != nil {
-		return try{Outcome: Outcome{Cause: Refused, ExitCode: 1, Err: err.Error(), Runtime: runtime}}
+		return workerOutcome{Outcome: Outcome{Cause: Refused, ExitCode: 1, Err: err.Error(), Runtime: runtime}}
 	}
 	w.begin(p)
-	order := j.order()
+	order := j.runMessage()
 	order.Runtime, order.Env, order.Dir = runtime, j.Env, j.Dir
 	order.Binds, order.Steps = j.Binds, j.Limits.Steps
 	err = w.conn.Write(talk.Message{Run: order})
 	var done talk.Done
 	if !errors.Is(err, fault.Invalid) {
-		done, err = p.converse(w.conn) // also after a failed write: the worker may say why it gave up
+		done, err = p.serveCalls(w.conn) // also after a failed write: the worker may say why it gave up
 	}
 	if err != nil {
 		w.Kill()
@@ -57,9 +57,9 @@ func (r *Runner) inWorker(p *Process, runtime string) try {
 		// again with another worker.
 		return r.inWorker(p, runtime)
 	}
-	out.Runtime, out.Same = runtime, done.Same && out.Cause == Exited
+	out.Runtime, out.Repeatable = runtime, done.Same && out.Cause == Exited
 	out.MemoryPeak = max(done.Peak, w.peak())
-	return try{out, done.End == talk.Syntax || done.Pure}
+	return workerOutcome{out, done.End == talk.Syntax || done.Pure}
 }
 
 // interpreter is a worker process that runs Starlark or wasm programs one after the other.

@@ -114,8 +114,8 @@ func readable(size int64) string {
 	return fmt.Sprintf("%d bytes", size)
 }
 
-// order returns the Run message for an interpreter, with the fields that all interpreters need.
-func (j *Job) order() *talk.Run {
+// runMessage returns the Run message for an interpreter, with the fields that all interpreters need.
+func (j *Job) runMessage() *talk.Run {
 	return &talk.Run{Code: j.Code, Command: j.Command, Memory: j.Limits.Memory, As: j.As}
 }
 

@@ -89,7 +89,7 @@ func (r *Runner) native(p *Process) Outcome {
 	end := box.Wait()
 	p.detach()
 	s.drain()
-	out := judge(p, end, done)
+	out := sandboxOutcome(p, end, done)
 	if end.OutOfMemory && out.Cause == Exited && out.Err == "" {
 		out.Err = fmt.Sprintf("one of its processes was killed: together they may use %d MiB of memory; "+
 			"--memory gives them more", j.Limits.Memory>>20)
@@ -101,8 +101,8 @@ func (r *Runner) native(p *Process) Outcome {
 	return out
 }
 
-// judge derives the Outcome from the end of the sandbox and, for python3, from the program's own report.
-func judge(p *Process, end jail.End, done *talk.Done) Outcome {
+// sandboxOutcome derives the Outcome from the end of the sandbox and, for python3, from the program's own report.
+func sandboxOutcome(p *Process, end jail.End, done *talk.Done) Outcome {
 	switch {
 	case end.Refused != "":
 		return Outcome{Cause: Refused, ExitCode: max(end.Code, 1), Err: end.Refused}
@@ -119,12 +119,12 @@ func judge(p *Process, end jail.End, done *talk.Done) Outcome {
 // python talks with a python3 program until it ends. It returns nil if the program ended without a report, for example
 // by os._exit.
 func (p *Process) python(conn *talk.Conn) (*talk.Done, error) {
-	order := p.job.order()
+	order := p.job.runMessage()
 	order.Calls = talk.Calls
 	if err := conn.Write(talk.Message{Run: order}); err != nil {
 		return nil, err
 	}
-	done, err := p.converse(conn)
+	done, err := p.serveCalls(conn)
 	if err != nil {
 		return nil, err
 	}

@@ -145,7 +145,8 @@ func TestAuto(t *testing.T) {
 	r.python = ""
 	for program, unfit := range map[string]bool{"import math": true, "print(1)\n[c for c in 'a']": false,
 		"fail('no')": false} {
-		if out := run(t, r, Job{Code: Code{Program: []byte(program)}}); out.ExitCode != 1 || out.Unfit != unfit {
+		if out := run(t, r, Job{Code: Code{Program: []byte(program)}}); out.ExitCode != 1 ||
+			out.LackedRuntime != unfit {
 			t.Errorf("without python3, %s: %+v", program, out)
 		}
 	}

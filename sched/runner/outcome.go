@@ -28,13 +28,13 @@ func (c Cause) String() string { return causeText[c] }
 // Outcome says how an attempt ended. If Cause is Refused, ExitCode is 126 or 127, as in a shell, when a running sandbox
 // reported the failure. Otherwise ExitCode is 1, for example if Python is missing, or no sandbox or worker starts.
 type Outcome struct {
-	Cause      Cause
-	ExitCode   int             // 128 + the signal that ended it; 1 after an error in a function
-	Result     json.RawMessage // of Function
-	Err        string          // the error of the program with its traceback, or the exceeded limit
-	Runtime    string          // the runtime that ran it, which Auto chose
-	Unfit      bool            // python3 is needed but cannot run here; another machine may try
-	Same       bool            // the result depends only on program and arguments, and there was no other effect
-	CPU        time.Duration   // of all its processes
-	MemoryPeak int64           // bytes; for a reused worker, the peak since the worker started
+	Cause         Cause
+	ExitCode      int             // 128 + the signal that ended it; 1 after an error in a function
+	Result        json.RawMessage // of Function
+	Err           string          // the error of the program with its traceback, or the exceeded limit
+	Runtime       string          // the runtime that ran it, which Auto chose
+	LackedRuntime bool            // python3 is needed but cannot run here; another machine may try
+	Repeatable    bool            // the result depends only on program and arguments, and there was no other effect
+	CPU           time.Duration   // of all its processes
+	MemoryPeak    int64           // bytes; for a reused worker, the peak since the worker started
 }

@@ -182,13 +182,13 @@ func (r *Runner) inWorkerAs(name string) engine {
 // be Starlark, and has had no effect yet, auto runs it again with python3.
 func (r *Runner) auto(p *Process) Outcome {
 	first := r.inWorker(p, Starlark)
-	if !first.foreign || first.Cause != Exited || p.ctx.Err() != nil {
+	if !first.tryPython || first.Cause != Exited || p.ctx.Err() != nil {
 		return first.Outcome
 	}
 	second := r.native(p)
 	if second.Cause == Refused {
 		first.Err += "\n(python3 could not try: " + second.Err + ")"
-		first.Unfit = true
+		first.LackedRuntime = true
 		return first.Outcome
 	}
 	return second

@@ -14,10 +14,10 @@ import (
 // attempt is one run of a task on this peer. It is kept until the log has recorded its end.
 type attempt struct {
 	plane.Attempt
-	cancel  context.CancelFunc // ends the program
-	abandon context.CancelFunc // ends the program without telling the log
-	told    atomic.Bool        // the program has ended, and its end is being proposed
-	over    chan struct{}      // closed when the end is in the log, or the attempt was abandoned
+	cancel    context.CancelFunc // ends the program
+	abandon   context.CancelFunc // ends the program without telling the log
+	reporting atomic.Bool        // the program has ended, and its end is being proposed
+	done      chan struct{}      // closed when the end is in the log, or the attempt was abandoned
 
 	// guarded by the worker's mu
 	proc     Process        // set once the program has started
@@ -26,9 +26,9 @@ type attempt struct {
 	grace    *time.Duration // between TERM and KILL; nil: the task's own setting
 }
 
-func (a *attempt) isOver() bool {
+func (a *attempt) isDone() bool {
 	select {
-	case <-a.over:
+	case <-a.done:
 		return true
 	default:
 		return false
@@ -50,20 +50,20 @@ func (w *Worker) reconcile(ctx context.Context, there []plane.Attempt, fresh boo
 			continue
 		}
 		known[a.Token] = true
-		if w.own[a.Token] == nil {
+		if w.attempts[a.Token] == nil {
 			w.beginLocked(ctx, a)
 		}
 		if a.Cancelled {
-			w.endLocked(w.own[a.Token])
+			w.endLocked(w.attempts[a.Token])
 		}
 		w.turns.freeze(jobID(a.ID, a.Token), a.Stopped && !a.Cancelled)
 	}
-	for token, a := range w.own {
+	for token, a := range w.attempts {
 		switch {
-		case known[token], a.told.Load() && !a.isOver():
-		case a.isOver():
-			delete(w.own, token)
-			w.busy = w.clock()
+		case known[token], a.reporting.Load() && !a.isDone():
+		case a.isDone():
+			delete(w.attempts, token)
+			w.lastActive = w.clock()
 		case !fresh:
 			return false
 		default:
@@ -74,20 +74,20 @@ func (w *Worker) reconcile(ctx context.Context, there []plane.Attempt, fresh boo
 }
 
 func (w *Worker) beginLocked(ctx context.Context, x plane.Attempt) {
-	a := &attempt{Attempt: x, over: make(chan struct{})}
+	a := &attempt{Attempt: x, done: make(chan struct{})}
 	ctx, a.abandon = context.WithCancel(context.WithoutCancel(ctx)) // the attempt outlives ctx; Run ends it at shutdown
 	program, cancel := context.WithCancel(ctx)
 	a.cancel = cancel
-	w.own[x.Token] = a
+	w.attempts[x.Token] = a
 	w.ended.Go(func() {
-		defer w.look()
-		defer close(a.over)
+		defer w.requestStep()
+		defer close(a.done)
 		defer a.abandon()
 		op := w.run(program, a)
 		if w.givesBack(a) && !op.OK() {
 			return // do not report a failure: closing the session makes the task ready for other peers
 		}
-		a.told.Store(true)
+		a.reporting.Store(true)
 		w.finish(ctx, op)
 	})
 }
@@ -97,22 +97,22 @@ func jobID(task, token uint64) string { return fmt.Sprintf("%d.%d", task, token)
 // run waits for a slot, runs the program of an attempt to its end, and returns the op that reports the end.
 func (w *Worker) run(ctx context.Context, a *attempt) *plane.Finish {
 	op := &plane.Finish{ID: a.ID, Token: a.Token}
-	r, err := w.task(ctx, a.ID)
+	r, err := w.readTask(ctx, a.ID)
 	if err != nil {
 		return refused(op, err)
 	}
-	j := Job{ID: jobID(a.ID, a.Token), Task: r.Tasks[0], Program: r.Program, Restored: r.Kept, Mount: w.o.Mount()}
+	j := Job{ID: jobID(a.ID, a.Token), Task: r.Tasks[0], Program: r.Program, Restored: r.Checkpoint, Mount: w.o.Mount()}
 	private := j.Task.Private
-	j.Keep = func(ctx context.Context, state []byte) error {
+	j.SaveCheckpoint = func(ctx context.Context, state []byte) error {
 		op := &plane.Keep{ID: a.ID, Token: a.Token, State: state}
 		if private != "" {
-			return w.keepSecretly(private, op)
+			return w.saveSecretCheckpoint(private, op)
 		}
 		_, err := w.o.Daemon.Propose(ctx, op)
 		return err
 	}
 	if private != "" {
-		if err := w.reveal(&j); err != nil {
+		if err := w.loadSecret(&j); err != nil {
 			return refused(op, err)
 		}
 	}
@@ -121,9 +121,9 @@ func (w *Worker) run(ctx context.Context, a *attempt) *plane.Finish {
 		return refused(op, err)
 	}
 	defer w.turns.leave(j.ID)
-	if turn.gone {
-		w.took(giveBackAfter) // raises the average, so that fewer tasks are taken in advance
-		op.Back = true
+	if turn.gaveUp {
+		w.recordDuration(giveBackAfter) // raises the average, so that fewer tasks are taken in advance
+		op.GiveBack = true
 		return op
 	}
 	j.Output = w.outputs.create(a.ID, j.Task.Attempt)
@@ -133,17 +133,17 @@ func (w *Worker) run(ctx context.Context, a *attempt) *plane.Finish {
 		defer done()
 		j.Feed = feed
 	}
-	if err := w.prepare(&j, a.Token); err != nil {
-		return w.conceal(private, refused(op, fault.Wrap(w.o.Daemon.Self(), err)))
+	if err := w.prepareOutDir(&j, a.Token); err != nil {
+		return w.redact(private, refused(op, fault.Wrap(w.o.Daemon.Self(), err)))
 	}
 	w.awaitSession(ctx, a.Session) // returns false only if ctx has ended, which kills the program anyway
 	began := w.clock()
 	p, err := w.o.Launcher.Start(ctx, j)
 	if err != nil {
-		return w.conceal(private, refused(op, fault.Wrap(w.o.Daemon.Self(), err)))
+		return w.redact(private, refused(op, fault.Wrap(w.o.Daemon.Self(), err)))
 	}
 	turn.started(p)
-	orders, _ := j.Task.Orders()
+	orders, _ := j.Task.RunOptions()
 	w.mu.Lock()
 	if a.grace == nil && orders.Grace != 0 {
 		a.grace = &orders.Grace
@@ -154,8 +154,9 @@ func (w *Worker) run(ctx context.Context, a *attempt) *plane.Finish {
 	}
 	w.mu.Unlock()
 	op.Ending = p.Wait()
-	if x, ok := p.(Picky); ok && x.Unfit() && private == "" && w.unfit.first(a.ID, w.clock()) {
-		return &plane.Finish{ID: a.ID, Token: a.Token, Back: true}
+	if x, ok := p.(RuntimeReporter); ok && x.LackedRuntime() && private == "" &&
+		w.missingRuntime.recordFirst(a.ID, w.clock()) {
+		return &plane.Finish{ID: a.ID, Token: a.Token, GiveBack: true}
 	}
 	if op.Cause == refusedCause {
 		op.Error = w.o.Daemon.Self() + ": " + op.Error
@@ -164,15 +165,15 @@ func (w *Worker) run(ctx context.Context, a *attempt) *plane.Finish {
 		op.Error = "some of its output was not stored: " + err.Error()
 	}
 	op.Ran = int64(w.clock() - began)
-	if !a.Sits {
-		w.took(time.Duration(op.Ran))
+	if !a.Terminal {
+		w.recordDuration(time.Duration(op.Ran))
 	}
 	w.publish(ctx, a, &j, op)
-	return w.conceal(private, op)
+	return w.redact(private, op)
 }
 
-// task reads a task with its program and checkpoint. It retries until the daemon answers.
-func (w *Worker) task(ctx context.Context, id uint64) (plane.Reply, error) {
+// readTask reads a task with its program and checkpoint. It retries until the daemon answers.
+func (w *Worker) readTask(ctx context.Context, id uint64) (plane.Reply, error) {
 	for {
 		bound, cancel := context.WithTimeout(ctx, opWithin)
 		r, _, err := w.o.Daemon.Ask(bound, plane.Ask{What: plane.AskTask, Number: id, Own: true}, false)
@@ -180,7 +181,7 @@ func (w *Worker) task(ctx context.Context, id uint64) (plane.Reply, error) {
 		if kind := fault.KindOf(err); ctx.Err() != nil || kind != fault.Unreachable && kind != fault.Timeout {
 			return r, err
 		}
-		clock.Sleep(ctx, againAfter)
+		clock.Sleep(ctx, retryAfter)
 	}
 }
 
@@ -188,19 +189,19 @@ const refusedCause = "refused" // of an attempt whose program never started
 
 // refused fills op with the result of an attempt whose program could not start.
 func refused(op *plane.Finish, err error) *plane.Finish {
-	op.Final = true
-	op.Ending = plane.Ending{Cause: refusedCause, ExitCode: 126, Error: cut(err.Error(), plane.ErrorMax)}
+	op.NoRetry = true
+	op.Ending = plane.Ending{Cause: refusedCause, ExitCode: 126, Error: truncate(err.Error(), plane.ErrorMax)}
 	return op
 }
 
-func cut(s string, limit int) string { return s[:min(len(s), limit)] }
+func truncate(s string, limit int) string { return s[:min(len(s), limit)] }
 
 // finish proposes op. It retries until the log has accepted op, or ctx ends. It also gives up if the log refuses op as
 // stale, which means that the task has been taken away from this attempt.
 func (w *Worker) finish(ctx context.Context, op *plane.Finish) {
-	op.Error = cut(op.Error, plane.ErrorMax)
+	op.Error = truncate(op.Error, plane.ErrorMax)
 	if len(op.Result) > plane.ResultMax {
-		op.Result, op.Cause, op.ExitCode, op.Final = nil, "too much output", 1, true
+		op.Result, op.Cause, op.ExitCode, op.NoRetry = nil, "too much output", 1, true
 		op.Error = fmt.Sprintf("a result has at most %d bytes: write it into a file on the drive", plane.ResultMax)
 	}
 	for ctx.Err() == nil {
@@ -218,17 +219,17 @@ func (w *Worker) finish(ctx context.Context, op *plane.Finish) {
 			}
 			w.o.Logger.Warn("cannot report the end of a task: trying again", "task", op.ID, "err", err)
 		}
-		clock.Sleep(ctx, againAfter)
+		clock.Sleep(ctx, retryAfter)
 	}
 }
 
-// used returns the CPU time of the running attempts. It leaves out tasks with a terminal: they use no slot, so their
+// cpuTime returns the CPU time of the running attempts. It leaves out tasks with a terminal: they use no slot, so their
 // CPU time is reported as other load of the machine.
-func (w *Worker) used() (sum time.Duration) {
+func (w *Worker) cpuTime() (sum time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, a := range w.own {
-		if a.proc != nil && !a.Sits && !a.isOver() {
+	for _, a := range w.attempts {
+		if a.proc != nil && !a.Terminal && !a.isDone() {
 			sum += a.proc.CPU()
 		}
 	}

@@ -26,7 +26,7 @@ func TestTasksAreEncrypted(t *testing.T) {
 		if err := w.outputs.open(); err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(w.outputs.silent.close)
+		t.Cleanup(w.outputs.empty.close)
 		return w
 	}
 	w := open(cipher)
@@ -38,7 +38,7 @@ func TestTasksAreEncrypted(t *testing.T) {
 		if err := o.Close(); err != nil {
 			t.Fatal(err)
 		}
-		name, err := w.Hide(Secret{Spec: plane.Spec{Command: []string{text}}, Program: []byte(text)})
+		name, err := w.SaveSecret(Secret{Spec: plane.Spec{Command: []string{text}}, Program: []byte(text)})
 		if err != nil {
 			t.Fatal(err)
 		}

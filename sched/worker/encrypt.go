@@ -28,8 +28,8 @@ const (
 	chunkBytes    = 64 << 10
 	sealedChunk   = chunkBytes + seal.LocalExtra
 
-	encryptLook   = 2 * time.Second
-	encryptSeldom = time.Minute // after a failure
+	encryptEvery      = 2 * time.Second
+	encryptRetryAfter = time.Minute // after a failure
 )
 
 // encryptOlder waits until the peer encrypts, and then encrypts the output and the secrets that were stored before.
@@ -40,7 +40,7 @@ func (w *Worker) encryptOlder(ctx context.Context) {
 		return
 	}
 	for pause := time.Duration(0); clock.Sleep(ctx, pause); {
-		pause = encryptLook
+		pause = encryptEvery
 		cipher, err := w.o.Cipher(ctx)
 		if err != nil || !cipher.On() {
 			continue // the daemon is not there yet, or does not encrypt
@@ -53,7 +53,7 @@ func (w *Worker) encryptOlder(ctx context.Context) {
 		}
 		if err != nil && ctx.Err() == nil {
 			w.o.Logger.Warn("cannot encrypt the data of earlier tasks yet", "err", err)
-			pause = encryptSeldom
+			pause = encryptRetryAfter
 		}
 	}
 }
@@ -136,7 +136,7 @@ func convert(to io.Writer, from io.ReaderAt, name string, cipher *seal.Local) er
 		if n == 0 {
 			return nil
 		}
-		sealed = cipher.Seal(sealed, plain[:n], chunkPlace(name, chunk))
+		sealed = cipher.Seal(sealed, plain[:n], chunkAssocData(name, chunk))
 		if _, err := to.Write(sealed); err != nil {
 			return err
 		}
@@ -144,8 +144,10 @@ func convert(to io.Writer, from io.ReaderAt, name string, cipher *seal.Local) er
 	}
 }
 
-// chunkPlace returns the associated data of a chunk.
-func chunkPlace(name string, chunk int64) []byte { return fmt.Appendf(nil, "chunk %s %d", name, chunk) }
+// chunkAssocData returns the associated data of a chunk.
+func chunkAssocData(name string, chunk int64) []byte {
+	return fmt.Appendf(nil, "chunk %s %d", name, chunk)
+}
 
 // readAt fills b with the pieces of a file from a position on, whether it was converted or not. It returns fewer bytes
 // at the end of the file.
@@ -170,7 +172,7 @@ func (o *outputs) readAt(f io.ReaderAt, name string, b []byte, from int64) (n in
 		if err = failed(err); err != nil || size == 0 {
 			return n, err
 		}
-		plain, err := o.decrypt(sealed[:size], chunkPlace(name, chunk))
+		plain, err := o.decrypt(sealed[:size], chunkAssocData(name, chunk))
 		if err != nil {
 			return n, err
 		}

@@ -28,7 +28,7 @@ func TestOlderTasksAreEncrypted(t *testing.T) {
 	dir, cipher, text := t.TempDir(), seal.NewLocal(seal.Key{1}), []byte("an old text")
 	w := New(Options{Dir: dir, Cipher: func(context.Context) (*seal.Local, error) { return cipher, nil }})
 	must(w.outputs.open())
-	t.Cleanup(w.outputs.silent.close)
+	t.Cleanup(w.outputs.empty.close)
 	write := func(o *Output, stream byte, b []byte) {
 		t.Helper()
 		_, err := o.Writer(stream).Write(b)
@@ -64,7 +64,7 @@ func TestOlderTasksAreEncrypted(t *testing.T) {
 	write(exact, Stdout, append(make([]byte, chunkBytes-headBytes-len(text)), text...))
 	write(running, Stdout, text)
 	must(errors.Join(long.Close(), exact.Close()))
-	name, err := w.Hide(Secret{Spec: plane.Spec{Command: []string{string(text)}}})
+	name, err := w.SaveSecret(Secret{Spec: plane.Spec{Command: []string{string(text)}}})
 	must(err)
 	before := []map[int64][]Piece{reads(1), reads(2)}
 	if n := plainFiles(); n != 4 || len(before[0]) < 4 {

@@ -16,8 +16,8 @@ const (
 	feedWithin = 30 * time.Second // the task is ended if no part, not even an empty one, arrives for this long
 )
 
-// Food is the next part of the standard input of a task.
-type Food struct {
+// StdinChunk is the next part of the standard input of a task.
+type StdinChunk struct {
 	From    int64  `json:"from"` // offset of Data in the input, so that repeated bytes are dropped
 	Data    []byte `json:"data,omitempty"`
 	End     bool   `json:"end,omitempty"`     // this is the last part
@@ -25,10 +25,13 @@ type Food struct {
 	Rows    uint16 `json:"rows,omitempty"`
 }
 
+// Food is the name under which control.FeedAsk embeds a StdinChunk. That name is part of a released API.
+type Food = StdinChunk
+
 // Feed is the standard input of an attempt. The submitter (dfsctl run -i) sends it in parts while the attempt runs.
 // Safe for concurrent use.
 type Feed struct {
-	gone *time.Timer // ends the attempt
+	timeout *time.Timer // ends the attempt
 
 	mu      sync.Mutex
 	data    []byte // not read yet
@@ -46,7 +49,7 @@ var _ io.Reader = (*Feed)(nil)
 // newFeed makes a Feed that calls end if no part comes in time.
 func newFeed(end func()) *Feed {
 	f := &Feed{}
-	f.gone = time.AfterFunc(feedWithin, func() {
+	f.timeout = time.AfterFunc(feedWithin, func() {
 		f.mu.Lock()
 		f.lost = true
 		f.mu.Unlock()
@@ -88,11 +91,11 @@ func (f *Feed) Read(b []byte) (int, error) {
 
 // take waits for room in the buffer, appends x, and returns the position of the next part. If ctx ends first, take
 // appends nothing.
-func (f *Feed) take(ctx context.Context, x Food) (next int64, err error) {
+func (f *Feed) take(ctx context.Context, x StdinChunk) (next int64, err error) {
 	for {
 		f.mu.Lock()
 		if !f.closed {
-			f.gone.Reset(feedWithin)
+			f.timeout.Reset(feedWithin)
 		}
 		room, changed := len(f.data) < feedRoom || f.closed, f.changed.C()
 		if room {
@@ -112,7 +115,7 @@ func (f *Feed) take(ctx context.Context, x Food) (next int64, err error) {
 	}
 }
 
-func (f *Feed) takeLocked(x Food) (int64, error) {
+func (f *Feed) takeLocked(x StdinChunk) (int64, error) {
 	if x.From > f.next {
 		return f.next, fault.New("task input", fault.Invalid, "it goes on at %d, not at %d", f.next, x.From)
 	}
@@ -143,14 +146,14 @@ func (f *Feed) Resized(fn func(columns, rows uint16)) {
 func (f *Feed) close() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.gone.Stop()
+	f.timeout.Stop()
 	f.closed, f.data = true, nil
 	f.changed.Send()
 }
 
 // Feed passes a part of standard input to a task, and returns the position of the next part. The error is
 // fault.NotExist if the task does not run here or takes no input.
-func (w *Worker) Feed(ctx context.Context, task uint64, x Food) (next int64, err error) {
+func (w *Worker) Feed(ctx context.Context, task uint64, x StdinChunk) (next int64, err error) {
 	w.mu.Lock()
 	f := w.feeds[task]
 	w.mu.Unlock()

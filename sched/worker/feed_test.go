@@ -19,7 +19,7 @@ func TestFeedIsReadOnceAndWhole(t *testing.T) {
 		go func() {
 			for next := int64(0); next < int64(len(sent)); {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-				food := Food{From: next, Data: sent[next:min(next+1000, int64(len(sent)))]}
+				food := StdinChunk{From: next, Data: sent[next:min(next+1000, int64(len(sent)))]}
 				f.take(ctx, food)
 				at, err := f.take(ctx, food)
 				cancel()
@@ -28,14 +28,14 @@ func TestFeedIsReadOnceAndWhole(t *testing.T) {
 				}
 				next = at
 			}
-			f.take(t.Context(), Food{From: int64(len(sent)), End: true})
+			f.take(t.Context(), StdinChunk{From: int64(len(sent)), End: true})
 		}()
 		time.Sleep(10 * time.Second)
 		got, err := io.ReadAll(f)
 		if err != nil || !bytes.Equal(got, sent) {
 			t.Errorf("%d bytes of %d, %v", len(got), len(sent), err)
 		}
-		if _, err := f.take(t.Context(), Food{From: int64(len(sent)) + 1}); fault.KindOf(err) != fault.Invalid {
+		if _, err := f.take(t.Context(), StdinChunk{From: int64(len(sent)) + 1}); fault.KindOf(err) != fault.Invalid {
 			t.Error(err)
 		}
 		f.close()
@@ -50,7 +50,7 @@ func TestFeedEndsWithoutItsSubmitter(t *testing.T) {
 		f := newFeed(end)
 		for range 5 {
 			time.Sleep(feedWithin / 2)
-			if _, err := f.take(ctx, Food{}); err != nil || ctx.Err() != nil || f.Lost() != "" {
+			if _, err := f.take(ctx, StdinChunk{}); err != nil || ctx.Err() != nil || f.Lost() != "" {
 				t.Fatal(err, ctx.Err())
 			}
 		}

@@ -148,8 +148,8 @@ func (p *sleeper) Stop(grace time.Duration) {
 	time.AfterFunc(grace, p.stop)
 }
 
-// Unfit implements Picky.
-func (p *sleeper) Unfit() bool {
+// LackedRuntime implements RuntimeReporter.
+func (p *sleeper) LackedRuntime() bool {
 	<-p.done
 	return p.j.Task.Name == "picky" && p.m.peer != "host-b"
 }

@@ -11,10 +11,10 @@ import (
 )
 
 // cpus returns the number of CPUs that this process may use.
-func cpus() int { return max(len(mine()), 1) }
+func cpus() int { return max(len(usableCPUs()), 1) }
 
-// mine returns the CPUs that this process may use, by number.
-func mine() map[int]bool {
+// usableCPUs returns the CPUs that this process may use, by number.
+func usableCPUs() map[int]bool {
 	var set unix.CPUSet
 	if unix.SchedGetaffinity(0, &set) != nil {
 		return nil
@@ -37,7 +37,7 @@ func busyTime() (sum time.Duration) {
 	if err != nil {
 		return 0
 	}
-	ours := mine()
+	ours := usableCPUs()
 	for line := range bytes.Lines(stat) {
 		f := strings.Fields(string(line))
 		if len(f) < 9 || !strings.HasPrefix(f[0], "cpu") {

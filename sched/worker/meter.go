@@ -15,7 +15,7 @@ const coarse = 50 // thousandths of a CPU: smaller changes are not reported
 
 // otherLoad returns the CPU load that did not come from tasks since the last call, in thousandths of a CPU. own is the
 // CPU time that the running tasks have used so far.
-func (m *meter) others(own time.Duration) uint64 {
+func (m *meter) otherLoad(own time.Duration) uint64 {
 	last := *m
 	*m = meter{at: clock.Boot(), busy: busyTime(), own: own}
 	if last.at == 0 || m.at <= last.at {

@@ -15,17 +15,17 @@ const needDriveMax = 10_000
 // drive. So such a peer looks up each task before taking it, and remembers the answer here.
 type needDrive map[uint64]bool
 
-// others returns the tasks of work that are not in u.
-func (u needDrive) others(work []plane.Ready) []plane.Ready {
+// without returns the tasks of work that are not in u.
+func (u needDrive) without(work []plane.Ready) []plane.Ready {
 	if len(u) == 0 {
 		return work
 	}
 	return slices.DeleteFunc(slices.Clone(work), func(t plane.Ready) bool { return u[t.ID] })
 }
 
-// ableTo removes from mine the tasks that need the drive, if this peer has no mount. After a removal it requests
-// another step, because this peer may have room for a different task.
-func (w *Worker) ableTo(ctx context.Context, mine []assign.Choice) ([]assign.Choice, error) {
+// dropDriveTasks removes from mine the tasks that need the drive, if this peer has no mount. After a removal it
+// requests another step, because this peer may have room for a different task.
+func (w *Worker) dropDriveTasks(ctx context.Context, mine []assign.Choice) ([]assign.Choice, error) {
 	if w.o.Mount() != "" {
 		clear(w.needDrive)
 		return mine, nil
@@ -40,9 +40,9 @@ func (w *Worker) ableTo(ctx context.Context, mine []assign.Choice) ([]assign.Cho
 			return nil, err
 		}
 		// A task that is bound to this peer is taken anyway, and fails with an explanation.
-		if t := &r.Tasks[0]; t.OnDrive() && t.Only == "" {
+		if t := &r.Tasks[0]; t.OnDrive() && t.OnlyPeer == "" {
 			w.needDrive[c.Task] = true
-			w.look()
+			w.requestStep()
 			continue
 		}
 		able = append(able, c)

@@ -32,13 +32,13 @@ type Piece struct {
 }
 
 const (
-	headBytes  = 5         // size of the header of a piece: stream and length
-	encrypted  = 1 << 7    // set in the stream byte of an encrypted piece
-	pieceMax   = 64 << 10  // bytes of a piece
-	readMax    = 256 << 10 // bytes of one read
-	keptFiles  = 1_000
-	keptBytes  = 256 << 20
-	pruneAfter = 50 // attempts between two rounds of removing old files
+	headBytes      = 5         // size of the header of a piece: stream and length
+	encrypted      = 1 << 7    // set in the stream byte of an encrypted piece
+	pieceMax       = 64 << 10  // bytes of a piece
+	readMax        = 256 << 10 // bytes of one read
+	outputFilesMax = 1_000
+	outputBytesMax = 256 << 20
+	pruneAfter     = 50 // attempts between two rounds of removing old files
 )
 
 // outputs stores the output of attempts, in one file for each attempt that has written something. A file is a sequence
@@ -46,7 +46,7 @@ const (
 type outputs struct {
 	dir    string
 	cipher func(context.Context) (*seal.Local, error)
-	silent silent
+	empty  emptyOutputs
 
 	mu      sync.Mutex
 	live    map[string]*Output
@@ -58,7 +58,7 @@ func (o *outputs) open() error {
 	if err := os.MkdirAll(o.dir, 0o700); err != nil {
 		return fault.Because("task output", fault.Other, err)
 	}
-	return o.silent.open(o.dir + ".silent")
+	return o.empty.open(o.dir + ".silent")
 }
 
 func outputName(task, attempt uint64) string { return fmt.Sprintf("%d.%d", task, attempt) }
@@ -70,7 +70,7 @@ func (o *outputs) create(task, attempt uint64) *Output {
 	out.create = func() (*os.File, *seal.Local, error) { return o.file(name) }
 	out.done = func(silent bool) {
 		if silent {
-			o.silent.add(name)
+			o.empty.add(name)
 		}
 		o.mu.Lock()
 		defer o.mu.Unlock()
@@ -116,7 +116,7 @@ func (o *outputs) pruneLocked() {
 	slices.SortFunc(files, func(a, b file) int { return b.at.Compare(a.at) })
 	sum := int64(0)
 	for i, f := range files {
-		if sum += f.size; i >= keptFiles || sum > keptBytes {
+		if sum += f.size; i >= outputFilesMax || sum > outputBytesMax {
 			os.Remove(filepath.Join(o.dir, f.name))
 		}
 	}
@@ -164,7 +164,7 @@ func (o *Output) write(stream byte, b []byte) error {
 		o.lost = cmp.Or(o.lost, err)
 		return err
 	}
-	o.tellLocked()
+	o.notifyLocked()
 	return nil
 }
 
@@ -175,7 +175,7 @@ func (o *Output) appendLocked(stream byte, b []byte) (err error) {
 		}
 	}
 	if o.cipher.On() {
-		b = o.cipher.Seal(nil, b, placeOf(o.name, o.size, stream))
+		b = o.cipher.Seal(nil, b, pieceAssocData(o.name, o.size, stream))
 		stream |= encrypted
 	}
 	framed := append(binary.BigEndian.AppendUint32([]byte{stream}, uint32(len(b))), b...)
@@ -186,8 +186,8 @@ func (o *Output) appendLocked(stream byte, b []byte) (err error) {
 	return nil
 }
 
-// placeOf returns the associated data of an encrypted piece.
-func placeOf(name string, at int64, stream byte) []byte {
+// pieceAssocData returns the associated data of an encrypted piece.
+func pieceAssocData(name string, at int64, stream byte) []byte {
 	return fmt.Appendf(nil, "output %s %d %d", name, at, stream)
 }
 
@@ -198,7 +198,7 @@ func (o *Output) Lost() error {
 	return o.lost
 }
 
-func (o *Output) tellLocked() {
+func (o *Output) notifyLocked() {
 	o.more.Send()
 }
 
@@ -211,7 +211,7 @@ func (o *Output) Close() error {
 	}
 	o.closed = true
 	o.done(o.f == nil && o.lost == nil)
-	o.tellLocked()
+	o.notifyLocked()
 	if o.f == nil {
 		return nil
 	}
@@ -236,7 +236,7 @@ func (w *Worker) Read(ctx context.Context, task, attempt uint64, from int64) (ps
 			live.mu.Unlock()
 		}
 		ps, next, err = w.outputs.read(name, from)
-		if errors.Is(err, fs.ErrNotExist) && (live != nil || w.outputs.silent.has(name)) {
+		if errors.Is(err, fs.ErrNotExist) && (live != nil || w.outputs.empty.has(name)) {
 			err = nil // nothing was written yet
 		} else if errors.Is(err, fs.ErrNotExist) {
 			err = fault.New("task output", fault.NotExist, "this peer no longer has what attempt %d of task %d wrote",
@@ -278,7 +278,7 @@ func (o *outputs) read(name string, from int64) (ps []Piece, next int64, err err
 		p := Piece{b[0], b[headBytes : headBytes+size]}
 		if p.Stream&encrypted != 0 {
 			p.Stream &^= encrypted
-			if p.Data, err = o.decrypt(p.Data, placeOf(name, next, p.Stream)); err != nil {
+			if p.Data, err = o.decrypt(p.Data, pieceAssocData(name, next, p.Stream)); err != nil {
 				return nil, from, err
 			}
 		}

@@ -16,7 +16,7 @@ func openOutputs(t *testing.T, dir string) *Worker {
 	if err := w.outputs.open(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(w.outputs.silent.close)
+	t.Cleanup(w.outputs.empty.close)
 	return w
 }
 
@@ -51,7 +51,7 @@ func TestSilentAttempts(t *testing.T) {
 
 func TestSilentAttemptsAreBounded(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "silent")
-	s := silent{most: 10}
+	s := emptyOutputs{most: 10}
 	if err := s.open(path); err != nil {
 		t.Fatal(err)
 	}

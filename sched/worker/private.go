@@ -19,10 +19,10 @@ import (
 
 // Secret has the parts of a confidential task that must not enter the log. Only the submitting peer knows them.
 type Secret struct {
-	Spec    plane.Spec
-	Program []byte
-	Kept    []byte        // its newest checkpoint
-	Ending  *plane.Ending // of the last attempt that ended by itself
+	Spec       plane.Spec
+	Program    []byte
+	Checkpoint []byte        `json:"Kept"` // the newest one; "Kept" is its name in stored files
+	Ending     *plane.Ending // of the last attempt that ended by itself
 }
 
 // secretJSON is the stored form of a Secret. It uses bytetext, because arguments, variables and paths may not be UTF-8.
@@ -62,8 +62,8 @@ func (w *Worker) secretPath(name string) string {
 	return filepath.Join(w.o.Dir, "private", filepath.Base(name))
 }
 
-// Hide stores s on this peer, and returns its name for the log.
-func (w *Worker) Hide(s Secret) (name string, err error) {
+// SaveSecret stores s on this peer, and returns its name for the log.
+func (w *Worker) SaveSecret(s Secret) (name string, err error) {
 	name = rand.Text()
 	if err := os.MkdirAll(filepath.Dir(w.secretPath(name)), 0o700); err != nil {
 		return "", fault.Because("confidential task", fault.Other, err)
@@ -80,7 +80,7 @@ func (w *Worker) Secret(name string) (s Secret, err error) {
 	if err == nil && len(b) > 0 && b[0] == secretMark {
 		var cipher *seal.Local
 		if cipher, err = w.o.Cipher(context.Background()); err == nil {
-			b, err = cipher.Open(nil, b[1:], secretPlace(name))
+			b, err = cipher.Open(nil, b[1:], secretAssocData(name))
 		}
 	}
 	if err == nil {
@@ -89,15 +89,15 @@ func (w *Worker) Secret(name string) (s Secret, err error) {
 	return s, fault.Because("confidential task", fault.Corrupt, err)
 }
 
-// Forget removes the secret with a name.
-func (w *Worker) Forget(name string) {
+// DeleteSecret removes the secret with a name.
+func (w *Worker) DeleteSecret(name string) {
 	w.secrets.RLock()
 	defer w.secrets.RUnlock()
 	os.Remove(w.secretPath(name))
 }
 
-// Hidden returns the names of secrets that are older than age.
-func (w *Worker) Hidden(age time.Duration) (names []string) {
+// SecretsOlderThan returns the names of secrets that are older than age.
+func (w *Worker) SecretsOlderThan(age time.Duration) (names []string) {
 	entries, _ := os.ReadDir(filepath.Dir(w.secretPath("x"))) // the directory may not exist
 	for _, e := range entries {
 		if i, err := e.Info(); err == nil && time.Since(i.ModTime()) > age {
@@ -125,7 +125,7 @@ func (w *Worker) writeSecret(name string, s Secret) error {
 // storeSecret writes the file of a secret whose JSON is b. The caller holds w.secrets.
 func (w *Worker) storeSecret(name string, b []byte, cipher *seal.Local) error {
 	if cipher.On() {
-		b = cipher.Seal([]byte{secretMark}, b, secretPlace(name))
+		b = cipher.Seal([]byte{secretMark}, b, secretAssocData(name))
 	}
 	return identity.WriteFile(filepath.Dir(w.secretPath(name)), filepath.Base(w.secretPath(name)), b)
 }
@@ -133,23 +133,23 @@ func (w *Worker) storeSecret(name string, b []byte, cipher *seal.Local) error {
 // secretMark is the first byte of an encrypted secret. An unencrypted secret begins with "{".
 const secretMark = 1
 
-// secretPlace returns the associated data of an encrypted secret.
-func secretPlace(name string) []byte { return []byte("private " + filepath.Base(name)) }
+// secretAssocData returns the associated data of an encrypted secret.
+func secretAssocData(name string) []byte { return []byte("private " + filepath.Base(name)) }
 
-// reveal completes the job of a confidential task from its secret.
-func (w *Worker) reveal(j *Job) error {
+// loadSecret completes the job of a confidential task from its secret.
+func (w *Worker) loadSecret(j *Job) error {
 	s, err := w.Secret(j.Task.Private)
 	if err != nil {
 		return err
 	}
 	private, home := j.Task.Private, j.Task.Home
-	j.Task.Spec, j.Program, j.Restored = s.Spec, s.Program, s.Kept
+	j.Task.Spec, j.Program, j.Restored = s.Spec, s.Program, s.Checkpoint
 	j.Task.Private, j.Task.Home = private, home
 	return nil
 }
 
-// keepSecretly stores a checkpoint of a confidential task.
-func (w *Worker) keepSecretly(private string, op *plane.Keep) error {
+// saveSecretCheckpoint stores a checkpoint of a confidential task.
+func (w *Worker) saveSecretCheckpoint(private string, op *plane.Keep) error {
 	if err := plane.Check(op); err != nil {
 		return err
 	}
@@ -157,13 +157,13 @@ func (w *Worker) keepSecretly(private string, op *plane.Keep) error {
 	if err != nil {
 		return err
 	}
-	s.Kept = op.State
+	s.Checkpoint = op.State
 	return w.writeSecret(private, s)
 }
 
 // redact stores the result of a confidential attempt on this peer. It returns an op for the log that tells only whether
 // the attempt succeeded, and how long it ran. For other attempts private is "", and redact returns op unchanged.
-func (w *Worker) conceal(private string, op *plane.Finish) *plane.Finish {
+func (w *Worker) redact(private string, op *plane.Finish) *plane.Finish {
 	if private == "" {
 		return op
 	}

@@ -11,18 +11,19 @@ import (
 // A checkpoint of a confidential task stays on this peer, has the same limits as others, and starts its next attempt.
 func TestConfidentialCheckpoints(t *testing.T) {
 	w := New(Options{Dir: t.TempDir()})
-	name, err := w.Hide(Secret{Spec: plane.Spec{Name: "it"}, Program: []byte("x")})
+	name, err := w.SaveSecret(Secret{Spec: plane.Spec{Name: "it"}, Program: []byte("x")})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := w.keepSecretly(name, &plane.Keep{State: make([]byte, plane.ValueMax+1)}); !errors.Is(err, fault.TooBig) {
+	tooBig := &plane.Keep{State: make([]byte, plane.ValueMax+1)}
+	if err := w.saveSecretCheckpoint(name, tooBig); !errors.Is(err, fault.TooBig) {
 		t.Error(err)
 	}
-	if err := w.keepSecretly(name, &plane.Keep{State: []byte(`"half"`)}); err != nil {
+	if err := w.saveSecretCheckpoint(name, &plane.Keep{State: []byte(`"half"`)}); err != nil {
 		t.Fatal(err)
 	}
 	j := Job{Task: plane.Task{Spec: plane.Spec{Private: name, Home: "host-a"}}}
-	if err := w.reveal(&j); err != nil || string(j.Restored) != `"half"` || j.Task.Name != "it" ||
+	if err := w.loadSecret(&j); err != nil || string(j.Restored) != `"half"` || j.Task.Name != "it" ||
 		j.Task.Home != "host-a" {
 		t.Errorf("%+v %v", j, err)
 	}

@@ -27,9 +27,9 @@ func attemptPrefix(out string, task uint64) string {
 	return fmt.Sprintf(".%s.task-%d.", path.Base(out), task)
 }
 
-// prepare creates the hidden directory of the attempt. It removes the hidden directories of the task's earlier
+// prepareOutDir creates the hidden directory of the attempt. It removes the hidden directories of the task's earlier
 // attempts.
-func (w *Worker) prepare(j *Job, token uint64) error {
+func (w *Worker) prepareOutDir(j *Job, token uint64) error {
 	out := j.Task.Out
 	if out == "" {
 		return nil
@@ -37,8 +37,8 @@ func (w *Worker) prepare(j *Job, token uint64) error {
 	if j.Mount == "" {
 		return fault.New("task output", fault.Unsupported, "the drive is not mounted on this peer")
 	}
-	id, _ := j.Task.Orders()
-	return as(id.As, func() error { return makeAttemptDir(j, token) })
+	id, _ := j.Task.RunOptions()
+	return asUser(id.As, func() error { return makeAttemptDir(j, token) })
 }
 
 func makeAttemptDir(j *Job, token uint64) error {
@@ -67,19 +67,19 @@ func (w *Worker) publish(ctx context.Context, a *attempt, j *Job, op *plane.Fini
 	from, to := filepath.Join(j.Mount, filepath.FromSlash(j.Out)), filepath.Join(j.Mount,
 		filepath.FromSlash(j.Task.Out))
 	var err error
-	id, _ := j.Task.Orders()
+	id, _ := j.Task.RunOptions()
 	if op.OK() {
 		if !w.awaitSession(ctx, a.Session) {
 			err = fault.New("task output", fault.Stale, "this peer's time was over")
 		} else {
-			err = as(id.As, func() error { return moveInto(from, to) })
+			err = asUser(id.As, func() error { return moveInto(from, to) })
 		}
 	}
 	if err != nil {
 		refused(op, fault.Wrap("publish "+j.Task.Out, err))
-		op.Final = false
+		op.NoRetry = false
 	}
-	if err := as(id.As, func() error { return os.RemoveAll(from) }); err != nil {
+	if err := asUser(id.As, func() error { return os.RemoveAll(from) }); err != nil {
 		w.o.Logger.Warn("cannot publish or remove the files of an attempt", "task", j.Task.ID, "dir", j.Out, "err", err)
 	}
 }

@@ -30,11 +30,11 @@ func (w *Worker) closeOldSessions(ctx context.Context) bool {
 	return err == nil
 }
 
-// open returns the session under which tasks are taken. It opens one if there is none.
-func (w *Worker) open(ctx context.Context, self string) (uint64, error) {
+// ensureSession returns the session under which tasks are taken. It opens one if there is none.
+func (w *Worker) ensureSession(ctx context.Context, self string) (uint64, error) {
 	w.mu.Lock()
 	id := w.session
-	w.busy = w.clock()
+	w.lastActive = w.clock()
 	w.mu.Unlock()
 	if id != 0 {
 		return id, nil
@@ -43,7 +43,7 @@ func (w *Worker) open(ctx context.Context, self string) (uint64, error) {
 		return 0, fault.New("task take", fault.Unreachable, "the cluster does not answer")
 	}
 	began := w.clock()
-	res, err := w.o.Daemon.Propose(ctx, &plane.Open{TTL: int64(leaseTTL), Owner: home(self), Home: home(self)})
+	res, err := w.o.Daemon.Propose(ctx, &plane.Open{TTL: int64(sessionTTL), Owner: home(self), Home: home(self)})
 	if err != nil {
 		return 0, err
 	}
@@ -64,12 +64,12 @@ func (w *Worker) keepSession(ctx context.Context) {
 		case <-tick.C:
 		}
 		w.mu.Lock()
-		id, idle := w.session, len(w.own) == 0 && w.clock()-w.busy > idleFor
+		id, idle := w.session, len(w.attempts) == 0 && w.clock()-w.lastActive > idleFor
 		w.mu.Unlock()
 		switch {
 		case id == 0:
 		case idle:
-			w.close(ctx)
+			w.closeSession(ctx)
 		default:
 			w.renew(ctx, id)
 		}
@@ -83,23 +83,23 @@ func (w *Worker) renew(ctx context.Context, id uint64) {
 	for {
 		began := w.clock()
 		w.mu.Lock()
-		left := w.renewed + leaseTTL - began
+		left := w.renewed + sessionTTL - began
 		w.mu.Unlock()
 		switch {
 		case left <= 0:
-			w.lose("the cluster cannot be reached")
+			w.loseSession("the cluster cannot be reached")
 			return
-		case left <= leaseMargin:
+		case left <= freezeMargin:
 			w.turns.halt()
 		default:
-			left -= leaseMargin
+			left -= freezeMargin
 		}
 		bound, cancel := context.WithTimeout(ctx, left)
 		res, err := w.o.Daemon.Propose(bound, &plane.Renew{Sessions: []uint64{id}})
 		cancel()
 		switch {
 		case err == nil && slices.Contains(res.Gone, id):
-			w.lose("its time was over before the cluster heard of this peer again")
+			w.loseSession("its time was over before the cluster heard of this peer again")
 			return
 		case err == nil:
 			w.mu.Lock()
@@ -114,7 +114,7 @@ func (w *Worker) renew(ctx context.Context, id uint64) {
 		case !errors.Is(err, fault.Unreachable) && !errors.Is(err, fault.Timeout):
 			w.o.Logger.Warn("cannot renew the session of tasks", "err", err)
 		}
-		clock.Sleep(ctx, againAfter)
+		clock.Sleep(ctx, retryAfter)
 	}
 }
 
@@ -123,7 +123,7 @@ func (w *Worker) renew(ctx context.Context, id uint64) {
 func (w *Worker) sessionIsSafe(session uint64) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.session == session && w.clock()-w.renewed < leaseTTL-leaseMargin
+	return w.session == session && w.clock()-w.renewed < sessionTTL-freezeMargin
 }
 
 // awaitSession waits until sessionIsSafe is true. It returns false if ctx ends first.
@@ -132,32 +132,32 @@ func (w *Worker) awaitSession(ctx context.Context, session uint64) bool {
 		if ctx.Err() != nil {
 			return false
 		}
-		clock.Sleep(ctx, againAfter)
+		clock.Sleep(ctx, retryAfter)
 	}
 	return true
 }
 
-// lose gives up the session and kills all attempts, because other peers may now run their tasks.
-func (w *Worker) lose(why string) {
+// loseSession gives up the session and kills all attempts, because other peers may now run their tasks.
+func (w *Worker) loseSession(why string) {
 	w.o.Logger.Warn("running tasks abandoned: other peers may run them now", "why", why)
 	w.mu.Lock()
 	w.session = 0
 	w.mu.Unlock()
-	w.abandon()
+	w.abandonAll()
 	w.turns.resetHalt()
 }
 
-// abandon ends all attempts without telling the log.
-func (w *Worker) abandon() {
+// abandonAll ends all attempts without telling the log.
+func (w *Worker) abandonAll() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, a := range w.own {
+	for _, a := range w.attempts {
 		a.abandon()
 	}
 }
 
-// close closes the session. The log then makes the session's unfinished tasks ready again.
-func (w *Worker) close(ctx context.Context) {
+// closeSession closes the session. The log then makes the session's unfinished tasks ready again.
+func (w *Worker) closeSession(ctx context.Context) {
 	w.mu.Lock()
 	id := w.session
 	w.session = 0

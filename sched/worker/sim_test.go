@@ -54,7 +54,7 @@ func TestTasksBehindLongOnesAreGivenBack(t *testing.T) {
 			l.wait(first + uint64(i))
 		}
 		time.Sleep(2 * time.Second) // the other peers hear of it
-		if room := l.hosts[0].worker.room(); room != 2*(1+aheadMax) {
+		if room := l.hosts[0].worker.capacity(); room != 2*(1+prefetchMax) {
 			t.Errorf("room for %d", room)
 		}
 		long := make([]plane.Spec, 12)
@@ -95,7 +95,7 @@ func TestAbsentPeersArePassedOver(t *testing.T) {
 }
 
 // A program that needs what one peer lacks runs on another. If there is none, it fails.
-func TestUnfitTasksGoToOtherPeers(t *testing.T) {
+func TestTasksWithAMissingRuntimeGoToOtherPeers(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		l := newLab(t, 3)
 		time.Sleep(2 * time.Second)
@@ -183,7 +183,7 @@ func TestTasksOfADeadPeerRunElsewhere(t *testing.T) {
 		for l.task(id).Peer != other {
 			time.Sleep(10 * time.Millisecond)
 		}
-		if took := time.Since(begun); took > leaseTTL+time.Second {
+		if took := time.Since(begun); took > sessionTTL+time.Second {
 			t.Errorf("after %v", took)
 		} else {
 			t.Logf("after %v", took)
@@ -200,7 +200,7 @@ func TestAShortOutageCostsNoAttempt(t *testing.T) {
 		id := l.submit(sleep(10 * time.Second))
 		time.Sleep(2 * time.Second)
 		l.hosts[0].log.Cut(true)
-		time.Sleep(leaseTTL - leaseMargin + time.Second)
+		time.Sleep(sessionTTL - freezeMargin + time.Second)
 		w := l.hosts[0].worker
 		w.turns.mu.Lock()
 		halted := w.turns.halted
@@ -340,7 +340,7 @@ func TestOutputIsReadWhileItRuns(t *testing.T) {
 func TestATaskOfAnIdlePeerStartsAtOnce(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		l := newLab(t, 1)
-		time.Sleep(2*time.Second + tellEvery/2)
+		time.Sleep(2*time.Second + reportEvery/2)
 		begun := time.Now()
 		for id := l.submit(sleep(0)); !l.task(id).State.Ended(); time.Sleep(time.Microsecond) {
 			if time.Since(begun) >= stepEvery/2 {

@@ -34,7 +34,7 @@ func (w *Worker) stopLocked(a *attempt) {
 	if a.grace != nil {
 		grace = *a.grace
 	}
-	w.turns.dismiss(jobID(a.ID, a.Token))
+	w.turns.letFinish(jobID(a.ID, a.Token))
 	a.proc.Stop(grace)
 }
 
@@ -46,8 +46,8 @@ func (w *Worker) endAll() {
 }
 
 func (w *Worker) endAllLocked() {
-	for _, a := range w.own {
-		if !a.isOver() {
+	for _, a := range w.attempts {
+		if !a.isDone() {
 			a.giveBack = true
 			w.endLocked(a)
 		}
@@ -63,16 +63,16 @@ func (w *Worker) endIfDrained(ctx context.Context, drained bool) bool {
 		w.endAllLocked()
 	}
 	left, back := 0, false
-	for _, a := range w.own {
+	for _, a := range w.attempts {
 		back = back || a.giveBack
-		if !a.isOver() {
+		if !a.isDone() {
 			left++
 		}
 	}
 	w.mu.Unlock()
 	if back && left == 0 {
-		w.close(ctx)
-		w.look()
+		w.closeSession(ctx)
+		w.requestStep()
 	}
 	return drained || back
 }
@@ -88,8 +88,8 @@ func (w *Worker) givesBack(a *attempt) bool {
 func (w *Worker) Signal(_ context.Context, task uint64, name string, grace *time.Duration) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, a := range w.own {
-		if a.ID != task || a.isOver() || a.proc == nil {
+	for _, a := range w.attempts {
+		if a.ID != task || a.isDone() || a.proc == nil {
 			continue
 		}
 		if grace != nil {
@@ -97,7 +97,7 @@ func (w *Worker) Signal(_ context.Context, task uint64, name string, grace *time
 			w.stopLocked(a)
 			return nil
 		}
-		if p, ok := a.proc.(Hearer); ok {
+		if p, ok := a.proc.(Signaler); ok {
 			return p.Signal(name)
 		}
 		return fault.New("signal", fault.Unsupported, "task %d receives none", task)

@@ -21,26 +21,26 @@ import (
 type turns struct {
 	q *queue.Queue
 
-	mu      sync.Mutex
-	set     plane.Schedule
-	all     map[string]*turn
-	halted  bool
-	changed clock.Signal // an attempt joins or the discipline changes
+	mu       sync.Mutex
+	schedule plane.Schedule
+	all      map[string]*turn
+	halted   bool
+	changed  clock.Signal // an attempt joins or the discipline changes
 }
 
 // turn is the scheduling state of one attempt.
 type turn struct {
 	begin chan struct{} // closed when the attempt first gets a slot
-	over  chan struct{} // closed when the attempt has ended
+	done  chan struct{} // closed when the attempt has ended
 
-	mu     sync.Mutex
-	proc   Process // nil until the program has started
-	used   time.Duration
-	frozen bool // stopped by the user; stays frozen even during its turn
-	halted bool // frozen by halt, because the session may expire
-	turn   bool // the attempt has a slot now
-	ending bool // the program got TERM, and may use the CPU until it ends
-	gone   bool // the attempt has stopped waiting for its first turn
+	mu      sync.Mutex
+	proc    Process // nil until the program has started
+	used    time.Duration
+	stopped bool // stopped by the user; stays frozen even during its turn
+	halted  bool // frozen by halt, because the session may expire
+	hasSlot bool // the attempt has a slot now
+	ending  bool // the program got TERM, and may use the CPU until it ends
+	gaveUp  bool // the attempt has stopped waiting for its first turn
 }
 
 func newTurns() *turns {
@@ -51,29 +51,29 @@ func newTurns() *turns {
 	return &turns{q: q, all: map[string]*turn{}}
 }
 
-// follow changes the discipline.
-func (t *turns) follow(s plane.Schedule) error {
+// setDiscipline changes the discipline.
+func (t *turns) setDiscipline(s plane.Schedule) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.set.Discipline == s.Discipline && t.set.Quantum == s.Quantum && t.set.Aging == s.Aging {
+	if t.schedule.Discipline == s.Discipline && t.schedule.Quantum == s.Quantum && t.schedule.Aging == s.Aging {
 		return nil
 	}
 	ms := int64(time.Millisecond) // a tick of the queue
 	o := discipline.Options{Name: discipline.Name(s.Discipline), Aging: s.Aging / ms}
-	if s.Turns() { // other disciplines get no quantum, or tasks of equal priority would take turns
+	if s.TimeSliced() { // other disciplines get no quantum, or tasks of equal priority would take turns
 		o.Quantum, o.Boost = max(1, s.Quantum/ms), boostTurns*s.Quantum/ms
 	}
 	if err := t.q.Switch(o); err != nil {
 		return err
 	}
-	t.set = s
-	t.tellLocked()
+	t.schedule = s
+	t.notifyLocked()
 	return nil
 }
 
 const boostTurns = 100 // mlfq: quanta between moves of all tasks to the top
 
-func (t *turns) tellLocked() {
+func (t *turns) notifyLocked() {
 	t.changed.Send()
 }
 
@@ -83,10 +83,10 @@ func (t *turns) tellLocked() {
 // the new attempt would wait for that task's end, although another peer may be idle. So in that case join waits at most
 // giveBackAfter. Then it sets turn.gaveUp, and the caller gives the task back to the cluster.
 func (t *turns) join(ctx context.Context, id string, x plane.Task) (*turn, error) {
-	e := &turn{begin: make(chan struct{}), over: make(chan struct{})}
+	e := &turn{begin: make(chan struct{}), done: make(chan struct{})}
 	t.mu.Lock()
 	e.halted = t.halted
-	if x.Sits() { // a task with a terminal needs no slot, and runs at once
+	if x.HasTerminal() { // a task with a terminal needs no slot, and runs at once
 		t.all[id] = e
 		t.mu.Unlock()
 		e.resume()
@@ -98,8 +98,8 @@ func (t *turns) join(ctx context.Context, id string, x plane.Task) (*turn, error
 		return nil, err
 	}
 	t.all[id] = e
-	shared := t.set.Turns()
-	t.tellLocked()
+	shared := t.schedule.TimeSliced()
+	t.notifyLocked()
 	t.mu.Unlock()
 	patience := time.NewTimer(giveBackAfter)
 	defer patience.Stop()
@@ -127,9 +127,9 @@ func (e *turn) giveUp() bool {
 	select {
 	case <-e.begin:
 	default:
-		e.gone = true
+		e.gaveUp = true
 	}
-	return e.gone
+	return e.gaveUp
 }
 
 // leave removes an attempt that has ended.
@@ -137,7 +137,7 @@ func (t *turns) leave(id string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.q.Done(id)
-	close(t.all[id].over)
+	close(t.all[id].done)
 	delete(t.all, id)
 }
 
@@ -147,12 +147,12 @@ func (t *turns) freeze(id string, frozen bool) {
 	e := t.all[id]
 	t.mu.Unlock()
 	if e != nil {
-		e.setFrozenBy(&e.frozen, frozen)
+		e.setFrozenBy(&e.stopped, frozen)
 	}
 }
 
-// dismiss lets an attempt that got TERM run until it ends, even without a slot. Only halt can still freeze it.
-func (t *turns) dismiss(id string) {
+// letFinish lets an attempt that got TERM run until it ends, even without a slot. Only halt can still freeze it.
+func (t *turns) letFinish(id string) {
 	t.mu.Lock()
 	e := t.all[id]
 	t.mu.Unlock()
@@ -161,7 +161,7 @@ func (t *turns) dismiss(id string) {
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.ending, e.frozen = true, false; e.proc != nil && !e.halted {
+	if e.ending, e.stopped = true, false; e.proc != nil && !e.halted {
 		_ = e.proc.Thaw() // fails only if the program has ended
 	}
 }
@@ -197,8 +197,8 @@ func (t *turns) haltAll(halted bool) {
 	done.Wait()
 }
 
-// slot gives one slot to attempts, one after the other, until ctx ends.
-func (t *turns) slot(ctx context.Context) {
+// runSlot gives one slot to attempts, one after the other, until ctx ends.
+func (t *turns) runSlot(ctx context.Context) {
 	for ctx.Err() == nil {
 		t.mu.Lock()
 		changed := t.changed.C()
@@ -216,15 +216,15 @@ func (t *turns) slot(ctx context.Context) {
 			continue // the attempt has just ended
 		}
 		e.resume()
-		if t.stay(ctx, id, e, slice) {
+		if t.awaitTurnEnd(ctx, id, e, slice) {
 			t.q.Ran(id, e.suspend())
 			t.q.Return(id)
 		}
 	}
 }
 
-// stay waits for the end of a turn. It returns true if the attempt has not ended, and needs another turn.
-func (t *turns) stay(ctx context.Context, id string, e *turn, slice time.Duration) bool {
+// awaitTurnEnd waits for the end of a turn. It returns true if the attempt has not ended, and needs another turn.
+func (t *turns) awaitTurnEnd(ctx context.Context, id string, e *turn, slice time.Duration) bool {
 	var end <-chan time.Time
 	if slice > 0 {
 		timer := time.NewTimer(slice)
@@ -239,7 +239,7 @@ func (t *turns) stay(ctx context.Context, id string, e *turn, slice time.Duratio
 			return true
 		}
 		select {
-		case <-e.over:
+		case <-e.done:
 			return false
 		case <-ctx.Done():
 			return false
@@ -263,9 +263,9 @@ func (e *turn) setFrozenBy(reason *bool, still bool) {
 	*reason = still
 	switch {
 	case e.proc == nil:
-	case e.frozen || e.halted:
+	case e.stopped || e.halted:
 		_ = e.proc.Freeze() // fails only if the program has ended
-	case e.turn || e.ending:
+	case e.hasSlot || e.ending:
 		_ = e.proc.Thaw()
 	}
 }
@@ -274,7 +274,7 @@ func (e *turn) setFrozenBy(reason *bool, still bool) {
 func (e *turn) started(p Process) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.proc = p; e.frozen || e.halted {
+	if e.proc = p; e.stopped || e.halted {
 		_ = p.Freeze() // fails only if the program has ended
 	}
 }
@@ -282,13 +282,13 @@ func (e *turn) started(p Process) {
 func (e *turn) resume() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.gone {
+	if e.gaveUp {
 		return
 	}
-	e.turn = true
+	e.hasSlot = true
 	select {
 	case <-e.begin:
-		if e.proc != nil && !e.frozen && !e.halted {
+		if e.proc != nil && !e.stopped && !e.halted {
 			_ = e.proc.Thaw() // fails only if the program has ended
 		}
 	default:
@@ -304,7 +304,7 @@ func (e *turn) suspend() time.Duration {
 	if e.proc == nil {
 		return 0
 	}
-	if e.turn = false; !e.ending {
+	if e.hasSlot = false; !e.ending {
 		_ = e.proc.Freeze() // an attempt that cannot be frozen gets more than its share
 	}
 	used := e.proc.CPU()

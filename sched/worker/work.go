@@ -12,8 +12,8 @@ import (
 	"dfs/sched/plane"
 )
 
-// look wakes the work loop for another step.
-func (w *Worker) look() { signal(w.wake) }
+// requestStep wakes the work loop for another step.
+func (w *Worker) requestStep() { signal(w.wake) }
 
 func signal(c chan struct{}) {
 	select {
@@ -23,29 +23,29 @@ func signal(c chan struct{}) {
 }
 
 // requestStepIn calls requestStep after d, unless an earlier call is scheduled already. Only the work loop may call it.
-func (w *Worker) lookIn(d time.Duration) {
-	if at := w.clock() + d; w.later == nil || at < w.laterAt {
-		if w.later != nil {
-			w.later.Stop()
+func (w *Worker) requestStepIn(d time.Duration) {
+	if at := w.clock() + d; w.stepTimer == nil || at < w.stepAt {
+		if w.stepTimer != nil {
+			w.stepTimer.Stop()
 		}
-		w.later, w.laterAt = time.AfterFunc(d, w.look), at
+		w.stepTimer, w.stepAt = time.AfterFunc(d, w.requestStep), at
 	}
 }
 
-// follow wakes the work loop whenever tasks have changed.
-func (w *Worker) follow(ctx context.Context) {
+// watchTasks wakes the work loop whenever tasks have changed.
+func (w *Worker) watchTasks(ctx context.Context) {
 	for ctx.Err() == nil {
 		_ = w.o.Daemon.Follow(ctx, func(topics []string) { // Follow is called again after any error
 			for _, t := range topics {
 				if t == plane.TopicTasks {
-					signal(w.news)
+					signal(w.tasksChanged)
 				}
 			}
 			if topics == nil {
-				signal(w.news)
+				signal(w.tasksChanged)
 			}
 		})
-		clock.Sleep(ctx, againAfter)
+		clock.Sleep(ctx, retryAfter)
 	}
 }
 
@@ -56,19 +56,19 @@ func (w *Worker) work(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		clock.Sleep(ctx, againAfter)
+		clock.Sleep(ctx, retryAfter)
 	}
-	tick := clock.NewTicker(tellEvery)
+	tick := clock.NewTicker(reportEvery)
 	defer tick.Stop()
-	w.tell(ctx)
+	w.reportCapacity(ctx)
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-			w.tell(ctx)
+			w.reportCapacity(ctx)
 		case <-w.wake:
-		case <-w.news:
+		case <-w.tasksChanged:
 		}
 		if err := w.step(ctx, false); err != nil && ctx.Err() == nil && !errors.Is(err, fault.Unreachable) {
 			w.o.Logger.Warn("cannot read the list of tasks", "err", err)
@@ -83,57 +83,57 @@ func (w *Worker) work(ctx context.Context) {
 // awaitRoom pauses the work loop while this peer has no room for more tasks. The pause ends when an attempt of this
 // peer ends. It lasts at most pauseWhenFull, so that cancellations of this peer's tasks are noticed soon.
 func (w *Worker) awaitRoom(ctx context.Context) {
-	over := time.NewTimer(fullEvery)
+	over := time.NewTimer(pauseWhenFull)
 	defer over.Stop()
 	select {
 	case <-ctx.Done():
 	case <-over.C:
 	case <-w.wake:
-		w.look()
+		w.requestStep()
 	}
 }
 
-// tell sends the capacity of this machine to the daemon, which gossips it to the other peers.
-func (w *Worker) tell(ctx context.Context) {
-	bound, cancel := context.WithTimeout(ctx, tellEvery)
+// reportCapacity sends the capacity of this machine to the daemon, which gossips it to the other peers.
+func (w *Worker) reportCapacity(ctx context.Context) {
+	bound, cancel := context.WithTimeout(ctx, reportEvery)
 	defer cancel()
 	runtimes := plane.RuntimesOf(w.o.Launcher.Runtimes()...)
 	if w.o.Mount() == "" {
 		runtimes |= plane.Unmounted
 	}
-	_ = w.o.Daemon.Tell(bound, plane.Report{ // after an error, the next report follows within a second
-		Slots: uint64(w.o.Slots), Room: w.room(), Busy: w.meter.others(w.used()), Memory: memoryFree(),
-		Runtimes: runtimes, Gate: w.o.Gate(),
+	_ = w.o.Daemon.ReportCapacity(bound, plane.Report{ // after an error, the next report follows within a second
+		Slots: uint64(w.o.Slots), Capacity: w.capacity(), OtherLoad: w.meter.otherLoad(w.cpuTime()),
+		Memory: memoryFree(), Runtimes: runtimes, Gate: w.o.Gate(),
 	})
 }
 
 // capacity returns how many tasks this peer accepts at one time. Normally that is one task for each slot. But with very
 // short tasks, a slot would be idle during each Take. So each slot also gets a few tasks in advance: as many tasks of
 // average duration as fit into prefetchFor, and at most prefetchMax.
-func (w *Worker) room() uint64 {
+func (w *Worker) capacity() uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	ahead := 0
-	if w.usual > 0 {
-		ahead = min(int(aheadFor/w.usual), aheadMax)
+	if w.meanDuration > 0 {
+		ahead = min(int(prefetchFor/w.meanDuration), prefetchMax)
 	}
 	return uint64(w.o.Slots * (1 + ahead))
 }
 
 // recordDuration adds the duration of an attempt to the moving average that capacity uses.
-func (w *Worker) took(d time.Duration) {
+func (w *Worker) recordDuration(d time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.usual += (max(d, time.Millisecond) - w.usual) / 4
+	w.meanDuration += (max(d, time.Millisecond) - w.meanDuration) / 4
 }
 
 // step starts and ends attempts to match the replicated state. Then it takes the tasks that the plan gives to this
 // peer. If fresh is true, step reads the state with a quorum. Otherwise it reads the local replica, which may lag.
 func (w *Worker) step(ctx context.Context, fresh bool) error {
 	w.full = false
-	if w.later != nil {
-		w.later.Stop()
-		w.later = nil
+	if w.stepTimer != nil {
+		w.stepTimer.Stop()
+		w.stepTimer = nil
 	}
 	bound, cancel := context.WithTimeout(ctx, opWithin)
 	defer cancel()
@@ -141,7 +141,7 @@ func (w *Worker) step(ctx context.Context, fresh bool) error {
 	if err != nil {
 		return err
 	}
-	if err := w.turns.follow(r.Schedule); err != nil {
+	if err := w.turns.setDiscipline(r.Schedule); err != nil {
 		return err
 	}
 	if !w.reconcile(ctx, r.Attempts, fresh) {
@@ -149,7 +149,7 @@ func (w *Worker) step(ctx context.Context, fresh bool) error {
 	}
 	self := w.o.Daemon.Self()
 	if w.endIfDrained(ctx, slices.ContainsFunc(r.Reports,
-		func(x plane.Report) bool { return x.Peer == self && x.Drains() })) {
+		func(x plane.Report) bool { return x.Peer == self && x.Draining() })) {
 		return nil
 	}
 	mine, idle := w.plan(r, self)
@@ -157,16 +157,16 @@ func (w *Worker) step(ctx context.Context, fresh bool) error {
 	// later task would fit. So a peer that has room but gets no task reads the whole list, at most once in
 	// fullReadEvery.
 	if now := w.clock(); len(mine) > 0 || !r.More || !idle {
-	} else if left := w.behind + behindEvery - now; left > 0 {
-		w.lookIn(left)
+	} else if left := w.lastFullRead + fullReadEvery - now; left > 0 {
+		w.requestStepIn(left)
 	} else {
-		w.behind = now
+		w.lastFullRead = now
 		if r, _, err = w.o.Daemon.Ask(bound, plane.Ask{What: plane.AskWork, Own: true}, fresh); err != nil {
 			return err
 		}
 		mine, _ = w.plan(r, self)
 	}
-	if mine, err = w.ableTo(bound, mine); err != nil {
+	if mine, err = w.dropDriveTasks(bound, mine); err != nil {
 		return err
 	}
 	take := &plane.Take{Peer: self}
@@ -176,12 +176,12 @@ func (w *Worker) step(ctx context.Context, fresh bool) error {
 	if len(take.IDs) == 0 {
 		return nil
 	}
-	if take.Session, err = w.open(bound, self); err != nil {
+	if take.Session, err = w.ensureSession(bound, self); err != nil {
 		return err
 	}
 	res, err := w.o.Daemon.Propose(bound, take)
 	if err != nil || slices.ContainsFunc(res.Tokens, func(t uint64) bool { return t != 0 }) {
-		w.look() // the next step finds the taken tasks in the log, even if this answer was lost
+		w.requestStep() // the next step finds the taken tasks in the log, even if this answer was lost
 		if err == nil && w.isIdle() {
 			return w.step(ctx, false) // this peer is idle, so start the task now instead of in the next step
 		}
@@ -193,7 +193,7 @@ func (w *Worker) step(ctx context.Context, fresh bool) error {
 func (w *Worker) isIdle() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return len(w.own) == 0
+	return len(w.attempts) == 0
 }
 
 // plan returns the tasks that this peer should take. These are the tasks that assign.Plan gives to this peer, and the
@@ -201,7 +201,7 @@ func (w *Worker) isIdle() bool {
 // reports whether this peer still has room after these tasks.
 func (w *Worker) plan(r plane.Reply, self string) (mine []assign.Choice, idle bool) {
 	now := w.clock()
-	r.Work = w.needDrive.others(r.Work)
+	r.Work = w.needDrive.without(r.Work)
 	ready := map[uint64]plane.Ready{}
 	for _, t := range r.Work {
 		ready[t.ID] = t
@@ -215,19 +215,20 @@ func (w *Worker) plan(r plane.Reply, self string) (mine []assign.Choice, idle bo
 	waiting := map[uint64]time.Duration{}
 	next := time.Duration(0)
 	for _, c := range plan {
-		if w.unfit.avoids(c.Task, now) {
+		if w.missingRuntime.avoids(c.Task, now) {
 			continue
 		}
 		if c.Peer == self {
 			mine = append(mine, c)
 			continue
 		}
-		since, seen := w.waiting[c.Task]
+		since, seen := w.plannedSince[c.Task]
 		if !seen {
 			since = now
 		}
 		waiting[c.Task] = since
-		switch left := takeWithin + time.Duration(assign.Turn(self, peers, c.Task))*takeNextEvery - (now - since); {
+		delay := takeWithin + time.Duration(assign.FallbackRank(self, peers, c.Task))*takeNextEvery
+		switch left := delay - (now - since); {
 		case left > 0:
 			if next == 0 || left < next {
 				next = left
@@ -235,13 +236,13 @@ func (w *Worker) plan(r plane.Reply, self string) (mine []assign.Choice, idle bo
 		case !peers[me].Refuses(ready[c.Task]):
 			why := c.Peer + " was chosen and did not take it"
 			mine = append(mine, assign.Choice{Task: c.Task, Peer: self, Why: why})
-			peers[me].Gets(ready[c.Task])
+			peers[me].AddTask(ready[c.Task])
 		}
 	}
-	w.waiting = waiting
+	w.plannedSince = waiting
 	if next > 0 {
-		w.lookIn(next)
+		w.requestStepIn(next)
 	}
-	w.full = peers[me].Running >= peers[me].Room
-	return mine, peers[me].Here && !w.full
+	w.full = peers[me].Running >= peers[me].Capacity
+	return mine, peers[me].Available && !w.full
 }

@@ -63,79 +63,79 @@ type Process interface {
 	Stop(grace time.Duration)
 }
 
-// Hearer is a Process whose program receives signals, such as INT.
-type Hearer interface{ Signal(name string) error }
+// Signaler is a Process whose program receives signals, such as INT.
+type Signaler interface{ Signal(name string) error }
 
 // RuntimeReporter is a Process that may find out only after its start that this machine cannot run the program. For
 // example, a script is first tried as Starlark, and then turns out to need python3, which is not installed.
-type Picky interface {
-	// Unfit reports whether the program needed a missing runtime and has had no effect. Another machine may then run
-	// the task. Call Unfit after Wait.
-	Unfit() bool
+type RuntimeReporter interface {
+	// LackedRuntime reports whether the program needed a missing runtime and has had no effect. Another machine may
+	// then run the task. Call LackedRuntime after Wait.
+	LackedRuntime() bool
 }
 
 // Job describes an attempt for a Launcher.
 type Job struct {
-	ID       string // identifies the attempt on this peer
-	Task     plane.Task
-	Program  []byte
-	Restored []byte // the newest checkpoint of an earlier attempt, or nil
-	Mount    string // where the drive is mounted, or ""
-	Out      string // directory on the drive for this attempt's output files, or ""
-	Output   *Output
-	Feed     *Feed                                         // standard input, or nil
-	Keep     func(ctx context.Context, state []byte) error // stores a checkpoint
+	ID             string // identifies the attempt on this peer
+	Task           plane.Task
+	Program        []byte
+	Restored       []byte // the newest checkpoint of an earlier attempt, or nil
+	Mount          string // where the drive is mounted, or ""
+	Out            string // directory on the drive for this attempt's output files, or ""
+	Output         *Output
+	Feed           *Feed                                         // standard input, or nil
+	SaveCheckpoint func(ctx context.Context, state []byte) error // stores a checkpoint
 }
 
 // Times of a worker.
 const (
-	leaseTTL      = 6 * time.Second // the session expires after this time without a renewal
+	sessionTTL    = 6 * time.Second // the session expires after this time without a renewal
 	renewEvery    = time.Second
-	leaseMargin   = 3 * time.Second // attempts are frozen this long before the session expires
+	freezeMargin  = 3 * time.Second // attempts are frozen this long before the session expires
 	idleFor       = time.Minute     // the session is closed after this time without attempts
 	closeWithin   = 2 * time.Second
 	graceMax      = 4 * time.Second // time between TERM and KILL when the worker shuts down
 	opWithin      = 10 * time.Second
-	tellEvery     = time.Second
-	againAfter    = 200 * time.Millisecond
+	reportEvery   = time.Second
+	retryAfter    = 200 * time.Millisecond
 	stepEvery     = 5 * time.Millisecond   // shortest pause between two steps
-	fullEvery     = 25 * time.Millisecond  // additional pause between two steps while this peer has no room
-	aheadFor      = 100 * time.Millisecond // each slot takes this much work in advance: see capacity
-	aheadMax      = 8                      // limit on the tasks taken in advance for each slot
+	pauseWhenFull = 25 * time.Millisecond  // additional pause between two steps while this peer has no room
+	prefetchFor   = 100 * time.Millisecond // each slot takes this much work in advance: see capacity
+	prefetchMax   = 8                      // limit on the tasks taken in advance for each slot
 	giveBackAfter = 500 * time.Millisecond // see turns.join
 	takeWithin    = 150 * time.Millisecond // time in which the planned peer must take a task
 	takeNextEvery = 50 * time.Millisecond  // after takeWithin, other peers try at this interval
-	behindEvery   = 100 * time.Millisecond // pause between two reads of the whole list of ready tasks
+	fullReadEvery = 100 * time.Millisecond // pause between two reads of the whole list of ready tasks
 )
 
 // Worker runs tasks. Safe for concurrent use.
 type Worker struct {
-	o       Options
-	clock   func() time.Duration
-	wake    chan struct{} // capacity 1: this worker wants another step
-	news    chan struct{} // capacity 1: the list of tasks has changed
-	meter   meter
-	outputs outputs
-	turns   *turns
-	ended   sync.WaitGroup // of attempts
-	secrets sync.RWMutex   // read-locked to change a secret's file; write-locked by encryptSecrets
+	o            Options
+	clock        func() time.Duration
+	wake         chan struct{} // capacity 1: this worker wants another step
+	tasksChanged chan struct{} // capacity 1: the list of tasks has changed
+	meter        meter
+	outputs      outputs
+	turns        *turns
+	ended        sync.WaitGroup // of attempts
+	secrets      sync.RWMutex   // read-locked to change a secret's file; write-locked by encryptSecrets
 
-	mu      sync.Mutex
-	session uint64
-	renewed time.Duration       // when the last successful renewal was sent, by clock
-	busy    time.Duration       // when this peer last had an attempt
-	usual   time.Duration       // average duration of attempts
-	own     map[uint64]*attempt // by fencing token; an attempt stays until the state no longer lists it
-	feeds   map[uint64]*Feed    // by task id: the standard input of running tasks
+	mu           sync.Mutex
+	session      uint64
+	renewed      time.Duration       // when the last successful renewal was sent, by clock
+	lastActive   time.Duration       // when this peer last had an attempt
+	meanDuration time.Duration       // average duration of attempts
+	attempts     map[uint64]*attempt // by fencing token; an attempt stays until the state no longer lists it
+	feeds        map[uint64]*Feed    // by task id: the standard input of running tasks
 
 	// Only the goroutine of work uses the following fields.
-	full      bool                     // this peer has no room for more tasks
-	later     *time.Timer              // calls requestStep; nil if no step is scheduled
-	laterAt   time.Duration            // when stepTimer fires
-	behind    time.Duration            // when step last read the whole list of ready tasks
-	waiting   map[uint64]time.Duration // by task id: since when the plan gives the task to another peer
-	unfit     unfit
-	needDrive needDrive
+	full           bool                     // this peer has no room for more tasks
+	stepTimer      *time.Timer              // calls requestStep; nil if no step is scheduled
+	stepAt         time.Duration            // when stepTimer fires
+	lastFullRead   time.Duration            // when step last read the whole list of ready tasks
+	plannedSince   map[uint64]time.Duration // by task id: since when the plan gives the task to another peer
+	missingRuntime missingRuntime
+	needDrive      needDrive
 }
 
 // New returns a Worker, which does nothing until Run is called.
@@ -156,9 +156,10 @@ func New(o Options) *Worker {
 		o.Cipher = func(context.Context) (*seal.Local, error) { return nil, nil }
 	}
 	return &Worker{o: o, clock: clock.Boot, wake: make(chan struct{}, 1),
-		news: make(chan struct{}, 1), turns: newTurns(),
-		outputs: outputs{dir: filepath.Join(o.Dir, "output"), cipher: o.Cipher, silent: silent{most: silentMax}},
-		own:     map[uint64]*attempt{}, feeds: map[uint64]*Feed{}, needDrive: needDrive{}}
+		tasksChanged: make(chan struct{}, 1), turns: newTurns(),
+		outputs: outputs{dir: filepath.Join(o.Dir, "output"), cipher: o.Cipher,
+			empty: emptyOutputs{most: emptyOutputsMax}},
+		attempts: map[uint64]*attempt{}, feeds: map[uint64]*Feed{}, needDrive: needDrive{}}
 }
 
 // Run takes and runs tasks until ctx ends. Then it stops the running programs, which may take graceMax, and gives their
@@ -167,9 +168,9 @@ func (w *Worker) Run(ctx context.Context) error {
 	if err := w.outputs.open(); err != nil {
 		return err
 	}
-	defer w.outputs.silent.close()
+	defer w.outputs.empty.close()
 	var all sync.WaitGroup
-	all.Go(func() { w.follow(ctx) })
+	all.Go(func() { w.watchTasks(ctx) })
 	all.Go(func() { w.encryptOlder(ctx) })
 	// The session outlives ctx, so that no other peer starts a task whose program is still ending here.
 	renewed, expire := context.WithCancel(context.WithoutCancel(ctx))
@@ -179,19 +180,19 @@ func (w *Worker) Run(ctx context.Context) error {
 	slots, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var cpus sync.WaitGroup
 	for range w.o.Slots {
-		cpus.Go(func() { w.turns.slot(slots) })
+		cpus.Go(func() { w.turns.runSlot(slots) })
 	}
 	w.work(ctx)
 	all.Wait()
 	w.endAll()
-	late := time.AfterFunc(graceMax, w.abandon)
+	late := time.AfterFunc(graceMax, w.abandonAll)
 	w.ended.Wait()
 	late.Stop()
 	expire()
 	lease.Wait()
 	stop()
 	cpus.Wait()
-	w.close(context.WithoutCancel(ctx))
+	w.closeSession(context.WithoutCancel(ctx))
 	return nil
 }
 

@@ -151,7 +151,7 @@ func (p *planeEnd) metrics() []admin.Metric {
 				Value: float64(q.Ready)},
 			admin.Metric{Name: "dfs_queue_taken_messages", Help: "Messages received and not yet acknowledged.",
 				Labels: name,
-				Value:  float64(q.Flying)})
+				Value:  float64(q.InFlight)})
 	}
 	return out
 }

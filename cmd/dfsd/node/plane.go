@@ -104,7 +104,7 @@ func (p *planeEnd) Applied(a state.Applied) {
 		}
 		p.mu.Unlock()
 		if len(what.Topics) > 0 {
-			p.hub.Tell(what.Topics)
+			p.hub.Publish(what.Topics)
 		}
 	}
 }
@@ -114,7 +114,7 @@ func (p *planeEnd) Reset(uint64) {
 	if err := p.readAlarms(); err != nil {
 		p.n.log.Error("cannot read the control plane's alarms", "err", err)
 	}
-	p.hub.Tell(nil)
+	p.hub.Publish(nil)
 }
 
 // readAlarms reloads the alarms from the state, and restarts their timers.

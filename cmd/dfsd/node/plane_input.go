@@ -22,7 +22,7 @@ func (p *planeEnd) input(ctx context.Context, path string) (in plane.Input, err 
 		in = plane.Input{Ino: uint64(i.Ino), Written: i.DataGen, Dir: i.Type == meta.Dir, Blocks: s.blocks}
 		for id, blocks := range s.held {
 			if m, ok := p.n.roster.member(id); ok {
-				in.Near = append(in.Near, plane.Holding{Peer: m.Name, Blocks: blocks})
+				in.Near = append(in.Near, plane.PeerBlocks{Peer: m.Name, Blocks: blocks})
 			}
 		}
 		return err

@@ -120,18 +120,18 @@ func TestInputHint(t *testing.T) {
 	b.writeAlone("one")
 	b.writeAlone("two")
 	a.writeAlone("three")
-	near := func(path string) []plane.Holding {
+	near := func(path string) []plane.PeerBlocks {
 		r, _, err := a.plane().Ask(t.Context(), plane.Ask{What: plane.AskInput, Name: path}, true)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return r.Input.Near
 	}
-	if got := near("/one"); len(got) != 1 || got[0] != (plane.Holding{Peer: "b", Blocks: 4}) {
+	if got := near("/one"); len(got) != 1 || got[0] != (plane.PeerBlocks{Peer: "b", Blocks: 4}) {
 		t.Errorf("%+v", got)
 	}
-	if got := near("/"); len(got) != 2 || got[0] != (plane.Holding{Peer: "b", Blocks: 8}) ||
-		got[1] != (plane.Holding{Peer: "a", Blocks: 4}) {
+	if got := near("/"); len(got) != 2 || got[0] != (plane.PeerBlocks{Peer: "b", Blocks: 8}) ||
+		got[1] != (plane.PeerBlocks{Peer: "a", Blocks: 4}) {
 		t.Errorf("%+v", got)
 	}
 	if _, _, err := a.plane().Ask(t.Context(), plane.Ask{What: plane.AskInput, Name: "/none"}, true); !errors.Is(err,

@@ -31,7 +31,7 @@ type workerHint struct {
 func (h *workerHint) work() gossip.Work {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if clock.Boot()-h.at > link.WorkFor {
+	if clock.Boot()-h.at > link.ReportTTL {
 		return gossip.Work{}
 	}
 	return h.said
@@ -40,18 +40,18 @@ func (h *workerHint) work() gossip.Work {
 func (h *workerHint) address() string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if clock.Boot()-h.at > link.WorkFor {
+	if clock.Boot()-h.at > link.ReportTTL {
 		return ""
 	}
 	return h.gate
 }
 
-// Tell implements link.Daemon.
-func (p *planeEnd) Tell(_ context.Context, w plane.Report) error {
+// ReportCapacity implements link.Daemon.
+func (p *planeEnd) ReportCapacity(_ context.Context, w plane.Report) error {
 	p.worker.mu.Lock()
 	defer p.worker.mu.Unlock()
 	p.worker.gate = w.Gate
-	p.worker.said, p.worker.at = gossip.Work{Slots: w.Slots, Room: w.Room, Busy: w.Busy, Memory: w.Memory,
+	p.worker.said, p.worker.at = gossip.Work{Slots: w.Slots, Room: w.Capacity, Busy: w.OtherLoad, Memory: w.Memory,
 		Runtimes: w.Runtimes}, clock.Boot()
 	return nil
 }
@@ -69,9 +69,9 @@ func (p *planeEnd) workers() (all []plane.Report) {
 		if m.State == cluster.Draining {
 			w.Room = 0
 		}
-		all = append(all, plane.Report{Peer: m.Name, Here: m.Seen == cluster.Alive && m.State == cluster.Alive &&
+		all = append(all, plane.Report{Peer: m.Name, Available: m.Seen == cluster.Alive && m.State == cluster.Alive &&
 			w.Slots > 0 && m.Role <= cluster.User,
-			Slots: w.Slots, Room: w.Room, Busy: w.Busy, Memory: w.Memory, Runtimes: w.Runtimes})
+			Slots: w.Slots, Capacity: w.Room, OtherLoad: w.Busy, Memory: w.Memory, Runtimes: w.Runtimes})
 	}
 	slices.SortFunc(all, func(a, b plane.Report) int { return cmp.Compare(a.Peer, b.Peer) })
 	return all

@@ -65,15 +65,16 @@ func unknown(c *cobra.Command, word string) error {
 	}
 	c.SuggestionsMinimumDistance = 2
 	if similar := c.SuggestionsFor(word); word != "" && len(similar) > 0 {
-		best := slices.MinFunc(similar, func(a, b string) int { return unlikeness(word, a) - unlikeness(word, b) })
+		best := slices.MinFunc(similar, func(a, b string) int { return typoDistance(word, a) - typoDistance(word, b) })
 		return Hint(err, "%s %s", c.CommandPath(), best)
 	}
 	return Hint(err, "%s --help", c.CommandPath())
 }
 
-// unlikeness ranks the commands that are similar to a mistyped word; the lowest is the best. It counts the letters that
-// only one of the two has, so swapped letters cost nothing. People rarely mistype the first letter, so that costs more.
-func unlikeness(word, command string) (n int) {
+// typoDistance ranks the commands that are similar to a mistyped word; the lowest is the best. It counts the letters
+// that only one of the two has, so swapped letters cost nothing. People rarely mistype the first letter, so that costs
+// more.
+func typoDistance(word, command string) (n int) {
 	surplus := map[rune]int{}
 	for _, r := range strings.ToLower(word) {
 		surplus[r]++

@@ -155,12 +155,12 @@ func Main(ctx context.Context, root *cobra.Command, stderr io.Writer) int {
 		}
 		err = Hint(err, "%s --help", ran.CommandPath())
 	}
-	PrintError(stderr, root.Name(), onward(ran, err))
+	PrintError(stderr, root.Name(), avoidCircularHint(ran, err))
 	return ExitCode(err)
 }
 
 // avoidCircularHint replaces the next step of err if that step is the command that has just failed.
-func onward(ran *cobra.Command, err error) error {
+func avoidCircularHint(ran *cobra.Command, err error) error {
 	if err == nil {
 		return nil
 	}

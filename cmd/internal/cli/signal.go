@@ -17,11 +17,11 @@ func EndSignals() []os.Signal {
 	return signals
 }
 
-// UntilTold returns a context that ends with the first of EndSignals.
+// UntilSignal returns a context that ends with the first of EndSignals.
 //
 // A failed write to the log does not end the process. The reader of the log may be gone, as with `dfsd up | tee log` in
 // a closed terminal. Without this, SIGPIPE would kill a daemon that must still flush.
-func UntilTold(parent context.Context) (ctx context.Context, stop func()) {
+func UntilSignal(parent context.Context) (ctx context.Context, stop func()) {
 	// Use Notify, not Ignore, because child processes would inherit that.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 	return signal.NotifyContext(parent, EndSignals()...)

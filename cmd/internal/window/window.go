@@ -43,7 +43,7 @@ type Options struct {
 // Server serves the page. Its methods may be called concurrently.
 type Server struct {
 	o        Options
-	doors    *doors
+	logins   *logins
 	feeds    *feeds
 	commands chan struct{} // one token for each command that may run at once
 	sorted   int           // the most names of a directory that are sorted
@@ -61,26 +61,26 @@ const (
 
 // New makes a server.
 func New(o Options) *Server {
-	s := &Server{o: o, doors: newDoors(), commands: make(chan struct{}, mostCommands), sorted: mostSorted}
+	s := &Server{o: o, logins: newLogins(), commands: make(chan struct{}, mostCommands), sorted: mostSorted}
 	s.feeds = newFeeds(s)
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /login/{key}", s.login)
 	mux.HandleFunc("POST /login/{key}", s.login)
-	mux.Handle("POST /lab", s.within(s.lab))
-	mux.Handle("POST /text", s.within(text))
+	mux.Handle("POST /lab", s.requireSession(s.lab))
+	mux.Handle("POST /text", s.requireSession(text))
 	if o.Mount != nil {
-		mux.Handle("POST /run", s.within(s.run))
-		mux.Handle("GET /live", s.within(s.feeds.serve))
-		mux.Handle("GET /follow", s.within(s.follow))
-		mux.Handle("GET /list/{path...}", s.within(s.list))
-		mux.Handle("GET /file/{path...}", s.within(s.download))
-		mux.Handle("PUT /file/{path...}", s.within(s.upload))
-		mux.Handle("POST /folder/{path...}", s.within(s.makeFolder))
+		mux.Handle("POST /run", s.requireSession(s.run))
+		mux.Handle("GET /live", s.requireSession(s.feeds.serve))
+		mux.Handle("GET /follow", s.requireSession(s.follow))
+		mux.Handle("GET /list/{path...}", s.requireSession(s.list))
+		mux.Handle("GET /file/{path...}", s.requireSession(s.download))
+		mux.Handle("PUT /file/{path...}", s.requireSession(s.upload))
+		mux.Handle("POST /folder/{path...}", s.requireSession(s.makeFolder))
 	}
-	mux.Handle("GET /about", s.within(func(w http.ResponseWriter, _ *http.Request) {
+	mux.Handle("GET /about", s.requireSession(func(w http.ResponseWriter, _ *http.Request) {
 		write(w, map[string]bool{"lab": o.Mount == nil})
 	}))
-	mux.Handle("GET /{file...}", s.within(s.page))
+	mux.Handle("GET /{file...}", s.requireSession(s.page))
 	same := http.NewCrossOriginProtection()
 	s.handler = s.guard(same.Handler(mux))
 	return s

@@ -233,7 +233,7 @@ func (r *run) settleReceives() {
 			time.Sleep(50 * time.Millisecond)
 			continue
 		}
-		for _, m := range reply.Flying {
+		for _, m := range reply.InFlight {
 			if o, ok := r.unknown[m.Holder]; ok {
 				r.add(o.client, "", o.call, string(m.Body))
 			}

@@ -116,8 +116,8 @@ func (r *Remote) post(ctx context.Context, path string, body []byte) ([]byte, ht
 	return b, resp.Header, nil
 }
 
-// Tell implements Daemon.
-func (r *Remote) Tell(ctx context.Context, w plane.Report) error {
+// ReportCapacity implements Daemon.
+func (r *Remote) ReportCapacity(ctx context.Context, w plane.Report) error {
 	_, _, err := r.post(ctx, "/tell", plane.EncodeReport(w))
 	return err
 }

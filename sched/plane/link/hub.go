@@ -22,8 +22,8 @@ type follower struct {
 	ready  chan struct{} // one slot
 }
 
-// Tell tells followers that topics have changed; nil means all.
-func (h *Hub) Tell(topics []string) {
+// Publish tells followers that topics have changed; nil means all.
+func (h *Hub) Publish(topics []string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for f := range h.followers {

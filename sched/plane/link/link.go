@@ -19,8 +19,8 @@ const SocketName = "machine.sock"
 // SidecarVerb is the prefix of the requests that one sidecar sends to another.
 const SidecarVerb = "near/"
 
-// WorkFor is the time for which the report of a sidecar is valid.
-const WorkFor = 5 * time.Second
+// ReportTTL is the time for which the report of a sidecar is valid.
+const ReportTTL = 5 * time.Second
 
 // Daemon is the daemon as the control plane uses it. Safe for concurrent use.
 type Daemon interface {
@@ -41,8 +41,8 @@ type Daemon interface {
 	ProposeAt(ctx context.Context, peer string, op *plane.Commit) (plane.Result, error)
 	AskAt(ctx context.Context, peer string, a plane.Ask) (plane.Reply, error)
 
-	// Tell tells the daemon how many tasks this peer accepts. The report is valid for ReportTTL.
-	Tell(ctx context.Context, w plane.Report) error
+	// ReportCapacity tells the daemon how many tasks this peer accepts. The report is valid for ReportTTL.
+	ReportCapacity(ctx context.Context, w plane.Report) error
 
 	// Relay sends a JSON request to the sidecar of another peer, through both daemons. peer is a name or an id; ""
 	// means this peer. verb must begin with SidecarVerb. Errors keep their fault.Kind.

@@ -64,7 +64,7 @@ func Serve(l Daemon) http.Handler {
 		if err != nil {
 			return nil, err
 		}
-		return nil, l.Tell(r.Context(), w)
+		return nil, l.ReportCapacity(r.Context(), w)
 	})
 	handle("/relay", func(_ http.ResponseWriter, r *http.Request, body []byte) ([]byte, error) {
 		return l.Relay(r.Context(), r.URL.Query().Get("peer"), r.URL.Query().Get("verb"), body)

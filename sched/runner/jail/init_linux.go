@@ -74,7 +74,7 @@ func first() int {
 		return 0
 	}
 	var terminated atomic.Bool
-	go obey(d, program, &terminated) // it ends with the process
+	go forwardSignals(d, program, &terminated) // it ends with the process
 	json.NewEncoder(out).Encode(report{Code: reap(program)})
 	if terminated.Load() {
 		reapGroup(program)
@@ -133,8 +133,8 @@ func interpreterOf(file string) string {
 	return name
 }
 
-// obey delivers signals to the program and its process group. It sets terminated before it delivers TERM.
-func obey(d *json.Decoder, program int, terminated *atomic.Bool) {
+// forwardSignals delivers signals to the program and its process group. It sets terminated before it delivers TERM.
+func forwardSignals(d *json.Decoder, program int, terminated *atomic.Bool) {
 	for {
 		var o order
 		if d.Decode(&o) != nil {

@@ -31,8 +31,9 @@ var ours = sync.OnceValue(func() hierarchy {
 	return h
 })
 
-// keepOwn marks the descriptors that this process has inherited as close-on-exec, so that programs do not get them.
-var keepOwn = sync.OnceFunc(func() { unix.CloseRange(3, ^uint(0)>>1, unix.CLOSE_RANGE_CLOEXEC) })
+// closeInheritedOnExec marks the descriptors that this process has inherited as close-on-exec, so that programs do not
+// get them.
+var closeInheritedOnExec = sync.OnceFunc(func() { unix.CloseRange(3, ^uint(0)>>1, unix.CLOSE_RANGE_CLOEXEC) })
 
 // Sandbox is an isolated program with all processes that it starts. Safe for concurrent use.
 type Sandbox struct {
@@ -55,7 +56,7 @@ const initThreads = 12 + connectsMax
 // Start starts a sandbox by running binary, which must import this package. If this machine lacks a layer of the
 // isolation, the error is fault.Unsupported. Failures inside the sandbox are reported by Wait.
 func Start(binary string, s Spec, p Pipes) (*Sandbox, error) {
-	keepOwn()
+	closeInheritedOnExec()
 	h := ours()
 	if !h.bounds() && !s.Weaker {
 		return nil, fault.New("sandbox", fault.Unsupported, "%v", needs.Groups(here{}))
@@ -237,7 +238,7 @@ func (b *Sandbox) wait(reports *os.File) {
 	json.NewDecoder(reports).Decode(&b.report) // without a report it was killed
 	b.cmd.Wait()
 	if b.CPU(); b.group.unified == "" {
-		b.see(b.cmd.ProcessState.UserTime() + b.cmd.ProcessState.SystemTime())
+		b.recordCPU(b.cmd.ProcessState.UserTime() + b.cmd.ProcessState.SystemTime())
 	}
 	b.peak, b.oom = b.group.memoryPeak(), b.group.outOfMemory()
 	b.close()
@@ -280,17 +281,18 @@ func (b *Sandbox) Thaw() error {
 // CPU returns the CPU time of all processes.
 func (b *Sandbox) CPU() time.Duration {
 	if b.group.unified != "" {
-		return b.see(b.group.cpu())
+		return b.recordCPU(b.group.cpu())
 	}
 	var sum time.Duration
 	for _, pid := range family(b.cmd.Process.Pid) {
 		sum += ticks(pid)
 	}
-	return b.see(sum)
+	return b.recordCPU(sum)
 }
 
-// see records a reading of the CPU time and returns the highest reading so far. A reading can fall when a process ends.
-func (b *Sandbox) see(d time.Duration) time.Duration {
+// recordCPU records a reading of the CPU time and returns the highest reading so far. A reading can fall when a process
+// ends.
+func (b *Sandbox) recordCPU(d time.Duration) time.Duration {
 	for {
 		last := b.used.Load()
 		if int64(d) <= last {

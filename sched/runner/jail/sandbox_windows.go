@@ -14,7 +14,7 @@ import (
 	"dfs/sched/runner/needs"
 )
 
-var noWalls = needs.Lack{Problem: "Windows has no walls around a command's files and network",
+var noIsolation = needs.Lack{Problem: "Windows has no walls around a command's files and network",
 	Fix: "run it on a peer with Linux"}
 
 // SandboxMissing says which layers Windows lacks.
@@ -22,7 +22,7 @@ func SandboxMissing(_ string, weaker bool) needs.Lack {
 	if weaker {
 		return needs.Lack{}
 	}
-	return noWalls
+	return noIsolation
 }
 
 // Sandbox is a program in a Job Object, with all processes that it starts. Safe for concurrent use.
@@ -53,7 +53,7 @@ func Start(_ string, s Spec, p Pipes) (*Sandbox, error) {
 	const op = "sandbox"
 	switch {
 	case !s.Weaker:
-		return nil, fault.New(op, fault.Unsupported, "%v", noWalls)
+		return nil, fault.New(op, fault.Unsupported, "%v", noIsolation)
 	case s.Talk || s.Terminal:
 		return nil, fault.New(op, fault.Unsupported,
 			"python3 programs and terminals need a peer with Linux; starlark, wasm and commands run here")

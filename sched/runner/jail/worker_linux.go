@@ -27,7 +27,7 @@ type Worker struct{ process *os.Process }
 // terminal. It dies with the thread that started it; Go only ends locked threads, so in practice it dies with this
 // process.
 func StartWorker(cmd *exec.Cmd) (*Worker, error) {
-	keepOwn()
+	closeInheritedOnExec()
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: unix.SIGKILL, Setpgid: true}
 	if err := cmd.Start(); err != nil {
 		return nil, err
@@ -81,8 +81,8 @@ func PeakSelf() int64 {
 	return u.Maxrss << 10
 }
 
-// become makes this process one of another user, for good.
-func become(i *Identity) error {
+// switchUser makes this process one of another user, for good.
+func switchUser(i *Identity) error {
 	if i == nil || os.Getuid() != 0 {
 		return nil
 	}
@@ -118,7 +118,7 @@ func Confine(binds []Bind, memory int64, as *Identity) error {
 	if err := landlock.V6.BestEffort().Restrict(bindRules(binds)...); err != nil {
 		return fault.Because("jail landlock", fault.Unsupported, err)
 	}
-	if err := become(as); err != nil {
+	if err := switchUser(as); err != nil {
 		return err
 	}
 	if err := filter(interpreterCalls); err != nil && err != unix.ENOSYS && err != unix.EINVAL {

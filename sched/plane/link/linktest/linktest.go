@@ -83,7 +83,7 @@ func (c *Cluster) Applied(a state.Applied) {
 		}
 		for _, p := range c.peers {
 			if len(ch.Topics) > 0 && !p.cut {
-				p.hub.Tell(ch.Topics)
+				p.hub.Publish(ch.Topics)
 			}
 		}
 	}
@@ -174,7 +174,7 @@ func (p *Peer) Cut(off bool) {
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
 	if p.cut = off; !off {
-		p.hub.Tell(nil)
+		p.hub.Publish(nil)
 	}
 }
 
@@ -251,17 +251,17 @@ func (c *Cluster) workers() (all []plane.Report) {
 	for _, name := range slices.Sorted(maps.Keys(c.peers)) {
 		p := c.peers[name]
 		w := p.worker
-		w.Peer, w.Here = name, !p.cut && !p.told.IsZero() && time.Since(p.told) < link.WorkFor
+		w.Peer, w.Available = name, !p.cut && !p.told.IsZero() && time.Since(p.told) < link.ReportTTL
 		if p.drains {
-			w.Here, w.Room = false, 0
+			w.Available, w.Capacity = false, 0
 		}
 		all = append(all, w)
 	}
 	return all
 }
 
-// Tell implements link.Daemon.
-func (p *Peer) Tell(_ context.Context, w plane.Report) error {
+// ReportCapacity implements link.Daemon.
+func (p *Peer) ReportCapacity(_ context.Context, w plane.Report) error {
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
 	p.worker, p.told = w, time.Now()

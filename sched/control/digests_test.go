@@ -31,8 +31,8 @@ func TestSameResultDigest(t *testing.T) {
 		{with(func(a *TaskAsk) { a.Cached, a.Inputs = &yes, []string{"/f"} }), []plane.Input{{Ino: 1, Written: 6}}},
 		{with(func(a *TaskAsk) { a.Cached, a.Inputs = &yes, []string{"/f"} }), []plane.Input{{Ino: 2, Written: 5}}},
 	} {
-		d, err := same(x.ask, x.inputs)
-		if again, _ := same(x.ask, x.inputs); err != nil || len(d) == 0 || !bytes.Equal(d, again) {
+		d, err := cacheKey(x.ask, x.inputs)
+		if again, _ := cacheKey(x.ask, x.inputs); err != nil || len(d) == 0 || !bytes.Equal(d, again) {
 			t.Errorf("%+v: %x %v", x.ask, d, err)
 		}
 		for i, other := range digests {
@@ -50,7 +50,7 @@ func TestSameResultDigest(t *testing.T) {
 		func(a *TaskAsk) { a.After = []string{"1"} }, func(a *TaskAsk) { a.Array = &Array{} },
 		func(a *TaskAsk) { a.Fed = true },
 	} {
-		if d, err := same(with(runs), nil); d != nil || err != nil {
+		if d, err := cacheKey(with(runs), nil); d != nil || err != nil {
 			t.Errorf("%+v: %x %v", with(runs), d, err)
 		}
 	}
@@ -60,7 +60,7 @@ func TestSameResultDigest(t *testing.T) {
 	} {
 		a := with(refused)
 		a.Cached = &yes
-		if _, err := same(a, []plane.Input{{Dir: true}}[:len(a.Inputs)]); err == nil {
+		if _, err := cacheKey(a, []plane.Input{{Dir: true}}[:len(a.Inputs)]); err == nil {
 			t.Errorf("%+v is not refused", a)
 		}
 	}

@@ -12,78 +12,79 @@ import (
 //	03 'V' digest   the task that has the result, and when it ended
 //	03 'v' number   the digests, oldest first
 const (
-	keyMemo  = 'V'
-	keyMemos = 'v'
+	keyCached      = 'V'
+	keyCachedOrder = 'v'
 )
 
 // The defaults of SetResults.
 const (
-	usualResults = 100
-	usualFresh   = time.Hour
+	defaultResults = 100
+	defaultFresh   = time.Hour
 )
 
 // cachedResult is an entry of the cache of results. It refers to the task whose record has the result.
-type memo struct {
+type cachedResult struct {
 	Task   uint64
 	At     int64
 	Number uint64
 }
 
-func (x *memo) fields(f *fields) {
+func (x *cachedResult) fields(f *fields) {
 	f.uint(&x.Task)
 	f.int(&x.At)
 	f.uint(&x.Number)
 }
 
-// keepResult enters the result of t in the cache, if the submitter or the runtime guarantees that it is repeatable.
-func (m *machine) keepResult(s *Schedule, t *Task) {
+// cacheResult enters the result of t in the cache, if the submitter or the runtime guarantees that it is repeatable.
+func (m *machine) cacheResult(s *Schedule, t *Task) {
 	if len(t.Same) == 0 || s.Results == 0 || !t.Certain && !t.Repeatable {
 		return
 	}
-	var old memo
-	if m.load(key(keyMemo, string(t.Same)), &old) {
-		m.delete(key(keyMemos, old.Number))
+	var old cachedResult
+	if m.load(key(keyCached, string(t.Same)), &old) {
+		m.delete(key(keyCachedOrder, old.Number))
 	} else {
-		s.memos++
+		s.cached++
 	}
-	x := memo{Task: t.ID, At: m.c.Time, Number: m.token()}
-	m.save(key(keyMemo, string(t.Same)), &x)
-	m.put(key(keyMemos, x.Number), t.Same)
-	m.forgetResults(s)
+	x := cachedResult{Task: t.ID, At: m.c.Time, Number: m.token()}
+	m.save(key(keyCached, string(t.Same)), &x)
+	m.put(key(keyCachedOrder, x.Number), t.Same)
+	m.pruneResults(s)
 }
 
-// forgetResults removes the oldest results above the limit.
-func (m *machine) forgetResults(s *Schedule) {
-	if s.memos <= s.Results {
+// pruneResults removes the oldest results above the limit.
+func (m *machine) pruneResults(s *Schedule) {
+	if s.cached <= s.Results {
 		return
 	}
-	ks, sames := m.keys(key(keyMemos), nil, int(s.memos-s.Results))
+	ks, sames := m.keys(key(keyCachedOrder), nil, int(s.cached-s.Results))
 	for i, k := range ks {
 		m.delete(k)
-		m.delete(key(keyMemo, string(sames[i])))
-		s.memos--
+		m.delete(key(keyCached, string(sames[i])))
+		s.cached--
 	}
 }
 
-// useResult looks for t in the cache of results. If it returns true, it has copied the result into t, and the caller
+// reuseResult looks for t in the cache of results. If it returns true, it has copied the result into t, and the caller
 // must end t. With --cached, t accepts any cached result. Without --cached, t accepts only a result that the runtime
 // has verified as repeatable.
-func (m *machine) useResult(s *Schedule, t *Task) bool {
+func (m *machine) reuseResult(s *Schedule, t *Task) bool {
 	if len(t.Same) == 0 || s.Results == 0 {
 		return false
 	}
-	var x memo
+	var x cachedResult
 	var was Task
-	if !m.load(key(keyMemo, string(t.Same)), &x) || m.c.Time-x.At >= s.Fresh || !m.load(key(keyTask, x.Task), &was) ||
+	if !m.load(key(keyCached, string(t.Same)), &x) || m.c.Time-x.At >= s.Fresh || !m.load(key(keyTask, x.Task), &was) ||
 		!t.Certain && !was.Repeatable {
 		s.Misses++
 		return false
 	}
 	s.Hits++
-	t.Of, t.Peer, t.Attempt, t.Why = was.ID, was.Peer, was.Attempt, fmt.Sprintf("it had this result as task %d", was.ID)
+	t.ResultFrom, t.Peer, t.Attempt = was.ID, was.Peer, was.Attempt
+	t.Why = fmt.Sprintf("it had this result as task %d", was.ID)
 	t.Ending = Ending{Cause: was.Cause, Result: was.Result}
 	t.Started, t.Ended = m.c.Time, m.c.Time
-	t.Waits = ForTurn // it does not count as an active task of its array
+	t.Waits = ForArray // it does not count as an active task of its array
 	return true
 }
 
@@ -108,7 +109,7 @@ func (o *SetResults) check() error {
 func (o *SetResults) apply(m *machine) (Result, error) {
 	s := m.schedule()
 	s.Results, s.Fresh = o.Most, o.Fresh
-	m.forgetResults(s)
+	m.pruneResults(s)
 	m.saveSchedule(s)
 	return Result{}, nil
 }

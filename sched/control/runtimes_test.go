@@ -23,8 +23,8 @@ func TestCommandsGoToPeersThatRunThem(t *testing.T) {
 	}
 	tell := func(p *linktest.Peer, runtimes ...string) {
 		t.Helper()
-		w := plane.Report{Slots: 1, Room: 1, Runtimes: plane.RuntimesOf(runtimes...)}
-		if err := p.Tell(t.Context(), w); err != nil {
+		w := plane.Report{Slots: 1, Capacity: 1, Runtimes: plane.RuntimesOf(runtimes...)}
+		if err := p.ReportCapacity(t.Context(), w); err != nil {
 			t.Fatal(err)
 		}
 	}

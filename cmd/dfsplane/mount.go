@@ -7,11 +7,11 @@ import (
 	"dfs/cmd/internal/cli"
 )
 
-// placeFor is how long a mount point is remembered: every task needs it, and the table of mounts may be long.
-const placeFor = time.Second
+// mountCachedFor is how long a mount point is remembered: every task needs it, and the table of mounts may be long.
+const mountCachedFor = time.Second
 
 // mountCache remembers where the drive of a data directory is mounted. Safe for concurrent use.
-type place struct {
+type mountCache struct {
 	data string
 
 	mu    sync.Mutex
@@ -20,11 +20,11 @@ type place struct {
 }
 
 // mount returns the mount point, "" if there is none.
-func (p *place) mount() string {
+func (p *mountCache) mount() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.point == "" || time.Now().After(p.until) {
-		p.point, p.until = mountOf(p.data), time.Now().Add(placeFor)
+		p.point, p.until = mountOf(p.data), time.Now().Add(mountCachedFor)
 	}
 	return p.point
 }

@@ -20,7 +20,7 @@ const (
 )
 
 // logins has the one-time links that have not been used yet, and the sessions of the browsers that have used one.
-type doors struct {
+type logins struct {
 	mu       sync.Mutex
 	links    map[[32]byte]*link // by the hash of the key
 	sessions map[[32]byte]time.Time
@@ -31,27 +31,27 @@ type link struct {
 	misses int
 }
 
-func newDoors() *doors {
-	return &doors{links: map[[32]byte]*link{}, sessions: map[[32]byte]time.Time{}}
+func newLogins() *logins {
+	return &logins{links: map[[32]byte]*link{}, sessions: map[[32]byte]time.Time{}}
 }
 
 // Link returns the path of a link that lets one browser in, within ten minutes.
 func (s *Server) Link() string {
 	key := rand.Text()
-	s.doors.mu.Lock()
-	defer s.doors.mu.Unlock()
-	for k, l := range s.doors.links {
+	s.logins.mu.Lock()
+	defer s.logins.mu.Unlock()
+	for k, l := range s.logins.links {
 		if time.Now().After(l.ends) {
-			delete(s.doors.links, k)
+			delete(s.logins.links, k)
 		}
 	}
-	s.doors.links[sha256.Sum256([]byte(key))] = &link{ends: time.Now().Add(linkLasts)}
+	s.logins.links[sha256.Sum256([]byte(key))] = &link{ends: time.Now().Add(linkLasts)}
 	return "/login/" + key
 }
 
 // open uses up the link with this key, and returns the secret of a new session. If needed is not "", password must
 // equal it; otherwise the secret is "". known reports whether the link was valid.
-func (d *doors) open(key, password, needed string) (secret string, known bool) {
+func (d *logins) open(key, password, needed string) (secret string, known bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	k := sha256.Sum256([]byte(key))
@@ -80,7 +80,7 @@ func (d *doors) open(key, password, needed string) (secret string, known bool) {
 	return secret, true
 }
 
-func (d *doors) knows(secret string) bool {
+func (d *logins) hasSession(secret string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	_, ok := d.sessions[sha256.Sum256([]byte(secret))]
@@ -99,7 +99,7 @@ func cookie(r *http.Request) string {
 	return port
 }
 
-var doorPage = template.Must(template.New("door").Parse(`<!doctype html>
+var loginTemplate = template.Must(template.New("door").Parse(`<!doctype html>
 <html lang="en">
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width">
@@ -115,15 +115,15 @@ var doorPage = template.Must(template.New("door").Parse(`<!doctype html>
 </html>
 `))
 
-type door struct {
+type loginPage struct {
 	Title, Text string
 	Form        bool
 }
 
-func showDoor(w http.ResponseWriter, code int, d door) {
+func showLoginPage(w http.ResponseWriter, code int, d loginPage) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(code)
-	_ = doorPage.Execute(w, d)
+	_ = loginTemplate.Execute(w, d)
 }
 
 // login starts a session for a browser that opens a link. From another machine the password is needed too.
@@ -132,47 +132,49 @@ func (s *Server) login(w http.ResponseWriter, r *http.Request) {
 	if !admin.FromLoopback(r) {
 		needed = s.o.Password
 		if needed == "" { // without a password there is no access from other machines
-			showDoor(w, http.StatusForbidden, door{Title: "This page is for the machine itself",
+			showLoginPage(w, http.StatusForbidden, loginPage{Title: "This page is for the machine itself",
 				Text: "Start dfsctl with --listen to open it from another machine."})
 			return
 		}
 		if r.Method == http.MethodGet {
-			showDoor(w, http.StatusOK, door{Title: "Password", Text: "dfsctl has printed it.", Form: true})
+			showLoginPage(w, http.StatusOK, loginPage{Title: "Password", Text: "dfsctl has printed it.", Form: true})
 			return
 		}
 		r.Body = http.MaxBytesReader(w, r.Body, 4<<10)
 		given = r.PostFormValue("password")
 	}
-	secret, known := s.doors.open(r.PathValue("key"), given, needed)
+	secret, known := s.logins.open(r.PathValue("key"), given, needed)
 	if known && s.o.Entered != nil { // whoever has a link, so that strangers cannot cause many calls
 		s.o.Entered(r.Context(), r.RemoteAddr, secret != "")
 	}
 	switch {
 	case !known:
-		showDoor(w, http.StatusForbidden, door{Title: "This link was used, or is too old",
+		showLoginPage(w, http.StatusForbidden, loginPage{Title: "This link was used, or is too old",
 			Text: "Press Enter where dfsctl runs, and it prints another one."})
 	case secret == "":
-		showDoor(w, http.StatusForbidden, door{Title: "Wrong password", Text: "dfsctl has printed it.", Form: true})
+		showLoginPage(w, http.StatusForbidden, loginPage{Title: "Wrong password", Text: "dfsctl has printed it.",
+			Form: true})
 	default:
 		http.SetCookie(w, &http.Cookie{Name: cookie(r), Value: secret, Path: "/", HttpOnly: true, Secure: r.TLS != nil,
 			SameSite: http.SameSiteStrictMode, MaxAge: int((30 * 24 * time.Hour).Seconds())})
 		// A redirect would not work. It would belong to a navigation that another program began, so the browser would
 		// not send the SameSite=Strict cookie with it.
 		w.Header().Set("Refresh", "0; url=/")
-		showDoor(w, http.StatusOK, door{Title: "Welcome", Text: "The page opens."})
+		showLoginPage(w, http.StatusOK, loginPage{Title: "Welcome", Text: "The page opens."})
 	}
 }
 
 // requireSession admits only browsers that have a session. The exception is "dfsctl lab", which has no mount and shows
 // no user's data. It is open to all users of this machine.
-func (s *Server) within(next http.HandlerFunc) http.Handler {
+func (s *Server) requireSession(next http.HandlerFunc) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c, err := r.Cookie(cookie(r))
 		switch {
-		case err == nil && s.doors.knows(c.Value), s.o.Mount == nil && admin.FromLoopback(r), r.URL.Path == "/door.css":
+		case err == nil && s.logins.hasSession(c.Value), s.o.Mount == nil && admin.FromLoopback(r),
+			r.URL.Path == "/door.css":
 			next(w, r)
 		default:
-			showDoor(w, http.StatusUnauthorized, door{Title: "Not logged in",
+			showLoginPage(w, http.StatusUnauthorized, loginPage{Title: "Not logged in",
 				Text: "Type dfsctl dashboard on this machine, and open the link that it prints."})
 		}
 	})

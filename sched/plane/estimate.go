@@ -25,9 +25,9 @@ func (h *runTime) fields(f *fields) {
 	f.int(&h.Takes)
 }
 
-// expect returns the expected execution time of t: the given estimate, or the time of the most similar earlier tasks. 0
-// means unknown.
-func (m *machine) expect(t *Task) int64 {
+// expectedRunTime returns the expected execution time of t: the given estimate, or the time of the most similar earlier
+// tasks. 0 means unknown.
+func (m *machine) expectedRunTime(t *Task) int64 {
 	if t.Estimate > 0 {
 		return t.Estimate
 	}
@@ -44,11 +44,11 @@ func (m *machine) runTime(hash uint64) (h runTime) {
 	return h
 }
 
-// learn adds the execution time of a successful task to the averages. That time is the task's wall time, or its CPU
-// time if the discipline has time slices.
-func (m *machine) learn(s *Schedule, t *Task) {
+// recordRunTime adds the execution time of a successful task to the averages. That time is the task's wall time, or its
+// CPU time if the discipline has time slices.
+func (m *machine) recordRunTime(s *Schedule, t *Task) {
 	took := t.Ran
-	if s.Turns() {
+	if s.TimeSliced() {
 		took = t.Used
 	}
 	for _, hash := range t.Like {

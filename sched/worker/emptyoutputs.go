@@ -11,12 +11,12 @@ import (
 	"dfs/cluster/fault"
 )
 
-// silentMax is the number of attempts without output that a peer remembers.
-const silentMax = 10_000
+// emptyOutputsMax is the number of attempts without output that a peer remembers.
+const emptyOutputsMax = 10_000
 
-// silent lists the attempts that wrote no output, so that Read can tell them from attempts whose output was removed. A
-// line in one file costs less than an empty file for each attempt. Safe for concurrent use.
-type silent struct {
+// emptyOutputs lists the attempts that wrote no output, so that Read can tell them from attempts whose output was
+// removed. A line in one file costs less than an empty file for each attempt. Safe for concurrent use.
+type emptyOutputs struct {
 	path string
 	most int // names
 
@@ -27,7 +27,7 @@ type silent struct {
 	order []string // the oldest first
 }
 
-func (s *silent) open(path string) error {
+func (s *emptyOutputs) open(path string) error {
 	s.path, s.names = path, map[string]bool{}
 	text, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -40,7 +40,7 @@ func (s *silent) open(path string) error {
 	return s.rewriteLocked()
 }
 
-func (s *silent) rememberLocked(name string) {
+func (s *emptyOutputs) rememberLocked(name string) {
 	if s.names[name] {
 		return
 	}
@@ -53,7 +53,7 @@ func (s *silent) rememberLocked(name string) {
 }
 
 // add records an attempt. If the disk is full, the record lasts only until this process ends.
-func (s *silent) add(name string) {
+func (s *emptyOutputs) add(name string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.rememberLocked(name)
@@ -66,7 +66,7 @@ func (s *silent) add(name string) {
 }
 
 // rewriteLocked rewrites the file with only the names that are still remembered.
-func (s *silent) rewriteLocked() error {
+func (s *emptyOutputs) rewriteLocked() error {
 	fresh := s.path + ".new"
 	text := strings.Join(s.order, "\n")
 	if text != "" {
@@ -86,13 +86,13 @@ func (s *silent) rewriteLocked() error {
 	return nil
 }
 
-func (s *silent) has(name string) bool {
+func (s *emptyOutputs) has(name string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.names[name]
 }
 
-func (s *silent) close() {
+func (s *emptyOutputs) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.file.Close()

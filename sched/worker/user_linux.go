@@ -13,7 +13,7 @@ import (
 // asUser calls fn with the file permissions of user id. Only root can switch users, so any other process calls fn with
 // its own permissions. fn runs on a thread of its own, which ends afterwards, so that no other goroutine gets the
 // changed permissions.
-func as(id *plane.Identity, fn func() error) error {
+func asUser(id *plane.Identity, fn func() error) error {
 	if id == nil || os.Getuid() != 0 || id.UID == 0 {
 		return fn()
 	}

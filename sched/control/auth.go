@@ -24,7 +24,7 @@ const (
 )
 
 // clientAuth says how the client of a connection has proved its identity.
-type guest struct {
+type clientAuth struct {
 	known  bool           // it has shown the token, or needs none
 	peer   cluster.PeerID // the peer whose certificate it has shown, or zero
 	member time.Time      // when peer was last known to be an admin
@@ -32,8 +32,8 @@ type guest struct {
 
 // greet identifies a client, with or without TLS, and returns the connection to use. If it returns a connection and an
 // error, the error is the answer for the client.
-func (g *Gate) greet(ctx context.Context, raw net.Conn) (net.Conn, *guest, error) {
-	who := &guest{known: g.token == ""}
+func (g *Gate) greet(ctx context.Context, raw net.Conn) (net.Conn, *clientAuth, error) {
+	who := &clientAuth{known: g.token == ""}
 	in := bufio.NewReader(raw)
 	raw.SetReadDeadline(time.Now().Add(idleGate))
 	first, err := in.Peek(1)
@@ -76,7 +76,7 @@ type peeked struct {
 func (p peeked) Read(b []byte) (int, error) { return p.in.Read(b) }
 
 // admit returns an error if the client may not ask.
-func (g *Gate) admit(ctx context.Context, who *guest, m map[string]any) error {
+func (g *Gate) admit(ctx context.Context, who *clientAuth, m map[string]any) error {
 	token, _ := m["token"].(string)
 	token = strings.TrimSpace(token) // a file that is read whole ends with a line break
 	if who.known = who.known || subtle.ConstantTimeCompare([]byte(token), []byte(g.token)) == 1; who.known {
@@ -89,7 +89,7 @@ func (g *Gate) admit(ctx context.Context, who *guest, m map[string]any) error {
 }
 
 // recheck returns an error if the peer is not a member, or no longer one.
-func (g *Gate) recheck(ctx context.Context, who *guest) error {
+func (g *Gate) recheck(ctx context.Context, who *clientAuth) error {
 	if time.Since(who.member) < memberFor {
 		return nil
 	}

@@ -198,7 +198,7 @@ func TestARemovedPeerIsRefused(t *testing.T) {
 	d := newDoor(t, func() []cluster.PeerID { return members })
 	member, _ := certificate(t, d.ca)
 	members = []cluster.PeerID{member}
-	who := &guest{peer: member}
+	who := &clientAuth{peer: member}
 	if err := d.admit(t.Context(), who, nil); err != nil {
 		t.Fatal(err)
 	}

@@ -9,10 +9,10 @@ import (
 	"dfs/sched/plane"
 )
 
-// like returns the hashes under which the log stores the execution times of similar tasks. The first hash covers the
-// program and its arguments. The second covers only the program, or the first word of a command line. A task with
-// standard input gets no hashes, because its time depends on the sender of the input.
-func like(a TaskAsk) []uint64 {
+// similarityHashes returns the hashes under which the log stores the execution times of similar tasks. The first hash
+// covers the program and its arguments. The second covers only the program, or the first word of a command line. A task
+// with standard input gets no hashes, because its time depends on the sender of the input.
+func similarityHashes(a TaskAsk) []uint64 {
 	if a.Fed {
 		return nil
 	}
@@ -24,12 +24,12 @@ func like(a TaskAsk) []uint64 {
 	return []uint64{binary.BigEndian.Uint64(same[:]), binary.BigEndian.Uint64(program[:])}
 }
 
-// same returns the key of a task in the cache of results: a digest of everything on which the result depends. It
+// cacheKey returns the key of a task in the cache of results: a digest of everything on which the result depends. It
 // returns nil if the task must run.
 //
 // With --cached, the submitter promises that the result depends only on program, arguments and inputs. Without
 // --cached, a result is reused only if the Starlark runtime has verified that.
-func same(a TaskAsk, inputs []plane.Input) ([]byte, error) {
+func cacheKey(a TaskAsk, inputs []plane.Input) ([]byte, error) {
 	starlark := a.Runtime == "" || a.Runtime == "auto" || a.Runtime == "starlark"
 	observable := a.Function != "" && len(a.Inputs) == 0 && starlark
 	effects := a.Confidential || a.Network || a.Fed || a.Array != nil || a.Out != "" || len(a.After)+len(a.Claims) > 0

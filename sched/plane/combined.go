@@ -18,14 +18,14 @@ func (o *FinishAll) apply(m *machine) (res Result, err error) {
 	s := m.schedule()
 	m.table = m.processes()
 	for i := range o.Ends {
-		switch err := o.Ends[i].report(m, s); {
+		switch err := o.Ends[i].record(m, s); {
 		case fault.KindOf(err) == fault.Stale:
 			res.Gone = append(res.Gone, o.Ends[i].ID)
 		case err != nil:
 			return Result{}, err
 		}
 	}
-	if m.table.dead {
+	if m.table.ended {
 		m.saveProcesses(m.table)
 	}
 	m.saveSchedule(s)

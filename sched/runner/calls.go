@@ -10,9 +10,9 @@ import (
 	"dfs/sched/runner/talk"
 )
 
-// converse answers the calls of a program until the program reports its end. It returns an error if the program has
+// serveCalls answers the calls of a program until the program reports its end. It returns an error if the program has
 // died or has broken the protocol.
-func (p *Process) converse(c *talk.Conn) (talk.Done, error) {
+func (p *Process) serveCalls(c *talk.Conn) (talk.Done, error) {
 	for {
 		m, err := c.Read()
 		switch {

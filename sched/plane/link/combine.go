@@ -9,25 +9,25 @@ import (
 	"dfs/sched/plane"
 )
 
-// aloneFor is how long ops are proposed one by one after the cluster has refused a combined op as unsupported.
-const aloneFor = 10 * time.Second
+// uncombinedFor is how long ops are proposed one by one after the cluster has refused a combined op as unsupported.
+const uncombinedFor = 10 * time.Second
 
 // joinedMax limits the bytes of a combined op.
 const joinedMax = 256 << 10
 
-// Together wraps l so that Propose combines ops. While one Finish is being proposed, further Finish ops wait, and are
+// CombineOps wraps l so that Propose combines ops. While one Finish is being proposed, further Finish ops wait, and are
 // then proposed as one FinishAll. Submit ops are combined in the same way. An op that finds no other op under way is
 // proposed at once.
-func Together(l Daemon) Daemon {
-	return &together{Daemon: l, ends: group{log: l, join: joinEnds}, submits: group{log: l, join: joinSubmits}}
+func CombineOps(l Daemon) Daemon {
+	return &combiner{Daemon: l, ends: group{log: l, join: joinEnds}, submits: group{log: l, join: joinSubmits}}
 }
 
-type together struct {
+type combiner struct {
 	Daemon
 	ends, submits group
 }
 
-func (t *together) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
+func (t *combiner) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
 	switch op := op.(type) {
 	case *plane.Finish:
 		return t.ends.propose(ctx, op)
@@ -57,10 +57,10 @@ type group struct {
 	log  Daemon
 	join func([]*proposal) (op plane.Op, split func(plane.Result) []answer)
 
-	mu      sync.Mutex
-	flying  bool
-	waiting []*proposal
-	alone   time.Time // until this time, ops are not combined
+	mu              sync.Mutex
+	proposing       bool
+	waiting         []*proposal
+	uncombinedUntil time.Time // until this time, ops are not combined
 }
 
 func (g *group) propose(ctx context.Context, op plane.Op) (plane.Result, error) {
@@ -69,13 +69,13 @@ func (g *group) propose(ctx context.Context, op plane.Op) (plane.Result, error) 
 	}
 	p := &proposal{op: op, size: len(plane.Encode(op)), done: make(chan answer, 1), gone: make(chan struct{})}
 	g.mu.Lock()
-	if time.Now().Before(g.alone) {
+	if time.Now().Before(g.uncombinedUntil) {
 		g.mu.Unlock()
 		return g.log.Propose(ctx, op)
 	}
 	g.waiting = append(g.waiting, p)
-	if !g.flying {
-		g.flying = true
+	if !g.proposing {
+		g.proposing = true
 		go g.proposeWaiting() // ends when no op is waiting
 	}
 	g.mu.Unlock()
@@ -93,12 +93,12 @@ func (g *group) proposeWaiting() {
 	for {
 		g.mu.Lock()
 		all := g.nextLocked()
-		g.flying = len(all) > 0
+		g.proposing = len(all) > 0
 		g.mu.Unlock()
 		if len(all) == 0 {
 			return
 		}
-		g.carry(all)
+		g.proposeCombined(all)
 	}
 }
 
@@ -121,8 +121,8 @@ func (g *group) nextLocked() (all []*proposal) {
 	return all
 }
 
-// carry proposes the ops as one op. It returns when every proposer has its answer or has stopped waiting.
-func (g *group) carry(all []*proposal) {
+// proposeCombined proposes the ops as one op. It returns when every proposer has its answer or has stopped waiting.
+func (g *group) proposeCombined(all []*proposal) {
 	ctx, cancel := context.WithCancel(context.Background())
 	over := make(chan struct{})
 	defer func() { cancel(); <-over }()
@@ -148,7 +148,7 @@ func (g *group) carry(all []*proposal) {
 			return
 		case fault.Unsupported:
 			g.mu.Lock()
-			g.alone = time.Now().Add(aloneFor)
+			g.uncombinedUntil = time.Now().Add(uncombinedFor)
 			g.mu.Unlock()
 		default:
 			if err == nil {

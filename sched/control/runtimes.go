@@ -11,10 +11,10 @@ import (
 	"dfs/sched/plane"
 )
 
-const offersFor = time.Second // how long reports are cached; peers renew them about as often
+const reportsCachedFor = time.Second // how long reports are cached; peers renew them about as often
 
-// offers knows which runtimes the peers have. Safe for concurrent use.
-type offers struct {
+// peerRuntimes knows which runtimes the peers have. Safe for concurrent use.
+type peerRuntimes struct {
 	log planeLog
 
 	mu      sync.Mutex
@@ -26,19 +26,19 @@ type offers struct {
 // no peer has the runtime. If the submitter chose it against the program's type (--runtime), the result is normally an
 // error. If the runtime follows from the program's type, the result is "auto": any peer may then take the task, and
 // fails it with an explanation.
-func (o *offers) runtime(ctx context.Context, a TaskAsk) (string, error) {
-	need := needs(a)
+func (o *peerRuntimes) runtime(ctx context.Context, a TaskAsk) (string, error) {
+	need := neededRuntime(a)
 	if need == "auto" {
 		return need, nil
 	}
 	answers := false
-	for _, w := range o.now(ctx) {
-		if w.Here && w.Has(need) {
+	for _, w := range o.reports(ctx) {
+		if w.Available && w.Has(need) {
 			return need, nil
 		}
-		answers = answers || w.Here
+		answers = answers || w.Available
 	}
-	if need == needs(TaskAsk{Program: a.Program, Columns: a.Columns}) {
+	if need == neededRuntime(TaskAsk{Program: a.Program, Columns: a.Columns}) {
 		return "auto", nil
 	}
 	if !answers || a.Confidential {
@@ -48,8 +48,8 @@ func (o *offers) runtime(ctx context.Context, a TaskAsk) (string, error) {
 		"dfsd doctor, on the peer that should run it")
 }
 
-// needs returns the only runtime that can run a task, or auto if the peer that takes it has to find out.
-func needs(a TaskAsk) string {
+// neededRuntime returns the only runtime that can run a task, or auto if the peer that takes it has to find out.
+func neededRuntime(a TaskAsk) string {
 	switch chosen := cmp.Or(a.Runtime, "auto"); {
 	case chosen != "auto":
 		return chosen
@@ -62,9 +62,9 @@ func needs(a TaskAsk) string {
 	return "auto"
 }
 
-func (o *offers) now(ctx context.Context) []plane.Report {
+func (o *peerRuntimes) reports(ctx context.Context) []plane.Report {
 	o.mu.Lock()
-	if time.Since(o.at) < offersFor {
+	if time.Since(o.at) < reportsCachedFor {
 		defer o.mu.Unlock()
 		return o.workers
 	}

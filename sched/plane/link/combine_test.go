@@ -51,12 +51,12 @@ func job(name string) *plane.Submit {
 	return &plane.Submit{Program: []byte("x"), Tasks: []plane.Spec{{Name: name, Runtime: "auto", Home: "host-a"}}}
 }
 
-func TestTogether(t *testing.T) {
+func TestCombineOps(t *testing.T) {
 	for name, old := range map[string]bool{"of this level": false, "of an earlier level": true} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := &slow{Daemon: linktest.New(t).Peer("host-a"), old: old}
-				log := link.Together(s)
+				log := link.CombineOps(s)
 				const n = 20
 				propose := func(op func(i int) plane.Op) (rs [n]plane.Result, errs [n]error) {
 					var all sync.WaitGroup
@@ -126,10 +126,10 @@ func TestTogether(t *testing.T) {
 }
 
 // Nothing is proposed for those who have given up while they waited for others.
-func TestTogetherWithoutPatience(t *testing.T) {
+func TestCombineOpsWithAProposerThatGivesUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &slow{Daemon: linktest.New(t).Peer("host-a")}
-		log := link.Together(s)
+		log := link.CombineOps(s)
 		short, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
 		var all sync.WaitGroup
