@@ -75,92 +75,136 @@ func up(c *cobra.Command, token string) error {
 	if err != nil {
 		return err
 	}
-	if cfg.Mount == "" && !cfg.NoMount {
-		command := c.CommandPath()
-		if token != "" {
-			command += " TOKEN"
-		}
-		return cli.Hint(fault.New(c.Name(), fault.Invalid, "no mount point was given"),
-			"%s --mount ~/dfs, or --no-mount", command)
+	if err := requireMountChoice(c, cfg, token); err != nil {
+		return err
 	}
 	fresh := !hasIdentity(data)
-	if token != "" && !fresh {
-		start := cli.StartCommand(data)
-		if strings.HasPrefix(start, "dfsd up") { // a service has its flags
-			start += mountFlag(cfg)
-		}
-		start += " to start it, or join with another --data"
-		if node.Alone(data) {
-			start += fmt.Sprintf("; to give up that cluster and all its files: dfsd stop --data %s, rm -r %s, join "+
-				"again",
-				data, data)
-		}
-		return isMember(data, token, start)
-	}
 	if fresh {
-		if token == "" {
-			if token, err = cli.PendingToken(data); err != nil {
-				return err
-			}
-		}
-		if err := cli.CheckFresh(data, cfg.Mount); err != nil {
-			return err
-		}
+		token, err = checkNewPeer(data, cfg, token)
+	} else if token != "" {
+		return refuseSecondJoin(data, cfg, token)
+	}
+	if err != nil {
+		return err
 	}
 	if err := cli.CheckMount(data, cfg.Mount, !fresh); err != nil {
 		return err
 	}
-	if err := os.MkdirAll(data, 0o700); err != nil {
-		return cli.Hint(fault.Because("data directory", fault.Permission, err), "choose another --data")
-	}
-	patience, cancel := context.WithTimeout(c.Context(), time.Second)
-	lock, err := cli.TakeWithin(patience, filepath.Join(data, upLock))
-	cancel()
-	if errors.Is(err, fault.Busy) {
-		return cli.Hint(fault.New(c.Name(), fault.Busy, "process %d runs the peer in %s already",
-			cli.Holder(filepath.Join(data, upLock)), data),
-			"%s", besideRunning(c.Context(), data))
-	} else if err != nil {
-		return cli.Hint(err, "choose another --data, or make %s writable for this user", data)
-	}
-	defer lock.Release()
-	s, err := newSupervisor(cfg, token, newLog(cfg.LogLevel))
+	lock, err := lockDataDir(c, data)
 	if err != nil {
 		return err
+	}
+	defer lock.Release()
+	s, err := prepareSupervisor(c, cfg, keep, token, fresh)
+	if err != nil {
+		return err
+	}
+	return runAndRememberFlags(c.Context(), s, data)
+}
+
+// requireMountChoice returns an error if the user has given neither a mount point nor --no-mount.
+func requireMountChoice(c *cobra.Command, cfg cli.Config, token string) error {
+	if cfg.Mount != "" || cfg.NoMount {
+		return nil
+	}
+	command := c.CommandPath()
+	if token != "" {
+		command += " TOKEN"
+	}
+	return cli.Hint(fault.New(c.Name(), fault.Invalid, "no mount point was given"),
+		"%s --mount ~/dfs, or --no-mount", command)
+}
+
+// checkNewPeer checks that a new peer can be created in data. It returns the token to join with: the given one, or else
+// the one in the file cli.TokenFile. Without a token the peer creates a new cluster.
+func checkNewPeer(data string, cfg cli.Config, token string) (_ string, err error) {
+	if token == "" {
+		if token, err = cli.PendingToken(data); err != nil {
+			return "", err
+		}
+	}
+	return token, cli.CheckFresh(data, cfg.Mount)
+}
+
+// refuseSecondJoin returns the error for a join in a data directory that already has a peer.
+func refuseSecondJoin(data string, cfg cli.Config, token string) error {
+	start := cli.StartCommand(data)
+	if strings.HasPrefix(start, "dfsd up") { // a service has its flags
+		start += mountFlag(cfg)
+	}
+	start += " to start it, or join with another --data"
+	if node.Alone(data) {
+		start += fmt.Sprintf("; to give up that cluster and all its files: dfsd stop --data %s, rm -r %s, join again",
+			data, data)
+	}
+	return isMember(data, token, start)
+}
+
+// lockDataDir creates the data directory if it is missing, and locks it against a second `dfsd up`.
+func lockDataDir(c *cobra.Command, data string) (*cli.Lock, error) {
+	if err := os.MkdirAll(data, 0o700); err != nil {
+		return nil, cli.Hint(fault.Because("data directory", fault.Permission, err), "choose another --data")
+	}
+	path := filepath.Join(data, upLock)
+	ctx, cancel := context.WithTimeout(c.Context(), time.Second)
+	lock, err := cli.TakeWithin(ctx, path)
+	cancel()
+	if errors.Is(err, fault.Busy) {
+		return nil, cli.Hint(
+			fault.New(c.Name(), fault.Busy, "process %d runs the peer in %s already", cli.Holder(path), data),
+			"%s", besideRunning(c.Context(), data))
+	} else if err != nil {
+		return nil, cli.Hint(err, "choose another --data, or make %s writable for this user", data)
+	}
+	return lock, nil
+}
+
+// prepareSupervisor returns a supervisor that is ready to run. It unlocks the peer's private key, which may ask for a
+// passphrase, and sets up the control groups for tasks. keep has the flags to remember for later starts.
+func prepareSupervisor(
+	c *cobra.Command, cfg cli.Config, keep map[string]string, token string, fresh bool,
+) (*supervisor, error) {
+	s, err := newSupervisor(cfg, token, newLog(cfg.LogLevel))
+	if err != nil {
+		return nil, err
 	}
 	asks, err := asksToUnlock(c)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if s.lock, err = unlock(c, cfg, asks, fresh); err != nil {
-		return err
+		return nil, err
 	}
 	s.keep, s.fresh, s.out = keep, fresh, c.OutOrStdout()
 	if err := cgroup.Settle("memory", "pids"); err != nil { // before there are other processes
 		s.log.Warn("tasks may get no control groups", "err", err)
 	}
+	return s, nil
+}
+
+// runAndRememberFlags runs the supervisor until the peer has ended. The flags of this start become the defaults of the
+// next start, unless the peer refused them or no peer was created.
+func runAndRememberFlags(ctx context.Context, s *supervisor, data string) error {
 	known := cli.KnownPeer(data)
-	before, rerr := cli.Remembered(data)
-	if rerr != nil {
-		return rerr
-	}
-	if token == "" { // store the flags now, because the daemon may be killed as soon as it serves
-		s.remember()
-	}
-	err = s.run(c.Context())
-	if known || hasIdentity(data) {
-		var refused cli.Code
-		// If an existing peer has refused the new flags, restore the old ones, so that the next start does not fail
-		// too.
-		if known && errors.As(err, &refused) && !s.ready.Load() {
-			if rerr := cli.Remember(data, before); rerr != nil {
-				s.log.Warn("the flags of this failed start stay the defaults of the next one", "err", rerr)
-			}
-		}
+	before, err := cli.Remembered(data)
+	if err != nil {
 		return err
 	}
-	if left := cli.Forget(data); err == nil { // no peer was created
-		err = left
+	if s.token == "" { // store the flags now, because the daemon may be killed as soon as it serves
+		s.remember()
+	}
+	err = s.run(ctx)
+	var refused cli.Code
+	switch {
+	case known && errors.As(err, &refused) && !s.ready.Load():
+		// An existing peer has refused the new flags. Restore the old ones, so that the next start does not fail too.
+		if rerr := cli.Remember(data, before); rerr != nil {
+			s.log.Warn("the flags of this failed start stay the defaults of the next one", "err", rerr)
+		}
+	case !known && !hasIdentity(data): // no peer was created
+		if ferr := cli.Forget(data); err == nil {
+			err = ferr
+		}
 	}
 	return err
 }
