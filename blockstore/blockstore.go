@@ -2,8 +2,10 @@
 //
 // A block is 512 bytes of a file: the unit of addressing, accounting, integrity and placement. An extent is a run of
 // consecutive blocks that were written together. It is immutable, has an ID that is used once, and is stored, sent
-// and checked as one. Every block carries a CRC-32C that the writing peer computed; every reader verifies it. Because
-// an extent never changes, its replicas can be missing or rotten, never different.
+// and checked as one. Every block carries a CRC-32C that the writing peer computed; every reader verifies it. An extent
+// never changes, so a replica can be missing or corrupt, but it is never an old version.
+//
+// An extent is either plain or sealed, which means encrypted (sealed.go). Stores handle both kinds without a key.
 //
 // The implementations are segment (a peer's disk), mem (tests), remote (another peer's store), faulty (a wrapper that
 // fails on purpose) and pool (many stores as one). All pass the contract suite in storetest.
@@ -57,7 +59,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // SumOf returns the sum of one block.
 func SumOf(block []byte) Sum { return Sum(crc32.Checksum(block, castagnoli)) }
 
-// Sums returns one sum a block of data, whose length must be a multiple of Size.
+// Sums returns the sum of each block of data. The length of data must be a multiple of Size.
 func Sums(data []byte) []Sum {
 	sums := make([]Sum, len(data)/Size)
 	for i := range sums {
@@ -86,13 +88,13 @@ func Verify(data []byte, sums []Sum) error {
 type Extent struct {
 	ID   ID
 	Data []byte // 1..MaxBlocks blocks
-	Sums []Sum  // one a block
+	Sums []Sum  // one for each block
 	Note Note
 	Key  uint32 // number of the key that the extent is sealed with; 0: it is plain
 }
 
-// Note records the file, offset and session that an extent was written for. It is stored in the extent's header so
-// that salvage can rebuild files without metadata; nothing else relies on it.
+// Note records the file, offset and session that an extent was written for. It is stored in the extent's header. With
+// it, fs/repair finds the place in a file's map that should refer to the extent, and whether the writer still lives.
 type Note struct {
 	Ino     uint64 // inode, metadata shard in the top 8 bits
 	Off     int64  // byte offset in the file at writing time, of the first block
@@ -100,21 +102,22 @@ type Note struct {
 	Time    int64  // UTC nanoseconds
 }
 
-// Gathered is a bit of Note.Off, which a block's offset never sets. It marks an extent whose blocks belong to several
-// places of the file from that offset on; only the file's map knows which.
+// Gathered is a flag in the lowest bit of Note.Off. That bit is free, because offsets are multiples of Size. The flag
+// marks an extent whose blocks are not consecutive in the file. Note.Off is then only the offset of the first block,
+// and the file's map has the offsets of the others.
 const Gathered = 1
 
 // Store keeps extents. All methods are safe for concurrent use.
 type Store interface {
 	// Put stores whole extents. On return the bytes survive a crash of the process; once Sync has returned they
-	// survive a crash of the machine too. Putting the same bytes again under a known ID is no error; other bytes are
-	// fault.Exist. Data that does not match Sums is fault.Corrupt, and then any of the call's extents may be missing.
-	// A full store returns fault.NoSpace.
+	// survive a crash of the machine too. If the store has an ID already, Put succeeds for the same bytes, and returns
+	// fault.Exist for different bytes. It returns fault.Corrupt if Data does not match Sums; any extent of the call may
+	// then be missing. A full store returns fault.NoSpace.
 	Put(ctx context.Context, b ...Extent) error
 
 	// Get fills p, which is s.Bytes() long, with the blocks of s, each verified against its sum. It returns
-	// fault.NotExist when any block of s is unknown or deleted, and fault.Corrupt when one no longer matches. Of a
-	// sealed extent it reads whole runs, and p has SealedBytes.
+	// fault.NotExist when any block of s is unknown or deleted, and fault.Corrupt when one no longer matches. For a
+	// sealed extent, s must consist of whole runs (RunBlocks), and p must be SealedBytes(s.Count) long.
 	Get(ctx context.Context, s Span, p []byte) error
 
 	// Delete removes blocks. Absent ones are no error. An extent is gone when its last block is.
@@ -142,8 +145,8 @@ func PutHard(ctx context.Context, s Store, b ...Extent) error {
 	return s.Sync(ctx)
 }
 
-// Raw is implemented by stores that can return blocks unverified. The reader verifies them instead: its one check
-// covers the disk, the memory and the network between.
+// Raw is implemented by stores that can return blocks unverified. The final reader verifies them instead. That single
+// check finds damage from the disk, the memory and the network.
 type Raw interface {
 	// GetRaw is Get without the check: it fills p with the blocks as the disk has them, and sums with the sum that
 	// was stored for each.
@@ -153,8 +156,9 @@ type Raw interface {
 // Lender is implemented by stores that can show unverified blocks in their own memory. That saves a copy for a reader
 // that decrypts the blocks into another buffer.
 type Lender interface {
-	// Lend is GetRaw, but passes the blocks and their sums to use, and returns its error. The blocks are in p or
-	// elsewhere. use must not change or keep them. After an error of use, Lend may read them again.
+	// Lend is like GetRaw, but passes the blocks and their sums to the callback use, and returns the callback's error.
+	// The blocks may be in p or in the store's memory. The callback must not change or keep them. If the callback
+	// fails, Lend may read the blocks again and call it once more.
 	Lend(ctx context.Context, s Span, p []byte, use func(data []byte, sums []Sum) error) error
 }
 
@@ -165,7 +169,7 @@ type Lister interface {
 	List(ctx context.Context, after ID, fn func(id ID, blocks uint32) bool) error
 }
 
-// Noter is implemented by stores that can return an extent's note, for sweep and salvage.
+// Noter is implemented by stores that can return an extent's note, for fs/repair.
 type Noter interface {
 	// NoteOf returns the note an extent was put with and how many blocks it had then. It fails with fault.NotExist or
 	// fault.Corrupt.

@@ -1,8 +1,11 @@
 // Package cluster defines the peers of a cluster and one peer's view of the others.
 //
-// Facts (who is a member, who votes, who was declared dead) are ops in the log and make up a Member. Hints (alive,
-// load, latency, free bytes) come by gossip and complete it to a Peer. A View holds both, frozen at one moment:
-// placement, repair and status decide on a View and never ask the network.
+// A peer has two sources of knowledge about the others. Facts come from the Raft log, so all peers agree on them: who
+// is a member, and who was declared dead. A Member holds the facts about one machine. Hints come from gossip and from
+// measurements, and may be outdated: whether a machine answers, its load, its latency and its free space. A Peer is a
+// Member together with its hints.
+//
+// A View lists all Peers at one moment. Placement, repair and status read a View, and never ask the network.
 package cluster
 
 import (
@@ -63,7 +66,8 @@ func ParsePeerID(s string) (PeerID, error) {
 	return PeerID(b), nil
 }
 
-// State is the health of a member, as a fact or a hint. The numbers are sent and stored: append only.
+// State is the health of a member. It is used for a fact (Member.State) and for a hint (Peer.Seen). The numbers are
+// sent and stored: append only.
 type State uint8
 
 const (
@@ -71,7 +75,8 @@ const (
 	Suspect           // a probe went unanswered (hint)
 	Draining          // being emptied; takes no new extents (fact)
 	Maintenance       // expected to be away; its extents are not repaired (fact)
-	// away longer than the grace time; its extents are repaired (hint; a fact after a recovery without it)
+	// As a hint, Dead means that gossip has stopped hearing the member. As a fact, it means that the member was away
+	// for longer than the grace time, or was missing in a recovery. Only the fact causes repair of its extents.
 	Dead
 	Lost // declared gone for good (fact)
 )
@@ -108,8 +113,9 @@ func (m *Member) Addrs() []string {
 	return append([]string{m.Addr}, m.Others...)
 }
 
-// Counts reports whether replicas on m count towards their target, and m itself when copies are reckoned. It is false
-// for members that are to go or are being emptied, and for dead ones until they are back: others get their copies.
+// Counts reports whether the replicas on m count towards the requested number of copies. It is false for a lost, dead
+// or draining member, so repair copies the extents of such a member to other peers. The size of the cluster, which
+// limits the number of copies, also includes only members that count.
 func (m *Member) Counts() bool { return m.State != Lost && m.State != Dead && m.State != Draining }
 
 // Peer is a member as one peer sees it now: the facts and the latest hints.
@@ -164,11 +170,12 @@ func NewView(self PeerID, index uint64, peers []Peer) View {
 	return View{Self: self, Index: index, Peers: peers}
 }
 
-// MayVote reports whether m can be given a vote: whoever votes decides what enters the log.
+// MayVote reports whether m may become a voter. Only admins may, because voters decide what enters the log.
 func (m *Member) MayVote() bool { return m.Role == Admin }
 
-// VotersFor returns the number of voters in a cluster of n members: 1 of 1 and 2, 3 of 3 and 4, and 5 of more. It is
-// never 2: two voters cannot spare one, so the second would only add a way to fail.
+// VotersFor returns the number of voters in a cluster of n members. One or two members have one voter, three or four
+// have three, and more have five. There are never two voters: their majority would need both, so the cluster would stop
+// if either failed.
 func VotersFor(n int) int {
 	switch {
 	case n >= 5:

@@ -20,7 +20,8 @@ type Store interface {
 	// Newest returns the highest committed version.
 	Newest() uint64
 
-	// SetFloor promises that no new Reader asks for a version below v; the store may drop older versions of keys.
+	// SetFloor promises that no new Reader will ask for a version below v, the floor. The store may then drop the
+	// values that only such readers would need.
 	SetFloor(v uint64)
 
 	// Durable returns the highest version that would survive a crash of the machine together with every earlier one.

@@ -17,11 +17,12 @@ const (
 
 	wasteEvery = time.Minute // discarded spans are collected for this time, and then checked together
 
-	keptFirst = time.Minute // time until a stray that a map names is checked again; doubled each time
+	keptFirst = time.Minute // wait before a stray whose extent is in use is checked again; doubles
 	keptMax   = time.Hour
 )
 
-// Stray is an extent that may lie in the store of a peer that its location does not list.
+// Stray is a replica that may be left over at a peer. For example, a put timed out, so the extent's location does not
+// list the peer, but the peer may have stored the bytes anyway.
 type Stray struct {
 	Span blockstore.Span
 	Note blockstore.Note // the note that it was written with
@@ -33,7 +34,7 @@ type forgotten struct {
 	peer  cluster.PeerID
 	due   time.Time
 	tries int
-	kept  time.Duration // how long it was last kept
+	kept  time.Duration // the last wait because a file used the extent
 }
 
 // Run deletes extents that failed writes may have left in the stores. It first waits until no late put can still
@@ -125,7 +126,8 @@ func (p *Pool) forgetAt(ctx context.Context, peer cluster.PeerID, all []forgotte
 	}
 }
 
-// unnamed returns the strays that no map names, and makes the others due again later. After an error it returns all.
+// unnamed returns the strays whose extents are in no file's map. It queues the other strays for a later check. With an
+// error it returns all strays.
 func (p *Pool) unnamed(ctx context.Context, fs []forgotten, now time.Time) (free []forgotten, err error) {
 	var asked []Stray
 	for _, f := range fs {

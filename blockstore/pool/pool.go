@@ -50,12 +50,13 @@ type Options struct {
 	// directly. nil: no peer is relayed.
 	Relayed func(cluster.PeerID) bool
 
-	// Answers reports whether a peer answers this one now. It is called for peers that View regards as dead, because
-	// a view may remain outdated for seconds after a partition. nil: no dead peer answers.
+	// Answers reports whether a peer answers this one now. After a partition has ended, View may regard a live peer as
+	// dead for some more seconds. So the pool calls Answers for the dead peers of a view. nil: no dead peer answers.
 	Answers func(cluster.PeerID) bool
 
-	// Named reports for each stray whether a file's map refers to its extent, in a state no older than the call. The
-	// pool does not delete such a stray, because repair may be creating a replica in the same place. nil: always false.
+	// Named protects replicas from the clean-up after a failed put (see Stray). It reports for each stray whether a
+	// file's map refers to its extent, in a state no older than the call. If so, the pool keeps the stray, because
+	// repair may be creating a replica on the same peer. nil: always false.
 	Named func(ctx context.Context, strays []Stray) ([]bool, error)
 
 	// Ask tells another peer to fetch a replica itself, by calling its Pull. nil: all copies pass through this peer.

@@ -18,12 +18,14 @@ const hedgeMin = 50 * time.Millisecond
 
 // Read fills dst, which must be s.Bytes() long, with the blocks of s from one of l's replicas, and verifies every
 // block. It prefers the local replica, then the one that should answer first. If a replica fails, or takes more than
-// three times as long as usual, Read also asks the next one. The first good answer wins. Missing or rotten replicas are
-// reported to OnBad; they do not fail the read while every block is good in some replica. For a stripe it asks the peer
-// that has the shard, or rebuilds the blocks from other shards: see readShard.
+// three times as long as usual, Read also asks the next one. The first good answer wins. Missing or corrupt replicas
+// are reported to OnBad. The read still succeeds if each block is good in at least one replica. If the extent is a
+// shard of an erasure-coded stripe, Read asks the peer with that shard, or rebuilds the blocks from other shards
+// (readShard).
 //
-// Read returns fault.Damaged when a block is missing or rotten in every replica, and fault.Unreachable when a replica
-// that may be good did not answer in time. dst is undefined then. No store writes to dst after Read has returned.
+// Read returns fault.Damaged if a block is missing or corrupt in every replica. It returns fault.Unreachable if no
+// replica was good and at least one did not answer in time. After an error the content of dst is undefined. No store
+// writes to dst after Read has returned.
 func (p *Pool) Read(ctx context.Context, s blockstore.Span, l placement.Location, dst []byte) error {
 	if int64(len(dst)) != s.Bytes() || s.Count == 0 {
 		return fault.New("pool read", fault.Invalid, "%d bytes for %d blocks", len(dst), s.Count)
@@ -54,7 +56,9 @@ type answer struct {
 	into []byte
 }
 
-// race asks peers, best first, until one gives a good answer. It returns when every get that it started has returned.
+// race asks peers, best first, until one gives a good answer. It asks the next peer when a get fails, or has run for
+// hedgeDelay. Only one get at a time writes to dst; a parallel get has a buffer of its own. race returns when every get
+// that it started has returned. causes are the errors of earlier attempts.
 func (p *Pool) race(
 	ctx context.Context, by getter, peers []cluster.PeerID, s blockstore.Span, dst []byte, causes []error,
 ) error {

@@ -18,12 +18,15 @@ import (
 // putRate is in bytes a second. A put is late if its peer accepts the queued bytes at less than this rate.
 const putRate = 16 << 20
 
-// thinRate replaces putRate if no other peer is left for the bytes. It is the rate of the slowest usable link.
+// thinRate is the rate of the slowest usable link, in bytes a second. It replaces putRate when the peer is the only one
+// that can take an extent, because giving up would then fail the write.
 const thinRate = 64 << 10
 
-// draft is an extent that is being written. A peer is in at most one of the fields "have" and "failed". The field
-// "tried" has every peer that was asked, except a peer that answered fault.Exist. Such a peer has a different extent
-// under this ID, which must not be deleted.
+// draft is an extent that is being written. A peer is in at most one of the lists "have" and "failed".
+//
+// The list "tried" serves the clean-up: unless the write succeeds at a peer in this list, the extent is deleted there
+// later. A peer that answers fault.Exist is not added to the list. That peer has a different extent with the same ID,
+// which must not be deleted.
 type draft struct {
 	extent blockstore.Extent
 	have   []cluster.PeerID // peers that have acknowledged it
@@ -35,8 +38,8 @@ type draft struct {
 // Write stores data as extents of at most w.Unit() blocks. The length of data must be a positive multiple of
 // blockstore.Size. It returns the extents in order; together they cover data. Each extent is on at least one peer and
 // survives a crash of that peer's process. After a Sync the extent also survives a crash of the machine. If a peer
-// fails or is late, Write tries another peer, in at most Options.Tries rounds. An extent that then has fewer replicas
-// than requested is Degraded. A peer that did not answer is not listed in the location.
+// fails or is late, Write tries another peer, in at most Options.Tries rounds. An extent that still has too few
+// replicas after these rounds is marked as Degraded. A peer that did not answer is not listed in the location.
 //
 // After an error no extent counts as written, and Run deletes the replicas that were stored. The error is fault.NoSpace
 // when no peer may take an extent, and fault.Unreachable when the chosen peers did not answer. Write makes replicas
@@ -55,12 +58,12 @@ func (p *Pool) WriteAll(
 }
 
 // WriteHard is like Write, but the peers also sync the extents, in the same requests. The time limit of each request is
-// longer by Options.SyncTimeout. A dead peer is noticed earlier, by its broken connection.
+// longer by Options.SyncTimeout. A dead peer usually does not cost that time, because its connection breaks earlier.
 func (p *Pool) WriteHard(ctx context.Context, data []byte, note blockstore.Note, w placement.Layout) ([]Piece, error) {
 	return only(p.write(ctx, [][]byte{data}, []blockstore.Note{note}, w, manner{hard: true}))
 }
 
-// WriteSparing is like Write, but leaves alone the disk space that placement.KeepFree reserves on each peer.
+// WriteSparing is like Write, but does not use the disk space that placement.KeepFree reserves on each peer.
 func (p *Pool) WriteSparing(
 	ctx context.Context, data []byte, note blockstore.Note, w placement.Layout,
 ) ([]Piece, error) {
@@ -188,7 +191,8 @@ func (p *Pool) newID() (blockstore.ID, error) {
 	return id, nil
 }
 
-// place puts every draft on as many peers as w requests if possible. It fails if a draft is on no peer.
+// place tries to store every draft on as many peers as w requests, and returns that number. Each round chooses peers
+// for the missing replicas and sends to them. place fails if some draft is on no peer after the last round.
 func (p *Pool) place(ctx context.Context, drafts []*draft, w placement.Layout, m manner) (want int, err error) {
 	var causes []error
 	for try := range p.o.Tries {
@@ -204,7 +208,7 @@ func (p *Pool) place(ctx context.Context, drafts []*draft, w placement.Layout, m
 			break
 		}
 		if try == p.o.Tries-1 {
-			v.Peers = nil // in the last round wait even for silent peers
+			v.Peers = nil // no round follows, so putAll must see no alternative peers, and wait even for silent ones
 		}
 		failed := p.putAll(ctx, v, drafts, m.hard)
 		causes = append(causes, failed...)
@@ -267,8 +271,8 @@ func (p *Pool) pick(v cluster.View, drafts []*draft, w placement.Layout) (want i
 }
 
 // putAll sends every draft to the peers chosen for it, one request for each peer. It records which peers have each
-// draft, and returns the failures once every request was answered or given up. If a peer falls silent and v has other
-// peers for its drafts, putAll soon stops waiting for that peer.
+// draft, and returns the failures once every request was answered or given up. If a peer stops answering pings, putAll
+// soon gives up its request, unless that peer is the only choice for a draft (isOnlyChoice).
 func (p *Pool) putAll(ctx context.Context, v cluster.View, drafts []*draft, hard bool) (failed []error) {
 	byPeer := map[cluster.PeerID][]*draft{}
 	for _, d := range drafts {
@@ -327,7 +331,7 @@ func needed(v cluster.View, peer cluster.PeerID, ds []*draft) bool {
 	})
 }
 
-// put sends drafts to one peer. It waits longer if that peer is needed.
+// put sends drafts to one peer. With needed, the peer is the only choice for a draft, and put waits longer.
 func (p *Pool) put(ctx context.Context, peer cluster.PeerID, ds []*draft, hard, needed bool) error {
 	store := p.o.Store(peer)
 	if store == nil {

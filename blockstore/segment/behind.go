@@ -8,8 +8,8 @@ const (
 )
 
 // behind tracks records that were written in bulk. It asks the system to write each one out at once, so that a sync has
-// little left to do. It drops records from the page cache once behindBytes of later ones have been written: data that
-// is read again soon comes from the memory of the mount that wrote it, not from here. appendMu guards it.
+// little left to do. It drops records from the page cache once writeBehindBytes of later ones have been written: data
+// that is read again soon comes from the memory of the mount that wrote it, not from here. appendMu guards it.
 type behind struct {
 	records []bulk // oldest first
 	bytes   int64

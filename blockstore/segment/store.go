@@ -2,9 +2,10 @@
 //
 // # The stream
 //
-// All segments together form one stream of records, in the order of their numbers. Records never change. A record is
-// a put (a whole extent), a move (an extent that compaction copied, without its dead blocks) or a tombstone (deleted
-// blocks). Records start at multiples of 64 bytes:
+// The append-only files are called segments. In the order of their numbers, they form one stream of records. Records
+// never change. A deleted block is called dead: its bytes stay in the stream until compaction removes their segment. A
+// record is a put (a whole extent), a move (an extent that compaction copied, without its dead blocks) or a tombstone
+// (deleted blocks). Records start at multiples of 64 bytes:
 //
 //	128 bytes  header: magic, kind, segment, offset, sequence, cluster, extent, inode, file offset, session, time,
 //	           blocks, blocks held, runs, key, from, sum of the runs and sums, sum of the header (record.go)
@@ -17,40 +18,43 @@
 //
 // # The index
 //
-// A kv.Store maps each extent to its record and its dead blocks, and contains the stream position up to which it is
-// complete. It is written only after the stream was synced up to that position, so it never refers to bytes that the
-// disk lacks. Newer changes wait in memory (at most 8,192 changed extents, then Put syncs). A Sync does not wait for
-// the index unless that lacks more than 2,048 changed extents. The index is updated every second, and before
-// compaction removes a file.
+// The index is a kv.Store. It maps each extent to its record and its dead blocks. It also stores the position in the
+// stream up to which it is complete. The index must never refer to bytes that the disk lacks, so changes enter it only
+// after their records are synced. Until then the changes wait in memory; if 8,192 extents are waiting, Put syncs. The
+// index is updated every second, and before compaction removes a file. Sync updates it too, but only if more than 2,048
+// changed extents are waiting.
 //
-// Opening replays the records that the index lacks. After a clean stop there are none. After a kill they are those of
-// the last second, after a power cut also those that badger had not flushed, and without an index all. Opening ignores
-// torn records and applies every other one, wherever it lies, since only unsynced records can be torn. It skips and
-// counts pages that the disk cannot read: see Unread. Then it counts the index once, about a million extents a
-// second.
+// Opening replays the records that the index lacks. After a clean stop there are none. After a kill, the index lacks
+// the records of the last second. After a power cut, it also lacks the changes that badger had not flushed. If the
+// index is lost, all records are replayed.
+//
+// A power cut can leave records half written (torn), but only records that were not synced. Replay skips a torn record,
+// and applies the whole records after it. It also skips pages that the disk cannot read, and counts them: see Unread.
+// Finally, opening walks over the index to count the live bytes, at about a million extents a second.
 //
 // # Space
 //
-// A segment is compacted when less than half of it is alive. The limit is nine tenths once the store is more than
-// three times as large as the space that it, or the disk, still has. It is nine tenths, too, when the store
-// has not changed for a minute and less than nine tenths of all of it is alive. Compaction appends the live blocks to
-// the stream, syncs that, and only then removes the file.
+// Compaction appends the live blocks of a segment to the stream, syncs them, and only then removes the segment's file.
+// Normally a segment is compacted when less than half of it is alive. In two cases this threshold rises to nine tenths.
+// The first is a lack of space: the store is more than three times as large as the space that is left for it. The
+// second is an idle store: nothing has changed for a minute, and less than nine tenths of the whole store is alive.
 //
-// It moves the records of one segment at a time and finishes an interrupted one first. Such a segment may still hold
-// records of extents that were moved out of it and deleted since. A rebuilt index would bring these back if the
-// tombstones had been dropped before the segment. While there is no room to finish it, segments without live blocks
-// are removed, but their tombstones are kept.
+// Compaction works on one segment at a time, and finishes an interrupted segment first. Suppose that an extent was
+// moved out of that segment, and then deleted. The segment still has the extent's old record. If the tombstone were
+// dropped before the segment, a rebuilt index would bring the extent back. If there is no room to finish the
+// interrupted segment, compaction may still remove segments without live blocks, but it keeps their tombstones.
 //
 // # Costs
 //
 // A put of 4 MiB takes 8192 sums of 512 bytes (0.2 ms) and one gathered write (1-2 ms), without a copy of the data
 // and without a sync. The disk starts to write it at once. Of such large puts, only the newest 64 MiB stay in the page
-// cache. A put of 4 KiB is one write of 4.3 KiB, about 5 us. If it is synced at once, its place was filled with zeros
-// before, so the sync is a single write of the disk.
+// cache. A put of 4 KiB is one write of 4.3 KiB, about 5 us. When small puts are synced one by one, the file is filled
+// with zeros in advance (disk.Ahead). Each sync is then a single write of the disk, because the file's length does not
+// change.
 //
 // A get of 4 KiB takes one index look-up, in memory for extents that were read lately, and one read. One read
-// suffices if the sums are cached (8 MiB of them), and for a small record, which is read whole (up to 64 KiB). Run
-// reads a large extent ahead as a whole when small reads return to it.
+// suffices if the sums are cached (8 MiB of them), and for a small record, which is read whole (up to 64 KiB). If a
+// large extent gets several small reads, Run reads all of it into the page cache.
 //
 // A sync is one fdatasync for all callers that wait. Once a second there is an index transaction.
 //

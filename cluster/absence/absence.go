@@ -2,8 +2,8 @@
 //
 // The leader records in the log when a member went away (state.SetAbsence), so that the next leader can continue the
 // count. A member that is stopped or suspended records that itself. After the grace time, the leader declares the
-// member dead. Then its replicas no longer count, and repair makes others. When the member is back, the leader removes
-// both records, and the replicas count again.
+// member dead. Then its replicas no longer count, and repair makes others. When the member is back, the leader clears
+// the absence and the state Dead, and the replicas count again.
 package absence
 
 import (

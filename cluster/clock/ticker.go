@@ -29,8 +29,8 @@ func NewTicker(every time.Duration) *Ticker {
 	return t
 }
 
-// Rest makes the ticker leave out the ticks at odd multiples of its period, or ends that. A loop that has nothing to
-// watch closely rests.
+// Rest(true) makes the ticker skip every second tick (those at odd multiples of its period), so that an idle loop wakes
+// less often. Rest(false) ends that.
 func (t *Ticker) Rest(resting bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

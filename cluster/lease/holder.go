@@ -32,7 +32,7 @@ type Holder struct {
 	note     []byte        // for the next report
 	lastNote []byte
 	released Seen
-	prepared uint64 // highest index that Prepared has announced to the leader
+	prepared uint64 // highest index that Prepared has announced to the current leader
 	relied   uint64 // highest index that Prepared has announced to any leader
 
 	lastRenewal, lastReport time.Duration
@@ -49,8 +49,9 @@ func NewHolder(mounted bool, first uint64) *Holder {
 	return h
 }
 
-// Acked records the changes that the kernel has acknowledged. A note that is not nil replaces the last one; it is sent
-// once, with the next report. If it only repeats the last note, and the changes are the same, it waits for the renewal.
+// Acked records the changes that the kernel has acknowledged. If note is not nil, it is sent once, with the next report
+// (see Report.Note). If both the changes and the note are the same as before, no extra report becomes due: the note
+// travels with the next renewal.
 func (h *Holder) Acked(seen Seen, note []byte) {
 	repeated := note != nil && bytes.Equal(note, h.lastNote) &&
 		seen.Prefix == h.seen.Prefix && slices.Equal(seen.Except, h.seen.Except)
@@ -63,8 +64,9 @@ func (h *Holder) Acked(seen Seen, note []byte) {
 	}
 }
 
-// Tick makes a renewal due that would be due a moment later. So renewals stay with the caller's ticks, although those
-// are never exactly Renew apart.
+// Tick is called at each tick of the caller's clock. Ticks jitter, so a tick may come just before Renew has passed, and
+// the renewal would then wait for the next tick. To avoid that, Tick makes a renewal due once three quarters of Renew
+// have passed.
 func (h *Holder) Tick(now time.Duration) { h.early = now-h.lastRenewal >= Renew*3/4 }
 
 // LeaderChanged makes the next Report due at once: a new leader waits for a report from every member.
@@ -154,7 +156,8 @@ func (h *Holder) Release(r Release) { h.released = h.released.union(r.Released) 
 // Released returns the changes known to be released.
 func (h *Holder) Released() Seen { return h.released }
 
-// Installed records that a snapshot at index replaced the state. A lease held or asked for is lost.
+// Installed records that a snapshot at index replaced the state. Any object may have changed, so the holder loses its
+// lease. A mount that still waits for its first grant also becomes Lost.
 func (h *Holder) Installed(index uint64) {
 	if h.state == Held || h.state == Joining && h.mounted {
 		h.lose()
@@ -162,9 +165,9 @@ func (h *Holder) Installed(index uint64) {
 	h.seen = NewSeen(index, nil)
 }
 
-// Undone records that entries which Prepared announced were removed from this peer's log. The leader may have released
-// them on the strength of that announcement. So the lease is lost, unless the kernel has acknowledged these indexes
-// again.
+// Undone records that uncommitted entries were removed from this peer's log, because a snapshot will replace them. This
+// holder may have announced such entries with Prepared, so the leader may release them while this mount still shows the
+// old state. Therefore the holder loses its lease if it has announced a higher index than Acked has recorded.
 func (h *Holder) Undone() {
 	if h.state == Held && h.relied > h.seen.Prefix {
 		h.lose()

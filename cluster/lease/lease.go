@@ -1,8 +1,14 @@
 // Package lease decides when a mount may answer from its own replica.
 //
-// Every mount reads metadata from its own replica and lets its kernel cache the results. A mount acknowledges a change
-// when its kernel has dropped everything it had cached of the changed objects. The leader then releases the change:
-// mounts may show it. Two types keep the mounts coherent. Both are pure: the caller passes in the time.
+// Every mount reads metadata from its own replica of the state, and lets its kernel cache the results. A change must
+// not become visible on one mount while another kernel still answers with the old state. So each change takes two more
+// steps after its commit. First, every mount acknowledges the change: it reports that its kernel has dropped the cached
+// state of the changed objects. Then the leader releases the change, which allows all mounts to show it.
+//
+// A dead mount never acknowledges. So a mount may answer only while it has a lease from the leader, and the leader
+// waits for a mount only until that lease has ended.
+//
+// Two types implement this. Both are pure: the caller passes in the time.
 //
 //   - A Holder (one for each peer) answers only while its lease lasts, and knows which log indexes the leader has
 //     released.
@@ -12,18 +18,18 @@
 // A Holder sends Reports. A Report says which changes the kernel has acknowledged. Every 100 ms (Renew), a Report also
 // asks for a renewal of the lease. When a renewal has arrived, the leader asks a quorum to confirm that it still leads,
 // and then answers with a Grant. The holder counts its lease from the moment it sent the renewal. The leader counts
-// from the moment the renewal arrived and adds Slack, so it never treats a running lease as over.
+// from the later moment at which the renewal arrived, and adds Slack. So a lease always ends at the holder before it
+// ends at the leader.
 //
-// Before the leader stops waiting for a mount with an expired lease, it asks a quorum whether it still leads. The
-// reason: a leader that was frozen for a while finds all leases expired, although the mounts may have new leases from
-// its successor.
+// A leader that was frozen for a while finds all leases expired. But the mounts may have new leases from its successor.
+// So before the leader stops waiting for a mount with an expired lease, it asks a quorum whether it still leads.
 //
 // Each message carries the sender's whole set of acknowledged or released indexes, so the next message makes up for a
 // lost one.
 //
-// The message Prepared saves a round trip. It announces that a kernel has acknowledged a change that is not committed
-// yet. The sender must then hold back requests about the changed objects, until the change is released or is replaced
-// in the log.
+// The message Prepared saves a round trip. With it, a mount acknowledges a change that is not committed yet. The mount
+// must keep its kernel from caching the old state again. So it delays requests about the changed objects until the
+// change is released, or until a new leader replaces the entry.
 //
 // # Length of a lease
 //
@@ -32,9 +38,10 @@
 // docs/performance.md promises less than a second. A healthy mount can miss six renewals in a row before it loses its
 // lease and must drop its caches.
 //
-// Without a guard (fs/coherence), the kernel may cache an answer only until the lease ends, which is 0.6 s on average.
-// With 1,000 names in use, the repeated look-ups cost 2 % of one core. A renewal costs two small messages to the
-// leader. All mounts renew at about the same moment, so that their renewals share one round of heartbeats.
+// Normally the process dfs-guard expires the kernel's cache if the daemon freezes (fs/coherence). Without that guard,
+// the kernel may cache an answer only until the lease ends, which is 0.6 s on average. With 1,000 names in use, the
+// repeated look-ups cost 2 % of one core. A renewal costs two small messages to the leader. All mounts renew at about
+// the same moment, so that their renewals share one round of heartbeats.
 //
 // If the leader dies, Raft elects a new one after 1 to 2 s. The new leader then waits until the old leases have ended.
 // So changes stop for up to 3 s, and for 5 s if two candidates collide. Rejected: leases that are longer than an
@@ -62,7 +69,8 @@ const (
 	noteMax   = 48 << 10
 )
 
-// Seen is a set of log indexes: all up to Prefix, and those in Except, which are sorted and above Prefix+1.
+// Seen is a set of log indexes. It contains all indexes up to Prefix, and in addition those in Except. Except is
+// sorted, and its indexes are above Prefix+1.
 type Seen struct {
 	Prefix uint64
 	Except []uint64
@@ -145,7 +153,7 @@ type Grant struct {
 	Released   Seen
 }
 
-// Release lists the released changes: those that every holder has acknowledged. It does not release a lease.
+// Release is the leader's message with the released changes: those that every holder has acknowledged.
 type Release struct{ Released Seen }
 
 // Prepared announces that the holder's kernel has acknowledged all entries up to Index, even if they are not committed

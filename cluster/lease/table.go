@@ -7,21 +7,25 @@ import (
 	"dfs/cluster"
 )
 
-// Table is the leader's record of the holders, for one term. It is not stored, so a new leader starts with an empty
-// Table. That leader releases no change until every member has reported, or until all leases of earlier terms have
-// ended (the hold-off). The holders in the Table are the wait set: a release waits for each of them. Not safe for
-// concurrent use.
+// Table is the leader's record of the holders, for one term. The holders in the Table are called the wait set, because
+// a release waits for each of them.
+//
+// The Table is not stored. So a new leader does not know which mounts have leases from earlier leaders, and at first it
+// releases no change. This period is the hold-off. It ends when every member has reported, or when all leases of
+// earlier terms have run out.
+//
+// Not safe for concurrent use.
 type Table struct {
 	holdOff   time.Duration // end of the hold-off
-	waitFor   map[cluster.PeerID]bool
-	ready     bool
-	own       uint64 // index of the term's first entry; 0: not committed yet
+	waitFor   map[cluster.PeerID]bool // members that have not reported in this term
+	ready     bool // the hold-off is over
+	own       uint64 // a committed index of this term; 0: none yet
 	commit    uint64
-	entrusted uint64 // highest index that another peer may release; see Entrust
+	entrusted uint64 // highest index that another peer may release; see DelegateRelease
 	holders   map[cluster.PeerID]*holder
 	rounds    map[uint64]round // quorum rounds in progress, by number
 	round     uint64
-	proven    time.Duration            // the latest time at which this was certainly still the leader
+	proven    time.Duration            // the latest time at which this peer certainly still led
 	asking    map[cluster.PeerID]asked // renewals that the next round will answer
 	// stuck lists the mounts that got no renewal because they stopped acknowledging changes, with the index that each
 	// had reached.
@@ -41,13 +45,14 @@ type holder struct {
 	granted bool // has or may have a running lease of this number
 	end     time.Duration
 	seen    Seen
-	// Table.entrusted when the mount joined; its first grant waits until it has acknowledged that index
+	// The value of Table.delegated when the mount joined. Another peer may release that index without waiting for this
+	// mount. So the mount gets its first grant only after it has acknowledged that index.
 	needs   uint64
 	missing uint64        // the first committed index it has not acknowledged; 0: none
 	since   time.Duration // when missing got its value
 }
 
-// round is one request to a quorum to confirm the leader. The renewals in asking are granted when it is confirmed.
+// round is one request to a quorum to confirm the leader. Its renewals are granted when the quorum has answered.
 type round struct {
 	began  time.Duration
 	asking map[cluster.PeerID]asked
@@ -86,10 +91,10 @@ func NewTable(now time.Duration, members []cluster.PeerID, removedLately bool) *
 	return t
 }
 
-// Committed records that the log is committed up to index. The parameter "own" is the index of the term's first entry,
-// or 0 if that is not committed yet.
-func (t *Table) Committed(now time.Duration, index, own uint64) {
-	t.commit, t.own = max(t.commit, index), own
+// Committed records that the log is committed up to index. termIndex is a committed index of this leader's term, or 0
+// if there is none yet.
+func (t *Table) Committed(now time.Duration, index, termIndex uint64) {
+	t.commit, t.own = max(t.commit, index), termIndex
 	t.advance(now)
 }
 
@@ -160,9 +165,10 @@ type Waited struct {
 	Lease uint64
 }
 
-// Entrust allows another peer to release the entries up to index, which must be of this term. That peer may do so once
-// the entry is committed and the returned holders have acknowledged it. The holders are sorted. ok is false during the
-// hold-off.
+// Entrust allows a distant proposer to release the entries up to index itself (see shortcut.go in package raft). The
+// entry at index must be of this term. DelegateRelease returns the holders that have not acknowledged the entries yet,
+// sorted. The proposer must wait for these holders, and for the commit. During the hold-off the holders are not known,
+// and ok is false.
 func (t *Table) Entrust(index uint64) (holders []Waited, ok bool) {
 	ids, known := t.Holders()
 	if !known {
@@ -234,8 +240,9 @@ func (t *Table) Calm(now time.Duration) bool {
 	return t.ready
 }
 
-// mustConfirm reports whether a lease or the hold-off has ended since the last round began. A round counts only if it
-// was confirmed or is recent.
+// mustConfirm reports whether a quorum round is needed because a lease or the hold-off has ended. The table acts on
+// such an end only after a quorum has confirmed the leader in a round that began after the end. No new round is needed
+// if such a round was confirmed, or began less than Resend ago.
 func (t *Table) mustConfirm(now time.Duration) bool {
 	asked := t.proven
 	for _, r := range t.rounds {

@@ -1,5 +1,5 @@
-// Package level lists the format levels. A level determines the contents that the log, the messages and the disks of
-// a cluster may have.
+// Package level lists the format levels. The level of a cluster says which ops, messages and file formats its peers may
+// use.
 //
 // While a cluster is updated, different versions of dfs run side by side. A replica stops at an op that it does not
 // know, and a peer cannot read a message or a block in a later format. So each peer reports the highest level that it

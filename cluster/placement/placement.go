@@ -1,5 +1,11 @@
-// Package placement decides which peers keep an extent. It is pure: a policy takes a view and returns a choice with
-// its reasons. It does not block, read a clock or use the network.
+// Package placement decides which peers store an extent.
+//
+// A Layout is what a user asks for: the number of copies or shards, the policy, the size of extents and the number of
+// zones. A Policy chooses peers from a cluster.View. It leaves out peers that cannot take the extent, such as dead or
+// full ones. Among the remaining peers it prefers hosts and zones that have no copy yet, and then compares a few random
+// candidates by how full or how fast they are. A Location records where an extent was stored in the end.
+//
+// The package is pure: it does not block, read a clock or use the network.
 package placement
 
 import (
@@ -28,7 +34,8 @@ func (l Location) At(peer cluster.PeerID) Location {
 	return Location{Data: 1, Peers: []cluster.PeerID{peer}, Key: l.Key, Blocks: l.Blocks}
 }
 
-// Stored returns the blocks that a store must read or have for those of s: in a sealed extent, whole runs.
+// Stored returns the blocks that must be read to get those of s. For a plain extent that is s. An encrypted extent is
+// read in runs of blockstore.RunBlocks blocks, so s is widened to whole runs.
 func (l Location) Stored(s blockstore.Span) blockstore.Span {
 	if l.Sealed() {
 		return s.Runs(l.Blocks)
@@ -74,7 +81,7 @@ type Layout struct {
 	UnitBlocks   uint32 // most blocks in an extent; 0 = blockstore.MaxBlocks
 	Zones        uint8  // distinct zones requested; 0 = distinct where possible
 	Data, Parity uint8  // erasure coding; 0 = replicas
-	// close waits for the commit; without it a mount with a delegation for the directory may commit later
+	// CommitClose makes close wait for the commit. Otherwise a close in a delegated directory may return earlier.
 	CommitClose bool
 }
 
@@ -82,7 +89,8 @@ type Layout struct {
 type Name string
 
 const (
-	// stored share and latency; one copy on this peer while it is not a tenth fuller than others
+	// Balanced prefers empty and fast peers. It puts one copy on the writing peer, until that peer is a tenth fuller
+	// than others.
 	Balanced      Name = "balanced"
 	LeastStored   Name = "least-stored"   // (stored + in flight) / capacity, as each peer reports it
 	LowestLatency Name = "lowest-latency" // moving average of acknowledged block writes

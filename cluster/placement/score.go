@@ -13,13 +13,13 @@ const (
 	// latencyWeight is the most that latency adds to a stored share in Balanced: a peer that is far slower than the
 	// others counts as fuller by up to this much.
 	latencyWeight = 0.25
-	// alike is how many times the latency of the fastest peer still counts as fast. Peers of similar speed thus share
-	// the writes, instead of one taking all of them while it is a little ahead.
+	// alike is a factor: a peer counts as fast if its latency is at most this multiple of the fastest peer's. So peers
+	// of similar speed share the writes. Otherwise a peer that is slightly faster would get all of them.
 	alike = 2
 	// localWeight is subtracted from this peer's stored share for a new extent in Balanced, because a copy here needs
 	// no network, neither now nor when its writer reads it. So this peer gets one copy of each extent written here
-	// until it is a tenth fuller than others. It is a little less than balance.Begins, or writing on one machine would
-	// have data moved for ever.
+	// until it is a tenth fuller than others. The weight is a little less than balance.StartSpread. Otherwise writes on
+	// one machine would start rebalancing again and again.
 	localWeight = 0.095
 )
 

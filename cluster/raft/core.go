@@ -75,7 +75,7 @@ type Core struct {
 	removed     time.Duration // time of the last removal of a peer: it may still hold a lease
 	kernelAcked lease.Seen
 	note        []byte
-	empties     []uint64 // applied entries without proposals, above kernelAcked.Prefix; see tell
+	empties     []uint64 // applied entries without proposals, above kernelAcked.Prefix; see updateHolder
 
 	window []*pending // this peer's proposals, by Seq
 	seq    uint64
@@ -85,9 +85,9 @@ type Core struct {
 	refused  bool // the consensus library refused proposals: try again at the next tick
 
 	origin map[uint64]cluster.PeerID // at the leader: the peer that forwards a session's proposals
-	// at the leader, by peer: the entries with that peer's proposals whose release it has not been sent yet
+	// at the leader, for each peer: the entries that contain its proposals, until the peer is told of their release
 	asked  map[cluster.PeerID][]uint64
-	prompt map[cluster.PeerID]bool // at the leader: peers whose kernel acknowledges changes before they are committed
+	prompt map[cluster.PeerID]bool // at the leader: peers whose kernel acknowledges changes before the commit
 	urged  map[cluster.PeerID]bool // at the leader: peers that asked to hear of the next release immediately
 	// at the leader: number of proposals that each peer has made in this term
 	proposed map[cluster.PeerID]uint64
@@ -292,8 +292,9 @@ func (c *Core) Tick(now time.Duration) {
 	c.refused = false
 }
 
-// Calm reports whether the next tick may be put off, and be made up together with the one after it. That is so while
-// the leader is heard, and no lease or request is about to time out.
+// Calm reports whether the caller may skip the next tick, and call Tick twice at the following one. That halves the
+// wake-ups of an idle peer. It is allowed while no proposal or write is in progress, heartbeats arrive on time, and no
+// lease is near its end.
 func (c *Core) Calm() bool {
 	if len(c.window) > 0 || len(c.queue) > 0 || len(c.writing) > 0 || c.change != nil {
 		return false
@@ -304,7 +305,8 @@ func (c *Core) Calm() bool {
 	return !c.leader.IsZero() && c.ticks-c.led <= 2*heartbeatTicks
 }
 
-// needless reports whether m is a plain heartbeat for a follower that has lately got the heartbeat of a round.
+// needless reports whether the heartbeat m can be left out. Each ReadIndex round also sends heartbeats, so a follower
+// that has just got one of those needs no periodic heartbeat.
 func (c *Core) needless(m *pb.Message) bool {
 	if m.GetType() != pb.MsgHeartbeat {
 		return false

@@ -271,9 +271,9 @@ func (g *Group) Propose(ctx context.Context, body []byte) (index uint64, result 
 	return g.propose(ctx, proposal{body: body, release: true})
 }
 
-// ProposeApplied is like Propose, but does not wait for the release. Other mounts may not show the change yet. If the
-// session "under" is not 0, body is proposed only in that session, and the error is fault.Ended if another session has
-// begun.
+// ProposeApplied is like Propose, but does not wait for the release. Other mounts may not show the change yet. The
+// argument "under" is 0, or the session in which body must be proposed. If this peer has begun another session
+// meanwhile, the error is fault.Ended.
 func (g *Group) ProposeApplied(
 	ctx context.Context, under uint64, body []byte,
 ) (index uint64, result []byte, err error) {
@@ -281,8 +281,8 @@ func (g *Group) ProposeApplied(
 }
 
 // ProposeLasting is like ProposeApplied, for an op that must not happen twice. If ctx ends before the outcome is known,
-// the error is an *Unheard, which can wait for the outcome. The caller must not propose the op again. The group keeps
-// sending it with the same Seq, so it is applied at most once.
+// the group keeps sending the proposal with the same Seq, so it is applied at most once. The error is then an
+// *UnknownOutcome, with which the caller can wait again. The caller must not propose the op a second time.
 func (g *Group) ProposeLasting(
 	ctx context.Context, under uint64, body []byte,
 ) (index uint64, result []byte, err error) {

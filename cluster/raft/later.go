@@ -17,8 +17,8 @@ import (
 //   - an acknowledgement that confirms nothing new.
 //
 // Delayed messages travel with the next urgent message to the same peer. So a stream of ops costs one message each way
-// per op. A peer with a waiting caller asks for them with Hurry. If a peer has an unreleased op of its own, the shorter
-// constant soon applies.
+// per op. A peer with a waiting caller asks for its delayed messages with Hurry. While a peer waits for the release of
+// its own proposal, its messages are delayed by only shortDelay.
 const (
 	Later = 20 * time.Millisecond
 	soon  = time.Millisecond
@@ -88,7 +88,7 @@ func (c *Core) Flush(now time.Duration) {
 			continue
 		}
 		if w.app != nil && c.leading && c.table.Lacks(w.to, c.commit) {
-			delete(c.prompt, w.to) // the peer did not acknowledge early, so stop delaying its commit index
+			delete(c.prompt, w.to) // it did not acknowledge early, so stop delaying its commit index
 		}
 		c.out.Send = append(c.out.Send, c.take(w.to, nil)...)
 	}

@@ -18,7 +18,7 @@ func (c *Core) KernelAcked(now time.Duration, seen lease.Seen) {
 	c.tell()
 }
 
-// Note attaches a note of at most 48 KiB to this peer's next report. The leader gets it as Told.
+// Note attaches a note of at most 48 KiB to this peer's next report. The leader gets it in Effects.Reports.
 func (c *Core) Note(now time.Duration, note []byte) {
 	c.now = now
 	c.note = note
@@ -122,7 +122,8 @@ func (c *Core) released() lease.Seen {
 	return seen
 }
 
-// broadcast tells every peer which entries are released.
+// broadcast tells every peer which entries are released. The message goes out at once to a peer that proposed one of
+// these entries, or that sent Hurry. For other peers it is delayed (see MaxDelay).
 func (c *Core) broadcast(seen lease.Seen) {
 	m := &lease.Release{Released: seen}
 	c.holder.Release(*m)
@@ -139,7 +140,7 @@ func (c *Core) broadcast(seen lease.Seen) {
 	}
 }
 
-// lease sends reports to the leader. On the leader it sends grants and releases to all peers.
+// lease sends this peer's report to the leader, if one is due. On the leader it also sends grants and releases.
 func (c *Core) lease() {
 	c.holder.State(c.now)
 	if !c.leader.IsZero() {
@@ -172,8 +173,9 @@ func (c *Core) lease() {
 // (clock.Ticker).
 const gather = 10 * time.Millisecond
 
-// renewAll begins a round for the renewals that have arrived. A round costs a heartbeat to every peer, so many renewals
-// share one round.
+// renewAll begins a round, in which a quorum confirms that this peer still leads. The leader grants the waiting
+// renewals after that confirmation. A round costs a heartbeat to every peer, so renewAll waits briefly until the
+// renewals of all mounts can share one round.
 func (c *Core) renewAll() {
 	gap := min(time.Duration(len(c.conf.peers))*time.Millisecond, Tick)
 	if c.own == 0 || c.now-c.leased < gap {
@@ -194,7 +196,7 @@ func (c *Core) renewAll() {
 	}
 }
 
-// release completes the proposals that every mount has acknowledged.
+// release adds this peer's proposals to Effects.Released, once their entries are released.
 func (c *Core) release() {
 	if len(c.waiting) == 0 {
 		return
@@ -274,8 +276,8 @@ func (c *Core) confirmed(ctx string, index uint64) {
 	}
 }
 
-// retryRounds repeats unanswered rounds for their readers. It drops lease rounds, because the next renewal begins
-// another.
+// retryRounds gives up rounds that got no answer in time, or that began in an earlier term. Their readers wait for the
+// next round. A round for leases is not repeated, because the next renewal begins another one.
 func (c *Core) retryRounds() {
 	c.rounds = slices.DeleteFunc(c.rounds, func(r *round) bool {
 		if r.term == c.term && c.now-r.began < roundRetry {

@@ -59,7 +59,7 @@ func (c *Core) asking(es []*pb.Entry) {
 	}
 }
 
-// drop discards the prepared entry, because the log has another one in its place.
+// drop discards the prepared entry, because another entry or a snapshot replaces it.
 func (c *Core) drop() {
 	if c.prepared == nil {
 		return

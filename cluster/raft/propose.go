@@ -9,9 +9,9 @@ import (
 )
 
 // Propose begins to add body to the log. It returns the number under which the outcome will be reported. The next call
-// of Next sends the proposal to the leader. It is sent again until it is applied here, however long that takes. The
-// argument wall is the clock's time in UTC nanoseconds. Propose returns fault.TooBig, or fault.Busy when WindowMax
-// proposals are in progress.
+// of Next sends the proposal to the leader. The proposal is sent again until this peer has applied it, however long
+// that takes. The argument wall is the clock's time in UTC nanoseconds. Propose returns fault.TooBig, or fault.Busy
+// when WindowMax proposals are in progress.
 func (c *Core) Propose(now time.Duration, wall int64, body []byte) (seq uint64, err error) {
 	c.now = now
 	if len(body) > BodyMax {
@@ -40,7 +40,7 @@ func (c *Core) Renew(now time.Duration, session uint64) {
 }
 
 // Withdraw stops sending a proposal whose caller no longer waits. It reports whether the proposal was still in
-// progress. A proposal that was already sent may still happen.
+// progress. A proposal that was already sent may still be applied.
 func (c *Core) Withdraw(seq uint64) bool {
 	n, ok := c.find(seq)
 	if ok {
@@ -107,7 +107,8 @@ func (c *Core) filter(from cluster.PeerID, ps []Proposal) []Proposal {
 	})
 }
 
-// owns reports whether a peer may propose p. It asks the machine only for the first proposal of a session.
+// owns reports whether the session of p belongs to the peer that sent p. It asks the machine only for the first
+// proposal of a session; later answers come from c.origin.
 func (c *Core) owns(from cluster.PeerID, p Proposal) bool {
 	if owner, known := c.origin[p.Session]; known {
 		return owner == from
@@ -132,8 +133,9 @@ func (c *Core) enqueue(from cluster.PeerID, ps []Proposal) {
 	}
 }
 
-// flushQueue packs waiting proposals into entries. While the log is being synced, it waits for more proposals, unless
-// an entry is full. That wait costs nothing, because the entry could not be written earlier.
+// flushQueue packs waiting proposals into entries. While a write to the log is in progress, it makes only full entries,
+// and lets the remaining proposals wait for more. That adds no delay, because the next write cannot begin before the
+// current one ends.
 func (c *Core) flushQueue() {
 	c.sendDue()
 	if !c.leading || c.refused {

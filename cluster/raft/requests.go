@@ -10,7 +10,7 @@ import (
 	"dfs/cluster/lease"
 )
 
-// watch is a caller that waits until met reports true after a turn.
+// watch is a caller that waits for a condition. The group calls met after each turn (see Group).
 type watch struct {
 	met  func() bool
 	gone bool
@@ -100,8 +100,9 @@ func (g *Group) ReadIndex(ctx context.Context) (uint64, error) {
 // SetMembers changes the group to exactly these voters and learners, and returns when that is done. New voters first
 // join as learners. The call may be repeated.
 //
-// It returns fault.NotLeader when another peer leads: ask that one. This also happens when this peer led, and handed
-// over because it loses its vote. It returns fault.Conflict when another SetMembers replaced this one.
+// It returns fault.NotLeader if another peer leads; repeat the call there. A leader that is to lose its vote first
+// hands over the leadership, and then also returns fault.NotLeader. It returns fault.Conflict when another SetMembers
+// replaced this one.
 func (g *Group) SetMembers(ctx context.Context, voters, learners []cluster.PeerID) error {
 	ch := make(chan error, 1)
 	var token uint64
@@ -168,7 +169,7 @@ func (g *Group) KernelAckedPrepared(id uint64) {
 	g.inbox.post(func() { g.core.KernelAckedPrepared(g.now, id) })
 }
 
-// Hurry reports that a caller here waits for a release that the leader may already know of.
+// Hurry asks the leader to send its released indexes at once, because a caller on this peer waits for a release.
 func (g *Group) Hurry() {
 	g.inbox.post(func() { g.core.Hurry(g.now) })
 }

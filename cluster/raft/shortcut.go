@@ -47,7 +47,7 @@ type shortcuts struct {
 type offer struct {
 	index     uint64
 	to        cluster.PeerID
-	committed bool // the conditions of the commit were sent
+	committed bool // the list of voters was sent
 }
 
 // offerShortcut begins a shortcut at the leader, for an entry whose predecessors are committed.
@@ -71,9 +71,9 @@ func (c *Core) offerShortcut(index uint64) {
 	}
 }
 
-// sendConditions sends the conditions of the offered entry, once the leader has synced it. The conditions of the
-// release are included only after the leader's own kernel has acknowledged the entry. If that comes later,
-// sendConditions sends a second message.
+// sendConditions sends the proposer the list of voters, once the leader has synced the offered entry. The same message
+// lists the holders of leases, if the leader's own kernel has acknowledged the entry by then. Otherwise the holders
+// follow in a second message.
 func (c *Core) sendConditions() {
 	o := c.short.offered
 	if o == nil {
@@ -83,7 +83,7 @@ func (c *Core) sendConditions() {
 		c.short.offered = nil
 		return
 	}
-	// The configuration is that of the applied entries, so all before this one must be applied.
+	// c.conf has the voters as of the last applied entry. So wait until all entries before this one are applied.
 	if !c.hasSynced(c.term, o.index) || c.applied+1 < o.index {
 		return
 	}
@@ -124,7 +124,8 @@ func (c *Core) heardPrepared(from cluster.PeerID, m lease.Prepared) {
 	c.short.heard[from.Raft()] = m
 }
 
-// takeShortcut commits and releases an entry at its proposer, as far as the conditions are met.
+// takeShortcut runs at the proposer. It treats the entry as committed once a majority of the voters has synced it. It
+// treats the entry as released once it is applied here and all listed holders have acknowledged it.
 func (c *Core) takeShortcut() {
 	t := c.short.conditions
 	if t == nil {
@@ -152,7 +153,8 @@ func (c *Core) takeShortcut() {
 	}
 }
 
-// majority reports whether a majority of the voters has synced the entry. The leader and this peer have.
+// majority reports whether a majority of the voters has synced the entry. The caller has checked that the leader and
+// this peer have synced it.
 func (c *Core) majority(t *conditions) bool {
 	n := 0
 	for _, v := range t.voters {
@@ -163,7 +165,7 @@ func (c *Core) majority(t *conditions) bool {
 	return n > len(t.voters)/2
 }
 
-// owes reports whether the kernel of a holder is not known to have acknowledged the entry.
+// owes reports whether the proposer still waits for a holder's acknowledgement of the entry.
 func (c *Core) owes(t *conditions, h holder) bool {
 	if h.peer == c.id {
 		return !c.holder.Acknowledged(c.now, h.lease, t.index)
@@ -185,12 +187,12 @@ func (m *copyTo) Decode(b []byte) error {
 	return r.Err()
 }
 
-// conditions says that the leader has synced an entry of its term. It names the other peers that must acknowledge the
-// entry.
+// conditions is the leader's message to the proposer. It says that the leader has synced an entry, and names the peers
+// that must acknowledge the entry.
 type conditions struct {
 	term, index uint64
-	voters      []uint64 // it is committed when a majority of these has synced it
-	releases    bool     // it is released when it is committed and all holders have acknowledged it
+	voters      []uint64 // the entry is committed when a majority of these has synced it
+	releases    bool     // holders is valid: the committed entry is released when all of them have acknowledged it
 	holders     []holder
 
 	stepped bool // local to the proposer: it has told its consensus library of the commit

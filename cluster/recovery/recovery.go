@@ -12,7 +12,8 @@
 //  5. Save the new epoch with the identity, and delete the request.
 //
 // Nothing changes before the second step. If the first step fails, the request is dropped, and the peer starts as
-// usual. So is a request whose first step was not done within a minute: the lost peers may be back by then.
+// usual. A request is also dropped if its first step was not done within a minute, because the lost peers may be back
+// by then.
 package recovery
 
 import (

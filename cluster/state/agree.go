@@ -8,7 +8,7 @@ import (
 	"dfs/net/wire"
 )
 
-// facts applies one proposal about the facts and informs the parts about changes that concern them.
+// facts applies one proposal with TagFacts. If sessions ended or members changed, it notifies the parts.
 func (e *entry) facts(o *overlay, c Context, body []byte) ([]byte, []Change, error) {
 	f, err := decodeFact(wire.NewReader(body))
 	if err != nil {
@@ -175,7 +175,7 @@ func (a *agree) join(m cluster.Member, role cluster.Role) ([]byte, error) {
 	return nil, err
 }
 
-// save stores m with the identity, state, seniority and role of old, and with a unique name.
+// save stores m. It copies Key, State, Joined and Role from old, and makes the name unique.
 func (a *agree) save(m, old cluster.Member) ([]byte, error) {
 	name, err := a.unique(m.Name, m.ID)
 	if err != nil {

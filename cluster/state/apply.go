@@ -124,8 +124,9 @@ type entry struct {
 	writes       int
 }
 
-// proposal applies one proposal, or returns the result in its session's window. An error means that the store failed,
-// or that only a later version knows the proposal.
+// proposal applies one proposal and returns its encoded result. For a repeat it returns the stored result. The error of
+// a failed op is part of the result. A returned error stops the replica: it means that the store failed, or that only a
+// later version of dfs knows the proposal.
 func (e *entry) proposal(n uint32, p raft.Proposal) ([]byte, error) {
 	c := Context{Index: e.index, Op: n, Session: p.Session, Time: p.Time}
 	o := newOverlay(e.tx)

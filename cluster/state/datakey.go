@@ -8,8 +8,9 @@ import (
 	"dfs/net/wire"
 )
 
-// DataKey is a key with which the cluster encrypts its data. It is wrapped (identity.WrapDataKey) under the wrapping
-// key. Before the cluster has one, it is wrapped under the cluster's secret, which the state does not contain.
+// DataKey is a key with which the cluster encrypts its data. The state stores it wrapped, that is, encrypted with the
+// cluster's wrapping key (identity.WrapDataKey). A cluster that has no wrapping key yet uses its secret instead, which
+// the state does not contain.
 type DataKey struct {
 	Generation uint32 // 1 for the first key
 	Wrapped    []byte
@@ -56,8 +57,8 @@ func (a *agree) addDataKey(f AddDataKey) error {
 	return a.tx.Set(dataKeyKey(f.Generation), append([]byte{}, f.Wrapped...))
 }
 
-// outdateDataKey notes that a peer was removed that knows the newest data key. The leader then adds the next one. A
-// cluster that does not encrypt has none.
+// outdateDataKey records that a new data key is needed, because a removed peer knows the newest one. The leader then
+// adds the next key. In a cluster without encryption it does nothing.
 func (a *agree) outdateDataKey() error {
 	all, err := View{r: a.tx}.DataKeys()
 	if err != nil || len(all) == 0 {

@@ -37,10 +37,10 @@ type Token struct {
 	Role    cluster.Role // of the machines that join with it
 }
 
-// Admit makes Member a member and uses a token once. For a machine that is a member already, it only updates name,
-// address and host, whatever the token, so that a repeat does no harm.
+// Admit adds a machine to the cluster, and spends one use of the token. If the machine is a member already, Admit
+// ignores the token and only updates the name, the addresses and the host. So a repeat does no harm.
 //
-// The role comes from the token, whatever Member says, and a member keeps its own.
+// A new member gets the role of the token; Member.Role is ignored. An existing member keeps its role.
 //
 // The result is the current member (see DecodeMember); its name may have got a number to be unique. It returns
 // fault.NotExist for an unknown token, fault.Refused for an expired or used-up one, and fault.Invalid if ID does not
@@ -86,19 +86,20 @@ type TokenCreate struct{ Token Token }
 // TokenRevoke removes a token. It returns fault.NotExist if there is none.
 type TokenRevoke struct{ ID TokenID }
 
-// OpenSession opens the session of its own proposal, which must be a new random number. It ends all earlier sessions
-// of the peer, because a peer runs one daemon at a time.
+// OpenSession opens the session in which it is proposed. The number of that session must be new and random. It ends all
+// earlier sessions of the peer, because a peer runs one daemon at a time.
 //
-// Incarnation must not be lower than in an earlier session; a start time will do. Otherwise the result is
-// fault.Stale, so that a late opening does not end a newer session. The result is fault.Refused if Peer is no member;
-// before Genesis every peer may open a session.
+// The OpenSession of a dead daemon may reach the log after that of its successor, and must not end the successor's
+// session. So each daemon passes an Incarnation that never decreases, such as its start time. If the peer has a session
+// with a higher Incarnation, the result is fault.Stale. The result is fault.Refused if Peer is no member; before
+// Genesis every peer may open a session.
 type OpenSession struct {
 	Peer        cluster.PeerID
 	Incarnation uint64
 }
 
-// EndSession ends a session that will propose no more: its own, or that of a daemon that is gone. All its locks and
-// rights are released. An unknown session is no error.
+// EndSession ends a session: the proposer's own, or that of a daemon that is gone. The parts free the session's locks
+// and delegations. An unknown session is no error.
 type EndSession struct{ Session uint64 }
 
 // Limits of texts and byte strings in facts.
@@ -249,8 +250,9 @@ func AppendMember(b []byte, m cluster.Member) []byte {
 	return append(appendOthers(b, m.Others), byte(m.Role))
 }
 
-// appendOthers encodes further addresses. Without any it adds nothing, which is the encoding before level.Addresses. So
-// they must be the last field.
+// appendOthers encodes further addresses. For an empty list it appends nothing, so that the encoding is the same as
+// before level.Addresses. A decoder then recognizes the empty list by the end of the bytes. So a caller that appends
+// another field must first append the count 0 itself.
 func appendOthers(b []byte, addrs []string) []byte {
 	if len(addrs) == 0 {
 		return b

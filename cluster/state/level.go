@@ -8,8 +8,8 @@ import (
 )
 
 // SetLevel raises the format level of the cluster, see package level. A level that is not higher than the current one
-// changes nothing. It is the only op that is logged before its level begins, once Members reports that all members
-// support that level.
+// changes nothing. Other ops may enter the log only after their level has begun. SetLevel may enter it as soon as all
+// members support the new level (see Members).
 type SetLevel struct{ Level uint32 }
 
 func (SetLevel) fact() byte               { return 9 }
@@ -50,11 +50,11 @@ func (v View) Level() (uint32, error) {
 	return n, corrupt("format level", d.Done())
 }
 
-// Leveled is a Part with ops, or fields of ops, that came after level.First. LevelOf returns the lowest level at
-// which all members know the proposal. body is the part after the tag.
+// Leveled is a Part whose ops, or fields of ops, were added in different format levels. LevelOf returns the lowest
+// level at which all members know the proposal. body is the part after the tag.
 type Leveled interface{ LevelOf(body []byte) uint32 }
 
-// leveled is a Fact that came after level.First, or has fields that did.
+// leveled is a Fact that may need a format level above level.First.
 type leveled interface{ level() uint32 }
 
 // Members reports which format levels the members support, as far as this peer knows.

@@ -9,10 +9,10 @@ import (
 	"dfs/net/wire"
 )
 
-// During an update of a cluster the log may contain proposals that only the later version knows, and updated replicas
-// apply them. An older replica that answered with an error and went on would have a different state from then on,
-// which no one would notice. So it stops there, and continues once it is updated. For the same reason a later version
-// makes such proposals only once all members know them: see package level.
+// During an update of a cluster, the log may contain a proposal that only the later version of dfs knows. Updated
+// replicas apply that proposal. If an older replica just answered with an error and continued, its state would silently
+// differ from theirs. So the older replica stops at that proposal, and continues once it is updated. To avoid such
+// stops, a later version makes new kinds of proposals only when all members know them: see package level.
 
 // newer is the error for data that only a later version writes.
 type newer struct{ what string }
@@ -29,7 +29,8 @@ func Newer(format string, args ...any) error {
 	return fault.Advise(&newer{fmt.Sprintf(format, args...)}, "install the dfs that the others run, then dfsd up")
 }
 
-// Whole is d.Done, but returns a Newer if bytes are left over, because later versions append fields.
+// Whole ends the decoding of an op. It returns the error of d, if any. If bytes are left over, it returns an error from
+// Newer, because such bytes are a field that a later version has appended.
 func Whole(d *wire.Reader) error {
 	if d.Err() == nil && d.Len() > 0 {
 		return Newer("a field of an op")
@@ -37,13 +38,15 @@ func Whole(d *wire.Reader) error {
 	return d.Err()
 }
 
-// Known reports whether err, from decoding a proposal, is not a Newer.
+// Known takes the error from decoding a proposal, and reports whether this version of dfs knows the proposal. It is
+// false only for an error from Newer.
 func Known(err error) bool {
 	var n *newer
 	return !errors.As(err, &n)
 }
 
-// Knower is a Part that can tell whether it knows a proposal. body is the part after the tag.
+// Knower is a Part that can recognize proposals of a later version of dfs; Knows is false for those. body is the part
+// after the tag.
 type Knower interface{ Knows(body []byte) bool }
 
 var _ raft.Knower = (*Machine)(nil)

@@ -21,11 +21,12 @@ type Notice struct {
 // EventsMax is how many events are kept. It is part of the format.
 const EventsMax = 1000
 
-// Audit is the kind of notices about administrative acts. The log keeps another EventsMax of them, so that other events
-// do not replace them. Only those of admins count among them: a machine with fewer rights could bury the others.
+// Audit is the kind of notices about administrative acts. The acts of admins have a list of their own, also of
+// EventsMax notices, so that other notices cannot push them out. The acts of other members go into the general list.
+// Otherwise a machine with few rights could flood the admins' list.
 const Audit = "audit"
 
-// Tell adds a notice. Seq is not given.
+// Tell adds a notice. The state machine assigns Seq.
 type Tell struct{ Notice }
 
 func (Tell) fact() byte { return 11 }
@@ -51,7 +52,7 @@ func readEvent(d *wire.Reader) Notice {
 		Text: d.String(textMax)}
 }
 
-// events are the keys of one list of notices.
+// events holds the keys of one list of notices.
 type events struct{ prefix, last []byte }
 
 var (

@@ -31,7 +31,7 @@ type Context struct {
 type Part interface {
 	// Apply applies one proposal. body is the part after the tag; it comes from a peer and may contain any bytes. The
 	// subscribers receive change; nil means that the state did not change. An error becomes the proposal's result and
-	// undoes its writes. There are two exceptions, which stop the replica: a failure of tx itself, and a Newer.
+	// undoes its writes. Two kinds of error stop the replica instead: a failure of tx itself, and an error from Newer.
 	Apply(tx Tx, c Context, body []byte) (result []byte, change any, err error)
 
 	// Event reports a fact that has just changed, in the same transaction. An error undoes the fact's change.
@@ -41,7 +41,7 @@ type Part interface {
 // Event is a fact that concerns parts: SessionEnded or MembersChanged.
 type Event interface{ event() }
 
-// SessionEnded reports that a session will never propose again, so its locks and rights are released.
+// SessionEnded reports that a session will never propose again, so a part frees everything that the session holds.
 type SessionEnded struct{ Session uint64 }
 
 // MembersChanged lists all current members, sorted by ID, including those declared lost.

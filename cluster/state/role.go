@@ -47,7 +47,8 @@ func (a *agree) setRole(f SetRole) ([]byte, error) {
 	return a.save(m, m)
 }
 
-// another returns fault.Refused if m is the last admin among several members that are there.
+// another returns fault.Refused if the other members would be left without an admin when m stops being one. Dead and
+// lost members are ignored.
 func (a *agree) another(m cluster.Member) error {
 	if m.Role != cluster.Admin {
 		return nil
@@ -72,8 +73,8 @@ func (a *agree) another(m cluster.Member) error {
 	return fault.New("role", fault.Refused, "%s is the last admin: make another member one first", m.Name)
 }
 
-// permit returns fault.Permission unless the member that proposes f may do that. Without the role admin it may speak
-// only for itself. The leader's work is never among that, because only admins vote.
+// permit returns fault.Permission if the proposer's role does not allow f. An admin may propose every fact. Other
+// members may propose only some facts about themselves. The leader is always an admin, because only admins vote.
 func (a *agree) permit(f Fact) error {
 	if a.c.Role == cluster.Admin {
 		return nil
@@ -116,7 +117,7 @@ func roleOf(r reader, id cluster.PeerID) (cluster.Role, error) {
 	return m.Role, err
 }
 
-// readRanked checks whether there are other roles than admin.
+// readRanked sets hasNonAdmins if some member is not an admin.
 func (m *Machine) readRanked() error {
 	r, _ := m.At(0)
 	defer r.Close()

@@ -10,7 +10,7 @@ import (
 	"dfs/net/wire"
 )
 
-// Session is one incarnation of a daemon. It records which of the daemon's proposals have results.
+// Session is one run of a daemon. It records which of the daemon's proposals have results.
 type Session struct {
 	ID          uint64
 	Peer        cluster.PeerID
@@ -44,7 +44,8 @@ func readSession(r reader, id uint64) (s Session, ok bool, err error) {
 	return s, err == nil, err
 }
 
-// answered returns the result of a proposal that must not be applied: a repeat, or one outside the window.
+// answered reports whether p must not be applied, and then returns its result. A repeat gets the stored result. A
+// proposal whose Seq is outside the session's Window gets an error.
 func (s Session) answered(r reader, p raft.Proposal) (result []byte, done bool, err error) {
 	if p.Seq < s.Low {
 		return EncodeResult(nil, fault.New("apply", fault.Stale,
@@ -76,8 +77,8 @@ func settle(tx Tx, p raft.Proposal, result []byte) error {
 	return tx.Set(resultKey(p.Session, p.Seq), result)
 }
 
-// fewResults is how many results are deleted without a scan for the existing ones, because a scan costs as much as
-// many deletes.
+// fewResults is the longest range of results that dropResults deletes key by key. For a longer range it first scans for
+// the keys that exist. A scan costs as much as many deletes.
 const fewResults = 16
 
 // dropResults deletes a session's results in [low, seq). It never scans keys below low, because deleted entries there

@@ -139,9 +139,10 @@ func (m *Machine) wipe() error {
 	return m.store.Wipe()
 }
 
-// installing writes a snapshot in transactions of at most one chunk and installPairs pairs, as versions 1, 2 and so
-// on. The last transaction makes the version of the snapshot. If there are fewer versions than chunks, the last
-// transaction takes all remaining chunks.
+// installing writes a snapshot to an empty store. A snapshot may be too large for one transaction, so each transaction
+// takes at most one chunk and installPairs pairs. Every transaction needs a version. They are numbered 1, 2 and so on,
+// and the last one gets the snapshot's index. If the numbers reach that index early, the last transaction takes all
+// remaining chunks.
 type installing struct {
 	store   kv.Store
 	index   uint64

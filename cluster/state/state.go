@@ -1,22 +1,35 @@
-// Package state is the state machine behind the log: one ordered map with everything that the cluster agrees on.
+// Package state is the state machine behind the Raft log: one ordered map with everything that the cluster agrees on.
 //
-// A log entry is a list of proposals. The entry at index i makes version i of the map in one transaction. Each
-// proposal belongs to a session, which is one incarnation of a daemon. A proposal is applied exactly once however often
-// it is retried, because the session's window keeps the results. The first byte of a proposal, its tag, decides its
-// meaning. Tag 1 stands for the facts of this package (members, tokens, sessions). The other tags belong to Parts,
-// above all the file system's metadata. A part owns the keys that begin with its tag.
+// A log entry is a list of proposals. The entry at index i is applied in one transaction, which makes version i of the
+// map. Applying is deterministic: the same entries make the same map on every peer, byte for byte.
 //
-// Applying is deterministic: the same entries make the same map on every peer, byte for byte. A proposal that fails
-// changes only its result, because its writes are collected separately and join the entry's transaction only when the
-// proposal succeeds.
+// # Facts and parts
 //
-// After the commit of the transaction the subscribers receive the changes, in log order, on the goroutine that applies.
-// But after a snapshot was installed they receive Reset instead. There is no other way to learn of a change.
+// The first byte of a proposal, its tag, says which code applies the proposal. This package itself applies the facts
+// (TagFacts): the records of the cluster's members, join tokens, sessions and keys. Every other tag belongs to a Part,
+// which is a state machine from another package: the file system's metadata or the control plane. A part owns the keys
+// of the map that begin with its tag.
 //
-// A proposal writes its part's keys and one result. Each proposal also says which results its session has received
-// (those below raft.Proposal.Low), and these are deleted. EntryBytes and EntryWrites limit the writes of an entry, so
-// that the writes always fit into one transaction of the map. A proposal that no longer fits gets fault.Busy and may be
-// proposed again.
+// The writes of each proposal are first collected in an overlay. They enter the entry's transaction only if the
+// proposal succeeds. If it fails, only its error is stored, as the proposal's result.
+//
+// # Sessions
+//
+// A daemon sends a proposal again until it sees the proposal applied, so the log may contain a proposal twice. To
+// detect that, each run of a daemon opens a session and numbers its proposals. The state stores the result of each
+// proposal under the session and the number. A repeated proposal is not applied again, but gets the stored result.
+// Each proposal also says which results the daemon no longer needs (raft.Proposal.Low), and the state deletes them.
+//
+// # Subscribers
+//
+// Other packages learn of changes as Subscribers. After an entry's transaction is committed, they receive the entry's
+// changes, in log order, on the goroutine that applies entries. A snapshot replaces the whole map, so after a snapshot
+// they receive Reset instead of a list of changes.
+//
+// # Limits
+//
+// The writes of an entry must fit into one transaction of the map, so EntryBytes and EntryWrites limit them. A proposal
+// that would exceed these limits gets fault.Busy, and may be proposed again.
 package state
 
 import (
@@ -47,7 +60,7 @@ const (
 	EntryWrites = 8192    // keys that one entry writes after its first proposal
 	OpBytes     = 7 << 18 // keys and values that one proposal writes
 	OpWrites    = 12288   // keys that one proposal writes
-	Window      = 4096    // results that a session keeps; a Seq further above Low is refused
+	Window      = 4096    // results that a session keeps; Seq must be below Low plus this number
 )
 
 // Options configure a Machine. Parts lists the state machines besides the facts, by tag; it must not change
@@ -91,15 +104,16 @@ type Subscriber interface {
 	Reset(index uint64)
 }
 
-// Foreseer is a Subscriber that also receives the changes of the next entry before that is known to be committed.
-// Applied may follow for this entry, for another one in its place, or not at all.
+// Foreseer is a Subscriber that also receives the changes of the next entry early, before the entry is known to be
+// committed. If a new leader replaces that entry, Applied never follows for it.
 type Foreseer interface{ Prepared(a Applied) }
 
 // Applied lists the changes of one entry: one Change for each proposal that succeeded and changed the state.
 type Applied struct {
 	Index   uint64
 	Changes []Change
-	// Some reply shows earlier state, because the proposal failed, was repeated or changed nothing.
+	// ShowsEarlier is true if a proposal failed, was a repeat, or changed nothing. The result of such a proposal
+	// depends on earlier entries: for example, fault.Exist reveals that an earlier entry has created a name.
 	ShowsEarlier bool
 }
 

@@ -61,8 +61,8 @@ func readRewrap(d *wire.Reader) Rewrap {
 	return f
 }
 
-// AdmitWithKey is Admit in a cluster that has a wrapping key. It returns fault.Conflict if that key is another one by
-// now.
+// AdmitWithKey is Admit in a cluster that has a wrapping key. It returns fault.Conflict if the wrapping key was
+// replaced since the proposer read it.
 type AdmitWithKey struct {
 	Admit
 	Generation uint32 // of the wrapping key
@@ -84,7 +84,7 @@ func readAdmitWithKey(d *wire.Reader) AdmitWithKey {
 
 func holderKey(id cluster.PeerID) []byte { return append(bytes.Clone(holderPrefix), id[:]...) }
 
-// wrappingIs returns fault.Conflict unless the wrapping key has a generation.
+// wrappingIs returns fault.Conflict unless the wrapping key has the given generation. 0 stands for no key.
 func (a *agree) wrappingIs(generation uint32) error {
 	now, err := View{r: a.tx}.Wrapping()
 	if err == nil && now != generation {

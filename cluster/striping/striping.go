@@ -30,7 +30,7 @@ func Fits(want placement.Layout, is placement.Location, sparse bool) bool {
 	return is.Data == want.Data && is.Parity == want.Parity && !sparse
 }
 
-// Ripe reports whether data may be converted by a walk that leaves alone what was not written before a time.
+// Ripe reports whether data is old enough to be converted. It is if it was written before the given time.
 func Ripe(written, before time.Time) bool { return written.Before(before) }
 
 // Sparse reports whether less than half of a stripe is live, so that rewriting it is worth the cost. shard is the

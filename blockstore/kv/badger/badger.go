@@ -1,8 +1,9 @@
 // Package badger is the kv.Store on disk: badger in managed mode, where a version is a log index.
 //
-// The log is durable; the map is never synced when an entry is applied. It survives a crash of the process whole.
-// After a crash of the machine only the tables count, and they hold a prefix of the versions: Durable returns the
-// last of them, and the log is replayed from there. DESIGN.md gives the reasons.
+// The store does not sync its commits, because the Raft log can restore them. If only the process crashes, no commit is
+// lost. After a crash of the machine, the store discards badger's memtables and keeps only its tables (the sorted
+// files). The tables hold all versions up to some version, without gaps. Durable returns that version, and the Raft log
+// is replayed from there. DESIGN.md gives the reasons.
 //
 // A commit copies its pairs into a memory-mapped log and inserts each key into a skip list; it does not sync. A Get
 // is a few binary searches over mapped pages. A memtable takes about 1.3 times Options.MemtableBytes of memory, and
@@ -41,8 +42,8 @@ type Options struct {
 	// values and some 20 bytes a pair together. A larger one is fault.TooBig. Memory grows with it.
 	MemtableBytes int64
 
-	// Boot returns the boot that the store's directory lies on; nil is disk.BootOf. With disk.UnknownBoot every
-	// unclean stop counts as a crash of the machine.
+	// Boot identifies the current boot of the machine and mount of the directory's file system; nil is disk.BootOf.
+	// With disk.UnknownBoot every unclean stop counts as a crash of the machine.
 	Boot func(dir string) disk.Boot
 
 	// Free returns the bytes left on the disk; nil: no check. A commit that finds fewer than Spare fails with
@@ -51,8 +52,8 @@ type Options struct {
 	Free  func() (int64, error)
 	Spare int64
 
-	// Key encrypts the store, nil: none does. Encrypt is asked when a database begins: at the first opening, and with
-	// each Wipe. An opening also encrypts a plain store if Encrypt returns true.
+	// Key is the key for encryption; nil: the store is never encrypted. Encrypt reports whether to use Key. It is
+	// called by Open and by Wipe. If it returns true, Open also encrypts an existing plain store.
 	Key     *[32]byte
 	Encrypt func() bool
 }

@@ -8,24 +8,24 @@ import (
 	bdg "github.com/dgraph-io/badger/v4"
 )
 
-// restAfter is the time between two looks at a database. It begins to rest if nothing was written in between.
+// restAfter is the time between two checks of a database. The database is paused if nothing was written in between.
 const restAfter = time.Second
 
 // rest stops badger's compactors while nothing is written, because each of them looks for work 20 times a second. A
-// resting database can be read. See DESIGN.md.
+// paused database can be read. See DESIGN.md.
 type rest struct {
 	gen   *generation
 	spare func() error // fails when the disk is too full for a write
 
 	mu      sync.Mutex
-	timer   *time.Timer       // of the next look; nil before watch and after end
+	timer   *time.Timer       // of the next check; nil before start and after stop
 	paused  *bdg.StreamWriter // keeps badger's goroutines stopped; nil while they run
 	writers int               // writes in progress
-	written bool              // a write has ended since the last look
+	written bool              // a write has ended since the last check
 	filled  bool              // the memtable has an entry
 }
 
-// watch lets gen rest from now on.
+// watch begins to check gen for idleness.
 func (r *rest) watch(gen *generation, spare func() error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -67,7 +67,7 @@ func (r *rest) resumeLocked() (rested bool) {
 	return rested
 }
 
-// look begins the rest, or sets the time of the next look.
+// look pauses badger's goroutines if the database is idle. Otherwise it schedules the next check.
 func (r *rest) look() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

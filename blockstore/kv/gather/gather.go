@@ -1,15 +1,15 @@
-// Package gather holds the newest transactions of a kv.Store in memory and writes many of them as one to the store
-// below.
+// Package gather is a write buffer for a kv.Store. It keeps the newest transactions in memory, and merges many of them
+// into one transaction of the underlying store, which this package calls the store below.
 //
-// A commit only inserts its keys into a tree. A crash loses the held transactions, and replaying the log restores
-// them. No reader asks for single versions below the floor, so their transactions can be merged. Keys that every op
-// writes (a directory's attributes, a session, the applied index) are then written once for all of them. This spares
-// the store below most of its writes and their compaction.
+// A commit only inserts its keys into a tree. A crash loses the buffered transactions, and replaying the log restores
+// them. Transactions up to the floor (kv.Store.SetFloor) can be merged, because no new reader asks for a version
+// between them. Some keys are written by every op: a directory's attributes, a session, the applied index. After a
+// merge each such key is written only once. This spares the store below most of its writes and their compaction.
 //
-// An op of eight keys costs eight insertions into a persistent tree (5 us), and an eighth of a transaction in the
-// store below once FlushVersions of them have come. Memory is usually FlushBytes, and at most HeldBytes and
-// HeldVersions; beyond these limits, transactions above the floor are written one by one. A transaction larger than
-// LargeBytes is written at once.
+// An op of eight keys costs eight insertions into a persistent tree (5 us). Its share of the merged write costs an
+// eighth as much as a transaction of its own. The buffer usually takes FlushBytes of memory. When it reaches MaxBytes
+// or MaxVersions, transactions above the floor are written too, one by one. A transaction larger than LargeBytes is not
+// buffered.
 package gather
 
 import (
@@ -25,9 +25,9 @@ import (
 type Options struct {
 	FlushVersions int // write below when so many transactions are below the floor; default 64
 	FlushBytes    int // or when their keys and values have so many bytes; default 256 KiB
-	HeldVersions  int // most transactions held; default 1024
-	HeldBytes     int // most bytes held; default 2 MiB
-	LargeBytes    int // a larger transaction is not held; default 128 KiB
+	HeldVersions  int // most transactions buffered; default 1024
+	HeldBytes     int // most bytes buffered; default 2 MiB
+	LargeBytes    int // a larger transaction is not buffered; default 128 KiB
 }
 
 // keyCost is the estimated memory of a pair beyond its bytes.
@@ -44,7 +44,7 @@ type Store struct {
 	newest  uint64
 	floor   uint64
 	held    []change // transactions not yet written below, ascending
-	bytes   int      // of held
+	bytes   int      // of buffered
 	recent  *recent  // values of the store below
 	closed  bool
 	failed  bool // the last write below failed; guarded by writing, like the next field
@@ -60,7 +60,7 @@ var (
 type change struct {
 	version uint64
 	own     []pair    // in the order they were written; the last pair of a key counts
-	all     tree.Tree // own over the changes held before it; a nil value is a delete
+	all     tree.Tree // the writes of this change and of all buffered ones before it; a nil value is a delete
 	bytes   int
 }
 
@@ -90,7 +90,7 @@ func (s *Store) At(version uint64) kv.Reader {
 
 func (s *Store) readerLocked(version uint64) *reader {
 	r := &reader{base: min(version, s.below.Newest()), recent: s.recent}
-	r.Reader = s.below.At(version) // under mu, so that no flush comes between reading below and held
+	r.Reader = s.below.At(version) // under mu, so that no flush comes between reading below and buffered
 	for i := len(s.held) - 1; i >= 0; i-- {
 		if s.held[i].version <= version {
 			r.over = s.held[i].all
@@ -165,7 +165,7 @@ func (s *Store) Wipe() error {
 	return nil
 }
 
-// Close writes the held transactions below and closes the store below.
+// Close writes the buffered transactions below and closes the store below.
 func (s *Store) Close() error {
 	s.mu.Lock()
 	done := s.closed
@@ -183,7 +183,7 @@ func (s *Store) Close() error {
 	return err
 }
 
-// commit holds c, or writes it below if it is large, and writes older transactions below when that is due.
+// commit buffers c, or writes it below if it is large, and writes older transactions below when that is due.
 func (s *Store) commit(base uint64, c change) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
@@ -217,12 +217,12 @@ func (s *Store) commit(base uint64, c change) error {
 	}
 	s.mu.Unlock()
 	if err := s.makeRoom(false); err != nil {
-		s.failed = true // c is held all the same; the next commit tries again before it changes anything
+		s.failed = true // c is buffered all the same; the next commit tries again before it changes anything
 	}
 	return nil
 }
 
-// over returns the tree below overlaid with own.
+// over returns the given tree with the pairs written to it.
 func over(below tree.Tree, own []pair) tree.Tree {
 	e := below.Edit()
 	for _, p := range own {
@@ -257,8 +257,8 @@ func (s *Store) readyLocked() (n, bytes int) {
 	return n, bytes
 }
 
-// flush writes transactions below until at most keep are held, with at most half of HeldBytes. It merges those at or
-// below the floor and writes the others one by one.
+// flush writes transactions below until the buffer has at most keep transactions and at most half of MaxBytes. It
+// merges those at or below the floor and writes the others one by one.
 func (s *Store) flush(keep int) error {
 	if err := s.gather(); err != nil {
 		return err
@@ -267,7 +267,8 @@ func (s *Store) flush(keep int) error {
 	held, bytes := s.held, s.bytes
 	s.mu.Unlock()
 	n := 0
-	// once at the end: drop rebuilds all the remaining trees, and the floor stands still while a log is replayed
+	// Call drop only once, because each call rebuilds the trees of all remaining transactions. This loop runs often
+	// while a log is replayed, because the floor does not move then.
 	defer func() { s.drop(n) }()
 	for n < len(held) && (len(held)-n > keep || bytes > s.o.HeldBytes/2) {
 		if err := s.write(held[n].version, over(tree.Tree{}, held[n].own)); err != nil {
@@ -294,7 +295,7 @@ func (s *Store) gather() error {
 		}
 		last := s.held[n-1]
 		s.mu.Unlock()
-		// all covers the earlier ones, which are held or written
+		// last.cumulative includes the writes of the buffered transactions before it
 		if err := s.write(last.version, last.all); err != nil {
 			return err
 		}
@@ -323,7 +324,7 @@ func (s *Store) write(version uint64, own tree.Tree) error {
 	return x.Commit()
 }
 
-// drop removes the first n held transactions, which have been written below.
+// drop removes the first n buffered transactions, which have been written below.
 func (s *Store) drop(n int) {
 	if n == 0 {
 		return

@@ -7,7 +7,7 @@ import (
 	"dfs/blockstore/kv/tree"
 )
 
-// reader reads the store below, overlaid with the held transactions.
+// reader reads the store below, overlaid with the buffered transactions.
 type reader struct {
 	kv.Reader
 	base   uint64 // version of Reader, or an earlier one if a write below is in progress
@@ -21,7 +21,7 @@ func (r *reader) Get(key []byte) ([]byte, bool, error) {
 	return r.found(key, v, held)
 }
 
-// found returns the held value of key, or else the one below.
+// found returns the buffered value of key, or else the one below.
 func (r *reader) found(key, v []byte, held bool) ([]byte, bool, error) {
 	switch {
 	case !held:
@@ -60,7 +60,7 @@ func (r *reader) Scan(prefix, from []byte, fn func(key, value []byte) bool) erro
 // txn reads the newest state, overlaid with its own writes.
 type txn struct {
 	reader
-	edit   tree.Edit // starts as over and takes the transaction's writes
+	edit   tree.Edit // starts as buffered, and takes the transaction's writes
 	store  *Store
 	after  uint64 // newest version when it began
 	number uint64

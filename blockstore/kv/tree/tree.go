@@ -60,14 +60,14 @@ func (t Tree) Set(key, value []byte) Tree {
 
 func priority(key []byte) uint64 { return maphash.Bytes(seed, key) }
 
-// change is a key with its new value, and the maker for new nodes.
+// change is a key with its new value, and the editID for new nodes.
 type change struct {
 	key, value []byte
 	priority   uint64
 	maker      *maker
 }
 
-// insert returns a copy of n's path with c's key set, and whether the key is new. It changes nodes of c's maker in
+// insert returns a copy of n's path with c's key set, and whether the key is new. It changes nodes with c's editID in
 // place.
 func insert(n *node, c change) (*node, bool) {
 	if n == nil {

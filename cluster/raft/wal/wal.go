@@ -7,9 +7,10 @@
 //	record    length u32 | crc u32 | synced u64 | kind u8 | 0 (7 bytes) | payload | 0 (to a multiple of 8)
 //
 // The crc is CRC-32C over the segment's number, the record's offset, and the whole record except the crc itself. The
-// field synced is the offset up to which the file was on disk when the record was written. It distinguishes a torn
-// tail from damage. An invalid record is the end of the log only if no valid record after it was written after the
-// invalid one had been synced. Otherwise promised bytes are missing, and the log refuses to open with fault.Corrupt.
+// field synced is the offset up to which the file was on disk when the record was written. It distinguishes a torn tail
+// from damage. Suppose that replay finds an invalid record. If a later, valid record says that this offset was already
+// synced, then acknowledged bytes are damaged, and the log refuses to open with fault.Corrupt. Otherwise a power
+// failure has torn the record before its sync, and the log ends there.
 //
 // The data of an entry may be encrypted. The crc covers the encrypted bytes, so a torn tail is found without the key.
 //

@@ -10,15 +10,15 @@
 // Node opens, runs and closes the parts. Other types do the work:
 //
 //	directory     the data directory: its parts and their owner, free space
-//	arrival       how a daemon joins the others when it starts, and creates a new cluster
-//	presence      this daemon's session, its condition and that of the others
-//	records       this peer's certificate and the list of members
-//	ownLog        the log after it has rotted or was set back
+//	arrival       the start of a daemon: it joins the running cluster, or creates a new one
+//	presence      this daemon's session; its reports by gossip, and those of the other peers
+//	records       keeps this peer's certificate and the stored list of members up to date
+//	ownLog        recovery of this peer's log if it is corrupt, or was restored from a backup
 //	membership    this peer's membership; leaving and removing
 //	leadership    the leader's work: voters, sessions, delegations, missing copies
 //	housekeeping  other work in the background for the whole drive
 //	upkeep        this peer's block store: sync, delete, scrub, repair
-//	mounted       the mount, and the work of its programs
+//	mounted       the mount and its lease; the programs that use it
 //	adminNode     answers to requests from the control socket
 //	epochs        recovery from a lost majority
 //	planeEnd      the daemon's side of the control plane
@@ -27,11 +27,11 @@
 //
 //	identity/     key, certificate, the cluster's CA and secret (0600)
 //	log/          the raft log
-//	state/        badger: the replicated state, completed from the log
+//	state/        badger: the replicated state; a start replays the log entries that it lacks
 //	blocks/       segments and their index
 //	journal/      changes made in delegated directories and not logged yet
 //	members.json  the members and their last addresses
-//	parts.json    the owner of the parts above
+//	parts.json    the peer to which the directories above belong
 //	flags.json    flags of the last start
 //	control.sock  the control socket
 //	machine.sock  the control plane's state, for the sidecar

@@ -1,5 +1,5 @@
-// Package message defines messages that daemons send each other, apart from the large package node: its fuzz targets
-// then need few other packages.
+// Package message defines messages that daemons send each other. It is separate from the large package node, so that
+// its fuzz targets need few other packages.
 package message
 
 import (
