@@ -8,9 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// BootOf returns the boot that dir lies on. It is UnknownBoot before Linux 6.8: older kernels may reuse the id of a
-// mount that has ended, and a disk that was unplugged and came back would pass for the same mount. A private mount
-// namespace counts as another mount too; that costs a replay.
+// BootOf returns the current Boot of the file system that contains dir. It is UnknownBoot before Linux 6.8: older
+// kernels may reuse the id of a mount that has ended, and a disk that was unplugged and came back would pass for the
+// same mount. A private mount namespace counts as another mount too; that costs a replay.
 func BootOf(dir string) Boot { return bootOf(dir, unix.Statx) }
 
 func bootOf(dir string, statx func(dirfd int, path string, flags, mask int, x *unix.Statx_t) error) Boot {

@@ -33,8 +33,8 @@ type Stripe struct {
 // is on its peer's disk and was read back from there.
 //
 // After an error Run deletes the written shards. The error is fault.NoSpace when fewer peers than shards can take
-// one, and fault.Unreachable when too many of those did not answer. The caller must call Forget if no map comes to
-// name the shards.
+// one, and fault.Unreachable when too many of those did not answer. If the caller does not commit the shards to a map,
+// it must call Forget.
 func (p *Pool) WriteStripe(
 	ctx context.Context, data []byte, note blockstore.Note, w placement.Layout,
 ) (s Stripe, err error) {

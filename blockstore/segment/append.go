@@ -62,8 +62,9 @@ func (s *Store) spare(need int64) error {
 	return nil
 }
 
-// Left returns how many bytes of the disk puts may still use. Besides the reserve they leave room for one segment,
-// without which compaction could free no space. The result is negative when other programs have used some of that.
+// Left returns how many bytes of the disk puts may still use. That is the free space minus Options.Reserve, and minus
+// one segment, which compaction needs to free any space. The result is negative if other programs have filled the disk
+// further.
 func (s *Store) Left() (int64, error) {
 	if s.o.Free == nil {
 		return math.MaxInt64, nil

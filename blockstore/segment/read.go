@@ -38,8 +38,9 @@ func (s *Store) Lend(
 	})
 }
 
-// lendCold reports whether use has accepted n bytes that were read past the page cache. Only an ordinary read may call
-// them rotten, because the page cache may have bytes that a failed disk lacks.
+// lendCold reports whether use has accepted n bytes that were read past the page cache. If use refuses them, the caller
+// reads them again through the page cache before it reports rot. After a disk failure, the page cache may have good
+// bytes that the disk lacks.
 func (s *Store) lendCold(
 	seg *segment, span blockstore.Span, e *entry, n int, use func([]byte, []blockstore.Sum) error,
 ) bool {

@@ -35,8 +35,8 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 //
 // All numbers are little-endian. Flags are zero; they are reserved for compression. In the record of a sealed extent,
 // whose key is not zero, the blocks follow the sums directly, and the zeros up to the next record come last: so a small
-// extent takes no more room than a plain one. If the record has runs, it also holds the other blocks of their units of
-// blockstore.RunBlocks.
+// extent takes no more room than a plain one. A sealed extent can only be decrypted in units of blockstore.RunBlocks
+// blocks. So a record with a part of such an extent holds whole units, including their dead blocks.
 type header struct {
 	kind    kind
 	segment uint64 // the record's own place, which reveals bytes that a disk returns from elsewhere

@@ -99,9 +99,9 @@ type Options struct {
 	// deletes and compaction.
 	Capacity int64
 
-	// Free returns the bytes left on the disk; nil: no check. Puts leave Reserve of them for the log and its state,
-	// which lie on the same disk and are needed to delete anything from a full one. They leave room for one more
-	// segment for compaction.
+	// Free returns the bytes left on the disk; nil: no check. Puts leave Reserve bytes free for the Raft log and the
+	// state. Those are on the same disk, and even deleting a file needs room in them. Puts also leave room for one
+	// segment, for compaction.
 	Free    func() (int64, error)
 	Reserve int64
 

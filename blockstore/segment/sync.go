@@ -66,8 +66,8 @@ func (s *Store) sync(ctx context.Context, index bool) error {
 
 // syncOnce makes everything appended so far durable. It syncs the file and then, if index is set, writes the index.
 // After a failure of either the store stays read-only: the kernel may have dropped the pages, and a second sync would
-// succeed without them. There is one exception. An index without room on the disk may be written later, because the
-// stream has every change, and memory keeps those that the index lacks.
+// succeed without them. But a write of the index that fails only for lack of space is tried again later. Nothing is
+// lost meanwhile: the stream has every change, and memory keeps those that the index lacks.
 func (s *Store) syncOnce(index bool) error {
 	s.mu.Lock()
 	seg := s.active

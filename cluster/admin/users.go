@@ -9,9 +9,9 @@ import (
 type Using interface {
 	// Sessions returns the open sessions of all mounts.
 	Sessions(ctx context.Context) (Sessions, error)
-	// EvictSession ends the session whose id begins with id. It releases the session's locks and delegations. A
-	// running daemon begins another session; yes confirms that this is intended. EvictSession returns fault.NotExist,
-	// fault.Invalid when several ids begin that way, and fault.Refused when the session's peer is alive.
+	// EvictSession ends the session whose id begins with id. It releases the session's locks and delegations. If the
+	// session's peer is alive, EvictSession returns fault.Refused unless yes is true; that peer's daemon then begins a
+	// new session. EvictSession returns fault.NotExist if no session matches, and fault.Invalid if several do.
 	EvictSession(ctx context.Context, id string, yes bool) (Session, error)
 	// Users asks every peer which programs have the file or directory open. It returns fault.NotExist.
 	Users(ctx context.Context, path string) (Users, error)

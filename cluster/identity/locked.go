@@ -13,9 +13,10 @@ import (
 )
 
 // The private key and the cluster's secret can be locked: encrypted with a random key, which the slots in lockFile hold
-// (package vault). Each of the two files tells by itself whether it is locked. So a change of the lock, which rewrites
-// them one after the other, may end anywhere: the slots open whatever is locked, and the next change finishes the
-// rest. The slots are written before the first file is locked, and deleted after the last one is plain.
+// (package vault). Each of the two files tells by itself whether it is locked. A change of the lock rewrites the two
+// files one after the other, and may be interrupted at any point. The slots then still open each locked file, and the
+// next change completes the work. The slots are written before the first file is locked, and deleted after the last one
+// is plain.
 
 const (
 	lockFile  = "lock.json"

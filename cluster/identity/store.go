@@ -123,8 +123,8 @@ func (d Dir) Missing() string {
 func Load(dir string, now func() time.Time) (*Identity, error) { return Dir{Path: dir}.Load(now) }
 
 // Load reads the identity that Save wrote. It returns fault.NotExist if the directory holds no membership (there may be
-// a key), fault.Permission if other users may read it, fault.Refused if it is locked and d is not, and fault.Corrupt if
-// the files do not belong together. A nil now is time.Now.
+// a key), fault.Permission if other users may read it, fault.Refused if the files are locked and d has no key for them,
+// and fault.Corrupt if the files do not belong together. A nil now is time.Now.
 func (d Dir) Load(now func() time.Time) (*Identity, error) {
 	dir := d.Path
 	c, err := d.loadCluster()

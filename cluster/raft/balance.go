@@ -129,9 +129,9 @@ func (b *balance) forget(heard map[uint64]time.Duration, now time.Duration) {
 // StateSize tells the core the approximate size of a snapshot in bytes.
 func (c *Core) StateSize(bytes int64) { c.balance.state = bytes }
 
-// needed returns the newest index that no follower needs while it catches up. A follower catches up while it installs
-// a snapshot or receives entries. If the log were cut after this index, the follower would need another snapshot, and
-// might never finish while others write.
+// needed returns the index up to which the log may be cut without harm to followers that are catching up. A follower
+// catches up while it installs a snapshot or receives entries. If the log were cut after this index, the follower would
+// need another snapshot, and might never finish while others write.
 func (c *Core) needed() uint64 {
 	needed := c.applied
 	if !c.leading {

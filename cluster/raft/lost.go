@@ -15,8 +15,8 @@ import (
 )
 
 // A voter with a corrupt log no longer knows its promises: which entries it acknowledged, and for which candidate it
-// voted. It must not vote or acknowledge entries until it knows the position of a leader that a majority follows
-// without it. The recovery has four steps:
+// voted. If it voted or acknowledged entries now, it could break these promises. So it first copies the state from a
+// leader that is provably current. The recovery has four steps:
 //
 //   1. The voter discards its log. The caller keeps a note of that. The voter stays silent.
 //   2. It asks the leader to admit it again. The leader removes it from the configuration. A majority commits that

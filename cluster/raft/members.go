@@ -99,8 +99,9 @@ func (c *Core) advanceChange() {
 // steps returns the changes that are possible now.
 //
 // A leader never removes its own vote. It would step down before the remaining voters know that they may continue
-// without it. Its log is the longest and would keep them from winning an election. If this peer is to lose its vote,
-// hand is the voter that should lead first, and then remove that vote.
+// without it. They would still need its vote in an election, and it would refuse because its log is longer. So if this
+// peer is to lose its vote, steps returns another voter as hand. That voter should take over the leadership, and then
+// remove this peer's vote.
 //
 // A leader also never creates a configuration whose majority is absent. No peer could change such a configuration
 // again.

@@ -318,9 +318,10 @@ func present(m *state.Machine) ([]cluster.Member, []state.Session, error) {
 	return members, sessions, err
 }
 
-// promote makes this peer an admin if it is none, because it alone votes now. Only an admin can do that, so it happens
-// in a session of one that is lost, which startEpoch then ends. The other survivors decide themselves whether they
-// follow the new epoch.
+// promote makes this peer an admin if it is not one, because it will be the only voter, and voters must be admins. The
+// state accepts a change of roles only from an admin. So promote applies the change in a session of one of the lost
+// admins. startEpoch ends that session afterwards. The other survivors decide themselves whether they follow the new
+// epoch.
 func promote(m *state.Machine, self cluster.PeerID, from uint64) error {
 	members, sessions, err := present(m)
 	if err != nil {

@@ -28,8 +28,8 @@ type heap struct {
 }
 
 // room returns how much the heap may grow until the next collection. The work of a collection depends only on the
-// scanned part. So the buffers of a large write, or of a table that badger builds, earn less garbage. They earn some,
-// because otherwise a large heap on a busy machine would be collected all the time.
+// scanned part. So memory without pointers, such as the buffers of a large write, adds less to the allowed growth. It
+// still adds something, because otherwise a large heap on a busy machine would be collected all the time.
 func (h heap) room() int64 { return min(h.live*heapGrowth/100, max(heapRoom, 2*h.scanned, h.live/4)) }
 
 // growth returns room as a GOGC.

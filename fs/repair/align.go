@@ -20,8 +20,9 @@ import (
 // file names any more is then freed. Such extents remain if a leader dies, or balancing is stopped, after one file of a
 // shared extent has moved and before the others have followed.
 //
-// Each file keeps its number of replicas. Those that it gets were named by another file before, and are synced and read
-// back first. The op is refused if one of them was freed meanwhile. So Align is safe beside a move, but may undo it.
+// Each file keeps its number of replicas. A file only gets replicas that another file names already. They are synced
+// and read back first, and the op is refused if one of them was freed meanwhile. So Align is safe while a move runs,
+// but it may undo that move.
 //
 // The given function is called before each batch, and returns an error if Align must end. Align returns how many
 // records it has changed, and how many it could not change.

@@ -97,8 +97,8 @@ func (m *move) peers() []cluster.PeerID {
 }
 
 // Balance walks over all extents once and moves what o.Plan says. A replica or shard is copied, synced and read back
-// from its new peer. Then an op names that peer instead of the old one, which deletes its own. So there are never
-// fewer of them than before.
+// from its new peer. Then an op replaces the old peer with the new one in the map, and the old peer deletes its copy.
+// So the number of copies never drops during a move.
 func (k *Keeper) Balance(ctx context.Context, o Balancing) error {
 	var at meta.Place
 	o.Shared.more = false
@@ -214,9 +214,9 @@ func movable(v *meta.Image, kept meta.Kept) (balance.Extent, error) {
 	return item, err
 }
 
-// whole reports whether the record in the map is a whole extent, and its new peer never had a part of it for other
-// records: a store accepts an extent only once. Parts are moved only when they are written anew. For a piece of a pack
-// the move does that, so it counts as whole.
+// whole reports whether a record of the map can be moved. A store accepts only whole extents, and each extent only
+// once. So the record must cover its whole extent, and the new peer must never have had a part of that extent for other
+// records. A piece of a pack also counts as whole, because the move writes it as a new extent.
 func (k *Keeper) whole(v *meta.Image, around *vicinity, o Balancing, m *move) (bool, error) {
 	if m.Ino == meta.Striped {
 		return true, nil

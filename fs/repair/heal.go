@@ -32,9 +32,11 @@ type Mended interface {
 // hold according to the newest state.
 //
 // An extent never changes, so a healed replica equals the old one. No op is needed, and no other replica is touched.
-// Whatever fails, no good block is given up. There is one exception. If this store accepts no more bytes, and another
-// replica was read completely, an op removes this replica from the map, and the leader has it made elsewhere. A
-// shard is rebuilt on another peer instead.
+// A failure while healing never costs a good block.
+//
+// If this store accepts no more bytes, the Healer cannot repair the replica here. It then checks that it can read
+// another replica completely, and proposes an op that removes this replica from the map. The leader then has a new
+// replica made elsewhere. A shard is rebuilt on another peer instead.
 type Healer struct {
 	Self  cluster.PeerID
 	Store Mended

@@ -270,9 +270,10 @@ func (h *Healer) others(l placement.Location) placement.Location {
 	return l
 }
 
-// gatherRun reads a run of blocks from l, as the stores have them. If a part of it is lost, it reads the run in halves.
-// The smallest part of a sealed extent has several blocks. If some are rotten everywhere else, it is read from all
-// replicas, so that this one's good blocks count.
+// gatherRun reads a run of blocks from l, as the stores have them. If that fails because some blocks are lost, it reads
+// each half of the run separately. A sealed extent cannot be divided below blockstore.RunBlocks blocks. If the other
+// replicas together lack some block of such a unit, the unit is read from all replicas including this peer's, whose
+// copy of that block may be good.
 func (h *Healer) gatherRun(ctx context.Context, id blockstore.ID, l, all placement.Location, r runs.Run, g *got) (
 	gone runs.Set, err error,
 ) {

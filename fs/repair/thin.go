@@ -13,9 +13,9 @@ import (
 	"dfs/fs/meta"
 )
 
-// Thin walks over all extents once and gives up the replicas that no layout asks for: copies were made while a member
-// was away, and then it came back with its own; or a member is drained, and others have copies. As many as the layout
-// wants remain, all of them on members that are there. It returns how many extents it thinned.
+// Thin walks over all extents once and drops surplus replicas. They arise when copies were made during a member's
+// absence and the member then returns, or when a draining member's extents have been copied. As many replicas remain as
+// the layout asks for, all on members that are present. It returns how many extents it thinned.
 func (k *Keeper) Thin(ctx context.Context) (thinned int, err error) {
 	return k.thinAll(ctx, k.o.Members, func(*cluster.View, meta.Short, meta.Inode) bool { return true })
 }

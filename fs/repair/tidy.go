@@ -64,9 +64,10 @@ func (k *Keeper) repeatAll(ctx context.Context, ops []meta.Op) error {
 	return errors.Join(errs...)
 }
 
-// Bury reaps orphans that no mount has open, and trims truncated files. sessions are those of all peers that may have
-// files open. An orphan from one pass is reaped in a later one. By then every session must have sent a report that is
-// newer than the state in which the orphan was seen, and none may have it open.
+// Bury deletes orphans (files without a name) that no mount has open, and trims truncated files. sessions are those of
+// all peers that may have files open. A mount may have opened a file just before its last name was removed, and not
+// have reported that yet. So one pass only notes an orphan. A later pass deletes it, once every session has sent a
+// report that is newer than the state in which the orphan was noted, and no report lists the file as open.
 func (k *Keeper) Bury(ctx context.Context, words []Word, sessions []uint64) error {
 	v, err := k.o.View()
 	if err != nil {

@@ -23,9 +23,9 @@ type Verifier struct {
 	Propose func(context.Context, meta.Op) (meta.Result, error)
 	Damaged func(meta.Kept) // called for extents that are missing here and have no other replica; may be nil
 
-	// Elsewhere reports whether another peer has an extent now. If not, this peer stays in the location, as if it had
-	// the only replica. It is used for bytes that can still be read here, but may not be on disk. nil means that the
-	// bytes are gone, so that nothing is lost by leaving the location.
+	// Elsewhere is set if the unsynced extents can still be read here, but may not be on disk. It reports whether
+	// another peer has an extent now. If none has, this peer stays in the extent's location, so that the last readable
+	// copy is not given up. nil means that the bytes are gone from this store.
 	Elsewhere func(context.Context, extent.Extent) bool
 }
 

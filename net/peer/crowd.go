@@ -9,8 +9,8 @@ import (
 
 // crowd holds the accepted connections whose callers are not identified yet, oldest first: at most strangersMax, and
 // at most strangersAddr from one address. When there are too many, an old one is closed to make room for the new one.
-// A handshake takes milliseconds, so an old connection hardly belongs to a member that is about to be identified.
-// Thus members can connect however many other connections stay idle.
+// A handshake takes milliseconds, so an old connection is unlikely to be a member's. Thus members can connect however
+// many other connections stay idle.
 type crowd []*stranger
 
 type stranger struct {

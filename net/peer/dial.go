@@ -35,8 +35,9 @@ func (n *Net) addrs(to cluster.PeerID) []string {
 }
 
 // dial opens a connection to a peer, at the first of addrs where the peer proves its identity. The zero id accepts any
-// member. config must be one of once: other machines may have the same address in their networks, so an address alone
-// proves nothing. Something is sent to found, if there is room, when an address accepts the connection.
+// member. Other machines may have the same address in their networks, so an address alone proves nothing. config must
+// come from the function once, which lets only one handshake finish. Something is sent to found, if there is room, when
+// an address accepts the connection.
 func (n *Net) dial(ctx context.Context, addrs []string, config *tls.Config, want cluster.PeerID,
 	found chan<- struct{}) (*tls.Conn, *watched, error) {
 	if len(addrs) == 0 {

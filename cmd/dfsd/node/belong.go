@@ -24,10 +24,10 @@ import (
 )
 
 // The parts of a data directory belong together: an identity, the log with that peer's votes, and the blocks for which
-// others count it as a replica. With another peer's log it would break its promises, with an empty log it would forget
-// them, and with other blocks it would lack replicas. So each part names its owner, partsFile records that all parts
-// existed once, and a peer starts with all of them or not at all. The state is no such part, because it is rebuilt from
-// the log.
+// others count it as a replica. With another peer's log, a peer would contradict its earlier votes and
+// acknowledgements, and with an empty log it would forget them. With another peer's blocks it would lack replicas that
+// the cluster relies on. So each part names its owner, partsFile records that all parts existed once, and a peer starts
+// with all of them or not at all. The state is no such part, because it is rebuilt from the log.
 
 // partsFile records which parts a data directory has, and their owner.
 const partsFile = "parts.json"

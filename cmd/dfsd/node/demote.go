@@ -9,9 +9,9 @@ import (
 	"dfs/net/wire"
 )
 
-// A machine that is about to lose rights first sends the changes that its programs have made with them: the log would
-// refuse them afterwards, although the programs were told that all is well. A future reader also refuses new changes
-// from then on. A machine that does not answer loses its rights all the same.
+// A machine may have changes that it has confirmed to its programs, but not yet sent to the log. If its role were
+// lowered now, the log would refuse these changes. So the machine is first asked to send them. If its new role is
+// reader, it also refuses new changes from then on. A machine that does not answer loses its rights all the same.
 
 const (
 	kindSettle   = wire.KindAdmin + 17

@@ -78,9 +78,9 @@ func (l *levels) raise(ctx context.Context, now time.Time, propose proposer) err
 	return err
 }
 
-// setBack reports whether a present member runs a version that does not support the cluster's level. No member did when
-// the level began. Such a member would continue until it misreads something. The first op of the level stops it, with
-// an error that says what to do.
+// setBack reports whether a present member runs a version that does not support the cluster's level. All members
+// supported the level when it began, so such a member was downgraded. It would continue until it misreads something. An
+// op of the cluster's level stops it instead, with an error that says what to do.
 func (l *levels) setBack(at uint32) bool {
 	return slices.ContainsFunc(l.roster.view().Peers, func(p cluster.Peer) bool {
 		return p.Seen == cluster.Alive && p.Level > 0 && p.Level < at

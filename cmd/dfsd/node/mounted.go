@@ -15,7 +15,7 @@ import (
 	"dfs/fs/vfs"
 )
 
-// mounted is this peer's mount, with the work of its programs.
+// mounted is this peer's mount, with its file system, delegations and journal.
 type mounted struct {
 	cfg        Config
 	id         *identity.Identity

@@ -23,8 +23,8 @@ import (
 	"dfs/net/peer"
 )
 
-// presence keeps this peer present among the others: it renews this daemon's session, reports this peer's condition,
-// and hears that of the others.
+// presence keeps this daemon's session open, publishes this peer's reports by gossip, and receives the reports of the
+// other peers.
 type presence struct {
 	id       cluster.PeerID
 	version  string

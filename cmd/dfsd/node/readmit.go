@@ -50,7 +50,7 @@ type rottenLog struct{ error }
 
 func (r *rottenLog) Unwrap() error { return r.error }
 
-// ownLog is this peer's log when something is wrong with it: it has rotted, or this peer was set back.
+// ownLog recovers this peer's log if it is corrupt, or if the peer was restored from a backup.
 type ownLog struct {
 	id     *identity.Identity
 	data   *directory
@@ -145,10 +145,11 @@ func (d *directory) writeLost(l lostNote) error {
 	return identity.WriteFile(d.path, lostFile, append(text, '\n'))
 }
 
-// run runs the log. A peer that was set back to an earlier state has forgotten its promises, as if its log had
-// rotted, and the next start treats it that way. But others may have been set back too, and then all these logs may be
-// needed. So the log is given up only after a majority without this peer has removed it from the configuration. Until
-// then each start tries the log again, and a new leader relies on nothing older.
+// run runs the log. A peer that was restored from a backup lacks entries that it had acknowledged. It must give up its
+// log, like a peer with a corrupt log. But other peers may have been restored too, and then these old logs may be all
+// that exists. So the peer gives up its log only after a majority without it has removed it from the configuration.
+// Until then each start tries the log again. That can succeed after an election, because a new leader does not rely on
+// acknowledgements from earlier terms.
 func (o *ownLog) run(ctx context.Context) error {
 	o.hold(ctx)
 	err := o.store.group.Run(ctx)

@@ -72,8 +72,9 @@ func (v *volume) spaceFor(ino meta.Ino) (total, free int64) {
 }
 
 // drive computes space for given peers and a layout, whose copies or shards are on different peers. Peers that are away
-// or leaving take nothing. If fewer peers have room than there should be copies, writes make do with fewer copies, and
-// so does this sum. With parity it counts files as stripes, which they are after a while, if enough peers have room.
+// or leaving take nothing. If too few peers have room for all copies, writes make fewer copies, and drive assumes the
+// same. For a layout with parity it assumes that files are stored as stripes, provided that enough peers have room for
+// the shards.
 func drive(peers []cluster.Peer, w placement.Layout) (total, free int64) {
 	var stored int64
 	var rooms []int64
