@@ -128,16 +128,16 @@ type Store interface {
 	Sync(ctx context.Context) error
 }
 
-// Hard is implemented by stores that can put and sync in one request.
-type Hard interface {
-	// PutHard is Put and, if that succeeds, Sync.
-	PutHard(ctx context.Context, b ...Extent) error
+// SyncPutter is implemented by stores that can put and sync in one request.
+type SyncPutter interface {
+	// PutSynced is Put and, if that succeeds, Sync.
+	PutSynced(ctx context.Context, b ...Extent) error
 }
 
-// PutHard puts b into s and syncs it.
-func PutHard(ctx context.Context, s Store, b ...Extent) error {
-	if h, can := s.(Hard); can {
-		return h.PutHard(ctx, b...)
+// PutSynced puts b into s and syncs it.
+func PutSynced(ctx context.Context, s Store, b ...Extent) error {
+	if h, can := s.(SyncPutter); can {
+		return h.PutSynced(ctx, b...)
 	}
 	if err := s.Put(ctx, b...); err != nil {
 		return err
@@ -169,8 +169,8 @@ type Lister interface {
 	List(ctx context.Context, after ID, fn func(id ID, blocks uint32) bool) error
 }
 
-// Noter is implemented by stores that can return an extent's note, for fs/repair.
-type Noter interface {
+// NoteReader is implemented by stores that can return an extent's note, for fs/repair.
+type NoteReader interface {
 	// NoteOf returns the note an extent was put with and how many blocks it had then. It fails with fault.NotExist or
 	// fault.Corrupt.
 	NoteOf(ctx context.Context, id ID) (n Note, blocks uint32, err error)

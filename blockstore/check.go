@@ -2,8 +2,8 @@ package blockstore
 
 import "dfs/cluster/fault"
 
-// Shape returns fault.Invalid unless b has 1..MaxBlocks whole blocks and one sum for each.
-func (b *Extent) Shape() error {
+// CheckShape returns fault.Invalid unless b has 1..MaxBlocks whole blocks and one sum for each.
+func (b *Extent) CheckShape() error {
 	n := len(b.Sums)
 	if n == 0 || n > MaxBlocks || int64(len(b.Data)) != BytesOf(uint32(n), b.Key != 0) {
 		return fault.New("put", fault.Invalid, "extent %v of %d bytes with %d sums", b.ID, len(b.Data), len(b.Sums))
@@ -11,17 +11,17 @@ func (b *Extent) Shape() error {
 	return nil
 }
 
-// Check is Shape, and returns fault.Corrupt unless the blocks match their sums. Every Store that keeps bytes begins
-// its Put with it.
+// Check calls CheckShape, and also returns fault.Corrupt unless the blocks match their sums. Every Store that keeps
+// bytes begins its Put with it.
 func (b *Extent) Check() error {
-	if err := b.Shape(); err != nil {
+	if err := b.CheckShape(); err != nil {
 		return err
 	}
 	return Verify(b.Data, b.Sums)
 }
 
 // Check returns fault.Invalid unless s is a possible span of 1..MaxBlocks blocks and p has its length, plain or sealed.
-// Every Store's Get begins with it, and calls Asked once it knows the extent.
+// Every Store's Get begins with it, and calls CheckRead once it knows the extent.
 func (s Span) Check(p []byte) error {
 	_, ok := isSealed(len(p), s.Count)
 	if s.Count == 0 || s.Count > MaxBlocks || s.First > MaxBlocks-s.Count || !ok {

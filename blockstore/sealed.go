@@ -65,9 +65,9 @@ func (s Span) Runs(total uint32) Span {
 // Sealed reports whether a Get of s into so many bytes asks for sealed blocks, which are longer.
 func (s Span) Sealed(bytes int) bool { return int64(bytes) != s.Bytes() }
 
-// Asked returns fault.Invalid unless a Get of s into p asks for what the extent has: whole runs if it is sealed.
+// CheckRead returns fault.Invalid unless a Get of s into p asks for what the extent has: whole runs if it is sealed.
 // Without this check a reader that does not know of the encryption would take the ciphertext for the file's bytes.
-func (s Span) Asked(p []byte, total uint32, sealed bool) error {
+func (s Span) CheckRead(p []byte, total uint32, sealed bool) error {
 	if s.Sealed(len(p)) != sealed {
 		return fault.New("get", fault.Invalid, "%v into %d bytes, and the extent is encrypted: %t", s, len(p), sealed)
 	}

@@ -118,8 +118,8 @@ func (s *Store) Put(ctx context.Context, b ...blockstore.Extent) error {
 	return err
 }
 
-// PutHard is a Put and a Sync, each under its rules.
-func (s *Store) PutHard(ctx context.Context, b ...blockstore.Extent) error {
+// PutSynced is a Put and a Sync, each under its rules.
+func (s *Store) PutSynced(ctx context.Context, b ...blockstore.Extent) error {
 	if err := s.Put(ctx, b...); err != nil {
 		return err
 	}

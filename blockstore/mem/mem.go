@@ -59,12 +59,12 @@ func (e extent) alive() runs.Set {
 }
 
 var (
-	_ blockstore.Store  = (*Store)(nil)
-	_ blockstore.Lister = (*Store)(nil)
-	_ blockstore.Sizer  = (*Store)(nil)
-	_ blockstore.Raw    = (*Store)(nil)
-	_ blockstore.Noter  = (*Store)(nil)
-	_ blockstore.Mender = (*Store)(nil)
+	_ blockstore.Store      = (*Store)(nil)
+	_ blockstore.Lister     = (*Store)(nil)
+	_ blockstore.Sizer      = (*Store)(nil)
+	_ blockstore.Raw        = (*Store)(nil)
+	_ blockstore.NoteReader = (*Store)(nil)
+	_ blockstore.Mender     = (*Store)(nil)
 )
 
 // New returns an empty, unlimited store.
@@ -129,7 +129,7 @@ func (s *Store) get(ctx context.Context, span blockstore.Span, p []byte) ([]bloc
 	if !known || !e.readable().Covers(runs.Run{First: span.First, End: end}) {
 		return nil, fault.New("mem get", fault.NotExist, "%v", span)
 	}
-	if err := span.Asked(p, uint32(len(e.sums)), e.key != 0); err != nil {
+	if err := span.CheckRead(p, uint32(len(e.sums)), e.key != 0); err != nil {
 		return nil, err
 	}
 	copy(p, e.data[e.at(span.First):])
@@ -243,7 +243,7 @@ func (s *Store) List(ctx context.Context, after blockstore.ID, fn func(id blocks
 	return nil
 }
 
-// NoteOf implements blockstore.Noter.
+// NoteOf implements blockstore.NoteReader.
 func (s *Store) NoteOf(_ context.Context, id blockstore.ID) (blockstore.Note, uint32, error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

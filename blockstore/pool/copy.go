@@ -77,7 +77,7 @@ func (p *Pool) ask(ctx context.Context, to cluster.PeerID, o Order) (err error) 
 		}
 	}()
 	reads := queue * int64(max(1, o.From.Data))
-	ctx, cancel := context.WithTimeout(ctx, p.o.SyncTimeout+transferTime(thinRate, reads))
+	ctx, cancel := context.WithTimeout(ctx, p.o.SyncTimeout+transferTime(slowLinkRate, reads))
 	defer cancel()
 	ctx, letGo := p.unlessSilent(ctx, to)
 	defer letGo()
@@ -87,10 +87,10 @@ func (p *Pool) ask(ctx context.Context, to cluster.PeerID, o Order) (err error) 
 func (p *Pool) copy(ctx context.Context, o Order, to cluster.PeerID, hard bool) error {
 	store := p.o.Store(to)
 	if store == nil {
-		return unknown(to)
+		return unknownPeer(to)
 	}
 	s, sealed := o.Span, o.From.Sealed()
-	release, err := p.within(ctx, int(s.Bytes()))
+	release, err := p.reserveBytes(ctx, int(s.Bytes()))
 	if err != nil {
 		return err
 	}

@@ -15,10 +15,10 @@ const (
 	forgetTries = 5
 	forgetBatch = 1024 // spans in one request
 
-	wasteEvery = time.Minute // discarded spans are collected for this time, and then checked together
+	discardEvery = time.Minute // discarded spans are collected for this time, and then checked together
 
-	keptFirst = time.Minute // wait before a stray whose extent is in use is checked again; doubles
-	keptMax   = time.Hour
+	recheckFirst = time.Minute // wait before a stray whose extent is in use is checked again; doubles
+	recheckMax   = time.Hour
 )
 
 // Stray is a replica that may be left over at a peer. For example, a put timed out, so the extent's location does not
@@ -28,13 +28,13 @@ type Stray struct {
 	Note blockstore.Note // the note that it was written with
 }
 
-// forgotten is a stray that is to be deleted.
-type forgotten struct {
+// pendingDelete is a stray that is to be deleted.
+type pendingDelete struct {
 	Stray
-	peer  cluster.PeerID
-	due   time.Time
-	tries int
-	kept  time.Duration // the last wait because a file used the extent
+	peer         cluster.PeerID
+	due          time.Time
+	tries        int
+	recheckAfter time.Duration // the last wait because a file used the extent
 }
 
 // Run deletes extents that failed writes may have left in the stores. It first waits until no late put can still
@@ -65,17 +65,17 @@ func (p *Pool) Forget(s blockstore.Span, peers ...cluster.PeerID) {
 // Discard makes Run delete a span that was written with a note but was not, and never will be, committed. Run first
 // checks that no map names it.
 func (p *Pool) Discard(s blockstore.Span, n blockstore.Note, peers []cluster.PeerID) {
-	due := p.o.Now().Add(p.o.ForgetAfter).Truncate(wasteEvery).Add(wasteEvery)
+	due := p.o.Now().Add(p.o.ForgetAfter).Truncate(discardEvery).Add(discardEvery)
 	for _, peer := range peers {
-		p.again(forgotten{Stray: Stray{s, n}, peer: peer, due: due})
+		p.queueDelete(pendingDelete{Stray: Stray{s, n}, peer: peer, due: due})
 	}
 }
 
 func (p *Pool) forgetLater(peer cluster.PeerID, s blockstore.Span, n blockstore.Note) {
-	p.again(forgotten{Stray: Stray{s, n}, peer: peer, due: p.o.Now().Add(p.o.ForgetAfter)})
+	p.queueDelete(pendingDelete{Stray: Stray{s, n}, peer: peer, due: p.o.Now().Add(p.o.ForgetAfter)})
 }
 
-func (p *Pool) again(f forgotten) {
+func (p *Pool) queueDelete(f pendingDelete) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.forget) >= forgetMax {
@@ -87,9 +87,9 @@ func (p *Pool) again(f forgotten) {
 // forgetDue deletes the strays that are due. A failed deletion is due again after twice the time.
 func (p *Pool) forgetDue(ctx context.Context) {
 	now := p.o.Now()
-	due := map[cluster.PeerID][]forgotten{}
+	due := map[cluster.PeerID][]pendingDelete{}
 	p.mu.Lock()
-	var later []forgotten
+	var later []pendingDelete
 	for _, f := range p.forget {
 		if f.due.After(now) {
 			later = append(later, f)
@@ -104,9 +104,9 @@ func (p *Pool) forgetDue(ctx context.Context) {
 	}
 }
 
-func (p *Pool) forgetAt(ctx context.Context, peer cluster.PeerID, all []forgotten, now time.Time) {
+func (p *Pool) forgetAt(ctx context.Context, peer cluster.PeerID, all []pendingDelete, now time.Time) {
 	for fs := range slices.Chunk(all, forgetBatch) {
-		free, err := p.unnamed(ctx, fs, now)
+		free, err := p.unreferenced(ctx, fs, now)
 		spans := make([]blockstore.Span, len(free))
 		for i, f := range free {
 			spans[i] = f.Span
@@ -120,15 +120,15 @@ func (p *Pool) forgetAt(ctx context.Context, peer cluster.PeerID, all []forgotte
 		for _, f := range free {
 			if f.tries++; f.tries < forgetTries {
 				f.due = now.Add(p.o.ForgetAfter << f.tries)
-				p.again(f)
+				p.queueDelete(f)
 			}
 		}
 	}
 }
 
-// unnamed returns the strays whose extents are in no file's map. It queues the other strays for a later check. With an
-// error it returns all strays.
-func (p *Pool) unnamed(ctx context.Context, fs []forgotten, now time.Time) (free []forgotten, err error) {
+// unreferenced returns the strays whose extents are in no file's map. It queues the other strays for a later check.
+// With an error it returns all strays.
+func (p *Pool) unreferenced(ctx context.Context, fs []pendingDelete, now time.Time) (free []pendingDelete, err error) {
 	var asked []Stray
 	for _, f := range fs {
 		if f.Note.Ino != 0 { // without a note the caller has checked already
@@ -152,9 +152,9 @@ func (p *Pool) unnamed(ctx context.Context, fs []forgotten, now time.Time) (free
 			free = append(free, f)
 			continue
 		}
-		f.kept = min(max(2*f.kept, keptFirst), keptMax)
-		f.due = now.Add(f.kept)
-		p.again(f)
+		f.recheckAfter = min(max(2*f.recheckAfter, recheckFirst), recheckMax)
+		f.due = now.Add(f.recheckAfter)
+		p.queueDelete(f)
 	}
 	return free, nil
 }

@@ -54,9 +54,9 @@ func (m *mean) add(d time.Duration, now time.Time) {
 	m.v, m.at = max(1, m.v), now
 }
 
-// faded returns the mean for choosing a peer. It shrinks with time, so that a peer that was slow and then avoided is
+// decayed returns the mean for choosing a peer. It shrinks with time, so that a peer that was slow and then avoided is
 // tried again.
-func (m *mean) faded(now time.Time) time.Duration {
+func (m *mean) decayed(now time.Time) time.Duration {
 	return time.Duration(float64(m.v) * math.Exp2(-now.Sub(m.at).Seconds()/meanHalf.Seconds()))
 }
 
@@ -100,7 +100,7 @@ func (p *Pool) View() cluster.View {
 		peer.InFlight = s.InFlight
 		peer.Errors = max(peer.Errors, s.Errors)
 		if s.Put > 0 {
-			peer.Latency = max(1, g.write.faded(now))
+			peer.Latency = max(1, g.write.decayed(now))
 		}
 	}
 	return v
@@ -132,7 +132,7 @@ func (g *gauge) stats(now time.Time) Stats {
 	if now.Sub(g.reportedAt) > reportMax {
 		g.turn(now)
 	}
-	return Stats{Put: g.write.v, Get: g.read.v, Errors: g.faded(now), InFlight: g.sending + g.sent[0] + g.sent[1]}
+	return Stats{Put: g.write.v, Get: g.read.v, Errors: g.decayed(now), InFlight: g.sending + g.sent[0] + g.sent[1]}
 }
 
 func (g *gauge) turn(now time.Time) {
@@ -140,8 +140,8 @@ func (g *gauge) turn(now time.Time) {
 	g.reportedAt = now
 }
 
-// faded returns the current error rate.
-func (g *gauge) faded(now time.Time) float64 {
+// decayed returns the current error rate.
+func (g *gauge) decayed(now time.Time) float64 {
 	return g.errors * math.Exp2(-now.Sub(g.errorsAt).Seconds()/errorHalf.Seconds())
 }
 
@@ -164,7 +164,7 @@ func (g *gauge) done(m *mean, d time.Duration, bytes int64, err error, now time.
 	default:
 		return // the peer has answered, though with an error
 	}
-	g.errors = (1-ewma)*g.faded(now) + ewma*bad
+	g.errors = (1-ewma)*g.decayed(now) + ewma*bad
 	g.errorsAt = now
 }
 

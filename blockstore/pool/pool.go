@@ -98,7 +98,7 @@ type Pool struct {
 	rng    *mathrand.Rand
 	gauges map[cluster.PeerID]*gauge
 	syncs  map[cluster.PeerID]*syncer
-	forget []forgotten
+	forget []pendingDelete
 	starts starts
 }
 
@@ -152,7 +152,7 @@ func New(o Options) *Pool {
 		rng:        mathrand.New(mathrand.NewPCG(binary.BigEndian.Uint64(seed[:]), binary.BigEndian.Uint64(seed[8:]))),
 		gauges:     map[cluster.PeerID]*gauge{},
 		syncs:      map[cluster.PeerID]*syncer{},
-		starts:     starts{last: map[cluster.PeerID]uint64{}, anew: map[cluster.PeerID]uint64{}},
+		starts:     starts{last: map[cluster.PeerID]uint64{}, restarted: map[cluster.PeerID]uint64{}},
 	}
 }
 
@@ -166,7 +166,7 @@ func (p *Pool) Plan(w placement.Layout, blocks uint32) ([]cluster.PeerID, placem
 func (p *Pool) Delete(ctx context.Context, peer cluster.PeerID, s ...blockstore.Span) error {
 	store := p.o.Store(peer)
 	if store == nil {
-		return unknown(peer)
+		return unknownPeer(peer)
 	}
 	ctx, cancel := context.WithTimeout(ctx, p.o.PutTimeout)
 	defer cancel()
@@ -192,9 +192,9 @@ func target(w placement.Layout, v *cluster.View) int {
 	return placement.Target(w, members)
 }
 
-// within reserves n bytes of the budget Options.Bytes, or the whole budget if n is larger. It returns a function that
-// releases the reservation.
-func (p *Pool) within(ctx context.Context, n int) (release func(), err error) {
+// reserveBytes reserves n bytes of the budget Options.Bytes, or the whole budget if n is larger. It returns a function
+// that releases the reservation.
+func (p *Pool) reserveBytes(ctx context.Context, n int) (release func(), err error) {
 	weight := min(int64(n), p.o.Bytes)
 	if err := p.bytes.Acquire(ctx, weight); err != nil {
 		return nil, fault.Because("pool", fault.EndOf(ctx), err)
@@ -202,6 +202,6 @@ func (p *Pool) within(ctx context.Context, n int) (release func(), err error) {
 	return func() { p.bytes.Release(weight) }, nil
 }
 
-func unknown(peer cluster.PeerID) error {
+func unknownPeer(peer cluster.PeerID) error {
 	return fault.New("pool", fault.Unreachable, "peer %s is not known here", peer.Short())
 }

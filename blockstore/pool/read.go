@@ -92,7 +92,7 @@ func (p *Pool) race(
 		peers = peers[1:]
 		dstFree = false
 		running++
-		hedge.Reset(p.patience(peer, s))
+		hedge.Reset(p.hedgeDelay(peer, s))
 		go func() { answers <- answer{p.getBy(raceCtx, by, peer, s, into), into} }() // the loop below waits for it
 	}
 
@@ -116,7 +116,7 @@ func (p *Pool) race(
 		}
 	}
 	if won == nil {
-		return verdict(ctx, causes)
+		return readError(ctx, causes)
 	}
 	if &won[0] != &dst[0] {
 		copy(dst, won)
@@ -124,11 +124,11 @@ func (p *Pool) race(
 	return nil
 }
 
-// patience returns how long peer may take to answer before another one is asked too.
-func (p *Pool) patience(peer cluster.PeerID, s blockstore.Span) time.Duration {
+// hedgeDelay returns how long peer may take to answer before another one is asked too.
+func (p *Pool) hedgeDelay(peer cluster.PeerID, s blockstore.Span) time.Duration {
 	now := p.o.Now()
 	p.mu.Lock()
-	usual := float64(p.gaugeLocked(peer).read.faded(now)) * scale(s.Bytes())
+	usual := float64(p.gaugeLocked(peer).read.decayed(now)) * scale(s.Bytes())
 	p.mu.Unlock()
 	return max(hedgeMin, time.Duration(3*usual))
 }
@@ -144,12 +144,12 @@ type getter func(store blockstore.Store, ctx context.Context, s blockstore.Span,
 func (p *Pool) getBy(ctx context.Context, by getter, peer cluster.PeerID, s blockstore.Span, into []byte) error {
 	store := p.o.Store(peer)
 	if store == nil {
-		return unknown(peer)
+		return unknownPeer(peer)
 	}
 	done := p.startGet(peer, s)
 	getCtx, cancel := context.WithTimeout(ctx, p.o.GetTimeout)
 	defer cancel()
-	err := outcome(ctx, getCtx, by(store, getCtx, s, into))
+	err := classifyError(ctx, getCtx, by(store, getCtx, s, into))
 	done(err)
 	if err == nil {
 		return nil
@@ -160,8 +160,8 @@ func (p *Pool) getBy(ctx context.Context, by getter, peer cluster.PeerID, s bloc
 	return fault.Wrap("pool get from "+peer.Short(), err)
 }
 
-// verdict returns the error of a read for which all replicas failed.
-func verdict(ctx context.Context, causes []error) error {
+// readError returns the error of a read for which all replicas failed.
+func readError(ctx context.Context, causes []error) error {
 	kind := fault.Damaged
 	for _, err := range causes {
 		if !errors.Is(err, fault.NotExist) && !errors.Is(err, fault.Corrupt) {
@@ -214,7 +214,7 @@ func (p *Pool) order(peers []cluster.PeerID) []cluster.PeerID {
 			r.class++
 		}
 		g := p.gaugeLocked(id)
-		r.wait = g.read.faded(now) * time.Duration(1+g.reading)
+		r.wait = g.read.decayed(now) * time.Duration(1+g.reading)
 		ranks[id] = r
 	}
 	p.mu.Unlock()

@@ -8,9 +8,9 @@ import "dfs/cluster"
 
 // starts records which run of each peer's store answered last. Guarded by Pool.mu.
 type starts struct {
-	count uint64                    // restarts noticed, of all stores
-	last  map[cluster.PeerID]uint64 // the run that answered last
-	anew  map[cluster.PeerID]uint64 // value of count at the peer's last restart
+	count     uint64                    // restarts noticed, of all stores
+	last      map[cluster.PeerID]uint64 // the run that answered last
+	restarted map[cluster.PeerID]uint64 // value of count at the peer's last restart
 }
 
 // Moment returns a number for the present moment, never 0. Take it before a put, and pass it to StartedSince after
@@ -28,7 +28,7 @@ func (p *Pool) Started(peer cluster.PeerID, start uint64) {
 	s := &p.starts
 	if last, known := s.last[peer]; known && last != start {
 		s.count++
-		s.anew[peer] = s.count
+		s.restarted[peer] = s.count
 	}
 	s.last[peer] = start
 }
@@ -38,5 +38,5 @@ func (p *Pool) Started(peer cluster.PeerID, start uint64) {
 func (p *Pool) StartedSince(peer cluster.PeerID, moment uint64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.starts.anew[peer] >= moment
+	return p.starts.restarted[peer] >= moment
 }

@@ -44,7 +44,7 @@ func (p *Pool) WriteStripe(
 	if !w.Striped() || !whole || size > blockstore.MaxBlocks*blockstore.Size {
 		return s, fault.New("pool stripe", fault.Invalid, "%d bytes for %d+%d", len(data), w.Data, w.Parity)
 	}
-	release, err := p.within(ctx, n*size)
+	release, err := p.reserveBytes(ctx, n*size)
 	if err != nil {
 		return s, err
 	}
@@ -159,7 +159,7 @@ func (s Stripe) span(i int) blockstore.Span {
 func (p *Pool) putShard(ctx context.Context, peer cluster.PeerID, s blockstore.Span, b blockstore.Extent) error {
 	store := p.o.Store(peer)
 	if store == nil {
-		return unknown(peer)
+		return unknownPeer(peer)
 	}
 	if err := p.putExtents(ctx, peer, store, s.Bytes(), []blockstore.Extent{b}, true, false); err != nil {
 		return err
@@ -180,7 +180,7 @@ func (p *Pool) readShard(ctx context.Context, s blockstore.Span, l placement.Loc
 	var causes []error
 	holder := l.Holders(s.Extent)
 	direct := len(holder) == 1 && !holder[0].IsZero()
-	if !direct || !p.doubted(holder[0]) {
+	if !direct || !p.probablyDown(holder[0]) {
 		err := fault.New("pool read", fault.NotExist, "no peer has shard %d", placement.ShardNumber(s.Extent))
 		if direct {
 			var done bool
@@ -218,8 +218,8 @@ func lostShard(ctx context.Context, causes ...error) error {
 	return fault.Because("pool read", kind, errors.Join(causes...))
 }
 
-// doubted reports whether a peer probably does not answer.
-func (p *Pool) doubted(id cluster.PeerID) bool {
+// probablyDown reports whether a peer probably does not answer.
+func (p *Pool) probablyDown(id cluster.PeerID) bool {
 	if id == p.o.Self {
 		return false
 	}
@@ -241,7 +241,7 @@ func (p *Pool) readDirect(
 	defer cancel()
 	got := make(chan error, 1)
 	go func() { got <- p.get(getCtx, holder, s, dst) }() // the code below waits for it, because the caller owns dst
-	late := time.NewTimer(shardPatience * p.patience(holder, s))
+	late := time.NewTimer(shardPatience * p.hedgeDelay(holder, s))
 	defer late.Stop()
 	select {
 	case err := <-got:
@@ -334,7 +334,7 @@ func (p *Pool) gather(
 		peers = peers[1:]
 		i := slices.Index(l.Peers, peer)
 		running++
-		late.Reset(shardPatience * p.patience(peer, s))
+		late.Reset(shardPatience * p.hedgeDelay(peer, s))
 		go func() {
 			x := piece{shard: i, data: make([]byte, bytes)}
 			of := s
@@ -350,7 +350,7 @@ func (p *Pool) gather(
 	var causes []error
 	for got := 0; got < k; {
 		if running == 0 {
-			return nil, verdict(ctx, causes)
+			return nil, readError(ctx, causes)
 		}
 		select {
 		case <-late.C:

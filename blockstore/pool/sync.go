@@ -73,7 +73,7 @@ func (p *Pool) SyncLocations(ctx context.Context, locations []placement.Location
 func (p *Pool) syncOne(ctx context.Context, peer cluster.PeerID) error {
 	store := p.o.Store(peer)
 	if store == nil {
-		return unknown(peer)
+		return unknownPeer(peer)
 	}
 	p.mu.Lock()
 	g := p.syncs[peer]

@@ -18,9 +18,9 @@ import (
 // putRate is in bytes a second. A put is late if its peer accepts the queued bytes at less than this rate.
 const putRate = 16 << 20
 
-// thinRate is the rate of the slowest usable link, in bytes a second. It replaces putRate when the peer is the only one
-// that can take an extent, because giving up would then fail the write.
-const thinRate = 64 << 10
+// slowLinkRate is the rate of the slowest usable link, in bytes a second. It replaces putRate when the peer is the only
+// one that can take an extent, because giving up would then fail the write.
+const slowLinkRate = 64 << 10
 
 // draft is an extent that is being written. A peer is in at most one of the lists "have" and "failed".
 //
@@ -46,7 +46,7 @@ type draft struct {
 // even if w asks for erasure coding; fs/repair converts them later. The caller owns data and must not change it before
 // Write has returned.
 func (p *Pool) Write(ctx context.Context, data []byte, note blockstore.Note, w placement.Layout) ([]Piece, error) {
-	return only(p.write(ctx, [][]byte{data}, []blockstore.Note{note}, w, manner{}))
+	return singleBuffer(p.write(ctx, [][]byte{data}, []blockstore.Note{note}, w, writeMode{}))
 }
 
 // WriteAll is like Write, for several buffers. Each buffer gets its own extents and its own note. Each peer gets one
@@ -54,20 +54,22 @@ func (p *Pool) Write(ctx context.Context, data []byte, note blockstore.Note, w p
 func (p *Pool) WriteAll(
 	ctx context.Context, data [][]byte, notes []blockstore.Note, w placement.Layout,
 ) ([][]Piece, error) {
-	return p.write(ctx, data, notes, w, manner{})
+	return p.write(ctx, data, notes, w, writeMode{})
 }
 
-// WriteHard is like Write, but the peers also sync the extents, in the same requests. The time limit of each request is
-// longer by Options.SyncTimeout. A dead peer usually does not cost that time, because its connection breaks earlier.
-func (p *Pool) WriteHard(ctx context.Context, data []byte, note blockstore.Note, w placement.Layout) ([]Piece, error) {
-	return only(p.write(ctx, [][]byte{data}, []blockstore.Note{note}, w, manner{hard: true}))
-}
-
-// WriteSparing is like Write, but does not use the disk space that placement.KeepFree reserves on each peer.
-func (p *Pool) WriteSparing(
+// WriteSynced is like Write, but the peers also sync the extents, in the same requests. The time limit of each request
+// is longer by Options.SyncTimeout. A dead peer usually does not cost that time, because its connection breaks earlier.
+func (p *Pool) WriteSynced(
 	ctx context.Context, data []byte, note blockstore.Note, w placement.Layout,
 ) ([]Piece, error) {
-	return only(p.write(ctx, [][]byte{data}, []blockstore.Note{note}, w, manner{sparing: true}))
+	return singleBuffer(p.write(ctx, [][]byte{data}, []blockstore.Note{note}, w, writeMode{sync: true}))
+}
+
+// WriteKeepingFree is like Write, but does not use the disk space that placement.KeepFree reserves on each peer.
+func (p *Pool) WriteKeepingFree(
+	ctx context.Context, data []byte, note blockstore.Note, w placement.Layout,
+) ([]Piece, error) {
+	return singleBuffer(p.write(ctx, [][]byte{data}, []blockstore.Note{note}, w, writeMode{keepFree: true}))
 }
 
 // WriteTo stores data as one extent on exactly these peers, and syncs it there. If one of them fails, nothing counts as
@@ -76,7 +78,7 @@ func (p *Pool) WriteTo(ctx context.Context, data []byte, note blockstore.Note, p
 	if n := len(data); n == 0 || n%blockstore.Size != 0 || n > blockstore.MaxBlocks*blockstore.Size || len(peers) == 0 {
 		return Piece{}, fault.New("pool write", fault.Invalid, "%d bytes for %d peers", n, len(peers))
 	}
-	release, err := p.within(ctx, len(data))
+	release, err := p.reserveBytes(ctx, len(data))
 	if err != nil {
 		return Piece{}, err
 	}
@@ -101,11 +103,11 @@ func (p *Pool) WriteTo(ctx context.Context, data []byte, note blockstore.Note, p
 	return Piece{Span: span(d), Location: locationOf(&d.extent, slices.Clone(peers))}, nil
 }
 
-// manner distinguishes Write, WriteHard and WriteSparing.
-type manner struct{ hard, sparing bool }
+// writeMode distinguishes Write, WriteSynced and WriteKeepingFree.
+type writeMode struct{ sync, keepFree bool }
 
-// only returns the pieces of a write that had a single buffer.
-func only(pieces [][]Piece, err error) ([]Piece, error) {
+// singleBuffer returns the pieces of a write that had a single buffer.
+func singleBuffer(pieces [][]Piece, err error) ([]Piece, error) {
 	if err != nil {
 		return nil, err
 	}
@@ -113,7 +115,7 @@ func only(pieces [][]Piece, err error) ([]Piece, error) {
 }
 
 func (p *Pool) write(
-	ctx context.Context, data [][]byte, notes []blockstore.Note, w placement.Layout, m manner,
+	ctx context.Context, data [][]byte, notes []blockstore.Note, w placement.Layout, m writeMode,
 ) ([][]Piece, error) {
 	bytes := 0
 	for _, d := range data {
@@ -122,7 +124,7 @@ func (p *Pool) write(
 		}
 		bytes += len(d)
 	}
-	release, err := p.within(ctx, bytes)
+	release, err := p.reserveBytes(ctx, bytes)
 	if err != nil {
 		return nil, err
 	}
@@ -193,11 +195,11 @@ func (p *Pool) newID() (blockstore.ID, error) {
 
 // place tries to store every draft on as many peers as w requests, and returns that number. Each round chooses peers
 // for the missing replicas and sends to them. place fails if some draft is on no peer after the last round.
-func (p *Pool) place(ctx context.Context, drafts []*draft, w placement.Layout, m manner) (want int, err error) {
+func (p *Pool) place(ctx context.Context, drafts []*draft, w placement.Layout, m writeMode) (want int, err error) {
 	var causes []error
 	for try := range p.o.Tries {
 		v := p.View()
-		if m.sparing {
+		if m.keepFree {
 			v = placement.KeepFree(v)
 		}
 		var missing bool
@@ -210,7 +212,7 @@ func (p *Pool) place(ctx context.Context, drafts []*draft, w placement.Layout, m
 		if try == p.o.Tries-1 {
 			v.Peers = nil // no round follows, so putAll must see no alternative peers, and wait even for silent ones
 		}
-		failed := p.putAll(ctx, v, drafts, m.hard)
+		failed := p.putAll(ctx, v, drafts, m.sync)
 		causes = append(causes, failed...)
 		if len(failed) == 0 || ctx.Err() != nil {
 			break
@@ -273,25 +275,25 @@ func (p *Pool) pick(v cluster.View, drafts []*draft, w placement.Layout) (want i
 // putAll sends every draft to the peers chosen for it, one request for each peer. It records which peers have each
 // draft, and returns the failures once every request was answered or given up. If a peer stops answering pings, putAll
 // soon gives up its request, unless that peer is the only choice for a draft (isOnlyChoice).
-func (p *Pool) putAll(ctx context.Context, v cluster.View, drafts []*draft, hard bool) (failed []error) {
+func (p *Pool) putAll(ctx context.Context, v cluster.View, drafts []*draft, withSync bool) (failed []error) {
 	byPeer := map[cluster.PeerID][]*draft{}
 	for _, d := range drafts {
 		for _, peer := range d.next {
 			byPeer[peer] = append(byPeer[peer], d)
 		}
 	}
-	needs := map[cluster.PeerID]bool{}
+	onlyChoice := map[cluster.PeerID]bool{}
 	for peer, ds := range byPeer {
-		needs[peer] = needed(v, peer, ds)
+		onlyChoice[peer] = isOnlyChoice(v, peer, ds)
 	}
 	var mu sync.Mutex // guards the drafts and failed
 	var wg sync.WaitGroup
 	one := func(peer cluster.PeerID, ds []*draft) {
 		putCtx, letGo := ctx, func() {}
-		if !needs[peer] {
+		if !onlyChoice[peer] {
 			putCtx, letGo = p.unlessSilent(ctx, peer)
 		}
-		err := silence(putCtx, p.put(putCtx, peer, ds, hard, needs[peer]))
+		err := silence(putCtx, p.put(putCtx, peer, ds, withSync, onlyChoice[peer]))
 		letGo()
 		mu.Lock()
 		defer mu.Unlock()
@@ -321,9 +323,9 @@ func (p *Pool) putAll(ctx context.Context, v cluster.View, drafts []*draft, hard
 	return failed
 }
 
-// needed reports whether peer is the only choice for some draft: the draft is not stored anywhere yet, and no other
-// peer is left to take it.
-func needed(v cluster.View, peer cluster.PeerID, ds []*draft) bool {
+// isOnlyChoice reports whether peer is the only choice for some draft: the draft is not stored anywhere yet, and no
+// other peer is left to take it.
+func isOnlyChoice(v cluster.View, peer cluster.PeerID, ds []*draft) bool {
 	return slices.ContainsFunc(ds, func(d *draft) bool {
 		return len(d.have) == 0 && !slices.ContainsFunc(v.Peers, func(q cluster.Peer) bool {
 			return q.ID != peer && q.Available() && !slices.Contains(d.failed, q.ID)
@@ -331,11 +333,11 @@ func needed(v cluster.View, peer cluster.PeerID, ds []*draft) bool {
 	})
 }
 
-// put sends drafts to one peer. With needed, the peer is the only choice for a draft, and put waits longer.
-func (p *Pool) put(ctx context.Context, peer cluster.PeerID, ds []*draft, hard, needed bool) error {
+// put sends drafts to one peer. With onlyChoice, the peer is the only choice for a draft, and put waits longer.
+func (p *Pool) put(ctx context.Context, peer cluster.PeerID, ds []*draft, withSync, onlyChoice bool) error {
 	store := p.o.Store(peer)
 	if store == nil {
-		return unknown(peer)
+		return unknownPeer(peer)
 	}
 	extents := make([]blockstore.Extent, len(ds))
 	bytes := int64(0)
@@ -343,7 +345,7 @@ func (p *Pool) put(ctx context.Context, peer cluster.PeerID, ds []*draft, hard, 
 		extents[i] = d.extent
 		bytes += int64(len(d.extent.Data))
 	}
-	err := p.putExtents(ctx, peer, store, bytes, extents, hard, needed)
+	err := p.putExtents(ctx, peer, store, bytes, extents, withSync, onlyChoice)
 	if err != nil {
 		p.o.Log.Warn("put failed", "peer", peer.Short(), "extents", len(ds), "err", err)
 	}
@@ -352,28 +354,28 @@ func (p *Pool) put(ctx context.Context, peer cluster.PeerID, ds []*draft, hard, 
 
 func (p *Pool) putExtents(
 	ctx context.Context, peer cluster.PeerID, store blockstore.Store, bytes int64, b []blockstore.Extent,
-	hard, needed bool,
+	withSync, onlyChoice bool,
 ) error {
 	queue, done := p.startPut(peer, bytes)
 	limit := p.o.PutTimeout
-	if hard {
+	if withSync {
 		limit += p.o.SyncTimeout
 	}
 	var putCtx context.Context
 	var cancel context.CancelFunc
-	if needed {
-		putCtx, cancel = p.whileMoving(ctx, peer, limit+transferTime(thinRate, min(queue+bytes, arriving)))
+	if onlyChoice {
+		putCtx, cancel = p.whileMoving(ctx, peer, limit+transferTime(slowLinkRate, min(queue+bytes, arriving)))
 	} else {
 		putCtx, cancel = context.WithTimeout(ctx, limit+transferTime(putRate, queue+bytes))
 	}
 	defer cancel()
 	var err error
-	if hard {
-		err = blockstore.PutHard(putCtx, store, b...)
+	if withSync {
+		err = blockstore.PutSynced(putCtx, store, b...)
 	} else {
 		err = store.Put(putCtx, b...)
 	}
-	err = outcome(ctx, putCtx, err)
+	err = classifyError(ctx, putCtx, err)
 	done(err)
 	if err == nil {
 		return nil
@@ -386,9 +388,9 @@ func transferTime(rate float64, bytes int64) time.Duration {
 	return time.Duration(float64(bytes) / rate * float64(time.Second))
 }
 
-// outcome gives err a definite kind. The kind is fault.Canceled if the caller's context has ended, and fault.Timeout if
-// only the pool's own time limit has passed.
-func outcome(caller, ours context.Context, err error) error {
+// classifyError gives err a definite kind. The kind is fault.Canceled if the caller's context has ended, and
+// fault.Timeout if only the pool's own time limit has passed.
+func classifyError(caller, ours context.Context, err error) error {
 	switch {
 	case err == nil:
 		return nil

@@ -32,11 +32,11 @@ type Store struct {
 }
 
 var (
-	_ blockstore.Store  = (*Store)(nil)
-	_ blockstore.Lister = (*Store)(nil)
-	_ blockstore.Hard   = (*Store)(nil)
-	_ blockstore.Raw    = (*Store)(nil)
-	_ blockstore.Lender = (*Store)(nil)
+	_ blockstore.Store      = (*Store)(nil)
+	_ blockstore.Lister     = (*Store)(nil)
+	_ blockstore.SyncPutter = (*Store)(nil)
+	_ blockstore.Raw        = (*Store)(nil)
+	_ blockstore.Lender     = (*Store)(nil)
 )
 
 // New returns the store of peer to. It does not connect: caller does that.
@@ -74,8 +74,8 @@ func (s *Store) Put(ctx context.Context, extents ...blockstore.Extent) error {
 	return s.put(ctx, false, extents)
 }
 
-// PutHard asks for a sync with its last request, which covers the earlier ones too.
-func (s *Store) PutHard(ctx context.Context, extents ...blockstore.Extent) error {
+// PutSynced asks for a sync with its last request, which covers the earlier ones too.
+func (s *Store) PutSynced(ctx context.Context, extents ...blockstore.Extent) error {
 	return s.put(ctx, true, extents)
 }
 
@@ -84,7 +84,7 @@ var bytesMax = int(blockstore.SealedBytes(blockstore.MaxBlocks))
 
 func (s *Store) put(ctx context.Context, hard bool, extents []blockstore.Extent) error {
 	for i := range extents {
-		if err := extents[i].Shape(); err != nil {
+		if err := extents[i].CheckShape(); err != nil {
 			return err
 		}
 	}

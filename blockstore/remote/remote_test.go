@@ -132,7 +132,7 @@ func TestCallerSetsDeadline(t *testing.T) {
 		return safe{handle}.Call(ctx, cluster.PeerID{2}, req, reply)
 	}), cluster.PeerID{2}, Options{})
 	b := storetest.Extent(1, 1)
-	for _, err := range []error{s.Put(ctx, b), s.PutHard(ctx, b), s.Sync(ctx),
+	for _, err := range []error{s.Put(ctx, b), s.PutSynced(ctx, b), s.Sync(ctx),
 		s.Get(ctx, blockstore.Span{Extent: b.ID, Count: 1}, make([]byte, blockstore.Size))} {
 		if err != nil {
 			t.Error(err)

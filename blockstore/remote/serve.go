@@ -30,7 +30,7 @@ func Handler(s blockstore.Store) peer.Handler {
 				return nil, err
 			}
 			if m.hard {
-				return &stored{start}, blockstore.PutHard(ctx, s, m.extents...)
+				return &stored{start}, blockstore.PutSynced(ctx, s, m.extents...)
 			}
 			return &stored{start}, s.Put(ctx, m.extents...)
 		case kindGet:

@@ -43,7 +43,7 @@ func (s *Store) take(ctx context.Context, extents []blockstore.Extent, hard bool
 	if err := s.put(ctx, extents, hard); err != nil {
 		return err
 	}
-	return s.pressed(ctx)
+	return s.syncIfBacklog(ctx)
 }
 
 // spare returns fault.NoSpace for a put that would use space reserved on the disk for other purposes.
@@ -162,7 +162,7 @@ func (s *Store) Delete(ctx context.Context, spans ...blockstore.Span) error {
 	if err := s.delete(ctx, spans); err != nil {
 		return err
 	}
-	return s.pressed(ctx)
+	return s.syncIfBacklog(ctx)
 }
 
 func (s *Store) delete(ctx context.Context, spans []blockstore.Span) error {
@@ -263,7 +263,7 @@ func (s *Store) appendChunk(op string, records []record) (int, error) {
 		return 0, disk.Error(op, err)
 	}
 	for i := range records[:n] {
-		s.behind.wrote(seg, records[i].header.offset, records[i].header.size())
+		s.writeBehind.wrote(seg, records[i].header.offset, records[i].header.size())
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -114,7 +114,7 @@ func (s *Store) compact(ctx context.Context, pace func(context.Context, int64) e
 	if err := s.sealActive(); err != nil {
 		return false, err
 	}
-	if err := s.removeDoomed(); err != nil {
+	if err := s.removeRetired(); err != nil {
 		return false, err
 	}
 	victim := s.chooseVictim()
@@ -122,7 +122,7 @@ func (s *Store) compact(ctx context.Context, pace func(context.Context, int64) e
 		return false, nil
 	}
 	_, _, err := s.scan(victim, 0, scanning{past: true}, func(r *scanned) error {
-		n, err := s.carry(ctx, victim, r)
+		n, err := s.copyNeeded(ctx, victim, r)
 		if err != nil || n == 0 {
 			return err
 		}
@@ -130,7 +130,7 @@ func (s *Store) compact(ctx context.Context, pace func(context.Context, int64) e
 	})
 	if err != nil {
 		s.release(victim)
-		return true, s.stickIfRotten(victim, err)
+		return true, s.markIfUnreadable(victim, err)
 	}
 	s.reportUnread(victim)
 	if err := s.checkpoint(ctx); err != nil {
@@ -140,8 +140,8 @@ func (s *Store) compact(ctx context.Context, pace func(context.Context, int64) e
 	return true, s.retire(victim)
 }
 
-// stickIfRotten marks a segment that could not be read, so that compaction leaves its records where they are.
-func (s *Store) stickIfRotten(seg *segment, err error) error {
+// markIfUnreadable marks a segment that could not be read, so that compaction leaves its records where they are.
+func (s *Store) markIfUnreadable(seg *segment, err error) error {
 	if errors.Is(err, fault.Corrupt) {
 		s.mu.Lock()
 		s.doneLocked(seg)
@@ -190,7 +190,7 @@ func (s *Store) sealActive() error {
 // chooseVictim returns the segment to compact next, with a reference, or nil. It prefers one whose compaction was
 // interrupted.
 func (s *Store) chooseVictim() *segment {
-	most := s.affordable()
+	most := s.compactableBytes()
 	left, err := s.Left()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -244,9 +244,9 @@ func (s *Store) doneLocked(seg *segment) {
 	}
 }
 
-// affordable returns how many live bytes a segment may have to be compacted now. They are copied before the old ones
-// are removed, and the log must keep enough room meanwhile.
-func (s *Store) affordable() int64 {
+// compactableBytes returns how many live bytes a segment may have to be compacted now. They are copied before the old
+// ones are removed, and the log must keep enough room meanwhile.
+func (s *Store) compactableBytes() int64 {
 	if s.o.Free == nil {
 		return math.MaxInt64
 	}
@@ -257,10 +257,10 @@ func (s *Store) affordable() int64 {
 	return max(0, free-s.o.Reserve/2)
 }
 
-// carry appends the part of r that is still needed, and returns the number of bytes appended.
-func (s *Store) carry(ctx context.Context, victim *segment, r *scanned) (int64, error) {
+// copyNeeded appends the part of r that is still needed, and returns the number of bytes appended.
+func (s *Store) copyNeeded(ctx context.Context, victim *segment, r *scanned) (int64, error) {
 	if r.kind == kindTombstone {
-		return s.carryTombstone(ctx, victim, r)
+		return s.copyTombstone(ctx, victim, r)
 	}
 	for {
 		e, err := s.lookup(r.extent)
@@ -285,7 +285,7 @@ func (s *Store) carry(ctx context.Context, victim *segment, r *scanned) (int64, 
 // moved returns the record for e's live blocks. It copies them with their stored sums, so that rotten blocks remain
 // detectable, and reports them.
 func (s *Store) moved(victim *segment, r *scanned, e *entry) (*record, error) {
-	if s.affordable() == 0 {
+	if s.compactableBytes() == 0 {
 		return nil, fault.New("segment compact", fault.NoSpace, "others have filled the disk meanwhile")
 	}
 	held, alive, left := e.held(), e.alive(), e.readable()
@@ -344,8 +344,8 @@ func (s *Store) appendMove(ctx context.Context, rec *record) (bool, error) {
 	return true, s.append(ctx, "segment compact", []record{*rec})
 }
 
-// carryTombstone copies a tombstone as long as the record that it deletes is on disk.
-func (s *Store) carryTombstone(ctx context.Context, victim *segment, r *scanned) (int64, error) {
+// copyTombstone copies a tombstone as long as the record that it deletes is on disk.
+func (s *Store) copyTombstone(ctx context.Context, victim *segment, r *scanned) (int64, error) {
 	set, _, err := r.decodeMeta(r.meta)
 	if err != nil {
 		return 0, err
@@ -394,21 +394,21 @@ func (s *Store) retire(victim *segment) error {
 	victim.refs-- // the store's reference
 	s.diskBytes -= victim.size
 	s.doneLocked(victim)
-	s.doomed = victim.number
+	s.toRemove = victim.number
 	s.mu.Unlock()
 	s.release(victim)
 	<-idle // current readers finish after one read each
 	if err := victim.file.Close(); err != nil {
 		return disk.Error("segment compact", err)
 	}
-	return s.removeDoomed()
+	return s.removeRetired()
 }
 
-// removeDoomed removes the file of a retired segment. No other segment is compacted until that has succeeded: see the
+// removeRetired removes the file of a retired segment. No other segment is compacted until that has succeeded: see the
 // package comment.
-func (s *Store) removeDoomed() error {
+func (s *Store) removeRetired() error {
 	s.mu.Lock()
-	number := s.doomed
+	number := s.toRemove
 	s.mu.Unlock()
 	if number == 0 {
 		return nil
@@ -421,6 +421,6 @@ func (s *Store) removeDoomed() error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.doomed = 0
+	s.toRemove = 0
 	return nil
 }

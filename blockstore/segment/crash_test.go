@@ -142,7 +142,7 @@ func (o *oracle) step(rng *rand.Rand, s *Store, n int) error {
 		}
 		put, hard := s.Put, rng.IntN(3) == 0
 		if hard {
-			put = s.PutHard
+			put = s.PutSynced
 		}
 		err := put(ctx, all...)
 		if err == nil {

@@ -21,8 +21,8 @@ func (s *Store) Examine(ctx context.Context, id blockstore.ID) (c blockstore.Con
 	return c, err
 }
 
-// found is what examine reads: the blocks in set, with their sums.
-type found struct {
+// examinedBlocks is what examine reads: the blocks in set, with their sums.
+type examinedBlocks struct {
 	set    runs.Set
 	data   []byte
 	sums   []blockstore.Sum
@@ -30,7 +30,7 @@ type found struct {
 }
 
 // block returns a block and its sum, or false if f lacks it.
-func (f *found) block(b uint32) ([]byte, blockstore.Sum, bool) {
+func (f *examinedBlocks) block(b uint32) ([]byte, blockstore.Sum, bool) {
 	if !f.set.Covers(runs.Run{First: b, End: b + 1}) {
 		return nil, 0, false
 	}
@@ -40,7 +40,7 @@ func (f *found) block(b uint32) ([]byte, blockstore.Sum, bool) {
 
 // examine reads the record of e, and returns the blocks that a Get would find. There are none if the sums themselves
 // are rotten; then all live blocks count as bad.
-func (s *Store) examine(seg *segment, id blockstore.ID, e *entry) (c blockstore.Condition, f found) {
+func (s *Store) examine(seg *segment, id blockstore.ID, e *entry) (c blockstore.Condition, f examinedBlocks) {
 	c = blockstore.Condition{Blocks: e.blocks, Live: e.alive()}
 	h := e.header()
 	s.forget(seg, e.offset, h.size())
@@ -58,7 +58,7 @@ func (s *Store) examine(seg *segment, id blockstore.ID, e *entry) (c blockstore.
 		return c, f
 	}
 	held := e.held()
-	f = found{set: e.readable(), sealed: e.sealed}
+	f = examinedBlocks{set: e.readable(), sealed: e.sealed}
 	f.data = make([]byte, h.lenOf(f.set.Len()))
 	at := 0
 	for _, run := range f.set {

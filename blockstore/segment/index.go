@@ -23,8 +23,8 @@ type entry struct {
 	sealed  bool     // the record holds whole runs, and their blocks can be read until the last one is deleted
 }
 
-// about returns the blocks that the record is about.
-func (e *entry) about() runs.Set {
+// coveredBlocks returns the blocks that the record is about.
+func (e *entry) coveredBlocks() runs.Set {
 	if e.kept == nil {
 		return runs.Of(0, e.blocks)
 	}
@@ -32,10 +32,10 @@ func (e *entry) about() runs.Set {
 }
 
 // held returns the blocks in the record.
-func (e *entry) held() runs.Set { return stored(e.about(), e.blocks, e.sealed) }
+func (e *entry) held() runs.Set { return stored(e.coveredBlocks(), e.blocks, e.sealed) }
 
 // alive returns the blocks that were not deleted.
-func (e *entry) alive() runs.Set { return e.about().Minus(e.dead) }
+func (e *entry) alive() runs.Set { return e.coveredBlocks().Minus(e.dead) }
 
 // readable returns the blocks that a Get would find.
 func (e *entry) readable() runs.Set { return stored(e.alive(), e.blocks, e.sealed) }
@@ -103,8 +103,8 @@ func decodeEntry(b []byte) (*entry, error) {
 		return nil, fault.Because("segment index", fault.Corrupt, err)
 	}
 	sound := e.blocks > 0 && e.blocks <= blockstore.MaxBlocks && e.offset >= 0 && e.offset%alignment == 0
-	if !sound || len(e.about().Minus(runs.Of(0, e.blocks))) > 0 ||
-		len(e.dead.Minus(e.about())) > 0 {
+	if !sound || len(e.coveredBlocks().Minus(runs.Of(0, e.blocks))) > 0 ||
+		len(e.dead.Minus(e.coveredBlocks())) > 0 {
 		return nil, fault.New("segment index", fault.Corrupt, "entry of %d blocks in segment %d at %d", e.blocks,
 			e.segment, e.offset)
 	}
@@ -163,10 +163,10 @@ func (s *Store) look(id blockstore.ID) (*entry, error) {
 	defer r.Close()
 	b, found, err := r.Get(entryKey(id))
 	if err != nil || !found {
-		return nil, s.distrust(fault.Wrap("segment index", err))
+		return nil, s.reportBadIndex(fault.Wrap("segment index", err))
 	}
 	e, err := decodeEntry(b)
-	return e, s.distrust(err)
+	return e, s.reportBadIndex(err)
 }
 
 // flush writes changes to the index, and the stream position that they reach. It uses transactions of limited size.
@@ -282,7 +282,7 @@ func (s *Store) each(after blockstore.ID, fn func(id blockstore.ID, e *entry) bo
 	if err == nil {
 		overBefore(nil)
 	}
-	return s.distrust(fault.Wrap("segment index", err))
+	return s.reportBadIndex(fault.Wrap("segment index", err))
 }
 
 func (s *Store) List(ctx context.Context, after blockstore.ID, fn func(id blockstore.ID, blocks uint32) bool) error {

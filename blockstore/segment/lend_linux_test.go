@@ -25,7 +25,7 @@ func TestLendLargeSpans(t *testing.T) {
 	b := blockstore.Extent{ID: blockstore.ID{1}, Data: make([]byte, blockstore.SealedBytes(blocks)), Key: 2}
 	rand.NewChaCha8([32]byte{}).Read(b.Data)
 	b.Sums = blockstore.SumsOf(b.Data, blocks, true)
-	if err := blockstore.PutHard(t.Context(), s, b); err != nil {
+	if err := blockstore.PutSynced(t.Context(), s, b); err != nil {
 		t.Fatal(err)
 	}
 	f, err := os.OpenFile(filepath.Join(dir, segmentName(s.active.number)), os.O_RDWR, 0)

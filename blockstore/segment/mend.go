@@ -39,7 +39,7 @@ func (s *Store) Mend(ctx context.Context, p blockstore.Patch) error {
 			return err
 		}
 		if done {
-			return s.pressed(ctx)
+			return s.syncIfBacklog(ctx)
 		}
 	}
 	return fault.New(op, fault.Conflict, "extent %v keeps changing", p.ID)
@@ -55,7 +55,7 @@ func (s *Store) remade(p blockstore.Patch) (*record, error) {
 	if before != nil {
 		set = before.mended(set)
 	}
-	return newRecord(p, p.Note, set, &found{}, before), nil
+	return newRecord(p, p.Note, set, &examinedBlocks{}, before), nil
 }
 
 // patched returns the record that replaces e's.
@@ -78,7 +78,7 @@ func (e *entry) mended(patch runs.Set) runs.Set {
 }
 
 // newRecord returns a record about the blocks in set. It takes their bytes from p, and those that p lacks from own.
-func newRecord(p blockstore.Patch, note blockstore.Note, set runs.Set, own *found, before *entry) *record {
+func newRecord(p blockstore.Patch, note blockstore.Note, set runs.Set, own *examinedBlocks, before *entry) *record {
 	sealed := p.Key != 0
 	rec := &record{
 		header: header{kind: kindMove, extent: p.ID, note: note, blocks: p.Blocks, key: p.Key},
@@ -87,7 +87,7 @@ func newRecord(p blockstore.Patch, note blockstore.Note, set runs.Set, own *foun
 	if set.Len() < p.Blocks {
 		rec.set, rec.next.kept = set, set
 	}
-	patch := found{set: p.Set, data: p.Data, sums: p.Sums, sealed: sealed}
+	patch := examinedBlocks{set: p.Set, data: p.Data, sums: p.Sums, sealed: sealed}
 	for _, run := range stored(set, p.Blocks, sealed) {
 		for b := run.First; b < run.End; b++ {
 			block, sum, ok := patch.block(b)
@@ -131,12 +131,12 @@ func (s *Store) appendMended(ctx context.Context, op string, rec *record) (bool,
 	if err := s.append(ctx, op, []record{*rec}); err != nil {
 		return false, err
 	}
-	s.unstick(e)
+	s.retryCompaction(e)
 	return true, nil
 }
 
-// unstick lets compaction retry the segment of e's old record.
-func (s *Store) unstick(e *entry) {
+// retryCompaction lets compaction retry the segment of e's old record.
+func (s *Store) retryCompaction(e *entry) {
 	if e == nil {
 		return
 	}

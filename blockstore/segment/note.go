@@ -7,9 +7,9 @@ import (
 	"dfs/cluster/fault"
 )
 
-var _ blockstore.Noter = (*Store)(nil)
+var _ blockstore.NoteReader = (*Store)(nil)
 
-// NoteOf implements blockstore.Noter. It reads the header of the extent's record.
+// NoteOf implements blockstore.NoteReader. It reads the header of the extent's record.
 func (s *Store) NoteOf(ctx context.Context, id blockstore.ID) (n blockstore.Note, blocks uint32, err error) {
 	const op = "segment note"
 	err = s.withRecord(ctx, op, id, func(seg *segment, e *entry) (err error) {

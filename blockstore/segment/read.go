@@ -76,7 +76,7 @@ func (s *Store) withSpan(ctx context.Context, span blockstore.Span, p []byte, re
 		if found = e.readable().Covers(want); !found {
 			return nil
 		}
-		if err := span.Asked(p, e.blocks, e.sealed); err != nil {
+		if err := span.CheckRead(p, e.blocks, e.sealed); err != nil {
 			return err
 		}
 		return read(seg, e)

@@ -148,7 +148,7 @@ func (s *Store) replay(from position) error {
 		if s.unread > unread {
 			end = seg.size // pages that are unreadable now may be readable at the next start
 		}
-		if err := s.bury(seg, end, torn); err != nil {
+		if err := s.clearTorn(seg, end, torn); err != nil {
 			return err
 		}
 	}
@@ -170,9 +170,9 @@ func (s *Store) leaveUnread() error {
 // extents that it had, and have blocks that were deleted.
 func (s *Store) Unread() int { return s.unread }
 
-// bury clears the headers of torn records, because a later replay would accept them once another segment is the last.
-// It also cuts off the bytes after the end of the last segment.
-func (s *Store) bury(seg *segment, end int64, torn []int64) error {
+// clearTorn clears the headers of torn records, because a later replay would accept them once another segment is the
+// last. It also cuts off the bytes after the end of the last segment.
+func (s *Store) clearTorn(seg *segment, end int64, torn []int64) error {
 	for _, at := range torn {
 		if at >= end {
 			continue
@@ -279,7 +279,7 @@ func (s *Store) scan(
 				continue
 			}
 			if len(missing) > 0 {
-				s.doubtful = append(s.doubtful, h.extent)
+				s.partlyUnreadable = append(s.partlyUnreadable, h.extent)
 			}
 		}
 		if err := fn(r); err != nil {
@@ -356,7 +356,7 @@ func (s *Store) apply(r *scanned) error {
 		if err != nil || e == nil || !(place{e.segment, e.offset}).before(r.writtenAt()) {
 			return err
 		}
-		next = e.without(set.And(e.about()))
+		next = e.without(set.And(e.coveredBlocks()))
 	}
 	s.pending[r.extent] = next
 	s.entries.set(r.extent)

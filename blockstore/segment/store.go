@@ -177,12 +177,12 @@ type Store struct {
 	lock  io.Closer // nil if the directory is not locked
 	index kv.Store
 	sums  *sumCache
-	heat  *heat
+	heat  *readCounter
 	hot   chan hotRecord
 
-	appendMu sync.Mutex // see the package comment
-	behind   behind
-	mu       sync.Mutex
+	appendMu    sync.Mutex // see the package comment
+	writeBehind writeBehind
+	mu          sync.Mutex
 
 	segments  map[uint64]*segment
 	active    *segment // the last one; nil until the first append
@@ -193,12 +193,12 @@ type Store struct {
 	mended    bool   // opening has changed the last segment
 	unread    int    // pages that opening could not read
 	victim    uint64 // segment being compacted, or interrupted in it; 0: none
-	doomed    uint64 // retired segment whose file is not removed yet; 0: none
+	toRemove  uint64 // retired segment whose file is not removed yet; 0: none
 	diskBytes int64  // bytes of all segments
 	liveBytes int64  // bytes of all live blocks
 	unsynced  int64  // bytes appended since the last sync began
 
-	doubtful []blockstore.ID // extents with blocks that opening could not read
+	partlyUnreadable []blockstore.ID // extents with blocks that opening could not read
 
 	syncing chan struct{} // closed when the current sync ends; nil: none
 	synced  uint64        // highest sequence number that is durable
@@ -238,12 +238,12 @@ const (
 )
 
 var (
-	_ blockstore.Store  = (*Store)(nil)
-	_ blockstore.Lister = (*Store)(nil)
-	_ blockstore.Sizer  = (*Store)(nil)
-	_ blockstore.Raw    = (*Store)(nil)
-	_ blockstore.Lender = (*Store)(nil)
-	_ blockstore.Hard   = (*Store)(nil)
+	_ blockstore.Store      = (*Store)(nil)
+	_ blockstore.Lister     = (*Store)(nil)
+	_ blockstore.Sizer      = (*Store)(nil)
+	_ blockstore.Raw        = (*Store)(nil)
+	_ blockstore.Lender     = (*Store)(nil)
+	_ blockstore.SyncPutter = (*Store)(nil)
 )
 
 // Open opens the store in dir, or makes one in an empty or missing dir. It returns fault.Busy when the store is open
@@ -252,7 +252,7 @@ var (
 func Open(dir string, o Options) (*Store, error) {
 	s := &Store{o: o.filled(), segments: map[uint64]*segment{}, kick: make(chan struct{}, 1),
 		pending: changes{}, flushing: changes{}}
-	s.sums, s.heat = newSumCache(s.o.SumsBytes), newHeat()
+	s.sums, s.heat = newSumCache(s.o.SumsBytes), newReadCounter()
 	s.hot = make(chan hotRecord, hotQueue)
 	if err := s.open(dir); err != nil {
 		return nil, errors.Join(err, s.closeFiles())

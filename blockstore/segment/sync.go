@@ -17,8 +17,8 @@ const indexLag = 2048
 // separately.
 func (s *Store) Sync(ctx context.Context) error { return s.sync(ctx, false) }
 
-// PutHard implements blockstore.Hard.
-func (s *Store) PutHard(ctx context.Context, b ...blockstore.Extent) error {
+// PutSynced implements blockstore.SyncPutter.
+func (s *Store) PutSynced(ctx context.Context, b ...blockstore.Extent) error {
 	if err := s.take(ctx, b, true); err != nil {
 		return err
 	}
@@ -141,8 +141,8 @@ func (s *Store) keepFlushing() {
 	s.pending, s.flushing = s.flushing, changes{}
 }
 
-// pressed syncs when too many changes wait for it.
-func (s *Store) pressed(ctx context.Context) error {
+// syncIfBacklog syncs when too many changes wait for it.
+func (s *Store) syncIfBacklog(ctx context.Context) error {
 	s.mu.Lock()
 	much := len(s.pending) > pendingMax || s.unsynced > unsyncedMax
 	s.mu.Unlock()
@@ -154,7 +154,7 @@ func (s *Store) pressed(ctx context.Context) error {
 
 // Run syncs changes after SyncEvery and compacts, until ctx ends.
 func (s *Store) Run(ctx context.Context) error {
-	for _, id := range s.doubtful {
+	for _, id := range s.partlyUnreadable {
 		s.o.OnBad(id)
 	}
 	var loops sync.WaitGroup

@@ -16,8 +16,8 @@ func (s *Store) VerifyIndex() error {
 	return fault.Wrap("segment index", v.Verify())
 }
 
-// distrust reports a damaged index to OnIndex and returns err.
-func (s *Store) distrust(err error) error {
+// reportBadIndex reports a damaged index to OnIndex and returns err.
+func (s *Store) reportBadIndex(err error) error {
 	if errors.Is(err, fault.Corrupt) {
 		s.o.OnIndex(err)
 	}

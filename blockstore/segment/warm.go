@@ -19,36 +19,38 @@ const (
 	warmBytes = 256 << 10 // smaller extents are not read ahead, and larger reads are not counted
 )
 
-// heat counts small reads of large extents. A disk takes as long for 64 KiB as for 4 KiB. If scattered reads return
-// to the same extent, reading all of it into the page cache saves most of their waits. Reads scattered over more than
-// hotMax extents never reach the threshold, and cause no extra reads.
-type heat struct {
+// readCounter counts small reads of large extents. A disk takes as long for 64 KiB as for 4 KiB. If scattered reads
+// return to the same extent, reading all of it into the page cache saves most of their waits. Reads scattered over more
+// than hotMax extents never reach the threshold, and cause no extra reads.
+type readCounter struct {
 	mu    sync.Mutex
 	reads map[blockstore.ID]*list.Element
 	order *list.List // of *warmth, most recently read first
 }
 
-type warmth struct {
+type extentReads struct {
 	id    blockstore.ID
 	reads int
 }
 
-func newHeat() *heat { return &heat{reads: map[blockstore.ID]*list.Element{}, order: list.New()} }
+func newReadCounter() *readCounter {
+	return &readCounter{reads: map[blockstore.ID]*list.Element{}, order: list.New()}
+}
 
 // read counts a read and reports whether the extent should be read ahead now.
-func (h *heat) read(id blockstore.ID) bool {
+func (h *readCounter) read(id blockstore.ID) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	el := h.reads[id]
 	if el == nil {
-		el = h.order.PushFront(&warmth{id: id})
+		el = h.order.PushFront(&extentReads{id: id})
 		h.reads[id] = el
 		if h.order.Len() > hotMax {
-			delete(h.reads, h.order.Remove(h.order.Back()).(*warmth).id)
+			delete(h.reads, h.order.Remove(h.order.Back()).(*extentReads).id)
 		}
 	}
 	h.order.MoveToFront(el)
-	w := el.Value.(*warmth)
+	w := el.Value.(*extentReads)
 	w.reads++
 	if w.reads == hotReads+hotAgain {
 		w.reads = hotReads

@@ -35,13 +35,13 @@ func TestBulkWritesLeavePageCache(t *testing.T) {
 	s, err := Open("", Options{Disk: warmDisk{newFaults(1), &kept}, KV: mem.New()})
 	ok(t, err)
 	big := storetest.Extent(1, 8192)
-	for i := range 3 * behindBytes / len(big.Data) {
+	for i := range 3 * writeBehindBytes / len(big.Data) {
 		big.ID[3] = byte(i)
 		small := storetest.Extent(uint64(100+i), 8)
 		ok(t, s.Put(ctx, big, small))
 	}
-	if forgot := -kept; forgot < 2*behindBytes || forgot > 2*behindBytes+8<<20 {
-		t.Errorf("%d MiB were given up of %d", forgot>>20, 3*behindBytes>>20)
+	if forgot := -kept; forgot < 2*writeBehindBytes || forgot > 2*writeBehindBytes+8<<20 {
+		t.Errorf("%d MiB were given up of %d", forgot>>20, 3*writeBehindBytes>>20)
 	}
 }
 
@@ -82,7 +82,7 @@ func TestReadAhead(t *testing.T) {
 	if warmed != 2*int64(len(large.Data)) {
 		t.Errorf("%d bytes, want the extent's %d once more, as it may have been forgotten", warmed, len(large.Data))
 	}
-	h := newHeat()
+	h := newReadCounter()
 	for i := range 10 * hotReads * (hotMax + 1) {
 		if n := i % (hotMax + 1); h.read(blockstore.ID{byte(n >> 8), byte(n)}) {
 			t.Fatal("scattered reads made an extent hot")

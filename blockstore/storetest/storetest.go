@@ -66,7 +66,7 @@ func Run(t *testing.T, open func(t *testing.T) blockstore.Store) {
 		{"raw", testRaw},
 		{"note", testNote},
 		{"sealed", testSealed},
-		{"put hard", testPutHard},
+		{"put hard", testPutSynced},
 		{"canceled", testCanceled},
 		{"concurrent", testConcurrent},
 		{"model", testModel},
@@ -458,7 +458,7 @@ func runsAre(t testing.TB, s blockstore.Store, b blockstore.Extent, there func(r
 
 // The note of an extent stays available while any of its blocks exists.
 func testNote(t *testing.T, s blockstore.Store) {
-	n, can := s.(blockstore.Noter)
+	n, can := s.(blockstore.NoteReader)
 	if !can {
 		t.Skip("keeps no notes")
 	}
@@ -476,9 +476,9 @@ func testNote(t *testing.T, s blockstore.Store) {
 }
 
 // A put with a sync stores the extents, and refuses the same input as Put.
-func testPutHard(t *testing.T, s blockstore.Store) {
+func testPutSynced(t *testing.T, s blockstore.Store) {
 	b, c := Extent(1, 3), Extent(2, 1)
-	ok(t, blockstore.PutHard(ctx, s, b, c))
+	ok(t, blockstore.PutSynced(ctx, s, b, c))
 	p := make([]byte, len(b.Data))
 	ok(t, s.Get(ctx, blockstore.Span{Extent: b.ID, Count: 3}, p))
 	if !bytes.Equal(p, b.Data) {
@@ -486,7 +486,7 @@ func testPutHard(t *testing.T, s blockstore.Store) {
 	}
 	bad := Extent(3, 2)
 	bad.Sums = bad.Sums[:1]
-	if err := blockstore.PutHard(ctx, s, bad); err == nil {
+	if err := blockstore.PutSynced(ctx, s, bad); err == nil {
 		t.Error("an extent without its sums was taken")
 	}
 }

@@ -111,7 +111,7 @@ func Plain(s string) string {
 // permits returns an error if this machine's role does not permit an act. The log decides the same. But here the reason
 // is known, and who may do it.
 func (c *control) permits(ctx context.Context, a act, q question) error {
-	r, ok := c.node.(Ranker)
+	r, ok := c.node.(RoleSetter)
 	if !ok {
 		return nil
 	}

@@ -52,7 +52,7 @@ type Node interface {
 	Membership
 	Integrity
 	Locking
-	Using
+	UserLister
 	Recovering
 
 	// Metrics returns the peer's current metrics.

@@ -53,14 +53,14 @@ func ResultOf(err error) string {
 // record remembers an act that was asked for on the control socket.
 func (c *control) record(r *http.Request, a act, err error) {
 	if n, ok := c.node.(Auditor); ok {
-		n.Record(Act{Who: whoAsks(r), What: a.what, On: a.on, Result: ResultOf(err)})
+		n.Record(Act{Who: requester(r), What: a.what, On: a.on, Result: ResultOf(err)})
 	}
 }
 
 // through is the header in which a client names the program that asks.
 const through = "Dfs-Through"
 
-func whoAsks(r *http.Request) string {
+func requester(r *http.Request) string {
 	who := "unknown"
 	if id, ok := r.Context().Value(userKey{}).(int); ok && id >= 0 {
 		who = UserName(id)

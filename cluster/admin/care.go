@@ -42,7 +42,7 @@ type Maintenance struct {
 	Late   bool          `json:"late,omitempty"`  // of the answer: its copies are already being made elsewhere
 }
 
-func caring[T any](n Node, fn func(Caretaker) (T, error)) (doc T, err error) {
+func withCaretaker[T any](n Node, fn func(Caretaker) (T, error)) (doc T, err error) {
 	c, ok := n.(Caretaker)
 	if !ok {
 		return doc, fault.New("control", fault.Unsupported, "this dfsd does not look after its peers")

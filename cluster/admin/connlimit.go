@@ -65,9 +65,9 @@ func (c *connLimit) move(conn net.Conn, s http.ConnState) (out net.Conn) {
 	return out
 }
 
-// Hurry wraps a handler of a server without a time limit for answers. The complete question must arrive within a few
-// seconds, whatever its path. A handler that needs longer calls Asked once it has read the question.
-func Hurry(h http.Handler) http.Handler {
+// LimitRequestTime wraps a handler of a server without a time limit for answers. The complete question must arrive
+// within a few seconds, whatever its path. A handler that needs longer calls Asked once it has read the question.
+func LimitRequestTime(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(askWithin)) // fails only without deadlines
 		h.ServeHTTP(w, r)

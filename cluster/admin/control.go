@@ -97,13 +97,15 @@ func (c *control) verbs() map[string]func(context.Context, question) (any, error
 			if q.Care == nil {
 				return nil, fault.New("peer maintenance", fault.Invalid, "which peer?")
 			}
-			return withSchema(caring(n, func(c Caretaker) (Maintenance, error) { return c.MaintainPeer(ctx, *q.Care) }))
+			return withSchema(withCaretaker(n, func(c Caretaker) (Maintenance, error) {
+				return c.MaintainPeer(ctx, *q.Care)
+			}))
 		},
 		"drain": func(ctx context.Context, q question) (any, error) {
 			if q.Drain == nil {
 				return nil, fault.New("peer drain", fault.Invalid, "which peer?")
 			}
-			return withSchema(caring(n, func(c Caretaker) (Drain, error) { return c.DrainPeer(ctx, *q.Drain) }))
+			return withSchema(withCaretaker(n, func(c Caretaker) (Drain, error) { return c.DrainPeer(ctx, *q.Drain) }))
 		},
 		"rebalance": func(ctx context.Context, q question) (any, error) {
 			b, ok := n.(Balancer)
@@ -156,7 +158,7 @@ func (c *control) verbs() map[string]func(context.Context, question) (any, error
 			if q.Role == nil || q.Role.Peer == "" {
 				return nil, fault.New("peer role", fault.Invalid, "which peer?")
 			}
-			return withSchema(ranking(n, func(r Ranker) (PeerRole, error) { return r.SetRole(ctx, *q.Role) }))
+			return withSchema(withRoles(n, func(r RoleSetter) (PeerRole, error) { return r.SetRole(ctx, *q.Role) }))
 		},
 		"audit": func(ctx context.Context, _ question) (any, error) {
 			return withSchema(auditing(n, func(a Auditor) (Audit, error) { return a.Audit(ctx) }))

@@ -6,8 +6,8 @@ import (
 	"dfs/cluster/fault"
 )
 
-// Ranker is implemented by nodes whose members have roles.
-type Ranker interface {
+// RoleSetter is implemented by nodes whose members have roles.
+type RoleSetter interface {
 	// Rank returns this peer's role, and the names of the members with the role admin, the present ones first.
 	Rank() (role string, admins []string)
 
@@ -27,8 +27,8 @@ func (c *Client) SetRole(ctx context.Context, ask PeerRole) (r PeerRole, err err
 	return r, c.ask(ctx, "role", question{Role: &ask}, &r)
 }
 
-func ranking[T any](n Node, fn func(Ranker) (T, error)) (doc T, err error) {
-	r, ok := n.(Ranker)
+func withRoles[T any](n Node, fn func(RoleSetter) (T, error)) (doc T, err error) {
+	r, ok := n.(RoleSetter)
 	if !ok {
 		return doc, fault.New("control", fault.Unsupported, "this dfsd knows no roles")
 	}

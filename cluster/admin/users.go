@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Using is the part of Node that concerns the users of the drive.
-type Using interface {
+// UserLister is the part of Node that concerns the users of the drive.
+type UserLister interface {
 	// Sessions returns the open sessions of all mounts.
 	Sessions(ctx context.Context) (Sessions, error)
 	// EvictSession ends the session whose id begins with id. It releases the session's locks and delegations. If the

@@ -11,12 +11,12 @@ import (
 	"dfs/cluster/placement"
 )
 
-// Conditions for the start and end of automatic balancing. Begins is larger than Rests, so that balancing does not
-// start again at once.
+// Conditions for the start and end of automatic balancing. StartSpread is larger than StopSpread, so that balancing
+// does not start again at once.
 const (
-	Begins = 0.10             // it starts when the fills of two peers differ by this share of the capacity
-	Calm   = 10 * time.Minute // for this time
-	Rests  = 0.02             // it ends when they differ by no more than this
+	StartSpread = 0.10             // it starts when the fills of two peers differ by this share of the capacity
+	StartAfter  = 10 * time.Minute // for this time
+	StopSpread  = 0.02             // it ends when they differ by no more than this
 )
 
 // Plan knows how much each peer must give or take. It takes its own decisions into account.
@@ -98,9 +98,9 @@ func (p *Plan) setGoals(distinct int64) {
 // over returns how far a peer with that many bytes is above its goal, as a share of its capacity.
 func (l *load) over(stored int64) float64 { return float64(stored-l.goal) / float64(l.capacity) }
 
-// Apart returns the difference in fill between the peers that are farthest above and farthest below their goals. If all
-// can reach their goals, it is the difference between the fullest and the emptiest peer.
-func (p *Plan) Apart() float64 {
+// Spread returns the difference in fill between the peers that are farthest above and farthest below their goals. If
+// all can reach their goals, it is the difference between the fullest and the emptiest peer.
+func (p *Plan) Spread() float64 {
 	low, high := 0.0, 0.0
 	for i := range p.loads {
 		if l := &p.loads[i]; l.in {

@@ -79,7 +79,7 @@ func TestANewPeerGetsItsShareOfAllData(t *testing.T) {
 	for i := range 900 {
 		c.add(i%3, (i+1)%3)
 	}
-	if apart := c.plan().Apart(); apart < 0.59 || apart > 0.61 {
+	if apart := c.plan().Spread(); apart < 0.59 || apart > 0.61 {
 		t.Errorf("%v apart", apart)
 	}
 	if left := c.plan().Left(); left < 1790*mib || left > 1800*mib {
@@ -128,7 +128,7 @@ func TestManyPeersGiveLittle(t *testing.T) {
 	if n := c.walk(t); n < 35 || n > 42 {
 		t.Errorf("%d moves, and 8000 replicas on 200 peers", n)
 	}
-	if apart := c.plan().Apart(); apart > 0.05 {
+	if apart := c.plan().Spread(); apart > 0.05 {
 		t.Errorf("%v apart", apart)
 	}
 }
@@ -143,7 +143,7 @@ func TestWhatCannotBeEvenIsAtRest(t *testing.T) {
 	if got := c.fills(); got[0] != 20 || got[1] != 20 {
 		t.Errorf("%v %%: the small ones share the other replicas", got)
 	}
-	if apart := c.plan().Apart(); apart > Rests {
+	if apart := c.plan().Spread(); apart > StopSpread {
 		t.Errorf("%v apart", apart)
 	}
 	if n := c.walk(t); n != 0 {
@@ -249,7 +249,7 @@ func TestMovesEndInAnyCluster(t *testing.T) {
 func TestWatch(t *testing.T) {
 	var w Watch
 	at := func(minute int, apart, rest float64) bool {
-		return w.Look(time.Unix(0, 0).Add(time.Duration(minute)*time.Minute), apart, rest, Calm)
+		return w.Look(time.Unix(0, 0).Add(time.Duration(minute)*time.Minute), apart, rest, StartAfter)
 	}
 	for i, c := range []struct {
 		minute      int

@@ -39,7 +39,7 @@ func (p *Plan) Move(e Extent) (from, to cluster.PeerID, ok bool) {
 	if giver < 0 {
 		return from, to, false
 	}
-	taker := p.taker(e, giver)
+	taker := p.receiver(e, giver)
 	if taker < 0 {
 		return from, to, false
 	}
@@ -59,8 +59,9 @@ func (p *Plan) Undo(e Extent, from, to cluster.PeerID) {
 	}
 }
 
-// taker returns the peer that is farthest below its goal among those that may get e from giver, or -1 if there is none.
-func (p *Plan) taker(e Extent, giver int) int {
+// receiver returns the peer that is farthest below its goal among those that may get e from giver, or -1 if there is
+// none.
+func (p *Plan) receiver(e Extent, giver int) int {
 	var rest []*cluster.Peer // the peers that keep their replicas or shards
 	for _, list := range [][]cluster.PeerID{e.Holders, e.Others} {
 		for _, id := range list {
@@ -70,7 +71,7 @@ func (p *Plan) taker(e Extent, giver int) int {
 		}
 	}
 	from := &p.loads[giver]
-	before := crowd(rest, &p.view.Peers[giver])
+	before := sharedDomains(rest, &p.view.Peers[giver])
 	after := from.over(from.stored - e.Bytes)
 	best, least, bestCrowd := -1, 0.0, 0
 	for i := range p.loads {
@@ -81,7 +82,7 @@ func (p *Plan) taker(e Extent, giver int) int {
 		if slices.Contains(e.Holders, peer.ID) || slices.Contains(e.Others, peer.ID) {
 			continue
 		}
-		c := crowd(rest, peer)
+		c := sharedDomains(rest, peer)
 		if c > before || c&^before != 0 {
 			continue
 		}
@@ -98,7 +99,7 @@ const (
 	sameHost
 )
 
-func crowd(others []*cluster.Peer, p *cluster.Peer) (shared int) {
+func sharedDomains(others []*cluster.Peer, p *cluster.Peer) (shared int) {
 	for _, o := range others {
 		if o.Zone == p.Zone {
 			shared |= sameZone

@@ -133,7 +133,7 @@ func (g *Gossip) Accept(conn net.Conn) { g.transport.accept(conn) }
 
 // Receive takes a packet that another peer's Options.Link has sent. It never blocks.
 func (g *Gossip) Receive(from cluster.PeerID, packet []byte) {
-	g.transport.take(packet, &net.UDPAddr{IP: madeUp(from), Port: 1})
+	g.transport.take(packet, &net.UDPAddr{IP: syntheticIP(from), Port: 1})
 }
 
 // Run gossips until ctx ends, and then tells the others that this peer stops; it remains a member. Run keeps trying
@@ -185,7 +185,7 @@ const driftRounds = 5
 func (g *Gossip) SetReport(r Report) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if r.Unled != g.report.Unled {
+	if r.NoLeader != g.report.NoLeader {
 		select {
 		case g.urgent <- struct{}{}:
 		default:

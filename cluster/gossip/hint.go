@@ -28,7 +28,7 @@ type Report struct {
 	Damaged  uint64        // those of Bad with a block of which no good replica is left anywhere
 	Free     int64         // bytes free on the disk of its log and state; 0: unknown
 	Trouble  string        // its problem, in words; "" if none. At most 100 bytes
-	Unled    bool          // it cannot reach the leader. A change is sent at once
+	NoLeader bool          // it cannot reach the leader. A change is sent at once
 	Misses   uint64        // members that answer others but not this peer
 	Work     Work          // reported by its sidecar; zero: it has none that takes tasks
 	Level    uint32        // highest format level it supports; 0: its version has no levels, which is level.First
@@ -133,7 +133,7 @@ func (r Report) append(b []byte) []byte {
 	b = wire.AppendUint(b, r.Damaged)
 	b = wire.AppendInt(b, r.Free)
 	b = wire.AppendString(b, r.Trouble[:min(len(r.Trouble), troubleMax)])
-	b = wire.AppendUint(wire.AppendBool(b, r.Unled), r.Misses)
+	b = wire.AppendUint(wire.AppendBool(b, r.NoLeader), r.Misses)
 	for _, v := range []uint64{r.Work.Slots, r.Work.Room, r.Work.Busy, r.Work.Memory, r.Work.Runtimes} {
 		b = wire.AppendUint(b, v)
 	}
@@ -171,8 +171,8 @@ func decodeReport(b []byte) (Report, error) {
 		Stored: r.Int(), Capacity: r.Int(), Reserve: r.Int(),
 		Load: float64(r.Uint()) / 1000, Errors: float64(r.Uint()) / 1000,
 		Latency: time.Duration(r.Int()), Synced: r.Uint(), Bad: r.Uint(), Damaged: r.Uint(), Free: r.Int(),
-		Trouble: r.String(troubleMax),
-		Unled:   r.Bool(), Misses: r.Uint(),
+		Trouble:  r.String(troubleMax),
+		NoLeader: r.Bool(), Misses: r.Uint(),
 		Work:  Work{Slots: r.Uint(), Room: r.Uint(), Busy: r.Uint(), Memory: r.Uint(), Runtimes: r.Uint()},
 		Level: r.Uint32(),
 	}

@@ -17,7 +17,7 @@ func TestReportRoundTrip(t *testing.T) {
 		{},
 		{
 			Addr: "[fd00::1]:9001", Version: "1.2.3", Stored: 1, Capacity: 2, Reserve: 3, Load: 4.5, Errors: 0.125,
-			Latency: time.Second, Synced: 6, Free: 7, Trouble: "its disk is full", Unled: true, Misses: 2,
+			Latency: time.Second, Synced: 6, Free: 7, Trouble: "its disk is full", NoLeader: true, Misses: 2,
 			Work: Work{8, 16, 1500, 1 << 30, 5}, Level: 2,
 			Others:  [addr.Max - 1]netip.Addr{netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("fd00::2")},
 			Secrecy: cluster.SecrecyReported | cluster.KeyLocked,
@@ -40,7 +40,7 @@ func TestReportRoundTrip(t *testing.T) {
 func TestOlderReportIsAccepted(t *testing.T) {
 	r := Report{Addr: "h:1", Stored: 5, Free: 7, Trouble: "its disk is full"}
 	b := r.append(nil)
-	if got, err := decodeReport(b[:len(b)-10]); err != nil || got != r { // without Unled and what follows
+	if got, err := decodeReport(b[:len(b)-10]); err != nil || got != r { // without NoLeader and what follows
 		t.Errorf("%+v, %v, want %+v", got, err, r)
 	}
 	if _, err := decodeReport(nil); err == nil {
@@ -85,7 +85,7 @@ func TestAddressesOfAReport(t *testing.T) {
 }
 
 func TestMadeUpAddressesAreLocalAndDistinct(t *testing.T) {
-	a, b := madeUp(cluster.PeerID{1}), madeUp(cluster.PeerID{2})
+	a, b := syntheticIP(cluster.PeerID{1}), syntheticIP(cluster.PeerID{2})
 	if len(a) != 16 || !a.IsPrivate() || a.Equal(b) {
 		t.Error(a, b)
 	}

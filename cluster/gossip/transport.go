@@ -141,7 +141,7 @@ func (t *transport) Shutdown() error {
 
 // FinalAdvertiseAddr returns the address that memberlist announces: one made from the id.
 func (t *transport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
-	return madeUp(t.self), 1, nil
+	return syntheticIP(t.self), 1, nil
 }
 
 func (t *transport) PacketCh() <-chan *memberlist.Packet { return t.in }
@@ -237,10 +237,10 @@ func (g *Gossip) addrs(id cluster.PeerID) []string {
 	return addr.Merge(reported, g.o.Addrs(id))
 }
 
-// madeUp returns an address that no machine has: an IPv6 unique local address that contains most of the id.
-func madeUp(id cluster.PeerID) net.IP { return append(net.IP{0xfd}, id[:15]...) }
+// syntheticIP returns an address that no machine has: an IPv6 unique local address that contains most of the id.
+func syntheticIP(id cluster.PeerID) net.IP { return append(net.IP{0xfd}, id[:15]...) }
 
 // joinName returns a node's name and address in the form that memberlist's Join expects.
 func joinName(id cluster.PeerID) string {
-	return id.String() + "/" + net.JoinHostPort(madeUp(id).String(), "1")
+	return id.String() + "/" + net.JoinHostPort(syntheticIP(id).String(), "1")
 }

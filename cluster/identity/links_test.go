@@ -77,7 +77,7 @@ func TestIdentitiesCarryLinks(t *testing.T) {
 			t.Errorf("%s: %v, want %v", name, err, want)
 		}
 		for _, l := range n.Links() {
-			if l.Refused != test.refused || l.Untimely != test.untimely {
+			if l.Refused != test.refused || l.BadCertDates != test.untimely {
 				t.Errorf("%s: %+v", name, l)
 			}
 		}

@@ -89,7 +89,7 @@ func (w *simulation) step() {
 			}
 		})
 	}
-	for _, l := range tab.Letters() {
+	for _, l := range tab.TakeGrants() {
 		h := w.holders[l.To[0]]
 		w.later(func() { h.Granted(w.now, l.Grant) })
 	}

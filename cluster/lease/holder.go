@@ -20,25 +20,25 @@ func (s State) String() string { return [...]string{"joining", "held", "lost"}[s
 // Holder is one peer's side of a lease. A peer without a mount also has a Holder, which only sends reports. Not safe
 // for concurrent use.
 type Holder struct {
-	mounted  bool
-	state    State
-	lease    uint64
-	seq      uint64
-	sent     map[uint64]time.Duration // when each renewal in flight was sent; those older than Length are dropped
-	until    time.Duration
-	seen     Seen          // changes that the kernel has acknowledged
-	lostEnd  time.Duration // end of the lost lease: until then the kernel may answer from its caches
-	kept     Seen          // value of seen when the lease was lost; reports repeat it until the caches are dropped
-	note     []byte        // for the next report
-	lastNote []byte
-	released Seen
-	prepared uint64 // highest index that Prepared has announced to the current leader
-	relied   uint64 // highest index that Prepared has announced to any leader
+	mounted      bool
+	state        State
+	lease        uint64
+	seq          uint64
+	sent         map[uint64]time.Duration // when each renewal in flight was sent; those older than Length are dropped
+	until        time.Duration
+	seen         Seen          // changes that the kernel has acknowledged
+	lostEnd      time.Duration // end of the lost lease: until then the kernel may answer from its caches
+	seenAtLoss   Seen          // value of seen when the lease was lost; reports repeat it until the caches are dropped
+	note         []byte        // for the next report
+	lastNote     []byte
+	released     Seen
+	prepared     uint64 // highest index that Prepared has announced to the current leader
+	everPrepared uint64 // highest index that Prepared has announced to any leader
 
 	lastRenewal, lastReport time.Duration
 	dirty                   bool // send a report before the next renewal
-	news                    bool // the note differs from the one before
-	early                   bool // the next report renews, although Renew has not quite passed
+	noteChanged             bool // the note differs from the one before
+	renewEarly              bool // the next report renews, although Renew has not quite passed
 }
 
 // NewHolder returns a Joining holder. Leases are numbered upwards. The first number is given, and must be above every
@@ -60,14 +60,14 @@ func (h *Holder) Acked(seen Seen, note []byte) {
 		h.dirty = true // not needed if Prepared has already announced these changes
 	}
 	if note != nil {
-		h.note, h.lastNote, h.news = note, note, h.news || !repeated
+		h.note, h.lastNote, h.noteChanged = note, note, h.noteChanged || !repeated
 	}
 }
 
 // Tick is called at each tick of the caller's clock. Ticks jitter, so a tick may come just before Renew has passed, and
 // the renewal would then wait for the next tick. To avoid that, Tick makes a renewal due once three quarters of Renew
 // have passed.
-func (h *Holder) Tick(now time.Duration) { h.early = now-h.lastRenewal >= Renew*3/4 }
+func (h *Holder) Tick(now time.Duration) { h.renewEarly = now-h.lastRenewal >= Renew*3/4 }
 
 // LeaderChanged makes the next Report due at once: a new leader waits for a report from every member.
 func (h *Holder) LeaderChanged() { h.lastRenewal, h.dirty, h.prepared = -Length, true, 0 }
@@ -78,7 +78,7 @@ func (h *Holder) Prepared(now time.Duration, index, term uint64) (Prepared, bool
 	if h.check(now); h.state != Held {
 		return Prepared{}, false
 	}
-	h.prepared, h.relied = max(h.prepared, index), max(h.relied, index)
+	h.prepared, h.everPrepared = max(h.prepared, index), max(h.everPrepared, index)
 	return Prepared{Lease: h.lease, Index: index, Term: term}, true
 }
 
@@ -91,14 +91,14 @@ func (h *Holder) Acknowledged(now time.Duration, lease, index uint64) bool {
 // while no leader is known.
 func (h *Holder) Report(now time.Duration) (Report, bool) {
 	h.check(now)
-	renew := h.early || now-h.lastRenewal >= Renew
+	renew := h.renewEarly || now-h.lastRenewal >= Renew
 	again := h.seen.Prefix > h.released.Prefix && now-h.lastReport >= Resend
 	// A peer without a mount delays no release, so it need not report its progress early.
-	news := h.news || h.mounted && (again || h.dirty)
+	news := h.noteChanged || h.mounted && (again || h.dirty)
 	if !renew && !news {
 		return Report{}, false
 	}
-	h.lastReport, h.dirty, h.news, h.early = now, false, false, false
+	h.lastReport, h.dirty, h.noteChanged, h.renewEarly = now, false, false, false
 	r := Report{Seen: h.seen, Note: h.note}
 	h.note = nil
 	if !h.mounted {
@@ -109,7 +109,7 @@ func (h *Holder) Report(now time.Duration) (Report, bool) {
 	}
 	r.Lease, r.Holding = h.lease, h.state == Held
 	if h.state == Lost {
-		r.Holding, r.Seen = now < h.lostEnd, h.kept
+		r.Holding, r.Seen = now < h.lostEnd, h.seenAtLoss
 	}
 	if renew && h.state != Lost {
 		h.seq++
@@ -169,7 +169,7 @@ func (h *Holder) Installed(index uint64) {
 // holder may have announced such entries with Prepared, so the leader may release them while this mount still shows the
 // old state. Therefore the holder loses its lease if it has announced a higher index than Acked has recorded.
 func (h *Holder) Undone() {
-	if h.state == Held && h.relied > h.seen.Prefix {
+	if h.state == Held && h.everPrepared > h.seen.Prefix {
 		h.lose()
 	}
 }
@@ -208,7 +208,7 @@ func (h *Holder) check(now time.Duration) {
 }
 
 func (h *Holder) lose() {
-	h.lostEnd, h.kept = h.until, h.seen
+	h.lostEnd, h.seenAtLoss = h.until, h.seen
 	h.state, h.until = Lost, 0
 	clear(h.sent)
 }

@@ -26,7 +26,7 @@ func pass(tab *Table, now time.Duration, commit uint64) {
 func id(n byte) cluster.PeerID { return cluster.PeerID{n} }
 
 // grant plays one renewal of h through tab, including the quorum round, and returns the leader's answer.
-func grant(t *testing.T, tab *Table, h *Holder, who cluster.PeerID, now time.Duration, commit uint64) []Letter {
+func grant(t *testing.T, tab *Table, h *Holder, who cluster.PeerID, now time.Duration, commit uint64) []OutgoingGrant {
 	t.Helper()
 	h.LeaderChanged()
 	r, due := h.Report(now)
@@ -37,7 +37,7 @@ func grant(t *testing.T, tab *Table, h *Holder, who cluster.PeerID, now time.Dur
 	if n, ok := tab.NextRound(now); ok {
 		tab.Confirmed(now, n, commit)
 	}
-	letters := tab.Letters()
+	letters := tab.TakeGrants()
 	for _, l := range letters {
 		h.Granted(now, l.Grant)
 	}
@@ -161,12 +161,12 @@ func TestOldLeaseIsRefused(t *testing.T) {
 	grant(t, tab, h, id(1), 0, 1)
 	pass(tab, ages, 1) // the leader has dropped the lease
 	tab.Reported(ages, id(1), Report{Lease: 1, Seq: 9, Holding: true, Seen: NewSeen(1, nil)})
-	if l := tab.Letters(); len(l) != 0 {
+	if l := tab.TakeGrants(); len(l) != 0 {
 		t.Fatalf("letters %+v by a leader that may have been replaced", l)
 	}
 	n, _ := tab.NextRound(ages)
 	tab.Confirmed(ages, n, 1)
-	letters := tab.Letters()
+	letters := tab.TakeGrants()
 	if len(letters) != 1 || !letters[0].Grant.Refused {
 		t.Fatalf("letters %+v, want a refusal", letters)
 	}
@@ -457,10 +457,10 @@ func TestStoppedLeaderAsksQuorumBeforeRelease(t *testing.T) {
 }
 
 // A proposer that releases an entry itself does not wait for mounts that came later. So they must show the entry.
-func TestJoinerNeedsAnEntrustedEntry(t *testing.T) {
+func TestJoinerNeedsADelegatedEntry(t *testing.T) {
 	tab := NewTable(0, nil, false)
 	tab.Committed(0, 7, 3)
-	if holders, ok := tab.Entrust(8); !ok || len(holders) != 0 {
+	if holders, ok := tab.DelegateRelease(8); !ok || len(holders) != 0 {
 		t.Fatalf("waits for %v, %v", holders, ok)
 	}
 	h := NewHolder(true, 1)
@@ -472,15 +472,15 @@ func TestJoinerNeedsAnEntrustedEntry(t *testing.T) {
 	if l := grant(t, tab, h, id(1), moment, 7); len(l) != 1 {
 		t.Fatalf("not granted at 8: %+v", l)
 	}
-	if holders, _ := tab.Entrust(9); len(holders) != 1 || holders[0] != (Waited{id(1), 1}) {
+	if holders, _ := tab.DelegateRelease(9); len(holders) != 1 || holders[0] != (Awaited{id(1), 1}) {
 		t.Errorf("9 waits for %v", holders)
 	}
 }
 
-func TestNothingIsEntrustedWhileUnknownLeasesMayRun(t *testing.T) {
+func TestNoReleaseIsDelegatedDuringTheHoldOff(t *testing.T) {
 	tab := NewTable(0, []cluster.PeerID{id(1)}, false)
 	tab.Committed(0, 7, 3)
-	if _, ok := tab.Entrust(8); ok {
+	if _, ok := tab.DelegateRelease(8); ok {
 		t.Error("entrusted during the hold-off")
 	}
 }
@@ -540,9 +540,9 @@ func TestRepeatedNoteWaitsForRenewal(t *testing.T) {
 }
 
 // The table tells when no further renewal is to be expected, and when a lease needs watching.
-func TestAllAskingAndCalm(t *testing.T) {
+func TestHasAllRenewalsAndSteady(t *testing.T) {
 	tab := NewTable(0, nil, false)
-	if tab.Calm(0) {
+	if tab.Steady(0) {
 		t.Error("calm before the first commit")
 	}
 	tab.Committed(0, 1, 1)
@@ -551,13 +551,13 @@ func TestAllAskingAndCalm(t *testing.T) {
 		h.Acked(NewSeen(1, nil), nil)
 		grant(t, tab, h, id(n+1), 0, 1)
 	}
-	if !tab.Calm(Renew) || tab.Calm(Length-2*Renew) {
-		t.Errorf("calm with fresh leases: %v, with ending ones: %v", tab.Calm(Renew), tab.Calm(Length-2*Renew))
+	if !tab.Steady(Renew) || tab.Steady(Length-2*Renew) {
+		t.Errorf("calm with fresh leases: %v, with ending ones: %v", tab.Steady(Renew), tab.Steady(Length-2*Renew))
 	}
 	for n := range byte(2) {
 		tab.Reported(Renew, id(n+1), Report{Lease: 1, Seq: 2, Holding: true, Seen: NewSeen(1, nil)})
-		if tab.AllAsking() != (n == 1) {
-			t.Errorf("after %d of 2 renewals all ask: %v", n+1, tab.AllAsking())
+		if tab.HasAllRenewals() != (n == 1) {
+			t.Errorf("after %d of 2 renewals all ask: %v", n+1, tab.HasAllRenewals())
 		}
 	}
 }

@@ -16,24 +16,24 @@ import (
 //
 // Not safe for concurrent use.
 type Table struct {
-	holdOff   time.Duration // end of the hold-off
-	waitFor   map[cluster.PeerID]bool // members that have not reported in this term
-	ready     bool // the hold-off is over
-	own       uint64 // a committed index of this term; 0: none yet
-	commit    uint64
-	entrusted uint64 // highest index that another peer may release; see DelegateRelease
-	holders   map[cluster.PeerID]*holder
-	rounds    map[uint64]round // quorum rounds in progress, by number
-	round     uint64
-	proven    time.Duration            // the latest time at which this peer certainly still led
-	asking    map[cluster.PeerID]asked // renewals that the next round will answer
+	holdOff     time.Duration           // end of the hold-off
+	unreported  map[cluster.PeerID]bool // members that have not reported in this term
+	ready       bool                    // the hold-off is over
+	termIndex   uint64                  // a committed index of this term; 0: none yet
+	commit      uint64
+	delegated   uint64 // highest index that another peer may release; see DelegateRelease
+	holders     map[cluster.PeerID]*holder
+	rounds      map[uint64]round // quorum rounds in progress, by number
+	round       uint64
+	confirmedAt time.Duration              // the latest time at which this peer certainly still led
+	renewals    map[cluster.PeerID]renewal // renewals that the next round will answer
 	// stuck lists the mounts that got no renewal because they stopped acknowledging changes, with the index that each
 	// had reached.
-	stuck    map[cluster.PeerID]uint64
-	released Seen
-	out      []Letter
-	fresh    bool // released has grown since the last call of Released
-	lapsed   bool // the result of the next call of Lapsed
+	stuck        map[cluster.PeerID]uint64
+	released     Seen
+	out          []OutgoingGrant
+	releasedGrew bool // released has grown since the last call of Released
+	lapsed       bool // the result of the next call of Lapsed
 }
 
 // joinLag is how many entries a mount may lag behind the log when it enters the wait set.
@@ -54,17 +54,17 @@ type holder struct {
 
 // round is one request to a quorum to confirm the leader. Its renewals are granted when the quorum has answered.
 type round struct {
-	began  time.Duration
-	asking map[cluster.PeerID]asked
+	began    time.Duration
+	renewals map[cluster.PeerID]renewal
 }
 
-type asked struct {
+type renewal struct {
 	lease, seq uint64
 	refuse     bool
 }
 
-// Letter is a grant to send.
-type Letter struct {
+// OutgoingGrant is a grant to send.
+type OutgoingGrant struct {
 	To    cluster.PeerID
 	Grant Grant
 }
@@ -74,19 +74,19 @@ type Letter struct {
 // member never reports, so the table then waits for the whole hold-off.
 func NewTable(now time.Duration, members []cluster.PeerID, removedLately bool) *Table {
 	t := &Table{
-		holdOff: now + Length + Slack,
-		waitFor: map[cluster.PeerID]bool{},
-		holders: map[cluster.PeerID]*holder{},
-		rounds:  map[uint64]round{},
-		asking:  map[cluster.PeerID]asked{},
-		stuck:   map[cluster.PeerID]uint64{},
-		proven:  now,
+		holdOff:     now + Length + Slack,
+		unreported:  map[cluster.PeerID]bool{},
+		holders:     map[cluster.PeerID]*holder{},
+		rounds:      map[uint64]round{},
+		renewals:    map[cluster.PeerID]renewal{},
+		stuck:       map[cluster.PeerID]uint64{},
+		confirmedAt: now,
 	}
 	for _, id := range members {
-		t.waitFor[id] = true
+		t.unreported[id] = true
 	}
 	if removedLately {
-		t.waitFor[cluster.PeerID{}] = true // the zero id never reports
+		t.unreported[cluster.PeerID{}] = true // the zero id never reports
 	}
 	return t
 }
@@ -94,14 +94,14 @@ func NewTable(now time.Duration, members []cluster.PeerID, removedLately bool) *
 // Committed records that the log is committed up to index. termIndex is a committed index of this leader's term, or 0
 // if there is none yet.
 func (t *Table) Committed(now time.Duration, index, termIndex uint64) {
-	t.commit, t.own = max(t.commit, index), termIndex
+	t.commit, t.termIndex = max(t.commit, index), termIndex
 	t.advance(now)
 }
 
 // Reported handles a report.
 func (t *Table) Reported(now time.Duration, from cluster.PeerID, r Report) {
 	defer t.advance(now)
-	delete(t.waitFor, from)
+	delete(t.unreported, from)
 	h := t.holders[from]
 	if r.Lease == 0 { // the peer has no mount: it has given up any lease
 		delete(t.holders, from)
@@ -122,10 +122,10 @@ func (t *Table) Reported(now time.Duration, from cluster.PeerID, r Report) {
 		if r.Holding && t.ready {
 			// The peer believes in a lease that this table has already ended. Refuse it, once a quorum confirms this
 			// leader.
-			t.asking[from] = asked{r.Lease, r.Seq, true}
+			t.renewals[from] = renewal{r.Lease, r.Seq, true}
 			return
 		}
-		h = &holder{lease: r.Lease, granted: r.Holding, end: now + Length + Slack, needs: t.entrusted}
+		h = &holder{lease: r.Lease, granted: r.Holding, end: now + Length + Slack, needs: t.delegated}
 		t.holders[from] = h
 		delete(t.stuck, from)
 	}
@@ -141,7 +141,7 @@ func (t *Table) Reported(now time.Duration, from cluster.PeerID, r Report) {
 		return // The mount is stuck. Without a renewal, it delays changes only until its lease ends.
 	}
 	h.end = max(h.end, now+Length+Slack)
-	t.asking[from] = asked{r.Lease, r.Seq, false}
+	t.renewals[from] = renewal{r.Lease, r.Seq, false}
 }
 
 // Prepared handles an announcement about entries of this table's own term. The caller must have checked that the
@@ -159,25 +159,25 @@ func (t *Table) Lacks(id cluster.PeerID, index uint64) bool {
 	return h != nil && h.seen.Prefix < index
 }
 
-// Waited is a holder for which a release waits, with the number of its lease.
-type Waited struct {
+// Awaited is a holder for which a release waits, with the number of its lease.
+type Awaited struct {
 	Peer  cluster.PeerID
 	Lease uint64
 }
 
-// Entrust allows a distant proposer to release the entries up to index itself (see shortcut.go in package raft). The
-// entry at index must be of this term. DelegateRelease returns the holders that have not acknowledged the entries yet,
-// sorted. The proposer must wait for these holders, and for the commit. During the hold-off the holders are not known,
-// and ok is false.
-func (t *Table) Entrust(index uint64) (holders []Waited, ok bool) {
+// DelegateRelease allows a distant proposer to release the entries up to index itself (see shortcut.go in package
+// raft). The entry at index must be of this term. DelegateRelease returns the holders that have not acknowledged the
+// entries yet, sorted. The proposer must wait for these holders, and for the commit. During the hold-off the holders
+// are not known, and ok is false.
+func (t *Table) DelegateRelease(index uint64) (holders []Awaited, ok bool) {
 	ids, known := t.Holders()
 	if !known {
 		return nil, false
 	}
-	t.entrusted = max(t.entrusted, index)
+	t.delegated = max(t.delegated, index)
 	for _, id := range ids {
 		if t.Lacks(id, index) {
-			holders = append(holders, Waited{id, t.holders[id].lease})
+			holders = append(holders, Awaited{id, t.holders[id].lease})
 		}
 	}
 	return holders, true
@@ -189,12 +189,12 @@ func (t *Table) Holds(id cluster.PeerID) bool { return t.holders[id] != nil }
 // NextRound returns the number of a quorum round to begin now, if one is needed. The caller asks the consensus core
 // for a read index under that number and passes the answer to Confirmed. A round without an answer is forgotten.
 func (t *Table) NextRound(now time.Duration) (number uint64, wanted bool) {
-	if t.own == 0 || len(t.asking) == 0 && !t.mustConfirm(now) {
+	if t.termIndex == 0 || len(t.renewals) == 0 && !t.mustConfirm(now) {
 		return 0, false
 	}
 	t.round++
-	t.rounds[t.round] = round{now, t.asking}
-	t.asking = map[cluster.PeerID]asked{}
+	t.rounds[t.round] = round{now, t.renewals}
+	t.renewals = map[cluster.PeerID]renewal{}
 	for n := range t.rounds {
 		if n+64 < t.round {
 			delete(t.rounds, n)
@@ -209,7 +209,7 @@ func (t *Table) Urgent(now time.Duration) bool {
 	if t.mustConfirm(now) {
 		return true
 	}
-	for from, a := range t.asking {
+	for from, a := range t.renewals {
 		if h := t.holders[from]; a.refuse || h == nil || !h.granted {
 			return true
 		}
@@ -217,21 +217,21 @@ func (t *Table) Urgent(now time.Duration) bool {
 	return false
 }
 
-// Asking reports whether a renewal waits for the next round.
-func (t *Table) Asking() bool { return len(t.asking) > 0 }
+// HasRenewals reports whether a renewal waits for the next round.
+func (t *Table) HasRenewals() bool { return len(t.renewals) > 0 }
 
-// AllAsking reports whether the renewals of all holders wait for the next round.
-func (t *Table) AllAsking() bool {
+// HasAllRenewals reports whether the renewals of all holders wait for the next round.
+func (t *Table) HasAllRenewals() bool {
 	for id := range t.holders {
-		if _, asks := t.asking[id]; !asks {
+		if _, asks := t.renewals[id]; !asks {
 			return false
 		}
 	}
 	return true
 }
 
-// Calm reports whether the hold-off is over, and every lease has at least half of its length left.
-func (t *Table) Calm(now time.Duration) bool {
+// Steady reports whether the hold-off is over, and every lease has at least half of its length left.
+func (t *Table) Steady(now time.Duration) bool {
 	for _, h := range t.holders {
 		if h.end-now < Length/2 {
 			return false
@@ -244,7 +244,7 @@ func (t *Table) Calm(now time.Duration) bool {
 // such an end only after a quorum has confirmed the leader in a round that began after the end. No new round is needed
 // if such a round was confirmed, or began less than Resend ago.
 func (t *Table) mustConfirm(now time.Duration) bool {
-	asked := t.proven
+	asked := t.confirmedAt
 	for _, r := range t.rounds {
 		if now-r.began < Resend {
 			asked = max(asked, r.began)
@@ -269,11 +269,12 @@ func (t *Table) Confirmed(now time.Duration, number, index uint64) {
 	if !known {
 		return
 	}
-	t.proven = max(t.proven, r.began)
+	t.confirmedAt = max(t.confirmedAt, r.began)
 	t.advance(now)
-	for from, a := range r.asking {
+	for from, a := range r.renewals {
 		if a.refuse {
-			t.out = append(t.out, Letter{from, Grant{Lease: a.lease, Seq: a.seq, Refused: true, Released: t.released}})
+			refusal := Grant{Lease: a.lease, Seq: a.seq, Refused: true, Released: t.released}
+			t.out = append(t.out, OutgoingGrant{from, refusal})
 			continue
 		}
 		h := t.holders[from]
@@ -284,7 +285,7 @@ func (t *Table) Confirmed(now time.Duration, number, index uint64) {
 			continue // a joining mount that has not caught up; its next renewal asks again
 		}
 		h.granted = true
-		t.out = append(t.out, Letter{from, Grant{Lease: a.lease, Seq: a.seq, Released: t.released}})
+		t.out = append(t.out, OutgoingGrant{from, Grant{Lease: a.lease, Seq: a.seq, Released: t.released}})
 	}
 	delete(t.rounds, number)
 }
@@ -292,17 +293,17 @@ func (t *Table) Confirmed(now time.Duration, number, index uint64) {
 // Tick advances the time: leases run out, the hold-off ends.
 func (t *Table) Tick(now time.Duration) { t.advance(now) }
 
-// Letters returns the grants to send and removes them from the table.
-func (t *Table) Letters() []Letter {
+// TakeGrants returns the grants to send and removes them from the table.
+func (t *Table) TakeGrants() []OutgoingGrant {
 	out := t.out
 	t.out = nil
-	slices.SortFunc(out, func(a, b Letter) int { return a.To.Compare(b.To) })
+	slices.SortFunc(out, func(a, b OutgoingGrant) int { return a.To.Compare(b.To) })
 	return out
 }
 
 // Released returns the released changes, and whether they have grown since the last call.
 func (t *Table) Released() (seen Seen, grown bool) {
-	grown, t.fresh = t.fresh, false
+	grown, t.releasedGrew = t.releasedGrew, false
 	return t.released, grown
 }
 
@@ -338,7 +339,7 @@ func (t *Table) Behind() []cluster.PeerID {
 // advance drops holders whose lease is certainly over and releases the changes that all others have acknowledged.
 func (t *Table) advance(now time.Duration) {
 	for id, h := range t.holders {
-		if t.proven > h.end {
+		if t.confirmedAt > h.end {
 			delete(t.holders, id)
 			t.lapsed = true
 			continue
@@ -352,7 +353,7 @@ func (t *Table) advance(now time.Duration) {
 		}
 	}
 	if !t.ready {
-		if t.ready = t.own > 0 && (len(t.waitFor) == 0 || t.proven > t.holdOff); !t.ready {
+		if t.ready = t.termIndex > 0 && (len(t.unreported) == 0 || t.confirmedAt > t.holdOff); !t.ready {
 			return
 		}
 		t.lapsed = true
@@ -364,7 +365,7 @@ func (t *Table) advance(now time.Duration) {
 	next := NewSeen(max(minPrefix(sets, t.commit), t.released.Prefix), t.commonExcept(sets))
 	next = next.union(t.released)
 	if next.Prefix > t.released.Prefix || len(next.Except) != len(t.released.Except) {
-		t.released, t.fresh = next, true
+		t.released, t.releasedGrew = next, true
 	}
 }
 

@@ -177,14 +177,14 @@ func (l Layout) plain() Layout {
 
 // check returns fault.Invalid unless ParseLayout could have returned l.
 func (l Layout) check() error {
-	if l.sound() {
+	if l.valid() {
 		return nil
 	}
 	return l.checkText()
 }
 
-// sound is a fast form of checkText, because every read of an inode calls it.
-func (l Layout) sound() bool {
+// valid is a fast form of checkText, because every read of an inode calls it.
+func (l Layout) valid() bool {
 	coded := l.Copies == 0 && l.Data >= 2 && l.Data <= MaxData && l.Parity >= 1 && l.Parity <= MaxParity
 	copied := l.Copies <= MaxCopies && l.Data == 0 && l.Parity == 0
 	return (coded || copied) && l.Zones <= MaxZones && l.UnitBlocks < blockstore.MaxBlocks &&

@@ -135,7 +135,7 @@ func TestSoundIsCheckText(t *testing.T) {
 		if rng.IntN(2) == 0 {
 			w.UnitBlocks = uint32(rng.IntN(blockstore.MaxBlocks + 3))
 		}
-		if got, want := w.sound(), w.checkText() == nil; got != want {
+		if got, want := w.valid(), w.checkText() == nil; got != want {
 			t.Fatalf("%+v: sound %v, by text %v", w, got, want)
 		} else if got {
 			sound++

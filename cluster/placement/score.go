@@ -13,9 +13,9 @@ const (
 	// latencyWeight is the most that latency adds to a stored share in Balanced: a peer that is far slower than the
 	// others counts as fuller by up to this much.
 	latencyWeight = 0.25
-	// alike is a factor: a peer counts as fast if its latency is at most this multiple of the fastest peer's. So peers
-	// of similar speed share the writes. Otherwise a peer that is slightly faster would get all of them.
-	alike = 2
+	// similarLatency is a factor: a peer counts as fast if its latency is at most this multiple of the fastest peer's.
+	// So peers of similar speed share the writes. Otherwise a peer that is slightly faster would get all of them.
+	similarLatency = 2
 	// localWeight is subtracted from this peer's stored share for a new extent in Balanced, because a copy here needs
 	// no network, neither now nor when its writer reads it. So this peer gets one copy of each extent written here
 	// until it is a tenth fuller than others. The weight is a little less than balance.StartSpread. Otherwise writes on
@@ -33,7 +33,7 @@ func (p *policy) scorer(v *cluster.View) func(*cluster.Peer) float64 {
 		return func(peer *cluster.Peer) float64 { return expected(peer, usual).Seconds() }
 	}
 	return func(peer *cluster.Peer) float64 {
-		slower := max(0, expected(peer, usual).Seconds()/usual.Seconds()/alike-1)
+		slower := max(0, expected(peer, usual).Seconds()/usual.Seconds()/similarLatency-1)
 		score := share(peer) + latencyWeight*slower/(slower+1)
 		if len(p.Have) == 0 && peer.ID == v.Self {
 			score -= localWeight

@@ -96,14 +96,14 @@ func (m *message) Decode(b []byte) error {
 	if err := proto.Unmarshal(b, m.m); err != nil {
 		return fault.Because("raft message", fault.Invalid, err)
 	}
-	if !mayTravel[m.m.GetType()] {
+	if !sentToPeers[m.m.GetType()] {
 		return fault.New("raft message", fault.Invalid, "%v from a peer", m.m.GetType())
 	}
 	return nil
 }
 
-// mayTravel lists the message types that one core may send to another. A core sends all other types only to itself.
-var mayTravel = map[pb.MessageType]bool{
+// sentToPeers lists the message types that one core may send to another. A core sends all other types only to itself.
+var sentToPeers = map[pb.MessageType]bool{
 	pb.MsgApp: true, pb.MsgAppResp: true, pb.MsgVote: true, pb.MsgVoteResp: true, pb.MsgPreVote: true,
 	pb.MsgPreVoteResp: true, pb.MsgSnap: true, pb.MsgHeartbeat: true, pb.MsgHeartbeatResp: true,
 	pb.MsgTimeoutNow: true, pb.MsgReadIndex: true, pb.MsgReadIndexResp: true,

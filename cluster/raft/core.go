@@ -61,21 +61,21 @@ type Core struct {
 
 	handedConf uint64 // the newest change of conf that was handed out for applying
 
-	leader  cluster.PeerID // zero: no known leader
-	term    uint64
-	leading bool
-	own     uint64 // while leading: a committed index of this term, or 0
-	commit  uint64
+	leader    cluster.PeerID // zero: no known leader
+	term      uint64
+	leading   bool
+	termIndex uint64 // while leading: a committed index of this term, or 0
+	commit    uint64
 
-	holder *lease.Holder
-	table  *lease.Table  // the leases of all peers; nil unless this peer leads
-	leased time.Duration // start of the last lease round
+	holder          *lease.Holder
+	table           *lease.Table  // the leases of all peers; nil unless this peer leads
+	leaseRoundBegan time.Duration // start of the last lease round
 	// when the next lease round begins; 0: no renewal waits for one
-	gathered    time.Duration
-	removed     time.Duration // time of the last removal of a peer: it may still hold a lease
-	kernelAcked lease.Seen
-	note        []byte
-	empties     []uint64 // applied entries without proposals, above kernelAcked.Prefix; see updateHolder
+	nextLeaseRound time.Duration
+	removed        time.Duration // time of the last removal of a peer: it may still hold a lease
+	kernelAcked    lease.Seen
+	note           []byte
+	emptyEntries   []uint64 // applied entries without proposals, above kernelAcked.Prefix; see updateHolder
 
 	window []*pending // this peer's proposals, by Seq
 	seq    uint64
@@ -86,41 +86,41 @@ type Core struct {
 
 	origin map[uint64]cluster.PeerID // at the leader: the peer that forwards a session's proposals
 	// at the leader, for each peer: the entries that contain its proposals, until the peer is told of their release
-	asked  map[cluster.PeerID][]uint64
-	prompt map[cluster.PeerID]bool // at the leader: peers whose kernel acknowledges changes before the commit
-	urged  map[cluster.PeerID]bool // at the leader: peers that asked to hear of the next release immediately
+	awaitedBy map[cluster.PeerID][]uint64
+	acksEarly map[cluster.PeerID]bool // at the leader: peers whose kernel acknowledges changes before the commit
+	hurried   map[cluster.PeerID]bool // at the leader: peers that asked to hear of the next release immediately
 	// at the leader: number of proposals that each peer has made in this term
-	proposed map[cluster.PeerID]uint64
-	solo     uint64 // at the leader: the newest entry that was written when all earlier ones were committed
-	waits    []*delayed
-	acked    uint64 // the newest index acknowledged to this term's leader
+	proposed  map[cluster.PeerID]uint64
+	soloEntry uint64 // at the leader: the newest entry that was written when all earlier ones were committed
+	delayed   []*delayed
+	acked     uint64 // the newest index acknowledged to this term's leader
 
-	handed   uint64    // the newest entry that Next has returned for applying
-	tail     *pb.Entry // the newest entry written since the last Next; nil if it has no proposals
-	prepared *Prepare  // the entry last handed out for preparing, until it is applied or dropped
-	acks     bool      // this peer has told the leader that it has synced the prepared entry
-	preps    uint64
-	short    shortcuts
+	handed         uint64    // the newest entry that Next has returned for applying
+	tail           *pb.Entry // the newest entry written since the last Next; nil if it has no proposals
+	prepared       *Prepare  // the entry last handed out for preparing, until it is applied or dropped
+	preparedSynced bool      // this peer has told the leader that it has synced the prepared entry
+	prepareSeq     uint64
+	shortcut       shortcuts
 
 	reads    []uint64 // tokens that wait for a round
 	rounds   []*round
 	roundSeq uint64
 	tokens   uint64
 
-	change   *change
-	balance  balance
-	active   map[uint64]time.Duration // the last time each follower pulled a part of a snapshot
-	heard    map[uint64]time.Duration // at the leader: the last answer of each follower
-	rounded  map[uint64]time.Duration // at the leader: the last heartbeat of a round to each follower
-	snapFrom cluster.PeerID
-	snapSize int64 // approximate size in bytes of the snapshot at snapFrom; 0: unknown
-	lag      lag
-	writing  []*Write     // handed out and not yet persisted, oldest first
-	hard     wal.Hard     // the hard state in the newest write, or in the next one
-	unsaved  bool         // hard has a commit index that is in no write yet
-	waiting  []unreleased // applied here, not known to be released
-	ticks    int
-	led      int // tick at which the leader's last heartbeat arrived
+	change         *change
+	balance        balance
+	active         map[uint64]time.Duration // the last time each follower pulled a part of a snapshot
+	heard          map[uint64]time.Duration // at the leader: the last answer of each follower
+	roundHeartbeat map[uint64]time.Duration // at the leader: the last heartbeat of a round to each follower
+	snapFrom       cluster.PeerID
+	snapSize       int64 // approximate size in bytes of the snapshot at snapFrom; 0: unknown
+	lag            lag
+	writing        []*Write      // handed out and not yet persisted, oldest first
+	hard           wal.HardState // the hard state in the newest write, or in the next one
+	unsaved        bool          // hard has a commit index that is in no write yet
+	waiting        []unreleased  // applied here, not known to be released
+	ticks          int
+	heartbeatTick  int // tick at which the leader's last heartbeat arrived
 
 	out Effects
 }
@@ -136,7 +136,7 @@ type CoreOptions struct {
 
 	SnapshotWeight int64 // fixed cost of a snapshot besides its bytes, see balance.go; default 16 MiB
 
-	Knows  func(body []byte) bool  // reports whether a proposal may enter the log, see Knower; nil: all may
+	Knows  func(body []byte) bool  // reports whether a proposal may enter the log, see Recognizer; nil: all may
 	Admits func(body []byte) error // returns why a proposal may not enter the log yet, see Gate; nil: all may
 	// reports whether a peer may propose in a session, see Owner; nil: every peer may
 	Owns func(peer cluster.PeerID, session uint64, body []byte) bool
@@ -185,25 +185,25 @@ func NewCore(o CoreOptions, log *wal.Log, now time.Duration) (*Core, error) {
 	hard := log.Hard()
 	hard.Commit = min(max(hard.Commit, start, o.Applied), log.Last())
 	v := &view{log: log, conf: conf.state}
-	if hard != (wal.Hard{}) {
+	if hard != (wal.HardState{}) {
 		v.hard = &pb.HardState{Term: new(hard.Term), Vote: new(hard.Vote), Commit: new(hard.Commit)}
 	}
 	c := &Core{
 		o: o, id: o.Self.Raft(), log: log, view: v, now: now,
 		conf: conf, applied: start, confAt: start, names: map[uint64]cluster.PeerID{},
-		holder:   lease.NewHolder(o.Mounted, o.Lease),
-		removed:  now - 2*(lease.Length+lease.Slack),
-		balance:  newBalance(log, o.SnapshotWeight),
-		accepted: map[proposalKey]struct{}{},
-		active:   map[uint64]time.Duration{},
-		rounded:  map[uint64]time.Duration{},
-		heard:    map[uint64]time.Duration{},
-		hard:     hard,
-		handed:   start,
-		origin:   map[uint64]cluster.PeerID{},
-		asked:    map[cluster.PeerID][]uint64{},
-		prompt:   map[cluster.PeerID]bool{},
-		urged:    map[cluster.PeerID]bool{},
+		holder:         lease.NewHolder(o.Mounted, o.Lease),
+		removed:        now - 2*(lease.Length+lease.Slack),
+		balance:        newBalance(log, o.SnapshotWeight),
+		accepted:       map[proposalKey]struct{}{},
+		active:         map[uint64]time.Duration{},
+		roundHeartbeat: map[uint64]time.Duration{},
+		heard:          map[uint64]time.Duration{},
+		hard:           hard,
+		handed:         start,
+		origin:         map[uint64]cluster.PeerID{},
+		awaitedBy:      map[cluster.PeerID][]uint64{},
+		acksEarly:      map[cluster.PeerID]bool{},
+		hurried:        map[cluster.PeerID]bool{},
 
 		proposed: map[cluster.PeerID]uint64{},
 	}
@@ -292,37 +292,37 @@ func (c *Core) Tick(now time.Duration) {
 	c.refused = false
 }
 
-// Calm reports whether the caller may skip the next tick, and call Tick twice at the following one. That halves the
+// Steady reports whether the caller may skip the next tick, and call Tick twice at the following one. That halves the
 // wake-ups of an idle peer. It is allowed while no proposal or write is in progress, heartbeats arrive on time, and no
 // lease is near its end.
-func (c *Core) Calm() bool {
+func (c *Core) Steady() bool {
 	if len(c.window) > 0 || len(c.queue) > 0 || len(c.writing) > 0 || c.change != nil {
 		return false
 	}
 	if c.leading {
-		return c.table.Calm(c.now)
+		return c.table.Steady(c.now)
 	}
-	return !c.leader.IsZero() && c.ticks-c.led <= 2*heartbeatTicks
+	return !c.leader.IsZero() && c.ticks-c.heartbeatTick <= 2*heartbeatTicks
 }
 
-// needless reports whether the heartbeat m can be left out. Each ReadIndex round also sends heartbeats, so a follower
-// that has just got one of those needs no periodic heartbeat.
-func (c *Core) needless(m *pb.Message) bool {
+// redundantHeartbeat reports whether the heartbeat m can be left out. Each ReadIndex round also sends heartbeats, so a
+// follower that has just got one of those needs no periodic heartbeat.
+func (c *Core) redundantHeartbeat(m *pb.Message) bool {
 	if m.GetType() != pb.MsgHeartbeat {
 		return false
 	}
 	if len(m.GetContext()) > 0 {
-		c.rounded[m.GetTo()] = c.now
+		c.roundHeartbeat[m.GetTo()] = c.now
 		return false
 	}
-	at, ok := c.rounded[m.GetTo()]
+	at, ok := c.roundHeartbeat[m.GetTo()]
 	return ok && c.now-at < (heartbeatTicks+1)*Tick
 }
 
 // forgetLeader clears a leader that has been silent for two election timeouts. A voter campaigns earlier. A replica
 // without a vote would otherwise keep the last known leader for ever.
 func (c *Core) forgetLeader() {
-	if !c.leading && !c.leader.IsZero() && c.ticks-c.led > 2*electionTicks {
+	if !c.leading && !c.leader.IsZero() && c.ticks-c.heartbeatTick > 2*electionTicks {
 		_ = c.node.ForgetLeader() // it fails only when the library manages the leases
 	}
 }
@@ -349,14 +349,14 @@ func (c *Core) Receive(now time.Duration, from cluster.PeerID, kind wire.Kind, b
 		var m copyTo
 		err := body.Into(&m)
 		if err == nil && from == c.leader {
-			c.short.copyTo = m
+			c.shortcut.copyTo = m
 		}
 		return err
 	case kindConditions:
 		var m conditions
 		err := body.Into(&m)
 		if err == nil && from == c.leader && m.term == c.term {
-			c.short.conditions = &m
+			c.shortcut.conditions = &m
 		}
 		return err
 	}
@@ -374,12 +374,12 @@ func (c *Core) step(from cluster.PeerID, m *pb.Message) error {
 	switch m.GetType() {
 	case pb.MsgHeartbeat:
 		if from == c.leader {
-			c.led = c.ticks
+			c.heartbeatTick = c.ticks
 		}
 	case pb.MsgReadIndex:
 		// Wait for an entry of this term. A single voter would otherwise answer with a commit index that may be too
 		// old.
-		if !c.leading || c.own == 0 {
+		if !c.leading || c.termIndex == 0 {
 			return nil
 		}
 	case pb.MsgSnap:
@@ -442,11 +442,11 @@ func (c *Core) Persisted(now time.Duration, w *Write) {
 	if in := w.Install; in != nil {
 		c.conf, c.applied, c.confAt = in.conf, in.Index, in.Index
 		c.learn(in.conf.peers...)
-		c.kernelAcked, c.empties = lease.NewSeen(max(in.Index, c.kernelAcked.Prefix), nil), nil
+		c.kernelAcked, c.emptyEntries = lease.NewSeen(max(in.Index, c.kernelAcked.Prefix), nil), nil
 		c.holder.Installed(c.kernelAcked.Prefix)
 	}
 	if n := len(w.Batch.Entries); n > 0 && !w.Batch.Lazy {
-		c.short.synced = wal.Mark{Index: w.Batch.Entries[n-1].Index, Term: w.Batch.Entries[n-1].Term}
+		c.shortcut.synced = wal.Mark{Index: w.Batch.Entries[n-1].Index, Term: w.Batch.Entries[n-1].Term}
 	}
 	c.respond(w.responses)
 }
@@ -463,23 +463,23 @@ func (c *Core) respond(ms []*pb.Message) {
 
 func (c *Core) send(m *pb.Message) {
 	to, ok := c.names[m.GetTo()]
-	if !ok || c.balance.withholds(m) || c.needless(m) {
+	if !ok || c.balance.withholds(m) || c.redundantHeartbeat(m) {
 		return
 	}
 	if m.GetType() == pb.MsgReadIndexResp {
-		m.Index = new(max(m.GetIndex(), c.short.promised))
+		m.Index = new(max(m.GetIndex(), c.shortcut.promised))
 	}
 	if m.GetType() == pb.MsgSnap {
 		c.active[m.GetTo()] = c.now
 		setSnapshotSize(m, c.balance.state)
 	}
-	if c.mayWait(to, m) {
+	if c.delayIfNotUrgent(to, m) {
 		return
 	}
 	c.post(to, m)
 	if m.GetType() == pb.MsgAppResp && !m.GetReject() && c.prepared != nil && m.GetIndex() >= c.prepared.Index {
-		c.acks = true
-		c.tellPrepared()
+		c.preparedSynced = true
+		c.sendPrepared()
 	}
 }
 
@@ -499,8 +499,8 @@ func (c *Core) applyOne(e *Entry) {
 		c.reconfigure(e)
 	}
 	if len(e.Proposals) == 0 {
-		c.empties = append(c.empties, e.Index)
-		c.tell()
+		c.emptyEntries = append(c.emptyEntries, e.Index)
+		c.updateHolder()
 	}
 	for i, p := range e.Proposals {
 		delete(c.accepted, proposalKey{p.Session, p.Seq})

@@ -16,16 +16,16 @@ func (c *Core) Next() Effects {
 	c.takeShortcut()
 	c.flushQueue()
 	c.startRounds()
-	c.lease()
+	c.exchangeLeases()
 	for c.node.HasReady() {
 		c.ready(c.node.Ready())
 		c.observe()
 		c.flushQueue()
 		c.startRounds()
-		c.lease()
+		c.exchangeLeases()
 	}
 	c.sendConditions()
-	c.release()
+	c.completeReleased()
 	c.prepare()
 	c.out.Wake = c.wake()
 	if c.view.want {
@@ -58,15 +58,15 @@ func (c *Core) write(m *pb.Message) {
 	w.Batch.Entries = toWAL(m.GetEntries())
 	c.appended(m.GetEntries())
 	if m.Term != nil || m.Vote != nil || m.Commit != nil {
-		h := wal.Hard{Term: m.GetTerm(), Vote: m.GetVote(), Commit: m.GetCommit()}
+		h := wal.HardState{Term: m.GetTerm(), Vote: m.GetVote(), Commit: m.GetCommit()}
 		votes := h.Term != c.hard.Term || h.Vote != c.hard.Vote
 		c.hard, c.unsaved = h, true
 		if !votes && len(w.Batch.Entries) == 0 && etcd.IsEmptySnap(m.GetSnapshot()) {
-			c.follow(w.responses)
+			c.respondAfterWrites(w.responses)
 			return
 		}
 	} else if len(w.Batch.Entries) == 0 && etcd.IsEmptySnap(m.GetSnapshot()) {
-		c.follow(w.responses)
+		c.respondAfterWrites(w.responses)
 		return
 	}
 	if c.unsaved {
@@ -83,7 +83,7 @@ func (c *Core) write(m *pb.Message) {
 		w.Batch.Base = &at
 		w.Batch.Conf = &wal.Conf{Index: at.Index, Data: conf.append(nil)}
 		c.handed, c.tail = max(c.handed, at.Index), nil
-		c.drop()
+		c.dropPrepared()
 		// The snapshot contains the dropped entry, which may be released before the snapshot is installed.
 		c.holder.Undone()
 		w.Install = &Install{Index: at.Index, Term: at.Term, From: c.snapFrom, Bytes: c.snapSize, conf: conf}
@@ -92,9 +92,9 @@ func (c *Core) write(m *pb.Message) {
 	c.out.Write = append(c.out.Write, w)
 }
 
-// follow sends responses once the pending writes are on disk, without a write of their own. A new commit index alone
-// needs no sync, so it is stored with the next write.
-func (c *Core) follow(responses []*pb.Message) {
+// respondAfterWrites sends responses once the pending writes are on disk, without a write of their own. A new commit
+// index alone needs no sync, so it is stored with the next write.
+func (c *Core) respondAfterWrites(responses []*pb.Message) {
 	if n := len(c.writing); n > 0 {
 		c.writing[n-1].responses = append(c.writing[n-1].responses, responses...)
 		return
@@ -145,12 +145,12 @@ func (c *Core) observe() {
 	if !c.leading {
 		return
 	}
-	if c.own == 0 {
+	if c.termIndex == 0 {
 		if t, err := c.log.Term(c.commit); err == nil && t == c.term {
-			c.own = c.commit
+			c.termIndex = c.commit
 		}
 	}
-	c.table.Committed(c.now, c.commit, c.own)
+	c.table.Committed(c.now, c.commit, c.termIndex)
 }
 
 func (c *Core) leaderChanged(term uint64, leader cluster.PeerID, leading bool) {
@@ -158,22 +158,22 @@ func (c *Core) leaderChanged(term uint64, leader cluster.PeerID, leading bool) {
 	changed := leader != c.leader || term != c.term
 	c.term, c.leader, c.leading = term, leader, leading
 	if fresh || !leading {
-		c.own, c.table, c.gathered, c.short.offered = 0, nil, 0, nil
+		c.termIndex, c.table, c.nextLeaseRound, c.shortcut.offered = 0, nil, 0, nil
 		c.queue = nil
 		clear(c.accepted)
 		clear(c.active)
 		clear(c.heard)
-		clear(c.rounded)
+		clear(c.roundHeartbeat)
 		c.balance.reset()
 		clear(c.origin)
-		clear(c.asked)
-		clear(c.prompt)
-		clear(c.urged)
+		clear(c.awaitedBy)
+		clear(c.acksEarly)
+		clear(c.hurried)
 		clear(c.proposed)
 	}
 	if changed {
-		c.waits, c.acked, c.acks = nil, 0, false
-		c.led = c.ticks
+		c.delayed, c.acked, c.preparedSynced = nil, 0, false
+		c.heartbeatTick = c.ticks
 	}
 	if fresh {
 		removedLately := c.now-c.removed < lease.Length+lease.Slack

@@ -12,7 +12,7 @@ import (
 
 // Effects lists the actions that the caller must carry out. The caller owns the slices.
 type Effects struct {
-	Send     []Letter      // notices to send now
+	Send     []Outgoing    // notices to send now
 	Write    []*Write      // writes to persist in this order; pass each to Persisted afterwards
 	Drop     bool          // before Apply: the prepared entry will not be applied
 	Apply    []*Apply      // entries to apply in this order; pass each to Applied afterwards
@@ -24,11 +24,11 @@ type Effects struct {
 	Reads    []ReadPoint   // answers to ReadIndex
 	Changed  []Change      // answers to SetMembers
 	Lapsed   bool          // on the leader: some peer has certainly lost its lease
-	Reports  []Told        // on the leader: notes from peers
+	Reports  []PeerNote    // on the leader: notes from peers
 }
 
-// Letter is a notice to a peer.
-type Letter struct {
+// Outgoing is a notice to a peer.
+type Outgoing struct {
 	To      cluster.PeerID
 	Message wire.Message
 }
@@ -91,8 +91,8 @@ type Change struct {
 	Err   error
 }
 
-// Told is a peer's note to the leader.
-type Told struct {
+// PeerNote is a peer's note to the leader.
+type PeerNote struct {
 	From cluster.PeerID
 	Note []byte
 }

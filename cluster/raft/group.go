@@ -49,11 +49,11 @@ type Options struct {
 	// entries are kept while they are cheaper for a follower than a snapshot, within 10,000 to 100,000.
 	Keep      uint64
 	KeepBytes int64 // limit for the log kept for followers; default 256 MiB
-	// Scarce reports that the disk is nearly full. No entries are then kept for followers. nil: never.
-	Scarce       func() bool
-	SegmentBytes int64 // see wal.Options
-	CacheBytes   int64
-	Cipher       *seal.Local // encrypts proposals in the log; nil: they are stored as they are
+	// DiskNearlyFull reports that the disk is nearly full. No entries are then kept for followers. nil: never.
+	DiskNearlyFull func() bool
+	SegmentBytes   int64 // see wal.Options
+	CacheBytes     int64
+	Cipher         *seal.Local // encrypts proposals in the log; nil: they are stored as they are
 
 	// Far reports whether a peer gets shortcuts (shortcut.go). It must be false until all members understand them. nil:
 	// never.
@@ -98,7 +98,7 @@ type Group struct {
 	inbox   *inbox
 	writer  *jobs[writeJob]
 	applier *jobs[applyJob]
-	shelf   shelf
+	served  servedSnapshots
 	durable atomic.Uint64 // the machine's checkpoint
 	size    atomic.Int64  // size of the machine's state in bytes
 	flusher *flusher      // nil if the machine cannot flush
@@ -106,13 +106,13 @@ type Group struct {
 	opened  uint64      // newest entry in the machine when the group was opened
 	looping atomic.Bool // the core runs
 	// newest index passed to OnApplied; this field and the next two belong to the goroutine that applies
-	told     uint64
-	begun    uint64        // index at which the core started
-	prepared bool          // the machine has prepared an entry
-	restored *snapOpened   // newest snapshot installed while the core ran; belongs to the goroutine that applies
-	alarm    *time.Timer   // for Core.Flush
-	alarmed  time.Duration // when the alarm goes off; 0: never. Only used in a turn
-	closed   chan struct{} // closed when Run has ended
+	lastReported uint64
+	begun        uint64        // index at which the core started
+	prepared     bool          // the machine has prepared an entry
+	restored     *snapOpened   // newest snapshot installed while the core ran; belongs to the goroutine that applies
+	alarm        *time.Timer   // for Core.Flush
+	alarmed      time.Duration // when the alarm goes off; 0: never. Only used in a turn
+	closed       chan struct{} // closed when Run has ended
 
 	over      chan error  // one slot: ends the loop
 	encrypted atomic.Bool // see Encrypted
@@ -204,7 +204,7 @@ func (g *Group) begin() (err error) {
 		entry, conf := Bootstrap(g.o.Self)
 		err := g.log.Save(wal.Batch{
 			Entries: []wal.Entry{{Index: 1, Term: 1, Kind: uint8(pb.EntryConfChangeV2), Data: entry}},
-			Hard:    &wal.Hard{Term: 1, Commit: 1},
+			Hard:    &wal.HardState{Term: 1, Commit: 1},
 			Conf:    &wal.Conf{Index: 1, Data: conf},
 		})
 		if err != nil {
@@ -223,7 +223,7 @@ func (g *Group) begin() (err error) {
 		Self: g.o.Self, Session: g.o.Session, Applied: g.o.Machine.Applied(), Mounted: g.o.Mounted,
 		Lease: uint64(g.o.Wall().UnixNano()), Log: g.o.Log, Far: g.o.Far,
 	}
-	if m, ok := g.o.Machine.(Knower); ok {
+	if m, ok := g.o.Machine.(Recognizer); ok {
 		o.Knows = m.Knows
 	}
 	if m, ok := g.o.Machine.(Gate); ok {
@@ -277,7 +277,7 @@ func (g *Group) Propose(ctx context.Context, body []byte) (index uint64, result 
 func (g *Group) ProposeApplied(
 	ctx context.Context, under uint64, body []byte,
 ) (index uint64, result []byte, err error) {
-	return g.propose(ctx, proposal{body: body, under: under})
+	return g.propose(ctx, proposal{body: body, session: under})
 }
 
 // ProposeLasting is like ProposeApplied, for an op that must not happen twice. If ctx ends before the outcome is known,
@@ -286,22 +286,22 @@ func (g *Group) ProposeApplied(
 func (g *Group) ProposeLasting(
 	ctx context.Context, under uint64, body []byte,
 ) (index uint64, result []byte, err error) {
-	return g.propose(ctx, proposal{body: body, under: under, lasts: true})
+	return g.propose(ctx, proposal{body: body, session: under, keepSending: true})
 }
 
-// Unheard is the error for a caller that stopped waiting for a proposal which is still in progress.
-type Unheard struct {
+// UnknownOutcome is the error for a caller that stopped waiting for a proposal which is still in progress.
+type UnknownOutcome struct {
 	Err error // why the wait ended
 	// Wait waits for the proposal again. It returns the outcome once, and the same errors as ProposeApplied.
 	Wait func(ctx context.Context) (result []byte, err error)
 }
 
-func (u *Unheard) Error() string { return u.Err.Error() }
-func (u *Unheard) Unwrap() error { return u.Err }
+func (u *UnknownOutcome) Error() string { return u.Err.Error() }
+func (u *UnknownOutcome) Unwrap() error { return u.Err }
 
 // Renew begins a new session after the current one has ended. The op "first" opens the new session. Proposals
 // that are not applied yet end with fault.Ended. Renew returns when that op is applied here. If ctx ends before that,
-// the error is an *Unheard, and the op is still sent.
+// the error is an *UnknownOutcome, and the op is still sent.
 func (g *Group) Renew(ctx context.Context, session uint64, first []byte) (result []byte, err error) {
 	// Wait until the applier has reported all applied entries to the core. Otherwise a proposal that was applied just
 	// before the session ended would be reported as ended.
@@ -312,17 +312,17 @@ func (g *Group) Renew(ctx context.Context, session uint64, first []byte) (result
 	case <-g.closed:
 		return nil, fault.New("renew", fault.Closed, "")
 	}
-	_, result, err = g.propose(ctx, proposal{body: first, renew: session, lasts: true})
+	_, result, err = g.propose(ctx, proposal{body: first, renew: session, keepSending: true})
 	return result, err
 }
 
 // proposal holds the arguments of propose.
 type proposal struct {
-	body    []byte
-	release bool   // wait for the release
-	under   uint64 // the required session; 0: any
-	renew   uint64 // first begin this session; 0: do not
-	lasts   bool   // send it until it is applied, even if the caller stops waiting
+	body        []byte
+	release     bool   // wait for the release
+	session     uint64 // the required session; 0: any
+	renew       uint64 // first begin this session; 0: do not
+	keepSending bool   // send it until it is applied, even if the caller stops waiting
 }
 
 func (g *Group) propose(ctx context.Context, p proposal) (uint64, []byte, error) {
@@ -350,7 +350,7 @@ func (g *Group) propose(ctx context.Context, p proposal) (uint64, []byte, error)
 		if p.renew != 0 {
 			g.core.Renew(g.now, p.renew)
 		}
-		if p.under != 0 && p.under != g.core.o.Session {
+		if p.session != 0 && p.session != g.core.o.Session {
 			<-g.slots
 			w.done = true
 			w.applied <- Outcome{Ended: true}
@@ -371,9 +371,9 @@ func (g *Group) await(ctx context.Context, p proposal, w *waiter, seq *uint64) (
 	select {
 	case out = <-w.applied:
 	case <-ctx.Done():
-		g.abandon(w, seq, p.lasts)
-		if p.lasts {
-			return 0, nil, &Unheard{ended(op, ctx), func(ctx context.Context) ([]byte, error) {
+		g.abandon(w, seq, p.keepSending)
+		if p.keepSending {
+			return 0, nil, &UnknownOutcome{ended(op, ctx), func(ctx context.Context) ([]byte, error) {
 				_, result, err := g.await(ctx, p, w, seq)
 				return result, err
 			}}

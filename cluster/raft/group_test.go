@@ -190,7 +190,7 @@ func TestVoterChangeWaitsForAbsentPeer(t *testing.T) {
 func TestUnderLoad(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newPeers(t, 5)
-		c.net.SetWeather(simnet.Weather{Min: time.Millisecond, Max: 4 * time.Millisecond, Loss: 0.01})
+		c.net.SetConditions(simnet.Conditions{Min: time.Millisecond, Max: 4 * time.Millisecond, Loss: 0.01})
 		c.members(1)
 		var mu sync.Mutex
 		var told []string

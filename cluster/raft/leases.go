@@ -15,14 +15,14 @@ import (
 func (c *Core) KernelAcked(now time.Duration, seen lease.Seen) {
 	c.now = now
 	c.kernelAcked = seen
-	c.tell()
+	c.updateHolder()
 }
 
 // Note attaches a note of at most 48 KiB to this peer's next report. The leader gets it in Effects.Reports.
 func (c *Core) Note(now time.Duration, note []byte) {
 	c.now = now
 	c.note = note
-	c.tell()
+	c.updateHolder()
 }
 
 // Rejoin asks for a new lease after the old one was lost and every cache was dropped.
@@ -38,18 +38,18 @@ func (c *Core) Resign(now time.Duration) {
 	c.holder.Resign()
 }
 
-// tell passes the acknowledged entries to the lease holder. Entries without proposals change nothing, so they count as
-// acknowledged without the kernel.
-func (c *Core) tell() {
-	if n := len(c.empties); n > 1<<10 {
-		c.empties = slices.Delete(c.empties, 0, n-1<<10) // this happens only on a peer without a mount
+// updateHolder passes the acknowledged entries to the lease holder. Entries without proposals change nothing, so they
+// count as acknowledged without the kernel.
+func (c *Core) updateHolder() {
+	if n := len(c.emptyEntries); n > 1<<10 {
+		c.emptyEntries = slices.Delete(c.emptyEntries, 0, n-1<<10) // this happens only on a peer without a mount
 	}
-	all := append(slices.Clone(c.kernelAcked.Except), c.empties...)
+	all := append(slices.Clone(c.kernelAcked.Except), c.emptyEntries...)
 	slices.Sort(all)
 	seen := lease.NewSeen(c.kernelAcked.Prefix, slices.Compact(all))
-	for len(c.empties) > 0 && c.empties[0] <= seen.Prefix {
-		c.kernelAcked.Prefix = max(c.kernelAcked.Prefix, min(seen.Prefix, c.empties[0]))
-		c.empties = c.empties[1:]
+	for len(c.emptyEntries) > 0 && c.emptyEntries[0] <= seen.Prefix {
+		c.kernelAcked.Prefix = max(c.kernelAcked.Prefix, min(seen.Prefix, c.emptyEntries[0]))
+		c.emptyEntries = c.emptyEntries[1:]
 	}
 	c.kernelAcked.Prefix = max(c.kernelAcked.Prefix, seen.Prefix)
 	c.holder.Acked(seen, c.note)
@@ -82,9 +82,9 @@ func (c *Core) receiveLease(from cluster.PeerID, kind wire.Kind, body wire.Body)
 		if err := body.Into(&m); err != nil {
 			return err
 		}
-		c.out.Send = append(c.out.Send, c.take(from, nil)...)
+		c.out.Send = append(c.out.Send, c.takeDelayed(from, nil)...)
 		if c.leading {
-			c.urged[from] = true
+			c.hurried[from] = true
 		}
 	case lease.KindRelease:
 		var m lease.Release
@@ -105,11 +105,11 @@ func (c *Core) reported(from cluster.PeerID, r lease.Report) {
 	}
 	c.table.Reported(c.now, from, r)
 	if len(r.Note) > 0 {
-		c.out.Reports = append(c.out.Reports, Told{from, r.Note})
+		c.out.Reports = append(c.out.Reports, PeerNote{from, r.Note})
 	}
 	if r.Seq == 0 && from != c.o.Self {
 		released := c.released() // first, because it may send and remove the delayed messages for this peer
-		c.later(from).release = &lease.Release{Released: released}
+		c.delayedFor(from).release = &lease.Release{Released: released}
 	}
 }
 
@@ -131,24 +131,25 @@ func (c *Core) broadcast(seen lease.Seen) {
 		if id == c.o.Self {
 			continue
 		}
-		c.later(id).release = m
-		if left := slices.DeleteFunc(c.asked[id], seen.Has); len(left) < len(c.asked[id]) || c.urged[id] {
-			c.asked[id] = left
-			delete(c.urged, id)
-			c.out.Send = append(c.out.Send, c.take(id, nil)...)
+		c.delayedFor(id).release = m
+		if left := slices.DeleteFunc(c.awaitedBy[id], seen.Has); len(left) < len(c.awaitedBy[id]) || c.hurried[id] {
+			c.awaitedBy[id] = left
+			delete(c.hurried, id)
+			c.out.Send = append(c.out.Send, c.takeDelayed(id, nil)...)
 		}
 	}
 }
 
-// lease sends this peer's report to the leader, if one is due. On the leader it also sends grants and releases.
-func (c *Core) lease() {
+// exchangeLeases sends this peer's report to the leader, if one is due. On the leader it also sends grants and
+// releases.
+func (c *Core) exchangeLeases() {
 	c.holder.State(c.now)
 	if !c.leader.IsZero() {
 		if r, due := c.holder.Report(c.now); due {
 			if c.leading {
 				c.reported(c.o.Self, r)
 			} else {
-				c.out.Send = append(c.out.Send, Letter{c.leader, &r})
+				c.out.Send = append(c.out.Send, Outgoing{c.leader, &r})
 			}
 		}
 	}
@@ -159,45 +160,45 @@ func (c *Core) lease() {
 	if c.table.Lapsed() {
 		c.out.Lapsed = true
 	}
-	for _, l := range c.table.Letters() {
+	for _, l := range c.table.TakeGrants() {
 		if l.To == c.o.Self {
 			c.holder.Granted(c.now, l.Grant)
 		} else {
-			c.out.Send = append(c.out.Send, Letter{l.To, &l.Grant})
+			c.out.Send = append(c.out.Send, Outgoing{l.To, &l.Grant})
 		}
 	}
 	c.released()
 }
 
-// gather is how long a renewal waits for the renewals of other mounts. All peers renew at about the same moment
+// renewalWait is how long a renewal waits for the renewals of other mounts. All peers renew at about the same moment
 // (clock.Ticker).
-const gather = 10 * time.Millisecond
+const renewalWait = 10 * time.Millisecond
 
 // renewAll begins a round, in which a quorum confirms that this peer still leads. The leader grants the waiting
 // renewals after that confirmation. A round costs a heartbeat to every peer, so renewAll waits briefly until the
 // renewals of all mounts can share one round.
 func (c *Core) renewAll() {
 	gap := min(time.Duration(len(c.conf.peers))*time.Millisecond, Tick)
-	if c.own == 0 || c.now-c.leased < gap {
+	if c.termIndex == 0 || c.now-c.leaseRoundBegan < gap {
 		return
 	}
-	if c.table.Asking() && !c.table.AllAsking() && !c.table.Urgent(c.now) {
-		if c.gathered == 0 {
-			c.gathered = c.now + gather
+	if c.table.HasRenewals() && !c.table.HasAllRenewals() && !c.table.Urgent(c.now) {
+		if c.nextLeaseRound == 0 {
+			c.nextLeaseRound = c.now + renewalWait
 		}
-		if c.now < c.gathered {
+		if c.now < c.nextLeaseRound {
 			return
 		}
 	}
-	c.gathered = 0
+	c.nextLeaseRound = 0
 	if n, wanted := c.table.NextRound(c.now); wanted {
-		c.leased = c.now
-		c.begin(&round{lease: n})
+		c.leaseRoundBegan = c.now
+		c.beginRound(&round{lease: n})
 	}
 }
 
-// release adds this peer's proposals to Effects.Released, once their entries are released.
-func (c *Core) release() {
+// completeReleased adds this peer's proposals to Effects.Released, once their entries are released.
+func (c *Core) completeReleased() {
 	if len(c.waiting) == 0 {
 		return
 	}
@@ -233,8 +234,8 @@ func (c *Core) ReadIndex(now time.Duration) (token uint64) {
 	return c.tokens
 }
 
-// Unread reports that the caller no longer waits for a ReadPoint.
-func (c *Core) Unread(token uint64) {
+// CancelRead reports that the caller no longer waits for a ReadPoint.
+func (c *Core) CancelRead(token uint64) {
 	drop := func(t uint64) bool { return t == token }
 	c.reads = slices.DeleteFunc(c.reads, drop)
 	for _, r := range c.rounds {
@@ -244,14 +245,14 @@ func (c *Core) Unread(token uint64) {
 
 // startRounds begins one round for all waiting readers.
 func (c *Core) startRounds() {
-	if len(c.reads) == 0 || c.leader.IsZero() || len(c.rounds) >= roundsMax || c.leading && c.own == 0 {
+	if len(c.reads) == 0 || c.leader.IsZero() || len(c.rounds) >= roundsMax || c.leading && c.termIndex == 0 {
 		return
 	}
-	c.begin(&round{tokens: c.reads})
+	c.beginRound(&round{tokens: c.reads})
 	c.reads = nil
 }
 
-func (c *Core) begin(r *round) {
+func (c *Core) beginRound(r *round) {
 	c.roundSeq++
 	ctx := binary.BigEndian.AppendUint64(nil, c.o.Session)
 	ctx = binary.BigEndian.AppendUint64(ctx, c.roundSeq)
@@ -272,7 +273,7 @@ func (c *Core) confirmed(ctx string, index uint64) {
 		c.table.Confirmed(c.now, r.lease, index)
 	}
 	for _, token := range r.tokens {
-		c.out.Reads = append(c.out.Reads, ReadPoint{token, max(index, c.short.promised)})
+		c.out.Reads = append(c.out.Reads, ReadPoint{token, max(index, c.shortcut.promised)})
 	}
 }
 

@@ -23,7 +23,7 @@ func (g *Group) Run(ctx context.Context) error {
 	work, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer stop(nil)
 	defer close(g.closed)
-	defer g.shelf.clear()
+	defer g.served.clear()
 	err := g.prepare(ctx)
 	if err == nil {
 		g.begun = g.core.applied
@@ -76,7 +76,7 @@ func (g *Group) prepare(ctx context.Context) error {
 	m := g.o.Machine
 	g.measure()
 	g.core.StateSize(g.size.Load())
-	g.told = m.Applied()
+	g.lastReported = m.Applied()
 	for next := max(m.Applied()+1, g.log.First()); next <= g.log.Conf().Index && next <= g.log.Last(); {
 		es, err := g.log.Entries(next, g.log.Conf().Index+1, applyBytes)
 		if err != nil {
@@ -126,10 +126,10 @@ func (g *Group) loop(ctx, work context.Context) error {
 						g.compact()
 					}
 				}
-				last, resting = at, g.core.Calm()
+				last, resting = at, g.core.Steady()
 				tick.Rest(resting)
 			})
-			g.shelf.expire(g.o.Now())
+			g.served.expire(g.o.Now())
 		case <-stopping:
 			stopping = nil
 			timer := time.NewTimer(stopTransfer)
@@ -221,7 +221,7 @@ func (g *Group) carryOut(e Effects) {
 	if e.Snapshot && !g.opening { // the core asks repeatedly
 		g.opening = true
 		g.applier.push(applyJob{open: func(s Snapshot, index uint64) {
-			g.shelf.put(s, index, g.o.Now())
+			g.served.put(s, index, g.o.Now())
 			g.inbox.post(func() {
 				g.opening = false
 				g.core.SnapshotOpened(g.now, index)
@@ -275,11 +275,11 @@ func (g *Group) carryOut(e Effects) {
 }
 
 // send groups the letters by peer, and sends each group in one piece.
-func (g *Group) send(letters []Letter) {
+func (g *Group) send(letters []Outgoing) {
 	for len(letters) > 0 {
 		to := letters[0].To
 		var ms []wire.Message
-		var others []Letter
+		var others []Outgoing
 		for _, l := range letters {
 			if l.To == to {
 				ms = append(ms, l.Message)

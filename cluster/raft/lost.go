@@ -85,7 +85,7 @@ func (g *Group) readmitOnce(ctx context.Context) error {
 		return fault.New("readmit", fault.Conflict, "the snapshot of entry %d counts this peer as a voter",
 			opened.index)
 	}
-	hard := wal.Hard{Term: at.Term, Commit: opened.index}
+	hard := wal.HardState{Term: at.Term, Commit: opened.index}
 	if opened.term > at.Term {
 		hard.Term = opened.term
 	} else {
@@ -170,7 +170,7 @@ func Renew(dir, cluster string, self cluster.PeerID, index uint64, r Remains) er
 	err = log.Save(wal.Batch{
 		Base: &wal.Mark{Index: index, Term: r.Term},
 		Conf: &wal.Conf{Index: index, Data: conf},
-		Hard: &wal.Hard{Term: r.Term, Commit: index},
+		Hard: &wal.HardState{Term: r.Term, Commit: index},
 	})
 	if cerr := log.Close(); err == nil {
 		err = cerr

@@ -56,9 +56,9 @@ type Preparer interface {
 	Unprepare()
 }
 
-// Knower is a Machine that recognizes proposals which only a later version of the program can apply. A leader keeps
+// Recognizer is a Machine that recognizes proposals which only a later version of the program can apply. A leader keeps
 // such proposals out of the log, where they would stop every replica of this version.
-type Knower interface{ Knows(body []byte) bool }
+type Recognizer interface{ Knows(body []byte) bool }
 
 // Gate is a Machine that recognizes proposals which some member's version cannot apply yet. The proposer's peer refuses
 // them with the error of Admits, and a leader keeps them out of the log.

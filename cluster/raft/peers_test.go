@@ -62,7 +62,7 @@ func (j *journal) prepared() uint64 {
 	return j.next
 }
 
-// Knows implements raft.Knower.
+// Knows implements raft.Recognizer.
 func (j *journal) Knows(body []byte) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()

@@ -21,23 +21,23 @@ func (c *Core) appended(es []*pb.Entry) {
 		return
 	}
 	if c.prepared != nil && es[0].GetIndex() <= c.prepared.Index {
-		c.drop()
+		c.dropPrepared()
 	}
-	c.asking(es)
+	c.recordProposers(es)
 	c.tail = nil
 	if last := es[len(es)-1]; last.GetType() == pb.EntryNormal && len(last.GetData()) > 0 {
 		c.tail = last
 	}
 }
 
-// asking records, at the leader, which peers have proposals in these entries. If there is a single entry and all
-// earlier ones are committed, it offers a shortcut.
-func (c *Core) asking(es []*pb.Entry) {
+// recordProposers records, at the leader, which peers have proposals in these entries. If there is a single entry and
+// all earlier ones are committed, it offers a shortcut.
+func (c *Core) recordProposers(es []*pb.Entry) {
 	if !c.leading {
 		return
 	}
 	if es[0].GetIndex() == c.commit+1 && len(es) == 1 {
-		c.solo = c.commit + 1
+		c.soloEntry = c.commit + 1
 	}
 	if len(c.origin) == 0 {
 		return
@@ -49,18 +49,18 @@ func (c *Core) asking(es []*pb.Entry) {
 		ps, _ := readProposals(e.GetData())
 		for _, p := range ps {
 			from, ok := c.origin[p.Session]
-			if n := len(c.asked[from]); ok && (n == 0 || c.asked[from][n-1] != e.GetIndex()) {
-				c.asked[from] = append(c.asked[from], e.GetIndex())
+			if n := len(c.awaitedBy[from]); ok && (n == 0 || c.awaitedBy[from][n-1] != e.GetIndex()) {
+				c.awaitedBy[from] = append(c.awaitedBy[from], e.GetIndex())
 			}
 		}
 	}
-	if c.solo == es[0].GetIndex() {
-		c.offerShortcut(c.solo)
+	if c.soloEntry == es[0].GetIndex() {
+		c.offerShortcut(c.soloEntry)
 	}
 }
 
-// drop discards the prepared entry, because another entry or a snapshot replaces it.
-func (c *Core) drop() {
+// dropPrepared discards the prepared entry, because another entry or a snapshot replaces it.
+func (c *Core) dropPrepared() {
 	if c.prepared == nil {
 		return
 	}
@@ -75,15 +75,16 @@ func (c *Core) prepare() {
 	if c.tail = nil; e == nil || e.GetIndex() != c.handed+1 || e.GetTerm() != c.term {
 		return
 	}
-	if o := c.short.offered; c.leading && (o == nil || o.index != e.GetIndex()) {
+	if o := c.shortcut.offered; c.leading && (o == nil || o.index != e.GetIndex()) {
 		return
 	}
 	ps, err := readProposals(e.GetData())
 	if err != nil {
 		return // the error is reported when the entry is committed
 	}
-	c.preps++
-	c.prepared, c.acks = &Prepare{ID: c.preps, Index: e.GetIndex(), Term: e.GetTerm(), Proposals: ps}, false
+	c.prepareSeq++
+	c.prepared = &Prepare{ID: c.prepareSeq, Index: e.GetIndex(), Term: e.GetTerm(), Proposals: ps}
+	c.preparedSynced = false
 	out := *c.prepared
 	c.out.Prepare = &out
 }
@@ -94,14 +95,14 @@ func (c *Core) KernelAckedPrepared(now time.Duration, id uint64) {
 	c.now = now
 	if c.prepared != nil && c.prepared.ID == id && !c.prepared.kernelAcked {
 		c.prepared.kernelAcked = true
-		c.tellPrepared()
+		c.sendPrepared()
 	}
 }
 
-// tellPrepared sends lease.Prepared to the leader, once the entry is synced and the kernel has acknowledged it.
-func (c *Core) tellPrepared() {
+// sendPrepared sends lease.Prepared to the leader, once the entry is synced and the kernel has acknowledged it.
+func (c *Core) sendPrepared() {
 	e := c.prepared
-	if !e.kernelAcked || !c.acks && !c.leading || c.leader.IsZero() {
+	if !e.kernelAcked || !c.preparedSynced && !c.leading || c.leader.IsZero() {
 		return
 	}
 	m, ok := c.holder.Prepared(c.now, e.Index, e.Term)
@@ -110,7 +111,7 @@ func (c *Core) tellPrepared() {
 	case c.leading:
 		c.peerAckedPrepared(c.o.Self, m)
 	default:
-		c.out.Send = append(c.out.Send, Letter{c.leader, &m})
+		c.out.Send = append(c.out.Send, Outgoing{c.leader, &m})
 		c.copyPrepared(m)
 	}
 }
@@ -121,7 +122,7 @@ func (c *Core) peerAckedPrepared(from cluster.PeerID, e lease.Prepared) {
 	if !c.leading {
 		c.heardPrepared(from, e)
 	} else if e.Term == c.term {
-		c.prompt[from] = true
+		c.acksEarly[from] = true
 		c.table.Prepared(c.now, from, e)
 	}
 }

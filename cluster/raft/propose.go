@@ -63,7 +63,7 @@ func (c *Core) sendDue() {
 		if c.leading {
 			c.enqueue(c.o.Self, due)
 		} else {
-			c.out.Send = append(c.out.Send, Letter{c.leader, &forward{due}})
+			c.out.Send = append(c.out.Send, Outgoing{c.leader, &forward{due}})
 		}
 		due, sum = nil, 0
 	}

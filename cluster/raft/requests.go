@@ -89,7 +89,7 @@ func (g *Group) ReadIndex(ctx context.Context) (uint64, error) {
 	case <-ctx.Done():
 		g.inbox.post(func() {
 			delete(g.reads, token)
-			g.core.Unread(token)
+			g.core.CancelRead(token)
 		})
 		return 0, ended(op, ctx)
 	case <-g.closed:

@@ -52,21 +52,21 @@ type offer struct {
 
 // offerShortcut begins a shortcut at the leader, for an entry whose predecessors are committed.
 func (c *Core) offerShortcut(index uint64) {
-	c.short.offered = nil
+	c.shortcut.offered = nil
 	if c.o.Far == nil || len(c.conf.peers) > shortcutPeersMax {
 		return
 	}
 	n := slices.IndexFunc(c.conf.peers, func(id cluster.PeerID) bool {
-		return slices.Contains(c.asked[id], index) && c.o.Far(id)
+		return slices.Contains(c.awaitedBy[id], index) && c.o.Far(id)
 	})
 	if n < 0 {
 		return
 	}
 	to := c.conf.peers[n]
-	c.short.offered = &offer{index: index, to: to}
+	c.shortcut.offered = &offer{index: index, to: to}
 	for _, id := range c.conf.peers {
 		if id != to && id != c.o.Self {
-			c.out.Send = append(c.out.Send, Letter{id, &copyTo{index, to.Raft()}})
+			c.out.Send = append(c.out.Send, Outgoing{id, &copyTo{index, to.Raft()}})
 		}
 	}
 }
@@ -75,12 +75,12 @@ func (c *Core) offerShortcut(index uint64) {
 // lists the holders of leases, if the leader's own kernel has acknowledged the entry by then. Otherwise the holders
 // follow in a second message.
 func (c *Core) sendConditions() {
-	o := c.short.offered
+	o := c.shortcut.offered
 	if o == nil {
 		return
 	}
 	if !c.leading || c.commit >= o.index || c.changing() {
-		c.short.offered = nil
+		c.shortcut.offered = nil
 		return
 	}
 	// c.conf has the voters as of the last applied entry. So wait until all entries before this one are applied.
@@ -89,50 +89,50 @@ func (c *Core) sendConditions() {
 	}
 	t := &conditions{term: c.term, index: o.index, voters: slices.Clone(c.conf.state.GetVoters())}
 	if !c.table.Lacks(c.o.Self, o.index) {
-		var holders []lease.Waited
-		holders, t.releases = c.table.Entrust(o.index)
+		var holders []lease.Awaited
+		holders, t.releases = c.table.DelegateRelease(o.index)
 		for _, h := range holders {
 			t.holders = append(t.holders, holder{h.Peer.Raft(), h.Lease})
 		}
 	}
 	if t.releases {
-		c.short.offered = nil
+		c.shortcut.offered = nil
 	} else if o.committed {
 		return
 	}
-	o.committed, c.short.promised = true, o.index
-	c.out.Send = append(c.out.Send, Letter{o.to, t})
+	o.committed, c.shortcut.promised = true, o.index
+	c.out.Send = append(c.out.Send, Outgoing{o.to, t})
 }
 
 // hasSynced reports whether the log on disk has the entry that the leader of term made at index.
 func (c *Core) hasSynced(term, index uint64) bool {
-	return c.short.synced.Term == term && c.short.synced.Index >= index
+	return c.shortcut.synced.Term == term && c.shortcut.synced.Index >= index
 }
 
 // copyPrepared sends a follower's acknowledgement to the proposer, if the leader has asked for that.
 func (c *Core) copyPrepared(m lease.Prepared) {
-	if to, ok := c.names[c.short.copyTo.peer]; ok && c.short.copyTo.index == m.Index {
-		c.out.Send = append(c.out.Send, Letter{to, &m})
+	if to, ok := c.names[c.shortcut.copyTo.peer]; ok && c.shortcut.copyTo.index == m.Index {
+		c.out.Send = append(c.out.Send, Outgoing{to, &m})
 	}
 }
 
 // heardPrepared records a copy of another follower's acknowledgement.
 func (c *Core) heardPrepared(from cluster.PeerID, m lease.Prepared) {
-	if c.short.heard == nil || len(c.short.heard) > 2*shortcutPeersMax { // forget peers that have left
-		c.short.heard = map[uint64]lease.Prepared{}
+	if c.shortcut.heard == nil || len(c.shortcut.heard) > 2*shortcutPeersMax { // forget peers that have left
+		c.shortcut.heard = map[uint64]lease.Prepared{}
 	}
-	c.short.heard[from.Raft()] = m
+	c.shortcut.heard[from.Raft()] = m
 }
 
 // takeShortcut runs at the proposer. It treats the entry as committed once a majority of the voters has synced it. It
 // treats the entry as released once it is applied here and all listed holders have acknowledged it.
 func (c *Core) takeShortcut() {
-	t := c.short.conditions
+	t := c.shortcut.conditions
 	if t == nil {
 		return
 	}
 	if t.term != c.term || c.leader.IsZero() || c.leading || c.holder.Released().Has(t.index) {
-		c.short.conditions = nil
+		c.shortcut.conditions = nil
 		return
 	}
 	if !c.hasSynced(t.term, t.index) {
@@ -146,10 +146,10 @@ func (c *Core) takeShortcut() {
 			Index: new(t.index), LogTerm: new(t.term), Commit: new(t.index),
 		})
 	}
-	owes := func(h holder) bool { return c.owes(t, h) }
+	owes := func(h holder) bool { return c.lacksAck(t, h) }
 	if c.applied >= t.index && t.releases && !slices.ContainsFunc(t.holders, owes) {
 		c.holder.Release(lease.Release{Released: lease.NewSeen(t.index, nil)})
-		c.short.conditions = nil
+		c.shortcut.conditions = nil
 	}
 }
 
@@ -158,19 +158,19 @@ func (c *Core) takeShortcut() {
 func (c *Core) majority(t *conditions) bool {
 	n := 0
 	for _, v := range t.voters {
-		if m := c.short.heard[v]; v == c.id || v == c.leader.Raft() || m.Term == t.term && m.Index >= t.index {
+		if m := c.shortcut.heard[v]; v == c.id || v == c.leader.Raft() || m.Term == t.term && m.Index >= t.index {
 			n++
 		}
 	}
 	return n > len(t.voters)/2
 }
 
-// owes reports whether the proposer still waits for a holder's acknowledgement of the entry.
-func (c *Core) owes(t *conditions, h holder) bool {
+// lacksAck reports whether the proposer still waits for a holder's acknowledgement of the entry.
+func (c *Core) lacksAck(t *conditions, h holder) bool {
 	if h.peer == c.id {
 		return !c.holder.Acknowledged(c.now, h.lease, t.index)
 	}
-	m := c.short.heard[h.peer]
+	m := c.shortcut.heard[h.peer]
 	return m.Lease != h.lease || m.Term != t.term || m.Index < t.index
 }
 

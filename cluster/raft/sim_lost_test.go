@@ -39,7 +39,7 @@ func TestSimulationOfALostMajority(t *testing.T) {
 			s.Until(*simFor * 3 / 4)
 			last := uint64(0)
 			for index, bodies := range s.History {
-				if index < raft.Leap && bodies != "" {
+				if index < raft.RecoveryIndexGap && bodies != "" {
 					last = max(last, index)
 				}
 			}
@@ -100,7 +100,7 @@ func (s *sim) loseMajority() *simReplica {
 				delete(s.told, op) // the survivor never received it
 			}
 		}
-		at := wal.Mark{Index: last.Index + raft.Leap, Term: term + 1}
+		at := wal.Mark{Index: last.Index + raft.RecoveryIndexGap, Term: term + 1}
 		r.machine.applied, r.machine.durable = at.Index, at.Index
 		r.kept = r.machine.clone()
 		if err := left.Begin(at); err != nil {

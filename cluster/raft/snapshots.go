@@ -17,22 +17,22 @@ import (
 // Limits for snapshots that are being sent.
 const (
 	// Open snapshots. When there are more, the idlest one is closed; snapshots that no peer pulls are closed first.
-	shelfMax   = 4
-	shelfIdle  = 30 * time.Second // a snapshot without pulls is closed after this time
+	servedMax  = 4
+	servedIdle = 30 * time.Second // a snapshot without pulls is closed after this time
 	chunkTime  = 5 * time.Second  // for one request
 	chunkTries = 3
 	chunkMax   = 1<<20 + 64<<10
 )
 
-// shelf holds the snapshots that other peers pull from this one.
-type shelf struct {
+// servedSnapshots holds the snapshots that other peers pull from this one.
+type servedSnapshots struct {
 	mu   sync.Mutex
 	next uint64
-	open []*shelved
+	open []*servedSnapshot
 }
 
-// shelved is one snapshot being pulled.
-type shelved struct {
+// servedSnapshot is one snapshot being pulled.
+type servedSnapshot struct {
 	id     uint64
 	index  uint64
 	puller cluster.PeerID // zero: not pulled yet
@@ -46,22 +46,22 @@ type shelved struct {
 }
 
 // put adds a snapshot for the first peer that asks.
-func (s *shelf) put(snap Snapshot, index uint64, now time.Duration) *shelved {
+func (s *servedSnapshots) put(snap Snapshot, index uint64, now time.Duration) *servedSnapshot {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for len(s.open) >= shelfMax {
-		s.dropLocked(slices.MinFunc(s.open, func(a, b *shelved) int {
+	for len(s.open) >= servedMax {
+		s.dropLocked(slices.MinFunc(s.open, func(a, b *servedSnapshot) int {
 			return cmp.Or(cmp.Compare(a.pullers(), b.pullers()), cmp.Compare(a.used, b.used))
 		}))
 	}
 	s.next++
-	e := &shelved{id: s.next, index: index, snap: snap, used: now}
+	e := &servedSnapshot{id: s.next, index: index, snap: snap, used: now}
 	s.open = append(s.open, e)
 	return e
 }
 
 // pullers returns 1 if a peer has begun to pull the snapshot.
-func (e *shelved) pullers() int {
+func (e *servedSnapshot) pullers() int {
 	if e.puller.IsZero() {
 		return 0
 	}
@@ -69,7 +69,7 @@ func (e *shelved) pullers() int {
 }
 
 // claim returns a snapshot of at least min from which no peer has pulled.
-func (s *shelf) claim(by cluster.PeerID, min uint64, now time.Duration) *shelved {
+func (s *servedSnapshots) claim(by cluster.PeerID, min uint64, now time.Duration) *servedSnapshot {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, e := range s.open {
@@ -81,7 +81,7 @@ func (s *shelf) claim(by cluster.PeerID, min uint64, now time.Duration) *shelved
 	return nil
 }
 
-func (s *shelf) find(id uint64, by cluster.PeerID, now time.Duration) *shelved {
+func (s *servedSnapshots) find(id uint64, by cluster.PeerID, now time.Duration) *servedSnapshot {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, e := range s.open {
@@ -93,17 +93,17 @@ func (s *shelf) find(id uint64, by cluster.PeerID, now time.Duration) *shelved {
 	return nil
 }
 
-func (s *shelf) expire(now time.Duration) {
+func (s *servedSnapshots) expire(now time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, e := range slices.Clone(s.open) {
-		if now-e.used > shelfIdle {
+		if now-e.used > servedIdle {
 			s.dropLocked(e)
 		}
 	}
 }
 
-func (s *shelf) clear() {
+func (s *servedSnapshots) clear() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, e := range slices.Clone(s.open) {
@@ -111,19 +111,19 @@ func (s *shelf) clear() {
 	}
 }
 
-func (s *shelf) drop(e *shelved) {
+func (s *servedSnapshots) drop(e *servedSnapshot) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.dropLocked(e)
 }
 
-func (s *shelf) dropLocked(e *shelved) {
-	s.open = slices.DeleteFunc(s.open, func(x *shelved) bool { return x == e })
+func (s *servedSnapshots) dropLocked(e *servedSnapshot) {
+	s.open = slices.DeleteFunc(s.open, func(x *servedSnapshot) bool { return x == e })
 	e.close()
 }
 
 // close waits for the chunk that is being read, if any.
-func (e *shelved) close() {
+func (e *servedSnapshot) close() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if !e.ended {
@@ -133,7 +133,7 @@ func (e *shelved) close() {
 }
 
 // chunk returns chunk n, or nil at the end. The previous chunk may be requested again.
-func (e *shelved) chunk(n uint64) ([]byte, error) {
+func (e *servedSnapshot) chunk(n uint64) ([]byte, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	switch {
@@ -227,16 +227,16 @@ func (g *Group) serveOpen(ctx context.Context, from cluster.PeerID, body wire.Bo
 	if err := body.Into(&m); err != nil {
 		return nil, err
 	}
-	e := g.shelf.claim(from, m.min, g.o.Now())
+	e := g.served.claim(from, m.min, g.o.Now())
 	if e == nil {
-		opened := make(chan *shelved, 1)
-		g.applier.push(applyJob{open: func(s Snapshot, index uint64) { opened <- g.shelf.put(s, index, g.o.Now()) }})
+		opened := make(chan *servedSnapshot, 1)
+		g.applier.push(applyJob{open: func(s Snapshot, index uint64) { opened <- g.served.put(s, index, g.o.Now()) }})
 		select {
 		case <-opened:
 		case <-ctx.Done():
 			return nil, ended("snapshot", ctx)
 		}
-		if e = g.shelf.claim(from, m.min, g.o.Now()); e == nil {
+		if e = g.served.claim(from, m.min, g.o.Now()); e == nil {
 			return nil, fault.New("snapshot", fault.NotExist, "of entry %d or later", m.min)
 		}
 	}
@@ -257,7 +257,7 @@ func (g *Group) serveOpen(ctx context.Context, from cluster.PeerID, body wire.Bo
 		err = asked
 	}
 	if err != nil {
-		g.shelf.drop(e)
+		g.served.drop(e)
 		return nil, err
 	}
 	return reply, nil
@@ -269,17 +269,17 @@ func (g *Group) serveNext(_ context.Context, from cluster.PeerID, body wire.Body
 	if err := body.Into(&m); err != nil {
 		return nil, err
 	}
-	e := g.shelf.find(m.id, from, g.o.Now())
+	e := g.served.find(m.id, from, g.o.Now())
 	if e == nil {
 		return nil, fault.New("snapshot", fault.Stale, "snapshot %d", m.id)
 	}
 	b, err := e.chunk(m.n)
 	if err != nil {
-		g.shelf.drop(e)
+		g.served.drop(e)
 		return nil, err
 	}
 	if len(b) == 0 {
-		g.shelf.drop(e)
+		g.served.drop(e)
 	}
 	g.inbox.offer(func() { g.core.SnapshotPulled(g.now, from) })
 	return &snapChunk{m.n, b}, nil
@@ -355,7 +355,7 @@ func (g *Group) pull(
 	if err != nil {
 		return nil, lost == nil, err
 	}
-	g.told = max(g.told, opened.index)
+	g.lastReported = max(g.lastReported, opened.index)
 	if g.o.OnReset != nil {
 		g.o.OnReset(opened.index)
 	}

@@ -17,11 +17,11 @@ import (
 // proposals is the kind of the entries with proposals. Only their data is encrypted on the disk.
 const proposals = uint8(pb.EntryNormal)
 
-// Leap is the distance between the survivor's newest entry and the first entry of the recovered cluster's log. Peers
-// that are lost for good may have had more entries than the survivor. The indexes of those entries may have been
-// given out as fencing tokens, revisions and versions. The other peers cannot have written four billion entries
+// RecoveryIndexGap is the distance between the survivor's newest entry and the first entry of the recovered cluster's
+// log. Peers that are lost for good may have had more entries than the survivor. The indexes of those entries may have
+// been given out as fencing tokens, revisions and versions. The other peers cannot have written four billion entries
 // without the survivor hearing of them.
-const Leap = 1 << 32
+const RecoveryIndexGap = 1 << 32
 
 // Survivor is the log of a stopped replica from which a cluster starts again, because the majority of its voters is
 // lost.
@@ -68,7 +68,7 @@ func (s *Survivor) Check(m Machine) error {
 			"the state is that of entry %d, and the log begins with entry %d: this peer has not the whole drive",
 			applied, s.log.First())
 	}
-	knower, asks := m.(Knower)
+	knower, asks := m.(Recognizer)
 	return s.each(applied, func(e *Entry) error {
 		for _, p := range e.Proposals {
 			if asks && !knower.Knows(p.Body) {
@@ -142,7 +142,7 @@ func (s *Survivor) Begin(at wal.Mark) error {
 	return s.log.Save(wal.Batch{
 		Base: &at,
 		Conf: &wal.Conf{Index: at.Index, Data: conf},
-		Hard: &wal.Hard{Term: at.Term, Commit: at.Index},
+		Hard: &wal.HardState{Term: at.Term, Commit: at.Index},
 	})
 }
 

@@ -27,7 +27,7 @@ func TestAloneAfterCompaction(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		b := wal.Batch{Hard: &wal.Hard{Term: 2}}
+		b := wal.Batch{Hard: &wal.HardState{Term: 2}}
 		if c.base > 0 {
 			b.Base = &wal.Mark{Index: c.base, Term: 2}
 			b.Conf = &wal.Conf{Index: c.base, Data: []byte{1}}

@@ -115,7 +115,7 @@ func (g *Group) forget(c *compaction) error {
 	if err := g.log.Compact(c.to, c.conf); err != nil {
 		return err
 	}
-	if plain || g.o.Scarce != nil && g.o.Scarce() {
+	if plain || g.o.DiskNearlyFull != nil && g.o.DiskNearlyFull() {
 		return g.log.Compact(c.most, c.conf)
 	}
 	if g.log.Size() > g.o.KeepBytes {
@@ -237,8 +237,8 @@ func (g *Group) applyEntry(e *Entry) error {
 		e.Results = results
 	}
 	g.prepared = false
-	if e.Index > g.told {
-		g.told = e.Index
+	if e.Index > g.lastReported {
+		g.lastReported = e.Index
 		if g.o.OnApplied != nil {
 			g.o.OnApplied(e.Index)
 		}

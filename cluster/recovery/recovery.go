@@ -223,7 +223,7 @@ func (p *Peer) inspect(s *raft.Survivor, id *identity.Identity, w *request) erro
 	}
 	last, term := s.End()
 	w.Epoch = id.Epoch.Next(last.Index, last.Term, time.Now())
-	w.From, w.Term = max(last.Index, m.Applied())+raft.Leap, term+1
+	w.From, w.Term = max(last.Index, m.Applied())+raft.RecoveryIndexGap, term+1
 	return write(p.Data, *w)
 }
 

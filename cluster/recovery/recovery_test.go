@@ -154,7 +154,8 @@ func (h *home) recovered(tokens int, last uint64) {
 		h.Fatalf("the request is still there: %v", err)
 	}
 	h.view(func(m *state.Machine, v state.View) {
-		if at := m.Applied(); at < last+raft.Leap || at > last+raft.Leap+100 || m.Durable() != at {
+		if at := m.Applied(); at < last+raft.RecoveryIndexGap || at > last+raft.RecoveryIndexGap+100 ||
+			m.Durable() != at {
 			h.Fatalf("the state is at %d, durable up to %d", at, m.Durable())
 		}
 		all, err := v.Tokens()
@@ -288,7 +289,7 @@ func TestInterruptedRejoin(t *testing.T) {
 		aside, err := AskToRejoin(h.data, h.id.Epoch, to)
 		h.must(err)
 		lost := 0
-		r := Returner{Data: h.data, Lock: lock, Log: slog.New(slog.DiscardHandler), Lost: func(error) error {
+		r := Rejoiner{Data: h.data, Lock: lock, Log: slog.New(slog.DiscardHandler), Lost: func(error) error {
 			if lost++; lost <= fails {
 				return errCut
 			}
@@ -347,7 +348,7 @@ func TestPeerWithoutStateIsNoSurvivor(t *testing.T) {
 	to := cluster.Epoch{}.Next(7, 2, time.Now())
 	_, err := AskToRejoin(h.data, h.id.Epoch, to)
 	h.must(err)
-	r := Returner{Data: h.data, Lock: lock, Log: slog.New(slog.DiscardHandler),
+	r := Rejoiner{Data: h.data, Lock: lock, Log: slog.New(slog.DiscardHandler),
 		Lost: func(error) error { return nil }}
 	if done, err := r.Finish(); !done || err != nil {
 		t.Fatal(done, err)
@@ -410,7 +411,7 @@ func TestRejoinCanBeTakenBackByHand(t *testing.T) {
 		h.must(identity.SaveEpoch(filepath.Join(h.data, "identity"), own))
 		aside, err := AskToRejoin(h.data, own, own.Next(7, 2, time.Now()))
 		h.must(err)
-		r := Returner{Data: h.data, Lock: lock, Log: slog.New(slog.DiscardHandler),
+		r := Rejoiner{Data: h.data, Lock: lock, Log: slog.New(slog.DiscardHandler),
 			Lost: func(error) error { return nil }}
 		if done, err := r.Finish(); !done || err != nil {
 			t.Fatal(done, err)

@@ -62,8 +62,8 @@ func Aside(data string) (dirs []string) {
 	return dirs
 }
 
-// Returner is the stopped peer that is to rejoin.
-type Returner struct {
+// Rejoiner is the stopped peer that is to rejoin.
+type Rejoiner struct {
 	Data string
 	Lock vault.Key             // of the identity; zero if it is not locked
 	Lost func(why error) error // records that the peer has no log and must be admitted again
@@ -71,7 +71,7 @@ type Returner struct {
 }
 
 // Finish carries out the request, if there is one. After an error, the next start must continue.
-func (r *Returner) Finish() (done bool, err error) {
+func (r *Rejoiner) Finish() (done bool, err error) {
 	text, err := os.ReadFile(filepath.Join(r.Data, returnFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
@@ -108,7 +108,7 @@ func (r *Returner) Finish() (done bool, err error) {
 }
 
 // putAside moves the remaining parts, and creates an empty log with the same owner.
-func (r *Returner) putAside(aside string, id *identity.Identity) error {
+func (r *Rejoiner) putAside(aside string, id *identity.Identity) error {
 	if err := os.MkdirAll(aside, 0o700); err != nil {
 		return fault.Because("rejoin", fault.Permission, err)
 	}

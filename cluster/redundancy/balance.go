@@ -21,7 +21,7 @@ func (w *world) newPlan() *balance.Plan {
 // if that can matter.
 func (w *world) lookAtFills() {
 	p := w.newPlan()
-	if w.level.Look(w.time(), p.Apart(), w.rest, balance.Calm) {
+	if w.level.Look(w.time(), p.Spread(), w.rest, balance.StartAfter) {
 		w.level.Forget()
 		w.walks = 0
 		w.walk(p)
@@ -29,7 +29,7 @@ func (w *world) lookAtFills() {
 	}
 	if w.level.Counts() && !w.looking {
 		w.looking = true
-		w.at(w.now+balance.Calm, func() {
+		w.at(w.now+balance.StartAfter, func() {
 			w.looking = false
 			w.work()
 		})
@@ -78,11 +78,11 @@ func (w *world) choose(e *extent, item balance.Extent) (to cluster.PeerID, ok bo
 // walked is called after a walk. It starts another one, unless all peers are equally full or nothing has moved.
 func (w *world) walked() {
 	p := w.newPlan()
-	if p.Apart() > max(balance.Rests, w.grain()) && w.moved > 0 && w.walks < walksMax {
+	if p.Spread() > max(balance.StopSpread, w.grain()) && w.moved > 0 && w.walks < walksMax {
 		w.walk(p)
 		return
 	}
-	w.plan, w.rest = nil, p.Apart()
+	w.plan, w.rest = nil, p.Spread()
 	w.r.Rests++
 }
 

@@ -33,7 +33,7 @@ func (w *world) convert() {
 	for _, e := range w.extents {
 		switch {
 		case e.lost || w.disks(e) == 0 || striping.Fits(w.Layout, e.location, false):
-		case !striping.Ripe(e.written, before):
+		case !striping.OldEnough(e.written, before):
 			young = true
 		default:
 			if full, any := packer.Put(w.Layout, blocks(e.bytes), e); any {

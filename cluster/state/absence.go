@@ -42,7 +42,7 @@ func readAbsence(d *wire.Reader) Absence {
 	return Absence{Peer: cluster.PeerID(d.Fixed(20)), Since: d.Int(), Planned: d.Bool(), Until: d.Int()}
 }
 
-func (a *agree) setAbsence(f SetAbsence) error {
+func (a *factApplier) setAbsence(f SetAbsence) error {
 	_, ok, err := a.member(f.Peer)
 	if err != nil {
 		return err
@@ -68,7 +68,7 @@ func (a *agree) setAbsence(f SetAbsence) error {
 	if f.Mask&SetUntil != 0 {
 		next.Until = f.Until
 	}
-	a.did.Absences = true
+	a.changed.Absences = true
 	if next.Since != 0 || next.Until != 0 {
 		return a.tx.Set(absenceKey(f.Peer), appendAbsence(nil, next))
 	}

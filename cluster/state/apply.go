@@ -20,13 +20,13 @@ func (m *Machine) Apply(index uint64, ps []raft.Proposal) ([][]byte, error) {
 		return nil, nil
 	}
 	p := m.prepared
-	if m.prepared = nil; p != nil && !p.is(index, ps) {
+	if m.prepared = nil; p != nil && !p.matches(index, ps) {
 		p.e.tx.Close()
 		p = nil
 	}
 	if p == nil {
 		var err error
-		if p, err = m.work(index, ps); err != nil {
+		if p, err = m.applyUncommitted(index, ps); err != nil {
 			return nil, err
 		}
 	}
@@ -54,8 +54,8 @@ type prepared struct {
 	results [][]byte
 }
 
-// is reports whether p is the entry at index with these proposals.
-func (p *prepared) is(index uint64, ps []raft.Proposal) bool {
+// matches reports whether p is the entry at index with these proposals.
+func (p *prepared) matches(index uint64, ps []raft.Proposal) bool {
 	return p.e.index == index && slices.EqualFunc(p.ps, ps, func(a, b raft.Proposal) bool {
 		return a.Session == b.Session && a.Seq == b.Seq && a.Low == b.Low && a.Time == b.Time &&
 			bytes.Equal(a.Body, b.Body)
@@ -66,8 +66,8 @@ func (p *prepared) applied() Applied {
 	return Applied{Index: p.e.index, Changes: p.e.changes, ShowsEarlier: p.e.showsEarlier}
 }
 
-// work applies an entry in a new transaction and does not commit it.
-func (m *Machine) work(index uint64, ps []raft.Proposal) (_ *prepared, err error) {
+// applyUncommitted applies an entry in a new transaction and does not commit it.
+func (m *Machine) applyUncommitted(index uint64, ps []raft.Proposal) (_ *prepared, err error) {
 	p := &prepared{ps: ps, results: make([][]byte, len(ps)), e: entry{m: m, tx: m.store.Begin(index), index: index}}
 	defer func() {
 		if err != nil {
@@ -75,7 +75,7 @@ func (m *Machine) work(index uint64, ps []raft.Proposal) (_ *prepared, err error
 		}
 	}()
 	for i, one := range ps {
-		if p.results[i], err = p.e.proposal(uint32(i), one); err != nil {
+		if p.results[i], err = p.e.applyProposal(uint32(i), one); err != nil {
 			return nil, fault.Wrap("state apply", err)
 		}
 	}
@@ -91,14 +91,14 @@ func (m *Machine) Prepare(index uint64, ps []raft.Proposal) error {
 	if index <= m.Applied() {
 		return fault.New("state prepare", fault.Invalid, "entry %d after %d", index, m.Applied())
 	}
-	p, err := m.work(index, ps)
+	p, err := m.applyUncommitted(index, ps)
 	if err != nil {
 		return err
 	}
 	m.prepared = p
 	a := p.applied()
 	for _, f := range m.subscribers {
-		if f, ok := f.(Foreseer); ok {
+		if f, ok := f.(PrepareSubscriber); ok {
 			f.Prepared(a)
 		}
 	}
@@ -124,10 +124,10 @@ type entry struct {
 	writes       int
 }
 
-// proposal applies one proposal and returns its encoded result. For a repeat it returns the stored result. The error of
-// a failed op is part of the result. A returned error stops the replica: it means that the store failed, or that only a
-// later version of dfs knows the proposal.
-func (e *entry) proposal(n uint32, p raft.Proposal) ([]byte, error) {
+// applyProposal applies one proposal and returns its encoded result. For a repeat it returns the stored result. The
+// error of a failed op is part of the result. A returned error stops the replica: it means that the store failed, or
+// that only a later version of dfs knows the proposal.
+func (e *entry) applyProposal(n uint32, p raft.Proposal) ([]byte, error) {
 	c := Context{Index: e.index, Op: n, Session: p.Session, Time: p.Time}
 	o := newOverlay(e.tx)
 	s, known, err := readSession(o, p.Session)
@@ -135,21 +135,21 @@ func (e *entry) proposal(n uint32, p raft.Proposal) ([]byte, error) {
 		return nil, err
 	}
 	if known {
-		if r, done, err := s.answered(o, p); err != nil || done {
+		if r, done, err := s.resultWithoutApplying(o, p); err != nil || done {
 			e.showsEarlier = true // the result comes from an earlier entry
 			return r, err
 		}
-	} else if !opens(p.Body) {
-		return EncodeResult(nil, ended(p.Session)), nil
+	} else if !isOpenSession(p.Body) {
+		return EncodeResult(nil, errSessionEnded(p.Session)), nil
 	}
-	if c.Peer = s.Peer; known && e.m.ranked.Load() {
+	if c.Peer = s.Peer; known && e.m.hasNonAdmins.Load() {
 		if c.Role, err = roleOf(o, s.Peer); err != nil {
 			return nil, err
 		}
 	}
-	payload, changes, opErr := e.run(o, c, p.Body)
-	if o.broken != nil {
-		return nil, o.broken
+	payload, changes, opErr := e.dispatch(o, c, p.Body)
+	if o.storeErr != nil {
+		return nil, o.storeErr
 	}
 	if !Known(opErr) {
 		return nil, opErr
@@ -164,8 +164,8 @@ func (e *entry) proposal(n uint32, p raft.Proposal) ([]byte, error) {
 		e.showsEarlier = true // the result describes changes of earlier entries
 	}
 	result := EncodeResult(payload, opErr)
-	o.free = true
-	if err := settle(o, p, result); err != nil {
+	o.unlimited = true
+	if err := storeResult(o, p, result); err != nil {
 		return nil, err
 	}
 	e.bytes += o.bytes
@@ -177,14 +177,14 @@ func (e *entry) proposal(n uint32, p raft.Proposal) ([]byte, error) {
 	return result, o.flush()
 }
 
-// run passes the body to the part that its tag names.
-func (e *entry) run(o *overlay, c Context, body []byte) ([]byte, []Change, error) {
+// dispatch passes the body to the part that its tag names.
+func (e *entry) dispatch(o *overlay, c Context, body []byte) ([]byte, []Change, error) {
 	if len(body) == 0 {
 		return nil, nil, fault.New("apply", fault.Invalid, "no body")
 	}
 	tag := body[0]
 	if tag == TagFacts {
-		return e.facts(o, c, body[1:])
+		return e.applyFact(o, c, body[1:])
 	}
 	part, ok := e.m.parts[tag]
 	if !ok {
@@ -197,8 +197,8 @@ func (e *entry) run(o *overlay, c Context, body []byte) ([]byte, []Change, error
 	return payload, []Change{{Tag: tag, What: what}}, nil
 }
 
-// tell sends an event to all parts.
-func (e *entry) tell(o *overlay, c Context, ev Event) ([]Change, error) {
+// notifyParts sends an event to all parts.
+func (e *entry) notifyParts(o *overlay, c Context, ev Event) ([]Change, error) {
 	var changes []Change
 	for _, tag := range e.m.tags {
 		what, err := e.m.parts[tag].Event(o, c, ev)

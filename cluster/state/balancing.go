@@ -54,7 +54,7 @@ func readBalancing(d *wire.Reader) Balancing {
 		Rest: d.Int(), Note: d.String(textMax)}
 }
 
-func (a *agree) setBalancing(f SetBalancing) error {
+func (a *factApplier) setBalancing(f SetBalancing) error {
 	next, err := View{r: a.tx}.Balancing()
 	if err != nil {
 		return err

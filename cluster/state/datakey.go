@@ -36,8 +36,8 @@ func dataKeyKey(generation uint32) []byte {
 	return binary.BigEndian.AppendUint32(append([]byte{}, dataKeyPrefix...), generation)
 }
 
-func (a *agree) addDataKey(f AddDataKey) error {
-	if err := a.wrappingIs(0); err != nil {
+func (a *factApplier) addDataKey(f AddDataKey) error {
+	if err := a.checkWrappingGeneration(0); err != nil {
 		return err
 	}
 	all, err := View{r: a.tx}.DataKeys()
@@ -50,16 +50,16 @@ func (a *agree) addDataKey(f AddDataKey) error {
 	if len(f.Wrapped) == 0 {
 		return invalid("an empty data key")
 	}
-	a.did.DataKeys = true
+	a.changed.DataKeys = true
 	if err := a.tx.Delete(dataKeyDueKey); err != nil {
 		return err
 	}
 	return a.tx.Set(dataKeyKey(f.Generation), append([]byte{}, f.Wrapped...))
 }
 
-// outdateDataKey records that a new data key is needed, because a removed peer knows the newest one. The leader then
+// markDataKeyDue records that a new data key is needed, because a removed peer knows the newest one. The leader then
 // adds the next key. In a cluster without encryption it does nothing.
-func (a *agree) outdateDataKey() error {
+func (a *factApplier) markDataKeyDue() error {
 	all, err := View{r: a.tx}.DataKeys()
 	if err != nil || len(all) == 0 {
 		return err

@@ -37,7 +37,7 @@ func readEncryption(d *wire.Reader) Encryption {
 	return Encryption{Began: d.Int(), Ended: d.Int(), Done: d.Int(), Left: d.Int(), Note: d.String(textMax)}
 }
 
-func (a *agree) setEncryption(f SetEncryption) error {
+func (a *factApplier) setEncryption(f SetEncryption) error {
 	return a.tx.Set(encryptionKey, appendEncryption(nil, f.Encryption))
 }
 

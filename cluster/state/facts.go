@@ -113,7 +113,7 @@ const (
 	membersMax = 1024 // beyond it, Admit returns fault.Quota
 	tokensMax  = 1024 // beyond it, TokenCreate returns fault.Quota
 
-	deadTokens = int64(24 * time.Hour) // how long an expired token is kept while there is room
+	expiredTokenRetention = int64(24 * time.Hour) // how long an expired token is kept while there is room
 )
 
 // Encode returns the body of a proposal.
@@ -160,8 +160,8 @@ func decodeFact(d *wire.Reader) (Fact, error) {
 		if f, err = readSetLevel(d); err != nil {
 			return nil, err
 		}
-	case Tell{}.fact():
-		f = Tell{readEvent(d)}
+	case AddNotice{}.fact():
+		f = AddNotice{readNotice(d)}
 	case SetAbsence{}.fact():
 		f = SetAbsence{Mask: d.Uint32(), Absence: readAbsence(d)}
 	case SetBalancing{}.fact():
@@ -179,14 +179,14 @@ func decodeFact(d *wire.Reader) (Fact, error) {
 	default:
 		return nil, Newer("fact %d", n)
 	}
-	if err := Whole(d); err != nil {
+	if err := CheckNoNewerFields(d); err != nil {
 		return nil, err
 	}
 	return f, nil
 }
 
-// opens reports whether a body is an OpenSession, the only proposal that an unknown session may make.
-func opens(body []byte) bool {
+// isOpenSession reports whether a body is an OpenSession, the only proposal that an unknown session may make.
+func isOpenSession(body []byte) bool {
 	return len(body) > 1 && body[0] == TagFacts && body[1] == OpenSession{}.fact()
 }
 

@@ -27,13 +27,13 @@ func every() []Fact {
 		OpenSession{Peer: cluster.PeerID{9}, Incarnation: 10},
 		EndSession{Session: 11},
 		SetLevel{Level: level.Newest},
-		Tell{Notice{Time: 5, Peer: cluster.PeerID{4}, Kind: "disk", Text: "full"}},
+		AddNotice{Notice{Time: 5, Peer: cluster.PeerID{4}, Kind: "disk", Text: "full"}},
 		SetAbsence{Mask: SetAway | SetUntil, Absence: Absence{Peer: cluster.PeerID{4}, Since: 7,
 			Planned: true, Until: 9}},
 		SetBalancing{Mask: SetWanted | SetRun, Balancing: Balancing{Held: true, Wanted: true, Began: 1, Ended: 2,
 			Moved: 3, Left: 4, Rest: 5, Note: "x"}},
 		AddDataKey{DataKey{Generation: 1, Wrapped: []byte("w")}},
-		Rewrap{Generation: 2, Holders: []Holder{{cluster.PeerID{1}, []byte("h")}}, Keys: [][]byte{[]byte("k")},
+		Rewrap{Generation: 2, Holders: []KeyCopy{{cluster.PeerID{1}, []byte("h")}}, Keys: [][]byte{[]byte("k")},
 			Added: []byte("a")},
 		AdmitWithKey{Admit{Token: TokenID{1}, Member: member(2, "b")}, 2, []byte("h")},
 	}
@@ -264,14 +264,14 @@ func TestSessions(t *testing.T) {
 func TestEndedSessionsAreForgotten(t *testing.T) {
 	l := begun(t)
 	a := member(1, "").ID
-	for i := range uint64(endedKept + 50) {
+	for i := range uint64(endedSessionsMax + 50) {
 		l.ok(fact(100+i, 1, OpenSession{Peer: a}))
 	}
 	n := 0
 	r, _ := l.m.At(0)
 	defer r.Close()
 	if err := r.Scan([]byte{TagFacts, 'e'}, nil, func(_, _ []byte) bool { n++; return true }); err != nil ||
-		n != endedKept {
+		n != endedSessionsMax {
 		t.Fatal(n, err)
 	}
 }

@@ -83,7 +83,7 @@ func TestEveryStoreCallFails(t *testing.T) {
 				return nil
 			})
 			if c.gathered {
-				s = gather.New(s, gather.Options{FlushVersions: 2, HeldVersions: 3})
+				s = gather.New(s, gather.Options{FlushVersions: 2, MaxVersions: 3})
 			}
 			if err := live(s); err != nil && (failed == "" || !errors.Is(err, c.err)) {
 				t.Fatalf("%s: %v", what, err)

@@ -36,8 +36,8 @@ var (
 	memberPrefix  = []byte{TagFacts, 'm'}
 	tokenPrefix   = []byte{TagFacts, 't'}
 	sessionPrefix = []byte{TagFacts, 's'}
-	eventPrefix   = []byte{TagFacts, 'n'}
-	lastEventKey  = []byte{TagFacts, 'N'}
+	noticePrefix  = []byte{TagFacts, 'n'}
+	lastNoticeKey = []byte{TagFacts, 'N'}
 	auditPrefix   = []byte{TagFacts, 'u'}
 	lastAuditKey  = []byte{TagFacts, 'U'}
 	balancingKey  = []byte{TagFacts, 'b'}
@@ -45,7 +45,7 @@ var (
 	dataKeyPrefix = []byte{TagFacts, 'k'}
 	dataKeyDueKey = []byte{TagFacts, 'K'}
 	wrappingKey   = []byte{TagFacts, 'W'}
-	holderPrefix  = []byte{TagFacts, 'h'}
+	keyCopyPrefix = []byte{TagFacts, 'h'}
 	encryptionKey = []byte{TagFacts, 'E'}
 )
 

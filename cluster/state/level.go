@@ -30,12 +30,12 @@ func readSetLevel(d *wire.Reader) (Fact, error) {
 	return f, nil
 }
 
-func (a *agree) setLevel(f SetLevel) error {
+func (a *factApplier) setLevel(f SetLevel) error {
 	now, err := View{r: a.tx}.Level()
 	if err != nil || f.Level <= now {
 		return err
 	}
-	a.did.Level = f.Level
+	a.changed.Level = f.Level
 	return a.tx.Set(levelKey, f.append(nil))
 }
 
@@ -73,8 +73,8 @@ var (
 // Level implements level.Source. It returns level.First before the first entry.
 func (m *Machine) Level() uint32 { return m.level.Load() }
 
-// readLevel loads Level from the state. It refuses a state that only a later version can have written.
-func (m *Machine) readLevel() error {
+// loadLevel loads Level from the state. It refuses a state that only a later version can have written.
+func (m *Machine) loadLevel() error {
 	r, _ := m.At(0)
 	defer r.Close()
 	now, err := NewView(r).Level()
@@ -101,7 +101,7 @@ func (m *Machine) Admits(body []byte) error {
 	if m.members != nil {
 		lowest, behind = m.members.Understood()
 	}
-	if raises(body) && need <= lowest {
+	if isSetLevel(body) && need <= lowest {
 		return nil
 	}
 	if behind == "" {
@@ -127,7 +127,7 @@ func (m *Machine) levelOf(body []byte) uint32 {
 	return level.First
 }
 
-// raises reports whether a body is a SetLevel.
-func raises(body []byte) bool {
+// isSetLevel reports whether a body is a SetLevel.
+func isSetLevel(body []byte) bool {
 	return len(body) > 1 && body[0] == TagFacts && body[1] == SetLevel{}.fact()
 }

@@ -14,24 +14,24 @@ import (
 // differ from theirs. So the older replica stops at that proposal, and continues once it is updated. To avoid such
 // stops, a later version makes new kinds of proposals only when all members know them: see package level.
 
-// newer is the error for data that only a later version writes.
-type newer struct{ what string }
+// newerError is the error for data that only a later version writes.
+type newerError struct{ what string }
 
-func (e *newer) Error() string {
+func (e *newerError) Error() string {
 	return e.what + " is unknown: this machine runs an older dfs than others; update it"
 }
 
-func (*newer) Unwrap() error { return fault.Unsupported }
+func (*newerError) Unwrap() error { return fault.Unsupported }
 
 // Newer returns the error for a part of a proposal that only a later version of the program can have written. It does
 // not become the proposal's result, but stops the replica.
 func Newer(format string, args ...any) error {
-	return fault.Advise(&newer{fmt.Sprintf(format, args...)}, "install the dfs that the others run, then dfsd up")
+	return fault.Advise(&newerError{fmt.Sprintf(format, args...)}, "install the dfs that the others run, then dfsd up")
 }
 
-// Whole ends the decoding of an op. It returns the error of d, if any. If bytes are left over, it returns an error from
-// Newer, because such bytes are a field that a later version has appended.
-func Whole(d *wire.Reader) error {
+// CheckNoNewerFields ends the decoding of an op. It returns the error of d, if any. If bytes are left over, it returns
+// an error from Newer, because such bytes are a field that a later version has appended.
+func CheckNoNewerFields(d *wire.Reader) error {
 	if d.Err() == nil && d.Len() > 0 {
 		return Newer("a field of an op")
 	}
@@ -41,17 +41,17 @@ func Whole(d *wire.Reader) error {
 // Known takes the error from decoding a proposal, and reports whether this version of dfs knows the proposal. It is
 // false only for an error from Newer.
 func Known(err error) bool {
-	var n *newer
+	var n *newerError
 	return !errors.As(err, &n)
 }
 
-// Knower is a Part that can recognize proposals of a later version of dfs; Knows is false for those. body is the part
-// after the tag.
-type Knower interface{ Knows(body []byte) bool }
+// Recognizer is a Part that can recognize proposals of a later version of dfs; Knows is false for those. body is the
+// part after the tag.
+type Recognizer interface{ Knows(body []byte) bool }
 
-var _ raft.Knower = (*Machine)(nil)
+var _ raft.Recognizer = (*Machine)(nil)
 
-// Knows implements raft.Knower.
+// Knows implements raft.Recognizer.
 func (m *Machine) Knows(body []byte) bool {
 	if len(body) == 0 {
 		return true // every version refuses an empty body
@@ -61,7 +61,7 @@ func (m *Machine) Knows(body []byte) bool {
 		return Known(err)
 	}
 	part, ok := m.parts[body[0]]
-	if k, asks := part.(Knower); asks {
+	if k, asks := part.(Recognizer); asks {
 		return k.Knows(body[1:])
 	}
 	return ok

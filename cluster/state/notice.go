@@ -26,48 +26,48 @@ const EventsMax = 1000
 // Otherwise a machine with few rights could flood the admins' list.
 const Audit = "audit"
 
-// Tell adds a notice. The state machine assigns Seq.
-type Tell struct{ Notice }
+// AddNotice adds a notice. The state machine assigns Seq.
+type AddNotice struct{ Notice }
 
-func (Tell) fact() byte { return 11 }
+func (AddNotice) fact() byte { return 11 }
 
-func (f Tell) level() uint32 {
+func (f AddNotice) level() uint32 {
 	if f.Kind == Audit {
 		return level.Roles
 	}
 	return level.Absences
 }
 
-func (f Tell) append(b []byte) []byte { return appendEvent(b, f.Notice) }
+func (f AddNotice) append(b []byte) []byte { return appendNotice(b, f.Notice) }
 
-func appendEvent(b []byte, e Notice) []byte {
+func appendNotice(b []byte, e Notice) []byte {
 	b = wire.AppendInt(wire.AppendUint(b, e.Seq), e.Time)
 	b = append(b, e.Peer[:]...)
 	return wire.AppendString(wire.AppendString(b, e.Kind[:min(len(e.Kind), nameMax)]),
 		e.Text[:min(len(e.Text), textMax)])
 }
 
-func readEvent(d *wire.Reader) Notice {
+func readNotice(d *wire.Reader) Notice {
 	return Notice{Seq: d.Uint(), Time: d.Int(), Peer: cluster.PeerID(d.Fixed(20)), Kind: d.String(nameMax),
 		Text: d.String(textMax)}
 }
 
-// events holds the keys of one list of notices.
-type events struct{ prefix, last []byte }
+// noticeList holds the keys of one list of notices.
+type noticeList struct{ prefix, last []byte }
 
 var (
-	allEvents = events{eventPrefix, lastEventKey}
-	acts      = events{auditPrefix, lastAuditKey}
+	generalNotices = noticeList{noticePrefix, lastNoticeKey}
+	auditNotices   = noticeList{auditPrefix, lastAuditKey}
 )
 
-func (e events) key(seq uint64) []byte {
+func (e noticeList) key(seq uint64) []byte {
 	return binary.BigEndian.AppendUint64(e.prefix[:len(e.prefix):len(e.prefix)], seq)
 }
 
-func (a *agree) tell(f Tell) error {
-	list, last := allEvents, uint64(0)
+func (a *factApplier) addNotice(f AddNotice) error {
+	list, last := generalNotices, uint64(0)
 	if f.Kind == Audit && a.c.Role == cluster.Admin {
-		list = acts
+		list = auditNotices
 	}
 	b, some, err := a.tx.Get(list.last)
 	if err != nil {
@@ -89,28 +89,28 @@ func (a *agree) tell(f Tell) error {
 	if err := a.tx.Set(list.last, wire.AppendUint(nil, f.Seq)); err != nil {
 		return err
 	}
-	return a.tx.Set(list.key(f.Seq), appendEvent(nil, f.Notice))
+	return a.tx.Set(list.key(f.Seq), appendNotice(nil, f.Notice))
 }
 
 // Notices returns the remaining notices after a number, oldest first.
-func (v View) Notices(after uint64) ([]Notice, error) { return v.notices(allEvents, after) }
+func (v View) Notices(after uint64) ([]Notice, error) { return v.notices(generalNotices, after) }
 
 // Audit returns the remaining notices about administrative acts, those of admins first, each the oldest first.
 func (v View) Audit() ([]Notice, error) {
-	all, err := v.notices(acts, 0)
+	all, err := v.notices(auditNotices, 0)
 	if err != nil {
 		return nil, err
 	}
-	others, err := v.notices(allEvents, 0)
+	others, err := v.notices(generalNotices, 0)
 	others = slices.DeleteFunc(others, func(e Notice) bool { return e.Kind != Audit })
 	return append(all, others...), err
 }
 
-func (v View) notices(list events, after uint64) (all []Notice, err error) {
+func (v View) notices(list noticeList, after uint64) (all []Notice, err error) {
 	var failed error
 	err = v.r.Scan(list.prefix, list.key(after+1), func(_, b []byte) bool {
 		d := wire.NewReader(b)
-		all = append(all, readEvent(d))
+		all = append(all, readNotice(d))
 		failed = corrupt("event", d.Done())
 		return failed == nil
 	})

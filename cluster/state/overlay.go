@@ -11,12 +11,12 @@ import (
 // overlay collects one proposal's writes over the entry's transaction, so that they can be dropped together. It
 // remembers the first failure of the store below. The replica must stop then, whatever the part does with the error.
 type overlay struct {
-	below  Tx
-	writes map[string][]byte // nil: deleted
-	sorted []string          // keys of writes
-	bytes  int
-	free   bool // do not apply OpBytes and OpWrites, for the machine's own writes
-	broken error
+	below     Tx
+	writes    map[string][]byte // nil: deleted
+	sorted    []string          // keys of writes
+	bytes     int
+	unlimited bool // do not apply OpBytes and OpWrites, for the machine's own writes
+	storeErr  error
 }
 
 var _ Tx = (*overlay)(nil)
@@ -24,8 +24,8 @@ var _ Tx = (*overlay)(nil)
 func newOverlay(below Tx) *overlay { return &overlay{below: below, writes: map[string][]byte{}} }
 
 func (o *overlay) fail(err error) error {
-	if err != nil && o.broken == nil {
-		o.broken = err
+	if err != nil && o.storeErr == nil {
+		o.storeErr = err
 	}
 	return err
 }
@@ -55,7 +55,7 @@ func (o *overlay) put(key, value []byte) error {
 	}
 	o.bytes += len(key) + len(value)
 	o.writes[string(key)] = value
-	if !o.free && (o.bytes > OpBytes || len(o.writes) > OpWrites) {
+	if !o.unlimited && (o.bytes > OpBytes || len(o.writes) > OpWrites) {
 		return fault.New("state write", fault.TooBig, "one proposal writes more than %d keys or %d bytes", OpWrites,
 			OpBytes)
 	}

@@ -62,5 +62,5 @@ type Facts struct {
 	Absences bool     // a member went away, came back, or has other maintenance
 	Admitted *cluster.Member
 	Removed  *cluster.Member
-	Ranked   bool // a member without the role admin was changed
+	NonAdmin bool // a member without the role admin was changed
 }

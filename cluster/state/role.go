@@ -27,7 +27,7 @@ func (f TokenCreate) level() uint32 {
 	return level.First
 }
 
-func (a *agree) setRole(f SetRole) ([]byte, error) {
+func (a *factApplier) setRole(f SetRole) ([]byte, error) {
 	if f.Role > cluster.Reader {
 		return nil, invalid("role %d", f.Role)
 	}
@@ -39,7 +39,7 @@ func (a *agree) setRole(f SetRole) ([]byte, error) {
 		return nil, noMember(f.ID)
 	}
 	if f.Role != cluster.Admin {
-		if err := a.another(m); err != nil {
+		if err := a.checkNotLastAdmin(m); err != nil {
 			return nil, err
 		}
 	}
@@ -47,9 +47,9 @@ func (a *agree) setRole(f SetRole) ([]byte, error) {
 	return a.save(m, m)
 }
 
-// another returns fault.Refused if the other members would be left without an admin when m stops being one. Dead and
-// lost members are ignored.
-func (a *agree) another(m cluster.Member) error {
+// checkNotLastAdmin returns fault.Refused if the other members would be left without an admin when m stops being one.
+// Dead and lost members are ignored.
+func (a *factApplier) checkNotLastAdmin(m cluster.Member) error {
 	if m.Role != cluster.Admin {
 		return nil
 	}
@@ -73,9 +73,9 @@ func (a *agree) another(m cluster.Member) error {
 	return fault.New("role", fault.Refused, "%s is the last admin: make another member one first", m.Name)
 }
 
-// permit returns fault.Permission if the proposer's role does not allow f. An admin may propose every fact. Other
+// checkRole returns fault.Permission if the proposer's role does not allow f. An admin may propose every fact. Other
 // members may propose only some facts about themselves. The leader is always an admin, because only admins vote.
-func (a *agree) permit(f Fact) error {
+func (a *factApplier) checkRole(f Fact) error {
 	if a.c.Role == cluster.Admin {
 		return nil
 	}
@@ -100,7 +100,7 @@ func (a *agree) permit(f Fact) error {
 		}
 	case SetAbsence:
 		ok = f.Peer == a.c.Peer && f.Mask == SetAway
-	case Tell:
+	case AddNotice:
 		ok = f.Peer == a.c.Peer
 	}
 	if ok {
@@ -117,14 +117,14 @@ func roleOf(r reader, id cluster.PeerID) (cluster.Role, error) {
 	return m.Role, err
 }
 
-// readRanked sets hasNonAdmins if some member is not an admin.
-func (m *Machine) readRanked() error {
+// loadHasNonAdmins sets hasNonAdmins if some member is not an admin.
+func (m *Machine) loadHasNonAdmins() error {
 	r, _ := m.At(0)
 	defer r.Close()
 	all, err := NewView(r).Members()
 	for _, one := range all {
 		if one.Role != cluster.Admin {
-			m.ranked.Store(true)
+			m.hasNonAdmins.Store(true)
 		}
 	}
 	return err
@@ -134,7 +134,7 @@ var _ raft.Owner = (*Machine)(nil)
 
 // MayLead implements raft.Owner.
 func (m *Machine) MayLead(peer cluster.PeerID) bool {
-	if !m.ranked.Load() {
+	if !m.hasNonAdmins.Load() {
 		return true
 	}
 	r, _ := m.At(0)
@@ -145,7 +145,7 @@ func (m *Machine) MayLead(peer cluster.PeerID) bool {
 
 // Owns implements raft.Owner.
 func (m *Machine) Owns(peer cluster.PeerID, session uint64, body []byte) bool {
-	if opens(body) && !bytes.HasPrefix(body[2:], peer[:]) {
+	if isOpenSession(body) && !bytes.HasPrefix(body[2:], peer[:]) {
 		return false
 	}
 	r, _ := m.At(0)

@@ -44,9 +44,9 @@ func readSession(r reader, id uint64) (s Session, ok bool, err error) {
 	return s, err == nil, err
 }
 
-// answered reports whether p must not be applied, and then returns its result. A repeat gets the stored result. A
-// proposal whose Seq is outside the session's Window gets an error.
-func (s Session) answered(r reader, p raft.Proposal) (result []byte, done bool, err error) {
+// resultWithoutApplying reports whether p must not be applied, and then returns its result. A repeat gets the stored
+// result. A proposal whose Seq is outside the session's Window gets an error.
+func (s Session) resultWithoutApplying(r reader, p raft.Proposal) (result []byte, done bool, err error) {
 	if p.Seq < s.Low {
 		return EncodeResult(nil, fault.New("apply", fault.Stale,
 			"proposal %d of session %x was answered and forgotten", p.Seq, s.ID)), true, nil
@@ -58,9 +58,9 @@ func (s Session) answered(r reader, p raft.Proposal) (result []byte, done bool, 
 	return r.Get(resultKey(s.ID, p.Seq))
 }
 
-// settle stores the result of p for repeats, and deletes results below p.Low. It stores none if p ended its own
+// storeResult stores the result of p for repeats, and deletes results below p.Low. It stores none if p ended its own
 // session.
-func settle(tx Tx, p raft.Proposal, result []byte) error {
+func storeResult(tx Tx, p raft.Proposal, result []byte) error {
 	s, ok, err := readSession(tx, p.Session)
 	if err != nil || !ok {
 		return err
@@ -113,8 +113,9 @@ func deleteAll(tx Tx, keys [][]byte, err error) error {
 	return err
 }
 
-// endedKept is the number of ended sessions that are remembered, so that a late repeat of their opening is refused.
-const endedKept = 1024
+// endedSessionsMax is the number of ended sessions that are remembered, so that a late repeat of their opening is
+// refused.
+const endedSessionsMax = 1024
 
 func endedKey(index, session uint64) []byte {
 	b := binary.BigEndian.AppendUint64([]byte{TagFacts, 'e'}, index)
@@ -148,10 +149,10 @@ func endSession(tx Tx, index uint64, s Session) error {
 		keys = append(keys, bytes.Clone(k))
 		return true
 	})
-	return deleteAll(tx, keys[:max(0, len(keys)-endedKept)], err)
+	return deleteAll(tx, keys[:max(0, len(keys)-endedSessionsMax)], err)
 }
 
-func ended(session uint64) error {
+func errSessionEnded(session uint64) error {
 	return fault.New("apply", fault.Ended, "session %x", session)
 }
 

@@ -114,7 +114,7 @@ func (m *Machine) Restore(index uint64, next func() ([]byte, error)) error {
 	if err := m.wipe(); err != nil {
 		return fault.Wrap("state restore", err)
 	}
-	in := installing{store: m.store, index: index}
+	in := installer{store: m.store, index: index}
 	if err := in.run(next); err != nil {
 		return err
 	}
@@ -122,7 +122,7 @@ func (m *Machine) Restore(index uint64, next func() ([]byte, error)) error {
 		return fault.Wrap("state restore", err)
 	}
 	m.setApplied(index)
-	if err := errors.Join(m.readLevel(), m.readRanked()); err != nil {
+	if err := errors.Join(m.loadLevel(), m.loadHasNonAdmins()); err != nil {
 		return fault.Wrap("state restore", err)
 	}
 	for _, f := range m.subscribers {
@@ -139,24 +139,24 @@ func (m *Machine) wipe() error {
 	return m.store.Wipe()
 }
 
-// installing writes a snapshot to an empty store. A snapshot may be too large for one transaction, so each transaction
+// installer writes a snapshot to an empty store. A snapshot may be too large for one transaction, so each transaction
 // takes at most one chunk and installPairs pairs. Every transaction needs a version. They are numbered 1, 2 and so on,
 // and the last one gets the snapshot's index. If the numbers reach that index early, the last transaction takes all
 // remaining chunks.
-type installing struct {
-	store   kv.Store
-	index   uint64
-	from    uint64 // index in the chunks; it is below index if the entries between the two have no proposals
-	version uint64 // of tx
-	chunks  uint64 // chunks received
-	pairs   int    // in tx
-	tx      kv.Txn
+type installer struct {
+	store      kv.Store
+	index      uint64
+	chunkIndex uint64 // index in the chunks; it is below index if the entries between the two have no proposals
+	version    uint64 // of tx
+	chunks     uint64 // chunks received
+	pairs      int    // in tx
+	tx         kv.Txn
 }
 
 // installPairs is the number of pairs that every kv.Store accepts in one transaction, however small they are.
 const installPairs = 8192
 
-func (in *installing) run(next func() ([]byte, error)) error {
+func (in *installer) run(next func() ([]byte, error)) error {
 	defer func() {
 		if in.tx != nil {
 			in.tx.Close()
@@ -178,14 +178,14 @@ func (in *installing) run(next func() ([]byte, error)) error {
 			return err
 		}
 		if in.chunks == 0 {
-			in.from = c.index
+			in.chunkIndex = c.index
 		}
-		if c.index != in.from || c.index > in.index || c.number != in.chunks {
+		if c.index != in.chunkIndex || c.index > in.index || c.number != in.chunks {
 			return fault.New("state restore", fault.Invalid, "chunk %d of snapshot %d, want %d of %d", c.number,
 				c.index, in.chunks, in.index)
 		}
 		in.chunks++
-		if err := in.take(c); err != nil {
+		if err := in.writeChunk(c); err != nil {
 			return fault.Wrap("state restore", err)
 		}
 		if c.last {
@@ -196,7 +196,7 @@ func (in *installing) run(next func() ([]byte, error)) error {
 
 // begin starts the next transaction. Every transaction except the one for the final version marks the state as
 // incomplete.
-func (in *installing) begin() error {
+func (in *installer) begin() error {
 	in.version++
 	in.pairs = 0
 	in.tx = in.store.Begin(in.version)
@@ -206,7 +206,7 @@ func (in *installing) begin() error {
 	return in.tx.Delete(incompleteKey)
 }
 
-func (in *installing) take(c chunk) error {
+func (in *installer) writeChunk(c chunk) error {
 	for i, k := range c.keys {
 		if in.pairs >= installPairs {
 			if err := in.next(); err != nil {
@@ -225,7 +225,7 @@ func (in *installing) take(c chunk) error {
 }
 
 // next commits the transaction and starts another, if there is a version left for it.
-func (in *installing) next() error {
+func (in *installer) next() error {
 	if in.version >= in.index {
 		return nil
 	}
@@ -236,7 +236,7 @@ func (in *installing) next() error {
 }
 
 // finish makes the final version.
-func (in *installing) finish(next func() ([]byte, error)) error {
+func (in *installer) finish(next func() ([]byte, error)) error {
 	if b, err := next(); err != nil {
 		return fault.Wrap("state restore", err)
 	} else if b != nil {

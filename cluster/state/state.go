@@ -79,9 +79,9 @@ type Machine struct {
 	tags  []byte // tags of parts, sorted
 	log   *slog.Logger
 
-	members Members // used by Admits; may be nil
-	level   atomic.Uint32
-	ranked  atomic.Bool // some member may have another role than admin
+	members      Members // used by Admits; may be nil
+	level        atomic.Uint32
+	hasNonAdmins atomic.Bool // some member may have another role than admin
 
 	subscribers []Subscriber
 	prepared    *prepared // the entry after applied, if it was prepared
@@ -104,9 +104,9 @@ type Subscriber interface {
 	Reset(index uint64)
 }
 
-// Foreseer is a Subscriber that also receives the changes of the next entry early, before the entry is known to be
-// committed. If a new leader replaces that entry, Applied never follows for it.
-type Foreseer interface{ Prepared(a Applied) }
+// PrepareSubscriber is a Subscriber that also receives the changes of the next entry early, before the entry is known
+// to be committed. If a new leader replaces that entry, Applied never follows for it.
+type PrepareSubscriber interface{ Prepared(a Applied) }
 
 // Applied lists the changes of one entry: one Change for each proposal that succeeded and changed the state.
 type Applied struct {
@@ -154,7 +154,7 @@ func New(store kv.Store, o Options) (*Machine, error) {
 			return nil, fault.Because("state open", fault.Corrupt, err)
 		}
 	}
-	if err := errors.Join(m.readLevel(), m.readRanked()); err != nil {
+	if err := errors.Join(m.loadLevel(), m.loadHasNonAdmins()); err != nil {
 		return nil, fault.Wrap("state open", err)
 	}
 	return m, nil

@@ -17,7 +17,7 @@ func (p *Panic) Error() string { return fmt.Sprintf("panic: %v", p.Value) }
 // Try returns as a *Panic. A part whose bugs must not stop other parts applies its proposals in Try.
 func Try(tx Tx, fn func(Tx) error) (err error) {
 	o := newOverlay(tx)
-	o.free = true // tx enforces the limits itself
+	o.unlimited = true // tx enforces the limits itself
 	defer func() {
 		if v := recover(); v != nil {
 			err = &Panic{v, debug.Stack()}

@@ -18,8 +18,8 @@ import (
 // dataKeysMax is more data keys than fit into a proposal.
 const dataKeysMax = 1 << 16
 
-// Holder is a member's copy of the wrapping key.
-type Holder struct {
+// KeyCopy is a member's copy of the wrapping key.
+type KeyCopy struct {
 	Peer    cluster.PeerID
 	Wrapped []byte
 }
@@ -28,10 +28,10 @@ type Holder struct {
 // extents get from then on. It returns fault.Conflict if the wrapping key, the data keys or the members are not those
 // that the proposer saw.
 type Rewrap struct {
-	Generation uint32   // of the new wrapping key; 1 for the first
-	Holders    []Holder // one for each member, in the order of View.Members
-	Keys       [][]byte // the data keys that the cluster has, oldest first
-	Added      []byte   // the next data key; empty: none
+	Generation uint32    // of the new wrapping key; 1 for the first
+	Holders    []KeyCopy // one for each member, in the order of View.Members
+	Keys       [][]byte  // the data keys that the cluster has, oldest first
+	Added      []byte    // the next data key; empty: none
 }
 
 func (Rewrap) fact() byte    { return 16 }
@@ -52,7 +52,7 @@ func (f Rewrap) append(b []byte) []byte {
 func readRewrap(d *wire.Reader) Rewrap {
 	f := Rewrap{Generation: d.Uint32()}
 	for range d.Count(membersMax) {
-		f.Holders = append(f.Holders, Holder{cluster.PeerID(d.Fixed(20)), d.Bytes(bytesMax)})
+		f.Holders = append(f.Holders, KeyCopy{cluster.PeerID(d.Fixed(20)), d.Bytes(bytesMax)})
 	}
 	for range d.Count(dataKeysMax) {
 		f.Keys = append(f.Keys, d.Bytes(bytesMax))
@@ -82,10 +82,10 @@ func readAdmitWithKey(d *wire.Reader) AdmitWithKey {
 	return f
 }
 
-func holderKey(id cluster.PeerID) []byte { return append(bytes.Clone(holderPrefix), id[:]...) }
+func keyCopyKey(id cluster.PeerID) []byte { return append(bytes.Clone(keyCopyPrefix), id[:]...) }
 
-// wrappingIs returns fault.Conflict unless the wrapping key has the given generation. 0 stands for no key.
-func (a *agree) wrappingIs(generation uint32) error {
+// checkWrappingGeneration returns fault.Conflict unless the wrapping key has the given generation. 0 stands for no key.
+func (a *factApplier) checkWrappingGeneration(generation uint32) error {
 	now, err := View{r: a.tx}.Wrapping()
 	if err == nil && now != generation {
 		err = fault.New("wrapping key", fault.Conflict, "it has generation %d, not %d", now, generation)
@@ -93,23 +93,23 @@ func (a *agree) wrappingIs(generation uint32) error {
 	return err
 }
 
-// handKey stores a new member's copy of the wrapping key, if the cluster has one.
-func (a *agree) handKey(f AdmitWithKey) error {
-	if err := a.wrappingIs(f.Generation); err != nil || f.Generation == 0 {
+// storeKeyCopy stores a new member's copy of the wrapping key, if the cluster has one.
+func (a *factApplier) storeKeyCopy(f AdmitWithKey) error {
+	if err := a.checkWrappingGeneration(f.Generation); err != nil || f.Generation == 0 {
 		return err
 	}
-	return a.setWrapped(holderKey(f.Member.ID), f.Wrapped)
+	return a.setWrapped(keyCopyKey(f.Member.ID), f.Wrapped)
 }
 
-func (a *agree) setWrapped(key, wrapped []byte) error {
+func (a *factApplier) setWrapped(key, wrapped []byte) error {
 	if len(wrapped) == 0 {
 		return invalid("an empty key")
 	}
 	return a.tx.Set(key, bytes.Clone(wrapped))
 }
 
-func (a *agree) rewrap(f Rewrap) error {
-	if err := a.wrappingIs(f.Generation - 1); err != nil {
+func (a *factApplier) rewrap(f Rewrap) error {
+	if err := a.checkWrappingGeneration(f.Generation - 1); err != nil {
 		return err
 	}
 	v := View{r: a.tx}
@@ -121,7 +121,7 @@ func (a *agree) rewrap(f Rewrap) error {
 	if err != nil {
 		return err
 	}
-	holds := func(m cluster.Member, h Holder) bool { return m.ID == h.Peer }
+	holds := func(m cluster.Member, h KeyCopy) bool { return m.ID == h.Peer }
 	if len(had) != len(f.Keys) || !slices.EqualFunc(members, f.Holders, holds) {
 		return fault.New("rewrap", fault.Conflict, "the data keys or the members have changed")
 	}
@@ -137,17 +137,17 @@ func (a *agree) rewrap(f Rewrap) error {
 			return err
 		}
 	}
-	if err := a.setHolders(f.Holders); err != nil {
+	if err := a.setKeyCopies(f.Holders); err != nil {
 		return err
 	}
-	a.did.DataKeys = true
+	a.changed.DataKeys = true
 	return a.tx.Set(wrappingKey, binary.BigEndian.AppendUint32(nil, f.Generation))
 }
 
-// setHolders replaces all copies of the wrapping key, also those of removed peers.
-func (a *agree) setHolders(holders []Holder) error {
+// setKeyCopies replaces all copies of the wrapping key, also those of removed peers.
+func (a *factApplier) setKeyCopies(holders []KeyCopy) error {
 	var old [][]byte
-	err := View{r: a.tx}.each(holderPrefix, func(k, _ []byte) error {
+	err := View{r: a.tx}.each(keyCopyPrefix, func(k, _ []byte) error {
 		old = append(old, bytes.Clone(k))
 		return nil
 	})
@@ -158,7 +158,7 @@ func (a *agree) setHolders(holders []Holder) error {
 	}
 	for _, h := range holders {
 		if err == nil {
-			err = a.setWrapped(holderKey(h.Peer), h.Wrapped)
+			err = a.setWrapped(keyCopyKey(h.Peer), h.Wrapped)
 		}
 	}
 	return err
@@ -178,7 +178,7 @@ func (v View) Wrapping() (generation uint32, err error) {
 
 // WrappingKeyOf returns a peer's copy of the wrapping key, or fault.Refused if it has none.
 func (v View) WrappingKeyOf(id cluster.PeerID) ([]byte, error) {
-	b, ok, err := v.r.Get(holderKey(id))
+	b, ok, err := v.r.Get(keyCopyKey(id))
 	if err == nil && !ok {
 		err = fault.New("wrapping key", fault.Refused, "peer %s is no member, so it has no copy", id.Short())
 	}

@@ -15,7 +15,7 @@ func (l *log) rewrapOf(generation uint32, keys int, added bool, mark string) Rew
 	}
 	f := Rewrap{Generation: generation}
 	for _, m := range members {
-		f.Holders = append(f.Holders, Holder{m.ID, []byte(mark)})
+		f.Holders = append(f.Holders, KeyCopy{m.ID, []byte(mark)})
 	}
 	for range keys {
 		f.Keys = append(f.Keys, []byte(mark))

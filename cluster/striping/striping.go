@@ -30,8 +30,8 @@ func Fits(want placement.Layout, is placement.Location, sparse bool) bool {
 	return is.Data == want.Data && is.Parity == want.Parity && !sparse
 }
 
-// Ripe reports whether data is old enough to be converted. It is if it was written before the given time.
-func Ripe(written, before time.Time) bool { return written.Before(before) }
+// OldEnough reports whether data is old enough to be converted. It is if it was written before the given time.
+func OldEnough(written, before time.Time) bool { return written.Before(before) }
 
 // Sparse reports whether less than half of a stripe is live, so that rewriting it is worth the cost. shard is the
 // number of blocks in each of its data shards. The state refuses such stripes, so all versions must agree on this.

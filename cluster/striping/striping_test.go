@@ -37,9 +37,9 @@ func TestFits(t *testing.T) {
 	}
 }
 
-func TestRipe(t *testing.T) {
+func TestOldEnough(t *testing.T) {
 	before := time.Unix(100, 0)
-	if !Ripe(before.Add(-1), before) || Ripe(before, before) || Ripe(before.Add(1), before) {
+	if !OldEnough(before.Add(-1), before) || OldEnough(before, before) || OldEnough(before.Add(1), before) {
 		t.Error("only older data is ripe")
 	}
 }

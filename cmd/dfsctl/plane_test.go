@@ -69,7 +69,7 @@ func newSidecar(t *testing.T) sidecar {
 	service.Work(tasks)
 	mux := http.NewServeMux()
 	service.Register(mux)
-	srv := &http.Server{Handler: admin.Hurry(mux)}
+	srv := &http.Server{Handler: admin.LimitRequestTime(mux)}
 	for _, run := range []func(context.Context) error{service.Run, tasks.Run, programs.Run} {
 		wg.Go(func() {
 			if err := run(ctx); err != nil {

@@ -30,9 +30,9 @@ func checkFUSE() finding {
 	return good("fuse", "%s", note)
 }
 
-// kernelNews lists the releases of Linux that brought something a mount uses, the newest first. docs/limits.md says
+// kernelFeatures lists the releases of Linux that brought something a mount uses, the newest first. docs/limits.md says
 // more of each.
-var kernelNews = []struct {
+var kernelFeatures = []struct {
 	major, minor int
 	what         string
 }{
@@ -49,7 +49,7 @@ func kernelLacks(release string) (lacks []string) {
 	if _, err := fmt.Sscanf(release, "%d.%d", &major, &minor); err != nil {
 		return nil
 	}
-	for _, n := range kernelNews {
+	for _, n := range kernelFeatures {
 		if major < n.major || major == n.major && minor < n.minor {
 			lacks = append(lacks, n.what)
 		}

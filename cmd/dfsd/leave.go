@@ -100,11 +100,11 @@ func mayLeave(ctx context.Context, client *admin.Client, st admin.Status) error 
 		"let a machine join that all of them can reach; or dfsd leave --yes")
 }
 
-const leaveTells = 3 * time.Second // time between two lines about the progress
+const leaveProgressEvery = 3 * time.Second // time between two lines about the progress
 
 // tellLeaving regularly reports what a leaving peer waits for, until ctx ends.
 func tellLeaving(ctx context.Context, w io.Writer, client *admin.Client) {
-	tick := time.NewTicker(leaveTells)
+	tick := time.NewTicker(leaveProgressEvery)
 	defer tick.Stop()
 	for {
 		select {

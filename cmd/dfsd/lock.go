@@ -131,12 +131,13 @@ func (l *locking) open(ended bool) (slots vault.Slots, err error) {
 		case ended:
 			return slots, cli.Hint(fault.New("lock", fault.Invalid,
 				"the present passphrase is missing: standard input has one line, which is the new one"),
-				"write two lines: %s, then %s; or name the present key file in DFS_UNLOCK_FILE", thePresent, theNew)
+				"write two lines: %s, then %s; or name the present key file in DFS_UNLOCK_FILE",
+				presentPassphrase, nextPassphrase)
 		case l.talk.tty != nil:
 			l.present, err = l.talk.ask("present passphrase: ")
 		default:
 			var all []secret
-			if all, err = readPassphrases(l.talk.in, thePresent); err == nil {
+			if all, err = readPassphrases(l.talk.in, presentPassphrase); err == nil {
 				l.present = all[0]
 			}
 		}
@@ -148,13 +149,13 @@ func (l *locking) open(ended bool) (slots vault.Slots, err error) {
 	return slots, err
 }
 
-const thePresent, theNew = "the present passphrase", "the new passphrase"
+const presentPassphrase, nextPassphrase = "the present passphrase", "the new passphrase"
 
 // piped reads the new passphrase from a pipe. It is the last line, and a line before it is the present one.
 func (l *locking) piped() (secret, error) {
-	wanted := []string{theNew}
+	wanted := []string{nextPassphrase}
 	if l.locked {
-		wanted = []string{thePresent, theNew}
+		wanted = []string{presentPassphrase, nextPassphrase}
 	}
 	all, err := readPassphrases(l.talk.in, wanted...)
 	if err != nil {

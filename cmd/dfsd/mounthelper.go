@@ -222,12 +222,12 @@ func startMounted(ctx context.Context, data, point string, settings []string) (e
 			return nil, err
 		}
 	}
-	return startApart(data, args)
+	return startDetached(data, args)
 }
 
-// startApart starts dfsd in its own session, so that it continues after this process ends. The channel receives the
+// startDetached starts dfsd in its own session, so that it continues after this process ends. The channel receives the
 // result if dfsd ends.
-func startApart(data string, args []string) (<-chan error, error) {
+func startDetached(data string, args []string) (<-chan error, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, fault.Because("mount", fault.Other, err)
@@ -243,7 +243,7 @@ func startApart(data string, args []string) (<-chan error, error) {
 	}
 	defer log.Close()
 	cmd := exec.Command(self, args...)
-	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = "/", log, log, apart()
+	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = "/", log, log, detached()
 	if err := cmd.Start(); err != nil {
 		return nil, fault.Because("mount", fault.Other, err)
 	}

@@ -18,5 +18,5 @@ func endWithParent() *syscall.SysProcAttr {
 
 func tellToEnd(p *os.Process) error { return p.Signal(syscall.SIGTERM) }
 
-// apart gives a process its own session, so that it continues after this process and its terminal are gone.
-func apart() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setsid: true} }
+// detached gives a process its own session, so that it continues after this process and its terminal are gone.
+func detached() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setsid: true} }

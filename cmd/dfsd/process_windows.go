@@ -15,5 +15,5 @@ func endWithParent() *syscall.SysProcAttr { return dieWithParent() }
 // tellToEnd sends nothing, because the end of standard input is the message.
 func tellToEnd(*os.Process) error { return nil }
 
-// apart gives a process its own group, so that it continues after this process ends.
-func apart() *syscall.SysProcAttr { return dieWithParent() }
+// detached gives a process its own group, so that it continues after this process ends.
+func detached() *syscall.SysProcAttr { return dieWithParent() }

@@ -42,7 +42,7 @@ func unlock(c *cobra.Command, cfg cli.Config, asks, fresh bool) (k vault.Key, er
 	if err != nil {
 		return k, err
 	}
-	if !locked && fresh && node.Inhabited(cfg.Data) {
+	if !locked && fresh && node.HasPeerData(cfg.Data) {
 		return k, nil // the daemon reports the missing identity; new slots would replace those that open it
 	}
 	if !locked && !fresh {

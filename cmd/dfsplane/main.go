@@ -179,7 +179,7 @@ func run(ctx context.Context, c settings) error {
 		return work.Run(ctx)
 	})
 	s := &http.Server{
-		Handler: admin.Hurry(mux), BaseContext: func(net.Listener) context.Context { return ctx },
+		Handler: admin.LimitRequestTime(mux), BaseContext: func(net.Listener) context.Context { return ctx },
 		ConnContext: control.Caller,
 		ErrorLog:    slog.NewLogLogger(logger.Handler(), slog.LevelDebug),
 	}

@@ -176,7 +176,7 @@ func decodeOp(b []byte) (Op, error) {
 		return nil, state.Newer("op %d", n)
 	}
 	if err == nil {
-		err = state.Whole(d)
+		err = state.CheckNoNewerFields(d)
 	}
 	if err != nil {
 		return nil, err

@@ -132,7 +132,7 @@ func (u *misfits) ripe(rec record) (piece *Unfit, young bool, err error) {
 		}
 		u.known = true
 	}
-	if u.busy || !striping.Ripe(writtenAt(rec.Span.Extent), u.before) {
+	if u.busy || !striping.OldEnough(writtenAt(rec.Span.Extent), u.before) {
 		return nil, true, nil
 	}
 	names, err := u.v.names(rec)

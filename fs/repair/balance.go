@@ -151,7 +151,7 @@ func (k *Keeper) chooseMoves(o Balancing, at meta.Place) (moves []*move, next me
 	if err != nil {
 		return nil, at, false, err
 	}
-	var around vicinity
+	var around pieceCounts
 	var stripe blockstore.ID   // that was seen last, and
 	var taken []cluster.PeerID // peers that get a shard of it
 	for _, kept := range list {
@@ -216,8 +216,8 @@ func movable(v *meta.Image, kept meta.Kept) (balance.Extent, error) {
 
 // whole reports whether a record of the map can be moved. A store accepts only whole extents, and each extent only
 // once. So the record must cover its whole extent, and the new peer must never have had a part of that extent for other
-// records. A piece of a pack also counts as whole, because the move writes it as a new extent.
-func (k *Keeper) whole(v *meta.Image, around *vicinity, o Balancing, m *move) (bool, error) {
+// records. A file in a pack that has no clones also counts as whole, because the move writes it as a new extent.
+func (k *Keeper) whole(v *meta.Image, around *pieceCounts, o Balancing, m *move) (bool, error) {
 	if m.Ino == meta.Striped {
 		return true, nil
 	}

@@ -17,7 +17,7 @@ import (
 type holder struct {
 	chosen uint64
 	open   map[meta.Ino]bool
-	mail   []repair.Word
+	mail   []repair.PeerReport
 }
 
 // Three mounts open, unlink and close files. Each lags behind the log, and their reports lag further, while the leader
@@ -37,14 +37,14 @@ func playBurials(t *testing.T, rng *rand.Rand) {
 	r := newRig(t, 1)
 	mounts := []*holder{{open: map[meta.Ino]bool{}}, {open: map[meta.Ino]bool{}}, {open: map[meta.Ino]bool{}}}
 	sessions := []uint64{11, 12, 13}
-	heard := make([]repair.Word, len(mounts))
+	heard := make([]repair.PeerReport, len(mounts))
 	gone := map[meta.Ino]uint64{} // by the index of the unlink
 	names := map[meta.Ino]string{}
 	var files []meta.Ino
 
 	report := func(i int) {
 		m := mounts[i]
-		w := repair.Word{Session: sessions[i], Acked: m.chosen}
+		w := repair.PeerReport{Session: sessions[i], Acked: m.chosen}
 		for ino := range m.open {
 			if at, ok := gone[ino]; ok && at <= m.chosen {
 				w.Held = append(w.Held, ino)
@@ -58,7 +58,7 @@ func playBurials(t *testing.T, rng *rand.Rand) {
 		}
 	}
 	bury := func() {
-		if err := r.Bury(ctx, heard, sessions); err != nil {
+		if err := r.ReapOrphans(ctx, heard, sessions); err != nil {
 			t.Fatal(err)
 		}
 		for _, m := range mounts {

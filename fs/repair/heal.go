@@ -21,8 +21,8 @@ const (
 	walkEvery   = 10 * time.Second // time between two walks over all extents for suspects with an unknown file
 )
 
-// Mended is the part of a peer's own store that a Healer uses.
-type Mended interface {
+// HealedStore is the part of a peer's own store that a Healer uses.
+type HealedStore interface {
 	blockstore.Store
 	blockstore.Mender
 }
@@ -39,7 +39,7 @@ type Mended interface {
 // replica made elsewhere. A shard is rebuilt on another peer instead.
 type Healer struct {
 	Self  cluster.PeerID
-	Store Mended
+	Store HealedStore
 
 	// Latest returns a view that is at least as new as the call.
 	Latest func(ctx context.Context) (*meta.Image, error)

@@ -19,7 +19,7 @@ import (
 
 // full is a store that accepts no patches.
 type full struct {
-	repair.Mended
+	repair.HealedStore
 	mu   sync.Mutex
 	kind fault.Kind // the error; Other means that it accepts them
 }
@@ -31,7 +31,7 @@ func (f *full) Mend(ctx context.Context, p blockstore.Patch) error {
 	if kind != fault.Other {
 		return fault.New("mend", kind, "full")
 	}
-	return f.Mended.Mend(ctx, p)
+	return f.HealedStore.Mend(ctx, p)
 }
 
 // ward is one peer of a rig with its Healer and its findings.
@@ -47,7 +47,7 @@ type ward struct {
 }
 
 func newWard(r *rig, peer int) *ward {
-	w := &ward{rig: r, store: &full{Mended: r.stores[peer], kind: fault.Other}, time: time.Unix(1, 0),
+	w := &ward{rig: r, store: &full{HealedStore: r.stores[peer], kind: fault.Other}, time: time.Unix(1, 0),
 		turn: make(chan chan time.Time)}
 	w.Healer = &repair.Healer{
 		Self: r.ids[peer], Store: w.store, Propose: r.propose, Read: r.pool.ReadStored, MoveShard: r.MoveShard,

@@ -203,13 +203,13 @@ func within(bad runs.Set, e extent.Extent) runs.Set {
 	return bad
 }
 
-// got is blocks that were read from other replicas.
-type got struct {
+// fetchedBlocks is blocks that were read from other replicas.
+type fetchedBlocks struct {
 	set  runs.Set
 	runs map[uint32][]byte // bytes by first block; the runs are disjoint
 }
 
-func (g *got) add(r runs.Run, b []byte) {
+func (g *fetchedBlocks) add(r runs.Run, b []byte) {
 	if g.runs == nil {
 		g.runs = map[uint32][]byte{}
 	}
@@ -217,7 +217,7 @@ func (g *got) add(r runs.Run, b []byte) {
 	g.set = g.set.Add(r)
 }
 
-func (g *got) patch(s *suspect, pieces []meta.Kept, c blockstore.Condition) blockstore.Patch {
+func (g *fetchedBlocks) patch(s *suspect, pieces []meta.Kept, c blockstore.Condition) blockstore.Patch {
 	l := pieces[0].Extent.Location
 	p := blockstore.Patch{ID: s.id, Blocks: c.Blocks, Set: g.set, Key: l.Key}
 	p.Note = blockstore.Note{
@@ -237,7 +237,9 @@ func (g *got) patch(s *suspect, pieces []meta.Kept, c blockstore.Condition) bloc
 
 // gather reads the bad blocks from other replicas. The second result has the blocks without any good replica. err says
 // why further blocks could not be read now.
-func (h *Healer) gather(ctx context.Context, pieces []meta.Kept, bad runs.Set) (g got, gone runs.Set, err error) {
+func (h *Healer) gather(
+	ctx context.Context, pieces []meta.Kept, bad runs.Set,
+) (g fetchedBlocks, gone runs.Set, err error) {
 	for _, k := range pieces {
 		l := h.others(k.Extent.Location)
 		for _, r := range within(bad, k.Extent).Minus(g.set).Minus(gone) {
@@ -274,9 +276,9 @@ func (h *Healer) others(l placement.Location) placement.Location {
 // each half of the run separately. A sealed extent cannot be divided below blockstore.RunBlocks blocks. If the other
 // replicas together lack some block of such a unit, the unit is read from all replicas including this peer's, whose
 // copy of that block may be good.
-func (h *Healer) gatherRun(ctx context.Context, id blockstore.ID, l, all placement.Location, r runs.Run, g *got) (
-	gone runs.Set, err error,
-) {
+func (h *Healer) gatherRun(
+	ctx context.Context, id blockstore.ID, l, all placement.Location, r runs.Run, g *fetchedBlocks,
+) (gone runs.Set, err error) {
 	s := blockstore.Span{Extent: id, First: r.First, Count: r.End - r.First}
 	b := make([]byte, blockstore.BytesOf(s.Count, l.Sealed()))
 	err = h.Read(ctx, s, l, b)

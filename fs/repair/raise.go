@@ -35,7 +35,7 @@ const (
 func (k *Keeper) Raise(ctx context.Context) (raised, left int, err error) {
 	for again := true; again && err == nil; {
 		var spares []int
-		if spares, err = k.spares(); err != nil {
+		if spares, err = k.lossMargins(); err != nil {
 			return raised, 0, err
 		}
 		r := raising{Keeper: k, known: spares}
@@ -50,8 +50,9 @@ func (k *Keeper) Raise(ctx context.Context) (raised, left int, err error) {
 	return raised, left, err
 }
 
-// spares returns how many more replicas or shards the extents below their target can lose, the lowest number first.
-func (k *Keeper) spares() ([]int, error) {
+// lossMargins returns how many more replicas or shards the extents below their target can lose, the lowest number
+// first.
+func (k *Keeper) lossMargins() ([]int, error) {
 	v, err := k.o.View()
 	if err != nil {
 		return nil, err
@@ -81,7 +82,7 @@ func (r *raising) walk(ctx context.Context, spare int) (left int, err error) {
 			ok := r.raiseSome(ctx, below[:n])
 			r.raised, left = r.raised+ok, left+n-ok
 			below = below[n:]
-			now, err := r.spares()
+			now, err := r.lossMargins()
 			if r.worse = len(now) > 0 && len(r.known) > 0 && now[0] < r.known[0]; r.worse || err != nil {
 				return left, err
 			}
@@ -116,7 +117,7 @@ func (k *Keeper) look(at meta.Place, spare int) ([]plan, meta.Place, bool, error
 		return nil, next, done, err
 	}
 	plans, byID := make([]plan, len(below)), map[blockstore.ID][]*plan{}
-	var around vicinity
+	var around pieceCounts
 	for i, s := range below {
 		plans[i].Short = s
 		if s.Ino != meta.Striped { // the map always has the whole shard
@@ -370,8 +371,8 @@ func (p *plan) whole(shared []meta.Holding) bool {
 	return span.First == 0 && all.Len() == span.Count && all.Covers(runs.Run{End: span.Count})
 }
 
-// vicinity counts the pieces of each extent in a part of a file's map. It is read once for all records in that part.
-type vicinity struct {
+// pieceCounts counts the pieces of each extent in a part of a file's map. It is read once for all records in that part.
+type pieceCounts struct {
 	ino      meta.Ino
 	off, end int64
 	count    map[blockstore.ID]int
@@ -383,9 +384,9 @@ type vicinity struct {
 const reach = blockstore.MaxBlocks * blockstore.Size
 
 // pieces returns the number of pieces of the extent of s in the map. Call it in the order of the map.
-func (w *vicinity) pieces(v *meta.Image, s meta.Short) (int, error) {
+func (w *pieceCounts) pieces(v *meta.Image, s meta.Short) (int, error) {
 	if off := s.Extent.Off; s.Ino != w.ino || off+reach > w.end {
-		*w = vicinity{ino: s.Ino, off: max(0, off-reach), end: off + 5*reach, count: map[blockstore.ID]int{}}
+		*w = pieceCounts{ino: s.Ino, off: max(0, off-reach), end: off + 5*reach, count: map[blockstore.ID]int{}}
 		m, err := v.Extents(w.ino, w.off, w.end-w.off)
 		if err != nil {
 			return 0, err
@@ -426,7 +427,7 @@ func (k *Keeper) rewrite(ctx context.Context, p *plan, note blockstore.Note, fil
 	note.Session = k.session.Load()
 	write := k.o.Pool.Write
 	if p.around {
-		write = k.o.Pool.WriteSparing
+		write = k.o.Pool.WriteKeepingFree
 	}
 	pieces, err := write(ctx, data, note, file.Layout)
 	if err != nil {

@@ -30,7 +30,7 @@ type Pool interface {
 	Read(ctx context.Context, s blockstore.Span, l placement.Location, p []byte) error
 	Verify(ctx context.Context, s blockstore.Span, l placement.Location, at cluster.PeerID) error
 	Write(ctx context.Context, data []byte, note blockstore.Note, w placement.Layout) ([]pool.Piece, error)
-	WriteSparing(ctx context.Context, data []byte, note blockstore.Note, w placement.Layout) ([]pool.Piece, error)
+	WriteKeepingFree(ctx context.Context, data []byte, note blockstore.Note, w placement.Layout) ([]pool.Piece, error)
 	WriteTo(ctx context.Context, data []byte, note blockstore.Note, peers []cluster.PeerID) (pool.Piece, error)
 	WriteStripe(ctx context.Context, data []byte, note blockstore.Note, w placement.Layout) (pool.Stripe, error)
 	SyncEach(ctx context.Context, peers []cluster.PeerID) []error
@@ -66,7 +66,7 @@ type Keeper struct {
 	moving  pace // of Balance
 	sealing pace // of Encrypt
 
-	orphans    []meta.Ino // for Bury: orphans that were seen, and may still be open
+	orphans    []meta.Ino // for ReapOrphans: orphans that were seen, and may still be open
 	orphansAt  uint64     // index of the state in which they were seen
 	lastOrphan meta.Ino
 }

@@ -413,7 +413,7 @@ func (r *rig) now() uint64 {
 
 // words returns the reports of the members that are there. They have synced, dropped and acknowledged everything, and
 // hold nothing open.
-func (r *rig) words() (words []repair.Word, absent []cluster.PeerID) {
+func (r *rig) words() (words []repair.PeerReport, absent []cluster.PeerID) {
 	r.t.Helper()
 	for i, id := range r.ids {
 		if r.away[id] {
@@ -429,7 +429,7 @@ func (r *rig) words() (words []repair.Word, absent []cluster.PeerID) {
 		if err != nil {
 			r.t.Fatal(err)
 		}
-		w := repair.Word{Peer: id, Acked: at, Synced: at, Dropped: dropped}
+		w := repair.PeerReport{Peer: id, Acked: at, Synced: at, Dropped: dropped}
 		if i == 0 {
 			w.Session = 1
 		}
@@ -465,7 +465,7 @@ func (r *rig) settle() {
 func (r *rig) bury() {
 	r.t.Helper()
 	words, _ := r.words()
-	if err := r.Bury(ctx, words, []uint64{1}); err != nil {
+	if err := r.ReapOrphans(ctx, words, []uint64{1}); err != nil {
 		r.t.Fatal(err)
 	}
 }

@@ -75,7 +75,7 @@ func (c *converting) addSmall(ctx context.Context, found meta.Misfits) error {
 func (c *converting) loadFor(ctx context.Context, key string, pieces int) (l *load, err error) {
 	switch l = c.packs[key]; {
 	case l == nil && len(c.packs) == loadsMost:
-		err = c.restSmall(ctx)
+		err = c.packRemainder(ctx)
 	case l == nil:
 	case l.places == meta.PackPlaces || len(l.pieces)+pieces > meta.PackMax:
 		err = c.packSmall(ctx, l)
@@ -89,8 +89,8 @@ func (c *converting) loadFor(ctx context.Context, key string, pieces int) (l *lo
 	return c.packs[key], err
 }
 
-// restSmall makes the packs that are not full.
-func (c *converting) restSmall(ctx context.Context) error {
+// packRemainder makes the packs that are not full.
+func (c *converting) packRemainder(ctx context.Context) error {
 	for key, l := range c.packs {
 		delete(c.packs, key)
 		if err := c.packSmall(ctx, l); err != nil {

@@ -248,7 +248,7 @@ func (c *converting) replicate(ctx context.Context, list []meta.Unfit) error {
 
 // rest makes the remaining packs and stripes that are worth it.
 func (c *converting) rest(ctx context.Context) error {
-	if err := c.restSmall(ctx); err != nil {
+	if err := c.packRemainder(ctx); err != nil {
 		return err
 	}
 	for _, load := range c.packer.Rest(c.o.Files != nil) {

@@ -13,11 +13,11 @@ import (
 	"dfs/fs/meta"
 )
 
-// Shelf is the part of a peer's own store that a Sweeper uses.
-type Shelf interface {
+// SweptStore is the part of a peer's own store that a Sweeper uses.
+type SweptStore interface {
 	blockstore.Store
 	blockstore.Lister
-	blockstore.Noter
+	blockstore.NoteReader
 }
 
 // Sweeper deletes orphaned extents from a peer's own store. Their writer died after writing them and before the commit.
@@ -29,7 +29,7 @@ type Shelf interface {
 // A session that is missing in the state may also be about to begin: a peer that was cut off writes in its new session
 // before the others know it. So a session counts as ended only if it was also missing in the previous pass.
 type Sweeper struct {
-	Store Shelf
+	Store SweptStore
 
 	// Latest returns the living sessions and then a view. Neither is older than the call.
 	Latest func(ctx context.Context) (sessions []uint64, v *meta.Image, err error)
@@ -167,7 +167,7 @@ func Names(v *meta.Image, list []pool.Stray) ([]bool, error) {
 		}
 	}
 	for ino, shown := range far {
-		if err := anywhere(v, meta.Ino(ino), shown); err != nil {
+		if err := findInMap(v, meta.Ino(ino), shown); err != nil {
 			return nil, err
 		}
 	}
@@ -195,8 +195,8 @@ func near(v *meta.Image, x pool.Stray) (bool, error) {
 
 const mapStep = 4096 // records of a file's map per read
 
-// anywhere searches a file's map once for the given extents.
-func anywhere(v *meta.Image, ino meta.Ino, shown map[blockstore.ID]bool) error {
+// findInMap searches a file's map once for the given extents.
+func findInMap(v *meta.Image, ino meta.Ino, shown map[blockstore.ID]bool) error {
 	for off := int64(0); ; {
 		m, err := v.ExtentsFrom(ino, off, mapStep)
 		if errors.Is(err, fault.NotExist) {

@@ -205,12 +205,12 @@ func TestSweepWorksInSteps(t *testing.T) {
 
 // blind is a shelf that is partly unreadable.
 type blind struct {
-	repair.Shelf
+	repair.SweptStore
 	list, note error
 }
 
 func (b blind) List(ctx context.Context, after blockstore.ID, fn func(blockstore.ID, uint32) bool) error {
-	if err := b.Shelf.List(ctx, after, fn); err != nil {
+	if err := b.SweptStore.List(ctx, after, fn); err != nil {
 		return err
 	}
 	return b.list
@@ -220,7 +220,7 @@ func (b blind) NoteOf(ctx context.Context, id blockstore.ID) (blockstore.Note, u
 	if b.note != nil {
 		return blockstore.Note{}, 0, b.note
 	}
-	return b.Shelf.NoteOf(ctx, id)
+	return b.SweptStore.NoteOf(ctx, id)
 }
 
 // If a part of the store, or the state, cannot be read, the pass returns an error and deletes nothing.
@@ -238,8 +238,8 @@ func TestSweepDeletesNothingAfterAnError(t *testing.T) {
 	}
 	well := *s
 	for what, spoil := range map[string]func(){
-		"the listing ends early":   func() { s.Store = blind{Shelf: well.Store, list: passes} },
-		"an extent cannot be read": func() { s.Store = blind{Shelf: well.Store, note: passes} },
+		"the listing ends early":   func() { s.Store = blind{SweptStore: well.Store, list: passes} },
+		"an extent cannot be read": func() { s.Store = blind{SweptStore: well.Store, note: passes} },
 		"the state cannot be read": func() {
 			s.Latest = func(context.Context) ([]uint64, *meta.Image, error) { return nil, nil, passes }
 		},

@@ -10,8 +10,8 @@ import (
 	"dfs/fs/meta"
 )
 
-// Word is the latest report of a peer to the leader of this term.
-type Word struct {
+// PeerReport is the latest report of a peer to the leader of this term.
+type PeerReport struct {
 	Peer    cluster.PeerID
 	Session uint64
 	Acked   uint64     // its kernel has acknowledged all changes up to this index
@@ -22,7 +22,7 @@ type Word struct {
 
 // Settle proposes that commits are stable, as far as the peers have synced them, and removes the records of freed
 // blocks that they have deleted. It does not wait for peers in absent.
-func (k *Keeper) Settle(ctx context.Context, words []Word, absent []cluster.PeerID) error {
+func (k *Keeper) Settle(ctx context.Context, words []PeerReport, absent []cluster.PeerID) error {
 	v, err := k.o.View()
 	if err != nil {
 		return err
@@ -64,11 +64,11 @@ func (k *Keeper) repeatAll(ctx context.Context, ops []meta.Op) error {
 	return errors.Join(errs...)
 }
 
-// Bury deletes orphans (files without a name) that no mount has open, and trims truncated files. sessions are those of
-// all peers that may have files open. A mount may have opened a file just before its last name was removed, and not
-// have reported that yet. So one pass only notes an orphan. A later pass deletes it, once every session has sent a
-// report that is newer than the state in which the orphan was noted, and no report lists the file as open.
-func (k *Keeper) Bury(ctx context.Context, words []Word, sessions []uint64) error {
+// ReapOrphans deletes orphans (files without a name) that no mount has open, and trims truncated files. sessions are
+// those of all peers that may have files open. A mount may have opened a file just before its last name was removed,
+// and not have reported that yet. So one pass only notes an orphan. A later pass deletes it, once every session has
+// sent a report that is newer than the state in which the orphan was noted, and no report lists the file as open.
+func (k *Keeper) ReapOrphans(ctx context.Context, words []PeerReport, sessions []uint64) error {
 	v, err := k.o.View()
 	if err != nil {
 		return err
@@ -118,10 +118,10 @@ func (k *Keeper) nextOrphans(v *meta.Image) ([]meta.Ino, error) {
 }
 
 // holders returns the orphans that sessions have open, and whether all sessions have reported after index.
-func holders(words []Word, sessions []uint64, index uint64) (held map[meta.Ino]bool, all bool) {
+func holders(words []PeerReport, sessions []uint64, index uint64) (held map[meta.Ino]bool, all bool) {
 	held = map[meta.Ino]bool{}
 	for _, s := range sessions {
-		i := slices.IndexFunc(words, func(w Word) bool { return w.Session == s })
+		i := slices.IndexFunc(words, func(w PeerReport) bool { return w.Session == s })
 		if i < 0 || words[i].Acked < index {
 			return nil, false
 		}

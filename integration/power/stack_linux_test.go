@@ -208,16 +208,16 @@ func (s *stack) chores(ctx context.Context, l *lines) {
 		}
 		at := v.Index()
 		v.Close()
-		var words []repair.Word
+		var words []repair.PeerReport
 		for _, h := range s.peers {
 			if h.blocks.Sync(ctx) == nil {
 				h.synced = at
 			}
-			words = append(words, repair.Word{Peer: h.ID, Acked: at, Synced: h.synced, Dropped: h.dropped})
+			words = append(words, repair.PeerReport{Peer: h.ID, Acked: at, Synced: h.synced, Dropped: h.dropped})
 		}
 		words[0].Session = s.session
 		_ = s.keeper.Settle(ctx, words, nil)
-		_ = s.keeper.Bury(ctx, words, []uint64{s.session})
+		_ = s.keeper.ReapOrphans(ctx, words, []uint64{s.session})
 		for _, h := range s.peers {
 			if d, err := h.dropper.Pass(ctx, at); err == nil {
 				h.dropped = d
@@ -266,7 +266,7 @@ func (d data) Write(ctx context.Context, p []byte, n blockstore.Note, w placemen
 	error) {
 	write := d.Pool.Write
 	if hard {
-		write = d.WriteHard
+		write = d.WriteSynced
 	}
 	pieces, err := write(ctx, p, n, w)
 	out := make([]extent.Extent, len(pieces))

@@ -27,7 +27,7 @@ func (n *Net) accept(ctx context.Context, ln net.Listener) error {
 			clock.Sleep(ctx, n.o.BackoffMin)
 			continue
 		}
-		s := &stranger{conn: raw, host: hostOf(raw.RemoteAddr()), number: n.accepted.Add(1)}
+		s := &unidentifiedConn{conn: raw, host: hostOf(raw.RemoteAddr()), number: n.accepted.Add(1)}
 		n.enter(s)
 		if !n.own(func() { n.welcome(ctx, s) }) {
 			n.leave(s)
@@ -37,7 +37,7 @@ func (n *Net) accept(ctx context.Context, ln net.Listener) error {
 }
 
 // welcome does the handshake and then starts the protocol that the caller chose.
-func (n *Net) welcome(ctx context.Context, s *stranger) {
+func (n *Net) welcome(ctx context.Context, s *unidentifiedConn) {
 	defer n.leave(s)
 	raw := s.conn
 	w := n.watched(raw)
@@ -141,7 +141,7 @@ func (n *Net) admit(c *conn) bool {
 }
 
 // enter registers a connection whose caller is not identified yet, and closes another one if there are too many.
-func (n *Net) enter(s *stranger) {
+func (n *Net) enter(s *unidentifiedConn) {
 	n.mu.Lock()
 	out := n.strangers.enter(s)
 	n.mu.Unlock()
@@ -151,7 +151,7 @@ func (n *Net) enter(s *stranger) {
 }
 
 // leave removes s once its caller is identified or the connection has ended.
-func (n *Net) leave(s *stranger) {
+func (n *Net) leave(s *unidentifiedConn) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.strangers.leave(s)

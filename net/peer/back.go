@@ -148,7 +148,7 @@ func (n *Net) lend(c *conn, m dialMe) {
 	}
 	// The peer may give this attempt up, and carry notices on a newer connection. The order of numbers is that of the
 	// dials, so this one is numbered before the peer can use it.
-	s := &stranger{number: n.accepted.Add(1), by: c.peer}
+	s := &unidentifiedConn{number: n.accepted.Add(1), by: c.peer}
 	if n.lending.Add(1) > lendsMax {
 		n.lending.Add(-1)
 		return
@@ -169,7 +169,7 @@ func (n *Net) lend(c *conn, m dialMe) {
 }
 
 // dialBack opens the connection of s and shows the ticket.
-func (n *Net) dialBack(ctx context.Context, s *stranger, addr string, k ticket) error {
+func (n *Net) dialBack(ctx context.Context, s *unidentifiedConn, addr string, k ticket) error {
 	ctx, cancel := context.WithTimeout(ctx, n.o.Handshake)
 	defer cancel()
 	raw, err := new(net.Dialer).DialContext(ctx, "tcp", addr)

@@ -167,7 +167,7 @@ func contextError(ctx context.Context) error {
 
 // handle finds the handler for a request and calls it.
 func (n *Net) handle(ctx context.Context, from cluster.PeerID, r note) (wire.Message, error) {
-	if r.kind == kindMeet {
+	if r.kind == kindRelayQuery {
 		return n.meets(r.body)
 	}
 	h := n.handler(r.kind)

@@ -56,7 +56,7 @@ func (n *Net) dial(ctx context.Context, addrs []string, config *tls.Config, want
 		return c, err
 	}, func(c secured) { c.wire.Conn.Close() })
 	if at == "" {
-		return nil, nil, telling(errs)
+		return nil, nil, mostInformative(errs)
 	}
 	if l := n.known(want); l != nil {
 		l.at.Store(at)
@@ -64,11 +64,11 @@ func (n *Net) dial(ctx context.Context, addrs []string, config *tls.Config, want
 	return c.tls, c.wire, nil
 }
 
-// telling returns the error that explains most: a peer's refusal, or a certificate out of its time, rather than an
-// address that does not answer.
-func telling(errs []error) error {
+// mostInformative returns the error that explains most: a peer's refusal, or a certificate out of its time, rather than
+// an address that does not answer.
+func mostInformative(errs []error) error {
 	for _, err := range errs {
-		if refused(err) || untimely(err) {
+		if refused(err) || isCertDateError(err) {
 			return err
 		}
 	}

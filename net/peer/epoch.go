@@ -24,10 +24,10 @@ import (
 // reason: the server accepts the connection, sends one notice and closes it.
 
 const (
-	kindApart = wire.KindLink + 3 // notice: the sender's epoch. Versions without epochs skip it
+	kindOtherEpoch = wire.KindLink + 3 // notice: the sender's epoch. Versions without epochs skip it
 
-	apartLinger = time.Second      // for the caller to read the notice
-	apartKept   = 30 * time.Second // a peer that does not call or answer for so long is forgotten
+	otherEpochLinger    = time.Second      // for the caller to read the notice
+	otherEpochRetention = 30 * time.Second // a peer that does not call or answer for so long is forgotten
 )
 
 // inEpoch returns the name of proto in epoch e.
@@ -50,8 +50,8 @@ func otherEpoch(proto string, e cluster.Epoch) (other cluster.Epoch, ok bool) {
 	return other, name == protoControl && !other.Same(e)
 }
 
-// Apart is a peer of this cluster that belongs to another epoch.
-type Apart struct {
+// OtherEpochPeer is a peer of this cluster that belongs to another epoch.
+type OtherEpochPeer struct {
 	Peer     cluster.PeerID
 	Epoch    cluster.Epoch
 	Answered bool // the peer answered a call of this peer; if it has only called, the start of its epoch is unknown
@@ -60,85 +60,85 @@ type Apart struct {
 	Heard    time.Time
 }
 
-// apartError is the cause of a connection that ended because the peer belongs to another epoch.
-type apartError struct{ own, other cluster.Epoch }
+// epochError is the cause of a connection that ended because the peer belongs to another epoch.
+type epochError struct{ own, other cluster.Epoch }
 
-func (e *apartError) Error() string {
+func (e *epochError) Error() string {
 	return fmt.Sprintf("the cluster was recovered apart: epoch %s here, %s there", e.own, e.other)
 }
 
-func (*apartError) Unwrap() error { return fault.Refused }
+func (*epochError) Unwrap() error { return fault.Refused }
 
-// aparts remembers the peers of other epochs. Safe for concurrent use.
-type aparts struct {
+// otherEpochPeers remembers the peers of other epochs. Safe for concurrent use.
+type otherEpochPeers struct {
 	mu  sync.Mutex
-	all map[cluster.PeerID]Apart
+	all map[cluster.PeerID]OtherEpochPeer
 }
 
 // answered records a peer's answer to a call.
-func (a *aparts) answered(p Apart) {
+func (a *otherEpochPeers) answered(p OtherEpochPeer) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	p.Heard = time.Now()
 	if a.all == nil {
-		a.all = map[cluster.PeerID]Apart{}
+		a.all = map[cluster.PeerID]OtherEpochPeer{}
 	}
 	a.all[p.Peer] = p
 }
 
 // called records a peer of epoch e that has called. It keeps an earlier answer of the same epoch, which says more.
-func (a *aparts) called(id cluster.PeerID, e cluster.Epoch) {
+func (a *otherEpochPeers) called(id cluster.PeerID, e cluster.Epoch) {
 	a.mu.Lock()
 	old, known := a.all[id]
 	a.mu.Unlock()
 	if !known || !old.Epoch.Same(e) {
-		old = Apart{Peer: id, Epoch: e}
+		old = OtherEpochPeer{Peer: id, Epoch: e}
 	}
 	a.answered(old)
 }
 
-func (a *aparts) forget(id cluster.PeerID) {
+func (a *otherEpochPeers) forget(id cluster.PeerID) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	delete(a.all, id)
 }
 
-// Apart returns the peers of other epochs that called or answered within the last half minute, by id.
-func (n *Net) Apart() []Apart {
+// OtherEpochPeers returns the peers of other epochs that called or answered within the last half minute, by id.
+func (n *Net) OtherEpochPeers() []OtherEpochPeer {
 	a := &n.apart
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	var out []Apart
+	var out []OtherEpochPeer
 	for id, p := range a.all {
-		if time.Since(p.Heard) > apartKept {
+		if time.Since(p.Heard) > otherEpochRetention {
 			delete(a.all, id)
 			continue
 		}
 		out = append(out, p)
 	}
-	slices.SortFunc(out, func(x, y Apart) int { return x.Peer.Compare(y.Peer) })
+	slices.SortFunc(out, func(x, y OtherEpochPeer) int { return x.Peer.Compare(y.Peer) })
 	return out
 }
 
-// apartMessage is the content of the notice kindApart.
-type apartMessage struct {
+// epochMessage is the content of the notice kindOtherEpoch.
+type epochMessage struct {
 	epoch  cluster.Epoch
 	member bool
 }
 
-func (*apartMessage) Kind() wire.Kind { return kindApart }
-func (m *apartMessage) Append(b []byte) []byte {
+func (*epochMessage) Kind() wire.Kind { return kindOtherEpoch }
+func (m *epochMessage) Append(b []byte) []byte {
 	return wire.AppendBool(m.epoch.Append(b), m.member)
 }
-func (m *apartMessage) Decode(b []byte) error {
+func (m *epochMessage) Decode(b []byte) error {
 	r := wire.NewReader(b)
 	m.epoch, m.member = cluster.ReadEpoch(r), r.Bool()
 	return r.Err() // a later version may append fields
 }
 
-// apartTLS returns the configuration for callers of another epoch. They must be peers of this cluster, but need not
-// be members.
-func (n *Net) apartTLS(members *tls.Config, proto string) *tls.Config {
+// otherEpochTLS returns the configuration for callers of another epoch. They must be peers of this cluster, but need
+// not be members.
+func (n *Net) otherEpochTLS(members *tls.Config, proto string) *tls.Config {
 	c := members.Clone()
 	c.NextProtos = []string{proto}
 	c.VerifyConnection = func(s tls.ConnectionState) error {
@@ -165,29 +165,29 @@ func (n *Net) refuse(ctx context.Context, c *tls.Conn, other cluster.Epoch) {
 		return
 	}
 	n.apart.called(id, other)
-	m := &apartMessage{epoch: n.o.Epoch, member: n.o.Allowed(id)}
-	frame, _, err := wire.Encode(nil, wire.Header{Type: wire.Notice, Kind: kindApart}, m, n.o.Limits.For(wire.Notice,
-		kindApart))
+	m := &epochMessage{epoch: n.o.Epoch, member: n.o.Allowed(id)}
+	frame, _, err := wire.Encode(nil, wire.Header{Type: wire.Notice, Kind: kindOtherEpoch}, m,
+		n.o.Limits.For(wire.Notice, kindOtherEpoch))
 	if err != nil {
 		return
 	}
 	stop := context.AfterFunc(ctx, func() { c.NetConn().Close() })
 	defer stop()
-	c.SetDeadline(time.Now().Add(apartLinger))
+	c.SetDeadline(time.Now().Add(otherEpochLinger))
 	if _, err := c.Write(frame); err == nil {
 		// unread bytes of the caller would make the system discard the notice
 		io.Copy(io.Discard, io.LimitReader(c, 64<<10))
 	}
 }
 
-// heardApart handles the notice kindApart and returns the cause for ending the connection.
-func (n *Net) heardApart(from cluster.PeerID, body wire.Body) error {
-	var m apartMessage
+// handleOtherEpoch handles the notice kindOtherEpoch and returns the cause for ending the connection.
+func (n *Net) handleOtherEpoch(from cluster.PeerID, body wire.Body) error {
+	var m epochMessage
 	if err := body.Into(&m); err != nil {
 		return err
 	}
-	n.apart.answered(Apart{Peer: from, Epoch: m.epoch, Answered: true, Member: m.member})
-	return &apartError{n.o.Epoch, m.epoch}
+	n.apart.answered(OtherEpochPeer{Peer: from, Epoch: m.epoch, Answered: true, Member: m.member})
+	return &epochError{n.o.Epoch, m.epoch}
 }
 
 // dialled records the result of a control dial. A version without epochs does not know the names of later protocols.
@@ -199,6 +199,6 @@ func (n *Net) dialled(to cluster.PeerID, err error) {
 		n.apart.forget(to)
 	case !n.o.Epoch.IsZero() && errors.As(err, &op) && op.Op == "remote error" && strings.Contains(op.Err.Error(),
 		"internal error"):
-		n.apart.answered(Apart{Peer: to, Older: true})
+		n.apart.answered(OtherEpochPeer{Peer: to, Older: true})
 	}
 }

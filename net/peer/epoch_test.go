@@ -47,7 +47,7 @@ func TestPeersOfTwoEpochsRefuseEachOther(t *testing.T) {
 		}
 	}
 	for _, n := range nets {
-		all := n.Apart()
+		all := n.OtherEpochPeers()
 		for _, other := range nets {
 			knows := false
 			for _, a := range all {
@@ -115,7 +115,7 @@ func TestVersionWithoutEpochs(t *testing.T) {
 	if err := nets[0].Call(t.Context(), nets[1].self, kindAsk, nil); !errors.Is(err, fault.Unreachable) {
 		t.Error(err)
 	}
-	if all := nets[0].Apart(); len(all) != 1 || !all[0].Older {
+	if all := nets[0].OtherEpochPeers(); len(all) != 1 || !all[0].Older {
 		t.Errorf("%+v", all)
 	}
 }

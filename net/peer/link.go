@@ -74,8 +74,8 @@ type LinkState struct {
 	Fails int           // failed dials since it was last up
 	Err   error         // error of the last failed dial; nil when up
 
-	Refused  bool // the last dial failed because the peer does not regard this one as a member
-	Untimely bool // or because its certificate is not valid now by this machine's clock
+	Refused      bool // the last dial failed because the peer does not regard this one as a member
+	BadCertDates bool // or because its certificate is not valid now by this machine's clock
 }
 
 // refused reports whether the other side has refused our certificate. The standard library returns that as a TLS
@@ -85,8 +85,8 @@ func refused(err error) bool {
 	return errors.As(err, &op) && op.Op == "remote error" && strings.Contains(op.Err.Error(), "certificate")
 }
 
-// untimely reports whether this side has refused a certificate because of its dates.
-func untimely(err error) bool {
+// isCertDateError reports whether this side has refused a certificate because of its dates.
+func isCertDateError(err error) bool {
 	var invalid x509.CertificateInvalidError
 	return errors.As(err, &invalid) && invalid.Reason == x509.Expired
 }
@@ -127,7 +127,7 @@ func (n *Net) Links() []LinkState {
 		s := LinkState{Peer: p.peer, RTT: time.Duration(l.rtt.Load()), Fails: p.fails, Err: p.failed}
 		s.Up = p.conn != nil && p.conn.ctx.Err() == nil
 		p.mu.Unlock()
-		s.Refused, s.Untimely = !s.Up && refused(s.Err), !s.Up && untimely(s.Err)
+		s.Refused, s.BadCertDates = !s.Up && refused(s.Err), !s.Up && isCertDateError(s.Err)
 		states = append(states, s)
 	}
 	slices.SortFunc(states, func(a, b LinkState) int { return a.Peer.Compare(b.Peer) })

@@ -47,7 +47,7 @@ type Net struct {
 	onGossip func(net.Conn, cluster.PeerID)
 	onPacket func(cluster.PeerID, []byte)
 
-	apart   aparts
+	apart   otherEpochPeers
 	paths   paths
 	tickets tickets
 	traffic traffic
@@ -73,7 +73,7 @@ type Net struct {
 	control   map[cluster.PeerID]*conn   // the latest accepted control connection
 	newest    map[cluster.PeerID]uint64  // number of the latest control connection ever accepted
 	gossip    map[cluster.PeerID][]*stream
-	strangers crowd
+	strangers unidentifiedConns
 	calling   clock.Signal // some peer has dialled a control connection
 }
 

@@ -77,7 +77,7 @@ const (
 	bulkPingEvery = 50        // one ping of a bulk link for so many pings of a control link
 	reclaimTime   = 200 * time.Millisecond
 	redialWait    = 250 * time.Millisecond // longest wait of a call for a dial that follows a failed one
-	soughtFor     = time.Minute            // see Net.hidden
+	soughtFor     = time.Minute            // see Net.maybeUndialable
 )
 
 func (o Options) withDefaults() Options {

@@ -93,8 +93,8 @@ func (c *conn) readNotice(frames *wire.FrameReader, h wire.Header) error {
 		if cancel != nil {
 			cancel()
 		}
-	case h.Kind == kindApart && c.dialled:
-		return c.net.heardApart(c.peer, body)
+	case h.Kind == kindOtherEpoch && c.dialled:
+		return c.net.handleOtherEpoch(c.peer, body)
 	case h.Kind == kindDialMe && c.dialled:
 		var m dialMe
 		if err := body.Into(&m); err != nil {

@@ -24,34 +24,34 @@ import (
 // swallowed by the reader of an earlier handshake.
 
 const (
-	kindMeet = wire.KindLink + 5 // request: has the server a link with this peer? Older versions refuse it
+	kindRelayQuery = wire.KindLink + 5 // request: has the server a link with this peer? Older versions refuse it
 
 	askedMax  = 8 // possible relays that are asked, the nearest first
 	askedTime = 500 * time.Millisecond
 )
 
-// meet is the question to a possible relay.
-type meet struct{ with cluster.PeerID }
+// relayQuery is the question to a possible relay.
+type relayQuery struct{ with cluster.PeerID }
 
-func (*meet) Kind() wire.Kind          { return kindMeet }
-func (m *meet) Append(b []byte) []byte { return append(b, m.with[:]...) }
-func (m *meet) Decode(b []byte) error {
+func (*relayQuery) Kind() wire.Kind          { return kindRelayQuery }
+func (m *relayQuery) Append(b []byte) []byte { return append(b, m.with[:]...) }
+func (m *relayQuery) Decode(b []byte) error {
 	r := wire.NewReader(b)
 	copy(m.with[:], r.Fixed(len(m.with)))
 	return r.Err() // a later version may append fields
 }
 
-// met is the answer: whether there is a link, and its round-trip time.
-type met struct {
+// relayAnswer is the answer: whether there is a link, and its round-trip time.
+type relayAnswer struct {
 	linked bool
 	rtt    time.Duration
 }
 
-func (*met) Kind() wire.Kind { return kindMeet }
-func (m *met) Append(b []byte) []byte {
+func (*relayAnswer) Kind() wire.Kind { return kindRelayQuery }
+func (m *relayAnswer) Append(b []byte) []byte {
 	return wire.AppendInt(wire.AppendBool(b, m.linked), int64(m.rtt))
 }
-func (m *met) Decode(b []byte) error {
+func (m *relayAnswer) Decode(b []byte) error {
 	r := wire.NewReader(b)
 	m.linked, m.rtt = r.Bool(), time.Duration(r.Int())
 	return r.Err()
@@ -59,13 +59,13 @@ func (m *met) Decode(b []byte) error {
 
 // meets answers the question of a peer that looks for a relay.
 func (n *Net) meets(body wire.Body) (wire.Message, error) {
-	var m meet
+	var m relayQuery
 	if err := body.Into(&m); err != nil {
 		return nil, err
 	}
 	c := n.near(m.with)
 	linked := c != nil || n.caller(m.with) != nil
-	return &met{linked: linked, rtt: n.RTT(m.with)}, nil
+	return &relayAnswer{linked: linked, rtt: n.RTT(m.with)}, nil
 }
 
 // near returns this side's control connection to a peer that answers, or nil. A relayed one does not count.
@@ -123,8 +123,8 @@ func (n *Net) relaysTo(ctx context.Context, to cluster.PeerID) []cluster.PeerID 
 	var asking sync.WaitGroup
 	for i := range all {
 		asking.Go(func() {
-			var m met
-			a := all[i].conn.ask(ctx, &meet{to})
+			var m relayAnswer
+			a := all[i].conn.ask(ctx, &relayQuery{to})
 			if a.err == nil {
 				a.err = a.body.Into(&m)
 			}
@@ -174,14 +174,14 @@ const (
 )
 
 // takePass serves a connection for protoPass that another member has opened.
-func (n *Net) takePass(ctx context.Context, c *tls.Conn, s *stranger, from cluster.PeerID) {
+func (n *Net) takePass(ctx context.Context, c *tls.Conn, s *unidentifiedConn, from cluster.PeerID) {
 	var to cluster.PeerID
 	c.SetDeadline(time.Now().Add(n.o.Handshake))
 	_, err := io.ReadFull(c, to[:])
 	if err == nil && to == n.self {
 		if _, err = c.Write([]byte{passed}); err == nil {
 			c.SetDeadline(time.Time{})
-			own := &stranger{conn: s.conn, host: s.host, number: s.number, by: from}
+			own := &unidentifiedConn{conn: s.conn, host: s.host, number: s.number, by: from}
 			n.enter(own)
 			n.welcome(ctx, own)
 			return

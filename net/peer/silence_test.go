@@ -237,7 +237,7 @@ func TestOwnPauseIsExcused(t *testing.T) {
 		if err := c.judge(later); !silent(err) {
 			t.Errorf("an hour without an answer: %v", err)
 		}
-		c.excuse(later)
+		c.resetSilence(later)
 		if err := c.judge(later); err != nil {
 			t.Errorf("excused: %v", err)
 		}

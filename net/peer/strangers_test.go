@@ -284,16 +284,16 @@ func TestStrangersAreLimited(t *testing.T) {
 }
 
 // One address cannot displace the connections of others, and the total is limited.
-func TestCrowdIsFair(t *testing.T) {
-	var c crowd
-	var quiet []*stranger
+func TestUnidentifiedConnsAreClosedFairly(t *testing.T) {
+	var c unidentifiedConns
+	var quiet []*unidentifiedConn
 	for i := range 10 {
-		s := &stranger{host: fmt.Sprint("quiet ", i)}
+		s := &unidentifiedConn{host: fmt.Sprint("quiet ", i)}
 		quiet = append(quiet, s)
 		c.enter(s)
 	}
 	for i := range 10 * strangersMax {
-		c.enter(&stranger{host: fmt.Sprint("loud ", i%7)})
+		c.enter(&unidentifiedConn{host: fmt.Sprint("loud ", i%7)})
 		if len(c) > strangersMax || c.count("loud 3") > strangersAddr {
 			t.Fatalf("%d strangers, %d of one", len(c), c.count("loud 3"))
 		}

@@ -59,7 +59,7 @@ func (n *Net) serverTLS() *tls.Config {
 		case slices.Contains(members.NextProtos, proto):
 			return members, nil
 		case apart:
-			return n.apartTLS(members, proto), nil
+			return n.otherEpochTLS(members, proto), nil
 		}
 		return nil, fault.New("handshake", fault.Unsupported, "protocol %q", proto)
 	}

@@ -31,12 +31,12 @@ type Relay struct {
 // traffic counts and limits relayed traffic. Safe for concurrent use.
 type traffic struct {
 	mu    sync.Mutex
-	conns []*passage // oldest first
+	conns []*relayedConn // oldest first
 	pairs map[[2]cluster.PeerID]*atomic.Uint64
 }
 
-// passage is one relayed connection.
-type passage struct {
+// relayedConn is one relayed connection.
+type relayedConn struct {
 	in    *traffic
 	pair  [2]cluster.PeerID
 	bytes *atomic.Uint64 // of the pair
@@ -54,8 +54,8 @@ func pairOf(a, b cluster.PeerID) [2]cluster.PeerID {
 }
 
 // begin registers a connection between two peers, and closes an older one if there are too many.
-func (t *traffic) begin(a, b cluster.PeerID, end net.Conn) *passage {
-	p := &passage{in: t, pair: pairOf(a, b), ends: []net.Conn{end}}
+func (t *traffic) begin(a, b cluster.PeerID, end net.Conn) *relayedConn {
+	p := &relayedConn{in: t, pair: pairOf(a, b), ends: []net.Conn{end}}
 	t.mu.Lock()
 	if t.pairs == nil {
 		t.pairs = map[[2]cluster.PeerID]*atomic.Uint64{}
@@ -65,9 +65,9 @@ func (t *traffic) begin(a, b cluster.PeerID, end net.Conn) *passage {
 	}
 	p.bytes = t.pairs[p.pair]
 	t.conns = append(t.conns, p)
-	var out *passage
+	var out *relayedConn
 	if t.count(p.pair) > relayedPair {
-		out = t.conns[slices.IndexFunc(t.conns, func(o *passage) bool { return o.pair == p.pair })]
+		out = t.conns[slices.IndexFunc(t.conns, func(o *relayedConn) bool { return o.pair == p.pair })]
 	} else if len(t.conns) > relayedAll {
 		out = t.conns[0]
 	}
@@ -118,7 +118,7 @@ func (n *Net) Relays() []Relay {
 }
 
 // with adds the second end. It returns false if the passage was cut meanwhile.
-func (p *passage) with(end net.Conn) bool {
+func (p *relayedConn) with(end net.Conn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.ends = append(p.ends, end)
@@ -126,7 +126,7 @@ func (p *passage) with(end net.Conn) bool {
 }
 
 // cut closes both ends.
-func (p *passage) cut() {
+func (p *relayedConn) cut() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.done = true
@@ -135,14 +135,14 @@ func (p *passage) cut() {
 	}
 }
 
-func (p *passage) end() {
+func (p *relayedConn) end() {
 	p.in.mu.Lock()
 	defer p.in.mu.Unlock()
-	p.in.conns = slices.DeleteFunc(p.in.conns, func(o *passage) bool { return o == p })
+	p.in.conns = slices.DeleteFunc(p.in.conns, func(o *relayedConn) bool { return o == p })
 }
 
 // copy copies bytes until from ends. Then to has a moment for the rest of its answer.
-func (p *passage) copy(to, from net.Conn) {
+func (p *relayedConn) copy(to, from net.Conn) {
 	b := make([]byte, 32<<10)
 	var pace pace
 	for {

@@ -37,7 +37,7 @@ func (n *Net) watch(ctx context.Context) {
 		n.looked.Store(now)
 		for _, c := range conns {
 			if stopped {
-				c.excuse(now)
+				c.resetSilence(now)
 			}
 			if !c.dialled && c.way != Direct {
 				n.sought.Store(now)
@@ -49,7 +49,7 @@ func (n *Net) watch(ctx context.Context) {
 				c.ping()
 			}
 		}
-		if n.hidden(now) {
+		if n.maybeUndialable(now) {
 			for _, id := range n.o.Members() {
 				if id != n.self {
 					n.link(id).control.peek()
@@ -59,9 +59,9 @@ func (n *Net) watch(ctx context.Context) {
 	}
 }
 
-// hidden reports whether some members may be unable to dial this peer: none has done so yet, or one has lately used a
-// connection that came by another way.
-func (n *Net) hidden(now int64) bool { return !n.found.Load() || n.closed(now) }
+// maybeUndialable reports whether some members may be unable to dial this peer: none has done so yet, or one has lately
+// used a connection that came by another way.
+func (n *Net) maybeUndialable(now int64) bool { return !n.found.Load() || n.closed(now) }
 
 func (n *Net) closed(now int64) bool {
 	sought := n.sought.Load()
@@ -112,8 +112,8 @@ func (c *conn) ping() {
 	}
 }
 
-// excuse restarts the times that judge checks.
-func (c *conn) excuse(now int64) {
+// resetSilence restarts the times that judge checks.
+func (c *conn) resetSilence(now int64) {
 	for _, t := range []*atomic.Int64{&c.pinged, &c.reading, &c.writing} {
 		if old := t.Load(); old != 0 {
 			t.CompareAndSwap(old, now)

@@ -216,7 +216,7 @@ func (o *opening) try(ctx context.Context, w Way) (l line, err error) {
 
 // failure returns the error that explains most.
 func (o *opening) failure() error {
-	return telling(slices.DeleteFunc(slices.Clone(o.errs[:]), func(err error) bool { return err == nil }))
+	return mostInformative(slices.DeleteFunc(slices.Clone(o.errs[:]), func(err error) bool { return err == nil }))
 }
 
 // once returns a configuration with which only one handshake succeeds. The other side takes the newest control

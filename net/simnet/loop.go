@@ -26,7 +26,7 @@ type Loop struct {
 	mu      sync.Mutex
 	ports   map[cluster.PeerID]*Port
 	links   links
-	weather Weather
+	weather Conditions
 	rng     *rand.Rand
 }
 
@@ -45,8 +45,8 @@ func (l *Loop) Port(id cluster.PeerID) *Port {
 	return p
 }
 
-// SetWeather changes how all links treat messages from now on.
-func (l *Loop) SetWeather(w Weather) {
+// SetConditions changes how all links treat messages from now on.
+func (l *Loop) SetConditions(w Conditions) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.weather = w

@@ -22,7 +22,7 @@ type Event struct {
 type Net struct {
 	rng     *rand.Rand
 	links   links
-	weather Weather
+	weather Conditions
 	events  queue
 	order   uint64 // number of notices sent; orders events of the same time
 	// arrival of the latest notice in each direction; the next one does not arrive earlier
@@ -34,8 +34,8 @@ func NewNet(rng *rand.Rand) *Net {
 	return &Net{rng: rng, links: newLinks(), last: map[way]time.Duration{}}
 }
 
-// SetWeather sets how all links treat notices from now on.
-func (n *Net) SetWeather(w Weather) { n.weather = w }
+// SetConditions sets how all links treat notices from now on.
+func (n *Net) SetConditions(w Conditions) { n.weather = w }
 
 // Cut drops every notice from one peer to another, including those in flight, until Heal.
 func (n *Net) Cut(from, to cluster.PeerID) { n.links.cut[way{from, to}] = true }

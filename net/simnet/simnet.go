@@ -17,14 +17,14 @@ import (
 	"dfs/net/wire"
 )
 
-// Weather sets the delay and loss of a link.
-type Weather struct {
+// Conditions sets the delay and loss of a link.
+type Conditions struct {
 	Min, Max time.Duration // delay of a message, evenly distributed
 	Loss     float64       // share of messages that are lost, 0..1
 }
 
 // delay draws the delay of one message.
-func (w Weather) delay(rng *rand.Rand) time.Duration {
+func (w Conditions) delay(rng *rand.Rand) time.Duration {
 	if w.Max <= w.Min {
 		return w.Min
 	}

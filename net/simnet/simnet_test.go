@@ -68,7 +68,7 @@ func TestCallsAreAnswered(t *testing.T) {
 	}
 	inLoop(t, double, func(l *simnet.Loop, ports map[cluster.PeerID]*simnet.Port) {
 		ctx := context.Background()
-		l.SetWeather(simnet.Weather{Min: time.Millisecond, Max: 3 * time.Millisecond})
+		l.SetConditions(simnet.Conditions{Min: time.Millisecond, Max: 3 * time.Millisecond})
 		var reply number
 		if err := ports[a].Call(ctx, b, &number{21}, &reply); err != nil || reply.n != 42 {
 			t.Fatal(reply, err)
@@ -116,7 +116,7 @@ func TestNoticesKeepTheirOrder(t *testing.T) {
 		})
 	}
 	inLoop(t, note, func(l *simnet.Loop, ports map[cluster.PeerID]*simnet.Port) {
-		l.SetWeather(simnet.Weather{Max: 5 * time.Millisecond, Loss: 0.1})
+		l.SetConditions(simnet.Conditions{Max: 5 * time.Millisecond, Loss: 0.1})
 		for n := range uint64(500) {
 			ports[a].Send(b, &number{n})
 			ports[c].Send(b, &number{n})
@@ -145,7 +145,7 @@ func TestNetIsDeterministic(t *testing.T) {
 	history := func() (events []string) {
 		rng := rand.New(rand.NewPCG(7, 7))
 		net := simnet.NewNet(rng)
-		net.SetWeather(simnet.Weather{Min: 1, Max: 100, Loss: 0.05})
+		net.SetConditions(simnet.Conditions{Min: 1, Max: 100, Loss: 0.05})
 		ids := []cluster.PeerID{a, b, c}
 		now := time.Duration(0)
 		for n := range uint64(3000) {

@@ -195,7 +195,7 @@ func decodeOp(b []byte) (Op, error) {
 	op := verbs[b[0]]()
 	f := &fields{in: wire.NewReader(b[1:])}
 	op.fields(f)
-	if err := state.Whole(f.in); err != nil {
+	if err := state.CheckNoNewerFields(f.in); err != nil {
 		return nil, err
 	}
 	return op, op.check()

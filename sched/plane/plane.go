@@ -43,12 +43,12 @@ type Part struct {
 }
 
 var (
-	_ state.Part    = Part{}
-	_ state.Knower  = Part{}
-	_ state.Leveled = Part{}
+	_ state.Part       = Part{}
+	_ state.Recognizer = Part{}
+	_ state.Leveled    = Part{}
 )
 
-// Knows implements state.Knower.
+// Knows implements state.Recognizer.
 func (Part) Knows(body []byte) bool {
 	_, err := decodeOp(body)
 	return state.Known(err)

@@ -86,8 +86,8 @@ type generation struct {
 	refs    int            // one for the store, one for each reader
 	readers map[uint64]int // open readers by version
 	gaps    *gaps
-	rest    rest // has its own lock
-	wiped   bool // remove the directory when closed
+	idle    idlePause // has its own lock
+	wiped   bool      // remove the directory when closed
 
 	encrypted bool
 	copyOf    string // directory of a generation whose transactions can be committed here: this one is its copy
@@ -197,7 +197,7 @@ func (s *Store) numbered(n int) string { return filepath.Join(s.dir, fmt.Sprintf
 
 func openGeneration(dir string, o Options, encrypted bool) (gen *generation, err error) {
 	if gen, err = openWith(dir, o, encrypted, func(*bdg.Options) {}); err == nil {
-		gen.rest.watch(gen, func() error { return o.room(0) })
+		gen.idle.start(gen, func() error { return o.checkSpace(0) })
 	}
 	return gen, err
 }
@@ -206,8 +206,8 @@ func openWith(dir string, o Options, encrypted bool, tune func(*bdg.Options)) (g
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fault.Wrap("kv open", err)
 	}
-	log := &logger{log: o.Log, stuck: make(chan struct{})}
-	defer rotten("kv open "+dir, &err)
+	log := &logger{log: o.Log, flushFailed: make(chan struct{})}
+	defer recoverAsCorrupt("kv open "+dir, &err)
 	tuning := tuned(dir, o.MemtableBytes, log)
 	if encrypted {
 		tuning = withKey(tuning, *o.Key)
@@ -360,14 +360,14 @@ func (s *Store) releaseLocked(gen *generation) error {
 // close returns once all commits are in tables, or once badger has reported that it cannot write them: it would try
 // for ever.
 func (gen *generation) close() error {
-	gen.rest.end()
+	gen.idle.stop()
 	closed := make(chan error, 1)
 	go func() { closed <- gen.db.Close() }() // may never end; it is abandoned then, like badger's own goroutines
 	select {
 	case err := <-closed:
 		return err
-	case <-gen.log.stuck:
-		return gen.log.flushed()
+	case <-gen.log.flushFailed:
+		return gen.log.flushError()
 	}
 }
 

@@ -39,7 +39,7 @@ func (s *Store) Flush(ctx context.Context) error {
 	case durable:
 		return nil
 	}
-	if err := s.spare(); err != nil {
+	if err := s.checkSpace(); err != nil {
 		return err
 	}
 	if err := r.gen.fill(ctx, newest); err != nil {
@@ -98,8 +98,8 @@ func (s *Store) awaitDurable(ctx context.Context, gen *generation, version uint6
 		}
 		select {
 		case <-tick.C:
-		case <-gen.log.stuck:
-			return gen.log.flushed()
+		case <-gen.log.flushFailed:
+			return gen.log.flushError()
 		case <-ctx.Done():
 			return fault.Because("kv flush", fault.Timeout, ctx.Err())
 		}
@@ -109,7 +109,7 @@ func (s *Store) awaitDurable(ctx context.Context, gen *generation, version uint6
 // commitAt commits b and waits for the result. Badger makes a commit wait for room in its memtables, for ever if they
 // cannot be flushed; commitAt then returns the error of the flush.
 func (gen *generation) commitAt(b *bdg.Txn, version uint64) error {
-	return gen.rest.during(func() error {
+	return gen.idle.during(func() error {
 		done := make(chan error, 1)
 		if err := b.CommitAt(version, func(err error) { done <- err }); err != nil {
 			return err
@@ -117,8 +117,8 @@ func (gen *generation) commitAt(b *bdg.Txn, version uint64) error {
 		select {
 		case err := <-done:
 			return err
-		case <-gen.log.stuck:
-			return gen.log.flushed()
+		case <-gen.log.flushFailed:
+			return gen.log.flushError()
 		}
 	})
 }

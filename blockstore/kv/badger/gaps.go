@@ -20,9 +20,9 @@ const (
 type gaps struct {
 	min int // gapMin, or less in tests
 
-	mu    sync.Mutex
-	noted uint64 // newest version that commit was called with
-	known []gap  // ascending, disjoint
+	mu     sync.Mutex
+	newest uint64 // newest version that commit was called with
+	known  []gap  // ascending, disjoint
 }
 
 // gap states that no key in [from, to) is live in version since and later ones. Its slices never change.
@@ -32,7 +32,7 @@ type gap struct {
 }
 
 // newGaps returns the empty set of gaps for a store at version newest.
-func newGaps(newest uint64) *gaps { return &gaps{min: gapMin, noted: newest} }
+func newGaps(newest uint64) *gaps { return &gaps{min: gapMin, newest: newest} }
 
 // searchLocked returns the index of the first gap that ends at or after key.
 func (g *gaps) searchLocked(key []byte) int {
@@ -57,7 +57,7 @@ func (g *gaps) next(key []byte, version uint64) gap {
 func (g *gaps) learn(from, to []byte, version uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if version != g.noted || bytes.Compare(from, to) >= 0 {
+	if version != g.newest || bytes.Compare(from, to) >= 0 {
 		return
 	}
 	x := gap{version, from, to}
@@ -85,7 +85,7 @@ func (g *gaps) learn(from, to []byte, version uint64) {
 func (g *gaps) commit(version uint64, own tree.Tree) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.noted = version
+	g.newest = version
 	own.Ascend(nil, func(key, value []byte) bool {
 		if value != nil {
 			g.endLocked(key)
@@ -111,8 +111,8 @@ func (g *gaps) endLocked(key []byte) {
 	}
 }
 
-// behind returns the first key after all keys with the prefix, or nil if there is none.
-func behind(prefix []byte) []byte {
+// prefixEnd returns the first key after all keys with the prefix, or nil if there is none.
+func prefixEnd(prefix []byte) []byte {
 	end := bytes.Clone(prefix)
 	for i := len(end) - 1; i >= 0; i-- {
 		if end[i]++; end[i] != 0 {

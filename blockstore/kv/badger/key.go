@@ -154,7 +154,7 @@ func (s *Store) encrypted(old *generation, floor uint64) (string, error) {
 	fresh := next + ".new"
 	err = os.RemoveAll(fresh)
 	if err == nil {
-		err = s.options.room(old.size())
+		err = s.options.checkSpace(old.size())
 	}
 	if err == nil {
 		err = s.copyTo(fresh, old, floor)

@@ -16,7 +16,7 @@ const keyTag = 'k'
 
 var markKey = []byte("m")
 
-func stored(key []byte) []byte { return append(append(make([]byte, 0, len(key)+1), keyTag), key...) }
+func storedKey(key []byte) []byte { return append(append(make([]byte, 0, len(key)+1), keyTag), key...) }
 
 type reader struct {
 	store   *Store
@@ -54,7 +54,7 @@ func (r *reader) Get(key []byte) ([]byte, bool, error) {
 	if err := r.closed(); err != nil {
 		return nil, false, err
 	}
-	item, err := r.txn.Get(stored(key))
+	item, err := r.txn.Get(storedKey(key))
 	if errors.Is(err, bdg.ErrKeyNotFound) {
 		return nil, false, nil
 	}

@@ -63,10 +63,10 @@ func withKey(o bdg.Options, key [32]byte) bdg.Options {
 // logger forwards badger's log and detects errors that badger only logs: it leaves out a table with a wrong sum as if
 // that had never existed.
 type logger struct {
-	log       *slog.Logger
-	lostTable atomic.Bool
-	unflushed atomic.Pointer[string] // error of the first memtable that could not be flushed
-	stuck     chan struct{}          // closed when unflushed is set
+	log         *slog.Logger
+	lostTable   atomic.Bool
+	unflushed   atomic.Pointer[string] // error of the first memtable that could not be flushed
+	flushFailed chan struct{}          // closed when unflushed is set
 }
 
 func (l *logger) Errorf(format string, v ...any) {
@@ -80,7 +80,7 @@ func (l *logger) Errorf(format string, v ...any) {
 		if !l.unflushed.CompareAndSwap(nil, &text) {
 			return // logged already
 		}
-		close(l.stuck)
+		close(l.flushFailed)
 	}
 	l.log.Error("badger", "err", text)
 }
@@ -100,8 +100,8 @@ func (l *logger) Debugf(string, ...any)         {}
 
 func line(format string, v []any) string { return strings.TrimSpace(fmt.Sprintf(format, v...)) }
 
-// flushed returns the error that keeps badger from writing its tables, or nil.
-func (l *logger) flushed() error {
+// flushError returns the error that keeps badger from writing its tables, or nil.
+func (l *logger) flushError() error {
 	text := l.unflushed.Load()
 	switch {
 	case text == nil:

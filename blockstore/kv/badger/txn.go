@@ -13,7 +13,7 @@ import (
 type txn struct {
 	*reader
 	number uint64
-	own    tree.Edit // a nil value is a delete
+	writes tree.Edit // a nil value is a delete
 }
 
 func (s *Store) Begin(version uint64) kv.Txn {
@@ -23,7 +23,7 @@ func (s *Store) Begin(version uint64) kv.Txn {
 }
 
 func (t *txn) Get(key []byte) ([]byte, bool, error) {
-	v, mine := t.own.Get(key)
+	v, mine := t.writes.Get(key)
 	if !mine {
 		return t.reader.Get(key)
 	}
@@ -34,20 +34,20 @@ func (t *txn) Get(key []byte) ([]byte, bool, error) {
 }
 
 func (t *txn) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
-	return t.own.Tree().ScanOver(t.reader, prefix, from, fn)
+	return t.writes.Tree().ScanOver(t.reader, prefix, from, fn)
 }
 
 func (t *txn) Set(key, value []byte) error {
 	if err := kv.Check(key, value); err != nil {
 		return err
 	}
-	t.own.Set(bytes.Clone(key), append([]byte{}, value...))
+	t.writes.Set(bytes.Clone(key), append([]byte{}, value...))
 	return nil
 }
 
 func (t *txn) Delete(key []byte) error {
 	if len(key) > 0 {
-		t.own.Set(bytes.Clone(key), nil)
+		t.writes.Set(bytes.Clone(key), nil)
 	}
 	return nil
 }
@@ -70,7 +70,7 @@ func (t *txn) Commit() error {
 	case t.number <= newest:
 		return fault.New("kv commit", fault.Invalid, "version %d after %d", t.number, newest)
 	}
-	if err := s.spare(); err != nil {
+	if err := s.checkSpace(); err != nil {
 		return err
 	}
 	if err := t.write(gen); err != nil {
@@ -84,7 +84,7 @@ func (t *txn) Commit() error {
 		}
 		return err
 	}
-	gen.gaps.commit(t.number, t.own.Tree())
+	gen.gaps.commit(t.number, t.writes.Tree())
 	s.mu.Lock()
 	s.newest = t.number
 	s.applyFloorLocked()
@@ -96,16 +96,16 @@ func (t *txn) Commit() error {
 // brokenLocked returns the error that keeps the store from taking commits, or nil.
 func (s *Store) brokenLocked(gen *generation) error {
 	if s.broken == nil && gen != nil {
-		return gen.log.flushed()
+		return gen.log.flushError()
 	}
 	return s.broken
 }
 
-// spare returns fault.NoSpace when the disk is nearly full.
-func (s *Store) spare() error { return s.options.room(0) }
+// checkSpace returns fault.NoSpace when the disk is nearly full.
+func (s *Store) checkSpace() error { return s.options.checkSpace(0) }
 
-// room returns fault.NoSpace when the disk would be nearly full after more bytes.
-func (o *Options) room(more int64) error {
+// checkSpace returns fault.NoSpace when the disk would be nearly full after more bytes.
+func (o *Options) checkSpace(more int64) error {
 	if o.Free == nil {
 		return nil
 	}
@@ -127,11 +127,11 @@ func (t *txn) write(gen *generation) (err error) {
 	if err := b.Set(markKey, nil); err != nil {
 		return err
 	}
-	t.own.Tree().Ascend(nil, func(k, v []byte) bool {
+	t.writes.Tree().Ascend(nil, func(k, v []byte) bool {
 		if v == nil {
-			err = b.Delete(stored(k))
+			err = b.Delete(storedKey(k))
 		} else {
-			err = b.Set(stored(k), v)
+			err = b.Set(storedKey(k), v)
 		}
 		return err == nil
 	})

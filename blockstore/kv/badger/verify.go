@@ -52,8 +52,8 @@ func (gen *generation) tables() map[uint64]bool {
 	return ids
 }
 
-// rotten turns a panic into fault.Corrupt. It cannot catch the panics of badger's own goroutines.
-func rotten(op string, err *error) {
+// recoverAsCorrupt turns a panic into fault.Corrupt. It cannot catch the panics of badger's own goroutines.
+func recoverAsCorrupt(op string, err *error) {
 	if r := recover(); r != nil {
 		*err = fault.New(op, fault.Corrupt, "%v", r)
 	}

@@ -23,7 +23,7 @@ type walk struct {
 func (r *reader) walk(prefix, from []byte) *walk {
 	return &walk{
 		r: r, prefix: prefix, at: bytes.Clone(from), gap: r.gen.gaps.next(from, r.version),
-		it: r.txn.NewIterator(bdg.IteratorOptions{Prefix: stored(prefix), AllVersions: true}),
+		it: r.txn.NewIterator(bdg.IteratorOptions{Prefix: storedKey(prefix), AllVersions: true}),
 	}
 }
 
@@ -51,7 +51,7 @@ func (w *walk) next() *bdg.Item {
 		}
 		dead++
 	}
-	w.learn(dead, behind(w.prefix))
+	w.learn(dead, prefixEnd(w.prefix))
 	return nil
 }
 
@@ -70,7 +70,7 @@ func (w *walk) step() {
 		w.it.Next()
 		return
 	}
-	w.it.Seek(stored(w.at))
+	w.it.Seek(storedKey(w.at))
 	w.begun = true
 }
 

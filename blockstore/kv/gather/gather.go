@@ -7,9 +7,9 @@
 // merge each such key is written only once. This spares the store below most of its writes and their compaction.
 //
 // An op of eight keys costs eight insertions into a persistent tree (5 us). Its share of the merged write costs an
-// eighth as much as a transaction of its own. The buffer usually takes FlushBytes of memory. When it reaches MaxBytes
-// or MaxVersions, transactions above the floor are written too, one by one. A transaction larger than LargeBytes is not
-// buffered.
+// eighth as much as a transaction of its own. The buffer usually takes FlushBytes of memory. When it reaches
+// MaxBytes or MaxVersions, transactions above the floor are written too, one by one. A transaction larger than
+// LargeBytes is not buffered.
 package gather
 
 import (
@@ -25,8 +25,8 @@ import (
 type Options struct {
 	FlushVersions int // write below when so many transactions are below the floor; default 64
 	FlushBytes    int // or when their keys and values have so many bytes; default 256 KiB
-	HeldVersions  int // most transactions buffered; default 1024
-	HeldBytes     int // most bytes buffered; default 2 MiB
+	MaxVersions   int // most transactions buffered; default 1024
+	MaxBytes      int // most bytes buffered; default 2 MiB
 	LargeBytes    int // a larger transaction is not buffered; default 128 KiB
 }
 
@@ -40,15 +40,15 @@ type Store struct {
 
 	writing sync.Mutex // held while transactions are written below; lock it before mu
 
-	mu      sync.Mutex
-	newest  uint64
-	floor   uint64
-	held    []change // transactions not yet written below, ascending
-	bytes   int      // of buffered
-	recent  *recent  // values of the store below
-	closed  bool
-	failed  bool // the last write below failed; guarded by writing, like the next field
-	flushed int  // transactions written below; for tests
+	mu       sync.Mutex
+	newest   uint64
+	floor    uint64
+	buffered []change   // transactions not yet written below, ascending
+	bytes    int        // of buffered
+	cache    *readCache // values of the store below
+	closed   bool
+	failed   bool // the last write below failed; guarded by writing, like the next field
+	flushed  int  // transactions written below; for tests
 }
 
 var (
@@ -58,10 +58,10 @@ var (
 
 // change is one transaction.
 type change struct {
-	version uint64
-	own     []pair    // in the order they were written; the last pair of a key counts
-	all     tree.Tree // the writes of this change and of all buffered ones before it; a nil value is a delete
-	bytes   int
+	version    uint64
+	writes     []pair    // in the order they were written; the last pair of a key counts
+	cumulative tree.Tree // the writes of this change and of all buffered ones before it; a nil value is a delete
+	bytes      int
 }
 
 type pair struct{ key, value []byte } // value nil: deleted
@@ -75,10 +75,10 @@ func New(below kv.Store, o Options) *Store {
 	}
 	def(&o.FlushVersions, 64)
 	def(&o.FlushBytes, 256<<10)
-	def(&o.HeldVersions, 1024)
-	def(&o.HeldBytes, 2<<20)
+	def(&o.MaxVersions, 1024)
+	def(&o.MaxBytes, 2<<20)
 	def(&o.LargeBytes, 128<<10)
-	return &Store{o: o, below: below, newest: below.Newest(), recent: newRecent(below.Newest())}
+	return &Store{o: o, below: below, newest: below.Newest(), cache: newReadCache(below.Newest())}
 }
 
 // At implements kv.Store.
@@ -89,11 +89,11 @@ func (s *Store) At(version uint64) kv.Reader {
 }
 
 func (s *Store) readerLocked(version uint64) *reader {
-	r := &reader{base: min(version, s.below.Newest()), recent: s.recent}
+	r := &reader{base: min(version, s.below.Newest()), cache: s.cache}
 	r.Reader = s.below.At(version) // under mu, so that no flush comes between reading below and buffered
-	for i := len(s.held) - 1; i >= 0; i-- {
-		if s.held[i].version <= version {
-			r.over = s.held[i].all
+	for i := len(s.buffered) - 1; i >= 0; i-- {
+		if s.buffered[i].version <= version {
+			r.buffered = s.buffered[i].cumulative
 			break
 		}
 	}
@@ -105,7 +105,7 @@ func (s *Store) Begin(version uint64) kv.Txn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r := s.readerLocked(s.newest)
-	return &txn{reader: *r, edit: r.over.Edit(), store: s, after: s.newest, number: version}
+	return &txn{reader: *r, edit: r.buffered.Edit(), store: s, after: s.newest, number: version}
 }
 
 // Newest implements kv.Store.
@@ -144,12 +144,12 @@ func (s *Store) Flush(ctx context.Context) error {
 // Size implements kv.Flusher.
 func (s *Store) Size() int64 {
 	s.mu.Lock()
-	held := int64(s.bytes)
+	buffered := int64(s.bytes)
 	s.mu.Unlock()
 	if below, ok := s.below.(kv.Flusher); ok {
-		held += below.Size()
+		buffered += below.Size()
 	}
-	return held
+	return buffered
 }
 
 // Wipe implements kv.Store.
@@ -161,7 +161,7 @@ func (s *Store) Wipe() error {
 	if err := s.below.Wipe(); err != nil {
 		return err
 	}
-	s.newest, s.floor, s.held, s.bytes, s.recent = 0, 0, nil, 0, newRecent(0)
+	s.newest, s.floor, s.buffered, s.bytes, s.cache = 0, 0, nil, 0, newReadCache(0)
 	return nil
 }
 
@@ -204,7 +204,7 @@ func (s *Store) commit(base uint64, c change) error {
 		}
 	}
 	if large {
-		if err := s.write(c.version, over(tree.Tree{}, c.own)); err != nil {
+		if err := s.write(c.version, withWrites(tree.Tree{}, c.writes)); err != nil {
 			return err
 		}
 	}
@@ -212,7 +212,7 @@ func (s *Store) commit(base uint64, c change) error {
 	s.mu.Lock()
 	s.newest = c.version
 	if !large {
-		s.held = append(s.held, c)
+		s.buffered = append(s.buffered, c)
 		s.bytes += c.bytes
 	}
 	s.mu.Unlock()
@@ -222,10 +222,10 @@ func (s *Store) commit(base uint64, c change) error {
 	return nil
 }
 
-// over returns the given tree with the pairs written to it.
-func over(below tree.Tree, own []pair) tree.Tree {
+// withWrites returns the given tree with the pairs written to it.
+func withWrites(below tree.Tree, writes []pair) tree.Tree {
 	e := below.Edit()
-	for _, p := range own {
+	for _, p := range writes {
 		e.Set(p.key, p.value)
 	}
 	return e.Tree()
@@ -234,24 +234,24 @@ func over(below tree.Tree, own []pair) tree.Tree {
 // makeRoom writes transactions below if all is set, if a limit is reached, or if enough of them are below the floor.
 func (s *Store) makeRoom(all bool) error {
 	s.mu.Lock()
-	ready, sum := s.readyLocked()
-	full := len(s.held) >= s.o.HeldVersions || s.bytes >= s.o.HeldBytes
+	ready, sum := s.mergeableLocked()
+	full := len(s.buffered) >= s.o.MaxVersions || s.bytes >= s.o.MaxBytes
 	s.mu.Unlock()
 	switch {
 	case all:
 		return s.flush(0)
 	case full:
-		return s.flush(s.o.HeldVersions / 2)
+		return s.flush(s.o.MaxVersions / 2)
 	case ready >= s.o.FlushVersions || sum >= s.o.FlushBytes:
-		return s.gather()
+		return s.writeMerged()
 	}
 	return nil
 }
 
-// readyLocked returns the number of transactions at or below the floor, and their bytes.
-func (s *Store) readyLocked() (n, bytes int) {
-	for n < len(s.held) && s.held[n].version <= s.floor {
-		bytes += s.held[n].bytes
+// mergeableLocked returns the number of transactions at or below the floor, and their bytes.
+func (s *Store) mergeableLocked() (n, bytes int) {
+	for n < len(s.buffered) && s.buffered[n].version <= s.floor {
+		bytes += s.buffered[n].bytes
 		n++
 	}
 	return n, bytes
@@ -260,43 +260,43 @@ func (s *Store) readyLocked() (n, bytes int) {
 // flush writes transactions below until the buffer has at most keep transactions and at most half of MaxBytes. It
 // merges those at or below the floor and writes the others one by one.
 func (s *Store) flush(keep int) error {
-	if err := s.gather(); err != nil {
+	if err := s.writeMerged(); err != nil {
 		return err
 	}
 	s.mu.Lock()
-	held, bytes := s.held, s.bytes
+	buffered, bytes := s.buffered, s.bytes
 	s.mu.Unlock()
 	n := 0
 	// Call drop only once, because each call rebuilds the trees of all remaining transactions. This loop runs often
 	// while a log is replayed, because the floor does not move then.
 	defer func() { s.drop(n) }()
-	for n < len(held) && (len(held)-n > keep || bytes > s.o.HeldBytes/2) {
-		if err := s.write(held[n].version, over(tree.Tree{}, held[n].own)); err != nil {
+	for n < len(buffered) && (len(buffered)-n > keep || bytes > s.o.MaxBytes/2) {
+		if err := s.write(buffered[n].version, withWrites(tree.Tree{}, buffered[n].writes)); err != nil {
 			return err
 		}
-		bytes -= held[n].bytes
+		bytes -= buffered[n].bytes
 		n++
 	}
 	return nil
 }
 
-// gather merges the transactions at or below the floor and writes them, in sizes that the store below accepts.
-func (s *Store) gather() error {
+// writeMerged merges the transactions at or below the floor and writes them, in sizes that the store below accepts.
+func (s *Store) writeMerged() error {
 	for {
 		s.mu.Lock()
-		n, bytes := s.readyLocked()
+		n, bytes := s.mergeableLocked()
 		for n > 1 && bytes > max(s.o.FlushBytes, s.o.LargeBytes)*2 {
 			n--
-			bytes -= s.held[n].bytes
+			bytes -= s.buffered[n].bytes
 		}
 		if n == 0 {
 			s.mu.Unlock()
 			return nil
 		}
-		last := s.held[n-1]
+		last := s.buffered[n-1]
 		s.mu.Unlock()
 		// last.cumulative includes the writes of the buffered transactions before it
-		if err := s.write(last.version, last.all); err != nil {
+		if err := s.write(last.version, last.cumulative); err != nil {
 			return err
 		}
 		s.drop(n)
@@ -304,11 +304,11 @@ func (s *Store) gather() error {
 }
 
 // write commits one transaction to the store below.
-func (s *Store) write(version uint64, own tree.Tree) error {
+func (s *Store) write(version uint64, writes tree.Tree) error {
 	x := s.below.Begin(version)
 	defer x.Close()
 	var err error
-	own.Ascend(nil, func(k, v []byte) bool {
+	writes.Ascend(nil, func(k, v []byte) bool {
 		if v == nil {
 			err = x.Delete(k)
 		} else {
@@ -320,7 +320,7 @@ func (s *Store) write(version uint64, own tree.Tree) error {
 		return err
 	}
 	s.flushed++
-	s.recent.forget(version, own)
+	s.cache.invalidate(version, writes)
 	return x.Commit()
 }
 
@@ -331,15 +331,15 @@ func (s *Store) drop(n int) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, c := range s.held[:n] {
+	for _, c := range s.buffered[:n] {
 		s.bytes -= c.bytes
 	}
-	rest := make([]change, len(s.held)-n)
-	copy(rest, s.held[n:])
+	rest := make([]change, len(s.buffered)-n)
+	copy(rest, s.buffered[n:])
 	var all tree.Tree
 	for i := range rest {
-		all = over(all, rest[i].own)
-		rest[i].all = all
+		all = withWrites(all, rest[i].writes)
+		rest[i].cumulative = all
 	}
-	s.held = rest
+	s.buffered = rest
 }

@@ -39,7 +39,7 @@ func open(t *testing.T, dir string, o Options) reopening {
 
 func TestContract(t *testing.T) {
 	for _, o := range []Options{
-		{}, {FlushVersions: 2, FlushBytes: 200, HeldVersions: 5, HeldBytes: 1000, LargeBytes: 300},
+		{}, {FlushVersions: 2, FlushBytes: 200, MaxVersions: 5, MaxBytes: 1000, LargeBytes: 300},
 	} {
 		t.Run(fmt.Sprint("badger, ", o.FlushVersions), func(t *testing.T) {
 			kvtest.Run(t, func(t *testing.T) kv.Store { return open(t, t.TempDir(), o) })
@@ -74,7 +74,7 @@ func TestCrashLeavesOneWholeVersion(t *testing.T) {
 		below := mem.New()
 		s := New(below, Options{
 			FlushVersions: 1 + rng.IntN(9), FlushBytes: 1 + rng.IntN(2000),
-			HeldVersions: 10 + rng.IntN(20), HeldBytes: 4000, LargeBytes: 500,
+			MaxVersions: 10 + rng.IntN(20), MaxBytes: 4000, LargeBytes: 500,
 		})
 		states := model{0: {}}
 		now := map[string]string{}

@@ -10,21 +10,21 @@ import (
 // reader reads the store below, overlaid with the buffered transactions.
 type reader struct {
 	kv.Reader
-	base   uint64 // version of Reader, or an earlier one if a write below is in progress
-	recent *recent
-	over   tree.Tree
+	base     uint64 // version of Reader, or an earlier one if a write below is in progress
+	cache    *readCache
+	buffered tree.Tree
 }
 
 // Get implements kv.Reader.
 func (r *reader) Get(key []byte) ([]byte, bool, error) {
-	v, held := r.over.Get(key)
-	return r.found(key, v, held)
+	v, buffered := r.buffered.Get(key)
+	return r.found(key, v, buffered)
 }
 
 // found returns the buffered value of key, or else the one below.
-func (r *reader) found(key, v []byte, held bool) ([]byte, bool, error) {
+func (r *reader) found(key, v []byte, buffered bool) ([]byte, bool, error) {
 	switch {
-	case !held:
+	case !buffered:
 		return r.getBelow(key)
 	case v == nil:
 		return nil, false, nil
@@ -33,28 +33,28 @@ func (r *reader) found(key, v []byte, held bool) ([]byte, bool, error) {
 }
 
 func (r *reader) getBelow(key []byte) ([]byte, bool, error) {
-	if r.recent == nil { // closed
+	if r.cache == nil { // closed
 		return r.Reader.Get(key)
 	}
-	if v, known := r.recent.get(key, r.base); known {
+	if v, known := r.cache.get(key, r.base); known {
 		return bytes.Clone(v), v != nil, nil
 	}
 	v, found, err := r.Reader.Get(key)
 	if err == nil {
-		r.recent.add(key, r.base, v, found)
+		r.cache.add(key, r.base, v, found)
 	}
 	return v, found, err
 }
 
 // Close implements kv.Reader.
 func (r *reader) Close() {
-	r.recent = nil
+	r.cache = nil
 	r.Reader.Close()
 }
 
 // Scan implements kv.Reader.
 func (r *reader) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
-	return r.over.ScanOver(r.Reader, prefix, from, fn)
+	return r.buffered.ScanOver(r.Reader, prefix, from, fn)
 }
 
 // txn reads the newest state, overlaid with its own writes.
@@ -64,7 +64,7 @@ type txn struct {
 	store  *Store
 	after  uint64 // newest version when it began
 	number uint64
-	own    []pair
+	writes []pair
 	bytes  int
 	done   bool
 }
@@ -73,8 +73,8 @@ var _ kv.Txn = (*txn)(nil)
 
 // Get implements kv.Reader.
 func (t *txn) Get(key []byte) ([]byte, bool, error) {
-	v, held := t.edit.Get(key)
-	return t.found(key, v, held)
+	v, buffered := t.edit.Get(key)
+	return t.found(key, v, buffered)
 }
 
 // Scan implements kv.Reader.
@@ -101,13 +101,13 @@ func (t *txn) Delete(key []byte) error {
 
 func (t *txn) put(key, value []byte) {
 	t.bytes += len(key) + len(value) + keyCost
-	t.own = append(t.own, pair{key, value})
+	t.writes = append(t.writes, pair{key, value})
 	t.edit.Set(key, value)
 }
 
 // Commit implements kv.Txn.
 func (t *txn) Commit() error {
-	err := t.store.commit(t.after, change{t.number, t.own, t.edit.Tree(), t.bytes})
+	err := t.store.commit(t.after, change{t.number, t.writes, t.edit.Tree(), t.bytes})
 	if err == nil {
 		t.Close()
 	}

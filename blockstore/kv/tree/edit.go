@@ -4,12 +4,12 @@ package tree
 // changes them in place instead of copying them each time. The zero value starts with an empty tree. An Edit is not
 // safe for concurrent use, and must not be copied while it is used.
 type Edit struct {
-	t     Tree
-	maker *maker
+	t  Tree
+	id *editID
 }
 
-// maker marks the nodes that an Edit has made since its last call of Tree.
-type maker struct{ _ byte }
+// editID marks the nodes that an Edit has made since its last call of Tree.
+type editID struct{ _ byte }
 
 // Edit returns an Edit that starts with t. It does not change t.
 func (t Tree) Edit() Edit { return Edit{t: t} }
@@ -19,7 +19,7 @@ func (e *Edit) Get(key []byte) ([]byte, bool) { return e.t.Get(key) }
 
 // Set maps key to value. The caller must not change them afterwards.
 func (e *Edit) Set(key, value []byte) {
-	root, grew := insert(e.t.root, change{key, value, priority(key), e.mark()})
+	root, grew := insert(e.t.root, change{key, value, priority(key), e.currentID()})
 	e.t.root = root
 	if grew {
 		e.t.n++
@@ -27,17 +27,17 @@ func (e *Edit) Set(key, value []byte) {
 }
 
 // Delete removes key, if it is there.
-func (e *Edit) Delete(key []byte) { e.t = e.t.without(key, e.mark()) }
+func (e *Edit) Delete(key []byte) { e.t = e.t.without(key, e.currentID()) }
 
-func (e *Edit) mark() *maker {
-	if e.maker == nil {
-		e.maker = &maker{}
+func (e *Edit) currentID() *editID {
+	if e.id == nil {
+		e.id = &editID{}
 	}
-	return e.maker
+	return e.id
 }
 
 // Tree returns the tree with all changes so far. Later changes do not affect it.
 func (e *Edit) Tree() Tree {
-	e.maker = nil
+	e.id = nil
 	return e.t
 }

@@ -26,7 +26,7 @@ type node struct {
 	left, right *node
 	priority    uint64
 	key, value  []byte
-	maker       *maker // marks the Edit that may change the node in place; nil: none
+	maker       *editID // marks the Edit that may change the node in place; nil: none
 }
 
 var seed = maphash.MakeSeed()
@@ -64,7 +64,7 @@ func priority(key []byte) uint64 { return maphash.Bytes(seed, key) }
 type change struct {
 	key, value []byte
 	priority   uint64
-	maker      *maker
+	maker      *editID
 }
 
 // insert returns a copy of n's path with c's key set, and whether the key is new. It changes nodes with c's editID in
@@ -100,7 +100,7 @@ func insert(n *node, c change) (*node, bool) {
 }
 
 // writable returns n if m has made it, and otherwise a copy that m has made. m may be nil.
-func (n *node) writable(m *maker) *node {
+func (n *node) writable(m *editID) *node {
 	if m != nil && n.maker == m {
 		return n
 	}
@@ -111,14 +111,14 @@ func (n *node) writable(m *maker) *node {
 func (t Tree) Delete(key []byte) Tree { return t.without(key, nil) }
 
 // without is Delete, but changes the nodes of m in place.
-func (t Tree) without(key []byte, m *maker) Tree {
+func (t Tree) without(key []byte, m *editID) Tree {
 	if _, ok := t.Get(key); !ok {
 		return t
 	}
 	return Tree{remove(t.root, key, m), t.n - 1}
 }
 
-func remove(n *node, key []byte, m *maker) *node {
+func remove(n *node, key []byte, m *editID) *node {
 	c := bytes.Compare(key, n.key)
 	if c == 0 {
 		return merge(n.left, n.right, m)
@@ -133,7 +133,7 @@ func remove(n *node, key []byte, m *maker) *node {
 }
 
 // merge joins two trees, all keys of a below all keys of b.
-func merge(a, b *node, m *maker) *node {
+func merge(a, b *node, m *editID) *node {
 	switch {
 	case a == nil:
 		return b

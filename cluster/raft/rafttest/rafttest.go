@@ -63,7 +63,7 @@ func New(rng *rand.Rand, fail func(format string, args ...any)) *Cluster {
 	c := &Cluster{Rand: rng, Net: simnet.NewNet(rng), History: map[uint64]string{}, fail: fail, trace: sha256.New()}
 	c.snapshot = []int64{16 << 20, 400 << 10, 80 << 10, 1}[rng.IntN(4)] // as heavy as 2000, 50, 10 and no entries
 	c.far = rng.IntN(3) != 0
-	c.Net.SetWeather(simnet.Weather{Min: 200 * time.Microsecond, Max: 20 * time.Millisecond, Loss: 0.01})
+	c.Net.SetConditions(simnet.Conditions{Min: 200 * time.Microsecond, Max: 20 * time.Millisecond, Loss: 0.01})
 	return c
 }
 
@@ -167,7 +167,7 @@ func (c *Cluster) Disturb() {
 	case 5:
 		c.Net.Heal()
 	case 6:
-		c.Net.SetWeather(simnet.Weather{
+		c.Net.SetConditions(simnet.Conditions{
 			Min: 100 * time.Microsecond, Max: c.Between(time.Millisecond, 60*time.Millisecond),
 			Loss: c.Rand.Float64() / 15,
 		})
@@ -185,7 +185,7 @@ func (c *Cluster) Disturb() {
 func (c *Cluster) Calm() {
 	c.Quiet = true
 	c.Net.Heal()
-	c.Net.SetWeather(simnet.Weather{Min: time.Millisecond, Max: 2 * time.Millisecond})
+	c.Net.SetConditions(simnet.Conditions{Min: time.Millisecond, Max: 2 * time.Millisecond})
 	for _, r := range c.Replicas {
 		r.Start()
 	}

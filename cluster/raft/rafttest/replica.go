@@ -115,7 +115,7 @@ func (r *Replica) Start() {
 		entry, conf := raft.Bootstrap(r.ID)
 		r.save(wal.Batch{
 			Entries: []wal.Entry{{Index: 1, Term: 1, Kind: uint8(pb.EntryConfChangeV2), Data: entry}},
-			Hard:    &wal.Hard{Term: 1, Commit: 1}, Conf: &wal.Conf{Index: 1, Data: conf},
+			Hard:    &wal.HardState{Term: 1, Commit: 1}, Conf: &wal.Conf{Index: 1, Data: conf},
 		})
 	}
 	if !r.restore() {
@@ -205,7 +205,7 @@ func (r *Replica) tick() {
 		r.Core.Tick(r.Clock())
 	}
 	r.Core.Tick(r.Clock())
-	r.resting, r.behind = r.Core.Calm(), false
+	r.resting, r.behind = r.Core.Steady(), false
 	if st := r.Core.Status(r.Clock()); st.Leading && st.Term != r.term {
 		r.c.Counts.Elections++
 		r.term = st.Term

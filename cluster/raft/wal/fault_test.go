@@ -17,7 +17,7 @@ func script(l *Log) (promised []Entry, term uint64, err error) {
 	for i := uint64(1); i < 200; i += 5 {
 		term++
 		es := entries(i, i+5, term)
-		hard := Hard{Term: term, Vote: 1, Commit: i}
+		hard := HardState{Term: term, Vote: 1, Commit: i}
 		b := Batch{Entries: es, Hard: &hard}
 		if i%35 == 1 && i > 1 { // a leader that never received the last two entries
 			b.Entries = entries(i-2, i+5, term)
@@ -125,7 +125,7 @@ func failAt(n int, errno syscall.Errno) (done bool, err error) {
 		if err := holds(l, promised, term); err != nil {
 			return false, err
 		}
-		next := Batch{Entries: entries(l.Last()+1, l.Last()+4, term+1), Hard: &Hard{Term: term + 1}}
+		next := Batch{Entries: entries(l.Last()+1, l.Last()+4, term+1), Hard: &HardState{Term: term + 1}}
 		if err := l.Save(next); err != nil {
 			return false, err
 		}

@@ -15,7 +15,7 @@ type kind uint8
 const (
 	kindHead   kind = 1 + iota // the first record in a segment, and only there
 	kindEntry                  // one entry
-	kindHard                   // Hard
+	kindHard                   // HardState
 	kindConf                   // Conf
 	kindSecret                 // one entry whose data is encrypted
 )
@@ -97,7 +97,7 @@ type head struct {
 	seq   uint64
 	base  Mark
 	reset bool // a snapshot: everything before this segment is obsolete
-	hard  Hard
+	hard  HardState
 	conf  Conf
 }
 
@@ -122,11 +122,13 @@ func readHead(b []byte) (head, error) {
 	return h, r.Done()
 }
 
-func appendHard(b []byte, h Hard) []byte {
+func appendHard(b []byte, h HardState) []byte {
 	return wire.AppendUint(wire.AppendUint(wire.AppendUint(b, h.Term), h.Vote), h.Commit)
 }
 
-func readHard(r *wire.Reader) Hard { return Hard{Term: r.Uint(), Vote: r.Uint(), Commit: r.Uint()} }
+func readHard(r *wire.Reader) HardState {
+	return HardState{Term: r.Uint(), Vote: r.Uint(), Commit: r.Uint()}
+}
 
 func appendConf(b []byte, c Conf) []byte {
 	return wire.AppendBytes(wire.AppendUint(b, c.Index), c.Data)

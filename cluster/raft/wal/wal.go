@@ -46,8 +46,8 @@ type Entry struct {
 	Data        []byte
 }
 
-// Hard is the election state that a peer must not forget.
-type Hard struct{ Term, Vote, Commit uint64 }
+// HardState is the election state that a peer must not forget.
+type HardState struct{ Term, Vote, Commit uint64 }
 
 // Conf is the configuration as of an index. Its encoding is opaque to this package.
 type Conf struct {
@@ -67,7 +67,7 @@ type Batch struct {
 	// Entries are consecutive, and begin at most one after the last entry of the log. They replace the entries that
 	// they overlap.
 	Entries []Entry
-	Hard    *Hard
+	Hard    *HardState
 	Conf    *Conf
 	// Lazy means that no promise depends on the batch yet. It may wait for the next batch that is not lazy.
 	Lazy bool
@@ -106,7 +106,7 @@ type Log struct {
 	mu          sync.RWMutex
 	base        Mark   // the entry before the first
 	slots       []slot // slots[i] is entry base.Index+1+i
-	hard        Hard
+	hard        HardState
 	conf        Conf
 	firstCached int   // slots before it have no data in memory
 	cachedBytes int64 // bytes of data in memory
@@ -165,7 +165,7 @@ func (l *Log) Term(index uint64) (uint64, error) {
 }
 
 // Hard returns the election state saved last.
-func (l *Log) Hard() Hard {
+func (l *Log) Hard() HardState {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.hard

@@ -68,8 +68,9 @@ func TestReopen(t *testing.T) {
 	for name, d := range map[string]disk.Disk{"memory": disk.NewMemory(), "directory": disk.Dir(t.TempDir())} {
 		t.Run(name, func(t *testing.T) {
 			l := mustOpen(t, d)
-			mustSave(t, l, Batch{Entries: entries(1, 300, 1), Hard: &Hard{1, 7, 12}, Conf: &Conf{1, []byte("conf")}})
-			mustSave(t, l, Batch{Entries: entries(200, 210, 2), Hard: &Hard{2, 9, 150}})
+			mustSave(t, l, Batch{Entries: entries(1, 300, 1), Hard: &HardState{1, 7, 12},
+				Conf: &Conf{1, []byte("conf")}})
+			mustSave(t, l, Batch{Entries: entries(200, 210, 2), Hard: &HardState{2, 9, 150}})
 			want := append(entries(1, 200, 1), entries(200, 210, 2)...)
 			if got := contents(t, l); !same(got, want) {
 				t.Fatal("before reopening:", len(got))
@@ -87,7 +88,7 @@ func TestReopen(t *testing.T) {
 			if got := contents(t, l); !same(got, want) {
 				t.Fatal("after reopening:", len(got))
 			}
-			if l.Hard() != (Hard{2, 9, 150}) || string(l.Conf().Data) != "conf" {
+			if l.Hard() != (HardState{2, 9, 150}) || string(l.Conf().Data) != "conf" {
 				t.Fatal(l.Hard(), l.Conf())
 			}
 			if err := l.Compact(150, Conf{150, []byte("later")}); err != nil {
@@ -143,7 +144,7 @@ func powerCuts(t *testing.T, seed uint64) error {
 	var base Mark
 	var log []Entry // confirmed entries
 	term := uint64(1)
-	hard := Hard{}
+	hard := HardState{}
 	conf := Conf{}
 	var l *Log
 	for range 12 {
@@ -202,7 +203,7 @@ func powerCuts(t *testing.T, seed uint64) error {
 					next = at.Index + 1
 				}
 			}
-			h := Hard{Term: term, Vote: rng.Uint64N(5)}
+			h := HardState{Term: term, Vote: rng.Uint64N(5)}
 			b.Hard = &h
 			b.Entries = entries(next, next+rng.Uint64N(20), term)
 			if len(b.Entries) > 0 && len(log) > 0 {
@@ -301,7 +302,7 @@ func TestSealDetectsDamage(t *testing.T) {
 	for _, sealed := range []bool{false, true} {
 		d := disk.NewMemory()
 		l := mustOpen(t, d)
-		mustSave(t, l, Batch{Entries: entries(1, 4, 1), Hard: &Hard{1, 1, 3}})
+		mustSave(t, l, Batch{Entries: entries(1, 4, 1), Hard: &HardState{1, 1, 3}})
 		end := l.segs[0].end
 		for range 3 { // the first call is enough, and the others must do nothing
 			if !sealed {
@@ -362,7 +363,7 @@ func TestDiscardAndOwner(t *testing.T) {
 			t.Fatal(err)
 		}
 		l := mustOpen(t, d) // this restores the other file
-		if l.First() != 1 || l.Last() != 0 || l.Hard() != (Hard{}) {
+		if l.First() != 1 || l.Last() != 0 || l.Hard() != (HardState{}) {
 			t.Fatal(l.First(), l.Last())
 		}
 		l.Close()
@@ -373,14 +374,14 @@ func rebuilt(t *testing.T) *disk.Memory {
 	d := disk.NewMemory()
 	l := mustOpen(t, d)
 	for i := uint64(1); i < 150; i++ {
-		mustSave(t, l, Batch{Entries: entries(i, i+1, 1), Hard: &Hard{1, 1, i}})
+		mustSave(t, l, Batch{Entries: entries(i, i+1, 1), Hard: &HardState{1, 1, i}})
 	}
 	l.Close()
 	return d
 }
 
 func FuzzRecord(f *testing.F) {
-	h := head{seq: 3, base: Mark{4, 2}, hard: Hard{2, 1, 3}, conf: Conf{4, []byte("c")}}
+	h := head{seq: 3, base: Mark{4, 2}, hard: HardState{2, 1, 3}, conf: Conf{4, []byte("c")}}
 	f.Add(appendRecord(nil, place{3, 0}, 0, kindHead, h.append))
 	f.Add(appendRecord(nil, place{3, 0}, 0, kindEntry,
 		func(b []byte) []byte { return appendEntry(b, Entry{5, 2, 0, []byte("x")}) }))

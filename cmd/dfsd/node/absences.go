@@ -39,15 +39,15 @@ type absences struct {
 
 var _ sleep.Sleeper = (*absences)(nil)
 
-// drowsy is how long a machine may take to fall asleep. Afterwards it is awake, whether or not it says so.
-const drowsy = time.Minute
+// suspendWithin is how long a machine may take to fall asleep. Afterwards it is awake, whether or not it says so.
+const suspendWithin = time.Minute
 
 // Sleep implements sleep.Sleeper: a suspended machine comes back like one that was stopped.
 func (a *absences) Sleep(ctx context.Context) {
-	a.asleep.Store(int64(clock.Boot() + drowsy))
+	a.asleep.Store(int64(clock.Boot() + suspendWithin))
 	ctx, cancel := context.WithTimeout(ctx, absenceWithin)
 	defer cancel()
-	a.bye(ctx)
+	a.recordPlannedAbsence(ctx)
 }
 
 // Wake implements sleep.Sleeper.
@@ -64,7 +64,7 @@ func (a *absences) watchSleep(ctx context.Context) error {
 // run checks for absent members until ctx ends.
 func (a *absences) run(ctx context.Context) error {
 	var watch absence.Watch
-	var who comings
+	var who memberWatch
 	tick := clock.NewTicker(choreEvery)
 	defer tick.Stop()
 	for looked := time.Now(); ; looked = time.Now() {
@@ -75,7 +75,7 @@ func (a *absences) run(ctx context.Context) error {
 		}
 		if time.Since(looked) > stopped || !a.leading.Load() {
 			watch.Forget() // this process was stopped and heard nobody, so the next term counts anew
-			who = comings{}
+			who = memberWatch{}
 		}
 		if a.levels.Level() < level.Absences {
 			continue
@@ -142,11 +142,11 @@ func (a *absences) leave() {
 	a.ending.Go(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), endWithin)
 		defer cancel()
-		a.bye(ctx)
+		a.recordPlannedAbsence(ctx)
 	})
 }
 
-func (a *absences) bye(ctx context.Context) {
+func (a *absences) recordPlannedAbsence(ctx context.Context) {
 	if a.levels.Level() < level.Absences {
 		return
 	}

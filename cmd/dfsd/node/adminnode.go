@@ -21,15 +21,15 @@ type adminNode struct {
 }
 
 var (
-	_ admin.Node      = (*Node)(nil)
-	_ admin.Auditor   = (*Node)(nil)
-	_ admin.Ranker    = (*Node)(nil)
-	_ admin.Balancer  = (*Node)(nil)
-	_ admin.Caretaker = (*Node)(nil)
-	_ admin.Neighbour = (*Node)(nil)
-	_ admin.Pager     = (*Node)(nil)
-	_ admin.Striper   = (*Node)(nil)
-	_ admin.Encrypter = (*Node)(nil)
+	_ admin.Node       = (*Node)(nil)
+	_ admin.Auditor    = (*Node)(nil)
+	_ admin.RoleSetter = (*Node)(nil)
+	_ admin.Balancer   = (*Node)(nil)
+	_ admin.Caretaker  = (*Node)(nil)
+	_ admin.Neighbour  = (*Node)(nil)
+	_ admin.Pager      = (*Node)(nil)
+	_ admin.Striper    = (*Node)(nil)
+	_ admin.Encrypter  = (*Node)(nil)
 )
 
 // Unmount implements admin.Node.

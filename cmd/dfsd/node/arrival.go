@@ -73,11 +73,11 @@ func (a *arrival) begin(ctx context.Context) error {
 	if set.Mask == 0 {
 		return nil
 	}
-	return a.insist(ctx, set)
+	return a.proposeUntilLogged(ctx, set)
 }
 
-// insist proposes a fact until it is in the log or ctx ends.
-func (a *arrival) insist(ctx context.Context, f state.Fact) error {
+// proposeUntilLogged proposes a fact until it is in the log or ctx ends.
+func (a *arrival) proposeUntilLogged(ctx context.Context, f state.Fact) error {
 	for {
 		a.membership.callAll() // a peer without a vote calls nobody by itself
 		try, cancel := context.WithTimeout(ctx, 10*time.Second)
@@ -90,7 +90,7 @@ func (a *arrival) insist(ctx context.Context, f state.Fact) error {
 			return err
 		}
 		if who := a.membership.refusers(); len(who) > 0 {
-			return fault.Advise(fault.New("start", fault.Refused, "%s", disowned(who, a.id.Name, time.Now())),
+			return fault.Advise(fault.New("start", fault.Refused, "%s", refusedText(who, a.id.Name, time.Now())),
 				"compare date -u here and there, set what is wrong and start again; if they agree: %s",
 				a.data.startOver())
 		}
@@ -111,10 +111,10 @@ func (a *arrival) create(ctx context.Context) error {
 	genesis.First.ID, genesis.First.Key = a.id.ID(), a.id.PublicKey()
 	genesis.First.Name, genesis.First.Addr = a.cfg.name(), a.location.first()
 	genesis.First.Zone, genesis.First.Host, genesis.First.Capacity = a.cfg.Zone, hostID(), a.cfg.Capacity
-	if err := a.insist(ctx, genesis); err != nil {
+	if err := a.proposeUntilLogged(ctx, genesis); err != nil {
 		return err
 	}
-	if err := a.insist(ctx, state.SetLevel{Level: level.Newest}); err != nil {
+	if err := a.proposeUntilLogged(ctx, state.SetLevel{Level: level.Newest}); err != nil {
 		return err
 	}
 	var firstKey state.Fact
@@ -124,7 +124,7 @@ func (a *arrival) create(ctx context.Context) error {
 	}); err != nil {
 		return err
 	}
-	if err := a.insist(ctx, firstKey); err != nil {
+	if err := a.proposeUntilLogged(ctx, firstKey); err != nil {
 		return err
 	}
 	root := meta.Format{Mode: 0o755, UID: uint32(max(os.Getuid(), 0)), GID: uint32(max(os.Getgid(), 0)),
@@ -160,7 +160,7 @@ func (a *arrival) openSession(ctx context.Context) error {
 				i.number = max(i.number, s.Incarnation+1)
 			}
 		}
-		err = a.insist(ctx, state.OpenSession{Peer: a.id.ID(), Incarnation: i.number})
+		err = a.proposeUntilLogged(ctx, state.OpenSession{Peer: a.id.ID(), Incarnation: i.number})
 		if !errors.Is(err, fault.Stale) || ctx.Err() != nil {
 			return err
 		}

@@ -81,7 +81,7 @@ func (a *auditor) share(ctx context.Context, e state.Notice) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, actsWithin)
 	defer cancel()
-	_, err := a.store.propose(ctx, state.Tell{Notice: e})
+	_, err := a.store.propose(ctx, state.AddNotice{Notice: e})
 	return err == nil
 }
 

@@ -127,7 +127,7 @@ func (b *balancer) peers() cluster.View {
 // data may move anyway.
 func (b *balancer) due(known state.Balancing) bool {
 	rest := float64(known.Rest) / 1000
-	if !b.watch.Look(time.Now(), balance.NewPlan(b.peers(), 0).Apart(), rest, b.calm) {
+	if !b.watch.Look(time.Now(), balance.NewPlan(b.peers(), 0).Spread(), rest, b.calm) {
 		return false
 	}
 	b.watch.Forget() // the checks below count in the state, so they are not made every second
@@ -135,7 +135,7 @@ func (b *balancer) due(known state.Balancing) bool {
 		return false
 	}
 	plan, err := b.plan()
-	return err == nil && plan.Apart() >= balance.Begins
+	return err == nil && plan.Spread() >= balance.StartSpread
 }
 
 // repairs reports whether there are missing copies that can be made.
@@ -163,9 +163,9 @@ func (b *balancer) begin(ctx context.Context) error {
 	b.watch.Forget()
 	b.walks = 0
 	run := state.Balancing{Began: time.Now().UnixNano(), Left: plan.Left()}
-	if plan.Apart() > balance.Rests {
+	if plan.Spread() > balance.StopSpread {
 		b.events.add("rebalance began", fmt.Sprintf("the fills of the peers differ by %.0f %%: %s move",
-			100*plan.Apart(), admin.Bytes(run.Left)))
+			100*plan.Spread(), admin.Bytes(run.Left)))
 	}
 	return b.note(ctx, run)
 }
@@ -179,7 +179,7 @@ func (b *balancer) goOn(ctx context.Context, run state.Balancing) error {
 	if err != nil {
 		return err
 	}
-	apart := plan.Apart()
+	apart := plan.Spread()
 	if b.walks == 0 {
 		b.shared = repair.Shared{}
 	}
@@ -189,7 +189,7 @@ func (b *balancer) goOn(ctx context.Context, run state.Balancing) error {
 		return b.end(ctx, run, apart, "somebody has stopped it")
 	case b.walks > 0 && b.shared.Unfinished(): // the plan is correct only after these moves
 		walk.Plan = nil
-	case apart <= balance.Rests:
+	case apart <= balance.StopSpread:
 		return b.end(ctx, run, apart, "")
 	case b.walks > 0 && !b.moved:
 		return b.end(ctx, run, apart,

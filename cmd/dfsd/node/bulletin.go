@@ -95,7 +95,7 @@ func (b *bulletin) tell(ctx context.Context, e admin.Event) bool {
 	ctx, cancel := context.WithTimeout(ctx, absenceWithin)
 	defer cancel()
 	_, err := b.store.propose(ctx,
-		state.Tell{Notice: state.Notice{Time: e.Time.UnixNano(), Peer: b.self, Kind: e.Kind, Text: e.Text}})
+		state.AddNotice{Notice: state.Notice{Time: e.Time.UnixNano(), Peer: b.self, Kind: e.Kind, Text: e.Text}})
 	return err == nil
 }
 

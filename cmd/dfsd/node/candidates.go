@@ -23,7 +23,7 @@ func (c *candidates) fit(id cluster.PeerID) bool {
 	v := c.roster.view()
 	p := v.Find(id)
 	known, err := c.absences.known()
-	if p == nil || err != nil || afar(c.net, id) || !fitToLead(p, c.roster.allHints()[id], known[id], time.Now()) {
+	if p == nil || err != nil || notDirect(c.net, id) || !fitToLead(p, c.roster.allHints()[id], known[id], time.Now()) {
 		return false
 	}
 	var others []time.Duration
@@ -37,7 +37,7 @@ func (c *candidates) fit(id cluster.PeerID) bool {
 
 // fitToLead reports whether a peer is well and will stay.
 func fitToLead(p *cluster.Peer, h hints, a state.Absence, now time.Time) bool {
-	well := p.Seen == cluster.Alive && p.Trouble == "" && !h.unled && h.misses == 0
+	well := p.Seen == cluster.Alive && p.Trouble == "" && !h.noLeader && h.misses == 0
 	stays := p.State == cluster.Alive && a.Since == 0 && a.Until <= now.UnixNano()
 	return well && stays
 }

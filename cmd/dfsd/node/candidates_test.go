@@ -26,7 +26,7 @@ func TestWhoIsFitToLead(t *testing.T) {
 		{name: "silent", peer: cluster.Peer{Seen: cluster.Suspect}},
 		{name: "with a failing disk", peer: cluster.Peer{Trouble: "disk"}},
 		{name: "cut off from a member", hint: hints{misses: 1}},
-		{name: "cut off from the leader", hint: hints{unled: true}},
+		{name: "cut off from the leader", hint: hints{noLeader: true}},
 	} {
 		if got := fitToLead(&c.peer, c.hint, c.away, now); got != c.want {
 			t.Errorf("%s: %v", c.name, got)

@@ -65,7 +65,7 @@ func (c *caretaker) DrainPeer(ctx context.Context, ask admin.Drain) (admin.Drain
 		return ask, fault.New("peer undrain", fault.Invalid, "%s is not being drained", p.Name)
 	case !ask.Undo && p.State != cluster.Alive:
 		return ask, fault.Advise(fault.New(op, fault.Refused, "%s is %s", p.Name, p.State), "dfsctl status")
-	case !ask.Undo && !takers(&members, p.ID):
+	case !ask.Undo && !othersAcceptData(&members, p.ID):
 		return ask, fault.Advise(fault.New(op, fault.Refused, "no other peer is there to take what %s holds", p.Name),
 			"start another peer, then try again")
 	case c.levels.Level() < level.Absences:
@@ -81,7 +81,7 @@ func (c *caretaker) DrainPeer(ctx context.Context, ask admin.Drain) (admin.Drain
 	ask.State = p.State.String()
 	ask.HeldExtents, ask.HeldBytes = all.Held.Extents, int64(all.Held.Blocks)*blockstore.Size
 	if ask.CopyBytes = int64(all.Less.Blocks) * blockstore.Size; p.State == cluster.Draining && ask.CopyBytes > 0 {
-		_, ask.SecondsLeft = c.copying.sofar()
+		_, ask.SecondsLeft = c.copying.estimate()
 	}
 	return ask, err
 }

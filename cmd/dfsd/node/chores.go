@@ -77,19 +77,19 @@ type leadership struct {
 	lapsed  chan struct{} // capacity 1: the lease of some mount has certainly ended
 
 	// Used only by run.
-	absent     map[cluster.PeerID]time.Time // absent voters, and since when
-	unledSince map[cluster.PeerID]time.Time // members that only others hear, and since when
-	handed     time.Time                    // when this peer last handed over leadership
-	settling   time.Time                    // before that, commits are not settled again
-	recopying  recopying
+	absent        map[cluster.PeerID]time.Time // absent voters, and since when
+	noLeaderSince map[cluster.PeerID]time.Time // members that only others hear, and since when
+	handed        time.Time                    // when this peer last handed over leadership
+	settling      time.Time                    // before that, commits are not settled again
+	recopying     recopying
 
-	mu        sync.Mutex
-	words     map[cluster.PeerID]repair.Word // reports of the peers in this term
-	owing     map[cluster.PeerID]bool        // reports whether a leaving member still has changes to send
-	farewells map[cluster.PeerID]farewell    // leaving members
-	spoke     map[uint64]time.Time           // time of each session's last report
-	ledSince  time.Time
-	readmits  map[cluster.PeerID]*readmission
+	mu             sync.Mutex
+	peerReports    map[cluster.PeerID]repair.PeerReport // reports of the peers in this term
+	hasUnsent      map[cluster.PeerID]bool              // reports whether a leaving member still has changes to send
+	leavingMembers map[cluster.PeerID]leavingMember     // leaving members
+	reportedAt     map[uint64]time.Time                 // time of each session's last report
+	ledSince       time.Time
+	readmits       map[cluster.PeerID]*readmission
 }
 
 // run does the leader's work while this peer leads, until ctx ends.
@@ -124,7 +124,7 @@ func (l *leadership) run(ctx context.Context) error {
 			looked = time.Now()
 			l.tellOfRepair()
 			if !l.leading.Load() {
-				l.unledSince = nil // the next term starts counting again
+				l.noLeaderSince = nil // the next term starts counting again
 				l.levels.since = time.Time{}
 				continue
 			}
@@ -160,7 +160,7 @@ func (l *leadership) round(ctx context.Context) {
 	warn("members that leave cannot go yet", l.removeLeavers(ctx))
 	warn("the format level is not raised", l.levels.raise(ctx, time.Now(), l.store.propose))
 	warn("keys that a removed peer may know are not replaced yet", renewKeys(ctx, l.id, l.store))
-	words := l.allWords()
+	words := l.allReports()
 	view := l.roster.view()
 	var absent []cluster.PeerID
 	for _, p := range view.Peers {
@@ -180,14 +180,14 @@ func (l *leadership) round(ctx context.Context) {
 	warn("sessions are not ended", l.expire(ctx, sessions, lockers))
 	warn("locks of ended sessions are not freed", l.keeper.EndLocks(ctx, over))
 	// This comes last, because a huge deleted file takes all the remaining time.
-	warn("orphans are not reaped", l.keeper.Bury(ctx, words, sessionIDs(sessions)))
+	warn("orphans are not reaped", l.keeper.ReapOrphans(ctx, words, sessionIDs(sessions)))
 }
 
 // hearAnew starts to measure each session's silence again.
 func (l *leadership) hearAnew() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.spoke, l.ledSince = map[uint64]time.Time{}, time.Now()
+	l.reportedAt, l.ledSince = map[uint64]time.Time{}, time.Now()
 }
 
 // lapse is called when the lease of some mount has certainly ended.
@@ -314,7 +314,7 @@ func (l *leadership) expire(ctx context.Context, all []state.Session, lockers []
 		if slices.Contains(lockers, s.ID) {
 			patience = min(patience, lockExpiry)
 		}
-		silent := time.Since(l.lastWord(s.ID))
+		silent := time.Since(l.lastReport(s.ID))
 		ends := silent >= patience
 		if !ends && silent >= waitedExpiry && slices.Contains(over, s.ID) {
 			var err error
@@ -340,12 +340,12 @@ func (l *leadership) waitedFor(session uint64, over []uint64) (bool, error) {
 	return slices.ContainsFunc(waiters, func(w uint64) bool { return !slices.Contains(over, w) }), err
 }
 
-// lastWord returns the time of a session's last report. For a session that never reported, it is the time at which this
-// peer became the leader.
-func (l *leadership) lastWord(session uint64) time.Time {
+// lastReport returns the time of a session's last report. For a session that never reported, it is the time at which
+// this peer became the leader.
+func (l *leadership) lastReport(session uint64) time.Time {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if at, ok := l.spoke[session]; ok {
+	if at, ok := l.reportedAt[session]; ok {
 		return at
 	}
 	return l.ledSince

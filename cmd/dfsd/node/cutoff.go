@@ -68,20 +68,20 @@ func (c *cutOff) within(ctx context.Context) (context.Context, func(), error) {
 	cut := c.ctx
 	c.mu.Unlock()
 	ctx, cancel := context.WithCancelCause(ctx)
-	stop := context.AfterFunc(cut, func() { cancel(cutShort{context.Cause(cut)}) })
+	stop := context.AfterFunc(cut, func() { cancel(cutOffError{context.Cause(cut)}) })
 	return ctx, func() {
 		stop()
 		cancel(nil)
 	}, nil
 }
 
-// cutShort is the cause of a context that ended because the peer was cut off.
-type cutShort struct{ error }
+// cutOffError is the cause of a context that ended because the peer was cut off.
+type cutOffError struct{ error }
 
 // because returns the error of a change made under a context from within: err, or the reason if the peer was cut off
 // meanwhile.
 func because(ctx context.Context, err error) error {
-	if short, ok := context.Cause(ctx).(cutShort); ok && err != nil {
+	if short, ok := context.Cause(ctx).(cutOffError); ok && err != nil {
 		return short.error
 	}
 	return err
@@ -93,15 +93,15 @@ func (d *mounted) cutOff() bool {
 	return cut && d.fs != nil && (d.started.Load() || d.ending.Load())
 }
 
-// plight describes a mount without a lease: the reason, and the effect on users.
-type plight struct {
+// leaseProblem describes a mount without a lease: the reason, and the effect on users.
+type leaseProblem struct {
 	long  bool // for longer than --cut-off-after
 	why   string
 	state string
 }
 
-// plight returns the state of this mount; ok is true while it has its lease.
-func (d *mounted) plight() (p plight, ok bool) {
+// leaseProblem returns the state of this mount; ok is true while it has its lease.
+func (d *mounted) leaseProblem() (p leaseProblem, ok bool) {
 	if _, held := d.driver.Held(); held {
 		return p, true
 	}
@@ -142,7 +142,7 @@ func (d *mounted) watchCutOff() {
 		d.label(d.early.readOnly())
 		return
 	}
-	p, ok := d.plight()
+	p, ok := d.leaseProblem()
 	switch {
 	case ok && d.toldCutOff:
 		d.log.Info("the cluster is back: this mount serves again")

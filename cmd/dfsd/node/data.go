@@ -21,7 +21,7 @@ func (d data) Write(ctx context.Context, p []byte, n blockstore.Note, w placemen
 	error) {
 	write := d.Pool.Write
 	if hard {
-		write = d.Pool.WriteHard
+		write = d.Pool.WriteSynced
 	}
 	pieces, err := write(ctx, p, n, w)
 	if err != nil {

@@ -90,7 +90,7 @@ func rewrap(id *identity.Identity, v state.View, add bool) (f state.Rewrap, err 
 		if err != nil {
 			return f, err
 		}
-		f.Holders = append(f.Holders, state.Holder{Peer: m.ID, Wrapped: wrapped})
+		f.Holders = append(f.Holders, state.KeyCopy{Peer: m.ID, Wrapped: wrapped})
 	}
 	next := uint32(len(keys)) + 1
 	for g := uint32(1); g < next; g++ {
@@ -104,7 +104,7 @@ func rewrap(id *identity.Identity, v state.View, add bool) (f state.Rewrap, err 
 
 // checkRewrap reads the data keys back from f, because f replaces their only stored form on all peers.
 func checkRewrap(id *identity.Identity, f state.Rewrap, keys map[uint32]seal.Key) error {
-	own := slices.IndexFunc(f.Holders, func(h state.Holder) bool { return h.Peer == id.ID() })
+	own := slices.IndexFunc(f.Holders, func(h state.KeyCopy) bool { return h.Peer == id.ID() })
 	if own < 0 {
 		return fault.New("rewrap", fault.Refused, "this peer is no member")
 	}

@@ -11,13 +11,13 @@ import (
 )
 
 const (
-	defragCalm = time.Minute // time without writes after which a window is rewritten
-	defragRate = 32 << 20    // bytes a second
-	crowdQueue = 64          // windows queued for gather; the leader's walk finds any others
+	defragAfter = time.Minute // time without writes after which a window is rewritten
+	defragRate  = 32 << 20    // bytes a second
+	crowdQueue  = 64          // windows queued for gather; the leader's walk finds any others
 )
 
-// crowd is a window of a file that this peer's mount has written in many pieces.
-type crowd struct {
+// fragmentedWindow is a window of a file that this peer's mount has written in many pieces.
+type fragmentedWindow struct {
 	ino meta.Ino
 	off int64
 }
@@ -31,14 +31,14 @@ type defragmenter struct {
 	started *atomic.Bool  // this peer serves
 	leading *atomic.Bool
 
-	crowds   chan crowd   // windows of this peer's mount, see gather
-	gathered atomic.Int64 // bytes rewritten here
+	crowds   chan fragmentedWindow // windows of this peer's mount, see gather
+	gathered atomic.Int64          // bytes rewritten here
 }
 
 // crowded queues a window for gather. It never blocks.
 func (d *defragmenter) crowded(ino meta.Ino, off int64) {
 	select {
-	case d.crowds <- crowd{ino, off}:
+	case d.crowds <- fragmentedWindow{ino, off}:
 	default:
 	}
 }

@@ -59,9 +59,9 @@ func (e *early) readOnly() bool {
 	return e.phase.Load() == waiting && e.policy == coherence.Read && e.cut()
 }
 
-// vanish removes the mount of a peer that never ran. If another daemon follows, the mount stays, and is dead after this
-// process has ended.
-func (e *early) vanish(keep bool) error {
+// removeMount removes the mount of a peer that never ran. If another daemon follows, the mount stays, and is dead after
+// this process has ended.
+func (e *early) removeMount(keep bool) error {
 	if e.server == nil || keep {
 		return nil
 	}

@@ -32,12 +32,12 @@ type epochs struct {
 
 	mu sync.Mutex
 	// Names of the peers that refused this one before it served; it serves nothing until a person has decided.
-	held []peer.Apart
+	held []peer.OtherEpochPeer
 
 	told map[cluster.PeerID]string // last message about each member of another epoch
 
-	away     outage
-	hopeless bool // most voters have been away for long
+	away             outage
+	majorityLongAway bool // most voters have been away for long
 }
 
 var _ admin.Recovering = (*epochs)(nil)
@@ -53,7 +53,7 @@ func (e *epochs) finish() error {
 	if _, err := p.Finish(); err != nil {
 		return err
 	}
-	r := recovery.Returner{Data: e.n.cfg.Data, Lock: e.n.cfg.Lock, Lost: e.n.data.noteRejoin, Log: e.n.log}
+	r := recovery.Rejoiner{Data: e.n.cfg.Data, Lock: e.n.cfg.Lock, Lost: e.n.data.noteRejoin, Log: e.n.log}
 	_, err := r.Finish()
 	return err
 }
@@ -127,22 +127,22 @@ func (e *epochs) loss(r *admin.Recovery, gone, stay []cluster.PeerID) error {
 		return err
 	}
 	r.LostExtents, r.LostBytes = parting.Only.Extents, int64(parting.Only.Blocks)*blockstore.Size
-	r.Files, err = homeless(v, stay, lossPaths)
+	r.Files, err = filesWithoutReplica(v, stay, lossPaths)
 	return err
 }
 
-// witness is a member in the search for the best survivor.
-type witness struct {
+// surveyedMember is a member in the search for the best survivor.
+type surveyedMember struct {
 	id      cluster.PeerID
 	name    string
 	voter   bool
 	answers bool
-	elder   bool // it answers, but its version does not support surveys
-	word
+	tooOld  bool // it answers, but its version does not support surveys
+	logSummary
 }
 
 // judge returns why the cluster must not be recovered from self, and what to do instead; "" if it may be.
-func judge(self witness, others []witness) (refused, next string) {
+func judge(self surveyedMember, others []surveyedMember) (refused, next string) {
 	if self.leader != "" {
 		next = "dfsctl status"
 		for _, o := range others {
@@ -158,12 +158,12 @@ func judge(self witness, others []witness) (refused, next string) {
 	voters, there := 0, 0
 	var names []string
 	best := self
-	for _, o := range append([]witness{self}, others...) {
+	for _, o := range append([]surveyedMember{self}, others...) {
 		switch {
 		case o.answers && o.leader != "":
 			return fmt.Sprintf("%s answers and has a leader (%s): the cluster works, and this peer does not reach it",
 				o.name, o.leader), "dfsctl status, on " + o.name
-		case o.answers && o.elder:
+		case o.answers && o.tooOld:
 			return fmt.Sprintf("%s answers, and its dfs is too old to say whether it has a leader", o.name),
 				"update dfs there; or end it, then try again"
 		}
@@ -191,16 +191,16 @@ func judge(self witness, others []witness) (refused, next string) {
 }
 
 // apart returns the members of other epochs that were heard lately.
-func (e *epochs) apart() []peer.Apart {
-	return slices.DeleteFunc(e.n.net.Apart(), func(a peer.Apart) bool {
+func (e *epochs) apart() []peer.OtherEpochPeer {
+	return slices.DeleteFunc(e.n.net.OtherEpochPeers(), func(a peer.OtherEpochPeer) bool {
 		_, ok := e.n.roster.member(a.Peer)
 		return !ok
 	})
 }
 
-// strangers describes the problem of each member of another epoch, and the next step. A peer that is held back already
-// has a message.
-func (e *epochs) strangers() map[cluster.PeerID]string {
+// otherEpochProblems describes the problem of each member of another epoch, and the next step. A peer that is held back
+// already has a message.
+func (e *epochs) otherEpochProblems() map[cluster.PeerID]string {
 	own, words := e.n.id.Epoch, map[cluster.PeerID]string{}
 	if e.heldBack() != "" {
 		return nil
@@ -224,7 +224,7 @@ func (e *epochs) strangers() map[cluster.PeerID]string {
 
 // tell logs changes among the members of other epochs.
 func (e *epochs) tell() {
-	words := e.strangers()
+	words := e.otherEpochProblems()
 	e.mu.Lock()
 	old := e.told
 	e.told = words

@@ -13,46 +13,49 @@ import (
 
 // A recovery is allowed only after the loss of a majority, and only from the survivor with the newest log.
 func TestConditionsForARecovery(t *testing.T) {
-	see := func(name string, last, term uint64, change ...func(*witness)) witness {
-		w := witness{id: cluster.PeerID{name[0]}, name: name, voter: true, answers: true,
-			word: word{tail: raft.Tail{Last: last, Term: term}}}
+	see := func(name string, last, term uint64, change ...func(*surveyedMember)) surveyedMember {
+		w := surveyedMember{id: cluster.PeerID{name[0]}, name: name, voter: true, answers: true,
+			logSummary: logSummary{tail: raft.Tail{Last: last, Term: term}}}
 		for _, f := range change {
 			f(&w)
 		}
 		return w
 	}
-	gone := func(w *witness) { w.answers = false }
-	learner := func(w *witness) { w.voter = false }
-	held := func(w *witness) { w.held = true }
-	led := func(w *witness) { w.leader = "x" }
+	gone := func(w *surveyedMember) { w.answers = false }
+	learner := func(w *surveyedMember) { w.voter = false }
+	held := func(w *surveyedMember) { w.held = true }
+	led := func(w *surveyedMember) { w.leader = "x" }
 	for _, c := range []struct {
 		what          string
-		self          witness
-		others        []witness
+		self          surveyedMember
+		others        []surveyedMember
 		refused, next string // parts of the message
 	}{
-		{"the only voter of two is lost", see("b", 9, 2, learner), []witness{see("a", 0, 0, gone)}, "", ""},
-		{"the learner of two is lost", see("a", 9, 2, led), []witness{see("b", 0, 0, learner, gone)},
+		{"the only voter of two is lost", see("b", 9, 2, learner), []surveyedMember{see("a", 0, 0, gone)}, "", ""},
+		{"the learner of two is lost", see("a", 9, 2, led), []surveyedMember{see("b", 0, 0, learner, gone)},
 			"nothing is to be recovered", "dfsctl peer remove b"},
-		{"two of three are lost", see("a", 9, 2), []witness{see("b", 0, 0, gone), see("c", 0, 0, gone)}, "", ""},
-		{"this one is cut off", see("a", 9, 2), []witness{see("b", 0, 0, gone), see("c", 12, 3, learner, led)},
+		{"two of three are lost", see("a", 9, 2), []surveyedMember{see("b", 0, 0, gone), see("c", 0, 0, gone)}, "", ""},
+		{"this one is cut off", see("a", 9, 2), []surveyedMember{see("b", 0, 0, gone), see("c", 12, 3, learner, led)},
 			"c answers and has a leader", "on c"},
-		{"they vote just now", see("a", 9, 2), []witness{see("b", 9, 2), see("c", 0, 0, gone)},
+		{"they vote just now", see("a", 9, 2), []surveyedMember{see("b", 9, 2), see("c", 0, 0, gone)},
 			"a majority of the voters answers (a, b)", "wait ready"},
-		{"two voters without logs cannot admit each other", see("a", 9, 2), []witness{see("b", 0, 0,
-			func(w *witness) { w.logless = true }), see("c", 0, 0, gone)}, "", ""},
-		{"those that came back too late do not vote", see("a", 9, 2, held), []witness{see("b", 9, 2, held), see("c",
-			0, 0, gone)}, "", ""},
-		{"a learner has a longer log", see("a", 9, 2), []witness{see("b", 0, 0, gone), see("c", 0, 0, gone), see("d",
-			10, 2, learner)}, "d has a newer log", "on d"},
-		{"a learner has entries of a later leader", see("a", 9, 2), []witness{see("b", 0, 0, gone), see("c", 0, 0,
-			gone), see("d", 8, 3, learner)}, "d has a newer log", "on d"},
-		{"an old version answers", see("a", 9, 2), []witness{see("b", 0, 0, gone), see("c", 0, 0,
-			func(w *witness) { w.elder = true })}, "too old", "update dfs there"},
-		{"there is no state here", see("a", 9, 2, func(w *witness) { w.stateless = true }), []witness{see("b", 0, 0,
-			gone)}, "no state here", "another peer"},
-		{"the last one has lost its log, and has its state", see("a", 9, 2, func(w *witness) { w.logless = true }),
-			[]witness{see("b", 0, 0, gone)}, "", ""},
+		{"two voters without logs cannot admit each other", see("a", 9, 2), []surveyedMember{see("b", 0, 0,
+			func(w *surveyedMember) { w.logless = true }), see("c", 0, 0, gone)}, "", ""},
+		{"those that came back too late do not vote", see("a", 9, 2, held),
+			[]surveyedMember{see("b", 9, 2, held), see("c", 0, 0, gone)}, "", ""},
+		{"a learner has a longer log", see("a", 9, 2),
+			[]surveyedMember{see("b", 0, 0, gone), see("c", 0, 0, gone), see("d", 10, 2, learner)},
+			"d has a newer log", "on d"},
+		{"a learner has entries of a later leader", see("a", 9, 2),
+			[]surveyedMember{see("b", 0, 0, gone), see("c", 0, 0, gone), see("d", 8, 3, learner)},
+			"d has a newer log", "on d"},
+		{"an old version answers", see("a", 9, 2), []surveyedMember{see("b", 0, 0, gone), see("c", 0, 0,
+			func(w *surveyedMember) { w.tooOld = true })}, "too old", "update dfs there"},
+		{"there is no state here", see("a", 9, 2, func(w *surveyedMember) { w.stateless = true }),
+			[]surveyedMember{see("b", 0, 0, gone)}, "no state here", "another peer"},
+		{"the last one has lost its log, and has its state",
+			see("a", 9, 2, func(w *surveyedMember) { w.logless = true }),
+			[]surveyedMember{see("b", 0, 0, gone)}, "", ""},
 	} {
 		refused, next := judge(c.self, c.others)
 		if (refused == "") != (c.refused == "") || !strings.Contains(refused, c.refused) || !strings.Contains(next,

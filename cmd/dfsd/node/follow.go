@@ -30,7 +30,7 @@ type subscriber struct {
 	entry []meta.Change // the changes of the present entry
 }
 
-var _ state.Foreseer = (*subscriber)(nil)
+var _ state.PrepareSubscriber = (*subscriber)(nil)
 
 // Applied implements state.Subscriber.
 func (f *subscriber) Applied(e state.Applied) {
@@ -59,7 +59,7 @@ func (f *subscriber) Applied(e state.Applied) {
 	}
 }
 
-// Prepared implements state.Foreseer.
+// Prepared implements state.PrepareSubscriber.
 func (f *subscriber) Prepared(e state.Applied) {
 	f.entry = f.entry[:0]
 	if e.ShowsEarlier {
@@ -149,8 +149,8 @@ func (d *mounted) owes() bool {
 	return !d.redone.Load() || d.fs.AnyUnflushed() || d.delegations.Status().Queue > 0
 }
 
-// forfeit is called when this mount's lease was lost.
-func (d *mounted) forfeit() {
+// onLeaseLost is called when this mount's lease was lost.
+func (d *mounted) onLeaseLost() {
 	if d.fs != nil {
 		d.fs.Forfeit()
 	}
@@ -169,8 +169,8 @@ func (l *leadership) leads(_ uint64, leading bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.readmits = map[cluster.PeerID]*readmission{}
-	l.words, l.spoke, l.ledSince = map[cluster.PeerID]repair.Word{}, map[uint64]time.Time{}, time.Now()
-	l.owing, l.farewells = map[cluster.PeerID]bool{}, nil
+	l.peerReports, l.reportedAt, l.ledSince = map[cluster.PeerID]repair.PeerReport{}, map[uint64]time.Time{}, time.Now()
+	l.hasUnsent, l.leavingMembers = map[cluster.PeerID]bool{}, nil
 	l.leading.Store(leading)
 }
 
@@ -182,25 +182,25 @@ func (l *leadership) reported(from cluster.PeerID, b []byte) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.spoke[w.Session] = time.Now()
-	l.owing[from] = w.Owes
+	l.reportedAt[w.Session] = time.Now()
+	l.hasUnsent[from] = w.Owes
 	session := w.Session
 	if w.Many {
 		session = 0 // then no deleted file is removed, because the list of this session is missing
 	}
-	l.words[from] = repair.Word{
+	l.peerReports[from] = repair.PeerReport{
 		Peer: from, Session: session, Acked: w.Acked, Synced: w.Synced, Dropped: w.Confirmed, Held: slices.Clone(
 			w.Held),
 	}
 }
 
-func (l *leadership) allWords() []repair.Word {
+func (l *leadership) allReports() []repair.PeerReport {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	out := make([]repair.Word, 0, len(l.words))
-	for _, w := range l.words {
+	out := make([]repair.PeerReport, 0, len(l.peerReports))
+	for _, w := range l.peerReports {
 		out = append(out, w)
 	}
-	slices.SortFunc(out, func(a, b repair.Word) int { return a.Peer.Compare(b.Peer) })
+	slices.SortFunc(out, func(a, b repair.PeerReport) int { return a.Peer.Compare(b.Peer) })
 	return out
 }

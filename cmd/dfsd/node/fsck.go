@@ -51,7 +51,7 @@ func (f *fsck) walk(ctx context.Context, name string, i meta.Inode) error {
 		list, err := v.List(i.Ino, after, 256)
 		v.Close()
 		if err != nil || len(list) == 0 {
-			return goneIsFine(err)
+			return ignoreNotExist(err)
 		}
 		for _, d := range list {
 			if err := f.walk(ctx, path.Join(name, d.Name), d.Inode); err != nil {
@@ -68,7 +68,7 @@ func (f *fsck) file(ctx context.Context, name string, i meta.Inode) error {
 	m, err := v.Extents(i.Ino, 0, meta.SizeMax)
 	v.Close()
 	if err != nil {
-		return goneIsFine(err)
+		return ignoreNotExist(err)
 	}
 	var bad []admin.DamagedRange
 	members := f.in.roster.view()

@@ -87,20 +87,20 @@ type replica struct {
 	extent blockstore.ID
 }
 
-// tellers queues reports about other peers' bad replicas, each replica at most once in tellAgain.
-type tellers struct {
+// badReplicaReports queues reports about other peers' bad replicas, each replica at most once in tellAgain.
+type badReplicaReports struct {
 	queue chan replica
 
 	mu   sync.Mutex
 	told map[replica]time.Time
 }
 
-func newTellers() *tellers {
-	return &tellers{queue: make(chan replica, tellMax), told: map[replica]time.Time{}}
+func newBadReplicaReports() *badReplicaReports {
+	return &badReplicaReports{queue: make(chan replica, tellMax), told: map[replica]time.Time{}}
 }
 
 // fresh reports whether r was not reported lately.
-func (t *tellers) fresh(r replica, now time.Time) bool {
+func (t *badReplicaReports) fresh(r replica, now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if now.Sub(t.told[r]) < tellAgain {

@@ -47,8 +47,8 @@ func others(v *cluster.View, id cluster.PeerID) (stay, there []cluster.PeerID) {
 	return stay, there
 }
 
-// homeless returns the paths of up to limit files that would lose data with member id.
-func (h *holdings) homeless(id cluster.PeerID, limit int) (paths []string, err error) {
+// filesLostWith returns the paths of up to limit files that would lose data with member id.
+func (h *holdings) filesLostWith(id cluster.PeerID, limit int) (paths []string, err error) {
 	v, err := h.store.newest()
 	if err != nil {
 		return nil, err
@@ -56,11 +56,12 @@ func (h *holdings) homeless(id cluster.PeerID, limit int) (paths []string, err e
 	defer v.Close()
 	members := h.roster.view()
 	_, there := others(&members, id)
-	return homeless(v, there, limit)
+	return filesWithoutReplica(v, there, limit)
 }
 
-// homeless returns the paths of up to limit files with an extent that has no replica on any of the given peers.
-func homeless(v *meta.Image, there []cluster.PeerID, limit int) (paths []string, err error) {
+// filesWithoutReplica returns the paths of up to limit files with an extent that has no replica on any of the given
+// peers.
+func filesWithoutReplica(v *meta.Image, there []cluster.PeerID, limit int) (paths []string, err error) {
 	var inos []meta.Ino
 	for at, done := (meta.Place{}), false; !done && len(inos) < limit; {
 		var more []meta.Ino

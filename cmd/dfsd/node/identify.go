@@ -33,7 +33,7 @@ func (n *Node) identify(ctx context.Context) ([]cluster.Member, error) {
 	case !errors.Is(err, fault.NotExist):
 		return nil, err
 	}
-	if err := n.data.unborn(); err != nil {
+	if err := n.data.removeUnfinishedPeer(); err != nil {
 		return nil, err
 	}
 	var token identity.Token

@@ -31,7 +31,7 @@ func (in *inspector) ConvertLayout(ctx context.Context, path string) (admin.Conv
 			files = append(files, i.Ino)
 		}
 		if i.Layout.Redundancy() != want && (i.Type == meta.File || i.Type == meta.Dir) {
-			set.Go(func() error { return goneIsFine(in.changeLayout(ctx, i.Ino, i.Layout.As(want))) })
+			set.Go(func() error { return ignoreNotExist(in.changeLayout(ctx, i.Ino, i.Layout.As(want))) })
 		}
 	})
 	if err = errors.Join(err, set.Wait()); err != nil {
@@ -75,7 +75,7 @@ func (in *inspector) PlanLayout(ctx context.Context, path, text string) (admin.L
 	defer v.Close()
 	for _, ino := range files {
 		bytes, stored, err := taken(ctx, v, ino)
-		if err = goneIsFine(err); err != nil {
+		if err = ignoreNotExist(err); err != nil {
 			return p, err
 		}
 		p.Files++
@@ -145,7 +145,7 @@ func (in *inspector) below(ctx context.Context, top meta.Inode, fn func(meta.Ino
 			list, err := v.List(todo[0], after, 256)
 			v.Close()
 			if err != nil {
-				if err = goneIsFine(err); err != nil {
+				if err = ignoreNotExist(err); err != nil {
 					return err
 				}
 				break

@@ -12,9 +12,9 @@ import (
 	"dfs/cluster/state"
 )
 
-// levelCalm is how long all members must have supported the next format level before it begins. By then every peer has
+// levelAfter is how long all members must have supported the next format level before it begins. By then every peer has
 // heard of a member that another peer admits at the same time.
-const levelCalm = 2 * time.Second
+const levelAfter = 2 * time.Second
 
 // levelAgain is how often the level is logged again for a member that was downgraded.
 const levelAgain = 10 * time.Second
@@ -70,7 +70,7 @@ func (l *levels) raise(ctx context.Context, now time.Time, propose proposer) err
 	case l.since.IsZero():
 		l.since = now
 		return nil
-	case now.Sub(l.since) < levelCalm:
+	case now.Sub(l.since) < levelAfter:
 		return nil
 	}
 	l.since = time.Time{}

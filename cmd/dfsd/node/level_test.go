@@ -50,11 +50,11 @@ func TestTheLevelWaitsForAllMembers(t *testing.T) {
 				t.Errorf("held back by %q, want %q", got, test.says)
 			}
 			start := time.Unix(1e9, 0)
-			for _, after := range []time.Duration{0, levelCalm - 1, levelCalm, 2 * levelCalm} {
+			for _, after := range []time.Duration{0, levelAfter - 1, levelAfter, 2 * levelAfter} {
 				if err := l.raise(t.Context(), start.Add(after), propose); err != nil {
 					t.Fatal(err)
 				}
-				if raised := now != atLevel(level.First); raised != (test.raised && after >= levelCalm) {
+				if raised := now != atLevel(level.First); raised != (test.raised && after >= levelAfter) {
 					t.Errorf("after %v: level %d", after, now)
 				}
 			}
@@ -73,7 +73,7 @@ func TestAMemberThatJoinsMeanwhileIsWaitedFor(t *testing.T) {
 	start := time.Unix(1e9, 0)
 	for i, ms := range [][]cluster.Member{{a}, {a, b}, {a}} {
 		r.setMembers(uint64(i), ms)
-		if err := l.raise(t.Context(), start.Add(time.Duration(i)*levelCalm), propose); err != nil {
+		if err := l.raise(t.Context(), start.Add(time.Duration(i)*levelAfter), propose); err != nil {
 			t.Fatal(err)
 		}
 	}

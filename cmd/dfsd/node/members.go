@@ -23,7 +23,7 @@ type hints struct {
 	damaged  uint64 // those of them without a good replica anywhere
 	free     int64  // free bytes on the disk of its log and state; 0: unknown
 	trouble  string
-	unled    bool   // it cannot reach the leader
+	noLeader bool   // it cannot reach the leader
 	misses   uint64 // number of members that others hear and it cannot reach
 	work     gossip.Work
 	level    uint32 // highest format level it supports; 0: not heard

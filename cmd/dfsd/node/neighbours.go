@@ -40,7 +40,7 @@ func (n *Node) newNeighbours() *neighbours {
 		Log:      n.log,
 		Networks: func() []discover.Network { return reachedFrom(n.cfg.Listen, discover.Interfaces()) },
 		Beacon:   func() discover.Beacon { return nb.beacon(n.cfg.Advertise, n.location.addrs()) },
-		OnPeer:   func(h discover.Heard) { n.roster.sighted(h.Peer, h.At) },
+		OnPeer:   func(h discover.Heard) { n.roster.recordBeacon(h.Peer, h.At) },
 	})
 	return nb
 }
@@ -118,8 +118,8 @@ func (nb *neighbours) Nearby(context.Context) (admin.Nearby, error) {
 // sightingsMax is the number of addresses that a roster remembers from beacons of one peer.
 const sightingsMax = 4
 
-// sighted notes where a beacon comes from that a member has proved to be its own.
-func (r *roster) sighted(id cluster.PeerID, at []string) {
+// recordBeacon notes where a beacon comes from that a member has proved to be its own.
+func (r *roster) recordBeacon(id cluster.PeerID, at []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if _, ok := r.members[id]; ok || r.newcomers[id] > 0 {

@@ -30,8 +30,8 @@ func TestBeaconsGoWhereOthersReachThePeer(t *testing.T) {
 func TestSightings(t *testing.T) {
 	r := newRoster(pid(1), []cluster.Member{{ID: pid(1)}, {ID: pid(2), Addr: "old:2"}})
 	r.found(pid(2), "older:2")
-	r.sighted(pid(2), []string{"new:2"})
-	r.sighted(pid(3), []string{"new:3"})
+	r.recordBeacon(pid(2), []string{"new:2"})
+	r.recordBeacon(pid(3), []string{"new:3"})
 	if got := r.addrsOf(pid(2)); !slices.Equal(got, []string{"new:2", "older:2", "old:2"}) {
 		t.Errorf("a member is looked for at %v", got)
 	}

@@ -42,7 +42,7 @@ func (in *introductions) run(ctx context.Context) error {
 	tick := clock.NewTicker(newcomersEvery)
 	defer tick.Stop()
 	for {
-		if from, ok := in.informant(); ok {
+		if from, ok := in.peerToAsk(); ok {
 			call, cancel := context.WithTimeout(ctx, newcomersWithin)
 			ask, reply := message.JoinedSince{Index: in.store.machine.Applied()}, message.Newcomers{}
 			if err := in.net.Call(call, from, &ask, &reply); err == nil {
@@ -58,9 +58,9 @@ func (in *introductions) run(ctx context.Context) error {
 	}
 }
 
-// informant returns the peer to ask. It is a member by the facts, never a newcomer. It prefers the leader, to which
+// peerToAsk returns the peer to ask. It is a member by the facts, never a newcomer. It prefers the leader, to which
 // there is a link anyway. Even a former leader may have news: a learner may not know of the new leader yet.
-func (in *introductions) informant() (who cluster.PeerID, ok bool) {
+func (in *introductions) peerToAsk() (who cluster.PeerID, ok bool) {
 	lead := in.store.group.Status().Leader
 	if lead == in.self {
 		return who, false

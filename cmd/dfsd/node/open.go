@@ -32,7 +32,7 @@ func (n *Node) abandon() error {
 	if n.net != nil {
 		errs = append(errs, n.net.Run(over))
 	}
-	return errors.Join(append(errs, n.close(), n.mounted.early.vanish(n.cfg.KeepMount))...)
+	return errors.Join(append(errs, n.close(), n.mounted.early.removeMount(n.cfg.KeepMount))...)
 }
 
 func (n *Node) open(ctx context.Context) error {
@@ -117,7 +117,7 @@ func (n *Node) serveOthers() {
 	n.net.Serve(kindSuspect, kindSuspect, n.upkeep.serveSuspect)
 	n.net.Serve(kindExamine, kindExamine, n.upkeep.serveExamine)
 	n.net.Serve(kindReadmit, kindReadmit, n.lead.serveReadmit)
-	n.net.Serve(kindWord, kindWord, n.epochs.serveWord)
+	n.net.Serve(kindLogSummary, kindLogSummary, n.epochs.serveLogSummary)
 	n.net.Serve(message.KindNewcomers, message.KindNewcomers, n.introductions.serve)
 	n.net.Serve(kindScrub, kindScrub, only(may.admin, n.upkeep.serveScrub))
 	n.net.Serve(kindPull, kindPull, only(may.admin, n.upkeep.servePull))

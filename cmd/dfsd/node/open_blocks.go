@@ -81,11 +81,11 @@ func (n *Node) openKeepers() {
 	n.caretaker.copying = h.progress
 	h.thinner = &thinner{
 		log: n.log, store: n.store, roster: n.roster, levels: n.store.machine, keeper: n.lead.keeper,
-		calm: cmp.Or(n.cfg.SurplusAfter, surplusCalm), leading: &n.lead.leading,
+		calm: cmp.Or(n.cfg.SurplusAfter, surplusAfter), leading: &n.lead.leading,
 	}
 	h.balancer = &balancer{
 		log: n.log, store: n.store, levels: n.store.machine, members: n.pool.View, keeper: n.lead.keeper,
-		calm: cmp.Or(n.cfg.BalanceAfter, balance.Calm), rate: n.cfg.RepairRate,
+		calm: cmp.Or(n.cfg.BalanceAfter, balance.StartAfter), rate: n.cfg.RepairRate,
 		started: &n.started, leading: &n.lead.leading, stuck: &n.lead.stuck, events: &n.events,
 	}
 	n.balancer = h.balancer
@@ -101,8 +101,8 @@ func (n *Node) openKeepers() {
 		started: &n.started, leading: &n.lead.leading, asked: make(chan *conversion, convertQueue),
 	}
 	h.defrag = &defragmenter{
-		log: n.log, store: n.store, keeper: n.lead.keeper, calm: cmp.Or(n.cfg.Calm, defragCalm),
-		started: &n.started, leading: &n.lead.leading, crowds: make(chan crowd, crowdQueue),
+		log: n.log, store: n.store, keeper: n.lead.keeper, calm: cmp.Or(n.cfg.Calm, defragAfter),
+		started: &n.started, leading: &n.lead.leading, crowds: make(chan fragmentedWindow, crowdQueue),
 	}
 }
 

@@ -49,7 +49,7 @@ func (n *Node) openState() error {
 		}
 		err = n.tryState()
 	}
-	var strange *misfit
+	var strange *dataDirError
 	if errors.As(err, &strange) {
 		return err
 	}
@@ -149,7 +149,7 @@ func (n *Node) newUpkeep() *upkeep {
 		id: n.id, data: n.data, log: n.log, events: &n.events, started: &n.started, quit: n.quit,
 		checked: n.epochs.countAgain,
 		kv:      n.state.disk, store: n.store, reached: n.store.reached, roster: n.roster, net: n.net,
-		tellers: newTellers(),
+		tellers: newBadReplicaReports(),
 	}
 	u.claims = &repair.Claims{
 		Self:    n.id.ID(),
@@ -168,7 +168,7 @@ func (n *Node) newLeadership() *leadership {
 		voterGrace:    cmp.Or(n.cfg.VoterGrace, voterGrace),
 		sessionExpiry: cmp.Or(n.cfg.SessionExpiry, sessionExpiry),
 		lapsed:        make(chan struct{}, 1),
-		words:         map[cluster.PeerID]repair.Word{},
+		peerReports:   map[cluster.PeerID]repair.PeerReport{},
 		readmits:      map[cluster.PeerID]*readmission{},
 	}
 }
@@ -183,7 +183,7 @@ func (n *Node) openDriver() {
 		AckedPrepared: func(id uint64) { n.store.group.KernelAckedPrepared(id) },
 		Rejoin:        func() { n.store.group.Rejoin() },
 		Open:          n.mounted.opened,
-		Lost:          n.mounted.forfeit,
+		Lost:          n.mounted.onLeaseLost,
 		Now:           clock.Boot,
 		WhenCutOff:    whenCutOff(n.cfg.WhenCutOff),
 		CutOffAfter:   n.cfg.CutOff,
@@ -215,23 +215,23 @@ func (n *Node) openGroup(f *subscriber) error {
 		SegmentBytes: segmentBytes,
 		Cipher:       n.data.cipher,
 
-		Log:          n.log,
-		Scarce:       n.data.scarce,
-		Far:          n.far,
-		Lost:         n.ownLog.lost.Load(),
-		Readmit:      n.ownLog.ask,
-		Members:      n.roster.everyone,
-		Readmitted:   n.ownLog.readmitted,
-		OnApplied:    f.applied,
-		OnPrepared:   f.prepared,
-		OnUnprepared: driver.Unprepared,
-		OnReset:      f.reset,
-		OnFetched:    driver.CatchingUp,
-		OnReleased:   func(s lease.Seen) { driver.Released(s); n.store.released.open(s) },
-		OnLease:      driver.Leased,
-		OnLeader:     n.lead.leads,
-		OnLapse:      n.lead.lapse,
-		OnNote:       n.lead.reported,
+		Log:            n.log,
+		DiskNearlyFull: n.data.scarce,
+		Far:            n.far,
+		Lost:           n.ownLog.lost.Load(),
+		Readmit:        n.ownLog.ask,
+		Members:        n.roster.everyone,
+		Readmitted:     n.ownLog.readmitted,
+		OnApplied:      f.applied,
+		OnPrepared:     f.prepared,
+		OnUnprepared:   driver.Unprepared,
+		OnReset:        f.reset,
+		OnFetched:      driver.CatchingUp,
+		OnReleased:     func(s lease.Seen) { driver.Released(s); n.store.released.open(s) },
+		OnLease:        driver.Leased,
+		OnLeader:       n.lead.leads,
+		OnLapse:        n.lead.lapse,
+		OnNote:         n.lead.reported,
 	})
 	if errors.Is(err, fault.Corrupt) {
 		return &rottenLog{err}

@@ -13,7 +13,7 @@ import (
 // otherDrives describes the members of other epochs. A rejoining peer gets its state from them.
 type otherDrives struct {
 	own       cluster.Epoch
-	apart     []peer.Apart
+	apart     []peer.OtherEpochPeer
 	holders   []string  // names of the members that keep this peer from serving
 	asked     time.Time // when the members were called; those not heard since do not answer
 	name      func(cluster.PeerID) string

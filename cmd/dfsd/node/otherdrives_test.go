@@ -15,28 +15,29 @@ import (
 func TestRejoinNeedsADriveThatAnswers(t *testing.T) {
 	asked := time.Now()
 	one, two := cluster.Epoch{}.Next(7, 2, asked), cluster.Epoch{}.Next(8, 3, asked)
-	heard := func(name string, e cluster.Epoch, after time.Duration) peer.Apart {
-		return peer.Apart{Peer: cluster.PeerID{name[0]}, Epoch: e, Answered: true, Member: true,
+	heard := func(name string, e cluster.Epoch, after time.Duration) peer.OtherEpochPeer {
+		return peer.OtherEpochPeer{Peer: cluster.PeerID{name[0]}, Epoch: e, Answered: true, Member: true,
 			Heard: asked.Add(after)}
 	}
 	removed := heard("b", one, 1)
 	removed.Member = false
 	for _, c := range []struct {
 		what    string
-		apart   []peer.Apart
+		apart   []peer.OtherEpochPeer
 		holders []string
 		prefix  string
 		by      string
 		refused string
 	}{
-		{"it answers", []peer.Apart{heard("b", one, 1)}, nil, "", "b", ""},
-		{"one of two answers", []peer.Apart{heard("b", one, 1), heard("c", one, -1)}, nil, "", "b c", ""},
-		{"it answered some time ago", []peer.Apart{heard("b", one, -1)}, nil, "", "", "b does not answer now"},
+		{"it answers", []peer.OtherEpochPeer{heard("b", one, 1)}, nil, "", "b", ""},
+		{"one of two answers", []peer.OtherEpochPeer{heard("b", one, 1), heard("c", one, -1)}, nil, "", "b c", ""},
+		{"it answered some time ago", []peer.OtherEpochPeer{heard("b", one, -1)}, nil, "", "", "b does not answer now"},
 		{"it was forgotten since", nil, []string{"b"}, "", "", "b does not answer now"},
 		{"nobody was recovered", nil, nil, "", "", "no member belongs to another epoch"},
-		{"two were recovered", []peer.Apart{heard("b", one, 1), heard("c", two, -1)}, nil, "", "", "several epochs"},
-		{"a person chose", []peer.Apart{heard("b", one, 1), heard("c", two, -1)}, nil, one.String(), "b", ""},
-		{"it was removed", []peer.Apart{removed}, nil, "", "", "has removed this peer"},
+		{"two were recovered", []peer.OtherEpochPeer{heard("b", one, 1), heard("c", two, -1)}, nil, "", "",
+			"several epochs"},
+		{"a person chose", []peer.OtherEpochPeer{heard("b", one, 1), heard("c", two, -1)}, nil, one.String(), "b", ""},
+		{"it was removed", []peer.OtherEpochPeer{removed}, nil, "", "", "has removed this peer"},
 	} {
 		o := otherDrives{apart: c.apart, holders: c.holders, asked: asked,
 			name: func(id cluster.PeerID) string { return string(id[:1]) }}

@@ -357,8 +357,8 @@ func answers(net *peer.Net, id cluster.PeerID) bool {
 		!net.Silent(id)
 }
 
-// goneIsFine ignores the error for a name that was removed while it was being examined.
-func goneIsFine(err error) error {
+// ignoreNotExist ignores the error for a name that was removed while it was being examined.
+func ignoreNotExist(err error) error {
 	if fault.KindOf(err) == fault.NotExist {
 		return nil
 	}

@@ -75,7 +75,7 @@ func (p *presence) run(ctx context.Context) error {
 		p.mounted.watchCutOff()
 		p.epochs.watch()
 		p.store.group.Note(p.note().Encode())
-		p.say()
+		p.publish()
 	}
 }
 
@@ -140,8 +140,8 @@ func (p *presence) keepSession(ctx context.Context) error {
 	return nil
 }
 
-// say reports this peer's condition to the others.
-func (p *presence) say() {
+// publish reports this peer's condition to the others.
+func (p *presence) publish() {
 	own := p.own()
 	p.tellTrouble(own.trouble)
 	report := gossip.Report{
@@ -155,7 +155,7 @@ func (p *presence) say() {
 		Reserve:  p.volume.offer / 100,
 		Load:     own.load / float64(runtime.NumCPU()),
 		Synced:   p.upkeep.synced.Load(),
-		Unled:    p.unled(),
+		NoLeader: p.noLeader(),
 		Misses:   p.misses(),
 		Work:     own.work,
 		Level:    level.Newest,
@@ -177,10 +177,10 @@ func (p *presence) own() hints {
 		work: p.work(), secrecy: p.secrecy()}
 }
 
-// unled reports whether this peer does not reach the leader without a relay, or knows of none.
-func (p *presence) unled() bool {
+// noLeader reports whether this peer does not reach the leader without a relay, or knows of none.
+func (p *presence) noLeader() bool {
 	lead := p.store.group.Status().Leader
-	return p.started.Load() && lead != p.id && (lead.IsZero() || afar(p.net, lead))
+	return p.started.Load() && lead != p.id && (lead.IsZero() || notDirect(p.net, lead))
 }
 
 // misses counts the members that others can hear and this peer cannot reach. Voters report the number, because they may
@@ -192,7 +192,7 @@ func (p *presence) misses() uint64 {
 		if self != nil && self.Voter {
 			p.net.Send(id)
 		}
-		return afar(p.net, id)
+		return notDirect(p.net, id)
 	})
 }
 
@@ -254,14 +254,14 @@ func (p *presence) hint(own hints) {
 		}
 		all[id] = hints{seen: h.Seen, stored: h.Report.Stored, capacity: h.Report.Capacity, load: h.Report.Load,
 			bad: h.Report.Bad, damaged: h.Report.Damaged, free: h.Report.Free, trouble: h.Report.Trouble,
-			unled: h.Report.Unled, misses: h.Report.Misses, work: h.Report.Work, level: levelOf(h),
+			noLeader: h.Report.NoLeader, misses: h.Report.Misses, work: h.Report.Work, level: levelOf(h),
 			secrecy: h.Report.Secrecy}
 	}
 	all[p.id] = own
 	p.roster.hint(all)
 	voters := p.store.group.Status().Voters
 	p.roster.setVoters(voters)
-	p.store.cramped.Store(cramped(voters, func(id cluster.PeerID) int64 { return all[id].free }))
+	p.store.cramped.Store(votersNearlyFull(voters, func(id cluster.PeerID) int64 { return all[id].free }))
 }
 
 // note returns this peer's report to the leader. It reads the mount's progress before the list of open files, so that

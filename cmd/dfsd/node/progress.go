@@ -22,10 +22,10 @@ type progress struct {
 
 	mu   sync.Mutex
 	most int64 // since copies were last complete
-	seen []sight
+	seen []progressSample
 }
 
-type sight struct {
+type progressSample struct {
 	at    time.Time
 	below int64
 }
@@ -54,16 +54,16 @@ func (p *progress) look(now time.Time, below int64) {
 		p.most, p.seen = p.most+below-p.seen[n-1].below, nil
 	}
 	p.most = max(p.most, below)
-	if p.seen = append(p.seen, sight{now, below}); len(p.seen) > progressWindow {
+	if p.seen = append(p.seen, progressSample{now, below}); len(p.seen) > progressWindow {
 		p.seen = p.seen[1:]
 	}
 }
 
 // fill says how far repair is.
-func (p *progress) fill(s *admin.RepairStatus) { s.DoneBytes, s.SecondsLeft = p.sofar() }
+func (p *progress) fill(s *admin.RepairStatus) { s.DoneBytes, s.SecondsLeft = p.estimate() }
 
-// sofar returns how much is done, and how long the rest will take if it goes on like that; nil: unknown.
-func (p *progress) sofar() (done int64, secondsLeft *float64) {
+// estimate returns how much is done, and how long the rest will take if it goes on like that; nil: unknown.
+func (p *progress) estimate() (done int64, secondsLeft *float64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.seen) == 0 {

@@ -40,7 +40,7 @@ func (b *balancer) Rebalance(ctx context.Context, verb string) (r admin.Rebalanc
 	if err != nil {
 		return r, err
 	}
-	r.Balancing, r.ApartPercent = b.status(), 100*plan.Apart()
+	r.Balancing, r.ApartPercent = b.status(), 100*plan.Spread()
 	members := b.peers()
 	if verb == admin.RebalancePlan {
 		r.LeftBytes = 0

@@ -73,7 +73,7 @@ func (d *directory) startOver() string {
 // wrong, because a member that was away does not know who has joined meanwhile. So refusals count only while this peer
 // has no link to another member.
 func (mb *membership) refusers() []string {
-	return mb.estranged(func(l peer.LinkState) bool { return l.Refused })
+	return mb.matchingWhileIsolated(func(l peer.LinkState) bool { return l.Refused })
 }
 
 // callAll opens a link to every member that has none, because only the caller learns of a refusal.
@@ -85,9 +85,9 @@ func (mb *membership) callAll() {
 	}
 }
 
-// estranged returns the names of the members whose links satisfy the function match, if no leader is known and no link
-// is up.
-func (mb *membership) estranged(match func(peer.LinkState) bool) (names []string) {
+// matchingWhileIsolated returns the names of the members whose links satisfy the function match, if no leader is known
+// and no link is up.
+func (mb *membership) matchingWhileIsolated(match func(peer.LinkState) bool) (names []string) {
 	if !mb.group.Status().Leader.IsZero() {
 		return nil
 	}
@@ -106,16 +106,16 @@ func (mb *membership) estranged(match func(peer.LinkState) bool) (names []string
 // looks like a removal. The message names the clock first, because the remedy for a removal deletes this peer's data.
 func (mb *membership) refusal() string {
 	if who := mb.refusers(); len(who) > 0 {
-		return disowned(who, mb.id.Name, time.Now())
+		return refusedText(who, mb.id.Name, time.Now())
 	}
-	if who := mb.estranged(func(l peer.LinkState) bool { return l.Untimely }); len(who) > 0 {
+	if who := mb.matchingWhileIsolated(func(l peer.LinkState) bool { return l.BadCertDates }); len(who) > 0 {
 		return fmt.Sprintf("a clock is wrong: here it is %s, and the certificate of %s is not valid then",
 			onClock(time.Now()), strings.Join(who, " and of "))
 	}
 	return ""
 }
 
-func disowned(by []string, from string, now time.Time) string {
+func refusedText(by []string, from string, now time.Time) string {
 	verb := "take"
 	if len(by) == 1 {
 		verb = "takes"

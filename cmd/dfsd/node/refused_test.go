@@ -15,7 +15,7 @@ func TestMessageForARefusedPeer(t *testing.T) {
 		"b and c no longer take this peer for a member of home: a clock is wrong (here it is 2031-05-06 07:08 " +
 			"UTC), or it was removed": {"b", "c"},
 	} {
-		if got := disowned(by, "home", now); got != want {
+		if got := refusedText(by, "home", now); got != want {
 			t.Errorf("%q", got)
 		}
 	}

@@ -24,7 +24,7 @@ func (e *epochs) Rejoin(ctx context.Context, epoch string, yes bool) (r admin.Re
 	n := e.n
 	r = admin.Rejoin{Peer: e.nameOf(n.id.ID()), Epoch: n.id.Epoch.String(), By: []string{}}
 	asked := time.Now()
-	e.callApart(ctx, asked)
+	e.callOtherEpochs(ctx, asked)
 	others := otherDrives{own: n.id.Epoch, apart: e.apart(), holders: e.holders(), asked: asked, name: e.nameOf,
 		startOver: n.data.startOver()}
 	to, by, err := others.choose(epoch)
@@ -64,12 +64,12 @@ func (e *epochs) holders() (names []string) {
 	return names
 }
 
-// callApart calls the members of other epochs. It waits until all of them were heard since asked, for a few seconds at
-// most.
-func (e *epochs) callApart(ctx context.Context, asked time.Time) {
+// callOtherEpochs calls the members of other epochs. It waits until all of them were heard since asked, for a few
+// seconds at most.
+func (e *epochs) callOtherEpochs(ctx context.Context, asked time.Time) {
 	ctx, cancel := context.WithTimeout(ctx, surveyWithin)
 	defer cancel()
-	silent := func(a peer.Apart) bool { return a.Heard.Before(asked) }
+	silent := func(a peer.OtherEpochPeer) bool { return a.Heard.Before(asked) }
 	for slices.ContainsFunc(e.apart(), silent) {
 		e.n.callAll()
 		if !clock.Sleep(ctx, heldLook) {
@@ -94,8 +94,10 @@ func (e *epochs) countAgain(ctx context.Context) {
 }
 
 // later returns the members that belong to a later epoch than this peer.
-func (e *epochs) later() []peer.Apart {
-	return slices.DeleteFunc(e.apart(), func(a peer.Apart) bool { return a.Epoch.Number <= e.n.id.Epoch.Number })
+func (e *epochs) later() []peer.OtherEpochPeer {
+	return slices.DeleteFunc(e.apart(), func(a peer.OtherEpochPeer) bool {
+		return a.Epoch.Number <= e.n.id.Epoch.Number
+	})
 }
 
 // hold returns when this peer may open its log. If the cluster was recovered without this peer, it would serve a second
@@ -106,13 +108,13 @@ func (e *epochs) hold(ctx context.Context) {
 		by := e.later()
 		e.mu.Lock()
 		for _, a := range by {
-			if i := slices.IndexFunc(e.held, func(h peer.Apart) bool { return h.Peer == a.Peer }); i < 0 {
+			if i := slices.IndexFunc(e.held, func(h peer.OtherEpochPeer) bool { return h.Peer == a.Peer }); i < 0 {
 				e.held = append(e.held, a)
 			}
 		}
 		for _, l := range e.n.net.Links() {
 			if l.Up { // that member has changed to this peer's epoch
-				e.held = slices.DeleteFunc(e.held, func(h peer.Apart) bool { return h.Peer == l.Peer })
+				e.held = slices.DeleteFunc(e.held, func(h peer.OtherEpochPeer) bool { return h.Peer == l.Peer })
 			}
 		}
 		held := len(e.held) > 0

@@ -70,7 +70,7 @@ func (mb *membership) RemovePeer(ctx context.Context, ask admin.RemoveAsk) (r ad
 	r.LostExtents, r.LostBytes = there.Only.Extents, int64(there.Only.Blocks)*blockstore.Size
 	live := p.Seen != cluster.Dead
 	if !live && there.Only.Extents > 0 {
-		if r.Files, err = mb.holdings.homeless(p.ID, lossPaths); err != nil {
+		if r.Files, err = mb.holdings.filesLostWith(p.ID, lossPaths); err != nil {
 			return r, err
 		}
 	}
@@ -122,7 +122,7 @@ func (mb *membership) refuseLoss(p cluster.Peer, all, there meta.Parting, r admi
 // Leave implements admin.Node. It copies data that only this peer has, and then ends the peer's membership.
 func (mb *membership) Leave(ctx context.Context) error {
 	members := mb.roster.view()
-	if !takers(&members, mb.id.ID()) {
+	if !othersAcceptData(&members, mb.id.ID()) {
 		return fault.Advise(fault.New("leave", fault.Refused, "no other member is there to keep the data"),
 			"start another peer; or give the data up: end dfsd, then rm -r %s", mb.data.path)
 	}
@@ -162,8 +162,8 @@ func (mb *membership) leavingErr() error {
 var errLeaving = fault.New("change", fault.ReadOnly,
 	"this peer is leaving the drive, which is read-only here until then")
 
-// takers reports whether another member than id is present and accepts data.
-func takers(v *cluster.View, id cluster.PeerID) bool {
+// othersAcceptData reports whether another member than id is present and accepts data.
+func othersAcceptData(v *cluster.View, id cluster.PeerID) bool {
 	return slices.ContainsFunc(v.Peers, func(p cluster.Peer) bool { return p.ID != id && p.Counts() && p.Available() })
 }
 
@@ -260,15 +260,15 @@ func (mb *membership) fact(id cluster.PeerID) (m cluster.Member, ok bool, err er
 // placed on it. Until then nobody knows that these blocks are needed.
 const leaveAfter = 2 * time.Second
 
-// farewell is the leader's record of a leaving member.
-type farewell struct {
+// leavingMember is the leader's record of a leaving member.
+type leavingMember struct {
 	since time.Time // when the leader learned of it
 	index uint64    // index of a state that says so
 }
 
 // over reports whether a live member has finished. By its own report it knows that it must leave, so that it refuses
 // new changes, and has no pending ones.
-func (f farewell) over(now time.Time, said repair.Word, owes bool) bool {
+func (f leavingMember) over(now time.Time, said repair.PeerReport, owes bool) bool {
 	return now.Sub(f.since) >= leaveAfter && said.Acked >= f.index && !owes
 }
 
@@ -284,22 +284,22 @@ func (l *leadership) leavers(now time.Time) (all []cluster.Peer) {
 	at := l.machine.Applied()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	farewells := map[cluster.PeerID]farewell{}
+	farewells := map[cluster.PeerID]leavingMember{}
 	for i, p := range lost {
-		f, known := l.farewells[p.ID]
+		f, known := l.leavingMembers[p.ID]
 		if !known {
-			f = farewell{since: now, index: at}
+			f = leavingMember{since: now, index: at}
 		}
 		farewells[p.ID] = f
-		said, owes := l.words[p.ID], l.owing[p.ID]
+		said, owes := l.peerReports[p.ID], l.hasUnsent[p.ID]
 		if dead[i] {
-			said, owes = repair.Word{Acked: f.index}, false
+			said, owes = repair.PeerReport{Acked: f.index}, false
 		}
 		if f.over(now, said, owes) {
 			all = append(all, p)
 		}
 	}
-	l.farewells = farewells
+	l.leavingMembers = farewells
 	return all
 }
 
@@ -336,7 +336,7 @@ func (l *leadership) removeLeavers(ctx context.Context) error {
 func (l *leadership) leavesFor(id cluster.PeerID, now time.Time) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return now.Sub(l.farewells[id].since)
+	return now.Sub(l.leavingMembers[id].since)
 }
 
 // waitForSilent is how long a leaving member waits for absent members that could take copies.

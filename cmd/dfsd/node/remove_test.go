@@ -291,7 +291,7 @@ func TestLeavingPeerIsReadOnly(t *testing.T) {
 // The leader does not remove a live member that has not heard of its removal yet, or that still has changes to send.
 func TestFarewell(t *testing.T) {
 	now := time.Now()
-	f := farewell{since: now, index: 7}
+	f := leavingMember{since: now, index: 7}
 	for _, c := range []struct {
 		after time.Duration
 		acked uint64
@@ -303,7 +303,7 @@ func TestFarewell(t *testing.T) {
 		{time.Hour, 6, false, false},
 		{time.Hour, 7, true, false},
 	} {
-		if got := f.over(now.Add(c.after), repair.Word{Acked: c.acked}, c.owes); got != c.want {
+		if got := f.over(now.Add(c.after), repair.PeerReport{Acked: c.acked}, c.owes); got != c.want {
 			t.Errorf("%+v: %v", c, got)
 		}
 	}

@@ -85,12 +85,12 @@ func (r *roster) role() cluster.Role { return cluster.Role(r.own.Load()) }
 
 var errReader = fault.New("change", fault.ReadOnly, "this machine has the role reader")
 
-// Rank implements admin.Ranker.
+// Rank implements admin.RoleSetter.
 func (a *admissions) Rank() (role string, admins []string) {
 	return a.roster.role().String(), roles{a.roster}.admins()
 }
 
-// SetRole implements admin.Ranker.
+// SetRole implements admin.RoleSetter.
 func (a *admissions) SetRole(ctx context.Context, ask admin.PeerRole) (admin.PeerRole, error) {
 	const op = "peer role"
 	role, err := cluster.ParseRole(ask.Role)

@@ -59,8 +59,8 @@ func (d *directory) scarce() bool {
 	return free > 0 && free < diskReserve
 }
 
-// cramped reports whether so many voters have nearly full disks that the drive would stop without them.
-func cramped(voters []cluster.PeerID, free func(cluster.PeerID) int64) bool {
+// votersNearlyFull reports whether so many voters have nearly full disks that the drive would stop without them.
+func votersNearlyFull(voters []cluster.PeerID, free func(cluster.PeerID) int64) bool {
 	ample := 0
 	for _, id := range voters {
 		if f := free(id); f == 0 || f >= growReserve {

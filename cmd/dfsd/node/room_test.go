@@ -17,7 +17,7 @@ import (
 )
 
 // New names are refused as soon as the drive depends on voters with nearly full disks, and not earlier.
-func TestCramped(t *testing.T) {
+func TestVotersNearlyFull(t *testing.T) {
 	const ample, tight, unknown = 1 << 30, growReserve - 1, 0
 	for _, c := range []struct {
 		free []int64
@@ -35,7 +35,7 @@ func TestCramped(t *testing.T) {
 			voters = append(voters, id)
 			free[id] = f
 		}
-		if got := cramped(voters, func(id cluster.PeerID) int64 { return free[id] }); got != c.want {
+		if got := votersNearlyFull(voters, func(id cluster.PeerID) int64 { return free[id] }); got != c.want {
 			t.Errorf("%v: %v", c.free, got)
 		}
 	}

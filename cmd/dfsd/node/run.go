@@ -90,7 +90,7 @@ func (n *Node) runToEnd(ctx context.Context) error {
 	} else if cause != nil && errors.Is(err, context.Canceled) && !n.started.Load() {
 		err = nil // it was stopped while it waited for the others
 	}
-	var strange *misfit
+	var strange *dataDirError
 	if err != nil && !errors.As(err, &strange) {
 		if gone := n.data.inPlace(); gone != nil { // err only tells how the loss was noticed
 			n.log.Info("ended", "err", err)

@@ -30,8 +30,8 @@ const (
 // scrubAsk starts or pauses a peer's scrub, or asks for its state.
 type scrubAsk struct{ Verb string }
 
-// scrubSaid is the answer: an admin.ScrubPeer in JSON.
-type scrubSaid struct{ Doc []byte }
+// scrubAnswer is the answer: an admin.ScrubPeer in JSON.
+type scrubAnswer struct{ Doc []byte }
 
 func (*scrubAsk) Kind() wire.Kind          { return kindScrub }
 func (m *scrubAsk) Append(b []byte) []byte { return wire.AppendString(b, m.Verb) }
@@ -41,9 +41,9 @@ func (m *scrubAsk) Decode(b []byte) error {
 	return r.Done()
 }
 
-func (*scrubSaid) Kind() wire.Kind          { return kindScrub }
-func (m *scrubSaid) Append(b []byte) []byte { return wire.AppendBytes(b, m.Doc) }
-func (m *scrubSaid) Decode(b []byte) error {
+func (*scrubAnswer) Kind() wire.Kind          { return kindScrub }
+func (m *scrubAnswer) Append(b []byte) []byte { return wire.AppendBytes(b, m.Doc) }
+func (m *scrubAnswer) Decode(b []byte) error {
 	r := wire.NewReader(b)
 	m.Doc = r.Bytes(scrubMax)
 	return r.Done()
@@ -59,7 +59,7 @@ func (u *upkeep) serveScrub(_ context.Context, _ cluster.PeerID, _ wire.Kind, bo
 		return nil, err
 	}
 	b, err := json.Marshal(doc)
-	return &scrubSaid{b}, err
+	return &scrubAnswer{b}, err
 }
 
 // Scrub implements admin.Node.
@@ -90,7 +90,7 @@ func (in *inspector) Scrub(ctx context.Context, verb string) (admin.Scrub, error
 func (u *upkeep) scrubThere(ctx context.Context, p cluster.Peer, verb string) admin.ScrubPeer {
 	ctx, cancel := context.WithTimeout(ctx, scrubWithin)
 	defer cancel()
-	var said scrubSaid
+	var said scrubAnswer
 	var doc admin.ScrubPeer
 	err := u.net.Call(ctx, p.ID, &scrubAsk{verb}, &said)
 	if err == nil {

@@ -119,7 +119,7 @@ func (o *observer) Status(context.Context) (admin.Status, error) {
 	if !s.Self.Ready {
 		s.Self.Next = o.epochs.advice()
 	}
-	s.Cluster.Health, s.Cluster.Reason = health(v, s, o.epochs.strangers())
+	s.Cluster.Health, s.Cluster.Reason = health(v, s, o.epochs.otherEpochProblems())
 	if why := o.members.refusal(); why != "" {
 		s.Cluster.Reason = why
 	}
@@ -227,7 +227,7 @@ func (o *observer) ready() (bool, string) {
 	if o.mounted.unmounted.Load() {
 		return false, "the drive is not mounted any more: dfsd stop, then dfsd up"
 	}
-	if p, ok := o.mounted.plight(); !ok {
+	if p, ok := o.mounted.leaseProblem(); !ok {
 		return false, p.why + "; " + p.state
 	}
 	if o.mounted.markedBriefly() {

@@ -140,9 +140,9 @@ func (s *store) apply(ctx context.Context, under uint64, op meta.Op,
 			clock.Sleep(ctx, entryFull)
 			continue
 		}
-		var on *raft.Unheard
+		var on *raft.UnknownOutcome
 		if errors.As(err, &on) {
-			return res, s.unheard(because(ctx, err), on, skips)
+			return res, s.unknownOutcome(because(ctx, err), on, skips)
 		}
 		if !errors.Is(err, fault.Ended) {
 			return res, because(ctx, err)
@@ -162,11 +162,11 @@ func (s *store) apply(ctx context.Context, under uint64, op meta.Op,
 
 const nobodyKnows = "this peer was away for so long that nobody knows whether it happened"
 
-// unheard returns the error for a caller that has stopped waiting for an op. The error lets the caller ask for the
-// outcome later. An op that was pending when its session ended is never applied. But if this peer has installed a
+// unknownOutcome returns the error for a caller that has stopped waiting for an op. The error lets the caller ask for
+// the outcome later. An op that was pending when its session ended is never applied. But if this peer has installed a
 // snapshot meanwhile, the snapshot may contain the op, and the outcome stays unknown. skips is the count of snapshots
 // before the proposal.
-func (s *store) unheard(why error, on *raft.Unheard, skips uint64) error {
+func (s *store) unknownOutcome(why error, on *raft.UnknownOutcome, skips uint64) error {
 	return &meta.Unheard{Err: why, Outcome: func(ctx context.Context) (happened bool, index uint64, err error) {
 		ctx, end, err := s.cut.within(ctx)
 		if err != nil {

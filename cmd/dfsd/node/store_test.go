@@ -46,7 +46,7 @@ func TestOutcomeOfAnAppend(t *testing.T) {
 	s := &store{cut: newCutOff(func() bool { return false }), session: &incarnation{}}
 	var raw []byte
 	var end error
-	on := &raft.Unheard{Err: fault.Canceled, Wait: func(context.Context) ([]byte, error) { return raw, end }}
+	on := &raft.UnknownOutcome{Err: fault.Canceled, Wait: func(context.Context) ([]byte, error) { return raw, end }}
 	_, err := s.apply(t.Context(), 0, meta.Commit{Append: true},
 		func(context.Context, []byte) ([]byte, error) { return nil, on })
 	var u *meta.Unheard

@@ -14,9 +14,9 @@ import (
 	"dfs/fs/repair"
 )
 
-// surplusCalm is how long everything must have been well before surplus copies are deleted, because a member that has
+// surplusAfter is how long everything must have been well before surplus copies are deleted, because a member that has
 // returned may leave again.
-const surplusCalm = time.Hour
+const surplusAfter = time.Hour
 
 const thinEvery = 2 * time.Second // a drained peer is emptied while its data is copied
 

@@ -48,7 +48,7 @@ type upkeep struct {
 	healer   *repair.Healer
 	scrubber *repair.Scrubber
 	purger   *purger
-	tellers  *tellers
+	tellers  *badReplicaReports
 
 	synced   atomic.Uint64 // all data stored for commits up to this index is on disk
 	dropped  atomic.Uint64 // all blocks freed up to this index are deleted
@@ -93,7 +93,7 @@ func (u *upkeep) run(ctx context.Context) error {
 			}
 		}
 		if u.blocks.Failed() != nil {
-			u.lookAtTheRest()
+			u.scrubStoppedStore()
 		} else if done, err := u.dropper.Pass(ctx, u.store.released.prefix()); err == nil {
 			u.dropped.Store(done)
 		} else if !errors.Is(err, errFetching) {
@@ -145,7 +145,7 @@ func (u *upkeep) syncOwn(ctx context.Context, at uint64) bool {
 	if err != nil || missedErr != nil || !waiting && len(missed) == 0 || at == u.synced.Load() {
 		return true
 	}
-	if err := u.blocks.Sync(ctx); err != nil && (u.blocks.Failed() == nil || !u.disown(ctx)) {
+	if err := u.blocks.Sync(ctx); err != nil && (u.blocks.Failed() == nil || !u.dropUnsyncedReplicas(ctx)) {
 		return false // or until this peer ends, which does not change the disk
 	}
 	u.synced.Store(at)
@@ -164,10 +164,10 @@ func (s onDisk) Live(ctx context.Context, id blockstore.ID) (runs.Set, error) {
 	return live, nil
 }
 
-// disown is used when this peer's block store has stopped. It removes the peer from the layouts of its unsynced
-// extents, if live peers have them too. Other unsynced extents can still be read here, and are lost when the machine
-// stops. It reports whether no unsynced extent is left.
-func (u *upkeep) disown(ctx context.Context) bool {
+// dropUnsyncedReplicas is used when this peer's block store has stopped. It removes the peer from the layouts of its
+// unsynced extents, if live peers have them too. Other unsynced extents can still be read here, and are lost when the
+// machine stops. It reports whether no unsynced extent is left.
+func (u *upkeep) dropUnsyncedReplicas(ctx context.Context) bool {
 	v := repair.Verifier{Self: u.id.ID(), View: u.store.newest, Store: onDisk{u.blocks}, Propose: u.store.Apply,
 		Elsewhere: elsewhere(u.roster.view(), u.holds)}
 	others, alone, err := v.Run(ctx)
@@ -198,9 +198,9 @@ func elsewhere(view cluster.View,
 	}
 }
 
-// lookAtTheRest scrubs a stopped block store once. Extents that its disk no longer returns are copied again from
+// scrubStoppedStore scrubs a stopped block store once. Extents that its disk no longer returns are copied again from
 // others.
-func (u *upkeep) lookAtTheRest() {
+func (u *upkeep) scrubStoppedStore() {
 	if u.looked {
 		return
 	}

@@ -89,7 +89,7 @@ func (in *inspector) usersHere(ino meta.Ino) (all []admin.User) {
 	return all
 }
 
-// Users implements admin.Using.
+// Users implements admin.UserLister.
 func (in *inspector) Users(ctx context.Context, path string) (doc admin.Users, err error) {
 	doc = admin.Users{Path: path, Open: []admin.User{}, Silent: []string{}}
 	err = in.at(ctx, path, func(_ *meta.Image, i meta.Inode) error {
@@ -132,7 +132,7 @@ func (in *inspector) Users(ctx context.Context, path string) (doc admin.Users, e
 	return doc, nil
 }
 
-// EvictSession implements admin.Using.
+// EvictSession implements admin.UserLister.
 func (in *inspector) EvictSession(ctx context.Context, id string, yes bool) (s admin.Session, err error) {
 	const op = "session evict"
 	all, err := in.Sessions(ctx)
@@ -160,7 +160,7 @@ func (in *inspector) EvictSession(ctx context.Context, id string, yes bool) (s a
 	return s, err
 }
 
-// Sessions implements admin.Using.
+// Sessions implements admin.UserLister.
 func (in *inspector) Sessions(context.Context) (doc admin.Sessions, err error) {
 	doc.Sessions = []admin.Session{}
 	r, at := in.machine.At(0) // all from one state

@@ -66,9 +66,9 @@ func (l *leadership) absentees(peers []cluster.Peer, st raft.Status, now time.Ti
 
 // planVoters decides who votes.
 //
-// Only admins vote. A voter that is present keeps its vote, unless it is lost, dead or draining. Missing voters are
-// replaced by live members that have caught up, oldest first. The number of voters is odd, or unchanged. It is never
-// two: a voter that is lost, gone or absent for long keeps its place until another can take it.
+// Only admins vote. A voter that is present normally keeps its vote, unless it is leaving the cluster. Missing voters
+// are replaced by live members that have caught up, oldest first. The number of voters is odd, or unchanged. It is
+// never two: a voter that is lost, gone or absent for long keeps its place until another can take it.
 //
 // A majority of the new voters must be present. Otherwise the voters stay as they are, because the new configuration
 // could commit nothing, not even its own reversal. An empty result means that no change is possible yet.

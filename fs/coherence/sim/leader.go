@@ -196,7 +196,7 @@ func (l *leader) act() {
 	if n, wanted := l.table.NextRound(l.p.clock()); wanted {
 		l.round(n)
 	}
-	for _, letter := range l.table.Letters() {
+	for _, letter := range l.table.TakeGrants() {
 		g := letter.Grant
 		to := s.find(letter.To)
 		s.send(l.p.n, to.n, func() { to.granted(g) })

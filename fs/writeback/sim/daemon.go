@@ -38,8 +38,8 @@ type daemon struct {
 }
 
 var (
-	_ rafttest.Host  = (*daemon)(nil)
-	_ state.Foreseer = follower{}
+	_ rafttest.Host           = (*daemon)(nil)
+	_ state.PrepareSubscriber = follower{}
 )
 
 // proposal is an op on its way through the log.

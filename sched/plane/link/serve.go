@@ -77,7 +77,7 @@ func Serve(l Daemon) http.Handler {
 	if h, ok := l.(Holder); ok {
 		serveKey(mux, h)
 	}
-	return admin.Hurry(mux)
+	return admin.LimitRequestTime(mux)
 }
 
 func propose(r *http.Request, l Daemon, op plane.Op) (plane.Result, error) {

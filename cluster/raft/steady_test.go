@@ -26,9 +26,9 @@ func newLoneCore(t *testing.T) *Core {
 }
 
 // A follower is calm only while it hears the leader, so that it times an election in single ticks.
-func TestFollowerIsCalmWhileLed(t *testing.T) {
+func TestFollowerIsSteadyWhileItHearsTheLeader(t *testing.T) {
 	c, leader := newLoneCore(t), cluster.PeerID{2}
-	if c.Calm() {
+	if c.Steady() {
 		t.Error("calm without a leader")
 	}
 	beat := &pb.Message{Type: pb.MsgHeartbeat.Enum(), From: new(leader.Raft()), To: new(c.id), Term: new(uint64(1))}
@@ -39,8 +39,8 @@ func TestFollowerIsCalmWhileLed(t *testing.T) {
 		c.Persisted(0, w)
 	}
 	for n := range electionTicks / 2 {
-		if want := n <= 2*heartbeatTicks; c.Calm() != want {
-			t.Errorf("%d ticks after a heartbeat calm is %v", n, c.Calm())
+		if want := n <= 2*heartbeatTicks; c.Steady() != want {
+			t.Errorf("%d ticks after a heartbeat calm is %v", n, c.Steady())
 		}
 		c.Tick(time.Duration(n) * Tick)
 	}
@@ -59,7 +59,8 @@ func TestRoundReplacesHeartbeat(t *testing.T) {
 		{5, a, nil, true}, {7, a, nil, true}} {
 		c.now, c.out = step.ticks*Tick, Effects{}
 		c.send(&pb.Message{Type: pb.MsgHeartbeat.Enum(), To: new(step.to.Raft()), Context: step.round})
-		if sent := slices.ContainsFunc(c.out.Send, func(l Letter) bool { return l.To == step.to }); sent != step.sent {
+		sent := slices.ContainsFunc(c.out.Send, func(l Outgoing) bool { return l.To == step.to })
+		if sent != step.sent {
 			t.Errorf("%+v: sent is %v", step, sent)
 		}
 	}

@@ -45,17 +45,17 @@ func (p parts) sum() string {
 	return fmt.Sprintf("%08x", crc32.Checksum([]byte(p.Peer.String()+p.Store), crc32.MakeTable(crc32.Castagnoli)))
 }
 
-// misfit is the error of a data directory whose parts are missing or belong to another peer.
-type misfit struct{ error }
+// dataDirError is the error of a data directory whose parts are missing or belong to another peer.
+type dataDirError struct{ error }
 
-func (m *misfit) Unwrap() error { return m.error }
+func (m *dataDirError) Unwrap() error { return m.error }
 
 func misfits(next, format string, args ...any) error {
-	return &misfit{fault.Advise(fault.New("data directory", fault.Conflict, format, args...), "%s", next)}
+	return &dataDirError{fault.Advise(fault.New("data directory", fault.Conflict, format, args...), "%s", next)}
 }
 
-// Inhabited reports whether a peer has lived in a data directory, even if its identity is missing now.
-func Inhabited(data string) bool {
+// HasPeerData reports whether a peer has lived in a data directory, even if its identity is missing now.
+func HasPeerData(data string) bool {
 	_, err := os.Stat(filepath.Join(data, partsFile))
 	return err == nil
 }
@@ -178,9 +178,9 @@ func (d *directory) checkState(m *state.Machine) error {
 	return nil
 }
 
-// unborn deletes the remains of a peer that was killed while it created a cluster. No other machine knows of that
-// cluster. It refuses to delete anything if a peer has lived here.
-func (d *directory) unborn() error {
+// removeUnfinishedPeer deletes the remains of a peer that was killed while it created a cluster. No other machine knows
+// of that cluster. It refuses to delete anything if a peer has lived here.
+func (d *directory) removeUnfinishedPeer() error {
 	if d.existing {
 		return misfits("put the directory back; or dfsd join TOKEN --data "+d.path+" with a new token",
 			"the peer that lived in %s is gone from there", d.path)

@@ -48,12 +48,12 @@ func TestCachedValuesBelongToTheirVersion(t *testing.T) {
 }
 
 func TestCacheIsBounded(t *testing.T) {
-	r := newRecent(1)
-	for i := range 5 * recentKeys {
+	r := newReadCache(1)
+	for i := range 5 * cacheKeys {
 		r.add(fmt.Append(nil, i), 1, nil, false)
 	}
-	r.add([]byte("large"), 1, make([]byte, recentBytes), true)
-	if _, known := r.get([]byte("large"), 1); known || len(r.young)+len(r.old) != 2*recentKeys {
+	r.add([]byte("large"), 1, make([]byte, cachePairBytes), true)
+	if _, known := r.get([]byte("large"), 1); known || len(r.young)+len(r.old) != 2*cacheKeys {
 		t.Errorf("%d and %d keys; the large one: %v", len(r.young), len(r.old), known)
 	}
 }

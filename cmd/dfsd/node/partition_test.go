@@ -40,7 +40,7 @@ func TestWhenALeaderHandsOver(t *testing.T) {
 			Match: map[cluster.PeerID]raft.MemberLog{}}
 		all := map[cluster.PeerID]hints{}
 		for i := byte(1); i <= 5; i++ {
-			h := hints{seen: cluster.Alive, unled: slices.Contains(c.unled, i), misses: c.misses[i]}
+			h := hints{seen: cluster.Alive, noLeader: slices.Contains(c.unled, i), misses: c.misses[i]}
 			if slices.Contains(c.silent, i) {
 				h.seen = cluster.Suspect
 			}
@@ -55,16 +55,16 @@ func TestWhenALeaderHandsOver(t *testing.T) {
 		}
 		silent := func(id cluster.PeerID) bool { return slices.Contains(c.silent, id[0]) }
 		l, now := &leadership{}, time.Unix(1, 0)
-		for _, at := range []time.Duration{0, unledFor - 1} {
+		for _, at := range []time.Duration{0, handOverAfter - 1} {
 			if to, ok := l.handTo(st, all, silent, now.Add(at)); ok {
 				t.Errorf("%s: handed over to %d after %v", c.name, to[0], at)
 			}
 		}
-		if to, ok := l.handTo(st, all, silent, now.Add(unledFor)); ok != (c.want != 0) || ok && to != pid(c.want) {
+		if to, ok := l.handTo(st, all, silent, now.Add(handOverAfter)); ok != (c.want != 0) || ok && to != pid(c.want) {
 			t.Errorf("%s: handed over to %d (%v), not %d", c.name, to[0], ok, c.want)
 		}
-		l.handTo(st, all, func(cluster.PeerID) bool { return false }, now.Add(unledFor))
-		if to, ok := l.handTo(st, all, silent, now.Add(unledFor+1)); ok {
+		l.handTo(st, all, func(cluster.PeerID) bool { return false }, now.Add(handOverAfter))
+		if to, ok := l.handTo(st, all, silent, now.Add(handOverAfter+1)); ok {
 			t.Errorf("%s: what was over counts: handed over to %d", c.name, to[0])
 		}
 	}
@@ -74,10 +74,10 @@ func TestWhenALeaderHandsOver(t *testing.T) {
 func TestNoSecondHandOverAtOnce(t *testing.T) {
 	st := raft.Status{Self: pid(1), Leading: true, Voters: pids(3, 2, 1),
 		Match: map[cluster.PeerID]raft.MemberLog{pid(2): {Recent: true}}}
-	all := map[cluster.PeerID]hints{pid(2): {seen: cluster.Alive}, pid(3): {seen: cluster.Alive, unled: true}}
+	all := map[cluster.PeerID]hints{pid(2): {seen: cluster.Alive}, pid(3): {seen: cluster.Alive, noLeader: true}}
 	silent := func(id cluster.PeerID) bool { return id == pid(3) }
 	now := time.Unix(1000, 0)
-	l := &leadership{handed: now, unledSince: map[cluster.PeerID]time.Time{pid(3): now}}
+	l := &leadership{handed: now, noLeaderSince: map[cluster.PeerID]time.Time{pid(3): now}}
 	if to, ok := l.handTo(st, all, silent, now.Add(handAgain-1)); ok {
 		t.Errorf("handed over to %d", to[0])
 	}

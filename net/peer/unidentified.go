@@ -7,13 +7,13 @@ import (
 	"dfs/cluster"
 )
 
-// crowd holds the accepted connections whose callers are not identified yet, oldest first: at most strangersMax, and
-// at most strangersAddr from one address. When there are too many, an old one is closed to make room for the new one.
-// A handshake takes milliseconds, so an old connection is unlikely to be a member's. Thus members can connect however
-// many other connections stay idle.
-type crowd []*stranger
+// unidentifiedConns holds the accepted connections whose callers are not identified yet, oldest first: at most
+// strangersMax, and at most strangersAddr from one address. When there are too many, an old one is closed to make room
+// for the new one. A handshake takes milliseconds, so an old connection is unlikely to be a member's. Thus members can
+// connect however many other connections stay idle.
+type unidentifiedConns []*unidentifiedConn
 
-type stranger struct {
+type unidentifiedConn struct {
 	conn   net.Conn
 	host   string
 	number uint64         // in the order of the dials
@@ -21,7 +21,7 @@ type stranger struct {
 }
 
 // wayTo returns how the stranger with this id reached this peer.
-func (s *stranger) wayTo(id cluster.PeerID) Way {
+func (s *unidentifiedConn) wayTo(id cluster.PeerID) Way {
 	switch s.by {
 	case cluster.PeerID{}:
 		return Direct
@@ -32,12 +32,12 @@ func (s *stranger) wayTo(id cluster.PeerID) Way {
 }
 
 // enter adds s and returns the stranger that must be closed to make room, if any.
-func (c *crowd) enter(s *stranger) (out *stranger) {
+func (c *unidentifiedConns) enter(s *unidentifiedConn) (out *unidentifiedConn) {
 	switch {
 	case c.count(s.host) >= strangersAddr:
 		out = c.oldest(s.host)
 	case len(*c) >= strangersMax:
-		out = c.oldest(c.loudest())
+		out = c.oldest(c.busiestHost())
 	}
 	c.leave(out)
 	*c = append(*c, s)
@@ -45,13 +45,13 @@ func (c *crowd) enter(s *stranger) (out *stranger) {
 }
 
 // leave removes s if it is present.
-func (c *crowd) leave(s *stranger) {
+func (c *unidentifiedConns) leave(s *unidentifiedConn) {
 	if i := slices.Index(*c, s); i >= 0 {
 		*c = slices.Delete(*c, i, i+1)
 	}
 }
 
-func (c crowd) count(host string) (n int) {
+func (c unidentifiedConns) count(host string) (n int) {
 	for _, s := range c {
 		if s.host == host {
 			n++
@@ -60,7 +60,7 @@ func (c crowd) count(host string) (n int) {
 	return n
 }
 
-func (c crowd) oldest(host string) *stranger {
+func (c unidentifiedConns) oldest(host string) *unidentifiedConn {
 	for _, s := range c {
 		if s.host == host {
 			return s
@@ -69,8 +69,8 @@ func (c crowd) oldest(host string) *stranger {
 	return nil
 }
 
-// loudest returns the address with the most connections.
-func (c crowd) loudest() (host string) {
+// busiestHost returns the address with the most connections.
+func (c unidentifiedConns) busiestHost() (host string) {
 	counts := map[string]int{}
 	for _, s := range c {
 		if counts[s.host]++; counts[s.host] > counts[host] {

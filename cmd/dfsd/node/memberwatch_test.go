@@ -21,24 +21,24 @@ func TestPeopleAreToldWhoComesAndGoes(t *testing.T) {
 	}
 	dead := peer("c")
 	dead.State = cluster.Dead
-	var c comings
+	var c memberWatch
 	for _, step := range []struct {
 		members []cluster.Peer
 		away    map[cluster.PeerID]state.Absence
-		want    []told
+		want    []userEvent
 	}{
 		{[]cluster.Peer{peer("a"), peer("b")}, away(false, "b"), nil}, // another leader told that
 		{[]cluster.Peer{peer("a"), peer("b"), peer("c")}, nil,
-			[]told{{"peer back", "b answers again"}, {"peer joined", "c is a member now"}}},
+			[]userEvent{{"peer back", "b answers again"}, {"peer joined", "c is a member now"}}},
 		{[]cluster.Peer{peer("a"), peer("b"), peer("c")}, away(false, "b"),
-			[]told{{"peer silent", "b does not answer"}}},
+			[]userEvent{{"peer silent", "b does not answer"}}},
 		{[]cluster.Peer{peer("a"), peer("b"), peer("c")}, away(false, "b"), nil},
 		{[]cluster.Peer{peer("a"), peer("c")}, away(true, "c"),
-			[]told{{"peer removed", "b is no member any more"}, {"peer stopped", "c was stopped or suspended"}}},
+			[]userEvent{{"peer removed", "b is no member any more"}, {"peer stopped", "c was stopped or suspended"}}},
 		{[]cluster.Peer{peer("a"), dead}, away(true, "c"), nil},
 		{[]cluster.Peer{peer("a"), peer("c")}, away(true, "c"), nil},
 		{[]cluster.Peer{peer("a"), peer("c")}, nil,
-			[]told{{"peer returned", "c is back after a long absence: its copies count again"}}},
+			[]userEvent{{"peer returned", "c is back after a long absence: its copies count again"}}},
 	} {
 		if got := c.look(step.members, step.away); !slices.Equal(got, step.want) {
 			t.Errorf("%v, want %v", got, step.want)

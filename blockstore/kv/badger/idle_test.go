@@ -27,9 +27,9 @@ func await(t *testing.T, what string, met func() bool) {
 // rested returns when the store rests. It brings the looks forward.
 func rested(t *testing.T, s *Store) {
 	t.Helper()
-	r := &s.gen.rest
+	r := &s.gen.idle
 	await(t, "the store rests", func() bool {
-		r.look()
+		r.pauseIfIdle()
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		return r.paused != nil
@@ -37,7 +37,7 @@ func rested(t *testing.T, s *Store) {
 }
 
 // A store without commits stops its compactors by itself. It can be read meanwhile, and compacts again after commits.
-func TestRest(t *testing.T) {
+func TestIdlePause(t *testing.T) {
 	others := compactors() // of failed stores, which other tests leave behind
 	s := open(t, t.TempDir(), Options{})
 	commit(t, s, 1)
@@ -62,7 +62,7 @@ func TestRest(t *testing.T) {
 }
 
 // A store that was only opened rests without rewriting its tables, and loses nothing by a kill or a Close.
-func TestRestAfterOpening(t *testing.T) {
+func TestIdlePauseAfterOpening(t *testing.T) {
 	dir, o := t.TempDir(), Options{Boot: onBoot("one")}
 	s := open(t, dir, o)
 	rested(t, s)

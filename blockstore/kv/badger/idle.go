@@ -8,14 +8,14 @@ import (
 	bdg "github.com/dgraph-io/badger/v4"
 )
 
-// restAfter is the time between two checks of a database. The database is paused if nothing was written in between.
-const restAfter = time.Second
+// idleAfter is the time between two checks of a database. The database is paused if nothing was written in between.
+const idleAfter = time.Second
 
-// rest stops badger's compactors while nothing is written, because each of them looks for work 20 times a second. A
-// paused database can be read. See DESIGN.md.
-type rest struct {
-	gen   *generation
-	spare func() error // fails when the disk is too full for a write
+// idlePause stops badger's compactors while nothing is written, because each of them looks for work 20 times a second.
+// A paused database can be read. See DESIGN.md.
+type idlePause struct {
+	gen        *generation
+	checkSpace func() error // fails when the disk is too full for a write
 
 	mu      sync.Mutex
 	timer   *time.Timer       // of the next check; nil before start and after stop
@@ -25,19 +25,19 @@ type rest struct {
 	filled  bool              // the memtable has an entry
 }
 
-// watch begins to check gen for idleness.
-func (r *rest) watch(gen *generation, spare func() error) {
+// start begins to check gen for idleness.
+func (r *idlePause) start(gen *generation, spare func() error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.gen, r.spare, r.timer = gen, spare, time.AfterFunc(restAfter, r.look)
+	r.gen, r.checkSpace, r.timer = gen, spare, time.AfterFunc(idleAfter, r.pauseIfIdle)
 }
 
 // during runs a write, with badger's goroutines running.
-func (r *rest) during(write func() error) error {
+func (r *idlePause) during(write func() error) error {
 	r.mu.Lock()
 	r.writers++
 	if r.resumeLocked() {
-		r.timer.Reset(restAfter)
+		r.timer.Reset(idleAfter)
 	}
 	r.mu.Unlock()
 	err := write()
@@ -48,8 +48,8 @@ func (r *rest) during(write func() error) error {
 	return err
 }
 
-// end makes badger's goroutines run for good, because closing the database needs them.
-func (r *rest) end() {
+// stop makes badger's goroutines run for good, because closing the database needs them.
+func (r *idlePause) stop() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.resumeLocked()
@@ -59,7 +59,7 @@ func (r *rest) end() {
 	}
 }
 
-func (r *rest) resumeLocked() (rested bool) {
+func (r *idlePause) resumeLocked() (rested bool) {
 	if rested = r.paused != nil; rested {
 		r.paused.Cancel()
 		r.paused = nil
@@ -67,16 +67,16 @@ func (r *rest) resumeLocked() (rested bool) {
 	return rested
 }
 
-// look pauses badger's goroutines if the database is idle. Otherwise it schedules the next check.
-func (r *rest) look() {
+// pauseIfIdle pauses badger's goroutines if the database is idle. Otherwise it schedules the next check.
+func (r *idlePause) pauseIfIdle() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.timer == nil || r.paused != nil || r.gen.log.flushed() != nil {
+	if r.timer == nil || r.paused != nil || r.gen.log.flushError() != nil {
 		return
 	}
 	if r.written || r.writers > 0 || r.gen.working() || !r.fillLocked() {
 		r.written = false
-		r.timer.Reset(restAfter)
+		r.timer.Reset(idleAfter)
 		return
 	}
 	r.paused = r.gen.db.NewStreamWriter()
@@ -85,7 +85,7 @@ func (r *rest) look() {
 
 // fillLocked makes sure that the memtable has an entry, unless the whole database is empty. Otherwise
 // PrepareIncremental would go on to compact all tables.
-func (r *rest) fillLocked() bool {
+func (r *idlePause) fillLocked() bool {
 	if r.filled {
 		return true
 	}
@@ -95,7 +95,7 @@ func (r *rest) fillLocked() bool {
 	}
 	b := r.gen.db.NewTransactionAt(version, true)
 	defer b.Discard()
-	r.filled = r.spare() == nil && b.Set(fillKey, nil) == nil && b.CommitAt(version, nil) == nil
+	r.filled = r.checkSpace() == nil && b.Set(fillKey, nil) == nil && b.CommitAt(version, nil) == nil
 	return r.filled
 }
 

@@ -8,38 +8,38 @@ import (
 	"dfs/net/wire"
 )
 
-// facts applies one proposal with TagFacts. If sessions ended or members changed, it notifies the parts.
-func (e *entry) facts(o *overlay, c Context, body []byte) ([]byte, []Change, error) {
+// applyFact applies one proposal with TagFacts. If sessions ended or members changed, it notifies the parts.
+func (e *entry) applyFact(o *overlay, c Context, body []byte) ([]byte, []Change, error) {
 	f, err := decodeFact(wire.NewReader(body))
 	if err != nil {
 		return nil, nil, err
 	}
-	a := agree{tx: o, c: c}
-	if err := a.permit(f); err != nil {
+	a := factApplier{tx: o, c: c}
+	if err := a.checkRole(f); err != nil {
 		return nil, nil, err
 	}
-	payload, err := a.carry(f)
+	payload, err := a.apply(f)
 	if err != nil {
 		return nil, nil, err
 	}
-	if a.did.Ranked {
-		e.m.ranked.Store(true) // before the next proposal of this entry
+	if a.changed.NonAdmin {
+		e.m.hasNonAdmins.Store(true) // before the next proposal of this entry
 	}
-	changes := []Change{{Tag: TagFacts, What: &a.did}}
-	for _, s := range a.did.Ended {
-		more, err := e.tell(o, c, SessionEnded{Session: s})
+	changes := []Change{{Tag: TagFacts, What: &a.changed}}
+	for _, s := range a.changed.Ended {
+		more, err := e.notifyParts(o, c, SessionEnded{Session: s})
 		if err != nil {
 			return nil, nil, err
 		}
 		changes = append(changes, more...)
 	}
-	if a.did.Members {
+	if a.changed.Members {
 		v := View{r: o}
 		members, err := v.Members()
 		if err != nil {
 			return nil, nil, err
 		}
-		more, err := e.tell(o, c, MembersChanged{Members: members})
+		more, err := e.notifyParts(o, c, MembersChanged{Members: members})
 		if err != nil {
 			return nil, nil, err
 		}
@@ -48,14 +48,14 @@ func (e *entry) facts(o *overlay, c Context, body []byte) ([]byte, []Change, err
 	return payload, changes, nil
 }
 
-// agree applies one fact.
-type agree struct {
-	tx  Tx
-	c   Context
-	did Facts
+// factApplier applies one fact.
+type factApplier struct {
+	tx      Tx
+	c       Context
+	changed Facts
 }
 
-func (a *agree) carry(f Fact) ([]byte, error) {
+func (a *factApplier) apply(f Fact) ([]byte, error) {
 	switch f := f.(type) {
 	case Genesis:
 		return nil, a.genesis(f)
@@ -77,8 +77,8 @@ func (a *agree) carry(f Fact) ([]byte, error) {
 		return nil, a.endSession(f.Session)
 	case SetLevel:
 		return nil, a.setLevel(f)
-	case Tell:
-		return nil, a.tell(f)
+	case AddNotice:
+		return nil, a.addNotice(f)
 	case SetAbsence:
 		return nil, a.setAbsence(f)
 	case SetEncryption:
@@ -95,7 +95,7 @@ func (a *agree) carry(f Fact) ([]byte, error) {
 	return nil, invalid("fact %T", f)
 }
 
-func (a *agree) genesis(f Genesis) error {
+func (a *factApplier) genesis(f Genesis) error {
 	if _, ok, err := a.tx.Get(genesisKey); err != nil {
 		return err
 	} else if ok {
@@ -104,12 +104,12 @@ func (a *agree) genesis(f Genesis) error {
 	if err := a.tx.Set(genesisKey, f.append(nil)); err != nil {
 		return err
 	}
-	a.did.Genesis = true
+	a.changed.Genesis = true
 	_, err := a.join(f.First, cluster.Admin)
 	return err
 }
 
-func (a *agree) admit(f AdmitWithKey) ([]byte, error) {
+func (a *factApplier) admit(f AdmitWithKey) ([]byte, error) {
 	old, known, err := a.member(f.Member.ID)
 	if err != nil {
 		return nil, err
@@ -118,18 +118,18 @@ func (a *agree) admit(f AdmitWithKey) ([]byte, error) {
 		f.Member.Zone, f.Member.Capacity = old.Zone, old.Capacity
 		return a.save(f.Member, old)
 	}
-	role, err := a.spend(f.Token)
+	role, err := a.useToken(f.Token)
 	if err != nil {
 		return nil, err
 	}
-	if err := a.handKey(f); err != nil {
+	if err := a.storeKeyCopy(f); err != nil {
 		return nil, err
 	}
 	return a.join(f.Member, role)
 }
 
-// spend lowers a token's remaining uses by one, and returns the role that it gives.
-func (a *agree) spend(id TokenID) (cluster.Role, error) {
+// useToken lowers a token's remaining uses by one, and returns the role that it gives.
+func (a *factApplier) useToken(id TokenID) (cluster.Role, error) {
 	v, ok, err := a.tx.Get(tokenKey(id))
 	if err != nil {
 		return 0, err
@@ -148,12 +148,12 @@ func (a *agree) spend(id TokenID) (cluster.Role, error) {
 		return 0, fault.New("admit", fault.Refused, "token %x is used up", id)
 	}
 	t.Uses--
-	a.did.Tokens = true
+	a.changed.Tokens = true
 	return t.Role, a.tx.Set(tokenKey(id), appendToken(nil, t))
 }
 
 // join makes m a new member.
-func (a *agree) join(m cluster.Member, role cluster.Role) ([]byte, error) {
+func (a *factApplier) join(m cluster.Member, role cluster.Role) ([]byte, error) {
 	if len(m.Key) != 32 || cluster.IDOf(m.Key) != m.ID {
 		return nil, invalid("the key is not that of peer %s", m.ID)
 	}
@@ -169,26 +169,26 @@ func (a *agree) join(m cluster.Member, role cluster.Role) ([]byte, error) {
 	b, err := a.save(m, cluster.Member{State: m.State, Joined: m.Joined, Key: m.Key, Role: role})
 	if err == nil {
 		now, err := DecodeMember(b)
-		a.did.Admitted = &now
+		a.changed.Admitted = &now
 		return b, err
 	}
 	return nil, err
 }
 
 // save stores m. It copies Key, State, Joined and Role from old, and makes the name unique.
-func (a *agree) save(m, old cluster.Member) ([]byte, error) {
-	name, err := a.unique(m.Name, m.ID)
+func (a *factApplier) save(m, old cluster.Member) ([]byte, error) {
+	name, err := a.uniqueName(m.Name, m.ID)
 	if err != nil {
 		return nil, err
 	}
 	m.Name, m.Key, m.State, m.Joined, m.Role = name, old.Key, old.State, old.Joined, old.Role
-	a.did.Members, a.did.Ranked = true, a.did.Ranked || m.Role != cluster.Admin
+	a.changed.Members, a.changed.NonAdmin = true, a.changed.NonAdmin || m.Role != cluster.Admin
 	b := AppendMember(nil, m)
 	return b, a.tx.Set(memberKey(m.ID), b)
 }
 
-// unique returns name, or name-2, name-3 and so on if another member has it.
-func (a *agree) unique(name string, id cluster.PeerID) (string, error) {
+// uniqueName returns name, or name-2, name-3 and so on if another member has it.
+func (a *factApplier) uniqueName(name string, id cluster.PeerID) (string, error) {
 	v := View{r: a.tx}
 	all, err := v.Members()
 	if err != nil {
@@ -211,7 +211,7 @@ func (a *agree) unique(name string, id cluster.PeerID) (string, error) {
 	return try, nil
 }
 
-func (a *agree) setMember(f SetMember) ([]byte, error) {
+func (a *factApplier) setMember(f SetMember) ([]byte, error) {
 	m, ok, err := a.member(f.ID)
 	if err != nil {
 		return nil, err
@@ -239,7 +239,7 @@ func (a *agree) setMember(f SetMember) ([]byte, error) {
 			return nil, invalid("%v is no fact about a member", f.State)
 		}
 		if f.State == cluster.Lost && m.State != cluster.Lost {
-			if err := a.another(m); err != nil {
+			if err := a.checkNotLastAdmin(m); err != nil {
 				return nil, err
 			}
 		}
@@ -248,7 +248,7 @@ func (a *agree) setMember(f SetMember) ([]byte, error) {
 	return a.save(m, m)
 }
 
-func (a *agree) removeMember(f RemoveMember) error {
+func (a *factApplier) removeMember(f RemoveMember) error {
 	m, ok, err := a.member(f.ID)
 	if err != nil {
 		return err
@@ -264,10 +264,10 @@ func (a *agree) removeMember(f RemoveMember) error {
 	if len(all) == 1 {
 		return fault.New("remove member", fault.Refused, "it is the last one")
 	}
-	if err := a.another(m); err != nil {
+	if err := a.checkNotLastAdmin(m); err != nil {
 		return err
 	}
-	a.did.Members, a.did.Removed = true, &m
+	a.changed.Members, a.changed.Removed = true, &m
 	if err := a.tx.Delete(memberKey(f.ID)); err != nil {
 		return err
 	}
@@ -278,14 +278,14 @@ func (a *agree) removeMember(f RemoveMember) error {
 			return err
 		}
 	}
-	if err := a.outdateDataKey(); err != nil {
+	if err := a.markDataKeyDue(); err != nil {
 		return err
 	}
 	_, err = a.endSessionsOf(f.ID, ^uint64(0))
 	return err
 }
 
-func (a *agree) tokenCreate(f TokenCreate) error {
+func (a *factApplier) tokenCreate(f TokenCreate) error {
 	v := View{r: a.tx}
 	all, err := v.Tokens()
 	if err != nil {
@@ -296,7 +296,7 @@ func (a *agree) tokenCreate(f TokenCreate) error {
 		if t.ID == f.Token.ID {
 			return fault.New("token create", fault.Exist, "%x", t.ID)
 		}
-		if t.Dead(a.c.Time) && (len(all) >= tokensMax || t.Expiry != 0 && t.Expiry+deadTokens <= a.c.Time) {
+		if t.Dead(a.c.Time) && (len(all) >= tokensMax || t.Expiry != 0 && t.Expiry+expiredTokenRetention <= a.c.Time) {
 			if err := a.tx.Delete(tokenKey(t.ID)); err != nil {
 				return err
 			}
@@ -307,21 +307,21 @@ func (a *agree) tokenCreate(f TokenCreate) error {
 	if live >= tokensMax {
 		return fault.New("token create", fault.Quota, "%d tokens", live)
 	}
-	a.did.Tokens = true
+	a.changed.Tokens = true
 	return a.tx.Set(tokenKey(f.Token.ID), appendToken(nil, f.Token))
 }
 
-func (a *agree) tokenRevoke(f TokenRevoke) error {
+func (a *factApplier) tokenRevoke(f TokenRevoke) error {
 	if _, ok, err := a.tx.Get(tokenKey(f.ID)); err != nil {
 		return err
 	} else if !ok {
 		return fault.New("token revoke", fault.NotExist, "%x", f.ID)
 	}
-	a.did.Tokens = true
+	a.changed.Tokens = true
 	return a.tx.Delete(tokenKey(f.ID))
 }
 
-func (a *agree) openSession(f OpenSession) error {
+func (a *factApplier) openSession(f OpenSession) error {
 	if s, known, err := readSession(a.tx, a.c.Session); err != nil {
 		return err
 	} else if known && s.Peer == f.Peer && s.Incarnation == f.Incarnation {
@@ -332,7 +332,7 @@ func (a *agree) openSession(f OpenSession) error {
 	if was, err := hasEnded(a.tx, a.c.Session); err != nil {
 		return err
 	} else if was || a.c.Session == 0 {
-		return ended(a.c.Session)
+		return errSessionEnded(a.c.Session)
 	}
 	_, begun, err := a.tx.Get(genesisKey)
 	if err != nil {
@@ -348,13 +348,13 @@ func (a *agree) openSession(f OpenSession) error {
 	} else if newer {
 		return fault.New("open session", fault.Stale, "%s has a newer session", f.Peer)
 	}
-	a.did.Opened = a.c.Session
+	a.changed.Opened = a.c.Session
 	s := Session{ID: a.c.Session, Peer: f.Peer, Incarnation: f.Incarnation, Opened: a.c.Index, Since: a.c.Time, Low: 1}
 	return a.tx.Set(sessionKey(s.ID), s.encode())
 }
 
 // endSessionsOf ends a peer's sessions up to an incarnation and reports whether there is a newer one.
-func (a *agree) endSessionsOf(id cluster.PeerID, incarnation uint64) (newer bool, err error) {
+func (a *factApplier) endSessionsOf(id cluster.PeerID, incarnation uint64) (newer bool, err error) {
 	v := View{r: a.tx}
 	all, err := v.Sessions()
 	if err != nil {
@@ -373,16 +373,16 @@ func (a *agree) endSessionsOf(id cluster.PeerID, incarnation uint64) (newer bool
 	return newer, nil
 }
 
-func (a *agree) endSession(id uint64) error {
+func (a *factApplier) endSession(id uint64) error {
 	s, known, err := readSession(a.tx, id)
 	if err != nil || !known {
 		return err
 	}
-	a.did.Ended = append(a.did.Ended, id)
+	a.changed.Ended = append(a.changed.Ended, id)
 	return endSession(a.tx, a.c.Index, s)
 }
 
-func (a *agree) member(id cluster.PeerID) (cluster.Member, bool, error) {
+func (a *factApplier) member(id cluster.PeerID) (cluster.Member, bool, error) {
 	return readMemberAt(a.tx, id)
 }
 

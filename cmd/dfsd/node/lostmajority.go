@@ -7,9 +7,9 @@ import (
 	"dfs/cluster"
 )
 
-// hopelessAfter is the time for which most voters must be away before people are told how to continue without them. A
-// restart, and usually a reboot, is over by then.
-const hopelessAfter = time.Minute
+// adviseRecoveryAfter is the time for which most voters must be away before people are told how to continue without
+// them. A restart, and usually a reboot, is over by then.
+const adviseRecoveryAfter = time.Minute
 
 // outage measures for how long a majority of the voters has been away.
 type outage struct {
@@ -39,7 +39,7 @@ func (a *outage) look(v cluster.View, now time.Time, after time.Duration) (tell 
 	return tell
 }
 
-// long reports whether the outage has lasted for hopelessAfter.
+// long reports whether the outage has lasted for adviseRecoveryAfter.
 func (a *outage) long(now time.Time, after time.Duration) bool {
 	return !a.since.IsZero() && now.Sub(a.since) >= after
 }
@@ -47,11 +47,11 @@ func (a *outage) long(now time.Time, after time.Duration) bool {
 // watch checks whether a majority can come back by itself, and looks for members of other epochs.
 func (e *epochs) watch() {
 	e.tell()
-	after := cmp.Or(min(e.n.cfg.VoterGrace, hopelessAfter), hopelessAfter)
+	after := cmp.Or(min(e.n.cfg.VoterGrace, adviseRecoveryAfter), adviseRecoveryAfter)
 	v := e.n.roster.view()
 	e.mu.Lock()
 	tell := e.away.look(v, time.Now(), after)
-	e.hopeless = e.away.long(time.Now(), after)
+	e.majorityLongAway = e.away.long(time.Now(), after)
 	e.mu.Unlock()
 	if tell {
 		why := outOfReach(v)
@@ -72,7 +72,7 @@ func (e *epochs) advice() string {
 	switch {
 	case len(e.held) > 0:
 		return adviceRejoin
-	case e.hopeless:
+	case e.majorityLongAway:
 		return adviceRecover
 	}
 	return ""

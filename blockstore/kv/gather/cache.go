@@ -10,12 +10,12 @@ import (
 // it is applied. A read from badger takes 2 to 5 us, and one from a map a fiftieth of that.
 
 const (
-	recentKeys  = 2048 // in each of two maps
-	recentBytes = 512  // a larger pair is not cached
+	cacheKeys      = 2048 // in each of two maps
+	cachePairBytes = 512  // a larger pair is not cached
 )
 
-// recent caches the values that were last read from the newest version of the store below.
-type recent struct {
+// readCache caches the values that were last read from the newest version of the store below.
+type readCache struct {
 	mu         sync.Mutex
 	newest     uint64            // the version that was written last, or is being written
 	young, old map[string]cached // when young is full, it replaces old
@@ -26,12 +26,12 @@ type cached struct {
 	since uint64 // the key has this value in this version and all later ones
 }
 
-func newRecent(newest uint64) *recent {
-	return &recent{newest: newest, young: map[string]cached{}, old: map[string]cached{}}
+func newReadCache(newest uint64) *readCache {
+	return &readCache{newest: newest, young: map[string]cached{}, old: map[string]cached{}}
 }
 
 // get returns the value of key in a version, if it is cached. The caller must not change it.
-func (r *recent) get(key []byte, version uint64) (value []byte, known bool) {
+func (r *readCache) get(key []byte, version uint64) (value []byte, known bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	c, known := r.young[string(key)]
@@ -42,8 +42,8 @@ func (r *recent) get(key []byte, version uint64) (value []byte, known bool) {
 }
 
 // add caches a value that was read from a version, unless a later version may have changed it.
-func (r *recent) add(key []byte, version uint64, value []byte, found bool) {
-	if len(key)+len(value) > recentBytes {
+func (r *readCache) add(key []byte, version uint64, value []byte, found bool) {
+	if len(key)+len(value) > cachePairBytes {
 		return
 	}
 	c := cached{since: version}
@@ -55,15 +55,15 @@ func (r *recent) add(key []byte, version uint64, value []byte, found bool) {
 	if version != r.newest {
 		return
 	}
-	if len(r.young) >= recentKeys {
+	if len(r.young) >= cacheKeys {
 		r.young, r.old = r.old, r.young
 		clear(r.young)
 	}
 	r.young[string(key)] = c
 }
 
-// forget drops the keys that a version changes. Call it before that version is written.
-func (r *recent) forget(version uint64, changes tree.Tree) {
+// invalidate drops the keys that a version changes. Call it before that version is written.
+func (r *readCache) invalidate(version uint64, changes tree.Tree) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.newest = version

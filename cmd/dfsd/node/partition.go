@@ -17,12 +17,12 @@ import (
 //	a recall goes by way of a third peer;
 //	a leader that does not reach a member hands over to a peer that reaches more members without a relay.
 
-// afar reports whether this peer reaches another one not at all, or only by way of a third one.
-func afar(net *peer.Net, id cluster.PeerID) bool { return net.Silent(id) || net.Relayed(id) }
+// notDirect reports whether this peer reaches another one not at all, or only by way of a third one.
+func notDirect(net *peer.Net, id cluster.PeerID) bool { return net.Silent(id) || net.Relayed(id) }
 
-// unledFor is how long a member and this leader must have been unreachable for each other before the leader hands over.
-// A peer that has just come back will be reached in a moment.
-const unledFor = time.Second
+// handOverAfter is how long a member and this leader must have been unreachable for each other before the leader hands
+// over. A peer that has just come back will be reached in a moment.
+const handOverAfter = time.Second
 
 // handAgain is how long a peer that has handed over, and leads again, keeps the leadership, so that it settles whatever
 // the peers report.
@@ -45,7 +45,7 @@ func (l *leadership) handOver(ctx context.Context) error {
 		return nil
 	}
 	now := time.Now()
-	to, ok := l.handTo(st, l.roster.allHints(), func(id cluster.PeerID) bool { return afar(l.net, id) }, now)
+	to, ok := l.handTo(st, l.roster.allHints(), func(id cluster.PeerID) bool { return notDirect(l.net, id) }, now)
 	if !ok {
 		return nil
 	}
@@ -64,24 +64,24 @@ func (l *leadership) handTo(st raft.Status, all map[cluster.PeerID]hints, silent
 			continue
 		}
 		mine++
-		if !h.unled {
+		if !h.noLeader {
 			continue
 		}
-		at, known := l.unledSince[id]
+		at, known := l.noLeaderSince[id]
 		if !known {
 			at = now
 		}
 		since[id] = at
-		long = long || now.Sub(at) >= unledFor
+		long = long || now.Sub(at) >= handOverAfter
 	}
-	l.unledSince = since
+	l.noLeaderSince = since
 	if !long || now.Sub(l.handed) < handAgain {
 		return to, false
 	}
 	best := mine
 	for _, id := range slices.SortedFunc(slices.Values(st.Voters), cluster.PeerID.Compare) {
 		h, m := all[id], st.Match[id]
-		if id != st.Self && h.seen == cluster.Alive && !h.unled && !silent(id) && m.Recent &&
+		if id != st.Self && h.seen == cluster.Alive && !h.noLeader && !silent(id) && m.Recent &&
 			m.Match+lagMax >= st.Commit && h.misses < best {
 			to, best, ok = id, h.misses, true
 		}

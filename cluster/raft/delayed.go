@@ -10,7 +10,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// Later is the longest delay of a message that is not urgent. These messages are not urgent:
+// MaxDelay is the longest delay of a message that is not urgent. These messages are not urgent:
 //
 //   - a higher commit index, if the receiver has already acknowledged the changes;
 //   - a release, if no caller waits for it;
@@ -20,8 +20,8 @@ import (
 // per op. A peer with a waiting caller asks for its delayed messages with Hurry. While a peer waits for the release of
 // its own proposal, its messages are delayed by only shortDelay.
 const (
-	Later = 20 * time.Millisecond
-	soon  = time.Millisecond
+	MaxDelay   = 20 * time.Millisecond
+	shortDelay = time.Millisecond
 )
 
 // delayed holds the delayed messages for one peer. Of each kind only the newest matters.
@@ -33,16 +33,16 @@ type delayed struct {
 	release *lease.Release
 }
 
-// later returns the delayed messages for a peer. It creates the record if there is none.
-func (c *Core) later(to cluster.PeerID) *delayed {
-	n := slices.IndexFunc(c.waits, func(w *delayed) bool { return w.to == to })
+// delayedFor returns the delayed messages for a peer. It creates the record if there is none.
+func (c *Core) delayedFor(to cluster.PeerID) *delayed {
+	n := slices.IndexFunc(c.delayed, func(w *delayed) bool { return w.to == to })
 	if n < 0 {
-		n = len(c.waits)
-		c.waits = append(c.waits, &delayed{to: to, due: c.now + Later})
+		n = len(c.delayed)
+		c.delayed = append(c.delayed, &delayed{to: to, due: c.now + MaxDelay})
 	}
-	w := c.waits[n]
-	if len(c.asked[to]) > 0 {
-		w.due = min(w.due, c.now+soon)
+	w := c.delayed[n]
+	if len(c.awaitedBy[to]) > 0 {
+		w.due = min(w.due, c.now+shortDelay)
 	}
 	return w
 }
@@ -51,31 +51,31 @@ func (c *Core) later(to cluster.PeerID) *delayed {
 func (c *Core) Hurry(now time.Duration) {
 	c.now = now
 	if !c.leading && !c.leader.IsZero() {
-		c.out.Send = append(c.out.Send, Letter{c.leader, &lease.Hurry{}})
+		c.out.Send = append(c.out.Send, Outgoing{c.leader, &lease.Hurry{}})
 	}
 }
 
-// take removes and returns the delayed messages for a peer. The parameter "first" is the message that the caller is
-// about to send, or nil. take omits the delayed messages that this message makes redundant.
-func (c *Core) take(to cluster.PeerID, first *pb.Message) (letters []Letter) {
-	n := slices.IndexFunc(c.waits, func(w *delayed) bool { return w.to == to })
+// takeDelayed removes and returns the delayed messages for a peer. The parameter "first" is the message that the caller
+// is about to send, or nil. take omits the delayed messages that this message makes redundant.
+func (c *Core) takeDelayed(to cluster.PeerID, first *pb.Message) (letters []Outgoing) {
+	n := slices.IndexFunc(c.delayed, func(w *delayed) bool { return w.to == to })
 	if n < 0 {
 		return nil
 	}
-	w := c.waits[n]
-	c.waits = slices.Delete(c.waits, n, n+1)
+	w := c.delayed[n]
+	c.delayed = slices.Delete(c.delayed, n, n+1)
 	covers := func(old *pb.Message, t pb.MessageType) bool {
 		return first != nil && first.GetType() == t && first.GetTerm() == old.GetTerm() &&
 			first.GetCommit() >= old.GetCommit() && first.GetIndex() >= old.GetIndex() && !first.GetReject()
 	}
 	if m := w.app; m != nil && !covers(m, pb.MsgApp) {
-		letters = append(letters, Letter{to, &message{m}})
+		letters = append(letters, Outgoing{to, &message{m}})
 	}
 	if m := w.resp; m != nil && !covers(m, pb.MsgAppResp) {
-		letters = append(letters, Letter{to, &message{m}})
+		letters = append(letters, Outgoing{to, &message{m}})
 	}
 	if w.release != nil {
-		letters = append(letters, Letter{to, w.release})
+		letters = append(letters, Outgoing{to, w.release})
 	}
 	return letters
 }
@@ -83,34 +83,34 @@ func (c *Core) take(to cluster.PeerID, first *pb.Message) (letters []Letter) {
 // Flush sends the messages whose delay has ended. Call it at Effects.Wake.
 func (c *Core) Flush(now time.Duration) {
 	c.now = now
-	for _, w := range slices.Clone(c.waits) {
+	for _, w := range slices.Clone(c.delayed) {
 		if w.due > now {
 			continue
 		}
 		if w.app != nil && c.leading && c.table.Lacks(w.to, c.commit) {
-			delete(c.prompt, w.to) // it did not acknowledge early, so stop delaying its commit index
+			delete(c.acksEarly, w.to) // it did not acknowledge early, so stop delaying its commit index
 		}
-		c.out.Send = append(c.out.Send, c.take(w.to, nil)...)
+		c.out.Send = append(c.out.Send, c.takeDelayed(w.to, nil)...)
 	}
 }
 
 // post sends m after the delayed messages for its receiver.
 func (c *Core) post(to cluster.PeerID, m *pb.Message) {
-	c.out.Send = append(c.out.Send, c.take(to, m)...)
-	c.out.Send = append(c.out.Send, Letter{to, &message{m}})
+	c.out.Send = append(c.out.Send, c.takeDelayed(to, m)...)
+	c.out.Send = append(c.out.Send, Outgoing{to, &message{m}})
 }
 
-// mayWait reports whether m is not urgent, and then keeps it for later.
-func (c *Core) mayWait(to cluster.PeerID, m *pb.Message) bool {
+// delayIfNotUrgent reports whether m is not urgent, and then keeps it for later.
+func (c *Core) delayIfNotUrgent(to cluster.PeerID, m *pb.Message) bool {
 	switch m.GetType() {
 	case pb.MsgApp:
 		if len(m.GetEntries()) > 0 || !c.leading || c.changing() {
 			return false
 		}
-		if c.table.Lacks(to, m.GetCommit()) && !(c.prompt[to] && c.solo == m.GetCommit()) {
+		if c.table.Lacks(to, m.GetCommit()) && !(c.acksEarly[to] && c.soloEntry == m.GetCommit()) {
 			return false
 		}
-		c.later(to).app = m
+		c.delayedFor(to).app = m
 	case pb.MsgAppResp:
 		if m.GetReject() || m.GetIndex() > c.acked {
 			if !m.GetReject() {
@@ -118,7 +118,7 @@ func (c *Core) mayWait(to cluster.PeerID, m *pb.Message) bool {
 			}
 			return false
 		}
-		c.later(to).resp = m
+		c.delayedFor(to).resp = m
 	default:
 		return false
 	}
@@ -133,8 +133,8 @@ func (c *Core) changing() bool {
 
 // wake returns the time for the next Flush, or 0 for never.
 func (c *Core) wake() (at time.Duration) {
-	at = c.gathered
-	for _, w := range c.waits {
+	at = c.nextLeaseRound
+	for _, w := range c.delayed {
 		if at == 0 || w.due < at {
 			at = w.due
 		}
