@@ -7,19 +7,20 @@
 //   - Acknowledged: the mount's kernel has dropped everything it had cached of the changed objects.
 //   - Released: the leader knows that every mount has acknowledged the change, or has no lease.
 //
-// Outside delegated directories, a close or a change of names returns when the change is released. To answer a request,
-// a mount looks for the oldest change of the object that has not passed all three stages:
+// A close or a change of names returns when the change is released. (Delegated directories need no release; see
+// fs/delegate.) To answer a request, a mount looks for the oldest change of the object that has not passed all three
+// stages:
 //
 //	not acknowledged:           answer with the state before it; the kernel must not cache the answer
 //	acknowledged, not released: wait for the release
-//	there is no such change:    answer with the current state; the kernel may cache it (Keep)
+//	there is no such change:    answer with the current state; the kernel may cache it (Validity)
 //
 // So no mount shows a change before every kernel has dropped the old state. And once the call that made the change has
 // returned, no mount shows the old state.
 //
-// A request for attributes or a listing waits only for the changes that this mount knew when the request arrived
-// (Question). If later changes follow, the request gets the state before them. Otherwise it could wait for ever on an
-// object that changes all the time.
+// If an object changes all the time, it always has an unreleased change, and a request could wait for ever. So a
+// request for attributes or a listing waits only for the changes that this mount knew when the request arrived
+// (Question). It then gets the state after these changes, without any later ones.
 //
 // To save a round trip, a mount may acknowledge a change whose log entry is not committed yet. Such a change is called
 // prepared. After the acknowledgement, a request about the changed objects waits until the change is applied and
@@ -29,11 +30,11 @@
 // something from its cache. Its inputs are changes, finished notifies, requests and releases. Driver connects Core with
 // the kernel and the log.
 //
-// A mount acknowledges the changes of one object in log order. So a change waits only for earlier changes, and cannot
-// deadlock. The kernel's directory locks are the exception. Suppose that a local program changes a name in a directory.
-// The kernel locks the directory until the daemon replies, and the daemon replies only after the release. If an earlier
-// change in that directory still needs a notify, the notify waits for the lock. The program's change waits for that
-// earlier change, so neither can finish.
+// A mount acknowledges the changes of one object in log order, so a change waits only for earlier changes. This order
+// alone cannot deadlock, but together with the kernel's directory locks it can. Suppose that a local program creates a
+// file. The kernel locks the directory until the daemon replies, and the daemon replies only when the creation is
+// released. Now suppose that an earlier change of that directory, by another mount, still needs a notify. The notify
+// waits for the directory's lock, and the creation waits for the earlier change. Neither can finish.
 //
 // To break this deadlock, the driver expires all names of the mount at once, which needs no lock
 // (FUSE_NOTIFY_INC_EPOCH, Linux 6.16). On older kernels, names are cached only briefly, and the driver waits until they
@@ -43,9 +44,11 @@
 // The reply to an op that failed or changed nothing can reveal earlier changes. For example, EEXIST reveals that a name
 // exists. So such an op is acknowledged only after all earlier ops.
 //
-// The promise does not cover a mount that answers without a lease (Options.WhenCutOff), or the open files of a frozen
-// daemon (guard.go). There is one more exception. While a mount is changing a name, its own programs may see the old
-// file under that name until the kernel has the reply. Programs on other mounts may already see the new file.
+// The promise has three exceptions:
+//   - A mount can be configured to answer reads without a lease (Options.WhenCutOff). Such answers may be old.
+//   - If a daemon is frozen, its kernel may still show old data of open files (guard.go).
+//   - While a mount is changing a name, its own programs may see the old file under that name until its kernel has the
+//     reply. Programs on other mounts may already see the new file.
 //
 // Package sim runs this package, the leases, the log and a fake kernel together over many seeds.
 package coherence

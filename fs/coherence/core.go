@@ -59,7 +59,7 @@ type Core struct {
 	ops         map[uint64]*op      // changes that are prepared, not acknowledged, or not known to be released
 	order       []uint64            // their indexes, ascending
 	objects     map[Object][]uint64 // per object, the indexes of the ops that changed it, ascending
-	showEarlier []uint64            // indexes of such ops (op.showsEarlier) that are not acknowledged, ascending
+	showEarlier []uint64            // indexes of the unacknowledged ops with op.showsEarlier, ascending
 	waiting     map[uint64]*notify  // notifies that are not done
 	dirs        map[meta.Ino]*dir
 	named       lately
@@ -68,6 +68,7 @@ type Core struct {
 	expiry      uint64 // ID of the ExpireNames in progress; 0 none
 }
 
+// op is a log entry whose changes are not released yet, or not acknowledged yet.
 type op struct {
 	index        uint64
 	objects      []Object
@@ -78,6 +79,7 @@ type op struct {
 	prepared     bool // it is prepared, and perhaps will never be applied
 }
 
+// notify is the state of a Notify that is not done yet.
 type notify struct {
 	Notify
 	op       *op
@@ -90,11 +92,11 @@ type notify struct {
 	returned bool          // for InvalNames: it has returned, and the names are not dropped yet
 }
 
-// dir is a directory that one of our requests locks, or whose names the kernel may have cached.
+// dir is a directory that the kernel has locked for a request in progress, or whose names the kernel may have cached.
 type dir struct {
 	held    int           // number of requests in the daemon for which the kernel locks it exclusively
 	until   time.Duration // latest end of a validity given for one of its names
-	pending int           // number of name notifies that are neither done nor moot
+	pending int           // number of name notifies that are neither done nor obsolete
 }
 
 // NewCore returns the state of a mount with an empty kernel cache and a replica at index applied. session identifies
@@ -105,9 +107,9 @@ func NewCore(session, applied uint64, canExpire bool) *Core {
 	return m
 }
 
-// CanExpire sets whether the kernel can expire all names without a lock. That is not allowed while another file system
-// is mounted inside the drive, because the kernel would detach it. The parameter "until" is the time by which all names
-// answered so far will have expired.
+// CanExpire sets whether the kernel can expire all names without a lock. Names must not be expired while another file
+// system is mounted inside the drive, because the kernel would detach that file system. The parameter "until" is the
+// time by which all names answered so far will have expired.
 func (m *Core) CanExpire(ok bool, until time.Duration) {
 	if m.canExpire && !ok {
 		m.namesUntil = until
@@ -250,7 +252,7 @@ func (m *Core) add(o *op, c meta.Change) {
 	for _, n := range c.Names {
 		o.objects = append(o.objects, Entry(n.Dir, n.Name), List(n.Dir))
 		if own && m.dirOf(n.Dir).held > 0 {
-			continue // the reply to our own request tells the kernel
+			continue // this mount made the change, and the kernel learns of it from the reply
 		}
 		m.notify(o, Notify{Kind: InvalEntry, Ino: n.Dir, Name: n.Name})
 	}

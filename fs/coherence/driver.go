@@ -67,8 +67,8 @@ const (
 	stopped = time.Second
 )
 
-// Views, Kernel.Has, Kernel.Moved and the guard are called under mu, so none of them may call the driver. reporting is
-// held while Acked is called, so Acked must not wait for the driver.
+// Options.Views, Kernel.Has, Kernel.Moved and the Guard are called while Driver.mu is held, so they must not call the
+// driver. Options.Acked is called while Driver.reporting is held, so it must not wait for the driver.
 
 // Driver runs one Core. It passes applied changes to the Core, and sends the Core's notifies to the kernel. It makes
 // requests wait until they may be answered. It is safe for concurrent use.

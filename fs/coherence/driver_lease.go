@@ -102,8 +102,10 @@ func (d *Driver) dropUrgently() {
 }
 
 // forget makes the kernel forget all attributes, and returns the inodes that the kernel knew. If epoch is true, it also
-// expires all names. It does so in any case if names may be cached beyond the lease. That can detach a file system that
-// is mounted inside the drive, which is better than a stale answer.
+// expires all names.
+//
+// If names may still be cached beyond the lease (see guard.go), it expires them even if epoch is false. That can detach
+// a file system that is mounted inside the drive, which is better than a stale answer.
 func (d *Driver) forget(k Kernel, epoch bool) []meta.Ino {
 	d.mu.Lock()
 	epoch = epoch || d.o.Now() < d.validUntil
@@ -134,7 +136,7 @@ func (d *Driver) expire(k Kernel) {
 
 // revokeLong runs shortly before a lease ends without a renewal. It expires all names, as the guard does. It also drops
 // attributes, because programs can stat open files and working directories without a look-up. Later replies are not
-// cached beyond the lease (Keep).
+// cached beyond the lease (Validity).
 func (d *Driver) revokeLong(senders *sync.WaitGroup) {
 	d.mu.Lock()
 	k, now := d.kernel, d.o.Now()

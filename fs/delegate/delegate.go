@@ -1,33 +1,40 @@
 // Package delegate lets a mount change files without waiting for other mounts, as long as no other mount uses them.
 //
-// A new directory is delegated to the mount that created it, and so are the new files in it. The delegation lasts until
-// another mount looks at the inode and recalls it. The delegation is recorded in the state (meta.Inode.Grant). The
-// mount that has a delegation is its holder. An op that touches only delegated inodes is carried out here and answered
-// at once. Such ops travel to the log in ordered batches, one batch at a time.
+// Normally a change waits twice. First the log must commit it. Then the leader must release it, which the leader does
+// when all mounts have dropped the old state from their kernels' caches (fs/coherence). Neither wait is needed for an
+// inode that only one mount uses. Such an inode can be delegated to that mount, which is then its holder
+// (meta.Inode.Grant).
 //
-// A mount can also take the delegation of an existing directory, if it changes the directory often and no other mount
-// looks into the directory (take.go). Such a directory counts as delegated once the Take op is released, because until
-// then other kernels may have it in their caches. In a taken directory only removals are answered at once. Other ops in
-// that directory are answered when they are in the log.
+// A new directory is delegated to the mount that created it, and so are the new files in it. An op that touches only
+// delegated inodes is a local op: the holder carries it out, queues it, and answers at once. The queued ops travel to
+// the log in order, one batch at a time.
 //
-// Before another mount may read a delegated inode, this mount sends its batches and ends the delegation. So other
-// mounts never notice a delegation, unless this machine crashes.
+// An existing directory can be delegated, too. If a mount changes the directory often and no other mount looks into it,
+// the mount proposes a Take op (take.go). This package calls such a directory "taken" or "old". The mount uses the
+// delegation only after the Take op is released, because until then other kernels may have the directory in their
+// caches. In a taken directory only removals are answered at once. Other ops there wait for the log, but need no
+// release.
 //
-// A crash of this machine loses the unsent ops, which are at most the ops of the last second. If an op survives, so do
-// all earlier ops. There is one exception: the commit of a closed file can be lost although later ops survive. That can
-// happen if the peers have not stored the file's bytes within half a second, or if the file is changed again meanwhile.
-// A crash of only the daemon loses nothing: the ops are in a journal, and the next daemon sends them (Redo). fsync
+// Before another mount reads a delegated inode, it recalls the delegation. The holder then sends its queued ops and
+// ends the delegation (end.go). So programs on other mounts see all changes, unless the holder's machine crashes.
+//
+// A crash of only the daemon loses nothing: the queued ops are in a journal, and the next daemon sends them (Redo). A
+// crash of the machine loses the queued ops, which are at most the ops of the last second. To prevent that loss, fsync
 // sends all queued ops and waits for them.
 //
-// The ops are those of package meta. Each op is first tried: it runs locally on the newest state plus an overlay. The
-// overlay holds the writes of all ops that the log has not applied yet. The log will later compute the same result,
-// because no other mount changes delegated inodes. Reads of delegated inodes use the overlay, too. Such reads need no
-// release, and no other kernel is involved. When a batch has been applied, its writes leave the overlay, because the
-// state contains them.
+// If an op survives a crash of the machine, so do all earlier ops, with one exception. The commit of a closed file can
+// be queued only when peers have stored the file's bytes. Later ops wait for that commit for at most half a second, and
+// stop waiting if the file is changed again (slot.go). So they may reach the log without the commit.
 //
-// An op that also touches an inode that is not delegated goes through the log as usual. That op first waits for the
-// queued ops on its inodes. Until that op is done, these inodes are marked busy, and other ops on them go through the
-// log too. The same holds for an inode whose delegation is about to end.
+// The ops are those of package meta. The holder first "tries" a local op: it runs the op on the newest state, but puts
+// the op's writes into an overlay in memory. The log will later compute the same result, because no other mount changes
+// delegated inodes. Later tries, and reads of delegated inodes, see the state together with the overlay. When the log
+// has applied a batch, the state contains its writes, and they leave the overlay.
+//
+// An op may touch both kinds of inodes, such as a rename from a delegated directory to an ordinary one. Such an op goes
+// through the log as usual, after the queued ops on its inodes. While it is in progress, its inodes are marked busy,
+// and other ops on them go through the log too. Ops also go through the log if the delegation of their inode is about
+// to end.
 //
 // A try costs about 5 reads of the state, or 50 us. In a batch of 500 ops, messages and syncs add a few microseconds
 // for each op.
@@ -70,8 +77,8 @@ type Below interface {
 	meta.Store
 	// ApplyUnreleased returns when op is committed and applied here.
 	ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, error)
-	// ApplyUnder is like ApplyUnreleased, for an op that relies on earlier ops of a session. If that session has ended,
-	// it returns fault.Conflict.
+	// ApplyUnder is like ApplyUnreleased, but applies op only if the given session has not ended. Otherwise it returns
+	// fault.Conflict.
 	ApplyUnder(ctx context.Context, session uint64, op meta.Op) (meta.Result, error)
 	// Released returns when the entry at index is released.
 	Released(ctx context.Context, index uint64) error
@@ -85,7 +92,7 @@ type Below interface {
 	Wait(ctx context.Context, done <-chan struct{}) error
 }
 
-// Coherence is the part of coherence.Driver that this package uses.
+// Coherence is the part of coherence.Driver that this package uses. The methods are documented there.
 type Coherence interface {
 	Read(ctx context.Context, obj coherence.Object, fn func(meta.View) error) (valid time.Duration, err error)
 	Own(ctx context.Context, obj coherence.Object, fn func() error) (valid time.Duration, err error)
@@ -116,8 +123,9 @@ type Options struct {
 	HeldMax int
 	// Recall asks the mount of another session to end its delegation of an inode. nil: there is no other mount.
 	Recall func(ctx context.Context, session uint64, ino meta.Ino) error
-	// FlushClosed starts the delayed flushes of all closed files. The queue keeps a place for the commit of each closed
-	// file, and later ops wait for it. FlushClosed is called when a caller needs those later ops. It may be nil.
+	// FlushClosed starts the delayed flushes of all closed files. The queue has a slot for the commit of each closed
+	// file, and the ops behind a slot are not sent until it is filled. FlushClosed is called when a caller, such as an
+	// fsync, waits for such ops. It may be nil.
 	FlushClosed func()
 }
 
@@ -135,40 +143,40 @@ type Manager struct {
 	delegations map[meta.Ino]*delegation
 	busy        map[meta.Ino]int    // number of ops that go through the log, by inode
 	overlay     meta.Writes         // writes of the ops that the log has not applied yet
-	wrote       map[string]uint64   // newest op that wrote a key of the overlay
-	touched     map[meta.Ino]uint64 // newest op that is not applied yet, by inode
+	wrote       map[string]uint64   // for each key of the overlay: number of the newest op that wrote it
+	touched     map[meta.Ino]uint64 // for each inode with unapplied ops: number of the newest one
 	queue       []queued            // ops that must be sent, in order
 	bytes       int                 // size of the ops that are not applied yet
 	last        uint64              // number of the newest op
 	applied     uint64              // number of the newest op in the state; all earlier ones are there, too
 	oldest      time.Time           // time of the oldest op that is not applied yet
-	progress    clock.Signal        // applied has grown
+	progress    clock.Signal        // sent when the field "applied" has grown
 	waits       map[*waiter]bool    // callers that wait for ops
 	ends        ends
 	slots       slots
 	tries       uint64 // number of ops that were tried here
 	taking      taking
-	free        meta.Ino // reserved inode numbers are [free, end)
+	free        meta.Ino // reserved inode numbers are [nextIno, endIno)
 	end         meta.Ino
 	begun       []uint64      // sessions for which Begin has succeeded
-	recalledAt  time.Duration // last GiveUp, since began; 0 never
+	recalledAt  time.Duration // time of the last recall (see Manager.now); 0: never
 
 	incomingMu sync.Mutex
 	incoming   []meta.Change // applied changes that lock has not processed yet; guarded by incomingMu
 
-	work    chan struct{} // one slot: there are ops to send
-	urgent  chan struct{} // one slot: a caller waits for them
+	work    chan struct{} // capacity 1: there are ops to send
+	urgent  chan struct{} // capacity 1: a caller waits for queued ops
 	syncing atomic.Int32  // fsyncs in progress
-	crowded chan struct{} // one slot: there are nearly too many delegations
-	wanted  chan struct{} // one slot: there is a directory to take
+	crowded chan struct{} // capacity 1: there are nearly too many delegations
+	wanted  chan struct{} // capacity 1: there is a directory to take
 }
 
 // delegation is the state of one delegated inode.
 type delegation struct {
 	typ    meta.Type // 0 if it is not known yet
 	newDir bool      // created in a new directory of this mount: closing it need not commit
-	// oldDir is set for a taken inode, and for a file that was created in or moved to a taken directory. Of its ops,
-	// only removals are answered before they are in the log.
+	// oldDir is set for a taken inode, and for a file that was created in or moved to a taken directory. Ops on such an
+	// inode are answered only when they are in the log. Removals are the exception (see mustLog).
 	oldDir     bool
 	unreleased bool   // taken, and other mounts may still have it in their caches
 	confirmed  bool   // the state contains the delegation
@@ -177,9 +185,10 @@ type delegation struct {
 	made       uint64 // number of the op that created it; 0 if that op is applied
 	// directory in which this mount created the inode, or to which it moved the inode; 0 if that is not known
 	dir meta.Ino
-	at  time.Duration // last op on it, since Manager.began
+	at  time.Duration // time of the last op on it (see Manager.now)
 }
 
+// queued is a local op that the log has not applied yet.
 type queued struct {
 	n          uint64
 	op         meta.Op
@@ -192,7 +201,7 @@ type queued struct {
 	slotTicket journal.Ticket // journal record of the placeholder that op has replaced
 }
 
-// New returns the delegations of a mount. They build on the given Below and Coherence.
+// New returns the Manager of a mount.
 func New(below Below, coh Coherence, o Options) *Manager {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
@@ -316,9 +325,10 @@ func (m *Manager) Reset() error {
 	return nil
 }
 
-// Begin records in the state that session has a journal. The journal may refer to extents that no file uses yet. So the
-// session's extents are not deleted as orphans until this daemon calls End, or a later daemon calls Redo. Call Begin
-// before the first op, and for every session that Renew sets.
+// Begin records in the state that session has a journal. Normally, when a session ends, the extents that it has stored
+// but not committed are deleted. But a commit in the journal may still need them. So after Begin they are kept until
+// this daemon calls End, or a later daemon calls Redo. Call Begin before the first op, and for every session that Renew
+// sets.
 func (m *Manager) Begin(ctx context.Context, session uint64) error {
 	_, err := m.below.Carry(ctx, meta.Batch{For: session, Upto: registered, Peer: m.o.Peer, In: m.o.Session})
 	if err != nil {
@@ -337,8 +347,8 @@ func (m *Manager) Begun(session uint64) bool {
 	return slices.Contains(m.begun, session)
 }
 
-// End removes the records of Begin. It does nothing while some ops are not applied yet, or while some journal records
-// are still valid.
+// End undoes Begin for all sessions of this daemon. It does nothing if a later daemon would still have work to redo: an
+// op is not applied yet, or a record of the journal is still needed.
 func (m *Manager) End(ctx context.Context) error {
 	m.lock()
 	begun, left := m.begun, m.last-m.applied

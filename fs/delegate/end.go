@@ -17,8 +17,8 @@ const (
 	// local program is probably still working in them.
 	quietAfter = time.Second
 	lookMax    = 4 * meta.ListMax // most names that GiveUp looks at
-	// endFirst is the number of further delegations that end together with the recalled one. endLot is the number in
-	// each later op. Both are small, because every replica writes a record for each inode.
+	// endFirst is the number of further delegations that end in the same op as the recalled one. endLater is the number
+	// that each later op ends. Both are small, because every peer writes a record for each inode.
 	endFirst = 64
 	endLot   = 256
 	// How long GiveUp continues after its caller has stopped waiting.
@@ -38,7 +38,8 @@ func (m *Manager) GiveUp(ctx context.Context, ino meta.Ino) error {
 	}
 	next := m.next(ino)
 	first := min(len(next), endFirst)
-	// The op continues if the recall times out. The repeated recall then waits for it in awaitEnd.
+	// The other mount waits only briefly for an answer, and then repeats its recall. The op must continue meanwhile.
+	// The repeated recall waits for it in awaitEnd.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), endWithin)
 	defer cancel()
 	err = m.endAll(ctx, append([]meta.Ino{ino}, m.claim(next[:first], false)...))
@@ -53,9 +54,9 @@ func (m *Manager) GiveUp(ctx context.Context, ino meta.Ino) error {
 
 // ends tracks the ops in flight that end delegations. Manager.mu guards its maps and signals.
 type ends struct {
-	under map[meta.Ino]int // number of such ops, by inode
+	under map[meta.Ino]int // number of these ops, by inode
 	done  clock.Signal     // one of them has returned
-	ahead chan []meta.Ino  // one slot: delegations that end soon
+	ahead chan []meta.Ino  // capacity 1: the delegations that endInBackground will end
 }
 
 // begin notes an op that ends delegations. end must follow.
@@ -89,7 +90,7 @@ func (m *Manager) awaitEnd(ctx context.Context, ino meta.Ino) error {
 	}
 }
 
-// endAhead ends the delegations that GiveUp leaves to it, until ctx ends.
+// endInBackground ends the neighbouring delegations that did not fit into the op of GiveUp. It runs until ctx ends.
 func (m *Manager) endAhead(ctx context.Context) {
 	for {
 		select {
@@ -114,7 +115,7 @@ func (m *Manager) recalled(ino meta.Ino) (ours bool, err error) {
 		h.ending = true
 		return true, nil
 	}
-	v := m.view() // the state may have a delegation that process has not seen yet
+	v := m.view() // the state may have a delegation that Applied has not reported yet
 	defer v.Close()
 	st, err := v.Stat(ino)
 	if errors.Is(err, fault.NotExist) {
@@ -209,10 +210,12 @@ func (m *Manager) quiet(dir meta.Ino) bool {
 	return h != nil && !h.ending && m.now()-h.at >= quietAfter
 }
 
-// claim selects the inodes whose delegations can end now, marks them as ending, and returns them. It skips inodes that
-// are in use, and returns fewer than meta.ListMax. It calls InUse after setting the mark, so that no new local op can
-// start in between. If applied is true, claim also skips inodes with queued ops. Run needs that, because it would
-// otherwise wait for ops that only it can send.
+// markEnding selects those of inos whose delegations can end now, marks them as ending, and returns them. It returns
+// fewer than meta.ListMax. It skips inodes that are in use, and checks that only after setting the mark, so that no
+// local op can start between the check and the mark.
+//
+// If applied is true, markEnding also skips inodes with queued ops. The goroutine of Run needs this: ending such a
+// delegation waits for the queued ops, and only that goroutine sends them.
 func (m *Manager) claim(inos []meta.Ino, applied bool) (claimed []meta.Ino) {
 	m.lock()
 	for _, ino := range inos {

@@ -25,8 +25,8 @@ func (m *Manager) ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result,
 	return m.do(ctx, op, m.below.ApplyUnreleased)
 }
 
-// ApplyUnder is like ApplyUnreleased, but applies op only within the given session. A local op skips that check,
-// because a session's extents are not deleted while the session has a journal.
+// ApplyUnder is like ApplyUnreleased, but applies op only within the given session. A local op skips that check. The
+// check protects against extents that were deleted with their session, and Begin prevents that deletion.
 func (m *Manager) ApplyUnder(ctx context.Context, session uint64, op meta.Op) (meta.Result, error) {
 	return m.do(ctx, op, func(ctx context.Context, op meta.Op) (meta.Result, error) {
 		return m.below.ApplyUnder(ctx, session, op)
@@ -352,8 +352,8 @@ func (m *Manager) queueUp(q queued) {
 	poke(m.work)
 }
 
-// ordered reports whether the kernel knows that op changes a file's attributes, so that it ignores older replies by
-// itself.
+// knownToKernel reports whether the kernel knows that op changes a file's attributes, because it has asked for the
+// change. The kernel then ignores the attributes in older replies by itself, and needs no invalidation.
 func ordered(op meta.Op) bool {
 	switch op.(type) {
 	case meta.Commit, meta.SetAttr:

@@ -12,9 +12,11 @@ import (
 	"dfs/fs/meta"
 )
 
-// This file handles inodes that are delegated to other mounts. A read of such an inode recalls it. So does an op that
-// the log has refused because of such an inode. Reads of attributes are the exception: fs/vfs recalls the inode itself,
-// because it must first drop the kernel's reference (see vfs.FS.stat).
+// This file handles inodes that are delegated to other mounts. This mount recalls such an inode before it reads it, and
+// after the log has refused an op on it.
+//
+// Reads of attributes cause no recall here. fs/vfs makes that recall itself, because it must first drop the kernel's
+// reference to the inode (see vfs.FS.stat).
 
 // heldByOther is the error of a read that met a delegation of another session.
 type heldByOther struct {
@@ -46,7 +48,7 @@ func (m *Manager) foreign(session uint64) bool {
 }
 
 const (
-	recallTry  = 100 * time.Millisecond // time limit of one request; the holder continues, and is asked again
+	recallTry  = 100 * time.Millisecond // time limit of one request; after it the holder is asked again
 	recallPoll = 20 * time.Millisecond  // longest pause between two requests
 )
 
@@ -75,8 +77,8 @@ func (a *asker) recall(ctx context.Context, m *Manager, session uint64, ino meta
 	return nil
 }
 
-// recalling wraps the given function. If the log refuses an op because another mount has taken an inode, the wrapper
-// recalls the inode and proposes the op again.
+// withRecalls wraps a function that proposes ops. If the log refuses an op because another mount has taken an inode,
+// the wrapper recalls the inode and proposes the op again.
 func (m *Manager) recalling(below apply) apply {
 	return func(ctx context.Context, op meta.Op) (meta.Result, error) {
 		var ask asker
@@ -92,7 +94,7 @@ func (m *Manager) recalling(below apply) apply {
 	}
 }
 
-// recallFor asks for the inodes of op that are delegated to other sessions.
+// recallFor recalls the inodes of op that are delegated to other sessions.
 func (m *Manager) recallFor(ctx context.Context, ask *asker, op meta.Op) error {
 	m.lock()
 	t, err := m.inspect(op)
@@ -125,8 +127,9 @@ func (m *Manager) recallAll(ctx context.Context, ask *asker, inos []meta.Ino) er
 // regainWait limits the recalls of regain. It is long enough for the leader to end the delegations of a dead mount.
 const regainWait = 10 * time.Second
 
-// regain prepares a batch whose delegations were lost with the lease. Other mounts may have taken its inodes since, and
-// the log would then refuse the ops. So regain recalls these inodes.
+// recallLost runs before a batch is sent. If this mount has lost its lease since it queued the ops, it may have lost
+// their delegations, too. Another mount may then have taken the inodes, and the log would refuse the ops. So recallLost
+// recalls each inode of the batch that is now delegated to another mount.
 func (m *Manager) regain(ctx context.Context, b []queued) {
 	if m.o.Recall == nil {
 		return

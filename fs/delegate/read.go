@@ -114,10 +114,9 @@ func (m *Manager) Clean(obj coherence.Object) bool {
 	return m.coh.Clean(obj)
 }
 
-// cacheable reports whether the kernel may cache the attributes of the delegated inode ino. A file's attributes may not
-// be cached while a change of them is queued, unless that change is the file's creation. A directory's attributes may
-// always be cached, because every path look-up needs them. When they change, enqueue has them invalidated. The caller
-// holds mu.
+// cacheable reports whether the kernel may cache the attributes of the delegated inode ino. A file's attributes may be
+// cached if the queue has no op on the file, or only the op that created it. A directory's attributes may always be
+// cached, because every path look-up needs them. When they change, enqueue has them invalidated. The caller holds mu.
 func (m *Manager) cacheable(v *meta.Image, ino meta.Ino) bool {
 	h := m.delegations[ino]
 	if h.typ == 0 {

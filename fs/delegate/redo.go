@@ -15,18 +15,21 @@ import (
 // KindOp is the kind of a journal record with an op: its number, then the op.
 const KindOp = 1
 
-// Files handles the journal records of another package: files that were closed before they were flushed.
+// Files handles the journal records of files that were closed before they were flushed. fs/vfs writes these records,
+// and implements Files.
 type Files interface {
 	// FileOf returns the file of a record that has all of its uncommitted bytes. It returns false for other records.
 	FileOf(rec journal.Record) (meta.Ino, bool)
-	// Redo takes over a record that was written in one of the given sessions. On success its bytes are in the log, or
-	// in this daemon's journal and on their way. fault.Conflict and fault.Stale mean that they must not be written,
-	// fault.Corrupt that they cannot be read. After any other error the record remains to be done. changed says that
-	// another mount has set attributes of the file since; they stay.
+	// Redo replays a record that was written in one of the given sessions. If changed is true, another mount has set
+	// attributes of the file since, and Redo leaves them as they are.
+	//
+	// On success the record's bytes are committed, or are in this daemon's journal. fault.Conflict and fault.Stale mean
+	// that the bytes must not be written, and fault.Corrupt that they cannot be read. After any other error the record
+	// must be replayed again.
 	Redo(ctx context.Context, sessions []uint64, body []byte, changed bool) error
 }
 
-// Forget removes the record of an earlier session's Begin. Its journal will not be redone any more.
+// Forget undoes the Begin of an earlier session. That session's journal will not be replayed any more.
 func (m *Manager) Forget(ctx context.Context, session uint64) error {
 	_, err := m.insist(ctx, meta.Batch{For: session})
 	return err
@@ -36,8 +39,8 @@ func (m *Manager) Forget(ctx context.Context, session uint64) error {
 // before the first op here; until it returns, all ops go through the log.
 //
 // An op that can no longer be done is logged and left out. An op that the log cannot accept yet is retried. An error
-// says that the log or ctx has ended, or that the state cannot be read; the rest then waits for the next daemon. After
-// nil, the caller may drop the journals.
+// says that the log or ctx has ended, or that the state cannot be read; the rest then waits for the next daemon. If
+// Redo returns nil, the caller may delete the journals.
 //
 // skip reports whether a record of a file was revoked. A later commit, or a later record, of the same file also revokes
 // it.
@@ -138,8 +141,9 @@ func (m *Manager) redo(ctx context.Context, left journal.Left, files Files, skip
 	return nil
 }
 
-// otherSince is the shortest time between a daemon's end and the first change by another mount, which has to wait for
-// the end of the lease. The clock that dates files is a little slow.
+// otherChangeAfter helps to tell changes by other mounts from those of a daemon that has died. Another mount must wait
+// for the end of that daemon's lease, so its first change comes at least this long after the journal's last record. A
+// margin is needed because the time of that record is the journal file's mtime, which lags a little.
 const otherSince = 100 * time.Millisecond
 
 // changedSince returns the inodes of a journal whose attributes another mount has changed since, as far as the clocks
@@ -203,9 +207,11 @@ func (m *Manager) known(journal uint64) (upto uint64, sessions []uint64, err err
 	return upto, sessions, err
 }
 
-// follow records in the state that this session continues the journal of an earlier one. If this daemon ends before it
-// has finished, the next one then knows that the writes were not another mount's. Each call uses an op number; no other
-// op can take it, because none is carried out here meanwhile.
+// continueJournal records in the state that this session replays the journal of an earlier one. This daemon may die
+// during the replay, too. The next daemon must then know that this session's writes came from the journal, and not from
+// another mount.
+//
+// Each call uses up an op number. No other op can get the same number, because there are no local ops during Redo.
 func (m *Manager) follow(ctx context.Context, journal uint64) error {
 	m.lock()
 	n := m.last + 1

@@ -219,6 +219,7 @@ func (m *Manager) refusals(b []queued, failures []meta.Failure) (refused []refus
 	return refused
 }
 
+// drop removes an applied batch from the overlay and the journal, and wakes the callers that wait for its ops.
 func (m *Manager) drop(b []queued, refused []refusal) {
 	m.lock()
 	defer m.mu.Unlock()
@@ -298,7 +299,7 @@ func (m *Manager) waitLocked(from, upto uint64) *waiter {
 	return w
 }
 
-// endWait returns why one of the ops was refused, or nil if no settled one was.
+// endWait unregisters w. If the log has refused one of its ops so far, endWait returns that error.
 func (m *Manager) endWait(w *waiter) error {
 	m.lock()
 	defer m.mu.Unlock()

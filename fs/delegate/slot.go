@@ -105,8 +105,8 @@ func (m *Manager) empty(q queued) bool {
 	return q.slot != 0 && m.slots.of[q.slot] == q.n && m.delegated(q.slot) && m.o.Now().Sub(q.at) < slotWait
 }
 
-// held is called when the sender has stopped at an empty slot. It schedules another look. If rush is true, a caller
-// waits for later ops, and held starts the delayed flushes.
+// stoppedAtSlot is called when the sender has stopped at an empty slot. It makes the sender check the slot again soon.
+// If rush is true, a caller waits for ops behind the slot, and stoppedAtSlot also starts the delayed flushes.
 func (m *Manager) held(rush bool) {
 	if rush {
 		poke(m.slots.hold)

@@ -17,17 +17,17 @@ import (
 const (
 	takeAfter  = 4                // a directory is taken after this many changes within takeWithin
 	takeWithin = time.Second      //
-	takeFirst  = 32               // inodes in the first Take op; each op that follows soon has twice as many
-	takeWalk   = 10 * time.Second // a Take within this time after the last one counts as following soon
+	takeFirst  = 32               // most inodes in the first Take op; the limit doubles with each op of a series
+	takeWalk   = 10 * time.Second // a Take op continues a series if it follows the last one within this time
 	takeWait   = 5 * time.Second  // time limit for the release of a Take
-	awayFirst  = 10 * time.Second // how long a recalled directory is left alone at first
+	awayFirst  = 10 * time.Second // pause after the first recall of a directory
 	awayMax    = 10 * time.Minute
-	takeNotes  = 4096        // most directories in each map of taking
+	takeNotes  = 4096        // most directories in each map of takeState
 	depthMax   = 16          // ancestors of a directory that are checked for recent recalls
 	notYet     = time.Minute // pause after a failure
 )
 
-// taking decides what to take. The mount's mu guards it.
+// takeState decides which directories to take. Manager.mu guards it.
 type taking struct {
 	now     bool // a Take is in flight, so the inodes of every op must be inspected
 	passing int  // ops in flight whose inodes were not inspected
@@ -48,7 +48,7 @@ type heat struct {
 	changes int
 }
 
-// away says how long a directory is left alone, because another mount has recalled it.
+// backoff says how long a directory is not taken, because another mount has recalled it.
 type away struct{ until, pause time.Duration }
 
 // delegation returns the state of an inode that was just taken. The kernel may have cached its attributes.
@@ -196,8 +196,8 @@ func refusesTakes(err error) bool {
 	return errors.Is(err, fault.Unsupported) || errors.Is(err, fault.Permission) || errors.Is(err, fault.ReadOnly)
 }
 
-// endFailed ends the delegations of a Take whose release this mount has not seen. This mount never uses such
-// delegations.
+// endFailed cleans up after a failed Take op. The log may have applied the op, although this mount never saw its
+// release. This mount cannot use such delegations, so endFailed ends them.
 func (m *Manager) endFailed(ctx context.Context) {
 	var inos []meta.Ino
 	m.lock()
@@ -246,7 +246,7 @@ func (m *Manager) takeAll(ctx context.Context, all []candidate) error {
 		m.mu.Unlock()
 		err = m.below.Wait(ctx, progress)
 	}
-	return err // inodes that were delegated anyway stay so until a recall or endFailed
+	return err // if the op was applied anyway, its delegations last until a recall or endFailed
 }
 
 // watched reports whether another mount has lately recalled a directory or one above it.

@@ -1,7 +1,8 @@
 // Package extent computes the map of a file: which span of which extent holds which bytes. It is pure.
 //
-// An extent never changes; only the part of it that a file shows does. So every method returns new values. Pieces are
-// clipped at block boundaries, and blocks that the file no longer shows are returned, so that the caller can free them.
+// A stored extent never changes, but a file may come to use only a part of it. So every method returns new values.
+// Pieces are clipped at block boundaries. Methods that remove blocks from a map return them, so that the caller can
+// free them.
 package extent
 
 import (

@@ -5,9 +5,9 @@
 // locks) cover bytes. A new lock replaces the part of its owner's older locks that it covers, and adjacent locks of one
 // mode merge. Whole locks (flock) cover the file.
 //
-// Waiting requests stand in one queue. A free range goes to the first request in the queue that conflicts with no held
-// lock. A polite request also waits for conflicting requests ahead of it, so that readers do not starve writers. A
-// request is polite if its owner held no lock when it asked. There are two exceptions:
+// Waiting requests stand in one queue. A request is granted when it conflicts with no held lock. Normally it also waits
+// for conflicting requests ahead of it, so that readers do not starve writers (Wait.Polite). That could cause
+// deadlocks, so there are two exceptions:
 //   - An owner that holds a lock does not wait behind other requests, because one of them may wait for that lock.
 //   - A request does not wait behind others while one of those waits for a lock of the request's own session. The
 //     holder of that lock may be the parent of the process that asks, and may wait for it.

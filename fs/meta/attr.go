@@ -151,7 +151,8 @@ func (a *apply) wrote(n *node, past bool) {
 // dated sets the times of n after its bytes changed.
 func (a *apply) dated(n *node, mtime, now Time) {
 	if mtime != 0 {
-		// Always a new value: by it a kernel that missed a notify recognises old pages.
+		// The mtime must change, because a kernel that has missed a notify compares it to find out that its pages are
+		// old.
 		n.Mtime = Newer(n.Mtime+1, mtime)
 	}
 	n.Ctime = max(n.Ctime, now)

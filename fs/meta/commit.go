@@ -81,7 +81,7 @@ func checkCommit(n *node, op Commit) error {
 	return nil
 }
 
-// checkBase compares the blocks from which partial edge blocks were completed with the current ones.
+// checkBase returns fault.Conflict if the file no longer has one of the old blocks in op.Edges.
 func (a *apply) checkBase(n *node, cs cuts, op Commit) error {
 	for _, e := range op.Edges {
 		if e.Off < 0 || e.Off%blockstore.Size != 0 {
@@ -104,8 +104,9 @@ func (a *apply) checkBase(n *node, cs cuts, op Commit) error {
 	return nil
 }
 
-// insert replaces the part of the map under a commit's extents, and returns the replaced live pieces. It drops and
-// frees doomed records in that part.
+// insert enters a commit's extents in the map, and returns the pieces that they replace. Doomed records in the same
+// range are not returned, but dropped and freed at once. (A record is doomed if a truncation has cut it off, and Trim
+// has not dropped it yet.)
 func (a *apply) insert(n *node, cs cuts, list []extent.Extent) (replaced []Freed, err error) {
 	for len(list) > 0 {
 		run := 1
@@ -178,8 +179,8 @@ func (a *apply) firstOverlapping(n *node, from, to int64, limit int) (list []rec
 	return list, more, err
 }
 
-// retire frees the pieces that a synced commit replaced. The pieces replaced by an unsynced commit wait for Stable.
-// Bytes in the inode are on disk, because the log is.
+// retire frees the pieces that a synced commit replaced. The pieces replaced by an unsynced commit wait for Stable. A
+// commit whose bytes are all in the inode counts as synced, because the log has these bytes on disk.
 func (a *apply) retire(n *node, op Commit, replaced []Freed) error {
 	if _, placed := splitInline(op.Extents); op.Synced || len(placed) == 0 {
 		return a.letAllGo(replaced)
@@ -194,8 +195,8 @@ func (a *apply) retire(n *node, op Commit, replaced []Freed) error {
 	return a.putUnsynced(n.Ino, sortPeers(peers), replaced)
 }
 
-// stillNamed removes the blocks that the new extents name again from the replaced pieces. A commit that was proposed
-// twice, because its first outcome was unknown, must not free its own blocks.
+// withoutReused returns the replaced pieces without the blocks that the new extents in list use, too. A commit may be
+// applied twice if its first outcome was unknown. The second time it replaces its own extents, and must not free them.
 func stillNamed(replaced []Freed, list []extent.Extent) []Freed {
 	if len(replaced) == 0 {
 		return nil
@@ -206,7 +207,7 @@ func stillNamed(replaced []Freed, list []extent.Extent) []Freed {
 	}
 	var rest []Freed
 	for _, f := range replaced {
-		if f.shared { // the record that names it again was counted
+		if f.shared { // shared blocks have reference counts, and the new record has added a reference
 			rest = append(rest, f)
 			continue
 		}
@@ -215,7 +216,7 @@ func stillNamed(replaced []Freed, list []extent.Extent) []Freed {
 	return rest
 }
 
-// unnamed returns the parts of f that no extent in list names. All of them are parts of f's own extent.
+// unnamed returns the parts of f that no extent in list uses. All extents in list must have the same ID as f.
 func unnamed(f Freed, list []extent.Extent) []Freed {
 	for i, e := range list {
 		from := max(f.Span.First, e.Span.First)

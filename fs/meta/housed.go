@@ -12,8 +12,9 @@ import (
 // A writer may not know yet that a peer was removed, and commit extents that only this peer has. Such an op is refused,
 // because its proposer still has the bytes and can place them elsewhere.
 
-// housed returns fault.Stale if no member has a replica. Ops of a Batch are exempt: they were answered before, and
-// nobody has the bytes any more, so a read will fail.
+// checkHasMember returns fault.Stale if none of the peers with a replica is a member. It accepts the ops of a Batch
+// anyway. Their writer has already been told of success and no longer has the bytes, so it could not store them
+// elsewhere. Reads of such an extent fail.
 func (a *apply) housed(peers []cluster.PeerID) error {
 	if a.late || len(peers) > 0 && slices.Equal(peers, a.house) {
 		return nil

@@ -2,9 +2,13 @@
 // state machine that cluster/state runs behind the log. It applies ops deterministically, so that the same ops in the
 // same order produce the same state on every peer.
 //
-// Reads never change anything, and always belong to one log index (a View). An Image offers further reads to the loops
-// that repair, reap and free. Applying ops produces Changes, which drive everything that must react to a change: kernel
-// caches, freeing of blocks, repair and events.
+// Reads never change anything. They use a View, which is a snapshot of the state at one log index. The type Image
+// implements View, and has further queries for the background work, such as repair and the deletion of unused blocks.
+// Each applied log entry produces a Change that lists what the entry has changed. Kernel caches, the freeing of blocks,
+// repair and events all react to these Changes.
+//
+// A file's map lists its extents by offset. Each entry of the map is stored as one record, and is also called a piece.
+// An orphan is an inode without a name; it exists as long as a mount has it open.
 //
 // Estimated costs in the key-value map: a create writes 4 keys (inode, directory, dentry, counters), and a commit of
 // one extent writes 6 (inode, extent, bucket, counters, and 2 while the extent is unsynced). A lookup reads 3 keys, and
@@ -87,26 +91,26 @@ type Inode struct {
 	Ctime    Time
 	Btime    Time
 	Rdev     uint32
-	TruncGen uint64           // number of truncations; a Commit built before one must be redone
+	TruncGen uint64           // number of truncations; a Commit with an older number is refused
 	Changed  uint64           // log index of the last change of these attributes
 	DataGen  uint64           // log index of the last change of the file's bytes
 	Writer   uint64           // session that last changed the file's bytes
 	Grant    uint64           // session to which it is delegated; 0: none
-	Parent   Ino              // of a directory; and of a file created without a name, until it gets one
+	Parent   Ino              // of a directory, or of a file that has never had a name; otherwise 0
 	Target   string           // of a symlink
 	Layout   placement.Layout // layout for new extents of this file, or for new entries of this directory
-	Xattrs   uint32           // bytes of the names of its extended attributes in a list; 0 if it has none
-	Special  Special          // which of them have a meaning for the drive
+	Xattrs   uint32           // length of the list of its extended attributes' names; 0 if it has none
+	Special  Special          // which extended attributes with a meaning for the drive it has, such as ACLs
 	Flags    Flags
 
-	doomed uint64 // blocks of truncated records that are not dropped yet
+	doomed uint64 // blocks of doomed records: those that a truncation has cut off, and Trim has not dropped yet
 	cuts   uint8  // truncations with records that are not dropped yet
 	rough  bool   // Blocks includes some of the doomed blocks
 	xbytes uint32 // bytes of the values of its extended attributes
-	folded bool   // of a directory: its keys contain the folds of its names
-	inline string // the first bytes of the first block, if the file has that here; zeros follow
+	folded bool   // of a directory: its keys support look-ups without regard to case (see Fold)
+	inline string // the file's first bytes, if they are stored in the inode; the rest of that block is zeros
 	salt   uint32 // see extent.InInode
-	older  uint64 // number of truncations since these bytes were written
+	older  uint64 // number of truncations since the inline bytes were written
 }
 
 // Flags are attributes that Windows programs set and read. The drive does not obey them. The numbers are stored and
@@ -139,11 +143,12 @@ type View interface {
 	Lookup(dir Ino, name string) (Inode, error) // fault.NotExist, fault.NotDir, fault.NameTooLong
 	// LookupFold is Lookup without regard to case. It also returns the name as spelled in the directory. LookupFold
 	// prefers an exact match, and otherwise returns the first name with the same Fold. It costs one short scan more,
-	// whatever the size of the directory. Only directories from before folds existed are read completely.
+	// whatever the size of the directory. But a directory that an older version of dfs has created is read completely.
 	LookupFold(dir Ino, name string) (Inode, string, error)
 	List(dir Ino, after Cursor, max int) ([]Dentry, error) // fewer than max entries mean the end; without "." and ".."
-	// Extents returns the whole pieces that overlap [off, off+n). They may have a Tail. No piece is beyond the file's
-	// last block. The bytes of that block from Size on read as zeros, whatever the piece has.
+	// Extents returns the pieces of the file's map that overlap [off, off+n), without clipping them to that range. A
+	// piece may have a Tail (see extent.Extent). No piece is beyond the file's last block. In that block, the bytes
+	// beyond the file's size read as zeros, whatever the piece contains.
 	Extents(ino Ino, off, n int64) (extent.Map, error)
 	// ExtentsFrom returns the first pieces that end after off, at most limit of them. So a hole costs nothing, whatever
 	// its size.
@@ -153,7 +158,7 @@ type View interface {
 	Blocks(st Inode) (uint64, error)
 	Xattr(ino Ino, name string) ([]byte, error) // fault.NotExist
 	Xattrs(ino Ino) ([]string, error)           // the sorted names
-	// Shortened reports whether the file st has not grown since it was last truncated.
+	// Shortened reports whether the file st was truncated and has not grown since.
 	Shortened(st Inode) (bool, error)
 	// Unsynced returns the peers with extents of the file that may not be synced.
 	Unsynced(ino Ino) ([]cluster.PeerID, error)
@@ -200,8 +205,9 @@ func (u *Unheard) Unwrap() error { return u.Err }
 type Result struct {
 	Index uint64
 	Inode Inode
-	// More says that a bounded op (EndDelegation, Reap, Trim, Stable, Confirm, Punch, EndLocks) has work left, and must
-	// be repeated. For Lock, Unlock and PackSmall, More has other meanings.
+	// Some ops are bounded: one op does only a limited amount of work (EndDelegation, Reap, Trim, Stable, Confirm,
+	// Punch, EndLocks). More says that such an op has work left, and must be repeated. For Lock, Unlock and PackSmall,
+	// More has other meanings.
 	More bool
 }
 
@@ -218,13 +224,14 @@ type Format struct {
 	Time     Time
 }
 
-// Create creates an inode and its name. With Delegate, the new inode is delegated to the creator's session until
-// EndDelegation, or a Commit with EndDelegation: only the creator may change its attributes and its bytes or names
-// until then. With the layout option commit=close, directories are not delegated. Ino is a number from Reserve for the
-// new inode; 0 takes the next one.
+// Create creates an inode and its name. Ino is the new inode's number, from Reserve; 0 takes the next free number.
 //
-// A File with the name Nameless gets no name. It is an orphan from the start. It is reaped when its delegation has
-// ended and no mount has it open, unless Link has given it a name.
+// With Delegate, the new inode is delegated to the creator's session: only that session may change its attributes,
+// bytes or names. The delegation lasts until an EndDelegation op, or a Commit with EndDelegation. With the layout
+// option commit=close, directories are not delegated.
+//
+// A File with the name Nameless gets no name. It is an orphan from the start. Link can give it a name. Otherwise it is
+// deleted (Reap) when its delegation has ended and no mount has it open.
 //
 // Errors: fault.Exist, NotExist (the directory, even if it was removed), NotDir, NameTooLong, Invalid ("", ".", "..",
 // "/").
@@ -232,7 +239,7 @@ type Create struct {
 	Dir      Ino
 	Name     string
 	Type     Type
-	Mode     uint32 // in setgid directories, the machine adjusts GID and Mode
+	Mode     uint32 // in setgid directories, the op adjusts GID and Mode
 	UID, GID uint32
 	Rdev     uint32
 	Target   string // of a symlink
@@ -376,39 +383,45 @@ type Accessed struct {
 	Times []Time
 }
 
-// Commit is the only way to enter written data in a file's map: the extents, size and times of one flush together. A
-// commit merges with the file: Extents replace the part of the map that they cover, and the size becomes the larger of
-// the current size and End. So writers of different blocks never fail each other. If two writers change parts of one
-// block, the later commit gets fault.Conflict.
+// Commit enters written bytes in a file's map. It has the extents, size and times of one flush. Extents replace the
+// part of the map that they cover, and the size becomes the larger of the current size and End. The rest of the file
+// stays as it is, so writers of different blocks never conflict.
 //
-// A write may cover its first or last block only in part. Then the rest of that block was copied from the file's old
-// block, and Edges lists these old blocks. The op changes nothing and returns fault.Conflict if the file no longer has
-// these blocks, if TruncGen differs, or (with Append, or an AppendAt that is not 0) if Size is no longer AppendAt. The
-// caller must then read again and redo the commit.
+// Extents consist of whole blocks, but a write may cover its first or last block only in part. The writer then copies
+// the rest of that block from the file's old block, and lists the old block in Edges.
 //
-// fault.Stale means that the inode is gone, or that no peer with one of the Extents is a member any more; then the
-// caller must place that extent elsewhere. (In a Batch such an extent is accepted, and cannot be read.) A commit to an
-// orphan works like any other. fault.TooBig means more than CommitExtents; commit in parts.
+// The op changes nothing and returns fault.Conflict if the file has changed under the writer in one of three ways. The
+// writer must then read the file again and build a new commit.
+//   - A block in Edges has been replaced.
+//   - The file was truncated, so TruncGen differs.
+//   - The commit appends, and the file's size is no longer AppendAt.
 //
-// The extents are unsynced until a Stable op covers them, and the extents that they replaced are not freed before that
-// op. With Synced the writer asserts that all replicas of Extents are synced already.
+// fault.Stale has two causes. Either the inode is gone, or all peers that store one of the Extents have left the
+// cluster. In the second case the writer must store that extent elsewhere. (A commit in a Batch is accepted even then,
+// because its writer no longer has the bytes. Reads of that extent fail.) fault.TooBig means that there are more than
+// CommitExtents extents; commit them in several ops. A commit to an orphan works like any other.
 //
-// Extents must not extend beyond the last block of the file. A session whose delegation has ended commits like any
-// other.
+// Peers may not have synced the new extents to disk yet. So the replaced extents are freed only later, when a Stable op
+// reports the sync. With Synced the writer asserts that all replicas are synced already, and the replaced extents are
+// freed at once.
+//
+// Extents must not extend beyond the last block of the file. A commit needs no delegation, so it also works after the
+// writer's delegation has ended.
 type Commit struct {
 	Ino      Ino
 	Edges    []Edge
 	TruncGen uint64
-	Extents  []extent.Extent // disjoint, sorted; the first may bring its bytes (extent.InInode)
+	Extents  []extent.Extent // disjoint, sorted; the first may contain its bytes (extent.InInode)
 	End      int64           // offset after the last written byte; 0 does not change the size
-	// Append says that the writer's kernel does not know the offset of Extents, because they are appended bytes. So
-	// that kernel must drop its pages, too. Append is also set for bytes that are appended to an empty file, because an
-	// AppendAt of 0 alone permits any size.
+	// Append says that the daemon has chosen the offset of Extents, because they are appended bytes. The writer's
+	// kernel does not know that offset, so it must drop its cached pages, as other kernels do. Append also turns on the
+	// check of AppendAt. Therefore it is set for every append to an empty file, too.
 	Append bool
-	// AppendAt is the size that the file must still have, because bytes are appended there.
+	// AppendAt is the size that the file must still have, because bytes are appended there. If it is 0 and Append is
+	// false, the size is not checked.
 	AppendAt      int64
 	Attrs         SetAttr // attributes to set along with the commit; Mask 0 for none. Ino and SetSize are not allowed
-	Mtime         Time    // strictly increases with each Commit, if necessary by a nanosecond; 0 does not change it
+	Mtime         Time    // new mtime, adjusted so that it differs from the old one (see Newer); 0: no change
 	EndDelegation bool
 	Synced        bool
 	Time          Time
@@ -417,8 +430,8 @@ type Commit struct {
 // Appends reports whether c requires that the file ends at AppendAt.
 func (c Commit) Appends() bool { return c.Append || c.AppendAt > 0 }
 
-// Edge is the source of a completed edge block. The block at Off came from Span (Count 1), or from a hole if Span is
-// zero.
+// Edge names the old block from which a partly written block got its other bytes. The file had the block Span (Count 1)
+// at Off, or a hole if Span is zero.
 type Edge struct {
 	Off  int64
 	Span blockstore.Span
@@ -439,10 +452,10 @@ type Reap struct{ Inos []Ino }
 // Trim continues to drop the extents that a truncation has left, a bounded number per op (Result.More).
 type Trim struct{ Ino Ino }
 
-// Stable says which commits are synced, and so survive a power cut. The peer Marks[i].Peer has synced everything that
-// it received for commits up to Marks[i].Index. Peers in Absent are not waited for, but at least one replica must be
-// synced. A commit that is synced in this sense is called stable, and the extents that it replaced are freed. The op is
-// bounded (Result.More).
+// Stable reports how far peers have synced their extents. The peer Marks[i].Peer has synced everything that it received
+// for commits up to Marks[i].Index. A commit becomes stable when all its peers have synced it. Peers in Absent are not
+// waited for, provided that another peer has synced the commit. A stable commit survives a power cut, so the extents
+// that it replaced are freed. The op is bounded (Result.More).
 type Stable struct {
 	Marks  []Mark
 	Absent []cluster.PeerID
@@ -467,14 +480,14 @@ type Replace struct {
 	New []extent.Extent
 }
 
-// Confirm says that a peer's store has deleted the blocks freed up to an index. The machine then removes their list. It
-// is bounded (Result.More).
+// Confirm says that a peer's store has deleted the blocks freed up to an index. The state then drops its list of these
+// blocks. It is bounded (Result.More).
 type Confirm struct {
 	Peer  cluster.PeerID
 	Index uint64
 }
 
-// Reserve reserves inode numbers for Creates that name theirs. Result.Inode.Ino is the first of Count numbers. Unused
+// Reserve reserves inode numbers for Create ops that set Ino. Result.Inode.Ino is the first of Count numbers. Unused
 // ones are never used again.
 type Reserve struct{ Count uint64 }
 
@@ -485,10 +498,13 @@ type Reserve struct{ Count uint64 }
 // written to its bytes since.
 //
 // The field For is the session that carried the ops out. That session numbers its ops without gaps, and Upto is the
-// number of the last one in this batch. The state stores that number for each such session, and skips ops that it has
-// already applied. So no op is applied twice, whatever session and batch it comes in. Upto 0 removes the record of the
-// session. The first batch of a session also sets Peer to the session's peer. If the session writes into the journal of
-// another session, the first batch sets In to that other session.
+// number of the last op in this batch. The state stores the number of the last applied op for each such session, and
+// skips ops up to that number. So no op is applied twice, even if a later daemon sends it again from the journal. A
+// batch with Upto 0 removes the stored number.
+//
+// Peer and In are set in the first batch of a session. Peer is the session's peer. In is the session that identifies
+// the journal to which this session writes. It is an earlier session if the daemon has got a new session, or replays
+// the journal of an earlier daemon.
 type Batch struct {
 	For  uint64
 	Upto uint64
@@ -526,13 +542,14 @@ type Change struct {
 	Woken     []Woken // waiting requests for locks that were granted
 	Members   bool    // the members or their facts changed
 	Local     bool    // a Batch that touched only inodes delegated to Session
-	// An op of the entry failed, was repeated or changed nothing. Its reply may then reveal any earlier change.
+	// ShowsEarlier is set if an op of the entry failed, was repeated or changed nothing. The reply to such an op may
+	// reveal any earlier change. For example, fault.Exist reveals that a name was created.
 	ShowsEarlier bool
 }
 
-// Data says that the bytes of a file changed. Merged means that even the writer's own cache is wrong: another session
-// has written since the writer last did, or an append put the bytes at an offset that the writer's kernel did not
-// expect.
+// Data says that the bytes of a file changed. Normally the writer's kernel may keep its cached pages. Merged says that
+// it must drop them, too. Either another session has written since the writer last did, or an append put the bytes at
+// an offset that the writer's kernel did not expect.
 type Data struct {
 	Ino    Ino
 	Merged bool

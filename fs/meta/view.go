@@ -139,7 +139,7 @@ func (v *Image) Shortened(st Inode) (short bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	short = true // unless its last byte was written since
+	short = true // false if the file's last byte was written after the truncation
 	err = scanRecords(v.r, &st, st.Size-1, func(rec record) bool {
 		short = rec.Off >= st.Size || cs.doomed(rec) || rec.gen < st.TruncGen
 		return false

@@ -19,8 +19,9 @@ func (f *FS) Getattr(ctx context.Context, ino meta.Ino) (Attr, error) {
 // stat returns the attributes of ino, from a view that the coherence rules allow. If the file is delegated to another
 // mount, that mount may have newer attributes. Then stat recalls the delegation and reads again.
 //
-// If refs is not nil, stat adds the inode to refs. If onView is not nil, stat calls it with each view that it reads.
-// The last call has the view of the result.
+// If the reply gives the kernel a reference to the inode, as a look-up does, the caller passes refs, and stat adds the
+// inode to it. If onView is not nil, stat calls it with each view that it reads. The result comes from the last of
+// these views.
 func (f *FS) stat(ctx context.Context, ino meta.Ino, refs Refs, onView func(meta.View)) (Attr, error) {
 	obj := coherence.Attr(ino)
 	var ask recaller
@@ -34,16 +35,17 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs Refs, onView func(meta
 				return Attr{}, err
 			}
 		}
-		// refs counts the inodes that the kernel knows or is about to get. If such an inode changes, its invalidation
-		// waits for this reply, because a later reply would bring the old attributes back. The release of the change
-		// waits for the invalidation. So this request must not wait for a release while the inode is counted:
+		// While the inode is counted in refs, this request must not wait for a release, or it could deadlock. Suppose
+		// that another mount changes the inode. The release of that change waits until this kernel's cache is
+		// invalidated. The invalidation of a counted inode waits for this reply, because a reply that arrived after it
+		// would put the old attributes back. Therefore:
 		//
 		//  1. Count the inode, and read without waiting.
 		//  2. If the read would have to wait, stop counting, wait, and go back to 1.
 		//  3. If the read would have to wait a second time, the loop might never end. So wait and read without
 		//     counting, count the inode afterwards, and do not let the kernel cache the reply.
-		reading, late := ctx, waits > 1
-		if refs != nil && !late {
+		reading, uncounted := ctx, waits > 1
+		if refs != nil && !uncounted {
 			reading = atOnce
 			add(refs, ino)
 		}
@@ -61,7 +63,7 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs Refs, onView func(meta
 			return err
 		})
 		switch {
-		case late:
+		case uncounted:
 			add(refs, ino)
 			until = 0
 		case refs != nil && errors.Is(err, fault.Timeout):
@@ -83,8 +85,8 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs Refs, onView func(meta
 			}
 			continue
 		}
-		// Stop counting before the recall: the other mount answers only when its last changes are released. The release
-		// needs an invalidation here, which would wait for this reply.
+		// Stop counting before the recall, to avoid the same deadlock: the other mount answers the recall only when its
+		// last changes are released.
 		drop(refs, ino)
 		if errors.Is(err, fault.NotExist) {
 			if a, ok := f.lastKnown(ino); ok && refs == nil {
@@ -101,10 +103,11 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs Refs, onView func(meta
 	}
 }
 
-// lastKnown returns the attributes of a deleted file that this mount has created and still has open. That happens if
-// another mount removes the file and this mount's session ends. The kernel asks for the attributes before open(2)
-// returns a new file. If that request failed, the kernel would restart open(2), and the program would get an error or
-// another file.
+// lastKnown returns the attributes of a deleted file that this mount has created and still has open. An open file is
+// normally not deleted, but it can be if another mount removes its name and this mount's session ends.
+//
+// The case matters while open(2) is creating the file, because the kernel asks for the attributes before that call
+// returns. If the request failed, the kernel would restart open(2), and the program would get an error or another file.
 func (f *FS) lastKnown(ino meta.Ino) (Attr, bool) {
 	n := f.known(ino)
 	if n == nil {
@@ -128,7 +131,8 @@ func (f *FS) Setattr(ctx context.Context, ino meta.Ino, s meta.SetAttr) (Attr, e
 	return f.setattr(ctx, ino, nil, s)
 }
 
-// Fsetattr is Setattr through an open file, like ftruncate(2). fault.Ended: the handle has lost locks.
+// Fsetattr is Setattr through an open file, like ftruncate(2). It returns fault.Ended if file locks that were taken
+// through the handle have been lost.
 func (f *FS) Fsetattr(ctx context.Context, id Handle, s meta.SetAttr) (Attr, error) {
 	h, err := f.handle(id)
 	switch {
@@ -193,8 +197,8 @@ func (f *FS) setattr(ctx context.Context, ino meta.Ino, h *handle, s meta.SetAtt
 	return a, err
 }
 
-// unattended reports whether n has uncommitted changes although no program has it open for writing, so no close will
-// flush them.
+// pendingWithoutWriter reports whether n has changes that no close will flush, because no program has n open for
+// writing.
 func (f *FS) unattended(n *node) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -208,9 +212,10 @@ func (f *FS) setLocally(n *node, s meta.SetAttr) bool {
 	return n.file.SetAttrs(at, s)
 }
 
-// resize applies the size in s. If the file is delegated and no committed bytes are cut off, the new size becomes part
-// of the next commit. Otherwise resize proposes s with all its attributes, and clears s.Mask. Buffered bytes beyond the
-// size are dropped only after that op, because the log may refuse it.
+// resize applies the size in s. If the file is delegated and no committed bytes are cut off, no op is needed: the new
+// size becomes part of the next commit. Otherwise resize proposes s with all its attributes. Buffered bytes beyond the
+// size are dropped only after that op, because the log may refuse it. In both cases resize removes from s.Mask what it
+// has applied.
 func (f *FS) resize(ctx context.Context, n *node, h *handle, s *meta.SetAttr) error {
 	index, err := f.resizeUnreleased(ctx, n, h, s)
 	if err != nil || index == 0 {
@@ -236,8 +241,9 @@ func (f *FS) resizeUnreleased(ctx context.Context, n *node, h *handle, s *meta.S
 				s.Mask &^= meta.SetSize
 				return 0, nil
 			}
-			// If the journal has bytes of this file, commit them first, unless their record can be rewritten. Otherwise
-			// a replay after a crash would bring back truncated bytes.
+			// The journal may have a record with bytes of this file. After a crash, its replay would bring back bytes
+			// that this truncation removes. Usually File.Truncated replaces the record. If it will not be able to,
+			// commit the bytes first, which revokes the record.
 			if !full && n.file.Recorded() && !(f.inNewDir(n) && n.file.Recordable()) {
 				fl = n.file.Take(writeback.How{})
 			}
@@ -259,8 +265,8 @@ func (f *FS) resizeUnreleased(ctx context.Context, n *node, h *handle, s *meta.S
 	}
 }
 
-// truncate changes the size, and all other attributes in s, through the log. moot is the result of File.Moot. The
-// caller has the turn, so no flush of this mount can start meanwhile.
+// truncate changes the size, and all other attributes in s, through the log. cutTail is the result of File.TailCutBy.
+// The caller has the turn, so no flush of this mount can start meanwhile.
 func (f *FS) truncate(ctx context.Context, n *node, h *handle, s *meta.SetAttr, moot int) (index uint64, err error) {
 	var st meta.Inode
 	err = f.awaited(ctx, func(v meta.View) (err error) {

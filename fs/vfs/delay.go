@@ -44,8 +44,8 @@ type closedFile struct {
 func (f *FS) inNewDir(n *node) bool { return f.delegations != nil && f.delegations.InNewDir(n.ino) }
 
 // delay writes a closed file to the journal and queues its flush. It returns false if the caller must flush the file
-// now. A file with locks is never delayed. If the locks were lost, its uncommitted bytes would be dropped although
-// close had reported success.
+// now. The flush of a locked file is never delayed: a mount that loses its locks drops the file's uncommitted bytes,
+// and close would already have reported success for them.
 func (f *FS) delay(n *node) bool {
 	if f.o.Journal == nil || !f.inNewDir(n) || f.locks.any(n.ino) || f.quick(n) {
 		return false

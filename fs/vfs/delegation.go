@@ -148,9 +148,12 @@ func (f *FS) flushToEnd(ctx context.Context, n *node) (ended bool, err error) {
 	}
 }
 
-// withoutRoom handles a flush that failed during a recall. If the drive is full and the writer will get that error,
-// withoutRoom ends the delegation anyway and returns nil. Other mounts then see the file as it is committed, and can
-// remove it. The remaining bytes stay in the buffer, and this mount retries the flush. Any other error is returned.
+// endDespiteNoSpace handles the error of a flush during a recall. If the drive is full, the recall could wait for ever,
+// and other mounts could not even remove the file. So endDespiteNoSpace ends the delegation and returns nil. Other
+// mounts then see the file as it is committed. The remaining bytes stay in the buffer, the writer gets the error, and
+// this mount retries the flush.
+//
+// It returns err if err is another error, or if a close has already reported success for the bytes.
 func (f *FS) withoutRoom(ctx context.Context, n *node, err error) error {
 	if !errors.Is(err, fault.NoSpace) {
 		return err

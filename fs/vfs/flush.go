@@ -40,8 +40,9 @@ func (f *FS) flushNode(ctx context.Context, n *node, h how) error {
 	}
 }
 
+// flushNow does the work of flushNode, in the caller's goroutine.
 func (f *FS) flushNow(ctx context.Context, n *node, h how) error {
-	if h.endDelegation { // local locks move to the log first, where other mounts can see them
+	if h.endDelegation { // first put the file locks that this mount has granted by itself into the log
 		if err := f.handOverAll(ctx, n.ino); err != nil {
 			return err
 		}
@@ -139,8 +140,8 @@ func (f *FS) background(n *node, fn func(context.Context)) {
 }
 
 // makeRoom frees buffer space for a write to n. It first flushes n, and then the files with the most buffered bytes. It
-// does not wait for releases. It skips other files whose last flush failed. If only such files are left, it returns
-// fault.NoSpace with their failure in the message.
+// does not wait for releases. It skips other files whose last flush failed. If the buffers of such files leave no room,
+// it returns fault.NoSpace, with the error of one of them in the message.
 func (f *FS) makeRoom(ctx context.Context, n *node, bytes int64) error {
 	n.mu.Lock()
 	own := n.file.Cost()

@@ -15,8 +15,8 @@ const (
 	hotSmall = 64 << 10 // smaller steps are not fetched, and larger reads not counted
 )
 
-// heat counts small reads of steps, to find those to which scattered reads return again and again. After a step was
-// hot, its count begins at 0.
+// heat counts the small reads of each step (a part of an extent that is fetched as a whole). It finds the steps to
+// which scattered reads return again and again, and reports them as hot. The count of such a step then restarts at 0.
 type heat[S comparable] struct {
 	reads map[S]*list.Element
 	order *list.List // of *warmth, most recently read first

@@ -41,7 +41,7 @@ func (f *FS) writeRecords(n *node) (ok bool) {
 			}
 			f.o.Journal.Done(t)
 		default:
-			f.o.Journal.Done(t) // a Taking record revokes nothing yet
+			f.o.Journal.Done(t) // a KindIntent record is needed only while the records that it refers to are live
 		}
 	}
 	return ok
@@ -76,7 +76,7 @@ func Revoked(lefts []journal.Left, v meta.View) (func(journal.Record) bool, erro
 	}, nil
 }
 
-// isTaken reports whether the state has the commit that a Taking record announces.
+// isTaken reports whether the state has the commit that a KindIntent record announces.
 func isTaken(r journal.Record, v meta.View) (bool, error) {
 	p, err := writeback.ReadPromise(r.Body)
 	if err != nil {
@@ -99,7 +99,7 @@ func (f *FS) FileOf(r journal.Record) (meta.Ino, bool) {
 	return ino, err == nil
 }
 
-// Redo replays a writeback.Kept record that an earlier daemon has left. sessions are the sessions of the earlier
+// Redo replays a writeback.KindChanges record that an earlier daemon has left. sessions are the sessions of the earlier
 // daemons. On success, the bytes are either committed, or are in this daemon's journal and Run retries the flush. If
 // changed is true, another mount has set attributes of the file since, and Redo does not overwrite them.
 //

@@ -12,10 +12,11 @@ import (
 	"dfs/fs/meta"
 )
 
-// Locks on a file that is delegated to this mount are granted here, without the log. Before the first one, the mount
-// takes an exclusive lock on the whole file in the log, its reservation (lock.Reservation). So whatever becomes of the
-// delegation, the lease or this machine, no other mount gets a lock that conflicts with one granted here. If the
-// machine dies, others wait for the reservation as they wait for any lock.
+// Normally the log grants file locks. But if a file is in a new directory that is delegated to this mount, the mount
+// grants them by itself ("here"). Before it grants the first one, it takes an exclusive lock on the whole file in the
+// log. That lock is called its reservation (lock.Reservation). It keeps other mounts from getting a conflicting lock,
+// even if this mount loses the delegation or its lease. If this machine dies, others wait for the reservation as they
+// wait for any lock.
 //
 // Before another mount may look at the file, the locks granted here replace the reservation in the log. The same
 // happens when a program here has to wait for a lock, because the log has the queue and finds deadlocks.
@@ -105,7 +106,7 @@ func (r *reservations) leave(k lockKind, x *reservation) *reservation {
 	return x
 }
 
-// end ends a change. The reservation is there afterwards, or not.
+// end ends a change that make or leave has begun. "there" says whether the reservation exists afterwards.
 func (r *reservations) end(k lockKind, x *reservation, there bool, now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -236,10 +237,14 @@ func (f *FS) handOver(ctx context.Context, k lockKind) error {
 	}
 }
 
-// replace brings locks into the log in place of a reservation. If all of them are shared, the reservation first becomes
-// shared, and ends last. So no other mount gets an exclusive lock in between. Exclusive locks conflict with the
-// reservation. Before they are in the log, a mount that waits for the reservation may get its lock. That can only
-// happen after this mount was cut off, and then it has lost its locks, as after a longer time.
+// replace puts the locks that were granted here into the log, in place of their reservation.
+//
+// If all these locks are shared, it makes the reservation shared, adds the locks, and ends the reservation last. So no
+// other mount gets an exclusive lock in between.
+//
+// An exclusive lock would conflict with the reservation, so in that case the reservation ends first. A mount that waits
+// for the reservation could then get its lock before ours are in the log. Another mount can be waiting only if this
+// mount was cut off. This mount then treats its locks as lost, as it would after a longer outage.
 func (f *FS) replace(ctx context.Context, k lockKind, held []lock.Lock) error {
 	shared := len(held) > 0 && !slices.ContainsFunc(held, func(l lock.Lock) bool { return l.Write })
 	if shared {

@@ -15,7 +15,7 @@ import (
 // use by a request. Everything else is in the metadata.
 type node struct {
 	ino  meta.Ino
-	turn chan struct{} // one slot; see the package comment
+	turn chan struct{} // a lock that orders the file's flushes and truncations; see takeTurn
 	refs int           // handles and requests; guarded by FS.mu
 
 	mu       sync.Mutex
@@ -69,7 +69,7 @@ func (n *node) until(ctx context.Context, done func() bool) error {
 	}
 }
 
-// await waits until progress is closed or ctx ends.
+// await waits until news is closed or ctx ends.
 func await(ctx context.Context, news <-chan struct{}) error {
 	select {
 	case <-news:
@@ -139,7 +139,7 @@ func (n *node) unflushed() bool {
 	return n.file.Unflushed()
 }
 
-// takeTurn waits for the node's turn. endTurn must follow.
+// takeTurn locks n.turn. The caller needs it to begin a flush or to truncate the file. endTurn must follow.
 func (n *node) takeTurn(ctx context.Context) error {
 	select {
 	case n.turn <- struct{}{}:

@@ -34,9 +34,10 @@ type Opened struct {
 	Handle Handle
 	Direct bool // the kernel must not cache this open's reads and writes
 	Keep   bool // the kernel may keep the file's pages in its cache
-	// NoFlush tells the kernel not to send FLUSH when a descriptor of this open is closed. It is set if the open is
-	// read-only and no program here has locked a range of the file. The price: a range lock that is taken later ends
-	// only at Release. Release can come after the close, if a memory map or another process still has the file open.
+	// NoFlush tells the kernel not to send FLUSH when a descriptor of this open is closed, which saves a request. For a
+	// read-only open, FLUSH is needed only to end range locks. So NoFlush is set if the open is read-only and no
+	// program here has locked a range of the file. If a program takes such a lock later, the lock ends only at Release.
+	// Release can come after the close, if a memory map or another process still has the file open.
 	NoFlush bool
 }
 
@@ -76,7 +77,7 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
 			return Opened{}, err
 		}
 	}
-	n := f.pin(ino) // before Getattr, so that Held returns the inode from now on
+	n := f.pin(ino) // before Getattr, so that OpenOrphans sees the inode from now on
 	a, err := f.Getattr(ctx, ino)
 	if err != nil {
 		f.unpin(n)
@@ -100,19 +101,19 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
 		}
 		defer end()
 	}
-	// Reads bypass the kernel's cache if other mounts change the file all the time. The kernel ignores the attributes
-	// in a reply if an invalidation arrives first, so it may keep an old size of such a file. With too large a size,
+	// If other mounts change the file all the time, reads bypass the kernel's cache, because the kernel may have an old
+	// size of the file. (It ignores the attributes in a reply if an invalidation arrives first.) With too large a size,
 	// cached reads would end in zeros. With too small a size, they would miss appended bytes.
-	around := !m.Write && (m.Changing || m.Busy && a.Inode.TruncGen > 0)
-	m.Uncached = m.Uncached || around
+	bypass := !m.Write && (m.Changing || m.Busy && a.Inode.TruncGen > 0)
+	m.Uncached = m.Uncached || bypass
 	o := f.opened(n, m)
-	o.Direct = o.Direct || around
+	o.Direct = o.Direct || bypass
 	// The kernel may keep its cached pages if it may cache the attributes. That is safe, because it drops the pages
-	// before a change is released, and after a lost lease. There is one exception: after this mount has dropped written
-	// bytes, the kernel may still have them.
+	// before a change is released, and after a lost lease. But if this mount has ever dropped written bytes after a
+	// failure, the cached pages may still show these bytes, and are not kept.
 	o.Keep = !o.Direct && !m.Trunc && f.Left(a.Until) > 0 && f.coh.Clean(coherence.Bytes(ino)) && !f.lostBytes.Load()
-	// If a program has set the atime to before the file's creation, drop the cached pages. The next read then reaches
-	// the daemon, which updates the atime.
+	// A read from cached pages does not reach the daemon, so it does not update the atime. If a program has set the
+	// atime to before the file's creation, drop the cached pages, so that the next read updates it.
 	o.Keep = o.Keep && a.Inode.Atime >= a.Inode.Btime
 	return o, nil
 }
@@ -131,8 +132,8 @@ func (f *FS) opened(n *node, m Mode) Opened {
 
 // Flush implements close(2), and is called for each descriptor of the handle. After Flush has returned nil, a read on
 // any mount sees all written bytes. Usually the bytes are then on peers and committed. If the flush was delayed, they
-// are only in this machine's journal, and a read on another mount waits for the commit. Each handle reports the failure
-// of an earlier flush once.
+// are only in this machine's journal, and a read on another mount waits for the commit. If a background flush has
+// failed, the next Flush or Fsync of each handle returns that error.
 func (f *FS) Flush(ctx context.Context, id Handle) error {
 	h, err := f.handle(id)
 	if err != nil || h.n == nil {
@@ -190,8 +191,8 @@ func (h *handle) report(err error) error {
 	return err
 }
 
-// Release ends a handle. Bytes that were written through a memory map after the last close are still uncommitted, and
-// are flushed in the background.
+// Release ends a handle, as FUSE's RELEASE does. (It has nothing to do with the release of a change.) A program may
+// have written through a memory map after its last close. Release flushes such bytes in the background.
 func (f *FS) Release(id Handle) {
 	f.mu.Lock()
 	h := f.handles[id]

@@ -129,9 +129,10 @@ func (f *FS) syncAll(ctx context.Context, n *node) error {
 	return nil
 }
 
-// unsynced returns the locations of committed bytes of n that may be unsynced. The flag "own" says that this mount has
-// written such bytes. In that case unsynced returns all locations of the file, even if the state lists none as
-// unsynced. The state also stops listing bytes that were lost, and the writer must learn of the loss.
+// unsynced returns the locations of committed bytes of n that may be unsynced. Normally it returns none if the state
+// lists no unsynced commit of the file. But the state also stops listing a commit whose bytes were lost, and the writer
+// must learn of that loss. So if this mount has written unsynced bytes (own is true), unsynced ignores the list and
+// returns all locations of the file.
 func (f *FS) unsynced(ctx context.Context, n *node, own bool) (st meta.Inode, at []placement.Location, err error) {
 	err = f.awaited(ctx, func(v meta.View) (err error) {
 		if st, err = v.Stat(n.ino); err != nil {

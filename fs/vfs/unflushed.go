@@ -29,8 +29,8 @@ func (f *FS) AnyUnflushed() bool {
 	return owes
 }
 
-// InUse reports whether ino is open or has uncommitted changes. The delegation of such a file must not end for being
-// idle.
+// InUse reports whether ino is open or has uncommitted changes. fs/delegate ends the delegation of such a file only if
+// the file itself is recalled.
 func (f *FS) InUse(ino meta.Ino) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -4,29 +4,35 @@
 // fs/coherence chooses that index. Changes of metadata go through the log. The bytes of files go directly to and from
 // the peers.
 //
-// Package writeback decides what happens to written bytes, and this package carries out its actions (carry.go). The
+// Three terms recur. An op is committed when the log has it. It is released when every mount has dropped the old state
+// from its kernel's cache; only then do other mounts show it (fs/coherence). An inode is delegated to a mount if only
+// that mount may change it. Another mount that needs the inode must first recall the delegation (fs/delegate).
+//
+// Package writeback decides what happens to written bytes, and this package carries out its actions (runflush.go). The
 // handles of a file share one buffer. A flush takes bytes from the buffer, stores them at peers as extents, and enters
-// them in the file's map with one Commit. A file is flushed when it is closed or synced, when memory is short, and when
-// another mount asks for it (AnswerRecall). It is also flushed after one second without writes, or after five seconds
-// of continued writes. The buffer is divided into aligned windows of 4 MiB, and a full window is flushed at once.
+// them in the file's map with a Commit op. A file is flushed when it is closed or synced, when memory is short, and
+// when another mount recalls it (AnswerRecall). It is also flushed after one second without writes, or after five
+// seconds of continued writes. The buffer is divided into aligned windows of 4 MiB, and a full window is flushed at
+// once.
 //
 // Costs: a WRITE of 1 MiB is one copy into the buffer, without a round trip. A full window, or the close of a small
 // file, costs one Put for each replica and one Commit. A READ costs one local view. It needs no round trip if the bytes
 // were read ahead, or if the same megabyte is read again and again (heat.go, push.go).
 //
-// A flush ends when this peer has applied its Commit. Other mounts show the change only after the leader has released
-// it (fs/coherence). These calls promise that other mounts see the bytes, so they also wait for the release: close,
-// fsync, locks, Seek, Allocate and AnswerRecall. The exception is a change in a delegated directory, which needs no
-// release.
+// A flush ends when this peer has applied its Commit, which is usually before the release. Some calls promise that
+// other mounts see the bytes, so they also wait for the release: close, fsync, locks, Seek, Fallocate and AnswerRecall.
+// In a delegated directory they need not wait, because no other mount has the file in its cache.
 //
-// A new file is delegated to the mount that created it, normally until the file is closed. Attributes that are set
-// meanwhile need no op of their own: they become part of the Commit at the close. But in a delegated directory the file
-// stays delegated after the close. If this mount has also created the directory, close only writes the bytes to the
-// journal (journal.go). The flush is then delayed by a tenth of a second, or until another mount looks at the file
-// (delay.go). Delayed flushes of many files share their requests to the peers (together.go).
+// A new file is delegated to the mount that created it. Attributes that are set during the delegation need no op of
+// their own: they become part of the file's next Commit. What a close does depends on the file's directory:
+//   - In an ordinary directory, close commits the file and ends its delegation.
+//   - In an existing directory that is delegated to this mount, close commits the file, and the file stays delegated.
+//   - In a delegated directory that this mount has created, close only writes the bytes to a journal on the local disk
+//     (journal.go). The flush follows a tenth of a second later, or when another mount recalls the file (delay.go).
+//     Such delayed flushes of many files share their requests to the peers (together.go).
 //
-// Locks, outer first. No mutex is held during a call of Store, Blocks or Coherence. But node.turn, which is no mutex,
-// is held while a flush takes bytes from the buffer, and during a whole truncation:
+// Lock order, outer first. node.turn is held while a flush takes bytes from the buffer, and during a whole truncation.
+// The other locks are mutexes, and none of them is held during a call of Store, Blocks or Coherence.
 //
 //	node.turn             a one-slot channel: the order of flushes and truncations of one file
 //	  FS.mu               tables of nodes and handles
@@ -60,8 +66,8 @@ import (
 // Blocks stores extents at peers and reads them.
 type Blocks interface {
 	// Write stores data, a multiple of blockstore.Size, at peers. It returns extents that cover it, in order; their Off
-	// is relative to data's start. The caller keeps data. If hard is true, the peers sync the extents to disk before
-	// Write returns.
+	// is relative to data's start. data still belongs to the caller afterwards. If hard is true, the peers sync the
+	// extents to disk before Write returns.
 	Write(
 		ctx context.Context, data []byte, note blockstore.Note, w placement.Layout, hard bool,
 	) ([]extent.Extent, error)
@@ -101,7 +107,7 @@ type Coherence interface {
 	// would block until the request is answered. The caller must call end when it answers. exclusive is true for
 	// requests that change names, and false for look-ups and listings.
 	Hold(exclusive bool, dirs ...meta.Ino) (end func())
-	// Clean reports whether no change of obj is being released.
+	// Clean reports whether all changes of obj are released, so that Read need not wait for one.
 	Clean(obj coherence.Object) bool
 	// Doubt makes the kernel drop the cached attributes and ACLs of an inode. The kernel also ignores the attributes in
 	// replies that are already on their way.
@@ -126,7 +132,7 @@ type Proposer interface {
 	Released(ctx context.Context, index uint64) error
 }
 
-// waiting is the Proposer of a store whose Apply always waits for the release.
+// waitingProposer is the default Proposer. It calls the store's Apply, so it does wait for the release.
 type waiting struct{ meta.Store }
 
 var _ Proposer = waiting{}
@@ -141,7 +147,7 @@ func (w waiting) ApplyUnder(ctx context.Context, _ uint64, op meta.Op) (meta.Res
 
 func (waiting) Released(context.Context, uint64) error { return nil }
 
-// Delegations are the directories and files that only this mount may change (fs/delegate).
+// Delegations manages the directories and files that only this mount may change. fs/delegate implements it.
 type Delegations interface {
 	// Delegated reports whether ino is delegated to this mount.
 	Delegated(ino meta.Ino) bool
@@ -151,14 +157,15 @@ type Delegations interface {
 	// InOldDir reports whether ino is delegated as part of an existing directory that this mount has taken over. A
 	// close must commit such a file, but does not end the delegation.
 	InOldDir(ino meta.Ino) bool
-	// Syncing announces an fsync, which will call Settle. The caller must call end when the fsync returns.
+	// Syncing announces an fsync, so that the queued ops and the fsync's commit can travel to the log in one batch. The
+	// caller must call end when the fsync returns.
 	Syncing() (end func())
 	// ReserveSlot reserves a place in the queue of ops for the next commit of ino, so that the commit reaches the log
 	// before later ops. It returns 0 if it has reserved no new place. The caller must call FreeSlot when the flush has
 	// ended, even after an error.
 	ReserveSlot(ino meta.Ino) (slot uint64)
 	FreeSlot(ino meta.Ino, slot uint64)
-	// Settle returns when all earlier ops are in the log.
+	// Settle returns when all ops that were queued before the call are in the log.
 	Settle(ctx context.Context) error
 	// Ending announces that GiveUp of ino will follow. From now on, ops on ino wait for the log.
 	Ending(ino meta.Ino)
@@ -224,8 +231,8 @@ type Options struct {
 	// changes are still flushed, and reads continue. (The store refuses changes of names by itself.) nil: this peer
 	// never leaves.
 	Leaving func() error
-	// Crowded asks for defragmentation. It is called when this mount has committed more than CrowdMax extents to the
-	// window of 4 MiB at off. It must not block or call the FS. nil: no calls.
+	// Fragmented asks for defragmentation. It is called when this mount has committed more than FragmentsMax extents to
+	// the window of 4 MiB at off. It must not block or call the FS. nil: no calls.
 	Crowded  func(ino meta.Ino, off int64)
 	CrowdMax int // default 1024
 

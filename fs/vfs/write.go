@@ -12,10 +12,10 @@ import (
 // AtEnd as the offset of a Write means the end that the file has when the write is committed.
 const AtEnd = int64(-1)
 
-// Write copies p into the file's buffer at off, or to the end if the handle appends or off is AtEnd. Write may wait for
-// room in the buffer, or for the commit of earlier changes. It waits for a release only if the handle has Mode.Sync,
-// because it then calls Fsync. Flush and Fsync report later failures. With killPriv the write removes the file's setuid
-// and setgid bits.
+// Write copies p into the file's buffer at off, or to the end if the handle appends or off is AtEnd. Usually Write
+// returns at once, and a later failure of the flush is reported by Flush or Fsync. Write waits if the buffer is full,
+// or if earlier changes must be committed first. With Mode.Sync it ends with an Fsync; only then does it wait for a
+// release. With killPriv the write removes the file's setuid and setgid bits.
 func (f *FS) Write(ctx context.Context, id Handle, off int64, p []byte, killPriv bool) (int, error) {
 	if err := f.o.Leaving(); err != nil {
 		return 0, err
@@ -23,8 +23,8 @@ func (f *FS) Write(ctx context.Context, id Handle, off int64, p []byte, killPriv
 	return f.WriteMapped(ctx, id, off, p, killPriv)
 }
 
-// WriteMapped is like Write, for pages that a program has changed earlier through a memory map. It works even if this
-// peer is leaving.
+// WriteMapped is like Write, for pages that a program has changed earlier through a memory map. It works even while
+// this peer is leaving the cluster, because the program has already made the change.
 func (f *FS) WriteMapped(ctx context.Context, id Handle, off int64, p []byte, killPriv bool) (int, error) {
 	h, err := f.handle(id)
 	if err != nil {

@@ -6,7 +6,8 @@ import "slices"
 // another mount may append at the same offset. So the File remembers which bytes were appended, and their commit checks
 // that the file still has the expected size. If the size differs, the bytes move to the new end.
 
-// appended records that [off, end) was appended. Later writes to a part of it do not change that.
+// appended records that [off, end) was appended. The range still counts as appended if a part of it is overwritten
+// later.
 func (c *change) appended(off, end int64) {
 	if k := len(c.appends) - 1; k >= 0 && c.appends[k].End == off {
 		c.appends[k].End = end
@@ -50,7 +51,7 @@ func (b *buffer) divide(list []Range) (outside buffer, inside []byte) {
 	return outside, inside
 }
 
-// endsAppended reports whether the appended bytes of c follow all others. Then they can become a tail.
+// endsAppended reports whether the appended bytes of c are one range at the end of c. Only then can they become a tail.
 func (c *change) endsAppended() bool {
 	return len(c.appends) == 1 && c.extend == 0 && c.appends[0].End >= c.bytes.end()
 }

@@ -8,7 +8,7 @@ import (
 	"dfs/fs/meta"
 )
 
-// Moment is the time and the context of an event.
+// EventContext is what a File needs to know about the outside world when an event happens.
 type Moment struct {
 	Now     time.Time
 	Session uint64 // of this mount
@@ -23,9 +23,9 @@ type File struct {
 	Ino meta.Ino
 
 	open     change     // written, and not in a flush yet
-	waiting  []change   // from failed flushes; they are committed before open, in order
+	waiting  []change   // mostly from failed flushes; committed before buffered, in order
 	last     time.Time  // time of the last change
-	first    time.Time  // time of the first change in open, or earlier; zero: none
+	first    time.Time  // time of the first change in buffered, or earlier; zero: none
 	flushes  []*Flush   // in the order of their commits; a failed one stays until all have ended
 	overlays []*overlay // commits that are not known to be released, in order
 
@@ -37,7 +37,7 @@ type File struct {
 	delayed   bool  // the file was closed, and its flush follows in the background
 
 	records  []uint64  // numbers of the valid journal records, in order
-	recorded time.Time // the value of last when the newest record was written
+	recorded time.Time // the value of the field "last" when the newest record was written
 	journal  []Record  // records that the caller has yet to write
 
 	unsynced unsyncedState
@@ -48,12 +48,13 @@ type File struct {
 	failures int    // failed flushes in a row
 }
 
-// change holds the writes between two flushes. The tail was written before the bytes.
+// change holds the writes between two flushes. If it has both a tail and bytes, the tail is older, and is committed
+// first.
 type change struct {
 	tail     []byte       // appended bytes; the commit determines their offset
 	bytes    buffer       // at known offsets
 	appends  []Range      // the ranges of bytes that were appended under a delegation; sorted and disjoint
-	unknown  *unknown     // an unanswered commit of the start of tail, or of this whole change
+	unknown  *unknown     // an earlier commit that may have applied this change, or a part of it
 	extend   int64        // size set by truncate or fallocate, if larger than the end of bytes; 0: none
 	mtime    meta.Time    // of the last write; 0 none
 	attrs    meta.SetAttr // attributes that were set here
@@ -74,8 +75,8 @@ type unknown struct {
 	meta.Unheard
 }
 
-// shown returns how many of the op's appended bytes st certainly contains. That is certain only if this mount was the
-// last writer, and the file has exactly the size that the op gives it. Otherwise shown returns 0.
+// appendedIn returns how many of the op's appended bytes the inode st certainly contains: all or none. It returns all
+// if this mount was the last writer, and the file has exactly the size that the op gives it.
 func (u *unknown) shown(st meta.Inode) int64 {
 	if u == nil || st.Writer != u.session || st.DataGen <= u.over || st.Size != u.op.End {
 		return 0
@@ -196,8 +197,8 @@ func (f *File) Append(at Moment, p []byte) bool {
 	return true
 }
 
-// Grow extends the file to at least end, unless keep is set, and updates its times. If appended bytes wait for their
-// offset, it does nothing and returns false.
+// Grow extends the file to at least end, and updates its times. If keep is set, it only updates the times. If appended
+// bytes wait for their offset, it does nothing and returns false.
 func (f *File) Grow(at Moment, end int64, keep bool) bool {
 	if len(f.open.tail) > 0 {
 		return false
@@ -286,8 +287,9 @@ func (f *File) Changed(t meta.Time) {
 	}
 }
 
-// BeforeTruncate returns the flush that must be committed before the size is changed, or nil. No other flush may be in
-// progress.
+// BeforeTruncate starts the flush that must be committed before the size is changed, or returns nil if none is needed.
+// Appended bytes need such a flush, because without their offset it is unknown whether the truncation removes them. So
+// do the changes in File.retries. No other flush may be in progress.
 func (f *File) BeforeTruncate(size int64) *Flush {
 	if f.moot(size) || len(f.waiting) == 0 && len(f.open.tail) == 0 {
 		return nil
@@ -304,6 +306,7 @@ func (f *File) Moot(size int64) int {
 	return 0
 }
 
+// cutsTail reports whether a truncation to size certainly removes all appended bytes that have no offset yet.
 func (f *File) moot(size int64) bool {
 	unknown := f.open.unknown != nil || slices.ContainsFunc(f.waiting, func(c change) bool { return c.unknown != nil })
 	return size == 0 && !unknown && !f.delegated
@@ -325,8 +328,8 @@ func (f *File) Truncate(at Moment, size int64) bool {
 	return true
 }
 
-// Truncated records that an op has changed the file's size; "was" is the old size. moot is the result of Moot before
-// the op. Bytes that were appended meanwhile stay.
+// Truncated records that an op has changed the file's size; "was" is the old size. cutTail is the result of TailCutBy
+// before the op. Bytes that were appended meanwhile stay.
 func (f *File) Truncated(at Moment, was, size int64, moot int) {
 	f.open.tail = f.open.tail[min(moot, len(f.open.tail)):] // LoseLocks may have dropped the tail meanwhile
 	f.open.attrs = f.Attrs()
@@ -338,7 +341,7 @@ func (f *File) Truncated(at Moment, was, size int64, moot int) {
 	f.renewRecord(at)
 }
 
-// NotTruncated records that the op has failed.
+// NotTruncated records that the op that should set the size has failed.
 func (f *File) NotTruncated() {
 	f.resizing = false
 	if !f.delegated {
@@ -360,7 +363,8 @@ func (f *File) Cloned(size int64) {
 	}
 }
 
-// Replaces reports whether the next bytes replace synced ones that a truncation has removed.
+// Replaces reports whether the file was truncated since the last flush. The next bytes then replace bytes that may have
+// been synced, so they are synced before their commit.
 func (f *File) Replaces() bool { return f.open.replaces }
 
 // Written returns the time of the last write that is not in a flush yet; 0: none.
@@ -398,8 +402,8 @@ func (f *File) Abandon() bool {
 	return true
 }
 
-// LoseLocks drops the changes that were made under lost locks, and reports whether there were any. Every open handle
-// gets the error why.
+// LoseLocks is called when this mount has lost its locks on the file. Another mount may hold them by now, so LoseLocks
+// drops the uncommitted changes, and reports whether there were any. If so, every open handle gets the error "why".
 func (f *File) LoseLocks(why error) bool {
 	if !f.Unflushed() {
 		return false

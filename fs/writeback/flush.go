@@ -32,9 +32,9 @@ type Flush struct {
 	endDelegation bool   // give up the delegation with the commit
 	record        uint64 // number of the newest journal record that it commits; 0: none
 	lent          bool   // readers share some of its memory
-	lost          error  // the error if the locks under which it was written are lost
-	size          int64  // of the file before the next op, if no other mount has changed it
-	moved         []byte // appended bytes that follow the others; see move
+	lost          error  // if not nil, its bytes must be dropped; see LoseLocks and HandOver
+	size          int64  // size that the flush's next op expects the file to have
+	moved         []byte // appended bytes that have lost their offset; see move
 
 	after  *Flush // the newest earlier flush that writes to a block which this one writes in part
 	parts  []*part
@@ -98,9 +98,11 @@ func (f *File) ending() bool {
 	return slices.ContainsFunc(f.flushes, func(fl *Flush) bool { return fl.endDelegation })
 }
 
-// EndDelegation records that other mounts may now change the file, or have already done so. Pending appended bytes lose
-// their offsets, and their commit will put them at the end of the file. They keep their offsets while a flush is in
-// progress, because the log may already have its op. They also keep them during a truncation, which needs the offsets.
+// EndDelegation records that other mounts may now change the file, or have already done so. They may append, too. So
+// buffered appended bytes lose their offsets, and their commit will put them at the end of the file.
+//
+// The bytes keep their offsets for now if a flush is in progress, because the log may already have its op. The same
+// holds during a truncation, which needs the offsets. Their commit then checks the file's size (appends.go).
 func (f *File) EndDelegation() {
 	f.delegated, f.leaving = false, false
 	if f.resizing || len(f.flushes) > 0 || !f.open.endsAppended() {
@@ -111,8 +113,9 @@ func (f *File) EndDelegation() {
 	}
 }
 
-// Leave marks the delegation to be given up in the next batch. Any change of the file clears the mark. Leave returns
-// false if the file is not delegated, is already marked, or has uncommitted changes.
+// QueueEnd marks the delegation as no longer needed. The caller collects such files, and ends their delegations in one
+// op. Any change of the file clears the mark. Leave returns false if the file is not delegated, is already marked, or
+// has uncommitted changes.
 func (f *File) Leave() bool {
 	if !f.delegated || f.leaving || f.Unflushed() {
 		return false
@@ -156,9 +159,9 @@ func (f *File) Take(h How) *Flush {
 	return f.start(fl)
 }
 
-// TakeFull starts a flush of a full window. This file may buffer maxBytes. If scattered writes have filled an eighth of
-// that, TakeFull flushes all of them instead. So the program can keep writing while they are stored. TakeFull returns
-// nil if there is nothing to flush, or if enough flushes are in progress.
+// TakeFull starts a flush of a full window, so that a program can keep writing while its earlier bytes are stored.
+// Scattered writes fill no window. TakeFull flushes all of them when they have filled an eighth of maxBytes, which is
+// the limit of this file's buffer. It returns nil if there is nothing to flush, or if enough flushes are in progress.
 func (f *File) TakeFull(maxBytes int64) *Flush {
 	if f.failures > 0 || len(f.waiting) > 0 {
 		return nil
@@ -241,7 +244,8 @@ func (f *File) before(fl *Flush) *Flush {
 }
 
 // Due reports whether a background flush is due, because the file was idle for some time or a change has waited for
-// long. failing reports that the last flush failed. Then the pauses between flushes grow.
+// long. failing reports that the due flush repeats a failed one. In that case Due also postpones the next repetition,
+// for longer after each failure.
 func (f *File) Due(now time.Time, idle time.Duration) (due, failing bool) {
 	rested := len(f.flushes) == 0 && now.Sub(f.last) >= idle
 	busy := len(f.flushes) < flushesMax && !f.first.IsZero() && now.Sub(f.first) >= busyMax
@@ -320,7 +324,7 @@ func (f *File) giveBack() {
 	}
 }
 
-// add merges the bytes of c that begin at the given offset into f.open. If merging would reorder an append, the old
+// add merges c, without its bytes before the offset "from", into f.open. If merging would reorder an append, the old
 // f.open moves to f.waiting first.
 func (f *File) add(c change, from int64) {
 	c.appends = clipped(c.appends, from, everything)

@@ -14,12 +14,12 @@ import (
 // If the flush of a closed file is delayed, the file's changes are written to the journal, so that they survive a crash
 // of the daemon. There are three kinds of records.
 //
-// A Kept record has all changes that were uncommitted at the close.
+// A KindChanges record has all changes that were uncommitted at the close.
 //
-// A Taken record revokes the file's Kept records up to a number, after a commit or a truncation has made them obsolete.
+// A KindRevoke record revokes the file's KindChanges records up to a number, after a commit or a truncation has made them obsolete.
 //
-// A Taking record is written before the commit is proposed, and names one extent of the commit. The daemon may die
-// after the commit but before the Taken record. The next daemon then looks for that extent in the file's map, and so
+// A KindIntent record is written before the commit is proposed, and names one extent of the commit. The daemon may die
+// after the commit but before the KindRevoke record. The next daemon then looks for that extent in the file's map, and so
 // learns whether the commit was applied.
 
 // Kinds of records. fs/delegate has the other kinds of the same journal.
@@ -38,11 +38,11 @@ const (
 type Record struct {
 	Kind  byte
 	Parts [][]byte
-	// Number identifies a Kept record. In a Taken record, it is the number of the last revoked record.
+	// Number identifies a KindChanges record. In a KindRevoke record, it is the number of the last revoked record.
 	Number uint64
 }
 
-// Journal returns the records to be written, in order. If a Kept record cannot be written, Unrecorded must follow; for
+// Journal returns the records to be written, in order. If a KindChanges record cannot be written, Unrecorded must follow; for
 // other records, Unjournaled.
 func (f *File) Journal() []Record {
 	rs := f.journal
@@ -50,7 +50,7 @@ func (f *File) Journal() []Record {
 	return rs
 }
 
-// Delay prepares a Kept record with all pending changes of a closed file, so that the flush can be delayed. It returns
+// Delay prepares a KindChanges record with all pending changes of a closed file, so that the flush can be delayed. It returns
 // false if the close must flush the file instead.
 func (f *File) Delay(at Moment) (ok bool) {
 	if f.failures > 0 || len(f.flushes) > 0 {
@@ -132,7 +132,7 @@ func (f *File) retract(number uint64) {
 	f.records = f.records[k:]
 }
 
-// taking returns the Taking record for a commit that ends with the given extent. The commit covers the Kept records up
+// taking returns the KindIntent record for a commit that ends with the given extent. The commit covers the KindChanges records up
 // to number.
 func taking(ino meta.Ino, number uint64, last extent.Extent) Record {
 	head := wire.AppendInt(wire.AppendUint(wire.AppendUint(nil, uint64(ino)), number), last.Off)
@@ -150,7 +150,7 @@ func (f *File) lastRecord() uint64 {
 // Recorded reports whether the journal has a valid record of the file.
 func (f *File) Recorded() bool { return len(f.records) > 0 }
 
-// Unrecorded says that a Kept record was not written.
+// Unrecorded says that a KindChanges record was not written.
 func (f *File) Unrecorded(number uint64) {
 	f.records = slices.DeleteFunc(f.records, func(n uint64) bool { return n == number })
 	f.recorded = time.Time{}
@@ -159,14 +159,14 @@ func (f *File) Unrecorded(number uint64) {
 // Unjournaled records that the journal is given up, and no record is valid any more.
 func (f *File) Unjournaled() { f.records = nil }
 
-// Replay has the contents of a Kept record, for the daemon that follows a crash.
+// Replay has the contents of a KindChanges record, for the daemon that follows a crash.
 type Replay struct {
 	Ino    meta.Ino
 	Writer uint64 // session that wrote it
 	change change
 }
 
-// ReadReplay reads a Kept record.
+// ReadReplay reads a KindChanges record.
 func ReadReplay(body []byte) (r Replay, err error) {
 	d := wire.NewReader(body)
 	r.Ino, _, r.Writer = meta.Ino(d.Uint()), d.Uint(), d.Uint()
@@ -216,14 +216,14 @@ func ReadNumbers(body []byte) (ino meta.Ino, number uint64, err error) {
 	return ino, number, d.Err()
 }
 
-// Promise has the contents of a Taking record: if the file has this block at Off, the log has the commit.
+// Promise has the contents of a KindIntent record: if the file has this block at Off, the log has the commit.
 type Promise struct {
 	Ino  meta.Ino
 	Off  int64
 	Span blockstore.Span
 }
 
-// ReadPromise reads a Taking record.
+// ReadPromise reads a KindIntent record.
 func ReadPromise(body []byte) (p Promise, err error) {
 	d := wire.NewReader(body)
 	p.Ino, _, p.Off = meta.Ino(d.Uint()), d.Uint(), d.Int()

@@ -165,9 +165,9 @@ func (x *part) build(size int64) (read []Old) {
 	return read
 }
 
-// displaceLots marks the parts for which the given function returns true, so that they are stored again. It also marks
-// the other parts of their lots, because the unused blocks of a shared extent would never be freed. It does not mark
-// these other parts if some part of the lot is already committed.
+// unplaceLots marks the parts for which "again" returns true, so that they are stored again. The other parts of their
+// lots are stored again, too, so that the old extent can be deleted as a whole. Otherwise its unused blocks would never
+// be freed. If a part of the lot is already committed, the old extent must stay anyway, and the other parts keep it.
 func displaceLots(parts []*part, again func(*part) bool) {
 	for _, x := range parts {
 		if again(x) || slices.ContainsFunc(x.with, again) && !slices.ContainsFunc(x.with, isCommitted) {

@@ -18,14 +18,15 @@ type overlay struct {
 	written []Range
 	extents extent.Map
 	end     int64 // size that it gives the file; 0: none
-	after   int64 // of an append: the size before it
+	after   int64 // for an append, the size of the file before it; otherwise 0
 	mtime   meta.Time
 	attrs   meta.SetAttr
 }
 
-// follows reports whether the overlay applies to a view in which the file has size bytes. An append does not apply if
-// the view lacks earlier appends, because the gap would read as zeros. Hiding the append is allowed, because its writer
-// is still waiting for the release.
+// follows reports whether the overlay applies to a view in which the file has size bytes. Suppose that another mount
+// has appended, then this mount, and the view has neither append. This mount's overlay alone would leave a gap that
+// reads as zeros, so it does not apply. Hiding this mount's append is allowed, because its writer is still waiting for
+// the release.
 func (o *overlay) follows(size int64) bool { return o.after <= size }
 
 // Range is the bytes [Off, End) of a file.
@@ -40,11 +41,11 @@ func (f *File) applied(fl *Flush, p *proposal, a Proposed) {
 	fl.size = max(fl.size, p.op.End)
 	f.grown(p.op)
 	if f.delegated {
-		f.bound = max(f.base, a.Result.Inode.Size) // earlier ops have happened, or never will
+		f.bound = max(f.base, a.Result.Inode.Size) // no earlier op can still be applied
 	}
 }
 
-// grown records that op is committed.
+// grown updates the committed size of the file after op was committed.
 func (f *File) grown(op *meta.Commit) {
 	if !op.Append || op.AppendAt == f.base { // otherwise another mount has changed the file
 		f.base = max(f.base, op.End)
@@ -203,7 +204,7 @@ func (o *overlay) pieces(off, end int64) (ps []Piece) {
 	return ps
 }
 
-// Read fills p from the offset off, if one run of the open bytes covers all of p. It reports whether it did.
+// Read fills p from the offset off, if one run of the buffered bytes covers all of p. It reports whether it did.
 func (f *File) Read(off int64, p []byte) bool {
 	n := 0
 	f.open.bytes.overlap(off, off+int64(len(p)), func(r run) {

@@ -32,7 +32,7 @@ type (
 	// Fetch: read the old bytes of blocks that are overwritten in part. Answer with Fetched.
 	Fetch struct{ Blocks []Old }
 
-	// Place: store bytes at peers, each lot as extents of its own. Answer with Placed.
+	// Place: store bytes at peers, each Lot as extents of its own. Answer with Placed.
 	Place struct {
 		Lots    []Lot
 		Layout  placement.Layout
@@ -41,13 +41,13 @@ type (
 		Size    int64  // size of the file after the flush; a tiny file may be stored in its inode
 	}
 
-	// Sync: sync the extents at these locations, which have been unsynced since a moment. Answer with Synced.
+	// Sync: sync the extents at these locations, which were stored after the timestamp Since. Answer with Synced.
 	Sync struct {
 		At    []placement.Location
 		Since uint64
 	}
 
-	// Propose: commit an op in this session, or not at all. Answer with Proposed.
+	// Propose: propose Op to the log, which must refuse it if Session has ended. Answer with Proposed.
 	Propose struct {
 		Op      meta.Commit
 		Session uint64
@@ -249,7 +249,7 @@ func (l Look) Partial(size int64) (blocks []int64) {
 	return blocks
 }
 
-// look begins a try with a state of the file.
+// look handles the answer to Look: it prepares the flush's parts for a commit on top of that state of the file.
 func (fl *Flush) look(at Moment, l Looked) {
 	t, size := &fl.try, l.Inode.Size
 	if fl.moves(size) {
@@ -356,7 +356,7 @@ func (fl *Flush) locations() (at []placement.Location) {
 	return at
 }
 
-// since returns the earliest moment at which a part of it was stored.
+// since returns the earliest timestamp (vfs.Syncer.Moment) at which a part of the flush was stored.
 func (fl *Flush) since() (since uint64) {
 	for _, x := range fl.parts {
 		if len(x.extents) > 0 {

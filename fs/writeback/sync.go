@@ -27,8 +27,8 @@ func (f *File) LeaveUnsynced(since uint64) {
 	f.unsynced.commits++
 }
 
-// UnsyncedSince returns the moment since which peers may have unsynced bytes of the file; 0 if they have none. commits
-// is for Synced.
+// UnsyncedSince returns the moment since which peers may have unsynced bytes of the file; 0 if they have none. The
+// caller passes commits to Synced after its sync.
 func (f *File) UnsyncedSince() (since, commits uint64) { return f.unsynced.since, f.unsynced.commits }
 
 // IsSynced reports whether this mount has synced the whole file since its last change. written is the file's

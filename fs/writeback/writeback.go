@@ -6,4 +6,8 @@
 // events by calling methods of File. A Flush takes written bytes out of the File, and commits them in a series of
 // actions. fs/vfs carries out each action and passes its result to Step, which returns the next action. Package sim
 // does the same with random faults. DESIGN.md lists the states and the invariants.
+//
+// Three terms come from other packages. A view is a snapshot of the replicated state at one log index. A commit is
+// released when all mounts have dropped the old state from their caches; from then on every view contains it
+// (fs/coherence). A file is delegated while only this mount may change it (fs/delegate).
 package writeback

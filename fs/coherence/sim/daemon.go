@@ -134,7 +134,7 @@ func (p *peer) leftOf(lease int, until time.Duration) time.Duration {
 	return p.left(until)
 }
 
-// lookup returns the inode under a name. A rename gets a disguise for an inode that others have just renamed.
+// lookup returns the inode under a name. A rename gets a fake inode number for an inode that others have just renamed.
 func (p *peer) lookup(dir meta.Ino, name string, w purpose) (r nameReply) {
 	asked := p.clock()
 	p.pass()

@@ -52,7 +52,7 @@ type peer struct {
 	tail     tail
 	// moved is until when an inode counts as just renamed by others; the entry 0 is for any inode.
 	moved     map[meta.Ino]time.Duration
-	disguises meta.Ino                    // the last inode number that was given to a rename as a disguise
+	disguises meta.Ino                    // the last fake inode number that was given to a rename
 	losses    int                         // number of leases that ran out
 	leases    int                         // number of leases that have ended for any reason
 	sent      map[uint64]coherence.Notify // notifies that have not returned

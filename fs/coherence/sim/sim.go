@@ -13,9 +13,9 @@
 // their kernels continue, leaders change without the old ones noticing, and snapshots are installed.
 //
 // The checker is exact and cheap. Every change has an index in the log, so every answer is a version of an object: the
-// index of the last change it shows. An answer must not be newer than the log. It must not be older than the newest
-// change whose author had its result before the call began, nor older than the versions shown by calls that had ended
-// by then. That is linearizability of each object.
+// index of the last change it shows. An answer must not be newer than the log. It must not be older than a change that
+// had returned to its author when the call began. Nor may it be older than an answer that another call had returned by
+// then. That is linearizability of each object.
 //
 // The checker also expects that a mount sees its own writes at once, that every call ends, and that no mount loses its
 // lease in a history without faults. A deadlock between locks and releases would show as a lost lease.
@@ -73,7 +73,7 @@ const (
 	AnswerRefusals    Break = "a refused change does not wait for earlier ones"
 	KeepOwn           Break = "a mount's own append does not drop its kernel's pages"
 	ShowPrepared      Break = "answers do not wait for prepared changes"
-	HideMoves         Break = "a rename gets no disguise for a renamed inode"
+	HideMoves         Break = "a rename gets no fake number for a renamed inode"
 	OutlastLease      Break = "an answer is cached although its lease ended while it waited"
 	BlindAppend       Break = "the offset of an append is fixed before its commit applies"
 )

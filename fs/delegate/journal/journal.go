@@ -2,12 +2,14 @@
 // daemon: ops in their order, and the bytes of files that were closed before they were flushed. It is written without
 // syncs. So it covers a crash of the daemon, not of the machine.
 //
-// A journal is a few files of records. Each record counts until Done. The oldest file is deleted when none of its
-// records count any more. So the journal is only as long as the changes in flight, and empty after a clean end.
+// A journal is a few files of records. A record is live until Done is called for it. The oldest file is deleted when it
+// has no live records. So the journal is only as long as the changes in flight, and empty after a clean end.
 //
-// Because it is not synced, files from another run of the machine may have gaps. They are ignored unless they were
-// closed. Closing syncs a file and marks it in the field of the boot's name. A journal whose disk fails is given up
-// (Spoil), because a record that revokes others must never be the one that is missing.
+// After a power cut, any record may be missing. That is dangerous, because some records revoke earlier ones: without
+// the revoking record, a replay would bring back old data. So each file names the boot of the machine in which it was
+// written, and files from another boot are ignored. Only Close makes a file valid after any boot: it syncs the file,
+// and then clears the boot in its header. For the same reason a journal is given up as a whole if its disk fails
+// (Disable).
 //
 // On disk, with lengths in bytes: "dfsj" (4), version (1), session (8), checksum of the boot's name, or 0 after Close
 // (8), all little-endian; CRC-32C of these (4). Then records: length of the body (4), CRC-32C of the rest (4), kind
@@ -42,7 +44,7 @@ const (
 	recordLen  = 4 + 4 + 1
 	bodyMax    = 4 << 20
 	rotateAt   = 8 << 20   // a longer file is not continued
-	trimAt     = 256 << 10 // a longer file is truncated when none of its records count
+	trimAt     = 256 << 10 // a longer file is truncated when it has no live records
 	defaultMax = 256 << 20
 	closed     = 0       // in place of the boot's checksum: valid after any boot
 	smallMax   = 64      // records of up to so many bytes may exceed Options.Max: they revoke others
@@ -99,12 +101,12 @@ type file struct {
 	f    *os.File
 	path string
 	size int64
-	open int // number of records that count
+	open int // number of live records
 
 	plain bool // some of its records are not encrypted
 }
 
-// Ticket identifies a record that counts.
+// Ticket identifies a live record.
 type Ticket struct{ in *file }
 
 // Open opens the journal in dir for a new session, and creates dir if necessary. It returns the journals of earlier
@@ -340,7 +342,7 @@ func (j *Journal) current() (*file, error) {
 	return n, nil
 }
 
-// empty removes all records of the only file. None of them may count. The caller holds mu.
+// empty removes all records of the only file. None of them may be live. The caller holds mu.
 func (j *Journal) empty(f *file) error {
 	if err := f.f.Truncate(headLen); err != nil {
 		return fault.Because("journal", kindOf(err), err)
@@ -350,8 +352,8 @@ func (j *Journal) empty(f *file) error {
 	return nil
 }
 
-// Purge removes the records that are not encrypted, unless other records still count. It reports whether this session's
-// files have such records left: repeat it until they have none.
+// Purge removes the records that are not encrypted. It can do so only while the journal has no live records. It reports
+// whether this session's files still have unencrypted records; then the caller must repeat it.
 func (j *Journal) Purge() (left bool, err error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -373,8 +375,8 @@ func (j *Journal) Done(ts ...Ticket) {
 	j.drop()
 }
 
-// drop deletes files without records that count, oldest first. A record may revoke one of an older file, never of a
-// newer one. The caller holds mu.
+// drop deletes files without live records. It deletes only the oldest files, because a newer file may have a record
+// that revokes a record in an older one. The caller holds mu.
 func (j *Journal) drop() {
 	for len(j.files) > 1 && j.files[0].open == 0 {
 		f := j.files[0]
@@ -385,7 +387,7 @@ func (j *Journal) drop() {
 	}
 }
 
-// Spoil gives the journal up: no record counts any more, and Append fails.
+// Spoil gives the journal up: it deletes all records, and Append fails.
 func (j *Journal) Spoil() {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -398,7 +400,7 @@ func (j *Journal) Spoil() {
 	j.files, j.size = nil, 0
 }
 
-// Open returns the number of records that count.
+// Open returns the number of live records.
 func (j *Journal) Open() (n int) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -415,8 +417,8 @@ func (j *Journal) Size() int64 {
 	return j.size
 }
 
-// Close closes the files and deletes those without records that count. The remaining files, including those of earlier
-// sessions, survive a power cut from then on.
+// Close closes the files and deletes the oldest ones if they have no live records. The remaining files, including those
+// of earlier sessions, survive a power cut from then on.
 func (j *Journal) Close() error {
 	j.mu.Lock()
 	defer j.mu.Unlock()

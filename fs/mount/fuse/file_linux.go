@@ -94,10 +94,12 @@ func (r *raw) pastEnd(in *fuse.ReadIn) bool {
 	return !direct && r.refs.refuse(meta.Ino(in.NodeId), int64(in.Offset))
 }
 
+// Writev answers WRITE. The request's bytes may arrive in several slices. If a slice fails after some bytes were
+// written, the reply is a short write.
 func (r *raw) Writev(_ <-chan struct{}, in *fuse.WriteIn, data [][]byte) (uint32, fuse.Status) {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
-	// Bytes written through a mapping keep their offset, however the file is open.
+	// Bytes written through a memory map keep their offset, even if the file was opened with O_APPEND.
 	mapped := in.WriteFlags&fuse.WRITE_CACHE != 0
 	write := r.fs.Write
 	if mapped {
@@ -123,6 +125,8 @@ func (r *raw) Writev(_ <-chan struct{}, in *fuse.WriteIn, data [][]byte) (uint32
 	return n, fuse.OK
 }
 
+// Flush answers FLUSH, which the kernel sends at each close(2) of a descriptor. It flushes the file, and then ends the
+// range locks of the closing process.
 func (r *raw) Flush(_ <-chan struct{}, in *fuse.FlushIn) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()

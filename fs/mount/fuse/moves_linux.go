@@ -19,24 +19,24 @@ import (
 // the second mount's kernel may look up the old name before the first rename, and the new name after it. It then finds
 // the same inode under both names, and reports success without sending a RENAME.
 //
-// So if a look-up within a rename finds a file that another mount has just renamed, the reply contains a disguise. A
-// disguise is an inode number that was never used before, with the attributes of the real inode. The kernel then sees
-// two different files and sends the RENAME, which fails because the old name is gone. No other program sees the
-// disguise, because the name must not be cached. Directories and symbolic links are never disguised. They may be on the
-// path to the renamed file, and a disguise has no content.
+// So if a look-up within a rename finds a file that another mount has just renamed, the reply contains a fake inode.
+// That is an inode number that was never used before, with the attributes of the real inode. The kernel then sees two
+// different files and sends the RENAME, which fails because the old name is gone. No other program sees the fake inode,
+// because the reply forbids caching the name. Directories and symbolic links are never replaced in this way. They may
+// be on the path to the renamed file, and a fake inode has no content.
 
 const (
 	movesMax = 4096             // most inodes remembered; with more, all count as renamed
 	movesFor = 10 * time.Second // longer than the time between the two look-ups of a rename
 	// answerMax is longer than a look-up takes, even with a recall.
 	answerMax   = 2 * time.Minute
-	disguiseBit = 1 << 63 // distinguishes disguises from inode numbers
+	disguiseBit = 1 << 63 // distinguishes fake inode numbers from real ones
 )
 
 // moves remembers inodes that other mounts have just renamed. See coherence.Kernel.
 type moves struct {
 	some atomic.Bool   // false if the maps are empty: look-ups are frequent, and renames by others are rare
-	last atomic.Uint64 // number of the last disguise
+	last atomic.Uint64 // number of the last fake inode
 
 	mu    sync.Mutex
 	until time.Time              // end of the last entry
@@ -80,7 +80,7 @@ func (m *moves) moved(ino meta.Ino, asked time.Time) bool {
 	return asked.Before(m.all) || asked.Before(m.of[ino])
 }
 
-// disguise replaces the inode number in the answer to a rename's look-up if necessary, and reports whether it did.
+// fakeInode puts a fake inode number into the answer to a rename's look-up if necessary, and reports whether it did.
 func (r *raw) disguise(e *vfs.Entry, thread uint32, asked time.Time) bool {
 	ino := e.Inode.Ino
 	// With fewer than two references, the kernel knows the inode by no other name.

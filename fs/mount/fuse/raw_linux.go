@@ -52,7 +52,7 @@ func makerOf(h *fuse.InHeader, umask uint32) vfs.Caller {
 	return vfs.Caller{UID: h.Uid, GID: h.Gid, Umask: umask & 0o777}
 }
 
-// newEntry answers a request that links an inode under these names.
+// newEntry answers a request that gives an inode a new name. names are the names that the request changes.
 func (r *raw) newEntry(ctx *call, out *fuse.EntryOut, e vfs.Entry, err error, names ...entry) fuse.Status {
 	if err != nil {
 		return r.named(err, names...)
@@ -80,6 +80,8 @@ func (r *raw) named(err error, names ...entry) fuse.Status {
 	return r.status(err)
 }
 
+// Lookup answers LOOKUP. A name that does not exist is answered with inode 0 and not with an error, so that the kernel
+// can cache its absence.
 func (r *raw) Lookup(_ <-chan struct{}, h *fuse.InHeader, name string, out *fuse.EntryOut) fuse.Status {
 	ctx := r.call(h)
 	defer ctx.end()
@@ -91,10 +93,10 @@ func (r *raw) Lookup(_ <-chan struct{}, h *fuse.InHeader, name string, out *fuse
 	if err != nil {
 		return r.status(err)
 	}
-	disguised := r.disguise(&e, h.Pid, ctx.began)
+	faked := r.disguise(&e, h.Pid, ctx.began)
 	r.fillEntry(ctx.asker, out, &e)
-	if disguised {
-		// keep the kernel from asking for the attributes of an inode that does not exist
+	if faked {
+		// The reply has a fake inode number (moves_linux.go). Keep the kernel from asking for its attributes.
 		out.SetAttrTimeout(time.Minute)
 	}
 	return fuse.OK
@@ -121,6 +123,7 @@ func (r *raw) lookupDot(ctx *call, dir meta.Ino, name string, out *fuse.EntryOut
 
 func (r *raw) Forget(nodeid, n uint64) { r.refs.forget(meta.Ino(nodeid), n) }
 
+// GetAttr answers GETATTR, which the kernel sends when it has no valid cached attributes of the inode.
 func (r *raw) GetAttr(_ <-chan struct{}, in *fuse.GetAttrIn, out *fuse.AttrOut) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()

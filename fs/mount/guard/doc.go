@@ -5,13 +5,13 @@
 // starts another one. Both share a page of memory, into which the daemon writes the end of its lease. So a renewal
 // costs one store, and the guard wakes twice a second. The guard has a descriptor of the mount's FUSE device, to expire
 // names, and one end of a socket, to notice the end of the daemon. When the daemon ends for any reason, the guard
-// expires the names a last time and ends at once. It must not stay, because the kernel keeps a connection while any
-// process has its device open.
+// expires the names a last time and ends at once. It must not stay, because the kernel keeps the dead mount's
+// connection while any process has its device open.
 //
 // A killed daemon may be unable to end. One of its threads waits in the kernel to invalidate a name, which needs the
 // directory's lock, and the holder of that lock waits for a reply of the daemon. The guard notices this, expires the
-// names and aborts the connection, which frees both. Kernels before 6.16 cannot expire names; there a guard has only
-// this task.
+// names and aborts the connection, which frees both. Kernels before 6.16 cannot expire names; there this abort is the
+// guard's only job.
 //
 // The process is not a child of the daemon, and has called setsid(2). Its command line does not contain the data
 // directory. So commands that stop a peer's processes do not stop the guard. Without a guard, the daemon lets the

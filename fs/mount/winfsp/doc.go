@@ -1,6 +1,6 @@
-// Package winfsp mounts a drive on Windows through WinFsp. It is the only package that imports cgofuse. It decides
-// nothing itself. It converts paths to the inodes of vfs.FS, names to names that Windows accepts, and failures to error
-// numbers.
+// Package winfsp mounts a drive on Windows through WinFsp. It is the only package that imports cgofuse. The logic of
+// the file system is in fs/vfs. It converts paths to the inodes of vfs.FS, names to names that Windows accepts, and
+// failures to error numbers.
 //
 // WinFsp speaks FUSE 2.8: every request names a path, and open files have a number. Each request resolves its path
 // anew, name by name, through look-ups that are answered on this machine and are never stale. Between requests the

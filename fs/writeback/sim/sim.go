@@ -9,10 +9,11 @@
 // one mount or the other, which then recalls the file. Meanwhile daemons are killed and restarted with their journal,
 // sessions end, and peers lose power.
 //
-// The model has every state that the file had since the last promise. Its rules:
+// A promise is a moment after which the file must never return to an earlier state, such as a successful close. The
+// model has every state that the file had since the last promise. Its rules:
 //
 //   - The mount that writes reads the newest state.
-//   - Another mount, or the next daemon, finds one of these states, complete, and none before the last promise.
+//   - Another mount, or the next daemon, finds one of these states, and finds it complete.
 //   - When there are no more faults, the log has the newest state, and no unneeded extent is stored.
 //
 // With Options.Appends two programs append to the file, each through its own mount. At the end every record must be
