@@ -67,7 +67,7 @@ func kernelRelease() string {
 
 // checkPoint checks the mount point, or the place where it would be created.
 func checkPoint(point string) finding {
-	if advice, barred := mount.Barred(point); barred {
+	if advice, barred := mount.BlockedByAppArmor(point); barred {
 		return bad("mount", advice, "AppArmor does not let users mount at %s", point)
 	}
 	at := cli.Existing(point)

@@ -45,11 +45,11 @@ type Core struct {
 	session    uint64
 	canExpire  bool
 	namesUntil time.Duration // names that were answered while canExpire was true may be cached until this time
-	// bare is true from the drop of the caches until the next lease. Meanwhile the kernel's cache stays empty.
-	bare     bool
-	applied  uint64
-	acked    lease.Seen // changes that the kernel has acknowledged
-	released lease.Seen
+	// cacheEmpty is true from the drop of the caches until the next lease. Meanwhile the kernel's cache stays empty.
+	cacheEmpty bool
+	applied    uint64
+	acked      lease.Seen // changes that the kernel has acknowledged
+	released   lease.Seen
 	// barrier is the index of the last Reset. Core does not know which objects changed up to that index, so it answers
 	// nothing until all those changes are released. Then barrier becomes 0.
 	barrier uint64
@@ -62,7 +62,7 @@ type Core struct {
 	showEarlier []uint64            // indexes of the unacknowledged ops with op.showsEarlier, ascending
 	waiting     map[uint64]*notify  // notifies that are not done
 	dirs        map[meta.Ino]*dir
-	named       lately
+	named       recentDirs
 	lastID      uint64
 	out         []Notify
 	expiry      uint64 // ID of the ExpireNames in progress; 0 none
@@ -88,7 +88,7 @@ type notify struct {
 	waits    bool          // a Tick has found it unfinished
 	since    time.Duration // time of that Tick
 	expiring bool          // the ExpireNames in progress replaces it
-	moot     bool          // the op no longer waits for it
+	obsolete bool          // the op no longer waits for it
 	returned bool          // for InvalNames: it has returned, and the names are not dropped yet
 }
 
@@ -102,7 +102,7 @@ type dir struct {
 // NewCore returns the state of a mount with an empty kernel cache and a replica at index applied. session identifies
 // the mount's own changes. canExpire says that the kernel can expire all names without a lock.
 func NewCore(session, applied uint64, canExpire bool) *Core {
-	m := &Core{session: session, canExpire: canExpire, bare: true}
+	m := &Core{session: session, canExpire: canExpire, cacheEmpty: true}
 	m.Reset(applied)
 	return m
 }
@@ -180,8 +180,8 @@ func (m *Core) Unprepare() {
 	}
 	m.prepared = nil
 	for _, n := range m.waiting {
-		if n.op == o && !n.moot {
-			n.moot = true
+		if n.op == o && !n.obsolete {
+			n.obsolete = true
 			if n.returned {
 				delete(m.waiting, n.ID)
 			}

@@ -11,7 +11,7 @@ import (
 // so nothing needs to be dropped. A notify could even block then, behind a request that waits for the lease. So without
 // a lease only Moved is queued, which waiting renames still need.
 func (m *Core) notify(o *op, n Notify) {
-	if m.bare && n.Kind != Moved {
+	if m.cacheEmpty && n.Kind != Moved {
 		return
 	}
 	m.lastID++
@@ -62,10 +62,10 @@ func (m *Core) Done(id uint64) {
 
 // complete counts a notify as done for its op.
 func (m *Core) complete(n *notify) {
-	if n.moot {
+	if n.obsolete {
 		return
 	}
-	n.moot = true
+	n.obsolete = true
 	if n.returned {
 		delete(m.waiting, n.ID)
 	}
@@ -78,14 +78,14 @@ func (m *Core) complete(n *notify) {
 }
 
 // Leased reports that there is a lease. From now on the kernel may cache answers.
-func (m *Core) Leased() { m.bare = false }
+func (m *Core) Leased() { m.cacheEmpty = false }
 
 // Dropped reports that the lease was lost and the kernel's caches are empty. All applied changes are now acknowledged,
 // and later ones are acknowledged at once until the next lease.
 func (m *Core) Dropped() {
-	m.bare = true
+	m.cacheEmpty = true
 	for _, n := range m.waiting {
-		n.moot = true
+		n.obsolete = true
 	}
 	m.waiting = map[uint64]*notify{}
 	for _, d := range m.dirs {
@@ -128,7 +128,7 @@ func (m *Core) unblock() {
 	// reply to a listing may still be on its way. The kernel would cache its old names after the expiry, as if they
 	// were new.
 	for _, n := range m.waiting {
-		if n.Kind.locks() && !n.moot && m.dirOf(n.Ino).held > 0 {
+		if n.Kind.locks() && !n.obsolete && m.dirOf(n.Ino).held > 0 {
 			n.expiring = true
 		}
 	}
@@ -163,7 +163,7 @@ func (m *Core) expiryDone() {
 		m.complete(n)
 	}
 	m.unblock()
-	m.outdate()
+	m.queueExpiry()
 }
 
 // Tick handles name notifies that have not returned for a while. Such a notify waits for a directory lock that the
@@ -175,7 +175,7 @@ func (m *Core) Tick(now time.Duration) {
 	var over []*notify
 	for _, n := range m.waiting {
 		switch {
-		case !n.Kind.locks() || n.moot || n.expiring:
+		case !n.Kind.locks() || n.obsolete || n.expiring:
 		case !n.waits:
 			n.waits, n.since = true, now
 		case m.canExpire && now-n.since > DeliverySlack:

@@ -127,7 +127,7 @@ func (m *Core) prune(ino meta.Ino) {
 
 // Sweep removes validities that ended before now.
 func (m *Core) Sweep(now time.Duration) {
-	m.named.turn(now)
+	m.named.rotate(now)
 	for ino, d := range m.dirs {
 		if d.until != 0 && now > d.until+DeliverySlack {
 			d.until = 0

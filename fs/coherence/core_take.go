@@ -43,47 +43,47 @@ func (m *Core) addTaken(o *op, taken []meta.Taken, own bool) {
 	}
 }
 
-// lately is the set of directories whose names the kernel may still have cached.
-type lately struct {
+// recentDirs is the set of directories whose names the kernel may still have cached.
+type recentDirs struct {
 	now, before map[meta.Ino]bool // directories with names answered in the current and in the previous period
-	turned      time.Duration
+	rotated     time.Duration
 }
 
-func (l *lately) add(dir meta.Ino) {
+func (l *recentDirs) add(dir meta.Ino) {
 	if l.now == nil {
 		l.now = map[meta.Ino]bool{}
 	}
 	l.now[dir] = true
 }
 
-func (l *lately) has(dir meta.Ino) bool { return l.now[dir] || l.before[dir] }
+func (l *recentDirs) has(dir meta.Ino) bool { return l.now[dir] || l.before[dir] }
 
-// turn starts a new period, once all names answered in the previous period have expired.
-func (l *lately) turn(now time.Duration) {
-	if now-l.turned > GuardedValidity+DeliverySlack {
-		l.now, l.before, l.turned = nil, l.now, now
+// rotate starts a new period, once all names answered in the previous period have expired.
+func (l *recentDirs) rotate(now time.Duration) {
+	if now-l.rotated > GuardedValidity+DeliverySlack {
+		l.now, l.before, l.rotated = nil, l.now, now
 	}
 }
 
 // waited handles an InvalNames notify that has returned. It returns true if the kernel has no cached name of the
 // directory. Otherwise n is done after the next ExpireNames, or when Tick finds that the names have timed out.
 func (m *Core) waited(n *notify) (done bool) {
-	if n.moot || !m.named.has(n.Ino) {
+	if n.obsolete || !m.named.has(n.Ino) {
 		return true
 	}
 	n.returned = true
-	m.outdate()
+	m.queueExpiry()
 	return false
 }
 
-// outdate queues an ExpireNames for the InvalNames notifies that have returned. An ExpireNames that is already in
+// queueExpiry queues an ExpireNames for the InvalNames notifies that have returned. An ExpireNames that is already in
 // progress does not count, because it may have run before they returned.
-func (m *Core) outdate() {
+func (m *Core) queueExpiry() {
 	if !m.canExpire || m.expiry != 0 {
 		return
 	}
 	for _, n := range m.waiting {
-		if n.returned && !n.moot {
+		if n.returned && !n.obsolete {
 			if m.expiry == 0 {
 				m.expire()
 			}

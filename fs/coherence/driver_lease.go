@@ -179,7 +179,7 @@ func (d *Driver) checkGuard() {
 	if guarded {
 		d.updateGuard()
 	} else {
-		d.dropAgainAt = d.o.Now() + landedAfter
+		d.dropAgainAt = d.o.Now() + deliveredAfter
 	}
 	d.mu.Unlock()
 	if !guarded {
@@ -192,15 +192,15 @@ func (d *Driver) checkGuard() {
 func (d *Driver) ForgetAll() {
 	d.mu.Lock()
 	k, epoch := d.kernel, d.canExpire
-	d.dropAgainAt = d.o.Now() + landedAfter
+	d.dropAgainAt = d.o.Now() + deliveredAfter
 	d.mu.Unlock()
 	if k != nil {
 		d.forget(k, epoch)
 	}
 }
 
-// Held reports whether the mount may answer now, and until when.
-func (d *Driver) Held() (until time.Duration, ok bool) {
+// LeaseUntil reports whether the mount may answer now, and until when.
+func (d *Driver) LeaseUntil() (until time.Duration, ok bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.until, d.held && d.o.Now() < d.until
@@ -216,7 +216,7 @@ func (d *Driver) CutOff() (since time.Duration, cut bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now := d.o.Now()
-	return d.lostAt, d.o.WhenCutOff != Wait && !(d.held && now < d.until) && d.patience(now) <= 0
+	return d.lostAt, d.o.WhenCutOff != Wait && !(d.held && now < d.until) && d.waitLeft(now) <= 0
 }
 
 // CatchingUp reports that this peer is receiving a snapshot from another peer. So it is not cut off, although it has no
@@ -227,9 +227,9 @@ func (d *Driver) CatchingUp() {
 	d.lostAt = max(d.lostAt, d.o.Now())
 }
 
-// patience returns how much longer operations wait for a lease. Time during which the process was stopped, or its
+// waitLeft returns how much longer operations wait for a lease. Time during which the process was stopped, or its
 // machine suspended, does not count: the mount could not try to get a lease.
-func (d *Driver) patience(now time.Duration) time.Duration {
+func (d *Driver) waitLeft(now time.Duration) time.Duration {
 	left := d.lostAt + d.o.CutOffAfter - now
 	if d.lastTick > 0 && now-d.lastTick > stopped {
 		left = max(left, poll)
@@ -281,7 +281,7 @@ func (d *Driver) dropCaches(senders *sync.WaitGroup) bool {
 	// If long validities were ever given, drop again later. A frozen daemon may still send an old reply, and its
 	// validity begins only when it arrives.
 	if d.validUntil > 0 {
-		d.dropAgainAt = d.o.Now() + landedAfter
+		d.dropAgainAt = d.o.Now() + deliveredAfter
 	}
 	d.core.Dropped()
 	d.mu.Unlock()
@@ -290,8 +290,8 @@ func (d *Driver) dropCaches(senders *sync.WaitGroup) bool {
 	return true
 }
 
-// dropAgain drops names and attributes a second time, landedAfter after the first time. This removes replies that took
-// longer than DeliverySlack to reach the kernel.
+// dropAgain drops names and attributes a second time, deliveredAfter after the first time. This removes replies that
+// took longer than DeliverySlack to reach the kernel.
 func (d *Driver) dropAgain() {
 	d.mu.Lock()
 	k, epoch := d.kernel, d.canExpire

@@ -195,7 +195,7 @@ func TestLostLeaseDropsEveryCache(t *testing.T) {
 				t.Fatalf("expires=%v: notifies %v, %d rejoins before the last reply has landed", expires,
 					told, b.rejoins)
 			}
-			if _, held := b.Held(); held {
+			if _, held := b.LeaseUntil(); held {
 				t.Fatal("a lease counts before the caches are dropped")
 			}
 			time.Sleep(2 * poll)

@@ -32,9 +32,9 @@ func (d *Driver) Read(ctx context.Context, obj Object, fn func(meta.View) error)
 	}
 }
 
-// Own is like Read, for an object that is delegated to this mount. No other mount can change obj, so Own waits only for
-// the lease.
-func (d *Driver) Own(ctx context.Context, obj Object, fn func() error) (valid time.Duration, err error) {
+// ReadDelegated is like Read, for an object that is delegated to this mount. No other mount can change obj, so Own
+// waits only for the lease.
+func (d *Driver) ReadDelegated(ctx context.Context, obj Object, fn func() error) (valid time.Duration, err error) {
 	d.mu.Lock()
 	held := d.held // the end of the lease is checked after fn, to save one reading of the clock
 	d.mu.Unlock()
@@ -52,7 +52,7 @@ func (d *Driver) Own(ctx context.Context, obj Object, fn func() error) (valid ti
 		now := d.o.Now()
 		leased := d.held && now < d.until
 		if leased && d.kernel != nil {
-			valid = d.keep(obj.changed(), now)
+			valid = d.grantValidity(obj.changed(), now)
 		}
 		d.mu.Unlock()
 		if leased {
@@ -61,9 +61,9 @@ func (d *Driver) Own(ctx context.Context, obj Object, fn func() error) (valid ti
 	}
 }
 
-// Doubt makes the kernel drop an inode's attributes. The kernel also ignores the attributes in replies that are already
-// on their way.
-func (d *Driver) Doubt(ino meta.Ino) {
+// InvalidateAttrs makes the kernel drop an inode's attributes. The kernel also ignores the attributes in replies that
+// are already on their way.
+func (d *Driver) InvalidateAttrs(ino meta.Ino) {
 	d.mu.Lock()
 	k := d.kernel
 	d.mu.Unlock()
@@ -96,7 +96,7 @@ func (d *Driver) lease(ctx context.Context) (stale bool, err error) {
 		}
 		left := time.Duration(1<<63 - 1)
 		if d.o.WhenCutOff != Wait {
-			left = d.patience(now)
+			left = d.waitLeft(now)
 		}
 		changed := d.changed.C()
 		d.mu.Unlock()
@@ -132,7 +132,7 @@ func (d *Driver) view(ctx context.Context, q *Question) (v meta.View, cache, sta
 		}
 		left := time.Duration(1<<63 - 1)
 		if !leased && d.o.WhenCutOff != Wait {
-			left = d.patience(now)
+			left = d.waitLeft(now)
 			if left <= 0 && d.o.WhenCutOff == Read && !d.drop && now >= d.noStaleUntil {
 				at := d.core.Applied()
 				if at == 0 { // this peer has just joined; an empty drive would be a wrong answer
@@ -187,13 +187,13 @@ func (d *Driver) validity(obj Object, cache bool) (time.Duration, bool) {
 	if !cache || !d.core.Clean(obj) || d.kernel == nil {
 		return 0, true
 	}
-	return d.keep(obj, now), true
+	return d.grantValidity(obj, now), true
 }
 
-// keep returns how long the kernel may cache an answer about obj that is given now, under the lease. The caller holds
-// mu.
-func (d *Driver) keep(obj Object, now time.Duration) time.Duration {
-	valid := Keep(obj, now, d.until, d.guarded && d.canExpire)
+// grantValidity returns how long the kernel may cache an answer about obj that is given now, under the lease. The
+// caller holds mu.
+func (d *Driver) grantValidity(obj Object, now time.Duration) time.Duration {
+	valid := Validity(obj, now, d.until, d.guarded && d.canExpire)
 	if obj.kind == entry || obj.kind == list {
 		if !d.canExpire {
 			valid = min(valid, OldKernelValidity)

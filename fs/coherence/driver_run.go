@@ -51,7 +51,7 @@ func (d *Driver) Run(ctx context.Context) error {
 			d.checkGuard()
 			d.revokeLong(&senders)
 			d.dropAgain()
-			tick.Rest(!worked && d.calm())
+			tick.Rest(!worked && d.idle())
 			worked = false
 		}
 		d.dropUrgently()
@@ -86,8 +86,8 @@ func (d *Driver) Run(ctx context.Context) error {
 	}
 }
 
-// calm reports whether the next two ticks would find nothing to do.
-func (d *Driver) calm() bool {
+// idle reports whether the next two ticks would find nothing to do.
+func (d *Driver) idle() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.drop || d.dropAgainAt > 0 || len(d.core.waiting) > 0 {

@@ -16,7 +16,7 @@ func TestNoLeaseCountsBeforeServe(t *testing.T) {
 		b.lease(2 * time.Second)
 		ch := b.ask(Attr(fileF), 0)
 		b.pending(ch, "the mount is not served yet")
-		if _, held := b.Held(); held {
+		if _, held := b.LeaseUntil(); held {
 			t.Fatal("a lease counts before Serve")
 		}
 		b.Serve()

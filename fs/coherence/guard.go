@@ -42,15 +42,15 @@ const (
 	guardRepeat = 50 * time.Millisecond
 	// guardIdle is the pause between two checks for a new lease. It is shorter than GuardMargin, so that the guard is
 	// never late.
-	guardIdle   = 100 * time.Millisecond
-	landedAfter = time.Second // by then every reply that was in flight has reached the kernel
+	guardIdle      = 100 * time.Millisecond
+	deliveredAfter = time.Second // by then every reply that was in flight has reached the kernel
 )
 
 // GuardDue decides what the guard does next. lease is the end of the newest lease that the guard knows; 0 means none.
 // If expire is true, the guard must expire all names now. It calls GuardDue again after wait.
 func GuardDue(now, lease time.Duration) (expire bool, wait time.Duration) {
 	switch begin := lease - GuardMargin; {
-	case lease == 0 || now > lease+GuardedValidity+landedAfter:
+	case lease == 0 || now > lease+GuardedValidity+deliveredAfter:
 		return false, guardIdle
 	case now < begin:
 		return false, begin - now
@@ -59,9 +59,9 @@ func GuardDue(now, lease time.Duration) (expire bool, wait time.Duration) {
 	}
 }
 
-// Keep returns how long a kernel may cache an answer about obj that is given now, under a lease that ends at the time
-// "until".
-func Keep(obj Object, now, until time.Duration, guarded bool) time.Duration {
+// Validity returns how long a kernel may cache an answer about obj that is given now, under a lease that ends at the
+// time "until".
+func Validity(obj Object, now, until time.Duration, guarded bool) time.Duration {
 	left := until - now
 	if guarded && left > GuardMargin && (obj.kind == entry || obj.kind == attr && obj.ino != meta.Root) {
 		return GuardedValidity

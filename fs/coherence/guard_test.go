@@ -26,7 +26,7 @@ func TestGuardDue(t *testing.T) {
 		{"the lease is about to end", begin, lease, true, guardRepeat},
 		{"the lease has ended", lease + time.Millisecond, lease, true, guardRepeat},
 		{"a reply with a long validity may be in flight", lease + GuardedValidity, lease, true, guardRepeat},
-		{"every validity has ended", lease + GuardedValidity + landedAfter + 1, lease, false, guardIdle},
+		{"every validity has ended", lease + GuardedValidity + deliveredAfter + 1, lease, false, guardIdle},
 	} {
 		if expire, wait := GuardDue(c.now, c.lease); expire != c.expire || wait != c.wait {
 			t.Errorf("%s: %v, %v", c.what, expire, wait)
@@ -125,7 +125,7 @@ func TestLongValiditiesAreRevokedInTime(t *testing.T) {
 		}) || b.rejoins != 1 {
 			t.Fatalf("notifies after it: %q", told)
 		}
-		time.Sleep(landedAfter + poll)
+		time.Sleep(deliveredAfter + poll)
 		synctest.Wait()
 		if told := b.k.heard(); !slices.Equal(told, []string{"expire", "attr 11"}) {
 			t.Fatalf("notifies a while after it: %q", told)
@@ -173,7 +173,7 @@ func TestReplyOfAStoppedProcessIsRevoked(t *testing.T) {
 		if b.k.heard(); b.rejoins != 1 {
 			t.Fatalf("the driver asked for %d leases", b.rejoins)
 		}
-		time.Sleep(landedAfter + poll)
+		time.Sleep(deliveredAfter + poll)
 		synctest.Wait()
 		if told := b.k.heard(); !slices.Equal(told, []string{"expire", "attr 11"}) {
 			t.Fatalf("notifies a while after it: %q", told)
@@ -202,14 +202,14 @@ func TestNoLongValidityWithoutAGuard(t *testing.T) {
 		if a := b.got(b.ask(Attr(fileF), 0)); a.valid != GuardedValidity {
 			t.Fatalf("with another guard it is valid for %v", a.valid)
 		}
-		b.lease(2 * landedAfter)
-		time.Sleep(landedAfter)
+		b.lease(2 * deliveredAfter)
+		time.Sleep(deliveredAfter)
 		synctest.Wait()
 		// For replies that were in flight when there was no guard.
 		if told := b.k.heard(); !slices.Equal(told, []string{"expire", "attr 11"}) {
 			t.Fatalf("notifies a while after it: %q", told)
 		}
-		time.Sleep(landedAfter - GuardMargin + poll)
+		time.Sleep(deliveredAfter - GuardMargin + poll)
 		synctest.Wait()
 		if told := b.k.heard(); !slices.Equal(told, []string{"expire", "attr 11"}) {
 			t.Fatalf("notifies before the end of the lease: %q", told)

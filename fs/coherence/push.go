@@ -60,12 +60,12 @@ func (ps pushes) changed(cs []meta.Change) {
 	}
 	for _, c := range cs {
 		for _, d := range c.Data {
-			ps.spoil(d.Ino)
+			ps.markStale(d.Ino)
 		}
 	}
 }
 
-func (ps pushes) spoil(ino meta.Ino) {
+func (ps pushes) markStale(ino meta.Ino) {
 	for _, p := range ps[ino] {
 		p.spoilt = true
 	}
@@ -144,7 +144,7 @@ func (d *Driver) mayPush(ino meta.Ino) bool {
 // forgetBytes makes the kernel drop a file's pages, including those that are in flight.
 func (d *Driver) forgetBytes(k Kernel, ino meta.Ino) error {
 	d.mu.Lock()
-	d.pushes.spoil(ino)
+	d.pushes.markStale(ino)
 	on := slices.Clone(d.pushes[ino])
 	d.mu.Unlock()
 	for _, p := range on {

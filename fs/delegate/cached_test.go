@@ -11,13 +11,13 @@ import (
 	"dfs/fs/vfs"
 )
 
-// doubting notes which attributes the kernel must drop.
-type doubting struct {
+// invalidationRecorder notes which attributes the kernel must drop.
+type invalidationRecorder struct {
 	leased
 	inos []meta.Ino
 }
 
-func (d *doubting) Doubt(ino meta.Ino) { d.inos = append(d.inos, ino) }
+func (d *invalidationRecorder) InvalidateAttrs(ino meta.Ino) { d.inos = append(d.inos, ino) }
 
 // The kernel may keep the attributes of a delegated directory while names are made in it, and drops them with each.
 func TestKernelKeepsAttributesOfDirectoryInUse(t *testing.T) {
@@ -26,7 +26,7 @@ func TestKernelKeepsAttributesOfDirectoryInUse(t *testing.T) {
 		t.Fatal(err)
 	}
 	l := &log{Local: local}
-	d := &doubting{leased: leased{vfs.Alone{Store: l}}}
+	d := &invalidationRecorder{leased: leased{vfs.SingleMount{Store: l}}}
 	m := delegate.New(l, d, delegate.Options{Session: l.Session()})
 	l.Machine().Subscribe(follow{m})
 	create := func(dir meta.Ino, name string, kind meta.Type) meta.Inode {

@@ -60,20 +60,20 @@ import (
 )
 
 const (
-	batchKeys  = 4096                   // limit on the keys that the ops of a batch write, as estimated here
-	batchBytes = 256 << 10              // most bytes of a batch's ops, or of their writes
-	batchEvery = 100 * time.Millisecond // an op waits this long for more ops, unless a caller waits for it
-	syncingMax = 500 * time.Millisecond // while an fsync stores its bytes, a batch waits up to this long for its commit
-	queueMax   = 16384                  // most ops that are not applied yet; further ones wait
-	bytesMax   = 16 << 20               // most bytes of those ops
-	oldestMax  = time.Second            // if the oldest op that is not applied is older, new ones wait
-	heldMax    = 1 << 17                // most delegated inodes, some 100 bytes each
-	reserveLot = 8192                   // inode numbers reserved at once
-	registered = 1                      // op number of Begin; real ops have higher numbers
+	batchKeys    = 4096                   // limit on the keys that the ops of a batch write, as estimated here
+	batchBytes   = 256 << 10              // most bytes of a batch's ops, or of their writes
+	batchEvery   = 100 * time.Millisecond // an op waits this long for more ops, unless a caller waits for it
+	syncingMax   = 500 * time.Millisecond // while an fsync stores its bytes, a batch waits this long for its commit
+	queueMax     = 16384                  // most ops that are not applied yet; further ones wait
+	bytesMax     = 16 << 20               // most bytes of those ops
+	oldestMax    = time.Second            // if the oldest op that is not applied is older, new ones wait
+	delegatedMax = 1 << 17                // most delegated inodes, some 100 bytes each
+	reserveCount = 8192                   // inode numbers reserved at once
+	beginOp      = 1                      // op number of Begin; real ops have higher numbers
 )
 
-// Below is the replicated metadata, as it is without delegations.
-type Below interface {
+// Metadata is the replicated metadata, as it is without delegations.
+type Metadata interface {
 	meta.Store
 	// ApplyUnreleased returns when op is committed and applied here.
 	ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, error)
@@ -84,8 +84,8 @@ type Below interface {
 	Released(ctx context.Context, index uint64) error
 	// Newest returns the newest applied state.
 	Newest() (kv.Reader, uint64)
-	// Carry is like ApplyUnreleased, for a batch. It retries until ctx ends.
-	Carry(ctx context.Context, b meta.Batch) ([]meta.Failure, error)
+	// ApplyBatch is like ApplyUnreleased, for a batch. It retries until ctx ends.
+	ApplyBatch(ctx context.Context, b meta.Batch) ([]meta.Failure, error)
 	// Admit refuses an op that does not fit on the disks.
 	Admit(op meta.Op) error
 	// Wait returns nil when done is closed. It returns an error when ctx ends or this mount is cut off.
@@ -95,12 +95,12 @@ type Below interface {
 // Coherence is the part of coherence.Driver that this package uses. The methods are documented there.
 type Coherence interface {
 	Read(ctx context.Context, obj coherence.Object, fn func(meta.View) error) (valid time.Duration, err error)
-	Own(ctx context.Context, obj coherence.Object, fn func() error) (valid time.Duration, err error)
+	ReadDelegated(ctx context.Context, obj coherence.Object, fn func() error) (valid time.Duration, err error)
 	Ready(ctx context.Context) error
-	Held() (until time.Duration, ok bool)
+	LeaseUntil() (until time.Duration, ok bool)
 	Lease() uint64
-	// Doubt makes the kernel drop an inode's attributes, including those in replies that are on their way.
-	Doubt(ino meta.Ino)
+	// InvalidateAttrs makes the kernel drop an inode's attributes, including those in replies that are on their way.
+	InvalidateAttrs(ino meta.Ino)
 	// ForgetAll makes the kernel drop all names and attributes.
 	ForgetAll()
 	Hold(exclusive bool, dirs ...meta.Ino) (end func())
@@ -118,9 +118,9 @@ type Options struct {
 	Peer    cluster.PeerID // the owner of the journal
 	// InUse reports whether a file is open, or has bytes that are not committed. nil means never.
 	InUse func(meta.Ino) bool
-	// HeldMax limits the number of delegated inodes. Near the limit, the least recently used delegations end. Inodes
-	// that are created beyond the limit are not delegated. Default 131,072.
-	HeldMax int
+	// DelegatedMax limits the number of delegated inodes. Near the limit, the least recently used delegations end.
+	// Inodes that are created beyond the limit are not delegated. Default 131,072.
+	DelegatedMax int
 	// Recall asks the mount of another session to end its delegation of an inode. nil: there is no other mount.
 	Recall func(ctx context.Context, session uint64, ino meta.Ino) error
 	// FlushClosed starts the delayed flushes of all closed files. The queue has a slot for the commit of each closed
@@ -132,14 +132,14 @@ type Options struct {
 // Manager manages the delegations of one mount. fs/vfs uses it as its metadata (meta.Store) and its coherence. It is
 // safe for concurrent use.
 type Manager struct {
-	below Below
-	coh   Coherence
-	o     Options
-	began time.Time
+	metadata Metadata
+	coh      Coherence
+	o        Options
+	began    time.Time
 
 	mu          sync.Mutex
 	session     uint64 // the current session. Options.Session, the first one, still identifies the journal and its ops
-	redoes      bool   // Redo is running: nothing counts as delegated
+	replaying   bool   // Redo is running: nothing counts as delegated
 	delegations map[meta.Ino]*delegation
 	busy        map[meta.Ino]int    // number of ops that go through the log, by inode
 	overlay     meta.Writes         // writes of the ops that the log has not applied yet
@@ -155,20 +155,20 @@ type Manager struct {
 	ends        ends
 	slots       slots
 	tries       uint64 // number of ops that were tried here
-	taking      taking
-	free        meta.Ino // reserved inode numbers are [nextIno, endIno)
-	end         meta.Ino
+	taking      takeState
+	nextIno     meta.Ino // reserved inode numbers are [nextIno, endIno)
+	endIno      meta.Ino
 	begun       []uint64      // sessions for which Begin has succeeded
 	recalledAt  time.Duration // time of the last recall (see Manager.now); 0: never
 
 	incomingMu sync.Mutex
 	incoming   []meta.Change // applied changes that lock has not processed yet; guarded by incomingMu
 
-	work    chan struct{} // capacity 1: there are ops to send
-	urgent  chan struct{} // capacity 1: a caller waits for queued ops
-	syncing atomic.Int32  // fsyncs in progress
-	crowded chan struct{} // capacity 1: there are nearly too many delegations
-	wanted  chan struct{} // capacity 1: there is a directory to take
+	work       chan struct{} // capacity 1: there are ops to send
+	urgent     chan struct{} // capacity 1: a caller waits for queued ops
+	syncing    atomic.Int32  // fsyncs in progress
+	nearLimit  chan struct{} // capacity 1: there are nearly too many delegations
+	takeWanted chan struct{} // capacity 1: there is a directory to take
 }
 
 // delegation is the state of one delegated inode.
@@ -182,10 +182,10 @@ type delegation struct {
 	confirmed  bool   // the state contains the delegation
 	ending     bool   // the end of the delegation was requested
 	cached     bool   // the kernel may have cached its attributes since the newest op
-	made       uint64 // number of the op that created it; 0 if that op is applied
+	createdBy  uint64 // number of the op that created it; 0 if that op is applied
 	// directory in which this mount created the inode, or to which it moved the inode; 0 if that is not known
-	dir meta.Ino
-	at  time.Duration // time of the last op on it (see Manager.now)
+	dir      meta.Ino
+	lastUsed time.Duration // time of the last op on it (see Manager.now)
 }
 
 // queued is a local op that the log has not applied yet.
@@ -202,24 +202,24 @@ type queued struct {
 }
 
 // New returns the Manager of a mount.
-func New(below Below, coh Coherence, o Options) *Manager {
+func New(below Metadata, coh Coherence, o Options) *Manager {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	if o.HeldMax == 0 {
-		o.HeldMax = heldMax
+	if o.DelegatedMax == 0 {
+		o.DelegatedMax = delegatedMax
 	}
 	m := &Manager{
-		below: below, coh: coh, o: o, began: o.Now(),
-		work: make(chan struct{}, 1), urgent: make(chan struct{}, 1), crowded: make(chan struct{}, 1),
-		wanted:  make(chan struct{}, 1),
-		slots:   slots{of: map[meta.Ino]uint64{}, hold: make(chan struct{}, 1)},
-		ends:    ends{under: map[meta.Ino]int{}, ahead: make(chan []meta.Ino, 1)},
-		session: o.Session, waits: map[*waiter]bool{},
-		last: registered, applied: registered,
+		metadata: below, coh: coh, o: o, began: o.Now(),
+		work: make(chan struct{}, 1), urgent: make(chan struct{}, 1), nearLimit: make(chan struct{}, 1),
+		takeWanted: make(chan struct{}, 1),
+		slots:      slots{of: map[meta.Ino]uint64{}, flushWanted: make(chan struct{}, 1)},
+		ends:       ends{inFlight: map[meta.Ino]int{}, background: make(chan []meta.Ino, 1)},
+		session:    o.Session, waits: map[*waiter]bool{},
+		last: beginOp, applied: beginOp,
 	}
 	m.clear()
 	return m
@@ -262,12 +262,12 @@ func (m *Manager) process(c meta.Change) {
 	if c.Session == m.session {
 		for _, ino := range c.Delegated {
 			if m.delegations[ino] == nil {
-				m.hold(ino, &delegation{at: m.now()})
+				m.addDelegation(ino, &delegation{lastUsed: m.now()})
 			}
 			m.delegations[ino].confirmed = true
 		}
 		for _, t := range c.Taken {
-			m.hold(t.Ino, m.taking.delegation(t, m.now()))
+			m.addDelegation(t.Ino, m.taking.delegation(t, m.now()))
 		}
 	}
 	for _, ino := range c.Ended {
@@ -278,11 +278,11 @@ func (m *Manager) process(c meta.Change) {
 	}
 }
 
-// hold adds a delegation. The caller holds mu.
-func (m *Manager) hold(ino meta.Ino, h *delegation) {
+// addDelegation adds a delegation. The caller holds mu.
+func (m *Manager) addDelegation(ino meta.Ino, h *delegation) {
 	m.delegations[ino] = h
-	if len(m.delegations) > m.o.HeldMax/8*7 {
-		poke(m.crowded)
+	if len(m.delegations) > m.o.DelegatedMax/8*7 {
+		poke(m.nearLimit)
 	}
 }
 
@@ -294,7 +294,7 @@ func (m *Manager) Reset() error {
 	m.lock()
 	session := m.session
 	m.mu.Unlock()
-	r, index := m.below.Newest()
+	r, index := m.metadata.Newest()
 	v := meta.NewView(r, index)
 	defer v.Close()
 	inos, err := v.DelegatedTo(session, 0, math.MaxInt)
@@ -308,7 +308,7 @@ func (m *Manager) Reset() error {
 	for _, ino := range inos {
 		h := old[ino]
 		if h == nil { // the inode may have been taken by an op whose release is unknown
-			h = &delegation{at: now, unreleased: true}
+			h = &delegation{lastUsed: now, unreleased: true}
 		}
 		h.confirmed = true
 		m.delegations[ino] = h
@@ -330,7 +330,7 @@ func (m *Manager) Reset() error {
 // this daemon calls End, or a later daemon calls Redo. Call Begin before the first op, and for every session that Renew
 // sets.
 func (m *Manager) Begin(ctx context.Context, session uint64) error {
-	_, err := m.below.Carry(ctx, meta.Batch{For: session, Upto: registered, Peer: m.o.Peer, In: m.o.Session})
+	_, err := m.metadata.ApplyBatch(ctx, meta.Batch{For: session, Upto: beginOp, Peer: m.o.Peer, In: m.o.Session})
 	if err != nil {
 		return err
 	}
@@ -353,11 +353,11 @@ func (m *Manager) End(ctx context.Context) error {
 	m.lock()
 	begun, left := m.begun, m.last-m.applied
 	m.mu.Unlock()
-	if left > 0 || m.o.Journal != nil && m.o.Journal.Open() > 0 {
+	if left > 0 || m.o.Journal != nil && m.o.Journal.Live() > 0 {
 		return nil
 	}
 	for _, s := range begun {
-		if _, err := m.below.Carry(ctx, meta.Batch{For: s}); err != nil {
+		if _, err := m.metadata.ApplyBatch(ctx, meta.Batch{For: s}); err != nil {
 			return err
 		}
 	}
@@ -380,7 +380,7 @@ func (m *Manager) Delegated(ino meta.Ino) bool {
 
 func (m *Manager) delegated(ino meta.Ino) bool {
 	h := m.delegations[ino]
-	return h != nil && !h.ending && !h.unreleased && !m.redoes
+	return h != nil && !h.ending && !h.unreleased && !m.replaying
 }
 
 // InNewDir reports whether ino is delegated and was created in a new directory of this mount. A close need not commit
@@ -401,7 +401,7 @@ func (m *Manager) InOldDir(ino meta.Ino) bool {
 
 // leased reports whether the mount may answer now.
 func (m *Manager) leased() bool {
-	_, ok := m.coh.Held()
+	_, ok := m.coh.LeaseUntil()
 	return ok
 }
 

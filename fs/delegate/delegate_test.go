@@ -64,7 +64,7 @@ func (l *log) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	return r, err
 }
 
-func (l *log) Carry(ctx context.Context, b meta.Batch) ([]meta.Failure, error) {
+func (l *log) ApplyBatch(ctx context.Context, b meta.Batch) ([]meta.Failure, error) {
 	for {
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
@@ -79,7 +79,7 @@ func (l *log) Carry(ctx context.Context, b meta.Batch) ([]meta.Failure, error) {
 			if refused {
 				return nil, fault.TooBig
 			}
-			failures, err := l.Local.Carry(b)
+			failures, err := l.Local.ApplyBatch(b)
 			if carried != nil {
 				carried()
 			}
@@ -120,16 +120,16 @@ func (l *log) hold(closed bool) {
 }
 
 // leased is the coherence of a mount that always has a lease.
-type leased struct{ vfs.Alone }
+type leased struct{ vfs.SingleMount }
 
-func (leased) Own(_ context.Context, _ coherence.Object, fn func() error) (time.Duration, error) {
+func (leased) ReadDelegated(_ context.Context, _ coherence.Object, fn func() error) (time.Duration, error) {
 	return time.Second, fn()
 }
-func (leased) Ready(context.Context) error { return nil }
-func (leased) Held() (time.Duration, bool) { return time.Hour, true }
-func (leased) Doubt(meta.Ino)              {}
-func (leased) ForgetAll()                  {}
-func (leased) Lease() uint64               { return 0 }
+func (leased) Ready(context.Context) error       { return nil }
+func (leased) LeaseUntil() (time.Duration, bool) { return time.Hour, true }
+func (leased) InvalidateAttrs(meta.Ino)          {}
+func (leased) ForgetAll()                        {}
+func (leased) Lease() uint64                     { return 0 }
 
 // follow passes on the changes of the log to a mount.
 type follow struct{ m *delegate.Manager }
@@ -151,7 +151,7 @@ type rig struct {
 	m      *delegate.Manager
 	fs     *vfs.FS
 	j      *journal.Journal
-	undone []journal.Left // records that were in the journal's directory before
+	undone []journal.Leftover // records that were in the journal's directory before
 	stop   func()
 }
 
@@ -182,7 +182,7 @@ func newRigOn(t testing.TB, l *log, b *fstest.Blocks, dir string) *rig {
 		r.j, r.undone = j, left
 	}
 	var flushClosed func()
-	r.m = delegate.New(l, leased{vfs.Alone{Store: l}},
+	r.m = delegate.New(l, leased{vfs.SingleMount{Store: l}},
 		delegate.Options{Session: l.Session(), Peer: l.Peers()[0], Journal: r.j, FlushClosed: func() { flushClosed() }})
 	l.Machine().Subscribe(follow{r.m})
 	r.fs = vfs.New(r.m, b, r.m, options(r.m, l.Session(), r.j))
@@ -338,7 +338,7 @@ func TestDelegatedOpsTravelInBatches(t *testing.T) {
 	r := newRig(t, t.TempDir())
 	tree := r.own()
 	write(t, tree, "first", "") // reserves inode numbers
-	if err := r.m.Settle(t.Context()); err != nil {
+	if err := r.m.WaitLogged(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	r.log.mu.Lock()
@@ -349,7 +349,7 @@ func TestDelegatedOpsTravelInBatches(t *testing.T) {
 	here := snap(t, tree, "a")
 	r.log.hold(false)
 	r.fs.FlushAll(t.Context())
-	if err := r.m.Settle(t.Context()); err != nil {
+	if err := r.m.WaitLogged(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if n := r.log.throughLog - throughLog; n != 0 {
@@ -358,7 +358,7 @@ func TestDelegatedOpsTravelInBatches(t *testing.T) {
 	if n := r.log.batches - batches; n > 20 {
 		t.Errorf("%d ops went in %d batches", r.log.ops, n)
 	}
-	if there := snap(t, fstest.Paths(vfs.New(r.log, r.blocks, vfs.Alone{Store: r.log}, vfs.Options{})),
+	if there := snap(t, fstest.Paths(vfs.New(r.log, r.blocks, vfs.SingleMount{Store: r.log}, vfs.Options{})),
 		"own/a"); len(there) != len(here) {
 		t.Errorf("the log has %d of %d files", len(there), len(here))
 	} else {
@@ -416,7 +416,7 @@ func (r *rig) successor(dir string) *rig {
 }
 
 // redo sends the journal of an earlier daemon, as the next daemon does at its start.
-func redo(t *testing.T, next *rig, left []journal.Left) {
+func redo(t *testing.T, next *rig, left []journal.Leftover) {
 	t.Helper()
 	if err := next.redo(t.Context(), left); err != nil {
 		t.Fatal(err)
@@ -424,7 +424,7 @@ func redo(t *testing.T, next *rig, left []journal.Left) {
 	next.fs.FlushAll(t.Context())
 }
 
-func (r *rig) redo(ctx context.Context, left []journal.Left) error {
+func (r *rig) redo(ctx context.Context, left []journal.Leftover) error {
 	kv, index := r.log.Newest()
 	v := meta.NewView(kv, index)
 	skip, err := vfs.Revoked(left, v)
@@ -436,7 +436,7 @@ func (r *rig) redo(ctx context.Context, left []journal.Left) error {
 }
 
 // left reads the journal as the next daemon will.
-func (r *rig) left(dir string) []journal.Left {
+func (r *rig) left(dir string) []journal.Leftover {
 	r.t.Helper()
 	_, left, err := journal.Open(dir, 99, journal.Options{Boot: on("this")})
 	if err != nil {

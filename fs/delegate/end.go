@@ -13,14 +13,14 @@ import (
 )
 
 const (
-	// When a directory is recalled, its subdirectories keep their delegations if they were changed within quietAfter. A
+	// When a directory is recalled, its subdirectories keep their delegations if they were changed within idleAfter. A
 	// local program is probably still working in them.
-	quietAfter = time.Second
-	lookMax    = 4 * meta.ListMax // most names that GiveUp looks at
+	idleAfter = time.Second
+	lookMax   = 4 * meta.ListMax // most names that GiveUp looks at
 	// endFirst is the number of further delegations that end in the same op as the recalled one. endLater is the number
 	// that each later op ends. Both are small, because every peer writes a record for each inode.
 	endFirst = 64
-	endLot   = 256
+	endLater = 256
 	// How long GiveUp continues after its caller has stopped waiting.
 	endWithin = 10 * time.Second
 )
@@ -32,21 +32,21 @@ func (m *Manager) GiveUp(ctx context.Context, ino meta.Ino) error {
 	if err := m.awaitEnd(ctx, ino); err != nil {
 		return err
 	}
-	ours, err := m.recalled(ino)
+	ours, err := m.markRecalled(ino)
 	if err != nil || !ours {
 		return err
 	}
-	next := m.next(ino)
+	next := m.likelyNext(ino)
 	first := min(len(next), endFirst)
 	// The other mount waits only briefly for an answer, and then repeats its recall. The op must continue meanwhile.
 	// The repeated recall waits for it in awaitEnd.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), endWithin)
 	defer cancel()
-	err = m.endAll(ctx, append([]meta.Ino{ino}, m.claim(next[:first], false)...))
+	err = m.endAll(ctx, append([]meta.Ino{ino}, m.markEnding(next[:first], false)...))
 	if len(next) > first {
 		select {
-		case m.ends.ahead <- next[first:]:
-		default: // endAhead is busy; these inodes can still be recalled one by one
+		case m.ends.background <- next[first:]:
+		default: // endInBackground is busy; these inodes can still be recalled one by one
 		}
 	}
 	return err
@@ -54,22 +54,22 @@ func (m *Manager) GiveUp(ctx context.Context, ino meta.Ino) error {
 
 // ends tracks the ops in flight that end delegations. Manager.mu guards its maps and signals.
 type ends struct {
-	under map[meta.Ino]int // number of these ops, by inode
-	done  clock.Signal     // one of them has returned
-	ahead chan []meta.Ino  // capacity 1: the delegations that endInBackground will end
+	inFlight   map[meta.Ino]int // number of these ops, by inode
+	done       clock.Signal     // one of them has returned
+	background chan []meta.Ino  // capacity 1: the delegations that endInBackground will end
 }
 
 // begin notes an op that ends delegations. end must follow.
 func (e *ends) begin(inos []meta.Ino) {
 	for _, ino := range inos {
-		e.under[ino]++
+		e.inFlight[ino]++
 	}
 }
 
 func (e *ends) end(inos []meta.Ino) {
 	for _, ino := range inos {
-		if e.under[ino]--; e.under[ino] == 0 {
-			delete(e.under, ino)
+		if e.inFlight[ino]--; e.inFlight[ino] == 0 {
+			delete(e.inFlight, ino)
 		}
 	}
 	e.done.Send()
@@ -79,24 +79,24 @@ func (e *ends) end(inos []meta.Ino) {
 func (m *Manager) awaitEnd(ctx context.Context, ino meta.Ino) error {
 	for {
 		m.lock()
-		under, done := m.ends.under[ino] > 0, m.ends.done.C()
+		under, done := m.ends.inFlight[ino] > 0, m.ends.done.C()
 		m.mu.Unlock()
 		if !under {
 			return nil
 		}
-		if err := m.below.Wait(ctx, done); err != nil {
+		if err := m.metadata.Wait(ctx, done); err != nil {
 			return err
 		}
 	}
 }
 
 // endInBackground ends the neighbouring delegations that did not fit into the op of GiveUp. It runs until ctx ends.
-func (m *Manager) endAhead(ctx context.Context) {
+func (m *Manager) endInBackground(ctx context.Context) {
 	for {
 		select {
-		case inos := <-m.ends.ahead:
-			for part := range slices.Chunk(inos, endLot) {
-				if claimed := m.claim(part, false); len(claimed) > 0 {
+		case inos := <-m.ends.background:
+			for part := range slices.Chunk(inos, endLater) {
+				if claimed := m.markEnding(part, false); len(claimed) > 0 {
 					_ = m.endAll(ctx, claimed) // after an error they end when they are recalled
 				}
 			}
@@ -106,11 +106,11 @@ func (m *Manager) endAhead(ctx context.Context) {
 	}
 }
 
-// recalled marks the delegation of ino as ending, and reports whether there is one.
-func (m *Manager) recalled(ino meta.Ino) (ours bool, err error) {
+// markRecalled marks the delegation of ino as ending, and reports whether there is one.
+func (m *Manager) markRecalled(ino meta.Ino) (ours bool, err error) {
 	m.lock()
 	defer m.mu.Unlock()
-	m.taking.seen(m.now(), ino, m.delegations[ino])
+	m.taking.noteRecall(m.now(), ino, m.delegations[ino])
 	if h := m.delegations[ino]; h != nil {
 		h.ending = true
 		return true, nil
@@ -124,32 +124,32 @@ func (m *Manager) recalled(ino meta.Ino) (ours bool, err error) {
 	return st.Grant == m.session, err
 }
 
-// next returns the delegated inodes that the recalling mount will probably look at after ino. For a directory, these
-// are the inodes below it, nearest first. For a file, they are its siblings. If there was another recall a moment ago,
-// the other mount is probably walking through a tree. Then next adds inodes that were created at about the same time as
-// ino.
-func (m *Manager) next(ino meta.Ino) []meta.Ino {
+// likelyNext returns the delegated inodes that the recalling mount will probably look at after ino. For a directory,
+// these are the inodes below it, nearest first. For a file, they are its siblings. If there was another recall a moment
+// ago, the other mount is probably walking through a tree. Then next adds inodes that were created at about the same
+// time as ino.
+func (m *Manager) likelyNext(ino meta.Ino) []meta.Ino {
 	m.lock()
 	now := m.now()
-	walks := m.recalledAt != 0 && now-m.recalledAt < quietAfter
+	walks := m.recalledAt != 0 && now-m.recalledAt < idleAfter
 	m.recalledAt = now
 	m.mu.Unlock()
-	inos := m.around(ino)
+	inos := m.neighbours(ino)
 	if walks && len(inos) < meta.ListMax {
-		inos = append(inos, m.alike(ino)...)
+		inos = append(inos, m.nearNumbers(ino)...)
 	}
 	return inos
 }
 
-// around returns delegated inodes in and below a directory, or in the directory of a file.
-func (m *Manager) around(ino meta.Ino) (inos []meta.Ino) {
+// neighbours returns delegated inodes in and below a directory, or in the directory of a file.
+func (m *Manager) neighbours(ino meta.Ino) (inos []meta.Ino) {
 	m.lock()
 	v, h := m.view(), m.delegations[ino]
 	if h != nil && h.dir != 0 {
 		if st, err := v.Stat(ino); err != nil || st.Type != meta.Dir {
 			defer m.mu.Unlock()
 			defer v.Close()
-			return m.besides(ino, h.dir)
+			return m.siblings(ino, h.dir)
 		}
 	}
 	m.mu.Unlock()
@@ -162,7 +162,7 @@ func (m *Manager) around(ino meta.Ino) (inos []meta.Ino) {
 		}
 		looks -= len(in)
 		for _, e := range in {
-			if busy := e.Inode.Type == meta.Dir && !m.quiet(e.Inode.Ino); e.Inode.Grant == 0 || busy {
+			if busy := e.Inode.Type == meta.Dir && !m.idleDir(e.Inode.Ino); e.Inode.Grant == 0 || busy {
 				continue
 			}
 			inos = append(inos, e.Inode.Ino)
@@ -174,8 +174,8 @@ func (m *Manager) around(ino meta.Ino) (inos []meta.Ino) {
 	return inos
 }
 
-// besides returns delegated inodes that were created in the directory of ino. The caller holds mu.
-func (m *Manager) besides(ino, dir meta.Ino) (inos []meta.Ino) {
+// siblings returns delegated inodes that were created in the directory of ino. The caller holds mu.
+func (m *Manager) siblings(ino, dir meta.Ino) (inos []meta.Ino) {
 	for i, h := range m.delegations {
 		if h.dir == dir && i != ino && !h.ending {
 			if inos = append(inos, i); len(inos) == meta.ListMax {
@@ -186,14 +186,14 @@ func (m *Manager) besides(ino, dir meta.Ino) (inos []meta.Ino) {
 	return inos
 }
 
-// alike returns delegated inodes with numbers close to ino, because a copy creates the inodes of a tree one after the
-// other. It leaves out those that were touched a moment ago.
-func (m *Manager) alike(ino meta.Ino) (inos []meta.Ino) {
+// nearNumbers returns delegated inodes with numbers close to ino, because a copy creates the inodes of a tree one after
+// the other. It leaves out those that were touched a moment ago.
+func (m *Manager) nearNumbers(ino meta.Ino) (inos []meta.Ino) {
 	m.lock()
 	defer m.mu.Unlock()
 	now := m.now()
 	for i, h := range m.delegations {
-		if near := i-ino+2*meta.ListMax <= 4*meta.ListMax; near && !h.ending && now-h.at >= quietAfter {
+		if near := i-ino+2*meta.ListMax <= 4*meta.ListMax; near && !h.ending && now-h.lastUsed >= idleAfter {
 			if inos = append(inos, i); len(inos) == meta.ListMax {
 				break
 			}
@@ -202,12 +202,12 @@ func (m *Manager) alike(ino meta.Ino) (inos []meta.Ino) {
 	return inos
 }
 
-// quiet reports whether a directory is delegated and no program here seems to work in it.
-func (m *Manager) quiet(dir meta.Ino) bool {
+// idleDir reports whether a directory is delegated and no program here seems to work in it.
+func (m *Manager) idleDir(dir meta.Ino) bool {
 	m.lock()
 	defer m.mu.Unlock()
 	h := m.delegations[dir]
-	return h != nil && !h.ending && m.now()-h.at >= quietAfter
+	return h != nil && !h.ending && m.now()-h.lastUsed >= idleAfter
 }
 
 // markEnding selects those of inos whose delegations can end now, marks them as ending, and returns them. It returns
@@ -216,7 +216,7 @@ func (m *Manager) quiet(dir meta.Ino) bool {
 //
 // If applied is true, markEnding also skips inodes with queued ops. The goroutine of Run needs this: ending such a
 // delegation waits for the queued ops, and only that goroutine sends them.
-func (m *Manager) claim(inos []meta.Ino, applied bool) (claimed []meta.Ino) {
+func (m *Manager) markEnding(inos []meta.Ino, applied bool) (claimed []meta.Ino) {
 	m.lock()
 	for _, ino := range inos {
 		h := m.delegations[ino]
@@ -264,10 +264,11 @@ func (m *Manager) endAll(ctx context.Context, inos []meta.Ino) error {
 	return err
 }
 
-// makeRoom ends the delegations of the inodes that were not touched for longest, until a quarter of HeldMax is free.
+// makeRoom ends the delegations of the inodes that were not touched for longest, until a quarter of DelegatedMax is
+// free.
 func (m *Manager) makeRoom(ctx context.Context) {
-	for part := range slices.Chunk(m.unused(), meta.ListMax-1) {
-		inos := m.claim(part, true)
+	for part := range slices.Chunk(m.leastRecentlyUsed(), meta.ListMax-1) {
+		inos := m.markEnding(part, true)
 		if len(inos) == 0 {
 			continue
 		}
@@ -279,19 +280,19 @@ func (m *Manager) makeRoom(ctx context.Context) {
 	}
 }
 
-// unused returns the inodes whose delegations makeRoom ends.
-func (m *Manager) unused() []meta.Ino {
+// leastRecentlyUsed returns the inodes whose delegations makeRoom ends.
+func (m *Manager) leastRecentlyUsed() []meta.Ino {
 	type held struct {
 		ino meta.Ino
 		at  time.Duration
 	}
 	var all []held
 	m.lock()
-	excess := len(m.delegations) - m.o.HeldMax/4*3
+	excess := len(m.delegations) - m.o.DelegatedMax/4*3
 	if excess > 0 {
 		for ino, h := range m.delegations {
 			if !h.ending {
-				all = append(all, held{ino, h.at})
+				all = append(all, held{ino, h.lastUsed})
 			}
 		}
 	}

@@ -160,7 +160,7 @@ func TestRecallLeavesBusyDirectories(t *testing.T) {
 // Before there are too many delegations, those end that were not touched for longest.
 func TestDelegationsMakeRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, m, _, _, tree := built(t, plainly, delegate.Options{HeldMax: 64}, 0)
+		_, m, _, _, tree := built(t, plainly, delegate.Options{DelegatedMax: 64}, 0)
 		for i := range 200 {
 			must(t, tree.Symlink("x", fmt.Sprint(i)))
 			time.Sleep(50 * time.Millisecond)

@@ -69,7 +69,7 @@ func overwrite(t *testing.T, tree fstest.Tree, p, text string, off int64) {
 
 // other returns the directory as another mount sees it, from the log.
 func (r *rig) other() fstest.Tree {
-	return below{fstest.Paths(vfs.New(r.log, r.blocks, vfs.Alone{Store: r.log}, vfs.Options{})), "own"}
+	return below{fstest.Paths(vfs.New(r.log, r.blocks, vfs.SingleMount{Store: r.log}, vfs.Options{})), "own"}
 }
 
 func (r *rig) begun(t *testing.T) fstest.Tree {
@@ -79,7 +79,7 @@ func (r *rig) begun(t *testing.T) fstest.Tree {
 	if err := r.m.Begin(t.Context(), r.log.Session()); err != nil {
 		t.Fatal(err)
 	}
-	if err := r.m.Settle(t.Context()); err != nil {
+	if err := r.m.WaitLogged(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	return tree
@@ -111,7 +111,7 @@ func TestEndWaitsForTheJournal(t *testing.T) {
 	dir := t.TempDir()
 	r := newRig(t, dir)
 	r.begun(t)
-	k, err := r.j.Append(writeback.Taken, []byte{1, 1})
+	k, err := r.j.Append(writeback.KindRevoke, []byte{1, 1})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -162,7 +162,7 @@ func TestSessionsOfOneDaemonAreOneMount(t *testing.T) {
 		write(t, tree, "f", "0123456789")
 		write(t, tree, "g", "0123456789")
 		r.fs.FlushAll(t.Context())
-		if err := r.m.Settle(t.Context()); err != nil {
+		if err := r.m.WaitLogged(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		r.log.hold(true)
@@ -175,7 +175,7 @@ func TestSessionsOfOneDaemonAreOneMount(t *testing.T) {
 		defer r.stop()
 		r.log.hold(false)
 		r.renew(3)
-		if err := r.m.Settle(t.Context()); err != nil {
+		if err := r.m.WaitLogged(t.Context()); err != nil {
 			t.Error(err)
 		}
 		if got := text(t, tree, "f"); got != "ABCDE56789" {
@@ -258,7 +258,7 @@ func TestDelegatedFilesAreNotDefragmented(t *testing.T) {
 		t.Errorf("replaced: %v", err)
 	}
 	r.log.hold(false)
-	if err := r.m.Settle(t.Context()); err != nil {
+	if err := r.m.WaitLogged(t.Context()); err != nil {
 		t.Error(err)
 	}
 	r.fs.FlushAll(t.Context())
@@ -336,11 +336,11 @@ func TestFullJournalRecovers(t *testing.T) {
 		ts = append(ts, k)
 	}
 	fs.FlushAll(t.Context())
-	if err := m.Settle(t.Context()); err != nil {
+	if err := m.WaitLogged(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	j.Done(ts...)
-	if n := j.Open(); n != 0 {
+	if n := j.Live(); n != 0 {
 		t.Errorf("%d records still count", n)
 	}
 	write(t, tree, "d", "text")
@@ -356,7 +356,7 @@ func TestSpoiltJournalDelaysNothing(t *testing.T) {
 	r := newRig(t, dir)
 	tree := r.begun(t)
 	write(t, tree, "f", "one")
-	r.j.Spoil()
+	r.j.Disable()
 	write(t, tree, "g", "two")
 	if got := text(t, r.other(), "g"); got != "two" {
 		t.Errorf("a closed file is neither in a journal nor in the log: %q", got)
@@ -381,8 +381,8 @@ func TestInodeTouchedBeforeItsEnd(t *testing.T) {
 		t.Fatal(err)
 	}
 	l.Local = local
-	m = delegate.New(l, leased{vfs.Alone{Store: l}}, delegate.Options{
-		Session: l.Session(), HeldMax: 8,
+	m = delegate.New(l, leased{vfs.SingleMount{Store: l}}, delegate.Options{
+		Session: l.Session(), DelegatedMax: 8,
 		InUse: func(i meta.Ino) bool {
 			if armed.Swap(false) {
 				go func() {
@@ -411,14 +411,14 @@ func TestInodeTouchedBeforeItsEnd(t *testing.T) {
 			meta.Create{Dir: res.Inode.Ino, Name: strconv.Itoa(i), Type: meta.Fifo}); err != nil {
 			t.Fatal(err)
 		}
-		if err := m.Settle(t.Context()); err != nil {
+		if err := m.WaitLogged(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
 	<-fired
 	within, cancel2 := context.WithTimeout(t.Context(), 4*time.Second)
 	defer cancel2()
-	if err := m.Settle(within); err != nil {
+	if err := m.WaitLogged(within); err != nil {
 		t.Errorf("stuck: %v, %+v", err, m.Status())
 	}
 }
@@ -430,7 +430,7 @@ func TestSnapshotEndsDelegations(t *testing.T) {
 		t.Fatal(err)
 	}
 	l := &log{Local: local}
-	m := delegate.New(l, leased{vfs.Alone{Store: l}}, delegate.Options{Session: l.Session()})
+	m := delegate.New(l, leased{vfs.SingleMount{Store: l}}, delegate.Options{Session: l.Session()})
 	res, err := m.Apply(t.Context(), meta.Create{Dir: meta.Root, Name: "d", Type: meta.Dir, Delegate: true})
 	if err != nil {
 		t.Fatal(err)
@@ -456,7 +456,7 @@ func TestOnlyTheLogConfirmsADelegation(t *testing.T) {
 	r := newRig(t, "")
 	tree := r.own()
 	write(t, tree, "first", "")
-	if err := r.m.Settle(t.Context()); err != nil {
+	if err := r.m.WaitLogged(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	d := inoOf(t, tree, ".")
@@ -470,7 +470,7 @@ func TestOnlyTheLogConfirmsADelegation(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.log.hold(false)
-	if err := r.m.Settle(t.Context()); err != nil {
+	if err := r.m.WaitLogged(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	sub := inoOf(t, tree, "sub")
@@ -494,7 +494,7 @@ func TestManyLargeInodesEndInSeveralOps(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := r.m.Settle(t.Context()); err != nil {
+	if err := r.m.WaitLogged(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	var inos []meta.Ino
@@ -526,7 +526,7 @@ func (w waiting) Done() <-chan struct{} {
 	return w.Context.Done()
 }
 
-// Settle returns an error for each refused op, not only for the newest one. Refused was called for the inode before
+// WaitLogged returns an error for each refused op, not only for the newest one. Refused was called for the inode before
 // that.
 func TestEachRefusalIsReported(t *testing.T) {
 	var m *delegate.Manager
@@ -543,7 +543,7 @@ func TestEachRefusalIsReported(t *testing.T) {
 		t.Fatal(err)
 	}
 	on, done := make(chan struct{}), make(chan error)
-	go func() { done <- m.Settle(waiting{t.Context(), sync.OnceFunc(func() { close(on) })}) }()
+	go func() { done <- m.WaitLogged(waiting{t.Context(), sync.OnceFunc(func() { close(on) })}) }()
 	<-on
 	if err := tree.Rename("b", "y"); err != nil {
 		t.Fatal(err)
@@ -551,14 +551,14 @@ func TestEachRefusalIsReported(t *testing.T) {
 	if _, err := l.Local.Apply(t.Context(), meta.EndDelegation{Session: l.Session()}); err != nil {
 		t.Fatal(err)
 	}
-	other := below{fstest.Paths(vfs.New(l, fstest.NewBlocks(), vfs.Alone{Store: l}, vfs.Options{})), "own"}
+	other := below{fstest.Paths(vfs.New(l, fstest.NewBlocks(), vfs.SingleMount{Store: l}, vfs.Options{})), "own"}
 	write(t, other, "x", "")
 	write(t, other, "y", "")
 	l.hold(false)
 	if err := <-done; err == nil {
 		t.Error("the first refusal was not reported")
 	}
-	_ = m.Settle(t.Context()) // the second op may have come in a batch of its own
+	_ = m.WaitLogged(t.Context()) // the second op may have come in a batch of its own
 	if told == 0 || late {
 		t.Errorf("%d reports, late: %v", told, late)
 	}

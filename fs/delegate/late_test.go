@@ -37,7 +37,7 @@ func TestLateBatchReplacesNoChanges(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.log.hold(false)
-	if err := r.m.Settle(t.Context()); err == nil {
+	if err := r.m.WaitLogged(t.Context()); err == nil {
 		t.Error("no refusal was reported")
 	}
 	if got := text(t, other, "x"); got != theirs {
@@ -71,14 +71,14 @@ func TestLateBatchUndoesNoChanges(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	other := below{fstest.Paths(vfs.New(two, r.blocks, vfs.Alone{Store: two}, vfs.Options{Session: 77})), "own"}
+	other := below{fstest.Paths(vfs.New(two, r.blocks, vfs.SingleMount{Store: two}, vfs.Options{Session: 77})), "own"}
 	overwrite(t, other, "removed", "new", 0)
 	overwrite(t, other, "replaced", "new", 0)
 	if err := other.Chmod("secret", 0o600); err != nil {
 		t.Fatal(err)
 	}
 	r.log.hold(false)
-	if err := r.m.Settle(t.Context()); err == nil {
+	if err := r.m.WaitLogged(t.Context()); err == nil {
 		t.Error("no refusal was reported")
 	}
 	for _, name := range []string{"removed", "replaced"} {

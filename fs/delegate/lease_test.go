@@ -41,7 +41,7 @@ func built(
 		t.Fatal(err)
 	}
 	o.Session, o.Journal = l.Session(), j
-	m := delegate.New(l, c(leased{vfs.Alone{Store: l}}), o)
+	m := delegate.New(l, c(leased{vfs.SingleMount{Store: l}}), o)
 	l.Machine().Subscribe(follow{m})
 	fs := vfs.New(m, b, m, options(m, l.Session(), j))
 	ctx, cancel := context.WithCancel(context.Background())
@@ -62,30 +62,31 @@ func built(
 
 func plainly(l leased) delegate.Coherence { return l }
 
-// fickle is a coherence whose lease can be lost.
-type fickle struct {
+// losableLease is a coherence whose lease can be lost.
+type losableLease struct {
 	leased
 	lost *atomic.Bool
 }
 
-func (f fickle) Ready(context.Context) error {
+func (f losableLease) Ready(context.Context) error {
 	if f.lost.Load() {
 		return fault.CutOff
 	}
 	return nil
 }
 
-func (f fickle) Held() (time.Duration, bool) { return time.Hour, !f.lost.Load() }
+func (f losableLease) LeaseUntil() (time.Duration, bool) { return time.Hour, !f.lost.Load() }
 
 // Without a lease, other mounts may already have the delegated inodes. So a close is not delayed.
 func TestCloseWithoutALeaseCommits(t *testing.T) {
 	var lost atomic.Bool
-	l, m, _, _, tree := built(t, func(c leased) delegate.Coherence { return fickle{c, &lost} }, delegate.Options{}, 0)
+	wrap := func(c leased) delegate.Coherence { return losableLease{c, &lost} }
+	l, m, _, _, tree := built(t, wrap, delegate.Options{}, 0)
 	f, err := tree.Open("f", fstest.Flags{Write: true, Create: true})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := m.Settle(t.Context()); err != nil {
+	if err := m.WaitLogged(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := f.WriteAt([]byte("text"), 0); err != nil {
@@ -138,7 +139,7 @@ func TestOpsTooLargeForTheLogAreRefusedHere(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.fs.FlushAll(t.Context())
-	if err := r.m.Settle(t.Context()); err != nil {
+	if err := r.m.WaitLogged(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if got := text(t, r.other(), "f"); strings.Count(got, "c") != 2*size {
@@ -152,7 +153,7 @@ type between struct {
 	gone *atomic.Bool
 }
 
-func (b between) Held() (time.Duration, bool) { return time.Hour, !b.gone.Load() }
+func (b between) LeaseUntil() (time.Duration, bool) { return time.Hour, !b.gone.Load() }
 
 // Bytes appended while the lease is lost appear once, however long their outcome is unknown.
 func TestAppendBetweenTwoLeasesHappensOnce(t *testing.T) {
@@ -162,7 +163,7 @@ func TestAppendBetweenTwoLeasesHappensOnce(t *testing.T) {
 			delegate.Options{}, 0)
 		write(t, tree, "log", "a")
 		fs.FlushAll(t.Context())
-		if err := m.Settle(t.Context()); err != nil {
+		if err := m.WaitLogged(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		f, err := tree.Open("log", fstest.Flags{Write: true, Append: true})
@@ -197,7 +198,7 @@ func TestMovedAppendIsNoFailure(t *testing.T) {
 		fs = own
 		write(t, tree, "log", "a")
 		fs.FlushAll(t.Context())
-		if err := m.Settle(t.Context()); err != nil {
+		if err := m.WaitLogged(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		i := inoOf(t, tree, "log")
@@ -245,7 +246,7 @@ func TestCloseWhileTheDelegationEnds(t *testing.T) {
 	write(t, tree, "quiet", "x")
 	write(t, tree, "f", "before")
 	fs.FlushAll(t.Context())
-	if err := m.Settle(t.Context()); err != nil {
+	if err := m.WaitLogged(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	i := inoOf(t, tree, "f")
@@ -258,7 +259,7 @@ func TestCloseWhileTheDelegationEnds(t *testing.T) {
 	if hook.Load() != nil {
 		t.Fatal("the delegation of the quiet file did not end, too")
 	}
-	plain := below{fstest.Paths(vfs.New(l, fs2blocks(fs), vfs.Alone{Store: l}, vfs.Options{})), "own"}
+	plain := below{fstest.Paths(vfs.New(l, fs2blocks(fs), vfs.SingleMount{Store: l}, vfs.Options{})), "own"}
 	st, err := plain.Stat("f")
 	if err != nil || st.Size != 6 {
 		t.Errorf("another mount sees %d bytes of a closed file, %v", st.Size, err)

@@ -84,7 +84,7 @@ func TestListingSurvivesTheEndOfADelegation(t *testing.T) {
 	if err := top.Remove("own/" + late); err != nil {
 		t.Fatal(err)
 	}
-	if err := m.Settle(t.Context()); err != nil {
+	if err := m.WaitLogged(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	release()

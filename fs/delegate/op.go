@@ -15,34 +15,34 @@ var _ meta.Store = (*Manager)(nil)
 
 // Apply carries out op. If op touches only delegated inodes, Apply carries it out locally, and Result.Index is 0
 // because there is no release to wait for. Otherwise op goes through the log, and Apply returns when it is released.
-// Errors come from the op, from Below or from Coherence.Ready.
+// Errors come from the op, from Metadata or from Coherence.Ready.
 func (m *Manager) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
-	return m.do(ctx, op, m.below.Apply)
+	return m.do(ctx, op, m.metadata.Apply)
 }
 
 // ApplyUnreleased is Apply without the wait for the release.
 func (m *Manager) ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, error) {
-	return m.do(ctx, op, m.below.ApplyUnreleased)
+	return m.do(ctx, op, m.metadata.ApplyUnreleased)
 }
 
 // ApplyUnder is like ApplyUnreleased, but applies op only within the given session. A local op skips that check. The
 // check protects against extents that were deleted with their session, and Begin prevents that deletion.
 func (m *Manager) ApplyUnder(ctx context.Context, session uint64, op meta.Op) (meta.Result, error) {
 	return m.do(ctx, op, func(ctx context.Context, op meta.Op) (meta.Result, error) {
-		return m.below.ApplyUnder(ctx, session, op)
+		return m.metadata.ApplyUnder(ctx, session, op)
 	})
 }
 
 // Released returns when the entry at index is released.
 func (m *Manager) Released(ctx context.Context, index uint64) error {
-	return m.below.Released(ctx, index)
+	return m.metadata.Released(ctx, index)
 }
 
 type apply func(ctx context.Context, op meta.Op) (meta.Result, error)
 
 func (m *Manager) do(ctx context.Context, op meta.Op, below apply) (meta.Result, error) {
-	var ask asker
-	below = m.recalling(below)
+	var ask recaller
+	below = m.withRecalls(below)
 	if l, ok := op.(meta.Lock); ok { // the file's creation may still be queued, and must reach the log first
 		m.lock()
 		after := m.touched[l.Ino]
@@ -53,10 +53,10 @@ func (m *Manager) do(ctx context.Context, op meta.Op, below apply) (meta.Result,
 		return below(ctx, op)
 	}
 	for {
-		admitted := m.below.Admit(op) == nil
+		admitted := m.metadata.Admit(op) == nil
 		m.lock()
-		if len(m.delegations) == 0 && m.overlay.Len() == 0 && !m.taking.now {
-			return m.straight(ctx, op, below) // unlocks
+		if len(m.delegations) == 0 && m.overlay.Len() == 0 && !m.taking.inFlight {
+			return m.proposeUninspected(ctx, op, below) // unlocks
 		}
 		t, err := m.inspect(op)
 		if err != nil || !t.local {
@@ -65,7 +65,7 @@ func (m *Manager) do(ctx context.Context, op meta.Op, below apply) (meta.Result,
 		if c, commit := op.(meta.Commit); commit && c.Synced && m.applied == m.last {
 			return m.commitDirectly(ctx, c, t, below) // unlocks
 		}
-		if !admitted || !m.leased() || m.full() || m.free == m.end {
+		if !admitted || !m.leased() || m.full() || m.nextIno == m.endIno {
 			m.mu.Unlock()
 			if err := m.ready(ctx, op); err != nil {
 				return meta.Result{}, err
@@ -85,7 +85,7 @@ func (m *Manager) do(ctx context.Context, op meta.Op, below apply) (meta.Result,
 		}
 		m.mu.Unlock()
 		for _, ino := range stale {
-			m.coh.Doubt(ino)
+			m.coh.InvalidateAttrs(ino)
 		}
 		switch err {
 		case nil:
@@ -109,16 +109,17 @@ func (m *Manager) do(ctx context.Context, op meta.Op, below apply) (meta.Result,
 }
 
 // awaitOutcome waits until the log has accepted or refused a queued op. If ctx ends while the outcome of a commit is
-// unknown, the error is a *meta.Unheard.
+// unknown, the error is a *meta.UnknownOutcome.
 func (m *Manager) awaitOutcome(ctx context.Context, op meta.Op, w *waiter) error {
 	err := m.waitApplied(ctx, w.upto)
 	if _, ok := op.(meta.Commit); err != nil && ok {
-		return &meta.Unheard{Err: err, Outcome: func(ctx context.Context) (happened bool, index uint64, err error) {
+		outcome := func(ctx context.Context) (happened bool, index uint64, err error) {
 			if err := m.waitApplied(ctx, w.upto); err != nil {
 				return false, 0, err
 			}
 			return m.endWait(w) == nil, 0, nil
-		}}
+		}
+		return &meta.UnknownOutcome{Err: err, Outcome: outcome}
 	}
 	return cmp.Or(err, m.endWait(w))
 }
@@ -219,7 +220,7 @@ func (m *Manager) isDir(ino meta.Ino) bool {
 
 // view returns the newest state with the overlay. The caller holds mu.
 func (m *Manager) view() *meta.Image {
-	r, index := m.below.Newest()
+	r, index := m.metadata.Newest()
 	return meta.NewView(meta.Over(r, m.overlay), index)
 }
 
@@ -244,11 +245,11 @@ func (m *Manager) tryLocally(
 	}
 	switch o := op.(type) {
 	case meta.Create:
-		if m.free == m.end {
+		if m.nextIno == m.endIno {
 			return res, nil, errNoNumbers
 		}
-		o.Ino = m.free
-		o.Delegate = len(m.delegations) < m.o.HeldMax
+		o.Ino = m.nextIno
+		o.Delegate = len(m.delegations) < m.o.DelegatedMax
 		op = o
 	case meta.Unlink:
 		o.Ino = t.want
@@ -263,7 +264,7 @@ func (m *Manager) tryLocally(
 		}
 		op = o
 	}
-	r, _ := m.below.Newest()
+	r, _ := m.metadata.Newest()
 	under := meta.Over(r, m.overlay)
 	defer under.Close()
 	top := meta.Over(under, meta.Writes{})
@@ -309,10 +310,10 @@ func (m *Manager) enqueue(q queued, writes meta.Writes, ch *meta.Change, fills b
 	m.bytes += q.bytes
 	switch o := q.op.(type) {
 	case meta.Create:
-		m.free = o.Ino + 1
+		m.nextIno = o.Ino + 1
 		if len(ch.Delegated) > 0 {
 			old := o.Type != meta.Dir && m.delegations[o.Dir].oldDir
-			m.hold(o.Ino, &delegation{newDir: !old, oldDir: old, at: now, made: q.n, dir: o.Dir})
+			m.addDelegation(o.Ino, &delegation{newDir: !old, oldDir: old, lastUsed: now, createdBy: q.n, dir: o.Dir})
 		}
 	case meta.Rename:
 		if h := m.delegations[o.Ino]; h != nil {
@@ -326,8 +327,8 @@ func (m *Manager) enqueue(q queued, writes meta.Writes, ch *meta.Change, fills b
 		m.touched[ino] = max(m.touched[ino], q.n)
 		q.inos = append(q.inos, ino)
 		if h := m.delegations[ino]; h != nil {
-			h.at = now
-			if h.cached && (h.typ == meta.Dir || !ordered(q.op)) {
+			h.lastUsed = now
+			if h.cached && (h.typ == meta.Dir || !knownToKernel(q.op)) {
 				h.cached = false
 				stale = append(stale, ino)
 			}
@@ -354,7 +355,7 @@ func (m *Manager) queueUp(q queued) {
 
 // knownToKernel reports whether the kernel knows that op changes a file's attributes, because it has asked for the
 // change. The kernel then ignores the attributes in older replies by itself, and needs no invalidation.
-func ordered(op meta.Op) bool {
+func knownToKernel(op meta.Op) bool {
 	switch op.(type) {
 	case meta.Commit, meta.SetAttr:
 		return true
@@ -412,7 +413,7 @@ func (m *Manager) commitDirectly(ctx context.Context, op meta.Commit, t touches,
 	defer m.mu.Unlock()
 	if err == nil && m.delegated(op.Ino) {
 		r.Index = 0
-		m.delegations[op.Ino].at = m.now()
+		m.delegations[op.Ino].lastUsed = m.now()
 	}
 	return r, err
 }
@@ -422,18 +423,18 @@ func (m *Manager) ready(ctx context.Context, op meta.Op) error {
 	if err := m.coh.Ready(ctx); err != nil {
 		return err
 	}
-	if err := m.below.Admit(op); err != nil {
+	if err := m.metadata.Admit(op); err != nil {
 		return err
 	}
 	for {
 		m.lock()
 		_, fills := m.numberOf(op)
-		full, progress, numbers := m.full() && !fills, m.progress.C(), m.free < m.end
+		full, progress, numbers := m.full() && !fills, m.progress.C(), m.nextIno < m.endIno
 		m.mu.Unlock()
 		switch {
 		case full:
 			poke(m.urgent)
-			if err := m.below.Wait(ctx, progress); err != nil {
+			if err := m.metadata.Wait(ctx, progress); err != nil {
 				return err
 			}
 		case !numbers:
@@ -455,12 +456,12 @@ func (m *Manager) full() bool {
 
 // reserve reserves inode numbers. Two calls at once reserve two lots, and one of them is never used.
 func (m *Manager) reserve(ctx context.Context) error {
-	r, err := m.below.ApplyUnreleased(ctx, meta.Reserve{Count: reserveLot})
+	r, err := m.metadata.ApplyUnreleased(ctx, meta.Reserve{Count: reserveCount})
 	if err != nil {
 		return err
 	}
 	m.lock()
 	defer m.mu.Unlock()
-	m.free, m.end = r.Inode.Ino, r.Inode.Ino+reserveLot
+	m.nextIno, m.endIno = r.Inode.Ino, r.Inode.Ino+reserveCount
 	return nil
 }

@@ -18,19 +18,19 @@ import (
 // Reads of attributes cause no recall here. fs/vfs makes that recall itself, because it must first drop the kernel's
 // reference to the inode (see vfs.FS.stat).
 
-// heldByOther is the error of a read that met a delegation of another session.
-type heldByOther struct {
+// delegatedElsewhere is the error of a read that met a delegation of another session.
+type delegatedElsewhere struct {
 	session uint64
 	ino     meta.Ino
 }
 
-func (h *heldByOther) Error() string {
+func (h *delegatedElsewhere) Error() string {
 	return fmt.Sprintf("inode %d is delegated to session %x", h.ino, h.session)
 }
 
-// others returns a *heldByOther if obj belongs to an inode that is delegated to another session in v. Without a lease
-// it returns nil, because the holder cannot be reached, and the answer comes from an old state anyway.
-func (m *Manager) others(v meta.View, obj coherence.Object) error {
+// checkOtherHolder returns a *delegatedElsewhere if obj belongs to an inode that is delegated to another session in v.
+// Without a lease it returns nil, because the holder cannot be reached, and the answer comes from an old state anyway.
+func (m *Manager) checkOtherHolder(v meta.View, obj coherence.Object) error {
 	if m.o.Recall == nil || obj.IsAttr() {
 		return nil
 	}
@@ -38,7 +38,7 @@ func (m *Manager) others(v meta.View, obj coherence.Object) error {
 	if err != nil || st.Grant == 0 || !m.foreign(st.Grant) || !m.leased() {
 		return nil // if Stat has failed, the caller's own read fails too
 	}
-	return &heldByOther{st.Grant, st.Ino}
+	return &delegatedElsewhere{st.Grant, st.Ino}
 }
 
 func (m *Manager) foreign(session uint64) bool {
@@ -52,13 +52,13 @@ const (
 	recallPoll = 20 * time.Millisecond  // longest pause between two requests
 )
 
-// asker recalls inodes for one request.
-type asker struct{ tries int }
+// recaller recalls inodes for one request.
+type recaller struct{ tries int }
 
 // recall asks the holder once to give up an inode. A nil result does not mean that the delegation has ended, so the
 // caller must check again. The leader ends the delegations of a mount whose lease is over, so a dead holder does not
 // block for long. If ctx has ended, the error is fault.Timeout.
-func (a *asker) recall(ctx context.Context, m *Manager, session uint64, ino meta.Ino) error {
+func (a *recaller) recall(ctx context.Context, m *Manager, session uint64, ino meta.Ino) error {
 	if ctx.Err() == nil {
 		one, cancel := context.WithTimeout(ctx, recallTry)
 		err := m.o.Recall(one, session, ino)
@@ -79,9 +79,9 @@ func (a *asker) recall(ctx context.Context, m *Manager, session uint64, ino meta
 
 // withRecalls wraps a function that proposes ops. If the log refuses an op because another mount has taken an inode,
 // the wrapper recalls the inode and proposes the op again.
-func (m *Manager) recalling(below apply) apply {
+func (m *Manager) withRecalls(below apply) apply {
 	return func(ctx context.Context, op meta.Op) (meta.Result, error) {
-		var ask asker
+		var ask recaller
 		for {
 			r, err := below(ctx, op)
 			if !errors.Is(err, fault.Delegated) || m.o.Recall == nil {
@@ -95,7 +95,7 @@ func (m *Manager) recalling(below apply) apply {
 }
 
 // recallFor recalls the inodes of op that are delegated to other sessions.
-func (m *Manager) recallFor(ctx context.Context, ask *asker, op meta.Op) error {
+func (m *Manager) recallFor(ctx context.Context, ask *recaller, op meta.Op) error {
 	m.lock()
 	t, err := m.inspect(op)
 	m.mu.Unlock()
@@ -106,10 +106,10 @@ func (m *Manager) recallFor(ctx context.Context, ask *asker, op meta.Op) error {
 }
 
 // recallAll returns when none of inos is delegated to another session.
-func (m *Manager) recallAll(ctx context.Context, ask *asker, inos []meta.Ino) error {
+func (m *Manager) recallAll(ctx context.Context, ask *recaller, inos []meta.Ino) error {
 	for _, ino := range inos {
 		for {
-			r, index := m.below.Newest()
+			r, index := m.metadata.Newest()
 			v := meta.NewView(r, index)
 			st, err := v.Stat(ino)
 			v.Close()
@@ -124,13 +124,13 @@ func (m *Manager) recallAll(ctx context.Context, ask *asker, inos []meta.Ino) er
 	return nil
 }
 
-// regainWait limits the recalls of regain. It is long enough for the leader to end the delegations of a dead mount.
-const regainWait = 10 * time.Second
+// recallLostWait limits the recalls of regain. It is long enough for the leader to end the delegations of a dead mount.
+const recallLostWait = 10 * time.Second
 
 // recallLost runs before a batch is sent. If this mount has lost its lease since it queued the ops, it may have lost
 // their delegations, too. Another mount may then have taken the inodes, and the log would refuse the ops. So recallLost
 // recalls each inode of the batch that is now delegated to another mount.
-func (m *Manager) regain(ctx context.Context, b []queued) {
+func (m *Manager) recallLost(ctx context.Context, b []queued) {
 	if m.o.Recall == nil {
 		return
 	}
@@ -145,20 +145,20 @@ func (m *Manager) regain(ctx context.Context, b []queued) {
 	}
 	m.mu.Unlock()
 	if len(lost) > 0 {
-		ctx, cancel := context.WithTimeout(ctx, regainWait)
+		ctx, cancel := context.WithTimeout(ctx, recallLostWait)
 		defer cancel()
-		_ = m.recallAll(ctx, &asker{}, lost) // after an error, the log may refuse the ops
+		_ = m.recallAll(ctx, &recaller{}, lost) // after an error, the log may refuse the ops
 	}
 }
 
-// regainFor is regain for the ops of an earlier daemon.
-func (m *Manager) regainFor(ctx context.Context, ops []meta.Op) {
+// recallLostFor is regain for the ops of an earlier daemon.
+func (m *Manager) recallLostFor(ctx context.Context, ops []meta.Op) {
 	if m.o.Recall == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, regainWait)
+	ctx, cancel := context.WithTimeout(ctx, recallLostWait)
 	defer cancel()
 	for _, op := range ops {
-		_ = m.recallFor(ctx, &asker{}, op) // after an error, the log may refuse the op
+		_ = m.recallFor(ctx, &recaller{}, op) // after an error, the log may refuse the op
 	}
 }

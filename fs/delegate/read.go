@@ -13,12 +13,12 @@ import (
 // At returns the state after index. Index 0 means the newest applied state with the overlay.
 func (m *Manager) At(index uint64) (meta.View, error) {
 	if index != 0 {
-		return m.below.At(index)
+		return m.metadata.At(index)
 	}
 	m.lock()
 	defer m.mu.Unlock()
 	if m.overlay.Len() == 0 {
-		return m.below.At(0)
+		return m.metadata.At(0)
 	}
 	return m.view(), nil
 }
@@ -27,7 +27,7 @@ func (m *Manager) At(index uint64) (meta.View, error) {
 // Read waits only for the lease, and the view includes the overlay. If it is delegated to another mount, Read recalls
 // it first, except for attributes (see others.go). Results are as for coherence.Driver.Read.
 func (m *Manager) Read(ctx context.Context, obj coherence.Object, fn func(meta.View) error) (time.Duration, error) {
-	var ask asker
+	var ask recaller
 	for {
 		m.lock()
 		alone, after := m.delegated(obj.Ino()), m.touched[obj.Ino()]
@@ -38,12 +38,12 @@ func (m *Manager) Read(ctx context.Context, obj coherence.Object, fn func(meta.V
 				return 0, err
 			}
 			valid, err := m.coh.Read(ctx, obj, func(v meta.View) error {
-				if err := m.others(v, obj); err != nil {
+				if err := m.checkOtherHolder(v, obj); err != nil {
 					return err
 				}
 				return fn(v)
 			})
-			var held *heldByOther
+			var held *delegatedElsewhere
 			if !errors.As(err, &held) {
 				return valid, err
 			}
@@ -53,7 +53,7 @@ func (m *Manager) Read(ctx context.Context, obj coherence.Object, fn func(meta.V
 			continue
 		}
 		keep := true
-		valid, err := m.coh.Own(ctx, obj, func() error {
+		valid, err := m.coh.ReadDelegated(ctx, obj, func() error {
 			m.lock()
 			if !m.delegated(obj.Ino()) {
 				m.mu.Unlock()
@@ -85,8 +85,8 @@ func (m *Manager) Hold(exclusive bool, dirs ...meta.Ino) (end func()) {
 // Lease implements the method of coherence.Driver.
 func (m *Manager) Lease() uint64 { return m.coh.Lease() }
 
-// Doubt implements the method of coherence.Driver.
-func (m *Manager) Doubt(ino meta.Ino) { m.coh.Doubt(ino) }
+// InvalidateAttrs implements the method of coherence.Driver.
+func (m *Manager) InvalidateAttrs(ino meta.Ino) { m.coh.InvalidateAttrs(ino) }
 
 // Push calls coherence.Driver.Push if the coherence has it. Only this mount's own programs change delegated files.
 func (m *Manager) Push(ino meta.Ino, read func() (off int64, p []byte, err error)) error {
@@ -124,7 +124,7 @@ func (m *Manager) cacheable(v *meta.Image, ino meta.Ino) bool {
 			h.typ = st.Type
 		}
 	}
-	if last := m.touched[ino]; h.typ == 0 || h.typ != meta.Dir && last != 0 && last != h.made {
+	if last := m.touched[ino]; h.typ == 0 || h.typ != meta.Dir && last != 0 && last != h.createdBy {
 		return false
 	}
 	h.cached = true

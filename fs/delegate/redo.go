@@ -31,7 +31,7 @@ type Files interface {
 
 // Forget undoes the Begin of an earlier session. That session's journal will not be replayed any more.
 func (m *Manager) Forget(ctx context.Context, session uint64) error {
-	_, err := m.insist(ctx, meta.Batch{For: session})
+	_, err := m.sendUntilDone(ctx, meta.Batch{For: session})
 	return err
 }
 
@@ -44,9 +44,11 @@ func (m *Manager) Forget(ctx context.Context, session uint64) error {
 //
 // skip reports whether a record of a file was revoked. A later commit, or a later record, of the same file also revokes
 // it.
-func (m *Manager) Redo(ctx context.Context, lefts []journal.Left, files Files, skip func(journal.Record) bool) error {
-	m.redoing(true)
-	defer m.redoing(false)
+func (m *Manager) Redo(
+	ctx context.Context, lefts []journal.Leftover, files Files, skip func(journal.Record) bool,
+) error {
+	m.setReplaying(true)
+	defer m.setReplaying(false)
 	for _, left := range lefts {
 		err := m.redo(ctx, left, files, skip)
 		if err == nil {
@@ -59,26 +61,26 @@ func (m *Manager) Redo(ctx context.Context, lefts []journal.Left, files Files, s
 	return nil
 }
 
-func (m *Manager) redoing(on bool) {
+func (m *Manager) setReplaying(on bool) {
 	m.lock()
 	defer m.mu.Unlock()
-	m.redoes = on
+	m.replaying = on
 }
 
-func (m *Manager) redo(ctx context.Context, left journal.Left, files Files, skip func(journal.Record) bool) error {
-	upto, sessions, err := m.known(left.Session)
+func (m *Manager) redo(ctx context.Context, left journal.Leftover, files Files, skip func(journal.Record) bool) error {
+	upto, sessions, err := m.journalProgress(left.Session)
 	for errors.Is(err, fault.Busy) && ctx.Err() == nil { // the state is being fetched
 		pause(ctx)
-		upto, sessions, err = m.known(left.Session)
+		upto, sessions, err = m.journalProgress(left.Session)
 	}
 	if err != nil || upto == 0 { // 0: the session has ended cleanly
 		return err
 	}
-	if err := m.follow(ctx, left.Session); err != nil {
+	if err := m.continueJournal(ctx, left.Session); err != nil {
 		return err
 	}
 	left.Records = intoSlots(left.Records)
-	last := newest(left, files)
+	last := newestRecords(left, files)
 	changed, err := m.changedSince(left, files)
 	if err != nil {
 		return err
@@ -144,13 +146,13 @@ func (m *Manager) redo(ctx context.Context, left journal.Left, files Files, skip
 // otherChangeAfter helps to tell changes by other mounts from those of a daemon that has died. Another mount must wait
 // for the end of that daemon's lease, so its first change comes at least this long after the journal's last record. A
 // margin is needed because the time of that record is the journal file's mtime, which lags a little.
-const otherSince = 100 * time.Millisecond
+const otherChangeAfter = 100 * time.Millisecond
 
 // changedSince returns the inodes of a journal whose attributes another mount has changed since, as far as the clocks
 // of the machines agree. Call it before anything is redone.
-func (m *Manager) changedSince(left journal.Left, files Files) (map[meta.Ino]bool, error) {
-	ended := meta.Time(left.Ended.Add(otherSince).UnixNano())
-	r, index := m.below.Newest()
+func (m *Manager) changedSince(left journal.Leftover, files Files) (map[meta.Ino]bool, error) {
+	ended := meta.Time(left.Ended.Add(otherChangeAfter).UnixNano())
+	r, index := m.metadata.Newest()
 	v := meta.NewView(r, index)
 	defer v.Close()
 	changed := map[meta.Ino]bool{}
@@ -184,10 +186,10 @@ func attrsOf(op meta.Op) (ino meta.Ino, only bool) {
 	return ino, false
 }
 
-// known returns the number of the newest op of a journal that is in the state, and the sessions that wrote to the
-// journal.
-func (m *Manager) known(journal uint64) (upto uint64, sessions []uint64, err error) {
-	r, index := m.below.Newest()
+// journalProgress returns the number of the newest op of a journal that is in the state, and the sessions that wrote to
+// the journal.
+func (m *Manager) journalProgress(journal uint64) (upto uint64, sessions []uint64, err error) {
+	r, index := m.metadata.Newest()
 	v := meta.NewView(r, index)
 	defer v.Close()
 	if index == 0 {
@@ -212,11 +214,11 @@ func (m *Manager) known(journal uint64) (upto uint64, sessions []uint64, err err
 // another mount.
 //
 // Each call uses up an op number. No other op can get the same number, because there are no local ops during Redo.
-func (m *Manager) follow(ctx context.Context, journal uint64) error {
+func (m *Manager) continueJournal(ctx context.Context, journal uint64) error {
 	m.lock()
 	n := m.last + 1
 	m.mu.Unlock()
-	if _, err := m.insist(ctx, meta.Batch{For: m.o.Session, Upto: n, Peer: m.o.Peer, In: journal}); err != nil {
+	if _, err := m.sendUntilDone(ctx, meta.Batch{For: m.o.Session, Upto: n, Peer: m.o.Peer, In: journal}); err != nil {
 		return err
 	}
 	m.lock()
@@ -225,16 +227,16 @@ func (m *Manager) follow(ctx context.Context, journal uint64) error {
 	return nil
 }
 
-// insist sends a batch to the log and retries for as long as necessary. It splits a batch that exceeds one log entry.
-// An op that the log can never accept is a failure. An error says that ctx or the log has ended.
-func (m *Manager) insist(ctx context.Context, b meta.Batch) (failures []meta.Failure, err error) {
+// sendUntilDone sends a batch to the log and retries for as long as necessary. It splits a batch that exceeds one log
+// entry. An op that the log can never accept is a failure. An error says that ctx or the log has ended.
+func (m *Manager) sendUntilDone(ctx context.Context, b meta.Batch) (failures []meta.Failure, err error) {
 	for told := false; ; told = true {
-		failures, err = m.carry(ctx, b)
+		failures, err = m.sendBatch(ctx, b)
 		switch {
 		case err == nil, ctx.Err() != nil, errors.Is(err, fault.Closed):
 			return failures, err
 		case permanent(err):
-			return m.halves(ctx, b, err)
+			return m.sendHalves(ctx, b, err)
 		case !told:
 			m.o.Log.Warn("changes of the last daemon are not in the log yet; trying again", "err", err)
 		}
@@ -244,8 +246,8 @@ func (m *Manager) insist(ctx context.Context, b meta.Batch) (failures []meta.Fai
 
 func pause(ctx context.Context) { clock.Sleep(ctx, retryAfter) }
 
-// halves sends a batch in two parts, after it was refused with why.
-func (m *Manager) halves(ctx context.Context, b meta.Batch, why error) ([]meta.Failure, error) {
+// sendHalves sends a batch in two parts, after it was refused with why.
+func (m *Manager) sendHalves(ctx context.Context, b meta.Batch, why error) ([]meta.Failure, error) {
 	if len(b.Ops) < 2 {
 		return []meta.Failure{{Err: why}}, nil
 	}
@@ -253,11 +255,11 @@ func (m *Manager) halves(ctx context.Context, b meta.Batch, why error) ([]meta.F
 	first, second := b, b
 	first.Ops, first.Upto = b.Ops[:k], b.Upto-uint64(len(b.Ops)-k)
 	second.Ops = b.Ops[k:]
-	failures, err := m.insist(ctx, first)
+	failures, err := m.sendUntilDone(ctx, first)
 	if err != nil {
 		return failures, err
 	}
-	more, err := m.insist(ctx, second)
+	more, err := m.sendUntilDone(ctx, second)
 	for _, f := range more {
 		failures = append(failures, meta.Failure{At: k + f.At, Err: f.Err})
 	}
@@ -271,9 +273,9 @@ func readOp(rec journal.Record) (n uint64, op meta.Op, err error) {
 	return n, op, err
 }
 
-// newest returns, for each file, the index of the last record with all of its uncommitted bytes: a commit or a record
-// of Files. In a series of commits that is the last one, which sets the attributes.
-func newest(left journal.Left, files Files) map[meta.Ino]int {
+// newestRecords returns, for each file, the index of the last record with all of its uncommitted bytes: a commit or a
+// record of Files. In a series of commits that is the last one, which sets the attributes.
+func newestRecords(left journal.Leftover, files Files) map[meta.Ino]int {
 	last := map[meta.Ino]int{}
 	for at, rec := range left.Records {
 		if ino, kept := files.FileOf(rec); kept {
@@ -323,8 +325,8 @@ func (a *redo) send(ctx context.Context) error {
 	if len(a.b.Ops) == 0 {
 		return nil
 	}
-	a.m.regainFor(ctx, a.b.Ops)
-	failures, err := a.m.insist(ctx, a.b)
+	a.m.recallLostFor(ctx, a.b.Ops)
+	failures, err := a.m.sendUntilDone(ctx, a.b)
 	if err != nil {
 		return err
 	}

@@ -51,7 +51,7 @@ func TestRedoContinuesAfterAFailedFlush(t *testing.T) {
 		if f, g := text(t, r.other(), "f"), text(t, r.other(), "g"); f != "closed" || g != "too" {
 			t.Errorf("f is %q, g is %q", f, g)
 		}
-		if n := r.j.Open(); n != 0 {
+		if n := r.j.Live(); n != 0 {
 			t.Errorf("%d records still count", n)
 		}
 	})
@@ -126,7 +126,7 @@ func TestRedoContinuesAfterAnInterruptedOne(t *testing.T) {
 		write(t, tree, name, "0123456789")
 	}
 	r.fs.FlushAll(t.Context())
-	if err := r.m.Settle(t.Context()); err != nil {
+	if err := r.m.WaitLogged(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	r.log.hold(true)
@@ -212,7 +212,7 @@ func TestCommitRevokesEarlierRecords(t *testing.T) {
 	for i := range left {
 		var rest []journal.Record
 		for _, rec := range left[i].Records {
-			if rec.Kind != writeback.Taken {
+			if rec.Kind != writeback.KindRevoke {
 				rest = append(rest, rec)
 			}
 		}
@@ -256,10 +256,10 @@ func TestJournaledBytesDoNotReplaceSyncedOnes(t *testing.T) {
 	r := newRig(t, dir)
 	tree := r.begun(t)
 	write(t, tree, "f", "closed")
-	if err := r.m.Settle(t.Context()); err != nil { // the log has the file; its bytes are only in the journal
+	if err := r.m.WaitLogged(t.Context()); err != nil { // the log has the file; its bytes are only in the journal
 		t.Fatal(err)
 	}
-	var left []journal.Left
+	var left []journal.Leftover
 	r.log.mu.Lock()
 	r.log.after = func(op meta.Op) {
 		if _, ok := op.(meta.Commit); ok && left == nil {
@@ -356,7 +356,7 @@ func TestRedoResetsNoAttributes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	other := below{fstest.Paths(vfs.New(two, r.blocks, vfs.Alone{Store: two}, vfs.Options{Session: 77})), "own"}
+	other := below{fstest.Paths(vfs.New(two, r.blocks, vfs.SingleMount{Store: two}, vfs.Options{Session: 77})), "own"}
 	if err := other.Chmod("secret", 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -401,11 +401,11 @@ func TestCrashInATruncation(t *testing.T) {
 	write(t, tree, "f", "0123456789")
 	must(t, r.m.Begin(t.Context(), r.log.Session()))
 	r.fs.FlushAll(t.Context())
-	must(t, r.m.Settle(t.Context()))
+	must(t, r.m.WaitLogged(t.Context()))
 	overwrite(t, tree, "f", "tail", 10) // the close is delayed
 	st, _ := tree.Stat("f")
 	r.m.Ending(meta.Ino(st.Ino)) // as Recall does: another mount looks at the file
-	var left []journal.Left
+	var left []journal.Leftover
 	r.log.mu.Lock()
 	r.log.after = func(op meta.Op) {
 		if s, is := op.(meta.SetAttr); is && s.Mask&meta.SetSize != 0 && left == nil {

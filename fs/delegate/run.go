@@ -15,7 +15,7 @@ import (
 const (
 	sendAfterEnd = 5 * time.Second        // how long Run continues to send after its ctx has ended
 	retryAfter   = 100 * time.Millisecond // after the log has refused a batch
-	carryTries   = 100                    // for a batch that did not fit into the current entry
+	sendTries    = 100                    // for a batch that did not fit into the current entry
 	rushEvery    = 2 * time.Millisecond   // replaces batchEvery while a caller waits for ops behind an empty slot
 )
 
@@ -27,7 +27,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	var others sync.WaitGroup
 	defer others.Wait()
 	others.Go(func() { m.take(ctx) })
-	others.Go(func() { m.endAhead(ctx) })
+	others.Go(func() { m.endInBackground(ctx) })
 	others.Go(func() { m.flushClosed(ctx) })
 	rush := false // somebody waits for ops behind an empty slot
 	for {
@@ -41,7 +41,7 @@ func (m *Manager) Run(ctx context.Context) error {
 			if err == nil {
 				stopped, err := m.send(sending)
 				if rush = stopped && (rush || urgent); stopped {
-					m.held(rush)
+					m.stoppedAtSlot(rush)
 				}
 				if err != nil {
 					m.o.Log.Warn("local changes are not in the log yet; trying again", "err", err)
@@ -49,7 +49,7 @@ func (m *Manager) Run(ctx context.Context) error {
 				}
 				continue
 			}
-		case <-m.crowded:
+		case <-m.nearLimit:
 			m.makeRoom(sending)
 			continue
 		case <-ctx.Done():
@@ -100,19 +100,19 @@ func (m *Manager) send(ctx context.Context) (stopped bool, err error) {
 		if len(b) == 0 {
 			return stopped, nil
 		}
-		m.regain(ctx, b)
+		m.recallLost(ctx, b)
 		ops := make([]meta.Op, len(b))
 		for i := range b {
 			ops[i] = b[i].op
 		}
-		failures, err := m.carry(ctx, meta.Batch{For: m.o.Session, Upto: b[len(b)-1].n, Ops: ops})
+		failures, err := m.sendBatch(ctx, meta.Batch{For: m.o.Session, Upto: b[len(b)-1].n, Ops: ops})
 		switch {
 		case err == nil:
-			m.settle(b, failures)
+			m.finishBatch(b, failures)
 			most = meta.BatchMax
 		case permanent(err):
 			if len(b) == 1 { // the log can never accept it
-				m.settle(b, []meta.Failure{{Err: err}})
+				m.finishBatch(b, []meta.Failure{{Err: err}})
 				continue
 			}
 			m.putBack(b)
@@ -136,10 +136,10 @@ func (m *Manager) putBack(b []queued) {
 	m.queue = append(b, m.queue...)
 }
 
-// carry sends a batch to the log. It retries if the batch did not fit into the current entry.
-func (m *Manager) carry(ctx context.Context, b meta.Batch) (failures []meta.Failure, err error) {
-	for range carryTries {
-		if failures, err = m.below.Carry(ctx, b); !errors.Is(err, fault.Busy) {
+// sendBatch sends a batch to the log. It retries if the batch did not fit into the current entry.
+func (m *Manager) sendBatch(ctx context.Context, b meta.Batch) (failures []meta.Failure, err error) {
+	for range sendTries {
+		if failures, err = m.metadata.ApplyBatch(ctx, b); !errors.Is(err, fault.Busy) {
 			break
 		}
 	}
@@ -159,7 +159,7 @@ func (m *Manager) nextBatch(most int) (b []queued, stopped bool) {
 		if n > 0 && (keys > batchKeys || bytes > batchBytes) {
 			break
 		}
-		if stopped = m.empty(q); stopped {
+		if stopped = m.waitsForCommit(q); stopped {
 			break
 		}
 		if m.slots.of[q.slot] == q.n {
@@ -172,10 +172,10 @@ func (m *Manager) nextBatch(most int) (b []queued, stopped bool) {
 	return b, stopped
 }
 
-// settle removes a batch from the overlay after the log has applied it. It first reports the refused ops, so that a
-// waiting fsync sees the error. An op whose own caller is still waiting is not reported here: that caller gets the
+// finishBatch removes a batch from the overlay after the log has applied it. It first reports the refused ops, so that
+// a waiting fsync sees the error. An op whose own caller is still waiting is not reported here: that caller gets the
 // error, and may try again.
-func (m *Manager) settle(b []queued, failures []meta.Failure) {
+func (m *Manager) finishBatch(b []queued, failures []meta.Failure) {
 	refused := m.refusals(b, failures)
 	for _, r := range refused {
 		if r.awaited {
@@ -280,7 +280,7 @@ func (m *Manager) waitApplied(ctx context.Context, n uint64) error {
 		if empty { // the sender may have stopped at an empty slot
 			poke(m.work)
 		}
-		if err := m.below.Wait(ctx, progress); err != nil {
+		if err := m.metadata.Wait(ctx, progress); err != nil {
 			return err
 		}
 	}
@@ -307,9 +307,9 @@ func (m *Manager) endWait(w *waiter) error {
 	return w.err
 }
 
-// Settle returns when all earlier local ops are in the log and in the state. An error says that the log refused some of
-// them.
-func (m *Manager) Settle(ctx context.Context) error {
+// WaitLogged returns when all earlier local ops are in the log and in the state. An error says that the log refused
+// some of them.
+func (m *Manager) WaitLogged(ctx context.Context) error {
 	m.lock()
 	w := m.waitLocked(0, m.last)
 	m.mu.Unlock()

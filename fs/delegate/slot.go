@@ -21,12 +21,12 @@ const slotWait = oldestMax / 2
 
 // slots are the empty slots in the queue. Manager.mu guards them.
 type slots struct {
-	of   map[meta.Ino]uint64 // the slot of a file's next commit: the number of its op
-	hold chan struct{}       // capacity 1: the sender has stopped at a slot, and a caller waits for later ops
+	of          map[meta.Ino]uint64 // the slot of a file's next commit: the number of its op
+	flushWanted chan struct{}       // capacity 1: the sender has stopped at a slot, and a caller waits for later ops
 }
 
-// none is the op in an empty slot. It changes nothing, and remains if no commit comes.
-func none() meta.Op { return meta.Accessed{} }
+// placeholder is the op in an empty slot. It changes nothing, and remains if no commit comes.
+func placeholder() meta.Op { return meta.Accessed{} }
 
 // ReserveSlot reserves a slot in the queue for the next commit of ino, before all later ops. FreeSlot must follow when
 // the flush has ended, whether it succeeded or not. The result is 0 if there is no new slot.
@@ -36,7 +36,7 @@ func (m *Manager) ReserveSlot(ino meta.Ino) (slot uint64) {
 	if !m.delegated(ino) || m.slots.of[ino] != 0 {
 		return 0
 	}
-	q := queued{n: m.last + 1, op: none(), slot: ino, at: m.o.Now()}
+	q := queued{n: m.last + 1, op: placeholder(), slot: ino, at: m.o.Now()}
 	enc := meta.Encode(q.op)
 	if m.o.Journal != nil {
 		var err error
@@ -100,16 +100,16 @@ func (m *Manager) fill(ino meta.Ino, q queued) {
 	poke(m.work)
 }
 
-// empty reports whether the sender must wait for the commit in q. The caller holds mu.
-func (m *Manager) empty(q queued) bool {
+// waitsForCommit reports whether the sender must wait for the commit in q. The caller holds mu.
+func (m *Manager) waitsForCommit(q queued) bool {
 	return q.slot != 0 && m.slots.of[q.slot] == q.n && m.delegated(q.slot) && m.o.Now().Sub(q.at) < slotWait
 }
 
 // stoppedAtSlot is called when the sender has stopped at an empty slot. It makes the sender check the slot again soon.
 // If rush is true, a caller waits for ops behind the slot, and stoppedAtSlot also starts the delayed flushes.
-func (m *Manager) held(rush bool) {
+func (m *Manager) stoppedAtSlot(rush bool) {
 	if rush {
-		poke(m.slots.hold)
+		poke(m.slots.flushWanted)
 	}
 	time.AfterFunc(slotWait/8, func() { poke(m.work) })
 }
@@ -118,7 +118,7 @@ func (m *Manager) held(rush bool) {
 func (m *Manager) flushClosed(ctx context.Context) {
 	for {
 		select {
-		case <-m.slots.hold:
+		case <-m.slots.flushWanted:
 			if m.o.FlushClosed != nil {
 				m.o.FlushClosed()
 			}

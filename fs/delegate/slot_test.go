@@ -54,13 +54,13 @@ func TestNamesDoNotOutliveEarlierBytes(t *testing.T) {
 			time.Sleep(7 * time.Millisecond)
 			if i == files/2 {
 				began := time.Now()
-				must(t, r.m.Settle(t.Context()))
+				must(t, r.m.WaitLogged(t.Context()))
 				if took := time.Since(began); took > 50*time.Millisecond {
 					t.Errorf("a caller waited %v for the flush of closed files", took)
 				}
 			}
 		}
-		must(t, r.m.Settle(t.Context()))
+		must(t, r.m.WaitLogged(t.Context()))
 		if seen < files {
 			t.Errorf("only %d names were seen", seen)
 		}

@@ -15,108 +15,110 @@ import (
 // take it again for a while. Each recall makes that pause longer.
 
 const (
-	takeAfter  = 4                // a directory is taken after this many changes within takeWithin
-	takeWithin = time.Second      //
-	takeFirst  = 32               // most inodes in the first Take op; the limit doubles with each op of a series
-	takeWalk   = 10 * time.Second // a Take op continues a series if it follows the last one within this time
-	takeWait   = 5 * time.Second  // time limit for the release of a Take
-	awayFirst  = 10 * time.Second // pause after the first recall of a directory
-	awayMax    = 10 * time.Minute
-	takeNotes  = 4096        // most directories in each map of takeState
-	depthMax   = 16          // ancestors of a directory that are checked for recent recalls
-	notYet     = time.Minute // pause after a failure
+	takeAfter    = 4                // a directory is taken after this many changes within takeWithin
+	takeWithin   = time.Second      //
+	takeFirst    = 32               // most inodes in the first Take op; the limit doubles with each op of a series
+	takeWalk     = 10 * time.Second // a Take op continues a series if it follows the last one within this time
+	takeWait     = 5 * time.Second  // time limit for the release of a Take
+	backoffFirst = 10 * time.Second // pause after the first recall of a directory
+	backoffMax   = 10 * time.Minute
+	trackedMax   = 4096        // most directories in each map of takeState
+	depthMax     = 16          // ancestors of a directory that are checked for recent recalls
+	takeRetry    = time.Minute // pause after a failure
 )
 
 // takeState decides which directories to take. Manager.mu guards it.
-type taking struct {
-	now     bool // a Take is in flight, so the inodes of every op must be inspected
-	passing int  // ops in flight whose inodes were not inspected
-	want    meta.Ino
-	files   bool          // also take the files below want, because its names are being removed or renamed
-	next    time.Duration // earliest time of the next op
-	lot     int           // inodes in the last op
-	last    time.Duration // its time
-	heat    map[meta.Ino]heat
-	away    map[meta.Ino]away
-	in      map[meta.Ino]meta.Ino // directories of the inodes in the op under way
-	failed  bool                  // a Take has failed, but may still have delegated its inodes
+type takeState struct {
+	inFlight    bool // a Take is in flight, so the inodes of every op must be inspected
+	uninspected int  // ops in flight whose inodes were not inspected
+	want        meta.Ino
+	files       bool          // also take the files below want, because its names are being removed or renamed
+	next        time.Duration // earliest time of the next op
+	lastSize    int           // inodes in the last op
+	last        time.Duration // its time
+	changes     map[meta.Ino]changeCount
+	backoff     map[meta.Ino]backoff
+	dirOf       map[meta.Ino]meta.Ino // directories of the inodes in the op under way
+	failed      bool                  // a Take has failed, but may still have delegated its inodes
 }
 
-// heat is the recent changes of one directory.
-type heat struct {
+// changeCount is the recent changes of one directory.
+type changeCount struct {
 	since   time.Duration
 	changes int
 }
 
 // backoff says how long a directory is not taken, because another mount has recalled it.
-type away struct{ until, pause time.Duration }
+type backoff struct{ until, pause time.Duration }
 
 // delegation returns the state of an inode that was just taken. The kernel may have cached its attributes.
-func (t *taking) delegation(x meta.Taken, now time.Duration) *delegation {
-	return &delegation{oldDir: true, unreleased: true, confirmed: true, cached: true, at: now, dir: t.in[x.Ino]}
+func (t *takeState) delegation(x meta.Taken, now time.Duration) *delegation {
+	return &delegation{
+		oldDir: true, unreleased: true, confirmed: true, cached: true, lastUsed: now, dir: t.dirOf[x.Ino],
+	}
 }
 
 // changed notes a change of a directory's names that went through the log. It reports whether to take the directory.
-func (t *taking) changed(dir meta.Ino, now time.Duration) bool {
-	h := t.heat[dir]
+func (t *takeState) changed(dir meta.Ino, now time.Duration) bool {
+	h := t.changes[dir]
 	if h.changes == 0 || now-h.since > takeWithin {
-		h = heat{since: now}
+		h = changeCount{since: now}
 	}
 	h.changes++
-	if t.heat == nil || len(t.heat) >= takeNotes {
-		t.heat = map[meta.Ino]heat{}
+	if t.changes == nil || len(t.changes) >= trackedMax {
+		t.changes = map[meta.Ino]changeCount{}
 	}
-	t.heat[dir] = h
-	return h.changes >= takeAfter && !t.now && now >= t.next && t.free(dir, now)
+	t.changes[dir] = h
+	return h.changes >= takeAfter && !t.inFlight && now >= t.next && t.mayTake(dir, now)
 }
 
-// free reports whether no other mount has recalled dir lately.
-func (t *taking) free(dir meta.Ino, now time.Duration) bool {
-	return dir != meta.Root && now >= t.away[dir].until
+// mayTake reports whether no other mount has recalled dir lately.
+func (t *takeState) mayTake(dir meta.Ino, now time.Duration) bool {
+	return dir != meta.Root && now >= t.backoff[dir].until
 }
 
-// seen records a recall of ino, whose delegation is h. Neither ino nor its directory is taken again for a while. Each
-// recall makes this pause four times as long.
-func (t *taking) seen(now time.Duration, ino meta.Ino, h *delegation) {
+// noteRecall records a recall of ino, whose delegation is h. Neither ino nor its directory is taken again for a while.
+// Each recall makes this pause four times as long.
+func (t *takeState) noteRecall(now time.Duration, ino meta.Ino, h *delegation) {
 	if h == nil {
 		return
 	}
 	for _, dir := range []meta.Ino{ino, h.dir} {
-		a := t.away[dir]
+		a := t.backoff[dir]
 		if dir == 0 || now < a.until {
 			continue
 		}
-		if now-a.until > awayMax {
+		if now-a.until > backoffMax {
 			a.pause = 0
 		}
-		a.pause = min(max(awayFirst, 4*a.pause), awayMax)
+		a.pause = min(max(backoffFirst, 4*a.pause), backoffMax)
 		a.until = now + a.pause
-		if t.away == nil || len(t.away) >= takeNotes {
-			t.away = map[meta.Ino]away{}
+		if t.backoff == nil || len(t.backoff) >= trackedMax {
+			t.backoff = map[meta.Ino]backoff{}
 		}
-		t.away[dir] = a
+		t.backoff[dir] = a
 	}
 }
 
 // size returns the number of inodes for the next op.
-func (t *taking) size(now time.Duration) int {
-	if t.lot == 0 || now-t.last > takeWalk {
-		t.lot = takeFirst / 2
+func (t *takeState) size(now time.Duration) int {
+	if t.lastSize == 0 || now-t.last > takeWalk {
+		t.lastSize = takeFirst / 2
 	}
-	t.lot, t.last = min(2*t.lot, meta.ListMax), now
-	return t.lot
+	t.lastSize, t.last = min(2*t.lastSize, meta.ListMax), now
+	return t.lastSize
 }
 
-// straight proposes an op without inspecting its inodes, because this mount has no delegations. The caller holds mu,
-// which straight unlocks.
-func (m *Manager) straight(ctx context.Context, op meta.Op, below apply) (meta.Result, error) {
+// proposeUninspected proposes an op without inspecting its inodes, because this mount has no delegations. The caller
+// holds mu, which straight unlocks.
+func (m *Manager) proposeUninspected(ctx context.Context, op meta.Op, below apply) (meta.Result, error) {
 	m.noteChange(op)
-	m.taking.passing++
+	m.taking.uninspected++
 	m.mu.Unlock()
 	defer func() {
 		m.lock()
 		defer m.mu.Unlock()
-		if m.taking.passing--; m.taking.passing == 0 && m.taking.now {
+		if m.taking.uninspected--; m.taking.uninspected == 0 && m.taking.inFlight {
 			m.progress.Send()
 		}
 	}()
@@ -142,7 +144,7 @@ func (m *Manager) noteChange(op meta.Op) {
 	for _, dir := range dirs {
 		if m.taking.changed(dir, m.now()) {
 			m.taking.want, m.taking.files = dir, files
-			poke(m.wanted)
+			poke(m.takeWanted)
 		}
 	}
 }
@@ -161,14 +163,14 @@ func (m *Manager) mustLog(op meta.Op, t touches) bool {
 func (m *Manager) take(ctx context.Context) {
 	for {
 		select {
-		case <-m.wanted:
+		case <-m.takeWanted:
 		case <-ctx.Done():
 			return
 		}
 		m.endFailed(ctx)
 		m.lock()
 		now, dir, files := m.now(), m.taking.want, m.taking.files
-		m.taking.now = true
+		m.taking.inFlight = true
 		m.mu.Unlock()
 		all := m.worthTaking(dir, files, now)
 		var err error
@@ -176,10 +178,10 @@ func (m *Manager) take(ctx context.Context) {
 			err = m.takeAll(ctx, all)
 		}
 		m.lock()
-		m.taking.now, m.taking.in = false, nil
+		m.taking.inFlight, m.taking.dirOf = false, nil
 		switch {
 		case err != nil:
-			m.taking.next, m.taking.failed = m.now()+notYet, true
+			m.taking.next, m.taking.failed = m.now()+takeRetry, true
 		case len(all) == 0:
 			m.taking.next = m.now() + takeWithin
 		}
@@ -228,13 +230,13 @@ func (m *Manager) takeAll(ctx context.Context, all []candidate) error {
 		in[c.ino] = c.dir
 	}
 	m.lock()
-	m.taking.in = in
+	m.taking.dirOf = in
 	m.mu.Unlock()
-	_, err := m.below.Apply(ctx, op) // returns when no other kernel has any of them in its caches
+	_, err := m.metadata.Apply(ctx, op) // returns when no other kernel has any of them in its caches
 	for err == nil {
 		m.lock()
-		passing, progress := m.taking.passing, m.progress.C()
-		if passing == 0 {
+		uninspected, progress := m.taking.uninspected, m.progress.C()
+		if uninspected == 0 {
 			for _, c := range all {
 				if h := m.delegations[c.ino]; h != nil {
 					h.unreleased = false
@@ -244,19 +246,19 @@ func (m *Manager) takeAll(ctx context.Context, all []candidate) error {
 			return nil
 		}
 		m.mu.Unlock()
-		err = m.below.Wait(ctx, progress)
+		err = m.metadata.Wait(ctx, progress)
 	}
 	return err // if the op was applied anyway, its delegations last until a recall or endFailed
 }
 
-// watched reports whether another mount has lately recalled a directory or one above it.
-func (m *Manager) watched(v *meta.Image, dir meta.Ino, now time.Duration) bool {
+// recentlyRecalled reports whether another mount has lately recalled a directory or one above it.
+func (m *Manager) recentlyRecalled(v *meta.Image, dir meta.Ino, now time.Duration) bool {
 	for range depthMax {
 		if dir == meta.Root || dir == 0 {
 			return false
 		}
 		m.lock()
-		free := m.taking.free(dir, now)
+		free := m.taking.mayTake(dir, now)
 		m.mu.Unlock()
 		if !free {
 			return true
@@ -281,7 +283,7 @@ func (m *Manager) worthTaking(dir meta.Ino, files bool, now time.Duration) (all 
 	m.mu.Unlock()
 	defer v.Close()
 	top, err := v.Stat(dir)
-	if err != nil || top.Layout.CommitClose || m.watched(v, top.Parent, now) {
+	if err != nil || top.Layout.CommitClose || m.recentlyRecalled(v, top.Parent, now) {
 		return nil
 	}
 	m.lock()
@@ -327,7 +329,7 @@ func (m *Manager) addCandidates(
 	for _, st := range in {
 		if st.Type == meta.Dir {
 			ours := st.Grant == 0 || m.delegations[st.Ino] != nil
-			if st.Layout.CommitClose || !ours || !m.taking.free(st.Ino, now) {
+			if st.Layout.CommitClose || !ours || !m.taking.mayTake(st.Ino, now) {
 				continue
 			}
 			dirs = append(dirs, st.Ino)

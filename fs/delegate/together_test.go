@@ -29,7 +29,7 @@ func TestClosedFilesAreStoredTogether(t *testing.T) {
 		if puts, _ := r.blocks.Counts(); puts-before > files/20 {
 			t.Errorf("%d puts for %d files", puts-before, files)
 		}
-		if err := r.m.Settle(t.Context()); err != nil {
+		if err := r.m.WaitLogged(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		other := r.other()

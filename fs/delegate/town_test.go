@@ -136,11 +136,11 @@ func (l *townLog) ApplyUnder(ctx context.Context, _ uint64, op meta.Op) (meta.Re
 	return l.ApplyEarly(ctx, op)
 }
 
-func (l *townLog) Carry(ctx context.Context, b meta.Batch) ([]meta.Failure, error) {
+func (l *townLog) ApplyBatch(ctx context.Context, b meta.Batch) ([]meta.Failure, error) {
 	if err := l.reach(ctx); err != nil {
 		return nil, err
 	}
-	return l.Local.Carry(b)
+	return l.Local.ApplyBatch(b)
 }
 
 func (l *townLog) Released(ctx context.Context, index uint64) error {
@@ -381,7 +381,7 @@ func (k *kernel) cached(p place) (dentry, bool) {
 
 // land stores a reply after its way to the kernel. A validity begins only then.
 func (k *kernel) land(p place, e vfs.Entry, epoch int) dentry {
-	left := k.fs.Left(e.EntryUntil)
+	left := k.fs.Remaining(e.EntryUntil)
 	k.town.nap(2 * time.Millisecond)
 	d := dentry{e.Inode.Ino, k.town.now() + left, epoch}
 	k.mu.Lock()

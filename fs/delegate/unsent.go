@@ -14,7 +14,9 @@ type Unsent struct {
 }
 
 // UnsentIn counts the records in lefts that the state r lacks. The arguments files and skip are those of Redo.
-func UnsentIn(r kv.Reader, lefts []journal.Left, files Files, skip func(journal.Record) bool) (u Unsent, err error) {
+func UnsentIn(
+	r kv.Reader, lefts []journal.Leftover, files Files, skip func(journal.Record) bool,
+) (u Unsent, err error) {
 	owed := map[meta.Ino]bool{}
 	for _, left := range lefts {
 		upto, err := meta.UptoOf(r, left.Session)
@@ -22,7 +24,7 @@ func UnsentIn(r kv.Reader, lefts []journal.Left, files Files, skip func(journal.
 			return u, err
 		}
 		u.Unknown = u.Unknown || left.Gaps || upto == 0 && len(left.Records) > 0
-		last := newest(left, files)
+		last := newestRecords(left, files)
 		for at, rec := range left.Records {
 			if rec.Kind == KindOp {
 				if n, _, err := readOp(rec); err != nil || n > upto {

@@ -38,7 +38,7 @@ func TestUnsentRecordsAreCounted(t *testing.T) {
 	tree := r.begun(t)
 	mkdir(t, tree, "before")
 	r.fs.FlushAll(t.Context())
-	if err := r.m.Settle(t.Context()); err != nil {
+	if err := r.m.WaitLogged(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if u := r.unsent(dir, "this"); u != (delegate.Unsent{}) {

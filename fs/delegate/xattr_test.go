@@ -51,7 +51,7 @@ func TestXattrsAreSetHere(t *testing.T) {
 	_, err = r.fs.Mkdir(ctx, vfs.Caller{}, own.Inode.Ino, "first", 0o755, nil) // reserves inode numbers
 	must(err)
 	must(r.m.Begin(ctx, r.log.Session()))
-	must(r.m.Settle(ctx))
+	must(r.m.WaitLogged(ctx))
 	r.log.mu.Lock()
 	throughLog := r.log.throughLog
 	r.log.mu.Unlock()
@@ -107,7 +107,7 @@ func TestCallerMayReuseTheValue(t *testing.T) {
 		t.Fatal(err)
 	}
 	copy(value, "next")
-	if err := r.m.Settle(ctx); err != nil {
+	if err := r.m.WaitLogged(ctx); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := r.fs.Getxattr(ctx, own.Inode.Ino, "user.a"); err != nil || string(got) != "blue" {

@@ -29,5 +29,5 @@ func NewDrive(t testing.TB, o vfs.Options) *Drive {
 	if o.CloneMin == 0 {
 		o.CloneMin = 64 << 10
 	}
-	return &Drive{FS: vfs.New(m, b, vfs.Alone{Store: m}, o), Meta: m, Blocks: b}
+	return &Drive{FS: vfs.New(m, b, vfs.SingleMount{Store: m}, o), Meta: m, Blocks: b}
 }

@@ -49,8 +49,8 @@ func (l Lock) Valid() bool {
 	return l.From < l.End && l.End <= EndOfAll && (!l.Whole || l.From == 0 && l.End == EndOfAll)
 }
 
-// Against reports whether l and o have different owners and conflict.
-func (l Lock) Against(o Lock) bool {
+// ConflictsWith reports whether l and o have different owners and conflict.
+func (l Lock) ConflictsWith(o Lock) bool {
 	return l.Whole == o.Whole && l.Owner != o.Owner && (l.Write || o.Write) && l.From < o.End && o.From < l.End
 }
 
@@ -87,7 +87,7 @@ func (t *Table) Len() int { return len(t.Held) + len(t.Waits) }
 // Blockers returns the held locks that conflict with l, in order.
 func (t *Table) Blockers(l Lock) (list []Lock) {
 	for _, h := range t.Held {
-		if h.Against(l) {
+		if h.ConflictsWith(l) {
 			list = append(list, h)
 		}
 	}
@@ -102,7 +102,7 @@ func (t *Table) Holds(o Owner, whole bool) bool {
 // Take grants l at once if no held lock conflicts with it, and reports whether it did. Replacing the owner's older
 // locks may free bytes for waiting requests; Take returns those that it granted.
 func (t *Table) Take(l Lock) (ok bool, woken []Wait) {
-	if slices.ContainsFunc(t.Held, l.Against) {
+	if slices.ContainsFunc(t.Held, l.ConflictsWith) {
 		return false, nil
 	}
 	t.put(l)
@@ -170,18 +170,19 @@ func (t *Table) wake() (woken []Wait) {
 
 // waits reports whether w must wait, given the requests ahead of it.
 func (t *Table) waits(w Wait, ahead []Wait) bool {
-	if slices.ContainsFunc(t.Held, w.Against) {
+	if slices.ContainsFunc(t.Held, w.ConflictsWith) {
 		return true
 	}
 	return w.Polite && !t.Holds(w.Owner, w.Whole) &&
-		slices.ContainsFunc(ahead, func(a Wait) bool { return a.Against(w.Lock) }) &&
+		slices.ContainsFunc(ahead, func(a Wait) bool { return a.ConflictsWith(w.Lock) }) &&
 		!t.awaited(w.Owner.Session, ahead)
 }
 
 // awaited reports whether one of the requests waits for a lock that the session holds.
 func (t *Table) awaited(session uint64, waits []Wait) bool {
 	return slices.ContainsFunc(t.Held, func(h Lock) bool {
-		return h.Owner.Session == session && slices.ContainsFunc(waits, func(w Wait) bool { return h.Against(w.Lock) })
+		return h.Owner.Session == session &&
+			slices.ContainsFunc(waits, func(w Wait) bool { return h.ConflictsWith(w.Lock) })
 	})
 }
 

@@ -67,7 +67,7 @@ func (m *model) holds(l Lock) bool {
 func (m *model) awaited(session uint64, waits []Wait) bool {
 	return slices.ContainsFunc(waits, func(w Wait) bool {
 		return slices.ContainsFunc(m.runs(), func(h Lock) bool {
-			return h.Owner.Session == session && h.Against(w.Lock)
+			return h.Owner.Session == session && h.ConflictsWith(w.Lock)
 		})
 	})
 }
@@ -80,7 +80,7 @@ next:
 			continue
 		}
 		if w.Polite && !m.holds(w.Lock) && !m.awaited(w.Owner.Session, m.waits[:i]) &&
-			slices.ContainsFunc(m.waits[:i], func(a Wait) bool { return a.Against(w.Lock) }) {
+			slices.ContainsFunc(m.waits[:i], func(a Wait) bool { return a.ConflictsWith(w.Lock) }) {
 			continue
 		}
 		m.set(w.Lock, modeOf(w.Lock))

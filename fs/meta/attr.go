@@ -148,8 +148,8 @@ func (a *apply) wrote(n *node, past bool) {
 	n.DataGen, n.Writer = a.c.Index, a.c.Session
 }
 
-// dated sets the times of n after its bytes changed.
-func (a *apply) dated(n *node, mtime, now Time) {
+// setWriteTimes sets the times of n after its bytes changed.
+func (a *apply) setWriteTimes(n *node, mtime, now Time) {
 	if mtime != 0 {
 		// The mtime must change, because a kernel that has missed a notify compares it to find out that its pages are
 		// old.
@@ -159,15 +159,15 @@ func (a *apply) dated(n *node, mtime, now Time) {
 	a.touch(n)
 }
 
-// ahead is the largest expected difference between the clocks of peers. A time further in the future was set by a
-// program.
-const ahead = Time(time.Minute)
+// clockSkewMax is the largest expected difference between the clocks of peers. A time further in the future was set by
+// a program.
+const clockSkewMax = Time(time.Minute)
 
 // Newer returns the time for a change made at the time "at". The result is not before the time "least", which follows
 // the previous change, because the clock of another peer may have been ahead then. A "least" that a program has set to
 // the future is ignored.
 func Newer(least, at Time) Time {
-	if least-at > ahead {
+	if least-at > clockSkewMax {
 		return at
 	}
 	return max(least, at)

@@ -78,14 +78,14 @@ func (a *apply) clone(op Clone) error {
 		if err := a.addRecord(dst, rec); err != nil {
 			return err
 		}
-		a.ch.Added = append(a.ch.Added, Kept{dst.Ino, rec.Extent})
+		a.ch.Added = append(a.ch.Added, MapEntry{dst.Ino, rec.Extent})
 	}
 	if err := a.retireClone(src, dst, copies, replaced); err != nil {
 		return err
 	}
 	dst.Size = max(dst.Size, op.DstOff+op.N)
 	a.wrote(dst, false)
-	a.dated(dst, op.Mtime, op.Time)
+	a.setWriteTimes(dst, op.Mtime, op.Time)
 	return nil
 }
 
@@ -200,7 +200,7 @@ func (a *apply) retireClone(src, dst *node, copies []record, replaced []Freed) e
 	case err != nil:
 		return err
 	case !waits:
-		return a.letAllGo(replaced)
+		return a.freeAllBlocks(replaced)
 	}
 	return a.putUnsynced(dst.Ino, sortPeers(peers), replaced)
 }

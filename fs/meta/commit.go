@@ -30,7 +30,7 @@ func (a *apply) commit(op Commit) error {
 	if err != nil {
 		return err
 	}
-	if err := a.retire(n, op, stillNamed(replaced, op.Extents)); err != nil {
+	if err := a.retire(n, op, withoutReused(replaced, op.Extents)); err != nil {
 		return err
 	}
 	grown := op.End > n.Size
@@ -39,7 +39,7 @@ func (a *apply) commit(op Commit) error {
 		a.wrote(n, op.Append)
 	}
 	if len(op.Extents) > 0 || grown || op.Mtime != 0 {
-		a.dated(n, op.Mtime, op.Time)
+		a.setWriteTimes(n, op.Mtime, op.Time)
 	}
 	if op.Attrs.Mask != 0 {
 		if err := a.attrs(n, op.Attrs); err != nil {
@@ -141,7 +141,7 @@ func (a *apply) carve(n *node, cs cuts, under []record, from, to int64) (live []
 			if err := a.dropDoomed(n, rec); err != nil {
 				return nil, err
 			}
-			if err := a.letGo(rec.freed()); err != nil {
+			if err := a.freeBlocks(rec.freed()); err != nil {
 				return nil, err
 			}
 			continue
@@ -183,7 +183,7 @@ func (a *apply) firstOverlapping(n *node, from, to int64, limit int) (list []rec
 // commit whose bytes are all in the inode counts as synced, because the log has these bytes on disk.
 func (a *apply) retire(n *node, op Commit, replaced []Freed) error {
 	if _, placed := splitInline(op.Extents); op.Synced || len(placed) == 0 {
-		return a.letAllGo(replaced)
+		return a.freeAllBlocks(replaced)
 	}
 	var peers []cluster.PeerID
 	var last []cluster.PeerID
@@ -197,7 +197,7 @@ func (a *apply) retire(n *node, op Commit, replaced []Freed) error {
 
 // withoutReused returns the replaced pieces without the blocks that the new extents in list use, too. A commit may be
 // applied twice if its first outcome was unknown. The second time it replaces its own extents, and must not free them.
-func stillNamed(replaced []Freed, list []extent.Extent) []Freed {
+func withoutReused(replaced []Freed, list []extent.Extent) []Freed {
 	if len(replaced) == 0 {
 		return nil
 	}

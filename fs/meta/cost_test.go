@@ -114,7 +114,7 @@ func tinyFiles(t *testing.T, s kv.Store, now uint32, n int) {
 			Commit{Ino: ino, Extents: []extent.Extent{e}, End: 100, Mtime: made + 30_000, Time: made + 30_000,
 				EndDelegation: true, Synced: true})
 		if b.Upto += 2; len(b.Ops) == 1000 {
-			if _, err := l.Carry(b); err != nil {
+			if _, err := l.ApplyBatch(b); err != nil {
 				t.Fatal(err)
 			}
 			b.Ops = nil

@@ -53,9 +53,11 @@ func (a *apply) undelegate(n *node) error {
 	return a.tx.Delete(delegationKey(holder, n.Ino))
 }
 
-// Fresh reports whether a file was created without a name and is still delegated to its creator. The creator may not
-// have had time to report that it has the file open.
-func (n *Inode) Fresh() bool { return n.Type == File && n.Nlink == 0 && n.Parent != 0 && n.Grant != 0 }
+// NewNameless reports whether a file was created without a name and is still delegated to its creator. The creator may
+// not have had time to report that it has the file open.
+func (n *Inode) NewNameless() bool {
+	return n.Type == File && n.Nlink == 0 && n.Parent != 0 && n.Grant != 0
+}
 
 // reap drops as many orphans as one op may.
 func (a *apply) reap(op Reap) (r Result, err error) {
@@ -65,7 +67,7 @@ func (a *apply) reap(op Reap) (r Result, err error) {
 		if err != nil {
 			return Result{}, err
 		}
-		if n == nil || n.Nlink > 0 || n.Fresh() {
+		if n == nil || n.Nlink > 0 || n.NewNameless() {
 			continue
 		}
 		if left <= 0 {
@@ -148,7 +150,7 @@ func (a *apply) membersChanged(all []cluster.Member) error {
 	if err := a.tx.Set(membersKey, appendPeers(nil, ids)); err != nil {
 		return err
 	}
-	return a.forgetStrangers()
+	return a.dropFreedOfNonMembers()
 }
 
 // setDead records the peers that are away for long or are being drained. Most states have no such key.
@@ -165,9 +167,9 @@ func (a *apply) setDead(ids []cluster.PeerID) error {
 	return nil
 }
 
-// droppers returns the members that must delete their freed blocks: those that count, and dead ones, which may come
-// back.
-func (a *apply) droppers() ([]cluster.PeerID, error) {
+// peersThatFree returns the members that must delete their freed blocks: those that count, and dead ones, which may
+// come back.
+func (a *apply) peersThatFree() ([]cluster.PeerID, error) {
 	members, err := a.membership()
 	if err != nil {
 		return nil, err
@@ -181,10 +183,10 @@ func (a *apply) droppers() ([]cluster.PeerID, error) {
 	return sortPeers(slices.Concat(members, dead)), corrupt("dead members", d.Done())
 }
 
-// forgetStrangers deletes the lists of freed blocks of peers that are no members. It deletes up to DropMax keys, and
-// the rest at the next change.
-func (a *apply) forgetStrangers() error {
-	droppers, err := a.droppers()
+// dropFreedOfNonMembers deletes the lists of freed blocks of peers that are no members. It deletes up to DropMax keys,
+// and the rest at the next change.
+func (a *apply) dropFreedOfNonMembers() error {
+	droppers, err := a.peersThatFree()
 	if err != nil {
 		return err
 	}

@@ -506,7 +506,7 @@ func TestTargetsFollowTheMembers(t *testing.T) {
 	if err != nil || !done || len(short) != 1 || short[0].Target != 2 || short[0].Have != 1 || short[0].Ino != f {
 		t.Fatalf("%+v %v", short, err)
 	}
-	held, err := v.Held()
+	held, err := v.BlocksByPeer()
 	v.Close()
 	if err != nil || held[d.peers[0]] != 8 || len(held) != 1 {
 		t.Fatal(held, err)

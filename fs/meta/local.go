@@ -133,8 +133,8 @@ func (l *Local) propose(body []byte) ([]byte, error) {
 	return results[0], nil
 }
 
-// Carry applies a batch and returns the refused ops.
-func (l *Local) Carry(b Batch) ([]Failure, error) {
+// ApplyBatch applies a batch and returns the refused ops.
+func (l *Local) ApplyBatch(b Batch) ([]Failure, error) {
 	raw, err := l.propose(Encode(b))
 	if err != nil {
 		return nil, err

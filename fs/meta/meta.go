@@ -188,9 +188,9 @@ type Store interface {
 	Apply(ctx context.Context, op Op) (Result, error)
 }
 
-// Unheard is the error of a caller that stopped waiting for an op with an unknown outcome. If the caller proposes the
-// same change again before the outcome is known, the change may happen twice.
-type Unheard struct {
+// UnknownOutcome is the error of a caller that stopped waiting for an op with an unknown outcome. If the caller
+// proposes the same change again before the outcome is known, the change may happen twice.
+type UnknownOutcome struct {
 	Err error // why the caller stopped waiting
 	// Outcome waits until the op has happened or never will, and says which. index is the log index of the op, or 0 if
 	// every view from now on contains the op. An error means that the outcome is still unknown, and that the caller may
@@ -198,8 +198,8 @@ type Unheard struct {
 	Outcome func(ctx context.Context) (happened bool, index uint64, err error)
 }
 
-func (u *Unheard) Error() string { return u.Err.Error() }
-func (u *Unheard) Unwrap() error { return u.Err }
+func (u *UnknownOutcome) Error() string { return u.Err.Error() }
+func (u *UnknownOutcome) Unwrap() error { return u.Err }
 
 // Result is the result of an op. Inode is the inode that the op was about, after the op, if there is one.
 type Result struct {
@@ -527,21 +527,21 @@ const (
 // installation of a snapshot there are no Changes for the skipped entries, and subscribers get Reset(index) instead.
 type Change struct {
 	Index     uint64
-	Session   uint64  // the proposer; 0 if the entry has ops of several sessions
-	Attrs     []Ino   // inodes with changed attributes, parents included
-	Data      []Data  // files with changed bytes
-	Names     []Name  // names with another inode, or none
-	Orphaned  []Ino   // inodes that lost their last name
-	Gone      []Ino   // deleted inodes
-	Delegated []Ino   // new inodes that are delegated to Session
-	Taken     []Taken // existing inodes that are delegated to Session from now on
-	Ended     []Ino   // inodes whose delegation ended
-	Freed     []Freed // blocks that no map names any more
-	Added     []Kept  // new records of maps, and records with changed peers
-	Locked    []Ino   // inodes with changed locks or waiting requests
-	Woken     []Woken // waiting requests for locks that were granted
-	Members   bool    // the members or their facts changed
-	Local     bool    // a Batch that touched only inodes delegated to Session
+	Session   uint64     // the proposer; 0 if the entry has ops of several sessions
+	Attrs     []Ino      // inodes with changed attributes, parents included
+	Data      []Data     // files with changed bytes
+	Names     []Name     // names with another inode, or none
+	Orphaned  []Ino      // inodes that lost their last name
+	Gone      []Ino      // deleted inodes
+	Delegated []Ino      // new inodes that are delegated to Session
+	Taken     []Taken    // existing inodes that are delegated to Session from now on
+	Ended     []Ino      // inodes whose delegation ended
+	Freed     []Freed    // blocks that no map names any more
+	Added     []MapEntry // new records of maps, and records with changed peers
+	Locked    []Ino      // inodes with changed locks or waiting requests
+	Woken     []Woken    // waiting requests for locks that were granted
+	Members   bool       // the members or their facts changed
+	Local     bool       // a Batch that touched only inodes delegated to Session
 	// ShowsEarlier is set if an op of the entry failed, was repeated or changed nothing. The reply to such an op may
 	// reveal any earlier change. For example, fault.Exist reveals that a name was created.
 	ShowsEarlier bool

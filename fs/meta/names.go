@@ -21,11 +21,11 @@ func (a *apply) format(op Format) error {
 	n := &node{Inode: Inode{Ino: Root, Type: Dir, Mode: op.Mode & modeBits, UID: op.UID,
 		GID: op.GID, Nlink: 2, Parent: Root, folded: true,
 		Atime: op.Time, Mtime: op.Time, Ctime: op.Time, Btime: op.Time}}
-	return a.born(n)
+	return a.addInode(n)
 }
 
-// born adds a new inode to the state.
-func (a *apply) born(n *node) error {
+// addInode adds a new inode to the state.
+func (a *apply) addInode(n *node) error {
 	c, err := a.counters()
 	if err != nil {
 		return err
@@ -66,7 +66,7 @@ func (a *apply) create(op Create) error {
 	if ino == 0 {
 		ino = c.next
 		c.next++
-	} else if err := a.unborn(ino, c.next); err != nil {
+	} else if err := a.checkReserved(ino, c.next); err != nil {
 		return err
 	}
 	n := &node{Inode: Inode{Ino: ino, Type: op.Type, Mode: op.Mode & modeBits &^ (op.Umask & 0o777),
@@ -99,7 +99,7 @@ func (a *apply) create(op Create) error {
 	if nameless {
 		n.Nlink, n.Parent = 0, dir.Ino
 	}
-	if err := a.born(n); err != nil {
+	if err := a.addInode(n); err != nil {
 		return err
 	}
 	if nameless {
@@ -109,8 +109,8 @@ func (a *apply) create(op Create) error {
 	return a.enter(dir, e, op.Time)
 }
 
-// unborn returns fault.Invalid unless ino was reserved and is unused.
-func (a *apply) unborn(ino, next Ino) error {
+// checkReserved returns fault.Invalid unless ino was reserved and is unused.
+func (a *apply) checkReserved(ino, next Ino) error {
 	if ino <= Root || ino >= next {
 		return fault.New("create", fault.Invalid, "inode %d is not reserved", ino)
 	}

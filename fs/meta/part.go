@@ -75,7 +75,7 @@ func applyOne(a *apply, op Op) (Result, *Change, error) {
 	}
 	r, err := a.carry(op)
 	if err == nil {
-		err = a.untaken(op)
+		err = a.checkNotTaken(op)
 	}
 	if err == nil {
 		err = a.finish()

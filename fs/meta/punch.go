@@ -51,13 +51,13 @@ func (a *apply) punch(op Punch) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	if err := a.letAllGo(gone); err != nil {
+	if err := a.freeAllBlocks(gone); err != nil {
 		return Result{}, err
 	}
 	if len(gone) > 0 {
 		a.wrote(n, false)
 	}
-	a.dated(n, op.Mtime, op.Time)
+	a.setWriteTimes(n, op.Mtime, op.Time)
 	return Result{More: more}, nil
 }
 

@@ -153,7 +153,7 @@ func (a *apply) writeFreed() error {
 	if len(a.freed) == 0 {
 		return nil
 	}
-	members, err := a.droppers()
+	members, err := a.peersThatFree()
 	if err != nil {
 		return err
 	}

@@ -17,10 +17,10 @@ type Relayout struct{ Dir Ino }
 
 // Recount makes the extents of files want as many replicas as the files' layouts ask for. Repair then makes or removes
 // replicas. Each op changes at most DropMax extents. There may be at most ListMax spots, in ascending order.
-type Recount struct{ Spots []Spot }
+type Recount struct{ Spots []FileOffset }
 
-// Spot is a place in a file. Recount looks at extents that end after Off.
-type Spot struct {
+// FileOffset is a place in a file. Recount looks at extents that end after Off.
+type FileOffset struct {
 	Ino Ino
 	Off int64
 }
@@ -40,20 +40,20 @@ func (o Recount) append(b []byte) []byte {
 
 func readRecount(d *wire.Reader) (o Recount) {
 	for range d.Count(ListMax) {
-		o.Spots = append(o.Spots, Spot{Ino: Ino(d.Uint()), Off: d.Int()})
+		o.Spots = append(o.Spots, FileOffset{Ino: Ino(d.Uint()), Off: d.Int()})
 	}
 	return o
 }
 
-// following is the stored state of a Relayout.
-type following struct {
+// relayoutState is the stored state of a Relayout.
+type relayoutState struct {
 	after Cursor // entries up to here have followed
 	was   []placement.Redundancy
 }
 
 func relayoutKey(dir Ino) []byte { return be(prefix('p'), uint64(dir)) }
 
-func (f following) encode() []byte {
+func (f relayoutState) encode() []byte {
 	b := wire.AppendUint(nil, uint64(f.after))
 	for _, r := range f.was {
 		b = append(b, r.Copies, r.Data, r.Parity)
@@ -61,7 +61,7 @@ func (f following) encode() []byte {
 	return b
 }
 
-func readFollowing(r reader, dir Ino) (f following, ok bool, err error) {
+func readFollowing(r reader, dir Ino) (f relayoutState, ok bool, err error) {
 	b, ok, err := r.Get(relayoutKey(dir))
 	if err != nil || !ok {
 		return f, false, err

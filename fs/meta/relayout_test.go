@@ -96,12 +96,12 @@ func TestRecount(t *testing.T) {
 		d.setLayout(ino, placement.Layout{Copies: 1}) // each extent has one replica, and two are wanted so far
 	}
 	below := func() uint64 { return d.usage().BelowExtents }
-	d.do(Recount{Spots: []Spot{{Ino: f, Off: 90 * 512}, {Ino: g}}})
+	d.do(Recount{Spots: []FileOffset{{Ino: f, Off: 90 * 512}, {Ino: g}}})
 	if n := below(); n != 105 {
 		t.Fatalf("%d extents are below their target after one op", n)
 	}
-	d.do(Recount{Spots: []Spot{{Ino: f}, {Ino: g}}})
-	d.do(Recount{Spots: []Spot{{Ino: f, Off: DropMax * 512}, {Ino: g}, {Ino: 4711}}})
+	d.do(Recount{Spots: []FileOffset{{Ino: f}, {Ino: g}}})
+	d.do(Recount{Spots: []FileOffset{{Ino: f, Off: DropMax * 512}, {Ino: g}, {Ino: 4711}}})
 	if n := below(); n != 0 {
 		t.Fatalf("%d extents are below their target", n)
 	}

@@ -22,7 +22,7 @@ func (o Renew) append(b []byte) []byte { return o.Replace.append(wire.AppendBool
 
 // addShared adds an extent to n's map, and counts it. If the flag "again" is set, another record must name all of it.
 func (a *apply) addShared(n *node, rec record, again bool) error {
-	if err := a.housed(rec.Location.Peers); err != nil {
+	if err := a.checkHasMember(rec.Location.Peers); err != nil {
 		return err
 	}
 	for _, p := range rec.Location.Peers {
@@ -39,6 +39,6 @@ func (a *apply) addShared(n *node, rec record, again bool) error {
 		return err
 	}
 	rec.shared = true
-	a.ch.Added = append(a.ch.Added, Kept{n.Ino, rec.Extent})
+	a.ch.Added = append(a.ch.Added, MapEntry{n.Ino, rec.Extent})
 	return a.addRecord(n, rec)
 }

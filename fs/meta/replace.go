@@ -57,7 +57,7 @@ func (a *apply) replace(op Replace, add func(*node, record) error) error {
 		if k := find(op.New, rec.Extent); k >= 0 && !rec.striped() {
 			gone.Peers = without(gone.Peers, op.New[k].Location.Peers)
 		}
-		if err := a.letGo(gone); err != nil {
+		if err := a.freeBlocks(gone); err != nil {
 			return err
 		}
 	}
@@ -87,11 +87,11 @@ func (a *apply) replace(op Replace, add func(*node, record) error) error {
 // blocks are about to be deleted there.
 func (a *apply) keep(n *node, next, old record) error {
 	if len(without(next.Location.Peers, old.Location.Peers)) > 0 {
-		if err := a.housed(next.Location.Peers); err != nil {
+		if err := a.checkHasMember(next.Location.Peers); err != nil {
 			return err
 		}
 	}
-	a.ch.Added = append(a.ch.Added, Kept{n.Ino, next.Extent})
+	a.ch.Added = append(a.ch.Added, MapEntry{n.Ino, next.Extent})
 	next.shared = old.shared
 	if !old.shared {
 		return a.addRecord(n, next)

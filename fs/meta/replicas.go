@@ -9,8 +9,8 @@ import (
 	"dfs/fs/extent"
 )
 
-// Kept is an extent in a file's map.
-type Kept struct {
+// MapEntry is an extent in a file's map.
+type MapEntry struct {
 	Ino    Ino
 	Extent extent.Extent
 }
@@ -18,7 +18,9 @@ type Kept struct {
 // Replicas checks up to examine extents after a place. It returns those that a peer should have a replica of, and the
 // place to continue; done says that there are no more. A zero peer means all extents. Whole shards come last, as parts
 // of the file Striped.
-func (v *Image) Replicas(of cluster.PeerID, after Place, examine int) (list []Kept, next Place, done bool, err error) {
+func (v *Image) Replicas(
+	of cluster.PeerID, after Place, examine int,
+) (list []MapEntry, next Place, done bool, err error) {
 	var found []short
 	examine, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec record) {
 		if !rec.striped() && (of.IsZero() || slices.Contains(rec.Location.Peers, of)) {
@@ -28,9 +30,9 @@ func (v *Image) Replicas(of cluster.PeerID, after Place, examine int) (list []Ke
 	if err != nil {
 		return nil, after, false, err
 	}
-	living, err := v.living(found)
+	living, err := v.withoutDoomed(found)
 	for _, s := range living {
-		list = append(list, Kept{s.Ino, s.Extent})
+		list = append(list, MapEntry{s.Ino, s.Extent})
 	}
 	if err != nil || !done {
 		return list, next, done, err
@@ -38,7 +40,7 @@ func (v *Image) Replicas(of cluster.PeerID, after Place, examine int) (list []Ke
 	next, done, err = v.eachStripe(next, examine, func(s Stripe) {
 		for i, p := range s.Peers {
 			if of.IsZero() || p == of {
-				list = append(list, Kept{Striped, s.Shard(i)})
+				list = append(list, MapEntry{Striped, s.Shard(i)})
 			}
 		}
 	})
@@ -46,7 +48,7 @@ func (v *Image) Replicas(of cluster.PeerID, after Place, examine int) (list []Ke
 }
 
 // Place returns the place after k in the walk over all extents.
-func (k Kept) Place() Place {
+func (k MapEntry) Place() Place {
 	if k.Ino == Striped {
 		return Place{Stripe: placement.ShardOf(k.Extent.Span.Extent, 0)}
 	}
@@ -55,11 +57,11 @@ func (k Kept) Place() Place {
 
 // Pieces returns the pieces of an extent in a file's map within [off, off+n). A deleted file has none. For the file
 // Striped it returns the whole shard, while its stripe exists.
-func (v *Image) Pieces(id blockstore.ID, ino Ino, off, n int64) (list []Kept, err error) {
+func (v *Image) Pieces(id blockstore.ID, ino Ino, off, n int64) (list []MapEntry, err error) {
 	if ino == Striped {
 		s, ok, err := v.Stripe(id)
 		if i := placement.ShardNumber(id); ok && err == nil && i < len(s.Peers) {
-			list = append(list, Kept{Striped, s.Shard(i)})
+			list = append(list, MapEntry{Striped, s.Shard(i)})
 		}
 		return list, err
 	}
@@ -69,7 +71,7 @@ func (v *Image) Pieces(id blockstore.ID, ino Ino, off, n int64) (list []Kept, er
 	m, err := v.Extents(ino, max(0, off), n)
 	for _, e := range m {
 		if e.Span.Extent == id {
-			list = append(list, Kept{ino, e})
+			list = append(list, MapEntry{ino, e})
 		}
 	}
 	return list, err

@@ -24,7 +24,7 @@ const (
 // permit returns fault.Permission, or fault.ReadOnly for a reader, unless the proposer's role permits op.
 func (a *apply) permit(op Op) error {
 	switch {
-	case a.c.Role == cluster.Admin || settles(op, a.c):
+	case a.c.Role == cluster.Admin || isHousekeeping(op, a.c):
 		return nil
 	case a.c.Role != cluster.User:
 		return fault.New("change", fault.ReadOnly, "this machine has the role %s", a.c.Role)
@@ -36,8 +36,8 @@ func (a *apply) permit(op Op) error {
 	return err
 }
 
-// settles reports whether op is one that every mount and every disk needs, even if it only reads.
-func settles(op Op, c state.Context) bool {
+// isHousekeeping reports whether op is one that every mount and every disk needs, even if it only reads.
+func isHousekeeping(op Op, c state.Context) bool {
 	switch op := op.(type) {
 	case EndDelegation:
 		return op.Session == c.Session
@@ -46,13 +46,13 @@ func settles(op Op, c state.Context) bool {
 	case Unlock:
 		return true
 	case Replace:
-		return withdraws(op, c.Peer)
+		return reportsLostReplica(op, c.Peer)
 	}
 	return false
 }
 
-// withdraws reports whether op only says that a peer has lost its replica.
-func withdraws(op Replace, peer cluster.PeerID) bool {
+// reportsLostReplica reports whether op only says that a peer has lost its replica.
+func reportsLostReplica(op Replace, peer cluster.PeerID) bool {
 	if len(op.Old) != 1 || len(op.New) != 1 {
 		return false
 	}

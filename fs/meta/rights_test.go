@@ -144,7 +144,7 @@ func TestWhatRolesMayChange(t *testing.T) {
 			if !batchable(op) {
 				continue
 			}
-			failed, err := g.roles[role].Carry(Batch{For: g.roles[role].Session(), Upto: 1, Ops: []Op{op}})
+			failed, err := g.roles[role].ApplyBatch(Batch{For: g.roles[role].Session(), Upto: 1, Ops: []Op{op}})
 			if err != nil || (len(failed) > 0) != (want != ok) {
 				t.Errorf("%s by %v in a batch: %v, %v", x.what, role, failed, err)
 			}
@@ -166,7 +166,8 @@ func TestReplicasThatRolesMayWithdraw(t *testing.T) {
 		{[]extent.Extent{less}, true}, {[]extent.Extent{none}, false}, {[]extent.Extent{other}, false}, {nil, false},
 	} {
 		op := Replace{Old: []extent.Extent{was}, New: x.next}
-		if got := withdraws(op, b); got != x.want || !slices.Equal(was.Location.Peers, []cluster.PeerID{a, b}) {
+		got := reportsLostReplica(op, b)
+		if got != x.want || !slices.Equal(was.Location.Peers, []cluster.PeerID{a, b}) {
 			t.Errorf("%+v: %v", x.next, got)
 		}
 	}

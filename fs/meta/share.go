@@ -218,9 +218,9 @@ func (a *apply) release(s blockstore.Span, peers []cluster.PeerID) error {
 
 func equalRuns(x, y runs.Set) bool { return len(x.Minus(y)) == 0 && len(y.Minus(x)) == 0 }
 
-// letGo frees the blocks of a record, or of a piece of one. If it is shared, it frees only the blocks that no other
-// record names.
-func (a *apply) letGo(f Freed) error {
+// freeBlocks frees the blocks of a record, or of a piece of one. If it is shared, it frees only the blocks that no
+// other record names.
+func (a *apply) freeBlocks(f Freed) error {
 	if f.shared {
 		return a.release(f.Span, f.Peers)
 	}
@@ -228,16 +228,16 @@ func (a *apply) letGo(f Freed) error {
 	return nil
 }
 
-func (a *apply) letAllGo(list []Freed) error {
+func (a *apply) freeAllBlocks(list []Freed) error {
 	for _, f := range list {
-		if err := a.letGo(f); err != nil {
+		if err := a.freeBlocks(f); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// freed returns rec as an argument for letGo.
+// freed returns rec as an argument for freeBlocks.
 func (rec record) freed() Freed {
 	return Freed{Span: rec.Span, Peers: rec.holders(), shared: rec.shared}
 }
@@ -253,7 +253,7 @@ func (a *apply) addNew(n *node, rec record) error {
 	if rec.Inline != "" {
 		return a.addRecord(n, rec)
 	}
-	if err := a.housed(rec.Location.Peers); err != nil {
+	if err := a.checkHasMember(rec.Location.Peers); err != nil {
 		return err
 	}
 	shared, err := a.isShared(rec.Span.Extent)
@@ -265,7 +265,7 @@ func (a *apply) addNew(n *node, rec record) error {
 			return err
 		}
 	}
-	a.ch.Added = append(a.ch.Added, Kept{n.Ino, rec.Extent})
+	a.ch.Added = append(a.ch.Added, MapEntry{n.Ino, rec.Extent})
 	return a.addRecord(n, rec)
 }
 

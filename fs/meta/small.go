@@ -95,7 +95,7 @@ func (a *apply) packSmallOne(op PackSmall, p Packed) (packed bool, err error) {
 	if err := a.dropRecord(n, rec); err != nil {
 		return false, err
 	}
-	if err := a.letGo(rec.freed()); err != nil {
+	if err := a.freeBlocks(rec.freed()); err != nil {
 		return false, err
 	}
 	rec.Span = blockstore.Span{Extent: op.Span.Extent, First: p.At, Count: p.Span.Count}
@@ -127,7 +127,7 @@ func (u *misfits) small(rec record) error {
 	if !sparse && (!tiny || live > rec.Span.Count) {
 		return nil
 	}
-	piece, young, err := u.ripe(rec)
+	piece, young, err := u.rewritable(rec)
 	u.found.Unripe = u.found.Unripe || young
 	if piece != nil {
 		u.found.Small = append(u.found.Small, Small{*piece, sparse})

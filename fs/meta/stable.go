@@ -217,7 +217,7 @@ func isSynced(w unsyncedPart, marks map[cluster.PeerID]uint64, absent, members [
 func (a *apply) retirePart(w unsyncedPart, room int) (whole bool, err error) {
 	a.load += (2 + len(w.peers)) * keyBytes
 	for len(w.replaced) > 0 && a.load < room {
-		if err := a.letGo(w.replaced[0]); err != nil {
+		if err := a.freeBlocks(w.replaced[0]); err != nil {
 			return false, err
 		}
 		w.replaced = w.replaced[1:]

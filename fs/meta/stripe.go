@@ -308,7 +308,7 @@ func (a *apply) pack(op Pack) error {
 		return fault.New("pack", fault.Conflict, "most of the %d pieces have changed", len(op.Pieces))
 	}
 	for i := range s.Peers {
-		a.ch.Added = append(a.ch.Added, Kept{Striped, s.Shard(i)})
+		a.ch.Added = append(a.ch.Added, MapEntry{Striped, s.Shard(i)})
 	}
 	return nil
 }
@@ -372,7 +372,7 @@ func (a *apply) packOne(s *stripe, p Packed) error {
 	if err := a.dropRecord(n, rec); err != nil {
 		return err
 	}
-	if err := a.letGo(rec.freed()); err != nil {
+	if err := a.freeBlocks(rec.freed()); err != nil {
 		return err
 	}
 	next := record{gen: rec.gen, copies: n.Layout.Replicas(), shared: true}
@@ -420,7 +420,7 @@ func (a *apply) moveShard(op MoveShard) error {
 	s.Peers[i] = op.To
 	whole := s.Shard(i)
 	a.free(whole.Span, []cluster.PeerID{op.From})
-	a.ch.Added = append(a.ch.Added, Kept{Striped, whole})
+	a.ch.Added = append(a.ch.Added, MapEntry{Striped, whole})
 	return nil
 }
 

@@ -251,12 +251,12 @@ func TestFailuresThatAStripeSurvives(t *testing.T) {
 		if c.less > 0 != (p.Less.Extents > 0) && c.only == 0 {
 			t.Errorf("without %v: %+v", c.gone, p)
 		}
-		inos, _, _, err := v.Homeless(stay, Place{}, 1<<20, 10)
+		inos, _, _, err := v.WithoutReplicaOn(stay, Place{}, 1<<20, 10)
 		if err != nil || len(inos) < c.homeless || c.homeless == 0 && len(inos) > 0 {
 			t.Errorf("without %v: %v (%v) of %d and %d are lost", c.gone, inos, err, a, b)
 		}
 	}
-	held, err := v.Held()
+	held, err := v.BlocksByPeer()
 	if err != nil || held[s.Peers[0]] != 2 || held[s.Peers[2]] != 2 || held[d.peers[3]] != 0 {
 		t.Errorf("%v %v", held, err)
 	}

@@ -56,7 +56,7 @@ func (v *Image) SurplusIn(
 	if err != nil {
 		return nil, after, false, err
 	}
-	list, err = v.living(found)
+	list, err = v.withoutDoomed(found)
 	return list, next, done, err
 }
 
@@ -93,7 +93,7 @@ func (v *Image) CountsOf(ino Ino) (surplus []Short, lacking int, err error) {
 
 // SharedIn checks up to examine extents after a place. It returns the replicated ones that several records may name,
 // and the place to continue; done says that there are no more. If nothing was ever shared, it reads no record.
-func (v *Image) SharedIn(after Place, examine int) (list []Kept, next Place, done bool, err error) {
+func (v *Image) SharedIn(after Place, examine int) (list []MapEntry, next Place, done bool, err error) {
 	if c, err := readCounters(v.r); err != nil || c.shared == (blockstore.ID{}) {
 		return nil, after, true, err
 	}
@@ -106,9 +106,9 @@ func (v *Image) SharedIn(after Place, examine int) (list []Kept, next Place, don
 	if err != nil {
 		return nil, after, false, err
 	}
-	living, err := v.living(found)
+	living, err := v.withoutDoomed(found)
 	for _, s := range living {
-		list = append(list, Kept{s.Ino, s.Extent})
+		list = append(list, MapEntry{s.Ino, s.Extent})
 	}
 	return list, next, done, err
 }

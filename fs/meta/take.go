@@ -51,10 +51,10 @@ func (a *apply) take(op Take) error {
 	return nil
 }
 
-// untaken returns fault.Delegated if op uses an inode that another session has taken. Ops that change neither names nor
-// bytes nor attributes for programs are always possible. For inodes that another session has created there is no such
-// check: no mount knows them before it has recalled them.
-func (a *apply) untaken(op Op) error {
+// checkNotTaken returns fault.Delegated if op uses an inode that another session has taken. Ops that change neither
+// names nor bytes nor attributes for programs are always possible. For inodes that another session has created there is
+// no such check: no mount knows them before it has recalled them.
+func (a *apply) checkNotTaken(op Op) error {
 	switch op.(type) {
 	case Create, Link, Unlink, Rmdir, Rename, SetAttr, SetXattr, RemoveXattr, Commit, Punch, Clone:
 	default:

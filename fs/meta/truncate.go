@@ -106,7 +106,7 @@ func (a *apply) cut(n *node, size int64, limit int) (dropped int, err error) {
 			}
 			gone = rec.piece(rest)
 		}
-		if err := a.letGo(gone.freed()); err != nil {
+		if err := a.freeBlocks(gone.freed()); err != nil {
 			return 0, err
 		}
 	}
@@ -239,7 +239,7 @@ func (a *apply) trimmed(n *node) error {
 		if err := a.dropDoomed(n, rec); err != nil {
 			return err
 		}
-		if err := a.letGo(rec.freed()); err != nil {
+		if err := a.freeBlocks(rec.freed()); err != nil {
 			return err
 		}
 	}

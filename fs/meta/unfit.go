@@ -22,9 +22,9 @@ type Unfit struct {
 // Misfits is the result of a walk over extents.
 type Misfits struct {
 	Pieces  []Unfit
-	Recount []Spot // files with extents that want another number of replicas than the file's layout
-	Young   bool   // some pieces were written too recently, or may not be on disk yet
-	Plain   bool   // some replicas are not encrypted
+	Recount []FileOffset // files with extents that want another number of replicas than the file's layout
+	Young   bool         // some pieces were written too recently, or may not be on disk yet
+	Plain   bool         // some replicas are not encrypted
 
 	Small  []Small // pieces that fit, and are worth packing
 	Unripe bool    // Young for such pieces
@@ -116,7 +116,7 @@ func (u *misfits) look(rec record) error {
 	case fits:
 		return u.small(rec)
 	}
-	piece, young, err := u.ripe(rec)
+	piece, young, err := u.rewritable(rec)
 	u.found.Young = u.found.Young || young
 	if piece != nil {
 		u.found.Pieces = append(u.found.Pieces, *piece)
@@ -124,8 +124,8 @@ func (u *misfits) look(rec record) error {
 	return err
 }
 
-// ripe returns rec as a piece that may be written anew, or nil. young says that it may be later.
-func (u *misfits) ripe(rec record) (piece *Unfit, young bool, err error) {
+// rewritable returns rec as a piece that may be written anew, or nil. young says that it may be later.
+func (u *misfits) rewritable(rec record) (piece *Unfit, young bool, err error) {
 	if !u.known {
 		if u.busy, err = isUnsynced(u.v.r, u.file.Ino); err != nil {
 			return nil, false, err
@@ -163,7 +163,7 @@ func (u *misfits) fits(rec record) (bool, error) {
 // ones that do not fit are found after it.
 func (u *misfits) recount(rec record) {
 	if k := len(u.found.Recount) - 1; k < 0 || u.found.Recount[k].Ino != u.file.Ino {
-		u.found.Recount = append(u.found.Recount, Spot{Ino: u.file.Ino, Off: rec.Off})
+		u.found.Recount = append(u.found.Recount, FileOffset{Ino: u.file.Ino, Off: rec.Off})
 	}
 }
 

@@ -241,8 +241,8 @@ func (v *Image) Usage() (Usage, error) {
 	return u, err
 }
 
-// Held returns the number of blocks that the maps place on each peer, including removed members.
-func (v *Image) Held() (map[cluster.PeerID]uint64, error) {
+// BlocksByPeer returns the number of blocks that the maps place on each peer, including removed members.
+func (v *Image) BlocksByPeer() (map[cluster.PeerID]uint64, error) {
 	held := map[cluster.PeerID]uint64{}
 	err := eachBucket(v.r, func(b bucket) {
 		for _, p := range b.peers {

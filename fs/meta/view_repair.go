@@ -78,7 +78,7 @@ func (v *Image) Repairs(after Place, examine int) (below []Short, next Place, do
 	if err != nil {
 		return nil, after, false, err
 	}
-	if below, err = v.living(list); err != nil || !done {
+	if below, err = v.withoutDoomed(list); err != nil || !done {
 		return below, next, done, err
 	}
 	next, done, err = v.eachStripe(next, examine, func(s Stripe) {
@@ -123,8 +123,8 @@ func (v *Image) eachRecord(after Place, examine int, fn func(Ino, record)) (
 	return examine, next, done, err
 }
 
-// living removes doomed records, which need no repair.
-func (v *Image) living(list []short) (kept []Short, err error) {
+// withoutDoomed removes doomed records, which need no repair.
+func (v *Image) withoutDoomed(list []short) (kept []Short, err error) {
 	var n Inode
 	var cs cuts
 	for _, s := range list {

@@ -17,8 +17,8 @@ func (a *Amount) plus(b Amount) {
 	a.Blocks += b.Blocks
 }
 
-// Parting is the effect of removing some peers.
-type Parting struct {
+// RemovalEffect is the effect of removing some peers.
+type RemovalEffect struct {
 	Held Amount // data that the maps place on one of them
 	Only Amount // the part without a replica on the remaining peers, which would be lost
 	Less Amount // the part with fewer replicas than wanted, although the remaining peers are enough for more
@@ -26,7 +26,7 @@ type Parting struct {
 
 // Without returns the effect on the data of the peers in the list "gone" if only those in the list "stay" were left. It
 // reads the histogram, not the extents.
-func (v *Image) Without(gone, stay []cluster.PeerID) (p Parting, err error) {
+func (v *Image) Without(gone, stay []cluster.PeerID) (p RemovalEffect, err error) {
 	stay = sortPeers(slices.Clone(stay))
 	err = eachBucket(v.r, func(b bucket) {
 		if !slices.ContainsFunc(b.peers, func(id cluster.PeerID) bool { return slices.Contains(gone, id) }) {
@@ -42,7 +42,7 @@ func (v *Image) Without(gone, stay []cluster.PeerID) (p Parting, err error) {
 		}
 	})
 	if err != nil {
-		return Parting{}, err
+		return RemovalEffect{}, err
 	}
 	err = eachStripes(v.r, func(b stripes) {
 		going := 0
@@ -111,9 +111,9 @@ func (v *Image) readable(rec record, stay []cluster.PeerID) (bool, error) {
 	return have >= int(rec.Location.Data) || isMember(stay, m[0].Holders()[0]), nil
 }
 
-// Homeless returns up to limit files with an extent that has no replica on any of the given peers. It checks up to
-// examine extents after a place, and returns the place to continue; done says that there are no more.
-func (v *Image) Homeless(stay []cluster.PeerID, after Place, examine, limit int) (
+// WithoutReplicaOn returns up to limit files with an extent that has no replica on any of the given peers. It checks up
+// to examine extents after a place, and returns the place to continue; done says that there are no more.
+func (v *Image) WithoutReplicaOn(stay []cluster.PeerID, after Place, examine, limit int) (
 	inos []Ino, next Place, done bool, err error,
 ) {
 	stay = sortPeers(slices.Clone(stay))

@@ -73,7 +73,7 @@ func attachHelper(point string, o Options) (int, error) {
 	theirs.Close()
 	if err != nil {
 		err := fault.New("mount "+point, fault.Permission, "fusermount3: %s", strings.TrimSpace(string(out)))
-		if advice, barred := Barred(point); barred {
+		if advice, barred := BlockedByAppArmor(point); barred {
 			return -1, fault.Advise(err, "%s", advice)
 		}
 		return -1, err

@@ -29,13 +29,13 @@ import (
 func (k *Keeper) Align(ctx context.Context, may func() error) (aligned, left int, err error) {
 	members := k.o.Members()
 	models := map[blockstore.ID]model{}
-	if err := k.eachShared(ctx, may, func(v *meta.Image, list []meta.Kept) error {
+	if err := k.eachShared(ctx, may, func(v *meta.Image, list []meta.MapEntry) error {
 		return findModels(v, members, list, models)
 	}); err != nil || len(models) == 0 {
 		return 0, 0, err
 	}
 	var plans []plan
-	err = k.eachShared(ctx, may, func(v *meta.Image, list []meta.Kept) error {
+	err = k.eachShared(ctx, may, func(v *meta.Image, list []meta.MapEntry) error {
 		more, err := k.alignments(v, members, list, models)
 		plans = append(plans, more...)
 		for err == nil && len(plans) > 0 {
@@ -53,7 +53,7 @@ func (k *Keeper) Align(ctx context.Context, may func() error) (aligned, left int
 }
 
 // eachShared calls fn for all replicated extents that several records may name, some at a time.
-func (k *Keeper) eachShared(ctx context.Context, may func() error, fn func(*meta.Image, []meta.Kept) error) error {
+func (k *Keeper) eachShared(ctx context.Context, may func() error, fn func(*meta.Image, []meta.MapEntry) error) error {
 	var at meta.Place
 	for done := false; !done; {
 		if err := may(); err != nil {
@@ -64,7 +64,7 @@ func (k *Keeper) eachShared(ctx context.Context, may func() error, fn func(*meta
 		if err != nil {
 			return err
 		}
-		var list []meta.Kept
+		var list []meta.MapEntry
 		if list, at, done, err = v.SharedIn(at, examine); err == nil {
 			err = fn(v, list)
 		}
@@ -99,7 +99,7 @@ func (m model) better(o model) bool {
 }
 
 // findModels adds the best replicas of those extents in list that have more replicas than a file of theirs names.
-func findModels(v *meta.Image, members cluster.View, list []meta.Kept, models map[blockstore.ID]model) error {
+func findModels(v *meta.Image, members cluster.View, list []meta.MapEntry, models map[blockstore.ID]model) error {
 	for _, kept := range list {
 		e := kept.Extent
 		m := model{blocks: e.Span.Count, peers: e.Location.Peers}
@@ -138,7 +138,7 @@ func holdersOf(shared []meta.Holding, s blockstore.Span) (ids []cluster.PeerID) 
 
 // alignments returns the changes that make the records in list name the replicas of their models.
 func (k *Keeper) alignments(
-	v *meta.Image, members cluster.View, list []meta.Kept, models map[blockstore.ID]model,
+	v *meta.Image, members cluster.View, list []meta.MapEntry, models map[blockstore.ID]model,
 ) (plans []plan, err error) {
 	for _, kept := range list {
 		e := kept.Extent

@@ -69,7 +69,7 @@ func (s *Shared) end(m *move) {
 const sharedMax = 1 << 18
 
 // follows returns the move that another name of an extent has made, if kept can do the same.
-func (s *Shared) follows(kept meta.Kept) (from, to cluster.PeerID, ok bool) {
+func (s *Shared) follows(kept meta.MapEntry) (from, to cluster.PeerID, ok bool) {
 	m := s.moved[kept.Extent.Span.Extent]
 	if m == nil || kept.Ino == meta.Striped {
 		return from, to, false
@@ -200,7 +200,7 @@ func (k *Keeper) chooseMoves(o Balancing, at meta.Place) (moves []*move, next me
 }
 
 // movable returns an extent as a plan wants it.
-func movable(v *meta.Image, kept meta.Kept) (balance.Extent, error) {
+func movable(v *meta.Image, kept meta.MapEntry) (balance.Extent, error) {
 	e := kept.Extent
 	item := balance.Extent{Bytes: e.Span.Bytes(), Holders: e.Holders()}
 	if kept.Ino == meta.Striped {

@@ -30,14 +30,14 @@ type Claims struct {
 	View    func() (*meta.Image, error)
 	Live    func(context.Context, blockstore.ID) (runs.Set, error) // returns the blocks that the store has of an extent
 	Propose func(context.Context, meta.Op) (meta.Result, error)
-	Damaged func(meta.Kept) // called for an extent that is missing here and has no other replica
+	Damaged func(meta.MapEntry) // called for an extent that is missing here and has no other replica
 
 	walking bool       // all extents that this peer should hold are being checked
 	at      meta.Place // position of that walk; only Look uses these two fields
 
 	mu   sync.Mutex
-	news []meta.Kept // extents that are not checked yet
-	many bool        // news overflowed, or entries were skipped: all extents must be checked
+	news []meta.MapEntry // extents that are not checked yet
+	many bool            // news overflowed, or entries were skipped: all extents must be checked
 }
 
 // Applied takes the changes of an entry after its state can be read. It returns quickly.
@@ -49,7 +49,7 @@ func (c *Claims) Applied(ch *meta.Change) {
 	}
 }
 
-func (c *Claims) add(list ...meta.Kept) {
+func (c *Claims) add(list ...meta.MapEntry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.news = append(c.news, list...); len(c.news) > claimsMax {
@@ -107,7 +107,7 @@ func (c *Claims) Look(ctx context.Context) (lost int, done bool, err error) {
 
 // look removes this peer from the locations of the pieces of k that are still in v and missing here. It returns their
 // number.
-func (c *Claims) look(ctx context.Context, v *meta.Image, k meta.Kept) (lost int, err error) {
+func (c *Claims) look(ctx context.Context, v *meta.Image, k meta.MapEntry) (lost int, err error) {
 	id := k.Extent.Span.Extent
 	live, err := c.Live(ctx, id)
 	if err != nil || len(blocksOf(k.Extent).Minus(live)) == 0 {

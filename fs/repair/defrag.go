@@ -42,7 +42,7 @@ func (k *Keeper) Defragment(ctx context.Context, calm time.Duration, rate int64)
 	var at meta.Place
 	for done := false; !done; {
 		began := time.Now()
-		var list []meta.Crowd
+		var list []meta.FragmentedWindow
 		if list, at, done, err = k.crowds(at); err != nil {
 			return bytes, young, err
 		}
@@ -67,13 +67,13 @@ func (k *Keeper) Defragment(ctx context.Context, calm time.Duration, rate int64)
 	return bytes, young, nil
 }
 
-func (k *Keeper) crowds(at meta.Place) ([]meta.Crowd, meta.Place, bool, error) {
+func (k *Keeper) crowds(at meta.Place) ([]meta.FragmentedWindow, meta.Place, bool, error) {
 	v, err := k.o.View()
 	if err != nil {
 		return nil, at, false, err
 	}
 	defer v.Close()
-	return v.Crowds(at, crowdLook, crowdMin)
+	return v.FragmentedWindows(at, crowdLook, crowdMin)
 }
 
 // Gather rewrites the window of ino at off if that leaves much fewer pieces. It returns the number of rewritten bytes.

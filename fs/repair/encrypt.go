@@ -55,7 +55,7 @@ func (k *Keeper) eachPlain(ctx context.Context, fn func([]meta.Unfit) error) err
 			return err
 		}
 		var list []meta.Unfit
-		list, at, done, err = v.Plain(at, examine)
+		list, at, done, err = v.Unencrypted(at, examine)
 		v.Close()
 		if err != nil {
 			return err

@@ -37,7 +37,7 @@ type Health struct {
 }
 
 // report reports a bad replica once.
-func (h *Healer) report(s *suspect, pieces []meta.Kept, bad runs.Set, c blockstore.Condition) {
+func (h *Healer) report(s *suspect, pieces []meta.MapEntry, bad runs.Set, c blockstore.Condition) {
 	if s.found != "" {
 		return
 	}
@@ -57,7 +57,7 @@ func (h *Healer) report(s *suspect, pieces []meta.Kept, bad runs.Set, c blocksto
 }
 
 // reportDamage notes that blocks are lost everywhere, and reports that once.
-func (h *Healer) reportDamage(s *suspect, pieces []meta.Kept, gone runs.Set) {
+func (h *Healer) reportDamage(s *suspect, pieces []meta.MapEntry, gone runs.Set) {
 	var list []Finding
 	for _, k := range pieces {
 		for _, r := range gone.And(blocksOf(k.Extent)) {
@@ -74,7 +74,7 @@ func (h *Healer) reportDamage(s *suspect, pieces []meta.Kept, gone runs.Set) {
 	}
 }
 
-func (h *Healer) tell(s *suspect, state FindingState, pieces []meta.Kept, bad runs.Set) {
+func (h *Healer) tell(s *suspect, state FindingState, pieces []meta.MapEntry, bad runs.Set) {
 	f := Finding{State: state, Ino: s.ino, Extent: s.id, Blocks: bad.Len()}
 	for _, k := range pieces {
 		if here := bad.And(blocksOf(k.Extent)); len(here) > 0 {

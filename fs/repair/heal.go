@@ -235,7 +235,7 @@ func (h *Healer) place(v *meta.Image, list []*suspect, conds []blockstore.Condit
 	h.mu.Unlock()
 	var at meta.Place
 	for done := false; !done; {
-		var found []meta.Kept
+		var found []meta.MapEntry
 		var err error
 		if found, at, done, err = v.Replicas(h.Self, at, examine); err != nil {
 			return

@@ -84,7 +84,7 @@ func (h *Healer) whole(s *suspect) outcome {
 
 // pieces returns the parts of the extent that this peer should hold, for the suspect's file and for others that share
 // it. The second result is the number of parts for the suspect's file.
-func (h *Healer) pieces(v *meta.Image, s *suspect, c blockstore.Condition) (all []meta.Kept, own int, err error) {
+func (h *Healer) pieces(v *meta.Image, s *suspect, c blockstore.Condition) (all []meta.MapEntry, own int, err error) {
 	h.reading.Lock() // several suspects are healed at once with one view
 	defer h.reading.Unlock()
 	list, err := h.piecesOf(v, s, c)
@@ -98,8 +98,8 @@ func (h *Healer) pieces(v *meta.Image, s *suspect, c blockstore.Condition) (all 
 // sharedPieces returns the parts of an extent that this peer should hold only for other files than the suspect's. list
 // has the parts for that file. The other files are unknown, so the pieces get the offset for which the extent was first
 // written.
-func (h *Healer) sharedPieces(s *suspect, c blockstore.Condition, shared []meta.Holding, list []meta.Kept) (
-	more []meta.Kept,
+func (h *Healer) sharedPieces(s *suspect, c blockstore.Condition, shared []meta.Holding, list []meta.MapEntry) (
+	more []meta.MapEntry,
 ) {
 	var wanted runs.Set
 	for _, x := range shared {
@@ -132,7 +132,7 @@ func (h *Healer) sharedPieces(s *suspect, c blockstore.Condition, shared []meta.
 				e.Location.Peers = append(e.Location.Peers, x.Peer)
 			}
 		}
-		more = append(more, meta.Kept{Ino: ino, Extent: e})
+		more = append(more, meta.MapEntry{Ino: ino, Extent: e})
 	}
 	return more
 }
@@ -152,30 +152,30 @@ func byHolders(blocks runs.Set, shared []meta.Holding) []runs.Run {
 	return list
 }
 
-func (h *Healer) piecesOf(v *meta.Image, s *suspect, c blockstore.Condition) ([]meta.Kept, error) {
+func (h *Healer) piecesOf(v *meta.Image, s *suspect, c blockstore.Condition) ([]meta.MapEntry, error) {
 	shard, isShard, err := v.Stripe(s.id)
 	if err != nil {
 		return nil, err
 	}
 	if isShard { // other shards are rebuilt from all of it, whatever files name
 		if i := placement.ShardNumber(s.id); i < len(shard.Peers) && shard.Peers[i] == h.Self {
-			return []meta.Kept{{Ino: meta.Striped, Extent: shard.Shard(i)}}, nil
+			return []meta.MapEntry{{Ino: meta.Striped, Extent: shard.Shard(i)}}, nil
 		}
 		return nil, nil
 	}
-	var list []meta.Kept
+	var list []meta.MapEntry
 	if c.Noted { // the extent is almost always at the offset that it was written for
 		list, err = v.Pieces(s.id, s.ino, c.Note.Off, int64(c.Blocks)*blockstore.Size)
 	}
 	if err == nil && (!c.Noted || covered(list) < c.Blocks) {
 		list, err = v.Pieces(s.id, s.ino, 0, meta.SizeMax)
 	}
-	return slices.DeleteFunc(list, func(k meta.Kept) bool {
+	return slices.DeleteFunc(list, func(k meta.MapEntry) bool {
 		return !slices.Contains(k.Extent.Location.Peers, h.Self)
 	}), err
 }
 
-func covered(list []meta.Kept) uint32 {
+func covered(list []meta.MapEntry) uint32 {
 	var all runs.Set
 	for _, k := range list {
 		all = all.Union(blocksOf(k.Extent))
@@ -184,7 +184,7 @@ func covered(list []meta.Kept) uint32 {
 }
 
 // lacks returns the blocks of pieces that a store in condition c does not have.
-func lacks(pieces []meta.Kept, c blockstore.Condition) (bad runs.Set) {
+func lacks(pieces []meta.MapEntry, c blockstore.Condition) (bad runs.Set) {
 	good := c.Live.Minus(c.Bad)
 	for _, k := range pieces {
 		bad = bad.Union(blocksOf(k.Extent).Minus(good))
@@ -217,7 +217,7 @@ func (g *fetchedBlocks) add(r runs.Run, b []byte) {
 	g.set = g.set.Add(r)
 }
 
-func (g *fetchedBlocks) patch(s *suspect, pieces []meta.Kept, c blockstore.Condition) blockstore.Patch {
+func (g *fetchedBlocks) patch(s *suspect, pieces []meta.MapEntry, c blockstore.Condition) blockstore.Patch {
 	l := pieces[0].Extent.Location
 	p := blockstore.Patch{ID: s.id, Blocks: c.Blocks, Set: g.set, Key: l.Key}
 	p.Note = blockstore.Note{
@@ -238,7 +238,7 @@ func (g *fetchedBlocks) patch(s *suspect, pieces []meta.Kept, c blockstore.Condi
 // gather reads the bad blocks from other replicas. The second result has the blocks without any good replica. err says
 // why further blocks could not be read now.
 func (h *Healer) gather(
-	ctx context.Context, pieces []meta.Kept, bad runs.Set,
+	ctx context.Context, pieces []meta.MapEntry, bad runs.Set,
 ) (g fetchedBlocks, gone runs.Set, err error) {
 	for _, k := range pieces {
 		l := h.others(k.Extent.Location)
@@ -333,7 +333,7 @@ func (h *Healer) recheck(ctx context.Context, s *suspect, set runs.Set) error {
 
 // retire removes this peer from the locations of the pieces, including those of other files. Before that it reads every
 // block from another peer. A shard moves to another peer.
-func (h *Healer) retire(ctx context.Context, v *meta.Image, s *suspect, pieces []meta.Kept) (outcome, error) {
+func (h *Healer) retire(ctx context.Context, v *meta.Image, s *suspect, pieces []meta.MapEntry) (outcome, error) {
 	if pieces[0].Extent.Location.Striped() {
 		if err := h.MoveShard(ctx, pieces[0].Extent); err != nil {
 			return again, err // readers rebuild the shard meanwhile
@@ -360,7 +360,7 @@ func (h *Healer) retire(ctx context.Context, v *meta.Image, s *suspect, pieces [
 }
 
 // allPieces returns the parts of an extent that this peer should hold for all files. pieces has those for one file.
-func (h *Healer) allPieces(v *meta.Image, id blockstore.ID, pieces []meta.Kept) ([]meta.Kept, error) {
+func (h *Healer) allPieces(v *meta.Image, id blockstore.ID, pieces []meta.MapEntry) ([]meta.MapEntry, error) {
 	h.reading.Lock()
 	defer h.reading.Unlock()
 	if shared, err := v.Shared(id); err != nil || len(shared) == 0 {
@@ -370,10 +370,10 @@ func (h *Healer) allPieces(v *meta.Image, id blockstore.ID, pieces []meta.Kept) 
 }
 
 // everywhere returns the same by a walk over all maps.
-func (h *Healer) everywhere(v *meta.Image, id blockstore.ID) (list []meta.Kept, err error) {
+func (h *Healer) everywhere(v *meta.Image, id blockstore.ID) (list []meta.MapEntry, err error) {
 	var at meta.Place
 	for done := false; !done; {
-		var found []meta.Kept
+		var found []meta.MapEntry
 		if found, at, done, err = v.Replicas(h.Self, at, examine); err != nil {
 			return nil, err
 		}

@@ -44,8 +44,8 @@ type rig struct {
 	faults  []*faulty.Store
 	drops   []*repair.Dropper
 	claims  []*repair.Claims
-	damaged []meta.Kept // reported by Claims
-	joined  int         // number of members that ever joined
+	damaged []meta.MapEntry // reported by Claims
+	joined  int             // number of members that ever joined
 
 	mu      sync.Mutex
 	index   uint64
@@ -129,7 +129,7 @@ func (r *rig) join() cluster.PeerID {
 			c, err := s.Examine(ctx, id)
 			return c.Live, err
 		},
-		Damaged: func(k meta.Kept) { r.damaged = append(r.damaged, k) },
+		Damaged: func(k meta.MapEntry) { r.damaged = append(r.damaged, k) },
 	})
 	return m.ID
 }

@@ -248,7 +248,7 @@ func (s *Scrubber) step(ctx context.Context) (done bool, err error) {
 			}
 			looked[id], cost = c, int64(c.Blocks)*blockstore.Size
 		}
-		bad := len(lacks([]meta.Kept{k}, c)) > 0
+		bad := len(lacks([]meta.MapEntry{k}, c)) > 0
 		if bad {
 			s.Suspect(id, k.Ino) // the Healer checks it again with a newer state, because it may have been freed since
 		}

@@ -113,7 +113,7 @@ func (k *Keeper) nextOrphans(v *meta.Image) ([]meta.Ino, error) {
 	// delegation. Earlier reports do not count.
 	return slices.DeleteFunc(list, func(ino meta.Ino) bool {
 		st, err := v.Stat(ino)
-		return err == nil && st.Fresh()
+		return err == nil && st.NewNameless()
 	}), nil
 }
 

@@ -21,7 +21,7 @@ type Verifier struct {
 	View    func() (*meta.Image, error)
 	Store   Indexed
 	Propose func(context.Context, meta.Op) (meta.Result, error)
-	Damaged func(meta.Kept) // called for extents that are missing here and have no other replica; may be nil
+	Damaged func(meta.MapEntry) // called for extents that are missing here and have no other replica; may be nil
 
 	// Elsewhere is set if the unsynced extents can still be read here, but may not be on disk. It reports whether
 	// another peer has an extent now. If none has, this peer stays in the extent's location, so that the last readable
@@ -46,7 +46,7 @@ func (r *Verifier) Run(ctx context.Context) (lost, damaged int, err error) {
 		if err != nil {
 			return lost, damaged, err
 		}
-		var only []meta.Kept
+		var only []meta.MapEntry
 		changed := false
 		for _, m := range missing {
 			if len(m.Extent.Holders()) == 1 || r.Elsewhere != nil && !r.Elsewhere(ctx, m.Extent) {
@@ -80,7 +80,7 @@ func (r *Verifier) Run(ctx context.Context) (lost, damaged int, err error) {
 
 // look returns the extents that this peer should hold and does not, and the last file it has checked. It checks files
 // that have unsynced commits, or whose commits became stable without this peer.
-func (r *Verifier) look(ctx context.Context, after meta.Ino) (missing []meta.Kept, last meta.Ino, err error) {
+func (r *Verifier) look(ctx context.Context, after meta.Ino) (missing []meta.MapEntry, last meta.Ino, err error) {
 	v, err := r.View()
 	if err != nil {
 		return nil, after, err
@@ -116,7 +116,7 @@ func (r *Verifier) look(ctx context.Context, after meta.Ino) (missing []meta.Kep
 				return nil, after, err
 			}
 			if !has {
-				missing = append(missing, meta.Kept{Ino: ino, Extent: e})
+				missing = append(missing, meta.MapEntry{Ino: ino, Extent: e})
 			}
 		}
 	}
@@ -136,7 +136,8 @@ func (r *Verifier) has(ctx context.Context, e extent.Extent) (bool, error) {
 // withdraw removes a peer from the location of an extent. fault.Conflict means that the map has changed meanwhile, and
 // may still name the peer for pieces of the extent.
 func withdraw(
-	ctx context.Context, propose func(context.Context, meta.Op) (meta.Result, error), self cluster.PeerID, k meta.Kept,
+	ctx context.Context, propose func(context.Context, meta.Op) (meta.Result, error), self cluster.PeerID,
+	k meta.MapEntry,
 ) error {
 	next := k.Extent
 	next.Location.Peers = slices.DeleteFunc(slices.Clone(next.Location.Peers),

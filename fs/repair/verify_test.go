@@ -17,7 +17,7 @@ func (r *rig) verify(i int) (lost, damaged int) {
 	r.t.Helper()
 	told := 0
 	v := repair.Verifier{
-		Self: r.ids[i], View: r.newest, Store: r.stores[i], Propose: r.propose, Damaged: func(meta.Kept) { told++ },
+		Self: r.ids[i], View: r.newest, Store: r.stores[i], Propose: r.propose, Damaged: func(meta.MapEntry) { told++ },
 	}
 	lost, damaged, err := v.Run(ctx)
 	if err != nil {

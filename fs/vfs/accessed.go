@@ -107,7 +107,7 @@ func (f *FS) noteDirtyAccess(n *node) {
 	if noted {
 		return
 	}
-	st, err := f.own(atOnce, n)
+	st, err := f.localAttrs(noWait, n)
 	if err != nil {
 		return
 	}

@@ -21,9 +21,10 @@ func (s *losing) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	r, err := s.Local.Apply(ctx, op)
 	if _, ok := op.(meta.Commit); ok && err == nil && s.lose {
 		s.lose = false
-		return meta.Result{}, &meta.Unheard{Err: fault.CutOff, Outcome: func(context.Context) (bool, uint64, error) {
+		outcome := func(context.Context) (bool, uint64, error) {
 			return true, r.Index, nil
-		}}
+		}
+		return meta.Result{}, &meta.UnknownOutcome{Err: fault.CutOff, Outcome: outcome}
 	}
 	return r, err
 }
@@ -32,8 +33,8 @@ func (s *losing) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 func TestUnheardCommitDoesNotReplaceNewerBytes(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	s := &losing{Local: d.Meta}
-	a := vfs.New(s, d.Blocks, vfs.Alone{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
-	b := vfs.New(d.Meta, d.Blocks, vfs.Alone{Store: d.Meta}, vfs.Options{Session: 99})
+	a := vfs.New(s, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
+	b := vfs.New(d.Meta, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: 99})
 	ino, h := create(t, a, "f")
 	put(t, a, h, 0, strings.Repeat("0", 1024))
 	a.FlushAll(bg)

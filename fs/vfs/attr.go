@@ -46,12 +46,12 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs Refs, onView func(meta
 		//     counting, count the inode afterwards, and do not let the kernel cache the reply.
 		reading, uncounted := ctx, waits > 1
 		if refs != nil && !uncounted {
-			reading = atOnce
+			reading = noWait
 			add(refs, ino)
 		}
 		var st meta.Inode
 		var at uint64
-		landed := f.merged.of(ino)
+		mergeCount := f.merged.of(ino)
 		until, err := f.read(reading, obj, func(v meta.View) (err error) {
 			at = v.Index()
 			if st, err = v.Stat(ino); err == nil {
@@ -71,12 +71,12 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs Refs, onView func(meta
 			waits++
 			continue
 		}
-		if err == nil && (!f.foreign(st) || f.o.Recall == nil || errors.Is(f.o.CutOff(), fault.ReadOnly)) {
-			if f.foreign(st) {
+		if err == nil && (!f.delegatedElsewhere(st) || f.o.Recall == nil || errors.Is(f.o.CutOff(), fault.ReadOnly)) {
+			if f.delegatedElsewhere(st) {
 				until = 0
 			}
 			a, err := f.overlay(ctx, Attr{st, until}, at)
-			if err == nil && landed == f.merged.of(ino) {
+			if err == nil && mergeCount == f.merged.of(ino) {
 				return a, nil
 			}
 			drop(refs, ino)
@@ -109,17 +109,17 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs Refs, onView func(meta
 // The case matters while open(2) is creating the file, because the kernel asks for the attributes before that call
 // returns. If the request failed, the kernel would restart open(2), and the program would get an error or another file.
 func (f *FS) lastKnown(ino meta.Ino) (Attr, bool) {
-	n := f.known(ino)
+	n := f.pinExisting(ino)
 	if n == nil {
 		return Attr{}, false
 	}
 	defer f.unpin(n)
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.made == nil {
+	if n.created == nil {
 		return Attr{}, false
 	}
-	a := Attr{Inode: *n.made}
+	a := Attr{Inode: *n.created}
 	a.Inode.Nlink = 0
 	return a, true
 }
@@ -176,19 +176,19 @@ func (f *FS) setattr(ctx context.Context, ino meta.Ino, h *handle, s meta.SetAtt
 	if s.Mask != 0 && !f.setLocally(n, s) {
 		// Flush first if a later commit of earlier writes would overwrite these attributes.
 		n.mu.Lock()
-		first := n.file.AttrsFirst(s)
+		first := n.file.MustFlushBefore(s)
 		n.mu.Unlock()
 		if first {
-			if err := f.flushNode(ctx, n, how{skipRelease: true}); err != nil {
+			if err := f.flushNode(ctx, n, flushOptions{skipRelease: true}); err != nil {
 				return Attr{}, err
 			}
 		}
 		if _, err := f.store.Apply(ctx, s); err != nil {
-			return Attr{}, stale(err)
+			return Attr{}, asStale(err)
 		}
 	}
-	if f.unattended(n) && !f.delay(n) {
-		if err := f.flushNode(ctx, n, how{skipRelease: true}); err != nil {
+	if f.pendingWithoutWriter(n) && !f.delay(n) {
+		if err := f.flushNode(ctx, n, flushOptions{skipRelease: true}); err != nil {
 			return Attr{}, err
 		}
 	}
@@ -199,7 +199,7 @@ func (f *FS) setattr(ctx context.Context, ino meta.Ino, h *handle, s meta.SetAtt
 
 // pendingWithoutWriter reports whether n has changes that no close will flush, because no program has n open for
 // writing.
-func (f *FS) unattended(n *node) bool {
+func (f *FS) pendingWithoutWriter(n *node) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.writers == 0 && n.file.Pending()
@@ -226,7 +226,7 @@ func (f *FS) resize(ctx context.Context, n *node, h *handle, s *meta.SetAttr) er
 
 // resizeUnreleased is resize without the wait for the release. It returns the index of the op, or 0 if there is none.
 func (f *FS) resizeUnreleased(ctx context.Context, n *node, h *handle, s *meta.SetAttr) (index uint64, err error) {
-	if err := n.takeTurnAlone(ctx); err != nil {
+	if err := n.takeTurnAndDrain(ctx); err != nil {
 		return 0, err
 	}
 	defer n.endTurn()
@@ -248,12 +248,12 @@ func (f *FS) resizeUnreleased(ctx context.Context, n *node, h *handle, s *meta.S
 				fl = n.file.Take(writeback.How{})
 			}
 		}
-		moot := n.file.Moot(s.Size)
+		cutTail := n.file.TailCutBy(s.Size)
 		f.unlockNode(n)
 		if fl == nil {
-			return f.truncate(ctx, n, h, s, moot)
+			return f.truncate(ctx, n, h, s, cutTail)
 		}
-		err := f.carry(ctx, n, fl)
+		err := f.runFlush(ctx, n, fl)
 		// On a full drive, a truncation to 0 need not wait for bytes that it removes anyway.
 		full = recorded && s.Size == 0 && errors.Is(err, fault.NoSpace)
 		if err != nil && !full {
@@ -267,16 +267,16 @@ func (f *FS) resizeUnreleased(ctx context.Context, n *node, h *handle, s *meta.S
 
 // truncate changes the size, and all other attributes in s, through the log. cutTail is the result of File.TailCutBy.
 // The caller has the turn, so no flush of this mount can start meanwhile.
-func (f *FS) truncate(ctx context.Context, n *node, h *handle, s *meta.SetAttr, moot int) (index uint64, err error) {
+func (f *FS) truncate(ctx context.Context, n *node, h *handle, s *meta.SetAttr, cutTail int) (index uint64, err error) {
 	var st meta.Inode
-	err = f.awaited(ctx, func(v meta.View) (err error) {
+	err = f.awaitNewest(ctx, func(v meta.View) (err error) {
 		st, err = v.Stat(n.ino)
 		return err
 	})
 	var res meta.Result
 	if err == nil || errors.Is(err, fault.NotExist) { // if the file is gone, the op reports that
 		res, err = f.appliedUnderLocks(ctx, *s, h)
-		err = stale(err)
+		err = asStale(err)
 	}
 	at := f.lockNode(n)
 	defer f.unlockNode(n)
@@ -285,24 +285,24 @@ func (f *FS) truncate(ctx context.Context, n *node, h *handle, s *meta.SetAttr, 
 		return 0, err
 	}
 	s.Mask = 0
-	n.file.Truncated(at, st.Size, res.Inode.Size, moot)
+	n.file.Truncated(at, st.Size, res.Inode.Size, cutTail)
 	return res.Index, nil
 }
 
-// stale turns fault.NotExist, which is about names, into fault.Stale: the inode is gone.
-func stale(err error) error {
+// asStale turns fault.NotExist, which is about names, into fault.Stale: the inode is gone.
+func asStale(err error) error {
 	if errors.Is(err, fault.NotExist) {
 		return fault.Because("vfs", fault.Stale, err)
 	}
 	return err
 }
 
-// own returns the newest attributes of n, including this mount's uncommitted changes.
-func (f *FS) own(ctx context.Context, n *node) (st meta.Inode, err error) {
+// localAttrs returns the newest attributes of n, including this mount's uncommitted changes.
+func (f *FS) localAttrs(ctx context.Context, n *node) (st meta.Inode, err error) {
 	for {
 		var at uint64
-		landed := f.merged.of(n.ino)
-		err = f.awaited(ctx, func(v meta.View) (err error) {
+		mergeCount := f.merged.of(n.ino)
+		err = f.awaitNewest(ctx, func(v meta.View) (err error) {
 			at = v.Index()
 			st, err = v.Stat(n.ino)
 			return err
@@ -313,7 +313,7 @@ func (f *FS) own(ctx context.Context, n *node) (st meta.Inode, err error) {
 		n.mu.Lock()
 		n.file.Stat(at, &st)
 		n.mu.Unlock()
-		if landed == f.merged.of(n.ino) {
+		if mergeCount == f.merged.of(n.ino) {
 			return st, nil
 		}
 	}

@@ -14,7 +14,7 @@ func (f *FS) blocksOf(v meta.View, st meta.Inode) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	n := f.known(st.Ino)
+	n := f.pinExisting(st.Ino)
 	if n == nil {
 		return held, nil
 	}

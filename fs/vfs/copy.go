@@ -125,7 +125,7 @@ func (c *copying) copy(ctx context.Context, fromOff, toOff, size int64) (int64, 
 
 // alike reports whether both files have the same layout.
 func (c *copying) alike(ctx context.Context) (yes bool, err error) {
-	err = c.f.awaited(ctx, func(v meta.View) error {
+	err = c.f.awaitNewest(ctx, func(v meta.View) error {
 		src, err := v.Stat(c.src.ino)
 		if err != nil {
 			return err
@@ -134,7 +134,7 @@ func (c *copying) alike(ctx context.Context) (yes bool, err error) {
 		yes = meta.SameLayout(src, dst)
 		return err
 	})
-	return yes, stale(err)
+	return yes, asStale(err)
 }
 
 // move copies bytes through memory.
@@ -181,7 +181,7 @@ func (c *copying) clone(ctx context.Context, fromOff, toOff, size int64) (done i
 		case errors.Is(err, fault.TooManyLinks):
 			err = fault.Because("vfs copy", fault.Unsupported, err)
 		}
-		return done, stale(err)
+		return done, asStale(err)
 	}
 	return done, nil
 }
@@ -190,7 +190,7 @@ func (c *copying) clone(ctx context.Context, fromOff, toOff, size int64) (done i
 // truncation has just removed.
 func (c *copying) flushBoth(ctx context.Context) error {
 	f := c.f
-	if err := f.flushNode(ctx, c.src, how{skipRelease: true}); err != nil {
+	if err := f.flushNode(ctx, c.src, flushOptions{skipRelease: true}); err != nil {
 		return err
 	}
 	c.dst.mu.Lock()
@@ -201,7 +201,7 @@ func (c *copying) flushBoth(ctx context.Context) error {
 			return err
 		}
 	}
-	return f.flushNode(ctx, c.dst, how{skipRelease: true})
+	return f.flushNode(ctx, c.dst, flushOptions{skipRelease: true})
 }
 
 // next returns the next op. Its N is 0 if less than a block is left, which must be copied through memory. at lists the
@@ -211,7 +211,7 @@ func (c *copying) next(
 ) (op meta.Clone, at []placement.Location, err error) {
 	now := c.f.now()
 	op = meta.Clone{Src: c.src.ino, Dst: c.dst.ino, SrcOff: fromOff, DstOff: toOff, Mtime: now, Time: now}
-	err = c.f.awaited(ctx, func(v meta.View) error {
+	err = c.f.awaitNewest(ctx, func(v meta.View) error {
 		src, err := v.Stat(op.Src)
 		if err != nil {
 			return err
@@ -231,7 +231,7 @@ func (c *copying) next(
 		op.N, at, err = fitting(v, op)
 		return err
 	})
-	return op, at, stale(err)
+	return op, at, asStale(err)
 }
 
 // fitting returns how much of op's range one op can clone, and the locations of its extents if they may be unsynced.

@@ -19,12 +19,12 @@ const (
 
 // delayedFlushes is the queue of closed files that must be flushed, in the order of their closes.
 type delayedFlushes struct {
-	mu      sync.Mutex
-	nodes   []closedFile
-	workers int
-	wanted  time.Time   // files that were closed before this time are flushed now
-	full    bool        // the drive is nearly full: every close flushes, to report errors
-	stuck   atomic.Bool // a replayed file could not be flushed, so Redo no longer waits for flushes
+	mu        sync.Mutex
+	nodes     []closedFile
+	workers   int
+	wanted    time.Time   // files that were closed before this time are flushed now
+	driveFull bool        // the drive is nearly full: every close flushes, to report errors
+	stuck     atomic.Bool // a replayed file could not be flushed, so Redo no longer waits for flushes
 }
 
 func (d *delayedFlushes) any() bool {
@@ -47,11 +47,11 @@ func (f *FS) inNewDir(n *node) bool { return f.delegations != nil && f.delegatio
 // now. The flush of a locked file is never delayed: a mount that loses its locks drops the file's uncommitted bytes,
 // and close would already have reported success for them.
 func (f *FS) delay(n *node) bool {
-	if f.o.Journal == nil || !f.inNewDir(n) || f.locks.any(n.ino) || f.quick(n) {
+	if f.o.Journal == nil || !f.inNewDir(n) || f.locks.any(n.ino) || f.flushesInline(n) {
 		return false
 	}
 	f.delayed.mu.Lock()
-	full := f.delayed.full
+	full := f.delayed.driveFull
 	f.delayed.mu.Unlock()
 	if full {
 		return false
@@ -186,5 +186,5 @@ func (f *FS) checkSpace() {
 	_, free := f.o.Statfs()
 	f.delayed.mu.Lock()
 	defer f.delayed.mu.Unlock()
-	f.delayed.full = free < 4*f.o.DirtyBytes
+	f.delayed.driveFull = free < 4*f.o.DirtyBytes
 }

@@ -64,8 +64,10 @@ func (g *endings) noteRecall(ino meta.Ino) {
 // inOldDir reports whether closing n must commit it, but does not end its delegation; see Delegations.InOldDir.
 func (f *FS) inOldDir(n *node) bool { return f.delegations != nil && f.delegations.InOldDir(n.ino) }
 
-// foreign reports whether st is delegated to another mount.
-func (f *FS) foreign(st meta.Inode) bool { return st.Grant != 0 && st.Grant != f.session.Load() }
+// delegatedElsewhere reports whether st is delegated to another mount.
+func (f *FS) delegatedElsewhere(st meta.Inode) bool {
+	return st.Grant != 0 && st.Grant != f.session.Load()
+}
 
 // recaller recalls the delegation of one file until the other mount has given it up. The leader ends the delegations of
 // a mount without a lease, so a dead holder does not block for long.
@@ -113,7 +115,7 @@ func (f *FS) AnswerRecall(ctx context.Context, ino meta.Ino) error {
 	if err := f.handOverAll(ctx, ino); err != nil {
 		return err
 	}
-	n := f.known(ino)
+	n := f.pinExisting(ino)
 	if n != nil {
 		defer f.unpin(n)
 		if ended, err := f.flushToEnd(ctx, n); ended || err != nil {
@@ -128,11 +130,11 @@ func (f *FS) AnswerRecall(ctx context.Context, ino meta.Ino) error {
 func (f *FS) flushToEnd(ctx context.Context, n *node) (ended bool, err error) {
 	for {
 		n.mu.Lock()
-		delegated, owes := n.file.Delegated(), n.file.Unflushed()
+		delegated, uncommitted := n.file.Delegated(), n.file.Unflushed()
 		n.mu.Unlock()
-		if delegated || owes {
-			if err := f.flushNode(ctx, n, how{endDelegation: true}); err != nil {
-				return false, f.withoutRoom(ctx, n, err)
+		if delegated || uncommitted {
+			if err := f.flushNode(ctx, n, flushOptions{endDelegation: true}); err != nil {
+				return false, f.endDespiteNoSpace(ctx, n, err)
 			}
 		}
 		f.lockNode(n)
@@ -154,7 +156,7 @@ func (f *FS) flushToEnd(ctx context.Context, n *node) (ended bool, err error) {
 // this mount retries the flush.
 //
 // It returns err if err is another error, or if a close has already reported success for the bytes.
-func (f *FS) withoutRoom(ctx context.Context, n *node, err error) error {
+func (f *FS) endDespiteNoSpace(ctx context.Context, n *node, err error) error {
 	if !errors.Is(err, fault.NoSpace) {
 		return err
 	}
@@ -162,7 +164,7 @@ func (f *FS) withoutRoom(ctx context.Context, n *node, err error) error {
 		return serr
 	}
 	var st meta.Inode
-	if verr := f.awaited(ctx, func(v meta.View) (err error) {
+	if verr := f.awaitNewest(ctx, func(v meta.View) (err error) {
 		st, err = v.Stat(n.ino)
 		return err
 	}); verr != nil && !errors.Is(verr, fault.NotExist) {
@@ -177,17 +179,17 @@ func (f *FS) withoutRoom(ctx context.Context, n *node, err error) error {
 	return nil
 }
 
-// Forfeit is called when this mount has lost its lease, so the leader may have ended its delegations. Forfeit marks all
-// files as not delegated, and starts their flushes.
-func (f *FS) Forfeit() {
-	for _, n := range f.all() {
+// LoseDelegations is called when this mount has lost its lease, so the leader may have ended its delegations. Forfeit
+// marks all files as not delegated, and starts their flushes.
+func (f *FS) LoseDelegations() {
+	for _, n := range f.pinAll() {
 		f.lockNode(n)
 		was := n.file.Delegated()
 		n.file.EndDelegation()
-		owes := n.file.Pending()
+		uncommitted := n.file.Pending()
 		f.unlockNode(n)
-		if was && owes {
-			f.background(n, func(ctx context.Context) { _ = f.flushNode(ctx, n, how{skipRelease: true}) })
+		if was && uncommitted {
+			f.background(n, func(ctx context.Context) { _ = f.flushNode(ctx, n, flushOptions{skipRelease: true}) })
 		}
 		f.unpin(n)
 	}
@@ -197,14 +199,14 @@ func (f *FS) Forfeit() {
 func (f *FS) Renew(session uint64) {
 	f.LoseLocks() // before any op of the new session
 	f.session.Store(session)
-	f.Forfeit()
+	f.LoseDelegations()
 }
 
 // queueEnd queues the delegation of a file that was closed without uncommitted changes. It is given up in a batch with
 // others.
 func (f *FS) queueEnd(n *node) {
 	n.mu.Lock()
-	leaves := n.file.Leave()
+	leaves := n.file.QueueEnd()
 	n.mu.Unlock()
 	if !leaves {
 		return
@@ -230,7 +232,7 @@ func (f *FS) sendEnds() {
 	var inos []meta.Ino
 	for _, n := range nodes {
 		n.mu.Lock()
-		if n.file.Left() {
+		if n.file.EndIfQueued() {
 			inos = append(inos, n.ino)
 		}
 		n.mu.Unlock()

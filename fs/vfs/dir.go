@@ -61,7 +61,7 @@ func (f *FS) Readdir(
 		return err
 	})
 	if err != nil {
-		return nil, stale(err)
+		return nil, asStale(err)
 	}
 	h.listed.Store(at)
 	f.noteAccess(&st)
@@ -86,10 +86,10 @@ func (f *FS) addAttributes(dir meta.Ino, ls []Listed, until time.Duration, lease
 	clean := func(l *Listed) bool {
 		return f.coh.Clean(coherence.Attr(l.Inode.Ino)) && f.coh.Clean(coherence.Entry(dir, l.Name))
 	}
-	before, landed := make([]bool, len(ls)), make([]uint64, len(ls))
+	before, mergeCount := make([]bool, len(ls)), make([]uint64, len(ls))
 	for i := range ls {
 		add(refs, ls[i].Inode.Ino)
-		before[i], landed[i] = clean(&ls[i]), f.merged.of(ls[i].Inode.Ino)
+		before[i], mergeCount[i] = clean(&ls[i]), f.merged.of(ls[i].Inode.Ino)
 	}
 	err := f.newest(func(v meta.View) error {
 		for i := range ls {
@@ -104,7 +104,7 @@ func (f *FS) addAttributes(dir meta.Ino, ls []Listed, until time.Duration, lease
 				return err
 			}
 			a, known := f.tryOverlay(Attr{st, until}, v.Index())
-			ls[i].Full = !f.foreign(st) && known
+			ls[i].Full = !f.delegatedElsewhere(st) && known
 			ls[i].Entry = Entry{Inode: a.Inode, EntryUntil: until, AttrUntil: a.Until}
 		}
 		return nil
@@ -112,7 +112,7 @@ func (f *FS) addAttributes(dir meta.Ino, ls []Listed, until time.Duration, lease
 	ok := err == nil && f.coh.Clean(coherence.List(dir)) && f.coh.Lease() == lease
 	for i := range ls {
 		l := &ls[i]
-		l.Full = l.Full && ok && before[i] && clean(l) && landed[i] == f.merged.of(l.Inode.Ino)
+		l.Full = l.Full && ok && before[i] && clean(l) && mergeCount[i] == f.merged.of(l.Inode.Ino)
 		if !l.Full {
 			drop(refs, l.Inode.Ino)
 			l.Entry = Entry{Inode: meta.Inode{Ino: l.Inode.Ino, Type: l.Inode.Type}}
@@ -138,7 +138,7 @@ func (f *FS) Fsyncdir(ctx context.Context, id Handle) error {
 	if f.delegations == nil {
 		return nil // every operation waited for the log
 	}
-	err := f.delegations.Settle(ctx)
+	err := f.delegations.WaitLogged(ctx)
 	h, bad := f.handle(id)
 	if bad != nil {
 		return bad

@@ -74,14 +74,14 @@ func (f *FS) checkRoom(ctx context.Context, ino meta.Ino, off, end int64) error 
 	_, free := f.o.Statfs()
 	need := end - off
 	for at := off; need > free && at < end; { // existing blocks need no room
-		err := f.awaited(ctx, func(v meta.View) error {
+		err := f.awaitNewest(ctx, func(v meta.View) error {
 			m, next, err := mapFrom(v, ino, at, end)
 			need -= m.Slice(at, next-at).Bytes()
 			at = next
 			return err
 		})
 		if err != nil {
-			return stale(err)
+			return asStale(err)
 		}
 	}
 	if need > free {
@@ -93,7 +93,7 @@ func (f *FS) checkRoom(ctx context.Context, ino meta.Ino, off, end int64) error 
 // grow extends the file to at least end, unless keep is set, and updates its times. For a delegated file the change
 // waits for the next commit.
 func (f *FS) grow(ctx context.Context, n *node, end int64, keep bool) error {
-	if err := f.change(ctx, n, func(at writeback.Moment) bool { return n.file.Grow(at, end, keep) }); err != nil {
+	if err := f.change(ctx, n, func(at writeback.EventContext) bool { return n.file.Grow(at, end, keep) }); err != nil {
 		return err
 	}
 	n.mu.Lock()
@@ -102,13 +102,13 @@ func (f *FS) grow(ctx context.Context, n *node, end int64, keep bool) error {
 	if delegated {
 		return nil
 	}
-	return f.flushNode(ctx, n, how{})
+	return f.flushNode(ctx, n, flushOptions{})
 }
 
 // zero makes [off, end) read as zeros. It removes whole blocks, and overwrites the parts of blocks at both ends.
 func (f *FS) zero(ctx context.Context, h *handle, off, end int64) error {
 	n := h.n
-	if err := f.flushNode(ctx, n, how{skipRelease: true}); err != nil { // then the map has all bytes
+	if err := f.flushNode(ctx, n, flushOptions{skipRelease: true}); err != nil { // then the map has all bytes
 		return err
 	}
 	edges, err := f.partialBlocks(ctx, n.ino, off, end)
@@ -117,7 +117,7 @@ func (f *FS) zero(ctx context.Context, h *handle, off, end int64) error {
 	}
 	for _, e := range edges {
 		zeros := make([]byte, e.End-e.Off)
-		write := func(at writeback.Moment) bool { return n.file.Write(at, e.Off, zeros) }
+		write := func(at writeback.EventContext) bool { return n.file.Write(at, e.Off, zeros) }
 		if err := f.change(ctx, n, write); err != nil {
 			return err
 		}
@@ -131,7 +131,7 @@ func (f *FS) zero(ctx context.Context, h *handle, off, end int64) error {
 	for more := from < to; more; {
 		res, err := f.underLocks(ctx, meta.Punch{Ino: n.ino, Off: from, N: to - from, Mtime: f.now(), Time: f.now()}, h)
 		if err != nil {
-			return stale(err)
+			return asStale(err)
 		}
 		more = res.More
 	}
@@ -144,7 +144,7 @@ func (f *FS) partialBlocks(ctx context.Context, ino meta.Ino, off, end int64) (e
 		{Off: off, End: min(extent.Ceil(off), end)},
 		{Off: max(extent.Floor(end), extent.Ceil(off)), End: end},
 	}
-	err = f.awaited(ctx, func(v meta.View) error {
+	err = f.awaitNewest(ctx, func(v meta.View) error {
 		st, err := v.Stat(ino)
 		if err != nil {
 			return err
@@ -164,5 +164,5 @@ func (f *FS) partialBlocks(ctx context.Context, ino meta.Ino, off, end int64) (e
 		}
 		return nil
 	})
-	return edges, stale(err)
+	return edges, asStale(err)
 }

@@ -32,7 +32,7 @@ func newFetching(t *testing.T, o vfs.Options) (*vfs.FS, *fetching) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	s := &fetching{Local: d.Meta}
 	o.Session = d.Meta.Session()
-	return vfs.New(s, d.Blocks, vfs.Alone{Store: d.Meta}, o), s
+	return vfs.New(s, d.Blocks, vfs.SingleMount{Store: d.Meta}, o), s
 }
 
 // While the state is being fetched, close, fsync and append wait for it, and no file counts as missing.
@@ -101,7 +101,7 @@ func TestHeldWhileTheStateIsFetched(t *testing.T) {
 	ino, _ := create(t, fs, "f")
 	must(t, fs.Unlink(bg, meta.Root, "f"))
 	s.empty.Store(true)
-	if held := fs.Held(); !slices.Equal(held, []meta.Ino{ino}) {
+	if held := fs.OpenOrphans(); !slices.Equal(held, []meta.Ino{ino}) {
 		t.Fatalf("held: %v", held)
 	}
 }

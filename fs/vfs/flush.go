@@ -9,8 +9,8 @@ import (
 	"dfs/fs/writeback"
 )
 
-// how selects what a flush does.
-type how struct {
+// flushOptions selects what a flush does.
+type flushOptions struct {
 	sync          bool // also sync to the peers' disks
 	skipRelease   bool // return when the commits are applied here, without waiting for their release
 	endDelegation bool // give up the delegation in the same op
@@ -19,7 +19,7 @@ type how struct {
 // flushNode commits all changes of n. It returns when every mount sees them, or with how.skipRelease when they are
 // applied here. Each single wait has a time limit, but the whole flush has none, because a large file takes long on a
 // slow link. If ctx ends, flushNode returns fault.Canceled, but the flush continues.
-func (f *FS) flushNode(ctx context.Context, n *node, h how) error {
+func (f *FS) flushNode(ctx context.Context, n *node, h flushOptions) error {
 	work := context.WithoutCancel(ctx)
 	if ctx.Done() == nil {
 		return f.flushNow(work, n, h)
@@ -41,7 +41,7 @@ func (f *FS) flushNode(ctx context.Context, n *node, h how) error {
 }
 
 // flushNow does the work of flushNode, in the caller's goroutine.
-func (f *FS) flushNow(ctx context.Context, n *node, h how) error {
+func (f *FS) flushNow(ctx context.Context, n *node, h flushOptions) error {
 	if h.endDelegation { // first put the file locks that this mount has granted by itself into the log
 		if err := f.handOverAll(ctx, n.ino); err != nil {
 			return err
@@ -59,7 +59,7 @@ func (f *FS) flushNow(ctx context.Context, n *node, h how) error {
 		n.endTurn()
 		var err error
 		if fl != nil {
-			err = f.carry(ctx, n, fl)
+			err = f.runFlush(ctx, n, fl)
 		} else if last != nil {
 			err = n.waitEnded(ctx, last)
 		}
@@ -70,20 +70,20 @@ func (f *FS) flushNow(ctx context.Context, n *node, h how) error {
 	if h.skipRelease {
 		return nil
 	}
-	return f.released(ctx, n)
+	return f.waitReleased(ctx, n)
 }
 
 // waitEnded waits until a flush that another caller carries out has ended, and returns its error.
 func (n *node) waitEnded(ctx context.Context, fl *writeback.Flush) (err error) {
-	wait := n.until(ctx, func() (ended bool) {
+	wait := n.waitUntil(ctx, func() (ended bool) {
 		ended, err = fl.Ended()
 		return ended
 	})
 	return cmp.Or(wait, err)
 }
 
-// released waits until every mount sees the file's commits.
-func (f *FS) released(ctx context.Context, n *node) error {
+// waitReleased waits until every mount sees the file's commits.
+func (f *FS) waitReleased(ctx context.Context, n *node) error {
 	n.mu.Lock()
 	_, newest := n.file.Unreleased()
 	n.mu.Unlock()
@@ -103,7 +103,7 @@ func (f *FS) forgetReleased(n *node) {
 		n.mu.Lock()
 		oldest, _ := n.file.Unreleased()
 		n.mu.Unlock()
-		if oldest == 0 || f.proposer.Released(atOnce, oldest) != nil {
+		if oldest == 0 || f.proposer.Released(noWait, oldest) != nil {
 			return
 		}
 		n.mu.Lock()
@@ -123,7 +123,7 @@ func (f *FS) flushFull(n *node) {
 		if fl == nil {
 			return
 		}
-		f.background(n, func(ctx context.Context) { _ = f.carry(ctx, n, fl) })
+		f.background(n, func(ctx context.Context) { _ = f.runFlush(ctx, n, fl) })
 	}
 }
 
@@ -149,7 +149,7 @@ func (f *FS) makeRoom(ctx context.Context, n *node, bytes int64) error {
 	if own+bytes <= f.o.FileBytes && f.dirty.Load()+bytes <= f.o.DirtyBytes {
 		return nil
 	}
-	if err := f.flushNode(ctx, n, how{skipRelease: true}); err != nil {
+	if err := f.flushNode(ctx, n, flushOptions{skipRelease: true}); err != nil {
 		return err
 	}
 	for f.dirty.Load()+bytes > f.o.DirtyBytes {
@@ -170,7 +170,7 @@ func (f *FS) makeRoom(ctx context.Context, n *node, bytes int64) error {
 // all flushes fail, it returns the last error. found reports whether there was a file to flush. The freed space is not
 // reserved for the caller.
 func (f *FS) flushLargest(ctx context.Context) (found bool, err error) {
-	nodes := f.all()
+	nodes := f.pinAll()
 	defer func() {
 		for _, n := range nodes {
 			f.unpin(n)
@@ -183,7 +183,7 @@ func (f *FS) flushLargest(ctx context.Context) (found bool, err error) {
 			return found, err
 		}
 		found = true
-		if err = f.flushNode(ctx, left[i], how{skipRelease: true}); err == nil || ctx.Err() != nil {
+		if err = f.flushNode(ctx, left[i], flushOptions{skipRelease: true}); err == nil || ctx.Err() != nil {
 			return found, err
 		}
 		left = slices.Delete(left, i, i+1)
@@ -192,7 +192,7 @@ func (f *FS) flushLargest(ctx context.Context) (found bool, err error) {
 
 // lastFailure returns the error of a file whose last flush failed.
 func (f *FS) lastFailure() (err error) {
-	for _, n := range f.all() {
+	for _, n := range f.pinAll() {
 		n.mu.Lock()
 		if n.file.Failing() {
 			_, err = n.file.Failures()

@@ -88,7 +88,7 @@ func TestErrorsStick(t *testing.T) {
 // nothing.
 func TestConflict(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	other := vfs.New(d.Meta, d.Blocks, vfs.Alone{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
+	other := vfs.New(d.Meta, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
 	ino, h := create(t, d.FS, "f")
 	put(t, d.FS, h, 0, "aaaaaaaa")
 	must(t, d.FS.Flush(bg, h))
@@ -115,7 +115,7 @@ func TestAppendsOfTwoMounts(t *testing.T) {
 	for _, n := range []int{1, 128} {
 		one, two := strings.Repeat("one ", n), strings.Repeat("two ", n)
 		d := fstest.NewDrive(t, vfs.Options{})
-		other := vfs.New(d.Meta, d.Blocks, vfs.Alone{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
+		other := vfs.New(d.Meta, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
 		ino, h := create(t, d.FS, "log")
 		must(t, d.FS.Flush(bg, h))
 		d.FS.FlushAll(bg)
@@ -145,7 +145,7 @@ func TestAppendsOfTwoMounts(t *testing.T) {
 func TestDelegationRecalled(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	recalls := 0
-	other := vfs.New(d.Meta, d.Blocks, vfs.Alone{Store: d.Meta}, vfs.Options{
+	other := vfs.New(d.Meta, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{
 		Session: 99,
 		Recall: func(ctx context.Context, session uint64, ino meta.Ino) error {
 			recalls++
@@ -287,12 +287,12 @@ func TestHeld(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	ino, h := create(t, d.FS, "f")
 	must(t, d.FS.Unlink(bg, meta.Root, "f"))
-	if held := d.FS.Held(); len(held) != 1 || held[0] != ino {
+	if held := d.FS.OpenOrphans(); len(held) != 1 || held[0] != ino {
 		t.Fatalf("held: %v", held)
 	}
 	d.FS.Release(h)
 	d.FS.FlushAll(bg)
-	if held := d.FS.Held(); len(held) != 0 {
+	if held := d.FS.OpenOrphans(); len(held) != 0 {
 		t.Fatalf("held after release: %v", held)
 	}
 }
@@ -312,7 +312,7 @@ func TestAHolderThatDoesNotAnswer(t *testing.T) {
 		}
 		return d.FS.AnswerRecall(ctx, ino)
 	}}
-	other := vfs.New(d.Meta, d.Blocks, vfs.Alone{Store: d.Meta}, o)
+	other := vfs.New(d.Meta, d.Blocks, vfs.SingleMount{Store: d.Meta}, o)
 	ino, h := create(t, d.FS, "f")
 	put(t, d.FS, h, 0, "bytes")
 	e, err := other.Lookup(bg, meta.Root, "f", refs)
@@ -322,14 +322,14 @@ func TestAHolderThatDoesNotAnswer(t *testing.T) {
 	ino, _ = create(t, d.FS, "g")
 	tries = -1 << 30
 	o.RecallWait = time.Nanosecond
-	other = vfs.New(d.Meta, d.Blocks, vfs.Alone{Store: d.Meta}, o)
+	other = vfs.New(d.Meta, d.Blocks, vfs.SingleMount{Store: d.Meta}, o)
 	if a, err := other.Getattr(bg, ino); !errors.Is(err, fault.CutOff) {
 		t.Fatalf("%+v, %v", a, err)
 	}
 	ctx, cancel := context.WithCancel(bg)
 	cancel()
 	o.RecallWait = time.Hour
-	other = vfs.New(d.Meta, d.Blocks, vfs.Alone{Store: d.Meta}, o)
+	other = vfs.New(d.Meta, d.Blocks, vfs.SingleMount{Store: d.Meta}, o)
 	if a, err := other.Getattr(ctx, ino); !errors.Is(err, fault.Timeout) {
 		t.Fatalf("%+v, %v", a, err)
 	}

@@ -15,7 +15,7 @@ import (
 func TestAFollowedLogHasNoZeros(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	store := newSlow(d.Meta)
-	writer := vfs.New(store, d.Blocks, vfs.Alone{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
+	writer := vfs.New(store, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
 	text := make([]byte, 9<<20)
 	rand.NewChaCha8([32]byte{1}).Read(text)
 	ino, h := create(t, writer, "log")

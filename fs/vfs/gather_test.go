@@ -76,7 +76,7 @@ func TestScatteredWritesAreGathered(t *testing.T) {
 // remains of which the map uses only some blocks.
 func TestAConflictPlacesTheGatheredAgain(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	other := vfs.New(d.Meta, d.Blocks, vfs.Alone{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
+	other := vfs.New(d.Meta, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
 	ino, h := create(t, d.FS, "f")
 	_, err := d.FS.Write(bg, h, 0, make([]byte, 1<<20), false)
 	must(t, err)
@@ -179,7 +179,7 @@ func TestNeighboursAreCompletedTogether(t *testing.T) {
 // If another mount has changed one of many partly written blocks, only that one is read again.
 func TestAConflictReadsOneBlockAgain(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	other := vfs.New(d.Meta, d.Blocks, vfs.Alone{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
+	other := vfs.New(d.Meta, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
 	ino, h := create(t, d.FS, "f")
 	_, err := d.FS.Write(bg, h, 0, make([]byte, 1<<20), false)
 	must(t, err)
@@ -211,11 +211,11 @@ func TestAConflictReadsOneBlockAgain(t *testing.T) {
 }
 
 // A mount reports a window to which it has committed many pieces.
-func TestCrowdedWindowsAreReported(t *testing.T) {
+func TestFragmentedWindowsOfAFlushAreReported(t *testing.T) {
 	var windows []int64
 	d := fstest.NewDrive(t, vfs.Options{
-		CrowdMax: 10,
-		Crowded:  func(_ meta.Ino, off int64) { windows = append(windows, off) },
+		FragmentsMax: 10,
+		Fragmented:   func(_ meta.Ino, off int64) { windows = append(windows, off) },
 	})
 	_, h := create(t, d.FS, "f")
 	for i := range int64(15) {

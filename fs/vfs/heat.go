@@ -22,7 +22,7 @@ type heat[S comparable] struct {
 	order *list.List // of *warmth, most recently read first
 }
 
-type warmth[S comparable] struct {
+type readCount[S comparable] struct {
 	step  S
 	reads int
 }
@@ -34,14 +34,14 @@ func (h *heat[S]) read(s S, hot int) bool {
 	}
 	el := h.reads[s]
 	if el == nil {
-		el = h.order.PushFront(&warmth[S]{step: s})
+		el = h.order.PushFront(&readCount[S]{step: s})
 		h.reads[s] = el
 		if h.order.Len() > hotSteps {
-			delete(h.reads, h.order.Remove(h.order.Back()).(*warmth[S]).step)
+			delete(h.reads, h.order.Remove(h.order.Back()).(*readCount[S]).step)
 		}
 	}
 	h.order.MoveToFront(el)
-	w := el.Value.(*warmth[S])
+	w := el.Value.(*readCount[S])
 	if w.reads++; w.reads < hot {
 		return false
 	}

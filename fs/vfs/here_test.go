@@ -33,13 +33,13 @@ func (h here) Released(context.Context, uint64) error { return nil }
 
 // dawdler is a Coherence that calls meanwhile once, after a reader has read obj from its view.
 type dawdler struct {
-	vfs.Alone
+	vfs.SingleMount
 	obj       coherence.Object
 	meanwhile func()
 }
 
 func (s *dawdler) Read(ctx context.Context, obj coherence.Object, fn func(meta.View) error) (time.Duration, error) {
-	_, err := s.Alone.Read(ctx, obj, func(v meta.View) error {
+	_, err := s.SingleMount.Read(ctx, obj, func(v meta.View) error {
 		err := fn(v)
 		if do := s.meanwhile; do != nil && obj == s.obj {
 			s.meanwhile = nil
@@ -55,7 +55,7 @@ func (s *dawdler) Read(ctx context.Context, obj coherence.Object, fn func(meta.V
 func TestACommitHereWhileSomebodyLooks(t *testing.T) {
 	for _, obj := range []func(meta.Ino) coherence.Object{coherence.Attr, coherence.Bytes} {
 		d := fstest.NewDrive(t, vfs.Options{})
-		c := &dawdler{Alone: vfs.Alone{Store: d.Meta}}
+		c := &dawdler{SingleMount: vfs.SingleMount{Store: d.Meta}}
 		s := here{d.Meta}
 		fs := vfs.New(s, d.Blocks, c, vfs.Options{Session: d.Meta.Session(), Proposer: s})
 		e, o, err := fs.Create(bg, vfs.Caller{}, meta.Root, "f", 0o644, vfs.Mode{Read: true, Write: true}, nil)
@@ -83,7 +83,7 @@ func TestACommitThatIsReleasedWhileSomebodyLooks(t *testing.T) {
 	for _, obj := range []func(meta.Ino) coherence.Object{coherence.Attr, coherence.Bytes} {
 		for _, closed := range []bool{false, true} {
 			d := fstest.NewDrive(t, vfs.Options{})
-			c := &dawdler{Alone: vfs.Alone{Store: d.Meta}}
+			c := &dawdler{SingleMount: vfs.SingleMount{Store: d.Meta}}
 			s := newSlow(d.Meta)
 			fs := vfs.New(s, d.Blocks, c, vfs.Options{Session: d.Meta.Session(), Proposer: s})
 			ino, h := create(t, fs, "f")
@@ -108,7 +108,7 @@ func TestACommitThatIsReleasedWhileSomebodyLooks(t *testing.T) {
 
 // past is a Coherence that shows the state after a fixed index, as while a later change is being acknowledged.
 type past struct {
-	vfs.Alone
+	vfs.SingleMount
 	at uint64 // 0: the newest
 }
 
@@ -125,8 +125,8 @@ func (p *past) Read(_ context.Context, _ coherence.Object, fn func(meta.View) er
 // was before both, and never zeros in place of the other mount's bytes.
 func TestAnAppendBehindOneThatIsBeingTakenIn(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	other := vfs.New(d.Meta, d.Blocks, vfs.Alone{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
-	store, c := newSlow(d.Meta), &past{Alone: vfs.Alone{Store: d.Meta}}
+	other := vfs.New(d.Meta, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
+	store, c := newSlow(d.Meta), &past{SingleMount: vfs.SingleMount{Store: d.Meta}}
 	fs := vfs.New(store, d.Blocks, c, vfs.Options{Session: d.Meta.Session(), Proposer: store})
 	ino, h := create(t, other, "log")
 	put(t, other, h, 0, "first ")

@@ -30,10 +30,10 @@ func (f *FS) inline(ino meta.Ino, a writeback.Place) (p writeback.Placed, ok boo
 	return p, true
 }
 
-// quick reports whether the flush of n needs no peer, so that delaying it would only add a journal record.
-func (f *FS) quick(n *node) (yes bool) {
+// flushesInline reports whether the flush of n needs no peer, so that delaying it would only add a journal record.
+func (f *FS) flushesInline(n *node) (yes bool) {
 	n.mu.Lock()
-	tiny := n.file.Within(extent.InlineMax)
+	tiny := n.file.PendingUpTo(extent.InlineMax)
 	n.mu.Unlock()
 	if !tiny {
 		return false

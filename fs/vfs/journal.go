@@ -23,18 +23,18 @@ func (f *FS) writeRecords(n *node) (ok bool) {
 			t, err = f.o.Journal.Append(r.Kind, r.Parts...)
 		}
 		switch {
-		case err != nil && r.Kind == writeback.Kept:
+		case err != nil && r.Kind == writeback.KindChanges:
 			n.file.Unrecorded(r.Number) // so the close must flush
 			ok = false
 		case err != nil:
 			// A revocation was not written. The journal must be given up, or a replay would bring back old bytes.
 			f.o.Log.Error("cannot write to the journal; from now on, closing a file waits for the log", "err", err)
-			f.o.Journal.Spoil()
+			f.o.Journal.Disable()
 			n.file.Unjournaled()
 			n.tickets = nil
-		case r.Kind == writeback.Kept:
+		case r.Kind == writeback.KindChanges:
 			n.tickets = append(n.tickets, ticket{r.Number, t})
-		case r.Kind == writeback.Taken:
+		case r.Kind == writeback.KindRevoke:
 			for len(n.tickets) > 0 && n.tickets[0].number <= r.Number {
 				f.o.Journal.Done(n.tickets[0].Ticket)
 				n.tickets = n.tickets[1:]
@@ -49,19 +49,19 @@ func (f *FS) writeRecords(n *node) (ok bool) {
 
 // Revoked reads the journals that earlier daemons have left. It returns a function that reports whether a record is
 // obsolete, and so must not be replayed. v is the newest state.
-func Revoked(lefts []journal.Left, v meta.View) (func(journal.Record) bool, error) {
+func Revoked(lefts []journal.Leftover, v meta.View) (func(journal.Record) bool, error) {
 	taken := map[meta.Ino]uint64{}
 	for _, left := range lefts {
 		for _, r := range left.Records {
-			if r.Kind != writeback.Taken && r.Kind != writeback.Taking {
+			if r.Kind != writeback.KindRevoke && r.Kind != writeback.KindIntent {
 				continue
 			}
 			ino, number, err := writeback.ReadNumbers(r.Body)
 			if err != nil {
 				continue
 			}
-			if r.Kind == writeback.Taking {
-				if there, err := isTaken(r, v); err != nil {
+			if r.Kind == writeback.KindIntent {
+				if there, err := intentApplied(r, v); err != nil {
 					return nil, err
 				} else if !there {
 					continue
@@ -76,9 +76,9 @@ func Revoked(lefts []journal.Left, v meta.View) (func(journal.Record) bool, erro
 	}, nil
 }
 
-// isTaken reports whether the state has the commit that a KindIntent record announces.
-func isTaken(r journal.Record, v meta.View) (bool, error) {
-	p, err := writeback.ReadPromise(r.Body)
+// intentApplied reports whether the state has the commit that a KindIntent record announces.
+func intentApplied(r journal.Record, v meta.View) (bool, error) {
+	p, err := writeback.ReadIntent(r.Body)
 	if err != nil {
 		return false, nil
 	}
@@ -92,7 +92,7 @@ func isTaken(r journal.Record, v meta.View) (bool, error) {
 
 // FileOf returns the file whose bytes a record has, or false if the record has no bytes.
 func (f *FS) FileOf(r journal.Record) (meta.Ino, bool) {
-	if r.Kind != writeback.Kept {
+	if r.Kind != writeback.KindChanges {
 		return 0, false
 	}
 	ino, _, err := writeback.ReadNumbers(r.Body)
@@ -111,7 +111,7 @@ func (f *FS) Redo(ctx context.Context, sessions []uint64, body []byte, changed b
 		return fault.Because("journal", fault.Corrupt, err)
 	}
 	var st meta.Inode
-	err = f.awaited(ctx, func(v meta.View) (err error) {
+	err = f.awaitNewest(ctx, func(v meta.View) (err error) {
 		st, err = v.Stat(r.Ino)
 		return err
 	})
@@ -133,7 +133,7 @@ func (f *FS) Redo(ctx context.Context, sessions []uint64, body []byte, changed b
 	if err != nil || kept && f.delayed.stuck.Load() {
 		return err
 	}
-	if err = f.flushNode(ctx, n, how{skipRelease: true}); err == nil || ctx.Err() != nil {
+	if err = f.flushNode(ctx, n, flushOptions{skipRelease: true}); err == nil || ctx.Err() != nil {
 		return err
 	}
 	f.delayed.stuck.Store(true)
@@ -143,7 +143,7 @@ func (f *FS) Redo(ctx context.Context, sessions []uint64, body []byte, changed b
 
 // replay writes r to the buffer of n, and reports whether the journal has it.
 func (f *FS) replay(ctx context.Context, n *node, r writeback.Replay) (kept bool, err error) {
-	if err := n.takeTurnAlone(ctx); err != nil {
+	if err := n.takeTurnAndDrain(ctx); err != nil {
 		return false, err
 	}
 	defer n.endTurn()

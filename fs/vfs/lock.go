@@ -93,7 +93,7 @@ func (f *FS) commitClosed(ctx context.Context, n *node) {
 	closed := n.file.Recorded()
 	n.mu.Unlock()
 	if closed {
-		_ = f.flushNode(ctx, n, how{skipRelease: true}) // the next close or fsync reports an error
+		_ = f.flushNode(ctx, n, flushOptions{skipRelease: true}) // the next close or fsync reports an error
 	}
 }
 
@@ -290,12 +290,12 @@ func (f *FS) caughtUp(ctx context.Context, ino meta.Ino, index uint64) error {
 func (f *FS) publish(ctx context.Context, n *node) error {
 	n.mu.Lock()
 	_, unreleased := n.file.Unreleased()
-	owes, delegated := n.file.Unflushed() || unreleased != 0, n.file.Delegated()
+	uncommitted, delegated := n.file.Unflushed() || unreleased != 0, n.file.Delegated()
 	n.mu.Unlock()
-	if !owes || delegated && (f.delegations == nil || f.delegations.Delegated(n.ino)) {
+	if !uncommitted || delegated && (f.delegations == nil || f.delegations.Delegated(n.ino)) {
 		return nil
 	}
-	return f.flushNode(ctx, n, how{})
+	return f.flushNode(ctx, n, flushOptions{})
 }
 
 // unlock gives up the locks that an owner has on the bytes [from, end) of n.
@@ -471,7 +471,7 @@ func (f *FS) Reset() {
 func (f *FS) LoseLocks() {
 	f.reserved.lose()
 	for ino, handles := range f.locks.lose() {
-		n := f.known(ino)
+		n := f.pinExisting(ino)
 		if n == nil {
 			continue
 		}

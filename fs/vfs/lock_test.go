@@ -52,12 +52,12 @@ func newMatesWith(t *testing.T, alone func(*mates) vfs.Delegations) *mates {
 	recall := func(fs **vfs.FS) func(context.Context, uint64, meta.Ino) error {
 		return func(ctx context.Context, _ uint64, ino meta.Ino) error { return (*fs).AnswerRecall(ctx, ino) }
 	}
-	m.a = vfs.New(am, blocks, vfs.Alone{Store: am}, vfs.Options{Session: am.Session(), Recall: recall(&m.b)})
+	m.a = vfs.New(am, blocks, vfs.SingleMount{Store: am}, vfs.Options{Session: am.Session(), Recall: recall(&m.b)})
 	o := vfs.Options{Session: mateSession, Recall: recall(&m.a)}
 	if alone != nil {
 		o.Delegations = alone(m)
 	}
-	m.b = vfs.New(mate{m.bm, m}, blocks, vfs.Alone{Store: m.bm}, o)
+	m.b = vfs.New(mate{m.bm, m}, blocks, vfs.SingleMount{Store: m.bm}, o)
 	return m
 }
 

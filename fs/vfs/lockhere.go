@@ -314,9 +314,9 @@ func (f *FS) lockedHere(ino meta.Ino, l lock.Lock) (held lock.Lock, locked, here
 	return held, locked, here
 }
 
-// tendReservations ends the reservations that are not used any more, and replaces those of files that are no longer
+// expireReservations ends the reservations that are not used any more, and replaces those of files that are no longer
 // delegated to this mount.
-func (f *FS) tendReservations() {
+func (f *FS) expireReservations() {
 	if f.o.CutOff() != nil {
 		return
 	}

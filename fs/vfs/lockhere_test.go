@@ -28,12 +28,12 @@ func (l *lone) Delegated(ino meta.Ino) bool {
 	return !l.ended[ino]
 }
 
-func (l *lone) InNewDir(ino meta.Ino) bool   { return l.Delegated(ino) }
-func (l *lone) InOldDir(meta.Ino) bool       { return false }
-func (l *lone) ReserveSlot(meta.Ino) uint64  { return 0 }
-func (l *lone) FreeSlot(meta.Ino, uint64)    {}
-func (l *lone) Settle(context.Context) error { return nil }
-func (l *lone) Syncing() func()              { return func() {} }
+func (l *lone) InNewDir(ino meta.Ino) bool       { return l.Delegated(ino) }
+func (l *lone) InOldDir(meta.Ino) bool           { return false }
+func (l *lone) ReserveSlot(meta.Ino) uint64      { return 0 }
+func (l *lone) FreeSlot(meta.Ino, uint64)        {}
+func (l *lone) WaitLogged(context.Context) error { return nil }
+func (l *lone) Syncing() func()                  { return func() {} }
 
 func (l *lone) Ending(ino meta.Ino) {
 	l.mu.Lock()

@@ -71,7 +71,7 @@ func (w watched) Done() <-chan struct{} {
 // If a mount appends to a delegated file while another one recalls it, its bytes replace none that the other appends.
 func TestAppendWhileTheFileIsRecalled(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	other := vfs.New(d.Meta, d.Blocks, vfs.Alone{Store: d.Meta}, vfs.Options{
+	other := vfs.New(d.Meta, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{
 		Session: 99,
 		Recall:  func(ctx context.Context, _ uint64, ino meta.Ino) error { return d.FS.AnswerRecall(ctx, ino) },
 	})
@@ -128,7 +128,7 @@ func TestRoomTakenByAnother(t *testing.T) {
 	s := &refilled{slow: newSlow(d.Meta)}
 	o.Session = d.Meta.Session()
 	o.Proposer = s
-	fs := vfs.New(s, d.Blocks, vfs.Alone{Store: d.Meta}, o)
+	fs := vfs.New(s, d.Blocks, vfs.SingleMount{Store: d.Meta}, o)
 	part := strings.Repeat("x", 7<<10)
 	var hs []vfs.Handle
 	for _, name := range []string{"a", "b", "c", "d"} {
@@ -195,7 +195,7 @@ func TestModeSetAfterAWrite(t *testing.T) {
 // It does not undo a chmod on another mount either.
 func TestModeSetByAnotherAfterAWrite(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	other := vfs.New(d.Meta, d.Blocks, vfs.Alone{Store: d.Meta}, vfs.Options{Session: 99})
+	other := vfs.New(d.Meta, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: 99})
 	ino, h := create(t, d.FS, "tool")
 	must(t, d.FS.Flush(bg, h))
 	for _, set := range []struct{ mode, want uint32 }{{0o6755, 0o755}, {0o600, 0o600}} {
@@ -232,7 +232,7 @@ func (p *picky) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 func TestRefusedSizeChangesNothing(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	s := &picky{Local: d.Meta}
-	fs := vfs.New(s, d.Blocks, vfs.Alone{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
+	fs := vfs.New(s, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
 	ino, h := create(t, fs, "f")
 	resize := func(size int64) error {
 		_, err := fs.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetSize, Size: size, Time: 1})
@@ -341,7 +341,7 @@ func overtaken(t *testing.T, d *fstest.Drive, other *vfs.FS, ino meta.Ino) {
 	must(t, err)
 	put(t, other, o.Handle, 0, "other ")
 	must(t, other.Flush(bg, o.Handle))
-	d.FS.Forfeit()
+	d.FS.LoseDelegations()
 }
 
 // If the lease is lost while an append of any size is being committed, its bytes replace none that other mounts append.
@@ -361,7 +361,7 @@ func TestAppendUnderWayWhenTheLeaseIsLost(t *testing.T) {
 			_, err := d.FS.Setattr(bg, meta.Root,
 				meta.SetAttr{Mask: meta.SetLayout, Layout: placement.Layout{Copies: 1, UnitBlocks: of.unit}})
 			must(t, err)
-			other := vfs.New(d.Meta, d.Blocks, vfs.Alone{Store: d.Meta}, vfs.Options{Session: 99})
+			other := vfs.New(d.Meta, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: 99})
 			e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appending, nil)
 			must(t, err)
 			var lost atomic.Bool
@@ -396,7 +396,7 @@ func TestFailedAppendWhenTheLeaseIsLost(t *testing.T) {
 			d := fstest.NewDrive(t, vfs.Options{})
 			running(t, d.FS)
 			synctest.Wait()
-			other := vfs.New(d.Meta, d.Blocks, vfs.Alone{Store: d.Meta}, vfs.Options{Session: 99})
+			other := vfs.New(d.Meta, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: 99})
 			e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appending, nil)
 			must(t, err)
 			lose := func() {
@@ -437,7 +437,7 @@ func TestFailedAppendWhenTheLeaseIsLost(t *testing.T) {
 // meanwhile.
 func TestAppendWhenTheLeaseIsLost(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	other := vfs.New(d.Meta, d.Blocks, vfs.Alone{Store: d.Meta}, vfs.Options{Session: 99})
+	other := vfs.New(d.Meta, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: 99})
 	e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appending, nil)
 	must(t, err)
 	put(t, d.FS, o.Handle, 0, "one ")
@@ -464,7 +464,7 @@ func (u *unheard) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 			return meta.Result{}, err
 		}
 	}
-	return meta.Result{}, &meta.Unheard{Err: fault.CutOff, Outcome: func(context.Context) (bool, uint64, error) {
+	return meta.Result{}, &meta.UnknownOutcome{Err: fault.CutOff, Outcome: func(context.Context) (bool, uint64, error) {
 		if u.cut {
 			return false, 0, fault.CutOff
 		}
@@ -479,8 +479,8 @@ func TestAppendWithUnknownOutcome(t *testing.T) {
 		for _, own := range []bool{true, false} {
 			d := fstest.NewDrive(t, vfs.Options{})
 			s := &unheard{Local: d.Meta, happens: happens}
-			d.FS = vfs.New(s, d.Blocks, vfs.Alone{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
-			other := vfs.New(d.Meta, d.Blocks, vfs.Alone{Store: d.Meta}, vfs.Options{Session: 99})
+			d.FS = vfs.New(s, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
+			other := vfs.New(d.Meta, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: 99})
 			e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appending, nil)
 			must(t, err)
 			if !own {
@@ -525,7 +525,7 @@ func TestARemovedFileIsLetGoOnAFullDrive(t *testing.T) {
 		must(t, d.FS.Unlink(bg, meta.Root, "f"))
 		d.FS.Release(h)
 		time.Sleep(time.Minute)
-		if held := d.FS.Held(); len(held) != 0 || d.FS.Dirty() != 0 {
+		if held := d.FS.OpenOrphans(); len(held) != 0 || d.FS.Dirty() != 0 {
 			t.Errorf("held: %v, %d bytes", held, d.FS.Dirty())
 		}
 		if a, err := d.FS.Getattr(bg, ino); err != nil || a.Inode.Grant != 0 {
@@ -538,7 +538,7 @@ func TestARemovedFileIsLetGoOnAFullDrive(t *testing.T) {
 func TestAnUnheardAppendIsReadOnce(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	s := &unheard{Local: d.Meta, happens: true}
-	d.FS = vfs.New(s, d.Blocks, vfs.Alone{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
+	d.FS = vfs.New(s, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
 	e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appending, nil)
 	must(t, err)
 	d.FS.FlushAll(bg) // not delegated
@@ -578,7 +578,7 @@ func TestBytesWithoutRoomDoNotReplaceNewerOnes(t *testing.T) {
 // lost.
 func TestAppendAndHeadWhenTheLeaseIsLost(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	other := vfs.New(d.Meta, d.Blocks, vfs.Alone{Store: d.Meta}, vfs.Options{Session: 99})
+	other := vfs.New(d.Meta, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: 99})
 	e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appending, nil)
 	must(t, err)
 	put(t, d.FS, o.Handle, 0, "one ")

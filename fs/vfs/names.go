@@ -54,7 +54,7 @@ func (f *FS) made(dir meta.Ino, name string, st meta.Inode) Entry {
 	if e.EntryUntil == 0 {
 		return e
 	}
-	until, err := f.read(atOnce, coherence.Attr(st.Ino), func(v meta.View) (err error) {
+	until, err := f.read(noWait, coherence.Attr(st.Ino), func(v meta.View) (err error) {
 		st, err = v.Stat(st.Ino)
 		return err
 	})
@@ -75,7 +75,7 @@ func (f *FS) named(dir meta.Ino, name string, st meta.Inode) Entry {
 	if !f.coh.Clean(obj) {
 		return e
 	}
-	until, err := f.read(atOnce, obj, func(v meta.View) error { // do not wait, because the inode is counted: see stat
+	until, err := f.read(noWait, obj, func(v meta.View) error { // do not wait, because the inode is counted: see stat
 		now, err := v.Lookup(dir, name)
 		if err == nil && now.Ino != st.Ino {
 			return fault.Conflict
@@ -148,7 +148,7 @@ func (f *FS) openNew(st meta.Inode, m Mode, refs Refs) Opened {
 	if st.Grant != 0 && st.Grant == f.session.Load() && !recalled {
 		n.file.Delegate(0)
 	}
-	n.made = &st
+	n.created = &st
 	n.mu.Unlock()
 	return f.opened(n, m)
 }
@@ -276,7 +276,7 @@ func (f *FS) Unlink(ctx context.Context, dir meta.Ino, name string) error {
 // Rmdir removes an empty directory. It may fail with fault.NotExist, NotDir or NotEmpty.
 func (f *FS) Rmdir(ctx context.Context, dir meta.Ino, name string) error {
 	held := []meta.Ino{dir}
-	_ = f.awaited(ctx, func(v meta.View) error {
+	_ = f.awaitNewest(ctx, func(v meta.View) error {
 		st, err := v.Lookup(dir, name)
 		held = alsoDir(held, st)
 		return err
@@ -299,7 +299,7 @@ func (f *FS) Rename(
 		held = append(held, newDir)
 	}
 	var source, target meta.Inode
-	_ = f.awaited(ctx, func(v meta.View) (err error) {
+	_ = f.awaitNewest(ctx, func(v meta.View) (err error) {
 		if source, err = v.Lookup(oldDir, oldName); err == nil {
 			target, err = v.Lookup(newDir, newName)
 		}

@@ -18,16 +18,16 @@ type node struct {
 	turn chan struct{} // a lock that orders the file's flushes and truncations; see takeTurn
 	refs int           // handles and requests; guarded by FS.mu
 
-	mu       sync.Mutex
-	file     writeback.File // uncommitted writes; change them only under FS.lockNode
-	charged  int64          // the file's part of FS.dirty
-	progress clock.Signal   // a flush has made progress
-	tickets  []ticket       // valid journal records, in order
-	read     meta.Time      // when uncommitted bytes were last read
-	writers  int            // handles open for writing
-	crowds   map[int64]int
-	pushed   pushState
-	made     *meta.Inode // the inode as this mount created it; nil if it did not, or after the last close
+	mu        sync.Mutex
+	file      writeback.File // uncommitted writes; change them only under FS.lockNode
+	charged   int64          // the file's part of FS.dirty
+	progress  clock.Signal   // a flush has made progress
+	tickets   []ticket       // valid journal records, in order
+	read      meta.Time      // when uncommitted bytes were last read
+	writers   int            // handles open for writing
+	fragments map[int64]int
+	pushed    pushState
+	created   *meta.Inode // the inode as this mount created it; nil if it did not, or after the last close
 }
 
 // ticket is a record of a file in the journal.
@@ -38,9 +38,9 @@ type ticket struct {
 
 // lockNode locks n for a change of n.file, and returns the Moment that the methods of n.file need. unlockNode must
 // follow.
-func (f *FS) lockNode(n *node) writeback.Moment {
+func (f *FS) lockNode(n *node) writeback.EventContext {
 	n.mu.Lock()
-	return writeback.Moment{Now: f.o.Now(), Session: f.session.Load(), Record: f.records.Add(1)}
+	return writeback.EventContext{Now: f.o.Now(), Session: f.session.Load(), Record: f.records.Add(1)}
 }
 
 // unlockNode writes the pending journal records of n.file, updates the count of dirty bytes, and unlocks n.
@@ -52,9 +52,9 @@ func (f *FS) unlockNode(n *node) {
 	n.mu.Unlock()
 }
 
-// until waits until done returns true. It calls done under n.mu: first at once, and then whenever a flush makes
+// waitUntil waits until done returns true. It calls done under n.mu: first at once, and then whenever a flush makes
 // progress.
-func (n *node) until(ctx context.Context, done func() bool) error {
+func (n *node) waitUntil(ctx context.Context, done func() bool) error {
 	for {
 		n.mu.Lock()
 		if done() {
@@ -92,8 +92,8 @@ func (f *FS) pin(ino meta.Ino) *node {
 	return n
 }
 
-// known returns the node of ino pinned, or nil.
-func (f *FS) known(ino meta.Ino) *node {
+// pinExisting returns the node of ino pinned, or nil.
+func (f *FS) pinExisting(ino meta.Ino) *node {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	n := f.nodes[ino]
@@ -114,14 +114,14 @@ func (f *FS) unpin(n *node) {
 	f.ahead.forget(n.ino)
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.made = nil
+	n.created = nil
 	if n.file.Idle() && (!n.file.Delegated() || f.delegations != nil && f.delegations.InNewDir(n.ino)) {
 		delete(f.nodes, n.ino)
 	}
 }
 
-// all returns all nodes, pinned.
-func (f *FS) all() []*node {
+// pinAll returns all nodes, pinned.
+func (f *FS) pinAll() []*node {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	out := make([]*node, 0, len(f.nodes))
@@ -161,12 +161,12 @@ func (n *node) tryTurn() bool {
 
 func (n *node) endTurn() { <-n.turn }
 
-// takeTurnAlone takes the node's turn, and waits until no flush is in progress. No new flush begins until endTurn.
-func (n *node) takeTurnAlone(ctx context.Context) error {
+// takeTurnAndDrain takes the node's turn, and waits until no flush is in progress. No new flush begins until endTurn.
+func (n *node) takeTurnAndDrain(ctx context.Context) error {
 	if err := n.takeTurn(ctx); err != nil {
 		return err
 	}
-	err := n.until(ctx, func() bool { return !n.file.Flushing() })
+	err := n.waitUntil(ctx, func() bool { return !n.file.Flushing() })
 	if err != nil {
 		n.endTurn()
 	}

@@ -16,24 +16,24 @@ type Handle uint64
 
 // Mode describes an open, independent of any system's flags.
 type Mode struct {
-	Read, Write bool
-	Append      bool // every write goes to the end that the file has when the write is committed
-	Trunc       bool
-	Excl        bool   // for Create: the name must be new
-	Sync        bool   // every write is on disk when it returns
-	KillPriv    bool   // with Trunc: remove the setuid and setgid bits
-	PID         uint32 // the thread that opens; 0: unknown
-	NoAtime     bool   // reads do not change the atime
-	Uncached    bool   // the kernel does not cache what is read
-	Busy        bool   // another mount has changed the file in the last seconds
-	Changing    bool   // another mount will probably change the file again soon
+	Read, Write     bool
+	Append          bool // every write goes to the end that the file has when the write is committed
+	Trunc           bool
+	Excl            bool   // for Create: the name must be new
+	Sync            bool   // every write is on disk when it returns
+	KillPriv        bool   // with Trunc: remove the setuid and setgid bits
+	PID             uint32 // the thread that opens; 0: unknown
+	NoAtime         bool   // reads do not change the atime
+	Uncached        bool   // the kernel does not cache what is read
+	RecentlyChanged bool   // another mount has changed the file in the last seconds
+	Changing        bool   // another mount will probably change the file again soon
 }
 
 // Opened is the result of an open.
 type Opened struct {
-	Handle Handle
-	Direct bool // the kernel must not cache this open's reads and writes
-	Keep   bool // the kernel may keep the file's pages in its cache
+	Handle    Handle
+	Direct    bool // the kernel must not cache this open's reads and writes
+	KeepCache bool // the kernel may keep the file's pages in its cache
 	// NoFlush tells the kernel not to send FLUSH when a descriptor of this open is closed, which saves a request. For a
 	// read-only open, FLUSH is needed only to end range locks. So NoFlush is set if the open is read-only and no
 	// program here has locked a range of the file. If a program takes such a lock later, the lock ends only at Release.
@@ -104,17 +104,18 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
 	// If other mounts change the file all the time, reads bypass the kernel's cache, because the kernel may have an old
 	// size of the file. (It ignores the attributes in a reply if an invalidation arrives first.) With too large a size,
 	// cached reads would end in zeros. With too small a size, they would miss appended bytes.
-	bypass := !m.Write && (m.Changing || m.Busy && a.Inode.TruncGen > 0)
+	bypass := !m.Write && (m.Changing || m.RecentlyChanged && a.Inode.TruncGen > 0)
 	m.Uncached = m.Uncached || bypass
 	o := f.opened(n, m)
 	o.Direct = o.Direct || bypass
 	// The kernel may keep its cached pages if it may cache the attributes. That is safe, because it drops the pages
 	// before a change is released, and after a lost lease. But if this mount has ever dropped written bytes after a
 	// failure, the cached pages may still show these bytes, and are not kept.
-	o.Keep = !o.Direct && !m.Trunc && f.Left(a.Until) > 0 && f.coh.Clean(coherence.Bytes(ino)) && !f.lostBytes.Load()
+	o.KeepCache = !o.Direct && !m.Trunc && f.Remaining(a.Until) > 0 &&
+		f.coh.Clean(coherence.Bytes(ino)) && !f.lostBytes.Load()
 	// A read from cached pages does not reach the daemon, so it does not update the atime. If a program has set the
 	// atime to before the file's creation, drop the cached pages, so that the next read updates it.
-	o.Keep = o.Keep && a.Inode.Atime >= a.Inode.Btime
+	o.KeepCache = o.KeepCache && a.Inode.Atime >= a.Inode.Btime
 	return o, nil
 }
 
@@ -148,15 +149,15 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 		return nil
 	}
 	if f.inNewDir(n) { // no release is needed: another mount must recall the file before it can look
-		return h.report(f.flushNode(ctx, n, how{skipRelease: true}))
+		return h.report(f.flushNode(ctx, n, flushOptions{skipRelease: true}))
 	}
 	if f.inOldDir(n) {
-		return h.report(f.flushNode(ctx, n, how{}))
+		return h.report(f.flushNode(ctx, n, flushOptions{}))
 	}
 	if clean {
 		f.queueEnd(n)
 	}
-	err = f.flushNode(ctx, n, how{endDelegation: true})
+	err = f.flushNode(ctx, n, flushOptions{endDelegation: true})
 	return h.report(err)
 }
 
@@ -169,12 +170,12 @@ func (f *FS) Fsync(ctx context.Context, id Handle) error {
 	if f.delegations != nil {
 		defer f.delegations.Syncing()()
 	}
-	err = f.flushNode(ctx, h.n, how{sync: true})
+	err = f.flushNode(ctx, h.n, flushOptions{sync: true})
 	if err == nil {
 		err = f.syncAll(ctx, h.n)
 	}
 	if err == nil && f.delegations != nil {
-		err = f.delegations.Settle(ctx)
+		err = f.delegations.WaitLogged(ctx)
 	}
 	return h.report(err)
 }
@@ -214,10 +215,10 @@ func (f *FS) Release(id Handle) {
 	}
 	newDir, oldDir := f.inNewDir(n), f.inOldDir(n)
 	n.mu.Lock()
-	owes := n.file.Pending() && !n.file.Failing()
+	uncommitted := n.file.Pending() && !n.file.Failing()
 	n.mu.Unlock()
-	if owes {
-		h := how{endDelegation: !newDir && !oldDir, skipRelease: newDir}
+	if uncommitted {
+		h := flushOptions{endDelegation: !newDir && !oldDir, skipRelease: newDir}
 		f.background(n, func(ctx context.Context) { _ = f.flushNode(ctx, n, h) })
 	} else if !newDir && !oldDir {
 		f.queueEnd(n)
@@ -239,10 +240,10 @@ func (f *FS) Opened() []meta.Ino {
 	return slices.Collect(maps.Keys(open))
 }
 
-// Held returns the inodes that this mount has open and that have no name any more. They must not be deleted yet.
-func (f *FS) Held() []meta.Ino {
+// OpenOrphans returns the inodes that this mount has open and that have no name any more. They must not be deleted yet.
+func (f *FS) OpenOrphans() []meta.Ino {
 	var out []meta.Ino
-	nodes := f.all()
+	nodes := f.pinAll()
 	err := f.newest(func(v meta.View) error {
 		for _, n := range nodes {
 			if st, err := v.Stat(n.ino); err == nil && st.Nlink == 0 {

@@ -38,9 +38,9 @@ func (f *FS) applyOverlay(ctx context.Context, ino meta.Ino, l writeback.Overlay
 // overlay adds this mount's uncommitted changes to a, which was read from the view with the given index. If there are
 // such changes, the kernel may not cache the result.
 func (f *FS) overlay(ctx context.Context, a Attr, at uint64) (Attr, error) {
-	if n := f.known(a.Inode.Ino); n != nil {
+	if n := f.pinExisting(a.Inode.Ino); n != nil {
 		defer f.unpin(n)
-		if err := n.until(ctx, func() bool { return n.addChanges(&a, at) }); err != nil {
+		if err := n.waitUntil(ctx, func() bool { return n.addChanges(&a, at) }); err != nil {
 			return a, err
 		}
 	}
@@ -50,7 +50,7 @@ func (f *FS) overlay(ctx context.Context, a Attr, at uint64) (Attr, error) {
 
 // tryOverlay is like overlay, but returns false instead of waiting.
 func (f *FS) tryOverlay(a Attr, at uint64) (over Attr, ok bool) {
-	if n := f.known(a.Inode.Ino); n != nil {
+	if n := f.pinExisting(a.Inode.Ino); n != nil {
 		defer f.unpin(n)
 		n.mu.Lock()
 		defer n.mu.Unlock()
@@ -65,7 +65,7 @@ func (f *FS) tryOverlay(a Attr, at uint64) (over Attr, ok bool) {
 // addChanges adds n's uncommitted changes to a. It returns false if a commit is in flight and the view may or may not
 // contain that commit.
 func (n *node) addChanges(a *Attr, at uint64) bool {
-	if !n.file.Settled(a.Inode.Changed) {
+	if !n.file.Unambiguous(a.Inode.Changed) {
 		return false
 	}
 	if n.file.Stat(at, &a.Inode) {

@@ -52,7 +52,7 @@ func (f *FS) readDirty(ctx context.Context, n *node, off int64, p []byte) (done 
 	n.mu.Lock()
 	for err == nil && n.file.Appending() {
 		n.mu.Unlock()
-		if err = f.flushNode(ctx, n, how{skipRelease: true}); err != nil && ctx.Err() != nil {
+		if err = f.flushNode(ctx, n, flushOptions{skipRelease: true}); err != nil && ctx.Err() != nil {
 			return false, err
 		}
 		n.mu.Lock()
@@ -71,7 +71,7 @@ func (f *FS) readUnder(ctx context.Context, h *handle, off int64, p []byte) (int
 		var m extent.Map
 		var st meta.Inode
 		var at uint64
-		landed := f.merged.of(n.ino)
+		mergeCount := f.merged.of(n.ino)
 		_, err := f.coh.Read(ctx, coherence.Bytes(n.ino), func(v meta.View) (err error) {
 			at, m = v.Index(), nil
 			if st, err = v.Stat(n.ino); err != nil {
@@ -84,13 +84,13 @@ func (f *FS) readUnder(ctx context.Context, h *handle, off int64, p []byte) (int
 			return err
 		})
 		if err != nil {
-			return 0, stale(err)
+			return 0, asStale(err)
 		}
 		over, err := f.overlayOf(ctx, n, at, st, off, int64(len(p)))
 		if err != nil {
 			return 0, err
 		}
-		if landed != f.merged.of(n.ino) {
+		if mergeCount != f.merged.of(n.ino) {
 			continue // read a newer view
 		}
 		got := int(max(0, min(max(st.Size, over.End)-off, int64(len(p)))))
@@ -134,7 +134,7 @@ func (f *FS) logReadError(ctx context.Context, n *node, err error) {
 func (f *FS) overlayOf(
 	ctx context.Context, n *node, at uint64, st meta.Inode, off, size int64,
 ) (l writeback.Overlay, err error) {
-	err = n.until(ctx, func() (ok bool) {
+	err = n.waitUntil(ctx, func() (ok bool) {
 		l, ok = n.file.Overlay(at, st, off, size)
 		return ok
 	})
@@ -172,12 +172,12 @@ func (f *FS) fill(ctx context.Context, h *handle, m extent.Map, off int64, p []b
 	if len(reads) == 1 {
 		return reads[0]()
 	}
-	return together(reads)
+	return inParallel(reads)
 }
 
-// together runs fns, at most placesMax at a time, and returns the error of one that fails. Then some of the others may
-// not run.
-func together(fns []func() error) error {
+// inParallel runs fns, at most placesMax at a time, and returns the error of one that fails. Then some of the others
+// may not run.
+func inParallel(fns []func() error) error {
 	errs := make([]error, placesMax)
 	var wg sync.WaitGroup
 	for k := range min(placesMax, len(fns)) {

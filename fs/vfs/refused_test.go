@@ -21,13 +21,13 @@ func (delegated) Syncing() func()                        { return func() {} }
 func (delegated) ReserveSlot(meta.Ino) uint64            { return 0 }
 func (delegated) FreeSlot(meta.Ino, uint64)              {}
 func (delegated) Ending(meta.Ino)                        {}
-func (delegated) Settle(context.Context) error           { return nil }
+func (delegated) WaitLogged(context.Context) error       { return nil }
 func (delegated) GiveUp(context.Context, meta.Ino) error { return nil }
 
 // If the log has refused a change in a directory, the next fsync of the directory reports it, once.
 func TestFsyncOfADirectoryReportsRefusedChanges(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	fs := vfs.New(d.Meta, d.Blocks, vfs.Alone{Store: d.Meta},
+	fs := vfs.New(d.Meta, d.Blocks, vfs.SingleMount{Store: d.Meta},
 		vfs.Options{Session: d.Meta.Session(), Delegations: delegated{}})
 	h, err := fs.Opendir(bg, meta.Root)
 	must(t, err)

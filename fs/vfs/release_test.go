@@ -82,7 +82,7 @@ func (s *slow) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 
 // pinned is a Coherence that answers bytes and attributes from an old view while at is not 0.
 type pinned struct {
-	vfs.Alone
+	vfs.SingleMount
 	at    uint64
 	reads chan struct{} // told when bytes are about to be read; may be nil
 }
@@ -113,9 +113,9 @@ func (p *pinned) Read(_ context.Context, o coherence.Object, fn func(meta.View) 
 func two(t *testing.T, o vfs.Options) (fs, other *vfs.FS, s *slow, c *pinned) {
 	d := fstest.NewDrive(t, o)
 	s = newSlow(d.Meta)
-	c = &pinned{Alone: vfs.Alone{Store: d.Meta}}
+	c = &pinned{SingleMount: vfs.SingleMount{Store: d.Meta}}
 	o.Session = d.Meta.Session()
-	other = vfs.New(d.Meta, d.Blocks, vfs.Alone{Store: d.Meta}, vfs.Options{Session: o.Session})
+	other = vfs.New(d.Meta, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: o.Session})
 	o.CloneMin = 64 << 10
 	o.Proposer = s
 	return vfs.New(s, d.Blocks, c, o), other, s, c
@@ -336,7 +336,7 @@ func TestAWriteDoesNotWaitForTheReleaseOfATruncation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
 		s := &slowly{Local: d.Meta, free: make(chan struct{})}
-		fs := vfs.New(s, d.Blocks, vfs.Alone{Store: d.Meta},
+		fs := vfs.New(s, d.Blocks, vfs.SingleMount{Store: d.Meta},
 			vfs.Options{Session: d.Meta.Session(), Proposer: s, DirtyBytes: 1 << 20, FileBytes: 1 << 20})
 		ino, y := create(t, fs, "y")
 		put(t, fs, y, 0, strings.Repeat("y", 1000))

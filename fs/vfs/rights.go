@@ -15,11 +15,11 @@ import (
 func (f *FS) Access(ctx context.Context, ino meta.Ino) (st meta.Inode, list acl.ACL, err error) {
 	n := f.pin(ino)
 	defer f.unpin(n)
-	if st, err = f.own(ctx, n); err != nil || st.Special&meta.HasAccessACL == 0 {
-		return st, nil, stale(err)
+	if st, err = f.localAttrs(ctx, n); err != nil || st.Special&meta.HasAccessACL == 0 {
+		return st, nil, asStale(err)
 	}
 	var value []byte
-	err = f.awaited(ctx, func(v meta.View) (err error) {
+	err = f.awaitNewest(ctx, func(v meta.View) (err error) {
 		value, err = v.Xattr(ino, meta.AccessACL)
 		return err
 	})
@@ -37,7 +37,7 @@ func (f *FS) Access(ctx context.Context, ino meta.Ino) (st meta.Inode, list acl.
 
 // Entry returns the newest inode of a name, or a zero one if there is none. It waits as little as Access.
 func (f *FS) Entry(ctx context.Context, dir meta.Ino, name string) (st meta.Inode, err error) {
-	err = f.awaited(ctx, func(v meta.View) (err error) {
+	err = f.awaitNewest(ctx, func(v meta.View) (err error) {
 		st, err = v.Lookup(dir, name)
 		return err
 	})

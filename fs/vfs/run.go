@@ -7,8 +7,8 @@ import (
 	"dfs/cluster/clock"
 )
 
-// settleWithin limits the wait for the log when Run ends. The journal has the remaining changes.
-const settleWithin = 5 * time.Second
+// logWaitMax limits the wait for the log when Run ends. The journal has the remaining changes.
+const logWaitMax = 5 * time.Second
 
 // Run does the background work. It flushes files that are idle or have had changes for too long, retries failed
 // flushes, and gives up delegations in batches. When ctx ends, it flushes everything once more. It returns when its
@@ -35,7 +35,7 @@ func (f *FS) Run(ctx context.Context) error {
 				f.tasks.run(f.sendQueuedUnlocks)
 			}
 			if len(f.reserved.kinds()) > 0 {
-				f.tasks.run(f.tendReservations)
+				f.tasks.run(f.expireReservations)
 			}
 			if f.accessed.some.Load() {
 				f.tasks.run(f.sendAccessed)
@@ -53,7 +53,7 @@ func (f *FS) flushIdle(now time.Time) {
 	if f.o.CutOff() != nil {
 		return // no commit can succeed, so a flush would only leave orphaned extents
 	}
-	for _, n := range f.all() {
+	for _, n := range f.pinAll() {
 		f.forgetReleased(n)
 		n.mu.Lock()
 		due, failing := n.file.Due(now, f.o.Idle)
@@ -64,7 +64,7 @@ func (f *FS) flushIdle(now time.Time) {
 				f.queueEnd(n)
 			}
 		case due:
-			f.background(n, func(ctx context.Context) { _ = f.flushNode(ctx, n, how{skipRelease: true}) })
+			f.background(n, func(ctx context.Context) { _ = f.flushNode(ctx, n, flushOptions{skipRelease: true}) })
 		}
 		f.unpin(n)
 	}
@@ -89,16 +89,16 @@ func (f *FS) abandon(n *node) bool {
 
 // FlushAll flushes every file and gives up every queued delegation. Errors are reported by the next close or fsync.
 func (f *FS) FlushAll(ctx context.Context) {
-	for _, n := range f.all() {
-		_ = f.flushNode(ctx, n, how{endDelegation: !f.inNewDir(n) && !f.inOldDir(n)})
+	for _, n := range f.pinAll() {
+		_ = f.flushNode(ctx, n, flushOptions{endDelegation: !f.inNewDir(n) && !f.inOldDir(n)})
 		f.unpin(n)
 	}
 	f.sendEnds()
 	f.sendAccessed()
 	if f.delegations != nil {
-		ctx, cancel := context.WithTimeout(ctx, settleWithin)
+		ctx, cancel := context.WithTimeout(ctx, logWaitMax)
 		defer cancel()
-		if err := f.delegations.Settle(ctx); err != nil {
+		if err := f.delegations.WaitLogged(ctx); err != nil {
 			f.o.Log.Warn("some changes are only in the journal; the next start sends them", "err", err)
 		}
 	}

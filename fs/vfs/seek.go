@@ -23,7 +23,7 @@ func (f *FS) Seek(ctx context.Context, id Handle, off int64, hole bool) (int64, 
 	if off < 0 {
 		return 0, fault.New("vfs seek", fault.NotExist, "offset %d", off)
 	}
-	if err := f.flushNode(ctx, h.n, how{}); err != nil {
+	if err := f.flushNode(ctx, h.n, flushOptions{}); err != nil {
 		return 0, err
 	}
 	for at := off; ; {
@@ -38,7 +38,7 @@ func (f *FS) Seek(ctx context.Context, id Handle, off int64, hole bool) (int64, 
 			return err
 		})
 		if err != nil {
-			return 0, stale(err)
+			return 0, asStale(err)
 		}
 		if at >= st.Size {
 			if hole && off < st.Size {

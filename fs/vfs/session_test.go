@@ -28,7 +28,7 @@ func TestForfeit(t *testing.T) {
 	run.Go(func() { _ = d.FS.Run(ctx) })
 	defer run.Wait()
 	defer cancel()
-	other := vfs.New(d.Meta, d.Blocks, vfs.Alone{Store: d.Meta}, vfs.Options{Session: 99})
+	other := vfs.New(d.Meta, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: 99})
 	ino, _ := create(t, d.FS, "f")
 	chmod := func(mode uint32) {
 		t.Helper()
@@ -48,7 +48,7 @@ func TestForfeit(t *testing.T) {
 	if got := mode(); got != 0o644 {
 		t.Fatalf("mode %o: it was not kept back, so this shows nothing", got)
 	}
-	d.FS.Forfeit()
+	d.FS.LoseDelegations()
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
 	for late := time.After(10 * time.Second); mode() != 0o600; {
@@ -108,7 +108,7 @@ func TestNothingIsChangedUnderLostLocks(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			d := fstest.NewDrive(t, vfs.Options{})
 			s := &turning{Store: d.Meta, next: 4711}
-			s.fs = vfs.New(s, d.Blocks, vfs.Alone{Store: d.Meta}, vfs.Options{
+			s.fs = vfs.New(s, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{
 				Session: d.Meta.Session(), Proposer: s, CloneMin: blockstore.Size,
 			})
 			ino, h := create(t, s.fs, "f")
@@ -156,13 +156,13 @@ func TestAFileThatIsGoneBeforeItsMakerWakes(t *testing.T) {
 // returning is the mount of a peer that was away: until it has its lease back, its state may name old extents.
 type returning struct {
 	vfs.Blocks
-	vfs.Alone
+	vfs.SingleMount
 	back bool
 }
 
 func (r *returning) Read(ctx context.Context, obj coherence.Object, fn func(meta.View) error) (time.Duration, error) {
 	r.back = true
-	return r.Alone.Read(ctx, obj, fn)
+	return r.SingleMount.Read(ctx, obj, fn)
 }
 
 type oldBlocks struct{ *returning }
@@ -178,7 +178,7 @@ func (b oldBlocks) Read(ctx context.Context, s blockstore.Span, l placement.Loca
 // blocks from the new extents.
 func TestAFlushWaitsForTheLeaseWhenItsStateIsOld(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	r := &returning{Blocks: d.Blocks, Alone: vfs.Alone{Store: d.Meta}}
+	r := &returning{Blocks: d.Blocks, SingleMount: vfs.SingleMount{Store: d.Meta}}
 	fs := vfs.New(d.Meta, oldBlocks{r}, r, vfs.Options{Session: d.Meta.Session()})
 	ino, h := create(t, fs, "f")
 	put(t, fs, h, 0, "old bytes")
@@ -212,7 +212,7 @@ func TestExtentsOfAnEndedSessionAreNotCommitted(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	s := &turning{Store: d.Meta, ended: d.Meta.Session(), next: 4711}
 	b := &signed{Blocks: d.Blocks, by: map[blockstore.ID]uint64{}}
-	s.fs = vfs.New(s, b, vfs.Alone{Store: d.Meta}, vfs.Options{Session: s.ended, Proposer: s})
+	s.fs = vfs.New(s, b, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: s.ended, Proposer: s})
 	ino, h := create(t, s.fs, "f")
 	put(t, s.fs, h, 0, "bytes")
 	must(t, s.fs.Fsync(bg, h))
@@ -237,7 +237,7 @@ func TestTruncationWhenTheSessionEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
 		s := &turning{Store: d.Meta, next: 4711}
-		s.fs = vfs.New(s, d.Blocks, vfs.Alone{Store: d.Meta}, vfs.Options{Session: d.Meta.Session(), Proposer: s})
+		s.fs = vfs.New(s, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session(), Proposer: s})
 		running(t, s.fs)
 		synctest.Wait() // Run has begun
 		e, o, err := s.fs.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appending, nil)

@@ -41,7 +41,7 @@ func (f *FS) checkLost(ctx context.Context, ino meta.Ino, o writeback.Outcome) e
 	looked := map[blockstore.ID]bool{}
 	for off, size := int64(0), int64(1); off < size; {
 		var looks []func() error
-		err := f.awaited(ctx, func(v meta.View) error {
+		err := f.awaitNewest(ctx, func(v meta.View) error {
 			st, err := v.Stat(ino)
 			if err != nil {
 				return err
@@ -50,7 +50,7 @@ func (f *FS) checkLost(ctx context.Context, ino meta.Ino, o writeback.Outcome) e
 			m, next, err := mapFrom(v, ino, off, size)
 			off = next
 			for _, e := range m {
-				if !looked[e.Span.Extent] && len(o.Doubtful(e.Location)) > 0 {
+				if !looked[e.Span.Extent] && len(o.PeersToCheck(e.Location)) > 0 {
 					looked[e.Span.Extent] = true
 					looks = append(looks, func() error { return f.checkLostAt(ctx, ino, e, o) })
 				}
@@ -61,7 +61,7 @@ func (f *FS) checkLost(ctx context.Context, ino meta.Ino, o writeback.Outcome) e
 			return nil
 		}
 		if err == nil {
-			err = together(looks)
+			err = inParallel(looks)
 		}
 		if err != nil {
 			return err
@@ -76,7 +76,7 @@ func (f *FS) checkLostAt(ctx context.Context, ino meta.Ino, e extent.Extent, o w
 	for {
 		one, at := e.Span, e.Location
 		one.Count = 1
-		if at.Peers = o.Doubtful(e.Location); len(at.Peers) == 0 {
+		if at.Peers = o.PeersToCheck(e.Location); len(at.Peers) == 0 {
 			return nil
 		}
 		err := f.blocks.Read(ctx, one, at, make([]byte, blockstore.Size))
@@ -84,7 +84,7 @@ func (f *FS) checkLostAt(ctx context.Context, ino meta.Ino, e extent.Extent, o w
 			return err
 		}
 		var now extent.Extent
-		if err := f.awaited(ctx, func(v meta.View) error {
+		if err := f.awaitNewest(ctx, func(v meta.View) error {
 			m, err := v.Extents(ino, e.Off, blockstore.Size)
 			now, _ = blockAt(m, e.Off)
 			return err
@@ -134,7 +134,7 @@ func (f *FS) syncAll(ctx context.Context, n *node) error {
 // must learn of that loss. So if this mount has written unsynced bytes (own is true), unsynced ignores the list and
 // returns all locations of the file.
 func (f *FS) unsynced(ctx context.Context, n *node, own bool) (st meta.Inode, at []placement.Location, err error) {
-	err = f.awaited(ctx, func(v meta.View) (err error) {
+	err = f.awaitNewest(ctx, func(v meta.View) (err error) {
 		if st, err = v.Stat(n.ino); err != nil {
 			return err
 		}

@@ -12,7 +12,7 @@ import (
 // flushTogether flushes closed files, without waiting for releases. Files that need only one extent (one writeback.Lot)
 // are stored together, with one request to each peer.
 func (f *FS) flushTogether(ctx context.Context, files []closedFile) {
-	var all []*flight
+	var all []*flushRun
 	var slow []func() error
 	for _, c := range files {
 		n := c.node
@@ -21,7 +21,7 @@ func (f *FS) flushTogether(ctx context.Context, files []closedFile) {
 		}
 		if !n.tryTurn() { // another caller has just begun to flush or truncate the file
 			slow = append(slow, func() error {
-				_ = f.flushNode(ctx, n, how{skipRelease: true})
+				_ = f.flushNode(ctx, n, flushOptions{skipRelease: true})
 				return nil
 			})
 			continue
@@ -56,19 +56,19 @@ func (f *FS) flushTogether(ctx context.Context, files []closedFile) {
 			slow = append(slow, land)
 		}
 	}
-	_ = together(slow)
+	_ = inParallel(slow)
 }
 
 // placeTogether stores the bytes of all flushes that have only one lot, with one WriteAll for each layout. If WriteAll
 // fails, these flushes later store their bytes separately.
-func (f *FS) placeTogether(ctx context.Context, all []*flight) {
-	shared := map[placement.Layout][]*flight{}
+func (f *FS) placeTogether(ctx context.Context, all []*flushRun) {
+	shared := map[placement.Layout][]*flushRun{}
 	for _, t := range all {
 		if p, ok := t.next.(writeback.Place); ok && len(p.Lots) == 1 && !p.Hard {
 			shared[p.Layout] = append(shared[p.Layout], t)
 		}
 	}
-	for wish, some := range shared {
+	for layout, some := range shared {
 		if len(some) == 1 {
 			continue
 		}
@@ -78,7 +78,7 @@ func (f *FS) placeTogether(ctx context.Context, all []*flight) {
 			p := t.next.(writeback.Place)
 			data[i], notes[i] = p.Lots[0].Bytes(), f.note(t.n.ino, p.Lots[0], p.Session)
 		}
-		placed, err := f.blocks.WriteAll(ctx, data, notes, wish)
+		placed, err := f.blocks.WriteAll(ctx, data, notes, layout)
 		if err != nil {
 			continue
 		}

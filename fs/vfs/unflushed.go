@@ -11,7 +11,7 @@ func (f *FS) Dirty() int64 { return f.dirty.Load() }
 
 // Unflushed reports whether ino has uncommitted changes of this mount.
 func (f *FS) Unflushed(ino meta.Ino) bool {
-	n := f.known(ino)
+	n := f.pinExisting(ino)
 	if n == nil {
 		return false
 	}
@@ -21,12 +21,12 @@ func (f *FS) Unflushed(ino meta.Ino) bool {
 
 // AnyUnflushed reports whether any file has uncommitted changes of this mount.
 func (f *FS) AnyUnflushed() bool {
-	owes := false
-	for _, n := range f.all() {
-		owes = owes || n.unflushed()
+	uncommitted := false
+	for _, n := range f.pinAll() {
+		uncommitted = uncommitted || n.unflushed()
 		f.unpin(n)
 	}
-	return owes
+	return uncommitted
 }
 
 // InUse reports whether ino is open or has uncommitted changes. fs/delegate ends the delegation of such a file only if
@@ -41,7 +41,7 @@ func (f *FS) InUse(ino meta.Ino) bool {
 // file, its next close or fsync returns err. If it is a directory, its next fsync does.
 func (f *FS) Refused(ino meta.Ino, err error) {
 	f.refusals.add(ino, err)
-	n := f.known(ino)
+	n := f.pinExisting(ino)
 	if n == nil {
 		return
 	}
@@ -53,7 +53,7 @@ func (f *FS) Refused(ino meta.Ino, err error) {
 func (f *FS) reportError(n *node, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.file.Refuse(err)
+	n.file.ReportError(err)
 }
 
 const refusalsMax = 1024 // inodes; beyond that, refusals are forgotten

@@ -16,9 +16,9 @@ const (
 	sweepEvery = recentLife / 50 // shortest time between two searches for old entries
 )
 
-// recent remembers where the unsynced extents of recently committed files are. Before such a file is renamed over
-// another file, these extents are synced.
-type recent struct {
+// recentUnsynced remembers where the unsynced extents of recently committed files are. Before such a file is renamed
+// over another file, these extents are synced.
+type recentUnsynced struct {
 	mu    sync.Mutex
 	files map[meta.Ino]unsyncedAt
 	all   unsyncedAt // of files without an entry
@@ -31,7 +31,7 @@ type unsyncedAt struct {
 	until time.Time
 }
 
-func (r *recent) note(ino meta.Ino, at []placement.Location, since uint64, now time.Time) {
+func (r *recentUnsynced) note(ino meta.Ino, at []placement.Location, since uint64, now time.Time) {
 	if len(at) == 0 {
 		return
 	}
@@ -52,13 +52,13 @@ func (r *recent) note(ino meta.Ino, at []placement.Location, since uint64, now t
 }
 
 // forget removes ino after its extents were synced.
-func (r *recent) forget(ino meta.Ino) {
+func (r *recentUnsynced) forget(ino meta.Ino) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.files, ino)
 }
 
-func (r *recent) sweepLocked(now time.Time) {
+func (r *recentUnsynced) sweepLocked(now time.Time) {
 	r.swept = now
 	for ino, v := range r.files {
 		if !v.until.After(now) {
@@ -68,7 +68,7 @@ func (r *recent) sweepLocked(now time.Time) {
 }
 
 // of returns where unsynced bytes of ino may be, and since when.
-func (r *recent) of(ino meta.Ino, now time.Time) (at []placement.Location, since uint64) {
+func (r *recentUnsynced) of(ino meta.Ino, now time.Time) (at []placement.Location, since uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if v := r.files[ino]; v.until.After(now) {
@@ -110,10 +110,10 @@ func (f *FS) unsyncedSince(n *node) (since, here, commits uint64) {
 
 // syncRecent syncs what this mount has written to ino lately.
 func (f *FS) syncRecent(ctx context.Context, ino meta.Ino) error {
-	if n := f.known(ino); n != nil {
+	if n := f.pinExisting(ino); n != nil {
 		defer f.unpin(n)
 		if n.unflushed() {
-			if err := f.flushNode(ctx, n, how{sync: true}); err != nil {
+			if err := f.flushNode(ctx, n, flushOptions{sync: true}); err != nil {
 				return err
 			}
 		}

@@ -28,16 +28,16 @@ func drop(r Refs, ino meta.Ino) {
 	}
 }
 
-// Left returns the time that remains before the given deadline. Call it just before the reply is sent.
-func (f *FS) Left(until time.Duration) time.Duration {
+// Remaining returns the time that remains before the given deadline. Call it just before the reply is sent.
+func (f *FS) Remaining(until time.Duration) time.Duration {
 	if until == 0 {
 		return 0
 	}
 	return max(0, until-f.o.Boot())
 }
 
-// atOnce is a context for calls that must not wait: they fail with fault.Timeout instead.
-var atOnce = func() context.Context {
+// noWait is a context for calls that must not wait: they fail with fault.Timeout instead.
+var noWait = func() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	return ctx

@@ -18,7 +18,7 @@ import (
 // leased is a Coherence that allows the kernel to cache everything until the lease ends. It calls before at the start
 // of each read.
 type leased struct {
-	vfs.Alone
+	vfs.SingleMount
 	now, until time.Duration
 	before     func(coherence.Object)
 	pin        uint64 // index that listings are read at; 0 the newest
@@ -51,7 +51,7 @@ func (c counted) Drop(ino meta.Ino) { c[ino]-- }
 
 // under returns a file system like d's that uses c.
 func under(d *fstest.Drive, c *leased) *vfs.FS {
-	c.Alone = vfs.Alone{Store: d.Meta}
+	c.SingleMount = vfs.SingleMount{Store: d.Meta}
 	return vfs.New(d.Meta, d.Blocks, c, vfs.Options{Session: d.Meta.Session(),
 		Boot: func() time.Duration { return c.now }})
 }
@@ -69,11 +69,11 @@ func TestValidityIsNotStretchedByAWait(t *testing.T) {
 	fs := under(d, c)
 	e, err := fs.Lookup(bg, meta.Root, "f", nil)
 	must(t, err)
-	if left := fs.Left(e.EntryUntil); left != 500*time.Millisecond {
+	if left := fs.Remaining(e.EntryUntil); left != 500*time.Millisecond {
 		t.Fatalf("the name may be kept for %v", left)
 	}
 	c.now = 3 * time.Second
-	if left := fs.Left(e.EntryUntil); left != 0 {
+	if left := fs.Remaining(e.EntryUntil); left != 0 {
 		t.Fatalf("after the lease the name may be kept for %v", left)
 	}
 }
@@ -92,9 +92,9 @@ func TestNoNameOutlastsItsLease(t *testing.T) {
 		}
 		e, err := fs.Lookup(bg, meta.Root, "f", nil)
 		must(t, err)
-		if kept := fs.Left(e.EntryUntil) > 0; kept != (lost == 0) || fs.Left(e.AttrUntil) == 0 {
+		if kept := fs.Remaining(e.EntryUntil) > 0; kept != (lost == 0) || fs.Remaining(e.AttrUntil) == 0 {
 			t.Errorf("%d leases lost meanwhile: the name may be kept for %v, the attributes for %v", lost,
-				fs.Left(e.EntryUntil), fs.Left(e.AttrUntil))
+				fs.Remaining(e.EntryUntil), fs.Remaining(e.AttrUntil))
 		}
 	}
 }
@@ -118,8 +118,8 @@ func TestNoNameOutlastsItsLeaseWhereAFileIsOpened(t *testing.T) {
 		e, o, err := fs.Create(bg, vfs.Caller{}, meta.Root, "f", 0o644, vfs.Mode{Read: true}, nil)
 		must(t, err)
 		fs.Release(o.Handle)
-		if kept := fs.Left(e.EntryUntil) > 0; kept != (lost == 0) || looks < 2 {
-			t.Errorf("%d leases lost meanwhile: the name may be kept for %v", lost, fs.Left(e.EntryUntil))
+		if kept := fs.Remaining(e.EntryUntil) > 0; kept != (lost == 0) || looks < 2 {
+			t.Errorf("%d leases lost meanwhile: the name may be kept for %v", lost, fs.Remaining(e.EntryUntil))
 		}
 	}
 }
@@ -143,7 +143,7 @@ func TestNoNameOutlastsItsLeaseWhereAFileIsLinked(t *testing.T) {
 	for _, lost := range []uint64{0, 1} {
 		synctest.Test(t, func(t *testing.T) {
 			d := fstest.NewDrive(t, vfs.Options{})
-			c := &leased{until: time.Minute, Alone: vfs.Alone{Store: d.Meta}}
+			c := &leased{until: time.Minute, SingleMount: vfs.SingleMount{Store: d.Meta}}
 			s := &committing{Local: d.Meta}
 			fs := vfs.New(s, d.Blocks, c, vfs.Options{Session: d.Meta.Session(),
 				Boot: func() time.Duration { return c.now }})
@@ -158,8 +158,8 @@ func TestNoNameOutlastsItsLeaseWhereAFileIsLinked(t *testing.T) {
 			}
 			must(t, fs.Flush(bg, h))
 			must(t, <-linked)
-			if kept := fs.Left(e.EntryUntil) > 0; kept != (lost == 0) {
-				t.Errorf("%d leases lost meanwhile: the name may be kept for %v", lost, fs.Left(e.EntryUntil))
+			if kept := fs.Remaining(e.EntryUntil) > 0; kept != (lost == 0) {
+				t.Errorf("%d leases lost meanwhile: the name may be kept for %v", lost, fs.Remaining(e.EntryUntil))
 			}
 		})
 	}
@@ -283,7 +283,7 @@ func TestListingsCarryNothingThatChangesMeanwhile(t *testing.T) {
 	ino, h := create(t, d.FS, "f")
 	must(t, d.FS.Flush(bg, h))
 	d.FS.FlushAll(bg)
-	c := &leased{until: time.Minute, Alone: vfs.Alone{Store: d.Meta}}
+	c := &leased{until: time.Minute, SingleMount: vfs.SingleMount{Store: d.Meta}}
 	p := &passing{leased: c, Store: d.Meta, ino: ino}
 	fs := vfs.New(p, d.Blocks, p, vfs.Options{Session: d.Meta.Session(), Boot: func() time.Duration { return c.now }})
 	refs := counted{}
@@ -326,7 +326,7 @@ func TestReplyDoesNotWaitForItself(t *testing.T) {
 	ino, h := create(t, d.FS, "f")
 	must(t, d.FS.Flush(bg, h))
 	d.FS.FlushAll(bg)
-	c := &leased{until: time.Minute, Alone: vfs.Alone{Store: d.Meta}}
+	c := &leased{until: time.Minute, SingleMount: vfs.SingleMount{Store: d.Meta}}
 	p := &pending{leased: c, t: t, refs: counted{}, ino: ino}
 	fs := vfs.New(d.Meta, d.Blocks, p, vfs.Options{Session: d.Meta.Session(),
 		Boot: func() time.Duration { return c.now }})
@@ -339,7 +339,7 @@ func TestReplyDoesNotWaitForItself(t *testing.T) {
 // restless is a Coherence whose attributes change all the time. They are answered after a wait, and may never be
 // cached.
 type restless struct {
-	vfs.Alone
+	vfs.SingleMount
 	waits int
 }
 
@@ -352,14 +352,15 @@ func (r *restless) Read(ctx context.Context, o coherence.Object, fn func(meta.Vi
 	if o.IsAttr() && ctx.Err() != nil {
 		return 0, fault.Because("read", fault.Timeout, ctx.Err())
 	}
-	return r.Alone.Read(ctx, o, fn)
+	return r.SingleMount.Read(ctx, o, fn)
 }
 
 func TestALookupOfWhatChangesAllTheTimeEnds(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	ino, _ := create(t, d.FS, "f")
 	refs := counted{}
-	fs := vfs.New(d.Meta, d.Blocks, &restless{Alone: vfs.Alone{Store: d.Meta}}, vfs.Options{Session: d.Meta.Session()})
+	fs := vfs.New(d.Meta, d.Blocks, &restless{SingleMount: vfs.SingleMount{Store: d.Meta}},
+		vfs.Options{Session: d.Meta.Session()})
 	e, err := fs.Lookup(bg, meta.Root, "f", refs)
 	must(t, err)
 	if e.Inode.Ino != ino || e.AttrUntil != 0 || refs[ino] != 1 {

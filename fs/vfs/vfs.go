@@ -109,9 +109,9 @@ type Coherence interface {
 	Hold(exclusive bool, dirs ...meta.Ino) (end func())
 	// Clean reports whether all changes of obj are released, so that Read need not wait for one.
 	Clean(obj coherence.Object) bool
-	// Doubt makes the kernel drop the cached attributes and ACLs of an inode. The kernel also ignores the attributes in
-	// replies that are already on their way.
-	Doubt(ino meta.Ino)
+	// InvalidateAttrs makes the kernel drop the cached attributes and ACLs of an inode. The kernel also ignores the
+	// attributes in replies that are already on their way.
+	InvalidateAttrs(ino meta.Ino)
 	// Lease returns the number of the current lease. The kernel may not cache an answer that was read under another
 	// lease.
 	Lease() uint64
@@ -125,7 +125,7 @@ type Proposer interface {
 	ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, error)
 	// ApplyUnder is like ApplyUnreleased, but applies op only within the given session of this daemon. If that session
 	// has ended, it changes nothing and returns fault.Conflict. If the outcome of an append is unknown, the error is a
-	// *meta.Unheard.
+	// *meta.UnknownOutcome.
 	ApplyUnder(ctx context.Context, session uint64, op meta.Op) (meta.Result, error)
 	// Released returns when the entry at index is released. From then on, every view from Coherence contains the entry.
 	// If the entry is already released, Released returns nil even if ctx has ended.
@@ -133,19 +133,19 @@ type Proposer interface {
 }
 
 // waitingProposer is the default Proposer. It calls the store's Apply, so it does wait for the release.
-type waiting struct{ meta.Store }
+type waitingProposer struct{ meta.Store }
 
-var _ Proposer = waiting{}
+var _ Proposer = waitingProposer{}
 
-func (w waiting) ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, error) {
+func (w waitingProposer) ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, error) {
 	return w.Apply(ctx, op)
 }
 
-func (w waiting) ApplyUnder(ctx context.Context, _ uint64, op meta.Op) (meta.Result, error) {
+func (w waitingProposer) ApplyUnder(ctx context.Context, _ uint64, op meta.Op) (meta.Result, error) {
 	return w.Apply(ctx, op)
 }
 
-func (waiting) Released(context.Context, uint64) error { return nil }
+func (waitingProposer) Released(context.Context, uint64) error { return nil }
 
 // Delegations manages the directories and files that only this mount may change. fs/delegate implements it.
 type Delegations interface {
@@ -165,8 +165,8 @@ type Delegations interface {
 	// ended, even after an error.
 	ReserveSlot(ino meta.Ino) (slot uint64)
 	FreeSlot(ino meta.Ino, slot uint64)
-	// Settle returns when all ops that were queued before the call are in the log.
-	Settle(ctx context.Context) error
+	// WaitLogged returns when all ops that were queued before the call are in the log.
+	WaitLogged(ctx context.Context) error
 	// Ending announces that GiveUp of ino will follow. From now on, ops on ino wait for the log.
 	Ending(ino meta.Ino)
 	// GiveUp ends the delegation of ino after all earlier ops.
@@ -233,8 +233,8 @@ type Options struct {
 	Leaving func() error
 	// Fragmented asks for defragmentation. It is called when this mount has committed more than FragmentsMax extents to
 	// the window of 4 MiB at off. It must not block or call the FS. nil: no calls.
-	Crowded  func(ino meta.Ino, off int64)
-	CrowdMax int // default 1024
+	Fragmented   func(ino meta.Ino, off int64)
+	FragmentsMax int // default 1024
 
 	// LayoutSet is called after a program has set the attribute Layout of a directory, or has tried to and was refused.
 	// It must not block. nil: no calls.
@@ -268,8 +268,8 @@ func (o *Options) setDefaults() {
 	if o.PageBytes == 0 {
 		o.PageBytes = os.Getpagesize()
 	}
-	if o.CrowdMax == 0 {
-		o.CrowdMax = 1024
+	if o.FragmentsMax == 0 {
+		o.FragmentsMax = 1024
 	}
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
@@ -308,7 +308,7 @@ type FS struct {
 	ahead      *ahead
 	pushing    pushing
 	endings    endings
-	recent     recent
+	recent     recentUnsynced
 	delayed    delayedFlushes
 	records    atomic.Uint64 // number of the newest journal record
 	merged     merges
@@ -326,7 +326,7 @@ type FS struct {
 func New(m meta.Store, b Blocks, c Coherence, o Options) *FS {
 	o.setDefaults()
 	if o.Proposer == nil {
-		o.Proposer = waiting{m}
+		o.Proposer = waitingProposer{m}
 	}
 	f := &FS{
 		store: m, proposer: o.Proposer, delegations: o.Delegations, blocks: b, coh: c, o: o,
@@ -362,9 +362,9 @@ func (f *FS) newest(fn func(meta.View) error) error {
 // statePoll is the pause between checks whether the state has been fetched.
 const statePoll = 20 * time.Millisecond
 
-// awaited is like newest, but waits while the state is being fetched. It does not wait for the lease, because that
+// awaitNewest is like newest, but waits while the state is being fetched. It does not wait for the lease, because that
 // could deadlock: getting the lease may need a kernel lock that the current request holds.
-func (f *FS) awaited(ctx context.Context, fn func(meta.View) error) error {
+func (f *FS) awaitNewest(ctx context.Context, fn func(meta.View) error) error {
 	for {
 		err := f.newest(fn)
 		if !errors.Is(err, fault.Busy) {

@@ -82,9 +82,9 @@ func (f *FS) put(ctx context.Context, n *node, off int64, p []byte) error {
 	if err := f.makeRoom(ctx, n, int64(len(p))+writeback.RunCost); err != nil {
 		return err
 	}
-	write := func(at writeback.Moment) bool { return n.file.Write(at, off, p) }
+	write := func(at writeback.EventContext) bool { return n.file.Write(at, off, p) }
 	if off == AtEnd {
-		write = func(at writeback.Moment) bool { return n.file.Append(at, p) }
+		write = func(at writeback.EventContext) bool { return n.file.Append(at, p) }
 	}
 	if err := f.change(ctx, n, write); err != nil {
 		return err
@@ -95,7 +95,7 @@ func (f *FS) put(ctx context.Context, n *node, off int64, p []byte) error {
 
 // change calls fn with n locked. fn changes n.file, or returns false if earlier changes must be flushed first. In that
 // case change flushes and calls fn again.
-func (f *FS) change(ctx context.Context, n *node, fn func(writeback.Moment) bool) error {
+func (f *FS) change(ctx context.Context, n *node, fn func(writeback.EventContext) bool) error {
 	for {
 		at := f.lockNode(n)
 		done := fn(at)
@@ -103,7 +103,7 @@ func (f *FS) change(ctx context.Context, n *node, fn func(writeback.Moment) bool
 		if done {
 			return nil
 		}
-		if err := f.flushNode(ctx, n, how{skipRelease: true}); err != nil {
+		if err := f.flushNode(ctx, n, flushOptions{skipRelease: true}); err != nil {
 			return err
 		}
 	}
@@ -113,7 +113,7 @@ func (f *FS) change(ctx context.Context, n *node, fn func(writeback.Moment) bool
 // also removes the setuid bit, and the setgid bit if the group may execute. (For writes through the page cache, the
 // kernel removes the capabilities itself.)
 func (f *FS) killPriv(ctx context.Context, n *node, modes bool) error {
-	st, err := f.own(ctx, n)
+	st, err := f.localAttrs(ctx, n)
 	if err != nil {
 		return err
 	}

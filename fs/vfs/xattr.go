@@ -32,7 +32,7 @@ func (f *FS) Getxattr(ctx context.Context, ino meta.Ino, name string) ([]byte, e
 		return nil, err
 	}
 	if meta.IsACL(name) && a.Until == 0 {
-		f.coh.Doubt(ino) // the kernel caches ACLs until it is told to drop them
+		f.coh.InvalidateAttrs(ino) // the kernel caches ACLs until it is told to drop them
 	}
 	switch {
 	case name == Layout && a.Inode.Type == meta.Dir:
@@ -125,7 +125,7 @@ func (f *FS) setModeLocally(ctx context.Context, n *node, op meta.SetXattr) bool
 	if err != nil || !list.Trivial() {
 		return false
 	}
-	a, err := f.own(ctx, n)
+	a, err := f.localAttrs(ctx, n)
 	if err != nil || a.Special&meta.HasAccessACL != 0 {
 		return false
 	}
@@ -138,7 +138,7 @@ func (f *FS) setModeLocally(ctx context.Context, n *node, op meta.SetXattr) bool
 
 // sendPending commits the attributes that wait for the file's next commit.
 func (f *FS) sendPending(ctx context.Context, n *node) error {
-	if err := n.takeTurnAlone(ctx); err != nil {
+	if err := n.takeTurnAndDrain(ctx); err != nil {
 		return err
 	}
 	n.mu.Lock()
@@ -147,14 +147,14 @@ func (f *FS) sendPending(ctx context.Context, n *node) error {
 	n.mu.Unlock()
 	if stuck { // the journal could not forget them without the bytes of the same record
 		n.endTurn()
-		return f.flushNode(ctx, n, how{skipRelease: true})
+		return f.flushNode(ctx, n, flushOptions{skipRelease: true})
 	}
 	defer n.endTurn()
 	if s.Mask == 0 {
 		return nil
 	}
 	if _, err := f.store.Apply(ctx, s); err != nil {
-		return stale(err)
+		return asStale(err)
 	}
 	at := f.lockNode(n)
 	defer f.unlockNode(n)
@@ -185,5 +185,5 @@ func (f *FS) setLayout(ctx context.Context, c Caller, ino meta.Ino, text string)
 		return err
 	}
 	_, err = f.store.Apply(ctx, meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: w, Time: f.now()})
-	return stale(err)
+	return asStale(err)
 }

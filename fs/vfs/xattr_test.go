@@ -127,7 +127,7 @@ func TestXattrsOfANewFile(t *testing.T) {
 			}
 			o.fs.Release(o.h)
 			o.want("closed", c.mode, c.want)
-			o.fs = vfs.New(d.Meta, d.Blocks, vfs.Alone{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
+			o.fs = vfs.New(d.Meta, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
 			o.want("elsewhere", c.mode, c.want)
 		})
 	}
@@ -200,25 +200,25 @@ func TestTrustedNames(t *testing.T) {
 
 // keepAll is a Coherence that allows the kernel to cache everything for a minute, or nothing.
 type keepAll struct {
-	vfs.Alone
+	vfs.SingleMount
 	kept bool
 }
 
 func (k keepAll) Read(ctx context.Context, o coherence.Object, fn func(meta.View) error) (time.Duration, error) {
-	_, err := k.Alone.Read(ctx, o, fn)
+	_, err := k.SingleMount.Read(ctx, o, fn)
 	if !k.kept {
 		return 0, err
 	}
 	return time.Minute, err
 }
 
-// doubts is a Coherence that records what the kernel is told to drop.
-type doubts struct {
+// invalidationRecorder is a Coherence that records what the kernel is told to drop.
+type invalidationRecorder struct {
 	keepAll
 	inos *[]meta.Ino
 }
 
-func (d doubts) Doubt(ino meta.Ino) { *d.inos = append(*d.inos, ino) }
+func (d invalidationRecorder) InvalidateAttrs(ino meta.Ino) { *d.inos = append(*d.inos, ino) }
 
 // The kernel caches every ACL that it gets. If it may not, it is told to drop it.
 func TestACLsThatMayNotBeKept(t *testing.T) {
@@ -230,7 +230,7 @@ func TestACLsThatMayNotBeKept(t *testing.T) {
 			t.Fatal(err)
 		}
 		var inos []meta.Ino
-		fs := vfs.New(d.Meta, d.Blocks, doubts{keepAll{vfs.Alone{Store: d.Meta}, kept}, &inos},
+		fs := vfs.New(d.Meta, d.Blocks, invalidationRecorder{keepAll{vfs.SingleMount{Store: d.Meta}, kept}, &inos},
 			vfs.Options{Session: d.Meta.Session()})
 		for _, name := range []string{"user.a", meta.AccessACL, meta.DefaultACL} {
 			_, _ = fs.Getxattr(context.Background(), o.ino, name)

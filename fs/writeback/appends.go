@@ -59,7 +59,7 @@ func (c *change) endsAppended() bool {
 // divide turns the appended bytes of c into its tail. It removes and returns the other bytes, which must be committed
 // first.
 func (c *change) divide() (first change) {
-	first = change{mtime: c.mtime, replaces: c.replaces, handed: c.handed}
+	first = change{mtime: c.mtime, replaces: c.replaces, handover: c.handover}
 	var tail []byte
 	first.bytes, tail = c.bytes.divide(c.appends)
 	c.tail = append(c.tail, tail...)
@@ -87,12 +87,12 @@ func (fl *Flush) move() {
 	fl.appends, fl.from, fl.end = nil, 0, max(fl.extend, fl.bytes.end())
 	fl.parts = append(slices.DeleteFunc(fl.parts, isPending), newParts(cut(fl.bytes.all()))...)
 	if fl.end == 0 {
-		fl.followUp()
+		fl.continueWithMoved()
 	}
 }
 
-// followUp goes on with the moved bytes after all others are committed.
-func (fl *Flush) followUp() {
+// continueWithMoved goes on with the moved bytes after all others are committed.
+func (fl *Flush) continueWithMoved() {
 	fl.tail, fl.moved = fl.moved, nil
 	fl.bytes, fl.extend, fl.end, fl.from = buffer{}, 0, 0, 0
 	fl.try = try{n: fl.try.n}

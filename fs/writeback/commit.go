@@ -12,7 +12,7 @@ import (
 
 // propose returns the op that commits the stored extents. If one op cannot hold all new extents, or would replace too
 // many old ones, propose returns the first of several ops.
-func (f *File) propose(at Moment, fl *Flush) Action {
+func (f *File) propose(at EventContext, fl *Flush) Action {
 	t := &fl.try
 	if t.most == 0 {
 		t.most = extentsMax
@@ -32,16 +32,16 @@ func (f *File) propose(at Moment, fl *Flush) Action {
 	p.last = all && len(fl.moved) == 0
 	p.op, p.from = fl.op(at, f.Ino, t.chunks[:p.chunks], all, p.last)
 	if k := len(p.op.Extents); p.last && fl.record > 0 && k > 0 {
-		f.journal = append(f.journal, taking(f.Ino, fl.record, p.op.Extents[k-1]))
+		f.journal = append(f.journal, intentRecord(f.Ino, fl.record, p.op.Extents[k-1]))
 	}
 	t.proposal = p
-	f.bound = max(f.bound, p.op.End)
+	f.maxLogSize = max(f.maxLogSize, p.op.End)
 	return Propose{*p.op, t.base.session}
 }
 
 // op builds the op that commits the given chunks. After that op, the flush is committed up to the returned offset. The
 // flag "all" says that no chunks remain, and the flag "last" says that no further op follows.
-func (fl *Flush) op(at Moment, ino meta.Ino, some []chunk, all, last bool) (op *meta.Commit, from int64) {
+func (fl *Flush) op(at EventContext, ino meta.Ino, some []chunk, all, last bool) (op *meta.Commit, from int64) {
 	t := &fl.try
 	op = &meta.Commit{Ino: ino, TruncGen: t.base.inode.TruncGen, Synced: fl.synced, Time: fl.mtime, End: fl.end}
 	if op.Time == 0 { // The program has set the mtime after its last write. Use the time of that call.
@@ -53,7 +53,7 @@ func (fl *Flush) op(at Moment, ino meta.Ino, some []chunk, all, last bool) (op *
 		op.Extents = append(op.Extents, c.extents...)
 		op.Edges = append(op.Edges, c.edges...)
 	}
-	if len(op.Extents) == 1 && op.Extents[0].Inline != "" && !fl.asked {
+	if len(op.Extents) == 1 && op.Extents[0].Inline != "" && !fl.syncAsked {
 		op.Synced = false // nobody asked for a sync, so the flush may end before the op is in the log
 	}
 	from = everything
@@ -82,11 +82,11 @@ func (fl *Flush) op(at Moment, ino meta.Ino, some []chunk, all, last bool) (op *
 }
 
 // answered handles the answer to a Propose, and returns the next action.
-func (f *File) answered(at Moment, fl *Flush, a Proposed) Action {
+func (f *File) answered(at EventContext, fl *Flush, a Proposed) Action {
 	t := &fl.try
 	p, err := t.proposal, a.Err
-	t.proposal, t.maybe = nil, p.op
-	var unheard *meta.Unheard
+	t.proposal, t.maybeApplied = nil, p.op
+	var unheard *meta.UnknownOutcome
 	switch {
 	case err == nil:
 		f.applied(fl, p, a)
@@ -98,22 +98,22 @@ func (f *File) answered(at Moment, fl *Flush, a Proposed) Action {
 			c.part.committed = c.part.committed || c.last
 		}
 		if t.chunks = t.chunks[p.chunks:]; len(t.chunks) == 0 {
-			fl.followUp()
+			fl.continueWithMoved()
 		}
 		return f.next(at, fl)
 	case errors.As(err, &unheard):
-		fl.unknown = &unknown{p.op, p.over, t.base.session, p.from, p.last, len(fl.tail) > 0, *unheard}
+		fl.unknown = &unknownCommit{p.op, p.over, t.base.session, p.from, p.last, len(fl.tail) > 0, *unheard}
 		if p.op.Appends() {
 			// If the op was applied, the file is longer than this mount knows. So later appends must go to the tail, as
 			// in a file that is not delegated.
-			f.delegated, f.leaving = false, false
+			f.delegated, f.endQueued = false, false
 		}
 	case errors.Is(err, fault.TooBig) && len(p.op.Extents) > 1 && len(fl.tail) == 0:
 		t.most = len(p.op.Extents) / 2
 		t.chunks = split(t.chunks, t.most)
 		return f.next(at, fl)
 	case errors.Is(err, fault.Stale) && !a.Gone: // a peer that stored the bytes has left the cluster
-		displace(fl.parts)
+		unplaceAll(fl.parts)
 		err = fault.Because("vfs flush", fault.Conflict, err)
 	}
 	return f.fail(at, fl, err, a.Gone)
@@ -144,7 +144,7 @@ func (fl *Flush) unused(err error) (unused []Stored) {
 		for _, x := range fl.parts {
 			use(x.extents)
 		}
-	} else if op := fl.try.maybe; op != nil && !errors.Is(err, fault.Stale) {
+	} else if op := fl.try.maybeApplied; op != nil && !errors.Is(err, fault.Stale) {
 		use(op.Extents)
 	}
 	for _, s := range fl.stored {

@@ -9,32 +9,32 @@ import (
 )
 
 // EventContext is what a File needs to know about the outside world when an event happens.
-type Moment struct {
+type EventContext struct {
 	Now     time.Time
 	Session uint64 // of this mount
 	Record  uint64 // number for a journal record, larger than those of all earlier records
 }
 
-func (at Moment) time() meta.Time { return meta.Time(at.Now.UnixNano()) }
+func (at EventContext) time() meta.Time { return meta.Time(at.Now.UnixNano()) }
 
 // File has this mount's writes to one file until they are released. Its methods are events and queries. The zero value
 // is a file without writes; set Ino.
 type File struct {
 	Ino meta.Ino
 
-	open     change     // written, and not in a flush yet
-	waiting  []change   // mostly from failed flushes; committed before buffered, in order
+	buffered change     // written, and not in a flush yet
+	retries  []change   // mostly from failed flushes; committed before buffered, in order
 	last     time.Time  // time of the last change
 	first    time.Time  // time of the first change in buffered, or earlier; zero: none
 	flushes  []*Flush   // in the order of their commits; a failed one stays until all have ended
 	overlays []*overlay // commits that are not known to be released, in order
 
-	delegated bool  // this mount alone may change the file
-	resizing  bool  // an op that sets the size is in progress
-	leaving   bool  // the delegation will be given up soon, unless something changes
-	base      int64 // committed size of the file; valid while the file is delegated
-	bound     int64 // largest possible committed size: ops with an unknown outcome may have been applied
-	delayed   bool  // the file was closed, and its flush follows in the background
+	delegated     bool  // this mount alone may change the file
+	resizing      bool  // an op that sets the size is in progress
+	endQueued     bool  // the delegation will be given up soon, unless something changes
+	committedSize int64 // committed size of the file; valid while the file is delegated
+	maxLogSize    int64 // largest possible committed size: ops with an unknown outcome may have been applied
+	delayed       bool  // the file was closed, and its flush follows in the background
 
 	records  []uint64  // numbers of the valid journal records, in order
 	recorded time.Time // the value of the field "last" when the newest record was written
@@ -51,41 +51,41 @@ type File struct {
 // change holds the writes between two flushes. If it has both a tail and bytes, the tail is older, and is committed
 // first.
 type change struct {
-	tail     []byte       // appended bytes; the commit determines their offset
-	bytes    buffer       // at known offsets
-	appends  []Range      // the ranges of bytes that were appended under a delegation; sorted and disjoint
-	unknown  *unknown     // an earlier commit that may have applied this change, or a part of it
-	extend   int64        // size set by truncate or fallocate, if larger than the end of bytes; 0: none
-	mtime    meta.Time    // of the last write; 0 none
-	attrs    meta.SetAttr // attributes that were set here
-	replaces bool         // these bytes follow a truncation, so they are synced before their commit
-	handed   *handed      // set by HandOver; otherwise nil
+	tail     []byte         // appended bytes; the commit determines their offset
+	bytes    buffer         // at known offsets
+	appends  []Range        // the ranges of bytes that were appended under a delegation; sorted and disjoint
+	unknown  *unknownCommit // an earlier commit that may have applied this change, or a part of it
+	extend   int64          // size set by truncate or fallocate, if larger than the end of bytes; 0: none
+	mtime    meta.Time      // of the last write; 0 none
+	attrs    meta.SetAttr   // attributes that were set here
+	replaces bool           // these bytes follow a truncation, so they are synced before their commit
+	handover *handover      // set by HandOver; otherwise nil
 }
 
-// unknown is a commit whose answer was lost because this mount was cut off. The file's map cannot tell whether the
-// commit was applied, because other mounts may have replaced its blocks since. So the bytes are not committed again
+// unknownCommit is a commit whose answer was lost because this mount was cut off. The file's map cannot tell whether
+// the commit was applied, because other mounts may have replaced its blocks since. So the bytes are not committed again
 // until the log has told the outcome (Ask).
-type unknown struct {
+type unknownCommit struct {
 	op      *meta.Commit
 	over    uint64 // views up to this index do not contain the op
 	session uint64 // in which it was proposed
 	from    int64  // the op has the flush's bytes up to this offset
 	last    bool   // the op also has the attributes
 	tail    bool   // the op has a tail and nothing else
-	meta.Unheard
+	meta.UnknownOutcome
 }
 
 // appendedIn returns how many of the op's appended bytes the inode st certainly contains: all or none. It returns all
 // if this mount was the last writer, and the file has exactly the size that the op gives it.
-func (u *unknown) shown(st meta.Inode) int64 {
+func (u *unknownCommit) appendedIn(st meta.Inode) int64 {
 	if u == nil || st.Writer != u.session || st.DataGen <= u.over || st.Size != u.op.End {
 		return 0
 	}
 	return u.op.End - u.op.AppendAt
 }
 
-// handed is the state of a file when its delegation ended with uncommitted changes.
-type handed struct {
+// handover is the state of a file when its delegation ended with uncommitted changes.
+type handover struct {
 	written uint64 // Inode.DataGen
 }
 
@@ -94,21 +94,21 @@ type handed struct {
 // current Inode.DataGen.
 func (f *File) HandOver(written uint64) {
 	f.EndDelegation()
-	if !f.open.empty() {
-		f.waiting = append(f.waiting, f.open)
-		f.open, f.first = change{}, time.Time{}
+	if !f.buffered.empty() {
+		f.retries = append(f.retries, f.buffered)
+		f.buffered, f.first = change{}, time.Time{}
 	}
-	h := &handed{written}
-	for i := range f.waiting {
-		if f.waiting[i].handed == nil {
-			f.waiting[i].handed = h
+	h := &handover{written}
+	for i := range f.retries {
+		if f.retries[i].handover == nil {
+			f.retries[i].handover = h
 		}
 	}
 }
 
 // overtaken returns an error if st shows that another mount has written to the file since HandOver.
 func (c *change) overtaken(session uint64, st meta.Inode) error {
-	if c.handed == nil || st.DataGen <= c.handed.written || st.Writer == session {
+	if c.handover == nil || st.DataGen <= c.handover.written || st.Writer == session {
 		return nil
 	}
 	return fault.New("vfs flush", fault.NoSpace,
@@ -119,8 +119,8 @@ func (c *change) empty() bool {
 	return c.bytes.empty() && len(c.tail) == 0 && c.attrs.Mask == 0 && c.extend == 0 && c.mtime == 0
 }
 
-// alone reports whether c must not be merged with other changes, because the log may already contain it.
-func (c *change) alone() bool { return c.unknown != nil && !c.unknown.tail }
+// unmergeable reports whether c must not be merged with other changes, because the log may already contain it.
+func (c *change) unmergeable() bool { return c.unknown != nil && !c.unknown.tail }
 
 func (c *change) cost() int64 { return c.bytes.cost + int64(len(c.tail)) }
 
@@ -128,7 +128,7 @@ func (c *change) cost() int64 { return c.bytes.cost + int64(len(c.tail)) }
 func (c *change) end() int64 { return max(c.bytes.end(), c.extend) }
 
 // Pending reports whether there are changes that are not in a flush yet.
-func (f *File) Pending() bool { return !f.open.empty() || len(f.waiting) > 0 }
+func (f *File) Pending() bool { return !f.buffered.empty() || len(f.retries) > 0 }
 
 // Unflushed reports whether there are uncommitted changes.
 func (f *File) Unflushed() bool { return f.Pending() || len(f.flushes) > 0 }
@@ -141,39 +141,39 @@ func (f *File) Failing() bool { return f.failures > 0 }
 
 // Cost returns the memory that the uncommitted bytes take.
 func (f *File) Cost() int64 {
-	cost := f.open.cost()
+	cost := f.buffered.cost()
 	for _, fl := range f.flushes {
 		cost += fl.cost()
 	}
-	for i := range f.waiting {
-		cost += f.waiting[i].cost()
+	for i := range f.retries {
+		cost += f.retries[i].cost()
 	}
 	return cost
 }
 
-// Within reports whether the file is delegated, has pending changes, and is at most limit bytes long.
-func (f *File) Within(limit int64) bool {
-	return f.delegated && f.Pending() && max(f.base, f.reach()) <= limit
+// PendingUpTo reports whether the file is delegated, has pending changes, and is at most limit bytes long.
+func (f *File) PendingUpTo(limit int64) bool {
+	return f.delegated && f.Pending() && max(f.committedSize, f.uncommittedEnd()) <= limit
 }
 
-// reach returns the size that the uncommitted changes give the file; 0: none.
-func (f *File) reach() int64 {
-	end := f.open.end()
+// uncommittedEnd returns the size that the uncommitted changes give the file; 0: none.
+func (f *File) uncommittedEnd() int64 {
+	end := f.buffered.end()
 	for _, fl := range f.flushes {
 		end = max(end, fl.end)
 	}
-	for i := range f.waiting {
-		end = max(end, f.waiting[i].end())
+	for i := range f.retries {
+		end = max(end, f.retries[i].end())
 	}
 	return end
 }
 
 // Write writes p at off. If appended bytes wait for their offset, it does nothing and returns false: flush them first.
-func (f *File) Write(at Moment, off int64, p []byte) bool {
-	if len(f.open.tail) > 0 {
+func (f *File) Write(at EventContext, off int64, p []byte) bool {
+	if len(f.buffered.tail) > 0 {
 		return false
 	}
-	f.open.bytes.write(off, p)
+	f.buffered.bytes.write(off, p)
 	f.touch(at)
 	return true
 }
@@ -181,11 +181,11 @@ func (f *File) Write(at Moment, off int64, p []byte) bool {
 // Append writes p at the end of the file. While the file is delegated, its end is known, and the bytes get their offset
 // at once. Otherwise they go to the tail. If earlier changes must be flushed first, Append does nothing and returns
 // false.
-func (f *File) Append(at Moment, p []byte) bool {
-	c := &f.open
+func (f *File) Append(at EventContext, p []byte) bool {
+	c := &f.buffered
 	switch {
 	case f.delegated && !f.ending():
-		place := max(f.base, f.reach())
+		place := max(f.committedSize, f.uncommittedEnd())
 		c.appended(place, place+int64(len(p)))
 		c.bytes.write(place, p)
 	case c.bytes.empty() && len(f.flushes) == 0 && c.extend == 0 && len(c.tail)+len(p) <= max(tailMax, len(p)):
@@ -199,12 +199,12 @@ func (f *File) Append(at Moment, p []byte) bool {
 
 // Grow extends the file to at least end, and updates its times. If keep is set, it only updates the times. If appended
 // bytes wait for their offset, it does nothing and returns false.
-func (f *File) Grow(at Moment, end int64, keep bool) bool {
-	if len(f.open.tail) > 0 {
+func (f *File) Grow(at EventContext, end int64, keep bool) bool {
+	if len(f.buffered.tail) > 0 {
 		return false
 	}
-	if !keep && (!f.delegated || end > max(f.base, f.reach())) {
-		f.open.extend = max(f.open.extend, end)
+	if !keep && (!f.delegated || end > max(f.committedSize, f.uncommittedEnd())) {
+		f.buffered.extend = max(f.buffered.extend, end)
 	}
 	f.touch(at)
 	return true
@@ -212,41 +212,41 @@ func (f *File) Grow(at Moment, end int64, keep bool) bool {
 
 // SetAttrs stores attributes for the next commit. If the file is not delegated, it does nothing and returns false: the
 // attributes must go through the log.
-func (f *File) SetAttrs(at Moment, s meta.SetAttr) bool {
+func (f *File) SetAttrs(at EventContext, s meta.SetAttr) bool {
 	if !f.delegated || f.ending() {
 		return false
 	}
 	if s.Mask&meta.SetMtime != 0 {
-		f.open.mtime = 0
+		f.buffered.mtime = 0
 	}
-	f.open.attrs = f.open.attrs.Then(s)
+	f.buffered.attrs = f.buffered.attrs.Then(s)
 	f.changed(at)
 	return true
 }
 
 // KillPriv makes the next commit remove the setuid and setgid bits.
-func (f *File) KillPriv(at Moment) {
-	f.open.attrs = f.open.attrs.Then(meta.SetAttr{Ino: f.Ino, Mask: meta.KillPriv, Time: at.time()})
+func (f *File) KillPriv(at EventContext) {
+	f.buffered.attrs = f.buffered.attrs.Then(meta.SetAttr{Ino: f.Ino, Mask: meta.KillPriv, Time: at.time()})
 }
 
 // touch records a write.
-func (f *File) touch(at Moment) {
-	f.open.mtime = max(at.time(), f.open.mtime+1)
-	f.open.attrs.Mask &^= meta.SetMtime // this write is newer than an mtime that was set before
+func (f *File) touch(at EventContext) {
+	f.buffered.mtime = max(at.time(), f.buffered.mtime+1)
+	f.buffered.attrs.Mask &^= meta.SetMtime // this write is newer than an mtime that was set before
 	f.changed(at)
 }
 
-func (f *File) changed(at Moment) {
+func (f *File) changed(at EventContext) {
 	f.last = at.Now
 	if f.first.IsZero() {
 		f.first = at.Now
 	}
-	f.leaving = false
+	f.endQueued = false
 }
 
-// AttrsFirst reports whether uncommitted changes must be flushed before s goes through the log. That is the case if
-// their commit would overwrite the times or attributes of s.
-func (f *File) AttrsFirst(s meta.SetAttr) bool {
+// MustFlushBefore reports whether uncommitted changes must be flushed before s goes through the log. That is the case
+// if their commit would overwrite the times or attributes of s.
+func (f *File) MustFlushBefore(s meta.SetAttr) bool {
 	return f.Attrs().Mask != 0 || s.Mask&meta.SetMtime != 0 && f.Unflushed() ||
 		slices.ContainsFunc(f.flushes, func(fl *Flush) bool { return fl.attrs.Mask != 0 })
 }
@@ -254,10 +254,10 @@ func (f *File) AttrsFirst(s meta.SetAttr) bool {
 // Attrs returns the attributes that wait for a flush. If the caller commits them without a flush, it must call
 // AttrsCommitted, and no flush may begin before that.
 func (f *File) Attrs() (s meta.SetAttr) {
-	for i := range f.waiting {
-		s = then(s, f.waiting[i].attrs)
+	for i := range f.retries {
+		s = then(s, f.retries[i].attrs)
 	}
-	return then(s, f.open.attrs)
+	return then(s, f.buffered.attrs)
 }
 
 // then returns one change with the effect of a followed by b. Either may be empty.
@@ -269,11 +269,11 @@ func then(a, b meta.SetAttr) meta.SetAttr {
 }
 
 // AttrsCommitted records that the attributes s from Attrs are committed.
-func (f *File) AttrsCommitted(at Moment, s meta.SetAttr) {
+func (f *File) AttrsCommitted(at EventContext, s meta.SetAttr) {
 	if f.Attrs() == s {
-		f.open.attrs = meta.SetAttr{}
-		for i := range f.waiting {
-			f.waiting[i].attrs = meta.SetAttr{}
+		f.buffered.attrs = meta.SetAttr{}
+		for i := range f.retries {
+			f.retries[i].attrs = meta.SetAttr{}
 		}
 	}
 	f.renewRecord(at)
@@ -282,8 +282,8 @@ func (f *File) AttrsCommitted(at Moment, s meta.SetAttr) {
 // Changed records that an op has changed an attribute of the file at time t. It keeps the next commit from setting an
 // older ctime.
 func (f *File) Changed(t meta.Time) {
-	if f.open.attrs.Mask != 0 {
-		f.open.attrs.Time = max(f.open.attrs.Time, t)
+	if f.buffered.attrs.Mask != 0 {
+		f.buffered.attrs.Time = max(f.buffered.attrs.Time, t)
 	}
 }
 
@@ -291,37 +291,38 @@ func (f *File) Changed(t meta.Time) {
 // Appended bytes need such a flush, because without their offset it is unknown whether the truncation removes them. So
 // do the changes in File.retries. No other flush may be in progress.
 func (f *File) BeforeTruncate(size int64) *Flush {
-	if f.moot(size) || len(f.waiting) == 0 && len(f.open.tail) == 0 {
+	if f.cutsTail(size) || len(f.retries) == 0 && len(f.buffered.tail) == 0 {
 		return nil
 	}
 	return f.Take(How{})
 }
 
-// Moot returns the number of appended bytes that a truncation to size will certainly remove. These bytes need not be
-// committed first. So a file can be emptied even on a full drive.
-func (f *File) Moot(size int64) int {
-	if f.moot(size) {
-		return len(f.open.tail)
+// TailCutBy returns the number of appended bytes that a truncation to size will certainly remove. These bytes need not
+// be committed first. So a file can be emptied even on a full drive.
+func (f *File) TailCutBy(size int64) int {
+	if f.cutsTail(size) {
+		return len(f.buffered.tail)
 	}
 	return 0
 }
 
 // cutsTail reports whether a truncation to size certainly removes all appended bytes that have no offset yet.
-func (f *File) moot(size int64) bool {
-	unknown := f.open.unknown != nil || slices.ContainsFunc(f.waiting, func(c change) bool { return c.unknown != nil })
+func (f *File) cutsTail(size int64) bool {
+	unknown := f.buffered.unknown != nil ||
+		slices.ContainsFunc(f.retries, func(c change) bool { return c.unknown != nil })
 	return size == 0 && !unknown && !f.delegated
 }
 
 // Truncate sets the size if that needs no op: the file is delegated, and the log has no bytes beyond size. Otherwise it
 // returns false. Then an op must set the size, and Truncated or NotTruncated must follow.
-func (f *File) Truncate(at Moment, size int64) bool {
-	f.resizing = !f.delegated || f.bound > size
+func (f *File) Truncate(at EventContext, size int64) bool {
+	f.resizing = !f.delegated || f.maxLogSize > size
 	if f.resizing {
 		return false
 	}
 	f.cut(size)
-	if size > max(f.base, f.reach()) {
-		f.open.extend = size
+	if size > max(f.committedSize, f.uncommittedEnd()) {
+		f.buffered.extend = size
 	}
 	f.touch(at)
 	f.renewRecord(at)
@@ -330,14 +331,15 @@ func (f *File) Truncate(at Moment, size int64) bool {
 
 // Truncated records that an op has changed the file's size; "was" is the old size. cutTail is the result of TailCutBy
 // before the op. Bytes that were appended meanwhile stay.
-func (f *File) Truncated(at Moment, was, size int64, moot int) {
-	f.open.tail = f.open.tail[min(moot, len(f.open.tail)):] // LoseLocks may have dropped the tail meanwhile
-	f.open.attrs = f.Attrs()
-	f.waiting = nil // these changes were truncated away, or flushed by BeforeTruncate
+func (f *File) Truncated(at EventContext, was, size int64, cutTail int) {
+	cutTail = min(cutTail, len(f.buffered.tail)) // LoseLocks may have dropped the tail meanwhile
+	f.buffered.tail = f.buffered.tail[cutTail:]
+	f.buffered.attrs = f.Attrs()
+	f.retries = nil // these changes were truncated away, or flushed by BeforeTruncate
 	f.cut(size)
-	f.resizing, f.open.appends = false, nil // the remaining bytes keep their offsets
-	f.open.replaces = f.open.replaces || size < was
-	f.base, f.bound = size, size
+	f.resizing, f.buffered.appends = false, nil // the remaining bytes keep their offsets
+	f.buffered.replaces = f.buffered.replaces || size < was
+	f.committedSize, f.maxLogSize = size, size
 	f.renewRecord(at)
 }
 
@@ -351,35 +353,35 @@ func (f *File) NotTruncated() {
 
 // cut drops the bytes beyond size.
 func (f *File) cut(size int64) {
-	f.open.bytes.truncate(size)
-	f.open.extend = min(f.open.extend, size)
-	f.open.appends = clipped(f.open.appends, 0, size)
+	f.buffered.bytes.truncate(size)
+	f.buffered.extend = min(f.buffered.extend, size)
+	f.buffered.appends = clipped(f.buffered.appends, 0, size)
 }
 
 // Cloned records that an op has shared blocks of another file with this one, which now ends at size.
 func (f *File) Cloned(size int64) {
 	if f.delegated {
-		f.base, f.bound = max(f.base, size), max(f.bound, size)
+		f.committedSize, f.maxLogSize = max(f.committedSize, size), max(f.maxLogSize, size)
 	}
 }
 
 // Replaces reports whether the file was truncated since the last flush. The next bytes then replace bytes that may have
 // been synced, so they are synced before their commit.
-func (f *File) Replaces() bool { return f.open.replaces }
+func (f *File) Replaces() bool { return f.buffered.replaces }
 
 // Written returns the time of the last write that is not in a flush yet; 0: none.
-func (f *File) Written() meta.Time { return f.open.mtime }
+func (f *File) Written() meta.Time { return f.buffered.mtime }
 
 // Appending reports whether appended bytes wait for their offset.
 func (f *File) Appending() bool {
-	return len(f.open.tail) > 0 ||
+	return len(f.buffered.tail) > 0 ||
 		slices.ContainsFunc(f.flushes, func(fl *Flush) bool { return len(fl.tail)+len(fl.moved) > 0 })
 }
 
 // drop drops all changes that are not in a flush yet.
 func (f *File) drop() {
-	f.retract(everything)
-	f.open, f.waiting, f.first = change{replaces: f.open.replaces}, nil, time.Time{}
+	f.revoke(everything)
+	f.buffered, f.retries, f.first = change{replaces: f.buffered.replaces}, nil, time.Time{}
 }
 
 // Discard drops all changes of a file without a name that is not open. While a flush is in progress, it does nothing
@@ -412,12 +414,12 @@ func (f *File) LoseLocks(why error) bool {
 	for _, fl := range f.flushes {
 		fl.lost = why
 	}
-	f.Refuse(why)
+	f.ReportError(why)
 	return true
 }
 
-// Refuse reports err to every open handle of the file.
-func (f *File) Refuse(err error) {
+// ReportError reports err to every open handle of the file.
+func (f *File) ReportError(err error) {
 	f.err = err
 	f.errors++
 }

@@ -21,7 +21,7 @@ var peer = cluster.PeerID{1}
 type lab struct {
 	*testing.T
 	f      File
-	at     Moment
+	at     EventContext
 	size   int64               // of the file in the log
 	answer func(Answer) Answer // changes an answer; nil: none
 	ops    []meta.Commit
@@ -29,13 +29,13 @@ type lab struct {
 }
 
 func newLab(t *testing.T) *lab {
-	l := &lab{T: t, at: Moment{Now: time.Unix(1, 0), Session: 1}}
+	l := &lab{T: t, at: EventContext{Now: time.Unix(1, 0), Session: 1}}
 	l.f.Ino = 7
 	return l
 }
 
 // now returns the next moment.
-func (l *lab) now() Moment {
+func (l *lab) now() EventContext {
 	l.at.Now = l.at.Now.Add(time.Millisecond)
 	l.at.Record++
 	return l.at
@@ -144,7 +144,7 @@ func TestTheJournalFollowsATruncation(t *testing.T) {
 		t.Fatal("the truncation does not stay here")
 	}
 	rs := l.f.Journal()
-	if len(rs) != 2 || rs[0].Kind != Kept || rs[1].Kind != Taken || rs[0].Number <= rs[1].Number {
+	if len(rs) != 2 || rs[0].Kind != KindChanges || rs[1].Kind != KindRevoke || rs[0].Number <= rs[1].Number {
 		t.Fatalf("%+v", rs)
 	}
 	var body []byte
@@ -207,7 +207,7 @@ func TestAnAppendThatHappenedUnheard(t *testing.T) {
 		}
 		l.answer = nil
 		outcome := func(context.Context) (bool, uint64, error) { return true, 5, nil }
-		return Proposed{Err: &meta.Unheard{Err: fault.CutOff, Outcome: outcome}}
+		return Proposed{Err: &meta.UnknownOutcome{Err: fault.CutOff, Outcome: outcome}}
 	}
 	if err := l.flush(How{}); !errors.Is(err, fault.CutOff) {
 		t.Fatal(err)
@@ -241,7 +241,7 @@ func TestAPartThatHappenedUnheard(t *testing.T) {
 			return Proposed{Err: fault.TooBig}
 		case 2:
 			outcome := func(context.Context) (bool, uint64, error) { return true, 5, nil }
-			return Proposed{Err: &meta.Unheard{Err: fault.CutOff, Outcome: outcome}}
+			return Proposed{Err: &meta.UnknownOutcome{Err: fault.CutOff, Outcome: outcome}}
 		}
 		return a
 	}
@@ -270,7 +270,7 @@ func TestExtentsOfAnUnknownOutcomeAreNeverProposedAgain(t *testing.T) {
 		}
 		l.answer = nil
 		outcome := func(context.Context) (bool, uint64, error) { return false, 0, fault.Ended }
-		return Proposed{Err: &meta.Unheard{Err: fault.CutOff, Outcome: outcome}}
+		return Proposed{Err: &meta.UnknownOutcome{Err: fault.CutOff, Outcome: outcome}}
 	}
 	for _, want := range []error{fault.CutOff, fault.Ended, nil} {
 		if err := l.flush(How{}); !errors.Is(err, want) {
@@ -446,7 +446,7 @@ func TestWhichBytesLoseTheirPlace(t *testing.T) {
 				event(l)
 			}
 			l.f.EndDelegation()
-			if n := len(l.f.open.tail); n != of.tail {
+			if n := len(l.f.buffered.tail); n != of.tail {
 				t.Errorf("%d bytes have no offset, want %d", n, of.tail)
 			}
 		})

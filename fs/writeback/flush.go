@@ -28,10 +28,10 @@ type Flush struct {
 	change
 	end           int64  // size that it gives the file; 0: none
 	sync          bool   // sync the bytes before the commit
-	asked         bool   // the caller asked for the sync; it is not only due to a truncation
+	syncAsked     bool   // the caller asked for the sync; it is not only due to a truncation
 	endDelegation bool   // give up the delegation with the commit
 	record        uint64 // number of the newest journal record that it commits; 0: none
-	lent          bool   // readers share some of its memory
+	shared        bool   // readers share some of its memory
 	lost          error  // if not nil, its bytes must be dropped; see LoseLocks and HandOver
 	size          int64  // size that the flush's next op expects the file to have
 	moved         []byte // appended bytes that have lost their offset; see move
@@ -51,13 +51,13 @@ type Flush struct {
 
 // try has the state of one try to commit a flush. A try fails if another mount changes the file meanwhile.
 type try struct {
-	n        int          // number of earlier tries
-	first    bool         // all earlier flushes were committed when it looked at the file
-	built    bool         // base is known
-	base     base         // the state on which the commit builds
-	old      []Old        // blocks to be read
-	syncDone bool         // the sync that was asked for has ended
-	maybe    *meta.Commit // a failed op that may still be applied
+	n            int          // number of earlier tries
+	first        bool         // all earlier flushes were committed when it looked at the file
+	built        bool         // base is known
+	base         base         // the state on which the commit builds
+	old          []Old        // blocks to be read
+	syncDone     bool         // the sync that was asked for has ended
+	maybeApplied *meta.Commit // a failed op that may still be applied
 
 	chunks   []chunk // to be committed; nil before the first proposal
 	most     int     // extents in one op; 0 before the first proposal
@@ -88,7 +88,7 @@ type How struct {
 }
 
 // Delegate records that only this mount may change the file, which has base bytes.
-func (f *File) Delegate(base int64) { f.delegated, f.base, f.bound = true, base, base }
+func (f *File) Delegate(base int64) { f.delegated, f.committedSize, f.maxLogSize = true, base, base }
 
 // Delegated reports whether this mount alone may change the file.
 func (f *File) Delegated() bool { return f.delegated }
@@ -104,57 +104,59 @@ func (f *File) ending() bool {
 // The bytes keep their offsets for now if a flush is in progress, because the log may already have its op. The same
 // holds during a truncation, which needs the offsets. Their commit then checks the file's size (appends.go).
 func (f *File) EndDelegation() {
-	f.delegated, f.leaving = false, false
-	if f.resizing || len(f.flushes) > 0 || !f.open.endsAppended() {
+	f.delegated, f.endQueued = false, false
+	if f.resizing || len(f.flushes) > 0 || !f.buffered.endsAppended() {
 		return
 	}
-	if first := f.open.divide(); !first.empty() {
-		f.waiting = append(f.waiting, first)
+	if first := f.buffered.divide(); !first.empty() {
+		f.retries = append(f.retries, first)
 	}
 }
 
 // QueueEnd marks the delegation as no longer needed. The caller collects such files, and ends their delegations in one
-// op. Any change of the file clears the mark. Leave returns false if the file is not delegated, is already marked, or
-// has uncommitted changes.
-func (f *File) Leave() bool {
-	if !f.delegated || f.leaving || f.Unflushed() {
+// op. Any change of the file clears the mark. QueueEnd returns false if the file is not delegated, is already marked,
+// or has uncommitted changes.
+func (f *File) QueueEnd() bool {
+	if !f.delegated || f.endQueued || f.Unflushed() {
 		return false
 	}
-	f.leaving = true
+	f.endQueued = true
 	return true
 }
 
-// Left ends the delegation if the mark of Leave is still set, and reports whether it did.
-func (f *File) Left() bool {
-	left := f.leaving && f.delegated && !f.Unflushed()
-	f.delegated, f.leaving = f.delegated && !left, false
+// EndIfQueued ends the delegation if the mark of QueueEnd is still set, and reports whether it did.
+func (f *File) EndIfQueued() bool {
+	left := f.endQueued && f.delegated && !f.Unflushed()
+	f.delegated, f.endQueued = f.delegated && !left, false
 	return left
 }
 
 // Take starts a flush of all pending changes, or returns nil if there are none. If failed flushes have left changes
-// that must be committed separately (File.waiting), it takes only the oldest of these.
+// that must be committed separately (File.retries), it takes only the oldest of these.
 func (f *File) Take(h How) *Flush {
-	c := &f.open
-	if len(f.waiting) > 0 {
-		c = &f.waiting[0]
+	c := &f.buffered
+	if len(f.retries) > 0 {
+		c = &f.retries[0]
 	}
 	if c.empty() {
 		return nil
 	}
-	fl := &Flush{sync: h.Sync || c.replaces, asked: h.Sync}
+	fl := &Flush{sync: h.Sync || c.replaces, syncAsked: h.Sync}
 	if len(c.tail) > 0 && (!c.bytes.empty() || c.extend > 0) {
-		fl.change = change{tail: c.tail, unknown: c.unknown, mtime: c.mtime, attrs: c.takeKillPriv(), handed: c.handed}
+		fl.change = change{
+			tail: c.tail, unknown: c.unknown, mtime: c.mtime, attrs: c.takeKillPriv(), handover: c.handover,
+		}
 		c.tail, c.unknown = nil, nil
 		return f.start(fl)
 	}
 	fl.change = *c
-	if len(f.waiting) > 0 {
-		if f.waiting = f.waiting[1:]; !f.Pending() {
+	if len(f.retries) > 0 {
+		if f.retries = f.retries[1:]; !f.Pending() {
 			fl.record = f.lastRecord()
 		}
 		return f.start(fl)
 	}
-	f.open, f.first = change{}, time.Time{}
+	f.buffered, f.first = change{}, time.Time{}
 	fl.endDelegation, fl.record = h.EndDelegation && f.delegated, f.lastRecord()
 	return f.start(fl)
 }
@@ -163,25 +165,25 @@ func (f *File) Take(h How) *Flush {
 // Scattered writes fill no window. TakeFull flushes all of them when they have filled an eighth of maxBytes, which is
 // the limit of this file's buffer. It returns nil if there is nothing to flush, or if enough flushes are in progress.
 func (f *File) TakeFull(maxBytes int64) *Flush {
-	if f.failures > 0 || len(f.waiting) > 0 {
+	if f.failures > 0 || len(f.retries) > 0 {
 		return nil
 	}
-	if w, full := f.open.bytes.next(); full && len(f.flushes) < flushesMax {
+	if w, full := f.buffered.bytes.next(); full && len(f.flushes) < flushesMax {
 		// The journal has bytes of this file. Flush everything, because a commit revokes all earlier records.
 		if len(f.records) > 0 {
 			return f.Take(How{})
 		}
 		return f.takeWindow(w)
 	}
-	scattered := len(f.open.bytes.windows) > 2*flushesMax // more windows than writers usually fill together
-	if len(f.flushes) < 2 && f.open.bytes.cost > maxBytes/8 && scattered {
+	scattered := len(f.buffered.bytes.windows) > 2*flushesMax // more windows than writers usually fill together
+	if len(f.flushes) < 2 && f.buffered.bytes.cost > maxBytes/8 && scattered {
 		return f.Take(How{})
 	}
 	return nil
 }
 
 func (f *File) takeWindow(w int64) *Flush {
-	c := &f.open
+	c := &f.buffered
 	fl := &Flush{sync: c.replaces}
 	from, to := w*WindowBytes, (w+1)*WindowBytes
 	fl.change = change{bytes: c.bytes.take(w), appends: clipped(c.appends, from, to), mtime: c.mtime}
@@ -204,7 +206,7 @@ func (c *change) takeKillPriv() (s meta.SetAttr) {
 
 func (f *File) start(fl *Flush) *Flush {
 	fl.end = max(fl.extend, fl.bytes.end())
-	fl.size = f.base
+	fl.size = f.committedSize
 	for _, earlier := range f.flushes {
 		fl.size = max(fl.size, earlier.end)
 	}
@@ -275,22 +277,22 @@ func (f *File) end(fl *Flush, err error, gone bool) End {
 		f.forget(fl)
 		f.failures = 0
 		if fl.endDelegation {
-			f.delegated, f.leaving = false, false
+			f.delegated, f.endQueued = false, false
 		}
-		if !fl.lent {
+		if !fl.shared {
 			reuse(fl.bytes.all())
 		}
 		fl.bytes = buffer{}
-		f.retract(fl.record)
+		f.revoke(fl.record)
 	case fl.lost != nil:
 		end.Dropped = true
 		f.forget(fl)
-		f.retract(fl.record)
+		f.revoke(fl.record)
 	default:
-		f.Refuse(err)
+		f.ReportError(err)
 		f.failures++
 	}
-	f.giveBack()
+	f.requeueFailed()
 	return end
 }
 
@@ -298,37 +300,37 @@ func (f *File) forget(fl *Flush) {
 	f.flushes = slices.DeleteFunc(f.flushes, func(x *Flush) bool { return x == fl })
 }
 
-// giveBack returns the changes of failed flushes to the File, for another try. It does nothing while a flush is still
-// in progress. Appended bytes lose their offsets if the file is no longer delegated.
-func (f *File) giveBack() {
+// requeueFailed returns the changes of failed flushes to the File, for another try. It does nothing while a flush is
+// still in progress. Appended bytes lose their offsets if the file is no longer delegated.
+func (f *File) requeueFailed() {
 	if len(f.flushes) == 0 || f.Flushing() {
 		return
 	}
-	newer := f.open
+	newer := f.buffered
 	failed := f.flushes
-	f.open, f.flushes = change{}, nil
-	waiting := f.waiting
-	f.waiting = nil
+	f.buffered, f.flushes = change{}, nil
+	waiting := f.retries
+	f.retries = nil
 	for _, fl := range failed {
 		if fl.lost == nil { // the bytes of a lost flush are dropped; its writers got the error
 			fl.replaces = fl.replaces || fl.sync
 			f.add(fl.change, fl.from)
 			if len(fl.moved) > 0 {
-				f.add(change{tail: fl.moved, mtime: fl.mtime, replaces: fl.replaces, handed: fl.handed}, 0)
+				f.add(change{tail: fl.moved, mtime: fl.mtime, replaces: fl.replaces, handover: fl.handover}, 0)
 			}
 		}
-		f.open.replaces = f.open.replaces || fl.sync
+		f.buffered.replaces = f.buffered.replaces || fl.sync
 	}
 	for _, c := range append(waiting, newer) {
 		f.add(c, 0)
 	}
 }
 
-// add merges c, without its bytes before the offset "from", into f.open. If merging would reorder an append, the old
-// f.open moves to f.waiting first.
+// add merges c, without its bytes before the offset "from", into f.buffered. If merging would reorder an append, the
+// old f.buffered moves to f.retries first.
 func (f *File) add(c change, from int64) {
 	c.appends = clipped(c.appends, from, everything)
-	if !f.delegated && !c.alone() && c.endsAppended() {
+	if !f.delegated && !c.unmergeable() && c.endsAppended() {
 		if from > 0 {
 			c.bytes = c.bytes.after(from)
 			from = 0
@@ -337,13 +339,13 @@ func (f *File) add(c change, from int64) {
 			f.add(first, 0)
 		}
 	}
-	o := &f.open
-	apart := !o.empty() && (o.handed != c.handed || o.alone() || c.alone())
+	o := &f.buffered
+	apart := !o.empty() && (o.handover != c.handover || o.unmergeable() || c.unmergeable())
 	if apart || len(c.tail) > 0 && (!o.bytes.empty() || o.extend > 0) {
-		f.waiting = append(f.waiting, *o)
+		f.retries = append(f.retries, *o)
 		*o = change{}
 	}
-	o.handed = c.handed
+	o.handover = c.handover
 	for _, r := range c.bytes.from(from) {
 		o.bytes.write(r.off, r.data)
 	}
@@ -357,9 +359,9 @@ func (f *File) add(c change, from int64) {
 	o.attrs = then(o.attrs, c.attrs)
 }
 
-// heard handles the answer to Ask. After an error, the outcome of the earlier commit is still unknown. After
+// handleOutcome handles the answer to Ask. After an error, the outcome of the earlier commit is still unknown. After
 // fault.Ended it will never be known, so the next try commits the bytes, perhaps a second time.
-func (f *File) heard(fl *Flush, t Asked) error {
+func (f *File) handleOutcome(fl *Flush, t Asked) error {
 	if t.Err != nil && !errors.Is(t.Err, fault.Ended) {
 		return t.Err
 	}
@@ -369,21 +371,21 @@ func (f *File) heard(fl *Flush, t Asked) error {
 	case !t.Happened:
 	case u.tail:
 		fl.tail = fl.tail[u.op.End-u.op.AppendAt:]
-		f.cover(u.op, t.Index, nil)
+		f.addOverlay(u.op, t.Index, nil)
 		f.grown(u.op)
 	default:
-		f.happened(fl, u, t.Index)
+		f.recordApplied(fl, u, t.Index)
 	}
 	return t.Err
 }
 
-// happened records that the unanswered commit u was applied at index. It may have committed the whole flush, or only
-// the bytes before u.from.
-func (f *File) happened(fl *Flush, u *unknown, index uint64) {
-	f.cover(u.op, index, fl.written(u.from))
+// recordApplied records that the unanswered commit u was applied at index. It may have committed the whole flush, or
+// only the bytes before u.from.
+func (f *File) recordApplied(fl *Flush, u *unknownCommit, index uint64) {
+	f.addOverlay(u.op, index, fl.written(u.from))
 	f.grown(u.op)
 	fl.size = max(fl.size, u.op.End)
-	f.bound = max(f.bound, f.base)
+	f.maxLogSize = max(f.maxLogSize, f.committedSize)
 	if fl.done = u.last; fl.done {
 		fl.endDelegation = fl.endDelegation || u.op.EndDelegation
 		return

@@ -16,17 +16,18 @@ import (
 //
 // A KindChanges record has all changes that were uncommitted at the close.
 //
-// A KindRevoke record revokes the file's KindChanges records up to a number, after a commit or a truncation has made them obsolete.
+// A KindRevoke record revokes the file's KindChanges records up to a number, after a commit or a truncation has made
+// them obsolete.
 //
 // A KindIntent record is written before the commit is proposed, and names one extent of the commit. The daemon may die
-// after the commit but before the KindRevoke record. The next daemon then looks for that extent in the file's map, and so
-// learns whether the commit was applied.
+// after the commit but before the KindRevoke record. The next daemon then looks for that extent in the file's map, and
+// so learns whether the commit was applied.
 
 // Kinds of records. fs/delegate has the other kinds of the same journal.
 const (
-	Kept   = 16
-	Taken  = 17
-	Taking = 18
+	KindChanges = 16
+	KindRevoke  = 17
+	KindIntent  = 18
 )
 
 const (
@@ -42,17 +43,17 @@ type Record struct {
 	Number uint64
 }
 
-// Journal returns the records to be written, in order. If a KindChanges record cannot be written, Unrecorded must follow; for
-// other records, Unjournaled.
+// Journal returns the records to be written, in order. If a KindChanges record cannot be written, Unrecorded must
+// follow; for other records, Unjournaled.
 func (f *File) Journal() []Record {
 	rs := f.journal
 	f.journal = nil
 	return rs
 }
 
-// Delay prepares a KindChanges record with all pending changes of a closed file, so that the flush can be delayed. It returns
-// false if the close must flush the file instead.
-func (f *File) Delay(at Moment) (ok bool) {
+// Delay prepares a KindChanges record with all pending changes of a closed file, so that the flush can be delayed. It
+// returns false if the close must flush the file instead.
+func (f *File) Delay(at EventContext) (ok bool) {
 	if f.failures > 0 || len(f.flushes) > 0 {
 		return false
 	}
@@ -71,18 +72,18 @@ func (f *File) Queue() bool {
 func (f *File) Dequeue() { f.delayed = false }
 
 // record creates a journal record of all pending changes, unless there are too many.
-func (f *File) record(at Moment) bool {
+func (f *File) record(at EventContext) bool {
 	if f.recorded.Equal(f.last) && len(f.records) > 0 {
 		return true // nothing was written since
 	}
 	if !f.Recordable() {
 		return false
 	}
-	runs := f.open.bytes.all()
+	runs := f.buffered.bytes.all()
 	head := wire.AppendUint(wire.AppendUint(nil, uint64(f.Ino)), at.Record)
 	head = wire.AppendUint(head, at.Session)
-	head = wire.AppendInt(wire.AppendInt(head, f.open.extend), int64(f.open.mtime))
-	head = wire.AppendBytes(head, meta.Encode(f.open.attrs))
+	head = wire.AppendInt(wire.AppendInt(head, f.buffered.extend), int64(f.buffered.mtime))
+	head = wire.AppendBytes(head, meta.Encode(f.buffered.attrs))
 	head = wire.AppendUint(head, uint64(len(runs)))
 	parts := make([][]byte, 1, 1+len(runs))
 	for _, r := range runs {
@@ -90,20 +91,20 @@ func (f *File) record(at Moment) bool {
 		parts = append(parts, r.data)
 	}
 	parts[0] = head
-	f.journal = append(f.journal, Record{Kind: Kept, Parts: parts, Number: at.Record})
+	f.journal = append(f.journal, Record{Kind: KindChanges, Parts: parts, Number: at.Record})
 	f.records, f.recorded = append(f.records, at.Record), f.last
 	return true
 }
 
 // Recordable reports whether the pending changes fit into one record.
 func (f *File) Recordable() bool {
-	return len(f.waiting) == 0 && len(f.open.tail) == 0 && f.open.bytes.cost <= recordBytes &&
-		len(f.open.bytes.all()) <= recordRuns
+	return len(f.retries) == 0 && len(f.buffered.tail) == 0 && f.buffered.bytes.cost <= recordBytes &&
+		len(f.buffered.bytes.all()) <= recordRuns
 }
 
 // renewRecord replaces the file's journal record after some pending changes were committed or truncated. If the
 // remaining changes do not fit into a record, the old record stays, because it still has the state at the close.
-func (f *File) renewRecord(at Moment) {
+func (f *File) renewRecord(at EventContext) {
 	last := f.lastRecord()
 	if last == 0 {
 		return
@@ -114,11 +115,11 @@ func (f *File) renewRecord(at Moment) {
 			return
 		}
 	}
-	f.retract(last)
+	f.revoke(last)
 }
 
-// retract revokes the records up to number.
-func (f *File) retract(number uint64) {
+// revoke revokes the records up to number.
+func (f *File) revoke(number uint64) {
 	k := 0
 	for k < len(f.records) && f.records[k] <= number {
 		k++
@@ -128,16 +129,16 @@ func (f *File) retract(number uint64) {
 	}
 	last := f.records[k-1]
 	head := wire.AppendUint(wire.AppendUint(nil, uint64(f.Ino)), last)
-	f.journal = append(f.journal, Record{Kind: Taken, Parts: [][]byte{head}, Number: last})
+	f.journal = append(f.journal, Record{Kind: KindRevoke, Parts: [][]byte{head}, Number: last})
 	f.records = f.records[k:]
 }
 
-// taking returns the KindIntent record for a commit that ends with the given extent. The commit covers the KindChanges records up
-// to number.
-func taking(ino meta.Ino, number uint64, last extent.Extent) Record {
+// intentRecord returns the KindIntent record for a commit that ends with the given extent. The commit covers the
+// KindChanges records up to number.
+func intentRecord(ino meta.Ino, number uint64, last extent.Extent) Record {
 	head := wire.AppendInt(wire.AppendUint(wire.AppendUint(nil, uint64(ino)), number), last.Off)
 	head = wire.AppendUint(head, uint64(last.Span.First))
-	return Record{Kind: Taking, Parts: [][]byte{head, last.Span.Extent[:]}, Number: number}
+	return Record{Kind: KindIntent, Parts: [][]byte{head, last.Span.Extent[:]}, Number: number}
 }
 
 func (f *File) lastRecord() uint64 {
@@ -201,10 +202,10 @@ func (r Replay) WithoutAttrs() Replay {
 
 // Replay adds the changes of a record to the File, and reports whether it has prepared a new record for them. No flush
 // may be in progress, because its commit would revoke the new record.
-func (f *File) Replay(at Moment, r Replay) bool {
+func (f *File) Replay(at EventContext, r Replay) bool {
 	f.touch(at)
 	f.add(r.change, 0)
-	f.open.mtime = r.change.mtime
+	f.buffered.mtime = r.change.mtime
 	f.recorded = time.Time{}
 	return f.record(at)
 }
@@ -216,15 +217,15 @@ func ReadNumbers(body []byte) (ino meta.Ino, number uint64, err error) {
 	return ino, number, d.Err()
 }
 
-// Promise has the contents of a KindIntent record: if the file has this block at Off, the log has the commit.
-type Promise struct {
+// Intent has the contents of a KindIntent record: if the file has this block at Off, the log has the commit.
+type Intent struct {
 	Ino  meta.Ino
 	Off  int64
 	Span blockstore.Span
 }
 
-// ReadPromise reads a KindIntent record.
-func ReadPromise(body []byte) (p Promise, err error) {
+// ReadIntent reads a KindIntent record.
+func ReadIntent(body []byte) (p Intent, err error) {
 	d := wire.NewReader(body)
 	p.Ino, _, p.Off = meta.Ino(d.Uint()), d.Uint(), d.Int()
 	p.Span.First, p.Span.Count = d.Uint32(), 1

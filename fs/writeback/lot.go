@@ -19,10 +19,10 @@ type part struct {
 	blocks    []int64          // offsets of the blocks that the piece writes only in part
 	edges     []meta.Edge      // the existing blocks from which these are completed; the commit checks them
 	old       map[int64][]byte // the existing bytes of the partial blocks, by offset
-	under     []under          // for each partial block: the existing block when the part was built
+	oldBlocks []oldBlock       // for each partial block: the existing block when the part was built
 	now       []extent.Extent  // for each partial block: the existing block now; set only within Flush.look
 	extents   []extent.Extent  // nil until placed
-	with      []*part          // parts that were placed in the same lot, including this one
+	sameLot   []*part          // parts that were placed in the same lot, including this one
 	session   uint64           // in which it was placed
 	since     uint64           // moment before it was placed
 	committed bool
@@ -94,7 +94,7 @@ func (l Lot) Off() int64 {
 func (l Lot) placed(es []extent.Extent, session, since uint64) {
 	from := int64(0)
 	for _, x := range l.parts {
-		x.with, x.session, x.since = l.parts, session, since
+		x.sameLot, x.session, x.since = l.parts, session, since
 		x.extents = make([]extent.Extent, 0, 1)
 		end := from + x.n
 		for len(es) > 0 {
@@ -114,39 +114,39 @@ func (l Lot) placed(es []extent.Extent, session, since uint64) {
 func isCommitted(x *part) bool { return x.committed }
 func isPending(x *part) bool   { return !x.committed }
 
-// under is an existing block that a flush overwrites in part.
-type under struct {
+// oldBlock is an existing block that a flush overwrites in part.
+type oldBlock struct {
 	span  blockstore.Span
 	shown int64 // end of its visible bytes
 	read  bool  // part.old has them, if they are needed
 }
 
-// below describes e, the existing block at off, in a file of size bytes. Bytes beyond the end of the file count as
+// oldBlockAt describes e, the existing block at off, in a file of size bytes. Bytes beyond the end of the file count as
 // zeros.
-func below(e extent.Extent, off, size int64) under {
-	return under{span: e.Span, shown: min(size, e.Shown(), off+blockstore.Size)}
+func oldBlockAt(e extent.Extent, off, size int64) oldBlock {
+	return oldBlock{span: e.Span, shown: min(size, e.Shown(), off+blockstore.Size)}
 }
 
 // changed reports whether the existing content of a partial block has changed since the part was built.
 func (x *part) changed(size int64) bool {
 	for i, e := range x.now {
-		if i >= len(x.under) || !x.under[i].same(below(e, x.blocks[i], size)) {
+		if i >= len(x.oldBlocks) || !x.oldBlocks[i].same(oldBlockAt(e, x.blocks[i], size)) {
 			return true
 		}
 	}
 	return false
 }
 
-func (u under) same(v under) bool { return u.span == v.span && u.shown == v.shown }
+func (u oldBlock) same(v oldBlock) bool { return u.span == v.span && u.shown == v.shown }
 
 // build prepares the partial blocks for a file of size bytes. It returns the blocks whose old bytes must still be read.
 func (x *part) build(size int64) (read []Old) {
-	was, had := x.under, x.old
-	x.under, x.edges, x.old = make([]under, len(x.now)), nil, map[int64][]byte{}
+	was, had := x.oldBlocks, x.old
+	x.oldBlocks, x.edges, x.old = make([]oldBlock, len(x.now)), nil, map[int64][]byte{}
 	for i, e := range x.now {
-		off, u := x.blocks[i], below(e, x.blocks[i], size)
+		off, u := x.blocks[i], oldBlockAt(e, x.blocks[i], size)
 		x.edges = append(x.edges, meta.Edge{Off: off, Span: e.Span})
-		x.under[i] = u
+		x.oldBlocks[i] = u
 		if e.Span.Count == 0 || x.covers(off, u.shown) {
 			continue
 		}
@@ -168,19 +168,19 @@ func (x *part) build(size int64) (read []Old) {
 // unplaceLots marks the parts for which "again" returns true, so that they are stored again. The other parts of their
 // lots are stored again, too, so that the old extent can be deleted as a whole. Otherwise its unused blocks would never
 // be freed. If a part of the lot is already committed, the old extent must stay anyway, and the other parts keep it.
-func displaceLots(parts []*part, again func(*part) bool) {
+func unplaceLots(parts []*part, again func(*part) bool) {
 	for _, x := range parts {
-		if again(x) || slices.ContainsFunc(x.with, again) && !slices.ContainsFunc(x.with, isCommitted) {
+		if again(x) || slices.ContainsFunc(x.sameLot, again) && !slices.ContainsFunc(x.sameLot, isCommitted) {
 			x.extents = nil
 		}
 	}
 }
 
-// disown marks two kinds of parts, so that they are stored again:
+// unplaceExpired marks two kinds of parts, so that they are stored again:
 //   - Parts that were placed in another session. It has ended, and its uncommitted extents may have been deleted.
 //   - A part that earlier ops have committed only up to the given offset. Defragmentation or erasure coding may have
 //     freed its extents since.
-func disown(parts []*part, session uint64, from int64) {
+func unplaceExpired(parts []*part, session uint64, from int64) {
 	for _, x := range parts {
 		if !x.committed && (x.session != session || x.off < from) {
 			x.extents = nil
@@ -188,8 +188,8 @@ func disown(parts []*part, session uint64, from int64) {
 	}
 }
 
-// displace marks all uncommitted parts, so that they are stored again.
-func displace(parts []*part) {
+// unplaceAll marks all uncommitted parts, so that they are stored again.
+func unplaceAll(parts []*part) {
 	for _, x := range parts {
 		if !x.committed {
 			x.extents = nil

@@ -34,21 +34,21 @@ type Range struct{ Off, End int64 }
 
 // applied records that the op p of a flush is committed and applied here.
 func (f *File) applied(fl *Flush, p *proposal, a Proposed) {
-	if !a.Shown {
-		f.cover(p.op, a.Result.Index, fl.written(p.from))
+	if !a.Visible {
+		f.addOverlay(p.op, a.Result.Index, fl.written(p.from))
 	}
 	fl.from = p.from
 	fl.size = max(fl.size, p.op.End)
 	f.grown(p.op)
 	if f.delegated {
-		f.bound = max(f.base, a.Result.Inode.Size) // no earlier op can still be applied
+		f.maxLogSize = max(f.committedSize, a.Result.Inode.Size) // no earlier op can still be applied
 	}
 }
 
 // grown updates the committed size of the file after op was committed.
 func (f *File) grown(op *meta.Commit) {
-	if !op.Append || op.AppendAt == f.base { // otherwise another mount has changed the file
-		f.base = max(f.base, op.End)
+	if !op.Append || op.AppendAt == f.committedSize { // otherwise another mount has changed the file
+		f.committedSize = max(f.committedSize, op.End)
 	}
 }
 
@@ -62,9 +62,9 @@ func (fl *Flush) written(end int64) (list []Range) {
 	return list
 }
 
-// cover adds an overlay for op, which was applied at index. written has the ranges that op has written; nil for an
+// addOverlay adds an overlay for op, which was applied at index. written has the ranges that op has written; nil for an
 // append.
-func (f *File) cover(op *meta.Commit, index uint64, written []Range) {
+func (f *File) addOverlay(op *meta.Commit, index uint64, written []Range) {
 	if index == 0 { // all views contain it
 		return
 	}
@@ -95,9 +95,9 @@ func (f *File) Released(index uint64) {
 	f.overlays = slices.DeleteFunc(f.overlays, func(o *overlay) bool { return o.index == index })
 }
 
-// unclear reports whether a view may or may not contain an op that is in flight. changed is the index of the file's
+// ambiguous reports whether a view may or may not contain an op that is in flight. changed is the index of the file's
 // last change in that view.
-func (f *File) unclear(changed uint64) bool {
+func (f *File) ambiguous(changed uint64) bool {
 	for _, fl := range f.flushes {
 		if p := fl.try.proposal; p != nil && changed > p.over {
 			return true
@@ -109,9 +109,9 @@ func (f *File) unclear(changed uint64) bool {
 // Overlay holds the bytes that this mount has written to a range, and that a view lacks. The reader first applies
 // Committed, and then calls Copy.
 type Overlay struct {
-	Committed []Piece
-	End       int64 // the file's size after all writes of this mount, including those outside the range
-	own       []run
+	Committed   []Piece
+	End         int64 // the file's size after all writes of this mount, including those outside the range
+	uncommitted []run
 }
 
 // Piece is the part of an extent in a range.
@@ -122,7 +122,7 @@ type Piece struct {
 
 // Copy copies the uncommitted bytes of l over p, which begins at off.
 func (l Overlay) Copy(off int64, p []byte) {
-	for _, r := range l.own {
+	for _, r := range l.uncommitted {
 		if c, ok := r.clip(off, off+int64(len(p))); ok {
 			copy(p[c.off-off:], c.data)
 		}
@@ -133,10 +133,10 @@ func (l Overlay) Copy(off int64, p []byte) {
 // view. ok is false if the view may or may not contain an op that is in flight. Then ask again when a flush has made
 // progress.
 func (f *File) Overlay(at uint64, st meta.Inode, off, size int64) (l Overlay, ok bool) {
-	if f.unclear(st.DataGen) {
+	if f.ambiguous(st.DataGen) {
 		return Overlay{}, false
 	}
-	l.End = f.reach()
+	l.End = f.uncommittedEnd()
 	has := st.Size
 	for _, o := range f.overlays {
 		if o.index > at && o.follows(has) {
@@ -146,25 +146,27 @@ func (f *File) Overlay(at uint64, st meta.Inode, off, size int64) (l Overlay, ok
 	}
 	for _, fl := range f.flushes {
 		fl.bytes.overlap(max(off, fl.from), off+size, func(r run) {
-			l.own = append(l.own, r) // it no longer changes, so the reader may share its memory
-			fl.lent = true
+			l.uncommitted = append(l.uncommitted, r) // it no longer changes, so the reader may share its memory
+			fl.shared = true
 		})
 	}
 	if f.failures > 0 { // appended bytes that cannot be committed are shown at the present end
-		l.End = f.lineUp(st, has, func(tail run) { l.own = append(l.own, tail) })
+		l.End = f.placeTails(st, has, func(tail run) { l.uncommitted = append(l.uncommitted, tail) })
 	}
-	for _, c := range f.owed() {
-		c.bytes.overlap(off, off+size, func(r run) { l.own = append(l.own, run{r.off, slices.Clone(r.data)}) })
+	for _, c := range f.pendingChanges() {
+		c.bytes.overlap(off, off+size, func(r run) {
+			l.uncommitted = append(l.uncommitted, run{r.off, slices.Clone(r.data)})
+		})
 	}
 	return l, true
 }
 
-// lineUp returns the size of the file after all uncommitted changes, starting from size. It calls fn for each tail,
+// placeTails returns the size of the file after all uncommitted changes, starting from size. It calls fn for each tail,
 // with the offset that the tail would get. st is the file in the reader's view; appended bytes that st already contains
 // are left out.
-func (f *File) lineUp(st meta.Inode, size int64, fn func(tail run)) int64 {
+func (f *File) placeTails(st meta.Inode, size int64, fn func(tail run)) int64 {
 	add := func(c *change) {
-		if tail := c.tail[min(c.unknown.shown(st), int64(len(c.tail))):]; len(tail) > 0 {
+		if tail := c.tail[min(c.unknown.appendedIn(st), int64(len(c.tail))):]; len(tail) > 0 {
 			fn(run{size, tail})
 			size += int64(len(tail))
 		}
@@ -174,20 +176,20 @@ func (f *File) lineUp(st meta.Inode, size int64, fn func(tail run)) int64 {
 		add(&fl.change)
 		add(&change{tail: fl.moved})
 	}
-	for _, c := range f.owed() {
+	for _, c := range f.pendingChanges() {
 		add(c)
 		size = max(size, c.end())
 	}
 	return size
 }
 
-// owed returns the changes that are in no flush yet, in the order of their commits.
-func (f *File) owed() []*change {
+// pendingChanges returns the changes that are in no flush yet, in the order of their commits.
+func (f *File) pendingChanges() []*change {
 	out := make([]*change, 0, 4)
-	for i := range f.waiting {
-		out = append(out, &f.waiting[i])
+	for i := range f.retries {
+		out = append(out, &f.retries[i])
 	}
-	return append(out, &f.open)
+	return append(out, &f.buffered)
 }
 
 func (o *overlay) pieces(off, end int64) (ps []Piece) {
@@ -207,7 +209,7 @@ func (o *overlay) pieces(off, end int64) (ps []Piece) {
 // Read fills p from the offset off, if one run of the buffered bytes covers all of p. It reports whether it did.
 func (f *File) Read(off int64, p []byte) bool {
 	n := 0
-	f.open.bytes.overlap(off, off+int64(len(p)), func(r run) {
+	f.buffered.bytes.overlap(off, off+int64(len(p)), func(r run) {
 		if r.off == off {
 			n = copy(p, r.data)
 		}
@@ -234,19 +236,19 @@ func (f *File) Stat(at uint64, st *meta.Inode) (changed bool) {
 	if !f.Unflushed() {
 		return changed
 	}
-	st.Size = f.lineUp(was, st.Size, func(run) {})
+	st.Size = f.placeTails(was, st.Size, func(run) {})
 	for _, fl := range f.flushes {
 		setAttrs(st, fl.attrs, fl.mtime)
 	}
-	for _, c := range f.owed() {
+	for _, c := range f.pendingChanges() {
 		setAttrs(st, c.attrs, c.mtime)
 	}
 	return true
 }
 
-// Settled reports whether it is certain which ops of this mount a view contains. changed is the index of the file's
-// last change in that view. If Settled returns false, ask again when a flush has made progress.
-func (f *File) Settled(changed uint64) bool { return !f.unclear(changed) }
+// Unambiguous reports whether it is certain which ops of this mount a view contains. changed is the index of the file's
+// last change in that view. If it returns false, ask again when a flush has made progress.
+func (f *File) Unambiguous(changed uint64) bool { return !f.ambiguous(changed) }
 
 // setAttrs sets attributes and the time of a write in st as the metadata will.
 func setAttrs(st *meta.Inode, a meta.SetAttr, written meta.Time) {
@@ -278,12 +280,12 @@ func (f *File) Blocks(at uint64, st meta.Inode) []Range {
 			add(r.off, r.end())
 		}
 	}
-	for _, c := range f.owed() {
+	for _, c := range f.pendingChanges() {
 		for _, r := range c.bytes.all() {
 			add(r.off, r.end())
 		}
 	}
-	f.lineUp(st, size, func(tail run) { add(tail.off, tail.end()) })
+	f.placeTails(st, size, func(tail run) { add(tail.off, tail.end()) })
 	return merge(list)
 }
 

@@ -24,7 +24,7 @@ type (
 	Await struct{}
 
 	// Ask: find out whether an earlier commit was applied. Answer with Asked.
-	Ask struct{ Commit meta.Unheard }
+	Ask struct{ Commit meta.UnknownOutcome }
 
 	// Look: read the newest state of the file. Answer with Looked.
 	Look struct{ flush *Flush }
@@ -112,10 +112,10 @@ type (
 
 	// Proposed answers Propose.
 	Proposed struct {
-		Result meta.Result
-		Err    error
-		Gone   bool // the file no longer exists
-		Shown  bool // every later view contains the op
+		Result  meta.Result
+		Err     error
+		Gone    bool // the file no longer exists
+		Visible bool // every later view contains the op
 	}
 )
 
@@ -142,18 +142,18 @@ type Stored struct {
 }
 
 // Step takes the answer to a flush's last action, or nil if the flush begins, and returns the next action.
-func (f *File) Step(at Moment, fl *Flush, answer Answer) Action {
+func (f *File) Step(at EventContext, fl *Flush, answer Answer) Action {
 	var err error
 	switch a := answer.(type) {
 	case nil:
 	case Stopped:
 		return f.fail(at, fl, a.Err, a.Gone)
 	case Asked:
-		err = f.heard(fl, a)
+		err = f.handleOutcome(fl, a)
 	case Looked:
 		if lost := fl.overtaken(at.Session, a.Inode); lost != nil {
 			fl.lost = lost
-			f.Refuse(lost)
+			f.ReportError(lost)
 			break
 		}
 		fl.look(at, a)
@@ -174,7 +174,7 @@ func (f *File) Step(at Moment, fl *Flush, answer Answer) Action {
 
 // next returns the next action of a flush. It checks the conditions for a commit in order (see DESIGN.md), and returns
 // the action for the first one that is not met.
-func (f *File) next(at Moment, fl *Flush) Action {
+func (f *File) next(at EventContext, fl *Flush) Action {
 	t := &fl.try
 	before := f.before(fl)
 	if fl.lost != nil {
@@ -191,7 +191,7 @@ func (f *File) next(at Moment, fl *Flush) Action {
 		case before != nil && (len(fl.tail) > 0 || t.n > 0 || slices.Contains(f.flushes, fl.after)):
 			return Await{}
 		case fl.unknown != nil:
-			return Ask{fl.unknown.Unheard}
+			return Ask{fl.unknown.UnknownOutcome}
 		}
 		t.first = before == nil
 		return Look{fl}
@@ -250,14 +250,14 @@ func (l Look) Partial(size int64) (blocks []int64) {
 }
 
 // look handles the answer to Look: it prepares the flush's parts for a commit on top of that state of the file.
-func (fl *Flush) look(at Moment, l Looked) {
+func (fl *Flush) look(at EventContext, l Looked) {
 	t, size := &fl.try, l.Inode.Size
 	if fl.moves(size) {
 		fl.move() // look again
 		return
 	}
 	t.built, t.base = true, base{l.Index, l.Inode, at.Session}
-	disown(fl.parts, at.Session, fl.from)
+	unplaceExpired(fl.parts, at.Session, fl.from)
 	// The first bytes after a truncation are synced before their commit.
 	fl.sync = fl.sync || l.Shortened && (len(fl.tail) > 0 || fl.end > size)
 	if len(fl.tail) > 0 {
@@ -269,7 +269,7 @@ func (fl *Flush) look(at Moment, l Looked) {
 		}
 		x.now, l.Blocks = l.Blocks[:len(x.blocks)], l.Blocks[len(x.blocks):]
 	}
-	displaceLots(fl.parts, func(x *part) bool { return !x.committed && x.changed(size) })
+	unplaceLots(fl.parts, func(x *part) bool { return !x.committed && x.changed(size) })
 	for _, x := range fl.parts {
 		if !x.committed && x.extents == nil {
 			t.old = append(t.old, x.build(size)...)
@@ -286,8 +286,8 @@ func (fl *Flush) fetched(a Fetched) error {
 		missed[off] = true
 	}
 	for _, x := range fl.parts {
-		for i := range x.under {
-			x.under[i].read = x.under[i].read || !missed[x.blocks[i]]
+		for i := range x.oldBlocks {
+			x.oldBlocks[i].read = x.oldBlocks[i].read || !missed[x.blocks[i]]
 		}
 	}
 	if len(missed) > 0 {
@@ -327,11 +327,11 @@ func (fl *Flush) place(p Placed) error {
 // syncEnded records the outcome of a sync. If peers may have lost a part before they synced it, the whole flush is
 // stored again.
 func (fl *Flush) syncEnded(o Outcome) error {
-	fl.try.syncDone, fl.synced = true, o.Whole()
+	fl.try.syncDone, fl.synced = true, o.AllSynced()
 	for _, x := range fl.parts {
 		for _, e := range x.extents {
-			if !x.committed && len(o.Doubtful(e.Location)) > 0 {
-				displace(fl.parts)
+			if !x.committed && len(o.PeersToCheck(e.Location)) > 0 {
+				unplaceAll(fl.parts)
 				return fault.New("vfs flush", fault.Conflict, "a peer has restarted before it synced")
 			}
 		}
@@ -340,7 +340,7 @@ func (fl *Flush) syncEnded(o Outcome) error {
 }
 
 // fail ends a try, and also the flush unless another try may succeed.
-func (f *File) fail(at Moment, fl *Flush, err error, gone bool) Action {
+func (f *File) fail(at EventContext, fl *Flush, err error, gone bool) Action {
 	if !errors.Is(err, fault.Conflict) || fl.try.n >= triesMax {
 		return f.end(fl, err, gone)
 	}

@@ -56,12 +56,12 @@ type Unsynced struct {
 // restarted since they got the bytes; such a peer reports success even if it has lost the bytes.
 type Outcome struct{ Failed, Restarted []cluster.PeerID }
 
-// Whole reports whether all peers certainly have all bytes.
-func (o Outcome) Whole() bool { return len(o.Failed)+len(o.Restarted) == 0 }
+// AllSynced reports whether all peers certainly have all bytes.
+func (o Outcome) AllSynced() bool { return len(o.Failed)+len(o.Restarted) == 0 }
 
-// Doubtful returns the restarted peers of l, which must be asked whether they still have the extents. It returns nil if
-// another peer of l has certainly synced them.
-func (o Outcome) Doubtful(l placement.Location) (ask []cluster.PeerID) {
+// PeersToCheck returns the restarted peers of l, which must be asked whether they still have the extents. It returns
+// nil if another peer of l has certainly synced them.
+func (o Outcome) PeersToCheck(l placement.Location) (ask []cluster.PeerID) {
 	if l.Striped() { // stripes are always synced before their commit
 		return nil
 	}

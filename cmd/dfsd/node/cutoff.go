@@ -102,7 +102,7 @@ type leaseProblem struct {
 
 // leaseProblem returns the state of this mount; ok is true while it has its lease.
 func (d *mounted) leaseProblem() (p leaseProblem, ok bool) {
-	if _, held := d.driver.Held(); held {
+	if _, held := d.driver.LeaseUntil(); held {
 		return p, true
 	}
 	lost, cut := d.driver.CutOff()

@@ -123,10 +123,10 @@ func TestNothingIsMissingAfterAPeerHasLeft(t *testing.T) {
 }
 
 func TestConditionsForLeaving(t *testing.T) {
-	none, some := meta.Parting{}, meta.Parting{Less: meta.Amount{Extents: 1}}
-	lost := meta.Parting{Only: meta.Amount{Extents: 1}}
+	none, some := meta.RemovalEffect{}, meta.RemovalEffect{Less: meta.Amount{Extents: 1}}
+	lost := meta.RemovalEffect{Only: meta.Amount{Extents: 1}}
 	for _, c := range []struct {
-		all, there meta.Parting
+		all, there meta.RemovalEffect
 		waited     time.Duration
 		want       bool
 	}{

@@ -78,8 +78,8 @@ type place struct {
 
 // severable is a mount that can stay in place after its service has ended.
 type severable interface {
-	// Sever ends the service. Programs then get errors, and the mount stays in place.
-	Sever() error
+	// Disconnect ends the service. Programs then get errors, and the mount stays in place.
+	Disconnect() error
 }
 
 var _ severable = (*fuse.Server)(nil)
@@ -114,7 +114,7 @@ func (d *mounted) endMount(ctx context.Context, p *place, err error) {
 	p.ended = true
 	if s, ok := p.server.(severable); ok && p.keep && failed(ctx, err) {
 		d.unmounted.Store(true) // by this peer
-		if err := s.Sever(); err != nil {
+		if err := s.Disconnect(); err != nil {
 			d.log.Warn("the mount point is a plain directory until the next start", "err", err)
 		}
 	}

@@ -152,7 +152,7 @@ func (d *mounted) owes() bool {
 // onLeaseLost is called when this mount's lease was lost.
 func (d *mounted) onLeaseLost() {
 	if d.fs != nil {
-		d.fs.Forfeit()
+		d.fs.LoseDelegations()
 	}
 }
 

@@ -16,7 +16,7 @@ type holdings struct {
 
 // without returns the data that would be lost, or lack copies, without member id. It assumes that all other members
 // remain, and also that only the present ones remain.
-func (h *holdings) without(id cluster.PeerID) (all, there meta.Parting, err error) {
+func (h *holdings) without(id cluster.PeerID) (all, there meta.RemovalEffect, err error) {
 	v, err := h.store.newest()
 	if err != nil {
 		return all, there, err
@@ -65,7 +65,7 @@ func filesWithoutReplica(v *meta.Image, there []cluster.PeerID, limit int) (path
 	var inos []meta.Ino
 	for at, done := (meta.Place{}), false; !done && len(inos) < limit; {
 		var more []meta.Ino
-		if more, at, done, err = v.Homeless(there, at, 1<<16, limit-len(inos)); err != nil {
+		if more, at, done, err = v.WithoutReplicaOn(there, at, 1<<16, limit-len(inos)); err != nil {
 			return nil, err
 		}
 		for _, ino := range more {

@@ -34,7 +34,7 @@ type mounted struct {
 	fs          *vfs.FS           // nil without a mount
 	delegations *delegate.Manager // likewise
 	journal     *journal.Journal
-	undone      []journal.Left // journals of this peer's earlier daemons, until they are replayed
+	undone      []journal.Leftover // journals of this peer's earlier daemons, until they are replayed
 
 	redone     atomic.Bool // the last daemon's journal is in the log
 	ending     atomic.Bool // the mount has served requests

@@ -152,17 +152,17 @@ func (n *Node) openFiles() (err error) {
 		return cut
 	})
 	o := vfs.Options{
-		Session:  n.session.id.Load(),
-		Self:     n.id.ID(),
-		Recall:   n.recalls.recall,
-		Statfs:   n.mounted.volume.space,
-		CutOff:   func() error { return cmp.Or(n.mounted.early.cutOff(), n.store.cut.err()) },
-		Leaving:  n.leavingErr,
-		Crowded:  n.house.defrag.crowded,
-		CrowdMax: repair.CrowdMax,
-		Inline:   inlines(n.store.machine, n.keys, n.state.disk.Encrypted),
-		Log:      n.log,
-		Journal:  n.mounted.journal,
+		Session:      n.session.id.Load(),
+		Self:         n.id.ID(),
+		Recall:       n.recalls.recall,
+		Statfs:       n.mounted.volume.space,
+		CutOff:       func() error { return cmp.Or(n.mounted.early.cutOff(), n.store.cut.err()) },
+		Leaving:      n.leavingErr,
+		Fragmented:   n.house.defrag.crowded,
+		FragmentsMax: repair.CrowdMax,
+		Inline:       inlines(n.store.machine, n.keys, n.state.disk.Encrypted),
+		Log:          n.log,
+		Journal:      n.mounted.journal,
 
 		LayoutSet: n.auditor.layoutSet,
 

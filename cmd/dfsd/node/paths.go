@@ -86,7 +86,7 @@ func notThere(path, name string, err error) error {
 func (in *inspector) at(ctx context.Context, path string, fn func(*meta.Image, meta.Inode) error) error {
 	for {
 		if in.delegations != nil {
-			if err := in.delegations.Settle(ctx); err != nil {
+			if err := in.delegations.WaitLogged(ctx); err != nil {
 				return err
 			}
 		}

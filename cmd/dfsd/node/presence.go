@@ -270,7 +270,7 @@ func (p *presence) note() message.Note {
 	w := message.Note{Session: p.store.session.id.Load(), Acked: p.mounted.driver.Acked().Prefix,
 		Synced: p.upkeep.synced.Load(), Confirmed: p.upkeep.dropped.Load(), Mounted: p.mounted.fs != nil}
 	if p.mounted.fs != nil {
-		if w.Held = p.mounted.fs.Held(); len(w.Held) > message.HeldMax {
+		if w.Held = p.mounted.fs.OpenOrphans(); len(w.Held) > message.HeldMax {
 			w.Held, w.Many = nil, true
 		}
 		w.Owes = p.members.declared.Load() && p.mounted.owes()

@@ -102,7 +102,7 @@ func (mb *membership) RemovePeer(ctx context.Context, ask admin.RemoveAsk) (r ad
 }
 
 // refuseLoss lists the data that would be lost with p.
-func (mb *membership) refuseLoss(p cluster.Peer, all, there meta.Parting, r admin.Removal) error {
+func (mb *membership) refuseLoss(p cluster.Peer, all, there meta.RemovalEffect, r admin.Removal) error {
 	where := "only there"
 	if all.Only.Extents < there.Only.Extents {
 		where = "only there or on peers that are away too"
@@ -344,6 +344,6 @@ const waitForSilent = 10 * time.Second
 
 // released reports whether a member may go. All its data must have enough copies elsewhere. If absent members do not
 // come back soon, as many copies as the present members can hold are enough. The absent ones get theirs later.
-func released(all, there meta.Parting, waited time.Duration) bool {
+func released(all, there meta.RemovalEffect, waited time.Duration) bool {
 	return all.Less.Extents == 0 || waited >= waitForSilent && there.Less.Extents == 0 && there.Only.Extents == 0
 }

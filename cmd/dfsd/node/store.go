@@ -35,7 +35,7 @@ var (
 	_ meta.Store   = (*store)(nil)
 	_ vfs.Proposer = (*store)(nil)
 
-	_ delegate.Below = (*store)(nil)
+	_ delegate.Metadata = (*store)(nil)
 )
 
 // At implements meta.Store.
@@ -167,7 +167,7 @@ const nobodyKnows = "this peer was away for so long that nobody knows whether it
 // snapshot meanwhile, the snapshot may contain the op, and the outcome stays unknown. skips is the count of snapshots
 // before the proposal.
 func (s *store) unknownOutcome(why error, on *raft.UnknownOutcome, skips uint64) error {
-	return &meta.Unheard{Err: why, Outcome: func(ctx context.Context) (happened bool, index uint64, err error) {
+	return &meta.UnknownOutcome{Err: why, Outcome: func(ctx context.Context) (happened bool, index uint64, err error) {
 		ctx, end, err := s.cut.within(ctx)
 		if err != nil {
 			return false, 0, err
@@ -204,7 +204,7 @@ func (s *store) Released(ctx context.Context, index uint64) error {
 	return because(ctx, s.released.wait(ctx, index))
 }
 
-// Admit implements delegate.Below.
+// Admit implements delegate.Metadata.
 func (s *store) Admit(op meta.Op) error {
 	if s.leaving != nil && renames(op) {
 		if err := s.leaving(); err != nil {
@@ -224,11 +224,12 @@ func renames(op meta.Op) bool {
 	return false
 }
 
-// Newest implements delegate.Below.
+// Newest implements delegate.Metadata.
 func (s *store) Newest() (kv.Reader, uint64) { return s.machine.At(0) }
 
-// Carry implements delegate.Below. A batch takes effect once, however often and in whatever session it is proposed.
-func (s *store) Carry(ctx context.Context, b meta.Batch) (failures []meta.Failure, err error) {
+// ApplyBatch implements delegate.Metadata. A batch takes effect once, however often and in whatever session it is
+// proposed.
+func (s *store) ApplyBatch(ctx context.Context, b meta.Batch) (failures []meta.Failure, err error) {
 	body := meta.Encode(b)
 	for {
 		_, raw, err := s.group.ProposeApplied(ctx, 0, body)
@@ -244,7 +245,7 @@ func (s *store) Carry(ctx context.Context, b meta.Batch) (failures []meta.Failur
 	}
 }
 
-// Wait implements delegate.Below.
+// Wait implements delegate.Metadata.
 func (s *store) Wait(ctx context.Context, done <-chan struct{}) error {
 	ctx, end, err := s.cut.within(ctx)
 	if err != nil {

@@ -49,7 +49,7 @@ func TestOutcomeOfAnAppend(t *testing.T) {
 	on := &raft.UnknownOutcome{Err: fault.Canceled, Wait: func(context.Context) ([]byte, error) { return raw, end }}
 	_, err := s.apply(t.Context(), 0, meta.Commit{Append: true},
 		func(context.Context, []byte) ([]byte, error) { return nil, on })
-	var u *meta.Unheard
+	var u *meta.UnknownOutcome
 	if !errors.As(err, &u) || !errors.Is(err, fault.Canceled) {
 		t.Fatal(err)
 	}

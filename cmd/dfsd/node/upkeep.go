@@ -121,7 +121,7 @@ func (u *upkeep) verify(ctx context.Context) bool {
 
 // damaged passes an extent without any known replica to the healer, which finds its file and tries again from time to
 // time.
-func (u *upkeep) damaged(k meta.Kept) { u.healer.Suspect(k.Extent.Span.Extent, k.Ino) }
+func (u *upkeep) damaged(k meta.MapEntry) { u.healer.Suspect(k.Extent.Span.Extent, k.Ino) }
 
 // lookAtClaims checks that the store has the extents that new commits name. It reports whether all were checked.
 func (u *upkeep) lookAtClaims(ctx context.Context) (done bool) {

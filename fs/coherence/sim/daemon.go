@@ -97,7 +97,7 @@ func (p *peer) validity(obj coherence.Object, cache bool) (until time.Duration, 
 	}
 	until = p.until
 	if p.s.o.Guard && !nameless(obj) {
-		until = max(until, now+coherence.Keep(obj, now, p.until, true))
+		until = max(until, now+coherence.Validity(obj, now, p.until, true))
 	}
 	if p.s.o.Break == LongValidity {
 		until += 5 * time.Second
@@ -163,8 +163,8 @@ func (p *peer) lookup(dir meta.Ino, name string, w purpose) (r nameReply) {
 	// With a count of one, the kernel knows no other name of the inode.
 	if r.ino != 0 && w == renaming && asked < max(p.moved[0], p.moved[r.ino]) && p.count[r.ino] > 1 {
 		p.count[r.ino]--
-		p.disguises++
-		r.ino, r.valid = p.disguises, 0
+		p.lastFake++
+		r.ino, r.valid = p.lastFake, 0
 		p.count[r.ino]++
 	}
 	return r

@@ -51,11 +51,11 @@ type peer struct {
 	seq      uint64
 	tail     tail
 	// moved is until when an inode counts as just renamed by others; the entry 0 is for any inode.
-	moved     map[meta.Ino]time.Duration
-	disguises meta.Ino                    // the last fake inode number that was given to a rename
-	losses    int                         // number of leases that ran out
-	leases    int                         // number of leases that have ended for any reason
-	sent      map[uint64]coherence.Notify // notifies that have not returned
+	moved    map[meta.Ino]time.Duration
+	lastFake meta.Ino                    // the last fake inode number that was given to a rename
+	losses   int                         // number of leases that ran out
+	leases   int                         // number of leases that have ended for any reason
+	sent     map[uint64]coherence.Notify // notifies that have not returned
 }
 
 func newPeer(s *sim, n int, mounted bool) *peer {
@@ -64,7 +64,7 @@ func newPeer(s *sim, n int, mounted bool) *peer {
 		rate:   1 + (s.rng.Float64()-0.5)*0.045,
 		offset: s.between(0, time.Hour),
 		holder: lease.NewHolder(mounted, uint64(n)*1000+1),
-		moved:  map[meta.Ino]time.Duration{}, disguises: 1 << 32,
+		moved:  map[meta.Ino]time.Duration{}, lastFake: 1 << 32,
 		count: map[meta.Ino]int{}, files: map[meta.Ino]*file{}, calls: map[uint64]*outcome{},
 		sent: map[uint64]coherence.Notify{},
 	}

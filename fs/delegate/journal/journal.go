@@ -60,8 +60,8 @@ type Record struct {
 	Body []byte
 }
 
-// Left is the journal of an earlier session, in order.
-type Left struct {
+// Leftover is the journal of an earlier session, in order.
+type Leftover struct {
 	Session uint64
 	Records []Record
 	Ended   time.Time // approximate time of the last record
@@ -85,23 +85,23 @@ type Journal struct {
 	o    Options
 	boot disk.Boot
 
-	mu      sync.Mutex
-	session uint64
-	files   []*file // the last one is written to
-	next    int
-	size    int64
-	buf     []byte
-	plain   []byte
-	old     []string // files of earlier sessions
-	valid   []string // the valid ones among them
-	spoilt  bool
+	mu       sync.Mutex
+	session  uint64
+	files    []*file // the last one is written to
+	next     int
+	size     int64
+	buf      []byte
+	plain    []byte
+	old      []string // files of earlier sessions
+	valid    []string // the valid ones among them
+	disabled bool
 }
 
 type file struct {
 	f    *os.File
 	path string
 	size int64
-	open int // number of live records
+	live int // number of live records
 
 	plain bool // some of its records are not encrypted
 }
@@ -112,7 +112,7 @@ type Ticket struct{ in *file }
 // Open opens the journal in dir for a new session, and creates dir if necessary. It returns the journals of earlier
 // sessions; their files stay until Forget. Sessions of another run of the machine have no records, unless they were
 // closed. It returns fault.Refused if records are encrypted with another key than that of Options.Cipher.
-func Open(dir string, session uint64, o Options) (*Journal, []Left, error) {
+func Open(dir string, session uint64, o Options) (*Journal, []Leftover, error) {
 	if o.Max == 0 {
 		o.Max = defaultMax
 	}
@@ -127,7 +127,7 @@ func Open(dir string, session uint64, o Options) (*Journal, []Left, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	var left []Left
+	var left []Leftover
 	for _, n := range names {
 		path := j.path(n)
 		j.old = append(j.old, path)
@@ -154,7 +154,7 @@ func Open(dir string, session uint64, o Options) (*Journal, []Left, error) {
 			left[k-1].Records, left[k-1].Ended = append(left[k-1].Records, rs...), info.ModTime()
 			left[k-1].Gaps = left[k-1].Gaps || gaps
 		} else {
-			left = append(left, Left{s, rs, info.ModTime(), gaps})
+			left = append(left, Leftover{s, rs, info.ModTime(), gaps})
 		}
 	}
 	return j, left, nil
@@ -207,7 +207,7 @@ func (j *Journal) decrypt(session uint64, rs []Record) error {
 		}
 		r.Kind &^= encrypted
 		var err error
-		if r.Body, err = j.o.Cipher.Open(nil, r.Body, placeOf(session, r.Kind)); err != nil { // its sum is right
+		if r.Body, err = j.o.Cipher.Open(nil, r.Body, associatedData(session, r.Kind)); err != nil { // its sum is right
 			return fault.Advise(fault.New("journal", fault.Refused,
 				"%s is encrypted with another key than that in identity/", j.dir),
 				"put back the identity/ or the journal/ that belongs here")
@@ -216,8 +216,8 @@ func (j *Journal) decrypt(session uint64, rs []Record) error {
 	return nil
 }
 
-// placeOf returns the associated data of a record.
-func placeOf(session uint64, kind byte) []byte {
+// associatedData returns the associated data of a record.
+func associatedData(session uint64, kind byte) []byte {
 	return append(binary.LittleEndian.AppendUint64([]byte("journal "), session), kind)
 }
 
@@ -256,7 +256,7 @@ func (j *Journal) Append(kind byte, parts ...[]byte) (Ticket, error) {
 	for _, p := range parts {
 		n += len(p)
 	}
-	if j.spoilt {
+	if j.disabled {
 		return Ticket{}, fault.New("journal", fault.ReadOnly, "its disk has failed")
 	}
 	f, err := j.current()
@@ -273,7 +273,7 @@ func (j *Journal) Append(kind byte, parts ...[]byte) (Ticket, error) {
 	}
 	f.size += int64(len(b))
 	j.size += int64(len(b))
-	f.open++
+	f.live++
 	f.plain = f.plain || b[8]&encrypted == 0
 	return Ticket{f}, nil
 }
@@ -287,7 +287,7 @@ func (j *Journal) encode(kind byte, parts [][]byte) []byte {
 			plain = append(plain, p...)
 		}
 		b[8] |= encrypted
-		b = j.o.Cipher.Seal(b, plain, placeOf(j.session, kind))
+		b = j.o.Cipher.Seal(b, plain, associatedData(j.session, kind))
 		if cap(plain) <= bufferMax {
 			j.plain = plain
 		}
@@ -315,7 +315,7 @@ func kindOf(err error) fault.Kind {
 func (j *Journal) current() (*file, error) {
 	if k := len(j.files); k > 0 {
 		f := j.files[k-1]
-		if k == 1 && f.open == 0 && f.size > min(trimAt, j.o.Max/2) {
+		if k == 1 && f.live == 0 && f.size > min(trimAt, j.o.Max/2) {
 			if err := j.empty(f); err != nil {
 				return nil, err
 			}
@@ -357,7 +357,7 @@ func (j *Journal) empty(f *file) error {
 func (j *Journal) Purge() (left bool, err error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if len(j.files) == 1 && j.files[0].plain && j.files[0].open == 0 {
+	if len(j.files) == 1 && j.files[0].plain && j.files[0].live == 0 {
 		err = j.empty(j.files[0])
 	}
 	return slices.ContainsFunc(j.files, func(f *file) bool { return f.plain }), err
@@ -369,7 +369,7 @@ func (j *Journal) Done(ts ...Ticket) {
 	defer j.mu.Unlock()
 	for _, t := range ts {
 		if t.in != nil {
-			t.in.open--
+			t.in.live--
 		}
 	}
 	j.drop()
@@ -378,7 +378,7 @@ func (j *Journal) Done(ts ...Ticket) {
 // drop deletes files without live records. It deletes only the oldest files, because a newer file may have a record
 // that revokes a record in an older one. The caller holds mu.
 func (j *Journal) drop() {
-	for len(j.files) > 1 && j.files[0].open == 0 {
+	for len(j.files) > 1 && j.files[0].live == 0 {
 		f := j.files[0]
 		j.files = j.files[1:]
 		j.size -= f.size
@@ -387,11 +387,11 @@ func (j *Journal) drop() {
 	}
 }
 
-// Spoil gives the journal up: it deletes all records, and Append fails.
-func (j *Journal) Spoil() {
+// Disable gives the journal up: it deletes all records, and Append fails.
+func (j *Journal) Disable() {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.spoilt = true
+	j.disabled = true
 	for _, f := range j.files {
 		_ = f.f.Truncate(0)
 		f.f.Close()
@@ -400,12 +400,12 @@ func (j *Journal) Spoil() {
 	j.files, j.size = nil, 0
 }
 
-// Open returns the number of live records.
-func (j *Journal) Open() (n int) {
+// Live returns the number of live records.
+func (j *Journal) Live() (n int) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	for _, f := range j.files {
-		n += f.open
+		n += f.live
 	}
 	return n
 }
@@ -428,7 +428,7 @@ func (j *Journal) Close() error {
 	}
 	stay := j.valid
 	for i, f := range j.files {
-		if f.open > 0 {
+		if f.live > 0 {
 			for _, f := range j.files[i:] {
 				stay = append(stay, f.path)
 			}

@@ -14,7 +14,7 @@ import (
 // on makes a journal believe that its directory lies on boot b.
 func on(b disk.Boot) func(string) disk.Boot { return func(string) disk.Boot { return b } }
 
-func mustOpen(t *testing.T, dir string, session uint64, o Options) (*Journal, []Left) {
+func mustOpen(t *testing.T, dir string, session uint64, o Options) (*Journal, []Leftover) {
 	t.Helper()
 	j, left, err := Open(dir, session, o)
 	if err != nil {

@@ -64,26 +64,26 @@ func split(t meta.Time) (sec uint64, nsec uint32) {
 // join is the inverse of split.
 func join(sec uint64, nsec uint32) meta.Time { return meta.TimeAt(int64(sec), int64(nsec)) }
 
-// left returns how long the kernel may cache an answer that is valid until the given time. Call it last, just before
-// the reply.
-func (r *raw) left(until time.Duration) time.Duration {
+// remaining returns how long the kernel may cache an answer that is valid until the given time. Call it last, just
+// before the reply.
+func (r *raw) remaining(until time.Duration) time.Duration {
 	if r.ending.Load() {
 		return 0
 	}
-	return r.fs.Left(until)
+	return r.fs.Remaining(until)
 }
 
 // fillEntry fills the reply to a lookup. A name that does not exist has inode 0; the kernel caches it like any other.
-func (r *raw) fillEntry(to asker, out *fuse.EntryOut, e *vfs.Entry) {
+func (r *raw) fillEntry(to requester, out *fuse.EntryOut, e *vfs.Entry) {
 	out.NodeId = uint64(e.Inode.Ino)
-	out.SetEntryTimeout(r.left(e.EntryUntil))
+	out.SetEntryTimeout(r.remaining(e.EntryUntil))
 	if e.Inode.Ino != 0 {
 		fillAttr(&out.Attr, &e.Inode)
 		out.SetAttrTimeout(r.attrsLeft(to, &e.Inode, e.AttrUntil))
 	}
 }
 
-func (r *raw) fillAttrOut(to asker, out *fuse.AttrOut, a *vfs.Attr) {
+func (r *raw) fillAttrOut(to requester, out *fuse.AttrOut, a *vfs.Attr) {
 	fillAttr(&out.Attr, &a.Inode)
 	out.SetTimeout(r.attrsLeft(to, &a.Inode, a.Until))
 }

@@ -30,7 +30,7 @@ const dyingEvery = 200 * time.Millisecond
 // call is the context of one request. It ends when the thread that made the request is dying. It costs nothing until a
 // caller waits for Done.
 type call struct {
-	asker
+	requester
 	calls *calls
 	meter *mount.Meter
 	kind  uint32
@@ -50,7 +50,7 @@ type calls struct {
 
 // call returns the context of a new request. The caller must end it.
 func (r *raw) call(h *fuse.InHeader) *call {
-	return &call{asker: asker{h.Pid, time.Now()}, calls: &r.calls, meter: r.meter, kind: h.Opcode}
+	return &call{requester: requester{h.Pid, time.Now()}, calls: &r.calls, meter: r.meter, kind: h.Opcode}
 }
 
 // end marks the request as answered.

@@ -54,7 +54,7 @@ func (r *raw) ReadDirPlus(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEntry
 			return false
 		}
 		if l.Full { // otherwise the entry has inode 0, and the kernel looks the name up later
-			r.fillEntry(ctx.asker, x, &l.Entry)
+			r.fillEntry(ctx.requester, x, &l.Entry)
 		}
 		return true
 	})

@@ -48,7 +48,7 @@ func dyingDaemon(point string) error {
 		return err
 	}
 	store := deaf{m, make(chan struct{})}
-	fs := vfs.New(store, fstest.NewBlocks(), vfs.Alone{Store: m}, vfs.Options{Session: m.Session()})
+	fs := vfs.New(store, fstest.NewBlocks(), vfs.SingleMount{Store: m}, vfs.Options{Session: m.Session()})
 	s, err := Mount(context.Background(), point, fs,
 		Options{Guard: []string{"/proc/self/exe", guardArg}, NoExpiry: os.Getenv(oldVar) == "true"})
 	if err != nil {

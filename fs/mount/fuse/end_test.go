@@ -61,11 +61,13 @@ func insider(t *testing.T, s *Server) (look func(name string) error) {
 
 // The kernel answers from its cache even after the connection has ended. So names must be expired at the end.
 func TestNamesExpireAtTheEnd(t *testing.T) {
-	for name, end := range map[string]func(*Server) error{"unmounted": (*Server).Unmount, "severed": (*Server).Sever} {
+	for name, end := range map[string]func(*Server) error{
+		"unmounted": (*Server).Unmount, "disconnected": (*Server).Disconnect,
+	} {
 		t.Run(name, func(t *testing.T) {
 			kernels(t, func(t *testing.T, o Options) {
 				s, other := cached(t, o)
-				t.Cleanup(func() { _ = mount.Detach(s.Point(), true) }) // Sever leaves the mount in place
+				t.Cleanup(func() { _ = mount.Detach(s.Point(), true) }) // Disconnect leaves the mount in place
 				look := insider(t, s)
 				writeFile(t, other, "f", "x")
 				if err := errors.Join(look("f"), end(s)); err != nil {
@@ -88,7 +90,7 @@ func TestCleanStopExpiresNamesFirst(t *testing.T) {
 		t.Fatal(err)
 	}
 	d := fstest.NewDrive(t, vfs.Options{})
-	d.FS = vfs.New(d.Meta, d.Blocks, keeps{vfs.Alone{Store: d.Meta}}, vfs.Options{Session: d.Meta.Session()})
+	d.FS = vfs.New(d.Meta, d.Blocks, keeps{vfs.SingleMount{Store: d.Meta}}, vfs.Options{Session: d.Meta.Session()})
 	writeFile(t, d.FS, "f", "x")
 	var s *Server
 	answer := func() (entry, attr time.Duration) {

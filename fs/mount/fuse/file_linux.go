@@ -14,11 +14,12 @@ func (r *raw) Create(_ <-chan struct{}, in *fuse.CreateIn, name string, out *fus
 	defer ctx.end()
 	m := modeOf(in.Flags)
 	m.KillPriv = in.OpenFlags&fuse.OPEN_KILL_SUIDGID != 0
-	e, o, err := r.fs.Create(ctx, makerOf(&in.InHeader, in.Umask), meta.Ino(in.NodeId), name, in.Mode&07777, m, &r.refs)
+	caller := callerWithUmask(&in.InHeader, in.Umask)
+	e, o, err := r.fs.Create(ctx, caller, meta.Ino(in.NodeId), name, in.Mode&07777, m, &r.refs)
 	if err != nil {
-		return r.named(err, entry{in.NodeId, name})
+		return r.nameChangeStatus(err, entry{in.NodeId, name})
 	}
-	r.fillEntry(ctx.asker, &out.EntryOut, &e)
+	r.fillEntry(ctx.requester, &out.EntryOut, &e)
 	r.fillOpen(&out.OpenOut, o, m, in.Flags)
 	return fuse.OK
 }
@@ -28,11 +29,12 @@ func (r *raw) Tmpfile(_ <-chan struct{}, in *fuse.CreateIn, out *fuse.CreateOut)
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
 	m := modeOf(in.Flags)
-	e, o, err := r.fs.Tmpfile(ctx, makerOf(&in.InHeader, in.Umask), meta.Ino(in.NodeId), in.Mode&07777, m, &r.refs)
+	caller := callerWithUmask(&in.InHeader, in.Umask)
+	e, o, err := r.fs.Tmpfile(ctx, caller, meta.Ino(in.NodeId), in.Mode&07777, m, &r.refs)
 	if err != nil {
 		return r.status(err)
 	}
-	r.fillEntry(ctx.asker, &out.EntryOut, &e)
+	r.fillEntry(ctx.requester, &out.EntryOut, &e)
 	r.fillOpen(&out.OpenOut, o, m, in.Flags)
 	return fuse.OK
 }
@@ -45,7 +47,7 @@ func (r *raw) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.S
 	m.PID = in.Pid
 	if r.mapsDirect {
 		ago := r.refs.changedAgo(meta.Ino(in.NodeId))
-		m.Busy, m.Changing = ago < busyFor, ago < changingFor
+		m.RecentlyChanged, m.Changing = ago < busyFor, ago < changingFor
 	}
 	o, err := r.fs.Open(ctx, meta.Ino(in.NodeId), m)
 	if err != nil {
@@ -63,7 +65,7 @@ func (r *raw) fillOpen(out *fuse.OpenOut, o vfs.Opened, m vfs.Mode, flags uint32
 		out.OpenFlags |= fuse.FOPEN_DIRECT_IO | fuse.FOPEN_PARALLEL_DIRECT_WRITES
 		r.direct.Store(out.Fh, nil)
 	}
-	if o.Keep {
+	if o.KeepCache {
 		out.OpenFlags |= fuse.FOPEN_KEEP_CACHE
 	}
 	if o.NoFlush {

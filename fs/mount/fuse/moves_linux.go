@@ -29,8 +29,8 @@ const (
 	movesMax = 4096             // most inodes remembered; with more, all count as renamed
 	movesFor = 10 * time.Second // longer than the time between the two look-ups of a rename
 	// answerMax is longer than a look-up takes, even with a recall.
-	answerMax   = 2 * time.Minute
-	disguiseBit = 1 << 63 // distinguishes fake inode numbers from real ones
+	answerMax = 2 * time.Minute
+	fakeBit   = 1 << 63 // distinguishes fake inode numbers from real ones
 )
 
 // moves remembers inodes that other mounts have just renamed. See coherence.Kernel.
@@ -81,7 +81,7 @@ func (m *moves) moved(ino meta.Ino, asked time.Time) bool {
 }
 
 // fakeInode puts a fake inode number into the answer to a rename's look-up if necessary, and reports whether it did.
-func (r *raw) disguise(e *vfs.Entry, thread uint32, asked time.Time) bool {
+func (r *raw) fakeInode(e *vfs.Entry, thread uint32, asked time.Time) bool {
 	ino := e.Inode.Ino
 	// With fewer than two references, the kernel knows the inode by no other name.
 	if e.Inode.Type == meta.Dir || e.Inode.Type == meta.Symlink || r.refs.count(ino) < 2 {
@@ -90,7 +90,7 @@ func (r *raw) disguise(e *vfs.Entry, thread uint32, asked time.Time) bool {
 	if !r.moves.moved(ino, asked) || !renames(thread) {
 		return false
 	}
-	e.Inode.Ino, e.EntryUntil = meta.Ino(disguiseBit|r.moves.last.Add(1)), 0
+	e.Inode.Ino, e.EntryUntil = meta.Ino(fakeBit|r.moves.last.Add(1)), 0
 	r.refs.Add(e.Inode.Ino)
 	r.refs.Drop(ino)
 	return true

@@ -36,10 +36,10 @@ func (u unreleased) Apply(ctx context.Context, op meta.Op) (meta.Result, error) 
 }
 
 // keeping gives every answer a long validity.
-type keeping struct{ vfs.Alone }
+type keeping struct{ vfs.SingleMount }
 
 func (k keeping) Read(ctx context.Context, obj coherence.Object, fn func(meta.View) error) (time.Duration, error) {
-	_, err := k.Alone.Read(ctx, obj, fn)
+	_, err := k.SingleMount.Read(ctx, obj, fn)
 	return time.Minute, err
 }
 
@@ -52,7 +52,7 @@ func TestNamesChangedByAKilledProgram(t *testing.T) {
 		t.Fatal(err)
 	}
 	store := unreleased{m, make(chan meta.Op, 1)}
-	fs := vfs.New(store, fstest.NewBlocks(), keeping{vfs.Alone{Store: m}}, vfs.Options{Session: m.Session()})
+	fs := vfs.New(store, fstest.NewBlocks(), keeping{vfs.SingleMount{Store: m}}, vfs.Options{Session: m.Session()})
 	point := t.TempDir()
 	s, err := Mount(context.Background(), point, fs, Options{})
 	if err != nil {

@@ -47,17 +47,17 @@ var background = context.Background()
 
 func callerOf(h *fuse.InHeader) vfs.Caller { return vfs.Caller{UID: h.Uid, GID: h.Gid} }
 
-// makerOf is like callerOf, and adds the umask, which the kernel does not apply itself.
-func makerOf(h *fuse.InHeader, umask uint32) vfs.Caller {
+// callerWithUmask is like callerOf, and adds the umask, which the kernel does not apply itself.
+func callerWithUmask(h *fuse.InHeader, umask uint32) vfs.Caller {
 	return vfs.Caller{UID: h.Uid, GID: h.Gid, Umask: umask & 0o777}
 }
 
 // newEntry answers a request that gives an inode a new name. names are the names that the request changes.
 func (r *raw) newEntry(ctx *call, out *fuse.EntryOut, e vfs.Entry, err error, names ...entry) fuse.Status {
 	if err != nil {
-		return r.named(err, names...)
+		return r.nameChangeStatus(err, names...)
 	}
-	r.fillEntry(ctx.asker, out, &e)
+	r.fillEntry(ctx.requester, out, &e)
 	return fuse.OK
 }
 
@@ -67,10 +67,10 @@ type entry struct {
 	name string
 }
 
-// named returns the status of a request that changes names. If the outcome of the change is unknown, the kernel's
-// cached names may be wrong, so named invalidates them. It does so in the background, because the invalidation needs
-// the directory's lock, which the kernel holds until this request is answered.
-func (r *raw) named(err error, names ...entry) fuse.Status {
+// nameChangeStatus returns the status of a request that changes names. If the outcome of the change is unknown, the
+// kernel's cached names may be wrong, so named invalidates them. It does so in the background, because the invalidation
+// needs the directory's lock, which the kernel holds until this request is answered.
+func (r *raw) nameChangeStatus(err error, names ...entry) fuse.Status {
 	switch fault.KindOf(err) {
 	case fault.Canceled, fault.Timeout, fault.CutOff:
 		for _, n := range names {
@@ -93,8 +93,8 @@ func (r *raw) Lookup(_ <-chan struct{}, h *fuse.InHeader, name string, out *fuse
 	if err != nil {
 		return r.status(err)
 	}
-	faked := r.disguise(&e, h.Pid, ctx.began)
-	r.fillEntry(ctx.asker, out, &e)
+	faked := r.fakeInode(&e, h.Pid, ctx.began)
+	r.fillEntry(ctx.requester, out, &e)
 	if faked {
 		// The reply has a fake inode number (moves_linux.go). Keep the kernel from asking for its attributes.
 		out.SetAttrTimeout(time.Minute)
@@ -131,7 +131,7 @@ func (r *raw) GetAttr(_ <-chan struct{}, in *fuse.GetAttrIn, out *fuse.AttrOut) 
 	if err != nil {
 		return r.status(err)
 	}
-	r.fillAttrOut(ctx.asker, out, &a)
+	r.fillAttrOut(ctx.requester, out, &a)
 	return fuse.OK
 }
 
@@ -144,7 +144,7 @@ func (r *raw) Statx(_ <-chan struct{}, in *fuse.StatxIn, out *fuse.StatxOut) fus
 		return r.status(err)
 	}
 	fillStatx(out, &a.Inode)
-	out.SetTimeout(r.attrsLeft(ctx.asker, &a.Inode, a.Until))
+	out.SetTimeout(r.attrsLeft(ctx.requester, &a.Inode, a.Until))
 	return fuse.OK
 }
 
@@ -157,7 +157,7 @@ func (r *raw) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.AttrOut) 
 		return r.status(err)
 	}
 	a.Until = 0
-	r.fillAttrOut(ctx.asker, out, &a)
+	r.fillAttrOut(ctx.requester, out, &a)
 	return fuse.OK
 }
 
@@ -175,15 +175,16 @@ func (r *raw) Mknod(_ <-chan struct{}, in *fuse.MknodIn, name string, out *fuse.
 	if t == 0 || t == meta.Dir || t == meta.Symlink {
 		return fuse.EINVAL
 	}
-	e, err := r.fs.Mknod(ctx, makerOf(&in.InHeader, in.Umask), meta.Ino(in.NodeId), name, t, in.Mode&07777, in.Rdev,
-		&r.refs)
+	caller := callerWithUmask(&in.InHeader, in.Umask)
+	e, err := r.fs.Mknod(ctx, caller, meta.Ino(in.NodeId), name, t, in.Mode&07777, in.Rdev, &r.refs)
 	return r.newEntry(ctx, out, e, err, entry{in.NodeId, name})
 }
 
 func (r *raw) Mkdir(_ <-chan struct{}, in *fuse.MkdirIn, name string, out *fuse.EntryOut) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
-	e, err := r.fs.Mkdir(ctx, makerOf(&in.InHeader, in.Umask), meta.Ino(in.NodeId), name, in.Mode&07777, &r.refs)
+	caller := callerWithUmask(&in.InHeader, in.Umask)
+	e, err := r.fs.Mkdir(ctx, caller, meta.Ino(in.NodeId), name, in.Mode&07777, &r.refs)
 	return r.newEntry(ctx, out, e, err, entry{in.NodeId, name})
 }
 
@@ -211,13 +212,13 @@ func (r *raw) Link(_ <-chan struct{}, in *fuse.LinkIn, name string, out *fuse.En
 func (r *raw) Unlink(_ <-chan struct{}, h *fuse.InHeader, name string) fuse.Status {
 	ctx := r.call(h)
 	defer ctx.end()
-	return r.named(r.fs.Unlink(ctx, meta.Ino(h.NodeId), name), entry{h.NodeId, name})
+	return r.nameChangeStatus(r.fs.Unlink(ctx, meta.Ino(h.NodeId), name), entry{h.NodeId, name})
 }
 
 func (r *raw) Rmdir(_ <-chan struct{}, h *fuse.InHeader, name string) fuse.Status {
 	ctx := r.call(h)
 	defer ctx.end()
-	return r.named(r.fs.Rmdir(ctx, meta.Ino(h.NodeId), name), entry{h.NodeId, name})
+	return r.nameChangeStatus(r.fs.Rmdir(ctx, meta.Ino(h.NodeId), name), entry{h.NodeId, name})
 }
 
 func (r *raw) Rename(_ <-chan struct{}, in *fuse.RenameIn, oldName, newName string) fuse.Status {
@@ -227,7 +228,7 @@ func (r *raw) Rename(_ <-chan struct{}, in *fuse.RenameIn, oldName, newName stri
 		return fuse.EINVAL // there are no whiteouts
 	}
 	err := r.fs.Rename(ctx, meta.Ino(in.NodeId), oldName, meta.Ino(in.Newdir), newName, in.Flags)
-	return r.named(err, entry{in.NodeId, oldName}, entry{in.Newdir, newName})
+	return r.nameChangeStatus(err, entry{in.NodeId, oldName}, entry{in.Newdir, newName})
 }
 
 // Access returns ENOSYS, because the kernel checks permissions itself.

@@ -35,13 +35,13 @@ const (
 // resize tracks the kernel's size of one file.
 type resize struct {
 	phase   phase
-	last    asker     // the request that the next one must follow
+	last    requester // the request that the next one must follow
 	since   time.Time // the begin of the phase
 	skipped time.Time // when a notify was last skipped
 }
 
-// asker describes the request that a reply answers.
-type asker struct {
+// requester describes the request that a reply answers.
+type requester struct {
 	thread uint32 // 0 if unknown
 	began  time.Time
 }
@@ -51,7 +51,7 @@ func (z *resize) notifyBegins() { z.phase = notifying }
 
 func (z *resize) notifyEnded(now time.Time) {
 	if z.phase != settled {
-		z.phase, z.last, z.since = notified, asker{}, now
+		z.phase, z.last, z.since = notified, requester{}, now
 	}
 }
 
@@ -65,7 +65,7 @@ func (z *resize) skip(now time.Time) bool {
 }
 
 // reply notes a reply with the current size, and reports whether the kernel may cache it.
-func (z *resize) reply(to asker, now time.Time) bool {
+func (z *resize) reply(to requester, now time.Time) bool {
 	if z.phase >= notified {
 		follows := to.began.Sub(z.since) >= settleTime ||
 			to.thread != 0 && to.thread == z.last.thread && to.began.After(z.last.began)
@@ -102,8 +102,8 @@ func (r *refs) skipNotify(ino meta.Ino) (skip bool) {
 func (r *refs) settle(ino meta.Ino) { r.resized(ino, func(z *resize) { z.phase = settled }) }
 
 // attrsLeft is like left, for the attributes in a reply. It returns 0 while the file is unsettled.
-func (r *raw) attrsLeft(to asker, st *meta.Inode, until time.Duration) time.Duration {
-	left := r.left(until)
+func (r *raw) attrsLeft(to requester, st *meta.Inode, until time.Duration) time.Duration {
+	left := r.remaining(until)
 	if left == 0 { // the size may be about to change
 		return 0
 	}

@@ -26,13 +26,13 @@ func TestSizeSettles(t *testing.T) {
 		zero := time.Unix(1000, 0)
 		var z resize
 		z.notifyBegins()
-		if z.skip(zero) || z.reply(asker{7, zero}, zero) {
+		if z.skip(zero) || z.reply(requester{7, zero}, zero) {
 			t.Errorf("%s: during the notify, another one is skipped or a reply is cached", name)
 		}
 		z.notifyEnded(zero)
 		for i, r := range requests {
 			now, last := zero.Add(r.at), i == len(requests)-1
-			if cached := z.reply(asker{r.thread, now}, now); cached != last {
+			if cached := z.reply(requester{r.thread, now}, now); cached != last {
 				t.Errorf("%s: reply %d is cached: %v", name, i, cached)
 			}
 			if skipped := z.skip(now); skipped == last {
@@ -47,9 +47,9 @@ func TestReplyFromBeforeASkippedNotifyIsNotCached(t *testing.T) {
 	var z resize
 	z.notifyBegins()
 	z.notifyEnded(at(10))
-	z.reply(asker{7, at(20)}, at(20))
+	z.reply(requester{7, at(20)}, at(20))
 	z.skip(at(22))
-	if !z.reply(asker{7, at(23)}, at(23)) || z.reply(asker{8, at(21)}, at(24)) {
+	if !z.reply(requester{7, at(23)}, at(23)) || z.reply(requester{8, at(21)}, at(24)) {
 		t.Errorf("%+v", z)
 	}
 }

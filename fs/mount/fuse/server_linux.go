@@ -36,9 +36,9 @@ type Server struct {
 	fuse      *fuse.Server
 	canExpire bool
 	guard     *guard.Guard // nil if there is none
-	porter    *porter      // until Run; nil if requests wait without a limit
+	refuser   *refuser     // until Run; nil if requests wait without a limit
 
-	severed atomic.Bool // by Sever: Run must not unmount
+	disconnected atomic.Bool // by Disconnect: Run must not unmount
 
 	mu     sync.Mutex
 	dup    int  // our own descriptor of the device; -1 after it was closed
@@ -101,7 +101,7 @@ func Mount(ctx context.Context, point string, fs *vfs.FS, o Options) (*Server, e
 		}
 	}
 	if o.Patience > 0 {
-		s.porter = newPorter(s.dup, o.Patience, o.Log)
+		s.refuser = newRefuser(s.dup, o.Patience, o.Log)
 	}
 	return s, nil
 }
@@ -167,7 +167,7 @@ func (l lines) Write(p []byte) (int, error) {
 // Run answers requests until the file system is unmounted, by the end of ctx or by another process. It returns when the
 // last request has been answered.
 func (s *Server) Run(ctx context.Context) error {
-	s.porter.end()
+	s.refuser.end()
 	served := make(chan struct{})
 	go func() {
 		defer close(served)
@@ -186,7 +186,7 @@ func (s *Server) Run(ctx context.Context) error {
 	select {
 	case <-served:
 	case <-ctx.Done():
-		if s.severed.Load() { // the next daemon needs the mount
+		if s.disconnected.Load() { // the next daemon needs the mount
 			err = s.await(served)
 		} else {
 			err = s.leave(served)
@@ -257,7 +257,7 @@ func (s *Server) await(served <-chan struct{}) error {
 // Unmount removes the mount and ends Run. Programs that are still inside get errors. It is no error if the mount is
 // gone already.
 func (s *Server) Unmount() error {
-	s.porter.end()
+	s.refuser.end()
 	s.prepareEnd()
 	return s.unmount(true)
 }

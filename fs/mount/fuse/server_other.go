@@ -25,7 +25,7 @@ func unsupported() error { return fault.New("mount", fault.Unsupported, "FUSE mo
 func (*Server) Use(*vfs.FS)                             {}
 func (*Server) Run(context.Context) error               { return unsupported() }
 func (*Server) Unmount() error                          { return unsupported() }
-func (*Server) Sever() error                            { return unsupported() }
+func (*Server) Disconnect() error                       { return unsupported() }
 func (*Server) Point() string                           { return "" }
 func (*Server) CanExpire() bool                         { return false }
 func (*Server) Guard() coherence.Guard                  { return nil }

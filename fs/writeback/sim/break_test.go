@@ -14,7 +14,7 @@ func TestSimNoticesBrokenRules(t *testing.T) {
 		{ReleaseEarly, Options{}},
 		{ReleaseEarly, Options{Shared: true}},
 		{ForgetRecords, Options{Crashes: true}},
-		{ForgetTaken, Options{Crashes: true}},
+		{ForgetRevoke, Options{Crashes: true}},
 		{KeepPlaces, Options{Ends: true}},
 		{AppendTwice, Options{Appends: true, Faults: true}},
 		{ReleaseEarly, Options{Raft: true, Shared: true}},

@@ -293,7 +293,7 @@ func (d *daemon) unheard(p *proposal, op meta.Commit) error {
 	if op.Appends() && d.m.o.Break == AppendTwice {
 		return late
 	}
-	return &meta.Unheard{Err: late, Outcome: func(context.Context) (bool, uint64, error) {
+	return &meta.UnknownOutcome{Err: late, Outcome: func(context.Context) (bool, uint64, error) {
 		if !p.done {
 			return false, 0, late
 		}

@@ -271,19 +271,20 @@ func (m *mount) lose(op meta.Commit) writeback.Answer {
 	if op.Appends() && m.o.Break == AppendTwice {
 		return writeback.Proposed{Err: lost}
 	}
-	return writeback.Proposed{Err: &meta.Unheard{Err: lost, Outcome: func(context.Context) (bool, uint64, error) {
+	outcome := func(context.Context) (bool, uint64, error) {
 		if m.late != nil && m.chance(2) {
 			m.late()
 		}
 		m.late = nil // it never happens after its outcome is known
 		return happened, index, nil
-	}}}
+	}
+	return writeback.Proposed{Err: &meta.UnknownOutcome{Err: lost, Outcome: outcome}}
 }
 
 // writeJournal writes the file's new records to the journal.
 func (m *mount) writeJournal() {
 	for _, r := range m.file.Journal() {
-		if r.Kind != writeback.Kept && m.o.Break == ForgetTaken {
+		if r.Kind != writeback.KindChanges && m.o.Break == ForgetRevoke {
 			continue
 		}
 		m.journal = append(m.journal, entry{r.Kind, slices.Concat(r.Parts...), r.Number})
@@ -303,12 +304,12 @@ func (m *mount) kill() {
 	m.journal = nil
 	revoked := uint64(0)
 	for _, e := range old {
-		if e.kind == writeback.Taken || e.kind == writeback.Taking && m.has(e.body) {
+		if e.kind == writeback.KindRevoke || e.kind == writeback.KindIntent && m.has(e.body) {
 			revoked = max(revoked, e.number)
 		}
 	}
 	for _, e := range old {
-		if e.kind != writeback.Kept || e.number <= revoked {
+		if e.kind != writeback.KindChanges || e.number <= revoked {
 			continue
 		}
 		r, err := writeback.ReadReplay(e.body)
@@ -325,7 +326,7 @@ func (m *mount) kill() {
 
 // has reports whether the log has the commit that a Taking record names.
 func (m *mount) has(body []byte) bool {
-	p, err := writeback.ReadPromise(body)
+	p, err := writeback.ReadIntent(body)
 	if err != nil {
 		m.fail("a journal record cannot be read: %v", err)
 	}
@@ -369,7 +370,7 @@ func (m *mount) finish() {
 // read returns the file as programs on this mount see it. ok is false if that is not known yet.
 func (m *mount) read() (c content, ok bool) {
 	st, err := m.view.Stat(m.ino)
-	if err != nil || !m.file.Settled(st.Changed) {
+	if err != nil || !m.file.Unambiguous(st.Changed) {
 		return c, false
 	}
 	committed := st.Size

@@ -42,18 +42,18 @@ func (s *sim) next(m *mount) call {
 	p := []byte(strings.Repeat(string(rune('a'+s.r.IntN(26))), 1+s.r.IntN(int(min(1500, s.size()-off)))))
 	switch k := s.r.IntN(20); {
 	case k < 6:
-		return m.change(func(at writeback.Moment) bool { return m.file.Write(at, base+off, p) },
+		return m.change(func(at writeback.EventContext) bool { return m.file.Write(at, base+off, p) },
 			func(c content) content {
 				return c.write(off, p)
 			})
 	case k < 8 && s.model.newest().size+int64(len(p)) <= s.size() && s.model.newest().size > 0:
-		return m.change(func(at writeback.Moment) bool { return m.file.Append(at, p) }, func(c content) content {
+		return m.change(func(at writeback.EventContext) bool { return m.file.Append(at, p) }, func(c content) content {
 			return c.write(c.size, p)
 		})
 	case k < 10:
 		return m.truncate(base+off, off)
 	case k == 10 && s.chance(2):
-		return m.change(func(at writeback.Moment) bool { return m.file.Grow(at, base+off, false) },
+		return m.change(func(at writeback.EventContext) bool { return m.file.Grow(at, base+off, false) },
 			func(c content) content {
 				c.size = max(c.size, off)
 				return c
@@ -122,7 +122,7 @@ func (m *mount) flushAll() *flight {
 }
 
 // change carries out an event that may have to wait for a flush, and records it in the model.
-func (m *mount) change(event func(writeback.Moment) bool, fn func(content) content) call {
+func (m *mount) change(event func(writeback.EventContext) bool, fn func(content) content) call {
 	var first *flight
 	return func() bool {
 		if first != nil && !first.ended {
@@ -163,7 +163,7 @@ func (m *mount) truncate(size, off int64) call {
 			m.note("mount %d: truncated here: %v", m.n, m.model.newest())
 			return true
 		}
-		moot := m.file.Moot(size)
+		moot := m.file.TailCutBy(size)
 		was, err := m.setattr(meta.SetAttr{Ino: m.ino, Mask: meta.SetSize, Size: size, Time: 1})
 		if errors.Is(err, errKilled) {
 			m.model.mayCommit(fn)
@@ -214,7 +214,7 @@ func (m *mount) chmod(mode uint32) call {
 		case m.file.SetAttrs(m.moment(m), op):
 			m.model.change(fn)
 			return true
-		case m.file.AttrsFirst(op):
+		case m.file.MustFlushBefore(op):
 			first = m.flushAll()
 			return false
 		}

@@ -52,7 +52,7 @@ const (
 	Nothing       Break = ""
 	ReleaseEarly  Break = "overlays are dropped before the view has their commits"
 	ForgetRecords Break = "a delayed close writes no journal record"
-	ForgetTaken   Break = "nothing revokes the journal records of a flush"
+	ForgetRevoke  Break = "nothing revokes the journal records of a flush"
 	KeepPlaces    Break = "extents of an ended session are committed"
 	AppendTwice   Break = "an append with an unknown outcome is taken for refused"
 	AckEarly      Break = "a mount acknowledges a change before its kernel has dropped the old bytes"
@@ -287,9 +287,9 @@ func (s *sim) settle() {
 
 func (s *sim) clock() time.Time { return time.Unix(1000, 0).Add(s.now) }
 
-func (s *sim) moment(m *mount) writeback.Moment {
+func (s *sim) moment(m *mount) writeback.EventContext {
 	s.record++
-	at := writeback.Moment{Now: s.clock(), Session: m.session, Record: s.record}
+	at := writeback.EventContext{Now: s.clock(), Session: m.session, Record: s.record}
 	if s.o.Break == KeepPlaces {
 		at.Session = 1
 	}

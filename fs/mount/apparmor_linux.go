@@ -12,9 +12,9 @@ import (
 // some directories.
 const helperProfile = "/etc/apparmor.d/fusermount3"
 
-// Barred reports whether AppArmor keeps this user from mounting at point, and what an administrator types to allow it.
-// Root mounts without the helper and is never barred.
-func Barred(point string) (advice string, barred bool) {
+// BlockedByAppArmor reports whether AppArmor keeps this user from mounting at point, and what an administrator types to
+// allow it. Root mounts without the helper and is never barred.
+func BlockedByAppArmor(point string) (advice string, barred bool) {
 	enabled, err := os.ReadFile("/sys/module/apparmor/parameters/enabled")
 	if os.Geteuid() == 0 || err != nil || strings.TrimSpace(string(enabled)) != "Y" {
 		return "", false
@@ -28,11 +28,11 @@ func Barred(point string) (advice string, barred bool) {
 	if allows(string(profile)+"\n"+string(own), point, home, os.Getuid()) {
 		return "", false
 	}
-	return barredAdvice(point), true
+	return appArmorAdvice(point), true
 }
 
-// barredAdvice is one command line that adds a rule for point and loads it.
-func barredAdvice(point string) string {
+// appArmorAdvice is one command line that adds a rule for point and loads it.
+func appArmorAdvice(point string) string {
 	dir := filepath.Clean(point) + "/"
 	rule := "mount fstype=@{fuse_types} options=(nosuid,nodev) options in (ro,rw) -> " + dir + ", umount " + dir + ","
 	return "choose a directory in your home or in /mnt, or as root: echo '" + rule +

@@ -16,29 +16,29 @@ const (
 	placesMax = 4   // limit on the extents that one flush writes, or one read reads, in parallel
 )
 
-// flight is a flush that is being carried out.
-type flight struct {
+// flushRun is a flush that is being carried out.
+type flushRun struct {
 	n        *node
 	flush    *writeback.Flush
 	next     writeback.Action // the action to carry out next
 	progress <-chan struct{}  // for writeback.Await: closed when another flush has made progress
 }
 
-// carry carries out a flush, and returns when its commit is applied here. It never waits for the release.
-func (f *FS) carry(ctx context.Context, n *node, fl *writeback.Flush) error {
+// runFlush carries out a flush, and returns when its commit is applied here. It never waits for the release.
+func (f *FS) runFlush(ctx context.Context, n *node, fl *writeback.Flush) error {
 	t := f.start(n, fl)
 	return f.finish(ctx, &t)
 }
 
 // start begins to carry out a flush.
-func (f *FS) start(n *node, fl *writeback.Flush) flight {
-	t := flight{n: n, flush: fl}
+func (f *FS) start(n *node, fl *writeback.Flush) flushRun {
+	t := flushRun{n: n, flush: fl}
 	f.step(&t, nil)
 	return t
 }
 
 // finish carries out the rest of a flush.
-func (f *FS) finish(ctx context.Context, t *flight) error {
+func (f *FS) finish(ctx context.Context, t *flushRun) error {
 	for {
 		if e, ended := t.next.(writeback.End); ended {
 			return f.afterFlush(t.n, e)
@@ -49,7 +49,7 @@ func (f *FS) finish(ctx context.Context, t *flight) error {
 
 // do carries out the next action of a flush, with the time limit FlushTimeout. Two actions have no such limit. Place
 // may take long on a slow link, and the pool aborts a transfer that stalls. Await ends when the other flush ends.
-func (f *FS) do(ctx context.Context, t *flight) (answer writeback.Answer) {
+func (f *FS) do(ctx context.Context, t *flushRun) (answer writeback.Answer) {
 	switch a := t.next.(type) {
 	case writeback.Await:
 		if err := await(ctx, t.progress); err != nil {
@@ -68,7 +68,7 @@ func (f *FS) do(ctx context.Context, t *flight) (answer writeback.Answer) {
 	case writeback.Look:
 		return f.look(ctx, t.n.ino, a)
 	case writeback.Fetch:
-		return f.complete(ctx, t.n.ino, a.Blocks)
+		return f.fetchOldBlocks(ctx, t.n.ino, a.Blocks)
 	case writeback.Sync:
 		o, err := f.sync(ctx, a.At, a.Since)
 		if err != nil {
@@ -82,23 +82,23 @@ func (f *FS) do(ctx context.Context, t *flight) (answer writeback.Answer) {
 }
 
 // step passes an answer to a flush, and records its next action.
-func (f *FS) step(t *flight, answer writeback.Answer) {
+func (f *FS) step(t *flushRun, answer writeback.Answer) {
 	n := t.n
-	var crowded []int64
+	var fragmented []int64
 	defer func() {
-		for _, off := range crowded {
-			f.o.Crowded(n.ino, off)
+		for _, off := range fragmented {
+			f.o.Fragmented(n.ino, off)
 		}
 	}()
 	at := f.lockNode(n)
 	defer f.unlockNode(n)
 	proposed, ok := answer.(writeback.Proposed)
 	if ok && proposed.Err == nil {
-		if proposed.Shown {
+		if proposed.Visible {
 			f.merged.add(n.ino) // before the overlay is dropped: see merges
 		}
-		if p, is := t.next.(writeback.Propose); is && f.o.Crowded != nil {
-			crowded = n.crowdLocked(p.Op.Extents, f.o.CrowdMax)
+		if p, is := t.next.(writeback.Propose); is && f.o.Fragmented != nil {
+			fragmented = n.countFragmentsLocked(p.Op.Extents, f.o.FragmentsMax)
 		}
 	}
 	t.next = n.file.Step(at, t.flush, answer)
@@ -134,7 +134,7 @@ func (f *FS) afterFlush(n *node, e writeback.End) error {
 // look reads the newest attributes of a file, and the blocks that the flush changes in part.
 func (f *FS) look(ctx context.Context, ino meta.Ino, a writeback.Look) writeback.Answer {
 	var l writeback.Looked
-	err := f.awaited(ctx, func(v meta.View) (err error) {
+	err := f.awaitNewest(ctx, func(v meta.View) (err error) {
 		l = writeback.Looked{Index: v.Index()}
 		if l.Inode, err = v.Stat(ino); err != nil {
 			return err
@@ -181,7 +181,7 @@ func (f *FS) place(ctx context.Context, ino meta.Ino, a writeback.Place) writeba
 	if len(puts) == 1 {
 		p.Err = puts[0]()
 	} else {
-		p.Err = together(puts)
+		p.Err = inParallel(puts)
 	}
 	return p
 }
@@ -196,7 +196,7 @@ func (f *FS) note(ino meta.Ino, l writeback.Lot, session uint64) blockstore.Note
 func (f *FS) propose(ctx context.Context, ino meta.Ino, a writeback.Propose) writeback.Answer {
 	var r writeback.Proposed
 	r.Result, r.Err = f.proposer.ApplyUnder(ctx, a.Session, a.Op)
-	r.Shown = r.Result.Index == 0
+	r.Visible = r.Result.Index == 0
 	r.Gone = errors.Is(r.Err, fault.Stale) && f.gone(ino)
 	return r
 }

@@ -11,21 +11,23 @@ import (
 // largest extent.
 const WindowBytes = blockstore.MaxBlocks * blockstore.Size
 
-// Crowd is a fragmented window of a file.
-type Crowd struct {
+// FragmentedWindow is a fragmented window of a file.
+type FragmentedWindow struct {
 	Ino    Ino
 	Off    int64     // of the window
 	Pieces int       // a lower bound if the walk began inside the window
 	Newest time.Time // when the youngest piece was written, by its writer's clock
 }
 
-// Crowds checks up to examine extents after a place. It returns the windows with more than limit pieces, and the place
-// to continue; done says that there are no more. A window that is not complete is checked again in the next call, so
-// examine must be larger than blockstore.MaxBlocks.
-func (v *Image) Crowds(after Place, examine, limit int) (list []Crowd, next Place, done bool, err error) {
+// FragmentedWindows checks up to examine extents after a place. It returns the windows with more than limit pieces, and
+// the place to continue; done says that there are no more. A window that is not complete is checked again in the next
+// call, so examine must be larger than blockstore.MaxBlocks.
+func (v *Image) FragmentedWindows(
+	after Place, examine, limit int,
+) (list []FragmentedWindow, next Place, done bool, err error) {
 	next, done = after, true
 	before, last := after, after // the place where the window began; the last extent seen
-	var at Crowd
+	var at FragmentedWindow
 	end := func() {
 		if at.Pieces > limit {
 			list = append(list, at)
@@ -39,7 +41,7 @@ func (v *Image) Crowds(after Place, examine, limit int) (list []Crowd, next Plac
 		here := Place{Ino: Ino(number(k, 2)), End: int64(number(k, 10))}
 		if off := (here.End - 1) / WindowBytes * WindowBytes; at.Pieces == 0 || at.Ino != here.Ino || at.Off != off {
 			end()
-			at, before = Crowd{Ino: here.Ino, Off: off}, last
+			at, before = FragmentedWindow{Ino: here.Ino, Off: off}, last
 		}
 		rec, err := decodeRecord(here.End, b)
 		if err != nil {

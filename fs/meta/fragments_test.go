@@ -9,7 +9,7 @@ import (
 )
 
 // The walk finds every fragmented window once, whatever the size of its steps.
-func TestCrowds(t *testing.T) {
+func TestFragmentedWindows(t *testing.T) {
 	d := newDrive(t, 2)
 	const window = WindowBytes / blockstore.Size
 	put := func(name string, blocks ...int64) Ino {
@@ -29,17 +29,17 @@ func TestCrowds(t *testing.T) {
 	a := put("a", run(0, 10)...)
 	b := put("b", slices.Concat(run(0, 11), run(window, 3), run(2*window-40, 20), run(2*window, 12))...)
 	put("c", run(0, 10)...)
-	want := []Crowd{
+	want := []FragmentedWindow{
 		{Ino: b, Off: 0, Pieces: 11}, {Ino: b, Off: WindowBytes, Pieces: 23},
 		{Ino: b, Off: 2 * WindowBytes, Pieces: 12},
 	}
 	v := d.view()
 	defer v.Close()
 	for _, examine := range []int{24, 25, 30, 47, 1000} {
-		var got []Crowd
+		var got []FragmentedWindow
 		at, steps := Place{}, 0
 		for done := false; !done; steps++ {
-			list, next, end, err := v.Crowds(at, examine, 10)
+			list, next, end, err := v.FragmentedWindows(at, examine, 10)
 			if err != nil || !end && next == at {
 				t.Fatalf("examine %d: stuck at %+v, %v", examine, at, err)
 			}
@@ -47,7 +47,7 @@ func TestCrowds(t *testing.T) {
 				if c.Newest.IsZero() {
 					t.Error("no time")
 				}
-				c.Newest = Crowd{}.Newest
+				c.Newest = FragmentedWindow{}.Newest
 				got = append(got, c)
 			}
 			at, done = next, end

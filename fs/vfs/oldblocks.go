@@ -21,8 +21,8 @@ const (
 	togetherMost = 1 << 20 // limit on the bytes of such a request
 )
 
-// complete reads the old bytes of blocks that are overwritten in part, several at once.
-func (f *FS) complete(ctx context.Context, ino meta.Ino, blocks []writeback.Old) writeback.Answer {
+// fetchOldBlocks reads the old bytes of blocks that are overwritten in part, several at once.
+func (f *FS) fetchOldBlocks(ctx context.Context, ino meta.Ino, blocks []writeback.Old) writeback.Answer {
 	var reads []func() error
 	var mu sync.Mutex
 	var answer writeback.Fetched
@@ -35,7 +35,7 @@ func (f *FS) complete(ctx context.Context, ino meta.Ino, blocks []writeback.Old)
 			return err
 		})
 	}
-	if err := together(reads); err != nil {
+	if err := inParallel(reads); err != nil {
 		return writeback.Stopped{Err: fault.Wrap("vfs complete a block", err)}
 	}
 	return answer
@@ -99,7 +99,7 @@ func (f *FS) readOld(ctx context.Context, ino meta.Ino, b writeback.Old) error {
 			return late
 		}
 		var now extent.Extent
-		if err := f.awaited(ctx, func(v meta.View) error {
+		if err := f.awaitNewest(ctx, func(v meta.View) error {
 			m, err := v.Extents(ino, b.Off, blockstore.Size)
 			now, _ = blockAt(m, b.Off)
 			return err

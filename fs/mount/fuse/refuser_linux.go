@@ -12,10 +12,10 @@ import (
 )
 
 // A daemon mounts the drive before it opens its data, which may take long after a power cut. Meanwhile requests wait in
-// the kernel. If the daemon takes too long, a porter answers them with errors until the daemon is ready.
+// the kernel. If the daemon takes too long, a refuser answers them with errors until the daemon is ready.
 
-// porterPoll is the time between two checks of whether the porter is still needed.
-const porterPoll = 50 * time.Millisecond
+// refuserPoll is the time between two checks of whether the refuser is still needed.
+const refuserPoll = 50 * time.Millisecond
 
 // Codes of requests that get no reply.
 const (
@@ -25,16 +25,16 @@ const (
 	opBatchForget = 42
 )
 
-// porter refuses the requests of a mount. Either the porter or go-fuse reads the device, never both.
-type porter struct {
+// refuser refuses the requests of a mount. Either the refuser or go-fuse reads the device, never both.
+type refuser struct {
 	stop context.CancelFunc
-	done chan struct{} // closed when the porter has stopped reading
+	done chan struct{} // closed when the refuser has stopped reading
 }
 
-// newPorter returns a porter that begins after the given time.
-func newPorter(device int, after time.Duration, log *slog.Logger) *porter {
+// newRefuser returns a refuser that begins after the given time.
+func newRefuser(device int, after time.Duration, log *slog.Logger) *refuser {
 	ctx, stop := context.WithCancel(context.Background())
-	p := &porter{stop: stop, done: make(chan struct{})}
+	p := &refuser{stop: stop, done: make(chan struct{})}
 	go func() { // ends with end
 		defer close(p.done)
 		if !clock.Sleep(ctx, after) {
@@ -48,8 +48,8 @@ func newPorter(device int, after time.Duration, log *slog.Logger) *porter {
 	return p
 }
 
-// end stops the porter and returns when it no longer reads the device. p may be nil.
-func (p *porter) end() {
+// end stops the refuser and returns when it no longer reads the device. p may be nil.
+func (p *refuser) end() {
 	if p != nil {
 		p.stop()
 		<-p.done
@@ -72,7 +72,7 @@ func refuseAll(ctx context.Context, device int) error {
 				return err
 			}
 		case unix.EAGAIN:
-			look := unix.NsecToTimespec(int64(porterPoll))
+			look := unix.NsecToTimespec(int64(refuserPoll))
 			if _, err := unix.Ppoll([]unix.PollFd{{Fd: int32(device), Events: unix.POLLIN}}, &look, nil); err != nil &&
 				err != unix.EINTR {
 				return err

@@ -4,9 +4,9 @@ import (
 	"dfs/fs/extent"
 )
 
-// Plain checks up to examine extents after a place, and returns those that are not encrypted. It also returns the place
-// to continue.
-func (v *Image) Plain(after Place, examine int) (list []Unfit, next Place, done bool, err error) {
+// Unencrypted checks up to examine extents after a place, and returns those that are not encrypted. It also returns the
+// place to continue.
+func (v *Image) Unencrypted(after Place, examine int) (list []Unfit, next Place, done bool, err error) {
 	next, done = after, true
 	at := misfits{v: v}
 	err = scan(v.r, prefix('x'), extentKey(after.Ino, after.End+1), func(k, b []byte) (more bool, err error) {

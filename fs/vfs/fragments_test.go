@@ -8,11 +8,11 @@ import (
 	"dfs/fs/writeback"
 )
 
-// A window is reported once for each CrowdMax extents, and the memory for the counts is bounded.
-func TestCrowdedWindowsAreNamed(t *testing.T) {
+// A window is reported once for each FragmentsMax extents, and the memory for the counts is bounded.
+func TestFragmentedWindowsAreReported(t *testing.T) {
 	n := &node{}
 	one := func(off int64) []int64 {
-		return n.crowdLocked([]extent.Extent{{Off: off, Span: blockstore.Span{Count: 1}}}, 10)
+		return n.countFragmentsLocked([]extent.Extent{{Off: off, Span: blockstore.Span{Count: 1}}}, 10)
 	}
 	named := map[int64]int{}
 	for i := range int64(33) {
@@ -23,10 +23,10 @@ func TestCrowdedWindowsAreNamed(t *testing.T) {
 	if named[0] != 3 || named[writeback.WindowBytes] != 3 || len(named) != 2 {
 		t.Errorf("%v", named)
 	}
-	for i := range int64(3 * crowdsMax) {
+	for i := range int64(3 * countedWindowsMax) {
 		one(i * writeback.WindowBytes)
 	}
-	if len(n.crowds) > crowdsMax+1 {
-		t.Errorf("%d windows are counted", len(n.crowds))
+	if len(n.fragments) > countedWindowsMax+1 {
+		t.Errorf("%d windows are counted", len(n.fragments))
 	}
 }

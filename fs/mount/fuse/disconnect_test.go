@@ -17,7 +17,7 @@ import (
 )
 
 // A severed mount stays in place, and programs get errors there, even if its server is told to end at the same moment.
-func TestSeveredMountStaysInPlace(t *testing.T) {
+func TestDisconnectedMountStaysInPlace(t *testing.T) {
 	needsFuse(t)
 	d := fstest.NewDrive(t, vfs.Options{})
 	for range 20 {
@@ -35,7 +35,7 @@ func TestSeveredMountStaysInPlace(t *testing.T) {
 		if _, err := os.Stat(point); err != nil {
 			t.Error(err)
 		}
-		if err := s.Sever(); err != nil {
+		if err := s.Disconnect(); err != nil {
 			t.Error(err)
 		}
 		cancel()

@@ -21,7 +21,7 @@ func (s *forgetful) Apply(ctx context.Context, op meta.Op) (meta.Result, error) 
 	if c, ok := op.(meta.Commit); ok && c.Appends() {
 		if s.appends++; s.appends == 1 {
 			outcome := func(context.Context) (bool, uint64, error) { return false, 0, fault.Ended }
-			return meta.Result{}, &meta.Unheard{Err: fault.CutOff, Outcome: outcome}
+			return meta.Result{}, &meta.UnknownOutcome{Err: fault.CutOff, Outcome: outcome}
 		}
 	}
 	return s.Local.Apply(ctx, op)
@@ -31,7 +31,7 @@ func (s *forgetful) Apply(ctx context.Context, op meta.Op) (meta.Result, error) 
 func TestAppendWhoseOutcomeStaysUnknown(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	s := &forgetful{Local: d.Meta}
-	d.FS = vfs.New(s, d.Blocks, vfs.Alone{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
+	d.FS = vfs.New(s, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
 	e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appending, nil)
 	must(t, err)
 	put(t, d.FS, o.Handle, 0, "one ")

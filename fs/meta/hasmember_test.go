@@ -40,7 +40,7 @@ func TestCommitOnlyOnARemovedPeerFails(t *testing.T) {
 		t.Errorf("%v, want fault.Stale for a move to a removed peer", err)
 	}
 	late := Batch{For: 1, Upto: 1, Ops: []Op{commit(at(2, gone))}}
-	if failed, err := d.Carry(late); len(failed) > 0 || err != nil {
+	if failed, err := d.ApplyBatch(late); len(failed) > 0 || err != nil {
 		t.Errorf("%v, %v: an op that was answered before is refused", failed, err)
 	}
 }

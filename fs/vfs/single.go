@@ -1,0 +1,37 @@
+package vfs
+
+import (
+	"context"
+	"time"
+
+	"dfs/fs/coherence"
+	"dfs/fs/meta"
+)
+
+// SingleMount is the Coherence of the only mount of a store, whose kernel caches nothing. It reads the newest state and
+// never waits.
+type SingleMount struct{ Store meta.Store }
+
+var _ Coherence = SingleMount{}
+
+// Read runs fn on the newest state. valid is 0.
+func (a SingleMount) Read(_ context.Context, _ coherence.Object, fn func(meta.View) error) (time.Duration, error) {
+	v, err := a.Store.At(0)
+	if err != nil {
+		return 0, err
+	}
+	defer v.Close()
+	return 0, fn(v)
+}
+
+// Hold does nothing.
+func (SingleMount) Hold(bool, ...meta.Ino) func() { return func() {} }
+
+// Clean returns true: no change is ever pending.
+func (SingleMount) Clean(coherence.Object) bool { return true }
+
+// InvalidateAttrs does nothing: the kernel caches nothing.
+func (SingleMount) InvalidateAttrs(meta.Ino) {}
+
+// Lease returns 0: the lease never changes.
+func (SingleMount) Lease() uint64 { return 0 }
