@@ -1,8 +1,8 @@
 // Package lease decides when a mount may answer from its own replica.
 //
 // Every mount reads metadata from its own replica of the state, and lets its kernel cache the results. A change must
-// not become visible on one mount while another kernel still answers with the old state. So each change takes two more
-// steps after its commit. First, every mount acknowledges the change: it reports that its kernel has dropped the cached
+// not become visible on one mount while another kernel still answers with the old state. So a change needs two steps
+// besides its commit. First, every mount acknowledges the change: it reports that its kernel has dropped the cached
 // state of the changed objects. Then the leader releases the change, which allows all mounts to show it.
 //
 // A dead mount never acknowledges. So a mount may answer only while it has a lease from the leader, and the leader

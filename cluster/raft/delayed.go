@@ -56,7 +56,7 @@ func (c *Core) Hurry(now time.Duration) {
 }
 
 // takeDelayed removes and returns the delayed messages for a peer. The parameter "first" is the message that the caller
-// is about to send, or nil. take omits the delayed messages that this message makes redundant.
+// is about to send, or nil. takeDelayed omits the delayed messages that this message makes redundant.
 func (c *Core) takeDelayed(to cluster.PeerID, first *pb.Message) (letters []Outgoing) {
 	n := slices.IndexFunc(c.delayed, func(w *delayed) bool { return w.to == to })
 	if n < 0 {

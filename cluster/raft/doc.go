@@ -26,9 +26,9 @@
 // computes the changes and makes its kernel drop the affected caches (Preparer). It then tells the leader of the sync
 // and of the dropped caches together (lease.Prepared). The leader's own kernel drops its caches after the commit.
 //
-// The leader does not send the commit index and the release at once. They travel with the next entry, or alone after 20
-// ms (MaxDelay). So in a stream of ops, each follower receives one message and sends one message per op. If a caller on
-// a follower waits for a release, the follower asks the leader to send it at once (Hurry).
+// The leader does not send a new commit index or a release immediately. They travel with the next entry, or alone after
+// 20 ms (MaxDelay). So in a stream of ops, each follower receives one message and sends one message per op. If a caller
+// on a follower waits for a release, the follower asks the leader to send it at once (Hurry).
 //
 // A follower that is far from the leader does not wait for the leader to commit and release its proposals. The other
 // peers send their acknowledgements directly to that follower, which counts them itself (shortcut.go).
