@@ -118,7 +118,8 @@ func (m *Core) Free(dirs ...meta.Ino) {
 	}
 }
 
-// unblock expires all names if a name notify waits for a directory that one of our requests locks.
+// unblock expires all names if a name notify waits for a directory that the kernel has locked for a request in progress
+// (see Hold).
 func (m *Core) unblock() {
 	if !m.canExpire || m.expiry != 0 || !m.blocked() {
 		return

@@ -26,8 +26,8 @@ func Ask(obj Object) *Question {
 // request began, so the state before it is a valid answer. Without this limit, a request could wait for ever on an
 // object that changes all the time.
 //
-// There are two exceptions, which wait for all changes. For bytes, the kernel would otherwise cache old pages. For
-// single names, waiting is cheap, because one name seldom changes.
+// Two kinds of questions have no such limit, and wait for all changes. A question about bytes must, because the kernel
+// would cache the old pages. A question about a single name can afford it, because one name seldom changes.
 func (m *Core) fixSince(q *Question) {
 	if q.asked {
 		return

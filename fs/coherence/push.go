@@ -9,7 +9,7 @@ import (
 
 // A program that reads at random places of a file causes one request per page. To avoid that, the driver can push pages
 // into the kernel's cache unasked. Old bytes must not arrive after the invalidation of a newer change, or they would
-// stay in the cache. So a push is registered before its bytes are read, and any change of the file cancels (spoils) it.
+// stay in the cache. So a push is registered before its bytes are read, and any change of the file marks it as stale.
 // If the bytes are already on their way, the invalidation waits for them.
 //
 // When the lease is lost, the driver cannot wait for a push: the push may wait for a page that a read holds, and that
@@ -33,9 +33,9 @@ var _ Pusher = (*Driver)(nil)
 
 // push is a recorded push. The driver's mu guards it.
 type push struct {
-	spoilt bool          // its bytes may be old: they must not be given to the kernel
-	landed chan struct{} // closed when the kernel has the bytes; nil until they are sent
-	late   bool          // the lease was lost while the bytes were in flight
+	stale     bool          // its bytes may be old: they must not be given to the kernel
+	delivered chan struct{} // closed when the kernel has the bytes; nil until they are sent
+	late      bool          // the lease was lost while the bytes were in flight
 }
 
 // pushes holds the recorded pushes by file.
@@ -53,7 +53,7 @@ func (ps pushes) end(ino meta.Ino, p *push) {
 	}
 }
 
-// changed spoils the pushes of files whose bytes changed.
+// changed marks the pushes of files whose bytes have changed as stale.
 func (ps pushes) changed(cs []meta.Change) {
 	if len(ps) == 0 {
 		return
@@ -67,15 +67,15 @@ func (ps pushes) changed(cs []meta.Change) {
 
 func (ps pushes) markStale(ino meta.Ino) {
 	for _, p := range ps[ino] {
-		p.spoilt = true
+		p.stale = true
 	}
 }
 
-// lose spoils all pushes when the lease is lost.
+// lose marks all pushes as stale when the lease is lost.
 func (ps pushes) lose() {
 	for _, on := range ps {
 		for _, p := range on {
-			p.spoilt, p.late = true, p.landed != nil
+			p.stale, p.late = true, p.delivered != nil
 		}
 	}
 }
@@ -116,15 +116,15 @@ func (d *Driver) Push(ino meta.Ino, read func() (off int64, p []byte, err error)
 		return err
 	}
 	d.mu.Lock()
-	give := !p.spoilt && d.mayPush(ino)
+	give := !p.stale && d.mayPush(ino)
 	if give {
-		p.landed = make(chan struct{})
+		p.delivered = make(chan struct{})
 	}
 	d.mu.Unlock()
 	if !give {
 		return nil
 	}
-	defer close(p.landed)
+	defer close(p.delivered)
 	err = k.Store(ino, off, bytes)
 	d.mu.Lock()
 	late := p.late
@@ -148,8 +148,8 @@ func (d *Driver) forgetBytes(k Kernel, ino meta.Ino) error {
 	on := slices.Clone(d.pushes[ino])
 	d.mu.Unlock()
 	for _, p := range on {
-		if p.landed != nil { // no lock is needed: landed does not change once the push is spoilt
-			<-p.landed
+		if p.delivered != nil { // no lock is needed: delivered does not change once the push is stale
+			<-p.delivered
 		}
 	}
 	return k.InvalInode(ino, 0, 0)

@@ -63,7 +63,7 @@ const (
 	batchKeys    = 4096                   // limit on the keys that the ops of a batch write, as estimated here
 	batchBytes   = 256 << 10              // most bytes of a batch's ops, or of their writes
 	batchEvery   = 100 * time.Millisecond // an op waits this long for more ops, unless a caller waits for it
-	syncingMax   = 500 * time.Millisecond // while an fsync stores its bytes, a batch waits this long for its commit
+	syncingMax   = 500 * time.Millisecond // while an fsync stores its bytes, a batch waits at most this long for it
 	queueMax     = 16384                  // most ops that are not applied yet; further ones wait
 	bytesMax     = 16 << 20               // most bytes of those ops
 	oldestMax    = time.Second            // if the oldest op that is not applied is older, new ones wait
@@ -182,7 +182,7 @@ type delegation struct {
 	confirmed  bool   // the state contains the delegation
 	ending     bool   // the end of the delegation was requested
 	cached     bool   // the kernel may have cached its attributes since the newest op
-	createdBy  uint64 // number of the op that created it; 0 if that op is applied
+	createdBy  uint64 // number of the local op that created it; 0: it was not created by a local op
 	// directory in which this mount created the inode, or to which it moved the inode; 0 if that is not known
 	dir      meta.Ino
 	lastUsed time.Duration // time of the last op on it (see Manager.now)

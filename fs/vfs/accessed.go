@@ -10,9 +10,9 @@ import (
 	"dfs/fs/meta"
 )
 
-// A read changes a file's atime like relatime: only if it is not later than the last change, or is a day old. This
-// mount shows the new atime at once. It tells the others a moment later, of many files in one op, because nobody waits
-// for that. Reads from the kernel's cache do not count.
+// A read updates a file's atime as with the mount option relatime: only if the old atime is not later than the file's
+// last change, or is a day old. This mount shows the new atime at once. Other mounts learn of it a moment later, from
+// one op with the atimes of many files. Reads from the kernel's cache update no atime.
 
 const (
 	accessAge = 24 * time.Hour // a read always changes an older atime

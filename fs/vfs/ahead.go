@@ -68,8 +68,8 @@ func (s *sequence) want(a *ahead, ino meta.Ino, e extent.Extent, from int64) boo
 }
 
 // ahead is the read-ahead cache: a bounded number of steps of extents. Extents never change, so its bytes are never
-// stale. A step is dropped when all of it was read once, because the kernel caches the pages; when its file is closed;
-// and when there is no room.
+// stale. A step is dropped when all of it was read once, because the kernel then has the pages. It is also dropped when
+// its file is closed, or when there is no room.
 type ahead struct {
 	blocks Blocks
 	limit  int64
@@ -83,6 +83,7 @@ type ahead struct {
 	heat  heat[step]
 }
 
+// step identifies a part of an extent that is read ahead as a whole: stepBlocks blocks.
 type step struct {
 	extent blockstore.ID
 	n      uint32 // number of the step in its extent

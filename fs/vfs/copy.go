@@ -20,9 +20,10 @@ const (
 )
 
 // CopyRange copies [fromOff, fromOff+size) of one open file to toOff in another. It returns how many bytes it copied,
-// which may be fewer. The files share whole blocks, which every mount sees when CopyRange returns. The bytes before and
-// after them are copied through memory, and committed like written bytes. So are small ranges, ranges at different
-// places within their blocks, and files with different layouts.
+// which may be fewer. Whole blocks are not copied: both files share them, and every mount sees that when CopyRange
+// returns. The bytes before and after these blocks are copied through memory, and committed like written bytes. The
+// whole range is copied through memory if it is small, if the two offsets are at different places within their blocks,
+// or if the files have different layouts.
 //
 // fault.Invalid: a handle that cannot read or write, or that appends; ranges of one file that overlap. TooBig. Other
 // errors are those of Write.

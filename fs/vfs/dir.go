@@ -32,9 +32,10 @@ func (f *FS) Opendir(ctx context.Context, ino meta.Ino) (Handle, error) {
 	return f.newHandle(&handle{dir: ino}), nil
 }
 
-// Readdir returns up to max entries of an open directory after the given one, without "." and "..", and none at the
-// end. With attributes it adds those that are known without waiting: not those of files that are delegated to another
-// mount, and not those with a change that is being released. Entries that are Full have a reference in refs.
+// Readdir returns up to max entries of an open directory after the given one, without "." and "..". At the end it
+// returns none. If attributes are requested, it adds those that are known without waiting. So it leaves out the
+// attributes of files that are delegated to another mount, or that have an unreleased change. Entries that are Full
+// have a reference in refs.
 func (f *FS) Readdir(
 	ctx context.Context, id Handle, after meta.Cursor, max int, attributes bool, refs Refs,
 ) ([]Listed, error) {
@@ -78,10 +79,12 @@ func (f *FS) Readdir(
 // addAttributes adds attributes to the entries where possible, and then sets Full.
 //
 // The listing may come from an old state. So the attributes are read again from the newest state, after the inodes are
-// counted in refs. They may be used if no change of them was being released before and after that: then they are
-// released, and the kernel will be told of any later change. The check before is necessary because a change may be
-// acknowledged while the kernel does not know the inode yet, and be applied afterwards. The lease must also be the one
-// under which the names were read.
+// counted in refs. Once an inode is counted, the kernel will be told of its later changes.
+//
+// The newest state may have changes that are not released yet, and must not be shown. So an inode's attributes are used
+// only if it has no such change, both before and after the read. The first check is needed for a change that this mount
+// acknowledged while the kernel did not know the inode, and applied only afterwards. Finally, the lease must still be
+// the one under which the names were read.
 func (f *FS) addAttributes(dir meta.Ino, ls []Listed, until time.Duration, lease uint64, refs Refs) {
 	clean := func(l *Listed) bool {
 		return f.coh.Clean(coherence.Attr(l.Inode.Ino)) && f.coh.Clean(coherence.Entry(dir, l.Name))

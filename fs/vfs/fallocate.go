@@ -19,8 +19,8 @@ const (
 	Zero                  // make it read as zeros; like Punch, it takes no space
 )
 
-// Fallocate is fallocate(2) on [off, off+size). The file grows to the end of the range if necessary, except if keep is
-// set, and never for Punch. When it returns, every mount sees the change, unless the file is delegated.
+// Fallocate is fallocate(2) on [off, off+size). The file grows to the end of the range if necessary. With keep, or with
+// Punch, its size stays the same. When it returns, every mount sees the change, unless the file is delegated.
 //
 // Allocate only checks that the drive has room for the range now. It reserves no blocks, because every overwrite takes
 // new ones, and the range stays a hole.

@@ -13,9 +13,9 @@ import (
 )
 
 // Locks of programs on files (fs/lock) are part of the metadata. Each peer decides who has a lock, and who waits, when
-// it applies the log, so all peers decide alike. Taking a free lock costs one round of the log, and so do giving it up
-// and asking who holds it. A waiting request costs one round when it begins. It ends as soon as the op that grants it
-// is applied here.
+// it applies the log, so all peers decide alike. Taking a free lock costs one round of the log. So does giving it up,
+// or asking who holds it. A waiting request costs one round when it begins. It ends as soon as the op that grants it is
+// applied here.
 //
 // Whoever gets a lock sees what others wrote while they held it. Before this mount gives up a lock, or turns an
 // exclusive one into a shared one, it flushes the file and waits until every mount sees the bytes. Before a lock is
@@ -24,21 +24,23 @@ import (
 // A file that is delegated to this mount is not flushed with an unlock: another mount that looks at it recalls the
 // delegation first.
 //
-// The locks of a session end with it. If its programs still run, because the daemon was frozen or cut off, other mounts
-// may have had the locks since. So bytes written under these locks and not flushed are dropped, and the handles through
-// which the locks were taken fail with fault.Ended.
+// The locks of a session end with the session. Programs may outlive it, if the daemon was frozen or cut off. They still
+// believe that they hold their locks, but other mounts may have had these locks since. So unflushed bytes that were
+// written under the locks are dropped, and the handles through which the locks were taken fail with fault.Ended.
 
 const (
-	// conflictAgain is the pause before a second try of a flock that a program of this mount holds. The kernel reports
-	// the end of the last descriptor (RELEASE) after close has returned, so the next program may be faster.
+	// conflictAgain is the pause before a second try of a flock that conflicts with another program of this mount. That
+	// program may already have closed the file. But its lock ends only with the kernel's RELEASE request, which comes
+	// after close has returned.
 	conflictAgain = 10 * time.Millisecond
-	// lockTry bounds the ops that end a request for which nobody waits any more.
+	// lockTry is the time limit of lock ops for which no program waits, such as the withdrawal of a request.
 	lockTry = 10 * time.Second
 )
 
 // Lock takes a lock on the handle's file for l.Owner.ID in this mount's session. With wait it waits until the lock is
 // granted or interrupt is closed (nil: until ctx ends). It replaces the locks that the owner has on these bytes, also
-// an exclusive lock by a shared one. A flock that cannot be converted is lost.
+// an exclusive lock by a shared one. If a flock cannot be converted to the other mode, the owner loses the old lock, as
+// with flock(2).
 //
 // Errors: fault.Locked (without wait), fault.Deadlock, fault.TooManyLocks, fault.Canceled (interrupted), and
 // fault.Ended if the handle has lost locks.
@@ -86,8 +88,8 @@ func (f *FS) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, interr
 	}
 }
 
-// commitClosed flushes bytes of n from closes before the request for a lock. They must not be dropped if the lock is
-// lost.
+// commitClosed runs before a request for a lock. It flushes the bytes of earlier closes whose flush was delayed.
+// Otherwise a loss of the lock would drop these bytes, although their close had reported success.
 func (f *FS) commitClosed(ctx context.Context, n *node) {
 	n.mu.Lock()
 	closed := n.file.Recorded()
@@ -116,7 +118,7 @@ func (f *FS) Locked(ctx context.Context, id Handle, l lock.Lock) (held lock.Lock
 	if held, locked, here := f.lockedHere(h.n.ino, l); here {
 		return held, locked, nil
 	}
-	// This op gives up nothing. Once it is applied here, so is everything that others did before.
+	// This unlock changes nothing. It is a barrier: once it is applied here, so are all earlier ops of other mounts.
 	op := meta.Unlock{Ino: h.n.ino, Owner: l.Owner.ID, Cancel: f.locks.number()}
 	if _, err := f.proposer.ApplyUnreleased(ctx, op); err != nil {
 		return lock.Lock{}, false, err
@@ -347,9 +349,9 @@ func (f *FS) closeLocks(id Handle, h *handle) {
 	}
 }
 
-// cancelLock withdraws a request with an unknown outcome. As fcntl(2) demands, the owner keeps the locks that it had
-// before, even if the request has made them exclusive. If the request may have turned an exclusive lock into a shared
-// one, other programs may have got the lock, so the owner's handles fail.
+// cancelLock withdraws a request that may or may not have been granted. As fcntl(2) demands, the owner keeps the locks
+// that it had before. If the request has made them exclusive, they stay exclusive. If it may have made an exclusive
+// lock shared, another program may have got a shared lock meanwhile. In that case the owner's handles fail.
 func (f *FS) cancelLock(a *lockRequest) {
 	f.queueUnlock(meta.Unlock{Ino: a.ino, Owner: a.lock.Owner.ID, Whole: a.lock.Whole, Cancel: a.id})
 	keep := a.held
@@ -442,8 +444,8 @@ func (f *FS) holdsLocally(ino meta.Ino, l lock.Lock) bool {
 	})
 }
 
-// Applied reports the changes of a log entry, in order. The state and Coherence must have them already. It does not
-// block.
+// Applied tells the FS of the changes of a log entry. Call it in log order, after the state and the Coherence have got
+// these changes. It does not block.
 func (f *FS) Applied(cs ...meta.Change) {
 	for _, c := range cs {
 		for _, w := range c.Woken {
@@ -452,7 +454,8 @@ func (f *FS) Applied(cs ...meta.Change) {
 	}
 }
 
-// Reset reports that a snapshot has replaced the state. Each waiting request looks there whether its lock was granted.
+// Reset reports that a snapshot has replaced the state. Each waiting request checks in the new state whether its lock
+// was granted.
 func (f *FS) Reset() {
 	for _, a := range f.locks.allRequests() {
 		t, err := f.lockTable(a.ino)
@@ -488,9 +491,9 @@ func (f *FS) LoseLocks() {
 	}
 }
 
-// underLocks is Apply of an op that changes bytes which may be locked through the handles; some handles may be nil. The
-// op is applied in the session that has the locks, or not at all: otherwise a mount whose session has ended could
-// overwrite the bytes of the next holder. fault.Ended: the locks are lost.
+// underLocks is like Apply, for an op that changes bytes which may be locked through the given handles. Some handles
+// may be nil. The log applies the op only in the session that has the locks. Otherwise a mount whose session has ended
+// could overwrite the bytes of the lock's next holder. It returns fault.Ended if the locks are lost.
 func (f *FS) underLocks(ctx context.Context, op meta.Op, through ...*handle) (res meta.Result, err error) {
 	if res, err = f.appliedUnderLocks(ctx, op, through...); err == nil {
 		err = f.proposer.Released(ctx, res.Index)

@@ -10,13 +10,13 @@ import (
 	"dfs/fs/meta"
 )
 
-// rangeLockedMax is the most inodes that are remembered because a range of them was locked. With more, every close is
-// reported.
+// rangeLockedMax limits the inodes in locks.rangeLocked. Beyond it, all files count as range-locked, so the kernel must
+// report every close (see Opened.NoFlush).
 const rangeLockedMax = 1 << 16
 
 // locks knows which programs of this mount may have locks, so that closing a file that nobody locked costs nothing.
 type locks struct {
-	sending chan struct{} // one slot: its owner sends the queued unlocks
+	sending chan struct{} // a lock: its holder sends the queued unlocks
 
 	mu             sync.Mutex
 	last           uint64 // number of the newest request
@@ -49,8 +49,8 @@ type holder struct {
 	ownerOf
 }
 
-// pendingUnlocks are unlocks for which no program waits. No new request of their holder begins before they have ended,
-// because they would take its lock, too.
+// pendingUnlocks are unlocks for which no program waits. A new request of the same holder waits until they have ended.
+// Otherwise they could end the new lock, too.
 type pendingUnlocks struct {
 	n    int
 	over chan struct{} // closed when all have ended
@@ -168,7 +168,8 @@ func (k *locks) end(a *lockRequest, granted bool) bool {
 	return true
 }
 
-// holdsNothing records that an owner has no locks, unless it was granted more than the seen ones.
+// holdsNothing records that an owner has no locks. seen is the owner's count of grants when the caller found that out.
+// If the owner has got another lock since, holdsNothing does nothing.
 func (k *locks) holdsNothing(ino meta.Ino, o ownerOf, seen uint64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -448,13 +448,13 @@ func TestAppendWhenTheLeaseIsLost(t *testing.T) {
 	}
 }
 
-// unheard is a store whose mount is cut off during an append, so its outcome is unknown.
-type unheard struct {
+// cutOffStore is a store whose mount is cut off during an append, so its outcome is unknown.
+type cutOffStore struct {
 	*meta.Local
 	cut, happens bool
 }
 
-func (u *unheard) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
+func (u *cutOffStore) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	c, ok := op.(meta.Commit)
 	if !u.cut || !ok || !c.Appends() {
 		return u.Local.Apply(ctx, op)
@@ -478,7 +478,7 @@ func TestAppendWithUnknownOutcome(t *testing.T) {
 	for _, happens := range []bool{true, false} {
 		for _, own := range []bool{true, false} {
 			d := fstest.NewDrive(t, vfs.Options{})
-			s := &unheard{Local: d.Meta, happens: happens}
+			s := &cutOffStore{Local: d.Meta, happens: happens}
 			d.FS = vfs.New(s, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
 			other := vfs.New(d.Meta, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: 99})
 			e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appending, nil)
@@ -537,7 +537,7 @@ func TestARemovedFileIsLetGoOnAFullDrive(t *testing.T) {
 // An append that was applied but whose answer was lost is read once, not twice.
 func TestAnUnheardAppendIsReadOnce(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	s := &unheard{Local: d.Meta, happens: true}
+	s := &cutOffStore{Local: d.Meta, happens: true}
 	d.FS = vfs.New(s, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
 	e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appending, nil)
 	must(t, err)

@@ -47,8 +47,8 @@ func (f *FS) lookup(ctx context.Context, dir meta.Ino, name string, refs Refs) (
 }
 
 // made returns the entry for a new inode that is already counted in refs. The kernel may cache the name and the
-// attributes, unless another mount is changing them. The attributes are cached only if the inode has no second name.
-// Then no other reply about the inode can be in flight, and the kernel is told of every later change.
+// attributes, unless another mount is changing them. Caching the attributes also requires that the inode has no second
+// name, because a reply about that name could be in flight with other attributes.
 func (f *FS) made(dir meta.Ino, name string, st meta.Inode) Entry {
 	e := f.named(dir, name, st)
 	if e.EntryUntil == 0 {
@@ -153,7 +153,7 @@ func (f *FS) openNew(st meta.Inode, m Mode, refs Refs) Opened {
 	return f.opened(n, m)
 }
 
-// openExisting opens the file that has the name already.
+// openExisting handles a Create whose name exists: it opens the existing file.
 func (f *FS) openExisting(
 	ctx context.Context, c Caller, dir meta.Ino, name string, m Mode, refs Refs,
 ) (_ Entry, _ Opened, err error) {
@@ -183,8 +183,8 @@ func (f *FS) openExisting(
 	return e, o, err
 }
 
-// ownerMay reports whether c is the owner of st and may open it as m says. For other users that depends on groups,
-// ACLs and capabilities, which the kernel knows.
+// ownerMay reports whether c is the owner of st and may open it as m says. The rights of other users depend on groups,
+// ACLs and capabilities, so only the kernel can check them.
 func ownerMay(c Caller, st meta.Inode, m Mode) bool {
 	want := uint32(0)
 	if m.Read {

@@ -15,7 +15,7 @@ import (
 	"dfs/fs/writeback"
 )
 
-// rereadsMax is how often a map is read again because its extents are gone.
+// rereadsMax limits how often one read looks at the file's map again, because the extents that it found there are gone.
 const rereadsMax = 4
 
 // Read fills p with the file's bytes at off, with this mount's own writes, and returns their number. It is less than

@@ -115,8 +115,8 @@ func (f *FS) changeXattr(ctx context.Context, ino meta.Ino, name string, now met
 	return nil
 }
 
-// setModeLocally stores an ACL that only repeats a mode as the mode of a delegated file, for its next commit. cp sets
-// such an ACL on every file.
+// setModeLocally handles an ACL that says no more than a mode, which cp sets on every file. If the file is delegated,
+// setModeLocally stores the mode for the file's next commit, so that no op is needed.
 func (f *FS) setModeLocally(ctx context.Context, n *node, op meta.SetXattr) bool {
 	if op.Name != meta.AccessACL || op.Flags != 0 {
 		return false
@@ -145,7 +145,7 @@ func (f *FS) sendPending(ctx context.Context, n *node) error {
 	s := n.file.Attrs()
 	stuck := s.Mask != 0 && n.file.Recorded() && !n.file.Recordable()
 	n.mu.Unlock()
-	if stuck { // the journal could not forget them without the bytes of the same record
+	if stuck { // the journal record has these attributes and cannot be rewritten, so only a flush can revoke it
 		n.endTurn()
 		return f.flushNode(ctx, n, flushOptions{skipRelease: true})
 	}

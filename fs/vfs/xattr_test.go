@@ -236,7 +236,7 @@ func TestACLsThatMayNotBeKept(t *testing.T) {
 			_, _ = fs.Getxattr(context.Background(), o.ino, name)
 		}
 		if want := map[bool]int{false: 2, true: 0}[kept]; len(inos) != want {
-			t.Errorf("may be kept %v: doubts %v", kept, inos)
+			t.Errorf("may be kept %v: invalidated %v", kept, inos)
 		}
 	}
 }

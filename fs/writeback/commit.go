@@ -86,7 +86,7 @@ func (f *File) answered(at EventContext, fl *Flush, a Proposed) Action {
 	t := &fl.try
 	p, err := t.proposal, a.Err
 	t.proposal, t.maybeApplied = nil, p.op
-	var unheard *meta.UnknownOutcome
+	var unknown *meta.UnknownOutcome
 	switch {
 	case err == nil:
 		f.applied(fl, p, a)
@@ -101,8 +101,8 @@ func (f *File) answered(at EventContext, fl *Flush, a Proposed) Action {
 			fl.continueWithMoved()
 		}
 		return f.next(at, fl)
-	case errors.As(err, &unheard):
-		fl.unknown = &unknownCommit{p.op, p.over, t.base.session, p.from, p.last, len(fl.tail) > 0, *unheard}
+	case errors.As(err, &unknown):
+		fl.unknown = &unknownCommit{p.op, p.over, t.base.session, p.from, p.last, len(fl.tail) > 0, *unknown}
 		if p.op.Appends() {
 			// If the op was applied, the file is longer than this mount knows. So later appends must go to the tail, as
 			// in a file that is not delegated.

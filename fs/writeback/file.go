@@ -288,8 +288,8 @@ func (f *File) Changed(t meta.Time) {
 }
 
 // BeforeTruncate starts the flush that must be committed before the size is changed, or returns nil if none is needed.
-// Appended bytes need such a flush, because without their offset it is unknown whether the truncation removes them. So
-// do the changes in File.retries. No other flush may be in progress.
+// Appended bytes need such a flush, because without their offset it is unknown whether the truncation removes them. The
+// changes in File.retries need one, too. No other flush may be in progress.
 func (f *File) BeforeTruncate(size int64) *Flush {
 	if f.cutsTail(size) || len(f.retries) == 0 && len(f.buffered.tail) == 0 {
 		return nil
@@ -365,8 +365,8 @@ func (f *File) Cloned(size int64) {
 	}
 }
 
-// Replaces reports whether the file was truncated since the last flush. The next bytes then replace bytes that may have
-// been synced, so they are synced before their commit.
+// Replaces reports whether a truncation has shortened the file since the last flush. The next bytes then replace bytes
+// that may have been synced, so they are synced before their commit.
 func (f *File) Replaces() bool { return f.buffered.replaces }
 
 // Written returns the time of the last write that is not in a flush yet; 0: none.

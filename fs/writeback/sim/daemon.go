@@ -272,8 +272,8 @@ func (d *daemon) commit(x *flight, a writeback.Propose) writeback.Answer {
 	}
 	x.proposal = nil
 	if !p.done {
-		m.report.Unheard++
-		return writeback.Proposed{Err: d.unheard(p, a.Op)}
+		m.report.Unknown++
+		return writeback.Proposed{Err: d.unknownOutcome(p, a.Op)}
 	}
 	res, err := meta.ResultOf(p.result)
 	switch {
@@ -286,8 +286,8 @@ func (d *daemon) commit(x *flight, a writeback.Propose) writeback.Answer {
 	return writeback.Proposed{Result: res, Err: err}
 }
 
-// unheard returns the error for a flush that has stopped waiting for p.
-func (d *daemon) unheard(p *proposal, op meta.Commit) error {
+// unknownOutcome returns the error for a flush that has stopped waiting for p.
+func (d *daemon) unknownOutcome(p *proposal, op meta.Commit) error {
 	d.m.disk.note(op, func(x *stored) { x.unknown = true })
 	late := fault.New("propose", fault.Timeout, "no answer yet")
 	if op.Appends() && d.m.o.Break == AppendTwice {

@@ -163,7 +163,7 @@ func (m *mount) truncate(size, off int64) call {
 			m.note("mount %d: truncated here: %v", m.n, m.model.newest())
 			return true
 		}
-		moot := m.file.TailCutBy(size)
+		cutTail := m.file.TailCutBy(size)
 		was, err := m.setattr(meta.SetAttr{Ino: m.ino, Mask: meta.SetSize, Size: size, Time: 1})
 		if errors.Is(err, errKilled) {
 			m.model.mayCommit(fn)
@@ -172,7 +172,7 @@ func (m *mount) truncate(size, off int64) call {
 		if err != nil {
 			m.fail("truncate: %v", err)
 		}
-		m.file.Truncated(m.moment(m), was.Size, size, moot)
+		m.file.Truncated(m.moment(m), was.Size, size, cutTail)
 		m.writeJournal()
 		m.model.commit(fn)
 		m.note("mount %d: truncated: %v", m.n, m.model.newest())

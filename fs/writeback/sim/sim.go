@@ -90,7 +90,7 @@ type Report struct {
 	// With Options.Raft:
 	Raft     rafttest.Counts
 	Prepared int // entries that a mount has prepared
-	Unheard  int // commits for which a flush has stopped waiting
+	Unknown  int // commits for which a flush has stopped waiting
 	Cached   int // reads that a kernel has answered
 }
 

@@ -84,7 +84,7 @@ func TestSim(t *testing.T) {
 				r := run(t, o)
 				sum.Commits, sum.Reads, sum.Crashes = sum.Commits+r.Commits, sum.Reads+r.Reads, sum.Crashes+r.Crashes
 				sum.Inline, sum.Cached = sum.Inline+r.Inline, sum.Cached+r.Cached
-				sum.Prepared, sum.Unheard = sum.Prepared+r.Prepared, sum.Unheard+r.Unheard
+				sum.Prepared, sum.Unknown = sum.Prepared+r.Prepared, sum.Unknown+r.Unknown
 				sum.Raft.Add(r.Raft)
 				if r.Fault != "" {
 					t.Errorf("seed %d: %s\n\tgo test ./fs/writeback/sim -run TestSim/%s$ -sim.seed=%d -sim.runs=1 -v",
@@ -111,12 +111,12 @@ func TestSim(t *testing.T) {
 // checkReached expects that n histories with Options.Raft have reached the states for which they exist.
 func checkReached(t *testing.T, o Options, n int, sum Report) {
 	c := sum.Raft
-	t.Logf("%d prepared, %d unheard, %d reads from a cache; %+v", sum.Prepared, sum.Unheard, sum.Cached, c)
+	t.Logf("%d prepared, %d unknown, %d reads from a cache; %+v", sum.Prepared, sum.Unknown, sum.Cached, c)
 	if sum.Commits < 10*n || sum.Prepared == 0 || o.Shared && sum.Cached == 0 {
 		t.Error("the mounts did too little")
 	}
 	if o.Crashes && n >= 40 && (c.Elections <= n || c.Crashes == 0 || c.Cuts == 0 || c.Partitions == 0 ||
-		c.LostLeases == 0 || c.Snapshots == 0 || sum.Unheard == 0) {
+		c.LostLeases == 0 || c.Snapshots == 0 || sum.Unknown == 0) {
 		t.Error("a state that must be reached was not")
 	}
 }
