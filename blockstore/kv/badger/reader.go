@@ -21,7 +21,7 @@ func storedKey(key []byte) []byte { return append(append(make([]byte, 0, len(key
 type reader struct {
 	store   *Store
 	gen     *generation // nil once closed
-	txn     *bdg.Txn
+	txn     *bdg.Txn // nil until the first read
 	version uint64
 }
 
@@ -40,7 +40,15 @@ func (s *Store) readerLocked(version uint64) *reader {
 	version = min(version, s.newest)
 	s.gen.refs++
 	s.gen.readers[version]++
-	return &reader{store: s, gen: s.gen, version: version, txn: s.gen.db.NewTransactionAt(version, false)}
+	return &reader{store: s, gen: s.gen, version: version}
+}
+
+// view returns badger's transaction for the version. Most readers never need one, because kv/gather answers their reads.
+func (r *reader) view() *bdg.Txn {
+	if r.txn == nil {
+		r.txn = r.gen.db.NewTransactionAt(r.version, false)
+	}
+	return r.txn
 }
 
 func (r *reader) closed() error {
@@ -54,7 +62,7 @@ func (r *reader) Get(key []byte) ([]byte, bool, error) {
 	if err := r.closed(); err != nil {
 		return nil, false, err
 	}
-	item, err := r.txn.Get(storedKey(key))
+	item, err := r.view().Get(storedKey(key))
 	if errors.Is(err, bdg.ErrKeyNotFound) {
 		return nil, false, nil
 	}
@@ -100,7 +108,9 @@ func (r *reader) Close() {
 	if r.gen == nil {
 		return
 	}
-	r.txn.Discard()
+	if r.txn != nil {
+		r.txn.Discard()
+	}
 	s, gen := r.store, r.gen
 	r.gen = nil
 	s.mu.Lock()

@@ -23,7 +23,7 @@ type walk struct {
 func (r *reader) walk(prefix, from []byte) *walk {
 	return &walk{
 		r: r, prefix: prefix, at: bytes.Clone(from), gap: r.gen.gaps.next(from, r.version),
-		it: r.txn.NewIterator(bdg.IteratorOptions{Prefix: storedKey(prefix), AllVersions: true}),
+		it: r.view().NewIterator(bdg.IteratorOptions{Prefix: storedKey(prefix), AllVersions: true}),
 	}
 }
 
