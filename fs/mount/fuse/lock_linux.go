@@ -65,8 +65,19 @@ func (r *raw) GetLk(_ <-chan struct{}, in *fuse.LkIn, out *fuse.LkOut) fuse.Stat
 
 func (r *raw) SetLk(_ <-chan struct{}, in *fuse.LkIn) fuse.Status { return r.setLock(in, false, nil) }
 
+// SetLkw waits for a lock until the program gets a signal or the connection ends.
 func (r *raw) SetLkw(cancel <-chan struct{}, in *fuse.LkIn) fuse.Status {
-	return r.setLock(in, true, cancel)
+	interrupt, answered := make(chan struct{}), make(chan struct{})
+	defer close(answered)
+	go func() {
+		defer close(interrupt)
+		select {
+		case <-cancel:
+		case <-r.disconnected:
+		case <-answered:
+		}
+	}()
+	return r.setLock(in, true, interrupt)
 }
 
 func (r *raw) setLock(in *fuse.LkIn, wait bool, interrupt <-chan struct{}) fuse.Status {

@@ -15,8 +15,8 @@ import (
 	"dfs/fs/vfs"
 )
 
-// raw answers the kernel's requests. go-fuse runs each method in its own goroutine. Only SetLkw obeys the cancel
-// channel, because every signal triggers it; see call_linux.go.
+// raw answers the kernel's requests. Its methods run concurrently. Only SetLkw obeys the cancel channel, because every
+// signal triggers it; see call_linux.go.
 type raw struct {
 	fuse.RawFileSystem // answers ENOSYS to requests without a method here: ioctl
 	fs                 *vfs.FS
@@ -24,10 +24,11 @@ type raw struct {
 	moves              moves
 	calls              calls
 	meter              *mount.Meter
-	direct             sync.Map    // handles whose pages the kernel does not cache
-	mapsDirect         bool        // the kernel allows mmap through such handles
-	setxattrExt        bool        // SETXATTR has a flags field of its own
-	ending             atomic.Bool // the mount is ending, so no reply may be cached
+	direct             sync.Map      // handles whose pages the kernel does not cache
+	mapsDirect         bool          // the kernel allows mmap through such handles
+	setxattrExt        bool          // SETXATTR has a flags field of its own
+	ending             atomic.Bool   // the mount is ending, so no reply may be cached
+	disconnected       chan struct{} // closed when the connection has ended
 
 	space      func(ino meta.Ino) (total, free int64) // see Options
 	forgetName func(dir meta.Ino, name string) error
@@ -37,7 +38,10 @@ type raw struct {
 var _ fuse.RawFileSystem = (*raw)(nil)
 
 func newRaw(fs *vfs.FS) *raw {
-	return &raw{RawFileSystem: fuse.NewDefaultRawFileSystem(), fs: fs, meter: &mount.Meter{Names: requestNames}}
+	return &raw{
+		RawFileSystem: fuse.NewDefaultRawFileSystem(), fs: fs, meter: &mount.Meter{Names: requestNames},
+		disconnected: make(chan struct{}),
+	}
 }
 
 func (r *raw) String() string { return Subtype }

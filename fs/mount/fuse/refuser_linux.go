@@ -17,15 +17,7 @@ import (
 // refuserPoll is the time between two checks of whether the refuser is still needed.
 const refuserPoll = 50 * time.Millisecond
 
-// Codes of requests that get no reply.
-const (
-	opForget      = 2
-	opInterrupt   = 36
-	opNotifyReply = 41
-	opBatchForget = 42
-)
-
-// refuser refuses the requests of a mount. Either the refuser or go-fuse reads the device, never both.
+// refuser refuses the requests of a mount. Either the refuser or the loop reads the device, never both.
 type refuser struct {
 	stop context.CancelFunc
 	done chan struct{} // closed when the refuser has stopped reading

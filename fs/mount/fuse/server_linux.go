@@ -33,7 +33,8 @@ type Server struct {
 	device    string // "major:minor"
 	o         Options
 	raw       *raw
-	fuse      *fuse.Server
+	fuse      *fuse.Server // answers INIT and sends notifies
+	loop      *loop        // answers all other requests
 	canExpire bool
 	guard     *guard.Guard // nil if there is none
 	refuser   *refuser     // until Run; nil if requests wait without a limit
@@ -73,11 +74,7 @@ func Mount(ctx context.Context, point string, fs *vfs.FS, o Options) (*Server, e
 	s := &Server{point: point, o: o, raw: newRaw(fs)}
 	s.raw.forgetName, s.raw.space = s.InvalEntry, o.Space
 	if s.dup, err = unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 0); err == nil {
-		var answers fuse.RawFileSystem = s.raw
-		if o.Squash != nil {
-			answers = &squash{s.raw, o.Squash}
-		}
-		s.fuse, err = fuse.NewServer(answers, "/dev/fd/"+strconv.Itoa(fd), s.options())
+		err = s.connect(fd)
 	}
 	if err != nil {
 		unix.Close(s.dup)
@@ -104,6 +101,21 @@ func Mount(ctx context.Context, point string, fs *vfs.FS, o Options) (*Server, e
 		s.refuser = newRefuser(s.dup, o.Patience, o.Log)
 	}
 	return s, nil
+}
+
+// connect answers the kernel's INIT request on a device, and prepares the loop. go-fuse takes over the device.
+func (s *Server) connect(device int) (err error) {
+	var answers fuse.RawFileSystem = s.raw
+	if s.o.Squash != nil {
+		answers = &squash{s.raw, s.o.Squash}
+	}
+	if s.fuse, err = fuse.NewServer(answers, "/dev/fd/"+strconv.Itoa(device), s.options()); err != nil {
+		return err
+	}
+	protocol := fuse.NewProtocolServer(answers, s.options())
+	ended := sync.OnceFunc(func() { close(s.raw.disconnected) })
+	s.loop, err = newLoop(device, protocol, s.fuse.KernelSettings(), s.o.Log, ended)
+	return err
 }
 
 // attach mounts a device at point. It replaces a dead mount if there is one.
@@ -171,7 +183,8 @@ func (s *Server) Run(ctx context.Context) error {
 	served := make(chan struct{})
 	go func() {
 		defer close(served)
-		s.fuse.Serve()
+		s.loop.run()
+		s.fuse.Serve() // finds that the connection has ended, and closes the device
 	}()
 	looking, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var looks sync.WaitGroup

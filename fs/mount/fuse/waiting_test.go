@@ -5,6 +5,7 @@ package fuse
 import (
 	"bytes"
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -46,11 +47,17 @@ func lockers(t *testing.T, s *Server, n int) (holder int, ended chan error) {
 			ended <- err
 		}()
 	}
+	awaitLockers(t, n)
+	return holder, ended
+}
+
+// awaitLockers returns when the mount has n requests that wait for a lock.
+func awaitLockers(t *testing.T, n int) {
+	t.Helper()
 	until(t, "all requests to arrive", func() bool {
 		stacks := make([]byte, 4<<20)
 		return bytes.Count(stacks[:runtime.Stack(stacks, true)], []byte(".SetLkw(")) >= n
 	})
-	return holder, ended
 }
 
 func until(t *testing.T, what string, done func() bool) {
@@ -76,6 +83,37 @@ func TestWaitingRequestsHoldUpNoOthers(t *testing.T) {
 		if err := <-ended; err != nil {
 			t.Error(err)
 		}
+	}
+}
+
+// Quick requests of one thread make the mount serial. If its next request waits, other programs must be answered.
+func TestWaitingRequestInSerialMode(t *testing.T) {
+	s, _ := mountedWith(t, Options{}, func(d *fstest.Drive) { d.Meta.Machine().Subscribe(hears{d}) })
+	holder, _ := lockers(t, s, 0)
+	waiter, err := unix.Open(filepath.Join(s.Point(), "locked"), unix.O_RDWR|unix.O_CLOEXEC, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer unix.Close(waiter)
+	locked, unlocked := make(chan error, 1), make(chan error, 1)
+	go func() {
+		runtime.LockOSThread()
+		defer runtime.UnlockOSThread()
+		for range 20 * serialAfter {
+			_, _ = unix.Flistxattr(waiter, nil) // the kernel caches no answer to this
+		}
+		err := unix.Flock(waiter, unix.LOCK_EX)
+		for err == unix.EINTR {
+			err = unix.Flock(waiter, unix.LOCK_EX)
+		}
+		locked <- err
+	}()
+	awaitLockers(t, 1)
+	go func() { unlocked <- unix.Flock(holder, unix.LOCK_UN) }()
+	defer s.Unmount() // frees both calls if the test fails
+	until(t, "the lock", func() bool { return len(locked) > 0 })
+	if err := errors.Join(<-unlocked, <-locked); err != nil {
+		t.Error(err)
 	}
 }
 

@@ -1,0 +1,129 @@
+package fuse
+
+import (
+	"sync"
+	"unsafe"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/unix"
+)
+
+// Codes of requests in the kernel's protocol.
+const (
+	opForget      = 2
+	opRead        = 15
+	opWrite       = 16
+	opGetxattr    = 22
+	opListxattr   = 23
+	opReaddir     = 28
+	opInterrupt   = 36
+	opIoctl       = 39
+	opNotifyReply = 41
+	opBatchForget = 42
+	opReaddirPlus = 44
+)
+
+const (
+	headerBytes = 4096                       // more than any request or reply needs besides its data
+	smallBytes  = 4096 + headerBytes         // a page, a path, or an inode with its name
+	mediumBytes = 128<<10 + headerBytes      // a listing, an extended attribute, or a usual read
+	largeBytes  = requestBytes + headerBytes // the kernel refuses to read a request into less
+)
+
+var (
+	mediumBuffers = sync.Pool{New: func() any { return new([mediumBytes]byte) }}
+	largeBuffers  = sync.Pool{New: func() any { return new([largeBytes]byte) }}
+	exchanges     = sync.Pool{New: func() any { return new(exchange) }}
+)
+
+// exchange has the memory for one request and its reply. Thousands of requests may wait at once, so an exchange holds a
+// large buffer only while it has a large request or reply.
+type exchange struct {
+	request           []byte
+	large             *[largeBytes]byte // the memory of request; nil if smallIn suffices
+	smallIn, smallOut [smallBytes]byte
+}
+
+func newExchange() *exchange { return exchanges.Get().(*exchange) }
+
+func (x *exchange) release() { exchanges.Put(x) }
+
+// read waits for the next request. The caller must answer it.
+func (x *exchange) read(device int) error {
+	b := largeBuffers.Get().(*[largeBytes]byte)
+	n, err := unix.Read(device, b[:])
+	for err == unix.EINTR || err == unix.ENOENT { // ENOENT: the request's program was killed
+		n, err = unix.Read(device, b[:])
+	}
+	if err == nil && n > smallBytes {
+		x.request, x.large = b[:n], b
+		return nil
+	}
+	if err == nil {
+		x.request = x.smallIn[:copy(x.smallIn[:], b[:n])]
+	}
+	largeBuffers.Put(b)
+	return err
+}
+
+// as returns the request as the struct of its kind.
+func as[T any](x *exchange) *T { return (*T)(unsafe.Pointer(&x.request[0])) }
+
+// origin returns who sent the request. The kernel may send several direct transfers of one thread at once, and several
+// large ones when it reads ahead.
+func (x *exchange) origin() origin {
+	h := as[fuse.InHeader](x)
+	var size, flags uint32
+	switch h.Opcode {
+	case opRead:
+		size, flags = as[fuse.ReadIn](x).Size, as[fuse.ReadIn](x).Flags
+	case opWrite:
+		size, flags = as[fuse.WriteIn](x).Size, as[fuse.WriteIn](x).Flags
+	}
+	return origin{thread: h.Pid, bulk: size > mediumBytes || flags&unix.O_DIRECT != 0}
+}
+
+// replyBytes returns the most bytes that the reply can have.
+func (x *exchange) replyBytes() int {
+	var data uint32
+	switch as[fuse.InHeader](x).Opcode {
+	case opRead, opReaddir, opReaddirPlus:
+		data = as[fuse.ReadIn](x).Size
+	case opGetxattr, opListxattr:
+		data = as[fuse.GetXAttrIn](x).Size
+	case opIoctl:
+		data = as[fuse.IoctlIn](x).OutSize
+	}
+	return headerBytes + int(data)
+}
+
+// answer has protocol carry out the request, and writes the reply. Some kinds of requests get none.
+func (x *exchange) answer(device int, protocol *fuse.ProtocolServer) (err error) {
+	out := x.smallOut[:]
+	if need := x.replyBytes(); need > mediumBytes {
+		b := largeBuffers.Get().(*[largeBytes]byte)
+		defer largeBuffers.Put(b)
+		out = b[:]
+	} else if need > smallBytes {
+		b := mediumBuffers.Get().(*[mediumBytes]byte)
+		defer mediumBuffers.Put(b)
+		out = b[:]
+	}
+	n, st := protocol.HandleRequest([][]byte{x.request}, [][]byte{out})
+	if !st.Ok() { // without a reply, the program would wait for ever
+		h := (*fuse.OutHeader)(unsafe.Pointer(&out[0]))
+		*h = fuse.OutHeader{Length: uint32(unsafe.Sizeof(*h)), Status: -int32(st), Unique: as[fuse.InHeader](x).Unique}
+		n = int(h.Length)
+	}
+	if x.large != nil {
+		largeBuffers.Put(x.large)
+	}
+	x.request, x.large = nil, nil
+	if n == 0 {
+		return nil
+	}
+	for err = unix.EINTR; err == unix.EINTR; {
+		_, err = unix.Write(device, out[:n])
+	}
+	return err
+}

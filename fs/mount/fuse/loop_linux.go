@@ -1,0 +1,97 @@
+package fuse
+
+import (
+	"log/slog"
+	"runtime"
+	"time"
+	"unsafe"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/unix"
+)
+
+// loop reads the requests of a mount and writes the replies. go-fuse decodes and encodes them.
+type loop struct {
+	device   int
+	protocol *fuse.ProtocolServer
+	readers  *readers
+	log      *slog.Logger
+	ended    func()        // called, perhaps several times, when the connection has ended
+	done     chan struct{} // closed when the last worker has ended
+}
+
+// newLoop returns a loop for a device whose INIT request has already been answered.
+func newLoop(
+	device int, protocol *fuse.ProtocolServer, init *fuse.InitIn, log *slog.Logger, ended func(),
+) (*loop, error) {
+	// Repeat the INIT for protocol, because the layout of some requests depends on it.
+	request := unsafe.Slice((*byte)(unsafe.Pointer(init)), unsafe.Sizeof(*init))
+	if _, st := protocol.HandleRequest([][]byte{request}, [][]byte{make([]byte, smallBytes)}); !st.Ok() {
+		return nil, unix.Errno(st)
+	}
+	return &loop{
+		device: device, protocol: protocol, readers: newReaders(runtime.GOMAXPROCS(0)), log: log, ended: ended,
+		done: make(chan struct{}),
+	}, nil
+}
+
+// run answers requests until the connection has ended and the last request has been answered.
+func (l *loop) run() {
+	l.work()
+	<-l.done
+}
+
+// work is one worker. It reads and answers requests until the connection ends, or enough other workers read.
+func (l *loop) work() {
+	x := newExchange()
+	defer x.release()
+	for next := stepRead; next != stepEnd; {
+		if next == stepPoll {
+			l.readers.polled(l.poll())
+		}
+		if err := x.read(l.device); err != nil {
+			l.fail(err)
+			return
+		}
+		l.start(l.readers.received(x.origin()))
+		began := time.Now()
+		// ENOENT means that the program was killed, and no longer waits for the reply.
+		if err := x.answer(l.device, l.protocol); err != nil && err != unix.ENOENT {
+			l.log.Debug("the kernel refused a reply", "err", err)
+		}
+		next = l.readers.answered(time.Since(began))
+	}
+}
+
+// start starts another worker, the timer of the next check, or neither.
+func (l *loop) start(another, check bool) {
+	if another {
+		go l.work()
+	}
+	if check {
+		time.AfterFunc(stallCheck, func() { l.start(l.readers.check()) })
+	}
+}
+
+// poll reports whether a request arrives within pollFor. It does not sleep.
+func (l *loop) poll() bool {
+	device := [1]unix.PollFd{{Fd: int32(l.device), Events: unix.POLLIN}}
+	for began := time.Now(); time.Since(began) < pollFor; {
+		if n, _ := unix.Ppoll(device[:], &unix.Timespec{}, nil); n > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// fail ends a worker that cannot read.
+func (l *loop) fail(err error) {
+	if err == unix.ENODEV {
+		l.ended()
+	} else {
+		l.log.Error("cannot read a request of the kernel", "err", err)
+	}
+	if l.readers.failed() {
+		close(l.done)
+	}
+}
