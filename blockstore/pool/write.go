@@ -24,9 +24,9 @@ const slowLinkRate = 64 << 10
 
 // draft is an extent that is being written. A peer is in at most one of the lists "have" and "failed".
 //
-// The list "tried" serves the clean-up: unless the write succeeds at a peer in this list, the extent is deleted there
-// later. A peer that answers fault.Exist is not added to the list. That peer has a different extent with the same ID,
-// which must not be deleted.
+// A peer may have stored the extent although its answer never came. So the pool later deletes the extent from each
+// tried peer that did not acknowledge it. A peer that answers fault.Exist does not count as tried. That peer has a
+// different extent with the same ID, which must not be deleted.
 type draft struct {
 	extent blockstore.Extent
 	have   []cluster.PeerID // peers that have acknowledged it

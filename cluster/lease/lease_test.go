@@ -460,7 +460,7 @@ func TestStoppedLeaderAsksQuorumBeforeRelease(t *testing.T) {
 func TestJoinerNeedsADelegatedEntry(t *testing.T) {
 	tab := NewTable(0, nil, false)
 	tab.Committed(0, 7, 3)
-	if holders, ok := tab.DelegateRelease(8); !ok || len(holders) != 0 {
+	if holders, ok := tab.AllowShortcut(8); !ok || len(holders) != 0 {
 		t.Fatalf("waits for %v, %v", holders, ok)
 	}
 	h := NewHolder(true, 1)
@@ -472,7 +472,7 @@ func TestJoinerNeedsADelegatedEntry(t *testing.T) {
 	if l := grant(t, tab, h, id(1), moment, 7); len(l) != 1 {
 		t.Fatalf("not granted at 8: %+v", l)
 	}
-	if holders, _ := tab.DelegateRelease(9); len(holders) != 1 || holders[0] != (Awaited{id(1), 1}) {
+	if holders, _ := tab.AllowShortcut(9); len(holders) != 1 || holders[0] != (Awaited{id(1), 1}) {
 		t.Errorf("9 waits for %v", holders)
 	}
 }
@@ -480,7 +480,7 @@ func TestJoinerNeedsADelegatedEntry(t *testing.T) {
 func TestNoReleaseIsDelegatedDuringTheHoldOff(t *testing.T) {
 	tab := NewTable(0, []cluster.PeerID{id(1)}, false)
 	tab.Committed(0, 7, 3)
-	if _, ok := tab.DelegateRelease(8); ok {
+	if _, ok := tab.AllowShortcut(8); ok {
 		t.Error("entrusted during the hold-off")
 	}
 }

@@ -21,7 +21,7 @@ type Table struct {
 	ready       bool                    // the hold-off is over
 	termIndex   uint64                  // a committed index of this term; 0: none yet
 	commit      uint64
-	delegated   uint64 // highest index that another peer may release; see DelegateRelease
+	shortcut    uint64 // highest index that a proposer may release without the leader; see AllowShortcut
 	holders     map[cluster.PeerID]*holder
 	rounds      map[uint64]round // quorum rounds in progress, by number
 	round       uint64
@@ -45,8 +45,9 @@ type holder struct {
 	granted bool // has or may have a running lease of this number
 	end     time.Duration
 	seen    Seen
-	// The value of Table.delegated when the mount joined. Another peer may release that index without waiting for this
-	// mount. So the mount gets its first grant only after it has acknowledged that index.
+	// needs is the index that the mount must acknowledge before it gets its first grant. It is the value of
+	// Table.shortcut when the mount joined: proposers who took the shortcut before then do not know this mount, and
+	// will not wait for it.
 	needs   uint64
 	missing uint64        // the first committed index it has not acknowledged; 0: none
 	since   time.Duration // when missing got its value
@@ -125,7 +126,7 @@ func (t *Table) Reported(now time.Duration, from cluster.PeerID, r Report) {
 			t.renewals[from] = renewal{r.Lease, r.Seq, true}
 			return
 		}
-		h = &holder{lease: r.Lease, granted: r.Holding, end: now + Length + Slack, needs: t.delegated}
+		h = &holder{lease: r.Lease, granted: r.Holding, end: now + Length + Slack, needs: t.shortcut}
 		t.holders[from] = h
 		delete(t.stuck, from)
 	}
@@ -165,16 +166,16 @@ type Awaited struct {
 	Lease uint64
 }
 
-// DelegateRelease allows a distant proposer to release the entries up to index itself (see shortcut.go in package
-// raft). The entry at index must be of this term. DelegateRelease returns the holders that have not acknowledged the
+// AllowShortcut allows a distant proposer to release the entries up to index itself (see shortcut.go in package
+// raft). The entry at index must be of this term. AllowShortcut returns the holders that have not acknowledged the
 // entries yet, sorted. The proposer must wait for these holders, and for the commit. During the hold-off the holders
 // are not known, and ok is false.
-func (t *Table) DelegateRelease(index uint64) (holders []Awaited, ok bool) {
+func (t *Table) AllowShortcut(index uint64) (holders []Awaited, ok bool) {
 	ids, known := t.Holders()
 	if !known {
 		return nil, false
 	}
-	t.delegated = max(t.delegated, index)
+	t.shortcut = max(t.shortcut, index)
 	for _, id := range ids {
 		if t.Lacks(id, index) {
 			holders = append(holders, Awaited{id, t.holders[id].lease})

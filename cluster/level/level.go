@@ -20,8 +20,8 @@ const (
 	Levels uint32 = 2 // the log states the level of the cluster: state.SetLevel
 	// Stripes adds erasure coding: the ops Pack and MoveShard, layouts with parity in maps and directories.
 	Stripes uint32 = 3
-	// Absences adds the facts SetAbsence and Tell. From then on members are declared dead and draining, whose replicas
-	// the first release counts and later ones do not.
+	// Absences adds the facts SetAbsence and AddNotice. From this level on, members can be declared dead or draining.
+	// Their replicas then no longer count, which the first release would not know.
 	Absences uint32 = 4
 	// Balance adds the fact SetBalancing: the leader moves replicas and shards from full members to emptier ones.
 	Balance uint32 = 5

@@ -90,7 +90,7 @@ func (c *Core) sendConditions() {
 	t := &conditions{term: c.term, index: o.index, voters: slices.Clone(c.conf.state.GetVoters())}
 	if !c.table.Lacks(c.o.Self, o.index) {
 		var holders []lease.Awaited
-		holders, t.releases = c.table.DelegateRelease(o.index)
+		holders, t.releases = c.table.AllowShortcut(o.index)
 		for _, h := range holders {
 			t.holders = append(t.holders, holder{h.Peer.Raft(), h.Lease})
 		}

@@ -32,8 +32,8 @@ func (d *Driver) Read(ctx context.Context, obj Object, fn func(meta.View) error)
 	}
 }
 
-// ReadDelegated is like Read, for an object that is delegated to this mount. No other mount can change obj, so Own
-// waits only for the lease.
+// ReadDelegated is like Read, for an object that is delegated to this mount. No other mount can change obj, so
+// ReadDelegated waits only for the lease.
 func (d *Driver) ReadDelegated(ctx context.Context, obj Object, fn func() error) (valid time.Duration, err error) {
 	d.mu.Lock()
 	held := d.held // the end of the lease is checked after fn, to save one reading of the clock

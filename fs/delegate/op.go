@@ -25,8 +25,9 @@ func (m *Manager) ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result,
 	return m.do(ctx, op, m.metadata.ApplyUnreleased)
 }
 
-// ApplyUnder is like ApplyUnreleased, but applies op only within the given session. A local op skips that check. The
-// check protects against extents that were deleted with their session, and Begin prevents that deletion.
+// ApplyUnder is like ApplyUnreleased, but the log refuses op if the given session has ended. That matters for a commit,
+// because peers delete the uncommitted extents of an ended session. A local op needs no such check: it is in the
+// journal, and peers keep the extents of a session that has a journal.
 func (m *Manager) ApplyUnder(ctx context.Context, session uint64, op meta.Op) (meta.Result, error) {
 	return m.do(ctx, op, func(ctx context.Context, op meta.Op) (meta.Result, error) {
 		return m.metadata.ApplyUnder(ctx, session, op)

@@ -242,8 +242,8 @@ func (f *FS) resizeUnreleased(ctx context.Context, n *node, h *handle, s *meta.S
 				return 0, nil
 			}
 			// The journal may have a record with bytes of this file. After a crash, its replay would bring back bytes
-			// that this truncation removes. In a new directory File.Truncated replaces the record, provided that the
-			// pending changes fit into one. Otherwise commit the bytes first, which revokes the record.
+			// that this truncation removes. So commit the bytes first, which revokes the record. A file whose close may
+			// be delayed has a faster way: File.Truncated will write a new record without these bytes.
 			if !full && n.file.Recorded() && !(f.inNewDir(n) && n.file.Recordable()) {
 				fl = n.file.Take(writeback.How{})
 			}

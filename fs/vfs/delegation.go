@@ -179,8 +179,8 @@ func (f *FS) endDespiteNoSpace(ctx context.Context, n *node, err error) error {
 	return nil
 }
 
-// LoseDelegations is called when this mount has lost its lease, so the leader may have ended its delegations. Forfeit
-// marks all files as not delegated, and starts their flushes.
+// LoseDelegations marks all files as not delegated, and starts their flushes. Call it when this mount has lost its
+// lease, because the leader may then have ended its delegations.
 func (f *FS) LoseDelegations() {
 	for _, n := range f.pinAll() {
 		f.lockNode(n)

@@ -36,7 +36,7 @@ type ticket struct {
 	journal.Ticket
 }
 
-// lockNode locks n for a change of n.file, and returns the Moment that the methods of n.file need. unlockNode must
+// lockNode locks n for a change of n.file, and returns the context that the methods of n.file need. unlockNode must
 // follow.
 func (f *FS) lockNode(n *node) writeback.EventContext {
 	n.mu.Lock()

@@ -21,7 +21,7 @@ import (
 
 // A mount that has lost its lease may have lost its delegations: it flushes everything that it had delayed, and delays
 // nothing more.
-func TestForfeit(t *testing.T) {
+func TestLoseDelegations(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	ctx, cancel := context.WithCancel(bg)
 	var run sync.WaitGroup

@@ -213,7 +213,7 @@ func (f *File) start(fl *Flush) *Flush {
 	runs := fl.bytes.all()
 	fl.parts = newParts(cut(runs))
 	for i := len(f.flushes) - 1; i >= 0 && fl.after == nil; i-- {
-		if f.flushes[i].writes(fl.parts) {
+		if f.flushes[i].changesBaseOf(fl.parts) {
 			fl.after = f.flushes[i]
 		}
 	}

@@ -215,8 +215,9 @@ func (f *File) next(at EventContext, fl *Flush) Action {
 	return f.propose(at, fl)
 }
 
-// writes reports whether fl writes to a block that one of the parts writes in part.
-func (fl *Flush) writes(parts []*part) (yes bool) {
+// changesBaseOf takes the parts of a later flush. A part needs the old bytes of each block that it does not cover
+// completely. changesBaseOf reports whether fl may change such a block.
+func (fl *Flush) changesBaseOf(parts []*part) (yes bool) {
 	for _, x := range parts {
 		for _, off := range x.blocks {
 			fl.bytes.overlap(off, off+blockstore.Size, func(run) { yes = true })

@@ -157,9 +157,10 @@ func (o *outputs) fetch(ctx context.Context, t plane.Task, a OutputAsk) (doc Out
 			doc.Task = &x
 		}
 	}
-	if t.Attempt == 0 || t.ResultFrom != 0 && !t.Certain {
-		// There is no output to fetch. Either the task has not started, or it did not run at all because it reused the
-		// result of an earlier task. Without --cached (Certain), such an earlier task has printed nothing.
+	// A task may reuse the result of an earlier task instead of running. Unless --cached was given, it reuses only the
+	// results of tasks that printed nothing.
+	silent := t.ResultFrom != 0 && !t.Certain
+	if t.Attempt == 0 || silent { // there is no output to fetch
 		ended()
 		return doc, 0, nil
 	}

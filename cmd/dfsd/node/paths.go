@@ -110,8 +110,8 @@ func (in *inspector) at(ctx context.Context, path string, fn func(*meta.Image, m
 	}
 }
 
-// ours reports whether an inode is delegated to this daemon's own mount. After a Settle, the state then includes all of
-// its changes except unflushed ones.
+// ours reports whether an inode is delegated to this daemon's own mount. If so, the state has all its flushed changes
+// after a call of WaitLogged.
 func (in *inspector) ours(i meta.Inode) bool { return in.fs != nil && i.Grant == in.session.id.Load() }
 
 // ask makes a mount end its delegation of an inode. After nil, the caller should check the state again.

@@ -42,5 +42,5 @@ func (d *mounted) countUnsent() (u delegate.Unsent, err error) {
 	if err != nil {
 		return u, err
 	}
-	return delegate.UnsentIn(r, lefts, d.fs, skip) // Kept works without a mount, too
+	return delegate.UnsentIn(r, lefts, d.fs, skip) // needs no mount
 }

@@ -324,7 +324,7 @@ func (m *mount) kill() {
 	m.finish()
 }
 
-// has reports whether the log has the commit that a Taking record names.
+// has reports whether the log has the commit that an intent record names.
 func (m *mount) has(body []byte) bool {
 	p, err := writeback.ReadIntent(body)
 	if err != nil {
