@@ -128,6 +128,9 @@ const doomLook = 8 * DropMax
 func (a *apply) doom(n *node, old cuts, c cut) error {
 	all := n.Blocks + n.doomed
 	sum := func(from, to int64, ok func(record) bool) (blocks uint64, whole bool, err error) {
+		if from >= to { // a scan would step over all the records that were just dropped
+			return 0, true, nil
+		}
 		look := doomLook
 		err = scanRecords(a.tx, &n.Inode, from, func(rec record) bool {
 			if rec.Off >= to {
