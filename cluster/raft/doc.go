@@ -4,8 +4,8 @@
 // which packs many proposals into one entry. A majority of the voters syncs the entry, and every peer's state machine
 // (Machine) applies it. Each mount then makes its kernel drop the old state, and reports that to the leader. When all
 // mounts with a lease have done so, the leader releases the entry (package lease). Propose returns after the release.
-// ProposeApplied and ProposeLasting return earlier, as soon as the proposing peer has applied the entry. The fields
-// Session and Seq ensure that a Proposal is applied once, however often it was sent.
+// ProposeApplied returns earlier, as soon as the proposing peer has applied the entry. The fields Session and Seq
+// ensure that a Proposal is applied once, however often it was sent.
 //
 // There are two layers:
 //
@@ -13,9 +13,9 @@
 //     table of leases, the pending proposals and the membership. Events go in and Effects come out. It has no
 //     goroutine, clock, network or disk, so a simulator can run several Cores against each other and repeat a run
 //     exactly.
-//   - Group acts. The Core has no goroutine of its own. A goroutine that has an event, such as a received message,
-//     passes it to the Core and carries out the effects. That is called a turn, and only one turn runs at a time. In
-//     addition, one goroutine writes the log (package wal), one owns the Machine, and one drives the ticks.
+//   - Group acts. It passes events, such as received messages, to the Core, and carries out the effects. Handling one
+//     event is called a turn. Only one turn runs at a time, in the goroutine that brought the event. Group also has
+//     three goroutines of its own: one writes the log (package wal), one owns the Machine, and one drives the ticks.
 //
 // A peer sends a vote, or the acknowledgement of an entry, only after it has synced that vote or entry to its disk. A
 // leader sends entries to the followers while it is still writing them to its own log. A peer applies an entry only

@@ -26,8 +26,8 @@ func Ask(obj Object) *Question {
 // request began, so the state before it is a valid answer. Without this limit, a request could wait for ever on an
 // object that changes all the time.
 //
-// Two kinds of questions have no such limit, and wait for all changes. A question about bytes must, because the kernel
-// would cache the old pages. A question about a single name can afford it, because one name seldom changes.
+// A question about bytes has no such limit, because the kernel would cache the old pages. A question about a single
+// name has none either, because one name seldom changes.
 func (m *Core) fixSince(q *Question) {
 	if q.asked {
 		return
@@ -73,7 +73,9 @@ func (m *Core) Answer(q *Question) Decision {
 	d := Decision{At: m.applied, Cache: true}
 	if !m.canExpire && (obj.kind == entry || obj.kind == list) {
 		if at := m.dirs[obj.ino]; at != nil && at.pending > 0 {
-			d.Cache = false // new validities would keep Tick waiting for this directory
+			// This kernel cannot expire names on request, so a pending change waits until the cached names of the
+			// directory time out. Caching another name would prolong that wait.
+			d.Cache = false
 		}
 	}
 	return d

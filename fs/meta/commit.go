@@ -179,8 +179,9 @@ func (a *apply) firstOverlapping(n *node, from, to int64, limit int) (list []rec
 	return list, more, err
 }
 
-// retire frees the pieces that a synced commit replaced. The pieces replaced by an unsynced commit wait for Stable. A
-// commit whose bytes are all in the inode counts as synced, because the log has these bytes on disk.
+// retire frees the pieces that a commit replaced, if the new bytes are synced. Otherwise the old pieces are kept until
+// the peers have synced the new bytes, which the leader reports with a Stable op. A commit whose bytes are all in the
+// inode counts as synced, because the log has these bytes on disk.
 func (a *apply) retire(n *node, op Commit, replaced []Freed) error {
 	if _, placed := splitInline(op.Extents); op.Synced || len(placed) == 0 {
 		return a.freeAllBlocks(replaced)
@@ -195,8 +196,9 @@ func (a *apply) retire(n *node, op Commit, replaced []Freed) error {
 	return a.putUnsynced(n.Ino, sortPeers(peers), replaced)
 }
 
-// withoutReused returns the replaced pieces without the blocks that the new extents in list use, too. A commit may be
-// applied twice if its first outcome was unknown. The second time it replaces its own extents, and must not free them.
+// withoutReused returns the replaced pieces without the blocks that the new extents in list use, too. In rare cases a
+// mount cannot learn the outcome of a commit, and proposes it again. If the first proposal had succeeded, the second
+// one replaces its own extents, and must not free them.
 func withoutReused(replaced []Freed, list []extent.Extent) []Freed {
 	if len(replaced) == 0 {
 		return nil

@@ -35,15 +35,15 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs Refs, onView func(meta
 				return Attr{}, err
 			}
 		}
-		// While the inode is counted in refs, this request must not wait for a release, or it could deadlock. Suppose
-		// that another mount changes the inode. The release of that change waits until this kernel's cache is
-		// invalidated. The invalidation of a counted inode waits for this reply, because a reply that arrived after it
-		// would put the old attributes back. Therefore:
+		// Once the inode is in refs, this request must not wait for a release. Otherwise there could be a deadlock when
+		// another mount changes the inode. The release of that change waits until this kernel's cache is invalidated.
+		// And an inode in refs is invalidated only after this reply, because a later reply would put the old attributes
+		// back. Therefore:
 		//
-		//  1. Count the inode, and read without waiting.
-		//  2. If the read would have to wait, stop counting, wait, and go back to 1.
-		//  3. If the read would have to wait a second time, the loop might never end. So wait and read without
-		//     counting, count the inode afterwards, and do not let the kernel cache the reply.
+		//  1. Add the inode to refs, and read without waiting.
+		//  2. If the read would have to wait, remove the inode from refs, wait, and go back to 1.
+		//  3. If that happens a second time, the loop might never end. So wait and read first, and add the inode to
+		//     refs afterwards. The kernel must not cache that reply.
 		reading, uncounted := ctx, waits > 1
 		if refs != nil && !uncounted {
 			reading = noWait

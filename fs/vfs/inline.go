@@ -20,12 +20,12 @@ func (f *FS) inlines(size int64, w placement.Layout) bool {
 
 // inline carries out a Place action without any peer, if the file is small enough to live in its inode.
 func (f *FS) inline(ino meta.Ino, a writeback.Place) (p writeback.Placed, ok bool) {
-	if len(a.Lots) != 1 || !f.inlines(a.Size, a.Layout) {
+	if len(a.Payloads) != 1 || !f.inlines(a.Size, a.Layout) {
 		return p, false
 	}
-	e := extent.InInode(rand.Uint32(), string(a.Lots[0].Bytes()[:a.Size]))
-	p.Lots = [][]extent.Extent{{e}}
-	p.Notes = []blockstore.Note{f.note(ino, a.Lots[0], a.Session)}
+	e := extent.InInode(rand.Uint32(), string(a.Payloads[0].Bytes()[:a.Size]))
+	p.Payloads = [][]extent.Extent{{e}}
+	p.Notes = []blockstore.Note{f.note(ino, a.Payloads[0], a.Session)}
 	p.Since = f.blocks.Moment()
 	return p, true
 }

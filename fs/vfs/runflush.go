@@ -161,20 +161,20 @@ func (f *FS) look(ctx context.Context, ino meta.Ino, a writeback.Look) writeback
 	return l
 }
 
-// place writes lots to peers, several at once.
+// place stores the bytes of a flush on peers. It writes the payloads, which become extents, in parallel.
 func (f *FS) place(ctx context.Context, ino meta.Ino, a writeback.Place) writeback.Answer {
 	if p, ok := f.inline(ino, a); ok {
 		return p
 	}
 	p := writeback.Placed{
-		Lots: make([][]extent.Extent, len(a.Lots)), Notes: make([]blockstore.Note, len(a.Lots)),
+		Payloads: make([][]extent.Extent, len(a.Payloads)), Notes: make([]blockstore.Note, len(a.Payloads)),
 		Since: f.blocks.Moment(),
 	}
-	puts := make([]func() error, len(a.Lots))
-	for i, l := range a.Lots {
+	puts := make([]func() error, len(a.Payloads))
+	for i, l := range a.Payloads {
 		p.Notes[i] = f.note(ino, l, a.Session)
 		puts[i] = func() (err error) {
-			p.Lots[i], err = f.blocks.Write(ctx, l.Bytes(), p.Notes[i], a.Layout, a.Hard)
+			p.Payloads[i], err = f.blocks.Write(ctx, l.Bytes(), p.Notes[i], a.Layout, a.Hard)
 			return err
 		}
 	}
@@ -186,9 +186,9 @@ func (f *FS) place(ctx context.Context, ino meta.Ino, a writeback.Place) writeba
 	return p
 }
 
-// note returns the note that is stored with the extents of a lot. It says for which file, offset and session they were
-// written.
-func (f *FS) note(ino meta.Ino, l writeback.Lot, session uint64) blockstore.Note {
+// note returns the note that is stored with the extents of a payload. It says for which file, offset and session they
+// were written.
+func (f *FS) note(ino meta.Ino, l writeback.Payload, session uint64) blockstore.Note {
 	return blockstore.Note{Ino: uint64(ino), Off: l.Off(), Session: session, Time: int64(f.now())}
 }
 

@@ -129,10 +129,11 @@ func (f *FS) syncAll(ctx context.Context, n *node) error {
 	return nil
 }
 
-// unsynced returns the locations of committed bytes of n that may be unsynced. Normally it returns none if the state
-// lists no unsynced commit of the file. But the state also stops listing a commit whose bytes were lost, and the writer
-// must learn of that loss. So if this mount has written unsynced bytes (own is true), unsynced ignores the list and
-// returns all locations of the file.
+// unsynced returns the locations that an fsync of n must sync: all locations of the file, or none if the state says
+// that all its commits are settled.
+//
+// A settled commit is usually on disk, but it may also have lost its bytes in a power cut. The writer must learn of
+// such a loss. So if this mount has written unsynced bytes (own is true), unsynced always returns all locations.
 func (f *FS) unsynced(ctx context.Context, n *node, own bool) (st meta.Inode, at []placement.Location, err error) {
 	err = f.awaitNewest(ctx, func(v meta.View) (err error) {
 		if st, err = v.Stat(n.ino); err != nil {

@@ -9,8 +9,8 @@ import (
 	"dfs/fs/writeback"
 )
 
-// flushTogether flushes closed files, without waiting for releases. Files that need only one extent (one writeback.Lot)
-// are stored together, with one request to each peer.
+// flushTogether flushes closed files, without waiting for releases. Files that need only one extent (one
+// writeback.Payload) are stored together, with one request to each peer.
 func (f *FS) flushTogether(ctx context.Context, files []closedFile) {
 	var all []*flushRun
 	var slow []func() error
@@ -59,12 +59,12 @@ func (f *FS) flushTogether(ctx context.Context, files []closedFile) {
 	_ = inParallel(slow)
 }
 
-// placeTogether stores the bytes of all flushes that have only one lot, with one WriteAll for each layout. If WriteAll
-// fails, these flushes later store their bytes separately.
+// placeTogether stores the bytes of all flushes that have only one payload, with one WriteAll for each layout. If
+// WriteAll fails, these flushes later store their bytes separately.
 func (f *FS) placeTogether(ctx context.Context, all []*flushRun) {
 	shared := map[placement.Layout][]*flushRun{}
 	for _, t := range all {
-		if p, ok := t.next.(writeback.Place); ok && len(p.Lots) == 1 && !p.Hard {
+		if p, ok := t.next.(writeback.Place); ok && len(p.Payloads) == 1 && !p.Hard {
 			shared[p.Layout] = append(shared[p.Layout], t)
 		}
 	}
@@ -76,7 +76,7 @@ func (f *FS) placeTogether(ctx context.Context, all []*flushRun) {
 		data, notes := make([][]byte, len(some)), make([]blockstore.Note, len(some))
 		for i, t := range some {
 			p := t.next.(writeback.Place)
-			data[i], notes[i] = p.Lots[0].Bytes(), f.note(t.n.ino, p.Lots[0], p.Session)
+			data[i], notes[i] = p.Payloads[0].Bytes(), f.note(t.n.ino, p.Payloads[0], p.Session)
 		}
 		placed, err := f.blocks.WriteAll(ctx, data, notes, layout)
 		if err != nil {
@@ -84,7 +84,7 @@ func (f *FS) placeTogether(ctx context.Context, all []*flushRun) {
 		}
 		for i, t := range some {
 			f.step(t, writeback.Placed{
-				Lots: [][]extent.Extent{placed[i]}, Notes: notes[i : i+1], Since: since,
+				Payloads: [][]extent.Extent{placed[i]}, Notes: notes[i : i+1], Since: since,
 			})
 		}
 	}

@@ -82,12 +82,12 @@ func (l *lab) act(a Action) Answer {
 		return Looked{Index: 1, Inode: meta.Inode{Size: l.size}, Blocks: make([]extent.Extent, len(a.Partial(l.size)))}
 	case Place:
 		p := Placed{Since: 1}
-		for _, lot := range a.Lots {
+		for _, payload := range a.Payloads {
 			l.ids++
-			span := blockstore.Span{Extent: blockstore.ID{l.ids}, Count: uint32(len(lot.Bytes()) / blockstore.Size)}
+			span := blockstore.Span{Extent: blockstore.ID{l.ids}, Count: uint32(len(payload.Bytes()) / blockstore.Size)}
 			layout := placement.Location{Data: 1, Peers: []cluster.PeerID{peer}}
-			p.Lots = append(p.Lots, []extent.Extent{{Span: span, Location: layout}})
-			p.Notes = append(p.Notes, blockstore.Note{Off: lot.Off()})
+			p.Payloads = append(p.Payloads, []extent.Extent{{Span: span, Location: layout}})
+			p.Notes = append(p.Notes, blockstore.Note{Off: payload.Off()})
 		}
 		return p
 	case Sync:

@@ -32,13 +32,13 @@ type (
 	// Fetch: read the old bytes of blocks that are overwritten in part. Answer with Fetched.
 	Fetch struct{ Blocks []Old }
 
-	// Place: store bytes at peers, each Lot as extents of its own. Answer with Placed.
+	// Place: store bytes at peers, each Payload as extents of its own. Answer with Placed.
 	Place struct {
-		Lots    []Lot
-		Layout  placement.Layout
-		Hard    bool   // sync the extents before the answer
-		Session uint64 // the session that owns the extents until they are committed
-		Size    int64  // size of the file after the flush; a tiny file may be stored in its inode
+		Payloads []Payload
+		Layout   placement.Layout
+		Hard     bool   // sync the extents before the answer
+		Session  uint64 // the session that owns the extents until they are committed
+		Size     int64  // size of the file after the flush; a tiny file may be stored in its inode
 	}
 
 	// Sync: sync the extents at these locations, which were stored after the timestamp Since. Answer with Synced.
@@ -99,12 +99,12 @@ type (
 	// Fetched answers Fetch: every Old.Block is filled, except those of blocks that were freed or moved meanwhile.
 	Fetched struct{ Missed []int64 } // their offsets
 
-	// Placed answers Place. Err may concern some lots only.
+	// Placed answers Place. Err may concern some payloads only.
 	Placed struct {
-		Lots  [][]extent.Extent // of each lot, covering it in order, with offsets from its start; nil if it failed
-		Notes []blockstore.Note // with which they were stored
-		Since uint64            // vfs.Syncer.Moment from before the extents were stored
-		Err   error
+		Payloads [][]extent.Extent // for each payload, in order, with offsets from its start; nil if it failed
+		Notes    []blockstore.Note // with which they were stored
+		Since    uint64            // vfs.Syncer.Moment from before the extents were stored
+		Err      error
 	}
 
 	// Synced answers Sync.
@@ -199,7 +199,7 @@ func (f *File) next(at EventContext, fl *Flush) Action {
 	if len(t.old) > 0 {
 		return Fetch{t.old}
 	}
-	if ls := lots(fl.parts); len(ls) > 0 {
+	if ls := payloads(fl.parts); len(ls) > 0 {
 		size := max(t.base.inode.Size+int64(len(fl.tail)), fl.end)
 		return Place{ls, t.base.inode.Layout, fl.sync && len(ls) == 1, t.base.session, size}
 	}
@@ -297,15 +297,15 @@ func (fl *Flush) fetched(a Fetched) error {
 	return nil
 }
 
-// place records the extents of lots.
+// place records the extents of payloads.
 func (fl *Flush) place(p Placed) error {
 	t := &fl.try
 	again := false
 	for _, x := range fl.parts {
 		again = again || x.extents != nil
 	}
-	ls := lots(fl.parts)
-	for i, es := range p.Lots {
+	ls := payloads(fl.parts)
+	for i, es := range p.Payloads {
 		if es == nil {
 			continue
 		}

@@ -35,17 +35,17 @@ func (a *attempt) isDone() bool {
 	}
 }
 
-// reconcile compares the attempts that run here with there, the list of attempts in the replicated state. It starts the
-// listed attempts of this peer's session, stops the cancelled ones, and kills attempts that are not listed.
+// reconcile compares the attempts that run on this machine with the list of attempts in the replicated state. It starts
+// the listed attempts of this peer's session, stops the cancelled ones, and kills attempts that are not listed.
 //
 // If fresh is false, the list comes from the local replica, and may be too old to contain an attempt that has just
 // started. In that case reconcile kills nothing. It returns false if it finds an unlisted attempt, and the caller must
 // call it again with a fresh list.
-func (w *Worker) reconcile(ctx context.Context, there []plane.Attempt, fresh bool) bool {
+func (w *Worker) reconcile(ctx context.Context, listed []plane.Attempt, fresh bool) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	known := map[uint64]bool{}
-	for _, a := range there {
+	for _, a := range listed {
 		if a.Session != w.session || w.session == 0 {
 			continue
 		}

@@ -105,7 +105,9 @@ func (s *store) ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, e
 // ApplyUnder implements vfs.Proposer.
 func (s *store) ApplyUnder(ctx context.Context, session uint64, op meta.Op) (meta.Result, error) {
 	propose := s.group.ProposeApplied
-	if _, ok := op.(meta.Commit); ok { // a commit must not be repeated: it could replace newer bytes of other mounts
+	// After a time-out, a flush must learn whether its commit has happened. If it simply committed again, it could
+	// overwrite newer bytes of another mount. ProposeLasting lets it ask for the outcome later.
+	if _, ok := op.(meta.Commit); ok {
 		propose = s.group.ProposeLasting
 	}
 	return s.apply(ctx, session, op, func(ctx context.Context, body []byte) ([]byte, error) {

@@ -193,23 +193,23 @@ func blockAt(list extent.Map, off int64) extent.Extent {
 func (m *mount) place(a writeback.Place) writeback.Answer {
 	p := writeback.Placed{Since: m.disk.restarts + 1}
 	if m.o.Tiny && a.Size <= extent.InlineMax {
-		e := extent.InInode(m.r.Uint32(), string(a.Lots[0].Bytes()[:a.Size]))
-		p.Lots, p.Notes = [][]extent.Extent{{e}}, make([]blockstore.Note, 1)
+		e := extent.InInode(m.r.Uint32(), string(a.Payloads[0].Bytes()[:a.Size]))
+		p.Payloads, p.Notes = [][]extent.Extent{{e}}, make([]blockstore.Note, 1)
 		m.report.Inline++
 		return p
 	}
-	for _, l := range a.Lots {
+	for _, l := range a.Payloads {
 		p.Notes = append(p.Notes, blockstore.Note{Off: l.Off()})
 		if m.unlucky(8) {
 			p.Err = fault.NoSpace
-			p.Lots = append(p.Lots, nil)
+			p.Payloads = append(p.Payloads, nil)
 			continue
 		}
 		session := a.Session
 		if m.o.Break == KeepPlaces {
 			session = m.session
 		}
-		p.Lots = append(p.Lots, m.disk.put(l.Bytes(), session, a.Hard))
+		p.Payloads = append(p.Payloads, m.disk.put(l.Bytes(), session, a.Hard))
 	}
 	return p
 }

@@ -2,8 +2,8 @@
 //
 // A Daemon proposes ops, answers questions and reports changes. cmd/dfsd/node implements it, and offers it with Serve
 // on the unix socket DATA/machine.sock (mode 0600). The sidecar connects with Dial. Ops and questions are HTTP requests
-// in the encoding of package plane. Changes arrive as lines of one endless HTTP answer. If a follower may have missed
-// changes, it is told that everything has changed. So waiting clients never have to poll.
+// in the encoding of package plane. Changes arrive as lines of one endless HTTP answer. If the sidecar may have missed
+// some changes, the daemon tells it that everything has changed. So waiting clients never have to poll.
 package link
 
 import (

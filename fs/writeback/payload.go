@@ -16,16 +16,16 @@ const gatherBelow = 64 << 10
 // part is a piece with its state during a flush. A part is first placed (stored at peers), and then committed.
 type part struct {
 	piece
-	blocks    []int64          // offsets of the blocks that the piece writes only in part
-	edges     []meta.Edge      // the existing blocks from which these are completed; the commit checks them
-	old       map[int64][]byte // the existing bytes of the partial blocks, by offset
-	oldBlocks []oldBlock       // for each partial block: the existing block when the part was built
-	now       []extent.Extent  // for each partial block: the existing block now; set only within Flush.look
-	extents   []extent.Extent  // nil until placed
-	sameLot   []*part          // parts that were placed in the same lot, including this one
-	session   uint64           // in which it was placed
-	since     uint64           // moment before it was placed
-	committed bool
+	blocks      []int64          // offsets of the blocks that the piece writes only in part
+	edges       []meta.Edge      // the existing blocks from which these are completed; the commit checks them
+	old         map[int64][]byte // the existing bytes of the partial blocks, by offset
+	oldBlocks   []oldBlock       // for each partial block: the existing block when the part was built
+	now         []extent.Extent  // for each partial block: the existing block now; set only within Flush.look
+	extents     []extent.Extent  // nil until placed
+	samePayload []*part          // parts that were placed in the same payload, including this one
+	session     uint64           // in which it was placed
+	since       uint64           // moment before it was placed
+	committed   bool
 }
 
 func newParts(pieces []piece) []*part {
@@ -38,17 +38,17 @@ func newParts(pieces []piece) []*part {
 	return out
 }
 
-// Lot is the bytes that are stored as one extent: one large part, or several small parts in a row. It has at most
+// Payload is the bytes that are stored as one extent: one large part, or several small parts in a row. It has at most
 // WindowBytes.
-type Lot struct {
+type Payload struct {
 	parts []*part
 	size  int64
 }
 
-// lots gathers the parts that are not placed yet.
-func lots(parts []*part) []Lot {
-	var out []Lot
-	open := -1 // the lot that may still grow
+// payloads gathers the parts that are not placed yet.
+func payloads(parts []*part) []Payload {
+	var out []Payload
+	open := -1 // the payload that may still grow
 	for _, x := range parts {
 		if x.extents != nil {
 			continue
@@ -59,7 +59,7 @@ func lots(parts []*part) []Lot {
 			out[open].size += x.n
 			continue
 		}
-		out = append(out, Lot{parts: []*part{x}, size: x.n})
+		out = append(out, Payload{parts: []*part{x}, size: x.n})
 		if small {
 			open = len(out) - 1
 		}
@@ -67,8 +67,8 @@ func lots(parts []*part) []Lot {
 	return out
 }
 
-// Bytes returns the blocks of the lot. They may be the flush's own memory.
-func (l Lot) Bytes() []byte {
+// Bytes returns the blocks of the payload. They may be the flush's own memory.
+func (l Payload) Bytes() []byte {
 	if len(l.parts) == 1 {
 		return l.parts[0].fill(l.parts[0].old)
 	}
@@ -81,20 +81,20 @@ func (l Lot) Bytes() []byte {
 	return data
 }
 
-// Off returns the offset for the note of the lot's extents.
-func (l Lot) Off() int64 {
+// Off returns the offset for the note of the payload's extents.
+func (l Payload) Off() int64 {
 	if len(l.parts) > 1 {
 		return l.parts[0].off | blockstore.Gathered
 	}
 	return l.parts[0].off
 }
 
-// placed gives each part its share of es, the extents of the lot. es covers the lot in order, with offsets relative to
-// the lot's start.
-func (l Lot) placed(es []extent.Extent, session, since uint64) {
+// placed gives each part its share of es, the extents of the payload. es covers the payload in order, with offsets
+// relative to the payload's start.
+func (l Payload) placed(es []extent.Extent, session, since uint64) {
 	from := int64(0)
 	for _, x := range l.parts {
-		x.sameLot, x.session, x.since = l.parts, session, since
+		x.samePayload, x.session, x.since = l.parts, session, since
 		x.extents = make([]extent.Extent, 0, 1)
 		end := from + x.n
 		for len(es) > 0 {
@@ -166,11 +166,12 @@ func (x *part) build(size int64) (read []Old) {
 }
 
 // unplaceLots marks the parts for which "again" returns true, so that they are stored again. The other parts of their
-// lots are stored again, too, so that the old extent can be deleted as a whole. Otherwise its unused blocks would never
-// be freed. If a part of the lot is already committed, the old extent must stay anyway, and the other parts keep it.
+// payloads are stored again, too, so that the old extent can be deleted as a whole. Otherwise its unused blocks would
+// never be freed. If a part of the payload is already committed, the old extent must stay anyway, and the other parts
+// keep it.
 func unplaceLots(parts []*part, again func(*part) bool) {
 	for _, x := range parts {
-		if again(x) || slices.ContainsFunc(x.sameLot, again) && !slices.ContainsFunc(x.sameLot, isCommitted) {
+		if again(x) || slices.ContainsFunc(x.samePayload, again) && !slices.ContainsFunc(x.samePayload, isCommitted) {
 			x.extents = nil
 		}
 	}
