@@ -1,5 +1,5 @@
-// Package pool distributes extents over the stores of many peers. It cuts written bytes into extents, lets placement
-// choose their peers, writes all replicas in parallel, and reads from the best replica that answers.
+// Package pool distributes extents over the stores of many peers. It cuts written bytes into extents, lets
+// cluster/placement choose their peers, writes all replicas in parallel, and reads from the best replica that answers.
 //
 // A write makes one pass over the data to compute checksums, and sends one request to each peer, however many extents
 // go there. It copies data only to encrypt it. A read sends one request and stores the answer directly in the caller's
@@ -30,16 +30,16 @@ import (
 type Options struct {
 	Self cluster.PeerID
 
-	// View returns the current view of the members. The pool replaces latency, errors and bytes in flight with its
-	// own measurements, so these need not be current.
+	// View returns the current view of the members. The peers' latencies, error rates and bytes in flight need not be
+	// current, because the pool replaces them with its own measurements.
 	View func() cluster.View
 
 	// Store returns the store of a peer, this one included, or nil if there is no such peer. Every call of a store
 	// must return soon after its context has ended. The pool waits for that, because the caller owns the bytes.
 	Store func(cluster.PeerID) blockstore.Store
 
-	// OnBad is called for a replica that should exist and is missing (fault.NotExist) or rotten (fault.Corrupt). It
-	// must not block.
+	// OnBad is called for a replica that should exist and is missing (fault.NotExist) or fails its checksum
+	// (fault.Corrupt). It must not block.
 	OnBad func(peer cluster.PeerID, s blockstore.Span, kind fault.Kind)
 
 	// Silent reports whether a peer does not answer pings. A write or sync that can do without such a peer does not
@@ -50,28 +50,32 @@ type Options struct {
 	// directly. nil: no peer is relayed.
 	Relayed func(cluster.PeerID) bool
 
-	// Answers reports whether a peer answers this one now. After a partition has ended, View may regard a live peer as
-	// dead for some more seconds. So the pool calls Answers for the dead peers of a view. nil: no dead peer answers.
+	// Answers reports whether a peer can be reached right now. After a network partition has ended, gossip may list a
+	// live peer as dead for some more seconds. So the pool calls Answers for each peer that is listed as dead, and uses
+	// the peer if the result is true. nil: always false.
 	Answers func(cluster.PeerID) bool
 
-	// Named protects replicas from the clean-up after a failed put (see Stray). It reports for each stray whether a
-	// file's map refers to its extent, in a state no older than the call. If so, the pool keeps the stray, because
-	// repair may be creating a replica on the same peer. nil: always false.
+	// Named is called before the pool deletes strays: replicas that a failed put may have left on a peer. It reports
+	// for each stray whether a file's map refers to the stray's extent. It must use a state that is at least as new as
+	// the call. The pool keeps such a stray, because fs/repair may have chosen the same peer for a real replica of that
+	// extent. nil: always false.
 	Named func(ctx context.Context, strays []Stray) ([]bool, error)
 
-	// Ask tells another peer to fetch a replica itself, by calling its Pull. nil: all copies pass through this peer.
+	// Ask tells another peer to fetch a replica directly from a peer that has one. The other peer does so with
+	// Pool.Pull. nil: all copies pass through this peer.
 	Ask func(ctx context.Context, to cluster.PeerID, o Order) error
 
 	Keys Keys // nil: extents are not encrypted
 
-	// PutTimeout is the time limit of one put. The time to send the peer's queued bytes at 16 MiB/s is added. If no
-	// other peer could take the bytes, the put instead continues as long as the transfer makes progress. Default 1 s.
+	// PutTimeout is the basic time limit of a put, which is one request that stores extents on one peer. The pool adds
+	// the time that the bytes queued for that peer need at 16 MiB/s. If no other peer could take the extents, a slower
+	// put is allowed to continue as long as it makes progress. Default 1 s.
 	PutTimeout  time.Duration
 	GetTimeout  time.Duration // for one get; default 1 s, about one lease
 	SyncTimeout time.Duration // for one sync; default 10 s
-	ForgetAfter time.Duration // how long a put of unknown outcome may still arrive; default 5 s
-	Tries       int           // attempts to choose peers for one write; default 3
-	Bytes       int64         // most bytes being written, copied or hedged at once; default 64 MiB
+	ForgetAfter time.Duration // wait before deleting the extents of a failed put; default 5 s
+	Tries       int           // most rounds in which one write chooses peers; default 3
+	Bytes       int64         // most bytes in writes, copies and second read requests; default 64 MiB
 
 	Random io.Reader        // for ids and the policies' random choices; default crypto/rand
 	Now    func() time.Time // default time.Now
@@ -90,8 +94,8 @@ type Piece struct {
 type Pool struct {
 	o     Options
 	bytes *semaphore.Weighted
-	// rebuilding limits the bytes of shards that are read to rebuild others. It is separate from bytes, because a
-	// caller of Copy already holds a part of that budget.
+	// rebuilding limits the bytes of shards that are read to rebuild lost shards. It is a second semaphore, because
+	// Copy rebuilds shards while it holds a part of the first one. Waiting for the first one again could deadlock.
 	rebuilding *semaphore.Weighted
 
 	mu     sync.Mutex // guards the fields below
@@ -102,7 +106,7 @@ type Pool struct {
 	starts starts
 }
 
-// New returns a Pool. Run must run to delete the extents of failed writes.
+// New returns a Pool. The caller must start Pool.Run, which deletes the extents of failed writes.
 func New(o Options) *Pool {
 	def := func(d *time.Duration, v time.Duration) {
 		if *d == 0 {
@@ -162,7 +166,7 @@ func (p *Pool) Plan(w placement.Layout, blocks uint32) ([]cluster.PeerID, placem
 	return p.Policy(w, nil).Pick(v, target(w, &v), blocks, nil)
 }
 
-// Delete removes blocks at one peer. Absent ones are no error.
+// Delete removes blocks at one peer. It is no error if the peer does not have them.
 func (p *Pool) Delete(ctx context.Context, peer cluster.PeerID, s ...blockstore.Span) error {
 	store := p.o.Store(peer)
 	if store == nil {
@@ -173,7 +177,7 @@ func (p *Pool) Delete(ctx context.Context, peer cluster.PeerID, s ...blockstore.
 	return fault.Wrap("pool delete", store.Delete(ctx, s...))
 }
 
-// Policy returns the placement policy of w, for extents that already have replicas on the given peers.
+// Policy returns the policy that chooses peers under the layout w. The given peers already have replicas of the extent.
 func (p *Pool) Policy(w placement.Layout, have []cluster.PeerID) placement.Policy {
 	p.mu.Lock()
 	rng := mathrand.New(mathrand.NewPCG(p.rng.Uint64(), p.rng.Uint64()))
@@ -181,7 +185,7 @@ func (p *Pool) Policy(w placement.Layout, have []cluster.PeerID) placement.Polic
 	return placement.New(placement.Options{Name: w.PolicyName(), Zones: int(w.Zones), Have: have}, rng)
 }
 
-// target returns the number of replicas that w asks for, given the members in v.
+// target returns the number of replicas that the layout w asks for, given the members in v.
 func target(w placement.Layout, v *cluster.View) int {
 	members := 0
 	for i := range v.Peers {

@@ -15,7 +15,7 @@ import (
 	"dfs/cluster/placement"
 )
 
-// putRate is in bytes a second. A put is late if its peer accepts the queued bytes at less than this rate.
+// putRate is in bytes a second. The time limit of a put assumes that a peer accepts bytes at least this fast.
 const putRate = 16 << 20
 
 // slowLinkRate is the rate of the slowest usable link, in bytes a second. It replaces putRate when the peer is the only
@@ -24,9 +24,9 @@ const slowLinkRate = 64 << 10
 
 // draft is an extent that is being written. A peer is in at most one of the lists "have" and "failed".
 //
-// A peer may have stored the extent although its answer never came. So the pool later deletes the extent from each
-// tried peer that did not acknowledge it. A peer that answers fault.Exist does not count as tried. That peer has a
-// different extent with the same ID, which must not be deleted.
+// A peer may have stored the extent although its answer never came. So the list "tried" has every peer that was sent
+// the extent, and the pool later deletes the extent from those that did not acknowledge it. A peer that answers
+// fault.Exist is left out of that list. It has a different extent with the same ID, which must not be deleted.
 type draft struct {
 	extent blockstore.Extent
 	have   []cluster.PeerID // peers that have acknowledged it
@@ -37,20 +37,20 @@ type draft struct {
 
 // Write stores data as extents of at most w.Unit() blocks. The length of data must be a positive multiple of
 // blockstore.Size. It returns the extents in order; together they cover data. Each extent is on at least one peer and
-// survives a crash of that peer's process. After a Sync the extent also survives a crash of the machine. If a peer
+// survives a crash of that peer's process. After Pool.Sync the extent also survives a crash of the machine. If a peer
 // fails or is late, Write tries another peer, in at most Options.Tries rounds. An extent that still has too few
 // replicas after these rounds is marked as Degraded. A peer that did not answer is not listed in the location.
 //
-// After an error no extent counts as written, and Run deletes the replicas that were stored. The error is fault.NoSpace
-// when no peer may take an extent, and fault.Unreachable when the chosen peers did not answer. Write makes replicas
-// even if w asks for erasure coding; fs/repair converts them later. The caller owns data and must not change it before
-// Write has returned.
+// After an error no extent counts as written, and the replicas that were stored are deleted in the background
+// (Pool.Run). The error is fault.NoSpace when no peer may take an extent, and fault.Unreachable when the chosen peers
+// did not answer. Write makes replicas even if the layout w asks for erasure coding; fs/repair converts them later. The
+// caller owns data and must not change it before Write has returned.
 func (p *Pool) Write(ctx context.Context, data []byte, note blockstore.Note, w placement.Layout) ([]Piece, error) {
 	return singleBuffer(p.write(ctx, [][]byte{data}, []blockstore.Note{note}, w, writeMode{}))
 }
 
 // WriteAll is like Write, for several buffers. Each buffer gets its own extents and its own note. Each peer gets one
-// request for all buffers. After an error no buffer was written.
+// request for all buffers. After an error, none of the buffers counts as written.
 func (p *Pool) WriteAll(
 	ctx context.Context, data [][]byte, notes []blockstore.Note, w placement.Layout,
 ) ([][]Piece, error) {
@@ -58,14 +58,15 @@ func (p *Pool) WriteAll(
 }
 
 // WriteSynced is like Write, but the peers also sync the extents, in the same requests. The time limit of each request
-// is longer by Options.SyncTimeout. A dead peer usually does not cost that time, because its connection breaks earlier.
+// is longer by Options.SyncTimeout. A write to a dead peer usually fails long before that limit, because the connection
+// breaks.
 func (p *Pool) WriteSynced(
 	ctx context.Context, data []byte, note blockstore.Note, w placement.Layout,
 ) ([]Piece, error) {
 	return singleBuffer(p.write(ctx, [][]byte{data}, []blockstore.Note{note}, w, writeMode{sync: true}))
 }
 
-// WriteKeepingFree is like Write, but does not use the disk space that placement.KeepFree reserves on each peer.
+// WriteKeepingFree is like Write, but leaves a reserve of disk space free on each peer (placement.KeepFree).
 func (p *Pool) WriteKeepingFree(
 	ctx context.Context, data []byte, note blockstore.Note, w placement.Layout,
 ) ([]Piece, error) {
@@ -73,7 +74,7 @@ func (p *Pool) WriteKeepingFree(
 }
 
 // WriteTo stores data as one extent on exactly these peers, and syncs it there. If one of them fails, nothing counts as
-// written, and Run deletes the replicas that were stored.
+// written, and the replicas that were stored are deleted in the background (Pool.Run).
 func (p *Pool) WriteTo(ctx context.Context, data []byte, note blockstore.Note, peers []cluster.PeerID) (Piece, error) {
 	if n := len(data); n == 0 || n%blockstore.Size != 0 || n > blockstore.MaxBlocks*blockstore.Size || len(peers) == 0 {
 		return Piece{}, fault.New("pool write", fault.Invalid, "%d bytes for %d peers", n, len(peers))
@@ -183,7 +184,7 @@ func (p *Pool) cut(
 	return drafts, nil
 }
 
-// newID returns a unique id for the current millisecond.
+// newID returns a new extent ID: the current time in milliseconds, followed by random bytes.
 func (p *Pool) newID() (blockstore.ID, error) {
 	var id blockstore.ID
 	binary.BigEndian.PutUint64(id[:8], uint64(p.o.Now().UnixMilli())<<16)
@@ -193,8 +194,9 @@ func (p *Pool) newID() (blockstore.ID, error) {
 	return id, nil
 }
 
-// place tries to store every draft on as many peers as w requests, and returns that number. Each round chooses peers
-// for the missing replicas and sends to them. place fails if some draft is on no peer after the last round.
+// place stores the new extents (drafts) on peers. It returns the number of replicas that the layout w asks for, even if
+// it has made fewer. It works in rounds. Each round chooses peers for the missing replicas and sends to them. It fails
+// if an extent has no replica at all after the last round.
 func (p *Pool) place(ctx context.Context, drafts []*draft, w placement.Layout, m writeMode) (want int, err error) {
 	var causes []error
 	for try := range p.o.Tries {
@@ -202,15 +204,17 @@ func (p *Pool) place(ctx context.Context, drafts []*draft, w placement.Layout, m
 		if m.keepFree {
 			v = placement.KeepFree(v)
 		}
-		var missing bool
-		if want, missing, err = p.pick(v, drafts, w); err != nil {
+		var anyChosen bool
+		if want, anyChosen, err = p.pick(v, drafts, w); err != nil {
 			causes = append(causes, err)
 		}
-		if !missing {
+		if !anyChosen {
 			break
 		}
 		if try == p.o.Tries-1 {
-			v.Peers = nil // no round follows, so putAll must see no alternative peers, and wait even for silent ones
+			// putAll gives up early on a slow or silent peer if v lists another peer that the next round could try.
+			// This is the last round, so hide the other peers.
+			v.Peers = nil
 		}
 		failed := p.putAll(ctx, v, drafts, m.sync)
 		causes = append(causes, failed...)
@@ -233,10 +237,10 @@ func (p *Pool) place(ctx context.Context, drafts []*draft, w placement.Layout, m
 	return want, fault.Because("pool write", kind, errors.Join(causes...))
 }
 
-// pick chooses this round's peers for every draft that lacks replicas. It counts each draft's bytes as in flight, so
-// that the following drafts spread over other peers. missing reports whether there is anything to send. The error says
-// why some draft got no peer.
-func (p *Pool) pick(v cluster.View, drafts []*draft, w placement.Layout) (want int, missing bool, err error) {
+// pick chooses this round's peers for every draft that lacks replicas. It adds each draft's size to the load of the
+// chosen peers in v, so that the following drafts spread over other peers. It returns the number of replicas that the
+// layout w asks for, and whether it has chosen any peer. If it found no peer for some draft, the error says why.
+func (p *Pool) pick(v cluster.View, drafts []*draft, w placement.Layout) (want int, anyChosen bool, err error) {
 	want = target(w, &v)
 	first := p.Policy(w, nil)
 	for _, d := range drafts {
@@ -250,7 +254,7 @@ func (p *Pool) pick(v cluster.View, drafts []*draft, w placement.Layout) (want i
 		}
 		blocks, n := uint32(len(d.extent.Sums)), want-len(d.have)
 		picked, _, e := policy.Pick(v, n, blocks, slices.Concat(d.have, d.failed))
-		if e != nil && len(d.have) == 0 { // a peer that often fails is better than none
+		if e != nil && len(d.have) == 0 { // no replica yet, so also accept peers with many recent errors
 			for i := range v.Peers {
 				v.Peers[i].Errors = 0
 			}
@@ -264,17 +268,18 @@ func (p *Pool) pick(v cluster.View, drafts []*draft, w placement.Layout) (want i
 			err = e
 			continue
 		}
-		d.next, missing = picked, true
+		d.next, anyChosen = picked, true
 		for _, id := range picked {
 			v.Find(id).InFlight += int64(len(d.extent.Data))
 		}
 	}
-	return want, missing, err
+	return want, anyChosen, err
 }
 
 // putAll sends every draft to the peers chosen for it, one request for each peer. It records which peers have each
 // draft, and returns the failures once every request was answered or given up. If a peer stops answering pings, putAll
-// soon gives up its request, unless that peer is the only choice for a draft (isOnlyChoice).
+// soon gives up its request. But it keeps waiting if one of the peer's drafts has no replica yet, and no other peer
+// could take that draft.
 func (p *Pool) putAll(ctx context.Context, v cluster.View, drafts []*draft, withSync bool) (failed []error) {
 	byPeer := map[cluster.PeerID][]*draft{}
 	for _, d := range drafts {
@@ -286,7 +291,7 @@ func (p *Pool) putAll(ctx context.Context, v cluster.View, drafts []*draft, with
 	for peer, ds := range byPeer {
 		onlyChoice[peer] = isOnlyChoice(v, peer, ds)
 	}
-	var mu sync.Mutex // guards the drafts and failed
+	var mu sync.Mutex // guards the drafts and the list of failures
 	var wg sync.WaitGroup
 	one := func(peer cluster.PeerID, ds []*draft) {
 		putCtx, letGo := ctx, func() {}
@@ -333,7 +338,8 @@ func isOnlyChoice(v cluster.View, peer cluster.PeerID, ds []*draft) bool {
 	})
 }
 
-// put sends drafts to one peer. With onlyChoice, the peer is the only choice for a draft, and put waits longer.
+// put sends drafts to one peer. onlyChoice says that no other peer could take one of the drafts. The request may then
+// continue as long as the transfer makes progress.
 func (p *Pool) put(ctx context.Context, peer cluster.PeerID, ds []*draft, withSync, onlyChoice bool) error {
 	store := p.o.Store(peer)
 	if store == nil {
@@ -383,13 +389,13 @@ func (p *Pool) putExtents(
 	return fault.Wrap("pool put to "+peer.Short(), err)
 }
 
-// transferTime returns how long bytes take at rate bytes a second.
+// transferTime returns how long it takes to send so many bytes. The rate is in bytes a second.
 func transferTime(rate float64, bytes int64) time.Duration {
 	return time.Duration(float64(bytes) / rate * float64(time.Second))
 }
 
-// classifyError gives err a definite kind. The kind is fault.Canceled if the caller's context has ended, and
-// fault.Timeout if only the pool's own time limit has passed.
+// classifyError tells why a request failed, if a context was the reason. It wraps err with the kind fault.Canceled if
+// the caller's context has ended, and fault.Timeout if only the pool's own time limit has passed.
 func classifyError(caller, ours context.Context, err error) error {
 	switch {
 	case err == nil:

@@ -52,7 +52,7 @@ func (a *apply) commit(op Commit) error {
 	return nil
 }
 
-// checkCommit refuses commits that are invalid for any map.
+// checkCommit makes the checks that need only the op and the inode, not the file's map.
 func checkCommit(n *node, op Commit) error {
 	switch {
 	case n.Type == Dir:
@@ -81,7 +81,9 @@ func checkCommit(n *node, op Commit) error {
 	return nil
 }
 
-// checkBase returns fault.Conflict if the file no longer has one of the old blocks in op.Edges.
+// checkBase protects concurrent writes to one block. If a writer has changed only some bytes of a block, it has copied
+// the other bytes from the old block, which op.Edges names. checkBase returns fault.Conflict if the file has another
+// block at that offset by now. The writer then reads the block again, and retries.
 func (a *apply) checkBase(n *node, cs cuts, op Commit) error {
 	for _, e := range op.Edges {
 		if e.Off < 0 || e.Off%blockstore.Size != 0 {
@@ -104,9 +106,11 @@ func (a *apply) checkBase(n *node, cs cuts, op Commit) error {
 	return nil
 }
 
-// insert enters a commit's extents in the map, and returns the pieces that they replace. Doomed records in the same
-// range are not returned, but dropped and freed at once. (A record is doomed if a truncation has cut it off, and Trim
-// has not dropped it yet.)
+// insert enters a commit's extents in the file's map, and returns the pieces of old extents that they replace.
+//
+// The map may also have doomed records: entries that a truncation has cut off, and that the background clean-up (the op
+// Trim) has not removed yet. cs tells which records are doomed. If a new extent overlaps a doomed record, insert
+// removes the record and frees its blocks at once, instead of returning it.
 func (a *apply) insert(n *node, cs cuts, list []extent.Extent) (replaced []Freed, err error) {
 	for len(list) > 0 {
 		run := 1
@@ -133,8 +137,9 @@ func (a *apply) insert(n *node, cs cuts, list []extent.Extent) (replaced []Freed
 	return replaced, nil
 }
 
-// carve removes [from, to) from the given records. It returns the live pieces that were there, which the caller must
-// free. It drops and frees doomed records.
+// carve removes the byte range [from, to) from the given records of the file's map. It returns the removed pieces,
+// whose blocks the caller must free. A record that a truncation has already cut off (a doomed record) is not returned:
+// carve removes it whole, and frees its blocks.
 func (a *apply) carve(n *node, cs cuts, under []record, from, to int64) (live []Freed, err error) {
 	for _, rec := range under {
 		if cs.doomed(rec) {
@@ -163,8 +168,8 @@ func (a *apply) carve(n *node, cs cuts, under []record, from, to int64) (live []
 	return live, nil
 }
 
-// firstOverlapping returns the first records within [from, to), at most limit, including doomed ones, and whether there
-// are more.
+// firstOverlapping returns the records of the file's map that overlap [from, to), up to the given limit, and reports
+// whether there are more. It includes records that a truncation has cut off.
 func (a *apply) firstOverlapping(n *node, from, to int64, limit int) (list []record, more bool, err error) {
 	err = scanRecords(a.tx, &n.Inode, from, func(rec record) bool {
 		if rec.Off >= to {
@@ -179,9 +184,10 @@ func (a *apply) firstOverlapping(n *node, from, to int64, limit int) (list []rec
 	return list, more, err
 }
 
-// retire frees the pieces that a commit replaced, if the new bytes are synced. Otherwise the old pieces are kept until
-// the peers have synced the new bytes, which the leader reports with a Stable op. A commit whose bytes are all in the
-// inode counts as synced, because the log has these bytes on disk.
+// retire frees the pieces that a commit replaced, if the new bytes are synced. Otherwise a power cut could still lose
+// the new bytes, so the old pieces are kept. The leader later makes the peers sync, and then proposes an op (Stable)
+// that frees the old pieces. A commit whose bytes are all in the inode counts as synced, because the log has these
+// bytes on disk.
 func (a *apply) retire(n *node, op Commit, replaced []Freed) error {
 	if _, placed := splitInline(op.Extents); op.Synced || len(placed) == 0 {
 		return a.freeAllBlocks(replaced)
@@ -196,20 +202,20 @@ func (a *apply) retire(n *node, op Commit, replaced []Freed) error {
 	return a.putUnsynced(n.Ino, sortPeers(peers), replaced)
 }
 
-// withoutReused returns the replaced pieces without the blocks that the new extents in list use, too. In rare cases a
+// withoutReused returns the replaced pieces, minus the blocks that the commit's new extents still use. In rare cases a
 // mount cannot learn the outcome of a commit, and proposes it again. If the first proposal had succeeded, the second
 // one replaces its own extents, and must not free them.
-func withoutReused(replaced []Freed, list []extent.Extent) []Freed {
+func withoutReused(replaced []Freed, newExtents []extent.Extent) []Freed {
 	if len(replaced) == 0 {
 		return nil
 	}
 	again := map[blockstore.ID][]extent.Extent{}
-	for _, e := range list {
+	for _, e := range newExtents {
 		again[e.Span.Extent] = append(again[e.Span.Extent], e)
 	}
 	var rest []Freed
 	for _, f := range replaced {
-		if f.shared { // shared blocks have reference counts, and the new record has added a reference
+		if f.shared { // freeing a shared block only drops a reference, and the new extent has added its own
 			rest = append(rest, f)
 			continue
 		}
@@ -218,7 +224,8 @@ func withoutReused(replaced []Freed, list []extent.Extent) []Freed {
 	return rest
 }
 
-// unnamed returns the parts of f that no extent in list uses. All extents in list must have the same ID as f.
+// unnamed returns the parts of f that may be freed: the blocks that none of the given extents uses, and the replicas of
+// used blocks on peers that the using extent does not list. All given extents must have the same ID as f.
 func unnamed(f Freed, list []extent.Extent) []Freed {
 	for i, e := range list {
 		from := max(f.Span.First, e.Span.First)

@@ -13,8 +13,8 @@ const (
 	delayAfter   = 100 * time.Millisecond // delay between the close of a file and its flush
 	delayWorkers = 8                      // goroutines that carry out delayed flushes
 	delayFiles   = 64                     // files that a worker flushes together
-	delayBytes   = 1 << 20                // bytes that a worker flushes together, unless one file has more
-	delayShare   = 4                      // above 1/delayShare of DirtyBytes, delayed flushes start at once
+	delayBytes   = 1 << 20                // most bytes that a worker flushes together; a larger file goes alone
+	delayShare   = 4                      // no waiting if the buffers exceed Options.DirtyBytes/delayShare
 )
 
 // delayedFlushes is the queue of closed files that must be flushed, in the order of their closes.
@@ -22,9 +22,11 @@ type delayedFlushes struct {
 	mu        sync.Mutex
 	nodes     []closedFile
 	workers   int
-	wanted    time.Time   // files that were closed before this time are flushed now
-	driveFull bool        // the drive is nearly full: every close flushes, to report errors
-	stuck     atomic.Bool // a replayed file could not be flushed, so Redo no longer waits for flushes
+	wanted    time.Time // files that were closed before this time are flushed now
+	driveFull bool      // the drive is nearly full: every close flushes, to report errors
+	// stuck is set if a file that was restored from the journal after a crash could not be flushed. The replay of the
+	// journal (FS.Redo) then no longer waits for flushes.
+	stuck atomic.Bool
 }
 
 func (d *delayedFlushes) any() bool {
@@ -33,19 +35,20 @@ func (d *delayedFlushes) any() bool {
 	return len(d.nodes) > 0
 }
 
-// closedFile is an entry of that queue.
+// closedFile is an entry of delayedFlushes.
 type closedFile struct {
 	*node // pinned
 	at    time.Time
 	slot  uint64 // the place of its commit in the queue of ops; see Delegations.ReserveSlot
 }
 
-// inNewDir reports whether closing n need not commit it; see Delegations.InNewDir.
+// inNewDir reports whether n is a delegated file in a delegated directory that this mount has created. The close of
+// such a file need not commit it; see Delegations.InNewDir.
 func (f *FS) inNewDir(n *node) bool { return f.delegations != nil && f.delegations.InNewDir(n.ino) }
 
 // delay writes a closed file to the journal and queues its flush. It returns false if the caller must flush the file
-// now. The flush of a locked file is never delayed: a mount that loses its locks drops the file's uncommitted bytes,
-// and close would already have reported success for them.
+// now. The flush of a file with locks (flock, fcntl) is never delayed. If this mount lost the locks, it would drop the
+// file's uncommitted bytes, although close had already reported success for them.
 func (f *FS) delay(n *node) bool {
 	if f.o.Journal == nil || !f.inNewDir(n) || f.locks.any(n.ino) || f.flushesInline(n) {
 		return false
@@ -66,9 +69,11 @@ func (f *FS) delay(n *node) bool {
 	f.unlockNode(n)
 	switch {
 	case !delayed:
-		return false // the close flushes, and returns the error
+		return false // the journal lacks the changes, so the caller must flush them
 	case !add:
-		return f.inNewDir(n) // false if the lease was lost meanwhile
+		// The file is queued already, or has no changes. But the caller must flush if the delegation has ended
+		// meanwhile, as after a lost lease.
+		return f.inNewDir(n)
 	}
 	f.mu.Lock()
 	n.refs++
@@ -107,12 +112,13 @@ func (f *FS) due(c closedFile, delay time.Duration) bool {
 	return f.dirty.Load() > f.o.DirtyBytes/delayShare || f.o.Now().Sub(c.at) >= delay || !c.at.After(f.delayed.wanted)
 }
 
-// FlushClosed starts all delayed flushes now. It is called when another operation waits for them.
+// FlushClosed starts all delayed flushes now. It is called when an operation cannot proceed before these flushes have
+// ended.
 func (f *FS) FlushClosed() {
 	f.delayed.mu.Lock()
 	f.delayed.wanted = f.o.Now()
 	f.delayed.mu.Unlock()
-	f.tasks.start(f.flushDelayed) // if Run has ended, it has already flushed everything
+	f.tasks.start(f.flushDelayed) // does nothing once FS.Run has ended; all files are flushed by then
 }
 
 // delayedWorker carries out delayed flushes, many at a time, until none is due.
@@ -122,7 +128,7 @@ func (f *FS) delayedWorker() {
 		if len(files) == 0 {
 			return
 		}
-		f.flushTogether(context.Background(), files) // Run repeats failed flushes
+		f.flushTogether(context.Background(), files) // FS.Run retries the flushes that fail
 		for _, c := range files {
 			f.delegations.FreeSlot(c.ino, c.slot)
 			f.unpin(c.node)
@@ -130,7 +136,8 @@ func (f *FS) delayedWorker() {
 	}
 }
 
-// takeDelayed takes the worker's next files from the queue. If there are none, it counts the worker as ended.
+// takeDelayed takes the worker's next files from the queue. If no file is due, the worker must end, and takeDelayed
+// lowers the number of workers.
 func (f *FS) takeDelayed() (files []closedFile) {
 	f.delayed.mu.Lock()
 	defer f.delayed.mu.Unlock()
@@ -151,7 +158,7 @@ func (f *FS) takeDelayed() (files []closedFile) {
 		}
 		bytes += cost
 		files, f.delayed.nodes = append(files, c), f.delayed.nodes[1:]
-		// flush files that will be due soon, too
+		// Also take files that have waited for half of the delay, to make the batch larger.
 		more = len(f.delayed.nodes) > 0 && f.due(f.delayed.nodes[0], delayAfter/2)
 	}
 	if len(files) == 0 {
@@ -178,7 +185,8 @@ func (f *FS) discard(n *node) bool {
 	return n.refs <= 1 && n.file.Discard()
 }
 
-// checkSpace records whether the drive is nearly full. No flush is delayed then, so that close can report ENOSPC.
+// checkSpace records whether the drive is nearly full. While it is, every close flushes at once, so that it can report
+// ENOSPC.
 func (f *FS) checkSpace() {
 	if f.o.Statfs == nil {
 		return

@@ -13,16 +13,17 @@ import (
 type flushOptions struct {
 	sync          bool // also sync to the peers' disks
 	skipRelease   bool // return when the commits are applied here, without waiting for their release
-	endDelegation bool // give up the delegation in the same op
+	endDelegation bool // the Commit op also ends the file's delegation
 }
 
-// flushNode commits all changes of n. It returns when every mount sees them, or with how.skipRelease when they are
-// applied here. Each single wait has a time limit, but the whole flush has none, because a large file takes long on a
-// slow link. If ctx ends, flushNode returns fault.Canceled, but the flush continues.
-func (f *FS) flushNode(ctx context.Context, n *node, h flushOptions) error {
+// flushNode commits all changes of n. It returns when every mount sees them. If opts.skipRelease is set, it returns
+// earlier, when this peer has applied them. The flush as a whole has no time limit, because a large file takes long on
+// a slow link; FS.do limits the single steps. If ctx ends, flushNode returns an error, but the flush continues in the
+// background.
+func (f *FS) flushNode(ctx context.Context, n *node, opts flushOptions) error {
 	work := context.WithoutCancel(ctx)
 	if ctx.Done() == nil {
-		return f.flushNow(work, n, h)
+		return f.flushNow(work, n, opts)
 	}
 	f.mu.Lock()
 	n.refs++
@@ -30,7 +31,7 @@ func (f *FS) flushNode(ctx context.Context, n *node, h flushOptions) error {
 	done := make(chan error, 1)
 	f.tasks.run(func() {
 		defer f.unpin(n)
-		done <- f.flushNow(work, n, h)
+		done <- f.flushNow(work, n, opts)
 	})
 	select {
 	case err := <-done:
@@ -41,8 +42,10 @@ func (f *FS) flushNode(ctx context.Context, n *node, h flushOptions) error {
 }
 
 // flushNow does the work of flushNode, in the caller's goroutine.
-func (f *FS) flushNow(ctx context.Context, n *node, h flushOptions) error {
-	if h.endDelegation { // first put the file locks that this mount has granted by itself into the log
+func (f *FS) flushNow(ctx context.Context, n *node, opts flushOptions) error {
+	if opts.endDelegation {
+		// This mount may have granted locks on the file without an op. Enter them in the log before the delegation
+		// ends, so that other mounts respect them.
 		if err := f.handOverAll(ctx, n.ino); err != nil {
 			return err
 		}
@@ -53,7 +56,7 @@ func (f *FS) flushNow(ctx context.Context, n *node, h flushOptions) error {
 		}
 		f.lockNode(n)
 		last := n.file.Last()
-		fl := n.file.Take(writeback.How{Sync: h.sync, EndDelegation: h.endDelegation})
+		fl := n.file.Take(writeback.How{Sync: opts.sync, EndDelegation: opts.endDelegation})
 		more = fl != nil && n.file.Pending()
 		f.unlockNode(n)
 		n.endTurn()
@@ -67,7 +70,7 @@ func (f *FS) flushNow(ctx context.Context, n *node, h flushOptions) error {
 			return err
 		}
 	}
-	if h.skipRelease {
+	if opts.skipRelease {
 		return nil
 	}
 	return f.waitReleased(ctx, n)
@@ -97,7 +100,8 @@ func (f *FS) waitReleased(ctx context.Context, n *node) error {
 	return nil
 }
 
-// forgetReleased drops the overlays of released commits: every later view contains them.
+// forgetReleased drops the overlays of n's commits that are released by now. An overlay shows a commit to readers on
+// this mount whose view lacks it. After the release, every new view contains the commit.
 func (f *FS) forgetReleased(n *node) {
 	for {
 		n.mu.Lock()
@@ -107,7 +111,9 @@ func (f *FS) forgetReleased(n *node) {
 			return
 		}
 		n.mu.Lock()
-		f.merged.add(n.ino) // before the overlay is dropped: see merges
+		// A reader with an older view would miss the bytes once the overlay is dropped. So first raise the counter that
+		// makes such a reader start again (see the type merges).
+		f.merged.add(n.ino)
 		n.file.Released(oldest)
 		n.mu.Unlock()
 	}
@@ -127,7 +133,8 @@ func (f *FS) flushFull(n *node) {
 	}
 }
 
-// background runs fn, which works on n, in a goroutine of Run. Afterwards it flushes full windows of n.
+// background calls fn in a new goroutine, and keeps n pinned meanwhile. (If FS.Run is not running, it calls fn
+// directly.) After fn has returned, it starts flushes of the windows of n that are full by then.
 func (f *FS) background(n *node, fn func(context.Context)) {
 	f.mu.Lock()
 	n.refs++
@@ -139,9 +146,10 @@ func (f *FS) background(n *node, fn func(context.Context)) {
 	})
 }
 
-// makeRoom frees buffer space for a write to n. It first flushes n, and then the files with the most buffered bytes. It
-// does not wait for releases. It skips other files whose last flush failed. If the buffers of such files leave no room,
-// it returns fault.NoSpace, with the error of one of them in the message.
+// makeRoom ensures that the buffers have room for a write of the given size to n. If they are too full, it flushes n,
+// and then the files with the most buffered bytes. It does not wait until other mounts see these flushes. Other files
+// whose last flush failed are left alone. If their buffers take up the room, makeRoom returns fault.NoSpace, and the
+// message quotes the error of one such file.
 func (f *FS) makeRoom(ctx context.Context, n *node, bytes int64) error {
 	n.mu.Lock()
 	own := n.file.Cost()
@@ -167,8 +175,8 @@ func (f *FS) makeRoom(ctx context.Context, n *node, bytes int64) error {
 }
 
 // flushLargest flushes the file with the most buffered bytes. If that fails, it tries the next largest, and so on. If
-// all flushes fail, it returns the last error. found reports whether there was a file to flush. The freed space is not
-// reserved for the caller.
+// all flushes fail, it returns the last error. The result "found" reports whether there was a file to flush. The freed
+// space is not reserved for the caller.
 func (f *FS) flushLargest(ctx context.Context) (found bool, err error) {
 	nodes := f.pinAll()
 	defer func() {

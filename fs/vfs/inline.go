@@ -10,15 +10,17 @@ import (
 	"dfs/fs/writeback"
 )
 
-// Files of up to 256 bytes live in their inodes, so that storing them takes no request to a peer.
+// The bytes of a file of up to 256 bytes are stored in its inode ("inline"). The Commit op carries them, so no extent
+// must be sent to a peer.
 
-// inlines reports whether a file of this size and layout lives in its inode. It never does if the layout's unit is one
-// block, because users choose that layout to watch each block being placed.
+// inlines reports whether the bytes of a file with this size and layout are stored in its inode. A layout with unit=512
+// turns that off, because users choose this layout to watch which peers get each block.
 func (f *FS) inlines(size int64, w placement.Layout) bool {
 	return size <= extent.InlineMax && w.UnitBlocks != 1 && f.o.Inline != nil && f.o.Inline()
 }
 
-// inline carries out a Place action without any peer, if the file is small enough to live in its inode.
+// inline carries out the action Place for a file that is small enough to be stored in its inode. It contacts no peer,
+// and returns an extent that contains the bytes themselves. For other files it does nothing and returns false.
 func (f *FS) inline(ino meta.Ino, a writeback.Place) (p writeback.Placed, ok bool) {
 	if len(a.Payloads) != 1 || !f.inlines(a.Size, a.Layout) {
 		return p, false
@@ -30,7 +32,8 @@ func (f *FS) inline(ino meta.Ino, a writeback.Place) (p writeback.Placed, ok boo
 	return p, true
 }
 
-// flushesInline reports whether the flush of n needs no peer, so that delaying it would only add a journal record.
+// flushesInline reports whether the next flush of n will store the bytes in the inode. Such a flush sends no extents to
+// peers, so delaying it would save nothing, and would cost a journal record.
 func (f *FS) flushesInline(n *node) (yes bool) {
 	n.mu.Lock()
 	tiny := n.file.PendingUpTo(extent.InlineMax)

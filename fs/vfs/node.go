@@ -12,32 +12,32 @@ import (
 )
 
 // node is this mount's state of one inode that is open, has uncommitted changes, is delegated to this mount, or is in
-// use by a request. Everything else is in the metadata.
+// use by a request. Other inodes have no node; all their state is in the metadata.
 type node struct {
 	ino  meta.Ino
 	turn chan struct{} // a lock that orders the file's flushes and truncations; see takeTurn
-	refs int           // handles and requests; guarded by FS.mu
+	refs int           // number of handles, requests and flushes that use the node; guarded by FS.mu
 
 	mu        sync.Mutex
-	file      writeback.File // uncommitted writes; change them only under FS.lockNode
+	file      writeback.File // uncommitted writes; lock with FS.lockNode to change them
 	charged   int64          // the file's part of FS.dirty
-	progress  clock.Signal   // a flush has made progress
-	tickets   []ticket       // valid journal records, in order
+	progress  clock.Signal   // signalled when a flush ends, or gets the answer to its op
+	tickets   []ticket       // the file's journal records that are still needed, in order
 	read      meta.Time      // when uncommitted bytes were last read
 	writers   int            // handles open for writing
 	fragments map[int64]int
 	pushed    pushState
-	created   *meta.Inode // the inode as this mount created it; nil if it did not, or after the last close
+	created   *meta.Inode // the new inode, if this mount created the file; nil after the last close
 }
 
-// ticket is a record of a file in the journal.
+// ticket refers to one of a file's records in the journal.
 type ticket struct {
 	number uint64
 	journal.Ticket
 }
 
-// lockNode locks n for a change of n.file, and returns the context that the methods of n.file need. unlockNode must
-// follow.
+// lockNode locks n for a change of n.file, and returns the time, session and record number that the methods of n.file
+// take as an argument. unlockNode must follow.
 func (f *FS) lockNode(n *node) writeback.EventContext {
 	n.mu.Lock()
 	return writeback.EventContext{Now: f.o.Now(), Session: f.session.Load(), Record: f.records.Add(1)}
@@ -52,12 +52,12 @@ func (f *FS) unlockNode(n *node) {
 	n.mu.Unlock()
 }
 
-// waitUntil waits until done returns true. It calls done under n.mu: first at once, and then whenever a flush makes
-// progress.
-func (n *node) waitUntil(ctx context.Context, done func() bool) error {
+// waitUntil waits until cond returns true. It calls cond with n.mu locked: first at once, and then whenever a flush
+// makes progress.
+func (n *node) waitUntil(ctx context.Context, cond func() bool) error {
 	for {
 		n.mu.Lock()
-		if done() {
+		if cond() {
 			n.mu.Unlock()
 			return nil
 		}
@@ -69,17 +69,18 @@ func (n *node) waitUntil(ctx context.Context, done func() bool) error {
 	}
 }
 
-// await waits until news is closed or ctx ends.
-func await(ctx context.Context, news <-chan struct{}) error {
+// await waits until signal is closed or ctx ends.
+func await(ctx context.Context, signal <-chan struct{}) error {
 	select {
-	case <-news:
+	case <-signal:
 		return nil
 	case <-ctx.Done():
 		return fault.Because("wait for a flush", fault.EndOf(ctx), ctx.Err())
 	}
 }
 
-// pin returns the node of ino, and creates it if necessary. unpin must follow.
+// pin returns the node of ino, and creates it if necessary. The node stays in FS.nodes at least until the caller calls
+// unpin.
 func (f *FS) pin(ino meta.Ino) *node {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -92,7 +93,7 @@ func (f *FS) pin(ino meta.Ino) *node {
 	return n
 }
 
-// pinExisting returns the node of ino pinned, or nil.
+// pinExisting is like pin, but returns nil if ino has no node.
 func (f *FS) pinExisting(ino meta.Ino) *node {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -103,7 +104,9 @@ func (f *FS) pinExisting(ino meta.Ino) *node {
 	return n
 }
 
-// unpin undoes pin, and removes the node when it has no state left.
+// unpin undoes pin, and removes the node if it is unused and has no changes left. The node of a delegated file stays,
+// because it records the delegation. In a new delegated directory, FS.delegations has that record, so the node is
+// removed.
 func (f *FS) unpin(n *node) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -139,7 +142,7 @@ func (n *node) unflushed() bool {
 	return n.file.Unflushed()
 }
 
-// takeTurn locks n.turn. The caller needs it to begin a flush or to truncate the file. endTurn must follow.
+// takeTurn locks n.turn. The caller needs that lock to begin a flush or to truncate the file. endTurn must follow.
 func (n *node) takeTurn(ctx context.Context) error {
 	select {
 	case n.turn <- struct{}{}:
@@ -149,7 +152,7 @@ func (n *node) takeTurn(ctx context.Context) error {
 	}
 }
 
-// tryTurn takes the turn if nobody has it.
+// tryTurn locks n.turn if that needs no waiting, and reports whether it did.
 func (n *node) tryTurn() bool {
 	select {
 	case n.turn <- struct{}{}:
@@ -161,7 +164,7 @@ func (n *node) tryTurn() bool {
 
 func (n *node) endTurn() { <-n.turn }
 
-// takeTurnAndDrain takes the node's turn, and waits until no flush is in progress. No new flush begins until endTurn.
+// takeTurnAndDrain locks n.turn, and waits until no flush is in progress. No new flush begins until endTurn.
 func (n *node) takeTurnAndDrain(ctx context.Context) error {
 	if err := n.takeTurn(ctx); err != nil {
 		return err

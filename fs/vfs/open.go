@@ -14,7 +14,7 @@ import (
 // Handle identifies one open file or directory. Numbers are never reused.
 type Handle uint64
 
-// Mode describes an open, independent of any system's flags.
+// Mode says how a file is opened. It replaces the flags of open(2), which differ between operating systems.
 type Mode struct {
 	Read, Write     bool
 	Append          bool // every write goes to the end that the file has when the write is committed
@@ -34,19 +34,20 @@ type Opened struct {
 	Handle    Handle
 	Direct    bool // the kernel must not cache this open's reads and writes
 	KeepCache bool // the kernel may keep the file's pages in its cache
-	// NoFlush tells the kernel not to send FLUSH when a descriptor of this open is closed, which saves a request. For a
-	// read-only open, FLUSH is needed only to end range locks. So NoFlush is set if the open is read-only and no
-	// program here has locked a range of the file. If a program takes such a lock later, the lock ends only at Release.
-	// Release can come after the close, if a memory map or another process still has the file open.
+	// NoFlush tells the kernel not to send FLUSH when the program closes the file, which saves a request. For a file
+	// that is opened read-only, the only job of FLUSH is to end the program's range locks (fcntl). So NoFlush is set if
+	// the open is read-only and no program on this mount has locked a range of the file so far. If the program locks a
+	// range later, its close does not end the lock. The lock then ends with the handle (FS.Release), which lives on
+	// while a memory map or another process uses it.
 	NoFlush bool
 }
 
 type handle struct {
 	n       *node // nil for a directory
 	dir     meta.Ino
-	listed  atomic.Uint64 // index of the state that was last read for a listing
+	listed  atomic.Uint64 // log index of the view from which the directory was last listed
 	mode    Mode
-	errSeen uint64 // number of the file's failures that this handle has reported; guarded by node.mu
+	errSeen uint64 // the file's count of errors when this handle last checked for one; guarded by node.mu
 	seq     sequence
 	lost    atomic.Bool // the handle's locks were lost, because the mount's session ended
 }
@@ -77,7 +78,9 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
 			return Opened{}, err
 		}
 	}
-	n := f.pin(ino) // before Getattr, so that OpenOrphans sees the inode from now on
+	// Pin before reading the attributes. If the file loses its last name meanwhile, the pin protects it from deletion
+	// (see OpenOrphans).
+	n := f.pin(ino)
 	a, err := f.Getattr(ctx, ino)
 	if err != nil {
 		f.unpin(n)
@@ -101,25 +104,28 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
 		}
 		defer end()
 	}
-	// If other mounts change the file all the time, reads bypass the kernel's cache, because the kernel may have an old
-	// size of the file. (It ignores the attributes in a reply if an invalidation arrives first.) With too large a size,
-	// cached reads would end in zeros. With too small a size, they would miss appended bytes.
+	// Reads bypass the kernel's cache if another mount will probably change the file soon, or has recently changed a
+	// file that was ever truncated. The kernel may have an old size of such a file, because it ignores the attributes
+	// in a reply if an invalidation arrives first. If that size is too large, cached reads would end in zeros. If it is
+	// too small, they would miss appended bytes.
 	bypass := !m.Write && (m.Changing || m.RecentlyChanged && a.Inode.TruncGen > 0)
 	m.Uncached = m.Uncached || bypass
 	o := f.opened(n, m)
 	o.Direct = o.Direct || bypass
-	// The kernel may keep its cached pages if it may cache the attributes. That is safe, because it drops the pages
-	// before a change is released, and after a lost lease. But if this mount has ever dropped written bytes after a
-	// failure, the cached pages may still show these bytes, and are not kept.
+	// The kernel may keep its cached pages of the file if it may cache the attributes. These pages are current, because
+	// the kernel is told to drop them before a change is released, and when the lease is lost. There is one exception.
+	// If this mount has ever discarded written bytes after a failed flush, cached pages may still show them. From then
+	// on, every open drops the file's pages.
 	o.KeepCache = !o.Direct && !m.Trunc && f.Remaining(a.Until) > 0 &&
 		f.coh.Clean(coherence.Bytes(ino)) && !f.lostBytes.Load()
-	// A read from cached pages does not reach the daemon, so it does not update the atime. If a program has set the
-	// atime to before the file's creation, drop the cached pages, so that the next read updates it.
+	// A read from cached pages does not reach the daemon, so it does not update the atime. An atime before the file's
+	// creation was set by a program, which may check that a read updates it. So drop the cached pages of such a file.
 	o.KeepCache = o.KeepCache && a.Inode.Atime >= a.Inode.Btime
 	return o, nil
 }
 
-// opened returns a new handle of n. The handle takes over the caller's pin of n.
+// opened returns a new handle of n. The caller has pinned n, and must not unpin it: FS.Release does that when the
+// handle ends.
 func (f *FS) opened(n *node, m Mode) Opened {
 	n.mu.Lock()
 	seen, _ := n.file.Failures()
@@ -131,10 +137,11 @@ func (f *FS) opened(n *node, m Mode) Opened {
 	return Opened{Handle: f.newHandle(h), Direct: m.Append, NoFlush: !m.Write && f.locks.neverRangeLocked(n.ino)}
 }
 
-// Flush implements close(2), and is called for each descriptor of the handle. After Flush has returned nil, a read on
-// any mount sees all written bytes. Usually the bytes are then on peers and committed. If the flush was delayed, they
-// are only in this machine's journal, and a read on another mount waits for the commit. If a background flush has
-// failed, the next Flush or Fsync of each handle returns that error.
+// Flush implements close(2). It can be called several times for one handle, because dup and fork make descriptors that
+// share a handle. After Flush has returned nil, a read on any mount sees all written bytes. Usually the bytes are then
+// on peers and committed. In a new delegated directory the flush may be delayed. The bytes are then only in this
+// machine's journal, and a read on another mount waits until they are committed. If a background flush has failed, the
+// next Flush or Fsync of each handle returns that error.
 func (f *FS) Flush(ctx context.Context, id Handle) error {
 	h, err := f.handle(id)
 	if err != nil || h.n == nil {
@@ -148,7 +155,9 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 	if clean && !h.mode.Write {
 		return nil
 	}
-	if f.inNewDir(n) { // no release is needed: another mount must recall the file before it can look
+	if f.inNewDir(n) {
+		// Do not wait for the release. No other mount has the file in its cache, and another mount must recall the
+		// delegation before it can look at the file.
 		return h.report(f.flushNode(ctx, n, flushOptions{skipRelease: true}))
 	}
 	if f.inOldDir(n) {
@@ -180,7 +189,8 @@ func (f *FS) Fsync(ctx context.Context, id Handle) error {
 	return h.report(err)
 }
 
-// report returns err, or the error of a background flush that this handle has not reported yet.
+// report returns err if that is not nil. Otherwise it returns the file's newest error, such as that of a background
+// flush, if this handle has not reported it yet.
 func (h *handle) report(err error) error {
 	h.n.mu.Lock()
 	defer h.n.mu.Unlock()
@@ -240,7 +250,8 @@ func (f *FS) Opened() []meta.Ino {
 	return slices.Collect(maps.Keys(open))
 }
 
-// OpenOrphans returns the inodes that this mount has open and that have no name any more. They must not be deleted yet.
+// OpenOrphans returns the inodes that have lost their last name, but that this mount still uses. They must not be
+// deleted yet.
 func (f *FS) OpenOrphans() []meta.Ino {
 	var out []meta.Ino
 	nodes := f.pinAll()
@@ -253,7 +264,7 @@ func (f *FS) OpenOrphans() []meta.Ino {
 		return nil
 	})
 	for _, n := range nodes {
-		if err != nil { // it is unknown which inodes still have a name
+		if err != nil { // the state is unreadable, so protect every inode that is in use
 			out = append(out, n.ino)
 		}
 		f.unpin(n)

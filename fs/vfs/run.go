@@ -7,12 +7,13 @@ import (
 	"dfs/cluster/clock"
 )
 
-// logWaitMax limits the wait for the log when Run ends. The journal has the remaining changes.
+// logWaitMax is how long FlushAll waits for queued ops to reach the log. Ops that take longer are in the journal, and
+// the next daemon sends them.
 const logWaitMax = 5 * time.Second
 
-// Run does the background work. It flushes files that are idle or have had changes for too long, retries failed
-// flushes, and gives up delegations in batches. When ctx ends, it flushes everything once more. It returns when its
-// last goroutine has ended.
+// Run does the background work. It flushes files that are no longer being written or whose changes have waited too
+// long, retries failed flushes, and gives up delegations in batches. When ctx ends, it flushes everything once more. It
+// returns when its last goroutine has ended.
 func (f *FS) Run(ctx context.Context) error {
 	f.tasks.begin()
 	ends := clock.NewTicker(endsEvery)
@@ -87,7 +88,8 @@ func (f *FS) abandon(n *node) bool {
 	return true
 }
 
-// FlushAll flushes every file and gives up every queued delegation. Errors are reported by the next close or fsync.
+// FlushAll flushes every file, and ends the delegations that closed files no longer need. If the flush of a file fails,
+// the next close or fsync of that file reports the error.
 func (f *FS) FlushAll(ctx context.Context) {
 	for _, n := range f.pinAll() {
 		_ = f.flushNode(ctx, n, flushOptions{endDelegation: !f.inNewDir(n) && !f.inOldDir(n)})

@@ -12,16 +12,18 @@ import (
 )
 
 const (
-	triesMax  = 100 // limit on the tries of a look-up, create or copy that conflicts with other mounts
+	triesMax  = 100 // most tries of a look-up, create or copy; it is repeated if another mount interferes
 	placesMax = 4   // limit on the extents that one flush writes, or one read reads, in parallel
 )
 
 // flushRun is a flush that is being carried out.
 type flushRun struct {
-	n        *node
-	flush    *writeback.Flush
-	next     writeback.Action // the action to carry out next
-	progress <-chan struct{}  // for writeback.Await: closed when another flush has made progress
+	n     *node
+	flush *writeback.Flush
+	next  writeback.Action // the action to carry out next
+	// progress is set when the next action is writeback.Await. It is closed when another flush of the file has made
+	// progress.
+	progress <-chan struct{}
 }
 
 // runFlush carries out a flush, and returns when its commit is applied here. It never waits for the release.
@@ -30,14 +32,14 @@ func (f *FS) runFlush(ctx context.Context, n *node, fl *writeback.Flush) error {
 	return f.finish(ctx, &t)
 }
 
-// start begins to carry out a flush.
+// start returns a flushRun with the first action of fl. It does not carry out that action.
 func (f *FS) start(n *node, fl *writeback.Flush) flushRun {
 	t := flushRun{n: n, flush: fl}
 	f.step(&t, nil)
 	return t
 }
 
-// finish carries out the rest of a flush.
+// finish carries out the remaining actions of a flush, and returns the flush's error.
 func (f *FS) finish(ctx context.Context, t *flushRun) error {
 	for {
 		if e, ended := t.next.(writeback.End); ended {
@@ -47,8 +49,9 @@ func (f *FS) finish(ctx context.Context, t *flushRun) error {
 	}
 }
 
-// do carries out the next action of a flush, with the time limit FlushTimeout. Two actions have no such limit. Place
-// may take long on a slow link, and the pool aborts a transfer that stalls. Await ends when the other flush ends.
+// do carries out the next action of a flush, with the time limit FlushTimeout. Two actions have no such limit. The
+// action Place, which sends bytes to peers, may take long on a slow link; blockstore/pool aborts a transfer that
+// stalls. The action Await waits for an earlier flush of the file, which has time limits of its own.
 func (f *FS) do(ctx context.Context, t *flushRun) (answer writeback.Answer) {
 	switch a := t.next.(type) {
 	case writeback.Await:
@@ -81,7 +84,7 @@ func (f *FS) do(ctx context.Context, t *flushRun) (answer writeback.Answer) {
 	return nil
 }
 
-// step passes an answer to a flush, and records its next action.
+// step passes the result of the last action to package writeback, and stores the flush's next action in t.next.
 func (f *FS) step(t *flushRun, answer writeback.Answer) {
 	n := t.n
 	var fragmented []int64
@@ -95,7 +98,9 @@ func (f *FS) step(t *flushRun, answer writeback.Answer) {
 	proposed, ok := answer.(writeback.Proposed)
 	if ok && proposed.Err == nil {
 		if proposed.Visible {
-			f.merged.add(n.ino) // before the overlay is dropped: see merges
+			// Step will drop the committed bytes from memory, and a reader with an older view would then miss them. So
+			// first raise the counter that makes such a reader start again (see the type merges).
+			f.merged.add(n.ino)
 		}
 		if p, is := t.next.(writeback.Propose); is && f.o.Fragmented != nil {
 			fragmented = n.countFragmentsLocked(p.Op.Extents, f.o.FragmentsMax)
@@ -106,10 +111,12 @@ func (f *FS) step(t *flushRun, answer writeback.Answer) {
 	case writeback.Await:
 		t.progress = n.progress.C()
 	case writeback.End:
-		f.noteUnsynced(n.ino, a.Unsynced) // before n.unflushed returns false: see syncRecent
+		// Record the unsynced extents while n is still locked. Otherwise a concurrent syncRecent could find neither a
+		// flush in progress nor these extents, and would return without syncing them.
+		f.noteUnsynced(n.ino, a.Unsynced)
 		n.progress.Send()
 	default:
-		if ok { // wake the readers that wait for the outcome of this op
+		if ok { // an op was answered; readers may be waiting to learn whether their view contains it
 			n.progress.Send()
 		}
 	}
@@ -131,7 +138,8 @@ func (f *FS) afterFlush(n *node, e writeback.End) error {
 	return e.Err
 }
 
-// look reads the newest attributes of a file, and the blocks that the flush changes in part.
+// look carries out the action Look. It reads the file's attributes from the newest state. If the flush overwrites only
+// some bytes of a block, the block's other bytes are needed, so it also finds the extent that holds each such block.
 func (f *FS) look(ctx context.Context, ino meta.Ino, a writeback.Look) writeback.Answer {
 	var l writeback.Looked
 	err := f.awaitNewest(ctx, func(v meta.View) (err error) {
@@ -161,7 +169,8 @@ func (f *FS) look(ctx context.Context, ino meta.Ino, a writeback.Look) writeback
 	return l
 }
 
-// place stores the bytes of a flush on peers. It writes the payloads, which become extents, in parallel.
+// place carries out the action Place: it stores the bytes of a flush on peers. The bytes come in portions
+// (writeback.Payload), which are written in parallel. Each portion becomes one or more extents.
 func (f *FS) place(ctx context.Context, ino meta.Ino, a writeback.Place) writeback.Answer {
 	if p, ok := f.inline(ino, a); ok {
 		return p
@@ -192,7 +201,8 @@ func (f *FS) note(ino meta.Ino, l writeback.Payload, session uint64) blockstore.
 	return blockstore.Note{Ino: uint64(ino), Off: l.Off(), Session: session, Time: int64(f.now())}
 }
 
-// propose commits an op in the flush's session, or not at all.
+// propose carries out the action Propose: it sends the Commit op to the log. The op is refused if the session in which
+// its extents were stored has ended, because these extents may have been deleted since.
 func (f *FS) propose(ctx context.Context, ino meta.Ino, a writeback.Propose) writeback.Answer {
 	var r writeback.Proposed
 	r.Result, r.Err = f.proposer.ApplyUnder(ctx, a.Session, a.Op)
@@ -209,7 +219,7 @@ func (f *FS) gone(ino meta.Ino) bool {
 	}), fault.NotExist)
 }
 
-// blockAt returns the one-block extent of m at off.
+// blockAt returns the block at offset off of the map m, as an extent of one block. It returns false for a hole.
 func blockAt(m extent.Map, off int64) (extent.Extent, bool) {
 	for _, e := range m {
 		if e.Off <= off && off < e.End() {

@@ -15,10 +15,13 @@ import (
 )
 
 // A successful sync does not prove that the bytes are safe. A peer may lose them in a power cut, restart, and then
-// answer the sync without an error. So this mount remembers since when it has had unsynced bytes. If all peers of an
-// extent have restarted since then, fsync reads the extent to check that it still exists.
+// answer the sync without an error. So this mount remembers when it stored the oldest unsynced bytes of a file. If all
+// peers that answered the sync of an extent have restarted since then, fsync reads the extent to check that it still
+// exists.
 
-// sync syncs the extents at the given locations. The parameter "since" is the Syncer.Moment before they were stored.
+// sync syncs the extents at the given locations. The parameter "since" is a timestamp (Syncer.Moment) from before the
+// extents were stored. The result lists the peers that did not sync, and those that have restarted after that
+// timestamp.
 func (f *FS) sync(ctx context.Context, at []placement.Location, since uint64) (o writeback.Outcome, err error) {
 	if o.Failed, err = f.blocks.Sync(ctx, at); err != nil {
 		return o, err
@@ -33,7 +36,8 @@ func (f *FS) sync(ctx context.Context, at []placement.Location, since uint64) (o
 	return o, nil
 }
 
-// checkLost returns fault.Damaged if the file has bytes that were lost before they were synced.
+// checkLost returns fault.Damaged if the file has bytes that were lost before they were synced. o is the result of the
+// sync; it says which peers have restarted, and so may have lost bytes.
 func (f *FS) checkLost(ctx context.Context, ino meta.Ino, o writeback.Outcome) error {
 	if len(o.Restarted) == 0 {
 		return nil
@@ -93,7 +97,7 @@ func (f *FS) checkLostAt(ctx context.Context, ino meta.Ino, e extent.Extent, o w
 		}
 		switch {
 		case now.Span.Extent != e.Span.Extent:
-			return nil // another extent has replaced it
+			return nil // the file no longer uses the missing extent
 		case slices.Equal(now.Location.Peers, e.Location.Peers):
 			return fault.Because("vfs sync", fault.Damaged, err)
 		}
@@ -123,18 +127,21 @@ func (f *FS) syncAll(ctx context.Context, n *node) error {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.file.Synced(st.DataGen, commits) { // false if more was committed during the sync
+	// Synced returns false if another commit has left unsynced bytes during the sync.
+	if n.file.Synced(st.DataGen, commits) {
 		f.recent.forget(n.ino)
 	}
 	return nil
 }
 
-// unsynced returns the locations that an fsync of n must sync: all locations of the file, or none if the state says
-// that all its commits are settled.
+// unsynced returns the locations that an fsync of n must sync: either all locations of the file, or none. None need a
+// sync if this mount has synced the file since its last change. Usually the same holds if the state says that the peers
+// have synced all extents of the file.
 //
-// A settled commit is usually on disk, but it may also have lost its bytes in a power cut. The writer must learn of
-// such a loss. So if this mount has written unsynced bytes (own is true), unsynced always returns all locations.
-func (f *FS) unsynced(ctx context.Context, n *node, own bool) (st meta.Inode, at []placement.Location, err error) {
+// But the state also says so if a peer lost the bytes in a power cut, and synced after its restart. The writer must
+// learn of such a loss. So the state is ignored if the parameter "wrote" is true, which means that this mount has
+// written bytes of the file and has not synced them.
+func (f *FS) unsynced(ctx context.Context, n *node, wrote bool) (st meta.Inode, at []placement.Location, err error) {
 	err = f.awaitNewest(ctx, func(v meta.View) (err error) {
 		if st, err = v.Stat(n.ino); err != nil {
 			return err
@@ -145,9 +152,9 @@ func (f *FS) unsynced(ctx context.Context, n *node, own bool) (st meta.Inode, at
 		if known || st.Size == 0 {
 			return nil
 		}
-		if !own {
+		if !wrote {
 			if on, err := v.Unsynced(n.ino); err != nil || len(on) == 0 {
-				return err // everything is on disk
+				return err // nil if no peer has unsynced extents of the file
 			}
 		}
 		for off := int64(0); off < st.Size; {

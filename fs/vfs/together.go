@@ -9,8 +9,8 @@ import (
 	"dfs/fs/writeback"
 )
 
-// flushTogether flushes closed files, without waiting for releases. Files that need only one extent (one
-// writeback.Payload) are stored together, with one request to each peer.
+// flushTogether flushes closed files, and does not wait until other mounts see them. The bytes of a small file are
+// usually a single writeback.Payload. All such files are stored together, with one request to each peer.
 func (f *FS) flushTogether(ctx context.Context, files []closedFile) {
 	var all []*flushRun
 	var slow []func() error
@@ -47,11 +47,11 @@ func (f *FS) flushTogether(ctx context.Context, files []closedFile) {
 	f.placeTogether(ctx, all)
 	for _, t := range all {
 		land := func() error {
-			_ = f.finish(ctx, t) // the file's next close or fsync reports an error
+			_ = f.finish(ctx, t) // if it fails, the file's next close or fsync reports the error
 			return nil
 		}
 		if _, propose := t.next.(writeback.Propose); propose && f.inNewDir(t.n) {
-			_ = land() // needs no round trip, so no goroutine either
+			_ = land() // the op only enters the local queue, which is too fast to be worth a goroutine
 		} else {
 			slow = append(slow, land)
 		}

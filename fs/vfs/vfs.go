@@ -1,8 +1,8 @@
-// Package vfs implements the file system of a mount: files, directories and handles, by inode number. The fronts
-// (fs/mount/fuse, fs/mount/winfsp) call it for every request of the kernel. The package uses no FUSE library and stores
-// nothing durable. It reads names and attributes from views. A view is a snapshot of the metadata at one log index, and
-// fs/coherence chooses that index. Changes of metadata go through the log. The bytes of files go directly to and from
-// the peers.
+// Package vfs implements the file system of a mount: files, directories and handles, by inode number. The packages that
+// talk to the kernel (fs/mount/fuse, fs/mount/winfsp) call it for every request. Package vfs itself uses no FUSE
+// library and stores nothing durable. It reads names and attributes from views. A view is a snapshot of the metadata at
+// one log index, and fs/coherence chooses that index. Changes of metadata go through the log. The bytes of files go
+// directly to and from the peers.
 //
 // Three terms recur. An op is committed when the log has it. It is released when every mount has dropped the old state
 // from its kernel's cache; only then do other mounts show it (fs/coherence). An inode is delegated to a mount if only
@@ -15,24 +15,28 @@
 // seconds of continued writes. The buffer is divided into aligned windows of 4 MiB, and a full window is flushed at
 // once.
 //
-// Costs: a WRITE of 1 MiB is one copy into the buffer, without a round trip. A full window, or the close of a small
-// file, costs one Put for each replica and one Commit. A READ costs one local view. It needs no round trip if the bytes
-// were read ahead, or if the same megabyte is read again and again (heat.go, push.go).
+// Costs: a WRITE of 1 MiB is one copy into the buffer, without a round trip. The flush of a full window, or of a small
+// file, costs one request to each peer that stores a replica, and one Commit op. A READ opens one view of the local
+// metadata. It needs no round trip if the bytes were read ahead, or if programs read the same megabyte again and again
+// (heat.go, push.go).
 //
 // A flush ends when this peer has applied its Commit, which is usually before the release. Some calls promise that
 // other mounts see the bytes, so they also wait for the release: close, fsync, locks, Seek, Fallocate and AnswerRecall.
-// In a delegated directory they need not wait, because no other mount has the file in its cache.
+// In a delegated directory that this mount has created, close does not wait for the release, because no other mount has
+// the file in its cache.
 //
-// A new file is delegated to the mount that created it. Attributes that are set during the delegation need no op of
-// their own: they become part of the file's next Commit. What a close does depends on the file's directory:
+// A new file is delegated to the mount that created it. If a program sets attributes during the delegation (as with
+// chmod), they need no op of their own: they become part of the file's next Commit. What a close does depends on the
+// file's directory:
 //   - In an ordinary directory, close commits the file and ends its delegation.
 //   - In an existing directory that is delegated to this mount, close commits the file, and the file stays delegated.
 //   - In a delegated directory that this mount has created, close only writes the bytes to a journal on the local disk
 //     (journal.go). The flush follows a tenth of a second later, or when another mount recalls the file (delay.go).
 //     Such delayed flushes of many files share their requests to the peers (together.go).
 //
-// Lock order, outer first. node.turn is held while a flush takes bytes from the buffer, and during a whole truncation.
-// The other locks are mutexes, and none of them is held during a call of Store, Blocks or Coherence.
+// The table shows the lock order, outer first. node.turn is held while a flush takes bytes from the buffer, and during
+// a whole truncation. The other locks are mutexes. No mutex is held during a call of the interfaces meta.Store, Blocks
+// and Coherence.
 //
 //	node.turn             a one-slot channel: the order of flushes and truncations of one file
 //	  FS.mu               tables of nodes and handles
@@ -65,19 +69,20 @@ import (
 
 // Blocks stores extents at peers and reads them.
 type Blocks interface {
-	// Write stores data, a multiple of blockstore.Size, at peers. It returns extents that cover it, in order; their Off
-	// is relative to data's start. data still belongs to the caller afterwards. If hard is true, the peers sync the
-	// extents to disk before Write returns.
+	// Write stores data at peers. The length of data is a multiple of blockstore.Size. Write returns the new extents,
+	// in order; their field Off is relative to the start of data. The caller may reuse data afterwards. The note is
+	// stored with each extent, and names the file that the extent was written for. If withSync is true, the peers sync
+	// the extents to disk before Write returns.
 	Write(
-		ctx context.Context, data []byte, note blockstore.Note, w placement.Layout, hard bool,
+		ctx context.Context, data []byte, note blockstore.Note, w placement.Layout, withSync bool,
 	) ([]extent.Extent, error)
-	// WriteAll is like Write with hard set to false, but stores several buffers. notes has one note for each buffer.
-	// Each peer gets one request for all buffers. After an error no buffer was written.
+	// WriteAll is like Write with withSync set to false, but stores several buffers. notes has one note for each
+	// buffer. Each peer gets one request for all buffers. After an error, none of the buffers counts as stored.
 	WriteAll(
 		ctx context.Context, data [][]byte, notes []blockstore.Note, w placement.Layout,
 	) ([][]extent.Extent, error)
-	// Read fills p, which is s.Bytes() long, with verified blocks. fault.NotExist, fault.Damaged: there is no valid
-	// replica.
+	// Read fills p, which is s.Bytes() long, with verified blocks. It returns fault.NotExist or fault.Damaged if there
+	// is no valid replica.
 	Read(ctx context.Context, s blockstore.Span, l placement.Location, p []byte) error
 	// Discard schedules the deletion of an extent that was stored but will never be committed. note is the note that
 	// was passed to Write.
@@ -87,12 +92,12 @@ type Blocks interface {
 
 // Syncer syncs extents to disk.
 type Syncer interface {
-	// Sync returns when all peers at these locations have synced their extents. If some peers do not answer, one synced
-	// peer for each location is enough. failed lists the peers that did not sync.
+	// Sync returns when all peers at these locations have synced their extents. If some peers do not answer, Sync still
+	// succeeds as long as one peer of each location has synced. The result "failed" lists the peers that did not sync.
 	Sync(ctx context.Context, at []placement.Location) (failed []cluster.PeerID, err error)
-	// Moment returns a timestamp for StartedSince, which is never 0. StartedSince reports whether a peer has restarted
-	// after that timestamp, according to the peer's latest answer. A restarted peer may have lost extents that it
-	// received earlier, even if a later Sync succeeds.
+	// Moment returns the current time, as a timestamp that is never 0. Its purpose is to be passed to StartedSince
+	// later. StartedSince reports whether a peer has restarted after that timestamp, according to the peer's latest
+	// answer. A restarted peer may have lost extents that it received earlier, even if a later Sync succeeds.
 	Moment() uint64
 	StartedSince(peer cluster.PeerID, moment uint64) bool
 }
@@ -100,32 +105,32 @@ type Syncer interface {
 // Coherence decides which state may answer a request, and whether the kernel may cache the answer.
 type Coherence interface {
 	// Read calls fn with a view that is recent enough to answer a request about obj. Read first waits until this mount
-	// has a lease, and until a pending change of obj is released. valid is how long the kernel may cache the answer; 0:
-	// not at all.
+	// has a lease, and until a pending change of obj is released. The result "valid" is how long the kernel may cache
+	// the answer; 0: not at all.
 	Read(ctx context.Context, obj coherence.Object, fn func(meta.View) error) (valid time.Duration, err error)
 	// Hold announces a request during which the kernel holds its locks on dirs. Invalidations in these directories
-	// would block until the request is answered. The caller must call end when it answers. exclusive is true for
-	// requests that change names, and false for look-ups and listings.
+	// would block until the request is answered. The caller must call the returned function when it answers the
+	// request. The parameter "exclusive" is true for requests that change names, and false for look-ups and listings.
 	Hold(exclusive bool, dirs ...meta.Ino) (end func())
 	// Clean reports whether all changes of obj are released, so that Read need not wait for one.
 	Clean(obj coherence.Object) bool
 	// InvalidateAttrs makes the kernel drop the cached attributes and ACLs of an inode. The kernel also ignores the
 	// attributes in replies that are already on their way.
 	InvalidateAttrs(ino meta.Ino)
-	// Lease returns the number of the current lease. The kernel may not cache an answer that was read under another
-	// lease.
+	// Lease returns the number of the current lease. If the number has changed since an answer was read, the kernel
+	// must not cache that answer.
 	Lease() uint64
 }
 
 // Proposer changes the metadata without waiting for the release. A background flush must not wait for the release,
-// because that could deadlock. The release needs kernels to drop their cached pages, and a kernel may have locked such
-// a page for a request that waits for the flush.
+// because that could deadlock. The release waits until the kernels have dropped their cached pages of the file. A
+// kernel cannot drop a page that it has locked for a request, and that request may be waiting for the flush.
 type Proposer interface {
 	// ApplyUnreleased returns when op is committed and applied here.
 	ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, error)
 	// ApplyUnder is like ApplyUnreleased, but applies op only within the given session of this daemon. If that session
-	// has ended, it changes nothing and returns fault.Conflict. If the outcome of an append is unknown, the error is a
-	// *meta.UnknownOutcome.
+	// has ended, it changes nothing and returns fault.Conflict. If this peer cannot learn whether the op was applied,
+	// as can happen when it is cut off, the error is a *meta.UnknownOutcome.
 	ApplyUnder(ctx context.Context, session uint64, op meta.Op) (meta.Result, error)
 	// Released returns when the entry at index is released. From then on, every view from Coherence contains the entry.
 	// If the entry is already released, Released returns nil even if ctx has ended.
@@ -151,14 +156,16 @@ func (waitingProposer) Released(context.Context, uint64) error { return nil }
 type Delegations interface {
 	// Delegated reports whether ino is delegated to this mount.
 	Delegated(ino meta.Ino) bool
-	// InNewDir reports whether ino is delegated and was created in a new directory of this mount. A close need not
-	// commit such a file, because another mount recalls the delegation before it looks at the file.
+	// InNewDir reports whether ino is delegated and was created in a directory that has been delegated to this mount
+	// since its creation. A close need not commit such a file, because another mount recalls the delegation before it
+	// looks at the file.
 	InNewDir(ino meta.Ino) bool
-	// InOldDir reports whether ino is delegated as part of an existing directory that this mount has taken over. A
-	// close must commit such a file, but does not end the delegation.
+	// InOldDir reports whether ino is delegated as part of a directory that already existed when this mount got its
+	// delegation. A close must commit such a file, but does not end the delegation.
 	InOldDir(ino meta.Ino) bool
-	// Syncing announces an fsync, so that the queued ops and the fsync's commit can travel to the log in one batch. The
-	// caller must call end when the fsync returns.
+	// Syncing announces an fsync, so that the fsync's Commit op can travel to the log in one batch with the queued ops.
+	// (Ops on delegated inodes wait in a local queue before they are sent to the log.) The caller must call the
+	// returned function when the fsync returns.
 	Syncing() (end func())
 	// ReserveSlot reserves a place in the queue of ops for the next commit of ino, so that the commit reaches the log
 	// before later ops. It returns 0 if it has reserved no new place. The caller must call FreeSlot when the flush has
@@ -167,16 +174,17 @@ type Delegations interface {
 	FreeSlot(ino meta.Ino, slot uint64)
 	// WaitLogged returns when all ops that were queued before the call are in the log.
 	WaitLogged(ctx context.Context) error
-	// Ending announces that GiveUp of ino will follow. From now on, ops on ino wait for the log.
+	// Ending announces that the caller will soon call GiveUp for ino. From now on, a call that changes ino waits until
+	// its op is in the log.
 	Ending(ino meta.Ino)
-	// GiveUp ends the delegation of ino after all earlier ops.
+	// GiveUp ends the delegation of ino. The log gets all queued ops first.
 	GiveUp(ctx context.Context, ino meta.Ino) error
 }
 
 // Caller identifies the user of a request.
 type Caller struct {
 	UID, GID uint32
-	Umask    uint32 // removed from the modes of new files unless a default ACL decides
+	Umask    uint32 // removed from the modes of new files; ignored in a directory with a default ACL
 }
 
 // Attr has the attributes of a file. The kernel may cache them until the time Until on the clock Options.Boot; 0: not
@@ -196,7 +204,7 @@ type Entry struct {
 
 // Options of an FS. The zero value works.
 type Options struct {
-	Session uint64         // this daemon's session, until Renew; delegations of other sessions are recalled
+	Session uint64         // this daemon's first session; FS.Renew sets a later one
 	Self    cluster.PeerID // extents with a replica on this peer are not read ahead
 	Log     *slog.Logger
 	Now     func() time.Time     // wall clock of timestamps; default time.Now
@@ -206,17 +214,18 @@ type Options struct {
 	FileBytes  int64 // limit on the buffer of one file; default half of DirtyBytes
 	AheadBytes int64 // read-ahead cache; default 64 MiB
 	PageBytes  int   // page size of this machine's kernel, a power of two; default os.Getpagesize
-	CloneMin   int64 // smallest copy that shares blocks, because copying less is faster; default 1 MiB
+	CloneMin   int64 // a copy of this size or more shares the source's blocks; default 1 MiB
 
 	Idle         time.Duration // a buffer is flushed after this time without writes; default 1 s
-	FlushTimeout time.Duration // limit on each wait of a flush except the transfer of bytes; default 60 s
+	FlushTimeout time.Duration // time limit of a step of a flush (see FS.do); default 60 s
 	RecallWait   time.Duration // limit on the wait until another mount gives up a file; default FlushTimeout
 
 	// Proposer changes the metadata without waiting for the release. nil: every change waits.
 	Proposer Proposer
 	// Delegations are this mount's delegated directories. nil: only new files are delegated, until their close.
 	Delegations Delegations
-	// Pusher puts pages into the kernel's cache before programs ask for them. nil: no such pages.
+	// Pusher puts pages into the kernel's cache before programs ask for them. nil: pages enter the cache only on
+	// request.
 	Pusher coherence.Pusher
 	// Journal has the bytes of closed files that are not flushed yet. nil: every close flushes.
 	Journal *journal.Journal
@@ -236,11 +245,11 @@ type Options struct {
 	Fragmented   func(ino meta.Ino, off int64)
 	FragmentsMax int // default 1024
 
-	// LayoutSet is called after a program has set the attribute Layout of a directory, or has tried to and was refused.
-	// It must not block. nil: no calls.
+	// LayoutSet is called after a program has tried to set the layout of a directory; err is nil if it succeeded. It
+	// must not block. nil: no calls.
 	LayoutSet func(c Caller, ino meta.Ino, text string, err error)
 
-	// Inline reports whether tiny files may live in their inodes. nil: never.
+	// Inline reports whether the bytes of tiny files may be stored in their inodes instead of in extents. nil: never.
 	Inline func() bool
 
 	// Statfs returns the size of the drive and its free space in bytes. nil: 1 TiB.
@@ -294,14 +303,14 @@ func (o *Options) setDefaults() {
 type FS struct {
 	store       meta.Store
 	proposer    Proposer
-	delegations Delegations // nil: see Options
+	delegations Delegations // may be nil; see Options.Delegations
 	blocks      Blocks
 	refusals    refusals
 	coh         Coherence
 	o           Options
 
 	session    atomic.Uint64
-	dirty      atomic.Int64 // bytes charged to all buffers
+	dirty      atomic.Int64 // memory that the buffers of all files use, in bytes
 	lostBytes  atomic.Bool  // written bytes were dropped; the kernel may still show them
 	loggedRead atomic.Int64 // when a failed read was last logged
 	tasks      tasks
@@ -322,7 +331,7 @@ type FS struct {
 	last    Handle
 }
 
-// New returns a file system on metadata m and blocks b. c decides which states its answers may show.
+// New returns a file system on metadata m and blocks b. c decides which state of the metadata may answer a request.
 func New(m meta.Store, b Blocks, c Coherence, o Options) *FS {
 	o.setDefaults()
 	if o.Proposer == nil {
@@ -346,7 +355,8 @@ func New(m meta.Store, b Blocks, c Coherence, o Options) *FS {
 func (f *FS) now() meta.Time { return meta.Time(f.o.Now().UnixNano()) }
 
 // newest calls fn with the newest applied state, even if that state is not released yet. It returns fault.Busy while
-// this peer is still fetching the state from others, because the empty state would make every inode look missing.
+// this peer is still fetching the state from others, because until then the local state is empty, and would make every
+// inode look missing.
 func (f *FS) newest(fn func(meta.View) error) error {
 	v, err := f.store.At(0)
 	if err != nil {
@@ -379,6 +389,6 @@ func (f *FS) awaitNewest(ctx context.Context, fn func(meta.View) error) error {
 	}
 }
 
-// Writable returns the reason why nothing can be changed now, or nil. It is for fronts whose systems do not report
-// failed changes to programs.
+// Writable returns the reason why nothing can be changed now, or nil. Some operating systems do not tell a program that
+// its change has failed. Their mounts call Writable to refuse the change in advance.
 func (f *FS) Writable() error { return cmp.Or(f.o.CutOff(), f.o.Leaving()) }

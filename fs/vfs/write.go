@@ -9,13 +9,14 @@ import (
 	"dfs/fs/writeback"
 )
 
-// AtEnd as the offset of a Write means the end that the file has when the write is committed.
+// AtEnd is a special offset for Write. The bytes are appended at the end that the file has when they are committed.
 const AtEnd = int64(-1)
 
 // Write copies p into the file's buffer at off, or to the end if the handle appends or off is AtEnd. Usually Write
-// returns at once, and a later failure of the flush is reported by Flush or Fsync. Write waits if the buffer is full,
-// or if earlier changes must be committed first. With Mode.Sync it ends with an Fsync; only then does it wait for a
-// release. With killPriv the write removes the file's setuid and setgid bits.
+// returns at once, and a later failure of the flush is reported at close (FS.Flush) or by Fsync. Write waits if the
+// buffer is full, or if earlier changes must be committed first. If the handle was opened with Mode.Sync, Write also
+// calls Fsync. That is the only case in which Write waits until other mounts see the bytes. If killPriv is true, the
+// write removes the file's setuid and setgid bits.
 func (f *FS) Write(ctx context.Context, id Handle, off int64, p []byte, killPriv bool) (int, error) {
 	if err := f.o.Leaving(); err != nil {
 		return 0, err
@@ -77,7 +78,7 @@ func (f *FS) WriteMapped(ctx context.Context, id Handle, off int64, p []byte, ki
 	return len(p), nil
 }
 
-// put makes room for p and writes it to the buffer at off, or AtEnd.
+// put makes room for p in the file's buffer, and copies p into the buffer at off. If off is AtEnd, it appends p.
 func (f *FS) put(ctx context.Context, n *node, off int64, p []byte) error {
 	if err := f.makeRoom(ctx, n, int64(len(p))+writeback.RunCost); err != nil {
 		return err
@@ -94,7 +95,7 @@ func (f *FS) put(ctx context.Context, n *node, off int64, p []byte) error {
 }
 
 // change calls fn with n locked. fn changes n.file, or returns false if earlier changes must be flushed first. In that
-// case change flushes and calls fn again.
+// case the file is flushed, and fn is called again.
 func (f *FS) change(ctx context.Context, n *node, fn func(writeback.EventContext) bool) error {
 	for {
 		at := f.lockNode(n)
@@ -109,10 +110,11 @@ func (f *FS) change(ctx context.Context, n *node, fn func(writeback.EventContext
 	}
 }
 
-// killPriv removes the security.capability attribute of a file that is being written. If modes is true, the next commit
-// also removes the setuid bit, and the setgid bit if the group may execute. (For writes through the page cache, the
-// kernel removes the capabilities itself.)
-func (f *FS) killPriv(ctx context.Context, n *node, modes bool) error {
+// killPriv removes the security.capability attribute of a file that is being written. If clearSetID is true, the next
+// commit also removes the setuid bit, and the setgid bit if the group may execute. (Appends need the removal of the
+// attribute because they bypass the page cache. For writes through the page cache, the kernel removes the attribute
+// itself.)
+func (f *FS) killPriv(ctx context.Context, n *node, clearSetID bool) error {
 	st, err := f.localAttrs(ctx, n)
 	if err != nil {
 		return err
@@ -123,7 +125,7 @@ func (f *FS) killPriv(ctx context.Context, n *node, modes bool) error {
 			return err
 		}
 	}
-	if !modes {
+	if !clearSetID {
 		return nil
 	}
 	if meta.WithoutPriv(st.Mode) != st.Mode {

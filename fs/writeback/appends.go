@@ -26,10 +26,11 @@ func clipped(list []Range, from, to int64) (out []Range) {
 	return out
 }
 
-// divide returns the bytes of b outside and inside of the ranges in list.
+// divide splits the bytes of b in two. Bytes outside the given ranges keep their offsets, and are returned as a buffer.
+// Bytes inside the ranges are returned as one slice, without offsets.
 func (b *buffer) divide(list []Range) (outside buffer, inside []byte) {
 	for _, r := range b.all() {
-		at := r.off // everything before is done
+		at := r.off // the bytes of r before this offset have been handled
 		for len(list) > 0 && list[0].End <= at {
 			list = list[1:]
 		}
@@ -51,13 +52,14 @@ func (b *buffer) divide(list []Range) (outside buffer, inside []byte) {
 	return outside, inside
 }
 
-// endsAppended reports whether the appended bytes of c are one range at the end of c. Only then can they become a tail.
+// endsAppended reports whether the appended bytes of c are one range at the end of c. Only then can their offsets be
+// taken away, so that the commit puts them at the end of the file.
 func (c *change) endsAppended() bool {
 	return len(c.appends) == 1 && c.extend == 0 && c.appends[0].End >= c.bytes.end()
 }
 
-// divide turns the appended bytes of c into its tail. It removes and returns the other bytes, which must be committed
-// first.
+// divide takes the offsets away from the appended bytes of c, by moving these bytes to c.tail. It removes all other
+// bytes from c, and returns them as a change that must be committed before c.
 func (c *change) divide() (first change) {
 	first = change{mtime: c.mtime, replaces: c.replaces, handover: c.handover}
 	var tail []byte
@@ -78,8 +80,8 @@ func (fl *Flush) moves(size int64) bool {
 	return len(fl.appends) > 0 && fl.try.first && size != fl.size
 }
 
-// move turns the flush's uncommitted appended bytes into fl.moved. They are committed last, at the end that the file
-// has then.
+// move takes the offsets away from the flush's uncommitted appended bytes, and keeps these bytes in fl.moved. The flush
+// commits its other bytes first, and then appends fl.moved at the end that the file has by then.
 func (fl *Flush) move() {
 	fl.bytes = fl.bytes.after(fl.from)
 	fl.bytes, fl.moved = fl.bytes.divide(fl.appends)
@@ -91,7 +93,8 @@ func (fl *Flush) move() {
 	}
 }
 
-// continueWithMoved goes on with the moved bytes after all others are committed.
+// continueWithMoved makes the flush append the bytes in fl.moved. It is called when the flush's other bytes are
+// committed.
 func (fl *Flush) continueWithMoved() {
 	fl.tail, fl.moved = fl.moved, nil
 	fl.bytes, fl.extend, fl.end, fl.from = buffer{}, 0, 0, 0

@@ -12,10 +12,11 @@ import (
 // size of the largest extent.
 const WindowBytes = blockstore.MaxBlocks * blockstore.Size
 
-// RunCost is the memory charged for a run besides its bytes, so that many tiny writes are bounded, too.
+// RunCost is the overhead in bytes that is counted for each separate range of written bytes (a run). So the limit on
+// the buffer's memory also limits the number of tiny scattered writes.
 const RunCost = 128
 
-// run is a sequence of written bytes.
+// run is a range of consecutive written bytes.
 type run struct {
 	off  int64
 	data []byte
@@ -36,7 +37,7 @@ func (r run) clip(from, to int64) (run, bool) {
 // may touch each other. No run crosses the border of a window. The zero value is empty.
 type buffer struct {
 	windows map[int64][]run
-	cost    int64 // bytes and RunCost of all runs
+	cost    int64 // the length of all runs, plus RunCost for each
 }
 
 func (b *buffer) empty() bool { return len(b.windows) == 0 }
@@ -70,7 +71,7 @@ func (b *buffer) writeWindow(w, off int64, p []byte) {
 		runs = slices.Insert(runs, i, run{off: off, data: append(data, p...)})
 		b.cost += int64(len(p)) + RunCost
 	}
-	// Drop the later runs that are covered now, or their covered heads.
+	// Drop the later runs that p has overwritten completely, and cut the overwritten start off the next one.
 	end, next := runs[i].end(), i+1
 	for next < len(runs) && runs[next].end() <= end {
 		b.cost -= int64(len(runs[next].data)) + RunCost
@@ -84,7 +85,7 @@ func (b *buffer) writeWindow(w, off int64, p []byte) {
 	b.windows[w] = slices.Delete(runs, i+1, next)
 }
 
-// overlap calls fn with the parts of runs in [off, end), in order. Their bytes are the buffer's.
+// overlap calls fn with the parts of runs in [off, end), in order. They share the buffer's memory.
 func (b *buffer) overlap(off, end int64, fn func(run)) {
 	for w := off / WindowBytes; w*WindowBytes < end; w++ {
 		runs := b.windows[w]
@@ -136,8 +137,9 @@ func (b *buffer) full(w int64) bool {
 	return len(runs) == 1 && len(runs[0].data) == WindowBytes
 }
 
-// next returns the window to flush next: the lowest full window. If the window before it has bytes that reach its end,
-// next returns that window first, so that other mounts see no gap in a growing file. ok is false if no window is full.
+// next returns the window to flush next: the lowest full window. But if the written bytes begin in the preceding window
+// and continue into the full one, it returns the preceding window, so that other mounts see no gap in a growing file.
+// ok is false if no window is full.
 func (b *buffer) next() (w int64, ok bool) {
 	for i := range b.windows {
 		if b.full(i) && (!ok || i < w) {
@@ -162,7 +164,7 @@ func (b *buffer) take(w int64) buffer {
 	return taken
 }
 
-// all returns every run, in order. Their bytes are the buffer's.
+// all returns every run, in order. The runs share the buffer's memory.
 func (b *buffer) all() (runs []run) {
 	if len(b.windows) == 1 {
 		for _, one := range b.windows {

@@ -39,8 +39,10 @@ func (f *File) propose(at EventContext, fl *Flush) Action {
 	return Propose{*p.op, t.base.session}
 }
 
-// op builds the op that commits the given chunks. After that op, the flush is committed up to the returned offset. The
-// flag "all" says that no chunks remain, and the flag "last" says that no further op follows.
+// op builds the Commit op for the given chunks. It also returns the offset up to which the flush is committed after
+// that op. The parameter "all" says that these are all remaining chunks. The parameter "last" says that this is the
+// flush's last op. The two differ if appended bytes need a new offset (fl.moved), because these bytes get an op of
+// their own.
 func (fl *Flush) op(at EventContext, ino meta.Ino, some []chunk, all, last bool) (op *meta.Commit, from int64) {
 	t := &fl.try
 	op = &meta.Commit{Ino: ino, TruncGen: t.base.inode.TruncGen, Synced: fl.synced, Time: fl.mtime, End: fl.end}
@@ -54,7 +56,9 @@ func (fl *Flush) op(at EventContext, ino meta.Ino, some []chunk, all, last bool)
 		op.Edges = append(op.Edges, c.edges...)
 	}
 	if len(op.Extents) == 1 && op.Extents[0].Inline != "" && !fl.syncAsked {
-		op.Synced = false // nobody asked for a sync, so the flush may end before the op is in the log
+		// The op carries the bytes itself. In a delegated directory, an op with Synced set would wait for the log. No
+		// program has asked for a sync, so avoid that wait.
+		op.Synced = false
 	}
 	from = everything
 	if !all {
@@ -67,7 +71,7 @@ func (fl *Flush) op(at EventContext, ino meta.Ino, some []chunk, all, last bool)
 		op.Append, op.AppendAt, op.End = true, size, size+int64(len(fl.tail))
 	case len(fl.appends) > 0:
 		op.AppendAt = fl.size
-		op.Append = op.AppendAt == 0 // without Append, an AppendAt of 0 would not be checked
+		op.Append = op.AppendAt == 0 // an expected size of 0 is checked only if op.Append is set
 	}
 	if !last && fl.attrs.Mask&meta.KillPriv != 0 { // clear setuid with the first op, before any mount sees new bytes
 		op.Attrs = meta.SetAttr{Ino: ino, Mask: meta.KillPriv, Time: max(fl.attrs.Time, fl.mtime)}
@@ -81,7 +85,7 @@ func (fl *Flush) op(at EventContext, ino meta.Ino, some []chunk, all, last bool)
 	return op, from
 }
 
-// answered handles the answer to a Propose, and returns the next action.
+// answered handles the answer to the action Propose, and returns the next action.
 func (f *File) answered(at EventContext, fl *Flush, a Proposed) Action {
 	t := &fl.try
 	p, err := t.proposal, a.Err
@@ -104,15 +108,15 @@ func (f *File) answered(at EventContext, fl *Flush, a Proposed) Action {
 	case errors.As(err, &unknown):
 		fl.unknown = &unknownCommit{p.op, p.over, t.base.session, p.from, p.last, len(fl.tail) > 0, *unknown}
 		if p.op.Appends() {
-			// If the op was applied, the file is longer than this mount knows. So later appends must go to the tail, as
-			// in a file that is not delegated.
+			// If the op was applied, the file is longer than this mount knows. So the end of the file is uncertain.
+			// Treat the file as not delegated, so that later appends get their offset only at their commit.
 			f.delegated, f.endQueued = false, false
 		}
 	case errors.Is(err, fault.TooBig) && len(p.op.Extents) > 1 && len(fl.tail) == 0:
 		t.most = len(p.op.Extents) / 2
 		t.chunks = split(t.chunks, t.most)
 		return f.next(at, fl)
-	case errors.Is(err, fault.Stale) && !a.Gone: // a peer that stored the bytes has left the cluster
+	case errors.Is(err, fault.Stale) && !a.Gone: // all peers that stored an extent have left the cluster
 		unplaceAll(fl.parts)
 		err = fault.Because("vfs flush", fault.Conflict, err)
 	}

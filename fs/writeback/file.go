@@ -17,66 +17,70 @@ type EventContext struct {
 
 func (at EventContext) time() meta.Time { return meta.Time(at.Now.UnixNano()) }
 
-// File has this mount's writes to one file until they are released. Its methods are events and queries. The zero value
-// is a file without writes; set Ino.
+// File holds this mount's writes to one file, until they are committed and every view contains them. The zero value is
+// a file without writes; the caller must only set Ino.
 type File struct {
 	Ino meta.Ino
 
-	buffered change     // written, and not in a flush yet
-	retries  []change   // mostly from failed flushes; committed before buffered, in order
+	buffered change // written, and not in a flush yet
+	// retries has older changes that must be committed separately, in order, before those in the field "buffered". Most
+	// of them come from failed flushes.
+	retries  []change
 	last     time.Time  // time of the last change
-	first    time.Time  // time of the first change in buffered, or earlier; zero: none
-	flushes  []*Flush   // in the order of their commits; a failed one stays until all have ended
-	overlays []*overlay // commits that are not known to be released, in order
+	first    time.Time  // time of the oldest buffered change, or earlier; zero: none
+	flushes  []*Flush   // in the order of their commits; a failed flush stays here until the others have ended
+	overlays []*overlay // this mount's commits that a view may still lack, in order
 
 	delegated     bool  // this mount alone may change the file
 	resizing      bool  // an op that sets the size is in progress
-	endQueued     bool  // the delegation will be given up soon, unless something changes
+	endQueued     bool  // the delegation will be given up soon; a change of the file cancels that
 	committedSize int64 // committed size of the file; valid while the file is delegated
-	maxLogSize    int64 // largest possible committed size: ops with an unknown outcome may have been applied
+	maxLogSize    int64 // the committed size if all proposed ops were applied, even the unanswered ones
 	delayed       bool  // the file was closed, and its flush follows in the background
 
-	records  []uint64  // numbers of the valid journal records, in order
+	records  []uint64  // numbers of the file's journal records that are not revoked, in order
 	recorded time.Time // the value of the field "last" when the newest record was written
-	journal  []Record  // records that the caller has yet to write
+	journal  []Record  // records that fs/vfs has yet to write to the journal
 
 	unsynced unsyncedState
 	synced   uint64 // Inode.DataGen when this mount last synced the whole file
 
-	err      error  // newest failure
-	errors   uint64 // number of failures
+	err      error  // newest error that open handles must report
+	errors   uint64 // number of such errors so far
 	failures int    // failed flushes in a row
 }
 
-// change holds the writes between two flushes. If it has both a tail and bytes, the tail is older, and is committed
-// first.
+// change holds the writes between two flushes. Its bytes are of two kinds: those with known offsets, and the tail,
+// which is appended bytes that have no offset yet. If it has both kinds, the tail is older, and is committed first.
 type change struct {
 	tail     []byte         // appended bytes; the commit determines their offset
-	bytes    buffer         // at known offsets
-	appends  []Range        // the ranges of bytes that were appended under a delegation; sorted and disjoint
+	bytes    buffer         // written bytes with known offsets
+	appends  []Range        // which of them were appended during a delegation; sorted and disjoint
 	unknown  *unknownCommit // an earlier commit that may have applied this change, or a part of it
-	extend   int64          // size set by truncate or fallocate, if larger than the end of bytes; 0: none
-	mtime    meta.Time      // of the last write; 0 none
-	attrs    meta.SetAttr   // attributes that were set here
-	replaces bool           // these bytes follow a truncation, so they are synced before their commit
+	extend   int64          // size to which truncate or fallocate has extended the file; 0: none
+	mtime    meta.Time      // time of the last write; 0: none
+	attrs    meta.SetAttr   // attributes that programs on this mount have set
+	replaces bool           // written after a truncation, so synced before the commit; see File.Replaces
 	handover *handover      // set by HandOver; otherwise nil
 }
 
 // unknownCommit is a commit whose answer was lost because this mount was cut off. The file's map cannot tell whether
-// the commit was applied, because other mounts may have replaced its blocks since. So the bytes are not committed again
-// until the log has told the outcome (Ask).
+// the commit was applied, because other mounts may have replaced its blocks since. Committing the bytes a second time
+// could overwrite such newer blocks, or append the bytes twice. So the next flush first finds out whether the commit
+// was applied (the action Ask).
 type unknownCommit struct {
 	op      *meta.Commit
 	over    uint64 // views up to this index do not contain the op
 	session uint64 // in which it was proposed
-	from    int64  // the op has the flush's bytes up to this offset
-	last    bool   // the op also has the attributes
-	tail    bool   // the op has a tail and nothing else
+	from    int64  // the op commits the flush's bytes before this offset
+	last    bool   // it was the flush's last op, which also sets the attributes
+	tail    bool   // the op commits only appended bytes that had no offset before
 	meta.UnknownOutcome
 }
 
-// appendedIn returns how many of the op's appended bytes the inode st certainly contains: all or none. It returns all
-// if this mount was the last writer, and the file has exactly the size that the op gives it.
+// appendedIn returns the number of bytes that the op appends, if the inode st shows that the op was applied. That is
+// the case if this mount was the last writer, and the file has exactly the size that the op gives it. Otherwise it
+// returns 0.
 func (u *unknownCommit) appendedIn(st meta.Inode) int64 {
 	if u == nil || st.Writer != u.session || st.DataGen <= u.over || st.Size != u.op.End {
 		return 0
@@ -89,16 +93,16 @@ type handover struct {
 	written uint64 // Inode.DataGen
 }
 
-// HandOver ends the delegation of a file whose changes cannot be flushed because the drive is full. The writers get an
-// error. The changes are committed later only if no other mount has written to the file by then. written is the file's
-// current Inode.DataGen.
-func (f *File) HandOver(written uint64) {
+// HandOver ends the delegation of a file whose changes cannot be flushed because the drive is full. The changes stay in
+// memory, and their flush is retried. But if another mount writes to the file first, they are dropped, so that they
+// cannot overwrite newer bytes. dataGen is the file's current Inode.DataGen, which will reveal such a write.
+func (f *File) HandOver(dataGen uint64) {
 	f.EndDelegation()
 	if !f.buffered.empty() {
 		f.retries = append(f.retries, f.buffered)
 		f.buffered, f.first = change{}, time.Time{}
 	}
-	h := &handover{written}
+	h := &handover{dataGen}
 	for i := range f.retries {
 		if f.retries[i].handover == nil {
 			f.retries[i].handover = h
@@ -106,7 +110,8 @@ func (f *File) HandOver(written uint64) {
 	}
 }
 
-// overtaken returns an error if st shows that another mount has written to the file since HandOver.
+// overtaken returns an error if c must be dropped: c was still uncommitted when the file's delegation ended (HandOver),
+// and the inode st shows that another mount has written to the file since.
 func (c *change) overtaken(session uint64, st meta.Inode) error {
 	if c.handover == nil || st.DataGen <= c.handover.written || st.Writer == session {
 		return nil
@@ -119,12 +124,15 @@ func (c *change) empty() bool {
 	return c.bytes.empty() && len(c.tail) == 0 && c.attrs.Mask == 0 && c.extend == 0 && c.mtime == 0
 }
 
-// unmergeable reports whether c must not be merged with other changes, because the log may already contain it.
+// unmergeable reports whether c must not be merged with other changes, because the log may already have an op that
+// commits c. An unanswered op that only appends a tail is no obstacle: if it was applied, its bytes are simply cut from
+// the start of the merged tail.
 func (c *change) unmergeable() bool { return c.unknown != nil && !c.unknown.tail }
 
 func (c *change) cost() int64 { return c.bytes.cost + int64(len(c.tail)) }
 
-// end returns the size that c gives the file, without the tail; 0: none.
+// end returns the size that the file has at least after c, or 0 if c does not affect the size. Appended bytes that have
+// no offset yet are not counted.
 func (c *change) end() int64 { return max(c.bytes.end(), c.extend) }
 
 // Pending reports whether there are changes that are not in a flush yet.
@@ -156,7 +164,8 @@ func (f *File) PendingUpTo(limit int64) bool {
 	return f.delegated && f.Pending() && max(f.committedSize, f.uncommittedEnd()) <= limit
 }
 
-// uncommittedEnd returns the size that the uncommitted changes give the file; 0: none.
+// uncommittedEnd returns the size that the file has at least after all uncommitted changes, or 0 if they do not affect
+// the size. Appended bytes that have no offset yet are not counted.
 func (f *File) uncommittedEnd() int64 {
 	end := f.buffered.end()
 	for _, fl := range f.flushes {
@@ -168,7 +177,8 @@ func (f *File) uncommittedEnd() int64 {
 	return end
 }
 
-// Write writes p at off. If appended bytes wait for their offset, it does nothing and returns false: flush them first.
+// Write copies p into the buffer at off. If the buffer has appended bytes that have no offset yet, p might overlap
+// them. Write then does nothing and returns false; the caller must flush the file and try again.
 func (f *File) Write(at EventContext, off int64, p []byte) bool {
 	if len(f.buffered.tail) > 0 {
 		return false
@@ -179,8 +189,10 @@ func (f *File) Write(at EventContext, off int64, p []byte) bool {
 }
 
 // Append writes p at the end of the file. While the file is delegated, its end is known, and the bytes get their offset
-// at once. Otherwise they go to the tail. If earlier changes must be flushed first, Append does nothing and returns
-// false.
+// at once. Otherwise other mounts may append, too, so the bytes are kept without an offset (in the tail) until their
+// commit. That requires that no flush is in progress, that the buffer has no other bytes and no new size, and that the
+// tail has room. If a requirement is not met, Append does nothing and returns false; the caller must flush the file and
+// try again.
 func (f *File) Append(at EventContext, p []byte) bool {
 	c := &f.buffered
 	switch {
@@ -197,21 +209,21 @@ func (f *File) Append(at EventContext, p []byte) bool {
 	return true
 }
 
-// Grow extends the file to at least end, and updates its times. If keep is set, it only updates the times. If appended
-// bytes wait for their offset, it does nothing and returns false.
-func (f *File) Grow(at EventContext, end int64, keep bool) bool {
+// Grow extends the file to at least the given size, and updates its times. If keepSize is true, it only updates the
+// times. If the buffer has appended bytes that have no offset yet, Grow does nothing and returns false.
+func (f *File) Grow(at EventContext, end int64, keepSize bool) bool {
 	if len(f.buffered.tail) > 0 {
 		return false
 	}
-	if !keep && (!f.delegated || end > max(f.committedSize, f.uncommittedEnd())) {
+	if !keepSize && (!f.delegated || end > max(f.committedSize, f.uncommittedEnd())) {
 		f.buffered.extend = max(f.buffered.extend, end)
 	}
 	f.touch(at)
 	return true
 }
 
-// SetAttrs stores attributes for the next commit. If the file is not delegated, it does nothing and returns false: the
-// attributes must go through the log.
+// SetAttrs stores attributes for the next commit. That is allowed only while the file is delegated. Otherwise SetAttrs
+// does nothing and returns false, and the caller must propose an op that sets the attributes.
 func (f *File) SetAttrs(at EventContext, s meta.SetAttr) bool {
 	if !f.delegated || f.ending() {
 		return false
@@ -229,7 +241,7 @@ func (f *File) KillPriv(at EventContext) {
 	f.buffered.attrs = f.buffered.attrs.Then(meta.SetAttr{Ino: f.Ino, Mask: meta.KillPriv, Time: at.time()})
 }
 
-// touch records a write.
+// touch updates the file's mtime after a write.
 func (f *File) touch(at EventContext) {
 	f.buffered.mtime = max(at.time(), f.buffered.mtime+1)
 	f.buffered.attrs.Mask &^= meta.SetMtime // this write is newer than an mtime that was set before
@@ -244,15 +256,15 @@ func (f *File) changed(at EventContext) {
 	f.endQueued = false
 }
 
-// MustFlushBefore reports whether uncommitted changes must be flushed before s goes through the log. That is the case
-// if their commit would overwrite the times or attributes of s.
+// MustFlushBefore reports whether the caller must flush the file before it proposes the op s. It must if a later commit
+// of the older, uncommitted changes would overwrite the times or attributes that s sets.
 func (f *File) MustFlushBefore(s meta.SetAttr) bool {
 	return f.Attrs().Mask != 0 || s.Mask&meta.SetMtime != 0 && f.Unflushed() ||
 		slices.ContainsFunc(f.flushes, func(fl *Flush) bool { return fl.attrs.Mask != 0 })
 }
 
-// Attrs returns the attributes that wait for a flush. If the caller commits them without a flush, it must call
-// AttrsCommitted, and no flush may begin before that.
+// Attrs returns the attributes that wait for a flush. The caller may instead set them with an op of its own. It must
+// then call AttrsCommitted, and must not begin a flush between the two calls.
 func (f *File) Attrs() (s meta.SetAttr) {
 	for i := range f.retries {
 		s = then(s, f.retries[i].attrs)
@@ -268,7 +280,7 @@ func then(a, b meta.SetAttr) meta.SetAttr {
 	return a.Then(b)
 }
 
-// AttrsCommitted records that the attributes s from Attrs are committed.
+// AttrsCommitted records that an op has set the attributes s, which an earlier call of File.Attrs returned.
 func (f *File) AttrsCommitted(at EventContext, s meta.SetAttr) {
 	if f.Attrs() == s {
 		f.buffered.attrs = meta.SetAttr{}
@@ -288,8 +300,10 @@ func (f *File) Changed(t meta.Time) {
 }
 
 // BeforeTruncate starts the flush that must be committed before the size is changed, or returns nil if none is needed.
-// Appended bytes need such a flush, because without their offset it is unknown whether the truncation removes them. The
-// changes in File.retries need one, too. No other flush may be in progress.
+// The flush is needed for appended bytes that have no offset yet, because it is unknown whether the truncation removes
+// them. It is also needed for changes that are left over from failed flushes (File.retries). A truncation to size 0
+// usually needs no flush, because it removes all bytes anyway. The caller must ensure that no other flush is in
+// progress.
 func (f *File) BeforeTruncate(size int64) *Flush {
 	if f.cutsTail(size) || len(f.retries) == 0 && len(f.buffered.tail) == 0 {
 		return nil
@@ -313,8 +327,9 @@ func (f *File) cutsTail(size int64) bool {
 	return size == 0 && !unknown && !f.delegated
 }
 
-// Truncate sets the size if that needs no op: the file is delegated, and the log has no bytes beyond size. Otherwise it
-// returns false. Then an op must set the size, and Truncated or NotTruncated must follow.
+// Truncate tries to set the file's size in the buffer alone, without an op. That works if the file is delegated and the
+// new size cuts off no committed bytes. Otherwise Truncate returns false. The caller must then propose an op that sets
+// the size, and report the result by calling Truncated or NotTruncated.
 func (f *File) Truncate(at EventContext, size int64) bool {
 	f.resizing = !f.delegated || f.maxLogSize > size
 	if f.resizing {
@@ -329,16 +344,17 @@ func (f *File) Truncate(at EventContext, size int64) bool {
 	return true
 }
 
-// Truncated records that an op has changed the file's size; "was" is the old size. cutTail is the result of TailCutBy
-// before the op. Bytes that were appended meanwhile stay.
-func (f *File) Truncated(at EventContext, was, size int64, cutTail int) {
-	cutTail = min(cutTail, len(f.buffered.tail)) // LoseLocks may have dropped the tail meanwhile
+// Truncated records that an op has changed the file's size from oldSize to size. cutTail is the number of appended
+// bytes without an offset that the op has made obsolete, as TailCutBy returned it before the op. Bytes that were
+// appended during the op stay.
+func (f *File) Truncated(at EventContext, oldSize, size int64, cutTail int) {
+	cutTail = min(cutTail, len(f.buffered.tail)) // the tail is dropped if the mount loses its locks meanwhile
 	f.buffered.tail = f.buffered.tail[cutTail:]
 	f.buffered.attrs = f.Attrs()
 	f.retries = nil // these changes were truncated away, or flushed by BeforeTruncate
 	f.cut(size)
-	f.resizing, f.buffered.appends = false, nil // the remaining bytes keep their offsets
-	f.buffered.replaces = f.buffered.replaces || size < was
+	f.resizing, f.buffered.appends = false, nil // remaining appended bytes now count as ordinary writes
+	f.buffered.replaces = f.buffered.replaces || size < oldSize
 	f.committedSize, f.maxLogSize = size, size
 	f.renewRecord(at)
 }
@@ -347,7 +363,9 @@ func (f *File) Truncated(at EventContext, was, size int64, cutTail int) {
 func (f *File) NotTruncated() {
 	f.resizing = false
 	if !f.delegated {
-		f.EndDelegation() // it may have been delegated when the op began
+		// If the delegation ended during the op, appended bytes kept their offsets for the truncation. Take the offsets
+		// away now.
+		f.EndDelegation()
 	}
 }
 
@@ -358,21 +376,23 @@ func (f *File) cut(size int64) {
 	f.buffered.appends = clipped(f.buffered.appends, 0, size)
 }
 
-// Cloned records that an op has shared blocks of another file with this one, which now ends at size.
+// Cloned records that an op has copied a range of another file into this file, by sharing the blocks. This file now has
+// the given size.
 func (f *File) Cloned(size int64) {
 	if f.delegated {
 		f.committedSize, f.maxLogSize = max(f.committedSize, size), max(f.maxLogSize, size)
 	}
 }
 
-// Replaces reports whether a truncation has shortened the file since the last flush. The next bytes then replace bytes
-// that may have been synced, so they are synced before their commit.
+// Replaces reports whether a truncation has shortened the file since the last flush. A program that truncates and
+// rewrites a file replaces contents that may have been safe on disk. The next flush therefore syncs the new bytes
+// before it commits them, so that a power cut cannot lose both the old and the new contents.
 func (f *File) Replaces() bool { return f.buffered.replaces }
 
 // Written returns the time of the last write that is not in a flush yet; 0: none.
 func (f *File) Written() meta.Time { return f.buffered.mtime }
 
-// Appending reports whether appended bytes wait for their offset.
+// Appending reports whether there are appended bytes that will get their offset only at their commit.
 func (f *File) Appending() bool {
 	return len(f.buffered.tail) > 0 ||
 		slices.ContainsFunc(f.flushes, func(fl *Flush) bool { return len(fl.tail)+len(fl.moved) > 0 })
@@ -384,8 +404,8 @@ func (f *File) drop() {
 	f.buffered, f.retries, f.first = change{replaces: f.buffered.replaces}, nil, time.Time{}
 }
 
-// Discard drops all changes of a file without a name that is not open. While a flush is in progress, it does nothing
-// and returns false.
+// Discard drops all changes. It is for a file that has been removed and closed. While a flush is in progress, it does
+// nothing and returns false.
 func (f *File) Discard() bool {
 	if len(f.flushes) > 0 {
 		return false
@@ -405,7 +425,8 @@ func (f *File) Abandon() bool {
 }
 
 // LoseLocks is called when this mount has lost its locks on the file. Another mount may hold them by now, so LoseLocks
-// drops the uncommitted changes, and reports whether there were any. If so, every open handle gets the error "why".
+// drops the uncommitted changes, and reports whether there were any. If there were, every open handle gets the given
+// error.
 func (f *File) LoseLocks(why error) bool {
 	if !f.Unflushed() {
 		return false
@@ -424,5 +445,6 @@ func (f *File) ReportError(err error) {
 	f.errors++
 }
 
-// Failures returns how many flushes have failed, and the newest failure.
+// Failures returns the number of errors that the file has had, mostly from failed flushes, and the newest error. A
+// handle has an error to report if the number has grown since its last call.
 func (f *File) Failures() (n uint64, newest error) { return f.errors, f.err }

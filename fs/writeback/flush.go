@@ -11,12 +11,12 @@ import (
 )
 
 const (
-	flushesMax = 4       // flushes of full windows of one file at once
+	flushesMax = 4       // most flushes of one file that run in parallel in the background
 	tailMax    = 1 << 19 // most appended bytes in one commit
 	flushTries = 30      // failed flushes in a row after which the bytes of a closed file are dropped
 
-	// busyMax is the longest time for which a change stays unflushed while the file is written continuously. For a log
-	// file, it limits how much a crash loses, and how late other mounts see new lines.
+	// busyMax is the longest time for which a change stays unflushed while the file is written continuously. For a
+	// program's log file, it limits how much a crash loses, and how late other mounts see new lines.
 	busyMax = 5 * time.Second
 )
 
@@ -26,24 +26,25 @@ const everything = math.MaxInt64
 // Flush holds the changes that one flush commits. Reads on this mount still see them.
 type Flush struct {
 	change
-	end           int64  // size that it gives the file; 0: none
+	end           int64  // the file has at least this size afterwards; 0: no effect on the size
 	sync          bool   // sync the bytes before the commit
-	syncAsked     bool   // the caller asked for the sync; it is not only due to a truncation
+	syncAsked     bool   // the caller asked for a sync (a truncation can also cause one)
 	endDelegation bool   // give up the delegation with the commit
-	record        uint64 // number of the newest journal record that it commits; 0: none
-	shared        bool   // readers share some of its memory
-	lost          error  // if not nil, its bytes must be dropped; see LoseLocks and HandOver
+	record        uint64 // the commit makes the journal records up to this number obsolete; 0: none
+	shared        bool   // a reader may still use the memory of the bytes, so it must not be reused
+	lost          error  // if not nil, the reason why the bytes must be dropped; see LoseLocks and HandOver
 	size          int64  // size that the flush's next op expects the file to have
-	moved         []byte // appended bytes that have lost their offset; see move
+	moved         []byte // appended bytes that need a new offset, because another mount changed the size
 
-	after  *Flush // the newest earlier flush that writes to a block which this one writes in part
+	// after is an earlier flush that must end before this flush reads old blocks, or nil; see changesBaseOf.
+	after  *Flush
 	parts  []*part
 	stored []Stored // all extents that were stored for it
 	synced bool     // all peers of its extents have synced them
 
 	try try
 
-	done  bool  // an unanswered commit turned out to have applied the whole flush
+	done  bool  // nothing is left to do: an earlier op, whose answer was lost, has committed everything
 	from  int64 // bytes before this offset are committed
 	ended bool
 	err   error
@@ -52,21 +53,21 @@ type Flush struct {
 // try has the state of one try to commit a flush. A try fails if another mount changes the file meanwhile.
 type try struct {
 	n            int          // number of earlier tries
-	first        bool         // all earlier flushes were committed when it looked at the file
-	built        bool         // base is known
+	first        bool         // no earlier flush was in progress when this try read the file's state
+	built        bool         // this try has read the file's state, and the field "base" is set
 	base         base         // the state on which the commit builds
-	old          []Old        // blocks to be read
+	old          []Old        // existing blocks that must still be read
 	syncDone     bool         // the sync that was asked for has ended
 	maybeApplied *meta.Commit // a failed op that may still be applied
 
-	chunks   []chunk // to be committed; nil before the first proposal
-	most     int     // extents in one op; 0 before the first proposal
+	chunks   []chunk // extents that are still to be committed; nil before the first proposal
+	most     int     // limit on the extents in one op; 0 before the first proposal
 	proposal *proposal
 }
 
 // base is the state on which a commit builds.
 type base struct {
-	index   uint64 // of the view
+	index   uint64 // log index of that state
 	inode   meta.Inode
 	session uint64
 }
@@ -78,16 +79,16 @@ type proposal struct {
 	over   uint64
 	chunks int
 	last   bool
-	from   int64 // the op commits the flush's bytes up to this offset
+	from   int64 // the op commits the flush's bytes before this offset
 }
 
 // How selects what a flush does.
 type How struct {
 	Sync          bool // also sync to the peers' disks
-	EndDelegation bool // give up the delegation in the same op
+	EndDelegation bool // the Commit op also ends the file's delegation
 }
 
-// Delegate records that only this mount may change the file, which has base bytes.
+// Delegate records that only this mount may change the file. The argument is the file's committed size.
 func (f *File) Delegate(base int64) { f.delegated, f.committedSize, f.maxLogSize = true, base, base }
 
 // Delegated reports whether this mount alone may change the file.
@@ -101,8 +102,9 @@ func (f *File) ending() bool {
 // EndDelegation records that other mounts may now change the file, or have already done so. They may append, too. So
 // buffered appended bytes lose their offsets, and their commit will put them at the end of the file.
 //
-// The bytes keep their offsets for now if a flush is in progress, because the log may already have its op. The same
-// holds during a truncation, which needs the offsets. Their commit then checks the file's size (appends.go).
+// In two cases the bytes keep their offsets for now. One is a flush in progress, whose op the log may already have. The
+// other is a truncation in progress, which needs the offsets to know which bytes it removes. The commit of the bytes
+// then checks that the file still has the expected size, and moves them to the new end otherwise (appends.go).
 func (f *File) EndDelegation() {
 	f.delegated, f.endQueued = false, false
 	if f.resizing || len(f.flushes) > 0 || !f.buffered.endsAppended() {
@@ -131,8 +133,9 @@ func (f *File) EndIfQueued() bool {
 	return left
 }
 
-// Take starts a flush of all pending changes, or returns nil if there are none. If failed flushes have left changes
-// that must be committed separately (File.retries), it takes only the oldest of these.
+// Take starts a flush of all pending changes, or returns nil if there are none. Some changes must be committed
+// separately, such as those left over from failed flushes (File.retries). In that case it takes only the oldest change,
+// and the caller must call it again while Pending returns true.
 func (f *File) Take(h How) *Flush {
 	c := &f.buffered
 	if len(f.retries) > 0 {
@@ -162,14 +165,16 @@ func (f *File) Take(h How) *Flush {
 }
 
 // TakeFull starts a flush of a full window, so that a program can keep writing while its earlier bytes are stored.
-// Scattered writes fill no window. TakeFull flushes all of them when they have filled an eighth of maxBytes, which is
-// the limit of this file's buffer. It returns nil if there is nothing to flush, or if enough flushes are in progress.
+// Scattered writes fill no window. So if the buffer has bytes in many windows, and exceeds an eighth of its limit
+// maxBytes, TakeFull flushes the whole buffer. It returns nil if there is nothing to flush, or if enough flushes are in
+// progress.
 func (f *File) TakeFull(maxBytes int64) *Flush {
 	if f.failures > 0 || len(f.retries) > 0 {
 		return nil
 	}
 	if w, full := f.buffered.bytes.next(); full && len(f.flushes) < flushesMax {
-		// The journal has bytes of this file. Flush everything, because a commit revokes all earlier records.
+		// The journal has bytes of this file, possibly of several windows in one record. A record can only be revoked
+		// as a whole, so flush the whole buffer instead of one window.
 		if len(f.records) > 0 {
 			return f.Take(How{})
 		}
@@ -195,8 +200,9 @@ func (f *File) takeWindow(w int64) *Flush {
 	return f.start(fl)
 }
 
-// takeKillPriv removes and returns the attributes of c if they clear setuid and setgid. They must go into the first
-// commit, so that no mount sees new bytes with these bits still set.
+// takeKillPriv is called when c is split into several commits. If the attributes of c clear the setuid and setgid bits,
+// it removes them from c and returns them. The caller puts them into the first commit, so that no mount sees new bytes
+// while these bits are still set.
 func (c *change) takeKillPriv() (s meta.SetAttr) {
 	if c.attrs.Mask&meta.KillPriv != 0 {
 		s, c.attrs = c.attrs, meta.SetAttr{}
@@ -245,9 +251,9 @@ func (f *File) before(fl *Flush) *Flush {
 	return nil
 }
 
-// Due reports whether a background flush is due, because the file was idle for some time or a change has waited for
-// long. failing reports that the due flush repeats a failed one. In that case Due also postpones the next repetition,
-// for longer after each failure.
+// Due reports whether a background flush should start now. It should if the file has not been changed for the time
+// "idle", or if a change has waited for busyMax. The result "failing" says that this flush will be the retry of a
+// failed one. In that case Due also postpones the next retry, for longer after each failure.
 func (f *File) Due(now time.Time, idle time.Duration) (due, failing bool) {
 	rested := len(f.flushes) == 0 && now.Sub(f.last) >= idle
 	busy := len(f.flushes) < flushesMax && !f.first.IsZero() && now.Sub(f.first) >= busyMax
@@ -260,7 +266,8 @@ func (f *File) Due(now time.Time, idle time.Duration) (due, failing bool) {
 	return due, failing
 }
 
-// end ends a flush. gone says that the file no longer exists.
+// end finishes a flush with the result err, and returns its last action. The parameter "gone" says that the file no
+// longer exists.
 func (f *File) end(fl *Flush, err error, gone bool) End {
 	end := End{Discard: fl.unused(err)}
 	if at := fl.locations(); len(at) > 0 && !fl.synced && (err == nil || fl.unknown != nil) {
@@ -268,7 +275,7 @@ func (f *File) end(fl *Flush, err error, gone bool) End {
 		f.LeaveUnsynced(end.Unsynced.Since)
 	}
 	if gone {
-		err = nil // no program needs its bytes
+		err = nil // the file is deleted, so losing its bytes is no error
 	}
 	fl.ended, fl.err, fl.after = true, err, nil
 	end.Err = err
@@ -312,7 +319,7 @@ func (f *File) requeueFailed() {
 	waiting := f.retries
 	f.retries = nil
 	for _, fl := range failed {
-		if fl.lost == nil { // the bytes of a lost flush are dropped; its writers got the error
+		if fl.lost == nil { // otherwise the bytes are dropped; the open handles already have the error
 			fl.replaces = fl.replaces || fl.sync
 			f.add(fl.change, fl.from)
 			if len(fl.moved) > 0 {
@@ -326,8 +333,9 @@ func (f *File) requeueFailed() {
 	}
 }
 
-// add merges c, without its bytes before the offset "from", into f.buffered. If merging would reorder an append, the
-// old f.buffered moves to f.retries first.
+// add merges c into f.buffered, as the newer change. It leaves out the bytes before the offset "from", which are
+// already committed. If the two changes must be committed separately, for example to keep an append in order, the old
+// f.buffered moves to f.retries first.
 func (f *File) add(c change, from int64) {
 	c.appends = clipped(c.appends, from, everything)
 	if !f.delegated && !c.unmergeable() && c.endsAppended() {
@@ -359,8 +367,9 @@ func (f *File) add(c change, from int64) {
 	o.attrs = then(o.attrs, c.attrs)
 }
 
-// handleOutcome handles the answer to Ask. After an error, the outcome of the earlier commit is still unknown. After
-// fault.Ended it will never be known, so the next try commits the bytes, perhaps a second time.
+// handleOutcome handles the answer to the action Ask, which tells whether an earlier, unanswered commit was applied. If
+// the answer is an error, the flush fails, and the next flush asks again. But fault.Ended means that the outcome can
+// never be found out. The next flush then commits the bytes without asking, perhaps a second time.
 func (f *File) handleOutcome(fl *Flush, t Asked) error {
 	if t.Err != nil && !errors.Is(t.Err, fault.Ended) {
 		return t.Err

@@ -31,11 +31,11 @@ const (
 )
 
 const (
-	recordBytes = 512 << 10 // limit of one record; a file with more uncommitted bytes is flushed by its close
+	recordBytes = 512 << 10 // most bytes in one record; a file with more uncommitted bytes is flushed at its close
 	recordRuns  = 256
 )
 
-// Record is a journal record. The caller must write it before it unlocks the File.
+// Record is a journal record. fs/vfs must write it to the journal before it releases its lock on the File.
 type Record struct {
 	Kind  byte
 	Parts [][]byte
@@ -43,8 +43,8 @@ type Record struct {
 	Number uint64
 }
 
-// Journal returns the records to be written, in order. If a KindChanges record cannot be written, Unrecorded must
-// follow; for other records, Unjournaled.
+// Journal returns the records to be written, in order. If the caller fails to write a KindChanges record, it must call
+// Unrecorded. If it fails to write another kind of record, it must call Unjournaled.
 func (f *File) Journal() []Record {
 	rs := f.journal
 	f.journal = nil
@@ -71,10 +71,10 @@ func (f *File) Queue() bool {
 // Dequeue records that the delayed flush begins.
 func (f *File) Dequeue() { f.delayed = false }
 
-// record creates a journal record of all pending changes, unless there are too many.
+// record prepares a journal record of all pending changes. It returns false if they do not fit into one record.
 func (f *File) record(at EventContext) bool {
 	if f.recorded.Equal(f.last) && len(f.records) > 0 {
-		return true // nothing was written since
+		return true // the newest record already has all changes
 	}
 	if !f.Recordable() {
 		return false
@@ -118,7 +118,7 @@ func (f *File) renewRecord(at EventContext) {
 	f.revoke(last)
 }
 
-// revoke revokes the records up to number.
+// revoke prepares a KindRevoke record, which cancels the file's journal records up to the given number.
 func (f *File) revoke(number uint64) {
 	k := 0
 	for k < len(f.records) && f.records[k] <= number {
@@ -157,7 +157,8 @@ func (f *File) Unrecorded(number uint64) {
 	f.recorded = time.Time{}
 }
 
-// Unjournaled records that the journal is given up, and no record is valid any more.
+// Unjournaled records that the journal is no longer used after a failed write. The file's records in it no longer
+// count.
 func (f *File) Unjournaled() { f.records = nil }
 
 // Replay has the contents of a KindChanges record, for the daemon that follows a crash.
@@ -194,7 +195,8 @@ func ReadReplay(body []byte) (r Replay, err error) {
 	return r, d.Done()
 }
 
-// WithoutAttrs returns r without the attributes: other mounts have set them since.
+// WithoutAttrs returns r without its attributes. It is used if another mount has set newer attributes since the record
+// was written.
 func (r Replay) WithoutAttrs() Replay {
 	r.change.attrs.Mask = 0
 	return r
@@ -210,14 +212,16 @@ func (f *File) Replay(at EventContext, r Replay) bool {
 	return f.record(at)
 }
 
-// ReadNumbers returns the file of a record and its number, or the number of the last record that it revokes.
+// ReadNumbers returns the inode number and the record number at the start of a record. A KindChanges record has its own
+// number there. The other kinds have the number of the last KindChanges record that they refer to.
 func ReadNumbers(body []byte) (ino meta.Ino, number uint64, err error) {
 	d := wire.NewReader(body)
 	ino, number = meta.Ino(d.Uint()), d.Uint()
 	return ino, number, d.Err()
 }
 
-// Intent has the contents of a KindIntent record: if the file has this block at Off, the log has the commit.
+// Intent has the contents of a KindIntent record: if the file's map has the block Span at the offset Off, the commit
+// was applied.
 type Intent struct {
 	Ino  meta.Ino
 	Off  int64

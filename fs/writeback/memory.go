@@ -2,11 +2,11 @@ package writeback
 
 import "sync"
 
-// largeRun is the size from which a run gets memory for a whole window. Such a run will probably keep growing, and each
-// reallocation would copy it.
+// largeRun is the size from which a run (a range of consecutive written bytes) gets memory for a whole window. Such a
+// run will probably keep growing, and each reallocation would copy it.
 const largeRun = 1 << 20
 
-// windows are unused buffers of windows. The garbage collector frees those that stay unused for long.
+// windows keeps spare arrays of WindowBytes for reuse. The garbage collector frees those that stay unused for long.
 var windows = sync.Pool{New: func() any { return new([WindowBytes]byte) }}
 
 // grown returns data with room for n more bytes. The capacity doubles, but not beyond limit.
@@ -21,7 +21,8 @@ func grown(data []byte, n int, limit int64) []byte {
 	return append(make([]byte, 0, size), data...)
 }
 
-// reuse frees the memory of windows that no reader uses any more.
+// reuse puts the window-sized arrays of these runs back into the pool of spare arrays. The caller ensures that no
+// reader still uses them.
 func reuse(runs []run) {
 	for i := range runs {
 		if cap(runs[i].data) == WindowBytes {

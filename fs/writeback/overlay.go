@@ -17,7 +17,7 @@ type overlay struct {
 	index   uint64
 	written []Range
 	extents extent.Map
-	end     int64 // size that it gives the file; 0: none
+	end     int64 // the file has at least this size after the op; 0: no effect on the size
 	after   int64 // for an append, the size of the file before it; otherwise 0
 	mtime   meta.Time
 	attrs   meta.SetAttr
@@ -32,7 +32,7 @@ func (o *overlay) follows(size int64) bool { return o.after <= size }
 // Range is the bytes [Off, End) of a file.
 type Range struct{ Off, End int64 }
 
-// applied records that the op p of a flush is committed and applied here.
+// applied records that this peer has applied the op in p, which belongs to the flush fl.
 func (f *File) applied(fl *Flush, p *proposal, a Proposed) {
 	if !a.Visible {
 		f.addOverlay(p.op, a.Result.Index, fl.written(p.from))
@@ -41,7 +41,7 @@ func (f *File) applied(fl *Flush, p *proposal, a Proposed) {
 	fl.size = max(fl.size, p.op.End)
 	f.grown(p.op)
 	if f.delegated {
-		f.maxLogSize = max(f.committedSize, a.Result.Inode.Size) // no earlier op can still be applied
+		f.maxLogSize = max(f.committedSize, a.Result.Inode.Size) // earlier unanswered ops can no longer apply
 	}
 }
 
@@ -52,7 +52,8 @@ func (f *File) grown(op *meta.Commit) {
 	}
 }
 
-// written returns the ranges of an op that commits the flush up to end.
+// written returns the byte ranges that the flush's next op commits: those that are not committed yet, and lie before
+// the given offset.
 func (fl *Flush) written(end int64) (list []Range) {
 	for _, r := range fl.bytes.from(fl.from) {
 		if c, ok := r.clip(0, end); ok {
@@ -62,8 +63,8 @@ func (fl *Flush) written(end int64) (list []Range) {
 	return list
 }
 
-// addOverlay adds an overlay for op, which was applied at index. written has the ranges that op has written; nil for an
-// append.
+// addOverlay adds an overlay for op, which was applied at index. The last argument has the byte ranges that op has
+// written; it may be nil for an append.
 func (f *File) addOverlay(op *meta.Commit, index uint64, written []Range) {
 	if index == 0 { // all views contain it
 		return
@@ -78,8 +79,8 @@ func (f *File) addOverlay(op *meta.Commit, index uint64, written []Range) {
 	f.overlays = append(f.overlays, o)
 }
 
-// Unreleased returns the indexes of the oldest and the newest commit that are not known to be released; 0 if there are
-// none.
+// Unreleased returns the log indexes of the oldest and the newest commit that still have an overlay, because their
+// release has not been reported yet (File.Released). Both are 0 if there is no such commit.
 func (f *File) Unreleased() (oldest, newest uint64) {
 	if k := len(f.overlays); k > 0 {
 		oldest = f.overlays[0].index
@@ -95,19 +96,21 @@ func (f *File) Released(index uint64) {
 	f.overlays = slices.DeleteFunc(f.overlays, func(o *overlay) bool { return o.index == index })
 }
 
-// ambiguous reports whether a view may or may not contain an op that is in flight. changed is the index of the file's
-// last change in that view.
-func (f *File) ambiguous(changed uint64) bool {
+// ambiguous reports whether it is uncertain if a view contains an op that this mount has proposed. Until the op is
+// answered, its log index is unknown. So if the view shows a change of the file that is newer than the state on which
+// the op builds, that change may be the op. lastChange is the log index of the file's last change in the view.
+func (f *File) ambiguous(lastChange uint64) bool {
 	for _, fl := range f.flushes {
-		if p := fl.try.proposal; p != nil && changed > p.over {
+		if p := fl.try.proposal; p != nil && lastChange > p.over {
 			return true
 		}
 	}
 	return false
 }
 
-// Overlay holds the bytes that this mount has written to a range, and that a view lacks. The reader first applies
-// Committed, and then calls Copy.
+// Overlay holds the bytes that this mount has written to a range, and that a view lacks. The reader starts with the
+// bytes from the view. It replaces the ranges in the field Committed with the bytes of their extents, and then calls
+// Copy to add the uncommitted bytes.
 type Overlay struct {
 	Committed   []Piece
 	End         int64 // the file's size after all writes of this mount, including those outside the range
@@ -130,8 +133,8 @@ func (l Overlay) Copy(off int64, p []byte) {
 }
 
 // Overlay returns the overlay of [off, off+size) for the view with the index "at". st has the file's attributes in that
-// view. ok is false if the view may or may not contain an op that is in flight. Then ask again when a flush has made
-// progress.
+// view. ok is false if an op of this mount is still unanswered, and it is uncertain whether the view contains that op.
+// The caller must then wait until a flush has made progress, and call Overlay again.
 func (f *File) Overlay(at uint64, st meta.Inode, off, size int64) (l Overlay, ok bool) {
 	if f.ambiguous(st.DataGen) {
 		return Overlay{}, false
@@ -146,11 +149,11 @@ func (f *File) Overlay(at uint64, st meta.Inode, off, size int64) (l Overlay, ok
 	}
 	for _, fl := range f.flushes {
 		fl.bytes.overlap(max(off, fl.from), off+size, func(r run) {
-			l.uncommitted = append(l.uncommitted, r) // it no longer changes, so the reader may share its memory
+			l.uncommitted = append(l.uncommitted, r) // a flush's bytes never change, so the reader needs no copy
 			fl.shared = true
 		})
 	}
-	if f.failures > 0 { // appended bytes that cannot be committed are shown at the present end
+	if f.failures > 0 { // flushes fail, so show the appended bytes without an offset at the file's current end
 		l.End = f.placeTails(st, has, func(tail run) { l.uncommitted = append(l.uncommitted, tail) })
 	}
 	for _, c := range f.pendingChanges() {
@@ -161,9 +164,9 @@ func (f *File) Overlay(at uint64, st meta.Inode, off, size int64) (l Overlay, ok
 	return l, true
 }
 
-// placeTails returns the size of the file after all uncommitted changes, starting from size. It calls fn for each tail,
-// with the offset that the tail would get. st is the file in the reader's view; appended bytes that st already contains
-// are left out.
+// placeTails computes where the appended bytes that have no offset yet (the tails) would go if they were committed now.
+// It calls fn for each tail, with that offset. It takes the file's committed size, and returns the size after all
+// uncommitted changes. st is the file in the reader's view; appended bytes that st already contains are left out.
 func (f *File) placeTails(st meta.Inode, size int64, fn func(tail run)) int64 {
 	add := func(c *change) {
 		if tail := c.tail[min(c.unknown.appendedIn(st), int64(len(c.tail))):]; len(tail) > 0 {
@@ -229,7 +232,9 @@ func (f *File) Stat(at uint64, st *meta.Inode) (changed bool) {
 		if o.follows(st.Size) {
 			st.Size = max(st.Size, o.end)
 		} else {
-			st.Size += o.end - o.after // report the same size as before the commit
+			// The view lacks an earlier append of another mount. Add only the length of this mount's append, as Stat
+			// did while these bytes were uncommitted.
+			st.Size += o.end - o.after
 		}
 		setAttrs(st, o.attrs, o.mtime)
 	}
@@ -246,11 +251,12 @@ func (f *File) Stat(at uint64, st *meta.Inode) (changed bool) {
 	return true
 }
 
-// Unambiguous reports whether it is certain which ops of this mount a view contains. changed is the index of the file's
-// last change in that view. If it returns false, ask again when a flush has made progress.
-func (f *File) Unambiguous(changed uint64) bool { return !f.ambiguous(changed) }
+// Unambiguous reports whether it is certain which ops of this mount a view contains. lastChange is the index of the
+// file's last change in that view. If it returns false, ask again when a flush has made progress.
+func (f *File) Unambiguous(lastChange uint64) bool { return !f.ambiguous(lastChange) }
 
-// setAttrs sets attributes and the time of a write in st as the metadata will.
+// setAttrs changes st in the same way as fs/meta will when it applies the commit. It sets the attributes a, and the
+// time of the last write if that is not 0.
 func setAttrs(st *meta.Inode, a meta.SetAttr, written meta.Time) {
 	if a.Mask != 0 {
 		a.On(st)
@@ -289,7 +295,7 @@ func (f *File) Blocks(at uint64, st meta.Inode) []Range {
 	return merge(list)
 }
 
-// merge returns the bytes of list, sorted and disjoint.
+// merge sorts the ranges, and joins those that overlap or touch.
 func merge(list []Range) (out []Range) {
 	slices.SortFunc(list, func(a, b Range) int { return cmp.Compare(a.Off, b.Off) })
 	for _, r := range list {

@@ -13,18 +13,20 @@ import (
 // KiB need only one request to each peer. The file's map still has an entry for each piece.
 const gatherBelow = 64 << 10
 
-// part is a piece with its state during a flush. A part is first placed (stored at peers), and then committed.
+// part is one range of whole blocks that a flush writes (a piece), with its progress. A part is first placed (stored at
+// peers), and then committed. A block of which the program has written only some bytes is called partial. Its other
+// bytes are copied from the file's existing block.
 type part struct {
 	piece
-	blocks      []int64          // offsets of the blocks that the piece writes only in part
-	edges       []meta.Edge      // the existing blocks from which these are completed; the commit checks them
+	blocks      []int64          // offsets of the partial blocks
+	edges       []meta.Edge      // their existing blocks; the commit fails if the file has others by then
 	old         map[int64][]byte // the existing bytes of the partial blocks, by offset
-	oldBlocks   []oldBlock       // for each partial block: the existing block when the part was built
+	oldBlocks   []oldBlock       // for each partial block: the existing block at the last call of part.build
 	now         []extent.Extent  // for each partial block: the existing block now; set only within Flush.look
 	extents     []extent.Extent  // nil until placed
 	samePayload []*part          // parts that were placed in the same payload, including this one
-	session     uint64           // in which it was placed
-	since       uint64           // moment before it was placed
+	session     uint64           // the session in which the part was placed
+	since       uint64           // timestamp (vfs.Syncer.Moment) from before the part was placed
 	committed   bool
 }
 
@@ -38,17 +40,18 @@ func newParts(pieces []piece) []*part {
 	return out
 }
 
-// Payload is the bytes that are stored as one extent: one large part, or several small parts in a row. It has at most
-// WindowBytes.
+// Payload is a portion of a flush's bytes that is stored with one write to the peers. It is one large range of the
+// file, or several small ranges joined together, and has at most WindowBytes. It becomes one extent, or several if the
+// layout asks for smaller extents.
 type Payload struct {
 	parts []*part
 	size  int64
 }
 
-// payloads gathers the parts that are not placed yet.
+// payloads groups the parts that are not stored at peers yet into payloads.
 func payloads(parts []*part) []Payload {
 	var out []Payload
-	open := -1 // the payload that may still grow
+	open := -1 // index of the payload that collects small parts; -1: none yet
 	for _, x := range parts {
 		if x.extents != nil {
 			continue
@@ -67,7 +70,8 @@ func payloads(parts []*part) []Payload {
 	return out
 }
 
-// Bytes returns the blocks of the payload. They may be the flush's own memory.
+// Bytes returns the contents of the payload. The result may share memory with the flush, so the caller must not change
+// it.
 func (l Payload) Bytes() []byte {
 	if len(l.parts) == 1 {
 		return l.parts[0].fill(l.parts[0].old)
@@ -81,7 +85,8 @@ func (l Payload) Bytes() []byte {
 	return data
 }
 
-// Off returns the offset for the note of the payload's extents.
+// Off returns the file offset of the payload's first block, for the note that is stored with its extents. If the
+// payload joins several ranges of the file, the flag blockstore.Gathered is set in the result.
 func (l Payload) Off() int64 {
 	if len(l.parts) > 1 {
 		return l.parts[0].off | blockstore.Gathered
@@ -117,8 +122,8 @@ func isPending(x *part) bool   { return !x.committed }
 // oldBlock is an existing block that a flush overwrites in part.
 type oldBlock struct {
 	span  blockstore.Span
-	shown int64 // end of its visible bytes
-	read  bool  // part.old has them, if they are needed
+	shown int64 // file offset at which the block's valid bytes end; the rest counts as zeros
+	read  bool  // the block needs no further read: its bytes are in part.old, or are not needed
 }
 
 // oldBlockAt describes e, the existing block at off, in a file of size bytes. Bytes beyond the end of the file count as
@@ -127,7 +132,7 @@ func oldBlockAt(e extent.Extent, off, size int64) oldBlock {
 	return oldBlock{span: e.Span, shown: min(size, e.Shown(), off+blockstore.Size)}
 }
 
-// changed reports whether the existing content of a partial block has changed since the part was built.
+// changed reports whether the existing content of a partial block has changed since the last call of part.build.
 func (x *part) changed(size int64) bool {
 	for i, e := range x.now {
 		if i >= len(x.oldBlocks) || !x.oldBlocks[i].same(oldBlockAt(e, x.blocks[i], size)) {
@@ -165,20 +170,22 @@ func (x *part) build(size int64) (read []Old) {
 	return read
 }
 
-// unplaceLots marks the parts for which "again" returns true, so that they are stored again. The other parts of their
-// payloads are stored again, too, so that the old extent can be deleted as a whole. Otherwise its unused blocks would
-// never be freed. If a part of the payload is already committed, the old extent must stay anyway, and the other parts
-// keep it.
-func unplaceLots(parts []*part, again func(*part) bool) {
+// unplaceLots forgets the extents of the parts for which the function "redo" returns true, so that these parts are
+// stored again.
+//
+// Such a part may share its extent with other parts. These are stored again, too, so that the old extent can be deleted
+// as a whole. Otherwise its unused blocks would never be freed. But if one of the sharing parts is already committed,
+// the old extent must stay anyway, and the other parts keep using it.
+func unplaceLots(parts []*part, redo func(*part) bool) {
 	for _, x := range parts {
-		if again(x) || slices.ContainsFunc(x.samePayload, again) && !slices.ContainsFunc(x.samePayload, isCommitted) {
+		if redo(x) || slices.ContainsFunc(x.samePayload, redo) && !slices.ContainsFunc(x.samePayload, isCommitted) {
 			x.extents = nil
 		}
 	}
 }
 
-// unplaceExpired marks two kinds of parts, so that they are stored again:
-//   - Parts that were placed in another session. It has ended, and its uncommitted extents may have been deleted.
+// unplaceExpired forgets the extents of two kinds of parts, so that these parts are stored again:
+//   - Parts that were stored in an earlier session. The uncommitted extents of an ended session may have been deleted.
 //   - A part that earlier ops have committed only up to the given offset. Defragmentation or erasure coding may have
 //     freed its extents since.
 func unplaceExpired(parts []*part, session uint64, from int64) {
@@ -189,7 +196,7 @@ func unplaceExpired(parts []*part, session uint64, from int64) {
 	}
 }
 
-// unplaceAll marks all uncommitted parts, so that they are stored again.
+// unplaceAll forgets the extents of all uncommitted parts, so that these parts are stored again.
 func unplaceAll(parts []*part) {
 	for _, x := range parts {
 		if !x.committed {
@@ -198,8 +205,8 @@ func unplaceAll(parts []*part) {
 	}
 }
 
-// Locations adds the locations of es to the given list, without duplicates. It leaves out stripes and bytes in the
-// inode, which never need a sync.
+// Locations adds the locations of es to the given list, without duplicates. It leaves out erasure-coded extents and
+// bytes that are stored in the inode, because both are on disk once they are committed.
 func Locations(at []placement.Location, es ...extent.Extent) []placement.Location {
 	for _, e := range es {
 		if !e.Location.Striped() && e.Inline == "" {
@@ -225,36 +232,37 @@ func withLocation(all []placement.Location, l placement.Location) []placement.Lo
 	return append(all, l)
 }
 
-// chunk is as much of a part as fits one op.
+// chunk has extents of one part that are committed by the same op. A part with too many extents for one op is divided
+// into several chunks.
 type chunk struct {
 	part    *part
 	extents []extent.Extent
 	edges   []meta.Edge
-	last    bool // of its part
+	last    bool // this is the last chunk of its part
 }
 
-// chunks returns the parts that are not committed, as chunks. The parameter most limits the extents of a chunk.
-func chunks(parts []*part, most int) []chunk {
+// chunks returns the parts that are not committed, as chunks. Each chunk has at most maxExtents extents.
+func chunks(parts []*part, maxExtents int) []chunk {
 	out := make([]chunk, 0, len(parts))
 	for _, x := range parts {
 		if !x.committed {
 			out = append(out, chunk{part: x, extents: x.extents, edges: x.edges, last: true})
 		}
 	}
-	return split(out, most)
+	return split(out, maxExtents)
 }
 
-// split divides the chunks that have too many extents. The parameter most is the limit.
-func split(cs []chunk, most int) []chunk {
-	if !slices.ContainsFunc(cs, func(c chunk) bool { return len(c.extents) > most }) {
+// split divides the chunks that have more than maxExtents extents.
+func split(cs []chunk, maxExtents int) []chunk {
+	if !slices.ContainsFunc(cs, func(c chunk) bool { return len(c.extents) > maxExtents }) {
 		return cs
 	}
 	var out []chunk
 	for _, c := range cs {
-		for len(c.extents) > most {
-			at := c.extents[most].Off
-			out = append(out, chunk{part: c.part, extents: c.extents[:most], edges: within(c.edges, 0, at)})
-			c.extents, c.edges = c.extents[most:], within(c.edges, at, everything)
+		for len(c.extents) > maxExtents {
+			at := c.extents[maxExtents].Off
+			out = append(out, chunk{part: c.part, extents: c.extents[:maxExtents], edges: within(c.edges, 0, at)})
+			c.extents, c.edges = c.extents[maxExtents:], within(c.edges, at, everything)
 		}
 		out = append(out, c)
 	}

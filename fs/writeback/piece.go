@@ -5,8 +5,8 @@ import (
 	"dfs/fs/extent"
 )
 
-// piece is a range of whole blocks that is stored together: neighbouring runs, rounded out to blocks. Invariants: off
-// and n are multiples of blockstore.Size; n <= WindowBytes.
+// piece is a range of whole blocks that is stored together: neighbouring runs of written bytes, extended to the borders
+// of their blocks. Invariants: off and n are multiples of blockstore.Size; n <= WindowBytes.
 type piece struct {
 	off, n int64
 	runs   []run // inside [off, off+n), in order
@@ -28,7 +28,7 @@ func cut(runs []run) []piece {
 	return out
 }
 
-// cutAt turns data, which begins at off, into pieces. It splits data at the borders of windows, which cut does not do.
+// cutAt turns data, which begins at the file offset off, into pieces: one for each window that data touches.
 func cutAt(off int64, data []byte) []piece {
 	var runs []run
 	for len(data) > 0 {
@@ -47,10 +47,11 @@ func (p piece) partial() []int64 {
 			out = append(out, block)
 		}
 	}
-	at := p.off // everything before is covered or noted
+	at := p.off // the bytes before this offset have been checked
 	for _, r := range p.runs {
 		if r.off > at {
-			// A gap can only be within one block or between two: longer ones separate pieces.
+			// The gap before r touches at most two blocks, because runs with a whole block between them are in
+			// different pieces.
 			for b := extent.Floor(at); b < r.off; b += blockstore.Size {
 				add(b)
 			}
@@ -73,8 +74,9 @@ func (p piece) covers(from, to int64) bool {
 	return from >= to
 }
 
-// fill returns p's bytes. old has the earlier bytes of partial blocks by offset; a missing block was zeros. The result
-// may be the memory of p's only run.
+// fill returns the contents of p's blocks. Bytes that the runs do not cover come from the given map, which has the
+// file's existing blocks by offset. A block that is not in the map counts as zeros. The result may be the memory of p's
+// only run.
 func (p piece) fill(old map[int64][]byte) []byte {
 	if len(p.runs) == 1 && int64(len(p.runs[0].data)) == p.n {
 		return p.runs[0].data
@@ -84,7 +86,7 @@ func (p piece) fill(old map[int64][]byte) []byte {
 	return data
 }
 
-// fillInto is fill into zeroed memory of p.n bytes.
+// fillInto is like piece.fill, but writes the result into data, which must be p.n zero bytes.
 func (p piece) fillInto(data []byte, old map[int64][]byte) {
 	for off, b := range old {
 		if off >= p.off && off < p.off+p.n {

@@ -12,27 +12,29 @@ import (
 )
 
 const (
-	triesMax   = 100  // tries to commit a flush; each fails because another mount's commit succeeded
-	extentsMax = 1024 // in one Commit op; a flush with more is a series of them, in the order of offsets
+	triesMax   = 100  // most retries of a flush that conflicts with changes of other mounts
+	extentsMax = 1024 // most extents in one Commit op; a larger flush uses several ops, in the order of offsets
 )
 
 // Action is the next thing to do for a flush. The caller (fs/vfs) carries it out, and passes the answer to Step.
 type Action interface{ action() }
 
 type (
-	// Await: wait until another flush of the file has made progress. Then call Step with nil, or answer with Stopped.
+	// Await: wait until another flush of the file has made progress. Answer with nil, or with Stopped if the wait was
+	// aborted.
 	Await struct{}
 
-	// Ask: find out whether an earlier commit was applied. Answer with Asked.
+	// Ask: find out whether an earlier Commit op, whose answer was lost, was applied. Answer with Asked.
 	Ask struct{ Commit meta.UnknownOutcome }
 
 	// Look: read the newest state of the file. Answer with Looked.
 	Look struct{ flush *Flush }
 
-	// Fetch: read the old bytes of blocks that are overwritten in part. Answer with Fetched.
+	// Fetch: read existing blocks of the file. Only whole blocks can be stored, so a flush that overwrites some bytes
+	// of a block needs the block's other bytes. Answer with Fetched.
 	Fetch struct{ Blocks []Old }
 
-	// Place: store bytes at peers, each Payload as extents of its own. Answer with Placed.
+	// Place: store bytes at peers. Each Payload becomes one or more extents. Answer with Placed.
 	Place struct {
 		Payloads []Payload
 		Layout   placement.Layout
@@ -56,8 +58,8 @@ type (
 	// End: the flush has ended.
 	End struct {
 		Err      error
-		Dropped  bool     // its bytes were dropped
-		Discard  []Stored // extents that no file uses
+		Dropped  bool     // the flush failed, and its bytes were dropped instead of being kept for a retry
+		Discard  []Stored // extents that the flush stored but did not commit; the caller deletes them
 		Unsynced Unsynced // extents that are not synced yet
 	}
 )
@@ -81,28 +83,30 @@ type (
 		Gone bool // the file no longer exists
 	}
 
-	// Asked answers Ask. After an error the outcome is unknown; with fault.Ended it stays unknown forever.
+	// Asked answers Ask. If Err is set, it is still unknown whether the op was applied. If Err is fault.Ended, that can
+	// never be found out.
 	Asked struct {
 		Happened bool
-		Index    uint64 // of the op; 0 if every later view contains it
+		Index    uint64 // log index of the op; 0 if every view from now on contains the op
 		Err      error
 	}
 
 	// Looked answers Look.
 	Looked struct {
-		Index     uint64 // of the state
+		Index     uint64 // log index of the state that was read
 		Inode     meta.Inode
-		Shortened bool            // see meta.View
+		Shortened bool            // the file was truncated, and has not grown since
 		Blocks    []extent.Extent // the current extent of each block that Look.Partial lists; zero for a hole
 	}
 
-	// Fetched answers Fetch: every Old.Block is filled, except those of blocks that were freed or moved meanwhile.
-	Fetched struct{ Missed []int64 } // their offsets
+	// Fetched answers Fetch. Missed has the file offsets of the blocks that could not be read, because they were freed
+	// or moved meanwhile. All other blocks have been read into their Old.Block.
+	Fetched struct{ Missed []int64 }
 
-	// Placed answers Place. Err may concern some payloads only.
+	// Placed answers Place. Even if Err is set, some payloads may have been stored.
 	Placed struct {
-		Payloads [][]extent.Extent // for each payload, in order, with offsets from its start; nil if it failed
-		Notes    []blockstore.Note // with which they were stored
+		Payloads [][]extent.Extent // each payload's extents, with offsets from its start; nil if it failed
+		Notes    []blockstore.Note // for each payload, the note that was stored with its extents
 		Since    uint64            // vfs.Syncer.Moment from before the extents were stored
 		Err      error
 	}
@@ -115,7 +119,7 @@ type (
 		Result  meta.Result
 		Err     error
 		Gone    bool // the file no longer exists
-		Visible bool // every later view contains the op
+		Visible bool // every view from now on contains the op, so it needs no overlay
 	}
 )
 
@@ -127,8 +131,8 @@ func (Placed) answer()   {}
 func (Synced) answer()   {}
 func (Proposed) answer() {}
 
-// Old is the existing content of a block that the flush overwrites in part. Only its first Shown bytes are part of the
-// file.
+// Old is an existing block of which the flush overwrites only some bytes. The field Shown says how many bytes at the
+// start of the block belong to the file; the rest counts as zeros.
 type Old struct {
 	extent.Extent
 	Block []byte // Fetch reads the content into this buffer
@@ -172,8 +176,9 @@ func (f *File) Step(at EventContext, fl *Flush, answer Answer) Action {
 	return f.next(at, fl)
 }
 
-// next returns the next action of a flush. It checks the conditions for a commit in order (see DESIGN.md), and returns
-// the action for the first one that is not met.
+// next returns the next action of a flush. That is the first of these steps that is still to do: read the file's state,
+// read the old bytes of partly overwritten blocks, store the bytes at peers, sync them if required, wait until earlier
+// flushes are committed, and propose the Commit op. DESIGN.md has the details.
 func (f *File) next(at EventContext, fl *Flush) Action {
 	t := &fl.try
 	before := f.before(fl)
@@ -215,13 +220,14 @@ func (f *File) next(at EventContext, fl *Flush) Action {
 	return f.propose(at, fl)
 }
 
-// changesBaseOf takes the parts of a later flush. A part needs the old bytes of each block that it does not cover
-// completely. changesBaseOf reports whether fl may change such a block.
+// changesBaseOf reports whether a later flush must wait for fl before it reads old blocks. The argument has the byte
+// ranges of the later flush. Where such a range covers only some bytes of a block, the later flush copies the block's
+// other bytes from the file. It must wait if fl may change that block.
 func (fl *Flush) changesBaseOf(parts []*part) (yes bool) {
 	for _, x := range parts {
 		for _, off := range x.blocks {
 			fl.bytes.overlap(off, off+blockstore.Size, func(run) { yes = true })
-			if yes || len(fl.tail) > 0 { // appended bytes may go to such a block
+			if yes || len(fl.tail) > 0 { // appended bytes have no offset yet, so they may land in any block
 				return true
 			}
 		}
@@ -229,7 +235,8 @@ func (fl *Flush) changesBaseOf(parts []*part) (yes bool) {
 	return false
 }
 
-// Partial returns the blocks that the flush writes in part if the file ends at size. It needs no lock.
+// Partial returns the offsets of the blocks of which the flush writes only some bytes. The argument is the file's
+// current size, which decides where appended bytes go. The caller need not hold its lock on the File.
 func (l Look) Partial(size int64) (blocks []int64) {
 	fl := l.flush
 	if n := int64(len(fl.tail)); n > 0 {
@@ -250,16 +257,18 @@ func (l Look) Partial(size int64) (blocks []int64) {
 	return blocks
 }
 
-// look handles the answer to Look: it prepares the flush's parts for a commit on top of that state of the file.
+// look handles the answer to the action Look, which is the file's current state. It gives appended bytes their offset,
+// and lists the old blocks that must be read. If an earlier try has stored bytes that do not fit this state, it marks
+// them to be stored again.
 func (fl *Flush) look(at EventContext, l Looked) {
 	t, size := &fl.try, l.Inode.Size
 	if fl.moves(size) {
-		fl.move() // look again
+		fl.move() // fl.try.built stays false, so the next action is another Look
 		return
 	}
 	t.built, t.base = true, base{l.Index, l.Inode, at.Session}
 	unplaceExpired(fl.parts, at.Session, fl.from)
-	// The first bytes after a truncation are synced before their commit.
+	// The first bytes after a truncation are synced before their commit; File.Replaces says why.
 	fl.sync = fl.sync || l.Shortened && (len(fl.tail) > 0 || fl.end > size)
 	if len(fl.tail) > 0 {
 		fl.parts = append(slices.DeleteFunc(fl.parts, isPending), newParts(cutAt(size, fl.tail))...)
@@ -279,7 +288,8 @@ func (fl *Flush) look(at EventContext, l Looked) {
 	}
 }
 
-// fetched records which old blocks were read. The others are looked up again.
+// fetched handles the answer to the action Fetch: it records which old blocks were read. If some were missed, it
+// returns fault.Conflict, so that the flush starts a new try and finds their new location.
 func (fl *Flush) fetched(a Fetched) error {
 	fl.try.old = nil
 	missed := map[int64]bool{}
@@ -297,7 +307,7 @@ func (fl *Flush) fetched(a Fetched) error {
 	return nil
 }
 
-// place records the extents of payloads.
+// place handles the answer to the action Place: it records the extents in which the flush's bytes were stored.
 func (fl *Flush) place(p Placed) error {
 	t := &fl.try
 	again := false
@@ -325,8 +335,9 @@ func (fl *Flush) place(p Placed) error {
 	return p.Err
 }
 
-// syncEnded records the outcome of a sync. If peers may have lost a part before they synced it, the whole flush is
-// stored again.
+// syncEnded handles the answer to the action Sync. A peer that has restarted may have lost an extent before the sync.
+// If no other peer has synced that extent, syncEnded returns fault.Conflict, and the next try stores all uncommitted
+// bytes again.
 func (fl *Flush) syncEnded(o Outcome) error {
 	fl.try.syncDone, fl.synced = true, o.AllSynced()
 	for _, x := range fl.parts {
@@ -340,7 +351,8 @@ func (fl *Flush) syncEnded(o Outcome) error {
 	return nil
 }
 
-// fail ends a try, and also the flush unless another try may succeed.
+// fail handles an error of a flush. After fault.Conflict it starts another try, up to triesMax times. Any other error
+// ends the flush.
 func (f *File) fail(at EventContext, fl *Flush, err error, gone bool) Action {
 	if !errors.Is(err, fault.Conflict) || fl.try.n >= triesMax {
 		return f.end(fl, err, gone)
@@ -349,7 +361,7 @@ func (f *File) fail(at EventContext, fl *Flush, err error, gone bool) Action {
 	return f.next(at, fl)
 }
 
-// locations returns the locations of the flush, each once.
+// locations returns the locations of the flush's extents, without duplicates.
 func (fl *Flush) locations() (at []placement.Location) {
 	for _, x := range fl.parts {
 		at = Locations(at, x.extents...)

@@ -9,11 +9,11 @@ import (
 
 // unsyncedState says whether peers have bytes of the file that they have not synced.
 type unsyncedState struct {
-	since   uint64 // moment before they were placed; 0: there are none
+	since   uint64 // timestamp (vfs.Syncer.Moment) from before the oldest of them were stored; 0: none
 	commits uint64 // number of commits that left unsynced bytes
 }
 
-// Earlier returns the earlier of two moments (see vfs.Syncer.Moment). It ignores an argument that is 0.
+// Earlier returns the earlier of two timestamps (see vfs.Syncer.Moment). It ignores an argument that is 0.
 func Earlier(a, b uint64) uint64 {
 	if a == 0 || b == 0 {
 		return a + b
@@ -21,24 +21,27 @@ func Earlier(a, b uint64) uint64 {
 	return min(a, b)
 }
 
-// LeaveUnsynced records that peers have had unsynced bytes of the file since a moment.
+// LeaveUnsynced records a commit whose bytes the peers have not synced yet. The argument is a timestamp
+// (vfs.Syncer.Moment) from before the bytes were stored.
 func (f *File) LeaveUnsynced(since uint64) {
 	f.unsynced.since = Earlier(f.unsynced.since, since)
 	f.unsynced.commits++
 }
 
-// UnsyncedSince returns the moment since which peers may have unsynced bytes of the file; 0 if they have none. The
-// caller passes commits to Synced after its sync.
+// UnsyncedSince returns the timestamp since which peers may have unsynced bytes of the file; 0 if they have none. It
+// also returns the number of commits that have left unsynced bytes. A caller that syncs the file passes this number to
+// File.Synced afterwards.
 func (f *File) UnsyncedSince() (since, commits uint64) { return f.unsynced.since, f.unsynced.commits }
 
-// IsSynced reports whether this mount has synced the whole file since its last change. written is the file's
+// IsSynced reports whether this mount has synced the whole file since its last change. dataGen is the file's
 // Inode.DataGen.
-func (f *File) IsSynced(written uint64) bool { return f.synced == written && written != 0 }
+func (f *File) IsSynced(dataGen uint64) bool { return f.synced == dataGen && dataGen != 0 }
 
-// Synced records a finished sync of the whole file. written is the file's Inode.DataGen, and commits is the result of
-// UnsyncedSince, both from before the sync. Synced returns false if another commit has left unsynced bytes meanwhile.
-func (f *File) Synced(written, commits uint64) bool {
-	f.synced = max(f.synced, written)
+// Synced records a finished sync of the whole file. Both arguments are from before the sync: the file's Inode.DataGen,
+// and the number of commits that UnsyncedSince returned. Synced returns false if another commit has left unsynced bytes
+// meanwhile.
+func (f *File) Synced(dataGen, commits uint64) bool {
+	f.synced = max(f.synced, dataGen)
 	if f.unsynced.commits != commits {
 		return false
 	}
@@ -46,7 +49,7 @@ func (f *File) Synced(written, commits uint64) bool {
 	return true
 }
 
-// Unsynced has the locations of unsynced extents, and the moment since which they are unsynced.
+// Unsynced has the locations of unsynced extents, and a timestamp (vfs.Syncer.Moment) from before they were stored.
 type Unsynced struct {
 	At    []placement.Location
 	Since uint64 // 0: there are none

@@ -3,9 +3,13 @@
 // state does not have yet.
 //
 // It is a state machine with one File for each file. It has no goroutines, locks, clock or I/O. The caller reports
-// events by calling methods of File. A Flush takes written bytes out of the File, and commits them in a series of
-// actions. fs/vfs carries out each action and passes its result to Step, which returns the next action. Package sim
-// does the same with random faults. DESIGN.md lists the states and the invariants.
+// events by calling methods of File. A Flush takes written bytes out of the File. It stores them at peers and commits
+// them, in a series of actions such as "store these bytes" and "propose this op". fs/vfs carries out each action and
+// passes its result to Step, which returns the next action. Package sim does the same with random faults. DESIGN.md
+// lists the states and the invariants.
+//
+// Appends are special, because other mounts may append to the same file. So appended bytes usually get their offset
+// only at their commit. Until then they are called the tail.
 //
 // Three terms come from other packages. A view is a snapshot of the replicated state at one log index. A commit is
 // released when all mounts have dropped the old state from their caches; from then on every view contains it

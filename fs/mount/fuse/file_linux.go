@@ -57,8 +57,9 @@ func (r *raw) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.S
 	return fuse.OK
 }
 
-// fillOpen fills the reply to an open. The daemon decides the offset of appended bytes, so the kernel must not cache
-// them at the offset that it computes.
+// fillOpen fills the reply to an open. If the file is opened for appending, the reply turns off the kernel's page cache
+// for this open. The kernel would cache appended bytes at the end of the file as it knows it. But another mount may
+// append first, and the daemon then puts the bytes at a later offset.
 func (r *raw) fillOpen(out *fuse.OpenOut, o vfs.Opened, m vfs.Mode, flags uint32) {
 	out.Fh = uint64(o.Handle)
 	if o.Direct || m.Write && flags&syscall.O_APPEND != 0 {
@@ -89,8 +90,9 @@ func (r *raw) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadRes
 
 // pastEnd reports whether a READ that found no bytes must fail with an error. Such a READ means that another mount has
 // shortened the file since the kernel got its size. Normally the kernel takes an empty reply as the new end of the
-// file. But if an invalidation has arrived in between, the kernel fills the page with zeros, and the program reads
-// them. An error avoids that: after a failed read-ahead, the kernel simply asks again, page by page.
+// file. But if an invalidation has arrived during the READ, the kernel fills the page with zeros, and the program reads
+// them. An error avoids the zeros. The program does not see the error, because the kernel treats the READ as a failed
+// read-ahead, and asks again, page by page.
 func (r *raw) pastEnd(in *fuse.ReadIn) bool {
 	_, direct := r.direct.Load(in.Fh)
 	return !direct && r.refs.refuse(meta.Ino(in.NodeId), int64(in.Offset))
