@@ -15,10 +15,10 @@
 //   - A Table (the leader's, one for each term) releases an index only when every holder has acknowledged it, or
 //     has certainly lost its lease.
 //
-// A Holder sends Reports. A Report says which changes the kernel has acknowledged. Every 100 ms (Renew), a Report also
-// asks for a renewal of the lease. When a renewal has arrived, the leader asks a quorum to confirm that it still leads,
-// and then answers with a Grant. The holder counts its lease from the moment it sent the renewal. The leader counts
-// from the later moment at which the renewal arrived, and adds Slack. So a lease always ends at the holder before it
+// A Holder sends Reports. A Report says which changes the kernel has acknowledged. Every 100 ms, a Report also asks for
+// a renewal of the lease. When a renewal has arrived, the leader asks a quorum to confirm that it still leads, and then
+// answers with a Grant. The holder counts its lease from the moment it sent the renewal. The leader counts from the
+// later moment at which the renewal arrived, and adds a margin (Slack). So a lease always ends at the holder before it
 // ends at the leader.
 //
 // A leader that was frozen for a while finds all leases expired. But the mounts may have new leases from its successor.
@@ -34,9 +34,9 @@
 // # Length of a lease
 //
 // A silent mount (its machine is frozen, or cut off) delays changes until its lease is over. That takes 0.83 s after
-// its last renewal: Length, Slack, one tick of the leader's clock (50 ms), and two trips over the network.
-// docs/performance.md promises less than a second. A healthy mount can miss six renewals in a row before it loses its
-// lease and must drop its caches.
+// its last renewal: the lease (0.7 s), the leader's margin (70 ms), one tick of the leader's clock (50 ms), and two
+// trips over the network. docs/performance.md promises less than a second. A healthy mount can miss six renewals in a
+// row before it loses its lease and must drop its caches.
 //
 // Normally the process dfs-guard expires the kernel's cache if the daemon freezes (fs/coherence). Without that guard,
 // the kernel may cache an answer only until the lease ends, which is 0.6 s on average. With 1,000 names in use, the
@@ -44,8 +44,8 @@
 // the same moment, so that their renewals share one round of heartbeats.
 //
 // If the leader dies, Raft elects a new one after 1 to 2 s. The new leader then waits until the old leases have ended.
-// So changes stop for up to 3 s, and for 5 s if two candidates collide. Rejected: leases that are longer than an
-// election. Mounts would keep their caches during an election, but every silent mount would delay changes for seconds.
+// So changes stop for up to 3 s, and for 5 s if two candidates collide. Leases that outlast an election would let
+// mounts keep their caches meanwhile. But then every silent mount would delay changes for seconds, so leases are short.
 //
 // Times are CLOCK_BOOTTIME readings, because a machine that was suspended must notice that its lease is over.
 package lease
@@ -62,15 +62,15 @@ const (
 	Length = 700 * time.Millisecond // duration of a lease, counted by the holder
 	Renew  = 100 * time.Millisecond // between renewals
 	Slack  = Length / 10            // added by the leader, because clocks of two machines run at different speeds
-	Resend = 100 * time.Millisecond // between repeated reports, and repeated rounds, that had no effect
+	Resend = 100 * time.Millisecond // pause before an unanswered report, or request to a quorum, is repeated
 	Budget = 500 * time.Millisecond // a mount that needs longer to acknowledge a change gets no renewal
 
-	exceptMax = 4096 // indexes beyond the prefix in a Seen that is sent
+	exceptMax = 4096 // most indexes of Seen.Except in one message
 	noteMax   = 48 << 10
 )
 
-// Seen is a set of log indexes. It contains all indexes up to Prefix, and in addition those in Except. Except is
-// sorted, and its indexes are above Prefix+1.
+// Seen is a set of log indexes. It contains all indexes up to Prefix. Despite its name, the field Except lists further
+// indexes that are in the set. That list is sorted, and its indexes are above Prefix+1.
 type Seen struct {
 	Prefix uint64
 	Except []uint64
@@ -92,8 +92,8 @@ func (s Seen) union(t Seen) Seen {
 	return NewSeen(max(s.Prefix, t.Prefix), slices.Compact(all))
 }
 
-// NewSeen returns the set of all indexes up to prefix and those in except, which must be sorted and without repeats.
-// It takes ownership of except.
+// NewSeen returns the set of all indexes up to prefix, and of those in the slice. The slice must be sorted and without
+// repeats. NewSeen takes ownership of it.
 func NewSeen(prefix uint64, except []uint64) Seen {
 	n := 0
 	for n < len(except) && except[n] <= prefix+1 {
@@ -237,11 +237,11 @@ func (*Hurry) Append(b []byte) []byte { return b }
 // Decode implements wire.Message.
 func (*Hurry) Decode([]byte) error { return nil }
 
-// minPrefix returns the smallest prefix of the sets and top.
-func minPrefix(sets []Seen, top uint64) uint64 {
+// minPrefix returns the smallest Prefix among the sets, but at most limit.
+func minPrefix(sets []Seen, limit uint64) uint64 {
 	if len(sets) == 0 {
-		return top
+		return limit
 	}
 	least := slices.MinFunc(sets, func(a, b Seen) int { return cmp.Compare(a.Prefix, b.Prefix) })
-	return min(least.Prefix, top)
+	return min(least.Prefix, limit)
 }

@@ -21,7 +21,7 @@ type Table struct {
 	ready       bool                    // the hold-off is over
 	termIndex   uint64                  // a committed index of this term; 0: none yet
 	commit      uint64
-	shortcut    uint64 // highest index that a proposer may release without the leader; see AllowShortcut
+	shortcut    uint64 // highest index that a distant proposer may itself treat as released; see AllowShortcut
 	holders     map[cluster.PeerID]*holder
 	rounds      map[uint64]round // quorum rounds in progress, by number
 	round       uint64
@@ -32,25 +32,27 @@ type Table struct {
 	stuck        map[cluster.PeerID]uint64
 	released     Seen
 	out          []OutgoingGrant
-	releasedGrew bool // released has grown since the last call of Released
-	lapsed       bool // the result of the next call of Lapsed
+	releasedGrew bool // more indexes were released since the last call of Table.Released
+	lapsed       bool // since the last call of Table.Lapsed, a lease or the hold-off has ended
 }
 
-// joinLag is how many entries a mount may lag behind the log when it enters the wait set.
+// joinLag is how many entries a mount may lag behind the log when it becomes a holder. A mount that lags further gets
+// no lease yet, because every release would wait for it.
 const joinLag = 1024
 
-// holder is one mount in the wait set.
+// holder is one mount for which releases wait.
 type holder struct {
 	lease   uint64
-	granted bool // has or may have a running lease of this number
+	granted bool // the lease was granted, by this leader or an earlier one
 	end     time.Duration
 	seen    Seen
-	// needs is the index that the mount must acknowledge before it gets its first grant. It is the value of
-	// Table.shortcut when the mount joined: proposers who took the shortcut before then do not know this mount, and
-	// will not wait for it.
+	// The field needs is an index that the mount must acknowledge before it gets its first grant. A distant proposer
+	// may treat its entry as released once the holders that the leader named to it have acknowledged the entry
+	// (AllowShortcut). A mount that joins later is not among these holders, so it must catch up with all such entries
+	// before it may answer. So this is the value that Table.shortcut had when the mount joined.
 	needs   uint64
 	missing uint64        // the first committed index it has not acknowledged; 0: none
-	since   time.Duration // when missing got its value
+	since   time.Duration // when the field "missing" last changed
 }
 
 // round is one request to a quorum to confirm the leader. Its renewals are granted when the quorum has answered.
@@ -70,9 +72,9 @@ type OutgoingGrant struct {
 	Grant Grant
 }
 
-// NewTable returns the table of a leader that was elected now. members are all peers that may hold a lease of an
-// earlier term. removedLately says that a member was removed so recently that it may still hold a lease. A removed
-// member never reports, so the table then waits for the whole hold-off.
+// NewTable returns the table of a leader that was elected now. The list of members must have all peers that may hold a
+// lease of an earlier term. removedLately says that a member was removed so recently that it may still hold a lease. A
+// removed member never reports, so the table then waits for the whole hold-off.
 func NewTable(now time.Duration, members []cluster.PeerID, removedLately bool) *Table {
 	t := &Table{
 		holdOff:     now + Length + Slack,
@@ -92,14 +94,15 @@ func NewTable(now time.Duration, members []cluster.PeerID, removedLately bool) *
 	return t
 }
 
-// Committed records that the log is committed up to index. termIndex is a committed index of this leader's term, or 0
-// if there is none yet.
+// Committed records that the log is committed up to index. termIndex is the index of a committed entry of this leader's
+// term, or 0 if there is none yet.
 func (t *Table) Committed(now time.Duration, index, termIndex uint64) {
 	t.commit, t.termIndex = max(t.commit, index), termIndex
 	t.advance(now)
 }
 
-// Reported handles a report.
+// Reported handles a mount's Report. It records the changes that the mount has acknowledged, and queues a requested
+// renewal for the next quorum round.
 func (t *Table) Reported(now time.Duration, from cluster.PeerID, r Report) {
 	defer t.advance(now)
 	delete(t.unreported, from)
@@ -145,8 +148,8 @@ func (t *Table) Reported(now time.Duration, from cluster.PeerID, r Report) {
 	t.renewals[from] = renewal{r.Lease, r.Seq, false}
 }
 
-// Prepared handles an announcement about entries of this table's own term. The caller must have checked that the
-// leader's log has them.
+// Prepared records that a mount has acknowledged all entries up to e.Index, which may not be committed yet. The caller
+// must have checked that the entry at e.Index is of this leader's term, and so is in the leader's log.
 func (t *Table) Prepared(now time.Duration, from cluster.PeerID, e Prepared) {
 	if h := t.holders[from]; h != nil && h.lease == e.Lease && h.granted {
 		h.seen = h.seen.union(NewSeen(e.Index, nil))
@@ -166,10 +169,11 @@ type Awaited struct {
 	Lease uint64
 }
 
-// AllowShortcut allows a distant proposer to release the entries up to index itself (see shortcut.go in package
-// raft). The entry at index must be of this term. AllowShortcut returns the holders that have not acknowledged the
-// entries yet, sorted. The proposer must wait for these holders, and for the commit. During the hold-off the holders
-// are not known, and ok is false.
+// AllowShortcut allows a distant proposer to count the acknowledgements of the entries up to index itself, instead of
+// waiting for the leader's release (see shortcut.go in package raft). The entry at index must be of this term.
+// AllowShortcut returns the holders that have not acknowledged the entries yet, sorted. The proposer must wait for
+// these holders, and for the commit. A new leader does not know all holders until its hold-off is over (see Table);
+// until then ok is false.
 func (t *Table) AllowShortcut(index uint64) (holders []Awaited, ok bool) {
 	ids, known := t.Holders()
 	if !known {
@@ -184,11 +188,12 @@ func (t *Table) AllowShortcut(index uint64) (holders []Awaited, ok bool) {
 	return holders, true
 }
 
-// Holds reports whether a peer is in the wait set.
+// Holds reports whether a peer is a holder, so that releases wait for it.
 func (t *Table) Holds(id cluster.PeerID) bool { return t.holders[id] != nil }
 
-// NextRound returns the number of a quorum round to begin now, if one is needed. The caller asks the consensus core
-// for a read index under that number and passes the answer to Confirmed. A round without an answer is forgotten.
+// NextRound returns the number of a quorum round to begin now, if one is needed. In a round, a quorum confirms that
+// this peer still leads. The caller starts the round as a read-index request of Raft under that number, and passes the
+// answer to Table.Confirmed. A round that gets no answer is eventually forgotten.
 func (t *Table) NextRound(now time.Duration) (number uint64, wanted bool) {
 	if t.termIndex == 0 || len(t.renewals) == 0 && !t.mustConfirm(now) {
 		return 0, false
@@ -204,8 +209,9 @@ func (t *Table) NextRound(now time.Duration) (number uint64, wanted bool) {
 	return t.round, true
 }
 
-// Urgent reports whether the next round must not wait for the renewals of other mounts: a lease or the hold-off has
-// ended, or a mount waits for its first grant.
+// Urgent reports whether the next quorum round must begin at once. Normally a round waits a little, so that it answers
+// the renewals of all mounts together. It is urgent if a lease or the hold-off has ended, or if a mount waits for its
+// first grant or for a refusal.
 func (t *Table) Urgent(now time.Duration) bool {
 	if t.mustConfirm(now) {
 		return true
@@ -241,9 +247,11 @@ func (t *Table) Steady(now time.Duration) bool {
 	return t.ready
 }
 
-// mustConfirm reports whether a quorum round is needed because a lease or the hold-off has ended. The table acts on
-// such an end only after a quorum has confirmed the leader in a round that began after the end. No new round is needed
-// if such a round was confirmed, or began less than Resend ago.
+// mustConfirm reports whether a quorum round is needed because a lease or the hold-off has ended. This peer may have
+// been replaced as leader without knowing it, and its successor may have renewed the leases. So the table treats a
+// lease as over only when a quorum has confirmed this leader in a round that began after the lease's end. The same
+// holds for the hold-off. No new round is needed if such a round was already confirmed, or began less than 100 ms
+// (Resend) ago.
 func (t *Table) mustConfirm(now time.Duration) bool {
 	asked := t.confirmedAt
 	for _, r := range t.rounds {
@@ -308,15 +316,16 @@ func (t *Table) Released() (seen Seen, grown bool) {
 	return t.released, grown
 }
 
-// Lapsed reports whether, since the last call, it has become certain that some peer holds no lease.
+// Lapsed reports whether some peer may have newly turned out to have no lease. That is the case if, since the last
+// call, the table has dropped a holder whose lease was over, or the hold-off has ended.
 func (t *Table) Lapsed() bool {
 	was := t.lapsed
 	t.lapsed = false
 	return was
 }
 
-// Holders returns the peers in the wait set, sorted. known is true once the hold-off is over, so that no other peer
-// can hold a lease.
+// Holders returns the peers for which releases wait, sorted. The second result says that the list is complete. It is
+// false during the hold-off, when other peers may still have leases from an earlier leader.
 func (t *Table) Holders() (ids []cluster.PeerID, known bool) {
 	for id := range t.holders {
 		ids = append(ids, id)
@@ -325,7 +334,8 @@ func (t *Table) Holders() (ids []cluster.PeerID, known bool) {
 	return ids, t.ready
 }
 
-// Behind returns the holders that have not acknowledged every committed change, for status and to find a stuck one.
+// Behind returns the holders that have not acknowledged every committed change, for status reports and to find a stuck
+// mount.
 func (t *Table) Behind() []cluster.PeerID {
 	var ids []cluster.PeerID
 	for id, h := range t.holders {
@@ -383,7 +393,7 @@ func (t *Table) commonExcept(sets []Seen) []uint64 {
 			}
 		}
 	}
-	least := minPrefix(sets, t.commit) // an index within one holder's prefix may be in another's Except
+	least := minPrefix(sets, t.commit) // one set may cover an index by its Prefix, and another list it in its Except
 	for _, s := range sets {
 		for i := least + 1; i <= min(s.Prefix, t.commit) && i <= least+exceptMax; i++ {
 			all = append(all, i)

@@ -1,11 +1,12 @@
 // Package raft is the log that all peers share. Every peer applies the same entries in the same order.
 //
-// The package does not know about files. Any peer can propose a body (Propose). The proposal travels to the leader,
-// which packs many proposals into one entry. A majority of the voters syncs the entry, and every peer's state machine
-// (Machine) applies it. Each mount then makes its kernel drop the old state, and reports that to the leader. When all
-// mounts with a lease have done so, the leader releases the entry (package lease). Propose returns after the release.
-// ProposeApplied returns earlier, as soon as the proposing peer has applied the entry. The fields Session and Seq
-// ensure that a Proposal is applied once, however often it was sent.
+// The package does not know about files. Any peer can propose an op, which for this package is just a string of bytes,
+// called the body (Propose). The proposal travels to the leader, which packs many proposals into one entry. A majority
+// of the voters syncs the entry, and every peer's state machine (Machine) applies it. Each mount then makes its kernel
+// drop the old state, and reports that to the leader. When all mounts with a lease have done so, the leader releases
+// the entry (package lease). Propose returns after the release. ProposeApplied returns earlier, as soon as the
+// proposing peer has applied the entry. Each proposal carries its proposer's session and a sequence number, so that it
+// is applied once, however often it was sent.
 //
 // There are two layers:
 //
@@ -33,13 +34,14 @@
 // A follower that is far from the leader does not wait for the leader to commit and release its proposals. The other
 // peers send their acknowledgements directly to that follower, which counts them itself (shortcut.go).
 //
-// A follower prepares an entry only if the entry before it is committed. Otherwise the kernel drops its caches after
-// the commit, and the release costs one more round trip.
+// A follower prepares an entry only if the entry before it is committed. For an entry that was not prepared, the
+// follower's kernel drops its caches after the commit, and the release costs one more round trip.
 //
 // While the leader syncs an entry, it collects new proposals for the next entry, up to 256 ops or 512 KiB.
 //
-// A follower that lacks much of the log gets a snapshot instead, if that is less work (balance.go). The machine's
-// state is flushed from time to time. The log up to the flushed state can then be cut, and a start replays little.
+// A follower that lacks much of the log gets a snapshot instead, if that is less work (balance.go). From time to time
+// the state machine writes its state to disk. The log entries that this state contains can then be deleted, and a
+// restart replays only the later entries.
 //
 // Memory: log data up to wal.Options.CacheBytes, 32 MiB of uncommitted entries, 4 MiB of entries being applied, 1024
 // proposals of this peer, and 8192 of other peers at the leader.

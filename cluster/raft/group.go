@@ -262,37 +262,40 @@ type waiter struct {
 	gone     bool          // the caller stopped waiting
 }
 
-// Propose adds body to the log. It returns when body is committed, applied here, and released: every mount that holds
-// a lease has acknowledged it. The caller must not change body afterwards.
+// Propose adds body to the log. It returns when body is committed, applied on this peer, and released: every mount that
+// holds a lease has acknowledged it. The caller must not change body afterwards.
 //
-// It returns fault.Timeout or fault.Canceled when ctx ends, and fault.Closed when the group ends; the op may still
-// happen. After fault.TooBig or fault.Ended it has not happened and will not happen.
+// Propose returns fault.Timeout or fault.Canceled when ctx ends, and fault.Closed when the group stops. After these
+// errors the op may still be applied. After fault.TooBig the op is never applied. fault.Ended means that this peer's
+// session has ended, so the op cannot be applied any more.
 func (g *Group) Propose(ctx context.Context, body []byte) (index uint64, result []byte, err error) {
 	return g.propose(ctx, proposal{body: body, release: true})
 }
 
-// ProposeApplied is like Propose, but does not wait for the release. Other mounts may not show the change yet. The
-// argument "under" is 0, or the session in which body must be proposed. If this peer has begun another session
-// meanwhile, the error is fault.Ended.
+// ProposeApplied is like Propose, but does not wait for the release. Other mounts may not show the change yet. If
+// onlySession is not 0, body may be proposed only in that session. If this peer has begun another session meanwhile,
+// the error is fault.Ended.
 func (g *Group) ProposeApplied(
-	ctx context.Context, under uint64, body []byte,
+	ctx context.Context, onlySession uint64, body []byte,
 ) (index uint64, result []byte, err error) {
-	return g.propose(ctx, proposal{body: body, session: under})
+	return g.propose(ctx, proposal{body: body, session: onlySession})
 }
 
-// ProposeLasting is like ProposeApplied, for an op that must not happen twice. If ctx ends before the outcome is known,
-// the group keeps sending the proposal with the same Seq, so it is applied at most once. The error is then an
-// *UnknownOutcome, with which the caller can wait again. The caller must not propose the op a second time.
+// ProposeLasting is like ProposeApplied, for a caller that must learn the outcome even after its ctx has ended. In that
+// case the group keeps sending the proposal, and the error is an *UnknownOutcome, with which the caller can wait again
+// later. The proposal is applied at most once. The caller must not propose the op again: that would be a new proposal,
+// and both could be applied.
 func (g *Group) ProposeLasting(
-	ctx context.Context, under uint64, body []byte,
+	ctx context.Context, onlySession uint64, body []byte,
 ) (index uint64, result []byte, err error) {
-	return g.propose(ctx, proposal{body: body, session: under, keepSending: true})
+	return g.propose(ctx, proposal{body: body, session: onlySession, keepSending: true})
 }
 
 // UnknownOutcome is the error for a caller that stopped waiting for a proposal which is still in progress.
 type UnknownOutcome struct {
 	Err error // why the wait ended
-	// Wait waits for the proposal again. It returns the outcome once, and the same errors as ProposeApplied.
+	// Wait waits for the proposal again, and has the same errors as ProposeLasting. Once it has returned the outcome,
+	// it must not be called again.
 	Wait func(ctx context.Context) (result []byte, err error)
 }
 
@@ -364,7 +367,8 @@ func (g *Group) propose(ctx context.Context, p proposal) (uint64, []byte, error)
 	return g.await(ctx, p, w, &seq)
 }
 
-// await waits for the outcome of p. The value at seq is only read in a turn.
+// await waits for the outcome of p. seq points to the proposal's sequence number. That number is set in a turn (the
+// handling of one event; see the package comment), so it may be read only in a turn.
 func (g *Group) await(ctx context.Context, p proposal, w *waiter, seq *uint64) (uint64, []byte, error) {
 	const op = "propose"
 	var out Outcome
@@ -400,16 +404,17 @@ func (g *Group) await(ctx context.Context, p proposal, w *waiter, seq *uint64) (
 	}
 }
 
-// abandon records that the caller of w has stopped waiting. Unless lasts is true, an unapplied proposal is not sent
-// again, but it may still be applied. The value at seq is only read in a turn.
-func (g *Group) abandon(w *waiter, seq *uint64, lasts bool) {
+// abandon records that the caller of w has stopped waiting. If the proposal is not applied yet, keepSending decides
+// whether it is sent again. Even if it is not, a copy that was sent earlier may still be applied. For seq, see
+// Group.await.
+func (g *Group) abandon(w *waiter, seq *uint64, keepSending bool) {
 	g.inbox.post(func() {
 		w.gone = true
 		switch {
 		case w.done:
 			delete(g.waiters, *seq)
 			g.core.Forget(*seq)
-		case lasts:
+		case keepSending:
 		case g.core.Withdraw(*seq):
 			delete(g.waiters, *seq)
 			<-g.slots

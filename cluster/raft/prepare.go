@@ -15,7 +15,8 @@ import (
 // term, which identify the entry and all entries before it. The leader uses the report only if its log has the same
 // entry.
 
-// appended records the entries that are being written to the log.
+// appended is called with the entries that are about to be written to the log. It discards the prepared entry if they
+// replace it, and remembers the last of them as the candidate for Core.prepare.
 func (c *Core) appended(es []*pb.Entry) {
 	if len(es) == 0 {
 		return
@@ -31,7 +32,8 @@ func (c *Core) appended(es []*pb.Entry) {
 }
 
 // recordProposers records, at the leader, which peers have proposals in these entries. If there is a single entry and
-// all earlier ones are committed, it offers a shortcut.
+// all earlier ones are committed, it may also offer the shortcut: a distant proposer then counts the acknowledgements
+// itself, instead of waiting for the leader (shortcut.go).
 func (c *Core) recordProposers(es []*pb.Entry) {
 	if !c.leading {
 		return
@@ -68,8 +70,9 @@ func (c *Core) dropPrepared() {
 	c.out.Drop = true
 }
 
-// prepare adds a Prepare effect to the output, if the entry that is being written is the next one to apply. A leader
-// prepares only entries with a shortcut.
+// prepare asks the state machine, by a Prepare effect, to prepare the entry that is being written. It does so only if
+// that entry is the next one to apply. The leader normally prepares nothing. It prepares an entry only if a distant
+// proposer counts the acknowledgements of that entry itself (shortcut.go).
 func (c *Core) prepare() {
 	e := c.tail
 	if c.tail = nil; e == nil || e.GetIndex() != c.handed+1 || e.GetTerm() != c.term {
@@ -89,8 +92,8 @@ func (c *Core) prepare() {
 	c.out.Prepare = &out
 }
 
-// KernelAckedPrepared reports that this peer's kernel has acknowledged everything up to the entry that was prepared
-// under id.
+// KernelAckedPrepared tells the Core that this peer's kernel has dropped the old state for a prepared entry, and for
+// all entries before it. id is the ID of the entry's Prepare effect.
 func (c *Core) KernelAckedPrepared(now time.Duration, id uint64) {
 	c.now = now
 	if c.prepared != nil && c.prepared.ID == id && !c.prepared.kernelAcked {
@@ -99,7 +102,8 @@ func (c *Core) KernelAckedPrepared(now time.Duration, id uint64) {
 	}
 }
 
-// sendPrepared sends lease.Prepared to the leader, once the entry is synced and the kernel has acknowledged it.
+// sendPrepared tells the leader that this peer's kernel has acknowledged the prepared entry. A follower does so only
+// once it has also synced the entry. The leader records its own acknowledgement directly.
 func (c *Core) sendPrepared() {
 	e := c.prepared
 	if !e.kernelAcked || !c.preparedSynced && !c.leading || c.leader.IsZero() {
@@ -116,8 +120,9 @@ func (c *Core) sendPrepared() {
 	}
 }
 
-// peerAckedPrepared handles a lease.Prepared. The leader uses it only for an entry of its own term, because only such
-// an entry is certain to be in its log.
+// peerAckedPrepared handles a peer's report that its kernel has acknowledged a prepared entry. The leader uses the
+// report only for an entry of its own term, because only such an entry is certain to be in its log. A follower gets
+// such reports when it counts the acknowledgements of its own proposal (shortcut.go).
 func (c *Core) peerAckedPrepared(from cluster.PeerID, e lease.Prepared) {
 	if !c.leading {
 		c.heardPrepared(from, e)

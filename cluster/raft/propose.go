@@ -8,11 +8,11 @@ import (
 	"dfs/cluster/fault"
 )
 
-// Propose begins to add body to the log. It returns the number under which the outcome will be reported. The next call
-// of Next sends the proposal to the leader. The proposal is sent again until this peer has applied it, however long
-// that takes. The argument wall is the clock's time in UTC nanoseconds. Propose returns fault.TooBig, or fault.Busy
-// when WindowMax proposals are in progress.
-func (c *Core) Propose(now time.Duration, wall int64, body []byte) (seq uint64, err error) {
+// Propose begins to add body to the log. It returns the number under which the outcome will be reported. The proposal
+// is sent to the leader when the caller next collects the Core's effects (Core.Next). The proposal is sent again until
+// this peer has applied it, however long that takes. wallTime is the time of day in UTC nanoseconds. Propose returns
+// fault.TooBig, or fault.Busy when WindowMax proposals are in progress.
+func (c *Core) Propose(now time.Duration, wallTime int64, body []byte) (seq uint64, err error) {
 	c.now = now
 	if len(body) > BodyMax {
 		return 0, fault.New("propose", fault.TooBig, "%d bytes", len(body))
@@ -22,7 +22,7 @@ func (c *Core) Propose(now time.Duration, wall int64, body []byte) (seq uint64, 
 	}
 	c.seq++
 	p := &pending{
-		p:    Proposal{Session: c.o.Session, Seq: c.seq, Time: wall, Body: body},
+		p:    Proposal{Session: c.o.Session, Seq: c.seq, Time: wallTime, Body: body},
 		next: now, retry: retryFirst,
 	}
 	c.window = append(c.window, p)
@@ -107,8 +107,8 @@ func (c *Core) filter(from cluster.PeerID, ps []Proposal) []Proposal {
 	})
 }
 
-// owns reports whether the session of p belongs to the peer that sent p. It asks the machine only for the first
-// proposal of a session; later answers come from c.origin.
+// owns reports whether the session of p belongs to the peer that sent p. It asks the state machine only until a
+// proposal of the session has been accepted. From then on c.origin has the owner.
 func (c *Core) owns(from cluster.PeerID, p Proposal) bool {
 	if owner, known := c.origin[p.Session]; known {
 		return owner == from
@@ -133,9 +133,9 @@ func (c *Core) enqueue(from cluster.PeerID, ps []Proposal) {
 	}
 }
 
-// flushQueue packs waiting proposals into entries. While a write to the log is in progress, it makes only full entries,
-// and lets the remaining proposals wait for more. That adds no delay, because the next write cannot begin before the
-// current one ends.
+// flushQueue packs waiting proposals into entries. While a write to the log is in progress, it makes only full entries.
+// Proposals that do not fill an entry stay in the queue, where further proposals can join them. That adds no delay,
+// because the next write cannot begin before the current one ends.
 func (c *Core) flushQueue() {
 	c.sendDue()
 	if !c.leading || c.refused {
@@ -156,7 +156,7 @@ func (c *Core) flushQueue() {
 			return
 		}
 		if err := c.node.Propose(appendProposals(make([]byte, 0, sum), c.queue[:n])); err != nil {
-			c.refused = true // a transfer is in progress, or too many entries are uncommitted
+			c.refused = true // the leadership is being handed over, or too many entries are uncommitted
 			return
 		}
 		c.queue = c.queue[n:]

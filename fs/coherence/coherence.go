@@ -19,8 +19,8 @@
 // returned, no mount shows the old state.
 //
 // If an object changes all the time, it always has an unreleased change, and a request could wait for ever. So a
-// request for attributes or a listing waits only for the changes that this mount knew when the request arrived
-// (Question). It then gets the state after these changes, without any later ones.
+// request for attributes or a listing waits only for the changes that this mount knew when the request arrived. It then
+// gets the state after these changes, without any later ones. The type Question remembers that limit.
 //
 // To save a round trip, a mount may acknowledge a change whose log entry is not committed yet. Such a change is called
 // prepared. After the acknowledgement, a request about the changed objects waits until the change is applied and
@@ -30,19 +30,20 @@
 // something from its cache. Its inputs are changes, finished notifies, requests and releases. Driver connects Core with
 // the kernel and the log.
 //
-// A mount acknowledges the changes of one object in log order, so a change waits only for earlier changes. This order
-// alone cannot deadlock, but together with the kernel's directory locks it can. Suppose that a local program creates a
-// file. The kernel locks the directory until the daemon replies, and the daemon replies only when the creation is
-// released. Now suppose that an earlier change of that directory, by another mount, still needs a notify. The notify
-// waits for the directory's lock, and the creation waits for the earlier change. Neither can finish.
+// A mount acknowledges the changes of one object in log order. Together with the kernel's directory locks, this order
+// can deadlock. Suppose that a local program creates a file. The kernel locks the directory until the daemon replies,
+// and the daemon replies only when the creation is released. Now suppose that an earlier change of that directory, by
+// another mount, still needs a notify. The notify waits for the directory's lock, so it waits for the creation. And the
+// creation cannot be acknowledged before the earlier change. Neither can finish.
 //
 // To break this deadlock, the driver expires all names of the mount at once, which needs no lock
 // (FUSE_NOTIFY_INC_EPOCH, Linux 6.16). On older kernels, names are cached only briefly, and the driver waits until they
-// have expired. The driver does the same whenever a notify for a name takes long, because the kernel also holds
-// directory locks that the daemon does not know of.
+// have expired. The driver also uses these remedies whenever a notify for a name takes long, because the notify may be
+// waiting for a directory lock that the daemon does not know of.
 //
 // The reply to an op that failed or changed nothing can reveal earlier changes. For example, EEXIST reveals that a name
-// exists. So such an op is acknowledged only after all earlier ops.
+// exists. The caller must not learn of a change while another mount still shows the old state. So such an op is
+// acknowledged, and thus released, only after all earlier ops.
 //
 // The promise has three exceptions:
 //   - A mount can be configured to answer reads without a lease (Options.WhenCutOff). Such answers may be old.

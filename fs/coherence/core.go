@@ -15,17 +15,19 @@ const (
 	InvalAttr   NotifyKind = iota // drop the inode's attributes; never waits
 	InvalBytes                    // drop attributes and pages; waits for pages that a read has locked
 	InvalEntry                    // drop a name; waits for requests that lock the directory
-	InvalNames                    // only wait until no request locks the directory; see core_take.go
+	InvalNames                    // drop nothing, but wait until no request locks the directory (core_take.go)
 	ExpireNames                   // drop every name; never waits
-	// Moved tells the FUSE front, not the kernel, that another mount has renamed an inode. It never waits.
+	// Moved never reaches the kernel. It tells package fs/mount/fuse that another mount has renamed an inode. It never
+	// waits.
 	Moved
 )
 
-// locks reports whether a notify waits for requests that lock the directory.
+// locks reports whether a notify of this kind needs the kernel's lock of the directory. Such a notify waits for the
+// requests that hold the lock.
 func (k NotifyKind) locks() bool { return k == InvalEntry || k == InvalNames }
 
 // Notify is one message for the kernel. The driver may send notifies in any order, and the kernel may take any time.
-// The driver calls Begun just before sending and Done after.
+// The driver calls Core.Begun just before it sends a notify, and Core.Done when the kernel has handled it.
 type Notify struct {
 	ID   uint64
 	Kind NotifyKind
@@ -35,7 +37,7 @@ type Notify struct {
 
 // Decision says how to answer about one object now.
 type Decision struct {
-	At    uint64 // read the state after this index
+	At    uint64 // answer from the view at this log index
 	Wait  bool   // no answer now: ask again after the next release
 	Cache bool   // the kernel may cache the answer
 }
@@ -45,21 +47,23 @@ type Core struct {
 	session    uint64
 	canExpire  bool
 	namesUntil time.Duration // names that were answered while canExpire was true may be cached until this time
-	// cacheEmpty is true from the drop of the caches until the next lease. Meanwhile the kernel's cache stays empty.
+	// cacheEmpty is true from the moment at which the kernel has dropped its whole cache until the mount gets its next
+	// lease. Nothing is cached in that time.
 	cacheEmpty bool
 	applied    uint64
 	acked      lease.Seen // changes that the kernel has acknowledged
 	released   lease.Seen
-	// barrier is the index of the last Reset. Core does not know which objects changed up to that index, so it answers
-	// nothing until all those changes are released. Then barrier becomes 0.
+	// barrier is the log index at which Core started, or at which a snapshot replaced the state (Reset). Core does not
+	// know which objects changed up to that index, so it answers nothing until all those changes are released. Then
+	// barrier becomes 0.
 	barrier uint64
 
-	prepared *op // the entry after applied, if it was prepared
+	prepared *op // the prepared log entry, whose index is applied+1; nil if there is none
 
 	ops         map[uint64]*op      // changes that are prepared, not acknowledged, or not known to be released
 	order       []uint64            // their indexes, ascending
 	objects     map[Object][]uint64 // per object, the indexes of the ops that changed it, ascending
-	showEarlier []uint64            // indexes of the unacknowledged ops with op.showsEarlier, ascending
+	showEarlier []uint64            // unacknowledged ops that have showsEarlier set, by ascending index
 	waiting     map[uint64]*notify  // notifies that are not done
 	dirs        map[meta.Ino]*dir
 	named       recentDirs
@@ -85,11 +89,11 @@ type notify struct {
 	op       *op
 	begun    bool
 	again    bool          // a request has read old bytes since the notify was sent, so it must be sent again
-	waits    bool          // a Tick has found it unfinished
-	since    time.Duration // time of that Tick
-	expiring bool          // the ExpireNames in progress replaces it
+	waits    bool          // Core.Tick has seen it unfinished at least once
+	since    time.Duration // when Core.Tick first saw it unfinished
+	expiring bool          // an expiry of all names is in progress, and will do this notify's work
 	obsolete bool          // the op no longer waits for it
-	returned bool          // for InvalNames: it has returned, and the names are not dropped yet
+	returned bool          // InvalNames only: the kernel has handled it, but the names must still expire
 }
 
 // dir is a directory that the kernel has locked for a request in progress, or whose names the kernel may have cached.
@@ -108,11 +112,11 @@ func NewCore(session, applied uint64, canExpire bool) *Core {
 }
 
 // CanExpire sets whether the kernel can expire all names without a lock. Names must not be expired while another file
-// system is mounted inside the drive, because the kernel would detach that file system. The parameter "until" is the
-// time by which all names answered so far will have expired.
-func (m *Core) CanExpire(ok bool, until time.Duration) {
+// system is mounted inside the drive, because the kernel would detach that file system. namesUntil is the time by which
+// all names answered so far will have expired.
+func (m *Core) CanExpire(ok bool, namesUntil time.Duration) {
 	if m.canExpire && !ok {
-		m.namesUntil = until
+		m.namesUntil = namesUntil
 	}
 	m.canExpire = ok
 }
@@ -195,7 +199,7 @@ func (m *Core) Unprepare() {
 	m.remove(o)
 }
 
-// begin records the changes of an entry and queues their notifies.
+// begin records the changes of a log entry and queues their notifies.
 func (m *Core) begin(o *op, cs []meta.Change) {
 	for _, c := range cs {
 		m.add(o, c)
@@ -272,7 +276,8 @@ func (m *Core) addLocal(o *op, c meta.Change) {
 	m.carryValidity(c.Names)
 	told := make(map[meta.Ino]bool, len(c.Delegated))
 	for _, ino := range c.Delegated {
-		// Created here: the kernel has the attributes from the reply, or has changed them itself since.
+		// This mount has created the inode, so no notify is needed. The kernel got the attributes in the reply to the
+		// creation, and has itself requested every later change of them.
 		told[ino] = true
 	}
 	for _, ino := range c.Attrs {
@@ -284,8 +289,9 @@ func (m *Core) addLocal(o *op, c meta.Change) {
 	}
 }
 
-// carryValidity handles a rename by this mount. The kernel keeps the moved name in its cache, so the name's validity
-// now counts for both directories.
+// carryValidity handles a rename by this mount. The kernel moves the cached name to the new directory, where it stays
+// valid as long as it would have in the old one. So carryValidity copies what Core knows about cached names from each
+// of the two directories to the other.
 func (m *Core) carryValidity(names []meta.Name) {
 	if slices.ContainsFunc(names, func(n meta.Name) bool { return m.named.has(n.Dir) }) {
 		for _, n := range names {

@@ -8,13 +8,13 @@ import (
 	"dfs/fs/meta"
 )
 
-// Question is one request about an object. The request passes the same Question to Answer until it need not wait any
-// more.
+// Question is one request about an object. While Core.Answer tells the request to wait, the request asks again with the
+// same Question.
 type Question struct {
 	about Object
-	asked bool   // Answer was called, and since is fixed
-	since uint64 // the answer waits for the release of changes up to this one
-	seen  uint64 // for the remainder of a listing: the answer must not be older than this index
+	asked bool   // the field "since" has been set, and does not change any more
+	since uint64 // the answer waits only for the release of changes up to this log index
+	seen  uint64 // for a continued listing: log index of its first part; the answer must not be older
 }
 
 // Ask returns a question about obj.
@@ -22,12 +22,14 @@ func Ask(obj Object) *Question {
 	return &Question{about: obj.changed(), asked: obj.kind == rest, since: obj.seen, seen: obj.seen}
 }
 
-// fixSince limits a question to the changes that exist when it is first asked. A later change was not complete when the
-// request began, so the state before it is a valid answer. Without this limit, a request could wait for ever on an
-// object that changes all the time.
+// fixSince decides for which changes a question may have to wait, and stores the index of the last one in q.since. They
+// are the changes that exist when the question is first asked. A later change was not complete when the request began,
+// so the state before it is a valid answer. Without this limit, a request could wait for ever on an object that changes
+// all the time.
 //
-// A question about bytes has no such limit, because the kernel would cache the old pages. A question about a single
-// name has none either, because one name seldom changes.
+// Two kinds of question wait for later changes, too. A question about a file's bytes does so because the kernel caches
+// all bytes that it reads, and would keep the old ones. A question about a single name does so because one name seldom
+// changes, so the wait is short.
 func (m *Core) fixSince(q *Question) {
 	if q.asked {
 		return
@@ -45,8 +47,11 @@ func (m *Core) fixSince(q *Question) {
 func (m *Core) Read(obj Object) Decision { return m.Answer(Ask(obj)) }
 
 // Answer decides how to answer a question. Call it only under a lease, because without a lease this replica may lack
-// released changes. If the answer contains old bytes, the kernel will cache them, perhaps after it has dropped the
-// file's pages. So Answer queues another invalidation of the pages.
+// released changes.
+//
+// While a change of a file's bytes is not acknowledged, a read gets the old bytes. The kernel caches them, perhaps
+// after it has already dropped the file's pages for that change. So in this case Answer makes the kernel drop the pages
+// again.
 func (m *Core) Answer(q *Question) Decision {
 	m.fixSince(q)
 	obj := q.about
@@ -81,8 +86,8 @@ func (m *Core) Answer(q *Question) Decision {
 	return d
 }
 
-// dropAgain makes the kernel drop the pages of ino once more, with a notify that starts after this call. o waits for
-// that notify.
+// dropAgain makes sure that a notify which drops the pages of ino starts after this call. The op o is not acknowledged
+// until that notify is done.
 func (m *Core) dropAgain(o *op, ino meta.Ino) {
 	for _, n := range m.waiting {
 		if n.op == o && n.Kind == InvalBytes && n.Ino == ino {
@@ -90,7 +95,7 @@ func (m *Core) dropAgain(o *op, ino meta.Ino) {
 			return
 		}
 	}
-	if slices.Contains(o.bytes, ino) { // the notify is done, and the op waits for an earlier one
+	if slices.Contains(o.bytes, ino) { // the op's first notify is done; the op only waits for an earlier op
 		m.notify(o, Notify{Kind: InvalBytes, Ino: ino})
 	}
 }
@@ -100,7 +105,7 @@ func (m *Core) Clean(obj Object) bool {
 	return len(m.objects[obj]) == 0 && (obj.kind != entry || len(m.objects[names(obj.ino)]) == 0)
 }
 
-// Named notes that a name of dir was answered with a validity that ends at the given time.
+// Named records that a reply has allowed the kernel to cache a name in dir until the given time.
 func (m *Core) Named(dir meta.Ino, until time.Duration) {
 	m.named.add(dir)
 	if m.canExpire {
@@ -119,15 +124,16 @@ func (m *Core) dirOf(ino meta.Ino) *dir {
 	return d
 }
 
-// prune removes a directory that has no locks, notifies or validities. On old kernels a directory stays until its
-// validities have passed; Sweep bounds the number of such directories.
+// prune forgets a directory once no request locks it, no notify for it is pending, and none of its names is recorded as
+// cached. Such records are kept only for kernels that cannot expire all names; Sweep clears them when their time has
+// passed.
 func (m *Core) prune(ino meta.Ino) {
 	if d := m.dirs[ino]; d != nil && d.held == 0 && d.pending == 0 && d.until == 0 {
 		delete(m.dirs, ino)
 	}
 }
 
-// Sweep removes validities that ended before now.
+// Sweep clears the records of cached names whose validity has ended.
 func (m *Core) Sweep(now time.Duration) {
 	m.named.rotate(now)
 	for ino, d := range m.dirs {

@@ -11,9 +11,12 @@ import (
 	"dfs/fs/meta"
 )
 
-// Kernel is the driver's view of the mount's kernel. InvalInode with a negative offset drops attributes only, and waits
-// at most for a reply that is in flight. InvalEntry, and InvalInode of bytes, may wait for requests that the daemon has
-// not answered. An inode or name that the kernel does not know is no error.
+// Kernel is the mount's kernel, as far as the driver uses it. It is no error to invalidate an inode or a name that the
+// kernel does not know.
+//
+// InvalInode with a negative offset drops only attributes, and waits at most for a reply that is in flight. With other
+// offsets it drops pages, too. It may then wait for requests that the daemon has not answered yet, and so may
+// InvalEntry.
 type Kernel interface {
 	Has(ino meta.Ino) bool // the kernel knows the inode, or a reply with it is in flight
 	// InvalAttrNow drops the attributes of ino without waiting. It returns false if it would have to wait, or has
@@ -26,13 +29,13 @@ type Kernel interface {
 	//
 	// For a rename the kernel looks up both names, one after the other, and does nothing if both are the same file.
 	// Between the two replies another mount may move the file from the first name to the second. Both mounts would then
-	// report a successful rename, though only one did it. To prevent that, the front gives a moved inode a new node id
-	// in the look-ups of a rename, so that the kernel sees two different files.
+	// report a successful rename, though only one did it. To prevent that, fs/mount/fuse answers the look-up of a
+	// rename with a fake inode number if the inode has just moved. The kernel then sees two different files.
 	Moved(ino meta.Ino)
 	Remembered() []meta.Ino // the inodes that the kernel knows
 }
 
-// CutOff is the behaviour of a mount that has had no lease for CutOffAfter.
+// CutOff says what a mount does once it has been without a lease for the time Options.CutOffAfter.
 type CutOff uint8
 
 const (
@@ -55,7 +58,7 @@ type Options struct {
 	Now           func() time.Duration // CLOCK_BOOTTIME
 	WhenCutOff    CutOff
 	CutOffAfter   time.Duration // default 15 s
-	Early         bool          // the drive is mounted before the peer is ready; leases are ignored until Serve
+	Early         bool          // the peer is not ready yet: ignore leases until Driver.Serve is called
 	Log           *slog.Logger
 }
 
@@ -88,11 +91,11 @@ type Driver struct {
 	guarded      bool   // the guard was working when Run last checked
 	core         *Core
 	pushes       pushes
-	early        bool          // Options.Early, until Serve
-	newest       time.Duration // end of the newest granted lease, even before Serve; 0 none
+	early        bool          // Options.Early is set, and Serve has not been called yet
+	newest       time.Duration // end of the newest granted lease, even if it is still ignored; 0 none
 	until        time.Duration // end of the lease under which the mount answers; 0 none
-	held         bool          // the mount got a lease and has not noticed its loss; until may have passed
-	lostAt       time.Duration // start of the wait for CutOffAfter; usually the end of the last lease
+	held         bool          // the mount got a lease and has not noticed a loss; it may have run out
+	lostAt       time.Duration // Options.CutOffAfter counts from here; usually the end of the last lease
 	lastTick     time.Duration // last tick of Run; 0 never
 	changed      clock.Signal  // wakes waiting requests, which then check again
 	work         chan struct{} // one slot: wakes Run for notifies or a reset
@@ -100,11 +103,11 @@ type Driver struct {
 	id           uint64        // ID of the last prepared entry
 	drop         bool          // the caches must be dropped
 	dropAt       time.Duration // earliest time to drop them
-	stale        bool          // answers were given without a lease since the caches were dropped (CutOff Read)
+	stale        bool          // a read was answered without a lease since the caches were last dropped
 	noStaleUntil time.Duration // no answers without a lease before this time, because a lease is expected
 	urgent       bool          // names and attributes must be dropped at once, before dropAt
 	validUntil   time.Duration // latest end of any validity given to the kernel under a guard
-	revoked      time.Duration // end of the lease for which revokeLong has already run
+	revoked      time.Duration // end of the last lease that nearly ran out, so that all names were expired
 	dropAgainAt  time.Duration // when to drop the caches once more, because of replies that were in flight; 0 never
 }
 
@@ -137,8 +140,8 @@ func (d *Driver) Attach(k Kernel, canExpire bool, g Guard) {
 	d.updateGuard()
 }
 
-// CanExpire sets whether the kernel can expire all names without a lock. It cannot while something is mounted inside
-// the drive, because the kernel would detach that mount.
+// CanExpire sets whether the kernel can expire all names without a lock. Names must not be expired while another file
+// system is mounted inside the drive, because the kernel would detach that file system.
 func (d *Driver) CanExpire(ok bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -164,7 +167,7 @@ func (d *Driver) Applied(cs ...meta.Change) {
 	d.core.Apply(cs...)
 	d.pushes.changed(cs)
 	if prepared {
-		d.recheck() // it may be released already
+		d.recheck() // the release may have arrived before the entry was applied
 	}
 	d.mu.Unlock()
 	d.follow()
@@ -198,8 +201,8 @@ func (d *Driver) follow() {
 }
 
 // notifyNow sends the notifies that cannot block, and reports whether others are left for Run. It skips inodes that the
-// kernel does not know. That is safe, because later replies about such an inode are not cached unless they contain the
-// change.
+// kernel does not know. That is safe: the kernel has cached nothing of such an inode, and may cache a later reply about
+// it only if that reply contains the change.
 func (d *Driver) notifyNow() (left bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -209,7 +212,9 @@ func (d *Driver) notifyNow() (left bool) {
 		switch {
 		case k != nil && n.Kind == Moved:
 			d.core.Begun(n.ID)
-			k.Moved(n.Ino) // also if the kernel does not know the inode: a rename may be about to look it up
+			// Report the move even if the kernel does not know the inode yet, because a rename may be about to look the
+			// inode up.
+			k.Moved(n.Ino)
 			d.core.Done(n.ID)
 		case k == nil || n.Kind != ExpireNames && !k.Has(n.Ino) && d.pushes[n.Ino] == nil:
 			d.core.Begun(n.ID)
@@ -251,7 +256,7 @@ func (d *Driver) report() {
 	}
 }
 
-// Reset reports that a snapshot of index has replaced the state.
+// Reset tells the driver that a snapshot, taken at the given log index, has replaced the state.
 func (d *Driver) Reset(index uint64) {
 	d.mu.Lock()
 	d.core.Reset(index)
@@ -263,7 +268,7 @@ func (d *Driver) Reset(index uint64) {
 	d.wakeRun()
 }
 
-// Released passes on the indexes known to be released.
+// Released records which log entries the leader has released, and wakes the requests that wait for a release.
 func (d *Driver) Released(seen lease.Seen) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -9,11 +9,12 @@ import (
 )
 
 // Read calls fn with a view from which a request about obj may be answered. It first waits for a lease, and for the
-// release of pending changes of obj. It may call fn more than once; only the last call counts. valid is how long the
-// kernel may cache the answer; 0 forbids caching.
+// release of pending changes of obj. It may call fn more than once; only the last call counts. The returned duration is
+// how long the kernel may cache the answer; 0 forbids caching.
 //
-// When the mount is cut off, Read returns fault.CutOff. If the option WhenCutOff is Read, it uses the newest state of
-// this peer instead, and valid is 0. Read returns fault.Timeout when ctx ends. Otherwise it returns the error of fn.
+// Read returns the error of fn, or fault.Timeout when ctx ends. If the mount is cut off, Options.WhenCutOff decides. By
+// default Read returns fault.CutOff. If the option allows reads without a lease, Read uses the newest state of this
+// peer, and forbids caching.
 func (d *Driver) Read(ctx context.Context, obj Object, fn func(meta.View) error) (valid time.Duration, err error) {
 	q := Ask(obj)
 	for {
@@ -36,7 +37,9 @@ func (d *Driver) Read(ctx context.Context, obj Object, fn func(meta.View) error)
 // ReadDelegated waits only for the lease.
 func (d *Driver) ReadDelegated(ctx context.Context, obj Object, fn func() error) (valid time.Duration, err error) {
 	d.mu.Lock()
-	held := d.held // the end of the lease is checked after fn, to save one reading of the clock
+	// The lease may have run out although d.held is true. That is checked only after fn, to save one reading of the
+	// clock.
+	held := d.held
 	d.mu.Unlock()
 	for stale := false; ; held = false {
 		if !held {
@@ -75,8 +78,8 @@ func (d *Driver) InvalidateAttrs(ino meta.Ino) {
 	}
 }
 
-// Ready waits for a lease, which every change needs. Errors are those of Read. Ready returns fault.CutOff even if reads
-// are still answered without a lease.
+// Ready waits for a lease, which every change needs. It returns fault.Timeout when ctx ends, and fault.CutOff when the
+// mount is cut off. Options that allow reads without a lease do not prevent that error.
 func (d *Driver) Ready(ctx context.Context) error {
 	stale, err := d.lease(ctx)
 	if err == nil && stale {
@@ -85,7 +88,7 @@ func (d *Driver) Ready(ctx context.Context) error {
 	return err
 }
 
-// lease waits for a lease. stale means that the mount has no lease, but answers reads anyway.
+// lease waits for a lease. The result "stale" means that the mount has no lease, but answers reads anyway.
 func (d *Driver) lease(ctx context.Context) (stale bool, err error) {
 	for {
 		d.mu.Lock()
@@ -117,7 +120,9 @@ func (d *Driver) cutOff() error {
 	return fault.New("read metadata", fault.CutOff, "no lease for %v: this peer cannot reach a quorum", d.o.CutOffAfter)
 }
 
-// view opens the view for an answer to q. stale means that the view shows the state from before the lease was lost.
+// view waits until q may be answered, and opens the view for the answer. The result "cache" says that the kernel may
+// cache the answer. The result "stale" says that the mount has no lease and answers anyway, so the view may be out of
+// date.
 func (d *Driver) view(ctx context.Context, q *Question) (v meta.View, cache, stale bool, err error) {
 	for {
 		d.mu.Lock()
@@ -125,7 +130,9 @@ func (d *Driver) view(ctx context.Context, q *Question) (v meta.View, cache, sta
 		leased := d.held && now < d.until
 		if leased && !d.stalePages(q.about) {
 			if dec := d.core.Answer(q); !dec.Wait {
-				v, err = d.o.Views(dec.At) // under mu, so that Floor cannot pass dec.At
+				// Open the view while mu is held. Otherwise Driver.Floor could meanwhile report that the state at
+				// dec.At is no longer needed, and that state could be discarded.
+				v, err = d.o.Views(dec.At)
 				d.mu.Unlock()
 				return v, dec.Cache, false, err
 			}
@@ -151,7 +158,7 @@ func (d *Driver) view(ctx context.Context, q *Question) (v meta.View, cache, sta
 			d.o.Hurry()
 		}
 		if left <= 0 && d.o.WhenCutOff == Read {
-			left = poll // the caches are being dropped, or the next lease is near
+			left = poll // do not answer without a lease yet: caches are being dropped, or a lease is expected
 		}
 		if left <= 0 {
 			return nil, false, false, d.cutOff()
@@ -162,7 +169,8 @@ func (d *Driver) view(ctx context.Context, q *Question) (v meta.View, cache, sta
 	}
 }
 
-// await waits for a change or for the time left, at most a second. If ctx ends first, it returns an error.
+// await waits until the channel is closed or the duration has passed, but at most a second. If ctx ends first, it
+// returns an error.
 func await(ctx context.Context, changed <-chan struct{}, left time.Duration) error {
 	t := time.NewTimer(min(left, time.Second))
 	defer t.Stop()

@@ -11,8 +11,8 @@
 //
 // An existing directory can be delegated, too. If a mount changes the directory often and no other mount looks into it,
 // the mount proposes a Take op (take.go). This package calls such a directory "taken" or "old". The mount uses the
-// delegation only after the Take op is released, because until then other kernels may have the directory in their
-// caches. In a taken directory only removals are answered at once. Other ops there wait for the log, but need no
+// delegation only once the leader has released the Take op, because until then other kernels may have the directory in
+// their caches. In a taken directory only removals are answered at once. Other ops there wait for the log, but need no
 // release.
 //
 // Before another mount reads a delegated inode, it recalls the delegation. The holder then sends its queued ops and
@@ -22,19 +22,20 @@
 // crash of the machine loses the queued ops, which are at most the ops of the last second. To prevent that loss, fsync
 // sends all queued ops and waits for them.
 //
-// If an op survives a crash of the machine, so do all earlier ops, with one exception. The commit of a closed file can
-// be queued only when peers have stored the file's bytes. Later ops wait for that commit for at most half a second, and
-// stop waiting if the file is changed again (slot.go). So they may reach the log without the commit.
+// If an op survives a crash of the machine, so do all earlier ops. The only exception is the commit of a closed file.
+// That commit can be queued only when peers have stored the file's bytes. Until then a placeholder, called a slot,
+// keeps its place in the queue and holds back the later ops (slot.go). The slot is given up after half a second, or if
+// the file is changed again. The later ops then reach the log before the commit, and a crash may lose only the commit.
 //
 // The ops are those of package meta. The holder first "tries" a local op: it runs the op on the newest state, but puts
 // the op's writes into an overlay in memory. The log will later compute the same result, because no other mount changes
 // delegated inodes. Later tries, and reads of delegated inodes, see the state together with the overlay. When the log
 // has applied a batch, the state contains its writes, and they leave the overlay.
 //
-// An op may touch both kinds of inodes, such as a rename from a delegated directory to an ordinary one. Such an op goes
-// through the log as usual, after the queued ops on its inodes. While it is in progress, its inodes are marked busy,
-// and other ops on them go through the log too. Ops also go through the log if the delegation of their inode is about
-// to end.
+// An op may touch both delegated and ordinary inodes, such as a rename from a delegated directory to an ordinary one.
+// Such an op goes through the log as usual, after the queued ops on its inodes. While it is in progress, its inodes are
+// marked busy, and other ops on them go through the log too. Ops also go through the log if the delegation of their
+// inode is about to end.
 //
 // A try costs about 5 reads of the state, or 50 us. In a batch of 500 ops, messages and syncs add a few microseconds
 // for each op.
@@ -63,19 +64,19 @@ const (
 	batchKeys    = 4096                   // limit on the keys that the ops of a batch write, as estimated here
 	batchBytes   = 256 << 10              // most bytes of a batch's ops, or of their writes
 	batchEvery   = 100 * time.Millisecond // an op waits this long for more ops, unless a caller waits for it
-	syncingMax   = 500 * time.Millisecond // while an fsync stores its bytes, a batch waits at most this long for it
+	syncingMax   = 500 * time.Millisecond // longest wait of a batch for an fsync that is still storing bytes
 	queueMax     = 16384                  // most ops that are not applied yet; further ones wait
 	bytesMax     = 16 << 20               // most bytes of those ops
 	oldestMax    = time.Second            // if the oldest op that is not applied is older, new ones wait
 	delegatedMax = 1 << 17                // most delegated inodes, some 100 bytes each
 	reserveCount = 8192                   // inode numbers reserved at once
-	beginOp      = 1                      // op number of Begin; real ops have higher numbers
+	beginOp      = 1                      // op number in the empty batch of Manager.Begin; real ops follow it
 )
 
-// Metadata is the replicated metadata, as it is without delegations.
+// Metadata is the replicated metadata below the Manager. All its ops go through the log, and its views have no overlay.
 type Metadata interface {
 	meta.Store
-	// ApplyUnreleased returns when op is committed and applied here.
+	// ApplyUnreleased returns when op is committed and this peer has applied it. It does not wait for the release.
 	ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, error)
 	// ApplyUnder is like ApplyUnreleased, but applies op only if the given session has not ended. Otherwise it returns
 	// fault.Conflict.
@@ -86,9 +87,9 @@ type Metadata interface {
 	Newest() (kv.Reader, uint64)
 	// ApplyBatch is like ApplyUnreleased, for a batch. It retries until ctx ends.
 	ApplyBatch(ctx context.Context, b meta.Batch) ([]meta.Failure, error)
-	// Admit refuses an op that does not fit on the disks.
+	// Admit returns an error if op must not be proposed, for example because the disks are nearly full.
 	Admit(op meta.Op) error
-	// Wait returns nil when done is closed. It returns an error when ctx ends or this mount is cut off.
+	// Wait returns nil when the channel is closed. It returns an error when ctx ends or this mount is cut off.
 	Wait(ctx context.Context, done <-chan struct{}) error
 }
 
@@ -123,14 +124,14 @@ type Options struct {
 	DelegatedMax int
 	// Recall asks the mount of another session to end its delegation of an inode. nil: there is no other mount.
 	Recall func(ctx context.Context, session uint64, ino meta.Ino) error
-	// FlushClosed starts the delayed flushes of all closed files. The queue has a slot for the commit of each closed
-	// file, and the ops behind a slot are not sent until it is filled. FlushClosed is called when a caller, such as an
-	// fsync, waits for such ops. It may be nil.
+	// FlushClosed starts the delayed flushes of all closed files. The queue has a placeholder (a slot) for the commit
+	// of each closed file, and the ops behind it are held back until the commit arrives. FlushClosed is called when a
+	// caller, such as an fsync, waits for ops that are held back. It may be nil.
 	FlushClosed func()
 }
 
-// Manager manages the delegations of one mount. fs/vfs uses it as its metadata (meta.Store) and its coherence. It is
-// safe for concurrent use.
+// Manager manages the delegations of one mount. fs/vfs sends all its ops and reads of metadata through the Manager,
+// which passes them on to the log and to fs/coherence if they concern ordinary inodes. It is safe for concurrent use.
 type Manager struct {
 	metadata Metadata
 	coh      Coherence
@@ -138,8 +139,8 @@ type Manager struct {
 	began    time.Time
 
 	mu          sync.Mutex
-	session     uint64 // the current session. Options.Session, the first one, still identifies the journal and its ops
-	replaying   bool   // Redo is running: nothing counts as delegated
+	session     uint64 // the current session; the journal and the batches always use the first one, Options.Session
+	replaying   bool   // an earlier daemon's journal is being replayed; nothing counts as delegated
 	delegations map[meta.Ino]*delegation
 	busy        map[meta.Ino]int    // number of ops that go through the log, by inode
 	overlay     meta.Writes         // writes of the ops that the log has not applied yet
@@ -148,7 +149,7 @@ type Manager struct {
 	queue       []queued            // ops that must be sent, in order
 	bytes       int                 // size of the ops that are not applied yet
 	last        uint64              // number of the newest op
-	applied     uint64              // number of the newest op in the state; all earlier ones are there, too
+	applied     uint64              // the log has applied all ops up to this number
 	oldest      time.Time           // time of the oldest op that is not applied yet
 	progress    clock.Signal        // sent when the field "applied" has grown
 	waits       map[*waiter]bool    // callers that wait for ops
@@ -162,7 +163,7 @@ type Manager struct {
 	recalledAt  time.Duration // time of the last recall (see Manager.now); 0: never
 
 	incomingMu sync.Mutex
-	incoming   []meta.Change // applied changes that lock has not processed yet; guarded by incomingMu
+	incoming   []meta.Change // applied changes, until Manager.lock processes them; guarded by incomingMu
 
 	work       chan struct{} // capacity 1: there are ops to send
 	urgent     chan struct{} // capacity 1: a caller waits for queued ops
@@ -175,10 +176,11 @@ type Manager struct {
 type delegation struct {
 	typ    meta.Type // 0 if it is not known yet
 	newDir bool      // created in a new directory of this mount: closing it need not commit
-	// oldDir is set for a taken inode, and for a file that was created in or moved to a taken directory. Ops on such an
-	// inode are answered only when they are in the log. Removals are the exception (see mustLog).
+	// oldDir is set for an inode that existed before it was delegated (by a Take op). It is also set for a file that
+	// was created in such a directory, or moved into one. Most ops on these inodes are answered only when they are in
+	// the log; removals and changes of the atime are answered at once.
 	oldDir     bool
-	unreleased bool   // taken, and other mounts may still have it in their caches
+	unreleased bool   // its Take op is not known to be released, so other kernels may still cache it
 	confirmed  bool   // the state contains the delegation
 	ending     bool   // the end of the delegation was requested
 	cached     bool   // the kernel may have cached its attributes since the newest op
@@ -230,9 +232,9 @@ func (m *Manager) clear() {
 	m.overlay, m.wrote, m.touched = meta.Writes{}, map[string]uint64{}, map[meta.Ino]uint64{}
 }
 
-// Applied queues the changes of a log entry. Call it in log order, after the replica has applied the entry. Applied
-// must not block, because that would stall the log. So it does not take mu, which may be held during a write to the
-// journal.
+// Applied notes the changes of a log entry; the next call of Manager.lock processes them. Call it in log order, after
+// the replica has applied the entry. Applied must not block, because that would stall the log. So it does not take mu,
+// which may be held during a write to the journal.
 func (m *Manager) Applied(c meta.Change) {
 	if len(c.Delegated)+len(c.Taken)+len(c.Ended)+len(c.Gone) == 0 {
 		return
@@ -246,7 +248,7 @@ func (m *Manager) Applied(c meta.Change) {
 	m.incoming = append(m.incoming, c)
 }
 
-// lock locks mu and processes the changes that were applied before.
+// lock locks mu. It then updates the table of delegations with the changes that Manager.Applied has noted.
 func (m *Manager) lock() {
 	m.mu.Lock()
 	m.incomingMu.Lock()
@@ -307,7 +309,7 @@ func (m *Manager) Reset() error {
 	m.delegations = map[meta.Ino]*delegation{}
 	for _, ino := range inos {
 		h := old[ino]
-		if h == nil { // the inode may have been taken by an op whose release is unknown
+		if h == nil { // a Take op in the snapshot may have delegated it, and may not be released yet
 			h = &delegation{lastUsed: now, unreleased: true}
 		}
 		h.confirmed = true
@@ -326,9 +328,9 @@ func (m *Manager) Reset() error {
 }
 
 // Begin records in the state that session has a journal. Normally, when a session ends, the extents that it has stored
-// but not committed are deleted. But a commit in the journal may still need them. So after Begin they are kept until
-// this daemon calls End, or a later daemon calls Redo. Call Begin before the first op, and for every session that Renew
-// sets.
+// but not committed are deleted. But a commit in the journal may still need them. So after Begin the extents are kept
+// until this daemon has no more use for the journal (End), or a later daemon has replayed it (Redo). Call Begin before
+// the first op, and again for each new session.
 func (m *Manager) Begin(ctx context.Context, session uint64) error {
 	_, err := m.metadata.ApplyBatch(ctx, meta.Batch{For: session, Upto: beginOp, Peer: m.o.Peer, In: m.o.Session})
 	if err != nil {
@@ -364,7 +366,8 @@ func (m *Manager) End(ctx context.Context) error {
 	return nil
 }
 
-// Renew sets another session, because the old one was ended. All delegations have ended. Unsent ops will still be sent.
+// Renew switches to a new session after the old one has ended. The old session's delegations have ended with it. Ops
+// that are still queued will be sent nevertheless.
 func (m *Manager) Renew(session uint64) {
 	m.lock()
 	defer m.mu.Unlock()
@@ -405,8 +408,8 @@ func (m *Manager) leased() bool {
 	return ok
 }
 
-// Ending notes that the delegation of ino is about to end. From now on ops on ino go through the log. GiveUp must
-// follow.
+// Ending notes that the delegation of ino is about to end. From now on ops on ino go through the log. The caller must
+// then call GiveUp, which ends the delegation.
 func (m *Manager) Ending(ino meta.Ino) {
 	m.lock()
 	defer m.mu.Unlock()

@@ -26,8 +26,8 @@ func (m *Manager) ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result,
 }
 
 // ApplyUnder is like ApplyUnreleased, but the log refuses op if the given session has ended. That matters for a commit,
-// because peers delete the uncommitted extents of an ended session. A local op needs no such check: it is in the
-// journal, and peers keep the extents of a session that has a journal.
+// because peers delete the uncommitted extents of an ended session. An op on delegated inodes, which is carried out
+// locally, needs no such check: it is in the journal, and peers keep the extents of a session that has a journal.
 func (m *Manager) ApplyUnder(ctx context.Context, session uint64, op meta.Op) (meta.Result, error) {
 	return m.do(ctx, op, func(ctx context.Context, op meta.Op) (meta.Result, error) {
 		return m.metadata.ApplyUnder(ctx, session, op)
@@ -79,8 +79,9 @@ func (m *Manager) do(ctx context.Context, op meta.Op, below apply) (meta.Result,
 		n, fills := m.numberOf(op)
 		r, stale, err := m.tryLocally(op, t, n, fills)
 		var w *waiter
-		// Wait for the log if the directory is an old one, or if the lease is lost. Without a lease, another mount may
-		// have taken these inodes.
+		// Usually the caller is answered at once. It must wait for the log in two cases. The first is a lost lease: the
+		// delegations may have ended, so the log may refuse the op. The second is an op in a directory that existed
+		// before it was delegated (see mustLog).
 		if err == nil && (!m.leased() || m.mustLog(op, t)) {
 			w = m.waitLocked(n, n)
 		}
@@ -93,7 +94,8 @@ func (m *Manager) do(ctx context.Context, op meta.Op, below apply) (meta.Result,
 			if w != nil {
 				err = m.awaitOutcome(ctx, op, w)
 			}
-			// The lease was lost, and another mount has taken an inode since.
+			// The log has refused the op, because this mount lost its lease and one of the inodes is now delegated to
+			// another mount. Recall that delegation and start again.
 			if errors.Is(err, fault.Delegated) && m.o.Recall != nil && m.recallFor(ctx, &ask, op) == nil {
 				continue
 			}
@@ -129,7 +131,7 @@ func (m *Manager) awaitOutcome(ctx context.Context, op meta.Op, w *waiter) error
 type touches struct {
 	local  bool       // all inodes are delegated to this mount
 	inos   []meta.Ino // all inodes, directories included
-	want   meta.Ino   // the inode under the name that the op removes; 0 none
+	want   meta.Ino   // the inode whose name the op removes or renames; 0 none
 	over   meta.Ino   // the inode that a rename replaces; 0 none
 	ending []meta.Ino // inodes whose delegation the op ends
 }
@@ -141,7 +143,9 @@ func (m *Manager) inspect(op meta.Op) (t touches, err error) {
 	case meta.Create:
 		t.inos = []meta.Ino{op.Dir}
 		if op.Name == meta.Nameless {
-			return t, nil // not local: the leader must learn of a file without a name before mounts report it as open
+			// This op must go through the log. Mounts tell the leader which nameless files they have open, and the
+			// leader must already know the file when that report arrives.
+			return t, nil
 		}
 	case meta.Link:
 		t.inos = []meta.Ino{op.Dir, op.Ino}
@@ -192,7 +196,8 @@ func (m *Manager) inspect(op meta.Op) (t touches, err error) {
 	return t, err
 }
 
-// inspectName adds to t a directory and the inode that has the name in it.
+// inspectName adds dir to t.inos. If the name exists in dir, it also adds the name's inode, and stores that inode in
+// t.want.
 func (m *Manager) inspectName(t *touches, dir meta.Ino, name string) error {
 	t.inos = append(t.inos, dir)
 	t.want = 0
@@ -225,8 +230,9 @@ func (m *Manager) view() *meta.Image {
 	return meta.NewView(meta.Over(r, m.overlay), index)
 }
 
-// writesMax limits the records that a local op may write. A larger op must fail now, while the caller can still split
-// it. The log would refuse it only after the caller had been told of success.
+// writesMax limits the records that a local op may write. The log refuses an op that writes too many records. For a
+// local op, that refusal would come after the caller had been told of success. So such an op must fail at once, while
+// the caller can still split it.
 const writesMax = state.OpWrites * 3 / 4
 
 // Reasons why an op was not tried. The caller removes the cause and tries again.
@@ -236,12 +242,15 @@ var (
 	errNotJournaled = errors.New("the journal takes no more") // the log may still accept the op
 )
 
-// tryLocally applies op to the overlay and queues it with the number n. fills says that op is a commit that fills a
-// slot. stale lists the inodes whose attributes the kernel must drop. The caller holds mu.
+// tryLocally applies op to the overlay and queues it with the number n. fillsSlot says that op is the commit of a
+// closed file, and replaces the placeholder (slot) that has kept its place in the queue. The second result lists the
+// inodes whose attributes the kernel must drop. The caller holds mu.
 func (m *Manager) tryLocally(
-	op meta.Op, t touches, n uint64, fills bool,
+	op meta.Op, t touches, n uint64, fillsSlot bool,
 ) (res meta.Result, stale []meta.Ino, err error) {
-	if m.full() && !fills { // a commit for a slot must not wait, because the queue may be waiting for it
+	// A commit that fills a slot is accepted even if the queue is full, because the ops behind the slot are not sent
+	// until that commit arrives.
+	if m.full() && !fillsSlot {
 		return res, nil, errFull
 	}
 	switch o := op.(type) {
@@ -278,7 +287,7 @@ func (m *Manager) tryLocally(
 	if writes.Len() > writesMax {
 		return res, nil, fault.New("change", fault.TooBig, "one op changes %d records", writes.Len())
 	}
-	if !fills && !commutes(op) {
+	if !fillsSlot && !commutes(op) {
 		m.freeSlots(t.inos...)
 	}
 	q := queued{n: n, op: op}
@@ -289,14 +298,16 @@ func (m *Manager) tryLocally(
 		}
 	}
 	q.bytes = len(enc)
-	return res, m.enqueue(q, writes, ch, fills), nil
+	return res, m.enqueue(q, writes, ch, fillsSlot), nil
 }
 
-// enqueue adds the writes of an op to the overlay and queues the op.
+// enqueue adds the writes of an op to the overlay and queues the op. It returns the inodes whose attributes the kernel
+// must drop.
 func (m *Manager) enqueue(q queued, writes meta.Writes, ch *meta.Change, fills bool) (stale []meta.Ino) {
 	now := m.now()
 	m.last, q.at = max(m.last, q.n), m.o.Now()
-	wrote := 0 // an inherited ACL is much larger than its op
+	// Count the bytes that the op writes. They can far exceed the op's own size, as when a new file inherits an ACL.
+	wrote := 0
 	m.overlay = m.overlay.With(writes, meta.Private)
 	writes.Each(func(k, v []byte, _ bool) {
 		wrote += len(k) + len(v)
@@ -371,14 +382,17 @@ func poke(ch chan struct{}) {
 	}
 }
 
-// throughLog sends op to the log, after the ops that it depends on. The caller holds mu, which throughLog releases.
+// throughLog proposes op, once the log has applied the queued ops on the same inodes. t and err are the results of
+// Manager.inspect. The caller holds mu, which throughLog unlocks.
 func (m *Manager) throughLog(ctx context.Context, op meta.Op, t touches, err error, below apply) (meta.Result, error) {
 	if err != nil {
 		m.mu.Unlock()
 		return meta.Result{}, err
 	}
 	m.noteChange(op)
-	m.freeSlots(t.inos...) // op must not wait behind a slot that only op could fill
+	// Give up the queue's placeholders (slots) for commits of these inodes. op may be such a commit. It would then wait
+	// for queued ops that its own placeholder holds back.
+	m.freeSlots(t.inos...)
 	after := uint64(0)
 	for _, ino := range t.inos {
 		after = max(after, m.touched[ino])
@@ -407,10 +421,11 @@ func (m *Manager) throughLog(ctx context.Context, op meta.Op, t touches, err err
 
 // commitDirectly proposes the commit of an fsync without a batch. An fsync waits for the log anyway, so a local try
 // would only add cost. The queue must be empty, or the commit would overtake earlier ops. If the inode is still
-// delegated afterwards, there is no release to wait for. The caller holds mu, which commitDirectly unlocks.
+// delegated afterwards, no other kernel has cached it. Result.Index is then 0, so that the caller does not wait for a
+// release. The caller holds mu, which commitDirectly unlocks.
 func (m *Manager) commitDirectly(ctx context.Context, op meta.Commit, t touches, below apply) (meta.Result, error) {
 	r, err := m.throughLog(ctx, op, t, nil, below)
-	m.lock() // lock also processes an end of the delegation that was applied meanwhile
+	m.lock() // this also updates m.delegations, in case the delegation has ended meanwhile
 	defer m.mu.Unlock()
 	if err == nil && m.delegated(op.Ino) {
 		r.Index = 0
@@ -448,14 +463,14 @@ func (m *Manager) ready(ctx context.Context, op meta.Op) error {
 	}
 }
 
-// full reports whether ops must wait, because there are too many, they are too large, or the oldest is too old. The
-// caller holds mu.
+// full reports whether new ops must wait, because the unapplied ops are too many or too large, or the oldest of them is
+// too old. The caller holds mu.
 func (m *Manager) full() bool {
 	n := m.last - m.applied
 	return n >= queueMax || m.bytes >= bytesMax || n > 0 && m.o.Now().Sub(m.oldest) >= oldestMax
 }
 
-// reserve reserves inode numbers. Two calls at once reserve two lots, and one of them is never used.
+// reserve reserves inode numbers. Two concurrent calls reserve two ranges, and the numbers of one range are wasted.
 func (m *Manager) reserve(ctx context.Context) error {
 	r, err := m.metadata.ApplyUnreleased(ctx, meta.Reserve{Count: reserveCount})
 	if err != nil {

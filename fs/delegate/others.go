@@ -12,11 +12,11 @@ import (
 	"dfs/fs/meta"
 )
 
-// This file handles inodes that are delegated to other mounts. This mount recalls such an inode before it reads it, and
-// after the log has refused an op on it.
+// This file handles inodes that are delegated to other mounts. This mount recalls such an inode on two occasions:
+// before a read of the inode, and when the log has refused an op because of the delegation.
 //
-// Reads of attributes cause no recall here. fs/vfs makes that recall itself, because it must first drop the kernel's
-// reference to the inode (see vfs.FS.stat).
+// For a read of attributes, fs/vfs makes the recall instead of this package. A look-up has by then recorded that the
+// kernel knows the inode. fs/vfs must undo that before the recall, or the recall could deadlock (see vfs.FS.stat).
 
 // delegatedElsewhere is the error of a read that met a delegation of another session.
 type delegatedElsewhere struct {
@@ -29,7 +29,8 @@ func (h *delegatedElsewhere) Error() string {
 }
 
 // checkOtherHolder returns a *delegatedElsewhere if obj belongs to an inode that is delegated to another session in v.
-// Without a lease it returns nil, because the holder cannot be reached, and the answer comes from an old state anyway.
+// It returns nil for attributes, whose recall is left to fs/vfs. It also returns nil if this mount has no lease: the
+// holder then cannot be reached, and the answer comes from an old state anyway.
 func (m *Manager) checkOtherHolder(v meta.View, obj coherence.Object) error {
 	if m.o.Recall == nil || obj.IsAttr() {
 		return nil
@@ -77,8 +78,8 @@ func (a *recaller) recall(ctx context.Context, m *Manager, session uint64, ino m
 	return nil
 }
 
-// withRecalls wraps a function that proposes ops. If the log refuses an op because another mount has taken an inode,
-// the wrapper recalls the inode and proposes the op again.
+// withRecalls wraps a function that proposes ops. If the log refuses an op because one of its inodes is delegated to
+// another mount, the wrapper recalls the inode and proposes the op again.
 func (m *Manager) withRecalls(below apply) apply {
 	return func(ctx context.Context, op meta.Op) (meta.Result, error) {
 		var ask recaller
@@ -124,7 +125,8 @@ func (m *Manager) recallAll(ctx context.Context, ask *recaller, inos []meta.Ino)
 	return nil
 }
 
-// recallLostWait limits the recalls of regain. It is long enough for the leader to end the delegations of a dead mount.
+// recallLostWait limits the total time of the recalls in recallLost and recallLostFor. It is long enough for the leader
+// to end the delegations of a dead mount.
 const recallLostWait = 10 * time.Second
 
 // recallLost runs before a batch is sent. If this mount has lost its lease since it queued the ops, it may have lost
@@ -151,7 +153,7 @@ func (m *Manager) recallLost(ctx context.Context, b []queued) {
 	}
 }
 
-// recallLostFor is regain for the ops of an earlier daemon.
+// recallLostFor is like recallLost, for ops that are replayed from the journal of an earlier daemon.
 func (m *Manager) recallLostFor(ctx context.Context, ops []meta.Op) {
 	if m.o.Recall == nil {
 		return

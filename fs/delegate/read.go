@@ -10,7 +10,7 @@ import (
 	"dfs/fs/meta"
 )
 
-// At returns the state after index. Index 0 means the newest applied state with the overlay.
+// At returns the view at the given log index. Index 0 means the newest applied state with the overlay.
 func (m *Manager) At(index uint64) (meta.View, error) {
 	if index != 0 {
 		return m.metadata.At(index)
@@ -24,8 +24,10 @@ func (m *Manager) At(index uint64) (meta.View, error) {
 }
 
 // Read calls fn with a view from which a request about obj may be answered. If the inode is delegated to this mount,
-// Read waits only for the lease, and the view includes the overlay. If it is delegated to another mount, Read recalls
-// it first, except for attributes (see others.go). Results are as for coherence.Driver.Read.
+// Read waits only for the lease, and the view includes the overlay. If the inode is delegated to another mount, Read
+// first recalls the delegation. Only for a read of attributes does Read leave the recall to its caller, fs/vfs
+// (others.go says why). The returned duration is how long the kernel may cache the answer. The errors are those of
+// coherence.Driver.Read.
 func (m *Manager) Read(ctx context.Context, obj coherence.Object, fn func(meta.View) error) (time.Duration, error) {
 	var ask recaller
 	for {
@@ -33,7 +35,8 @@ func (m *Manager) Read(ctx context.Context, obj coherence.Object, fn func(meta.V
 		alone, after := m.delegated(obj.Ino()), m.touched[obj.Ino()]
 		m.mu.Unlock()
 		if !alone {
-			// The delegation may be ending, with ops that are not in the log yet.
+			// If this mount is just giving up the inode's delegation, ops on the inode may still be queued. The read
+			// below does not use the overlay, so wait until the log has applied them.
 			if err := m.waitApplied(ctx, after); err != nil {
 				return 0, err
 			}
@@ -88,7 +91,9 @@ func (m *Manager) Lease() uint64 { return m.coh.Lease() }
 // InvalidateAttrs implements the method of coherence.Driver.
 func (m *Manager) InvalidateAttrs(ino meta.Ino) { m.coh.InvalidateAttrs(ino) }
 
-// Push calls coherence.Driver.Push if the coherence has it. Only this mount's own programs change delegated files.
+// Push puts bytes of a file into the kernel's cache before the kernel asks for them; see coherence.Driver.Push. It
+// returns fault.Unsupported if the Coherence has no such method. A delegated file needs no special care. Only this
+// mount's own programs can change it, and the caller keeps them from writing during the push.
 func (m *Manager) Push(ino meta.Ino, read func() (off int64, p []byte, err error)) error {
 	if c, ok := m.coh.(coherence.Pusher); ok {
 		return c.Push(ino, read)
@@ -96,7 +101,9 @@ func (m *Manager) Push(ino meta.Ino, read func() (off int64, p []byte, err error
 	return fault.New("push", fault.Unsupported, "")
 }
 
-// Clean reports whether every change of obj is acknowledged and released. Delegated names are always clean.
+// Clean reports whether every change of obj is acknowledged and released. Changes of an inode that is delegated to this
+// mount need no release. So its names and bytes are always clean, and its attributes are clean if the kernel may cache
+// them.
 func (m *Manager) Clean(obj coherence.Object) bool {
 	m.lock()
 	defer m.mu.Unlock()
@@ -116,7 +123,8 @@ func (m *Manager) Clean(obj coherence.Object) bool {
 
 // cacheable reports whether the kernel may cache the attributes of the delegated inode ino. A file's attributes may be
 // cached if the queue has no op on the file, or only the op that created it. A directory's attributes may always be
-// cached, because every path look-up needs them. When they change, enqueue has them invalidated. The caller holds mu.
+// cached, because every path look-up needs them. A true result is remembered, so that a later local op can invalidate
+// the cached attributes. The caller holds mu.
 func (m *Manager) cacheable(v *meta.Image, ino meta.Ino) bool {
 	h := m.delegations[ino]
 	if h.typ == 0 {

@@ -7,13 +7,14 @@ import (
 	"dfs/fs/extent"
 )
 
-// Image is the state after one log index. It is a View with further reads for the loops that maintain the drive.
+// Image is the state after one log index. It implements View, and has further queries for background work such as
+// repair.
 type Image struct {
 	r     kv.Reader
 	index uint64
-	last  Inode // the last one read, because a read of a map often follows one of the attributes; Ino 0: none
+	last  Inode // the inode read last, cached because a read of its map often follows; empty if Ino is 0
 
-	stripe Stripe // the last one read; Data 0: none
+	stripe Stripe // the stripe read last, cached; empty if its field Data is 0
 }
 
 var _ View = (*Image)(nil)
@@ -130,7 +131,8 @@ func (v *Image) Extents(ino Ino, off, n int64) (extent.Map, error) {
 	return m, v.locate(m)
 }
 
-// Shortened implements View. If repair or defragmentation has replaced the last extent since, it returns false.
+// Shortened implements View. It also returns false if repair or defragmentation has replaced the file's last extent
+// after the truncation.
 func (v *Image) Shortened(st Inode) (short bool, err error) {
 	if st.TruncGen == 0 || st.Size == 0 {
 		return st.TruncGen > 0, nil
@@ -147,8 +149,8 @@ func (v *Image) Shortened(st Inode) (short bool, err error) {
 	return short, err
 }
 
-// blocksLook is the most records that Blocks counts, which takes 0.2 s: a tebibyte in extents of full size. For a
-// larger file Blocks returns the rough count.
+// blocksLook limits the records that Image.Blocks reads. So many records take 0.2 s, and describe a tebibyte if the
+// extents have full size. For a file with more records, Image.Blocks returns Inode.Blocks, which may be too high.
 const blocksLook = 1 << 18
 
 func (v *Image) Blocks(st Inode) (uint64, error) {

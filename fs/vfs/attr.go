@@ -10,18 +10,21 @@ import (
 	"dfs/fs/writeback"
 )
 
-// Getattr returns the attributes of ino, with this mount's uncommitted writes. It returns fault.Stale if the inode is
-// gone, and fault.CutOff if the file is delegated to another mount that does not answer.
+// Getattr returns the attributes of ino, including the effect of this mount's uncommitted writes. It returns
+// fault.Stale if the inode is gone, and fault.CutOff if the file is delegated to another mount that does not answer.
 func (f *FS) Getattr(ctx context.Context, ino meta.Ino) (Attr, error) {
 	return f.stat(ctx, ino, nil, nil)
 }
 
-// stat returns the attributes of ino, from a view that the coherence rules allow. If the file is delegated to another
+// stat returns the attributes of ino, from the view that fs/coherence chooses. If the file is delegated to another
 // mount, that mount may have newer attributes. Then stat recalls the delegation and reads again.
 //
-// If the reply gives the kernel a reference to the inode, as a look-up does, the caller passes refs, and stat adds the
-// inode to it. If onView is not nil, stat calls it with each view that it reads. The result comes from the last of
-// these views.
+// The parameter refs records which inodes the kernel knows; only those inodes get invalidations. A caller passes refs
+// if its reply introduces the inode to the kernel, as a look-up does. stat then adds the inode to refs. Other callers
+// pass nil.
+//
+// stat may read several views, and returns the attributes from the last one. If onView is not nil, stat calls it with
+// each view in which it finds the inode.
 func (f *FS) stat(ctx context.Context, ino meta.Ino, refs Refs, onView func(meta.View)) (Attr, error) {
 	obj := coherence.Attr(ino)
 	var ask recaller
@@ -35,17 +38,17 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs Refs, onView func(meta
 				return Attr{}, err
 			}
 		}
-		// Once the inode is in refs, this request must not wait for a release. Otherwise there could be a deadlock when
-		// another mount changes the inode. The release of that change waits until this kernel's cache is invalidated.
-		// And an inode in refs is invalidated only after this reply, because a later reply would put the old attributes
-		// back. Therefore:
+		// While the inode is in refs, this request must not wait for a release, because that could deadlock. Suppose
+		// that another mount changes the inode. The release of that change waits for the invalidation of this kernel's
+		// cache. For an inode in refs, the invalidation waits for this request's reply, because a reply that arrived
+		// after the invalidation would put the old attributes back. Therefore:
 		//
 		//  1. Add the inode to refs, and read without waiting.
 		//  2. If the read would have to wait, remove the inode from refs, wait, and go back to 1.
 		//  3. If that happens a second time, the loop might never end. So wait and read first, and add the inode to
 		//     refs afterwards. The kernel must not cache that reply.
-		reading, uncounted := ctx, waits > 1
-		if refs != nil && !uncounted {
+		reading, addAfterRead := ctx, waits > 1
+		if refs != nil && !addAfterRead {
 			reading = noWait
 			add(refs, ino)
 		}
@@ -63,7 +66,7 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs Refs, onView func(meta
 			return err
 		})
 		switch {
-		case uncounted:
+		case addAfterRead:
 			add(refs, ino)
 			until = 0
 		case refs != nil && errors.Is(err, fault.Timeout):
@@ -85,8 +88,8 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs Refs, onView func(meta
 			}
 			continue
 		}
-		// Stop counting before the recall, to avoid the same deadlock: the other mount answers the recall only when its
-		// last changes are released.
+		// Remove the inode from refs before the recall, to avoid the deadlock described above. The other mount answers
+		// the recall only when its last changes are released, so a recall waits for a release, too.
 		drop(refs, ino)
 		if errors.Is(err, fault.NotExist) {
 			if a, ok := f.lastKnown(ino); ok && refs == nil {
@@ -103,8 +106,9 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs Refs, onView func(meta
 	}
 }
 
-// lastKnown returns the attributes of a deleted file that this mount has created and still has open. An open file is
-// normally not deleted, but it can be if another mount removes its name and this mount's session ends.
+// lastKnown returns the attributes of a deleted file that this mount has created and still has open. Normally an open
+// file outlives its last name. But if this mount's session ends, the file no longer counts as open. It is then deleted
+// if another mount has removed its name.
 //
 // The case matters while open(2) is creating the file, because the kernel asks for the attributes before that call
 // returns. If the request failed, the kernel would restart open(2), and the program would get an error or another file.
@@ -124,9 +128,9 @@ func (f *FS) lastKnown(ino meta.Ino) (Attr, bool) {
 	return a, true
 }
 
-// Setattr changes the attributes that s selects, at the time s.Time. It sets s.Ino. If the file is delegated and open,
-// the change is committed at its close. Otherwise every mount sees the change when Setattr returns. It may fail with
-// fault.Stale or TooBig.
+// Setattr changes the attributes of ino that s.Mask selects. s.Time is the time of the change; s.Ino is ignored. If the
+// file is open and delegated to this mount, the change is committed when the file is closed. Otherwise every mount sees
+// the change when Setattr returns. Setattr may fail with fault.Stale or TooBig.
 func (f *FS) Setattr(ctx context.Context, ino meta.Ino, s meta.SetAttr) (Attr, error) {
 	return f.setattr(ctx, ino, nil, s)
 }
@@ -146,7 +150,7 @@ func (f *FS) Fsetattr(ctx context.Context, id Handle, s meta.SetAttr) (Attr, err
 	return f.setattr(ctx, h.n.ino, h, s)
 }
 
-// setattr is Setattr, through h if that is not nil.
+// setattr implements Setattr and Fsetattr. h is the open file through which the change is made, or nil.
 func (f *FS) setattr(ctx context.Context, ino meta.Ino, h *handle, s meta.SetAttr) (Attr, error) {
 	s.Ino = ino
 	if s.Mask&meta.SetSize != 0 && (s.Size < 0 || s.Size > meta.SizeMax) {
@@ -155,7 +159,9 @@ func (f *FS) setattr(ctx context.Context, ino meta.Ino, h *handle, s meta.SetAtt
 	if err := f.Writable(); err != nil {
 		return Attr{}, err
 	}
-	defer f.coh.Hold(true, ino)() // the kernel locks a directory for its SETATTR; for files this has no effect
+	// If ino is a directory, the kernel keeps it locked during this request. Hold tells fs/coherence of that lock, so
+	// that it can avoid a deadlock. For a file the call has no effect.
+	defer f.coh.Hold(true, ino)()
 	n := f.pin(ino)
 	defer f.unpin(n)
 	if s.Mask&meta.SetAtime != 0 {
@@ -174,7 +180,8 @@ func (f *FS) setattr(ctx context.Context, ino meta.Ino, h *handle, s meta.SetAtt
 		}
 	}
 	if s.Mask != 0 && !f.setLocally(n, s) {
-		// Flush first if a later commit of earlier writes would overwrite these attributes.
+		// The commit of buffered writes also sets attributes, such as the mtime. If that commit would overwrite the
+		// attributes in s, it must reach the log before s.
 		n.mu.Lock()
 		first := n.file.MustFlushBefore(s)
 		n.mu.Unlock()
@@ -193,7 +200,9 @@ func (f *FS) setattr(ctx context.Context, ino meta.Ino, h *handle, s meta.SetAtt
 		}
 	}
 	a, err := f.Getattr(ctx, ino)
-	a.Until = 0 // the kernel would cache the reply to a SETATTR even if another change has overtaken it
+	// Forbid caching. The kernel accepts the attributes in a SETATTR reply even if a newer change has invalidated them
+	// while the reply was on its way.
+	a.Until = 0
 	return a, err
 }
 
@@ -205,23 +214,28 @@ func (f *FS) pendingWithoutWriter(n *node) bool {
 	return n.writers == 0 && n.file.Pending()
 }
 
-// setLocally stores attributes of a delegated file for its next commit. It returns false if the file is not delegated.
+// setLocally keeps the attributes in s in memory, so that the file's next commit sets them. That requires that the file
+// is delegated to this mount. If the result is false, the caller must send s through the log.
 func (f *FS) setLocally(n *node, s meta.SetAttr) bool {
 	at := f.lockNode(n)
 	defer f.unlockNode(n)
 	return n.file.SetAttrs(at, s)
 }
 
-// resize applies the size in s. If the file is delegated and no committed bytes are cut off, no op is needed: the new
-// size becomes part of the next commit. Otherwise resize proposes s with all its attributes. Buffered bytes beyond the
-// size are dropped only after that op, because the log may refuse it. In both cases resize removes from s.Mask what it
-// has applied.
+// resize changes the file's size to s.Size, in one of two ways. If the file is delegated to this mount and no committed
+// bytes are cut off, the new size becomes part of the next commit. Otherwise resize proposes s as an op, which also
+// sets the other attributes in s. Buffered bytes beyond the new size are dropped only after that op has succeeded,
+// because the log may refuse it.
+//
+// resize clears the bits of s.Mask for the attributes that it has set. The caller must set the remaining attributes.
 func (f *FS) resize(ctx context.Context, n *node, h *handle, s *meta.SetAttr) error {
 	index, err := f.resizeUnreleased(ctx, n, h, s)
 	if err != nil || index == 0 {
 		return err
 	}
-	return f.proposer.Released(ctx, index) // after endTurn, because writers that need room may wait for the turn
+	// Wait only now that node.turn is unlocked. A writer that is short of memory must flush, and a flush needs that
+	// lock.
+	return f.proposer.Released(ctx, index)
 }
 
 // resizeUnreleased is resize without the wait for the release. It returns the index of the op, or 0 if there is none.
@@ -230,21 +244,23 @@ func (f *FS) resizeUnreleased(ctx context.Context, n *node, h *handle, s *meta.S
 		return 0, err
 	}
 	defer n.endTurn()
-	full := false
+	driveFull := false
 	for {
 		at := f.lockNode(n)
 		fl := n.file.BeforeTruncate(s.Size)
-		recorded := fl == nil
-		if recorded {
+		mayTruncate := fl == nil
+		if mayTruncate {
 			if n.file.Truncate(at, s.Size) {
 				f.unlockNode(n)
 				s.Mask &^= meta.SetSize
 				return 0, nil
 			}
 			// The journal may have a record with bytes of this file. After a crash, its replay would bring back bytes
-			// that this truncation removes. So commit the bytes first, which revokes the record. A file whose close may
-			// be delayed has a faster way: File.Truncated will write a new record without these bytes.
-			if !full && n.file.Recorded() && !(f.inNewDir(n) && n.file.Recordable()) {
+			// that this truncation removes. So flush first: the commit cancels the record.
+			//
+			// The flush is skipped for a file in a new delegated directory whose changes fit into one record. For such
+			// a file, f.truncate replaces the record by one without the removed bytes.
+			if !driveFull && n.file.Recorded() && !(f.inNewDir(n) && n.file.Recordable()) {
 				fl = n.file.Take(writeback.How{})
 			}
 		}
@@ -254,9 +270,10 @@ func (f *FS) resizeUnreleased(ctx context.Context, n *node, h *handle, s *meta.S
 			return f.truncate(ctx, n, h, s, cutTail)
 		}
 		err := f.runFlush(ctx, n, fl)
-		// On a full drive, a truncation to 0 need not wait for bytes that it removes anyway.
-		full = recorded && s.Size == 0 && errors.Is(err, fault.NoSpace)
-		if err != nil && !full {
+		// If the flush that should cancel the journal record finds the drive full, a truncation to 0 goes on without
+		// that flush. It removes all the bytes anyway.
+		driveFull = mayTruncate && s.Size == 0 && errors.Is(err, fault.NoSpace)
+		if err != nil && !driveFull {
 			f.lockNode(n)
 			n.file.NotTruncated()
 			f.unlockNode(n)
@@ -265,8 +282,9 @@ func (f *FS) resizeUnreleased(ctx context.Context, n *node, h *handle, s *meta.S
 	}
 }
 
-// truncate changes the size, and all other attributes in s, through the log. cutTail is the result of File.TailCutBy.
-// The caller has the turn, so no flush of this mount can start meanwhile.
+// truncate changes the size, and all other attributes in s, through the log. cutTail is the number of buffered,
+// appended bytes that the truncation removes. The caller holds the lock node.turn, so this mount cannot start a flush
+// of the file meanwhile.
 func (f *FS) truncate(ctx context.Context, n *node, h *handle, s *meta.SetAttr, cutTail int) (index uint64, err error) {
 	var st meta.Inode
 	err = f.awaitNewest(ctx, func(v meta.View) (err error) {

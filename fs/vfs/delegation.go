@@ -16,7 +16,7 @@ const (
 	endsEvery  = 50 * time.Millisecond  // pause between such ops
 	recallLog  = 10                     // tries before a slow recall is logged
 	recallPoll = 20 * time.Millisecond  // longest pause between two tries of a recall
-	recallTry  = 100 * time.Millisecond // limit on one try; the holder's flush goes on, and the next try asks again
+	recallTry  = 100 * time.Millisecond // time limit of one try; the holder keeps flushing after a time-out
 )
 
 // endings queues the delegations that this mount will give up. It also records recalls that arrive during a create,
@@ -25,7 +25,7 @@ type endings struct {
 	mu       sync.Mutex
 	ends     []*node
 	creating int
-	recalled map[meta.Ino]bool // while creating > 0
+	recalled map[meta.Ino]bool // inodes that were recalled while a create was in progress
 }
 
 // anyEnds reports whether delegations wait to be given up.
@@ -41,7 +41,8 @@ func (g *endings) beginCreate() {
 	g.creating++
 }
 
-// endCreate reports whether ino, which was just created, has been recalled already.
+// endCreate records the end of a create. It reports whether another mount has already recalled the new inode. After a
+// failed create, ino is 0.
 func (g *endings) endCreate(ino meta.Ino) (recalled bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -61,7 +62,8 @@ func (g *endings) noteRecall(ino meta.Ino) {
 	}
 }
 
-// inOldDir reports whether closing n must commit it, but does not end its delegation; see Delegations.InOldDir.
+// inOldDir reports whether n is a delegated file in a directory that existed before it was delegated to this mount. A
+// close must commit such a file, but does not end its delegation.
 func (f *FS) inOldDir(n *node) bool { return f.delegations != nil && f.delegations.InOldDir(n.ino) }
 
 // delegatedElsewhere reports whether st is delegated to another mount.
@@ -76,8 +78,9 @@ type recaller struct {
 	since time.Duration
 }
 
-// recall asks the holder of st to flush. When it returns nil, the caller should read the state again. It returns
-// fault.CutOff after RecallWait, and fault.Timeout when ctx ends.
+// recall asks the mount to which st is delegated, the holder, to flush the file and end the delegation. A nil result
+// does not prove that the delegation has ended: the caller must read the state again, and repeat the call if necessary.
+// recall returns fault.CutOff once the tries have taken Options.RecallWait, and fault.Timeout when ctx ends.
 func (r *recaller) recall(ctx context.Context, f *FS, st meta.Inode) error {
 	now := f.o.Boot()
 	if r.tries++; r.tries == 1 {
@@ -110,7 +113,9 @@ func (r *recaller) recall(ctx context.Context, f *FS, st meta.Inode) error {
 func (f *FS) AnswerRecall(ctx context.Context, ino meta.Ino) error {
 	f.endings.noteRecall(ino)
 	if f.delegations != nil {
-		f.delegations.Ending(ino) // before the flush: later closes must not be delayed
+		// Mark the delegation as ending before the flush, so that a close from now on commits its bytes at once,
+		// instead of leaving them to a delayed flush.
+		f.delegations.Ending(ino)
 	}
 	if err := f.handOverAll(ctx, ino); err != nil {
 		return err
@@ -125,8 +130,8 @@ func (f *FS) AnswerRecall(ctx context.Context, ino meta.Ino) error {
 	return f.giveUp(ctx, ino)
 }
 
-// flushToEnd flushes n until it is not delegated or has no uncommitted changes. It reports whether a flush gave up the
-// delegation.
+// flushToEnd flushes n repeatedly, as long as n is still delegated and has uncommitted changes. It reports whether a
+// flush gave up the delegation.
 func (f *FS) flushToEnd(ctx context.Context, n *node) (ended bool, err error) {
 	for {
 		n.mu.Lock()
@@ -155,7 +160,8 @@ func (f *FS) flushToEnd(ctx context.Context, n *node) (ended bool, err error) {
 // mounts then see the file as it is committed. The remaining bytes stay in the buffer, the writer gets the error, and
 // this mount retries the flush.
 //
-// It returns err if err is another error, or if a close has already reported success for the bytes.
+// In two cases the delegation stays, and endDespiteNoSpace returns err: if err is not fault.NoSpace, and if a close has
+// already reported success for the unflushed bytes.
 func (f *FS) endDespiteNoSpace(ctx context.Context, n *node, err error) error {
 	if !errors.Is(err, fault.NoSpace) {
 		return err
@@ -202,8 +208,8 @@ func (f *FS) Renew(session uint64) {
 	f.LoseDelegations()
 }
 
-// queueEnd queues the delegation of a file that was closed without uncommitted changes. It is given up in a batch with
-// others.
+// queueEnd notes that the delegation of n is to be given up, because the file was closed without uncommitted changes.
+// sendEnds later gives up many such delegations in one op.
 func (f *FS) queueEnd(n *node) {
 	n.mu.Lock()
 	leaves := n.file.QueueEnd()
@@ -223,7 +229,7 @@ func (f *FS) queueEnd(n *node) {
 	}
 }
 
-// sendEnds gives up the queued delegations of files that have not changed since.
+// sendEnds gives up the queued delegations of files that have not changed since they were queued.
 func (f *FS) sendEnds() {
 	f.endings.mu.Lock()
 	nodes := f.endings.ends

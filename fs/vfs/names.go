@@ -10,8 +10,8 @@ import (
 	"dfs/fs/meta"
 )
 
-// Lookup returns the inode with a name in dir. The kernel may cache the name and the attributes for different times. A
-// missing name is not an error: see Entry.
+// Lookup returns the inode that has the given name in dir. The kernel may cache the name and the attributes for
+// different times. A missing name is not an error: the result then has the inode number 0.
 func (f *FS) Lookup(ctx context.Context, dir meta.Ino, name string, refs Refs) (Entry, error) {
 	defer f.coh.Hold(false, dir)()
 	return f.lookup(ctx, dir, name, refs)
@@ -31,7 +31,8 @@ func (f *FS) lookup(ctx context.Context, dir meta.Ino, name string, refs Refs) (
 		if err != nil {
 			return Entry{}, err
 		}
-		// stat may wait. If the lease has changed meanwhile, the kernel must not cache the name that was read before.
+		// While f.stat waits, the mount may lose its lease and miss a change of the name. So if the lease is no longer
+		// the same afterwards, the kernel must not cache the name.
 		a, err := f.stat(ctx, st.Ino, refs, nil)
 		if f.coh.Lease() != lease {
 			until = 0
@@ -46,9 +47,10 @@ func (f *FS) lookup(ctx context.Context, dir meta.Ino, name string, refs Refs) (
 	}
 }
 
-// made returns the entry for a new inode that is already counted in refs. The kernel may cache the name and the
-// attributes, unless another mount is changing them. Caching the attributes also requires that the inode has no second
-// name, because a reply about that name could be in flight with other attributes.
+// made returns the reply to a request that has created the inode st. The caller has already added the inode to its
+// Refs. The kernel may cache the name and the attributes if no other mount is changing them. But if the file already
+// has a second name, its attributes are not cached: a reply about that name could be on its way with different
+// attributes.
 func (f *FS) made(dir meta.Ino, name string, st meta.Inode) Entry {
 	e := f.named(dir, name, st)
 	if e.EntryUntil == 0 {
@@ -75,7 +77,8 @@ func (f *FS) named(dir meta.Ino, name string, st meta.Inode) Entry {
 	if !f.coh.Clean(obj) {
 		return e
 	}
-	until, err := f.read(noWait, obj, func(v meta.View) error { // do not wait, because the inode is counted: see stat
+	// The caller has added the inode to its Refs, so waiting for a release could deadlock (see FS.stat).
+	until, err := f.read(noWait, obj, func(v meta.View) error {
 		now, err := v.Lookup(dir, name)
 		if err == nil && now.Ino != st.Ino {
 			return fault.Conflict
@@ -139,7 +142,8 @@ func (f *FS) Tmpfile(
 	return Entry{Inode: res.Inode}, f.openNew(res.Inode, m, refs), nil
 }
 
-// openNew opens a file that this mount has just created. The caller has called beginCreate.
+// openNew opens a file that this mount has just created. The caller has called endings.beginCreate before the creation,
+// and openNew makes the matching call of endCreate.
 func (f *FS) openNew(st meta.Inode, m Mode, refs Refs) Opened {
 	add(refs, st.Ino)
 	n := f.pin(st.Ino)
@@ -183,8 +187,8 @@ func (f *FS) openExisting(
 	return e, o, err
 }
 
-// ownerMay reports whether c is the owner of st and may open it as m says. The rights of other users depend on groups,
-// ACLs and capabilities, so only the kernel can check them.
+// ownerMay reports whether c is the owner of st and may open it in the mode m. The rights of other users depend on
+// groups, ACLs and capabilities, so only the kernel can check them.
 func ownerMay(c Caller, st meta.Inode, m Mode) bool {
 	want := uint32(0)
 	if m.Read {
@@ -234,7 +238,7 @@ func (f *FS) create(ctx context.Context, op meta.Create, refs Refs) (Entry, erro
 	return f.made(op.Dir, op.Name, res.Inode), nil
 }
 
-// Readlink returns the target of a symbolic link. fault.Invalid for other files.
+// Readlink returns the target of a symbolic link. For other files it returns fault.Invalid.
 func (f *FS) Readlink(ctx context.Context, ino meta.Ino) (string, error) {
 	a, err := f.Getattr(ctx, ino)
 	if err != nil {
@@ -260,7 +264,8 @@ func (f *FS) Link(ctx context.Context, ino, dir meta.Ino, name string, refs Refs
 	e := f.named(dir, name, res.Inode)
 	a, err := f.overlay(ctx, Attr{Inode: e.Inode}, res.Index) // may wait
 	e.Inode = a.Inode
-	if f.coh.Lease() != lease || err != nil { // an error means an interrupt; the link exists, so report success
+	// An error only means that the wait in f.overlay was interrupted. The link exists, so Link still succeeds.
+	if f.coh.Lease() != lease || err != nil {
 		e.EntryUntil = 0
 	}
 	return e, nil
@@ -292,8 +297,8 @@ func (f *FS) Rmdir(ctx context.Context, dir meta.Ino, name string) error {
 func (f *FS) Rename(
 	ctx context.Context, oldDir meta.Ino, oldName string, newDir meta.Ino, newName string, flags uint32,
 ) error {
-	// This look-up may see an unreleased state. That is harmless, because it only decides which directories to hold and
-	// whether to sync. The op checks the names again.
+	// This look-up may see an unreleased state. That is harmless, because it only decides which directories are
+	// reported to fs/coherence as locked by the kernel (Hold), and whether to sync. The op checks the names again.
 	held := []meta.Ino{oldDir}
 	if newDir != oldDir {
 		held = append(held, newDir)
@@ -321,8 +326,8 @@ func (f *FS) Rename(
 	return err
 }
 
-// alsoDir appends st to the directories that the kernel has locked for a request, if st is a directory: the kernel also
-// locks a directory that is moved or removed.
+// alsoDir appends st's inode number to the list if st is a directory. The list has the directories that the kernel has
+// locked for a request. Besides the parent directories, the kernel locks a directory that is being moved or removed.
 func alsoDir(held []meta.Ino, st meta.Inode) []meta.Ino {
 	if st.Type != meta.Dir || slices.Contains(held, st.Ino) {
 		return held

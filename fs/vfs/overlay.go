@@ -9,9 +9,10 @@ import (
 )
 
 // A reader first opens a view, and then adds the overlay: this mount's changes that the view lacks. Between these two
-// steps a commit may move bytes from the overlay into the state. The reader would then find the bytes in neither. Log
-// indexes cannot reveal this race, because commits in delegated directories have no index yet. So FS.merged counts
-// these moves. A reader notes the count before it opens its view, and starts again if the count has changed afterwards.
+// steps a commit may move bytes from the overlay into the state. The reader would then miss these bytes: its view is
+// too old to have them, and the overlay no longer has them. Comparing log indexes cannot reveal this race, because a
+// commit in a delegated directory takes effect before it has a log index. So the counters in FS.merged count these
+// moves. A reader notes the count before it opens its view, and starts again if the count has changed afterwards.
 
 // merges counts how often an overlay was merged into the state. Many files share a counter.
 type merges [64]atomic.Uint64
@@ -21,7 +22,7 @@ func (h *merges) of(ino meta.Ino) uint64 { return h[ino%meta.Ino(len(h))].Load()
 
 func (h *merges) add(ino meta.Ino) { h[ino%meta.Ino(len(h))].Add(1) }
 
-// applyOverlay copies the overlay l over p, which begins at off.
+// applyOverlay overwrites p, which holds the file's bytes from the offset off on, with this mount's changes in l.
 func (f *FS) applyOverlay(ctx context.Context, ino meta.Ino, l writeback.Overlay, off int64, p []byte) error {
 	end := off + int64(len(p))
 	for _, c := range l.Committed {
@@ -35,12 +36,12 @@ func (f *FS) applyOverlay(ctx context.Context, ino meta.Ino, l writeback.Overlay
 	return nil
 }
 
-// overlay adds this mount's uncommitted changes to a, which was read from the view with the given index. If there are
-// such changes, the kernel may not cache the result.
-func (f *FS) overlay(ctx context.Context, a Attr, at uint64) (Attr, error) {
+// overlay returns the attributes with this mount's uncommitted changes added. viewIndex is the log index of the view
+// from which the attributes were read. If there are such changes, the kernel must not cache the result.
+func (f *FS) overlay(ctx context.Context, a Attr, viewIndex uint64) (Attr, error) {
 	if n := f.pinExisting(a.Inode.Ino); n != nil {
 		defer f.unpin(n)
-		if err := n.waitUntil(ctx, func() bool { return n.addChanges(&a, at) }); err != nil {
+		if err := n.waitUntil(ctx, func() bool { return n.addChanges(&a, viewIndex) }); err != nil {
 			return a, err
 		}
 	}
@@ -62,8 +63,8 @@ func (f *FS) tryOverlay(a Attr, at uint64) (over Attr, ok bool) {
 	return a, true
 }
 
-// addChanges adds n's uncommitted changes to a. It returns false if a commit is in flight and the view may or may not
-// contain that commit.
+// addChanges adds the file's uncommitted changes to the attributes. It returns false if a commit is in flight, and it
+// is not known yet whether the view that supplied the attributes contains that commit.
 func (n *node) addChanges(a *Attr, at uint64) bool {
 	if !n.file.Unambiguous(a.Inode.Changed) {
 		return false

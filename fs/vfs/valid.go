@@ -8,9 +8,10 @@ import (
 	"dfs/fs/meta"
 )
 
-// Refs counts the kernel's references to inodes. Only counted inodes are invalidated in the kernel. So an inode must be
-// added before its state is read for a reply; otherwise a change between the read and the reply would be missed. A
-// method that takes a Refs leaves one reference for each inode in its reply, and drops all others.
+// Refs counts the kernel's references to inodes. The daemon invalidates the kernel's cache only for inodes that have a
+// reference. So an inode must be added before its state is read for a reply; otherwise a change between the read and
+// the reply would be missed. A method that takes a Refs adds one reference for each inode that it returns. If it adds
+// further references while it works, it drops them again.
 type Refs interface {
 	Add(ino meta.Ino)
 	Drop(ino meta.Ino)

@@ -26,7 +26,7 @@ type store struct {
 	reached  *reached // index up to which the log is applied here
 	cut      *cutOff
 	session  *incarnation
-	cramped  atomic.Bool // see grows
+	cramped  atomic.Bool // the voters' disks are nearly full, so ops that need space are refused
 	leaving  func() error
 	log      *slog.Logger
 }
@@ -46,8 +46,8 @@ func (s *store) image(index uint64) *meta.Image {
 	return meta.NewView(r, at)
 }
 
-// newest returns the newest state. While the state is still being fetched it returns fault.Busy, so that callers do not
-// take missing keys for deleted ones.
+// newest returns the newest state. While this peer is still fetching the state from other peers, its own copy is empty.
+// newest then returns fault.Busy, so that callers do not conclude that everything was deleted.
 func (s *store) newest() (*meta.Image, error) {
 	v := s.image(0)
 	if v.Index() == 0 {
@@ -105,8 +105,10 @@ func (s *store) ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, e
 // ApplyUnder implements vfs.Proposer.
 func (s *store) ApplyUnder(ctx context.Context, session uint64, op meta.Op) (meta.Result, error) {
 	propose := s.group.ProposeApplied
-	// After a time-out, a flush must learn whether its commit has happened. If it simply committed again, it could
-	// overwrite newer bytes of another mount. ProposeLasting lets it ask for the outcome later.
+	// A flush may stop waiting for its commit, for example after a time-out, and the commit may still be applied. The
+	// flush must not simply propose it again: if another mount had written in between, the second commit would
+	// overwrite the newer bytes. So a commit uses ProposeLasting, whose error lets the flush ask later whether the
+	// first proposal was applied.
 	if _, ok := op.(meta.Commit); ok {
 		propose = s.group.ProposeLasting
 	}
@@ -117,9 +119,9 @@ func (s *store) ApplyUnder(ctx context.Context, session uint64, op meta.Op) (met
 }
 
 // apply proposes op and returns its result. If this daemon's session has ended, apply waits for the next session and
-// proposes op again. But if the session "under" is not 0, op is bound to that session, and apply returns fault.Conflict
-// instead.
-func (s *store) apply(ctx context.Context, under uint64, op meta.Op,
+// proposes op again. A caller that does not want this passes its session as onlySession; apply then returns
+// fault.Conflict when that session has ended. Other callers pass 0.
+func (s *store) apply(ctx context.Context, onlySession uint64, op meta.Op,
 	propose func(context.Context, []byte) ([]byte, error)) (meta.Result, error) {
 	if err := s.Admit(op); err != nil {
 		return meta.Result{}, err
@@ -137,7 +139,8 @@ func (s *store) apply(ctx context.Context, under uint64, op meta.Op,
 		if err == nil {
 			res, err = meta.ResultOf(raw)
 		}
-		// the log entry was full, or an earlier truncation of the file is unfinished
+		// fault.Busy means that op was not applied, and may succeed a little later. Either its log entry had no room
+		// for more changes, or earlier truncations of the file are unfinished.
 		if errors.Is(err, fault.Busy) && ctx.Err() == nil {
 			clock.Sleep(ctx, entryFull)
 			continue
@@ -150,14 +153,15 @@ func (s *store) apply(ctx context.Context, under uint64, op meta.Op,
 			return res, because(ctx, err)
 		}
 		if s.session.skips.Load() != skips {
-			// A snapshot skipped part of the log, and op may have been in that part.
+			// This peer has installed a snapshot meanwhile, and so has not seen some log entries. op may have been
+			// applied in one of them, so it must not be proposed again.
 			return res, fault.New("change", fault.Other, nobodyKnows)
 		}
 		if err := s.session.wait(ctx, s); err != nil {
 			return res, because(ctx, err)
 		}
-		if under != 0 {
-			return res, fault.New("change", fault.Conflict, "session %x has ended", under)
+		if onlySession != 0 {
+			return res, fault.New("change", fault.Conflict, "session %x has ended", onlySession)
 		}
 	}
 }
@@ -165,10 +169,13 @@ func (s *store) apply(ctx context.Context, under uint64, op meta.Op,
 const nobodyKnows = "this peer was away for so long that nobody knows whether it happened"
 
 // unknownOutcome returns the error for a caller that has stopped waiting for an op. The error lets the caller ask for
-// the outcome later. An op that was pending when its session ended is never applied. But if this peer has installed a
-// snapshot meanwhile, the snapshot may contain the op, and the outcome stays unknown. skips is the count of snapshots
-// before the proposal.
-func (s *store) unknownOutcome(why error, on *raft.UnknownOutcome, skips uint64) error {
+// the outcome later.
+//
+// If the session ends before this peer has seen the op applied, the op has normally not happened, and never will. That
+// conclusion fails if this peer has installed a snapshot meanwhile, because the snapshot may contain the op. The
+// outcome then stays unknown. snapshotsBefore is the number of snapshots that were installed before the op was
+// proposed.
+func (s *store) unknownOutcome(why error, on *raft.UnknownOutcome, snapshotsBefore uint64) error {
 	return &meta.UnknownOutcome{Err: why, Outcome: func(ctx context.Context) (happened bool, index uint64, err error) {
 		ctx, end, err := s.cut.within(ctx)
 		if err != nil {
@@ -183,7 +190,7 @@ func (s *store) unknownOutcome(why error, on *raft.UnknownOutcome, skips uint64)
 		if err == nil {
 			res, err = meta.ResultOf(raw)
 		}
-		if errors.Is(err, fault.Ended) && s.session.skips.Load() != skips {
+		if errors.Is(err, fault.Ended) && s.session.skips.Load() != snapshotsBefore {
 			return false, 0, fault.New("change", fault.Ended, nobodyKnows)
 		}
 		return err == nil, res.Index, nil
@@ -216,8 +223,8 @@ func (s *store) Admit(op meta.Op) error {
 	return s.grows(op)
 }
 
-// renames reports whether op changes names or extended attributes. A leaving peer refuses such ops in Admit. All other
-// changes are refused by vfs.
+// renames reports whether op changes names or extended attributes. While this peer is leaving the cluster, it must
+// refuse all changes. store.Admit refuses these ops, and fs/vfs refuses the other kinds.
 func renames(op meta.Op) bool {
 	switch op.(type) {
 	case meta.Create, meta.Link, meta.Unlink, meta.Rmdir, meta.Rename, meta.SetXattr, meta.RemoveXattr:
@@ -262,7 +269,7 @@ func (s *store) Wait(ctx context.Context, done <-chan struct{}) error {
 	}
 }
 
-// propose sends one fact through the log.
+// propose sends a state.Fact through the log: an op about the cluster itself, such as its members, tokens or sessions.
 func (s *store) propose(ctx context.Context, f state.Fact) ([]byte, error) {
 	body := state.Encode(f)
 	return untilThereIsRoom(ctx, func() ([]byte, error) {
@@ -271,7 +278,8 @@ func (s *store) propose(ctx context.Context, f state.Fact) ([]byte, error) {
 	})
 }
 
-// untilThereIsRoom repeats the proposal of a fact while entries are full, and returns its result.
+// untilThereIsRoom calls the given function, which proposes a state.Fact, and returns the decoded result. It calls the
+// function again after fault.Busy, which means that the log entry had no room for more changes.
 func untilThereIsRoom(ctx context.Context, propose func() ([]byte, error)) ([]byte, error) {
 	for {
 		raw, err := propose()
@@ -289,7 +297,7 @@ func untilThereIsRoom(ctx context.Context, propose func() ([]byte, error)) ([]by
 type gate struct {
 	mu   sync.Mutex
 	seen lease.Seen
-	next clock.Signal // signals that seen has grown
+	next clock.Signal // signals that more indexes are released
 }
 
 func (g *gate) open(seen lease.Seen) {

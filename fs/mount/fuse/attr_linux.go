@@ -17,7 +17,8 @@ var formats = map[meta.Type]uint32{
 	meta.Socket: syscall.S_IFSOCK, meta.CharDev: syscall.S_IFCHR, meta.BlockDev: syscall.S_IFBLK,
 }
 
-// typeOf is the inverse of formats. It returns 0 for unknown bits. No bits mean a regular file, see mknod(2).
+// typeOf is the inverse of formats. It returns 0 for unknown bits. A mode without type bits means a regular file, as in
+// mknod(2).
 func typeOf(mode uint32) meta.Type {
 	if mode&syscall.S_IFMT == 0 {
 		return meta.File
@@ -52,7 +53,8 @@ func fillAttr(a *fuse.Attr, st *meta.Inode) {
 	}
 }
 
-// split converts a time to seconds and nanoseconds of the kernel. The seconds are signed, but the field is not.
+// split converts a time to seconds and nanoseconds for the kernel. Before 1970 the seconds are negative. FUSE carries
+// them in an unsigned field, which the kernel reads as signed.
 func split(t meta.Time) (sec uint64, nsec uint32) {
 	s, ns := int64(t)/1e9, int64(t)%1e9
 	if ns < 0 {
@@ -73,7 +75,8 @@ func (r *raw) remaining(until time.Duration) time.Duration {
 	return r.fs.Remaining(until)
 }
 
-// fillEntry fills the reply to a lookup. A name that does not exist has inode 0; the kernel caches it like any other.
+// fillEntry fills the reply to a lookup. A name that does not exist has inode 0; the kernel then caches that the name
+// is absent.
 func (r *raw) fillEntry(to requester, out *fuse.EntryOut, e *vfs.Entry) {
 	out.NodeId = uint64(e.Inode.Ino)
 	out.SetEntryTimeout(r.remaining(e.EntryUntil))

@@ -15,8 +15,9 @@ import (
 	"dfs/fs/vfs"
 )
 
-// raw answers the kernel's requests. Its methods run concurrently. Only SetLkw obeys the cancel channel, because every
-// signal triggers it; see call_linux.go.
+// raw answers the kernel's requests. Its methods run concurrently. Each method gets a cancel channel, which closes when
+// the calling program receives any signal, even a harmless one. So only SetLkw, the wait for a file lock, obeys that
+// channel. Other requests end early only if their program is dying (call_linux.go).
 type raw struct {
 	fuse.RawFileSystem // answers ENOSYS to requests without a method here: ioctl
 	fs                 *vfs.FS
@@ -26,11 +27,11 @@ type raw struct {
 	meter              *mount.Meter
 	direct             sync.Map      // handles whose pages the kernel does not cache
 	mapsDirect         bool          // the kernel allows mmap through such handles
-	setxattrExt        bool          // SETXATTR has a flags field of its own
+	setxattrExt        bool          // SETXATTR requests have the extended format, with more flags
 	ending             atomic.Bool   // the mount is ending, so no reply may be cached
 	disconnected       chan struct{} // closed when the connection has ended
 
-	space      func(ino meta.Ino) (total, free int64) // see Options
+	space      func(ino meta.Ino) (total, free int64) // see Options.Space
 	forgetName func(dir meta.Ino, name string) error
 	forgetting sync.WaitGroup
 }
@@ -56,7 +57,8 @@ func callerWithUmask(h *fuse.InHeader, umask uint32) vfs.Caller {
 	return vfs.Caller{UID: h.Uid, GID: h.Gid, Umask: umask & 0o777}
 }
 
-// newEntry answers a request that gives an inode a new name. names are the names that the request changes.
+// newEntry answers a request that gives an inode a new name. The last arguments list the names that the request
+// changes.
 func (r *raw) newEntry(ctx *call, out *fuse.EntryOut, e vfs.Entry, err error, names ...entry) fuse.Status {
 	if err != nil {
 		return r.nameChangeStatus(err, names...)
@@ -72,8 +74,8 @@ type entry struct {
 }
 
 // nameChangeStatus returns the status of a request that changes names. If the outcome of the change is unknown, the
-// kernel's cached names may be wrong, so named invalidates them. It does so in the background, because the invalidation
-// needs the directory's lock, which the kernel holds until this request is answered.
+// kernel's cached names may be wrong, so nameChangeStatus invalidates them. It does so in the background, because the
+// invalidation needs the directory's lock, which the kernel holds until this request is answered.
 func (r *raw) nameChangeStatus(err error, names ...entry) fuse.Status {
 	switch fault.KindOf(err) {
 	case fault.Canceled, fault.Timeout, fault.CutOff:
@@ -100,7 +102,9 @@ func (r *raw) Lookup(_ <-chan struct{}, h *fuse.InHeader, name string, out *fuse
 	faked := r.fakeInode(&e, h.Pid, ctx.began)
 	r.fillEntry(ctx.requester, out, &e)
 	if faked {
-		// The reply has a fake inode number (moves_linux.go). Keep the kernel from asking for its attributes.
+		// This look-up is part of a rename that races with a rename on another mount, so the reply has a fake inode
+		// number (moves_linux.go explains why). No such inode exists. A long validity keeps the kernel from asking for
+		// its attributes.
 		out.SetAttrTimeout(time.Minute)
 	}
 	return fuse.OK
@@ -229,7 +233,7 @@ func (r *raw) Rename(_ <-chan struct{}, in *fuse.RenameIn, oldName, newName stri
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
 	if in.Flags&^uint32(meta.RenameNoReplace|meta.RenameExchange) != 0 {
-		return fuse.EINVAL // there are no whiteouts
+		return fuse.EINVAL // RENAME_WHITEOUT is not supported
 	}
 	err := r.fs.Rename(ctx, meta.Ino(in.NodeId), oldName, meta.Ino(in.Newdir), newName, in.Flags)
 	return r.nameChangeStatus(err, entry{in.NodeId, oldName}, entry{in.Newdir, newName})
