@@ -10,12 +10,12 @@
 //     (sched/assign). All sidecars use the same rules, and learn the loads of peers by gossip.
 //  3. The sidecar of the chosen peer proposes a Take op (sched/worker). If several peers do that, the first Take in
 //     the log wins.
-//  4. That sidecar waits for a free CPU (sched/queue), and runs the program in isolation (sched/launch, sched/runner).
-//     It writes the program's output to a local file.
-//  5. Meanwhile dfsctl asks its own sidecar for the output again and again. That sidecar fetches the output from the
-//     sidecar that runs the task (sched/control/output.go).
-//  6. When the program ends, its sidecar proposes a Finish op with the exit code. The last answer to dfsctl contains
-//     the ended task, and dfsctl exits with the task's exit code.
+//  4. The winning sidecar waits for a free CPU (sched/queue), and runs the program in isolation (sched/launch,
+//     sched/runner). It writes the program's output to a local file.
+//  5. Meanwhile dfsctl asks its own sidecar for the output again and again. If the task runs on another peer, dfsctl's
+//     sidecar fetches the output from that peer's sidecar (sched/control/output.go).
+//  6. When the program ends, the sidecar that ran it proposes a Finish op with the exit code. The answer to dfsctl's
+//     last request for output says how the task ended, and dfsctl exits with the task's exit code.
 //
 // The replicated state also has the objects that programs share: keys and values, queues, semaphores, resources and
 // processes.

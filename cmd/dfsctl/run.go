@@ -23,9 +23,9 @@ const (
 	runCancelled = 130
 )
 
-// run returns the command "dfsctl run". The command works in three steps. taskFlags.request builds the request from the
-// flags. submitTask sends the request to the sidecar. showTasks prints the output until the task has ended, and returns
-// the exit code. There are several tasks only with --array.
+// run returns the command "dfsctl run". The command works in three steps. First it builds a request from the flags
+// (taskFlags.request). Then it sends the request to the sidecar (submitTask). Last it prints the task's output until
+// the task has ended, and exits with the task's exit code (showTasks). With --array, one request creates several tasks.
 func (x *ctl) run() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "run PROGRAM [-- ARGUMENT...] | run -- COMMAND...",
@@ -75,9 +75,9 @@ document with a list of them, "tasks".`,
 		if note := x.confidentialNote(args[0], &ask); note != "" {
 			fmt.Fprintln(c.ErrOrStderr(), note)
 		}
-		screen := -1
+		termFD := -1
 		if *stdin || *terminal {
-			if screen, err = connectInput(c, &ask, *terminal); err != nil {
+			if termFD, err = connectInput(c, &ask, *terminal); err != nil {
 				return runError(err)
 			}
 		}
@@ -89,16 +89,16 @@ document with a list of them, "tasks".`,
 			return x.answer(c, doc, func(w io.Writer) { fmt.Fprintln(w, strings.Join(doc.IDs, "\n")) })
 		}
 		if ask.Fed {
-			return x.showWithInput(c, doc.IDs, ask.Function != "", screen)
+			return x.showWithInput(c, doc.IDs, ask.Function != "", termFD)
 		}
 		return x.showTasks(c, doc.IDs, ask.Function != "", (&viewer{explainWaitAfter}).stream)
 	}
 	return c
 }
 
-// submitTask submits a task or an array, and returns the ids. If the user presses Ctrl-C while the request is under
-// way, the task may still be created, and dfsctl needs its id to cancel it. So submitTask keeps waiting for the answer
-// for submitGrace after Ctrl-C.
+// submitTask submits one task, or all tasks of --array, and returns their ids. If the user presses Ctrl-C while the
+// request is under way, the sidecar may still create the task, and dfsctl needs the id to cancel it. So Ctrl-C does not
+// abort the request at once: submitTask waits up to three more seconds (submitGrace) for the answer.
 func submitTask(c *cobra.Command, ask control.TaskAsk) (control.Submitted, error) {
 	before := c.Context()
 	ctx, cancel := context.WithCancel(context.WithoutCancel(before))
@@ -115,34 +115,37 @@ func submitTask(c *cobra.Command, ask control.TaskAsk) (control.Submitted, error
 
 const submitGrace = 3 * time.Second
 
-// showWithInput is like showTasks, but also sends standard input to the running task.
-func (x *ctl) showWithInput(c *cobra.Command, ids []string, results bool, screen int) error {
+// showWithInput is like showTasks, but also sends the standard input of dfsctl to the running task. termFD is the file
+// descriptor of the user's terminal, or -1 if the task has no terminal.
+func (x *ctl) showWithInput(c *cobra.Command, ids []string, printResults bool, termFD int) error {
 	ctx, interrupt := context.WithCancel(c.Context())
 	defer interrupt()
 	c.SetContext(ctx)
-	return x.showTasks(c, ids, results, func(c *cobra.Command, id string) (control.TaskInfo, error) {
-		a, err := sendInput(c, id, screen, interrupt)
+	return x.showTasks(c, ids, printResults, func(c *cobra.Command, id string) (control.TaskInfo, error) {
+		a, err := sendInput(c, id, termFD, interrupt)
 		if err != nil {
 			return control.TaskInfo{}, err
 		}
 		defer a.stop()
-		return (&viewer{explainWaitAfter}).stream(c, id) // there is only one task
+		return (&viewer{explainWaitAfter}).stream(c, id) // ids has one entry: -i and -t exclude --array
 	})
 }
 
-// connectInput changes ask so that the task reads the standard input of dfsctl. If terminal is true, the task also gets
-// a terminal of the same size and type as the user's. screen is the descriptor of the user's terminal, or -1.
-func connectInput(c *cobra.Command, ask *control.TaskAsk, terminal bool) (screen int, err error) {
-	ask.Fed = true
-	if !terminal {
+// connectInput changes req so that the task will read the standard input of dfsctl. If withTerminal is true, the task
+// also gets a terminal of the same size and type as the user's, and termFD is the file descriptor of the user's
+// terminal. Otherwise termFD is -1.
+func connectInput(c *cobra.Command, req *control.TaskAsk, withTerminal bool) (termFD int, err error) {
+	req.Fed = true
+	if !withTerminal {
 		return -1, nil
 	}
-	screen, ask.Columns, ask.Rows, err = terminalOf(c)
+	termFD, req.Columns, req.Rows, err = terminalOf(c)
 	if name := os.Getenv("TERM"); name != "" {
-		ask.Env = append(ask.Env, "TERM="+name)
+		req.Env = append(req.Env, "TERM="+name)
 	}
-	return screen, err
+	return termFD, err
 }
 
-// runError gives err the exit code runFailed, so that scripts can tell a failure of dfsctl from a failure of the task.
+// runError makes dfsctl exit with code 125 (runFailed) for err, so that scripts can tell a failure of dfsctl from a
+// failure of the task.
 func runError(err error) error { return cli.Coded(err, runFailed) }

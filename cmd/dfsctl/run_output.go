@@ -19,21 +19,23 @@ import (
 	"dfs/sched/worker"
 )
 
-// showTasks shows tasks one after the other, and returns the exit code of dfsctl as an error. The first task in ids
-// that has not succeeded determines the code. The function show prints the output of one task until that task has
-// ended. If results is true, the return value of each task's function (--function) is printed too.
+// showTasks prints the output of the tasks, one task after the other. It returns nil if all tasks succeed. Otherwise it
+// returns an error that carries the exit code for dfsctl, which comes from the first unsuccessful task in ids.
+//
+// printOutput must print the output of one task, and return when that task has ended. If printResults is true,
+// showTasks also prints the return value of the function that each task has called (dfsctl run --function).
 //
 // With --json, the tasks' output goes to standard error, and standard output gets one JSON document that describes the
 // ended tasks.
-func (x *ctl) showTasks(c *cobra.Command, ids []string, results bool,
-	show func(*cobra.Command, string) (control.TaskInfo, error)) error {
+func (x *ctl) showTasks(c *cobra.Command, ids []string, printResults bool,
+	printOutput func(*cobra.Command, string) (control.TaskInfo, error)) error {
 	out := c.OutOrStdout()
 	if x.json {
-		results = false // the JSON document contains the results
+		printResults = false // the JSON document contains the results
 		c.SetOut(c.ErrOrStderr())
 		defer c.SetOut(out)
 	}
-	ended, code, err := x.untilEnded(c, ids, results, show)
+	ended, code, err := x.untilEnded(c, ids, printResults, printOutput)
 	if err == nil && x.json {
 		c.SetOut(out)
 		err = x.answer(c, endedDoc(ended), nil)
@@ -59,16 +61,17 @@ func endedDoc(ts []control.TaskInfo) any {
 	return ts[0]
 }
 
-// untilEnded shows tasks until they have ended, and returns them with the exit code. It cancels the tasks if dfsctl
-// gets a signal or cannot show the output, so that no task keeps running unwatched.
-func (x *ctl) untilEnded(c *cobra.Command, ids []string, results bool,
-	show func(*cobra.Command, string) (control.TaskInfo, error)) (
+// untilEnded does the work of showTasks. It prints the output of each task until the task has ended, and returns the
+// ended tasks and the exit code for dfsctl. If dfsctl gets a signal or cannot print the output, untilEnded cancels the
+// tasks, so that no task keeps running unwatched.
+func (x *ctl) untilEnded(c *cobra.Command, ids []string, printResults bool,
+	printOutput func(*cobra.Command, string) (control.TaskInfo, error)) (
 	ended []control.TaskInfo, code int, err error) {
 	// Catch SIGPIPE, so that a write to a closed pipe returns an error instead of killing dfsctl.
 	closed := make(chan os.Signal, 1)
 	signal.Notify(closed, syscall.SIGPIPE)
 	defer signal.Stop(closed)
-	defer attach(c, ids)()
+	defer attach(c, ids)() // meanwhile the sidecar cancels the tasks if dfsctl is killed
 	i := cancelOnInterrupt(c, ids)
 	defer func() {
 		if e := i.end(c); e != nil && err != nil {
@@ -77,13 +80,13 @@ func (x *ctl) untilEnded(c *cobra.Command, ids []string, results bool,
 		if i.signalled() {
 			code = runCancelled
 		} else if err != nil {
-			_ = cancelTasks(c, ids, nil) // err is the error to report
+			_ = cancelTasks(c, ids, nil) // if this fails too, the user still needs to see the first error
 		}
 	}()
 	for _, id := range ids {
-		t, err := show(c, id)
+		t, err := printOutput(c, id)
 		if err == nil && !(i.signalled() && t.State == "cancelled") {
-			err = x.showEnd(c, t, results)
+			err = x.showEnd(c, t, printResults)
 		}
 		if err != nil {
 			return nil, 0, err
@@ -97,7 +100,9 @@ func (x *ctl) untilEnded(c *cobra.Command, ids []string, results bool,
 
 // viewer shows the output of tasks.
 type viewer struct {
-	explainAfter time.Duration // if the first task has not started after this time, print why; 0: never
+	// If the first task has not started after this time, the viewer prints why the task is waiting. It then sets the
+	// field to 0, which turns the explanation off.
+	explainAfter time.Duration
 }
 
 const explainWaitAfter = 1500 * time.Millisecond // most tasks start sooner
@@ -119,13 +124,13 @@ func (v *viewer) stream(c *cobra.Command, id string) (control.TaskInfo, error) {
 		}
 		var doc control.Output
 		err := client.Ask(ctx, "task/output", ask, &doc)
-		late := ctx.Err() != nil && c.Context().Err() == nil
-		if cancel(); late && err != nil {
+		timeToExplain := ctx.Err() != nil && c.Context().Err() == nil
+		if cancel(); timeToExplain && err != nil {
 			explainWait(c, client, id)
 			continue
 		}
 		if fault.KindOf(err) == fault.Unreachable && c.Context().Err() == nil {
-			clock.Sleep(c.Context(), time.Second) // the sidecar may be restarting; the task survives in the log
+			clock.Sleep(c.Context(), time.Second) // the sidecar may be restarting; the task is safe in the log
 			continue
 		}
 		if err != nil {
@@ -151,7 +156,8 @@ func (v *viewer) stream(c *cobra.Command, id string) (control.TaskInfo, error) {
 func explainWait(c *cobra.Command, client *control.Client, id string) {
 	var t control.TaskInfo
 	err := client.Ask(c.Context(), "task/info", control.TaskName{ID: id}, &t)
-	if err != nil || t.State != "pending" { // if the error persists, the next request for output reports it
+	// An error is not printed here. If it persists, the caller's next request for output fails too, and reports it.
+	if err != nil || t.State != "pending" {
 		return
 	}
 	fmt.Fprintf(c.ErrOrStderr(), "dfsctl: task %s waits:\n", id)
@@ -174,19 +180,20 @@ func writePieces(c *cobra.Command, ps []worker.Piece) error {
 	return nil
 }
 
-// showEnd prints the result of a function, or the error of a failed task.
-func (x *ctl) showEnd(c *cobra.Command, t control.TaskInfo, result bool) error {
-	if t.Error != "" { // if the task succeeded, Error is only a note, such as that a child was killed
+// showEnd prints the error message of an ended task, if there is one. If printResult is true and the task has
+// succeeded, showEnd also prints the return value of the task's function (--function).
+func (x *ctl) showEnd(c *cobra.Command, t control.TaskInfo, printResult bool) error {
+	if t.Error != "" { // a successful task can have a message too, for example that a child process was killed
 		fmt.Fprintln(c.ErrOrStderr(), strings.TrimSuffix(t.Error, "\n"))
 	}
-	if t.State == "done" && result {
+	if t.State == "done" && printResult {
 		_, err := fmt.Fprintf(c.OutOrStdout(), "%s\n", t.Result)
 		return fault.Because("output", fault.Other, err)
 	}
 	return nil
 }
 
-// exitCode returns the exit code of run for an ended task.
+// exitCode returns the exit code of "dfsctl run" for an ended task.
 func exitCode(t control.TaskInfo) int {
 	switch {
 	case t.State == "done":

@@ -1,12 +1,12 @@
 // Package assign decides which peer runs which task. Among the peers that can run a task, it chooses the peer with the
-// least load. If loads are similar, it chooses the peer that holds most of the input.
+// least load. If loads are similar, it chooses the peer that stores the largest part of the task's input files.
 //
-// There is no central scheduler. Every peer calls Plan itself, and takes the tasks that the result gives to it. To take
-// a task means to propose a plane.Take op for it. All peers plan with the same list of tasks, which is in the
+// There is no central scheduler. Every peer calls Plan itself, and takes the tasks that the plan assigns to that peer.
+// To take a task means to propose a plane.Take op for it. All peers plan with the same list of tasks, which is in the
 // replicated state. The loads of peers travel by gossip, so two plans can differ for a moment. That is harmless: if two
 // peers try to take the same task, only the first Take in the log succeeds.
 //
-// The planned peer may also fail to take its task, for example because it has just died. After a short time the other
+// The chosen peer may fail to take its task, for example because it has just died. After a short time the other
 // peers try to take the task, in the order that FallbackRank defines. So a task does not have to wait until gossip
 // reports the death.
 package assign
@@ -34,12 +34,13 @@ const tasksPerSlot = 8
 // terminalsMax is the number of tasks with a terminal that one peer may run.
 const terminalsMax = 32
 
-// Peers returns the peers that are listed in r, which is an answer to plane.AskWork.
+// Peers returns the peers that may run tasks, each with its capacity and its number of running tasks. r is the daemon's
+// answer to the question plane.AskWork, which lists the peers' gossiped reports and all running attempts.
 func Peers(r plane.Reply) (peers []Peer) {
-	running, sitting := map[string]uint64{}, map[string]uint64{}
+	running, terminals := map[string]uint64{}, map[string]uint64{}
 	for _, a := range r.Attempts {
 		if a.Terminal {
-			sitting[a.Peer]++
+			terminals[a.Peer]++
 		} else {
 			running[a.Peer]++
 		}
@@ -48,7 +49,7 @@ func Peers(r plane.Reply) (peers []Peer) {
 		if r.Schedule.TimeSliced() {
 			w.Capacity = tasksPerSlot * w.Slots
 		}
-		peers = append(peers, Peer{Report: w, Running: running[w.Peer], Terminals: sitting[w.Peer]})
+		peers = append(peers, Peer{Report: w, Running: running[w.Peer], Terminals: terminals[w.Peer]})
 	}
 	return peers
 }
@@ -61,8 +62,8 @@ func (p *Peer) Refuses(t plane.Ready) bool {
 	return false
 }
 
-// Refusals yields every reason why p cannot run t now. If p is not available, Refusals stops after saying so, because
-// the figures in p's report may be out of date.
+// Refusals yields every reason why p cannot run t now. If p is unavailable (silent, being drained, or without a sidecar
+// that takes tasks), that is the last reason yielded. The remaining checks would use figures that may be out of date.
 func (p *Peer) Refusals(t plane.Ready) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		if t.OnlyPeer != "" && t.OnlyPeer != p.Peer && !yield("the task is for "+t.OnlyPeer+" alone") {
@@ -99,7 +100,7 @@ func (p *Peer) AddTask(t plane.Ready) {
 // load returns the load per CPU slot that p would have with one more task. 1000 means one fully used CPU.
 func (p *Peer) load() uint64 { return ((p.Running+1)*1000 + p.OtherLoad) / max(p.Slots, 1) }
 
-// Choice gives a task to a peer.
+// Choice says which peer should run a task. Why explains the choice to users.
 type Choice struct {
 	Task uint64
 	Peer string
@@ -117,12 +118,13 @@ func UnmetClaims(t plane.Ready, free map[string]int64) (short []plane.Amount) {
 	return short
 }
 
-// Plan assigns the tasks of work to peers, in the order of work. It skips a task if no peer can run the task now, or if
-// the resources that the task claims are not free. Plan changes its arguments, so that later choices take earlier ones
-// into account: it adds each assigned task to its peer's count, and subtracts the task's claims from free.
-func Plan(work []plane.Ready, peers []Peer, free map[string]int64) (plan []Choice) {
-	for _, t := range work {
-		if len(UnmetClaims(t, free)) > 0 {
+// Plan chooses a peer for each task, in the order of the list. It skips a task if no peer can run the task now, or if
+// the task claims more of a resource than freeResources has left. Plan changes its arguments, so that later choices
+// take earlier ones into account: it counts each assigned task as running in peers, and subtracts the task's claims
+// from freeResources.
+func Plan(tasks []plane.Ready, peers []Peer, freeResources map[string]int64) (plan []Choice) {
+	for _, t := range tasks {
+		if len(UnmetClaims(t, freeResources)) > 0 {
 			continue
 		}
 		best := -1
@@ -140,7 +142,7 @@ func Plan(work []plane.Ready, peers []Peer, free map[string]int64) (plan []Choic
 			continue
 		}
 		for _, c := range t.Claims {
-			free[c.Resource] -= c.N
+			freeResources[c.Resource] -= c.N
 		}
 		p := &peers[best]
 		plan = append(plan, Choice{t.ID, p.Peer, why(p, &t, able)})
@@ -149,12 +151,14 @@ func Plan(work []plane.Ready, peers []Peer, free map[string]int64) (plan []Choic
 	return plan
 }
 
-// loadStep is a quarter of a CPU. Measured loads are hardly ever equal, so loads are compared in steps of this size. Of
-// two peers on the same step, the peer that stores more of the task's input wins.
+// loadStep is a quarter of a CPU. Measured loads are hardly ever equal, so the location of a task's input would never
+// decide between two peers. Therefore loads are first rounded down to a multiple of loadStep. If the rounded loads are
+// equal, the peer that stores more of the task's input wins.
 const loadStep = 250
 
-// better reports whether peer a suits t better than peer b. A hash of peer and task breaks ties. So tasks spread over
-// equal peers, and all peers reach the same result.
+// better reports whether the first peer (a) suits the task better than the second (b). If load and input are equal, a
+// hash of the peer's name and the task's id decides. The hash spreads tasks over equal peers, and is the same on every
+// machine.
 func better(a, b *Peer, t *plane.Ready) bool {
 	la, lb := a.load(), b.load()
 	if la/loadStep == lb/loadStep {
@@ -168,8 +172,8 @@ func better(a, b *Peer, t *plane.Ready) bool {
 	return tieBreak(a.Peer, t.ID) < tieBreak(b.Peer, t.ID)
 }
 
-// FallbackRank returns the position of peer p in the order in which peers try to take a task that its planned peer has
-// not taken. The first position is 0. Each task has a different order.
+// FallbackRank orders the peers that step in when the chosen peer fails to take a task. It returns the position of peer
+// p in that order; the peer at position 0 tries first. Each task has a different order.
 func FallbackRank(p string, peers []Peer, task uint64) (n int) {
 	for i := range peers {
 		if tieBreak(peers[i].Peer, task) < tieBreak(p, task) {

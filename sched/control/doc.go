@@ -1,23 +1,27 @@
 // Package control is the server in the sidecar (dfsplane). It answers requests about tasks, and about the objects that
-// programs share: processes, keys and values, queues, semaphores, the bank of resources, simulated memories and the
-// wait-for graph. It has two interfaces. dfsctl uses HTTP with JSON on a unix socket (see Client). Other programs use
-// the JSON protocol on TCP (see Gate).
+// programs share: processes, keys and values, queues, semaphores, the bank of resources and simulated memories. It also
+// shows which clients wait for each other, so that deadlocks can be found. Clients reach the server in two ways. dfsctl
+// uses HTTP with JSON on a unix socket (see Client). Other programs use the JSON protocol on TCP (see Gate).
 //
-// A Service stores nothing. The shared state lives in the daemon (package plane), and the Service reaches it through a
-// link.Daemon. That interface can propose an op, read the state and report changes. The Service adds three things:
+// The server's main type is Service. The shared state is not in the Service, but in the daemon (package plane). The
+// Service reaches the daemon through the interface link.Daemon, with which it proposes ops, reads the state and learns
+// of changes. The Service adds three things:
 //
-//   - Waiting. A topic names a part of the state, such as one task. A request that waits for the task's end reads the
-//     state again whenever the daemon reports a change of that topic (type topics).
-//   - Sessions. A client holds permits, messages and resources under a session, which expires unless it is renewed. The
-//     Service renews the session of a local process while the process lives, and closes the session when the process
-//     ends (type sessions). A restarted Service finds these sessions in the state and goes on renewing them.
+//   - Waiting. A topic names a part of the state, such as one task. The daemon reports which topics have
+//     changed. So a request that waits for a task's end sleeps until that task's topic changes, and then reads the
+//     task again (type topics).
+//   - Sessions. A client holds semaphore permits, received queue messages and resources under a session, which must
+//     be renewed regularly. If the client is a process on this machine, the Service renews the session while the
+//     process lives, and closes it when the process ends (type sessions). A restarted Service finds these sessions in
+//     the state and goes on renewing them.
 //   - Retries. After a time-out, the Service does not know whether its op has reached the log. If applying the op twice
 //     is harmless, the Service proposes it again (planeLog.proposeUntilKnown).
 //
-// A verb is a kind of request, such as "task/submit". One type serves each group of verbs: keys, semaphores, queues,
-// bank, memories, deadlocks, processes, schedule and quotas. Service assembles these types. Four more types serve the
-// verbs for tasks: submitter creates tasks, outputs returns their output, feeder delivers their standard input, and
-// tasks does the rest, such as listing and cancelling.
+// A verb is the name of a kind of request, such as "task/submit". Each group of verbs is served by one type. These
+// types are called keys, semaphores, queues, bank, memories, deadlocks, processes, schedule and quotas, and Service
+// assembles them. The verbs for tasks are divided among four more types. The type submitter creates tasks, the type
+// outputs returns their output, and the type feeder delivers their standard input. The type tasks does the rest, such
+// as listing and cancelling.
 //
 // # The JSON protocol
 //
@@ -25,15 +29,17 @@
 // describes the protocol, and package sched/client is a client for it. A connection passes through these parts:
 //
 //   - auth.go identifies the client by its TLS certificate or by its token.
-//   - inbox reads the client's messages, in frames or as text.
-//   - fields reads the fields of a message. Each group of messages is a type in a file messages_*.go.
-//   - callerTable finds the caller, which is the owner of whatever the message acquires. If the message has the field
-//     "process", the caller is that named process. Otherwise the caller is the connection.
+//   - The type inbox divides the bytes from the client into messages.
+//   - The type fields decodes the fields of a message. The files messages_*.go handle the messages, group by group.
+//   - The type callerTable finds the message's caller. The caller will own the permits and other things that the
+//     message acquires. If the message has the field "process", the caller is the process with that name. Otherwise
+//     the connection itself is the caller.
 //
-// Each caller has a session, and loses its permits and messages when the session ends. The session of an unnamed caller
-// ends with its connection. A named process may connect anew for each message, so its session ends a minute after its
-// last connection.
+// Each caller has a session, and loses its permits and received queue messages when the session ends. If the caller is
+// a connection, the session ends with that connection. A named process may connect anew for each message, so its
+// session ends only a minute after its last connection has closed.
 //
-// A connection can break between the grant of a permit and the answer, so that the client never learns of the permit.
-// Therefore the Gate gives a permit or a received queue message back if it cannot write the answer.
+// A connection can break after a permit was granted, but before the answer was sent. The client would then hold a
+// permit without knowing it. Therefore the Gate gives the permit back if it cannot write the answer. It does the same
+// with a message that was received from a queue.
 package control

@@ -16,17 +16,17 @@ import (
 )
 
 const (
-	outputWithin     = 10 * time.Second       // a request for output is answered within this time, even if empty
+	outputWithin     = 10 * time.Second       // longest wait for new output; then the answer is empty
 	retrySoon        = 20 * time.Millisecond  // pause before asking again if the task's peer has no output yet
 	retryUnreachable = 500 * time.Millisecond // pause before asking again if the task's peer does not answer
 )
 
-// OutputAsk asks for the output of a task from a position on.
+// OutputAsk asks for the output of a task, beginning at the position From.
 type OutputAsk struct {
 	ID      string `json:"id"`
-	Attempt uint64 `json:"attempt,omitempty"` // From is a position in this attempt; a newer one is read from 0
+	Attempt uint64 `json:"attempt,omitempty"` // From applies only to this attempt; others are read from 0
 	From    int64  `json:"from,omitempty"`
-	Now     bool   `json:"now,omitempty"` // do not wait for more
+	Now     bool   `json:"now,omitempty"` // answer at once, even if there is no new output
 }
 
 // Output is the next part of the output of a task.
@@ -35,12 +35,12 @@ type Output struct {
 	Attempt uint64         `json:"attempt"`
 	Peer    string         `json:"peer"`
 	Pieces  []worker.Piece `json:"pieces"`
-	Next    int64          `json:"next"`
+	Next    int64          `json:"next"`              // the value of From for the next request
 	Missing string         `json:"missing,omitempty"` // why the output cannot be shown
 	Task    *TaskInfo      `json:"task,omitempty"`    // set once the task has ended and all output was returned
 }
 
-// remoteAsk asks a peer for the output of an attempt that ran there.
+// remoteAsk asks a peer for the output of an attempt that runs or ran on that peer.
 type remoteAsk struct {
 	Task    uint64 `json:"task"`
 	Attempt uint64 `json:"attempt"`
@@ -54,8 +54,8 @@ type remoteOutput struct {
 	Ended  bool           `json:"ended"`
 }
 
-// outputs serves the output of tasks. Output is stored on the peer that ran the task, and other peers fetch it from
-// there.
+// outputs serves requests for the output of tasks. The output is stored on the peer that ran the task. If that is
+// another peer, this sidecar fetches the output from that peer's sidecar.
 type outputs struct {
 	log      planeLog
 	topics   *topics
@@ -79,7 +79,8 @@ func (o *outputs) routes(mux *http.ServeMux) {
 	})
 }
 
-// local returns output of an attempt that ran on this peer.
+// local returns output of an attempt that runs or ran on this peer. If there is no new output, it waits for some, but
+// for only half of outputWithin, so that the answer reaches the asking sidecar before that sidecar gives up.
 func (o *outputs) local(ctx context.Context, a remoteAsk) (doc remoteOutput, err error) {
 	if o.attempts == nil {
 		return doc, fault.New("task output", fault.NotExist, "this peer runs no tasks")
@@ -87,15 +88,16 @@ func (o *outputs) local(ctx context.Context, a remoteAsk) (doc remoteOutput, err
 	bound, cancel := context.WithTimeout(ctx, outputWithin/2)
 	defer cancel()
 	if a.Now {
-		cancel()
+		cancel() // with an ended context, Read returns the available output without waiting
 	}
 	doc.Pieces, doc.Next, doc.Ended, err = o.attempts.Read(bound, a.Task, a.Attempt, a.From)
 	return doc, err
 }
 
-// next serves "task/output". It returns the output that follows position a.From, and waits up to outputWithin if there
-// is none yet. The client repeats the request with From set to the previous answer's Next, until an answer contains the
-// ended task. By then the client has the whole output of the newest attempt.
+// next serves "task/output". It returns the output that follows position a.From. If there is no such output yet, it
+// waits for up to ten seconds (outputWithin). The client repeats the request, with From set to the Next field of the
+// previous answer. The last answer has the field Task, which says how the task ended. By then the client has the whole
+// output of the newest attempt.
 func (o *outputs) next(ctx context.Context, a OutputAsk) (doc Output, err error) {
 	t, err := o.task(ctx, a)
 	if err != nil {
@@ -115,11 +117,11 @@ func (o *outputs) next(ctx context.Context, a OutputAsk) (doc Output, err error)
 				return false, err
 			}
 			t = r.Tasks[0]
-			var again time.Duration
-			if doc, again, err = o.fetch(ctx, t, a); again == 0 || err != nil {
+			var retryIn time.Duration
+			if doc, retryIn, err = o.fetch(ctx, t, a); retryIn == 0 || err != nil {
 				return doc.Task != nil || len(doc.Pieces) > 0, err
 			}
-			if !clock.Sleep(ctx, again) {
+			if !clock.Sleep(ctx, retryIn) {
 				return false, nil
 			}
 		}
@@ -131,9 +133,9 @@ func (o *outputs) next(ctx context.Context, a OutputAsk) (doc Output, err error)
 	return doc, err
 }
 
-// task returns the task that the request names. The task may have been submitted a moment ago, so that the local
-// replica does not have it yet. Therefore task reads with a quorum until the client knows of an attempt. After that the
-// local replica is enough.
+// task returns the task that the request names. A task that was submitted a moment ago may still be missing from this
+// peer's copy of the state. So the lookup normally catches up with the leader first (o.tasks.find). But if the request
+// names an attempt, an earlier answer has already found the task, and the cheaper local read is tried first.
 func (o *outputs) task(ctx context.Context, a OutputAsk) (plane.Task, error) {
 	if id, err := strconv.ParseUint(a.ID, 10, 64); err == nil && a.Attempt > 0 {
 		if r, _, err := o.log.Ask(ctx, plane.Ask{What: plane.AskTask, Number: id}, false); err == nil {
@@ -143,10 +145,10 @@ func (o *outputs) task(ctx context.Context, a OutputAsk) (plane.Task, error) {
 	return o.tasks.find(ctx, a.ID)
 }
 
-// fetch gets output from the peer that runs or ran t's newest attempt. There may be nothing to return yet. If again is
-// not 0, the caller should call fetch again after that time. If again is 0, only a change of t can bring more, such as
-// its start or its end.
-func (o *outputs) fetch(ctx context.Context, t plane.Task, a OutputAsk) (doc Output, again time.Duration, err error) {
+// fetch gets output from the peer that runs or ran the newest attempt of t. The answer may be empty, and retryIn then
+// tells the caller how to wait. If retryIn is positive, the caller should call fetch again after that time. If retryIn
+// is 0, the caller should wait until the task changes in the replicated state, for example because it starts or ends.
+func (o *outputs) fetch(ctx context.Context, t plane.Task, a OutputAsk) (doc Output, retryIn time.Duration, err error) {
 	doc = Output{Attempt: t.Attempt, Peer: t.Peer, Pieces: []worker.Piece{}}
 	if t.Attempt == a.Attempt {
 		doc.Next = a.From
@@ -157,8 +159,9 @@ func (o *outputs) fetch(ctx context.Context, t plane.Task, a OutputAsk) (doc Out
 			doc.Task = &x
 		}
 	}
-	// A task may reuse the result of an earlier task instead of running. Unless --cached was given, it reuses only the
-	// results of tasks that printed nothing.
+	// Instead of running, t may have reused the cached result of an earlier task (t.ResultFrom). With --cached
+	// (t.Certain), the output of that earlier task is shown. Without --cached, only tasks that printed nothing are
+	// reused, so there is nothing to show.
 	silent := t.ResultFrom != 0 && !t.Certain
 	if t.Attempt == 0 || silent { // there is no output to fetch
 		ended()
@@ -170,24 +173,24 @@ func (o *outputs) fetch(ctx context.Context, t plane.Task, a OutputAsk) (doc Out
 		return doc, 0, nil
 	}
 	ask := remoteAsk{Task: cmp.Or(t.ResultFrom, t.ID), Attempt: t.Attempt, From: doc.Next, Now: a.Now}
-	there, err := askRemote(ctx, o.log, t.Peer, "output", ask, o.local)
+	reply, err := askRemote(ctx, o.log, t.Peer, "output", ask, o.local)
 	switch {
 	case err == nil:
-		if doc.Next = there.Next; len(there.Pieces) > 0 {
-			doc.Pieces = there.Pieces
-		} else if there.Ended {
+		if doc.Next = reply.Next; len(reply.Pieces) > 0 {
+			doc.Pieces = reply.Pieces
+		} else if reply.Ended {
 			ended()
 		} else {
-			again = retrySoon // the task's peer has already waited for output, so a short pause is enough
+			retryIn = retrySoon // the long wait for output happens within the request, on the task's peer
 		}
 	case ctx.Err() != nil:
 	case t.State.Ended():
 		doc.Missing = err.Error()
 		ended()
-	case errors.Is(err, fault.NotExist):
-		again = retrySoon
+	case errors.Is(err, fault.NotExist): // usually the peer has taken the task, but not started its program yet
+		retryIn = retrySoon
 	default:
-		again = retryUnreachable
+		retryIn = retryUnreachable
 	}
-	return doc, again, nil
+	return doc, retryIn, nil
 }

@@ -11,18 +11,20 @@ import (
 	"dfs/sched/worker"
 )
 
-// attempts gives access to the input, output and programs of this peer's tasks. *worker.Worker implements it.
+// attempts reads the output of the tasks on this peer, and sends them standard input and signals. *worker.Worker
+// implements it.
 type attempts interface {
 	Read(ctx context.Context, task, attempt uint64, from int64) (ps []worker.Piece, next int64, ended bool, err error)
 	Feed(ctx context.Context, task uint64, x worker.StdinChunk) (next int64, err error)
 	Signal(ctx context.Context, task uint64, name string, grace *time.Duration) error
 }
 
-// askRemote sends a request to the sidecar of peer. If peer is this peer, askRemote calls local instead.
+// askRemote sends the request a to the sidecar of the named peer, and returns the answer. If the name is this peer's
+// own, askRemote sends nothing and calls the function serveHere.
 func askRemote[A, D any](ctx context.Context, log planeLog, peer, verb string, a A,
-	local func(context.Context, A) (D, error)) (doc D, err error) {
+	serveHere func(context.Context, A) (D, error)) (doc D, err error) {
 	if peer == log.Self() {
-		return local(ctx, a)
+		return serveHere(ctx, a)
 	}
 	ask, err := json.Marshal(a)
 	if err != nil {
@@ -35,8 +37,9 @@ func askRemote[A, D any](ctx context.Context, log planeLog, peer, verb string, a
 	return doc, err
 }
 
-// checkNotConfidential guards requests from other peers for the input or output of a task. It returns an error if the
-// task is confidential, or if this peer does not know the task.
+// checkNotConfidential is called before another peer may read a task's output or send it input. It returns an error if
+// the task is confidential, which means that its data must stay on the peer that submitted it. An unknown task is an
+// error too.
 func checkNotConfidential(ctx context.Context, log planeLog, op string, task uint64) error {
 	r, _, err := log.Ask(ctx, plane.Ask{What: plane.AskTask, Number: task}, false)
 	if err == nil && first(r.Tasks).Private != "" {

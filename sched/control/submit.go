@@ -35,7 +35,7 @@ func (s *submitter) routes(mux *http.ServeMux) {
 	handleUpTo(mux, "task/batch", batchMax, s.batch)
 }
 
-// submit submits a task or an array.
+// submit serves "task/submit". It creates one task, or an array: several tasks that differ only in their index.
 func (s *submitter) submit(ctx context.Context, a TaskAsk) (Submitted, error) {
 	op, err := s.op(ctx, a)
 	if err != nil {
@@ -47,7 +47,7 @@ func (s *submitter) submit(ctx context.Context, a TaskAsk) (Submitted, error) {
 	return s.propose(ctx, op)
 }
 
-// op builds and checks the Submit op for a task or an array.
+// op builds the Submit op for one task or for an array of tasks, and checks that the op is valid.
 func (s *submitter) op(ctx context.Context, a TaskAsk) (*plane.Submit, error) {
 	spec, err := s.spec(ctx, a)
 	if err != nil {
@@ -67,12 +67,13 @@ func (s *submitter) op(ctx context.Context, a TaskAsk) (*plane.Submit, error) {
 		}
 	}
 	if a.Confidential {
-		return op, nil // checked later, after proposeConfidential has removed the secret parts
+		return op, nil // proposeConfidential rewrites op first; the daemon checks it when it is proposed
 	}
 	return op, plane.Check(op)
 }
 
-// spec translates a request into a plane.Spec. It asks the cluster about inputs and earlier tasks.
+// spec translates a request into a plane.Spec. For that it asks the daemon which peers store the task's input files,
+// and looks up the tasks that the new task must wait for (--after).
 func (s *submitter) spec(ctx context.Context, a TaskAsk) (plane.Spec, error) {
 	runtime, err := s.runtimes.runtime(ctx, a)
 	if err != nil {
@@ -100,7 +101,7 @@ func (s *submitter) spec(ctx context.Context, a TaskAsk) (plane.Spec, error) {
 		return x, err
 	}
 	if x.Mount == "" && s.mount != nil {
-		if x.Mount = s.mount(); !path.IsAbs(x.Mount) { // Windows has no path that a program on Linux could use
+		if x.Mount = s.mount(); !path.IsAbs(x.Mount) { // a Windows mount point is useless to a program on Linux
 			x.Mount = ""
 		}
 	}
@@ -134,8 +135,9 @@ func printable(name string) string {
 	return name
 }
 
-// propose proposes op. After a time-out it is unknown whether the tasks were created, and a second try could create
-// them twice. So propose tries again only if op has an idempotency key.
+// propose proposes op, and returns the ids of the tasks. After a time-out it is unknown whether the tasks were created,
+// and a second try could create them twice. So propose tries again only if op has an idempotency key: the state
+// remembers such keys, and creates no tasks for a key that it has seen before.
 func (s *submitter) propose(ctx context.Context, op *plane.Submit) (doc Submitted, err error) {
 	bound, cancel := withinOrDefault(ctx, 0)
 	defer cancel()
@@ -152,15 +154,16 @@ func (s *submitter) propose(ctx context.Context, op *plane.Submit) (doc Submitte
 	return doc, s.adviseOnClaims(ctx, op, err)
 }
 
-// adviseOnClaims adds advice to err if a task claims more of a resource than the bank's total.
+// adviseOnClaims returns err, the error of proposing op. If a task of op claims a resource that the bank lacks, or more
+// of a resource than exists, adviseOnClaims adds a hint for the user.
 func (s *submitter) adviseOnClaims(ctx context.Context, op *plane.Submit, err error) error {
 	if k := fault.KindOf(err); k != fault.Refused && k != fault.NotExist {
 		return err
 	}
 	for _, t := range op.Tasks {
 		for _, c := range t.Claims {
-			r, unread := s.log.askFresh(ctx, plane.Ask{What: plane.AskBank})
-			if unread != nil {
+			r, askErr := s.log.askFresh(ctx, plane.Ask{What: plane.AskBank})
+			if askErr != nil {
 				return err
 			}
 			if i := slices.Index(r.Bank.Types, c.Resource); i < 0 || c.N > r.Bank.Total[i] {
@@ -172,8 +175,9 @@ func (s *submitter) adviseOnClaims(ctx context.Context, op *plane.Submit, err er
 	return err
 }
 
-// proposeConfidential stores the program and arguments of op on this peer only. The proposed tasks refer to these
-// secrets by name.
+// proposeConfidential submits tasks whose program and arguments must stay out of the log, which all peers can read. For
+// each task it saves these details in a file on this peer, called a secret. The proposed op has only the name of the
+// secret and a few fields for scheduling. So only this peer can run the tasks.
 func (s *submitter) proposeConfidential(ctx context.Context, op *plane.Submit) (doc Submitted, err error) {
 	if s.secrets == nil {
 		return doc, fault.New("task submit", fault.Refused,
@@ -198,14 +202,15 @@ func (s *submitter) proposeConfidential(ctx context.Context, op *plane.Submit) (
 	op.Program = nil
 	doc, err = s.propose(ctx, op)
 	if doc.Again && err == nil {
-		// The idempotency key was used before. There are two possible reasons. Either an earlier request used the key,
-		// or a try of this very op succeeded and its answer was lost. In the second case the stored task refers to the
-		// secret that was just saved. That secret must stay, and the client is told that the task is new.
+		// The state already knew the idempotency key. Usually an earlier request has used the key, and the secrets that
+		// were just saved are not needed. But s.propose may also have sent op twice, because the answer to its first
+		// try was lost. Then the tasks are new and need their secrets. To tell the two cases apart, check whether the
+		// first task in the state refers to the secret that was just saved.
 		var r plane.Reply
 		r, err = s.log.askFresh(ctx, plane.Ask{What: plane.AskTask, Number: doc.first})
 		doc.Again = err == nil && first(r.Tasks).Private != names[0]
 	}
-	if doc.Again || err != nil && !outcomeUnknown(err) {
+	if doc.Again || err != nil && !outcomeUnknown(err) { // this request has created no tasks
 		for _, n := range names {
 			s.secrets.DeleteSecret(n)
 		}

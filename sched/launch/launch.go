@@ -20,7 +20,7 @@ import (
 	"dfs/sched/worker"
 )
 
-// Launcher is a worker.Launcher.
+// Launcher starts the attempts of sched/worker with a runner.Runner.
 type Launcher struct {
 	runner  *runner.Runner
 	service *control.Service
@@ -28,7 +28,7 @@ type Launcher struct {
 
 var _ worker.Launcher = (*Launcher)(nil)
 
-// New makes a Launcher whose programs can call s.
+// New returns a Launcher that runs programs with r. Their calls to the control plane are served by s.
 func New(r *runner.Runner, s *control.Service) *Launcher { return &Launcher{r, s} }
 
 // Runtimes implements worker.Launcher.
@@ -50,19 +50,19 @@ func (s *Launcher) Start(ctx context.Context, j worker.Job) (worker.Process, err
 	if t.OnDrive() && j.Mount == "" {
 		return nil, fault.New("task", fault.Unsupported, "the drive is not mounted on this peer")
 	}
-	orders, env := t.RunOptions()
+	options, env := t.RunOptions()
 	host := s.service.NewHost(j)
 	job := runner.Job{
 		ID: j.ID, User: t.Owner, Runtime: t.Runtime, Command: t.Command,
 		Code:  runner.Code{Name: t.Name, Program: j.Program, Function: t.Function, Args: t.Args, Restored: j.Restored},
-		View:  view(j, env, orders.As),
-		Grace: orders.Grace, Network: t.Network, Host: host,
+		View:  view(j, env, options.As),
+		Grace: options.Grace, Network: t.Network, Host: host,
 		Limits: runner.Limits{Time: time.Duration(t.Timeout), CPU: time.Duration(t.CPU), Memory: t.Memory,
 			Output: t.Output},
 		Stdout: j.Output.Writer(worker.Stdout), Stderr: j.Output.Writer(worker.Stderr),
 	}
 	if job.Limits.CPU >= control.Unlimited {
-		job.Limits.Steps = math.MaxUint64
+		job.Limits.Steps = math.MaxUint64 // without a limit on CPU time, do not limit the interpreter's steps either
 	}
 	if j.Feed != nil {
 		job.Stdin = j.Feed
@@ -81,20 +81,25 @@ func (s *Launcher) Start(ctx context.Context, j worker.Job) (worker.Process, err
 	return process{p, host, j.Feed}, nil
 }
 
-// view returns the directories and variables that the program of j sees.
+// view returns the directories and environment variables that the job's program sees, and the user as whom it runs.
 func view(j worker.Job, env []string, as *plane.Identity) runner.View {
 	t := j.Task
 	v := runner.View{Env: env, As: (*runner.Identity)(as)}
 	if j.Mount != "" {
-		// The program finds the drive at the submitter's mount point, or at this peer's if the submitter has none.
+		// The program sees the drive under the same path as the submitter does. If the submitter has not mounted the
+		// drive, the path is this peer's mount point.
 		drive := runner.Bind{Host: j.Mount, Inside: cmp.Or(t.Mount, filepath.ToSlash(j.Mount)), Writable: true}
 		if t.OnDrive() {
 			v.Binds = []runner.Bind{drive}
-		} else if !t.Certain { // Certain is --cached: such a task's result must not depend on the drive
+		} else if !t.Certain {
+			// The task names no path on the drive, but gets the drive anyway if its user has access. A task with
+			// --cached (t.Certain) is left out: its result will be reused, so it must not read undeclared files.
 			v.Drive = &drive
 		}
 	}
-	switch { // without a working directory, start in the directory of the first input, or else in the output directory
+	// The program starts in the task's working directory. A task without a working directory starts in the directory of
+	// its first input. If it has no inputs either, it starts in the directory for its output files.
+	switch {
 	case t.Dir != "":
 		v.Dir = bytetext.Text(path.Join(t.Mount, t.Dir))
 	case len(t.Reads) > 0:

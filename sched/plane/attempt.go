@@ -8,8 +8,10 @@ import (
 	"dfs/cluster/fault"
 )
 
-// Take gives ready tasks to Peer, and starts an attempt of each. The attempts belong to Session. If the session ends
-// first, they count as lost (see loseTask).
+// Take assigns tasks to the peer named in the field Peer, and starts an attempt of each task. Only ready tasks can be
+// taken: pending tasks that wait for nothing but a peer. The attempts belong to Session, the session of that peer's
+// sidecar. If the session ends while an attempt still runs, the attempt is lost, and the task normally becomes ready
+// again (see loseTask).
 //
 // Result.Tokens has one entry for each of IDs: the fencing token of the new attempt, which Finish must present. The
 // entry is 0 if Peer did not get the task, usually because another peer's Take came first.
@@ -17,7 +19,7 @@ type Take struct {
 	Session uint64
 	Peer    string
 	IDs     []uint64
-	Why     []string // for each of IDs: why this peer was chosen, for people
+	Why     []string // for each of IDs, a text that tells users why this peer was chosen
 }
 
 func (o *Take) fields(f *fields) {
@@ -67,7 +69,7 @@ func (o *Take) apply(m *machine) (Result, error) {
 	return res, nil
 }
 
-// idName returns an id in the form in which a session lists it.
+// idName encodes a task's id as a string. A session records the things that it owns by name, and this is a task's name.
 func idName(id uint64) string { return string(binary.BigEndian.AppendUint64(nil, id)) }
 
 func (m *machine) saveAttempt(t *Task) {
@@ -82,7 +84,7 @@ func (m *machine) saveAttempt(t *Task) {
 type Finish struct {
 	ID, Token uint64
 	NoRetry   bool // do not retry: another attempt would fail too
-	GiveBack  bool // the attempt had no effect: the task can go to another peer
+	GiveBack  bool // the attempt had no effect: make the task ready again, and count no failure
 	Ending
 }
 
@@ -104,7 +106,8 @@ func (o *Finish) apply(m *machine) (Result, error) {
 	return Result{ID: o.ID}, nil
 }
 
-// record applies the end of the attempt. If it returns an error, it has changed nothing.
+// record stores the end of the attempt, and moves the task to its next state. It updates the counts of tasks in s,
+// which the caller must save. If record returns an error, it has changed nothing.
 func (o *Finish) record(m *machine, s *Schedule) error {
 	t, err := m.runningTask(o.ID, o.Token)
 	if err != nil {
@@ -142,7 +145,7 @@ func (o *Finish) record(m *machine, s *Schedule) error {
 	return nil
 }
 
-// backoff returns the pause after a number of failed attempts.
+// backoff returns the pause before the next attempt of a task that has failed the given number of times.
 func backoff(failures uint64) time.Duration {
 	return min(backoffFirst<<min(failures-1, 10), backoffMax)
 }
@@ -159,8 +162,8 @@ func (m *machine) runningTask(id, token uint64) (Task, error) {
 	return t, nil
 }
 
-// endAttempt removes the running attempt of t, and gives the attempt's claims back to the bank. The caller sets the
-// next state of t.
+// endAttempt removes the running attempt of t, and gives the resources that the attempt has claimed back to the bank.
+// The caller must set the next state of t, and save t.
 func (m *machine) endAttempt(s *Schedule, t *Task) {
 	m.disown(t.Session, keyTask, idName(t.ID))
 	m.delete(key(keyAttempt, t.ID))
@@ -171,8 +174,10 @@ func (m *machine) endAttempt(s *Schedule, t *Task) {
 	m.topic(TopicTasks)
 }
 
-// taskAlarm handles the alarm of a task. A pending task has an alarm for the pause before its next attempt. An ended
-// task has one while updateDependents has work left. If id is not a task, taskAlarm does nothing.
+// taskAlarm is called when the alarm with this id expires. If the id belongs to a task, there are two cases. For a
+// pending task, the pause after a failed attempt is over, and the task becomes ready. For an ended task, other tasks
+// still wait for it (--after). One op starts or cancels only a limited number of those, and uses the alarm to continue
+// in a later op (updateDependents).
 func (m *machine) taskAlarm(id uint64) {
 	var t Task
 	if !m.load(key(keyTask, id), &t) {
@@ -189,9 +194,9 @@ func (m *machine) taskAlarm(id uint64) {
 	m.saveSchedule(s)
 }
 
-// loseTask ends an attempt whose session has ended, for example because its peer died. The task becomes ready for
-// another attempt. It fails instead if it may run only once, or has been lost LostMax times. A task that was being
-// cancelled ends as cancelled.
+// loseTask ends an attempt whose session has ended, for example because its peer died. Normally the task becomes ready
+// for another attempt. But a task that a user has cancelled ends as cancelled. And a task fails if it was submitted
+// with --at-most-once or with standard input (Spec.Once), or if it has now lost LostMax attempts.
 func (m *machine) loseTask(id uint64) {
 	var t Task
 	if !m.load(key(keyTask, id), &t) || t.State != TaskRunning {
@@ -218,8 +223,9 @@ func (m *machine) loseTask(id uint64) {
 	m.saveSchedule(s)
 }
 
-// Cancel cancels a task. If the task is running, its peer must still stop the program, and the Outcome is Waits. If the
-// task had already ended, the Outcome is Repeat.
+// Cancel cancels a task. A pending task ends at once. A running task is only marked, and ends when its peer has stopped
+// the program; Result.Outcome is then the constant Waits. If the task had already ended, Result.Outcome is the constant
+// Repeat.
 type Cancel struct{ ID uint64 }
 
 func (o *Cancel) fields(f *fields) { f.uint(&o.ID) }
@@ -264,8 +270,9 @@ func (m *machine) removePending(s *Schedule, t *Task) {
 	t.Ended = m.c.Time
 }
 
-// Move binds a task to one peer. If the task runs on another peer, that attempt is stopped, and the task continues from
-// its checkpoint.
+// Move makes Peer the only peer that may run a task. If the task is running on another peer, that peer stops the
+// program, and Peer starts a new attempt. The new attempt gets the task's checkpoint, if the program has saved one (see
+// Keep).
 type Move struct {
 	ID   uint64
 	Peer string
@@ -333,7 +340,9 @@ func (o *Retry) apply(m *machine) (Result, error) {
 	s.Pending++
 	t.State, t.Cancelled, t.Moving, t.Failures, t.Lost, t.end = TaskPending, false, false, 0, 0, 0
 	t.Submitted, t.After, t.OnlyPeer = m.c.Time, nil, ""
-	m.disarm(t.ID) // stop cancelling the tasks that depend on t; the remaining ones wait for the retry
+	// When t ended, an alarm was set to cancel the tasks that wait for t (--after). Remove that alarm. Tasks that it
+	// has already cancelled stay cancelled, and the others now wait for the new attempt.
+	m.disarm(t.ID)
 	m.admitTask(s, &b, &t)
 	m.saveTask(&t)
 	m.save(key(keyBatch, b.First), &b)

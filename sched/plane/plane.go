@@ -2,27 +2,30 @@
 // file system's (fs/meta).
 //
 // The state contains sessions, keys and values (the "shared memory"), message queues, semaphores, a bank of resources,
-// simulated memories and tasks. Its keys in the replicated map begin with state.TagPlane. Only ops of this package
-// change the state, so all clients see the changes in one order. For the bank and the simulated memories, an op loads a
-// model of osmodel, calls it, and stores the result.
+// simulated memories and tasks. Both state machines keep their records in one key-value store, and the records of this
+// package have keys that begin with the byte state.TagPlane. Only ops of this package change these records, so all
+// clients see the changes in one order. The bank and the simulated memories are textbook models from the folder
+// osmodel: an op loads the model from its record, calls it, and stores it again.
 //
 // The ops in the life of a task are Submit (submit.go), Take and Finish (attempt.go). A task is pending after Submit. A
 // pending task is called ready if it waits for nothing but a peer to take it. Take starts an attempt, which is one run
 // of the task on one peer, and Finish records how the attempt ended.
 //
 // The state machine (Part) is deterministic: the same ops make the same records, byte for byte. So it cannot read a
-// clock. Instead it stores each time limit, such as the lifetime of a session, as an Alarm. An alarm has a duration,
-// and a number called its stamp, which each renewal changes. Each peer measures with its own monotonic clock how long
-// the stamp has been unchanged. When the duration has passed, the leader proposes a Ring op with that stamp, and the op
-// ends the session. If a renewal has changed the stamp meanwhile, the Ring does nothing. After a restart or a change of
-// the leader, an alarm may ring late.
+// clock. Instead it stores each time limit as an Alarm, and the leader reports the expiry with a Ring op. Take the
+// lifetime of a session as an example. Its alarm has a duration, and a number called the stamp. Each renewal of the
+// session changes the stamp. Each peer measures with its own monotonic clock how long the stamp has been unchanged.
+// When the duration has passed, the leader proposes a Ring op with that stamp, and the op ends the session. If a
+// renewal has changed the stamp meanwhile, the op does nothing. After a restart or a change of the leader, the Ring op
+// may come late.
 //
 // Wrong clocks cannot corrupt the state, because every grant and every attempt has a fencing token, and ops with an old
 // token are refused. One promise does depend on clocks: that a task never runs on two peers at once. It holds if the
 // clocks run at about the same speed, and the sidecar that runs the task is not frozen.
 //
-// A panic in an op is a bug of this package. The op then changes nothing, and every peer marks the plane as stopped.
-// The plane refuses all later ops until a Resume op. The file system is not affected.
+// A panic in an op is a bug of this package. The op's changes are then undone, and every peer records that the control
+// plane has stopped. All later ops of this package are refused, until an admin sends a Resume op (dfsctl plane resume).
+// The file system is not affected.
 //
 // Everything has a limit: see limits.go. Ops beyond a limit are refused with fault.Quota or fault.TooBig.
 package plane
@@ -37,7 +40,8 @@ import (
 	"dfs/cluster/state"
 )
 
-// Part is the state machine: a state.Part under state.TagPlane. Its changes are of type *Change.
+// Part is the control plane's state machine. Package cluster/state calls it for every op with the tag state.TagPlane.
+// Part describes the effects of each op in a *Change, which cluster/state passes on to its subscribers.
 type Part struct {
 	Log *slog.Logger // for panics; may be nil
 }
@@ -54,8 +58,9 @@ func (Part) Knows(body []byte) bool {
 	return state.Known(err)
 }
 
-// leveled is an Op that was added after level.First, or has fields that were added later. level returns the lowest
-// format level at which all members understand the op with these fields.
+// leveled is implemented by ops that older versions may not understand, because the op or one of its fields was added
+// after the first format level. The method returns the format level that the cluster must have reached before the op
+// may be used.
 type leveled interface{ level() uint32 }
 
 // LevelOf implements state.Leveled.
@@ -64,30 +69,33 @@ func (Part) LevelOf(body []byte) uint32 {
 	if l, ok := op.(leveled); ok && err == nil {
 		return l.level()
 	}
-	return level.First // also for an op that cannot be decoded, which is refused elsewhere
+	return level.First // an op that cannot be decoded gets here too; Apply refuses it
 }
 
-// Change tells waiting clients what an op has changed.
+// Change describes what an op has changed. The daemon uses it to wake waiting clients, and to start and stop its timers
+// for alarms.
 type Change struct {
-	Topics   []string // changed topics: see the Topic functions
-	Armed    []Alarm
-	Disarmed []uint64 // ids of alarms that ended; none of them is in Armed
+	Topics   []string // the parts of the state that have changed, such as TopicTask(id)
+	Armed    []Alarm  // alarms that were set or renewed
+	Disarmed []uint64 // ids of alarms that were removed; an alarm is never in both lists
 }
 
-// Topics of changes.
+// A topic names a part of the state. A client that waits for a change of that part subscribes to the topic.
 const (
 	TopicKeys  = "k"
 	TopicBank  = "b"
-	TopicPlane = "p" // the plane has stopped or resumed
+	TopicPlane = "p" // the control plane has stopped after a panic, or has resumed
 )
 
 // TopicSemaphore returns the topic of a semaphore.
 func TopicSemaphore(name string) string { return "s" + name }
 
-// TopicQueue returns the topic of a queue. It changes when there is something to receive, or the queue ends.
+// TopicQueue returns the topic of a queue. An op reports this topic when a message can be received from the queue, or
+// when the queue ends.
 func TopicQueue(name string) string { return "q" + name }
 
-// TopicCopies returns the topic of the copies of broadcasts for a session.
+// TopicCopies returns the topic for broadcast messages to a session. Each receiving session gets its own copy of a
+// broadcast.
 func TopicCopies(session uint64) string { return "c" + strconv.FormatUint(session, 10) }
 
 // Apply implements state.Part.
@@ -130,8 +138,8 @@ func (p Part) Apply(tx state.Tx, c state.Context, body []byte) ([]byte, any, err
 	return answer, m.ch.orNil(), nil
 }
 
-// Event implements state.Part. It ignores the end of a daemon's session, because the sessions of this package belong to
-// clients, and outlive a restart of the daemon.
+// Event implements state.Part. It is called when a daemon's session ends, and does nothing. This package has sessions
+// of its own, which belong to sidecars and clients, and which outlive a restart of the daemon.
 func (Part) Event(state.Tx, state.Context, state.Event) (any, error) { return nil, nil }
 
 func (c *Change) orNil() any {
@@ -146,8 +154,9 @@ const (
 	answerMax = 60 << 10 // the log stores an answer as a single value
 )
 
-// stop marks the plane as stopped. It returns no error, because an error would undo the mark. The caller learns of the
-// stop from Result.Stopped.
+// stop records in the state that the control plane has stopped, because op has panicked. It must return a nil error to
+// keep that record: the changes of an op that returns an error are undone. So the proposer of op learns of the stop
+// from the field Result.Stopped.
 func (p Part) stop(tx state.Tx, op Op, bug *state.Panic) ([]byte, any, error) {
 	why := nameOf(op) + ": " + bug.Error()
 	why = why[:min(len(why), whyMax)]
@@ -170,7 +179,7 @@ func stoppedError(why string) error {
 	return fault.Advise(err, "report the bug, install what mends it, then dfsctl plane resume")
 }
 
-// Resume lets the plane continue after a panic.
+// Resume makes the control plane accept ops again after a panic has stopped it.
 type Resume struct{}
 
 func (*Resume) fields(*fields) {}

@@ -7,17 +7,17 @@ import (
 	"dfs/cluster/level"
 )
 
-// Submit creates tasks that share a program. The tasks get consecutive ids: Result.ID is the first, and Result.Count is
-// their number. If an earlier Submit had the same Key, this one creates no task. Its Result then has the Outcome
-// Repeat, and the ids of the earlier tasks.
+// Submit creates tasks that share a program. The tasks get consecutive ids: Result.ID is the first id, and Result.Count
+// is the number of tasks. If an earlier Submit op had the same idempotency key (Key), no task is created. The Result
+// then has the ids of the earlier tasks, and its Outcome is the constant Repeat.
 type Submit struct {
 	Owner   string
 	Key     string // idempotency key; "": none
 	Program []byte
-	AtOnce  uint64 // limit on the tasks that run at once; 0: none
+	AtOnce  uint64 // how many of these tasks may run at once; 0: no limit
 	Tasks   []Spec
 
-	onlyPeer string // SubmitTo.Peer, or ""
+	onlyPeer string // set by the op SubmitTo: the only peer that may run the tasks; "": any peer
 }
 
 func (o *Submit) fields(f *fields) {
@@ -71,9 +71,10 @@ func (o *Submit) apply(m *machine) (Result, error) {
 		return Result{}, overLimit("task submit", TasksMax, "tasks that have not ended")
 	}
 	b := Batch{Key: o.Key, AtOnce: o.AtOnce}
-	// A task that reuses a cached result ends at once, but only after the loop. m.end takes a number from the same
-	// counter as the ids (m.token), so calling it inside the loop would leave a gap in the ids.
-	var done []Task
+	// A task that reuses the cached result of an earlier task never runs, and is ended by this op. Such tasks are
+	// collected here, and ended after all ids have been given out. Ending a task draws a number from the counter that
+	// also yields the ids (m.token), so doing it earlier would leave a gap in the ids.
+	var reused []Task
 	for i := range o.Tasks {
 		t := Task{ID: m.token(), Owner: o.Owner, Spec: o.Tasks[i], Submitted: m.c.Time, OnlyPeer: o.onlyPeer}
 		if b.First == 0 {
@@ -83,7 +84,7 @@ func (o *Submit) apply(m *machine) (Result, error) {
 		b.Stored++
 		b.Size++
 		if m.reuseResult(s, &t) {
-			done = append(done, t)
+			reused = append(reused, t)
 			continue
 		}
 		s.Pending++
@@ -102,16 +103,16 @@ func (o *Submit) apply(m *machine) (Result, error) {
 	if b.Key != "" {
 		m.save(key(keySubmitted, b.Key), &b)
 	}
-	for i := range done {
-		m.end(s, &done[i], TaskDone)
+	for i := range reused {
+		m.end(s, &reused[i], TaskDone)
 	}
 	m.saveSchedule(s)
 	m.topic(TopicTasks)
 	return Result{ID: b.First, Count: int64(b.Size)}, nil
 }
 
-// SubmitTo is like Submit, but only Peer may run the tasks. If Peer is lost while it runs one of them, any peer may run
-// that task.
+// SubmitTo is like Submit, but only the peer named in the field Peer may run the tasks. If that peer's session ends
+// while it runs one of the tasks, for example because the peer dies, any other peer may take that task.
 type SubmitTo struct {
 	Submit
 	Peer string
@@ -157,8 +158,8 @@ func (m *machine) checkClaims(specs []Spec) error {
 	return nil
 }
 
-// awaitDependencies makes t wait for the tasks in t.After that have not succeeded yet. The error is fault.Refused if
-// one of them has failed or was cancelled.
+// awaitDependencies records that t must wait for the unfinished tasks in t.After (dfsctl run --after). The error is
+// fault.Refused if a task in t.After has already failed or was cancelled.
 func (m *machine) awaitDependencies(t *Task) error {
 	slices.Sort(t.After)
 	t.After = slices.Compact(t.After)
@@ -178,8 +179,8 @@ func (m *machine) awaitDependencies(t *Task) error {
 	return nil
 }
 
-// admitTask makes t ready. But if t's array already has as many active tasks as it may run at once, t waits until one
-// of them ends.
+// admitTask makes t ready, so that a peer can take it. But b, the tasks that were submitted together with t, may have a
+// limit on how many of them run at once. If that limit is reached, t waits until one of these tasks ends.
 func (m *machine) admitTask(s *Schedule, b *Batch, t *Task) {
 	if b.AtOnce > 0 && b.Active >= b.AtOnce {
 		t.Waits = ForArray
@@ -190,7 +191,7 @@ func (m *machine) admitTask(s *Schedule, b *Batch, t *Task) {
 	m.makeReady(s, t)
 }
 
-// task returns an existing task. Otherwise the error is of kind fault.NotExist.
+// task loads the task with this id. If there is no such task, the error is of kind fault.NotExist.
 func (m *machine) task(id uint64) (t Task, err error) {
 	if !m.load(key(keyTask, id), &t) {
 		return t, fault.New("task", fault.NotExist, "%d", id)

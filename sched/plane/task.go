@@ -9,19 +9,24 @@ import (
 	"dfs/cluster/fault"
 )
 
-// Keys of tasks:
+// The records for tasks in the key-value store. The left column shows the parts of each key; 03 is the byte
+// state.TagPlane. A batch is the set of tasks that one Submit op has created, and is named by the id of its first task.
 //
 //	03 'T' id                       task
-//	03 'G' first                    batch: the tasks of one submission; first is the id of its first task
-//	03 'B' first                    program of a batch; command lines and confidential tasks have none
-//	03 'R' order kind 00 rank id    index of ready tasks; kind is the runtime, or @ and the only allowed peer
+//	03 'G' batch                    the batch's limit and counts (type Batch)
+//	03 'B' batch                    program of a batch; command lines and confidential tasks have none
+//	03 'R' order kind 00 rank id    ready task (type Ready); see below
 //	03 'U' id                       running attempt
-//	03 'P' batch id                 task of an array that waits for its turn
+//	03 'P' batch id                 task that waits because too many tasks of its batch are active
 //	03 'A' id dependent             the task "dependent" waits for the end of task id (--after)
-//	03 'E' end id                   ended task, oldest first
+//	03 'E' end id                   ended task; "end" numbers the tasks in the order in which they ended
 //	03 'Y' key                      idempotency key: the batch that was submitted with it
 //	03 'C' id                       checkpoint, from which the task resumes
 //	03 'S'                          the discipline, and the counts of tasks
+//
+// In the key of a ready task, "rank" is the task's position under the scheduling discipline, and "order" is a number
+// that grows whenever the discipline is changed. "kind" is the task's runtime. For a task that only one peer may run,
+// "kind" is "@" followed by that peer's name.
 const (
 	keyTask       = 'T'
 	keyBatch      = 'G'
@@ -36,7 +41,7 @@ const (
 	keySchedule   = 'S'
 )
 
-// TopicTasks is the topic of ready and running tasks.
+// TopicTasks is the topic that an op reports when it changes the list of ready tasks or the list of running attempts.
 const TopicTasks = "t"
 
 // TopicTask returns the topic of a task.
@@ -45,7 +50,7 @@ func TopicTask(id uint64) string { return TopicTasks + strconv.FormatUint(id, 10
 // TaskState is the state of a task.
 type TaskState uint8
 
-// The states of tasks. Waits says what a pending task waits for.
+// The states of tasks. For a pending task, the field Task.Waits says why it does not run yet.
 const (
 	TaskPending TaskState = iota
 	TaskRunning
@@ -69,57 +74,60 @@ func (s TaskState) Ended() bool { return s >= TaskDone }
 // WaitReason is the reason why a pending task does not run.
 type WaitReason uint8
 
-// The reasons.
+// A pending task waits:
 const (
 	ForPeer       WaitReason = iota // for a peer to take it: the task is ready
 	ForBackoff                      // for the end of the pause after a failed attempt
-	ForDependency                   // for the end of the tasks in its After
-	ForArray                        // for the end of another task of its array, which is at its limit (Batch.AtOnce)
+	ForDependency                   // for the success of the tasks in Spec.After
+	ForArray                        // for another task of its batch to end: only Batch.AtOnce may be active
 )
 
-// Spec describes what a task does. The program is not part of it, but is stored once for the whole Batch. For a
-// confidential task, the log has only the fields Home, Private, Priority, Retries, Once and After. The other fields are
-// stored on the peer Home.
+// Spec describes what a task does. The program itself is stored separately, once for all tasks that were submitted
+// together.
 //
-// That peer stores a Spec and an Ending as JSON (worker.Secret), so the names of their fields must not change.
+// A confidential task keeps its details out of the log. Its Spec in the log has only the fields Home, Private,
+// Priority, Retries, Once and After. The peer that submitted the task stores the full Spec, and later the Ending, in a
+// local JSON file (worker.Secret). Because of these files, the field names of Spec and Ending must not change.
 type Spec struct {
-	Name     string   // of the program, for people
+	Name     string   // the program's name, as shown to users
 	Runtime  string   // auto, starlark, native, wasm
-	Function string   // of the program
-	Args     []byte   // of the function: a JSON array
-	Command  []string // a command line; with a program, its arguments
+	Function string   // the function of the program to call; "": run the whole program
+	Args     []byte   // the arguments for Function, as a JSON array
+	Command  []string // the command line to run; if a program was submitted, that program's arguments
 	Dir      string   // working directory: a path on the drive, or ""
 	Mount    string   // the submitter's mount point; the program finds the drive at the same path
-	Out      string   // directory on the drive that gets the files of DFS_OUT after a success
+	Out      string   // directory on the drive; after a success, the files written to $DFS_OUT are moved into it
 	Reads    []string // directories on the drive that contain the inputs
 	Env      []string
 
 	Priority int64  // higher first
-	Estimate int64  // expected nanoseconds; 0: the time of similar earlier tasks
+	Estimate int64  // expected run time in nanoseconds; 0: estimate it from similar earlier tasks
 	Retries  uint64 // further attempts after a failure
-	Timeout  int64  // nanoseconds; 0 the default
-	CPU      int64  // CPU time of all its processes in nanoseconds; 0 the default
-	Memory   int64  // bytes; 0 the default
-	Output   int64  // bytes; 0 the default
+	Timeout  int64  // limit on the run time, in nanoseconds; 0: the default
+	CPU      int64  // limit on the CPU time of all the task's processes, in nanoseconds; 0: the default
+	Memory   int64  // limit on memory, in bytes; 0: the default
+	Output   int64  // limit on output, in bytes; 0: the default
 	Network  bool
-	Fed      bool   // its submitter sends its standard input while it runs
-	Columns  uint64 // of its terminal; 0: it has none
+	Fed      bool   // the submitter sends standard input to the running task
+	Columns  uint64 // width of the task's terminal; 0: the task has no terminal
 	Rows     uint64
-	Once     bool // no second attempt if the peer of the first is lost
+	Once     bool // if the peer that runs the task is lost, fail instead of running the task again
 
 	Input uint64       // number of blocks of the input files
-	Near  []PeerBlocks // the peers that held most of these blocks at submission
+	Near  []PeerBlocks // the peers that stored most of the input's blocks when the task was submitted
 
-	Home    string // the peer where it was submitted
-	Private string // for a confidential task: the name of its secret on peer Home
-	After   []uint64
-	Claims  []Amount // claims of the bank's resources while it runs
-	Index   uint64   // index in its array
-	Parent  uint64   // the process that spawned it; 0: none
-	// Same is the key in the cache of results: a digest of all that the result depends on. Empty: always run the task.
+	Home    string   // the peer on which the task was submitted
+	Private string   // for a confidential task, the name of its JSON file on the submitting peer; else ""
+	After   []uint64 // tasks that must succeed before this task starts
+	Claims  []Amount // resources of the bank that the task holds while it runs
+	Index   uint64   // the task's index, if it was submitted with --array
+	Parent  uint64   // the process that submitted the task, in the cluster's process table; 0: none
+	// The field Same is the task's key in the cache of results: a digest of the program, its arguments and its inputs.
+	// A task may reuse the result of an earlier task with the same digest, instead of running. If the field is empty,
+	// the task always runs.
 	Same    []byte
-	Certain bool     // --cached: the submitter promises that Same covers everything
-	Like    []uint64 // hashes for finding the times of similar tasks, the most specific first
+	Certain bool     // --cached: the submitter promises that the result depends only on what is in the digest
+	Like    []uint64 // keys under which the run times of similar tasks are stored, the most specific first
 }
 
 func (s *Spec) fields(f *fields) {
@@ -158,7 +166,7 @@ func (s *Spec) fields(f *fields) {
 	peerBlocksList(f, &s.Near)
 }
 
-// check returns the errors that do not depend on the state.
+// check returns an error if s is invalid. It makes only the checks that need no access to the replicated state.
 func (s *Spec) check() error {
 	for _, v := range []int64{s.Estimate, s.Timeout, s.CPU, s.Memory, s.Output} {
 		if v < 0 {
@@ -206,19 +214,19 @@ func (s *Spec) check() error {
 	return checkName("task", s.Name)
 }
 
-// Runtimes has the names of the runtimes. With auto, the peer that takes a task chooses.
+// Runtimes has the names of the runtimes. "auto" lets the peer that runs the task choose one of the others.
 var Runtimes = []string{"auto", "starlark", "native", "wasm"}
 
-// Ending says how an attempt ended. For a confidential task the log only knows whether it succeeded: ExitCode is 0 or
-// 1.
+// Ending says how an attempt ended. For a confidential task, the Ending in the log tells only whether the attempt
+// succeeded (ExitCode is 0 or 1) and how long it ran.
 type Ending struct {
 	Cause    string // exited, timed out and so on
 	ExitCode int64
-	Result   []byte // JSON
-	Error    string // for people
+	Result   []byte // the return value of Spec.Function, as JSON
+	Error    string // a message for users
 	Used     int64  // nanoseconds of CPU time
-	Peak     int64  // bytes of memory
-	Ran      int64  // nanoseconds from begin to end, by the clock of its peer
+	Peak     int64  // the most memory in use, in bytes
+	Ran      int64  // run time in nanoseconds, by the clock of the peer that ran the attempt
 
 	Repeatable bool // the result depends only on program and arguments, and the attempt had no other effect
 }
@@ -240,35 +248,36 @@ const Exited = "exited"
 // OK reports whether the attempt succeeded.
 func (e *Ending) OK() bool { return e.Cause == Exited && e.ExitCode == 0 }
 
-// Task is a program to run, with its state. Times are UTC nanoseconds by the clock of the peer that proposed the op.
+// Task is a program to run, with its state. The times of its submission, start and end are UTC nanoseconds. Each comes
+// from the clock of the peer that proposed the corresponding op.
 type Task struct {
 	ID    uint64
-	Batch uint64 // the first task of its submission
+	Batch uint64 // id of the first task that the same Submit op created
 	Owner string // the user who submitted it
 	Spec
 	State TaskState
 	Waits WaitReason
 
 	Attempt    uint64 // number of attempts so far
-	Failures   uint64 // failed attempts since the submission or the last retry
+	Failures   uint64 // failed attempts since the Submit op or the last Retry op
 	Lost       uint64 // attempts whose peer was lost
 	Token      uint64 // fencing token of the running attempt
-	Session    uint64 // of the peer that runs it
+	Session    uint64 // the session of the sidecar that runs the task
 	Peer       string // the peer that runs it, or ran it last
 	Why        string // why that peer was chosen
 	Cancelled  bool   // a user has cancelled it; its peer must stop the program
 	Stopped    bool   // it got the signal STOP; its peer must freeze the program
-	Moving     bool   // the attempt must end, so that the task continues on OnlyPeer
+	Moving     bool   // after a Move op: the running attempt must stop, so that OnlyPeer can take the task
 	OnlyPeer   string // the only peer that may run it; "": any
-	PID        uint64 // process of the running or last attempt; 0: none
-	ResultFrom uint64 // the task whose result was reused, and from which Peer and Attempt are copied; 0: none
+	PID        uint64 // id of the newest attempt in the cluster's process table; 0: none
+	ResultFrom uint64 // if not 0, the task never ran: its result, Peer and Attempt are copied from this task id
 
-	Expected                  int64 // expected nanoseconds when it last became ready; 0: unknown
+	Expected                  int64 // run time in nanoseconds, as estimated when the task became ready; 0: unknown
 	Submitted, Started, Ended int64
 	Ending
 
-	order uint64 // Schedule.order when the task became ready
-	rank  uint64
+	order uint64 // part of the task's key among the ready tasks: the version of the discipline (Schedule.order)
+	rank  uint64 // part of the same key: tasks with a lower rank run first
 	end   uint64 // sequence number among ended tasks
 }
 
@@ -296,14 +305,14 @@ func (t *Task) fields(f *fields) {
 	t.Ending.fields(f)
 }
 
-// Batch has the tasks of one submission.
+// Batch describes the tasks that one Submit op has created: a single task, or all tasks of an array (--array).
 type Batch struct {
 	First  uint64
 	Key    string // idempotency key
-	AtOnce uint64 // limit on active tasks; 0: none
-	Active uint64 // tasks that are ready, run, or pause before a retry
-	Stored uint64 // tasks whose records are still stored
-	Size   uint64 // submitted tasks
+	AtOnce uint64 // upper limit for the field Active; 0: no limit
+	Active uint64 // number of tasks that are ready, running, or pausing before another attempt
+	Stored uint64 // number of tasks whose records are still stored
+	Size   uint64 // number of submitted tasks
 }
 
 func (b *Batch) fields(f *fields) {
@@ -321,10 +330,10 @@ type Ready struct {
 	Runtime  string
 	Memory   int64
 	Estimate int64
-	OnlyPeer string // the only peer that may run it, because it is confidential or was moved there; "": any
+	OnlyPeer string // the only peer that may run the task, such as the submitter of a confidential task; "": any
 	Claims   []Amount
-	Input    uint64       // number of blocks that it reads
-	Near     []PeerBlocks // peers that hold most of them
+	Input    uint64       // number of blocks of the input files
+	Near     []PeerBlocks // the peers that store most of the input's blocks
 	Terminal bool         // it has a terminal
 
 	sortKey []byte // its position among all ready tasks
@@ -342,8 +351,8 @@ func (r *Ready) fields(f *fields) {
 	f.bool(&r.Terminal)
 }
 
-// OnDrive reports whether a task needs a peer that has mounted the drive. It is false for a confidential task, whose
-// paths are not in the log.
+// OnDrive reports whether a task needs a peer that has mounted the drive. The Spec of a confidential task has no paths
+// in the log, so OnDrive returns false for that Spec.
 func (s *Spec) OnDrive() bool { return s.Dir+s.Out != "" || len(s.Reads) > 0 }
 
 // HasTerminal reports whether a task has a terminal. Such a task mostly waits for keystrokes, so it takes no CPU slot.
@@ -361,12 +370,12 @@ func (t *Task) runsOn(peer string) bool { return t.onlyPeer() == "" || t.onlyPee
 
 // Attempt is a running attempt.
 type Attempt struct {
-	ID        uint64 // of the task
+	ID        uint64 // the task's id
 	Token     uint64
 	Session   uint64
 	Peer      string
-	Cancelled bool
-	Stopped   bool
+	Cancelled bool // the peer must stop the program, because the task was cancelled or is moving to another peer
+	Stopped   bool // the peer must freeze the program, because the task got the signal STOP
 	Terminal  bool // it has a terminal
 }
 

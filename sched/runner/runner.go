@@ -14,11 +14,13 @@ import (
 	"dfs/sched/runner/wasm"
 )
 
-// workerEntry is the first argument of this binary when it runs as a worker.
+// workerEntry is the first argument of this binary when it is started as a worker: a child process that interprets
+// Starlark and wasm programs.
 const workerEntry = "@worker"
 
-// Main never returns if this process was started as a worker. Otherwise it returns at once. Every program or test that
-// uses a Runner must call Main first. (Sandboxes start in the init function of package jail.)
+// Main checks whether a Runner has started this process as a worker. If so, Main does the worker's job and then exits
+// the process. Otherwise it returns at once. Every program or test that uses a Runner must call Main first. (A process
+// that is started as a sandbox never reaches Main: the init function of package jail takes it over.)
 func Main() {
 	if len(os.Args) > 1 && os.Args[1] == workerEntry {
 		os.Exit(child.Main())
@@ -27,10 +29,10 @@ func Main() {
 
 // Options tune a Runner. The zero value works.
 type Options struct {
-	Binary string       // a binary that calls Main; default the running one
-	Limits Limits       // defaults for jobs; each has a default in DefaultLimits
-	Warm   int          // workers that are started in advance, default 2, -1 for none; each takes about 15 MB
-	Weaker bool         // run commands also if this machine lacks a layer of the sandbox
+	Binary string       // the executable for workers and sandboxes, which must call Main; default: this one
+	Limits Limits       // used where a job sets no limit; zero fields are taken from DefaultLimits
+	Warm   int          // number of workers to start in advance, about 15 MB each; default 2; -1: none
+	Weaker bool         // run commands even if this machine lacks a layer of isolation, such as cgroups
 	Log    *slog.Logger // default none
 }
 
@@ -38,17 +40,17 @@ type Options struct {
 type Runner struct {
 	o         Options
 	abilities []Ability
-	python    string // "": there is none
+	python    string // path of python3; "" if it is not installed
 	pool      *pool
 
 	mu      sync.Mutex
 	closed  bool
 	running map[string]*Process
-	ended   sync.WaitGroup // counts running
+	ended   sync.WaitGroup // has one count for each running attempt
 }
 
-// New finds out which runtimes work on this machine. For that it runs one command in a sandbox. The caller must also
-// call Run, which starts workers in advance and ends them.
+// New returns a Runner. It finds out which runtimes work on this machine, and runs a trial command in a sandbox for
+// that purpose. The caller must also call Run.
 func New(o Options) (*Runner, error) {
 	switch {
 	case o.Binary != "":
@@ -80,7 +82,8 @@ func New(o Options) (*Runner, error) {
 	return r, nil
 }
 
-// Run starts workers in advance until ctx ends. Then it ends every process, and returns when none is left.
+// Run keeps idle workers ready for new jobs, until ctx ends. Then it kills all running attempts and all workers, and
+// returns when they are gone.
 func (r *Runner) Run(ctx context.Context) error {
 	r.pool.run(ctx)
 	r.mu.Lock()
@@ -98,7 +101,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	return nil
 }
 
-// Abilities returns the runtimes of this machine.
+// Abilities lists all runtimes, and says for each what this machine lacks to run it, if anything.
 func (r *Runner) Abilities() []Ability { return r.abilities }
 
 func (r *Runner) missing(runtime string) string {
@@ -110,9 +113,12 @@ func (r *Runner) missing(runtime string) string {
 	return "there is no runtime " + runtime
 }
 
-// Start starts an attempt. The attempt ends when its program exits, at a limit, by Kill, or when ctx ends. The error is
-// fault.Invalid if no machine can run the job, and fault.Unsupported if this machine cannot. It is fault.Exist if an
-// attempt with this id is running, and fault.Closed after the end of Run.
+// Start starts an attempt, and returns without waiting for its end. The attempt ends when its program exits or exceeds
+// a limit, when Process.Kill is called, or when ctx ends.
+//
+// The error is fault.Invalid if no machine could run the job, and fault.Unsupported if this machine lacks something
+// that the job needs. It is fault.Exist if an attempt with the same id is running, and fault.Closed once Run has shut
+// down.
 func (r *Runner) Start(ctx context.Context, j Job) (*Process, error) {
 	j.Weaker = j.Weaker || r.o.Weaker
 	j, err := j.complete(r.o.Limits)
@@ -134,7 +140,7 @@ func (r *Runner) Start(ctx context.Context, j Job) (*Process, error) {
 	}
 	r.running[j.ID] = p
 	r.ended.Add(1)
-	go func() { // it ends with the attempt, and Run waits for it
+	go func() { // this goroutine ends with the attempt; at shutdown, Run waits for it
 		defer r.ended.Done()
 		out := p.run(begin)
 		r.mu.Lock()
@@ -148,7 +154,8 @@ func (r *Runner) Start(ctx context.Context, j Job) (*Process, error) {
 // engine runs the program of p to its end.
 type engine func(p *Process) Outcome
 
-// begin chooses the runtime for j. It returns an error if this machine lacks that runtime.
+// begin chooses the runtime for j, and returns the function that will run the program. It starts nothing. It returns an
+// error if this machine lacks that runtime.
 func (r *Runner) begin(j Job) (engine, error) {
 	name, run := j.Runtime, r.auto
 	switch j.Runtime {

@@ -11,17 +11,18 @@ import (
 	"dfs/sched/plane"
 )
 
-// attempt is one run of a task on this peer. It is kept until the log has recorded its end.
+// attempt is one run of a task on this peer. The worker keeps it until the program has ended and the replicated state
+// no longer lists the attempt.
 type attempt struct {
 	plane.Attempt
-	cancel    context.CancelFunc // ends the program
-	abandon   context.CancelFunc // ends the program without telling the log
-	reporting atomic.Bool        // the program has ended, and its end is being proposed
-	done      chan struct{}      // closed when the end is in the log, or the attempt was abandoned
+	cancel    context.CancelFunc // kills the program; a Finish op still reports the end
+	abandon   context.CancelFunc // kills the program, and prevents the Finish op
+	reporting atomic.Bool        // the program has ended, and the Finish op is being proposed
+	done      chan struct{}      // closed when the attempt's goroutine has ended, with or without a Finish op
 
 	// guarded by the worker's mu
 	proc     Process        // set once the program has started
-	ending   bool           // the attempt was told to end
+	ending   bool           // the worker has decided to stop the program, for example after a cancellation
 	giveBack bool           // the worker shuts down or the peer is drained, so another peer should run the task
 	grace    *time.Duration // between TERM and KILL; nil: the task's own setting
 }
@@ -38,10 +39,10 @@ func (a *attempt) isDone() bool {
 // reconcile compares the attempts that run on this machine with the list of attempts in the replicated state. It starts
 // the listed attempts of this peer's session, stops the cancelled ones, and kills attempts that are not listed.
 //
-// If fresh is false, the list comes from the local replica, and may be too old to contain an attempt that has just
-// started. In that case reconcile kills nothing. It returns false if it finds an unlisted attempt, and the caller must
-// call it again with a fresh list.
-func (w *Worker) reconcile(ctx context.Context, listed []plane.Attempt, fresh bool) bool {
+// If upToDate is false, the list may be too old to contain an attempt that has just started, so killing an unlisted
+// attempt could be a mistake. In that case reconcile returns false instead of killing, and the caller must call it
+// again with an up-to-date list. In all other cases reconcile returns true.
+func (w *Worker) reconcile(ctx context.Context, listed []plane.Attempt, upToDate bool) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	known := map[uint64]bool{}
@@ -60,11 +61,11 @@ func (w *Worker) reconcile(ctx context.Context, listed []plane.Attempt, fresh bo
 	}
 	for token, a := range w.attempts {
 		switch {
-		case known[token], a.reporting.Load() && !a.isDone():
+		case known[token], a.reporting.Load() && !a.isDone(): // listed, or just reporting its end: leave it alone
 		case a.isDone():
 			delete(w.attempts, token)
 			w.lastActive = w.clock()
-		case !fresh:
+		case !upToDate:
 			return false
 		default:
 			a.abandon()
@@ -75,7 +76,9 @@ func (w *Worker) reconcile(ctx context.Context, listed []plane.Attempt, fresh bo
 
 func (w *Worker) beginLocked(ctx context.Context, x plane.Attempt) {
 	a := &attempt{Attempt: x, done: make(chan struct{})}
-	ctx, a.abandon = context.WithCancel(context.WithoutCancel(ctx)) // the attempt outlives ctx; Run ends it at shutdown
+	// The end of the worker's context must not kill the program at once: at shutdown, Worker.Run sends it SIGTERM
+	// first.
+	ctx, a.abandon = context.WithCancel(context.WithoutCancel(ctx))
 	program, cancel := context.WithCancel(ctx)
 	a.cancel = cancel
 	w.attempts[x.Token] = a
@@ -85,7 +88,10 @@ func (w *Worker) beginLocked(ctx context.Context, x plane.Attempt) {
 		defer a.abandon()
 		op := w.run(program, a)
 		if w.givesBack(a) && !op.OK() {
-			return // do not report a failure: closing the session makes the task ready for other peers
+			// The worker has stopped the program itself, for a shutdown or a drain, so a Finish op would wrongly report
+			// a failure. The worker will close its session instead. That ends the attempt, and lets other peers take
+			// the task.
+			return
 		}
 		a.reporting.Store(true)
 		w.finish(ctx, op)
@@ -122,7 +128,9 @@ func (w *Worker) run(ctx context.Context, a *attempt) *plane.Finish {
 	}
 	defer w.turns.leave(j.ID)
 	if turn.gaveUp {
-		w.recordDuration(giveBackAfter) // raises the average, so that fewer tasks are taken in advance
+		// No slot became free in time, so the task goes back to the cluster. This peer has taken too many tasks in
+		// advance. Recording a long duration raises the average run time, which makes the peer take fewer.
+		w.recordDuration(giveBackAfter)
 		op.GiveBack = true
 		return op
 	}
@@ -136,20 +144,23 @@ func (w *Worker) run(ctx context.Context, a *attempt) *plane.Finish {
 	if err := w.prepareOutDir(&j, a.Token); err != nil {
 		return w.redact(private, refused(op, fault.Wrap(w.o.Daemon.Self(), err)))
 	}
-	w.awaitSession(ctx, a.Session) // returns false only if ctx has ended, which kills the program anyway
+	// If the session is about to expire, another peer may soon take the task, so wait for a renewal before starting the
+	// program. The wait fails only if ctx has ended. That needs no check, because Start kills a program whose context
+	// has ended.
+	w.awaitSession(ctx, a.Session)
 	began := w.clock()
 	p, err := w.o.Launcher.Start(ctx, j)
 	if err != nil {
 		return w.redact(private, refused(op, fault.Wrap(w.o.Daemon.Self(), err)))
 	}
 	turn.started(p)
-	orders, _ := j.Task.RunOptions()
+	options, _ := j.Task.RunOptions()
 	w.mu.Lock()
-	if a.grace == nil && orders.Grace != 0 {
-		a.grace = &orders.Grace
+	if a.grace == nil && options.Grace != 0 {
+		a.grace = &options.Grace
 	}
 	a.proc = p
-	if a.ending { // the attempt was told to end while the program started
+	if a.ending { // a request to stop came while Start was running, when there was no process to signal yet
 		w.stopLocked(a)
 	}
 	w.mu.Unlock()
@@ -185,7 +196,7 @@ func (w *Worker) readTask(ctx context.Context, id uint64) (plane.Reply, error) {
 	}
 }
 
-const refusedCause = "refused" // of an attempt whose program never started
+const refusedCause = "refused" // the value of Ending.Cause for an attempt whose program never started
 
 // refused fills op with the result of an attempt whose program could not start.
 func refused(op *plane.Finish, err error) *plane.Finish {
@@ -196,8 +207,8 @@ func refused(op *plane.Finish, err error) *plane.Finish {
 
 func truncate(s string, limit int) string { return s[:min(len(s), limit)] }
 
-// finish proposes op. It retries until the log has accepted op, or ctx ends. It also gives up if the log refuses op as
-// stale, which means that the task has been taken away from this attempt.
+// finish proposes op, and retries until the op is applied or ctx ends. One error is final: fault.Stale means that op
+// has an old fencing token, because the state no longer lists this attempt. The attempt's result is then discarded.
 func (w *Worker) finish(ctx context.Context, op *plane.Finish) {
 	op.Error = truncate(op.Error, plane.ErrorMax)
 	if len(op.Result) > plane.ResultMax {
@@ -223,8 +234,9 @@ func (w *Worker) finish(ctx context.Context, op *plane.Finish) {
 	}
 }
 
-// cpuTime returns the CPU time of the running attempts. It leaves out tasks with a terminal: they use no slot, so their
-// CPU time is reported as other load of the machine.
+// cpuTime returns the CPU time that the running attempts have used. The caller subtracts it from the machine's CPU
+// time, to find the load that does not come from tasks. Tasks with a terminal are left out of the sum. They occupy no
+// slot, so the only way for other peers to see their load is as part of that remaining load.
 func (w *Worker) cpuTime() (sum time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

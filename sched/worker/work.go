@@ -22,7 +22,8 @@ func signal(c chan struct{}) {
 	}
 }
 
-// requestStepIn calls requestStep after d, unless an earlier call is scheduled already. Only the work loop may call it.
+// requestStepIn makes sure that the work loop is woken after the duration d at the latest. If a wake-up is already
+// scheduled for an earlier time, that wake-up is enough. Only the work loop may call requestStepIn.
 func (w *Worker) requestStepIn(d time.Duration) {
 	if at := w.clock() + d; w.stepTimer == nil || at < w.stepAt {
 		if w.stepTimer != nil {
@@ -35,13 +36,13 @@ func (w *Worker) requestStepIn(d time.Duration) {
 // watchTasks wakes the work loop whenever tasks have changed.
 func (w *Worker) watchTasks(ctx context.Context) {
 	for ctx.Err() == nil {
-		_ = w.o.Daemon.Follow(ctx, func(topics []string) { // Follow is called again after any error
+		_ = w.o.Daemon.Follow(ctx, func(topics []string) { // after an error, the loop subscribes again
 			for _, t := range topics {
 				if t == plane.TopicTasks {
 					signal(w.tasksChanged)
 				}
 			}
-			if topics == nil {
+			if topics == nil { // anything may have changed
 				signal(w.tasksChanged)
 			}
 		})
@@ -49,8 +50,8 @@ func (w *Worker) watchTasks(ctx context.Context) {
 	}
 }
 
-// work calls step whenever the list of tasks changes. It also calls step every second, because the loads of peers
-// change without a change of the list.
+// work is the work loop. It calls w.step whenever the list of tasks changes, or requestStep asks for it. It also calls
+// w.step every second, because a change in the peers' loads can change which peer should take a task.
 func (w *Worker) work(ctx context.Context) {
 	for !w.closeOldSessions(ctx) {
 		if ctx.Err() != nil {
@@ -80,8 +81,9 @@ func (w *Worker) work(ctx context.Context) {
 	}
 }
 
-// awaitRoom pauses the work loop while this peer has no room for more tasks. The pause ends when an attempt of this
-// peer ends. It lasts at most pauseWhenFull, so that cancellations of this peer's tasks are noticed soon.
+// awaitRoom pauses the work loop while this peer has no room for more tasks, because steps could take nothing then. The
+// pause ends when a step is requested, which happens when an attempt of this peer ends. The pause lasts at most 25 ms
+// (pauseWhenFull), because only a step notices that a running task was cancelled.
 func (w *Worker) awaitRoom(ctx context.Context) {
 	over := time.NewTimer(pauseWhenFull)
 	defer over.Stop()
@@ -101,15 +103,16 @@ func (w *Worker) reportCapacity(ctx context.Context) {
 	if w.o.Mount() == "" {
 		runtimes |= plane.Unmounted
 	}
-	_ = w.o.Daemon.ReportCapacity(bound, plane.Report{ // after an error, the next report follows within a second
+	_ = w.o.Daemon.ReportCapacity(bound, plane.Report{ // no retry: the next report follows in a second
 		Slots: uint64(w.o.Slots), Capacity: w.capacity(), OtherLoad: w.meter.otherLoad(w.cpuTime()),
 		Memory: memoryFree(), Runtimes: runtimes, Gate: w.o.Gate(),
 	})
 }
 
-// capacity returns how many tasks this peer accepts at one time. Normally that is one task for each slot. But with very
-// short tasks, a slot would be idle during each Take. So each slot also gets a few tasks in advance: as many tasks of
-// average duration as fit into prefetchFor, and at most prefetchMax.
+// capacity returns how many tasks this peer accepts at one time. Normally that is one task for each slot. But after
+// each task, a slot would be idle while the Take op for the next task goes through the log. With very short tasks that
+// wastes much of the time. So the peer takes some tasks in advance: for each slot, as many tasks of average duration as
+// fit into 100 ms (prefetchFor), and at most prefetchMax.
 func (w *Worker) capacity() uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -120,16 +123,18 @@ func (w *Worker) capacity() uint64 {
 	return uint64(w.o.Slots * (1 + ahead))
 }
 
-// recordDuration adds the duration of an attempt to the moving average that capacity uses.
+// recordDuration adds the duration of an attempt to the moving average, which decides how many tasks this peer takes in
+// advance.
 func (w *Worker) recordDuration(d time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.meanDuration += (max(d, time.Millisecond) - w.meanDuration) / 4
 }
 
-// step starts and ends attempts to match the replicated state. Then it takes the tasks that the plan gives to this
-// peer. If fresh is true, step reads the state with a quorum. Otherwise it reads the local replica, which may lag.
-func (w *Worker) step(ctx context.Context, fresh bool) error {
+// step is one round of the work loop. It starts and ends attempts to match the replicated state. Then it takes the
+// tasks that are assigned to this peer. If upToDate is true, step first catches up with the leader, which needs a
+// quorum. Otherwise it reads this peer's copy of the state as it is, although that copy may lag.
+func (w *Worker) step(ctx context.Context, upToDate bool) error {
 	w.full = false
 	if w.stepTimer != nil {
 		w.stepTimer.Stop()
@@ -137,31 +142,33 @@ func (w *Worker) step(ctx context.Context, fresh bool) error {
 	}
 	bound, cancel := context.WithTimeout(ctx, opWithin)
 	defer cancel()
-	r, _, err := w.o.Daemon.Ask(bound, plane.Ask{What: plane.AskWork}, fresh)
+	r, _, err := w.o.Daemon.Ask(bound, plane.Ask{What: plane.AskWork}, upToDate)
 	if err != nil {
 		return err
 	}
 	if err := w.turns.setDiscipline(r.Schedule); err != nil {
 		return err
 	}
-	if !w.reconcile(ctx, r.Attempts, fresh) {
-		return w.step(ctx, true) // an attempt is not listed: read with a quorum before killing it
+	if !w.reconcile(ctx, r.Attempts, upToDate) {
+		// An attempt runs on this machine, but is missing from the state that was read. That state may be old, so
+		// repeat the step with an up-to-date state before killing the attempt.
+		return w.step(ctx, true)
 	}
 	self := w.o.Daemon.Self()
 	if w.endIfDrained(ctx, slices.ContainsFunc(r.Reports,
 		func(x plane.Report) bool { return x.Peer == self && x.Draining() })) {
 		return nil
 	}
-	mine, idle := w.plan(r, self)
-	// AskWork normally lists only the first ready tasks. They may all need more memory than this peer has, while a
-	// later task would fit. So a peer that has room but gets no task reads the whole list, at most once in
-	// fullReadEvery.
-	if now := w.clock(); len(mine) > 0 || !r.More || !idle {
+	mine, hasRoom := w.plan(r, self)
+	// The answer above may list only the first ready tasks; r.More says so. These may all need more memory than this
+	// peer has, while a later task would fit. So if this peer has room but got no task, it asks for the whole list
+	// (Own: true). That is expensive, so it happens at most once in fullReadEvery.
+	if now := w.clock(); len(mine) > 0 || !r.More || !hasRoom {
 	} else if left := w.lastFullRead + fullReadEvery - now; left > 0 {
 		w.requestStepIn(left)
 	} else {
 		w.lastFullRead = now
-		if r, _, err = w.o.Daemon.Ask(bound, plane.Ask{What: plane.AskWork, Own: true}, fresh); err != nil {
+		if r, _, err = w.o.Daemon.Ask(bound, plane.Ask{What: plane.AskWork, Own: true}, upToDate); err != nil {
 			return err
 		}
 		mine, _ = w.plan(r, self)
@@ -181,9 +188,11 @@ func (w *Worker) step(ctx context.Context, fresh bool) error {
 	}
 	res, err := w.o.Daemon.Propose(bound, take)
 	if err != nil || slices.ContainsFunc(res.Tokens, func(t uint64) bool { return t != 0 }) {
-		w.requestStep() // the next step finds the taken tasks in the log, even if this answer was lost
+		// This peer has won a task, or may have won one if the answer was lost. Either way, the next step finds the new
+		// attempts in the state, and starts them.
+		w.requestStep()
 		if err == nil && w.isIdle() {
-			return w.step(ctx, false) // this peer is idle, so start the task now instead of in the next step
+			return w.step(ctx, false) // nothing runs here, so skip the pause between two steps
 		}
 	}
 	return err
@@ -196,10 +205,10 @@ func (w *Worker) isIdle() bool {
 	return len(w.attempts) == 0
 }
 
-// plan returns the tasks that this peer should take. These are the tasks that assign.Plan gives to this peer, and the
-// tasks that their planned peer has not taken in time. (That peer may be dead, or its own plan may differ.) idle
-// reports whether this peer still has room after these tasks.
-func (w *Worker) plan(r plane.Reply, self string) (mine []assign.Choice, idle bool) {
+// plan returns the tasks that this peer should take. First, these are the tasks that assign.Plan assigns to this peer.
+// Second, this peer steps in for tasks that were assigned to another peer, which has not taken them in time. (That peer
+// may be dead, or may have computed a different plan.) hasRoom reports whether this peer could accept even more tasks.
+func (w *Worker) plan(r plane.Reply, self string) (mine []assign.Choice, hasRoom bool) {
 	now := w.clock()
 	r.Work = w.needDrive.without(r.Work)
 	ready := map[uint64]plane.Ready{}

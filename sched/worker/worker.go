@@ -1,19 +1,20 @@
-// Package worker runs the tasks of one peer. It is part of the sidecar. It takes the tasks that assign.Plan gives to
+// Package worker runs the tasks of one peer. It is part of the sidecar. It takes the tasks that assign.Plan assigns to
 // this peer, runs them with a Launcher, stores their output, and reports how they ended.
 //
 // To take a task means to propose a plane.Take op. If the op succeeds, the replicated state lists an attempt for this
 // peer. An attempt is one run of a task. The attempt then waits for a slot, which is the right to use one CPU
 // (turns.go). When its program has ended, the worker proposes a plane.Finish op (attempt.go).
 //
-// The work loop (work.go) repeats one step. It compares the attempts that the state lists for this peer with the
-// attempts that run here. It starts the missing ones, and kills those that are no longer listed. Then it takes new
-// tasks. So failures need no special code. If the answer to a Take is lost, for example, the next step still finds the
-// attempt in the state.
+// The work loop (work.go) repeats one step. The step compares the attempts that the state lists for this peer with the
+// attempts that really run on this machine. It starts listed attempts that do not run yet, and kills running attempts
+// that are no longer listed. Then it takes new tasks. Because each step begins with this comparison, failures need no
+// special code. If the answer to a Take op is lost, for example, the next step still finds the attempt in the state.
 //
-// All attempts belong to one session (plane.Session), which the worker renews every second (session.go). After six
-// seconds without a renewal the session expires, and other peers may take its tasks. A task should never run on two
-// peers at once. So a worker that cannot renew its session freezes its programs after three seconds, and kills them
-// after six. A restarted sidecar closes the old session at once, because the programs died with the old sidecar.
+// All attempts of a worker belong to one session (plane.Session), which the worker renews every second (session.go).
+// After six seconds without a renewal the session expires, and other peers may take its tasks. A task should never run
+// on two peers at once. So a worker that cannot renew its session freezes its programs after three seconds, and kills
+// them after six. When a sidecar crashes, its programs die with it. The restarted sidecar therefore closes the old
+// session at once, so that the tasks can run again without waiting for the expiry.
 package worker
 
 import (
@@ -33,9 +34,9 @@ import (
 type Options struct {
 	Daemon   link.Daemon
 	Launcher Launcher
-	Dir      string        // a local directory for output and secrets
+	Dir      string        // a local directory for the tasks' output, and the details of confidential tasks
 	Slots    int           // number of tasks that run at once; default: one for each usable CPU
-	Gate     func() string // HOST:PORT of the JSON protocol, for reports; may be nil
+	Gate     func() string // HOST:PORT of this peer's JSON protocol, which is gossiped to others; may be nil
 	Mount    func() string // where the drive is mounted, "" if it is not; may be nil
 	Logger   *slog.Logger  // may be nil
 
@@ -47,8 +48,9 @@ type Options struct {
 type Launcher interface {
 	// Runtimes returns the runtimes that work here, with the names of plane.Runtimes.
 	Runtimes() []string
-	// Start starts an attempt. Cancelling ctx kills the attempt. No process of the attempt may be left when Wait
-	// returns. If Start returns an error, the task fails, and no other peer tries it.
+	// Start starts an attempt. Cancelling ctx kills the attempt. When Wait of the returned Process returns, all
+	// processes of the attempt must be gone. If Start returns an error, the task fails for good: it is not retried on
+	// any peer.
 	Start(ctx context.Context, j Job) (Process, error)
 }
 
@@ -58,8 +60,8 @@ type Process interface {
 	Freeze() error // returns once the attempt's processes have stopped
 	Thaw() error
 	CPU() time.Duration // CPU time so far
-	// Stop sends TERM to the program, and KILL after grace. It does not wait. A stopped attempt counts as failed, but
-	// keeps the program's exit code.
+	// Stop sends SIGTERM to the program, and SIGKILL when the grace period has passed. It does not wait. The attempt
+	// then counts as failed even if the program exits with 0, but Wait still reports the program's exit code.
 	Stop(grace time.Duration)
 }
 
@@ -69,8 +71,8 @@ type Signaler interface{ Signal(name string) error }
 // RuntimeReporter is a Process that may find out only after its start that this machine cannot run the program. For
 // example, a script is first tried as Starlark, and then turns out to need python3, which is not installed.
 type RuntimeReporter interface {
-	// LackedRuntime reports whether the program needed a missing runtime and has had no effect. Another machine may
-	// then run the task. Call LackedRuntime after Wait.
+	// LackedRuntime reports whether the program failed because this machine lacks a runtime, before the program had any
+	// effect. It is then safe to run the task on another machine. Call LackedRuntime after Wait.
 	LackedRuntime() bool
 }
 
@@ -79,7 +81,7 @@ type Job struct {
 	ID             string // identifies the attempt on this peer
 	Task           plane.Task
 	Program        []byte
-	Restored       []byte // the newest checkpoint of an earlier attempt, or nil
+	Restored       []byte // the newest checkpoint (data to resume from) that an earlier attempt saved, or nil
 	Mount          string // where the drive is mounted, or ""
 	Out            string // directory on the drive for this attempt's output files, or ""
 	Output         *Output
@@ -98,13 +100,13 @@ const (
 	opWithin      = 10 * time.Second
 	reportEvery   = time.Second
 	retryAfter    = 200 * time.Millisecond
-	stepEvery     = 5 * time.Millisecond   // shortest pause between two steps
-	pauseWhenFull = 25 * time.Millisecond  // additional pause between two steps while this peer has no room
-	prefetchFor   = 100 * time.Millisecond // each slot takes this much work in advance: see capacity
+	stepEvery     = 5 * time.Millisecond   // shortest pause between two steps of the work loop
+	pauseWhenFull = 25 * time.Millisecond  // additional pause while this peer has no room for more tasks
+	prefetchFor   = 100 * time.Millisecond // total run time of the tasks taken in advance for each slot
 	prefetchMax   = 8                      // limit on the tasks taken in advance for each slot
-	giveBackAfter = 500 * time.Millisecond // see turns.join
-	takeWithin    = 150 * time.Millisecond // time in which the planned peer must take a task
-	takeNextEvery = 50 * time.Millisecond  // after takeWithin, other peers try at this interval
+	giveBackAfter = 500 * time.Millisecond // a task that waits this long for a slot may be given to other peers
+	takeWithin    = 150 * time.Millisecond // after this time, other peers try to take a task from the chosen peer
+	takeNextEvery = 50 * time.Millisecond  // those other peers try one after the other, this far apart
 	fullReadEvery = 100 * time.Millisecond // pause between two reads of the whole list of ready tasks
 )
 
@@ -112,28 +114,28 @@ const (
 type Worker struct {
 	o            Options
 	clock        func() time.Duration
-	wake         chan struct{} // capacity 1: this worker wants another step
+	wake         chan struct{} // capacity 1: asks the work loop for another step
 	tasksChanged chan struct{} // capacity 1: the list of tasks has changed
 	meter        meter
 	outputs      outputs
 	turns        *turns
-	ended        sync.WaitGroup // of attempts
-	secrets      sync.RWMutex   // read-locked to change a secret's file; write-locked by encryptSecrets
+	ended        sync.WaitGroup // counts the goroutines that run attempts
+	secrets      sync.RWMutex   // for confidential tasks' files: shared to change one, exclusive to encrypt all
 
 	mu           sync.Mutex
 	session      uint64
-	renewed      time.Duration       // when the last successful renewal was sent, by clock
+	renewed      time.Duration       // when the last successful renewal of the session was sent, by w.clock
 	lastActive   time.Duration       // when this peer last had an attempt
 	meanDuration time.Duration       // average duration of attempts
 	attempts     map[uint64]*attempt // by fencing token; an attempt stays until the state no longer lists it
 	feeds        map[uint64]*Feed    // by task id: the standard input of running tasks
 
-	// Only the goroutine of work uses the following fields.
+	// Only the work loop (Worker.work) uses the following fields, so they need no lock.
 	full           bool                     // this peer has no room for more tasks
 	stepTimer      *time.Timer              // calls requestStep; nil if no step is scheduled
 	stepAt         time.Duration            // when stepTimer fires
 	lastFullRead   time.Duration            // when step last read the whole list of ready tasks
-	plannedSince   map[uint64]time.Duration // by task id: since when the plan gives the task to another peer
+	plannedSince   map[uint64]time.Duration // by task id: since when this peer has waited for another to take it
 	missingRuntime missingRuntime
 	needDrive      needDrive
 }
@@ -162,8 +164,8 @@ func New(o Options) *Worker {
 		attempts: map[uint64]*attempt{}, feeds: map[uint64]*Feed{}, needDrive: needDrive{}}
 }
 
-// Run takes and runs tasks until ctx ends. Then it stops the running programs, which may take graceMax, and gives their
-// tasks back to the cluster.
+// Run takes and runs tasks until ctx ends. Then it sends SIGTERM to the running programs, and kills those that are left
+// after four seconds (graceMax). Finally it closes the session, so that other peers can take the unfinished tasks.
 func (w *Worker) Run(ctx context.Context) error {
 	if err := w.outputs.open(); err != nil {
 		return err
@@ -172,11 +174,13 @@ func (w *Worker) Run(ctx context.Context) error {
 	var all sync.WaitGroup
 	all.Go(func() { w.watchTasks(ctx) })
 	all.Go(func() { w.encryptOlder(ctx) })
-	// The session outlives ctx, so that no other peer starts a task whose program is still ending here.
+	// The session is still renewed after ctx has ended. Otherwise it could expire, and another peer could start a task
+	// whose program is still shutting down on this machine.
 	renewed, expire := context.WithCancel(context.WithoutCancel(ctx))
 	var lease sync.WaitGroup
 	lease.Go(func() { w.keepSession(renewed) })
-	// The slots outlive ctx too, because a program that is frozen between its time slices must run in order to end.
+	// The goroutines that hand out CPU slots also keep running after ctx has ended. With time slices, a program is
+	// frozen while it has no slot, and a frozen program could not shut down.
 	slots, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var cpus sync.WaitGroup
 	for range w.o.Slots {

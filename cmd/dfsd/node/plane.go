@@ -21,19 +21,23 @@ import (
 )
 
 const (
-	ringEvery     = 250 * time.Millisecond
-	ringWithin    = 5 * time.Second
-	ringAtOnce    = 64                     // maximum of alarms proposed in one round
-	freshEnough   = time.Second            // a state of this age needs no check with the leader
-	freshWithin   = 100 * time.Millisecond // how long a request that accepts an old answer waits for a newer one
-	entryFull     = 5 * time.Millisecond   // pause before an op that did not fit into an entry is proposed again
+	ringEvery     = 250 * time.Millisecond // how often the leader looks for expired alarms
+	ringWithin    = 5 * time.Second        // time limit for proposing one Ring op
+	ringAtOnce    = 64                     // the most Ring ops that are proposed at a time
+	freshEnough   = time.Second            // if the local state may be older than this, Ask tries to catch up
+	freshWithin   = 100 * time.Millisecond // how long Ask tries that, if its caller accepts an old answer
+	entryFull     = 5 * time.Millisecond   // pause before proposing an op again whose log entry was full
 	planeConns    = 256
-	planePatience = 60 * time.Second // time limit for ops and requests without their own
+	planePatience = 60 * time.Second // the longest wait for an op, or for catching up with the leader
 )
 
 // planeEnd is the daemon's side of the control plane. It proposes the sidecar's ops, answers the sidecar's questions
-// from the local replica, and reports changes. On the leader it also proposes Ring for expired alarms. It stores this
-// peer's own keys and values (plane.Local).
+// from this peer's copy of the state, and tells the sidecar when the state has changed.
+//
+// It also measures the control plane's time limits, such as the lifetime of a session. The state stores each limit as a
+// plane.Alarm. When an alarm expires, the planeEnd of the leader proposes a plane.Ring op, which acts on the expiry.
+//
+// Finally, planeEnd holds the keys and values that this peer stores outside the log (plane.Local).
 type planeEnd struct {
 	n     *Node
 	hub   link.Hub
@@ -44,10 +48,10 @@ type planeEnd struct {
 
 	mu     sync.Mutex
 	alarms map[uint64]alarm
-	fresh  time.Duration // when this replica was last up to date, by clock.Boot
+	fresh  time.Duration // when the local state was last known to be up to date, by clock.Boot
 }
 
-// alarm is an alarm of the control plane, with the time since when this peer has known it.
+// alarm is a time limit of the control plane. The field since says when this peer began to measure it, by clock.Boot.
 type alarm struct {
 	plane.Alarm
 	since time.Duration
@@ -59,7 +63,8 @@ var (
 	_ state.Subscriber = (*planeEnd)(nil)
 )
 
-// newPlaneEnd must be called before any entry is applied.
+// newPlaneEnd reads the current alarms from the state. It must be called before any log entry is applied, so that no
+// change of an alarm is missed.
 func newPlaneEnd(n *Node) (*planeEnd, error) {
 	p := &planeEnd{n: n, local: plane.NewLocal(), near: control.NewClient(n.cfg.Data), fresh: clock.Boot()}
 	return p, p.readAlarms()
@@ -131,7 +136,7 @@ func (p *planeEnd) readAlarms() error {
 	return err
 }
 
-// ringAll rings the expired alarms while this peer leads.
+// ringAll runs until ctx ends. While this peer is the leader, it proposes a Ring op for each alarm that has expired.
 func (p *planeEnd) ringAll(ctx context.Context) {
 	tick := clock.NewTicker(ringEvery)
 	defer tick.Stop()
@@ -158,7 +163,7 @@ func (p *planeEnd) ringAll(ctx context.Context) {
 	}
 }
 
-// over returns the expired alarms, the oldest first.
+// over returns the alarms that have expired, at most ringAtOnce of them, in the order of their ids.
 func (p *planeEnd) over(now time.Duration) (rings []plane.Alarm) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -180,23 +185,26 @@ func (p *planeEnd) Propose(ctx context.Context, op plane.Op) (plane.Result, erro
 			"the disks of log and state are nearly full: delete something")
 	}
 	if p.n.roster.role() != cluster.Admin {
-		plane.Squash(op)
+		plane.Squash(op) // only an admin's tasks may run as root
 	}
 	ctx, cancel := context.WithTimeout(ctx, planePatience)
 	defer cancel()
 	body := plane.Encode(op)
 	for {
-		skips := p.n.session.skips.Load()
+		snapshots := p.n.session.skips.Load()
 		_, raw, err := p.n.store.group.ProposeApplied(ctx, 0, body)
 		var res plane.Result
 		if err == nil {
 			res, err = plane.ResultOf(raw)
 		}
 		switch {
-		case errors.Is(err, fault.Busy): // the entry was full
-			clock.Sleep(ctx, entryFull) // if ctx has ended, the next attempt returns its error
-		case errors.Is(err, fault.Ended): // this daemon's session has ended, and a new one begins
-			if p.n.session.skips.Load() != skips {
+		case errors.Is(err, fault.Busy): // the log had no room for op, so op was not applied
+			clock.Sleep(ctx, entryFull) // if ctx ends, the next proposal fails with the error of ctx
+		case errors.Is(err, fault.Ended):
+			// This daemon's session has ended, so op will not be applied any more. It is safe to propose op again
+			// once a new session has begun, provided that op was not applied earlier. If this peer has installed a
+			// Raft snapshot meanwhile, it has skipped some log entries, and cannot tell whether op was among them.
+			if p.n.session.skips.Load() != snapshots {
 				return res, fault.New("plane", fault.Timeout,
 					"this peer was away for so long that nobody knows whether it happened")
 			}
@@ -216,7 +224,7 @@ func (p *planeEnd) Ask(ctx context.Context, a plane.Ask, fresh bool) (plane.Repl
 		err = p.catchUp(ctx)
 	} else if p.age() > freshEnough {
 		short, cancel := context.WithTimeout(ctx, freshWithin)
-		_ = p.catchUp(short) // after an error, the old state is answered together with its age
+		_ = p.catchUp(short) // if this fails, the caller gets an older answer, and learns its age
 		cancel()
 	}
 	if err != nil {
@@ -242,14 +250,14 @@ func (p *planeEnd) Ask(ctx context.Context, a plane.Ask, fresh bool) (plane.Repl
 	return reply, age, err
 }
 
-// age returns the maximal age of this replica's state.
+// age returns the time since this peer's copy of the state was last known to be up to date.
 func (p *planeEnd) age() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return clock.Boot() - p.fresh
 }
 
-// catchUp returns when this replica includes everything that was committed before the call.
+// catchUp waits until this peer has applied every log entry that was committed before the call.
 func (p *planeEnd) catchUp(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, planePatience)
 	defer cancel()
@@ -278,13 +286,13 @@ func (p *planeEnd) Self() string {
 	return p.n.id.ID().Short()
 }
 
-// Messages for a peer's own memory.
+// Kinds of messages that change or read the keys and values that a peer stores outside the log (plane.Local).
 const (
 	kindLocalDo  = wire.KindPlane
 	kindLocalAsk = wire.KindPlane + 1
 )
 
-// localMessage is an op or a request for a peer's own memory, or its answer, in the encoding of package plane.
+// localMessage carries an op or a question for a peer's plane.Local, or the answer. Package plane encodes the body.
 type localMessage struct {
 	kind wire.Kind
 	body []byte
@@ -329,7 +337,7 @@ func (p *planeEnd) callLocal(ctx context.Context, peer string, m *localMessage) 
 	return reply.body, err
 }
 
-// serveLocal answers requests of other peers.
+// serveLocal answers another peer's request to change or read the keys and values in this peer's plane.Local.
 func (p *planeEnd) serveLocal(_ context.Context, _ cluster.PeerID, kind wire.Kind, body wire.Body) (wire.Message,
 	error) {
 	b, err := p.doLocal(kind, body.Fields)
