@@ -118,7 +118,7 @@ func (w *simulation) take(i int) {
 	if w.rng.IntN(3) == 0 && next+1 <= w.commit {
 		next++
 	}
-	w.seen[i] = s.union(Seen{Except: []uint64{next}})
+	w.seen[i] = s.union(Seen{Above: []uint64{next}})
 }
 
 // No change is released before every mount with a running lease has acknowledged it, and every change is released in

@@ -54,9 +54,9 @@ func NewHolder(mounted bool, first uint64) *Holder {
 // travels with the next renewal.
 func (h *Holder) Acked(seen Seen, note []byte) {
 	repeated := note != nil && bytes.Equal(note, h.lastNote) &&
-		seen.Prefix == h.seen.Prefix && slices.Equal(seen.Except, h.seen.Except)
+		seen.Prefix == h.seen.Prefix && slices.Equal(seen.Above, h.seen.Above)
 	h.seen = seen
-	if !repeated && (len(seen.Except) > 0 || seen.Prefix > h.prepared) {
+	if !repeated && (len(seen.Above) > 0 || seen.Prefix > h.prepared) {
 		h.dirty = true // not needed if Prepared has already announced these changes
 	}
 	if note != nil {

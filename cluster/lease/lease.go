@@ -65,15 +65,15 @@ const (
 	Resend = 100 * time.Millisecond // pause before an unanswered report, or request to a quorum, is repeated
 	Budget = 500 * time.Millisecond // a mount that needs longer to acknowledge a change gets no renewal
 
-	exceptMax = 4096 // most indexes of Seen.Except in one message
-	noteMax   = 48 << 10
+	aboveMax = 4096 // most indexes of Seen.Above in one message
+	noteMax  = 48 << 10
 )
 
-// Seen is a set of log indexes. It contains all indexes up to Prefix. Despite its name, the field Except lists further
-// indexes that are in the set. That list is sorted, and its indexes are above Prefix+1.
+// Seen is a set of log indexes. It contains all indexes up to Prefix, and those in the list Above. That list is sorted,
+// and its indexes are larger than Prefix+1.
 type Seen struct {
 	Prefix uint64
-	Except []uint64
+	Above  []uint64
 }
 
 // Has reports whether index is in the set.
@@ -81,39 +81,39 @@ func (s Seen) Has(index uint64) bool {
 	if index <= s.Prefix {
 		return true
 	}
-	_, ok := slices.BinarySearch(s.Except, index)
+	_, ok := slices.BinarySearch(s.Above, index)
 	return ok
 }
 
 // union returns the indexes that are in s or in t.
 func (s Seen) union(t Seen) Seen {
-	all := append(slices.Clone(s.Except), t.Except...)
+	all := append(slices.Clone(s.Above), t.Above...)
 	slices.Sort(all)
 	return NewSeen(max(s.Prefix, t.Prefix), slices.Compact(all))
 }
 
 // NewSeen returns the set of all indexes up to prefix, and of those in the slice. The slice must be sorted and without
 // repeats. NewSeen takes ownership of it.
-func NewSeen(prefix uint64, except []uint64) Seen {
+func NewSeen(prefix uint64, above []uint64) Seen {
 	n := 0
-	for n < len(except) && except[n] <= prefix+1 {
-		prefix = max(prefix, except[n])
+	for n < len(above) && above[n] <= prefix+1 {
+		prefix = max(prefix, above[n])
 		n++
 	}
-	if except = except[n:]; len(except) == 0 {
-		except = nil
+	if above = above[n:]; len(above) == 0 {
+		above = nil
 	}
-	return Seen{Prefix: prefix, Except: except}
+	return Seen{Prefix: prefix, Above: above}
 }
 
-// append encodes the set with at most exceptMax indexes beyond the prefix. A later message carries the remaining
+// append encodes the set with at most aboveMax indexes beyond the prefix. A later message carries the remaining
 // indexes.
 func (s Seen) append(b []byte) []byte {
-	except := s.Except[:min(len(s.Except), exceptMax)]
+	above := s.Above[:min(len(s.Above), aboveMax)]
 	b = wire.AppendUint(b, s.Prefix)
-	b = wire.AppendUint(b, uint64(len(except)))
+	b = wire.AppendUint(b, uint64(len(above)))
 	last := s.Prefix
-	for _, i := range except {
+	for _, i := range above {
 		b = wire.AppendUint(b, i-last)
 		last = i
 	}
@@ -122,7 +122,7 @@ func (s Seen) append(b []byte) []byte {
 
 func readSeen(r *wire.Reader) Seen {
 	s := Seen{Prefix: r.Uint()}
-	n := r.Count(exceptMax)
+	n := r.Count(aboveMax)
 	last := s.Prefix
 	for range n {
 		step := r.Uint()
@@ -131,7 +131,7 @@ func readSeen(r *wire.Reader) Seen {
 			r.Fixed(r.Len() + 1) // makes r fail
 			return Seen{Prefix: s.Prefix}
 		}
-		s.Except = append(s.Except, next)
+		s.Above = append(s.Above, next)
 		last = next
 	}
 	return s

@@ -335,9 +335,9 @@ func FuzzReport(f *testing.F) {
 		if r.Decode(b) != nil {
 			return
 		}
-		for i := 1; i < len(r.Seen.Except); i++ {
-			if r.Seen.Except[i] <= r.Seen.Except[i-1] {
-				t.Fatalf("unsorted %v", r.Seen.Except)
+		for i := 1; i < len(r.Seen.Above); i++ {
+			if r.Seen.Above[i] <= r.Seen.Above[i-1] {
+				t.Fatalf("unsorted %v", r.Seen.Above)
 			}
 		}
 	})

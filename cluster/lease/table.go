@@ -375,7 +375,7 @@ func (t *Table) advance(now time.Duration) {
 	}
 	next := NewSeen(max(minPrefix(sets, t.commit), t.released.Prefix), t.commonExcept(sets))
 	next = next.union(t.released)
-	if next.Prefix > t.released.Prefix || len(next.Except) != len(t.released.Except) {
+	if next.Prefix > t.released.Prefix || len(next.Above) != len(t.released.Above) {
 		t.released, t.releasedGrew = next, true
 	}
 }
@@ -387,15 +387,15 @@ func (t *Table) commonExcept(sets []Seen) []uint64 {
 	}
 	var all []uint64
 	for _, s := range sets {
-		for _, i := range s.Except {
+		for _, i := range s.Above {
 			if i <= t.commit {
 				all = append(all, i)
 			}
 		}
 	}
-	least := minPrefix(sets, t.commit) // one set may cover an index by its Prefix, and another list it in its Except
+	least := minPrefix(sets, t.commit) // one set may cover an index by its Prefix, and another list it in its Above
 	for _, s := range sets {
-		for i := least + 1; i <= min(s.Prefix, t.commit) && i <= least+exceptMax; i++ {
+		for i := least + 1; i <= min(s.Prefix, t.commit) && i <= least+aboveMax; i++ {
 			all = append(all, i)
 		}
 	}

@@ -44,7 +44,7 @@ func (c *Core) updateHolder() {
 	if n := len(c.emptyEntries); n > 1<<10 {
 		c.emptyEntries = slices.Delete(c.emptyEntries, 0, n-1<<10) // this happens only on a peer without a mount
 	}
-	all := append(slices.Clone(c.kernelAcked.Except), c.emptyEntries...)
+	all := append(slices.Clone(c.kernelAcked.Above), c.emptyEntries...)
 	slices.Sort(all)
 	seen := lease.NewSeen(c.kernelAcked.Prefix, slices.Compact(all))
 	for len(c.emptyEntries) > 0 && c.emptyEntries[0] <= seen.Prefix {

@@ -295,7 +295,7 @@ func (g *Group) send(letters []Outgoing) {
 // tellHooks calls the hooks whose subject has changed.
 func (g *Group) tellHooks() {
 	seen := g.core.Released()
-	if g.o.OnReleased != nil && (seen.Prefix != g.released.Prefix || !slices.Equal(seen.Except, g.released.Except)) {
+	if g.o.OnReleased != nil && (seen.Prefix != g.released.Prefix || !slices.Equal(seen.Above, g.released.Above)) {
 		g.o.OnReleased(seen)
 	}
 	g.released = seen

@@ -119,6 +119,6 @@ func addSeen(s lease.Seen, index uint64) lease.Seen {
 	if s.Has(index) {
 		return s
 	}
-	at, _ := slices.BinarySearch(s.Except, index)
-	return lease.NewSeen(s.Prefix, slices.Insert(slices.Clone(s.Except), at, index))
+	at, _ := slices.BinarySearch(s.Above, index)
+	return lease.NewSeen(s.Prefix, slices.Insert(slices.Clone(s.Above), at, index))
 }

@@ -246,7 +246,7 @@ func (d *Driver) report() {
 	d.mu.Lock()
 	acked, ackedPrepared, id := d.core.Acked(), d.core.AckedPrepared(), d.id
 	d.mu.Unlock()
-	if acked.Prefix != d.reported.Prefix || len(acked.Except) != len(d.reported.Except) {
+	if acked.Prefix != d.reported.Prefix || len(acked.Above) != len(d.reported.Above) {
 		d.reported = acked
 		d.o.Acked(acked)
 	}

@@ -226,7 +226,7 @@ func TestStuckNotifiesDelayNoOthers(t *testing.T) {
 		b.Applied(meta.Change{Index: index, Session: other, Attrs: []meta.Ino{fileF}})
 		synctest.Wait()
 		if acked := b.Acked(); !acked.Has(index) || acked.Has(5) {
-			t.Fatalf("acknowledged %d and %d exceptions", acked.Prefix, len(acked.Except))
+			t.Fatalf("acknowledged %d and %d exceptions", acked.Prefix, len(acked.Above))
 		}
 		time.Sleep(OldKernelValidity + DeliverySlack + 3*poll) // all validities have passed
 		synctest.Wait()

@@ -170,13 +170,13 @@ func (x *part) build(size int64) (read []Old) {
 	return read
 }
 
-// unplaceLots forgets the extents of the parts for which the function "redo" returns true, so that these parts are
+// unplacePayloads forgets the extents of the parts for which the function "redo" returns true, so that these parts are
 // stored again.
 //
 // Such a part may share its extent with other parts. These are stored again, too, so that the old extent can be deleted
 // as a whole. Otherwise its unused blocks would never be freed. But if one of the sharing parts is already committed,
 // the old extent must stay anyway, and the other parts keep using it.
-func unplaceLots(parts []*part, redo func(*part) bool) {
+func unplacePayloads(parts []*part, redo func(*part) bool) {
 	for _, x := range parts {
 		if redo(x) || slices.ContainsFunc(x.samePayload, redo) && !slices.ContainsFunc(x.samePayload, isCommitted) {
 			x.extents = nil

@@ -279,7 +279,7 @@ func (fl *Flush) look(at EventContext, l Looked) {
 		}
 		x.now, l.Blocks = l.Blocks[:len(x.blocks)], l.Blocks[len(x.blocks):]
 	}
-	unplaceLots(fl.parts, func(x *part) bool { return !x.committed && x.changed(size) })
+	unplacePayloads(fl.parts, func(x *part) bool { return !x.committed && x.changed(size) })
 	for _, x := range fl.parts {
 		if !x.committed && x.extents == nil {
 			t.old = append(t.old, x.build(size)...)

@@ -335,7 +335,7 @@ func (p *peer) run() {
 			seen = p.mount.Acked()
 			p.tellPrepared()
 		}
-		if seen.Prefix != told.Prefix || !slices.Equal(seen.Except, told.Except) {
+		if seen.Prefix != told.Prefix || !slices.Equal(seen.Above, told.Above) {
 			told = seen
 			p.holder.Acked(seen, nil)
 		}

@@ -202,7 +202,7 @@ func (d *daemon) acknowledge() {
 	if m.o.Break == AckEarly {
 		acked = lease.NewSeen(m.core.Applied(), nil)
 	}
-	if acked.Prefix != d.reported.Prefix || len(acked.Except) != len(d.reported.Except) {
+	if acked.Prefix != d.reported.Prefix || len(acked.Above) != len(d.reported.Above) {
 		d.reported = acked
 		d.Core.KernelAcked(d.Clock(), acked)
 	}
