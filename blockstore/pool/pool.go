@@ -74,8 +74,8 @@ type Options struct {
 	GetTimeout  time.Duration // for one get; default 1 s, about one lease
 	SyncTimeout time.Duration // for one sync; default 10 s
 	ForgetAfter time.Duration // wait before deleting the extents of a failed put; default 5 s
-	Tries       int           // most rounds in which one write chooses peers; default 3
-	Bytes       int64         // most bytes in writes, copies and second read requests; default 64 MiB
+	Tries       int           // maximum rounds in which one write chooses peers; default 3
+	Bytes       int64         // maximum bytes in writes, copies and second read requests; default 64 MiB
 
 	Random io.Reader        // for ids and the policies' random choices; default crypto/rand
 	Now    func() time.Time // default time.Now

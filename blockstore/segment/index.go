@@ -129,7 +129,7 @@ func entryKey(id blockstore.ID) []byte { return append(append([]byte{}, entryPre
 
 const (
 	indexMemtable = 4 << 20   // memtable of the index's badger: transactions up to 600 KiB
-	flushBytes    = 256 << 10 // most bytes of entries in one transaction
+	flushBytes    = 256 << 10 // maximum bytes of entries in one transaction
 )
 
 // lookup returns the entry of id, or nil. It checks memory before the index, so it finds an entry that a flush is

@@ -65,7 +65,7 @@ const (
 	Resend = 100 * time.Millisecond // pause before an unanswered report, or request to a quorum, is repeated
 	Budget = 500 * time.Millisecond // a mount that needs longer to acknowledge a change gets no renewal
 
-	aboveMax = 4096 // most indexes of Seen.Above in one message
+	aboveMax = 4096 // maximum indexes of Seen.Above in one message
 	noteMax  = 48 << 10
 )
 

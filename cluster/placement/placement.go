@@ -78,7 +78,7 @@ func (l Location) Equal(o Location) bool {
 type Layout struct {
 	Copies       uint8  // 0 = auto: min(2, members)
 	Policy       Name   // "" = balanced
-	UnitBlocks   uint32 // most blocks in an extent; 0 = blockstore.MaxBlocks
+	UnitBlocks   uint32 // maximum blocks in an extent; 0 = blockstore.MaxBlocks
 	Zones        uint8  // distinct zones requested; 0 = distinct where possible
 	Data, Parity uint8  // erasure coding; 0 = replicas
 	// CommitClose makes close wait for the commit. Otherwise a close in a delegated directory may return earlier.

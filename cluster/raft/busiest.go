@@ -15,7 +15,7 @@ const (
 	busyLeast = 20              // with fewer proposals in that time nobody is busy
 	busyTimes = 2               // how many times the proposals of all others the busiest peer must make
 	busyStay  = time.Minute     // a peer keeps the leadership for so long, because each move stops the log for a moment
-	busyLag   = 64              // most entries that the next leader may lack
+	busyLag   = 64              // maximum entries that the next leader may lack
 )
 
 // busiest decides when the leadership moves, and to whom. The zero value is ready for use.

@@ -18,10 +18,12 @@ import (
 //  1. With the entry, the leader asks the other followers to send their lease.Prepared to the proposer too (copyTo).
 //  2. The leader prepares the entry like a follower. When it has synced the entry, it sends the proposer two lists
 //     (conditions): the voters, for the commit, and the holders of leases, for the release.
-//  3. Among three voters, the leader and the proposer are a majority. So the proposer applies the entry after one round
-//     trip. The other follower's lease.Prepared arrives half a round trip later, and the proposer treats the entry as
-//     released. (Only followers with a lease send lease.Prepared, so a voter without a mount does not count towards
-//     this majority.)
+//  3. The proposer applies the entry when a majority of the voters has synced it. With three voters, the leader and the
+//     proposer suffice, which takes one round trip. With five, the proposer also needs the lease.Prepared of a voter.
+//  4. The proposer treats the entry as released when it has the lease.Prepared of all holders. These messages arrive
+//     after one and a half round trips.
+//
+// A voter without a mount has no lease and sends no lease.Prepared, so the proposer cannot count it.
 //
 // The leader still commits and releases the entry as usual. So if a message of the shortcut is lost, the proposal only
 // takes the normal time. DESIGN.md says why shortcuts are safe.

@@ -17,7 +17,7 @@ const (
 	Every     = 15 * time.Minute // maximal time between two walks over all extents
 	MaxPieces = 1024             // in a stripe
 
-	most  = 32 << 20 // most data in a stripe, if its shards are not full before
+	most  = 32 << 20 // maximum data in a stripe, if its shards are not full before
 	least = 1 << 20  // a smaller rest waits for more data, because each stripe costs an op and some keys
 )
 

@@ -48,8 +48,8 @@
 // The promise has three exceptions:
 //   - A mount can be configured to answer reads without a lease (Options.WhenCutOff). Such answers may be old.
 //   - If a daemon is frozen, its kernel may still show old data of open files (guard.go).
-//   - While a mount is changing a name, its own programs may see the old file under that name until its kernel has the
-//     reply. Programs on other mounts may already see the new file.
+//   - A program may rename a file over another one. Until that call returns, other programs on the same mount may still
+//     see the replaced file, although other mounts already show the new one. Other changes of names behave alike.
 //
 // Package sim runs this package, the leases, the log and a fake kernel together over many seeds.
 package coherence

@@ -64,7 +64,7 @@ type Options struct {
 
 const (
 	cutOffAfter = 15 * time.Second
-	notifyMax   = 256 // most notifies in the kernel at once; each needs a goroutine
+	notifyMax   = 256 // maximum notifies in the kernel at once; each needs a goroutine
 	poll        = 50 * time.Millisecond
 	// If two ticks of Run are further apart than this, the process or its machine was suspended.
 	stopped = time.Second

@@ -62,13 +62,13 @@ import (
 
 const (
 	batchKeys    = 4096                   // limit on the keys that the ops of a batch write, as estimated here
-	batchBytes   = 256 << 10              // most bytes of a batch's ops, or of their writes
+	batchBytes   = 256 << 10              // maximum bytes of a batch's ops, or of their writes
 	batchEvery   = 100 * time.Millisecond // an op waits this long for more ops, unless a caller waits for it
 	syncingMax   = 500 * time.Millisecond // longest wait of a batch for an fsync that is still storing bytes
-	queueMax     = 16384                  // most ops that are not applied yet; further ones wait
-	bytesMax     = 16 << 20               // most bytes of those ops
+	queueMax     = 16384                  // maximum ops that are not applied yet; further ones wait
+	bytesMax     = 16 << 20               // maximum bytes of those ops
 	oldestMax    = time.Second            // if the oldest op that is not applied is older, new ones wait
-	delegatedMax = 1 << 17                // most delegated inodes, some 100 bytes each
+	delegatedMax = 1 << 17                // maximum delegated inodes, some 100 bytes each
 	reserveCount = 8192                   // inode numbers reserved at once
 	beginOp      = 1                      // op number in the empty batch of Manager.Begin; real ops follow it
 )

@@ -16,7 +16,7 @@ const (
 	// When a directory is recalled, its subdirectories keep their delegations if they were changed within idleAfter. A
 	// local program is probably still working in them.
 	idleAfter = time.Second
-	lookMax   = 4 * meta.ListMax // most names that GiveUp looks at
+	lookMax   = 4 * meta.ListMax // maximum names that GiveUp looks at
 	// endFirst is the number of further delegations that end in the same op as the recalled one. endLater is the number
 	// that each later op ends. Both are small, because every peer writes a record for each inode.
 	endFirst = 64

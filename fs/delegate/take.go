@@ -17,12 +17,12 @@ import (
 const (
 	takeAfter    = 4                // a directory is taken after this many changes within takeWithin
 	takeWithin   = time.Second      //
-	takeFirst    = 32               // most inodes in the first Take op; the limit doubles with each op of a series
+	takeFirst    = 32               // maximum inodes in the first Take op; the limit doubles with each op of a series
 	takeWalk     = 10 * time.Second // a Take op continues a series if it follows the last one within this time
 	takeWait     = 5 * time.Second  // time limit for the release of a Take
 	backoffFirst = 10 * time.Second // pause after the first recall of a directory
 	backoffMax   = 10 * time.Minute
-	trackedMax   = 4096        // most directories in each map of takeState
+	trackedMax   = 4096        // maximum directories in each map of takeState
 	depthMax     = 16          // ancestors of a directory that are checked for recent recalls
 	takeRetry    = time.Minute // pause after a failure
 )

@@ -96,7 +96,7 @@ func randomChild(arg string) error {
 const (
 	randomFiles = 6
 	randomMax   = 1 << 20 // approximate size limit of a file
-	turnMax     = 200     // most operations in a row in one directory
+	turnMax     = 200     // maximum operations in a row in one directory
 )
 
 // world is a file system and its expected content.

@@ -224,8 +224,9 @@ func withoutReused(replaced []Freed, newExtents []extent.Extent) []Freed {
 	return rest
 }
 
-// unnamed returns the parts of f that may be freed: the blocks that none of the given extents uses, and the replicas of
-// used blocks on peers that the using extent does not list. All given extents must have the same ID as f.
+// unnamed returns what may be freed of f. The list has new records that refer to the same extent as f. A block that
+// none of them uses may be freed on all peers. A block that is still used may be freed only on the peers that its new
+// record does not list.
 func unnamed(f Freed, list []extent.Extent) []Freed {
 	for i, e := range list {
 		from := max(f.Span.First, e.Span.First)

@@ -15,9 +15,9 @@ import (
 // is a shared extent (share.go) of which each file names another part.
 
 const (
-	SmallBlocks = 8                        // most blocks of a file that is packed
-	PackPlaces  = 256                      // most pieces with different blocks in a pack
-	packBlocks  = PackPlaces * SmallBlocks // most blocks in a pack
+	SmallBlocks = 8                        // maximum blocks of a file that is packed
+	PackPlaces  = 256                      // maximum pieces with different blocks in a pack
+	packBlocks  = PackPlaces * SmallBlocks // maximum blocks in a pack
 )
 
 // InPack stands for the file in the note of a pack, which belongs to no single file.

@@ -26,7 +26,7 @@ const (
 	crowdMin  = 64      // a window with at least so many pieces is rewritten when it is quiet
 	crowdMax  = 1024    // a window with more pieces is rewritten at once, even if it is being written to
 	gain      = 4       // the number of pieces must fall by this factor
-	oldMax    = 1024    // most pieces in one op
+	oldMax    = 1024    // maximum pieces in one op
 	crowdLook = 4 << 12 // extents per view
 	walkShare = 9       // a walk pauses for this multiple of the time that it has worked
 	quarters  = 4       // number of parts that are tried separately after a conflict

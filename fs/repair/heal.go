@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	suspectsMax = 1 << 16          // most suspects at a time; further ones are left to the scrub
+	suspectsMax = 1 << 16          // maximum suspects at a time; further ones are left to the scrub
 	healBatch   = 64               // suspects checked with one view
 	healAgain   = time.Second      // wait after the first failed try; it doubles with each further one
 	healSeldom  = 10 * time.Minute // the longest such wait

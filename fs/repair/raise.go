@@ -18,11 +18,11 @@ import (
 
 const (
 	examine    = 4096      // records per view
-	batch      = 1024      // most extents that are copied before their peers are synced once
-	batchBytes = 128 << 20 // most bytes of those extents
-	parallel   = 4         // most concurrent pieces of work that may take 4 MiB each
-	copies     = 64        // most concurrent copies
-	copyBytes  = 16 << 20  // most bytes of those copies
+	batch      = 1024      // maximum extents that are copied before their peers are synced once
+	batchBytes = 128 << 20 // maximum bytes of those extents
+	parallel   = 4         // maximum concurrent pieces of work that may take 4 MiB each
+	copies     = 64        // maximum concurrent copies
+	copyBytes  = 16 << 20  // maximum bytes of those copies
 
 	// Receivers read their copies by themselves, so a larger cluster repairs more at once.
 	peersPerCopyBytes = 4 // so many peers allow another copyBytes

@@ -53,7 +53,7 @@ type Options struct {
 	Members func() cluster.View
 	Pool    Pool
 	Pick    func(w placement.Layout, have []cluster.PeerID) placement.Policy // selects the peers for further replicas
-	// most bytes a second that Raise copies, Balance moves, and Encrypt writes anew; 0: no limit
+	// maximum bytes a second that Raise copies, Balance moves, and Encrypt writes anew; 0: no limit
 	Rate int64
 	Log  *slog.Logger
 }

@@ -19,9 +19,8 @@ func (f *FS) Getattr(ctx context.Context, ino meta.Ino) (Attr, error) {
 // stat returns the attributes of ino, from the view that fs/coherence chooses. If the file is delegated to another
 // mount, that mount may have newer attributes. Then stat recalls the delegation and reads again.
 //
-// The parameter refs records which inodes the kernel knows; only those inodes get invalidations. A caller passes refs
-// if its reply introduces the inode to the kernel, as a look-up does. stat then adds the inode to refs. Other callers
-// pass nil.
+// A look-up introduces the inode to the kernel, so the mount must record that the inode needs invalidations from now
+// on. Such a caller passes refs, and stat adds the inode to it. Other callers pass nil.
 //
 // stat may read several views, and returns the attributes from the last one. If onView is not nil, stat calls it with
 // each view in which it finds the inode.
@@ -38,10 +37,10 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs Refs, onView func(meta
 				return Attr{}, err
 			}
 		}
-		// While the inode is in refs, this request must not wait for a release, because that could deadlock. Suppose
-		// that another mount changes the inode. The release of that change waits for the invalidation of this kernel's
-		// cache. For an inode in refs, the invalidation waits for this request's reply, because a reply that arrived
-		// after the invalidation would put the old attributes back. Therefore:
+		// Once a look-up has added the inode to refs, it must reply without waiting for a release. Otherwise it could
+		// deadlock when another mount changes the inode. The release of that change waits for the invalidation of this
+		// kernel's cache. The invalidation in turn waits until the kernel has the reply to the look-up, because the
+		// kernel cannot invalidate an inode that it does not know yet. Therefore:
 		//
 		//  1. Add the inode to refs, and read without waiting.
 		//  2. If the read would have to wait, remove the inode from refs, wait, and go back to 1.

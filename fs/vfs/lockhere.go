@@ -23,7 +23,7 @@ import (
 
 const (
 	reservedFor = time.Second // a reservation without locks ends after so long
-	reservedMax = 1024        // most reservations: beyond that, locks are taken in the log
+	reservedMax = 1024        // maximum reservations: beyond that, locks are taken in the log
 	// after a program had to wait for a lock, there is no reservation of the file for so long
 	contendedFor = 10 * time.Second
 )

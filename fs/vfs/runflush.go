@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	triesMax  = 100 // most tries of a look-up, create or copy; it is repeated if another mount interferes
+	triesMax  = 100 // limit on the retries of a look-up, create or copy that conflicts with other mounts
 	placesMax = 4   // limit on the extents that one flush writes, or one read reads, in parallel
 )
 

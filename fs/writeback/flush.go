@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	flushesMax = 4       // most flushes of one file that run in parallel in the background
-	tailMax    = 1 << 19 // most appended bytes in one commit
+	flushesMax = 4       // maximum flushes of one file that run in parallel in the background
+	tailMax    = 1 << 19 // maximum appended bytes in one commit
 	flushTries = 30      // failed flushes in a row after which the bytes of a closed file are dropped
 
 	// busyMax is the longest time for which a change stays unflushed while the file is written continuously. For a

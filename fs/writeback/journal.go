@@ -31,7 +31,7 @@ const (
 )
 
 const (
-	recordBytes = 512 << 10 // most bytes in one record; a file with more uncommitted bytes is flushed at its close
+	recordBytes = 512 << 10 // maximum bytes in one record; a file with more uncommitted bytes is flushed at its close
 	recordRuns  = 256
 )
 

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	triesMax   = 100  // most retries of a flush that conflicts with changes of other mounts
-	extentsMax = 1024 // most extents in one Commit op; a larger flush uses several ops, in the order of offsets
+	triesMax   = 100  // maximum retries of a flush that conflicts with changes of other mounts
+	extentsMax = 1024 // maximum extents in one Commit op; a larger flush uses several ops, in the order of offsets
 )
 
 // Action is the next thing to do for a flush. The caller (fs/vfs) carries it out, and passes the answer to Step.

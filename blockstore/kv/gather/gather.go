@@ -25,8 +25,8 @@ import (
 type Options struct {
 	FlushVersions int // write below when so many transactions are below the floor; default 64
 	FlushBytes    int // or when their keys and values have so many bytes; default 256 KiB
-	MaxVersions   int // most transactions buffered; default 1024
-	MaxBytes      int // most bytes buffered; default 2 MiB
+	MaxVersions   int // maximum transactions buffered; default 1024
+	MaxBytes      int // maximum bytes buffered; default 2 MiB
 	LargeBytes    int // a larger transaction is not buffered; default 128 KiB
 }
 

@@ -26,7 +26,7 @@ import (
 // be on the path to the renamed file, and a fake inode has no content.
 
 const (
-	movesMax = 4096             // most inodes remembered; with more, all count as renamed
+	movesMax = 4096             // maximum inodes remembered; with more, all count as renamed
 	movesFor = 10 * time.Second // longer than the time between the two look-ups of a rename
 	// answerMax is longer than a look-up takes, even with a recall.
 	answerMax = 2 * time.Minute

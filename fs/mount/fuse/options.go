@@ -12,7 +12,7 @@ type Options struct {
 	Source     string   // the source in the table of mounts: the data directory; default "dfs"
 	AllowOther bool     // other users may use the mount, too; default for root
 	Readahead  int      // bytes that the kernel reads ahead, if this process is root; default 4 MiB
-	Background int      // most asynchronous requests at once; default 64
+	Background int      // maximum asynchronous requests at once; default 64
 	NoExpiry   bool     // behave as on a kernel before 6.16
 	Guard      []string // command of the mount's guard (fs/mount/guard); empty: the mount has no guard
 	Debug      bool     // log every request

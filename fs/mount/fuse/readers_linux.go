@@ -20,7 +20,7 @@ const (
 	quickAnswer = 500 * time.Microsecond // a request that takes longer is slow
 	stallCheck  = time.Millisecond       // in serial mode, a request waits at most twice as long for a reader
 	pollFor     = 100 * time.Microsecond // a program needs about half of this to wake up and ask again
-	pauseMax    = 64                     // most replies without a poll, after polls that found nothing
+	pauseMax    = 64                     // maximum replies without a poll, after polls that found nothing
 )
 
 // step is what a worker does after a reply.
@@ -40,7 +40,7 @@ type origin struct {
 
 // readers decides how many workers read a mount's requests. It does no I/O, and is safe for concurrent use.
 type readers struct {
-	most    int  // most workers that wait for requests in parallel mode
+	most    int  // maximum workers that wait for requests in parallel mode
 	mayPoll bool // false on one processor, where polling would keep the program from running
 
 	mu      sync.Mutex
