@@ -46,10 +46,9 @@ type holder struct {
 	granted bool // the lease was granted, by this leader or an earlier one
 	end     time.Duration
 	seen    Seen
-	// The field needs is an index that the mount must acknowledge before it gets its first grant. A distant proposer
-	// may treat its entry as released once the holders that the leader named to it have acknowledged the entry
-	// (AllowShortcut). A mount that joins later is not among these holders, so it must catch up with all such entries
-	// before it may answer. So this is the value that Table.shortcut had when the mount joined.
+	// The mount gets its first grant only after it has acknowledged the index "needs". That index is the last entry for
+	// which a shortcut was allowed before the mount joined (AllowShortcut). The proposer of that entry does not know
+	// this mount, and will treat the entry as released without waiting for it.
 	needs   uint64
 	missing uint64        // the first committed index it has not acknowledged; 0: none
 	since   time.Duration // when the field "missing" last changed

@@ -36,9 +36,10 @@ cancelled if the terminal is closed, or if nobody reads the output any more. Onl
 does it go on alone.
 
 Other exit codes:
+    1  the peer lacks Python, or cannot start its sandbox or its interpreter
   124  the task took longer than --timeout
   125  run itself failed
-  126  the program cannot be started (but 1 if Python is missing, or no sandbox or worker starts)
+  126  the program cannot be started
   127  the peer has no such program
   130  somebody cancelled the task, or a task named in --after failed
 

@@ -26,8 +26,8 @@ func (m *Manager) ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result,
 }
 
 // ApplyUnder is like ApplyUnreleased, but the log refuses op if the given session has ended. That matters for a commit,
-// because peers delete the uncommitted extents of an ended session. An op on delegated inodes, which is carried out
-// locally, needs no such check: it is in the journal, and peers keep the extents of a session that has a journal.
+// because peers delete the uncommitted extents of an ended session. Ops on delegated inodes need no such check. The
+// mount has told the peers through the log that it may send such ops late, so they keep the session's extents.
 func (m *Manager) ApplyUnder(ctx context.Context, session uint64, op meta.Op) (meta.Result, error) {
 	return m.do(ctx, op, func(ctx context.Context, op meta.Op) (meta.Result, error) {
 		return m.metadata.ApplyUnder(ctx, session, op)

@@ -19,8 +19,8 @@ func (f *FS) Getattr(ctx context.Context, ino meta.Ino) (Attr, error) {
 // stat returns the attributes of ino, from the view that fs/coherence chooses. If the file is delegated to another
 // mount, that mount may have newer attributes. Then stat recalls the delegation and reads again.
 //
-// A look-up introduces the inode to the kernel, so the mount must record that the inode needs invalidations from now
-// on. Such a caller passes refs, and stat adds the inode to it. Other callers pass nil.
+// The parameter refs is nil, except in a look-up. refs lists the inodes that the kernel knows, and that therefore need
+// invalidations. A look-up makes the kernel know ino, so stat adds ino to refs.
 //
 // stat may read several views, and returns the attributes from the last one. If onView is not nil, stat calls it with
 // each view in which it finds the inode.

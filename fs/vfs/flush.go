@@ -112,7 +112,7 @@ func (f *FS) forgetReleased(n *node) {
 		}
 		n.mu.Lock()
 		// A reader with an older view would miss the bytes once the overlay is dropped. So first raise the counter that
-		// makes such a reader start again (see the type merges).
+		// makes such a reader start again.
 		f.merged.add(n.ino)
 		n.file.Released(oldest)
 		n.mu.Unlock()

@@ -99,7 +99,7 @@ func (f *FS) step(t *flushRun, answer writeback.Answer) {
 	if ok && proposed.Err == nil {
 		if proposed.Visible {
 			// Step will drop the committed bytes from memory, and a reader with an older view would then miss them. So
-			// first raise the counter that makes such a reader start again (see the type merges).
+			// first raise the counter that makes such a reader start again.
 			f.merged.add(n.ino)
 		}
 		if p, is := t.next.(writeback.Propose); is && f.o.Fragmented != nil {

@@ -134,13 +134,14 @@ func (f *FS) syncAll(ctx context.Context, n *node) error {
 	return nil
 }
 
-// unsynced returns the locations that an fsync of n must sync: either all locations of the file, or none. None need a
-// sync if this mount has synced the file since its last change. Usually the same holds if the state says that the peers
-// have synced all extents of the file.
+// unsynced returns the locations that an fsync of n must sync. That is normally every location of the file. The result
+// is empty in two cases:
 //
-// But the state also says so if a peer lost the bytes in a power cut, and synced after its restart. The writer must
-// learn of such a loss. So the state is ignored if the parameter "wrote" is true, which means that this mount has
-// written bytes of the file and has not synced them.
+//   - This mount has synced the file since the file's last change.
+//   - The replicated state says that the peers have synced the file, and the parameter "wrote" is false.
+//
+// "wrote" means that this mount has written bytes and has not synced them. A peer may have lost these bytes in a power
+// cut, which the replicated state does not show. The writer must learn of that loss, so its fsync asks the peers.
 func (f *FS) unsynced(ctx context.Context, n *node, wrote bool) (st meta.Inode, at []placement.Location, err error) {
 	err = f.awaitNewest(ctx, func(v meta.View) (err error) {
 		if st, err = v.Stat(n.ino); err != nil {

@@ -156,9 +156,8 @@ func (waitingProposer) Released(context.Context, uint64) error { return nil }
 type Delegations interface {
 	// Delegated reports whether ino is delegated to this mount.
 	Delegated(ino meta.Ino) bool
-	// InNewDir reports whether ino is delegated and was created in a directory that has been delegated to this mount
-	// since its creation. A close need not commit such a file, because another mount recalls the delegation before it
-	// looks at the file.
+	// InNewDir reports whether ino is delegated as part of a new directory, which this mount has created itself. A
+	// close need not commit such a file, because another mount recalls the delegation before it looks at the file.
 	InNewDir(ino meta.Ino) bool
 	// InOldDir reports whether ino is delegated as part of a directory that already existed when this mount got its
 	// delegation. A close must commit such a file, but does not end the delegation.
@@ -320,7 +319,7 @@ type FS struct {
 	recent     recentUnsynced
 	delayed    delayedFlushes
 	records    atomic.Uint64 // number of the newest journal record
-	merged     merges
+	merged     mergeCounters
 	locks      locks
 	reserved   reservations
 	accessed   accessed

@@ -21,10 +21,11 @@ const (
 	retryUnreachable = 500 * time.Millisecond // pause before asking again if the task's peer does not answer
 )
 
-// OutputAsk asks for the output of a task, beginning at the position From.
+// OutputAsk asks for the output of a task. The fields Attempt and From say how far the caller has already read. If the
+// task has begun another attempt since, the answer starts at the beginning of that attempt's output.
 type OutputAsk struct {
 	ID      string `json:"id"`
-	Attempt uint64 `json:"attempt,omitempty"` // From applies only to this attempt; others are read from 0
+	Attempt uint64 `json:"attempt,omitempty"`
 	From    int64  `json:"from,omitempty"`
 	Now     bool   `json:"now,omitempty"` // answer at once, even if there is no new output
 }
@@ -159,10 +160,10 @@ func (o *outputs) fetch(ctx context.Context, t plane.Task, a OutputAsk) (doc Out
 			doc.Task = &x
 		}
 	}
-	// Instead of running, t may have reused the cached result of an earlier task (t.ResultFrom). With --cached
-	// (t.Certain), the output of that earlier task is shown. Without --cached, only tasks that printed nothing are
-	// reused, so there is nothing to show.
-	silent := t.ResultFrom != 0 && !t.Certain
+	// A task may reuse the result of an identical earlier task instead of running (t.ResultFrom). That happens by
+	// default if the earlier task had no effects and printed nothing. With --cached it happens in any case, and the
+	// output of the earlier task is shown.
+	silent := t.ResultFrom != 0 && !t.TrustCache
 	if t.Attempt == 0 || silent { // there is no output to fetch
 		ended()
 		return doc, 0, nil

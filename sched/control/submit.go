@@ -86,7 +86,7 @@ func (s *submitter) spec(ctx context.Context, a TaskAsk) (plane.Spec, error) {
 		Priority: a.Priority, Estimate: int64(a.Estimate), Retries: a.Retries, Timeout: int64(a.Timeout),
 		CPU: int64(a.CPU), Memory: a.Memory, Output: a.Output, Network: a.Network, Once: a.Once || a.Fed,
 		Fed: a.Fed, Columns: uint64(a.Columns), Rows: uint64(a.Rows), Home: s.log.Self(), Parent: a.Parent,
-		Claims: amounts(a.Claims), Like: similarityHashes(a), Certain: a.Cached != nil && *a.Cached,
+		Claims: amounts(a.Claims), Like: similarityHashes(a), TrustCache: a.Cached != nil && *a.Cached,
 	}
 	if a.Fed && (a.Retries > 0 || a.Array != nil) {
 		return x, fault.New("task submit", fault.Invalid,

@@ -91,9 +91,9 @@ func view(j worker.Job, env []string, as *plane.Identity) runner.View {
 		drive := runner.Bind{Host: j.Mount, Inside: cmp.Or(t.Mount, filepath.ToSlash(j.Mount)), Writable: true}
 		if t.OnDrive() {
 			v.Binds = []runner.Bind{drive}
-		} else if !t.Certain {
+		} else if !t.TrustCache {
 			// The task names no path on the drive, but gets the drive anyway if its user has access. A task with
-			// --cached (t.Certain) is left out: its result will be reused, so it must not read undeclared files.
+			// --cached is left out: its result will be reused, so it must not read undeclared files.
 			v.Drive = &drive
 		}
 	}

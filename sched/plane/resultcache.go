@@ -37,7 +37,7 @@ func (x *cachedResult) fields(f *fields) {
 
 // cacheResult enters the result of t in the cache, if the submitter or the runtime guarantees that it is repeatable.
 func (m *machine) cacheResult(s *Schedule, t *Task) {
-	if len(t.Same) == 0 || s.Results == 0 || !t.Certain && !t.Repeatable {
+	if len(t.Same) == 0 || s.Results == 0 || !t.TrustCache && !t.Repeatable {
 		return
 	}
 	var old cachedResult
@@ -75,7 +75,7 @@ func (m *machine) reuseResult(s *Schedule, t *Task) bool {
 	var x cachedResult
 	var was Task
 	if !m.load(key(keyCached, string(t.Same)), &x) || m.c.Time-x.At >= s.Fresh || !m.load(key(keyTask, x.Task), &was) ||
-		!t.Certain && !was.Repeatable {
+		!t.TrustCache && !was.Repeatable {
 		s.Misses++
 		return false
 	}

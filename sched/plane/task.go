@@ -87,7 +87,8 @@ const (
 //
 // A confidential task keeps its details out of the log. Its Spec in the log has only the fields Home, Private,
 // Priority, Retries, Once and After. The peer that submitted the task stores the full Spec, and later the Ending, in a
-// local JSON file (worker.Secret). Because of these files, the field names of Spec and Ending must not change.
+// local JSON file (worker.Secret). Because of these files, the JSON names of the fields of Spec and Ending must not
+// change.
 type Spec struct {
 	Name     string   // the program's name, as shown to users
 	Runtime  string   // auto, starlark, native, wasm
@@ -125,9 +126,10 @@ type Spec struct {
 	// The field Same is the task's key in the cache of results: a digest of the program, its arguments and its inputs.
 	// A task may reuse the result of an earlier task with the same digest, instead of running. If the field is empty,
 	// the task always runs.
-	Same    []byte
-	Certain bool     // --cached: the submitter promises that the result depends only on what is in the digest
-	Like    []uint64 // keys under which the run times of similar tasks are stored, the most specific first
+	Same []byte
+	// TrustCache is --cached: the submitter promises that the result depends only on what is in the digest.
+	TrustCache bool     `json:"Certain"`
+	Like       []uint64 // keys under which the run times of similar tasks are stored, the most specific first
 }
 
 func (s *Spec) fields(f *fields) {
@@ -160,7 +162,7 @@ func (s *Spec) fields(f *fields) {
 	f.uint(&s.Index)
 	f.uint(&s.Parent)
 	f.bytes(&s.Same, sameMax)
-	f.bool(&s.Certain)
+	f.bool(&s.TrustCache)
 	list(f, &s.Like, likeMax, f.uint)
 	f.uint(&s.Input)
 	peerBlocksList(f, &s.Near)

@@ -70,10 +70,10 @@ func TestResultsAreUsedAgain(t *testing.T) {
 	run(runs(same("a")), 1, true) // a failure has no result
 	run(runs(same("a")), 0, false)
 	certain := same("b")
-	certain.Certain = true
+	certain.TrustCache = true
 	b := run(runs(certain), 0, false)
 	a := run(runs(same("a")), 0, true)
-	runs(same("b")) // a task without Certain does not rely on the word of another submitter
+	runs(same("b")) // a task without TrustCache does not rely on the word of another submitter
 	first := w.submit(same("a"), same("c"), certain)
 	for i, of := range []uint64{a, 0, b} {
 		if x := w.task(first + uint64(i)); x.ResultFrom != of || x.State.Ended() != (of > 0) || of > 0 &&

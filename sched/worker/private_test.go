@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"encoding/json"
 	"errors"
 	"testing"
 
@@ -26,5 +27,14 @@ func TestConfidentialCheckpoints(t *testing.T) {
 	if err := w.loadSecret(&j); err != nil || string(j.Restored) != `"half"` || j.Task.Name != "it" ||
 		j.Task.Home != "host-a" {
 		t.Errorf("%+v %v", j, err)
+	}
+}
+
+// Stored secrets have the names that two fields had in the first release.
+func TestStoredNamesOfSecrets(t *testing.T) {
+	var s Secret
+	err := json.Unmarshal([]byte(`{"Spec":{"Name":"it","Certain":true},"Kept":"MQ=="}`), &s)
+	if err != nil || s.Spec.Name != "it" || !s.Spec.TrustCache || string(s.Checkpoint) != "1" {
+		t.Errorf("%+v %v", s, err)
 	}
 }
