@@ -46,10 +46,9 @@ type holder struct {
 	granted bool // the lease was granted, by this leader or an earlier one
 	end     time.Duration
 	seen    Seen
-	// The mount gets its first grant only after it has acknowledged the index "needs". That index is the last entry for
-	// which a shortcut was allowed before the mount joined (AllowShortcut). The proposer of that entry does not know
-	// this mount, and will treat the entry as released without waiting for it.
-	needs   uint64
+	// A proposer that takes a shortcut does not wait for mounts that join later (AllowShortcut). So a new mount gets no
+	// lease until it has acknowledged all such entries.
+	needs   uint64        // the last of these entries
 	missing uint64        // the first committed index it has not acknowledged; 0: none
 	since   time.Duration // when the field "missing" last changed
 }

@@ -27,9 +27,8 @@ func Ask(obj Object) *Question {
 // so the state before it is a valid answer. Without this limit, a request could wait for ever on an object that changes
 // all the time.
 //
-// Two kinds of question wait for later changes, too. A question about a file's bytes does so because the kernel caches
-// all bytes that it reads, and would keep the old ones. A question about a single name does so because one name seldom
-// changes, so the wait is short.
+// A question about a file's bytes must wait for later changes, too, because the kernel would cache the old bytes. A
+// question about a single name also waits for them. That costs little, because one name seldom changes.
 func (m *Core) fixSince(q *Question) {
 	if q.asked {
 		return

@@ -25,9 +25,8 @@ func (m *Manager) ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result,
 	return m.do(ctx, op, m.metadata.ApplyUnreleased)
 }
 
-// ApplyUnder is like ApplyUnreleased, but the log refuses op if the given session has ended. That matters for a commit,
-// because peers delete the uncommitted extents of an ended session. Ops on delegated inodes need no such check. The
-// mount has told the peers through the log that it may send such ops late, so they keep the session's extents.
+// ApplyUnder is like ApplyUnreleased, but the log refuses op if the given session has ended. An op on delegated inodes
+// ignores the session.
 func (m *Manager) ApplyUnder(ctx context.Context, session uint64, op meta.Op) (meta.Result, error) {
 	return m.do(ctx, op, func(ctx context.Context, op meta.Op) (meta.Result, error) {
 		return m.metadata.ApplyUnder(ctx, session, op)

@@ -201,8 +201,9 @@ func (f *FS) note(ino meta.Ino, l writeback.Payload, session uint64) blockstore.
 	return blockstore.Note{Ino: uint64(ino), Off: l.Off(), Session: session, Time: int64(f.now())}
 }
 
-// propose carries out the action Propose: it sends the Commit op to the log. The op is refused if the session in which
-// its extents were stored has ended, because these extents may have been deleted since.
+// propose carries out the action Propose: it sends the Commit op to the log. If this daemon was cut off for long, the
+// cluster has ended its session and may have deleted its uncommitted extents. So the op is valid only in the session
+// that stored the extents.
 func (f *FS) propose(ctx context.Context, ino meta.Ino, a writeback.Propose) writeback.Answer {
 	var r writeback.Proposed
 	r.Result, r.Err = f.proposer.ApplyUnder(ctx, a.Session, a.Op)

@@ -41,12 +41,11 @@
 //	number of processes       cannot start processes        cgroup *
 //	CPU time                  runner measures, then kills   the same
 //	wall time                 runner measures, then kills   runner measures, sends SIGTERM, kills after Job.Grace
-//	other processes           the program cannot name them  process namespace; Landlock's signal scope
+//	other processes           no system call reaches them   process namespace; Landlock's signal scope
 //	files                     os.Root below the binds;      a root of its own: the system read-only, /tmp in memory,
 //	                          Landlock                      the binds; Landlock *
 //	network, host's sockets   no system call for them       network namespace; can connect only to its own sockets
-//	the kernel                about 190 system calls; none  about 250 system calls; no capabilities, no new privileges
-//	                          starts or reaches a process
+//	the kernel                about 190 system calls        about 250 system calls; no capabilities, no new privileges
 //	left-over processes       there is only one process     the kernel ends a namespace with its first process
 //
 // If dfsplane runs as root, a program runs as the user who submitted it. Otherwise it runs as the user of dfsplane. It

@@ -105,7 +105,7 @@ const (
 	prefetchFor   = 100 * time.Millisecond // total run time of the tasks taken in advance for each slot
 	prefetchMax   = 8                      // limit on the tasks taken in advance for each slot
 	giveBackAfter = 500 * time.Millisecond // a task that waits this long for a slot may be given to other peers
-	takeWithin    = 150 * time.Millisecond // after this time, other peers try to take a task from the chosen peer
+	takeWithin    = 150 * time.Millisecond // if the chosen peer has not taken a task by then, other peers try
 	takeNextEvery = 50 * time.Millisecond  // those other peers try one after the other, this far apart
 	fullReadEvery = 100 * time.Millisecond // pause between two reads of the whole list of ready tasks
 )
