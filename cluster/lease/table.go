@@ -314,8 +314,8 @@ func (t *Table) Released() (seen Seen, grown bool) {
 	return t.released, grown
 }
 
-// Lapsed reports whether some peer may have newly turned out to have no lease. That is the case if, since the last
-// call, the table has dropped a holder whose lease was over, or the hold-off has ended.
+// Lapsed reports whether the leader should look for peers without a lease. It returns true once after a lease has
+// expired, and once when a new leader first knows all holders.
 func (t *Table) Lapsed() bool {
 	was := t.lapsed
 	t.lapsed = false
@@ -371,15 +371,15 @@ func (t *Table) advance(now time.Duration) {
 	for _, h := range t.holders {
 		sets = append(sets, h.seen)
 	}
-	next := NewSeen(max(minPrefix(sets, t.commit), t.released.Prefix), t.commonExcept(sets))
+	next := NewSeen(max(minPrefix(sets, t.commit), t.released.Prefix), t.commonAbove(sets))
 	next = next.union(t.released)
 	if next.Prefix > t.released.Prefix || len(next.Above) != len(t.released.Above) {
 		t.released, t.releasedGrew = next, true
 	}
 }
 
-// commonExcept returns the committed indexes that all sets contain above their smallest prefix, sorted.
-func (t *Table) commonExcept(sets []Seen) []uint64 {
+// commonAbove returns the committed indexes that are in every set, sorted. It leaves out those up to minPrefix(sets).
+func (t *Table) commonAbove(sets []Seen) []uint64 {
 	if len(sets) == 0 {
 		return nil
 	}

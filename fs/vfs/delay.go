@@ -14,7 +14,7 @@ const (
 	delayWorkers = 8                      // goroutines that carry out delayed flushes
 	delayFiles   = 64                     // files that a worker flushes together
 	delayBytes   = 1 << 20                // maximum bytes that a worker flushes together; a larger file goes alone
-	delayShare   = 4                      // no waiting if the buffers exceed Options.DirtyBytes/delayShare
+	delayShare   = 4                      // flushes start at once if the buffers exceed 1/delayShare of their limit
 )
 
 // delayedFlushes is the queue of closed files that must be flushed, in the order of their closes.

@@ -160,7 +160,7 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 		// delegation before it can look at the file.
 		return h.report(f.flushNode(ctx, n, flushOptions{skipRelease: true}))
 	}
-	if f.inOldDir(n) { // commit the bytes, but keep the delegation
+	if f.inOldDir(n) { // commit the bytes, but keep the delegation; such a commit needs no release
 		return h.report(f.flushNode(ctx, n, flushOptions{}))
 	}
 	if clean {

@@ -69,7 +69,7 @@ func (o *Take) apply(m *machine) (Result, error) {
 	return res, nil
 }
 
-// idName encodes a task's id as a string. A session records the things that it owns by name, and this is a task's name.
+// idName returns the key under which a session records that it holds the task with this id.
 func idName(id uint64) string { return string(binary.BigEndian.AppendUint64(nil, id)) }
 
 func (m *machine) saveAttempt(t *Task) {
@@ -174,10 +174,7 @@ func (m *machine) endAttempt(s *Schedule, t *Task) {
 	m.topic(TopicTasks)
 }
 
-// taskAlarm is called when the alarm with this id expires. If the id belongs to a task, there are two cases. For a
-// pending task, the pause after a failed attempt is over, and the task becomes ready. For an ended task, other tasks
-// still wait for it (--after). One op starts or cancels only a limited number of those, and uses the alarm to continue
-// in a later op (updateDependents).
+// taskAlarm is called when the alarm with this id expires. It does nothing unless the id belongs to a task.
 func (m *machine) taskAlarm(id uint64) {
 	var t Task
 	if !m.load(key(keyTask, id), &t) {
@@ -185,8 +182,9 @@ func (m *machine) taskAlarm(id uint64) {
 	}
 	s := m.schedule()
 	if t.State.Ended() {
+		// So many tasks waited for this one (--after) that a single op could not handle them all. Handle the next ones.
 		m.updateDependents(s, &t)
-	} else if t.Waits == ForBackoff {
+	} else if t.Waits == ForBackoff { // the pause after a failed attempt is over
 		m.disarm(id)
 		m.makeReady(s, &t)
 		m.saveTask(&t)
