@@ -44,7 +44,7 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs Refs, onView func(meta
 		//
 		//  1. Add the inode to refs, and read without waiting.
 		//  2. If the read would have to wait, remove the inode from refs, wait, and go back to 1.
-		//  3. Give up this method after two tries, so that the loop ends. Wait and read first, and add the inode to refs
+		//  3. After two tries, change the order, so that the loop ends: wait and read first, and add the inode to refs
 		//     afterwards. The kernel must not cache that reply.
 		reading, addAfterRead := ctx, waits > 1
 		if refs != nil && !addAfterRead {

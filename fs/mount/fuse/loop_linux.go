@@ -53,13 +53,14 @@ func (l *loop) work() {
 			l.fail(err)
 			return
 		}
-		l.start(l.readers.received(x.origin()))
+		from := x.origin()
+		l.start(l.readers.received(from))
 		began := time.Now()
 		// ENOENT means that the program was killed, and no longer waits for the reply.
 		if err := x.answer(l.device, l.protocol); err != nil && err != unix.ENOENT {
 			l.log.Debug("the kernel refused a reply", "err", err)
 		}
-		next = l.readers.answered(time.Since(began))
+		next = l.readers.answered(from, began, time.Now())
 	}
 }
 

@@ -5,22 +5,29 @@ import (
 	"time"
 )
 
-// Waking a thread costs more than answering most requests. If several threads wait in read(2), the kernel wakes them in
+// Waking a thread costs more than answering most requests. If several workers wait in read(2), the kernel wakes them in
 // turn, so each request meets a cold thread on a sleeping processor. Therefore a mount has two modes:
 //
-//   - Normally it is parallel. Before a worker answers a request, it makes sure that another worker reads the next one.
-//   - If one thread of a program sends many quick requests in a row, the mount becomes serial. One worker then answers
-//     all requests. After a reply it polls for the next request for a moment, instead of going to sleep.
+//   - In parallel mode, a worker makes sure that another worker reads before it answers a request.
+//   - In serial mode, one worker answers all requests. After a reply it polls for the next request for a moment,
+//     instead of going to sleep.
 //
-// A request of another thread, a slow request or a bulk transfer makes the mount parallel again. In serial mode nobody
-// reads while the worker answers. So a timer starts another worker if an answer takes longer than expected.
+// Each request sets the mode. It selects serial mode if the last requests of the same program thread were answered
+// quickly. But bulk transfers select parallel mode, and so do several threads that together overload one worker.
+//
+// In serial mode nobody reads while the worker answers. So a timer starts another worker if an answer stalls.
 
 const (
-	serialAfter = 8                      // number of quick requests in a row that make a mount serial
-	quickAnswer = 500 * time.Microsecond // a request that takes longer is slow
-	stallCheck  = time.Millisecond       // in serial mode, a request waits at most twice as long for a reader
+	serialAfter = 8                      // a thread needs this many quick answers in a row for serial mode
+	quickAnswer = 500 * time.Microsecond // an answer that takes longer is slow
+	stallCheck  = time.Millisecond       // period of the timer; it finds a stalled answer at its second check
 	pollFor     = 100 * time.Microsecond // a program needs about half of this to wake up and ask again
 	pauseMax    = 64                     // maximum replies without a poll, after polls that found nothing
+
+	// A worker is overloaded if answering takes more than overloadAt of loadPeriod. Requests then wait longer for that
+	// worker than it takes to wake another one.
+	loadPeriod = 10 * time.Millisecond
+	overloadAt = 2.0 / 3
 )
 
 // step is what a worker does after a reply.
@@ -45,9 +52,15 @@ type readers struct {
 
 	mu      sync.Mutex
 	workers int
-	reading int    // workers that wait for a request, or are about to
-	thread  uint32 // sender of the last request
-	streak  int    // number of its quick requests in a row
+	reading int // workers that wait for a request, or are about to
+	serial  bool
+
+	thread  uint32     // sender of the last request
+	streaks [64]streak // by thread number; threads that collide replace each other
+
+	period     time.Time     // start of the current loadPeriod
+	answering  time.Duration // time of all answers since then
+	overloaded bool          // in the last period
 
 	checking bool   // the timer will call check
 	requests uint64 // number of requests so far
@@ -56,12 +69,21 @@ type readers struct {
 	pause, nextPause int // replies until the next poll; the pause after the next poll that finds nothing
 }
 
+// streak counts the quick answers that a thread has got in a row.
+type streak struct{ thread, quick uint32 }
+
 // newReaders returns the state of a mount whose first worker is about to read.
 func newReaders(processors int) *readers {
 	return &readers{most: min(max(processors, 2), 16), mayPoll: processors > 1, workers: 1, reading: 1}
 }
 
-func (r *readers) serial() bool { return r.streak >= serialAfter }
+func (r *readers) streakOf(thread uint32) *streak {
+	s := &r.streaks[thread%uint32(len(r.streaks))]
+	if s.thread != thread {
+		*s = streak{thread: thread}
+	}
+	return s
+}
 
 // received notes that a worker has read a request. If another is true, the caller must start another worker. If check
 // is true, it must call check after stallCheck.
@@ -72,16 +94,15 @@ func (r *readers) received(from origin) (another, check bool) {
 	r.requests++
 	switch {
 	case from.bulk:
-		r.streak = 0
-	case from.thread != 0 && from.thread != r.thread:
-		r.thread, r.streak = from.thread, 0
-	default:
-		r.streak = min(r.streak+1, serialAfter)
+		r.serial = false
+	case from.thread != 0: // requests of the kernel itself keep the mode
+		r.serial = r.streakOf(from.thread).quick >= serialAfter && (from.thread == r.thread || !r.overloaded)
+		r.thread = from.thread
 	}
 	switch {
 	case r.reading > 0:
 		return false, false
-	case !r.serial():
+	case !r.serial:
 		r.addWorker()
 		return true, false
 	}
@@ -107,31 +128,45 @@ func (r *readers) check() (another, check bool) {
 	if r.reading > 0 || r.workers == 0 {
 		return false, false
 	}
-	r.streak = 0
+	r.serial = false
 	r.addWorker()
 	return true, false
 }
 
-// answered notes that a worker has replied, and how long the answer took.
-func (r *readers) answered(took time.Duration) step {
+// answered notes that a worker has replied, and returns its next step.
+func (r *readers) answered(from origin, began, now time.Time) step {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if took > quickAnswer {
-		r.streak = 0
-	}
-	if r.reading >= r.most || r.reading > 0 && r.serial() {
+	r.measure(from, now.Sub(began), now)
+	if r.reading >= r.most || r.reading > 0 && r.serial {
 		r.workers-- // not the last one, because another worker reads
 		return stepEnd
 	}
 	r.reading++
 	switch {
-	case !r.serial() || !r.mayPoll:
+	case !r.serial || !r.mayPoll:
 		return stepRead
 	case r.pause > 0:
 		r.pause--
 		return stepRead
 	}
 	return stepPoll
+}
+
+// measure adds an answer to the streak of its thread and to the load.
+func (r *readers) measure(from origin, took time.Duration, now time.Time) {
+	if from.thread != 0 {
+		s := r.streakOf(from.thread)
+		s.quick = min(s.quick+1, serialAfter)
+		if from.bulk || took > quickAnswer {
+			s.quick = 0
+		}
+	}
+	r.answering += took
+	if elapsed := now.Sub(r.period); elapsed >= loadPeriod {
+		r.overloaded = r.answering.Seconds() > overloadAt*elapsed.Seconds()
+		r.period, r.answering = now, 0
+	}
 }
 
 // polled notes the result of a poll. A poll that finds nothing doubles the pause between polls, and a success halves

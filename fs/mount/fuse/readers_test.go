@@ -13,6 +13,7 @@ type crew struct {
 	*readers
 	idle, busy int  // workers that read; workers that answer
 	timer      bool // a check is due
+	now        time.Time
 }
 
 func newCrew(processors int) *crew { return &crew{readers: newReaders(processors), idle: 1} }
@@ -29,9 +30,10 @@ func (c *crew) request(from origin) {
 	c.start(c.received(from))
 }
 
-func (c *crew) reply(took time.Duration) step {
+func (c *crew) reply(from origin, took time.Duration) step {
 	c.busy--
-	next := c.answered(took)
+	c.now = c.now.Add(took)
+	next := c.answered(from, c.now.Add(-took), c.now)
 	if next != stepEnd {
 		c.idle++
 	}
@@ -45,36 +47,58 @@ func (c *crew) tick() {
 	}
 }
 
-// quick plays n quick requests of one thread, and returns the step after the last.
+// play plays one request with its reply. It reports whether the worker answered without another one reading.
+func (c *crew) play(from origin, took time.Duration) (alone bool, next step) {
+	c.request(from)
+	alone = c.idle == 0
+	return alone, c.reply(from, took)
+}
+
+// quick plays n quick requests of thread 7, and returns the step after the last.
 func (c *crew) quick(n int) (next step) {
 	for range n {
-		c.request(origin{thread: 7})
-		next = c.reply(0)
+		_, next = c.play(origin{thread: 7}, 0)
 	}
 	return next
 }
 
-func TestWhatEndsSerialMode(t *testing.T) {
+func TestWhichRequestsAreAnsweredAlone(t *testing.T) {
 	for name, c := range map[string]struct {
-		from   origin
-		took   time.Duration
-		serial bool
+		from          origin
+		took          time.Duration
+		alone, goesOn bool // the request; the next request of thread 7, once spare workers have ended
 	}{
-		"the same thread": {origin{thread: 7}, quickAnswer, true},
-		"the kernel":      {origin{}, 0, true},
-		"another thread":  {origin{thread: 8}, 0, false},
-		"a bulk transfer": {origin{thread: 7, bulk: true}, 0, false},
-		"a slow answer":   {origin{thread: 7}, quickAnswer + 1, false},
+		"the same thread": {origin{thread: 7}, quickAnswer, true, true},
+		"the kernel":      {origin{}, 0, true, true},
+		"a new thread":    {origin{thread: 8}, time.Second, false, true},
+		"a bulk transfer": {origin{thread: 7, bulk: true}, 0, false, false},
+		"a slow answer":   {origin{thread: 7}, quickAnswer + 1, true, false},
 	} {
 		w := newCrew(4)
 		if next := w.quick(2 * serialAfter); next != stepPoll || w.idle != 1 {
 			t.Fatalf("after quick requests: step %d, %d workers", next, w.idle)
 		}
-		w.request(c.from)
-		w.reply(c.took)
-		w.request(origin{thread: 7})
-		if serial := w.idle == 0; serial != c.serial {
-			t.Errorf("after %s: %d workers read beside the one that answers", name, w.idle)
+		alone, _ := w.play(c.from, c.took)
+		w.quick(2)
+		if goesOn, _ := w.play(origin{thread: 7}, 0); alone != c.alone || goesOn != c.goesOn {
+			t.Errorf("%s: alone %v, afterwards %v", name, alone, goesOn)
+		}
+	}
+}
+
+func TestOnlyOverloadNeedsSeveralWorkers(t *testing.T) {
+	const took = 20 * time.Microsecond
+	w := newCrew(8)
+	for _, c := range []struct {
+		threads uint32
+		pause   time.Duration
+		alone   bool
+	}{{8, took, true}, {8, took / 4, false}, {1, 0, true}, {2, 0, false}, {2, 10 * took, true}} {
+		for i := range uint32(3000) {
+			w.now = w.now.Add(c.pause)
+			if alone, _ := w.play(origin{thread: 1 + i%c.threads}, took); i > 2000 && alone != c.alone {
+				t.Fatalf("%+v: request %d was answered alone: %v", c, i, alone)
+			}
 		}
 	}
 }
@@ -111,11 +135,11 @@ func TestSomebodyAlwaysReads(t *testing.T) {
 			case rng.IntN(10) == 0:
 				w.tick()
 			case w.idle > 0 && (w.busy == 0 || rng.IntN(3) == 0):
-				w.request(origin{thread: 7, bulk: odd})
+				w.request(origin{thread: 6 + rng.Uint32N(2), bulk: odd})
 			case odd:
-				w.reply(time.Second)
+				w.reply(origin{thread: 7}, time.Second)
 			default:
-				w.reply(0)
+				w.reply(origin{thread: 6 + rng.Uint32N(2)}, 0)
 			}
 			if w.idle > w.most || w.idle+w.busy == 0 {
 				t.Fatalf("seed %d: %d workers read and %d answer", seed, w.idle, w.busy)
@@ -127,7 +151,7 @@ func TestSomebodyAlwaysReads(t *testing.T) {
 			t.Fatalf("seed %d: after two checks %d workers read; timer: %v", seed, w.idle, w.timer)
 		}
 		for w.busy > 0 {
-			w.reply(0)
+			w.reply(origin{}, 0)
 		}
 		for ; w.idle > 0; w.idle-- {
 			if last := w.failed(); last != (w.idle == 1) {
