@@ -95,7 +95,7 @@ func (p *Pool) syncOne(ctx context.Context, peer cluster.PeerID) error {
 }
 
 // syncer runs one sync at a time. All callers that arrive meanwhile share the next one. They cannot share the running
-// one, because it may not cover their bytes.
+// one, because it might not cover their bytes.
 type syncer struct {
 	mu      sync.Mutex
 	running bool

@@ -286,7 +286,7 @@ func (c *control) handler() http.Handler {
 
 func readQuestion(w http.ResponseWriter, r *http.Request) (question, error) {
 	var q question
-	// The answer may take long, but the question may not.
+	// The answer may take long, but the question must not.
 	rc := http.NewResponseController(w)
 	rc.SetReadDeadline(time.Now().Add(askWithin)) // it fails only if deadlines are not supported
 	defer rc.SetReadDeadline(time.Time{})

@@ -40,7 +40,7 @@ const (
 	Busy                     // in use
 	Unsupported              // this build, kernel or layout cannot do it
 	Canceled                 // the caller gave up
-	CutOff                   // this peer cannot reach a quorum and may not answer
+	CutOff                   // this peer cannot reach a quorum and must not answer
 	Closed                   // the component has been stopped
 	NotLeader                // only the leader can do this; retry there
 	Quota                    // beyond a limit of a user or directory

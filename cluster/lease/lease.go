@@ -39,9 +39,9 @@
 // row before it loses its lease and must drop its caches.
 //
 // Normally the process dfs-guard expires the kernel's cache if the daemon freezes (fs/coherence). Without that guard,
-// the kernel may cache an answer only until the lease ends, which is 0.6 s on average. With 1,000 names in use, the
-// repeated look-ups cost 2 % of one core. A renewal costs two small messages to the leader. All mounts renew at about
-// the same moment, so that their renewals share one round of heartbeats.
+// the kernel may cache an answer only for the rest of the lease. On average 0.6 s are left. With 1,000 names in use,
+// the repeated look-ups cost 2 % of one core. A renewal costs two small messages to the leader. All mounts renew at
+// about the same moment, so that their renewals share one round of heartbeats.
 //
 // If the leader dies, Raft elects a new one after 1 to 2 s. The new leader then waits until the old leases have ended.
 // So changes stop for up to 3 s, and for 5 s if two candidates collide. Leases that outlast an election would let

@@ -46,9 +46,10 @@ type holder struct {
 	granted bool // the lease was granted, by this leader or an earlier one
 	end     time.Duration
 	seen    Seen
-	// A proposer that takes a shortcut does not wait for mounts that join later (AllowShortcut). So a new mount gets no
-	// lease until it has acknowledged all such entries.
-	needs   uint64        // the last of these entries
+	// Normally only the leader releases entries. With a shortcut, a proposer releases its entry itself (AllowShortcut).
+	// That proposer does not know of mounts that join later. So a new mount must acknowledge the entry of the latest
+	// shortcut before it gets a lease.
+	needs   uint64        // the index of that entry
 	missing uint64        // the first committed index it has not acknowledged; 0: none
 	since   time.Duration // when the field "missing" last changed
 }

@@ -137,7 +137,7 @@ type CoreOptions struct {
 	SnapshotWeight int64 // fixed cost of a snapshot besides its bytes, see balance.go; default 16 MiB
 
 	Knows  func(body []byte) bool  // reports whether a proposal may enter the log, see Recognizer; nil: all may
-	Admits func(body []byte) error // returns why a proposal may not enter the log yet, see Gate; nil: all may
+	Admits func(body []byte) error // returns why a proposal must not enter the log yet, see Gate; nil: all may
 	// reports whether a peer may propose in a session, see Owner; nil: every peer may
 	Owns func(peer cluster.PeerID, session uint64, body []byte) bool
 	// reports whether a peer without a vote may become the leader, see Owner; nil: every peer may

@@ -272,7 +272,7 @@ func (g *Group) Propose(ctx context.Context, body []byte) (index uint64, result 
 	return g.propose(ctx, proposal{body: body, release: true})
 }
 
-// ProposeApplied is like Propose, but does not wait for the release. Other mounts may not show the change yet. If
+// ProposeApplied is like Propose, but does not wait for the release. Other mounts might not show the change yet. If
 // onlySession is not 0, body may be proposed only in that session. If this peer has begun another session meanwhile,
 // the error is fault.Ended.
 func (g *Group) ProposeApplied(

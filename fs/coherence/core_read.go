@@ -94,7 +94,7 @@ func (m *Core) dropAgain(o *op, ino meta.Ino) {
 			return
 		}
 	}
-	if slices.Contains(o.bytes, ino) { // the op's first notify is done; the op only waits for an earlier op
+	if slices.Contains(o.bytes, ino) { // the op's notify for these pages has already ended, so send another
 		m.notify(o, Notify{Kind: InvalBytes, Ino: ino})
 	}
 }

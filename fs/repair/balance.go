@@ -26,7 +26,7 @@ type Balancing struct {
 	Plan *balance.Plan
 	// Shared is the same for all walks of a run. If it says so, there must be another one.
 	Shared *Shared
-	// Go is called before each batch of moves. It returns once moving may go on, and an error if it may not.
+	// Go is called before each batch of moves. It returns once moving may go on, and an error if it must stop.
 	Go func(context.Context) error
 	// Moved is called for each extent that has moved.
 	Moved func(from, to cluster.PeerID, bytes int64)
@@ -43,7 +43,7 @@ type Shared struct {
 // Unfinished reports whether some names have yet to follow.
 func (s *Shared) Unfinished() bool { return s.more }
 
-// begin notes that an extent is about to move. It returns false if it may not: another name is about to move it
+// begin notes that an extent is about to move. It returns false if it must stay: another name is about to move it
 // elsewhere, or too many have moved.
 func (s *Shared) begin(id blockstore.ID) bool {
 	if s.moved == nil {

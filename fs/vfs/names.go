@@ -69,7 +69,7 @@ func (f *FS) made(dir meta.Ino, name string, st meta.Inode) Entry {
 	return e
 }
 
-// named returns the entry of a name that this mount has just created for an existing inode. The kernel may not cache
+// named returns the entry of a name that this mount has just created for an existing inode. The kernel must not cache
 // the attributes. It may cache the name if no other mount is changing it.
 func (f *FS) named(dir meta.Ino, name string, st meta.Inode) Entry {
 	e := Entry{Inode: st}

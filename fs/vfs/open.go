@@ -160,7 +160,9 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 		// delegation before it can look at the file.
 		return h.report(f.flushNode(ctx, n, flushOptions{skipRelease: true}))
 	}
-	if f.inOldDir(n) { // commit the bytes, but keep the delegation; such a commit needs no release
+	if f.inOldDir(n) {
+		// Keep the delegation. flushNode normally finds no release to wait for, because fs/delegate reports commits of
+		// delegated files as visible at once.
 		return h.report(f.flushNode(ctx, n, flushOptions{}))
 	}
 	if clean {

@@ -176,7 +176,7 @@ func (f *FS) fill(ctx context.Context, h *handle, m extent.Map, off int64, p []b
 }
 
 // inParallel runs fns, at most placesMax at a time, and returns the error of one that fails. Then some of the others
-// may not run.
+// might not run.
 func inParallel(fns []func() error) error {
 	errs := make([]error, placesMax)
 	var wg sync.WaitGroup

@@ -71,7 +71,9 @@ func (fl *Flush) op(at EventContext, ino meta.Ino, some []chunk, all, last bool)
 		op.Append, op.AppendAt, op.End = true, size, size+int64(len(fl.tail))
 	case len(fl.appends) > 0:
 		op.AppendAt = fl.size
-		op.Append = op.AppendAt == 0 // an expected size of 0 is checked only if op.Append is set
+		// The log checks that the file still has the size AppendAt. But it takes 0 to mean "no check", unless Append is
+		// set.
+		op.Append = op.AppendAt == 0
 	}
 	if !last && fl.attrs.Mask&meta.KillPriv != 0 { // clear setuid with the first op, before any mount sees new bytes
 		op.Attrs = meta.SetAttr{Ino: ino, Mask: meta.KillPriv, Time: max(fl.attrs.Time, fl.mtime)}

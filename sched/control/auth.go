@@ -75,7 +75,7 @@ type peeked struct {
 // Read implements net.Conn.
 func (p peeked) Read(b []byte) (int, error) { return p.in.Read(b) }
 
-// admit returns an error if the client may not ask.
+// admit returns an error if the client has no right to ask.
 func (g *Gate) admit(ctx context.Context, who *clientAuth, m map[string]any) error {
 	token, _ := m["token"].(string)
 	token = strings.TrimSpace(token) // a file that is read whole ends with a line break

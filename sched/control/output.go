@@ -161,8 +161,8 @@ func (o *outputs) fetch(ctx context.Context, t plane.Task, a OutputAsk) (doc Out
 		}
 	}
 	// A task may reuse the result of an identical earlier task instead of running (t.ResultFrom). That happens by
-	// default if the earlier task had no effects and printed nothing. With --cached it happens in any case, and the
-	// output of the earlier task is shown.
+	// default if the earlier task had no effects and printed nothing. With --cached the earlier task may have printed
+	// something, and that output is shown.
 	silent := t.ResultFrom != 0 && !t.TrustCache
 	if t.Attempt == 0 || silent { // there is no output to fetch
 		ended()

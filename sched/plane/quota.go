@@ -219,7 +219,7 @@ func (m *machine) chargeTasks(user, peer string, tasks uint64) error {
 }
 
 // checkMemory refuses an op that raises an account's use of the shared memory above its limit. before has the accounts
-// as they were before the op. An account that was already above its limit may stay there, but may not grow.
+// as they were before the op. An account that was already above its limit may stay there, but must not grow.
 func (m *machine) checkMemory(before []Account) error {
 	for _, was := range before {
 		a := m.account(was.Name)

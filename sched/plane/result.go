@@ -2,7 +2,7 @@ package plane
 
 import "dfs/osmodel/kv"
 
-// Outcome is the result of a request that may not be granted at once.
+// Outcome is the result of a request that might not be granted at once.
 type Outcome uint8
 
 // The outcomes.

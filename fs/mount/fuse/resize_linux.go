@@ -11,7 +11,7 @@ import (
 // Then even a notify for a new access time could make a read end at the old size.
 //
 // Therefore, after another mount has changed a file's bytes, the file is unsettled until the kernel has accepted a
-// reply with the new size. The kernel may not cache the attributes of an unsettled file. So notifies about these
+// reply with the new size. The kernel must not cache the attributes of an unsettled file. So notifies about these
 // attributes are not needed, and are skipped.
 //
 // The kernel does not say whether it has accepted a reply. But it accepts the reply to every request that it sent after

@@ -26,7 +26,7 @@ const (
 // cell has the contents of one cell, by number.
 type cell struct {
 	newest int // last written
-	floor  int // an older one may not be read any more
+	floor  int // an older one must not be read any more
 	own    int // the writing mount reads no older one; 0 after the end of its daemon
 }
 
