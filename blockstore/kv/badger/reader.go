@@ -21,7 +21,7 @@ func storedKey(key []byte) []byte { return append(append(make([]byte, 0, len(key
 type reader struct {
 	store   *Store
 	gen     *generation // nil once closed
-	txn     *bdg.Txn // nil until the first read
+	txn     *bdg.Txn    // nil until the first read
 	version uint64
 }
 
