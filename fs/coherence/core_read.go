@@ -27,8 +27,9 @@ func Ask(obj Object) *Question {
 // so the state before it is a valid answer. Without this limit, a request could wait for ever on an object that changes
 // all the time.
 //
-// A question about a file's bytes must wait for later changes, too, because the kernel would cache the old bytes. A
-// question about a single name also waits for them. That costs little, because one name seldom changes.
+// Questions about a file's bytes or a single name have no such limit. They wait for the release of every change that
+// this mount has acknowledged. For bytes that is necessary: the kernel would cache old bytes, and no invalidation would
+// follow. For a name it costs little, because one name seldom changes.
 func (m *Core) fixSince(q *Question) {
 	if q.asked {
 		return

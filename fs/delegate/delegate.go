@@ -10,10 +10,10 @@
 // the log in order, one batch at a time.
 //
 // An existing directory can be delegated, too. If a mount changes the directory often and no other mount looks into it,
-// the mount proposes a Take op (take.go). This package calls such a directory "taken" or "old". The mount uses the
-// delegation only once the leader has released the Take op, because until then other kernels may have the directory in
-// their caches. In a taken directory only removals are answered at once. Other ops there wait for the log, but need no
-// release.
+// the mount takes the delegation with the op meta.Take (take.go). This package calls such a directory "taken" or "old".
+// The mount uses the delegation only once the leader has released the Take op, because until then other kernels may
+// have the directory in their caches. In a taken directory only removals are answered at once. Other ops there wait for
+// the log, but need no release.
 //
 // Before another mount reads a delegated inode, it recalls the delegation. The holder then sends its queued ops and
 // ends the delegation (end.go). So programs on other mounts see all changes, unless the holder's machine crashes.

@@ -100,8 +100,8 @@ func (f *FS) waitReleased(ctx context.Context, n *node) error {
 	return nil
 }
 
-// forgetReleased drops the overlays of n's commits that are released by now. An overlay shows a commit to readers on
-// this mount whose view lacks it. After the release, every new view contains the commit.
+// forgetReleased drops the overlays of n's commits that are released by now. An overlay keeps the bytes of a commit
+// readable on this mount until the release. Afterwards every new view contains them.
 func (f *FS) forgetReleased(n *node) {
 	for {
 		n.mu.Lock()

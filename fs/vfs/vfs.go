@@ -4,9 +4,10 @@
 // one log index, and fs/coherence chooses that index. Changes of metadata go through the log. The bytes of files go
 // directly to and from the peers.
 //
-// Three terms recur. An op is committed when the log has it. It is released when every mount has dropped the old state
-// from its kernel's cache; only then do other mounts show it (fs/coherence). An inode is delegated to a mount if only
-// that mount may change it. Another mount that needs the inode must first recall the delegation (fs/delegate).
+// Three terms recur. A change of metadata, called an op, is committed when a majority of the voters has it in their
+// logs. It is released when every mount has dropped the old state from its kernel's cache; only then do other mounts
+// show it (fs/coherence). An inode is delegated to a mount if only that mount may change it. Another mount that needs
+// the inode must first recall the delegation (fs/delegate).
 //
 // Package writeback decides what happens to written bytes, and this package carries out its actions (runflush.go). The
 // handles of a file share one buffer. A flush takes bytes from the buffer, stores them at peers as extents, and enters

@@ -193,7 +193,7 @@ func (b *buffer) from(off int64) []run {
 	}
 	var out []run
 	for _, r := range runs {
-		if c, ok := r.clip(off, everything); ok {
+		if c, ok := r.clip(off, infinity); ok {
 			out = append(out, c)
 		}
 	}

@@ -60,7 +60,7 @@ func (fl *Flush) op(at EventContext, ino meta.Ino, some []chunk, all, last bool)
 		// program has asked for a sync, so avoid that wait.
 		op.Synced = false
 	}
-	from = everything
+	from = infinity
 	if !all {
 		from = op.Extents[len(op.Extents)-1].End()
 		op.End = min(fl.end, from)

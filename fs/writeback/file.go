@@ -400,7 +400,7 @@ func (f *File) Appending() bool {
 
 // drop drops all changes that are not in a flush yet.
 func (f *File) drop() {
-	f.revoke(everything)
+	f.revoke(infinity)
 	f.buffered, f.retries, f.first = change{replaces: f.buffered.replaces}, nil, time.Time{}
 }
 

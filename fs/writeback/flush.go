@@ -20,8 +20,8 @@ const (
 	busyMax = 5 * time.Second
 )
 
-// everything is larger than every number and offset.
-const everything = math.MaxInt64
+// infinity is the end of a range that has no upper limit.
+const infinity = math.MaxInt64
 
 // Flush holds the changes that one flush commits. Reads on this mount still see them.
 type Flush struct {
@@ -192,7 +192,7 @@ func (f *File) takeWindow(w int64) *Flush {
 	fl := &Flush{sync: c.replaces}
 	from, to := w*WindowBytes, (w+1)*WindowBytes
 	fl.change = change{bytes: c.bytes.take(w), appends: clipped(c.appends, from, to), mtime: c.mtime}
-	c.appends = append(clipped(c.appends, 0, from), clipped(c.appends, to, everything)...)
+	c.appends = append(clipped(c.appends, 0, from), clipped(c.appends, to, infinity)...)
 	fl.attrs = c.takeKillPriv()
 	if c.bytes.empty() {
 		c.mtime, c.replaces, f.first = 0, false, time.Time{}
@@ -337,7 +337,7 @@ func (f *File) requeueFailed() {
 // already committed. If the two changes must be committed separately, for example to keep an append in order, the old
 // f.buffered moves to f.retries first.
 func (f *File) add(c change, from int64) {
-	c.appends = clipped(c.appends, from, everything)
+	c.appends = clipped(c.appends, from, infinity)
 	if !f.delegated && !c.unmergeable() && c.endsAppended() {
 		if from > 0 {
 			c.bytes = c.bytes.after(from)

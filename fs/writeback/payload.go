@@ -262,7 +262,7 @@ func split(cs []chunk, maxExtents int) []chunk {
 		for len(c.extents) > maxExtents {
 			at := c.extents[maxExtents].Off
 			out = append(out, chunk{part: c.part, extents: c.extents[:maxExtents], edges: within(c.edges, 0, at)})
-			c.extents, c.edges = c.extents[maxExtents:], within(c.edges, at, everything)
+			c.extents, c.edges = c.extents[maxExtents:], within(c.edges, at, infinity)
 		}
 		out = append(out, c)
 	}

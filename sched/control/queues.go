@@ -235,7 +235,7 @@ func (q *queues) awaitOn(ctx context.Context, topic string, op *plane.Receive) (
 
 // take receives a message if there is one. It proposes an op only then.
 func (q *queues) take(ctx context.Context, op *plane.Receive) (res plane.Result, received bool, err error) {
-	ask := plane.Ask{What: plane.AskReady, Name: op.Name, Number: op.Session, Own: op.Own}
+	ask := plane.Ask{What: plane.AskReady, Name: op.Name, Number: op.Session, Variant: op.Own}
 	r, _, err := q.log.Ask(ctx, ask, false)
 	if err != nil || !r.Ready {
 		return res, false, err

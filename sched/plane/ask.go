@@ -21,7 +21,7 @@ const (
 	AskArena                   // Name
 	AskArenas                  //
 	AskGraph                   // everything that the wait-for graph needs
-	AskTask                    // Number; with Own also its program and checkpoint
+	AskTask                    // Number; with Variant also its program and checkpoint
 	AskTasks                   // From: the first id; Limit
 	// Limit: the newest ended tasks; if From is not 0, only tasks whose End is below From
 	AskEnded
@@ -43,9 +43,17 @@ type Ask struct {
 	After  string
 	From   uint64
 	Number uint64
-	Own    bool // AskReady: only copies of broadcasts; AskTask: with the program; AskWork: read the whole lists
-	Limit  uint64
+	// Variant selects the second form of three questions. AskReady then looks only at copies of broadcasts. AskTask
+	// also returns the program and the checkpoint. AskWork returns all ready tasks, not only the first ones.
+	Variant bool
+	Limit   uint64
 }
+
+// AskTaskWithProgram returns the question for a task with its program and its checkpoint.
+func AskTaskWithProgram(id uint64) Ask { return Ask{What: AskTask, Number: id, Variant: true} }
+
+// AskAllWork returns the question for the running attempts and all ready tasks.
+func AskAllWork() Ask { return Ask{What: AskWork, Variant: true} }
 
 func (a *Ask) fields(f *fields) {
 	f.byte(&a.What)
@@ -53,7 +61,7 @@ func (a *Ask) fields(f *fields) {
 	f.text(&a.After, KeyMax)
 	f.uint(&a.From)
 	f.uint(&a.Number)
-	f.bool(&a.Own)
+	f.bool(&a.Variant)
 	f.uint(&a.Limit)
 }
 
@@ -232,7 +240,7 @@ func (v View) answerQueue(a Ask) (r Reply, err error) {
 	}
 	r.Queues = []Queue{q}
 	if a.What == AskReady {
-		if r.Ready, err = v.HasCopy(a.Name, a.Number); err != nil || r.Ready || a.Own {
+		if r.Ready, err = v.HasCopy(a.Name, a.Number); err != nil || r.Ready || a.Variant {
 			return r, err
 		}
 		ms, err := v.Ready(q, 1)

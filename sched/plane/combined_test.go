@@ -65,7 +65,7 @@ func TestSubmitAll(t *testing.T) {
 	if len(res.Tokens) != 2 || res.Tokens[1] != res.Tokens[0]+2 {
 		t.Fatal(res.Tokens)
 	}
-	r, err := w.view().Answer(Ask{What: AskTask, Number: res.Tokens[1], Own: true})
+	r, err := w.view().Answer(Ask{What: AskTask, Number: res.Tokens[1], Variant: true})
 	if err != nil || r.Tasks[0].Name != "c" || r.Tasks[0].Owner != "bob" || string(r.Program) != "y" {
 		t.Error(r.Tasks, string(r.Program), err)
 	}

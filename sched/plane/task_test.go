@@ -221,7 +221,7 @@ func TestMove(t *testing.T) {
 		t.Fatal("the first peer has it again")
 	}
 	token = w.ok(&Take{Session: s, Peer: "host-b", IDs: []uint64{id}, Why: []string{""}}).Tokens[0]
-	r, err := w.view().Answer(Ask{What: AskTask, Number: id, Own: true})
+	r, err := w.view().Answer(Ask{What: AskTask, Number: id, Variant: true})
 	if err != nil || string(r.Checkpoint) != "7" || r.Tasks[0].Failures != 0 || token == 0 {
 		t.Fatalf("%+v %v", r, err)
 	}

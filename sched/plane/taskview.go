@@ -15,7 +15,7 @@ func (v View) answerTasks(a Ask) (r Reply, err error) {
 	switch a.What {
 	case AskTask:
 		r.Tasks = make([]Task, 1)
-		if r.Tasks[0], err = v.Task(a.Number); err != nil || !a.Own {
+		if r.Tasks[0], err = v.Task(a.Number); err != nil || !a.Variant {
 			return r, err
 		}
 		if r.Program, _, err = v.r.Get(key(keyProgram, r.Tasks[0].Batch)); err != nil {
@@ -29,7 +29,7 @@ func (v View) answerTasks(a Ask) (r Reply, err error) {
 	case AskEnded:
 		r.Tasks, r.More, err = v.Ended(a.From, a.limit())
 	case AskWork:
-		if r.Work, r.More, err = v.Work(a.Own); err == nil {
+		if r.Work, r.More, err = v.Work(a.Variant); err == nil {
 			r.Attempts, err = v.Attempts()
 		}
 		if err == nil {

@@ -187,7 +187,7 @@ func (w *Worker) run(ctx context.Context, a *attempt) *plane.Finish {
 func (w *Worker) readTask(ctx context.Context, id uint64) (plane.Reply, error) {
 	for {
 		bound, cancel := context.WithTimeout(ctx, opWithin)
-		r, _, err := w.o.Daemon.Ask(bound, plane.Ask{What: plane.AskTask, Number: id, Own: true}, false)
+		r, _, err := w.o.Daemon.Ask(bound, plane.AskTaskWithProgram(id), false)
 		cancel()
 		if kind := fault.KindOf(err); ctx.Err() != nil || kind != fault.Unreachable && kind != fault.Timeout {
 			return r, err

@@ -161,14 +161,14 @@ func (w *Worker) step(ctx context.Context, upToDate bool) error {
 	}
 	mine, hasRoom := w.plan(r, self)
 	// The answer above may list only the first ready tasks; r.More says so. These may all need more memory than this
-	// peer has, while a later task would fit. So if this peer has room but got no task, it asks for the whole list
-	// (Own: true). That is expensive, so it happens at most once in fullReadEvery.
+	// peer has, while a later task would fit. So if this peer has room but got no task, it asks for the whole list.
+	// That is expensive, so it happens at most once in fullReadEvery.
 	if now := w.clock(); len(mine) > 0 || !r.More || !hasRoom {
 	} else if left := w.lastFullRead + fullReadEvery - now; left > 0 {
 		w.requestStepIn(left)
 	} else {
 		w.lastFullRead = now
-		if r, _, err = w.o.Daemon.Ask(bound, plane.Ask{What: plane.AskWork, Own: true}, upToDate); err != nil {
+		if r, _, err = w.o.Daemon.Ask(bound, plane.AskAllWork(), upToDate); err != nil {
 			return err
 		}
 		mine, _ = w.plan(r, self)
