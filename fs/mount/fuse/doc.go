@@ -1,9 +1,10 @@
 // Package fuse mounts a drive through the Linux kernel's FUSE. It converts the kernel's requests to calls of vfs.FS,
 // and sends the invalidations (notifies) of fs/coherence to the kernel. The logic of the file system is in fs/vfs.
 //
-// It uses the raw interface of go-fuse. The kernel's node IDs are the drive's inode numbers, which are never reused. So
-// this package needs no table that translates numbers. It only counts the kernel's references to each inode, until the
-// kernel sends FORGET. (During some renames the kernel gets a fake node ID; see moves_linux.go.)
+// A loop of this package reads the requests (loop_linux.go), and the raw interface of go-fuse decodes them. The
+// kernel's node IDs are the drive's inode numbers, which are never reused. So this package needs no table that
+// translates numbers. It only counts the kernel's references to each inode, until the kernel sends FORGET. (During some
+// renames the kernel gets a fake node ID; see moves_linux.go.)
 //
 // This package mounts the drive itself, and does not let go-fuse do it. The reason is that go-fuse cannot send the
 // notify that makes the kernel forget all cached names. This package sends that notify itself, and needs a second

@@ -6,16 +6,21 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
+
+	"dfs/fs/meta"
 )
 
 // Codes of requests in the kernel's protocol.
 const (
 	opForget      = 2
+	opReadlink    = 5
 	opRead        = 15
 	opWrite       = 16
+	opRelease     = 18
 	opGetxattr    = 22
 	opListxattr   = 23
 	opReaddir     = 28
+	opReleaseDir  = 29
 	opInterrupt   = 36
 	opIoctl       = 39
 	opNotifyReply = 41
@@ -36,8 +41,8 @@ var (
 	exchanges     = sync.Pool{New: func() any { return new(exchange) }}
 )
 
-// exchange has the memory for one request and its reply. Thousands of requests may wait at once, so an exchange holds a
-// large buffer only while it has a large request or reply.
+// exchange has the memory for one request and its reply. Thousands of requests may wait at once, so an exchange gives
+// its large buffer back after it has read a small request.
 type exchange struct {
 	request           []byte
 	large             *[largeBytes]byte // the memory of request; nil if smallIn suffices
@@ -69,18 +74,21 @@ func (x *exchange) read(device int) error {
 // as returns the request as the struct of its kind.
 func as[T any](x *exchange) *T { return (*T)(unsafe.Pointer(&x.request[0])) }
 
-// origin returns who sent the request. The kernel may send several direct transfers of one thread at once, and several
-// large ones when it reads ahead.
+// origin returns who sent the request.
 func (x *exchange) origin() origin {
 	h := as[fuse.InHeader](x)
 	var size, flags uint32
 	switch h.Opcode {
+	case opForget, opBatchForget, opRelease, opReleaseDir, opInterrupt:
+		return origin{}
 	case opRead:
 		size, flags = as[fuse.ReadIn](x).Size, as[fuse.ReadIn](x).Flags
 	case opWrite:
 		size, flags = as[fuse.WriteIn](x).Size, as[fuse.WriteIn](x).Flags
 	}
-	return origin{thread: h.Pid, bulk: size > mediumBytes || flags&unix.O_DIRECT != 0}
+	// The kernel may send several large or direct transfers of one thread at once. All programs outside the daemon's
+	// process namespace have the number 0.
+	return origin{thread: h.Pid, parallel: size > mediumBytes || flags&unix.O_DIRECT != 0 || h.Pid == 0}
 }
 
 // replyBytes returns the most bytes that the reply can have.
@@ -89,6 +97,8 @@ func (x *exchange) replyBytes() int {
 	switch as[fuse.InHeader](x).Opcode {
 	case opRead, opReaddir, opReaddirPlus:
 		data = as[fuse.ReadIn](x).Size
+	case opReadlink:
+		data = meta.TargetMax
 	case opGetxattr, opListxattr:
 		data = as[fuse.GetXAttrIn](x).Size
 	case opIoctl:

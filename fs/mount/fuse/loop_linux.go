@@ -56,7 +56,7 @@ func (l *loop) work() {
 		from := x.origin()
 		l.start(l.readers.received(from))
 		began := time.Now()
-		// ENOENT means that the program was killed, and no longer waits for the reply.
+		// ENOENT means that the kernel no longer has the request, for example because the connection has ended.
 		if err := x.answer(l.device, l.protocol); err != nil && err != unix.ENOENT {
 			l.log.Debug("the kernel refused a reply", "err", err)
 		}

@@ -13,7 +13,8 @@ import (
 //     instead of going to sleep.
 //
 // Each request sets the mode. It selects serial mode if the last requests of the same program thread were answered
-// quickly. But bulk transfers select parallel mode, and so do several threads that together overload one worker.
+// quickly. But large or direct transfers select parallel mode, and so do several threads that together overload one
+// worker.
 //
 // In serial mode nobody reads while the worker answers. So a timer starts another worker if an answer stalls.
 
@@ -41,11 +42,12 @@ const (
 
 // origin tells who sent a request, and whether it may be answered in serial mode.
 type origin struct {
-	thread uint32 // 0 if the kernel itself has sent it
-	bulk   bool   // a transfer that is large, or of which a program may send several at once
+	thread   uint32 // 0 if the kernel has sent the request by itself, or if the thread is unknown
+	parallel bool   // further requests of the same sender may be waiting, so another worker must read
 }
 
-// readers decides how many workers read a mount's requests. It does no I/O, and is safe for concurrent use.
+// readers decides how many workers read a mount's requests. The number of workers that are answering has no limit here:
+// there is one for each request in progress. readers does no I/O, and is safe for concurrent use.
 type readers struct {
 	most    int  // maximum workers that wait for requests in parallel mode
 	mayPoll bool // false on one processor, where polling would keep the program from running
@@ -93,7 +95,7 @@ func (r *readers) received(from origin) (another, check bool) {
 	r.reading--
 	r.requests++
 	switch {
-	case from.bulk:
+	case from.parallel:
 		r.serial = false
 	case from.thread != 0: // requests of the kernel itself keep the mode
 		r.serial = r.streakOf(from.thread).quick >= serialAfter && (from.thread == r.thread || !r.overloaded)
@@ -128,7 +130,10 @@ func (r *readers) check() (another, check bool) {
 	if r.reading > 0 || r.workers == 0 {
 		return false, false
 	}
+	// Other threads may be about to wait for the same lock or leader. Their requests must not stall one after the
+	// other.
 	r.serial = false
+	clear(r.streaks[:])
 	r.addWorker()
 	return true, false
 }
@@ -158,7 +163,7 @@ func (r *readers) measure(from origin, took time.Duration, now time.Time) {
 	if from.thread != 0 {
 		s := r.streakOf(from.thread)
 		s.quick = min(s.quick+1, serialAfter)
-		if from.bulk || took > quickAnswer {
+		if from.parallel || took > quickAnswer {
 			s.quick = 0
 		}
 	}

@@ -71,7 +71,7 @@ func TestWhichRequestsAreAnsweredAlone(t *testing.T) {
 		"the same thread": {origin{thread: 7}, quickAnswer, true, true},
 		"the kernel":      {origin{}, 0, true, true},
 		"a new thread":    {origin{thread: 8}, time.Second, false, true},
-		"a bulk transfer": {origin{thread: 7, bulk: true}, 0, false, false},
+		"a bulk transfer": {origin{thread: 7, parallel: true}, 0, false, false},
 		"a slow answer":   {origin{thread: 7}, quickAnswer + 1, true, false},
 	} {
 		w := newCrew(4)
@@ -100,6 +100,26 @@ func TestOnlyOverloadNeedsSeveralWorkers(t *testing.T) {
 				t.Fatalf("%+v: request %d was answered alone: %v", c, i, alone)
 			}
 		}
+	}
+}
+
+// Many quick threads may begin to wait at the same moment. Only the first of them may stall the mount.
+func TestStallsDoNotAddUp(t *testing.T) {
+	const threads = 60
+	w := newCrew(2)
+	for i := range uint32(2 * serialAfter * threads) {
+		w.play(origin{thread: 1 + i%threads}, 0)
+	}
+	stalls := 0
+	for i := range uint32(threads) {
+		if w.request(origin{thread: 1 + i}); w.idle == 0 {
+			stalls++
+			w.tick()
+			w.tick()
+		}
+	}
+	if stalls != 1 {
+		t.Errorf("%d stalls", stalls)
 	}
 }
 
@@ -135,7 +155,7 @@ func TestSomebodyAlwaysReads(t *testing.T) {
 			case rng.IntN(10) == 0:
 				w.tick()
 			case w.idle > 0 && (w.busy == 0 || rng.IntN(3) == 0):
-				w.request(origin{thread: 6 + rng.Uint32N(2), bulk: odd})
+				w.request(origin{thread: 6 + rng.Uint32N(2), parallel: odd})
 			case odd:
 				w.reply(origin{thread: 7}, time.Second)
 			default:

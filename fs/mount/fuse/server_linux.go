@@ -184,7 +184,9 @@ func (s *Server) Run(ctx context.Context) error {
 	go func() {
 		defer close(served)
 		s.loop.run()
-		s.fuse.Serve() // finds that the connection has ended, and closes the device
+		// Serve closes the device once the connection has ended. If the loop has failed for another reason, go-fuse
+		// answers the requests until then.
+		s.fuse.Serve()
 	}()
 	looking, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var looks sync.WaitGroup
