@@ -48,8 +48,8 @@
 // The promise has three exceptions:
 //   - A mount can be configured to answer reads without a lease (Options.WhenCutOff). Such answers may be old.
 //   - If a daemon is frozen, its kernel may still show old data of open files (guard.go).
-//   - A program may rename a file over another one. Until that call returns, other programs on the same mount may still
-//     see the replaced file, although other mounts already show the new one. Other changes of names behave alike.
+//   - A change of a name can show on other mounts a moment before it shows on the mount that makes it. That mount's
+//     kernel keeps the old name until it has the reply to the request.
 //
 // Package sim runs this package, the leases, the log and a fake kernel together over many seeds.
 package coherence

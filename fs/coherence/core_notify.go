@@ -9,7 +9,7 @@ import (
 
 // notify queues n for the kernel; o is acknowledged only after n is done. Without a lease, the kernel's cache is empty,
 // so nothing needs to be dropped. A notify could even block then, behind a request that waits for the lease. So without
-// a lease only Moved is queued, which waiting renames still need.
+// a lease, notifies are skipped. The kind Moved is an exception, because it stays inside the daemon.
 func (m *Core) notify(o *op, n Notify) {
 	if m.cacheEmpty && n.Kind != Moved {
 		return
@@ -125,9 +125,9 @@ func (m *Core) unblock() {
 		return
 	}
 	m.expire()
-	// ExpireNames replaces only the notifies in directories that a request has locked. In any other directory, the
-	// reply to a listing may still be on its way. The kernel would cache its old names after the expiry, as if they
-	// were new.
+	// The expiry makes the pending notifies of a directory unnecessary, but only if a request has locked that
+	// directory. In any other directory, the reply to a listing may still be on its way. The kernel would cache its old
+	// names after the expiry, as if they were new.
 	for _, n := range m.waiting {
 		if n.Kind.locks() && !n.obsolete && m.dirOf(n.Ino).held > 0 {
 			n.expiring = true

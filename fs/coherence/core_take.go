@@ -20,8 +20,8 @@ import (
 // Clean uses it.
 func names(dir meta.Ino) Object { return Object{kind: every, ino: dir} }
 
-// addTaken records that a session has taken the delegation of inodes. No answer changes by that. Still, the inodes
-// count as changed, so that the Take op is released only after their earlier changes.
+// addTaken records that a mount has got the delegation of existing inodes (meta.Take). It marks the inodes as changed,
+// so that the delegation is released only after all earlier changes of them.
 func (m *Core) addTaken(o *op, taken []meta.Taken, own bool) {
 	for _, t := range taken {
 		o.objects = append(o.objects, Attr(t.Ino))

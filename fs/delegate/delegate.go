@@ -22,10 +22,10 @@
 // crash of the machine loses the queued ops, which are at most the ops of the last second. To prevent that loss, fsync
 // sends all queued ops and waits for them.
 //
-// Ops reach the log in their order, so a crash loses only the newest ones. But the commit of a closed file can fall
-// behind, because it can be queued only when peers have stored the file's bytes. Until then a placeholder, called a
-// slot, keeps its place in the queue and holds back the later ops (slot.go). The slot is given up after half a second,
-// or if the file is changed again. After that, a crash may lose the file's commit although later ops survive.
+// Ops reach the log in their order, so a crash loses only the newest ones. But the Commit op of a closed file can be
+// queued only when peers have stored the file's bytes. Until then a placeholder, called a slot, keeps its place in the
+// queue and holds back the later ops (slot.go). The slot is given up after half a second, or if the file is changed
+// again. After that, a crash may lose the Commit op although later ops survive.
 //
 // The ops are those of package meta. The holder first "tries" a local op: it runs the op on the newest state, but puts
 // the op's writes into an overlay in memory. The log will later compute the same result, because no other mount changes

@@ -24,9 +24,9 @@ func (m *Manager) At(index uint64) (meta.View, error) {
 }
 
 // Read calls fn with a view from which a request about obj may be answered. If the inode is delegated to this mount,
-// Read waits only for the lease, and the view includes the overlay. If the inode is delegated to another mount, Read
-// first recalls the delegation. Only for a read of attributes does Read leave the recall to its caller, fs/vfs
-// (others.go says why). The returned duration is how long the kernel may cache the answer. The errors are those of
+// Read waits only for the lease, and the view includes the overlay. If the inode is delegated to another mount, the
+// delegation must be recalled first. Read does that for names and bytes, and fs/vfs does it for attributes (others.go
+// says why). The returned duration is how long the kernel may cache the answer. The errors are those of
 // coherence.Driver.Read.
 func (m *Manager) Read(ctx context.Context, obj coherence.Object, fn func(meta.View) error) (time.Duration, error) {
 	var ask recaller

@@ -219,15 +219,15 @@ func withoutReused(replaced []Freed, newExtents []extent.Extent) []Freed {
 			rest = append(rest, f)
 			continue
 		}
-		rest = append(rest, unnamed(f, again[f.Span.Extent])...)
+		rest = append(rest, unusedParts(f, again[f.Span.Extent])...)
 	}
 	return rest
 }
 
-// unnamed returns what may be freed of f. The list has new records that refer to the same extent as f. A block that
-// none of them uses may be freed on all peers. A block that is still used may be freed only on the peers that its new
-// record does not list.
-func unnamed(f Freed, list []extent.Extent) []Freed {
+// unusedParts returns the parts of the replaced piece f that may be freed. The given new records refer to the same
+// extent as f. A block that none of them uses may be freed on all peers. A block that one of them uses must stay on the
+// peers of that record, and may be freed on the others.
+func unusedParts(f Freed, list []extent.Extent) []Freed {
 	for i, e := range list {
 		from := max(f.Span.First, e.Span.First)
 		to := min(f.Span.First+f.Span.Count, e.Span.First+e.Span.Count)
@@ -238,7 +238,7 @@ func unnamed(f Freed, list []extent.Extent) []Freed {
 		for _, side := range [][2]uint32{{f.Span.First, from}, {to, f.Span.First + f.Span.Count}} {
 			if side[0] < side[1] {
 				s := blockstore.Span{Extent: f.Span.Extent, First: side[0], Count: side[1] - side[0]}
-				rest = append(rest, unnamed(Freed{Span: s, Peers: f.Peers}, list[i+1:])...)
+				rest = append(rest, unusedParts(Freed{Span: s, Peers: f.Peers}, list[i+1:])...)
 			}
 		}
 		if ps := without(f.Peers, e.Location.Peers); len(ps) > 0 {

@@ -111,8 +111,8 @@ func (f *FS) forgetReleased(n *node) {
 			return
 		}
 		n.mu.Lock()
-		// A reader with an older view would miss the bytes once the overlay is dropped. So first raise the counter that
-		// makes such a reader start again.
+		// A reader with an older view would miss the bytes once the overlay is dropped. Readers check f.merged after
+		// their read, and read again if it has changed.
 		f.merged.add(n.ino)
 		n.file.Released(oldest)
 		n.mu.Unlock()

@@ -98,8 +98,8 @@ func (f *FS) step(t *flushRun, answer writeback.Answer) {
 	proposed, ok := answer.(writeback.Proposed)
 	if ok && proposed.Err == nil {
 		if proposed.Visible {
-			// Step will drop the committed bytes from memory, and a reader with an older view would then miss them. So
-			// first raise the counter that makes such a reader start again.
+			// Step will drop the committed bytes from memory, and a reader with an older view would then miss them.
+			// Readers check f.merged after their read, and read again if it has changed.
 			f.merged.add(n.ino)
 		}
 		if p, is := t.next.(writeback.Propose); is && f.o.Fragmented != nil {
