@@ -16,8 +16,8 @@ import (
 // acknowledgements itself, by the leader's rules:
 //
 //  1. With the entry, the leader asks the other followers to send their lease.Prepared to the proposer too (copyTo).
-//  2. The leader prepares the entry like a follower. When it has synced the entry, it sends the proposer two lists
-//     (conditions): the voters, for the commit, and the holders of leases, for the release.
+//  2. The leader prepares the entry like a follower. When it has synced the entry, it tells the proposer whose
+//     acknowledgements to count. It sends a list of the voters and a list of the holders of leases (type conditions).
 //  3. The proposer applies the entry when a majority of the voters has synced it. With three voters, the leader and the
 //     proposer suffice, which takes one round trip. With five, the proposer also needs the lease.Prepared of a voter.
 //  4. The proposer treats the entry as released when it has the lease.Prepared of all holders. These messages arrive

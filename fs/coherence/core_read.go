@@ -28,8 +28,8 @@ func Ask(obj Object) *Question {
 // all the time.
 //
 // Questions about a file's bytes or a single name have no such limit. They wait for the release of every change that
-// this mount has acknowledged. For bytes that is necessary, because the kernel caches all bytes that it reads, and the
-// invalidation of an acknowledged change is already over. For a name it costs little, because one name seldom changes.
+// this mount has acknowledged. For bytes that is necessary: old bytes would stay in the kernel's cache, because an
+// acknowledged change causes no further invalidation. For a name it costs little, because one name seldom changes.
 func (m *Core) fixSince(q *Question) {
 	if q.asked {
 		return

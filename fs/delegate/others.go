@@ -15,8 +15,8 @@ import (
 // This file handles inodes that are delegated to other mounts. This mount recalls such an inode on two occasions:
 // before a read of the inode, and when the log has refused an op because of the delegation.
 //
-// For a read of attributes, fs/vfs makes the recall instead of this package. A look-up has by then recorded that the
-// kernel knows the inode. fs/vfs must undo that before the recall, or the recall could deadlock (see vfs.FS.stat).
+// For a read of attributes, fs/vfs makes the recall instead of this package. The reason is a deadlock that only fs/vfs
+// can avoid; vfs.FS.stat explains it.
 
 // delegatedElsewhere is the error of a read that met a delegation of another session.
 type delegatedElsewhere struct {

@@ -161,8 +161,8 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 		return h.report(f.flushNode(ctx, n, flushOptions{skipRelease: true}))
 	}
 	if f.inOldDir(n) {
-		// Keep the delegation. flushNode normally finds no release to wait for, because fs/delegate reports commits of
-		// delegated files as visible at once.
+		// Keep the delegation. The commit of a delegated file needs no release. flushNode learns that from the result
+		// of the op, and does not wait.
 		return h.report(f.flushNode(ctx, n, flushOptions{}))
 	}
 	if clean {

@@ -71,7 +71,8 @@ func (fl *Flush) op(at EventContext, ino meta.Ino, some []chunk, all, last bool)
 		op.Append, op.AppendAt, op.End = true, size, size+int64(len(fl.tail))
 	case len(fl.appends) > 0:
 		op.AppendAt = fl.size
-		// The op must fail if the file no longer has the size AppendAt. A size of 0 is checked only if Append is set.
+		// fs/meta refuses the op if the file no longer has the size AppendAt. But AppendAt 0 normally means "no check".
+		// So for an empty file, set Append to force the check.
 		op.Append = op.AppendAt == 0
 	}
 	if !last && fl.attrs.Mask&meta.KillPriv != 0 { // clear setuid with the first op, before any mount sees new bytes

@@ -79,7 +79,7 @@ type proposal struct {
 	over   uint64
 	chunks int
 	last   bool
-	from   int64 // the op commits the flush's bytes before this offset
+	from   int64 // where the bytes begin that are left for later ops
 }
 
 // How selects what a flush does.
