@@ -16,6 +16,8 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
+
+	"dfs/fs/fstest"
 )
 
 func TestDyingIsReadFromStatus(t *testing.T) {
@@ -69,18 +71,19 @@ func TestCallEnds(t *testing.T) {
 
 // Ctrl-C ends a program whose request waits for ever. A signal with a handler does not make the call fail.
 func TestCtrlC(t *testing.T) {
-	s, d := mounted(t, Options{})
 	asked, answer := make(chan struct{}, 1), make(chan struct{})
 	release := sync.OnceFunc(func() { close(answer) })
 	defer release()
-	d.Blocks.OnWrite = func([]byte) error {
-		select {
-		case asked <- struct{}{}:
-		default:
+	s, _ := mountedWith(t, Options{}, func(d *fstest.Drive) {
+		d.Blocks.OnWrite = func([]byte) error {
+			select {
+			case asked <- struct{}{}:
+			default:
+			}
+			<-answer
+			return nil
 		}
-		<-answer
-		return nil
-	}
+	})
 	// Its write waits when it closes the file.
 	start := func(script string) (*exec.Cmd, chan error) {
 		cmd := exec.Command("sh", "-c", script, "sh", filepath.Join(s.Point(), "f"))
@@ -116,15 +119,16 @@ func TestCtrlC(t *testing.T) {
 // A program that exits without closing its file waits for its bytes, as it would in close(2). A killed program does not
 // wait.
 func TestExitWaitsForWrittenFiles(t *testing.T) {
-	s, d := mounted(t, Options{})
 	asked, answer := make(chan struct{}, 2), make(chan struct{})
 	release := sync.OnceFunc(func() { close(answer) })
 	defer release()
-	d.Blocks.OnWrite = func([]byte) error {
-		asked <- struct{}{}
-		<-answer
-		return nil
-	}
+	s, _ := mountedWith(t, Options{}, func(d *fstest.Drive) {
+		d.Blocks.OnWrite = func([]byte) error {
+			asked <- struct{}{}
+			<-answer
+			return nil
+		}
+	})
 	start := func(name, last string) chan error {
 		cmd := exec.Command("sh", "-c", `exec >"$1"; echo hello; `+last, "sh", filepath.Join(s.Point(), name))
 		if err := cmd.Start(); err != nil {
