@@ -67,7 +67,10 @@ const (
 	// Packs adds the op PackSmall: small files share replicated extents.
 	Packs uint32 = 17
 
-	Newest = Packs // the highest level that this program understands
+	// Safety adds rules that keep data and times true after a fault.
+	Safety uint32 = 18
+
+	Newest = Safety // the highest level that this program understands
 )
 
 // Source returns the level of the cluster as known to this peer. The level never goes down. state.Machine is a
