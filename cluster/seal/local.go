@@ -7,6 +7,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/crypto/chacha20poly1305"
 
@@ -16,10 +17,8 @@ import (
 // Local encrypts records that only this peer reads, with XChaCha20-Poly1305. It can always decrypt them, but new
 // records stay plain until Begin. A nil Local encrypts nothing. It is safe for concurrent use.
 type Local struct {
-	aead  cipher.AEAD
-	on    atomic.Bool
-	salt  [16]byte // first part of every nonce
-	count atomic.Uint64
+	aead cipher.AEAD
+	on   atomic.Bool
 }
 
 // LocalExtra is the number of bytes by which a sealed record is longer than its plain text.
@@ -44,9 +43,7 @@ func NewLocal(peer Key) *Local {
 	if err != nil {
 		panic(err) // only for invalid key lengths; 32 is valid
 	}
-	l := &Local{aead: aead}
-	rand.Read(l.salt[:])
-	return l
+	return &Local{aead: aead}
 }
 
 // Begin makes On return true.
@@ -59,8 +56,17 @@ func (l *Local) On() bool { return l != nil && l.on.Load() }
 // peer. plain and dst must not overlap.
 func (l *Local) Seal(dst, plain, place []byte) []byte {
 	start := len(dst)
-	dst = binary.BigEndian.AppendUint64(append(dst, l.salt[:]...), l.count.Add(1))
+	dst = appendNonce(dst)
 	return l.aead.Seal(dst, dst[start:len(dst):len(dst)], plain, place)
+}
+
+// appendNonce appends a random nonce. A counter would repeat in a virtual machine that is restored with its memory. So
+// do the kernel's random bytes for a while, unless the hypervisor reports the restore; therefore the time is mixed in.
+func appendNonce(dst []byte) []byte {
+	var nonce [chacha20poly1305.NonceSizeX]byte
+	rand.Read(nonce[:])
+	binary.BigEndian.PutUint64(nonce[:], binary.BigEndian.Uint64(nonce[:])^uint64(time.Now().UnixNano()))
+	return append(dst, nonce[:]...)
 }
 
 // Open appends the decrypted bytes to dst. It returns fault.Corrupt if sealed was changed, moved from another place, or

@@ -5,7 +5,10 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"reflect"
 	"testing"
+	"testing/cryptotest"
+	"time"
 
 	"dfs/cluster/fault"
 )
@@ -71,5 +74,23 @@ func BenchmarkLocal(b *testing.B) {
 				out = l.Seal(out[:0], plain, nil)
 			}
 		})
+	}
+}
+
+// A virtual machine that is restored with its memory has the same Local twice. If its kernel is not told of that, it
+// also gets the same random bytes twice.
+func TestNoncesDifferAfterARestore(t *testing.T) {
+	running := NewLocal(Key{1})
+	nonces := map[string]bool{}
+	for range 2 {
+		cryptotest.SetGlobalRandom(t, 1)
+		restored := reflect.New(reflect.TypeFor[Local]())
+		restored.Elem().Set(reflect.ValueOf(running).Elem())
+		for began := time.Now().UnixNano(); time.Now().UnixNano() == began; { // a restore outlasts a tick of the clock
+		}
+		nonces[string(restored.Interface().(*Local).Seal(nil, []byte("a name"), nil)[:24])] = true
+	}
+	if len(nonces) != 2 {
+		t.Error("a nonce was used twice")
 	}
 }
