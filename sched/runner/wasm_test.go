@@ -69,4 +69,8 @@ func TestWasm(t *testing.T) {
 	if out := run(t, r, Job{Code: Code{Program: sample[:60]}}); out.Cause != Exited || out.Err == "" {
 		t.Errorf("%+v", out)
 	}
+	library := []byte(strings.Replace(string(sample), "_start", "_other", 1))
+	if out := run(t, r, Job{Code: Code{Program: library}}); out.ExitCode != 1 || !strings.Contains(out.Err, "_start") {
+		t.Errorf("a module without _start: %+v", out)
+	}
 }

@@ -5,6 +5,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"syscall"
 	"time"
 
 	esys "github.com/tetratelabs/wazero/experimental/sys"
@@ -44,7 +45,7 @@ func errno(err error) esys.Errno {
 	if errors.As(err, &e) {
 		return e
 	}
-	if e = esys.UnwrapOSError(err); e == esys.EIO {
+	if e = esys.UnwrapOSError(err); e == esys.EIO && !errors.Is(err, syscall.EIO) {
 		e = esys.EPERM
 	}
 	return e

@@ -81,6 +81,9 @@ func (m *Machine) run(ctx context.Context, j *talk.Run, tree *files.Tree, io Std
 	if err != nil {
 		return nil, err
 	}
+	if _, starts := compiled.ExportedFunctions()["_start"]; !starts && j.Function == "" { // wazero would skip it
+		return nil, fmt.Errorf("%s: exports no function _start: name the function to call with --function", j.Name)
+	}
 	root := wazero.NewFSConfig().(sysfs.FSConfig).WithSysFSMount(&drive{tree: tree}, "/")
 	config := wazero.NewModuleConfig().WithName(j.Name).WithArgs(append([]string{j.Name}, j.Command...)...).
 		WithStdin(io.In).WithStdout(io.Out).WithStderr(io.Err).WithFSConfig(root).
