@@ -1,0 +1,253 @@
+// Package checkpoint keeps a second copy of the replicated state: one file with the state at some log index. The log is
+// never cut beyond that index, so the checkpoint and the log can replace a damaged state without another peer.
+//
+// The file is a sequence of frames:
+//
+//	frame    length u32 | crc u32 | payload                    little-endian
+//	head     "dfs checkpoint 1", owner, index, encrypted       the first frame; always plain
+//	chunk    one chunk of a snapshot (cluster/state)           encrypted if the head says so
+//	end      no payload
+//
+// The crc is CRC-32C over the frame's number and its payload. A new file is written under another name, synced and read
+// back from the disk before it replaces the old one. DESIGN.md gives the costs and the reasons.
+package checkpoint
+
+import (
+	"encoding/binary"
+	"errors"
+	"hash/crc32"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"dfs/blockstore/disk"
+	"dfs/cluster/fault"
+	"dfs/cluster/seal"
+	"dfs/cluster/state"
+	"dfs/net/wire"
+)
+
+const (
+	fileName  = "state"
+	freshName = fileName + ".new"
+
+	magic       = "dfs checkpoint 1"
+	frameHeader = 8
+	payloadMax  = state.ChunkBytes + seal.LocalExtra
+	textMax     = 256
+)
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// Path returns the path of the checkpoint in dir.
+func Path(dir string) string { return filepath.Join(dir, fileName) }
+
+// Head describes a checkpoint.
+type Head struct {
+	Owner     string // names the cluster, its epoch and the peer
+	Index     uint64 // of the newest entry in it
+	Encrypted bool
+}
+
+// place returns the associated data of an encrypted chunk.
+func (h Head) place(frame uint64) []byte {
+	return wire.AppendUint(wire.AppendUint([]byte("checkpoint "), h.Index), frame)
+}
+
+func sum(frame uint64, payload []byte) uint32 {
+	return crc32.Update(crc32.Checksum(binary.LittleEndian.AppendUint64(nil, frame), castagnoli), castagnoli, payload)
+}
+
+// Reader reads a checkpoint. It changes nothing.
+type Reader struct {
+	Head
+	f      *os.File
+	cipher *seal.Local
+	frames uint64 // read so far
+	ended  bool
+}
+
+// Open opens the checkpoint at path. It returns fault.NotExist if there is none, and fault.Corrupt if its head is
+// damaged.
+func Open(path string, cipher *seal.Local) (*Reader, error) {
+	f, err := os.Open(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, fault.New("checkpoint", fault.NotExist, "%s", path)
+	}
+	if err != nil {
+		return nil, disk.Error("checkpoint", err)
+	}
+	r := &Reader{f: f, cipher: cipher}
+	if err := r.readHead(); err != nil {
+		f.Close()
+		return nil, err
+	}
+	return r, nil
+}
+
+func (r *Reader) readHead() error {
+	b, err := r.frame()
+	if err != nil {
+		return err
+	}
+	d := wire.NewReader(b)
+	version := d.String(textMax)
+	r.Head = Head{Owner: d.String(textMax), Index: d.Uint(), Encrypted: d.Bool()}
+	if version != magic || d.Done() != nil {
+		return fault.New("checkpoint", fault.Unsupported, "%s was written by a newer dfs", r.f.Name())
+	}
+	return nil
+}
+
+// Next returns the next chunk for state.Machine.Restore, or nil at the end. It returns fault.Corrupt if the file is
+// damaged or cut short, and fault.Refused if it is encrypted with another key.
+func (r *Reader) Next() ([]byte, error) {
+	if r.ended {
+		return nil, nil
+	}
+	place := r.place(r.frames)
+	b, err := r.frame()
+	if err != nil {
+		return nil, err
+	}
+	if r.ended = len(b) == 0; r.ended {
+		return nil, nil
+	}
+	if !r.Encrypted {
+		return b, nil
+	}
+	if b, err = r.cipher.Open(nil, b, place); err != nil { // the sum is right, so the bytes are, too
+		return nil, fault.New("checkpoint", fault.Refused, "%s is encrypted with another key", r.f.Name())
+	}
+	return b, nil
+}
+
+func (r *Reader) frame() ([]byte, error) {
+	var header [frameHeader]byte
+	if err := r.fill(header[:]); err != nil {
+		return nil, err
+	}
+	n := binary.LittleEndian.Uint32(header[:])
+	if n > payloadMax {
+		return nil, r.damaged("has a wrong length")
+	}
+	b := make([]byte, n)
+	if err := r.fill(b); err != nil {
+		return nil, err
+	}
+	if binary.LittleEndian.Uint32(header[4:]) != sum(r.frames, b) {
+		return nil, r.damaged("does not match its sum")
+	}
+	r.frames++
+	return b, nil
+}
+
+func (r *Reader) fill(b []byte) error {
+	_, err := io.ReadFull(r.f, b)
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		return r.damaged("is cut short")
+	}
+	return disk.Error("checkpoint", err)
+}
+
+func (r *Reader) damaged(how string) error {
+	return fault.New("checkpoint", fault.Corrupt, "%s: frame %d %s", r.f.Name(), r.frames, how)
+}
+
+// Close closes the file.
+func (r *Reader) Close() error { return r.f.Close() }
+
+// Verify reads the whole checkpoint at path. It returns the errors of Open and Next.
+func Verify(path string, cipher *seal.Local) (Head, error) {
+	r, err := Open(path, cipher)
+	if err != nil {
+		return Head{}, err
+	}
+	defer r.Close()
+	for {
+		if b, err := r.Next(); b == nil {
+			return r.Head, err
+		}
+	}
+}
+
+// writeFresh writes the chunks from next to freshName in dir, syncs them, and verifies them on the disk. It calls room
+// before it writes more bytes. After an error the file is gone.
+func writeFresh(dir string, h Head, cipher *seal.Local, next func() ([]byte, error), room func(int64) error) error {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return disk.Error("checkpoint", err)
+	}
+	f, err := disk.Dir(dir).Open(freshName, true)
+	if err != nil {
+		return disk.Error("checkpoint", err)
+	}
+	w := writer{f: f, room: room}
+	err = disk.Error("checkpoint", errors.Join(w.all(h, cipher, next), f.Close()))
+	path := filepath.Join(dir, freshName)
+	if err == nil {
+		_, err = Verify(path, cipher)
+	}
+	if err != nil {
+		os.Remove(path) // if this fails, the next attempt overwrites it
+	}
+	return err
+}
+
+// writer writes the frames of one file.
+type writer struct {
+	f      disk.File
+	room   func(int64) error
+	at     int64
+	frames uint64
+}
+
+func (w *writer) all(h Head, cipher *seal.Local, next func() ([]byte, error)) error {
+	if err := w.f.Truncate(0); err != nil {
+		return err
+	}
+	b := wire.AppendString(wire.AppendString(nil, magic), h.Owner)
+	b = wire.AppendBool(wire.AppendUint(b, h.Index), h.Encrypted)
+	for len(b) > 0 {
+		err := w.frame(b)
+		if err == nil {
+			b, err = next()
+		}
+		if err != nil {
+			return err
+		}
+		if len(b) > 0 && h.Encrypted {
+			b = cipher.Seal(nil, b, h.place(w.frames))
+		}
+	}
+	if err := w.frame(nil); err != nil {
+		return err
+	}
+	return w.f.Refresh()
+}
+
+func (w *writer) frame(payload []byte) error {
+	size := int64(frameHeader + len(payload))
+	if err := w.room(size); err != nil {
+		return err
+	}
+	header := binary.LittleEndian.AppendUint32(nil, uint32(len(payload)))
+	header = binary.LittleEndian.AppendUint32(header, sum(w.frames, payload))
+	if err := w.f.WriteAll(w.at, header, payload); err != nil {
+		return err
+	}
+	if h, ok := w.f.(disk.Hinter); ok { // otherwise one large sync at the end would delay the syncs of the log
+		h.Begin(w.at, size)
+	}
+	w.at += size
+	w.frames++
+	return nil
+}
+
+// promote makes the fresh file the checkpoint.
+func promote(dir string) error {
+	if err := os.Rename(filepath.Join(dir, freshName), Path(dir)); err != nil {
+		return disk.Error("checkpoint", err)
+	}
+	return disk.Error("checkpoint", errors.Join(disk.Dir(dir).Sync(), disk.Dir(filepath.Dir(dir)).Sync()))
+}

@@ -1,0 +1,60 @@
+package checkpoint
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"testing"
+
+	"dfs/cluster/fault"
+	"dfs/cluster/seal"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func chunks(texts ...string) func() ([]byte, error) {
+	return func() (b []byte, _ error) {
+		if len(texts) > 0 {
+			b, texts = []byte(texts[0]), texts[1:]
+		}
+		return b, nil
+	}
+}
+
+func anyRoom(int64) error { return nil }
+
+func TestEveryDamageIsFound(t *testing.T) {
+	for _, encrypted := range []bool{false, true} {
+		dir, cipher := t.TempDir(), seal.NewLocal(seal.Key{1})
+		head := Head{Owner: "peer", Index: 7, Encrypted: encrypted}
+		must(t, writeFresh(dir, head, cipher, chunks("a secret name", "another"), anyRoom))
+		must(t, promote(dir))
+		if got, err := Verify(Path(dir), cipher); err != nil || got != head {
+			t.Fatalf("%+v, %v", got, err)
+		}
+		if _, err := Verify(Path(dir), seal.NewLocal(seal.Key{2})); errors.Is(err, fault.Refused) != encrypted {
+			t.Errorf("encrypted %v, with another key: %v", encrypted, err)
+		}
+		whole, err := os.ReadFile(Path(dir))
+		must(t, err)
+		if bytes.Contains(whole, []byte("secret")) == encrypted {
+			t.Errorf("encrypted %v: %q", encrypted, whole)
+		}
+		for i := range whole {
+			flipped := bytes.Clone(whole)
+			flipped[i] ^= 1 << (i % 8)
+			zeroed := append(bytes.Clone(whole[:i]), make([]byte, len(whole)-i)...)
+			for how, b := range map[string][]byte{"flipped": flipped, "zeroed": zeroed, "cut": whole[:i]} {
+				must(t, os.WriteFile(Path(dir), b, 0o600))
+				if _, err := Verify(Path(dir), cipher); !errors.Is(err, fault.Corrupt) && !bytes.Equal(b, whole) {
+					t.Fatalf("%s at %d: %v", how, i, err)
+				}
+			}
+		}
+	}
+}
