@@ -17,6 +17,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cluster/identity"
 	"dfs/integration/harness"
+	"dfs/net/porttest"
 )
 
 // mistake is a command that must fail, with its exit code, a part of its message, and a part of the next step that it
@@ -116,11 +117,13 @@ func TestBadInput(t *testing.T) {
 	parsed.Secret[5] ^= 1
 	forged := parsed.Text()
 	parsed.Secret[5] ^= 1
-	parsed.Addrs = []string{"127.0.0.1:1"}
+	parsed.Addrs = []string{porttest.Reserve(t)}
 	nobody := parsed.Text()
 
 	busy := a.Status().Self.Listen
-	packets, err := net.ListenPacket("udp", "127.0.0.1:0")
+	host, _, _ := net.SplitHostPort(busy)
+	otherPort := "--listen " + host + ":0"
+	packets, err := net.ListenPacket("udp", porttest.Reserve(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -145,7 +148,7 @@ func TestBadInput(t *testing.T) {
 		{"token that was revoked", "", join(revoked), 4, "does not know token", "dfsctl token create"},
 		{"token that has expired", "", join(expired), 4, "expired at", "dfsctl token create"},
 		{"token that is used up", "", join(used), 4, "is used up", "dfsctl token create"},
-		{"token of an unreachable cluster", "", join(nobody), 1, "no member could be asked: 127.0.0.1:1",
+		{"token of an unreachable cluster", "", join(nobody), 1, "no member could be asked: " + parsed.Addrs[0],
 			"dfsctl status"},
 		{"token of another cluster on a joined peer", "", join(foreign, in(b)...), 7,
 			"and the token is of " + other.Peer(1).Status().Cluster.Name, "dfsd up --data " + b.Data},
@@ -155,11 +158,11 @@ func TestBadInput(t *testing.T) {
 			"dfsctl token create"},
 
 		// Ports.
-		{"port in use", "", up("--listen", busy), 7, "another program listens", "--listen 127.0.0.1:0"},
+		{"port in use", "", up("--listen", busy), 7, "another program listens", otherPort},
 		{"port in use, at a join", "", join(good, "--listen", busy), 7, "another program listens",
-			"--listen 127.0.0.1:0"},
+			otherPort},
 		{"port in use for packets alone", "", join(good, "--listen", packets.LocalAddr().String()), 7,
-			"another program listens", "--listen 127.0.0.1:0"},
+			"another program listens", otherPort},
 		{"port of the dashboard in use", "", up("--http", dead.Addr().String()), 7, "another program listens",
 			"--http 127.0.0.1:0"},
 		{"address of another machine", "", up("--listen", "192.0.2.1:7777"), 2, "no address of this machine",

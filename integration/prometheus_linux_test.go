@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/url"
 	"os"
@@ -17,6 +16,7 @@ import (
 	"time"
 
 	"dfs/integration/harness"
+	"dfs/net/porttest"
 )
 
 // prometheus starts a real one that reads the metrics of a peer each second, and the alerts that packages bring.
@@ -32,12 +32,7 @@ func prometheus(t *testing.T, peer, alerts string) (address string) {
 	if err := os.WriteFile(filepath.Join(dir, "p.yaml"), []byte(config), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	address = l.Addr().String()
-	l.Close()
+	address = porttest.Reserve(t)
 	c := exec.Command(program, "--config.file="+filepath.Join(dir, "p.yaml"),
 		"--storage.tsdb.path="+filepath.Join(dir, "data"),
 		"--web.listen-address="+address, "--log.level=warn")

@@ -25,14 +25,13 @@ import (
 	"dfs/cluster"
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
-	"dfs/net/peer"
 )
 
-// Options configure a Gossip. Self, Listen, Key, Members, Addrs and Dial are required.
+// Options configure a Gossip. Self, Packets, Key, Members, Addrs and Dial are required.
 type Options struct {
-	Self   cluster.PeerID
-	Listen string // HOST:PORT for UDP; the port number is that of the transport
-	Key    []byte // the cluster's key: 16, 24 or 32 bytes
+	Self    cluster.PeerID
+	Packets net.PacketConn // the UDP socket; its port number is that of the transport
+	Key     []byte         // the cluster's key: 16, 24 or 32 bytes
 
 	// Members returns the ids of all members, this one included. It must not block.
 	Members func() []cluster.PeerID
@@ -76,7 +75,7 @@ type Gossip struct {
 	heard    map[cluster.PeerID]*heard
 }
 
-// New listens on o.Listen for packets. The caller must call Run or Close on the result.
+// New returns a Gossip that owns o.Packets. The caller must call Run or Close on it.
 func New(o Options) (*Gossip, error) {
 	if n := len(o.Key); n != 16 && n != 24 && n != 32 {
 		return nil, fault.New("gossip", fault.Invalid, "a key of %d bytes", n)
@@ -99,14 +98,10 @@ func New(o Options) (*Gossip, error) {
 	if o.OnChange == nil {
 		o.OnChange = func() {}
 	}
-	packets, err := net.ListenPacket("udp", o.Listen)
-	if err != nil {
-		return nil, peer.ListenError("--listen", o.Listen, err)
-	}
 	g := &Gossip{
 		o: o, changed: make(chan struct{}, 1), urgent: make(chan struct{}, 1), heard: map[cluster.PeerID]*heard{},
 	}
-	g.transport = newTransport(o.Self, packets, g.addrs, g.dial)
+	g.transport = newTransport(o.Self, o.Packets, g.addrs, g.dial)
 	g.transport.link = o.Link
 	return g, nil
 }

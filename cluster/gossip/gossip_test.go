@@ -10,6 +10,7 @@ import (
 
 	"dfs/cluster"
 	"dfs/cluster/fault"
+	"dfs/net/porttest"
 )
 
 // testCluster is a set of peers on loopback. They share a peers file and the list of members.
@@ -57,8 +58,12 @@ func (w *testCluster) join(i byte, change ...func(*Options)) *testPeer {
 func (w *testCluster) start(i byte, change ...func(*Options)) *testPeer {
 	w.t.Helper()
 	id := cluster.PeerID{i}
+	packets, err := net.ListenPacket("udp", porttest.Reserve(w.t))
+	if err != nil {
+		w.t.Fatal(err)
+	}
 	o := Options{
-		Self: id, Listen: "127.0.0.1:0", Key: key, Probe: 100 * time.Millisecond, Refresh: 100 * time.Millisecond,
+		Self: id, Packets: packets, Key: key, Probe: 100 * time.Millisecond, Refresh: 100 * time.Millisecond,
 		Members: w.list,
 		Addrs: func(id cluster.PeerID) []string {
 			w.mu.Lock()
@@ -85,7 +90,7 @@ func (w *testCluster) start(i byte, change ...func(*Options)) *testPeer {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	streams, err := net.Listen("tcp", "127.0.0.1:0")
+	streams, err := net.Listen("tcp", g.Addr())
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -333,7 +338,7 @@ func TestStopFreesThePort(t *testing.T) {
 	a := w.join(1)
 	addr := a.Addr()
 	a.stop()
-	again, err := New(Options{Listen: addr, Key: key})
+	again, err := net.ListenPacket("udp", addr)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -343,7 +348,7 @@ func TestStopFreesThePort(t *testing.T) {
 	if _, err := there.Read(make([]byte, 1)); err == nil {
 		t.Error("a stream accepted after the end")
 	}
-	if _, err := New(Options{Listen: "127.0.0.1:0", Key: []byte("short")}); fault.KindOf(err) != fault.Invalid {
+	if _, err := New(Options{Key: []byte("short")}); fault.KindOf(err) != fault.Invalid {
 		t.Error(err)
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"dfs/cluster/identity"
 	"dfs/cluster/level"
 	"dfs/net/peer"
+	"dfs/net/porttest"
 	"dfs/net/wire"
 )
 
@@ -272,17 +273,13 @@ func TestEveryRefusalHasItsReason(t *testing.T) {
 
 func TestUnreachableIsNoRefusal(t *testing.T) {
 	c := newTestCluster(t)
-	dead, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	dead.Close()
-	if _, _, err := c.join(t, c.token(1, dead.Addr().String()), newKey(t)); !errors.Is(err, fault.Unreachable) ||
+	dead := porttest.Reserve(t)
+	if _, _, err := c.join(t, c.token(1, dead), newKey(t)); !errors.Is(err, fault.Unreachable) ||
 		errors.Is(err, fault.Refused) || !strings.Contains(err.Error(), "open its TCP and UDP port ") {
 		t.Errorf("nobody there: %v, want Unreachable, and what to open", err)
 	}
 	foreign := newTestCluster(t)
-	if _, _, err := c.join(t, c.token(1, dead.Addr().String(), foreign.addr, c.addr), newKey(t)); err != nil {
+	if _, _, err := c.join(t, c.token(1, dead, foreign.addr, c.addr), newKey(t)); err != nil {
 		t.Errorf("the third address is right: %v", err)
 	}
 	c.fail = fault.New("propose", fault.CutOff, "no quorum")

@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/cluster/admin"
+	"dfs/net/porttest"
 )
 
 // Timeouts of the harness. They are generous, because the machine may be busy, and no test measures them.
@@ -134,9 +135,10 @@ func (c *Cluster) begin(token, dir string) *Peer {
 	p := &Peer{c: c, n: n, Data: c.dataOf(n), Mount: filepath.Join(c.dir, "mnt", strconv.Itoa(n)),
 		Log: filepath.Join(c.dir, fmt.Sprintf("log.%d", n)), From: dir}
 	p.Admin = admin.NewClient(p.Data)
-	p.listen = "127.0.0.1:0"
 	if c.net != nil {
 		p.listen = c.net.plug(c.o.Behind[n])
+	} else {
+		p.listen = porttest.Reserve(c.t) // the port stays the peer's while it is down
 	}
 	c.peers = append(c.peers, p)
 	p.first(token)

@@ -138,12 +138,12 @@ func TestTracker(t *testing.T) {
 
 // Three peers of one machine receive each other's beacons over loopback.
 func TestPeersOfOneMachineHearEachOther(t *testing.T) {
-	probe, err := net.ListenPacket("udp4", "127.0.0.1:0")
+	probe, err := listen(t.Context(), "udp4", 0) // shares its port with the peers, and keeps it from others
 	if err != nil {
 		t.Fatal(err)
 	}
 	port := uint16(probe.LocalAddr().(*net.UDPAddr).Port)
-	probe.Close()
+	defer probe.Close()
 	ctx, cancel := context.WithCancel(t.Context())
 	type sighting struct{ by, of byte }
 	sightings := make(chan sighting, 1000)

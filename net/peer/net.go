@@ -141,6 +141,11 @@ func (n *Net) Listen(addr string) (string, error) {
 	if err != nil {
 		return "", ListenError("--listen", addr, err)
 	}
+	return n.ListenOn(ln)
+}
+
+// ListenOn is Listen with a port that is open already. The Net closes it.
+func (n *Net) ListenOn(ln net.Listener) (string, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.ln != nil || n.ended {

@@ -12,6 +12,7 @@ import (
 
 	"dfs/cluster"
 	"dfs/cluster/fault"
+	"dfs/net/porttest"
 )
 
 // testIdentity is an identity without a cluster: a self-signed certificate, valid if the group contains its key. The
@@ -67,7 +68,7 @@ func newGroup(t testing.TB, n int, change func(i int, o *Options)) []*Net {
 			change(i, &o)
 		}
 		net := New(o)
-		addr, err := net.Listen("127.0.0.1:0")
+		addr, err := net.Listen(porttest.Reserve(t))
 		if err != nil {
 			t.Fatal(err)
 		}

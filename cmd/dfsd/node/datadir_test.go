@@ -2,15 +2,13 @@ package node
 
 import (
 	"errors"
-	"io"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"dfs/cluster/fault"
-	"dfs/cluster/identity"
+	"dfs/net/porttest"
 )
 
 // A data directory with a missing or foreign part is refused. The error names both owners and a next step. Nothing is
@@ -137,50 +135,17 @@ func TestACreationThatWasCutShortIsForgotten(t *testing.T) {
 	up(t, cfg.Data).write("f", content(1))
 }
 
-// If a peer's port is taken while it joins, the peer becomes a member that has never listened. No other peer knows its
-// address, so it must know theirs.
+// If a peer ends right after its join, it is a member that has never served. It comes back at an address that no other
+// peer knows, so it must know theirs.
 func TestAJoinThatWasCutShortIsFinished(t *testing.T) {
 	t.Parallel()
 	a := up(t, filepath.Join(t.TempDir(), "a"))
-	cfg := Config{Data: filepath.Join(t.TempDir(), "b"), Capacity: 1 << 30}
+	cfg := Config{Data: t.TempDir(), Listen: porttest.Reserve(t), Capacity: 1 << 30, Log: a.log}
 	a.token()(&cfg)
-	token, err := identity.ParseToken(cfg.Token)
+	n := &Node{cfg: cfg, log: cfg.Log, data: newDirectory(cfg, cfg.Log)}
+	_, err := n.identify(t.Context())
 	must(t, err)
-	door, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
-	defer door.Close()
-	cfg.Listen, err = freeAddr("127.0.0.1:0")
-	must(t, err)
-	token.Addrs = []string{door.Addr().String()}
-	cfg.Token = token.Text()
-
-	taken := make(chan net.Listener, 1)
-	go func() {
-		defer close(taken)
-		in, err := door.Accept()
-		if err != nil {
-			return
-		}
-		defer in.Close()
-		if l, err := net.Listen("tcp", cfg.Listen); err == nil {
-			taken <- l
-		}
-		if out, err := net.Dial("tcp", a.net.Addr()); err == nil {
-			defer out.Close()
-			go io.Copy(out, in)
-			io.Copy(in, out)
-		}
-	}()
-	n, err := Open(t.Context(), cfg)
-	if err == nil {
-		n.abandon()
-		t.Fatal("it listens where another does")
-	}
-	if l := <-taken; l == nil || !errors.Is(err, fault.Busy) {
-		t.Fatalf("%v, want Busy", err)
-	} else {
-		defer l.Close()
-	}
+	must(t, n.port.Close())
 	up(t, cfg.Data)
 }
 

@@ -42,7 +42,7 @@ func (n *Node) identify(ctx context.Context) ([]cluster.Member, error) {
 			return nil, err
 		}
 	}
-	if n.cfg.Listen, err = freeAddr(n.cfg.Listen); err != nil {
+	if err := n.openPort(); err != nil { // a join request names the port before there is an identity to listen with
 		return nil, err
 	}
 	key, err := dir.Key()
@@ -107,20 +107,26 @@ func (n *Node) listen(ctx context.Context) (err error) {
 		Log:      n.log,
 		Record:   n.cfg.Record,
 	})
-	if err := n.data.refuseClone(ctx, transport); err != nil {
-		return err
-	}
-	if n.cfg.Listen, err = freeAddr(n.cfg.Listen); err != nil {
-		return err
+	if n.port == nil { // an identity that is new has no clone
+		if err := n.data.refuseClone(ctx, transport); err != nil {
+			return err
+		}
+		if err := n.openPort(); err != nil {
+			return err
+		}
 	}
 	n.net = transport
-	at, err := n.net.Listen(n.cfg.Listen)
-	if err != nil {
-		return err
+	n.location = newLocation(n.cfg.Advertise, n.cfg.Listen, n.log)
+	_, err = n.net.ListenOn(n.port.Streams)
+	return err
+}
+
+// openPort takes this peer's port, and holds it until the peer ends.
+func (n *Node) openPort() (err error) {
+	if n.port, err = peer.OpenPort(n.cfg.Listen); err == nil {
+		n.cfg.Listen = n.port.Addr()
 	}
-	n.cfg.Listen = at
-	n.location = newLocation(n.cfg.Advertise, at, n.log)
-	return nil
+	return err
 }
 
 // name returns this peer's name for people.

@@ -105,6 +105,7 @@ type Node struct {
 	session incarnation
 
 	// Others.
+	port          *peer.Port
 	net           *peer.Net
 	location      *location
 	roster        *roster

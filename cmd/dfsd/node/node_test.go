@@ -17,6 +17,7 @@ import (
 	"dfs/cluster/seal"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/net/porttest"
 )
 
 // live is a Node that runs without a mount.
@@ -31,7 +32,7 @@ type live struct {
 // up starts a peer on a data directory; it is stopped at the test's end at the latest.
 func up(t testing.TB, data string, change ...func(*Config)) *live {
 	t.Helper()
-	cfg := Config{Data: data, Listen: "127.0.0.1:0", Capacity: 1 << 30, Name: filepath.Base(data)}
+	cfg := Config{Data: data, Listen: porttest.Reserve(t), Capacity: 1 << 30, Name: filepath.Base(data)}
 	for _, f := range change {
 		f(&cfg)
 	}

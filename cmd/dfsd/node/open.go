@@ -196,7 +196,7 @@ func (n *Node) openGossip() (err error) {
 	}
 	n.presence.gossip, err = gossip.New(gossip.Options{
 		Self:     n.id.ID(),
-		Listen:   n.net.Addr(),
+		Packets:  n.port.Packets,
 		Key:      identity.GossipKey(n.id.Secret, n.id.Epoch),
 		Members:  n.roster.everyone,
 		Addrs:    n.roster.addrsOf,
@@ -223,6 +223,9 @@ func (n *Node) close() error {
 	var errs []error
 	if n.presence != nil && n.presence.gossip != nil {
 		n.presence.gossip.Close()
+	}
+	if n.port != nil {
+		errs = append(errs, n.port.Close())
 	}
 	if n.mounted.journal != nil {
 		errs = append(errs, n.mounted.journal.Close())

@@ -19,6 +19,7 @@ import (
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
+	"dfs/net/porttest"
 )
 
 // three starts a cluster of three voters.
@@ -319,7 +320,8 @@ func TestAMemberThatNeverCameIsRemoved(t *testing.T) {
 	must(t, err)
 	key, err := identity.Key(filepath.Join(t.TempDir(), "ghost"))
 	must(t, err)
-	if _, _, err := identity.Join(t.Context(), token, key, identity.JoinRequest{Name: "ghost", Addr: "127.0.0.1:1"},
+	if _, _, err := identity.Join(t.Context(), token, key,
+		identity.JoinRequest{Name: "ghost", Addr: porttest.Reserve(t)},
 		identity.JoinOptions{}); err != nil {
 		t.Fatal(err)
 	}

@@ -1,0 +1,47 @@
+package peer
+
+import (
+	"errors"
+	"net"
+)
+
+// Port is the port of a peer: one number for the transport's connections and for the packets of gossip.
+type Port struct {
+	Streams net.Listener
+	Packets net.PacketConn
+}
+
+// portTries bounds the search for a port 0. The kernel chooses for TCP only, and its choice may be in use for UDP.
+const portTries = 16
+
+// OpenPort listens on addr with TCP and UDP. For port 0 it chooses a port that is free for both.
+func OpenPort(addr string) (*Port, error) {
+	_, number, _ := net.SplitHostPort(addr)
+	for try := 1; ; try++ {
+		streams, err := net.Listen("tcp", addr)
+		if err != nil {
+			return nil, ListenError("--listen", addr, err)
+		}
+		packets, err := net.ListenPacket("udp", streams.Addr().String())
+		if err == nil {
+			return &Port{streams, packets}, nil
+		}
+		streams.Close()
+		if number != "0" || try == portTries {
+			return nil, ListenError("--listen", addr, err)
+		}
+	}
+}
+
+// Addr returns the address, with the chosen port.
+func (p *Port) Addr() string { return p.Streams.Addr().String() }
+
+// Close closes the sockets that their users have not closed.
+func (p *Port) Close() (err error) {
+	for _, e := range []error{p.Streams.Close(), p.Packets.Close()} {
+		if !errors.Is(e, net.ErrClosed) {
+			err = errors.Join(err, e)
+		}
+	}
+	return err
+}
