@@ -177,6 +177,9 @@ func (l *locking) set(file string, only bool) (err error) {
 	var s secret
 	if file != "" {
 		if file, err = filepath.Abs(file); err == nil {
+			err = checkKeyPlace(l.cfg, file, false)
+		}
+		if err == nil {
 			s, err = readSecret(file, "")
 		}
 	} else if l.talk.tty == nil {

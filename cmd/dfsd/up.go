@@ -172,6 +172,9 @@ func prepareSupervisor(
 	if err != nil {
 		return nil, err
 	}
+	if err := checkKeyAtStart(cfg, fresh, token != "", s.log); err != nil {
+		return nil, err
+	}
 	if s.lock, err = unlock(c, cfg, asks, fresh); err != nil {
 		return nil, err
 	}

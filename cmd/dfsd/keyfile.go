@@ -1,0 +1,47 @@
+package main
+
+import (
+	"log/slog"
+	"slices"
+
+	"dfs/cluster/fault"
+	"dfs/cmd/internal/cli"
+)
+
+// checkKeyPlace returns an error if a key file can only be read while the drive that it unlocks is mounted, by this
+// peer or by another one on this machine. joins says that a peer without an identity joins a cluster, which may be that
+// of any mount.
+func checkKeyPlace(cfg cli.Config, file string, joins bool) error {
+	mounts, _ := cli.Drives() // without the list, the peer's own mount point is still known
+	own, _, err := identityOf(cfg.Data).Cluster()
+	if err != nil && !joins {
+		mounts = nil // a new cluster
+	}
+	mounts = slices.DeleteFunc(mounts, func(m cli.Mount) bool {
+		other, _, otherErr := identityOf(m.Data).Cluster()
+		return err == nil && otherErr == nil && other != own
+	})
+	if cfg.Mount != "" {
+		mounts = append(mounts, cli.Mount{Point: cfg.Mount})
+	}
+	if m, ok := cli.Through(mounts, file); ok {
+		return cli.Hint(fault.New("unlock", fault.Invalid,
+			"the key file %s is on the drive at %s, which cannot be read before it is unlocked", file, m.Point),
+			"copy the key file to another device, and name the copy with --unlock-file")
+	}
+	return nil
+}
+
+// checkKeyAtStart refuses to lock a new peer with a key file on its drive. A peer that is locked already only gets a
+// warning, because it may still have a way to start.
+func checkKeyAtStart(cfg cli.Config, fresh, joins bool, log *slog.Logger) error {
+	if cfg.UnlockFile == "" {
+		return nil
+	}
+	err := checkKeyPlace(cfg, cfg.UnlockFile, joins)
+	if locked, _ := identityOf(cfg.Data).Locked(); err == nil || fresh && !locked {
+		return err
+	}
+	log.Warn("copy the key file to another device, and name the copy with --unlock-file", "err", err)
+	return nil
+}
