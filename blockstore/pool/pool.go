@@ -182,7 +182,7 @@ func (p *Pool) Policy(w placement.Layout, have []cluster.PeerID) placement.Polic
 	p.mu.Lock()
 	rng := mathrand.New(mathrand.NewPCG(p.rng.Uint64(), p.rng.Uint64()))
 	p.mu.Unlock()
-	return placement.New(placement.Options{Name: w.PolicyName(), Zones: int(w.Zones), Have: have}, rng)
+	return placement.New(w.Options(have), rng)
 }
 
 // target returns the number of replicas that the layout w asks for, given the members in v.

@@ -22,6 +22,7 @@ const (
 // Plan knows how much each peer must give or take. It takes its own decisions into account.
 type Plan struct {
 	view  cluster.View
+	judge *placement.Judge
 	loads []load // of the peers in view
 }
 
@@ -38,7 +39,7 @@ type load struct {
 // NewPlan creates a plan for the peers in v. A peer holds at most one replica or shard of each extent. distinct is the
 // maximum of bytes that this allows; 0 is no limit.
 func NewPlan(v cluster.View, distinct int64) *Plan {
-	p := &Plan{view: placement.KeepFree(v), loads: make([]load, len(v.Peers))}
+	p := &Plan{view: placement.KeepFree(v), judge: placement.JudgeOf(v), loads: make([]load, len(v.Peers))}
 	for i := range p.view.Peers {
 		peer := &p.view.Peers[i]
 		l := load{in: takesPart(peer), capacity: peer.Capacity, stored: peer.Stored + peer.InFlight}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"dfs/cluster"
+	"dfs/cluster/placement"
 )
 
 // Extent is an extent for a Plan. One of its replicas, or its only shard, may move.
@@ -13,13 +14,14 @@ type Extent struct {
 	// Others are further peers that must not get it, because they have other shards of its stripe, or replicas that
 	// stay.
 	Others []cluster.PeerID
+	Goal   placement.Goal
 }
 
 // Move decides whether one of e's holders gives its replica away, and to which peer. The choice is spread evenly over
 // all data of a peer. So show each extent to the plan once, in any order.
 //
-// If two replicas or shards are on different hosts or in different zones, a move keeps them apart. The target is never
-// fuller than the source afterwards, so the moves always end.
+// A move never makes the replicas or shards more crowded (placement.Crowding). The target is never fuller than the
+// source afterwards, so the moves always end.
 func (p *Plan) Move(e Extent) (from, to cluster.PeerID, ok bool) {
 	giver := -1
 	for _, id := range e.Holders {
@@ -62,18 +64,13 @@ func (p *Plan) Undo(e Extent, from, to cluster.PeerID) {
 // receiver returns the peer that is farthest below its goal among those that may get e from giver, or -1 if there is
 // none.
 func (p *Plan) receiver(e Extent, giver int) int {
-	var rest []*cluster.Peer // the peers that keep their replicas or shards
-	for _, list := range [][]cluster.PeerID{e.Holders, e.Others} {
-		for _, id := range list {
-			if i := p.view.Position(id); i >= 0 && i != giver {
-				rest = append(rest, &p.view.Peers[i])
-			}
-		}
-	}
+	gives := &p.view.Peers[giver]
+	rest := slices.DeleteFunc(slices.Concat(e.Holders, e.Others), func(id cluster.PeerID) bool { return id == gives.ID })
+	crowding := p.judge.Crowding(e.Goal, rest)
 	from := &p.loads[giver]
-	before := sharedDomains(rest, &p.view.Peers[giver])
+	before := crowding(&gives.Member)
 	after := from.over(from.stored - e.Bytes)
-	best, least, bestCrowd := -1, 0.0, 0
+	best, least, bestCrowd := -1, 0.0, placement.Crowding(0)
 	for i := range p.loads {
 		l, peer := &p.loads[i], &p.view.Peers[i]
 		if !l.in || l.stored >= l.goal || l.stored+e.Bytes > l.most || l.over(l.stored+e.Bytes) > after {
@@ -82,8 +79,8 @@ func (p *Plan) receiver(e Extent, giver int) int {
 		if slices.Contains(e.Holders, peer.ID) || slices.Contains(e.Others, peer.ID) {
 			continue
 		}
-		c := sharedDomains(rest, peer)
-		if c > before || c&^before != 0 {
+		c := crowding(&peer.Member)
+		if c.Worse(before) {
 			continue
 		}
 		if over := l.over(l.stored); best < 0 || c < bestCrowd || c == bestCrowd && over < least {
@@ -91,22 +88,4 @@ func (p *Plan) receiver(e Extent, giver int) int {
 		}
 	}
 	return best
-}
-
-// What a peer has in common with one of the others that have a replica or shard.
-const (
-	sameZone = 1 << iota
-	sameHost
-)
-
-func sharedDomains(others []*cluster.Peer, p *cluster.Peer) (shared int) {
-	for _, o := range others {
-		if o.Zone == p.Zone {
-			shared |= sameZone
-		}
-		if o.Host == p.Host && p.Host != "" {
-			shared |= sameHost
-		}
-	}
-	return shared
 }

@@ -1,6 +1,8 @@
 package placement
 
 import (
+	"cmp"
+	"math"
 	"math/rand/v2"
 	"slices"
 
@@ -15,11 +17,15 @@ const Candidates = 3
 
 // Options configure a policy. The zero value is Balanced.
 type Options struct {
-	Name Name // "" or an unknown name is Balanced
-	// distinct zones requested; once reached, zones no longer matter. 0 = as many as possible
-	Zones     int
+	Name      Name             // "" or an unknown name is Balanced
+	Goal      Goal             // says how far apart the chosen peers should be
 	Have      []cluster.PeerID // peers that have a replica already: their hosts and zones count as used
 	MaxErrors float64          // a peer with a larger share of failed requests is not eligible; 0 = 0.5
+}
+
+// Options returns the options of the policy that l asks for. The given peers have a replica or shard already.
+func (l Layout) Options(have []cluster.PeerID) Options {
+	return Options{Name: l.PolicyName(), Goal: l.GoalOf(Location{Data: l.Data, Parity: l.Parity}), Have: have}
 }
 
 // For returns the policy called name; "" and unknown names mean Balanced. Every Pick draws from rng, so a Policy is
@@ -42,8 +48,8 @@ type policy struct {
 var _ Policy = (*policy)(nil)
 
 // Pick filters the peers and then fills the n places one by one. For each place it considers only the best class of
-// the peers left: alive before suspect, then a host without a replica, then a zone without one (while more zones are
-// requested), then one without a relay in between. From that class it compares Candidates random members by score.
+// the peers left: alive before suspect, then the least Crowding, then no relay in between. From that class it
+// compares Candidates random members by score.
 // Hosts and zones are preferences, so peers that all share one host still get replicas; the filters always hold.
 func (p *policy) Pick(v cluster.View, n int, blocks uint32, avoid []cluster.PeerID) ([]cluster.PeerID, Why, error) {
 	score := p.scorer(&v)
@@ -61,16 +67,16 @@ func (p *policy) Pick(v cluster.View, n int, blocks uint32, avoid []cluster.Peer
 		return nil, why, fault.New("place", fault.NoSpace, "none of %d peers can take %d bytes",
 			len(v.Peers), int64(blocks)*blockstore.Size)
 	}
-	used := p.replicas(&v)
+	used, apart := p.holders(&v), p.spread(v)
 	var picked []cluster.PeerID
 	for len(picked) < n && len(left) > 0 {
 		chosen := p.local(&v, left, used)
 		if chosen < 0 {
-			chosen = p.draw(p.best(&v, left, used), why)
+			chosen = p.draw(best(&v, left, used, apart), why)
 		}
 		why[chosen].Chosen = true
 		picked = append(picked, v.Peers[chosen].ID)
-		used.add(&v.Peers[chosen])
+		used = append(used, &v.Peers[chosen].Member)
 		left = slices.DeleteFunc(left, func(i int) bool { return i == chosen })
 	}
 	return picked, why, nil
@@ -78,8 +84,8 @@ func (p *policy) Pick(v cluster.View, n int, blocks uint32, avoid []cluster.Peer
 
 // local returns the index of this peer if the policy puts the first copy here and left contains this peer, or else
 // -1.
-func (p *policy) local(v *cluster.View, left []int, used *replicas) int {
-	if p.Name != LocalFirst || len(used.peers) > 0 {
+func (p *policy) local(v *cluster.View, left []int, used []*cluster.Member) int {
+	if p.Name != LocalFirst || len(used) > 0 {
 		return -1
 	}
 	at := slices.IndexFunc(left, func(i int) bool { return v.Peers[i].ID == v.Self })
@@ -103,17 +109,12 @@ func (p *policy) draw(class []int, why Why) int {
 }
 
 // best returns the members of left that are in the best class, in a new slice.
-func (p *policy) best(v *cluster.View, left []int, used *replicas) []int {
+func best(v *cluster.View, left []int, used []*cluster.Member, apart spread) []int {
 	class := func(i int) int {
-		peer, c := &v.Peers[i], 0
+		peer := &v.Peers[i]
+		c := int(apart.crowding(used, &peer.Member)) << 1
 		if peer.Seen != cluster.Alive {
-			c += 8
-		}
-		if used.hosts[host(peer)] {
-			c += 4
-		}
-		if used.zones[peer.Zone] && (p.Zones == 0 || len(used.zones) < p.Zones) {
-			c += 2
+			c += 1 << 9
 		}
 		if peer.Relayed {
 			c++
@@ -133,33 +134,22 @@ func (p *policy) best(v *cluster.View, left []int, used *replicas) []int {
 	return best
 }
 
-// replicas records the peers, hosts and zones that have or will get a replica.
-type replicas struct {
-	peers []cluster.PeerID
-	hosts map[string]bool
-	zones map[string]bool
-}
-
-func (p *policy) replicas(v *cluster.View) *replicas {
-	r := &replicas{hosts: map[string]bool{}, zones: map[string]bool{}}
+// holders returns the members that have a replica already, if it counts.
+func (p *policy) holders(v *cluster.View) (list []*cluster.Member) {
 	for _, id := range p.Have {
-		if peer := v.Find(id); peer != nil {
-			r.add(peer)
+		if peer := v.Find(id); peer != nil && peer.Counts() {
+			list = append(list, &peer.Member)
 		}
 	}
-	return r
+	return list
 }
 
-func (r *replicas) add(p *cluster.Peer) {
-	r.peers = append(r.peers, p.ID)
-	r.hosts[host(p)] = true
-	r.zones[p.Zone] = true
-}
-
-// host returns the name of p's machine. A peer that does not report one counts as alone on its machine.
-func host(p *cluster.Peer) string {
-	if p.Host == "" {
-		return "peer " + p.ID.String()
+// spread returns the rule that keeps the chosen peers apart. For replicas, which every write places, it need not know
+// what the members offer: if they offer nothing better, all of them are equally crowded.
+func (p *policy) spread(v cluster.View) spread {
+	if p.Goal.Parity == 0 {
+		return spread{hosts: math.MaxInt, zones: cmp.Or(int(p.Goal.Zones), math.MaxInt)}
 	}
-	return p.Host
+	s, _ := JudgeOf(v).spread(p.Goal)
+	return s
 }

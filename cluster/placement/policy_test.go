@@ -137,7 +137,7 @@ func TestZones(t *testing.T) {
 	}
 	for _, c := range []struct{ zones, n, want int }{{0, 3, 3}, {2, 3, 2}, {1, 3, 1}, {3, 3, 3}, {9, 3, 3}} {
 		for seed := range uint64(20) {
-			got := pick(t, New(Options{Name: LeastStored, Zones: c.zones}, rng(seed)), view(peers...), c.n)
+			got := pick(t, New(Options{Name: LeastStored, Goal: Goal{Zones: uint8(c.zones)}}, rng(seed)), view(peers...), c.n)
 			if n := zones(got); n < c.want {
 				t.Fatalf("zones=%d: %d distinct, want %d", c.zones, n, c.want)
 			}
@@ -197,7 +197,7 @@ func TestPickProperties(t *testing.T) {
 			peers = append(peers, p)
 		}
 		v, n, avoid := view(peers...), 1+r.IntN(4), []cluster.PeerID{id(r.IntN(9))}
-		o := Options{Name: Names[r.IntN(len(Names))], Zones: r.IntN(4)}
+		o := Options{Name: Names[r.IntN(len(Names))], Goal: Goal{Zones: uint8(r.IntN(4))}}
 		got, why, err := New(o, rng(seed)).Pick(v, n, 8, avoid)
 		again, _, _ := New(o, rng(seed)).Pick(v, n, 8, avoid)
 		if !slices.Equal(got, again) {

@@ -359,7 +359,7 @@ func (w *world) remove(bytes int64) {
 
 // policy returns the policy of a daemon for a layout.
 func (w *world) policy(layout placement.Layout, have []cluster.PeerID) placement.Policy {
-	return placement.New(placement.Options{Name: layout.PolicyName(), Zones: int(layout.Zones), Have: have}, w.rng)
+	return placement.New(layout.Options(have), w.rng)
 }
 
 // store changes how many bytes a peer holds.

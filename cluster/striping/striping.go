@@ -103,13 +103,11 @@ func (p *Packer[P]) Rest(awaited bool) (list []Load[P]) {
 }
 
 // Peers chooses a peer for each shard of a stripe, with so many blocks in a shard. If too few can take one, the error
-// is fault.NoSpace, or fault.Unreachable if enough will be there once all members answer again.
+// is fault.NoSpace, or fault.Unreachable if enough will be there once all members answer again. It also waits for absent
+// members without which the shards would be crowded.
 func Peers(p placement.Policy, v cluster.View, w placement.Layout, blocks uint32) ([]cluster.PeerID, error) {
 	shards := int(w.Data) + int(w.Parity)
 	picked, _, err := p.Pick(v, shards, blocks, nil)
-	if err == nil && len(picked) >= shards {
-		return picked, nil
-	}
 	members, silent := 0, 0
 	for i := range v.Peers {
 		if peer := &v.Peers[i]; peer.Counts() {
@@ -117,6 +115,12 @@ func Peers(p placement.Policy, v cluster.View, w placement.Layout, blocks uint32
 				silent++
 			}
 		}
+	}
+	if err == nil && len(picked) >= shards {
+		if silent > 0 && !placement.JudgeOf(v).Verdict(placement.Goal{Data: w.Data, Parity: w.Parity}, picked).Safe() {
+			return nil, fault.New("convert", fault.Unreachable, "a stripe needs a machine or a zone that is away")
+		}
+		return picked, nil
 	}
 	kind := fault.NoSpace
 	if silent > 0 && members >= shards { // one that is away for a moment is no reason to give up

@@ -1,0 +1,191 @@
+package placement
+
+import (
+	"maps"
+	"slices"
+
+	"dfs/cluster"
+)
+
+// Judge compares where data is with where its layout wants it: on different peers, and on different machines and zones
+// as far as the members offer them. Everything that calls data safe, and everything that repairs it, asks a Judge.
+//
+// It knows only the facts of the log. A member that is away for a moment still counts.
+type Judge struct {
+	members      map[cluster.PeerID]*cluster.Member // those that count
+	all          []*cluster.Member                  // the same as a list
+	hosts, zones []int                              // number of them in each machine and zone
+
+	// The same with the members that were declared dead. A layout that names a number of zones waits for them.
+	awaited      []*cluster.Member
+	awaitedZones int
+}
+
+// NewJudge returns the judge of a cluster with these members.
+func NewJudge(members []cluster.Member) *Judge {
+	j := &Judge{members: make(map[cluster.PeerID]*cluster.Member, len(members))}
+	hosts, zones, awaited := map[string]int{}, map[string]int{}, map[string]bool{}
+	for i := range members {
+		m := &members[i]
+		if m.Counts() || m.State == cluster.Dead {
+			j.awaited, awaited[m.Zone] = append(j.awaited, m), true
+		}
+		if !m.Counts() {
+			continue
+		}
+		j.members[m.ID], j.all = m, append(j.all, m)
+		zones[m.Zone]++
+		if m.Host == "" {
+			j.hosts = append(j.hosts, 1)
+		} else {
+			hosts[m.Host]++
+		}
+	}
+	j.hosts, j.zones = slices.AppendSeq(j.hosts, maps.Values(hosts)), slices.Collect(maps.Values(zones))
+	j.awaitedZones = len(awaited)
+	return j
+}
+
+// JudgeOf returns the judge of the members in v.
+func JudgeOf(v cluster.View) *Judge {
+	members := make([]cluster.Member, len(v.Peers))
+	for i := range v.Peers {
+		members[i] = v.Peers[i].Member
+	}
+	return NewJudge(members)
+}
+
+// Members returns the number of members whose replicas count.
+func (j *Judge) Members() int { return len(j.all) }
+
+// Zones returns the number of zones that these members are in.
+func (j *Judge) Zones() int { return len(j.zones) }
+
+// Counts reports whether the replicas on a peer count.
+func (j *Judge) Counts(id cluster.PeerID) bool { return j.members[id] != nil }
+
+// Verdict is the judgement of one extent or stripe. Its pieces are the replicas or the shards.
+type Verdict struct {
+	Have int // pieces on members that count
+	Want int // pieces that the goal asks for, which may be more than there are members
+	Need int // pieces that a read needs
+	// Crowded is the number of pieces that belong on another machine or in another zone. It is 0 while some are missing.
+	Crowded int
+	// Repairable says that it is not safe, and that the members could make it safer.
+	Repairable bool
+}
+
+// Safe reports whether the data is where its layout wants it.
+func (v Verdict) Safe() bool { return v.Have >= v.Want && v.Crowded == 0 }
+
+// Spare returns how many more pieces can be lost before the data is. It is negative for lost data.
+func (v Verdict) Spare() int { return v.Have - v.Need }
+
+// Verdict judges data with a goal, whose pieces are on the given peers.
+func (j *Judge) Verdict(g Goal, peers []cluster.PeerID) Verdict {
+	holders := j.find(peers)
+	v := Verdict{Have: len(holders), Want: Target(Layout{Copies: g.Copies}, len(j.all)), Need: 1}
+	if g.Parity > 0 {
+		v.Want, v.Need = int(g.Data)+int(g.Parity), int(g.Data)
+	}
+	if v.Have < v.Want {
+		v.Repairable = g.Parity > 0 || v.Have < len(j.all) // a stripe that is too wide becomes replicas
+		return v
+	}
+	s, candidates := j.spread(g)
+	set := s.best(holders, v.Want)
+	for range v.Want {
+		at, to := s.bestSwap(set, candidates)
+		if to == nil {
+			break
+		}
+		set[at] = to
+		v.Crowded++
+	}
+	v.Repairable = v.Crowded > 0
+	return v
+}
+
+// Relief returns a crowded piece of data that lacks none, and the members that would be a better place for it. There
+// are none if nothing is crowded.
+func (j *Judge) Relief(g Goal, peers []cluster.PeerID) (from cluster.PeerID, to []cluster.PeerID) {
+	v := j.Verdict(g, peers)
+	if v.Crowded == 0 {
+		return from, nil
+	}
+	s, candidates := j.spread(g)
+	holders := j.find(peers)
+	set := s.best(holders, v.Want)
+	at, _ := s.bestSwap(set, candidates)
+	crowded := set[at]
+	rest := slices.Delete(set, at, at+1)
+	now := s.crowding(rest, crowded)
+	for _, m := range j.all {
+		if !slices.Contains(holders, m) && s.crowding(rest, m) < now {
+			to = append(to, m.ID)
+		}
+	}
+	return crowded.ID, to
+}
+
+// Best returns n of the given peers that count, chosen so that they are as far apart as possible.
+func (j *Judge) Best(g Goal, peers []cluster.PeerID, n int) (ids []cluster.PeerID) {
+	s, _ := j.spread(g)
+	for _, m := range s.best(j.find(peers), n) {
+		ids = append(ids, m.ID)
+	}
+	return ids
+}
+
+// Weakens reports whether data would be less safe on the peers in "after" than it is on those in "before".
+func (j *Judge) Weakens(g Goal, before, after []cluster.PeerID) bool {
+	was, now := j.Verdict(g, before), j.Verdict(g, after)
+	return now.Have < min(was.Have, was.Want) || was.Have >= was.Want && now.Crowded > was.Crowded
+}
+
+// Crowding returns a function that tells the crowding of a piece on a member, if the other pieces are on the peers in
+// rest.
+func (j *Judge) Crowding(g Goal, rest []cluster.PeerID) func(*cluster.Member) Crowding {
+	s, _ := j.spread(g)
+	others := j.find(rest)
+	return func(m *cluster.Member) Crowding { return s.crowding(others, m) }
+}
+
+// find returns the members among peers that count.
+func (j *Judge) find(peers []cluster.PeerID) []*cluster.Member {
+	found := make([]*cluster.Member, 0, len(peers))
+	for _, id := range peers {
+		if m := j.members[id]; m != nil {
+			found = append(found, m)
+		}
+	}
+	return found
+}
+
+// spread returns the rule for a goal, and the members that may serve it.
+func (j *Judge) spread(g Goal) (spread, []*cluster.Member) {
+	s := spread{hosts: len(j.hosts), zones: len(j.zones)}
+	switch {
+	case g.Parity > 0:
+		s.perHost, s.perZone = limit(g, j.hosts), limit(g, j.zones)
+	case int(g.Zones) > s.zones && j.awaitedZones > s.zones:
+		s.zones = min(int(g.Zones), j.awaitedZones)
+		return s, j.awaited
+	case g.Zones > 0:
+		s.zones = min(s.zones, int(g.Zones))
+	}
+	return s, j.all
+}
+
+// best returns n of the holders in a new slice. No swap with another holder would make them less crowded.
+func (s spread) best(holders []*cluster.Member, n int) []*cluster.Member {
+	set := slices.Clone(holders[:min(n, len(holders))])
+	for len(holders) > n {
+		at, to := s.bestSwap(set, holders)
+		if to == nil {
+			break
+		}
+		set[at] = to
+	}
+	return set
+}

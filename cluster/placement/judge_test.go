@@ -1,0 +1,135 @@
+package placement
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"dfs/cluster"
+)
+
+// peersIn returns peers 1, 2, ... from a text such as "house/a house/b garage/c": a zone and a machine for each. A
+// trailing "!" marks a member that was declared dead.
+func peersIn(text string) (peers []cluster.Peer) {
+	for i, place := range strings.Fields(text) {
+		p := healthy(i + 1)
+		place, dead := strings.CutSuffix(place, "!")
+		p.Zone, p.Host, _ = strings.Cut(place, "/")
+		if dead {
+			p.State = cluster.Dead
+		}
+		peers = append(peers, p)
+	}
+	return peers
+}
+
+func idsOf(numbers ...int) (ids []cluster.PeerID) {
+	for _, n := range numbers {
+		ids = append(ids, id(n))
+	}
+	return ids
+}
+
+func TestVerdicts(t *testing.T) {
+	const threeZones = "x/a x/b x/c x/d y/e y/f z/g z/h"
+	two, wide := Goal{Copies: 2}, Goal{Data: 4, Parity: 2}
+	for _, c := range []struct {
+		name, members    string
+		goal             Goal
+		on               []int
+		crowded          int
+		safe, repairable bool
+	}{
+		{"one machine offers nothing better", "/a /a /a", two, []int{1, 2}, 0, true, false},
+		{"a second machine does", "/a /a /b", two, []int{1, 2}, 1, false, true},
+		{"a second zone does", "x/a x/b y/c", two, []int{1, 2}, 1, false, true},
+		{"zones on one machine", "x/a x/a y/a", two, []int{1, 2}, 1, false, true},
+		{"one zone is enough", "x/a x/b y/c", Goal{Copies: 2, Zones: 1}, []int{1, 2}, 0, true, false},
+		{"two of three zones are enough", "x/a x/b y/c z/d", Goal{Copies: 3, Zones: 2}, []int{1, 2, 3}, 0, true, false},
+		{"more zones than there are", "x/a x/b y/c", Goal{Copies: 2, Zones: 5}, []int{1, 3}, 0, true, false},
+		{"more copies than peers", "/a /b", Goal{Copies: 3}, []int{1, 2}, 0, false, false},
+		{"a missing copy", "/a /b /c", two, []int{1}, 0, false, true},
+		{"a copy on a dead member", "/a /b /c!", two, []int{1, 3}, 0, false, true},
+		{"a surplus copy is in the other zone", "x/a x/b y/c", two, []int{1, 2, 3}, 0, true, false},
+		{"a dead zone is not offered", "x/a x/b y/c!", two, []int{1, 2}, 0, true, false},
+		{"unless the layout names it", "x/a x/b y/c!", Goal{Copies: 2, Zones: 2}, []int{1, 2}, 1, false, true},
+		{"two shards in each zone", threeZones, wide, []int{1, 2, 5, 6, 7, 8}, 0, true, false},
+		{"four shards in one zone", threeZones, wide, []int{1, 2, 3, 4, 5, 7}, 2, false, true},
+		{"two zones cannot do better", "x/a x/b x/c x/d x/e y/f y/g", wide, []int{1, 2, 3, 4, 5, 6}, 0, true, false},
+	} {
+		got := JudgeOf(view(peersIn(c.members)...)).Verdict(c.goal, idsOf(c.on...))
+		if got.Crowded != c.crowded || got.Safe() != c.safe || got.Repairable != c.repairable {
+			t.Errorf("%s: %+v", c.name, got)
+		}
+	}
+}
+
+// In random clusters, following Relief ends with a content judge. Where each machine is in one zone, the result is the
+// best of all placements, and the policy finds such a one at once.
+func TestReliefEndsAtTheBestPlacement(t *testing.T) {
+	for seed := range uint64(2000) {
+		r, nested := rng(seed), seed%4 > 0
+		var places []string
+		for range 3 + r.IntN(6) {
+			zone, host := r.IntN(4), r.IntN(3)
+			if nested {
+				host += 10 * zone
+			}
+			places = append(places, fmt.Sprintf("%d/%d", zone, host))
+		}
+		v := view(peersIn(strings.Join(places, " "))...)
+		n := 2 + r.IntN(len(places)-1)
+		w := Layout{Copies: uint8(n), Zones: uint8(r.IntN(4))}
+		if parity := 1 + r.IntN(2); n-parity >= 2 && r.IntN(2) == 0 {
+			w = Layout{Data: uint8(n - parity), Parity: uint8(parity)}
+		}
+		j, g := JudgeOf(v), w.Options(nil).Goal
+		var on []cluster.PeerID
+		for _, i := range r.Perm(len(places))[:n] {
+			on = append(on, id(i+1))
+		}
+		for moves := 0; !j.Verdict(g, on).Safe(); moves++ {
+			from, to := j.Relief(g, on)
+			if len(to) == 0 || moves > 4*n {
+				t.Fatalf("seed %d: %v in %v: no end after %d moves", seed, w, places, moves)
+			}
+			on[slices.Index(on, from)] = to[r.IntN(len(to))]
+		}
+		if !nested {
+			continue
+		}
+		if picked := pick(t, New(w.Options(nil), r), v, n); !j.Verdict(g, picked).Safe() {
+			t.Fatalf("seed %d: %v in %v: the policy chose %v", seed, w, places, picked)
+		}
+		got := survives(v, g, on)
+		for set := range 1 << len(places) {
+			var other []cluster.PeerID
+			for i := range places {
+				if set>>i&1 == 1 {
+					other = append(other, id(i+1))
+				}
+			}
+			if len(other) != n {
+				continue
+			}
+			if better := survives(v, g, other); better.host && !got.host || better.zone && !got.zone && g.Zones != 1 {
+				t.Fatalf("seed %d: %v in %v: %v survives more than %v", seed, w, places, other, on)
+			}
+		}
+	}
+}
+
+// survives tells, without a Judge, whether data can be read after the loss of any one machine, and of any one zone.
+func survives(v cluster.View, g Goal, on []cluster.PeerID) (s struct{ host, zone bool }) {
+	hosts, zones := map[string]int{}, map[string]int{}
+	s.host, s.zone = true, true
+	spare := len(on) - max(1, int(g.Data))
+	for _, id := range on {
+		p := v.Find(id)
+		hosts[p.Host]++
+		zones[p.Zone]++
+		s.host, s.zone = s.host && hosts[p.Host] <= spare, s.zone && zones[p.Zone] <= spare
+	}
+	return s
+}

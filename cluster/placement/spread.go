@@ -1,0 +1,128 @@
+package placement
+
+import (
+	"slices"
+
+	"dfs/cluster"
+)
+
+// Goal is the part of a layout that says where one piece of data must be.
+type Goal struct {
+	Copies       uint8 // of replicated data; 0: auto
+	Zones        uint8 // that are enough for replicas; 0: as many as possible
+	Data, Parity uint8 // of a stripe, which always uses as many zones as possible; 0: replicas
+}
+
+// Goal returns the goal of replicas under l. Data that is to become a stripe is spread like one.
+func (l Layout) Goal() Goal {
+	if l.Striped() {
+		return Goal{Copies: l.Replicas()}
+	}
+	return Goal{Copies: l.Copies, Zones: l.Zones}
+}
+
+// GoalOf returns the goal of data at a location in a file with the layout l.
+func (l Layout) GoalOf(at Location) Goal {
+	if at.Striped() {
+		return Goal{Data: at.Data, Parity: at.Parity}
+	}
+	return l.Goal()
+}
+
+// Crowding says what a replica or shard has in common with the others of its extent or stripe. Less is better.
+type Crowding uint8
+
+const (
+	sharesZone   Crowding = 1 << iota // and more zones are wanted
+	sharesHost                        // and there are more machines
+	overloadZone                      // the stripe would not survive the loss of this zone
+	overloadHost                      // likewise for the machine
+)
+
+// Worse reports whether c has a weakness that before does not have.
+func (c Crowding) Worse(before Crowding) bool { return c&^before != 0 }
+
+// spread is the rule by which replicas or shards are kept apart.
+type spread struct {
+	hosts, zones     int // no more different ones than these are wanted
+	perHost, perZone int // most shards in one of them; 0: no limit
+}
+
+func sameZone(a, b *cluster.Member) bool { return a.Zone == b.Zone }
+
+// sameHost reports whether two members run on one machine. A member that reports none counts as alone on its machine.
+func sameHost(a, b *cluster.Member) bool { return a.Host == b.Host && a.Host != "" || a.ID == b.ID }
+
+// crowding returns the crowding of a piece on m, if the other pieces are on rest.
+func (s spread) crowding(rest []*cluster.Member, m *cluster.Member) (c Crowding) {
+	if n := count(rest, m, sameZone); n > 0 {
+		if distinct(rest, sameZone) < s.zones {
+			c |= sharesZone
+		}
+		if s.perZone > 0 && n >= s.perZone {
+			c |= overloadZone
+		}
+	}
+	if n := count(rest, m, sameHost); n > 0 {
+		if distinct(rest, sameHost) < s.hosts {
+			c |= sharesHost
+		}
+		if s.perHost > 0 && n >= s.perHost {
+			c |= overloadHost
+		}
+	}
+	return c
+}
+
+// bestSwap returns a piece in set, and the candidate that would take it with the largest gain. Each swap lowers the sum
+// of the crowdings in the order in which the pieces were added, so swaps always end.
+func (s spread) bestSwap(set, candidates []*cluster.Member) (at int, to *cluster.Member) {
+	var buffer [8]*cluster.Member
+	gain := 0
+	for i, m := range set {
+		rest := append(append(buffer[:0], set[:i]...), set[i+1:]...)
+		now := int(s.crowding(rest, m))
+		if now <= gain {
+			continue
+		}
+		for _, c := range candidates {
+			if g := now - int(s.crowding(rest, c)); g > gain && !slices.Contains(set, c) {
+				at, to, gain = i, c, g
+			}
+		}
+	}
+	return at, to
+}
+
+// count returns how many members of list are in the same machine or zone as m.
+func count(list []*cluster.Member, m *cluster.Member, same func(a, b *cluster.Member) bool) (n int) {
+	for _, o := range list {
+		if same(o, m) {
+			n++
+		}
+	}
+	return n
+}
+
+// distinct returns the number of machines or zones in list.
+func distinct(list []*cluster.Member, same func(a, b *cluster.Member) bool) (n int) {
+	for i, m := range list {
+		if count(list[:i], m, same) == 0 {
+			n++
+		}
+	}
+	return n
+}
+
+// limit returns the most shards of a stripe that one machine or zone may have, so that the stripe survives its loss.
+// sizes has the number of members in each. If they do not allow such a stripe, there is no limit, and it returns 0.
+func limit(g Goal, sizes []int) int {
+	room := 0
+	for _, n := range sizes {
+		room += min(n, int(g.Parity))
+	}
+	if room < int(g.Data)+int(g.Parity) {
+		return 0
+	}
+	return int(g.Parity)
+}
