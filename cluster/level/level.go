@@ -68,6 +68,7 @@ const (
 	Packs uint32 = 17
 
 	// Safety adds rules that keep data and times true after a fault.
+	//   - The records of a file's map store the number of zones that its layout asks for.
 	Safety uint32 = 18
 
 	Newest = Safety // the highest level that this program understands

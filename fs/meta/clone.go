@@ -119,6 +119,10 @@ func SameLayout(a, b Inode) bool {
 
 // pieces marks src's records in the range as shared, and returns the records for dst.
 func (a *apply) pieces(src, dst *node, op Clone) (copies []record, err error) {
+	goal, err := goalOf(a.tx, &dst.Inode)
+	if err != nil {
+		return nil, err
+	}
 	cs, err := loadCuts(a.tx, &src.Inode)
 	if err != nil {
 		return nil, err
@@ -146,9 +150,7 @@ func (a *apply) pieces(src, dst *node, op Clone) (copies []record, err error) {
 			c.Tail = rest
 		}
 		c.Off += op.DstOff - op.SrcOff
-		copies = append(copies, record{
-			Extent: c, gen: dst.TruncGen, copies: dst.Layout.Replicas(), shared: rec.shared,
-		})
+		copies = append(copies, record{Extent: c, gen: dst.TruncGen, goal: goal, shared: rec.shared})
 	}
 	return copies, err
 }

@@ -127,8 +127,12 @@ func (a *apply) insert(n *node, cs cuts, list []extent.Extent) (replaced []Freed
 			return nil, err
 		}
 		replaced = append(replaced, gone...)
+		goal, err := goalOf(a.tx, &n.Inode)
+		if err != nil {
+			return nil, err
+		}
 		for _, e := range list[:run] {
-			if err := a.addNew(n, record{Extent: e, gen: n.TruncGen, copies: n.Layout.Replicas()}); err != nil {
+			if err := a.addNew(n, record{Extent: e, gen: n.TruncGen, goal: goal}); err != nil {
 				return nil, err
 			}
 		}

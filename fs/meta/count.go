@@ -44,10 +44,10 @@ func (c counters) encode() []byte {
 	return b
 }
 
-// bucket counts the extents, and their blocks, with one number of wanted copies on one set of peers. The buckets tell
-// how many extents have too few copies, whatever members join or leave.
+// bucket counts the extents, and their blocks, with one goal on one set of peers. The buckets tell
+// how many extents are not safe, whatever members join or leave.
 type bucket struct {
-	copies  uint8
+	goal    placement.Goal
 	peers   []cluster.PeerID // sorted
 	extents uint64
 	blocks  uint64
@@ -60,13 +60,17 @@ func (b bucket) state(members []cluster.PeerID) (have, want int) {
 			have++
 		}
 	}
-	return have, placement.Target(placement.Layout{Copies: b.copies}, len(members))
+	return have, placement.Target(placement.Layout{Copies: b.goal.Copies}, len(members))
 }
 
-func bucketKey(copies uint8, peers []cluster.PeerID) []byte {
-	b := append(prefix('h'), copies)
+// bucketKey returns the key of a bucket. Zones come last, and only if the goal names them.
+func bucketKey(g placement.Goal, peers []cluster.PeerID) []byte {
+	b := append(prefix('h'), g.Copies)
 	for _, p := range sortPeers(slices.Clone(peers)) {
 		b = append(b, p[:]...)
+	}
+	if g.Zones > 0 {
+		b = append(b, g.Zones)
 	}
 	return b
 }
@@ -74,16 +78,19 @@ func bucketKey(copies uint8, peers []cluster.PeerID) []byte {
 func eachBucket(r reader, fn func(bucket)) error {
 	return scan(r, prefix('h'), nil, func(k, v []byte) (more bool, err error) {
 		d := wire.NewReader(v)
-		b := bucket{copies: k[2], extents: d.Uint(), blocks: d.Uint()}
+		b := bucket{goal: placement.Goal{Copies: k[2]}, extents: d.Uint(), blocks: d.Uint()}
 		for k = k[3:]; len(k) >= 20; k = k[20:] {
 			b.peers = append(b.peers, cluster.PeerID(k[:20]))
+		}
+		if len(k) > 0 {
+			b.goal.Zones = k[0]
 		}
 		fn(b)
 		return true, corrupt("histogram", d.Done())
 	})
 }
 
-// readMembers returns the members that count, sorted: all except the lost ones.
+// readMembers returns the members that count, sorted: see cluster.Member.Counts.
 func readMembers(r reader) ([]cluster.PeerID, error) {
 	b, ok, err := r.Get(membersKey)
 	if err != nil || !ok {
@@ -116,7 +123,7 @@ type counting struct {
 // add counts n extents (1, or -1 as an unsigned number) like rec.
 func (c *counting) add(rec record, n uint64) {
 	if !rec.striped() && rec.Inline == "" { // stripes are counted separately, and every peer has the inodes
-		c.addTo(bucketKey(rec.copies, rec.Location.Peers), n, rec.Span.Count)
+		c.addTo(bucketKey(rec.goal, rec.Location.Peers), n, rec.Span.Count)
 	}
 }
 

@@ -446,7 +446,7 @@ func TestReplace(t *testing.T) {
 	f := d.file("f")
 	e := d.extent(0, 4, 1)
 	d.write(f, e)
-	if u := d.usage(); u.BelowExtents != 1 || u.BelowBlocks != 4 {
+	if u := d.below(); u.Extents != 1 || u.Blocks != 4 {
 		t.Fatalf("%+v", u)
 	}
 	more := e
@@ -456,7 +456,7 @@ func TestReplace(t *testing.T) {
 	if c := d.last(); len(c.Freed) != 0 || len(c.Added) != 1 || len(c.Data) != 0 || d.stat(f) != before {
 		t.Fatalf("%+v", c)
 	}
-	if u := d.usage(); u.BelowExtents != 0 || u.BelowBlocks != 0 {
+	if u := d.below(); u.Extents != 0 || u.Blocks != 0 {
 		t.Fatalf("%+v", u)
 	}
 	moved := e
@@ -487,7 +487,7 @@ func TestTargetsFollowTheMembers(t *testing.T) {
 	d := newDrive(t, 1)
 	f := d.file("f")
 	d.write(f, d.extent(0, 8, 1))
-	if u := d.usage(); u.BelowExtents != 0 {
+	if u := d.below(); u.Extents != 0 {
 		t.Fatalf("one peer, one copy: %+v", u)
 	}
 	key := make([]byte, 32)
@@ -498,12 +498,12 @@ func TestTargetsFollowTheMembers(t *testing.T) {
 	if c := d.last(); !c.Members {
 		t.Fatalf("%+v", c)
 	}
-	if u := d.usage(); u.BelowExtents != 1 || u.BelowBlocks != 8 {
+	if u := d.below(); u.Extents != 1 || u.Blocks != 8 {
 		t.Fatalf("two peers, one copy: %+v", u)
 	}
 	v := d.view()
 	short, _, done, err := v.Repairs(Place{}, 100)
-	if err != nil || !done || len(short) != 1 || short[0].Target != 2 || short[0].Have != 1 || short[0].Ino != f {
+	if err != nil || !done || len(short) != 1 || short[0].Want != 2 || short[0].Have != 1 || short[0].Ino != f {
 		t.Fatalf("%+v %v", short, err)
 	}
 	held, err := v.BlocksByPeer()
@@ -515,12 +515,12 @@ func TestTargetsFollowTheMembers(t *testing.T) {
 	two := e
 	two.Location.Peers = []cluster.PeerID{e.Location.Peers[0], second.ID}
 	d.do(Replace{Ino: f, Old: []extent.Extent{e}, New: []extent.Extent{two}})
-	if u := d.usage(); u.BelowExtents != 0 {
+	if u := d.below(); u.Extents != 0 {
 		t.Fatalf("%+v", u)
 	}
 	d.do(Commit{Ino: f, Extents: []extent.Extent{d.extent(0, 8, 1)}, End: 1, Synced: true})
 	d.fact(state.SetMember{ID: second.ID, Mask: state.SetState, State: cluster.Lost})
-	if u := d.usage(); u.BelowExtents != 0 {
+	if u := d.below(); u.Extents != 0 {
 		t.Fatalf("a lost peer still counts: %+v", u)
 	}
 	for k := range d.dump() {

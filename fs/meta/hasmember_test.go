@@ -31,8 +31,8 @@ func TestCommitOnlyOnARemovedPeerFails(t *testing.T) {
 	}
 	both := at(0, gone, here)
 	d.do(commit(both))
-	if u := d.usage(); u.BelowExtents != 1 {
-		t.Errorf("%d extents count as short of a copy", u.BelowExtents)
+	if u := d.below(); u.Extents != 1 {
+		t.Errorf("%d extents count as short of a copy", u.Extents)
 	}
 	moved := at(0, gone)
 	if _, err := d.Apply(context.Background(),

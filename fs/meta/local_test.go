@@ -132,6 +132,18 @@ func (d *drive) write(ino Ino, es ...extent.Extent) Result {
 		TruncGen: d.stat(ino).TruncGen, Time: 5, Mtime: 5})
 }
 
+// below returns the data that is not where its layout wants it.
+func (d *drive) below() Amount {
+	d.t.Helper()
+	v := d.view()
+	defer v.Close()
+	s, err := v.Safety()
+	if err != nil {
+		d.t.Fatal(err)
+	}
+	return s.Below
+}
+
 func (d *drive) usage() Usage {
 	d.t.Helper()
 	v := d.view()

@@ -179,9 +179,6 @@ type Usage struct {
 	Inodes  uint64
 	Blocks  uint64 // 512-byte blocks of file data, without copies; shared blocks count for each file
 	Extents uint64 // in all maps
-	// Extents and blocks with fewer copies than their target, given the current members.
-	BelowExtents uint64
-	BelowBlocks  uint64
 }
 
 // Store is the metadata for the file system: views of this peer's replica, and ops through the log.

@@ -6,7 +6,9 @@ import (
 	"dfs/blockstore"
 	"dfs/cluster"
 	"dfs/cluster/fault"
+	"dfs/cluster/level"
 	"dfs/cluster/placement"
+	"dfs/cluster/state"
 	"dfs/fs/extent"
 	"dfs/net/wire"
 )
@@ -14,16 +16,33 @@ import (
 // record is a stored extent of a file.
 type record struct {
 	extent.Extent
-	gen    uint64 // the file's TruncGen when it was written
-	copies uint8  // replicas that the file's layout wanted then; 0 auto
-	shared bool   // its blocks are counted, and others may name them (share.go)
+	gen    uint64         // the file's TruncGen when it was written
+	goal   placement.Goal // of replicas, as the file's layout was then; see goalOf
+	shared bool           // its blocks are counted, and others may name them (share.go)
 }
 
-// sharedBit is set next to the copies of a shared record.
-const sharedBit = 1 << 8
+// One stored number has the copies of a record's goal, and above them these fields.
+const (
+	sharedBit  = 1 << 8
+	zonesShift = 9
+)
+
+// goalOf returns the goal that new records of a file get. Zones are stored since level.Safety; without them a record
+// asks for as many as possible.
+func goalOf(r reader, file *Inode) (placement.Goal, error) {
+	g := file.Layout.Goal()
+	if g.Zones == 0 {
+		return g, nil
+	}
+	now, err := state.NewView(r).Level()
+	if now < level.Safety {
+		g.Zones = 0
+	}
+	return g, err
+}
 
 func (rec record) encode() []byte {
-	copies := uint64(rec.copies)
+	copies := uint64(rec.goal.Copies) | uint64(rec.goal.Zones)<<zonesShift
 	if rec.shared {
 		copies |= sharedBit
 	}
@@ -35,7 +54,8 @@ func decodeRecord(end int64, b []byte) (record, error) {
 	d := wire.NewReader(b)
 	rec := record{gen: d.Uint()}
 	copies := d.Uint()
-	rec.copies, rec.shared = uint8(copies), copies&sharedBit != 0
+	rec.goal = placement.Goal{Copies: uint8(copies), Zones: uint8(copies >> zonesShift)}
+	rec.shared = copies&sharedBit != 0
 	rec.Tail = uint16(d.Uint())
 	rec.Span = readSpan(d)
 	rec.Location = placement.ReadLocation(d)

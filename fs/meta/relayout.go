@@ -15,8 +15,8 @@ import (
 // it while the directory is listed there. It changes no timestamps, and moves no data.
 type Relayout struct{ Dir Ino }
 
-// Recount makes the extents of files want as many replicas as the files' layouts ask for. Repair then makes or removes
-// replicas. Each op changes at most DropMax extents. There may be at most ListMax spots, in ascending order.
+// Recount makes the extents of files want the replicas and zones that the files' layouts ask for. Repair then makes or
+// removes replicas. Each op changes at most DropMax extents. There may be at most ListMax spots, in ascending order.
 type Recount struct{ Spots []FileOffset }
 
 // FileOffset is a place in a file. Recount looks at extents that end after Off.
@@ -161,18 +161,22 @@ func (a *apply) recount(op Recount) error {
 		if err != nil {
 			return err
 		}
+		goal, err := goalOf(a.tx, &n.Inode)
+		if err != nil {
+			return err
+		}
 		list, _, err := a.firstOverlapping(n, s.Off, math.MaxInt64, left)
 		if err != nil {
 			return err
 		}
 		for _, rec := range list {
-			if cs.doomed(rec) || rec.Inline != "" || rec.copies == n.Layout.Replicas() {
+			if cs.doomed(rec) || rec.Inline != "" || rec.goal == goal {
 				continue
 			}
 			if err := a.dropRecord(n, rec); err != nil {
 				return err
 			}
-			rec.copies = n.Layout.Replicas()
+			rec.goal = goal
 			if err := a.addRecord(n, rec); err != nil {
 				return err
 			}

@@ -95,7 +95,7 @@ func TestRecount(t *testing.T) {
 	for _, ino := range []Ino{f, g} {
 		d.setLayout(ino, placement.Layout{Copies: 1}) // each extent has one replica, and two are wanted so far
 	}
-	below := func() uint64 { return d.usage().BelowExtents }
+	below := func() uint64 { return d.below().Extents }
 	d.do(Recount{Spots: []FileOffset{{Ino: f, Off: 90 * 512}, {Ino: g}}})
 	if n := below(); n != 105 {
 		t.Fatalf("%d extents are below their target after one op", n)

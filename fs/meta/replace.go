@@ -68,7 +68,7 @@ func (a *apply) replace(op Replace, add func(*node, record) error) error {
 			}
 			return 1
 		})
-		next := record{Extent: e, gen: n.TruncGen, copies: old[i].copies}
+		next := record{Extent: e, gen: n.TruncGen, goal: old[i].goal}
 		var err error
 		if old[i].Off == e.Off && old[i].Span == e.Span {
 			err = a.keep(n, next, old[i])

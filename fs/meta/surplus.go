@@ -5,31 +5,32 @@ import (
 
 	"dfs/blockstore"
 	"dfs/cluster"
+	"dfs/cluster/placement"
+	"dfs/fs/extent"
 )
 
 // Surplus counts the replicas that no layout asks for: those beyond their target, and those on peers in leave where the
 // others are enough. It reads the histogram.
 func (v *Image) Surplus(leave []cluster.PeerID) (a Amount, err error) {
-	members, err := readMembers(v.r)
+	j, err := v.Judge()
 	if err != nil {
 		return a, err
 	}
 	err = eachBucket(v.r, func(b bucket) {
-		if n := uint64(b.surplus(members, leave)); n > 0 {
+		if n := uint64(surplus(j, j.Verdict(b.goal, b.peers), b.peers, leave)); n > 0 {
 			a.plus(Amount{b.extents * n, b.blocks * n})
 		}
 	})
 	return a, err
 }
 
-func (b bucket) surplus(members, leave []cluster.PeerID) (n int) {
-	have, want := b.state(members)
-	if have < want {
+func surplus(j *placement.Judge, v placement.Verdict, holders, leave []cluster.PeerID) (n int) {
+	if v.Have < v.Want {
 		return 0
 	}
-	n = have - want
-	for _, id := range b.peers {
-		if slices.Contains(leave, id) && !isMember(members, id) {
+	n = v.Have - v.Want
+	for _, id := range holders {
+		if slices.Contains(leave, id) && !j.Counts(id) {
 			n++
 		}
 	}
@@ -41,16 +42,15 @@ func (b bucket) surplus(members, leave []cluster.PeerID) (n int) {
 func (v *Image) SurplusIn(
 	leave []cluster.PeerID, after Place, examine int,
 ) (list []Short, next Place, done bool, err error) {
-	members, err := readMembers(v.r)
+	j, err := v.Judge()
 	if err != nil {
 		return nil, after, false, err
 	}
 	var found []short
 	_, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec record) {
-		b := bucket{copies: rec.copies, peers: rec.Location.Peers}
-		if b.surplus(members, leave) > 0 {
-			have, want := b.state(members)
-			found = append(found, short{Short{Ino: ino, Extent: rec.Extent, Target: want, Have: have}, rec})
+		verdict := j.Verdict(rec.goal, rec.Location.Peers)
+		if surplus(j, verdict, rec.Location.Peers, leave) > 0 {
+			found = append(found, short{Short{ino, rec.Extent, rec.goal, verdict}, rec})
 		}
 	})
 	if err != nil {
@@ -60,10 +60,10 @@ func (v *Image) SurplusIn(
 	return list, next, done, err
 }
 
-// CountsOf returns the extents of a file with more replicas than wanted, and the number of those with fewer than wanted
-// that the members could have. Shards do not count.
-func (v *Image) CountsOf(ino Ino) (surplus []Short, lacking int, err error) {
-	members, err := readMembers(v.r)
+// CountsOf returns the extents of a file with more replicas than wanted, and the number of those that repair has yet to
+// make safe.
+func (v *Image) CountsOf(ino Ino) (extra []Short, lacking int, err error) {
+	j, err := v.Judge()
 	if err != nil {
 		return nil, 0, err
 	}
@@ -75,20 +75,28 @@ func (v *Image) CountsOf(ino Ino) (surplus []Short, lacking int, err error) {
 	if err != nil {
 		return nil, 0, err
 	}
+	var shards extent.Map
 	err = scanRecords(v.r, &file, 0, func(rec record) bool {
-		if rec.striped() || rec.Inline != "" || cs.doomed(rec) {
-			return true
-		}
-		b := bucket{copies: rec.copies, peers: rec.Location.Peers}
-		have, want := b.state(members)
-		if b.surplus(members, nil) > 0 {
-			surplus = append(surplus, Short{Ino: ino, Extent: rec.Extent, Target: want, Have: have})
-		} else if have < min(want, len(members)) {
+		switch verdict := j.Verdict(rec.goal, rec.Location.Peers); {
+		case rec.Inline != "" || cs.doomed(rec):
+		case rec.striped():
+			shards = append(shards, rec.Extent)
+		case verdict.Repairable:
 			lacking++
+		case verdict.Have > verdict.Want:
+			extra = append(extra, Short{ino, rec.Extent, rec.goal, verdict})
 		}
 		return true
 	})
-	return surplus, lacking, err
+	if err == nil {
+		err = v.locate(shards)
+	}
+	for _, e := range shards {
+		if j.Verdict(file.Layout.GoalOf(e.Location), e.Location.Peers).Crowded > 0 {
+			lacking++
+		}
+	}
+	return extra, lacking, err
 }
 
 // SharedIn checks up to examine extents after a place. It returns the replicated ones that several records may name,

@@ -22,7 +22,7 @@ type Unfit struct {
 // Misfits is the result of a walk over extents.
 type Misfits struct {
 	Pieces  []Unfit
-	Recount []FileOffset // files with extents that want another number of replicas than the file's layout
+	Recount []FileOffset // files with extents that have another goal than the file's layout
 	Young   bool         // some pieces were written too recently, or may not be on disk yet
 	Plain   bool         // some replicas are not encrypted
 
@@ -77,8 +77,9 @@ type misfits struct {
 
 	file  Inode
 	cs    cuts
-	known bool // busy is known
-	busy  bool // the file has unsynced commits
+	goal  placement.Goal // of its new records
+	known bool           // busy is known
+	busy  bool           // the file has unsynced commits
 	found Misfits
 	live  map[blockstore.ID]uint32 // see liveOf
 }
@@ -91,6 +92,9 @@ func (u *misfits) enter(ino Ino) (err error) {
 		return err
 	}
 	u.known = false
+	if u.goal, err = goalOf(u.v.r, &u.file); err != nil {
+		return err
+	}
 	u.cs, err = loadCuts(u.v.r, &u.file)
 	return err
 }
@@ -102,7 +106,7 @@ func (u *misfits) look(rec record) error {
 	u.found.Plain = u.found.Plain || !rec.striped() && !rec.Location.Sealed()
 	want := u.file.Layout
 	// what becomes a stripe keeps the replicas that it has
-	miscounted := !want.Striped() && rec.copies != want.Replicas()
+	miscounted := !want.Striped() && rec.goal != u.goal
 	fits, err := u.fits(rec)
 	if err != nil {
 		return err

@@ -4,6 +4,7 @@ import (
 	"dfs/blockstore/kv"
 	"dfs/cluster"
 	"dfs/cluster/fault"
+	"dfs/cluster/placement"
 	"dfs/fs/extent"
 )
 
@@ -14,7 +15,8 @@ type Image struct {
 	index uint64
 	last  Inode // the inode read last, cached because a read of its map often follows; empty if Ino is 0
 
-	stripe Stripe // the stripe read last, cached; empty if its field Data is 0
+	stripe Stripe           // the stripe read last, cached; empty if its field Data is 0
+	judge  *placement.Judge // cached; nil before its first use
 }
 
 var _ View = (*Image)(nil)
@@ -217,30 +219,7 @@ func (v *Image) CountOf(ino Ino) (n uint64, err error) {
 
 func (v *Image) Usage() (Usage, error) {
 	t, err := readCounters(v.r)
-	if err != nil {
-		return Usage{}, err
-	}
-	u := Usage{Inodes: t.inodes, Blocks: t.blocks, Extents: t.extents}
-	members, err := readMembers(v.r)
-	if err != nil {
-		return Usage{}, err
-	}
-	err = eachBucket(v.r, func(b bucket) {
-		if have, want := b.state(members); have < want {
-			u.BelowExtents += b.extents
-			u.BelowBlocks += b.blocks
-		}
-	})
-	if err != nil {
-		return Usage{}, err
-	}
-	err = eachStripes(v.r, func(b stripes) {
-		have, want := b.state(members)
-		lacking := b.lacking(want - have)
-		u.BelowExtents += lacking.Extents
-		u.BelowBlocks += lacking.Blocks
-	})
-	return u, err
+	return Usage{Inodes: t.inodes, Blocks: t.blocks, Extents: t.extents}, err
 }
 
 // BlocksByPeer returns the number of blocks that the maps place on each peer, including removed members.

@@ -1,9 +1,8 @@
 package meta
 
 import (
-	"slices"
-
 	"dfs/blockstore"
+	"dfs/cluster/placement"
 	"dfs/fs/extent"
 )
 
@@ -15,64 +14,35 @@ type Place struct {
 	Stripe blockstore.ID `json:",omitzero"`
 }
 
-// Short is an extent with too few replicas.
+// Short is an extent that is not where its layout wants it.
 type Short struct {
 	Ino    Ino
 	Extent extent.Extent
-	Target int // number of wanted replicas
-	Have   int // number of replicas on members that are not lost
+	Goal   placement.Goal
+	placement.Verdict
 }
 
-// Spare returns how many more replicas or shards s can lose before its bytes are lost.
-func (s *Short) Spare() int { return s.Have - max(1, int(s.Extent.Location.Data)) }
-
-// Spares returns the different values of Spare that extents below their target have, the most endangered first. Lost
-// extents are left out. It reads the histogram.
-func (v *Image) Spares() (all []int, err error) {
-	members, err := readMembers(v.r)
-	if err != nil {
-		return nil, err
-	}
-	add := func(have, want, need int) {
-		if have < want && have >= need && !slices.Contains(all, have-need) {
-			all = append(all, have-need)
-		}
-	}
-	err = eachBucket(v.r, func(b bucket) {
-		have, want := b.state(members)
-		add(have, want, 1)
-	})
-	if err == nil {
-		err = eachStripes(v.r, func(b stripes) {
-			have, want := b.state(members)
-			add(have, want, int(b.data))
-		})
-	}
-	slices.Sort(all)
-	return all, err
-}
-
-// Repairs checks up to examine extents after a place. It returns those with too few replicas, and the place to
-// continue; done says that there are no more. A shard without a member is returned whole, as a part of the file
-// Striped. If there are fewer members than a stripe has shards, the pieces of files in it are returned, because they
-// must become replicas again. Usage.BelowExtents says whether a walk is worth the cost.
+// Repairs checks up to examine extents after a place. It returns those that are not safe, and the place to continue;
+// done says that there are no more. A missing or crowded shard is returned whole, as a part of the file Striped. If
+// there are fewer members than a stripe has shards, the pieces of files in it are returned, because they must become
+// replicas again. Safety says whether a walk is worth the cost.
 func (v *Image) Repairs(after Place, examine int) (below []Short, next Place, done bool, err error) {
-	members, err := readMembers(v.r)
+	j, err := v.Judge()
 	if err != nil {
 		return nil, after, false, err
 	}
 	var list []short
 	examine, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec record) {
-		if rec.striped() {
-			if int(rec.Location.Data)+int(rec.Location.Parity) > len(members) {
-				want := min(int(rec.Location.Parity)+1, len(members))
-				list = append(list, short{Short{Ino: ino, Extent: rec.Extent, Target: want, Have: want - 1}, rec})
-			}
-			return
+		s := Short{Ino: ino, Extent: rec.Extent, Goal: rec.goal}
+		switch l := rec.Location; {
+		case !rec.striped():
+			s.Verdict = j.Verdict(rec.goal, l.Peers)
+		case int(l.Data)+int(l.Parity) > j.Members():
+			want := min(int(l.Parity)+1, j.Members())
+			s.Verdict = placement.Verdict{Have: want - 1, Want: want, Need: int(l.Data), Repairable: true}
 		}
-		h := bucket{copies: rec.copies, peers: rec.Location.Peers}
-		if have, want := h.state(members); have < want {
-			list = append(list, short{Short{Ino: ino, Extent: rec.Extent, Target: want, Have: have}, rec})
+		if !s.Safe() {
+			list = append(list, short{s, rec})
 		}
 	})
 	if err != nil {
@@ -81,22 +51,24 @@ func (v *Image) Repairs(after Place, examine int) (below []Short, next Place, do
 	if below, err = v.withoutDoomed(list); err != nil || !done {
 		return below, next, done, err
 	}
-	next, done, err = v.eachStripe(next, examine, func(s Stripe) {
-		if len(s.Peers) > len(members) {
-			return
-		}
-		var missing []extent.Extent
-		for i, p := range s.Peers {
-			if !isMember(members, p) {
-				missing = append(missing, s.Shard(i))
-			}
-		}
-		for _, e := range missing {
-			below = append(below, Short{Ino: Striped, Extent: e, Target: len(s.Peers),
-				Have: len(s.Peers) - len(missing)})
-		}
-	})
+	next, done, err = v.eachStripe(next, examine, func(s Stripe) { below = append(below, s.repairs(j)...) })
 	return below, next, done, err
+}
+
+// repairs returns the missing shards of s, or else a crowded one. It returns none if s is too wide for the members.
+func (s *Stripe) repairs(j *placement.Judge) (list []Short) {
+	goal := placement.Goal{Data: s.Data, Parity: s.Parity}
+	verdict := j.Verdict(goal, s.Peers)
+	if verdict.Safe() || len(s.Peers) > j.Members() {
+		return nil
+	}
+	crowded, _ := j.Relief(goal, s.Peers)
+	for i, p := range s.Peers {
+		if !j.Counts(p) || p == crowded {
+			list = append(list, Short{Ino: Striped, Extent: s.Shard(i), Goal: goal, Verdict: verdict})
+		}
+	}
+	return list
 }
 
 // eachRecord calls fn for the records of all files after a place, at most examine of them. left is the unused part of

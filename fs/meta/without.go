@@ -3,12 +3,16 @@ package meta
 import (
 	"slices"
 
+	"dfs/blockstore"
 	"dfs/cluster"
 	"dfs/fs/extent"
 )
 
 // Amount is a number of extents and their blocks.
 type Amount struct{ Extents, Blocks uint64 }
+
+// Bytes returns the size of the blocks.
+func (a Amount) Bytes() int64 { return int64(a.Blocks) * blockstore.Size }
 
 func (a *Amount) add(b bucket) { a.plus(Amount{b.extents, b.blocks}) }
 
@@ -95,6 +99,26 @@ func (v *Image) Sole(there []cluster.PeerID) (map[cluster.PeerID]Amount, error) 
 		}
 	})
 	return sole, err
+}
+
+// Unreadable returns the amount of data that cannot be read from the given peers. Of a stripe it counts the shards that
+// cannot be rebuilt, as if all of them were data shards. Like Without it reads the histogram.
+func (v *Image) Unreadable(there []cluster.PeerID) (a Amount, err error) {
+	there = sortPeers(slices.Clone(there))
+	err = eachBucket(v.r, func(b bucket) {
+		if have, _ := b.state(there); have == 0 {
+			a.add(b)
+		}
+	})
+	if err != nil {
+		return a, err
+	}
+	err = eachStripes(v.r, func(b stripes) {
+		if have, all := b.state(there); have < int(b.data) {
+			a.plus(b.lacking(min(all-have, int(b.data))))
+		}
+	})
+	return a, err
 }
 
 // readable reports whether a peer in stay, which is sorted, has rec's blocks, or whether the shards in stay are enough

@@ -338,8 +338,9 @@ func (w *world) compare() {
 	for _, s := range short {
 		below += uint64(s.Extent.Span.Count)
 	}
-	if err != nil || !done || uint64(len(short)) != u.BelowExtents || below != u.BelowBlocks {
-		w.t.Fatalf("%d extents of %d blocks below target, usage says %+v (%v)", len(short), below, u, err)
+	sum, serr := v.Safety()
+	if err != nil || serr != nil || !done || sum.Below != (Amount{uint64(len(short)), below}) {
+		w.t.Fatalf("%d extents of %d blocks below target, the sum is %+v (%v, %v)", len(short), below, sum, err, serr)
 	}
 }
 

@@ -140,6 +140,7 @@ func holdersOf(shared []meta.Holding, s blockstore.Span) (ids []cluster.PeerID) 
 func (k *Keeper) alignments(
 	v *meta.Image, members cluster.View, list []meta.MapEntry, models map[blockstore.ID]model,
 ) (plans []plan, err error) {
+	judge := placement.JudgeOf(members)
 	for _, kept := range list {
 		e := kept.Extent
 		m, found := models[e.Span.Extent]
@@ -147,14 +148,17 @@ func (k *Keeper) alignments(
 		if !found || len(have) > len(next) || len(without(have, next)) == 0 {
 			continue
 		}
+		file, err := v.Stat(kept.Ino)
+		if err != nil {
+			return nil, err
+		}
 		if len(have) < len(next) { // its layout asks for fewer
-			file, err := v.Stat(kept.Ino)
-			if err != nil {
-				return nil, err
-			}
 			if next, err = placement.Keep(k.o.Pick(file.Layout, nil), members, next, len(have)); err != nil {
 				continue
 			}
+		}
+		if judge.Weakens(file.Layout.Goal(), have, next) {
+			continue
 		}
 		shared, err := v.Shared(e.Span.Extent)
 		if err != nil {

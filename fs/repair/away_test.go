@@ -114,10 +114,10 @@ func TestTheMostEndangeredIsCopiedFirst(t *testing.T) {
 	r.setAway(false, r.ids...)
 	r.declare(on[1], cluster.Dead)
 	v := r.image()
-	spares, err := v.Spares()
+	s, err := v.Safety()
 	v.Close()
-	if err != nil || !slices.Equal(spares, []int{0, 1}) {
-		t.Fatalf("%v, %v", spares, err)
+	if err != nil || !slices.Equal(s.Spares, []int{0, 1}) {
+		t.Fatalf("%v, %v", s.Spares, err)
 	}
 	order := &order{}
 	r.machine.Subscribe(order)

@@ -204,10 +204,11 @@ func movable(v *meta.Image, kept meta.MapEntry) (balance.Extent, error) {
 	e := kept.Extent
 	item := balance.Extent{Bytes: e.Span.Bytes(), Holders: e.Holders()}
 	if kept.Ino == meta.Striped {
-		item.Others = e.Location.Peers
+		item.Others, item.Goal = e.Location.Peers, placement.Layout{}.GoalOf(e.Location)
 		return item, nil
 	}
 	file, err := v.Stat(kept.Ino)
+	item.Goal = file.Layout.Goal()
 	if err == nil && file.Layout.PolicyName() == placement.LocalFirst && len(item.Holders) > 0 {
 		item.Others, item.Holders = item.Holders[:1], item.Holders[1:] // the first one is on the writer's machine
 	}

@@ -128,9 +128,8 @@ func (k *Keeper) crowded(ino meta.Ino, off int64) (meta.Inode, []extent.Map, err
 	}
 	policy, members := k.o.Pick(file.Layout, nil), k.o.Members()
 	todo := slices.DeleteFunc(stretches(m, file.Layout.Unit()), func(run extent.Map) bool {
-		need := copiesFor(run, file.Layout, &members)
-		picked, _, err := policy.Pick(members, need, file.Layout.Unit(), nil)
-		return err != nil || len(picked) < need
+		picked, _, err := policy.Pick(members, placement.Target(file.Layout, counted(&members)), file.Layout.Unit(), nil)
+		return err != nil || !mayReplace(members, file.Layout, run, picked)
 	})
 	return file, todo, nil
 }
@@ -188,9 +187,8 @@ func (k *Keeper) gather(ctx context.Context, file meta.Inode, old extent.Map) er
 	op.New[len(op.New)-1].Tail = old[len(old)-1].Tail
 	p.next = op.New
 	members := k.o.Members()
-	need := copiesFor(old, file.Layout, &members)
 	for _, x := range pieces {
-		if len(x.Location.Peers) < need {
+		if !mayReplace(members, file.Layout, old, x.Location.Peers) {
 			k.tidyUp(&p)
 			return fault.New("defragment", fault.Unreachable, "fewer peers are available than it has now")
 		}
@@ -202,16 +200,6 @@ func (k *Keeper) gather(ctx context.Context, file meta.Inode, old extent.Map) er
 		}
 	}
 	return k.replace(ctx, &p, op)
-}
-
-// copiesFor returns the number of replicas for the extents that replace m. It is the highest number that any piece of m
-// has, because all those replicas are freed, but no more than w asks for now.
-func copiesFor(m extent.Map, w placement.Layout, v *cluster.View) int {
-	most := 0
-	for _, e := range m {
-		most = max(most, len(e.Location.Peers))
-	}
-	return min(most, placement.Target(w, counted(v)))
 }
 
 // counted returns the number of members whose replicas count.

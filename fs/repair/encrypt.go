@@ -249,9 +249,8 @@ func (e *encrypting) write(ctx context.Context, r *renewal) error {
 	}
 	r.next[len(r.next)-1].Tail = old.Tail
 	members := e.Keeper.o.Members()
-	need := copiesFor(extent.Map{old}, file.Layout, &members)
 	for _, x := range pieces {
-		if len(x.Location.Peers) < need || !x.Location.Sealed() {
+		if !mayReplace(members, file.Layout, extent.Map{old}, x.Location.Peers) || !x.Location.Sealed() {
 			e.tidyUp(&r.plan)
 			return fault.New("encrypt", fault.Unreachable, "fewer peers are available than it has now")
 		}

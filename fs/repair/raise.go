@@ -29,9 +29,9 @@ const (
 	widest            = 8 // the highest multiple of copyBytes
 )
 
-// Raise makes the missing copies of extents if a peer is available. It returns how many extents it has raised, and how
-// many it could not. It walks over all extents once for each degree of danger, the most endangered first. If another
-// failure leaves extents in more danger meanwhile, it begins again.
+// Raise makes the missing copies of extents if a peer is available, and relieves crowded ones (spread.go). It returns
+// how many extents it has raised, and how many it could not. It walks over all extents once for each degree of danger,
+// the most endangered first. If another failure leaves extents in more danger meanwhile, it begins again.
 func (k *Keeper) Raise(ctx context.Context) (raised, left int, err error) {
 	for again := true; again && err == nil; {
 		var spares []int
@@ -58,7 +58,8 @@ func (k *Keeper) lossMargins() ([]int, error) {
 		return nil, err
 	}
 	defer v.Close()
-	return v.Spares()
+	s, err := v.Safety()
+	return s.Spares, err
 }
 
 // raising is one round of Raise.
@@ -112,7 +113,7 @@ func (k *Keeper) look(at meta.Place, spare int) ([]plan, meta.Place, bool, error
 	}
 	defer v.Close()
 	below, next, done, err := v.Repairs(at, examine)
-	below = slices.DeleteFunc(below, func(s meta.Short) bool { return s.Spare() > spare })
+	below = slices.DeleteFunc(below, func(s meta.Short) bool { return !s.Repairable || s.Spare() > spare })
 	if err != nil || len(below) == 0 {
 		return nil, next, done, err
 	}
@@ -176,6 +177,7 @@ type plan struct {
 	pieces int // number of pieces of the extent in the file's map
 	// Peers that must still delete parts of the extent, and would delete a new replica, too; and absent peers.
 	dropping []cluster.PeerID
+	useless  []cluster.PeerID // if it is crowded: peers on which another replica or shard would not help
 	next     []extent.Extent  // the extents that replace it in the map
 	new      []cluster.PeerID // peers that got a replica and must sync it
 	// Session in which next was written as new extents; 0 if next is the old extent with more replicas.
@@ -281,9 +283,13 @@ func (k *Keeper) copy(ctx context.Context, p *plan, taken *chosen) error {
 	if err != nil {
 		return err
 	}
+	p.Goal.Zones = file.Layout.Goal().Zones // the record may not have followed the layout yet
+	if err := k.findRelief(p); err != nil {
+		return err
+	}
 	have, policy := e.Location.Peers, k.o.Pick(file.Layout, e.Location.Peers)
 	p.new = k.sharers(policy, p, shared)
-	missing := p.Target - p.Have - len(p.new)
+	missing := p.missing() - len(p.new)
 	whole := p.whole(shared)
 	if !whole && len(p.new) == 0 {
 		return k.rewrite(ctx, p, note, file)
@@ -293,7 +299,7 @@ func (k *Keeper) copy(ctx context.Context, p *plan, taken *chosen) error {
 		// Leave out peers that have, or had, a part of the extent for other files, because a store accepts an extent
 		// only once.
 		picked, _, err = policy.Pick(k.room(p), missing, e.Span.Count,
-			slices.Concat(have, peersOf(shared), p.dropping))
+			slices.Concat(have, peersOf(shared), p.dropping, p.useless))
 		switch {
 		case err == nil || len(p.new) > 0:
 		case len(shared) > 0:
@@ -328,7 +334,7 @@ func (k *Keeper) copy(ctx context.Context, p *plan, taken *chosen) error {
 func (k *Keeper) sharers(policy placement.Policy, p *plan, shared []meta.Holding) []cluster.PeerID {
 	run := runs.Run{First: p.Extent.Span.First, End: p.Extent.Span.First + p.Extent.Span.Count}
 	members := k.room(p)
-	avoid, any := p.Extent.Location.Peers, false
+	avoid, any := slices.Concat(p.Extent.Location.Peers, p.useless), false
 	for _, m := range members.Peers {
 		i := slices.IndexFunc(shared, func(h meta.Holding) bool { return h.Peer == m.ID })
 		if i < 0 || m.Seen != cluster.Alive || !shared[i].Blocks.Covers(run) {
@@ -340,7 +346,7 @@ func (k *Keeper) sharers(policy placement.Policy, p *plan, shared []meta.Holding
 	if !any {
 		return nil
 	}
-	picked, _, err := policy.Pick(members, p.Target-p.Have, 0, avoid)
+	picked, _, err := policy.Pick(members, p.missing(), 0, avoid)
 	if err != nil {
 		return nil
 	}
@@ -402,11 +408,12 @@ func (w *pieceCounts) pieces(v *meta.Image, s meta.Short) (int, error) {
 func (k *Keeper) rewrite(ctx context.Context, p *plan, note blockstore.Note, file meta.Inode) error {
 	e := p.Extent
 	if have := e.Location.Peers; !e.Location.Striped() {
-		if _, _, err := k.o.Pick(file.Layout, have).Pick(k.room(p), 1, e.Span.Count, have); err != nil {
+		avoid := slices.Concat(have, p.useless)
+		if _, _, err := k.o.Pick(file.Layout, have).Pick(k.room(p), 1, e.Span.Count, avoid); err != nil {
 			return err // there are only the peers that have it
 		}
 	} else {
-		picked, _, err := k.o.Pick(file.Layout, nil).Pick(k.room(p), p.Target, e.Span.Count, nil)
+		picked, _, err := k.o.Pick(file.Layout, nil).Pick(k.room(p), p.Want, e.Span.Count, nil)
 		if err != nil {
 			return err
 		}
@@ -443,7 +450,7 @@ func (k *Keeper) rewrite(ctx context.Context, p *plan, note blockstore.Note, fil
 		p.new = append(p.new, piece.Location.Peers...)
 	}
 	for _, piece := range pieces {
-		if len(piece.Location.Peers) <= p.Have {
+		if !k.improves(p, piece.Location.Peers) {
 			k.tidyUp(p)
 			return fault.New("raise", fault.Unreachable, "a piece found no further peer")
 		}

@@ -389,11 +389,11 @@ func (r *rig) below() uint64 {
 	r.t.Helper()
 	v := r.image()
 	defer v.Close()
-	u, err := v.Usage()
+	s, err := v.Safety()
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	return u.BelowExtents
+	return s.Below.Extents
 }
 
 func (r *rig) raise() (raised, left int) {

@@ -226,7 +226,8 @@ func (c *converting) replicate(ctx context.Context, list []meta.Unfit) error {
 	members := counted(&view)
 	for i, u := range list {
 		want := placement.Target(u.Layout, members)
-		plans[i].Short = meta.Short{Ino: u.Ino, Extent: u.Extent, Target: want, Have: min(want, members) - 1}
+		plans[i].Short = meta.Short{Ino: u.Ino, Extent: u.Extent}
+		plans[i].Want, plans[i].Have = want, min(want, members)-1
 	}
 	for len(plans) > 0 && ctx.Err() == nil {
 		n := batchOf(plans)
@@ -426,12 +427,15 @@ func (k *Keeper) MoveShard(ctx context.Context, shard extent.Extent) error {
 // copyShard rebuilds a shard on a peer without another shard of the stripe.
 func (k *Keeper) copyShard(ctx context.Context, p *plan, taken *chosen) error {
 	e := p.Extent
-	members := k.room(p)
-	gone := func(id cluster.PeerID) bool { return members.Find(id) == nil }
-	have := slices.DeleteFunc(slices.Clone(e.Location.Peers), gone)
+	if err := k.findRelief(p); err != nil {
+		return err
+	}
+	members, shape := k.room(p), placement.Layout{Data: e.Location.Data, Parity: e.Location.Parity}
+	rest := without(e.Location.Peers, e.Holders())
 	to, err := taken.pick(placement.ShardOf(e.Span.Extent, 0), func(avoid []cluster.PeerID) (cluster.PeerID, error) {
-		avoid = slices.Concat(avoid, e.Location.Peers, p.dropping)
-		picked, _, err := k.o.Pick(placement.Layout{}, have).Pick(members, 1, e.Span.Count, avoid)
+		policy := k.o.Pick(shape, slices.Concat(rest, avoid))
+		avoid = slices.Concat(avoid, e.Location.Peers, p.dropping, p.useless)
+		picked, _, err := policy.Pick(members, 1, e.Span.Count, avoid)
 		if err != nil {
 			return cluster.PeerID{}, err
 		}
@@ -452,8 +456,13 @@ func (k *Keeper) copyShard(ctx context.Context, p *plan, taken *chosen) error {
 	return nil
 }
 
-// commitShard records the new peer of a shard.
+// commitShard records the new peer of a shard. That frees a crowded shard, so its copy is read back first.
 func (k *Keeper) commitShard(ctx context.Context, p *plan) error {
+	if p.Crowded > 0 {
+		if err := k.o.Pool.Verify(ctx, p.Extent.Span, p.Extent.Location, p.new[0]); err != nil {
+			return err
+		}
+	}
 	_, err := k.o.Propose(ctx, meta.MoveShard{Shard: p.Extent.Span.Extent, From: p.Extent.Holders()[0], To: p.new[0]})
 	return err
 }

@@ -41,7 +41,7 @@ func (k *Keeper) Empty(ctx context.Context) (thinned int, err error) {
 			}
 			drained = drained || p.State == cluster.Draining && slices.Contains(s.Extent.Location.Peers, p.ID)
 		}
-		return drained && s.Target >= placement.Target(file.Layout, staying)
+		return drained && s.Want >= placement.Target(file.Layout, staying)
 	})
 }
 
@@ -100,8 +100,11 @@ func Drained(v cluster.View) (ids []cluster.PeerID) {
 }
 
 func (k *Keeper) thin(ctx context.Context, members cluster.View, s meta.Short, file meta.Inode) error {
-	keep, err := placement.Keep(k.o.Pick(file.Layout, nil), members, s.Extent.Location.Peers, s.Target)
+	keep, err := placement.Keep(k.o.Pick(file.Layout, nil), members, s.Extent.Location.Peers, s.Want)
 	if err != nil {
+		return err
+	}
+	if keep, err = stayApart(members, s.Goal, s.Extent.Location.Peers, keep); err != nil {
 		return err
 	}
 	next := s.Extent

@@ -1,0 +1,64 @@
+package meta
+
+import (
+	"slices"
+
+	"dfs/cluster/placement"
+	"dfs/cluster/state"
+)
+
+// Judge returns the judge of the members in this state.
+func (v *Image) Judge() (*placement.Judge, error) {
+	if v.judge == nil {
+		members, err := state.NewView(v.r).Members()
+		if err != nil {
+			return nil, err
+		}
+		v.judge = placement.NewJudge(members)
+	}
+	return v.judge, nil
+}
+
+// Safety is the sum of the verdicts on all data. Of a stripe it counts the shards that are missing or crowded.
+type Safety struct {
+	Below      Amount // not where its layout wants it
+	Crowded    Amount // the part of Below that has all copies, but too close together
+	Repairable Amount // the part of Below that the members could make safer
+	// Spares has the different values of placement.Verdict.Spare in Repairable, the most endangered first. Lost extents
+	// are left out.
+	Spares []int
+}
+
+// Safety judges all data. It reads the histogram, not the extents.
+func (v *Image) Safety() (s Safety, err error) {
+	j, err := v.Judge()
+	if err != nil {
+		return s, err
+	}
+	err = eachBucket(v.r, func(b bucket) { s.add(j.Verdict(b.goal, b.peers), Amount{b.extents, b.blocks}) })
+	if err != nil {
+		return s, err
+	}
+	err = eachStripes(v.r, func(b stripes) {
+		verdict := j.Verdict(placement.Goal{Data: b.data, Parity: b.parity}, b.peers)
+		s.add(verdict, b.lacking(verdict.Want-verdict.Have+verdict.Crowded))
+	})
+	slices.Sort(s.Spares)
+	return s, err
+}
+
+func (s *Safety) add(v placement.Verdict, a Amount) {
+	if v.Safe() {
+		return
+	}
+	s.Below.plus(a)
+	if v.Crowded > 0 {
+		s.Crowded.plus(a)
+	}
+	if v.Repairable {
+		s.Repairable.plus(a)
+		if v.Spare() >= 0 && !slices.Contains(s.Spares, v.Spare()) {
+			s.Spares = append(s.Spares, v.Spare())
+		}
+	}
+}
