@@ -39,6 +39,9 @@ type Host struct {
 
 // NewHost returns the Host of an attempt. Close it when the attempt has ended.
 func (s *Service) NewHost(j worker.Job) *Host {
+	if j.SaveCheckpoint == nil {
+		j.SaveCheckpoint = j.Keep
+	}
 	return &Host{s: s, job: j, hold: Hold{PID: os.Getpid(), Owner: "task " + j.ID}, tokens: map[string][]uint64{}}
 }
 

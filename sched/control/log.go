@@ -21,7 +21,7 @@ const (
 
 // planeLog adds time limits and retries to the connection to the daemon.
 type planeLog struct {
-	link.Daemon
+	link.State
 	logger *slog.Logger
 }
 

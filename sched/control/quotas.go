@@ -139,16 +139,16 @@ func quotaOf(a plane.Account, all []plane.Account) Quota {
 	return q
 }
 
-// accounted is a Daemon that charges keys to the account of this peer. It adds to the error of an exceeded quota the
-// command that changes the quota.
-type accounted struct{ link.Daemon }
+// accounted is a link.State that charges keys to the account of this peer. It adds to the error of an exceeded quota
+// the command that changes the quota.
+type accounted struct{ link.State }
 
-// Propose implements link.Daemon.
+// Propose implements link.State.
 func (l accounted) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
 	if c, ok := op.(*plane.Commit); ok {
 		c.Peer = l.Self()
 	}
-	res, err := l.Daemon.Propose(ctx, op)
+	res, err := l.State.Propose(ctx, op)
 	var e *fault.Error
 	if errors.As(err, &e) && strings.HasPrefix(e.Op, plane.QuotaOp) {
 		whose := strings.TrimPrefix(e.Op, plane.QuotaOp)

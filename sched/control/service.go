@@ -38,8 +38,8 @@ type Service struct {
 	signals   *signals
 }
 
-// New makes a Service; logger may be nil. Calls that wait need Run.
-func New(daemon link.Daemon, logger *slog.Logger) *Service {
+// New makes a Service on a link.Daemon or a link.Log; logger may be nil. Calls that wait need Run.
+func New(daemon link.State, logger *slog.Logger) *Service {
 	if logger == nil {
 		logger = slog.New(slog.DiscardHandler)
 	}

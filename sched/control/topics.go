@@ -21,7 +21,7 @@ type topics struct {
 func newTopics() *topics { return &topics{waiting: map[string]map[chan struct{}]struct{}{}} }
 
 // run follows the changes of the state until ctx ends.
-func (t *topics) run(ctx context.Context, daemon link.Daemon) {
+func (t *topics) run(ctx context.Context, daemon link.State) {
 	for ctx.Err() == nil {
 		_ = daemon.Follow(ctx, t.changed) // a new stream first wakes all waiters, so no change is missed
 		clock.Sleep(ctx, followAgain)

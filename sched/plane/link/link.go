@@ -26,6 +26,14 @@ const ReportTTL = 5 * time.Second
 
 // Daemon is the sidecar's interface to the daemon of its peer. Safe for concurrent use.
 type Daemon interface {
+	State
+
+	// ReportCapacity tells the daemon how many tasks this peer accepts. The report is valid for ReportTTL.
+	ReportCapacity(ctx context.Context, w plane.Report) error
+}
+
+// State is the part of a Daemon that clients of the control plane need. Safe for concurrent use.
+type State interface {
 	// Propose proposes op and returns when this peer has applied it. After fault.Timeout or fault.Unreachable, op may
 	// still be applied later. After any other error, op has changed nothing.
 	Propose(ctx context.Context, op plane.Op) (plane.Result, error)
@@ -46,9 +54,6 @@ type Daemon interface {
 	// of a file.)
 	ProposeAt(ctx context.Context, peer string, op *plane.Commit) (plane.Result, error)
 	AskAt(ctx context.Context, peer string, a plane.Ask) (plane.Reply, error)
-
-	// ReportCapacity tells the daemon how many tasks this peer accepts. The report is valid for ReportTTL.
-	ReportCapacity(ctx context.Context, w plane.Report) error
 
 	// Relay sends a JSON request to the sidecar of another peer, through both daemons, and returns the answer. The
 	// parameter peer is a name or an id; "" means this peer. The parameter verb names the kind of request, and must
