@@ -95,7 +95,7 @@ func TestOlderClusterIsEncrypted(t *testing.T) {
 	if !harness.Soak() {
 		t.Skip("takes a minute: DFS_SOAK=1 runs it")
 	}
-	c := harness.Start(t, 3, harness.Options{From: harness.Released(t)})
+	c := harness.Start(t, 3, harness.Options{From: harness.Releases[0].Programs(t)})
 	first, late := c.Peer(1), c.Peer(3)
 	mark(t, first)
 	for _, p := range c.Peers() {

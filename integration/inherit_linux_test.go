@@ -21,11 +21,15 @@ import (
 	"dfs/integration/harness"
 )
 
-// Today's version opens a data directory of the first release completely, whether the peer was stopped or killed: every
+// Today's version opens a data directory of each release completely, whether the peer was stopped or killed: every
 // byte and attribute, and the data of the control plane.
-func TestDataOfTheFirstReleaseOpens(t *testing.T) {
+func TestDataOfEachReleaseOpens(t *testing.T) {
 	harness.Together(t)
-	from := harness.Released(t)
+	harness.EachRelease(t, dataOpens)
+}
+
+func dataOpens(t *testing.T, r *harness.Release) {
+	from := r.Programs(t)
 	for name, end := range map[string]func(*testing.T, *harness.Peer){
 		"stopped": func(t *testing.T, p *harness.Peer) {
 			if code, _ := p.Terminate(); code != 0 {
@@ -73,7 +77,7 @@ func TestDataOfTheFirstReleaseOpens(t *testing.T) {
 				func() bool { return p.Status().Cluster.FormatLevel == level.Newest })
 
 			// Once the drive is encrypted, old names disappear from the log and the state, too.
-			if !showsOldName(t, p) {
+			if r.Level < level.Encryption && !showsOldName(t, p) {
 				t.Error("the old data shows no name: the next search proves nothing")
 			}
 			if out, code := p.Ctl("cluster", "encrypt"); code != 0 {

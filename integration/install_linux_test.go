@@ -115,23 +115,22 @@ func TestInstallation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"package", "copied", "upgrade"} {
-		t.Run(name, func(t *testing.T) {
-			given := []string{scripts, made, dist}
-			if name == "upgrade" {
-				given = append(given, harness.Released(t))
-			}
-			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
-			defer cancel()
-			args := []string{"--mount", "--pid", "--net", "--fork", "--kill-child", "--mount-proc", "sh",
-				filepath.Join(scripts, "root.sh"), root, filepath.Join(scripts, name+".sh")}
-			cmd := exec.CommandContext(ctx, "unshare", append(args, given...)...)
-			cmd.WaitDelay = time.Second
-			if out, err := cmd.CombinedOutput(); err != nil {
-				t.Errorf("%v\n%s", err, out)
-			}
-		})
+	inRoot := func(t *testing.T, script string, given ...string) {
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+		defer cancel()
+		args := []string{"--mount", "--pid", "--net", "--fork", "--kill-child", "--mount-proc", "sh",
+			filepath.Join(scripts, "root.sh"), root, filepath.Join(scripts, script), scripts, made, dist}
+		cmd := exec.CommandContext(ctx, "unshare", append(args, given...)...)
+		cmd.WaitDelay = time.Second
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Errorf("%v\n%s", err, out)
+		}
 	}
+	t.Run("package", func(t *testing.T) { inRoot(t, "package.sh") })
+	t.Run("copied", func(t *testing.T) { inRoot(t, "copied.sh") })
+	t.Run("upgrade", func(t *testing.T) {
+		harness.EachRelease(t, func(t *testing.T, r *harness.Release) { inRoot(t, "upgrade.sh", r.Programs(t)) })
+	})
 	t.Run("restarts", func(t *testing.T) {
 		harness.NeedNet(t)
 		shell(t, scripts, `timeout 30m unshare --mount --pid --net --kill-child --mount-proc \

@@ -15,12 +15,17 @@ import (
 	"dfs/integration/harness"
 )
 
-// A cluster of the first release is updated one peer at a time, while programs work on the other mounts and tasks run.
+// A cluster of each release is updated one peer at a time, while programs work on the other mounts and tasks run.
 // They see no error. The format level rises only after the last update, and until then the status names the peers that
 // hold it back.
 func TestUpgradeOnePeerAtATime(t *testing.T) {
 	harness.Together(t)
-	c := harness.Start(t, 3, harness.Options{From: harness.Released(t)})
+	harness.EachRelease(t, upgradeOnePeerAtATime)
+}
+
+func upgradeOnePeerAtATime(t *testing.T, r *harness.Release) {
+	harness.Together(t)
+	c := harness.Start(t, 3, harness.Options{From: r.Programs(t)})
 	l := newLoad(t)
 	busy := func(what string, during func(), peers ...*harness.Peer) {
 		t.Helper()
@@ -48,7 +53,7 @@ func TestUpgradeOnePeerAtATime(t *testing.T) {
 			until(t, q.Name()+" says who holds the format level back", func() bool {
 				return strings.Contains(q.Status().Cluster.FormatReason, "peer-3 runs an older dfs")
 			})
-			if n := q.Status().Cluster.FormatLevel; n != level.First {
+			if n := q.Status().Cluster.FormatLevel; n != r.Level {
 				t.Errorf("%s: format level %d", q.Name(), n)
 			}
 		}
@@ -94,7 +99,7 @@ func tasks(t *testing.T, peers []*harness.Peer) (end func() int) {
 // all members are updated, an old version is refused, for a new machine and for an earlier member.
 func TestVersionsJoinEachOther(t *testing.T) {
 	harness.Together(t)
-	old := harness.Released(t)
+	old := harness.Releases[0].Programs(t)
 	c := harness.Start(t, 1, harness.Options{From: old})
 	join := func(by *harness.Peer, from string) *harness.Peer {
 		t.Helper()

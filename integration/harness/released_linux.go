@@ -1,43 +1,79 @@
 package harness
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"sync"
 	"testing"
+
+	"dfs/cluster/level"
 )
 
-// released is the commit of the first release. Its peers must work together with today's.
-const released = "eaff0cf"
+// Release is a released version. Its peers must work together with today's, its data must open, and programs that use
+// its Go API must compile.
+type Release struct {
+	Version string
+	Commit  string
+	Level   uint32 // the newest format level that it knows
 
-var buildReleased = sync.OnceValues(func() (string, error) {
-	src, to := filepath.Join(bin, "released-src"), filepath.Join(bin, "released")
+	once     sync.Once
+	programs string
+	err      error
+}
+
+// Releases lists the releases, oldest first.
+var Releases = []*Release{
+	{Version: "0.1.0", Commit: "eaff0cf", Level: level.First},
+	{Version: "0.2.0", Commit: "a364db3", Level: level.Packs},
+}
+
+// EachRelease runs test as a subtest for each release.
+func EachRelease(t *testing.T, test func(*testing.T, *Release)) {
+	for _, r := range Releases {
+		t.Run(r.Version, func(t *testing.T) { test(t, r) })
+	}
+}
+
+// Source returns the files of the release as a tar archive.
+func (r *Release) Source(t testing.TB) []byte {
+	t.Helper()
+	const script = `git -C "$(git rev-parse --show-toplevel)" archive "$0"`
+	archive, err := exec.Command("sh", "-c", script, r.Commit).Output()
+	if err != nil {
+		Lacks(t, fmt.Sprintf("git cannot read commit %s (%v): git fetch --unshallow", r.Commit, err))
+	}
+	return archive
+}
+
+// Programs returns the directory with the programs of the release, and builds them once.
+func (r *Release) Programs(t testing.TB) string {
+	t.Helper()
+	archive := r.Source(t)
+	r.once.Do(func() {
+		r.programs = filepath.Join(bin, "release-"+r.Version)
+		r.err = buildArchive(archive, r.programs)
+	})
+	if r.err != nil {
+		t.Fatalf("build of release %s: %v", r.Version, r.err)
+	}
+	return r.programs
+}
+
+func buildArchive(archive []byte, to string) error {
+	src := to + "-src"
 	if err := os.Mkdir(src, 0o755); err != nil {
-		return "", err
+		return err
 	}
 	defer os.RemoveAll(src)
-	const unpack = `cd "$(git rev-parse --show-toplevel)" && git archive -o "$1/tar" "$2" && tar -x -f "$1/tar" -C "$1"`
-	if out, err := exec.Command("sh", "-c", unpack, "sh", src, released).CombinedOutput(); err != nil {
-		return "", fmt.Errorf("the history lacks commit %s: %w\n%s", released, err, out)
-	}
 	// With -trimpath, results in the build cache do not depend on the directory.
-	build := exec.Command("go", "build", "-trimpath", "-o", to+"/", "./cmd/dfsd", "./cmd/dfsplane", "./cmd/dfsctl")
-	build.Dir, build.Env = src, append(os.Environ(), "CGO_ENABLED=0")
+	const script = `tar -x && go build -trimpath -o "$0/" ./cmd/dfsd ./cmd/dfsplane ./cmd/dfsctl`
+	build := exec.Command("sh", "-c", script, to)
+	build.Dir, build.Env, build.Stdin = src, append(os.Environ(), "CGO_ENABLED=0"), bytes.NewReader(archive)
 	if out, err := build.CombinedOutput(); err != nil {
-		panic(fmt.Sprintf("build of %s: %v\n%s", released, err, out))
+		return fmt.Errorf("%w\n%s", err, out)
 	}
-	return to, nil
-})
-
-// Released returns the directory with the programs of the first release, and builds them once. If the repository lacks
-// that commit, as a shallow clone does, it skips the test.
-func Released(t testing.TB) string {
-	t.Helper()
-	dir, err := buildReleased()
-	if err != nil {
-		t.Skip(err)
-	}
-	return dir
+	return nil
 }

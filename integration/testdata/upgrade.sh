@@ -1,7 +1,7 @@
-# The package is installed over a peer of the first release, and takes over its drive without further steps.
+# The package is installed over a peer of a release, and takes over its drive without further steps.
 says() { until grep -q "$1" "$2"; do kill -0 $!; sleep 0.1; done; }
 mkdir /var/lib/dfs
-/given/released/dfsd up --data /var/lib/dfs --mount /dfs >/old.log 2>&1 &
+/given/release-*/dfsd up --data /var/lib/dfs --mount /dfs >/old.log 2>&1 &
 says "join from" /old.log
 cp -a /usr/share /dfs/
 mkdir /dfs/dir
