@@ -1,0 +1,3 @@
+// Package goapi tests that programs which use the Go API of a release still compile and work. The released packages
+// are osmodel/..., sched/control and sched/client. Types of other packages belong to the API if it names them.
+package goapi
