@@ -1,9 +1,11 @@
 package disk
 
 import (
+	"errors"
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 
 	"dfs/blockstore/dirlock"
 )
@@ -59,8 +61,18 @@ func (d Dir) Open(name string, create bool) (File, error) {
 // Remove implements Disk.
 func (d Dir) Remove(name string) error { return os.Remove(d.path(name)) }
 
-// Sync implements Disk.
-func (d Dir) Sync() error { return syncDir(string(d)) }
+// Sync implements Disk: it makes the names in d durable. On Windows it does nothing, because NTFS journals a name with
+// its file.
+func (d Dir) Sync() error {
+	if runtime.GOOS == "windows" {
+		return nil
+	}
+	f, err := os.Open(string(d))
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), f.Close())
+}
 
 type file struct{ *os.File }
 

@@ -65,14 +65,6 @@ func again(call func() error) error {
 	}
 }
 
-func syncDir(dir string) error {
-	f, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
-}
-
 // writeParts writes all parts with one pwritev where it can, and writes the rest of a short write part by part.
 func writeParts(f *os.File, off int64, parts [][]byte) error {
 	n, err := unix.Pwritev(int(f.Fd()), parts, off)

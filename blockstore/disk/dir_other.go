@@ -2,11 +2,7 @@
 
 package disk
 
-import (
-	"errors"
-	"os"
-	"runtime"
-)
+import "os"
 
 func allocate(f *os.File, _, size int64) error { return f.Truncate(size) }
 
@@ -14,18 +10,6 @@ func syncData(f *os.File) error { return f.Sync() }
 
 // forget does nothing: there is no portable call. Here only the sums of the data reveal that a failed sync lost it.
 func forget(*os.File) error { return nil }
-
-// syncDir makes names durable where that takes a call. Windows journals them with the file.
-func syncDir(dir string) error {
-	if runtime.GOOS == "windows" {
-		return nil
-	}
-	f, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
-}
 
 func writeParts(f *os.File, off int64, parts [][]byte) error { return writeEach(f, off, parts) }
 

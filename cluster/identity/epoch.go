@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"dfs/blockstore/disk"
 	"dfs/cluster"
 	"dfs/cluster/fault"
 )
@@ -23,7 +24,7 @@ func SaveEpoch(dir string, e cluster.Epoch) error {
 			return nil
 		}
 		if err == nil {
-			err = syncDir(dir)
+			err = disk.Dir(dir).Sync()
 		}
 		return fault.Because("save epoch", fault.Other, err)
 	}

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"runtime"
 
+	"dfs/blockstore/disk"
 	"dfs/cluster/fault"
 	"dfs/cluster/vault"
 )
@@ -115,7 +116,7 @@ func (d Dir) Relock(on bool) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		err = nil
 	}
-	return fault.Because("unlock identity", fault.Permission, errors.Join(err, syncDir(d.Path)))
+	return fault.Because("unlock identity", fault.Permission, errors.Join(err, disk.Dir(d.Path).Sync()))
 }
 
 // removeUnfinished deletes files that WriteFile did not finish, because they may have secrets.

@@ -4,6 +4,3 @@ package identity
 
 // checkPrivate does nothing: inherited access lists protect the files in a user's profile.
 func checkPrivate(string) error { return nil }
-
-// syncDir does nothing: renames are journaled.
-func syncDir(string) error { return nil }

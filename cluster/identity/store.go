@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"dfs/blockstore/disk"
 	"dfs/cluster/fault"
 )
 
@@ -298,5 +299,5 @@ func WriteFile(dir, name string, data []byte) (err error) {
 	if err := os.Rename(f.Name(), filepath.Join(dir, name)); err != nil {
 		return err
 	}
-	return syncDir(dir)
+	return disk.Dir(dir).Sync()
 }

@@ -286,7 +286,7 @@ func (s *Store) durableLocked() uint64 {
 		return s.durable
 	}
 	// Badger syncs a table's bytes and its line in the manifest, but not its name in the directory.
-	if err := syncDir(s.gen.dir); err != nil {
+	if err := disk.Dir(s.gen.dir).Sync(); err != nil {
 		s.options.Log.Error("kv: directory sync", "err", err)
 		return s.durable
 	}
@@ -313,7 +313,7 @@ func (s *Store) Wipe() error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(syncDir(next.dir), syncDir(s.dir)); err != nil {
+	if err := errors.Join(disk.Dir(next.dir).Sync(), disk.Dir(s.dir).Sync()); err != nil {
 		return errors.Join(fault.Wrap("kv wipe", err), next.close())
 	}
 	old := s.gen

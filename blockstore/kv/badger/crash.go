@@ -18,7 +18,7 @@ func (s *Store) bootFile() string { return filepath.Join(s.dir, "BOOT") }
 func (s *Store) markOpen() error {
 	err := writeSynced(s.bootFile(), []byte(s.boot))
 	if err == nil {
-		err = syncDir(s.dir)
+		err = disk.Dir(s.dir).Sync()
 	}
 	return fault.Wrap("kv open", err)
 }
@@ -26,7 +26,7 @@ func (s *Store) markOpen() error {
 func (s *Store) markClosed() error {
 	err := os.Remove(s.bootFile())
 	if err == nil {
-		err = syncDir(s.dir)
+		err = disk.Dir(s.dir).Sync()
 	}
 	return fault.Wrap("kv close", err)
 }

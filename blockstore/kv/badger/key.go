@@ -14,6 +14,7 @@ import (
 	bdg "github.com/dgraph-io/badger/v4"
 	"github.com/dgraph-io/badger/v4/pb"
 
+	"dfs/blockstore/disk"
 	"dfs/cluster/fault"
 )
 
@@ -160,7 +161,7 @@ func (s *Store) encrypted(old *generation, floor uint64) (string, error) {
 		err = s.copyTo(fresh, old, floor)
 	}
 	if err == nil {
-		err = errors.Join(syncDir(fresh), os.Rename(fresh, next), syncDir(s.dir))
+		err = errors.Join(disk.Dir(fresh).Sync(), os.Rename(fresh, next), disk.Dir(s.dir).Sync())
 	}
 	if err != nil {
 		return "", errors.Join(fault.Wrap("kv encrypt", err), os.RemoveAll(fresh))

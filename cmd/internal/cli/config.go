@@ -22,6 +22,7 @@ import (
 	"github.com/BurntSushi/toml"
 	"github.com/spf13/pflag"
 
+	"dfs/blockstore/disk"
 	"dfs/cluster/fault"
 	"dfs/fs/mount"
 )
@@ -513,7 +514,7 @@ func Remember(data string, values map[string]string) error {
 	if err := os.Rename(path+".new", path); err != nil {
 		return fault.Because("remember flags", fault.Other, err)
 	}
-	return fault.Because("remember flags", fault.Other, syncDir(data))
+	return fault.Because("remember flags", fault.Other, disk.Dir(data).Sync())
 }
 
 // Forget removes the settings remembered for data, if there are any.
@@ -531,18 +532,6 @@ func writeSynced(path string, text []byte) error {
 	}
 	_, err = f.Write(text)
 	return errors.Join(err, f.Sync(), f.Close())
-}
-
-// syncDir makes the names in a directory durable, where directories can be synced.
-func syncDir(dir string) error {
-	if runtime.GOOS == "windows" {
-		return nil
-	}
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }
 
 // KnownPeer reports whether `dfsd up` or `join` has run in data before.
