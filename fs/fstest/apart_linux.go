@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"dfs/fs/mount"
+	"dfs/cluster/mountinfo"
 )
 
 const apartVar = "FSTEST_APART"
@@ -51,12 +51,7 @@ func ownMounts() error {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 		return err
 	}
-	own, err := os.Open("/proc/thread-self/mountinfo")
-	if err != nil {
-		return err
-	}
-	defer own.Close()
-	table, err := mount.Parse(own)
+	table, err := mountinfo.Read("/proc/thread-self/mountinfo")
 	if err != nil {
 		return err
 	}

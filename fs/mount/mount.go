@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"dfs/cluster/fault"
+	"dfs/cluster/mountinfo"
 )
 
 // Check returns nil if a drive can be mounted at point. On Windows, point must be a free drive letter or a directory
@@ -24,12 +25,12 @@ func Check(point string) error {
 
 // At returns the topmost mount at exactly this path, nil if there is none. On systems without a mount table it always
 // returns nil.
-func At(point string) (*Info, error) {
+func At(point string) (*mountinfo.Mount, error) {
 	all, err := Table()
 	if err != nil {
 		return nil, err
 	}
-	var at *Info
+	var at *mountinfo.Mount
 	for i := range all {
 		if all[i].Point == filepath.Clean(point) {
 			at = &all[i] // a later line is mounted over an earlier one

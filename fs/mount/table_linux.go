@@ -1,22 +1,13 @@
 package mount
 
 import (
-	"os"
-
 	"golang.org/x/sys/unix"
 
-	"dfs/cluster/fault"
+	"dfs/cluster/mountinfo"
 )
 
 // Table returns the mounts that this process sees, lower ones first.
-func Table() ([]Info, error) {
-	f, err := os.Open("/proc/self/mountinfo")
-	if err != nil {
-		return nil, fault.Because("mount table", fault.Unsupported, err)
-	}
-	defer f.Close()
-	return Parse(f)
-}
+func Table() ([]mountinfo.Mount, error) { return mountinfo.Read(mountinfo.Self) }
 
 // Watch notices changes of the table of mounts without reading it. The zero value is ready. Close it after use.
 type Watch struct {
@@ -27,7 +18,7 @@ type Watch struct {
 // Changed reports whether the table may have changed since the last call. The first call returns true.
 func (w *Watch) Changed() bool {
 	if !w.open {
-		fd, err := unix.Open("/proc/self/mountinfo", unix.O_RDONLY|unix.O_CLOEXEC, 0)
+		fd, err := unix.Open(mountinfo.Self, unix.O_RDONLY|unix.O_CLOEXEC, 0)
 		w.fd, w.open = fd, err == nil // after an error every call returns true
 		return true
 	}

@@ -2,8 +2,10 @@
 
 package mount
 
+import "dfs/cluster/mountinfo"
+
 // Table returns nothing, because this package cannot read this system's mounts.
-func Table() ([]Info, error) { return nil, nil }
+func Table() ([]mountinfo.Mount, error) { return nil, nil }
 
 // Watch is for systems whose mounts can be read.
 type Watch struct{}

@@ -1,9 +1,10 @@
 package cli
 
 import (
-	"bytes"
 	"path/filepath"
 	"strings"
+
+	"dfs/cluster/mountinfo"
 )
 
 // Mount is one of our mounts, as the kernel lists it.
@@ -20,39 +21,14 @@ const FSType = "fuse.dfs"
 // that it does not understand.
 func ParseMounts(table []byte) []Mount {
 	var mounts []Mount
-	for line := range bytes.Lines(table) {
-		fields := strings.Fields(string(line))
-		for i := 6; i+2 < len(fields); i++ { // optional fields are between the sixth and "-"
-			if fields[i] != "-" {
-				continue
-			}
-			if fields[i+1] == FSType {
-				mounts = append(mounts, Mount{fields[0], unescape(fields[4]), unescape(fields[i+2])})
-			}
-			break
+	all, _ := mountinfo.Parse(string(table))
+	for _, m := range all {
+		if m.Type == FSType {
+			mounts = append(mounts, Mount{m.ID, m.Point, m.Source})
 		}
 	}
 	return mounts
 }
-
-// unescape decodes the table's octal escapes (\040 is a space).
-func unescape(s string) string {
-	if !strings.Contains(s, `\`) {
-		return s
-	}
-	var b strings.Builder
-	for i := 0; i < len(s); i++ {
-		if s[i] == '\\' && i+3 < len(s) && octal(s[i+1]) && octal(s[i+2]) && octal(s[i+3]) {
-			b.WriteByte((s[i+1]-'0')<<6 | (s[i+2]-'0')<<3 | (s[i+3] - '0'))
-			i += 3
-			continue
-		}
-		b.WriteByte(s[i])
-	}
-	return b.String()
-}
-
-func octal(c byte) bool { return '0' <= c && c <= '7' }
 
 // Containing returns the mount that contains path, and the path within the drive. If mounts cover each other, the
 // latest one counts, as in the kernel. path must be absolute and clean.

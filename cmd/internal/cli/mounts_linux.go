@@ -7,11 +7,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/cluster/fault"
+	"dfs/cluster/mountinfo"
 )
 
 // Mounts lists our mounts on this machine, in this process's mount namespace.
 func Mounts() ([]Mount, error) {
-	table, err := os.ReadFile("/proc/self/mountinfo")
+	table, err := os.ReadFile(mountinfo.Self)
 	if err != nil {
 		return nil, fault.Because("mounts", fault.Other, err)
 	}

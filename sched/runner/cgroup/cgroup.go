@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"dfs/cluster/fault"
+	"dfs/cluster/mountinfo"
 )
 
 // own is the name of the child for the processes of dfs itself.
@@ -38,11 +39,10 @@ func Path(self []byte, controller, root, mount string) string {
 // unified returns the directory of this process's own group in version 2, "" if there is none.
 func unified() string {
 	self, _ := os.ReadFile("/proc/self/cgroup")
-	mounts, _ := os.ReadFile("/proc/self/mountinfo")
-	for line := range strings.Lines(string(mounts)) {
-		before, after, _ := strings.Cut(line, " - ")
-		if where := strings.Fields(before); strings.HasPrefix(after, "cgroup2 ") && len(where) > 4 {
-			return Path(self, "", where[3], where[4])
+	mounts, _ := mountinfo.Read(mountinfo.Self)
+	for _, m := range mounts {
+		if m.Type == "cgroup2" {
+			return Path(self, "", m.Root, m.Point)
 		}
 	}
 	return ""

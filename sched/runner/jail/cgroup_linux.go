@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/cluster/fault"
+	"dfs/cluster/mountinfo"
 	"dfs/sched/runner/cgroup"
 )
 
@@ -30,25 +31,21 @@ type hierarchy struct {
 }
 
 // findHierarchy reads /proc/self/cgroup and /proc/self/mountinfo. It may turn on controllers for our groups.
-func findHierarchy(self, mountinfo []byte) hierarchy {
+func findHierarchy(self, table []byte) hierarchy {
 	var h hierarchy
-	for line := range strings.Lines(string(mountinfo)) {
-		before, after, ok := strings.Cut(line, " - ")
-		where, kind := strings.Fields(before), strings.Fields(after)
-		if !ok || len(where) < 5 || len(kind) < 3 {
-			continue
-		}
-		root, mount := where[3], where[4]
-		switch options := strings.Split(kind[2], ","); {
-		case kind[0] == "cgroup2":
+	mounts, _ := mountinfo.Parse(string(table))
+	for _, m := range mounts {
+		root, mount := m.Root, m.Point
+		switch options := strings.Split(m.FSOptions, ","); {
+		case m.Type == "cgroup2":
 			own := cgroup.Path(self, "", root, mount)
 			if dir := withControllers(own, mount); dir != "" {
 				return hierarchy{unified: dir, controllers: true}
 			}
 			h.unified = writable(own)
-		case kind[0] == "cgroup" && slices.Contains(options, "memory"):
+		case m.Type == "cgroup" && slices.Contains(options, "memory"):
 			h.memory = writable(cgroup.Path(self, "memory", root, mount))
-		case kind[0] == "cgroup" && slices.Contains(options, "pids"):
+		case m.Type == "cgroup" && slices.Contains(options, "pids"):
 			h.pids = writable(cgroup.Path(self, "pids", root, mount))
 		}
 	}

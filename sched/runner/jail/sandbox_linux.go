@@ -19,13 +19,14 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/cluster/fault"
+	"dfs/cluster/mountinfo"
 	"dfs/sched/runner/needs"
 )
 
 // ours is the place in which this process creates control groups.
 var ours = sync.OnceValue(func() hierarchy {
 	self, _ := os.ReadFile("/proc/self/cgroup")
-	mounts, _ := os.ReadFile("/proc/self/mountinfo")
+	mounts, _ := os.ReadFile(mountinfo.Self)
 	h := findHierarchy(self, mounts)
 	h.sweep()
 	return h

@@ -1,0 +1,71 @@
+// Package mountinfo reads the table of mounts of Linux, /proc/PID/mountinfo. See proc_pid_mountinfo(5).
+package mountinfo
+
+import (
+	"os"
+	"strconv"
+	"strings"
+
+	"dfs/cluster/fault"
+)
+
+// Self is the table of the mounts that this process sees.
+const Self = "/proc/self/mountinfo"
+
+// Mount is one line of the table.
+type Mount struct {
+	ID        string
+	Device    string // "major:minor"
+	Root      string // the directory of the file system that appears at Point
+	Point     string
+	Options   string // of the mount
+	Type      string // such as "fuse.dfs"
+	Source    string // for a drive, its data directory
+	FSOptions string // of the file system
+}
+
+// Read parses the table in a file, such as Self.
+func Read(path string) ([]Mount, error) {
+	table, err := os.ReadFile(path)
+	if err != nil {
+		return nil, fault.Because("mount table", fault.Unsupported, err)
+	}
+	return Parse(string(table))
+}
+
+// Parse returns the mounts in the order of the table: lower ones first. An invalid line is fault.Invalid, and the
+// mounts of the other lines are returned with the error.
+func Parse(table string) (mounts []Mount, err error) {
+	for line := range strings.Lines(table) {
+		line = strings.TrimSuffix(line, "\n")
+		// Only spaces separate fields: a source may be empty, and the kernel does not escape all other white space.
+		left, right, ok := strings.Cut(line, " - ")
+		l, r := strings.Split(left, " "), append(strings.Split(right, " "), "", "")
+		if !ok || len(l) < 6 || r[0] == "" {
+			err = fault.New("mount table", fault.Invalid, "line %q", line)
+			continue
+		}
+		mounts = append(mounts, Mount{ID: l[0], Device: l[2], Root: unescape(l[3]), Point: unescape(l[4]),
+			Options: l[5], Type: r[0], Source: unescape(r[1]), FSOptions: r[2]})
+	}
+	return mounts, err
+}
+
+// unescape decodes the kernel's octal escapes of space, tab, newline and backslash.
+func unescape(s string) string {
+	if !strings.Contains(s, `\`) {
+		return s
+	}
+	var b strings.Builder
+	for i := 0; i < len(s); i++ {
+		if s[i] == '\\' && i+3 < len(s) {
+			if c, err := strconv.ParseUint(s[i+1:i+4], 8, 8); err == nil {
+				b.WriteByte(byte(c))
+				i += 3
+				continue
+			}
+		}
+		b.WriteByte(s[i])
+	}
+	return b.String()
+}
