@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"dfs/cluster"
+	"dfs/cluster/clock"
 	"dfs/cluster/state"
 )
 
@@ -80,12 +81,15 @@ func (w *Watch) Look(now time.Time, members []Peer, g Grace) (facts []state.Fact
 		}
 		silent[p.ID] = since
 		missed := now.Sub(since)
+		since = now.Add(-missed) // the wall clock may have been corrected meanwhile
 		switch {
 		case p.Known.Since == 0:
 			if missed >= min(notice, g.Vanished) {
 				facts = append(facts, Left(p.ID, since, false))
 			}
 		case p.State != cluster.Alive && p.State != cluster.Maintenance: // its replicas already do not count
+		case clock.Ahead(time.Unix(0, p.Known.Since), now):
+			facts = append(facts, Left(p.ID, since, p.Known.Planned))
 		case missed >= min(steady, g.Vanished) && !now.Before(g.Due(p.Known)):
 			facts = append(facts, state.SetMember{ID: p.ID, Mask: state.SetState, State: cluster.Dead})
 		}

@@ -101,3 +101,15 @@ func TestAbsenceIsLoggedOnce(t *testing.T) {
 		t.Errorf("a silent member in maintenance: %v", facts)
 	}
 }
+
+// An absence that was logged by a clock far ahead does not put off the repair until that time.
+func TestAbsenceFromTheFuture(t *testing.T) {
+	start := time.Unix(1_000_000, 0)
+	never := func(time.Duration) bool { return false }
+	for planned, want := range map[bool]time.Duration{false: Default.Vanished, true: Default.Planned} {
+		known := state.Absence{Since: start.Add(30 * 24 * time.Hour).UnixNano(), Planned: planned}
+		if at := play(&Watch{}, &Peer{ID: cluster.PeerID{1}, Known: known}, start, never, 2*want); at != want {
+			t.Errorf("planned %v: dead after %v, want %v", planned, at, want)
+		}
+	}
+}

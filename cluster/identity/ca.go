@@ -143,7 +143,7 @@ func verifyLeaf(
 	roots.AddCert(&root)
 	if _, err := leaf.Verify(x509.VerifyOptions{
 		Roots:       roots,
-		CurrentTime: within(now, leaf),
+		CurrentTime: within(now, leaf, ca),
 		KeyUsages:   []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth},
 	}); err != nil {
 		return cluster.PeerID{}, fault.Because("verify certificate", fault.Refused, err)
@@ -163,10 +163,16 @@ func verifyLeaf(
 	return id, nil
 }
 
-// within returns now, moved to the start or end of leaf's validity if it misses that by no more than skew.
-func within(now time.Time, leaf *x509.Certificate) time.Time {
+// within returns now, moved to the start or end of leaf's validity if it misses that by no more than skew. A
+// start that is the authority's may be missed by half of a certificate's life, because the founder's clock may have
+// been ahead, and no renewal changes that start.
+func within(now time.Time, leaf, ca *x509.Certificate) time.Time {
+	early := skew
+	if leaf.NotBefore.Equal(ca.NotBefore) {
+		early = leafLife / 2
+	}
 	switch {
-	case now.Before(leaf.NotBefore) && now.After(leaf.NotBefore.Add(-skew)):
+	case now.Before(leaf.NotBefore) && now.After(leaf.NotBefore.Add(-early)):
 		return leaf.NotBefore
 	case now.After(leaf.NotAfter) && now.Before(leaf.NotAfter.Add(skew)):
 		return leaf.NotAfter

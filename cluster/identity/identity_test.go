@@ -142,6 +142,19 @@ func TestClocksMayDiffer(t *testing.T) {
 	}
 }
 
+// A cluster that was founded while the clock was a month ahead goes on after the clock is corrected.
+func TestFoundedInTheFuture(t *testing.T) {
+	c := &clock{t: noon.Add(30 * 24 * time.Hour)}
+	i, ca := create(t, c.now)
+	early := issue(t, ca, public(newKey(t)), c.now())
+	c.set(noon)
+	for _, leaf := range []*x509.Certificate{early, issue(t, ca, public(newKey(t)), noon)} {
+		if _, err := i.Verify([]*x509.Certificate{leaf}); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
 // The authority's key identifies it. The end date of its certificate does not end the cluster: peers are still
 // accepted and can still join.
 func TestClusterOutlivesAuthorityCertificate(t *testing.T) {

@@ -1,9 +1,12 @@
 package meta
 
 import (
-	"time"
+	"cmp"
 
+	"dfs/cluster/clock"
 	"dfs/cluster/fault"
+	"dfs/cluster/level"
+	"dfs/cluster/state"
 )
 
 func (a *apply) setAttr(op SetAttr) error {
@@ -23,7 +26,7 @@ func (a *apply) setAttr(op SetAttr) error {
 // attrs sets the attributes in op's mask, except the size, and everything that follows from them.
 func (a *apply) attrs(n *node, op SetAttr) error {
 	was := n.Layout.Redundancy()
-	op.On(&n.Inode)
+	op.on(&n.Inode, a.newer(n.Ctime, op.Time)) // a change that waited for a commit may be older than a rename
 	a.touch(n)
 	if n.Type == Dir && n.Layout.Redundancy() != was {
 		if err := a.spread(n.Ino, was); err != nil {
@@ -42,7 +45,10 @@ func (a *apply) attrs(n *node, op SetAttr) error {
 }
 
 // On sets the attributes of s in n, except the size, like applying s.
-func (s SetAttr) On(n *Inode) {
+func (s SetAttr) On(n *Inode) { s.on(n, Newer(n.Ctime, cmp.Or(s.Time, n.Ctime))) }
+
+// on is On with the ctime that n gets unless s sets one.
+func (s SetAttr) on(n *Inode, ctime Time) {
 	if s.Mask&(SetUID|SetGID|KillPriv) != 0 && n.Type != Dir {
 		n.Mode = WithoutPriv(n.Mode)
 	}
@@ -70,7 +76,7 @@ func (s SetAttr) On(n *Inode) {
 	if s.Mask&SetBtime != 0 {
 		n.Btime = s.Btime
 	}
-	n.Ctime = max(n.Ctime, s.Time) // a change that waited for a commit may be older than a rename
+	n.Ctime = ctime
 	if s.Mask&SetCtime != 0 {
 		n.Ctime = s.Ctime
 	}
@@ -132,7 +138,11 @@ func (a *apply) accessed(op Accessed) error {
 		if err != nil {
 			return err
 		}
-		if n == nil || n.Atime >= op.Times[i] || n.Grant != 0 && n.Grant != a.c.Session {
+		if n == nil || n.Grant != 0 && n.Grant != a.c.Session {
+			continue
+		}
+		// An atime after the ctime may have been set by a program.
+		if n.Atime >= op.Times[i] && (n.Atime > n.Ctime || !a.ahead(n.Atime, op.Times[i])) {
 			continue
 		}
 		n.Atime = op.Times[i]
@@ -155,17 +165,34 @@ func (a *apply) setWriteTimes(n *node, mtime, now Time) {
 		// old.
 		n.Mtime = Newer(n.Mtime+1, mtime)
 	}
-	n.Ctime = max(n.Ctime, now)
+	n.Ctime = a.newer(n.Ctime, now)
 	a.touch(n)
 }
 
-// clockSkewMax is the largest expected difference between the clocks of peers. A time further in the future was set by
-// a program.
-const clockSkewMax = Time(time.Minute)
+// A time that is further in the future than clockSkewMax was set by a program, or by a wrong clock.
+const clockSkewMax = Time(clock.SkewMax)
+
+// newer returns the ctime for a change made at the time "at". It is not before "least", unless that is ahead.
+func (a *apply) newer(least, at Time) Time {
+	if a.ahead(least, at) {
+		return at
+	}
+	return max(least, at)
+}
+
+// ahead reports whether a stored time is from a wrong clock, judged by a change made at the time "at". The change may
+// have waited long, so the time of its proposal counts, too. Before level.Safety no time is ahead.
+func (a *apply) ahead(stored, at Time) bool {
+	if at == 0 || stored-max(at, Time(a.c.Time)) <= clockSkewMax {
+		return false
+	}
+	now, _ := state.NewView(a.tx).Level() // an error of the store stops the replica anyway
+	return now >= level.Safety
+}
 
 // Newer returns the time for a change made at the time "at". The result is not before the time "least", which follows
-// the previous change, because the clock of another peer may have been ahead then. A "least" that a program has set to
-// the future is ignored.
+// the previous change, because the clock of another peer may have been ahead then. A "least" that is far in the future
+// is ignored.
 func Newer(least, at Time) Time {
 	if least-at > clockSkewMax {
 		return at

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"dfs/blockstore"
+	"dfs/cluster/clock"
 )
 
 // WindowBytes is the size of the windows in which the extents of a file are counted for defragmentation. It equals the
@@ -66,7 +67,12 @@ func (v *Image) FragmentedWindows(
 	return list, before, false, nil
 }
 
-// writtenAt returns the creation time of an extent from its ID, by the clock of its writer.
+// writtenAt returns the creation time of an extent from its ID, by the clock of its writer. If that clock was far ahead,
+// the extent counts as old. It reads this peer's clock, so no op may use it.
 func writtenAt(id blockstore.ID) time.Time {
-	return time.UnixMilli(int64(binary.BigEndian.Uint64(id[:8]) >> 16))
+	t := time.UnixMilli(int64(binary.BigEndian.Uint64(id[:8]) >> 16))
+	if clock.Ahead(t, time.Now()) {
+		return time.Time{}
+	}
+	return t
 }

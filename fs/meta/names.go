@@ -285,7 +285,7 @@ func (a *apply) leave(dir *node, e dent, at Time) error {
 // stamp updates a directory's times. mtime strictly increases.
 func (a *apply) stamp(dir *node, at Time) {
 	dir.Mtime = Newer(dir.Mtime+1, at)
-	dir.Ctime = max(at, dir.Ctime+1)
+	dir.Ctime = a.newer(dir.Ctime+1, at)
 	a.touch(dir)
 }
 

@@ -98,7 +98,7 @@ func (a *apply) setXattr(op SetXattr) error {
 	case !there && op.Flags&XattrReplace != 0:
 		return fault.New("extended attribute", fault.NotExist, "%q", op.Name)
 	}
-	n.Ctime = max(n.Ctime, op.Time)
+	n.Ctime = a.newer(n.Ctime, op.Time)
 	a.touch(n)
 	value := op.Value
 	if IsACL(op.Name) {
@@ -153,7 +153,7 @@ func (a *apply) removeXattr(op RemoveXattr) error {
 	case !there:
 		return fault.New("extended attribute", fault.NotExist, "%q", op.Name)
 	}
-	n.Ctime = max(n.Ctime, op.Time)
+	n.Ctime = a.newer(n.Ctime, op.Time)
 	a.touch(n)
 	return a.dropXattr(n, op.Name, len(old), there)
 }

@@ -8,6 +8,7 @@ import (
 
 	"dfs/blockstore"
 	"dfs/cluster"
+	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 	"dfs/fs/meta"
 )
@@ -171,7 +172,7 @@ func (s *Scrubber) due() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	st := &s.state
-	if !st.Running && !st.Paused && s.Now().Sub(st.Began) >= scrubEvery {
+	if now := s.Now(); !st.Running && !st.Paused && (now.Sub(st.Began) >= scrubEvery || clock.Ahead(st.Began, now)) {
 		s.beginLocked()
 	}
 	return st.Running && !st.Paused

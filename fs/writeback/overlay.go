@@ -262,7 +262,7 @@ func setAttrs(st *meta.Inode, a meta.SetAttr, written meta.Time) {
 		a.On(st)
 	}
 	if written != 0 {
-		st.Mtime, st.Ctime = meta.Newer(st.Mtime, written), max(st.Ctime, written)
+		st.Mtime, st.Ctime = meta.Newer(st.Mtime, written), meta.Newer(st.Ctime, written)
 	}
 }
 

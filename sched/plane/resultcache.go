@@ -4,7 +4,10 @@ import (
 	"fmt"
 	"time"
 
+	"dfs/cluster/clock"
 	"dfs/cluster/fault"
+	"dfs/cluster/level"
+	"dfs/cluster/state"
 )
 
 // Keys of the cache of results. A digest is the value of Spec.Same.
@@ -74,7 +77,7 @@ func (m *machine) reuseResult(s *Schedule, t *Task) bool {
 	}
 	var x cachedResult
 	var was Task
-	if !m.load(key(keyCached, string(t.Same)), &x) || m.c.Time-x.At >= s.Fresh || !m.load(key(keyTask, x.Task), &was) ||
+	if !m.load(key(keyCached, string(t.Same)), &x) || !m.fresh(x, s) || !m.load(key(keyTask, x.Task), &was) ||
 		!t.TrustCache && !was.Repeatable {
 		s.Misses++
 		return false
@@ -86,6 +89,15 @@ func (m *machine) reuseResult(s *Schedule, t *Task) bool {
 	t.Started, t.Ended = m.c.Time, m.c.Time
 	t.Waits = ForArray // it does not count as an active task of its array
 	return true
+}
+
+// fresh reports whether a result is young enough. Since level.Safety, one that was stored by a wrong clock is not.
+func (m *machine) fresh(x cachedResult, s *Schedule) bool {
+	if !clock.Ahead(time.Unix(0, x.At), time.Unix(0, m.c.Time)) {
+		return m.c.Time-x.At < s.Fresh
+	}
+	now, _ := state.NewView(m.tx).Level() // an error of the store stops the replica anyway
+	return now < level.Safety
 }
 
 // SetResults sets how many results can be used again, and for how long. With 0 results every task runs.

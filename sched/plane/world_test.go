@@ -23,6 +23,7 @@ type world struct {
 	seq    uint64
 	change *Change // of the last op; nil if it changed nothing
 	alarms map[uint64]Alarm
+	ahead  time.Duration // of the proposer's clock
 }
 
 func newWorld(t testing.TB) *world {
@@ -64,8 +65,8 @@ func (w *world) Reset(uint64) {}
 func (w *world) raw(body []byte) (Result, error) {
 	w.seq++
 	w.index++
-	rs, err := w.m.Apply(w.index, []raft.Proposal{{Session: daemon, Seq: w.seq, Low: w.seq, Time: int64(w.index) * 1000,
-		Body: body}})
+	rs, err := w.m.Apply(w.index, []raft.Proposal{{Session: daemon, Seq: w.seq, Low: w.seq,
+		Time: int64(w.index)*1000 + int64(w.ahead), Body: body}})
 	if err != nil {
 		panic(fmt.Sprintf("the replica stops: %v", err))
 	}

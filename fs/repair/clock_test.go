@@ -1,0 +1,43 @@
+package repair_test
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/blockstore/pool"
+	"dfs/cluster/placement"
+	"dfs/fs/meta"
+	"dfs/fs/repair"
+)
+
+const wrongBy = 30 * 24 * time.Hour
+
+// Data that was written while a clock was far ahead does not wait for that time.
+func TestDataFromTheFutureIsConverted(t *testing.T) {
+	r := newRig(t, 3)
+	r.pool = pool.New(pool.Options{View: r.view, Store: r.store, Keys: r.keys,
+		Now: func() time.Time { return time.Now().Add(wrongBy) }})
+	ino := r.file("f", twoAndOne)
+	r.mustWrite(ino, 0, blocks(8, 1))
+	r.settle()
+	done, err := r.Convert(ctx,
+		repair.Conversion{Before: time.Now().Add(-time.Hour), Rate: 1 << 40, Files: []meta.Ino{ino}})
+	if err != nil || done.Stripes != 1 {
+		t.Errorf("%+v %v", done, err)
+	}
+}
+
+func TestScrubAfterAPassInTheFuture(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, 1)
+		r.mustWrite(r.file("f", placement.Layout{Copies: 1}), 0, blocks(8, 1))
+		x := newScrubbed(r, repair.ScrubState{Passes: 1, Began: time.Now().Add(wrongBy)})
+		x.run(func() {
+			time.Sleep(15 * 24 * time.Hour)
+			if st := x.State(); st.Passes < 2 {
+				t.Errorf("two weeks later: %+v", st)
+			}
+		})
+	})
+}
