@@ -69,6 +69,7 @@ const (
 
 	// Safety adds rules that keep data and times true after a fault.
 	//   - The records of a file's map store the number of zones that its layout asks for.
+	//   - A change replaces a ctime or atime that is far in the future, and a cached result from there is not used.
 	Safety uint32 = 18
 
 	Newest = Safety // the highest level that this program understands
