@@ -6,6 +6,8 @@ import (
 	"time"
 
 	bdg "github.com/dgraph-io/badger/v4"
+
+	"dfs/blockstore/disk"
 )
 
 // idleAfter is the time between two checks of a database. The database is paused if nothing was written in between.
@@ -93,6 +95,7 @@ func (r *idlePause) fillLocked() bool {
 	if version == 0 {
 		return true
 	}
+	disk.Dir(r.gen.dir).AwaitThaw() // see Store.checkSpace
 	b := r.gen.db.NewTransactionAt(version, true)
 	defer b.Discard()
 	r.filled = r.checkSpace() == nil && b.Set(fillKey, nil) == nil && b.CommitAt(version, nil) == nil

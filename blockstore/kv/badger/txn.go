@@ -3,6 +3,7 @@ package badger
 import (
 	"bytes"
 
+	"dfs/blockstore/disk"
 	"dfs/blockstore/kv"
 	"dfs/blockstore/kv/tree"
 	"dfs/cluster/fault"
@@ -101,8 +102,13 @@ func (s *Store) brokenLocked(gen *generation) error {
 	return s.broken
 }
 
-// checkSpace returns fault.NoSpace when the disk is nearly full.
-func (s *Store) checkSpace() error { return s.options.checkSpace(0) }
+// checkSpace returns fault.NoSpace when the disk is nearly full. It first waits while the file system is frozen.
+// Otherwise badger's write into a mapped file would wait in a page fault. Go cannot preempt that, so the next garbage
+// collection would stop the whole process.
+func (s *Store) checkSpace() error {
+	disk.Dir(s.dir).AwaitThaw()
+	return s.options.checkSpace(0)
+}
 
 // checkSpace returns fault.NoSpace when the disk would be nearly full after more bytes.
 func (o *Options) checkSpace(more int64) error {

@@ -1,0 +1,110 @@
+package disk
+
+import (
+	"os"
+	"sync/atomic"
+	"time"
+)
+
+// Watched is a Dir that helps to tell whether its disk still answers: it knows for how long writes have been waiting,
+// and it can probe the disk. Reads are not watched, because the page cache answers many of them.
+type Watched struct {
+	Dir
+	writes, syncs calls // apart, because writes to the page cache go on while a sync hangs
+
+	probe *os.File // nil before OpenProbe; its methods fail then
+	named bool     // the probe keeps its name, because the system does not remove open files
+}
+
+var _ Disk = (*Watched)(nil)
+
+// Open implements Disk.
+func (w *Watched) Open(name string, create bool) (File, error) {
+	f, err := w.Dir.Open(name, create)
+	if err != nil {
+		return nil, err
+	}
+	return watchedFile{f.(file), w}, nil
+}
+
+// Sync implements Disk.
+func (w *Watched) Sync() error {
+	w.syncs.begin()
+	defer w.syncs.end()
+	return w.Dir.Sync()
+}
+
+// Waiting returns for how long writes or syncs have been in progress without one of them returning.
+func (w *Watched) Waiting() time.Duration { return max(w.writes.waiting(), w.syncs.waiting()) }
+
+type watchedFile struct {
+	file
+	w *Watched
+}
+
+func (f watchedFile) WriteAll(off int64, parts ...[]byte) error {
+	f.w.writes.begin()
+	defer f.w.writes.end()
+	return f.file.WriteAll(off, parts...)
+}
+
+func (f watchedFile) Sync() error {
+	f.w.syncs.begin()
+	defer f.w.syncs.end()
+	return f.file.Sync()
+}
+
+// origin is the zero of the times in calls. It makes them monotonic.
+var origin = time.Now()
+
+// calls counts system calls in progress.
+type calls struct {
+	running  atomic.Int32
+	progress atomic.Int64 // when the last call returned, or the first of the running ones began
+}
+
+func (c *calls) begin() {
+	if c.running.Add(1) == 1 {
+		c.progress.Store(int64(time.Since(origin)))
+	}
+}
+
+func (c *calls) end() {
+	c.progress.Store(int64(time.Since(origin)))
+	c.running.Add(-1)
+}
+
+func (c *calls) waiting() time.Duration {
+	if c.running.Load() == 0 {
+		return 0
+	}
+	return time.Since(origin) - time.Duration(c.progress.Load())
+}
+
+// OpenProbe makes the file that Probe needs. The directory must exist. Where the system allows it, the file
+// has no name. It holds no data.
+func (w *Watched) OpenProbe() (err error) {
+	if w.probe, err = os.OpenFile(w.path("probe"), os.O_RDWR|os.O_CREATE, 0o600); err == nil {
+		w.named = os.Remove(w.probe.Name()) != nil
+	}
+	return err
+}
+
+// CloseProbe removes the file of OpenProbe, if there is one.
+func (w *Watched) CloseProbe() {
+	if w.probe == nil {
+		return
+	}
+	w.probe.Close()
+	if w.named {
+		os.Remove(w.probe.Name())
+	}
+}
+
+// Probe writes one sector and syncs it. That is the least that a working disk can be asked for.
+func (w *Watched) Probe() error {
+	if _, err := w.probe.WriteAt(make([]byte, sector), 0); err != nil {
+		return err
+	}
+	return syncProbe(w.probe)
+}

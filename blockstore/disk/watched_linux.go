@@ -1,0 +1,14 @@
+package disk
+
+import (
+	"os"
+
+	"golang.org/x/sys/unix"
+)
+
+// AwaitThaw waits while the file system is frozen. It does not use the disk, which may stay asleep. It removes a
+// directory that does not exist: the kernel waits for the thaw before it looks for the name.
+func (d Dir) AwaitThaw() { _ = unix.Rmdir(d.path("await-thaw")) }
+
+// syncProbe is syncData for a file without a name.
+func syncProbe(f *os.File) error { return again(func() error { return unix.Fdatasync(int(f.Fd())) }) }
