@@ -133,11 +133,15 @@ type Peer struct {
 	Level    uint32        // highest format level that the peer supports, see package level; 0: unknown
 	Secrecy  Secrecy       // how its disk is protected, as the peer last reported
 	Relayed  bool          // this peer reaches it by way of a third one
+	Stalled  bool          // it reports that its disk does not answer, while others do; see package stall
+	// Its maintenance was announced and is not over. It works as usual, but may go at any moment, so it gets new extents
+	// only if they would otherwise lack copies.
+	InMaintenance bool
 }
 
 // Available reports whether p can be asked to store or serve extents now.
 func (p *Peer) Available() bool {
-	return p.Seen == Alive && (p.State == Alive || p.State == Draining)
+	return p.Seen == Alive && !p.Stalled && (p.State == Alive || p.State == Draining)
 }
 
 // View is one peer's view of all members at one moment. It is immutable and may be shared.

@@ -1,0 +1,79 @@
+// Package stall finds out whether this peer's disk has stopped answering.
+//
+// A disk can hang for minutes without an error, while its peer still answers the network. The duration of ordinary
+// writes does not show that, because a large sync takes seconds on a good disk. So when a write has been waiting for a
+// moment, the peer probes the disk with one small synced write. If the probe is late too, the peer asks other peers to
+// probe theirs. A disk counts as stalled only if theirs answer promptly meanwhile. So peers that share a busy disk do
+// not blame each other. An idle disk is not used; only a frozen file system is noticed then.
+//
+// The peer judges itself and reports the verdict by gossip. The others follow that report.
+//
+// Times are counted in looks, not read from a clock, so that a process that was stopped does not blame its disk.
+package stall
+
+import "time"
+
+// Verdict is the condition of a peer's disk.
+type Verdict uint32
+
+const (
+	Well    Verdict = iota
+	Late            // it does not answer, but other peers' disks are not known to be better: report it, and wait for it
+	Stalled         // it does not answer, and other peers' disks do: avoid this peer
+)
+
+const (
+	every  = 250 * time.Millisecond // between two looks
+	prompt = every                  // a prompt disk answers a probe within this time
+
+	stalledLooks = 4  // age of a probe from which the disk may count as stalled
+	lateLooks    = 20 // age from which it counts as late, whatever the other disks do
+	calmLooks    = 8  // the disk is well again after so many looks without a probe of the age stalledLooks
+	// Successive rounds in which the other disks must be prompt. One round may fall into the moment at which a shared
+	// disk resumes.
+	promptRounds = 2
+)
+
+// judge decides on the verdict. The zero value is ready to use.
+type judge struct {
+	verdict Verdict
+	age     int // looks for which the oldest probe has been waiting
+	rounds  int // successive rounds during that wait in which the other disks were prompt
+	calm    int // looks since a probe had the age stalledLooks
+}
+
+// look takes the age of the oldest probe, and returns the verdict.
+func (j *judge) look(age int) Verdict {
+	if age <= j.age { // that probe has returned
+		j.rounds = 0
+	}
+	if j.age = age; age < stalledLooks {
+		if j.calm++; j.calm >= calmLooks && age == 0 {
+			j.verdict = Well
+		}
+		return j.verdict
+	}
+	j.calm = 0
+	switch {
+	case j.rounds >= promptRounds:
+		j.verdict = Stalled
+	case age >= lateLooks:
+		j.verdict = max(j.verdict, Late)
+	}
+	return j.verdict
+}
+
+// asks reports whether the other peers should probe their disks now. After the first seconds they are asked less often.
+func (j *judge) asks() bool {
+	return j.verdict != Stalled && j.age > 0 && (j.age < lateLooks || j.age%stalledLooks == 0)
+}
+
+// heard takes the result of a round: so many peers were asked, and so many of their disks were prompt. Half of them
+// are enough, because others may share this peer's disk.
+func (j *judge) heard(asked, prompt int) {
+	if prompt > 0 && 2*prompt >= asked {
+		j.rounds++
+	} else {
+		j.rounds = 0
+	}
+}

@@ -1,0 +1,243 @@
+package stall
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/clock"
+	"dfs/cluster/level"
+	"dfs/net/peer"
+	"dfs/net/wire"
+)
+
+const (
+	suspicious = 100 * time.Millisecond // a write that has waited for so long causes a probe
+	askMax     = 4                      // peers asked in one round
+	askWithin  = time.Second            // for a round; more than prompt, because peers may be far away
+)
+
+// Disk is the disk of one part of the data directory.
+type Disk interface {
+	// Waiting returns for how long ordinary writes have been waiting. It must not block.
+	Waiting() time.Duration
+	// AwaitThaw waits while the file system is frozen, and does not use the disk.
+	AwaitThaw()
+	// Probe makes one small synced write.
+	Probe() error
+}
+
+// Options configure a Watch. All fields are required.
+type Options struct {
+	Log, Blocks Disk
+	View        func() cluster.View
+	Levels      level.Source
+	Net         peer.Caller
+}
+
+// Watch watches this peer's disks. Its methods are safe for concurrent use.
+type Watch struct {
+	o       Options
+	parts   [2]*part // the log, the blocks
+	changed chan struct{}
+
+	verdict atomic.Uint32
+	logLate atomic.Bool
+}
+
+// New returns a Watch. The caller must start Run, and pass requests of the kind Kind to Serve.
+func New(o Options) *Watch {
+	return &Watch{o: o, parts: [2]*part{newPart(o.Log), newPart(o.Blocks)}, changed: make(chan struct{}, 1)}
+}
+
+// Verdict returns the present condition of the disks.
+func (w *Watch) Verdict() Verdict { return Verdict(w.verdict.Load()) }
+
+// LogStalled reports whether the verdict is Stalled and the disk of the log does not answer at the moment.
+func (w *Watch) LogStalled() bool { return w.Verdict() == Stalled && w.logLate.Load() }
+
+// Changed returns a channel that receives after the verdict has changed. It is for one receiver.
+func (w *Watch) Changed() <-chan struct{} { return w.changed }
+
+// round is the result of asking other peers.
+type round struct{ asked, prompt int }
+
+// Run watches until ctx ends and the last probe has returned.
+func (w *Watch) Run(ctx context.Context) error {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	for _, p := range w.parts {
+		wg.Go(func() { p.run(ctx) })
+	}
+	tick := clock.NewTicker(every)
+	defer tick.Stop()
+	var j judge
+	var answers chan round // of the round in progress; nil: there is none
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case r := <-answers:
+			j.heard(r.asked, r.prompt)
+			answers = nil
+			continue
+		case <-tick.C:
+		}
+		log, blocks := w.parts[0].look(j.verdict != Well), w.parts[1].look(j.verdict != Well)
+		w.logLate.Store(log > 0)
+		if now := j.look(max(log, blocks)); w.verdict.Swap(uint32(now)) != uint32(now) {
+			select {
+			case w.changed <- struct{}{}:
+			default:
+			}
+		}
+		if j.age == 0 {
+			answers = nil // the round says nothing about the next wait
+		} else if answers == nil && j.asks() {
+			c := make(chan round, 1)
+			answers = c
+			wg.Go(func() { c <- w.ask(ctx) })
+		}
+	}
+}
+
+// ask makes some other peers probe their disks. It returns as soon as half of them were prompt.
+func (w *Watch) ask(ctx context.Context) (r round) {
+	if w.o.Levels.Level() < level.Safety {
+		return r
+	}
+	others := witnesses(w.o.View())
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	ctx, cancel := context.WithTimeout(ctx, askWithin)
+	defer cancel()
+	answers := make(chan bool, len(others))
+	for _, id := range others {
+		wg.Go(func() {
+			var reply message
+			answers <- w.o.Net.Call(ctx, id, &message{}, &reply) == nil && reply.prompt
+		})
+	}
+	r.asked = len(others)
+	for range others {
+		if <-answers {
+			if r.prompt++; 2*r.prompt >= r.asked {
+				break
+			}
+		}
+	}
+	return r
+}
+
+// witnesses returns the peers to ask. Those on other machines come first, because they do not share this peer's disk.
+func witnesses(v cluster.View) []cluster.PeerID {
+	var far, near []cluster.PeerID
+	self := v.Find(v.Self)
+	for _, p := range v.Peers {
+		switch {
+		case p.ID == v.Self || p.Seen != cluster.Alive:
+		case self != nil && p.Host == self.Host:
+			near = append(near, p.ID)
+		default:
+			far = append(far, p.ID)
+		}
+	}
+	all := slices.Concat(far, near)
+	return all[:min(len(all), askMax)]
+}
+
+// Serve answers another peer's request to probe this peer's disks.
+func (w *Watch) Serve(ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message, error) {
+	if err := body.Into(&message{}); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, prompt)
+	defer cancel()
+	blocks := make(chan bool, 1)
+	go func() { blocks <- w.parts[1].answers(ctx) }()
+	log := w.parts[0].answers(ctx)
+	return &message{prompt: <-blocks && log}, nil
+}
+
+// Kind is the kind of the request to probe, which needs level.Safety.
+const Kind = wire.KindAdmin + 30
+
+// message is the request to probe, and also the answer.
+type message struct{ prompt bool }
+
+func (*message) Kind() wire.Kind          { return Kind }
+func (m *message) Append(b []byte) []byte { return wire.AppendBool(b, m.prompt) }
+func (m *message) Decode(b []byte) error {
+	r := wire.NewReader(b)
+	m.prompt = r.Bool()
+	return r.Err()
+}
+
+// part probes one disk, with one goroutine, so that probes do not pile up while the disk hangs.
+type part struct {
+	disk     Disk
+	jobs     chan job     // capacity 1
+	returned atomic.Int64 // number of finished jobs
+
+	seen int64 // returned at the last look; this field and age are used only by look
+	age  int
+}
+
+type job struct {
+	write  bool         // probe the disk; otherwise only wait for a thaw
+	result chan<- error // has room; nil: nobody waits
+}
+
+func newPart(d Disk) *part { return &part{disk: d, jobs: make(chan job, 1), seen: -1} }
+
+func (p *part) run(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case j := <-p.jobs:
+			var err error
+			if j.write {
+				err = p.disk.Probe()
+			} else {
+				p.disk.AwaitThaw()
+			}
+			p.returned.Add(1) // an error is an answer, too; the stores deal with errors
+			if j.result != nil {
+				j.result <- err
+			}
+		}
+	}
+}
+
+// look begins the next job, and returns for how many looks no job has returned. With doubt the job is always a probe.
+func (p *part) look(doubt bool) int {
+	p.age++
+	if n := p.returned.Load(); n != p.seen {
+		p.seen, p.age = n, 0
+	}
+	select {
+	case p.jobs <- job{write: doubt || p.age > 0 || p.disk.Waiting() >= suspicious}:
+	default:
+	}
+	return p.age
+}
+
+// answers reports whether a probe succeeds before ctx ends.
+func (p *part) answers(ctx context.Context) bool {
+	result := make(chan error, 1)
+	select {
+	case p.jobs <- job{write: true, result: result}:
+	case <-ctx.Done():
+		return false
+	}
+	select {
+	case err := <-result:
+		return err == nil
+	case <-ctx.Done():
+		return false
+	}
+}

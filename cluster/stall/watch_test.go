@@ -1,0 +1,210 @@
+package stall
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/level"
+	"dfs/net/wire"
+)
+
+// drive is a disk in virtual time.
+type drive struct {
+	mu     sync.Mutex
+	until  time.Time     // probes wait for this moment
+	frozen bool          // so does AwaitThaw
+	writes time.Time     // an ordinary write waits since then; zero: none
+	takes  time.Duration // for each probe
+	probes atomic.Int64
+}
+
+func (d *drive) change(fn func()) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	fn()
+}
+
+// hang stops the disk for some time, beneath a write.
+func (d *drive) hang(length time.Duration) {
+	d.change(func() { d.until, d.writes = time.Now().Add(length), time.Now() })
+	time.AfterFunc(length, func() { d.change(func() { d.writes = time.Time{} }) })
+}
+
+func (d *drive) Waiting() (t time.Duration) {
+	d.change(func() {
+		if !d.writes.IsZero() {
+			t = time.Since(d.writes)
+		}
+	})
+	return t
+}
+
+func (d *drive) AwaitThaw() {
+	var wait time.Duration
+	d.change(func() {
+		if d.frozen {
+			wait = time.Until(d.until)
+		}
+	})
+	time.Sleep(wait)
+}
+
+func (d *drive) Probe() error {
+	d.probes.Add(1)
+	var wait time.Duration
+	d.change(func() { wait = max(0, time.Until(d.until)) + d.takes })
+	time.Sleep(wait)
+	return nil
+}
+
+// peers is a cluster of watches. Each peer has a disk for its log and one for its blocks.
+type peers struct {
+	level        uint32
+	watches      []*Watch
+	logs, blocks []*drive
+}
+
+func (c *peers) Level() uint32 { return c.level }
+
+func (c *peers) Call(ctx context.Context, to cluster.PeerID, req, reply wire.Message) error {
+	answer, err := c.watches[to[0]].Serve(ctx, cluster.PeerID{}, req.Kind(), wire.Body{Fields: req.Append(nil)})
+	if err != nil {
+		return err
+	}
+	return reply.Decode(answer.Append(nil))
+}
+
+func start(t *testing.T, n int, at uint32) *peers {
+	c := &peers{level: at}
+	var all []cluster.Peer
+	for i := range n {
+		id := cluster.PeerID{byte(i), 1}
+		all = append(all, cluster.Peer{Member: cluster.Member{ID: id}})
+		c.logs, c.blocks = append(c.logs, &drive{}), append(c.blocks, &drive{})
+		c.watches = append(c.watches, New(Options{Log: c.logs[i], Blocks: c.blocks[i], Levels: c, Net: c,
+			View: func() cluster.View { return cluster.View{Self: id, Peers: all} }}))
+	}
+	var wg sync.WaitGroup
+	t.Cleanup(wg.Wait)
+	for _, w := range c.watches {
+		wg.Go(func() { w.Run(t.Context()) })
+	}
+	time.Sleep(time.Second + time.Millisecond)
+	return c
+}
+
+// verdicts lets time pass, and returns the changes of a peer's verdict with their times.
+func (c *peers) verdicts(peer int, length time.Duration) (list []Verdict, at []time.Duration) {
+	began, end := time.Now(), time.After(length)
+	for {
+		select {
+		case <-c.watches[peer].Changed():
+			list, at = append(list, c.watches[peer].Verdict()), append(at, time.Since(began))
+		case <-end:
+			return list, at
+		}
+	}
+}
+
+func TestVerdicts(t *testing.T) {
+	const s = time.Second
+	first := func(c *peers) { c.logs[0].hang(10 * s) }
+	all := func(length time.Duration) func(*peers) {
+		return func(c *peers) {
+			for i, d := range c.logs {
+				d.hang(length - time.Duration(i)*100*time.Millisecond)
+			}
+		}
+	}
+	for _, c := range []struct {
+		name  string
+		peers int
+		level uint32
+		fault func(*peers)
+		want  Verdict // between two times Well
+		by    time.Duration
+	}{
+		{"the log hangs", 3, level.Safety, first, Stalled, 3 * s / 2},
+		{"one of two", 2, level.Safety, first, Stalled, 3 * s / 2},
+		{"the blocks hang", 3, level.Safety, func(c *peers) { c.blocks[0].hang(10 * s) }, Stalled, 3 * s / 2},
+		{"frozen while idle", 3, level.Safety, func(c *peers) {
+			d := c.logs[0]
+			d.change(func() { d.frozen, d.until = true, time.Now().Add(10*s) })
+		}, Stalled, 3 * s / 2},
+		{"two of four share the disk", 4, level.Safety, func(c *peers) { first(c); c.logs[1].hang(10 * s) }, Stalled,
+			3 * s / 2},
+		{"a short stall", 3, level.Safety, func(c *peers) { c.logs[0].hang(s) }, Well, 0},
+		{"a long sync on a good disk", 3, level.Safety, func(c *peers) {
+			d := c.blocks[0]
+			d.change(func() { d.writes, d.takes = time.Now(), s/2 })
+		}, Well, 0},
+		{"all disks hang", 3, level.Safety, all(4 * s), Well, 0},
+		{"all disks are slow", 3, level.Safety, func(c *peers) {
+			for i, d := range c.logs {
+				d.change(func() { d.writes, d.takes = time.Now(), 3*s-time.Duration(i)*s })
+			}
+		}, Well, 0},
+		{"all disks hang for long", 3, level.Safety, all(10 * s), Late, 6 * s},
+		{"alone", 1, level.Safety, first, Late, 6 * s},
+		{"beside older versions", 3, level.Packs, first, Late, 6 * s},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				p := start(t, c.peers, c.level)
+				c.fault(p)
+				got, at := p.verdicts(0, 15*s)
+				if c.want == Well && len(got) == 0 {
+					return
+				}
+				if len(got) != 2 || got[0] != c.want || at[0] > c.by || got[1] != Well || at[1] < 10*s {
+					t.Errorf("verdicts %v after %v", got, at)
+				}
+			})
+		})
+	}
+}
+
+// A disk that answers now and then stays avoided.
+func TestStutteringDiskDoesNotFlap(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := start(t, 3, level.Safety)
+		changes := 0
+		for range 10 {
+			c.logs[0].hang(2 * time.Second)
+			got, _ := c.verdicts(0, 2500*time.Millisecond)
+			changes += len(got)
+		}
+		if w := c.watches[0]; changes != 1 || w.Verdict() != Stalled {
+			t.Errorf("%d changes, to %v", changes, w.Verdict())
+		}
+	})
+}
+
+// The mount needs only the log. It keeps its lease if the blocks are on a disk of their own.
+func TestOnlyTheLogCostsTheLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := start(t, 5, level.Safety)
+		c.logs[0].hang(3 * time.Second)
+		c.blocks[1].hang(3 * time.Second)
+		time.Sleep(2 * time.Second)
+		if log, blocks := c.watches[0], c.watches[1]; !log.LogStalled() || blocks.LogStalled() ||
+			blocks.Verdict() != Stalled {
+			t.Error(log.LogStalled(), blocks.LogStalled(), blocks.Verdict())
+		}
+	})
+}
+
+func TestIdleDisksStayAsleep(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := start(t, 3, level.Safety)
+		time.Sleep(time.Minute)
+		if n := c.logs[0].probes.Load() + c.blocks[0].probes.Load(); n > 0 {
+			t.Errorf("%d probes", n)
+		}
+	})
+}
