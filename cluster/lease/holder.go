@@ -39,6 +39,7 @@ type Holder struct {
 	dirty                   bool // send a report before the next renewal
 	noteChanged             bool // the note differs from the one before
 	renewEarly              bool // the next report renews, although Renew has not quite passed
+	abstains                bool // see Abstain
 }
 
 // NewHolder returns a Joining holder. Leases are numbered upwards. The first number is given, and must be above every
@@ -68,6 +69,10 @@ func (h *Holder) Acked(seen Seen, note []byte) {
 // the renewal would then wait for the next tick. To avoid that, Tick makes a renewal due once three quarters of Renew
 // have passed.
 func (h *Holder) Tick(now time.Duration) { h.renewEarly = now-h.lastRenewal >= Renew*3/4 }
+
+// Abstain(true) makes the holder ask for no lease and no renewal, because it cannot apply changes for now and every
+// change would wait for it. A present lease runs out. Abstain(false) ends that.
+func (h *Holder) Abstain(on bool) { h.abstains = on }
 
 // LeaderChanged makes the next Report due at once: a new leader waits for a report from every member.
 func (h *Holder) LeaderChanged() { h.lastRenewal, h.dirty, h.prepared = -Length, true, 0 }
@@ -111,7 +116,9 @@ func (h *Holder) Report(now time.Duration) (Report, bool) {
 	if h.state == Lost {
 		r.Holding, r.Seen = now < h.lostEnd, h.seenAtLoss
 	}
-	if renew && h.state != Lost {
+	if renew && h.abstains {
+		h.lastRenewal = now
+	} else if renew && h.state != Lost {
 		h.seq++
 		h.lastRenewal = now
 		r.Seq = h.seq

@@ -28,7 +28,6 @@ const (
 	retryMax    = 4 * time.Second
 	roundRetry  = 400 * time.Millisecond
 	snapSilence = 5 * time.Second // after this time without a pull, a follower is sent its snapshot again
-	writeTicks  = 40              // a leader hands over its leadership if one write to its disk takes longer
 
 	heartbeatTicks = 2
 	// electionTicks is the shortest election timeout. A random time of up to the same length is added. Ticks are short,
@@ -144,6 +143,8 @@ type CoreOptions struct {
 	MayLead func(peer cluster.PeerID) bool
 	// reports whether a proposer is so far away that it gets shortcuts, see shortcut.go; nil: none is
 	Far func(peer cluster.PeerID) bool
+
+	Stalls Stalls // nil: no stalled disk is known
 }
 
 type proposalKey struct{ session, seq uint64 }

@@ -39,6 +39,7 @@ type Write struct {
 	Install   *Install // first install this snapshot into the machine
 	responses []*pb.Message
 	tick      int // tick at which it was handed out
+	committed int // tick at which the leader found it committed by the others; 0: it has not
 }
 
 // Install is a snapshot to fetch from From, or from any peer that has one of at least Index.

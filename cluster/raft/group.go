@@ -59,6 +59,8 @@ type Options struct {
 	// never.
 	Far func(cluster.PeerID) bool
 
+	Stalls Stalls // nil: no stalled disk is known
+
 	// Hooks. All may be nil; OnPrepared and OnUnprepared go together.
 	//
 	// The goroutine that applies entries calls OnApplied (after each entry), OnReset (after each snapshot), OnPrepared
@@ -221,7 +223,7 @@ func (g *Group) begin() (err error) {
 	}
 	o := CoreOptions{
 		Self: g.o.Self, Session: g.o.Session, Applied: g.o.Machine.Applied(), Mounted: g.o.Mounted,
-		Lease: uint64(g.o.Wall().UnixNano()), Log: g.o.Log, Far: g.o.Far,
+		Lease: uint64(g.o.Wall().UnixNano()), Log: g.o.Log, Far: g.o.Far, Stalls: g.o.Stalls,
 	}
 	if m, ok := g.o.Machine.(Recognizer); ok {
 		o.Knows = m.Knows

@@ -217,8 +217,8 @@ func (c *Core) reconfigure(e *Entry) {
 	c.conf.peers = slices.DeleteFunc(sorted(known), func(id cluster.PeerID) bool { return !member(id) })
 }
 
-// Transfer begins to hand leadership to a voter. A zero id selects the voter with the longest log. It returns
-// fault.NotLeader on a follower, and fault.NotExist if there is no such voter.
+// Transfer begins to hand leadership to a voter. A zero id selects the voter with the longest log, among those
+// whose disks answer. It returns fault.NotLeader on a follower, and fault.NotExist if there is no such voter.
 func (c *Core) Transfer(now time.Duration, to cluster.PeerID) error {
 	const op = "transfer"
 	c.now = now
@@ -231,7 +231,7 @@ func (c *Core) Transfer(now time.Duration, to cluster.PeerID) error {
 		for _, id := range c.conf.peers {
 			pr, ok := progress[id.Raft()]
 			votes := slices.Contains(c.conf.state.Voters, id.Raft())
-			if ok && votes && id != c.o.Self && pr.RecentActive && pr.Match >= best {
+			if ok && votes && id != c.o.Self && pr.RecentActive && pr.Match >= best && !c.stalled(id) {
 				to, best = id, pr.Match
 			}
 		}
@@ -248,18 +248,6 @@ func (c *Core) Transfer(now time.Duration, to cluster.PeerID) error {
 
 // Transferring reports whether a Transfer is in progress. The consensus library gives it up after an election timeout.
 func (c *Core) Transferring() bool { return c.node.BasicStatus().LeadTransferee != etcd.None }
-
-// watchDisk hands over leadership while this peer's disk hangs. Nothing is proposed in that time. The heartbeats
-// continue, so no other peer would take over by itself. Ticks do not count the time for which this process was
-// stopped.
-func (c *Core) watchDisk() {
-	if !c.leading || len(c.writing) == 0 || c.ticks-c.writing[0].tick < writeTicks || c.Transferring() {
-		return
-	}
-	if c.Transfer(c.now, cluster.PeerID{}) == nil {
-		c.o.Log.Warn("the disk does not respond to log writes: handing over leadership")
-	}
-}
 
 // watchSnapshots gives up on followers that no longer pull their snapshot.
 func (c *Core) watchSnapshots() {

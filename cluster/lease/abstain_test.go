@@ -1,0 +1,25 @@
+package lease
+
+import "testing"
+
+// A new leader does not wait for a mount that abstains. The mount gets a lease once it asks again.
+func TestAbstainingMountDelaysNothing(t *testing.T) {
+	tab := NewTable(0, nil, false)
+	tab.Committed(0, 5, 1)
+	h := NewHolder(true, 1)
+	h.Acked(NewSeen(5, nil), nil)
+	h.Abstain(true)
+	grant(t, tab, h, id(1), 0, 5)
+	if _, due := h.Report(0); due {
+		t.Error("the report is repeated at once")
+	}
+	tab.Committed(0, 8, 1)
+	if r, _ := tab.Released(); r.Prefix != 8 || h.State(0) != Joining {
+		t.Fatalf("released %+v of 8, and the holder is %v", r, h.State(0))
+	}
+	h.Abstain(false)
+	h.Acked(NewSeen(8, nil), nil)
+	if grant(t, tab, h, id(1), moment, 8); h.State(moment) != Held {
+		t.Fatalf("the holder is %v", h.State(moment))
+	}
+}

@@ -1,0 +1,52 @@
+package raft
+
+import "dfs/cluster"
+
+// Stalls tells which peers have a disk that does not answer while the disks of others do. Its methods are called in
+// turns, so they must not block.
+type Stalls interface {
+	// Stalled reports that about any disk of a peer, which may be this one. Such a peer should not lead.
+	Stalled(cluster.PeerID) bool
+	// LogStalled reports that about the disk of this peer's log. The peer applies no entry then.
+	LogStalled() bool
+}
+
+// A leader whose write hangs hands over by its own observation too, because Stalls may know nothing.
+const (
+	promptTicks = 10  // the other disks are prompt if they commit an entry in this time
+	writeTicks  = 40  // then the leader hands over if its own write takes longer than this
+	laggedTicks = 200 // otherwise it does so only if its write lasts for this time after the commit
+)
+
+func (c *Core) stalled(id cluster.PeerID) bool { return c.o.Stalls != nil && c.o.Stalls.Stalled(id) }
+
+// watchDisk gives up the lease and the leadership while this peer's disk hangs. The heartbeats continue, so no other
+// peer would take over by itself. The lease goes first, or the next leader would wait for this peer's mount.
+func (c *Core) watchDisk() {
+	c.holder.Abstain(c.o.Stalls != nil && c.o.Stalls.LogStalled())
+	if !c.leading || !c.overtaken() && !c.stalled(c.o.Self) || c.Transferring() {
+		return
+	}
+	if c.Transfer(c.now, cluster.PeerID{}) == nil {
+		c.o.Log.Warn("the disk does not answer: handing over leadership")
+	}
+}
+
+// overtaken reports whether the leader still writes entries that the others have committed long ago. If all disks are
+// slow, another leader would be no better, and its election would wait for the disks too. Ticks do not count the time
+// for which this process was stopped.
+func (c *Core) overtaken() bool {
+	for _, w := range c.writing {
+		if len(w.Batch.Entries) == 0 {
+			continue
+		}
+		if w.committed == 0 {
+			if c.commit >= w.Batch.Entries[0].Index {
+				w.committed = c.ticks
+			}
+			return false
+		}
+		return w.committed-w.tick <= promptTicks && c.ticks-w.tick >= writeTicks || c.ticks-w.committed >= laggedTicks
+	}
+	return false
+}

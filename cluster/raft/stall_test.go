@@ -1,0 +1,71 @@
+package raft_test
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"dfs/blockstore/disk"
+	"dfs/cluster"
+)
+
+// stalls is a set of peers with stalled disks.
+type stalls struct{ ids sync.Map }
+
+func (s *stalls) Stalled(id cluster.PeerID) bool { _, is := s.ids.Load(id); return is }
+func (s *stalls) LogStalled() bool               { return false }
+
+// Two of five voters have stalled disks. The leadership goes to a third one, and not back and forth between the two.
+func TestStalledLeaderHandsOverToAWellVoter(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c := newPeers(t, 5)
+		c.members(5)
+		var sick stalls
+		for _, r := range c.all {
+			r.kill(nil)
+			r.o.Stalls = &sick
+			r.start()
+		}
+		c.agree()
+		l := c.leader()
+		term := l.Status().Term
+		others := slices.DeleteFunc(slices.Clone(c.all), func(r *replica) bool { return r == l })
+		sick.ids.Store(others[3].id, true) // among equal logs the choice would fall on it
+		sick.ids.Store(l.id, true)
+		time.Sleep(10 * time.Second)
+		if s := c.leader().Status(); sick.Stalled(s.Self) || s.Term != term+1 {
+			t.Errorf("after term %d of %s: %v", term, l.id.Short(), s)
+		}
+	})
+}
+
+// All disks take seconds for a sync, and the leader's takes longest. An election would only add to the wait.
+func TestSlowDisksKeepTheirLeader(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c := newPeers(t, 3)
+		c.members(3)
+		c.agree()
+		l := c.leader()
+		term := l.Status().Term
+		for _, r := range c.all {
+			takes := 2500 * time.Millisecond
+			if r == l {
+				takes = 4 * time.Second
+			}
+			r.fail = func(op disk.Op, _ string) error {
+				if op == disk.Sync {
+					time.Sleep(takes)
+				}
+				return nil
+			}
+		}
+		for i := range 3 {
+			l.mustPropose(fmt.Sprint(i))
+		}
+		if s := l.Status(); !s.Leading || s.Term != term {
+			t.Errorf("after term %d: %v", term, s)
+		}
+	})
+}
