@@ -101,5 +101,8 @@ func (p *Pool) copy(ctx context.Context, o Order, to cluster.PeerID, hard bool) 
 	}
 	b := blockstore.Extent{ID: s.Extent, Data: data, Sums: blockstore.SumsOf(data, s.Count, sealed), Note: o.Note,
 		Key: o.From.Key}
-	return fault.Wrap("pool copy", p.putExtents(ctx, to, store, s.Bytes(), []blockstore.Extent{b}, hard, false))
+	ctx, letGo := p.unlessSilent(ctx, to)
+	defer letGo()
+	err = p.putExtents(ctx, to, store, s.Bytes(), []blockstore.Extent{b}, hard, false)
+	return fault.Wrap("pool copy", silence(ctx, err))
 }

@@ -161,8 +161,10 @@ func (p *Pool) putShard(ctx context.Context, peer cluster.PeerID, s blockstore.S
 	if store == nil {
 		return unknownPeer(peer)
 	}
+	ctx, letGo := p.unlessSilent(ctx, peer)
+	defer letGo()
 	if err := p.putExtents(ctx, peer, store, s.Bytes(), []blockstore.Extent{b}, true, false); err != nil {
-		return err
+		return silence(ctx, err)
 	}
 	back := make([]byte, len(b.Data))
 	if err := p.get(ctx, peer, s, back); err != nil {

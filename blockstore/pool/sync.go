@@ -40,7 +40,8 @@ func (p *Pool) SyncEach(ctx context.Context, peers []cluster.PeerID) []error {
 
 // SyncLocations syncs all peers of the locations. It succeeds if at least one peer of each location has synced. So if a
 // peer dies between a write and its fsync, one replica is lost, but the fsync succeeds. It returns the failed peers,
-// whose replicas must not count as synced. The error has the kind of one of their failures.
+// whose replicas must not count as synced. The error has the kind of one of their failures. It waits for a peer whose
+// disk has stalled only if a location has no other peer left.
 func (p *Pool) SyncLocations(ctx context.Context, locations []placement.Location) (failed []cluster.PeerID, err error) {
 	var peers []cluster.PeerID
 	for _, l := range locations {
@@ -48,8 +49,10 @@ func (p *Pool) SyncLocations(ctx context.Context, locations []placement.Location
 	}
 	slices.SortFunc(peers, cluster.PeerID.Compare)
 	peers = slices.Compact(peers)
+	errs := p.SyncEach(ctx, peers)
+	p.awaitStalled(ctx, locations, peers, errs)
 	var causes []error
-	for i, err := range p.SyncEach(ctx, peers) {
+	for i, err := range errs {
 		if err != nil {
 			failed, causes = append(failed, peers[i]), append(causes, err)
 		}
@@ -67,6 +70,35 @@ func (p *Pool) SyncLocations(ctx context.Context, locations []placement.Location
 		}
 	}
 	return failed, nil
+}
+
+// awaitStalled repeats the syncs that were given up because of a stalled disk, if a location depends on them. The disk
+// may answer in a moment, and the fsync would otherwise fail. errs has the result for each of peers, and is updated.
+func (p *Pool) awaitStalled(ctx context.Context, locations []placement.Location, peers []cluster.PeerID, errs []error) {
+	if errors.Join(errs...) == nil {
+		return
+	}
+	synced := func(id cluster.PeerID) bool { return errs[slices.Index(peers, id)] == nil }
+	needed := map[cluster.PeerID]bool{}
+	for _, l := range locations {
+		if !slices.ContainsFunc(l.Peers, synced) {
+			for _, id := range l.Peers {
+				needed[id] = true
+			}
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, p.o.SyncTimeout)
+	defer cancel()
+	v := p.o.View()
+	var wg sync.WaitGroup
+	for i, id := range peers {
+		peer, store := v.Find(id), p.o.Store(id)
+		if needed[id] && errors.Is(errs[i], errSilent) && peer != nil && store != nil &&
+			(peer.Stalled || !p.o.Silent(id)) {
+			wg.Go(func() { errs[i] = fault.Wrap("pool sync of "+id.Short(), store.Sync(ctx)) })
+		}
+	}
+	wg.Wait()
 }
 
 // syncOne syncs one peer. It gives up if the peer falls silent, because most callers can do without one peer.
@@ -90,7 +122,7 @@ func (p *Pool) syncOne(ctx context.Context, peer cluster.PeerID) error {
 		defer cancel()
 		ctx, letGo := p.unlessSilent(ctx, peer)
 		defer letGo()
-		return store.Sync(ctx)
+		return silence(ctx, store.Sync(ctx))
 	}))
 }
 

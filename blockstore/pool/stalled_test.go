@@ -1,0 +1,34 @@
+package pool
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/placement"
+)
+
+// The disk of peer 1 stalls for three seconds. A sync waits for it only if no other peer has the bytes.
+func TestSyncWaitsForAStalledDiskOnlyIfItMust(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const stall = 3 * time.Second
+		r := newRig(2, 1)
+		r.stores[1].set(takes("sync", stall))
+		r.peers[1].Stalled = true
+		r.silent.Store(true)
+		both := placement.Location{Data: 1, Peers: r.ids}
+		alone := placement.Location{Data: 1, Peers: r.ids[1:]}
+
+		began := time.Now()
+		failed, err := r.SyncLocations(t.Context(), []placement.Location{both})
+		if err != nil || !slices.Equal(failed, []cluster.PeerID{r.ids[1]}) || time.Since(began) > 0 {
+			t.Errorf("two replicas: %v, %v after %v", failed, err, time.Since(began))
+		}
+		failed, err = r.SyncLocations(t.Context(), []placement.Location{both, alone})
+		if err != nil || len(failed) > 0 || time.Since(began) != stall {
+			t.Errorf("one replica: %v, %v after %v", failed, err, time.Since(began))
+		}
+	})
+}
