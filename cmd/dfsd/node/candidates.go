@@ -35,11 +35,15 @@ func (c *candidates) fit(id cluster.PeerID) bool {
 	return !slow(c.pool.Stats(id).Put, others)
 }
 
-// fitToLead reports whether a peer is well and will stay.
+// fitToLead reports whether a peer is well and will stay, also by its absence in the log.
 func fitToLead(p *cluster.Peer, h hints, a state.Absence, now time.Time) bool {
+	return wellAndStaying(p, h) && a.Since == 0 && a.Until <= now.UnixNano()
+}
+
+// wellAndStaying reports whether a peer has no problem, reaches all others, and is not expected to go.
+func wellAndStaying(p *cluster.Peer, h hints) bool {
 	well := p.Seen == cluster.Alive && p.Trouble == "" && !h.noLeader && h.misses == 0
-	stays := p.State == cluster.Alive && a.Since == 0 && a.Until <= now.UnixNano()
-	return well && stays
+	return well && p.State == cluster.Alive && !p.InMaintenance
 }
 
 // slow reports whether a peer takes clearly longer for a write than the fastest of the others. As the leader, a peer

@@ -16,6 +16,7 @@ import (
 	"dfs/cluster/identity"
 	"dfs/cluster/raft"
 	"dfs/cluster/state"
+	"dfs/cluster/voters"
 	"dfs/fs/meta"
 	"dfs/fs/mount"
 	"dfs/fs/repair"
@@ -77,7 +78,7 @@ type leadership struct {
 	lapsed  chan struct{} // capacity 1: the lease of some mount has certainly ended
 
 	// Used only by run.
-	absent        map[cluster.PeerID]time.Time // absent voters, and since when
+	voting        voters.Watch
 	noLeaderSince map[cluster.PeerID]time.Time // members that only others hear, and since when
 	handed        time.Time                    // when this peer last handed over leadership
 	settling      time.Time                    // before that, commits are not settled again

@@ -7,6 +7,7 @@ import (
 
 	"dfs/cluster"
 	"dfs/cluster/raft"
+	"dfs/cluster/voters"
 	"dfs/net/peer"
 )
 
@@ -82,7 +83,7 @@ func (l *leadership) handTo(st raft.Status, all map[cluster.PeerID]hints, silent
 	for _, id := range slices.SortedFunc(slices.Values(st.Voters), cluster.PeerID.Compare) {
 		h, m := all[id], st.Match[id]
 		if id != st.Self && h.seen == cluster.Alive && !h.noLeader && !silent(id) && m.Recent &&
-			m.Match+lagMax >= st.Commit && h.misses < best {
+			m.Match+voters.LagMax >= st.Commit && h.misses < best {
 			to, best, ok = id, h.misses, true
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"dfs/cluster"
 	"dfs/cluster/raft"
+	"dfs/cluster/voters"
 )
 
 // Peer 1 leads; peers 1 to 5 vote.
@@ -50,7 +51,7 @@ func TestWhenALeaderHandsOver(t *testing.T) {
 			all[pid(i)] = h
 			st.Match[pid(i)] = raft.MemberLog{Match: 5000, Recent: h.seen == cluster.Alive}
 			if slices.Contains(c.behind, i) {
-				st.Match[pid(i)] = raft.MemberLog{Match: 5000 - lagMax - 1, Recent: true}
+				st.Match[pid(i)] = raft.MemberLog{Match: 5000 - voters.LagMax - 1, Recent: true}
 			}
 		}
 		silent := func(id cluster.PeerID) bool { return slices.Contains(c.silent, id[0]) }

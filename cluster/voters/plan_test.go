@@ -1,4 +1,4 @@
-package node
+package voters
 
 import (
 	"slices"
@@ -103,7 +103,7 @@ func TestChoiceOfVoters(t *testing.T) {
 			p := cluster.Peer{Member: cluster.Member{ID: pid(n), Joined: uint64(n)}}
 			m := raft.MemberLog{Match: 5000, Recent: true}
 			if slices.Contains(c.lags, n) {
-				m.Match = 5000 - lagMax - 1
+				m.Match = 5000 - LagMax - 1
 			}
 			if slices.Contains(c.dead, n) {
 				p.Seen, m.Recent = cluster.Dead, false
@@ -116,8 +116,8 @@ func TestChoiceOfVoters(t *testing.T) {
 			}
 			peers, st.Match[pid(n)] = append([]cluster.Peer{p}, peers...), m
 		}
-		voters, learners := planVoters(peers, st, pids(c.away...))
-		if !sameIDs(voters, pids(c.want...)) {
+		voters, learners := plan(peers, st, pids(c.away...), nil)
+		if !Same(voters, pids(c.want...)) {
 			t.Errorf("%s: %v vote", c.name, voters)
 		}
 		for _, n := range c.members {
@@ -154,12 +154,12 @@ func TestPlansAreSound(t *testing.T) {
 		if n := len(st.Voters); n == 0 || n == 2 || st.Voters[0] != st.Self {
 			continue
 		}
-		voters, learners := planVoters(peers, st, nil)
+		voters, learners := plan(peers, st, nil, nil)
 		if len(voters) == 2 {
 			t.Fatalf("%015b: %v of %v", bits, voters, st.Voters)
 		}
 		away := func(id cluster.PeerID) bool { return id != st.Self && !st.Match[id].Recent }
-		if there := slices.DeleteFunc(slices.Clone(voters), away); !sameIDs(voters, st.Voters) && len(voters) > 0 &&
+		if there := slices.DeleteFunc(slices.Clone(voters), away); !Same(voters, st.Voters) && len(voters) > 0 &&
 			2*len(there) <= len(voters) {
 			t.Fatalf("%015b: %v of %v, of whom only %v are there", bits, voters, st.Voters, there)
 		}
@@ -167,9 +167,9 @@ func TestPlansAreSound(t *testing.T) {
 			peers[i].State != cluster.Lost && !slices.Contains(voters, st.Self) {
 			t.Fatalf("%015b: the leader is dropped: %v", bits, voters)
 		}
-		if again, _ := planVoters(peers,
+		if again, _ := plan(peers,
 			raft.Status{Self: st.Self, Voters: voters, Learners: learners, Commit: st.Commit,
-				Match: st.Match}, nil); len(voters) > 0 && !sameIDs(again, voters) {
+				Match: st.Match}, nil, nil); len(voters) > 0 && !Same(again, voters) {
 			t.Fatalf("%015b: %v, then %v", bits, voters, again)
 		}
 	}

@@ -1,0 +1,92 @@
+// Package voters decides which members vote. It only computes; the leader carries the decisions out.
+//
+// The number of voters follows the number of admins (cluster.VotersFor). They are spread over zones and machines, so
+// that a majority survives the loss of one zone or machine wherever the members allow it. Votes move seldom: a voter
+// keeps its vote unless it leaves, is away for long, or another member would spread the voters better.
+package voters
+
+import (
+	"slices"
+
+	"dfs/cluster"
+	"dfs/cluster/raft"
+)
+
+// LagMax is how many entries a learner may lack and still become a voter, because a voter must not delay commits.
+const LagMax = 1000
+
+// plan decides who votes. absent lists the voters that have been away for long, and steady the members that may get a
+// vote only to spread the voters.
+//
+// Only admins vote. A voter that is present normally keeps its vote, unless it is leaving the cluster. Missing voters
+// are replaced by live members that have caught up: those that spread the voters best, and of them the oldest. The
+// number of voters is odd, or unchanged. It is never two: a voter that is lost, gone or absent for long keeps its place
+// until another can take it. If nothing else is to be done and all voters are present, one vote may move; see swap.
+//
+// A majority of the new voters must be present. Otherwise the voters stay as they are, because the new configuration
+// could commit nothing, not even its own reversal. An empty result means that no change is possible yet.
+func plan(peers []cluster.Peer, st raft.Status, absent, steady []cluster.PeerID) (voters, learners []cluster.PeerID) {
+	byAge := slices.Clone(peers)
+	slices.SortFunc(byAge, func(a, b cluster.Peer) int { return cluster.ByJoined(a.Member, b.Member) })
+	var stay, able []cluster.PeerID // oldest first
+	for _, p := range byAge {
+		// A dead voter keeps its vote until another member can take it. With fewer voters the drive would stop at the
+		// next failure, although the dead one may come back.
+		votes := slices.Contains(st.Voters, p.ID)
+		keeps := p.State == cluster.Draining || p.State == cluster.Dead && votes
+		if !p.Counts() && !keeps || !p.MayVote() {
+			continue
+		}
+		if stay = append(stay, p.ID); votes {
+			voters = append(voters, p.ID)
+		}
+		if p.ID == st.Self || fit(p, st) {
+			able = append(able, p.ID)
+		}
+	}
+	want := cluster.VotersFor(len(stay))
+	// There are too many voters. Those that could not take part now lose their votes first, but never the leader.
+	for _, candidates := range [][]cluster.PeerID{without(stay, able...), without(able, st.Self)} {
+		for ok := true; ok && len(voters) > want; {
+			voters, ok = dropBest(peers, voters, candidates)
+		}
+	}
+	for _, id := range slices.Clone(voters) {
+		if !slices.Contains(absent, id) || id == st.Self {
+			continue
+		}
+		if next, ok := addBest(peers, without(voters, id), without(able, absent...)); ok {
+			voters = next
+		}
+	}
+	full := voters
+	for ok := true; ok && len(full) < want; {
+		full, ok = addBest(peers, full, able)
+	}
+	if len(full)%2 == 1 {
+		voters = full
+	} else if len(full) > 0 && len(full)-1 > len(voters) {
+		voters = full[:len(full)-1]
+	}
+	switch away := len(without(voters, able...)); {
+	case len(voters) == 2 || len(voters) > 0 && 2*away >= len(voters):
+		voters = slices.Clone(st.Voters)
+	case away == 0 && Same(voters, st.Voters):
+		voters = swap(peers, voters, without(able, without(able, steady...)...), st.Self)
+	}
+	for _, p := range byAge {
+		if !slices.Contains(voters, p.ID) {
+			learners = append(learners, p.ID)
+		}
+	}
+	return voters, learners
+}
+
+// fit reports whether p can be made a voter now.
+func fit(p cluster.Peer, st raft.Status) bool {
+	m, ok := st.Match[p.ID]
+	return ok && m.Recent && m.Match+LagMax >= st.Commit && p.Seen == cluster.Alive && !p.Stalled
+}
+
+// Same reports whether two lists without repeats have the same peers.
+func Same(a, b []cluster.PeerID) bool { return len(a) == len(b) && len(without(a, b...)) == 0 }

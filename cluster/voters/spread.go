@@ -1,0 +1,90 @@
+package voters
+
+import (
+	"slices"
+
+	"dfs/cluster"
+)
+
+// crowding measures how badly voters are spread. Less is better, and the earlier numbers matter more:
+//
+//   - how many more votes the largest machine has than the cluster can lose;
+//   - the pairs of voters that share a zone;
+//   - the pairs of voters that share a machine.
+type crowding [3]int
+
+func (c crowding) less(o crowding) bool { return slices.Compare(c[:], o[:]) < 0 }
+
+// crowdingOf measures voters. A peer that names no machine is alone on its own.
+func crowdingOf(peers []cluster.Peer, voters []cluster.PeerID) (c crowding) {
+	zones, hosts := map[string]int{}, map[string]int{}
+	largest := 1
+	for i := range peers {
+		p := &peers[i]
+		if !slices.Contains(voters, p.ID) {
+			continue
+		}
+		c[1] += zones[p.Zone]
+		zones[p.Zone]++
+		if p.Host != "" {
+			c[2] += hosts[p.Host]
+			hosts[p.Host]++
+			largest = max(largest, hosts[p.Host])
+		}
+	}
+	c[0] = max(0, largest-(len(voters)-1)/2)
+	return c
+}
+
+// best returns the first of the choices that leave the voters least crowded, or -1 if there is no choice. with returns
+// the voters for one of them.
+func best(peers []cluster.Peer, choices []cluster.PeerID, with func(cluster.PeerID) []cluster.PeerID) int {
+	at, least := -1, crowding{}
+	for i, id := range choices {
+		if c := crowdingOf(peers, with(id)); at < 0 || c.less(least) {
+			at, least = i, c
+		}
+	}
+	return at
+}
+
+// addBest returns voters with the first of the candidates that spread them best, or false if all candidates vote.
+func addBest(peers []cluster.Peer, voters, candidates []cluster.PeerID) ([]cluster.PeerID, bool) {
+	candidates = without(candidates, voters...)
+	with := func(id cluster.PeerID) []cluster.PeerID { return append(slices.Clone(voters), id) }
+	if i := best(peers, candidates, with); i >= 0 {
+		return with(candidates[i]), true
+	}
+	return voters, false
+}
+
+// dropBest returns voters without the last of the candidates whose loss spreads them best, or false if none votes.
+func dropBest(peers []cluster.Peer, voters, candidates []cluster.PeerID) ([]cluster.PeerID, bool) {
+	candidates = slices.DeleteFunc(slices.Clone(candidates), func(id cluster.PeerID) bool {
+		return !slices.Contains(voters, id)
+	})
+	slices.Reverse(candidates)
+	with := func(id cluster.PeerID) []cluster.PeerID { return without(voters, id) }
+	if i := best(peers, candidates, with); i >= 0 {
+		return with(candidates[i]), true
+	}
+	return voters, false
+}
+
+// swap moves one vote to one of the candidates, if that spreads the voters better. The leader keeps its vote. Each swap
+// lowers the crowding, which depends on facts alone. So swaps come to an end, whoever leads.
+func swap(peers []cluster.Peer, voters, candidates []cluster.PeerID, leader cluster.PeerID) []cluster.PeerID {
+	result, least := voters, crowdingOf(peers, voters)
+	for _, out := range slices.Backward(without(voters, leader)) {
+		next, ok := addBest(peers, without(voters, out), without(candidates, out))
+		if c := crowdingOf(peers, next); ok && c.less(least) {
+			result, least = next, c
+		}
+	}
+	return result
+}
+
+// without returns a copy of ids that lacks those in out.
+func without(ids []cluster.PeerID, out ...cluster.PeerID) []cluster.PeerID {
+	return slices.DeleteFunc(slices.Clone(ids), func(id cluster.PeerID) bool { return slices.Contains(out, id) })
+}

@@ -1,0 +1,72 @@
+package voters
+
+import (
+	"slices"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/raft"
+)
+
+const (
+	// Grace is how long a voter may normally be away before another live peer gets its vote. The others are still a
+	// majority meanwhile, so a restart or an update need not move votes.
+	Grace = 5 * time.Minute
+
+	// A member must have been well for steadyAfter before it gets a vote only to spread the voters. If it has lost a
+	// vote by its absence, it must have been well for trustedAfter, or a laptop would move a vote with each visit.
+	steadyAfter  = 3 * time.Second
+	trustedAfter = time.Hour
+)
+
+// Watch is a leader's memory of who has been away, and who has been well. The zero value is ready to use.
+type Watch struct {
+	began      time.Time
+	away, well map[cluster.PeerID]time.Time // since when
+	unreliable map[cluster.PeerID]bool      // voters that were away for long
+}
+
+// Situation is what the leader knows at one moment.
+type Situation struct {
+	Now   time.Time
+	Began time.Time // since when the leader has heard the others without a break; a new value restarts all counts
+	Grace time.Duration
+	Peers []cluster.Peer
+	Log   raft.Status
+	Well  func(*cluster.Peer) bool // the member has no problem, is reached directly, and is expected to stay
+}
+
+// Look returns who should vote and who should learn. Without voters, no change is possible yet.
+func (w *Watch) Look(s Situation) (voters, learners []cluster.PeerID) {
+	if !s.Began.Equal(w.began) {
+		w.began, w.away, w.well = s.Began, nil, nil
+	}
+	away, well := map[cluster.PeerID]time.Time{}, map[cluster.PeerID]time.Time{}
+	unreliable := map[cluster.PeerID]bool{}
+	lasted := func(old, next map[cluster.PeerID]time.Time, id cluster.PeerID) time.Duration {
+		since, known := old[id]
+		if !known {
+			since = s.Now
+		}
+		next[id] = since
+		return s.Now.Sub(since)
+	}
+	var absent, steady []cluster.PeerID
+	for i := range s.Peers {
+		p := &s.Peers[i]
+		needs := steadyAfter
+		if unreliable[p.ID] = w.unreliable[p.ID]; unreliable[p.ID] {
+			needs = trustedAfter
+		}
+		switch {
+		case p.Stalled || p.Seen == cluster.Dead && !s.Log.Match[p.ID].Recent:
+			if slices.Contains(s.Log.Voters, p.ID) && lasted(w.away, away, p.ID) >= s.Grace {
+				absent, unreliable[p.ID] = append(absent, p.ID), true
+			}
+		case s.Well(p) && lasted(w.well, well, p.ID) >= needs:
+			steady, unreliable[p.ID] = append(steady, p.ID), false
+		}
+	}
+	w.away, w.well, w.unreliable = away, well, unreliable
+	return plan(s.Peers, s.Log, absent, steady)
+}
