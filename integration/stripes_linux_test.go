@@ -103,14 +103,14 @@ func (x *coded) stored() float64 {
 	return float64(doc.Now) / float64(doc.Bytes)
 }
 
-// free returns how many bytes df shows as free for a directory.
-func (x *coded) free(dir string) uint64 {
+// free returns how many bytes of a directory are free once its data is converted, and how many df offers now.
+func (x *coded) free(dir string) (converted, now uint64) {
 	x.t.Helper()
 	var st unix.Statfs_t
 	if err := unix.Statfs(x.c.Peer(1).Path(dir), &st); err != nil {
 		x.t.Fatal(err)
 	}
-	return st.Bavail * uint64(st.Bsize)
+	return st.Bfree * uint64(st.Bsize), st.Bavail * uint64(st.Bsize)
 }
 
 func (x *coded) must(peer int, args ...string) string {
@@ -145,8 +145,9 @@ func TestErasureCodedTree(t *testing.T) {
 		t.Fatalf("%d of %d extents lie in stripes", in, all)
 	}
 	x.same(1, 2, 3, 4)
-	if coded, plain := x.free("tree"), x.free("."); coded < plain*5/4 || coded > plain*3/2 {
-		t.Errorf("df shows %d free bytes in stripes of 2+1, and %d in two copies", coded, plain)
+	plain, _ := x.free(".")
+	if coded, now := x.free("tree"); coded < plain*5/4 || coded > plain*3/2 || now > plain*9/8 {
+		t.Errorf("df shows %d free bytes in stripes of 2+1, offers %d, and shows %d in two copies", coded, now, plain)
 	}
 
 	// Back to copies and to stripes again.

@@ -31,6 +31,7 @@ type draft struct {
 	extent blockstore.Extent
 	have   []cluster.PeerID // peers that have acknowledged it
 	failed []cluster.PeerID // peers not to ask again
+	full   []cluster.PeerID // those of them that had no room
 	tried  []cluster.PeerID // peers that may have stored it
 	next   []cluster.PeerID // peers chosen for this round
 }
@@ -49,21 +50,21 @@ func (p *Pool) Write(ctx context.Context, data []byte, note blockstore.Note, w p
 	return singleBuffer(p.write(ctx, [][]byte{data}, []blockstore.Note{note}, w, writeMode{}))
 }
 
-// WriteAll is like Write, for several buffers. Each buffer gets its own extents and its own note. Each peer gets one
-// request for all buffers. After an error, none of the buffers counts as written.
+// WriteAll is like WriteStrict, for several buffers. Each buffer gets its own extents and its own note. Each peer gets
+// one request for all buffers. After an error, none of the buffers counts as written.
 func (p *Pool) WriteAll(
 	ctx context.Context, data [][]byte, notes []blockstore.Note, w placement.Layout,
 ) ([][]Piece, error) {
-	return p.write(ctx, data, notes, w, writeMode{})
+	return p.write(ctx, data, notes, w, writeMode{strict: true})
 }
 
-// WriteSynced is like Write, but the peers also sync the extents, in the same requests. The time limit of each request
-// is longer by Options.SyncTimeout. A write to a dead peer usually fails long before that limit, because the connection
-// breaks.
+// WriteSynced is like WriteStrict, but the peers also sync the extents, in the same requests. The time limit of each
+// request is longer by Options.SyncTimeout. A write to a dead peer usually fails long before that limit, because the
+// connection breaks.
 func (p *Pool) WriteSynced(
 	ctx context.Context, data []byte, note blockstore.Note, w placement.Layout,
 ) ([]Piece, error) {
-	return singleBuffer(p.write(ctx, [][]byte{data}, []blockstore.Note{note}, w, writeMode{sync: true}))
+	return singleBuffer(p.write(ctx, [][]byte{data}, []blockstore.Note{note}, w, writeMode{sync: true, strict: true}))
 }
 
 // WriteKeepingFree is like Write, but leaves a reserve of disk space free on each peer (placement.KeepFree).
@@ -104,8 +105,8 @@ func (p *Pool) WriteTo(ctx context.Context, data []byte, note blockstore.Note, p
 	return Piece{Span: span(d), Location: locationOf(&d.extent, slices.Clone(peers))}, nil
 }
 
-// writeMode distinguishes Write, WriteSynced and WriteKeepingFree.
-type writeMode struct{ sync, keepFree bool }
+// writeMode distinguishes Write, WriteStrict, WriteSynced and WriteKeepingFree.
+type writeMode struct{ sync, strict, keepFree bool }
 
 // singleBuffer returns the pieces of a write that had a single buffer.
 func singleBuffer(pieces [][]Piece, err error) ([]Piece, error) {
@@ -142,6 +143,10 @@ func (p *Pool) write(
 		}
 	}
 	want, err := p.place(ctx, drafts, w, m)
+	for left := roomWait; left > 0 && m.strict && len(data) == 1 && errors.Is(err, fault.NoSpace) &&
+		p.awaitRoom(ctx, drafts, int64(bytes)); left -= roomPoll {
+		want, err = p.place(ctx, drafts, w, m)
+	}
 	pieces := make([][]Piece, len(data))
 	i, off := 0, int64(0)
 	for _, d := range drafts {
@@ -199,13 +204,21 @@ func (p *Pool) newID() (blockstore.ID, error) {
 // if an extent has no replica at all after the last round.
 func (p *Pool) place(ctx context.Context, drafts []*draft, w placement.Layout, m writeMode) (want int, err error) {
 	var causes []error
-	for try := range p.o.Tries {
+	for try := 0; ; try++ {
 		v := p.View()
+		if m.strict {
+			if err := checkRoom(&v, drafts, w); err != nil {
+				return want, err
+			}
+		}
+		if try == p.o.Tries {
+			break
+		}
 		if m.keepFree {
 			v = placement.KeepFree(v)
 		}
 		var anyChosen bool
-		if want, anyChosen, err = p.pick(v, drafts, w); err != nil {
+		if want, anyChosen, err = p.pick(v, drafts, w, m); err != nil {
 			causes = append(causes, err)
 		}
 		if !anyChosen {
@@ -221,6 +234,9 @@ func (p *Pool) place(ctx context.Context, drafts []*draft, w placement.Layout, m
 		if len(failed) == 0 || ctx.Err() != nil {
 			break
 		}
+		if m.strict && onlyNoSpace(failed) {
+			try-- // a refusal is quick, and each peer refuses only once
+		}
 	}
 	if slices.ContainsFunc(causes, func(err error) bool { return errors.Is(err, fault.Exist) }) {
 		return want, fault.Because("pool write", fault.Exist, errors.Join(causes...)) // an id was not unique
@@ -231,7 +247,7 @@ func (p *Pool) place(ctx context.Context, drafts []*draft, w placement.Layout, m
 	kind := fault.Unreachable
 	if ctx.Err() != nil {
 		kind = fault.EndOf(ctx)
-	} else if !slices.ContainsFunc(causes, func(err error) bool { return !errors.Is(err, fault.NoSpace) }) {
+	} else if onlyNoSpace(causes) {
 		kind = fault.NoSpace
 	}
 	return want, fault.Because("pool write", kind, errors.Join(causes...))
@@ -240,7 +256,9 @@ func (p *Pool) place(ctx context.Context, drafts []*draft, w placement.Layout, m
 // pick chooses this round's peers for every draft that lacks replicas. It adds each draft's size to the load of the
 // chosen peers in v, so that the following drafts spread over other peers. It returns the number of replicas that the
 // layout w asks for, and whether it has chosen any peer. If it found no peer for some draft, the error says why.
-func (p *Pool) pick(v cluster.View, drafts []*draft, w placement.Layout) (want int, anyChosen bool, err error) {
+func (p *Pool) pick(
+	v cluster.View, drafts []*draft, w placement.Layout, m writeMode,
+) (want int, anyChosen bool, err error) {
 	want = target(w, &v)
 	first := p.Policy(w, nil)
 	for _, d := range drafts {
@@ -253,6 +271,9 @@ func (p *Pool) pick(v cluster.View, drafts []*draft, w placement.Layout) (want i
 			policy = p.Policy(w, d.have)
 		}
 		blocks, n := uint32(len(d.extent.Sums)), want-len(d.have)
+		if m.strict {
+			trustReports(&v, span(d).Bytes())
+		}
 		picked, _, e := policy.Pick(v, n, blocks, slices.Concat(d.have, d.failed))
 		if e != nil && len(d.have) == 0 { // no replica yet, so also accept peers with many recent errors
 			for i := range v.Peers {
@@ -261,8 +282,9 @@ func (p *Pool) pick(v cluster.View, drafts []*draft, w placement.Layout) (want i
 			picked, _, e = policy.Pick(v, n, blocks, d.failed)
 		}
 		if e != nil && len(d.have) == 0 && len(d.failed) > 0 {
-			d.failed = nil // no other peer is left: asking the failed ones again is better than losing the bytes
-			picked, _, e = policy.Pick(v, n, blocks, nil)
+			// No other peer is left: asking the failed ones again is better than losing the bytes.
+			d.failed = slices.Clone(d.full)
+			picked, _, e = policy.Pick(v, n, blocks, d.failed)
 		}
 		if e != nil {
 			err = e
@@ -307,6 +329,9 @@ func (p *Pool) putAll(ctx context.Context, v cluster.View, drafts []*draft, with
 				d.have = append(d.have, peer)
 			} else {
 				d.failed = append(d.failed, peer)
+			}
+			if errors.Is(err, fault.NoSpace) {
+				d.full = append(d.full, peer)
 			}
 			if !errors.Is(err, fault.Exist) && !slices.Contains(d.tried, peer) {
 				d.tried = append(d.tried, peer)

@@ -3,7 +3,6 @@ package segment
 import (
 	"context"
 	"fmt"
-	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -46,33 +45,6 @@ func (s *Store) take(ctx context.Context, extents []blockstore.Extent, hard bool
 	return s.syncIfBacklog(ctx)
 }
 
-// spare returns fault.NoSpace for a put that would use space reserved on the disk for other purposes.
-func (s *Store) spare(need int64) error {
-	if need == 0 {
-		return nil
-	}
-	left, err := s.Left()
-	if err != nil {
-		return fault.Wrap("segment put", err)
-	}
-	if left < need {
-		return fault.New("segment put", fault.NoSpace,
-			"what is free on the disk is kept for the log, and for making more room")
-	}
-	return nil
-}
-
-// Left returns how many bytes of the disk puts may still use. That is the free space minus Options.Reserve, and minus
-// one segment, which compaction needs to free any space. The result is negative if other programs have filled the disk
-// further.
-func (s *Store) Left() (int64, error) {
-	if s.o.Free == nil {
-		return math.MaxInt64, nil
-	}
-	free, err := s.o.Free()
-	return free - s.o.Reserve - s.o.SegmentBytes, err
-}
-
 func (s *Store) put(ctx context.Context, extents []blockstore.Extent, hard bool) error {
 	s.appendMu.Lock()
 	defer s.appendMu.Unlock()
@@ -103,10 +75,7 @@ func (s *Store) put(ctx context.Context, extents []blockstore.Extent, hard bool)
 		need += r.header.size()
 		records = append(records, r)
 	}
-	if err := s.room(need); err != nil {
-		return err
-	}
-	if err := s.spare(need); err != nil {
+	if err := s.checkRoom(need); err != nil {
 		return err
 	}
 	return s.append(ctx, "segment put", records)
@@ -141,17 +110,6 @@ func (s *Store) knows(b blockstore.Extent) (bool, error) {
 		at += n
 	}
 	return true, nil
-}
-
-// room returns fault.NoSpace if need more bytes would use the capacity that deletes and compaction depend on.
-func (s *Store) room(need int64) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.o.Capacity > 0 && need > 0 && s.diskBytes+need > s.o.Capacity-2*s.o.SegmentBytes {
-		s.wakeLocked()
-		return fault.New("segment put", fault.NoSpace, "%d of %d bytes are taken", s.diskBytes, s.o.Capacity)
-	}
-	return nil
 }
 
 // Delete implements blockstore.Store. It appends one tombstone for each extent.
@@ -283,7 +241,7 @@ func (s *Store) appendChunk(op string, records []record) (int, error) {
 // them.
 func (s *Store) write(seg *segment, at, size int64, hard bool, parts [][]byte) error {
 	if hard && size < bulkBytes {
-		err := seg.ahead.WriteAll(seg.file, s.o.SegmentBytes, at, parts...)
+		err := seg.ahead.WriteAll(seg.file, s.segmentBytes.Load(), at, parts...)
 		if err == nil || fault.KindOf(disk.Error("", err)) != fault.NoSpace {
 			return err
 		}
@@ -339,7 +297,7 @@ func segmentNumber(name string) (uint64, bool) {
 // last segment can ever be torn. appendMu is held.
 func (s *Store) roll() error {
 	s.mu.Lock()
-	full := s.active == nil || s.active.size >= s.o.SegmentBytes
+	full := s.active == nil || s.active.size >= s.segmentBytes.Load()
 	s.mu.Unlock()
 	if !full {
 		return nil

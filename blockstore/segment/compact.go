@@ -40,6 +40,7 @@ func (s *Store) compactLoop(ctx context.Context) {
 				break
 			}
 		}
+		s.starved.Store(false)
 		newest := s.Mark()
 		if tidying {
 			tidying, tidied = false, newest
@@ -72,7 +73,7 @@ func (s *Store) tidy() error {
 	for _, seg := range s.segments {
 		needed += seg.live
 	}
-	worth := float64(needed) < mostAlive*float64(s.diskBytes) && s.diskBytes-needed >= s.o.SegmentBytes/256
+	worth := float64(needed) < mostAlive*float64(s.diskBytes) && s.diskBytes-needed >= s.segmentBytes.Load()/256
 	for _, seg := range s.segments {
 		seg.untidy = worth && float64(seg.live) < mostAlive*float64(seg.size)
 	}
@@ -89,7 +90,8 @@ func (s *Store) tidy() error {
 func (s *Store) pacer() func(ctx context.Context, n int64) error {
 	owed := int64(0)
 	return func(ctx context.Context, n int64) error {
-		if owed += n; owed < paceBytes {
+		if owed += n; owed < paceBytes || s.starved.Load() {
+			owed %= paceBytes
 			return fault.Because("segment compact", fault.Canceled, ctx.Err())
 		}
 		wait := time.Duration(float64(owed) / float64(s.o.CompactBytes) * float64(time.Second))
@@ -179,7 +181,7 @@ func (s *Store) sealActive() error {
 		return err
 	}
 	s.mu.Lock()
-	dead := s.active != nil && s.active.size >= s.o.SegmentBytes/4 && s.active.live*2 < s.active.size
+	dead := s.active != nil && s.active.size >= s.segmentBytes.Load()/4 && s.active.live*2 < s.active.size
 	s.mu.Unlock()
 	if !dead {
 		return nil
@@ -198,7 +200,7 @@ func (s *Store) chooseVictim() *segment {
 		left = min(left, c-s.diskBytes)
 	}
 	share := fewAlive
-	if err == nil && s.diskBytes/3 > left {
+	if err == nil && s.diskBytes/3 > left || s.starved.Load() {
 		share = mostAlive
 	}
 	first := s.segments[s.victim]

@@ -76,6 +76,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"dfs/blockstore"
@@ -135,12 +136,6 @@ type Options struct {
 }
 
 func (o Options) filled() Options {
-	if o.SegmentBytes == 0 {
-		o.SegmentBytes = min(max(o.Capacity/1024, 64<<20), 1<<30)
-	}
-	if o.Capacity > 0 {
-		o.SegmentBytes = max(min(o.SegmentBytes, o.Capacity/16), 1<<16)
-	}
 	if o.SyncEvery == 0 {
 		o.SyncEvery = time.Second
 	}
@@ -179,6 +174,9 @@ type Store struct {
 	sums  *sumCache
 	heat  *readCounter
 	hot   chan hotRecord
+
+	segmentBytes atomic.Int64 // see Options.SegmentBytes
+	starved      atomic.Bool  // a put was refused for lack of room, and compaction has not caught up since
 
 	appendMu    sync.Mutex // see the package comment
 	writeBehind writeBehind
@@ -253,6 +251,7 @@ func Open(dir string, o Options) (*Store, error) {
 	s := &Store{o: o.filled(), segments: map[uint64]*segment{}, kick: make(chan struct{}, 1),
 		pending: changes{}, flushing: changes{}}
 	s.sums, s.heat = newSumCache(s.o.SumsBytes), newReadCounter()
+	s.SetCapacity(o.Capacity)
 	s.hot = make(chan hotRecord, hotQueue)
 	if err := s.open(dir); err != nil {
 		return nil, errors.Join(err, s.closeFiles())

@@ -18,6 +18,8 @@ func TestDriftWaits(t *testing.T) {
 		}, true},
 		"free":   {func(r *Report) { r.Free = 990e6 }, false},
 		"room":   {func(r *Report) { r.Capacity = 999e6 }, false},
+		"kept":   {func(r *Report) { r.Capacity, r.Reserve = 1000.1e6, 0.1e6 }, true},
+		"lost":   {func(r *Report) { r.Reserve = 1e6 }, false},
 		"load":   {func(r *Report) { r.Load = 0.6 }, false},
 		"busy":   {func(r *Report) { r.Work.Busy = 100 }, false},
 		"memory": {func(r *Report) { r.Work.Memory = 990e6 }, false},

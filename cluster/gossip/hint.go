@@ -44,10 +44,10 @@ func (r Report) near(old Report) bool {
 	bytes := func(a, b int64) bool { return max(a, b)-min(a, b) <= min(a, b)/200 }
 	load := func(a, b float64) bool { return max(a, b)-min(a, b) <= 0.05 }
 	same := r
-	same.Free, same.Capacity, same.Load = old.Free, old.Capacity, old.Load
+	same.Free, same.Capacity, same.Reserve, same.Load = old.Free, old.Capacity, old.Reserve, old.Load
 	same.Work.Busy, same.Work.Memory = old.Work.Busy, old.Work.Memory
-	taken := r.Reserve + r.Stored
-	return same == old && bytes(r.Free, old.Free) && bytes(r.Capacity-taken, old.Capacity-taken) &&
+	room := func(r Report) int64 { return r.Capacity - r.Reserve - r.Stored }
+	return same == old && bytes(r.Free, old.Free) && bytes(room(r), room(old)) &&
 		bytes(int64(r.Work.Memory), int64(old.Work.Memory)) && load(r.Load, old.Load) &&
 		load(float64(r.Work.Busy)/1000, float64(old.Work.Busy)/1000)
 }

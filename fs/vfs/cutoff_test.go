@@ -39,7 +39,7 @@ func TestCutOffRefusesChanges(t *testing.T) {
 	if got := content(t, d.FS, ino); got != "new" {
 		t.Errorf("read %q", got)
 	}
-	if s, err := d.FS.Statfs(bg); err != nil || s.Free != 0 {
+	if s, err := d.FS.Statfs(bg, meta.Root); err != nil || s.Free != 0 || s.Writable != 0 {
 		t.Errorf("%d bytes free, %v", s.Free, err)
 	}
 	cut = nil

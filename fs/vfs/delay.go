@@ -19,11 +19,10 @@ const (
 
 // delayedFlushes is the queue of closed files that must be flushed, in the order of their closes.
 type delayedFlushes struct {
-	mu        sync.Mutex
-	nodes     []closedFile
-	workers   int
-	wanted    time.Time // files that were closed before this time are flushed now
-	driveFull bool      // the drive is nearly full: every close flushes, to report errors
+	mu      sync.Mutex
+	nodes   []closedFile
+	workers int
+	wanted  time.Time // files that were closed before this time are flushed now
 	// stuck is set if a file that was restored from the journal after a crash could not be flushed. The replay of the
 	// journal (FS.Redo) then no longer waits for flushes.
 	stuck atomic.Bool
@@ -50,13 +49,7 @@ func (f *FS) inNewDir(n *node) bool { return f.delegations != nil && f.delegatio
 // now. The flush of a file with locks (flock, fcntl) is never delayed. If this mount lost the locks, it would drop the
 // file's uncommitted bytes, although close had already reported success for them.
 func (f *FS) delay(n *node) bool {
-	if f.o.Journal == nil || !f.inNewDir(n) || f.locks.any(n.ino) || f.flushesInline(n) {
-		return false
-	}
-	f.delayed.mu.Lock()
-	full := f.delayed.driveFull
-	f.delayed.mu.Unlock()
-	if full {
+	if f.o.Journal == nil || !f.inNewDir(n) || f.locks.any(n.ino) || f.flushesInline(n) || f.nearlyFull(n.ino) {
 		return false
 	}
 	at := f.lockNode(n)
@@ -183,16 +176,4 @@ func (f *FS) discard(n *node) bool {
 	f.lockNode(n)
 	defer f.unlockNode(n)
 	return n.refs <= 1 && n.file.Discard()
-}
-
-// checkSpace records whether the drive is nearly full. While it is, every close flushes at once, so that it can report
-// ENOSPC.
-func (f *FS) checkSpace() {
-	if f.o.Statfs == nil {
-		return
-	}
-	_, free := f.o.Statfs()
-	f.delayed.mu.Lock()
-	defer f.delayed.mu.Unlock()
-	f.delayed.driveFull = free < 4*f.o.DirtyBytes
 }

@@ -148,29 +148,3 @@ func (f *FS) Fsyncdir(ctx context.Context, id Handle) error {
 	}
 	return cmp.Or(f.refusals.take(h.dir), err)
 }
-
-// Space describes how full the drive is.
-type Space struct {
-	Total, Free int64 // bytes
-	Inodes      uint64
-}
-
-// Statfs returns the size of the drive, its free space and its number of inodes.
-func (f *FS) Statfs(context.Context) (Space, error) {
-	s := Space{Total: 1 << 40, Free: 1 << 40}
-	if f.o.Statfs != nil {
-		s.Total, s.Free = f.o.Statfs()
-	}
-	if f.o.CutOff() != nil {
-		s.Free = 0
-	}
-	err := f.newest(func(v meta.View) error {
-		u, err := v.Usage()
-		s.Inodes = u.Inodes
-		return err
-	})
-	if errors.Is(err, fault.Busy) {
-		err = nil // the sizes are known all the same
-	}
-	return s, err
-}

@@ -68,10 +68,7 @@ func (f *FS) Fallocate(ctx context.Context, id Handle, what Alloc, off, size int
 
 // checkRoom returns fault.NoSpace if the drive has no room for the holes in a range of ino.
 func (f *FS) checkRoom(ctx context.Context, ino meta.Ino, off, end int64) error {
-	if f.o.Statfs == nil {
-		return nil
-	}
-	_, free := f.o.Statfs()
+	free := f.o.Space(f.layoutOf(ino)).Writable
 	need := end - off
 	for at := off; need > free && at < end; { // existing blocks need no room
 		err := f.awaitNewest(ctx, func(v meta.View) error {

@@ -16,6 +16,7 @@ const logWaitMax = 5 * time.Second
 // returns when its last goroutine has ended.
 func (f *FS) Run(ctx context.Context) error {
 	f.tasks.begin()
+	f.checkSpace()
 	ends := clock.NewTicker(endsEvery)
 	defer ends.Stop()
 	idle := clock.NewTicker(f.o.Idle / 4)

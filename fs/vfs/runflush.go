@@ -60,7 +60,7 @@ func (f *FS) do(ctx context.Context, t *flushRun) (answer writeback.Answer) {
 		}
 		return nil
 	case writeback.Place:
-		return f.place(ctx, t.n.ino, a)
+		return f.place(ctx, t.n, a)
 	}
 	ctx, cancel := context.WithTimeout(ctx, f.o.FlushTimeout)
 	defer cancel()
@@ -171,8 +171,8 @@ func (f *FS) look(ctx context.Context, ino meta.Ino, a writeback.Look) writeback
 
 // place carries out the action Place: it stores the bytes of a flush on peers. The bytes come in portions
 // (writeback.Payload), which are written in parallel. Each portion becomes one or more extents.
-func (f *FS) place(ctx context.Context, ino meta.Ino, a writeback.Place) writeback.Answer {
-	if p, ok := f.inline(ino, a); ok {
+func (f *FS) place(ctx context.Context, n *node, a writeback.Place) writeback.Answer {
+	if p, ok := f.inline(n.ino, a); ok {
 		return p
 	}
 	p := writeback.Placed{
@@ -181,9 +181,9 @@ func (f *FS) place(ctx context.Context, ino meta.Ino, a writeback.Place) writeba
 	}
 	puts := make([]func() error, len(a.Payloads))
 	for i, l := range a.Payloads {
-		p.Notes[i] = f.note(ino, l, a.Session)
+		p.Notes[i] = f.note(n.ino, l, a.Session)
 		puts[i] = func() (err error) {
-			p.Payloads[i], err = f.blocks.Write(ctx, l.Bytes(), p.Notes[i], a.Layout, a.Hard)
+			p.Payloads[i], err = f.write(ctx, n, a, l.Bytes(), p.Notes[i])
 			return err
 		}
 	}

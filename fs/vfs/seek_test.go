@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"dfs/cluster/fault"
+	"dfs/cluster/placement"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
@@ -13,7 +14,9 @@ import (
 
 // The cost of SEEK_DATA, fallocate and fsync does not depend on the size of holes.
 func TestAFileThatIsNearlyAllHole(t *testing.T) {
-	d := fstest.NewDrive(t, vfs.Options{Statfs: func() (total, free int64) { return 1 << 40, 1 << 30 }})
+	d := fstest.NewDrive(t, vfs.Options{Space: func(placement.Layout) placement.Space {
+		return placement.Space{Total: 1 << 40, Free: 1 << 40, Writable: 1 << 30}
+	}})
 	ino, h := create(t, d.FS, "f")
 	put(t, d.FS, h, 0, "head")
 	put(t, d.FS, h, meta.SizeMax-8, "end")

@@ -73,7 +73,7 @@ type Blocks interface {
 	// Write stores data at peers. The length of data is a multiple of blockstore.Size. Write returns the new extents,
 	// in order; their field Off is relative to the start of data. The caller may reuse data afterwards. The note is
 	// stored with each extent, and names the file that the extent was written for. If withSync is true, the peers sync
-	// the extents to disk before Write returns.
+	// the extents to disk before Write returns. The error is fault.NoSpace if the peers are too full for the layout w.
 	Write(
 		ctx context.Context, data []byte, note blockstore.Note, w placement.Layout, withSync bool,
 	) ([]extent.Extent, error)
@@ -252,8 +252,8 @@ type Options struct {
 	// Inline reports whether the bytes of tiny files may be stored in their inodes instead of in extents. nil: never.
 	Inline func() bool
 
-	// Statfs returns the size of the drive and its free space in bytes. nil: 1 TiB.
-	Statfs func() (total, free int64)
+	// Space returns the space of the drive under a layout. nil: 1 TiB, all free.
+	Space func(placement.Layout) placement.Space
 }
 
 func (o *Options) setDefaults() {
@@ -265,6 +265,11 @@ func (o *Options) setDefaults() {
 	size := func(n *int64, v int64) {
 		if *n == 0 {
 			*n = v
+		}
+	}
+	if o.Space == nil {
+		o.Space = func(placement.Layout) placement.Space {
+			return placement.Space{Total: 1 << 40, Free: 1 << 40, Writable: 1 << 40}
 		}
 	}
 	size(&o.DirtyBytes, 64<<20)
@@ -319,6 +324,7 @@ type FS struct {
 	endings    endings
 	recent     recentUnsynced
 	delayed    delayedFlushes
+	shortage   shortage
 	records    atomic.Uint64 // number of the newest journal record
 	merged     mergeCounters
 	locks      locks

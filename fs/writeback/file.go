@@ -61,6 +61,7 @@ type change struct {
 	mtime    meta.Time      // time of the last write; 0: none
 	attrs    meta.SetAttr   // attributes that programs on this mount have set
 	replaces bool           // written after a truncation, so synced before the commit; see File.Replaces
+	promised bool           // a close has reported success for some of it
 	handover *handover      // set by HandOver; otherwise nil
 }
 

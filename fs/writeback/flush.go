@@ -148,6 +148,7 @@ func (f *File) Take(h How) *Flush {
 	if len(c.tail) > 0 && (!c.bytes.empty() || c.extend > 0) {
 		fl.change = change{
 			tail: c.tail, unknown: c.unknown, mtime: c.mtime, attrs: c.takeKillPriv(), handover: c.handover,
+			promised: c.promised,
 		}
 		c.tail, c.unknown = nil, nil
 		return f.start(fl)
@@ -193,9 +194,9 @@ func (f *File) takeWindow(w int64) *Flush {
 	from, to := w*WindowBytes, (w+1)*WindowBytes
 	fl.change = change{bytes: c.bytes.take(w), appends: clipped(c.appends, from, to), mtime: c.mtime}
 	c.appends = append(clipped(c.appends, 0, from), clipped(c.appends, to, infinity)...)
-	fl.attrs = c.takeKillPriv()
+	fl.attrs, fl.promised = c.takeKillPriv(), c.promised
 	if c.bytes.empty() {
-		c.mtime, c.replaces, f.first = 0, false, time.Time{}
+		c.mtime, c.replaces, c.promised, f.first = 0, false, false, time.Time{}
 	}
 	return f.start(fl)
 }
@@ -323,7 +324,8 @@ func (f *File) requeueFailed() {
 			fl.replaces = fl.replaces || fl.sync
 			f.add(fl.change, fl.from)
 			if len(fl.moved) > 0 {
-				f.add(change{tail: fl.moved, mtime: fl.mtime, replaces: fl.replaces, handover: fl.handover}, 0)
+				f.add(change{tail: fl.moved, mtime: fl.mtime, replaces: fl.replaces, promised: fl.promised,
+					handover: fl.handover}, 0)
 			}
 		}
 		f.buffered.replaces = f.buffered.replaces || fl.sync
@@ -363,7 +365,7 @@ func (f *File) add(c change, from int64) {
 		o.unknown = c.unknown
 	}
 	o.mtime, o.extend = max(o.mtime, c.mtime), max(o.extend, c.extend)
-	o.replaces = o.replaces || c.replaces
+	o.replaces, o.promised = o.replaces || c.replaces, o.promised || c.promised
 	o.attrs = then(o.attrs, c.attrs)
 }
 

@@ -64,7 +64,7 @@ func (f *File) Delay(at EventContext) (ok bool) {
 // changes.
 func (f *File) Queue() bool {
 	add := f.Pending() && !f.delayed
-	f.delayed = f.delayed || add
+	f.delayed, f.buffered.promised = f.delayed || add, f.Pending()
 	return add
 }
 
@@ -206,6 +206,7 @@ func (r Replay) WithoutAttrs() Replay {
 // may be in progress, because its commit would revoke the new record.
 func (f *File) Replay(at EventContext, r Replay) bool {
 	f.touch(at)
+	r.change.promised = true
 	f.add(r.change, 0)
 	f.buffered.mtime = r.change.mtime
 	f.recorded = time.Time{}

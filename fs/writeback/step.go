@@ -41,6 +41,7 @@ type (
 		Hard     bool   // sync the extents before the answer
 		Session  uint64 // the session that owns the extents until they are committed
 		Size     int64  // size of the file after the flush; a tiny file may be stored in its inode
+		Promised bool   // a close has reported success for some of the bytes, so fewer copies are better than none
 	}
 
 	// Sync: sync the extents at these locations, which were stored after the timestamp Since. Answer with Synced.
@@ -206,7 +207,7 @@ func (f *File) next(at EventContext, fl *Flush) Action {
 	}
 	if ls := payloads(fl.parts); len(ls) > 0 {
 		size := max(t.base.inode.Size+int64(len(fl.tail)), fl.end)
-		return Place{ls, t.base.inode.Layout, fl.sync && len(ls) == 1, t.base.session, size}
+		return Place{ls, t.base.inode.Layout, fl.sync && len(ls) == 1, t.base.session, size, fl.promised}
 	}
 	if fl.sync && !t.syncDone {
 		if at := fl.locations(); len(at) > 0 {

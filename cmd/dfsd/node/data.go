@@ -19,7 +19,7 @@ var _ vfs.Blocks = data{}
 // Write implements vfs.Blocks.
 func (d data) Write(ctx context.Context, p []byte, n blockstore.Note, w placement.Layout, hard bool) ([]extent.Extent,
 	error) {
-	write := d.Pool.Write
+	write := d.Pool.WriteStrict
 	if hard {
 		write = d.Pool.WriteSynced
 	}

@@ -21,7 +21,7 @@ func (d *mounted) appear(ctx context.Context) error {
 	}
 	s, err := fuse.Mount(ctx, d.cfg.Mount, nil, fuse.Options{
 		Source: d.cfg.Data, AllowOther: d.cfg.AllowOther, NoExpiry: d.cfg.OldKernel, Guard: d.cfg.Guard,
-		Patience: patience, Space: d.volume.spaceFor, Log: d.log,
+		Patience: patience, Log: d.log,
 		Squash: func() bool { return d.roster.role() != cluster.Admin },
 	})
 	if err != nil {

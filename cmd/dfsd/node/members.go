@@ -18,6 +18,7 @@ type hints struct {
 	seen     cluster.State
 	stored   int64
 	capacity int64
+	reserve  int64 // the part of its capacity that can hold no blocks
 	load     float64
 	bad      uint64 // bad replicas that wait for repair
 	damaged  uint64 // those of them without a good replica anywhere
@@ -225,7 +226,7 @@ func (r *roster) view() cluster.View {
 		case !known:
 			p.Seen = cluster.Suspect
 		}
-		p.Reserve = p.Capacity / 100
+		p.Reserve = max(h.reserve, p.Capacity/100)
 		peers = append(peers, p)
 	}
 	return cluster.NewView(r.self, r.index, peers)

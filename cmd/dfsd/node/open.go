@@ -11,6 +11,7 @@ import (
 	"dfs/cluster/fault"
 	"dfs/cluster/gossip"
 	"dfs/cluster/identity"
+	"dfs/cluster/placement"
 	"dfs/cmd/dfsd/node/message"
 	"dfs/fs/coherence"
 	"dfs/fs/delegate"
@@ -43,7 +44,7 @@ func (n *Node) open(ctx context.Context) error {
 		return err
 	}
 	var err error
-	if n.cfg.Capacity == 0 {
+	if n.mounted.volume.given = n.cfg.Capacity; n.cfg.Capacity == 0 {
 		if n.cfg.Capacity, err = n.data.offer(); err != nil {
 			return err
 		}
@@ -155,7 +156,7 @@ func (n *Node) openFiles() (err error) {
 		Session:      n.session.id.Load(),
 		Self:         n.id.ID(),
 		Recall:       n.recalls.recall,
-		Statfs:       n.mounted.volume.space,
+		Space:        func(w placement.Layout) placement.Space { return placement.SpaceOf(n.pool.View(), w) },
 		CutOff:       func() error { return cmp.Or(n.mounted.early.cutOff(), n.store.cut.err()) },
 		Leaving:      n.leavingErr,
 		Fragmented:   n.house.defrag.crowded,

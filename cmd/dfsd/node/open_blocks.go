@@ -51,7 +51,8 @@ func (n *Node) openBlocks() (err error) {
 		Log:     n.log,
 	})
 	all.pool, n.upkeep.pool = n.pool, n.pool
-	*n.mounted.volume = volume{offer: n.cfg.Capacity, blocks: n.upkeep.blocks, pool: n.pool, store: n.store}
+	v := n.mounted.volume
+	v.data, v.blocks, v.store = n.data, n.upkeep.blocks, n.store
 	return nil
 }
 

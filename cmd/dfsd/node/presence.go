@@ -17,6 +17,7 @@ import (
 	"dfs/cluster/fault"
 	"dfs/cluster/gossip"
 	"dfs/cluster/level"
+	"dfs/cluster/placement"
 	"dfs/cluster/state"
 	"dfs/cmd/dfsd/node/message"
 	"dfs/fs/repair"
@@ -152,7 +153,7 @@ func (p *presence) publish() {
 		Version:  p.version,
 		Stored:   own.stored,
 		Capacity: own.capacity,
-		Reserve:  p.volume.offer / 100,
+		Reserve:  own.reserve,
 		Load:     own.load / float64(runtime.NumCPU()),
 		Synced:   p.upkeep.synced.Load(),
 		NoLeader: p.noLeader(),
@@ -162,7 +163,7 @@ func (p *presence) publish() {
 		Secrecy:  own.secrecy,
 	}
 	if own.trouble == "" {
-		p.tellFull(report.Capacity - report.Reserve - report.Stored)
+		p.tellFull(own.capacity-own.reserve-own.stored, own.capacity)
 	}
 	report.SetAddrs(p.location.addrs())
 	p.gossip.SetReport(report)
@@ -171,8 +172,9 @@ func (p *presence) publish() {
 
 // own measures this peer's condition.
 func (p *presence) own() hints {
-	stored, health, free := p.upkeep.blocks.Usage().Live, p.upkeep.healer.Health(), p.data.roomOfState()
-	return hints{seen: cluster.Alive, stored: stored, capacity: p.volume.capacity(stored), load: load(),
+	stored, capacity, reserve := p.volume.measure()
+	health, free := p.upkeep.healer.Health(), p.data.roomOfState()
+	return hints{seen: cluster.Alive, stored: stored, capacity: capacity, reserve: reserve, load: load(),
 		bad: uint64(health.Waiting), damaged: uint64(health.Damaged), free: free, trouble: p.trouble(free),
 		work: p.work(), secrecy: p.secrecy()}
 }
@@ -212,9 +214,9 @@ func (p *presence) tellTrouble(now string) {
 }
 
 // tellFull reports when this peer's room for data runs out, and when it has room again.
-func (p *presence) tellFull(room int64) {
+func (p *presence) tellFull(room, capacity int64) {
 	was := p.full
-	switch p.full = isFull(was, room, p.volume.offer); {
+	switch p.full = isFull(was, room, capacity); {
 	case p.full == was:
 	case p.full:
 		p.log.Warn("this peer is full and takes no more data")
@@ -231,7 +233,7 @@ func (p *presence) trouble(free int64) string {
 		return "its block store has stopped: " + cause(err)
 	}
 	if free > 0 && free < growReserve {
-		return fmt.Sprintf("its disk is nearly full: %d MiB left", free>>20)
+		return fmt.Sprintf("%s: %d MiB left", placement.NearlyFull, free>>20)
 	}
 	return ""
 }
@@ -252,10 +254,13 @@ func (p *presence) hint(own hints) {
 		if id == p.id {
 			own.work = h.Report.Work // as the other peers know it
 		}
+		if levelOf(h) < level.Safety { // older versions report a share of a capacity that their disk may not have
+			h.Report.Reserve = 0
+		}
 		all[id] = hints{seen: h.Seen, stored: h.Report.Stored, capacity: h.Report.Capacity, load: h.Report.Load,
 			bad: h.Report.Bad, damaged: h.Report.Damaged, free: h.Report.Free, trouble: h.Report.Trouble,
 			noLeader: h.Report.NoLeader, misses: h.Report.Misses, work: h.Report.Work, level: levelOf(h),
-			secrecy: h.Report.Secrecy}
+			secrecy: h.Report.Secrecy, reserve: h.Report.Reserve}
 	}
 	all[p.id] = own
 	p.roster.hint(all)

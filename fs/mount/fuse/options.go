@@ -3,8 +3,6 @@ package fuse
 import (
 	"log/slog"
 	"time"
-
-	"dfs/fs/meta"
 )
 
 // Options are the options of a mount. The zero value works.
@@ -18,9 +16,6 @@ type Options struct {
 	Debug      bool     // log every request
 	// Patience is how long requests wait for Run before they fail. With 0 they wait until Run is called.
 	Patience time.Duration
-	// Space returns the size and the free bytes of the drive under the layout of an inode; nil: they are the same for
-	// all.
-	Space func(ino meta.Ino) (total, free int64)
 	// Squash reports whether this machine's root has no rights on the drive; nil: it has all.
 	Squash func() bool
 	Log    *slog.Logger

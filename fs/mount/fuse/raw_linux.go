@@ -31,7 +31,6 @@ type raw struct {
 	ending             atomic.Bool   // the mount is ending, so no reply may be cached
 	disconnected       chan struct{} // closed when the connection has ended
 
-	space      func(ino meta.Ino) (total, free int64) // see Options.Space
 	forgetName func(dir meta.Ino, name string) error
 	forgetting sync.WaitGroup
 }
@@ -243,21 +242,15 @@ func (r *raw) Rename(_ <-chan struct{}, in *fuse.RenameIn, oldName, newName stri
 func (r *raw) Access(<-chan struct{}, *fuse.AccessIn) fuse.Status { return fuse.ENOSYS }
 
 func (r *raw) StatFs(_ <-chan struct{}, h *fuse.InHeader, out *fuse.StatfsOut) fuse.Status {
-	s, err := r.fs.Statfs(background)
+	s, err := r.fs.Statfs(background, meta.Ino(h.NodeId))
 	if err != nil {
 		return r.status(err)
-	}
-	if r.space != nil {
-		total, free := r.space(meta.Ino(h.NodeId))
-		if s.Total = total; s.Free > 0 { // if Free is 0, nothing can be written with any layout
-			s.Free = free
-		}
 	}
 	const block = 4096
 	out.Bsize, out.Frsize, out.NameLen = block, block, meta.NameMax
 	out.Blocks = uint64(s.Total) / block
 	out.Bfree = uint64(max(0, s.Free)) / block
-	out.Bavail = out.Bfree
+	out.Bavail = uint64(max(0, s.Writable)) / block
 	out.Ffree = 1 << 32 // only space limits the number of inodes
 	out.Files = s.Inodes + out.Ffree
 	return fuse.OK

@@ -72,7 +72,7 @@ func Mount(ctx context.Context, point string, fs *vfs.FS, o Options) (*Server, e
 		return nil, err
 	}
 	s := &Server{point: point, o: o, raw: newRaw(fs)}
-	s.raw.forgetName, s.raw.space = s.InvalEntry, o.Space
+	s.raw.forgetName = s.InvalEntry
 	if s.dup, err = unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 0); err == nil {
 		err = s.connect(fd)
 	}

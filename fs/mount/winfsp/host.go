@@ -52,11 +52,11 @@ func (h *host) Destroy() { h.down() }
 const blockBytes = 4096 // unit of the numbers in Statfs
 
 func (h *host) Statfs(_ string, out *fuse.Statfs_t) int {
-	s, err := h.fs.Statfs(h.ctx)
+	s, err := h.fs.Statfs(h.ctx, meta.Root)
 	if err != nil {
 		return errc(err)
 	}
-	free := uint64(max(0, s.Free)) / blockBytes
+	free := uint64(max(0, s.Writable)) / blockBytes
 	const files = 1 << 32 // only space limits the number of inodes
 	*out = fuse.Statfs_t{
 		Bsize: blockBytes, Frsize: blockBytes, Blocks: uint64(s.Total) / blockBytes, Bfree: free, Bavail: free,

@@ -1,4 +1,4 @@
-package node
+package placement
 
 import (
 	"math/rand/v2"
@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"dfs/cluster"
-	"dfs/cluster/placement"
 )
 
 func TestDf(t *testing.T) {
@@ -20,6 +19,7 @@ func TestDf(t *testing.T) {
 	away := func(p *cluster.Peer) { p.Seen = cluster.Dead }
 	leaves := func(p *cluster.Peer) { p.State = cluster.Draining }
 	lost := func(p *cluster.Peer) { p.State, p.Seen = cluster.Lost, cluster.Dead }
+	failed := func(p *cluster.Peer) { p.Trouble = "its block store has stopped" }
 	writes := func(p *cluster.Peer) { p.InFlight, p.Reserve = 5, 10 }
 	for _, c := range []struct {
 		what        string
@@ -36,18 +36,22 @@ func TestDf(t *testing.T) {
 			30},
 		{"one that is away takes nothing", []cluster.Peer{peer(100, 0), peer(100, 0), peer(100, 0, away)}, 2, 100, 100},
 		{"the only other one is away: writes go on", []cluster.Peer{peer(100, 20), peer(100, 20, away)}, 2, 100, 80},
-		{"the only other one is full: likewise", []cluster.Peer{peer(100, 20), peer(20, 20)}, 2, 100, 80},
+		{"the only other one is full", []cluster.Peer{peer(100, 20), peer(20, 20)}, 2, 20, 0},
+		{"the disk of the only other one has failed", []cluster.Peer{peer(100, 20), peer(20, 20, failed)}, 2, 100, 80},
+		{"one is full and one is away", []cluster.Peer{peer(100, 20), peer(20, 20), peer(100, 0, away)}, 2, 100, 80},
 		{"one that leaves", []cluster.Peer{peer(100, 0), peer(100, 0), peer(100, 0, leaves)}, 2, 100, 100},
 		{"one that is lost", []cluster.Peer{peer(100, 40), peer(100, 40), peer(100, 40, lost)}, 2, 100, 60},
 		{"all are full", []cluster.Peer{peer(100, 100), peer(100, 120)}, 2, 110, 0},
 	} {
-		if total, free := drive(c.peers, placement.Layout{Copies: c.copies}); total != c.total || free != c.free {
-			t.Errorf("%s: %d of %d are free, want %d of %d", c.what, free, total, c.free, c.total)
+		s := spaceOf(cluster.View{Peers: c.peers}, Layout{Copies: c.copies}, 0)
+		if s != (Space{c.total, c.free, c.free}) {
+			t.Errorf("%s: %+v, want %d of %d free", c.what, s, c.free, c.total)
 		}
 	}
 }
 
-// With parity, df counts stripes as long as the peers have room for them, and replicas otherwise.
+// With parity, df counts stripes as long as the peers have room for them, and replicas otherwise. It offers only
+// the room for replicas, because all data begins so.
 func TestDfCountsStripes(t *testing.T) {
 	peers := func(rooms ...int64) (list []cluster.Peer) {
 		for _, room := range rooms {
@@ -61,18 +65,21 @@ func TestDfCountsStripes(t *testing.T) {
 		total, free int64
 	}{
 		{"six equal peers", peers(90, 90, 90, 90, 90, 90), 120 + 360, 360},
-		{"two small ones get a shard of each stripe", peers(10, 10, 90, 90, 90, 90), 120 + 40, 40},
-		{"a seventh takes the shards that others have no room for", peers(10, 10, 90, 90, 90, 90, 90), 140 + 80, 80},
+		{"two small ones get a shard of each stripe", peers(60, 60, 90, 90, 90, 90), 120 + 240, 240},
+		{"a seventh takes the shards that others have no room for", peers(30, 30, 90, 90, 90, 90, 90), 140 + 240, 240},
+		{"two are nearly full: more fits as replicas", peers(10, 10, 90, 90, 90, 90), 60 + 126, 126},
 		{"one is full: three replicas", peers(0, 90, 90, 90, 90, 90), 60 + 150, 150},
 	} {
-		if total, free := drive(c.peers, placement.Layout{Data: 4, Parity: 2}); total != c.total || free != c.free {
-			t.Errorf("%s: %d of %d are free, want %d of %d", c.what, free, total, c.free, c.total)
+		v := cluster.View{Peers: c.peers}
+		s, replicas := spaceOf(v, Layout{Data: 4, Parity: 2}, 0), spaceOf(v, Layout{Copies: 3}, 0)
+		if s != (Space{c.total, c.free, replicas.Free}) {
+			t.Errorf("%s: %+v, want %d of %d free, and %d at once", c.what, s, c.free, c.total, replicas.Free)
 		}
 	}
 }
 
 // The reference implementation places items one by one in the largest rooms.
-func TestSpread(t *testing.T) {
+func TestFitting(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for range 2000 {
 		rooms := make([]int64, 1+r.IntN(5))
@@ -91,7 +98,7 @@ func TestSpread(t *testing.T) {
 			}
 			want++
 		}
-		if got := spread(slices.Clone(rooms), copies); got != want {
+		if got := fitting(slices.Sorted(slices.Values(rooms)), copies); got != want {
 			t.Fatalf("%d copies into %v: %d, want %d", copies, rooms, got, want)
 		}
 	}

@@ -1,0 +1,74 @@
+package pool
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/cluster"
+	"dfs/cluster/clock"
+	"dfs/cluster/fault"
+	"dfs/cluster/placement"
+)
+
+// A peer reports the space of deleted extents as room before compaction has freed it. So if a peer refuses a write for
+// which it has reported room, the write is repeated: until the peer takes it, or reports that it is full.
+const (
+	roomWait = 10 * time.Second
+	roomPoll = 250 * time.Millisecond
+)
+
+// WriteStrict is like Write, but fails with fault.NoSpace if full peers alone prevent the replicas or the zones that w
+// asks for (placement.Full). It still makes fewer replicas while peers are away.
+func (p *Pool) WriteStrict(
+	ctx context.Context, data []byte, note blockstore.Note, w placement.Layout,
+) ([]Piece, error) {
+	return singleBuffer(p.write(ctx, [][]byte{data}, []blockstore.Note{note}, w, writeMode{strict: true}))
+}
+
+// awaitRoom waits a moment if a peer has refused drafts of so many bytes although it reports room for them. It reports
+// whether the drafts should be placed again.
+func (p *Pool) awaitRoom(ctx context.Context, drafts []*draft, bytes int64) bool {
+	v := p.View()
+	hasRoom := func(id cluster.PeerID) bool {
+		peer := v.Find(id)
+		return peer != nil && !placement.Lacks(peer, bytes)
+	}
+	if !slices.ContainsFunc(drafts, func(d *draft) bool { return slices.ContainsFunc(d.full, hasRoom) }) ||
+		!clock.Sleep(ctx, roomPoll) {
+		return false
+	}
+	for _, d := range drafts {
+		d.failed, d.full = nil, nil
+	}
+	return true
+}
+
+// checkRoom returns fault.NoSpace if full peers alone keep a draft from meeting the layout w.
+func checkRoom(v *cluster.View, drafts []*draft, w placement.Layout) error {
+	for _, d := range drafts {
+		bytes := span(d).Bytes()
+		if placement.Full(v, w, func(p *cluster.Peer) bool {
+			return !slices.Contains(d.have, p.ID) && (placement.Lacks(p, bytes) || slices.Contains(d.full, p.ID))
+		}) {
+			return fault.New("pool write", fault.NoSpace, "too few peers have room for the copies of %d bytes", bytes)
+		}
+	}
+	return nil
+}
+
+// trustReports lowers the bytes in flight in v, so that they alone make no peer too full for so many more bytes. They
+// are counted twice for a moment (see Reported). A peer that is really full refuses the put.
+func trustReports(v *cluster.View, bytes int64) {
+	for i := range v.Peers {
+		p := &v.Peers[i]
+		p.InFlight = max(0, min(p.InFlight, p.Capacity-p.Reserve-p.Stored-bytes))
+	}
+}
+
+// onlyNoSpace reports whether all errors are fault.NoSpace.
+func onlyNoSpace(errs []error) bool {
+	return !slices.ContainsFunc(errs, func(err error) bool { return !errors.Is(err, fault.NoSpace) })
+}

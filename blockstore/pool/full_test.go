@@ -1,0 +1,99 @@
+package pool
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/cluster"
+	"dfs/cluster/fault"
+	"dfs/cluster/placement"
+)
+
+// Each letter is a peer: it has room (r), reports that it is full (f), refuses although it reports room (x), is away
+// (a), does not answer (s), or has a failed disk (d). Capitals are in a second zone.
+func TestStrictWriteOnFullPeers(t *testing.T) {
+	for _, c := range []struct {
+		peers  string
+		w      placement.Layout
+		copies int // 0: the drive is full
+	}{
+		{"rrf", placement.Layout{}, 2},
+		{"rff", placement.Layout{}, 0},
+		{"rxx", placement.Layout{}, 0},
+		{"xxxxxxxrr", placement.Layout{}, 2},
+		{"rff", placement.Layout{Copies: 1}, 1},
+		{"rfa", placement.Layout{}, 1},
+		{"rxs", placement.Layout{}, 1},
+		{"xxa", placement.Layout{Copies: 1}, 0},
+		{"rd", placement.Layout{}, 1},
+		{"rr", placement.Layout{Copies: 3}, 2},
+		{"rf", placement.Layout{Copies: 3}, 0},
+		{"rfa", placement.Layout{Copies: 3}, 0},
+		{"rrf", placement.Layout{Data: 2, Parity: 2}, 0},
+		{"rrF", placement.Layout{}, 2},
+		{"rrF", placement.Layout{Zones: 2}, 0},
+		{"rrX", placement.Layout{Zones: 2}, 0},
+		{"rrA", placement.Layout{Zones: 2}, 2},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(len(c.peers), 1)
+			for i, letter := range c.peers {
+				p := &r.peers[i]
+				if letter < 'a' {
+					p.Zone, letter = "second", letter-'A'+'a'
+				}
+				switch letter {
+				case 'f':
+					p.Stored = p.Capacity
+				case 'x':
+					r.stores[i].set(fails("put", fault.NoSpace))
+				case 'a':
+					p.Seen = cluster.Dead
+				case 's':
+					r.stores[i].set(hangs("put"))
+				case 'd':
+					p.Stored, p.Trouble = p.Capacity, "its block store has stopped"
+				}
+			}
+			x, err := r.WriteStrict(t.Context(), blocks(1, 1), blockstore.Note{}, c.w)
+			if c.copies == 0 && !errors.Is(err, fault.NoSpace) ||
+				c.copies > 0 && (err != nil || len(x[0].Location.Peers) != c.copies) {
+				t.Errorf("%s with %v: %v, %v; want %d copies", c.peers, c.w, x, err, c.copies)
+			}
+		})
+	}
+}
+
+// Bytes that a report already contains still count as in flight for a moment. That does not make the drive full.
+func TestBytesCountedTwiceRefuseNoWrite(t *testing.T) {
+	r := newRig(2, 1)
+	r.peers[1].Capacity = 20 * blockstore.Size
+	for range 2 {
+		x, err := r.WriteStrict(t.Context(), blocks(10, 1), blockstore.Note{}, placement.Layout{})
+		if err != nil || x[0].Degraded {
+			t.Fatal(x, err)
+		}
+		r.peers[1].Stored += 10 * blockstore.Size
+	}
+}
+
+func TestStrictWriteWaitsForCompaction(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(2, 1)
+		compacted := time.Now().Add(3 * time.Second)
+		r.stores[1].set(func(context.Context, string) error {
+			if time.Now().Before(compacted) {
+				return fault.NoSpace
+			}
+			return nil
+		})
+		x, err := r.WriteStrict(t.Context(), blocks(1, 1), blockstore.Note{}, placement.Layout{})
+		if err != nil || x[0].Degraded || r.stores[0].count("put") != 1 || r.forgetting() != 0 {
+			t.Error(x, err, r.stores[0].count("put"), r.forgetting())
+		}
+	})
+}

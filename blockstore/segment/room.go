@@ -1,0 +1,93 @@
+package segment
+
+import (
+	"math"
+
+	"dfs/cluster/fault"
+)
+
+// SetCapacity replaces Options.Capacity. With a larger capacity, new segments may be larger too. They never become
+// smaller, because the room that is kept for compaction must fit the old ones.
+func (s *Store) SetCapacity(bytes int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.o.Capacity = bytes
+	s.segmentBytes.Store(max(s.segmentBytes.Load(), segmentBytes(s.o.SegmentBytes, bytes)))
+}
+
+// segmentBytes returns the size of a segment; see Options.SegmentBytes.
+func segmentBytes(wanted, capacity int64) int64 {
+	if wanted == 0 {
+		wanted = min(max(capacity/1024, 64<<20), 1<<30)
+	}
+	if capacity > 0 {
+		return max(min(wanted, capacity/16), 1<<16)
+	}
+	return wanted
+}
+
+// Left returns how many bytes of the disk puts may still use. That is the free space minus Options.Reserve, and minus
+// one segment, which compaction needs to free any space. The result is negative if other programs have filled the disk
+// further.
+func (s *Store) Left() (int64, error) {
+	if s.o.Free == nil {
+		return math.MaxInt64, nil
+	}
+	free, err := s.o.Free()
+	return free - s.o.Reserve - s.segmentBytes.Load(), err
+}
+
+// Room returns how many more bytes of blocks the store takes in large extents. That includes the space which compaction
+// frees when it is needed. A put may be refused until then.
+func (s *Store) Room() (int64, error) {
+	room, err := s.Left()
+	if err != nil || room < -s.o.Reserve/2 { // there may be no room to compact
+		return 0, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	room = min(room, s.belowCapacityLocked(), math.MaxInt64/2)
+	// The last segment may be mostly alive by the time it ends. A large room has enough to spare for that.
+	ample := room > 32*s.segmentBytes.Load()
+	for _, seg := range s.segments {
+		if !seg.stuck && (seg != s.active || ample) && float64(seg.live) < mostAlive*float64(seg.size) {
+			room += seg.size - seg.live
+		}
+	}
+	return max(0, room-room/64), nil // checksums and the tags of encryption take 1.2 %
+}
+
+// belowCapacityLocked returns how many bytes puts may add without using the capacity that deletes and compaction depend
+// on.
+func (s *Store) belowCapacityLocked() int64 {
+	if s.o.Capacity == 0 {
+		return math.MaxInt64
+	}
+	return s.o.Capacity - 2*s.segmentBytes.Load() - s.diskBytes
+}
+
+// checkRoom returns fault.NoSpace if a put of need bytes exceeds the capacity, or would use space that is reserved on
+// the disk for other purposes. Compaction then hurries.
+func (s *Store) checkRoom(need int64) error {
+	if need == 0 {
+		return nil
+	}
+	left, err := s.Left()
+	if err != nil {
+		return fault.Wrap("segment put", err)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case need > s.belowCapacityLocked():
+		err = fault.New("segment put", fault.NoSpace, "%d of %d bytes are taken", s.diskBytes, s.o.Capacity)
+	case need > left:
+		err = fault.New("segment put", fault.NoSpace,
+			"what is free on the disk is kept for the log, and for making more room")
+	default:
+		return nil
+	}
+	s.starved.Store(true)
+	s.wakeLocked()
+	return err
+}

@@ -1,0 +1,196 @@
+package placement
+
+import (
+	"math/rand/v2"
+	"slices"
+	"strings"
+
+	"dfs/blockstore"
+	"dfs/cluster"
+)
+
+// Space is the size of the drive under one layout, in bytes of files.
+type Space struct {
+	Total, Free int64 // with parity: once all data is in stripes
+	// Writable is how much can be written now, at least. New data is replicated even if it is to become a stripe.
+	Writable int64
+}
+
+const (
+	// largestExtent is also the room that may stay unused on a peer, because an extent is not divided.
+	largestExtent = blockstore.MaxBlocks * blockstore.Size
+	// recordBytes is at least the disk space that an extent takes besides its blocks and their checksums.
+	recordBytes = 256
+)
+
+// NearlyFull begins the Trouble of a peer whose disk has little room left.
+const NearlyFull = "its disk is nearly full"
+
+// room returns how many more bytes p takes, according to its last report.
+func room(p *cluster.Peer) int64 { return p.Capacity - p.Reserve - p.Stored }
+
+// Lacks reports whether p has reported that it has no room for so many bytes. A peer whose disk has failed reports no
+// room either, but it is not full: it is like a peer that is away.
+func Lacks(p *cluster.Peer, bytes int64) bool {
+	return room(p) < bytes && (p.Trouble == "" || strings.HasPrefix(p.Trouble, NearlyFull))
+}
+
+// Full reports whether full peers alone prevent the replicas that w asks for, or the zones that it names. That is so if
+// the members could meet w better with empty disks, even if all absent members came back. isFull is called only for
+// peers that are present.
+func Full(v *cluster.View, w Layout, isFull func(*cluster.Peer) bool) bool {
+	members, full := 0, 0
+	stops := func(p *cluster.Peer) bool { return p.Seen != cluster.Dead && p.State == cluster.Alive && isFull(p) }
+	for i := range v.Peers {
+		if p := &v.Peers[i]; p.Counts() {
+			if members++; stops(p) {
+				full++
+			}
+		}
+	}
+	copies := min(Target(w, members), members)
+	if full == 0 || members-full < copies || w.Zones < 2 {
+		return members-full < copies
+	}
+	all, open := map[string]bool{}, map[string]bool{}
+	for i := range v.Peers {
+		if p := &v.Peers[i]; p.Counts() {
+			if all[p.Zone] = true; !stops(p) {
+				open[p.Zone] = true
+			}
+		}
+	}
+	return len(open) < min(int(w.Zones), copies, len(all))
+}
+
+// SpaceOf returns the space of the peers in v under the layout w. Peers that are away or leaving take nothing.
+func SpaceOf(v cluster.View, w Layout) Space { return spaceOf(v, w, largestExtent) }
+
+// spaceOf is SpaceOf for extents of at most grain bytes.
+func spaceOf(v cluster.View, w Layout, grain int64) Space {
+	var stored int64
+	members := 0
+	for i := range v.Peers {
+		if p := &v.Peers[i]; p.Counts() {
+			stored += p.Stored
+			members++
+		}
+	}
+	copies := Target(w, members)
+	var s Space
+	s.Writable = writable(v, w, copies, grain)
+	s.Writable -= s.Writable / (int64(w.Unit())*blockstore.Size + recordBytes) * recordBytes
+	s.Free = s.Writable
+	used := stored / int64(max(1, min(copies, members)))
+	if shards, rooms := int(w.Data)+int(w.Parity), roomsOf(&v, 0); w.Striped() && shards <= len(rooms) {
+		if free := int64(w.Data) * fitting(rooms, shards); free > s.Free {
+			used, s.Free = int64(w.Data)*stored/int64(shards), free
+		}
+	}
+	s.Total = used + s.Free
+	return s
+}
+
+// takes reports whether new extents go to p.
+func takes(p *cluster.Peer) bool {
+	return p.Available() && filter(p, 0, 1, nil) == "" && room(p) > p.InFlight
+}
+
+// roomsOf returns the room of each peer that takes new extents, without so many bytes, in ascending order.
+func roomsOf(v *cluster.View, without int64) (rooms []int64) {
+	for i := range v.Peers {
+		if p := &v.Peers[i]; takes(p) {
+			rooms = append(rooms, max(0, room(p)-p.InFlight-without))
+		}
+	}
+	slices.Sort(rooms)
+	return rooms
+}
+
+// writable returns how many bytes can be written with so many copies before a write finds the drive Full.
+func writable(v cluster.View, w Layout, copies int, grain int64) int64 {
+	rooms := roomsOf(&v, 0)
+	copies = min(copies, len(rooms))
+	if copies == 0 || Full(&v, w, func(p *cluster.Peer) bool { return Lacks(p, p.InFlight+1) }) {
+		return 0
+	}
+	certain := rooms[len(rooms)-copies] // so many peers have room for each of these bytes, whichever are chosen
+	if copies == len(rooms) {
+		return certain
+	}
+	rooms = roomsOf(&v, grain)
+	likely := fitting(rooms, copies)
+	if w.Policy == LowestLatency { // it may fill all other peers before it uses the largest ones
+		likely = min(likely, fitting(rooms[:len(rooms)-copies+1], 1)/int64(copies))
+	}
+	if grouped(&v) && (copies > 2 || w.Zones > 1 || w.Policy == LocalFirst) {
+		if likely = min(likely, forecast(v, w, copies, grain, likely)); w.Zones > 1 {
+			return likely
+		}
+	}
+	return max(certain, likely)
+}
+
+// fitting returns how many bytes fit into rooms if each byte needs copies in that many different rooms. A large enough
+// room takes one copy of everything, and the other copies must fit into the rest. rooms is in ascending order.
+func fitting(rooms []int64, copies int) int64 {
+	var sum int64
+	for _, r := range rooms {
+		sum += r
+	}
+	most := sum / int64(copies)
+	for k := 1; k < copies; k++ {
+		sum -= rooms[len(rooms)-k]
+		most = min(most, sum/int64(copies-k))
+	}
+	return most
+}
+
+// grouped reports whether some of the peers that take extents share a machine or a zone, but not all of them.
+func grouped(v *cluster.View) bool {
+	n, hosts, zones := 0, map[string]bool{}, map[string]bool{}
+	for i := range v.Peers {
+		if p := &v.Peers[i]; takes(p) {
+			if n, zones[p.Zone] = n+1, true; p.Host == "" {
+				hosts[string(p.ID[:])] = true
+			} else {
+				hosts[p.Host] = true
+			}
+		}
+	}
+	return 1 < len(hosts) && len(hosts) < n || 1 < len(zones) && len(zones) < n
+}
+
+// forecastSteps is the number of parts in which forecast places the data.
+const forecastSteps = 64
+
+// forecast fills the peers of v as the policy of w would, with at most so many bytes, and returns how many have fitted.
+// Keeping copies apart matters more to a policy than using all room, and no formula says how much that leaves unused.
+// Real writes draw other random numbers, so the result is lowered by an eighth.
+func forecast(v cluster.View, w Layout, copies int, grain, most int64) (placed int64) {
+	v.Peers = slices.Clone(v.Peers)
+	var avoid []cluster.PeerID
+	for i := range v.Peers {
+		p := &v.Peers[i]
+		if !takes(p) {
+			avoid = append(avoid, p.ID)
+		}
+		p.Stored, p.InFlight, p.Reserve = p.Stored+p.InFlight, 0, p.Reserve+grain
+	}
+	policy := New(Options{Name: w.PolicyName(), Zones: int(w.Zones)}, rand.New(rand.NewPCG(1, 1)))
+	for placed < most && !Full(&v, w, func(p *cluster.Peer) bool { return Lacks(p, blockstore.Size) }) {
+		picked, _, _ := policy.Pick(v, copies, 1, avoid)
+		if len(picked) < copies {
+			break
+		}
+		step := most/forecastSteps + 1
+		for _, id := range picked {
+			step = min(step, room(v.Find(id)))
+		}
+		for _, id := range picked {
+			v.Find(id).Stored += step
+		}
+		placed += step
+	}
+	return placed - placed/8
+}

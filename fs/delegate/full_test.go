@@ -1,0 +1,56 @@
+package delegate_test
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+
+	"dfs/blockstore"
+	"dfs/cluster/fault"
+	"dfs/cluster/placement"
+	"dfs/fs/extent"
+	"dfs/fs/fstest"
+	"dfs/fs/vfs"
+)
+
+// oneCopy is a drive that has room for only one copy.
+type oneCopy struct {
+	*fstest.Blocks
+	stored atomic.Int32
+}
+
+func (b *oneCopy) Write(
+	ctx context.Context, data []byte, note blockstore.Note, w placement.Layout, hard bool,
+) ([]extent.Extent, error) {
+	if w.Copies != 1 {
+		return nil, fault.NoSpace
+	}
+	b.stored.Add(1)
+	return b.Blocks.Write(ctx, data, note, w, hard)
+}
+
+// The drive fills up after a close has returned. These bytes are kept as one copy, and others are refused.
+func TestClosedFileIsKeptAsOneCopy(t *testing.T) {
+	r := newRig(t, t.TempDir())
+	r.begun(t)
+	b := &oneCopy{Blocks: r.blocks}
+	fs := vfs.New(r.m, b, r.m, options(r.m, r.log.Session(), r.j))
+	tree := below{fstest.Paths(fs), "own"}
+	write(t, tree, "closed", "kept")
+	if b.stored.Load() != 0 {
+		t.Fatal("the flush was not delayed")
+	}
+	fs.FlushAll(t.Context())
+	if got := text(t, r.other(), "closed"); got != "kept" {
+		t.Errorf("another mount reads %q", got)
+	}
+	f, err := tree.Open("large", fstest.Flags{Write: true, Create: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = f.WriteAt(make([]byte, 1<<20), 0)
+	if err = errors.Join(err, f.Close()); !errors.Is(err, fault.NoSpace) || b.stored.Load() != 1 {
+		t.Errorf("a file that does not fit: %v; %d writes with one copy", err, b.stored.Load())
+	}
+}

@@ -1,0 +1,106 @@
+package vfs
+
+import (
+	"context"
+	"errors"
+	"math"
+	"sync"
+	"sync/atomic"
+
+	"dfs/blockstore"
+	"dfs/cluster/fault"
+	"dfs/cluster/placement"
+	"dfs/fs/extent"
+	"dfs/fs/meta"
+	"dfs/fs/writeback"
+)
+
+// Space describes how full the drive is.
+type Space struct {
+	placement.Space
+	Inodes uint64
+}
+
+// Statfs returns the space of the drive under the layout of ino, and its number of inodes.
+func (f *FS) Statfs(_ context.Context, ino meta.Ino) (Space, error) {
+	s := Space{Space: f.o.Space(f.layoutOf(ino))}
+	if f.o.CutOff() != nil {
+		s.Free, s.Writable = 0, 0
+	}
+	err := f.newest(func(v meta.View) error {
+		u, err := v.Usage()
+		s.Inodes = u.Inodes
+		return err
+	})
+	if errors.Is(err, fault.Busy) {
+		err = nil // the sizes are known all the same
+	}
+	return s, err
+}
+
+// layoutOf returns the layout of an inode, or the default if the inode cannot be read.
+func (f *FS) layoutOf(ino meta.Ino) (w placement.Layout) {
+	_ = f.newest(func(v meta.View) error {
+		st, err := v.Stat(ino)
+		w = st.Layout
+		return err
+	})
+	return w
+}
+
+// shortage remembers the layouts under which the drive is nearly full. checkSpace renews it.
+type shortage struct {
+	some    atomic.Bool // some peer is nearly full; otherwise no layout is
+	layouts sync.Map    // placement.Layout to bool
+}
+
+// checkSpace looks whether some peer is nearly full.
+func (f *FS) checkSpace() {
+	f.shortage.layouts.Clear()
+	f.shortage.some.Store(f.short(placement.Layout{Copies: math.MaxUint8}))
+}
+
+func (f *FS) short(w placement.Layout) bool { return f.o.Space(w).Writable < 4*f.o.DirtyBytes }
+
+// nearlyFull reports whether the drive is nearly full under the layout of ino. A close then flushes at once, so that it
+// can report ENOSPC.
+func (f *FS) nearlyFull(ino meta.Ino) bool {
+	if !f.shortage.some.Load() {
+		return false
+	}
+	w := f.layoutOf(ino)
+	short, known := f.shortage.layouts.Load(w)
+	if !known {
+		short = f.short(w)
+		f.shortage.layouts.Store(w, short)
+	}
+	return short.(bool)
+}
+
+// write stores one payload of a. If the drive is too full for the layout, and a close has already reported success for
+// the bytes, it stores as many copies as fit; fs/repair adds the others later. Programs that have the file open for
+// writing still get the error.
+func (f *FS) write(
+	ctx context.Context, n *node, a writeback.Place, data []byte, note blockstore.Note,
+) ([]extent.Extent, error) {
+	w := a.Layout
+	stored, full := f.blocks.Write(ctx, data, note, w, a.Hard)
+	err := full
+	for a.Promised && errors.Is(err, fault.NoSpace) && w.Replicas() != 1 {
+		if w.Zones > 1 {
+			w.Zones = 0
+		} else {
+			w = w.As(placement.Redundancy{Copies: max(w.Replicas(), 2) - 1})
+		}
+		stored, err = f.blocks.Write(ctx, data, note, w, a.Hard)
+	}
+	if full != nil && err == nil {
+		f.o.Log.Warn("the drive is full; a closed file has fewer copies than its layout asks for", "ino", n.ino)
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		if n.writers > 0 {
+			n.file.ReportError(full)
+		}
+	}
+	return stored, err
+}
