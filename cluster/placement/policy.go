@@ -48,8 +48,8 @@ type policy struct {
 var _ Policy = (*policy)(nil)
 
 // Pick filters the peers and then fills the n places one by one. For each place it considers only the best class of
-// the peers left: alive before suspect, then the least Crowding, then no relay in between. From that class it
-// compares Candidates random members by score.
+// the peers left: alive before suspect, then the least Crowding, then no relay in between, then a peer so large
+// that it needs a replica of everything (largeRoom). From that class it compares Candidates random members by score.
 // Hosts and zones are preferences, so peers that all share one host still get replicas; the filters always hold.
 func (p *policy) Pick(v cluster.View, n int, blocks uint32, avoid []cluster.PeerID) ([]cluster.PeerID, Why, error) {
 	score := p.scorer(&v)
@@ -68,11 +68,12 @@ func (p *policy) Pick(v cluster.View, n int, blocks uint32, avoid []cluster.Peer
 			len(v.Peers), int64(blocks)*blockstore.Size)
 	}
 	used, apart := p.holders(&v), p.spread(v)
+	large := p.largeRoom(&v, left, n, blocks)
 	var picked []cluster.PeerID
 	for len(picked) < n && len(left) > 0 {
 		chosen := p.local(&v, left, used)
 		if chosen < 0 {
-			chosen = p.draw(best(&v, left, used, apart), why)
+			chosen = p.draw(preferLarge(&v, best(&v, left, used, apart), large), why)
 		}
 		why[chosen].Chosen = true
 		picked = append(picked, v.Peers[chosen].ID)

@@ -177,7 +177,7 @@ func forecast(v cluster.View, w Layout, copies int, grain, most int64) (placed i
 		}
 		p.Stored, p.InFlight, p.Reserve = p.Stored+p.InFlight, 0, p.Reserve+grain
 	}
-	policy := New(Options{Name: w.PolicyName(), Zones: int(w.Zones)}, rand.New(rand.NewPCG(1, 1)))
+	policy := New(Options{Name: w.PolicyName(), Goal: w.Goal()}, rand.New(rand.NewPCG(1, 1)))
 	for placed < most && !Full(&v, w, func(p *cluster.Peer) bool { return Lacks(p, blockstore.Size) }) {
 		picked, _, _ := policy.Pick(v, copies, 1, avoid)
 		if len(picked) < copies {

@@ -1,0 +1,38 @@
+package placement
+
+import (
+	"slices"
+
+	"dfs/blockstore"
+	"dfs/cluster"
+)
+
+// largeRoom returns the room from which a peer must get one of the n replicas of a new extent, or 0 if no peer must.
+// Such a peer has more room than the others can match. So each extent without a replica on it would shrink the drive by
+// more than its own size. left has the indexes of the eligible peers.
+func (p *policy) largeRoom(v *cluster.View, left []int, n int, blocks uint32) int64 {
+	bytes := int64(blocks) * blockstore.Size
+	var sum, most int64
+	for _, i := range left {
+		r := room(&v.Peers[i]) - v.Peers[i].InFlight
+		sum, most = sum+r, max(most, r)
+	}
+	if p.Name == LowestLatency || n < 2 || n >= len(left) || most+bytes <= sum/int64(n) {
+		return 0
+	}
+	rooms := make([]int64, len(left))
+	for k, i := range left {
+		rooms[k] = room(&v.Peers[i]) - v.Peers[i].InFlight
+	}
+	slices.Sort(rooms)
+	return max(1, rooms[len(rooms)-n], min(most, fitting(rooms, n)-bytes+1))
+}
+
+// preferLarge returns the peers of class that have at least the given room, or class itself if there are none.
+func preferLarge(v *cluster.View, class []int, least int64) []int {
+	small := func(i int) bool { return room(&v.Peers[i])-v.Peers[i].InFlight < least }
+	if least == 0 || !slices.ContainsFunc(class, func(i int) bool { return !small(i) }) {
+		return class
+	}
+	return slices.DeleteFunc(class, small)
+}

@@ -1,0 +1,60 @@
+package placement
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/cluster"
+)
+
+// The policy fills random clusters with the largest extents. Everything that df has promised fits.
+func TestPromisedSpaceCanBeWritten(t *testing.T) {
+	var promisedAll, writtenAll int64
+	for seed := range uint64(500) {
+		r := rng(seed)
+		peers := make([]cluster.Peer, 2+r.IntN(7))
+		zones, hosts := 1+r.IntN(4), r.IntN(2)*(1+r.IntN(4))
+		for i := range peers {
+			p := healthy(i + 1)
+			p.Capacity, p.Latency = 1<<20+r.Int64N(20<<20<<r.IntN(6)), time.Duration(1+r.IntN(8))*time.Millisecond
+			p.Stored, p.Zone = r.Int64N(p.Capacity)*r.Int64N(2), fmt.Sprint(r.IntN(zones))
+			if hosts > 0 {
+				p.Host = fmt.Sprint(p.Zone, r.IntN(hosts))
+			}
+			peers[i] = p
+		}
+		v := view(peers...)
+		w := Layout{Copies: uint8(1 + r.IntN(4)), Policy: Names[r.IntN(len(Names))], Zones: uint8(r.IntN(4))}
+		if seed%5 == 0 {
+			w = w.As(Redundancy{Data: 2, Parity: uint8(1 + r.IntN(2))})
+		}
+		promised, written := SpaceOf(v, w).Writable/blockstore.Size*blockstore.Size, int64(0)
+		policy := New(Options{Name: w.Policy, Goal: w.Goal()}, r)
+		for {
+			bytes := int64(largestExtent)
+			if written < promised {
+				bytes = min(bytes, promised-written)
+			}
+			if Full(&v, w, func(p *cluster.Peer) bool { return Lacks(p, bytes) }) {
+				break
+			}
+			picked, _, err := policy.Pick(v, int(w.Replicas()), uint32(bytes/blockstore.Size), nil)
+			if err != nil || len(picked) < min(int(w.Replicas()), len(peers)) {
+				t.Fatalf("seed %d: the drive is not full, but %d peers take a copy: %v", seed, len(picked), err)
+			}
+			for _, id := range picked {
+				v.Find(id).Stored += bytes
+			}
+			written += bytes
+		}
+		if written < promised {
+			t.Errorf("seed %d, %v: %d bytes were promised, and %d fitted", seed, w, promised, written)
+		}
+		promisedAll, writtenAll = promisedAll+promised, writtenAll+written
+	}
+	if promisedAll < writtenAll*3/4 {
+		t.Errorf("only %d of %d bytes were promised", promisedAll, writtenAll)
+	}
+}
