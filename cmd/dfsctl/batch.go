@@ -49,7 +49,7 @@ begins with / is a path on the drive.`,
 		if err != nil {
 			return err
 		}
-		return planeDo(x, c, "task/batch", b, func(w io.Writer, d control.Submitted) {
+		return planeDo(c, "task/batch", b, func(w io.Writer, d control.Submitted) {
 			for _, id := range d.IDs {
 				fmt.Fprintln(w, id)
 			}

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"io/fs"
 	"os"
@@ -63,8 +62,7 @@ func (s peerCandidates) list() string {
 }
 
 // choose sets --data if the user has named no peer. If several peers fit, choose does not fail, because a path argument
-// may still select a peer. It stores the error in the context, and chosen returns the error to commands that need a
-// peer.
+// may still select a peer. cli.Chosen returns the error to commands that need a peer.
 func (x *ctl) choose(c *cobra.Command) error {
 	said := c.Flags().Lookup("data")
 	if said == nil || said.Changed || os.Getenv("DFS_DATA") != "" {
@@ -90,7 +88,7 @@ func (x *ctl) choose(c *cobra.Command) error {
 		if len(s.daemons) > 0 {
 			err = cli.Hint(err, "%s --data %s, or the same command from within a mount", c.CommandPath(), s.daemons[0])
 		}
-		c.SetContext(context.WithValue(c.Context(), choiceError{}, err))
+		cli.FailChoice(c, err)
 		return nil
 	}
 	if data == home {
@@ -100,22 +98,9 @@ func (x *ctl) choose(c *cobra.Command) error {
 	return said.Value.Set(data)
 }
 
-// choiceError is the context key under which choose stores its error.
-type choiceError struct{}
-
-// chosen returns the data directory of the peer that the user or choose has selected.
-func chosen(c *cobra.Command) (string, error) {
-	if ctx := c.Context(); ctx != nil {
-		if err, ok := ctx.Value(choiceError{}).(error); ok {
-			return "", err
-		}
-	}
-	return cli.ResolveData(c.Flags(), os.LookupEnv)
-}
-
 // client returns the client for the selected peer.
 func (x *ctl) client(c *cobra.Command) (*admin.Client, error) {
-	data, err := chosen(c)
+	data, err := cli.Chosen(c)
 	if err != nil {
 		return nil, err
 	}
@@ -134,7 +119,7 @@ func (x *ctl) forPath(c *cobra.Command, path string) (*admin.Client, string, err
 	if err != nil {
 		return nil, "", fault.Because("path", fault.Invalid, err)
 	}
-	for _, p := range []string{resolved(abs), abs} {
+	for _, p := range []string{cli.Resolved(abs), abs} {
 		if m, inside, ok := cli.Containing(mounts, p); ok {
 			x.mounted = true
 			return admin.NewClient(m.Data).Through(x.through), inside, nil
@@ -158,13 +143,4 @@ func (x *ctl) forPath(c *cobra.Command, path string) (*admin.Client, string, err
 func noDaemon(client *admin.Client) bool {
 	_, err := os.Stat(filepath.Join(client.Data(), admin.SocketName))
 	return errors.Is(err, fs.ErrNotExist)
-}
-
-// resolved follows symbolic links in the directory of path, but not in its last element.
-func resolved(path string) string {
-	dir, err := filepath.EvalSymlinks(filepath.Dir(path))
-	if err != nil {
-		return path
-	}
-	return filepath.Join(dir, filepath.Base(path))
 }

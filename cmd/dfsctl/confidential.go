@@ -17,7 +17,7 @@ func (x *ctl) confidentialNote(program string, ask *control.TaskAsk) string {
 	var parts []string
 	if mounts, err := x.mounts(); err == nil && len(ask.Program) > 0 {
 		if abs, err := filepath.Abs(program); err == nil {
-			if _, _, ok := cli.Containing(mounts, resolved(abs)); ok {
+			if _, _, ok := cli.Containing(mounts, cli.Resolved(abs)); ok {
 				parts = append(parts, "its program")
 			}
 		}

@@ -9,7 +9,7 @@ import (
 
 // explain runs task why, where or peer info, depending on its argument.
 func (x *ctl) explain() *cobra.Command {
-	task, where, peer := x.taskWhy(), x.where(), x.peerInfo()
+	task, where, peer := taskWhy(), x.where(), x.peerInfo()
 	c := &cobra.Command{
 		Use:   "explain PATH|TASK|PEER",
 		Short: "explain where a task runs or why it waits, where a file is stored, or the state of a peer",

@@ -59,7 +59,7 @@ const (
 	nameMax  = 20 // characters of a task's name below a drawing
 )
 
-func (x *ctl) schedGantt() *cobra.Command {
+func schedGantt() *cobra.Command {
 	c := &cobra.Command{Use: "gantt", Short: "draw which tasks ran when on each peer", Args: cobra.NoArgs,
 		Long: `gantt draws the newest tasks over time, a row for each task that a peer ran at the same time. Of many
 tasks it draws how many ran on each peer. The drawing is as wide as the terminal.`}
@@ -76,10 +76,12 @@ tasks it draws how many ran on each peer. The drawing is as wide as the terminal
 			return err
 		}
 		all := lanes(ts)
-		s := &solution{doc: ganttDoc{1, all}, text: func(w io.Writer) {
-			writeGantt(w, all, columnsOf(c))
-		}, picture: func() *draw.Picture { return drawLanes(all) }}
-		return x.showSolution(c, s, *svg, false)
+		if *svg != "" {
+			if err := WritePicture(c, *svg, drawLanes(all)); err != nil {
+				return err
+			}
+		}
+		return cli.Answer(c, ganttDoc{1, all}, func(w io.Writer) { writeGantt(w, all, columnsOf(c)) })
 	}
 	return c
 }

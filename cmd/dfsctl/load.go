@@ -81,5 +81,5 @@ func columnsOf(c *cobra.Command) int {
 	if width <= 0 {
 		width, _ = strconv.Atoi(os.Getenv("COLUMNS"))
 	}
-	return min(max(cmp.Or(width, chartWidth+2), 40), 400)
+	return min(max(cmp.Or(width, 80), 40), 400)
 }

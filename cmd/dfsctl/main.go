@@ -7,12 +7,10 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"io"
 	"os"
 	"os/signal"
 	"path/filepath"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -61,21 +59,15 @@ Exit codes: 0 ok, 1 failed, 2 usage, 3 not found, 4 refused, 5 timed out, 6 degr
 	cli.Section(c, "Cluster", x.status(), x.wait(), x.events(), x.explain(), x.peer(), x.token(),
 		x.session(), x.repair(),
 		x.rebalance(), x.scrub(), x.cluster(), x.dashboard(), x.top(), x.bundle())
-	cli.Section(c, "Programs", x.run(), x.task(), x.sched(), x.quota(), x.planeResume())
-	cli.Section(c, "Shared objects", x.kv(), x.queue(), x.sem(), x.bank(), x.deadlock())
-	cli.Section(c, "Models of operating systems", x.proc(), x.mem(), x.sim(), x.lab())
+	cli.Section(c, "Programs", x.run(), x.task(), schedCommand(), quotaCommand(), planeCommand())
+	cli.Section(c, "Shared objects", x.kv(), queueCommand(), semCommand(), bankCommand(), deadlockCommand())
+	cli.Section(c, "Models of operating systems", procCommand(), memCommand(), simCommand(), x.lab())
 	return cli.Group(c)
 }
 
 // answer prints doc as JSON with --json, and otherwise the output of text.
 func (x *ctl) answer(c *cobra.Command, doc any, text func(w io.Writer)) error {
-	out := c.OutOrStdout()
-	if x.json {
-		return json.NewEncoder(out).Encode(doc)
-	}
-	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
-	text(w)
-	return w.Flush()
+	return cli.Answer(c, doc, text)
 }
 
 // notRunning adds the command that starts the peer to errors of a peer that does not run.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"strings"
@@ -14,12 +15,12 @@ import (
 )
 
 // planeDo sends a request to the sidecar and prints the answer: as JSON with --json, otherwise by calling text.
-func planeDo[D any](x *ctl, c *cobra.Command, verb string, ask any, text func(w io.Writer, doc D)) error {
+func planeDo[D any](c *cobra.Command, verb string, ask any, text func(w io.Writer, doc D)) error {
 	doc, err := planeAsk[D](c, verb, ask)
 	if err != nil {
 		return err
 	}
-	return x.answer(c, doc, func(w io.Writer) { text(w, doc) })
+	return cli.Answer(c, doc, func(w io.Writer) { text(w, doc) })
 }
 
 // planeAsk sends a request to the sidecar of the selected peer. verb names the request, such as "task/submit".
@@ -33,7 +34,7 @@ func planeAsk[D any](c *cobra.Command, verb string, ask any) (doc D, err error) 
 }
 
 func planeClient(c *cobra.Command) (*control.Client, error) {
-	data, err := chosen(c)
+	data, err := cli.Chosen(c)
 	if err != nil {
 		return nil, err
 	}
@@ -99,6 +100,9 @@ func raw(w io.Writer, b []byte) {
 	}
 }
 
+// orDash returns "-" for an empty cell of a table.
+func orDash(s string) string { return cmp.Or(s, "-") }
+
 // amounts reads NAME=N arguments. Sizes may be written like 4G.
 func amounts(args []string) (map[string]int64, error) {
 	m := map[string]int64{}
@@ -114,11 +118,11 @@ func amounts(args []string) (map[string]int64, error) {
 	return m, nil
 }
 
-func (x *ctl) planeResume() *cobra.Command {
+func planeCommand() *cobra.Command {
 	c := &cobra.Command{Use: "resume", Short: "let the control plane continue after a bug has stopped it",
 		Args: cobra.NoArgs}
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		return planeDo(x, c, "plane/resume", struct{}{}, func(w io.Writer, _ control.Done) {
+		return planeDo(c, "plane/resume", struct{}{}, func(w io.Writer, _ control.Done) {
 			fmt.Fprintln(w, "the control plane continues")
 		})
 	}

@@ -15,7 +15,7 @@ import (
 	"dfs/sched/control"
 )
 
-func (x *ctl) bank() *cobra.Command {
+func bankCommand() *cobra.Command {
 	return cli.Group(&cobra.Command{
 		Use:   "bank",
 		Short: "share resources by the banker's algorithm",
@@ -23,7 +23,7 @@ func (x *ctl) bank() *cobra.Command {
 resource (cpu, memory, or any name). A process registers the most that it will ever hold, its
 claim, and then requests units as it needs them. A request waits while others hold the units. It
 is refused if it could lead to a deadlock.`,
-	}, x.bankState(), x.bankResource(), x.bankRegister(), x.bankRequest(), x.bankRelease(), x.bankSafe())
+	}, bankState(), bankResource(), bankRegister(), bankRequest(), bankRelease(), bankSafe())
 }
 
 var completeBanker = planeNames("bank/state", func(d control.BankState) (names []string) {
@@ -44,10 +44,10 @@ func noBank(err error) error {
 	return err
 }
 
-func (x *ctl) bankState() *cobra.Command {
+func bankState() *cobra.Command {
 	c := &cobra.Command{Use: "state", Short: "resources, claims and waiting requests", Args: cobra.NoArgs}
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		return planeDo(x, c, "bank/state", control.BankAsk{}, bankText)
+		return planeDo(c, "bank/state", control.BankAsk{}, bankText)
 	}
 	return c
 }
@@ -86,10 +86,10 @@ func amountsText(m map[string]int64) string {
 			parts = append(parts, fmt.Sprintf("%s=%d", name, m[name]))
 		}
 	}
-	return dash(strings.Join(parts, " "))
+	return orDash(strings.Join(parts, " "))
 }
 
-func (x *ctl) bankResource() *cobra.Command {
+func bankResource() *cobra.Command {
 	c := &cobra.Command{Use: "resource NAME=TOTAL...", Short: "set the total of a resource",
 		Example: "  dfsctl bank resource cpu=8 memory=16G", Args: cobra.MinimumNArgs(1)}
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -101,12 +101,12 @@ func (x *ctl) bankResource() *cobra.Command {
 		if err != nil {
 			return noBank(err)
 		}
-		return x.answer(c, doc, func(w io.Writer) { bankText(w, doc) })
+		return cli.Answer(c, doc, func(w io.Writer) { bankText(w, doc) })
 	}
 	return c
 }
 
-func (x *ctl) bankRegister() *cobra.Command {
+func bankRegister() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "register PROCESS NAME=MOST...",
 		Short: "add a process, with the most that it will ever hold",
@@ -133,12 +133,12 @@ everything the process holds is given back, with "bank release PROCESS --all"; w
 		if err != nil {
 			return noBank(err)
 		}
-		return x.answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "registered %s\n", args[0]) })
+		return cli.Answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "registered %s\n", args[0]) })
 	}
 	return c
 }
 
-func (x *ctl) bankRequest() *cobra.Command {
+func bankRequest() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "request PROCESS NAME=N...",
 		Short: "request units, and wait until they are available; exit code 4 if it would be unsafe",
@@ -160,12 +160,12 @@ func (x *ctl) bankRequest() *cobra.Command {
 		if err != nil {
 			return noBank(err)
 		}
-		return x.answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "granted %s to %s\n", amountsText(m), args[0]) })
+		return cli.Answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "granted %s to %s\n", amountsText(m), args[0]) })
 	}
 	return c
 }
 
-func (x *ctl) bankRelease() *cobra.Command {
+func bankRelease() *cobra.Command {
 	c := &cobra.Command{Use: "release PROCESS NAME=N... | PROCESS --all", Short: "give units back",
 		Args: cobra.MinimumNArgs(1), ValidArgsFunction: completeBanker}
 	all := c.Flags().Bool("all", false, "give everything back, and end the registration")
@@ -182,7 +182,7 @@ func (x *ctl) bankRelease() *cobra.Command {
 		if err != nil {
 			return noBank(err)
 		}
-		return x.answer(c, doc, func(w io.Writer) {
+		return cli.Answer(c, doc, func(w io.Writer) {
 			fmt.Fprint(w, "released")
 			if len(doc.Granted) > 0 {
 				fmt.Fprintf(w, "; granted to %s what was waited for", strings.Join(doc.Granted, ", "))
@@ -193,7 +193,7 @@ func (x *ctl) bankRelease() *cobra.Command {
 	return c
 }
 
-func (x *ctl) bankSafe() *cobra.Command {
+func bankSafe() *cobra.Command {
 	c := &cobra.Command{Use: "safe", Short: "an order in which all can finish; exit code 7 if there is none",
 		Args: cobra.NoArgs}
 	c.RunE = func(c *cobra.Command, _ []string) error {
@@ -206,9 +206,9 @@ func (x *ctl) bankSafe() *cobra.Command {
 			Safe         bool     `json:"safe"`
 			SafeSequence []string `json:"safe_sequence"`
 		}{control.Schema, doc.Safe, doc.SafeSequence}
-		err = x.answer(c, out, func(w io.Writer) {
+		err = cli.Answer(c, out, func(w io.Writer) {
 			if doc.Safe {
-				fmt.Fprintf(w, "safe: %s\n", dash(strings.Join(doc.SafeSequence, ", ")))
+				fmt.Fprintf(w, "safe: %s\n", orDash(strings.Join(doc.SafeSequence, ", ")))
 			} else {
 				fmt.Fprintln(w, "not safe")
 			}

@@ -11,7 +11,7 @@ import (
 	"dfs/sched/control"
 )
 
-func (x *ctl) deadlock() *cobra.Command {
+func deadlockCommand() *cobra.Command {
 	check := &cobra.Command{Use: "check",
 		Short: "find deadlocked processes, and which of them to end; exit code 7 if there are any", Args: cobra.NoArgs}
 	check.RunE = func(c *cobra.Command, _ []string) error {
@@ -19,7 +19,7 @@ func (x *ctl) deadlock() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		err = x.answer(c, doc, func(w io.Writer) {
+		err = cli.Answer(c, doc, func(w io.Writer) {
 			if len(doc.Deadlocked) == 0 {
 				fmt.Fprintln(w, "nobody is deadlocked")
 				return
@@ -45,11 +45,11 @@ func (x *ctl) deadlock() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if *dot && !x.json {
+		if *dot && !cli.JSON(c) {
 			_, err := io.WriteString(c.OutOrStdout(), doc.DOT)
 			return err
 		}
-		return x.answer(c, doc, func(w io.Writer) {
+		return cli.Answer(c, doc, func(w io.Writer) {
 			fmt.Fprintf(w, "%d wait\n", len(doc.Edges))
 			for _, e := range doc.Edges {
 				fmt.Fprintf(w, "%s\twaits for\t%s\tover %s\n", e.From, e.To, e.Over)

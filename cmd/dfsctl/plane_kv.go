@@ -29,7 +29,7 @@ Clients of the JSON protocol read a value as JSON if it is valid JSON, and other
 
 With --peer NAME the commands use the memory of that peer instead. No other peer has a copy, and
 it is lost when the daemon of that peer ends.`,
-	}, x.kvGet(), x.kvSet(), x.kvCas(), x.kvDelete(), x.kvList(), x.kvWatch(), x.kvTxn())
+	}, x.kvGet(), x.kvSet(), x.kvCas(), x.kvDelete(), x.kvList(), kvWatch(), x.kvTxn())
 }
 
 // peerFlag adds --peer.
@@ -58,18 +58,18 @@ func (x *ctl) kvGet() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return x.answerWithAge(c, doc, *stale, func(w io.Writer) { raw(w, doc.Entries[0].Raw()) })
+		return answerWithAge(c, doc, *stale, func(w io.Writer) { raw(w, doc.Entries[0].Raw()) })
 	}
 	return c
 }
 
 // answerWithAge prints doc. If the answer may be old, its age goes to standard error.
-func (x *ctl) answerWithAge(c *cobra.Command, doc control.Entries, stale bool, text func(io.Writer)) error {
-	if stale && !x.json {
+func answerWithAge(c *cobra.Command, doc control.Entries, stale bool, text func(io.Writer)) error {
+	if stale && !cli.JSON(c) {
 		fmt.Fprintf(c.ErrOrStderr(), "as of %s ago at most\n", time.Duration(doc.AgeNS).Round(time.Millisecond))
 	}
-	if x.json {
-		return x.answer(c, doc, nil)
+	if cli.JSON(c) {
+		return cli.Answer(c, doc, nil)
 	}
 	text(c.OutOrStdout()) // without a table writer, which would change the tabs of values
 	return nil
@@ -140,7 +140,7 @@ func (x *ctl) kvSet() *cobra.Command {
 			return err
 		}
 		t.Then = []control.KVStep{{Do: "set", Key: args[0], Value: v}}
-		return x.commit(c, t, func(w io.Writer, d control.Committed) {
+		return commitTxn(c, t, func(w io.Writer, d control.Committed) {
 			fmt.Fprintf(w, "set at revision %d%s\n", d.Revision, leased(d))
 		})
 	}
@@ -154,15 +154,15 @@ func leased(d control.Committed) string {
 	return fmt.Sprintf(", lease %d", d.Lease)
 }
 
-// commit carries out a transaction. If its conditions do not hold, it returns an error.
-func (x *ctl) commit(c *cobra.Command, t control.KVTxn, text func(io.Writer, control.Committed)) error {
+// commitTxn carries out a transaction. If its conditions do not hold, it returns an error.
+func commitTxn(c *cobra.Command, t control.KVTxn, text func(io.Writer, control.Committed)) error {
 	doc, err := planeAsk[control.Committed](c, "kv/txn", t)
 	if err != nil {
 		return err
 	}
 	if !doc.Succeeded {
-		if x.json {
-			if err := x.answer(c, doc, nil); err != nil {
+		if cli.JSON(c) {
+			if err := cli.Answer(c, doc, nil); err != nil {
 				return err
 			}
 		}
@@ -175,7 +175,7 @@ func (x *ctl) commit(c *cobra.Command, t control.KVTxn, text func(io.Writer, con
 			"the value is not the expected one, and nothing was changed"),
 			"dfsctl kv get %s", t.Then[0].Key)
 	}
-	return x.answer(c, doc, func(w io.Writer) { text(w, doc) })
+	return cli.Answer(c, doc, func(w io.Writer) { text(w, doc) })
 }
 
 func (x *ctl) kvCas() *cobra.Command {
@@ -205,7 +205,7 @@ func (x *ctl) kvCas() *cobra.Command {
 		}
 		t.If = []control.KVIf{cond}
 		t.Then = []control.KVStep{{Do: "set", Key: args[0], Value: []byte(args[len(args)-1])}}
-		return x.commit(c, t, func(w io.Writer, d control.Committed) {
+		return commitTxn(c, t, func(w io.Writer, d control.Committed) {
 			fmt.Fprintf(w, "set at revision %d%s\n", d.Revision, leased(d))
 		})
 	}
@@ -225,7 +225,7 @@ func (x *ctl) kvDelete() *cobra.Command {
 		if doc.Found[0] == nil {
 			return cli.Hint(fault.New("kv delete", fault.NotExist, "%s", args[0]), "dfsctl kv list")
 		}
-		return x.answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "deleted at revision %d\n", doc.Revision) })
+		return cli.Answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "deleted at revision %d\n", doc.Revision) })
 	}
 	return c
 }
@@ -247,10 +247,10 @@ func (x *ctl) kvList() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if *stale && !x.json {
+		if *stale && !cli.JSON(c) {
 			fmt.Fprintf(c.ErrOrStderr(), "as of %s ago at most\n", time.Duration(doc.AgeNS).Round(time.Millisecond))
 		}
-		return x.answer(c, doc, func(w io.Writer) {
+		return cli.Answer(c, doc, func(w io.Writer) {
 			if !*keys {
 				fmt.Fprintln(w, "KEY\tVERSION\tREVISION\tLEASE\tVALUE")
 			}

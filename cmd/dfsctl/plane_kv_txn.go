@@ -45,17 +45,17 @@ The steps are atomic: nobody sees only some of them.
 		if len(t.Then)+len(t.Else) == 0 {
 			return fault.New("kv txn", fault.Invalid, "a transaction needs at least one step: --then STEP")
 		}
-		return x.transact(c, t)
+		return transact(c, t)
 	}
 	return c
 }
 
-func (x *ctl) transact(c *cobra.Command, t control.KVTxn) error {
+func transact(c *cobra.Command, t control.KVTxn) error {
 	doc, err := planeAsk[control.Committed](c, "kv/txn", t)
 	if err != nil {
 		return err
 	}
-	err = x.answer(c, doc, func(w io.Writer) {
+	err = cli.Answer(c, doc, func(w io.Writer) {
 		steps := t.Then
 		fmt.Fprintf(w, "the conditions hold; revision %d\n", doc.Revision)
 		if !doc.Succeeded {

@@ -13,7 +13,7 @@ import (
 	"dfs/sched/control"
 )
 
-func (x *ctl) kvWatch() *cobra.Command {
+func kvWatch() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "watch [PREFIX]",
 		Short: "print changes as they come; Ctrl-C ends it",
@@ -34,12 +34,12 @@ code 7 if the history does not go back that far.`,
 		if err != nil {
 			return err
 		}
-		return x.follow(c, ask, *count, d)
+		return followKeys(c, ask, *count, d)
 	}
 	return c
 }
 
-func (x *ctl) follow(c *cobra.Command, ask control.KVAsk, count int, timeout time.Duration) error {
+func followKeys(c *cobra.Command, ask control.KVAsk, count int, timeout time.Duration) error {
 	if timeout > 0 {
 		ask.Timeout = min(ask.Timeout, timeout)
 	}
@@ -55,7 +55,7 @@ func (x *ctl) follow(c *cobra.Command, ask control.KVAsk, count int, timeout tim
 		ask.From = doc.Next
 		for _, e := range doc.Entries {
 			last = time.Now()
-			x.printChange(c.OutOrStdout(), e)
+			printChange(c, c.OutOrStdout(), e)
 			if seen++; seen == count {
 				return nil
 			}
@@ -66,8 +66,8 @@ func (x *ctl) follow(c *cobra.Command, ask control.KVAsk, count int, timeout tim
 	}
 }
 
-func (x *ctl) printChange(w io.Writer, e control.Entry) {
-	if x.json {
+func printChange(c *cobra.Command, w io.Writer, e control.Entry) {
+	if cli.JSON(c) {
 		json.NewEncoder(w).Encode(struct {
 			Schema int `json:"schema"`
 			control.Entry

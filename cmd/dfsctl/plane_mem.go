@@ -16,15 +16,15 @@ import (
 
 const memWidth = 72 // columns of a drawing
 
-func (x *ctl) mem() *cobra.Command {
+func memCommand() *cobra.Command {
 	return cli.Group(&cobra.Command{
 		Use:   "mem",
 		Short: "simulated memories that several clients allocate from",
 		Long: `mem simulates memories, to learn how allocators work. A memory is a range of addresses without
 bytes. All peers share it and allocate from it by first, best, worst or next fit, buddy or tlsf.
 "dfsctl sim mem" does the same for a trace, without a cluster.`,
-	}, x.memCreate(), x.memAllocate(), x.memFree(), x.memShow(), x.memStats(), x.memCompact(), x.memList(),
-		x.memDelete())
+	}, memCreate(), memAllocate(), memFree(), memShow(), memStats(), memCompact(), memList(),
+		memDelete())
 }
 
 var completeMem = planeNames("mem/list", func(d control.Arenas) (names []string) {
@@ -45,7 +45,7 @@ func noMem(err error) error {
 	return err
 }
 
-func (x *ctl) memCreate() *cobra.Command {
+func memCreate() *cobra.Command {
 	c := &cobra.Command{Use: "create NAME SIZE", Short: "make a memory of SIZE units", Args: cobra.ExactArgs(2)}
 	fit := c.Flags().String("fit", "first", "first, best, worst, next, buddy or tlsf")
 	c.RegisterFlagCompletionFunc("fit", func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
@@ -64,14 +64,14 @@ func (x *ctl) memCreate() *cobra.Command {
 		if err != nil {
 			return noMem(err)
 		}
-		return x.answer(c, doc, func(w io.Writer) {
+		return cli.Answer(c, doc, func(w io.Writer) {
 			fmt.Fprintf(w, "created %s of %d units, %s\n", args[0], size, *fit)
 		})
 	}
 	return c
 }
 
-func (x *ctl) memAllocate() *cobra.Command {
+func memAllocate() *cobra.Command {
 	c := &cobra.Command{Use: "allocate NAME BLOCK SIZE",
 		Short: "allocate SIZE units as BLOCK; exit code 4 if no hole is large enough",
 		Args:  cobra.ExactArgs(3), ValidArgsFunction: completeMem}
@@ -85,12 +85,12 @@ func (x *ctl) memAllocate() *cobra.Command {
 		if err != nil {
 			return noMem(err)
 		}
-		return x.answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "%s is at %d\n", args[1], doc.Address) })
+		return cli.Answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "%s is at %d\n", args[1], doc.Address) })
 	}
 	return c
 }
 
-func (x *ctl) memFree() *cobra.Command {
+func memFree() *cobra.Command {
 	c := &cobra.Command{Use: "free NAME BLOCK", Short: "give a block back, or all blocks with this name",
 		Args: cobra.ExactArgs(2), ValidArgsFunction: completeMem}
 	at := c.Flags().Int64("address", 0, "only the block that begins there")
@@ -103,12 +103,12 @@ func (x *ctl) memFree() *cobra.Command {
 		if err != nil {
 			return noMem(err)
 		}
-		return x.answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "freed %d units\n", doc.Size) })
+		return cli.Answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "freed %d units\n", doc.Size) })
 	}
 	return c
 }
 
-func (x *ctl) memCompact() *cobra.Command {
+func memCompact() *cobra.Command {
 	c := &cobra.Command{Use: "compact NAME", Short: "move all blocks to the low end", Args: cobra.ExactArgs(1),
 		ValidArgsFunction: completeMem}
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -116,26 +116,26 @@ func (x *ctl) memCompact() *cobra.Command {
 		if err != nil {
 			return noMem(err)
 		}
-		return x.answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "moved %d blocks\n", doc.Moved) })
+		return cli.Answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "moved %d blocks\n", doc.Moved) })
 	}
 	return c
 }
 
-// memory makes the commands show and stats, which show the same document in two ways.
-func (x *ctl) memory(use, short string, text func(io.Writer, control.ArenaInfo)) *cobra.Command {
+// memView makes the commands show and stats, which show the same document in two ways.
+func memView(use, short string, text func(io.Writer, control.ArenaInfo)) *cobra.Command {
 	c := &cobra.Command{Use: use + " NAME", Short: short, Args: cobra.ExactArgs(1), ValidArgsFunction: completeMem}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		doc, err := planeAsk[control.ArenaInfo](c, "mem/show", control.ArenaAsk{Name: args[0]})
 		if err != nil {
 			return noMem(err)
 		}
-		return x.answer(c, doc, func(w io.Writer) { text(w, doc) })
+		return cli.Answer(c, doc, func(w io.Writer) { text(w, doc) })
 	}
 	return c
 }
 
-func (x *ctl) memShow() *cobra.Command {
-	return x.memory("show", "draw a memory and its blocks", func(w io.Writer, a control.ArenaInfo) {
+func memShow() *cobra.Command {
+	return memView("show", "draw a memory and its blocks", func(w io.Writer, a control.ArenaInfo) {
 		fmt.Fprintf(w, "%s: %d units, %s\n", a.Name, a.Size, a.Fit)
 		var picture strings.Builder
 		var bars []draw.Bar
@@ -151,13 +151,13 @@ func (x *ctl) memShow() *cobra.Command {
 		}
 		fmt.Fprintln(w, "ADDRESS\tSIZE\tASKED FOR\tBLOCK")
 		for _, b := range a.Blocks {
-			fmt.Fprintf(w, "%d\t%d\t%d\t%s\n", b.Address, b.Size, b.Requested, dash(b.Name))
+			fmt.Fprintf(w, "%d\t%d\t%d\t%s\n", b.Address, b.Size, b.Requested, orDash(b.Name))
 		}
 	})
 }
 
-func (x *ctl) memStats() *cobra.Command {
-	return x.memory("stats", "its fragmentation", func(w io.Writer, a control.ArenaInfo) {
+func memStats() *cobra.Command {
+	return memView("stats", "its fragmentation", func(w io.Writer, a control.ArenaInfo) {
 		f := a.Fragmentation
 		fmt.Fprintf(w, "%d of %d units are free, in %d holes, the largest of %d\n", f.Free, a.Size, f.Holes,
 			f.LargestHole)
@@ -167,10 +167,10 @@ func (x *ctl) memStats() *cobra.Command {
 	})
 }
 
-func (x *ctl) memList() *cobra.Command {
+func memList() *cobra.Command {
 	c := &cobra.Command{Use: "list", Short: "all memories", Args: cobra.NoArgs}
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		return planeDo(x, c, "mem/list", struct{}{}, func(w io.Writer, d control.Arenas) {
+		return planeDo(c, "mem/list", struct{}{}, func(w io.Writer, d control.Arenas) {
 			fmt.Fprintln(w, "MEMORY\tFIT\tSIZE\tFREE\tHOLES")
 			for _, a := range d.Memories {
 				fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%d\n", a.Name, a.Fit, a.Size, a.Fragmentation.Free,
@@ -181,7 +181,7 @@ func (x *ctl) memList() *cobra.Command {
 	return c
 }
 
-func (x *ctl) memDelete() *cobra.Command {
+func memDelete() *cobra.Command {
 	c := &cobra.Command{Use: "delete NAME", Short: "remove a memory with everything in it (--yes)",
 		Args: cobra.ExactArgs(1), ValidArgsFunction: completeMem}
 	yes := c.Flags().Bool("yes", false, "confirm the deletion")
@@ -194,7 +194,7 @@ func (x *ctl) memDelete() *cobra.Command {
 		if err != nil {
 			return noMem(err)
 		}
-		return x.answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "deleted %s\n", args[0]) })
+		return cli.Answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "deleted %s\n", args[0]) })
 	}
 	return c
 }

@@ -17,7 +17,7 @@ import (
 	"dfs/sched/plane"
 )
 
-func (x *ctl) queue() *cobra.Command {
+func queueCommand() *cobra.Command {
 	return cli.Group(&cobra.Command{
 		Use:   "queue",
 		Short: "durable message queues that the whole cluster shares",
@@ -26,11 +26,11 @@ some time (--visible). Acknowledge it with its receipt within that time; otherwi
 delivered again, and the old receipt is no longer valid. "queue receive NAME -- COMMAND"
 acknowledges a message when COMMAND succeeds. If a send is repeated with the same --key, the
 message is sent only once.`,
-	}, x.queueCreate(), x.queueSend(), x.queueBroadcast(), x.queueReceive(),
-		x.queueSettle("ack", "say that a received message is done with"),
-		x.queueSettle("back", "give a received message back, so that it is delivered again at once"),
-		x.queueSettle("extend", "take more time for a received message"),
-		x.queuePeek(), x.queueList(), x.queueDelete())
+	}, queueCreate(), queueSend(), queueBroadcast(), queueReceive(),
+		queueSettle("ack", "say that a received message is done with"),
+		queueSettle("back", "give a received message back, so that it is delivered again at once"),
+		queueSettle("extend", "take more time for a received message"),
+		queuePeek(), queueList(), queueDelete())
 }
 
 var completeQueue = planeNames("queue/list", func(d control.Queues) (names []string) {
@@ -55,7 +55,7 @@ func noQueue(err error) error {
 	return err
 }
 
-func (x *ctl) queueCreate() *cobra.Command {
+func queueCreate() *cobra.Command {
 	c := &cobra.Command{Use: "create NAME", Short: "make a queue, or change its settings", Args: cobra.ExactArgs(1)}
 	var ask control.QueueAsk
 	c.Flags().Uint64Var(&ask.Messages, "max", plane.MessagesDefault, "the most messages it holds")
@@ -72,7 +72,7 @@ func (x *ctl) queueCreate() *cobra.Command {
 		if err != nil {
 			return noQueue(err)
 		}
-		return x.answer(c, doc, func(w io.Writer) {
+		return cli.Answer(c, doc, func(w io.Writer) {
 			if doc.Again {
 				fmt.Fprintf(w, "%s was there; its settings are these now\n", args[0])
 				return
@@ -83,7 +83,7 @@ func (x *ctl) queueCreate() *cobra.Command {
 	return c
 }
 
-func (x *ctl) queueSend() *cobra.Command {
+func queueSend() *cobra.Command {
 	c := &cobra.Command{Use: "send NAME MESSAGE|-", Short: "send a message; - reads it from standard input",
 		Args: cobra.ExactArgs(2), ValidArgsFunction: completeQueue}
 	key := c.Flags().String("key", "", "idempotency key: a message with the same key is sent only once")
@@ -96,7 +96,7 @@ func (x *ctl) queueSend() *cobra.Command {
 		if err != nil {
 			return noQueue(err)
 		}
-		return x.answer(c, doc, func(w io.Writer) {
+		return cli.Answer(c, doc, func(w io.Writer) {
 			if doc.Again {
 				fmt.Fprintf(w, "was sent before, as message %d\n", doc.Number)
 				return
@@ -107,7 +107,7 @@ func (x *ctl) queueSend() *cobra.Command {
 	return c
 }
 
-func (x *ctl) queueBroadcast() *cobra.Command {
+func queueBroadcast() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "broadcast NAME MESSAGE|-",
 		Short: "send a copy to each current subscriber (queue receive NAME --subscribe)",
@@ -122,12 +122,12 @@ func (x *ctl) queueBroadcast() *cobra.Command {
 		if err != nil {
 			return noQueue(err)
 		}
-		return x.answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "sent %d copies\n", doc.Copies) })
+		return cli.Answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "sent %d copies\n", doc.Copies) })
 	}
 	return c
 }
 
-func (x *ctl) queueReceive() *cobra.Command {
+func queueReceive() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "receive NAME [-- COMMAND...]",
 		Short: "receive a message; exit code 5 if none comes in time",
@@ -176,7 +176,7 @@ in the check; the message then belongs to the process, and is given back when th
 			ask.Hold = &control.Hold{PID: os.Getppid(), Owner: *as}
 		}
 		for n := 1; ; n++ {
-			if err := x.receiveOne(c, ask, command, *ack || *subscribe); err != nil || !*subscribe || n == *count {
+			if err := receiveOne(c, ask, command, *ack || *subscribe); err != nil || !*subscribe || n == *count {
 				if *subscribe && c.Context().Err() != nil {
 					return nil
 				}
@@ -187,7 +187,7 @@ in the check; the message then belongs to the process, and is given back when th
 	return c
 }
 
-func (x *ctl) receiveOne(c *cobra.Command, ask control.QueueAsk, command []string, ack bool) error {
+func receiveOne(c *cobra.Command, ask control.QueueAsk, command []string, ack bool) error {
 	m, err := planeAsk[control.Message](c, "queue/receive", ask)
 	if err != nil {
 		return noQueue(err)
@@ -206,7 +206,7 @@ func (x *ctl) receiveOne(c *cobra.Command, ask control.QueueAsk, command []strin
 		}
 		return settle("ack")
 	}
-	if x.json {
+	if cli.JSON(c) {
 		err = json.NewEncoder(c.OutOrStdout()).Encode(m)
 	} else {
 		if !ack {
@@ -220,7 +220,7 @@ func (x *ctl) receiveOne(c *cobra.Command, ask control.QueueAsk, command []strin
 	return err
 }
 
-func (x *ctl) queueSettle(verb, what string) *cobra.Command {
+func queueSettle(verb, what string) *cobra.Command {
 	c := &cobra.Command{Use: verb + " NAME RECEIPT", Short: what + "; exit code 7 if the receipt is no longer valid",
 		Args: cobra.ExactArgs(2), ValidArgsFunction: completeQueue}
 	visible := new(string)
@@ -242,12 +242,12 @@ func (x *ctl) queueSettle(verb, what string) *cobra.Command {
 			return noQueue(err)
 		}
 		past := map[string]string{"ack": "acknowledged", "back": "given back", "extend": "extended"}[verb]
-		return x.answer(c, doc, func(w io.Writer) { fmt.Fprintln(w, past) })
+		return cli.Answer(c, doc, func(w io.Writer) { fmt.Fprintln(w, past) })
 	}
 	return c
 }
 
-func (x *ctl) queuePeek() *cobra.Command {
+func queuePeek() *cobra.Command {
 	c := &cobra.Command{Use: "peek NAME", Short: "the messages that can be received next", Args: cobra.ExactArgs(1),
 		ValidArgsFunction: completeQueue}
 	limit := c.Flags().Uint64("limit", 10, "at most this many")
@@ -256,24 +256,24 @@ func (x *ctl) queuePeek() *cobra.Command {
 		if err != nil {
 			return noQueue(err)
 		}
-		return x.answer(c, doc, func(w io.Writer) {
+		return cli.Answer(c, doc, func(w io.Writer) {
 			fmt.Fprintf(w, "%s has %d messages ready, %d in flight\n", doc.Name, doc.Ready, doc.InFlight)
 			if len(doc.Messages) > 0 {
 				fmt.Fprintln(w, "MESSAGE\tSENT\tDELIVERED\tKEY\tTEXT")
 			}
 			for _, m := range doc.Messages {
 				fmt.Fprintf(w, "%d\t%s\t%d\t%s\t%s\n", m.Number, m.Sent.Local().Format(time.DateTime), m.Tries,
-					dash(m.Key), short(m.Raw()))
+					orDash(m.Key), short(m.Raw()))
 			}
 		})
 	}
 	return c
 }
 
-func (x *ctl) queueList() *cobra.Command {
+func queueList() *cobra.Command {
 	c := &cobra.Command{Use: "list", Short: "all queues", Args: cobra.NoArgs}
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		return planeDo(x, c, "queue/list", struct{}{}, func(w io.Writer, d control.Queues) {
+		return planeDo(c, "queue/list", struct{}{}, func(w io.Writer, d control.Queues) {
 			fmt.Fprintln(w, "QUEUE\tREADY\tIN FLIGHT\tMAX\tSENT\tSUBSCRIBERS\tDEAD LETTERS")
 			for _, q := range d.Queues {
 				dead := "-"
@@ -288,7 +288,7 @@ func (x *ctl) queueList() *cobra.Command {
 	return c
 }
 
-func (x *ctl) queueDelete() *cobra.Command {
+func queueDelete() *cobra.Command {
 	c := &cobra.Command{Use: "delete NAME", Short: "remove a queue; exit code 7 while it has messages",
 		Args: cobra.ExactArgs(1), ValidArgsFunction: completeQueue}
 	force := c.Flags().Bool("force", false, "delete its messages too")
@@ -300,7 +300,7 @@ func (x *ctl) queueDelete() *cobra.Command {
 		if err != nil {
 			return noQueue(err)
 		}
-		return x.answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "deleted %s\n", args[0]) })
+		return cli.Answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "deleted %s\n", args[0]) })
 	}
 	return c
 }

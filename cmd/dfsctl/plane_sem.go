@@ -13,7 +13,7 @@ import (
 	"dfs/sched/control"
 )
 
-func (x *ctl) sem() *cobra.Command {
+func semCommand() *cobra.Command {
 	return cli.Group(&cobra.Command{
 		Use:   "sem",
 		Short: "semaphores that the whole cluster shares",
@@ -29,7 +29,7 @@ If this machine fails, its grants are given back after 15 s. A process that was 
 continue after that and believe that it still holds its permit. Fencing tokens protect against
 this: every grant has a token, later grants have higher ones, and "kv set --fence NAME:TOKEN"
 changes nothing once the grant is over.`,
-	}, x.semCreate(), x.semWait(), x.semSignal(), x.semInfo(), x.semList(), x.semDelete())
+	}, semCreate(), semWait(), semSignal(), semInfo(), semList(), semDelete())
 }
 
 func semNames(doc control.Semaphores) (names []string) {
@@ -41,13 +41,13 @@ func semNames(doc control.Semaphores) (names []string) {
 
 var completeSem = planeNames("sem/list", semNames)
 
-func (x *ctl) semCreate() *cobra.Command {
+func semCreate() *cobra.Command {
 	c := &cobra.Command{Use: "create NAME", Short: "make a semaphore", Args: cobra.ExactArgs(1)}
 	permits := c.Flags().Uint64("permits", 1, "how many may hold it at once")
 	binary := c.Flags().Bool("binary", false, "a binary semaphore: never more than one permit")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		ask := control.SemaphoreAsk{Name: args[0], Permits: *permits, Binary: *binary}
-		return planeDo(x, c, "sem/create", ask, func(w io.Writer, d control.Done) {
+		return planeDo(c, "sem/create", ask, func(w io.Writer, d control.Done) {
 			if d.Again {
 				fmt.Fprintf(w, "%s was there\n", args[0])
 				return
@@ -101,7 +101,7 @@ func (h holding) hold(command bool) (hold control.Hold, err error) {
 	return hold, nil
 }
 
-func (x *ctl) semWait() *cobra.Command {
+func semWait() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "wait NAME [-- COMMAND...]",
 		Short: "wait for a permit, and hold it",
@@ -136,7 +136,7 @@ with the exit code of COMMAND. If COMMAND calls dfsctl, both are one process in 
 			return noSem(err)
 		}
 		if len(command) == 0 {
-			return x.answer(c, g, func(w io.Writer) { fmt.Fprintln(w, g.Token) })
+			return cli.Answer(c, g, func(w io.Writer) { fmt.Fprintln(w, g.Token) })
 		}
 		err = runCommand(c, command, nil, fmt.Sprintf("DFS_TOKEN=%d", g.Token),
 			processVariable+"="+g.Process)
@@ -160,7 +160,7 @@ func noSem(err error) error {
 	return err
 }
 
-func (x *ctl) semSignal() *cobra.Command {
+func semSignal() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "signal NAME",
 		Short: "give a permit back",
@@ -190,18 +190,18 @@ does.`,
 		if err != nil {
 			return noSem(err)
 		}
-		return x.answer(c, doc, func(w io.Writer) {
+		return cli.Answer(c, doc, func(w io.Writer) {
 			fmt.Fprintf(w, "%s has %d of %d permits free\n", doc.Name, doc.Free, doc.Permits)
 		})
 	}
 	return c
 }
 
-func (x *ctl) semInfo() *cobra.Command {
+func semInfo() *cobra.Command {
 	c := &cobra.Command{Use: "info NAME", Short: "the holders of a semaphore, and who waits", Args: cobra.ExactArgs(1),
 		ValidArgsFunction: completeSem}
 	c.RunE = func(c *cobra.Command, args []string) error {
-		return planeDo(x, c, "sem/info", control.SemaphoreAsk{Name: args[0]},
+		return planeDo(c, "sem/info", control.SemaphoreAsk{Name: args[0]},
 			func(w io.Writer, s control.SemaphoreInfo) {
 				fmt.Fprintf(w, "%s has %d of %d permits free; %d hold it, %d wait\n", s.Name, s.Free, s.Permits,
 					len(s.Holders), len(s.Waiters))
@@ -219,10 +219,10 @@ func (x *ctl) semInfo() *cobra.Command {
 	return c
 }
 
-func (x *ctl) semList() *cobra.Command {
+func semList() *cobra.Command {
 	c := &cobra.Command{Use: "list", Short: "all semaphores", Args: cobra.NoArgs}
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		return planeDo(x, c, "sem/list", struct{}{}, func(w io.Writer, d control.Semaphores) {
+		return planeDo(c, "sem/list", struct{}{}, func(w io.Writer, d control.Semaphores) {
 			fmt.Fprintln(w, "SEMAPHORE\tPERMITS\tFREE\tHOLD\tWAIT")
 			for _, s := range d.Semaphores {
 				fmt.Fprintf(w, "%s\t%d\t%d\t%d\t%d\n", s.Name, s.Permits, s.Free, len(s.Holders), len(s.Waiters))
@@ -232,7 +232,7 @@ func (x *ctl) semList() *cobra.Command {
 	return c
 }
 
-func (x *ctl) semDelete() *cobra.Command {
+func semDelete() *cobra.Command {
 	c := &cobra.Command{Use: "delete NAME", Short: "remove a semaphore; exit code 7 while it is held or waited for",
 		Args: cobra.ExactArgs(1), ValidArgsFunction: completeSem}
 	force := c.Flags().Bool("force", false, "delete it in any case: waiting processes get an error, and grants end")
@@ -244,7 +244,7 @@ func (x *ctl) semDelete() *cobra.Command {
 		if err != nil {
 			return noSem(err)
 		}
-		return x.answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "deleted %s\n", args[0]) })
+		return cli.Answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "deleted %s\n", args[0]) })
 	}
 	return c
 }

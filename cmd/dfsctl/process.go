@@ -12,14 +12,14 @@ import (
 	"dfs/sched/control"
 )
 
-func (x *ctl) proc() *cobra.Command {
+func procCommand() *cobra.Command {
 	group := cli.Group(&cobra.Command{Use: "group", Short: "signal a process group, or change its members"},
-		x.procDo("signal GROUP SIGNAL", "signal all members at once", "proc/signal-group", 2,
+		procDo("signal GROUP SIGNAL", "signal all members at once", "proc/signal-group", 2,
 			func(a *control.ProcessAsk, args []string) error {
 				a.Signal = args[1]
 				return nil
 			}),
-		x.procDo("join PID GROUP", "move a process into a group; give its own PID to make a new one", "proc/join", 2,
+		procDo("join PID GROUP", "move a process into a group; give its own PID to make a new one", "proc/join", 2,
 			func(a *control.ProcessAsk, args []string) (err error) {
 				a.Other, err = pid(args[1])
 				return err
@@ -32,14 +32,14 @@ has a first process, init. The process of a task is a child of init, or of the t
 it. "proc create" adds entries for programs of your own. A signal to the process of a task
 reaches its program on whatever peer it runs: STOP, CONT, TERM, KILL, INT, HUP, USR1 and USR2.
 After TERM the program has 10 s to end; then it is killed.`,
-	}, x.procCreate(), x.procList(), x.procTree(), x.procInfo(), group, x.procWait(),
-		x.procDo("signal PID STOP|CONT|TERM|KILL|INT|HUP|USR1|USR2", "signal a process", "proc/signal", 2,
+	}, procCreate(), procList(), procTree(), procInfo(), group, procWait(),
+		procDo("signal PID STOP|CONT|TERM|KILL|INT|HUP|USR1|USR2", "signal a process", "proc/signal", 2,
 			func(a *control.ProcessAsk, args []string) error {
 				a.Signal = args[1]
 				return nil
 			}),
-		x.procDo("terminate PID", "end a process and all its descendants", "proc/terminate", 1, nil),
-		x.procDo("exit PID [STATUS]", "say that a process of your own has ended", "proc/exit", 2,
+		procDo("terminate PID", "end a process and all its descendants", "proc/terminate", 1, nil),
+		procDo("exit PID [STATUS]", "say that a process of your own has ended", "proc/exit", 2,
 			func(a *control.ProcessAsk, args []string) (err error) {
 				a.Status, err = strconv.ParseInt(args[1], 10, 32)
 				return err
@@ -55,7 +55,7 @@ func pid(text string) (uint64, error) {
 }
 
 // procDo makes a command for a process with up to maxN arguments. The function more reads those after the first.
-func (x *ctl) procDo(use, short, verb string, maxN int, more func(*control.ProcessAsk, []string) error) *cobra.Command {
+func procDo(use, short, verb string, maxN int, more func(*control.ProcessAsk, []string) error) *cobra.Command {
 	least := maxN
 	if verb == "proc/exit" {
 		least = 1
@@ -71,7 +71,7 @@ func (x *ctl) procDo(use, short, verb string, maxN int, more func(*control.Proce
 				return err
 			}
 		}
-		return planeDo(x, c, verb, ask, func(w io.Writer, d control.ProcessDone) {
+		return planeDo(c, verb, ask, func(w io.Writer, d control.ProcessDone) {
 			if len(d.PIDs) > 1 {
 				fmt.Fprintln(w, "done:", d.PIDs)
 				return
@@ -82,26 +82,26 @@ func (x *ctl) procDo(use, short, verb string, maxN int, more func(*control.Proce
 	return c
 }
 
-func (x *ctl) procCreate() *cobra.Command {
+func procCreate() *cobra.Command {
 	c := &cobra.Command{Use: "create NAME", Short: "add a process; prints its number", Args: cobra.ExactArgs(1)}
 	ask := control.ProcessAsk{}
 	c.Flags().Uint64Var(&ask.PID, "parent", 0, "its parent (default: the peer's first process)")
 	c.Flags().StringVar(&ask.Peer, "peer", "", "where it runs (default: here)")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		ask.Name = args[0]
-		return planeDo(x, c, "proc/create", ask, func(w io.Writer, d control.ProcessDone) { fmt.Fprintln(w, d.PID) })
+		return planeDo(c, "proc/create", ask, func(w io.Writer, d control.ProcessDone) { fmt.Fprintln(w, d.PID) })
 	}
 	return c
 }
 
-func (x *ctl) procList() *cobra.Command {
+func procList() *cobra.Command {
 	c := &cobra.Command{Use: "list", Short: "all processes", Args: cobra.NoArgs}
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		return planeDo(x, c, "proc/list", struct{}{}, func(w io.Writer, d control.ProcessList) {
+		return planeDo(c, "proc/list", struct{}{}, func(w io.Writer, d control.ProcessList) {
 			fmt.Fprintln(w, "PID\tPARENT\tGROUP\tSTATE\tPEER\tNAME\tTASK")
 			for _, p := range d.Processes {
 				fmt.Fprintf(w, "%d\t%d\t%d\t%s\t%s\t%s\t%s\n", p.PID, p.Parent, p.Group, processState(p), p.Peer,
-					cli.Printable(p.Name), dash(p.Task))
+					cli.Printable(p.Name), orDash(p.Task))
 			}
 		})
 	}
@@ -115,33 +115,33 @@ func processState(p control.ProcessInfo) string {
 	return p.State
 }
 
-func (x *ctl) procTree() *cobra.Command {
+func procTree() *cobra.Command {
 	c := &cobra.Command{Use: "tree", Short: "all processes as a tree", Args: cobra.NoArgs}
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		return planeDo(x, c, "proc/list", struct{}{}, func(w io.Writer, d control.ProcessList) {
+		return planeDo(c, "proc/list", struct{}{}, func(w io.Writer, d control.ProcessList) {
 			io.WriteString(w, d.Tree)
 		})
 	}
 	return c
 }
 
-func (x *ctl) procInfo() *cobra.Command {
+func procInfo() *cobra.Command {
 	c := &cobra.Command{Use: "info PID", Short: "one process", Args: cobra.ExactArgs(1)}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		id, err := pid(args[0])
 		if err != nil {
 			return err
 		}
-		return planeDo(x, c, "proc/info", control.ProcessAsk{PID: id}, func(w io.Writer, p control.ProcessInfo) {
+		return planeDo(c, "proc/info", control.ProcessAsk{PID: id}, func(w io.Writer, p control.ProcessInfo) {
 			fmt.Fprintf(w, "%d is %s\nname\t%s\npeer\t%s\nparent\t%d\ngroup\t%d\nchildren\t%v\ntask\t%s\nstatus\t%d\n",
 				p.PID, processState(p), cli.Printable(p.Name), p.Peer,
-				p.Parent, p.Group, p.Children, dash(p.Task), p.Status)
+				p.Parent, p.Group, p.Children, orDash(p.Task), p.Status)
 		})
 	}
 	return c
 }
 
-func (x *ctl) procWait() *cobra.Command {
+func procWait() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "wait PARENT [CHILD]",
 		Short: "take the exit status of a child that has ended; exit code 5 if --timeout passes first",
@@ -161,7 +161,7 @@ func (x *ctl) procWait() *cobra.Command {
 		if ask.Timeout, err = duration(*timeout); err != nil {
 			return err
 		}
-		return planeDo(x, c, "proc/wait", ask, func(w io.Writer, d control.ProcessDone) {
+		return planeDo(c, "proc/wait", ask, func(w io.Writer, d control.ProcessDone) {
 			fmt.Fprintf(w, "%d ended with %d\n", d.PID, d.Status)
 		})
 	}

@@ -14,17 +14,17 @@ import (
 	"dfs/sched/plane"
 )
 
-func (x *ctl) quota() *cobra.Command {
+func quotaCommand() *cobra.Command {
 	list := &cobra.Command{Use: "list", Short: "the limits of all accounts, and what they use", Args: cobra.NoArgs}
 	list.RunE = func(c *cobra.Command, _ []string) error {
-		return planeDo(x, c, "quota/list", struct{}{}, func(w io.Writer, d control.Quotas) {
+		return planeDo(c, "quota/list", struct{}{}, func(w io.Writer, d control.Quotas) {
 			writeQuotas(w, d.Quotas...)
 		})
 	}
 	get := &cobra.Command{Use: "get ACCOUNT", Short: "the limits of an account, and what it uses",
 		Args: cobra.ExactArgs(1), ValidArgsFunction: completeAccount}
 	get.RunE = func(c *cobra.Command, args []string) error {
-		return planeDo(x, c, "quota/get", control.QuotaAsk{Account: args[0]}, func(w io.Writer, q control.Quota) {
+		return planeDo(c, "quota/get", control.QuotaAsk{Account: args[0]}, func(w io.Writer, q control.Quota) {
 			writeQuotas(w, q)
 		})
 	}
@@ -47,7 +47,7 @@ The value "none" removes a limit.`,
 		if err != nil {
 			return err
 		}
-		return planeDo(x, c, "quota/set", control.QuotaAsk{Account: args[0], Limits: limits},
+		return planeDo(c, "quota/set", control.QuotaAsk{Account: args[0], Limits: limits},
 			func(w io.Writer, q control.Quota) {
 				writeQuotas(w, q)
 			})

@@ -87,12 +87,12 @@ document with a list of them, "tasks".`,
 			return runError(err)
 		}
 		if *detach {
-			return x.answer(c, doc, func(w io.Writer) { fmt.Fprintln(w, strings.Join(doc.IDs, "\n")) })
+			return cli.Answer(c, doc, func(w io.Writer) { fmt.Fprintln(w, strings.Join(doc.IDs, "\n")) })
 		}
 		if ask.Fed {
-			return x.showWithInput(c, doc.IDs, ask.Function != "", termFD)
+			return showWithInput(c, doc.IDs, ask.Function != "", termFD)
 		}
-		return x.showTasks(c, doc.IDs, ask.Function != "", (&viewer{explainWaitAfter}).stream)
+		return showTasks(c, doc.IDs, ask.Function != "", (&viewer{explainWaitAfter}).stream)
 	}
 	return c
 }
@@ -118,11 +118,11 @@ const submitGrace = 3 * time.Second
 
 // showWithInput is like showTasks, but also sends the standard input of dfsctl to the running task. termFD is the file
 // descriptor of the user's terminal, or -1 if the task has no terminal.
-func (x *ctl) showWithInput(c *cobra.Command, ids []string, printResults bool, termFD int) error {
+func showWithInput(c *cobra.Command, ids []string, printResults bool, termFD int) error {
 	ctx, interrupt := context.WithCancel(c.Context())
 	defer interrupt()
 	c.SetContext(ctx)
-	return x.showTasks(c, ids, printResults, func(c *cobra.Command, id string) (control.TaskInfo, error) {
+	return showTasks(c, ids, printResults, func(c *cobra.Command, id string) (control.TaskInfo, error) {
 		a, err := sendInput(c, id, termFD, interrupt)
 		if err != nil {
 			return control.TaskInfo{}, err

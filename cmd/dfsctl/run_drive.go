@@ -45,7 +45,7 @@ func isTaskCluster(c *cobra.Command, m cli.Mount) (bool, error) {
 		}
 		said.Changed = true
 	}
-	data, err := chosen(c)
+	data, err := cli.Chosen(c)
 	return err == nil && (m.Data == data || sameCluster(m.Data, data)), err
 }
 
@@ -67,7 +67,7 @@ func (x *ctl) drivePath(c *cobra.Command, ask *control.TaskAsk, name string) (st
 	if err != nil {
 		return "", err
 	}
-	m, inside, ok := cli.Containing(mounts, resolved(abs))
+	m, inside, ok := cli.Containing(mounts, cli.Resolved(abs))
 	if !ok {
 		return "", fault.New("run", fault.Invalid, "%s is not on a drive that is mounted here", name)
 	}

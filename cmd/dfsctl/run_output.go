@@ -27,18 +27,18 @@ import (
 //
 // With --json, the tasks' output goes to standard error, and standard output gets one JSON document that describes the
 // ended tasks.
-func (x *ctl) showTasks(c *cobra.Command, ids []string, printResults bool,
+func showTasks(c *cobra.Command, ids []string, printResults bool,
 	printOutput func(*cobra.Command, string) (control.TaskInfo, error)) error {
 	out := c.OutOrStdout()
-	if x.json {
+	if cli.JSON(c) {
 		printResults = false // the JSON document contains the results
 		c.SetOut(c.ErrOrStderr())
 		defer c.SetOut(out)
 	}
-	ended, code, err := x.untilEnded(c, ids, printResults, printOutput)
-	if err == nil && x.json {
+	ended, code, err := untilEnded(c, ids, printResults, printOutput)
+	if err == nil && cli.JSON(c) {
 		c.SetOut(out)
-		err = x.answer(c, endedDoc(ended), nil)
+		err = cli.Answer(c, endedDoc(ended), nil)
 	}
 	switch {
 	case errors.Is(err, syscall.EPIPE): // the reader of the output has exited, as in "dfsctl run ... | head"
@@ -64,7 +64,7 @@ func endedDoc(ts []control.TaskInfo) any {
 // untilEnded does the work of showTasks. It prints the output of each task until the task has ended, and returns the
 // ended tasks and the exit code for dfsctl. If dfsctl gets a signal or cannot print the output, untilEnded cancels the
 // tasks, so that no task keeps running unwatched.
-func (x *ctl) untilEnded(c *cobra.Command, ids []string, printResults bool,
+func untilEnded(c *cobra.Command, ids []string, printResults bool,
 	printOutput func(*cobra.Command, string) (control.TaskInfo, error)) (
 	ended []control.TaskInfo, code int, err error) {
 	// Catch SIGPIPE, so that a write to a closed pipe returns an error instead of killing dfsctl.
@@ -86,7 +86,7 @@ func (x *ctl) untilEnded(c *cobra.Command, ids []string, printResults bool,
 	for _, id := range ids {
 		t, err := printOutput(c, id)
 		if err == nil && !(i.signalled() && t.State == "cancelled") {
-			err = x.showEnd(c, t, printResults)
+			err = showEnd(c, t, printResults)
 		}
 		if err != nil {
 			return nil, 0, err
@@ -182,7 +182,7 @@ func writePieces(c *cobra.Command, ps []worker.Piece) error {
 
 // showEnd prints the error message of an ended task, if there is one. If printResult is true and the task has
 // succeeded, showEnd also prints the return value of the task's function (--function).
-func (x *ctl) showEnd(c *cobra.Command, t control.TaskInfo, printResult bool) error {
+func showEnd(c *cobra.Command, t control.TaskInfo, printResult bool) error {
 	if t.Error != "" { // a successful task can have a message too, for example that a child process was killed
 		fmt.Fprintln(c.ErrOrStderr(), strings.TrimSuffix(t.Error, "\n"))
 	}

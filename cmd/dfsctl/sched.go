@@ -15,10 +15,10 @@ import (
 	"dfs/sched/control"
 )
 
-func (x *ctl) sched() *cobra.Command {
+func schedCommand() *cobra.Command {
 	get := &cobra.Command{Use: "get", Short: "print the discipline", Args: cobra.NoArgs}
 	get.RunE = func(c *cobra.Command, _ []string) error {
-		return planeDo(x, c, "sched/get", struct{}{}, func(w io.Writer, d control.Discipline) {
+		return planeDo(c, "sched/get", struct{}{}, func(w io.Writer, d control.Discipline) {
 			fmt.Fprintln(w, d.Discipline)
 			fmt.Fprintf(w, "quantum\t%v\naging\t%v\n", d.Quantum, d.Aging)
 		})
@@ -42,11 +42,11 @@ func (x *ctl) sched() *cobra.Command {
 		if *aging != "" && ask.Aging == 0 {
 			ask.Aging = -1
 		}
-		return planeDo(x, c, "sched/set", ask, func(w io.Writer, d control.Done) { fmt.Fprintln(w, d.Name) })
+		return planeDo(c, "sched/set", ask, func(w io.Writer, d control.Done) { fmt.Fprintln(w, d.Name) })
 	}
 	queue := &cobra.Command{Use: "queue", Short: "running and waiting tasks, in order", Args: cobra.NoArgs}
 	queue.RunE = func(c *cobra.Command, _ []string) error {
-		return planeDo(x, c, "sched/queue", struct{}{}, func(w io.Writer, q control.RunQueue) {
+		return planeDo(c, "sched/queue", struct{}{}, func(w io.Writer, q control.RunQueue) {
 			fmt.Fprintf(w, "%d wait, %d run; %s\n", q.Pending, q.Running, q.Discipline)
 			if len(q.Next) > 0 {
 				fmt.Fprintf(w, "next: %s\n", strings.Join(q.Next[:min(len(q.Next), 20)], " "))
@@ -57,16 +57,16 @@ func (x *ctl) sched() *cobra.Command {
 				if !p.Here {
 					where = "takes no tasks"
 				}
-				fmt.Fprintf(w, "%s\t%d\t%.2f CPUs\t%s\n", p.Peer, p.Slots, p.Busy, dash(where))
+				fmt.Fprintf(w, "%s\t%d\t%.2f CPUs\t%s\n", p.Peer, p.Slots, p.Busy, orDash(where))
 			}
 		})
 	}
 	discipline := cli.Group(&cobra.Command{Use: "discipline", Short: "the order in which tasks run"}, get, set)
-	return cli.Group(&cobra.Command{Use: "sched", Short: "how tasks are scheduled"}, discipline, queue, x.schedCache(),
-		x.schedCompare(), x.schedGantt())
+	return cli.Group(&cobra.Command{Use: "sched", Short: "how tasks are scheduled"}, discipline, queue, schedCache(),
+		schedCompare(), schedGantt())
 }
 
-func (x *ctl) schedCache() *cobra.Command {
+func schedCache() *cobra.Command {
 	show := func(w io.Writer, d control.Results) {
 		if d.Most == 0 {
 			fmt.Fprintln(w, "every task runs")
@@ -77,7 +77,7 @@ func (x *ctl) schedCache() *cobra.Command {
 	}
 	get := &cobra.Command{Use: "get", Short: "how many results are kept, and how often they were used again",
 		Args: cobra.NoArgs}
-	get.RunE = func(c *cobra.Command, _ []string) error { return planeDo(x, c, "cache/get", struct{}{}, show) }
+	get.RunE = func(c *cobra.Command, _ []string) error { return planeDo(c, "cache/get", struct{}{}, show) }
 	set := &cobra.Command{Use: "set", Short: "change how many results are kept, and how long", Args: cobra.NoArgs}
 	ask := control.Results{}
 	set.Flags().Uint64Var(&ask.Most, "entries", 100, "how many results are kept; 0: none, so that every task runs")
@@ -86,7 +86,7 @@ func (x *ctl) schedCache() *cobra.Command {
 		if ask.Fresh, err = duration(*keep); err != nil {
 			return err
 		}
-		return planeDo(x, c, "cache/set", ask, show)
+		return planeDo(c, "cache/set", ask, show)
 	}
 	return cli.Group(&cobra.Command{
 		Use:   "cache",
@@ -137,18 +137,4 @@ func ran(c *cobra.Command, f control.TaskFilter) ([]control.TaskInfo, error) {
 // began returns the start of a task's last attempt in milliseconds.
 func began(t control.TaskInfo) int64 {
 	return t.Submitted.Add(time.Duration(t.Waiting * float64(time.Second))).UnixMilli()
-}
-
-// showSolution prints a solution, with its drawing if the flags ask for one.
-func (x *ctl) showSolution(c *cobra.Command, s *solution, svg string, chart bool) error {
-	if svg != "" {
-		if err := writePicture(svg, s.picture()); err != nil {
-			return fault.Because(c.CommandPath(), fault.Other, err)
-		}
-	}
-	if err := x.answer(c, s.doc, s.text); err != nil || x.json || !chart {
-		return err
-	}
-	s.chart(c.OutOrStdout())
-	return nil
 }

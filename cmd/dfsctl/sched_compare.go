@@ -18,7 +18,7 @@ import (
 	"dfs/sched/plane"
 )
 
-func (x *ctl) schedCompare() *cobra.Command {
+func schedCompare() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "compare",
 		Short: "simulate the tasks that ran, under every discipline",
@@ -54,23 +54,30 @@ many CPUs as the cluster runs tasks at once. A tick is a millisecond; idle times
 		}
 		o.CPUs = cmp.Or(*cpus, o.CPUs)
 		o = turns(o, cmp.Or(q.Milliseconds(), o.Quantum), ps)
-		s, err := compareTasks(ps, o)
+		results := compareTasks(ps, o)
+		doc, err := NewComparison(results, o)
 		if err != nil {
 			return fault.Because(c.CommandPath(), fault.Invalid, err)
 		}
-		results := s.doc.(compareDoc).results
-		s.text = func(w io.Writer) { writeDisciplines(w, results, o) }
-		s.chart = func(w io.Writer) { writeCompared(w, results, o.CPUs, columnsOf(c)) }
-		return x.showSolution(c, s, *svg, *gantt)
+		if *svg != "" {
+			if err := WritePicture(c, *svg, DrawComparison(results, o)); err != nil {
+				return err
+			}
+		}
+		err = cli.Answer(c, doc, func(w io.Writer) { writeDisciplines(w, results, o) })
+		if err == nil && *gantt && !cli.JSON(c) {
+			writeCompared(c.OutOrStdout(), results, o.CPUs, columnsOf(c))
+		}
+		return err
 	}
 	return c
 }
 
-// compareTasks is compareSched for processes with the priorities of tasks.
-func compareTasks(ps []cpu.Process, o cpu.Options) (*solution, error) {
+// compareTasks runs every discipline on processes with the priorities of tasks.
+func compareTasks(ps []cpu.Process, o cpu.Options) cpu.Comparison {
 	o.Quantum = max(o.Quantum, 1)
 	each := func(n discipline.Name) []cpu.Process { return prioritized(ps, n) }
-	return compared(cpu.CompareEach(each, o), len(ps), o)
+	return cpu.CompareEach(each, o)
 }
 
 // prioritized translates the priorities of tasks into tickets or nice values for the disciplines that need them. Tasks

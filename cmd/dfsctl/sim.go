@@ -55,8 +55,8 @@ var simChoices = map[string][]string{
 // chartWidth is the width of drawings in text.
 const chartWidth = 78
 
-// sim makes the command and its simulators. None of them needs a daemon.
-func (x *ctl) sim() *cobra.Command {
+// simCommand makes the command and its simulators. None of them needs a daemon.
+func simCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "sim",
 		Short: "simulate scheduling, memory, paging, the banker, deadlocks, communication, synchronization and " +
@@ -75,12 +75,12 @@ by their names.`,
 	}
 	var subs []*cobra.Command
 	for _, s := range []simulator{simSched(), simMem(), simPaging(), simBanker(), simDeadlock(), simIPC()} {
-		subs = append(subs, x.simulate(s))
+		subs = append(subs, simulate(s))
 	}
-	return cli.Group(c, append(subs, x.simClassic(), x.simRedundancy(), x.simList())...)
+	return cli.Group(c, append(subs, classicCommand(), redundancyCommand(), listCommand())...)
 }
 
-func (x *ctl) simulate(s simulator) *cobra.Command {
+func simulate(s simulator) *cobra.Command {
 	c := &cobra.Command{Use: s.kind, Short: s.short, Long: s.long, Args: cobra.NoArgs}
 	f := c.Flags()
 	f.SortFlags = false
@@ -118,7 +118,7 @@ func (x *ctl) simulate(s simulator) *cobra.Command {
 		if err != nil {
 			return simFault(c, err)
 		}
-		return x.show(c, text, sol)
+		return showProblem(c, text, sol)
 	}
 	return c
 }
@@ -220,8 +220,8 @@ func exerciseFlags(f *pflag.FlagSet, words []string) error {
 	return nil
 }
 
-// show prints a solution in the form that the flags ask for.
-func (x *ctl) show(c *cobra.Command, text string, s *solution) error {
+// showProblem prints a solution in the form that the flags ask for.
+func showProblem(c *cobra.Command, text string, s *solution) error {
 	f := c.Flags()
 	out := c.OutOrStdout()
 	svg, _ := f.GetString("svg")
@@ -236,25 +236,25 @@ func (x *ctl) show(c *cobra.Command, text string, s *solution) error {
 		return simUsage(c, "--quiz cannot be combined with drawings, which would show the answer")
 	}
 	if svg == "-" {
-		if x.json || step || gantt {
+		if cli.JSON(c) || step || gantt {
 			return simUsage(c, "--svg - prints the picture and nothing else")
 		}
 		_, err := s.picture().WriteTo(out)
 		return err
 	}
 	if f.Changed("svg") {
-		if err := writePicture(svg, s.picture()); err != nil {
-			return fault.Because(c.CommandPath(), fault.Other, err)
+		if err := WritePicture(c, svg, s.picture()); err != nil {
+			return err
 		}
 	}
 	switch {
 	case quiz:
-		return x.quiz(c, text, s)
-	case step && !x.json:
+		return showQuiz(c, text, s)
+	case step && !cli.JSON(c):
 		return walk(c.InOrStdin(), out, s)
 	}
 	made := f.Changed("seed") && !f.Changed("trace") && !f.Changed("exercise")
-	if x.json {
+	if cli.JSON(c) {
 		more := map[string]any{}
 		if made {
 			more["problem"] = text
@@ -271,7 +271,7 @@ func (x *ctl) show(c *cobra.Command, text string, s *solution) error {
 		s.chart(out)
 		fmt.Fprintln(out)
 	}
-	err := x.answer(c, nil, s.text)
+	err := cli.Answer(c, nil, s.text)
 	if err == nil && svg != "" && !s.bare {
 		_, err = fmt.Fprintf(out, "picture: %s\n", svg)
 	}
@@ -295,15 +295,17 @@ func simDocument(w io.Writer, doc any, more map[string]any) error {
 	return err
 }
 
-func writePicture(name string, p *draw.Picture) error {
+// WritePicture writes p into the file name.
+func WritePicture(c *cobra.Command, name string, p *draw.Picture) error {
 	var b bytes.Buffer
-	if _, err := p.WriteTo(&b); err != nil {
-		return err
+	_, err := p.WriteTo(&b)
+	if err == nil {
+		err = os.WriteFile(name, b.Bytes(), 0o644)
 	}
-	return os.WriteFile(name, b.Bytes(), 0o644)
+	return fault.Because(c.CommandPath(), fault.Other, err)
 }
 
-func (x *ctl) simList() *cobra.Command {
+func listCommand() *cobra.Command {
 	c := &cobra.Command{Use: "list", Short: "the exercises that ship with the program", Args: cobra.NoArgs}
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		all, err := exercises.All()
@@ -323,10 +325,10 @@ func (x *ctl) simList() *cobra.Command {
 		for _, e := range all {
 			doc.Exercises = append(doc.Exercises, entry{e.Name, e.Kind, e.Title, e.Source})
 		}
-		if x.json {
-			return x.answer(c, doc, nil)
+		if cli.JSON(c) {
+			return cli.Answer(c, doc, nil)
 		}
-		return x.answer(c, doc, func(w io.Writer) {
+		return cli.Answer(c, doc, func(w io.Writer) {
 			fmt.Fprintf(w, "%d exercises; run one with dfsctl sim KIND --exercise NAME\n", len(all))
 			for _, e := range all {
 				fmt.Fprintf(w, "%s\t%s\t(%s)\n", e.Name, e.Title, e.Source)

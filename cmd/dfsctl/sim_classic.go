@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"dfs/cmd/internal/cli"
 	"dfs/osmodel/ipc"
 )
 
@@ -41,7 +42,7 @@ const (
 	movesMax  = 100_000
 )
 
-func (x *ctl) simClassic() *cobra.Command {
+func classicCommand() *cobra.Command {
 	var names []string
 	for _, p := range classics {
 		names = append(names, p.name)
@@ -79,7 +80,7 @@ selects the scripts that can deadlock; they do so in some orders only.`,
 			random = rand.New(rand.NewPCG(seed, 0))
 		}
 		wrong, _ := f.GetBool("wrong")
-		return x.show(c, p.problem(wrong)+"\n", p.play(wrong, random))
+		return showProblem(c, p.problem(wrong)+"\n", p.play(wrong, random))
 	}
 	return c
 }
@@ -146,7 +147,7 @@ func (p classic) problem(wrong bool) string {
 
 func classicEnd(d classicDoc) string {
 	if len(d.Deadlocked) == 0 {
-		return fmt.Sprintf("all are done after %s", count(len(d.Moves), "step"))
+		return fmt.Sprintf("all are done after %s", cli.Count(len(d.Moves), "step"))
 	}
 	return fmt.Sprintf("deadlock: %s wait for ever", strings.Join(d.Deadlocked, ", "))
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"dfs/cmd/internal/cli"
 	"dfs/osmodel/draw"
 	"dfs/osmodel/ipc"
 )
@@ -271,7 +272,7 @@ func ipcText(w io.Writer, title string, d ipcDoc) {
 			errors++
 		}
 	}
-	fmt.Fprintf(w, "%s: %s, of which %d wait and %d fail\n", title, count(len(d.Steps), "call"), waits, errors)
+	fmt.Fprintf(w, "%s: %s, of which %d wait and %d fail\n", title, cli.Count(len(d.Steps), "call"), waits, errors)
 	for _, s := range d.Steps {
 		ipcLine(w, s)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"dfs/cmd/internal/cli"
 	"dfs/osmodel/alloc"
 	"dfs/osmodel/draw"
 )
@@ -197,7 +198,7 @@ func solveMem(f *pflag.FlagSet, text string) (*solution, error) {
 			memLine(w, newMemStep(last))
 			_ = r.WriteMap(w, chartWidth)
 			st := r.Stats()
-			fmt.Fprintf(w, "free %d in %s, the largest %d\n", st.Free, count(st.Holes, "hole"), st.LargestHole)
+			fmt.Fprintf(w, "free %d in %s, the largest %d\n", st.Free, cli.Count(st.Holes, "hole"), st.LargestHole)
 		},
 		question: fmt.Sprintf("%s. At which address does each allocation begin, in order? - where it fails.\n"+
 			"Answer with numbers and -, separated by commas.", title),
@@ -215,14 +216,6 @@ func memChart(w io.Writer, r *alloc.Replay, ops []alloc.Op) {
 		memLine(w, newMemStep(r.Do(op)))
 		_ = r.WriteMap(w, chartWidth)
 	}
-}
-
-// count returns a number with its noun.
-func count(n int, thing string) string {
-	if n != 1 {
-		thing += "s"
-	}
-	return fmt.Sprintf("%d %s", n, thing)
 }
 
 func newMemStep(s alloc.Step) memStep {
@@ -272,12 +265,12 @@ func memText(w io.Writer, title string, d memDoc, fragmented int) {
 		memLine(w, s)
 	}
 	fmt.Fprintf(w, "free %d in %s, the largest %d; external fragmentation %.1f%%, internal %.1f%%\n",
-		fr.Free, count(fr.Holes, "hole"), fr.LargestHole, 100*fr.External, 100*fr.Internal)
+		fr.Free, cli.Count(fr.Holes, "hole"), fr.LargestHole, 100*fr.External, 100*fr.Internal)
 	if d.Slabs != nil {
 		fmt.Fprintf(w, "slabs: %d full, %d partial, %d empty\n", d.Slabs.Full, d.Slabs.Partial, d.Slabs.Empty)
 	}
 	if fragmented > 0 {
-		fmt.Fprintf(w, "%s failed although as much was free in all\n", count(fragmented, "request"))
+		fmt.Fprintf(w, "%s failed although as much was free in all\n", cli.Count(fragmented, "request"))
 	}
 }
 

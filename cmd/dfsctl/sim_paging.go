@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"dfs/cmd/internal/cli"
 	"dfs/osmodel/draw"
 	"dfs/osmodel/paging"
 )
@@ -118,7 +119,7 @@ func solvePaging(f *pflag.FlagSet, text string) (*solution, error) {
 			return nil, err
 		}
 	}
-	title := fmt.Sprintf("%s, %s", policy, count(frames, "frame"))
+	title := fmt.Sprintf("%s, %s", policy, cli.Count(frames, "frame"))
 	chart := func(w io.Writer) { _ = r.WriteTable(w, chartWidth) }
 	if f.Changed("page-bytes") {
 		all, err := translate(f, r, addresses, &doc)
@@ -263,12 +264,12 @@ func nanoseconds(ns float64) string {
 }
 
 func pagingText(w io.Writer, title string, d pagingDoc) {
-	fmt.Fprintf(w, "%s: %s, %s\n", title, count(d.Faults, "fault"), count(d.Hits, "hit"))
-	fmt.Fprintf(w, "%s of dirty pages; effective access time %s\n", count(d.WriteBacks, "write-back"),
+	fmt.Fprintf(w, "%s: %s, %s\n", title, cli.Count(d.Faults, "fault"), cli.Count(d.Hits, "hit"))
+	fmt.Fprintf(w, "%s of dirty pages; effective access time %s\n", cli.Count(d.WriteBacks, "write-back"),
 		nanoseconds(d.Access))
 	if d.TLBHits != nil {
-		fmt.Fprintf(w, "TLB: %s of %d; %d accesses to memory, %s\n", count(*d.TLBHits, "hit"), len(d.Steps), d.Accesses,
-			count(d.Tables, "page table"))
+		fmt.Fprintf(w, "TLB: %s of %d; %d accesses to memory, %s\n", cli.Count(*d.TLBHits, "hit"), len(d.Steps), d.Accesses,
+			cli.Count(d.Tables, "page table"))
 	}
 	if d.Curve == nil {
 		return

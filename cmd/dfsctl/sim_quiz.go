@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"dfs/cmd/internal/cli"
 )
 
 // quizDoc is the document of --quiz.
@@ -19,14 +21,14 @@ type quizDoc struct {
 	Expected *string `json:"expected"`
 }
 
-func (x *ctl) quiz(c *cobra.Command, text string, s *solution) error {
+func showQuiz(c *cobra.Command, text string, s *solution) error {
 	doc := quizDoc{Schema: 1, Problem: withoutHints(text), Question: s.question}
 	if c.Flags().Changed("answer") {
 		answer, _ := c.Flags().GetString("answer")
 		right := s.check(answer)
 		doc.Answer, doc.Correct, doc.Expected = &answer, &right, &s.expected
 	}
-	if x.json {
+	if cli.JSON(c) {
 		return json.NewEncoder(c.OutOrStdout()).Encode(doc)
 	}
 	out := c.OutOrStdout()
@@ -41,7 +43,7 @@ func (x *ctl) quiz(c *cobra.Command, text string, s *solution) error {
 			s.chart(out)
 			fmt.Fprintln(out)
 		}
-		return x.answer(c, nil, s.text)
+		return cli.Answer(c, nil, s.text)
 	}
 	return nil
 }

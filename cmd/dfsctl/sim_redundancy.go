@@ -20,7 +20,7 @@ import (
 
 const runsMax = 1_000_000
 
-func (x *ctl) simRedundancy() *cobra.Command {
+func redundancyCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "redundancy",
 		Short: "simulate years of a cluster: failures, repair, rebalancing, and the probability of data loss",
@@ -63,7 +63,7 @@ failures.`,
 		if err != nil {
 			return simFault(c, err)
 		}
-		return x.answer(c, doc, func(w io.Writer) { redundancyText(w, doc) })
+		return cli.Answer(c, doc, func(w io.Writer) { redundancyText(w, doc) })
 	}
 	return c
 }

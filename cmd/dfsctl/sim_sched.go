@@ -265,28 +265,37 @@ func schedStep(w io.Writer, r cpu.Result, i int) {
 	}
 }
 
-type compareDoc struct {
+// Comparison is the JSON document of a comparison of disciplines.
+type Comparison struct {
 	Schema      int        `json:"schema"`
 	CPUs        int        `json:"cpus"`
 	Disciplines []schedDoc `json:"disciplines"`
+}
 
-	results cpu.Comparison
+// NewComparison returns the document of c. It fails if no discipline could run the processes.
+func NewComparison(c cpu.Comparison, o cpu.Options) (Comparison, error) {
+	doc := Comparison{Schema: 1, CPUs: max(o.CPUs, 1)}
+	if len(c.Entries) == 0 {
+		return doc, fmt.Errorf("no discipline can run this: %w", errors.Join(c.Skipped...))
+	}
+	for _, e := range c.Entries {
+		doc.Disciplines = append(doc.Disciplines, newSchedDoc(e.Name, e.Result))
+	}
+	return doc, nil
+}
+
+// DrawComparison returns the picture of c.
+func DrawComparison(c cpu.Comparison, o cpu.Options) *draw.Picture {
+	return c.SVG(fmt.Sprintf("every discipline, quantum %d where there is one", max(o.Quantum, 1)))
 }
 
 // compareSched runs every discipline for which the priorities of the trace are valid.
 func compareSched(processes []cpu.Process, o cpu.Options) (*solution, error) {
 	o.Quantum = max(o.Quantum, 1)
-	return compared(cpu.Compare(processes, o), len(processes), o)
-}
-
-// compared turns a comparison of disciplines into a solution.
-func compared(c cpu.Comparison, processes int, o cpu.Options) (*solution, error) {
-	if len(c.Entries) == 0 {
-		return nil, fmt.Errorf("no discipline can run this: %w", errors.Join(c.Skipped...))
-	}
-	doc := compareDoc{Schema: 1, CPUs: max(o.CPUs, 1), results: c}
-	for _, e := range c.Entries {
-		doc.Disciplines = append(doc.Disciplines, newSchedDoc(e.Name, e.Result))
+	c := cpu.Compare(processes, o)
+	doc, err := NewComparison(c, o)
+	if err != nil {
+		return nil, err
 	}
 	names, waiting := c.Best()
 	var best []string
@@ -295,7 +304,7 @@ func compared(c cpu.Comparison, processes int, o cpu.Options) (*solution, error)
 	}
 	of := ""
 	if o.CPUs > 0 {
-		of = fmt.Sprintf("%d processes on %d CPUs, ", processes, o.CPUs)
+		of = fmt.Sprintf("%d processes on %d CPUs, ", len(processes), o.CPUs)
 	}
 	return &solution{
 		doc: doc,
@@ -313,9 +322,7 @@ func compared(c cpu.Comparison, processes int, o cpu.Options) (*solution, error)
 				_ = e.Result.WriteGantt(w, chartWidth)
 			}
 		},
-		picture: func() *draw.Picture {
-			return c.SVG(fmt.Sprintf("every discipline, quantum %d where there is one", o.Quantum))
-		},
+		picture:  func() *draw.Picture { return DrawComparison(c, o) },
 		question: "Which discipline has the least mean waiting time?",
 		expected: strings.Join(best, " or "),
 		check: func(answer string) bool {

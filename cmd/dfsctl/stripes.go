@@ -41,14 +41,14 @@ It also shows how many peers may fail at the same time, and how much must be rea
 
 func planText(w io.Writer, p admin.LayoutPlan) {
 	layoutLines(w, p.Layout)
-	fmt.Fprintf(w, "files\t%d, %s\n", p.Files, count(int(p.Bytes), "byte"))
-	fmt.Fprintf(w, "space\t%s instead of %d: %.2f for each byte\n", count(int(p.Then), "byte"), p.Now, p.Space)
+	fmt.Fprintf(w, "files\t%d, %s\n", p.Files, cli.Count(int(p.Bytes), "byte"))
+	fmt.Fprintf(w, "space\t%s instead of %d: %.2f for each byte\n", cli.Count(int(p.Then), "byte"), p.Now, p.Space)
 	if p.Failures == 1 {
 		fmt.Fprintln(w, "failures\t1 peer may fail")
 	} else {
 		fmt.Fprintf(w, "failures\t%d peers may fail at once\n", p.Failures)
 	}
-	fmt.Fprintf(w, "repair\t%s must be read for each byte of a lost peer\n", count(int(math.Round(p.Repair)), "byte"))
+	fmt.Fprintf(w, "repair\t%s must be read for each byte of a lost peer\n", cli.Count(int(math.Round(p.Repair)), "byte"))
 }
 
 // convertLook is the time between two requests for the progress of a conversion.

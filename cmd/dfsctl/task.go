@@ -20,8 +20,8 @@ func (x *ctl) task() *cobra.Command {
 		Long: `task shows and controls the tasks that "dfsctl run" submitted. An id may be cut to its first
 characters if they fit one task only. The cluster remembers the newest 10,000 tasks that have
 ended. Only the peer that ran a task keeps its output.`,
-	}, x.taskList(), x.taskInfo(), x.taskLogs(), x.taskWhy(), x.taskCancel(), x.taskRetry(), x.taskMove(), x.taskWait(),
-		x.taskHistory(), x.taskStats(), x.taskBatch())
+	}, taskList(), taskInfo(), taskLogs(), taskWhy(), taskCancel(), taskRetry(), taskMove(), taskWait(),
+		taskHistory(), taskStats(), x.taskBatch())
 }
 
 var completeTask = planeNames("task/list", func(d control.Tasks) (ids []string) {
@@ -42,17 +42,17 @@ func writeTasks(w io.Writer, ts []control.TaskInfo) {
 		if t.Confidential && name == "" {
 			name = "(confidential)"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s\n", t.ID, t.State, cli.Printable(name), dash(t.Peer), t.Attempt,
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s\n", t.ID, t.State, cli.Printable(name), orDash(t.Peer), t.Attempt,
 			seconds(t.Waiting), seconds(t.Execution), t.Owner)
 	}
 }
 
-func (x *ctl) taskList() *cobra.Command {
+func taskList() *cobra.Command {
 	c := &cobra.Command{Use: "list", Short: "tasks that wait or run", Args: cobra.NoArgs}
 	var page control.TaskPage
 	c.Flags().Uint64Var(&page.Limit, "limit", 0, "at most this many, the oldest (default: all)")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		return planeDo(x, c, "task/list", page, func(w io.Writer, d control.Tasks) {
+		return planeDo(c, "task/list", page, func(w io.Writer, d control.Tasks) {
 			more := ""
 			if d.More {
 				more = "more than "
@@ -67,19 +67,19 @@ func (x *ctl) taskList() *cobra.Command {
 }
 
 // oneTask makes a command whose answer is a task.
-func (x *ctl) oneTask(use, short, verb string, text func(io.Writer, control.TaskInfo)) *cobra.Command {
+func oneTask(use, short, verb string, text func(io.Writer, control.TaskInfo)) *cobra.Command {
 	c := &cobra.Command{Use: use + " ID", Short: short, Args: cobra.ExactArgs(1), ValidArgsFunction: completeTask}
 	c.RunE = func(c *cobra.Command, args []string) error {
-		return planeDo(x, c, verb, control.TaskName{ID: args[0]}, text)
+		return planeDo(c, verb, control.TaskName{ID: args[0]}, text)
 	}
 	return c
 }
 
-func (x *ctl) taskInfo() *cobra.Command {
-	return x.oneTask("info", "all that is known of a task", "task/info", func(w io.Writer, t control.TaskInfo) {
+func taskInfo() *cobra.Command {
+	return oneTask("info", "all that is known of a task", "task/info", func(w io.Writer, t control.TaskInfo) {
 		fmt.Fprintf(w, "%s is %s\n", t.ID, t.State)
 		fmt.Fprintf(w, "name\t%s\nowner\t%s at %s\nattempt\t%d\npeer\t%s\n", cli.Printable(t.Name), t.Owner, t.Home,
-			t.Attempt, dash(t.Peer))
+			t.Attempt, orDash(t.Peer))
 		if t.Function != "" {
 			fmt.Fprintf(w, "function\t%s\n", cli.Printable(t.Function))
 		}
@@ -117,8 +117,8 @@ func ending(t control.TaskInfo) string {
 	return fmt.Sprintf("%s, exit code %d", t.Cause, *t.ExitCode)
 }
 
-func (x *ctl) taskWhy() *cobra.Command {
-	return x.oneTask("why", "why a task waits, peer by peer, or why it runs where it does", "task/info",
+func taskWhy() *cobra.Command {
+	return oneTask("why", "why a task waits, peer by peer, or why it runs where it does", "task/info",
 		func(w io.Writer, t control.TaskInfo) {
 			fmt.Fprintf(w, "%s is %s\n", t.ID, t.State)
 			for _, r := range t.Reasons {
@@ -127,7 +127,7 @@ func (x *ctl) taskWhy() *cobra.Command {
 		})
 }
 
-func (x *ctl) taskCancel() *cobra.Command {
+func taskCancel() *cobra.Command {
 	c := &cobra.Command{
 		Use: "cancel ID", Short: "end a task; returns when nothing of it runs any more", Args: cobra.ExactArgs(1),
 		Long: `cancel sends SIGTERM to the program of a task, so that it can clean up. What has not ended after 10 s,
@@ -144,31 +144,31 @@ or --grace, is killed.`,
 			}
 			ask.Grace = &d
 		}
-		return planeDo(x, c, "task/cancel", ask, func(w io.Writer, t control.TaskInfo) {
+		return planeDo(c, "task/cancel", ask, func(w io.Writer, t control.TaskInfo) {
 			fmt.Fprintf(w, "%s is %s\n", t.ID, t.State)
 		})
 	}
 	return c
 }
 
-func (x *ctl) taskRetry() *cobra.Command {
+func taskRetry() *cobra.Command {
 	c := &cobra.Command{Use: "retry ID", Short: "run a task again that failed or was cancelled",
 		Args: cobra.ExactArgs(1)}
 	c.RunE = func(c *cobra.Command, args []string) error {
-		return planeDo(x, c, "task/retry", control.TaskName{ID: args[0]}, func(w io.Writer, d control.Done) {
+		return planeDo(c, "task/retry", control.TaskName{ID: args[0]}, func(w io.Writer, d control.Done) {
 			fmt.Fprintf(w, "%s is pending\n", d.Name)
 		})
 	}
 	return c
 }
 
-func (x *ctl) taskMove() *cobra.Command {
+func taskMove() *cobra.Command {
 	c := &cobra.Command{
 		Use: "move ID PEER", Short: "continue a task on another peer, from its last checkpoint if it made any",
 		Args: cobra.ExactArgs(2), ValidArgsFunction: completeTask,
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {
-		return planeDo(x, c, "task/move", control.TaskMove{ID: args[0], Peer: args[1]},
+		return planeDo(c, "task/move", control.TaskMove{ID: args[0], Peer: args[1]},
 			func(w io.Writer, d control.Done) {
 				fmt.Fprintf(w, "%s continues on %s\n", d.Name, args[1])
 			})
@@ -176,7 +176,7 @@ func (x *ctl) taskMove() *cobra.Command {
 	return c
 }
 
-func (x *ctl) taskWait() *cobra.Command {
+func taskWait() *cobra.Command {
 	c := &cobra.Command{Use: "wait ID", Short: "wait until a task has ended; the exit code is the task's",
 		Args: cobra.ExactArgs(1), ValidArgsFunction: completeTask}
 	timeout := c.Flags().String("timeout", "", "how long to wait (default: for ever)")
@@ -189,7 +189,7 @@ func (x *ctl) taskWait() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if err := x.answer(c, t, func(w io.Writer) { fmt.Fprintf(w, "%s is %s\n", t.ID, t.State) }); err != nil {
+		if err := cli.Answer(c, t, func(w io.Writer) { fmt.Fprintf(w, "%s is %s\n", t.ID, t.State) }); err != nil {
 			return err
 		}
 		if code := exitCode(t); code != 0 {
@@ -200,7 +200,7 @@ func (x *ctl) taskWait() *cobra.Command {
 	return c
 }
 
-func (x *ctl) taskLogs() *cobra.Command {
+func taskLogs() *cobra.Command {
 	c := &cobra.Command{Use: "logs ID", Short: "the output of a task", Args: cobra.ExactArgs(1),
 		ValidArgsFunction: completeTask}
 	follow := c.Flags().BoolP("follow", "f", false, "follow the output until the task has ended")
@@ -230,7 +230,7 @@ func (x *ctl) taskLogs() *cobra.Command {
 	return c
 }
 
-func (x *ctl) taskHistory() *cobra.Command {
+func taskHistory() *cobra.Command {
 	c := &cobra.Command{Use: "history", Short: "tasks that have ended, the newest last: owner, program and peer",
 		Args: cobra.NoArgs}
 	f := control.TaskFilter{}
@@ -240,16 +240,16 @@ func (x *ctl) taskHistory() *cobra.Command {
 	c.Flags().StringVar(&f.Peer, "peer", "", "only tasks that ran on this peer")
 	c.Flags().StringVar(&f.Name, "name", "", "only tasks with this program")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		return planeDo(x, c, "task/history", f, func(w io.Writer, d control.Tasks) { writeTasks(w, d.Tasks) })
+		return planeDo(c, "task/history", f, func(w io.Writer, d control.Tasks) { writeTasks(w, d.Tasks) })
 	}
 	return c
 }
 
-func (x *ctl) taskStats() *cobra.Command {
+func taskStats() *cobra.Command {
 	c := &cobra.Command{Use: "stats", Short: "waiting, execution and turnaround times, by peer and in total",
 		Args: cobra.NoArgs}
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		return planeDo(x, c, "task/stats", struct{}{}, func(w io.Writer, d control.TaskStats) {
+		return planeDo(c, "task/stats", struct{}{}, func(w io.Writer, d control.TaskStats) {
 			fmt.Fprintf(w, "%d wait, %d run, %d done, %d failed, %d cancelled\n", d.Pending, d.Running, d.Done,
 				d.Failed, d.Cancelled)
 			if d.Hits+d.Misses > 0 {

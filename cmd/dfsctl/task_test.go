@@ -209,7 +209,7 @@ func TestTaskCommands(t *testing.T) {
 	s.want(0, "rr\nquantum  20ms\n", "sched", "discipline", "get")
 	s.want(cli.Usage, "", "sched", "discipline", "set", "fair")
 	s.want(0, "least mean waiting: ", "sched", "compare")
-	var compared compareDoc
+	var compared Comparison
 	_, out, errs := s.ctl("sched", "compare", "--json", "--cpus", "3")
 	if err := json.Unmarshal([]byte(out), &compared); err != nil || compared.CPUs != 3 ||
 		len(compared.Disciplines[0].Processes) < 20 {
@@ -296,11 +296,7 @@ func TestCompareTasksOfAnyPriority(t *testing.T) {
 		for _, least := range []int{0, -1, -30, -plane.PriorityMax} {
 			ps := []cpu.Process{{ID: "a", Bursts: []int64{100}, Priority: least},
 				{ID: "b", Bursts: []int64{100}, Priority: top}}
-			s, err := compareTasks(ps, cpu.Options{})
-			if err != nil {
-				t.Fatal(err)
-			}
-			if c := s.doc.(compareDoc).results; len(c.Skipped) > 0 {
+			if c := compareTasks(ps, cpu.Options{}); len(c.Skipped) > 0 {
 				t.Errorf("%d and %d: %v", least, top, c.Skipped)
 			}
 			tickets, nice := prioritized(ps, discipline.Stride), prioritized(ps, discipline.CFS)
@@ -324,11 +320,7 @@ func TestDrawingsOfManyTasks(t *testing.T) {
 		ts := slices.Clone(many[:n])
 		ps := workload(ts)
 		o := turns(cpu.Options{CPUs: 8}, 50, ps)
-		s, err := compareTasks(ps, o)
-		if err != nil {
-			t.Fatal(err)
-		}
-		results := s.doc.(compareDoc).results
+		results := compareTasks(ps, o)
 		for _, width := range []int{60, 80, 200} {
 			for name, write := range map[string]func(io.Writer){
 				"gantt":    func(w io.Writer) { writeGantt(w, lanes(ts), width) },

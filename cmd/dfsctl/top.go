@@ -104,10 +104,11 @@ func topOf(c *cobra.Command, client *admin.Client) (doc topDoc, err error) {
 
 // workOf asks the control plane for its queue, and for the tasks if any run.
 func workOf(c *cobra.Command) (queue control.RunQueue, tasks control.Tasks, err error) {
-	client, err := planeClient(c)
+	data, err := cli.Chosen(c)
 	if err != nil {
 		return queue, tasks, err
 	}
+	client := control.NewClient(data)
 	ctx, cancel := context.WithTimeout(c.Context(), topPatience)
 	defer cancel()
 	if err = client.Ask(ctx, "sched/queue", struct{}{}, &queue); err == nil && queue.Running > 0 {

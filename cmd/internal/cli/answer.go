@@ -1,0 +1,35 @@
+package cli
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"text/tabwriter"
+
+	"github.com/spf13/cobra"
+)
+
+// JSON reports whether c was called with --json.
+func JSON(c *cobra.Command) bool {
+	on, _ := c.Flags().GetBool("json") // false if c has no such flag
+	return on
+}
+
+// Answer prints doc as JSON with --json. Otherwise it prints the output of text, in which tabs separate columns.
+func Answer(c *cobra.Command, doc any, text func(w io.Writer)) error {
+	out := c.OutOrStdout()
+	if JSON(c) {
+		return json.NewEncoder(out).Encode(doc)
+	}
+	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
+	text(w)
+	return w.Flush()
+}
+
+// Count returns a number with its noun.
+func Count(n int, thing string) string {
+	if n != 1 {
+		thing += "s"
+	}
+	return fmt.Sprintf("%d %s", n, thing)
+}
