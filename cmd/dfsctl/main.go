@@ -3,6 +3,9 @@
 // A path inside a mount selects the peer of that mount. Without such a path, peerCandidates.pick selects the peer.
 // Requests go to a unix socket of the peer's daemon or sidecar. With --json the commands print documents with a stable
 // format for scripts.
+//
+// This package has the commands for the drive and its cluster. Those for the control plane are in planecmd, and the
+// simulators are in simcmd.
 package main
 
 import (
@@ -16,6 +19,8 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/fault"
+	"dfs/cmd/dfsctl/planecmd"
+	"dfs/cmd/dfsctl/simcmd"
 	"dfs/cmd/internal/cli"
 )
 
@@ -59,9 +64,10 @@ Exit codes: 0 ok, 1 failed, 2 usage, 3 not found, 4 refused, 5 timed out, 6 degr
 	cli.Section(c, "Cluster", x.status(), x.wait(), x.events(), x.explain(), x.peer(), x.token(),
 		x.session(), x.repair(),
 		x.rebalance(), x.scrub(), x.cluster(), x.dashboard(), x.top(), x.bundle())
-	cli.Section(c, "Programs", x.run(), x.task(), schedCommand(), quotaCommand(), planeCommand())
-	cli.Section(c, "Shared objects", x.kv(), queueCommand(), semCommand(), bankCommand(), deadlockCommand())
-	cli.Section(c, "Models of operating systems", procCommand(), memCommand(), simCommand(), x.lab())
+	plane := planecmd.Commands{Mounts: x.mounts, PeerNames: x.peerNames}
+	cli.Section(c, "Programs", plane.Programs()...)
+	cli.Section(c, "Shared objects", plane.Objects()...)
+	cli.Section(c, "Models of operating systems", append(plane.Models(), simcmd.Command(), x.lab())...)
 	return cli.Group(c)
 }
 

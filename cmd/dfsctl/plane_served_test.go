@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"os/user"
 	"strings"
 	"testing"
 
@@ -217,7 +218,11 @@ func TestQueues(t *testing.T) {
 
 func TestQuotaCommands(t *testing.T) {
 	s := newSidecar(t)
-	account := "user:" + owner()
+	me, err := user.Current()
+	if err != nil {
+		t.Fatal(err)
+	}
+	account := "user:" + me.Username
 	s.want(0, "ACCOUNT", "quota", "set", account, "keys=1,bytes=1K,tasks=1/1h")
 	s.want(0, "", "kv", "set", "a", "1")
 	s.want(cli.Refused,

@@ -1,29 +1,21 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
-	"reflect"
-	"slices"
 	"strings"
 	"testing"
-	"text/tabwriter"
-	"time"
 
-	"github.com/spf13/cobra"
-
-	"dfs/cluster/identity"
+	"dfs/cmd/dfsctl/simcmd"
 	"dfs/cmd/internal/cli"
-	"dfs/osmodel/cpu"
-	"dfs/osmodel/cpu/discipline"
 	"dfs/sched/control"
-	"dfs/sched/plane"
 )
+
+// The exit codes of `dfsctl run` for a task that could not be submitted, and for a cancelled one.
+const runFailed, runCancelled = 125, 130
 
 // script writes a program and returns its path.
 func script(t *testing.T, text string) string {
@@ -209,7 +201,7 @@ func TestTaskCommands(t *testing.T) {
 	s.want(0, "rr\nquantum  20ms\n", "sched", "discipline", "get")
 	s.want(cli.Usage, "", "sched", "discipline", "set", "fair")
 	s.want(0, "least mean waiting: ", "sched", "compare")
-	var compared Comparison
+	var compared simcmd.Comparison
 	_, out, errs := s.ctl("sched", "compare", "--json", "--cpus", "3")
 	if err := json.Unmarshal([]byte(out), &compared); err != nil || compared.CPUs != 3 ||
 		len(compared.Disciplines[0].Processes) < 20 {
@@ -217,18 +209,6 @@ func TestTaskCommands(t *testing.T) {
 	}
 	s.want(cli.Usage, "", "sched", "compare", "--cpus", "0")
 	s.want(0, "", "sched", "gantt", "--svg", filepath.Join(t.TempDir(), "gantt.svg"))
-}
-
-// Only a program has an exit code.
-func TestEndingWithoutAProgram(t *testing.T) {
-	code := int64(0)
-	for cause, want := range map[string]string{
-		"exited": "exited, exit code 0", "lost": "lost", "cancelled": "cancelled", "": "cancelled",
-	} {
-		if got := ending(control.TaskInfo{State: "cancelled", Cause: cause, ExitCode: &code}); got != want {
-			t.Errorf("%q: %q, want %q", cause, got, want)
-		}
-	}
 }
 
 func TestProcesses(t *testing.T) {
@@ -272,139 +252,4 @@ func TestInterruptWhileSubmitting(t *testing.T) {
 		t.Errorf("%d %s", code, errs)
 	}
 	s.want(0, "0 tasks wait or run\n", "task", "list")
-}
-
-// The workload has all tasks, however many, and leaves out idle times.
-func TestWorkloadOfTasks(t *testing.T) {
-	at := func(s float64) time.Time { return time.Unix(1e9, 0).Add(time.Duration(s * 1e9)) }
-	ps := workload([]control.TaskInfo{
-		{ID: "late", Submitted: at(3600), Execution: 1, Priority: 5}, {ID: "a", Submitted: at(0), Execution: 2},
-		{ID: "b", Submitted: at(1), Execution: 0.0001},
-		{ID: "last", Submitted: at(3600.5), Execution: 1},
-	})
-	want := []cpu.Process{{ID: "a", Bursts: []int64{2000}}, {ID: "b", Arrival: 1000, Bursts: []int64{1}},
-		{ID: "late", Arrival: 2001, Bursts: []int64{1000}, Priority: 5},
-		{ID: "last", Arrival: 2501, Bursts: []int64{1000}}}
-	if !reflect.DeepEqual(ps, want) {
-		t.Errorf("%+v, want %+v", ps, want)
-	}
-}
-
-// Every discipline can run tasks of any priority, and gives those of higher priority more of the CPU.
-func TestCompareTasksOfAnyPriority(t *testing.T) {
-	for _, top := range []int{0, 1, 5, 19, 20, 10_000, plane.PriorityMax} {
-		for _, least := range []int{0, -1, -30, -plane.PriorityMax} {
-			ps := []cpu.Process{{ID: "a", Bursts: []int64{100}, Priority: least},
-				{ID: "b", Bursts: []int64{100}, Priority: top}}
-			if c := compareTasks(ps, cpu.Options{}); len(c.Skipped) > 0 {
-				t.Errorf("%d and %d: %v", least, top, c.Skipped)
-			}
-			tickets, nice := prioritized(ps, discipline.Stride), prioritized(ps, discipline.CFS)
-			if least < top && (tickets[0].Priority >= tickets[1].Priority || nice[0].Priority <= nice[1].Priority) {
-				t.Errorf("%d and %d: %v, %v", least, top, tickets, nice)
-			}
-		}
-	}
-}
-
-// Drawings of a thousand tasks fit on a screen.
-func TestDrawingsOfManyTasks(t *testing.T) {
-	begun := time.Unix(1e9, 0)
-	var many []control.TaskInfo
-	for i := range 1000 {
-		many = append(many, control.TaskInfo{ID: fmt.Sprint(i), Peer: fmt.Sprintf("host-%d", i%3),
-			Name: "a rather long name of a program", Attempt: 1,
-			Submitted: begun.Add(time.Duration(i) * 100 * time.Millisecond), Execution: float64(1 + i%60)})
-	}
-	for _, n := range []int{1, 30, 61, len(many)} {
-		ts := slices.Clone(many[:n])
-		ps := workload(ts)
-		o := turns(cpu.Options{CPUs: 8}, 50, ps)
-		results := compareTasks(ps, o)
-		for _, width := range []int{60, 80, 200} {
-			for name, write := range map[string]func(io.Writer){
-				"gantt":    func(w io.Writer) { writeGantt(w, lanes(ts), width) },
-				"compare":  func(w io.Writer) { writeDisciplines(w, results, o) },
-				"compared": func(w io.Writer) { writeCompared(w, results, o.CPUs, width) },
-			} {
-				var b bytes.Buffer
-				w := tabwriter.NewWriter(&b, 0, 8, 2, ' ', 0)
-				write(w)
-				w.Flush()
-				if n == len(many) && width == 80 {
-					t.Logf("%s:\n%s", name, b.String())
-				}
-				if strings.Count(b.String(), "\n") > 40 || strings.Contains(b.String(), "not run") {
-					t.Errorf("%s of %d tasks:\n%s", name, n, b.String())
-				}
-				for line := range strings.Lines(b.String()) {
-					if len([]rune(line)) > max(width, 80)+1 {
-						t.Errorf("%s of %d tasks in %d columns: %d: %s", name, n, width, len([]rune(line)), line)
-					}
-				}
-			}
-		}
-	}
-}
-
-// A confidential task comes with a note about its parts on the drive, which other peers can read.
-func TestConfidentialTaskWithFilesOnTheDrive(t *testing.T) {
-	drive := t.TempDir()
-	x := &ctl{mounts: func() ([]cli.Mount, error) { return []cli.Mount{{Point: drive, Data: "data"}}, nil }}
-	for _, c := range []struct {
-		program string
-		ask     control.TaskAsk
-		want    string
-	}{
-		{filepath.Join(drive, "a.py"), control.TaskAsk{}, ""},
-		{filepath.Join(t.TempDir(), "a.py"), control.TaskAsk{Confidential: true}, ""},
-		{filepath.Join(drive, "a.py"), control.TaskAsk{Confidential: true, Program: []byte("x")}, "its program"},
-		{"", control.TaskAsk{Confidential: true, Dir: "/d", Out: "/out", Inputs: []string{"/in"}},
-			"its inputs, the directory it works in, its output directory"},
-	} {
-		if got := x.confidentialNote(c.program, &c.ask); !strings.HasSuffix(got, c.want) ||
-			(got == "") != (c.want == "") {
-			t.Errorf("%s %+v: %q, want %q", c.program, c.ask, got, c.want)
-		}
-	}
-}
-
-// Tasks of a batch work in the directory of dfsctl, except those that may be answered by an earlier result.
-func TestDirectoryOfABatch(t *testing.T) {
-	t.Setenv("DFS_DATA", "")
-	drive, data := t.TempDir(), t.TempDir()
-	t.Chdir(drive)
-	x := &ctl{mounts: func() ([]cli.Mount, error) { return []cli.Mount{{Point: drive, Data: data}}, nil }}
-	c := &cobra.Command{}
-	c.Flags().String("data", "", "")
-	b, err := x.readBatch(c, strings.NewReader(`{"command": ["true"]}`+"\n"+`{"command": ["true"], "cached": true}`))
-	if err != nil || len(b.Tasks) != 2 || b.Tasks[0].Dir != "/" || b.Tasks[1].Dir != "" {
-		t.Errorf("%+v, %v", b, err)
-	}
-	other := t.TempDir() // another peer of this machine gets the task
-	c.Flags().Set("data", other)
-	its := identity.NewClusterID()
-	for _, cluster := range []identity.ClusterID{identity.NewClusterID(), its} {
-		for dir, id := range map[string]identity.ClusterID{data: its, other: cluster} {
-			os.Mkdir(filepath.Join(dir, "identity"), 0o700)
-			text, _ := json.Marshal(map[string]any{"schema": 1, "id": id, "name": "x"})
-			if err := os.WriteFile(filepath.Join(dir, "identity", "cluster.json"), text, 0o600); err != nil {
-				t.Fatal(err)
-			}
-		}
-		b, err := x.readBatch(c, strings.NewReader(`{"command": ["true"]}`))
-		if err != nil || (b.Tasks[0].Dir == "/") != (cluster == its) {
-			t.Errorf("the same cluster %v: %+v, %v", cluster == its, b, err)
-		}
-	}
-	program := script(t, "x = 1\n")
-	line := fmt.Sprintf("{%q: %q}\n", "file", program)
-	b, err = x.readBatch(c, strings.NewReader(line+line))
-	if err != nil || len(b.Tasks) != 2 || b.Tasks[1].Program != nil || string(b.Programs[program]) != "x = 1\n" {
-		t.Errorf("a program is not sent once: %+v, %v", b, err)
-	}
-	if _, err = x.readBatch(c,
-		strings.NewReader(`{"command": ["true"], "patience": "5s"}`)); cli.ExitCode(err) != cli.Usage {
-		t.Errorf("a field that nobody knows: %v", err)
-	}
 }

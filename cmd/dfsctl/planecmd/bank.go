@@ -1,0 +1,222 @@
+package planecmd
+
+import (
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/fault"
+	"dfs/cmd/internal/cli"
+	"dfs/sched/control"
+)
+
+func bankCommand() *cobra.Command {
+	return cli.Group(&cobra.Command{
+		Use:   "bank",
+		Short: "share resources by the banker's algorithm",
+		Long: `bank shares resources without deadlock, by the banker's algorithm. It knows the total of each
+resource (cpu, memory, or any name). A process registers the most that it will ever hold, its
+claim, and then requests units as it needs them. A request waits while others hold the units. It
+is refused if it could lead to a deadlock.`,
+	}, bankState(), bankResource(), bankRegister(), bankRequest(), bankRelease(), bankSafe())
+}
+
+var completeBanker = planeNames("bank/state", func(d control.BankState) (names []string) {
+	for _, p := range d.Processes {
+		names = append(names, p.Process)
+	}
+	return names
+})
+
+func noBank(err error) error {
+	if err == nil || fault.NextStep(err) != "" {
+		return err
+	}
+	switch fault.KindOf(err) {
+	case fault.NotExist, fault.Exist, fault.Refused, fault.Conflict, fault.Stale:
+		return cli.Hint(err, "dfsctl bank state")
+	}
+	return err
+}
+
+func bankState() *cobra.Command {
+	c := &cobra.Command{Use: "state", Short: "resources, claims and waiting requests", Args: cobra.NoArgs}
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		return planeDo(c, "bank/state", control.BankAsk{}, bankText)
+	}
+	return c
+}
+
+func bankText(w io.Writer, d control.BankState) {
+	state := "the state is safe"
+	if !d.Safe {
+		state = "the state is not safe"
+	}
+	fmt.Fprintf(w, "%s: %d resources, %d processes, %d wait\n", state, len(d.Resources), len(d.Processes),
+		len(d.Waiting))
+	if len(d.Resources) > 0 {
+		fmt.Fprintln(w, "RESOURCE\tTOTAL\tAVAILABLE")
+	}
+	for _, r := range d.Resources {
+		fmt.Fprintf(w, "%s\t%d\t%d\n", r.Name, r.Total, r.Available)
+	}
+	if len(d.Processes) > 0 {
+		fmt.Fprintln(w, "PROCESS\tCLAIM\tHOLDS\tWAITS FOR")
+	}
+	for _, p := range d.Processes {
+		waits := "-"
+		for _, v := range d.Waiting {
+			if v.Process == p.Process {
+				waits = amountsText(v.Want)
+			}
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", p.Process, amountsText(p.Claim), amountsText(p.Allocated), waits)
+	}
+}
+
+func amountsText(m map[string]int64) string {
+	var parts []string
+	for _, name := range slices.Sorted(maps.Keys(m)) {
+		if m[name] != 0 {
+			parts = append(parts, fmt.Sprintf("%s=%d", name, m[name]))
+		}
+	}
+	return orDash(strings.Join(parts, " "))
+}
+
+func bankResource() *cobra.Command {
+	c := &cobra.Command{Use: "resource NAME=TOTAL...", Short: "set the total of a resource",
+		Example: "  dfsctl bank resource cpu=8 memory=16G", Args: cobra.MinimumNArgs(1)}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		m, err := amounts(args)
+		if err != nil {
+			return err
+		}
+		doc, err := planeAsk[control.BankState](c, "bank/resource", control.BankAsk{Amounts: m})
+		if err != nil {
+			return noBank(err)
+		}
+		return cli.Answer(c, doc, func(w io.Writer) { bankText(w, doc) })
+	}
+	return c
+}
+
+func bankRegister() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "register PROCESS NAME=MOST...",
+		Short: "add a process, with the most that it will ever hold",
+		Long: `register adds a process with its claim, under a name that you choose. The registration ends, and
+everything the process holds is given back, with "bank release PROCESS --all"; with --pid or
+--caller it also ends when that process of this machine does.`,
+		Args: cobra.MinimumNArgs(2),
+	}
+	pid := c.Flags().Int("pid", 0, "end the registration when this process ends")
+	caller := c.Flags().Bool("caller", false, "end the registration when the process that called dfsctl ends")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		m, err := amounts(args[1:])
+		if err != nil {
+			return err
+		}
+		ask := control.BankAsk{Process: args[0], Amounts: m}
+		if *caller {
+			*pid = os.Getppid()
+		}
+		if *pid != 0 {
+			ask.Hold = &control.Hold{PID: *pid, Owner: args[0]}
+		}
+		doc, err := planeAsk[control.BankDone](c, "bank/register", ask)
+		if err != nil {
+			return noBank(err)
+		}
+		return cli.Answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "registered %s\n", args[0]) })
+	}
+	return c
+}
+
+func bankRequest() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "request PROCESS NAME=N...",
+		Short: "request units, and wait until they are available; exit code 4 if it would be unsafe",
+		Args:  cobra.MinimumNArgs(2), ValidArgsFunction: completeBanker,
+	}
+	timeout := c.Flags().String("timeout", "", "how long to wait (default: for ever)")
+	try := c.Flags().Bool("try", false, "do not wait")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		m, err := amounts(args[1:])
+		if err != nil {
+			return err
+		}
+		d, err := duration(*timeout)
+		if err != nil {
+			return err
+		}
+		doc, err := planeAsk[control.BankDone](c, "bank/request",
+			control.BankAsk{Process: args[0], Amounts: m, Try: *try, Timeout: d})
+		if err != nil {
+			return noBank(err)
+		}
+		return cli.Answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "granted %s to %s\n", amountsText(m), args[0]) })
+	}
+	return c
+}
+
+func bankRelease() *cobra.Command {
+	c := &cobra.Command{Use: "release PROCESS NAME=N... | PROCESS --all", Short: "give units back",
+		Args: cobra.MinimumNArgs(1), ValidArgsFunction: completeBanker}
+	all := c.Flags().Bool("all", false, "give everything back, and end the registration")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		m, err := amounts(args[1:])
+		if err != nil {
+			return err
+		}
+		if *all == (len(m) > 0) {
+			return fault.New("bank release", fault.Invalid, "name the resources to give back, or say --all")
+		}
+		doc, err := planeAsk[control.BankDone](c, "bank/release",
+			control.BankAsk{Process: args[0], Amounts: m, All: *all})
+		if err != nil {
+			return noBank(err)
+		}
+		return cli.Answer(c, doc, func(w io.Writer) {
+			fmt.Fprint(w, "released")
+			if len(doc.Granted) > 0 {
+				fmt.Fprintf(w, "; granted to %s what was waited for", strings.Join(doc.Granted, ", "))
+			}
+			fmt.Fprintln(w)
+		})
+	}
+	return c
+}
+
+func bankSafe() *cobra.Command {
+	c := &cobra.Command{Use: "safe", Short: "an order in which all can finish; exit code 7 if there is none",
+		Args: cobra.NoArgs}
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		doc, err := planeAsk[control.BankState](c, "bank/state", control.BankAsk{})
+		if err != nil {
+			return err
+		}
+		out := struct {
+			Schema       int      `json:"schema"`
+			Safe         bool     `json:"safe"`
+			SafeSequence []string `json:"safe_sequence"`
+		}{control.Schema, doc.Safe, doc.SafeSequence}
+		err = cli.Answer(c, out, func(w io.Writer) {
+			if doc.Safe {
+				fmt.Fprintf(w, "safe: %s\n", orDash(strings.Join(doc.SafeSequence, ", ")))
+			} else {
+				fmt.Fprintln(w, "not safe")
+			}
+		})
+		if err == nil && !doc.Safe {
+			return cli.Code(cli.Conflict)
+		}
+		return err
+	}
+	return c
+}

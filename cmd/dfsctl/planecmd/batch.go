@@ -1,0 +1,162 @@
+package planecmd
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/fault"
+	"dfs/sched/control"
+)
+
+func (x *Commands) taskBatch() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "batch FILE",
+		Short: "submit many tasks at once",
+		Long: `batch submits a task for each JSON object in FILE, and prints their ids. FILE may be "-" for standard
+input. The objects stand one after the other, usually one on a line, or in a JSON array:
+
+  {"file": "sq.py", "function": "main", "args": [5], "priority": 2}
+  {"program": "print(6 * 7)"}
+  {"command": ["echo", "hello"], "timeout": "5s", "memory": "2G"}
+
+A file is read here; a program is its text, or base64. Other fields, such as "retries", "memory",
+"env" and "at-most-once", have the names and values of the flags of "dfsctl run". But an "out" that
+begins with / is a path on the drive.`,
+		Args: cobra.ExactArgs(1),
+	}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		in := c.InOrStdin()
+		if args[0] != "-" {
+			f, err := os.Open(args[0])
+			if err != nil {
+				return fault.New("task batch", fault.NotExist, "%s", args[0])
+			}
+			defer f.Close()
+			in = f
+		}
+		b, err := x.readBatch(c, in)
+		if err != nil {
+			return err
+		}
+		return planeDo(c, "task/batch", b, func(w io.Writer, d control.Submitted) {
+			for _, id := range d.IDs {
+				fmt.Fprintln(w, id)
+			}
+		})
+	}
+	return c
+}
+
+// readBatch reads all tasks. It reads each program file once.
+func (x *Commands) readBatch(c *cobra.Command, in io.Reader) (b control.Batch, err error) {
+	text, err := io.ReadAll(in)
+	if err != nil {
+		return b, fault.Because("task batch", fault.Other, err)
+	}
+	b.Programs = map[string][]byte{}
+	var notes []string
+	err = eachObject(text, func(object json.RawMessage) error {
+		t, files, err := batchTask(object)
+		if err != nil {
+			return err
+		}
+		if t.File != "" && b.Programs[t.File] == nil {
+			if b.Programs[t.File], err = program(t.File); err != nil {
+				return err
+			}
+		}
+		if t.File != "" {
+			t.Program, t.Name = b.Programs[t.File], t.File[strings.LastIndex(t.File, "/")+1:]
+		}
+		if t.Owner == "" {
+			t.Owner = owner()
+		}
+		liftDefaultLimits(&t.TaskAsk)
+		if dir := t.Dir; dir == "" || len(files.inputs) > 0 || files.out != "" {
+			if err := files.setPaths(x, c, &t.TaskAsk); err != nil {
+				return err
+			}
+			t.Dir = cmp.Or(dir, t.Dir)
+		}
+		if note := x.confidentialNote(t.File, &t.TaskAsk); note != "" && !slices.Contains(notes, note) {
+			notes = append(notes, note)
+			fmt.Fprintln(c.ErrOrStderr(), note)
+		}
+		if t.File != "" {
+			t.Program = nil // the program is sent once, in Programs
+		}
+		b.Tasks = append(b.Tasks, t)
+		return nil
+	})
+	return b, err
+}
+
+// eachObject calls fn for each JSON value in text, and for each element of an array. Errors in the JSON text name the
+// line.
+func eachObject(text []byte, fn func(json.RawMessage) error) error {
+	d := json.NewDecoder(bytes.NewReader(text))
+	line := func() int {
+		at := int(d.InputOffset())
+		rest := text[at:]
+		return 1 + bytes.Count(text[:len(text)-len(bytes.TrimLeft(rest, " \t\r\n,"))], []byte("\n"))
+	}
+	array := false
+	for {
+		if array && !d.More() {
+			array = false
+			if _, err := d.Token(); err != nil {
+				return fault.New("task batch", fault.Invalid, "line %d: the array does not end", line())
+			}
+			continue
+		}
+		if next := bytes.TrimLeft(text[d.InputOffset():], " \t\r\n"); !array && len(next) > 0 && next[0] == '[' {
+			array = true
+			if _, err := d.Token(); err != nil {
+				return fault.Because("task batch", fault.Invalid, err)
+			}
+			continue
+		}
+		at := line()
+		var object json.RawMessage
+		err := d.Decode(&object)
+		switch {
+		case errors.Is(err, io.EOF) && !array:
+			return nil
+		case err == nil:
+			err = fn(object)
+		}
+		if wrong := batchError(""); err != nil && (object == nil || errors.As(err, &wrong)) {
+			return fault.New("task batch", fault.Invalid, "line %d: %v", at, err)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// batchError is a mistake in the description of a task.
+type batchError string
+
+func (e batchError) Error() string { return string(e) }
+
+// sourceOf returns the program in a field, which is either base64 or the source text itself. A short word such as
+// "pass" is valid in both forms. It counts as base64 only if it decodes to valid UTF-8.
+func sourceOf(field string) []byte {
+	const wordMax = 16
+	b, err := base64.StdEncoding.Strict().DecodeString(field)
+	if err != nil || strings.ContainsAny(field, "\r\n") || len(field) <= wordMax && !utf8.Valid(b) {
+		return []byte(field)
+	}
+	return b
+}

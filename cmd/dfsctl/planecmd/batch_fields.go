@@ -1,0 +1,170 @@
+package planecmd
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"dfs/cmd/internal/cli"
+	"dfs/net/bytetext"
+	"dfs/sched/control"
+)
+
+// batchField is a field of a task in a batch. Its name is that of a field of the request, or of a flag of "dfsctl run".
+type batchField struct {
+	as       string                         // the field of the request that a flag sets; "": the one of this name
+	read     func(text string) (any, error) // reads a text as the flag does; nil: texts stay as they are
+	repeated bool                           // an array of texts is the same as one text with commas
+	want     string                         // what to write, for errors
+}
+
+const (
+	wantText  = "a text"
+	wantTexts = `texts in an array, such as ["a", "b"]`
+	wantWhole = "a whole number"
+	wantBool  = "true or false"
+	wantTime  = `a time, such as "10s"`
+	wantNanos = "nanoseconds, a whole number"
+	wantSize  = `bytes, such as 1000 or "2G"`
+)
+
+var batchFields = map[string]batchField{
+	"program": {read: source, want: "the text of a program, or base64"},
+	"file":    {want: wantText}, "name": {want: wantText},
+	"function": {want: wantText}, "runtime": {want: wantText}, "dir": {want: wantText}, "mount": {want: wantText},
+	"out": {want: wantText}, "key": {want: wantText}, "owner": {want: wantText},
+
+	"args":    {read: literal, want: "a JSON array, such as [5]"},
+	"command": {want: `an array of texts, such as ["echo", "hello"]`},
+	"env":     {read: alone, want: `texts in an array, such as ["NAME=VALUE"]`},
+	"after":   {read: listed, want: `ids of tasks in an array, such as ["12"]`},
+	"input":   {read: alone, want: wantTexts}, "inputs": {want: wantTexts},
+
+	"priority": {read: literal, want: wantWhole}, "retries": {read: literal, want: wantWhole + " from 0 on"},
+	"columns": {want: wantWhole}, "rows": {want: wantWhole}, "parent": {want: wantWhole},
+
+	"network": {read: literal, want: wantBool}, "confidential": {read: literal, want: wantBool},
+	"cached": {read: literal, want: wantBool}, "fed": {want: wantBool}, "at_most_once": {want: wantBool},
+	"at-most-once": {as: "at_most_once", read: literal, want: wantBool},
+
+	"estimate": {as: "estimate_ns", read: read(duration), want: wantTime}, "estimate_ns": {want: wantNanos},
+	"timeout": {as: "timeout_ns", read: read(duration), want: wantTime}, "timeout_ns": {want: wantNanos},
+	"cpu": {as: "cpu_ns", read: read(duration), want: wantTime}, "cpu_ns": {want: wantNanos},
+	"grace": {as: "grace_ns", read: read(graceTime), want: wantTime}, "grace_ns": {want: wantNanos},
+
+	"memory": {read: read(cli.ParseSize), want: wantSize}, "output": {read: read(cli.ParseSize), want: wantSize},
+	"claim":  {as: "claims", read: read(claimed), repeated: true, want: `a text, such as "cpu=2"`},
+	"claims": {want: `an object, such as {"cpu": 2}`},
+	"array":  {read: read(parseArray), want: `a text, such as "1-100%4"`},
+}
+
+func read[T any](parse func(string) (T, error)) func(string) (any, error) {
+	return func(text string) (any, error) { return parse(text) }
+}
+
+func literal(text string) (any, error) { return json.RawMessage(text), nil }
+func source(text string) (any, error)  { return sourceOf(text), nil }
+func alone(text string) (any, error)   { return bytetext.Words{text}, nil }
+func listed(text string) (any, error)  { return strings.Split(text, ","), nil }
+
+func claimed(text string) (map[string]int64, error) { return amounts(strings.Split(text, ",")) }
+
+// graceTime reads the flag --grace. In a request 0 is the default, and a negative time is none.
+func graceTime(text string) (time.Duration, error) {
+	d, err := duration(text)
+	if d == 0 {
+		d = -1
+	}
+	return d, err
+}
+
+var errNoUnit = errors.New("a time needs a unit")
+
+// value returns the value for the request.
+func (f batchField) value(v json.RawMessage) (json.RawMessage, error) {
+	var text bytetext.Text
+	var texts []string
+	switch {
+	case f.read == nil || bytes.Equal(v, []byte("null")):
+		return v, nil
+	case v[0] == '"':
+		if err := json.Unmarshal(v, &text); err != nil {
+			return nil, err
+		}
+	case f.repeated && json.Unmarshal(v, &texts) == nil:
+		text = bytetext.Text(strings.Join(texts, ","))
+	case strings.HasSuffix(f.as, "_ns"):
+		return nil, errNoUnit
+	default:
+		return v, nil
+	}
+	x, err := f.read(string(text))
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(x)
+}
+
+// batchTask reads the description of a task. The flags name its files on this machine.
+func batchTask(object json.RawMessage) (t control.BatchTask, files *taskFlags, err error) {
+	var given map[string]json.RawMessage
+	if err := json.Unmarshal(object, &given); err != nil || given == nil {
+		return t, nil, batchError("a task is a JSON object")
+	}
+	request := map[string]json.RawMessage{}
+	for _, name := range slices.Sorted(maps.Keys(given)) {
+		lower := strings.ToLower(name)
+		f, known := batchFields[lower]
+		if !known {
+			return t, nil, batchError(fmt.Sprintf("there is no field %q: dfsctl task batch --help", name))
+		}
+		if f.as == "" {
+			f.as = lower
+		}
+		if request[f.as] != nil {
+			return t, nil, batchError(fmt.Sprintf("the field %s is there twice", name))
+		}
+		if request[f.as], err = f.value(given[name]); err != nil || !acceptsField(f.as, request[f.as]) {
+			return t, nil, batchError(fmt.Sprintf("the field %s is %s: write %s", name, excerpt(given[name]), f.want))
+		}
+	}
+	files = &taskFlags{}
+	if v := request["input"]; v != nil {
+		err = json.Unmarshal(v, (*bytetext.Words)(&files.inputs))
+		delete(request, "input")
+	}
+	if err == nil {
+		object, err = json.Marshal(request)
+	}
+	if err == nil {
+		err = json.Unmarshal(object, &t)
+	}
+	if t.Out != "" && !path.IsAbs(t.Out) { // a path on the drive is absolute
+		files.out, t.Out = t.Out, ""
+	}
+	return t, files, err
+}
+
+// acceptsField reports whether a field of the request can have a value.
+func acceptsField(name string, v json.RawMessage) bool {
+	if name == "input" {
+		name = "inputs"
+	}
+	object, err := json.Marshal(map[string]json.RawMessage{name: v})
+	return err == nil && json.Unmarshal(object, &control.BatchTask{}) == nil
+}
+
+// excerpt returns a value for an error.
+func excerpt(v json.RawMessage) string {
+	const most = 60
+	if text := []rune(string(v)); len(text) > most {
+		return string(text[:most-3]) + "..."
+	}
+	return string(v)
+}

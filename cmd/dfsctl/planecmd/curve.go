@@ -1,0 +1,85 @@
+package planecmd
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"io"
+	"math"
+	"os"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+)
+
+// curve shows in a line of text how many tasks there were over time. Each column stands for an interval, and shows the
+// mean number of tasks in it.
+type curve struct {
+	span    int64 // milliseconds of all columns
+	columns []float64
+}
+
+func newCurve(width int, span int64) curve { return curve{max(span, 1), make([]float64, width)} }
+
+// add counts number tasks from start to end.
+func (c curve) add(start, end int64, number float64) {
+	scale := float64(len(c.columns)) / float64(c.span)
+	from, to := float64(start)*scale, float64(end)*scale
+	for i := max(int(from), 0); i < len(c.columns) && float64(i) < to; i++ {
+		c.columns[i] += number * (min(to, float64(i+1)) - max(from, float64(i)))
+	}
+}
+
+// peak returns the highest column.
+func (c curve) peak() (high float64) {
+	for _, v := range c.columns {
+		high = max(high, v)
+	}
+	return high
+}
+
+// line draws the columns as digits, where 9 stands for nine tasks, or for peak if that is more. A point stands for
+// none.
+func (c curve) line(peak float64) string {
+	row := bytes.Repeat([]byte{'.'}, len(c.columns))
+	for i, v := range c.columns {
+		if v > 1e-6 {
+			row[i] = '0' + byte(min(9, max(1, math.Round(v*9/max(peak, 9)))))
+		}
+	}
+	return string(row)
+}
+
+// writeScale explains the digits and the columns of curves.
+func writeScale(w io.Writer, what string, peak float64, width int, span int64) {
+	digit := "a digit is their number"
+	if peak > 9 {
+		digit = fmt.Sprintf("9 is %.0f", peak)
+	}
+	each := time.Duration(float64(span) / float64(width) * float64(time.Millisecond))
+	fmt.Fprintf(w, "%s over time: %s, a column is %s\n", what, digit, brief(each))
+}
+
+// brief returns a duration with about three digits.
+func brief(d time.Duration) string {
+	for _, unit := range []time.Duration{time.Minute, time.Second, 10 * time.Millisecond} {
+		if d >= 100*unit {
+			return d.Round(unit).String()
+		}
+	}
+	return d.Round(100 * time.Microsecond).String()
+}
+
+// columnsOf returns the width of the terminal to which c writes, or that of the usual one.
+func columnsOf(c *cobra.Command) int {
+	width := 0
+	if f, ok := c.OutOrStdout().(*os.File); ok {
+		width, _, _ = term.GetSize(int(f.Fd())) // an error: it is no terminal
+	}
+	if width <= 0 {
+		width, _ = strconv.Atoi(os.Getenv("COLUMNS"))
+	}
+	return min(max(cmp.Or(width, 80), 40), 400)
+}

@@ -1,0 +1,69 @@
+package planecmd
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cmd/internal/cli"
+	"dfs/sched/control"
+)
+
+func deadlockCommand() *cobra.Command {
+	check := &cobra.Command{Use: "check",
+		Short: "find deadlocked processes, and which of them to end; exit code 7 if there are any", Args: cobra.NoArgs}
+	check.RunE = func(c *cobra.Command, _ []string) error {
+		doc, err := planeAsk[control.Deadlock](c, "deadlock/check", struct{}{})
+		if err != nil {
+			return err
+		}
+		err = cli.Answer(c, doc, func(w io.Writer) {
+			if len(doc.Deadlocked) == 0 {
+				fmt.Fprintln(w, "nobody is deadlocked")
+				return
+			}
+			fmt.Fprintf(w, "deadlocked: %s\n", strings.Join(doc.Deadlocked, ", "))
+			for _, cycle := range doc.Cycles {
+				fmt.Fprintf(w, "cycle\t%s\n", strings.Join(append(cycle, cycle[0]), " waits for "))
+			}
+			if len(doc.BlockedBehind) > 0 {
+				fmt.Fprintf(w, "blocked behind them\t%s\n", strings.Join(doc.BlockedBehind, ", "))
+			}
+			fmt.Fprintf(w, "victim\t%s\n", strings.Join(doc.Victims, ", then "))
+		})
+		if err == nil && len(doc.Deadlocked) > 0 {
+			return cli.Code(cli.Conflict)
+		}
+		return err
+	}
+	graph := &cobra.Command{Use: "graph", Short: "print the wait-for graph", Args: cobra.NoArgs}
+	dot := graph.Flags().Bool("dot", false, "in Graphviz's language, for dot -Tsvg")
+	graph.RunE = func(c *cobra.Command, _ []string) error {
+		doc, err := planeAsk[control.Graph](c, "deadlock/graph", struct{}{})
+		if err != nil {
+			return err
+		}
+		if *dot && !cli.JSON(c) {
+			_, err := io.WriteString(c.OutOrStdout(), doc.DOT)
+			return err
+		}
+		return cli.Answer(c, doc, func(w io.Writer) {
+			fmt.Fprintf(w, "%d wait\n", len(doc.Edges))
+			for _, e := range doc.Edges {
+				fmt.Fprintf(w, "%s\twaits for\t%s\tover %s\n", e.From, e.To, e.Over)
+			}
+		})
+	}
+	return cli.Group(&cobra.Command{
+		Use:   "deadlock",
+		Short: "deadlocks over semaphores, messages, the bank and file locks",
+		Long: `deadlock checks the wait-for graph of the cluster: the processes that hold or wait for permits
+of semaphores, resources of the bank and locks on files of the drive, all at the same moment.
+
+A process that waits for a message is in the graph if it named the possible senders ("dfsctl
+queue receive --from" or --lent). It is deadlocked if all of them are. A process that accepts a
+message from anybody is never deadlocked.`,
+	}, check, graph)
+}

@@ -1,0 +1,302 @@
+package planecmd
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/fault"
+	"dfs/cmd/internal/cli"
+	"dfs/sched/control"
+	"dfs/sched/plane"
+)
+
+const watchTurn = 30 * time.Second // for a single request of a watch
+
+func (x *Commands) kv() *cobra.Command {
+	return cli.Group(&cobra.Command{
+		Use:   "kv",
+		Short: "the cluster's shared memory of keys and values",
+		Long: `kv is a memory of keys and values that all peers share. It is linearizable: when a command has
+returned, every later command on any peer sees its change. The values survive the loss of a
+peer. A key has up to 512 bytes, a value up to 32 KiB; put larger data into files.
+
+Clients of the JSON protocol read a value as JSON if it is valid JSON, and otherwise as text: set
+5 for a number, and '"5"' for a text. Of a text that they have set, kv get prints the characters.
+
+With --peer NAME the commands use the memory of that peer instead. No other peer has a copy, and
+it is lost when the daemon of that peer ends.`,
+	}, x.kvGet(), x.kvSet(), x.kvCas(), x.kvDelete(), x.kvList(), kvWatch(), x.kvTxn())
+}
+
+// peerFlag adds --peer.
+func (x *Commands) peerFlag(c *cobra.Command) func() *string {
+	peer := c.Flags().String("peer", "", "use the memory of this peer, instead of the cluster's")
+	c.RegisterFlagCompletionFunc("peer", func(c *cobra.Command, _ []string, to string) ([]string,
+		cobra.ShellCompDirective) {
+		return x.PeerNames(c, nil, to)
+	})
+	return func() *string {
+		if c.Flags().Changed("peer") {
+			return peer
+		}
+		return nil
+	}
+}
+
+func (x *Commands) kvGet() *cobra.Command {
+	c := &cobra.Command{Use: "get KEY", Short: "print a value; exit code 3 if the key does not exist",
+		Args: cobra.ExactArgs(1), ValidArgsFunction: kvKeys}
+	stale := c.Flags().Bool("stale", false,
+		"what this peer knows, without asking the others; says how old it is at most")
+	peer := x.peerFlag(c)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		doc, err := planeAsk[control.Entries](c, "kv/get", control.KVAsk{Key: args[0], Stale: *stale, Peer: peer()})
+		if err != nil {
+			return err
+		}
+		return answerWithAge(c, doc, *stale, func(w io.Writer) { raw(w, doc.Entries[0].Raw()) })
+	}
+	return c
+}
+
+// answerWithAge prints doc. If the answer may be old, its age goes to standard error.
+func answerWithAge(c *cobra.Command, doc control.Entries, stale bool, text func(io.Writer)) error {
+	if stale && !cli.JSON(c) {
+		fmt.Fprintf(c.ErrOrStderr(), "as of %s ago at most\n", time.Duration(doc.AgeNS).Round(time.Millisecond))
+	}
+	if cli.JSON(c) {
+		return cli.Answer(c, doc, nil)
+	}
+	text(c.OutOrStdout()) // without a table writer, which would change the tabs of values
+	return nil
+}
+
+func kvKeys(c *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
+	if len(args) > 0 {
+		return nil, cobra.ShellCompDirectiveNoFileComp
+	}
+	doc, err := planeAsk[control.Entries](c, "kv/list", control.KVAsk{Prefix: prefix, Stale: true, Limit: 100})
+	if err != nil {
+		return nil, cobra.ShellCompDirectiveNoFileComp
+	}
+	var keys []string
+	for _, e := range doc.Entries {
+		keys = append(keys, e.Key)
+	}
+	return keys, cobra.ShellCompDirectiveNoFileComp
+}
+
+// bindings are the flags of commands that set a key.
+type bindings struct {
+	ttl   *string
+	lease *uint64
+	fence *string
+}
+
+func addBindings(c *cobra.Command) bindings {
+	return bindings{
+		c.Flags().String("ttl", "", "delete the key after this time, such as 30s"),
+		c.Flags().Uint64("lease", 0, "delete the key when this lease ends, such as that of a semaphore's grant"),
+		c.Flags().String("fence", "", "SEMAPHORE:TOKEN: change the key only while that grant lasts"),
+	}
+}
+
+// txn starts a transaction with these flags.
+func (b bindings) txn(peer *string) (t control.KVTxn, err error) {
+	t.Owner, t.Peer, t.Lease = owner(), peer, *b.lease
+	if t.TTL, err = duration(*b.ttl); err != nil {
+		return t, err
+	}
+	if *b.fence != "" {
+		i := strings.LastIndexByte(*b.fence, ':')
+		f := control.KVFence{}
+		if i > 0 {
+			f.Semaphore = (*b.fence)[:i]
+			_, err = fmt.Sscan((*b.fence)[i+1:], &f.Token)
+		}
+		if i <= 0 || err != nil {
+			return t, fault.New("kv", fault.Invalid, "--fence %q: write SEMAPHORE:TOKEN", *b.fence)
+		}
+		t.Fences = []control.KVFence{f}
+	}
+	return t, nil
+}
+
+func (x *Commands) kvSet() *cobra.Command {
+	c := &cobra.Command{Use: "set KEY VALUE|-", Short: "set a value; - reads it from standard input",
+		Args: cobra.ExactArgs(2), ValidArgsFunction: kvKeys}
+	b, peer := addBindings(c), x.peerFlag(c)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		v, err := input(c, args[1], plane.ValueMax)
+		if err != nil {
+			return err
+		}
+		t, err := b.txn(peer())
+		if err != nil {
+			return err
+		}
+		t.Then = []control.KVStep{{Do: "set", Key: args[0], Value: v}}
+		return commitTxn(c, t, func(w io.Writer, d control.Committed) {
+			fmt.Fprintf(w, "set at revision %d%s\n", d.Revision, leased(d))
+		})
+	}
+	return c
+}
+
+func leased(d control.Committed) string {
+	if d.Lease == 0 {
+		return ""
+	}
+	return fmt.Sprintf(", lease %d", d.Lease)
+}
+
+// commitTxn carries out a transaction. If its conditions do not hold, it returns an error.
+func commitTxn(c *cobra.Command, t control.KVTxn, text func(io.Writer, control.Committed)) error {
+	doc, err := planeAsk[control.Committed](c, "kv/txn", t)
+	if err != nil {
+		return err
+	}
+	if !doc.Succeeded {
+		if cli.JSON(c) {
+			if err := cli.Answer(c, doc, nil); err != nil {
+				return err
+			}
+		}
+		if len(t.Fences) > 0 && len(t.If) == 0 {
+			return cli.Hint(fault.New("kv", fault.Conflict, "grant %d of %s is over, and nothing was changed",
+				t.Fences[0].Token, t.Fences[0].Semaphore),
+				"dfsctl sem wait %s", t.Fences[0].Semaphore)
+		}
+		return cli.Hint(fault.New("kv", fault.Conflict,
+			"the value is not the expected one, and nothing was changed"),
+			"dfsctl kv get %s", t.Then[0].Key)
+	}
+	return cli.Answer(c, doc, func(w io.Writer) { text(w, doc) })
+}
+
+func (x *Commands) kvCas() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "cas KEY OLD NEW | KEY NEW --absent | KEY NEW --revision N",
+		Short: "compare and set; exit code 7 if the value is not the expected one",
+		Args:  cobra.RangeArgs(2, 3), ValidArgsFunction: kvKeys,
+	}
+	absent := c.Flags().Bool("absent", false, "only if the key does not exist")
+	revision := c.Flags().Uint64("revision", 0, "only if it was last changed in this revision")
+	b, peer := addBindings(c), x.peerFlag(c)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		byRevision := c.Flags().Changed("revision")
+		if (len(args) == 2) != (*absent || byRevision) || *absent && byRevision {
+			return fault.New("kv cas", fault.Invalid, "give the old value, or --absent, or --revision")
+		}
+		t, err := b.txn(peer())
+		if err != nil {
+			return err
+		}
+		cond := control.KVIf{Key: args[0], Field: "value", Absent: *absent}
+		switch {
+		case byRevision:
+			cond = control.KVIf{Key: args[0], Field: "modified", Number: *revision}
+		case !*absent:
+			cond.Value = []byte(args[1])
+		}
+		t.If = []control.KVIf{cond}
+		t.Then = []control.KVStep{{Do: "set", Key: args[0], Value: []byte(args[len(args)-1])}}
+		return commitTxn(c, t, func(w io.Writer, d control.Committed) {
+			fmt.Fprintf(w, "set at revision %d%s\n", d.Revision, leased(d))
+		})
+	}
+	return c
+}
+
+func (x *Commands) kvDelete() *cobra.Command {
+	c := &cobra.Command{Use: "delete KEY", Short: "delete a key; exit code 3 if it does not exist",
+		Args: cobra.ExactArgs(1), ValidArgsFunction: kvKeys}
+	peer := x.peerFlag(c)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		t := control.KVTxn{Peer: peer(), Then: []control.KVStep{{Do: "delete", Key: args[0]}}}
+		doc, err := planeAsk[control.Committed](c, "kv/txn", t)
+		if err != nil {
+			return err
+		}
+		if doc.Found[0] == nil {
+			return cli.Hint(fault.New("kv delete", fault.NotExist, "%s", args[0]), "dfsctl kv list")
+		}
+		return cli.Answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "deleted at revision %d\n", doc.Revision) })
+	}
+	return c
+}
+
+func (x *Commands) kvList() *cobra.Command {
+	c := &cobra.Command{Use: "list [PREFIX]", Short: "keys and values, in order", Args: cobra.MaximumNArgs(1)}
+	after := c.Flags().String("after", "", "only keys after this one, for the next page")
+	limit := c.Flags().Uint64("limit", 0, "at most this many (default: all)")
+	keys := c.Flags().Bool("keys", false, "only the keys, one a line")
+	stale := c.Flags().Bool("stale", false,
+		"what this peer knows, without asking the others; says how old it is at most")
+	peer := x.peerFlag(c)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		ask := control.KVAsk{After: *after, Limit: *limit, Stale: *stale, Peer: peer()}
+		if len(args) > 0 {
+			ask.Prefix = args[0]
+		}
+		doc, err := allKeys(c, ask)
+		if err != nil {
+			return err
+		}
+		if *stale && !cli.JSON(c) {
+			fmt.Fprintf(c.ErrOrStderr(), "as of %s ago at most\n", time.Duration(doc.AgeNS).Round(time.Millisecond))
+		}
+		return cli.Answer(c, doc, func(w io.Writer) {
+			if !*keys {
+				fmt.Fprintln(w, "KEY\tVERSION\tREVISION\tLEASE\tVALUE")
+			}
+			for _, e := range doc.Entries {
+				if *keys {
+					fmt.Fprintln(w, cli.Printable(e.Key))
+					continue
+				}
+				lease := "-"
+				if e.Lease != 0 {
+					lease = fmt.Sprint(e.Lease)
+				}
+				fmt.Fprintf(w, "%s\t%d\t%d\t%s\t%s\n", cli.Printable(e.Key), e.Version, e.Modified, lease,
+					short(e.Raw()))
+			}
+			if doc.More {
+				fmt.Fprintf(w, "more: --after %s\n", cli.Printable(doc.Entries[len(doc.Entries)-1].Key))
+			}
+		})
+	}
+	return c
+}
+
+// allKeys reads the keys page by page. Each page is a consistent snapshot, but keys may change between pages.
+func allKeys(c *cobra.Command, ask control.KVAsk) (control.Entries, error) {
+	doc, err := planeAsk[control.Entries](c, "kv/list", ask)
+	for err == nil && doc.More && (ask.Limit == 0 || uint64(len(doc.Entries)) < ask.Limit) {
+		next := ask
+		next.After = doc.Entries[len(doc.Entries)-1].Key
+		if ask.Limit > 0 {
+			next.Limit = ask.Limit - uint64(len(doc.Entries))
+		}
+		var page control.Entries
+		page, err = planeAsk[control.Entries](c, "kv/list", next)
+		page.Entries = append(doc.Entries, page.Entries...)
+		page.AgeNS = max(page.AgeNS, doc.AgeNS)
+		doc = page
+	}
+	return doc, err
+}
+
+// short returns a value for a table.
+func short(v []byte) string {
+	s := cli.Printable(string(v))
+	if r := []rune(s); len(r) > 60 {
+		return string(r[:57]) + "..."
+	}
+	return s
+}

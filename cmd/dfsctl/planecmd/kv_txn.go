@@ -1,0 +1,133 @@
+package planecmd
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/fault"
+	"dfs/cmd/internal/cli"
+	"dfs/sched/control"
+)
+
+func (x *Commands) kvTxn() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "txn [--if COND]... --then STEP... [--else STEP]...",
+		Short: "several steps as one transaction; exit code 7 if the conditions do not hold",
+		Long: `txn carries out all --then steps if every --if condition holds, and all --else steps otherwise.
+The steps are atomic: nobody sees only some of them.
+
+  COND  KEY=VALUE  KEY!=VALUE  KEY@version=N  KEY@modified<N  KEY@created>N  KEY@absent  KEY@present
+  STEP  set KEY=VALUE  |  delete KEY  |  get KEY`,
+		Example: `  dfsctl kv txn --if from=5 --then 'set from=4' --then 'set to=6'`,
+		Args:    cobra.NoArgs,
+	}
+	ifs := c.Flags().StringArray("if", nil, "a condition")
+	then := c.Flags().StringArray("then", nil, "a step if all conditions hold")
+	otherwise := c.Flags().StringArray("else", nil, "a step otherwise")
+	b, peer := addBindings(c), x.peerFlag(c)
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		t, err := b.txn(peer())
+		if err != nil {
+			return err
+		}
+		if t.If, err = parseEach(*ifs, parseCondition); err != nil {
+			return err
+		}
+		if t.Then, err = parseEach(*then, parseStep); err != nil {
+			return err
+		}
+		if t.Else, err = parseEach(*otherwise, parseStep); err != nil {
+			return err
+		}
+		if len(t.Then)+len(t.Else) == 0 {
+			return fault.New("kv txn", fault.Invalid, "a transaction needs at least one step: --then STEP")
+		}
+		return transact(c, t)
+	}
+	return c
+}
+
+func transact(c *cobra.Command, t control.KVTxn) error {
+	doc, err := planeAsk[control.Committed](c, "kv/txn", t)
+	if err != nil {
+		return err
+	}
+	err = cli.Answer(c, doc, func(w io.Writer) {
+		steps := t.Then
+		fmt.Fprintf(w, "the conditions hold; revision %d\n", doc.Revision)
+		if !doc.Succeeded {
+			steps = t.Else
+		}
+		for i, f := range doc.Found {
+			if steps[i].Do != "get" {
+				continue
+			}
+			if f == nil {
+				fmt.Fprintf(w, "%s\t-\n", cli.Printable(steps[i].Key))
+			} else {
+				fmt.Fprintf(w, "%s\t%s\n", cli.Printable(f.Key), cli.Printable(string(f.Raw())))
+			}
+		}
+	})
+	if err == nil && !doc.Succeeded {
+		return cli.Hint(fault.New("kv txn", fault.Conflict, "the conditions do not hold"),
+			"read the keys again, and try again with what they are now")
+	}
+	return err
+}
+
+func parseEach[T any](texts []string, parse func(string) (T, error)) (all []T, err error) {
+	for _, s := range texts {
+		v, err := parse(s)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, v)
+	}
+	return all, nil
+}
+
+func parseStep(s string) (x control.KVStep, err error) {
+	do, rest, _ := strings.Cut(s, " ")
+	x = control.KVStep{Do: do, Key: rest}
+	switch do {
+	case "set":
+		key, value, ok := strings.Cut(rest, "=")
+		if x.Key, x.Value = key, []byte(value); ok {
+			return x, nil
+		}
+	case "get", "delete":
+		return x, nil
+	}
+	return x, fault.New("kv txn", fault.Invalid, "%q is not a step: write set KEY=VALUE, delete KEY or get KEY", s)
+}
+
+func parseCondition(s string) (x control.KVIf, err error) {
+	bad := fault.New("kv txn", fault.Invalid,
+		"%q is no condition: KEY=VALUE, KEY!=VALUE, KEY@version=N, KEY@absent, KEY@present", s)
+	if key, ok := strings.CutSuffix(s, "@absent"); ok {
+		return control.KVIf{Key: key, Absent: true}, nil
+	}
+	if key, ok := strings.CutSuffix(s, "@present"); ok {
+		return control.KVIf{Key: key, Absent: true, Is: "!="}, nil
+	}
+	i := strings.IndexAny(s, "=<>")
+	if i <= 0 {
+		return x, bad
+	}
+	x = control.KVIf{Key: s[:i], Is: s[i : i+1], Value: []byte(s[i+1:])}
+	if key, ok := strings.CutSuffix(x.Key, "!"); ok && x.Is == "=" {
+		x.Key, x.Is = key, "!="
+	}
+	if key, field, ok := strings.Cut(x.Key, "@"); ok {
+		x.Key, x.Field = key, field
+		if _, err := fmt.Sscan(string(x.Value), &x.Number); err != nil {
+			return x, bad
+		}
+		x.Value = nil
+	}
+	return x, nil
+}

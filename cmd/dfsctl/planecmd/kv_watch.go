@@ -1,0 +1,82 @@
+package planecmd
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/fault"
+	"dfs/cmd/internal/cli"
+	"dfs/sched/control"
+)
+
+func kvWatch() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "watch [PREFIX]",
+		Short: "print changes as they come; Ctrl-C ends it",
+		Long: `watch prints each change of a key that begins with PREFIX: revision, set or delete, key, value.
+With --json it prints one document a line. With --from it begins at an earlier revision; exit
+code 7 if the history does not go back that far.`,
+		Args: cobra.MaximumNArgs(1),
+	}
+	from := c.Flags().Uint64("from", 0, "from this revision on (default: from now on)")
+	count := c.Flags().Int("count", 0, "end after this many changes")
+	timeout := c.Flags().String("timeout", "", "end with exit code 5 when nothing has changed for this time")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		ask := control.KVAsk{From: *from, Timeout: watchTurn}
+		if len(args) > 0 {
+			ask.Prefix = args[0]
+		}
+		d, err := duration(*timeout)
+		if err != nil {
+			return err
+		}
+		return followKeys(c, ask, *count, d)
+	}
+	return c
+}
+
+func followKeys(c *cobra.Command, ask control.KVAsk, count int, timeout time.Duration) error {
+	if timeout > 0 {
+		ask.Timeout = min(ask.Timeout, timeout)
+	}
+	last := time.Now()
+	for seen := 0; ; {
+		doc, err := planeAsk[control.Entries](c, "kv/watch", ask)
+		if c.Context().Err() != nil {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		ask.From = doc.Next
+		for _, e := range doc.Entries {
+			last = time.Now()
+			printChange(c, c.OutOrStdout(), e)
+			if seen++; seen == count {
+				return nil
+			}
+		}
+		if timeout > 0 && time.Since(last) >= timeout {
+			return cli.Hint(fault.New("kv watch", fault.Timeout, "nothing has changed"), "dfsctl kv list")
+		}
+	}
+}
+
+func printChange(c *cobra.Command, w io.Writer, e control.Entry) {
+	if cli.JSON(c) {
+		json.NewEncoder(w).Encode(struct {
+			Schema int `json:"schema"`
+			control.Entry
+		}{control.Schema, e})
+		return
+	}
+	if e.Deleted {
+		fmt.Fprintf(w, "%d delete %s\n", e.Modified, cli.Printable(e.Key))
+		return
+	}
+	fmt.Fprintf(w, "%d set %s %s\n", e.Modified, cli.Printable(e.Key), cli.Printable(string(e.Raw())))
+}

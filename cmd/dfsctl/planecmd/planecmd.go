@@ -1,0 +1,30 @@
+// Package planecmd has the commands of dfsctl for the control plane: tasks, their scheduling, and shared objects such
+// as keys and queues. They send requests to the sidecar of the selected peer (sched/control).
+//
+// The tests that run them against a peer are those of dfsctl.
+package planecmd
+
+import (
+	"github.com/spf13/cobra"
+
+	"dfs/cmd/internal/cli"
+)
+
+// Commands makes the commands. Its fields are what they need to know of the drive.
+type Commands struct {
+	Mounts    func() ([]cli.Mount, error)
+	PeerNames cobra.CompletionFunc
+}
+
+// Programs returns the commands that run tasks and control their scheduling.
+func (x *Commands) Programs() []*cobra.Command {
+	return []*cobra.Command{x.run(), x.task(), schedCommand(), quotaCommand(), planeCommand()}
+}
+
+// Objects returns the commands for shared objects.
+func (x *Commands) Objects() []*cobra.Command {
+	return []*cobra.Command{x.kv(), queueCommand(), semCommand(), bankCommand(), deadlockCommand()}
+}
+
+// Models returns the commands for the cluster's table of processes and for its memories.
+func (x *Commands) Models() []*cobra.Command { return []*cobra.Command{procCommand(), memCommand()} }

@@ -1,0 +1,306 @@
+package planecmd
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/fault"
+	"dfs/cmd/internal/cli"
+	"dfs/sched/control"
+	"dfs/sched/plane"
+)
+
+func queueCommand() *cobra.Command {
+	return cli.Group(&cobra.Command{
+		Use:   "queue",
+		Short: "durable message queues that the whole cluster shares",
+		Long: `queue delivers each message at least once. A received message is hidden from other receivers for
+some time (--visible). Acknowledge it with its receipt within that time; otherwise it is
+delivered again, and the old receipt is no longer valid. "queue receive NAME -- COMMAND"
+acknowledges a message when COMMAND succeeds. If a send is repeated with the same --key, the
+message is sent only once.`,
+	}, queueCreate(), queueSend(), queueBroadcast(), queueReceive(),
+		queueSettle("ack", "say that a received message is done with"),
+		queueSettle("back", "give a received message back, so that it is delivered again at once"),
+		queueSettle("extend", "take more time for a received message"),
+		queuePeek(), queueList(), queueDelete())
+}
+
+var completeQueue = planeNames("queue/list", func(d control.Queues) (names []string) {
+	for _, q := range d.Queues {
+		names = append(names, q.Name)
+	}
+	return names
+})
+
+func noQueue(err error) error {
+	if err == nil || fault.NextStep(err) != "" {
+		return err
+	}
+	switch fault.KindOf(err) {
+	case fault.NotExist:
+		return cli.Hint(err, "dfsctl queue create NAME, or dfsctl queue list")
+	case fault.Quota:
+		return cli.Hint(err, "receive some first; dfsctl queue list")
+	case fault.Stale, fault.Conflict:
+		return cli.Hint(err, "dfsctl queue list")
+	}
+	return err
+}
+
+func queueCreate() *cobra.Command {
+	c := &cobra.Command{Use: "create NAME", Short: "make a queue, or change its settings", Args: cobra.ExactArgs(1)}
+	var ask control.QueueAsk
+	c.Flags().Uint64Var(&ask.Messages, "max", plane.MessagesDefault, "the most messages it holds")
+	visible := c.Flags().String("visible", plane.VisibleDefault.String(),
+		"time after which a message that was not acknowledged is delivered again")
+	c.Flags().Uint64Var(&ask.Tries, "tries", 0, "deliveries after which a message goes to --dead")
+	c.Flags().StringVar(&ask.Dead, "dead", "", "the queue for dead letters")
+	c.RunE = func(c *cobra.Command, args []string) (err error) {
+		ask.Name = args[0]
+		if ask.Visible, err = duration(*visible); err != nil {
+			return err
+		}
+		doc, err := planeAsk[control.Done](c, "queue/create", ask)
+		if err != nil {
+			return noQueue(err)
+		}
+		return cli.Answer(c, doc, func(w io.Writer) {
+			if doc.Again {
+				fmt.Fprintf(w, "%s was there; its settings are these now\n", args[0])
+				return
+			}
+			fmt.Fprintf(w, "created %s\n", args[0])
+		})
+	}
+	return c
+}
+
+func queueSend() *cobra.Command {
+	c := &cobra.Command{Use: "send NAME MESSAGE|-", Short: "send a message; - reads it from standard input",
+		Args: cobra.ExactArgs(2), ValidArgsFunction: completeQueue}
+	key := c.Flags().String("key", "", "idempotency key: a message with the same key is sent only once")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		body, err := input(c, args[1], plane.MessageMax)
+		if err != nil {
+			return err
+		}
+		doc, err := planeAsk[control.Sent](c, "queue/send", control.QueueAsk{Name: args[0], Body: body, Key: *key})
+		if err != nil {
+			return noQueue(err)
+		}
+		return cli.Answer(c, doc, func(w io.Writer) {
+			if doc.Again {
+				fmt.Fprintf(w, "was sent before, as message %d\n", doc.Number)
+				return
+			}
+			fmt.Fprintf(w, "sent as message %d\n", doc.Number)
+		})
+	}
+	return c
+}
+
+func queueBroadcast() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "broadcast NAME MESSAGE|-",
+		Short: "send a copy to each current subscriber (queue receive NAME --subscribe)",
+		Args:  cobra.ExactArgs(2), ValidArgsFunction: completeQueue,
+	}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		body, err := input(c, args[1], plane.MessageMax)
+		if err != nil {
+			return err
+		}
+		doc, err := planeAsk[control.Sent](c, "queue/broadcast", control.QueueAsk{Name: args[0], Body: body})
+		if err != nil {
+			return noQueue(err)
+		}
+		return cli.Answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "sent %d copies\n", doc.Copies) })
+	}
+	return c
+}
+
+func queueReceive() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "receive NAME [-- COMMAND...]",
+		Short: "receive a message; exit code 5 if none comes in time",
+		Long: `receive waits for a message and prints it. The receipt for "queue ack NAME RECEIPT" goes to
+standard error, or into the JSON. With --ack the message is acknowledged at once.
+
+COMMAND gets the message on standard input and its number in DFS_MESSAGE. If COMMAND succeeds,
+the message is acknowledged. If it fails, or dfsctl is killed, the message is given back.
+
+--subscribe receives copies of the broadcasts that are sent from now on, one after the other,
+until Ctrl-C or --count.
+
+"dfsctl deadlock check" assumes that any process may send the message, so a receiver is never
+deadlocked. Name the only possible senders with --from, or say --lent, to include this receiver
+in the check; the message then belongs to the process, and is given back when the process ends.`,
+		Args: commandAfter(1), ValidArgsFunction: completeQueue,
+	}
+	var from []string
+	timeout := c.Flags().String("timeout", "", "how long to wait (default: for ever; 0: not at all)")
+	visible := c.Flags().String("visible", "",
+		"time after which it is delivered again if it was not acknowledged (default: the queue's)")
+	ack := c.Flags().Bool("ack", false, "acknowledge it at once")
+	subscribe := c.Flags().Bool("subscribe", false, "receive copies of broadcasts")
+	c.Flags().StringSliceVar(&from, "from", nil,
+		"the only processes that may send it, by their names in \"dfsctl deadlock check\"")
+	lent := c.Flags().Bool("lent", false,
+		"no new message is expected, only one that another process has received and will give back")
+	as := c.Flags().String("as", "",
+		"this process's name in \"dfsctl deadlock check\" (default: this machine's name and the pid)")
+	count := c.Flags().Int("count", 0, "with --subscribe: end after this many")
+	c.RunE = func(c *cobra.Command, args []string) (err error) {
+		ask := control.QueueAsk{Name: args[0], Subscribe: *subscribe, From: from, Lent: *lent}
+		if ask.Timeout, err = duration(*timeout); err != nil {
+			return err
+		}
+		if *timeout != "" && ask.Timeout == 0 {
+			ask.Timeout = -1
+		}
+		if ask.Visible, err = duration(*visible); err != nil {
+			return err
+		}
+		command := args[1:]
+		if len(command) > 0 || *subscribe {
+			ask.Hold = &control.Hold{PID: os.Getpid(), Owner: *as}
+		} else if len(from) > 0 || *lent || *as != "" {
+			ask.Hold = &control.Hold{PID: os.Getppid(), Owner: *as}
+		}
+		for n := 1; ; n++ {
+			if err := receiveOne(c, ask, command, *ack || *subscribe); err != nil || !*subscribe || n == *count {
+				if *subscribe && c.Context().Err() != nil {
+					return nil
+				}
+				return err
+			}
+		}
+	}
+	return c
+}
+
+func receiveOne(c *cobra.Command, ask control.QueueAsk, command []string, ack bool) error {
+	m, err := planeAsk[control.Message](c, "queue/receive", ask)
+	if err != nil {
+		return noQueue(err)
+	}
+	settle := func(how string) error {
+		_, err := planeAskAfter[control.Done](c, "queue/"+how, control.QueueAsk{Name: ask.Name, Receipt: m.Receipt})
+		return noQueue(err)
+	}
+	if len(command) > 0 {
+		err := runCommand(c, command, bytes.NewReader(m.Raw()), fmt.Sprintf("DFS_MESSAGE=%d", m.Number))
+		if err != nil {
+			if serr := settle("back"); serr != nil {
+				cli.PrintError(c.ErrOrStderr(), "dfsctl", serr)
+			}
+			return err
+		}
+		return settle("ack")
+	}
+	if cli.JSON(c) {
+		err = json.NewEncoder(c.OutOrStdout()).Encode(m)
+	} else {
+		if !ack {
+			fmt.Fprintf(c.ErrOrStderr(), "receipt %d\n", m.Receipt)
+		}
+		raw(c.OutOrStdout(), m.Raw())
+	}
+	if err == nil && ack {
+		err = settle("ack")
+	}
+	return err
+}
+
+func queueSettle(verb, what string) *cobra.Command {
+	c := &cobra.Command{Use: verb + " NAME RECEIPT", Short: what + "; exit code 7 if the receipt is no longer valid",
+		Args: cobra.ExactArgs(2), ValidArgsFunction: completeQueue}
+	visible := new(string)
+	if verb == "extend" {
+		visible = c.Flags().String("visible", "", "how much more time (default: the queue's)")
+	}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		receipt, err := strconv.ParseUint(args[1], 10, 64)
+		if err != nil {
+			return fault.New("queue "+verb, fault.Invalid, "%q is not a receipt, which is a number", args[1])
+		}
+		d, err := duration(*visible)
+		if err != nil {
+			return err
+		}
+		doc, err := planeAsk[control.Done](c, "queue/"+verb,
+			control.QueueAsk{Name: args[0], Receipt: receipt, Visible: d})
+		if err != nil {
+			return noQueue(err)
+		}
+		past := map[string]string{"ack": "acknowledged", "back": "given back", "extend": "extended"}[verb]
+		return cli.Answer(c, doc, func(w io.Writer) { fmt.Fprintln(w, past) })
+	}
+	return c
+}
+
+func queuePeek() *cobra.Command {
+	c := &cobra.Command{Use: "peek NAME", Short: "the messages that can be received next", Args: cobra.ExactArgs(1),
+		ValidArgsFunction: completeQueue}
+	limit := c.Flags().Uint64("limit", 10, "at most this many")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		doc, err := planeAsk[control.QueueInfo](c, "queue/peek", control.QueueAsk{Name: args[0], Limit: *limit})
+		if err != nil {
+			return noQueue(err)
+		}
+		return cli.Answer(c, doc, func(w io.Writer) {
+			fmt.Fprintf(w, "%s has %d messages ready, %d in flight\n", doc.Name, doc.Ready, doc.InFlight)
+			if len(doc.Messages) > 0 {
+				fmt.Fprintln(w, "MESSAGE\tSENT\tDELIVERED\tKEY\tTEXT")
+			}
+			for _, m := range doc.Messages {
+				fmt.Fprintf(w, "%d\t%s\t%d\t%s\t%s\n", m.Number, m.Sent.Local().Format(time.DateTime), m.Tries,
+					orDash(m.Key), short(m.Raw()))
+			}
+		})
+	}
+	return c
+}
+
+func queueList() *cobra.Command {
+	c := &cobra.Command{Use: "list", Short: "all queues", Args: cobra.NoArgs}
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		return planeDo(c, "queue/list", struct{}{}, func(w io.Writer, d control.Queues) {
+			fmt.Fprintln(w, "QUEUE\tREADY\tIN FLIGHT\tMAX\tSENT\tSUBSCRIBERS\tDEAD LETTERS")
+			for _, q := range d.Queues {
+				dead := "-"
+				if q.Dead != "" {
+					dead = fmt.Sprintf("%s, after %d", q.Dead, q.Tries)
+				}
+				fmt.Fprintf(w, "%s\t%d\t%d\t%d\t%d\t%d\t%s\n", q.Name, q.Ready, q.InFlight, q.Max, q.Sent,
+					q.Subscribers, dead)
+			}
+		})
+	}
+	return c
+}
+
+func queueDelete() *cobra.Command {
+	c := &cobra.Command{Use: "delete NAME", Short: "remove a queue; exit code 7 while it has messages",
+		Args: cobra.ExactArgs(1), ValidArgsFunction: completeQueue}
+	force := c.Flags().Bool("force", false, "delete its messages too")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		doc, err := planeAsk[control.Done](c, "queue/delete", control.QueueAsk{Name: args[0], Force: *force})
+		if fault.KindOf(err) == fault.Conflict {
+			err = cli.Hint(err, "dfsctl queue peek %s; or --force", args[0])
+		}
+		if err != nil {
+			return noQueue(err)
+		}
+		return cli.Answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "deleted %s\n", args[0]) })
+	}
+	return c
+}

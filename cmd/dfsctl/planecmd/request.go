@@ -1,0 +1,130 @@
+package planecmd
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/fault"
+	"dfs/cmd/internal/cli"
+	"dfs/sched/control"
+)
+
+// planeDo sends a request to the sidecar and prints the answer: as JSON with --json, otherwise by calling text.
+func planeDo[D any](c *cobra.Command, verb string, ask any, text func(w io.Writer, doc D)) error {
+	doc, err := planeAsk[D](c, verb, ask)
+	if err != nil {
+		return err
+	}
+	return cli.Answer(c, doc, func(w io.Writer) { text(w, doc) })
+}
+
+// planeAsk sends a request to the sidecar of the selected peer. verb names the request, such as "task/submit".
+func planeAsk[D any](c *cobra.Command, verb string, ask any) (doc D, err error) {
+	client, err := planeClient(c)
+	if err != nil {
+		return doc, err
+	}
+	err = client.Ask(c.Context(), verb, ask, &doc)
+	return doc, planeHint(err)
+}
+
+func planeClient(c *cobra.Command) (*control.Client, error) {
+	data, err := cli.Chosen(c)
+	if err != nil {
+		return nil, err
+	}
+	return control.NewClient(data), nil
+}
+
+// planeHint adds a next step to errors that have none.
+func planeHint(err error) error {
+	if err == nil || fault.NextStep(err) != "" {
+		return err
+	}
+	switch fault.KindOf(err) {
+	case fault.Unreachable, fault.CutOff, fault.Closed:
+		return cli.Hint(err, "dfsctl status")
+	case fault.Timeout:
+		return cli.Hint(err, "dfsctl status; then see whether it was done after all, and if not try again")
+	case fault.Permission:
+		return cli.Hint(err, "the same command with sudo: only root and the daemon's user may use the control plane")
+	case fault.TooBig:
+		return cli.Hint(err, "put it into a file on the drive, and use the file's path here")
+	}
+	return err
+}
+
+// duration parses the text of a flag like ParseDuration; "" is 0.
+func duration(text string) (time.Duration, error) {
+	if text == "" {
+		return 0, nil
+	}
+	return cli.ParseDuration(text)
+}
+
+// planeNames returns a shell completion function. That function sends the request verb, and calls names to extract the
+// completions from the answer.
+func planeNames[D any](verb string, names func(D) []string) func(*cobra.Command, []string, string) ([]string,
+	cobra.ShellCompDirective) {
+	return func(c *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+		if len(args) > 0 {
+			return nil, cobra.ShellCompDirectiveNoFileComp
+		}
+		doc, err := planeAsk[D](c, verb, struct{}{})
+		if err != nil {
+			return nil, cobra.ShellCompDirectiveNoFileComp
+		}
+		return names(doc), cobra.ShellCompDirectiveNoFileComp
+	}
+}
+
+// input returns the bytes of an argument, or standard input if it is "-".
+func input(c *cobra.Command, arg string, limit int64) ([]byte, error) {
+	if arg != "-" {
+		return []byte(arg), nil
+	}
+	b, err := io.ReadAll(io.LimitReader(c.InOrStdin(), limit+1))
+	return b, fault.Because("standard input", fault.Other, err)
+}
+
+// raw prints b unchanged, and adds a newline if b does not end with one.
+func raw(w io.Writer, b []byte) {
+	w.Write(b)
+	if len(b) == 0 || b[len(b)-1] != '\n' {
+		fmt.Fprintln(w)
+	}
+}
+
+// orDash returns "-" for an empty cell of a table.
+func orDash(s string) string { return cmp.Or(s, "-") }
+
+// amounts reads NAME=N arguments. Sizes may be written like 4G.
+func amounts(args []string) (map[string]int64, error) {
+	m := map[string]int64{}
+	for _, a := range args {
+		name, number, ok := strings.Cut(a, "=")
+		n, err := cli.ParseSize(number)
+		if _, twice := m[name]; !ok || name == "" || err != nil || twice {
+			return nil, fault.New("resources", fault.Invalid,
+				"%q: write NAME=NUMBER, each name once, such as cpu=2 memory=4G", a)
+		}
+		m[name] = n
+	}
+	return m, nil
+}
+
+func planeCommand() *cobra.Command {
+	c := &cobra.Command{Use: "resume", Short: "let the control plane continue after a bug has stopped it",
+		Args: cobra.NoArgs}
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		return planeDo(c, "plane/resume", struct{}{}, func(w io.Writer, _ control.Done) {
+			fmt.Fprintln(w, "the control plane continues")
+		})
+	}
+	return cli.Group(&cobra.Command{Use: "plane", Short: "the control plane itself"}, c)
+}

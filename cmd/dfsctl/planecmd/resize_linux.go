@@ -1,0 +1,14 @@
+package planecmd
+
+import (
+	"os"
+	"os/signal"
+	"syscall"
+)
+
+// resizes sends to its channel when the terminal changes its size, until forget is called.
+func resizes() (changed <-chan os.Signal, forget func()) {
+	ch := make(chan os.Signal, 1)
+	signal.Notify(ch, syscall.SIGWINCH)
+	return ch, func() { signal.Stop(ch) }
+}

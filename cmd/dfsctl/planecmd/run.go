@@ -1,0 +1,152 @@
+package planecmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/clock"
+	"dfs/cmd/internal/cli"
+	"dfs/sched/control"
+)
+
+// Exit codes that dfsctl run uses in place of the program's exit code.
+const (
+	runFailed    = 125 // dfsctl could not submit or watch the task
+	runTimedOut  = 124
+	runCancelled = 130
+)
+
+// run returns the command "dfsctl run". The command works in three steps. First it builds a request from the flags
+// (taskFlags.request). Then it sends the request to the sidecar (submitTask). Last it prints the task's output until
+// the task has ended, and exits with the task's exit code (showTasks). With --array, one request creates several tasks.
+func (x *Commands) run() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "run PROGRAM [-- ARGUMENT...] | run -- COMMAND...",
+		Short: "run a program on the least loaded peer, and show its output",
+		Long: `run submits a task, shows its output while it runs, and ends with its exit code. Ctrl-C cancels
+the task: its program gets SIGTERM and 10 s to end; a second Ctrl-C kills it. The task is also
+cancelled if the terminal is closed, or if nobody reads the output any more. Only with --detach
+does it go on alone.
+
+Other exit codes:
+    1  the peer lacks Python, or cannot start its sandbox or its interpreter
+  124  the task took longer than --timeout
+  125  run itself failed
+  126  the program cannot be started
+  127  the peer has no such program
+  130  somebody cancelled the task, or a task named in --after failed
+
+PROGRAM is a script or a WebAssembly module on this machine; run sends it to the peer that runs
+the task. COMMAND is a program of the system on that peer, or one on the drive. If the current directory is on
+the drive, the task works in the same directory.
+
+With --json the output of the task goes to standard error. When the task has ended, its
+document, as "dfsctl task info" prints it, goes to standard output; with --array it is one
+document with a list of them, "tasks".`,
+		Example: `  dfsctl run --function main --args '[5]' sq.py
+  cd ~/dfs/films && dfsctl run -- ffmpeg -i in.mkv out.mp4
+  dfsctl run -it -- bash                     a shell on the least loaded peer`,
+	}
+	c.Args = func(c *cobra.Command, args []string) error {
+		if len(args) == 0 {
+			return errors.New("want a PROGRAM, or -- and a COMMAND")
+		}
+		return nil
+	}
+	f := &taskFlags{}
+	f.add(c)
+	detach := c.Flags().Bool("detach", false, "print the task's id and end")
+	stdin := c.Flags().BoolP("stdin", "i", false, "send it standard input")
+	terminal := c.Flags().BoolP("terminal", "t", false,
+		"give it this terminal; Ctrl-C goes to the program")
+	c.MarkFlagsMutuallyExclusive("detach", "stdin")
+	c.MarkFlagsMutuallyExclusive("detach", "terminal")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		ask, err := f.request(x, c, args, c.ArgsLenAtDash() == 0)
+		if err != nil {
+			return runError(err)
+		}
+		if note := x.confidentialNote(args[0], &ask); note != "" {
+			fmt.Fprintln(c.ErrOrStderr(), note)
+		}
+		termFD := -1
+		if *stdin || *terminal {
+			if termFD, err = connectInput(c, &ask, *terminal); err != nil {
+				return runError(err)
+			}
+		}
+		doc, err := submitTask(c, ask)
+		if err != nil {
+			return runError(err)
+		}
+		if *detach {
+			return cli.Answer(c, doc, func(w io.Writer) { fmt.Fprintln(w, strings.Join(doc.IDs, "\n")) })
+		}
+		if ask.Fed {
+			return showWithInput(c, doc.IDs, ask.Function != "", termFD)
+		}
+		return showTasks(c, doc.IDs, ask.Function != "", (&viewer{explainWaitAfter}).stream)
+	}
+	return c
+}
+
+// submitTask submits one task, or all tasks of --array, and returns their ids. If the user presses Ctrl-C while the
+// request is under way, the sidecar may still create the task, and dfsctl needs the id to cancel it. So Ctrl-C does not
+// abort the request at once: submitTask waits up to three more seconds (submitGrace) for the answer.
+func submitTask(c *cobra.Command, ask control.TaskAsk) (control.Submitted, error) {
+	before := c.Context()
+	ctx, cancel := context.WithCancel(context.WithoutCancel(before))
+	defer cancel()
+	stop := context.AfterFunc(before, func() {
+		clock.Sleep(ctx, submitGrace)
+		cancel()
+	})
+	defer stop()
+	c.SetContext(ctx)
+	defer c.SetContext(before)
+	return planeAsk[control.Submitted](c, "task/submit", ask)
+}
+
+const submitGrace = 3 * time.Second
+
+// showWithInput is like showTasks, but also sends the standard input of dfsctl to the running task. termFD is the file
+// descriptor of the user's terminal, or -1 if the task has no terminal.
+func showWithInput(c *cobra.Command, ids []string, printResults bool, termFD int) error {
+	ctx, interrupt := context.WithCancel(c.Context())
+	defer interrupt()
+	c.SetContext(ctx)
+	return showTasks(c, ids, printResults, func(c *cobra.Command, id string) (control.TaskInfo, error) {
+		a, err := sendInput(c, id, termFD, interrupt)
+		if err != nil {
+			return control.TaskInfo{}, err
+		}
+		defer a.stop()
+		return (&viewer{explainWaitAfter}).stream(c, id) // ids has one entry: -i and -t exclude --array
+	})
+}
+
+// connectInput changes req so that the task will read the standard input of dfsctl. If withTerminal is true, the task
+// also gets a terminal of the same size and type as the user's, and termFD is the file descriptor of the user's
+// terminal. Otherwise termFD is -1.
+func connectInput(c *cobra.Command, req *control.TaskAsk, withTerminal bool) (termFD int, err error) {
+	req.Fed = true
+	if !withTerminal {
+		return -1, nil
+	}
+	termFD, req.Columns, req.Rows, err = terminalOf(c)
+	if name := os.Getenv("TERM"); name != "" {
+		req.Env = append(req.Env, "TERM="+name)
+	}
+	return termFD, err
+}
+
+// runError makes dfsctl exit with code 125 (runFailed) for err, so that scripts can tell a failure of dfsctl from a
+// failure of the task.
+func runError(err error) error { return cli.Coded(err, runFailed) }

@@ -1,0 +1,38 @@
+package planecmd
+
+import (
+	"path/filepath"
+	"strings"
+
+	"dfs/cmd/internal/cli"
+	"dfs/sched/control"
+)
+
+// confidentialNote returns a warning if a confidential task uses files on the drive, because other peers have copies of
+// such files. Otherwise it returns "". program is the path of the task's program.
+func (x *Commands) confidentialNote(program string, ask *control.TaskAsk) string {
+	if !ask.Confidential {
+		return ""
+	}
+	var parts []string
+	if mounts, err := x.Mounts(); err == nil && len(ask.Program) > 0 {
+		if abs, err := filepath.Abs(program); err == nil {
+			if _, _, ok := cli.Containing(mounts, cli.Resolved(abs)); ok {
+				parts = append(parts, "its program")
+			}
+		}
+	}
+	if len(ask.Inputs) > 0 {
+		parts = append(parts, "its inputs")
+	}
+	if ask.Dir != "" {
+		parts = append(parts, "the directory it works in")
+	}
+	if ask.Out != "" {
+		parts = append(parts, "its output directory")
+	}
+	if len(parts) == 0 {
+		return ""
+	}
+	return "note: on the drive, and so copied to other peers like any file: " + strings.Join(parts, ", ")
+}

@@ -1,0 +1,206 @@
+package planecmd
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"os"
+	"os/user"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"dfs/cluster/fault"
+	"dfs/cmd/internal/cli"
+	"dfs/sched/control"
+	"dfs/sched/plane"
+)
+
+// taskFlags holds the flags that describe a task. Most flags set a field of ask directly. The paths of --out and
+// --input are first stored as typed; setPaths later translates them into paths on the drive.
+type taskFlags struct {
+	ask    control.TaskAsk
+	parse  []func() error // parsers of the flags that were added as text
+	cached bool
+	out    string
+	inputs []string
+}
+
+func (f *taskFlags) add(c *cobra.Command) {
+	s, a := c.Flags(), &f.ask
+	s.StringVar(&a.Function, "function", "",
+		"call this function of PROGRAM; its result is the last line on standard output, as JSON")
+	f.text(s, "args", "[]", "arguments of the function: a JSON array", func(text string) error {
+		if a.Args = json.RawMessage(text); !json.Valid(a.Args) || !strings.HasPrefix(strings.TrimSpace(text), "[") {
+			return fault.New("run", fault.Invalid, "--args is a JSON array, such as '[5, \"five\"]'")
+		}
+		return nil
+	})
+	s.StringVar(&a.Runtime, "runtime", "auto", strings.Join(plane.Runtimes, ", "))
+	s.Int64Var(&a.Priority, "priority", 0, "higher runs first")
+	f.text(s, "estimate", "",
+		"expected running time, such as 10s, for the discipline sjf "+
+			"(default: the time it took before)", into(&a.Estimate, duration))
+	s.Uint64Var(&a.Retries, "retries", 0, "how often to try again after a failure, with growing pauses")
+	f.text(s, "timeout", "", "how long it may run; exit code 124 if it takes longer (default: no limit)",
+		into(&a.Timeout, duration))
+	f.text(s, "grace", "", "time between SIGTERM and SIGKILL when it has to end (default: 10s)",
+		func(text string) error {
+			d, err := duration(text)
+			if a.Grace = d; d == 0 {
+				a.Grace = -1
+			}
+			return err
+		})
+	f.text(s, "cpu", "", "CPU time it may use (default: no limit)", into(&a.CPU, duration))
+	f.text(s, "memory", "", "memory it may use, such as 2G (default: 512M)", into(&a.Memory, cli.ParseSize))
+	f.text(s, "output", "", "bytes it may write to its output (default: 64M)", into(&a.Output, cli.ParseSize))
+	s.BoolVar(&a.Network, "network", false, "let it use the network")
+	s.BoolVar(&a.Once, "at-most-once", false, "if its peer is lost, fail instead of running again")
+	s.BoolVar(&a.Confidential, "confidential", false,
+		"run it on this peer, and show no other peer its program and arguments")
+	s.StringSliceVar(&a.After, "after", nil, "ids of tasks that have to succeed first")
+	s.StringVar(&f.out, "out", "",
+		"directory on the drive for the files that the task wrote into $DFS_OUT, copied when it has succeeded")
+	s.StringArrayVar(&f.inputs, "input", nil,
+		"file or directory on the drive that it reads; peers that have its blocks are preferred")
+	claims := s.StringSlice("claim", nil, "NAME=NUMBER of the bank's resources, held while it runs")
+	f.parse = append(f.parse, func() (err error) {
+		if len(*claims) > 0 {
+			a.Claims, err = amounts(*claims)
+		}
+		return err
+	})
+	f.text(s, "array", "",
+		"FIRST-LAST or FIRST-LAST%N: submit a task for each number, with the number in DFS_INDEX; "+
+			"run at most N at once", into(&a.Array, parseArray))
+	s.BoolVar(&f.cached, "cached", false,
+		"accept an earlier result of the same program, arguments and inputs; "+
+			"=false: never (default: only if it is certain to be the same)")
+	s.StringVar(&a.Key, "key", "", "submit nothing if a task was submitted under this key before")
+	s.StringArrayVar(&a.Env, "env", nil, "NAME=VALUE for its environment")
+}
+
+// text adds a flag whose value must be parsed, such as a duration. If cobra parsed the value, a bad value would give
+// exit code 2, which the task's program may use too. So cobra stores only the string. The method request later calls
+// set to parse it, and a bad value gives runFailed.
+func (f *taskFlags) text(s *pflag.FlagSet, name, usual, usage string, set func(text string) error) {
+	text := s.String(name, usual, usage)
+	f.parse = append(f.parse, func() error {
+		if *text == "" && usual == "" { // the flag was not given
+			return nil
+		}
+		return set(*text)
+	})
+}
+
+// into returns a function that stores the result of parse.
+func into[T any](to *T, parse func(string) (T, error)) func(string) error {
+	return func(text string) (err error) {
+		*to, err = parse(text)
+		return err
+	}
+}
+
+// request builds the request that submits the task. If command is true, args is a command line. Otherwise args[0] is a
+// program file, followed by its arguments.
+func (f *taskFlags) request(x *Commands, c *cobra.Command, args []string, command bool) (ask control.TaskAsk, err error) {
+	if !command {
+		if f.ask.Program, err = program(args[0]); err != nil {
+			return f.ask, err
+		}
+		f.ask.Name, args = filepath.Base(args[0]), args[1:]
+	}
+	for _, parse := range f.parse {
+		if err := parse(); err != nil {
+			return f.ask, err
+		}
+	}
+	ask = f.ask
+	ask.Command, ask.Owner = args, owner()
+	liftDefaultLimits(&ask)
+	if c.Flags().Changed("cached") {
+		ask.Cached = &f.cached
+	}
+	err = f.setPaths(x, c, &ask)
+	return ask, err
+}
+
+// liftDefaultLimits makes wall time and CPU time unlimited, unless the user has set a limit. Without this, the task
+// would get the runner's default limits, such as one minute of wall time.
+func liftDefaultLimits(a *control.TaskAsk) {
+	a.Timeout, a.CPU = cmp.Or(a.Timeout, control.Unlimited), cmp.Or(a.CPU, control.Unlimited)
+}
+
+// setPaths sets the task's working directory, inputs and output directory.
+func (f *taskFlags) setPaths(x *Commands, c *cobra.Command, ask *control.TaskAsk) error {
+	if err := x.setWorkDir(c, ask); err != nil {
+		return err
+	}
+	for _, name := range f.inputs {
+		file, err := filepath.EvalSymlinks(name)
+		if err != nil {
+			return fault.New("run", fault.NotExist, "input %s", name)
+		}
+		if file, err = x.drivePath(c, ask, file); err != nil {
+			return err
+		}
+		ask.Inputs = append(ask.Inputs, file)
+	}
+	if f.out == "" {
+		return nil
+	}
+	out, err := x.drivePath(c, ask, f.out)
+	ask.Out = out
+	return err
+}
+
+// program reads the program to run.
+func program(path string) ([]byte, error) {
+	b, err := os.ReadFile(path)
+	switch {
+	case errors.Is(err, os.ErrNotExist):
+		err := fault.New("run", fault.NotExist, "%s", path)
+		if filepath.Base(path) == path { // a bare name: the user may have meant a command, such as ls
+			return nil, cli.Hint(err, "dfsctl run -- %s", cli.Printable(path))
+		}
+		return nil, err
+	case err != nil:
+		return nil, fault.Because("run", fault.Other, err)
+	case len(b) == 0:
+		return nil, fault.New("run", fault.Invalid, "%s is empty", path)
+	case len(b) > plane.ProgramMax:
+		err := fault.New("run", fault.TooBig, "%s has %d bytes, a program may have at most %d", path, len(b),
+			plane.ProgramMax)
+		return nil, cli.Hint(err, "put it on the drive, and run it there, such as: dfsctl run -- python3 %s",
+			filepath.Base(path))
+	}
+	return b, nil
+}
+
+func owner() string {
+	if u, err := user.Current(); err == nil {
+		return u.Username
+	}
+	return strconv.Itoa(os.Getuid())
+}
+
+// parseArray reads FIRST-LAST%N.
+func parseArray(text string) (*control.Array, error) {
+	span, at, bounded := strings.Cut(text, "%")
+	first, last, ok := strings.Cut(span, "-")
+	a := &control.Array{}
+	var errs [3]error
+	a.First, errs[0] = strconv.ParseUint(first, 10, 32)
+	a.Last, errs[1] = strconv.ParseUint(last, 10, 32)
+	if bounded {
+		a.AtOnce, errs[2] = strconv.ParseUint(at, 10, 32)
+	}
+	if !ok || errors.Join(errs[:]...) != nil || bounded && a.AtOnce == 0 {
+		return nil, fault.New("array", fault.Invalid, "%q: write 1-100, or 1-100%%4 for 4 at once", text)
+	}
+	return a, nil
+}

@@ -1,0 +1,164 @@
+package planecmd
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"os"
+	"sync/atomic"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"dfs/cluster/clock"
+	"dfs/cluster/fault"
+	"dfs/cmd/internal/cli"
+	"dfs/sched/control"
+)
+
+const (
+	feedPiece         = 32 << 10        // bytes of one request
+	feedAhead         = 256             // pieces of input that may wait to be sent
+	feedEvery         = 5 * time.Second // longest pause between requests; without requests the task is ended
+	unresponsiveAfter = 3 * time.Second // see inputSender
+	ctrlC             = 3
+)
+
+// inputSender sends standard input to a running task. With -t the user's terminal is in raw mode until the task ends.
+// Every key, even Ctrl-C, is then sent at once, and the task's own terminal interprets the key. If the task's peer
+// stopped answering, the user would have no way to quit. So once a request has been unanswered for unresponsiveAfter,
+// Ctrl-C also interrupts dfsctl itself.
+type inputSender struct {
+	client    *control.Client
+	in        io.Reader
+	screen    int // descriptor of the terminal, or -1
+	interrupt func()
+
+	chunks     chan []byte  // closed at the end of standard input
+	askedAt    atomic.Int64 // when the unanswered request was first sent, in UTC nanoseconds; 0: none
+	savedState *term.State  // earlier state of the terminal; nil: it was not changed
+	cancel     context.CancelFunc
+	ended      chan struct{}
+}
+
+// terminalOf returns the descriptor and the size of the terminal that is the standard input of c.
+func terminalOf(c *cobra.Command) (fd int, columns, rows uint16, err error) {
+	if f, ok := c.InOrStdin().(*os.File); ok && term.IsTerminal(int(f.Fd())) {
+		fd = int(f.Fd())
+		width, height, err := term.GetSize(fd)
+		if err != nil || width == 0 || height == 0 { // the size is unknown
+			width, height = 80, 24
+		}
+		return fd, uint16(width), uint16(height), nil
+	}
+	return -1, 0, 0, cli.Hint(fault.New("run", fault.Invalid, "standard input is not a terminal"),
+		"dfsctl run -i, without -t")
+}
+
+// sendInput starts to send the standard input of c to a task. The caller must call stop.
+func sendInput(c *cobra.Command, id string, screen int, interrupt func()) (*inputSender, error) {
+	client, err := planeClient(c)
+	if err != nil {
+		return nil, err
+	}
+	a := &inputSender{client: client, in: c.InOrStdin(), screen: screen, interrupt: interrupt,
+		chunks: make(chan []byte, feedAhead), ended: make(chan struct{})}
+	ctx, cancel := context.WithCancel(c.Context())
+	a.cancel = cancel
+	go a.read(ctx) // this goroutine may stay blocked in Read until dfsctl exits
+	go a.send(ctx, id)
+	return a, nil
+}
+
+// stop stops sending and restores the terminal.
+func (a *inputSender) stop() {
+	a.cancel()
+	<-a.ended
+	if a.savedState != nil {
+		_ = term.Restore(a.screen, a.savedState) // fails only if the terminal is gone
+	}
+}
+
+func (a *inputSender) read(ctx context.Context) {
+	defer close(a.chunks)
+	b := make([]byte, feedPiece)
+	for {
+		n, err := a.in.Read(b)
+		if since := a.askedAt.Load(); a.screen >= 0 && bytes.IndexByte(b[:n], ctrlC) >= 0 && since > 0 &&
+			time.Since(time.Unix(0, since)) > unresponsiveAfter {
+			a.interrupt()
+		}
+		select {
+		case a.chunks <- bytes.Clone(b[:n]):
+		case <-ctx.Done():
+			return
+		}
+		if err != nil {
+			return
+		}
+	}
+}
+
+// send sends input until the task has ended. It reports no errors: viewer.stream talks to the same sidecar about the
+// same task, and reports them.
+func (a *inputSender) send(ctx context.Context, id string) {
+	defer close(a.ended)
+	resized, forget := resizes()
+	defer forget()
+	tick := time.NewTicker(feedEvery)
+	defer tick.Stop()
+	typed := a.chunks
+	ask := control.FeedAsk{ID: id}
+	for {
+		if a.screen >= 0 {
+			if width, height, err := term.GetSize(a.screen); err == nil {
+				ask.Columns, ask.Rows = uint16(width), uint16(height)
+			}
+		}
+		if !a.feed(ctx, &ask) {
+			return
+		}
+		if len(ask.Data) > 0 {
+			continue
+		}
+		select {
+		case b, more := <-typed:
+			if ask.Data = b; !more {
+				ask.End, typed = true, nil
+			}
+		case <-resized:
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// feed sends ask.Data, and then removes from ask.Data the bytes that the task has accepted. It returns false if the
+// task or ctx has ended.
+func (a *inputSender) feed(ctx context.Context, ask *control.FeedAsk) bool {
+	for ctx.Err() == nil {
+		a.askedAt.CompareAndSwap(0, time.Now().UnixNano())
+		var doc control.Fed
+		err := a.client.Ask(ctx, "task/feed", ask, &doc)
+		switch {
+		case err != nil: // the sidecar may be restarting, so try again
+			clock.Sleep(ctx, time.Second)
+			continue
+		case doc.State == "pending":
+			continue
+		}
+		a.askedAt.Store(0)
+		if doc.State != "running" {
+			return false
+		}
+		if a.screen >= 0 && a.savedState == nil {
+			a.savedState, _ = term.MakeRaw(a.screen) // if this fails, whole lines are sent
+		}
+		arrived := min(max(0, doc.Next-ask.From), int64(len(ask.Data)))
+		ask.Data, ask.From = ask.Data[arrived:], ask.From+arrived
+		return true
+	}
+	return false
+}

@@ -1,0 +1,131 @@
+package planecmd
+
+import (
+	"context"
+	"os"
+	"os/signal"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/clock"
+	"dfs/cluster/fault"
+	"dfs/cmd/internal/cli"
+	"dfs/sched/control"
+)
+
+const (
+	cancelWithin = 10 * time.Second       // time limit for the requests that cancel all tasks of a command
+	sameSignal   = 500 * time.Millisecond // signals this close together count as one: timeout(1) sends two
+)
+
+// interrupt cancels tasks when dfsctl gets Ctrl-C, SIGTERM or SIGHUP. The programs get time to clean up, and dfsctl
+// must keep showing their output meanwhile. Normally a signal cancels the command's context, and with it the requests
+// for output. So interrupt replaces that context by one that signals do not cancel. A second signal kills the programs.
+type interrupt struct {
+	parent    context.Context // ends with the first signal
+	ctx       context.Context
+	cancel    context.CancelFunc
+	stop      func() bool
+	requested chan struct{} // closed after the requests to cancel the tasks
+	err       error         // the error of these requests; valid once told is closed
+}
+
+// cancelOnInterrupt gives c a context that no signal cancels. The caller must call end.
+func cancelOnInterrupt(c *cobra.Command, ids []string) *interrupt {
+	i := &interrupt{parent: c.Context(), requested: make(chan struct{})}
+	i.ctx, i.cancel = context.WithCancel(context.WithoutCancel(i.parent))
+	c.SetContext(i.ctx)
+	i.stop = context.AfterFunc(i.parent, func() {
+		defer close(i.requested)
+		var more sync.WaitGroup
+		defer more.Wait()
+		more.Go(func() { i.killOnAnother(c, ids) })
+		if i.err = cancelTasks(c, ids, nil); i.err != nil {
+			i.cancel() // the sidecar is unreachable, so dfsctl cannot wait for the tasks to end
+		}
+	})
+	return i
+}
+
+// killOnAnother kills the tasks when another signal comes.
+func (i *interrupt) killOnAnother(c *cobra.Command, ids []string) {
+	if !clock.Sleep(i.ctx, sameSignal) {
+		return
+	}
+	again := make(chan os.Signal, 1)
+	signal.Notify(again, cli.EndSignals()...)
+	defer signal.Stop(again)
+	for {
+		select {
+		case <-again:
+			_ = cancelTasks(c, ids, new(time.Duration)) // after an error, the next signal tries again
+		case <-i.ctx.Done():
+			return
+		}
+	}
+}
+
+// attach asks the sidecar to watch this process, and to cancel the tasks if the process dies. That covers SIGKILL,
+// after which dfsctl cannot cancel them itself. Calling detach withdraws the request.
+func attach(c *cobra.Command, ids []string) (detach func()) {
+	client, err := planeClient(c)
+	if err != nil {
+		return func() {} // the next request to the sidecar reports the error
+	}
+	ctx, cancel := context.WithCancel(context.WithoutCancel(c.Context()))
+	var asks sync.WaitGroup
+	asks.Go(func() {
+		for ctx.Err() == nil { // a restarted sidecar has to be asked again
+			var doc control.Done
+			_ = client.Ask(ctx, "task/attach", control.Attach{IDs: ids, PID: os.Getpid()}, &doc)
+			clock.Sleep(ctx, time.Second)
+		}
+	})
+	return func() {
+		cancel()
+		asks.Wait()
+	}
+}
+
+// signalled reports whether dfsctl has received a signal.
+func (i *interrupt) signalled() bool { return i.parent.Err() != nil }
+
+// end restores the context of c. It returns an error if a signal came and the tasks could not be cancelled. They may
+// still be running in that case.
+func (i *interrupt) end(c *cobra.Command) error {
+	i.cancel()
+	c.SetContext(i.parent)
+	if i.stop() {
+		return nil
+	}
+	<-i.requested
+	return i.err
+}
+
+// cancelTasks calls cancelAll, even if the context of c has ended.
+func cancelTasks(c *cobra.Command, ids []string, grace *time.Duration) error {
+	client, err := planeClient(c)
+	if err != nil {
+		return err
+	}
+	return cancelAll(context.WithoutCancel(c.Context()), client, ids, grace)
+}
+
+// cancelAll cancels tasks, the last one first. In an array the later tasks wait for the earlier ones, so cancelling the
+// first would let another one start. grace is the time between SIGTERM and SIGKILL; nil means the task's own setting.
+// Tasks that have already ended cause no error.
+func cancelAll(ctx context.Context, client *control.Client, ids []string, grace *time.Duration) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, cancelWithin)
+	defer cancel()
+	for _, id := range slices.Backward(ids) {
+		var doc control.TaskInfo
+		e := client.Ask(ctx, "task/cancel", control.TaskName{ID: id, Now: true, Grace: grace}, &doc)
+		if e != nil && fault.KindOf(e) != fault.Conflict {
+			err = planeHint(e)
+		}
+	}
+	return err
+}

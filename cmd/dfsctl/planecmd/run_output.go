@@ -1,0 +1,209 @@
+package planecmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/clock"
+	"dfs/cluster/fault"
+	"dfs/cmd/internal/cli"
+	"dfs/sched/control"
+	"dfs/sched/worker"
+)
+
+// showTasks prints the output of the tasks, one task after the other. It returns nil if all tasks succeed. Otherwise it
+// returns an error that carries the exit code for dfsctl, which comes from the first unsuccessful task in ids.
+//
+// printOutput must print the output of one task, and return when that task has ended. If printResults is true,
+// showTasks also prints the return value of the function that each task has called (dfsctl run --function).
+//
+// With --json, the tasks' output goes to standard error, and standard output gets one JSON document that describes the
+// ended tasks.
+func showTasks(c *cobra.Command, ids []string, printResults bool,
+	printOutput func(*cobra.Command, string) (control.TaskInfo, error)) error {
+	out := c.OutOrStdout()
+	if cli.JSON(c) {
+		printResults = false // the JSON document contains the results
+		c.SetOut(c.ErrOrStderr())
+		defer c.SetOut(out)
+	}
+	ended, code, err := untilEnded(c, ids, printResults, printOutput)
+	if err == nil && cli.JSON(c) {
+		c.SetOut(out)
+		err = cli.Answer(c, endedDoc(ended), nil)
+	}
+	switch {
+	case errors.Is(err, syscall.EPIPE): // the reader of the output has exited, as in "dfsctl run ... | head"
+		return cli.Code(runCancelled)
+	case err != nil:
+		return runError(err)
+	}
+	if code != 0 {
+		return cli.Code(code)
+	}
+	return nil
+}
+
+// endedDoc returns the JSON document for ended tasks: a TaskInfo for one task, and a list for several.
+func endedDoc(ts []control.TaskInfo) any {
+	if len(ts) != 1 {
+		return control.Tasks{Schema: control.Schema, Tasks: ts}
+	}
+	ts[0].Schema = control.Schema
+	return ts[0]
+}
+
+// untilEnded does the work of showTasks. It prints the output of each task until the task has ended, and returns the
+// ended tasks and the exit code for dfsctl. If dfsctl gets a signal or cannot print the output, untilEnded cancels the
+// tasks, so that no task keeps running unwatched.
+func untilEnded(c *cobra.Command, ids []string, printResults bool,
+	printOutput func(*cobra.Command, string) (control.TaskInfo, error)) (
+	ended []control.TaskInfo, code int, err error) {
+	// Catch SIGPIPE, so that a write to a closed pipe returns an error instead of killing dfsctl.
+	closed := make(chan os.Signal, 1)
+	signal.Notify(closed, syscall.SIGPIPE)
+	defer signal.Stop(closed)
+	defer attach(c, ids)() // meanwhile the sidecar cancels the tasks if dfsctl is killed
+	i := cancelOnInterrupt(c, ids)
+	defer func() {
+		if e := i.end(c); e != nil && err != nil {
+			err = e
+		}
+		if i.signalled() {
+			code = runCancelled
+		} else if err != nil {
+			_ = cancelTasks(c, ids, nil) // if this fails too, the user still needs to see the first error
+		}
+	}()
+	for _, id := range ids {
+		t, err := printOutput(c, id)
+		if err == nil && !(i.signalled() && t.State == "cancelled") {
+			err = showEnd(c, t, printResults)
+		}
+		if err != nil {
+			return nil, 0, err
+		}
+		if ended = append(ended, t); code == 0 {
+			code = exitCode(t)
+		}
+	}
+	return ended, code, nil
+}
+
+// viewer shows the output of tasks.
+type viewer struct {
+	// If the first task has not started after this time, the viewer prints why the task is waiting. It then sets the
+	// field to 0, which turns the explanation off.
+	explainAfter time.Duration
+}
+
+const explainWaitAfter = 1500 * time.Millisecond // most tasks start sooner
+
+// stream prints the output of a task until the task has ended, and returns the ended task. It uses long polling: each
+// request names the position from which dfsctl needs output, and the sidecar answers as soon as there is more. If the
+// task starts again, for example because its peer died, the new attempt's output is printed from its beginning.
+func (v *viewer) stream(c *cobra.Command, id string) (control.TaskInfo, error) {
+	client, err := planeClient(c)
+	if err != nil {
+		return control.TaskInfo{}, err
+	}
+	ask := control.OutputAsk{ID: id}
+	for {
+		ctx, cancel := c.Context(), func() {}
+		if v.explainAfter > 0 {
+			ctx, cancel = context.WithTimeout(ctx, v.explainAfter)
+			v.explainAfter = 0
+		}
+		var doc control.Output
+		err := client.Ask(ctx, "task/output", ask, &doc)
+		timeToExplain := ctx.Err() != nil && c.Context().Err() == nil
+		if cancel(); timeToExplain && err != nil {
+			explainWait(c, client, id)
+			continue
+		}
+		if fault.KindOf(err) == fault.Unreachable && c.Context().Err() == nil {
+			clock.Sleep(c.Context(), time.Second) // the sidecar may be restarting; the task is safe in the log
+			continue
+		}
+		if err != nil {
+			return control.TaskInfo{}, planeHint(err)
+		}
+		if ask.Attempt != 0 && doc.Attempt != ask.Attempt {
+			fmt.Fprintf(c.ErrOrStderr(), "dfsctl: attempt %d on %s\n", doc.Attempt, doc.Peer)
+		}
+		if err := writePieces(c, doc.Pieces); err != nil {
+			return control.TaskInfo{}, err
+		}
+		if doc.Task != nil {
+			if doc.Missing != "" {
+				fmt.Fprintf(c.ErrOrStderr(), "dfsctl: cannot show the output of the task: %s\n", doc.Missing)
+			}
+			return *doc.Task, nil
+		}
+		ask.Attempt, ask.From = doc.Attempt, doc.Next
+	}
+}
+
+// explainWait prints why a task has not started yet. It prints nothing if the task has started.
+func explainWait(c *cobra.Command, client *control.Client, id string) {
+	var t control.TaskInfo
+	err := client.Ask(c.Context(), "task/info", control.TaskName{ID: id}, &t)
+	// An error is not printed here. If it persists, the caller's next request for output fails too, and reports it.
+	if err != nil || t.State != "pending" {
+		return
+	}
+	fmt.Fprintf(c.ErrOrStderr(), "dfsctl: task %s waits:\n", id)
+	for _, r := range t.Reasons {
+		fmt.Fprintln(c.ErrOrStderr(), "  "+r)
+	}
+}
+
+// writePieces writes each piece to the stream on which the task wrote it: standard output or standard error.
+func writePieces(c *cobra.Command, ps []worker.Piece) error {
+	for _, p := range ps {
+		w := c.OutOrStdout()
+		if p.Stream == worker.Stderr {
+			w = c.ErrOrStderr()
+		}
+		if _, err := w.Write(p.Data); err != nil {
+			return fault.Because("output", fault.Other, err)
+		}
+	}
+	return nil
+}
+
+// showEnd prints the error message of an ended task, if there is one. If printResult is true and the task has
+// succeeded, showEnd also prints the return value of the task's function (--function).
+func showEnd(c *cobra.Command, t control.TaskInfo, printResult bool) error {
+	if t.Error != "" { // a successful task can have a message too, for example that a child process was killed
+		fmt.Fprintln(c.ErrOrStderr(), strings.TrimSuffix(t.Error, "\n"))
+	}
+	if t.State == "done" && printResult {
+		_, err := fmt.Fprintf(c.OutOrStdout(), "%s\n", t.Result)
+		return fault.Because("output", fault.Other, err)
+	}
+	return nil
+}
+
+// exitCode returns the exit code of "dfsctl run" for an ended task.
+func exitCode(t control.TaskInfo) int {
+	switch {
+	case t.State == "done":
+		return 0
+	case t.State == "cancelled":
+		return runCancelled
+	case t.Cause == "timed out":
+		return runTimedOut
+	case t.ExitCode != nil && *t.ExitCode > 0 && *t.ExitCode < 256:
+		return int(*t.ExitCode)
+	}
+	return 1
+}

@@ -1,0 +1,100 @@
+package planecmd
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/identity"
+	"dfs/cmd/internal/cli"
+	"dfs/sched/control"
+)
+
+// script writes a program and returns its path.
+func script(t *testing.T, text string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "program.py")
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+// Only a program has an exit code.
+func TestEndingWithoutAProgram(t *testing.T) {
+	code := int64(0)
+	for cause, want := range map[string]string{
+		"exited": "exited, exit code 0", "lost": "lost", "cancelled": "cancelled", "": "cancelled",
+	} {
+		if got := ending(control.TaskInfo{State: "cancelled", Cause: cause, ExitCode: &code}); got != want {
+			t.Errorf("%q: %q, want %q", cause, got, want)
+		}
+	}
+}
+
+// A confidential task comes with a note about its parts on the drive, which other peers can read.
+func TestConfidentialTaskWithFilesOnTheDrive(t *testing.T) {
+	drive := t.TempDir()
+	x := &Commands{Mounts: func() ([]cli.Mount, error) { return []cli.Mount{{Point: drive, Data: "data"}}, nil }}
+	for _, c := range []struct {
+		program string
+		ask     control.TaskAsk
+		want    string
+	}{
+		{filepath.Join(drive, "a.py"), control.TaskAsk{}, ""},
+		{filepath.Join(t.TempDir(), "a.py"), control.TaskAsk{Confidential: true}, ""},
+		{filepath.Join(drive, "a.py"), control.TaskAsk{Confidential: true, Program: []byte("x")}, "its program"},
+		{"", control.TaskAsk{Confidential: true, Dir: "/d", Out: "/out", Inputs: []string{"/in"}},
+			"its inputs, the directory it works in, its output directory"},
+	} {
+		if got := x.confidentialNote(c.program, &c.ask); !strings.HasSuffix(got, c.want) ||
+			(got == "") != (c.want == "") {
+			t.Errorf("%s %+v: %q, want %q", c.program, c.ask, got, c.want)
+		}
+	}
+}
+
+// Tasks of a batch work in the directory of dfsctl, except those that may be answered by an earlier result.
+func TestDirectoryOfABatch(t *testing.T) {
+	t.Setenv("DFS_DATA", "")
+	drive, data := t.TempDir(), t.TempDir()
+	t.Chdir(drive)
+	x := &Commands{Mounts: func() ([]cli.Mount, error) { return []cli.Mount{{Point: drive, Data: data}}, nil }}
+	c := &cobra.Command{}
+	c.Flags().String("data", "", "")
+	b, err := x.readBatch(c, strings.NewReader(`{"command": ["true"]}`+"\n"+`{"command": ["true"], "cached": true}`))
+	if err != nil || len(b.Tasks) != 2 || b.Tasks[0].Dir != "/" || b.Tasks[1].Dir != "" {
+		t.Errorf("%+v, %v", b, err)
+	}
+	other := t.TempDir() // another peer of this machine gets the task
+	c.Flags().Set("data", other)
+	its := identity.NewClusterID()
+	for _, cluster := range []identity.ClusterID{identity.NewClusterID(), its} {
+		for dir, id := range map[string]identity.ClusterID{data: its, other: cluster} {
+			os.Mkdir(filepath.Join(dir, "identity"), 0o700)
+			text, _ := json.Marshal(map[string]any{"schema": 1, "id": id, "name": "x"})
+			if err := os.WriteFile(filepath.Join(dir, "identity", "cluster.json"), text, 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		b, err := x.readBatch(c, strings.NewReader(`{"command": ["true"]}`))
+		if err != nil || (b.Tasks[0].Dir == "/") != (cluster == its) {
+			t.Errorf("the same cluster %v: %+v, %v", cluster == its, b, err)
+		}
+	}
+	program := script(t, "x = 1\n")
+	line := fmt.Sprintf("{%q: %q}\n", "file", program)
+	b, err = x.readBatch(c, strings.NewReader(line+line))
+	if err != nil || len(b.Tasks) != 2 || b.Tasks[1].Program != nil || string(b.Programs[program]) != "x = 1\n" {
+		t.Errorf("a program is not sent once: %+v, %v", b, err)
+	}
+	if _, err = x.readBatch(c,
+		strings.NewReader(`{"command": ["true"], "patience": "5s"}`)); cli.ExitCode(err) != cli.Usage {
+		t.Errorf("a field that nobody knows: %v", err)
+	}
+}

@@ -1,0 +1,140 @@
+package planecmd
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/fault"
+	"dfs/cmd/internal/cli"
+	"dfs/sched/control"
+)
+
+func schedCommand() *cobra.Command {
+	get := &cobra.Command{Use: "get", Short: "print the discipline", Args: cobra.NoArgs}
+	get.RunE = func(c *cobra.Command, _ []string) error {
+		return planeDo(c, "sched/get", struct{}{}, func(w io.Writer, d control.Discipline) {
+			fmt.Fprintln(w, d.Discipline)
+			fmt.Fprintf(w, "quantum\t%v\naging\t%v\n", d.Quantum, d.Aging)
+		})
+	}
+	set := &cobra.Command{
+		Use: "set fcfs|sjf|priority|rr|mlfq", Short: "change the order in which tasks run, from now on",
+		Args:      cobra.ExactArgs(1),
+		ValidArgs: []string{"fcfs", "sjf", "priority", "rr", "mlfq"},
+	}
+	quantum := set.Flags().String("quantum", "", "rr, mlfq: how long a task's turn is (default 50ms)")
+	aging := set.Flags().String("aging", "",
+		"priority: a task that has waited this long gains one step of priority (default 10s; 0 never)")
+	set.RunE = func(c *cobra.Command, args []string) (err error) {
+		ask := control.DisciplineAsk{Discipline: args[0]}
+		if ask.Quantum, err = duration(*quantum); err != nil {
+			return err
+		}
+		if ask.Aging, err = duration(*aging); err != nil {
+			return err
+		}
+		if *aging != "" && ask.Aging == 0 {
+			ask.Aging = -1
+		}
+		return planeDo(c, "sched/set", ask, func(w io.Writer, d control.Done) { fmt.Fprintln(w, d.Name) })
+	}
+	queue := &cobra.Command{Use: "queue", Short: "running and waiting tasks, in order", Args: cobra.NoArgs}
+	queue.RunE = func(c *cobra.Command, _ []string) error {
+		return planeDo(c, "sched/queue", struct{}{}, func(w io.Writer, q control.RunQueue) {
+			fmt.Fprintf(w, "%d wait, %d run; %s\n", q.Pending, q.Running, q.Discipline)
+			if len(q.Next) > 0 {
+				fmt.Fprintf(w, "next: %s\n", strings.Join(q.Next[:min(len(q.Next), 20)], " "))
+			}
+			fmt.Fprintln(w, "PEER\tSLOTS\tOTHER WORK\tRUNNING")
+			for _, p := range q.Peers {
+				where := strings.Join(p.Running, " ")
+				if !p.Here {
+					where = "takes no tasks"
+				}
+				fmt.Fprintf(w, "%s\t%d\t%.2f CPUs\t%s\n", p.Peer, p.Slots, p.Busy, orDash(where))
+			}
+		})
+	}
+	discipline := cli.Group(&cobra.Command{Use: "discipline", Short: "the order in which tasks run"}, get, set)
+	return cli.Group(&cobra.Command{Use: "sched", Short: "how tasks are scheduled"}, discipline, queue, schedCache(),
+		schedCompare(), schedGantt())
+}
+
+func schedCache() *cobra.Command {
+	show := func(w io.Writer, d control.Results) {
+		if d.Most == 0 {
+			fmt.Fprintln(w, "every task runs")
+		} else {
+			fmt.Fprintf(w, "%d results are kept for %v\n", d.Most, d.Fresh)
+		}
+		fmt.Fprintf(w, "hits\t%d\nmisses\t%d\n", d.Hits, d.Misses)
+	}
+	get := &cobra.Command{Use: "get", Short: "how many results are kept, and how often they were used again",
+		Args: cobra.NoArgs}
+	get.RunE = func(c *cobra.Command, _ []string) error { return planeDo(c, "cache/get", struct{}{}, show) }
+	set := &cobra.Command{Use: "set", Short: "change how many results are kept, and how long", Args: cobra.NoArgs}
+	ask := control.Results{}
+	set.Flags().Uint64Var(&ask.Most, "entries", 100, "how many results are kept; 0: none, so that every task runs")
+	keep := set.Flags().String("keep", "1h", "how long they are kept")
+	set.RunE = func(c *cobra.Command, _ []string) (err error) {
+		if ask.Fresh, err = duration(*keep); err != nil {
+			return err
+		}
+		return planeDo(c, "cache/set", ask, show)
+	}
+	return cli.Group(&cobra.Command{
+		Use:   "cache",
+		Short: "results of earlier tasks that are used again",
+		Long: `cache keeps results of tasks, so that a function does not run twice with the same arguments.
+This happens by itself for functions whose result depends on the program and the arguments
+alone: functions in Starlark that used no clock and no file, called nothing outside and printed
+nothing. "dfsctl run --cached" promises the same for any other task; "--cached=false" runs a
+task in any case.`,
+	}, get, set)
+}
+
+// recorded adds the flags that select ended tasks.
+func recorded(c *cobra.Command, f *control.TaskFilter, usual uint64) (svg *string) {
+	c.Flags().Uint64Var(&f.Limit, "limit", usual, "how many of the newest tasks to look at")
+	c.Flags().StringVar(&f.Peer, "peer", "", "only tasks that ran on this peer")
+	c.Flags().String("since", "", "only tasks that have ended within this time, such as 1h (default: all)")
+	return cli.Path(c.Flags(), "svg", "", "also draw a picture into this file")
+}
+
+// ran returns the selected tasks that have run, ordered by their start.
+func ran(c *cobra.Command, f control.TaskFilter) ([]control.TaskInfo, error) {
+	f.Brief = true
+	text, err := c.Flags().GetString("since")
+	if err != nil {
+		return nil, err
+	}
+	since, err := duration(text)
+	if err != nil {
+		return nil, err
+	}
+	d, err := planeAsk[control.Tasks](c, "task/history", f)
+	ts := slices.DeleteFunc(d.Tasks, func(t control.TaskInfo) bool {
+		end := t.Submitted.Add(time.Duration(t.Turnaround * float64(time.Second)))
+		return t.Attempt == 0 || t.Execution == 0 || t.Of != "" || since > 0 && time.Since(end) > since
+	})
+	slices.SortStableFunc(ts, func(a, b control.TaskInfo) int { return cmp.Compare(began(a), began(b)) })
+	if err == nil && len(ts) == 0 {
+		why := "no task has run yet"
+		if len(d.Tasks) > 0 {
+			why = "no task has run in this time"
+		}
+		err = cli.Hint(fault.New(c.CommandPath(), fault.NotExist, "%s", why), "dfsctl run")
+	}
+	return ts, err
+}
+
+// began returns the start of a task's last attempt in milliseconds.
+func began(t control.TaskInfo) int64 {
+	return t.Submitted.Add(time.Duration(t.Waiting * float64(time.Second))).UnixMilli()
+}

@@ -1,0 +1,225 @@
+package planecmd
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/fault"
+	"dfs/cmd/dfsctl/simcmd"
+	"dfs/cmd/internal/cli"
+	"dfs/osmodel/cpu"
+	"dfs/osmodel/cpu/discipline"
+	"dfs/sched/control"
+	"dfs/sched/plane"
+)
+
+func schedCompare() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "compare",
+		Short: "simulate the tasks that ran, under every discipline",
+		Long: `compare simulates the tasks that have ended under every discipline, and shows how long they
+would have waited. It uses the times at which they were submitted and how long each ran, and as
+many CPUs as the cluster runs tasks at once. A tick is a millisecond; idle times are left out.
+"dfsctl sim sched --compare" does the same for a trace.`,
+		Args: cobra.NoArgs,
+	}
+	f := control.TaskFilter{}
+	svg := recorded(c, &f, plane.TasksRemembered)
+	cpus := c.Flags().Int("cpus", 0, "CPUs that share the tasks (default: as many as the peers have slots)")
+	quantum := c.Flags().String("quantum", "",
+		"how long a turn is (default: as in the cluster; longer if there were too many turns)")
+	gantt := c.Flags().Bool("gantt", true,
+		"draw which task has which CPU when, or how many tasks wait if they are many")
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		q, err := duration(*quantum)
+		if err != nil {
+			return err
+		}
+		if c.Flags().Changed("cpus") && (*cpus < 1 || *cpus > cpu.MaxCPUs) {
+			return fault.New(c.CommandPath(), fault.Invalid, "--cpus %d: 1 to %d", *cpus, cpu.MaxCPUs)
+		}
+		ts, err := ran(c, f)
+		if err != nil {
+			return err
+		}
+		ps := workload(ts)
+		o, err := asScheduled(c, f.Peer)
+		if err != nil {
+			return err
+		}
+		o.CPUs = cmp.Or(*cpus, o.CPUs)
+		o = turns(o, cmp.Or(q.Milliseconds(), o.Quantum), ps)
+		results := compareTasks(ps, o)
+		doc, err := simcmd.NewComparison(results, o)
+		if err != nil {
+			return fault.Because(c.CommandPath(), fault.Invalid, err)
+		}
+		if *svg != "" {
+			if err := simcmd.WritePicture(c, *svg, simcmd.DrawComparison(results, o)); err != nil {
+				return err
+			}
+		}
+		err = cli.Answer(c, doc, func(w io.Writer) { writeDisciplines(w, results, o) })
+		if err == nil && *gantt && !cli.JSON(c) {
+			writeCompared(c.OutOrStdout(), results, o.CPUs, columnsOf(c))
+		}
+		return err
+	}
+	return c
+}
+
+// compareTasks runs every discipline on processes with the priorities of tasks.
+func compareTasks(ps []cpu.Process, o cpu.Options) cpu.Comparison {
+	o.Quantum = max(o.Quantum, 1)
+	each := func(n discipline.Name) []cpu.Process { return prioritized(ps, n) }
+	return cpu.CompareEach(each, o)
+}
+
+// prioritized translates the priorities of tasks into tickets or nice values for the disciplines that need them. Tasks
+// of higher priority get a larger share of the CPU.
+func prioritized(ps []cpu.Process, n discipline.Name) []cpu.Process {
+	const ticketsMax, niceMax = 10_000, 19
+	var least, most int64
+	for _, p := range ps {
+		least, most = min(least, int64(p.Priority)), max(most, int64(p.Priority))
+	}
+	ps = slices.Clone(ps)
+	for i := range ps {
+		v := int64(ps[i].Priority)
+		switch n {
+		case discipline.Lottery, discipline.Stride:
+			v = (v + 1 - least) * ticketsMax / max(ticketsMax, most+1-least) // at least one, unless they are scaled
+		case discipline.CFS, discipline.EEVDF:
+			v = -v * niceMax / max(niceMax, most, -least)
+		}
+		ps[i].Priority = int(v)
+	}
+	return ps
+}
+
+// slicesMax is the approximate limit of simulated time slices.
+const slicesMax = 20_000
+
+// workload returns processes to simulate for tasks, in milliseconds. It leaves out times in which even a single CPU
+// would be idle, because it is idle then under every discipline.
+func workload(ts []control.TaskInfo) (ps []cpu.Process) {
+	slices.SortStableFunc(ts, func(a, b control.TaskInfo) int { return a.Submitted.Compare(b.Submitted) })
+	first := ts[0].Submitted
+	var idle, done int64
+	for _, t := range ts {
+		p := cpu.Process{ID: t.ID, Arrival: t.Submitted.Sub(first).Milliseconds() - idle,
+			Bursts: []int64{max(1, int64(t.Execution*1000))}, Priority: int(t.Priority)}
+		if p.Arrival > done {
+			idle += p.Arrival - done
+			p.Arrival = done
+		}
+		done = max(done, p.Arrival) + p.Bursts[0]
+		ps = append(ps, p)
+	}
+	return ps
+}
+
+// turns sets the quantum. It is longer than the given one if there would be more than slicesMax turns.
+func turns(o cpu.Options, quantum int64, ps []cpu.Process) cpu.Options {
+	var work int64
+	for _, p := range ps {
+		work += p.Bursts[0]
+	}
+	o.Quantum = max(quantum, work/slicesMax)
+	o.Latency, o.Granularity = 8*o.Quantum, o.Quantum
+	return o
+}
+
+// asScheduled returns the quantum and aging of the cluster, and the number of tasks that the cluster or one peer runs
+// at once.
+func asScheduled(c *cobra.Command, peer string) (o cpu.Options, err error) {
+	d, err := planeAsk[control.Discipline](c, "sched/get", struct{}{})
+	if err != nil {
+		return o, err
+	}
+	q, err := planeAsk[control.RunQueue](c, "sched/queue", struct{}{})
+	for _, p := range q.Peers {
+		if peer == "" || peer == p.Peer {
+			o.CPUs += int(p.Slots)
+		}
+	}
+	o.CPUs = min(max(o.CPUs, 1), cpu.MaxCPUs)
+	o.Quantum, o.Aging = d.Quantum.Milliseconds(), d.Aging.Milliseconds()
+	return o, err
+}
+
+// writeDisciplines writes a line for each discipline.
+func writeDisciplines(w io.Writer, c cpu.Comparison, o cpu.Options) {
+	ms := func(ticks float64) string { return brief(time.Duration(ticks * float64(time.Millisecond))) }
+	names, least := c.Best()
+	best := "all alike"
+	if len(names) < len(c.Entries) {
+		best = "by " + strings.Trim(fmt.Sprint(names), "[]")
+	}
+	fmt.Fprintf(w, "least mean waiting: %s, %s\n", ms(least), best)
+	fmt.Fprintln(w, "DISCIPLINE\tWAITING\tLONGEST\tTURNAROUND\tRESPONSE\tSWITCHES")
+	for _, e := range c.Entries {
+		longest := int64(0)
+		for _, p := range e.Result.Processes {
+			longest = max(longest, p.Waiting)
+		}
+		m := e.Result.Mean
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%d\n", e.Name, ms(m.Waiting), ms(float64(longest)), ms(m.Turnaround),
+			ms(m.Response), e.Result.Switches)
+	}
+	fmt.Fprintf(w, "%d tasks on %d CPUs, quantum %s where there is one\n", len(c.Entries[0].Result.Processes),
+		max(o.CPUs, 1), ms(float64(o.Quantum)))
+	for _, err := range c.Skipped {
+		fmt.Fprintf(w, "not run: %v\n", err)
+	}
+}
+
+// writeCompared draws which task has which CPU, if these are few, and otherwise how many tasks wait.
+func writeCompared(w io.Writer, c cpu.Comparison, cpus, width int) {
+	const name = 10 // characters before each row
+	ps := c.Entries[0].Result.Processes
+	if len(ps) > len(marks) || cpus*len(c.Entries) > comparedRows {
+		writeWaiting(w, c, width-name)
+		return
+	}
+	_ = c.WriteRows(w, width-name, func(i int) byte { return marks[i] })
+	var legend []string
+	for i, p := range ps {
+		legend = append(legend, fmt.Sprintf("%c %s", marks[i], cli.Printable(p.ID)))
+	}
+	writeWrapped(w, legend, width)
+}
+
+const comparedRows = 40
+
+// writeWaiting draws a curve of the waiting tasks for each discipline.
+func writeWaiting(w io.Writer, c cpu.Comparison, width int) {
+	var end int64
+	for _, e := range c.Entries {
+		end = max(end, e.Result.Makespan)
+	}
+	curves, peak := make([]curve, len(c.Entries)), 0.0
+	for i, e := range c.Entries {
+		curves[i] = newCurve(width, end)
+		first := e.Result.Gantt[0].Start
+		for _, p := range e.Result.Processes {
+			curves[i].add(p.Completion-p.Turnaround-first, p.Completion-first, 1)
+		}
+		for _, s := range e.Result.Gantt {
+			if s.Kind == cpu.Run {
+				curves[i].add(s.Start-first, s.End-first, -1)
+			}
+		}
+		peak = max(peak, curves[i].peak())
+	}
+	for i, e := range c.Entries {
+		fmt.Fprintf(w, "%-8s  %s\n", e.Name, curves[i].line(peak))
+	}
+	writeScale(w, "waiting tasks", peak, width, end)
+}

@@ -1,0 +1,213 @@
+package planecmd
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cmd/dfsctl/simcmd"
+	"dfs/cmd/internal/cli"
+	"dfs/osmodel/draw"
+	"dfs/sched/control"
+	"dfs/sched/plane"
+)
+
+// lane is a slot of a peer with the tasks that ran in it.
+type lane struct {
+	Peer  string `json:"peer"`
+	Tasks []slot `json:"tasks"`
+}
+
+type slot struct {
+	Task  string `json:"id"`
+	Name  string `json:"name"`
+	Start int64  `json:"start"` // milliseconds after the first task started
+	End   int64  `json:"end"`
+}
+
+type ganttDoc struct {
+	Schema int    `json:"schema"`
+	Lanes  []lane `json:"lanes"`
+}
+
+// lanes puts tasks into as few rows as possible, so that tasks of one row did not run at the same time.
+func lanes(ts []control.TaskInfo) (all []lane) {
+	first := began(ts[0])
+	for _, t := range ts {
+		s := slot{t.ID, t.Name, began(t) - first, began(t) - first + max(1, int64(t.Execution*1000))}
+		i := slices.IndexFunc(all, func(l lane) bool {
+			return l.Peer == t.Peer && l.Tasks[len(l.Tasks)-1].End <= s.Start
+		})
+		if i < 0 {
+			i = len(all)
+			all = append(all, lane{Peer: t.Peer})
+		}
+		all[i].Tasks = append(all[i].Tasks, s)
+	}
+	slices.SortStableFunc(all, func(a, b lane) int { return cmp.Compare(a.Peer, b.Peer) })
+	return all
+}
+
+const (
+	marks    = "123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
+	rowsMax  = 24 // more rows, or more tasks than marks, are drawn as one curve for each peer
+	peersMax = 24 // rows of curves
+	nameMax  = 20 // characters of a task's name below a drawing
+)
+
+func schedGantt() *cobra.Command {
+	c := &cobra.Command{Use: "gantt", Short: "draw which tasks ran when on each peer", Args: cobra.NoArgs,
+		Long: `gantt draws the newest tasks over time, a row for each task that a peer ran at the same time. Of many
+tasks it draws how many ran on each peer. The drawing is as wide as the terminal.`}
+	f := control.TaskFilter{}
+	svg := recorded(c, &f, 30)
+	whole := c.Flags().Bool("all", false, "look at all tasks that the cluster remembers")
+	c.MarkFlagsMutuallyExclusive("all", "limit")
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		if *whole {
+			f.Limit = plane.TasksRemembered
+		}
+		ts, err := ran(c, f)
+		if err != nil {
+			return err
+		}
+		all := lanes(ts)
+		if *svg != "" {
+			if err := simcmd.WritePicture(c, *svg, drawLanes(all)); err != nil {
+				return err
+			}
+		}
+		return cli.Answer(c, ganttDoc{1, all}, func(w io.Writer) { writeGantt(w, all, columnsOf(c)) })
+	}
+	return c
+}
+
+func span(all []lane) (end int64) {
+	for _, l := range all {
+		end = max(end, l.Tasks[len(l.Tasks)-1].End)
+	}
+	return end
+}
+
+// writeGantt draws tasks in lines of at most width characters. The number of lines is limited, however many tasks there
+// are.
+func writeGantt(w io.Writer, all []lane, width int) {
+	tasks, name := 0, 0
+	for _, l := range all {
+		tasks += len(l.Tasks)
+		name = max(name, len(l.Peer))
+	}
+	fmt.Fprintf(w, "%d tasks in %s\n", tasks, brief(time.Duration(span(all))*time.Millisecond))
+	if tasks <= len(marks) && len(all) <= rowsMax {
+		writeLanes(w, all, max(width-name-2, 20), width)
+	} else {
+		writeLoads(w, all, max(width-name-2, 20))
+	}
+}
+
+// writeLanes draws a row for each lane. Each task has its character.
+func writeLanes(w io.Writer, all []lane, chart, width int) {
+	end, n, wide := span(all), 0, int64(chart)
+	var legend []string
+	for _, l := range all {
+		row := []byte(strings.Repeat(".", chart))
+		for _, s := range l.Tasks {
+			mark := marks[n]
+			n++
+			legend = append(legend, fmt.Sprintf("%c %s %s", mark, s.Task, shorten(cli.Printable(s.Name), nameMax)))
+			from := int(s.Start * wide / max(end, 1))
+			for i := from; i < min(chart, max(from+1, int(s.End*wide/max(end, 1)))); i++ {
+				row[i] = mark
+			}
+		}
+		fmt.Fprintf(w, "%s\t%s\n", l.Peer, row)
+	}
+	writeWrapped(w, legend, width)
+}
+
+// writeLoads draws for each peer how many tasks it ran over time. Of very many peers it draws the busiest.
+func writeLoads(w io.Writer, all []lane, chart int) {
+	type load struct {
+		peer  string
+		tasks int
+		work  int64
+		curve curve
+	}
+	var peers []*load
+	end, peak := span(all), 0.0
+	for _, l := range all { // ordered by peer
+		if len(peers) == 0 || peers[len(peers)-1].peer != l.Peer {
+			peers = append(peers, &load{peer: l.Peer, curve: newCurve(chart, end)})
+		}
+		p := peers[len(peers)-1]
+		for _, s := range l.Tasks {
+			p.tasks++
+			p.work += s.End - s.Start
+			p.curve.add(s.Start, s.End, 1)
+		}
+		peak = max(peak, p.curve.peak())
+	}
+	slices.SortStableFunc(peers, func(a, b *load) int { return cmp.Compare(b.work, a.work) })
+	shown := peers[:min(len(peers), peersMax)]
+	slices.SortFunc(shown, func(a, b *load) int { return cmp.Compare(a.peer, b.peer) })
+	for _, p := range shown {
+		fmt.Fprintf(w, "%s\t%s\n", p.peer, p.curve.line(peak))
+	}
+	writeScale(w, "running tasks", peak, chart, end)
+	fmt.Fprintln(w, "\nPEER\tTASKS\tAT ONCE\tMEAN TIME")
+	for _, p := range shown {
+		fmt.Fprintf(w, "%s\t%d\t%.1f\t%s\n", p.peer, p.tasks, float64(p.work)/float64(max(end, 1)),
+			brief(time.Duration(p.work)*time.Millisecond/time.Duration(p.tasks)))
+	}
+	if more := len(peers) - len(shown); more > 0 {
+		fmt.Fprintf(w, "%d more peers had less to do\n", more)
+	}
+}
+
+// writeWrapped writes words, separated by commas, in lines of at most width characters.
+func writeWrapped(w io.Writer, words []string, width int) {
+	line := ""
+	for _, word := range words {
+		if line != "" && len(line)+2+len(word) > width-1 {
+			fmt.Fprintln(w, line+",")
+			line = ""
+		}
+		if line != "" {
+			line += ", "
+		}
+		line += word
+	}
+	fmt.Fprintln(w, line)
+}
+
+// shorten returns at most limit characters of a name.
+func shorten(name string, limit int) string {
+	if r := []rune(name); len(r) > limit {
+		return string(r[:limit-1]) + "…"
+	}
+	return name
+}
+
+func drawLanes(all []lane) *draw.Picture {
+	const left, width, height, top = 110, 800, 30, 40
+	end := span(all)
+	p := &draw.Picture{Width: left + width + 20, Height: float64(top + height*len(all) + 30)}
+	p.Text(left, 24, "start", 15, draw.Ink, fmt.Sprintf("tasks by peer, %s in all",
+		time.Duration(end)*time.Millisecond))
+	at := func(t int64) float64 { return left + float64(t)/float64(max(end, 1))*width }
+	n := 0
+	for i, l := range all {
+		y := float64(top + height*i)
+		p.Text(left-8, y+18, "end", 12, draw.Ink, l.Peer)
+		for _, s := range l.Tasks {
+			p.Box(at(s.Start), y, at(s.End)-at(s.Start), height-6, draw.Colour(n), s.Task+" "+s.Name)
+			n++
+		}
+	}
+	return p
+}

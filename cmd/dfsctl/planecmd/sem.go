@@ -1,0 +1,250 @@
+package planecmd
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/fault"
+	"dfs/cmd/internal/cli"
+	"dfs/sched/control"
+)
+
+func semCommand() *cobra.Command {
+	return cli.Group(&cobra.Command{
+		Use:   "sem",
+		Short: "semaphores that the whole cluster shares",
+		Long: `sem has counting and binary semaphores for the whole cluster. Processes get permits in the order
+in which they asked, on whatever peer they are.
+
+A grant belongs to a process of this machine and is given back when that process ends. The
+process is dfsctl itself while "sem wait NAME -- COMMAND" runs, and otherwise the process that
+called dfsctl. In scripts, say --pid $$, because the caller may be a subshell or a pipeline that
+ends at once. With --hold a grant belongs to no process and lasts for the given time.
+
+If this machine fails, its grants are given back after 15 s. A process that was only paused may
+continue after that and believe that it still holds its permit. Fencing tokens protect against
+this: every grant has a token, later grants have higher ones, and "kv set --fence NAME:TOKEN"
+changes nothing once the grant is over.`,
+	}, semCreate(), semWait(), semSignal(), semInfo(), semList(), semDelete())
+}
+
+func semNames(doc control.Semaphores) (names []string) {
+	for _, s := range doc.Semaphores {
+		names = append(names, s.Name)
+	}
+	return names
+}
+
+var completeSem = planeNames("sem/list", semNames)
+
+func semCreate() *cobra.Command {
+	c := &cobra.Command{Use: "create NAME", Short: "make a semaphore", Args: cobra.ExactArgs(1)}
+	permits := c.Flags().Uint64("permits", 1, "how many may hold it at once")
+	binary := c.Flags().Bool("binary", false, "a binary semaphore: never more than one permit")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		ask := control.SemaphoreAsk{Name: args[0], Permits: *permits, Binary: *binary}
+		return planeDo(c, "sem/create", ask, func(w io.Writer, d control.Done) {
+			if d.Again {
+				fmt.Fprintf(w, "%s was there\n", args[0])
+				return
+			}
+			fmt.Fprintf(w, "created %s with %d permits\n", args[0], *permits)
+		})
+	}
+	return c
+}
+
+// holding are the flags that say how long something is held.
+type holding struct {
+	ttl, owner *string
+	pid        *int
+}
+
+func addHolding(c *cobra.Command) holding {
+	return holding{
+		c.Flags().String("hold", "", "hold it for this time, whichever processes end"),
+		c.Flags().String("as", "",
+			"the process's name in \"dfsctl deadlock\" (default: this machine's name and the pid)"),
+		c.Flags().Int("pid", 0, "process that the grant belongs to (default: the one that called dfsctl)"),
+	}
+}
+
+// processVariable passes a process name from "sem wait -- COMMAND" to COMMAND. If COMMAND calls dfsctl again, its waits
+// and permits count under that same name. So the wait-for graph sees both calls as one process, and finds their
+// deadlocks.
+const processVariable = "DFS_PROCESS"
+
+// processNamed returns the process's name: that of --as, or of the command that called dfsctl.
+func processNamed(as string) string { return cmp.Or(as, os.Getenv(processVariable)) }
+
+// hold returns how long a permit or message is held. Without --hold or --pid, it is held while the process that called
+// dfsctl lives. If dfsctl runs a command, it is held while dfsctl itself lives.
+func (h holding) hold(command bool) (hold control.Hold, err error) {
+	hold = control.Hold{Owner: processNamed(*h.owner), PID: *h.pid}
+	if hold.TTL, err = duration(*h.ttl); err != nil {
+		return hold, err
+	}
+	switch {
+	case hold.TTL > 0 && (hold.PID != 0 || command):
+		return hold, fault.New("hold", fault.Invalid,
+			"--hold holds it for a time, so it goes with neither --pid nor a COMMAND")
+	case hold.TTL > 0 || hold.PID != 0:
+	case command:
+		hold.PID = os.Getpid()
+	default:
+		hold.PID = os.Getppid()
+	}
+	return hold, nil
+}
+
+func semWait() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "wait NAME [-- COMMAND...]",
+		Short: "wait for a permit, and hold it",
+		Long: `wait returns when it has a permit, and prints the token of the grant. Exit code 5: --timeout has
+passed. Exit code 4: it would have had to wait and --try was given, or waiting would be a
+deadlock and --refuse-deadlock was given.
+
+With a COMMAND, it runs COMMAND with the token in DFS_TOKEN, gives the permit back, and ends
+with the exit code of COMMAND. If COMMAND calls dfsctl, both are one process in "dfsctl deadlock".`,
+		Example: `  dfsctl sem wait printer -- lpr report.ps
+  token=$(dfsctl sem wait printer --pid $$); lpr report.ps; dfsctl sem signal printer --token $token`,
+		Args: commandAfter(1), ValidArgsFunction: completeSem,
+	}
+	ask := control.SemaphoreAsk{}
+	timeout := c.Flags().String("timeout", "", "how long to wait (default: for ever)")
+	c.Flags().Uint64Var(&ask.Permits, "permits", 1, "how many permits to take at once")
+	c.Flags().BoolVar(&ask.Try, "try", false, "do not wait")
+	c.Flags().BoolVar(&ask.Avoid, "refuse-deadlock", false, "fail instead of waiting if that would be a deadlock")
+	h := addHolding(c)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		var err error
+		ask.Name = args[0]
+		command := args[1:]
+		if ask.Hold, err = h.hold(len(command) > 0); err != nil {
+			return err
+		}
+		if ask.Timeout, err = duration(*timeout); err != nil {
+			return err
+		}
+		g, err := planeAsk[control.Grant](c, "sem/wait", ask)
+		if err != nil {
+			return noSem(err)
+		}
+		if len(command) == 0 {
+			return cli.Answer(c, g, func(w io.Writer) { fmt.Fprintln(w, g.Token) })
+		}
+		err = runCommand(c, command, nil, fmt.Sprintf("DFS_TOKEN=%d", g.Token),
+			processVariable+"="+g.Process)
+		_, serr := planeAskAfter[control.SemaphoreInfo](c, "sem/signal",
+			control.SemaphoreAsk{Name: ask.Name, Token: g.Token})
+		if serr != nil && err == nil {
+			err = serr
+		}
+		return err
+	}
+	return c
+}
+
+func noSem(err error) error {
+	if fault.KindOf(err) == fault.NotExist && fault.NextStep(err) == "" {
+		return cli.Hint(err, "dfsctl sem create NAME, or dfsctl sem list")
+	}
+	if fault.KindOf(err) == fault.Refused && fault.NextStep(err) == "" {
+		return cli.Hint(err, "dfsctl sem info NAME")
+	}
+	return err
+}
+
+func semSignal() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "signal NAME",
+		Short: "give a permit back",
+		Long: `signal gives back the grant with --token, or else the newest grant of the process that called
+dfsctl; exit code 7 if that grant is over. --add adds a permit that nobody held, as a producer
+does.`,
+		Args: cobra.ExactArgs(1), ValidArgsFunction: completeSem,
+	}
+	ask := control.SemaphoreAsk{}
+	c.Flags().Uint64Var(&ask.Token, "token", 0, "the token of the grant to give back")
+	c.Flags().BoolVar(&ask.Add, "add", false, "add a permit instead")
+	c.Flags().Uint64Var(&ask.Permits, "permits", 1, "with --add: how many")
+	c.Flags().StringVar(&ask.Hold.Owner, "as", "", "the process's name")
+	c.Flags().IntVar(&ask.Hold.PID, "pid", 0, "the process (default: the one that called dfsctl)")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		ask.Name, ask.Hold.Owner = args[0], processNamed(ask.Hold.Owner)
+		if ask.Hold.PID == 0 {
+			ask.Hold.PID = os.Getppid()
+		}
+		if ask.Add && ask.Token != 0 {
+			return fault.New("sem signal", fault.Invalid, "--token and --add exclude each other")
+		}
+		doc, err := planeAsk[control.SemaphoreInfo](c, "sem/signal", ask)
+		if fault.KindOf(err) == fault.Stale {
+			err = cli.Hint(err, "dfsctl sem info %s", args[0])
+		}
+		if err != nil {
+			return noSem(err)
+		}
+		return cli.Answer(c, doc, func(w io.Writer) {
+			fmt.Fprintf(w, "%s has %d of %d permits free\n", doc.Name, doc.Free, doc.Permits)
+		})
+	}
+	return c
+}
+
+func semInfo() *cobra.Command {
+	c := &cobra.Command{Use: "info NAME", Short: "the holders of a semaphore, and who waits", Args: cobra.ExactArgs(1),
+		ValidArgsFunction: completeSem}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		return planeDo(c, "sem/info", control.SemaphoreAsk{Name: args[0]},
+			func(w io.Writer, s control.SemaphoreInfo) {
+				fmt.Fprintf(w, "%s has %d of %d permits free; %d hold it, %d wait\n", s.Name, s.Free, s.Permits,
+					len(s.Holders), len(s.Waiters))
+				if len(s.Holders)+len(s.Waiters) > 0 {
+					fmt.Fprintln(w, "PROCESS\tSTATE\tPERMITS\tTOKEN")
+				}
+				for _, h := range s.Holders {
+					fmt.Fprintf(w, "%s\tholds\t%d\t%d\n", h.Process, h.Permits, h.Token)
+				}
+				for _, h := range s.Waiters {
+					fmt.Fprintf(w, "%s\twaits\t%d\t-\n", h.Process, h.Permits)
+				}
+			})
+	}
+	return c
+}
+
+func semList() *cobra.Command {
+	c := &cobra.Command{Use: "list", Short: "all semaphores", Args: cobra.NoArgs}
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		return planeDo(c, "sem/list", struct{}{}, func(w io.Writer, d control.Semaphores) {
+			fmt.Fprintln(w, "SEMAPHORE\tPERMITS\tFREE\tHOLD\tWAIT")
+			for _, s := range d.Semaphores {
+				fmt.Fprintf(w, "%s\t%d\t%d\t%d\t%d\n", s.Name, s.Permits, s.Free, len(s.Holders), len(s.Waiters))
+			}
+		})
+	}
+	return c
+}
+
+func semDelete() *cobra.Command {
+	c := &cobra.Command{Use: "delete NAME", Short: "remove a semaphore; exit code 7 while it is held or waited for",
+		Args: cobra.ExactArgs(1), ValidArgsFunction: completeSem}
+	force := c.Flags().Bool("force", false, "delete it in any case: waiting processes get an error, and grants end")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		doc, err := planeAsk[control.Done](c, "sem/delete", control.SemaphoreAsk{Name: args[0], Force: *force})
+		if fault.KindOf(err) == fault.Conflict {
+			err = cli.Hint(err, "dfsctl sem info %s; or --force", args[0])
+		}
+		if err != nil {
+			return noSem(err)
+		}
+		return cli.Answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "deleted %s\n", args[0]) })
+	}
+	return c
+}

@@ -1,0 +1,267 @@
+package planecmd
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/fault"
+	"dfs/cmd/internal/cli"
+	"dfs/sched/control"
+)
+
+func (x *Commands) task() *cobra.Command {
+	return cli.Group(&cobra.Command{
+		Use:   "task",
+		Short: "the tasks of the cluster: programs that wait, run or have ended",
+		Long: `task shows and controls the tasks that "dfsctl run" submitted. An id may be cut to its first
+characters if they fit one task only. The cluster remembers the newest 10,000 tasks that have
+ended. Only the peer that ran a task keeps its output.`,
+	}, taskList(), taskInfo(), taskLogs(), TaskWhy(), taskCancel(), taskRetry(), taskMove(), taskWait(),
+		taskHistory(), taskStats(), x.taskBatch())
+}
+
+var completeTask = planeNames("task/list", func(d control.Tasks) (ids []string) {
+	for _, t := range d.Tasks {
+		ids = append(ids, t.ID+"\t"+t.Name)
+	}
+	return ids
+})
+
+func seconds(s float64) string {
+	return time.Duration(s * float64(time.Second)).Round(time.Millisecond).String()
+}
+
+func writeTasks(w io.Writer, ts []control.TaskInfo) {
+	fmt.Fprintln(w, "ID\tSTATE\tNAME\tPEER\tATTEMPT\tWAITED\tRAN\tOWNER")
+	for _, t := range ts {
+		name := t.Name
+		if t.Confidential && name == "" {
+			name = "(confidential)"
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s\n", t.ID, t.State, cli.Printable(name), orDash(t.Peer), t.Attempt,
+			seconds(t.Waiting), seconds(t.Execution), t.Owner)
+	}
+}
+
+func taskList() *cobra.Command {
+	c := &cobra.Command{Use: "list", Short: "tasks that wait or run", Args: cobra.NoArgs}
+	var page control.TaskPage
+	c.Flags().Uint64Var(&page.Limit, "limit", 0, "at most this many, the oldest (default: all)")
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		return planeDo(c, "task/list", page, func(w io.Writer, d control.Tasks) {
+			more := ""
+			if d.More {
+				more = "more than "
+			}
+			fmt.Fprintf(w, "%s%d tasks wait or run\n", more, len(d.Tasks))
+			if len(d.Tasks) > 0 {
+				writeTasks(w, d.Tasks)
+			}
+		})
+	}
+	return c
+}
+
+// oneTask makes a command whose answer is a task.
+func oneTask(use, short, verb string, text func(io.Writer, control.TaskInfo)) *cobra.Command {
+	c := &cobra.Command{Use: use + " ID", Short: short, Args: cobra.ExactArgs(1), ValidArgsFunction: completeTask}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		return planeDo(c, verb, control.TaskName{ID: args[0]}, text)
+	}
+	return c
+}
+
+func taskInfo() *cobra.Command {
+	return oneTask("info", "all that is known of a task", "task/info", func(w io.Writer, t control.TaskInfo) {
+		fmt.Fprintf(w, "%s is %s\n", t.ID, t.State)
+		fmt.Fprintf(w, "name\t%s\nowner\t%s at %s\nattempt\t%d\npeer\t%s\n", cli.Printable(t.Name), t.Owner, t.Home,
+			t.Attempt, orDash(t.Peer))
+		if t.Function != "" {
+			fmt.Fprintf(w, "function\t%s\n", cli.Printable(t.Function))
+		}
+		if len(t.Command) > 0 {
+			fmt.Fprintf(w, "command\t%s\n", cli.Printable(strings.Join(t.Command, " ")))
+		}
+		if t.ExitCode != nil {
+			fmt.Fprintf(w, "ended\t%s\n", ending(t))
+		}
+		fmt.Fprintf(w, "times\twaited %s, ran %s, %s of CPU\n", seconds(t.Waiting), seconds(t.Execution),
+			seconds(t.CPU))
+		if t.Expected > 0 {
+			fmt.Fprintf(w, "expected\t%s\n", seconds(t.Expected))
+		}
+		if len(t.Result) > 0 && string(t.Result) != "null" {
+			fmt.Fprintf(w, "result\t%s\n", t.Result)
+		}
+		if t.Error != "" {
+			fmt.Fprintf(w, "error\t%s\n", strings.ReplaceAll(strings.TrimSpace(t.Error), "\n", "\n\t"))
+		}
+		for _, r := range t.Reasons {
+			fmt.Fprintf(w, "reason\t%s\n", r)
+		}
+	})
+}
+
+// ending says how a task ended, with the exit code if a program has ended.
+func ending(t control.TaskInfo) string {
+	switch t.Cause {
+	case "": // cancelled before it began
+		return t.State
+	case "lost", "cancelled":
+		return t.Cause
+	}
+	return fmt.Sprintf("%s, exit code %d", t.Cause, *t.ExitCode)
+}
+
+// TaskWhy makes `task why`.
+func TaskWhy() *cobra.Command {
+	return oneTask("why", "why a task waits, peer by peer, or why it runs where it does", "task/info",
+		func(w io.Writer, t control.TaskInfo) {
+			fmt.Fprintf(w, "%s is %s\n", t.ID, t.State)
+			for _, r := range t.Reasons {
+				fmt.Fprintln(w, r)
+			}
+		})
+}
+
+func taskCancel() *cobra.Command {
+	c := &cobra.Command{
+		Use: "cancel ID", Short: "end a task; returns when nothing of it runs any more", Args: cobra.ExactArgs(1),
+		Long: `cancel sends SIGTERM to the program of a task, so that it can clean up. What has not ended after 10 s,
+or --grace, is killed.`,
+		ValidArgsFunction: completeTask,
+	}
+	grace := c.Flags().String("grace", "", "time between SIGTERM and SIGKILL, such as 30s; 0s kills at once")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		ask := control.TaskName{ID: args[0]}
+		if *grace != "" {
+			d, err := duration(*grace)
+			if err != nil {
+				return err
+			}
+			ask.Grace = &d
+		}
+		return planeDo(c, "task/cancel", ask, func(w io.Writer, t control.TaskInfo) {
+			fmt.Fprintf(w, "%s is %s\n", t.ID, t.State)
+		})
+	}
+	return c
+}
+
+func taskRetry() *cobra.Command {
+	c := &cobra.Command{Use: "retry ID", Short: "run a task again that failed or was cancelled",
+		Args: cobra.ExactArgs(1)}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		return planeDo(c, "task/retry", control.TaskName{ID: args[0]}, func(w io.Writer, d control.Done) {
+			fmt.Fprintf(w, "%s is pending\n", d.Name)
+		})
+	}
+	return c
+}
+
+func taskMove() *cobra.Command {
+	c := &cobra.Command{
+		Use: "move ID PEER", Short: "continue a task on another peer, from its last checkpoint if it made any",
+		Args: cobra.ExactArgs(2), ValidArgsFunction: completeTask,
+	}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		return planeDo(c, "task/move", control.TaskMove{ID: args[0], Peer: args[1]},
+			func(w io.Writer, d control.Done) {
+				fmt.Fprintf(w, "%s continues on %s\n", d.Name, args[1])
+			})
+	}
+	return c
+}
+
+func taskWait() *cobra.Command {
+	c := &cobra.Command{Use: "wait ID", Short: "wait until a task has ended; the exit code is the task's",
+		Args: cobra.ExactArgs(1), ValidArgsFunction: completeTask}
+	timeout := c.Flags().String("timeout", "", "how long to wait (default: for ever)")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		within, err := duration(*timeout)
+		if err != nil {
+			return err
+		}
+		t, err := planeAsk[control.TaskInfo](c, "task/wait", control.TaskName{ID: args[0], Timeout: within})
+		if err != nil {
+			return err
+		}
+		if err := cli.Answer(c, t, func(w io.Writer) { fmt.Fprintf(w, "%s is %s\n", t.ID, t.State) }); err != nil {
+			return err
+		}
+		if code := exitCode(t); code != 0 {
+			return cli.Code(code)
+		}
+		return nil
+	}
+	return c
+}
+
+func taskLogs() *cobra.Command {
+	c := &cobra.Command{Use: "logs ID", Short: "the output of a task", Args: cobra.ExactArgs(1),
+		ValidArgsFunction: completeTask}
+	follow := c.Flags().BoolP("follow", "f", false, "follow the output until the task has ended")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if *follow {
+			_, err := (&viewer{}).stream(c, args[0])
+			return err
+		}
+		for ask := (control.OutputAsk{ID: args[0], Now: true}); ; {
+			doc, err := planeAsk[control.Output](c, "task/output", ask)
+			if err != nil {
+				return err
+			}
+			if err := writePieces(c, doc.Pieces); err != nil {
+				return err
+			}
+			if doc.Missing != "" {
+				return cli.Hint(fault.New("task logs", fault.NotExist, "%s", doc.Missing), "dfsctl task info %s",
+					args[0])
+			}
+			if len(doc.Pieces) == 0 {
+				return nil
+			}
+			ask.Attempt, ask.From = doc.Attempt, doc.Next
+		}
+	}
+	return c
+}
+
+func taskHistory() *cobra.Command {
+	c := &cobra.Command{Use: "history", Short: "tasks that have ended, the newest last: owner, program and peer",
+		Args: cobra.NoArgs}
+	f := control.TaskFilter{}
+	c.Flags().Uint64Var(&f.Limit, "limit", 100, "how many of the newest tasks")
+	c.Flags().StringVar(&f.State, "state", "", "only tasks that are done, failed or cancelled")
+	c.Flags().StringVar(&f.Owner, "owner", "", "only tasks of this user")
+	c.Flags().StringVar(&f.Peer, "peer", "", "only tasks that ran on this peer")
+	c.Flags().StringVar(&f.Name, "name", "", "only tasks with this program")
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		return planeDo(c, "task/history", f, func(w io.Writer, d control.Tasks) { writeTasks(w, d.Tasks) })
+	}
+	return c
+}
+
+func taskStats() *cobra.Command {
+	c := &cobra.Command{Use: "stats", Short: "waiting, execution and turnaround times, by peer and in total",
+		Args: cobra.NoArgs}
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		return planeDo(c, "task/stats", struct{}{}, func(w io.Writer, d control.TaskStats) {
+			fmt.Fprintf(w, "%d wait, %d run, %d done, %d failed, %d cancelled\n", d.Pending, d.Running, d.Done,
+				d.Failed, d.Cancelled)
+			if d.Hits+d.Misses > 0 {
+				fmt.Fprintf(w, "%d results were used again, %d times there was none\n", d.Hits, d.Misses)
+			}
+			fmt.Fprintln(w, "PEER\tTASKS\tSUCCEEDED\tWAITING\tEXECUTION\tTURNAROUND\tPER SECOND")
+			for _, p := range append(d.Peers, d.All) {
+				fmt.Fprintf(w, "%s\t%d\t%.0f%%\t%s\t%s\t%s\t%.2f\n", p.Peer, p.Tasks, 100*p.Succeeded,
+					seconds(p.Waiting), seconds(p.Execution), seconds(p.Turnaround), p.Throughput)
+			}
+		})
+	}
+	return c
+}

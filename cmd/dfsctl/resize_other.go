@@ -1,8 +1,0 @@
-//go:build !linux
-
-package main
-
-import "os"
-
-// resizes never sends anything here. The size is sent with every key, and every few seconds.
-func resizes() (changed <-chan os.Signal, forget func()) { return nil, func() {} }

@@ -1,0 +1,175 @@
+package simcmd
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cmd/internal/cli"
+	"dfs/osmodel/ipc"
+)
+
+// classic is a classic problem of synchronization.
+type classic struct {
+	name, actors string
+	n            int // number of actors without --actors
+	right, wrong string
+	stage        func(n int, wrong bool) *ipc.Stage
+}
+
+var classics = []classic{
+	{"philosophers", "philosophers", 5, "the last one takes the right fork first", "all take the left fork first",
+		func(n int, wrong bool) *ipc.Stage { return ipc.Philosophers(n, 1, !wrong) }},
+	{"buffer", "makers for one consumer and two places", 2, "makers wait for a place, then for the lock",
+		"makers take the lock, then wait for a place",
+		func(n int, wrong bool) *ipc.Stage { return ipc.Buffer(n, 2, 2, wrong) }},
+	{"readers-writers", "writers beside three readers", 2, "writers ask for the lock once",
+		"writers read first and then want to write without letting go",
+		func(n int, wrong bool) *ipc.Stage { return ipc.ReadersWriters(3, n, 1, ipc.Fair, wrong) }},
+	{"barber", "customers for two chairs", 4, "the barber waits for a customer, then for the lock",
+		"the barber holds the lock while waiting for a customer",
+		func(n int, wrong bool) *ipc.Stage { return ipc.Barber(n, 2, wrong) }},
+}
+
+// Limits of sim classic.
+const (
+	actorsMax = 1000
+	movesMax  = 100_000
+)
+
+func classicCommand() *cobra.Command {
+	var names []string
+	for _, p := range classics {
+		names = append(names, p.name)
+	}
+	c := &cobra.Command{
+		Use:   "classic " + strings.Join(names, "|"),
+		Short: "play a classic problem of synchronization, with or without its deadlock",
+		Long: `classic plays a classic problem of synchronization. Each actor has a script. One line of one
+script is carried out at a time: the actors take turns, or --seed decides the order. --wrong
+selects the scripts that can deadlock; they do so in some orders only.`,
+		Args: cobra.ExactArgs(1), ValidArgs: names,
+	}
+	f := c.Flags()
+	f.SortFlags = false
+	f.Bool("wrong", false, "use the scripts that can deadlock")
+	f.Int("actors", 0, "philosophers, makers, writers or customers")
+	f.Uint64("seed", 0, "choose the order at random, from this number (default: the actors take turns)")
+	f.Bool("step", false, "walk through the steps: Enter, b (back), a number, q (quit)")
+	f.Bool("quiz", false, "ask whether all actors finish")
+	f.String("answer", "", "check this answer to the question of --quiz: done, or who waits for ever")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		i := slices.IndexFunc(classics, func(p classic) bool { return p.name == args[0] })
+		if i < 0 {
+			return simUsage(c, "unknown problem %s, want one of %s", args[0], strings.Join(names, ", "))
+		}
+		p := classics[i]
+		if n, _ := f.GetInt("actors"); f.Changed("actors") {
+			if n < 1 || n > actorsMax {
+				return simUsage(c, "--actors %d: 1 to %d", n, actorsMax)
+			}
+			p.n = n
+		}
+		var random *rand.Rand
+		if seed, _ := f.GetUint64("seed"); f.Changed("seed") {
+			random = rand.New(rand.NewPCG(seed, 0))
+		}
+		wrong, _ := f.GetBool("wrong")
+		return showProblem(c, p.problem(wrong)+"\n", p.play(wrong, random))
+	}
+	return c
+}
+
+type classicDoc struct {
+	Schema     int           `json:"schema"`
+	Name       string        `json:"name"`
+	Wrong      bool          `json:"wrong"`
+	Moves      []classicMove `json:"moves"`
+	Deadlocked []string      `json:"deadlocked"` // actors that wait for ever
+}
+
+type classicMove struct {
+	Who     string   `json:"who"`
+	What    string   `json:"what"`
+	Blocked bool     `json:"blocked"`
+	Woke    []string `json:"woke,omitempty"`
+}
+
+// play plays the problem to its end. If random is nil, the actors take turns.
+func (p classic) play(wrong bool, random *rand.Rand) *solution {
+	s := p.stage(p.n, wrong)
+	o := s.Play(random, movesMax)
+	doc := classicDoc{Schema: 1, Name: p.name, Wrong: wrong, Moves: []classicMove{}, Deadlocked: present(o.Blocked)}
+	for _, m := range s.Moves {
+		doc.Moves = append(doc.Moves, classicMove(m))
+	}
+	return &solution{
+		doc: doc,
+		text: func(w io.Writer) {
+			fmt.Fprintln(w, classicEnd(doc))
+			if random == nil { // otherwise the problem was printed before
+				fmt.Fprintln(w, p.problem(wrong))
+			}
+			for i, m := range doc.Moves {
+				classicLine(w, i, m)
+			}
+		},
+		steps: len(doc.Moves),
+		step: func(w io.Writer, i int) {
+			classicLine(w, i, doc.Moves[i])
+			if waiting := classicWaiting(doc.Moves[:i+1]); len(waiting) > 0 {
+				fmt.Fprintf(w, "waiting: %s\n", strings.Join(waiting, ", "))
+			}
+			if i == len(doc.Moves)-1 {
+				fmt.Fprintln(w, classicEnd(doc))
+			}
+		},
+		question: "Are all done in the end? Answer with: done, or with the names of those who wait for ever.",
+		expected: cmp.Or(strings.Join(doc.Deadlocked, ","), "done"),
+		check: func(answer string) bool {
+			if len(doc.Deadlocked) == 0 {
+				return strings.EqualFold(strings.TrimSpace(answer), "done")
+			}
+			return names(doc.Deadlocked)(answer)
+		},
+	}
+}
+
+// problem describes the actors and their script.
+func (p classic) problem(wrong bool) string {
+	return fmt.Sprintf("%d %s: %s", p.n, p.actors, map[bool]string{false: p.right, true: p.wrong}[wrong])
+}
+
+func classicEnd(d classicDoc) string {
+	if len(d.Deadlocked) == 0 {
+		return fmt.Sprintf("all are done after %s", cli.Count(len(d.Moves), "step"))
+	}
+	return fmt.Sprintf("deadlock: %s wait for ever", strings.Join(d.Deadlocked, ", "))
+}
+
+func classicLine(w io.Writer, i int, m classicMove) {
+	fmt.Fprintf(w, "%d\t%s\t%s", i+1, m.Who, m.What)
+	if m.Blocked {
+		fmt.Fprint(w, " and waits")
+	}
+	if len(m.Woke) > 0 {
+		fmt.Fprintf(w, ", which wakes %s", strings.Join(m.Woke, ", "))
+	}
+	fmt.Fprintln(w)
+}
+
+// classicWaiting returns the actors that wait after moves.
+func classicWaiting(moves []classicMove) (waiting []string) {
+	for _, m := range moves {
+		waiting = slices.DeleteFunc(waiting, func(who string) bool { return slices.Contains(m.Woke, who) })
+		if m.Blocked {
+			waiting = append(waiting, m.Who)
+		}
+	}
+	return waiting
+}

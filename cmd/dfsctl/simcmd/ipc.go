@@ -1,0 +1,355 @@
+package simcmd
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"dfs/cmd/internal/cli"
+	"dfs/osmodel/draw"
+	"dfs/osmodel/ipc"
+)
+
+func simIPC() simulator {
+	return simulator{
+		kind:  "ipc",
+		short: "synchronize processes by a monitor or a message queue",
+		long: `ipc carries out calls of processes, one a line. With --object monitor they are
+
+  WHO enter | WHO leave | WHO wait CONDITION | WHO signal CONDITION | WHO broadcast CONDITION
+
+With --object posix, a queue that delivers the highest priority first:
+
+  WHO send TEXT [PRIORITY] | WHO receive [BUFFER] | WHO notify | WHO expire
+
+With --object sysv, a queue whose receivers select a type (0: any, N: this one, -N: the lowest
+up to N):
+
+  WHO send TEXT TYPE | WHO receive [TYPE [BUFFER [truncate]]] | WHO remove
+
+A call that cannot be completed waits until a call of another process completes it; try-send and
+try-receive fail instead. expire ends a wait by its time limit.
+
+With --signal mesa the signaller continues, and the signalled process enters the monitor again.
+With --signal hoare the signalled process runs at once, and the signaller waits.`,
+		flags: func(f *pflag.FlagSet) {
+			f.String("object", "monitor", "monitor|posix|sysv")
+			f.String("signal", "mesa", "monitor: mesa|hoare")
+			f.Int("messages", ipc.DefaultMessages, "posix: messages that fit into the queue")
+			f.Int("bytes", 0, "posix: bytes of a message (default 8192); sysv: of all messages (default 16384)")
+		},
+		solve: solveIPC,
+	}
+}
+
+// ipcFlags are the objects for which a flag has a meaning.
+var ipcFlags = map[string][]string{
+	"signal": {ipc.MonitorObject}, "messages": {ipc.POSIXObject}, "bytes": {ipc.POSIXObject, ipc.SystemVObject},
+}
+
+// ipcDoc is the result of sim ipc. A monitor and a queue have different parts of it.
+type ipcDoc struct {
+	Schema int       `json:"schema"`
+	Object string    `json:"object"`
+	Steps  []ipcStep `json:"steps"`
+	*ipcMonitor
+	*ipcQueue
+}
+
+type ipcMonitor struct {
+	Signal     string              `json:"signal"`
+	Inside     *string             `json:"inside"` // null if the monitor is free
+	Entry      []string            `json:"entry"`
+	Urgent     []string            `json:"urgent"`
+	Conditions map[string][]string `json:"conditions"`
+}
+
+type ipcQueue struct {
+	Messages  []ipcMessage `json:"messages"`
+	Senders   []string     `json:"senders"`
+	Receivers []string     `json:"receivers"`
+}
+
+type ipcStep struct {
+	Who      string      `json:"who"`
+	Op       string      `json:"op"`
+	Outcome  string      `json:"outcome"` // done, waits, error
+	Message  *ipcMessage `json:"message"` // that was received; null if none
+	Error    *string     `json:"error"`
+	Errno    string      `json:"errno,omitempty"`
+	Woken    []ipcWake   `json:"woken"`
+	Notified string      `json:"notified,omitempty"`
+
+	call string
+}
+
+type ipcWake struct {
+	Who     string      `json:"who"`
+	Message *ipcMessage `json:"message"` // that it received; null if none
+	Errno   string      `json:"errno,omitempty"`
+}
+
+type ipcMessage struct {
+	Text     string `json:"text"`
+	Priority *int   `json:"priority,omitempty"` // posix
+	Type     *int64 `json:"type,omitempty"`     // sysv
+}
+
+func newIPCMessage(object string, m ipc.Message) *ipcMessage {
+	doc := &ipcMessage{Text: string(m.Body)}
+	if object == ipc.POSIXObject {
+		doc.Priority = &m.Priority
+	} else {
+		doc.Type = &m.Type
+	}
+	return doc
+}
+
+func (m *ipcMessage) String() string {
+	if m.Priority != nil {
+		return fmt.Sprintf("%s (%d)", m.Text, *m.Priority)
+	}
+	return fmt.Sprintf("%s (%d)", m.Text, *m.Type)
+}
+
+func newIPCStep(object string, s ipc.Step) ipcStep {
+	doc := ipcStep{
+		Who: s.Who, Op: s.Verb, Outcome: "done", Woken: []ipcWake{}, Notified: s.Notify, call: callText(s.Call, object),
+	}
+	if s.Try {
+		doc.Op = "try-" + s.Verb
+	}
+	if s.Blocked {
+		doc.Outcome = "waits"
+	}
+	if s.Err != nil {
+		text := strings.TrimPrefix(s.Err.Error(), "ipc: ")
+		doc.Outcome, doc.Error, doc.Errno = "error", &text, ipc.Errno(object, s.Err)
+	}
+	if s.Message != nil {
+		doc.Message = newIPCMessage(object, *s.Message)
+	}
+	for _, w := range s.Wakes {
+		wake := ipcWake{Who: w.Who, Errno: ipc.Errno(object, w.Err)}
+		if w.Message.Body != nil && w.Err == nil {
+			wake.Message = newIPCMessage(object, w.Message)
+		}
+		doc.Woken = append(doc.Woken, wake)
+	}
+	return doc
+}
+
+// callText returns a call as it stands in the trace.
+func callText(c ipc.Call, object string) string {
+	words := []string{c.Who, c.Verb}
+	if c.Try {
+		words[1] = "try-" + c.Verb
+	}
+	if c.Text != "" {
+		words = append(words, c.Text)
+	}
+	if typed := object == ipc.SystemVObject && c.Verb != "remove"; typed || c.Number != 0 {
+		words = append(words, strconv.FormatInt(c.Number, 10))
+	}
+	return strings.Join(words, " ")
+}
+
+// setState puts the state of the object into the document.
+func (d *ipcDoc) setState(s ipc.State, signal string) {
+	if d.Object == ipc.MonitorObject {
+		d.ipcMonitor = &ipcMonitor{Signal: signal, Entry: present(s.Entry), Urgent: present(s.Urgent),
+			Conditions: s.Conditions}
+		if s.Inside != "" {
+			d.Inside = &s.Inside
+		}
+		return
+	}
+	d.ipcQueue = &ipcQueue{Messages: []ipcMessage{}, Senders: present(s.Senders), Receivers: present(s.Receivers)}
+	for _, m := range s.Messages {
+		d.Messages = append(d.Messages, *newIPCMessage(d.Object, m))
+	}
+}
+
+// ipcOptions reads the flags.
+func ipcOptions(f *pflag.FlagSet) (o ipc.Options, signal string, err error) {
+	o.Object, _ = f.GetString("object")
+	if !slices.Contains(simChoices["object"], o.Object) {
+		return o, "", fmt.Errorf("unknown object %q, want one of %v", o.Object, simChoices["object"])
+	}
+	f.Visit(func(g *pflag.Flag) {
+		if owners, ok := ipcFlags[g.Name]; ok && !slices.Contains(owners, o.Object) {
+			err = cmp.Or(err, fmt.Errorf("--%s does not apply to %s", g.Name, o.Object))
+		}
+	})
+	signal, _ = f.GetString("signal")
+	if !slices.Contains(simChoices["signal"], signal) {
+		err = cmp.Or(err, fmt.Errorf("--signal %s: mesa or hoare", signal))
+	}
+	o.Signal = map[string]ipc.Discipline{"mesa": ipc.Mesa, "hoare": ipc.Hoare}[signal]
+	o.Messages, _ = f.GetInt("messages")
+	o.Bytes, _ = f.GetInt("bytes")
+	if f.Changed("messages") && o.Messages < 1 || f.Changed("bytes") && o.Bytes < 1 {
+		err = cmp.Or(err, fmt.Errorf("--messages %d and --bytes %d: at least 1", o.Messages, o.Bytes))
+	}
+	return o, signal, err
+}
+
+func solveIPC(f *pflag.FlagSet, text string) (*solution, error) {
+	o, signal, err := ipcOptions(f)
+	if err != nil {
+		return nil, err
+	}
+	calls, err := ipc.ReadTrace(strings.NewReader(text), o.Object)
+	if err != nil {
+		return nil, err
+	}
+	// play returns the document after the first n calls. It shows each the document after every single call.
+	play := func(n int, each func(ipcDoc)) (ipcDoc, error) {
+		doc := ipcDoc{Schema: 1, Object: o.Object, Steps: []ipcStep{}}
+		object, err := ipc.NewObject(o)
+		if err != nil {
+			return doc, err
+		}
+		for _, c := range calls[:n] {
+			doc.Steps = append(doc.Steps, newIPCStep(o.Object, object.Do(c)))
+			if each != nil {
+				doc.setState(object.State(), signal)
+				each(doc)
+			}
+		}
+		doc.setState(object.State(), signal)
+		return doc, nil
+	}
+	doc, err := play(len(calls), nil)
+	if err != nil {
+		return nil, err
+	}
+	rows := func(n int) (rows [][]string) {
+		_, _ = play(min(n, len(calls)), func(d ipcDoc) { // it had no error above
+			s := d.Steps[len(d.Steps)-1]
+			rows = append(rows, []string{s.call, s.result(), strings.Join(d.state(), "; ")})
+		})
+		return rows
+	}
+	title := map[string]string{
+		ipc.MonitorObject: signal + " monitor", ipc.POSIXObject: "POSIX queue", ipc.SystemVObject: "System V queue",
+	}[o.Object]
+	var outcomes []string
+	for _, s := range doc.Steps {
+		outcomes = append(outcomes, s.Outcome)
+	}
+	return &solution{
+		doc:     doc,
+		text:    func(w io.Writer) { ipcText(w, title, doc) },
+		chart:   func(w io.Writer) { columns(w, append([][]string{{"CALL", "RESULT", "STATE"}}, rows(len(calls))...)) },
+		picture: func() *draw.Picture { return ipcPicture(title, doc, rows(100)) },
+		steps:   len(calls),
+		step: func(w io.Writer, i int) {
+			part, _ := play(i+1, nil) // it had no error above
+			ipcLine(w, part.Steps[i])
+			ipcState(w, part)
+		},
+		question: fmt.Sprintf("%s. What is the outcome of each call, in order: done, waits or error?\n"+
+			"Answer with these words, separated by commas.", title),
+		expected: strings.Join(outcomes, ","),
+		check:    same(outcomes),
+	}, nil
+}
+
+func ipcText(w io.Writer, title string, d ipcDoc) {
+	waits, errors := 0, 0
+	for _, s := range d.Steps {
+		switch s.Outcome {
+		case "waits":
+			waits++
+		case "error":
+			errors++
+		}
+	}
+	fmt.Fprintf(w, "%s: %s, of which %d wait and %d fail\n", title, cli.Count(len(d.Steps), "call"), waits, errors)
+	for _, s := range d.Steps {
+		ipcLine(w, s)
+	}
+	ipcState(w, d)
+}
+
+// ipcLine prints a call and its result.
+func ipcLine(w io.Writer, s ipcStep) { fmt.Fprintf(w, "%s\t%s\n", s.call, s.result()) }
+
+func (s ipcStep) result() string {
+	text := s.Outcome
+	switch {
+	case s.Error != nil && s.Errno != "":
+		text = s.Errno + ": " + *s.Error
+	case s.Error != nil:
+		text = "fails: " + *s.Error
+	case s.Message != nil:
+		text = "gets " + s.Message.String()
+	}
+	for _, w := range s.Woken {
+		text += "; " + w.Who + " goes on"
+		if w.Message != nil {
+			text += " with " + w.Message.String()
+		} else if w.Errno != "" {
+			text += " with " + w.Errno
+		}
+	}
+	if s.Notified != "" {
+		text += "; " + s.Notified + " is notified"
+	}
+	return text
+}
+
+// ipcState prints the state of the object, one part a line.
+func ipcState(w io.Writer, d ipcDoc) {
+	for _, part := range d.state() {
+		fmt.Fprintln(w, part)
+	}
+}
+
+// state describes the object. The first part is there in every state.
+func (d ipcDoc) state() (parts []string) {
+	add := func(what string, who []string) {
+		if len(who) > 0 {
+			parts = append(parts, what+": "+strings.Join(who, ", "))
+		}
+	}
+	if d.ipcMonitor != nil {
+		inside := "nobody"
+		if d.Inside != nil {
+			inside = *d.Inside
+		}
+		parts = append(parts, "inside: "+inside)
+		add("signallers that wait", d.Urgent)
+		add("wait to enter", d.Entry)
+		for _, name := range slices.Sorted(maps.Keys(d.Conditions)) {
+			add("wait for "+name, d.Conditions[name])
+		}
+		return parts
+	}
+	var messages []string
+	for _, m := range d.Messages {
+		messages = append(messages, m.String())
+	}
+	parts = append(parts, "messages: "+cmp.Or(strings.Join(messages, ", "), "none"))
+	add("wait to send", d.Senders)
+	add("wait to receive", d.Receivers)
+	return parts
+}
+
+func ipcPicture(title string, d ipcDoc, rows [][]string) *draw.Picture {
+	var fills []string
+	for i := range rows {
+		fill := map[string]string{"done": draw.Good, "waits": draw.Behind, "error": draw.Alarm}[d.Steps[i].Outcome]
+		fills = append(fills, fill)
+	}
+	p, y := tablePicture(title, []string{"call", "result", "state"}, rows, fills)
+	p.Text(40, y, "start", 12, draw.Ink, "done (green), waits (orange), fails (red)")
+	return p
+}

@@ -1,0 +1,78 @@
+package simcmd
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cmd/internal/cli"
+)
+
+// quizDoc is the document of --quiz.
+type quizDoc struct {
+	Schema   int     `json:"schema"`
+	Problem  string  `json:"problem"`
+	Question string  `json:"question"`
+	Answer   *string `json:"answer"`
+	Correct  *bool   `json:"correct"`
+	Expected *string `json:"expected"`
+}
+
+func showQuiz(c *cobra.Command, text string, s *solution) error {
+	doc := quizDoc{Schema: 1, Problem: withoutHints(text), Question: s.question}
+	if c.Flags().Changed("answer") {
+		answer, _ := c.Flags().GetString("answer")
+		right := s.check(answer)
+		doc.Answer, doc.Correct, doc.Expected = &answer, &right, &s.expected
+	}
+	if cli.JSON(c) {
+		return json.NewEncoder(c.OutOrStdout()).Encode(doc)
+	}
+	out := c.OutOrStdout()
+	switch {
+	case doc.Correct == nil:
+		fmt.Fprintf(out, "%s\n%s\nThen: the same command with --answer ...\n", doc.Problem, doc.Question)
+	case *doc.Correct:
+		fmt.Fprintf(out, "right: %s\n", s.expected)
+	default:
+		fmt.Fprintf(out, "wrong: it is %s\n\n", s.expected)
+		if s.chart != nil {
+			s.chart(out)
+			fmt.Fprintln(out)
+		}
+		return cli.Answer(c, nil, s.text)
+	}
+	return nil
+}
+
+// withoutHints removes the flags from the comments of an exercise.
+func withoutHints(text string) string {
+	var b strings.Builder
+	for line := range strings.Lines(text) {
+		if !strings.HasPrefix(line, "# flags:") {
+			b.WriteString(line)
+		}
+	}
+	return b.String()
+}
+
+// words splits an answer at commas and spaces.
+func words(answer string) []string {
+	return strings.FieldsFunc(answer, func(r rune) bool { return r == ',' || r == ' ' || r == '\t' })
+}
+
+// same returns a check for answers with exactly these words in this order.
+func same(want []string) func(string) bool {
+	return func(answer string) bool { return slices.Equal(words(strings.ToLower(answer)), lower(want)) }
+}
+
+func lower(v []string) []string {
+	var l []string
+	for _, w := range v {
+		l = append(l, strings.ToLower(w))
+	}
+	return l
+}

@@ -1,0 +1,268 @@
+package simcmd
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"dfs/cluster/absence"
+	"dfs/cluster/admin"
+	"dfs/cluster/placement"
+	"dfs/cluster/redundancy"
+	"dfs/cmd/internal/cli"
+	"dfs/osmodel/trace"
+)
+
+const runsMax = 1_000_000
+
+func redundancyCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "redundancy",
+		Short: "simulate years of a cluster: failures, repair, rebalancing, and the probability of data loss",
+		Long: `redundancy simulates a cluster over years. It makes the same decisions as dfsd: which peers store the
+data, when data is erasure-coded, when and in which order missing copies are replaced, and what is moved so that all
+peers are equally full.
+
+The simulation first writes the data. Then peers fail at random, --failures percent of them in a year, and are replaced
+by empty ones. With --trace FILE (- is standard input) the events come from a file, and there are no random failures
+unless you give --years or --failures. Each line has a time, a verb, and a peer's number or a size:
+
+  10d die 3        peer 3 is lost with its disk
+  10d away 3       peer 3 cannot be reached; "stop 3": it was stopped; "back 3": it returns with its data
+  20d join 8T      a new peer with this capacity joins; without a size it is as large as the others
+  30d drain 5      all data is moved away from peer 5
+  40d write 500G   new data is written; "delete 500G" deletes the oldest data
+
+The probability of data loss is computed in two ways: from many simulated clusters, and by the usual formula for rare
+failures.`,
+		Args: cobra.NoArgs,
+	}
+	f := c.Flags()
+	f.SortFlags = false
+	f.Int("peers", 10, "number of peers at the start, up to 1000")
+	f.String("layout", "copies=2", "layout of all data, as for dfsctl layout set")
+	f.String("capacity", "4T", "bytes that each peer offers")
+	f.Float64("fill", 50, "percent of the capacity that the data takes")
+	f.Float64("years", 1, "years to simulate")
+	f.Float64("failures", 4, "percent of the peers that are lost in a year")
+	f.String("replace-after", "1d", "time after which a lost peer is replaced by an empty one; 0: never")
+	f.Int("zones", 1, "number of zones, with equally many peers")
+	f.String("rate", "100M", "bytes copied per second, as --repair-rate of dfsd")
+	f.String("repair-after", "10m", "as for dfsd")
+	f.String("repair-after-stop", "24h", "as for dfsd")
+	f.Int("runs", 1000, "number of simulated clusters for the probability of data loss; 0: none")
+	f.Uint64("seed", 1, "number that determines the random failures")
+	cli.Path(f, "trace", "", "file with the events, - is standard input")
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		doc, err := playRedundancy(c, f)
+		if err != nil {
+			return simFault(c, err)
+		}
+		return cli.Answer(c, doc, func(w io.Writer) { redundancyText(w, doc) })
+	}
+	return c
+}
+
+type redundancyDoc struct {
+	Schema  int     `json:"schema"`
+	Layout  string  `json:"layout"`
+	Years   float64 `json:"years"`
+	Seed    uint64  `json:"seed"`
+	Peers   int     `json:"peers"` // at the end
+	Deaths  int     `json:"deaths"`
+	Lost    int64   `json:"lost_bytes"`
+	Fill    spread  `json:"fill_percent"`
+	Traffic struct {
+		Written    int64 `json:"written"`
+		Converted  int64 `json:"converted"`
+		Repaired   int64 `json:"repaired"`
+		Rebalanced int64 `json:"rebalanced"`
+	} `json:"traffic_bytes"`
+	Repair *spread           `json:"repair_seconds"` // from a death until its repair ends; null: nobody died
+	Loss   *lossDoc          `json:"loss"`           // null with --runs 0 or without failures
+	Events []redundancyEvent `json:"events"`
+}
+
+type spread struct {
+	Least float64 `json:"least"`
+	Mean  float64 `json:"mean"`
+	Most  float64 `json:"most"`
+}
+
+// lossDoc has the probabilities that any data is lost in that time.
+type lossDoc struct {
+	Simulated float64 `json:"simulated"`
+	Formula   float64 `json:"formula"`
+	Runs      int     `json:"runs"`
+	Close     int     `json:"close"` // runs in which one more failure could have lost data
+}
+
+type redundancyEvent struct {
+	Seconds float64 `json:"seconds"` // since the data was written
+	Text    string  `json:"text"`
+}
+
+func playRedundancy(c *cobra.Command, f *pflag.FlagSet) (doc redundancyDoc, err error) {
+	o, err := redundancyConfig(c, f)
+	if err != nil {
+		return doc, err
+	}
+	runs, _ := f.GetInt("runs")
+	if runs < 0 || runs > runsMax {
+		return doc, simUsage(c, "--runs %d: 0 to %d", runs, runsMax)
+	}
+	r, err := redundancy.Run(o)
+	if err != nil {
+		return doc, err
+	}
+	doc = redundancyDoc{Schema: 1, Layout: o.Layout.String(), Years: o.Years, Seed: o.Seed, Peers: r.Peers,
+		Deaths: r.Deaths, Lost: r.Lost, Fill: spread{100 * r.Least, 100 * r.Mean, 100 * r.Most},
+		Events: []redundancyEvent{}}
+	doc.Traffic.Written, doc.Traffic.Converted = r.Traffic.Written, r.Traffic.Converted
+	doc.Traffic.Repaired, doc.Traffic.Rebalanced = r.Traffic.Repaired, r.Traffic.Balanced
+	if n := len(r.Repairs); n > 0 {
+		doc.Repair = &spread{Least: slices.Min(r.Repairs).Seconds(), Most: slices.Max(r.Repairs).Seconds()}
+		for _, d := range r.Repairs {
+			doc.Repair.Mean += d.Seconds() / float64(n)
+		}
+	}
+	for _, e := range r.Log {
+		doc.Events = append(doc.Events, redundancyEvent{e.At.Seconds(), e.Text})
+	}
+	if runs > 0 && o.Failures > 0 && o.Years > 0 {
+		odds, err := redundancy.Risk(o, runs)
+		if err != nil {
+			return doc, err
+		}
+		doc.Loss = &lossDoc{odds.Simulated, odds.Formula, odds.Runs, odds.Close}
+	}
+	return doc, nil
+}
+
+// redundancyConfig reads the flags and the trace.
+func redundancyConfig(c *cobra.Command, f *pflag.FlagSet) (o redundancy.Config, err error) {
+	o.Peers, _ = f.GetInt("peers")
+	o.Years, _ = f.GetFloat64("years")
+	o.Failures, _ = f.GetFloat64("failures")
+	o.Fill, _ = f.GetFloat64("fill")
+	o.Zones, _ = f.GetInt("zones")
+	o.Seed, _ = f.GetUint64("seed")
+	o.Fill /= 100
+	o.Failures /= 100
+	if f.Changed("trace") {
+		if !f.Changed("years") && !f.Changed("failures") {
+			o.Years, o.Failures = 0, 0
+		}
+		if o.Steps, err = readSteps(c, f); err != nil {
+			return o, err
+		}
+	}
+	text := func(name string) string { s, _ := f.GetString(name); return s }
+	if o.Layout, err = placement.ParseLayout(text("layout")); err != nil {
+		return o, err
+	}
+	if o.Capacity, err = cli.ParseSize(text("capacity")); err != nil {
+		return o, err
+	}
+	if o.Rate, err = cli.ParseSize(text("rate")); err != nil {
+		return o, err
+	}
+	o.Grace = absence.Default
+	for name, to := range map[string]*time.Duration{"replace-after": &o.Replace, "repair-after": &o.Grace.Vanished,
+		"repair-after-stop": &o.Grace.Planned} {
+		if *to, err = cli.ParseDuration(text(name)); err != nil {
+			return o, err
+		}
+	}
+	return o, nil
+}
+
+func readSteps(c *cobra.Command, f *pflag.FlagSet) (steps []redundancy.Step, err error) {
+	name, _ := f.GetString("trace")
+	problem := ""
+	if name == "-" {
+		problem, err = trace.Text(c.InOrStdin())
+	} else {
+		problem, err = readTraceFile(c, name)
+	}
+	if err != nil {
+		return nil, err
+	}
+	lines, err := trace.Lines(strings.NewReader(problem))
+	if err != nil {
+		return nil, err
+	}
+	for _, l := range lines {
+		s, err := redundancy.Reader{Duration: cli.ParseDuration, Size: cli.ParseSize, Number: l.Number64,
+			Wrong: l.Errorf}.Read(l.Words)
+		if err != nil {
+			return nil, err
+		}
+		steps = append(steps, s)
+	}
+	redundancy.InOrder(steps)
+	return steps, nil
+}
+
+// eventsShown is how many events are printed; --json has more.
+const eventsShown = 30
+
+func redundancyText(w io.Writer, d redundancyDoc) {
+	if d.Lost > 0 {
+		fmt.Fprintf(w, "%s of data are lost\n", admin.Bytes(d.Lost))
+	} else {
+		fmt.Fprintln(w, "nothing is lost")
+	}
+	fmt.Fprintf(w, "peers\t%d in the end, %s\n", d.Peers, d.Layout)
+	fmt.Fprintf(w, "full\t%.0f %% the emptiest, %.0f %% on average, %.0f %% the fullest\n", d.Fill.Least, d.Fill.Mean,
+		d.Fill.Most)
+	fmt.Fprintf(w, "written to disks\t%s repaired, %s rebalanced, %s new, %s erasure-coded\n",
+		admin.Bytes(d.Traffic.Repaired), admin.Bytes(d.Traffic.Rebalanced), admin.Bytes(d.Traffic.Written),
+		admin.Bytes(d.Traffic.Converted))
+	if r := d.Repair; r != nil {
+		fmt.Fprintf(w, "deaths\t%d; all data had its copies again after %s on average, %s at most\n", d.Deaths,
+			days(r.Mean), days(r.Most))
+	} else if d.Deaths > 0 {
+		fmt.Fprintf(w, "deaths\t%d; some data still has too few copies\n", d.Deaths)
+	}
+	if l := d.Loss; l != nil {
+		simulated := fmt.Sprintf("%.2g %%", 100*l.Simulated)
+		if l.Close == 0 {
+			simulated = "none came close"
+		}
+		fmt.Fprintf(w, "any loss in %s\t%s in %d simulated runs, %.2g %% by the formula for rare failures\n",
+			years(d.Years), simulated,
+			l.Runs, 100*l.Formula)
+	}
+	if len(d.Events) == 0 {
+		return
+	}
+	fmt.Fprintln(w, "\nAFTER\tWHAT")
+	for _, e := range d.Events[:min(len(d.Events), eventsShown)] {
+		fmt.Fprintf(w, "%s\t%s\n", days(e.Seconds), e.Text)
+	}
+	if more := len(d.Events) - eventsShown; more > 0 {
+		fmt.Fprintf(w, "...\t%d more, with --json\n", more)
+	}
+}
+
+func years(n float64) string {
+	if n == 1 {
+		return "a year"
+	}
+	return fmt.Sprintf("%v years", n)
+}
+
+// days writes a time as "12d 3h05m".
+func days(seconds float64) string {
+	minutes := int(seconds / 60)
+	if minutes < 1440 {
+		return fmt.Sprintf("%dh%02dm", minutes/60, minutes%60)
+	}
+	return fmt.Sprintf("%dd %dh%02dm", minutes/1440, minutes/60%24, minutes%60)
+}

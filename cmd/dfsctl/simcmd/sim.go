@@ -1,0 +1,342 @@
+// Package simcmd has the commands below `dfsctl sim`. They solve textbook problems with the models of osmodel and
+// cluster/redundancy, and print the solutions as text, JSON or pictures. They need no daemon. The lab in the browser
+// runs them too.
+package simcmd
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"dfs/cluster/fault"
+	"dfs/cmd/internal/cli"
+	"dfs/osmodel/draw"
+	"dfs/osmodel/exercises"
+	"dfs/osmodel/trace"
+)
+
+// simulator is a sim command: it turns the text of a problem into a solution.
+type simulator struct {
+	kind, short, long string
+	flags             func(f *pflag.FlagSet)
+	solve             func(f *pflag.FlagSet, text string) (*solution, error)
+}
+
+// solution is a simulated problem, with everything that the flags can ask for.
+type solution struct {
+	doc      any                  // the JSON document
+	text     func(w io.Writer)    // tables, with tabs
+	bare     bool                 // text is for another program: nothing else is printed
+	chart    func(w io.Writer)    // for --gantt; nil: there is no such flag
+	picture  func() *draw.Picture // --svg
+	steps    int                  // for --step: the number of steps
+	step     func(w io.Writer, i int)
+	question string // --quiz
+	expected string
+	check    func(answer string) bool
+}
+
+// simChoices has the values of flags with a fixed list, for completion in the shell.
+var simChoices = map[string][]string{
+	"discipline": {"fcfs", "sjf", "srtf", "priority", "rr", "mlfq", "lottery", "stride", "cfs", "eevdf"},
+	"fit":        {"first", "best", "worst", "next", "buddy", "tlsf", "slab"},
+	"prevent":    {"wait-die", "wound-wait"},
+	"object":     {"monitor", "posix", "sysv"},
+	"signal":     {"mesa", "hoare"},
+	"policy":     {"fifo", "lru", "clock", "opt", "lfu", "second-chance", "working-set"},
+}
+
+// chartWidth is the width of drawings in text.
+const chartWidth = 78
+
+// Command makes the command and its simulators. None of them needs a daemon.
+func Command() *cobra.Command {
+	c := &cobra.Command{
+		Use: "sim",
+		Short: "simulate scheduling, memory, paging, the banker, deadlocks, communication, synchronization and " +
+			"redundancy",
+		Long: `sim runs textbook problems without a daemon. A problem comes from a trace file (--trace FILE, -
+is standard input), from the exercises that ship with the program (--exercise NAME, see dfsctl
+sim list), or from a number (--seed N).
+
+--gantt draws the result in text, --svg FILE as a picture, --step walks through it forward and
+back. --quiz prints the problem and a question; with --answer it says whether the answer is
+right.
+
+A trace is lines of words, separated by spaces, commas or semicolons; # starts a comment. It may
+be a file as a spreadsheet or an editor saves it, with a title and a header: columns are found
+by their names.`,
+	}
+	var subs []*cobra.Command
+	for _, s := range []simulator{simSched(), simMem(), simPaging(), simBanker(), simDeadlock(), simIPC()} {
+		subs = append(subs, simulate(s))
+	}
+	return cli.Group(c, append(subs, classicCommand(), redundancyCommand(), listCommand())...)
+}
+
+func simulate(s simulator) *cobra.Command {
+	c := &cobra.Command{Use: s.kind, Short: s.short, Long: s.long, Args: cobra.NoArgs}
+	f := c.Flags()
+	f.SortFlags = false
+	cli.Path(f, "trace", "", "trace file, - is standard input")
+	f.String("exercise", "", "an exercise that ships with the program (dfsctl sim list)")
+	f.Uint64("seed", 0, "make a problem from this number; for sched with a given problem, the seed of the lottery")
+	s.flags(f)
+	f.Bool("gantt", false, "draw the result in text")
+	f.Bool("step", false, "walk through the steps: Enter, b (back), a number, q (quit); with --json: a text for each")
+	cli.Path(f, "svg", "", "draw the result as a picture into this file; - is standard output")
+	f.Bool("quiz", false, "print the problem and a question")
+	f.String("answer", "", "check this answer to the question of --quiz")
+	for name, values := range simChoices {
+		if f.Lookup(name) != nil {
+			_ = c.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp))
+		}
+	}
+	_ = c.RegisterFlagCompletionFunc("exercise", func(*cobra.Command, []string, string) ([]string,
+		cobra.ShellCompDirective) {
+		var names []string
+		all, _ := exercises.All()
+		for _, e := range all {
+			if e.Kind == s.kind {
+				names = append(names, e.Name+"\t"+e.Title)
+			}
+		}
+		return names, cobra.ShellCompDirectiveNoFileComp
+	})
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		text, err := simProblem(c, s.kind)
+		if err != nil {
+			return simFault(c, err)
+		}
+		sol, err := s.solve(f, text)
+		if err != nil {
+			return simFault(c, err)
+		}
+		return showProblem(c, text, sol)
+	}
+	return c
+}
+
+// simFault turns an error of the models into a usage error. Other errors, such as those about files, stay as they are.
+func simFault(c *cobra.Command, err error) error {
+	var t *trace.Error
+	if errors.As(err, &t) || fault.KindOf(err) == fault.Other {
+		return cli.Hint(fault.Because(c.CommandPath(), fault.Invalid, err), "%s --help", c.CommandPath())
+	}
+	return err
+}
+
+func simUsage(c *cobra.Command, format string, args ...any) error {
+	return cli.Hint(fault.New(c.CommandPath(), fault.Invalid, format, args...), "%s --help", c.CommandPath())
+}
+
+// simProblem returns the text of the selected problem. An exercise sets flags too, unless they are on the command line.
+func simProblem(c *cobra.Command, kind string) (string, error) {
+	f := c.Flags()
+	name, _ := f.GetString("exercise")
+	file, _ := f.GetString("trace")
+	seed, _ := f.GetUint64("seed")
+	if f.Changed("trace") && f.Changed("exercise") {
+		return "", simUsage(c, "--trace and --exercise exclude each other")
+	}
+	// sched uses the seed for the lottery
+	if f.Changed("seed") && kind != "sched" && (f.Changed("trace") || f.Changed("exercise")) {
+		return "", simUsage(c, "--seed makes a problem, so it cannot be combined with --trace or --exercise")
+	}
+	asJSON, _ := f.GetBool("json")
+	if step, _ := f.GetBool("step"); step && !asJSON && file == "-" {
+		return "", simUsage(c, "--step reads keys from standard input, so the trace must be a file")
+	}
+	switch {
+	case f.Changed("exercise"):
+		e, err := exercises.Find(name)
+		if err != nil {
+			return "", err
+		}
+		if e == nil || e.Kind != kind {
+			return "", cli.Hint(fault.New(c.CommandPath(), fault.NotExist, "exercise %s", name), "dfsctl sim list")
+		}
+		return e.Trace, exerciseFlags(f, e.Flags)
+	case file == "-":
+		return trace.Text(c.InOrStdin())
+	case f.Changed("trace"):
+		return readTraceFile(c, file)
+	case f.Changed("seed"):
+		if object, err := f.GetString("object"); err == nil {
+			kind += "-" + object // the calls depend on the object
+		}
+		return exercises.Generate(kind, seed), nil
+	}
+	return "", simUsage(c, "no problem: --trace FILE, --exercise NAME or --seed N")
+}
+
+func readTraceFile(c *cobra.Command, name string) (string, error) {
+	file, err := os.Open(name)
+	if errors.Is(err, os.ErrNotExist) {
+		return "", fault.New(c.CommandPath(), fault.NotExist, "%s", name)
+	} else if err != nil {
+		return "", fault.Because(c.CommandPath(), fault.Other, err)
+	}
+	defer file.Close()
+	return trace.Text(file)
+}
+
+// exerciseFlags sets the flags of an exercise that the user did not set. The user may have chosen another discipline,
+// fit or policy than the exercise. Most of the exercise's flags would then be invalid, so they are left out.
+func exerciseFlags(f *pflag.FlagSet, words []string) error {
+	chooses := []string{"--discipline", "--fit", "--policy", "--object"}
+	other := false
+	for i, w := range words {
+		if slices.Contains(chooses, w) && f.Changed(w[2:]) {
+			mine, _ := f.GetString(w[2:])
+			other = i+1 < len(words) && mine != words[i+1]
+		}
+	}
+	// These flags describe the problem itself, so they apply to every algorithm.
+	keep := []string{"--holes", "--size", "--frames", "--page-bytes", "--levels", "--tlb"}
+	for i := 0; i < len(words); i++ {
+		name, value := words[i], "true"
+		if i+1 < len(words) && !strings.HasPrefix(words[i+1], "--") {
+			i++
+			value = words[i]
+		}
+		if f.Changed(name[2:]) || other && !slices.Contains(keep, name) {
+			continue
+		}
+		// The working-set policy has no fixed number of frames.
+		if policy, err := f.GetString("policy"); err == nil && policy == "working-set" && name != "--page-bytes" {
+			continue
+		}
+		if err := f.Set(name[2:], value); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// showProblem prints a solution in the form that the flags ask for.
+func showProblem(c *cobra.Command, text string, s *solution) error {
+	f := c.Flags()
+	out := c.OutOrStdout()
+	svg, _ := f.GetString("svg")
+	quiz, _ := f.GetBool("quiz")
+	step, _ := f.GetBool("step")
+	gantt, _ := f.GetBool("gantt")
+	quiz = quiz || f.Changed("answer")
+	if step && quiz {
+		return simUsage(c, "--step cannot be combined with --quiz")
+	}
+	if quiz && (gantt || svg != "") {
+		return simUsage(c, "--quiz cannot be combined with drawings, which would show the answer")
+	}
+	if svg == "-" {
+		if cli.JSON(c) || step || gantt {
+			return simUsage(c, "--svg - prints the picture and nothing else")
+		}
+		_, err := s.picture().WriteTo(out)
+		return err
+	}
+	if f.Changed("svg") {
+		if err := WritePicture(c, svg, s.picture()); err != nil {
+			return err
+		}
+	}
+	switch {
+	case quiz:
+		return showQuiz(c, text, s)
+	case step && !cli.JSON(c):
+		return walk(c.InOrStdin(), out, s)
+	}
+	made := f.Changed("seed") && !f.Changed("trace") && !f.Changed("exercise")
+	if cli.JSON(c) {
+		more := map[string]any{}
+		if made {
+			more["problem"] = text
+		}
+		if step {
+			more["step_texts"] = stepTexts(s)
+		}
+		return simDocument(out, s.doc, more)
+	}
+	if made && !s.bare {
+		fmt.Fprintf(out, "%s\n", text)
+	}
+	if gantt && !s.bare {
+		s.chart(out)
+		fmt.Fprintln(out)
+	}
+	err := cli.Answer(c, nil, s.text)
+	if err == nil && svg != "" && !s.bare {
+		_, err = fmt.Fprintf(out, "picture: %s\n", svg)
+	}
+	return err
+}
+
+// simDocument prints doc with more fields at its end.
+func simDocument(w io.Writer, doc any, more map[string]any) error {
+	b, err := json.Marshal(doc)
+	if err != nil {
+		return err
+	}
+	for _, name := range slices.Sorted(maps.Keys(more)) {
+		value, err := json.Marshal(more[name])
+		if err != nil {
+			return err
+		}
+		b = append(fmt.Appendf(b[:len(b)-1], ",%q:", name), append(value, '}')...)
+	}
+	_, err = fmt.Fprintf(w, "%s\n", b)
+	return err
+}
+
+// WritePicture writes p into the file name.
+func WritePicture(c *cobra.Command, name string, p *draw.Picture) error {
+	var b bytes.Buffer
+	_, err := p.WriteTo(&b)
+	if err == nil {
+		err = os.WriteFile(name, b.Bytes(), 0o644)
+	}
+	return fault.Because(c.CommandPath(), fault.Other, err)
+}
+
+func listCommand() *cobra.Command {
+	c := &cobra.Command{Use: "list", Short: "the exercises that ship with the program", Args: cobra.NoArgs}
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		all, err := exercises.All()
+		if err != nil {
+			return err
+		}
+		type entry struct {
+			Name   string `json:"name"`
+			Kind   string `json:"kind"`
+			Title  string `json:"title"`
+			Source string `json:"source"`
+		}
+		doc := struct {
+			Schema    int     `json:"schema"`
+			Exercises []entry `json:"exercises"`
+		}{Schema: 1}
+		for _, e := range all {
+			doc.Exercises = append(doc.Exercises, entry{e.Name, e.Kind, e.Title, e.Source})
+		}
+		if cli.JSON(c) {
+			return cli.Answer(c, doc, nil)
+		}
+		return cli.Answer(c, doc, func(w io.Writer) {
+			fmt.Fprintf(w, "%d exercises; run one with dfsctl sim KIND --exercise NAME\n", len(all))
+			for _, e := range all {
+				fmt.Fprintf(w, "%s\t%s\t(%s)\n", e.Name, e.Title, e.Source)
+			}
+		})
+	}
+	return c
+}

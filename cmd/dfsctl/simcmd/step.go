@@ -1,0 +1,65 @@
+package simcmd
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+)
+
+// walk shows a solution step by step. Each line of input moves: nothing or n forward, b or p back, a number to that
+// step. q or the end of the input ends it.
+func walk(in io.Reader, out io.Writer, s *solution) error {
+	keys := bufio.NewScanner(in)
+	for i := 0; s.steps > 0; {
+		fmt.Fprintf(out, "--- step %d of %d ---\n", i+1, s.steps)
+		s.step(out, i)
+		for moved := false; !moved; {
+			if _, err := fmt.Fprint(out, "[Enter forward, b back, NUMBER, q end] "); err != nil {
+				return err
+			}
+			if !keys.Scan() {
+				fmt.Fprintln(out)
+				return keys.Err()
+			}
+			key := strings.TrimSpace(keys.Text())
+			to, err := strconv.Atoi(key)
+			switch {
+			case key == "q":
+				return nil
+			case key == "" || key == "n":
+				if i == s.steps-1 {
+					fmt.Fprintln(out, "this is the last step")
+					continue
+				}
+				to = i + 2
+			case key == "b" || key == "p":
+				if i == 0 {
+					fmt.Fprintln(out, "this is the first step")
+					continue
+				}
+				to = i
+			case err != nil || to < 1 || to > s.steps:
+				fmt.Fprintf(out, "there are steps 1 to %d\n", s.steps)
+				continue
+			}
+			i, moved = to-1, true
+		}
+	}
+	return nil
+}
+
+// mostTexts bounds the texts of a document: a step of a long problem shows everything before it.
+const mostTexts = 1000
+
+// stepTexts returns the text of each step, of the first steps if there are very many.
+func stepTexts(s *solution) []string {
+	all := []string{}
+	for i := range min(s.steps, mostTexts) {
+		var b strings.Builder
+		s.step(&b, i)
+		all = append(all, b.String())
+	}
+	return all
+}
