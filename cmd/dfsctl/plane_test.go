@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
+	"dfs/cluster/testenv"
 	"dfs/cmd/dfsd/node"
 	"dfs/cmd/internal/cli"
 	"dfs/sched/control"
@@ -29,6 +30,7 @@ func TestMain(m *testing.M) {
 	if os.Getenv(asDfsctl) != "" {
 		main()
 	}
+	testenv.DefaultSignals()
 	os.Exit(m.Run())
 }
 

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"os/signal"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -43,10 +42,6 @@ func terminal(t *testing.T) (person, program *os.File) {
 func TestClosingTheTerminalEndsUp(t *testing.T) {
 	dir, data := programs(t), filepath.Join(t.TempDir(), "data")
 	person, program := terminal(t)
-	caught := make(chan os.Signal, 1)
-	// Otherwise the peer would inherit the ignored signal when these tests run under nohup.
-	signal.Notify(caught, syscall.SIGHUP)
-	defer signal.Stop(caught)
 	up := exec.Command(filepath.Join(dir, "dfsd"), args("up", data)...)
 	up.Stdin, up.Stdout, up.Stderr = program, program, program
 	up.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}

@@ -23,6 +23,7 @@ import (
 	"dfs/cluster/admin/admintest"
 	"dfs/cluster/fault"
 	"dfs/cluster/identity"
+	"dfs/cluster/testenv"
 	"dfs/cluster/vault"
 	"dfs/fs/mount"
 	"dfs/sched/control"
@@ -46,6 +47,7 @@ func TestMain(m *testing.M) {
 		}
 		fakeSidecar()
 	default:
+		testenv.DefaultSignals()
 		os.Exit(m.Run())
 	}
 }

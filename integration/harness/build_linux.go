@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"runtime"
 	"testing"
+
+	"dfs/cluster/testenv"
 )
 
 // bin is the directory with the programs of this run.
@@ -41,6 +43,7 @@ func buildAndRun(m *testing.M) (int, error) {
 	bin = dir
 	runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + forksMax)
 	os.Setenv("DFS_NO_BEACON", "true") // tests announce nothing on the machine's own networks
+	testenv.DefaultSignals()
 	return m.Run(), nil
 }
 

@@ -14,10 +14,12 @@ import (
 	"time"
 
 	"dfs/cluster/fault"
+	"dfs/cluster/testenv"
 )
 
 func TestMain(m *testing.M) {
 	Main()
+	testenv.DefaultSignals()
 	os.Exit(m.Run())
 }
 

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"dfs/cluster/testenv"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/mount"
@@ -42,6 +43,7 @@ func TestMain(m *testing.M) {
 		os.Exit(0)
 	}
 	fstest.Apart()
+	testenv.DefaultSignals()
 	os.Exit(m.Run())
 }
 
