@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"dfs/blockstore"
@@ -95,30 +96,32 @@ func TestLostStripe(t *testing.T) {
 
 // A peer that hangs delays a read for a moment. One that is known to be silent does not delay it.
 func TestStripeDoesNotWaitForSilentPeer(t *testing.T) {
-	r := newRig(4, 3)
-	s, l, data := r.stripeOf(t, twoAndOne, 4)
-	i := slices.IndexFunc(s.Peers, func(p cluster.PeerID) bool { return p != r.ids[0] })
-	if i > 1 {
-		t.Fatal("both data shards are here")
-	}
-	r.at(s.Peers[i]).set(hangs("get"))
-	began := time.Now()
-	r.wantShards(t, s, l, data)
-	if took := time.Since(began); took > 900*time.Millisecond {
-		t.Errorf("two reads took %v while a peer hung", took)
-	}
-	asked := r.at(s.Peers[i]).count("get")
-	r.mu.Lock()
-	for k := range r.peers {
-		if r.peers[k].ID == s.Peers[i] {
-			r.peers[k].Seen = cluster.Dead
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(4, 3)
+		s, l, data := r.stripeOf(t, twoAndOne, 4)
+		i := slices.IndexFunc(s.Peers, func(p cluster.PeerID) bool { return p != r.ids[0] })
+		if i > 1 {
+			t.Fatal("both data shards are here")
 		}
-	}
-	r.mu.Unlock()
-	r.wantShards(t, s, l, data)
-	if n := r.at(s.Peers[i]).count("get"); n != asked {
-		t.Errorf("a dead peer was asked %d times", n-asked)
-	}
+		r.at(s.Peers[i]).set(hangs("get"))
+		began := time.Now()
+		r.wantShards(t, s, l, data)
+		if took := time.Since(began); took > 900*time.Millisecond {
+			t.Errorf("two reads took %v while a peer hung", took)
+		}
+		asked := r.at(s.Peers[i]).count("get")
+		r.mu.Lock()
+		for k := range r.peers {
+			if r.peers[k].ID == s.Peers[i] {
+				r.peers[k].Seen = cluster.Dead
+			}
+		}
+		r.mu.Unlock()
+		r.wantShards(t, s, l, data)
+		if n := r.at(s.Peers[i]).count("get"); n != asked {
+			t.Errorf("a dead peer was asked %d times", n-asked)
+		}
+	})
 }
 
 // Shards that are rotten in different places still give all blocks.
