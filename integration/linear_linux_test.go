@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"dfs/cluster/testenv"
 	"dfs/integration/harness"
 	"dfs/integration/linear"
 )
@@ -15,8 +16,7 @@ import (
 // machine.
 func TestMountsAreLinearizable(t *testing.T) {
 	harness.Together(t)
-	seed := uint64(time.Now().UnixNano())
-	t.Logf("seed %d", seed)
+	seed := testenv.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 0))
 	var env []string
 	if harness.Soak() { // sessions expire too

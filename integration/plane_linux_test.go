@@ -9,6 +9,7 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
+	"dfs/cluster/testenv"
 	"dfs/integration/harness"
 	"dfs/sched/plane/linear"
 	"dfs/sched/plane/link"
@@ -24,8 +25,7 @@ func TestPlaneIsLinearizable(t *testing.T) {
 	if harness.Soak() {
 		rounds = 50
 	}
-	seed := rand.Uint64()
-	t.Log("seed", seed)
+	seed := testenv.Seed(t)
 	var peers []linear.Peer
 	for _, p := range c.Peers() {
 		peers = append(peers, link.Dial(p.Data))

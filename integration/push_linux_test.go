@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"io"
 	"maps"
-	"math/rand/v2"
 	"os"
 	"slices"
 	"sync"
@@ -15,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"dfs/cluster/testenv"
 	"dfs/integration/harness"
 )
 
@@ -23,6 +23,7 @@ import (
 // file that stays open and on one that is opened again.
 func TestPushedPagesAreNeverStale(t *testing.T) {
 	harness.Together(t)
+	random := testenv.Rand(t)
 	const (
 		page  = 4096
 		pages = 1024
@@ -54,7 +55,7 @@ func TestPushedPagesAreNeverStale(t *testing.T) {
 						return
 					}
 				}
-				at := rand.IntN(pages)
+				at := random.IntN(pages)
 				for i := 0; i < page; i += 8 {
 					binary.NativeEndian.PutUint64(buf[i:], n)
 				}
@@ -92,7 +93,7 @@ func TestPushedPagesAreNeverStale(t *testing.T) {
 						}
 					}
 				}
-				at := rand.IntN(pages)
+				at := random.IntN(pages)
 				least := committed[at].Load()
 				if _, err := f.ReadAt(buf, int64(at)*page); err != nil {
 					t.Error(err)
@@ -125,7 +126,7 @@ func TestPushedPagesHideNoChange(t *testing.T) {
 		long = time.Minute
 	}
 	c := harness.Start(t, 2, harness.Options{})
-	s := &scribbled{t: t}
+	s := &scribbled{t: t, random: testenv.Rand(t)}
 	s.must(os.WriteFile(c.Peer(1).Path("from"), bytes.Repeat([]byte("from"), scribbledMax/4), 0o644))
 	s.anew(c.Peer(1))
 	ways := map[string]func(*harness.Peer){
@@ -138,7 +139,7 @@ func TestPushedPagesHideNoChange(t *testing.T) {
 		one, other := c.Peer(1+rounds%2), c.Peer(2-rounds%2)
 		s.scatter(one)
 		s.scatter(other)
-		way := names[rand.IntN(len(names))]
+		way := names[s.random.IntN(len(names))]
 		ways[way](one)
 		s.same(one, way+" here")
 		s.same(other, way+" on another mount")
@@ -150,8 +151,9 @@ const scribbledMax = 3 << 20
 
 // scribbled is a file that changes in many ways, with its expected content.
 type scribbled struct {
-	t    *testing.T
-	want []byte
+	t      *testing.T
+	random *testenv.Chance
+	want   []byte
 }
 
 func (s *scribbled) must(err error) {
@@ -174,7 +176,7 @@ func (s *scribbled) scatter(p *harness.Peer) {
 		s.must(unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED))
 		s.must(unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_RANDOM))
 		for i := range 12 {
-			if _, err := f.ReadAt(make([]byte, 512), int64(i%3)<<20+rand.Int64N(1<<20)); err != io.EOF {
+			if _, err := f.ReadAt(make([]byte, 512), int64(i%3)<<20+s.random.Int64N(1<<20)); err != io.EOF {
 				s.must(err)
 			}
 		}
@@ -201,9 +203,9 @@ func (s *scribbled) resize(n int) {
 // some changes a random range of the expected content, and returns its bytes and offset.
 func (s *scribbled) some() (p []byte, off int64) {
 	s.resize(max(len(s.want), 1<<16))
-	at := rand.IntN(len(s.want) - 1<<14)
+	at := s.random.IntN(len(s.want) - 1<<14)
 	for i := range 1 << 14 {
-		s.want[at+i] = byte(rand.Uint32())
+		s.want[at+i] = byte(s.random.Uint32())
 	}
 	return s.want[at : at+1<<14], int64(at)
 }
@@ -228,14 +230,14 @@ func (s *scribbled) mapped(p *harness.Peer) {
 }
 
 func (s *scribbled) truncate(p *harness.Peer) {
-	for _, n := range []int{rand.IntN(scribbledMax), rand.IntN(scribbledMax/4096) * 4096} {
+	for _, n := range []int{s.random.IntN(scribbledMax), s.random.IntN(scribbledMax/4096) * 4096} {
 		s.must(os.Truncate(p.Path("f"), int64(n)))
 		s.resize(n)
 	}
 }
 
 func (s *scribbled) anew(p *harness.Peer) {
-	s.want = bytes.Repeat([]byte{byte(rand.Uint32())}, scribbledMax)
+	s.want = bytes.Repeat([]byte{byte(s.random.Uint32())}, scribbledMax)
 	s.must(os.WriteFile(p.Path("f"), s.want, 0o644))
 }
 
@@ -244,7 +246,7 @@ func (s *scribbled) copy(p *harness.Peer) {
 	s.must(err)
 	defer src.Close()
 	s.open(p, os.O_WRONLY, func(f *os.File) {
-		at := rand.IntN(scribbledMax/2/4096) * 4096
+		at := s.random.IntN(scribbledMax/2/4096) * 4096
 		var from, to int64 = 0, int64(at)
 		n, err := unix.CopyFileRange(int(src.Fd()), &from, int(f.Fd()), &to, scribbledMax/2, 0)
 		s.must(err)
@@ -255,7 +257,7 @@ func (s *scribbled) copy(p *harness.Peer) {
 
 func (s *scribbled) punch(p *harness.Peer) {
 	s.open(p, os.O_WRONLY, func(f *os.File) {
-		at := rand.IntN(scribbledMax / 2)
+		at := s.random.IntN(scribbledMax / 2)
 		s.must(unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, int64(at),
 			scribbledMax/4))
 		clear(s.want[min(at, len(s.want)):min(at+scribbledMax/4, len(s.want))])

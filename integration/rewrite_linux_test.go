@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"os"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"dfs/cluster/testenv"
 	"dfs/integration/harness"
 )
 
@@ -78,6 +78,7 @@ func writeAnew(t *testing.T, c *harness.Cluster, long time.Duration) {
 // appendTo appends to a file on one mount. The other mounts follow it through one open descriptor each, like tail -f.
 // They always see a prefix of the appended bytes, it never shrinks, and in the end they see everything.
 func appendTo(t *testing.T, c *harness.Cluster, long time.Duration) {
+	random := testenv.Rand(t)
 	text := bytes.ReplaceAll(content(1, 64<<20), []byte{0}, []byte{1}) // without zeros, which no reader may see
 	f, err := os.Create(c.Peer(1).Path("log"))
 	if err != nil {
@@ -96,8 +97,8 @@ func appendTo(t *testing.T, c *harness.Cluster, long time.Duration) {
 	}
 	at, syncs := 0, 0
 	for end := time.Now().Add(long); err == nil && at < len(text) && time.Now().Before(end); {
-		n := min(1+rand.IntN(3000), len(text)-at)
-		if _, err = f.Write(text[at : at+n]); err == nil && rand.IntN(4) == 0 {
+		n := min(1+random.IntN(3000), len(text)-at)
+		if _, err = f.Write(text[at : at+n]); err == nil && random.IntN(4) == 0 {
 			err = f.Sync()
 			syncs++
 		}
@@ -156,6 +157,7 @@ func follow(path string, text []byte, length *atomic.Int64) error {
 // writeByTwo lets two mounts overwrite one file at the same time, each in its own unaligned ranges. A third mount sees
 // each byte old or new meanwhile, and all new bytes once both have closed the file.
 func writeByTwo(t *testing.T, c *harness.Cluster, long time.Duration) {
+	random := testenv.Rand(t)
 	var was []byte
 	if err := os.WriteFile(c.Peer(1).Path("two"), was, 0o644); err != nil {
 		t.Fatal(err)
@@ -164,7 +166,7 @@ func writeByTwo(t *testing.T, c *harness.Cluster, long time.Duration) {
 	for end := time.Now().Add(long); time.Now().Before(end) && !t.Failed(); rounds++ {
 		is := content(uint64(rounds), 1<<20+13)
 		path := func(k int) string { return c.Peer(1 + (rounds+k)%3).Path("two") }
-		if err := writeTogether(path(0), path(1), path(2), was, is); err != nil {
+		if err := writeTogether(random, path(0), path(1), path(2), was, is); err != nil {
 			t.Errorf("round %d: %v", rounds, err)
 		}
 		for k := range 3 {
@@ -182,16 +184,16 @@ func writeByTwo(t *testing.T, c *harness.Cluster, long time.Duration) {
 type span struct{ from, to int }
 
 // writeTogether writes alternating ranges of a file through two paths, while it reads the file through a third.
-func writeTogether(one, other, reader string, was, is []byte) error {
+func writeTogether(random *testenv.Chance, one, other, reader string, was, is []byte) error {
 	var own [2][]span
 	for at, k := 0, 0; at < len(is); k++ {
-		to := min(len(is), at+1+rand.IntN(40_000>>rand.IntN(15)))
+		to := min(len(is), at+1+random.IntN(40_000>>random.IntN(15)))
 		own[k%2] = append(own[k%2], span{at, to})
 		at = to
 	}
 	written := make(chan error, 2)
 	for k, path := range []string{one, other} {
-		go func() { written <- writeSpans(path, is, own[k]) }()
+		go func() { written <- writeSpans(random, path, is, own[k]) }()
 	}
 	var errs []error
 	var misread error
@@ -210,18 +212,18 @@ func writeTogether(one, other, reader string, was, is []byte) error {
 }
 
 // writeSpans writes ranges of data into a file in random order. Now and then it syncs the file, or closes and opens it.
-func writeSpans(path string, data []byte, spans []span) error {
+func writeSpans(random *testenv.Chance, path string, data []byte, spans []span) error {
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {
 		return err
 	}
 	defer func() { f.Close() }()
-	rand.Shuffle(len(spans), func(i, j int) { spans[i], spans[j] = spans[j], spans[i] })
+	random.Shuffle(len(spans), func(i, j int) { spans[i], spans[j] = spans[j], spans[i] })
 	for _, s := range spans {
 		if _, err := f.WriteAt(data[s.from:s.to], int64(s.from)); err != nil {
 			return err
 		}
-		switch rand.IntN(40) {
+		switch random.IntN(40) {
 		case 0:
 			err = f.Sync()
 		case 1:

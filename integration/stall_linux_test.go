@@ -8,7 +8,6 @@ import (
 	"io"
 	"io/fs"
 	"maps"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -17,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"dfs/cluster/testenv"
 	"dfs/integration/harness"
 )
 
@@ -69,16 +69,19 @@ func (s *stalls) String() string {
 // load runs programs in several mounts. They copy files in, read them and rename directories, and check each other's
 // changes.
 type load struct {
-	t    *testing.T
-	pace time.Duration // time between steps, at least 10 ms
-	tag  string        // prefix of its file names
+	t      *testing.T
+	random *testenv.Chance
+	pace   time.Duration // time between steps, at least 10 ms
+	tag    string        // prefix of its file names
 
 	mu    sync.Mutex
 	files map[string]int // the closed files, with the seed of each, which also gives its size
 	next  int
 }
 
-func newLoad(t *testing.T) *load { return &load{t: t, files: map[string]int{}} }
+func newLoad(t *testing.T) *load {
+	return &load{t: t, random: testenv.Rand(t), files: map[string]int{}}
+}
 
 func (l *load) name(n int) string { return fmt.Sprintf("%sfile-%d", l.tag, n) }
 
@@ -169,9 +172,9 @@ func (l *load) readOne(s *stalls, p *harness.Peer, i int) error {
 	l.mu.Lock()
 	n := -1
 	if len(l.files) > 0 {
-		back := rand.IntN(l.next)
+		back := l.random.IntN(l.next)
 		if i%2 == 0 {
-			back = rand.IntN(min(l.next, 8))
+			back = l.random.IntN(min(l.next, 8))
 		}
 		n = l.next - 1 - back
 		if _, closed := l.files[l.name(n)]; !closed {

@@ -13,6 +13,7 @@ import (
 	"dfs/blockstore/kv/mem"
 	"dfs/blockstore/storetest"
 	"dfs/cluster/fault"
+	"dfs/cluster/testenv"
 )
 
 // Each test here covers one rule of recovery that random histories break too rarely.
@@ -35,12 +36,13 @@ func TestRestOfFailedWriteIsIgnored(t *testing.T) {
 		return nil
 	})
 	index := mem.New()
+	random := testenv.Rand(t)
 	for range 4 { // a failed write has one of four sizes, one of which is the whole
 		s := open(t, "", Options{Disk: d, KV: index})
 		var spans []blockstore.Span
 		var kept blockstore.Extent
 		for i := range 20 {
-			kept = storetest.Extent(rand.Uint64(), 1+i%2)
+			kept = storetest.Extent(random.Uint64(), 1+i%2)
 			ok(t, s.Put(ctx, kept))
 			spans = append(spans, all(kept))
 		}
@@ -49,7 +51,7 @@ func TestRestOfFailedWriteIsIgnored(t *testing.T) {
 			t.Fatal(err)
 		}
 		fail = false
-		ok(t, s.Put(ctx, storetest.Extent(rand.Uint64(), 1))) // overwrites some of the first tombstones
+		ok(t, s.Put(ctx, storetest.Extent(random.Uint64(), 1))) // overwrites some of the first tombstones
 		ok(t, s.Sync(ctx))
 		ok(t, get(s, kept))
 		m.Cut(nil)

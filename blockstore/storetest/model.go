@@ -2,26 +2,18 @@ package storetest
 
 import (
 	"bytes"
-	"flag"
 	"math/rand/v2"
 	"slices"
 	"testing"
-	"time"
 
 	"dfs/blockstore"
 	"dfs/cluster/fault"
+	"dfs/cluster/testenv"
 )
 
-var seedFlag = flag.Uint64("store.seed", 0, "seed of the random histories in storetest; 0 takes the clock's")
-
-// Rand returns the random numbers of this run. It logs their seed; pass that to -store.seed to repeat the run.
+// Rand returns the random numbers of a test.
 func Rand(t testing.TB) *rand.Rand {
-	seed := *seedFlag
-	if seed == 0 {
-		seed = uint64(time.Now().UnixNano())
-	}
-	t.Logf("store.seed=%d", seed)
-	return rand.New(rand.NewPCG(seed, 1))
+	return rand.New(rand.NewPCG(testenv.Seed(t), 1))
 }
 
 // Model is a simple reference store. It records which blocks of which extents exist.

@@ -46,7 +46,13 @@ func Any(rng *rand.Rand, n uint64, blocks int) blockstore.Extent {
 }
 
 // Run runs the contract. The function open returns a new empty store for each test, and cleans up with t.Cleanup.
+// The tests of optional interfaces run for the stores that have them.
 func Run(t *testing.T, open func(t *testing.T) blockstore.Store) {
+	sample := open(t)
+	lacks := map[string]bool{
+		"list": !is[blockstore.Lister](sample), "usage": !is[blockstore.Sizer](sample),
+		"raw": !is[blockstore.Raw](sample), "note": !is[blockstore.NoteReader](sample),
+	}
 	for _, c := range []struct {
 		name string
 		test func(*testing.T, blockstore.Store)
@@ -71,8 +77,15 @@ func Run(t *testing.T, open func(t *testing.T) blockstore.Store) {
 		{"concurrent", testConcurrent},
 		{"model", testModel},
 	} {
-		t.Run(c.name, func(t *testing.T) { c.test(t, open(t)) })
+		if !lacks[c.name] {
+			t.Run(c.name, func(t *testing.T) { c.test(t, open(t)) })
+		}
 	}
+}
+
+func is[I any](s blockstore.Store) bool {
+	_, ok := s.(I)
+	return ok
 }
 
 var ctx = context.Background()
@@ -255,10 +268,7 @@ func testWholeDelete(t *testing.T, s blockstore.Store) {
 }
 
 func testList(t *testing.T, s blockstore.Store) {
-	l, can := s.(blockstore.Lister)
-	if !can {
-		t.Skip("not a Lister")
-	}
+	l := s.(blockstore.Lister)
 	type item struct {
 		id     blockstore.ID
 		blocks uint32
@@ -295,10 +305,7 @@ func testList(t *testing.T, s blockstore.Store) {
 }
 
 func testUsage(t *testing.T, s blockstore.Store) {
-	z, can := s.(blockstore.Sizer)
-	if !can {
-		t.Skip("not a Sizer")
-	}
+	z := s.(blockstore.Sizer)
 	live := func(blocks int64) {
 		t.Helper()
 		u := z.Usage()
@@ -325,10 +332,7 @@ func testUsage(t *testing.T, s blockstore.Store) {
 }
 
 func testRaw(t *testing.T, s blockstore.Store) {
-	raw, can := s.(blockstore.Raw)
-	if !can {
-		t.Skip("not a Raw")
-	}
+	raw := s.(blockstore.Raw)
 	for _, n := range []int{20, 1000} {
 		b := Extent(uint64(n), n)
 		ok(t, s.Put(ctx, b))
@@ -458,10 +462,7 @@ func runsAre(t testing.TB, s blockstore.Store, b blockstore.Extent, there func(r
 
 // The note of an extent stays available while any of its blocks exists.
 func testNote(t *testing.T, s blockstore.Store) {
-	n, can := s.(blockstore.NoteReader)
-	if !can {
-		t.Skip("keeps no notes")
-	}
+	n := s.(blockstore.NoteReader)
 	b := Extent(5, 6)
 	ok(t, s.Put(ctx, b))
 	ok(t, s.Delete(ctx, blockstore.Span{Extent: b.ID, First: 0, Count: 3}))

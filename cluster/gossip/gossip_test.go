@@ -232,17 +232,13 @@ func back(t *testing.T, end func(*testPeer)) {
 	a, b, c := w.join(1), w.join(2), w.join(3)
 	a.until(t, "alive", c, alive)
 	b.until(t, "alive", c, alive)
-	was := c.Addr()
 	end(c)
 	start := time.Now()
 	a.until(t, "stopped", c, dead)
 	b.until(t, "stopped", c, dead)
 	t.Logf("noticed after %v, probing every %v", time.Since(start), a.o.Probe)
 	c.stop()
-	c = w.join(3)
-	if c.Addr() == was {
-		t.Skip("the kernel gave the same port again")
-	}
+	c = w.join(3) // the old port is still reserved, so this is another
 	back := func(h Hint) bool { return h.Seen == cluster.Alive && h.Report.Addr == c.Addr() }
 	a.until(t, "back", c, back)
 	b.until(t, "back", c, back)

@@ -2,16 +2,13 @@ package extent
 
 import (
 	"encoding/binary"
-	"flag"
 	"math/rand/v2"
 	"slices"
 	"testing"
-	"time"
 
 	"dfs/blockstore"
+	"dfs/cluster/testenv"
 )
-
-var seed = flag.Uint64("extent.seed", 0, "seed of the random histories; 0 takes the clock")
 
 // model lists the block that each block of a file shows. The zero value is a hole.
 type model []shown
@@ -64,11 +61,7 @@ func random(r *rand.Rand, n uint64) Extent {
 
 // A map shows the same blocks as an array of blocks after the same random changes.
 func TestMapIsAnArrayOfBlocks(t *testing.T) {
-	s := *seed
-	if s == 0 {
-		s = uint64(time.Now().UnixNano())
-	}
-	t.Logf("-extent.seed=%d", s)
+	s := testenv.Seed(t)
 	r := rand.New(rand.NewPCG(s, 1))
 	var m Map
 	f := make(model, fileBlocks)

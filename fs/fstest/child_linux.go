@@ -2,7 +2,6 @@ package fstest
 
 import (
 	"bufio"
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -11,6 +10,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"runtime/debug"
+	"slices"
 	"testing"
 	"time"
 
@@ -94,21 +94,18 @@ func playIn(dir string, s Script) error {
 }
 
 // RunDir runs the conformance cases in root. place names its file system. The caller's TestMain must call Child. RunDir
-// skips cases with an exception for place, and cases for which a function of except returns a reason. Without root it
-// also skips cases that need another user.
+// omits cases with an exception for place, and cases for which a function of except returns a reason. Without root it
+// skips cases that need another user.
 func RunDir(t *testing.T, place, root string, except ...func(name string) (why string)) {
 	c := &child{root: root}
 	defer c.end()
 	for i, s := range scripts(t) {
+		excepts := func(why func(string) string) bool { return why(s.Name) != "" }
+		if !s.holds(place) || slices.ContainsFunc(except, excepts) {
+			continue
+		}
 		t.Run(s.Name, func(t *testing.T) {
-			why := s.skips(place)
-			for _, other := range except {
-				why = cmp.Or(why, other(s.Name))
-			}
-			switch {
-			case why != "":
-				t.Skip(why)
-			case s.needsRoot() && os.Getuid() != 0:
+			if s.needsRoot() && os.Getuid() != 0 {
 				t.Skip("needs root, to be another user")
 			}
 			if err := c.play(t, i); err != nil {

@@ -14,18 +14,16 @@ import (
 )
 
 // RunCore runs the conformance cases on fs, in this process. It omits cases with calls that only a kernel has, and
-// skips those with an exception for place "core".
+// those with an exception for place "core".
 func RunCore(t *testing.T, fs *vfs.FS) {
 	for i, s := range scripts(t) {
 		dir := fmt.Sprint("case", i)
 		p := &player{calls: core{paths{fs}, dir}}
-		if p.lacks(s) != "" || slices.ContainsFunc(s.steps, func(st step) bool { return st.as != nil }) {
+		if !s.holds("core") || p.lacks(s) != "" ||
+			slices.ContainsFunc(s.steps, func(st step) bool { return st.as != nil }) {
 			continue
 		}
 		t.Run(s.Name, func(t *testing.T) {
-			if why := s.skips("core"); why != "" {
-				t.Skip(why)
-			}
 			ok(t, "mkdir", paths{fs}.Mkdir(dir))
 			if err := p.play(s); err != nil {
 				t.Fatal(err)

@@ -6,15 +6,12 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
-	"time"
 
 	"dfs/cluster/fault"
+	"dfs/cluster/testenv"
 )
 
-var (
-	seedFlag  = flag.Uint64("fstest.seed", 0, "seed of the random histories; 0 picks one and prints it")
-	stepsFlag = flag.Int("fstest.steps", 400, "steps of a random history")
-)
+var stepsFlag = flag.Int("fstest.steps", 400, "steps of a random history")
 
 var modelCases = []Case{
 	{"random writes match a byte array", testModelFile},
@@ -22,12 +19,7 @@ var modelCases = []Case{
 }
 
 func newRand(t *testing.T) *rand.Rand {
-	seed := *seedFlag
-	if seed == 0 {
-		seed = uint64(time.Now().UnixNano())
-	}
-	t.Logf("-fstest.seed=%d", seed)
-	return rand.New(rand.NewPCG(seed, 0))
+	return rand.New(rand.NewPCG(testenv.Seed(t), 0))
 }
 
 // testModelFile compares a file with a byte array after random writes, truncations, flushes and reopenings.

@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/cluster/testenv"
 )
 
 var opsFlag = flag.Int("fstest.ops", 0, "operations of RunRandom; 0 leaves it to the test")
@@ -35,14 +37,11 @@ const randomVar = "FSTEST_RANDOM"
 // a time. All dirs must show the same file system, in which close makes written bytes visible. The caller's TestMain
 // must call Child.
 func RunRandom(t *testing.T, ops int, dirs ...string) {
-	r := Random{Seed: *seedFlag, Ops: ops, Dirs: dirs}
-	if r.Seed == 0 {
-		r.Seed = uint64(time.Now().UnixNano())
-	}
+	r := Random{Seed: testenv.Seed(t), Ops: ops, Dirs: dirs}
 	if *opsFlag > 0 {
 		r.Ops = *opsFlag
 	}
-	t.Logf("-fstest.seed=%d -fstest.ops=%d", r.Seed, r.Ops)
+	t.Logf("-fstest.ops=%d", r.Ops)
 	begun := time.Now()
 	ended := make(chan error)
 	histories := (r.Ops + historyOps - 1) / historyOps // independent and concurrent, because they mostly wait

@@ -229,12 +229,9 @@ func data(word string) []byte {
 	})
 }
 
-// skips returns why s must be skipped at place, or "".
-func (s Script) skips(place string) string {
-	if why := s.Not["quick"]; why != "" && !long() {
-		return why + "; set DFS_SOAK"
-	}
-	return s.Not[place]
+// holds reports whether the case is to run at a place.
+func (s Script) holds(place string) bool {
+	return s.Not[place] == "" && (s.Not["quick"] == "" || long())
 }
 
 // long reports whether this is a long run.

@@ -2,17 +2,14 @@ package lock
 
 import (
 	"errors"
-	"flag"
 	"math/rand/v2"
 	"reflect"
 	"slices"
 	"testing"
-	"time"
 
 	"dfs/cluster/fault"
+	"dfs/cluster/testenv"
 )
-
-var seed = flag.Uint64("lock.seed", 0, "seed of the random histories; 0 takes the clock")
 
 const (
 	size   = 24 // bytes of the model's file; the last one stands for all bytes after it
@@ -136,11 +133,7 @@ func idsOf(ws []Wait) (ids []uint64) {
 
 // Random requests produce the same locks, and wake the same requests, as a model that stores a lock per byte.
 func TestTableMatchesByteModel(t *testing.T) {
-	if *seed == 0 {
-		*seed = uint64(time.Now().UnixNano())
-	}
-	t.Logf("-lock.seed %d", *seed)
-	r := rand.New(rand.NewPCG(*seed, 1))
+	r := rand.New(rand.NewPCG(testenv.Seed(t), 1))
 	for range 100 {
 		var tab Table
 		m := &model{}

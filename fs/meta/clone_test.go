@@ -12,6 +12,7 @@ import (
 	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/cluster/placement"
+	"dfs/cluster/testenv"
 	"dfs/fs/extent"
 )
 
@@ -144,7 +145,7 @@ func (w *world) isNamed(key string) bool {
 
 // Counts equal an array with one count per block.
 func TestTallies(t *testing.T) {
-	r := rand.New(rand.NewPCG(*seed, 9))
+	r := rand.New(rand.NewPCG(testenv.Seed(t), 9))
 	for range 200 {
 		var ts tallies
 		var want [40]uint32

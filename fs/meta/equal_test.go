@@ -6,7 +6,6 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
-	"time"
 
 	"dfs/blockstore/kv"
 	"dfs/blockstore/kv/badger"
@@ -16,6 +15,7 @@ import (
 	"dfs/cluster/placement"
 	"dfs/cluster/raft"
 	"dfs/cluster/state"
+	"dfs/cluster/testenv"
 	"dfs/fs/acl"
 	"dfs/fs/extent"
 	"dfs/fs/lock"
@@ -180,11 +180,7 @@ func machine(t *testing.T, s kv.Store) *state.Machine {
 // The same entries produce the same state, byte for byte: in memory and on disk, applied from the start, continued
 // after a restart, or continued from a snapshot.
 func TestEqualEntriesMakeEqualStates(t *testing.T) {
-	s := *seed
-	if s == 0 {
-		s = uint64(time.Now().UnixNano())
-	}
-	t.Logf("-meta.seed=%d", s)
+	s := testenv.Seed(t)
 	disk, err := badger.Open(t.TempDir(), badger.Options{})
 	if err != nil {
 		t.Fatal(err)

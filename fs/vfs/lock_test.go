@@ -16,6 +16,7 @@ import (
 	"dfs/blockstore/kv/mem"
 	"dfs/cluster/fault"
 	"dfs/cluster/state"
+	"dfs/cluster/testenv"
 	"dfs/fs/fstest"
 	"dfs/fs/lock"
 	"dfs/fs/meta"
@@ -629,8 +630,7 @@ func TestRandomLocks(t *testing.T) {
 	m.b.Release(b)
 	const slots = 6
 	var writers, readers [slots]atomic.Int32
-	seed := uint64(time.Now().UnixNano())
-	t.Logf("seed %d", seed)
+	seed := testenv.Seed(t)
 	program := func(fs *vfs.FS, id uint64) error {
 		r := rand.New(rand.NewPCG(seed, id))
 		o, err := fs.Open(bg, ino, update)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"dfs/cluster/fault"
+	"dfs/cluster/testenv"
 	"dfs/fs/lock"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
@@ -168,8 +169,7 @@ func TestReservationsEnd(t *testing.T) {
 // Whether locks are granted here or in the log makes no difference, and neither does the moment at which another mount
 // looks.
 func TestLocksHereAreThoseOfTheLog(t *testing.T) {
-	seed := uint64(time.Now().UnixNano())
-	t.Logf("seed %d", seed)
+	seed := testenv.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 1))
 	for range 50 {
 		m, l := loneMates(t)

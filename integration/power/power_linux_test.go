@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"dfs/cluster/placement"
+	"dfs/cluster/testenv"
 	"dfs/fs/fstest"
 	"dfs/integration/harness"
 )
@@ -72,11 +73,7 @@ func TestPowerCutsWithStripes(t *testing.T) {
 
 func powerCuts(t *testing.T, fs string, cuts int, layout string) *account {
 	d := harness.NewLoopDisk(t, fs, 2<<30)
-	seed := uint64(time.Now().UnixNano())
-	if s, err := strconv.ParseUint(os.Getenv("DFS_POWER_SEED"), 10, 64); err == nil {
-		seed = s
-	}
-	t.Logf("DFS_POWER_SEED=%d", seed)
+	seed := testenv.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 1))
 	a := newAccount()
 	for round := range cuts {

@@ -17,9 +17,8 @@ func inUse(a Allocator) (used []Block) {
 
 // A restored allocator has the same blocks and, except for the lists of TLSF, gives the same grants.
 func TestRestoredAllocatorAnswersTheSame(t *testing.T) {
-	seed := rand.Uint64()
-	t.Log("seed", seed)
-	rng := rand.New(rand.NewPCG(seed, 0))
+	t.Log("seed", *seed)
+	rng := rand.New(rand.NewPCG(*seed, 0))
 	for _, n := range Names {
 		for _, size := range []int64{1, 100, 256, 1000} {
 			whole, err := New(n, size)

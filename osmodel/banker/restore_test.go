@@ -9,9 +9,8 @@ import (
 
 // A bank that is restored after every step gives the same answers as one that is not.
 func TestRestoredBankAnswersTheSame(t *testing.T) {
-	seed := rand.Uint64()
-	t.Log("seed", seed)
-	rng := rand.New(rand.NewPCG(seed, 0))
+	t.Log("seed", *seed)
+	rng := rand.New(rand.NewPCG(*seed, 0))
 	whole, err := New([]int64{6, 4})
 	if err != nil {
 		t.Fatal(err)

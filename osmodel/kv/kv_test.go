@@ -2,11 +2,14 @@ package kv
 
 import (
 	"errors"
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"reflect"
 	"testing"
 )
+
+var seed = flag.Uint64("seed", 1, "first seed of the random tests")
 
 func must(t *testing.T, s *Store, x Txn) Outcome {
 	t.Helper()
@@ -121,9 +124,8 @@ func TestLeases(t *testing.T) {
 
 // The store agrees with a plain map, and with another map that replays its history.
 func TestAgainstAMap(t *testing.T) {
-	seed := rand.Uint64()
-	t.Log("seed", seed)
-	rng := rand.New(rand.NewPCG(seed, 0))
+	t.Log("seed", *seed)
+	rng := rand.New(rand.NewPCG(*seed, 0))
 	s, model, played := NewStore(Options{History: 100_000}), map[string]string{}, map[string]string{}
 	for range 2000 {
 		k, v := fmt.Sprint(rng.IntN(8)), fmt.Sprint(rng.IntN(4))

@@ -19,13 +19,13 @@ import (
 	"dfs/cluster/fault"
 	"dfs/cluster/raft"
 	"dfs/cluster/state"
+	"dfs/cluster/testenv"
 	"dfs/net/simnet"
 	"dfs/sched/plane"
 	"dfs/sched/plane/linear"
 )
 
 var (
-	linearSeed = flag.Uint64("plane.seed", 0, "seed of the faults and clients; 0: another each time")
 	linearTime = flag.Duration("plane.time", 20*time.Second, "how long clients work, in virtual time")
 )
 
@@ -233,11 +233,7 @@ func TestQueuesAreLinearizable(t *testing.T)     { testLinearizable(t, linear.Qu
 // testLinearizable lets clients work on three peers under faults.
 func testLinearizable(t *testing.T, kind linear.Kind) {
 	for range rounds() {
-		seed := *linearSeed
-		if seed == 0 {
-			seed = rand.Uint64()
-		}
-		t.Log("seed", seed)
+		seed := testenv.Seed(t)
 		var ops []porcupine.Operation
 		synctest.Test(t, func(t *testing.T) {
 			c := newPeers(t)

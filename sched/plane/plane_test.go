@@ -12,6 +12,7 @@ import (
 	"dfs/cluster/fault"
 	"dfs/cluster/raft"
 	"dfs/cluster/state"
+	"dfs/cluster/testenv"
 	"dfs/osmodel/banker"
 	"dfs/osmodel/kv"
 )
@@ -130,8 +131,7 @@ func TestTheHistoryIsBounded(t *testing.T) {
 
 // The model's store in memory gives the same answers as the machine.
 func TestTheSharedMemoryIsTheModel(t *testing.T) {
-	seed := rand.Uint64()
-	t.Log("seed", seed)
+	seed := testenv.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	w, model := newWorld(t), kv.NewStore(kv.Options{History: 1 << 20})
 	key := func() string { return fmt.Sprint("k", rng.IntN(6)) }
@@ -272,8 +272,7 @@ func TestWhoWaitsIsServedInOrder(t *testing.T) {
 
 // The matrix algorithm of the model, on full matrices, gives the same result as the sparse one here.
 func TestTheGraphIsTheModel(t *testing.T) {
-	seed := rand.Uint64()
-	t.Log("seed", seed)
+	seed := testenv.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	found := 0
 	for range 500 {

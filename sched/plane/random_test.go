@@ -7,13 +7,13 @@ import (
 	"testing"
 	"time"
 
+	"dfs/cluster/testenv"
 	"dfs/osmodel/kv"
 )
 
 // The same ops make the same bytes, whether they are replayed or applied one by one.
 func TestReplayMakesTheSameBytes(t *testing.T) {
-	seed := rand.Uint64()
-	t.Log("seed", seed)
+	seed := testenv.Seed(t)
 	a, b := newWorld(t), newWorld(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	for range 1200 {

@@ -9,6 +9,7 @@ import (
 
 	"dfs/blockstore/kv"
 	"dfs/blockstore/kv/mem"
+	"dfs/cluster/testenv"
 )
 
 // change commits a version that sets some keys and deletes others.
@@ -170,8 +171,7 @@ func keysOf(t testing.TB, s kv.Store, version uint64, prefix, from string, n int
 
 // For random changes and versions, a scan with gaps returns the same keys as one without.
 func TestGapsModel(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := testenv.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	s, m := opened(t, t.TempDir(), 1+rng.IntN(3)), mem.New()
 	keys := func(n int) string {

@@ -2,26 +2,13 @@
 package kvtest
 
 import (
-	"flag"
 	"fmt"
 	"sync"
 	"testing"
-	"time"
 
 	"dfs/blockstore/kv"
 	"dfs/cluster/fault"
 )
-
-var seedFlag = flag.Uint64("kv.seed", 0, "seed of the random histories in kvtest; 0 takes the clock's")
-
-func seed(t *testing.T) uint64 {
-	s := *seedFlag
-	if s == 0 {
-		s = uint64(time.Now().UnixNano())
-	}
-	t.Logf("kv.seed=%d", s)
-	return s
-}
 
 // Reopener is a store that can be closed and opened again with its contents. Reopen closes the receiver. The open
 // function given to Run may return one.
@@ -50,11 +37,13 @@ func Run(t *testing.T, open func(t *testing.T) kv.Store) {
 		{"readers beside the writer", testConcurrent},
 		{"large transaction", testLarge},
 		{"wipe", testWipe},
-		{"reopen", testReopen},
 		{"durable", testDurable},
 		{"model", testModel},
 	} {
 		t.Run(c.name, func(t *testing.T) { c.test(t, open(t)) })
+	}
+	if s, can := open(t).(Reopener); can {
+		t.Run("reopen", func(t *testing.T) { testReopen(t, s) })
 	}
 }
 
@@ -395,10 +384,7 @@ func testWipe(t *testing.T, s kv.Store) {
 }
 
 func testReopen(t *testing.T, s kv.Store) {
-	re, can := s.(Reopener)
-	if !can {
-		t.Skip("this store cannot be reopened")
-	}
+	re := s.(Reopener)
 	put(t, s, 3, "a", "3")
 	put(t, s, 8, "a", "8", "b", "8")
 	s = re.Reopen(t)

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"dfs/blockstore/kv"
+	"dfs/cluster/testenv"
 )
 
 // model is the simplest possible store: a whole map for each version.
@@ -36,7 +37,7 @@ func text(of map[string]string, prefix, from string) string {
 
 // testModel runs a random history of commits, reads at kept versions, floors and reopenings beside the model.
 func testModel(t *testing.T, s kv.Store) {
-	rng := rand.New(rand.NewPCG(seed(t), 0))
+	rng := rand.New(rand.NewPCG(testenv.Seed(t), 0))
 	m := &model{versions: []map[string]string{{}}}
 	key := func() string {
 		return strings.Repeat(string(rune('a'+rng.IntN(3))), 1+rng.IntN(3)) + fmt.Sprint(rng.IntN(20))

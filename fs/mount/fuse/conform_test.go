@@ -32,10 +32,10 @@ var not = map[string]string{
 // TestPosix runs the tests that go-fuse has for any file system.
 func TestPosix(t *testing.T) {
 	for _, name := range slices.Sorted(maps.Keys(posixtest.All)) {
+		if not[name] != "" {
+			continue
+		}
 		t.Run(name, func(t *testing.T) {
-			if why := not[name]; why != "" {
-				t.Skip(why)
-			}
 			s, _ := mounted(t, Options{})
 			posixtest.All[name](t, s.Point())
 		})
