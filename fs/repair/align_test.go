@@ -111,27 +111,34 @@ func TestAlignKeepsCopiesWhileOthersAreNotVerified(t *testing.T) {
 
 // While Align reads copies back, a file is overwritten, or another leader moves the rest of an extent.
 func TestAlignBesideOtherChanges(t *testing.T) {
-	r, inos, contents, to := interrupted(t)
+	r, inos, contents, _ := interrupted(t)
 	spoiled := map[meta.Ino]bool{}
-	r.before = func(op meta.Op) {
+	ends := map[meta.Ino][]cluster.PeerID{} // where a file must be afterwards; which way Align goes is open
+	r.before = oneAtATime(func(op meta.Op) {
 		o, ok := op.(meta.Replace)
-		if !ok || len(spoiled) == 4 || spoiled[o.Ino] {
+		if !ok {
+			return
+		}
+		i := slices.Index(inos, o.Ino)
+		twin := inos[i^1]
+		ends[o.Ino], ends[twin] = o.New[0].Location.Peers, o.New[0].Location.Peers
+		if len(spoiled) == 4 {
 			return
 		}
 		spoiled[o.Ino] = true
-		i := slices.Index(inos, o.Ino)
 		if len(spoiled)%2 == 0 {
+			delete(ends, o.Ino)
 			contents[i] = blocks(10, 99)
 			r.mustWrite(o.Ino, 0, contents[i])
 			return
 		}
 		// The twin leaves the replica that this file is about to name, which is freed.
-		twin := inos[i^1]
+		ends[o.Ino], ends[twin] = o.Old[0].Location.Peers, o.Old[0].Location.Peers
 		e := r.extents(twin)[0]
 		next := e
 		next.Location.Peers = slices.Clone(o.Old[0].Location.Peers)
 		r.do(meta.Replace{Ino: twin, Old: []extent.Extent{e}, New: []extent.Extent{next}})
-	}
+	})
 	_, left, err := r.Align(ctx, always)
 	if err != nil || left != 4 || len(spoiled) != 4 {
 		t.Errorf("%d left after %d changes, %v", left, len(spoiled), err)
@@ -146,7 +153,12 @@ func TestAlignBesideOtherChanges(t *testing.T) {
 		r.same(ino, contents[i])
 	}
 	r.exact(inos...)
-	if n := r.held(slices.Index(r.ids, to)); len(n) == 0 || r.total() != 240+2*20 {
+	for ino, want := range ends {
+		if got := r.extents(ino)[0].Location.Peers; !slices.Equal(got, want) {
+			t.Errorf("inode %d is on %v, want %v", ino, got, want)
+		}
+	}
+	if r.total() != 240+2*20 {
 		t.Errorf("%v blocks", r.spread())
 	}
 }

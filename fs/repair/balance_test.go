@@ -176,7 +176,7 @@ func TestAMoveThatFailsLosesNothing(t *testing.T) {
 			r.settle()
 			to := r.join()
 			spoiled := false
-			r.before = func(op meta.Op) {
+			r.before = oneAtATime(func(op meta.Op) {
 				if op, moves := op.(meta.Replace); moves && !spoiled {
 					spoiled = true
 					file := r.stat(op.Ino)
@@ -184,7 +184,7 @@ func TestAMoveThatFailsLosesNothing(t *testing.T) {
 						data[op.Ino] = next
 					}
 				}
-			}
+			})
 			r.balanceOnce(100)
 			if !spoiled {
 				t.Fatal("nothing was to move")

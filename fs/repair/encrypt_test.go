@@ -134,9 +134,9 @@ func TestRenewedExtentsAreNotNamedAfterTheyWereFreed(t *testing.T) {
 	r.do(meta.Clone{Src: a, Dst: b, N: int64(len(data))})
 	sealed.Store(true)
 	ring.Changed()
+	var followed atomic.Bool
 	r.before = func(op meta.Op) {
-		if x, ok := op.(meta.Renew); ok && x.Again {
-			r.before = nil
+		if x, ok := op.(meta.Renew); ok && x.Again && !followed.Swap(true) {
 			first := a
 			if x.Ino == a {
 				first = b
@@ -147,7 +147,7 @@ func TestRenewedExtentsAreNotNamedAfterTheyWereFreed(t *testing.T) {
 	}
 	r.encrypt(func() error { return nil })
 	r.quiet()
-	if r.before != nil {
+	if !followed.Load() {
 		t.Fatal("the files did not follow each other")
 	}
 	left := map[meta.Ino][]byte{a: data, b: data}
