@@ -50,7 +50,7 @@ run: build ## a cluster of PEERS=3 real peers in RUN=run; Ctrl-C ends it
 docs: ## docs/commands.md anew, from the programs
 	$(GO) test -count=1 -run TestCommandsPage ./integration/manual -update
 
-test: tally ## everything CI checks: check, all tests, every fuzz target for FUZZ=3s
+test: tally ## everything CI checks: check, all tests, every fuzz target for FUZZ=3s; DFS_SEED=new varies seeds
 	@$(TALLY) -check -fuzz $(FUZZ) ./...
 
 check: tally ## gofmt, vet for Linux and Windows, staticcheck, the rules of the tree
@@ -67,8 +67,8 @@ bench: build ## ext4, a plain FUSE loopback and a three-peer dfs in one run (roo
 
 # Every package in which DFS_SOAK makes something longer.
 LONG := ./integration/... ./cmd/internal/window ./sched/plane ./sched/worker ./blockstore/segment ./blockstore/kv/badger ./fs/coherence/sim ./fs/writeback/sim ./fs/delegate ./fs/fstest ./fs/mount/...
-soak: tally ## every test that has a long version, in that; make soak ONLY=regexp runs some
-	DFS_SOAK=1 $(TALLY) -timeout 3h -slow 5s -parallel 3 $(if $(ONLY),-run '$(ONLY)') $(LONG)
+soak: tally ## every test that has a long version, in that, with new seeds; make soak ONLY=regexp runs some
+	DFS_SOAK=1 DFS_SEED=$(or $(DFS_SEED),new) $(TALLY) -timeout 3h -slow 5s -parallel 3 $(if $(ONLY),-run '$(ONLY)') $(LONG)
 
 sim: ## the simulators of coherence and of written bytes on thousands of seeds; make sim SEED=n replays one
 ifdef SEED

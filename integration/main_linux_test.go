@@ -1,8 +1,10 @@
 package integration
 
 import (
-	"go/build"
+	"os/exec"
 	"path/filepath"
+	"strings"
+	"sync"
 	"testing"
 
 	"dfs/fs/fstest"
@@ -17,9 +19,18 @@ func TestMain(m *testing.M) {
 	harness.Main(m)
 }
 
+// goSources returns the source tree of the Go distribution. A program built with -trimpath does not know where it is.
+var goSources = sync.OnceValue(func() string {
+	root, err := exec.Command("go", "env", "GOROOT").Output()
+	if err != nil {
+		panic(err)
+	}
+	return filepath.Join(strings.TrimSpace(string(root)), "src")
+})
+
 // sources returns directories of the Go distribution with about a thousand files. Long runs use the whole source tree.
 func sources() []string {
-	root := filepath.Join(build.Default.GOROOT, "src")
+	root := goSources()
 	if harness.Soak() {
 		return []string{root}
 	}

@@ -3,7 +3,6 @@ package integration
 import (
 	"bytes"
 	"errors"
-	"go/build"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -57,7 +56,7 @@ func copySources(t *testing.T, dir string) {
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	harness.Copy(t, filepath.Join(build.Default.GOROOT, "src", from), filepath.Join(dir, "src"), nil)
+	harness.Copy(t, filepath.Join(goSources(), from), filepath.Join(dir, "src"), nil)
 }
 
 // useGit changes, clones, packs and checks one repository from all mounts in turn.

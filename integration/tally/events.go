@@ -75,6 +75,7 @@ func (c *collector) read(r io.Reader) error {
 }
 
 func (c *collector) take(e event) {
+	c.t.progress.see(e)
 	k := key{e.Package, e.Test}
 	switch e.Action {
 	case "run":
@@ -202,7 +203,8 @@ func split(ctx context.Context, patterns []string) [][]string {
 
 // test runs the tests of some packages with additional environment variables.
 func test(ctx context.Context, t *totals, o options, packages []string, env ...string) {
-	args := []string{"test", "-json", "-vet=off", "-timeout", o.timeout.String()}
+	// Go's cache of results does not know the sources of the programs that tests build.
+	args := []string{"test", "-json", "-vet=off", "-count=1", "-timeout", o.timeout.String()}
 	if o.race {
 		args = append(args, "-race")
 	}
@@ -214,7 +216,7 @@ func test(ctx context.Context, t *totals, o options, packages []string, env ...s
 		args = append(args, "-run", o.run)
 	}
 	cmd := command(ctx, "go", append(args, packages...)...)
-	cmd.Stderr = os.Stderr
+	cmd.Stderr = t.out
 	cmd.Env = append(os.Environ(), env...)
 	out, err := cmd.StdoutPipe()
 	if err == nil {

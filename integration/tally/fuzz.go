@@ -47,6 +47,9 @@ func fuzz(ctx context.Context, t *totals, o options, packages []*fuzzed) {
 		go func() {
 			slots <- struct{}{}
 			defer func() { <-slots }()
+			name := "fuzz " + p.pkg
+			t.progress.begin(name)
+			defer t.progress.end(name)
 			p.run(ctx, o, strings.TrimSpace(string(cache)))
 		}()
 	}

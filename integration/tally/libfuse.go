@@ -36,5 +36,6 @@ func testLibfuse(ctx context.Context, t *totals, o options, packages []string) {
 		return
 	}
 	o.run = libfuseTests
+	t.progress.expect(1)
 	test(ctx, t, o, []string{"-tags", libfuseTag, windowsFront}, libfuseEnv...)
 }

@@ -1,5 +1,5 @@
-// Command tally runs the tests of the tree and counts single tests, not packages. It prints failures in full and
-// skipped tests by name. The last line is
+// Command tally runs the tests of the tree and counts single tests, not packages. It shows its progress, and prints
+// failures in full and skipped tests by name. The last line is
 //
 //	N passed, N failed, N skipped
 //
@@ -12,9 +12,11 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"io"
 	"os"
 	"os/signal"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -49,24 +51,37 @@ func main() {
 	if len(o.packages) == 0 {
 		o.packages = []string{"./..."}
 	}
+	buildAlike(o)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	os.Exit(run(ctx, o))
 }
 
 func run(ctx context.Context, o options) int {
-	t := newTotals(os.Stdout, o.ci)
-	t.slow = o.slow
+	p := newProgress(os.Stdout, isTerminal(os.Stdout) && !o.ci)
+	t := newTotals(p, o.ci)
+	t.slow, t.progress = o.slow, p
+	var showing sync.WaitGroup
+	during, stop := context.WithCancel(ctx)
+	showing.Go(func() { p.run(during) })
+	runAll(ctx, t, o)
+	stop()
+	showing.Wait()
+	return t.print()
+}
+
+func runAll(ctx context.Context, t *totals, o options) {
 	programs, err := os.MkdirTemp("", "dfs-fuzz-")
 	if err != nil {
 		t.fail("directory for fuzz programs", err.Error()+"\n")
-		return t.print()
+		return
 	}
 	defer os.RemoveAll(programs)
 	var checks []checked
 	var targets []*fuzzed
 	var meanwhile sync.WaitGroup
 	groups := split(ctx, o.packages)
+	t.progress.expect(len(slices.Concat(groups...)))
 	for i, packages := range groups {
 		if i == len(groups)-1 { // the tests of whole clusters leave a third of the processor time unused
 			meanwhile.Go(func() {
@@ -81,7 +96,9 @@ func run(ctx context.Context, o options) int {
 		test(ctx, t, o, packages, lessCollection(o, packages)...)
 		testLibfuse(ctx, t, o, packages)
 	}
+	t.progress.begin("static checks, fuzz builds")
 	meanwhile.Wait()
+	t.progress.end("static checks, fuzz builds")
 	for _, c := range checks {
 		c.count(t)
 	}
@@ -92,7 +109,15 @@ func run(ctx context.Context, o options) int {
 	if ctx.Err() != nil {
 		t.fail("interrupted", "")
 	}
-	return t.print()
+}
+
+// buildAlike makes tests and checks compile packages as the programs are compiled, which the tests of whole clusters
+// build. Then the build cache serves all of them from one compilation.
+func buildAlike(o options) {
+	os.Setenv("GOFLAGS", strings.TrimSpace(os.Getenv("GOFLAGS")+" -trimpath"))
+	if !o.race { // the race detector needs cgo
+		os.Setenv("CGO_ENABLED", "0")
+	}
 }
 
 // lessCollection returns the environment that makes tests collect garbage less often. Most tests have small heaps, and
@@ -107,16 +132,20 @@ func lessCollection(o options, packages []string) []string {
 
 // totals counts results, and prints those that people must see at once.
 type totals struct {
-	out             *os.File
+	out             io.Writer
+	progress        *progress // nil: none is shown
 	ci              bool
 	slow            time.Duration // a test that passed after a longer time is printed at once; 0: none
 	passed, failed  int
 	skips, failures []string
 }
 
-func newTotals(out *os.File, ci bool) *totals { return &totals{out: out, ci: ci} }
+func newTotals(out io.Writer, ci bool) *totals { return &totals{out: out, ci: ci} }
 
-func (t *totals) pass() { t.passed++ }
+func (t *totals) pass() {
+	t.passed++
+	t.progress.counted(t.passed+t.failed, t.failed)
+}
 
 // took prints a slow test that has passed.
 func (t *totals) took(name string, d time.Duration) {
@@ -127,6 +156,7 @@ func (t *totals) took(name string, d time.Duration) {
 
 func (t *totals) fail(name, output string) {
 	t.failed++
+	t.progress.counted(t.passed+t.failed, t.failed)
 	t.failures = append(t.failures, name)
 	fmt.Fprintf(t.out, "FAIL %s\n%s", name, output)
 }

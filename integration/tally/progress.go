@@ -1,0 +1,142 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+)
+
+const (
+	redrawEvery = time.Second      // on a terminal
+	lineEvery   = 20 * time.Second // in a log
+	slowPackage = 15 * time.Second // a package that took longer gets a line of its own
+)
+
+// progress shows how far the run is. On a terminal it redraws one line, and in a log it adds a line now and then. All
+// other output goes through it, so that the two do not mix. Its lines never look like the final count. The methods of a
+// nil progress do nothing, except Write.
+type progress struct {
+	out      io.Writer
+	terminal bool
+	began    time.Time
+
+	mu             sync.Mutex
+	drawn          bool // the terminal's last line is the progress
+	packages, left int
+	tests, failed  int
+	running        map[string]time.Time // by name, since when
+}
+
+func newProgress(out io.Writer, terminal bool) *progress {
+	return &progress{out: out, terminal: terminal, began: time.Now(), running: map[string]time.Time{}}
+}
+
+func isTerminal(f *os.File) bool {
+	info, err := f.Stat()
+	return err == nil && info.Mode()&os.ModeCharDevice != 0 && os.Getenv("TERM") != "dumb"
+}
+
+// Write prints whole lines above the progress.
+func (p *progress) Write(b []byte) (int, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.drawn {
+		p.drawn = false
+		io.WriteString(p.out, "\r\x1b[K")
+	}
+	return p.out.Write(b)
+}
+
+// run shows the progress until ctx ends.
+func (p *progress) run(ctx context.Context) {
+	every := lineEvery
+	if p.terminal {
+		every = redrawEvery
+	}
+	tick := time.NewTicker(every)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+			p.show()
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (p *progress) show() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.terminal {
+		p.drawn = true
+		fmt.Fprintf(p.out, "\r\x1b[K\x1b[?7l%s\x1b[?7h", p.line()) // a line that wrapped could not be erased
+	} else {
+		fmt.Fprintln(p.out, p.line())
+	}
+}
+
+// line names the test that has run longest, because that is the one to look at if the run hangs.
+func (p *progress) line() string {
+	s := int(time.Since(p.began).Seconds())
+	text := fmt.Sprintf("%2d:%02d packages %d/%d, tests %d, failures %d", s/60, s%60, p.packages-p.left, p.packages,
+		p.tests, p.failed)
+	if len(p.running) == 0 {
+		return text + "; building"
+	}
+	oldest := slices.MinFunc(slices.Collect(maps.Keys(p.running)), func(a, b string) int {
+		return cmp.Or(p.running[a].Compare(p.running[b]), cmp.Compare(a, b))
+	})
+	text += fmt.Sprintf("; %s (%s)", strings.TrimPrefix(oldest, "dfs/"), time.Since(p.running[oldest]).Round(time.Second))
+	if len(p.running) > 1 {
+		text += fmt.Sprintf(" and %d more", len(p.running)-1)
+	}
+	return text
+}
+
+func (p *progress) change(f func()) {
+	if p != nil {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		f()
+	}
+}
+
+// expect announces more packages.
+func (p *progress) expect(n int) { p.change(func() { p.packages, p.left = p.packages+n, p.left+n }) }
+
+// counted sets the number of results so far.
+func (p *progress) counted(tests, failed int) { p.change(func() { p.tests, p.failed = tests, failed }) }
+
+// begin notes that a test, check or fuzz target runs.
+func (p *progress) begin(name string) { p.change(func() { p.running[name] = time.Now() }) }
+
+func (p *progress) end(name string) { p.change(func() { delete(p.running, name) }) }
+
+// see follows the events of `go test`.
+func (p *progress) see(e event) {
+	name := key{e.Package, e.Test}.String()
+	ended := e.Action == "pass" || e.Action == "fail" || e.Action == "skip"
+	switch {
+	case p == nil, strings.Contains(e.Test, "/"):
+	case e.Test == "" && ended:
+		p.change(func() {
+			p.left--
+			maps.DeleteFunc(p.running, func(test string, _ time.Time) bool { return strings.HasPrefix(test, name+".") })
+		})
+		if e.Action == "pass" && e.took() > slowPackage {
+			fmt.Fprintf(p, "ok   %s %s\n", name, e.took().Round(time.Second))
+		}
+	case e.Action == "run", e.Action == "cont":
+		p.begin(name)
+	case ended, e.Action == "pause":
+		p.end(name)
+	}
+}
