@@ -110,7 +110,7 @@ func (p *Pool) putShards(
 		if missing == 0 {
 			break
 		}
-		picked, _, err := p.Policy(w, have).Pick(p.View(), missing, s.Blocks, tried)
+		picked, _, err := p.Policy(w, have).Pick(placement.SpareMaintenance(p.View()), missing, s.Blocks, tried)
 		if err != nil || len(picked) < missing {
 			if last != nil && !errors.Is(last, fault.NoSpace) { // there were enough peers, but some are busy or silent
 				return giveUp(fault.Because("pool stripe", fault.Unreachable, last))

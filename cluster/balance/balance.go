@@ -55,7 +55,7 @@ func NewPlan(v cluster.View, distinct int64) *Plan {
 // takesPart reports whether data may move from and to a peer: it is present and healthy, and neither drained nor in
 // maintenance.
 func takesPart(p *cluster.Peer) bool {
-	return p.State == cluster.Alive && p.Seen == cluster.Alive && p.Capacity > 0 && p.Trouble == ""
+	return p.State == cluster.Alive && p.Seen == cluster.Alive && p.Capacity > 0 && p.Trouble == "" && !p.InMaintenance
 }
 
 // setGoals computes how full all peers will be at the end, and from that how much each one will hold. If a peer cannot

@@ -155,6 +155,7 @@ func TestWhoTakesNothing(t *testing.T) {
 	for name, spoil := range map[string]func(*cluster.Peer){
 		"draining":    func(p *cluster.Peer) { p.State = cluster.Draining },
 		"maintenance": func(p *cluster.Peer) { p.State = cluster.Maintenance },
+		"announced":   func(p *cluster.Peer) { p.InMaintenance = true },
 		"dead":        func(p *cluster.Peer) { p.State = cluster.Dead },
 		"away":        func(p *cluster.Peer) { p.Seen = cluster.Dead },
 		"suspect":     func(p *cluster.Peer) { p.Seen = cluster.Suspect },

@@ -103,9 +103,10 @@ func (p *Packer[P]) Rest(awaited bool) (list []Load[P]) {
 }
 
 // Peers chooses a peer for each shard of a stripe, with so many blocks in a shard. If too few can take one, the error
-// is fault.NoSpace, or fault.Unreachable if enough will be there once all members answer again. It also waits for absent
-// members without which the shards would be crowded.
+// is fault.NoSpace, or fault.Unreachable if enough will be there once all members answer again. It also waits for
+// absent members without which the shards would be crowded. A member in maintenance counts as absent.
 func Peers(p placement.Policy, v cluster.View, w placement.Layout, blocks uint32) ([]cluster.PeerID, error) {
+	v = placement.SpareMaintenance(v)
 	shards := int(w.Data) + int(w.Parity)
 	picked, _, err := p.Pick(v, shards, blocks, nil)
 	members, silent := 0, 0

@@ -311,7 +311,7 @@ func (k *Keeper) copyOver(ctx context.Context, m *move) error {
 		return err
 	}
 	members := k.o.Members()
-	if p := members.Find(m.to); p == nil || p.State != cluster.Alive || p.Seen != cluster.Alive {
+	if p := members.Find(m.to); p == nil || p.State != cluster.Alive || !p.Available() || p.InMaintenance {
 		return fault.New("balance", fault.Unreachable, "%s takes nothing any more", m.to.Short())
 	}
 	if m.packed {

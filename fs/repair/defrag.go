@@ -126,7 +126,7 @@ func (k *Keeper) crowded(ino meta.Ino, off int64) (meta.Inode, []extent.Map, err
 	if err != nil {
 		return file, nil, err
 	}
-	policy, members := k.o.Pick(file.Layout, nil), k.o.Members()
+	policy, members := k.o.Pick(file.Layout, nil), placement.SpareMaintenance(k.o.Members())
 	todo := slices.DeleteFunc(stretches(m, file.Layout.Unit()), func(run extent.Map) bool {
 		picked, _, err := policy.Pick(members, placement.Target(file.Layout, counted(&members)), file.Layout.Unit(), nil)
 		return err != nil || !mayReplace(members, file.Layout, run, picked)

@@ -165,7 +165,7 @@ func (k *Keeper) countPacked(pack blockstore.ID, pieces []meta.Packed) (n int, e
 
 // haveRoom returns an error unless each peer answers and may take so many blocks without using its reserve.
 func (k *Keeper) haveRoom(peers []cluster.PeerID, blocks uint32) error {
-	view := placement.KeepFree(k.o.Members())
+	view := placement.SpareMaintenance(placement.KeepFree(k.o.Members()))
 	for _, id := range peers {
 		var others []cluster.PeerID
 		for _, p := range view.Peers {
