@@ -1,0 +1,157 @@
+package wire
+
+// Fields reads or writes the fields of a value. So a codec lists them once, for both directions.
+type Fields struct {
+	out []byte
+	in  *Reader // nil: it writes
+}
+
+// AppendFields appends the fields that list names.
+func AppendFields(b []byte, list func(*Fields)) []byte {
+	f := &Fields{out: b}
+	list(f)
+	return f.out
+}
+
+// Fields returns Fields that read from r. An error stays in r.
+func (r *Reader) Fields() *Fields { return &Fields{in: r} }
+
+// ReadFields reads the fields that list names, which must be all of b.
+func ReadFields(b []byte, list func(*Fields)) error {
+	r := NewReader(b)
+	list(r.Fields())
+	return r.Done()
+}
+
+// Reading reports whether f reads.
+func (f *Fields) Reading() bool { return f.in != nil }
+
+// Fail ends the reading with an error, unless err is nil or there is one already.
+func (f *Fields) Fail(err error) {
+	if err != nil && f.in != nil && f.in.err == nil {
+		f.in.err, f.in.b = err, nil
+	}
+}
+
+// More reports whether fields follow that a later version has added at the end. A writer says so with present.
+func (f *Fields) More(present bool) bool {
+	if f.in == nil {
+		return present
+	}
+	return f.in.Len() > 0
+}
+
+// Field is a field with its own pair of functions.
+func Field[T any](f *Fields, v *T, write func([]byte, T) []byte, read func(*Reader) T) {
+	if f.in == nil {
+		f.out = write(f.out, *v)
+	} else {
+		*v = read(f.in)
+	}
+}
+
+// Checked is Field for a value that may be well-formed and still invalid.
+func Checked[T any](f *Fields, v *T, write func(T, []byte) []byte, read func(*Reader) (T, error)) {
+	if f.in == nil {
+		f.out = write(*v, f.out)
+		return
+	}
+	var err error
+	*v, err = read(f.in)
+	f.Fail(err)
+}
+
+// Uints are unsigned varints.
+func Uints[T ~uint64](f *Fields, vs ...*T) {
+	for _, v := range vs {
+		if f.in == nil {
+			f.out = AppendUint(f.out, uint64(*v))
+		} else {
+			*v = T(f.in.Uint())
+		}
+	}
+}
+
+// Uint32s are unsigned varints that must fit 32 bits.
+func Uint32s[T ~uint32](f *Fields, vs ...*T) {
+	for _, v := range vs {
+		if f.in == nil {
+			f.out = AppendUint(f.out, uint64(*v))
+		} else {
+			*v = T(f.in.Uint32())
+		}
+	}
+}
+
+// Ints are zig-zag varints.
+func Ints[T ~int64](f *Fields, vs ...*T) {
+	for _, v := range vs {
+		if f.in == nil {
+			f.out = AppendInt(f.out, int64(*v))
+		} else {
+			*v = T(f.in.Int())
+		}
+	}
+}
+
+// Byte is one byte.
+func Byte[T ~uint8](f *Fields, v *T) {
+	if f.in == nil {
+		f.out = append(f.out, byte(*v))
+	} else {
+		*v = T(f.in.Byte())
+	}
+}
+
+// Bools are one byte each.
+func Bools(f *Fields, vs ...*bool) {
+	for _, v := range vs {
+		Field(f, v, AppendBool, (*Reader).Bool)
+	}
+}
+
+// Fixed is an array, which has no length before it.
+func Fixed(f *Fields, v []byte) {
+	if f.in == nil {
+		f.out = append(f.out, v...)
+	} else {
+		copy(v, f.in.Fixed(len(v)))
+	}
+}
+
+// String is a string of at most limit bytes.
+func String[T ~string](f *Fields, v *T, limit int) {
+	if f.in == nil {
+		f.out = AppendString(f.out, string(*v))
+	} else {
+		*v = T(f.in.String(limit))
+	}
+}
+
+// Bytes is a byte string of at most limit bytes. A slice that was read aliases the input.
+func Bytes(f *Fields, v *[]byte, limit int) {
+	if f.in == nil {
+		f.out = AppendBytes(f.out, *v)
+	} else {
+		*v = f.in.Bytes(limit)
+	}
+}
+
+// List is a list of at most limit elements, each with the fields that one names. An empty list is read as nil.
+func List[T any](f *Fields, v *[]T, limit int, one func(*T)) {
+	if f.in == nil {
+		f.out = AppendUint(f.out, uint64(len(*v)))
+		for i := range *v {
+			one(&(*v)[i])
+		}
+		return
+	}
+	*v = nil
+	for i := range f.in.Count(limit) {
+		var e T
+		*v = append(*v, e)
+		if one(&(*v)[i]); f.in.err != nil {
+			return
+		}
+	}
+}
