@@ -138,79 +138,47 @@ type touches struct {
 // inspect returns the inodes that op touches. The caller holds mu. If a name does not exist, the op itself will report
 // that.
 func (m *Manager) inspect(op meta.Op) (t touches, err error) {
-	switch op := op.(type) {
-	case meta.Create:
-		t.inos = []meta.Ino{op.Dir}
-		if op.Name == meta.Nameless {
-			// This op must go through the log. Mounts tell the leader which nameless files they have open, and the
-			// leader must already know the file when that report arrives.
-			return t, nil
-		}
-	case meta.Link:
-		t.inos = []meta.Ino{op.Dir, op.Ino}
-	case meta.SetAttr:
-		t.inos = []meta.Ino{op.Ino}
-	case meta.Accessed:
-		t.inos = op.Inos
-	case meta.SetXattr:
-		t.inos = []meta.Ino{op.Ino}
-	case meta.RemoveXattr:
-		t.inos = []meta.Ino{op.Ino}
-	case meta.Unlink:
-		err = m.inspectName(&t, op.Dir, op.Name)
-	case meta.Rmdir:
-		err = m.inspectName(&t, op.Dir, op.Name)
-	case meta.Rename:
-		if err = m.inspectName(&t, op.OldDir, op.OldName); err != nil {
+	uses := meta.Touches(op)
+	t.inos, t.ending = uses.Inos, uses.Ending
+	if uses.New.Dir != 0 {
+		t.inos = append([]meta.Ino{uses.New.Dir}, t.inos...)
+	}
+	var found [2]meta.Ino
+	for i, e := range uses.Old {
+		if found[i], err = m.lookUp(e); err != nil {
 			return t, err
 		}
-		source := t.want
-		err = m.inspectName(&t, op.NewDir, op.NewName)
-		t.over, t.want = t.want, source
-		if err == nil && op.OldDir != op.NewDir && (m.isDir(source) || m.isDir(t.over)) {
-			return t, nil // only the log can check that a directory is not moved below itself
+		if t.inos = append(t.inos, e.Dir); found[i] != 0 {
+			t.inos = append(t.inos, found[i])
 		}
-	case meta.Commit:
-		t.inos = []meta.Ino{op.Ino}
-		if op.EndDelegation {
-			t.ending = t.inos
-			return t, nil
-		}
-	case meta.EndDelegation:
-		t.inos, t.ending = op.Inos, op.Inos
-		return t, nil
-	case meta.Punch:
-		t.inos = []meta.Ino{op.Ino}
-		return t, nil
-	case meta.Clone:
-		t.inos = []meta.Ino{op.Src, op.Dst}
-		return t, nil
-	default:
-		return t, nil
 	}
-	t.local = err == nil
+	t.want, t.over = found[0], found[1]
+	switch {
+	case meta.TraitsOf(op).Route != meta.Batched || len(t.ending) > 0:
+		return t, nil
+	case uses.New.Dir != 0 && uses.New.Name == meta.Nameless && len(uses.Inos) == 0:
+		// Mounts tell the leader which nameless files they have open, and the leader must already know the file when
+		// that report arrives.
+		return t, nil
+	case len(uses.Old) == 2 && uses.Old[0].Dir != uses.Old[1].Dir && (m.isDir(t.want) || m.isDir(t.over)):
+		return t, nil // only the log can check that a directory is not moved below itself
+	}
+	t.local = true
 	for _, ino := range t.inos {
 		t.local = t.local && m.delegated(ino) && m.busy[ino] == 0
 	}
-	return t, err
+	return t, nil
 }
 
-// inspectName adds dir to t.inos. If the name exists in dir, it also adds the name's inode, and stores that inode in
-// t.want.
-func (m *Manager) inspectName(t *touches, dir meta.Ino, name string) error {
-	t.inos = append(t.inos, dir)
-	t.want = 0
+// lookUp returns the inode of a name, or 0 if there is none.
+func (m *Manager) lookUp(e meta.Entry) (meta.Ino, error) {
 	v := m.view()
 	defer v.Close()
-	st, err := v.Lookup(dir, name)
+	st, err := v.Lookup(e.Dir, e.Name)
 	if errors.Is(err, fault.NotExist) || errors.Is(err, fault.NotDir) || errors.Is(err, fault.NameTooLong) {
-		return nil
+		return 0, nil
 	}
-	if err != nil {
-		return err
-	}
-	t.inos, t.want = append(t.inos, st.Ino), st.Ino
-	return nil
+	return st.Ino, err
 }
 
 func (m *Manager) isDir(ino meta.Ino) bool {
@@ -366,13 +334,7 @@ func (m *Manager) queueUp(q queued) {
 
 // knownToKernel reports whether the kernel knows that op changes a file's attributes, because it has asked for the
 // change. The kernel then ignores the attributes in older replies by itself, and needs no invalidation.
-func knownToKernel(op meta.Op) bool {
-	switch op.(type) {
-	case meta.Commit, meta.SetAttr:
-		return true
-	}
-	return false
-}
+func knownToKernel(op meta.Op) bool { return meta.TraitsOf(op).Effect == meta.Contents }
 
 func poke(ch chan struct{}) {
 	select {

@@ -104,7 +104,7 @@ func (m *Manager) redo(ctx context.Context, left journal.Leftover, files Files, 
 				err = again.leaveOut(ctx, n, err)
 			case only && changed[ino]:
 				err = again.leaveOut(ctx, n,
-					fault.New("redo", fault.Conflict, "%s was changed by another mount since", describe(op)))
+					fault.New("redo", fault.Conflict, "%s was changed by another mount since", meta.Describe(op)))
 			default:
 				err = again.add(ctx, n, op, len(rec.Body))
 			}
@@ -180,8 +180,8 @@ func attrsOf(op meta.Op) (ino meta.Ino, only bool) {
 	if c, ok := op.(meta.Commit); ok && c.Attrs.Mask != 0 {
 		ino = c.Ino
 	}
-	if i, _ := meta.SetsAttrs(op); i != 0 {
-		return i, true
+	if t := meta.Touches(op); t.AttrsOnly && t.Overwrites != 0 {
+		return t.Overwrites, true
 	}
 	return ino, false
 }
@@ -332,7 +332,7 @@ func (a *redo) send(ctx context.Context) error {
 	}
 	for _, f := range failures {
 		a.m.o.Log.Warn("a change from before a crash is no longer possible",
-			"op", describe(a.b.Ops[f.At]), "err", f.Err)
+			"op", meta.Describe(a.b.Ops[f.At]), "err", f.Err)
 	}
 	a.ops += len(a.b.Ops) - len(failures)
 	a.b.Ops, a.bytes = nil, 0

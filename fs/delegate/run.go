@@ -182,7 +182,7 @@ func (m *Manager) finishBatch(b []queued, failures []meta.Failure) {
 			continue
 		}
 		m.o.Log.Error("a local change was refused: the mount was cut off and has lost its delegations",
-			"op", describe(r.op), "err", r.err)
+			"op", meta.Describe(r.op), "err", r.err)
 		if m.o.Refused != nil {
 			for _, ino := range r.inos {
 				m.o.Refused(ino, r.err)
@@ -315,24 +315,4 @@ func (m *Manager) WaitLogged(ctx context.Context) error {
 	m.mu.Unlock()
 	err := m.waitApplied(ctx, w.upto)
 	return cmp.Or(err, m.endWait(w))
-}
-
-func describe(op meta.Op) string {
-	switch op := op.(type) {
-	case meta.Create:
-		return "create " + op.Name
-	case meta.Link:
-		return "link " + op.Name
-	case meta.Unlink:
-		return "unlink " + op.Name
-	case meta.Rmdir:
-		return "rmdir " + op.Name
-	case meta.Rename:
-		return "rename " + op.OldName + " to " + op.NewName
-	case meta.Commit:
-		return "write"
-	case meta.SetXattr, meta.RemoveXattr:
-		return "set an extended attribute"
-	}
-	return "set attributes"
 }

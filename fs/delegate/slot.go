@@ -73,13 +73,7 @@ func (m *Manager) freeSlots(inos ...meta.Ino) {
 }
 
 // commutes reports whether a commit of the same file has the same effect before op as after it.
-func commutes(op meta.Op) bool {
-	switch op.(type) {
-	case meta.Create, meta.Link, meta.Unlink, meta.Rmdir, meta.Rename:
-		return true
-	}
-	return false
-}
+func commutes(op meta.Op) bool { return meta.TraitsOf(op).Effect.OfNames() }
 
 // numberOf returns the number that op gets. A commit whose file has a slot gets the slot's number, and fills is true.
 // The caller holds mu.

@@ -127,23 +127,13 @@ func (m *Manager) proposeUninspected(ctx context.Context, op meta.Op, below appl
 
 // noteChange notes the directories whose names op changes through the log. The caller holds mu.
 func (m *Manager) noteChange(op meta.Op) {
-	var dirs []meta.Ino
-	files := true
-	switch op := op.(type) {
-	case meta.Create:
-		dirs, files = []meta.Ino{op.Dir}, false
-	case meta.Link:
-		dirs, files = []meta.Ino{op.Dir}, false
-	case meta.Unlink:
-		dirs = []meta.Ino{op.Dir}
-	case meta.Rmdir:
-		dirs = []meta.Ino{op.Dir}
-	case meta.Rename:
-		dirs = []meta.Ino{op.OldDir, op.NewDir}
+	if !meta.TraitsOf(op).Effect.OfNames() {
+		return
 	}
-	for _, dir := range dirs {
-		if m.taking.changed(dir, m.now()) {
-			m.taking.want, m.taking.files = dir, files
+	uses := meta.Touches(op)
+	for _, e := range append(uses.Old, uses.New) {
+		if e.Dir != 0 && m.taking.changed(e.Dir, m.now()) {
+			m.taking.want, m.taking.files = e.Dir, len(uses.Old) > 0
 			poke(m.takeWanted)
 		}
 	}
@@ -152,8 +142,7 @@ func (m *Manager) noteChange(op meta.Op) {
 // mustLog reports whether the caller of a local op must wait until the op is in the log. That is the case in taken
 // directories, except for removals and changes of the atime.
 func (m *Manager) mustLog(op meta.Op, t touches) bool {
-	switch op.(type) {
-	case meta.Unlink, meta.Rmdir, meta.Accessed:
+	if e := meta.TraitsOf(op).Effect; e == meta.Removal || e == meta.AccessTime {
 		return false
 	}
 	return slices.ContainsFunc(t.inos, func(i meta.Ino) bool { return m.delegations[i].oldDir })

@@ -13,15 +13,6 @@ import (
 // batchedMax is the largest size of one op in a Batch.
 const batchedMax = 512 << 10
 
-// batchable reports whether a mount may carry out op itself and send it later.
-func batchable(op Op) bool {
-	switch op.(type) {
-	case Create, Link, Unlink, Rmdir, Rename, SetAttr, Commit, SetXattr, RemoveXattr, Accessed:
-		return true
-	}
-	return false
-}
-
 // Try carries out op on l like Part, for session and without a log. n must differ for each op whose writes are in l.
 // The result and the writes equal those of applying op later, as long as nobody else changes the inodes that it
 // touches. Exceptions are the drive's counters and the log indexes (Inode.Changed and DataGen; Result.Index is 0).
@@ -180,19 +171,8 @@ func applyBatch(tx state.Tx, c state.Context, b Batch) ([]byte, any, error) {
 // after a crash, a later one of the same mount. The later one checks for changed attributes itself, because the ops
 // that it repeats have other times.
 func fence(r reader, op Op, journal, proposer uint64) error {
-	ino, at := SetsAttrs(op)
-	switch op := op.(type) {
-	case Commit:
-		ino = op.Ino
-	case Unlink:
-		ino = op.Ino
-	case Rename:
-		if op.Flags&RenameExchange == 0 {
-			ino = op.Over
-		}
-	case SetAttr:
-		ino = op.Ino
-	}
+	t := Touches(op)
+	ino, at := t.Overwrites, t.At
 	if ino == 0 || ino == Nothing {
 		return nil
 	}
@@ -211,24 +191,4 @@ func fence(r reader, op Op, journal, proposer uint64) error {
 		return err
 	}
 	return fault.New("batch", fault.Conflict, "inode %d was written by another mount since", ino)
-}
-
-// SetsAttrs returns the inode whose attributes op sets, and the time of the request, if op does nothing else. Otherwise
-// it returns 0.
-func SetsAttrs(op Op) (ino Ino, at Time) {
-	switch op := op.(type) {
-	case SetAttr:
-		if op.Mask&SetSize == 0 {
-			return op.Ino, op.Time
-		}
-	case SetXattr:
-		return op.Ino, op.Time
-	case RemoveXattr:
-		return op.Ino, op.Time
-	case Commit:
-		if op.Attrs.Mask != 0 && len(op.Extents) == 0 && op.End == 0 {
-			return op.Ino, op.Attrs.Time
-		}
-	}
-	return 0, 0
 }

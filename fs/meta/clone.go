@@ -7,7 +7,6 @@ import (
 	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/fs/extent"
-	"dfs/net/wire"
 )
 
 // Clone makes [DstOff, DstOff+N) of Dst equal to [SrcOff, SrcOff+N) of Src by naming the same blocks, so no bytes are
@@ -31,18 +30,6 @@ type Clone struct {
 
 // CloneMax is the most records of either file that one Clone touches. It is part of the format.
 const CloneMax = DropMax
-
-func (o Clone) append(b []byte) []byte {
-	return appendInts(appendUints(b, uint64(o.Src), uint64(o.Dst)),
-		o.SrcOff, o.DstOff, o.N, int64(o.Mtime), int64(o.Time))
-}
-
-func readClone(d *wire.Reader) Clone {
-	return Clone{
-		Src: Ino(d.Uint()), Dst: Ino(d.Uint()), SrcOff: d.Int(), DstOff: d.Int(), N: d.Int(), Mtime: Time(d.Int()),
-		Time: Time(d.Int()),
-	}
-}
 
 func (a *apply) clone(op Clone) error {
 	src, err := a.file(op.Src)

@@ -118,6 +118,13 @@ func decodeInode(ino Ino, b []byte) (n Inode, err error) {
 	return n, corrupt("inode", err)
 }
 
+func appendUints(b []byte, vs ...uint64) []byte {
+	for _, v := range vs {
+		b = wire.AppendUint(b, v)
+	}
+	return b
+}
+
 func appendSpan(b []byte, s blockstore.Span) []byte {
 	b = append(b, s.Extent[:]...)
 	return wire.AppendUint(wire.AppendUint(b, uint64(s.First)), uint64(s.Count))
@@ -180,22 +187,6 @@ func readPeers(d *wire.Reader, limit int) []cluster.PeerID {
 		ps = append(ps, cluster.PeerID(d.Fixed(20)))
 	}
 	return ps
-}
-
-func appendInos(b []byte, inos []Ino) []byte {
-	b = wire.AppendUint(b, uint64(len(inos)))
-	for _, i := range inos {
-		b = wire.AppendUint(b, uint64(i))
-	}
-	return b
-}
-
-func readInos(d *wire.Reader) []Ino {
-	var inos []Ino
-	for range d.Count(ListMax) {
-		inos = append(inos, Ino(d.Uint()))
-	}
-	return inos
 }
 
 // corrupt returns the error for a stored value that cannot be decoded.

@@ -51,31 +51,6 @@ type EndLocks struct{ Session uint64 }
 // Woken is a request that waited and was granted.
 type Woken struct{ Session, ID uint64 }
 
-func (o Lock) append(b []byte) []byte {
-	b = o.Lock.Append(wire.AppendUint(b, uint64(o.Ino)))
-	return wire.AppendUint(wire.AppendBool(b, o.Wait), o.ID)
-}
-
-func readLock(d *wire.Reader) (o Lock, err error) {
-	o.Ino = Ino(d.Uint())
-	if o.Lock, err = lock.ReadLock(d); err != nil {
-		return Lock{}, err
-	}
-	o.Wait, o.ID = d.Bool(), d.Uint()
-	return o, nil
-}
-
-func (o Unlock) append(b []byte) []byte {
-	b = wire.AppendBool(appendUints(b, uint64(o.Ino), o.Owner), o.Whole)
-	return appendUints(b, o.From, o.End, o.Cancel)
-}
-
-func readUnlock(d *wire.Reader) Unlock {
-	return Unlock{Ino: Ino(d.Uint()), Owner: d.Uint(), Whole: d.Bool(), From: d.Uint(), End: d.Uint(), Cancel: d.Uint()}
-}
-
-func (o EndLocks) append(b []byte) []byte { return wire.AppendUint(b, o.Session) }
-
 // lock applies a Lock.
 func (a *apply) lock(op Lock) (Result, error) {
 	l := op.Lock

@@ -214,12 +214,6 @@ type Result struct {
 	More bool
 }
 
-// Op is one change. Its effect depends only on its fields and on the state.
-type Op interface {
-	op() byte // number of the op in the encoding; append-only
-	append(b []byte) []byte
-}
-
 // Format creates the root directory of a new drive. If there is one, the error is fault.Exist.
 type Format struct {
 	Mode     uint32

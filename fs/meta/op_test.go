@@ -16,6 +16,7 @@ import (
 	"dfs/cluster/state"
 	"dfs/fs/extent"
 	"dfs/fs/lock"
+	"dfs/net/wire"
 )
 
 // every returns one op of each kind with all fields set.
@@ -66,10 +67,35 @@ func every() []Op {
 	}
 }
 
+// Every op has a whole description. Otherwise it would skip a check, such as that of delegations or of a full disk.
+func TestOpsAreComplete(t *testing.T) {
+	for _, k := range kinds {
+		if k == nil {
+			continue
+		}
+		s := reflect.ValueOf(k.spec)
+		required := []string{"number", "name", "level", "sender", "Effect", "Room", "Route", "fields", "apply"}
+		if k.Effect != Bookkeeping || k.Route == Batched {
+			required = append(required, "touches")
+		}
+		if k.sender == users && k.Effect != Bookkeeping && k.Effect != AccessTime {
+			required = append(required, "userMay")
+		}
+		for _, name := range required {
+			if s.FieldByName(name).IsZero() {
+				t.Errorf("%v lacks %s", s.Type(), name)
+			}
+		}
+		if !s.FieldByName("fields").IsNil() && k.read(wire.NewReader(nil)).kind() != k {
+			t.Errorf("%v has the method kind of another op", s.Type())
+		}
+	}
+}
+
 func TestOpsReadBack(t *testing.T) {
 	seen := map[byte]bool{}
 	for _, op := range every() {
-		seen[op.op()] = true
+		seen[op.kind().number] = true
 		b := Encode(op)
 		got, err := Decode(b)
 		if err != nil || !reflect.DeepEqual(got, op) {
@@ -88,11 +114,11 @@ func TestOpsReadBack(t *testing.T) {
 
 // An op of a later version is not taken for an invalid one, not even in a batch.
 func TestLaterOpsAreUnknown(t *testing.T) {
-	batch := Batch{Ops: []Op{Link{Ino: 4, Dir: 5, Name: "n"}}}.append([]byte{Batch{}.op()})
+	batch := Encode(Batch{Ops: []Op{Link{Ino: 4, Dir: 5, Name: "n"}}})[1:]
 	later := bytes.Clone(batch)
-	later[bytes.IndexByte(later, Link{}.op())] = 99
+	later[bytes.IndexByte(later, linkOp.number)] = 99
 	for want, bodies := range map[bool][][]byte{
-		true:  {nil, {Trim{}.op()}, Encode(Trim{Ino: 4})[1:], batch},
+		true:  {nil, {trimOp.number}, Encode(Trim{Ino: 4})[1:], batch},
 		false: {{99}, append(Encode(Trim{Ino: 4})[1:], 1), later},
 	} {
 		for _, b := range bodies {

@@ -26,10 +26,6 @@ func (Part) Knows(body []byte) bool {
 	return state.Known(err)
 }
 
-// leveled is an Op that was added after level.First, or has fields that were. level returns the lowest format level at
-// which all members know it completely.
-type leveled interface{ level() uint32 }
-
 // LevelOf implements state.Leveled.
 func (Part) LevelOf(body []byte) uint32 {
 	op, err := decodeOp(body)
@@ -37,19 +33,6 @@ func (Part) LevelOf(body []byte) uint32 {
 		return level.First // every version refuses it, or Knows does
 	}
 	return levelOf(op)
-}
-
-func levelOf(op Op) uint32 {
-	lowest := level.First
-	if l, ok := op.(leveled); ok {
-		lowest = l.level()
-	}
-	if b, ok := op.(Batch); ok {
-		for _, op := range b.Ops {
-			lowest = max(lowest, levelOf(op))
-		}
-	}
-	return lowest
 }
 
 // Apply applies one op.
@@ -73,7 +56,7 @@ func applyOne(a *apply, op Op) (Result, *Change, error) {
 	if err := a.permit(op); err != nil {
 		return Result{}, nil, err
 	}
-	r, err := a.carry(op)
+	r, err := op.kind().apply(a, op)
 	if err == nil {
 		err = a.checkNotTaken(op)
 	}
@@ -130,7 +113,7 @@ type apply struct {
 	known   bool             // members is loaded
 	foreign int              // number of loaded inodes that are not delegated to the session
 	late    bool             // the op belongs to a Batch: it was answered before
-	house   []cluster.PeerID // peers that housed has already accepted
+	house   []cluster.PeerID // peers that checkHasMember has already accepted
 	form    *form
 }
 
@@ -143,72 +126,6 @@ type node struct {
 
 func newApply(tx state.Tx, c state.Context) *apply {
 	return &apply{tx: tx, c: c, ch: Change{Index: c.Index, Session: c.Session}, form: &form{}}
-}
-
-func (a *apply) carry(op Op) (Result, error) {
-	switch op := op.(type) {
-	case Format:
-		return Result{}, a.format(op)
-	case Create:
-		return Result{}, a.create(op)
-	case Link:
-		return Result{}, a.link(op)
-	case Unlink:
-		return Result{}, a.unlink(op)
-	case Rmdir:
-		return Result{}, a.rmdir(op)
-	case Rename:
-		return Result{}, a.rename(op)
-	case SetAttr:
-		return Result{}, a.setAttr(op)
-	case Commit:
-		return Result{}, a.commit(op)
-	case EndDelegation:
-		return a.endDelegation(op)
-	case Reap:
-		return a.reap(op)
-	case Trim:
-		return a.trim(op)
-	case Stable:
-		return a.stable(op)
-	case Replace:
-		return Result{}, a.replace(op, a.addNew)
-	case Confirm:
-		return a.confirm(op)
-	case Reserve:
-		return a.reserve(op)
-	case Punch:
-		return a.punch(op)
-	case Accessed:
-		return Result{}, a.accessed(op)
-	case SetXattr:
-		return Result{}, a.setXattr(op)
-	case RemoveXattr:
-		return Result{}, a.removeXattr(op)
-	case Lock:
-		return a.lock(op)
-	case Unlock:
-		return a.unlock(op)
-	case EndLocks:
-		return a.endLocks(op)
-	case Clone:
-		return Result{}, a.clone(op)
-	case Renew:
-		return Result{}, a.replace(op.Replace, func(n *node, rec record) error { return a.addShared(n, rec, op.Again) })
-	case Pack:
-		return Result{}, a.pack(op)
-	case PackSmall:
-		return a.packSmall(op)
-	case MoveShard:
-		return Result{}, a.moveShard(op)
-	case Relayout:
-		return a.relayout(op)
-	case Recount:
-		return Result{}, a.recount(op)
-	case Take:
-		return Result{}, a.take(op)
-	}
-	return Result{}, fault.New("apply", fault.Invalid, "op %T", op)
 }
 
 // finish writes the collected changes: inodes, counters and freed spans.

@@ -3,7 +3,6 @@ package meta
 import (
 	"dfs/blockstore"
 	"dfs/cluster/fault"
-	"dfs/net/wire"
 )
 
 // Punch makes a hole of the whole blocks in [Off, Off+N). They read as zeros, and are no longer part of the file. The
@@ -17,14 +16,6 @@ type Punch struct {
 	Off, N int64
 	Mtime  Time // strictly increases, as with a Commit; 0 does not change it
 	Time   Time
-}
-
-func (o Punch) append(b []byte) []byte {
-	return appendInts(wire.AppendUint(b, uint64(o.Ino)), o.Off, o.N, int64(o.Mtime), int64(o.Time))
-}
-
-func readPunch(d *wire.Reader) Punch {
-	return Punch{Ino: Ino(d.Uint()), Off: d.Int(), N: d.Int(), Mtime: Time(d.Int()), Time: Time(d.Int())}
 }
 
 func (a *apply) punch(op Punch) (Result, error) {

@@ -3,8 +3,6 @@ package meta
 import (
 	"dfs/blockstore/runs"
 	"dfs/cluster/fault"
-	"dfs/cluster/level"
-	"dfs/net/wire"
 )
 
 // Renew is Replace for an extent that several records name. The first one of them gets a new extent, which is counted
@@ -14,11 +12,6 @@ type Renew struct {
 	Replace
 	Again bool
 }
-
-func (Renew) op() byte      { return 31 }
-func (Renew) level() uint32 { return level.Encryption }
-
-func (o Renew) append(b []byte) []byte { return o.Replace.append(wire.AppendBool(b, o.Again)) }
 
 // addShared adds an extent to n's map, and counts it. If the flag "again" is set, another record must name all of it.
 func (a *apply) addShared(n *node, rec record, again bool) error {

@@ -6,13 +6,13 @@ import (
 
 	"dfs/cluster"
 	"dfs/cluster/fault"
-	"dfs/cluster/state"
 	"dfs/fs/acl"
 )
 
 // The log checks what the machine of a member may change. It knows the machine and not the user: the mount there
 // decides which user a program belongs to. So for the role User an op must be one that some user other than root could
-// make. Nothing that belongs to root alone changes, and nothing new belongs to root.
+// make. Nothing that belongs to root alone changes, and nothing new belongs to root. Where an op
+// names something that is gone, it is permitted, and fails by itself.
 
 const (
 	mayWrite  = 2
@@ -24,31 +24,16 @@ const (
 // permit returns fault.Permission, or fault.ReadOnly for a reader, unless the proposer's role permits op.
 func (a *apply) permit(op Op) error {
 	switch {
-	case a.c.Role == cluster.Admin || isHousekeeping(op, a.c):
+	case a.c.Role == cluster.Admin || op.kind().readerMay(op, a.c):
 		return nil
 	case a.c.Role != cluster.User:
 		return fault.New("change", fault.ReadOnly, "this machine has the role %s", a.c.Role)
 	}
-	ok, err := a.userMay(op)
+	ok, err := op.kind().userMay(a, op)
 	if err == nil && !ok {
 		err = fault.New("change", fault.Permission, "only root of an admin's machine may do that")
 	}
 	return err
-}
-
-// isHousekeeping reports whether op is one that every mount and every disk needs, even if it only reads.
-func isHousekeeping(op Op, c state.Context) bool {
-	switch op := op.(type) {
-	case EndDelegation:
-		return op.Session == c.Session
-	case Lock:
-		return !op.Lock.Write
-	case Unlock:
-		return true
-	case Replace:
-		return reportsLostReplica(op, c.Peer)
-	}
-	return false
 }
 
 // reportsLostReplica reports whether op only says that a peer has lost its replica.
@@ -62,56 +47,38 @@ func reportsLostReplica(op Replace, peer cluster.PeerID) bool {
 	return was.Same(op.New[0])
 }
 
-// userMay reports whether some user other than root may make op. Where the op names something that is gone, the op
-// itself fails.
-func (a *apply) userMay(op Op) (bool, error) {
-	switch op := op.(type) {
-	case Create:
-		if op.UID == 0 || op.Type == CharDev || op.Type == BlockDev {
-			return false, nil
-		}
-		if ok, err := a.open(op.Dir, mayWrite|maySearch); err != nil || !ok || op.GID != 0 {
-			return ok, err
-		}
-		dir, err := a.node(op.Dir)
-		return dir == nil || dir.Mode&setgid != 0, err // then the directory decides the group
-	case Link:
-		return a.open(op.Dir, mayWrite|maySearch)
-	case Unlink:
-		return a.mayUnname(op.Dir, op.Name)
-	case Rmdir:
-		return a.mayUnname(op.Dir, op.Name)
-	case Rename:
-		if ok, err := a.mayUnname(op.OldDir, op.OldName); err != nil || !ok {
-			return ok, err
-		}
-		return a.mayUnname(op.NewDir, op.NewName)
-	case SetAttr:
-		return a.maySet(op.Ino, op)
-	case Commit:
-		if op.Attrs.Mask != 0 {
-			if ok, err := a.maySet(op.Ino, op.Attrs); err != nil || !ok {
-				return ok, err
-			}
-		}
-		return a.open(op.Ino, mayWrite)
-	case SetXattr:
-		return a.mayName(op.Ino, op.Name)
-	case RemoveXattr:
-		if op.Name == Capability { // kernels remove them before a program is changed
-			return a.open(op.Ino, mayWrite)
-		}
-		return a.mayName(op.Ino, op.Name)
-	case Punch:
-		return a.open(op.Ino, mayWrite)
-	case Clone:
-		return a.open(op.Dst, mayWrite)
-	case Replace:
-		return a.open(op.Ino, mayWrite)
-	case Lock, Accessed, Reserve:
-		return true, nil
+func (a *apply) mayCreate(op Create) (bool, error) {
+	if op.UID == 0 || op.Type == CharDev || op.Type == BlockDev {
+		return false, nil
 	}
-	return false, nil // the work of leaders
+	if ok, err := a.open(op.Dir, mayWrite|maySearch); err != nil || !ok || op.GID != 0 {
+		return ok, err
+	}
+	dir, err := a.node(op.Dir)
+	return dir == nil || dir.Mode&setgid != 0, err // then the directory decides the group
+}
+
+func (a *apply) mayRename(op Rename) (bool, error) {
+	if ok, err := a.mayUnname(op.OldDir, op.OldName); err != nil || !ok {
+		return ok, err
+	}
+	return a.mayUnname(op.NewDir, op.NewName)
+}
+
+func (a *apply) mayCommit(op Commit) (bool, error) {
+	if op.Attrs.Mask != 0 {
+		if ok, err := a.maySet(op.Ino, op.Attrs); err != nil || !ok {
+			return ok, err
+		}
+	}
+	return a.open(op.Ino, mayWrite)
+}
+
+func (a *apply) mayRemoveXattr(op RemoveXattr) (bool, error) {
+	if op.Name == Capability { // kernels remove them before a program is changed
+		return a.open(op.Ino, mayWrite)
+	}
+	return a.mayName(op.Ino, op.Name)
 }
 
 // open reports whether someone other than root has all rights of want. An owner can always get them.

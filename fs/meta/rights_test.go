@@ -141,7 +141,7 @@ func TestWhatRolesMayChange(t *testing.T) {
 				continue
 			}
 			g = newGuarded(t)
-			if !batchable(op) {
+			if TraitsOf(op).Route != Batched {
 				continue
 			}
 			failed, err := g.roles[role].ApplyBatch(Batch{For: g.roles[role].Session(), Upto: 1, Ops: []Op{op}})

@@ -4,11 +4,9 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/runs"
 	"dfs/cluster/fault"
-	"dfs/cluster/level"
 	"dfs/cluster/placement"
 	"dfs/cluster/striping"
 	"dfs/fs/extent"
-	"dfs/net/wire"
 )
 
 // A pack is a replicated extent with the blocks of several small files. The state has no record of its own for it: it
@@ -33,17 +31,6 @@ type PackSmall struct {
 	Span     blockstore.Span // the whole pack
 	Location placement.Location
 	Pieces   []Packed
-}
-
-func (PackSmall) op() byte      { return 32 }
-func (PackSmall) level() uint32 { return level.Packs }
-
-func (o PackSmall) append(b []byte) []byte {
-	return appendPacked(o.Location.Append(appendSpan(b, o.Span)), o.Pieces)
-}
-
-func readPackSmall(d *wire.Reader) PackSmall {
-	return PackSmall{Span: readSpan(d), Location: placement.ReadLocation(d), Pieces: readPacked(d)}
 }
 
 func (a *apply) packSmall(op PackSmall) (r Result, err error) {

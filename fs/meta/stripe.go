@@ -6,7 +6,6 @@ import (
 	"dfs/blockstore"
 	"dfs/cluster"
 	"dfs/cluster/fault"
-	"dfs/cluster/level"
 	"dfs/cluster/placement"
 	"dfs/cluster/striping"
 	"dfs/fs/extent"
@@ -72,56 +71,6 @@ const PackMax = DropMax
 type MoveShard struct {
 	Shard    blockstore.ID
 	From, To cluster.PeerID
-}
-
-func (o Pack) level() uint32 {
-	if o.Stripe.Key != 0 {
-		return level.Sealed
-	}
-	return level.Stripes
-}
-
-func (MoveShard) level() uint32 { return level.Stripes }
-
-func (o Pack) append(b []byte) []byte {
-	return appendPacked(o.Stripe.append(append(b, o.Stripe.ID[:]...)), o.Pieces)
-}
-
-func appendPacked(b []byte, pieces []Packed) []byte {
-	b = wire.AppendUint(b, uint64(len(pieces)))
-	for _, p := range pieces {
-		b = appendSpan(wire.AppendInt(wire.AppendUint(b, uint64(p.Ino)), p.Off), p.Span)
-		b = appendUints(b, uint64(p.Tail), uint64(p.At))
-	}
-	return b
-}
-
-func readPack(d *wire.Reader) (o Pack, err error) {
-	id := blockstore.ID(d.Fixed(len(o.Stripe.ID)))
-	if o.Stripe, err = readStripe(d); err != nil {
-		return o, err
-	}
-	o.Stripe.ID, o.Pieces = id, readPacked(d)
-	return o, d.Err()
-}
-
-func readPacked(d *wire.Reader) (pieces []Packed) {
-	for range d.Count(PackMax) {
-		p := Packed{Ino: Ino(d.Uint()), Off: d.Int(), Span: readSpan(d)}
-		p.Tail, p.At = uint16(d.Uint()), d.Uint32()
-		pieces = append(pieces, p)
-	}
-	return pieces
-}
-
-func (o MoveShard) append(b []byte) []byte {
-	return append(append(append(b, o.Shard[:]...), o.From[:]...), o.To[:]...)
-}
-
-func readMoveShard(d *wire.Reader) (o MoveShard) {
-	o.Shard = blockstore.ID(d.Fixed(len(o.Shard)))
-	o.From, o.To = cluster.PeerID(d.Fixed(len(o.From))), cluster.PeerID(d.Fixed(len(o.To)))
-	return o
 }
 
 // The first byte of a stored stripe is its format. In the second one the key follows the peers.
@@ -523,29 +472,4 @@ func (v *Image) eachStripe(after Place, examine int, fn func(Stripe)) (next Plac
 		return true, nil
 	})
 	return next, done, err
-}
-
-// level implements leveled: layouts with parity were added together with stripes.
-func (o SetAttr) level() uint32 {
-	if o.Mask&SetLayout != 0 && o.Layout.Parity > 0 {
-		return level.Stripes
-	}
-	return level.First
-}
-
-func (o Commit) level() uint32  { return max(o.Attrs.level(), levelOfExtents(o.Extents)) }
-func (o Replace) level() uint32 { return max(levelOfExtents(o.Old), levelOfExtents(o.New)) }
-
-// levelOfExtents returns the level of an op that names these extents.
-func levelOfExtents(list []extent.Extent) uint32 {
-	lowest := level.First
-	for _, e := range list {
-		switch {
-		case e.Inline != "":
-			return level.Inline
-		case e.Location.Sealed():
-			lowest = level.Sealed
-		}
-	}
-	return lowest
 }

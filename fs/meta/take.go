@@ -2,7 +2,6 @@ package meta
 
 import (
 	"dfs/cluster/fault"
-	"dfs/cluster/level"
 )
 
 // Take delegates existing inodes to the session that proposes it. Other mounts must drop what their kernels have cached
@@ -18,10 +17,6 @@ type Taken struct {
 	Ino Ino
 	Dir bool
 }
-
-func (Take) op() byte                 { return 30 }
-func (Take) level() uint32            { return level.Takes }
-func (o Take) append(b []byte) []byte { return appendInos(b, o.Inos) }
 
 // takenMark is the value of a delegation whose inode existed before. Other delegations have no value.
 var takenMark = []byte{1}
@@ -55,9 +50,7 @@ func (a *apply) take(op Take) error {
 // names nor bytes nor attributes for programs are always possible. For inodes that another session has created there is
 // no such check: no mount knows them before it has recalled them.
 func (a *apply) checkNotTaken(op Op) error {
-	switch op.(type) {
-	case Create, Link, Unlink, Rmdir, Rename, SetAttr, SetXattr, RemoveXattr, Commit, Punch, Clone:
-	default:
+	if e := op.kind().Effect; e == Bookkeeping || e == AccessTime {
 		return nil
 	}
 	for _, n := range a.nodes {

@@ -73,11 +73,7 @@ func votersNearlyFull(voters []cluster.PeerID, free func(cluster.PeerID) int64) 
 // grows refuses an op that takes space permanently while the disks of log and state are nearly full. The rest of the
 // space is for deletes. The block stores refuse file data earlier.
 func (s *store) grows(op meta.Op) error {
-	if !s.cramped.Load() {
-		return nil
-	}
-	switch op.(type) {
-	case meta.Create, meta.Link, meta.SetXattr, meta.Clone:
+	if s.cramped.Load() && meta.TraitsOf(op).Room == meta.NeedsRoom {
 		return fault.New("meta", fault.NoSpace, "the disks of log and state are nearly full: delete something")
 	}
 	return nil

@@ -236,11 +236,8 @@ func (s *store) Admit(op meta.Op) error {
 // renames reports whether op changes names or extended attributes. While this peer is leaving the cluster, it must
 // refuse all changes. store.Admit refuses these ops, and fs/vfs refuses the other kinds.
 func renames(op meta.Op) bool {
-	switch op.(type) {
-	case meta.Create, meta.Link, meta.Unlink, meta.Rmdir, meta.Rename, meta.SetXattr, meta.RemoveXattr:
-		return true
-	}
-	return false
+	e := meta.TraitsOf(op).Effect
+	return e.OfNames() || e == meta.Xattrs
 }
 
 // Newest implements delegate.Metadata.

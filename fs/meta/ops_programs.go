@@ -1,0 +1,330 @@
+package meta
+
+import (
+	"slices"
+
+	"dfs/cluster/level"
+	"dfs/cluster/placement"
+	"dfs/cluster/state"
+	"dfs/fs/extent"
+	"dfs/fs/lock"
+	"dfs/net/wire"
+)
+
+// The ops that mounts propose for programs. New fields come last, behind wire.Fields.More, and need a level.
+
+// nameLimit lets names arrive that are too long, so that their error has the right kind.
+const nameLimit = 4 * NameMax
+
+func entryFields(f *wire.Fields, dir *Ino, name *string) {
+	wire.Uints(f, dir)
+	wire.String(f, name, nameLimit)
+}
+
+func (Create) kind() *kind { return createOp }
+
+var createOp = describe(spec[Create]{
+	number: 1, name: "create", level: level.First, Traits: Traits{Naming, NeedsRoom, Batched},
+	sender: users, userMay: (*apply).mayCreate,
+	touches: func(o Create) Touched { return Touched{New: Entry{o.Dir, o.Name}} },
+	fields: func(f *wire.Fields, o *Create) {
+		entryFields(f, &o.Dir, &o.Name)
+		wire.Byte(f, &o.Type)
+		wire.Uint32s(f, &o.Mode, &o.UID, &o.GID, &o.Rdev)
+		wire.String(f, &o.Target, 2*TargetMax)
+		wire.Ints(f, &o.Time)
+		wire.Bools(f, &o.Delegate)
+		if f.More(o.Ino != 0 || o.Umask != 0) {
+			wire.Uints(f, &o.Ino)
+		}
+		if f.More(o.Umask != 0) {
+			truncated(f, &o.Umask)
+		}
+	},
+	apply: plain((*apply).create),
+})
+
+func (Link) kind() *kind { return linkOp }
+
+var linkOp = describe(spec[Link]{
+	number: 2, name: "link", level: level.First, Traits: Traits{Naming, NeedsRoom, Batched},
+	sender: users, userMay: func(a *apply, o Link) (bool, error) { return a.open(o.Dir, mayWrite|maySearch) },
+	touches: func(o Link) Touched { return Touched{New: Entry{o.Dir, o.Name}, Inos: []Ino{o.Ino}} },
+	fields: func(f *wire.Fields, o *Link) {
+		wire.Uints(f, &o.Ino)
+		entryFields(f, &o.Dir, &o.Name)
+		wire.Ints(f, &o.Time)
+	},
+	apply: plain((*apply).link),
+})
+
+func (Unlink) kind() *kind { return unlinkOp }
+
+var unlinkOp = describe(spec[Unlink]{
+	number: 3, name: "unlink", level: level.First, Traits: Traits{Removal, FitsAlways, Batched},
+	sender: users, userMay: func(a *apply, o Unlink) (bool, error) { return a.mayUnname(o.Dir, o.Name) },
+	touches: func(o Unlink) Touched { return Touched{Old: []Entry{{o.Dir, o.Name}}, Overwrites: o.Ino} },
+	fields:  unlinkFields,
+	apply:   plain((*apply).unlink),
+})
+
+func unlinkFields(f *wire.Fields, o *Unlink) {
+	entryFields(f, &o.Dir, &o.Name)
+	wire.Ints(f, &o.Time)
+	if f.More(o.Ino != 0) {
+		wire.Uints(f, &o.Ino)
+	}
+}
+
+func (Rmdir) kind() *kind { return rmdirOp }
+
+var rmdirOp = describe(spec[Rmdir]{
+	number: 4, name: "rmdir", level: level.First, Traits: Traits{Removal, FitsAlways, Batched},
+	sender: users, userMay: func(a *apply, o Rmdir) (bool, error) { return a.mayUnname(o.Dir, o.Name) },
+	touches: func(o Rmdir) Touched { return Touched{Old: []Entry{{o.Dir, o.Name}}} },
+	fields:  func(f *wire.Fields, o *Rmdir) { unlinkFields(f, (*Unlink)(o)) },
+	apply:   plain((*apply).rmdir),
+})
+
+func (Rename) kind() *kind { return renameOp }
+
+var renameOp = describe(spec[Rename]{
+	number: 5, name: "rename", level: level.First, Traits: Traits{Naming, FitsAlways, Batched},
+	sender: users, userMay: (*apply).mayRename,
+	touches: func(o Rename) Touched {
+		t := Touched{Old: []Entry{{o.OldDir, o.OldName}, {o.NewDir, o.NewName}}}
+		if o.Flags&RenameExchange == 0 {
+			t.Overwrites = o.Over
+		}
+		return t
+	},
+	fields: func(f *wire.Fields, o *Rename) {
+		entryFields(f, &o.OldDir, &o.OldName)
+		entryFields(f, &o.NewDir, &o.NewName)
+		wire.Uint32s(f, &o.Flags)
+		wire.Ints(f, &o.Time)
+		if f.More(o.Ino != 0 || o.Over != 0) {
+			wire.Uints(f, &o.Ino)
+		}
+		if f.More(o.Over != 0) {
+			wire.Uints(f, &o.Over)
+		}
+	},
+	apply: plain((*apply).rename),
+})
+
+// setsAttrs returns what an op touches that sets attributes of one inode.
+func setsAttrs(ino Ino, only bool, at Time) Touched {
+	t := Touched{Inos: []Ino{ino}, Overwrites: ino, AttrsOnly: only}
+	if only {
+		t.At = at
+	}
+	return t
+}
+
+func (SetAttr) kind() *kind { return setAttrOp }
+
+var setAttrOp = describe(spec[SetAttr]{
+	number: 6, name: "set attributes", Traits: Traits{Contents, FitsAlways, Batched},
+	level: level.First, levelOf: levelOfAttrs,
+	sender: users, userMay: func(a *apply, o SetAttr) (bool, error) { return a.maySet(o.Ino, o) },
+	touches: func(o SetAttr) Touched { return setsAttrs(o.Ino, o.Mask&SetSize == 0, o.Time) },
+	fields:  setAttrFields,
+	apply:   plain((*apply).setAttr),
+})
+
+func setAttrFields(f *wire.Fields, o *SetAttr) {
+	wire.Uints(f, &o.Ino)
+	wire.Uint32s(f, &o.Mask, &o.Mode, &o.UID, &o.GID)
+	wire.Ints(f, &o.Size)
+	wire.Ints(f, &o.Atime, &o.Mtime, &o.Ctime, &o.Time)
+	wire.Checked(f, &o.Layout, placement.Layout.Append, placement.ReadLayout)
+	if o.Mask&SetFlags != 0 {
+		wire.Byte(f, &o.Flags)
+	}
+	if o.Mask&SetBtime != 0 {
+		wire.Ints(f, &o.Btime)
+	}
+}
+
+// levelOfAttrs knows that layouts with parity were added together with stripes.
+func levelOfAttrs(o SetAttr) uint32 {
+	if o.Mask&SetLayout != 0 && o.Layout.Parity > 0 {
+		return level.Stripes
+	}
+	return level.First
+}
+
+func (Commit) kind() *kind { return commitOp }
+
+var commitOp = describe(spec[Commit]{
+	number: 7, name: "write", Traits: Traits{Contents, FitsAlways, Batched},
+	level: level.First, levelOf: func(o Commit) uint32 { return max(levelOfAttrs(o.Attrs), levelOfExtents(o.Extents)) },
+	sender: users, userMay: (*apply).mayCommit,
+	touches: func(o Commit) Touched {
+		t := setsAttrs(o.Ino, o.Attrs.Mask != 0 && len(o.Extents) == 0 && o.End == 0, o.Attrs.Time)
+		if o.EndDelegation {
+			t.Ending = t.Inos
+		}
+		return t
+	},
+	fields: commitFields,
+	apply:  plain((*apply).commit),
+})
+
+func commitFields(f *wire.Fields, o *Commit) {
+	wire.Uints(f, &o.Ino)
+	wire.Uints(f, &o.TruncGen)
+	wire.List(f, &o.Edges, 2*CommitExtents, func(e *Edge) {
+		wire.Ints(f, &e.Off)
+		wire.Field(f, &e.Span, appendSpan, readSpan)
+	})
+	inline, placed := splitInline(o.Extents)
+	wire.Field(f, &placed, appendExtents, readExtents)
+	wire.Ints(f, &o.End, &o.AppendAt)
+	wire.Ints(f, &o.Mtime, &o.Time)
+	attrs := o.Attrs.Mask != 0
+	wire.Bools(f, &o.Append, &o.EndDelegation, &o.Synced, &attrs)
+	if attrs {
+		setAttrFields(f, &o.Attrs)
+	}
+	if f.More(inline != nil) { // since level.Inline
+		wire.Field(f, &inline, func(b []byte, e *extent.Extent) []byte { return appendInline(b, e.Salt(), e.Inline) },
+			func(d *wire.Reader) *extent.Extent { return new(extent.InInode(readInline(d))) })
+	}
+	if !f.Reading() {
+		return
+	}
+	if o.Extents = placed; inline != nil {
+		o.Extents = slices.Insert(placed, 0, *inline)
+	}
+}
+
+// levelOfExtents returns the level of an op that names these extents.
+func levelOfExtents(list []extent.Extent) uint32 {
+	lowest := level.First
+	for _, e := range list {
+		switch {
+		case e.Inline != "":
+			return level.Inline
+		case e.Location.Sealed():
+			lowest = level.Sealed
+		}
+	}
+	return lowest
+}
+
+func (Lock) kind() *kind { return lockOp }
+
+var lockOp = describe(spec[Lock]{
+	number: 17, name: "lock", level: level.First, Traits: Traits{Bookkeeping, FitsAlways, Proposed},
+	sender: users, readerMay: func(o Lock, _ state.Context) bool { return !o.Lock.Write },
+	fields: func(f *wire.Fields, o *Lock) {
+		wire.Uints(f, &o.Ino)
+		wire.Checked(f, &o.Lock, lock.Lock.Append, lock.ReadLock)
+		wire.Bools(f, &o.Wait)
+		wire.Uints(f, &o.ID)
+	},
+	apply: (*apply).lock,
+})
+
+func (Unlock) kind() *kind { return unlockOp }
+
+var unlockOp = describe(spec[Unlock]{
+	number: 18, name: "unlock", level: level.First, Traits: Traits{Bookkeeping, FitsAlways, Proposed},
+	sender: users, readerMay: func(Unlock, state.Context) bool { return true },
+	fields: func(f *wire.Fields, o *Unlock) {
+		wire.Uints(f, &o.Ino)
+		wire.Uints(f, &o.Owner)
+		wire.Bools(f, &o.Whole)
+		wire.Uints(f, &o.From, &o.End, &o.Cancel)
+	},
+	apply: (*apply).unlock,
+})
+
+func (SetXattr) kind() *kind { return setXattrOp }
+
+var setXattrOp = describe(spec[SetXattr]{
+	number: 20, name: "set an extended attribute", level: level.First, Traits: Traits{Xattrs, NeedsRoom, Batched},
+	sender: users, userMay: func(a *apply, o SetXattr) (bool, error) { return a.mayName(o.Ino, o.Name) },
+	touches: func(o SetXattr) Touched { return setsAttrs(o.Ino, true, o.Time) },
+	fields: func(f *wire.Fields, o *SetXattr) {
+		entryFields(f, &o.Ino, &o.Name)
+		wire.Bytes(f, &o.Value, 2*XattrValueMax)
+		wire.Uint32s(f, &o.Flags)
+		wire.Bools(f, &o.KillSetgid)
+		wire.Ints(f, &o.Time)
+	},
+	apply: plain((*apply).setXattr),
+})
+
+func (RemoveXattr) kind() *kind { return removeXattrOp }
+
+var removeXattrOp = describe(spec[RemoveXattr]{
+	number: 21, name: "remove an extended attribute", level: level.First, Traits: Traits{Xattrs, FitsAlways, Batched},
+	sender: users, userMay: (*apply).mayRemoveXattr,
+	touches: func(o RemoveXattr) Touched { return setsAttrs(o.Ino, true, o.Time) },
+	fields: func(f *wire.Fields, o *RemoveXattr) {
+		entryFields(f, &o.Ino, &o.Name)
+		wire.Ints(f, &o.Time)
+	},
+	apply: plain((*apply).removeXattr),
+})
+
+func (Punch) kind() *kind { return punchOp }
+
+var punchOp = describe(spec[Punch]{
+	number: 22, name: "punch a hole", level: level.First, Traits: Traits{Contents, FitsAlways, Proposed},
+	sender: users, userMay: func(a *apply, o Punch) (bool, error) { return a.open(o.Ino, mayWrite) },
+	touches: func(o Punch) Touched { return Touched{Inos: []Ino{o.Ino}} },
+	fields: func(f *wire.Fields, o *Punch) {
+		wire.Uints(f, &o.Ino)
+		wire.Ints(f, &o.Off, &o.N)
+		wire.Ints(f, &o.Mtime, &o.Time)
+	},
+	apply: (*apply).punch,
+})
+
+func (Clone) kind() *kind { return cloneOp }
+
+var cloneOp = describe(spec[Clone]{
+	number: 23, name: "clone", level: level.First, Traits: Traits{Contents, NeedsRoom, Proposed},
+	sender: users, userMay: func(a *apply, o Clone) (bool, error) { return a.open(o.Dst, mayWrite) },
+	touches: func(o Clone) Touched { return Touched{Inos: []Ino{o.Src, o.Dst}} },
+	fields: func(f *wire.Fields, o *Clone) {
+		wire.Uints(f, &o.Src, &o.Dst)
+		wire.Ints(f, &o.SrcOff, &o.DstOff, &o.N)
+		wire.Ints(f, &o.Mtime, &o.Time)
+	},
+	apply: plain((*apply).clone),
+})
+
+func (Accessed) kind() *kind { return accessedOp }
+
+var accessedOp = describe(spec[Accessed]{
+	number: 24, name: "set access times", level: level.First, Traits: Traits{AccessTime, FitsAlways, Batched},
+	sender:  users,
+	touches: func(o Accessed) Touched { return Touched{Inos: o.Inos} },
+	fields: func(f *wire.Fields, o *Accessed) {
+		inosFields(f, &o.Inos)
+		if f.Reading() && len(o.Inos) > 0 {
+			o.Times = make([]Time, len(o.Inos))
+		}
+		for i := range o.Times {
+			wire.Ints(f, &o.Times[i])
+		}
+	},
+	apply: plain((*apply).accessed),
+})
+
+func inosFields(f *wire.Fields, inos *[]Ino) {
+	wire.List(f, inos, ListMax, func(i *Ino) { wire.Uints(f, i) })
+}
+
+// truncated is a number of which a reader keeps the low bits. All versions must read an op alike.
+func truncated[T ~uint16 | ~uint32](f *wire.Fields, v *T) {
+	wide := uint64(*v)
+	if wire.Uints(f, &wide); f.Reading() {
+		*v = T(wide)
+	}
+}
