@@ -43,6 +43,7 @@ type Options struct {
 	DataOf func(n int) string // returns the data directory of peer n; nil: a directory in Data
 	Env    []string           // environment variables for the daemons, added to the test's
 	Args   []string           // flags for the first start of each peer, added to the harness's
+	Zones  []string           // of the first peers
 	Copies int                // 0: auto
 	From   string             // directory of the programs that the peers run, see Peer.From
 	Net    bool               // gives each peer a network namespace, see Net
@@ -155,6 +156,9 @@ func (p *Peer) first(token string) {
 	args = append(args, "--data", p.Data, "--mount", p.Mount, "--name", fmt.Sprintf("peer-%d", p.n), "--listen",
 		p.listen,
 		"--http", "127.0.0.1:0", "--plane", "127.0.0.1:0", "--copies", strconv.Itoa(p.c.o.Copies))
+	if zones := p.c.o.Zones; p.n <= len(zones) {
+		args = append(args, "--zone", zones[p.n-1])
+	}
 	p.start(token, append(args, p.c.o.Args...)...)
 }
 
