@@ -34,6 +34,8 @@ import (
 //	's' extent peer              how many records place blocks of a shared extent on a peer
 //	'e' stripe                   shape, peers and live blocks; the key is the ID of its shards without the last byte
 //	'p' dir                      its redundancy changed: the earlier ones, and how far its entries have followed
+//	'n' dir ino                  an entry that has arrived since, and does not follow
+//	'r' stage ino                work that is left after a move; for MovedFiles, the offset at which it continues
 //	'j' data parity peers        histogram: stripes of this shape on this set of peers, and blocks per shard
 //
 // The blocks of a shard that files name are counted once, under 's' with a peer of zeros.

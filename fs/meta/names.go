@@ -164,6 +164,9 @@ func (a *apply) link(op Link) error {
 	n.Ctime = op.Time
 	a.touch(n)
 	a.subject = n
+	if err := a.arrive(n, nil, dir); err != nil {
+		return err
+	}
 	e.ino, e.typ = n.Ino, n.Type
 	return a.enter(dir, e, op.Time)
 }

@@ -12,7 +12,8 @@ import (
 
 // Relayout gives the entries of a directory its redundancy, if they have one that the directory had before. Others were
 // set separately, and stay. Directories among the entries are then listed in Relayouts, too. The op is bounded: repeat
-// it while the directory is listed there. It changes no timestamps, and moves no data.
+// it while the directory is listed there. It changes no timestamps, and moves no data. Since level.Safety it also takes
+// the next step for a directory or file that is listed in a MoveStage.
 type Relayout struct{ Dir Ino }
 
 // Recount makes the extents of files want the replicas and zones that the files' layouts ask for. Repair then makes or
@@ -93,15 +94,21 @@ func (a *apply) spread(dir Ino, was placement.Redundancy) error {
 
 func (a *apply) relayout(op Relayout) (Result, error) {
 	f, ok, err := readFollowing(a.tx, op.Dir)
-	if err != nil || !ok {
-		return Result{}, err
-	}
-	dir, err := a.node(op.Dir)
 	if err != nil {
 		return Result{}, err
 	}
-	if dir == nil {
-		return Result{}, a.tx.Delete(relayoutKey(op.Dir))
+	dir, err := a.node(op.Dir)
+	switch {
+	case err != nil:
+		return Result{}, err
+	case !ok:
+		return a.relayoutFile(op.Dir, dir)
+	case dir == nil:
+		return a.endRelayout(op.Dir)
+	}
+	_, moved, err := a.tx.Get(movedKey(MovedDirs, op.Dir))
+	if err != nil {
+		return Result{}, err
 	}
 	var inos []Ino
 	more := false
@@ -116,29 +123,42 @@ func (a *apply) relayout(op Relayout) (Result, error) {
 		}
 		return err == nil, err
 	})
+	left := DropMax
 	for _, ino := range inos {
 		if err == nil {
-			err = a.follow(ino, dir.Layout.Redundancy(), f.was)
+			err = a.follow(ino, dir, f.was, moved, &left)
 		}
 	}
-	switch {
-	case err != nil:
-		return Result{}, err
-	case more:
-		return Result{More: true}, a.tx.Set(relayoutKey(op.Dir), f.encode())
+	if err == nil {
+		err = a.tx.Set(relayoutKey(op.Dir), f.encode())
 	}
-	return Result{}, a.tx.Delete(relayoutKey(op.Dir))
+	if err != nil || more {
+		return Result{More: more}, err
+	}
+	return a.endRelayout(op.Dir)
 }
 
-// follow gives an inode a redundancy if its present redundancy is in the list "was".
-func (a *apply) follow(ino Ino, next placement.Redundancy, was []placement.Redundancy) error {
+// follow gives an entry of dir that directory's redundancy, if its present one is in the list "was". If dir was moved,
+// the rules for moves apply first; see adopt for left.
+func (a *apply) follow(ino Ino, dir *node, was []placement.Redundancy, moved bool, left *int) error {
 	n, err := a.node(ino)
 	if err != nil || n == nil {
 		return err
 	}
+	next := dir.Layout.Redundancy()
+	inherits := slices.Contains(was, n.Layout.Redundancy())
+	if moved {
+		if err := a.adopt(n, n.afterMove(dir.Layout, inherits), left); err != nil {
+			return err
+		}
+		inherits = inherits && n.Layout.Failures() > dir.Layout.Failures() // dir's layout was also set since
+	}
 	now := n.Layout.Redundancy()
-	if now == next || !slices.Contains(was, now) {
+	if now == next || !inherits {
 		return nil
+	}
+	if spared, err := a.spared(n, dir); err != nil || spared {
+		return err
 	}
 	n.Layout, n.dirty = n.Layout.As(next), true
 	if n.Type == Dir {
@@ -173,11 +193,7 @@ func (a *apply) recount(op Recount) error {
 			if cs.doomed(rec) || rec.Inline != "" || rec.goal == goal {
 				continue
 			}
-			if err := a.dropRecord(n, rec); err != nil {
-				return err
-			}
-			rec.goal = goal
-			if err := a.addRecord(n, rec); err != nil {
+			if err := a.setGoal(n, rec, goal); err != nil {
 				return err
 			}
 		}
@@ -186,6 +202,14 @@ func (a *apply) recount(op Recount) error {
 		}
 	}
 	return nil
+}
+
+func (a *apply) setGoal(n *node, rec record, goal placement.Goal) error {
+	if err := a.dropRecord(n, rec); err != nil {
+		return err
+	}
+	rec.goal = goal
+	return a.addRecord(n, rec)
 }
 
 // Relayouts returns up to limit directories after a number whose entries must follow a new layout: see Relayout.

@@ -99,23 +99,29 @@ func (a *apply) move(op Rename, oldDir, newDir *node, old, place dent, n, target
 	} else {
 		newDir.Size++
 	}
-	a.moved(n, oldDir, newDir, op.Time)
+	if err := a.moved(n, oldDir, newDir, op.Time); err != nil {
+		return err
+	}
 	return a.setDent(newDir, place, was, op.Time)
 }
 
 func (a *apply) exchange(op Rename, oldDir, newDir *node, old, place dent, n, target *node) error {
 	old.ino, old.typ = target.Ino, target.Type
 	place.ino, place.typ = n.Ino, n.Type
-	a.moved(n, oldDir, newDir, op.Time)
-	a.moved(target, newDir, oldDir, op.Time)
+	if err := a.moved(n, oldDir, newDir, op.Time); err != nil {
+		return err
+	}
+	if err := a.moved(target, newDir, oldDir, op.Time); err != nil {
+		return err
+	}
 	if err := a.setDent(oldDir, old, n.Ino, op.Time); err != nil {
 		return err
 	}
 	return a.setDent(newDir, place, target.Ino, op.Time)
 }
 
-// moved updates the parents and link counts of directories.
-func (a *apply) moved(n, from, to *node, at Time) {
+// moved updates the parents and link counts of directories, and the layout of n.
+func (a *apply) moved(n, from, to *node, at Time) error {
 	n.Ctime = at
 	a.touch(n)
 	if n.Type == Dir && from != to {
@@ -123,6 +129,7 @@ func (a *apply) moved(n, from, to *node, at Time) {
 		from.Nlink--
 		to.Nlink++
 	}
+	return a.arrive(n, from, to)
 }
 
 // noLoop returns fault.Loop if n is dir or an ancestor of dir.

@@ -26,4 +26,6 @@ func (h *housekeeping) start(s *stage) {
 	s.run("gathering", h.defrag.gather)
 	s.run("stripes", h.striper.walk)
 	s.run("conversions", h.striper.run)
+	s.run("moved files", h.striper.followMoves)
+	s.run("moved stripes", h.striper.convertMoved)
 }

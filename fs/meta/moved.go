@@ -1,0 +1,193 @@
+package meta
+
+import (
+	"math"
+	"slices"
+
+	"dfs/cluster/level"
+	"dfs/cluster/placement"
+	"dfs/cluster/state"
+	"dfs/net/wire"
+)
+
+// Since level.Safety, a file or directory that gets a name in a safer directory takes that directory's redundancy (see
+// placement.Layout.MovedTo). The op that names it changes only its inode, and lists it in a MoveStage. Ops of the type
+// Relayout do the rest in bounded steps.
+
+// MoveStage is a list of inodes with work left after a move.
+type MoveStage byte
+
+const (
+	MovedDirs    MoveStage = iota // their entries have yet to follow
+	MovedFiles                    // their extents have yet to want more replicas
+	MovedStripes                  // files in stripes with too little parity: convert them before their Relayout
+)
+
+func movedIn(s MoveStage) []byte         { return append(prefix('r'), byte(s)) }
+func movedKey(s MoveStage, i Ino) []byte { return be(movedIn(s), uint64(i)) }
+func arrivalsOf(dir Ino) []byte          { return be(prefix('n'), uint64(dir)) }
+func arrivalKey(dir, i Ino) []byte       { return be(arrivalsOf(dir), uint64(i)) }
+
+// Moved returns, in order, up to limit inodes of a stage after the given one.
+func (v *Image) Moved(s MoveStage, after Ino, limit int) ([]Ino, error) {
+	return v.inos(movedIn(s), movedKey(s, after+1), 3, limit)
+}
+
+// Moving reports whether any stage has inodes. Safety does not know of their data yet.
+func (v *Image) Moving() (bool, error) {
+	list, err := v.inos(prefix('r'), nil, 3, 1)
+	return len(list) > 0, err
+}
+
+// followsMoves reports whether the cluster has reached the level for these rules.
+func (a *apply) followsMoves() (bool, error) {
+	now, err := state.NewView(a.tx).Level()
+	return now >= level.Safety, err
+}
+
+// arrive adapts the layout of n, which has got a name in the directory "to". from is the directory that it has left,
+// or nil. A directory whose layout was set separately keeps it.
+func (a *apply) arrive(n, from, to *node) error {
+	own := n.Layout.Redundancy()
+	if n.Type != File && n.Type != Dir || own == to.Layout.Redundancy() && n.Layout.Zones == to.Layout.Zones {
+		return nil
+	}
+	if ok, err := a.followsMoves(); err != nil || !ok {
+		return err
+	}
+	inherits := false
+	if from != nil {
+		f, _, err := readFollowing(a.tx, from.Ino)
+		if err != nil {
+			return err
+		}
+		inherits = own == from.Layout.Redundancy() || slices.Contains(f.was, own)
+	}
+	if err := a.adopt(n, n.afterMove(to.Layout, inherits), nil); err != nil {
+		return err
+	}
+	if from == to || n.Layout.Failures() <= to.Layout.Failures() {
+		return nil
+	}
+	// The entries of "to" may be about to follow it to a weaker layout, and n must not be taken for one of them.
+	if _, pending, err := a.tx.Get(relayoutKey(to.Ino)); err != nil || !pending {
+		return err
+	}
+	return a.tx.Set(arrivalKey(to.Ino, n.Ino), nil)
+}
+
+// afterMove returns the layout that n gets if it, or a directory above it, is moved to a directory with the layout dir.
+// inherits says that n had the layout of its directory.
+func (n *node) afterMove(dir placement.Layout, inherits bool) placement.Layout {
+	if n.Type == Dir && !inherits {
+		return n.Layout
+	}
+	return n.Layout.MovedTo(dir, inherits && !n.linked())
+}
+
+// linked reports whether n is a file with several names.
+func (n *node) linked() bool { return n.Type == File && n.Nlink > 1 }
+
+// adopt gives n the layout that it has after a move. If left is not nil, it may change so many extents at once.
+func (a *apply) adopt(n *node, next placement.Layout, left *int) error {
+	was := n.Layout
+	if next == was {
+		return nil
+	}
+	n.Layout, n.dirty = next, true
+	switch {
+	case n.Type == Dir && n.Size == 0, n.Type == File && (n.Blocks == 0 || n.allInline()):
+		return nil
+	case n.Type == Dir:
+		if err := a.spread(n.Ino, was.Redundancy()); err != nil {
+			return err
+		}
+		return a.tx.Set(movedKey(MovedDirs, n.Ino), nil)
+	case left != nil && *left > 0:
+		_, err := a.raiseGoals(n, 0, left)
+		return err
+	}
+	return a.tx.Set(movedKey(MovedFiles, n.Ino), wire.AppendInt(nil, 0))
+}
+
+// relayoutFile is a Relayout of a file, or of an inode that is gone, whose node is nil.
+func (a *apply) relayoutFile(ino Ino, n *node) (Result, error) {
+	b, listed, err := a.tx.Get(movedKey(MovedFiles, ino))
+	switch {
+	case err != nil:
+		return Result{}, err
+	case !listed:
+		return Result{}, a.tx.Delete(movedKey(MovedStripes, ino))
+	}
+	if err := a.tx.Delete(movedKey(MovedFiles, ino)); err != nil || n == nil {
+		return Result{}, err
+	}
+	left := DropMax
+	more, err := a.raiseGoals(n, wire.NewReader(b).Int(), &left)
+	return Result{More: more}, err
+}
+
+// raiseGoals makes the extents of n after off want what its layout asks for, unless they want more. It looks at so
+// many extents as are left, and lists n in the stages that remain.
+func (a *apply) raiseGoals(n *node, off int64, left *int) (more bool, err error) {
+	cs, err := loadCuts(a.tx, &n.Inode)
+	if err != nil {
+		return false, err
+	}
+	list, more, err := a.firstOverlapping(n, off, math.MaxInt64, *left)
+	if err != nil {
+		return false, err
+	}
+	*left -= len(list)
+	goal, failures, weak := n.Layout.Goal(), n.Layout.Failures(), false
+	for _, rec := range list {
+		switch {
+		case cs.doomed(rec) || rec.Inline != "":
+		case rec.striped():
+			weak = weak || int(rec.Location.Parity) < failures
+		case rec.goal != goal && (placement.Layout{Copies: rec.goal.Copies}).Failures() <= failures:
+			if err := a.setGoal(n, rec, goal); err != nil {
+				return false, err
+			}
+		}
+	}
+	if weak {
+		err = a.tx.Set(movedKey(MovedStripes, n.Ino), nil)
+	}
+	if more && err == nil {
+		err = a.tx.Set(movedKey(MovedFiles, n.Ino), wire.AppendInt(nil, list[len(list)-1].End()))
+	}
+	return more, err
+}
+
+// spared reports whether an entry keeps its layout although its directory has got another one. A file with several
+// names may be in a safer directory, too, and an entry that has arrived since the change was not meant by it.
+func (a *apply) spared(n, dir *node) (bool, error) {
+	if dir.Layout.Failures() >= n.Layout.Failures() {
+		return false, nil
+	}
+	if n.linked() {
+		return a.followsMoves()
+	}
+	_, arrived, err := a.tx.Get(arrivalKey(dir.Ino, n.Ino))
+	return arrived, err
+}
+
+// endRelayout removes the notes of a directory whose entries have followed, or that is gone.
+func (a *apply) endRelayout(dir Ino) (Result, error) {
+	var keys [][]byte
+	err := a.tx.Scan(arrivalsOf(dir), nil, func(k, _ []byte) bool {
+		keys = append(keys, slices.Clone(k))
+		return len(keys) < DropMax
+	})
+	more := len(keys) == DropMax
+	if !more {
+		keys = append(keys, relayoutKey(dir), movedKey(MovedDirs, dir))
+	}
+	for _, k := range keys {
+		if err == nil {
+			err = a.tx.Delete(k)
+		}
+	}
+	return Result{More: more}, err
+}

@@ -1,0 +1,85 @@
+package repair_test
+
+import (
+	"testing"
+
+	"dfs/cluster/level"
+	"dfs/cluster/placement"
+	"dfs/cluster/state"
+	"dfs/fs/meta"
+)
+
+// The data of moved files, and of the files in a moved directory, gets the copies or the parity of the new directory.
+// Until then the state shows that work is left.
+func TestDataFollowsAMove(t *testing.T) {
+	for _, c := range []struct {
+		from, to string
+		survives int
+	}{
+		{"copies=1", "copies=3", 2}, {"copies=1", "ec=2+2", 2}, {"ec=2+1", "copies=3", 2}, {"ec=2+1", "ec=2+2", 2},
+		{"copies=3", "copies=1", 2}, {"ec=2+2", "copies=2", 2}, {"ec=2+1", "ec=8+2", 1}, // too wide for these peers
+	} {
+		t.Run(c.from+" to "+c.to, func(t *testing.T) {
+			r := newRig(t, 4)
+			r.fact(state.SetLevel{Level: level.Safety})
+			create := func(dir meta.Ino, name string, typ meta.Type) meta.Ino {
+				return r.do(meta.Create{Dir: dir, Name: name, Type: typ}).Inode.Ino
+			}
+			from, to := create(meta.Root, "from", meta.Dir), create(meta.Root, "to", meta.Dir)
+			for dir, text := range map[meta.Ino]string{from: c.from, to: c.to} {
+				w, err := placement.ParseLayout(text)
+				if err != nil {
+					t.Fatal(err)
+				}
+				r.do(meta.SetAttr{Ino: dir, Mask: meta.SetLayout, Layout: w})
+			}
+			deep := create(create(from, "d", meta.Dir), "deep", meta.Dir)
+			inos := []meta.Ino{create(from, "f", meta.File), create(deep, "g", meta.File)}
+			want := map[meta.Ino][]byte{}
+			for i, ino := range inos {
+				want[ino] = blocks(16, byte(i))
+				r.mustWrite(ino, 0, want[ino])
+			}
+			r.convert(inos...)
+			for _, name := range []string{"f", "d"} {
+				r.do(meta.Rename{OldDir: from, OldName: name, NewDir: to, NewName: name})
+			}
+			survives := func() int {
+				least := placement.MaxCopies
+				for _, ino := range inos {
+					for _, e := range r.extents(ino) {
+						least = min(least, len(e.Location.Peers)-max(1, int(e.Location.Data)))
+					}
+				}
+				return least
+			}
+			seemsDone := func() bool {
+				v := r.image()
+				defer v.Close()
+				moving, err := v.Moving()
+				if err != nil {
+					t.Fatal(err)
+				}
+				return !moving && r.below() == 0
+			}
+			for _, step := range []func() error{
+				func() error { return r.FollowMoves(ctx) },
+				func() error { return r.ConvertMoved(ctx, 1<<40) },
+				func() error { r.raise(); return nil },
+			} {
+				if seemsDone() && survives() < c.survives {
+					t.Fatalf("nothing seems left to do, and the files survive %d failures", survives())
+				}
+				if err := step(); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if !seemsDone() || survives() != c.survives {
+				t.Fatalf("done: %v; the files survive %d failures", seemsDone(), survives())
+			}
+			r.quiet()
+			r.exact(inos...)
+			r.sameAll(want)
+		})
+	}
+}
