@@ -18,6 +18,11 @@ func (d *mounted) beginJournal(ctx context.Context) error {
 // redo replays the changes that this peer's last daemon had journalled and not logged when it died. It waits for the
 // cluster. After an error the drive must not be served: the remaining changes would be replayed later, over newer ones.
 func (d *mounted) redo(ctx context.Context) error {
+	if files := d.journal.Damaged(); len(files) > 0 {
+		const loss = "changes that were not synced before the last daemon died may be lost"
+		d.log.Error("the journal is damaged, and is put aside: "+loss, "dir", d.data.at("journal"), "files", files)
+		d.events.add("journal damaged", loss)
+	}
 	if len(d.undone) > 0 {
 		skip, err := d.revoked(ctx)
 		if err != nil {

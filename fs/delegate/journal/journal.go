@@ -13,10 +13,12 @@
 //
 // On disk, with lengths in bytes: "dfsj" (4), version (1), session (8), checksum of the boot's name, or 0 after Close
 // (8), all little-endian; CRC-32C of these (4). Then records: length of the body (4), CRC-32C of the rest (4), kind
-// (1), body. A truncated or damaged record ends its file. The highest bit of the kind means that the body is encrypted.
+// (1), body. A truncated or damaged record ends its file, and a damaged file is never deleted. The highest bit of the
+// kind means that the body is encrypted.
 package journal
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/binary"
 	"errors"
@@ -94,6 +96,7 @@ type Journal struct {
 	plain    []byte
 	old      []string // files of earlier sessions
 	valid    []string // the valid ones among them
+	damaged  []string // names of those that have more than could be read
 	disabled bool
 }
 
@@ -130,7 +133,6 @@ func Open(dir string, session uint64, o Options) (*Journal, []Leftover, error) {
 	var left []Leftover
 	for _, n := range names {
 		path := j.path(n)
-		j.old = append(j.old, path)
 		j.next = n + 1
 		b, err := os.ReadFile(path)
 		info, serr := os.Stat(path)
@@ -138,11 +140,17 @@ func Open(dir string, session uint64, o Options) (*Journal, []Leftover, error) {
 			return nil, nil, fault.Because("journal", fault.KindOf(err), err)
 		}
 		s, boot, rs, ok := parse(b)
+		valid := ok && (boot == closed || j.boot != disk.UnknownBoot && boot == bootSum(j.boot))
+		if !ok && len(bytes.TrimRight(b, "\x00")) > headLen || valid && endsInDamage(b, rs) {
+			j.damaged = append(j.damaged, filepath.Base(path))
+		} else {
+			j.old = append(j.old, path)
+		}
 		if !ok {
 			continue
 		}
 		gaps := false
-		if boot == closed || j.boot != disk.UnknownBoot && boot == bootSum(j.boot) {
+		if valid {
 			j.valid = append(j.valid, path)
 		} else {
 			rs, gaps = nil, len(rs) > 0
@@ -198,6 +206,20 @@ func parse(b []byte) (session, boot uint64, rs []Record, ok bool) {
 	return session, boot, rs, true
 }
 
+// endsInDamage reports whether the bytes after the intact records rs of the file b are more than a part of one record,
+// which a kill may leave.
+func endsInDamage(b []byte, rs []Record) bool {
+	b = b[headLen:]
+	for _, r := range rs {
+		b = b[recordLen+len(r.Body):]
+	}
+	if len(b) < recordLen {
+		return false
+	}
+	n := int64(binary.LittleEndian.Uint32(b))
+	return n > bodyMax+seal.LocalExtra || recordLen+n <= int64(len(b))
+}
+
 // decrypt replaces the encrypted bodies among those of a session.
 func (j *Journal) decrypt(session uint64, rs []Record) error {
 	for i := range rs {
@@ -233,17 +255,25 @@ func bootSum(name disk.Boot) uint64 {
 	return h.Sum64()
 }
 
-// Forget deletes the journals of earlier sessions.
+// Damaged returns the names of the files of earlier sessions whose later records cannot be read.
+func (j *Journal) Damaged() []string {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return slices.Clone(j.damaged)
+}
+
+// Forget deletes the journals of earlier sessions. Damaged files move into a directory of disk.KeepAside instead.
 func (j *Journal) Forget() error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	var errs []error
+	_, err := disk.KeepAside(j.dir, j.damaged...)
+	errs := []error{err}
 	for _, p := range j.old {
 		if err := os.Remove(p); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			errs = append(errs, err)
 		}
 	}
-	j.old, j.valid = nil, nil
+	j.old, j.valid, j.damaged = nil, nil, nil
 	return errors.Join(errs...)
 }
 
