@@ -222,7 +222,7 @@ func (s *Store) readPosition() (p position, victim uint64, err error) {
 	d := wire.NewReader(b)
 	p = position{d.Uint(), int64(d.Uint()), d.Uint()}
 	if err := d.Done(); err != nil {
-		return p, 0, err
+		return p, 0, fault.Because("segment index", fault.Corrupt, err)
 	}
 	b, _, err = r.Get(victimKey)
 	if err != nil {
@@ -230,7 +230,7 @@ func (s *Store) readPosition() (p position, victim uint64, err error) {
 	}
 	d = wire.NewReader(b)
 	victim = d.Uint()
-	return p, victim, d.Done()
+	return p, victim, fault.Because("segment index", fault.Corrupt, d.Done())
 }
 
 // each calls fn for every entry after the given id, in order. Entries in memory replace those in the index.

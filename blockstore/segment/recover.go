@@ -24,9 +24,9 @@ func (s *Store) recover() error {
 	}
 	if err == nil {
 		err = s.catchUp(from, victim)
-		if !errors.Is(err, fault.Corrupt) {
-			return err
-		}
+	}
+	if !errors.Is(err, fault.Corrupt) {
+		return err
 	}
 	s.o.Log.Warn("segment: the index does not fit the segments and is rebuilt", "err", err)
 	if err := s.index.Wipe(); err != nil {

@@ -232,7 +232,7 @@ func TestInterruptedRecovery(t *testing.T) {
 func TestRecoveryReplaysLog(t *testing.T) {
 	h := newHome(t, 5)
 	last := h.last()
-	h.must(badger.Discard(filepath.Join(h.data, "state")))
+	h.must(os.RemoveAll(filepath.Join(h.data, "state")))
 	h.must(Ask(h.data))
 	if done, err := h.peer(nil).Finish(); !done || err != nil {
 		t.Fatal(done, err)

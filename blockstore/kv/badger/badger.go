@@ -94,9 +94,9 @@ type generation struct {
 }
 
 // Open opens the store in dir and creates it if missing. It returns fault.Busy when the store is open already, and
-// fault.Corrupt when its files are damaged: Discard it then and rebuild it. It returns fault.Refused when the store is
-// encrypted with another key than Options.Key. Open reads and verifies every table, at
-// the disk's speed. Badger's own goroutines run until Close.
+// fault.Corrupt when its files are damaged: call PutAside then, and rebuild it. It returns fault.Refused when the store
+// is encrypted with another key than Options.Key. After any other error the store is as good as before. Open reads and
+// verifies every table, at the disk's speed. Badger's own goroutines run until Close.
 func Open(dir string, o Options) (*Store, error) {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
@@ -207,7 +207,7 @@ func openWith(dir string, o Options, encrypted bool, tune func(*bdg.Options)) (g
 		return nil, fault.Wrap("kv open", err)
 	}
 	log := &logger{log: o.Log, flushFailed: make(chan struct{})}
-	defer recoverAsCorrupt("kv open "+dir, &err)
+	defer recoverAsError("kv open "+dir, &err)
 	tuning := tuned(dir, o.MemtableBytes, log)
 	if encrypted {
 		tuning = withKey(tuning, *o.Key)
@@ -229,11 +229,11 @@ func openWith(dir string, o Options, encrypted bool, tune func(*bdg.Options)) (g
 	}
 	db, err := bdg.OpenManaged(tuning)
 	if err != nil {
-		return nil, fault.Because("kv open", kindOf(err), err)
+		return nil, fault.Because("kv open "+dir, kindOf(err), err)
 	}
 	if log.lostTable.Load() {
 		db.Close()
-		return nil, fault.New("kv open", fault.Corrupt, "%s: a table is damaged", dir)
+		return nil, fault.New("kv open", fault.Other, "%s: a table was read differently the second time", dir)
 	}
 	return &generation{
 		db: db, log: log, dir: dir, refs: 1, readers: map[uint64]int{}, gaps: newGaps(db.MaxVersion()),
@@ -303,23 +303,32 @@ func (s *Store) Wipe() error {
 	}
 	n, err := strconv.Atoi(filepath.Base(s.gen.dir))
 	if err != nil {
-		return fault.Because("kv wipe", fault.Corrupt, err)
+		return fault.Wrap("kv wipe", err)
 	}
-	encrypted := s.options.wantsKey()
-	next, err := openGeneration(s.numbered(n+1), s.options, encrypted)
-	if err == nil && encrypted {
-		err = s.markKey()
-	}
-	if err != nil {
-		return err
-	}
-	if err := errors.Join(disk.Dir(next.dir).Sync(), disk.Dir(s.dir).Sync()); err != nil {
-		return errors.Join(fault.Wrap("kv wipe", err), next.close())
+	next, err := s.openEmpty(s.numbered(n + 1))
+	if err != nil { // the next opening must not take the new directory for a completed wipe
+		return errors.Join(err, fault.Wrap("kv wipe", os.RemoveAll(s.numbered(n+1))))
 	}
 	old := s.gen
 	old.wiped = true
 	s.gen, s.newest, s.floor, s.durable, s.broken = next, 0, 0, 0, nil
 	return s.releaseLocked(old)
+}
+
+// openEmpty creates a generation whose name is durable.
+func (s *Store) openEmpty(dir string) (*generation, error) {
+	encrypted := s.options.wantsKey()
+	gen, err := openGeneration(dir, s.options, encrypted)
+	if err != nil {
+		return nil, err
+	}
+	if encrypted {
+		err = s.markKey()
+	}
+	if err = errors.Join(err, disk.Dir(dir).Sync(), disk.Dir(s.dir).Sync()); err != nil {
+		return nil, errors.Join(fault.Wrap("kv wipe", err), gen.close())
+	}
+	return gen, nil
 }
 
 // Close flushes every commit to tables, so that the next opening starts at once. While readers are open the files
@@ -371,22 +380,34 @@ func (gen *generation) close() error {
 	}
 }
 
-// Discard removes the store in dir, so that Open makes an empty one. It returns fault.Busy while the store is open.
-func Discard(dir string) error {
-	if _, err := os.Stat(dir); errors.Is(err, os.ErrNotExist) {
-		return nil
+// PutAside moves the store in dir into a directory of disk.PutAside, so that Open makes an empty one. It returns that
+// directory, or "" if there is no store. It returns fault.Busy while the store is open.
+func PutAside(dir string) (aside string, err error) {
+	entries, err := os.ReadDir(dir)
+	if errors.Is(err, os.ErrNotExist) {
+		return "", nil
+	}
+	if err != nil {
+		return "", fault.Wrap("kv put aside", err)
 	}
 	lock, err := dirlock.Acquire(dir)
 	if err != nil {
+		return "", err
+	}
+	var names []string // the numbers come first, so a crash leaves no database without its BOOT and KEY
+	for _, e := range entries {
+		if _, err := strconv.Atoi(e.Name()); err == nil || e.Name() == "BOOT" || e.Name() == "KEY" {
+			names = append(names, e.Name())
+		}
+	}
+	aside, err = disk.PutAside(dir, names...)
+	return aside, errors.Join(err, lock.Release())
+}
+
+// Discard is PutAside for a store that is only an index, and removes its files at once.
+func Discard(dir string) error {
+	if _, err := PutAside(dir); err != nil {
 		return err
 	}
-	aside := dir + ".discarded"
-	err = errors.Join(os.RemoveAll(aside), lock.Release())
-	if err == nil {
-		err = os.Rename(dir, aside) // atomic: a crash leaves all of the store or none of it
-	}
-	if err == nil {
-		err = os.RemoveAll(aside)
-	}
-	return fault.Wrap("kv discard", err)
+	return disk.DropAsides(dir)
 }

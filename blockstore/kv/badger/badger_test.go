@@ -1,9 +1,11 @@
 package badger
 
 import (
+	"bytes"
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"testing"
@@ -66,8 +68,8 @@ func TestSecondOpenIsBusy(t *testing.T) {
 	if _, err := Open(dir, Options{}); fault.KindOf(err) != fault.Busy {
 		t.Fatalf("%v, want busy", err)
 	}
-	if err := Discard(dir); fault.KindOf(err) != fault.Busy {
-		t.Fatalf("discard: %v, want busy", err)
+	if _, err := PutAside(dir); fault.KindOf(err) != fault.Busy {
+		t.Fatalf("put aside: %v, want busy", err)
 	}
 }
 
@@ -273,11 +275,13 @@ func TestDamage(t *testing.T) {
 			if fault.KindOf(err) != fault.Corrupt {
 				t.Fatalf("%v, want corrupt", err)
 			}
-			if err := Discard(dir); err != nil {
-				t.Fatal(err)
+			before := imageOf(t, dir)
+			aside, err := PutAside(dir)
+			if err != nil || !maps.EqualFunc(imageOf(t, aside), before, bytes.Equal) {
+				t.Fatalf("the files in %q differ: %v", aside, err)
 			}
 			if n := open(t, dir, Options{}).Newest(); n != 0 {
-				t.Fatalf("newest %d after discarding", n)
+				t.Fatalf("newest %d in the new store", n)
 			}
 		})
 	}

@@ -41,8 +41,10 @@ func (o *Options) encrypted(dir string) (bool, error) {
 	}
 	defer f.Close()
 	b := make([]byte, registryNonce+len(registryText))
-	if _, err := io.ReadFull(f, b); err != nil {
-		return false, fault.Because("kv open", fault.Corrupt, err)
+	if _, err := f.ReadAt(b, 0); errors.Is(err, io.EOF) {
+		return false, fault.Wrap("kv open", corrupt(f.Name()+" is cut short"))
+	} else if err != nil {
+		return false, fault.Because("kv open", kindOf(err), err)
 	}
 	return string(b[registryNonce:]) != registryText, nil
 }
@@ -149,7 +151,7 @@ func (s *Store) Encrypt() error {
 func (s *Store) encrypted(old *generation, floor uint64) (string, error) {
 	n, err := strconv.Atoi(filepath.Base(old.dir))
 	if err != nil {
-		return "", fault.Because("kv encrypt", fault.Corrupt, err)
+		return "", fault.Wrap("kv encrypt", err)
 	}
 	next := s.numbered(n + 1)
 	fresh := next + ".new"

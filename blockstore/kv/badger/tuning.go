@@ -112,19 +112,22 @@ func (l *logger) flushError() error {
 	return fault.New("kv flush", fault.ReadOnly, "%s", *text)
 }
 
-// kindOf returns the kind of an error from opening or committing: a known system error, or else damage.
+// kindOf returns the kind of an error from opening, reading or committing. Only the checks of this package say
+// fault.Corrupt. Badger turns most errors into text, so a system error is also recognized by its text.
 func kindOf(err error) fault.Kind {
+	switch {
+	case errors.Is(err, fault.Corrupt):
+		return fault.Corrupt
+	case errors.Is(err, bdg.ErrTxnTooBig):
+		return fault.TooBig
+	}
 	for errno, kind := range map[syscall.Errno]fault.Kind{
 		syscall.ENOSPC: fault.NoSpace, syscall.EDQUOT: fault.NoSpace, syscall.EROFS: fault.ReadOnly,
 		syscall.EIO: fault.ReadOnly, syscall.EACCES: fault.Permission, syscall.EPERM: fault.Permission,
-		syscall.EMFILE: fault.Other, syscall.ENFILE: fault.Other, syscall.ENOMEM: fault.Other,
 	} {
-		if errors.Is(err, errno) {
+		if errors.Is(err, errno) || strings.Contains(err.Error(), errno.Error()) {
 			return kind
 		}
 	}
-	if errors.Is(err, bdg.ErrTxnTooBig) {
-		return fault.TooBig
-	}
-	return fault.Corrupt
+	return fault.Other
 }

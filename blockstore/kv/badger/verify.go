@@ -1,8 +1,10 @@
 package badger
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"hash/crc32"
 	"io"
 	"io/fs"
@@ -20,7 +22,7 @@ import (
 )
 
 // Verify reads every table from disk and checks its sums; scrub calls it. After fault.Corrupt the store should be
-// closed, discarded and rebuilt.
+// closed, put aside and rebuilt.
 func (s *Store) Verify() error {
 	r := s.At(0) // keeps the generation open
 	defer r.Close()
@@ -36,7 +38,7 @@ func (s *Store) Verify() error {
 	for id := range tables {
 		// a table that is gone was compacted away meanwhile
 		if err := c.verify(id); err != nil && gen.tables()[id] {
-			return fault.Because("kv verify "+table.NewFilename(id, gen.dir), kindOf(err), err)
+			return fault.Because("kv verify "+gen.dir, kindOf(err), err)
 		}
 	}
 	return nil
@@ -52,10 +54,14 @@ func (gen *generation) tables() map[uint64]bool {
 	return ids
 }
 
-// recoverAsCorrupt turns a panic into fault.Corrupt. It cannot catch the panics of badger's own goroutines.
-func recoverAsCorrupt(op string, err *error) {
+// corrupt returns the error for damage that a check has proved in bytes which were read without an error.
+func corrupt(what string) error { return fault.New("check", fault.Corrupt, "%s", what) }
+
+// recoverAsError turns a panic into an error. It cannot catch the panics of badger's own goroutines.
+func recoverAsError(op string, err *error) {
 	if r := recover(); r != nil {
-		*err = fault.New(op, fault.Corrupt, "%v", r)
+		cause := fmt.Errorf("%v", r)
+		*err = fault.Because(op, kindOf(cause), cause)
 	}
 }
 
@@ -94,10 +100,10 @@ func readCatalog(o bdg.Options) (c *catalog, err error) {
 // key returns the key with a number, or nil in a plain database.
 func (c *catalog) key(id uint64) ([]byte, error) {
 	k, err := c.keys.DataKey(id)
-	if err == nil && c.encrypted != (k != nil) {
-		err = errors.New("plain and encrypted files are mixed")
+	if err != nil || c.encrypted != (k != nil) { // DataKey only looks into a map
+		return nil, corrupt("its key is not in " + bdg.KeyRegistryFileName)
 	}
-	return k.GetData(), err
+	return k.GetData(), nil
 }
 
 // verify checks one table.
@@ -107,28 +113,61 @@ func (c *catalog) verify(id uint64) error {
 		return nil // compacted away meanwhile
 	}
 	key, err := c.key(t.KeyID)
-	if err != nil {
-		return err
+	if err == nil {
+		err = verifyTable(table.NewFilename(id, c.dir), key, t.Compression)
 	}
-	return verifyTable(table.NewFilename(id, c.dir), key, t.Compression)
+	return fault.Wrap(table.IDToFilename(id), err)
 }
 
 // recordHeader is the size of the length and the sum before each record of the manifest and of the key registry.
 const recordHeader = 8
 
-// readRegistry checks the lengths of the records first, because badger allocates as much as a length says.
+// readRegistry checks the records first, because badger allocates as much as a length says.
 func readRegistry(o bdg.Options) (*bdg.KeyRegistry, error) {
+	const head = registryNonce + len(registryText)
 	b, err := os.ReadFile(filepath.Join(o.Dir, bdg.KeyRegistryFileName))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	for b = b[min(len(b), registryNonce+len(registryText)):]; len(b) > 0; {
-		if len(b) < recordHeader || int64(binary.BigEndian.Uint32(b)) > int64(len(b)-recordHeader) {
-			return nil, errors.New("a key is longer than the key registry")
-		}
-		b = b[recordHeader+binary.BigEndian.Uint32(b):]
+	if err == nil && (len(b) < head || !wholeRecords(b[head:])) {
+		return nil, corrupt(bdg.KeyRegistryFileName + " does not match its sums")
 	}
-	return bdg.OpenKeyRegistry(bdg.KeyRegistryOptions{Dir: o.Dir, ReadOnly: true, EncryptionKey: o.EncryptionKey})
+	r, err := bdg.OpenKeyRegistry(bdg.KeyRegistryOptions{Dir: o.Dir, ReadOnly: true, EncryptionKey: o.EncryptionKey})
+	if errors.Is(err, bdg.ErrEncryptionKeyMismatch) { // Open tells another key from damage
+		err = fault.Because(bdg.KeyRegistryFileName, fault.Corrupt, err)
+	}
+	return r, err
+}
+
+// wholeRecords reports whether b consists of records that are not empty and match their sums.
+func wholeRecords(b []byte) bool {
+	for len(b) > 0 {
+		if len(b) < recordHeader {
+			return false
+		}
+		n, sum, rest := int64(binary.BigEndian.Uint32(b)), binary.BigEndian.Uint32(b[4:]), b[recordHeader:]
+		if n == 0 || n > int64(len(rest)) || crc32.Checksum(rest[:n], y.CastagnoliCrcTable) != sum {
+			return false
+		}
+		b = rest[n:]
+	}
+	return true
+}
+
+// manifestMagic begins a manifest: a name, and two version numbers.
+const manifestMagic = "Bdgr\x00\x00\x00\x08"
+
+// manifestError returns the reason why badger has refused a manifest: damage if the bytes show any, or else err.
+func manifestError(name string, err error) error {
+	b, rerr := os.ReadFile(name)
+	if rerr != nil {
+		return rerr
+	}
+	records, ok := bytes.CutPrefix(b, []byte(manifestMagic))
+	if !ok || !wholeRecords(bytes.TrimPrefix(records, make([]byte, recordHeader))) { // the first may be empty
+		return corrupt(bdg.ManifestFilename + " does not match its sums")
+	}
+	return err
 }
 
 // readManifest reads the list of tables. Badger deletes every table that the manifest does not name. So a manifest that
@@ -136,9 +175,10 @@ func readRegistry(o bdg.Options) (*bdg.KeyRegistry, error) {
 func (c *catalog) readManifest(o bdg.Options) error {
 	f, err := os.Open(filepath.Join(o.Dir, bdg.ManifestFilename))
 	if errors.Is(err, fs.ErrNotExist) {
-		if tables, lerr := filesOf(o.Dir, ".sst"); len(tables) == 0 {
-			return lerr // a new database
+		if tables, err := filesOf(o.Dir, ".sst"); len(tables) == 0 {
+			return err // a new database
 		}
+		return corrupt(bdg.ManifestFilename + " is missing")
 	}
 	if err != nil {
 		return err
@@ -146,7 +186,7 @@ func (c *catalog) readManifest(o bdg.Options) error {
 	defer f.Close()
 	manifest, end, err := bdg.ReplayManifestFile(f, 0, o)
 	if err != nil {
-		return err
+		return manifestError(f.Name(), err)
 	}
 	b, err := io.ReadAll(io.NewSectionReader(f, end-recordHeader, math.MaxInt32))
 	if err != nil {
@@ -154,7 +194,7 @@ func (c *catalog) readManifest(o bdg.Options) error {
 	}
 	last, rest := b[:recordHeader], b[recordHeader:]
 	if wrongLength(rest) {
-		return errors.New("a record of the manifest has a wrong length")
+		return corrupt("a record of " + bdg.ManifestFilename + " has a wrong length")
 	}
 	c.tables = manifest.Tables
 	c.torn = len(rest) > 0 || end > emptyManifest && binary.BigEndian.Uint64(last) == 0

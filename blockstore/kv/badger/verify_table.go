@@ -6,6 +6,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
+	"io"
+	"io/fs"
 	"os"
 	"slices"
 
@@ -15,10 +17,16 @@ import (
 	"github.com/klauspost/compress/s2"
 )
 
+// errSum is the error of bytes that do not match their sum, or whose length cannot be right.
+var errSum = corrupt("a checksum does not match")
+
 // verifyTable checks the sums of a table's index and of all its blocks. A plain table has no key. Badger's own check
 // panics at some damage, and takes blocks and indexes from the caches.
 func verifyTable(name string, key []byte, c options.CompressionType) error {
 	f, err := os.Open(name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return corrupt("the table is missing")
+	}
 	if err != nil {
 		return err
 	}
@@ -35,10 +43,12 @@ func verifyTable(name string, key []byte, c options.CompressionType) error {
 	var raw []byte
 	for i := range blocks.OffsetsLength() {
 		if !blocks.Offsets(&at, i) {
-			return y.ErrChecksumMismatch
+			return errSum
 		}
 		raw = slices.Grow(raw[:0], int(at.Len()))[:at.Len()]
-		if _, err := f.ReadAt(raw, int64(at.Offset())); err != nil {
+		if _, err := f.ReadAt(raw, int64(at.Offset())); errors.Is(err, io.EOF) {
+			return corrupt("the table is cut short")
+		} else if err != nil {
 			return err
 		}
 		b, err := decrypted(raw, key)
@@ -65,7 +75,7 @@ func readIndex(f *os.File) ([]byte, error) {
 	at := info.Size()
 	before := func(n int64) []byte { // reads the n bytes before the last ones read
 		if err == nil && n > at {
-			err = y.ErrChecksumMismatch
+			err = errSum
 		}
 		if err != nil {
 			return nil
@@ -93,7 +103,7 @@ func readIndex(f *os.File) ([]byte, error) {
 func verifyBlock(b []byte) error {
 	end := len(b) - 4
 	if end < 0 || int64(binary.BigEndian.Uint32(b[end:])) > int64(end) {
-		return y.ErrChecksumMismatch
+		return errSum
 	}
 	begin := end - int(binary.BigEndian.Uint32(b[end:]))
 	return verifySum(b[:begin], b[begin:end])
@@ -108,7 +118,7 @@ func verifySum(b, sum []byte) error {
 		want = binary.AppendUvarint(append(want, sumField), uint64(crc))
 	}
 	if len(b) == 0 || !bytes.Equal(sum, want) { // zeros would pass as no bytes with the sum zero
-		return y.ErrChecksumMismatch
+		return errSum
 	}
 	return nil
 }
@@ -120,7 +130,7 @@ func decrypted(b, key []byte) ([]byte, error) {
 	}
 	n := len(b) - aes.BlockSize
 	if n < 0 {
-		return nil, errors.New("a block without a nonce")
+		return nil, errSum
 	}
 	return y.XORBlockAllocate(b[:n], key, b[n:])
 }
@@ -128,7 +138,11 @@ func decrypted(b, key []byte) ([]byte, error) {
 // expanded decompresses a block to at most limit bytes. A damaged block may claim 4 GiB.
 func expanded(b []byte, limit int64) ([]byte, error) {
 	if n, err := s2.DecodedLen(b); err != nil || int64(n) > limit {
-		return nil, s2.ErrCorrupt
+		return nil, errSum
 	}
-	return s2.Decode(nil, b)
+	b, err := s2.Decode(nil, b)
+	if err != nil {
+		return nil, errSum
+	}
+	return b, nil
 }

@@ -1,0 +1,70 @@
+package badger
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"dfs/cluster/fault"
+)
+
+// limited runs fn under a limit of the process.
+func limited(t *testing.T, resource int, limit uint64, fn func()) {
+	t.Helper()
+	var old syscall.Rlimit
+	if err := syscall.Getrlimit(resource, &old); err != nil {
+		t.Fatal(err)
+	}
+	if err := syscall.Setrlimit(resource, &syscall.Rlimit{Cur: limit, Max: old.Max}); err != nil {
+		t.Fatal(err)
+	}
+	defer syscall.Setrlimit(resource, &old)
+	fn()
+}
+
+// A system error is not damage, although badger turns it into text. The store is whole once the cause is gone, even
+// if a Wipe has failed. The limits hold for a whole process, so the test runs in its own.
+func TestSystemErrorIsNoDamage(t *testing.T) {
+	const inChild = "DFS_TEST_LIMITS"
+	if os.Getenv(inChild) == "" {
+		child := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
+		child.Env = append(os.Environ(), inChild+"=1")
+		if out, err := child.CombinedOutput(); err != nil {
+			t.Fatalf("%v\n%s", err, out)
+		}
+		return
+	}
+	plainAndEncrypted(t, func(t *testing.T, o Options) {
+		dir := filepath.Join(t.TempDir(), "store")
+		if _, err := reopen(t, dir, killedImage(t, o), o); err != nil {
+			t.Fatal(err)
+		}
+		whole := func(after string) {
+			t.Helper()
+			if newest, err := reopen(t, t.TempDir(), imageOf(t, dir), o); newest != imageVersions || err != nil {
+				t.Fatalf("after %s: version %d, %v", after, newest, err)
+			}
+		}
+		limited(t, syscall.RLIMIT_FSIZE, 100_000, func() {
+			_, err := Open(dir, o)
+			if err == nil || errors.Is(err, fault.Corrupt) || !strings.Contains(err.Error(), syscall.EFBIG.Error()) {
+				t.Fatalf("want %v, got %v", syscall.EFBIG, err)
+			}
+		})
+		whole("a failed opening")
+		s := open(t, dir, o)
+		limited(t, syscall.RLIMIT_FSIZE, 100_000, func() {
+			if s.Wipe() == nil {
+				t.Error("the wipe did not fail")
+			}
+		})
+		if err := s.Close(); err != nil {
+			t.Fatal(err)
+		}
+		whole("a failed wipe")
+	})
+}
