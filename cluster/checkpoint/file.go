@@ -184,15 +184,17 @@ func writeFresh(dir string, h Head, cipher *seal.Local, next func() ([]byte, err
 	}
 	w := writer{f: f, room: room}
 	err = disk.Error("checkpoint", errors.Join(w.all(h, cipher, next), f.Close()))
-	path := filepath.Join(dir, freshName)
 	if err == nil {
-		_, err = Verify(path, cipher)
+		_, err = Verify(filepath.Join(dir, freshName), cipher)
 	}
 	if err != nil {
-		os.Remove(path) // if this fails, the next attempt overwrites it
+		removeFresh(dir)
 	}
 	return err
 }
+
+// removeFresh removes an unfinished checkpoint. If that fails, the next attempt overwrites it.
+func removeFresh(dir string) { os.Remove(filepath.Join(dir, freshName)) }
 
 // writer writes the frames of one file.
 type writer struct {

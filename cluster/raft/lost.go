@@ -2,6 +2,7 @@ package raft
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -18,7 +19,7 @@ import (
 // voted. If it voted or acknowledged entries now, it could break these promises. So it first copies the state from a
 // leader that is provably current. The recovery has four steps:
 //
-//   1. The voter discards its log. The caller keeps a note of that. The voter stays silent.
+//   1. The voter puts its log aside. The caller keeps a note of that. The voter stays silent.
 //   2. It asks the leader to admit it again. The leader removes it from the configuration. A majority commits that
 //      change, and the silent voter cannot be part of that majority. This proves that the leader is current: a majority
 //      knows no newer term, and the leader has every entry that was committed with this voter's help.
@@ -44,6 +45,11 @@ type Admission struct {
 	Leader cluster.PeerID
 }
 
+// ownFailure is an error of this peer's log or machine, against which another admission does not help.
+type ownFailure struct{ error }
+
+func (o ownFailure) Unwrap() error { return o.error }
+
 // readmitAgain is the time between two requests for admission.
 const readmitAgain = 500 * time.Millisecond
 
@@ -52,7 +58,7 @@ func (g *Group) readmit(ctx context.Context) error {
 	said := time.Duration(-time.Hour)
 	for ctx.Err() == nil {
 		err := g.readmitOnce(ctx)
-		if err == nil || fault.KindOf(err) == fault.Corrupt {
+		if err == nil || fault.KindOf(err) == fault.Corrupt || errors.As(err, &ownFailure{}) {
 			return err
 		}
 		if now := g.o.Now(); now-said > time.Minute && ctx.Err() == nil {
@@ -73,6 +79,9 @@ func (g *Group) readmitOnce(ctx context.Context) error {
 	defer cancel()
 	from := append([]cluster.PeerID{at.Leader}, g.o.Members()...)
 	opened, err := g.pullFromAny(pulling, from, at.Index)
+	if err != nil && pulling.Err() == nil {
+		return ownFailure{err}
+	}
 	if err != nil {
 		return err
 	}
@@ -97,7 +106,7 @@ func (g *Group) readmitOnce(ctx context.Context) error {
 		Hard: &hard,
 	})
 	if err != nil {
-		return fault.Because("readmit", fault.Corrupt, err)
+		return ownFailure{fault.Wrap("readmit", err)}
 	}
 	g.o.Log.Info("admitted again", "index", opened.index, "term", hard.Term)
 	g.o.Lost = false
@@ -108,9 +117,26 @@ func (g *Group) readmitOnce(ctx context.Context) error {
 // Group and open it again.
 func VerifyLog(dir string) error { return wal.Verify(disk.Dir(dir)) }
 
-// DiscardLog deletes the log in dir, except for its owner. Open the log with Options.Lost from then on, until
-// Readmitted is called.
-func DiscardLog(dir string) error { return wal.Discard(disk.Dir(dir)) }
+// PutLogAside empties the log in dir, except for its owner, and returns the directory to which its segments have moved.
+// Open the log with Options.Lost from then on, until Readmitted is called.
+func PutLogAside(dir string) (aside string, err error) { return wal.PutAside(disk.Dir(dir)) }
+
+// Span describes a log that is not open.
+type Span struct {
+	First, Last uint64           // indexes of its entries
+	Peers       []cluster.PeerID // voters and learners
+}
+
+// SpanOf reads the log in o.Dir. It returns the errors of Open that concern the log alone.
+func SpanOf(o Options) (Span, error) {
+	log, err := wal.Open(disk.Dir(o.Dir), owner(o.Cluster, o.Self),
+		wal.Options{SegmentBytes: o.SegmentBytes, Cipher: o.Cipher, Secret: proposals})
+	if err != nil {
+		return Span{}, err
+	}
+	conf, err := readConfig(log.Conf().Data)
+	return Span{log.First(), log.Last(), conf.peers}, errors.Join(err, log.Close())
+}
 
 // Remains is the readable part of a corrupt log.
 type Remains struct {
@@ -156,24 +182,12 @@ func byNumber(ids []cluster.PeerID, n uint64) []cluster.PeerID {
 	return nil
 }
 
-// Renew replaces the log in dir with one that begins after the state of index. It is for a peer that is the only
-// voter. Such a peer has made no promises to others beyond its state. The old contents of dir are deleted.
-func Renew(dir, cluster string, self cluster.PeerID, index uint64, r Remains) error {
-	if err := DiscardLog(dir); err != nil {
-		return err
-	}
-	log, err := wal.Open(disk.Dir(dir), owner(cluster, self), wal.Options{})
-	if err != nil {
-		return err
-	}
+// Renew replaces the log in dir with one that begins after the state of index, which must be durable. It is for a peer
+// that is the only voter. Such a peer has made no promises to others beyond its state. Renew returns the directory to
+// which the old segments have moved.
+func Renew(dir string, self cluster.PeerID, index uint64, r Remains) (aside string, err error) {
 	_, conf := Bootstrap(self)
-	err = log.Save(wal.Batch{
-		Base: &wal.Mark{Index: index, Term: r.Term},
-		Conf: &wal.Conf{Index: index, Data: conf},
-		Hard: &wal.HardState{Term: r.Term, Commit: index},
-	})
-	if cerr := log.Close(); err == nil {
-		err = cerr
-	}
-	return err
+	term := max(r.Term, 1)
+	return wal.Renew(disk.Dir(dir), wal.Mark{Index: index, Term: term}, wal.HardState{Term: term, Commit: index},
+		wal.Conf{Index: index, Data: conf})
 }

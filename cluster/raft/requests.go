@@ -64,7 +64,7 @@ func (g *Group) Status() Status {
 // early returns the status before the core runs, while the state is being fetched or the log replayed.
 func (g *Group) early() Status {
 	s := Status{Self: g.o.Self, First: g.log.First(), Last: g.log.Last(), Applied: g.o.Machine.Applied()}
-	if s.CatchUp = g.pulling.catchUp(); s.CatchUp.Active {
+	if s.CatchUp = g.pulling.catchUp(); s.CatchUp.Active || g.stateless() { // without a state nothing is replayed
 		return s
 	}
 	var way lag

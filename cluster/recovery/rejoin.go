@@ -30,7 +30,7 @@ const (
 )
 
 // asideParts are the directories that are moved aside.
-var asideParts = []string{"log", "state", "journal"}
+var asideParts = []string{"log", "state", "checkpoint", "journal"}
 
 // rejoinRequest is a person's request to rejoin.
 type rejoinRequest struct {

@@ -32,8 +32,8 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // Snapshot returns the state at Applied. It stays readable while later entries are applied. The caller must close it.
 func (m *Machine) Snapshot() (raft.Snapshot, error) {
-	index := m.Applied()
-	return &snapshot{index: index, r: m.store.At(index)}, nil
+	r, index := m.At(0)
+	return &snapshot{index: index, r: r}, nil
 }
 
 type snapshot struct {

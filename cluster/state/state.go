@@ -71,8 +71,8 @@ type Options struct {
 	Log     *slog.Logger // nil: discard
 }
 
-// Machine implements raft.Machine. Apply, Restore, Snapshot and Subscribe are for one goroutine; all other methods are
-// safe for concurrent use.
+// Machine implements raft.Machine. Apply, Restore and Subscribe are for one goroutine; all other methods are safe
+// for concurrent use.
 type Machine struct {
 	store kv.Store
 	parts map[byte]Part
@@ -126,7 +126,7 @@ type Change struct {
 }
 
 // New returns a machine over store. fault.Corrupt means that the process ended while a snapshot was being installed.
-// The state is unusable then: Wipe the store and start over from the log or another snapshot.
+// The state is unusable then: start over with an empty store, from the log or another snapshot.
 func New(store kv.Store, o Options) (*Machine, error) {
 	m := &Machine{store: store, parts: maps.Clone(o.Parts), log: o.Log, members: o.Members}
 	if m.log == nil {

@@ -132,13 +132,17 @@ func (s *Store) Flush(ctx context.Context) error {
 	if !ok {
 		return nil
 	}
-	s.writing.Lock()
-	err := s.flush(0)
-	s.writing.Unlock()
-	if err != nil {
+	if err := s.Drain(); err != nil {
 		return err
 	}
 	return below.Flush(ctx)
+}
+
+// Drain writes all buffered transactions to the store below. It is safe for concurrent use with the writer.
+func (s *Store) Drain() error {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	return s.flush(0)
 }
 
 // Size implements kv.Flusher.
@@ -174,9 +178,7 @@ func (s *Store) Close() error {
 	if done {
 		return nil
 	}
-	s.writing.Lock()
-	err := s.flush(0)
-	s.writing.Unlock()
+	err := s.Drain()
 	if cerr := s.below.Close(); err == nil {
 		err = cerr
 	}

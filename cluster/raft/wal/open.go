@@ -221,7 +221,8 @@ func parseName(name string) (uint64, error) {
 	for _, c := range strings.TrimSuffix(name, ".log") {
 		d := strings.IndexRune("0123456789abcdef", c)
 		if d < 0 || seq >= 1<<60 {
-			return 0, fault.New("log read", fault.Corrupt, "a file named %q", name)
+			return 0, fault.Advise(fault.New("log read", fault.Invalid, "%q is not a file of the log", name),
+				"move it out of the log's directory")
 		}
 		seq = seq<<4 | uint64(d)
 	}

@@ -2,8 +2,11 @@ package wal
 
 import (
 	"encoding/binary"
+	"errors"
 	"hash/crc32"
+	"io"
 
+	"dfs/blockstore/disk"
 	"dfs/cluster/fault"
 	"dfs/cluster/seal"
 	"dfs/net/wire"
@@ -189,8 +192,10 @@ func readEntry(b []byte) (Entry, error) {
 func (s *segment) read(off int64, n int, c *seal.Local) (Entry, error) {
 	const varints = 10 + 10 + 1
 	b := make([]byte, min(int64(headerBytes+varints+n+seal.LocalExtra+align), s.size-off))
-	if _, err := s.file.ReadAt(b, off); err != nil {
-		return Entry{}, fault.Because("log read", fault.Corrupt, err)
+	if _, err := s.file.ReadAt(b, off); errors.Is(err, io.EOF) {
+		return Entry{}, fault.New("log read", fault.Corrupt, "segment %d is cut short", s.seq)
+	} else if err != nil {
+		return Entry{}, disk.Error("log read", err)
 	}
 	rec, ok := parse(b, place{s.seq, off})
 	if !ok || rec.kind != kindEntry && rec.kind != kindSecret {

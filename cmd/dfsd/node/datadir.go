@@ -27,7 +27,8 @@ import (
 // others count it as a replica. With another peer's log, a peer would contradict its earlier votes and
 // acknowledgements, and with an empty log it would forget them. With another peer's blocks it would lack replicas that
 // the cluster relies on. So each part names its owner, partsFile records that all parts existed once, and a peer starts
-// with all of them or not at all. The state is no such part, because it is rebuilt from the log.
+// with all of them or not at all. The state is no such part, because it is rebuilt from its checkpoint
+// and the log.
 
 // partsFile records which parts a data directory has, and their owner.
 const partsFile = "parts.json"
@@ -208,7 +209,8 @@ func (d *directory) removeUnfinishedPeer() error {
 			owner.Short())
 	}
 	d.log.Info("clearing away a cluster that was never finished", "data", d.path)
-	return errors.Join(os.RemoveAll(d.at("log")), os.RemoveAll(d.at("state")), os.RemoveAll(d.at("blocks")))
+	return errors.Join(os.RemoveAll(d.at("log")), os.RemoveAll(d.at("state")), os.RemoveAll(d.at(checkpointDir)),
+		os.RemoveAll(d.at("blocks")))
 }
 
 const guardEvery = 500 * time.Millisecond

@@ -46,7 +46,7 @@ var _ admin.Recovering = (*epochs)(nil)
 func (e *epochs) finish() error {
 	open := func(id *identity.Identity) (kv.Store, error) { return e.n.data.openState(id) }
 	p := recovery.Peer{Data: e.n.cfg.Data, Lock: e.n.cfg.Lock, Parts: stateParts(e.n.log), Log: e.n.log, State: open,
-		Begun: e.n.data.forgetLost,
+		Begun: e.n.data.recovered,
 		Dropped: func(why error) {
 			e.n.events.add("recovery dropped", why.Error()+"; if it is still needed, ask again: "+adviceRecover)
 		}}

@@ -23,6 +23,7 @@ type membership struct {
 	net      *peer.Net
 	group    *raft.Group
 	epochs   *epochs
+	ownLog   *ownLog
 
 	fs     *vfs.FS      // nil without a mount
 	early  *early       // accepts requests of the mount

@@ -28,6 +28,7 @@
 //	identity/     key, certificate, the cluster's CA and secret (0600)
 //	log/          the raft log
 //	state/        badger: the replicated state; a start replays the log entries that it lacks
+//	checkpoint/   a second copy of the state
 //	blocks/       segments and their index
 //	journal/      changes made in delegated directories and not logged yet
 //	members.json  the members and their last addresses

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"encoding/binary"
 	"errors"
+	"math"
 	"time"
 
 	"dfs/blockstore"
@@ -27,7 +28,7 @@ import (
 	"dfs/net/wire"
 )
 
-// openState opens the log and the state. It rebuilds a state that does not fit the log.
+// openState opens the log and the state. It replaces either if it is provably damaged. Any other error ends the start.
 func (n *Node) openState() error {
 	n.session.id.Store(randomSession())
 	n.ownLog = &ownLog{id: n.id, data: n.data, log: n.log, events: &n.events, net: n.net, roster: n.roster,
@@ -38,41 +39,39 @@ func (n *Node) openState() error {
 	if err := n.data.hasRoom(); err != nil {
 		return err
 	}
-	err := n.tryState()
+	err := n.tryState(n.ca != nil)
+	var unusable *unusableState
+	if errors.As(err, &unusable) {
+		if err = n.rebuildState(unusable.error); err == nil {
+			err = n.tryState(true)
+		}
+	}
 	var rot *rottenLog
 	if errors.As(err, &rot) {
-		if err := n.ownLog.lose(rot.error); err != nil {
-			return err
+		if err = n.mendState(func(m *state.Machine) error { return n.ownLog.lose(m, rot.error) }); err == nil {
+			err = n.tryState(true)
 		}
-		if err := n.state.disk.Close(); err != nil {
-			return err
-		}
-		err = n.tryState()
 	}
-	var strange *dataDirError
-	if errors.As(err, &strange) {
-		return err
-	}
-	if err == nil || !errors.Is(err, fault.Conflict) && !errors.Is(err, fault.Corrupt) {
-		return err
-	}
-	if n.state == nil { // the state could not be opened
-		if derr := badger.Discard(n.data.at("state")); derr != nil {
-			return errors.Join(err, derr)
-		}
-	} else if werr := errors.Join(n.state.Wipe(), n.state.Close()); werr != nil {
-		return errors.Join(err, werr)
-	}
-	n.state = nil
-	n.log.Warn("the state does not fit the log and is rebuilt", "err", err)
-	return n.tryState()
-}
-
-// tryState opens the state and the log as they are on the disk. A *rottenLog means that the log cannot be read.
-func (n *Node) tryState() error {
-	f, err := n.openMachine()
 	if err != nil {
 		return err
+	}
+	last := n.store.group.Tail().Last
+	if n.ownLog.lost.Load() {
+		last = math.MaxUint64
+	}
+	return n.upkeep.checkpoints.Open(last)
+}
+
+// tryState opens the state and the log as they are on the disk. It may return a *rottenLog or an *unusableState.
+func (n *Node) tryState(mayBeEmpty bool) error {
+	f, err := n.openMachine()
+	switch {
+	case errors.Is(err, fault.Corrupt):
+		return &unusableState{err}
+	case err != nil:
+		return n.data.unreadable("state", err)
+	case n.store.machine.Applied() == 0 && !mayBeEmpty:
+		return &unusableState{errNoState}
 	}
 	n.openDriver()
 	return n.openGroup(f)
@@ -123,7 +122,7 @@ func (n *Node) openMachine() (_ *subscriber, err error) {
 	n.store.reached = newReached(machine.Applied(),
 		func(ctx context.Context) (uint64, error) { return n.store.group.ReadIndex(ctx) }, n.epochs.advice)
 	n.keys = newRing(n.id, n.store)
-	n.ownLog.store = n.store
+	n.ownLog.store, n.membership.ownLog = n.store, n.ownLog
 	n.recalls = &recalls{self: n.id.ID(), net: n.net, store: n.store, roster: n.roster, mounted: n.mounted}
 	n.introductions = &introductions{self: n.id.ID(), net: n.net, store: n.store, roster: n.roster}
 	n.mounted.id, n.mounted.store, n.mounted.roster = n.id, n.store, n.roster
@@ -132,6 +131,7 @@ func (n *Node) openMachine() (_ *subscriber, err error) {
 	mb.location, mb.holdings, mb.net, mb.epochs = n.location, &holdings{n.store, n.roster}, n.net, n.epochs
 	mb.early, mb.redone = &n.mounted.early, &n.mounted.redone
 	n.upkeep = n.newUpkeep()
+	n.upkeep.checkpoints = n.newKeeper()
 	n.lead = n.newLeadership()
 	f := &subscriber{log: n.log, store: n.store, roster: n.roster, members: n.membership, keys: n.keys,
 		claims: n.upkeep.claims, mounted: n.mounted, reached: n.store.reached}
@@ -192,19 +192,24 @@ func (n *Node) openDriver() {
 	})
 }
 
+// logOptions returns the options that describe the files of the log.
+func (n *Node) logOptions() raft.Options {
+	o := raft.Options{Self: n.id.ID(), Cluster: n.id.Cluster.String(), Dir: n.data.at("log"), Cipher: n.data.cipher}
+	if n.cfg.LogKeep > 0 {
+		o.SegmentBytes = keptSegment
+	}
+	return o
+}
+
 // openGroup opens the log.
 func (n *Node) openGroup(f *subscriber) error {
-	driver := n.mounted.driver
-	segmentBytes := int64(0)
-	if n.cfg.LogKeep > 0 {
-		segmentBytes = keptSegment
-	}
+	driver, files := n.mounted.driver, n.logOptions()
 	group, err := raft.Open(raft.Options{
-		Self:      n.id.ID(),
-		Cluster:   n.id.Cluster.String(),
-		Dir:       n.data.at("log"),
+		Self:      files.Self,
+		Cluster:   files.Cluster,
+		Dir:       files.Dir,
 		Transport: n.net,
-		Machine:   n.store.machine,
+		Machine:   n.upkeep.checkpoints,
 		Session:   n.session.id.Load(),
 		Mounted:   n.cfg.Mount != "",
 		Bootstrap: n.ca != nil,
@@ -212,8 +217,8 @@ func (n *Node) openGroup(f *subscriber) error {
 		Wall:      time.Now,
 		Keep:      n.cfg.LogKeep,
 
-		SegmentBytes: segmentBytes,
-		Cipher:       n.data.cipher,
+		SegmentBytes: files.SegmentBytes,
+		Cipher:       files.Cipher,
 
 		Log:            n.log,
 		DiskNearlyFull: n.data.scarce,
@@ -233,11 +238,13 @@ func (n *Node) openGroup(f *subscriber) error {
 		OnLapse:        n.lead.lapse,
 		OnNote:         n.lead.reported,
 	})
-	if errors.Is(err, fault.Corrupt) {
+	switch {
+	case errors.Is(err, fault.Corrupt):
 		return &rottenLog{err}
-	}
-	if err != nil {
-		return err
+	case errors.Is(err, fault.Conflict):
+		return &unusableState{err}
+	case err != nil:
+		return n.data.unreadable("log", err)
 	}
 	n.store.group, n.lead.group, n.membership.group = group, group, group
 	n.house.absences = &absences{

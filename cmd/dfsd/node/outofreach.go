@@ -23,6 +23,9 @@ func (mb *membership) outOfReach(v cluster.View) string {
 	if why := mb.refusal(); why != "" {
 		return why
 	}
+	if why := mb.data.waitsFor(mb.ownLog.lost.Load(), mb.group.Status()); why != "" {
+		return why
+	}
 	if text := mb.catchingUp(); text != "" {
 		return text
 	}

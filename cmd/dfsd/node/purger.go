@@ -13,6 +13,7 @@ import (
 
 	"dfs/blockstore/kv/badger"
 	"dfs/blockstore/segment"
+	"dfs/cluster/checkpoint"
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 	"dfs/cluster/identity"
@@ -36,12 +37,13 @@ type purged struct {
 // purger removes plain bytes of deleted data from this peer's blocks and journal, once the cluster has encrypted its
 // files. It also finds out whether the other parts of the data directory have anything plain left.
 type purger struct {
-	data    *directory
-	log     *slog.Logger
-	store   *store
-	blocks  *segment.Store
-	state   *badger.Store
-	mounted *mounted
+	data        *directory
+	log         *slog.Logger
+	store       *store
+	blocks      *segment.Store
+	state       *badger.Store
+	checkpoints *checkpoint.Keeper
+	mounted     *mounted
 
 	clean atomic.Bool // the disk has no plain data of users
 
@@ -90,7 +92,8 @@ func (p *purger) purge(ctx context.Context, began int64) error {
 	return p.save(began)
 }
 
-// localDataEncrypted reports whether nothing is plain in the state, the log, the journal and the data of tasks.
+// localDataEncrypted reports whether nothing is plain in the state, its checkpoint, the log, the journal and the data
+// of tasks.
 func (p *purger) localDataEncrypted() bool {
 	if !p.data.cipher.On() {
 		return false
@@ -106,7 +109,8 @@ func (p *purger) localDataEncrypted() bool {
 	}
 	_, noTasks := os.Stat(p.data.at("tasks"))
 	_, noMark := os.Stat(filepath.Join(p.data.at("tasks"), link.EncryptedFile))
-	return p.state.Encrypted() && p.store.group.Encrypted() && (noMark == nil || errors.Is(noTasks, fs.ErrNotExist))
+	return p.state.Encrypted() && p.checkpoints.Encrypted() && p.store.group.Encrypted() &&
+		(noMark == nil || errors.Is(noTasks, fs.ErrNotExist))
 }
 
 func (p *purger) encryption() (run state.Encryption, err error) {

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"dfs/blockstore/disk"
 	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/cluster/identity"
@@ -25,7 +26,7 @@ const (
 	readmitWithin = 15 * time.Second // time limit for the leader's answer, which needs a change of the configuration
 	readmitServe  = 10 * time.Second
 
-	// lostFile records that this peer's log was deleted, and that the peer is not readmitted yet.
+	// lostFile records that this peer's log was put aside, and that the peer is not readmitted yet.
 	lostFile = "log.lost"
 )
 
@@ -63,11 +64,11 @@ type ownLog struct {
 	quit   func(error)           // ends the daemon
 
 	nonce uint64      // of this start
-	lost  atomic.Bool // the log was deleted, and this peer is not readmitted yet
+	lost  atomic.Bool // the log was put aside, and this peer is not readmitted yet
 }
 
-// readLost checks whether the log was deleted and this peer is not readmitted yet. Then it deletes the present log,
-// which may be half of a new one.
+// readLost checks whether the log was put aside and this peer is not readmitted yet. Then it does the same with the
+// present log, which may be the rest of the old one or half of a new one.
 func (o *ownLog) readLost() error {
 	_, err := os.Stat(o.data.at(lostFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -77,58 +78,78 @@ func (o *ownLog) readLost() error {
 		return fault.Because("data directory", fault.Permission, err)
 	}
 	o.lost.Store(true)
-	return raft.DiscardLog(o.data.at("log"))
+	aside, err := raft.PutLogAside(o.data.at("log"))
+	if aside != "" {
+		o.log.Warn("the log was put aside", "to", aside)
+	}
+	return o.data.unreadable("log", err)
 }
 
-// lose handles a rotten log. If this peer is the only voter and its state includes every entry, the log begins anew
-// from the state, because no other peer was promised anything. Otherwise the log is deleted, and this peer neither
-// votes nor answers until a leader has readmitted it.
-func (o *ownLog) lose(cause error) error {
-	left, err := raft.Salvage(o.data.at("log"))
+// lose handles a rotten log. If this peer is the
+// only voter and the state m includes every entry, the log begins anew from the state, because no other peer was
+// promised anything. If there are other voters, the log is put aside, and this peer neither votes nor answers until a
+// leader has readmitted it.
+func (o *ownLog) lose(m *state.Machine, cause error) error {
+	dir := o.data.at("log")
+	left, err := raft.Salvage(dir)
+	var alone bool
+	var others int
+	if err == nil {
+		alone, others, err = o.votesAlone(m, left)
+	}
+	need := left.Last
+	if err == nil {
+		err = m.Flush(context.Background())
+	}
 	if err != nil {
-		return errors.Join(cause, err)
+		return o.data.unreadable("log", fault.Wrap("mend the log", err))
 	}
-	var members []cluster.Member
-	err = o.store.facts(func(v state.View) (err error) {
-		members, err = v.Members()
-		return err
-	})
-	if err != nil && !errors.Is(err, errFetching) {
-		return errors.Join(cause, err)
-	}
-	applied, self := o.store.machine.Applied(), o.id.ID()
-	alone := len(members) == 1 || len(members) == 2 && slices.Equal(left.Voters, []cluster.PeerID{self})
 	if !alone {
 		return o.discard(cause)
 	}
-	need := left.Last
-	if left.Hole && len(members) > 1 {
-		need++ // another peer may have the entry
+	if left.Hole && others > 0 {
+		need = max(need, left.Last+1) // another peer may have the entry
 	}
+	applied := m.Applied()
 	if applied < need || applied == 0 {
-		return fault.Advise(fault.New("log", fault.Corrupt,
-			"the log has rotted (%v), and the state is only that of entry %d of %d: nobody else votes who could "+
-				"say what was between",
-			cause, applied, need), "restore %s from a copy", o.data.path)
+		return o.data.beyondRepair("the log has rotted (%v), the state is only that of entry %d of %d, and no other "+
+			"voter has the entries between", cause, applied, need)
 	}
-	o.log.Error("the log has rotted; a new one begins from the state, which has all acknowledged entries", "index",
-		applied, "err", cause)
-	o.events.add("log damaged", "it begins anew from the state, which has all that was acknowledged", "index", applied)
-	return raft.Renew(o.data.at("log"), o.id.Cluster.String(), self, applied, left)
+	aside, err := raft.Renew(dir, o.id.ID(), applied, left)
+	if err != nil {
+		return o.data.unreadable("log", err)
+	}
+	o.log.Error("the log has rotted; a new one begins from the state, which has every entry that is known", "index",
+		applied, "aside", aside, "err", cause)
+	o.events.add("log damaged", "it begins anew from the state, which has every entry that is known", "index", applied)
+	return nil
+}
+
+// votesAlone reports whether this peer is certainly the only voter, and returns the number of other members.
+func (o *ownLog) votesAlone(m *state.Machine, left raft.Remains) (alone bool, others int, err error) {
+	r, index := m.At(0)
+	defer r.Close()
+	if index == 0 {
+		return Alone(o.data.path), 0, nil
+	}
+	members, err := state.NewView(r).Members()
+	others = len(members) - 1
+	members = slices.DeleteFunc(members, func(m cluster.Member) bool { return m.Role != cluster.Admin })
+	return others == 0 || len(members) <= 2 && slices.Equal(left.Voters, []cluster.PeerID{o.id.ID()}), others, err
 }
 
 func (o *ownLog) discard(cause error) error {
 	if err := o.data.noteLost(cause); err != nil {
-		return errors.Join(cause, err)
+		return err
 	}
 	o.log.Error(
-		"the log has rotted: it is thrown away, and this peer neither votes nor answers until it is admitted again",
+		"the log has rotted: it is put aside, and this peer neither votes nor answers until it is admitted again",
 		"err", cause)
-	o.events.add("log damaged", "it was thrown away; this peer waits to be admitted again")
+	o.events.add("log damaged", "it was put aside; this peer waits to be admitted again")
 	return o.readLost()
 }
 
-// noteLost makes the next start delete the log.
+// noteLost makes the next start put the log aside.
 func (d *directory) noteLost(cause error) error { return d.writeLost(lostNote{Why: cause.Error()}) }
 
 // noteRejoin is noteLost for a log that was moved aside.
@@ -184,9 +205,18 @@ func (d *directory) lostNote() (l lostNote) {
 // forgetLost records that this peer has a log again.
 func (d *directory) forgetLost() error {
 	if err := os.Remove(d.at(lostFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fault.Because("data directory", fault.Corrupt, err)
+		return fault.Wrap("data directory", err)
 	}
 	return nil
+}
+
+// recovered is called when the cluster has restarted from this peer. A log that was put aside may have entries that
+// the recovered cluster lacks, so it stays.
+func (d *directory) recovered() error {
+	if err := disk.KeepAsides(d.at("log")); err != nil {
+		return err
+	}
+	return d.forgetLost()
 }
 
 // readmitted is called when the new log is on disk.

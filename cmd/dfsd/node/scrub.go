@@ -172,7 +172,7 @@ func (u *upkeep) newScrubber() *repair.Scrubber {
 		Latest:  u.healer.Latest,
 		Suspect: u.healer.Suspect,
 		Stored:  func() int64 { return u.blocks.Usage().Live },
-		Index:   func(context.Context) error { return u.verifyMaps() },
+		Index:   u.verifyMaps,
 		Load: func() (st repair.ScrubState, err error) {
 			b, err := os.ReadFile(filepath.Join(u.data.path, scrubFile))
 			if errors.Is(err, os.ErrNotExist) {
@@ -195,8 +195,8 @@ func (u *upkeep) newScrubber() *repair.Scrubber {
 }
 
 // verifyMaps reads the state, the block index and the log from the disk. If one of them has rotted, its copy in memory
-// cannot be trusted either. So the daemon ends, and the next one rebuilds it.
-func (u *upkeep) verifyMaps() error {
+// cannot be trusted either. So the daemon ends, and the next one rebuilds it. A bad checkpoint is replaced.
+func (u *upkeep) verifyMaps(ctx context.Context) error {
 	if err := u.kv.Verify(); err != nil {
 		return u.distrust("the replicated state", err)
 	}
@@ -208,6 +208,7 @@ func (u *upkeep) verifyMaps() error {
 	if err := raft.VerifyLog(u.data.at("log")); err != nil {
 		return u.distrust("the log", err)
 	}
+	_ = u.checkpoints.Scrub(ctx) // it reports its own failures, and the blocks must still be read
 	return nil
 }
 

@@ -204,14 +204,11 @@ func (o *observer) ready() (bool, string) {
 		if why := o.epochs.heldBack(); why != "" {
 			return false, why
 		}
-		if o.ownLog.lost.Load() {
-			return false, o.data.lostNote().awaits()
+		if why := o.data.waitsFor(o.ownLog.lost.Load(), g); why != "" {
+			return false, why
 		}
 		if text := catchingUp(g.CatchUp); text != "" {
 			return false, text
-		}
-		if o.store.machine.Applied() == 0 && g.First > 1 {
-			return false, "fetching the state from the others"
 		}
 		if g.Leader.IsZero() && (len(g.Voters) > 0 || o.net.Unreached() > calledWithin) {
 			return false, "starting: " + o.members.outOfReach(v)

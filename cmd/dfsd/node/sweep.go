@@ -2,8 +2,10 @@ package node
 
 import (
 	"context"
+	"slices"
 	"time"
 
+	"dfs/blockstore/disk"
 	"dfs/blockstore/pool"
 	"dfs/cluster/clock"
 	"dfs/cluster/recovery"
@@ -32,10 +34,13 @@ func (u *upkeep) sweep(ctx context.Context) error {
 			return nil
 		case <-next.C:
 		}
-		if err := u.verifyMaps(); err != nil {
-			continue // ends with the daemon
+		if err := u.verifyMaps(ctx); err != nil {
+			next.Reset(sweepEvery) // after damage the daemon ends
+			continue
 		}
-		if aside := recovery.Aside(u.data.path); len(aside) > 0 {
+		aside := slices.Concat(recovery.Aside(u.data.path), disk.Asides(u.data.at("log")),
+			disk.Asides(u.data.at(checkpointDir)))
+		if len(aside) > 0 {
 			u.log.Warn("no orphaned extents are deleted while an old log is kept aside, because it may name them",
 				"remove it once nobody needs it", aside[0])
 			next.Reset(sweepEvery)

@@ -15,6 +15,7 @@ import (
 	"dfs/blockstore/segment"
 	"dfs/cluster"
 	"dfs/cluster/admin"
+	"dfs/cluster/checkpoint"
 	"dfs/cluster/clock"
 	"dfs/cluster/identity"
 	"dfs/fs/extent"
@@ -34,11 +35,12 @@ type upkeep struct {
 	quit    func(error)           // ends the daemon
 	checked func(context.Context) // called whenever the store is known to have all data that the state expects
 
-	kv      *badger.Store // returns the newest replicated state
-	store   *store
-	reached *reached
-	roster  *roster
-	net     *peer.Net
+	kv          *badger.Store // returns the newest replicated state
+	checkpoints *checkpoint.Keeper
+	store       *store
+	reached     *reached
+	roster      *roster
+	net         *peer.Net
 
 	blocks   *segment.Store
 	pool     *pool.Pool
@@ -60,7 +62,9 @@ type upkeep struct {
 func (u *upkeep) start(s *stage) {
 	s.run("own replicas", u.run)
 	s.run("sweep", u.sweep)
+	u.purger.checkpoints = u.checkpoints
 	s.run("plain remains", u.purger.run)
+	s.run("checkpoints", u.checkpoints.Run)
 	s.run("healer", u.healer.Run)
 	s.run("scrub", u.scrubber.Run)
 	s.run("word of bad replicas", u.tell)

@@ -1,0 +1,343 @@
+package checkpoint
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"dfs/blockstore/disk"
+	"dfs/cluster/clock"
+	"dfs/cluster/fault"
+	"dfs/cluster/raft"
+	"dfs/cluster/seal"
+	"dfs/cluster/state"
+)
+
+const (
+	lookEvery  = time.Second
+	retryLooks = 30 // between two attempts to write a checkpoint
+	flushLooks = 30 // between two flushes of the state of a cluster's only member
+)
+
+// Options of a Keeper. All are required.
+type Options struct {
+	Dir    string
+	Owner  string // see Head
+	Cipher *seal.Local
+	Log    *slog.Logger
+
+	// Verify checks the files of the state. A state that has rotted may still be read, so a checkpoint counts only if
+	// Verify succeeds after it was written.
+	Verify func() error
+	// Free returns the bytes left on the disk. A checkpoint leaves Spare of them, and a snapshot from another peer,
+	// without which this peer cannot go on, leaves SpareLeast.
+	Free              func() (int64, error)
+	Spare, SpareLeast int64
+
+	// Serves reports whether this peer has caught up with its cluster since it started.
+	Serves func() bool
+	// Alone reports whether the cluster has no other member.
+	Alone func() bool
+	// Drain writes the changes that the state has only in memory to its files, without a sync.
+	Drain func() error
+	// Parts are directories with files that disk.PutAside has moved. These go once the peer serves, and its state and a
+	// new checkpoint are synced and verified.
+	Parts []string
+
+	OnChunk   func()          // after each chunk that Restore has installed
+	OnProblem func(err error) // when Problem begins to return an error
+}
+
+// Keeper is a state machine with its checkpoint. Give it to raft.Open in place of the machine, call Open, and then Run.
+type Keeper struct {
+	*state.Machine
+	o     Options
+	asked chan struct{} // one slot
+
+	index   atomic.Uint64 // of the checkpoint; 0: there is none that can be used
+	waived  atomic.Uint64 // the log may be cut up to here without a checkpoint, because the disk has no room for one
+	plain   atomic.Bool   // the file is not known to be encrypted
+	damaged atomic.Bool   // Parts have files to remove
+	problem atomic.Pointer[error]
+
+	followed uint64 // used only by Run: the index at the last look
+
+	mu sync.Mutex // held while files are read or written, and while the state is replaced
+}
+
+var (
+	_ raft.Machine      = (*Keeper)(nil)
+	_ raft.Checkpointer = (*Keeper)(nil)
+)
+
+// NewKeeper returns the keeper of m's checkpoint. It does not look at the disk.
+func NewKeeper(m *state.Machine, o Options) *Keeper {
+	o.Parts = append(slices.Clone(o.Parts), o.Dir)
+	return &Keeper{Machine: m, o: o, asked: make(chan struct{}, 1)}
+}
+
+// Open finds the checkpoint of an earlier run. One beyond the log's last entry is from before a backup of log and state
+// was put back, and must never be joined with that log. It moves aside.
+func (k *Keeper) Open(last uint64) error {
+	defer func() { k.damaged.Store(slices.ContainsFunc(k.o.Parts, disk.HasDamaged)) }()
+	r, err := Open(Path(k.o.Dir), k.o.Cipher)
+	if err != nil { // Run reports that, and writes a new one
+		k.plain.Store(!errors.Is(err, fault.NotExist))
+		return nil
+	}
+	r.Close()
+	if r.Owner == k.o.Owner && r.Index > last {
+		move := disk.PutAside
+		if k.o.Alone() { // nothing else has the later changes
+			move = disk.KeepAside
+		}
+		to, err := move(k.o.Dir, fileName)
+		if err == nil {
+			k.o.Log.Warn("the checkpoint is newer than the log, and was put aside", "index", r.Index, "to", to)
+		}
+		return err
+	}
+	k.plain.Store(!r.Encrypted)
+	if r.Owner == k.o.Owner {
+		k.index.Store(r.Index)
+	}
+	return nil
+}
+
+// Checkpointed implements raft.Checkpointer.
+func (k *Keeper) Checkpointed() uint64 { return max(k.index.Load(), k.waived.Load()) }
+
+// AskCheckpoint implements raft.Checkpointer.
+func (k *Keeper) AskCheckpoint() {
+	select {
+	case k.asked <- struct{}{}:
+	default:
+	}
+}
+
+// Index returns the index of the checkpoint, or 0 if there is none that can be used.
+func (k *Keeper) Index() uint64 { return k.index.Load() }
+
+// Problem returns the error of the last attempt to write a checkpoint.
+func (k *Keeper) Problem() error {
+	if err := k.problem.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
+// Encrypted reports whether neither the checkpoint nor a damaged part that waits for its removal can be plain.
+func (k *Keeper) Encrypted() bool { return !k.plain.Load() && !k.damaged.Load() }
+
+// Run verifies the checkpoint, and then writes new ones as they are needed, until ctx ends. A failure is no reason to
+// stop the peer: see Problem.
+func (k *Keeper) Run(ctx context.Context) error {
+	k.check(ctx)
+	tick := clock.NewTicker(lookEvery)
+	defer tick.Stop()
+	for looks, pause, asked := 0, 0, false; ; {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-k.asked:
+			asked = true
+		case <-tick.C:
+			looks, pause = looks+1, pause-1
+			k.follow(ctx, looks%flushLooks == 0)
+		}
+		if pause <= 0 && (asked || k.lacking()) {
+			if k.renew(ctx, asked) != nil {
+				pause = retryLooks
+			}
+			asked = false
+		}
+	}
+}
+
+// follow keeps the files of the state close to the log if the cluster has no other member. An entry that they lack has
+// its only copy in the log.
+func (k *Keeper) follow(ctx context.Context, flush bool) {
+	applied := k.Applied()
+	if applied == k.followed && (!flush || k.Durable() >= applied) {
+		return
+	}
+	if k.followed = applied; !k.o.Alone() {
+		return
+	}
+	err := k.o.Drain()
+	if err == nil && flush {
+		err = k.Flush(ctx)
+	}
+	if err != nil && flush && ctx.Err() == nil {
+		k.o.Log.Warn("cannot flush the state", "err", err)
+	}
+}
+
+// Scrub reads the whole checkpoint, and replaces it if it is missing or cannot be read.
+func (k *Keeper) Scrub(ctx context.Context) error {
+	if k.check(ctx); !k.lacking() {
+		return nil
+	}
+	return k.renew(ctx, false)
+}
+
+// check gives up a checkpoint that cannot be read. The file stays until a new one replaces it.
+func (k *Keeper) check(ctx context.Context) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	r, err := Open(Path(k.o.Dir), k.o.Cipher)
+	if err == nil {
+		defer r.Close()
+		for b := []byte{}; b != nil && ctx.Err() == nil; {
+			b, err = r.Next()
+		}
+	}
+	if err != nil && (k.index.Swap(0) > 0 || !errors.Is(err, fault.NotExist)) {
+		k.o.Log.Warn("the checkpoint cannot be used; a new one is written", "err", err)
+	}
+}
+
+// lacking reports whether a new checkpoint is needed although the log has not asked for one.
+func (k *Keeper) lacking() bool {
+	return k.o.Serves() && (k.index.Load() == 0 || k.stalePlain() || k.damaged.Load() || k.Problem() != nil)
+}
+
+func (k *Keeper) stalePlain() bool { return k.plain.Load() && k.o.Cipher.On() }
+
+// renew writes a checkpoint of the newest state, and then removes the damaged parts that it replaces.
+func (k *Keeper) renew(ctx context.Context, asked bool) error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	replaces, applied := k.damaged.Load() && k.o.Serves(), k.Applied()
+	if applied == 0 || applied == k.index.Load() && !k.lacking() {
+		return nil
+	}
+	var err error
+	if replaces {
+		err = k.Flush(ctx)
+	}
+	if err == nil {
+		err = k.write(ctx)
+	}
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	// Deleting files needs room in the log, so a full disk must not keep the log from being cut.
+	if asked && errors.Is(err, fault.NoSpace) && k.o.Verify() == nil {
+		k.waived.Store(applied)
+	}
+	k.report(err)
+	if err == nil && replaces {
+		k.dropDamaged()
+	}
+	return err
+}
+
+func (k *Keeper) write(ctx context.Context) error {
+	if err := k.room(k.o.Spare)(k.Size() / 2); err != nil { // the size includes dead entries
+		return err
+	}
+	s, err := k.Snapshot()
+	if err != nil {
+		return err
+	}
+	head := k.head(s.Index())
+	err = writeFresh(k.o.Dir, head, k.o.Cipher, func() ([]byte, error) {
+		if ctx.Err() != nil {
+			return nil, ctx.Err()
+		}
+		return s.Next()
+	}, k.room(k.o.Spare))
+	s.Close()
+	if err == nil {
+		err = k.o.Verify()
+	}
+	if err != nil {
+		removeFresh(k.o.Dir)
+		return err
+	}
+	return k.promote(head)
+}
+
+func (k *Keeper) head(index uint64) Head {
+	return Head{Owner: k.o.Owner, Index: index, Encrypted: k.o.Cipher.On()}
+}
+
+func (k *Keeper) promote(h Head) error {
+	if err := promote(k.o.Dir); err != nil {
+		return err
+	}
+	k.index.Store(h.Index)
+	k.plain.Store(!h.Encrypted)
+	return nil
+}
+
+// room returns a function that refuses to use the last spare bytes of the disk.
+func (k *Keeper) room(spare int64) func(more int64) error {
+	return func(more int64) error {
+		free, err := k.o.Free()
+		if err == nil && free < spare+more {
+			return fault.New("checkpoint", fault.NoSpace, "the disk of %s has %d MiB left, and more than %d are needed",
+				k.o.Dir, free>>20, (spare+more)>>20)
+		}
+		return err
+	}
+}
+
+func (k *Keeper) report(err error) {
+	if err == nil {
+		if k.problem.Swap(nil) != nil {
+			k.o.Log.Info("the metadata has its second copy again")
+		}
+	} else if k.problem.Swap(&err) == nil {
+		k.o.Log.Error("cannot write a checkpoint; the metadata may have no second copy on this peer", "err", err)
+		k.o.OnProblem(err)
+	}
+}
+
+func (k *Keeper) dropDamaged() {
+	k.damaged.Store(false)
+	for _, dir := range k.o.Parts {
+		if !disk.HasDamaged(dir) {
+			continue
+		}
+		if err := disk.DropAsides(dir); err != nil { // the next start tries again
+			k.o.Log.Warn("cannot remove damaged files that were replaced", "dir", dir, "err", err)
+		} else {
+			k.o.Log.Info("damaged files are replaced, and were removed", "dir", dir)
+		}
+	}
+}
+
+// Restore implements raft.Machine. The old state stays until the whole snapshot is on this disk. The snapshot then
+// becomes the checkpoint.
+func (k *Keeper) Restore(index uint64, next func() ([]byte, error)) error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	head := k.head(index)
+	if err := writeFresh(k.o.Dir, head, k.o.Cipher, next, k.room(k.o.SpareLeast)); err != nil {
+		return err
+	}
+	if err := Install(filepath.Join(k.o.Dir, freshName), k.o.Cipher, k.Machine, k.o.OnChunk); err != nil {
+		return err
+	}
+	return k.promote(head)
+}
+
+// Install replaces the state of m with the checkpoint at path. It calls onChunk for each chunk.
+func Install(path string, cipher *seal.Local, m *state.Machine, onChunk func()) error {
+	r, err := Open(path, cipher)
+	if err != nil {
+		return err
+	}
+	defer r.Close()
+	return m.Restore(r.Index, func() ([]byte, error) {
+		onChunk()
+		return r.Next()
+	})
+}

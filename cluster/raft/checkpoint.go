@@ -1,0 +1,44 @@
+package raft
+
+// Checkpointer is a Machine that keeps a second copy of its state. That copy is useful only with the entries after it,
+// so the log is never cut beyond it. The methods are safe for concurrent use with all others, and return at once.
+type Checkpointer interface {
+	// Checkpointed returns the index up to which the second copy allows the log to be cut.
+	Checkpointed() uint64
+	// AskCheckpoint makes Checkpointed rise to Applied in the background.
+	AskCheckpoint()
+}
+
+// A checkpoint is due when the log since the last one weighs as much as the state. So checkpoints cost each entry the
+// writing of its weight at most, and the log that they hold back is never larger than the state or checkpointLeast.
+const (
+	checkpointEntry = 2 << 10 // weight of an entry, beyond its bytes
+	checkpointLeast = 32 << 20
+)
+
+// checkpointDue is flushDue for checkpoints.
+func checkpointDue(log, state int64, keep uint64) bool {
+	most := max(state, checkpointLeast)
+	if keep > 0 {
+		most = min(most, int64(min(keep, 1<<20))*10*checkpointEntry)
+	}
+	return log > most
+}
+
+// holdForCheckpoint limits a compaction to the machine's checkpoint, and asks for a new one if that is due. plain says
+// that the log has entries which must go because they are not encrypted.
+func (g *Group) holdForCheckpoint(c *compaction, plain bool) {
+	m, ok := g.o.Machine.(Checkpointer)
+	if !ok {
+		return
+	}
+	at, applied, size := m.Checkpointed(), g.o.Machine.Applied(), g.size.Load()
+	if g.o.DiskNearlyFull != nil && g.o.DiskNearlyFull() {
+		size = 0
+	}
+	since := g.log.Weight(at, checkpointEntry) - g.log.Weight(max(at, applied), checkpointEntry)
+	if plain || at+1 < g.log.First() || checkpointDue(since, size, g.o.Keep) {
+		m.AskCheckpoint()
+	}
+	c.to, c.most = min(c.to, at), min(c.most, at)
+}

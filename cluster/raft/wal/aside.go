@@ -1,0 +1,52 @@
+package wal
+
+import (
+	"dfs/blockstore/disk"
+)
+
+// PutAside moves the segments of the log in d, which must not be open, into a directory of disk.PutAside, and returns
+// that directory. The log is then empty and keeps its owner. A log that is empty already is only cleared.
+func PutAside(d disk.Dir) (aside string, err error) {
+	names, err := segmentsOf(d)
+	if err != nil {
+		return "", disk.Error("log put aside", err)
+	}
+	r, err := Salvage(d, nil)
+	if err != nil {
+		return "", err
+	}
+	if r.Last == 0 && r.Term == 0 && Verify(d) == nil {
+		return "", Discard(d)
+	}
+	return disk.PutAside(string(d), names...)
+}
+
+// Renew makes the log in d, which must not be open and may be damaged, begin after base. The new segment is on the disk
+// before the old ones move aside, so a crash leaves a log that opens or can be renewed again. Renew returns the
+// directory with the old segments.
+func Renew(d disk.Dir, base Mark, hard HardState, conf Conf) (aside string, err error) {
+	names, err := segmentsOf(d)
+	if err != nil {
+		return "", disk.Error("log renew", err)
+	}
+	l := &Log{disk: d, o: Options{SegmentBytes: renewedBytes}, hard: hard, conf: conf}
+	if n := len(names); n > 0 {
+		seq, err := parseName(names[n-1])
+		if err != nil {
+			return "", err
+		}
+		l.segs = []*segment{{seq: seq}}
+	}
+	old := len(l.segs)
+	err = l.cut(base, true, 0)
+	for _, s := range l.segs[old:] {
+		s.file.Close()
+	}
+	if err != nil {
+		return "", err
+	}
+	return disk.PutAside(string(d), names...)
+}
+
+// renewedBytes is the size of the segment that Renew makes. Later segments have the size of the log's options.
+const renewedBytes = 256 << 10

@@ -1,0 +1,154 @@
+package node
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"dfs/blockstore/disk"
+	"dfs/cluster/checkpoint"
+	"dfs/cluster/fault"
+	"dfs/fs/meta"
+)
+
+func shortLog(c *Config) { c.LogKeep = 5 }
+
+// cutLog fills the log until it has lost its beginning. The checkpoint must never fall behind that.
+func (l *live) cutLog() {
+	l.t.Helper()
+	for range 60 {
+		_, err := l.store.Apply(l.t.Context(),
+			meta.SetXattr{Ino: meta.Root, Name: "user.fill", Value: bytes.Repeat([]byte{1}, 10_000)})
+		if err != nil {
+			l.t.Fatal(err)
+		}
+	}
+	l.until("the log is cut", func() bool { return l.store.group.Status().First > 1 })
+	if first, at := l.store.group.Status().First, l.upkeep.checkpoints.Index(); first > at+1 {
+		l.t.Fatalf("the log begins at %d, and the checkpoint is of %d", first, at)
+	}
+}
+
+func (l *live) has(path string) bool {
+	return l.at(l.t.Context(), path, func(*meta.Image, meta.Inode) error { return nil }) == nil
+}
+
+// flip inverts a bit of the first file in data that matches.
+func flip(t *testing.T, data, pattern string) {
+	t.Helper()
+	paths, _ := filepath.Glob(filepath.Join(data, pattern))
+	if len(paths) == 0 {
+		t.Fatalf("no file %s", pattern)
+	}
+	b, err := os.ReadFile(paths[0])
+	must(t, err)
+	at := 100
+	if pattern == tables { // damage to a compressed run of zeros may leave it the same, so take the index
+		at = len(b) - 40
+	}
+	b[at] ^= 1
+	must(t, os.WriteFile(paths[0], b, 0o600))
+}
+
+// metadataFiles returns the contents of the files that hold metadata.
+func metadataFiles(t *testing.T, data string) map[string]string {
+	t.Helper()
+	all := map[string]string{}
+	for _, pattern := range []string{"state/*/*.sst", "state/*/MANIFEST", "log/*.log", "checkpoint/*"} {
+		paths, _ := fs.Glob(os.DirFS(data), pattern)
+		for _, path := range paths {
+			b, err := os.ReadFile(filepath.Join(data, path))
+			must(t, err)
+			if strings.HasSuffix(path, ".log") { // closing a log appends a record
+				b = b[:1000]
+			}
+			all[path] = string(b)
+		}
+	}
+	return all
+}
+
+const tables = "state/0*/*.sst"
+
+// A single peer loses nothing by damage to one copy of its metadata. With damage to both it refuses to start, says what
+// to do, and leaves everything in place.
+func TestSinglePeerHasTwoCopiesOfItsMetadata(t *testing.T) {
+	t.Parallel()
+	data := t.TempDir()
+	a := up(t, data, shortLog)
+	a.cutLog()
+	for i, harm := range []func(){
+		func() { flip(t, data, tables) },
+		func() { must(t, os.RemoveAll(filepath.Join(data, "state"))) },
+		func() { flip(t, data, "checkpoint/state") },
+		func() { flip(t, data, "log/*.log") },
+		func() { flip(t, data, tables) },
+	} {
+		a.write(fmt.Sprint(i), content(i+1))
+		a.stop()
+		harm()
+		a = up(t, data, shortLog)
+		for j := range i + 1 {
+			if !a.holds(fmt.Sprint("/", j), content(j+1)) {
+				t.Fatalf("after harm %d, file %d is lost", i, j)
+			}
+		}
+		must(t, a.upkeep.verifyMaps(t.Context()))
+		if _, err := checkpoint.Verify(checkpoint.Path(a.Node.data.at(checkpointDir)), a.Node.data.cipher); err != nil ||
+			disk.HasDamaged(filepath.Join(data, "state")) || disk.HasDamaged(filepath.Join(data, "log")) {
+			t.Fatalf("after harm %d, damage is left: %v", i, err)
+		}
+	}
+	a.stop()
+	flip(t, data, tables)
+	flip(t, data, "checkpoint/state")
+	before := metadataFiles(t, data)
+	_, err := Open(t.Context(), Config{Data: data, Listen: "127.0.0.1:0", Capacity: 1 << 30})
+	if !errors.Is(err, fault.Corrupt) || !strings.Contains(fault.NextStep(err), "dfsd salvage") {
+		t.Fatalf("%v, next %q", err, fault.NextStep(err))
+	}
+	if !maps.Equal(before, metadataFiles(t, data)) {
+		t.Fatal("the refusal has changed files")
+	}
+	flip(t, data, "checkpoint/state")
+	if !up(t, data).has("/4") {
+		t.Fatal("a file is lost")
+	}
+}
+
+// A peer that has neither a state nor a checkpoint says what it waits for. Its damaged state stays until another peer
+// has sent a new one.
+func TestPeerWithoutStateSaysWhatItWaitsFor(t *testing.T) {
+	t.Parallel()
+	a := up(t, t.TempDir(), shortLog)
+	b := up(t, t.TempDir(), shortLog, a.token())
+	b.cutLog()
+	b.write("f", content(1))
+	b.stop()
+	a.stop()
+	flip(t, b.data, tables)
+	flip(t, b.data, "checkpoint/state")
+	n, err := Open(t.Context(), Config{Data: b.data, Listen: "127.0.0.1:0", Capacity: 1 << 30})
+	must(t, err)
+	ctx, cancel := context.WithCancel(context.Background())
+	ended := make(chan error, 1)
+	go func() { ended <- n.Run(ctx) }()
+	defer func() {
+		cancel()
+		must(t, <-ended)
+	}()
+	state := filepath.Join(b.data, "state")
+	if _, why := n.ready(); !strings.Contains(why, "dfsd salvage") || !disk.HasDamaged(state) {
+		t.Fatalf("it says %q, and has put %v aside", why, disk.Asides(state))
+	}
+	up(t, a.data, func(c *Config) { c.Listen = a.cfg.Listen })
+	b = &live{Node: n, t: t}
+	b.until("the state is replaced", func() bool { return b.has("/f") && !disk.HasDamaged(state) })
+}
