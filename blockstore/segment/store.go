@@ -277,10 +277,16 @@ func (s *Store) open(dir string) (err error) {
 			return err
 		}
 	}
-	return s.recover()
+	if err := s.recover(); err != nil || s.o.KV != nil {
+		return err
+	}
+	if err := disk.DropAsides(filepath.Join(dir, "index")); err != nil {
+		s.o.Log.Warn("segment: cannot remove the damaged index that was replaced", "err", err)
+	}
+	return nil
 }
 
-// openIndex opens the index in badger's directory. It discards a damaged index, because the segments contain all its
+// openIndex opens the index in badger's directory. It puts a damaged index aside, because the segments contain all its
 // information.
 func openIndex(dir string, so Options) (kv.Store, error) {
 	log := so.Log
@@ -288,7 +294,7 @@ func openIndex(dir string, so Options) (kv.Store, error) {
 	index, err := badger.Open(dir, o)
 	if errors.Is(err, fault.Corrupt) {
 		log.Warn("segment: the index is damaged and will be rebuilt", "err", err)
-		if err = badger.Discard(dir); err == nil {
+		if _, err = badger.PutAside(dir); err == nil {
 			index, err = badger.Open(dir, o)
 		}
 	}

@@ -403,11 +403,3 @@ func PutAside(dir string) (aside string, err error) {
 	aside, err = disk.PutAside(dir, names...)
 	return aside, errors.Join(err, lock.Release())
 }
-
-// Discard is PutAside for a store that is only an index, and removes its files at once.
-func Discard(dir string) error {
-	if _, err := PutAside(dir); err != nil {
-		return err
-	}
-	return disk.DropAsides(dir)
-}
