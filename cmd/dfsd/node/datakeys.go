@@ -7,6 +7,7 @@ import (
 
 	"dfs/cluster/fault"
 	"dfs/cluster/identity"
+	"dfs/cluster/keyring"
 	"dfs/cluster/level"
 	"dfs/cluster/seal"
 	"dfs/cluster/state"
@@ -19,39 +20,11 @@ const keyTries = 8
 func newRing(id *identity.Identity, s *store) *seal.Ring {
 	return seal.NewRing(func() (keys map[uint32]seal.Key, err error) {
 		err = s.facts(func(v state.View) (err error) {
-			keys, err = dataKeys(id, v)
+			keys, err = keyring.DataKeys(id, v)
 			return err
 		})
 		return keys, err
 	})
-}
-
-// wrappingKey returns the key under which a state has the data keys. Generation 0 is the cluster's secret.
-func wrappingKey(id *identity.Identity, v state.View) (generation uint32, key identity.Secret, err error) {
-	if generation, err = v.Wrapping(); err != nil || generation == 0 {
-		return 0, id.Secret, err
-	}
-	wrapped, err := v.WrappingKeyOf(id.ID())
-	if err == nil {
-		key, err = id.Unwrap(generation, wrapped)
-	}
-	return generation, key, err
-}
-
-// dataKeys returns all data keys of a state by their generations.
-func dataKeys(id *identity.Identity, v state.View) (map[uint32]seal.Key, error) {
-	_, under, err := wrappingKey(id, v)
-	if err != nil {
-		return nil, err
-	}
-	all, err := v.DataKeys()
-	keys := map[uint32]seal.Key{}
-	for _, k := range all {
-		if err == nil {
-			keys[k.Generation], err = identity.UnwrapDataKey(under, id.Cluster, k.Generation, k.Wrapped)
-		}
-	}
-	return keys, err
 }
 
 // newDataKey returns the fact that adds the next data key, and wraps all data keys under a new wrapping key. The first
@@ -72,7 +45,7 @@ func newDataKey(id *identity.Identity, v state.View) (state.Fact, error) {
 
 // rewrap returns the fact that replaces the wrapping key. With add, the fact also adds a data key.
 func rewrap(id *identity.Identity, v state.View, add bool) (f state.Rewrap, err error) {
-	keys, err := dataKeys(id, v)
+	keys, err := keyring.DataKeys(id, v)
 	if err != nil {
 		return f, err
 	}
@@ -124,7 +97,7 @@ func checkRewrap(id *identity.Identity, f state.Rewrap, keys map[uint32]seal.Key
 
 // admit returns the fact that admits a member, with its copy of the wrapping key if the cluster has one.
 func admit(id *identity.Identity, v state.View, f state.Admit) (state.Fact, error) {
-	generation, key, err := wrappingKey(id, v)
+	generation, key, err := keyring.Wrapping(id, v)
 	if err != nil || generation == 0 {
 		return f, err
 	}

@@ -10,6 +10,7 @@ import (
 	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/cluster/identity"
+	"dfs/cluster/keyring"
 	"dfs/cluster/level"
 	"dfs/cluster/raft"
 	"dfs/cluster/state"
@@ -19,7 +20,7 @@ import (
 func (l *live) keysNow() (generation uint32, key identity.Secret, stored []state.DataKey) {
 	l.t.Helper()
 	must(l.t, l.store.facts(func(v state.View) (err error) {
-		if generation, key, err = wrappingKey(l.id, v); err == nil {
+		if generation, key, err = keyring.Wrapping(l.id, v); err == nil {
 			stored, err = v.DataKeys()
 		}
 		return err
@@ -64,7 +65,7 @@ func TestRetiredKeysOpenNothing(t *testing.T) {
 		return err == nil && r.Removed
 	})
 	a.until("it has replaced the keys", func() bool { g, _, _ := a.keysNow(); return g == 3 })
-	if a.store.facts(func(v state.View) error { _, err := dataKeys(b.id, v); return err }) == nil {
+	if a.store.facts(func(v state.View) error { _, err := keyring.DataKeys(b.id, v); return err }) == nil {
 		t.Error("the removed peer's identity opens the data keys")
 	}
 	check(up(t, filepath.Join(dir, "c"), a.token()), 3)
@@ -102,13 +103,13 @@ func TestOlderDataKeysGetAWrappingKey(t *testing.T) {
 	apply(newDataKey(id, view()))
 	apply(newDataKey(id, view()))
 	nothingIsDue()
-	before, err := dataKeys(id, view())
+	before, err := keyring.DataKeys(id, view())
 	must(t, err)
 	apply(state.SetLevel{Level: level.Wrapping}, nil)
 	apply(dueKeys(id, view()))
 	nothingIsDue()
 	id.Secret = identity.NewSecret() // it opens nothing any more
-	if after, err := dataKeys(id, view()); err != nil || len(before) != 2 || !maps.Equal(before, after) {
+	if after, err := keyring.DataKeys(id, view()); err != nil || len(before) != 2 || !maps.Equal(before, after) {
 		t.Errorf("%d keys became %d other ones: %v", len(before), len(after), err)
 	}
 }

@@ -1,0 +1,37 @@
+// Package keyring reads the cluster's keys from a state. The state has them only in wrapped form, and a member's
+// identity unwraps them.
+package keyring
+
+import (
+	"dfs/cluster/identity"
+	"dfs/cluster/seal"
+	"dfs/cluster/state"
+)
+
+// Wrapping returns the key under which a state has the data keys. Generation 0 is the cluster's secret.
+func Wrapping(id *identity.Identity, v state.View) (generation uint32, key identity.Secret, err error) {
+	if generation, err = v.Wrapping(); err != nil || generation == 0 {
+		return 0, id.Secret, err
+	}
+	wrapped, err := v.WrappingKeyOf(id.ID())
+	if err == nil {
+		key, err = id.Unwrap(generation, wrapped)
+	}
+	return generation, key, err
+}
+
+// DataKeys returns all data keys of a state by their generations.
+func DataKeys(id *identity.Identity, v state.View) (map[uint32]seal.Key, error) {
+	_, under, err := Wrapping(id, v)
+	if err != nil {
+		return nil, err
+	}
+	all, err := v.DataKeys()
+	keys := map[uint32]seal.Key{}
+	for _, k := range all {
+		if err == nil {
+			keys[k.Generation], err = identity.UnwrapDataKey(under, id.Cluster, k.Generation, k.Wrapped)
+		}
+	}
+	return keys, err
+}
