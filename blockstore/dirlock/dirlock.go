@@ -21,15 +21,7 @@ func Acquire(dir string) (*Lock, error) {
 	if err != nil {
 		return nil, fault.Wrap("lock directory", err)
 	}
-	busy, err := lock(f)
-	if err != nil {
-		f.Close()
-		if busy {
-			return nil, fault.New("lock directory", fault.Busy, "%s is open already", dir)
-		}
-		return nil, fault.Wrap("lock directory", err)
-	}
-	return &Lock{f}, nil
+	return take(f, true)
 }
 
 // Release gives the lock back. Releasing twice is no error.
@@ -40,4 +32,27 @@ func (l *Lock) Release() error {
 	f := l.f
 	l.f = nil
 	return fault.Wrap("unlock directory", errors.Join(unlock(f), f.Close()))
+}
+
+// Share takes a reader's lock on an existing lock file, and changes nothing. Until it is released, Acquire fails. Share
+// does not wait: it returns fault.Busy when Acquire has the lock.
+func Share(path string) (*Lock, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, fault.Wrap("lock directory", err)
+	}
+	return take(f, false)
+}
+
+// take locks f, or closes it.
+func take(f *os.File, exclusive bool) (*Lock, error) {
+	busy, err := lock(f, exclusive)
+	if err != nil {
+		f.Close()
+		if busy {
+			return nil, fault.New("lock directory", fault.Busy, "%s is open already", filepath.Dir(f.Name()))
+		}
+		return nil, fault.Wrap("lock directory", err)
+	}
+	return &Lock{f}, nil
 }

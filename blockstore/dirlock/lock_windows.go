@@ -7,10 +7,13 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// lock takes an exclusive lock on f, which ends when f is closed.
-func lock(f *os.File) (busy bool, err error) {
-	err = windows.LockFileEx(windows.Handle(f.Fd()),
-		windows.LOCKFILE_EXCLUSIVE_LOCK|windows.LOCKFILE_FAIL_IMMEDIATELY, 0, 1, 0, &windows.Overlapped{})
+// lock takes a lock on f, which ends when f is closed.
+func lock(f *os.File, exclusive bool) (busy bool, err error) {
+	how := uint32(windows.LOCKFILE_FAIL_IMMEDIATELY)
+	if exclusive {
+		how |= windows.LOCKFILE_EXCLUSIVE_LOCK
+	}
+	err = windows.LockFileEx(windows.Handle(f.Fd()), how, 0, 1, 0, &windows.Overlapped{})
 	return errors.Is(err, windows.ERROR_LOCK_VIOLATION), err
 }
 

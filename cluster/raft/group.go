@@ -191,7 +191,7 @@ func owner(cluster string, self cluster.PeerID) string { return cluster + "/" + 
 // OwnerOf returns the cluster and the peer to which the log in dir belongs. Both are empty if there is no log or the
 // log does not name an owner. OwnerOf changes nothing.
 func OwnerOf(dir string) (name string, peer cluster.PeerID, err error) {
-	id, err := wal.Owner(disk.Dir(dir))
+	id, err := wal.Owner(disk.ReadOnly(dir))
 	if err != nil || id == "" {
 		return "", cluster.PeerID{}, err
 	}

@@ -76,17 +76,7 @@ func (v *Image) List(dir Ino, after Cursor, limit int) ([]Dentry, error) {
 	if _, err := v.directory(dir); err != nil {
 		return nil, err
 	}
-	var list []Dentry
-	err := scan(v.r, dirPrefix(dir), dentKey(dir, after+1), func(k, b []byte) (more bool, err error) {
-		e, err := decodeDent(Cursor(number(k, 10)), b)
-		if err != nil || len(list) >= limit {
-			return false, err
-		}
-		if e.ino != 0 {
-			list = append(list, Dentry{Name: e.name, Inode: Inode{Ino: e.ino}, Cursor: e.at})
-		}
-		return true, nil
-	})
+	list, err := v.Names(dir, after, limit)
 	for i := range list {
 		if err != nil {
 			return nil, err
@@ -94,6 +84,26 @@ func (v *Image) List(dir Ino, after Cursor, limit int) ([]Dentry, error) {
 		list[i].Inode, err = v.Stat(list[i].Inode.Ino)
 	}
 	return list, err
+}
+
+// Names is List without reading any inode. Of each Dentry.Inode it sets only the number and the type.
+func (v *Image) Names(dir Ino, after Cursor, limit int) (list []Dentry, err error) {
+	err = scan(v.r, dirPrefix(dir), dentKey(dir, after+1), func(k, b []byte) (more bool, err error) {
+		e, err := decodeDent(Cursor(number(k, 10)), b)
+		if err != nil || len(list) >= limit {
+			return false, err
+		}
+		if e.ino != 0 {
+			list = append(list, Dentry{Name: e.name, Inode: Inode{Ino: e.ino, Type: e.typ}, Cursor: e.at})
+		}
+		return true, nil
+	})
+	return list, err
+}
+
+// Inodes returns, in order, up to limit inodes after the given one.
+func (v *Image) Inodes(after Ino, limit int) ([]Ino, error) {
+	return v.inos(prefix('i'), inodeKey(after+1), 2, limit)
 }
 
 func (v *Image) directory(dir Ino) (Inode, error) {

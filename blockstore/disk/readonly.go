@@ -1,0 +1,96 @@
+package disk
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+)
+
+// ReadOnly is a directory of the operating system that is never changed. Calls that would change it fail with EROFS.
+// Where the system permits it, even the access times stay.
+type ReadOnly string
+
+var _ Disk = ReadOnly("")
+
+func (ReadOnly) Lock() (io.Closer, error) { return nil, syscall.EROFS }
+func (ReadOnly) Remove(string) error      { return syscall.EROFS }
+func (ReadOnly) Sync() error              { return syscall.EROFS }
+
+// Entries returns all entries of the directory, in no order.
+func (d ReadOnly) Entries() ([]fs.DirEntry, error) {
+	f, err := openUntouched(string(d))
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return f.ReadDir(0)
+}
+
+// Names implements Disk.
+func (d ReadOnly) Names() (names []string, err error) {
+	entries, err := d.Entries()
+	for _, e := range entries {
+		if e.Type().IsRegular() {
+			names = append(names, e.Name())
+		}
+	}
+	return names, err
+}
+
+// Open implements Disk. It creates no file.
+func (d ReadOnly) Open(name string, _ bool) (File, error) {
+	f, err := openUntouched(filepath.Join(string(d), name))
+	if err != nil {
+		return nil, err
+	}
+	return readOnlyFile{file{f}}, nil
+}
+
+// ReadFile returns at most limit bytes from the start of a file. Pages that the disk cannot read are zeros.
+func (d ReadOnly) ReadFile(name string, limit int64) ([]byte, error) {
+	f, err := d.Open(name, false)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	size, err := f.Size()
+	if err != nil {
+		return nil, err
+	}
+	b := make([]byte, min(size, limit))
+	return b, ReadAround(f, b, 0)
+}
+
+// ReadAround fills b from off, which is the start of a page. Pages for which the disk reports EIO become zeros, so the
+// caller must verify the bytes.
+func ReadAround(f io.ReaderAt, b []byte, off int64) error {
+	if _, err := f.ReadAt(b, off); !errors.Is(err, syscall.EIO) {
+		return err
+	}
+	for at := 0; at < len(b); at += sector {
+		page := b[at:min(at+sector, len(b))]
+		if _, err := f.ReadAt(page, off+int64(at)); errors.Is(err, syscall.EIO) {
+			clear(page)
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readOnlyFile hides the hints of its file. The system refuses writes, because the file is open only for reading.
+type readOnlyFile struct{ File }
+
+func (readOnlyFile) Sync() error    { return syscall.EROFS }
+func (readOnlyFile) Refresh() error { return nil }
+
+func openUntouched(path string) (*os.File, error) {
+	f, err := os.OpenFile(path, os.O_RDONLY|keepAccessTime, 0)
+	if errors.Is(err, syscall.EPERM) { // only the owner may use the flag
+		return os.Open(path)
+	}
+	return f, err
+}

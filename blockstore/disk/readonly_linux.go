@@ -1,0 +1,5 @@
+package disk
+
+import "syscall"
+
+const keepAccessTime = syscall.O_NOATIME

@@ -1,0 +1,69 @@
+package badger
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"dfs/cluster/fault"
+)
+
+// After Patch, every key outside the gaps has its value. One flipped bit leaves no gap.
+func TestPatchOfACopy(t *testing.T) {
+	const keys = 5000
+	key, name := [32]byte{1}, func(i int) []byte { return fmt.Appendf(nil, "key %05d", i) }
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, encrypted := range []bool{false, true} {
+		o, from := Options{Key: &key, Encrypt: func() bool { return encrypted }}, t.TempDir()
+		s, err := Open(from, o)
+		check(err)
+		x := s.Begin(1)
+		for i := range keys {
+			check(x.Set(name(i), name(i*i)))
+		}
+		check(x.Commit())
+		x.Close()
+		check(s.Close())
+		for _, sector := range []bool{false, true} {
+			dir := t.TempDir()
+			_, err := Copy(from, dir)
+			check(err)
+			tables, _ := filepath.Glob(filepath.Join(dir, "*", "*.sst"))
+			b, err := os.ReadFile(tables[0])
+			check(err)
+			if b[len(b)/3] ^= 8; sector {
+				clear(b[len(b)/3:][:4096])
+			}
+			check(os.WriteFile(tables[0], b, 0o600))
+			if _, err := Open(dir, o); !errors.Is(err, fault.Corrupt) {
+				t.Fatalf("the damage is not found: %v", err)
+			}
+			gaps, err := Patch(dir, key)
+			check(err)
+			s, err := Open(dir, o)
+			check(err)
+			r, lost := s.At(1), 0
+			for i := range keys {
+				v, _, err := r.Get(name(i))
+				if check(err); slices.ContainsFunc(gaps, func(g Gap) bool { return g.Meets(name(i), name(i)) }) {
+					lost++
+				} else if string(v) != string(name(i*i)) {
+					t.Fatalf("key %d has %q", i, v)
+				}
+			}
+			if (lost > 0) != sector || lost > keys/5 {
+				t.Errorf("encrypted %t, sector %t: %d keys are in gaps", encrypted, sector, lost)
+			}
+			r.Close()
+			check(s.Close())
+		}
+	}
+}

@@ -1,0 +1,209 @@
+package segment
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"hash/crc32"
+	"slices"
+
+	"dfs/blockstore"
+	"dfs/blockstore/disk"
+	"dfs/blockstore/kv"
+	"dfs/blockstore/runs"
+	"dfs/cluster/fault"
+)
+
+// Remains is a read-only blockstore.Store over the segments of any number of stopped stores, however damaged they are.
+// It needs neither their indexes nor their identities, and never changes them.
+//
+// It ignores tombstones, and uses every record of an extent. An extent never changes, so each block that matches its
+// sum is right, even if it was deleted since. Get is safe for concurrent use once the last Add has returned.
+type Remains struct {
+	index    kv.Store // a key for each record: the extent, the number in segments, the offset
+	segments []remaining
+	bytes    int64
+}
+
+// remaining is one segment of Remains. Its file is open only during a call, because there may be thousands.
+type remaining struct {
+	disk   disk.Disk
+	number uint64
+	reader *Store // has only an identity
+}
+
+var _ blockstore.Store = (*Remains)(nil)
+
+// NewRemains returns an empty Remains. index must be empty, and is for it alone.
+func NewRemains(index kv.Store) *Remains { return &Remains{index: index} }
+
+// ReadIdentity is IdentityOf for any disk.
+func ReadIdentity(d disk.Disk) (Identity, error) {
+	id, _, err := readIdentity(d)
+	return id, err
+}
+
+// Bytes returns the size of all added segments.
+func (r *Remains) Bytes() int64 { return r.bytes }
+
+// Add finds the records in the segments on d. It calls done after each segment, with the error that has made it skip
+// all or a part of that segment. Add itself fails only if the index does, or if ctx ends.
+func (r *Remains) Add(ctx context.Context, d disk.Disk, done func(name string, skipped error)) error {
+	names, err := d.Names()
+	if err != nil {
+		done("", err)
+	}
+	slices.Sort(names)
+	id, _ := ReadIdentity(d) // without it, each segment tells its own
+	for _, name := range names {
+		number, is := segmentNumber(name)
+		if !is {
+			continue
+		}
+		f, skipped := d.Open(name, false)
+		if skipped == nil {
+			skipped, err = r.addSegment(ctx, d, id, &segment{number: number, file: f})
+			if f.Close(); err != nil {
+				return err
+			}
+		}
+		done(name, skipped)
+	}
+	return nil
+}
+
+// recordMax is more than the size of the largest record.
+const recordMax = blockstore.MaxBlocks*(blockstore.Size+16) + page
+
+// indexBatch is the number of records that Remains enters in one transaction.
+const indexBatch = 2048
+
+func (r *Remains) addSegment(ctx context.Context, d disk.Disk, id Identity, seg *segment) (skipped, err error) {
+	size, skipped := seg.file.Size()
+	if skipped != nil || size == 0 {
+		return skipped, nil
+	}
+	if id == (Identity{}) {
+		if id, skipped = identityIn(seg); skipped != nil {
+			return skipped, nil
+		}
+	}
+	reader := &Store{id: id}
+	place := binary.BigEndian.AppendUint32(nil, uint32(len(r.segments)))
+	r.segments, r.bytes = append(r.segments, remaining{d, seg.number, reader}), r.bytes+size
+	x, pending := r.index.Begin(r.index.Newest()+1), 0
+	defer func() { x.Close() }()
+	found := func(rec *scanned) error {
+		set, _, _ := rec.decodeMeta(rec.meta) // scan has checked it
+		if err = ctx.Err(); err != nil || rec.kind == kindTombstone {
+			return err
+		}
+		e := entry{segment: rec.segment, offset: rec.offset, blocks: rec.blocks, kept: set, sealed: rec.key != 0}
+		err = x.Set(binary.BigEndian.AppendUint64(slices.Concat(rec.extent[:], place), uint64(e.offset)), e.append(nil))
+		if pending++; err == nil && pending%indexBatch == 0 {
+			err = x.Commit()
+			x.Close()
+			x = r.index.Begin(r.index.Newest() + 1)
+		}
+		return err
+	}
+	seg.size = size + recordMax // a truncated file still has the first blocks of its last record
+	for start := int64(0); start < size; {
+		end, _, stopped := reader.scan(seg, start, scanning{past: true}, found)
+		if err != nil {
+			return nil, err
+		}
+		if stopped == nil {
+			break
+		}
+		skipped, start = stopped, pageEnd(end+unreadMax*page)
+	}
+	return skipped, x.Commit()
+}
+
+// identityIn returns an identity under which the first record of seg is valid. Only the CRC of a store's id enters
+// the sums of its headers, and a CRC can be computed backwards. So the result works like the lost identity.
+func identityIn(seg *segment) (id Identity, err error) {
+	b := make([]byte, headerSize)
+	if err := readAt(seg, b, 0); err != nil {
+		return id, err
+	}
+	le := binary.LittleEndian
+	if le.Uint32(b) != magic {
+		return id, fault.New("segment", fault.Corrupt, "neither the file %s nor the first record can be read", idName)
+	}
+	// Of the id, only the last four bytes are chosen. Running backwards over them as zeros yields their value.
+	crc := ^le.Uint32(b[124:])
+	for _, c := range slices.Backward(slices.Concat(make([]byte, 4), b[:124])) {
+		for range 8 {
+			if crc&(1<<31) != 0 {
+				crc = (crc^crc32.Castagnoli)<<1 | 1
+			} else {
+				crc <<= 1
+			}
+		}
+		crc ^= uint32(c)
+	}
+	le.PutUint32(id.Store[12:], crc^^crc32.Checksum(id.Store[:12], castagnoli))
+	id.Cluster = [16]byte(b[32:])
+	return id, nil
+}
+
+// Get implements blockstore.Store. It takes each block from any record in which the block is good. It returns
+// fault.NotExist if no record has a block of the span, and fault.Corrupt if only some blocks are missing or bad.
+func (r *Remains) Get(_ context.Context, span blockstore.Span, p []byte) error {
+	const op = "segment get"
+	if err := span.Check(p); err != nil {
+		return err
+	}
+	lacking, kind := runs.Of(span.First, span.Count), fault.NotExist
+	index := r.index.At(newest)
+	defer index.Close()
+	var bad error
+	err := index.Scan(bytes.Clone(span.Extent[:]), nil, func(k, v []byte) bool {
+		var e *entry
+		if e, bad = decodeEntry(v); bad != nil {
+			return false
+		}
+		if span.CheckRead(p, e.blocks, e.sealed) == nil && len(e.held().And(lacking)) > 0 {
+			kind = fault.Corrupt
+			lacking = r.segments[binary.BigEndian.Uint32(k[len(span.Extent):])].fill(span, p, e, lacking)
+		}
+		return len(lacking) > 0
+	})
+	if err = errors.Join(err, bad); err != nil {
+		return fault.Because(op, fault.Other, err)
+	}
+	if len(lacking) > 0 {
+		return fault.New(op, kind, "%v", span)
+	}
+	return nil
+}
+
+// fill copies the lacking blocks that are good in the record of e into p, which is for span. It returns the others.
+func (m remaining) fill(span blockstore.Span, p []byte, e *entry, lacking runs.Set) (left runs.Set) {
+	f, err := m.disk.Open(segmentName(m.number), false)
+	if err != nil {
+		return lacking
+	}
+	defer f.Close()
+	e.dead = e.coveredBlocks().Minus(stored(lacking, e.blocks, e.sealed)) // examine reads only live blocks
+	_, read := m.reader.examine(&segment{number: m.number, file: f}, span.Extent, e)
+	for _, run := range lacking {
+		for b := run.First; b < run.End; b++ {
+			if block, sum, ok := read.block(b); ok && blockstore.SumOf(block) == sum {
+				copy(blockstore.BlockOf(p, int(b-span.First), e.sealed), block)
+			} else {
+				left = left.Add(runs.Run{First: b, End: b + 1})
+			}
+		}
+	}
+	return left
+}
+
+var errRemains = fault.New("segment", fault.ReadOnly, "the remains of a store")
+
+func (*Remains) Put(context.Context, ...blockstore.Extent) error  { return errRemains }
+func (*Remains) Delete(context.Context, ...blockstore.Span) error { return errRemains }
+func (*Remains) Sync(context.Context) error                       { return errRemains }

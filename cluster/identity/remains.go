@@ -1,0 +1,95 @@
+package identity
+
+import (
+	"bytes"
+	"crypto/ed25519"
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"io/fs"
+
+	"dfs/cluster"
+	"dfs/cluster/fault"
+	"dfs/cluster/vault"
+)
+
+// Remains reads the files of a damaged or copied identity one by one. Unlike Dir.Load it accepts loose modes, and needs
+// no certificates.
+type Remains struct {
+	Path string // for messages
+	Read func(name string, limit int64) ([]byte, error)
+}
+
+// Cluster returns the peer's cluster, or zero if that cannot be read.
+func (r Remains) Cluster() ClusterID {
+	var c clusterJSON
+	if raw, err := r.Read(clusterFile, fileMax); err != nil || json.Unmarshal(raw, &c) != nil {
+		return ClusterID{}
+	}
+	return c.ID
+}
+
+// Epoch returns the peer's epoch, and whether it is known.
+func (r Remains) Epoch() (e cluster.Epoch, known bool) {
+	raw, err := r.Read(epochFile, fileMax)
+	if errors.Is(err, fs.ErrNotExist) {
+		return e, !r.Cluster().IsZero()
+	}
+	if err != nil || json.Unmarshal(raw, &e) != nil {
+		return cluster.Epoch{}, false
+	}
+	return e, true
+}
+
+// Keys returns an Identity in cluster c that can only decrypt: it has no certificates, and its Secret is zero if that
+// is lost. If the files are locked, unlock must return the key in their slots. Keys returns the error of unlock, and
+// fault.NotExist or fault.Corrupt if the private key is lost.
+func (r Remains) Keys(c ClusterID, unlock func(vault.Slots) (vault.Key, error)) (*Identity, error) {
+	var lock vault.Key
+	plain := func(name string) ([]byte, error) {
+		raw, err := r.file(name)
+		sealed := lockedBytes(raw)
+		if sealed == nil {
+			return raw, err
+		}
+		if lock.IsZero() {
+			var slots vault.Slots
+			if raw, err = r.file(lockFile); err == nil {
+				slots, err = vault.Decode(raw)
+			}
+			if err == nil {
+				lock, err = unlock(slots)
+			}
+			if err != nil {
+				return nil, err
+			}
+		}
+		return lock.Open(name, sealed)
+	}
+	raw, err := plain(keyFile)
+	if err == nil {
+		raw, err = parsePEM(r.Path, keyFile, pemKey, raw)
+	}
+	if err != nil {
+		return nil, err
+	}
+	parsed, err := x509.ParsePKCS8PrivateKey(raw)
+	key, ok := parsed.(ed25519.PrivateKey)
+	if !ok {
+		return nil, corrupt(r.Path, keyFile, err)
+	}
+	i := &Identity{Cluster: c, Name: c.Name(), key: key}
+	raw, _ = plain(secretFile) // only clusters without a wrapping key need it
+	if b, err := text.DecodeString(string(bytes.TrimSpace(raw))); err == nil && len(b) == len(i.Secret) {
+		i.Secret = Secret(b)
+	}
+	return i, nil
+}
+
+func (r Remains) file(name string) ([]byte, error) {
+	raw, err := r.Read(name, fileMax)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, fault.New("load identity", fault.NotExist, "%s in %s", name, r.Path)
+	}
+	return raw, fault.Wrap("load identity", err)
+}

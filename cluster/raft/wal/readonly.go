@@ -1,0 +1,148 @@
+package wal
+
+import (
+	"math"
+	"slices"
+	"sort"
+
+	"dfs/blockstore/disk"
+	"dfs/cluster/fault"
+	"dfs/cluster/seal"
+	"dfs/net/wire"
+)
+
+// ReadOnly is a stopped log with any damage. It has the entries that can be read, with holes between them, and keeps
+// only their positions in memory. It never changes the log.
+type ReadOnly struct {
+	// Commit is the highest index that the log knows to be committed.
+	Commit uint64
+	// Ragged means that the log ends in damage or in a torn record, so that its last entries may be lost.
+	Ragged bool
+
+	cipher *seal.Local
+	files  []disk.File
+	known  []position // ascending by index
+}
+
+// position is an entry of a ReadOnly. Without a segment, only its term is known, from the head of a later segment.
+type position struct {
+	Mark
+	seg  *segment
+	off  int64
+	size int
+}
+
+// OpenReadOnly reads the log in d. cipher may be nil; encrypted entries are then known, but cannot be read. The error
+// tells the first segment that could not be read at all. The result is usable in any case, and must be closed.
+func OpenReadOnly(d disk.ReadOnly, cipher *seal.Local) (*ReadOnly, error) {
+	l := &ReadOnly{cipher: cipher}
+	names, first := segmentsOf(d)
+	for _, name := range names {
+		if err := l.load(d, name); err != nil {
+			if l.Ragged = true; first == nil {
+				first = err
+			}
+		}
+	}
+	return l, first
+}
+
+func (l *ReadOnly) load(d disk.ReadOnly, name string) error {
+	seq, err := parseName(name)
+	if err != nil {
+		return err
+	}
+	b, err := d.ReadFile(name, math.MaxInt32)
+	if err != nil {
+		return err
+	}
+	seg := &segment{seq: seq, size: int64(len(b))}
+	if seg.file, err = d.Open(name, false); err != nil {
+		return err
+	}
+	l.files = append(l.files, seg.file)
+	end := int64(0) // of the last valid record
+	for off := int64(0); off+headerBytes <= seg.size; {
+		rec, ok := parse(b[off:], place{seq, off})
+		if !ok {
+			off += align
+			continue
+		}
+		l.Ragged = l.Ragged || off > end
+		l.take(seg, rec, off)
+		off += rec.size
+		end = off
+	}
+	l.Ragged = l.Ragged || end == 0 || end == seg.size || !blank(b[end:]) // a whole segment ends in zeros
+	return nil
+}
+
+func (l *ReadOnly) take(seg *segment, rec record, off int64) {
+	switch rec.kind {
+	case kindHead:
+		h, err := readHead(rec.payload)
+		if err != nil {
+			return
+		}
+		l.Commit, l.Ragged = max(l.Commit, h.hard.Commit), false
+		l.cutFrom(h.base.Index + 1)
+		if last := l.Last(); h.reset || last.Term > h.base.Term || last.Index == h.base.Index && last != h.base {
+			l.known = nil // they are obsolete, or a lost segment had replaced some of them
+		}
+		if l.Last() != h.base {
+			l.known = append(l.known, position{Mark: h.base})
+		}
+	case kindEntry, kindSecret:
+		if e, err := readEntry(rec.payload); err == nil {
+			l.cutFrom(e.Index)
+			l.known, l.Ragged = append(l.known, position{Mark{e.Index, e.Term}, seg, off, len(e.Data)}), false
+		}
+	case kindHard:
+		d := wire.NewReader(rec.payload)
+		if h := readHard(d); d.Done() == nil {
+			l.Commit = max(l.Commit, h.Commit)
+		}
+	}
+}
+
+// search returns the number of known entries before index.
+func (l *ReadOnly) search(index uint64) int {
+	return sort.Search(len(l.known), func(i int) bool { return l.known[i].Index >= index })
+}
+
+func (l *ReadOnly) cutFrom(index uint64) {
+	l.known = slices.Delete(l.known, l.search(index), len(l.known))
+}
+
+// Last returns the newest known entry, or zero.
+func (l *ReadOnly) Last() Mark {
+	if len(l.known) == 0 {
+		return Mark{}
+	}
+	return l.known[len(l.known)-1].Mark
+}
+
+// From returns the first known entry at or after index, or zero.
+func (l *ReadOnly) From(index uint64) Mark {
+	if i := l.search(index); i < len(l.known) {
+		return l.known[i].Mark
+	}
+	return Mark{}
+}
+
+// Entry returns an entry. The error is fault.NotExist, fault.Corrupt, or fault.Refused if the key is missing.
+func (l *ReadOnly) Entry(index uint64) (Entry, error) {
+	i := l.search(index)
+	if i == len(l.known) || l.known[i].Index != index || l.known[i].seg == nil {
+		return Entry{}, fault.New("log entry", fault.NotExist, "%d", index)
+	}
+	p := l.known[i]
+	return p.seg.read(p.off, p.size, l.cipher)
+}
+
+// Close closes the files.
+func (l *ReadOnly) Close() {
+	for _, f := range l.files {
+		f.Close()
+	}
+}

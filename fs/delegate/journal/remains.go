@@ -1,0 +1,60 @@
+package journal
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"dfs/blockstore/disk"
+	"dfs/cluster/seal"
+)
+
+// Remains returns the journals in dir, and changes nothing. Unlike Open it also returns the records from another boot,
+// because a copy of dir, or another mount of its disk, looks like that too. Leftover.Gaps then says that later records
+// may be missing. damaged says that there are bytes which cannot be read; no record after them is returned.
+func Remains(dir string, cipher *seal.Local) (left []Leftover, damaged bool, err error) {
+	j := &Journal{dir: dir, o: Options{Cipher: cipher}, boot: disk.BootOf(dir)}
+	names, err := disk.ReadOnly(dir).Names()
+	if err != nil {
+		return nil, false, err
+	}
+	slices.Sort(names)
+	for _, name := range names {
+		if !strings.HasPrefix(name, "journal.") {
+			continue
+		}
+		info, err := os.Stat(filepath.Join(dir, name))
+		if err != nil {
+			return nil, false, err
+		}
+		b, err := disk.ReadOnly(dir).ReadFile(name, info.Size())
+		if err != nil {
+			return nil, false, err
+		}
+		session, boot, rs, ok := parse(b)
+		read := headLen
+		for _, r := range rs {
+			read += recordLen + len(r.Body)
+		}
+		damaged = read < len(b)
+		if err := j.decrypt(session, rs); err != nil {
+			return nil, false, err
+		}
+		if ok {
+			if len(left) == 0 || left[len(left)-1].Session != session {
+				left = append(left, Leftover{Session: session})
+			}
+			l := &left[len(left)-1]
+			l.Records, l.Ended = append(l.Records, rs...), info.ModTime()
+			l.Gaps = l.Gaps || damaged || boot != closed && (j.boot == disk.UnknownBoot || boot != bootSum(j.boot))
+		}
+		if damaged {
+			for i := range left {
+				left[i].Gaps = true
+			}
+			break
+		}
+	}
+	return left, damaged, nil
+}
