@@ -49,6 +49,6 @@ in the data directory, the flags of the last start. Use dfsctl to work with a ru
 	c.CompletionOptions.DisableDefaultCmd = true
 	cli.Section(c, "This machine's peer", upCommand(), joinCommand(), lockCommand(), leaveCommand(), stopCommand(),
 		serviceCommand())
-	cli.Section(c, "Help", devCommand(), doctorCommand(), versionCommand())
+	cli.Section(c, "Help", devCommand(), doctorCommand(), salvageCommand(), versionCommand())
 	return cli.Group(c, serveCommand(), guardCommand())
 }

@@ -1,6 +1,10 @@
 package node
 
-import "log/slog"
+import (
+	"log/slog"
+
+	"dfs/cluster/state"
+)
 
 // Left returns the error with which a peer that has left its cluster does not start, or nil if the peer in data has not
 // left.
@@ -11,6 +15,9 @@ func StartOver(data string) string { return offline(data).startOver() }
 
 // Alone reports whether the peer in data was the only member of its cluster when it last wrote the list of members.
 func Alone(data string) bool { return len(offline(data).readPeers()) == 1 }
+
+// StateParts returns the parts of the replicated state, for a program that applies the log of a stopped peer.
+func StateParts() map[byte]state.Part { return stateParts(slog.New(slog.DiscardHandler)) }
 
 // offline gives access to the records of a peer that need not run.
 func offline(data string) *directory {

@@ -1,0 +1,178 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/fault"
+	"dfs/cluster/vault"
+	"dfs/cmd/dfsd/node"
+	"dfs/cmd/internal/cli"
+	"dfs/fs/salvage"
+)
+
+func salvageCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "salvage DATA... --to DIR",
+		Short: "copy the files out of the data directories of a cluster that does not start",
+		Long: `salvage copies every file that can still be had from the data directories of stopped peers into DIR. Name
+all the directories that you have, damaged ones too: each fills the gaps of the others. It writes nothing to them.
+
+A file with lost bytes is saved as NAME.partial, with zeros in their place. salvage lists what is missing, and saves
+that list in DIR. The exit code is then 6.`,
+		Example: "  dfsd salvage /mnt/disk-a/dfs /mnt/disk-b/dfs --to ~/saved\n" +
+			"  dfsd salvage /mnt/disk-a/dfs --unlock --only /photos --to ~/photos",
+		Args: cobra.MinimumNArgs(1),
+	}
+	f := c.Flags()
+	to := cli.Path(f, "to", "", "a new or empty directory for the files")
+	only := f.String("only", "", "copy only this directory of the drive, such as /photos")
+	from := cli.Path(f, "metadata-from", "", "use only the metadata of this DATA, or of a directory in its aside/")
+	asks := f.Bool("unlock", false, "ask for the passphrase of each locked identity; an empty one skips it")
+	files := f.StringArray("unlock-file", nil, "a key file of locked identities; may be repeated")
+	asJSON := f.Bool("json", false, "as JSON")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if *to == "" {
+			return fault.New("salvage", fault.Invalid, "--to is missing")
+		}
+		keys := &unlocker{c: c, asks: *asks}
+		for _, file := range *files {
+			s, err := readSecret(file, "name the key file that the peer was locked with")
+			if err != nil {
+				return err
+			}
+			keys.known = append(keys.known, s)
+		}
+		lines := &salvageLines{out: c.ErrOrStderr()}
+		if f, ok := lines.out.(*os.File); ok {
+			lines.terminal = isTerminal(f)
+		}
+		r, err := salvage.Run(c.Context(), salvage.Options{Data: args, To: *to, Only: *only, MetadataFrom: *from,
+			Parts: node.StateParts(), Unlock: keys.unlock, Progress: lines.show})
+		if lines.end(); err != nil {
+			return err
+		}
+		if *asJSON {
+			err = json.NewEncoder(c.OutOrStdout()).Encode(r)
+		} else {
+			salvageText(c.OutOrStdout(), r, *to)
+		}
+		if err == nil && !r.Whole() {
+			err = cli.Code(cli.Degraded)
+		}
+		return err
+	}
+	return c
+}
+
+func salvageText(w io.Writer, r salvage.Report, to string) {
+	const lossesShown, rangesShown = 100, 3
+	result := "nothing is missing"
+	switch n := len(r.Missing); {
+	case n == 1:
+		result = "1 file is missing or partial"
+	case n > 1:
+		result = fmt.Sprintf("%d files are missing or partial", n)
+	case !r.Whole():
+		result = "later changes may be missing"
+	}
+	fmt.Fprintf(w, "copied %d files and %d directories (%s) to %s; %s\n", r.Files, r.Directories,
+		admin.Bytes(r.Bytes), to, result)
+	if !r.Changed.IsZero() {
+		fmt.Fprintf(w, "the last change in them is from %s\n", r.Changed.Local().Format(time.DateTime))
+	}
+	more := len(r.Missing) - lossesShown
+	r.Missing = r.Missing[:min(len(r.Missing), lossesShown)]
+	if r.WriteList(w, rangesShown); more > 0 {
+		fmt.Fprintf(w, "and %d more files\n", more)
+	}
+	for _, note := range r.Notes {
+		fmt.Fprintln(w, "note:", note)
+	}
+	if r.List != "" {
+		fmt.Fprintf(w, "next: keep the data directories, and run again if you find others; the list is in %s\n", r.List)
+	}
+}
+
+// unlocker opens the locked identities of several peers, which often have the same secret.
+type unlocker struct {
+	c     *cobra.Command
+	asks  bool
+	known []secret
+}
+
+func (u *unlocker) unlock(data string, slots vault.Slots) (vault.Key, error) {
+	cfg, _, _ := cli.Resolve(data, pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv) // may be damaged
+	if s, err := givenSecret(cfg.UnlockFile, "", os.LookupEnv); err == nil && s.way != "" {
+		u.known = append(u.known, s)
+	}
+	for _, s := range u.known {
+		if k, err := slots.Open(s.text); err == nil {
+			return k, nil
+		}
+	}
+	if !u.asks {
+		return vault.Key{}, fault.Locked
+	}
+	talk := newDialogue(u.c)
+	defer talk.end()
+	s, err := talk.ask("passphrase of " + data + ": ")
+	if fault.KindOf(err) == fault.Invalid { // none was typed
+		return vault.Key{}, fault.Locked
+	} else if err != nil {
+		return vault.Key{}, err
+	}
+	k, err := slots.Open(s.text)
+	if err != nil {
+		return k, cli.Hint(fault.New("unlock", fault.Refused, "this passphrase does not open the private key in %s",
+			data), "try again; an empty passphrase leaves that key out")
+	}
+	u.known = append(u.known, s)
+	return k, nil
+}
+
+// salvageLines shows progress: a bar on a terminal, and otherwise a line for each step and every few seconds.
+type salvageLines struct {
+	out          io.Writer
+	terminal     bool
+	step         salvage.Step
+	began, shown time.Time
+}
+
+func (l *salvageLines) show(p salvage.Progress) {
+	now, every := time.Now(), 10*time.Second
+	if l.terminal {
+		every = progressEvery
+	}
+	if p.Step != l.step {
+		l.step, l.began = p.Step, now
+	} else if now.Sub(l.shown) < every {
+		return
+	}
+	l.shown = now
+	line := string(p.Step)
+	if p.Step == salvage.Files {
+		line += fmt.Sprintf(": %s of %s", admin.Bytes(p.Done), admin.Bytes(p.Total))
+	}
+	if p.Total > 0 {
+		line += "  " + progressLine(p.Total, p.Total-p.Done, now.Sub(l.began))
+	}
+	if l.terminal {
+		fmt.Fprintf(l.out, "\r%s\x1b[K", line)
+	} else {
+		fmt.Fprintln(l.out, line)
+	}
+}
+
+func (l *salvageLines) end() {
+	if l.terminal && l.step != "" {
+		fmt.Fprint(l.out, "\r\x1b[K")
+	}
+}

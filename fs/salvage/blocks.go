@@ -1,0 +1,148 @@
+package salvage
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"path/filepath"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/blockstore/disk"
+	"dfs/blockstore/kv"
+	"dfs/blockstore/pool"
+	"dfs/blockstore/segment"
+	"dfs/cluster"
+	"dfs/cluster/fault"
+	"dfs/cluster/keyring"
+	"dfs/cluster/placement"
+	"dfs/cluster/seal"
+	"dfs/cluster/state"
+	"dfs/fs/extent"
+)
+
+// blocks reads extents from the segments of all sources.
+type blocks struct {
+	index  kv.Store
+	pool   *pool.Pool
+	stored int64 // bytes of all segments
+	buffer []byte
+}
+
+// self is the peer that the pool believes to be. Every peer has the same store.
+var self = cluster.PeerID{0xff}
+
+func (r *run) openBlocks(ctx context.Context, m *metadata) (*blocks, error) {
+	index, err := r.to.openStore(r.to.scratchPath(), r.to.storeOptions())
+	if err != nil {
+		return nil, err
+	}
+	remains := segment.NewRemains(index)
+	progress := Progress{Step: Blocks}
+	for _, s := range r.peers {
+		names, _ := disk.ReadOnly(s.at("blocks")).Names() // Add reports the error
+		for _, name := range names {
+			if filepath.Ext(name) == ".seg" {
+				progress.Total++
+			}
+		}
+	}
+	r.o.Progress(progress)
+	for _, s := range r.peers {
+		err := remains.Add(ctx, disk.ReadOnly(s.at("blocks")), func(name string, skipped error) {
+			if skipped != nil && !errors.Is(skipped, fs.ErrNotExist) {
+				r.report.note("%s cannot be read whole: %v", s.at("blocks", name), skipped)
+			}
+			progress.Done = min(progress.Done+1, progress.Total)
+			r.o.Progress(progress)
+		})
+		if err != nil {
+			return nil, errors.Join(err, index.Close())
+		}
+	}
+	keys := r.dataKeys(m)
+	return &blocks{index: index, stored: remains.Bytes(), buffer: make([]byte, blockstore.MaxBlocks*blockstore.Size),
+		pool: pool.New(pool.Options{
+			Self:       self,
+			View:       func() cluster.View { return cluster.View{} },
+			Store:      func(cluster.PeerID) blockstore.Store { return remains },
+			Keys:       seal.NewRing(func() (map[uint32]seal.Key, error) { return keys, nil }),
+			GetTimeout: 24 * time.Hour, // a failing disk is slow, and there is no other
+		})}, nil
+}
+
+func (b *blocks) close() { b.index.Close() }
+
+// dataKeys returns the keys of the extents, or none if no identity unwraps them.
+func (r *run) dataKeys(m *metadata) map[uint32]seal.Key {
+	reader, _ := m.machine.At(0)
+	defer reader.Close()
+	view := state.NewView(reader)
+	genesis, _ := view.Genesis() // a state with a drive has one
+	for _, s := range r.peers {
+		if s.keys == nil {
+			continue
+		}
+		s.keys.Cluster = genesis.ClusterID // the files that name it may be lost
+		keys, err := keyring.DataKeys(s.keys, view)
+		if err == nil {
+			return keys
+		}
+		r.report.note("the identity in %s does not open the data keys: %v", s.path, err)
+	}
+	return nil
+}
+
+// anywhere returns the location of e for the pool. The map's own list of peers would leave out replicas and shards
+// that the cluster has given up, and that are still on a disk.
+func anywhere(e extent.Extent) placement.Location {
+	l := e.Location
+	if !l.Striped() {
+		return l.At(self)
+	}
+	l.Peers = make([]cluster.PeerID, int(l.Data)+int(l.Parity))
+	for i := range l.Peers {
+		if l.Peers[i] = (cluster.PeerID{1, byte(i)}); i == placement.ShardNumber(e.Span.Extent) {
+			l.Peers[i] = self
+		}
+	}
+	return l
+}
+
+// read passes all of e, in order, to one of two functions: good for bytes, and lost for ranges that cannot be read.
+func (b *blocks) read(
+	ctx context.Context, e extent.Extent, good func(off int64, p []byte) error, lost func(off, n int64, cause string),
+) error {
+	p := b.buffer[:e.Span.Bytes()]
+	if e.Inline != "" {
+		e.CopyInline(0, p)
+		return good(e.Off, p)
+	}
+	err := b.pool.Read(ctx, e.Span, anywhere(e), p)
+	unit := uint32(1)
+	if e.Location.Sealed() {
+		unit = blockstore.RunBlocks
+	}
+	first, last := e.Span.First/unit, (e.Span.First+e.Span.Count-1)/unit
+	switch kind := fault.KindOf(err); {
+	case err == nil:
+		return good(e.Off, p)
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case kind == fault.Refused:
+		lost(e.Off, e.Span.Bytes(), "it is encrypted, and no identity of a member was given")
+	case kind != fault.Damaged:
+		lost(e.Off, e.Span.Bytes(), oneLine("%v", []any{err}))
+	case first == last || !errors.Is(err, fault.Corrupt):
+		lost(e.Off, e.Span.Bytes(), "no good copy was found")
+	default: // some blocks exist: halve the span until the bad ones are isolated
+		middle := e.Off + int64((first+last+1)/2*unit-e.Span.First)*blockstore.Size
+		left, _ := e.Clip(e.Off, middle)
+		right, _ := e.Clip(middle, e.End())
+		if err := b.read(ctx, left, good, lost); err != nil {
+			return err
+		}
+		return b.read(ctx, right, good, lost)
+	}
+	return nil
+}

@@ -1,0 +1,218 @@
+package salvage
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"time"
+
+	"dfs/fs/extent"
+	"dfs/fs/meta"
+)
+
+// copier copies the tree of a drive into the target.
+type copier struct {
+	*run
+	drive       *drive
+	blocks      *blocks
+	links       map[meta.Ino]*staged // files that have further names to come
+	done, total int64
+}
+
+// staged is a finished file in the scratch directory.
+type staged struct {
+	path  string // "": nothing of it can be had
+	names uint32 // number of names that it has not got yet
+	loss  Loss   // without a Cause if it is whole
+}
+
+// directory copies the entries of dir. from is its path in the drive, and to its path in the target.
+func (c *copier) directory(ctx context.Context, dir meta.Ino, from, to string) error {
+	taken := func(name string) bool {
+		_, _, err := c.drive.view.LookupFold(dir, name)
+		return err == nil
+	}
+	whole, err := c.drive.each(ctx, dir, func(e meta.Dentry) error {
+		return c.entry(ctx, e.Inode, from+"/"+e.Name, place{dir: to, name: e.Name, ino: e.Inode.Ino, taken: taken})
+	})
+	if !whole {
+		c.report.Missing = append(c.report.Missing,
+			Loss{Path: c.shown(from), Cause: "names in this directory may be lost, because " + inGap})
+	}
+	return err
+}
+
+func (c *copier) entry(ctx context.Context, st meta.Inode, from string, at place) error {
+	if changed := time.Unix(0, int64(st.Ctime)).UTC(); changed.After(c.report.Changed) {
+		c.report.Changed = changed
+	}
+	a, err := c.drive.attributes(st)
+	switch {
+	case err != nil:
+		return err
+	case st.Type == 0:
+		c.report.Missing = append(c.report.Missing, Loss{Path: c.shown(from), Cause: "its inode cannot be read"})
+		return nil
+	case st.Type == meta.Dir:
+		return c.subdirectory(ctx, a, from, at)
+	}
+	return c.file(ctx, a, from, at)
+}
+
+// shown returns a path below Options.Only as a path of the drive, for people.
+func (c *copier) shown(from string) string { return printable(path.Join("/", c.o.Only, from)) }
+
+func (c *copier) subdirectory(ctx context.Context, a attributes, from string, at place) error {
+	to, err := c.to.put(at, c.to.mkdir)
+	if err != nil {
+		return c.failed(Loss{Path: c.shown(from)}, err)
+	}
+	c.noteName(from, at, to)
+	c.report.Directories++
+	if err := c.directory(ctx, a.Ino, from, to); err != nil {
+		return err
+	}
+	return c.to.setDirectory(to, a)
+}
+
+func (c *copier) noteName(from string, at place, to string) {
+	if filepath.Base(to) != at.name {
+		c.report.note("%s is saved as %s, because its name is not possible there", c.shown(from), printable(to))
+	}
+}
+
+// failed lists a file that the target does not take. It returns the error if the target will take no others either.
+func (c *copier) failed(l Loss, err error) error {
+	if isFatal(err) {
+		return err
+	}
+	for inner := err; inner != nil; inner = errors.Unwrap(inner) { // the paths in it mean nothing to the user
+		err = inner
+	}
+	l.Cause, l.Ranges = "the target does not take it: "+err.Error(), nil
+	c.report.Missing = append(c.report.Missing, l)
+	return nil
+}
+
+// file copies one name of anything but a directory.
+func (c *copier) file(ctx context.Context, a attributes, from string, at place) (err error) {
+	s := c.links[a.Ino]
+	if s == nil {
+		if s, err = c.stage(ctx, a); err != nil {
+			return errors.Join(c.failed(Loss{Path: c.shown(from), Size: a.Size}, err), ctx.Err())
+		}
+	}
+	loss, to := s.loss, ""
+	loss.Path, loss.Size = c.shown(from), a.Size
+	delete(c.links, a.Ino)
+	if at.partial = loss.Cause != ""; s.path != "" {
+		to, err = c.to.put(at, func(to string) error {
+			if s.names > 1 && c.to.link(s.path, to) == nil {
+				s.names--
+				c.links[a.Ino] = s
+				return nil
+			}
+			return c.to.move(s.path, to) // without hard links, the next name gets a copy
+		})
+	}
+	switch {
+	case err != nil:
+		return c.failed(loss, err)
+	case at.partial:
+		loss.Partial = printable(to)
+		c.report.Missing = append(c.report.Missing, loss)
+	default:
+		c.noteName(from, at, to)
+		c.report.Files++
+	}
+	return nil
+}
+
+// stage makes a file in the scratch directory.
+func (c *copier) stage(ctx context.Context, a attributes) (s *staged, err error) {
+	s = &staged{path: c.to.scratchPath(), names: a.Nlink}
+	before := c.report.Bytes
+	switch a.Type {
+	case meta.File:
+		err = c.writeFile(ctx, a.Inode, s)
+	case meta.Symlink:
+		err = os.Symlink(a.Target, s.path)
+	default:
+		err = makeNode(s.path, a.Inode)
+	}
+	if err == nil && (len(s.loss.Ranges) == 0 || c.report.Bytes > before) {
+		return s, c.to.set(object{path: s.path}, a)
+	}
+	if gone := os.Remove(s.path); err == nil && !errors.Is(gone, fs.ErrNotExist) {
+		err = gone
+	}
+	s.path, c.report.Bytes = "", before
+	return s, err
+}
+
+// writeFile writes the bytes of st. Holes stay holes, and so do lost ranges.
+func (c *copier) writeFile(ctx context.Context, st meta.Inode, s *staged) (err error) {
+	f, err := os.OpenFile(s.path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if cerr := f.Close(); err == nil {
+			err = cerr
+		}
+	}()
+	end := st.Size // of the valid bytes in the present extent
+	advance := func(off, n int64) int64 {
+		n = max(0, min(n, end-off))
+		c.done = min(c.done+n, c.total)
+		c.o.Progress(Progress{Files, c.done, c.total})
+		return n
+	}
+	good := func(off int64, p []byte) error {
+		n, err := f.WriteAt(p[:advance(off, int64(len(p)))], off)
+		c.report.Bytes += int64(n)
+		return err
+	}
+	lost := func(off, n int64, cause string) {
+		if n = advance(off, n); n > 0 {
+			s.loss.lose(off, n, cause)
+		}
+	}
+	for off, more := int64(0), true; more; {
+		var list extent.Map
+		if c.drive.gaps.during(func() { list, err = c.drive.view.ExtentsFrom(st.Ino, off, page) }) {
+			c.drive.doubtful[st.Ino] = inGap
+		}
+		if err != nil {
+			s.loss.lose(off, st.Size-off, oneLine("its map cannot be read: %v", []any{err}))
+			err = nil
+			break
+		}
+		for _, e := range list {
+			if off, end = e.End(), min(e.Shown(), st.Size); err == nil {
+				err = c.blocks.read(ctx, e, good, lost)
+			}
+		}
+		if more = len(list) == page; err != nil {
+			return err
+		}
+	}
+	end = st.Size
+	for _, rec := range c.drive.unflushed[st.Ino] {
+		rec.Each(func(off int64, p []byte) {
+			if err == nil {
+				err = good(off, p)
+			}
+		})
+	}
+	if s.loss.Cause == "" {
+		s.loss.Cause = c.drive.doubt(st)
+	}
+	if err != nil {
+		return err
+	}
+	return f.Truncate(st.Size)
+}

@@ -1,0 +1,150 @@
+package salvage
+
+import (
+	"cmp"
+	"context"
+	"strings"
+
+	"dfs/blockstore"
+	"dfs/cluster/fault"
+	"dfs/fs/meta"
+	"dfs/fs/writeback"
+)
+
+// drive is the metadata of the files to copy.
+type drive struct {
+	view      *meta.Image
+	unflushed map[meta.Ino][]writeback.Replay // bytes that only a journal has, the oldest first
+	doubtful  map[meta.Ino]string             // files that may not be whole, with the reason
+	unread    map[uint64]bool                 // sessions whose journal is absent, damaged or cannot be decrypted
+
+	gaps *gapped           // nil: the state is whole
+	seen map[meta.Ino]bool // with gaps: the inodes that the present walk has reached
+}
+
+// page is the number of names or extents that are read at once.
+const page = 256
+
+// directory returns the directory at a path of the drive.
+func (d *drive) directory(path string) (meta.Inode, error) {
+	st, err := d.stat(meta.Root, meta.Dir), error(nil)
+	for name := range strings.SplitSeq(path, "/") {
+		if err == nil && name != "" && name != "." {
+			st, err = d.view.Lookup(st.Ino, name)
+		}
+	}
+	if err == nil && st.Type != meta.Dir {
+		err = fault.NotDir
+	}
+	return st, fault.Advise(fault.Wrap(op+": "+printable(path), err),
+		"give --only a directory as seen from the top of the drive, such as /photos")
+}
+
+// stat returns an inode. If that is lost, the result has no type, or is a private directory if typ asks for one.
+func (d *drive) stat(ino meta.Ino, typ meta.Type) (st meta.Inode) {
+	var err error
+	if d.gaps.during(func() { st, err = d.view.Stat(ino) }) {
+		d.doubtful[ino] = inGap
+	}
+	switch {
+	case err == nil:
+		return st
+	case typ == meta.Dir:
+		return meta.Inode{Ino: ino, Type: meta.Dir, Mode: 0o700, Nlink: 2}
+	}
+	return meta.Inode{Ino: ino}
+}
+
+// beginWalk must precede each walk of the tree. Old entries in a gap may form a cycle of directories.
+func (d *drive) beginWalk(top meta.Ino) {
+	if d.gaps != nil {
+		d.seen = map[meta.Ino]bool{top: true}
+	}
+}
+
+// each calls fn for the entries of a directory. whole is false if some may be lost.
+func (d *drive) each(ctx context.Context, dir meta.Ino, fn func(meta.Dentry) error) (whole bool, err error) {
+	whole = true
+	for after := meta.Cursor(0); ; {
+		var list []meta.Dentry
+		if d.gaps.during(func() { list, err = d.view.Names(dir, after, page) }) {
+			whole = false
+		}
+		for _, e := range list {
+			if after, err = e.Cursor, cmp.Or(err, ctx.Err()); err != nil {
+				break
+			}
+			if e.Inode.Type == meta.Dir && d.seen[e.Inode.Ino] {
+				continue
+			}
+			if d.seen != nil {
+				d.seen[e.Inode.Ino] = true
+			}
+			e.Inode = d.stat(e.Inode.Ino, e.Inode.Type)
+			err = fn(e)
+		}
+		if err != nil || len(list) < page {
+			return whole, err
+		}
+	}
+}
+
+// measure returns the bytes of the files below dir, without holes. linked collects the files with several names.
+func (d *drive) measure(ctx context.Context, dir meta.Ino, linked map[meta.Ino]bool) (sum int64, err error) {
+	_, err = d.each(ctx, dir, func(e meta.Dentry) error {
+		st := e.Inode
+		if st.Type == meta.Dir {
+			n, err := d.measure(ctx, st.Ino, linked)
+			sum += n
+			return err
+		}
+		if st.Type != meta.File || linked[st.Ino] {
+			return nil
+		}
+		if st.Nlink > 1 {
+			linked[st.Ino] = true
+		}
+		blocks, err := d.view.Blocks(st)
+		sum += min(int64(blocks)*blockstore.Size, st.Size)
+		return err
+	})
+	return sum, err
+}
+
+// doubt returns the reason why a file whose extents can all be read may still lack bytes, or "".
+func (d *drive) doubt(st meta.Inode) string {
+	if d.unread[st.Grant] && st.Writer == 0 && d.unflushed[st.Ino] == nil {
+		return "it has no bytes yet; if it had any, they are in a journal that was not given or cannot be read"
+	}
+	return d.doubtful[st.Ino]
+}
+
+// attributes is everything about a file except its names and bytes.
+type attributes struct {
+	meta.Inode
+	xattrs []xattr
+}
+
+type xattr struct {
+	name  string
+	value []byte
+}
+
+// attributes returns those of st. ACLs come last, because they may take away the right to set other attributes.
+func (d *drive) attributes(st meta.Inode) (a attributes, err error) {
+	a.Inode = st
+	if st.Xattrs == 0 {
+		return a, nil
+	}
+	names, err := d.view.Xattrs(st.Ino)
+	for _, acls := range []bool{false, true} {
+		for _, name := range names {
+			if err == nil && meta.IsACL(name) == acls {
+				x := xattr{name: name}
+				x.value, err = d.view.Xattr(st.Ino, name)
+				a.xattrs = append(a.xattrs, x)
+			}
+		}
+	}
+	return a, err
+}

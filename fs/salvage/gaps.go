@@ -1,0 +1,141 @@
+package salvage
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+
+	"dfs/blockstore/kv"
+	"dfs/blockstore/kv/badger"
+	"dfs/fs/meta"
+)
+
+// If no whole state can be had, a state with gaps is better than none (badger.Patch). Every read that touches a gap is
+// noticed, because its result may be incomplete or old.
+
+const (
+	namelessName = "dfs-salvage.nameless" // has the files whose names are lost
+	inGap        = "a part of its metadata is damaged"
+)
+
+var errGap = errors.New("the log cannot be applied beyond the damage")
+
+// gapped is a kv.Store with gaps. Its readers count the reads that touch one. Its transactions fail at such a read,
+// because a log entry that is applied to a wrong state could put bytes into the wrong file.
+type gapped struct {
+	kv.Store
+	gaps    []badger.Gap
+	touched int
+}
+
+func (g *gapped) At(version uint64) kv.Reader { return gappedReader{g.Store.At(version), g, nil} }
+
+func (g *gapped) Begin(version uint64) kv.Txn {
+	x := g.Store.Begin(version)
+	return gappedTxn{x, gappedReader{x, g, errGap}}
+}
+
+// during reports whether fn has touched a gap. g may be nil.
+func (g *gapped) during(fn func()) bool {
+	if g == nil {
+		fn()
+		return false
+	}
+	before := g.touched
+	fn()
+	return g.touched > before
+}
+
+type gappedReader struct {
+	kv.Reader
+	of   *gapped
+	fail error
+}
+
+func (r gappedReader) check(from, to []byte, err error) error {
+	if err != nil || !slices.ContainsFunc(r.of.gaps, func(g badger.Gap) bool { return g.Meets(from, to) }) {
+		return err
+	}
+	r.of.touched++
+	return r.fail
+}
+
+func (r gappedReader) Get(key []byte) ([]byte, bool, error) {
+	v, ok, err := r.Reader.Get(key)
+	return v, ok, r.check(key, key, err)
+}
+
+func (r gappedReader) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
+	if bytes.Compare(from, prefix) < 0 {
+		from = prefix
+	}
+	to := slices.Concat(prefix, bytes.Repeat([]byte{0xff}, kv.MaxKey))
+	err := r.Reader.Scan(prefix, from, func(k, v []byte) bool {
+		more := fn(k, v)
+		if !more {
+			to = bytes.Clone(k)
+		}
+		return more
+	})
+	return r.check(from, to, err)
+}
+
+type gappedTxn struct {
+	kv.Txn
+	reader gappedReader
+}
+
+func (x gappedTxn) Get(key []byte) ([]byte, bool, error) { return x.reader.Get(key) }
+
+func (x gappedTxn) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
+	return x.reader.Scan(prefix, from, fn)
+}
+
+// nameless copies the directories and files that the walk has not reached, under their inode numbers.
+func (c *copier) nameless(ctx context.Context) error {
+	d, into := c.drive, ""
+	rescue := func(st meta.Inode) (err error) {
+		if into == "" {
+			if into, err = c.to.put(place{dir: ".", name: namelessName}, c.to.mkdir); err != nil {
+				return err
+			}
+			c.report.doubt("files whose names are lost are in %s", into)
+		}
+		d.seen[st.Ino] = true
+		name := strconv.FormatUint(uint64(st.Ino), 10)
+		return c.entry(ctx, st, "/"+into+"/"+name, place{dir: into, name: name, ino: st.Ino})
+	}
+	for _, dirs := range []bool{true, false} { // directories still have the names of their files
+		for after := meta.Ino(0); ; {
+			inos, err := d.view.Inodes(after, page)
+			for _, after = range inos {
+				for err == nil && !d.seen[after] {
+					st := d.stat(after, 0)
+					if st.Type == 0 || st.Nlink == 0 || (st.Type == meta.Dir) != dirs {
+						break
+					}
+					err = errors.Join(rescue(d.topOf(st)), ctx.Err())
+				}
+			}
+			if err != nil {
+				return err
+			}
+			if len(inos) < page {
+				break
+			}
+		}
+	}
+	return nil
+}
+
+// topOf returns the highest directory above st that the walk has not reached, or else st.
+func (d *drive) topOf(st meta.Inode) meta.Inode {
+	above := map[meta.Ino]bool{}
+	for st.Type == meta.Dir && st.Parent != 0 && !d.seen[st.Parent] && !above[st.Parent] {
+		above[st.Parent] = true
+		st = d.stat(st.Parent, meta.Dir)
+	}
+	return st
+}

@@ -1,0 +1,135 @@
+package salvage
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"math/rand/v2"
+	"slices"
+
+	"dfs/blockstore/kv"
+	"dfs/cluster"
+	"dfs/cluster/fault"
+	"dfs/cluster/state"
+	"dfs/fs/delegate"
+	"dfs/fs/delegate/journal"
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+	"dfs/fs/writeback"
+)
+
+// applyJournals returns the drive in m, with the changes that only the peers' journals have. It replays them as their
+// next daemons would. They stay in memory, which the size of a journal limits.
+func (r *run) applyJournals(ctx context.Context, m *metadata) (*drive, error) {
+	reader, index := m.machine.At(0)
+	layer := meta.Over(reader, meta.Writes{})
+	d := &drive{unflushed: map[meta.Ino][]writeback.Replay{}, doubtful: map[meta.Ino]string{},
+		unread: map[uint64]bool{}, gaps: m.gaps}
+	all, err := meta.NewView(layer, index).Journals() // the replay deletes these records
+	if err != nil {
+		layer.Close()
+		return nil, err
+	}
+	read := map[cluster.PeerID]bool{}
+	for _, s := range m.sources {
+		lefts, damaged, err := journal.Remains(s.at("journal"), s.cipher())
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			r.report.note("%s is not used: %v", s.at("journal"), err)
+		}
+		read[s.peer] = read[s.peer] || err == nil && !damaged
+		p := &replay{drive: d, layer: layer, index: &index}
+		if err := p.run(ctx, lefts); err != nil {
+			layer.Close()
+			return nil, fault.Wrap("replay of "+s.at("journal"), err)
+		}
+		if damaged {
+			r.report.doubt("%s is damaged: the last changes through that peer's mount may be missing", s.at("journal"))
+		}
+		if p.refused > 0 {
+			r.report.doubt("%d changes in %s do not fit the metadata, and are left out", p.refused, s.at("journal"))
+		}
+	}
+	d.view = meta.NewView(layer, index)
+	for _, j := range all {
+		d.unread[j.Session] = !read[j.Peer]
+	}
+	return d, nil
+}
+
+// replay stands in for the log and for the file system while a delegate.Manager replays one peer's journals.
+type replay struct {
+	delegate.Metadata // nil: Manager.Redo needs only the methods below
+
+	drive   *drive
+	layer   *meta.Layer
+	index   *uint64 // of the last op in layer
+	left    journal.Leftover
+	refused int
+}
+
+var _ delegate.Files = (*replay)(nil)
+
+func (p *replay) run(ctx context.Context, lefts []journal.Leftover) error {
+	skip, err := vfs.Revoked(lefts, meta.NewView(p.Newest()))
+	if err != nil {
+		return err
+	}
+	m := delegate.New(p, nil, delegate.Options{Session: rand.Uint64() | 1})
+	for _, p.left = range lefts {
+		if err := m.Redo(ctx, []journal.Leftover{p.left}, p, skip); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// staysOpen is a reader that its user cannot close.
+type staysOpen struct{ kv.Reader }
+
+func (staysOpen) Close() {}
+
+func (p *replay) Newest() (kv.Reader, uint64) { return staysOpen{p.layer}, *p.index }
+
+// ApplyBatch applies b in the session that has made it, which may still have its delegations.
+func (p *replay) ApplyBatch(_ context.Context, b meta.Batch) ([]meta.Failure, error) {
+	*p.index++
+	result, _, err := meta.Part{}.Apply(p.layer, state.Context{Index: *p.index, Session: b.For}, meta.Encode(b)[1:])
+	failures, err := meta.FailuresOf(state.EncodeResult(result, err))
+	p.refused += len(failures)
+	return failures, err
+}
+
+func (p *replay) FileOf(rec journal.Record) (meta.Ino, bool) { return (*vfs.FS).FileOf(nil, rec) }
+
+// Redo commits the size and the attributes of a closed file, and keeps its bytes for the copy.
+func (p *replay) Redo(_ context.Context, sessions []uint64, body []byte, changed bool) error {
+	rec, err := writeback.ReadReplay(body)
+	if err != nil {
+		p.refused++
+		return fault.Because("journal", fault.Corrupt, err)
+	}
+	st, err := meta.NewView(p.Newest()).Stat(rec.Ino)
+	if errors.Is(err, fault.NotExist) {
+		return fault.Because("journal", fault.Stale, err)
+	} else if err != nil {
+		return err
+	}
+	if st.Writer != 0 && st.Writer != rec.Writer && !slices.Contains(sessions, st.Writer) {
+		return fault.New("journal", fault.Conflict, "inode %d was written by another mount since", rec.Ino)
+	}
+	// A journal with gaps may have lost the record that revokes this one. Then the state has newer bytes.
+	if p.left.Gaps && st.Writer != 0 && st.Ctime > rec.Commit(st).Time {
+		p.drive.doubtful[st.Ino] = "a journal has other bytes for it, and it is unknown which are newer"
+		return nil
+	}
+	if changed {
+		rec = rec.WithoutAttrs()
+	}
+	*p.index++
+	if _, _, err := meta.Try(p.layer, p.left.Session, *p.index, rec.Commit(st)); err != nil {
+		p.drive.doubtful[st.Ino] = "its last bytes are in a journal, and do not fit the metadata"
+		return nil
+	}
+	p.drive.unflushed[st.Ino] = append(p.drive.unflushed[st.Ino], rec)
+	return nil
+}

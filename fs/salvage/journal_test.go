@@ -1,0 +1,141 @@
+package salvage
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"dfs/blockstore/disk"
+	"dfs/blockstore/kv/mem"
+	"dfs/fs/delegate"
+	"dfs/fs/delegate/journal"
+	"dfs/fs/extent"
+	"dfs/fs/meta"
+	"dfs/fs/writeback"
+	"dfs/net/wire"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// crashed is a mount that has died with changes in its journal. The journal is from another boot.
+type crashed struct {
+	*testing.T
+	log     *meta.Local
+	journal *journal.Journal
+	data    string
+	ops     uint64
+	now     time.Time
+}
+
+func newCrashed(t *testing.T) *crashed {
+	c := &crashed{T: t, data: t.TempDir(), ops: 1, now: time.Unix(1e9, 0)}
+	var err error
+	c.log, err = meta.NewLocal(mem.New(), meta.LocalOptions{})
+	must(t, err)
+	_, err = c.log.ApplyBatch(meta.Batch{For: c.log.Session(), Upto: c.ops, Peer: c.log.Peers()[0]})
+	must(t, err)
+	c.journal, _, err = journal.Open(filepath.Join(c.data, "journal"), c.log.Session(),
+		journal.Options{Boot: func(string) disk.Boot { return "an earlier boot" }})
+	must(t, err)
+	t.Cleanup(func() { c.journal.Close() })
+	return c
+}
+
+func (c *crashed) logged(op meta.Op) meta.Ino {
+	r, err := c.log.Apply(c.Context(), op)
+	must(c.T, err)
+	return r.Inode.Ino
+}
+
+func (c *crashed) journaled(op meta.Op) {
+	c.ops++
+	_, err := c.journal.Append(delegate.KindOp, wire.AppendUint(nil, c.ops), meta.Encode(op))
+	must(c.T, err)
+}
+
+func (c *crashed) closed(ino meta.Ino, off int64, text string) {
+	f, at := writeback.File{Ino: ino}, writeback.EventContext{Now: c.now, Session: c.log.Session(), Record: 1}
+	f.Write(at, off, []byte(text))
+	f.Delay(at)
+	for _, r := range f.Journal() {
+		_, err := c.journal.Append(r.Kind, r.Parts...)
+		must(c.T, err)
+	}
+}
+
+func (c *crashed) committed(ino meta.Ino, text string, at time.Time) {
+	c.logged(meta.Commit{Ino: ino, Extents: []extent.Extent{extent.InInode(1, text)}, End: int64(len(text)),
+		Time: meta.Time(at.UnixNano())})
+}
+
+func file(name string, ino meta.Ino) meta.Create {
+	return meta.Create{Dir: meta.Root, Name: name, Type: meta.File, Mode: 0o644, Ino: ino, Delegate: true}
+}
+
+// expect salvages the drive, and compares its files.
+func (c *crashed) expect(want map[string]string) Report {
+	c.Helper()
+	r := &run{o: Options{Progress: func(Progress) {}}}
+	var err error
+	r.to, err = newTarget(c.TempDir(), nil)
+	must(c.T, err)
+	defer r.to.root.Close()
+	d, err := r.applyJournals(c.Context(),
+		&metadata{machine: c.log.Machine(), sources: []*source{{path: c.data, peer: c.log.Peers()[0]}}})
+	must(c.T, err)
+	cp := &copier{run: r, drive: d, blocks: &blocks{buffer: make([]byte, 512)}}
+	must(c.T, cp.directory(c.Context(), meta.Root, "", "."))
+	if entries, _ := os.ReadDir(r.to.path); len(entries) != len(want)+1 {
+		c.Errorf("the target has %v", entries)
+	}
+	for name, text := range want {
+		if got, err := os.ReadFile(filepath.Join(r.to.path, name)); err != nil || string(got) != text {
+			c.Errorf("%s has %q, %v; want %q", name, got, err, text)
+		}
+	}
+	return r.report
+}
+
+func TestFilesThatOnlyAJournalHas(t *testing.T) {
+	c := newCrashed(t)
+	ino := c.logged(meta.Reserve{Count: 8})
+	c.journaled(file("temporary", ino))
+	c.closed(ino, 2, "new")
+	c.journaled(meta.Rename{OldDir: meta.Root, OldName: "temporary", NewDir: meta.Root, NewName: "renamed"})
+	old := c.logged(file("old", 0))
+	c.committed(old, "some bytes", c.now.Add(-time.Second))
+	c.closed(old, 5, "more bytes")
+	if r := c.expect(map[string]string{"renamed": "\x00\x00new", "old": "some more bytes"}); !r.Whole() {
+		t.Errorf("%+v", r)
+	}
+}
+
+// A power cut has taken the record that revokes the journal's bytes.
+func TestOldBytesOfAJournalDoNotReplaceNewOnes(t *testing.T) {
+	c := newCrashed(t)
+	ino := c.logged(file("f", 0))
+	c.closed(ino, 0, "old")
+	c.committed(ino, "newer", c.now.Add(time.Second))
+	if r := c.expect(map[string]string{"f.partial": "newer"}); len(r.Missing) != 1 {
+		t.Errorf("%+v", r)
+	}
+}
+
+func TestFileInADamagedJournalDoesNotLookWhole(t *testing.T) {
+	c := newCrashed(t)
+	c.closed(c.logged(file("f", 0)), 0, "its bytes")
+	path := filepath.Join(c.data, "journal", "journal.00000000")
+	b, err := os.ReadFile(path)
+	must(t, err)
+	b[len(b)-1] ^= 1
+	must(t, os.WriteFile(path, b, 0o600))
+	if r := c.expect(map[string]string{"f.partial": ""}); len(r.Missing) != 1 || len(r.Doubts) != 1 {
+		t.Errorf("%+v", r)
+	}
+}

@@ -1,0 +1,319 @@
+package salvage
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"slices"
+	"strings"
+
+	"dfs/blockstore/disk"
+	"dfs/blockstore/kv"
+	"dfs/blockstore/kv/badger"
+	"dfs/blockstore/kv/gather"
+	"dfs/cluster"
+	"dfs/cluster/checkpoint"
+	"dfs/cluster/fault"
+	"dfs/cluster/raft"
+	"dfs/cluster/raft/wal"
+	"dfs/cluster/recovery"
+	"dfs/cluster/seal"
+	"dfs/cluster/state"
+	"dfs/fs/meta"
+)
+
+// metadata is a state in the scratch directory.
+type metadata struct {
+	machine *state.Machine
+	store   kv.Store
+	gaps    *gapped // nil: it is whole
+	from    string  // its base
+	dir     string
+	final   bool      // its peer has closed it cleanly, and the logs add nothing
+	sources []*source // the peers of its epoch
+}
+
+func (m *metadata) close() {
+	if m == nil {
+		return
+	}
+	if m.store != nil {
+		m.store.Close() // the copy is not needed any more, whatever the result
+	}
+	os.RemoveAll(m.dir) // target.removeScratch reports a failure
+}
+
+// better reports whether m is newer than o, or as new and less damaged.
+func (m *metadata) better(o *metadata) bool {
+	if a, b := m.machine.Applied(), o.machine.Applied(); a != b {
+		return a > b
+	}
+	return o.gaps != nil && (m.gaps == nil || len(m.gaps.gaps) < len(o.gaps.gaps))
+}
+
+// base is a place from which the log can be replayed.
+type base struct {
+	name string
+	load func(*metadata) error
+}
+
+// newestMetadata returns the newest state of the newest epoch that has any.
+func (r *run) newestMetadata(ctx context.Context) (*metadata, error) {
+	groups, err := r.epochs()
+	if err != nil {
+		return nil, err
+	}
+	for i, group := range groups {
+		m, err := r.metadataOf(ctx, group)
+		if err != nil {
+			return nil, err
+		}
+		if m == nil {
+			continue
+		}
+		m.sources, r.report.Index = group, m.machine.Applied()
+		if i > 0 {
+			r.report.doubt("the cluster was recovered in %s, which has no usable metadata: all changes since then are "+
+				"missing", groups[0][0].path)
+		}
+		r.noteOthers(m, slices.Concat(groups[i+1:]...))
+		return m, nil
+	}
+	why := strings.Join(append([]string{"no usable metadata was found"}, r.report.Notes...), "\n  ")
+	if slices.ContainsFunc(r.peers, func(s *source) bool { return s.locked }) {
+		return nil, fault.Advise(fault.New(op, fault.Refused, "%s", why), "add --unlock, or --unlock-file FILE")
+	}
+	return nil, fault.Advise(fault.New(op, fault.Damaged, "%s", why),
+		"add the data directory of another peer, or put the damaged part back from a copy")
+}
+
+// noteOthers tells of metadata that was not used, and may have other files.
+func (r *run) noteOthers(m *metadata, older []*source) {
+	if r.o.MetadataFrom != "" {
+		return
+	}
+	const other = "%s is from before a recovery, or from another one. Files that only it has are not copied; " +
+		"for them, run again with --metadata-from %[1]s"
+	for _, s := range older {
+		if !slices.Contains(m.sources, s) {
+			r.report.note(other, s.path)
+		}
+	}
+	for _, s := range r.peers {
+		for _, dir := range recovery.Aside(s.path) {
+			r.report.note(other, dir)
+		}
+	}
+	reader, _ := m.machine.At(0)
+	defer reader.Close()
+	members, _ := state.NewView(reader).Members() // only for the note
+	var absent []string
+	for _, one := range members {
+		if !slices.ContainsFunc(r.peers, is(one.ID)) {
+			absent = append(absent, printable(one.Name))
+		}
+	}
+	if len(absent) > 0 {
+		r.report.note("no data directory of %s was given; it may have later changes, and blocks that are missing",
+			strings.Join(absent, ", "))
+	}
+}
+
+func is(id cluster.PeerID) func(*source) bool { return func(s *source) bool { return s.peer == id } }
+
+// metadataOf returns the newest state that can be made from the sources of one epoch, or nil.
+func (r *run) metadataOf(ctx context.Context, sources []*source) (best *metadata, err error) {
+	var logs []*wal.ReadOnly
+	sound := true // every peer's log is whole at its end, so no state can be newer than the logs
+	for _, s := range sources {
+		own := r.openLogs(s)
+		logs, sound = append(logs, own...), sound && !own[0].Ragged
+	}
+	for _, l := range logs {
+		defer l.Close()
+	}
+	history := raft.NewHistory(logs)
+	for _, b := range r.bases(sources) {
+		m, err := r.advance(ctx, b, history)
+		if ctx.Err() != nil || isFull(err) {
+			m.close()
+			best.close()
+			return nil, errors.Join(err, ctx.Err())
+		}
+		if err != nil && fault.KindOf(err) != fault.NotExist {
+			r.report.note("%s cannot be used whole: %s", b.name,
+				strings.ReplaceAll(err.Error(), r.to.lastScratchPath(), b.name))
+		}
+		if m != nil && (best == nil || m.better(best)) {
+			best, m = m, best
+		}
+		m.close()
+		if best != nil && best.gaps == nil && sound && best.machine.Applied() == history.Last() {
+			break
+		}
+	}
+	if best != nil && best.gaps != nil {
+		r.report.doubt("no whole metadata was found, so the readable parts of %s are used; with several peers, "+
+			"--metadata-from another one may give the missing files", best.from)
+	}
+	switch {
+	case best == nil:
+	case best.machine.Applied() < history.Last():
+		r.report.doubt("the metadata is that of log entry %d, and the cluster had reached %d: later changes are "+
+			"missing, so files may be absent or old", best.machine.Applied(), history.Last())
+	case !best.final && !history.EndsAt(best.machine.Applied()):
+		r.report.doubt("the end of the log is missing, damaged or torn: the last changes may be missing")
+	}
+	return best, nil
+}
+
+// openLogs opens the log of s, and those that were put aside in it.
+func (r *run) openLogs(s *source) (logs []*wal.ReadOnly) {
+	for i, dir := range append([]string{s.at("log")}, disk.Asides(s.at("log"))...) {
+		l, err := wal.OpenReadOnly(disk.ReadOnly(dir), s.cipher())
+		switch {
+		case err != nil && !errors.Is(err, fs.ErrNotExist):
+			r.report.note("%s cannot be read whole: %v", dir, err)
+		case i == 0 && l.Last().Index == 0:
+			r.report.note("%s has no log; changes that only this peer knew are missing", s.path)
+		}
+		l.Ragged = l.Ragged || i > 0 || l.Last().Index == 0 // the end of an earlier log confirms nothing
+		logs = append(logs, l)
+	}
+	return logs
+}
+
+// bases returns all places to start from, the most promising first.
+func (r *run) bases(sources []*source) (all []base) {
+	add := func(s *source, path string, load func(*metadata, *source, string) error) {
+		all = append(all, base{path, func(m *metadata) error { return load(m, s, path) }})
+	}
+	for _, s := range sources {
+		add(s, s.at("state"), r.copyState)
+	}
+	for _, s := range sources {
+		path := checkpoint.Path(s.at("checkpoint"))
+		add(s, path, r.restore)
+		add(s, path+".new", r.restore) // it may be whole
+		for _, dir := range disk.Asides(s.at("state")) {
+			add(s, dir, r.copyState)
+		}
+	}
+	all = append(all, base{"the log", func(m *metadata) error { return r.openState(m, seal.NewKey()) }})
+	for _, s := range sources {
+		for _, dir := range append([]string{s.at("state")}, disk.Asides(s.at("state"))...) {
+			add(s, dir, r.patchState)
+		}
+	}
+	return all
+}
+
+// advance loads a base and replays the history. The result is nil if it has no drive. If the replay fails, both the
+// state so far and the error are returned.
+func (r *run) advance(ctx context.Context, b base, history raft.History) (*metadata, error) {
+	r.o.Progress(Progress{Step: Metadata})
+	m := &metadata{from: b.name, dir: r.to.scratchPath()}
+	if err := b.load(m); err != nil {
+		m.close()
+		return nil, err
+	}
+	from, last := m.machine.Applied(), history.Last()
+	err := history.Replay(ctx, m.machine, func(index uint64) {
+		m.machine.SetFloor(index)
+		r.o.Progress(Progress{Metadata, int64(index - from), int64(max(last, index) - from)})
+	})
+	m.final = m.final && m.machine.Applied() == from
+	view := meta.NewView(m.machine.At(0))
+	_, noRoot := view.Stat(meta.Root)
+	if view.Close(); noRoot != nil && (m.gaps == nil || from == 0) {
+		m.close()
+		return nil, err
+	}
+	return m, err
+}
+
+// stateKey returns the key of the peer's state. Any key opens a plain one.
+func (s *source) stateKey() [32]byte {
+	if s.keys == nil {
+		return seal.NewKey()
+	}
+	return seal.DatabaseKey(s.keys.LocalKey())
+}
+
+func (r *run) copyState(m *metadata, s *source, dir string) error {
+	closed, err := badger.Copy(dir, m.dir)
+	if err != nil {
+		return err
+	}
+	m.final = closed && dir == s.at("state")
+	if err := r.openState(m, s.stateKey()); err != nil {
+		s.damaged[dir] = errors.Is(err, fault.Corrupt)
+		return err
+	}
+	return r.checkCluster(m)
+}
+
+// patchState is copyState for a state that has turned out to be damaged.
+func (r *run) patchState(m *metadata, s *source, dir string) error {
+	if !s.damaged[dir] {
+		return fault.NotExist
+	}
+	closed, err := badger.Copy(dir, m.dir)
+	if err != nil {
+		return err
+	}
+	key := s.stateKey()
+	gaps, err := badger.Patch(m.dir, key)
+	if err != nil {
+		return fault.NotExist // copyState has told the damage
+	}
+	if m.final = closed && dir == s.at("state"); len(gaps) > 0 {
+		m.gaps = &gapped{gaps: gaps}
+	}
+	if err := r.openState(m, key); err != nil {
+		return err
+	}
+	return r.checkCluster(m)
+}
+
+// checkCluster refuses a state of another cluster, because this cluster's log must not be applied to it.
+func (r *run) checkCluster(m *metadata) error {
+	reader, _ := m.machine.At(0)
+	defer reader.Close()
+	if g, err := state.NewView(reader).Genesis(); err == nil && !r.cluster.IsZero() && g.ClusterID != r.cluster {
+		return fault.New("state", fault.Conflict, "it belongs to another cluster")
+	}
+	return nil
+}
+
+func (r *run) restore(m *metadata, s *source, path string) error {
+	file, err := checkpoint.Open(path, s.cipher())
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	if err := r.openState(m, seal.NewKey()); err != nil {
+		return err
+	}
+	if err := m.machine.Restore(file.Index, file.Next); err != nil {
+		return err
+	}
+	return r.checkCluster(m)
+}
+
+// openState opens the state in the scratch directory. It is always encrypted, because a kill leaves it behind.
+func (r *run) openState(m *metadata, key [32]byte) error {
+	o := r.to.storeOptions()
+	o.Key, o.Encrypt = &key, func() bool { return true }
+	store, err := r.to.openStore(m.dir, o)
+	if err != nil {
+		return err
+	}
+	m.store = gather.New(store, gather.Options{})
+	if m.gaps != nil {
+		m.gaps.Store, m.store = m.store, m.gaps
+	}
+	m.machine, err = state.New(m.store, state.Options{Parts: r.o.Parts})
+	return err
+}

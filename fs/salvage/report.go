@@ -1,0 +1,97 @@
+package salvage
+
+import (
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+)
+
+// Report is the result of a salvage. Paths with unprintable bytes are quoted as in Go.
+type Report struct {
+	Schema  int       `json:"schema"`
+	Cluster string    `json:"cluster"`
+	Index   uint64    `json:"index"`       // of the last log entry in the metadata that was used
+	Changed time.Time `json:"last_change"` // the newest ctime of any file
+
+	Files       int64 `json:"files"` // names of whole files, links and other things except directories
+	Directories int64 `json:"directories"`
+	Bytes       int64 `json:"bytes"` // written, also into partial files
+
+	Missing []Loss   `json:"missing"`
+	Doubts  []string `json:"doubts"`         // reasons why changes may be missing that cannot be listed
+	Notes   []string `json:"notes"`          // things that have cost no bytes and no names
+	List    string   `json:"list,omitempty"` // a file in the target with Missing and Doubts
+}
+
+// Loss is a file that was not copied whole.
+type Loss struct {
+	Path    string  `json:"path"` // in the drive
+	Size    int64   `json:"size"`
+	Ranges  []Range `json:"ranges,omitempty"` // the lost bytes, if they are known
+	Cause   string  `json:"cause"`
+	Partial string  `json:"partial,omitempty"` // the file in the target with the other bytes; zeros replace lost ones
+}
+
+// Range is a range of bytes in a file.
+type Range struct {
+	Offset int64 `json:"offset"`
+	Length int64 `json:"length"`
+}
+
+// Whole reports whether nothing is missing, and nothing is in doubt.
+func (r Report) Whole() bool { return len(r.Missing) == 0 && len(r.Doubts) == 0 }
+
+// WriteList writes the doubts and the losses for people. It shows at most so many ranges of a file.
+func (r Report) WriteList(w io.Writer, ranges int) {
+	for _, d := range r.Doubts {
+		fmt.Fprintln(w, "warning:", d)
+	}
+	for _, l := range r.Missing {
+		fmt.Fprintf(w, "missing: %s (%d bytes): %s\n", l.Path, l.Size, l.Cause)
+		for i, x := range l.Ranges {
+			if i == ranges {
+				fmt.Fprintf(w, "  and %d more ranges\n", len(l.Ranges)-i)
+				break
+			}
+			fmt.Fprintf(w, "  %d bytes at offset %d\n", x.Length, x.Offset)
+		}
+		if l.Partial != "" {
+			fmt.Fprintf(w, "  the rest is in %s\n", l.Partial)
+		}
+	}
+}
+
+func (r *Report) note(format string, args ...any) {
+	r.Notes = append(r.Notes, oneLine(format, args))
+}
+
+func (r *Report) doubt(format string, args ...any) {
+	r.Doubts = append(r.Doubts, oneLine(format, args))
+}
+
+func oneLine(format string, args []any) string {
+	return strings.ReplaceAll(fmt.Sprintf(format, args...), "\n", "; ")
+}
+
+// lose adds n lost bytes, which come after all earlier ones.
+func (l *Loss) lose(off, n int64, cause string) {
+	if l.Cause == "" {
+		l.Cause = cause
+	}
+	if last := len(l.Ranges) - 1; last >= 0 && l.Ranges[last].Offset+l.Ranges[last].Length == off {
+		l.Ranges[last].Length += n
+	} else {
+		l.Ranges = append(l.Ranges, Range{off, n})
+	}
+}
+
+// printable quotes a path that could control a terminal, or that JSON cannot hold.
+func printable(path string) string {
+	if !utf8.ValidString(path) || strings.ContainsFunc(path, func(r rune) bool { return !strconv.IsPrint(r) }) {
+		return strconv.Quote(path)
+	}
+	return path
+}

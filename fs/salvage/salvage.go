@@ -1,0 +1,178 @@
+// Package salvage copies the files of a drive out of the data directories of its stopped peers. It needs no majority
+// and no network, and it only reads those directories.
+//
+// It works in four steps:
+//
+//  1. Metadata. A state or a checkpoint of any peer, or else an empty state, is advanced with the joined logs of all
+//     peers (raft.History). The result that gets furthest is used.
+//  2. Journals. Changes that a mount had not sent to the log yet are laid over that state.
+//  3. Blocks. All segments of all peers become one store (segment.Remains). A pool over it decrypts, and rebuilds
+//     stripes.
+//  4. Files. Each is written into the scratch directory, and gets its name only when it is complete. A file with lost
+//     bytes gets another name.
+//
+// The scratch directory is inside the target. It has the copy of the state, encrypted, and the index of the blocks. So
+// memory does not grow with the drive. DESIGN.md gives the reasons.
+package salvage
+
+import (
+	"context"
+	"errors"
+
+	"dfs/cluster/fault"
+	"dfs/cluster/identity"
+	"dfs/cluster/state"
+	"dfs/cluster/vault"
+	"dfs/fs/meta"
+)
+
+const op = "salvage"
+
+// Options say what to salvage. Data, To and Parts are required.
+type Options struct {
+	Data []string // data directories of one cluster
+	To   string   // a new or empty directory
+	Only string   // a directory of the drive; "": all of it
+
+	// MetadataFrom is the only directory whose log, state, checkpoint and journal are used: one of Data, or a directory
+	// in its aside/. "": those of all peers of the newest epoch.
+	MetadataFrom string
+
+	Parts map[byte]state.Part // of the replicated state, as in the daemon
+
+	// Unlock returns the key in the slots of a locked identity. After fault.Locked that identity is left out; any other
+	// error ends the run. nil: all locked identities are left out.
+	Unlock func(data string, slots vault.Slots) (vault.Key, error)
+
+	Progress func(Progress) // called often; may be nil
+}
+
+// Step is a part of the work.
+type Step string
+
+// The steps, in their order.
+const (
+	Metadata Step = "reading the metadata"
+	Blocks   Step = "finding the blocks"
+	Files    Step = "copying the files"
+)
+
+// Progress says how far a step is. For Files the numbers are bytes.
+type Progress struct {
+	Step        Step
+	Done, Total int64
+}
+
+// run is one salvage.
+type run struct {
+	o       Options
+	report  Report
+	peers   []*source
+	cluster identity.ClusterID // zero: unknown
+	to      *target
+}
+
+// Run salvages the files. A drive with losses is no error: the report lists them. After an error the target has only
+// whole files and files that are named as partial, and no scratch data.
+//
+// Run changes nothing if it returns fault.NotExist (no data directory), Busy (a peer runs), Conflict (several
+// clusters), Invalid or NotEmpty (the target), Refused (a locked identity is needed) or Damaged (no metadata).
+func Run(ctx context.Context, o Options) (_ Report, err error) {
+	if o.Progress == nil {
+		o.Progress = func(Progress) {}
+	}
+	r := &run{o: o, report: Report{Schema: 1, Missing: []Loss{}, Doubts: []string{}, Notes: []string{}}}
+	defer func() {
+		for _, p := range r.peers {
+			p.release()
+		}
+	}()
+	if err := r.findSources(); err != nil {
+		return Report{}, err
+	}
+	if r.to, err = newTarget(o.To, append(o.Data[:len(o.Data):len(o.Data)], o.MetadataFrom)); err != nil {
+		return Report{}, err
+	}
+	root, err := r.copyAll(ctx)
+	if err = errors.Join(err, r.to.removeScratch()); err == nil {
+		err = r.finish(root)
+	}
+	if err = errors.Join(err, r.to.close()); err != nil {
+		return r.report, r.explain(ctx, err)
+	}
+	return r.report, nil
+}
+
+// copyAll does everything that needs the scratch directory. It returns the attributes for the target itself.
+func (r *run) copyAll(ctx context.Context) (root attributes, err error) {
+	if err := r.loadKeys(); err != nil {
+		return root, err
+	}
+	m, err := r.newestMetadata(ctx)
+	if err != nil {
+		return root, err
+	}
+	defer m.close()
+	d, err := r.applyJournals(ctx, m)
+	if err != nil {
+		return root, err
+	}
+	defer d.view.Close()
+	top, err := d.directory(r.o.Only)
+	if err != nil {
+		return root, err
+	}
+	c := &copier{run: r, drive: d, links: map[meta.Ino]*staged{}}
+	d.beginWalk(top.Ino)
+	if c.total, err = d.measure(ctx, top.Ino, map[meta.Ino]bool{}); err != nil {
+		return root, err
+	}
+	if c.blocks, err = r.openBlocks(ctx, m); err != nil {
+		return root, err
+	}
+	defer c.blocks.close()
+	// The drive's size alone would be too much if most of its blocks are lost.
+	if err := r.to.needs(min(c.total, c.blocks.stored), "the files"); err != nil {
+		return root, err
+	}
+	r.to.begun = true
+	d.beginWalk(top.Ino)
+	if err = c.directory(ctx, top.Ino, "", "."); err == nil && d.gaps != nil && top.Ino == meta.Root {
+		err = c.nameless(ctx)
+	}
+	if err != nil {
+		return root, err
+	}
+	r.o.Progress(Progress{Files, c.total, c.total})
+	return d.attributes(top)
+}
+
+// finish completes the target. Its files are on the disk before the mark of an unfinished run goes.
+func (r *run) finish(root attributes) (err error) {
+	if !r.report.Whole() {
+		if r.report.List, err = r.to.writeList(r.report); err != nil {
+			return err
+		}
+	}
+	err = r.to.finish(root)
+	r.report.Notes = append(r.report.Notes, r.to.unsetNotes()...)
+	return err
+}
+
+// explain gives the next step for an error that has ended the run.
+func (r *run) explain(ctx context.Context, err error) error {
+	again := "run it again"
+	if r.to.begun {
+		again = "remove " + r.to.path + ", which has only some of the files, and " + again
+	}
+	switch {
+	case ctx.Err() != nil:
+		return fault.Advise(fault.New(op, fault.Canceled, "interrupted after %d files", r.report.Files), "%s", again)
+	case isFull(err):
+		return fault.Advise(fault.Because(op, fault.NoSpace, err),
+			"%s with --to on a larger disk, or for one directory at a time with --only", again)
+	case fault.NextStep(err) == "":
+		return fault.Advise(err, "check the disk of %s; then %s", r.to.path, again)
+	}
+	return err
+}

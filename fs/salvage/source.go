@@ -1,0 +1,245 @@
+package salvage
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"dfs/blockstore/dirlock"
+	"dfs/blockstore/disk"
+	"dfs/blockstore/segment"
+	"dfs/cluster"
+	"dfs/cluster/fault"
+	"dfs/cluster/identity"
+	"dfs/cluster/raft"
+	"dfs/cluster/seal"
+	"dfs/cluster/vault"
+)
+
+// source is a data directory, or what is left of it.
+type source struct {
+	path    string
+	info    fs.FileInfo
+	locks   []*dirlock.Lock
+	cluster identity.ClusterID // zero: unknown
+	peer    cluster.PeerID     // zero: unknown
+	keys    *identity.Identity // nil: lost or locked
+	locked  bool
+	damaged map[string]bool // states that have failed their checks
+
+	epoch      cluster.Epoch
+	knowsEpoch bool
+}
+
+var (
+	parts     = []string{"blocks", "state", "log", "checkpoint", "identity"}
+	lockFiles = []string{"up.lock", "serve.lock", "log/LOCK", "blocks/LOCK", "state/LOCK"}
+)
+
+func (s *source) at(name ...string) string { return filepath.Join(s.path, filepath.Join(name...)) }
+
+func (s *source) identity() identity.Remains {
+	return identity.Remains{Path: s.at("identity"), Read: disk.ReadOnly(s.at("identity")).ReadFile}
+}
+
+// cipher returns the cipher of the log, the checkpoint and the journal, or nil.
+func (s *source) cipher() *seal.Local {
+	if s.keys == nil {
+		return nil
+	}
+	return seal.NewLocal(s.keys.LocalKey())
+}
+
+func (s *source) release() {
+	for _, l := range s.locks {
+		l.Release()
+	}
+}
+
+// findSources checks that the directories are those of stopped peers of one cluster, and keeps the peers from starting.
+func (r *run) findSources() error {
+	var clusters []string
+	var id identity.ClusterID
+	mixed := false
+	for _, path := range r.o.Data {
+		s, err := newSource(path)
+		if err != nil {
+			return err
+		}
+		if slices.ContainsFunc(r.peers, func(o *source) bool { return os.SameFile(o.info, s.info) }) {
+			continue
+		}
+		r.peers = append(r.peers, s)
+		if err := s.hold(); err != nil {
+			return err
+		}
+		if !s.cluster.IsZero() {
+			mixed = mixed || !id.IsZero() && id != s.cluster
+			id = s.cluster
+			clusters = append(clusters, fmt.Sprintf("%s is of %s (%.8s)", path, id.Name(), id))
+		}
+	}
+	if mixed {
+		return fault.Advise(fault.New(op, fault.Conflict, "the directories belong to different clusters: %s",
+			strings.Join(clusters, ", ")), "salvage each cluster into a directory of its own")
+	}
+	if r.cluster = id; !id.IsZero() {
+		r.report.Cluster = id.Name()
+	}
+	return nil
+}
+
+func newSource(path string) (*source, error) {
+	s := &source{path: path, damaged: map[string]bool{}}
+	entries, err := disk.ReadOnly(path).Entries()
+	if err == nil {
+		s.info, err = os.Stat(path)
+	}
+	if errors.Is(err, fs.ErrPermission) {
+		return nil, fault.Advise(fault.Because(op, fault.Permission, err),
+			"run it as the owner of %s, or as root", path)
+	}
+	isPart := func(e fs.DirEntry) bool { return slices.Contains(parts, e.Name()) }
+	if err == nil && !slices.ContainsFunc(entries, isPart) {
+		err = fmt.Errorf("%s has none of %s", path, strings.Join(parts, ", "))
+	}
+	if err != nil {
+		return nil, fault.Advise(fault.Because(op+": no data directory", fault.NotExist, err),
+			"name the directories that the peers had as --data")
+	}
+	// Parts with a sum come last, so that they overrule cluster.json.
+	s.cluster = s.identity().Cluster()
+	s.epoch, s.knowsEpoch = s.identity().Epoch()
+	if store, err := segment.ReadIdentity(disk.ReadOnly(s.at("blocks"))); err == nil {
+		s.cluster = store.Cluster
+		s.peer, _ = cluster.ParsePeerID(store.Owner) // old stores name no owner
+	}
+	if name, peer, err := raft.OwnerOf(s.at("log")); err == nil && !peer.IsZero() {
+		s.peer = peer
+		if id, err := identity.ParseClusterID(name); err == nil {
+			s.cluster = id
+		}
+	}
+	return s, nil
+}
+
+// hold refuses the directory of a running peer, whose files change while they are read.
+func (s *source) hold() error {
+	for _, name := range lockFiles {
+		l, err := dirlock.Share(s.at(name))
+		if errors.Is(err, fault.Busy) {
+			return fault.Advise(fault.New(op, fault.Busy, "the peer in %s still runs", s.path),
+				"dfsd stop --data %s", s.path)
+		}
+		if err == nil { // a lock file that is lost protects nothing
+			s.locks = append(s.locks, l)
+		}
+	}
+	return nil
+}
+
+// loadKeys reads the identities. A source whose log belongs to the identity in another source gets that one.
+func (r *run) loadKeys() error {
+	var all []*identity.Identity
+	failures := map[*source]error{}
+	for _, s := range r.peers {
+		var fatal error
+		s.keys, failures[s] = s.identity().Keys(r.cluster, func(slots vault.Slots) (k vault.Key, err error) {
+			if err = fault.Locked; r.o.Unlock != nil {
+				k, err = r.o.Unlock(s.path, slots)
+			}
+			if s.locked = errors.Is(err, fault.Locked); !s.locked {
+				fatal = err
+			}
+			return k, err
+		})
+		if fatal != nil {
+			return fatal
+		}
+		if s.keys != nil {
+			all = append(all, s.keys)
+		}
+	}
+	for _, s := range r.peers {
+		if i := slices.IndexFunc(all, func(id *identity.Identity) bool { return id.ID() == s.peer }); i >= 0 {
+			s.keys, s.locked = all[i], false
+		}
+		switch {
+		case s.locked:
+			r.report.note("the identity in %s is locked, so its encrypted metadata is not used", s.path)
+		case s.keys == nil:
+			r.report.note("%s has no usable identity, so its encrypted metadata is not used: %v", s.path, failures[s])
+		case s.peer.IsZero():
+			s.peer = s.keys.ID()
+		}
+	}
+	return nil
+}
+
+// epochs returns the sources of the metadata, grouped by epoch, the newest first. A source of unknown epoch is in every
+// group. That does no harm, because the log indexes of two epochs are far apart.
+func (r *run) epochs() ([][]*source, error) {
+	if r.o.MetadataFrom != "" {
+		s, err := r.chosenSource()
+		return [][]*source{{s}}, err
+	}
+	var known []cluster.Epoch
+	for _, s := range r.peers {
+		if s.knowsEpoch && !slices.ContainsFunc(known, s.epoch.Same) {
+			known = append(known, s.epoch)
+		}
+	}
+	if len(known) == 0 {
+		return [][]*source{r.peers}, nil
+	}
+	slices.SortFunc(known, func(a, b cluster.Epoch) int {
+		if a.Number != b.Number {
+			return int(b.Number) - int(a.Number)
+		}
+		return b.Began.Compare(a.Began)
+	})
+	var groups [][]*source
+	for _, e := range known {
+		groups = append(groups, slices.DeleteFunc(slices.Clone(r.peers), func(s *source) bool {
+			return s.knowsEpoch && !s.epoch.Same(e)
+		}))
+	}
+	return groups, nil
+}
+
+// chosenSource returns Options.MetadataFrom, with the keys of the data directory that it is in.
+func (r *run) chosenSource() (*source, error) {
+	s, err := newSource(r.o.MetadataFrom)
+	if err != nil {
+		return nil, err
+	}
+	for _, owner := range r.peers {
+		if inside(s.path, owner.info) {
+			s.keys, s.locked, s.peer = owner.keys, owner.locked, owner.peer
+			return s, nil
+		}
+	}
+	return nil, fault.Advise(fault.New(op, fault.Invalid, "%s is in none of the data directories", s.path),
+		"name its data directory as an argument too")
+}
+
+// inside reports whether path, which need not exist, is the directory dir or is below it.
+func inside(path string, dir fs.FileInfo) bool {
+	path, _ = filepath.Abs(path) // without a current directory, nothing can be made there either
+	for {
+		if real, err := filepath.EvalSymlinks(path); err == nil {
+			path = real
+		}
+		if info, err := os.Stat(path); err == nil && os.SameFile(info, dir) {
+			return true
+		}
+		if path == filepath.Dir(path) {
+			return false
+		}
+		path = filepath.Dir(path)
+	}
+}

@@ -1,0 +1,297 @@
+package salvage
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"syscall"
+
+	"dfs/blockstore/kv/badger"
+	"dfs/cluster/fault"
+	"dfs/fs/meta"
+)
+
+const (
+	// scratchName is the scratch directory. If a run fails after its first file, the empty directory stays as a mark.
+	scratchName = "dfs-salvage.unfinished"
+	listName    = "dfs-salvage-missing.txt"
+	lostFound   = "lost+found" // a new file system has it
+
+	// scratchSpare is the room that a database in the scratch directory must find. It writes into mapped files, and on
+	// a full disk that kills the process.
+	scratchSpare = 8 << 20
+)
+
+// target is the directory that gets the files. Paths in it are resolved by an os.Root, so they have no limit of length,
+// and no symbolic link leads out of it.
+type target struct {
+	path    string
+	root    *os.Root
+	created bool
+	begun   bool // it may have files of the drive
+	count   int  // of names in the scratch directory
+	unset   map[string]int
+}
+
+// newTarget opens or creates the target. It must be empty, and outside of the sources.
+func newTarget(path string, sources []string) (*target, error) {
+	for _, dir := range sources {
+		if info, err := os.Stat(dir); err == nil && inside(path, info) {
+			return nil, fault.Advise(fault.New(op, fault.Invalid, "%s is inside the data directory %s, which must "+
+				"not change", path, dir), "choose another --to, best on another disk")
+		}
+	}
+	path, err := filepath.Abs(path) // as in inside
+	if err != nil {
+		return nil, unusable(err)
+	}
+	t := &target{path: path, unset: map[string]int{}}
+	entries, err := os.ReadDir(path)
+	if t.created = errors.Is(err, fs.ErrNotExist); t.created {
+		err = os.MkdirAll(path, 0o700)
+	}
+	if err != nil {
+		return nil, unusable(err)
+	}
+	if i := slices.IndexFunc(entries, func(e fs.DirEntry) bool { return e.Name() != lostFound }); i >= 0 {
+		return nil, fault.Advise(fault.New(op, fault.NotEmpty, "%s has %q in it", path, entries[i].Name()),
+			"give --to a new or empty directory")
+	}
+	if t.root, err = os.OpenRoot(path); err != nil {
+		return nil, unusable(err)
+	}
+	if err := t.root.Mkdir(scratchName, 0o700); err != nil {
+		return nil, unusable(errors.Join(err, t.root.Close()))
+	}
+	return t, nil
+}
+
+func unusable(err error) error {
+	kind := fault.Invalid
+	if errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS) {
+		kind = fault.Permission
+	}
+	return fault.Advise(fault.Because(op+": --to", kind, err),
+		"give --to a new or empty directory that you may write to")
+}
+
+// scratchPath returns an unused path in the scratch directory.
+func (t *target) scratchPath() string {
+	t.count++
+	return t.lastScratchPath()
+}
+
+func (t *target) lastScratchPath() string {
+	return filepath.Join(t.path, scratchName, strconv.Itoa(t.count))
+}
+
+// needs returns fault.NoSpace if the target is known to lack so many bytes.
+func (t *target) needs(bytes int64, what string) error {
+	if left, err := free(t.path); err == nil && left < bytes {
+		return fault.New(t.path, fault.NoSpace, "%d MB are free, and %s need at least %d MB", left/1e6, what,
+			(bytes+1e6-1)/1e6)
+	}
+	return nil
+}
+
+func (t *target) storeOptions() badger.Options {
+	return badger.Options{Spare: scratchSpare / 2, Free: func() (int64, error) {
+		if left, err := free(t.path); err == nil {
+			return left, nil
+		}
+		return math.MaxInt64, nil
+	}}
+}
+
+func (t *target) openStore(dir string, o badger.Options) (*badger.Store, error) {
+	if err := t.needs(scratchSpare, "the scratch data"); err != nil {
+		return nil, err
+	}
+	return badger.Open(dir, o)
+}
+
+// place is the place of a name in the target.
+type place struct {
+	dir     string
+	name    string
+	ino     meta.Ino
+	partial bool                   // the file is not whole, so it must not get the name itself
+	taken   func(name string) bool // reports whether the drive has a name in this directory; may be nil
+}
+
+// names returns the names to try, the best first. The last one is possible on any file system.
+func (p place) names() []string {
+	const partial, plainMax = ".partial", 200
+	var plain []byte
+	for _, c := range []byte(p.name) {
+		if c != '.' && c != '-' && (c < '0' || c > '9') && (c|0x20 < 'a' || c|0x20 > 'z') {
+			c = '_'
+		}
+		plain = append(plain, c)
+	}
+	other := fmt.Sprintf("%d_%.*s", p.ino, plainMax, plain)
+	names := []string{other, other + "_2", other + "_3"}
+	if p.taken == nil {
+		p.taken = func(string) bool { return false }
+	}
+	if !p.partial {
+		return append([]string{p.name}, slices.DeleteFunc(names, p.taken)...)
+	}
+	names = append([]string{p.name}, names...)
+	for i := range names {
+		names[i] += partial
+	}
+	return slices.DeleteFunc(names, p.taken)
+}
+
+// put calls create with the first possible path for p, and returns that path. It replaces nothing, not even on a file
+// system that ignores case.
+func (t *target) put(p place, create func(to string) error) (to string, err error) {
+	try := func(name string) error {
+		to = filepath.Join(p.dir, name)
+		if !filepath.IsLocal(name) || filepath.Base(name) != name { // only on Windows
+			return fs.ErrInvalid
+		}
+		if _, err := t.root.Lstat(to); err == nil && !(to == lostFound && t.root.Remove(to) == nil) {
+			return fs.ErrExist
+		}
+		return create(to)
+	}
+	if !p.partial && try(p.name) == nil { // the usual case needs no look-ups
+		return to, nil
+	}
+	err = fs.ErrExist
+	for _, name := range p.names() {
+		if err = try(name); err == nil || isFatal(err) {
+			break
+		}
+	}
+	return to, err
+}
+
+func (t *target) mkdir(to string) error { return t.root.Mkdir(to, 0o700) }
+
+func (t *target) move(staged, to string) error {
+	return t.root.Rename(filepath.Join(scratchName, filepath.Base(staged)), to)
+}
+
+func (t *target) link(staged, to string) error {
+	return t.root.Link(filepath.Join(scratchName, filepath.Base(staged)), to)
+}
+
+// object is something that gets attributes: an open directory, or else a path in the scratch directory.
+type object struct {
+	dir  *os.File
+	path string
+}
+
+func (t *target) setDirectory(to string, a attributes) error {
+	dir, err := t.root.Open(to)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	return t.set(object{dir: dir, path: filepath.Join(t.path, to)}, a)
+}
+
+// set gives o the attributes as far as this user and the file system allow, and counts the failures.
+func (t *target) set(o object, a attributes) (fatal error) {
+	ok := func(what string, err error) bool {
+		if isFatal(err) && !isFull(err) { // a file system is "full" for an attribute that exceeds its limit
+			fatal = err
+		} else if err != nil {
+			t.unset[fmt.Sprintf("%s (%v)", what, err)]++
+		}
+		return err == nil
+	}
+	const setIDs = 0o6000
+	if !ok("owners", o.chown(a.UID, a.GID)) && a.Type != meta.Dir {
+		a.Mode &^= setIDs // the program would run with the rights of this user
+	}
+	ok("times", o.setTimes(a))
+	for _, x := range a.xattrs {
+		ok("extended attributes", o.setXattr(x))
+	}
+	if a.Type != meta.Symlink {
+		ok("modes", o.chmod(a.Mode))
+	}
+	return fatal
+}
+
+func (t *target) unsetNotes() (notes []string) {
+	for _, what := range slices.Sorted(maps.Keys(t.unset)) {
+		notes = append(notes, fmt.Sprintf("%d %s could not be set", t.unset[what], what))
+	}
+	return notes
+}
+
+// removeScratch empties the scratch directory.
+func (t *target) removeScratch() error {
+	dir := filepath.Join(t.path, scratchName)
+	entries, err := os.ReadDir(dir)
+	for _, e := range entries {
+		err = errors.Join(err, os.RemoveAll(filepath.Join(dir, e.Name())))
+	}
+	return err
+}
+
+// writeList saves the losses beside the files, and returns the path of that list.
+func (t *target) writeList(r Report) (string, error) {
+	to, err := t.put(place{dir: ".", name: listName}, func(to string) error {
+		f, err := t.root.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+		if err != nil {
+			return err
+		}
+		w := bufio.NewWriter(f)
+		r.WriteList(w, math.MaxInt)
+		return errors.Join(w.Flush(), f.Close())
+	})
+	return filepath.Join(t.path, to), err
+}
+
+// finish syncs the files, removes the mark of an unfinished run, and gives the target its attributes.
+func (t *target) finish(root attributes) error {
+	dir, err := t.root.Open(".")
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	if err := syncAll(dir); err != nil {
+		return err
+	}
+	if err := t.root.Remove(scratchName); err != nil {
+		return err
+	}
+	if t.created { // an existing directory keeps its owner and mode, which may protect the files
+		err = t.set(object{dir: dir, path: t.path}, root)
+	}
+	return errors.Join(err, syncAll(dir))
+}
+
+// close removes a target that has got no files, as far as this run has made it.
+func (t *target) close() error {
+	if t.begun {
+		return t.root.Close()
+	}
+	err := errors.Join(t.root.Remove(scratchName), t.root.Close())
+	if err == nil && t.created {
+		err = os.Remove(t.path)
+	}
+	return err
+}
+
+func isFull(err error) bool {
+	return errors.Is(err, fault.NoSpace) || errors.Is(err, errDiskFull) || errors.Is(err, syscall.EDQUOT)
+}
+
+// isFatal reports whether an error of the target concerns all further files too.
+func isFatal(err error) bool {
+	return isFull(err) || errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EROFS) || errors.Is(err, fs.ErrNotExist)
+}

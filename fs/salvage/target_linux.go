@@ -1,0 +1,67 @@
+package salvage
+
+import (
+	"os"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/fs/meta"
+)
+
+const errDiskFull = unix.ENOSPC
+
+// free returns the bytes that this user may still write to the file system of dir.
+func free(dir string) (int64, error) {
+	var st unix.Statfs_t
+	if err := unix.Statfs(dir, &st); err != nil {
+		return 0, err
+	}
+	if st.Blocks == 0 { // the file system does not tell
+		return 0, unix.ENOSYS
+	}
+	if os.Geteuid() == 0 {
+		st.Bavail = st.Bfree
+	}
+	return int64(st.Bavail) * int64(st.Bsize), nil
+}
+
+// syncAll syncs the file system of dir.
+func syncAll(dir *os.File) error { return os.NewSyscallError("sync", unix.Syncfs(int(dir.Fd()))) }
+
+func makeNode(path string, st meta.Inode) error {
+	kind := map[meta.Type]uint32{meta.Fifo: unix.S_IFIFO, meta.Socket: unix.S_IFSOCK, meta.CharDev: unix.S_IFCHR,
+		meta.BlockDev: unix.S_IFBLK}[st.Type]
+	return unix.Mknod(path, kind|0o600, int(st.Rdev))
+}
+
+func (o object) at() (dir int, name string) {
+	if o.dir != nil {
+		return int(o.dir.Fd()), "."
+	}
+	return unix.AT_FDCWD, o.path
+}
+
+func (o object) chown(uid, gid uint32) error {
+	dir, name := o.at()
+	return unix.Fchownat(dir, name, int(uid), int(gid), unix.AT_SYMLINK_NOFOLLOW)
+}
+
+func (o object) setTimes(a attributes) error {
+	dir, name := o.at()
+	times := []unix.Timespec{unix.NsecToTimespec(int64(a.Atime)), unix.NsecToTimespec(int64(a.Mtime))}
+	return unix.UtimesNanoAt(dir, name, times, unix.AT_SYMLINK_NOFOLLOW)
+}
+
+func (o object) setXattr(x xattr) error {
+	if o.dir != nil {
+		return unix.Fsetxattr(int(o.dir.Fd()), x.name, x.value, 0)
+	}
+	return unix.Lsetxattr(o.path, x.name, x.value, 0)
+}
+
+func (o object) chmod(mode uint32) error {
+	if o.dir != nil {
+		return unix.Fchmod(int(o.dir.Fd()), mode)
+	}
+	return unix.Chmod(o.path, mode)
+}
