@@ -10,7 +10,7 @@
 //     (sched/assign). All sidecars use the same rules, and learn the loads of peers by gossip.
 //  3. The sidecar of the chosen peer proposes a Take op (sched/worker). If several peers do that, the first Take in
 //     the log wins.
-//  4. The winning sidecar waits for a free CPU (sched/queue), and runs the program in isolation (sched/launch,
+//  4. The winning sidecar waits for a free CPU (sched/runqueue), and runs the program in isolation (sched/launch,
 //     sched/runner). It writes the program's output to a local file.
 //  5. Meanwhile dfsctl asks its own sidecar for the output again and again. If the task runs on another peer, dfsctl's
 //     sidecar fetches the output from that peer's sidecar (sched/control/output.go).

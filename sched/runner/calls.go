@@ -7,17 +7,17 @@ import (
 	"io"
 
 	"dfs/cluster/fault"
-	"dfs/sched/runner/talk"
+	"dfs/sched/runner/protocol"
 )
 
 // serveCalls answers the calls of a program until the program reports its end. It returns an error if the program has
 // died or has broken the protocol.
-func (p *Process) serveCalls(c *talk.Conn) (talk.Done, error) {
+func (p *Process) serveCalls(c *protocol.Conn) (protocol.Done, error) {
 	for {
 		m, err := c.Read()
 		switch {
 		case err != nil:
-			return talk.Done{}, err
+			return protocol.Done{}, err
 		case m.Done != nil:
 			return *m.Done, nil
 		case m.Output != nil && m.Output.Error:
@@ -26,30 +26,30 @@ func (p *Process) serveCalls(c *talk.Conn) (talk.Done, error) {
 			p.write(p.job.Stdout, m.Output.Bytes)
 		case m.Call != nil:
 			answer := p.answer(m.Call)
-			if err := c.Write(talk.Message{Answer: &answer}); err != nil {
-				return talk.Done{}, err
+			if err := c.Write(protocol.Message{Answer: &answer}); err != nil {
+				return protocol.Done{}, err
 			}
 		default:
-			return talk.Done{}, fault.New("runner", fault.Invalid, "a program sent what only the runner sends")
+			return protocol.Done{}, fault.New("runner", fault.Invalid, "a program sent what only the runner sends")
 		}
 	}
 }
 
-func (p *Process) answer(call *talk.Call) talk.Answer {
+func (p *Process) answer(call *protocol.Call) protocol.Answer {
 	var result json.RawMessage
 	err := errors.New("this task has no control plane")
 	switch {
-	case call.Name == talk.Input:
+	case call.Name == protocol.Input:
 		result, err = p.input()
-	case talk.Calls[call.Name] == nil:
+	case protocol.Calls[call.Name] == nil:
 		err = fmt.Errorf("there is no call %q", call.Name)
 	case p.job.Host != nil:
 		result, err = p.job.Host.Call(p.calls, call.Name, call.Args)
 	}
 	if err != nil {
-		return talk.Answer{Err: err.Error()}
+		return protocol.Answer{Err: err.Error()}
 	}
-	return talk.Answer{Result: result}
+	return protocol.Answer{Result: result}
 }
 
 // input reads standard input for a program in a worker. A blocked read does not keep the attempt from ending.
@@ -79,14 +79,14 @@ func (p *Process) input() (json.RawMessage, error) {
 }
 
 // outcome returns the outcome that a program reports.
-func (p *Process) outcome(d talk.Done) Outcome {
+func (p *Process) outcome(d protocol.Done) Outcome {
 	out := Outcome{ExitCode: d.ExitCode, Result: d.Result, Err: d.Err}
 	switch d.End {
-	case talk.Steps:
+	case protocol.Steps:
 		out.Cause = OutOfCPU
-	case talk.Memory:
+	case protocol.Memory:
 		out.Cause = OutOfMemory
-	case talk.Refused:
+	case protocol.Refused:
 		out.Cause = Refused
 	}
 	if int64(len(d.Result)) > p.job.Limits.Output {

@@ -23,7 +23,7 @@
 //	└─ native ── @sandbox ──────── attempt: process 1 of its namespaces
 //	                └─ program, and everything that it starts
 //
-// Package talk is the protocol between the runner and its children. Package script runs Starlark, and package wasm runs
+// Package protocol is the protocol between the runner and its children. Package script runs Starlark, and package wasm runs
 // WebAssembly. Package files gives both access to directories. Package jail isolates the processes.
 //
 // Starlark is a subset of Python that starts much faster than python3. So the default runtime, Auto, tries a script

@@ -13,7 +13,7 @@ import (
 
 	"dfs/cluster/fault"
 	"dfs/sched/runner/jail"
-	"dfs/sched/runner/talk"
+	"dfs/sched/runner/protocol"
 )
 
 // workerOutcome is the Outcome of running a program in a worker.
@@ -33,8 +33,8 @@ func (r *Runner) inWorker(p *Process, runtime string) workerOutcome {
 	order := j.runMessage()
 	order.Runtime, order.Env, order.Dir = runtime, j.Env, j.Dir
 	order.Binds, order.Steps = j.Binds, j.Limits.Steps
-	err = w.conn.Write(talk.Message{Run: order})
-	var done talk.Done
+	err = w.conn.Write(protocol.Message{Run: order})
+	var done protocol.Done
 	if !errors.Is(err, fault.Invalid) {
 		done, err = p.serveCalls(w.conn) // also after a failed write: the worker may say why it gave up
 	}
@@ -59,14 +59,14 @@ func (r *Runner) inWorker(p *Process, runtime string) workerOutcome {
 	}
 	out.Runtime, out.Repeatable = runtime, done.Same && out.Cause == Exited
 	out.MemoryPeak = max(done.Peak, w.peak())
-	return workerOutcome{out, done.End == talk.Syntax || done.Pure}
+	return workerOutcome{out, done.End == protocol.Syntax || done.Pure}
 }
 
 // interpreter is a worker process that runs Starlark or wasm programs one after the other.
 type interpreter struct {
 	cmd    *exec.Cmd
 	limits *jail.Worker
-	conn   *talk.Conn
+	conn   *protocol.Conn
 	pipes  [2]*os.File
 	stderr *head
 	exited chan struct{}
@@ -90,7 +90,7 @@ func startInterpreter(binary string) (*interpreter, error) {
 	if err != nil {
 		return nil, errors.Join(err, inside.Close(), to.Close())
 	}
-	w := &interpreter{pipes: [2]*os.File{to, from}, conn: talk.New(from, to, talk.ToRunnerMax), stderr: &head{},
+	w := &interpreter{pipes: [2]*os.File{to, from}, conn: protocol.New(from, to, protocol.ToRunnerMax), stderr: &head{},
 		exited: make(chan struct{})}
 	w.cmd = exec.Command(binary)
 	w.cmd.Args = []string{os.Args[0], workerEntry}
@@ -202,7 +202,7 @@ func protocolError(err error) (Outcome, bool) {
 	switch {
 	case errors.Is(err, fault.TooBig):
 		return Outcome{Cause: TooMuchOutput, ExitCode: 1,
-			Err: fmt.Sprintf("a result or call of more than %d MiB", talk.ToRunnerMax>>20)}, true
+			Err: fmt.Sprintf("a result or call of more than %d MiB", protocol.ToRunnerMax>>20)}, true
 	case errors.Is(err, fault.Invalid):
 		return Outcome{Cause: Crashed, ExitCode: 1, Err: err.Error()}, true
 	}

@@ -14,7 +14,7 @@ import (
 	"dfs/net/bytetext"
 	"dfs/sched/runner/files"
 	"dfs/sched/runner/jail"
-	"dfs/sched/runner/talk"
+	"dfs/sched/runner/protocol"
 )
 
 // Runtimes.
@@ -48,7 +48,7 @@ type Job struct {
 }
 
 // Code is a program with its arguments.
-type Code = talk.Code
+type Code = protocol.Code
 
 // View is the part of the machine that a program sees.
 type View = jail.View
@@ -62,7 +62,7 @@ type Bind = files.Bind
 // Identity is a user with the user's groups.
 type Identity = jail.Identity
 
-// Host answers a program's calls to the control plane. talk.Calls lists the calls, and args is a JSON object with the
+// Host answers a program's calls to the control plane. protocol.Calls lists the calls, and args is a JSON object with the
 // parameters. An attempt makes one call at a time. ctx ends with the attempt. The program sees the text of an error.
 type Host interface {
 	Call(ctx context.Context, name string, args json.RawMessage) (json.RawMessage, error)
@@ -115,11 +115,11 @@ func readable(size int64) string {
 }
 
 // runMessage returns the Run message for an interpreter, with the fields that all interpreters need.
-func (j *Job) runMessage() *talk.Run {
-	return &talk.Run{Code: j.Code, Command: j.Command, Memory: j.Limits.Memory, As: j.As}
+func (j *Job) runMessage() *protocol.Run {
+	return &protocol.Run{Code: j.Code, Command: j.Command, Memory: j.Limits.Memory, As: j.As}
 }
 
-// programMax is small enough that the program, encoded as base64, fits into talk.ToProgramMax.
+// programMax is small enough that the program, encoded as base64, fits into protocol.ToProgramMax.
 const programMax = 64 << 20
 
 // complete fills in the defaults of j. It returns fault.Invalid or fault.TooBig if no machine could run the job.

@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"dfs/sched/runner/jail"
-	"dfs/sched/runner/talk"
+	"dfs/sched/runner/protocol"
 )
 
 //go:embed python.py
@@ -79,7 +79,7 @@ func (r *Runner) native(p *Process) Outcome {
 		return refused(err.Error())
 	}
 	p.attach(sandbox{box})
-	var done *talk.Done
+	var done *protocol.Done
 	if conn != nil {
 		go func() { box.Wait(); p.hangUp() }() // ends a call whose program has gone
 		if done, err = p.python(conn); err != nil && !errors.Is(err, io.EOF) {
@@ -102,7 +102,7 @@ func (r *Runner) native(p *Process) Outcome {
 }
 
 // sandboxOutcome derives the Outcome from the end of the sandbox and, for python3, from the program's own report.
-func sandboxOutcome(p *Process, end jail.End, done *talk.Done) Outcome {
+func sandboxOutcome(p *Process, end jail.End, done *protocol.Done) Outcome {
 	switch {
 	case end.Refused != "":
 		return Outcome{Cause: Refused, ExitCode: max(end.Code, 1), Err: end.Refused}
@@ -118,10 +118,10 @@ func sandboxOutcome(p *Process, end jail.End, done *talk.Done) Outcome {
 
 // python talks with a python3 program until it ends. It returns nil if the program ended without a report, for example
 // by os._exit.
-func (p *Process) python(conn *talk.Conn) (*talk.Done, error) {
+func (p *Process) python(conn *protocol.Conn) (*protocol.Done, error) {
 	order := p.job.runMessage()
-	order.Calls = talk.Calls
-	if err := conn.Write(talk.Message{Run: order}); err != nil {
+	order.Calls = protocol.Calls
+	if err := conn.Write(protocol.Message{Run: order}); err != nil {
 		return nil, err
 	}
 	done, err := p.serveCalls(conn)

@@ -10,7 +10,7 @@ import (
 	"dfs/cluster/fault"
 	"dfs/sched/runner/child"
 	"dfs/sched/runner/jail"
-	"dfs/sched/runner/needs"
+	"dfs/sched/runner/prereq"
 	"dfs/sched/runner/wasm"
 )
 
@@ -107,7 +107,7 @@ func (r *Runner) Abilities() []Ability { return r.abilities }
 func (r *Runner) missing(runtime string) string {
 	for _, a := range r.abilities {
 		if a.Runtime == runtime {
-			return needs.Lack{Problem: a.Missing, Fix: a.Fix}.String()
+			return prereq.Lack{Problem: a.Missing, Fix: a.Fix}.String()
 		}
 	}
 	return "there is no runtime " + runtime

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"dfs/sched/runner/jail"
-	"dfs/sched/runner/talk"
+	"dfs/sched/runner/protocol"
 )
 
 // stdio connects a sandbox with the reader and the writers of its job.
@@ -18,9 +18,9 @@ type stdio struct {
 }
 
 // open creates the pipes of the program. If talks is true, it also creates a connection for calls.
-func (s *stdio) open(talks bool) (jail.Pipes, *talk.Conn, error) {
+func (s *stdio) open(talks bool) (jail.Pipes, *protocol.Conn, error) {
 	var p jail.Pipes
-	var conn *talk.Conn
+	var conn *protocol.Conn
 	if talks {
 		in, to, err := os.Pipe()
 		if err != nil {
@@ -32,7 +32,7 @@ func (s *stdio) open(talks bool) (jail.Pipes, *talk.Conn, error) {
 			return p, nil, err
 		}
 		s.theirs, s.ours = append(s.theirs, out), append(s.ours, from)
-		p.TalkIn, p.TalkOut, conn = in, out, talk.New(from, to, talk.ToRunnerMax)
+		p.TalkIn, p.TalkOut, conn = in, out, protocol.New(from, to, protocol.ToRunnerMax)
 	}
 	j := &s.p.job
 	if j.Terminal != nil {

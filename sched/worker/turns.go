@@ -11,7 +11,7 @@ import (
 	"dfs/cluster/clock"
 	"dfs/osmodel/cpu/discipline"
 	"dfs/sched/plane"
-	"dfs/sched/queue"
+	"dfs/sched/runqueue"
 )
 
 // turns shares the CPU slots of this peer among its attempts. The cluster's scheduling discipline decides which attempt
@@ -19,7 +19,7 @@ import (
 // lasts one time slice, and the attempt is frozen between its turns. Without time slices, an attempt keeps its slot
 // until it ends. Safe for concurrent use.
 type turns struct {
-	q *queue.Queue
+	q *runqueue.Queue
 
 	mu       sync.Mutex
 	schedule plane.Schedule
@@ -44,7 +44,7 @@ type turn struct {
 }
 
 func newTurns() *turns {
-	q, err := queue.New(queue.Options{})
+	q, err := runqueue.New(runqueue.Options{})
 	if err != nil {
 		panic(err) // the zero value is valid
 	}
@@ -92,7 +92,7 @@ func (t *turns) join(ctx context.Context, id string, x plane.Task) (*turn, error
 		e.resume()
 		return e, nil
 	}
-	if err := t.q.Push(queue.Task{ID: id, Priority: int(x.Priority),
+	if err := t.q.Push(runqueue.Task{ID: id, Priority: int(x.Priority),
 		Estimate: time.Duration(cmp.Or(x.Estimate, x.Expected))}); err != nil {
 		t.mu.Unlock()
 		return nil, err

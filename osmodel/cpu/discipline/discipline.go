@@ -1,7 +1,7 @@
 // Package discipline holds the orders in which a run queue gives the CPU to processes: first come first served,
 // shortest job first, priority, round robin, feedback queues, lottery, stride and two kinds of fair share.
 //
-// The simulator in osmodel/cpu and the scheduler of real tasks in sched/queue run the same code. A Queue keeps the
+// The simulator in osmodel/cpu and the scheduler of real tasks in sched/runqueue run the same code. A Queue keeps the
 // items that are ready or running, and decides which one runs next. Its caller owns the clock and the CPU. Time is in
 // ticks of any length, and must not go backwards from call to call.
 //

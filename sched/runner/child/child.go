@@ -1,5 +1,5 @@
 // Package child is the main function of a process that interprets programs. It reads Starlark and wasm programs from
-// standard input in the protocol of package talk, and runs them one after the other.
+// standard input in the protocol of package protocol, and runs them one after the other.
 package child
 
 import (
@@ -9,14 +9,14 @@ import (
 
 	"dfs/sched/runner/files"
 	"dfs/sched/runner/jail"
+	"dfs/sched/runner/protocol"
 	"dfs/sched/runner/script"
-	"dfs/sched/runner/talk"
 	"dfs/sched/runner/wasm"
 )
 
 // Main returns the exit code of the process when its input ends or is invalid.
 func Main() int {
-	conn := talk.New(os.Stdin, os.Stdout, talk.ToProgramMax)
+	conn := protocol.New(os.Stdin, os.Stdout, protocol.ToProgramMax)
 	confined := false
 	for {
 		m, err := conn.Read()
@@ -28,7 +28,7 @@ func Main() int {
 			err = jail.Confine(m.Run.Binds, m.Run.Memory, m.Run.As)
 			confined = err == nil
 		}
-		done := talk.Done{End: talk.Refused, ExitCode: 1}
+		done := protocol.Done{End: protocol.Refused, ExitCode: 1}
 		if err == nil {
 			done = run(m.Run, tree, host{conn})
 			tree.Close()
@@ -36,7 +36,7 @@ func Main() int {
 			done.Err = err.Error()
 		}
 		done.Peak = jail.PeakSelf()
-		if conn.Write(talk.Message{Done: &done}) != nil {
+		if conn.Write(protocol.Message{Done: &done}) != nil {
 			return 1
 		}
 	}
@@ -44,7 +44,7 @@ func Main() int {
 
 var machine wasm.Machine
 
-func run(j *talk.Run, tree *files.Tree, h host) talk.Done {
+func run(j *protocol.Run, tree *files.Tree, h host) protocol.Done {
 	if j.Runtime == "wasm" {
 		return machine.Run(j, tree, wasm.Stdio{In: &input{host: h}, Out: output{h, false}, Err: output{h, true}})
 	}
@@ -52,7 +52,7 @@ func run(j *talk.Run, tree *files.Tree, h host) talk.Done {
 }
 
 // host sends the calls of a program to the runner.
-type host struct{ conn *talk.Conn }
+type host struct{ conn *protocol.Conn }
 
 func (h host) Ask(name string, args json.RawMessage) (json.RawMessage, error) {
 	return h.conn.Ask(name, args)
@@ -67,7 +67,7 @@ type output struct {
 }
 
 func (o output) Write(b []byte) (int, error) {
-	return len(b), o.conn.Write(talk.Message{Output: &talk.Output{Error: o.err, Bytes: b}})
+	return len(b), o.conn.Write(protocol.Message{Output: &protocol.Output{Error: o.err, Bytes: b}})
 }
 
 // input is the standard input of a module.
@@ -78,7 +78,7 @@ type input struct {
 
 func (i *input) Read(b []byte) (int, error) {
 	if len(i.rest) == 0 {
-		answer, err := i.Ask(talk.Input, nil)
+		answer, err := i.Ask(protocol.Input, nil)
 		if err == nil {
 			err = json.Unmarshal(answer, &i.rest)
 		}

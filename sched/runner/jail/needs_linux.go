@@ -7,41 +7,41 @@ import (
 	llsyscall "github.com/landlock-lsm/go-landlock/landlock/syscall"
 	"golang.org/x/sys/unix"
 
-	"dfs/sched/runner/needs"
+	"dfs/sched/runner/prereq"
 )
 
 // here is this machine.
 type here struct{}
 
-var _ needs.Machine = here{}
+var _ prereq.Machine = here{}
 
 func (here) ReadFile(name string) ([]byte, error) { return os.ReadFile(name) }
 func (here) Root() bool                           { return os.Geteuid() == 0 }
 
-// Landlock implements needs.Machine. The errors are those that the kernel documents.
-func (here) Landlock() needs.Landlock {
+// Landlock implements prereq.Machine. The errors are those that the kernel documents.
+func (here) Landlock() prereq.Landlock {
 	switch _, err := llsyscall.LandlockGetABIVersion(); err {
 	case unix.ENOSYS:
-		return needs.LandlockNone
+		return prereq.LandlockNone
 	case unix.EOPNOTSUPP:
-		return needs.LandlockOff
+		return prereq.LandlockOff
 	}
-	return needs.LandlockOn
+	return prereq.LandlockOn
 }
 
 // SandboxMissing tries a sandbox. It says which layer this machine lacks and how to get it; "" if none. With weaker the
 // machine may lack control groups and Landlock.
-func SandboxMissing(binary string, weaker bool) needs.Lack {
+func SandboxMissing(binary string, weaker bool) prereq.Lack {
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
 	if err != nil {
-		return needs.Lack{Problem: err.Error()}
+		return prereq.Lack{Problem: err.Error()}
 	}
 	defer null.Close()
 	s := Spec{Argv: []string{"true"},
 		View: View{Env: []string{"PATH=" + Path}, Dir: "/"}, Memory: 64 << 20, Scratch: 1 << 20, Processes: 8,
 		Weaker: weaker}
 	if !weaker && !ours().bounds() {
-		return needs.Groups(here{})
+		return prereq.Groups(here{})
 	}
 	refused := ""
 	if b, err := Start(binary, s, Pipes{Stdin: null, Stdout: null, Stderr: null}); err != nil {
@@ -50,7 +50,7 @@ func SandboxMissing(binary string, weaker bool) needs.Lack {
 		refused = b.Wait().Refused
 	}
 	if refused == "" {
-		return needs.Lack{}
+		return prereq.Lack{}
 	}
-	return cmp.Or(needs.Find(here{}), needs.Lack{Problem: refused})
+	return cmp.Or(prereq.Find(here{}), prereq.Lack{Problem: refused})
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"dfs/cluster/fault"
-	"dfs/sched/runner/needs"
+	"dfs/sched/runner/prereq"
 )
 
 const help = "programs run on peers with Linux or Windows"
@@ -17,7 +17,7 @@ const help = "programs run on peers with Linux or Windows"
 func WorkerMissing() string { return help }
 
 // SandboxMissing says which layer this machine lacks.
-func SandboxMissing(string, bool) needs.Lack { return needs.Lack{Problem: help} }
+func SandboxMissing(string, bool) prereq.Lack { return prereq.Lack{Problem: help} }
 
 // Worker does not exist on this system.
 type Worker struct{}

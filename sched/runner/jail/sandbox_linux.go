@@ -20,7 +20,7 @@ import (
 
 	"dfs/cluster/fault"
 	"dfs/cluster/mountinfo"
-	"dfs/sched/runner/needs"
+	"dfs/sched/runner/prereq"
 )
 
 // ours is the place in which this process creates control groups.
@@ -60,7 +60,7 @@ func Start(binary string, s Spec, p Pipes) (*Sandbox, error) {
 	closeInheritedOnExec()
 	h := ours()
 	if !h.bounds() && !s.Weaker {
-		return nil, fault.New("sandbox", fault.Unsupported, "%v", needs.Groups(here{}))
+		return nil, fault.New("sandbox", fault.Unsupported, "%v", prereq.Groups(here{}))
 	}
 	s.RlimitOnly = !h.bounds()
 	b, err := begin(h, binary, s, p)
@@ -136,7 +136,7 @@ func (b *Sandbox) start(binary string, s Spec, p Pipes) error {
 		c.SysProcAttr = separate(s.Network, s.As)
 		return c
 	}); err != nil {
-		if lack := needs.Find(here{}); lack.Problem != "" {
+		if lack := prereq.Find(here{}); lack.Problem != "" {
 			err = errors.New(lack.String())
 		}
 		return fault.Because("sandbox", fault.Unsupported, err)

@@ -11,16 +11,16 @@ import (
 	"golang.org/x/sys/windows"
 
 	"dfs/cluster/fault"
-	"dfs/sched/runner/needs"
+	"dfs/sched/runner/prereq"
 )
 
-var noIsolation = needs.Lack{Problem: "Windows has no walls around a command's files and network",
+var noIsolation = prereq.Lack{Problem: "Windows has no walls around a command's files and network",
 	Fix: "run it on a peer with Linux"}
 
 // SandboxMissing says which layers Windows lacks.
-func SandboxMissing(_ string, weaker bool) needs.Lack {
+func SandboxMissing(_ string, weaker bool) prereq.Lack {
 	if weaker {
-		return needs.Lack{}
+		return prereq.Lack{}
 	}
 	return noIsolation
 }

@@ -21,7 +21,7 @@ import (
 	"go.starlark.net/starlarkstruct"
 
 	"dfs/sched/runner/files"
-	"dfs/sched/runner/talk"
+	"dfs/sched/runner/protocol"
 )
 
 // library is the library of one run. Its functions are made once for all runs, and find their run by its thread.
@@ -71,7 +71,7 @@ var shared = func() starlark.StringDict {
 	for name, v := range math.Module.Members {
 		modules["math"][name] = v
 	}
-	for name, parameters := range talk.Calls {
+	for name, parameters := range protocol.Calls {
 		module, member, inside := strings.Cut(name, ".")
 		b := function(name, ask(parameters))
 		if !inside {

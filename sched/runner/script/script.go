@@ -17,7 +17,7 @@
 //	files     read(name) write(name, text) append(name, text) list(name=".") exists(name) size(name) mkdir(name)
 //	          remove(name) rename(old, new): names are relative to the task's directory and do not lead out of
 //	          its binds
-//	kv queue sem checkpoint(state) spawn(...)   the control plane, see talk.Calls
+//	kv queue sem checkpoint(state) spawn(...)   the control plane, see protocol.Calls
 //	restored  the state of the last checkpoint of an earlier attempt, else None
 //	exit(code=0)   ends the program
 package script
@@ -33,7 +33,7 @@ import (
 	"go.starlark.net/syntax"
 
 	"dfs/sched/runner/files"
-	"dfs/sched/runner/talk"
+	"dfs/sched/runner/protocol"
 )
 
 // Host gives a program access to the outside.
@@ -48,7 +48,7 @@ var language = &syntax.FileOptions{Set: true, While: true, TopLevelControl: true
 const tracebackMax = 16 << 10
 
 // Run runs j.Program to its end, and then calls j.Function, if there is one, with j.Args. Its files are in tree.
-func Run(j *talk.Run, tree *files.Tree, host Host) talk.Done {
+func Run(j *protocol.Run, tree *files.Tree, host Host) protocol.Done {
 	l := &library{host: host, tree: tree}
 	names, err := l.names(j.Restored)
 	if err != nil {
@@ -56,7 +56,7 @@ func Run(j *talk.Run, tree *files.Tree, host Host) talk.Done {
 	}
 	_, program, err := starlark.SourceProgramOptions(language, j.Name, j.Program, names.Has)
 	if err != nil {
-		return talk.Done{End: talk.Syntax, ExitCode: 1, Err: err.Error()}
+		return protocol.Done{End: protocol.Syntax, ExitCode: 1, Err: err.Error()}
 	}
 	thread := &starlark.Thread{Name: j.Name, Print: func(_ *starlark.Thread, text string) { l.print(text) }}
 	thread.SetLocal(threadLibrary, l)
@@ -72,18 +72,18 @@ func Run(j *talk.Run, tree *files.Tree, host Host) talk.Done {
 	var end exit
 	switch {
 	case err == nil:
-		return talk.Done{End: talk.Exited, Result: result, Same: !l.effects && !l.looked && len(j.Restored) == 0}
+		return protocol.Done{End: protocol.Exited, Result: result, Same: !l.effects && !l.looked && len(j.Restored) == 0}
 	case outOfSteps:
-		return talk.Done{End: talk.Steps, ExitCode: 1, Err: explain(err)}
+		return protocol.Done{End: protocol.Steps, ExitCode: 1, Err: explain(err)}
 	case errors.As(err, &end):
-		return talk.Done{End: talk.Exited, ExitCode: int(end)}
+		return protocol.Done{End: protocol.Exited, ExitCode: int(end)}
 	}
 	done := failed(err)
 	done.Pure = !l.effects && !strings.Contains(err.Error(), "fail: ")
 	return done
 }
 
-func call(thread *starlark.Thread, program *starlark.Program, names starlark.StringDict, j *talk.Run) (json.RawMessage,
+func call(thread *starlark.Thread, program *starlark.Program, names starlark.StringDict, j *protocol.Run) (json.RawMessage,
 	error) {
 	globals, err := program.Init(thread, names)
 	if err != nil || j.Function == "" {
@@ -116,8 +116,8 @@ func call(thread *starlark.Thread, program *starlark.Program, names starlark.Str
 	return result, nil
 }
 
-func failed(err error) talk.Done {
-	return talk.Done{End: talk.Exited, ExitCode: 1, Err: explain(err)}
+func failed(err error) protocol.Done {
+	return protocol.Done{End: protocol.Exited, ExitCode: 1, Err: explain(err)}
 }
 
 // explain returns the traceback if there is one, otherwise the text of the error.

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"dfs/sched/runner/files"
-	"dfs/sched/runner/talk"
+	"dfs/sched/runner/protocol"
 )
 
 type host struct{ text strings.Builder }
@@ -31,38 +31,38 @@ func TestRun(t *testing.T) {
 	defer tree.Close()
 	for _, c := range []struct {
 		program, result, err string // err is a part of the error
-		end                  talk.End
+		end                  protocol.End
 		code                 int
 		pure                 bool
 	}{
-		{"def main():\n  n = 0\n  while n < 3: n += 1\n  return n", "3", "", talk.Exited, 0, false},
-		{"def main(n=9): return 1 if n == 0 else n * main(n - 1)", "362880", "", talk.Exited, 0, false},
-		{"def main(): return main()", "", "stack overflow", talk.Exited, 1, true},
-		{"def main():\n  while True: pass", "", "budget of steps", talk.Steps, 1, false},
-		{"def main(): return f'{1}'", "", "program:1", talk.Syntax, 1, false},
-		{"def main(): return round(1)", "", "undefined: round", talk.Syntax, 1, false},
-		{"def main(): return 'abc'[5]", "", "out of range", talk.Exited, 1, true},
-		{"def main():\n  print(1)\n  return 'abc'[5]", "", "out of range", talk.Exited, 1, false},
-		{"def main():\n  files.write('x', 'y')\n  return 'abc'[5]", "", "out of range", talk.Exited, 1, false},
-		{"def main(): fail('on purpose')", "", "on purpose", talk.Exited, 1, false},
-		{"def main(): exit(300)", "", "", talk.Exited, 44, false},
-		{"def main(): return lambda: 1", "", "no JSON", talk.Exited, 1, true},
-		{"def main(): return float('nan')", "", "no JSON", talk.Exited, 1, true},
-		{"main = 5", "", "no function main", talk.Exited, 1, true},
-		{"def main(): return queue.send('q', message=[1])", `{"message":[1],"queue":"q"}`, "", talk.Exited, 0, false},
-		{"def main(): return queue.send('q', queue='r')", "", "unexpected queue", talk.Exited, 1, true},
-		{"def main(): return queue.send(1, 2, 3)", "", "got 3 arguments", talk.Exited, 1, true},
-		{"def main(): sem.wait('s')", "", "no such semaphore", talk.Exited, 1, false},
+		{"def main():\n  n = 0\n  while n < 3: n += 1\n  return n", "3", "", protocol.Exited, 0, false},
+		{"def main(n=9): return 1 if n == 0 else n * main(n - 1)", "362880", "", protocol.Exited, 0, false},
+		{"def main(): return main()", "", "stack overflow", protocol.Exited, 1, true},
+		{"def main():\n  while True: pass", "", "budget of steps", protocol.Steps, 1, false},
+		{"def main(): return f'{1}'", "", "program:1", protocol.Syntax, 1, false},
+		{"def main(): return round(1)", "", "undefined: round", protocol.Syntax, 1, false},
+		{"def main(): return 'abc'[5]", "", "out of range", protocol.Exited, 1, true},
+		{"def main():\n  print(1)\n  return 'abc'[5]", "", "out of range", protocol.Exited, 1, false},
+		{"def main():\n  files.write('x', 'y')\n  return 'abc'[5]", "", "out of range", protocol.Exited, 1, false},
+		{"def main(): fail('on purpose')", "", "on purpose", protocol.Exited, 1, false},
+		{"def main(): exit(300)", "", "", protocol.Exited, 44, false},
+		{"def main(): return lambda: 1", "", "no JSON", protocol.Exited, 1, true},
+		{"def main(): return float('nan')", "", "no JSON", protocol.Exited, 1, true},
+		{"main = 5", "", "no function main", protocol.Exited, 1, true},
+		{"def main(): return queue.send('q', message=[1])", `{"message":[1],"queue":"q"}`, "", protocol.Exited, 0, false},
+		{"def main(): return queue.send('q', queue='r')", "", "unexpected queue", protocol.Exited, 1, true},
+		{"def main(): return queue.send(1, 2, 3)", "", "got 3 arguments", protocol.Exited, 1, true},
+		{"def main(): sem.wait('s')", "", "no such semaphore", protocol.Exited, 1, false},
 		{"def main(): return [hashing.sha256(b'a')[:6], hashing.crc32('a'), restored]", `["ca9781",3904355907,{"n":1}]`,
-			"", talk.Exited, 0, false},
-		{"def main(): time.sleep(-1)", "", "not a time", talk.Exited, 1, true},
+			"", protocol.Exited, 0, false},
+		{"def main(): time.sleep(-1)", "", "not a time", protocol.Exited, 1, true},
 		{"def main():\n  files.append('log', 'a')\n  files.append('log', b'b')\n" +
-			"  return [files.read('log'), files.size('log'), files.exists('no')]", `["ab",2,false]`, "", talk.Exited, 0,
+			"  return [files.read('log'), files.size('log'), files.exists('no')]", `["ab",2,false]`, "", protocol.Exited, 0,
 			false},
-		{"def main(): return files.read('../../etc/passwd')", "", "does not exist", talk.Exited, 1, true},
-		{"def main(): files.remove('log')", "null", "", talk.Exited, 0, false},
+		{"def main(): return files.read('../../etc/passwd')", "", "does not exist", protocol.Exited, 1, true},
+		{"def main(): files.remove('log')", "null", "", protocol.Exited, 0, false},
 	} {
-		j := &talk.Run{Code: talk.Code{Name: "program", Program: []byte(c.program), Function: "main",
+		j := &protocol.Run{Code: protocol.Code{Name: "program", Program: []byte(c.program), Function: "main",
 			Args: []byte("[]"), Restored: []byte(`{"n":1}`)}, Steps: 5_000_000}
 		d := Run(j, tree, &host{})
 		if d.End != c.end || string(d.Result) != c.result || !strings.Contains(d.Err, c.err) ||
@@ -91,7 +91,7 @@ func TestRepeatableResults(t *testing.T) {
 		"files.list()": false, "files.write('a', 'b')": false,
 		"kv.get('a')": false, "checkpoint(1)": false, "spawn(None, 'main', [])": false, "exit(0)": false,
 	} {
-		j := &talk.Run{Code: talk.Code{Name: "program", Program: []byte("def main(): return " + body),
+		j := &protocol.Run{Code: protocol.Code{Name: "program", Program: []byte("def main(): return " + body),
 			Function: "main", Args: []byte("[]")}}
 		if d := Run(j, tree, &host{}); d.Same != same || d.ExitCode != 0 {
 			t.Errorf("%s: %+v", body, d)

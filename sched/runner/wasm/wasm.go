@@ -22,7 +22,7 @@ import (
 	"github.com/tetratelabs/wazero/sys"
 
 	"dfs/sched/runner/files"
-	"dfs/sched/runner/talk"
+	"dfs/sched/runner/protocol"
 )
 
 // Is reports whether program is a module in binary form.
@@ -50,7 +50,7 @@ const pageBytes = 64 << 10
 
 // Run runs j.Program. It calls j.Function, whose arguments and result are numbers, or _start with the arguments
 // j.Command.
-func (m *Machine) Run(j *talk.Run, tree *files.Tree, io Stdio) talk.Done {
+func (m *Machine) Run(j *protocol.Run, tree *files.Tree, io Stdio) protocol.Done {
 	if m.cache == nil || !m.seen[string(j.Program)] && len(m.seen) >= cacheMax {
 		if m.cache != nil {
 			m.cache.Close(context.Background())
@@ -62,14 +62,14 @@ func (m *Machine) Run(j *talk.Run, tree *files.Tree, io Stdio) talk.Done {
 	var end *sys.ExitError
 	switch {
 	case errors.As(err, &end):
-		return talk.Done{End: talk.Exited, ExitCode: int(end.ExitCode() & 0xff)}
+		return protocol.Done{End: protocol.Exited, ExitCode: int(end.ExitCode() & 0xff)}
 	case err != nil:
-		return talk.Done{End: talk.Exited, ExitCode: 1, Err: err.Error()}
+		return protocol.Done{End: protocol.Exited, ExitCode: 1, Err: err.Error()}
 	}
-	return talk.Done{End: talk.Exited, Result: result}
+	return protocol.Done{End: protocol.Exited, Result: result}
 }
 
-func (m *Machine) run(ctx context.Context, j *talk.Run, tree *files.Tree, io Stdio) (json.RawMessage, error) {
+func (m *Machine) run(ctx context.Context, j *protocol.Run, tree *files.Tree, io Stdio) (json.RawMessage, error) {
 	pages := min(j.Memory/pageBytes, 1<<16)
 	r := wazero.NewRuntimeWithConfig(ctx,
 		wazero.NewRuntimeConfig().WithCompilationCache(m.cache).WithMemoryLimitPages(uint32(pages)))
@@ -102,7 +102,7 @@ func (m *Machine) run(ctx context.Context, j *talk.Run, tree *files.Tree, io Std
 	return call(ctx, module, j)
 }
 
-func call(ctx context.Context, module api.Module, j *talk.Run) (json.RawMessage, error) {
+func call(ctx context.Context, module api.Module, j *protocol.Run) (json.RawMessage, error) {
 	f := module.ExportedFunction(j.Function)
 	if f == nil {
 		return nil, fmt.Errorf("%s: exports no function %s", j.Name, j.Function)

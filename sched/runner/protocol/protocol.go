@@ -1,4 +1,4 @@
-// Package talk has the protocol between the runner and a program: JSON objects, one in each line, over two pipes.
+// Package protocol has the protocol between the runner and a program: JSON objects, one in each line, over two pipes.
 //
 //	runner     program
 //	run    ->            the first line, and the only one that the runner sends unasked
@@ -9,7 +9,7 @@
 //
 // The runner trusts nothing that a program sends. Lines have a limit, and an invalid line is an error that ends the
 // program.
-package talk
+package protocol
 
 import (
 	"bufio"

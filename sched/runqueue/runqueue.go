@@ -1,9 +1,9 @@
-// Package queue is the run queue of real tasks. It adds real time, a lock and a limit to a discipline of
+// Package runqueue is the run queue of real tasks. It adds real time, a lock and a limit to a discipline of
 // osmodel/cpu/discipline, which is the code that the simulator runs.
 //
 // The discipline can change while tasks wait and run. A change keeps the order of arrival, but resets what the old
 // discipline knew of each task, such as its level or share.
-package queue
+package runqueue
 
 import (
 	"fmt"

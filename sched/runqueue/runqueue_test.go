@@ -1,4 +1,4 @@
-package queue
+package runqueue
 
 import (
 	"errors"
@@ -21,7 +21,7 @@ import (
 // an order of its own.
 func TestTheSimulatorRunsTheSameCode(t *testing.T) {
 	const shared = "dfs/osmodel/cpu/discipline"
-	for _, file := range []string{"queue.go", "../../osmodel/cpu/machine.go"} {
+	for _, file := range []string{"runqueue.go", "../../osmodel/cpu/machine.go"} {
 		f, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.ImportsOnly)
 		if err != nil {
 			t.Fatal(err)

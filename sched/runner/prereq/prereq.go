@@ -1,8 +1,8 @@
-// Package needs says what a machine lacks to run commands in a sandbox, and the one step that adds it.
+// Package prereq says what a machine lacks to run commands in a sandbox, and the one step that adds it.
 //
 // The sandbox itself is tried first (package jail), because only that proves that it works. The error of the kernel is
 // seldom of help: on Ubuntu 24.04, for instance, a mount within a new namespace fails, and the cause is AppArmor.
-package needs
+package prereq
 
 import (
 	"fmt"

@@ -1,4 +1,4 @@
-package needs
+package prereq
 
 import (
 	"io/fs"
