@@ -13,7 +13,7 @@
 //  4. The winning sidecar waits for a free CPU (sched/runqueue), and runs the program in isolation (sched/launch,
 //     sched/runner). It writes the program's output to a local file.
 //  5. Meanwhile dfsctl asks its own sidecar for the output again and again. If the task runs on another peer, dfsctl's
-//     sidecar fetches the output from that peer's sidecar (sched/control/output.go).
+//     sidecar fetches the output from that peer's sidecar (sched/control/task_output.go).
 //  6. When the program ends, the sidecar that ran it proposes a Finish op with the exit code. The answer to dfsctl's
 //     last request for output says how the task ended, and dfsctl exits with the task's exit code.
 //

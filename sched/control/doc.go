@@ -4,7 +4,7 @@
 // uses HTTP with JSON on a unix socket (see Client). Other programs use the JSON protocol on TCP (see Gate).
 //
 // The server's main type is Service. The shared state is not in the Service, but in the daemon (package plane). The
-// Service reaches the daemon through the interface link.Daemon, with which it proposes ops, reads the state and learns
+// Service reaches the daemon through the interface link.State, with which it proposes ops, reads the state and learns
 // of changes. The Service adds three things:
 //
 //   - Waiting. A topic names a part of the state, such as one task. The daemon reports which topics have
@@ -26,9 +26,9 @@
 // # The JSON protocol
 //
 // A Gate serves clients in any language on TCP (dfsd up --plane HOST:PORT, port 9000 by default). docs/json-protocol.md
-// describes the protocol, and package sched/client is a client for it. A connection passes through these parts:
+// describes the protocol, and package sched/client is a client for it. Its files are gate*.go and messages*.go. A connection passes through these parts:
 //
-//   - auth.go identifies the client by its TLS certificate or by its token.
+//   - gate_auth.go identifies the client by its TLS certificate or by its token.
 //   - The type inbox divides the bytes from the client into messages.
 //   - The type fields decodes the fields of a message. The files messages_*.go handle the messages, group by group.
 //   - The type callerTable finds the message's caller. The caller will own the permits and other things that the

@@ -3,9 +3,9 @@
 //
 // To take a task means to propose a plane.Take op. If the op succeeds, the replicated state lists an attempt for this
 // peer. An attempt is one run of a task. The attempt then waits for a slot, which is the right to use one CPU
-// (turns.go). When its program has ended, the worker proposes a plane.Finish op (attempt.go).
+// (cpuslots.go). When its program has ended, the worker proposes a plane.Finish op (attempt.go).
 //
-// The work loop (work.go) repeats one step. The step compares the attempts that the state lists for this peer with the
+// The work loop (loop.go) repeats one step. The step compares the attempts that the state lists for this peer with the
 // attempts that really run on this machine. It starts listed attempts that do not run yet, and kills running attempts
 // that are no longer listed. Then it takes new tasks. Because each step begins with this comparison, failures need no
 // special code. If the answer to a Take op is lost, for example, the next step still finds the attempt in the state.
