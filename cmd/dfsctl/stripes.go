@@ -48,7 +48,8 @@ func planText(w io.Writer, p admin.LayoutPlan) {
 	} else {
 		fmt.Fprintf(w, "failures\t%d peers may fail at once\n", p.Failures)
 	}
-	fmt.Fprintf(w, "repair\t%s must be read for each byte of a lost peer\n", cli.Count(int(math.Round(p.Repair)), "byte"))
+	fmt.Fprintf(w, "repair\t%s must be read for each byte of a lost peer\n",
+		cli.Count(int(math.Round(p.Repair)), "byte"))
 }
 
 // convertLook is the time between two requests for the progress of a conversion.

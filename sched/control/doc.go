@@ -26,7 +26,8 @@
 // # The JSON protocol
 //
 // A Gate serves clients in any language on TCP (dfsd up --plane HOST:PORT, port 9000 by default). docs/json-protocol.md
-// describes the protocol, and package sched/client is a client for it. Its files are gate*.go and messages*.go. A connection passes through these parts:
+// describes the protocol, and package sched/client is a client for it. The Gate is in gate*.go and messages*.go. A
+// connection passes through these parts:
 //
 //   - gate_auth.go identifies the client by its TLS certificate or by its token.
 //   - The type inbox divides the bytes from the client into messages.

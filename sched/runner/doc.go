@@ -23,8 +23,8 @@
 //	└─ native ── @sandbox ──────── attempt: process 1 of its namespaces
 //	                └─ program, and everything that it starts
 //
-// Package protocol is the protocol between the runner and its children. Package script runs Starlark, and package wasm runs
-// WebAssembly. Package files gives both access to directories. Package jail isolates the processes.
+// Package protocol has the messages between the runner and its children. Package script runs Starlark, and package wasm
+// runs WebAssembly. Package files gives both access to directories. Package jail isolates the processes.
 //
 // Starlark is a subset of Python that starts much faster than python3. So the default runtime, Auto, tries a script
 // without a "#!" line as Starlark first. If that fails before the script has had any effect, such as printing, Auto

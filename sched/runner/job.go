@@ -62,8 +62,9 @@ type Bind = files.Bind
 // Identity is a user with the user's groups.
 type Identity = jail.Identity
 
-// Host answers a program's calls to the control plane. protocol.Calls lists the calls, and args is a JSON object with the
-// parameters. An attempt makes one call at a time. ctx ends with the attempt. The program sees the text of an error.
+// Host answers a program's calls to the control plane. protocol.Calls lists the calls, and args is a JSON object with
+// the parameters. An attempt makes one call at a time. ctx ends with the attempt. The program sees the text of an
+// error.
 type Host interface {
 	Call(ctx context.Context, name string, args json.RawMessage) (json.RawMessage, error)
 }

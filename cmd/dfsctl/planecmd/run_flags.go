@@ -107,7 +107,8 @@ func into[T any](to *T, parse func(string) (T, error)) func(string) error {
 
 // request builds the request that submits the task. If command is true, args is a command line. Otherwise args[0] is a
 // program file, followed by its arguments.
-func (f *taskFlags) request(x *Commands, c *cobra.Command, args []string, command bool) (ask control.TaskAsk, err error) {
+func (f *taskFlags) request(x *Commands, c *cobra.Command, args []string,
+	command bool) (ask control.TaskAsk, err error) {
 	if !command {
 		if f.ask.Program, err = program(args[0]); err != nil {
 			return f.ask, err

@@ -42,8 +42,8 @@ func writeTasks(w io.Writer, ts []control.TaskInfo) {
 		if t.Confidential && name == "" {
 			name = "(confidential)"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s\n", t.ID, t.State, cli.Printable(name), orDash(t.Peer), t.Attempt,
-			seconds(t.Waiting), seconds(t.Execution), t.Owner)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s\n", t.ID, t.State, cli.Printable(name), orDash(t.Peer),
+			t.Attempt, seconds(t.Waiting), seconds(t.Execution), t.Owner)
 	}
 }
 

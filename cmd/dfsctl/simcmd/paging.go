@@ -268,8 +268,8 @@ func pagingText(w io.Writer, title string, d pagingDoc) {
 	fmt.Fprintf(w, "%s of dirty pages; effective access time %s\n", cli.Count(d.WriteBacks, "write-back"),
 		nanoseconds(d.Access))
 	if d.TLBHits != nil {
-		fmt.Fprintf(w, "TLB: %s of %d; %d accesses to memory, %s\n", cli.Count(*d.TLBHits, "hit"), len(d.Steps), d.Accesses,
-			cli.Count(d.Tables, "page table"))
+		fmt.Fprintf(w, "TLB: %s of %d; %d accesses to memory, %s\n", cli.Count(*d.TLBHits, "hit"),
+			len(d.Steps), d.Accesses, cli.Count(d.Tables, "page table"))
 	}
 	if d.Curve == nil {
 		return

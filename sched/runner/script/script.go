@@ -72,7 +72,8 @@ func Run(j *protocol.Run, tree *files.Tree, host Host) protocol.Done {
 	var end exit
 	switch {
 	case err == nil:
-		return protocol.Done{End: protocol.Exited, Result: result, Same: !l.effects && !l.looked && len(j.Restored) == 0}
+		return protocol.Done{End: protocol.Exited, Result: result,
+			Same: !l.effects && !l.looked && len(j.Restored) == 0}
 	case outOfSteps:
 		return protocol.Done{End: protocol.Steps, ExitCode: 1, Err: explain(err)}
 	case errors.As(err, &end):
@@ -83,8 +84,8 @@ func Run(j *protocol.Run, tree *files.Tree, host Host) protocol.Done {
 	return done
 }
 
-func call(thread *starlark.Thread, program *starlark.Program, names starlark.StringDict, j *protocol.Run) (json.RawMessage,
-	error) {
+func call(thread *starlark.Thread, program *starlark.Program, names starlark.StringDict,
+	j *protocol.Run) (json.RawMessage, error) {
 	globals, err := program.Init(thread, names)
 	if err != nil || j.Function == "" {
 		return nil, err

@@ -49,7 +49,8 @@ func TestRun(t *testing.T) {
 		{"def main(): return lambda: 1", "", "no JSON", protocol.Exited, 1, true},
 		{"def main(): return float('nan')", "", "no JSON", protocol.Exited, 1, true},
 		{"main = 5", "", "no function main", protocol.Exited, 1, true},
-		{"def main(): return queue.send('q', message=[1])", `{"message":[1],"queue":"q"}`, "", protocol.Exited, 0, false},
+		{"def main(): return queue.send('q', message=[1])", `{"message":[1],"queue":"q"}`, "", protocol.Exited,
+			0, false},
 		{"def main(): return queue.send('q', queue='r')", "", "unexpected queue", protocol.Exited, 1, true},
 		{"def main(): return queue.send(1, 2, 3)", "", "got 3 arguments", protocol.Exited, 1, true},
 		{"def main(): sem.wait('s')", "", "no such semaphore", protocol.Exited, 1, false},
@@ -57,8 +58,8 @@ func TestRun(t *testing.T) {
 			"", protocol.Exited, 0, false},
 		{"def main(): time.sleep(-1)", "", "not a time", protocol.Exited, 1, true},
 		{"def main():\n  files.append('log', 'a')\n  files.append('log', b'b')\n" +
-			"  return [files.read('log'), files.size('log'), files.exists('no')]", `["ab",2,false]`, "", protocol.Exited, 0,
-			false},
+			"  return [files.read('log'), files.size('log'), files.exists('no')]", `["ab",2,false]`, "",
+			protocol.Exited, 0, false},
 		{"def main(): return files.read('../../etc/passwd')", "", "does not exist", protocol.Exited, 1, true},
 		{"def main(): files.remove('log')", "null", "", protocol.Exited, 0, false},
 	} {
