@@ -165,6 +165,10 @@ func (s *Server) options() *fuse.MountOptions {
 		ExtraCapabilities: extraCaps,
 		Debug:             s.o.Debug,
 		Logger:            log.New(lines{s.o.Log}, "", 0),
+		PanicHandler: func(value any) fuse.Status {
+			mount.Crash(s.o.Log, value)
+			return fuse.EIO
+		},
 	}
 }
 

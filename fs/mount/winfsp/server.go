@@ -59,7 +59,7 @@ func Mount(ctx context.Context, point string, fs *vfs.FS, o Options) (*Server, e
 		},
 		down: func() { s.alive(false) },
 	}}
-	s.fuse = fuse.NewFileSystemHost(s.host)
+	s.fuse = fuse.NewFileSystemHost(strict{s.host, o.Log})
 	s.fuse.SetCapCaseInsensitive(o.Windows)
 	s.fuse.SetCapReaddirPlus(true)
 	s.fuse.SetCapDeleteAccess(true)
