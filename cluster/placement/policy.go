@@ -47,10 +47,10 @@ type policy struct {
 
 var _ Policy = (*policy)(nil)
 
-// Pick filters the peers and then fills the n places one by one. For each place it considers only the best class of
-// the peers left: alive before suspect, then the least Crowding, then no relay in between, then a peer so large
-// that it needs a replica of everything (largeRoom). From that class it compares Candidates random members by score.
-// Hosts and zones are preferences, so peers that all share one host still get replicas; the filters always hold.
+// Pick filters the peers and then fills the n places one by one. For each place it considers only the best class of the
+// peers left: alive before suspect, then the least Crowding, then no maintenance, then no relay in between, then a peer
+// so large that it needs a replica of everything (largeRoom). From that class it compares Candidates random members by
+// score. Hosts and zones are preferences, so peers that all share one host still get replicas; the filters always hold.
 func (p *policy) Pick(v cluster.View, n int, blocks uint32, avoid []cluster.PeerID) ([]cluster.PeerID, Why, error) {
 	score := p.scorer(&v)
 	why := make(Why, len(v.Peers))
@@ -80,6 +80,11 @@ func (p *policy) Pick(v cluster.View, n int, blocks uint32, avoid []cluster.Peer
 		used = append(used, &v.Peers[chosen].Member)
 		left = slices.DeleteFunc(left, func(i int) bool { return i == chosen })
 	}
+	for _, i := range left {
+		if v.Peers[i].InMaintenance {
+			why[i].Filter = FilterMaintenance
+		}
+	}
 	return picked, why, nil
 }
 
@@ -89,7 +94,7 @@ func (p *policy) local(v *cluster.View, left []int, used []*cluster.Member) int 
 	if p.Name != LocalFirst || len(used) > 0 {
 		return -1
 	}
-	at := slices.IndexFunc(left, func(i int) bool { return v.Peers[i].ID == v.Self })
+	at := slices.IndexFunc(left, func(i int) bool { return v.Peers[i].ID == v.Self && !v.Peers[i].InMaintenance })
 	if at < 0 {
 		return -1
 	}
@@ -113,9 +118,12 @@ func (p *policy) draw(class []int, why Why) int {
 func best(v *cluster.View, left []int, used []*cluster.Member, apart spread) []int {
 	class := func(i int) int {
 		peer := &v.Peers[i]
-		c := int(apart.crowding(used, &peer.Member)) << 1
+		c := int(apart.crowding(used, &peer.Member)) << 2
 		if peer.Seen != cluster.Alive {
-			c += 1 << 9
+			c += 1 << 10
+		}
+		if peer.InMaintenance {
+			c += 2
 		}
 		if peer.Relayed {
 			c++

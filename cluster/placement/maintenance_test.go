@@ -1,0 +1,37 @@
+package placement
+
+import (
+	"slices"
+	"testing"
+
+	"dfs/cluster"
+)
+
+// Peer 1 is the writer, the emptiest and the fastest, and in maintenance.
+func TestPeerInMaintenanceGetsOnlyWhatWouldBeLessSafe(t *testing.T) {
+	peers := func(zone string) cluster.View {
+		v := view(healthy(1), healthy(2), healthy(3))
+		v.Peers[0].InMaintenance, v.Peers[0].Zone, v.Peers[0].Latency = true, zone, 1
+		v.Peers[1].Stored, v.Peers[2].Stored = 50*gib, 50*gib
+		return v
+	}
+	for _, c := range []struct {
+		name   string
+		v      cluster.View
+		copies int
+		gets   bool
+	}{
+		{"the others are enough", peers(""), 2, false},
+		{"one copy", peers("garage"), 1, false},
+		{"a copy would be missing", peers(""), 3, true},
+		{"it is the only other zone", peers("garage"), 2, true},
+		{"the data can wait", SpareMaintenance(peers("garage")), 3, false},
+	} {
+		for _, name := range []Name{Balanced, LeastStored, LowestLatency, LocalFirst} {
+			got, why, err := For(name, rng(1)).Pick(c.v, c.copies, 8, nil)
+			if err != nil || slices.Contains(got, id(1)) != c.gets || (why[0].Filter == FilterMaintenance) == c.gets {
+				t.Errorf("%s, %s: %v, %+v, %v", c.name, name, got, why[0], err)
+			}
+		}
+	}
+}
