@@ -42,8 +42,8 @@ type Options struct {
 	// (fault.Corrupt). It must not block.
 	OnBad func(peer cluster.PeerID, s blockstore.Span, kind fault.Kind)
 
-	// Silent reports whether a peer does not answer pings. A write or sync that can do without such a peer does not
-	// wait for it. nil: no peer is silent.
+	// Silent reports whether a peer does not answer pings, or its disk has stalled. A write or sync that can do without
+	// such a peer does not wait for it. nil: no peer is silent.
 	Silent func(cluster.PeerID) bool
 
 	// Relayed reports whether a peer is reached by way of a third one. Writes and reads prefer peers that are reached

@@ -180,7 +180,7 @@ const driftRounds = 5
 func (g *Gossip) SetReport(r Report) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if r.NoLeader != g.report.NoLeader {
+	if r.NoLeader != g.report.NoLeader || r.Stalled != g.report.Stalled {
 		select {
 		case g.urgent <- struct{}{}:
 		default:

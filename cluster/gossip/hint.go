@@ -37,6 +37,7 @@ type Report struct {
 	Others [addr.Max - 1]netip.Addr
 
 	Secrecy cluster.Secrecy // how its disk is protected
+	Stalled bool            // its disk does not answer, while others do. A change is sent at once
 }
 
 // near reports whether two reports differ only in load and free space, and by little.
@@ -144,7 +145,7 @@ func (r Report) append(b []byte) []byte {
 			others = wire.AppendBytes(others, ip.AsSlice())
 		}
 	}
-	return wire.AppendUint(wire.AppendBytes(b, others), uint64(r.Secrecy))
+	return wire.AppendBool(wire.AppendUint(wire.AppendBytes(b, others), uint64(r.Secrecy)), r.Stalled)
 }
 
 // fit encodes the report in at most limit bytes. It leaves out further addresses that have no room.
@@ -183,6 +184,7 @@ func decodeReport(b []byte) (Report, error) {
 		}
 	}
 	v.Secrecy = cluster.Secrecy(r.Uint())
+	v.Stalled = r.Bool()
 	if err := r.Err(); err != nil {
 		return Report{}, err
 	}

@@ -20,7 +20,7 @@ func TestReportRoundTrip(t *testing.T) {
 			Latency: time.Second, Synced: 6, Free: 7, Trouble: "its disk is full", NoLeader: true, Misses: 2,
 			Work: Work{8, 16, 1500, 1 << 30, 5}, Level: 2,
 			Others:  [addr.Max - 1]netip.Addr{netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("fd00::2")},
-			Secrecy: cluster.SecrecyReported | cluster.KeyLocked,
+			Secrecy: cluster.SecrecyReported | cluster.KeyLocked, Stalled: true,
 		},
 		{
 			Stored: math.MaxInt64, Capacity: math.MaxInt64, Reserve: math.MaxInt64, Latency: math.MaxInt64,

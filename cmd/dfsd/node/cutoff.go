@@ -8,6 +8,7 @@ import (
 	"dfs/cluster"
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
+	"dfs/cluster/stall"
 	"dfs/fs/coherence"
 	"dfs/fs/mount"
 )
@@ -109,6 +110,9 @@ func (d *mounted) leaseProblem() (p leaseProblem, ok bool) {
 	away := clock.Boot() - lost
 	p.long = cut
 	p.why = d.outOfReach(d.roster.view())
+	if d.data.stalls.Verdict() != stall.Well {
+		p.why = "this peer's " + noAnswer
+	}
 	switch policy := whenCutOff(d.cfg.WhenCutOff); {
 	case policy == coherence.Wait:
 		p.long = away >= d.patience()

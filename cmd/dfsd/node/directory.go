@@ -20,6 +20,8 @@ type directory struct {
 	id       *identity.Identity // nil until this peer knows who it is
 	cipher   *seal.Local        // encrypts what only this peer reads
 
+	stalls *stalls // nil until the members are known
+
 	stateTried atomic.Bool // the state is encrypted by now, unless that has failed
 
 	places map[string]fs.FileInfo // used only by guardParts: the parts at the first check

@@ -143,7 +143,7 @@ func TestConditionsForLeaving(t *testing.T) {
 }
 
 func TestAStall(t *testing.T) {
-	var s stall
+	var s standstill
 	now := time.Unix(100, 0)
 	for i, c := range []struct {
 		after time.Duration

@@ -5,10 +5,12 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"dfs/cluster"
 	"dfs/cluster/gossip"
 	"dfs/cluster/level"
+	"dfs/cluster/state"
 	"dfs/cmd/dfsd/node/message"
 	"dfs/net/addr"
 )
@@ -24,6 +26,7 @@ type hints struct {
 	damaged  uint64 // those of them without a good replica anywhere
 	free     int64  // free bytes on the disk of its log and state; 0: unknown
 	trouble  string
+	stalled  bool   // its disk does not answer, while others do
 	noLeader bool   // it cannot reach the leader
 	misses   uint64 // number of members that others hear and it cannot reach
 	work     gossip.Work
@@ -40,6 +43,7 @@ type roster struct {
 	mu      sync.Mutex
 	index   uint64 // index of the newest facts
 	members map[cluster.PeerID]cluster.Member
+	absent  map[cluster.PeerID]state.Absence // a fact, too
 	voters  map[cluster.PeerID]bool
 	addrs   map[cluster.PeerID][]string // addresses from members' reports, newer than the facts
 	// the sources of beacons, which may be newer than a member's last report
@@ -90,6 +94,12 @@ func (r *roster) setMembers(index uint64, ms []cluster.Member) {
 	if m, ok := r.members[r.self]; ok { // a removed peer gains no rights
 		r.own.Store(uint32(m.Role))
 	}
+}
+
+func (r *roster) setAbsences(all map[cluster.PeerID]state.Absence) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.absent = all
 }
 
 // introduce adds members that another member has seen join since the newest facts. This peer opens links to them,
@@ -179,6 +189,9 @@ func (r *roster) allHints() map[cluster.PeerID]hints {
 	return r.hints
 }
 
+// stalled reports whether a member says that its disk does not answer, while others do.
+func (r *roster) stalled(id cluster.PeerID) bool { return r.allHints()[id].stalled }
+
 // addrsOf is the transport's address book. It returns the addresses that a peer reported last, then those in the log:
 // either may be the older ones.
 func (r *roster) addrsOf(id cluster.PeerID) []string {
@@ -216,7 +229,10 @@ func (r *roster) view() cluster.View {
 	for id, m := range r.members {
 		h, known := r.hints[id]
 		p := cluster.Peer{Member: m, Voter: r.voters[id], Seen: h.seen, Stored: h.stored, Load: h.load,
-			Trouble: h.trouble, Level: h.level, Secrecy: h.secrecy}
+			Trouble: h.trouble, Level: h.level, Secrecy: h.secrecy, Stalled: h.stalled}
+		if until := r.absent[id].Until; until != 0 {
+			p.InMaintenance = until > time.Now().UnixNano()
+		}
 		if h.capacity > 0 {
 			p.Capacity = h.capacity
 		}

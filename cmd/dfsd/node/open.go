@@ -12,6 +12,7 @@ import (
 	"dfs/cluster/gossip"
 	"dfs/cluster/identity"
 	"dfs/cluster/placement"
+	"dfs/cluster/stall"
 	"dfs/cmd/dfsd/node/message"
 	"dfs/fs/coherence"
 	"dfs/fs/delegate"
@@ -61,6 +62,7 @@ func (n *Node) open(ctx context.Context) error {
 	}
 	n.roster = newRoster(n.id.ID(), known)
 	n.levels = &levels{roster: n.roster}
+	n.data.stalls = n.newStalls()
 	n.neighbours = n.newNeighbours()
 	if err := n.data.savePeers(n.roster); err != nil {
 		n.log.Warn("cannot save the list of members", "err", err)
@@ -115,6 +117,7 @@ func (n *Node) open(ctx context.Context) error {
 func (n *Node) serveOthers() {
 	may := roles{n.roster}
 	n.net.Serve(wire.KindRecall, wire.KindRecall, n.recalls.serve)
+	n.net.Serve(stall.Kind, stall.Kind, n.data.stalls.Serve)
 	n.net.Serve(kindSuspect, kindSuspect, n.upkeep.serveSuspect)
 	n.net.Serve(kindExamine, kindExamine, n.upkeep.serveExamine)
 	n.net.Serve(kindReadmit, kindReadmit, n.lead.serveReadmit)

@@ -69,7 +69,7 @@ func (p *planeEnd) workers() (all []plane.Report) {
 		if m.State == cluster.Draining {
 			w.Room = 0
 		}
-		all = append(all, plane.Report{Peer: m.Name, Available: m.Seen == cluster.Alive && m.State == cluster.Alive &&
+		all = append(all, plane.Report{Peer: m.Name, Available: m.Available() && m.State == cluster.Alive &&
 			w.Slots > 0 && m.Role <= cluster.User,
 			Slots: w.Slots, Capacity: w.Room, OtherLoad: w.Busy, Memory: w.Memory, Runtimes: w.Runtimes})
 	}

@@ -18,6 +18,7 @@ import (
 	"dfs/cluster/gossip"
 	"dfs/cluster/level"
 	"dfs/cluster/placement"
+	"dfs/cluster/stall"
 	"dfs/cluster/state"
 	"dfs/cmd/dfsd/node/message"
 	"dfs/fs/repair"
@@ -63,6 +64,9 @@ func (p *presence) run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
+		case <-p.data.stalls.Changed():
+			p.publish()
+			continue
 		case <-tick.C:
 		}
 		if p.roster.tick() {
@@ -144,10 +148,10 @@ func (p *presence) keepSession(ctx context.Context) error {
 // publish reports this peer's condition to the others.
 func (p *presence) publish() {
 	own := p.own()
-	p.tellTrouble(own.trouble)
 	report := gossip.Report{
 		Free:     own.free,
 		Trouble:  own.trouble,
+		Stalled:  own.stalled,
 		Bad:      own.bad,
 		Damaged:  own.damaged,
 		Version:  p.version,
@@ -168,6 +172,7 @@ func (p *presence) publish() {
 	report.SetAddrs(p.location.addrs())
 	p.gossip.SetReport(report)
 	p.hint(own)
+	p.tellTrouble(own.trouble) // last, because the log may be a file on a disk that does not answer
 }
 
 // own measures this peer's condition.
@@ -176,7 +181,7 @@ func (p *presence) own() hints {
 	health, free := p.upkeep.healer.Health(), p.data.roomOfState()
 	return hints{seen: cluster.Alive, stored: stored, capacity: capacity, reserve: reserve, load: load(),
 		bad: uint64(health.Waiting), damaged: uint64(health.Damaged), free: free, trouble: p.trouble(free),
-		work: p.work(), secrecy: p.secrecy()}
+		work: p.work(), secrecy: p.secrecy(), stalled: p.data.stalls.Stalled(p.id)}
 }
 
 // noLeader reports whether this peer does not reach the leader without a relay, or knows of none.
@@ -232,6 +237,9 @@ func (p *presence) trouble(free int64) string {
 	if err := p.upkeep.blocks.Failed(); err != nil {
 		return "its block store has stopped: " + cause(err)
 	}
+	if p.data.stalls.Verdict() != stall.Well {
+		return "its " + noAnswer
+	}
 	if free > 0 && free < growReserve {
 		return fmt.Sprintf("%s: %d MiB left", placement.NearlyFull, free>>20)
 	}
@@ -260,7 +268,7 @@ func (p *presence) hint(own hints) {
 		all[id] = hints{seen: h.Seen, stored: h.Report.Stored, capacity: h.Report.Capacity, load: h.Report.Load,
 			bad: h.Report.Bad, damaged: h.Report.Damaged, free: h.Report.Free, trouble: h.Report.Trouble,
 			noLeader: h.Report.NoLeader, misses: h.Report.Misses, work: h.Report.Work, level: levelOf(h),
-			secrecy: h.Report.Secrecy, reserve: h.Report.Reserve}
+			stalled: h.Report.Stalled && h.Seen != cluster.Dead, secrecy: h.Report.Secrecy, reserve: h.Report.Reserve}
 	}
 	all[p.id] = own
 	p.roster.hint(all)

@@ -170,14 +170,14 @@ func othersAcceptData(v *cluster.View, id cluster.PeerID) bool {
 // leaveStall is how long a leaving peer waits while nothing is copied.
 const leaveStall = time.Minute
 
-// stall detects work that makes no progress. Its zero value is ready to use.
-type stall struct {
+// standstill detects work that makes no progress. Its zero value is ready to use.
+type standstill struct {
 	least uint64
 	since time.Time
 }
 
 // over reports whether the remaining amount has not decreased for patience. 0 means no limit.
-func (s *stall) over(now time.Time, left uint64, patience time.Duration) bool {
+func (s *standstill) over(now time.Time, left uint64, patience time.Duration) bool {
 	if s.since.IsZero() || left < s.least {
 		s.least, s.since = left, now
 	}
@@ -192,7 +192,7 @@ func (mb *membership) retire(ctx context.Context, id cluster.PeerID, patience ti
 	}
 	tick := time.NewTicker(choreEvery)
 	defer tick.Stop()
-	var slow stall
+	var slow standstill
 	for {
 		m, ok, err := mb.fact(id)
 		switch {
