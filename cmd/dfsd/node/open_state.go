@@ -208,6 +208,8 @@ func (n *Node) openGroup(f *subscriber) error {
 		Self:      files.Self,
 		Cluster:   files.Cluster,
 		Dir:       files.Dir,
+		Disk:      n.data.stalls.entries,
+		Stalls:    n.data.stalls,
 		Transport: n.net,
 		Machine:   n.upkeep.checkpoints,
 		Session:   n.session.id.Load(),
