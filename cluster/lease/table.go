@@ -30,6 +30,7 @@ type Table struct {
 	// stuck lists the mounts that got no renewal because they stopped acknowledging changes, with the index that each
 	// had reached.
 	stuck        map[cluster.PeerID]uint64
+	shown        map[cluster.PeerID]uint64 // for each former holder, the highest index that it may have shown
 	released     Seen
 	out          []OutgoingGrant
 	releasedGrew bool // more indexes were released since the last call of Table.Released
@@ -82,6 +83,7 @@ func NewTable(now time.Duration, members []cluster.PeerID, removedLately bool) *
 		rounds:      map[uint64]round{},
 		renewals:    map[cluster.PeerID]renewal{},
 		stuck:       map[cluster.PeerID]uint64{},
+		shown:       map[cluster.PeerID]uint64{},
 		confirmedAt: now,
 	}
 	for _, id := range members {
@@ -107,7 +109,7 @@ func (t *Table) Reported(now time.Duration, from cluster.PeerID, r Report) {
 	delete(t.unreported, from)
 	h := t.holders[from]
 	if r.Lease == 0 { // the peer has no mount: it has given up any lease
-		delete(t.holders, from)
+		t.drop(from)
 		return
 	}
 	if h != nil && r.Lease > h.lease { // the peer lost its lease, dropped its caches and starts again
@@ -333,6 +335,31 @@ func (t *Table) Holders() (ids []cluster.PeerID, known bool) {
 	return ids, t.ready
 }
 
+// drop ends the lease of a peer, if it has one.
+func (t *Table) drop(id cluster.PeerID) {
+	if h := t.holders[id]; h != nil {
+		t.shown[id] = max(t.shown[id], t.shortcut, h.seen.highest(), t.released.highest())
+		delete(t.holders, id)
+	}
+}
+
+// Unseen returns the index from which a peer without a lease cannot have shown any change of another mount. A change is
+// shown only after its release, which waits for every holder. It returns 0 if the peer may have a lease.
+func (t *Table) Unseen(id cluster.PeerID) uint64 {
+	if !t.ready || t.holders[id] != nil {
+		return 0
+	}
+	return max(t.shown[id], t.termIndex) + 1
+}
+
+// highest returns the highest index in the set.
+func (s Seen) highest() uint64 {
+	if len(s.Above) > 0 {
+		return s.Above[len(s.Above)-1]
+	}
+	return s.Prefix
+}
+
 // Behind returns the holders that have not acknowledged every committed change, for status reports and to find a stuck
 // mount.
 func (t *Table) Behind() []cluster.PeerID {
@@ -350,7 +377,7 @@ func (t *Table) Behind() []cluster.PeerID {
 func (t *Table) advance(now time.Duration) {
 	for id, h := range t.holders {
 		if t.confirmedAt > h.end {
-			delete(t.holders, id)
+			t.drop(id)
 			t.lapsed = true
 			continue
 		}

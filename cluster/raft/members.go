@@ -302,7 +302,8 @@ type Status struct {
 // MemberLog is the position of a replica's log, as known to the leader.
 type MemberLog struct {
 	Match  uint64
-	Recent bool // it answered within the last election timeout
+	Recent bool   // it answered within the last election timeout
+	Unseen uint64 // see lease.Table.Unseen
 }
 
 // Status returns the replica's state.
@@ -323,7 +324,7 @@ func (c *Core) Status(now time.Duration) Status {
 	s.Proposed = maps.Clone(c.proposed)
 	s.Match = map[cluster.PeerID]MemberLog{}
 	for id, pr := range c.progress() {
-		s.Match[c.names[id]] = MemberLog{pr.Match, pr.RecentActive}
+		s.Match[c.names[id]] = MemberLog{pr.Match, pr.RecentActive, c.table.Unseen(c.names[id])}
 	}
 	return s
 }

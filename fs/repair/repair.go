@@ -69,6 +69,7 @@ type Keeper struct {
 	orphans    []meta.Ino // for ReapOrphans: orphans that were seen, and may still be open
 	orphansAt  uint64     // index of the state in which they were seen
 	lastOrphan meta.Ino
+	births     births
 }
 
 // New returns a Keeper.

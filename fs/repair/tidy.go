@@ -3,7 +3,6 @@ package repair
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync"
 
 	"dfs/cluster"
@@ -18,6 +17,7 @@ type PeerReport struct {
 	Synced  uint64     // its store has synced the extents of all commits up to this index
 	Dropped uint64     // its store has deleted everything freed up to this index
 	Held    []meta.Ino // orphans that its programs have open
+	NoMount bool       // it has no mount, so it never has a file open
 }
 
 // Settle proposes that commits are stable, as far as the peers have synced them, and removes the records of freed
@@ -62,74 +62,6 @@ func (k *Keeper) repeatAll(ctx context.Context, ops []meta.Op) error {
 	}
 	all.Wait()
 	return errors.Join(errs...)
-}
-
-// ReapOrphans deletes orphans (files without a name) that no mount has open, and trims truncated files. sessions are
-// those of all peers that may have files open. A mount may have opened a file just before its last name was removed,
-// and not have reported that yet. So one pass only notes an orphan. A later pass deletes it, once every session has
-// sent a report that is newer than the state in which the orphan was noted, and no report lists the file as open.
-func (k *Keeper) ReapOrphans(ctx context.Context, words []PeerReport, sessions []uint64) error {
-	v, err := k.o.View()
-	if err != nil {
-		return err
-	}
-	defer v.Close()
-	if held, all := holders(words, sessions, k.orphansAt); all && len(k.orphans) > 0 {
-		free := slices.DeleteFunc(k.orphans, func(ino meta.Ino) bool { return held[ino] })
-		k.orphans = nil
-		if len(free) > 0 {
-			if err := k.repeat(ctx, meta.Reap{Inos: free}); err != nil {
-				return err
-			}
-		}
-	}
-	if len(k.orphans) == 0 {
-		if k.orphans, err = k.nextOrphans(v); err != nil {
-			return err
-		}
-		k.orphansAt = v.Index()
-	}
-	pending, err := v.TrimPending(0, listMax)
-	for _, ino := range pending {
-		if err == nil {
-			err = k.repeat(ctx, meta.Trim{Ino: ino})
-		}
-	}
-	return err
-}
-
-const listMax = 512 // inodes per pass
-
-// nextOrphans returns the next orphans to check. It continues after the last one and then starts again, so that open
-// orphans do not block the others.
-func (k *Keeper) nextOrphans(v *meta.Image) ([]meta.Ino, error) {
-	list, err := v.Orphans(k.lastOrphan, listMax)
-	if err != nil || len(list) == 0 {
-		k.lastOrphan = 0
-		return nil, err
-	}
-	k.lastOrphan = list[len(list)-1]
-	// The mount that has just created a nameless file reports whether it has the file open only after the end of its
-	// delegation. Earlier reports do not count.
-	return slices.DeleteFunc(list, func(ino meta.Ino) bool {
-		st, err := v.Stat(ino)
-		return err == nil && st.NewNameless()
-	}), nil
-}
-
-// holders returns the orphans that sessions have open, and whether all sessions have reported after index.
-func holders(words []PeerReport, sessions []uint64, index uint64) (held map[meta.Ino]bool, all bool) {
-	held = map[meta.Ino]bool{}
-	for _, s := range sessions {
-		i := slices.IndexFunc(words, func(w PeerReport) bool { return w.Session == s })
-		if i < 0 || words[i].Acked < index {
-			return nil, false
-		}
-		for _, ino := range words[i].Held {
-			held[ino] = true
-		}
-	}
-	return held, true
 }
 
 // EndDelegations ends the delegations of sessions whose mounts are gone, so that nobody waits for them.

@@ -30,6 +30,7 @@ const (
 	waitedExpiry  = 5 * time.Second  // and still earlier if others wait for its locks and its mount has no lease
 	raiseAgain    = 2 * time.Second
 	raiseSeldom   = time.Minute
+	reapWithin    = 30 * time.Second // time limit of one pass over orphans
 	// Pause between attempts to give up replicas that a stopped block store had not synced.
 	disownAgain = 5 * time.Second
 	// Over long distances, commits are settled a quarter of the time. Changes of programs take longer meanwhile.
@@ -180,8 +181,6 @@ func (l *leadership) round(ctx context.Context) {
 	warn("locks cannot be read", err)
 	warn("sessions are not ended", l.expire(ctx, sessions, lockers))
 	warn("locks of ended sessions are not freed", l.keeper.EndLocks(ctx, over))
-	// This comes last, because a huge deleted file takes all the remaining time.
-	warn("orphans are not reaped", l.keeper.ReapOrphans(ctx, words, sessionIDs(sessions)))
 }
 
 // hearAnew starts to measure each session's silence again.

@@ -189,8 +189,8 @@ func (l *leadership) reported(from cluster.PeerID, b []byte) {
 		session = 0 // then no deleted file is removed, because the list of this session is missing
 	}
 	l.peerReports[from] = repair.PeerReport{
-		Peer: from, Session: session, Acked: w.Acked, Synced: w.Synced, Dropped: w.Confirmed, Held: slices.Clone(
-			w.Held),
+		Peer: from, Session: session, Acked: w.Acked, Synced: w.Synced, Dropped: w.Confirmed,
+		Held: slices.Clone(w.Held), NoMount: !w.Mounted,
 	}
 }
 

@@ -76,6 +76,7 @@ func (n *Node) openKeepers() {
 		Rate:         n.cfg.RepairRate,
 		Log:          n.log,
 	})
+	n.store.machine.Subscribe(newFiles{n.lead})
 	n.upkeep.healer.MoveShard = n.lead.keeper.MoveShard
 	h := &n.house
 	h.progress = &progress{usage: n.store.belowBytes}

@@ -131,6 +131,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 	chores.run("presence", n.presence.run)
 	chores.run("records", n.records().run)
 	chores.run("leader's chores", n.lead.run)
+	chores.run("orphans", n.lead.reap)
 	chores.run("busiest leads", func(ctx context.Context) error {
 		next := &candidates{roster: n.roster, absences: n.house.absences, net: n.net, pool: n.pool}
 		return n.store.group.FollowBusiest(ctx, next.fit)

@@ -1,0 +1,40 @@
+package lease
+
+import (
+	"testing"
+
+	"dfs/cluster"
+)
+
+func TestUnseen(t *testing.T) {
+	a, b, dead := cluster.PeerID{1}, cluster.PeerID{2}, cluster.PeerID{3}
+	table := NewTable(0, []cluster.PeerID{a, b, dead}, false)
+	check := func(when string, id cluster.PeerID, want uint64) {
+		t.Helper()
+		if got := table.Unseen(id); got != want {
+			t.Errorf("%s: %d, want %d", when, got, want)
+		}
+	}
+	table.Committed(0, 10, 10)
+	check("it may have a lease of the last term", dead, 0)
+	now := Length
+	renew := func(id cluster.PeerID, seen Seen) {
+		table.Reported(now, id, Report{Lease: 1, Seq: uint64(now), Holding: true, Seen: seen})
+	}
+	confirm := func() {
+		round, _ := table.NextRound(now)
+		table.Confirmed(now, round, 20)
+	}
+	table.Committed(now, 20, 10)
+	renew(a, NewSeen(20, nil))
+	renew(b, NewSeen(12, []uint64{15}))
+	now += Slack + 1
+	renew(a, NewSeen(20, nil))
+	confirm()
+	check("it has never reported in this term", dead, 11)
+	check("it has a lease", b, 0)
+	now += Length
+	confirm()
+	check("its lease has ended", b, 16)
+	check("its lease was renewed", a, 0)
+}

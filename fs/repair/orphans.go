@@ -1,0 +1,190 @@
+package repair
+
+import (
+	"context"
+	"math"
+	"slices"
+	"sync"
+
+	"dfs/fs/meta"
+)
+
+const (
+	listMax    = 512     // inodes in one op
+	orphansMax = 1 << 14 // orphans that one pass notes; rm -rf makes fewer between two passes
+	birthsMax  = 1 << 19 // inodes whose creation the leader remembers; the others wait for absent mounts
+)
+
+// Absent is a session whose mount has no lease. The mount has shown no change from the index Unseen on.
+type Absent struct{ Session, Unseen uint64 }
+
+// ReapOrphans deletes orphans (files without a name) that no mount has open, and trims truncated files. sessions are
+// those of all peers that may have files open. A mount may have opened a file just before its last name was removed,
+// and not have reported that yet. So one pass only notes an orphan. A later pass deletes it, once every session has
+// sent a report that is newer than the state in which the orphan was noted, and no report lists the file as open.
+//
+// An absent session need not report for files that it has never seen (Keeper.Applied). The list of absent sessions must
+// be newer than the previous pass.
+func (k *Keeper) ReapOrphans(ctx context.Context, words []PeerReport, sessions []uint64, absent ...Absent) error {
+	absent = slices.DeleteFunc(slices.Clone(absent), func(a Absent) bool { return !hasMount(words, a.Session) })
+	sessions = slices.DeleteFunc(slices.Clone(sessions), func(s uint64) bool { return !hasMount(words, s) })
+	k.births.keep(seenByAll(words, sessions, absent), len(absent) > 0)
+	silent, ready := unreported(words, sessions, absent, k.orphansAt)
+	mayBeOpen := func(ino meta.Ino) bool {
+		return slices.ContainsFunc(silent, func(a Absent) bool { return !k.births.unknownTo(a, ino) })
+	}
+	if ready {
+		held := heldIn(words, sessions)
+		free := slices.DeleteFunc(k.orphans, func(ino meta.Ino) bool { return held[ino] || mayBeOpen(ino) })
+		k.orphans = nil
+		for some := range slices.Chunk(free, listMax) {
+			if err := k.repeat(ctx, meta.Reap{Inos: some}); err != nil {
+				return err
+			}
+		}
+	}
+	v, err := k.o.View()
+	if err != nil {
+		return err
+	}
+	defer v.Close()
+	if len(k.orphans) == 0 {
+		if k.orphans, err = k.nextOrphans(v, mayBeOpen); err != nil {
+			return err
+		}
+		k.orphansAt = v.Index()
+	}
+	pending, err := v.TrimPending(0, listMax)
+	for _, ino := range pending {
+		if err == nil {
+			err = k.repeat(ctx, meta.Trim{Ino: ino})
+		}
+	}
+	return err
+}
+
+// nextOrphans returns the next orphans to check, without those to skip. It continues after the last one and then starts
+// again, so that open orphans do not block the others.
+func (k *Keeper) nextOrphans(v *meta.Image, skip func(meta.Ino) bool) ([]meta.Ino, error) {
+	list, err := v.Orphans(k.lastOrphan, orphansMax)
+	if k.lastOrphan = 0; err != nil {
+		return nil, err
+	}
+	if len(list) == orphansMax {
+		k.lastOrphan = list[len(list)-1]
+	}
+	// The mount that has just created a nameless file reports whether it has the file open only after the end of its
+	// delegation. Earlier reports do not count.
+	return slices.DeleteFunc(list, func(ino meta.Ino) bool {
+		if skip(ino) {
+			return true
+		}
+		st, err := v.Stat(ino)
+		return err == nil && st.NewNameless()
+	}), nil
+}
+
+// reportOf returns the report of a session, or the zero report.
+func reportOf(words []PeerReport, session uint64) (w PeerReport, ok bool) {
+	if i := slices.IndexFunc(words, func(w PeerReport) bool { return w.Session == session }); i >= 0 {
+		return words[i], true
+	}
+	return w, false
+}
+
+// hasMount reports whether a session may have a mount.
+func hasMount(words []PeerReport, session uint64) bool {
+	w, _ := reportOf(words, session)
+	return !w.NoMount
+}
+
+// unreported returns the absent sessions that have not reported after index, and whether all other sessions have.
+func unreported(words []PeerReport, sessions []uint64, absent []Absent, index uint64) (silent []Absent, ready bool) {
+	ready = true
+	for _, s := range sessions {
+		if w, ok := reportOf(words, s); ok && w.Acked >= index {
+			continue
+		}
+		if i := slices.IndexFunc(absent, func(a Absent) bool { return a.Session == s }); i >= 0 {
+			silent = append(silent, absent[i])
+		} else {
+			ready = false
+		}
+	}
+	return silent, ready
+}
+
+// heldIn returns the orphans that sessions have reported as open.
+func heldIn(words []PeerReport, sessions []uint64) map[meta.Ino]bool {
+	held := map[meta.Ino]bool{}
+	for _, s := range sessions {
+		w, _ := reportOf(words, s)
+		for _, ino := range w.Held {
+			held[ino] = true
+		}
+	}
+	return held
+}
+
+// seenByAll returns an index up to which every session may have seen all changes.
+func seenByAll(words []PeerReport, sessions []uint64, absent []Absent) uint64 {
+	least := uint64(math.MaxUint64)
+	for _, s := range sessions {
+		w, _ := reportOf(words, s)
+		if i := slices.IndexFunc(absent, func(a Absent) bool { return a.Session == s }); i >= 0 {
+			w.Acked = absent[i].Unseen - 1
+		}
+		least = min(least, w.Acked)
+	}
+	return least
+}
+
+// births remembers when inodes were created, as long as some mount may not have seen them. The state does not record
+// that.
+type births struct {
+	mu     sync.Mutex
+	recent []birth // in the order of the log
+
+	byIno map[meta.Ino]birth // used only by ReapOrphans, and filled only while a session is absent
+}
+
+type birth struct {
+	ino            meta.Ino
+	index, session uint64
+}
+
+// Applied notes the inodes that a change has created. The leader calls it for each change. It does not block.
+func (k *Keeper) Applied(c *meta.Change) {
+	if len(c.Delegated) == 0 || c.Session == 0 { // a mount has each of its new files delegated to it
+		return
+	}
+	b := &k.births
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, ino := range c.Delegated[:min(len(c.Delegated), birthsMax-len(b.recent))] {
+		b.recent = append(b.recent, birth{ino, c.Index, c.Session})
+	}
+}
+
+// keep forgets the births up to the index seen. If lookups follow, it prepares the others for them.
+func (b *births) keep(seen uint64, lookups bool) {
+	b.mu.Lock()
+	b.recent = slices.DeleteFunc(b.recent, func(x birth) bool { return x.index <= seen })
+	var taken []birth
+	if lookups || len(b.recent) == 0 {
+		taken, b.recent = b.recent, nil
+	}
+	b.mu.Unlock()
+	if !lookups || b.byIno == nil {
+		b.byIno = map[meta.Ino]birth{}
+	}
+	for _, x := range taken[:min(len(taken), birthsMax-len(b.byIno))] {
+		b.byIno[x.ino] = x
+	}
+}
+
+// unknownTo reports whether another session has created ino too late for the absent mount to see it.
+func (b *births) unknownTo(a Absent, ino meta.Ino) bool {
+	x, known := b.byIno[ino]
+	return known && x.index >= a.Unseen && x.session != a.Session
+}
