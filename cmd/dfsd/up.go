@@ -178,6 +178,10 @@ func prepareSupervisor(
 	if s.lock, err = unlock(c, cfg, asks, fresh); err != nil {
 		return nil, err
 	}
+	if cfg.TinyCapacity() {
+		s.log.Warn("this peer's capacity is too small for files: give --capacity with a unit, such as 200G",
+			"bytes", cfg.Capacity)
+	}
 	s.keep, s.fresh, s.out = keep, fresh, c.OutOrStdout()
 	if err := cgroup.Settle("memory", "pids"); err != nil { // before there are other processes
 		s.log.Warn("tasks may get no control groups", "err", err)

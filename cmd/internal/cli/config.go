@@ -57,6 +57,9 @@ type Config struct {
 	LogLevel    slog.Level
 }
 
+// TinyCapacity reports whether the capacity is below 1 MiB. Its unit was probably forgotten.
+func (c *Config) TinyCapacity() bool { return c.Capacity > 0 && c.Capacity < 1<<20 }
+
 // setting is one line of the table behind flags, variables, files and remembered settings.
 type setting struct {
 	name, text, usage string // text is the default
@@ -339,6 +342,11 @@ func Resolve(data string, f *pflag.FlagSet, env Env) (Config, map[string]string,
 		}
 		if err := s.set(&c, text); err != nil {
 			return c, nil, fault.Wrap(from, err)
+		}
+		// A peer that has run with such a capacity must still start. Its files may have had the setting all along.
+		if s.name == "capacity" && c.TinyCapacity() && text != old[s.name] && (given[s.name] != "" || !KnownPeer(data)) {
+			return c, nil, Hint(fault.New(from, fault.Invalid, "a capacity of %d bytes is less than 1 MiB", c.Capacity),
+				"give it a unit, such as 200G, or 0 for what is free")
 		}
 	}
 	if _, ok := keep["allow-other"]; !ok && user["allow-other"] == "" && file["allow-other"] == "" {

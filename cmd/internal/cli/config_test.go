@@ -281,3 +281,28 @@ func TestLockHasOneHolder(t *testing.T) {
 	}
 	l.Release()
 }
+
+// A capacity below 1 MiB is refused, unless the peer has run with it before.
+func TestTinyCapacity(t *testing.T) {
+	data := place(t)
+	check := func(what string, refused bool, e Env, args ...string) {
+		t.Helper()
+		if _, _, err := Resolve(data, flags(t, args...), e); errors.Is(err, fault.Invalid) != refused {
+			t.Errorf("%s: %v", what, err)
+		}
+	}
+	check("a flag", true, env(), "--capacity", "200")
+	check("a variable", true, env("DFS_CAPACITY", "1023K"))
+	check("the least", false, env(), "--capacity", "1M")
+	check("the default", false, env(), "--capacity", "0")
+	write(t, filepath.Join(data, "dfsd.toml"), "capacity = 200")
+	check("the file of a new peer", true, env())
+	if err := Remember(data, map[string]string{"capacity": "300"}); err != nil {
+		t.Fatal(err)
+	}
+	check("the file of an old peer", false, env())
+	write(t, filepath.Join(data, "dfsd.toml"), "")
+	check("remembered", false, env())
+	check("remembered and given again", false, env(), "--capacity", "300")
+	check("another one", true, env(), "--capacity", "200")
+}
