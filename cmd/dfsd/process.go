@@ -11,6 +11,7 @@ import (
 
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
+	"dfs/cmd/internal/cli"
 )
 
 // Bounds of restarting.
@@ -33,6 +34,9 @@ type process struct {
 	out   io.Writer     // its standard output and error
 
 	late context.Context // the process is killed when this context ends; may be nil
+
+	// checkRoom returns an error if its disk is full, which then explains a SIGBUS; may be nil.
+	checkRoom func() error
 
 	// final reports whether a process with this exit code is not restarted.
 	final func(code int) bool
@@ -73,6 +77,7 @@ func (p process) run(ctx context.Context, log *slog.Logger) (int, error) {
 // started it ends, so that thread waits here.
 func (p process) once(ctx context.Context) (code int, err error) {
 	done := make(chan struct{})
+	diskFull := false
 	go func() {
 		defer close(done)
 		runtime.LockOSThread()
@@ -89,6 +94,10 @@ func (p process) once(ctx context.Context) (code int, err error) {
 		}
 		cmd.WaitDelay = killAfter
 		cmd.SysProcAttr = dieWithParent()
+		if p.checkRoom != nil {
+			ended := watchCrashes(cmd, p.checkRoom)
+			defer func() { diskFull = ended() }()
+		}
 		if err = cmd.Start(); err != nil {
 			return
 		}
@@ -103,6 +112,8 @@ func (p process) once(ctx context.Context) (code int, err error) {
 	<-done
 	var exit *exec.ExitError
 	switch {
+	case diskFull:
+		return cli.ExitCode(fault.NoSpace), nil
 	case errors.As(err, &exit):
 		return exit.ExitCode(), nil
 	case errors.Is(err, exec.ErrWaitDelay), ctx.Err() != nil:

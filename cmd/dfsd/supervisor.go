@@ -18,6 +18,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cluster/fault"
 	"dfs/cluster/vault"
+	"dfs/cmd/dfsd/node"
 	"dfs/cmd/internal/cli"
 )
 
@@ -153,7 +154,8 @@ func (s *supervisor) daemon() process {
 			}
 			return append(line, '\n')
 		},
-		final: s.final,
+		final:     s.final,
+		checkRoom: func() error { return node.CheckRoom(s.cfg.Data) },
 	}
 }
 

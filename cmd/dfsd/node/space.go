@@ -38,6 +38,14 @@ func (d *directory) offer() (int64, error) {
 	return defaultOffer(free, held), err
 }
 
+// CheckRoom returns fault.NoSpace if the disk of a data directory is too full for its peer to start.
+func CheckRoom(data string) error {
+	if err := (&directory{path: data}).hasRoom(); errors.Is(err, fault.NoSpace) {
+		return err
+	}
+	return nil
+}
+
 // defaultOffer returns the capacity of a peer that was given none, from the free bytes of its disk and the bytes that
 // its block store takes.
 func defaultOffer(free, held int64) int64 { return max(1, (free+held)/10*9) }
