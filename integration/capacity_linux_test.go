@@ -1,0 +1,146 @@
+package integration
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"syscall"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/integration/harness"
+)
+
+// df returns the used and the available bytes of a directory.
+func df(t *testing.T, dir string) (used, available int64) {
+	t.Helper()
+	var st unix.Statfs_t
+	if err := unix.Statfs(dir, &st); err != nil {
+		t.Fatal(err)
+	}
+	return int64(st.Blocks-st.Bfree) * st.Bsize, int64(st.Bavail) * st.Bsize
+}
+
+// Two small peers and a large one. All that df offers can be written. Then the drive is full, although the large peer
+// is not, and every file has two copies. Files that were created after the death of a peer are freed without it.
+func TestUnequalPeersFillUp(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 3, harness.Options{Args: []string{"--capacity", "24M"}})
+	p, large := c.Peer(1), c.Peer(3)
+	large.Terminate()
+	large.Up("--capacity", "300M")
+	c.WaitHealthy()
+	var promised int64
+	eventually(t, "the reports of all peers", func() error {
+		if _, promised = df(t, p.Mount); promised < 30*mib || promised > 40*mib {
+			return fmt.Errorf("df offers %d bytes", promised)
+		}
+		return nil
+	})
+	if err := os.Mkdir(p.Path("d"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if err := put(p.Path("d", "promised"), content(1, int(promised))); err != nil {
+		t.Fatalf("df has offered %d bytes: %v", promised, err)
+	}
+	for i := 0; ; i++ {
+		name := p.Path("d", fmt.Sprint(i))
+		if err := put(name, content(uint64(i), 400_000)); errors.Is(err, syscall.ENOSPC) {
+			if err := os.Remove(name); err != nil {
+				t.Fatal(err)
+			}
+			break
+		} else if err != nil || i == 40 {
+			t.Fatalf("file %d: %v", i, err)
+		}
+	}
+	if n := p.Status().Repair.ExtentsBelowTarget; n > 0 {
+		t.Errorf("%d extents have too few copies", n)
+	}
+	uses := func(least, most int64) {
+		t.Helper()
+		eventually(t, "df", func() error {
+			if used, _ := df(t, p.Mount); used < least || used > most {
+				return fmt.Errorf("%d bytes are used, want %d to %d", used, least, most)
+			}
+			return nil
+		})
+	}
+	if err := os.RemoveAll(p.Path("d")); err != nil {
+		t.Fatal(err)
+	}
+	uses(0, 0)
+
+	large.Kill()
+	if err := os.Mkdir(p.Path("first change"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if err := put(p.Path("new"), content(2, 8*mib)); err != nil {
+		t.Fatal(err)
+	}
+	uses(8*mib, 9*mib)
+	if err := os.Remove(p.Path("new")); err != nil {
+		t.Fatal(err)
+	}
+	uses(0, 0)
+}
+
+// A peer starts on a disk that is mostly taken. When the other data is deleted, the peer uses that space.
+func TestCapacityFollowsTheDisk(t *testing.T) {
+	harness.Together(t)
+	c := newCrowd(t, 1)
+	p := c.Peer(1)
+	p.Terminate()
+	c.leaveFree(1, 300*mib)
+	p.Up()
+	p.WaitReady()
+	if _, available := df(t, p.Mount); available > 50*mib {
+		t.Fatalf("df offers %d bytes", available)
+	}
+	c.leaveFree(1, 900*mib)
+	eventually(t, "more room", func() error {
+		if _, available := df(t, p.Mount); available < 500*mib {
+			return fmt.Errorf("df offers %d bytes", available)
+		}
+		return nil
+	})
+}
+
+// Other data takes the last byte of a disk. The daemon ends with its message, and returns with all files.
+func TestDiskFilledAtOnce(t *testing.T) {
+	harness.Together(t)
+	harness.NeedFUSE(t)
+	disk := t.TempDir()
+	if err := unix.Mount("tmpfs", disk, "tmpfs", 0, "size=600m"); err != nil {
+		harness.Lacks(t, "cannot mount a tmpfs: "+err.Error())
+	}
+	t.Cleanup(func() { unix.Unmount(disk, unix.MNT_DETACH) })
+	c := harness.Start(t, 1, harness.Options{Data: disk})
+	p := c.Peer(1)
+	if err := put(p.Path("f"), content(1, mib)); err != nil {
+		t.Fatal(err)
+	}
+	before := p.Daemon()
+	if err := unix.Mount("tmpfs", disk, "tmpfs", unix.MS_REMOUNT, fmt.Sprint("size=", usedOf(t, disk))); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the end of the daemon", func() error {
+		if os.Chmod(p.Path("f"), 0o600); p.Daemon() == before {
+			return errors.New("it goes on")
+		}
+		return nil
+	})
+	if err := unix.Mount("tmpfs", disk, "tmpfs", unix.MS_REMOUNT, "size=600m"); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the file", func() error { _, err := os.ReadFile(p.Path("f")); return err })
+	if p.Logged("SIGBUS") > 0 || p.Logged("no space") == 0 {
+		t.Error("the log does not say why the daemon ended")
+	}
+}
+
+func usedOf(t *testing.T, dir string) int64 {
+	used, _ := df(t, dir)
+	return used
+}
