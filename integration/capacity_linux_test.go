@@ -121,8 +121,15 @@ func TestDiskFilledAtOnce(t *testing.T) {
 	if err := put(p.Path("f"), content(1, mib)); err != nil {
 		t.Fatal(err)
 	}
+	for i := range 60 { // the state's next table is larger than the files that an ending daemon deletes
+		name := p.Path(fmt.Sprint(i))
+		if err := errors.Join(put(name, nil), unix.Setxattr(name, "user.a", content(uint64(i), 60_000), 0)); err != nil {
+			t.Fatal(err)
+		}
+	}
 	before := p.Daemon()
-	if err := unix.Mount("tmpfs", disk, "tmpfs", unix.MS_REMOUNT, fmt.Sprint("size=", usedOf(t, disk))); err != nil {
+	used, _ := df(t, disk)
+	if err := unix.Mount("tmpfs", disk, "tmpfs", unix.MS_REMOUNT, fmt.Sprint("size=", used)); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "the end of the daemon", func() error {
@@ -138,9 +145,4 @@ func TestDiskFilledAtOnce(t *testing.T) {
 	if p.Logged("SIGBUS") > 0 || p.Logged("no space") == 0 {
 		t.Error("the log does not say why the daemon ended")
 	}
-}
-
-func usedOf(t *testing.T, dir string) int64 {
-	used, _ := df(t, dir)
-	return used
 }

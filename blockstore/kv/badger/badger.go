@@ -353,7 +353,7 @@ func (s *Store) releaseLocked(gen *generation) error {
 		return nil
 	}
 	var err error
-	failed := s.brokenLocked(gen) != nil
+	failed := s.brokenLocked(gen) != nil || !gen.wiped && s.options.tooFullToClose()
 	if !failed {
 		err = fault.Wrap("kv close", gen.close())
 	}
@@ -364,6 +364,16 @@ func (s *Store) releaseLocked(gen *generation) error {
 		err = s.markClosed()
 	}
 	return errors.Join(err, s.lock.Release())
+}
+
+// tooFullToClose reports whether the disk may lack room for the tables that closing writes, which would end the process
+// with SIGBUS. The store is then left as after a kill, which loses no commit.
+func (o *Options) tooFullToClose() bool {
+	if o.Free == nil {
+		return false
+	}
+	free, err := o.Free()
+	return err == nil && free < min(o.Spare, 3*o.MemtableBytes)
 }
 
 // close returns once all commits are in tables, or once badger has reported that it cannot write them: it would try
