@@ -11,6 +11,7 @@ import (
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 	"dfs/cluster/raft/wal"
+	"dfs/cluster/seal"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 )
@@ -136,6 +137,31 @@ func SpanOf(o Options) (Span, error) {
 	}
 	conf, err := readConfig(log.Conf().Data)
 	return Span{log.First(), log.Last(), conf.peers}, errors.Join(err, log.Close())
+}
+
+// ReplayRemains applies to m the readable entries after its state of the corrupt log in dir, up to the first one that is
+// lost. Unless all is set, it stops at the last one that is known to be committed. It returns the index at which it
+// would have stopped if no entry were lost.
+func ReplayRemains(dir string, cipher *seal.Local, m Machine, all bool) (last uint64, err error) {
+	log, err := wal.OpenReadOnly(disk.ReadOnly(dir), cipher)
+	defer log.Close()
+	if err != nil {
+		return 0, fault.Wrap("log replay", err)
+	}
+	history := NewHistory([]*wal.ReadOnly{log})
+	if last = log.Commit; all {
+		last = history.Last()
+	}
+	for index := m.Applied() + 1; index <= last; index++ {
+		e, ok := history.entry(index)
+		if !ok {
+			break
+		}
+		if _, err := m.Apply(index, e.Proposals); err != nil {
+			return last, err
+		}
+	}
+	return last, nil
 }
 
 // Remains is the readable part of a corrupt log.

@@ -85,19 +85,25 @@ func (o *ownLog) readLost() error {
 	return o.data.unreadable("log", err)
 }
 
-// lose handles a rotten log. If this peer is the
-// only voter and the state m includes every entry, the log begins anew from the state, because no other peer was
+// lose handles a rotten log. It first applies the entries that can still be read to the state m. If this peer is the
+// only voter and the state then includes every entry, the log begins anew from the state, because no other peer was
 // promised anything. If there are other voters, the log is put aside, and this peer neither votes nor answers until a
 // leader has readmitted it.
 func (o *ownLog) lose(m *state.Machine, cause error) error {
 	dir := o.data.at("log")
 	left, err := raft.Salvage(dir)
+	if err == nil {
+		_, err = raft.ReplayRemains(dir, o.data.cipher, m, false)
+	}
 	var alone bool
 	var others int
 	if err == nil {
 		alone, others, err = o.votesAlone(m, left)
 	}
-	need := left.Last
+	var need uint64
+	if err == nil && alone {
+		need, err = raft.ReplayRemains(dir, o.data.cipher, m, true)
+	}
 	if err == nil {
 		err = m.Flush(context.Background())
 	}

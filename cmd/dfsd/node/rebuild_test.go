@@ -123,6 +123,22 @@ func TestSinglePeerHasTwoCopiesOfItsMetadata(t *testing.T) {
 	}
 }
 
+// After a crash the state is behind the log. Damage to an entry that the state has does not cost the later ones.
+func TestEntriesBehindDamageAreApplied(t *testing.T) {
+	t.Parallel()
+	data, old := t.TempDir(), filepath.Join(t.TempDir(), "state")
+	up(t, data).stop()
+	must(t, os.CopyFS(old, os.DirFS(filepath.Join(data, "state"))))
+	a := up(t, data)
+	a.write("f", content(1))
+	a.stop()
+	must(t, errors.Join(os.RemoveAll(filepath.Join(data, "state")), os.Rename(old, filepath.Join(data, "state"))))
+	flip(t, data, "log/*.log")
+	if !up(t, data).holds("/f", content(1)) {
+		t.Fatal("the file is lost")
+	}
+}
+
 // A peer that has neither a state nor a checkpoint says what it waits for. Its damaged state stays until another peer
 // has sent a new one.
 func TestPeerWithoutStateSaysWhatItWaitsFor(t *testing.T) {
