@@ -134,8 +134,8 @@ type Peer struct {
 	Secrecy  Secrecy       // how its disk is protected, as the peer last reported
 	Relayed  bool          // this peer reaches it by way of a third one
 	Stalled  bool          // it reports that its disk does not answer, while others do; see package stall
-	// Its maintenance was announced and is not over. It works as usual, but may go at any moment, so it gets new extents
-	// only if they would otherwise lack copies.
+	// Its maintenance was announced and is not over. It works as usual, but may go at any moment, so it gets new
+	// extents only if they would otherwise be less safe.
 	InMaintenance bool
 }
 

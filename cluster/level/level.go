@@ -71,6 +71,7 @@ const (
 	//   - The records of a file's map store the number of zones that its layout asks for.
 	//   - A change replaces a ctime or atime that is far in the future, and a cached result from there is not used.
 	//   - Rename and Link give an inode the layout of a safer directory, and Relayout passes it on to entries and extents.
+	//   - A peer whose disk is late asks others to probe theirs (stall.Kind), and may then report that it has stalled.
 	Safety uint32 = 18
 
 	Newest = Safety // the highest level that this program understands

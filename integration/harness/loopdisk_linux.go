@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -19,7 +20,13 @@ const (
 	shutdownNoFlush = 2
 )
 
-// LoopDisk is a separate file system on a loop device. It can lose its power or become full.
+// FIFREEZE and FITHAW.
+const (
+	freezeIoctl = 0xc0045877
+	thawIoctl   = 0xc0045878
+)
+
+// LoopDisk is a separate file system on a loop device. It can lose its power, stall or become full.
 type LoopDisk struct {
 	Dir   string // its mount point
 	image string
@@ -68,6 +75,26 @@ func (d *LoopDisk) Cut(t testing.TB) {
 	if err := unix.IoctlSetPointerInt(int(f.Fd()), shutdownIoctl, shutdownNoFlush); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// Freeze makes every write to the disk wait until the result is called, or the test ends. It does what fsfreeze does,
+// but starts no program: a child that inherits a file of a waiting mount would wait too, before its exec.
+func (d *LoopDisk) Freeze(t testing.TB) (thaw func()) {
+	t.Helper()
+	f, err := os.Open(d.Dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := unix.IoctlSetInt(int(f.Fd()), freezeIoctl, 0); err != nil {
+		t.Fatal(errors.Join(err, f.Close()))
+	}
+	thaw = sync.OnceFunc(func() {
+		if err := errors.Join(unix.IoctlSetInt(int(f.Fd()), thawIoctl, 0), f.Close()); err != nil {
+			t.Error(err)
+		}
+	})
+	t.Cleanup(thaw)
+	return thaw
 }
 
 // Replug mounts the disk again after a cut. All processes that used it must have been killed.

@@ -50,7 +50,7 @@ func (f *subscriber) Applied(e state.Applied) {
 			if what.DataKeys {
 				f.keys.Changed()
 			}
-			if what.Members {
+			if what.Members || what.Absences {
 				if err := f.readMembers(); err != nil {
 					f.log.Error("cannot read the members", "err", err)
 				}
@@ -128,8 +128,11 @@ func (f *subscriber) reset(index uint64) {
 // readMembers updates the roster from the state.
 func (f *subscriber) readMembers() error {
 	var ms []cluster.Member
+	var absences map[cluster.PeerID]state.Absence
 	err := f.store.facts(func(v state.View) (err error) {
-		ms, err = v.Members()
+		if ms, err = v.Members(); err == nil {
+			absences, err = v.Absences()
+		}
 		return err
 	})
 	if errors.Is(err, errFetching) || err == nil &&
@@ -140,6 +143,7 @@ func (f *subscriber) readMembers() error {
 		return err
 	}
 	f.roster.setMembers(f.store.machine.Applied(), ms)
+	f.roster.setAbsences(absences)
 	f.members.watchMembership(ms)
 	return nil
 }

@@ -9,6 +9,7 @@ type housekeeping struct {
 	balancer *balancer
 	defrag   *defragmenter
 	striper  *striper
+	stalls   *stalls
 
 	encrypter *encrypter
 }
@@ -17,6 +18,7 @@ type housekeeping struct {
 func (h *housekeeping) start(s *stage) {
 	s.run("events for all", h.bulletin.run)
 	s.run("absences", h.absences.run)
+	s.run("stalled disks", h.stalls.run)
 	s.run("suspensions", h.absences.watchSleep)
 	s.run("progress", h.progress.run)
 	s.run("surplus", h.thinner.run)

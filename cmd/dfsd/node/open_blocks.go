@@ -19,6 +19,7 @@ import (
 // openBlocks opens this peer's block store, and the pool of all peers' stores.
 func (n *Node) openBlocks() (err error) {
 	n.upkeep.blocks, err = segment.Open(n.data.at("blocks"), segment.Options{
+		Disk:     n.data.stalls.blocks,
 		Cluster:  n.id.Cluster,
 		Owner:    n.id.ID().String(),
 		Capacity: n.cfg.Capacity,
@@ -44,7 +45,7 @@ func (n *Node) openBlocks() (err error) {
 		Store:   all.of,
 		Named:   n.upkeep.named,
 		Ask:     n.upkeep.askToPull,
-		Silent:  n.net.Silent,
+		Silent:  func(id cluster.PeerID) bool { return n.net.Silent(id) || n.roster.stalled(id) },
 		Relayed: n.net.Relayed,
 		Answers: func(id cluster.PeerID) bool { return answers(n.net, id) },
 		OnBad:   n.upkeep.bad,
@@ -79,6 +80,7 @@ func (n *Node) openKeepers() {
 	n.store.machine.Subscribe(newFiles{n.lead})
 	n.upkeep.healer.MoveShard = n.lead.keeper.MoveShard
 	h := &n.house
+	h.stalls = n.data.stalls
 	h.progress = &progress{usage: n.store.belowBytes}
 	n.caretaker.copying = h.progress
 	h.thinner = &thinner{

@@ -13,8 +13,8 @@ import (
 // noAnswer is the problem of a peer whose disk stalls.
 const noAnswer = "disk does not answer"
 
-// stalls watches the disks of this peer's log and blocks, and knows the verdicts of the other peers. Package stall makes
-// the decisions.
+// stalls watches the disks of this peer's log and blocks, and knows the verdicts of the other peers. Package stall
+// makes the decisions.
 type stalls struct {
 	*stall.Watch
 	entries, blocks *disk.Watched

@@ -1,0 +1,113 @@
+package integration
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/integration/harness"
+)
+
+// diskStall is the promised time within which the others go on without a peer whose disk has stalled.
+const diskStall = 2 * time.Second
+
+// The leader's disk stalls, and after the thaw that of a follower. Programs on the other machines go on.
+func TestStalledDiskIsAvoided(t *testing.T) {
+	var disks []*harness.LoopDisk
+	for range 3 {
+		disks = append(disks, harness.NewLoopDisk(t, "ext4", 4<<30))
+	}
+	c := harness.Start(t, 3, harness.Options{
+		DataOf: func(n int) string { return filepath.Join(disks[n-1].Dir, "data") },
+	})
+	for _, role := range []string{"leader", "follower"} {
+		i := slices.Index(c.Peers(), c.Leader(t, c.Peer(1)))
+		if role == "follower" {
+			i = (i + 1) % 3
+		}
+		sick, well := c.Peers()[i], slices.Delete(slices.Clone(c.Peers()), i, i+1)
+		id := sick.Status().Self.ID
+		l := newLoad(t)
+		l.tag, l.pace = role, 30*time.Millisecond
+		for range 8 { // some of these files have a replica on the sick peer
+			if err := l.copyIn(&stalls{worst: map[string]time.Duration{}}, well[0]); err != nil {
+				t.Fatal(err)
+			}
+		}
+		end := l.start(well...)
+		t.Cleanup(func() { end() })
+		thaw := disks[i].Freeze(t)
+		began := time.Now()
+		for _, p := range append(well, sick) {
+			await(t, p.Name()+" reports the disk", func() bool {
+				s := p.Status().Cluster
+				return s.Health != admin.Healthy && strings.Contains(s.Reason, "disk does not answer") &&
+					s.Leader != "" && s.Leader != id
+			})
+		}
+		told := time.Since(began)
+		during := &stalls{worst: map[string]time.Duration{}}
+		for n := range 8 {
+			f, err := os.OpenFile(well[n%2].Path(l.name(n)), os.O_RDWR, 0)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := during.measure("fsync", f.Sync); err != nil {
+				t.Error(err)
+			}
+			f.Close()
+			if err := l.copyIn(during, well[n%2]); err != nil {
+				t.Error(err)
+			}
+		}
+		all := end()
+		t.Logf("%s: all peers told of it after %v; %v; afterwards %v", role, told, all, during)
+		for _, s := range []*stalls{all, during} {
+			for kind, took := range s.worst {
+				if took > allowed(diskStall) {
+					t.Errorf("%s: %s took %v", role, kind, took)
+				}
+			}
+		}
+		thaw()
+		c.WaitHealthy()
+		for _, n := range l.files {
+			if err := l.check(during, sick, n); err != nil {
+				t.Error(err)
+			}
+		}
+		if err := l.copyIn(during, sick); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+// All peers share a disk, which stalls. Programs wait, and nothing else happens.
+func TestSharedDiskStallsWithoutHarm(t *testing.T) {
+	d := harness.NewLoopDisk(t, "ext4", 8<<30)
+	c := harness.Start(t, 3, harness.Options{
+		DataOf: func(n int) string { return filepath.Join(d.Dir, strconv.Itoa(n)) },
+	})
+	term := c.Peer(1).Status().Cluster.Term
+	l := newLoad(t)
+	l.pace = 30 * time.Millisecond
+	end := l.start(c.Peers()...)
+	thaw := d.Freeze(t)
+	<-time.After(diskStall + time.Second/2) // the length of the fault
+	thaw()
+	t.Log(end())
+	c.WaitHealthy()
+	if now := c.Peer(1).Status().Cluster.Term; now != term {
+		t.Errorf("term %d became term %d", term, now)
+	}
+	for _, p := range c.Peers() {
+		if p.Logged("disk does not answer") > 0 {
+			t.Errorf("%s blames its disk", p.Name())
+		}
+	}
+}
