@@ -117,7 +117,8 @@ func (x *ctl) peerMaintenance() *cobra.Command {
 		Short: "announce that a machine will be away, so that its data is not copied",
 		Long: `maintenance announces that a machine may be away for some time. Its data is not copied to other machines
 before that time is over. Without an announcement, copying begins 10 minutes after the machine vanished, or 24 hours
-after it was stopped (--repair-after and --repair-after-stop of dfsd). The machine works as usual until it is stopped.`,
+after it was stopped (--repair-after and --repair-after-stop of dfsd). The machine works as usual until it is stopped,
+but gets new data only if that data would be less safe without it.`,
 		Args: cobra.ExactArgs(1), ValidArgsFunction: x.peerNames,
 	}
 	last := c.Flags().String("for", "2h", "how long, from now; 0 ends the maintenance")
