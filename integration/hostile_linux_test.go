@@ -20,6 +20,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/integration/harness"
+	"dfs/net/localrpc"
 )
 
 // door is one way to connect to a peer.
@@ -35,7 +36,7 @@ func doors(p *harness.Peer) []door {
 		return func() (net.Conn, error) { return net.DialTimeout("tcp", addr, 5*time.Second) }
 	}
 	unix := func(name string) func() (net.Conn, error) {
-		return func() (net.Conn, error) { return admin.Dial(context.Background(), p.Data, name) }
+		return func() (net.Conn, error) { return localrpc.Dial(context.Background(), p.Data, name) }
 	}
 	return []door{
 		{"transport", tcp(self.Listen)}, {"dashboard", tcp(self.HTTP)},

@@ -18,6 +18,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cluster/admin/admintest"
 	"dfs/cluster/fault"
+	"dfs/net/localrpc"
 )
 
 // serve runs a server for a fake node in a new data directory.
@@ -184,7 +185,7 @@ func TestBadQuestions(t *testing.T) {
 	data := t.TempDir()
 	serve(t, data, "off")
 	h := http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return admin.Dial(ctx, data, admin.SocketName)
+		return localrpc.Dial(ctx, data, admin.SocketName)
 	}}}
 	for body, want := range map[string]string{
 		`{"nobody":1}`: `"kind":1,`,

@@ -27,7 +27,7 @@ func NewClient(data string) *Client {
 	c.http.Transport = &http.Transport{
 		DialContext: func(ctx context.Context, _,
 			_ string) (net.Conn, error) {
-			return Dial(ctx, data, SocketName)
+			return dial(ctx, data)
 		},
 		DisableCompression: true,
 		MaxIdleConns:       2,

@@ -7,6 +7,8 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+
+	"dfs/cluster/fault"
 )
 
 // FuzzQuestion sends arbitrary questions to the control socket. Each must get an answer, or a refusal that states its
@@ -26,7 +28,7 @@ func FuzzQuestion(f *testing.F) {
 		}
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/v1/"+verb, strings.NewReader(body)))
-		var r refusal
+		var r struct{ Kind fault.Kind }
 		if w.Code != http.StatusOK && (w.Code != http.StatusUnprocessableEntity ||
 			json.Unmarshal(w.Body.Bytes(), &r) != nil) {
 			t.Errorf("%s %q: %d %s", verb, body, w.Code, w.Body)

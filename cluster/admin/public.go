@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"dfs/cluster/fault"
+	"dfs/net/localrpc"
 )
 
 // Paths of a machine's peer that was installed from a package. Every user may connect to MachineSocket. The permitted
@@ -72,7 +73,7 @@ func listenPublic(path string) (net.Listener, error) {
 		return nil, fault.Because("public socket", fault.Permission, err)
 	}
 	sweepSockets(dir)
-	l, err := Listen(dir, name)
+	l, err := localrpc.Listen(dir, name)
 	if err != nil {
 		return nil, err
 	}
@@ -97,7 +98,7 @@ func publicHandler(h http.Handler, node Node) http.Handler {
 		user, ok := r.Context().Value(userKey{}).(int)
 		if !ok || user != 0 && user != os.Geteuid() {
 			if err := permit(w, r, node, user); err != nil {
-				refuse(w, err)
+				localrpc.Refuse(w, err)
 				return
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"dfs/cluster/fault"
+	"dfs/net/localrpc"
 	"dfs/net/peer"
 )
 
@@ -98,14 +99,14 @@ func (s *Server) Run(ctx context.Context, node Node) error {
 	}
 	if s.web != nil {
 		servers = append(servers, &http.Server{
-			Handler: s.webHandler(), BaseContext: base, ReadTimeout: askWithin, WriteTimeout: 30 * time.Second,
+			Handler: s.webHandler(), BaseContext: base, ReadTimeout: localrpc.AskWithin, WriteTimeout: 30 * time.Second,
 			ErrorLog: errs,
 		})
 		listeners = append(listeners, s.web)
 	}
 	ended := make(chan error, len(servers))
 	for i, srv := range servers {
-		Bound(srv)
+		localrpc.Bound(srv)
 		go func() { ended <- srv.Serve(listeners[i]) }()
 	}
 	var first error

@@ -12,10 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/admin"
 	"dfs/cluster/testenv"
 	"dfs/cmd/dfsd/node"
 	"dfs/cmd/internal/cli"
+	"dfs/net/localrpc"
 	"dfs/sched/control"
 	"dfs/sched/launch"
 	"dfs/sched/plane/link"
@@ -50,7 +50,7 @@ func newSidecar(t *testing.T) sidecar {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l, err := admin.Listen(s.data, control.SocketName)
+	l, err := localrpc.Listen(s.data, control.SocketName)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -71,7 +71,7 @@ func newSidecar(t *testing.T) sidecar {
 	service.Work(tasks)
 	mux := http.NewServeMux()
 	service.Register(mux)
-	srv := &http.Server{Handler: admin.LimitRequestTime(mux)}
+	srv := &http.Server{Handler: localrpc.LimitRequestTime(mux)}
 	for _, run := range []func(context.Context) error{service.Run, tasks.Run, programs.Run} {
 		wg.Go(func() {
 			if err := run(ctx); err != nil {

@@ -11,8 +11,8 @@ import (
 	"os/exec"
 	"time"
 
-	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
+	"dfs/net/localrpc"
 	"dfs/sched/control"
 )
 
@@ -70,7 +70,7 @@ func sidecarHealth(ctx context.Context, data string) ([]byte, error) {
 	client := http.Client{Transport: &http.Transport{
 		DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return admin.Dial(ctx, data, control.SocketName)
+			return localrpc.Dial(ctx, data, control.SocketName)
 		},
 	}}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://plane/health", nil)

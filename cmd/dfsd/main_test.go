@@ -26,6 +26,7 @@ import (
 	"dfs/cluster/testenv"
 	"dfs/cluster/vault"
 	"dfs/fs/mount"
+	"dfs/net/localrpc"
 	"dfs/sched/control"
 )
 
@@ -59,7 +60,7 @@ func fakeSidecar() {
 		return
 	}
 	data := os.Args[slices.Index(os.Args, "--data")+1]
-	if l, err := admin.Listen(data, control.SocketName); err == nil {
+	if l, err := localrpc.Listen(data, control.SocketName); err == nil {
 		go http.Serve(l, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, health) }))
 		defer l.Close()
 	}

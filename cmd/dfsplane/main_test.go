@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"dfs/cluster/admin"
 	"dfs/cluster/fault"
+	"dfs/net/localrpc"
 	"dfs/sched/runner"
 )
 
@@ -30,7 +30,7 @@ func TestHealth(t *testing.T) {
 	client := http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _,
 		_ string) (net.Conn, error) {
 		for {
-			c, err := admin.Dial(ctx, data, socketName)
+			c, err := localrpc.Dial(ctx, data, socketName)
 			if err == nil || ctx.Err() != nil {
 				return c, err
 			}

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/admin"
+	"dfs/net/localrpc"
 	"dfs/sched/control"
 	"dfs/sched/plane"
 	"dfs/sched/plane/link"
@@ -29,7 +29,7 @@ type firstLog interface {
 
 // serve serves h on a socket in data until the test ends.
 func serve(t *testing.T, data, name string, h http.Handler) {
-	l, err := admin.Listen(data, name)
+	l, err := localrpc.Listen(data, name)
 	must(t, err)
 	s := &http.Server{Handler: h}
 	go s.Serve(l)

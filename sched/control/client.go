@@ -9,8 +9,8 @@ import (
 	"net"
 	"net/http"
 
-	"dfs/cluster/admin"
 	"dfs/cluster/fault"
+	"dfs/net/localrpc"
 )
 
 // SocketName is the sidecar's socket in the data directory.
@@ -29,7 +29,7 @@ func NewClient(data string) *Client {
 	c := &Client{data: data}
 	c.http.Transport = &http.Transport{
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return admin.Dial(ctx, data, SocketName)
+			return localrpc.Dial(ctx, data, SocketName)
 		},
 		DisableCompression: true,
 	}
@@ -51,7 +51,7 @@ func (c *Client) Ask(ctx context.Context, verb string, ask, doc any) error {
 	if err == nil {
 		defer resp.Body.Close()
 		if resp.StatusCode != http.StatusOK {
-			return admin.RefusalOf(verb, resp)
+			return localrpc.RefusalOf(verb, resp)
 		}
 		err = json.NewDecoder(io.LimitReader(resp.Body, answerMax)).Decode(doc)
 	}

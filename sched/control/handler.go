@@ -7,8 +7,8 @@ import (
 	"io"
 	"net/http"
 
-	"dfs/cluster/admin"
 	"dfs/cluster/fault"
+	"dfs/net/localrpc"
 	"dfs/sched/plane"
 )
 
@@ -31,13 +31,13 @@ func handleUpTo[A, D any](mux *http.ServeMux, path string, most int64, fn func(c
 	mux.HandleFunc("POST /v1/"+path, func(w http.ResponseWriter, r *http.Request) {
 		var a A
 		if err := decode(w, r, most, &a); err != nil {
-			admin.Refuse(w, err)
+			localrpc.Refuse(w, err)
 			return
 		}
-		admin.Asked(w)
+		localrpc.Asked(w)
 		doc, err := fn(r.Context(), a)
 		if err != nil {
-			admin.Refuse(w, err)
+			localrpc.Refuse(w, err)
 			return
 		}
 		w.Header().Set("Content-Type", "application/json")

@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"dfs/cluster"
-	"dfs/cluster/admin"
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 	"dfs/cluster/state"
+	"dfs/net/localrpc"
 	"dfs/net/wire"
 	"dfs/sched/control"
 	"dfs/sched/plane"
@@ -77,12 +77,12 @@ func (p *planeEnd) LocalKey() (key [32]byte, encrypts bool) {
 
 // Run serves the sidecar and handles expired alarms, until ctx ends.
 func (p *planeEnd) Run(ctx context.Context) error {
-	l, err := admin.Listen(p.n.cfg.Data, link.SocketName)
+	l, err := localrpc.Listen(p.n.cfg.Data, link.SocketName)
 	if err != nil {
 		return err
 	}
 	s := &http.Server{Handler: link.Serve(p)}
-	admin.BoundTo(s, planeConns)
+	localrpc.BoundTo(s, planeConns)
 	ended := make(chan error, 1)
 	go func() { ended <- s.Serve(l) }()
 	p.ringAll(ctx)

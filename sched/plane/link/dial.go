@@ -14,8 +14,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"dfs/cluster/admin"
 	"dfs/cluster/fault"
+	"dfs/net/localrpc"
 	"dfs/sched/plane"
 )
 
@@ -38,7 +38,7 @@ func Dial(data string) *Remote {
 	r := &Remote{}
 	r.http.Transport = &http.Transport{
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return admin.Dial(ctx, data, SocketName)
+			return localrpc.Dial(ctx, data, SocketName)
 		},
 		DisableCompression:  true,
 		MaxConnsPerHost:     connsMax,
@@ -107,7 +107,7 @@ func (r *Remote) post(ctx context.Context, path string, body []byte) ([]byte, ht
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return nil, nil, admin.RefusalOf("plane", resp)
+		return nil, nil, localrpc.RefusalOf("plane", resp)
 	}
 	b, err := io.ReadAll(io.LimitReader(resp.Body, answerMax))
 	if err != nil {
@@ -160,7 +160,7 @@ func (r *Remote) Follow(ctx context.Context, fn func([]string)) error {
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return admin.RefusalOf("plane news", resp)
+		return localrpc.RefusalOf("plane news", resp)
 	}
 	silent := time.AfterFunc(3*beatEvery, cancel)
 	defer silent.Stop()

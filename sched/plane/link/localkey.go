@@ -9,10 +9,10 @@ import (
 	"sync"
 	"time"
 
-	"dfs/cluster/admin"
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 	"dfs/cluster/seal"
+	"dfs/net/localrpc"
 )
 
 // Holder is a Daemon that has the key for data that only this peer reads.
@@ -111,5 +111,5 @@ func (r *Remote) localKey(ctx context.Context) (k localKey, err error) {
 		}
 		return k, nil
 	}
-	return k, admin.RefusalOf("local key", resp)
+	return k, localrpc.RefusalOf("local key", resp)
 }

@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"dfs/cluster/admin"
 	"dfs/cluster/seal"
+	"dfs/net/localrpc"
 )
 
 // holder is a daemon that begins to encrypt.
@@ -29,7 +29,7 @@ func TestTheDaemonHasTheKey(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			dir := t.TempDir()
-			l, err := admin.Listen(dir, SocketName)
+			l, err := localrpc.Listen(dir, SocketName)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -7,9 +7,9 @@ import (
 	"strconv"
 	"time"
 
-	"dfs/cluster/admin"
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
+	"dfs/net/localrpc"
 	"dfs/sched/plane"
 )
 
@@ -26,13 +26,13 @@ func Serve(l Daemon) http.Handler {
 		mux.HandleFunc("POST "+path, func(w http.ResponseWriter, r *http.Request) {
 			body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, bodyMax))
 			if err != nil {
-				admin.Refuse(w, fault.Because("plane", fault.TooBig, err))
+				localrpc.Refuse(w, fault.Because("plane", fault.TooBig, err))
 				return
 			}
-			admin.Asked(w)
+			localrpc.Asked(w)
 			out, err := answer(w, r, body)
 			if err != nil {
-				admin.Refuse(w, err)
+				localrpc.Refuse(w, err)
 				return
 			}
 			w.Write(out) // an error means that the client has gone
@@ -71,13 +71,13 @@ func Serve(l Daemon) http.Handler {
 	})
 	mux.HandleFunc("GET /self", func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, l.Self()) })
 	mux.HandleFunc("GET /news", func(w http.ResponseWriter, r *http.Request) {
-		admin.Asked(w)
+		localrpc.Asked(w)
 		news(w, r, l)
 	})
 	if h, ok := l.(Holder); ok {
 		serveKey(mux, h)
 	}
-	return admin.LimitRequestTime(mux)
+	return localrpc.LimitRequestTime(mux)
 }
 
 func propose(r *http.Request, l Daemon, op plane.Op) (plane.Result, error) {

@@ -1,6 +1,6 @@
 //go:build !linux
 
-package admin
+package localrpc
 
 import "path/filepath"
 

@@ -1,4 +1,4 @@
-package admin
+package localrpc
 
 import (
 	"net"
@@ -11,7 +11,7 @@ import (
 // Limits of every server in dfs: simultaneous connections, the time to send a question, and the idle time after it.
 const (
 	connsMax  = 128
-	askWithin = 5 * time.Second
+	AskWithin = 5 * time.Second
 	idleMax   = 30 * time.Second
 )
 
@@ -24,7 +24,7 @@ func Bound(s *http.Server) { BoundTo(s, connsMax) }
 func BoundTo(s *http.Server, conns int) {
 	c := &connLimit{max: conns}
 	s.ConnState = c.state
-	s.ReadHeaderTimeout, s.IdleTimeout, s.MaxHeaderBytes = askWithin, idleMax, 16<<10
+	s.ReadHeaderTimeout, s.IdleTimeout, s.MaxHeaderBytes = AskWithin, idleMax, 16<<10
 }
 
 // connLimit holds the connections that are waiting for a question, oldest first, and the set of the other ones.
@@ -69,7 +69,7 @@ func (c *connLimit) move(conn net.Conn, s http.ConnState) (out net.Conn) {
 // within a few seconds, whatever its path. A handler that needs longer calls Asked once it has read the question.
 func LimitRequestTime(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(askWithin)) // fails only without deadlines
+		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(AskWithin)) // fails only without deadlines
 		h.ServeHTTP(w, r)
 	})
 }

@@ -1,0 +1,12 @@
+package admin
+
+import "dfs/net/localrpc"
+
+const askWithin = localrpc.AskWithin
+
+// The sidecar opens and limits its socket like the daemon.
+var (
+	Listen           = localrpc.Listen
+	BoundTo          = localrpc.BoundTo
+	LimitRequestTime = localrpc.LimitRequestTime
+)

@@ -1,0 +1,57 @@
+package localrpc
+
+import (
+	"encoding/json"
+	"io"
+	"net/http"
+	"strings"
+
+	"dfs/cluster/fault"
+)
+
+const refusalMax = 64 << 10
+
+// refusal is the body of every answer with a status other than 200.
+type refusal struct {
+	Kind   fault.Kind `json:"kind"`
+	Op     string     `json:"op"`
+	Detail string     `json:"detail"`
+	Next   string     `json:"next,omitempty"` // advice
+}
+
+// Refuse answers a request with err. RefusalOf then returns the same kind, text and next step to the client.
+func Refuse(w http.ResponseWriter, err error) {
+	f := refusal{Kind: fault.KindOf(err), Detail: err.Error(), Next: fault.NextStep(err)}
+	err = fault.Plain(err)
+	if e, ok := err.(*fault.Error); ok {
+		f.Op, f.Detail = e.Op, e.Detail
+		if e.Err != nil {
+			if f.Detail != "" {
+				f.Detail += ": "
+			}
+			f.Detail += e.Err.Error()
+		}
+	}
+	// The client appends the kind to the detail again, as fault.Error does.
+	f.Detail = strings.TrimSuffix(strings.TrimSuffix(f.Detail, f.Kind.String()), ": ")
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(http.StatusUnprocessableEntity)
+	json.NewEncoder(w).Encode(f) // an error means that the client has gone
+}
+
+// RefusalOf returns the error in an answer with a status other than 200. The argument op names the operation if the
+// answer does not.
+func RefusalOf(op string, resp *http.Response) error {
+	var f refusal
+	if err := json.NewDecoder(io.LimitReader(resp.Body, refusalMax)).Decode(&f); err != nil {
+		return fault.New(op, fault.Other, "the daemon answered %s", resp.Status)
+	}
+	if f.Op == "" {
+		f.Op = op
+	}
+	err := error(&fault.Error{Op: f.Op, Kind: f.Kind, Detail: f.Detail})
+	if f.Next != "" {
+		err = fault.Advise(err, "%s", f.Next)
+	}
+	return err
+}
