@@ -98,7 +98,12 @@ func recordFor(n Node, act *Act) error {
 }
 
 // Through returns a client whose acts are remembered with the name of another program.
-func (c *Client) Through(program string) *Client { return &Client{c.data, c.http, program} }
+func (c *Client) Through(program string) *Client {
+	if program == "" {
+		return c
+	}
+	return &Client{c.data, c.rpc.WithHeader(through, program)}
+}
 
 func (c *Client) Audit(ctx context.Context) (a Audit, err error) {
 	return a, c.ask(ctx, "audit", question{}, &a)

@@ -1,39 +1,24 @@
 package admin
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
-	"errors"
-	"io"
 	"net"
-	"net/http"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/net/localrpc"
 )
 
 // Client sends questions to a daemon through its control socket. Its methods are those of Node. It is safe for
 // concurrent use.
 type Client struct {
-	data    string
-	http    *http.Client
-	through string // see Through
+	data string
+	rpc  *localrpc.Client
 }
 
 // NewClient returns a client for the daemon of a data directory. It connects at the first question.
 func NewClient(data string) *Client {
-	c := &Client{data: data, http: &http.Client{}}
-	c.http.Transport = &http.Transport{
-		DialContext: func(ctx context.Context, _,
-			_ string) (net.Conn, error) {
-			return dial(ctx, data)
-		},
-		DisableCompression: true,
-		MaxIdleConns:       2,
-		IdleConnTimeout:    time.Minute,
-	}
-	return c
+	return &Client{data, localrpc.NewClient(localrpc.Options{Host: "control", Server: "daemon", AnswerMax: answerMax,
+		Dial: func(ctx context.Context) (net.Conn, error) { return dial(ctx, data) }})}
 }
 
 // Data returns the data directory.
@@ -116,44 +101,5 @@ func (c *Client) Stop(ctx context.Context) error { return c.ask(ctx, "stop", que
 
 // ask sends q and decodes the answer into doc, unless doc is nil. Errors keep the kind that they had in the daemon.
 func (c *Client) ask(ctx context.Context, verb string, q question, doc any) error {
-	body, err := json.Marshal(q)
-	if err != nil {
-		return fault.Because(verb, fault.Invalid, err)
-	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://control/v1/"+verb, bytes.NewReader(body))
-	if err != nil {
-		return fault.Because(verb, fault.Invalid, err)
-	}
-	if c.through != "" {
-		req.Header.Set(through, c.through)
-	}
-	resp, err := c.http.Do(req)
-	if err != nil {
-		return transportError(ctx, verb, err)
-	}
-	defer resp.Body.Close()
-	d := json.NewDecoder(io.LimitReader(resp.Body, answerMax))
-	if resp.StatusCode != http.StatusOK {
-		return RefusalOf(verb, resp)
-	}
-	if doc == nil {
-		return nil
-	}
-	if err := d.Decode(doc); err != nil {
-		return transportError(ctx, verb, err)
-	}
-	return nil
-}
-
-func transportError(ctx context.Context, verb string, err error) error {
-	var e *fault.Error
-	switch {
-	case errors.As(err, &e):
-		return e
-	case errors.Is(ctx.Err(), context.DeadlineExceeded):
-		return fault.New(verb, fault.Timeout, "the daemon did not answer in time")
-	case ctx.Err() != nil:
-		return fault.Because(verb, fault.Canceled, ctx.Err())
-	}
-	return fault.New(verb, fault.Unreachable, "the daemon ended before it answered")
+	return c.rpc.Ask(ctx, verb, q, doc)
 }

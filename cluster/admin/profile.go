@@ -19,22 +19,19 @@ func serveProfiles(mux *http.ServeMux) {
 
 // Goroutines returns what the daemon is doing now: the stacks of its goroutines, the frequent ones first.
 func (c *Client) Goroutines(ctx context.Context) ([]byte, error) {
-	return fetch(ctx, c.http, "http://control/debug/pprof/goroutine?debug=1")
+	text, _, err := c.rpc.Call(ctx, "fetch", http.MethodGet, "/debug/pprof/goroutine?debug=1", nil)
+	return text, err
 }
 
 // Fetch reads a page, such as a peer's metrics.
 func Fetch(ctx context.Context, address string) ([]byte, error) {
-	return fetch(ctx, http.DefaultClient, address)
-}
-
-func fetch(ctx context.Context, client *http.Client, address string) ([]byte, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
 	if err != nil {
 		return nil, fault.Because("fetch", fault.Invalid, err)
 	}
-	resp, err := client.Do(req)
+	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
-		return nil, transportError(ctx, "fetch", err)
+		return nil, fault.Because("fetch", fault.Unreachable, err)
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"io"
 	"net"
 	"net/http"
 	"os"
@@ -67,22 +66,10 @@ func judgePrograms(all []ability) finding {
 }
 
 func sidecarHealth(ctx context.Context, data string) ([]byte, error) {
-	client := http.Client{Transport: &http.Transport{
-		DisableKeepAlives: true,
-		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return localrpc.Dial(ctx, data, control.SocketName)
-		},
-	}}
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://plane/health", nil)
-	if err != nil {
-		return nil, err
-	}
-	resp, err := client.Do(req)
-	if err != nil {
-		return nil, err
-	}
-	defer resp.Body.Close()
-	return io.ReadAll(io.LimitReader(resp.Body, 1<<20))
+	client := localrpc.NewClient(localrpc.Options{Host: "plane", Server: "sidecar", AnswerMax: 1 << 20,
+		Dial: func(ctx context.Context) (net.Conn, error) { return localrpc.Dial(ctx, data, control.SocketName) }})
+	health, _, err := client.Call(ctx, "health", http.MethodGet, "/health", nil)
+	return health, err
 }
 
 func trySandbox(ctx context.Context, weaker bool) ([]byte, error) {

@@ -69,9 +69,13 @@ func (c *connLimit) move(conn net.Conn, s http.ConnState) (out net.Conn) {
 // within a few seconds, whatever its path. A handler that needs longer calls Asked once it has read the question.
 func LimitRequestTime(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(AskWithin)) // fails only without deadlines
+		awaitAsk(w)
 		h.ServeHTTP(w, r)
 	})
+}
+
+func awaitAsk(w http.ResponseWriter) {
+	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(AskWithin)) // fails only without deadlines
 }
 
 // Asked removes the time limit, because the question has been read.

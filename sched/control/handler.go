@@ -2,12 +2,8 @@ package control
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
-	"io"
 	"net/http"
 
-	"dfs/cluster/fault"
 	"dfs/net/localrpc"
 	"dfs/sched/plane"
 )
@@ -30,34 +26,13 @@ func handle[A, D any](mux *http.ServeMux, path string, fn func(context.Context, 
 func handleUpTo[A, D any](mux *http.ServeMux, path string, most int64, fn func(context.Context, A) (D, error)) {
 	mux.HandleFunc("POST /v1/"+path, func(w http.ResponseWriter, r *http.Request) {
 		var a A
-		if err := decode(w, r, most, &a); err != nil {
+		if _, err := localrpc.Read(w, r, "plane", most, &a); err != nil {
 			localrpc.Refuse(w, err)
 			return
 		}
-		localrpc.Asked(w)
 		doc, err := fn(r.Context(), a)
-		if err != nil {
-			localrpc.Refuse(w, err)
-			return
-		}
-		w.Header().Set("Content-Type", "application/json")
-		json.NewEncoder(w).Encode(doc) // an error means that the client has gone
+		localrpc.Answer(w, doc, err)
 	})
-}
-
-// decode reads the JSON request into a. The parameter most limits the bytes of the request.
-func decode(w http.ResponseWriter, r *http.Request, most int64, a any) error {
-	d := json.NewDecoder(http.MaxBytesReader(w, r.Body, most))
-	d.DisallowUnknownFields()
-	err := d.Decode(a)
-	if err == nil {
-		// The server notices that a client has gone only after the body was read to its end.
-		_, err = io.Copy(io.Discard, r.Body)
-	}
-	if large := (*http.MaxBytesError)(nil); errors.As(err, &large) {
-		return fault.New("plane", fault.TooBig, "a request has at most %d bytes", most)
-	}
-	return fault.Because("plane", fault.Invalid, err)
 }
 
 // handleOp registers a handler that proposes one op. The function op returns that op and the Name for the answer.

@@ -86,8 +86,7 @@ func (s *Service) Run(ctx context.Context) error {
 	return nil
 }
 
-// Register adds the verbs to mux, each as POST /v1/NOUN/VERB. The server must wrap mux in localrpc.LimitRequestTime,
-// because the handlers call localrpc.Asked.
+// Register adds the verbs to mux, each as POST /v1/NOUN/VERB.
 func (s *Service) Register(mux *http.ServeMux) {
 	for _, part := range []interface{ routes(*http.ServeMux) }{
 		s.keys, s.semaphores, s.queues, s.bank, s.memories, s.deadlocks, s.processes, s.schedule, s.quotas,

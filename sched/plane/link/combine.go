@@ -2,6 +2,7 @@ package link
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -84,7 +85,10 @@ func (g *group) propose(ctx context.Context, op plane.Op) (plane.Result, error) 
 		return a.Result, a.err
 	case <-ctx.Done():
 		close(p.gone)
-		return plane.Result{}, broken(ctx, ctx.Err())
+		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			return plane.Result{}, fault.New("plane", fault.Timeout, "the cluster did not answer in time")
+		}
+		return plane.Result{}, fault.Because("plane", fault.Canceled, ctx.Err())
 	}
 }
 

@@ -2,11 +2,9 @@ package link
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
-	"io"
 	"net"
 	"net/http"
 	"net/url"
@@ -27,7 +25,7 @@ const (
 
 // Remote is a Daemon in another process.
 type Remote struct {
-	http http.Client
+	rpc  *localrpc.Client
 	self atomic.Pointer[string]
 }
 
@@ -35,18 +33,16 @@ var _ Daemon = (*Remote)(nil)
 
 // Dial returns the daemon of a data directory. It connects with the first question.
 func Dial(data string) *Remote {
-	r := &Remote{}
-	r.http.Transport = &http.Transport{
-		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return localrpc.Dial(ctx, data, SocketName)
+	return &Remote{rpc: localrpc.NewClient(localrpc.Options{
+		Host: "machine", Server: "daemon", Slow: "cluster", Conns: connsMax, AnswerMax: answerMax,
+		Dial: func(ctx context.Context) (net.Conn, error) { return localrpc.Dial(ctx, data, SocketName) },
+		Explain: func(op string, err error) error {
+			if errors.Is(err, fault.NotExist) {
+				return fault.New(op, fault.Unreachable, "the daemon does not run, or is just starting")
+			}
+			return err
 		},
-		DisableCompression:  true,
-		MaxConnsPerHost:     connsMax,
-		MaxIdleConns:        connsMax,
-		MaxIdleConnsPerHost: connsMax,
-		IdleConnTimeout:     20 * time.Second, // shorter than the other end allows
-	}
-	return r
+	})}
 }
 
 // Propose implements Daemon.
@@ -97,23 +93,7 @@ func (r *Remote) ask(ctx context.Context, path string, a plane.Ask) (plane.Reply
 
 // post sends a question and returns the answer.
 func (r *Remote) post(ctx context.Context, path string, body []byte) ([]byte, http.Header, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://machine"+path, bytes.NewReader(body))
-	if err != nil {
-		return nil, nil, fault.Because("plane", fault.Invalid, err)
-	}
-	resp, err := r.http.Do(req)
-	if err != nil {
-		return nil, nil, broken(ctx, err)
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		return nil, nil, localrpc.RefusalOf("plane", resp)
-	}
-	b, err := io.ReadAll(io.LimitReader(resp.Body, answerMax))
-	if err != nil {
-		return nil, nil, broken(ctx, err)
-	}
-	return b, resp.Header, nil
+	return r.rpc.Call(ctx, "plane", http.MethodPost, path, body)
 }
 
 // ReportCapacity implements Daemon.
@@ -133,14 +113,9 @@ func (r *Remote) Self() string {
 	if s := r.self.Load(); s != nil {
 		return *s
 	}
-	resp, err := r.http.Get("http://machine/self")
-	if err != nil {
-		return ""
-	}
-	defer resp.Body.Close()
-	b, err := io.ReadAll(io.LimitReader(resp.Body, plane.NameMax))
+	b, _, err := r.rpc.Call(context.Background(), "plane", http.MethodGet, "/self", nil)
 	name := string(b)
-	if err == nil && resp.StatusCode == http.StatusOK {
+	if err == nil {
 		r.self.Store(&name)
 	}
 	return name
@@ -150,13 +125,9 @@ func (r *Remote) Self() string {
 func (r *Remote) Follow(ctx context.Context, fn func([]string)) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://machine/news", nil)
+	resp, err := r.rpc.Send(ctx, "plane", http.MethodGet, "/news", nil)
 	if err != nil {
-		return fault.Because("plane news", fault.Invalid, err)
-	}
-	resp, err := r.http.Do(req)
-	if err != nil {
-		return broken(ctx, err)
+		return err
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
@@ -178,21 +149,5 @@ func (r *Remote) Follow(ctx context.Context, fn func([]string)) error {
 			fn(i.Topics)
 		}
 	}
-	return broken(ctx, lines.Err())
-}
-
-// broken returns the error of a failed exchange. The outcome of the question is unknown.
-func broken(ctx context.Context, err error) error {
-	var e *fault.Error
-	switch {
-	case errors.As(err, &e) && errors.Is(err, fault.NotExist):
-		return fault.New("plane", fault.Unreachable, "the daemon does not run, or is just starting")
-	case errors.As(err, &e):
-		return e
-	case errors.Is(ctx.Err(), context.DeadlineExceeded):
-		return fault.New("plane", fault.Timeout, "the cluster did not answer in time")
-	case ctx.Err() != nil:
-		return fault.Because("plane", fault.Canceled, ctx.Err())
-	}
-	return fault.New("plane", fault.Unreachable, "the daemon ended before it answered")
+	return r.rpc.Broken(ctx, "plane", lines.Err())
 }

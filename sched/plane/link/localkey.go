@@ -92,13 +92,9 @@ func (c *Cipher) Local(ctx context.Context) (*seal.Local, error) {
 
 // localKey asks for the key. A daemon of an earlier version has none.
 func (r *Remote) localKey(ctx context.Context) (k localKey, err error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://machine"+keyPath, nil)
+	resp, err := r.rpc.Send(ctx, "plane", http.MethodGet, keyPath, nil)
 	if err != nil {
-		return k, fault.Because("local key", fault.Invalid, err)
-	}
-	resp, err := r.http.Do(req)
-	if err != nil {
-		return k, broken(ctx, err)
+		return k, err
 	}
 	defer resp.Body.Close()
 	switch resp.StatusCode {

@@ -1,0 +1,116 @@
+package localrpc
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"maps"
+	"net"
+	"net/http"
+
+	"dfs/cluster/fault"
+)
+
+// Options describe a server to its clients.
+type Options struct {
+	Host      string // in the header of each request
+	Server    string // in errors, such as "daemon"
+	Slow      string // what the error of a time-out blames; "": Server
+	Conns     int    // limit of connections; 0: none
+	AnswerMax int64  // bytes
+
+	Dial func(context.Context) (net.Conn, error)
+	// Explain may replace the error of Dial, for the request op.
+	Explain func(op string, err error) error
+}
+
+// Client sends requests to one server. It connects with the first one. Safe for concurrent use.
+//
+// An error of the server keeps its fault.Kind. After fault.Timeout or fault.Unreachable, the request may or may not
+// have been carried out. The parameter op names a request in errors.
+type Client struct {
+	o      Options
+	http   *http.Client
+	header http.Header
+}
+
+// NewClient returns a Client.
+func NewClient(o Options) *Client {
+	return &Client{o: o, http: &http.Client{Transport: &http.Transport{
+		DialContext:         func(ctx context.Context, _, _ string) (net.Conn, error) { return o.Dial(ctx) },
+		DisableCompression:  true,
+		MaxConnsPerHost:     o.Conns,
+		MaxIdleConnsPerHost: o.Conns,
+		IdleConnTimeout:     idleMax * 2 / 3, // so that no request meets the server's closing of the connection
+	}}}
+}
+
+// WithHeader returns a Client that shares the connections of c, and sends one header with each request.
+func (c *Client) WithHeader(name, value string) *Client {
+	return &Client{c.o, c.http, http.Header{name: {value}}}
+}
+
+// Ask posts ask as JSON to /v1/VERB. It decodes the answer into doc, unless doc is nil.
+func (c *Client) Ask(ctx context.Context, verb string, ask, doc any) error {
+	body, err := json.Marshal(ask)
+	if err != nil {
+		return fault.Because(verb, fault.Invalid, err)
+	}
+	answer, _, err := c.Call(ctx, verb, http.MethodPost, "/v1/"+verb, body)
+	if err == nil && doc != nil {
+		if err = json.Unmarshal(answer, doc); err != nil {
+			return c.Broken(ctx, verb, err)
+		}
+	}
+	return err
+}
+
+// Call sends a request, and returns the whole answer or the error of a refusal.
+func (c *Client) Call(ctx context.Context, op, method, path string, body []byte) ([]byte, http.Header, error) {
+	resp, err := c.Send(ctx, op, method, path, body)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return nil, nil, RefusalOf(op, resp)
+	}
+	answer, err := io.ReadAll(io.LimitReader(resp.Body, c.o.AnswerMax))
+	if err != nil {
+		return nil, nil, c.Broken(ctx, op, err)
+	}
+	return answer, resp.Header, nil
+}
+
+// Send sends a request, and returns the answer unread, whatever its status.
+func (c *Client) Send(ctx context.Context, op, method, path string, body []byte) (*http.Response, error) {
+	req, err := http.NewRequestWithContext(ctx, method, "http://"+c.o.Host+path, bytes.NewReader(body))
+	if err != nil {
+		return nil, fault.Because(op, fault.Invalid, err)
+	}
+	maps.Copy(req.Header, c.header)
+	resp, err := c.http.Do(req)
+	if err != nil {
+		return nil, c.Broken(ctx, op, err)
+	}
+	return resp, nil
+}
+
+// Broken returns the error of an exchange that has ended with err, and without a whole answer.
+func (c *Client) Broken(ctx context.Context, op string, err error) error {
+	dial, ok := errors.AsType[*fault.Error](err)
+	switch {
+	case ok && c.o.Explain != nil:
+		return c.o.Explain(op, dial)
+	case ok:
+		return dial
+	case errors.Is(ctx.Err(), context.DeadlineExceeded):
+		return fault.New(op, fault.Timeout, "the %s did not answer in time", cmp.Or(c.o.Slow, c.o.Server))
+	case ctx.Err() != nil:
+		return fault.Because(op, fault.Canceled, ctx.Err())
+	}
+	return fault.New(op, fault.Unreachable, "the %s ended before it answered", c.o.Server)
+}
