@@ -1,15 +1,18 @@
 package repair
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"dfs/blockstore"
 	"dfs/blockstore/runs"
 	"dfs/cluster"
 	"dfs/cluster/fault"
+	"dfs/fs/extent"
 	"dfs/fs/meta"
 )
 
@@ -24,6 +27,9 @@ const (
 // arrives. So Claims checks each extent that an entry places on this peer, before the peer reports that it has synced
 // all commits up to that entry.
 //
+// A disk may also lose files while the peer is off. So after each start, Claims surveys all extents that this peer
+// should hold.
+//
 // A check costs a microsecond per extent, because the store's index is mostly in memory, and nobody waits for it.
 type Claims struct {
 	Self    cluster.PeerID
@@ -31,13 +37,20 @@ type Claims struct {
 	Live    func(context.Context, blockstore.ID) (runs.Set, error) // returns the blocks that the store has of an extent
 	Propose func(context.Context, meta.Op) (meta.Result, error)
 	Damaged func(meta.MapEntry) // called for an extent that is missing here and has no other replica
+	// Elsewhere reports whether another peer has an extent now. If none has, the extent counts as Damaged, and this peer
+	// stays in its location: the disk may get it back. It is called concurrently. nil trusts the location.
+	Elsewhere func(context.Context, extent.Extent) bool
 
+	// Only Look uses these fields.
 	walking bool       // all extents that this peer should hold are being checked
-	at      meta.Place // position of that walk; only Look uses these two fields
+	urgent  bool       // that walk stands for skipped entries
+	at      meta.Place // position of that walk
 
 	mu   sync.Mutex
 	news []meta.MapEntry // extents that are not checked yet
 	many bool            // news overflowed, or entries were skipped: all extents must be checked
+	// A survey was requested, and has not begun; it has not ended.
+	survey, surveying bool
 }
 
 // Applied takes the changes of an entry after its state can be read. It returns quickly.
@@ -64,70 +77,117 @@ func (c *Claims) Reset() {
 	c.news, c.many = nil, true
 }
 
-// Look checks the waiting extents. It removes this peer from the locations of extents that are missing here, so that
-// they are copied again. It returns their number. done says that all extents applied before the call have been checked.
-// Two calls must not overlap.
-func (c *Claims) Look(ctx context.Context) (lost int, done bool, err error) {
+// Survey requests a check of all extents that this peer should hold. New commits do not wait for it.
+func (c *Claims) Survey() {
 	c.mu.Lock()
-	list := c.news
-	c.news = nil
-	if c.many {
-		c.many, c.walking, c.at = false, true, meta.Place{}
-	}
-	c.mu.Unlock()
+	defer c.mu.Unlock()
+	c.survey, c.surveying = true, true
+}
+
+// Surveying reports whether the store may lack extents that nobody has been told of yet.
+func (c *Claims) Surveying() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.surveying
+}
+
+// Look checks the waiting extents, and the next part of a survey. It removes this peer from the locations of extents
+// that are missing here, so that they are copied again. It returns their number. done says that all extents applied
+// before the call have been checked. Two calls must not overlap.
+func (c *Claims) Look(ctx context.Context) (lost int, done bool, err error) {
+	list := c.take()
 	if len(list) == 0 && !c.walking {
+		c.endSurvey()
 		return 0, true, nil
 	}
-	v, err := c.View() // at least as new as the entries of the news
+	missing, err := c.findMissing(ctx, list)
 	if err != nil {
 		c.add(list...)
 		return 0, false, err
 	}
-	defer v.Close()
-	if c.walking {
-		more, next, last, err := v.Replicas(c.Self, c.at, claimStep)
-		if err != nil {
-			c.add(list...)
-			return 0, false, err
-		}
-		list, c.at, c.walking = append(list, more...), next, !last
+	if lost, err = c.giveUp(ctx, missing); err == nil && lost == 0 && !c.walking {
+		c.endSurvey()
 	}
-	for i, k := range list {
-		n, err := c.look(ctx, v, k)
-		if err != nil {
-			c.add(list[i:]...)
-			return lost, false, err
-		}
-		if lost += n; n > 0 {
-			c.add(k) // check it again: the map may have changed before the op, and may still name this peer
-		}
-	}
-	return lost, lost == 0 && !c.walking, nil
+	return lost, err == nil && lost == 0 && !(c.walking && c.urgent), err
 }
 
-// look removes this peer from the locations of the pieces of k that are still in v and missing here. It returns their
-// number.
-func (c *Claims) look(ctx context.Context, v *meta.Image, k meta.MapEntry) (lost int, err error) {
-	id := k.Extent.Span.Extent
-	live, err := c.Live(ctx, id)
-	if err != nil || len(blocksOf(k.Extent).Minus(live)) == 0 {
-		return 0, err
+// take returns the waiting extents, and begins a walk if one is due.
+func (c *Claims) take() (list []meta.MapEntry) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.many || c.survey {
+		c.urgent = c.many || c.walking && c.urgent
+		c.many, c.survey, c.walking, c.at = false, false, true, meta.Place{}
 	}
-	pieces, err := v.Pieces(id, k.Ino, k.Extent.Off, k.Extent.Span.Bytes())
+	list, c.news = c.news, nil
+	return list
+}
+
+func (c *Claims) endSurvey() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.surveying = c.surveying && (c.survey || c.many)
+}
+
+// findMissing returns the pieces that the maps place on this peer and that its store lacks. It checks the given
+// extents, and the next ones of the walk.
+func (c *Claims) findMissing(ctx context.Context, list []meta.MapEntry) (missing []meta.MapEntry, err error) {
+	v, err := c.View() // at least as new as the entries of the list
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
-	for _, p := range pieces {
-		switch peers := p.Extent.Holders(); {
-		case !slices.Contains(peers, c.Self) || len(blocksOf(p.Extent).Minus(live)) == 0:
-		case len(peers) == 1:
-			c.Damaged(p)
-		default:
-			if err := withdraw(ctx, c.Propose, c.Self, p); err != nil && !errors.Is(err, fault.Conflict) {
-				return lost, err
-			}
-			lost++
+	defer v.Close()
+	var more []meta.MapEntry
+	next, last := c.at, true
+	if c.walking {
+		if more, next, last, err = v.Replicas(c.Self, c.at, claimStep); err != nil {
+			return nil, err
 		}
 	}
-	return lost, nil
+	for _, k := range slices.Concat(list, more) {
+		id := k.Extent.Span.Extent
+		live, err := c.Live(ctx, id)
+		if err != nil {
+			return nil, err
+		}
+		if len(blocksOf(k.Extent).Minus(live)) == 0 {
+			continue
+		}
+		pieces, err := v.Pieces(id, k.Ino, k.Extent.Off, k.Extent.Span.Bytes())
+		if err != nil {
+			return nil, err
+		}
+		for _, p := range pieces {
+			if slices.Contains(p.Extent.Holders(), c.Self) && len(blocksOf(p.Extent).Minus(live)) > 0 {
+				missing = append(missing, p)
+			}
+		}
+	}
+	c.at, c.walking = next, !last
+	return missing, nil
+}
+
+// giveUp removes this peer from the locations of missing pieces that another peer has, and returns their number. It
+// reports the others as damaged.
+func (c *Claims) giveUp(ctx context.Context, missing []meta.MapEntry) (int, error) {
+	var lost atomic.Int64
+	errs, sole := make([]error, len(missing)), make([]bool, len(missing))
+	eachCopy(len(missing), func(int) int64 { return 0 }, func(i int) {
+		p := missing[i]
+		sole[i] = len(p.Extent.Holders()) == 1 || c.Elsewhere != nil && !c.Elsewhere(ctx, p.Extent)
+		if sole[i] {
+			return
+		}
+		c.add(p) // check it again: the map may have changed before the op, and may still name this peer
+		if errs[i] = withdraw(ctx, c.Propose, c.Self, p); errs[i] == nil || errors.Is(errs[i], fault.Conflict) {
+			errs[i] = nil
+			lost.Add(1)
+		}
+	})
+	for i, p := range missing {
+		if sole[i] {
+			c.Damaged(p)
+		}
+	}
+	return int(lost.Load()), cmp.Or(errs...)
 }

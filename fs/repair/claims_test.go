@@ -1,11 +1,13 @@
 package repair_test
 
 import (
+	"context"
 	"testing"
 
 	"dfs/blockstore"
 	"dfs/blockstore/pool"
 	"dfs/cluster/placement"
+	"dfs/fs/extent"
 	"dfs/fs/meta"
 )
 
@@ -76,4 +78,29 @@ func TestClaimsAfterSkippedEntries(t *testing.T) {
 	}
 	r.quiet()
 	r.exact(ino, gone)
+}
+
+// A survey finds what a disk lost while its peer was off. A replica is given up only if another peer has it.
+func TestSurveyFindsLostReplicas(t *testing.T) {
+	r := newRig(t, 2)
+	ino, data := r.file("f", placement.Layout{}), blocks(5, 1)
+	r.mustWrite(ino, 0, data)
+	r.quiet()
+	r.stores[1].Lose(r.extents(ino)[0].Span.Extent)
+	c, elsewhere := r.claims[1], false
+	c.Elsewhere = func(context.Context, extent.Extent) bool { return elsewhere }
+	if c.Survey(); !c.Surveying() {
+		t.Fatal("the store counts as checked before the survey")
+	}
+	if lost := r.claimed(1); lost != 0 || len(r.damaged) != 1 || r.below() != 0 || c.Surveying() {
+		t.Fatalf("without another replica: %d lost, damaged %v, %d below", lost, r.damaged, r.below())
+	}
+	elsewhere = true
+	c.Survey()
+	if lost := r.claimed(1); lost != 1 || r.below() != 1 || c.Surveying() {
+		t.Fatalf("with another replica: %d lost, %d below", lost, r.below())
+	}
+	r.quiet()
+	r.setAway(true, r.ids[0])
+	r.same(ino, data)
 }

@@ -34,6 +34,7 @@ type Health struct {
 	Rotten, Missing, Healed, Retired uint64 // replicas
 	Waiting                          int    // found and not healed yet
 	Damaged                          int    // of those, the ones without a good replica anywhere
+	UnreadableBytes                  int64  // this peer's share of the bytes in them that no peer can supply now
 }
 
 // report reports a bad replica once.
@@ -54,6 +55,14 @@ func (h *Healer) report(s *suspect, pieces []meta.MapEntry, bad runs.Set, c bloc
 	}
 	h.mu.Unlock()
 	h.tell(s, state, pieces, bad)
+}
+
+// noteUnreadable records the blocks of a suspect that could not be fetched. Every holder lacks those that are gone, and
+// counts its share of them. The others are on peers that do not answer.
+func (h *Healer) noteUnreadable(s *suspect, holders int, gone, away runs.Set) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	s.unreadable = int64(gone.Len())*blockstore.Size/int64(holders) + int64(away.Len())*blockstore.Size
 }
 
 // reportDamage notes that blocks are lost everywhere, and reports that once.

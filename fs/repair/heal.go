@@ -70,8 +70,11 @@ type suspect struct {
 	ino     meta.Ino // 0 if it is unknown
 	due     time.Time
 	tries   int
+	missing bool         // the store is known to lack it, even before the first check
 	found   FindingState // "" before the first finding
 	damaged []Finding
+	// Its bytes that no peer could supply at the last try. Peers that all lack the same bytes share them.
+	unreadable int64
 }
 
 // outcome is the result of one check of a suspect.
@@ -87,14 +90,39 @@ const (
 )
 
 // Suspect requests a check of an extent. ino is its file, or 0 if that is unknown. It never blocks.
-func (h *Healer) Suspect(id blockstore.ID, ino meta.Ino) {
+func (h *Healer) Suspect(id blockstore.ID, ino meta.Ino) { h.add(&suspect{id: id, ino: ino}) }
+
+// Missing is Suspect for a piece that the store's index lacks. Health counts it at once.
+func (h *Healer) Missing(k meta.MapEntry) {
+	h.add(&suspect{id: k.Extent.Span.Extent, ino: k.Ino, missing: true})
+}
+
+// HasRoom reports whether the findings of another Claims.Look would be remembered.
+func (h *Healer) HasRoom() bool { return h.Pending()+2*claimStep <= suspectsMax }
+
+func (h *Healer) add(s *suspect) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.initLocked()
-	if h.suspects[id] != nil || len(h.suspects) >= suspectsMax {
+	if h.suspects[s.id] != nil || len(h.suspects) >= suspectsMax {
 		return
 	}
-	h.suspects[id] = &suspect{id: id, ino: ino, due: h.now()}
+	s.due = h.now()
+	h.suspects[s.id] = s
+	select {
+	case h.kick <- struct{}{}:
+	default:
+	}
+}
+
+// Retry makes all suspects due, because a peer that may have their blocks is back.
+func (h *Healer) Retry() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.initLocked()
+	for _, s := range h.suspects {
+		s.due = h.now()
+	}
 	select {
 	case h.kick <- struct{}{}:
 	default:
@@ -126,6 +154,10 @@ func (h *Healer) Health() Health {
 		if len(s.damaged) > 0 {
 			c.Damaged++
 		}
+		if s.found == "" && s.missing {
+			c.Waiting++
+		}
+		c.UnreadableBytes += s.unreadable
 	}
 	return c
 }

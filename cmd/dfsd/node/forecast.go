@@ -1,0 +1,160 @@
+package node
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"dfs/cluster"
+	"dfs/cluster/admin"
+	"dfs/fs/meta"
+)
+
+// exposure says which data cannot be read now, and which would follow with the next failure.
+type exposure struct {
+	unreadable int64                          // bytes on dead peers only, and bytes in bad replicas only
+	damaged    bool                           // some of them are of the second kind
+	stranded   bool                           // some data is only on peers that are dead or suspect
+	sole       map[cluster.PeerID]meta.Amount // data that depends on one peer
+	doubt      string                         // why the maps may name replicas that do not exist; "": they do not
+}
+
+// exposure reads the histogram and the reports of the members in v.
+func (h *holdings) exposure(members cluster.View, hints map[cluster.PeerID]hints) (e exposure, err error) {
+	var sure, maybe []cluster.PeerID
+	for _, p := range members.Peers {
+		if p.Seen == cluster.Dead {
+			continue
+		}
+		maybe = append(maybe, p.ID)
+		if p.Seen == cluster.Alive {
+			sure = append(sure, p.ID)
+		}
+		e.unreadable += hints[p.ID].unreadable
+		if hints[p.ID].bad > 0 {
+			e.doubt = p.Name + " has rotten or missing copies"
+		}
+	}
+	if names := surveying(members, hints); e.doubt == "" && len(names) > 0 {
+		e.doubt = names[0] + " has not checked its copies yet"
+	}
+	v := h.store.image(0)
+	defer v.Close()
+	stranded, err := v.Unreadable(sure)
+	if err != nil {
+		return e, err
+	}
+	gone, err := v.Unreadable(maybe)
+	if err != nil {
+		return e, err
+	}
+	e.damaged, e.stranded, e.unreadable = e.unreadable > 0, stranded.Blocks > 0, e.unreadable+gone.Bytes()
+	e.sole, err = v.Sole(sure)
+	return e, err
+}
+
+// surveying returns the names of the members that are still checking their stores after a start.
+func surveying(members cluster.View, hints map[cluster.PeerID]hints) (names []string) {
+	for _, p := range members.Peers {
+		if p.Seen != cluster.Dead && hints[p.ID].surveying {
+			names = append(names, p.Name)
+		}
+	}
+	return names
+}
+
+// headline describes the data that cannot be read now, or returns "".
+func (e exposure) headline() string {
+	if e.unreadable == 0 {
+		return ""
+	}
+	command := "dfsctl fsck --quick"
+	if e.damaged { // only reading finds rot
+		command = "dfsctl fsck"
+	}
+	return fmt.Sprintf("%s cannot be read now (%s lists the files)", admin.Bytes(e.unreadable), command)
+}
+
+// nextFailure describes in one sentence what the failure of another peer would cost. It names the peer whose failure
+// costs most.
+func (e exposure) nextFailure(v cluster.View) string {
+	voters, there := 0, 0
+	too, more := "", ""
+	for i := range v.Peers {
+		if v.Peers[i].Seen == cluster.Dead {
+			too, more = " too", " more"
+		}
+		if v.Peers[i].Voter {
+			voters++
+			if v.Peers[i].Seen == cluster.Alive {
+				there++
+			}
+		}
+	}
+	critical := there-1 < voters/2+1 // each present voter
+	worst, worstStops, lost := "", false, meta.Amount{}
+	for i := range v.Peers {
+		p := &v.Peers[i]
+		if p.Seen != cluster.Alive {
+			continue
+		}
+		stops, only := critical && p.Voter, e.sole[p.ID]
+		if stops && !worstStops || stops == worstStops && only.Blocks > lost.Blocks {
+			worst, worstStops, lost = p.Name, stops, only
+		}
+	}
+	until := "most voters are back"
+	if voters == 1 {
+		until = "it is back"
+	}
+	bytes := admin.Bytes(lost.Bytes())
+	switch {
+	case worstStops && lost.Blocks > 0:
+		return fmt.Sprintf("if %s fails%s, the drive stops until %s, and %s has no other copy that is there",
+			worst, too, until, bytes)
+	case worstStops:
+		return fmt.Sprintf("if %s fails%s, the drive stops until %s", worst, too, until)
+	case lost.Blocks > 0:
+		return fmt.Sprintf("if %s fails%s, %s cannot be read until a peer that has it is back", worst, too, bytes)
+	case e.doubt != "":
+		return fmt.Sprintf("if one%s peer fails, some data may be unreadable: %s", more, e.doubt)
+	case e.stranded:
+		return fmt.Sprintf("if one%s peer fails, the drive goes on, but some data is only on peers that do not answer",
+			more)
+	}
+	return fmt.Sprintf("if one%s peer fails, %s", more, noCost)
+}
+
+const noCost = "the drive goes on and all data can be read"
+
+// withRelay corrects a result of nextFailure for a cluster in which only relay connects the other machines.
+func withRelay(cost, relay string) string {
+	if cost == "" || strings.HasSuffix(cost, noCost) {
+		return fmt.Sprintf("if %s fails, the drive stops until it is back: the others reach each other only through it",
+			relay)
+	}
+	return fmt.Sprintf("%s; %s is the only machine that connects the others", cost, relay)
+}
+
+// sharedMachines describes the peers that fail together because they run on one machine, or returns "".
+func sharedMachines(v cluster.View) string {
+	byHost := map[string][]string{}
+	for _, p := range v.Peers {
+		if p.Host != "" && p.Counts() {
+			byHost[p.Host] = append(byHost[p.Host], p.Name)
+		}
+	}
+	var groups []string
+	for _, names := range byHost {
+		slices.Sort(names)
+		switch last := len(names) - 1; {
+		case last == 0:
+		case last == len(v.Peers)-1:
+			return "all peers share one machine, and fail together with it"
+		default:
+			groups = append(groups, strings.Join(names[:last], ", ")+" and "+names[last]+" share a machine")
+		}
+	}
+	slices.Sort(groups)
+	return strings.Join(groups, "; ")
+}
