@@ -26,26 +26,6 @@ type FileOffset struct {
 	Off int64
 }
 
-func (Relayout) level() uint32 { return level.Relayouts }
-func (Recount) level() uint32  { return level.Relayouts }
-
-func (o Relayout) append(b []byte) []byte { return wire.AppendUint(b, uint64(o.Dir)) }
-
-func (o Recount) append(b []byte) []byte {
-	b = wire.AppendUint(b, uint64(len(o.Spots)))
-	for _, s := range o.Spots {
-		b = wire.AppendInt(wire.AppendUint(b, uint64(s.Ino)), s.Off)
-	}
-	return b
-}
-
-func readRecount(d *wire.Reader) (o Recount) {
-	for range d.Count(ListMax) {
-		o.Spots = append(o.Spots, FileOffset{Ino: Ino(d.Uint()), Off: d.Int()})
-	}
-	return o
-}
-
 // relayoutState is the stored state of a Relayout.
 type relayoutState struct {
 	after Cursor // entries up to here have followed
