@@ -62,7 +62,7 @@ type Node interface {
 // Health of a cluster, as seen by one peer.
 const (
 	Healthy     = "healthy"     // every member is alive, voters are at their target, no extent lacks copies
-	Degraded    = "degraded"    // all data can be read and written, with less redundancy than requested
+	Degraded    = "degraded"    // the drive works, but it is less safe than requested, or some data is unreadable
 	Unavailable = "unavailable" // no quorum, or no mount
 )
 
@@ -86,12 +86,15 @@ type Status struct {
 
 // ClusterStatus is the part of the status that all peers share.
 type ClusterStatus struct {
-	ID           string `json:"id"`
-	Name         string `json:"name"`
-	Epoch        string `json:"epoch"` // "0" until the cluster was recovered from a lost majority
-	Health       string `json:"health"`
-	Reason       string `json:"reason"`                 // for people: why the cluster is not healthy
-	NextFailure  string `json:"next_failure,omitempty"` // the effect of one more failed peer
+	ID          string `json:"id"`
+	Name        string `json:"name"`
+	Epoch       string `json:"epoch"` // "0" until the cluster was recovered from a lost majority
+	Health      string `json:"health"`
+	Reason      string `json:"reason"`                 // for people: why the cluster is not healthy
+	NextFailure string `json:"next_failure,omitempty"` // the effect of one more failed peer
+	// for people: the data that no peer can supply now, with the command that lists it. Reason begins with it, too
+	Unreadable   string `json:"unreadable,omitempty"`
+	Note         string `json:"note,omitempty"` // for people: a risk that no repair can remove
 	Term         uint64 `json:"term"`
 	Leader       string `json:"leader"` // peer id; empty when there is none
 	Copies       int    `json:"copies"` // copies required by the root's layout at this number of peers
@@ -150,10 +153,12 @@ type PeerStatus struct {
 	MaintenanceUntil *time.Time `json:"maintenance_until,omitempty"`
 }
 
-// RepairStatus describes extents with fewer copies than required.
+// RepairStatus describes extents that are not where their layouts want them.
 type RepairStatus struct {
 	ExtentsBelowTarget uint64 `json:"extents_below_target"`
 	BytesBelowTarget   int64  `json:"bytes_below_target"`
+	CrowdedBytes       int64  `json:"crowded_bytes"`    // of those: with all copies, but in too few machines or zones
+	UnreadableBytes    int64  `json:"unreadable_bytes"` // no peer can supply them now; an upper bound for stripes and clones
 	Running            bool   `json:"running"`
 	DoneBytes          int64  `json:"done_bytes"` // copied since all extents had their copies
 
@@ -188,7 +193,9 @@ type Where struct {
 	Size    int64    `json:"size"`
 	Layout  Layout   `json:"layout"`
 	Extents []Extent `json:"extents"`
-	Next    int64    `json:"next,omitempty"` // offset at which the list continues; 0: the list is complete
+	// for people: why the first unsafe extent is not as the layout asks; absent if all are safe
+	Unsafe string `json:"unsafe,omitempty"`
+	Next   int64  `json:"next,omitempty"` // offset at which the list continues; 0: the list is complete
 }
 
 // Extent is one piece of a file.
@@ -197,6 +204,7 @@ type Extent struct {
 	Blocks   int       `json:"blocks"`
 	ID       string    `json:"id"`
 	Replicas []Replica `json:"replicas"`
+	Safe     bool      `json:"safe"` // its replicas, without missing and rotten ones, are where the layout wants them
 }
 
 // Replica is one copy of an extent. State is ok, missing, rotten, writing, or unreachable: its peer does not answer.

@@ -363,7 +363,7 @@ func (c *control) wait(ctx context.Context, q question) error {
 func (c *control) holds(ctx context.Context, q question) (ok bool, why, next string, err error) {
 	if q.Text == WaitDurable {
 		ok, err = c.node.Durable(ctx, string(q.Path))
-		return ok, string(q.Path) + " is not yet synced on all its peers", "", err
+		return ok, string(q.Path) + " is not yet synced on the peers, machines and zones that its layout asks for", "", err
 	}
 	s, err := c.status(ctx)
 	switch {

@@ -49,10 +49,12 @@ func statusMetrics(st Status) []Metric {
 		{Name: "dfs_ready", Help: "1 while this mount serves reads and writes.", Value: one(st.Self.Ready)},
 		{Name: "dfs_healthy", Help: "1 while the cluster is healthy in this peer's view.",
 			Value: one(st.Cluster.Health == Healthy)},
-		{Name: "dfs_extents_below_target", Help: "Extents with fewer copies than asked for.",
+		{Name: "dfs_extents_below_target", Help: "Extents that lack a copy, a machine or a zone.",
 			Value: float64(st.Repair.ExtentsBelowTarget)},
-		{Name: "dfs_bytes_below_target", Help: "Bytes with fewer copies than asked for.",
+		{Name: "dfs_bytes_below_target", Help: "Bytes that lack a copy, a machine or a zone.",
 			Value: float64(st.Repair.BytesBelowTarget)},
+		{Name: "dfs_unreadable_bytes", Help: "Bytes that no peer can supply now.",
+			Value: float64(st.Repair.UnreadableBytes)},
 		{Name: "dfs_pending_bytes", Help: "Dirty bytes on this peer, not yet placed.", Value: float64(st.PendingBytes)},
 	}
 	for _, p := range st.Peers {

@@ -1,6 +1,9 @@
 package admin
 
-import "context"
+import (
+	"cmp"
+	"context"
+)
 
 // Pager is implemented by nodes that answer Where in pages, because a file may have a million extents.
 type Pager interface {
@@ -24,6 +27,7 @@ func AllOf(page func(from int64) (Where, error)) (Where, error) {
 			break // another file has that name now: return the pages so far
 		}
 		all.Extents = append(all.Extents, more.Extents...)
+		all.Unsafe = cmp.Or(all.Unsafe, more.Unsafe)
 		if more.Next <= all.Next {
 			more.Next = 0
 		}

@@ -180,7 +180,8 @@ const driftRounds = 5
 func (g *Gossip) SetReport(r Report) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if r.NoLeader != g.report.NoLeader || r.Stalled != g.report.Stalled {
+	if old := g.report; r.NoLeader != old.NoLeader || r.Stalled != old.Stalled || r.Surveying != old.Surveying ||
+		(r.Bad > 0) != (old.Bad > 0) {
 		select {
 		case g.urgent <- struct{}{}:
 		default:

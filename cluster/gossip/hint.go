@@ -38,6 +38,9 @@ type Report struct {
 
 	Secrecy cluster.Secrecy // how its disk is protected
 	Stalled bool            // its disk does not answer, while others do. A change is sent at once
+
+	Surveying  bool   // it has not yet checked that its store has all replicas since it started
+	Unreadable uint64 // its share of the bytes in bad replicas that no peer can supply
 }
 
 // near reports whether two reports differ only in load and free space, and by little.
@@ -145,7 +148,8 @@ func (r Report) append(b []byte) []byte {
 			others = wire.AppendBytes(others, ip.AsSlice())
 		}
 	}
-	return wire.AppendBool(wire.AppendUint(wire.AppendBytes(b, others), uint64(r.Secrecy)), r.Stalled)
+	b = wire.AppendBool(wire.AppendUint(wire.AppendBytes(b, others), uint64(r.Secrecy)), r.Stalled)
+	return wire.AppendUint(wire.AppendBool(b, r.Surveying), r.Unreadable)
 }
 
 // fit encodes the report in at most limit bytes. It leaves out further addresses that have no room.
@@ -184,7 +188,7 @@ func decodeReport(b []byte) (Report, error) {
 		}
 	}
 	v.Secrecy = cluster.Secrecy(r.Uint())
-	v.Stalled = r.Bool()
+	v.Stalled, v.Surveying, v.Unreadable = r.Bool(), r.Bool(), r.Uint()
 	if err := r.Err(); err != nil {
 		return Report{}, err
 	}

@@ -20,7 +20,7 @@ func TestReportRoundTrip(t *testing.T) {
 			Latency: time.Second, Synced: 6, Free: 7, Trouble: "its disk is full", NoLeader: true, Misses: 2,
 			Work: Work{8, 16, 1500, 1 << 30, 5}, Level: 2,
 			Others:  [addr.Max - 1]netip.Addr{netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("fd00::2")},
-			Secrecy: cluster.SecrecyReported | cluster.KeyLocked, Stalled: true,
+			Secrecy: cluster.SecrecyReported | cluster.KeyLocked, Surveying: true, Unreadable: 5, Stalled: true,
 		},
 		{
 			Stored: math.MaxInt64, Capacity: math.MaxInt64, Reserve: math.MaxInt64, Latency: math.MaxInt64,
@@ -54,7 +54,7 @@ func TestReportFits(t *testing.T) {
 		Stored: math.MaxInt64, Capacity: math.MaxInt64,
 		Reserve: math.MaxInt64, Load: math.Inf(1), Errors: math.NaN(), Latency: math.MaxInt64, Synced: math.MaxUint64,
 		Free: math.MaxInt64, Trouble: strings.Repeat("t", 1000), Misses: math.MaxUint64, Level: math.MaxUint32,
-		Secrecy: math.MaxUint8,
+		Secrecy: math.MaxUint8, Unreadable: math.MaxUint64,
 	}
 	b := r.append(nil)
 	if len(b) > 512 {

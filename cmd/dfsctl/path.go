@@ -19,7 +19,8 @@ func (x *ctl) where() *cobra.Command {
 		Use:   "where PATH",
 		Short: "which peers have the blocks of a file",
 		Long: `where lists the extents of a file, and asks each peer for the state of its replicas: ok, missing, rotten,
-writing, or unreachable if the peer does not answer. Every peer has the files of up to 256 bytes.`,
+writing, or unreachable if the peer does not answer. It says so if the file is not as safe as its layout
+asks. Every peer has the files of up to 256 bytes.`,
 		Args: cobra.ExactArgs(1),
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -57,6 +58,9 @@ func namesOf(c *cobra.Command, client *admin.Client) map[string]string {
 func whereText(w io.Writer, doc admin.Where, names map[string]string) {
 	fmt.Fprintf(w, "%s: %d bytes in %d extents; %s\n", named(doc.Path, doc.Name), doc.Size, len(doc.Extents),
 		layoutText(doc.Layout))
+	if doc.Unsafe != "" {
+		fmt.Fprintf(w, "not safe: %s\n", doc.Unsafe)
+	}
 	if len(doc.Extents) == 0 {
 		return
 	}

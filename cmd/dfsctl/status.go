@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -65,13 +66,21 @@ func (x *ctl) showStatus(c *cobra.Command, client *admin.Client) error {
 }
 
 func statusText(w io.Writer, st admin.Status) {
+	reason := st.Cluster.Reason
+	if lost := st.Cluster.Unreadable; lost != "" {
+		fmt.Fprintln(w, lost)
+		reason = strings.TrimPrefix(strings.TrimPrefix(reason, lost), "; ")
+	}
 	fmt.Fprintf(w, "%s is %s", st.Cluster.Name, st.Cluster.Health)
-	if st.Cluster.Reason != "" {
-		fmt.Fprintf(w, ": %s", st.Cluster.Reason)
+	if reason != "" {
+		fmt.Fprintf(w, ": %s", reason)
 	}
 	fmt.Fprintln(w)
 	if st.Cluster.NextFailure != "" {
 		fmt.Fprintln(w, st.Cluster.NextFailure)
+	}
+	if st.Cluster.Note != "" {
+		fmt.Fprintf(w, "note: %s\n", st.Cluster.Note)
 	}
 	fmt.Fprintf(w, "this is %s", st.Self.Name)
 	if st.Self.Mount != "" {
@@ -97,7 +106,7 @@ func statusText(w io.Writer, st admin.Status) {
 	}
 	fmt.Fprintf(w, "\ncopies %d", st.Cluster.Copies)
 	if st.Repair.ExtentsBelowTarget > 0 {
-		fmt.Fprintf(w, "; below that: %d extents, %s", st.Repair.ExtentsBelowTarget,
+		fmt.Fprintf(w, "; below their layout: %d extents, %s", st.Repair.ExtentsBelowTarget,
 			admin.Bytes(st.Repair.BytesBelowTarget))
 		if st.Repair.Running {
 			fmt.Fprint(w, ", being copied")

@@ -21,8 +21,8 @@ func (x *ctl) wait() *cobra.Command {
 		Long: `wait returns with exit code 0 when the state is reached, or with 5 when --timeout has passed.
 
   ready         this mount serves reads and writes
-  healthy       all members are alive, the number of voters is right, and no copies are missing
-  durable PATH  all data of PATH is synced on as many peers as its layout requires
+  healthy       all members are alive, the number of voters is right, and all data is where its layout wants it
+  durable PATH  all data of PATH is synced on the peers, machines and zones that its layout asks for
 
 ready also waits for a daemon that is just starting.`,
 		Args: cobra.RangeArgs(1, 2),

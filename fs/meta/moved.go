@@ -33,7 +33,7 @@ func (v *Image) Moved(s MoveStage, after Ino, limit int) ([]Ino, error) {
 	return v.inos(movedIn(s), movedKey(s, after+1), 3, limit)
 }
 
-// Moving reports whether any stage has inodes. Safety does not know of their data yet.
+// Moving reports whether any stage has inodes. The histogram does not know what their data asks for yet.
 func (v *Image) Moving() (bool, error) {
 	list, err := v.inos(prefix('r'), nil, 3, 1)
 	return len(list) > 0, err

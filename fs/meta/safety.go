@@ -27,6 +27,7 @@ type Safety struct {
 	// Spares has the different values of placement.Verdict.Spare in Repairable, the most endangered first. Lost extents
 	// are left out.
 	Spares []int
+	Moving bool // some moved files ask for more than their extents know yet, see MoveStage
 }
 
 // Safety judges all data. It reads the histogram, not the extents.
@@ -43,6 +44,9 @@ func (v *Image) Safety() (s Safety, err error) {
 		verdict := j.Verdict(placement.Goal{Data: b.data, Parity: b.parity}, b.peers)
 		s.add(verdict, b.lacking(verdict.Want-verdict.Have+verdict.Crowded))
 	})
+	if err == nil {
+		s.Moving, err = v.Moving()
+	}
 	slices.Sort(s.Spares)
 	return s, err
 }

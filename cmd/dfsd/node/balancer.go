@@ -139,7 +139,7 @@ func (b *balancer) due(known state.Balancing) bool {
 }
 
 // repairs reports whether there are missing copies that can be made.
-func (b *balancer) repairs() bool { return b.store.usage().BelowExtents > 0 && !b.stuck.Load() }
+func (b *balancer) repairs() bool { return b.store.safety().Repairable.Extents > 0 && !b.stuck.Load() }
 
 // settled reports whether all members are present or declared dead, and no surplus replicas remain to be deleted.
 func (b *balancer) settled() bool {

@@ -132,7 +132,7 @@ func (l *leadership) run(ctx context.Context) error {
 			}
 			l.round(ctx)
 			looked = time.Now()
-			if !l.raising.Load() && time.Now().After(next) && l.store.usage().BelowExtents > 0 {
+			if !l.raising.Load() && time.Now().After(next) && l.store.safety().Repairable.Extents > 0 {
 				l.raising.Store(true)
 				go func() { // owned by this loop, which waits for raised before it ends
 					began := time.Now()
@@ -254,7 +254,7 @@ func (l *leadership) tellStuck() {
 
 // tellOfRepair records an event when a repair by this peer has ended.
 func (l *leadership) tellOfRepair() {
-	complete := func() bool { return !l.raising.Load() && l.store.usage().BelowExtents == 0 }
+	complete := func() bool { return !l.raising.Load() && l.store.safety().Repairable.Extents == 0 }
 	if n := l.recopying.look(l.roster.view().Peers, complete); n > 0 {
 		l.log.Info("the repair is done", "extents", n)
 		l.events.add("repair done", fmt.Sprintf("%d extents were copied: all have their copies again", n))

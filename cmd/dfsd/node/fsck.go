@@ -26,6 +26,9 @@ type fsck struct {
 func (in *inspector) Fsck(ctx context.Context, where string, quick bool) (admin.Fsck, error) {
 	f := &fsck{in: in, quick: quick, away: map[cluster.PeerID]bool{},
 		out: admin.Fsck{Path: where, Damaged: []admin.DamagedFile{}}}
+	for _, p := range in.roster.view().Peers {
+		f.away[p.ID] = p.Seen == cluster.Dead
+	}
 	var top meta.Inode
 	err := in.at(ctx, where, func(_ *meta.Image, i meta.Inode) error {
 		top = i

@@ -22,7 +22,6 @@ func (in *inspector) ConvertLayout(ctx context.Context, path string) (admin.Conv
 	if err != nil {
 		return admin.Conversion{}, err
 	}
-	want := top.Layout.Redundancy()
 	files := []meta.Ino{} // nil would convert the whole drive
 	var set errgroup.Group
 	set.SetLimit(relayouts)
@@ -30,8 +29,10 @@ func (in *inspector) ConvertLayout(ctx context.Context, path string) (admin.Conv
 		if i.Type == meta.File {
 			files = append(files, i.Ino)
 		}
-		if i.Layout.Redundancy() != want && (i.Type == meta.File || i.Type == meta.Dir) {
-			set.Go(func() error { return ignoreNotExist(in.changeLayout(ctx, i.Ino, i.Layout.As(want))) })
+		want := i.Layout.As(top.Layout.Redundancy())
+		want.Zones = top.Layout.Zones
+		if i.Layout != want && (i.Type == meta.File || i.Type == meta.Dir) {
+			set.Go(func() error { return ignoreNotExist(in.changeLayout(ctx, i.Ino, want)) })
 		}
 	})
 	if err = errors.Join(err, set.Wait()); err != nil {
@@ -55,9 +56,7 @@ func (in *inspector) PlanLayout(ctx context.Context, path, text string) (admin.L
 	if err != nil {
 		return admin.LayoutPlan{}, err
 	}
-	members := in.roster.view()
-	all, _ := standing(&members, nil)
-	p := planOf(w, all)
+	p := planOf(w, placement.JudgeOf(in.roster.view()).Members())
 	p.Path, p.Layout = path, in.layoutOf(w)
 	var files []meta.Ino
 	err = in.below(ctx, top, func(i meta.Inode) {

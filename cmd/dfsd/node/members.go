@@ -32,6 +32,9 @@ type hints struct {
 	work     gossip.Work
 	level    uint32 // highest format level it supports; 0: not heard
 	secrecy  cluster.Secrecy
+
+	surveying  bool  // its store may lack replicas that it has not missed yet
+	unreadable int64 // its share of the bytes in bad replicas that no peer can supply
 }
 
 // roster lists the members with the newest hints about each. The transport looks up addresses in it, and every

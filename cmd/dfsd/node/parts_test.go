@@ -20,28 +20,31 @@ import (
 	"dfs/fs/meta"
 )
 
-// A commit that became stable while a peer was away may not be on that peer's disk.
-func TestMissedCommitsAreNotDurable(t *testing.T) {
-	a, b, c, lost := cluster.PeerID{1}, cluster.PeerID{2}, cluster.PeerID{3}, cluster.PeerID{4}
-	v := cluster.NewView(a, 1, []cluster.Peer{
-		{Member: cluster.Member{ID: a}}, {Member: cluster.Member{ID: b}}, {Member: cluster.Member{ID: c}},
-		{Member: cluster.Member{ID: lost, State: cluster.Lost}},
+func TestWhyAnExtentIsUnsafe(t *testing.T) {
+	judge := placement.NewJudge([]cluster.Member{
+		{ID: pid(1), Zone: "house"}, {ID: pid(2), Zone: "house"}, {ID: pid(3), Zone: "garage"},
+		{ID: pid(4), State: cluster.Lost},
 	})
-	on := func(ids ...cluster.PeerID) extent.Extent {
-		return extent.Extent{Location: placement.Location{Data: 1, Peers: ids}}
-	}
 	for _, x := range []struct {
-		m       extent.Map
-		lacking []cluster.PeerID
-		want    bool
+		at      placement.Location
+		copies  uint8
+		lacking cluster.PeerID
+		want    string
 	}{
-		{extent.Map{on(a, b), on(b, c)}, nil, true},
-		{extent.Map{on(a, b), on(b, c)}, []cluster.PeerID{c}, false},
-		{extent.Map{on(a, b, c)}, []cluster.PeerID{c}, true},
-		{extent.Map{on(a, lost)}, nil, false},
+		{placement.Location{Data: 1, Peers: pids(1, 3)}, 2, pid(0), ""},
+		{placement.Location{Data: 1, Peers: pids(1, 3)}, 2, pid(3), "has 1 of 2 copies"},
+		{placement.Location{Data: 1, Peers: pids(1, 2, 3)}, 2, pid(2), ""},
+		{placement.Location{Data: 1, Peers: pids(1, 2, 3)}, 2, pid(3), "has its copies in too few machines or zones"},
+		{placement.Location{Data: 1, Peers: pids(1, 4)}, 2, pid(0), "has 1 of 2 copies"},
+		{placement.Location{Data: 2, Parity: 1, Peers: pids(1, 2, 3)}, 2, pid(0), ""},
+		{placement.Location{Data: 2, Parity: 1, Peers: pids(1, 2, 3)}, 2, pid(1), "has 2 of 3 shards"},
+		{placement.Location{Data: 2, Parity: 1, Peers: pids(1, 2, 3)}, 3, pid(0),
+			"is in a stripe with less parity than the layout asks for"},
 	} {
-		if got := enough(&v, placement.Layout{Copies: 2}, x.m, x.lacking); got != x.want {
-			t.Errorf("%+v without %v: %v", x.m, x.lacking, got)
+		has := func(k int) bool { return x.at.Peers[k] != x.lacking }
+		got := unsafeBecause(judge, placement.Layout{Copies: x.copies}, extent.Extent{Location: x.at}, has)
+		if got != x.want {
+			t.Errorf("%+v without %v: %q", x.at, x.lacking.Short(), got)
 		}
 	}
 }
@@ -218,17 +221,6 @@ func TestFetchedStateReportsNothingAsMissing(t *testing.T) {
 	if _, _, _, err := a.TokenKey(identity.TokenID{1}); !errors.Is(err, fault.CutOff) ||
 		errors.Is(err, fault.NotExist) {
 		t.Errorf("a token: %v", err)
-	}
-}
-
-func TestLostReplicasDoNotStand(t *testing.T) {
-	v := cluster.NewView(pid(1), 1, []cluster.Peer{
-		{Member: cluster.Member{ID: pid(1)}},
-		{Member: cluster.Member{ID: pid(2), State: cluster.Lost}},
-		{Member: cluster.Member{ID: pid(3)}, Seen: cluster.Dead},
-	})
-	if all, among := standing(&v, pids(1, 2, 9)); all != 2 || among != 1 {
-		t.Fatalf("%d, %d", all, among)
 	}
 }
 

@@ -168,8 +168,8 @@ func (in *inspector) layoutOf(w placement.Layout) admin.Layout {
 // unfulfilled describes the part of a requested layout that the present members cannot provide, or returns "". The
 // layout is accepted anyway, because more members may join.
 func (in *inspector) unfulfilled(w placement.Layout) string {
-	members := in.roster.view()
-	all, _ := standing(&members, nil)
+	judge := placement.JudgeOf(in.roster.view())
+	all := judge.Members()
 	var notes []string
 	if want := int(w.Copies); want > all {
 		notes = append(notes, fmt.Sprintf("%s can hold %d of %d copies: what is written stays degraded until more join",
@@ -179,15 +179,9 @@ func (in *inspector) unfulfilled(w placement.Layout) string {
 		notes = append(notes, fmt.Sprintf("%s cannot hold %d shards: what is written stays replicated until more join",
 			peerCount(all), want))
 	}
-	zones := map[string]bool{}
-	for _, p := range members.Peers {
-		if p.Counts() {
-			zones[p.Zone] = true
-		}
-	}
-	if want := int(w.Zones); want > len(zones) {
+	if want := int(w.Zones); want > judge.Zones() {
 		notes = append(notes, fmt.Sprintf("the peers lie in %d of %d zones: copies share zones until others join",
-			len(zones), want))
+			judge.Zones(), want))
 	}
 	return strings.Join(notes, "; ")
 }
@@ -269,8 +263,9 @@ func (in *inspector) WhereFrom(ctx context.Context, path string, from int64) (w 
 		asked.SetLimit(whereAsked)
 		var silent sync.Map // peers that did not answer any attempt
 		members := in.roster.view()
-		for _, e := range m {
+		for n, e := range m {
 			e = withoutReplaced(e, i.Layout, &members)
+			m[n] = e
 			x := admin.Extent{Offset: e.Off, Blocks: int(e.Span.Count), ID: e.Span.Extent.String(),
 				Replicas: make([]admin.Replica, len(e.Location.Peers))}
 			if e.Inline != "" {
@@ -288,7 +283,11 @@ func (in *inspector) WhereFrom(ctx context.Context, path string, from int64) (w 
 			}
 			w.Extents = append(w.Extents, x)
 		}
-		return asked.Wait()
+		if err := asked.Wait(); err != nil {
+			return err
+		}
+		judgeExtents(&w, placement.JudgeOf(members), i.Layout, m)
+		return nil
 	})
 	return w, err
 }
@@ -363,93 +362,4 @@ func ignoreNotExist(err error) error {
 		return nil
 	}
 	return err
-}
-
-// Durable implements admin.Node.
-func (in *inspector) Durable(ctx context.Context, path string) (ok bool, err error) {
-	err = in.at(ctx, path, func(v *meta.Image, i meta.Inode) error {
-		ok, err = in.durable(ctx, v, i)
-		return err
-	})
-	return ok, err
-}
-
-func (in *inspector) durable(ctx context.Context, v *meta.Image, i meta.Inode) (bool, error) {
-	if err := ctx.Err(); err != nil {
-		return false, fault.Because("durable", fault.Timeout, err)
-	}
-	if i.Grant != 0 && !in.ours(i) {
-		return false, in.ask(ctx, i)
-	}
-	if i.Type == meta.Dir {
-		for after := meta.Cursor(0); ; {
-			list, err := v.List(i.Ino, after, 256)
-			if err != nil || len(list) == 0 {
-				return err == nil, err
-			}
-			for _, d := range list {
-				if ok, err := in.durable(ctx, v, d.Inode); err != nil || !ok {
-					return false, err
-				}
-			}
-			after = list[len(list)-1].Cursor
-		}
-	}
-	if in.fs != nil && in.fs.Unflushed(i.Ino) {
-		return false, nil
-	}
-	unsynced, err := v.Unsynced(i.Ino)
-	if err != nil || len(unsynced) > 0 || i.Size == 0 {
-		return err == nil && len(unsynced) == 0, err
-	}
-	m, err := v.Extents(i.Ino, 0, i.Size)
-	if err != nil {
-		return false, err
-	}
-	members := in.roster.view()
-	var lacking []cluster.PeerID
-	for _, p := range members.Peers {
-		missed, err := v.Missed(p.ID, i.Ino-1, 1)
-		if err != nil {
-			return false, err
-		}
-		if slices.Contains(missed, i.Ino) {
-			lacking = append(lacking, p.ID)
-		}
-	}
-	return enough(&members, i.Layout, m, lacking), nil
-}
-
-// enough reports whether each extent of m has as many replicas as w asks for. It does not count members that may lack
-// some of the file.
-func enough(v *cluster.View, w placement.Layout, m extent.Map, lacking []cluster.PeerID) bool {
-	all, _ := standing(v, nil)
-	want := placement.Target(w, all)
-	return !slices.ContainsFunc(m, func(e extent.Extent) bool {
-		if e.Inline != "" { // every peer has it with the log
-			return false
-		}
-		if e.Location.Striped() { // on disk since it was created
-			_, have := standing(v, e.Location.Peers)
-			return have < len(e.Location.Peers)
-		}
-		sure := slices.DeleteFunc(slices.Clone(e.Location.Peers),
-			func(id cluster.PeerID) bool { return slices.Contains(lacking, id) })
-		_, have := standing(v, sure)
-		return have < want
-	})
-}
-
-// standing returns how many members count, and how many of those are in ids.
-func standing(v *cluster.View, ids []cluster.PeerID) (all, among int) {
-	for _, p := range v.Peers {
-		if !p.Counts() {
-			continue
-		}
-		all++
-		if slices.Contains(ids, p.ID) {
-			among++
-		}
-	}
-	return all, among
 }

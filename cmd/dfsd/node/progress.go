@@ -5,7 +5,6 @@ import (
 	"sync"
 	"time"
 
-	"dfs/blockstore"
 	"dfs/cluster/admin"
 	"dfs/cluster/clock"
 )
@@ -78,4 +77,4 @@ func (p *progress) estimate() (done int64, secondsLeft *float64) {
 }
 
 // belowBytes returns the number that progress measures.
-func (s *store) belowBytes() int64 { return int64(s.usage().BelowBlocks) * blockstore.Size }
+func (s *store) belowBytes() int64 { return s.safety().Below.Bytes() }

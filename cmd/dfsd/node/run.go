@@ -170,6 +170,8 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 			return err
 		}
 	}
+	n.upkeep.surveyBriefly(ctx)
+	n.presence.heard()
 	n.started.Store(true)
 	n.log.Info("serving", "peer", n.id.ID().Short(), "listen", n.net.Addr(), "mount", n.cfg.Mount)
 	<-ctx.Done()

@@ -51,7 +51,8 @@ type observer struct {
 func (o *observer) Status(context.Context) (admin.Status, error) {
 	v := o.roster.view()
 	g := o.store.group.Status()
-	u := o.store.usage()
+	hints := o.roster.allHints() // before the state: a peer withdraws lost replicas before it ends its survey
+	safety := o.store.safety()
 	members, electors := len(v.Peers), 0
 	for _, p := range v.Peers {
 		if p.MayVote() && p.State != cluster.Dead {
@@ -73,6 +74,7 @@ func (o *observer) Status(context.Context) (admin.Status, error) {
 			Index:        g.Applied,
 			FormatLevel:  o.store.machine.Level(),
 			FormatReason: o.levels.heldBack(),
+			Note:         sharedMachines(v),
 		},
 		Self: admin.SelfStatus{
 			ID:     o.id.ID().String(),
@@ -85,8 +87,9 @@ func (o *observer) Status(context.Context) (admin.Status, error) {
 			CatchUpPercent: catchUpPercent(g.CatchUp),
 		},
 		Repair: admin.RepairStatus{
-			ExtentsBelowTarget: u.BelowExtents,
-			BytesBelowTarget:   int64(u.BelowBlocks) * blockstore.Size,
+			ExtentsBelowTarget: safety.Below.Extents,
+			BytesBelowTarget:   safety.Below.Bytes(),
+			CrowdedBytes:       safety.Crowded.Bytes(),
 			Running:            o.lead.raising.Load(),
 			Here:               o.upkeep.healthOfReplicas(),
 		},
@@ -120,21 +123,38 @@ func (o *observer) Status(context.Context) (admin.Status, error) {
 		s.Self.Next = o.epochs.advice()
 	}
 	s.Cluster.Health, s.Cluster.Reason = health(v, s, o.epochs.otherEpochProblems())
+	switch names := surveying(v, hints); {
+	case s.Cluster.Health != admin.Healthy:
+	case len(names) > 0:
+		s.Cluster.Health, s.Cluster.Reason = admin.Degraded, names[0]+" is checking its copies after a start"
+	case safety.Moving:
+		s.Cluster.Health, s.Cluster.Reason = admin.Degraded, "moved files are getting the layouts of their directories"
+	}
 	if why := o.members.refusal(); why != "" {
 		s.Cluster.Reason = why
 	}
-	if s.Cluster.Health != admin.Unavailable {
-		cost, err := o.holdings.nextFailure()
-		if err != nil {
-			o.log.Warn("cannot tell what the next failure would cost", "err", err)
-		}
-		relays := slices.ContainsFunc(o.net.Relays(), func(r peer.Relay) bool { return r.Conns > 0 })
-		if relay := soleRelay(s, relays); relay != "" {
-			cost = withRelay(cost, relay)
-		}
-		s.Cluster.NextFailure = cost
+	if s.Cluster.Health == admin.Unavailable {
+		return s, nil
 	}
-	return s, nil
+	return s, o.forecast(&s, v, hints)
+}
+
+// forecast adds to s what cannot be read now, and what the next failure would cost.
+func (o *observer) forecast(s *admin.Status, v cluster.View, hints map[cluster.PeerID]hints) error {
+	e, err := o.holdings.exposure(v, hints)
+	if err != nil {
+		return err
+	}
+	if s.Repair.UnreadableBytes, s.Cluster.Unreadable = e.unreadable, e.headline(); e.unreadable > 0 {
+		s.Cluster.Health = admin.Degraded
+		s.Cluster.Reason = strings.TrimSuffix(s.Cluster.Unreadable+"; "+s.Cluster.Reason, "; ")
+	}
+	s.Cluster.NextFailure = e.nextFailure(v)
+	relays := slices.ContainsFunc(o.net.Relays(), func(r peer.Relay) bool { return r.Conns > 0 })
+	if relay := soleRelay(*s, relays); relay != "" {
+		s.Cluster.NextFailure = withRelay(s.Cluster.NextFailure, relay)
+	}
+	return nil
 }
 
 func (o *observer) peerStatus(p cluster.Peer) admin.PeerStatus {
@@ -265,6 +285,8 @@ func health(v cluster.View, s admin.Status, strangers map[cluster.PeerID]string)
 		return admin.Degraded, strings.Join(away, ", ")
 	case s.Cluster.Voters != s.Cluster.VotersTarget:
 		return admin.Degraded, fmt.Sprintf("%d of %d voters", s.Cluster.Voters, s.Cluster.VotersTarget)
+	case s.Repair.ExtentsBelowTarget > 0 && s.Repair.CrowdedBytes == s.Repair.BytesBelowTarget:
+		return admin.Degraded, admin.Bytes(s.Repair.CrowdedBytes) + " lack a copy on another machine or in another zone"
 	case s.Repair.ExtentsBelowTarget > 0:
 		return admin.Degraded, fmt.Sprintf("%d extents are below their copies", s.Repair.ExtentsBelowTarget)
 	case s.Repair.DamagedReplicas > 0:

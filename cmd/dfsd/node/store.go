@@ -79,24 +79,25 @@ func (s *store) sessions() (all []state.Session, err error) {
 }
 
 // usage returns the drive's usage; zero while it cannot be read.
-func (s *store) usage() (u usage) {
+func (s *store) usage() meta.Usage {
 	v := s.image(0)
 	defer v.Close()
-	safety, err := v.Safety()
-	if err == nil {
-		u.BelowExtents, u.BelowBlocks = safety.Below.Extents, safety.Below.Blocks
-		u.Usage, err = v.Usage()
-	}
+	u, err := v.Usage()
 	if err != nil {
 		s.log.Warn("cannot read the drive's usage", "err", err)
 	}
 	return u
 }
 
-// usage is the size of the drive, and the part of it that is not safe.
-type usage struct {
-	meta.Usage
-	BelowExtents, BelowBlocks uint64
+// safety judges all data.
+func (s *store) safety() meta.Safety {
+	v := s.image(0)
+	defer v.Close()
+	sum, err := v.Safety()
+	if err != nil {
+		s.log.Warn("cannot tell whether all data is safe", "err", err)
+	}
+	return sum
 }
 
 // Apply implements meta.Store.

@@ -86,7 +86,7 @@ func (t *thinner) run(ctx context.Context) error {
 // drain for ever, and so would the full or failing disk that is the reason for it.
 func (t *thinner) empty(ctx context.Context, view cluster.View) {
 	drained := repair.Drained(view)
-	if bad, _ := t.roster.replicas(); len(drained) == 0 || bad > 0 {
+	if len(drained) == 0 || t.doubtful(view) {
 		return
 	}
 	v := t.store.image(0)
@@ -115,8 +115,17 @@ func (t *thinner) balancing() (known state.Balancing, err error) {
 
 // well reports whether all named copies are reliable.
 func (t *thinner) well(v cluster.View) bool {
-	bad, _ := t.roster.replicas()
-	return bad == 0 && t.store.usage().BelowExtents == 0 && !slices.ContainsFunc(v.Peers, func(p cluster.Peer) bool {
+	if t.doubtful(v) || slices.ContainsFunc(v.Peers, func(p cluster.Peer) bool {
 		return p.Seen != cluster.Alive || p.State == cluster.Dead || p.Trouble != ""
-	})
+	}) {
+		return false
+	}
+	s := t.store.safety()
+	return s.Below == s.Crowded // crowded data may wait for the room that surplus copies take
+}
+
+// doubtful reports whether the maps may name replicas that do not exist.
+func (t *thinner) doubtful(v cluster.View) bool {
+	bad, _ := t.roster.replicas()
+	return bad > 0 || len(surveying(v, t.roster.allHints())) > 0
 }

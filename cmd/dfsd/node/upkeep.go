@@ -74,6 +74,7 @@ func (u *upkeep) start(s *stage) {
 func (u *upkeep) run(ctx context.Context) error {
 	verified := false     // the store was checked for extents that were unsynced when this peer last stopped
 	var syncing time.Time // time of the next attempt
+	present := 0          // number of peers that answered at the last tick
 
 	if u.blocks.Unread() > 0 { // the lost records may name any extent
 		u.claims.Reset()
@@ -89,6 +90,11 @@ func (u *upkeep) run(ctx context.Context) error {
 		if !verified {
 			verified = u.verify(ctx)
 		}
+		_, there := others(new(u.roster.view()), u.id.ID())
+		if len(there) > present {
+			u.healer.Retry()
+		}
+		present = len(there)
 		at := u.reached.index()
 		if verified && u.lookAtClaims(ctx) {
 			u.checked(ctx)
@@ -125,13 +131,31 @@ func (u *upkeep) verify(ctx context.Context) bool {
 
 // damaged passes an extent without any known replica to the healer, which finds its file and tries again from time to
 // time.
-func (u *upkeep) damaged(k meta.MapEntry) { u.healer.Suspect(k.Extent.Span.Extent, k.Ino) }
+func (u *upkeep) damaged(k meta.MapEntry) { u.healer.Missing(k) }
 
-// lookAtClaims checks that the store has the extents that new commits name. It reports whether all were checked.
+// surveySlice is the time that the survey after a start takes of each tick.
+const surveySlice = 100 * time.Millisecond
+
+// surveyBriefly begins the survey before this peer serves. A small store is then never reported as unchecked.
+func (u *upkeep) surveyBriefly(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	u.lookAtClaims(ctx)
+}
+
+// lookAtClaims checks that the store has the extents that new commits name, and continues the survey. It reports
+// whether all new ones were checked.
 func (u *upkeep) lookAtClaims(ctx context.Context) (done bool) {
-	lost, done, err := u.claims.Look(ctx)
+	lost, err := 0, error(nil)
+	for end := time.Now().Add(surveySlice); u.healer.HasRoom(); {
+		var n int
+		n, done, err = u.claims.Look(ctx)
+		if lost += n; err != nil || !u.claims.Surveying() || time.Now().After(end) {
+			break
+		}
+	}
 	if lost > 0 {
-		u.log.Warn("extents were lost before they were committed", "copied again from others", lost)
+		u.log.Warn("the block store lacks extents; they are copied again from other peers", "extents", lost)
 	}
 	if err != nil && ctx.Err() == nil && !errors.Is(err, errFetching) {
 		u.log.Warn("cannot check new commits against the block store", "err", err)

@@ -48,15 +48,17 @@ export const machine = (p, leader) =>
     away(p) && h('div', { class: 'small warn' }, away(p))
   )
 
-function repair(r, peers) {
+function repair(r, peers, healthy) {
   const missing = peers.filter(gone).map(p => p.name)
-  if (!r.extents_below_target && !r.damaged_replicas) {
+  if (!r.extents_below_target && !r.bad_replicas && !r.unreadable_bytes) {
     return h(
       'p',
       null,
       missing.length
         ? `The copies on ${missing.join(', ')} are out of reach; no others are made yet.`
-        : 'Every file has all its copies.'
+        : healthy
+          ? 'Every file has all its copies.'
+          : 'No copy is known to be missing.'
     )
   }
   const whole = r.done_bytes + r.bytes_below_target
@@ -66,16 +68,19 @@ function repair(r, peers) {
         'p',
         null,
         `${bytes(r.bytes_below_target)} lack a copy`,
+        r.crowded_bytes === r.bytes_below_target ? ' on another machine or in another zone' : '',
         r.running ? ' and are being copied' : '',
         r.seconds_left ? `, ${seconds(r.seconds_left)} left` : '',
         '.'
       ),
     whole > 0 && r.extents_below_target > 0 && bar(r.done_bytes, whole),
-    r.damaged_replicas > 0 &&
+    r.bad_replicas > r.damaged_replicas &&
+      h('p', null, `${count(r.bad_replicas - r.damaged_replicas, 'piece')} of files wait to be healed.`),
+    (r.unreadable_bytes > 0 || r.damaged_replicas > 0) &&
       h(
         'p',
         { class: 'bad' },
-        `${count(r.damaged_replicas, 'piece')} of files cannot be read. `,
+        `${r.unreadable_bytes ? bytes(r.unreadable_bytes) : count(r.damaged_replicas, 'piece')} of files cannot be read. `,
         h('code', null, 'dfsctl fsck'),
         ' names them.'
       )
@@ -134,8 +139,9 @@ export default {
       h(
         'div',
         { class: 'lead', role: 'status' },
-        h('p', null, sentence(reason, s.peers)),
+        h('p', { class: s.cluster.unreadable ? 'bad' : null }, sentence(reason, s.peers)),
         s.cluster.next_failure && h('p', { class: fine ? 'faint' : 'warn' }, sentence(s.cluster.next_failure, s.peers)),
+        s.cluster.note && h('p', { class: 'faint' }, sentence(s.cluster.note, s.peers)),
         !s.self.ready && h('p', { class: 'bad' }, `This machine does not serve the drive now${own}.`),
         s.self.next && h('p', null, 'Next: ', h('code', null, s.self.next))
       ),
@@ -152,7 +158,7 @@ export default {
           s.cluster.copies > 1 &&
             h('div', { class: 'small faint' }, `up to ${bytes(free / s.cluster.copies)} of files fit`)
         ),
-        h('section', { class: 'card' }, h('h2', null, 'Safety'), repair(s.repair, s.peers), balancing(s.rebalance)),
+        h('section', { class: 'card' }, h('h2', null, 'Safety'), repair(s.repair, s.peers, fine), balancing(s.rebalance)),
         h(
           'section',
           { class: 'card' },

@@ -1,0 +1,155 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"dfs/blockstore/runs"
+	"dfs/cluster"
+	"dfs/cluster/admin"
+	"dfs/cluster/fault"
+	"dfs/cluster/placement"
+	"dfs/fs/extent"
+	"dfs/fs/meta"
+)
+
+// Durable implements admin.Node.
+func (in *inspector) Durable(ctx context.Context, path string) (ok bool, err error) {
+	err = in.at(ctx, path, func(v *meta.Image, i meta.Inode) error {
+		if dirs, err := v.Moved(meta.MovedDirs, 0, 1); err != nil || len(dirs) > 0 {
+			return err // the files in a moved directory do not have its new layout yet
+		}
+		members := in.roster.view()
+		d := durability{inspector: in, v: v, members: members, judge: placement.JudgeOf(members),
+			hints: in.roster.allHints()}
+		ok, err = d.below(ctx, i)
+		return err
+	})
+	return ok, err
+}
+
+// durability is one answer to Durable.
+type durability struct {
+	*inspector
+	v       *meta.Image
+	members cluster.View
+	judge   *placement.Judge
+	hints   map[cluster.PeerID]hints
+}
+
+// below reports whether a file, or everything below a directory, is durable.
+func (d *durability) below(ctx context.Context, i meta.Inode) (bool, error) {
+	if err := ctx.Err(); err != nil {
+		return false, fault.Because("durable", fault.Timeout, err)
+	}
+	if i.Grant != 0 && !d.ours(i) {
+		return false, d.ask(ctx, i)
+	}
+	if i.Type != meta.Dir {
+		return d.file(ctx, i)
+	}
+	for after := meta.Cursor(0); ; {
+		list, err := d.v.List(i.Ino, after, 256)
+		if err != nil || len(list) == 0 {
+			return err == nil, err
+		}
+		for _, e := range list {
+			if ok, err := d.below(ctx, e.Inode); err != nil || !ok {
+				return false, err
+			}
+		}
+		after = list[len(list)-1].Cursor
+	}
+}
+
+func (d *durability) file(ctx context.Context, i meta.Inode) (bool, error) {
+	if d.fs != nil && d.fs.Unflushed(i.Ino) {
+		return false, nil
+	}
+	unsynced, err := d.v.Unsynced(i.Ino)
+	if err != nil || len(unsynced) > 0 || i.Size == 0 {
+		return err == nil && len(unsynced) == 0, err
+	}
+	m, err := d.v.Extents(i.Ino, 0, i.Size)
+	if err != nil {
+		return false, err
+	}
+	var away []cluster.PeerID // when a commit became stable
+	for _, p := range d.members.Peers {
+		missed, err := d.v.Missed(p.ID, i.Ino-1, 1)
+		if err != nil {
+			return false, err
+		}
+		if slices.Contains(missed, i.Ino) {
+			away = append(away, p.ID)
+		}
+	}
+	for _, e := range m {
+		has := func(k int) bool { // shards are on disk before a file names them
+			return (e.Location.Striped() || !slices.Contains(away, e.Location.Peers[k])) && d.confirms(ctx, e, k)
+		}
+		if unsafeBecause(d.judge, i.Layout, e, has) != "" {
+			return false, nil
+		}
+	}
+	return true, nil
+}
+
+// confirms reports whether the peer at place k of e's location has its replica or shard. It asks only peers that have
+// bad replicas, or that have not checked their stores since they started.
+func (d *durability) confirms(ctx context.Context, e extent.Extent, k int) bool {
+	id, span := e.Location.Peers[k], e.Span
+	h := d.hints[id]
+	if h.bad == 0 && !h.surveying {
+		return true
+	}
+	if e.Location.Striped() {
+		span.Extent = placement.ShardOf(span.Extent, k)
+	}
+	if h.seen == cluster.Dead {
+		return false
+	}
+	has, err := d.upkeep.holds(ctx, id, examine{Extent: span.Extent, Quick: h.bad == 0})
+	return err == nil && has.Live.Minus(has.Bad).Covers(runs.Run{First: span.First, End: span.First + span.Count})
+}
+
+// judgeExtents says which extents of w are safe. m has the same extents.
+func judgeExtents(w *admin.Where, j *placement.Judge, layout placement.Layout, m extent.Map) {
+	for n, e := range m {
+		x := &w.Extents[n]
+		why := unsafeBecause(j, layout, e, func(k int) bool {
+			return x.Replicas[k].State == "ok" || x.Replicas[k].State == "unreachable"
+		})
+		if x.Safe = why == ""; !x.Safe && w.Unsafe == "" {
+			w.Unsafe = fmt.Sprintf("the extent at %d %s", e.Off, why)
+		}
+	}
+}
+
+// unsafeBecause says why an extent is not as safe as its file's layout asks, or returns "". has reports whether the
+// peer at a place of its location has the replica or shard.
+func unsafeBecause(j *placement.Judge, w placement.Layout, e extent.Extent, has func(k int) bool) string {
+	if e.Inline != "" { // every peer has it with the log
+		return ""
+	}
+	var holders []cluster.PeerID
+	for k, id := range e.Location.Peers {
+		if j.Counts(id) && has(k) {
+			holders = append(holders, id)
+		}
+	}
+	pieces := "copies"
+	if e.Location.Striped() {
+		pieces = "shards"
+	}
+	switch v := j.Verdict(w.GoalOf(e.Location), holders); {
+	case v.Have < v.Want:
+		return fmt.Sprintf("has %d of %d %s", v.Have, v.Want, pieces)
+	case !v.Safe():
+		return fmt.Sprintf("has its %s in too few machines or zones", pieces)
+	case v.Spare() < placement.Target(w, j.Members())-1:
+		return "is in a stripe with less parity than the layout asks for"
+	}
+	return ""
+}
