@@ -1,0 +1,144 @@
+package integration
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/cluster/admin"
+	"dfs/integration/harness"
+)
+
+// readUncached reads a file past the kernel's cache, which would hide a missing replica.
+func readUncached(path string) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	if err := unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED); err != nil {
+		return nil, err
+	}
+	return io.ReadAll(f)
+}
+
+// allReadable fails the test unless p returns every file.
+func allReadable(t *testing.T, p *harness.Peer, want map[string][]byte, when string) {
+	t.Helper()
+	for name, data := range want {
+		if got, err := readUncached(p.Path(name)); err != nil || !bytes.Equal(got, data) {
+			t.Fatalf("%s: %s on %s: %d of %d bytes, %v", when, name, p.Name(), len(got), len(data), err)
+		}
+	}
+}
+
+// ctlOK runs dfsctl, and fails the test unless it succeeds.
+func ctlOK(t *testing.T, p *harness.Peer, args ...string) string {
+	t.Helper()
+	out, code := p.Ctl(args...)
+	if code != 0 {
+		t.Fatalf("dfsctl %s: exit code %d: %s", strings.Join(args, " "), code, out)
+	}
+	return out
+}
+
+func removeSegments(t *testing.T, p *harness.Peer) {
+	t.Helper()
+	for _, s := range segments(t, p) {
+		must(t, os.Remove(s))
+	}
+}
+
+// stop ends a peer, which hands over the leadership first.
+func stop(t *testing.T, p *harness.Peer) {
+	t.Helper()
+	if code, _ := p.Terminate(); code != 0 {
+		t.Fatalf("%s ended with %d", p.Name(), code)
+	}
+}
+
+func TestDurableAfterLostSegments(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 3, harness.Options{Copies: 2})
+	emptied, stopped, reader := c.Peer(2), c.Peer(1), c.Peer(3)
+	want := files(t, stopped, "d", 24, 200_000)
+	ctlOK(t, stopped, "wait", "durable", stopped.Path("d"))
+	stop(t, emptied)
+	removeSegments(t, emptied)
+	emptied.Restart()
+	ctlOK(t, emptied, "wait", "durable", emptied.Path("d"))
+	stopped.Kill()
+	allReadable(t, reader, want, "after wait durable")
+}
+
+func TestCopiesReachEveryZone(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 3, harness.Options{Zones: []string{"house", "house", "garage"}})
+	p, garage := c.Peer(1), c.Peer(3)
+	if s := p.Status(); !strings.Contains(s.Cluster.Note, "share one machine") {
+		t.Errorf("note %q", s.Cluster.Note)
+	}
+	for dir, layout := range map[string]string{"both": "copies=2,zones=2", "later": "copies=2,zones=1"} {
+		must(t, os.Mkdir(p.Path(dir), 0o755))
+		ctlOK(t, p, "layout", "set", p.Path(dir), layout)
+	}
+	stop(t, garage)
+	both, later := files(t, p, "both", 10, 100_000), files(t, p, "later", 4, 100_000)
+	if s := p.Status(); s.Repair.ExtentsBelowTarget != uint64(len(both)) || s.Repair.CrowdedBytes == 0 {
+		t.Errorf("while the garage is off: %+v", s.Repair)
+	}
+	if out := ctlOK(t, p, "where", p.Path("both/f001")); !strings.Contains(out, "too few machines or zones") {
+		t.Errorf("where: %s", out)
+	}
+	if durable, err := p.Admin.Durable(t.Context(), "/both"); durable || err != nil {
+		t.Errorf("durable without the garage: %v, %v", durable, err)
+	}
+	garage.Restart()
+	ctlOK(t, p, "wait", "durable", p.Path("both"))
+	ctlOK(t, p, "layout", "set", p.Path("later"), "zones=2")
+	ctlOK(t, p, "layout", "convert", "--wait", p.Path("later"))
+	id := garage.Status().Self.ID
+	for _, want := range []map[string][]byte{both, later} {
+		for name := range want {
+			w, err := p.Admin.Where(t.Context(), "/"+name)
+			if err != nil || w.Unsafe != "" || !strings.Contains(fmt.Sprint(w.Extents), id+" ok") {
+				t.Errorf("%s has no copy in the garage: %+v, %v", name, w, err)
+			}
+		}
+	}
+	c.WaitHealthy()
+}
+
+func TestStatusBeginsWithUnreadableData(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 3, harness.Options{})
+	p, holder := c.Peer(1), c.Peer(3)
+	must(t, os.Mkdir(holder.Path("single"), 0o755))
+	ctlOK(t, holder, "layout", "set", holder.Path("single"), "copies=1,policy=local-first")
+	must(t, writeSynced(holder.Path("single/film"), content(1, 2_000_000)))
+	must(t, writeSynced(holder.Path("letter"), content(2, 50_000)))
+	begins := func(when string, fsck ...string) {
+		t.Helper()
+		until(t, when+": status counts the data", func() bool { return p.Status().Repair.UnreadableBytes > 0 })
+		out, code := p.Ctl("status")
+		line := fmt.Sprintf("2.0 MB cannot be read now (dfsctl %s lists the files)\n", strings.Join(fsck, " "))
+		if code != 6 || !strings.HasPrefix(out, line) || strings.Contains(out, "all data can be read") {
+			t.Errorf("%s: exit code %d:\n%s", when, code, out)
+		}
+		var doc admin.Fsck
+		if p.CtlJSON(&doc, fsck...); len(doc.Damaged) != 1 || doc.Damaged[0].Path != "/single/film" {
+			t.Errorf("%s: %+v", when, doc)
+		}
+	}
+	stop(t, holder)
+	begins("its peer is off", "fsck", "--quick")
+	removeSegments(t, holder)
+	holder.Restart()
+	until(t, "the loss is known", func() bool { return p.Status().Repair.DamagedReplicas == 1 })
+	begins("its peer has lost it", "fsck")
+}
