@@ -2,14 +2,11 @@ package admin
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
-	"io"
 	"net/http"
-	"strings"
 	"time"
 
 	"dfs/cluster/fault"
+	"dfs/net/localrpc"
 )
 
 // Limits of the control socket.
@@ -41,14 +38,6 @@ type question struct {
 	Yes     bool          `json:"yes,omitempty"` // for evict, recover, rejoin and encrypt
 	Act     *Act          `json:"act,omitempty"`
 	Timeout time.Duration `json:"timeout_ns,omitempty"` // for wait; 0: for ever
-}
-
-// refusal is the body of every answer with a status other than 200.
-type refusal struct {
-	Kind   fault.Kind `json:"kind"`
-	Op     string     `json:"op"`
-	Detail string     `json:"detail"`
-	Next   string     `json:"next,omitempty"` // advice
 }
 
 // control serves the control socket for node. The function status extends the node's status, and stop ends the
@@ -265,60 +254,27 @@ func (c *control) handler() http.Handler {
 		mux.HandleFunc("POST /v1/"+name, func(w http.ResponseWriter, r *http.Request) {
 			q, err := readQuestion(w, r)
 			if err != nil {
-				refuse(w, err)
+				localrpc.Refuse(w, err)
 				return
 			}
 			doc, err := c.carry(r, name, q, answer)
-			if err != nil {
-				refuse(w, err)
-				return
-			}
-			w.Header().Set("Content-Type", "application/json")
-			json.NewEncoder(w).Encode(doc) // an error means that the client has gone
+			localrpc.Answer(w, doc, err)
 		})
 	}
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		refuse(w, fault.New("control", fault.Unsupported, "this dfsd does not know %s %s", r.Method, r.URL.Path))
+		localrpc.Refuse(w, fault.New("control", fault.Unsupported, "this dfsd does not know %s %s", r.Method,
+			r.URL.Path))
 	})
 	serveProfiles(mux)
 	return mux
 }
 
-func readQuestion(w http.ResponseWriter, r *http.Request) (question, error) {
-	var q question
-	// The answer may take long, but the question must not.
-	rc := http.NewResponseController(w)
-	rc.SetReadDeadline(time.Now().Add(askWithin)) // it fails only if deadlines are not supported
-	defer rc.SetReadDeadline(time.Time{})
-	d := json.NewDecoder(http.MaxBytesReader(w, r.Body, askMax))
-	d.DisallowUnknownFields()
-	if err := d.Decode(&q); err != nil {
-		var big *http.MaxBytesError
-		if errors.As(err, &big) {
-			return q, fault.New("control", fault.TooBig, "a question has at most %d bytes", askMax)
-		}
-		return q, fault.Because("control", fault.Invalid, err)
+func readQuestion(w http.ResponseWriter, r *http.Request) (q question, err error) {
+	more, err := localrpc.Read(w, r, "control", askMax, &q)
+	if more {
+		err = fault.New("control", fault.Invalid, "one question a request")
 	}
-	if _, err := d.Token(); err != io.EOF {
-		return q, fault.New("control", fault.Invalid, "one question a request")
-	}
-	return q, nil
-}
-
-func refuse(w http.ResponseWriter, err error) {
-	f := refusal{Kind: fault.KindOf(err), Detail: err.Error(), Next: fault.NextStep(err)}
-	err = fault.Plain(err)
-	if e, ok := err.(*fault.Error); ok {
-		f.Op, f.Detail = e.Op, e.Detail
-		if e.Err != nil {
-			f.Detail = joined(e.Detail, e.Err.Error())
-		}
-	}
-	// The client appends the kind to the detail again, as fault.Error does.
-	f.Detail = strings.TrimSuffix(strings.TrimSuffix(f.Detail, f.Kind.String()), ": ")
-	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(http.StatusUnprocessableEntity)
-	json.NewEncoder(w).Encode(f) // an error means that the client has gone
+	return q, err
 }
 
 func joined(a, b string) string {

@@ -2,8 +2,6 @@ package admin
 
 import "dfs/net/localrpc"
 
-const askWithin = localrpc.AskWithin
-
 // The sidecar opens and limits its socket like the daemon.
 var (
 	Listen           = localrpc.Listen
