@@ -215,7 +215,7 @@ func TestMinorityWaits(t *testing.T) {
 // none of the old state.
 func TestMinorityReads(t *testing.T) {
 	harness.Together(t)
-	s := newSplit(t, 3, "--when-cut-off", "read", "--cut-off-after", "1s")
+	s := newSplit(t, 3, "--when-cut-off", "read")
 	alone := s.Peer(3)
 	if err := os.Mkdir(s.Peer(1).Path("dir"), 0o755); err != nil {
 		t.Fatal(err)
@@ -229,6 +229,10 @@ func TestMinorityReads(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.mustWrite(3, "dir/gone", 5*time.Second)
+	// Only this peer is impatient, and only from here on. The others would become read-only during an election.
+	alone.Terminate()
+	alone.Up("--cut-off-after", "1s")
+	alone.WaitReady()
 	writer, err := os.OpenFile(alone.Path("dir/f"), os.O_WRONLY, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -252,9 +256,14 @@ func TestMinorityReads(t *testing.T) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
+	// The first create still has the lease, and waits for the log. The second waits for the lease, and goes on at the
+	// very moment at which the peer counts as cut off.
 	began := time.Now()
-	_, err = s.write(3, "dir/new", old)
-	refused("create", err)
+	first := make(chan error)
+	go func() { first <- os.WriteFile(alone.Path("dir/new"), old, 0o644) }()
+	await(t, "without a lease", func() bool { return !alone.Status().Self.Ready })
+	refused("create without a lease", os.WriteFile(alone.Path("new"), old, 0o644))
+	refused("create", <-first)
 	if took := time.Since(began); took > 8*time.Second {
 		t.Errorf("create was refused after %v", took)
 	}

@@ -162,6 +162,8 @@ func (d *mounted) watchCutOff() {
 	}
 	if p.long {
 		d.store.cut.look(fault.New("change", kind, "%s; %s", p.why, p.state))
+	} else {
+		d.store.cut.look(kind) // the peer may be cut off before the next call, and the kind decides on EROFS or EIO
 	}
 	d.label(p.long && kind == fault.ReadOnly)
 }
