@@ -145,6 +145,7 @@ func TestAlertsAndBoard(t *testing.T) {
 
 // Each alert fires for the trouble that it is about, and not before.
 func TestAlertsFire(t *testing.T) {
+	harness.Together(t)
 	program, err := exec.LookPath("promtool")
 	if err != nil {
 		t.Skip("promtool is missing: apt install prometheus")

@@ -294,6 +294,7 @@ func typingGoesOn(t *testing.T, b *browser.Browser) {
 
 // Somebody leaves the page open in a tab and uses the terminal for something else.
 func TestTheLabServesAsABackgroundJob(t *testing.T) {
+	harness.Together(t)
 	const job = `script -qec "sh -c 'set -m; \$LAB lab --listen 127.0.0.1:0 & read line; kill \$!'" /dev/null`
 	c := exec.Command("sh", "-c", job)
 	c.Env = append(os.Environ(), "LAB="+harness.Program("dfsctl"))

@@ -207,6 +207,8 @@ func test(ctx context.Context, t *totals, o options, packages []string, env ...s
 	args := []string{"test", "-json", "-vet=off", "-count=1", "-timeout", o.timeout.String()}
 	if o.race {
 		args = append(args, "-race")
+	} else { // the tests of many packages mostly wait; the race detector would need too much memory for this
+		args = append(args, "-p", strconv.Itoa(2*runtime.NumCPU()))
 	}
 	if o.parallel == 0 {
 		o.parallel = 2 * runtime.NumCPU() // tests that allow it have clusters, which mostly wait

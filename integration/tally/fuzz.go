@@ -30,7 +30,8 @@ func buildFuzzed(ctx context.Context, patterns []string, dir string) ([]*fuzzed,
 	packages, err := fuzzTargets(ctx, patterns)
 	for i, p := range packages {
 		p.program = filepath.Join(dir, fmt.Sprint(i))
-		p.built = inBackground(command(ctx, "go", "test", "-c", "-vet=off", "-fuzz", ".", "-o", p.program, p.pkg))
+		p.built = inBackground(command(ctx, "go", "test", "-c", "-vet=off", "-fuzz", ".",
+			"-ldflags=-w", "-o", p.program, p.pkg)) // links faster without data for debuggers
 	}
 	return packages, err
 }
