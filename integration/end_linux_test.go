@@ -128,11 +128,14 @@ func TestStaleMountIsCleared(t *testing.T) {
 	if left := harness.Mounts(p.Mount); len(left) != 1 {
 		t.Fatalf("a killed daemon leaves %v", left)
 	}
-	began := time.Now()
-	for err := error(nil); !errors.Is(err, syscall.ENOTCONN); _, err = os.Stat(p.Path("kept")) {
-		// a lease and a margin; a kernel caches names for ten seconds.
-		if took := time.Since(began); took > 2*time.Second {
-			t.Fatalf("%v after its daemon was killed the mount still says: %v", took, err)
+	for killed := time.Now(); ; {
+		asked := time.Since(killed) // before the call, so that a delay of this process cannot make an answer late
+		_, err := os.Stat(p.Path("kept"))
+		if errors.Is(err, syscall.ENOTCONN) {
+			break
+		}
+		if asked > 2*time.Second { // a lease and a margin; a kernel caches names for ten seconds
+			t.Fatalf("%v after its daemon was killed the mount still says: %v", asked, err)
 		}
 	}
 	p.Restart()

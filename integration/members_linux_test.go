@@ -257,31 +257,31 @@ func TestCatchUpBySnapshot(t *testing.T) {
 		os.Stat(path(away, "appears"))
 		os.ReadDir(away.Path())
 	}
-	// meanwhile changes these files and then writes until the log no longer contains the entries that the peer needs.
-	meanwhile := func() {
+	rest := others(c, away)
+	// unlinked waits until nothing is sent to the peer. The kernel of a frozen one would keep entries for later.
+	unlinked := func() {
 		t.Helper()
-		for range 20 { // some of them for the peer, which the others do not miss yet
-			f, err := os.OpenFile(path(first, "synced"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
-			must(t, err)
-			_, err = f.Write(now[:4096])
-			must(t, errors.Join(err, f.Sync(), f.Close()))
+		linked := func(q admin.PeerStatus) bool { return q.Name == away.Name() && q.Link != "" }
+		for _, p := range rest {
+			until(t, "the link has ended", func() bool { return !slices.ContainsFunc(p.Status().Peers, linked) })
 		}
-		after(2 * time.Second) // until requests to a frozen peer have timed out
-		reached := first.Metric("dfs_raft_commit_index")
-		must(t, os.WriteFile(path(first, "changes"), then, 0o644))
-		must(t, os.Remove(path(first, "goes")))
-		must(t, os.Rename(path(first, "moves"), path(first, "moved")))
-		must(t, os.Truncate(path(first, "shrinks"), 100))
-		must(t, os.WriteFile(path(first, "appears"), then, 0o644))
-		must(t, os.Mkdir(path(first, "many"), 0o755))
+	}
+	// cut writes until no log contains the entries that the peer needs. Either of the others may lead when it is back.
+	var names atomic.Int64
+	cut := func() {
+		t.Helper()
+		needed := 1 + max(rest[0].Metric("dfs_raft_commit_index"), rest[1].Metric("dfs_raft_commit_index"))
 		var full atomic.Bool
 		var work sync.WaitGroup
+		defer work.Wait()
+		defer full.Store(true)
 		for k := range 8 { // one directory for each
 			work.Go(func() {
 				dir := filepath.Join(path(first, "many"), fmt.Sprint(k))
-				err := os.Mkdir(dir, 0o755)
+				err := os.MkdirAll(dir, 0o755)
 				for n := 0; err == nil && !full.Load(); n++ {
-					if err = os.Symlink(strings.Repeat("x", 4000), filepath.Join(dir, fmt.Sprint(n))); n > 5000 {
+					err = os.Symlink(strings.Repeat("x", 4000), filepath.Join(dir, fmt.Sprint(names.Add(1))))
+					if n > 5000 {
 						err = errors.New("the log is never cut")
 					}
 				}
@@ -291,9 +291,28 @@ func TestCatchUpBySnapshot(t *testing.T) {
 				}
 			})
 		}
-		until(t, "the log is cut", func() bool { return full.Load() || first.Metric("dfs_raft_first_index") > reached })
-		full.Store(true)
-		work.Wait()
+		until(t, "the logs are cut", func() bool {
+			return full.Load() ||
+				min(rest[0].Metric("dfs_raft_first_index"), rest[1].Metric("dfs_raft_first_index")) > needed
+		})
+	}
+	// meanwhile changes these files and then cuts the logs.
+	meanwhile := func() {
+		t.Helper()
+		for range 20 { // some of them for the peer, which the others do not miss yet
+			f, err := os.OpenFile(path(first, "synced"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
+			must(t, err)
+			_, err = f.Write(now[:4096])
+			must(t, errors.Join(err, f.Sync(), f.Close()))
+		}
+		unlinked()
+		must(t, os.WriteFile(path(first, "changes"), then, 0o644))
+		must(t, os.Remove(path(first, "goes")))
+		must(t, os.Rename(path(first, "moves"), path(first, "moved")))
+		must(t, os.Truncate(path(first, "shrinks"), 100))
+		must(t, os.WriteFile(path(first, "appears"), then, 0o644))
+		must(t, os.Mkdir(path(first, "many"), 0o755))
+		cut()
 	}
 	afterwards := func() {
 		t.Helper()
@@ -344,11 +363,26 @@ func TestCatchUpBySnapshot(t *testing.T) {
 	before()
 	away.Kill()
 	meanwhile()
-	for range 3 {
-		seen = away.Logged(begins)
+	interrupt := func() (begun bool) {
+		t.Helper()
+		seen := away.Logged(begins)
 		away.Up()
-		until(t, "the snapshot begins", func() bool { return away.Logged(begins) > seen })
-		away.Kill()
+		defer away.Kill()
+		until(t, "the snapshot begins, or the peer serves", func() bool {
+			st, err := away.Admin.Status(t.Context())
+			begun = away.Logged(begins) > seen
+			return begun || err == nil && st.Self.Ready
+		})
+		return begun
+	}
+	for i := range 3 {
+		if interrupt() {
+			continue
+		}
+		cut() // the last snapshot was complete before its kill
+		if i == 0 || !interrupt() {
+			t.Fatal("it caught up, but not by snapshot")
+		}
 	}
 	away.Restart()
 	afterwards()

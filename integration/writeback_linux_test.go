@@ -87,10 +87,14 @@ func writeBack(t *testing.T, c *harness.Cluster) {
 					continue
 				}
 				began := time.Now()
-				eventually(t, "what was left alone is written back", read)
-				if took := time.Since(began); took > 5*time.Second {
-					t.Errorf("seen after %v", took)
-				}
+				eventually(t, "what was left alone is written back", func() error {
+					asked := time.Since(began) // a slow read is no late write
+					err := read()
+					if err != nil && asked > 5*time.Second {
+						t.Fatalf("after %v: %v", asked, err)
+					}
+					return err
+				})
 				return
 			}
 		})
