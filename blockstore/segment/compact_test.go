@@ -3,6 +3,7 @@ package segment
 import (
 	"bytes"
 	"context"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,6 +19,7 @@ import (
 	"dfs/blockstore/kv/mem"
 	"dfs/blockstore/storetest"
 	"dfs/cluster/fault"
+	"dfs/cluster/testenv"
 )
 
 // Writers, readers and deleters work while one segment after another is compacted. No live extent is ever missing.
@@ -44,9 +46,10 @@ func TestCompactionUnderLoad(t *testing.T) {
 		}
 	})
 	var work sync.WaitGroup
+	seed := testenv.Seed(t)
 	for w := range 3 {
 		work.Go(func() {
-			rng := storetest.Rand(t)
+			rng := rand.New(rand.NewPCG(seed, uint64(w)))
 			mine := map[blockstore.ID]blockstore.Extent{}
 			p := make([]byte, blockstore.SealedBytes(20))
 			for i := range 400 {

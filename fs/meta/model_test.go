@@ -1,12 +1,8 @@
 package meta
 
 import (
-	"flag"
-
 	"dfs/cluster/fault"
 )
-
-var seed = flag.Uint64("meta.seed", 0, "seed of the random histories; 0 takes the clock")
 
 // model is a simple tree in memory, with the expected state of the machine.
 type model struct {

@@ -8,13 +8,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"dfs/blockstore"
 	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
+	"dfs/cluster/testenv"
 	"dfs/fs/extent"
 )
 
@@ -47,13 +47,9 @@ func each(s blockstore.Span, peers []cluster.PeerID, fn func(held)) {
 // TestTheMachineIsATree applies random histories to the machine and the model. Results, trees and bytes must be equal,
 // and no named block may be freed.
 func TestTheMachineIsATree(t *testing.T) {
-	s := *seed
-	if s == 0 {
-		s = uint64(time.Now().UnixNano())
-	}
+	s := testenv.Seed(t)
 	for i := range uint64(6) {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
-			t.Logf("-meta.seed=%d", s)
 			w := &world{drive: newDrive(t, 4), m: newModel(), r: rand.New(rand.NewPCG(s, i)),
 				blocks: map[blockstore.ID][]byte{}, held: map[held]bool{}, freed: map[held]bool{}}
 			if i%2 == 0 {

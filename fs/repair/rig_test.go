@@ -5,8 +5,6 @@ import (
 	"context"
 	"crypto/ed25519"
 	"fmt"
-	"math/rand/v2"
-	"os"
 	"slices"
 	"sync"
 	"testing"
@@ -23,6 +21,7 @@ import (
 	"dfs/cluster/raft"
 	"dfs/cluster/seal"
 	"dfs/cluster/state"
+	"dfs/cluster/testenv"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
@@ -71,7 +70,7 @@ func newRigWith(t *testing.T, peers int, keys pool.Keys) *rig {
 	}
 	r.machine = m
 	m.Subscribe(subscriber{r})
-	r.pool = pool.New(pool.Options{View: r.view, Store: r.store, Keys: keys})
+	r.pool = pool.New(pool.Options{View: r.view, Store: r.store, Keys: keys, Random: testenv.Rand(t)})
 	r.elect()
 	for range peers {
 		r.join()
@@ -82,11 +81,8 @@ func newRigWith(t *testing.T, peers int, keys pool.Keys) *rig {
 
 // keys decides at random whether the drive is encrypted: everything here holds for both.
 func keys(t *testing.T) pool.Keys {
-	sealed := rand.IntN(2) == 0
-	if text := os.Getenv("DFS_TEST_SEALED"); text != "" {
-		sealed = text == "1"
-	}
-	t.Logf("DFS_TEST_SEALED=%d repeats this run", map[bool]int{true: 1}[sealed])
+	sealed := testenv.Seed(t)%2 == 0
+	t.Log("encrypted:", sealed)
 	return seal.NewRing(func() (map[uint32]seal.Key, error) {
 		if !sealed {
 			return nil, nil

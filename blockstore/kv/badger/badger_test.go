@@ -2,7 +2,6 @@ package badger
 
 import (
 	"bytes"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"maps"
@@ -14,6 +13,7 @@ import (
 	"dfs/blockstore/kv"
 	"dfs/blockstore/kv/kvtest"
 	"dfs/cluster/fault"
+	"dfs/cluster/testenv"
 )
 
 // on makes a store treat its directory as one that lies on boot b.
@@ -296,10 +296,11 @@ func TestVerify(t *testing.T) {
 func verify(t *testing.T, o Options) {
 	dir := t.TempDir()
 	s := open(t, dir, o)
+	random := testenv.Rand(t)
 	for v := range uint64(100) { // random bytes: in others, damage to a compressed block may change nothing
 		x := s.Begin(v + 1)
 		value := make([]byte, 1000)
-		rand.Read(value)
+		random.Read(value)
 		x.Set(fmt.Append(nil, v), value)
 		if err := x.Commit(); err != nil {
 			t.Fatal(err)
