@@ -72,6 +72,7 @@ const (
 	//   - A change replaces a ctime or atime that is far in the future, and a cached result from there is not used.
 	//   - Rename and Link give an inode the layout of a safer directory, and Relayout passes it on to entries and extents.
 	//   - A peer whose disk is late asks others to probe theirs (stall.Kind), and may then report that it has stalled.
+	//   - The op Lose of the control plane ends one attempt of a task.
 	Safety uint32 = 18
 
 	Newest = Safety // the highest level that this program understands

@@ -149,10 +149,14 @@ func run(ctx context.Context, c settings) error {
 		return err
 	}
 	door.Lock = c.lock
+	deadline, err := newDeadline()
+	if err != nil {
+		logger.Warn("programs would go on if this process hung", "err", err)
+	}
 	work := worker.New(worker.Options{
 		Daemon: link.CombineOps(link.Dial(data)), Launcher: launch.New(tasks, service),
 		Dir: filepath.Join(data, "tasks"), Mount: mount, Gate: door.Addr, Logger: logger,
-		Cipher: link.Dial(data).Cipher().Local,
+		Cipher: link.Dial(data).Cipher().Local, Deadline: deadline,
 	})
 	service.Work(work)
 	service.UseDaemon(admin.NewClient(data))

@@ -171,6 +171,7 @@ var verbs = []func() Op{
 	44: func() Op { return &SubmitTo{} },
 	45: func() Op { return &FinishAll{} },
 	46: func() Op { return &SubmitAll{} },
+	47: func() Op { return &Lose{} },
 }
 
 // Encode returns the body of a proposal: the tag of the part, the number of the op, and its fields.

@@ -21,6 +21,8 @@ type attempt struct {
 	done      chan struct{}      // closed when the attempt's goroutine has ended, with or without a Finish op
 
 	// guarded by the worker's mu
+	launched bool           // the program may have started
+	once     bool           // it is launched, and no other attempt may follow; so a drain lets it finish
 	proc     Process        // set once the program has started
 	ending   bool           // the worker has decided to stop the program, for example after a cancellation
 	giveBack bool           // the worker shuts down or the peer is drained, so another peer should run the task
@@ -89,8 +91,9 @@ func (w *Worker) beginLocked(ctx context.Context, x plane.Attempt) {
 		op := w.run(program, a)
 		if w.givesBack(a) && !op.OK() {
 			// The worker has stopped the program itself, for a shutdown or a drain, so a Finish op would wrongly report
-			// a failure. The worker will close its session instead. That ends the attempt, and lets other peers take
-			// the task.
+			// a failure.
+			a.reporting.Store(true)
+			w.handOver(ctx, a)
 			return
 		}
 		a.reporting.Store(true)
@@ -148,6 +151,9 @@ func (w *Worker) run(ctx context.Context, a *attempt) *plane.Finish {
 	// program. The wait fails only if ctx has ended. That needs no check, because Start kills a program whose context
 	// has ended.
 	w.awaitSession(ctx, a.Session)
+	if !w.launch(a, &j.Task) {
+		return refused(op, context.Canceled)
+	}
 	began := w.clock()
 	p, err := w.o.Launcher.Start(ctx, j)
 	if err != nil {
@@ -181,6 +187,18 @@ func (w *Worker) run(ctx context.Context, a *attempt) *plane.Finish {
 	}
 	w.publish(ctx, a, &j, op)
 	return w.redact(private, op)
+}
+
+// launch notes that the program of an attempt starts now. It returns false if the attempt is being given back.
+func (w *Worker) launch(a *attempt, t *plane.Task) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if a.giveBack {
+		return false
+	}
+	a.launched, a.once = true, t.Once && !t.Fed && !t.HasTerminal() // a task that reads input may never end
+	w.setDeadlineLocked()
+	return true
 }
 
 // readTask reads a task with its program and checkpoint. It retries until the daemon answers.

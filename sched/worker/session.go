@@ -91,6 +91,7 @@ func (w *Worker) renew(ctx context.Context, id uint64) {
 			return
 		case left <= freezeMargin:
 			w.turns.halt()
+			w.o.Deadline(0) // frozen programs do no harm
 		default:
 			left -= freezeMargin
 		}
@@ -104,6 +105,7 @@ func (w *Worker) renew(ctx context.Context, id uint64) {
 		case err == nil:
 			w.mu.Lock()
 			w.renewed = began
+			w.setDeadlineLocked()
 			w.mu.Unlock()
 			if w.sessionIsSafe(id) {
 				w.turns.resumeAll()
@@ -116,6 +118,18 @@ func (w *Worker) renew(ctx context.Context, id uint64) {
 		}
 		clock.Sleep(ctx, retryAfter)
 	}
+}
+
+// setDeadlineLocked makes sure that the running programs die before their session can expire, even if this process
+// hangs.
+func (w *Worker) setDeadlineLocked() {
+	for _, a := range w.attempts {
+		if a.launched && a.Session == w.session && !a.isDone() {
+			w.o.Deadline(max(w.renewed+sessionTTL-killMargin-w.clock(), 1))
+			return
+		}
+	}
+	w.o.Deadline(0)
 }
 
 // sessionIsSafe reports whether the session is sure to last for at least freezeMargin. For that time no other peer can
@@ -144,6 +158,7 @@ func (w *Worker) loseSession(why string) {
 	w.session = 0
 	w.mu.Unlock()
 	w.abandonAll()
+	w.o.Deadline(0)
 	w.turns.resetHalt()
 }
 
@@ -161,6 +176,7 @@ func (w *Worker) closeSession(ctx context.Context) {
 	w.mu.Lock()
 	id := w.session
 	w.session = 0
+	w.setDeadlineLocked()
 	w.mu.Unlock()
 	if id == 0 {
 		return

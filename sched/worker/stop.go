@@ -4,7 +4,9 @@ import (
 	"context"
 	"time"
 
+	"dfs/cluster/clock"
 	"dfs/cluster/fault"
+	"dfs/sched/plane"
 )
 
 // stopGrace is the default time between TERM and KILL.
@@ -42,25 +44,27 @@ func (w *Worker) stopLocked(a *attempt) {
 func (w *Worker) endAll() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.endAllLocked()
+	w.endAllLocked(true)
 }
 
-func (w *Worker) endAllLocked() {
+// endAllLocked ends the attempts so that other peers run their tasks. Those that may run only once are ended only with
+// evenOnce.
+func (w *Worker) endAllLocked(evenOnce bool) {
 	for _, a := range w.attempts {
-		if !a.isDone() {
+		if !a.isDone() && (evenOnce || !a.once) {
 			a.giveBack = true
 			w.endLocked(a)
 		}
 	}
 }
 
-// endIfDrained ends all attempts if this peer is being drained. When the last program has ended, it closes the session,
-// so that the unfinished tasks run elsewhere. It returns true while this peer must not take tasks: during the drain,
-// and until the attempts that it has ended are gone.
+// endIfDrained ends the attempts if this peer is being drained, except for running programs that may run only once.
+// When the last program has ended, it closes the session, so that the unfinished tasks run elsewhere. It returns true
+// while this peer must not take tasks: during the drain, and until the attempts that it has ended are gone.
 func (w *Worker) endIfDrained(ctx context.Context, drained bool) bool {
 	w.mu.Lock()
 	if drained {
-		w.endAllLocked()
+		w.endAllLocked(false)
 	}
 	left, back := 0, false
 	for _, a := range w.attempts {
@@ -81,6 +85,31 @@ func (w *Worker) givesBack(a *attempt) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return a.giveBack
+}
+
+// handOver lets other peers take the task of an attempt that the worker has ended. Closing the session does that, too,
+// and remains if the op fails. But it would count an attempt that never started, and it waits for the last program.
+func (w *Worker) handOver(ctx context.Context, a *attempt) {
+	var op plane.Op
+	w.mu.Lock()
+	for _, other := range w.attempts {
+		if other.once && !other.giveBack && !other.isDone() {
+			op = &plane.Lose{ID: a.ID, Token: a.Token}
+		}
+	}
+	if !a.launched {
+		op = &plane.Finish{ID: a.ID, Token: a.Token, GiveBack: true}
+	}
+	w.mu.Unlock()
+	for op != nil && ctx.Err() == nil {
+		bound, cancel := context.WithTimeout(ctx, opWithin)
+		_, err := w.o.Daemon.Propose(bound, op)
+		cancel()
+		if kind := fault.KindOf(err); kind != fault.Unreachable && kind != fault.Timeout {
+			return
+		}
+		clock.Sleep(ctx, retryAfter)
+	}
 }
 
 // Signal sends a signal, such as INT, to the program of a task. If grace is not nil, Signal ignores name: it sends

@@ -42,6 +42,9 @@ type Options struct {
 
 	// Cipher returns the cipher for the files in Dir. If Cipher is nil, the files are not encrypted.
 	Cipher func(context.Context) (*seal.Local, error)
+	// Deadline kills all programs after a time, without the help of this process. Each call replaces the last one, and
+	// 0 means never. It must not block, and may be nil.
+	Deadline func(time.Duration)
 }
 
 // Launcher starts attempts on this machine.
@@ -95,6 +98,7 @@ const (
 	sessionTTL    = 6 * time.Second // the session expires after this time without a renewal
 	renewEvery    = time.Second
 	freezeMargin  = 3 * time.Second // attempts are frozen this long before the session expires
+	killMargin    = time.Second / 4 // and killed this long before, if the worker hangs
 	idleFor       = time.Minute     // the session is closed after this time without attempts
 	closeWithin   = 2 * time.Second
 	graceMax      = 4 * time.Second // time between TERM and KILL when the worker shuts down
@@ -151,6 +155,9 @@ func New(o Options) *Worker {
 	}
 	if o.Gate == nil {
 		o.Gate = func() string { return "" }
+	}
+	if o.Deadline == nil {
+		o.Deadline = func(time.Duration) {}
 	}
 	if o.Slots <= 0 {
 		o.Slots = cpus()
