@@ -19,7 +19,7 @@ import (
 
 	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/window"
+	"dfs/cmd/internal/dashboard"
 	"dfs/net/addr"
 )
 
@@ -61,7 +61,7 @@ fingerprint is printed.`,
 			}
 			return "", err
 		}
-		return x.openWindow(c, *listen, *browse, window.Options{Mount: mount, Command: x.commandRunner(client.Data()),
+		return x.servePage(c, *listen, *browse, dashboard.Options{Mount: mount, Command: x.commandRunner(client.Data()),
 			Entered: func(ctx context.Context, from string, ok bool) {
 				_ = client.Entered(ctx, from, ok) // the daemon records it, and refuses what it records as a refusal
 			}})
@@ -82,7 +82,7 @@ A link to a problem or a quiz works on every machine on which lab runs.`,
 	}
 	listen, browse := windowFlags(c)
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		return x.openWindow(c, *listen, *browse, window.Options{Command: x.commandRunner("")})
+		return x.servePage(c, *listen, *browse, dashboard.Options{Command: x.commandRunner("")})
 	}
 	return c
 }
@@ -94,7 +94,7 @@ func windowFlags(c *cobra.Command) (listen *string, browse *bool) {
 }
 
 // commandRunner returns a function that runs further commands in this process, for the same peer.
-func (x *ctl) commandRunner(data string) window.Command {
+func (x *ctl) commandRunner(data string) dashboard.Command {
 	return func(ctx context.Context, args []string, in io.Reader, out, errs io.Writer) int {
 		c := root(&ctl{mounts: x.mounts, daemons: x.daemons, through: "dashboard"})
 		c.SetIn(in)
@@ -108,9 +108,9 @@ func (x *ctl) commandRunner(data string) window.Command {
 	}
 }
 
-// openWindow serves a page until the context of c ends.
-func (x *ctl) openWindow(c *cobra.Command, address string, browse bool, o window.Options) error {
-	l, err := listenWindow(c, address)
+// servePage serves a page until the context of c ends.
+func (x *ctl) servePage(c *cobra.Command, address string, browse bool, o dashboard.Options) error {
+	l, err := listenForPage(c, address)
 	if err != nil {
 		return err
 	}
@@ -127,14 +127,14 @@ func (x *ctl) openWindow(c *cobra.Command, address string, browse bool, o window
 		}
 		o.Password = strings.ToLower(rand.Text()[:12])
 		shown, _, _ := net.SplitHostPort(host)
-		certificate, fingerprint, err := window.Certificate(shown)
+		certificate, fingerprint, err := dashboard.Certificate(shown)
 		if err != nil {
 			return err
 		}
 		o.TLS = &tls.Config{Certificates: []tls.Certificate{certificate}, MinVersion: tls.VersionTLS13}
 		fmt.Fprintf(out, "password for other machines: %s\ncertificate: SHA-256 %s\n", o.Password, fingerprint)
 	}
-	s := window.New(o)
+	s := dashboard.New(o)
 	link := func() string {
 		if o.Mount == nil && at.IP.IsLoopback() {
 			return fmt.Sprintf("%s://%s/", scheme, host)
@@ -160,8 +160,8 @@ func (x *ctl) openWindow(c *cobra.Command, address string, browse bool, o window
 	return s.Serve(c.Context(), l)
 }
 
-// listenWindow listens on address. If the user gave no address and the default port is in use, it takes another port.
-func listenWindow(c *cobra.Command, address string) (net.Listener, error) {
+// listenForPage listens on address. If the user gave no address and the default port is in use, it takes another port.
+func listenForPage(c *cobra.Command, address string) (net.Listener, error) {
 	usual := address == ""
 	if usual {
 		address = defaultDashboardAddr

@@ -73,7 +73,7 @@ func large(streams *atomic.Int64) http.Handler {
 		"directory": {},
 	}
 	mux := http.NewServeMux()
-	mux.Handle("/", http.FileServer(http.Dir("../cmd/internal/window/page")))
+	mux.Handle("/", http.FileServer(http.Dir("../cmd/internal/dashboard/page")))
 	mux.HandleFunc("/about", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"lab":false}`) })
 	mux.HandleFunc("/live", func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "text/event-stream")
@@ -104,7 +104,7 @@ func large(streams *atomic.Int64) http.Handler {
 }
 
 // What the page costs grows with what it shows, not with the cluster.
-func TestTheWindowOnALargeCluster(t *testing.T) {
+func TestDashboardOnALargeCluster(t *testing.T) {
 	b := browser.Open(t)
 	var streams atomic.Int64
 	served := httptest.NewServer(large(&streams))

@@ -16,8 +16,8 @@ import (
 	"dfs/integration/harness"
 )
 
-// openWindow starts a command of dfsctl that serves a page, and returns a function that asks it for a link.
-func openWindow(t *testing.T, args ...string) (link func() string) {
+// openPage starts a command of dfsctl that serves a page, and returns a function that asks it for a link.
+func openPage(t *testing.T, args ...string) (link func() string) {
 	t.Helper()
 	c := exec.Command(harness.Program("dfsctl"), append(args, "--listen", "127.0.0.1:0")...)
 	keys, err := c.StdinPipe()
@@ -86,7 +86,7 @@ func pictures(b *browser.Browser, names ...string) {
 // hostile would run a script if the page took it for markup.
 const hostile = `<img src=x onerror="document.title='owned'">`
 
-func TestWindow(t *testing.T) {
+func TestDashboardPage(t *testing.T) {
 	harness.NeedFUSE(t)
 	harness.Together(t)
 	b := browser.Open(t)
@@ -115,7 +115,7 @@ func TestWindow(t *testing.T) {
 		}
 	}
 	b.Look(1280, 900, false)
-	link := openWindow(t, "dashboard", "--data", p.Data)
+	link := openPage(t, "dashboard", "--data", p.Data)
 	b.Go(link())
 	b.Wait("health", says("is healthy")+" && document.querySelectorAll('main .dot.alive').length === 3")
 	pictures(b, "home")
@@ -200,7 +200,7 @@ func TestLabInTheBrowser(t *testing.T) {
 	harness.Together(t)
 	b := browser.Open(t)
 	b.Look(1280, 900, false)
-	link := openWindow(t, "lab")()
+	link := openPage(t, "lab")()
 	for _, c := range []struct{ at, want string }{
 		{"sched?exercise=sched-rr", "mean waiting 5.67"},
 		{"sched?exercise=sched-sjf&compare=1", "srtf"},

@@ -1,4 +1,4 @@
-package window
+package dashboard
 
 import (
 	"bufio"
@@ -33,7 +33,7 @@ func echo(_ context.Context, args []string, in io.Reader, out, errs io.Writer) i
 	return 0
 }
 
-// page is a served window with the browser of a user who opened its link.
+// page is a served dashboard with the browser of a user who opened its link.
 type page struct {
 	*testing.T
 	s      *Server

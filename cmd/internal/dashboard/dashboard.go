@@ -1,10 +1,10 @@
-// Package window shows a cluster in a browser, and the operating system lab of "dfsctl sim".
+// Package dashboard shows a cluster in a browser, and the operating system lab of "dfsctl sim".
 //
 // The server runs in the process of the user who typed "dfsctl dashboard", and can do what that user can do, no more.
 // It has no knowledge of its own: the page runs commands of dfsctl and shows their JSON documents, and files are read
 // and written through the mount, where the kernel checks permissions. So each action on the page has a command line
 // that does the same.
-package window
+package dashboard
 
 import (
 	"context"
