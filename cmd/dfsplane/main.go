@@ -26,6 +26,7 @@ import (
 	"dfs/cluster/fault"
 	"dfs/cluster/vault"
 	"dfs/cmd/internal/cli"
+	"dfs/net/localrpc"
 	"dfs/sched/control"
 	"dfs/sched/launch"
 	"dfs/sched/plane/link"
@@ -127,7 +128,7 @@ func run(ctx context.Context, c settings) error {
 		return err
 	}
 	defer lock.Release()
-	l, err := admin.Listen(data, socketName)
+	l, err := localrpc.Listen(data, socketName)
 	if err != nil {
 		return err
 	}
@@ -183,11 +184,11 @@ func run(ctx context.Context, c settings) error {
 		return work.Run(ctx)
 	})
 	s := &http.Server{
-		Handler: admin.LimitRequestTime(mux), BaseContext: func(net.Listener) context.Context { return ctx },
+		Handler: localrpc.LimitRequestTime(mux), BaseContext: func(net.Listener) context.Context { return ctx },
 		ConnContext: control.Caller,
 		ErrorLog:    slog.NewLogLogger(logger.Handler(), slog.LevelDebug),
 	}
-	admin.BoundTo(s, connsMax)
+	localrpc.BoundTo(s, connsMax)
 	ended := make(chan error, 1)
 	go func() { ended <- s.Serve(l) }()
 	select {
