@@ -62,7 +62,7 @@ func (n *Node) openBlocks() (err error) {
 func (n *Node) openKeepers() {
 	n.upkeep.dropper = repair.Dropper{Self: n.id.ID(), View: n.store.newest, Store: n.upkeep.blocks}
 	n.upkeep.purger = &purger{data: n.data, log: n.log, store: n.store, blocks: n.upkeep.blocks,
-		state: n.state.disk, mounted: n.mounted}
+		state: n.state.disk, checkpoints: n.upkeep.checkpoints, mounted: n.mounted}
 	n.upkeep.sweeper = repair.Sweeper{Store: n.upkeep.blocks, Latest: n.upkeep.latest, Released: n.store.Released,
 		Rest: rest}
 	n.lead.keeper = repair.New(repair.Options{

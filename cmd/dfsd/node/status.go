@@ -127,6 +127,9 @@ func (o *observer) Status(context.Context) (admin.Status, error) {
 	case s.Cluster.Health != admin.Healthy:
 	case len(names) > 0:
 		s.Cluster.Health, s.Cluster.Reason = admin.Degraded, names[0]+" is checking its copies after a start"
+	case o.upkeep.checkpoints.Problem() != nil && members == 1:
+		s.Cluster.Health = admin.Degraded
+		s.Cluster.Reason = "the metadata has no second copy: " + cause(o.upkeep.checkpoints.Problem())
 	case safety.Moving:
 		s.Cluster.Health, s.Cluster.Reason = admin.Degraded, "moved files are getting the layouts of their directories"
 	}

@@ -62,7 +62,6 @@ type upkeep struct {
 func (u *upkeep) start(s *stage) {
 	s.run("own replicas", u.run)
 	s.run("sweep", u.sweep)
-	u.purger.checkpoints = u.checkpoints
 	s.run("plain remains", u.purger.run)
 	s.run("checkpoints", u.checkpoints.Run)
 	s.run("healer", u.healer.Run)
