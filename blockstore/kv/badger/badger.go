@@ -207,6 +207,7 @@ func openWith(dir string, o Options, encrypted bool, tune func(*bdg.Options)) (g
 		return nil, fault.Wrap("kv open", err)
 	}
 	log := &logger{log: o.Log, flushFailed: make(chan struct{})}
+	log.compactions.dir, log.compactions.running = dir, map[int]*compaction{}
 	defer recoverAsError("kv open "+dir, &err)
 	tuning := tuned(dir, o.MemtableBytes, log)
 	if encrypted {
@@ -235,6 +236,7 @@ func openWith(dir string, o Options, encrypted bool, tune func(*bdg.Options)) (g
 		db.Close()
 		return nil, fault.New("kv open", fault.Other, "%s: a table was read differently the second time", dir)
 	}
+	_ = log.compactions.check() // reads the manifest while that is easy; the first compaction tries again
 	return &generation{
 		db: db, log: log, dir: dir, refs: 1, readers: map[uint64]int{}, gaps: newGaps(db.MaxVersion()),
 		encrypted: encrypted,

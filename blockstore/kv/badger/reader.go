@@ -55,6 +55,9 @@ func (r *reader) closed() error {
 	if r.gen == nil {
 		return fault.New("kv read", fault.Closed, "%s", r.store.dir)
 	}
+	if r.gen.log.compactions.lost.Load() {
+		return fault.Wrap("kv read", errLoss)
+	}
 	return nil
 }
 

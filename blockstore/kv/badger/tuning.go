@@ -64,6 +64,7 @@ func withKey(o bdg.Options, key [32]byte) bdg.Options {
 // that had never existed.
 type logger struct {
 	log         *slog.Logger
+	compactions compactions
 	lostTable   atomic.Bool
 	unflushed   atomic.Pointer[string] // error of the first memtable that could not be flushed
 	flushFailed chan struct{}          // closed when unflushed is set
@@ -87,6 +88,7 @@ func (l *logger) Errorf(format string, v ...any) {
 
 // Warningf logs a warning, but for debugging only if it is advice about the caches: their sizes are chosen on purpose.
 func (l *logger) Warningf(format string, v ...any) {
+	l.compactions.hear(format, v)
 	text := line(format, v)
 	to := slog.LevelWarn
 	if strings.Contains(text, "cache might be too small") || strings.HasPrefix(text, "Cache life expectancy") {
@@ -95,15 +97,17 @@ func (l *logger) Warningf(format string, v ...any) {
 	l.log.Log(context.Background(), to, "badger", "text", text)
 }
 
-func (l *logger) Infof(format string, v ...any) { l.log.Debug("badger", "text", line(format, v)) }
-func (l *logger) Debugf(string, ...any)         {}
+func (l *logger) Infof(format string, v ...any)  { l.log.Debug("badger", "text", line(format, v)) }
+func (l *logger) Debugf(format string, v ...any) { l.compactions.hear(format, v) }
 
 func line(format string, v []any) string { return strings.TrimSpace(fmt.Sprintf(format, v...)) }
 
-// flushError returns the error that keeps badger from writing its tables, or nil.
+// flushError returns the error that keeps badger from writing its tables, or that has lost one, or nil.
 func (l *logger) flushError() error {
 	text := l.unflushed.Load()
 	switch {
+	case l.compactions.lost.Load():
+		return errLoss
 	case text == nil:
 		return nil
 	case strings.Contains(*text, syscall.ENOSPC.Error()), strings.Contains(*text, syscall.EDQUOT.Error()):

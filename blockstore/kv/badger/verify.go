@@ -2,6 +2,7 @@ package badger
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -29,6 +30,9 @@ func (s *Store) Verify() error {
 	gen := r.(*reader).gen
 	if gen == nil {
 		return fault.New("kv verify", fault.Closed, "%s", s.dir)
+	}
+	if err := gen.log.compactions.check(); err != nil {
+		return fault.Because("kv verify "+gen.dir, kindOf(err), err)
 	}
 	tables := gen.tables()
 	c, err := readCatalog(gen.db.Opts())
@@ -68,6 +72,9 @@ func recoverAsError(op string, err *error) {
 // verifyClosed checks a database before badger opens it. Badger uses lengths and offsets from its files before it
 // checks their sums, so damage could end the process at every start.
 func verifyClosed(o bdg.Options) (*catalog, error) {
+	if _, err := os.Lstat(filepath.Join(o.Dir, lossFile)); !errors.Is(err, fs.ErrNotExist) {
+		return nil, cmp.Or(err, errLoss)
+	}
 	c, err := readCatalog(o)
 	if err != nil {
 		return nil, err

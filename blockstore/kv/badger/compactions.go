@@ -1,0 +1,184 @@
+package badger
+
+import (
+	"encoding/binary"
+	"errors"
+	"io"
+	"maps"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	bdg "github.com/dgraph-io/badger/v4"
+
+	"dfs/blockstore/disk"
+)
+
+// If badger cannot create a table during a compaction, it loses the error and deletes the old tables all the same. So
+// the store counts the tables that each compaction builds, and compares that with the manifest. See DESIGN.md.
+
+// lossFile marks a database that has lost a table in a compaction.
+const lossFile = "INCOMPLETE"
+
+var errLoss = corrupt("a compaction could not write a table, and has lost its keys")
+
+// compactions follows the compactions of one database through badger's log messages.
+type compactions struct {
+	dir  string
+	lost atomic.Bool
+
+	mu       sync.Mutex
+	running  map[int]*compaction // by compactor
+	done     []int               // tables built by each compaction that has succeeded and is not checked yet
+	failed   []int               // the same for those that have failed, before or after they changed the manifest
+	recorded []int               // tables created by each unchecked compaction in the manifest
+	manifest os.FileInfo         // nil: not read yet
+	offset   int64               // up to which it was read
+}
+
+type compaction struct {
+	tables int
+	blind  bool // the manifest may not have a record of it
+	ended  chan struct{}
+}
+
+// hear takes a message of badger. It is called by the goroutine that compacts.
+func (c *compactions) hear(format string, v []any) {
+	built := strings.HasPrefix(format, "[%d] LOG Compact. Added %d keys.")
+	done := strings.HasPrefix(format, "[Compactor: %d] Compaction for level: %d DONE")
+	if !built && !done && !strings.HasPrefix(format, "[Compactor: %d] LOG Compact FAILED") {
+		return
+	}
+	id, _ := v[0].(int)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	one := c.running[id]
+	if built {
+		if one == nil {
+			one = &compaction{blind: c.readLocked() != nil && c.manifest == nil, ended: make(chan struct{})}
+			c.running[id] = one
+		}
+		if keys, _ := v[1].(uint64); keys > 0 {
+			one.tables++
+		}
+		return
+	}
+	if one == nil {
+		return
+	}
+	delete(c.running, id)
+	defer close(one.ended)
+	switch {
+	case one.blind:
+		c.manifest = nil
+	case done:
+		c.done = append(c.done, one.tables)
+	default:
+		c.failed = append(c.failed, one.tables)
+	}
+	_ = c.checkLocked() // the next check makes up for it
+}
+
+// check waits for the compactions that run now, and returns errLoss if any so far has lost a table.
+func (c *compactions) check() error {
+	c.mu.Lock()
+	running := slices.Collect(maps.Values(c.running))
+	c.mu.Unlock()
+	for _, one := range running {
+		<-one.ended
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.checkLocked()
+}
+
+func (c *compactions) checkLocked() error {
+	if c.lost.Load() {
+		return errLoss
+	}
+	if err := c.readLocked(); err != nil {
+		return err
+	}
+	take := func(tables int) bool {
+		i := slices.Index(c.recorded, tables)
+		if i >= 0 {
+			c.recorded = slices.Delete(c.recorded, i, i+1)
+		}
+		return i >= 0
+	}
+	c.done = slices.DeleteFunc(c.done, take)
+	lost := len(c.done) > 0
+	if len(c.running) == 0 {
+		for _, tables := range c.failed {
+			take(tables)
+		}
+		lost, c.failed = lost || len(c.recorded) > 0, nil
+	}
+	if !lost {
+		return nil
+	}
+	c.lost.Store(true)
+	mark := filepath.Join(c.dir, lossFile)
+	err := os.WriteFile(mark, nil, 0o600)
+	if err != nil { // a rename needs neither room nor a descriptor, and that file has no data
+		err = os.Rename(filepath.Join(c.dir, "DISCARD"), mark)
+	}
+	return errors.Join(errLoss, err, disk.Dir(c.dir).Sync())
+}
+
+// readLocked reads the new records of the manifest. A manifest that was rewritten tells nothing about the compactions
+// that have begun before.
+func (c *compactions) readLocked() error {
+	f, err := os.Open(filepath.Join(c.dir, bdg.ManifestFilename))
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	offset, fresh := c.offset, c.manifest == nil || !os.SameFile(info, c.manifest) || info.Size() < c.offset
+	if fresh {
+		offset = int64(len(manifestMagic))
+	}
+	b, err := io.ReadAll(io.NewSectionReader(f, offset, math.MaxInt32))
+	if err != nil {
+		return err
+	}
+	for len(b) >= recordHeader && int64(binary.BigEndian.Uint32(b)) <= int64(len(b)-recordHeader) {
+		n := recordHeader + int(binary.BigEndian.Uint32(b))
+		if created, deleted := countChanges(b[recordHeader:n]); deleted > 0 {
+			c.recorded = append(c.recorded, created)
+		}
+		b, offset = b[n:], offset+int64(n)
+	}
+	c.manifest, c.offset = info, offset
+	if fresh {
+		c.done, c.failed, c.recorded = nil, nil, nil
+		for _, one := range c.running {
+			one.blind = true
+		}
+	}
+	return nil
+}
+
+// countChanges counts the tables in a pb.ManifestChangeSet. Each change is a short message of numbers, which begins
+// with the table's number. The operation follows, unless it is a creation.
+func countChanges(b []byte) (created, deleted int) {
+	const deletion = "\x10\x01"
+	for len(b) >= 3 && b[1] > 0 && 2+int(b[1]) <= len(b) {
+		change := b[2 : 2+int(b[1])]
+		if _, n := binary.Uvarint(change[1:]); n > 0 && strings.HasPrefix(string(change[1+n:]), deletion) {
+			deleted++
+		} else {
+			created++
+		}
+		b = b[2+len(change):]
+	}
+	return created, deleted
+}

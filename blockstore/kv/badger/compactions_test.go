@@ -1,0 +1,74 @@
+package badger
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"dfs/cluster/fault"
+)
+
+// A compaction that cannot create its table makes the store corrupt, for good. One that can does not.
+func TestCompactionThatLosesATableIsNoticed(t *testing.T) {
+	for _, blocked := range []bool{false, true} {
+		dir, o := t.TempDir(), Options{MemtableBytes: 1 << 20}
+		s := open(t, dir, o)
+		if blocked { // the first two tables come from flushes
+			if err := os.WriteFile(filepath.Join(dir, "000001", "000003.sst"), nil, 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for v := uint64(1); v <= 2; v++ {
+			x := s.Begin(v)
+			if err := errors.Join(x.Set(fmt.Append(nil, v), nil), x.Commit(), s.Flush(t.Context())); err != nil {
+				t.Fatal(err)
+			}
+		}
+		tick, late := time.NewTicker(10*time.Millisecond), time.After(time.Minute)
+		defer tick.Stop()
+		for s.gen.tables()[1] {
+			select {
+			case <-tick.C:
+			case <-late:
+				t.Fatal("no compaction")
+			}
+		}
+		verified := s.Verify()
+		r := s.At(2)
+		_, found, read := r.Get([]byte("1"))
+		r.Close()
+		s.Close()
+		s, opened := Open(dir, o)
+		if opened == nil {
+			s.Close()
+		}
+		for _, err := range []error{verified, read, opened} {
+			if blocked && !errors.Is(err, fault.Corrupt) || !blocked && (err != nil || !found) {
+				t.Errorf("blocked %v: verify %v; read %v, %v; open %v", blocked, verified, found, read, opened)
+			}
+		}
+	}
+}
+
+// Compactions with several tables, on both compactors and beside checks, are never taken for a loss.
+func TestManyCompactionsLoseNothing(t *testing.T) {
+	s := open(t, t.TempDir(), Options{MemtableBytes: 1 << 20})
+	rng := rand.New(rand.NewPCG(1, 2))
+	for v := uint64(1); v <= 400; v++ {
+		x := s.Begin(v)
+		for range 20 {
+			x.Set(fmt.Append(nil, rng.IntN(6000)), make([]byte, 4000))
+		}
+		err := x.Commit()
+		if s.SetFloor(v); err == nil && v%50 == 0 {
+			err = s.Verify()
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+}
