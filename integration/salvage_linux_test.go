@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -18,6 +19,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"dfs/blockstore/kv/badger"
+	"dfs/cluster/checkpoint"
 	"dfs/fs/salvage"
 	"dfs/integration/harness"
 )
@@ -376,10 +379,64 @@ func TestSalvageOfClosedFiles(t *testing.T) {
 		for i := range files {
 			mustRead(w.T, filepath.Join(to, fmt.Sprint(i)), content(uint64(i), 10+i*50))
 		}
-		w.remove(0, "journal")
-		out, _ := exec.Command(harness.Program("dfsd"), "salvage", w.data[0], "--to", to+"2").Output()
-		w.Logf("without the journal: %.100s", out)
 	})
+}
+
+// The only peer has lost its state and the start of its log. The checkpoint replaces them. Without the rest of the log,
+// it has only the beginning of a file, which must not look whole.
+func TestSalvageFromACheckpoint(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 1, harness.Options{})
+	p := c.Peer(1)
+	for _, name := range []string{"same", "grows"} {
+		must(t, os.WriteFile(p.Path(name), content(1, 5000), 0o644))
+	}
+	must(t, os.WriteFile(p.Path("large"), content(3, 4<<20), 0o644))
+	for i, name := 0, p.Path("large"); i < 6; i, name = i+1, name+".copy" { // clones need room only in the target
+		(&coded{t: t, plain: map[string][]byte{}}).copy(name, "")
+	}
+	p.Terminate()
+	saved := checkpoint.Path(filepath.Join(p.Data, "checkpoint"))
+	must(t, os.RemoveAll(saved))
+	p.Restart()
+	until(t, "there is a new checkpoint", func() bool { _, err := os.Stat(saved); return err == nil })
+	f, err := os.OpenFile(p.Path("grows"), os.O_WRONLY|os.O_APPEND, 0)
+	must(t, err)
+	_, err = f.Write(content(2, 5000))
+	must(t, errors.Join(err, f.Close()))
+	w := wreckOf(t, c)
+	p.Terminate()
+	w.try("a state that was put aside", func(w *wreck) {
+		_, err := badger.PutAside(filepath.Join(w.data[0], "state"))
+		must(w.T, err)
+		w.remove(0, "log", "checkpoint")
+		w.salvage(6) // nothing tells whether the peer has run since
+	})
+	t.Run("the target fills up", func(t *testing.T) {
+		w, want := &wreck{T: t, data: w.data}, w.want
+		dir := t.TempDir()
+		w.mount("tmpfs", dir, "tmpfs", 0, "size=24m")
+		_, errs := w.run(1, w.data[0], "--to", dir)
+		left := harness.ReadTree(t, dir)
+		if left["dfs-salvage.unfinished"] == "" || !strings.Contains(errs, "only some of the files") {
+			t.Errorf("%v: %s", left, errs)
+		}
+		for name, got := range left {
+			if got[0] != 'd' && !strings.HasPrefix(want[name], got) {
+				t.Errorf("%s is %s", name, got)
+			}
+		}
+	})
+	w.remove(0, "state")
+	log := w.files(0, "log/*.log")[0]
+	w.flip(log, w.entries(log)[1]+30)
+	w.salvage(0)
+
+	w.remove(0, "log")
+	delete(w.want, "grows")
+	if _, r := w.salvage(6); len(r.Missing) != 1 || r.Missing[0].Partial != "grows.partial" {
+		t.Errorf("%+v", r)
+	}
 }
 
 // After a recovery the new epoch counts, and the files of the old one can be asked for. Other clusters are refused.
@@ -455,7 +512,6 @@ func TestSalvageOfReleases(t *testing.T) {
 						w.Errorf("%s is %s, not %s:\n%s", name, got, want, out)
 					}
 				}
-				w.Logf("%.400s", out)
 			}
 			if copied < len(w.want) {
 				w.Errorf("%d runs have copied only %d of %d files each", places-1, copied/(places-1), len(w.want))

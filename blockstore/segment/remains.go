@@ -21,6 +21,9 @@ import (
 // It ignores tombstones, and uses every record of an extent. An extent never changes, so each block that matches its
 // sum is right, even if it was deleted since. Get is safe for concurrent use once the last Add has returned.
 type Remains struct {
+	// OnExtent is called for each record that Add finds. It may be nil.
+	OnExtent func(blockstore.ID, blockstore.Note)
+
 	index    kv.Store // a key for each record: the extent, the number in segments, the offset
 	segments []remaining
 	bytes    int64
@@ -98,6 +101,9 @@ func (r *Remains) addSegment(ctx context.Context, d disk.Disk, id Identity, seg 
 		set, _, _ := rec.decodeMeta(rec.meta) // scan has checked it
 		if err = ctx.Err(); err != nil || rec.kind == kindTombstone {
 			return err
+		}
+		if r.OnExtent != nil {
+			r.OnExtent(rec.extent, rec.note)
 		}
 		e := entry{segment: rec.segment, offset: rec.offset, blocks: rec.blocks, kept: set, sealed: rec.key != 0}
 		err = x.Set(binary.BigEndian.AppendUint64(slices.Concat(rec.extent[:], place), uint64(e.offset)), e.append(nil))

@@ -83,8 +83,8 @@ func salvageText(w io.Writer, r salvage.Report, to string) {
 	case !r.Whole():
 		result = "later changes may be missing"
 	}
-	fmt.Fprintf(w, "copied %d files and %d directories (%s) to %s; %s\n", r.Files, r.Directories,
-		admin.Bytes(r.Bytes), to, result)
+	fmt.Fprintf(w, "copied %s and %s (%s) to %s; %s\n", counted(r.Files, "file", "files"),
+		counted(r.Directories, "directory", "directories"), admin.Bytes(r.Bytes), to, result)
 	if !r.Changed.IsZero() {
 		fmt.Fprintf(w, "the last change in them is from %s\n", r.Changed.Local().Format(time.DateTime))
 	}
@@ -99,6 +99,13 @@ func salvageText(w io.Writer, r salvage.Report, to string) {
 	if r.List != "" {
 		fmt.Fprintf(w, "next: keep the data directories, and run again if you find others; the list is in %s\n", r.List)
 	}
+}
+
+func counted(n int64, one, many string) string {
+	if n == 1 {
+		return "1 " + one
+	}
+	return fmt.Sprint(n, " ", many)
 }
 
 // unlocker opens the locked identities of several peers, which often have the same secret.

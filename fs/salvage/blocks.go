@@ -32,12 +32,15 @@ type blocks struct {
 // self is the peer that the pool believes to be. Every peer has the same store.
 var self = cluster.PeerID{0xff}
 
-func (r *run) openBlocks(ctx context.Context, m *metadata) (*blocks, error) {
+func (r *run) openBlocks(ctx context.Context, m *metadata, d *drive) (*blocks, error) {
 	index, err := r.to.openStore(r.to.scratchPath(), r.to.storeOptions())
 	if err != nil {
 		return nil, err
 	}
 	remains := segment.NewRemains(index)
+	if m.unsure {
+		remains.OnExtent = d.sawExtent
+	}
 	progress := Progress{Step: Blocks}
 	for _, s := range r.peers {
 		names, _ := disk.ReadOnly(s.at("blocks")).Names() // Add reports the error

@@ -192,6 +192,7 @@ func (c *copier) writeFile(ctx context.Context, st meta.Inode, s *staged) (err e
 			break
 		}
 		for _, e := range list {
+			c.drive.mapped(st.Ino, e)
 			if off, end = e.End(), min(e.Shown(), st.Size); err == nil {
 				err = c.blocks.read(ctx, e, good, lost)
 			}

@@ -1,12 +1,14 @@
 package salvage
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"strings"
 
 	"dfs/blockstore"
 	"dfs/cluster/fault"
+	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/writeback"
 )
@@ -17,6 +19,9 @@ type drive struct {
 	unflushed map[meta.Ino][]writeback.Replay // bytes that only a journal has, the oldest first
 	doubtful  map[meta.Ino]string             // files that may not be whole, with the reason
 	unread    map[uint64]bool                 // sessions whose journal is absent, damaged or cannot be decrypted
+
+	unsure bool                 // the cluster may have had later changes
+	later  map[meta.Ino]written // if so: the newest extent of each file that was written after its ctime
 
 	gaps *gapped           // nil: the state is whole
 	seen map[meta.Ino]bool // with gaps: the inodes that the present walk has reached
@@ -111,10 +116,38 @@ func (d *drive) measure(ctx context.Context, dir meta.Ino, linked map[meta.Ino]b
 	return sum, err
 }
 
-// doubt returns the reason why a file whose extents can all be read may still lack bytes, or "".
+// written is an extent on a disk.
+type written struct {
+	id   blockstore.ID
+	time int64
+}
+
+// sawExtent collects the extents that may belong to changes which the metadata lacks.
+func (d *drive) sawExtent(id blockstore.ID, n blockstore.Note) {
+	ino := meta.Ino(n.Ino)
+	if st, err := d.view.Stat(ino); err == nil && n.Time > max(int64(st.Ctime), d.later[ino].time) {
+		d.later[ino] = written{id, n.Time}
+	}
+}
+
+// mapped records that the map of a file has e. So no extent up to the age of e is a later change, also if a stripe has
+// replaced it.
+func (d *drive) mapped(ino meta.Ino, e extent.Extent) {
+	const clock = 6 // bytes at the start of an ID
+	if w, ok := d.later[ino]; ok && e.Inline == "" && bytes.Compare(w.id[:clock], e.Span.Extent[:clock]) <= 0 {
+		delete(d.later, ino)
+	}
+}
+
+// doubt returns the reason why a file whose extents can all be read may still lack bytes, or "". Call it after mapped.
 func (d *drive) doubt(st meta.Inode) string {
-	if d.unread[st.Grant] && st.Writer == 0 && d.unflushed[st.Ino] == nil {
-		return "it has no bytes yet; if it had any, they are in a journal that was not given or cannot be read"
+	if d.unflushed[st.Ino] == nil {
+		if _, changed := d.later[st.Ino]; changed {
+			return "it was written after the metadata ends, so it is an old or unfinished version"
+		}
+		if st.Grant != 0 && st.Writer == 0 && (d.unsure || d.unread[st.Grant]) {
+			return "it has no bytes yet; if it had any, they are in a log or journal that is missing or damaged"
+		}
 	}
 	return d.doubtful[st.Ino]
 }

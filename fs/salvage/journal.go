@@ -24,7 +24,7 @@ func (r *run) applyJournals(ctx context.Context, m *metadata) (*drive, error) {
 	reader, index := m.machine.At(0)
 	layer := meta.Over(reader, meta.Writes{})
 	d := &drive{unflushed: map[meta.Ino][]writeback.Replay{}, doubtful: map[meta.Ino]string{},
-		unread: map[uint64]bool{}, gaps: m.gaps}
+		unread: map[uint64]bool{}, gaps: m.gaps, unsure: m.unsure, later: map[meta.Ino]written{}}
 	all, err := meta.NewView(layer, index).Journals() // the replay deletes these records
 	if err != nil {
 		layer.Close()

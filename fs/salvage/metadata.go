@@ -31,6 +31,7 @@ type metadata struct {
 	from    string  // its base
 	dir     string
 	final   bool      // its peer has closed it cleanly, and the logs add nothing
+	unsure  bool      // a log is missing or damaged, or goes further
 	sources []*source // the peers of its epoch
 }
 
@@ -93,7 +94,7 @@ func (r *run) noteOthers(m *metadata, older []*source) {
 	if r.o.MetadataFrom != "" {
 		return
 	}
-	const other = "%s is from before a recovery, or from another one. Files that only it has are not copied; " +
+	const other = "%s is from another epoch, or was put aside. Files that only it has are not copied; " +
 		"for them, run again with --metadata-from %[1]s"
 	for _, s := range older {
 		if !slices.Contains(m.sources, s) {
@@ -101,7 +102,7 @@ func (r *run) noteOthers(m *metadata, older []*source) {
 		}
 	}
 	for _, s := range r.peers {
-		for _, dir := range recovery.Aside(s.path) {
+		for _, dir := range append(recovery.Aside(s.path), disk.Asides(s.at("checkpoint"))...) {
 			r.report.note(other, dir)
 		}
 	}
@@ -153,12 +154,15 @@ func (r *run) metadataOf(ctx context.Context, sources []*source) (best *metadata
 			break
 		}
 	}
-	if best != nil && best.gaps != nil {
+	if best == nil {
+		return nil, nil
+	}
+	best.unsure = !sound || !history.EndsAt(best.machine.Applied())
+	if best.gaps != nil {
 		r.report.doubt("no whole metadata was found, so the readable parts of %s are used; with several peers, "+
 			"--metadata-from another one may give the missing files", best.from)
 	}
 	switch {
-	case best == nil:
 	case best.machine.Applied() < history.Last():
 		r.report.doubt("the metadata is that of log entry %d, and the cluster had reached %d: later changes are "+
 			"missing, so files may be absent or old", best.machine.Applied(), history.Last())
@@ -190,7 +194,11 @@ func (r *run) bases(sources []*source) (all []base) {
 		all = append(all, base{path, func(m *metadata) error { return load(m, s, path) }})
 	}
 	for _, s := range sources {
-		add(s, s.at("state"), r.copyState)
+		if info, err := os.Stat(s.at("state")); err == nil && info.Mode().IsRegular() {
+			add(s, s.at("state"), r.restore) // s is a checkpoint that was put aside
+		} else {
+			add(s, s.at("state"), r.copyState)
+		}
 	}
 	for _, s := range sources {
 		path := checkpoint.Path(s.at("checkpoint"))

@@ -127,7 +127,7 @@ func (r *run) copyAll(ctx context.Context) (root attributes, err error) {
 	if c.total, err = d.measure(ctx, top.Ino, map[meta.Ino]bool{}); err != nil {
 		return root, err
 	}
-	if c.blocks, err = r.openBlocks(ctx, m); err != nil {
+	if c.blocks, err = r.openBlocks(ctx, m, d); err != nil {
 		return root, err
 	}
 	defer c.blocks.close()
@@ -167,7 +167,7 @@ func (r *run) explain(ctx context.Context, err error) error {
 	}
 	switch {
 	case ctx.Err() != nil:
-		return fault.Advise(fault.New(op, fault.Canceled, "interrupted after %d files", r.report.Files), "%s", again)
+		return fault.Advise(fault.New(op, fault.Canceled, "it was interrupted"), "%s", again)
 	case isFull(err):
 		return fault.Advise(fault.Because(op, fault.NoSpace, err),
 			"%s with --to on a larger disk, or for one directory at a time with --only", again)
