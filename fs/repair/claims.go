@@ -144,6 +144,12 @@ func (c *Claims) findMissing(ctx context.Context, list []meta.MapEntry) (missing
 			return nil, err
 		}
 	}
+	type piece struct {
+		ino meta.Ino
+		off int64
+		id  blockstore.ID
+	}
+	seen := map[piece]bool{} // the list and the walk may overlap
 	for _, k := range slices.Concat(list, more) {
 		id := k.Extent.Span.Extent
 		live, err := c.Live(ctx, id)
@@ -158,8 +164,9 @@ func (c *Claims) findMissing(ctx context.Context, list []meta.MapEntry) (missing
 			return nil, err
 		}
 		for _, p := range pieces {
-			if slices.Contains(p.Extent.Holders(), c.Self) && len(blocksOf(p.Extent).Minus(live)) > 0 {
-				missing = append(missing, p)
+			at := piece{p.Ino, p.Extent.Off, id}
+			if !seen[at] && slices.Contains(p.Extent.Holders(), c.Self) && len(blocksOf(p.Extent).Minus(live)) > 0 {
+				missing, seen[at] = append(missing, p), true
 			}
 		}
 	}
