@@ -62,11 +62,13 @@ func (f *FS) readDirty(ctx context.Context, n *node, off int64, p []byte) (done 
 }
 
 // readUnder fills p from the committed map and this mount's overlay, and returns the number of bytes. If an extent is
-// missing, a newer change may have replaced it, so readUnder reads the map again.
+// missing, a newer change may have replaced it, so readUnder reads the map again. If its peers do not answer, a change
+// that this mount does not show yet may have added a replica.
 func (f *FS) readUnder(ctx context.Context, h *handle, off int64, p []byte) (int, error) {
 	n := h.n
 	far := h.seq.ahead(off, len(p))
 	var last extent.Map
+	var unreachable error // why last could not be read, if this mount has caught up since
 	for try := 0; ; {
 		var m extent.Map
 		var st meta.Inode
@@ -93,6 +95,10 @@ func (f *FS) readUnder(ctx context.Context, h *handle, off int64, p []byte) (int
 		if mergeCount != f.merged.of(n.ino) {
 			continue // read a newer view
 		}
+		if unreachable != nil && len(m) > 0 && slices.EqualFunc(m, last, extent.Extent.Same) {
+			f.logReadError(ctx, n, unreachable)
+			return 0, fault.Wrap("vfs read", unreachable)
+		}
 		got := int(max(0, min(max(st.Size, over.End)-off, int64(len(p)))))
 		if err = f.fill(ctx, h, m, off, p[:got]); err == nil {
 			if st.Size < off+int64(got) {
@@ -105,6 +111,10 @@ func (f *FS) readUnder(ctx context.Context, h *handle, off int64, p []byte) (int
 				f.noteFileAccess(n, st, at)
 			}
 			return got, nil
+		}
+		if errors.Is(err, fault.Unreachable) && unreachable == nil && f.o.CatchUp != nil && f.o.CatchUp(ctx) == nil {
+			last, unreachable = m, err
+			continue
 		}
 		gone := errors.Is(err, fault.NotExist) || errors.Is(err, fault.Damaged)
 		if !gone || try >= rereadsMax || try > 0 && m.SameSpans(last) {

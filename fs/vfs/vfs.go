@@ -236,6 +236,8 @@ type Options struct {
 	// and nothing is flushed in the background. If the error is fault.ReadOnly, reads are still answered, from a state
 	// that may be old. nil: this mount is never cut off.
 	CutOff func() error
+	// CatchUp returns when this mount shows every change that was committed before the call. nil: it always does.
+	CatchUp func(ctx context.Context) error
 	// Leaving returns an error while this peer is leaving the cluster. Writes then fail with that error, but earlier
 	// changes are still flushed, and reads continue. (The store refuses changes of names by itself.) nil: this peer
 	// never leaves.

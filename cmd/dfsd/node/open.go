@@ -161,6 +161,7 @@ func (n *Node) openFiles() (err error) {
 		Recall:       n.recalls.recall,
 		Space:        func(w placement.Layout) placement.Space { return placement.SpaceOf(n.pool.View(), w) },
 		CutOff:       func() error { return cmp.Or(n.mounted.early.cutOff(), n.store.cut.err()) },
+		CatchUp:      n.store.catchUp,
 		Leaving:      n.leavingErr,
 		Fragmented:   n.house.defrag.crowded,
 		FragmentsMax: repair.CrowdMax,

@@ -224,6 +224,23 @@ func (s *store) Released(ctx context.Context, index uint64) error {
 	return because(ctx, s.released.wait(ctx, index))
 }
 
+// catchUp returns when everything that was committed before the call is applied here and released.
+func (s *store) catchUp(ctx context.Context) error {
+	ctx, end, err := s.cut.within(ctx)
+	if err != nil {
+		return err
+	}
+	defer end()
+	index, err := s.reached.quorum(ctx)
+	if err == nil {
+		err = s.reached.wait(ctx, index)
+	}
+	if err != nil {
+		return because(ctx, err)
+	}
+	return s.Released(ctx, index)
+}
+
 // Admit implements delegate.Metadata.
 func (s *store) Admit(op meta.Op) error {
 	if s.leaving != nil && renames(op) {

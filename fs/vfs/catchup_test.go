@@ -1,0 +1,60 @@
+package vfs_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+
+	"dfs/blockstore"
+	"dfs/blockstore/kv/mem"
+	"dfs/cluster"
+	"dfs/cluster/fault"
+	"dfs/cluster/placement"
+	"dfs/fs/extent"
+	"dfs/fs/fstest"
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+)
+
+// deadPeer is a data plane in which the peer that gets all writes does not answer reads.
+type deadPeer struct {
+	*fstest.Blocks
+	reads int
+}
+
+func (d *deadPeer) Read(ctx context.Context, s blockstore.Span, l placement.Location, p []byte) error {
+	if d.reads++; len(l.Peers) == 1 && l.Peers[0] == d.Peer {
+		return fault.Unreachable
+	}
+	return d.Blocks.Read(ctx, s, l, p)
+}
+
+// A leader may commit a new replica, and die with the old one before a mount has learnt of it.
+func TestAReadFindsAReplicaThatWasJustAdded(t *testing.T) {
+	for _, added := range []bool{false, true} {
+		m, err := meta.NewLocal(mem.New(), meta.LocalOptions{Peers: 2})
+		must(t, err)
+		blocks := &deadPeer{Blocks: fstest.NewBlocks()}
+		blocks.Peer = m.Peers()[0]
+		var ino meta.Ino
+		catchUp := func(ctx context.Context) error {
+			if !added {
+				return nil
+			}
+			old := mapOf(t, &fstest.Drive{Meta: m}, ino)
+			next := old[0]
+			next.Location.Peers = []cluster.PeerID{m.Peers()[0], m.Peers()[1]}
+			_, err := m.Apply(ctx, meta.Replace{Ino: ino, Old: old, New: []extent.Extent{next}})
+			return err
+		}
+		fs := vfs.New(m, blocks, vfs.SingleMount{Store: m}, vfs.Options{Session: m.Session(), CatchUp: catchUp})
+		ino, h := create(t, fs, "f")
+		_, err = fs.Write(bg, h, 0, make([]byte, 4096), false)
+		must(t, err)
+		must(t, fs.Fsync(bg, h))
+		n, err := fs.Read(bg, h, 0, make([]byte, 4096))
+		if added && (n != 4096 || err != nil) || !added && (!errors.Is(err, fault.Unreachable) || blocks.reads != 1) {
+			t.Errorf("replica added %v: %d bytes after %d reads, %v", added, n, blocks.reads, err)
+		}
+	}
+}
