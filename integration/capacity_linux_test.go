@@ -41,7 +41,13 @@ func TestUnequalPeersFillUp(t *testing.T) {
 	if err := os.Mkdir(p.Path("d"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	if err := put(p.Path("d", "promised"), content(1, int(promised))); err != nil {
+	// Synced pieces have a long time limit. A put that is given up takes room on two peers for some seconds.
+	f, err := os.OpenFile(p.Path("d", "promised"), os.O_CREATE|os.O_WRONLY, 0o644)
+	for left := promised; left > 0 && err == nil; left -= 2 * mib {
+		_, err = f.Write(content(1, int(min(left, 2*mib))))
+		err = errors.Join(err, f.Sync())
+	}
+	if err = errors.Join(err, f.Close()); err != nil {
 		t.Fatalf("df has offered %d bytes: %v", promised, err)
 	}
 	for i := 0; ; i++ {
