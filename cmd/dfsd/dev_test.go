@@ -190,7 +190,7 @@ func TestDoctor(t *testing.T) {
 	if err := os.Chmod(other, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	r = start(t, dir, "", "doctor", "--data", other, "--no-mount", "--listen", "127.0.0.1:0", "--http", st.Self.HTTP)
+	r = start(t, dir, "", args("doctor", other, "--http", st.Self.HTTP)...)
 	if code := r.end(t); code != cli.Degraded || !strings.HasPrefix(r.stdout(), "2 problems\n") ||
 		strings.Count(r.stdout(), "fix: ") != 2 {
 		t.Errorf("exit code %d: %s", code, r.stdout())

@@ -20,6 +20,7 @@ import (
 	"dfs/cluster/fault"
 	"dfs/cmd/dfsd/node"
 	"dfs/cmd/internal/cli"
+	"dfs/net/peer"
 )
 
 // The doctor complains below these limits.
@@ -240,19 +241,18 @@ func checkDisk(data string) finding {
 // checkPort tries to listen as the peer would.
 func checkPort(ctx context.Context, name, addr string, udp bool) finding {
 	fix := fmt.Sprintf("end the program that has it, or dfsd up --%s HOST:0", name)
-	var lc net.ListenConfig
-	l, err := lc.Listen(ctx, "tcp", addr)
+	if udp {
+		port, err := peer.OpenPort(addr)
+		if err != nil {
+			return bad(name, fix, "%v", fault.Plain(err))
+		}
+		port.Close()
+		return good(name, "%s is free (TCP and UDP; a firewall must let both in)", addr)
+	}
+	l, err := new(net.ListenConfig).Listen(ctx, "tcp", addr)
 	if err != nil {
 		return bad(name, fix, "%v", err)
 	}
 	l.Close()
-	if udp {
-		p, err := lc.ListenPacket(ctx, "udp", addr)
-		if err != nil {
-			return bad(name, fix, "%v", err)
-		}
-		p.Close()
-		return good(name, "%s is free (TCP and UDP; a firewall must let both in)", addr)
-	}
 	return good(name, "%s is free", addr)
 }

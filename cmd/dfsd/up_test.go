@@ -18,8 +18,8 @@ import (
 
 // args returns flags for a peer that needs no privileges and no fixed port.
 func args(verb, data string, more ...string) []string {
-	return append([]string{verb, "--data", data, "--no-mount", "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0"},
-		more...)
+	return append([]string{verb, "--data", data, "--no-mount", "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0",
+		"--plane", "127.0.0.1:0"}, more...)
 }
 
 func TestUpCreatesAndStartsAgain(t *testing.T) {
