@@ -1,4 +1,4 @@
-// Package testenv makes tests independent of the run that they are part of: of chance, and of inherited signal settings.
+// Package testenv makes tests independent of chance, and of the signal settings that their run inherits.
 package testenv
 
 import (

@@ -94,7 +94,8 @@ func (p *progress) line() string {
 	oldest := slices.MinFunc(slices.Collect(maps.Keys(p.running)), func(a, b string) int {
 		return cmp.Or(p.running[a].Compare(p.running[b]), cmp.Compare(a, b))
 	})
-	text += fmt.Sprintf("; %s (%s)", strings.TrimPrefix(oldest, "dfs/"), time.Since(p.running[oldest]).Round(time.Second))
+	long := time.Since(p.running[oldest]).Round(time.Second)
+	text += fmt.Sprintf("; %s (%s)", strings.TrimPrefix(oldest, "dfs/"), long)
 	if len(p.running) > 1 {
 		text += fmt.Sprintf(" and %d more", len(p.running)-1)
 	}
