@@ -3,6 +3,8 @@ package node
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 
 	"golang.org/x/sync/errgroup"
 
@@ -25,12 +27,15 @@ func (in *inspector) ConvertLayout(ctx context.Context, path string) (admin.Conv
 	files := []meta.Ino{} // nil would convert the whole drive
 	var set errgroup.Group
 	set.SetLimit(relayouts)
-	err = in.below(ctx, top, func(i meta.Inode) {
+	err = in.below(ctx, top, func(i meta.Inode, elsewhere bool) {
 		if i.Type == meta.File {
 			files = append(files, i.Ino)
 		}
 		want := i.Layout.As(top.Layout.Redundancy())
 		want.Zones = top.Layout.Zones
+		if elsewhere { // its other directory may be safer
+			want = i.Layout.MovedTo(top.Layout, true)
+		}
 		if i.Layout != want && (i.Type == meta.File || i.Type == meta.Dir) {
 			set.Go(func() error { return ignoreNotExist(in.changeLayout(ctx, i.Ino, want)) })
 		}
@@ -59,7 +64,7 @@ func (in *inspector) PlanLayout(ctx context.Context, path, text string) (admin.L
 	p := planOf(w, placement.JudgeOf(in.roster.view()).Members())
 	p.Path, p.Layout = path, in.layoutOf(w)
 	var files []meta.Ino
-	err = in.below(ctx, top, func(i meta.Inode) {
+	err = in.below(ctx, top, func(i meta.Inode, _ bool) {
 		if i.Type == meta.File {
 			files = append(files, i.Ino)
 		}
@@ -129,9 +134,10 @@ func (in *inspector) directory(ctx context.Context, path string) (top meta.Inode
 	return top, err
 }
 
-// below calls fn for all files and directories below a directory, once for each inode.
-func (in *inspector) below(ctx context.Context, top meta.Inode, fn func(meta.Inode)) error {
-	linked := map[meta.Ino]bool{} // the files with several names that were seen
+// below calls fn for all files and directories below a directory, once for each inode. elsewhere says that a file also
+// has a name outside.
+func (in *inspector) below(ctx context.Context, top meta.Inode, fn func(i meta.Inode, elsewhere bool)) error {
+	linked := map[meta.Ino]meta.Inode{} // the files with several names; Nlink counts those that were not seen
 	for todo := []meta.Ino{top.Ino}; len(todo) > 0; todo = todo[1:] {
 		for after, more := meta.Cursor(0), true; more; {
 			if err := ctx.Err(); err != nil {
@@ -152,17 +158,24 @@ func (in *inspector) below(ctx context.Context, top meta.Inode, fn func(meta.Ino
 			more = len(list) == 256
 			for _, d := range list {
 				after = d.Cursor
-				switch {
-				case d.Inode.Type == meta.Dir:
-					todo = append(todo, d.Inode.Ino)
-				case linked[d.Inode.Ino]:
-					continue
-				case d.Inode.Nlink > 1:
-					linked[d.Inode.Ino] = true
+				i, seen := linked[d.Inode.Ino]
+				if !seen {
+					i = d.Inode
 				}
-				fn(d.Inode)
+				switch {
+				case i.Type == meta.Dir:
+					todo = append(todo, i.Ino)
+				case seen || i.Nlink > 1:
+					i.Nlink = max(i.Nlink, 1) - 1
+					linked[i.Ino] = i
+					continue
+				}
+				fn(i, false)
 			}
 		}
+	}
+	for _, ino := range slices.Sorted(maps.Keys(linked)) {
+		fn(linked[ino], linked[ino].Nlink > 0)
 	}
 	return nil
 }
