@@ -35,6 +35,11 @@ var mishaps = []struct {
 		must(x.t, os.Truncate(path, x.rng.Int64N(size)))
 		victim.Restart()
 	}},
+	{"a bit of a segment flips, and a scrub looks for it", func(x *trial, victim, _ *harness.Peer) {
+		path, size := x.anyFile(victim, "blocks/*.seg")
+		flipAt(x.t, path, x.rng.Int64N(size), x.rng.Uint())
+		ctlOK(x.t, victim, "scrub", "start", "--wait")
+	}},
 	{"all segments are deleted", func(x *trial, victim, _ *harness.Peer) {
 		stop(x.t, victim)
 		removeSegments(x.t, victim)
@@ -42,7 +47,7 @@ var mishaps = []struct {
 	}},
 	{"a bit of the state flips", func(x *trial, victim, _ *harness.Peer) {
 		stop(x.t, victim)
-		path, size := x.anyFile(victim, "state/*")
+		path, size := x.anyFile(victim, "state/*/*.sst")
 		flipAt(x.t, path, x.rng.Int64N(size), x.rng.Uint())
 		victim.Restart()
 	}},
