@@ -70,7 +70,7 @@ const (
 	// Safety adds rules that keep data and times true after a fault.
 	//   - The records of a file's map store the number of zones that its layout asks for.
 	//   - A change replaces a ctime or atime that is far in the future, and a cached result from there is not used.
-	//   - Rename and Link give an inode the layout of a safer directory, and Relayout passes it on to entries and extents.
+	//   - Rename and Link give an inode the layout of a safer directory, and Relayout passes it on.
 	//   - A peer whose disk is late asks others to probe theirs (stall.Kind), and may then report that it has stalled.
 	//   - The op Lose of the control plane ends one attempt of a task.
 	Safety uint32 = 18

@@ -17,7 +17,7 @@ func TestTimesFollowACorrectedClock(t *testing.T) {
 		follows bool
 	}{
 		{level.Safety, 30 * 24 * time.Hour, true},
-		{level.Safety, time.Second, false}, // the clocks of peers differ a little, and a ctime does not go back for that
+		{level.Safety, time.Second, false}, // the clocks of peers differ by so much
 		{level.Packs, 30 * 24 * time.Hour, false},
 	} {
 		d := newDrive(t, 2)

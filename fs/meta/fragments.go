@@ -67,8 +67,8 @@ func (v *Image) FragmentedWindows(
 	return list, before, false, nil
 }
 
-// writtenAt returns the creation time of an extent from its ID, by the clock of its writer. If that clock was far ahead,
-// the extent counts as old. It reads this peer's clock, so no op may use it.
+// writtenAt returns the creation time of an extent from its ID, by the clock of its writer. If that clock was far
+// ahead, the extent counts as old. It reads this peer's clock, so no op may use it.
 func writtenAt(id blockstore.ID) time.Time {
 	t := time.UnixMilli(int64(binary.BigEndian.Uint64(id[:8]) >> 16))
 	if clock.Ahead(t, time.Now()) {
