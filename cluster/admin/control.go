@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"net/http"
+	"reflect"
 	"time"
 
 	"dfs/cluster/fault"
@@ -166,61 +167,26 @@ func (c *control) verbs() map[string]func(context.Context, question) (any, error
 	}
 }
 
-// withSchema sets the schema of a document that has one.
+// withSchema sets the schema of a document that has one, and the names of its paths that are not UTF-8.
 func withSchema[T any](doc T, err error) (any, error) {
+	if v := reflect.ValueOf(&doc).Elem(); v.Kind() == reflect.Struct && v.FieldByName("Schema").IsValid() {
+		v.FieldByName("Schema").SetInt(Schema)
+	}
 	switch d := any(&doc).(type) {
 	case *Where:
-		d.Schema = Schema
 		d.Name = nonUTF8(d.Path)
 	case *FileStat:
-		d.Schema = Schema
 		d.Name = nonUTF8(d.Path)
-	case *Layout:
-		d.Schema = Schema
-	case *Conversion:
-		d.Schema = Schema
-	case *LayoutPlan:
-		d.Schema = Schema
-	case *Maintenance:
-		d.Schema = Schema
-	case *Drain:
-		d.Schema = Schema
-	case *Encryption:
-		d.Schema = Schema
-	case *PeerRole:
-		d.Schema = Schema
-	case *Audit:
-		d.Schema = Schema
-	case *Rebalance:
-		d.Schema = Schema
-	case *Token:
-		d.Schema = Schema
-	case *Scrub:
-		d.Schema = Schema
 	case *Fsck:
-		d.Schema = Schema
 		for i := range d.Damaged {
 			d.Damaged[i].Name = nonUTF8(d.Damaged[i].Path)
 		}
 	case *Locks:
-		d.Schema = Schema
 		for i := range d.Files {
 			d.Files[i].Name = nonUTF8(d.Files[i].Path)
 		}
-	case *Sessions:
-		d.Schema = Schema
 	case *Users:
-		d.Schema = Schema
 		d.Name = nonUTF8(d.Path)
-	case *Events:
-	case *Removal:
-		d.Schema = Schema
-	case *PeerInfo:
-		d.Schema = Schema
-	case *Recovery:
-		d.Schema = Schema
-	case *Rejoin:
-		d.Schema = Schema
 	}
 	return doc, err
 }
