@@ -90,7 +90,7 @@ func recordFor(n Node, act *Act) error {
 	if act == nil {
 		return fault.New("record", fault.Invalid, "which act?")
 	}
-	_, err := auditing(n, func(a Auditor) (Audit, error) {
+	_, err := optional(n, func(a Auditor) (Audit, error) {
 		a.Record(Act{Who: Plain(act.Who), What: Plain(act.What), On: Plain(act.On), Result: Plain(act.Result)})
 		return Audit{}, nil
 	})
@@ -113,12 +113,4 @@ func (c *Client) Audit(ctx context.Context) (a Audit, err error) {
 // fault.Unsupported.
 func (c *Client) Entered(ctx context.Context, from string, ok bool) error {
 	return c.ask(ctx, "entered", question{Text: from, Yes: ok}, nil)
-}
-
-func auditing(n Node, fn func(Auditor) (Audit, error)) (Audit, error) {
-	a, ok := n.(Auditor)
-	if !ok {
-		return Audit{}, fault.New("control", fault.Unsupported, "this dfsd remembers no acts")
-	}
-	return fn(a)
 }

@@ -3,8 +3,6 @@ package admin
 import (
 	"context"
 	"time"
-
-	"dfs/cluster/fault"
 )
 
 // MaintenanceMax is the longest maintenance: a member that is away for longer should be removed.
@@ -40,14 +38,6 @@ type Maintenance struct {
 	For    time.Duration `json:"for_ns"`          // 0 ends it
 	Until  *time.Time    `json:"until,omitempty"` // of the answer
 	Late   bool          `json:"late,omitempty"`  // of the answer: its copies are already being made elsewhere
-}
-
-func withCaretaker[T any](n Node, fn func(Caretaker) (T, error)) (doc T, err error) {
-	c, ok := n.(Caretaker)
-	if !ok {
-		return doc, fault.New("control", fault.Unsupported, "this dfsd does not look after its peers")
-	}
-	return fn(c)
 }
 
 func (c *Client) MaintainPeer(ctx context.Context, ask Maintenance) (m Maintenance, err error) {

@@ -66,19 +66,19 @@ func (c *control) verbs() map[string]func(context.Context, question) (any, error
 			return withSchema(n.SetLayout(ctx, string(q.Path), q.Text))
 		},
 		"convert": func(ctx context.Context, q question) (any, error) {
-			return withSchema(striping(n, func(s Striper) (Conversion, error) {
+			return withSchema(optional(n, func(s Striper) (Conversion, error) {
 				return s.ConvertLayout(ctx,
 					string(q.Path))
 			}))
 		},
 		"conversion": func(ctx context.Context, q question) (any, error) {
-			return withSchema(striping(n, func(s Striper) (Conversion, error) {
+			return withSchema(optional(n, func(s Striper) (Conversion, error) {
 				return s.Conversion(ctx,
 					string(q.Path))
 			}))
 		},
 		"planlayout": func(ctx context.Context, q question) (any, error) {
-			return withSchema(striping(n, func(s Striper) (LayoutPlan, error) {
+			return withSchema(optional(n, func(s Striper) (LayoutPlan, error) {
 				return s.PlanLayout(ctx,
 					string(q.Path), q.Text)
 			}))
@@ -87,7 +87,7 @@ func (c *control) verbs() map[string]func(context.Context, question) (any, error
 			if q.Care == nil {
 				return nil, fault.New("peer maintenance", fault.Invalid, "which peer?")
 			}
-			return withSchema(withCaretaker(n, func(c Caretaker) (Maintenance, error) {
+			return withSchema(optional(n, func(c Caretaker) (Maintenance, error) {
 				return c.MaintainPeer(ctx, *q.Care)
 			}))
 		},
@@ -95,14 +95,10 @@ func (c *control) verbs() map[string]func(context.Context, question) (any, error
 			if q.Drain == nil {
 				return nil, fault.New("peer drain", fault.Invalid, "which peer?")
 			}
-			return withSchema(withCaretaker(n, func(c Caretaker) (Drain, error) { return c.DrainPeer(ctx, *q.Drain) }))
+			return withSchema(optional(n, func(c Caretaker) (Drain, error) { return c.DrainPeer(ctx, *q.Drain) }))
 		},
 		"rebalance": func(ctx context.Context, q question) (any, error) {
-			b, ok := n.(Balancer)
-			if !ok {
-				return nil, fault.New("rebalance", fault.Unsupported, "this dfsd moves no data by itself")
-			}
-			return withSchema(b.Rebalance(ctx, q.Text))
+			return withSchema(optional(n, func(b Balancer) (Rebalance, error) { return b.Rebalance(ctx, q.Text) }))
 		},
 		"token": func(ctx context.Context, q question) (any, error) {
 			if q.Token == nil || q.Token.TTL < 0 || q.Token.Uses < 0 {
@@ -148,10 +144,10 @@ func (c *control) verbs() map[string]func(context.Context, question) (any, error
 			if q.Role == nil || q.Role.Peer == "" {
 				return nil, fault.New("peer role", fault.Invalid, "which peer?")
 			}
-			return withSchema(withRoles(n, func(r RoleSetter) (PeerRole, error) { return r.SetRole(ctx, *q.Role) }))
+			return withSchema(optional(n, func(r RoleSetter) (PeerRole, error) { return r.SetRole(ctx, *q.Role) }))
 		},
 		"audit": func(ctx context.Context, _ question) (any, error) {
-			return withSchema(auditing(n, func(a Auditor) (Audit, error) { return a.Audit(ctx) }))
+			return withSchema(optional(n, func(a Auditor) (Audit, error) { return a.Audit(ctx) }))
 		},
 		"record": func(_ context.Context, q question) (any, error) { return nil, recordFor(n, q.Act) },
 		"entered": func(_ context.Context, q question) (any, error) {
@@ -161,10 +157,19 @@ func (c *control) verbs() map[string]func(context.Context, question) (any, error
 			return nil, nil
 		},
 		"encrypt": func(ctx context.Context, q question) (any, error) {
-			return withSchema(encrypting(n, func(e Encrypter) (Encryption, error) { return e.Encrypt(ctx, q.Yes) }))
+			return withSchema(optional(n, func(e Encrypter) (Encryption, error) { return e.Encrypt(ctx, q.Yes) }))
 		},
 		"stop": func(context.Context, question) (any, error) { c.stop(); return nil, nil },
 	}
+}
+
+// optional calls fn if n has the methods of I, which not every Node has.
+func optional[I, T any](n Node, fn func(I) (T, error)) (doc T, err error) {
+	part, ok := n.(I)
+	if !ok {
+		return doc, fault.New("control", fault.Unsupported, "this dfsd cannot do that")
+	}
+	return fn(part)
 }
 
 // withSchema sets the schema of a document that has one, and the names of its paths that are not UTF-8.
@@ -285,7 +290,8 @@ func (c *control) wait(ctx context.Context, q question) error {
 func (c *control) holds(ctx context.Context, q question) (ok bool, why, next string, err error) {
 	if q.Text == WaitDurable {
 		ok, err = c.node.Durable(ctx, string(q.Path))
-		return ok, string(q.Path) + " is not yet synced on the peers, machines and zones that its layout asks for", "", err
+		why = string(q.Path) + " is not yet synced on the peers, machines and zones that its layout asks for"
+		return ok, why, "", err
 	}
 	s, err := c.status(ctx)
 	switch {

@@ -3,8 +3,6 @@ package admin
 import (
 	"context"
 	"time"
-
-	"dfs/cluster/fault"
 )
 
 // Encrypter is implemented by nodes that can encrypt the data of their cluster.
@@ -36,12 +34,4 @@ type Encryption struct {
 
 func (c *Client) Encrypt(ctx context.Context, rotate bool) (e Encryption, err error) {
 	return e, c.ask(ctx, "encrypt", question{Yes: rotate}, &e)
-}
-
-func encrypting[T any](n Node, fn func(Encrypter) (T, error)) (doc T, err error) {
-	e, ok := n.(Encrypter)
-	if !ok {
-		return doc, fault.New("control", fault.Unsupported, "this dfsd cannot encrypt older data")
-	}
-	return fn(e)
 }

@@ -1,10 +1,6 @@
 package admin
 
-import (
-	"context"
-
-	"dfs/cluster/fault"
-)
+import "context"
 
 // RoleSetter is implemented by nodes whose members have roles.
 type RoleSetter interface {
@@ -25,12 +21,4 @@ type PeerRole struct {
 
 func (c *Client) SetRole(ctx context.Context, ask PeerRole) (r PeerRole, err error) {
 	return r, c.ask(ctx, "role", question{Role: &ask}, &r)
-}
-
-func withRoles[T any](n Node, fn func(RoleSetter) (T, error)) (doc T, err error) {
-	r, ok := n.(RoleSetter)
-	if !ok {
-		return doc, fault.New("control", fault.Unsupported, "this dfsd knows no roles")
-	}
-	return fn(r)
 }

@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"net"
 	"net/http"
@@ -104,34 +103,10 @@ func (s *Server) Run(ctx context.Context, node Node) error {
 		})
 		listeners = append(listeners, s.web)
 	}
-	ended := make(chan error, len(servers))
-	for i, srv := range servers {
-		localrpc.Bound(srv)
-		go func() { ended <- srv.Serve(listeners[i]) }()
-	}
-	var first error
-	running := len(servers)
-	select {
-	case <-ctx.Done():
-	case first = <-ended:
-		running--
-	}
-	bound, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
-	defer cancel()
 	for _, srv := range servers {
-		if srv.Shutdown(bound) != nil {
-			srv.Close()
-		}
+		localrpc.Bound(srv)
 	}
-	for range running {
-		if err := <-ended; first == nil {
-			first = err
-		}
-	}
-	if errors.Is(first, http.ErrServerClosed) {
-		return nil
-	}
-	return fault.Wrap("admin", first)
+	return fault.Wrap("admin", localrpc.Serve(ctx, servers, listeners))
 }
 
 // status returns the node's status with the fields that only the server knows.

@@ -1,10 +1,6 @@
 package admin
 
-import (
-	"context"
-
-	"dfs/cluster/fault"
-)
+import "context"
 
 // Striper is implemented by nodes that can convert existing files to another layout.
 type Striper interface {
@@ -43,15 +39,6 @@ type LayoutPlan struct {
 	Space    float64 `json:"space"`    // bytes stored for each byte
 	Failures int     `json:"failures"` // number of present peers that may fail at once without loss of data
 	Repair   float64 `json:"repair"`   // bytes read to restore one lost byte
-}
-
-// striping calls fn if n can create stripes.
-func striping[T any](n Node, fn func(Striper) (T, error)) (doc T, err error) {
-	s, can := n.(Striper)
-	if !can {
-		return doc, fault.New("layout", fault.Unsupported, "this peer makes no stripes")
-	}
-	return fn(s)
 }
 
 func (c *Client) ConvertLayout(ctx context.Context, path string) (d Conversion, err error) {

@@ -10,7 +10,6 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"io"
 	"log/slog"
 	"net"
@@ -189,20 +188,5 @@ func run(ctx context.Context, c settings) error {
 		ErrorLog:    slog.NewLogLogger(logger.Handler(), slog.LevelDebug),
 	}
 	localrpc.BoundTo(s, connsMax)
-	ended := make(chan error, 1)
-	go func() { ended <- s.Serve(l) }()
-	select {
-	case err = <-ended:
-	case <-ctx.Done():
-		bound, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
-		if s.Shutdown(bound) != nil {
-			s.Close()
-		}
-		cancel()
-		err = <-ended
-	}
-	if errors.Is(err, http.ErrServerClosed) {
-		return nil
-	}
-	return fault.Wrap("plane", err)
+	return fault.Wrap("plane", localrpc.Serve(ctx, []*http.Server{s}, []net.Listener{l}))
 }

@@ -2,10 +2,13 @@ package localrpc
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"io"
+	"net"
 	"net/http"
+	"time"
 
 	"dfs/cluster/fault"
 )
@@ -40,4 +43,35 @@ func Answer(w http.ResponseWriter, doc any, err error) {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	json.NewEncoder(w).Encode(doc) // an error means that the client has gone
+}
+
+// Serve runs each server on its listener until ctx ends or one fails. Requests then have one second to finish.
+func Serve(ctx context.Context, servers []*http.Server, listeners []net.Listener) error {
+	ended := make(chan error, len(servers))
+	for i, srv := range servers {
+		go func() { ended <- srv.Serve(listeners[i]) }()
+	}
+	var first error
+	running := len(servers)
+	select {
+	case <-ctx.Done():
+	case first = <-ended:
+		running--
+	}
+	bound, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+	defer cancel()
+	for _, srv := range servers {
+		if srv.Shutdown(bound) != nil {
+			srv.Close()
+		}
+	}
+	for range running {
+		if err := <-ended; first == nil {
+			first = err
+		}
+	}
+	if errors.Is(first, http.ErrServerClosed) {
+		return nil
+	}
+	return first
 }
