@@ -29,7 +29,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Some blocks of files have no good copy"
-          description: "dfsctl fsck names the files. They heal when a machine with good copies comes back."
+          description: "dfsctl fsck names the files. They heal when a peer with good copies comes back."
       - alert: DfsCopiesMissing
         expr: dfs_extents_below_target > 0
         for: 6h
@@ -42,7 +42,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "A machine of the cluster is 90 % full"
+          summary: "A peer of the cluster is 90 % full"
           description: "dfsctl peer list shows which. Add a machine or a disk, or delete files."
       - alert: DfsErrors
         expr: sum by (instance, error) (rate(dfs_mount_errors_total[5m])) > 0

@@ -128,7 +128,7 @@ func (c *control) permits(ctx context.Context, a act, q question) error {
 			return err
 		}
 	}
-	err := fault.New(a.what, fault.Permission, "this machine has the role %s, and only an admin may do that", role)
+	err := fault.New(a.what, fault.Permission, "this peer has the role %s, and only an admin may do that", role)
 	next := "the same command on " + strings.Join(admins[:min(len(admins), 3)], ", or on ")
 	if role == "user" && strings.HasPrefix(a.what, "layout set") {
 		next = ownLayout + ", without sudo; for others " + next

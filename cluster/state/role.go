@@ -106,7 +106,7 @@ func (a *factApplier) checkRole(f Fact) error {
 	if ok {
 		return nil
 	}
-	return fault.New("role", fault.Permission, "this machine has the role %s, and only an admin may do that", a.c.Role)
+	return fault.New("role", fault.Permission, "this peer has the role %s, and only an admin may do that", a.c.Role)
 }
 
 func roleOf(r reader, id cluster.PeerID) (cluster.Role, error) {

@@ -30,7 +30,7 @@ const defaultDashboardAddr = "127.0.0.1:7421"
 func (x *ctl) dashboard() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "dashboard",
-		Short: "show the cluster in a browser: machines, files, tasks, shared objects",
+		Short: "show the cluster in a browser: peers, files, tasks, shared objects",
 		Long: `dashboard prints a link that opens once, within ten minutes, and serves the page until Ctrl-C. Press
 Enter for another link. The page can do what you can do on the command line, with your rights,
 and shows the command for each action.

@@ -21,15 +21,15 @@ const (
 func (x *ctl) peerDrain() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "drain PEER",
-		Short: "move all data of a machine to the others",
-		Long: `drain empties a machine, for example before it is removed or gets another disk. The machine gets no new
-data. Its data is copied to other machines and then deleted on this one. Meanwhile all files can be read, and the
-machine's mount works as before. It gets no new tasks, and its programs get SIGTERM and run
-on other machines. The command returns at once. Run it again to see how much is left, or use --wait to
+		Short: "move all data of a peer to the others",
+		Long: `drain empties a peer, for example before it is removed or gets another disk. The peer gets no new
+data. Its data is copied to other peers and then deleted on this one. Meanwhile all files can be read, and the
+peer's mount works as before. It gets no new tasks, and its programs get SIGTERM and run
+on other peers. The command returns at once. Run it again to see how much is left, or use --wait to
 wait for the end. "peer undrain PEER" stops the draining.`,
 		Args: cobra.ExactArgs(1), ValidArgsFunction: x.peerNames,
 	}
-	wait := c.Flags().Bool("wait", false, "return when the machine is empty, and print the progress")
+	wait := c.Flags().Bool("wait", false, "return when the peer is empty, and print the progress")
 	timeout := c.Flags().String("timeout", "0", "how long to wait; 0 for ever")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		patience, err := cli.ParseDuration(*timeout)
@@ -82,7 +82,7 @@ func followDrain(
 		d = next
 		if time.Since(moved) >= drainStall {
 			moved = time.Now()
-			fmt.Fprintln(w, "no progress: the other machines may be too few, full or away; see dfsctl status")
+			fmt.Fprintln(w, "no progress: the other peers may be too few, full or away; see dfsctl status")
 		}
 		if time.Since(told) >= 5*time.Second {
 			told = time.Now()
@@ -106,7 +106,7 @@ func drainText(w io.Writer, d admin.Drain) {
 }
 
 func (x *ctl) peerUndrain() *cobra.Command {
-	c := &cobra.Command{Use: "undrain PEER", Short: "stop draining a machine; it gets new data again",
+	c := &cobra.Command{Use: "undrain PEER", Short: "stop draining a peer; it gets new data again",
 		Args: cobra.ExactArgs(1), ValidArgsFunction: x.peerNames}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		client, err := x.client(c)

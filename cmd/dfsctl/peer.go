@@ -40,7 +40,7 @@ func (x *ctl) peer() *cobra.Command {
 		}{admin.Schema, st.Peers}
 		return x.answer(c, doc, func(w io.Writer) { peersText(w, st) })
 	}
-	return cli.Group(&cobra.Command{Use: "peer", Short: "the machines of the cluster"}, list, x.peerInfo(),
+	return cli.Group(&cobra.Command{Use: "peer", Short: "the peers of the cluster"}, list, x.peerInfo(),
 		x.peerMaintenance(),
 		x.peerDrain(), x.peerUndrain(), x.peerRole(), x.peerRemove())
 }
@@ -114,10 +114,10 @@ func infoText(w io.Writer, i admin.PeerInfo) {
 func (x *ctl) peerMaintenance() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "maintenance PEER",
-		Short: "announce that a machine will be away, so that its data is not copied",
-		Long: `maintenance announces that a machine may be away for some time. Its data is not copied to other machines
-before that time is over. Without an announcement, copying begins 10 minutes after the machine vanished, or 24 hours
-after it was stopped (--repair-after and --repair-after-stop of dfsd). The machine works as usual until it is stopped,
+		Short: "announce that a peer will be away, so that its data is not copied",
+		Long: `maintenance announces that a peer may be away for some time. Its data is not copied to other peers
+before that time is over. Without an announcement, copying begins 10 minutes after the peer vanished, or 24 hours
+after it was stopped (--repair-after and --repair-after-stop of dfsd). The peer works as usual until it is stopped,
 but gets new data only if that data would be less safe without it.`,
 		Args: cobra.ExactArgs(1), ValidArgsFunction: x.peerNames,
 	}
@@ -152,18 +152,18 @@ but gets new data only if that data would be less safe without it.`,
 func (x *ctl) peerRemove() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "remove PEER",
-		Short: "end the membership of a machine that will not come back",
-		Long: `remove ends the membership of a machine, with its name, its sessions and its vote. New copies of its data
-are made from the other machines' replicas.
+		Short: "end the membership of a peer that will not come back",
+		Long: `remove ends the membership of a peer, with its name, its sessions and its vote. New copies of its data
+are made from the other peers' replicas.
 
 A dead member is removed at once. The command refuses if some data exists only on that member. With --force-lost it
 removes the member, and the data is lost.
 
 For a living member --yes is needed. It leaves as with "dfsd leave": first all its data is copied and another member
-gets its vote. Meanwhile the drive is read-only on that machine. Ctrl-C and --timeout cancel the removal. --cancel does
+gets its vote. Meanwhile the drive is read-only on its mount. Ctrl-C and --timeout cancel the removal. --cancel does
 that for a removal that was interrupted.
 
-A removed machine that comes back learns that it was removed. It can join again as a new peer.`,
+A removed peer that comes back learns that it was removed. It can join again as a new peer.`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: x.peerNames,
 	}

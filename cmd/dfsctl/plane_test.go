@@ -206,7 +206,7 @@ func TestAPeersOwnMemory(t *testing.T) {
 func TestNoSidecar(t *testing.T) {
 	t.Setenv("HOME", t.TempDir())
 	s := sidecar{t, t.TempDir()}
-	s.want(cli.Failed, "dfsctl: kv/get: no sidecar runs on ", "kv", "get", "a")
+	s.want(cli.Failed, "dfsctl: kv/get: no control plane runs on ", "kv", "get", "a")
 	if _, err := os.Stat(s.data); err != nil {
 		t.Error(err)
 	}

@@ -44,16 +44,16 @@ func (x *ctl) rebalance() *cobra.Command {
 		return c
 	}
 	start := verb(admin.RebalanceStart, "move data now, and allow automatic moves again", "")
-	start.Flags().Bool("wait", false, "return when the machines are equally full, and print the progress")
+	start.Flags().Bool("wait", false, "return when the peers are equally full, and print the progress")
 	start.Flags().String("timeout", "0", "with --wait: how long to wait; 0 for ever")
 	return cli.Group(&cobra.Command{
 		Use:   "rebalance",
-		Short: "even out how full the machines are",
-		Long: `dfs moves data from full machines to emptier ones. This begins automatically when one machine has been 10
+		Short: "even out how full the peers are",
+		Long: `dfs moves data from full peers to emptier ones. This begins automatically when one peer has been 10
 percentage points fuller than another for 10 minutes (--rebalance-after of dfsd), and ends when the difference is at
-most 2 points. A tenth of each machine stays free. Missing copies are repaired first.`,
-	}, verb(admin.RebalancePlan, "which data would move now, from which machine to which", ""), start,
-		verb(admin.RebalanceStatus, "the progress, and how full the machines are", ""),
+most 2 points. A tenth of each peer stays free. Missing copies are repaired first.`,
+	}, verb(admin.RebalancePlan, "which data would move now, from which peer to which", ""), start,
+		verb(admin.RebalanceStatus, "the progress, and how full the peers are", ""),
 		verb(admin.RebalanceStop, "stop moving data, until the next start",
 			`stop ends the current moves. There are no automatic moves either, until "dfsctl rebalance start".`))
 }

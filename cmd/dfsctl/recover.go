@@ -23,17 +23,17 @@ func (x *ctl) cluster() *cobra.Command {
 func (x *ctl) clusterRecover() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "recover",
-		Short: "restart the cluster from this machine, after most voters were lost for good",
+		Short: "restart the cluster from this peer, after most voters were lost for good",
 		Long: `recover makes a drive usable again that has stopped because most of its voters are lost for good.
 
-Run it on a surviving machine. Without --yes it changes nothing. It shows the latest state that this machine has, and
-the data that would be lost. With --yes this machine becomes the only voter and serves the drive in that state. The
-command refuses while a reachable machine has a leader or a newer log.
+Run it on a surviving peer. Without --yes it changes nothing. It shows the latest state that this peer has, and
+the data that would be lost. With --yes this peer becomes the only voter and serves the drive in that state. The
+command refuses while a reachable peer has a leader or a newer log.
 
-If the other machines still run somewhere, there will be two separate drives, and they can never be merged.
+If the other peers still run somewhere, there will be two separate drives, and they can never be merged.
 
-The lost machines remain members until "dfsctl peer remove". If one comes back, it neither serves nor deletes data until
-"dfsctl cluster rejoin" runs there. The same holds for other surviving machines.`,
+The lost peers remain members until "dfsctl peer remove". If one comes back, it neither serves nor deletes data until
+"dfsctl cluster rejoin" runs there. The same holds for other surviving peers.`,
 		Args: cobra.NoArgs,
 	}
 	yes := c.Flags().Bool("yes", false, "recover the cluster")
@@ -104,7 +104,7 @@ func recoveryText(w io.Writer, r admin.Recovery) {
 	if r.Begun {
 		fmt.Fprintf(w, "%s serves the drive again, as it was at entry %d (epoch %s)\n", r.Peer, r.Index, r.Epoch)
 		if len(r.Unreachable) > 0 {
-			fmt.Fprintf(w, "lost machines stay members, marked as dead: dfsctl peer remove ends that for %s\n",
+			fmt.Fprintf(w, "lost peers stay members, marked as dead: dfsctl peer remove ends that for %s\n",
 				strings.Join(r.Unreachable, ", "))
 		}
 		for _, s := range r.Survivors {
@@ -125,20 +125,20 @@ func recoveryText(w io.Writer, r admin.Recovery) {
 		fmt.Fprintf(w, "%s answers, and knows it up to entry %d\n", s.Peer, s.Index)
 	}
 	if r.LostExtents > 0 {
-		fmt.Fprintf(w, "%d extents, %s, exist only on unreachable machines: reading them would fail\n",
+		fmt.Fprintf(w, "%d extents, %s, exist only on unreachable peers: reading them would fail\n",
 			r.LostExtents, admin.Bytes(r.LostBytes))
 		for _, f := range r.Files {
 			fmt.Fprintf(w, "  %s\n", f)
 		}
 	} else if r.Refused == "" && !r.Unread {
-		fmt.Fprintln(w, "all data has a copy here or on a machine that answers")
+		fmt.Fprintln(w, "all data has a copy here or on a peer that answers")
 	}
 	if r.Refused == "" {
 		if r.Rival != "" {
 			fmt.Fprintf(w, "%s\n", r.Rival)
 		}
 		fmt.Fprintln(w, "warning: if the others still run, there will be two drives, and they can never be merged")
-		fmt.Fprintln(w, "to continue with this machine alone: dfsctl cluster recover --yes")
+		fmt.Fprintln(w, "to continue with this peer alone: dfsctl cluster recover --yes")
 	}
 }
 
@@ -157,18 +157,18 @@ func age(t time.Time) string {
 func (x *ctl) clusterRejoin() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "rejoin",
-		Short: "return this machine to a cluster that was recovered without it",
-		Long: `rejoin is for a machine that comes back after its cluster was recovered without it. Such a machine
-neither serves nor deletes data. To undo a mistaken recovery, run rejoin on the machine that was recovered.
+		Short: "return this peer to a cluster that was recovered without it",
+		Long: `rejoin is for a peer that comes back after its cluster was recovered without it. Such a peer
+neither serves nor deletes data. To undo a mistaken recovery, run rejoin on the peer that was recovered.
 
-Without --yes it changes nothing. It shows the changes that only this machine has. With --yes it moves these changes to
-a separate directory in the data directory, and makes the machine a member of the others' cluster again. The machine's
+Without --yes it changes nothing. It shows the changes that only this peer has. With --yes it moves these changes to
+a separate directory in the data directory, and makes the peer a member of the others' cluster again. The peer's
 copies of files are used again. None of them is deleted as long as that directory exists.`,
 		Args: cobra.NoArgs,
 	}
 	yes := c.Flags().Bool("yes", false, "rejoin the cluster")
 	epoch := c.Flags().String("epoch", "",
-		"epoch of the cluster to rejoin, if several machines were recovered separately")
+		"epoch of the cluster to rejoin, if several peers were recovered separately")
 	timeout := c.Flags().String("timeout", "2m", "how long to wait until the drive works here")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		d, err := cli.ParseDuration(*timeout)
@@ -205,18 +205,18 @@ func rejoinText(w io.Writer, r admin.Rejoin) {
 	fmt.Fprintf(w, "the drive of %s is that of epoch %s, the one here that of epoch %s\n", by, r.To, r.Epoch)
 	switch {
 	case r.Missed:
-		fmt.Fprintln(w, "this machine missed more than one recovery: whatever the other drive lacks is put aside")
+		fmt.Fprintln(w, "this peer missed more than one recovery: whatever the other drive lacks is put aside")
 	case r.Entries == 0 && r.More:
-		fmt.Fprintln(w, "this machine has changes that the other drive lacks; its log cannot say how many")
+		fmt.Fprintln(w, "this peer has changes that the other drive lacks; its log cannot say how many")
 	case r.Entries == 0 && r.UnsentChanges+r.UnsentFiles == 0 && !r.UnsentUnknown:
-		fmt.Fprintln(w, "this machine has no change that the other drive lacks")
+		fmt.Fprintln(w, "this peer has no change that the other drive lacks")
 	case r.Entries == 0: // the journal has some
 	default:
 		atLeast := ""
 		if r.More {
 			atLeast = "at least "
 		}
-		fmt.Fprintf(w, "only this machine has %s%d changes", atLeast, r.Entries)
+		fmt.Fprintf(w, "only this peer has %s%d changes", atLeast, r.Entries)
 		if r.Since != nil {
 			fmt.Fprintf(w, ", since %s", r.Since.Local().Format(time.DateTime))
 		}

@@ -38,7 +38,7 @@ func TestClusterRecover(t *testing.T) {
 
 // A machine with unsent changes is never told that it has nothing of its own.
 func TestRejoinListsUnsharedChanges(t *testing.T) {
-	const nothing = "this machine has no change that the other drive lacks"
+	const nothing = "this peer has no change that the other drive lacks"
 	for _, c := range []struct {
 		r    admin.Rejoin
 		want string
@@ -48,8 +48,8 @@ func TestRejoinListsUnsharedChanges(t *testing.T) {
 		{admin.Rejoin{UnsentChanges: 3, UnsentFiles: 2},
 			"3 changes and 2 files closed here were never sent; they are put aside, in aside/.../journal\n", false},
 		{admin.Rejoin{UnsentUnknown: true}, "the journal may have more that was never sent", false},
-		{admin.Rejoin{Entries: 5}, "only this machine has 5 changes", false},
-		{admin.Rejoin{Entries: 5, More: true}, "only this machine has at least 5 changes", false},
+		{admin.Rejoin{Entries: 5}, "only this peer has 5 changes", false},
+		{admin.Rejoin{Entries: 5, More: true}, "only this peer has at least 5 changes", false},
 		{admin.Rejoin{More: true}, "its log cannot say how many", false},
 		{admin.Rejoin{Begun: true, Aside: "/d/aside/epoch-0", UnsentFiles: 1},
 			"0 changes and 1 files closed here were never sent; they are put aside, in /d/aside/epoch-0/journal",

@@ -14,10 +14,10 @@ var roleNames = []string{"admin", "user", "reader"}
 func (x *ctl) peerRole() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "role PEER admin|user|reader",
-		Short: "change what a machine may do",
-		Long: `role changes what a machine may do. "dfsctl token create" describes the roles. A machine loses rights
+		Short: "change what a peer may do",
+		Long: `role changes what a peer may do. "dfsctl token create" describes the roles. A peer loses rights
 at once, after it has sent what its programs have written. The mount of a reader that gets more rights becomes writable
-within a second. One machine always remains admin.`,
+within a second. One peer always remains admin.`,
 		Args: cobra.ExactArgs(2),
 	}
 	c.ValidArgsFunction = func(c *cobra.Command, args []string, text string) ([]string, cobra.ShellCompDirective) {

@@ -15,8 +15,8 @@ import (
 func (x *ctl) token() *cobra.Command {
 	create := &cobra.Command{
 		Use:   "create",
-		Short: "create a token with which machines can join",
-		Long: `create prints a token with which machines can join. --role says what they may do:
+		Short: "create a token with which peers can join",
+		Long: `create prints a token with which peers can join. --role says what they may do:
 
   admin    everything
   user     read and write files, and run tasks, with the rights of the machine's users. Its root is nobody
@@ -27,8 +27,8 @@ func (x *ctl) token() *cobra.Command {
 		Args: cobra.NoArgs,
 	}
 	ttl := create.Flags().String("ttl", "24h", "how long it is valid")
-	uses := create.Flags().Int("uses", 0, "how many machines may join with it; 0 for any number")
-	role := create.Flags().String("role", "", "what these machines may do: admin, user or reader (default admin)")
+	uses := create.Flags().Int("uses", 0, "how many peers may join with it; 0 for any number")
+	role := create.Flags().String("role", "", "what these peers may do: admin, user or reader (default admin)")
 	_ = create.RegisterFlagCompletionFunc("role", cobra.FixedCompletions(roleNames, cobra.ShellCompDirectiveNoFileComp))
 	create.RunE = func(c *cobra.Command, _ []string) error {
 		d, err := cli.ParseDuration(*ttl)
@@ -76,7 +76,7 @@ func (x *ctl) token() *cobra.Command {
 			}
 		})
 	}
-	revoke := &cobra.Command{Use: "revoke ID", Short: "invalidate a token, so that no more machines join with it",
+	revoke := &cobra.Command{Use: "revoke ID", Short: "invalidate a token, so that no more peers join with it",
 		Args: cobra.ExactArgs(1)}
 	revoke.RunE = func(c *cobra.Command, args []string) error {
 		client, err := x.client(c)
@@ -92,5 +92,5 @@ func (x *ctl) token() *cobra.Command {
 		}{admin.Schema, args[0]}
 		return x.answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "revoked %s\n", args[0]) })
 	}
-	return cli.Group(&cobra.Command{Use: "token", Short: "tokens with which machines join"}, create, list, revoke)
+	return cli.Group(&cobra.Command{Use: "token", Short: "tokens with which peers join"}, create, list, revoke)
 }

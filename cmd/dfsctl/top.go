@@ -46,8 +46,8 @@ type topTask struct {
 func (x *ctl) top() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "top",
-		Short: "how busy and full the machines are, and the running tasks",
-		Long: `top shows how busy and full each machine is, and the running tasks, every two seconds until Ctrl-C. With
+		Short: "how busy and full the peers are, and the running tasks",
+		Long: `top shows how busy and full each peer is, and the running tasks, every two seconds until Ctrl-C. With
 --json, or where the output is no terminal, it shows that once.`,
 		Args: cobra.NoArgs,
 	}
@@ -128,7 +128,7 @@ func topText(w io.Writer, doc topDoc) {
 	} else {
 		fmt.Fprintf(w, "\ntasks: %d run, %d wait\n\n", doc.Work.Running, doc.Work.Pending)
 	}
-	fmt.Fprintln(w, "MACHINE\tSTATE\tSTORED\tFULL\t\tTASKS\tOTHER WORK\tFREE MEMORY")
+	fmt.Fprintln(w, "PEER\tSTATE\tSTORED\tFULL\t\tTASKS\tOTHER WORK\tFREE MEMORY")
 	byName := func(a, b admin.PeerStatus) int { return cmp.Compare(a.Name, b.Name) }
 	peers := slices.SortedFunc(slices.Values(st.Peers), byName)
 	for _, p := range peers {

@@ -96,7 +96,7 @@ func TestDevReportsWhyAPeerDoesNotStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := start(t, programs, "", "dev", "--dir", dir, "--no-mount")
-	if code := r.end(t); code != cli.Failed || !strings.Contains(r.err.String(), "no sidecar") {
+	if code := r.end(t); code != cli.Failed || !strings.Contains(r.err.String(), "no control plane") {
 		t.Errorf("exit code %d: %s", code, &r.err)
 	}
 }

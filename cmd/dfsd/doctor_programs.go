@@ -42,7 +42,8 @@ func checkPrograms(ctx context.Context, cfg cli.Config, running bool) finding {
 		err = json.Unmarshal(text, &doc)
 	}
 	if err != nil {
-		return bad("programs", "look into the log of dfsd up", "the sidecar does not say which it can run: %v", err)
+		return bad("programs", "look into the log of dfsd up",
+			"the control plane does not say which it can run: %v", err)
 	}
 	return judgePrograms(doc.Runtimes)
 }
@@ -66,7 +67,7 @@ func judgePrograms(all []ability) finding {
 }
 
 func sidecarHealth(ctx context.Context, data string) ([]byte, error) {
-	client := localrpc.NewClient(localrpc.Options{Host: "plane", Server: "sidecar", AnswerMax: 1 << 20,
+	client := localrpc.NewClient(localrpc.Options{Host: "plane", Server: "control plane", AnswerMax: 1 << 20,
 		Dial: func(ctx context.Context) (net.Conn, error) { return localrpc.Dial(ctx, data, control.SocketName) }})
 	health, _, err := client.Call(ctx, "health", http.MethodGet, "/health", nil)
 	return health, err

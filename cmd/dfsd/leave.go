@@ -22,18 +22,18 @@ func leaveCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "leave",
 		Short: "remove this peer from its cluster, and stop it",
-		Long: `leave removes the running peer from its cluster and stops it. First, the data on this machine is copied
+		Long: `leave removes the running peer from its cluster and stops it. First, the data of this peer is copied
 to other peers. During that time the drive is read-only on this machine. The command shows how much is left to copy, and
 returns when the peer has stopped.
 
 The peer stays a member, and the drive becomes writable again, if leaving would lose data or if nothing could be copied
 for a minute. The data directory is not deleted. Delete it before you let this machine join a cluster again.
 
-If other machines reach each other only through this one, leave refuses. With --yes it cuts them off from each other.`,
+If other peers reach each other only through this one, leave refuses. With --yes it cuts them off from each other.`,
 		Args: cobra.NoArgs,
 	}
 	c.Flags().String("data", "", "the peer's data directory (default: the user's)")
-	yes := c.Flags().Bool("yes", false, "leave although other machines are connected through this one")
+	yes := c.Flags().Bool("yes", false, "leave although other peers are connected through this one")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		data, err := cli.ExistingData(c.Flags(), os.LookupEnv)
 		if err != nil {

@@ -56,7 +56,7 @@ func newSupervisor(cfg cli.Config, token string, log *slog.Logger) (*supervisor,
 	s.plane = sidecarBeside(s.self)
 	if _, err := exec.LookPath(s.plane); err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
-			err = fault.New("start", fault.NotExist, "there is no sidecar at %s", s.plane)
+			err = fault.New("start", fault.NotExist, "there is no control plane at %s", s.plane)
 		}
 		return nil, cli.Hint(err,
 			"put dfsplane into the same directory (make build makes both), or dfsd up --plane off")
@@ -190,7 +190,7 @@ func (s *supervisor) sidecar() process {
 		args, in = append(args, "--locked"), func() []byte { return s.lock[:] }
 	}
 	return process{
-		name: "sidecar", path: s.plane, args: args, stdin: in, out: os.Stderr,
+		name: "control plane", path: s.plane, args: args, stdin: in, out: os.Stderr,
 		final: func(int) bool { return false }, // a usage error has the same exit code as a panic, so no code is final
 	}
 }

@@ -168,7 +168,7 @@ func run(ctx context.Context, c settings) error {
 	start := func(ctx context.Context, run func(context.Context) error) {
 		parts.Go(func() {
 			if err := run(ctx); err != nil {
-				logger.Error("a part of the sidecar has ended", "err", err)
+				logger.Error("a part of the control plane has ended", "err", err)
 				stop()
 			}
 		})

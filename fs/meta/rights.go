@@ -27,7 +27,7 @@ func (a *apply) permit(op Op) error {
 	case a.c.Role == cluster.Admin || op.kind().readerMay(op, a.c):
 		return nil
 	case a.c.Role != cluster.User:
-		return fault.New("change", fault.ReadOnly, "this machine has the role %s", a.c.Role)
+		return fault.New("change", fault.ReadOnly, "this peer has the role %s", a.c.Role)
 	}
 	ok, err := op.kind().userMay(a, op)
 	if err == nil && !ok {

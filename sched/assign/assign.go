@@ -70,7 +70,7 @@ func (p *Peer) Refusals(t plane.Ready) iter.Seq[string] {
 			return
 		}
 		if !p.Available {
-			yield("it does not answer, is being emptied, or its sidecar takes no tasks")
+			yield("it does not answer, is being emptied, or its control plane takes no tasks")
 			return
 		}
 		if !p.Has(t.Runtime) && !yield("it cannot run "+t.Runtime+" programs") {

@@ -22,13 +22,13 @@ type Client struct {
 // NewClient returns a client, which connects when it sends its first request.
 func NewClient(data string) *Client {
 	return &Client{localrpc.NewClient(localrpc.Options{
-		Host: "plane", Server: "sidecar", AnswerMax: answerMax,
+		Host: "plane", Server: "control plane", AnswerMax: answerMax,
 		Dial: func(ctx context.Context) (net.Conn, error) { return localrpc.Dial(ctx, data, SocketName) },
 		Explain: func(verb string, err error) error {
 			if !errors.Is(err, fault.NotExist) && !errors.Is(err, fault.Unreachable) {
 				return err
 			}
-			return fault.Advise(fault.New(verb, fault.Unreachable, "no sidecar runs on %s", data),
+			return fault.Advise(fault.New(verb, fault.Unreachable, "no control plane runs on %s", data),
 				"dfsd up --data %s (without --plane off)", data)
 		},
 	})}

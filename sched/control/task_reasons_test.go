@@ -62,7 +62,7 @@ func TestEveryReasonIsNamed(t *testing.T) {
 			"host-b: it is about to take it, or another that is before it"}},
 	} {
 		got := must[TaskInfo](t)(s.tasks.info(t.Context(), TaskName{ID: taskID(x.id)})).Reasons
-		want := append(x.want, "host-c: it does not answer, is being emptied, or its sidecar takes no tasks")
+		want := append(x.want, "host-c: it does not answer, is being emptied, or its control plane takes no tasks")
 		if !slices.EqualFunc(got, want, strings.HasSuffix) {
 			t.Errorf("%q,\nwant %q", got, want)
 		}
@@ -88,7 +88,7 @@ func TestReasonsDuringThePauseAfterAFailure(t *testing.T) {
 	got := must[TaskInfo](t)(s.tasks.info(t.Context(), TaskName{ID: taskID(id)})).Reasons
 	want := []string{"attempt 1 has failed; it rests 1s before the next",
 		"it claims 1 gpu, and 0 are free: dfsctl bank state",
-		"host-a: it does not answer, is being emptied, or its sidecar takes no tasks"}
+		"host-a: it does not answer, is being emptied, or its control plane takes no tasks"}
 	if !slices.Equal(got, want) {
 		t.Errorf("%q,\nwant %q", got, want)
 	}

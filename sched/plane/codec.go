@@ -181,7 +181,7 @@ func Encode(op Op) []byte { return append([]byte{state.TagPlane, verbOf(op)}, en
 // fault.Invalid or fault.TooBig.
 func Decode(body []byte) (Op, error) {
 	if len(body) == 0 || body[0] != state.TagPlane {
-		return nil, fault.New("decode op", fault.Invalid, "no op of the plane")
+		return nil, fault.New("decode op", fault.Invalid, "no op of the control plane")
 	}
 	return decodeOp(body[1:])
 }
@@ -191,7 +191,7 @@ func decodeOp(b []byte) (Op, error) {
 		return nil, fault.New("decode op", fault.Invalid, "no op")
 	}
 	if int(b[0]) >= len(verbs) || verbs[b[0]] == nil {
-		return nil, state.Newer("op %d of the plane", b[0])
+		return nil, state.Newer("op %d of the control plane", b[0])
 	}
 	op := verbs[b[0]]()
 	f := &fields{in: wire.NewReader(b[1:])}

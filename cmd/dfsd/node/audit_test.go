@@ -37,7 +37,7 @@ func TestActsFitIntoNotices(t *testing.T) {
 // A refusal is whole where the other fields leave room, and otherwise ends with a whole word.
 func TestRefusalsAreReadable(t *testing.T) {
 	refused := admin.Act{Who: "ann (1000)", What: "peer role reader", On: "host-a", Peer: "host-a",
-		Result: "this machine has the role user, and only an admin may do that: permission denied"}
+		Result: "this peer has the role user, and only an admin may do that: permission denied"}
 	if got := actOfText(textOfAct(refused)); got.Result != refused.Result {
 		t.Errorf("%q", got.Result)
 	}

@@ -64,7 +64,7 @@ func (e *encrypter) Encrypt(ctx context.Context, rotate bool) (admin.Encryption,
 	if e.levels.now.Level() < level.Encryption {
 		why := cmp.Or(strings.TrimSpace(e.levels.heldBack()), "that changes in a moment")
 		return admin.Encryption{}, fault.Advise(fault.New(op, fault.Unsupported,
-			"not every machine of the cluster can do that yet: %s", why),
+			"not every peer of the cluster can do that yet: %s", why),
 			"install the newest dfs on every machine, then try again")
 	}
 	known, keys, err := e.known()

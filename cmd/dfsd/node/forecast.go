@@ -133,7 +133,7 @@ func withRelay(cost, relay string) string {
 		return fmt.Sprintf("if %s fails, the drive stops until it is back: the others reach each other only through it",
 			relay)
 	}
-	return fmt.Sprintf("%s; %s is the only machine that connects the others", cost, relay)
+	return fmt.Sprintf("%s; %s is the only peer that connects the others", cost, relay)
 }
 
 // sharedMachines describes the peers that fail together because they run on one machine, or returns "".

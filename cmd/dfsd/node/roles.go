@@ -83,7 +83,7 @@ func (r roles) advise(err error) error {
 // role returns this peer's own role.
 func (r *roster) role() cluster.Role { return cluster.Role(r.own.Load()) }
 
-var errReader = fault.New("change", fault.ReadOnly, "this machine has the role reader")
+var errReader = fault.New("change", fault.ReadOnly, "this peer has the role reader")
 
 // Rank implements admin.RoleSetter.
 func (a *admissions) Rank() (role string, admins []string) {
@@ -154,6 +154,6 @@ func (a *admissions) agreedRoles(op string) error {
 		behind = "that changes in a moment"
 	}
 	return fault.Advise(fault.New(op, fault.Unsupported,
-		"not every machine of the cluster knows roles yet: %s", behind),
+		"not every peer of the cluster knows roles yet: %s", behind),
 		"install the newest dfs on every machine, then try again")
 }

@@ -61,7 +61,7 @@ func (s *striper) convert(path string, files []meta.Ino) (admin.Conversion, erro
 	if role := s.role(); role != cluster.Admin {
 		// The log would refuse the new stripes and packs, and the other peers would refuse to delete them.
 		return admin.Conversion{}, fault.Advise(fault.New("convert", fault.Permission,
-			"the files have the layout now, but a machine with the role %s cannot convert them", role),
+			"the files have the layout now, but a peer with the role %s cannot convert them", role),
 			"wait until the leader does it, an hour after their last write; or use an admin's machine")
 	}
 	c := &conversion{files: files, doc: admin.Conversion{Path: path, Running: true, Files: len(files)}}

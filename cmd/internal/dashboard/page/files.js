@@ -167,7 +167,7 @@ const fills = { ok: 'var(--fill)', unreachable: 'var(--warn)', writing: 'var(--w
 
 // holders draws the pieces of a file: one row for each machine, filled where it has a good copy.
 function holders(names) {
-  if (!where) return h('p', { class: 'faint' }, 'Asking the machines …')
+  if (!where) return h('p', { class: 'faint' }, 'Asking the peers …')
   if (where.wrong) return h('pre', { class: 'wrap bad' }, where.wrong)
   const peers = [...new Set(where.extents.flatMap(e => e.replicas.map(r => r.peer)))]
   if (!peers.length) return h('p', null, 'It has no blocks.')
@@ -182,7 +182,7 @@ function holders(names) {
     slices: where.extents.flatMap(e => e.replicas.filter(r => r.peer === peer).map(r => slice(e, r)))
   })
   return [
-    lanes('which machine has which part', byName(peers.map(row)), Math.max(where.size, 1)),
+    lanes('which peer has which part', byName(peers.map(row)), Math.max(where.size, 1)),
     h(
       'p',
       { class: 'small faint' },

@@ -92,7 +92,7 @@ const balancing = b =>
     h(
       'p',
       null,
-      `Data moves to emptier machines: ${bytes(b.left_bytes)} to go`,
+      `Data moves to emptier peers: ${bytes(b.left_bytes)} to go`,
       b.seconds_left ? `, ${seconds(b.seconds_left)}` : '',
       '.'
     ),
@@ -131,7 +131,7 @@ export default {
     const stored = there.reduce((n, p) => n + p.stored_bytes, 0)
     const room = there.reduce((n, p) => n + p.capacity_bytes, 0)
     const free = Math.max(0, room - stored)
-    const reason = s.cluster.reason || `${count(s.peers.length, 'machine')}, ${copies(s.cluster.copies)}`
+    const reason = s.cluster.reason || `${count(s.peers.length, 'peer')}, ${copies(s.cluster.copies)}`
     const own = s.self.reason && s.self.reason !== reason ? ': ' + s.self.reason : ''
     const fine = s.cluster.health === 'healthy'
     return [
@@ -142,7 +142,7 @@ export default {
         h('p', { class: s.cluster.unreadable ? 'bad' : null }, sentence(reason, s.peers)),
         s.cluster.next_failure && h('p', { class: fine ? 'faint' : 'warn' }, sentence(s.cluster.next_failure, s.peers)),
         s.cluster.note && h('p', { class: 'faint' }, sentence(s.cluster.note, s.peers)),
-        !s.self.ready && h('p', { class: 'bad' }, `This machine does not serve the drive now${own}.`),
+        !s.self.ready && h('p', { class: 'bad' }, `This peer does not serve the drive now${own}.`),
         s.self.next && h('p', null, 'Next: ', h('code', null, s.self.next))
       ),
       h(
@@ -173,14 +173,14 @@ export default {
         h(
           'section',
           { class: 'card' },
-          h('h2', null, 'This machine'),
+          h('h2', null, 'This peer'),
           h('p', null, s.self.name),
           s.self.mount && h('p', { class: 'small' }, 'The drive is at ', h('code', null, s.self.mount)),
           s.self.mount && traffic(s.self),
           s.pending_bytes > 0 && h('p', { class: 'small' }, `${bytes(s.pending_bytes)} wait to be placed.`)
         )
       ),
-      h('h2', null, 'Machines'),
+      h('h2', null, 'Peers'),
       h(
         'div',
         { class: 'cards' },

@@ -37,7 +37,7 @@ const state = t => [h('i', { class: 'dot ' + t.state }), t.state, t.exit_code ? 
 
 const list = (name, tasks, redraw, rest) =>
   table(
-    ['Task', 'Program', 'State', 'Machine', 'Owner', '#Waited', '#Ran'],
+    ['Task', 'Program', 'State', 'Peer', 'Owner', '#Waited', '#Ran'],
     rows(
       name,
       tasks,
@@ -170,7 +170,7 @@ const backlog = q =>
 const running = t => t.state === 'running'
 
 export default {
-  title: 'Jobs',
+  title: 'Tasks',
   docs: () => ['tasks', 'history', 'queue', 'gantt'],
   open({ rest }, redraw) {
     if (rest[0] !== chosen) task = undefined
@@ -181,7 +181,7 @@ export default {
     const now = tasks?.tasks ?? []
     const beyond = tasks?.more && queue ? Math.max(1, queue.pending + queue.running - now.length) : 0
     return [
-      h('h1', null, 'Jobs'),
+      h('h1', null, 'Tasks'),
       h(
         'p',
         { class: 'lead faint' },

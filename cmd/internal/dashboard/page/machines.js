@@ -73,7 +73,7 @@ const one = p =>
         : act('Maintenance for 2 hours', ['peer', 'maintenance', p.name, '--for', '2h']),
       p.state === 'draining'
         ? act('Take data again', ['peer', 'undrain', p.name])
-        : act('Empty it', ['peer', 'drain', p.name], { sure: `All data moves from ${p.name} to the other machines.` }),
+        : act('Empty it', ['peer', 'drain', p.name], { sure: `All data moves from ${p.name} to the other peers.` }),
       ['dead', 'lost'].includes(p.state) &&
         act('Remove for good', ['peer', 'remove', p.name], {
           class: 'danger',
@@ -85,7 +85,7 @@ const one = p =>
   )
 
 export default {
-  title: 'Machines',
+  title: 'Peers',
   open({ rest }, redraw) {
     if (rest[0] !== chosen) about = undefined
     chosen = rest[0] ?? ''
@@ -103,8 +103,8 @@ export default {
     if (!s) return !trouble && h('p', { class: 'faint' }, 'One moment …')
     const p = s.peers.find(p => p.id === chosen || p.name === chosen)
     return [
-      h('h1', null, 'Machines'),
-      h('p', { class: 'lead faint' }, 'Every machine shows the same drive.'),
+      h('h1', null, 'Peers'),
+      h('p', { class: 'lead faint' }, 'Every peer shows the same drive.'),
       p && one(p),
       h(
         'div',

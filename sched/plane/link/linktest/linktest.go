@@ -283,7 +283,7 @@ func (p *Peer) Relay(ctx context.Context, peer, verb string, ask []byte) ([]byte
 		return nil, err
 	}
 	if to.Near == nil {
-		return nil, fault.New("relay", fault.Unreachable, "no sidecar runs on %s", peer)
+		return nil, fault.New("relay", fault.Unreachable, "no control plane runs on %s", peer)
 	}
 	return to.Near(ctx, verb, ask)
 }
