@@ -11,7 +11,7 @@ import (
 	"dfs/cluster/fault"
 	"dfs/cluster/placement"
 	"dfs/cluster/seal"
-	"dfs/cluster/spare"
+	"dfs/net/bufpool"
 )
 
 // ring returns the keys of a cluster with so many generations.
@@ -92,7 +92,7 @@ func TestBuffers(t *testing.T) {
 		}
 		release()
 	}
-	if longest := blockstore.SealedBytes(blockstore.MaxBlocks); longest > spare.Max {
+	if longest := blockstore.SealedBytes(blockstore.MaxBlocks); longest > bufpool.Max {
 		t.Errorf("the longest extent has %d bytes, and its buffer is not kept", longest)
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"dfs/cluster/fault"
 	"dfs/cluster/placement"
 	"dfs/cluster/seal"
-	"dfs/cluster/spare"
+	"dfs/net/bufpool"
 )
 
 // Keys are the data keys of the cluster.
@@ -32,8 +32,8 @@ func (unsealed) Key(n seal.Number) (k seal.Key, err error) {
 
 // buffer returns n bytes with any contents, and a function that gives them back.
 func buffer(n int64) (b []byte, release func()) {
-	whole := spare.Get(int(n))
-	return whole[:n:n], func() { spare.Put(whole) }
+	whole := bufpool.Get(int(n))
+	return whole[:n:n], func() { bufpool.Put(whole) }
 }
 
 // locationOf returns the location of a written extent.

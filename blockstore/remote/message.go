@@ -6,7 +6,7 @@ import (
 
 	"dfs/blockstore"
 	"dfs/cluster/fault"
-	"dfs/cluster/spare"
+	"dfs/net/bufpool"
 	"dfs/net/wire"
 )
 
@@ -202,7 +202,7 @@ type lent struct{ blocks }
 var _ wire.Lender = (*lent)(nil)
 
 // Sent implements wire.Lender.
-func (m *lent) Sent() { spare.Put(m.data) }
+func (m *lent) Sent() { bufpool.Put(m.data) }
 
 // remove deletes at most spansMax spans.
 type remove struct{ spans []blockstore.Span }

@@ -7,7 +7,7 @@ import (
 	"dfs/blockstore"
 	"dfs/cluster"
 	"dfs/cluster/fault"
-	"dfs/cluster/spare"
+	"dfs/net/bufpool"
 	"dfs/net/peer"
 	"dfs/net/wire"
 )
@@ -65,7 +65,7 @@ func Handler(s blockstore.Store) peer.Handler {
 // read leaves the verification to the reader if the store can. Otherwise it computes the sums of the verified blocks.
 func read(ctx context.Context, s blockstore.Store, req get) (wire.Message, error) {
 	span := req.span
-	m := &lent{blocks{data: spare.Get(int(blockstore.BytesOf(span.Count, req.sealed)))}}
+	m := &lent{blocks{data: bufpool.Get(int(blockstore.BytesOf(span.Count, req.sealed)))}}
 	if raw, can := s.(blockstore.Raw); can {
 		m.sums = make([]blockstore.Sum, span.Count)
 		return m, raw.GetRaw(ctx, span, m.data, m.sums)

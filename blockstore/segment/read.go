@@ -9,7 +9,7 @@ import (
 	"dfs/blockstore/disk"
 	"dfs/blockstore/runs"
 	"dfs/cluster/fault"
-	"dfs/cluster/spare"
+	"dfs/net/bufpool"
 )
 
 // Get implements blockstore.Store. It reads only the requested blocks if their sums are cached. Otherwise it also
@@ -48,8 +48,8 @@ func (s *Store) lendCold(
 	if !can || span.Bytes() < warmBytes {
 		return false
 	}
-	b := spare.Get(n + disk.Slack)
-	defer spare.Put(b)
+	b := bufpool.Get(n + disk.Slack)
+	defer bufpool.Put(b)
 	first, h := e.held().Rank(span.First), e.header()
 	data, ok := f.ReadCold(b, e.offset+h.dataAt()+h.lenOf(first), n)
 	if !ok {

@@ -8,9 +8,9 @@ import (
 
 	"dfs/blockstore"
 	"dfs/cluster/fault"
-	"dfs/cluster/spare"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/net/bufpool"
 )
 
 const (
@@ -135,7 +135,7 @@ func (a *ahead) begin(ino meta.Ino, e extent.Extent, s step, span blockstore.Spa
 	started := a.tasks.start(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), aheadWait)
 		defer cancel()
-		data := spare.Get(int(span.Bytes()))
+		data := bufpool.Get(int(span.Bytes()))
 		x.err = a.blocks.Read(ctx, span, e.Location, data)
 		x.data = data
 		close(x.done)
@@ -177,7 +177,7 @@ func (a *ahead) dropLocked(x *fetched) {
 // leaveLocked ends one use of x. The last one gives its memory back.
 func (x *fetched) leaveLocked() {
 	if x.users--; x.users == 0 {
-		spare.Put(x.data)
+		bufpool.Put(x.data)
 		x.data = nil
 	}
 }

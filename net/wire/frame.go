@@ -7,7 +7,7 @@ import (
 	"io"
 
 	"dfs/cluster/fault"
-	"dfs/cluster/spare"
+	"dfs/net/bufpool"
 )
 
 // A frame is one message on a stream: a header of fixed size, the fields, the payload. Numbers are big-endian.
@@ -177,12 +177,12 @@ func (f *FrameReader) Body(h Header) (Body, error) {
 
 // readPayload prefers memory that Reuse has given back. It is allocated already, so it needs no steps.
 func readPayload(r io.Reader, n int) ([]byte, error) {
-	b := spare.Unused(n)
+	b := bufpool.Unused(n)
 	if b == nil {
-		return readSteps(r, n, spare.Get)
+		return readSteps(r, n, bufpool.Get)
 	}
 	if _, err := io.ReadFull(r, b); err != nil {
-		spare.Put(b)
+		bufpool.Put(b)
 		if err == io.EOF {
 			err = io.ErrUnexpectedEOF
 		}

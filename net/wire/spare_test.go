@@ -6,7 +6,7 @@ import (
 	"io"
 	"testing"
 
-	"dfs/cluster/spare"
+	"dfs/net/bufpool"
 )
 
 // The memory of a returned payload serves the next one, whatever its length. Small payloads get memory of their own.
@@ -27,7 +27,7 @@ func TestPayloadsReuseMemory(t *testing.T) {
 			}
 		}
 	}
-	theirs := make([]byte, spare.Max)
+	theirs := make([]byte, bufpool.Max)
 	b := Body{Payload: theirs}
 	if b.Reuse(); b.Payload == nil {
 		t.Error("Reuse took memory that the reader did not allocate")

@@ -5,7 +5,7 @@ package wire
 import (
 	"fmt"
 
-	"dfs/cluster/spare"
+	"dfs/net/bufpool"
 )
 
 // Kind is the type of a message. Each range belongs to the package that serves it; numbers are never reused.
@@ -67,7 +67,7 @@ type Body struct {
 // Reuse lets later payloads use this one's memory. Call it only when nothing refers to the payload any more.
 func (b *Body) Reuse() {
 	if b.spare {
-		spare.Put(b.Payload)
+		bufpool.Put(b.Payload)
 		b.Payload, b.spare = nil, false
 	}
 }

@@ -1,7 +1,7 @@
-// Package spare keeps the memory of file data between uses. New memory must be cleared, mapped and later collected,
+// Package bufpool keeps the memory of file data between uses. New memory must be cleared, mapped and later collected,
 // which costs more than to encrypt it. All layers share these buffers, so a daemon keeps few of them. The garbage
 // collector frees those that stay unused.
-package spare
+package bufpool
 
 import (
 	"math/bits"
