@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"dfs/cluster/latency"
+	"dfs/net/latency"
 )
 
 // Meter counts what programs ask of a mount. Its methods cost some nanoseconds.

@@ -8,7 +8,7 @@ import (
 
 	"dfs/cluster"
 	"dfs/cluster/fault"
-	"dfs/cluster/latency"
+	"dfs/net/latency"
 )
 
 // Figures count the traffic between this peer and another one since this peer started.

@@ -7,8 +7,8 @@ import (
 
 	"dfs/blockstore"
 	"dfs/cluster/admin"
-	"dfs/cluster/latency"
 	"dfs/fs/mount"
+	"dfs/net/latency"
 	"dfs/sched/plane"
 )
 
