@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"dfs/blockstore"
-	"dfs/cluster/placement"
+	"dfs/blockstore/placement"
 )
 
 // BenchmarkWrite4MiB writes 4 MiB to two of five stores in memory, as one extent and as 8,192 extents.

@@ -5,9 +5,9 @@ import (
 	"errors"
 
 	"dfs/blockstore"
+	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 )
 
 // pullFrom is the size from which the receiver of a copy reads it by itself. That costs it a sync, so smaller extents

@@ -9,9 +9,9 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/disk"
 	"dfs/blockstore/kv/mem"
+	"dfs/blockstore/placement"
 	"dfs/blockstore/segment"
 	"dfs/cluster"
-	"dfs/cluster/placement"
 )
 
 // TestDisksFailUnderOneOfThree fails each disk call of one peer's store in turn, once or from then on: with I/O

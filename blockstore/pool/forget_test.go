@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"dfs/blockstore"
+	"dfs/blockstore/placement"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 )
 
 // A wasted extent is deleted within two minutes, with one lookup in the maps for all. One that a map names stays.

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"dfs/blockstore"
+	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 )
 
 // A peer reports the space of deleted extents as room before compaction has freed it. So if a peer refuses a write for

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"dfs/blockstore"
+	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 )
 
 // Each letter is a peer: it has room (r), reports that it is full (f), refuses although it reports room (x), is away

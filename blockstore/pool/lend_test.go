@@ -7,9 +7,9 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/mem"
+	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 )
 
 // lender is a store that lends its blocks from memory of its own, with one bit changed at each offset in rot.

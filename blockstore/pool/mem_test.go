@@ -7,9 +7,9 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/mem"
+	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 	"dfs/cluster/seal"
 	"dfs/net/bufpool"
 )

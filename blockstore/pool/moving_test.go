@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"dfs/blockstore"
+	"dfs/blockstore/placement"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 )
 
 // Large puts to the only peers with room succeed however thin the link is, also behind each other. If nothing moves,

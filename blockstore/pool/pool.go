@@ -1,5 +1,5 @@
 // Package pool distributes extents over the stores of many peers. It cuts written bytes into extents, lets
-// cluster/placement choose their peers, writes all replicas in parallel, and reads from the best replica that answers.
+// blockstore/placement choose their peers, writes all replicas in parallel, and reads from the best replica that answers.
 //
 // A write makes one pass over the data to compute checksums, and sends one request to each peer, however many extents
 // go there. It copies data only to encrypt it. A read sends one request and stores the answer directly in the caller's
@@ -21,9 +21,9 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"dfs/blockstore"
+	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 )
 
 // Options configure a Pool. View and Store are required; the zero value of every other field works.

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"dfs/blockstore"
+	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 )
 
 // kept puts one extent of 8 blocks on the given stores and returns it with a layout that lists them.

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"dfs/blockstore"
+	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 )
 
 // hush makes calls of op at peer 1 hang, and makes the peer silent after some time.

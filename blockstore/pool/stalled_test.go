@@ -6,8 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"dfs/blockstore/placement"
 	"dfs/cluster"
-	"dfs/cluster/placement"
 )
 
 // The disk of peer 1 stalls for three seconds. A sync waits for it only if no other peer has the bytes.

@@ -6,9 +6,9 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/mem"
+	"dfs/blockstore/placement"
 	"dfs/blockstore/remote"
 	"dfs/cluster"
-	"dfs/cluster/placement"
 	"dfs/net/peer"
 	"dfs/net/wire"
 )

@@ -10,9 +10,9 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/erasure"
+	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 )
 
 // shardPatience is the factor by which a read waits longer for a shard than for a replica before it asks other peers.

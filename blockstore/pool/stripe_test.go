@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"dfs/blockstore"
+	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 )
 
 var twoAndOne = placement.Layout{Data: 2, Parity: 1}

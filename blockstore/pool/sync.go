@@ -6,9 +6,9 @@ import (
 	"slices"
 	"sync"
 
+	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 )
 
 // Sync returns once everything that was put at each of peers before the call survives a crash of its machine. It asks

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"dfs/blockstore"
+	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 )
 
 // putRate is in bytes a second. The time limit of a put assumes that a peer accepts bytes at least this fast.

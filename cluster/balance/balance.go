@@ -7,8 +7,8 @@ import (
 	"math"
 	"time"
 
+	"dfs/blockstore/placement"
 	"dfs/cluster"
-	"dfs/cluster/placement"
 )
 
 // Conditions for the start and end of automatic balancing. StartSpread is larger than StopSpread, so that balancing

@@ -3,8 +3,8 @@ package balance
 import (
 	"slices"
 
+	"dfs/blockstore/placement"
 	"dfs/cluster"
-	"dfs/cluster/placement"
 )
 
 // Extent is an extent for a Plan. One of its replicas, or its only shard, may move.

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"dfs/blockstore/placement"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 	"dfs/cluster/striping"
 )
 

@@ -11,10 +11,10 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/absence"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 )
 
 // Limits of a Config.

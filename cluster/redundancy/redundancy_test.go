@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/absence"
-	"dfs/cluster/placement"
 )
 
 func parse(t *testing.T, text string) placement.Layout {

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
+	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/balance"
-	"dfs/cluster/placement"
 	"dfs/cluster/striping"
 )
 

@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"dfs/blockstore"
+	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/absence"
 	"dfs/cluster/balance"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 	"dfs/cluster/state"
 	"dfs/cluster/striping"
 )

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"dfs/blockstore"
+	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 )
 
 var fourAndTwo = placement.Layout{Data: 4, Parity: 2}

@@ -14,8 +14,8 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/kv/mem"
+	"dfs/blockstore/placement"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 	"dfs/fs/delegate"
 	"dfs/fs/delegate/journal"
 	"dfs/fs/extent"

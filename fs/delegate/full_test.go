@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"dfs/blockstore"
+	"dfs/blockstore/placement"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 	"dfs/fs/extent"
 	"dfs/fs/fstest"
 	"dfs/fs/vfs"

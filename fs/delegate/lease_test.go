@@ -11,8 +11,8 @@ import (
 
 	"dfs/blockstore/disk"
 	"dfs/blockstore/kv/mem"
+	"dfs/blockstore/placement"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 	"dfs/fs/delegate"
 	"dfs/fs/delegate/journal"
 	"dfs/fs/fstest"

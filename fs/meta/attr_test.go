@@ -4,7 +4,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"dfs/cluster/placement"
+	"dfs/blockstore/placement"
 )
 
 // A joined change has the same effect as the two changes one after the other.

@@ -11,7 +11,7 @@ import (
 	"dfs/blockstore/kv"
 	"dfs/blockstore/kv/badger"
 	"dfs/blockstore/kv/mem"
-	"dfs/cluster/placement"
+	"dfs/blockstore/placement"
 	"dfs/fs/extent"
 )
 

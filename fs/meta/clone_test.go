@@ -8,10 +8,10 @@ import (
 	"testing"
 
 	"dfs/blockstore"
+	"dfs/blockstore/placement"
 	"dfs/blockstore/runs"
 	"dfs/cluster"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 	"dfs/cluster/testenv"
 	"dfs/fs/extent"
 )

@@ -1,9 +1,9 @@
 package meta
 
 import (
+	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 	"dfs/fs/extent"
 	"dfs/net/wire"
 

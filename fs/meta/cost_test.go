@@ -13,9 +13,9 @@ import (
 	"dfs/blockstore/kv"
 	"dfs/blockstore/kv/badger"
 	"dfs/blockstore/kv/mem"
+	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/level"
-	"dfs/cluster/placement"
 	"dfs/cluster/state"
 	"dfs/fs/extent"
 )

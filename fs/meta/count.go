@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"dfs/blockstore"
+	"dfs/blockstore/placement"
 	"dfs/cluster"
-	"dfs/cluster/placement"
 	"dfs/cluster/state"
 	"dfs/net/wire"
 )

@@ -23,8 +23,8 @@ import (
 	"math"
 
 	"dfs/blockstore"
+	"dfs/blockstore/placement"
 	"dfs/cluster"
-	"dfs/cluster/placement"
 	"dfs/fs/extent"
 	"dfs/fs/lock"
 )

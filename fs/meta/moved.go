@@ -4,8 +4,8 @@ import (
 	"math"
 	"slices"
 
+	"dfs/blockstore/placement"
 	"dfs/cluster/level"
-	"dfs/cluster/placement"
 	"dfs/cluster/state"
 	"dfs/net/wire"
 )

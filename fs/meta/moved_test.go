@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"dfs/blockstore/placement"
 	"dfs/cluster/level"
-	"dfs/cluster/placement"
 	"dfs/cluster/state"
 )
 

@@ -3,8 +3,8 @@ package meta
 import (
 	"slices"
 
+	"dfs/blockstore/placement"
 	"dfs/cluster/level"
-	"dfs/cluster/placement"
 	"dfs/cluster/state"
 	"dfs/fs/extent"
 	"dfs/fs/lock"

@@ -1,10 +1,10 @@
 package meta
 
 import (
+	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/cluster/level"
-	"dfs/cluster/placement"
 	"dfs/cluster/state"
 	"dfs/net/wire"
 )

@@ -8,9 +8,9 @@ import (
 	"testing"
 
 	"dfs/blockstore/kv/mem"
+	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 	"dfs/cluster/state"
 	"dfs/fs/acl"
 	"dfs/fs/extent"

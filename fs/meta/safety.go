@@ -3,7 +3,7 @@ package meta
 import (
 	"slices"
 
-	"dfs/cluster/placement"
+	"dfs/blockstore/placement"
 	"dfs/cluster/state"
 )
 

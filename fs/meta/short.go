@@ -3,9 +3,9 @@ package meta
 import (
 	"encoding/binary"
 
+	"dfs/blockstore/placement"
 	"dfs/cluster/fault"
 	"dfs/cluster/level"
-	"dfs/cluster/placement"
 	"dfs/cluster/state"
 	"dfs/net/wire"
 )

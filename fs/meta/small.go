@@ -2,9 +2,9 @@ package meta
 
 import (
 	"dfs/blockstore"
+	"dfs/blockstore/placement"
 	"dfs/blockstore/runs"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 	"dfs/cluster/striping"
 	"dfs/fs/extent"
 )

@@ -4,9 +4,9 @@ import (
 	"slices"
 
 	"dfs/blockstore"
+	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 	"dfs/cluster/striping"
 	"dfs/fs/extent"
 	"dfs/net/wire"

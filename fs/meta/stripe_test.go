@@ -8,10 +8,10 @@ import (
 	"testing"
 
 	"dfs/blockstore"
+	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/cluster/level"
-	"dfs/cluster/placement"
 	"dfs/fs/extent"
 )
 

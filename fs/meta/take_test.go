@@ -3,8 +3,8 @@ package meta
 import (
 	"testing"
 
+	"dfs/blockstore/placement"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 )
 
 // A mount takes a directory and what is in it. Until the delegation ends, no other mount can change them.

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"dfs/blockstore"
-	"dfs/cluster/placement"
+	"dfs/blockstore/placement"
 	"dfs/cluster/striping"
 	"dfs/fs/extent"
 )

@@ -2,9 +2,9 @@ package meta
 
 import (
 	"dfs/blockstore/kv"
+	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 	"dfs/fs/extent"
 )
 

@@ -2,7 +2,7 @@ package meta
 
 import (
 	"dfs/blockstore"
-	"dfs/cluster/placement"
+	"dfs/blockstore/placement"
 	"dfs/fs/extent"
 )
 

@@ -10,9 +10,9 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/faulty"
+	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/balance"
-	"dfs/cluster/placement"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/repair"

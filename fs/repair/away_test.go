@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"dfs/blockstore"
+	"dfs/blockstore/placement"
 	"dfs/cluster"
-	"dfs/cluster/placement"
 	"dfs/cluster/state"
 	"dfs/fs/meta"
 )

@@ -6,8 +6,8 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"dfs/blockstore/placement"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
 )

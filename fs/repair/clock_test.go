@@ -5,8 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"dfs/blockstore/placement"
 	"dfs/blockstore/pool"
-	"dfs/cluster/placement"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
 )

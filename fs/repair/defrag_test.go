@@ -9,8 +9,8 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/faulty"
+	"dfs/blockstore/placement"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 	"dfs/fs/meta"
 )
 

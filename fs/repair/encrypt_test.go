@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"dfs/blockstore"
+	"dfs/blockstore/placement"
 	"dfs/cluster/level"
-	"dfs/cluster/placement"
 	"dfs/cluster/seal"
 	"dfs/cluster/state"
 	"dfs/fs/meta"

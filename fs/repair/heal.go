@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"dfs/blockstore"
+	"dfs/blockstore/placement"
 	"dfs/cluster"
-	"dfs/cluster/placement"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 )

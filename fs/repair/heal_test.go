@@ -10,9 +10,9 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/faulty"
+	"dfs/blockstore/placement"
 	"dfs/blockstore/runs"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
 )

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"dfs/blockstore"
-	"dfs/cluster/placement"
+	"dfs/blockstore/placement"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
 )

@@ -3,8 +3,8 @@ package repair_test
 import (
 	"testing"
 
+	"dfs/blockstore/placement"
 	"dfs/cluster/level"
-	"dfs/cluster/placement"
 	"dfs/cluster/state"
 	"dfs/fs/meta"
 )

@@ -5,9 +5,9 @@ import (
 	"sync"
 	"time"
 
+	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/clock"
-	"dfs/cluster/placement"
 )
 
 // room returns the members that may take p's missing copies. A repair around a dead member leaves a tenth of each free.

@@ -18,9 +18,9 @@ import (
 	"time"
 
 	"dfs/blockstore"
+	"dfs/blockstore/placement"
 	"dfs/blockstore/pool"
 	"dfs/cluster"
-	"dfs/cluster/placement"
 	"dfs/fs/meta"
 )
 

@@ -12,8 +12,8 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/faulty"
+	"dfs/blockstore/placement"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 	"dfs/cluster/seal"
 	"dfs/fs/meta"
 	"dfs/fs/repair"

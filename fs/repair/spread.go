@@ -3,9 +3,9 @@ package repair
 import (
 	"slices"
 
+	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 	"dfs/fs/extent"
 )
 

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"dfs/blockstore/placement"
 	"dfs/cluster/level"
-	"dfs/cluster/placement"
 	"dfs/cluster/state"
 	"dfs/fs/meta"
 )

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"dfs/blockstore"
+	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 	"dfs/cluster/striping"
 	"dfs/fs/extent"
 	"dfs/fs/meta"

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"dfs/blockstore"
+	"dfs/blockstore/placement"
 	"dfs/cluster"
-	"dfs/cluster/placement"
 	"dfs/cluster/state"
 	"dfs/fs/meta"
 	"dfs/fs/repair"

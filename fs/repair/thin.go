@@ -6,9 +6,9 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 )

@@ -7,9 +7,9 @@ import (
 	"testing"
 
 	"dfs/blockstore/faulty"
+	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
 )

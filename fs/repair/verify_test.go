@@ -7,7 +7,7 @@ import (
 
 	"dfs/blockstore"
 	blockmem "dfs/blockstore/mem"
-	"dfs/cluster/placement"
+	"dfs/blockstore/placement"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/repair"

@@ -10,10 +10,10 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/faulty"
+	"dfs/blockstore/placement"
 	"dfs/blockstore/pool"
 	"dfs/cluster"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
 )

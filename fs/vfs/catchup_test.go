@@ -7,9 +7,9 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/kv/mem"
+	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 	"dfs/fs/extent"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"

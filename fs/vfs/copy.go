@@ -6,8 +6,8 @@ import (
 	"errors"
 
 	"dfs/blockstore"
+	"dfs/blockstore/placement"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/writeback"

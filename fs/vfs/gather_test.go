@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"dfs/blockstore"
-	"dfs/cluster/placement"
+	"dfs/blockstore/placement"
 	"dfs/fs/extent"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"

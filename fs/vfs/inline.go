@@ -4,7 +4,7 @@ import (
 	"math/rand/v2"
 
 	"dfs/blockstore"
-	"dfs/cluster/placement"
+	"dfs/blockstore/placement"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/writeback"

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"dfs/cluster/placement"
+	"dfs/blockstore/placement"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"testing"
 
+	"dfs/blockstore/placement"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"

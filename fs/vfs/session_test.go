@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"dfs/blockstore"
+	"dfs/blockstore/placement"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 	"dfs/fs/coherence"
 	"dfs/fs/extent"
 	"dfs/fs/fstest"

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 
 	"dfs/blockstore"
+	"dfs/blockstore/placement"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/writeback"

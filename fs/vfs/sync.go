@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"dfs/blockstore"
+	"dfs/blockstore/placement"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/writeback"

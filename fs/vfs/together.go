@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"dfs/blockstore"
-	"dfs/cluster/placement"
+	"dfs/blockstore/placement"
 	"dfs/fs/extent"
 	"dfs/fs/writeback"
 )

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"dfs/cluster/placement"
+	"dfs/blockstore/placement"
 	"dfs/fs/meta"
 	"dfs/fs/writeback"
 )

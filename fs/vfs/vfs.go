@@ -58,10 +58,10 @@ import (
 	"time"
 
 	"dfs/blockstore"
+	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 	"dfs/fs/coherence"
 	"dfs/fs/delegate/journal"
 	"dfs/fs/extent"

@@ -3,8 +3,8 @@ package writeback
 import (
 	"slices"
 
+	"dfs/blockstore/placement"
 	"dfs/cluster"
-	"dfs/cluster/placement"
 )
 
 // unsyncedState says whether peers have bytes of the file that they have not synced.

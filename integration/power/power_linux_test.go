@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/placement"
+	"dfs/blockstore/placement"
 	"dfs/cluster/testenv"
 	"dfs/fs/fstest"
 	"dfs/integration/harness"

@@ -14,12 +14,12 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/kv/badger"
+	"dfs/blockstore/placement"
 	"dfs/blockstore/pool"
 	"dfs/blockstore/segment"
 	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/cluster/level"
-	"dfs/cluster/placement"
 	"dfs/cluster/raft"
 	"dfs/cluster/seal"
 	"dfs/cluster/state"

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
+	"dfs/blockstore/placement"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
 )

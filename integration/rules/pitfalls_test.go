@@ -60,9 +60,9 @@ var pitfalls = []struct {
 
 	// Placement, repair and deletion
 	{"all writers choose the same emptiest peer",
-		[]string{"cluster/placement TestWritersAtOnceSpread", "blockstore/pool TestWritersAtOnceUseAllPeers"}},
+		[]string{"blockstore/placement TestWritersAtOnceSpread", "blockstore/pool TestWritersAtOnceUseAllPeers"}},
 	{"new data goes to a full disk again and again",
-		[]string{"cluster/placement TestEachFilterHasItsReason", "integration TestFullDrive"}},
+		[]string{"blockstore/placement TestEachFilterHasItsReason", "integration TestFullDrive"}},
 	{"an incomplete listing is taken as complete, and the missing data is deleted",
 		[]string{"fs/repair TestSweepDeletesNothingAfterAnError"}},
 	{"uncommitted data of a slow writer is deleted as orphaned",
@@ -75,7 +75,7 @@ var pitfalls = []struct {
 		[]string{"fs/repair TestScrubByItself", "cmd/dfsd/node TestALeaveThatWasCutShortIsFinished"}},
 	{"a writer hangs because two other peers cannot reach each other",
 		[]string{"blockstore/pool TestWriteDoesNotWaitForSilentPeer", "integration TestPartialPartitions"}},
-	{"a new peer gets no new data", []string{"cluster/placement TestSharesEvenOut"}},
+	{"a new peer gets no new data", []string{"blockstore/placement TestSharesEvenOut"}},
 
 	// Consensus and membership
 	{"both sides of a partition accept writes, and never agree again",
@@ -125,7 +125,7 @@ var pitfalls = []struct {
 		[]string{"cluster/identity TestGossipKeysDifferByEpochAndSecret", "net/peer TestOnlyMembersGetIn"}},
 	{"the latency is measured before the answer arrives", []string{"net/peer TestLinksAreReported"}},
 	{"the sender estimates how much a peer stores",
-		[]string{"cluster/gossip TestReportRoundTrip", "cluster/placement TestPoliciesFollowTheirNames"}},
+		[]string{"cluster/gossip TestReportRoundTrip", "blockstore/placement TestPoliciesFollowTheirNames"}},
 	{"a connection and a message for each block", []string{"blockstore/remote TestRequests"}},
 	{"a peer's message determines the name of a local file",
 		[]string{"blockstore/segment TestHeader", "blockstore/remote FuzzHandler"}},

@@ -10,9 +10,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"dfs/blockstore/placement"
 	"dfs/cluster/absence"
 	"dfs/cluster/admin"
-	"dfs/cluster/placement"
 	"dfs/cluster/redundancy"
 	"dfs/cmd/internal/cli"
 	"dfs/osmodel/trace"

@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"dfs/cluster/placement"
+	"dfs/blockstore/placement"
 	"dfs/cluster/state"
 )
 

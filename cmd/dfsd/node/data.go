@@ -4,9 +4,9 @@ import (
 	"context"
 
 	"dfs/blockstore"
+	"dfs/blockstore/placement"
 	"dfs/blockstore/pool"
 	"dfs/cluster"
-	"dfs/cluster/placement"
 	"dfs/fs/extent"
 	"dfs/fs/vfs"
 )

@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"slices"
 
+	"dfs/blockstore/placement"
 	"dfs/blockstore/runs"
 	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 )

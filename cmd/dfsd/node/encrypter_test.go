@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"dfs/blockstore"
+	"dfs/blockstore/placement"
 	"dfs/cluster"
-	"dfs/cluster/placement"
 	"dfs/cluster/state"
 	"dfs/fs/extent"
 	"dfs/fs/meta"

@@ -6,10 +6,10 @@ import (
 	"slices"
 
 	"dfs/blockstore"
+	"dfs/blockstore/placement"
 	"dfs/blockstore/runs"
 	"dfs/cluster"
 	"dfs/cluster/admin"
-	"dfs/cluster/placement"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 )

@@ -8,9 +8,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"dfs/blockstore/placement"
 	"dfs/cluster/admin"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 	"dfs/fs/meta"
 )
 

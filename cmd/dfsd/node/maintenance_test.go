@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"dfs/blockstore/placement"
 	"dfs/cluster/admin"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 	"dfs/cluster/striping"
 )
 

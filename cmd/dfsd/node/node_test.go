@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"dfs/blockstore"
+	"dfs/blockstore/placement"
 	"dfs/cluster/admin"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 	"dfs/cluster/seal"
 	"dfs/fs/extent"
 	"dfs/fs/meta"

@@ -7,11 +7,11 @@ import (
 	"net"
 	"os"
 
+	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/cluster/gossip"
 	"dfs/cluster/identity"
-	"dfs/cluster/placement"
 	"dfs/cluster/stall"
 	"dfs/cmd/dfsd/node/message"
 	"dfs/fs/coherence"

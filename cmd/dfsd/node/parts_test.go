@@ -9,12 +9,12 @@ import (
 	"time"
 
 	"dfs/blockstore/kv/mem"
+	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cluster/lease"
-	"dfs/cluster/placement"
 	"dfs/cluster/state"
 	"dfs/fs/extent"
 	"dfs/fs/meta"

@@ -3,9 +3,9 @@ package node
 import (
 	"context"
 
+	"dfs/blockstore/placement"
 	"dfs/blockstore/pool"
 	"dfs/cluster"
-	"dfs/cluster/placement"
 	"dfs/net/wire"
 )
 

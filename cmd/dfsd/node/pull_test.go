@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"dfs/blockstore"
+	"dfs/blockstore/placement"
 	"dfs/blockstore/pool"
-	"dfs/cluster/placement"
 )
 
 func TestAPeerPullsACopyFromAnother(t *testing.T) {

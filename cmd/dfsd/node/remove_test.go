@@ -10,12 +10,12 @@ import (
 	"time"
 
 	"dfs/blockstore"
+	"dfs/blockstore/placement"
 	"dfs/blockstore/pool"
 	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/cluster/fault"
 	"dfs/cluster/identity"
-	"dfs/cluster/placement"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/repair"

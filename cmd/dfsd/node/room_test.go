@@ -8,10 +8,10 @@ import (
 	"testing"
 
 	"dfs/blockstore"
+	"dfs/blockstore/placement"
 	"dfs/blockstore/runs"
 	"dfs/cluster"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 )

@@ -6,9 +6,9 @@ import (
 	"os"
 	"path/filepath"
 
+	"dfs/blockstore/placement"
 	"dfs/blockstore/segment"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 	"dfs/fs/meta"
 )
 

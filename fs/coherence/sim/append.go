@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"dfs/blockstore"
+	"dfs/blockstore/placement"
 	"dfs/cluster"
-	"dfs/cluster/placement"
 	"dfs/fs/coherence"
 	"dfs/fs/extent"
 	"dfs/fs/meta"

@@ -7,9 +7,9 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/kv/mem"
+	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/fault"
-	"dfs/cluster/placement"
 	"dfs/cluster/raft"
 	"dfs/cluster/state"
 	"dfs/fs/extent"

@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"dfs/cluster/placement"
+	"dfs/blockstore/placement"
 	"dfs/fs/fstest"
 	"dfs/fs/mount"
 	"dfs/fs/vfs"
