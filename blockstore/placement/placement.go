@@ -22,7 +22,7 @@ type Location struct {
 	// all distinct; for a stripe one for each shard, and the zero id for a shard without a peer
 	Peers []cluster.PeerID
 
-	Key    uint32 // number of the key that the extent is sealed with (seal.Number); 0: it is not encrypted
+	Key    uint32 // number of the key that the extent is sealed with (crypt.Number); 0: it is not encrypted
 	Blocks uint32 // if it is sealed: the number of blocks in the whole extent, which ends its last run
 }
 

@@ -6,20 +6,20 @@ import (
 	"testing"
 
 	"dfs/blockstore"
+	"dfs/blockstore/crypt"
 	"dfs/blockstore/mem"
 	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/fault"
-	"dfs/cluster/seal"
 	"dfs/net/bufpool"
 )
 
 // ring returns the keys of a cluster with so many generations.
 func ring(generations uint32) Keys {
-	return seal.NewRing(func() (map[uint32]seal.Key, error) {
-		keys := map[uint32]seal.Key{}
+	return crypt.NewRing(func() (map[uint32]crypt.Key, error) {
+		keys := map[uint32]crypt.Key{}
 		for g := range generations {
-			keys[g+1] = seal.Key{byte(g + 1)}
+			keys[g+1] = crypt.Key{byte(g + 1)}
 		}
 		return keys, nil
 	})
@@ -29,8 +29,8 @@ func ring(generations uint32) Keys {
 // and extents of an earlier key stay readable.
 func TestEncrypted(t *testing.T) {
 	stores := map[cluster.PeerID]*mem.Store{}
-	keys := map[uint32]seal.Key{1: {1}}
-	both := seal.NewRing(func() (map[uint32]seal.Key, error) { return keys, nil })
+	keys := map[uint32]crypt.Key{1: {1}}
+	both := crypt.NewRing(func() (map[uint32]crypt.Key, error) { return keys, nil })
 	r := newRig(2, 1, func(o *Options) {
 		o.Store = func(id cluster.PeerID) blockstore.Store { return stores[id] }
 		o.Keys = both
@@ -44,7 +44,7 @@ func TestEncrypted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	keys[2] = seal.Key{2}
+	keys[2] = crypt.Key{2}
 	both.Changed()
 	if more, err := r.Write(t.Context(), data, blockstore.Note{}, placement.Layout{Copies: 2}); err != nil ||
 		more[0].Location.Key/2 != 2 || !bytes.Equal(r.whole(t, more), data) {
@@ -75,7 +75,7 @@ func TestEncrypted(t *testing.T) {
 		t.Fatalf("only the forged replica is left: %v", err)
 	}
 	delete(keys, 1)
-	lost := seal.NewRing(func() (map[uint32]seal.Key, error) { return keys, nil })
+	lost := crypt.NewRing(func() (map[uint32]crypt.Key, error) { return keys, nil })
 	r.o.Keys = lost
 	if err := r.Read(t.Context(), x.Span, x.Location, make([]byte, len(data))); fault.KindOf(err) != fault.Refused {
 		t.Fatalf("the key is lost: %v", err)

@@ -7,26 +7,26 @@ import (
 	"sync"
 
 	"dfs/blockstore"
+	"dfs/blockstore/crypt"
 	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/fault"
-	"dfs/cluster/seal"
 	"dfs/net/bufpool"
 )
 
 // Keys are the data keys of the cluster.
 type Keys interface {
 	// Current returns the key for new extents, or 0 if they are not encrypted.
-	Current() (seal.Number, seal.Key, error)
+	Current() (crypt.Number, crypt.Key, error)
 	// Key returns the data key of a number from a location.
-	Key(seal.Number) (seal.Key, error)
+	Key(crypt.Number) (crypt.Key, error)
 }
 
 // unsealed is the Keys of a pool that does not encrypt.
 type unsealed struct{}
 
-func (unsealed) Current() (n seal.Number, k seal.Key, err error) { return 0, k, nil }
-func (unsealed) Key(n seal.Number) (k seal.Key, err error) {
+func (unsealed) Current() (n crypt.Number, k crypt.Key, err error) { return 0, k, nil }
+func (unsealed) Key(n crypt.Number) (k crypt.Key, err error) {
 	return k, fault.New("data key", fault.Refused, "the extent is encrypted with key %d, and this pool has no keys", n)
 }
 
@@ -47,8 +47,8 @@ func locationOf(b *blockstore.Extent, peers []cluster.PeerID) placement.Location
 
 // sealer encrypts extents before they are placed.
 type sealer struct {
-	number   seal.Number
-	key      seal.Key
+	number   crypt.Number
+	key      crypt.Key
 	releases []func()
 }
 
@@ -83,11 +83,11 @@ func (s *sealer) fill(b *blockstore.Extent) error {
 
 // readSealed reads the runs around s and decrypts s into dst.
 func (p *Pool) readSealed(ctx context.Context, s blockstore.Span, l placement.Location, dst []byte) error {
-	key, err := p.o.Keys.Key(seal.Number(l.Key))
+	key, err := p.o.Keys.Key(crypt.Number(l.Key))
 	if err != nil {
 		return fault.Wrap("pool read", err)
 	}
-	x, err := key.Extent(seal.Number(l.Key), s.Extent)
+	x, err := key.Extent(crypt.Number(l.Key), s.Extent)
 	if err != nil {
 		return err
 	}
@@ -115,7 +115,7 @@ func (p *Pool) readSealed(ctx context.Context, s blockstore.Span, l placement.Lo
 // opener decrypts the runs of a replica where the store has them. The tags prove more than the sums do, so it computes
 // the sums only if a tag is wrong.
 type opener struct {
-	x    *seal.Extent
+	x    *crypt.Extent
 	span blockstore.Span
 	dst  []byte
 

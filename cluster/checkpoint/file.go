@@ -21,9 +21,9 @@ import (
 	"os"
 	"path/filepath"
 
+	"dfs/blockstore/crypt"
 	"dfs/blockstore/disk"
 	"dfs/cluster/fault"
-	"dfs/cluster/seal"
 	"dfs/cluster/state"
 	"dfs/net/wire"
 )
@@ -34,7 +34,7 @@ const (
 
 	magic       = "dfs checkpoint 1"
 	frameHeader = 8
-	payloadMax  = state.ChunkBytes + seal.LocalExtra
+	payloadMax  = state.ChunkBytes + crypt.LocalExtra
 	textMax     = 256
 )
 
@@ -63,14 +63,14 @@ func sum(frame uint64, payload []byte) uint32 {
 type Reader struct {
 	Head
 	f      *os.File
-	cipher *seal.Local
+	cipher *crypt.Local
 	frames uint64 // read so far
 	ended  bool
 }
 
 // Open opens the checkpoint at path. It returns fault.NotExist if there is none, and fault.Corrupt if its head is
 // damaged.
-func Open(path string, cipher *seal.Local) (*Reader, error) {
+func Open(path string, cipher *crypt.Local) (*Reader, error) {
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fault.New("checkpoint", fault.NotExist, "%s", path)
@@ -159,7 +159,7 @@ func (r *Reader) damaged(how string) error {
 func (r *Reader) Close() error { return r.f.Close() }
 
 // Verify reads the whole checkpoint at path. It returns the errors of Open and Next.
-func Verify(path string, cipher *seal.Local) (Head, error) {
+func Verify(path string, cipher *crypt.Local) (Head, error) {
 	r, err := Open(path, cipher)
 	if err != nil {
 		return Head{}, err
@@ -174,7 +174,7 @@ func Verify(path string, cipher *seal.Local) (Head, error) {
 
 // writeFresh writes the chunks from next to freshName in dir, syncs them, and verifies them on the disk. It calls room
 // before it writes more bytes. After an error the file is gone.
-func writeFresh(dir string, h Head, cipher *seal.Local, next func() ([]byte, error), room func(int64) error) error {
+func writeFresh(dir string, h Head, cipher *crypt.Local, next func() ([]byte, error), room func(int64) error) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return disk.Error("checkpoint", err)
 	}
@@ -204,7 +204,7 @@ type writer struct {
 	frames uint64
 }
 
-func (w *writer) all(h Head, cipher *seal.Local, next func() ([]byte, error)) error {
+func (w *writer) all(h Head, cipher *crypt.Local, next func() ([]byte, error)) error {
 	if err := w.f.Truncate(0); err != nil {
 		return err
 	}

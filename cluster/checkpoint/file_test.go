@@ -6,8 +6,8 @@ import (
 	"os"
 	"testing"
 
+	"dfs/blockstore/crypt"
 	"dfs/cluster/fault"
-	"dfs/cluster/seal"
 )
 
 func must(t *testing.T, err error) {
@@ -30,14 +30,14 @@ func anyRoom(int64) error { return nil }
 
 func TestEveryDamageIsFound(t *testing.T) {
 	for _, encrypted := range []bool{false, true} {
-		dir, cipher := t.TempDir(), seal.NewLocal(seal.Key{1})
+		dir, cipher := t.TempDir(), crypt.NewLocal(crypt.Key{1})
 		head := Head{Owner: "peer", Index: 7, Encrypted: encrypted}
 		must(t, writeFresh(dir, head, cipher, chunks("a secret name", "another"), anyRoom))
 		must(t, promote(dir))
 		if got, err := Verify(Path(dir), cipher); err != nil || got != head {
 			t.Fatalf("%+v, %v", got, err)
 		}
-		if _, err := Verify(Path(dir), seal.NewLocal(seal.Key{2})); errors.Is(err, fault.Refused) != encrypted {
+		if _, err := Verify(Path(dir), crypt.NewLocal(crypt.Key{2})); errors.Is(err, fault.Refused) != encrypted {
 			t.Errorf("encrypted %v, with another key: %v", encrypted, err)
 		}
 		whole, err := os.ReadFile(Path(dir))

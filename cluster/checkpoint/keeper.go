@@ -10,11 +10,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"dfs/blockstore/crypt"
 	"dfs/blockstore/disk"
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 	"dfs/cluster/raft"
-	"dfs/cluster/seal"
 	"dfs/cluster/state"
 )
 
@@ -28,7 +28,7 @@ const (
 type Options struct {
 	Dir    string
 	Owner  string // see Head
-	Cipher *seal.Local
+	Cipher *crypt.Local
 	Log    *slog.Logger
 
 	// Verify checks the files of the state. A state that has rotted may still be read, so a checkpoint counts only if
@@ -330,7 +330,7 @@ func (k *Keeper) Restore(index uint64, next func() ([]byte, error)) error {
 }
 
 // Install replaces the state of m with the checkpoint at path. It calls onChunk for each chunk.
-func Install(path string, cipher *seal.Local, m *state.Machine, onChunk func()) error {
+func Install(path string, cipher *crypt.Local, m *state.Machine, onChunk func()) error {
 	r, err := Open(path, cipher)
 	if err != nil {
 		return err

@@ -7,11 +7,11 @@ import (
 	"path/filepath"
 	"testing"
 
+	"dfs/blockstore/crypt"
 	"dfs/blockstore/disk"
 	"dfs/blockstore/kv/mem"
 	"dfs/cluster/fault"
 	"dfs/cluster/raft"
-	"dfs/cluster/seal"
 	"dfs/cluster/state"
 )
 
@@ -31,7 +31,7 @@ func newRig(t *testing.T, dir string) *rig {
 	must(t, err)
 	r := &rig{t: t, part: t.TempDir(), free: 1 << 30}
 	r.Keeper = NewKeeper(m, Options{
-		Dir: dir, Owner: "me", Cipher: seal.NewLocal(seal.Key{1}), Log: slog.New(slog.DiscardHandler),
+		Dir: dir, Owner: "me", Cipher: crypt.NewLocal(crypt.Key{1}), Log: slog.New(slog.DiscardHandler),
 		Verify: func() error { return r.rot }, Free: func() (int64, error) { return r.free, nil }, Spare: 1 << 20,
 		Serves: func() bool { return !r.starting }, Alone: func() bool { return true }, Parts: []string{r.part},
 		OnChunk: func() {}, OnProblem: func(error) { r.problems++ },

@@ -3,8 +3,8 @@
 package keyring
 
 import (
+	"dfs/blockstore/crypt"
 	"dfs/cluster/identity"
-	"dfs/cluster/seal"
 	"dfs/cluster/state"
 )
 
@@ -21,13 +21,13 @@ func Wrapping(id *identity.Identity, v state.View) (generation uint32, key ident
 }
 
 // DataKeys returns all data keys of a state by their generations.
-func DataKeys(id *identity.Identity, v state.View) (map[uint32]seal.Key, error) {
+func DataKeys(id *identity.Identity, v state.View) (map[uint32]crypt.Key, error) {
 	_, under, err := Wrapping(id, v)
 	if err != nil {
 		return nil, err
 	}
 	all, err := v.DataKeys()
-	keys := map[uint32]seal.Key{}
+	keys := map[uint32]crypt.Key{}
 	for _, k := range all {
 		if err == nil {
 			keys[k.Generation], err = identity.UnwrapDataKey(under, id.Cluster, k.Generation, k.Wrapped)

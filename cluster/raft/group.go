@@ -8,12 +8,12 @@ import (
 	"sync/atomic"
 	"time"
 
+	"dfs/blockstore/crypt"
 	"dfs/blockstore/disk"
 	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/cluster/lease"
 	"dfs/cluster/raft/wal"
-	"dfs/cluster/seal"
 	"dfs/net/peer"
 	"dfs/net/wire"
 
@@ -53,7 +53,7 @@ type Options struct {
 	DiskNearlyFull func() bool
 	SegmentBytes   int64 // see wal.Options
 	CacheBytes     int64
-	Cipher         *seal.Local // encrypts proposals in the log; nil: they are stored as they are
+	Cipher         *crypt.Local // encrypts proposals in the log; nil: they are stored as they are
 
 	// Far reports whether a peer gets shortcuts (shortcut.go). It must be false until all members understand them. nil:
 	// never.

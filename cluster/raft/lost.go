@@ -6,12 +6,12 @@ import (
 	"slices"
 	"time"
 
+	"dfs/blockstore/crypt"
 	"dfs/blockstore/disk"
 	"dfs/cluster"
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 	"dfs/cluster/raft/wal"
-	"dfs/cluster/seal"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 )
@@ -142,7 +142,7 @@ func SpanOf(o Options) (Span, error) {
 // ReplayRemains applies to m the readable entries after its state of the corrupt log in dir, up to the first one that is
 // lost. Unless all is set, it stops at the last one that is known to be committed. It returns the index at which it
 // would have stopped if no entry were lost.
-func ReplayRemains(dir string, cipher *seal.Local, m Machine, all bool) (last uint64, err error) {
+func ReplayRemains(dir string, cipher *crypt.Local, m Machine, all bool) (last uint64, err error) {
 	log, err := wal.OpenReadOnly(disk.ReadOnly(dir), cipher)
 	defer log.Close()
 	if err != nil {

@@ -28,13 +28,13 @@ import (
 	"strings"
 	"time"
 
+	"dfs/blockstore/crypt"
 	"dfs/blockstore/kv"
 	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cluster/raft"
 	"dfs/cluster/raft/wal"
-	"dfs/cluster/seal"
 	"dfs/cluster/state"
 	"dfs/cluster/vault"
 )
@@ -140,7 +140,7 @@ func (p *Peer) Finish() (done bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	survivor, err := raft.OpenSurvivor(p.dir("log"), id.Cluster.String(), id.ID(), seal.NewLocal(id.LocalKey()))
+	survivor, err := raft.OpenSurvivor(p.dir("log"), id.Cluster.String(), id.ID(), crypt.NewLocal(id.LocalKey()))
 	if err != nil {
 		return false, p.giveUp(w, err)
 	}

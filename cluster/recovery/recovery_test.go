@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"dfs/blockstore/crypt"
 	"dfs/blockstore/kv"
 	"dfs/blockstore/kv/badger"
 	"dfs/blockstore/kv/gather"
@@ -19,7 +20,6 @@ import (
 	"dfs/cluster/identity"
 	"dfs/cluster/level"
 	"dfs/cluster/raft"
-	"dfs/cluster/seal"
 	"dfs/cluster/state"
 	"dfs/cluster/vault"
 	"dfs/net/simnet"
@@ -81,8 +81,8 @@ func newHome(t *testing.T, tokens int) *home {
 }
 
 // cipher returns a new cipher, as each start makes one. It encrypts.
-func (h *home) cipher() *seal.Local {
-	c := seal.NewLocal(h.id.LocalKey())
+func (h *home) cipher() *crypt.Local {
+	c := crypt.NewLocal(h.id.LocalKey())
 	c.Begin()
 	return c
 }

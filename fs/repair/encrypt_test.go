@@ -8,9 +8,9 @@ import (
 	"testing"
 
 	"dfs/blockstore"
+	"dfs/blockstore/crypt"
 	"dfs/blockstore/placement"
 	"dfs/cluster/level"
-	"dfs/cluster/seal"
 	"dfs/cluster/state"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
@@ -39,11 +39,11 @@ func (r *rig) encrypt(may func() error) (walks int) {
 // same bytes. Nothing plain is left on any peer, and what was shared before is shared after.
 func TestOldDataIsEncrypted(t *testing.T) {
 	var sealed atomic.Bool
-	ring := seal.NewRing(func() (map[uint32]seal.Key, error) {
+	ring := crypt.NewRing(func() (map[uint32]crypt.Key, error) {
 		if !sealed.Load() {
 			return nil, nil
 		}
-		return map[uint32]seal.Key{1: {1}}, nil
+		return map[uint32]crypt.Key{1: {1}}, nil
 	})
 	r := newRigWith(t, 4, ring)
 	r.fact(state.SetLevel{Level: level.Newest})
@@ -122,8 +122,8 @@ func TestOldDataIsEncrypted(t *testing.T) {
 // A shared extent that was freed while its other files were still to follow is not named again.
 func TestRenewedExtentsAreNotNamedAfterTheyWereFreed(t *testing.T) {
 	var sealed atomic.Bool
-	ring := seal.NewRing(func() (map[uint32]seal.Key, error) {
-		return map[bool]map[uint32]seal.Key{true: {1: {1}}}[sealed.Load()], nil
+	ring := crypt.NewRing(func() (map[uint32]crypt.Key, error) {
+		return map[bool]map[uint32]crypt.Key{true: {1: {1}}}[sealed.Load()], nil
 	})
 	r := newRigWith(t, 2, ring)
 	r.fact(state.SetLevel{Level: level.Newest})

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"dfs/blockstore"
+	"dfs/blockstore/crypt"
 	"dfs/blockstore/faulty"
 	"dfs/blockstore/kv/mem"
 	blockmem "dfs/blockstore/mem"
@@ -19,7 +20,6 @@ import (
 	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/cluster/raft"
-	"dfs/cluster/seal"
 	"dfs/cluster/state"
 	"dfs/cluster/testenv"
 	"dfs/fs/extent"
@@ -83,11 +83,11 @@ func newRigWith(t *testing.T, peers int, keys pool.Keys) *rig {
 func keys(t *testing.T) pool.Keys {
 	sealed := testenv.Seed(t)%2 == 0
 	t.Log("encrypted:", sealed)
-	return seal.NewRing(func() (map[uint32]seal.Key, error) {
+	return crypt.NewRing(func() (map[uint32]crypt.Key, error) {
 		if !sealed {
 			return nil, nil
 		}
-		return map[uint32]seal.Key{1: {1}}, nil
+		return map[uint32]crypt.Key{1: {1}}, nil
 	})
 }
 

@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"dfs/blockstore"
+	"dfs/blockstore/crypt"
 	"dfs/blockstore/faulty"
 	"dfs/blockstore/placement"
 	"dfs/cluster/fault"
-	"dfs/cluster/seal"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
 )
@@ -156,7 +156,7 @@ func TestSmallFilesArePacked(t *testing.T) {
 
 func TestSparsePacksAreRewritten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		keys := seal.NewRing(func() (map[uint32]seal.Key, error) { return map[uint32]seal.Key{1: {1}}, nil })
+		keys := crypt.NewRing(func() (map[uint32]crypt.Key, error) { return map[uint32]crypt.Key{1: {1}}, nil })
 		s := withSmall(newRigWith(t, 2, keys), 32, two)
 		s.walk()
 		inos := s.inos()

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"dfs/blockstore"
+	"dfs/blockstore/crypt"
 	"dfs/blockstore/disk"
 	"dfs/blockstore/kv"
 	"dfs/blockstore/placement"
@@ -16,7 +17,6 @@ import (
 	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/cluster/keyring"
-	"dfs/cluster/seal"
 	"dfs/cluster/state"
 	"dfs/fs/extent"
 )
@@ -69,7 +69,7 @@ func (r *run) openBlocks(ctx context.Context, m *metadata, d *drive) (*blocks, e
 			Self:       self,
 			View:       func() cluster.View { return cluster.View{} },
 			Store:      func(cluster.PeerID) blockstore.Store { return remains },
-			Keys:       seal.NewRing(func() (map[uint32]seal.Key, error) { return keys, nil }),
+			Keys:       crypt.NewRing(func() (map[uint32]crypt.Key, error) { return keys, nil }),
 			GetTimeout: 24 * time.Hour, // a failing disk is slow, and there is no other
 		})}, nil
 }
@@ -77,7 +77,7 @@ func (r *run) openBlocks(ctx context.Context, m *metadata, d *drive) (*blocks, e
 func (b *blocks) close() { b.index.Close() }
 
 // dataKeys returns the keys of the extents, or none if no identity unwraps them.
-func (r *run) dataKeys(m *metadata) map[uint32]seal.Key {
+func (r *run) dataKeys(m *metadata) map[uint32]crypt.Key {
 	reader, _ := m.machine.At(0)
 	defer reader.Close()
 	view := state.NewView(reader)

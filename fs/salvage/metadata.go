@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"dfs/blockstore/crypt"
 	"dfs/blockstore/disk"
 	"dfs/blockstore/kv"
 	"dfs/blockstore/kv/badger"
@@ -18,7 +19,6 @@ import (
 	"dfs/cluster/raft"
 	"dfs/cluster/raft/wal"
 	"dfs/cluster/recovery"
-	"dfs/cluster/seal"
 	"dfs/cluster/state"
 	"dfs/fs/meta"
 )
@@ -208,7 +208,7 @@ func (r *run) bases(sources []*source) (all []base) {
 			add(s, dir, r.copyState)
 		}
 	}
-	all = append(all, base{"the log", func(m *metadata) error { return r.openState(m, seal.NewKey()) }})
+	all = append(all, base{"the log", func(m *metadata) error { return r.openState(m, crypt.NewKey()) }})
 	for _, s := range sources {
 		for _, dir := range append([]string{s.at("state")}, disk.Asides(s.at("state"))...) {
 			add(s, dir, r.patchState)
@@ -244,9 +244,9 @@ func (r *run) advance(ctx context.Context, b base, history raft.History) (*metad
 // stateKey returns the key of the peer's state. Any key opens a plain one.
 func (s *source) stateKey() [32]byte {
 	if s.keys == nil {
-		return seal.NewKey()
+		return crypt.NewKey()
 	}
-	return seal.DatabaseKey(s.keys.LocalKey())
+	return crypt.DatabaseKey(s.keys.LocalKey())
 }
 
 func (r *run) copyState(m *metadata, s *source, dir string) error {
@@ -301,7 +301,7 @@ func (r *run) restore(m *metadata, s *source, path string) error {
 		return err
 	}
 	defer file.Close()
-	if err := r.openState(m, seal.NewKey()); err != nil {
+	if err := r.openState(m, crypt.NewKey()); err != nil {
 		return err
 	}
 	if err := m.machine.Restore(file.Index, file.Next); err != nil {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"dfs/blockstore/crypt"
 	"dfs/blockstore/dirlock"
 	"dfs/blockstore/disk"
 	"dfs/blockstore/segment"
@@ -16,7 +17,6 @@ import (
 	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cluster/raft"
-	"dfs/cluster/seal"
 	"dfs/cluster/vault"
 )
 
@@ -47,11 +47,11 @@ func (s *source) identity() identity.Remains {
 }
 
 // cipher returns the cipher of the log, the checkpoint and the journal, or nil.
-func (s *source) cipher() *seal.Local {
+func (s *source) cipher() *crypt.Local {
 	if s.keys == nil {
 		return nil
 	}
-	return seal.NewLocal(s.keys.LocalKey())
+	return crypt.NewLocal(s.keys.LocalKey())
 }
 
 func (s *source) release() {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"dfs/blockstore"
+	"dfs/blockstore/crypt"
 	"dfs/blockstore/kv/badger"
 	"dfs/blockstore/placement"
 	"dfs/blockstore/pool"
@@ -21,7 +22,6 @@ import (
 	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/cluster/raft"
-	"dfs/cluster/seal"
 	"dfs/cluster/state"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
@@ -69,8 +69,8 @@ func openStack(ctx context.Context, dir string, layout placement.Layout, log *sl
 	rand.Read(b[:])
 	s.session = binary.BigEndian.Uint64(b[:]) | 1
 	var err error
-	key := seal.Key{1}
-	cipher := seal.NewLocal(key)
+	key := crypt.Key{1}
+	cipher := crypt.NewLocal(key)
 	cipher.Begin()
 	if s.kv, err = badger.Open(filepath.Join(dir, "state"), badger.Options{
 		Log: log, MemtableBytes: 1 << 20, Key: (*[32]byte)(&key), Encrypt: cipher.On,

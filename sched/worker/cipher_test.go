@@ -10,8 +10,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"dfs/blockstore/crypt"
 	"dfs/cluster/fault"
-	"dfs/cluster/seal"
 	"dfs/sched/plane"
 )
 
@@ -19,10 +19,10 @@ import (
 // what it stored before.
 func TestTasksAreEncrypted(t *testing.T) {
 	dir := t.TempDir()
-	cipher := seal.NewLocal(seal.Key{1})
-	open := func(c *seal.Local) *Worker {
+	cipher := crypt.NewLocal(crypt.Key{1})
+	open := func(c *crypt.Local) *Worker {
 		t.Helper()
-		w := New(Options{Dir: dir, Cipher: func(context.Context) (*seal.Local, error) { return c, nil }})
+		w := New(Options{Dir: dir, Cipher: func(context.Context) (*crypt.Local, error) { return c, nil }})
 		if err := w.outputs.open(); err != nil {
 			t.Fatal(err)
 		}
@@ -60,7 +60,7 @@ func TestTasksAreEncrypted(t *testing.T) {
 	if err != nil || found || old != 2 {
 		t.Errorf("the new text is on the disk: %v; the old one is in %d files, %v", found, old, err)
 	}
-	w = open(seal.NewLocal(seal.Key{1})) // after a restart
+	w = open(crypt.NewLocal(crypt.Key{1})) // after a restart
 	for task, text := range []string{"an old text", "a new text"} {
 		ps, next, _, err := w.Read(t.Context(), uint64(task), 1, 0)
 		if err != nil || len(ps) != 2 || string(ps[0].Data) != text || ps[1].Stream != Stderr ||
@@ -74,7 +74,7 @@ func TestTasksAreEncrypted(t *testing.T) {
 			t.Errorf("%s: %+v, %v", text, s, err)
 		}
 	}
-	w = open(seal.NewLocal(seal.Key{2}))
+	w = open(crypt.NewLocal(crypt.Key{2}))
 	if _, _, _, err := w.Read(t.Context(), 1, 1, 0); !errors.Is(err, fault.Corrupt) {
 		t.Errorf("output, with another key: %v", err)
 	}

@@ -12,10 +12,10 @@ import (
 	"path/filepath"
 	"time"
 
+	"dfs/blockstore/crypt"
 	"dfs/blockstore/disk"
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
-	"dfs/cluster/seal"
 	"dfs/sched/plane/link"
 )
 
@@ -26,7 +26,7 @@ import (
 const (
 	convertedMark = 0xff // no stream has this number
 	chunkBytes    = 64 << 10
-	sealedChunk   = chunkBytes + seal.LocalExtra
+	sealedChunk   = chunkBytes + crypt.LocalExtra
 
 	encryptEvery      = 2 * time.Second
 	encryptRetryAfter = time.Minute // after a failure
@@ -59,7 +59,7 @@ func (w *Worker) encryptOlder(ctx context.Context) {
 }
 
 // encryptAll converts the plain files of ended attempts. It returns the number of running attempts with plain output.
-func (o *outputs) encryptAll(ctx context.Context, cipher *seal.Local) (left int, err error) {
+func (o *outputs) encryptAll(ctx context.Context, cipher *crypt.Local) (left int, err error) {
 	o.mu.Lock()
 	live := maps.Clone(o.live)
 	o.mu.Unlock()
@@ -83,7 +83,7 @@ func (o *outputs) encryptAll(ctx context.Context, cipher *seal.Local) (left int,
 }
 
 // encrypt converts a file that begins with a plain piece, unless its attempt is still running.
-func (o *outputs) encrypt(name string, cipher *seal.Local) (running bool, err error) {
+func (o *outputs) encrypt(name string, cipher *crypt.Local) (running bool, err error) {
 	o.mu.Lock()
 	running = o.live[name] != nil
 	o.mu.Unlock()
@@ -126,7 +126,7 @@ func firstByte(f io.ReaderAt) (byte, error) {
 	return b[0], nil
 }
 
-func convert(to io.Writer, from io.ReaderAt, name string, cipher *seal.Local) error {
+func convert(to io.Writer, from io.ReaderAt, name string, cipher *crypt.Local) error {
 	plain, sealed := make([]byte, chunkBytes), []byte{convertedMark}
 	for chunk := int64(0); ; chunk++ {
 		n, err := from.ReadAt(plain, chunk*chunkBytes)
@@ -182,7 +182,7 @@ func (o *outputs) readAt(f io.ReaderAt, name string, b []byte, from int64) (n in
 }
 
 // encryptSecrets encrypts the plain files of confidential tasks.
-func (w *Worker) encryptSecrets(cipher *seal.Local) error {
+func (w *Worker) encryptSecrets(cipher *crypt.Local) error {
 	w.secrets.Lock()
 	defer w.secrets.Unlock()
 	entries, err := os.ReadDir(filepath.Dir(w.secretPath("x")))

@@ -10,8 +10,8 @@ import (
 	"reflect"
 	"testing"
 
+	"dfs/blockstore/crypt"
 	"dfs/cluster/fault"
-	"dfs/cluster/seal"
 	"dfs/sched/plane"
 	"dfs/sched/plane/link"
 )
@@ -25,8 +25,8 @@ func TestOlderTasksAreEncrypted(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	dir, cipher, text := t.TempDir(), seal.NewLocal(seal.Key{1}), []byte("an old text")
-	w := New(Options{Dir: dir, Cipher: func(context.Context) (*seal.Local, error) { return cipher, nil }})
+	dir, cipher, text := t.TempDir(), crypt.NewLocal(crypt.Key{1}), []byte("an old text")
+	w := New(Options{Dir: dir, Cipher: func(context.Context) (*crypt.Local, error) { return cipher, nil }})
 	must(w.outputs.open())
 	t.Cleanup(w.outputs.empty.close)
 	write := func(o *Output, stream byte, b []byte) {
@@ -90,7 +90,7 @@ func TestOlderTasksAreEncrypted(t *testing.T) {
 	if s, err := w.Secret(name); err != nil || s.Spec.Command[0] != string(text) {
 		t.Errorf("the secret is %+v, %v", s, err)
 	}
-	cipher = seal.NewLocal(seal.Key{2})
+	cipher = crypt.NewLocal(crypt.Key{2})
 	if _, _, _, err := w.Read(t.Context(), 1, 1, 0); !errors.Is(err, fault.Corrupt) {
 		t.Errorf("with another key: %v", err)
 	}

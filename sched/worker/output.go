@@ -14,9 +14,9 @@ import (
 	"sync"
 	"time"
 
+	"dfs/blockstore/crypt"
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
-	"dfs/cluster/seal"
 )
 
 // The streams of an attempt.
@@ -45,7 +45,7 @@ const (
 // of pieces, each with a header. The oldest files are removed when outputFilesMax or outputBytesMax is exceeded.
 type outputs struct {
 	dir    string
-	cipher func(context.Context) (*seal.Local, error)
+	cipher func(context.Context) (*crypt.Local, error)
 	empty  emptyOutputs
 
 	mu      sync.Mutex
@@ -67,7 +67,7 @@ func outputName(task, attempt uint64) string { return fmt.Sprintf("%d.%d", task,
 func (o *outputs) create(task, attempt uint64) *Output {
 	name := outputName(task, attempt)
 	out := &Output{name: name}
-	out.create = func() (*os.File, *seal.Local, error) { return o.file(name) }
+	out.create = func() (*os.File, *crypt.Local, error) { return o.file(name) }
 	out.done = func(silent bool) {
 		if silent {
 			o.empty.add(name)
@@ -82,7 +82,7 @@ func (o *outputs) create(task, attempt uint64) *Output {
 	return out
 }
 
-func (o *outputs) file(name string) (*os.File, *seal.Local, error) {
+func (o *outputs) file(name string) (*os.File, *crypt.Local, error) {
 	cipher, err := o.cipher(context.Background()) // cipher has its own time limit
 	if err != nil {
 		return nil, nil, err
@@ -125,12 +125,12 @@ func (o *outputs) pruneLocked() {
 // Output is the output of an attempt. Safe for concurrent use.
 type Output struct {
 	name   string
-	create func() (*os.File, *seal.Local, error)
+	create func() (*os.File, *crypt.Local, error)
 	done   func(silent bool)
 
 	mu     sync.Mutex
 	f      *os.File // nil before the first write
-	cipher *seal.Local
+	cipher *crypt.Local
 	size   int64
 	closed bool
 	lost   error        // of the first write that failed
@@ -269,7 +269,7 @@ func (o *outputs) read(name string, from int64) (ps []Piece, next int64, err err
 	next = from
 	for b = b[:n]; len(b) >= headBytes; {
 		size := int(binary.BigEndian.Uint32(b[1:]))
-		if size > pieceMax+seal.LocalExtra {
+		if size > pieceMax+crypt.LocalExtra {
 			return nil, from, fault.New("task output", fault.Corrupt, "%s at %d", path, next)
 		}
 		if len(b) < headBytes+size {

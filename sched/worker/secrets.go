@@ -10,9 +10,9 @@ import (
 	"path/filepath"
 	"time"
 
+	"dfs/blockstore/crypt"
 	"dfs/cluster/fault"
 	"dfs/cluster/identity"
-	"dfs/cluster/seal"
 	"dfs/net/bytetext"
 	"dfs/sched/plane"
 )
@@ -78,7 +78,7 @@ func (w *Worker) Secret(name string) (s Secret, err error) {
 		return s, fault.New("confidential task", fault.NotExist, "this peer does not know what it is")
 	}
 	if err == nil && len(b) > 0 && b[0] == secretMark {
-		var cipher *seal.Local
+		var cipher *crypt.Local
 		if cipher, err = w.o.Cipher(context.Background()); err == nil {
 			b, err = cipher.Open(nil, b[1:], secretAssocData(name))
 		}
@@ -123,7 +123,7 @@ func (w *Worker) writeSecret(name string, s Secret) error {
 }
 
 // storeSecret writes the file of a secret whose JSON is b. The caller holds w.secrets.
-func (w *Worker) storeSecret(name string, b []byte, cipher *seal.Local) error {
+func (w *Worker) storeSecret(name string, b []byte, cipher *crypt.Local) error {
 	if cipher.On() {
 		b = cipher.Seal([]byte{secretMark}, b, secretAssocData(name))
 	}

@@ -24,8 +24,8 @@ import (
 	"sync"
 	"time"
 
+	"dfs/blockstore/crypt"
 	"dfs/cluster/clock"
-	"dfs/cluster/seal"
 	"dfs/sched/plane"
 	"dfs/sched/plane/link"
 )
@@ -41,7 +41,7 @@ type Options struct {
 	Logger   *slog.Logger  // may be nil
 
 	// Cipher returns the cipher for the files in Dir. If Cipher is nil, the files are not encrypted.
-	Cipher func(context.Context) (*seal.Local, error)
+	Cipher func(context.Context) (*crypt.Local, error)
 	// Deadline kills all programs after a time, without the help of this process. Each call replaces the last one, and
 	// 0 means never. It must not block, and may be nil.
 	Deadline func(time.Duration)
@@ -163,7 +163,7 @@ func New(o Options) *Worker {
 		o.Slots = cpus()
 	}
 	if o.Cipher == nil {
-		o.Cipher = func(context.Context) (*seal.Local, error) { return nil, nil }
+		o.Cipher = func(context.Context) (*crypt.Local, error) { return nil, nil }
 	}
 	return &Worker{o: o, clock: clock.Boot, wake: make(chan struct{}, 1),
 		tasksChanged: make(chan struct{}, 1), turns: newTurns(),

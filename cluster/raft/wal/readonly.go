@@ -5,9 +5,9 @@ import (
 	"slices"
 	"sort"
 
+	"dfs/blockstore/crypt"
 	"dfs/blockstore/disk"
 	"dfs/cluster/fault"
-	"dfs/cluster/seal"
 	"dfs/net/wire"
 )
 
@@ -19,7 +19,7 @@ type ReadOnly struct {
 	// Ragged means that the log ends in damage or in a torn record, so that its last entries may be lost.
 	Ragged bool
 
-	cipher *seal.Local
+	cipher *crypt.Local
 	files  []disk.File
 	known  []position // ascending by index
 }
@@ -34,7 +34,7 @@ type position struct {
 
 // OpenReadOnly reads the log in d. cipher may be nil; encrypted entries are then known, but cannot be read. The error
 // tells the first segment that could not be read at all. The result is usable in any case, and must be closed.
-func OpenReadOnly(d disk.ReadOnly, cipher *seal.Local) (*ReadOnly, error) {
+func OpenReadOnly(d disk.ReadOnly, cipher *crypt.Local) (*ReadOnly, error) {
 	l := &ReadOnly{cipher: cipher}
 	names, first := segmentsOf(d)
 	for _, name := range names {

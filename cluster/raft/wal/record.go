@@ -6,9 +6,9 @@ import (
 	"hash/crc32"
 	"io"
 
+	"dfs/blockstore/crypt"
 	"dfs/blockstore/disk"
 	"dfs/cluster/fault"
-	"dfs/cluster/seal"
 	"dfs/net/wire"
 )
 
@@ -26,7 +26,7 @@ const (
 const (
 	headerBytes = 24
 	align       = 8
-	payloadMax  = DataMax + 64 + seal.LocalExtra
+	payloadMax  = DataMax + 64 + crypt.LocalExtra
 	magic       = "dfs log 1"
 )
 
@@ -149,7 +149,7 @@ func appendEntry(b []byte, e Entry) []byte {
 }
 
 // appendSecret is appendEntry with encrypted data.
-func appendSecret(b []byte, e Entry, c *seal.Local) []byte {
+func appendSecret(b []byte, e Entry, c *crypt.Local) []byte {
 	start, data := len(b), e.Data
 	e.Data = nil
 	b = appendEntry(b, e)
@@ -161,7 +161,7 @@ func secretPlace(description []byte) []byte { return append([]byte("log "), desc
 
 // entry decodes the entry in a record. Its data may alias the record. It returns fault.Refused if the data was
 // encrypted with another key.
-func (r *record) entry(c *seal.Local) (Entry, error) {
+func (r *record) entry(c *crypt.Local) (Entry, error) {
 	e, err := readEntry(r.payload)
 	if err != nil || r.kind != kindSecret {
 		return e, err
@@ -182,16 +182,16 @@ func readEntry(b []byte) (Entry, error) {
 	if err := r.Err(); err != nil {
 		return Entry{}, err
 	}
-	if e.Index == 0 || len(e.Data) > DataMax+seal.LocalExtra {
+	if e.Index == 0 || len(e.Data) > DataMax+crypt.LocalExtra {
 		return Entry{}, fault.New("log entry", fault.Corrupt, "entry %d of %d bytes", e.Index, len(e.Data))
 	}
 	return e, nil
 }
 
 // read returns the entry whose record is at off and has n bytes of data.
-func (s *segment) read(off int64, n int, c *seal.Local) (Entry, error) {
+func (s *segment) read(off int64, n int, c *crypt.Local) (Entry, error) {
 	const varints = 10 + 10 + 1
-	b := make([]byte, min(int64(headerBytes+varints+n+seal.LocalExtra+align), s.size-off))
+	b := make([]byte, min(int64(headerBytes+varints+n+crypt.LocalExtra+align), s.size-off))
 	if _, err := s.file.ReadAt(b, off); errors.Is(err, io.EOF) {
 		return Entry{}, fault.New("log read", fault.Corrupt, "segment %d is cut short", s.seq)
 	} else if err != nil {

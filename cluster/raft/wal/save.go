@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"slices"
 
+	"dfs/blockstore/crypt"
 	"dfs/blockstore/disk"
 	"dfs/cluster/fault"
-	"dfs/cluster/seal"
 )
 
 // Save makes batches durable, in order. On return all of them are on disk, except for lazy ones after the last
@@ -93,7 +93,7 @@ func (l *Log) addEntries(entries []Entry) error {
 		}
 		k, size, payload := kindEntry, len(e.Data)+24, func(p []byte) []byte { return appendEntry(p, e) }
 		if e.Kind == l.o.Secret && len(e.Data) > 0 && l.o.Cipher.On() {
-			k, size = kindSecret, size+seal.LocalExtra
+			k, size = kindSecret, size+crypt.LocalExtra
 			payload = func(p []byte) []byte { return appendSecret(p, e, l.o.Cipher) }
 		}
 		seg, off, err := l.put(k, size, payload)

@@ -6,16 +6,16 @@ import (
 	"math"
 	"testing"
 
+	"dfs/blockstore/crypt"
 	"dfs/blockstore/disk"
 	"dfs/cluster/fault"
-	"dfs/cluster/seal"
 )
 
 // A log that began plain goes on encrypted. Then its new data is on the disk only in encrypted form, and a salvage
 // needs no key for everything else.
 func TestALogBecomesEncrypted(t *testing.T) {
 	d := disk.NewMemory()
-	o := Options{SegmentBytes: 4 << 10, CacheBytes: 1, Cipher: seal.NewLocal(seal.Key{1})}
+	o := Options{SegmentBytes: 4 << 10, CacheBytes: 1, Cipher: crypt.NewLocal(crypt.Key{1})}
 	open := func() *Log {
 		t.Helper()
 		l, err := Open(d, "me", o)
@@ -53,13 +53,13 @@ func TestALogBecomesEncrypted(t *testing.T) {
 	if err := Verify(d); err != nil {
 		t.Errorf("verify: %v", err)
 	}
-	for name, other := range map[string]*seal.Local{"another key": seal.NewLocal(seal.Key{2}), "no key": nil} {
+	for name, other := range map[string]*crypt.Local{"another key": crypt.NewLocal(crypt.Key{2}), "no key": nil} {
 		if _, err := Open(d, "me", Options{Cipher: other}); !errors.Is(err, fault.Refused) ||
 			errors.Is(err, fault.Corrupt) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	o.Cipher = seal.NewLocal(seal.Key{1})
+	o.Cipher = crypt.NewLocal(crypt.Key{1})
 	l = open()
 	defer func() { l.Close() }()
 	if got := contents(t, l); !same(got, want) {

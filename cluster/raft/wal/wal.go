@@ -34,9 +34,9 @@ import (
 	"io"
 	"sync"
 
+	"dfs/blockstore/crypt"
 	"dfs/blockstore/disk"
 	"dfs/cluster/fault"
-	"dfs/cluster/seal"
 )
 
 // Entry is one entry of the log.
@@ -85,7 +85,7 @@ type Options struct {
 	CacheBytes   int64 // data of entries kept in memory; 0: 8 MiB, as much as may be in flight to a follower
 
 	// Cipher encrypts the data of entries of the kind Secret. Everything else is plain, because Salvage needs it.
-	Cipher *seal.Local
+	Cipher *crypt.Local
 	Secret uint8
 }
 

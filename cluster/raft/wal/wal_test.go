@@ -7,9 +7,9 @@ import (
 	"slices"
 	"testing"
 
+	"dfs/blockstore/crypt"
 	"dfs/blockstore/disk"
 	"dfs/cluster/fault"
-	"dfs/cluster/seal"
 )
 
 func entries(lo, hi, term uint64) []Entry {
@@ -24,8 +24,8 @@ func entries(lo, hi, term uint64) []Entry {
 // small are the options of logs with many segments. A third of the entries is encrypted, see entries.
 var small = Options{SegmentBytes: 4 << 10, CacheBytes: 2 << 10, Cipher: encrypting(1), Secret: 1}
 
-func encrypting(key byte) *seal.Local {
-	c := seal.NewLocal(seal.Key{key})
+func encrypting(key byte) *crypt.Local {
+	c := crypt.NewLocal(crypt.Key{key})
 	c.Begin()
 	return c
 }

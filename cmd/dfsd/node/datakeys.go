@@ -5,11 +5,11 @@ import (
 	"errors"
 	"slices"
 
+	"dfs/blockstore/crypt"
 	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cluster/keyring"
 	"dfs/cluster/level"
-	"dfs/cluster/seal"
 	"dfs/cluster/state"
 )
 
@@ -17,8 +17,8 @@ import (
 const keyTries = 8
 
 // newRing returns the data keys of the cluster. They are read from the state, and unwrapped.
-func newRing(id *identity.Identity, s *store) *seal.Ring {
-	return seal.NewRing(func() (keys map[uint32]seal.Key, err error) {
+func newRing(id *identity.Identity, s *store) *crypt.Ring {
+	return crypt.NewRing(func() (keys map[uint32]crypt.Key, err error) {
 		err = s.facts(func(v state.View) (err error) {
 			keys, err = keyring.DataKeys(id, v)
 			return err
@@ -39,7 +39,7 @@ func newDataKey(id *identity.Identity, v state.View) (state.Fact, error) {
 	}
 	all, err := v.DataKeys()
 	next := uint32(len(all)) + 1
-	wrapped := identity.WrapDataKey(id.Secret, id.Cluster, next, seal.NewKey())
+	wrapped := identity.WrapDataKey(id.Secret, id.Cluster, next, crypt.NewKey())
 	return state.AddDataKey{DataKey: state.DataKey{Generation: next, Wrapped: wrapped}}, err
 }
 
@@ -70,13 +70,13 @@ func rewrap(id *identity.Identity, v state.View, add bool) (f state.Rewrap, err 
 		f.Keys = append(f.Keys, identity.WrapDataKey(under, id.Cluster, g, keys[g]))
 	}
 	if add {
-		f.Added = identity.WrapDataKey(under, id.Cluster, next, seal.NewKey())
+		f.Added = identity.WrapDataKey(under, id.Cluster, next, crypt.NewKey())
 	}
 	return f, checkRewrap(id, f, keys)
 }
 
 // checkRewrap reads the data keys back from f, because f replaces their only stored form on all peers.
-func checkRewrap(id *identity.Identity, f state.Rewrap, keys map[uint32]seal.Key) error {
+func checkRewrap(id *identity.Identity, f state.Rewrap, keys map[uint32]crypt.Key) error {
 	own := slices.IndexFunc(f.Holders, func(h state.KeyCopy) bool { return h.Peer == id.ID() })
 	if own < 0 {
 		return fault.New("rewrap", fault.Refused, "this peer is no member")
@@ -152,7 +152,7 @@ func dueKeys(id *identity.Identity, v state.View) (state.Fact, error) {
 
 // inlines returns a function that reports whether tiny files may live in their inodes. Their bytes are then in the log
 // and the state of every peer. So if the cluster encrypts, they stay in extents until this peer's state is encrypted.
-func inlines(levels level.Source, keys *seal.Ring, encrypted func() bool) func() bool {
+func inlines(levels level.Source, keys *crypt.Ring, encrypted func() bool) func() bool {
 	return func() bool {
 		if levels.Level() < level.Inline {
 			return false

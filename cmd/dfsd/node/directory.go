@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"sync/atomic"
 
+	"dfs/blockstore/crypt"
 	"dfs/cluster/identity"
-	"dfs/cluster/seal"
 	"dfs/cluster/vault"
 )
 
@@ -18,7 +18,7 @@ type directory struct {
 	existing bool      // see Config
 	log      *slog.Logger
 	id       *identity.Identity // nil until this peer knows who it is
-	cipher   *seal.Local        // encrypts what only this peer reads
+	cipher   *crypt.Local       // encrypts what only this peer reads
 
 	stalls *stalls // nil until the members are known
 

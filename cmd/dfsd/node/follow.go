@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"dfs/blockstore/crypt"
 	"dfs/cluster"
 	"dfs/cluster/fault"
-	"dfs/cluster/seal"
 	"dfs/cluster/state"
 	"dfs/cmd/dfsd/node/message"
 	"dfs/fs/meta"
@@ -22,7 +22,7 @@ type subscriber struct {
 	store   *store
 	roster  *roster
 	members *membership
-	keys    *seal.Ring
+	keys    *crypt.Ring
 	claims  *repair.Claims
 	mounted *mounted
 	reached *reached

@@ -1,8 +1,8 @@
 package node
 
 import (
+	"dfs/blockstore/crypt"
 	"dfs/cluster/identity"
-	"dfs/cluster/seal"
 )
 
 // belongTo sets the peer that owns the directory. Data that only this peer reads is encrypted from now on, if the peer
@@ -11,8 +11,8 @@ func (d *directory) belongTo(id *identity.Identity) {
 	d.id, d.cipher = id, cipherOf(id)
 }
 
-func cipherOf(id *identity.Identity) *seal.Local {
-	c := seal.NewLocal(id.LocalKey())
+func cipherOf(id *identity.Identity) *crypt.Local {
+	c := crypt.NewLocal(id.LocalKey())
 	if id.Encrypts.Load() {
 		c.Begin()
 	}

@@ -48,10 +48,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"dfs/blockstore/crypt"
 	"dfs/blockstore/pool"
 	"dfs/cluster/absence"
 	"dfs/cluster/identity"
-	"dfs/cluster/seal"
 	"dfs/cluster/state"
 	"dfs/cluster/vault"
 	"dfs/net/peer"
@@ -123,7 +123,7 @@ type Node struct {
 	lead   *leadership
 
 	// Data.
-	keys    *seal.Ring
+	keys    *crypt.Ring
 	pool    *pool.Pool
 	upkeep  *upkeep
 	house   housekeeping

@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"dfs/blockstore"
+	"dfs/blockstore/crypt"
 	"dfs/blockstore/placement"
 	"dfs/cluster/admin"
 	"dfs/cluster/fault"
-	"dfs/cluster/seal"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/net/porttest"
@@ -143,7 +143,7 @@ func (l *live) readHere(e extent.Extent, b []byte) error {
 	if !e.Location.Sealed() {
 		return l.upkeep.blocks.Get(l.t.Context(), e.Span, b)
 	}
-	whole, number := e.Location.Stored(e.Span), seal.Number(e.Location.Key)
+	whole, number := e.Location.Stored(e.Span), crypt.Number(e.Location.Key)
 	sealed := make([]byte, blockstore.SealedBytes(whole.Count))
 	if err := l.upkeep.blocks.Get(l.t.Context(), whole, sealed); err != nil {
 		return err

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"dfs/blockstore"
+	"dfs/blockstore/crypt"
 	"dfs/blockstore/kv/badger"
 	"dfs/blockstore/kv/gather"
 	"dfs/blockstore/runs"
@@ -21,7 +22,6 @@ import (
 	"dfs/cluster/lease"
 	"dfs/cluster/level"
 	"dfs/cluster/raft"
-	"dfs/cluster/seal"
 	"dfs/cluster/state"
 	"dfs/fs/coherence"
 	"dfs/fs/extent"
@@ -89,7 +89,7 @@ type stateStore struct {
 
 // openState opens the store of the replicated state, which belongs to a peer.
 func (d *directory) openState(id *identity.Identity) (*stateStore, error) {
-	key := [32]byte(seal.DatabaseKey(id.LocalKey()))
+	key := [32]byte(crypt.DatabaseKey(id.LocalKey()))
 	disk, err := badger.Open(d.at("state"), badger.Options{
 		Log: d.log, Free: func() (int64, error) { return d.left("state") }, Spare: stateReserve,
 		Key: &key, Encrypt: id.Encrypts.Load,

@@ -6,11 +6,11 @@ import (
 	"log/slog"
 	"time"
 
+	"dfs/blockstore/crypt"
 	"dfs/blockstore/kv/badger"
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 	"dfs/cluster/identity"
-	"dfs/cluster/seal"
 	"dfs/cluster/state"
 )
 
@@ -24,7 +24,7 @@ type records struct {
 	state  *badger.Store
 	store  *store
 	roster *roster
-	keys   *seal.Ring
+	keys   *crypt.Ring
 	events *events
 }
 

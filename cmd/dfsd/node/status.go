@@ -9,11 +9,11 @@ import (
 	"sync/atomic"
 
 	"dfs/blockstore"
+	"dfs/blockstore/crypt"
 	"dfs/blockstore/pool"
 	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/cluster/identity"
-	"dfs/cluster/seal"
 	"dfs/net/peer"
 )
 
@@ -30,7 +30,7 @@ type observer struct {
 	net       *peer.Net
 	addresses addresses
 	levels    *levels
-	keys      *seal.Ring
+	keys      *crypt.Ring
 	pool      *pool.Pool
 	volume    *volume
 	upkeep    *upkeep

@@ -35,9 +35,9 @@ import (
 	"syscall"
 	"time"
 
+	"dfs/blockstore/crypt"
 	"dfs/blockstore/disk"
 	"dfs/cluster/fault"
-	"dfs/cluster/seal"
 )
 
 const (
@@ -78,7 +78,7 @@ type Options struct {
 	// disk.UnknownBoot every unclean stop counts as a crash of the machine: files are ignored unless they were closed.
 	Boot func(dir string) disk.Boot
 
-	Cipher *seal.Local // encrypts the bodies of records; nil: they are stored as they are
+	Cipher *crypt.Local // encrypts the bodies of records; nil: they are stored as they are
 }
 
 // Journal is the journal of one session. It is safe for concurrent use.
@@ -196,7 +196,7 @@ func parse(b []byte) (session, boot uint64, rs []Record, ok bool) {
 	session, boot = binary.LittleEndian.Uint64(b[5:]), binary.LittleEndian.Uint64(b[13:])
 	for b = b[headLen:]; len(b) >= recordLen; {
 		n := int(binary.LittleEndian.Uint32(b))
-		if n > bodyMax+seal.LocalExtra || len(b) < recordLen+n ||
+		if n > bodyMax+crypt.LocalExtra || len(b) < recordLen+n ||
 			binary.LittleEndian.Uint32(b[4:]) != crc32.Checksum(b[8:recordLen+n], castagnoli) {
 			break
 		}
@@ -217,7 +217,7 @@ func endsInDamage(b []byte, rs []Record) bool {
 		return false
 	}
 	n := int64(binary.LittleEndian.Uint32(b))
-	return n > bodyMax+seal.LocalExtra || recordLen+n <= int64(len(b))
+	return n > bodyMax+crypt.LocalExtra || recordLen+n <= int64(len(b))
 }
 
 // decrypt replaces the encrypted bodies among those of a session.

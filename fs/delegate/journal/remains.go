@@ -6,14 +6,14 @@ import (
 	"slices"
 	"strings"
 
+	"dfs/blockstore/crypt"
 	"dfs/blockstore/disk"
-	"dfs/cluster/seal"
 )
 
 // Remains returns the journals in dir, and changes nothing. Unlike Open it also returns the records from another boot,
 // because a copy of dir, or another mount of its disk, looks like that too. Leftover.Gaps then says that later records
 // may be missing. damaged says that there are bytes which cannot be read; no record after them is returned.
-func Remains(dir string, cipher *seal.Local) (left []Leftover, damaged bool, err error) {
+func Remains(dir string, cipher *crypt.Local) (left []Leftover, damaged bool, err error) {
 	j := &Journal{dir: dir, o: Options{Cipher: cipher}, boot: disk.BootOf(dir)}
 	names, err := disk.ReadOnly(dir).Names()
 	if err != nil {

@@ -9,9 +9,9 @@ import (
 	"sync"
 	"time"
 
+	"dfs/blockstore/crypt"
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
-	"dfs/cluster/seal"
 	"dfs/net/localrpc"
 )
 
@@ -49,7 +49,7 @@ type Cipher struct {
 	r *Remote
 
 	mu    sync.Mutex
-	local *seal.Local
+	local *crypt.Local
 	asked time.Duration // by clock.Boot
 }
 
@@ -57,7 +57,7 @@ type Cipher struct {
 func (r *Remote) Cipher() *Cipher { return &Cipher{r: r} }
 
 // Local returns the cipher for records. It is nil if the daemon is of a version without one.
-func (c *Cipher) Local(ctx context.Context) (*seal.Local, error) {
+func (c *Cipher) Local(ctx context.Context) (*crypt.Local, error) {
 	c.mu.Lock()
 	local := c.local
 	fresh := local.On() || local != nil && clock.Boot()-c.asked < keyFresh
@@ -79,7 +79,7 @@ func (c *Cipher) Local(ctx context.Context) (*seal.Local, error) {
 		return nil, err
 	}
 	if local == nil {
-		local = seal.NewLocal(seal.Key(k.Key))
+		local = crypt.NewLocal(crypt.Key(k.Key))
 	}
 	if k.Encrypts {
 		local.Begin()
@@ -102,7 +102,7 @@ func (r *Remote) localKey(ctx context.Context) (k localKey, err error) {
 		return k, nil
 	case http.StatusOK:
 		err = json.NewDecoder(io.LimitReader(resp.Body, 1<<10)).Decode(&k)
-		if err != nil || len(k.Key) != len(seal.Key{}) {
+		if err != nil || len(k.Key) != len(crypt.Key{}) {
 			return localKey{}, fault.New("local key", fault.Invalid, "the daemon's answer cannot be read")
 		}
 		return k, nil

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"dfs/cluster/seal"
+	"dfs/blockstore/crypt"
 	"dfs/net/localrpc"
 )
 
@@ -48,7 +48,7 @@ func TestTheDaemonHasTheKey(t *testing.T) {
 				}
 				return
 			}
-			sealed := seal.NewLocal(seal.Key{7}).Seal(nil, []byte("text"), nil)
+			sealed := crypt.NewLocal(crypt.Key{7}).Seal(nil, []byte("text"), nil)
 			if b, err := local.Open(nil, sealed, nil); err != nil || string(b) != "text" {
 				t.Errorf("another key: %v", err)
 			}

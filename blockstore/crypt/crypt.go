@@ -1,9 +1,9 @@
-// Package seal encrypts the extents of a cluster. It is pure; DESIGN.md has the format and the hierarchy of keys.
+// Package crypt encrypts the extents of a cluster. It is pure; DESIGN.md has the format and the hierarchy of keys.
 //
 // A Key is a data key of the cluster. Every extent has a key of its own, derived from a data key and the extent's id.
 // Each of its runs (blockstore.RunBlocks) is encrypted by itself, with its number as the nonce. That is safe because an
 // id is used once, and its bytes are encrypted once: retries, copies and repairs send the ciphertext.
-package seal
+package crypt
 
 import (
 	"crypto/aes"
