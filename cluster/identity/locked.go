@@ -10,11 +10,11 @@ import (
 
 	"dfs/blockstore/disk"
 	"dfs/cluster/fault"
-	"dfs/cluster/vault"
+	"dfs/cluster/identity/keylock"
 )
 
 // The private key and the cluster's secret can be locked: encrypted with a random key, which the slots in lockFile hold
-// (package vault). Each of the two files tells by itself whether it is locked. A change of the lock rewrites the two
+// (package keylock). Each of the two files tells by itself whether it is locked. A change of the lock rewrites the two
 // files one after the other, and may be interrupted at any point. The slots then still open each locked file, and the
 // next change completes the work. The slots are written before the first file is locked, and deleted after the last one
 // is plain.
@@ -27,7 +27,7 @@ const (
 // Dir is the directory of a peer's identity. Lock is the key of the files in it, and zero if they are not locked.
 type Dir struct {
 	Path string
-	Lock vault.Key
+	Lock keylock.Key
 }
 
 // secrets lists the files that a lock encrypts.
@@ -67,17 +67,17 @@ func lockedBytes(raw []byte) []byte {
 }
 
 // Slots returns the slots that hold the key of the files, or fault.NotExist.
-func (d Dir) Slots() (vault.Slots, error) {
+func (d Dir) Slots() (keylock.Slots, error) {
 	raw, err := readFile(d.Path, lockFile)
 	if err != nil {
-		return vault.Slots{}, err
+		return keylock.Slots{}, err
 	}
-	s, err := vault.Decode(raw)
+	s, err := keylock.Decode(raw)
 	return s, fault.Wrap(filepath.Join(d.Path, lockFile), err)
 }
 
 // SaveSlots replaces the slots. Any slots before must have held the same key, or no file may be locked.
-func (d Dir) SaveSlots(s vault.Slots) error {
+func (d Dir) SaveSlots(s keylock.Slots) error {
 	if err := d.make(); err != nil {
 		return err
 	}

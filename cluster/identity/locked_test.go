@@ -10,7 +10,7 @@ import (
 
 	"dfs/cluster/fault"
 	"dfs/cluster/identity"
-	"dfs/cluster/vault"
+	"dfs/cluster/identity/keylock"
 )
 
 // A change of the lock may end after any file. Then the key opens what is locked, and the next change, in either
@@ -18,9 +18,9 @@ import (
 func TestInterruptedLock(t *testing.T) {
 	c := newTestCluster(t)
 	plain, locked := identity.Dir{Path: filepath.Join(t.TempDir(), "p")}, identity.Dir{
-		Path: filepath.Join(t.TempDir(), "l"), Lock: vault.NewKey(),
+		Path: filepath.Join(t.TempDir(), "l"), Lock: keylock.NewKey(),
 	}
-	slots := vault.Slots{}.With(locked.Lock, vault.Passphrase, []byte("p"), vault.Cost{Passes: 1, KiB: 8, Threads: 1},
+	slots := keylock.Slots{}.With(locked.Lock, keylock.Passphrase, []byte("p"), keylock.Cost{Passes: 1, KiB: 8, Threads: 1},
 		time.Now())
 	for _, d := range []identity.Dir{plain, locked} {
 		if err := errors.Join(d.Save(c.Identity), d.SaveSlots(slots)); err != nil {

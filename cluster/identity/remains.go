@@ -10,7 +10,7 @@ import (
 
 	"dfs/cluster"
 	"dfs/cluster/fault"
-	"dfs/cluster/vault"
+	"dfs/cluster/identity/keylock"
 )
 
 // Remains reads the files of a damaged or copied identity one by one. Unlike Dir.Load it accepts loose modes, and needs
@@ -44,8 +44,8 @@ func (r Remains) Epoch() (e cluster.Epoch, known bool) {
 // Keys returns an Identity in cluster c that can only decrypt: it has no certificates, and its Secret is zero if that
 // is lost. If the files are locked, unlock must return the key in their slots. Keys returns the error of unlock, and
 // fault.NotExist or fault.Corrupt if the private key is lost.
-func (r Remains) Keys(c ClusterID, unlock func(vault.Slots) (vault.Key, error)) (*Identity, error) {
-	var lock vault.Key
+func (r Remains) Keys(c ClusterID, unlock func(keylock.Slots) (keylock.Key, error)) (*Identity, error) {
+	var lock keylock.Key
 	plain := func(name string) ([]byte, error) {
 		raw, err := r.file(name)
 		sealed := lockedBytes(raw)
@@ -53,9 +53,9 @@ func (r Remains) Keys(c ClusterID, unlock func(vault.Slots) (vault.Key, error)) 
 			return raw, err
 		}
 		if lock.IsZero() {
-			var slots vault.Slots
+			var slots keylock.Slots
 			if raw, err = r.file(lockFile); err == nil {
-				slots, err = vault.Decode(raw)
+				slots, err = keylock.Decode(raw)
 			}
 			if err == nil {
 				lock, err = unlock(slots)

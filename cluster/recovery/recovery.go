@@ -33,10 +33,10 @@ import (
 	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/cluster/identity"
+	"dfs/cluster/identity/keylock"
 	"dfs/cluster/raft"
 	"dfs/cluster/raft/wal"
 	"dfs/cluster/state"
-	"dfs/cluster/vault"
 )
 
 // requestFile holds the request.
@@ -103,8 +103,8 @@ func read(data string) (w request, asked bool, err error) {
 
 // Peer is the stopped peer from which the cluster restarts.
 type Peer struct {
-	Data  string    // its data directory, with identity/ and log/
-	Lock  vault.Key // of the identity; zero if it is not locked
+	Data  string      // its data directory, with identity/ and log/
+	Lock  keylock.Key // of the identity; zero if it is not locked
 	State func(*identity.Identity) (kv.Store, error)
 	Parts map[byte]state.Part
 	// called after the last step, and again if the process ends before the request is deleted; nil: none

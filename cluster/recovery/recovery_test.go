@@ -18,10 +18,10 @@ import (
 	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/cluster/identity"
+	"dfs/cluster/identity/keylock"
 	"dfs/cluster/level"
 	"dfs/cluster/raft"
 	"dfs/cluster/state"
-	"dfs/cluster/vault"
 	"dfs/net/simnet"
 )
 
@@ -34,7 +34,7 @@ type home struct {
 }
 
 // lock is the key of all survivors' identities.
-var lock = vault.NewKey()
+var lock = keylock.NewKey()
 
 func (h *home) identity() identity.Dir {
 	return identity.Dir{Path: filepath.Join(h.data, "identity"), Lock: lock}

@@ -14,8 +14,8 @@ import (
 	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/cluster/identity"
+	"dfs/cluster/identity/keylock"
 	"dfs/cluster/raft"
-	"dfs/cluster/vault"
 )
 
 // A peer from an epoch before a recovery has its own log and state, which may contain data that no other peer has. It
@@ -65,7 +65,7 @@ func Aside(data string) (dirs []string) {
 // Rejoiner is the stopped peer that is to rejoin.
 type Rejoiner struct {
 	Data string
-	Lock vault.Key             // of the identity; zero if it is not locked
+	Lock keylock.Key           // of the identity; zero if it is not locked
 	Lost func(why error) error // records that the peer has no log and must be admitted again
 	Log  *slog.Logger
 }

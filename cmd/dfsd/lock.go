@@ -11,7 +11,7 @@ import (
 
 	"dfs/cluster/fault"
 	"dfs/cluster/identity"
-	"dfs/cluster/vault"
+	"dfs/cluster/identity/keylock"
 	"dfs/cmd/internal/cli"
 )
 
@@ -117,7 +117,7 @@ func (l *locking) stopped() error {
 
 // open finds the key of a locked identity: with the present passphrase if a pipe had it, or else with the key file if
 // that is there, or else it asks for the passphrase. It cannot ask a pipe that has ended.
-func (l *locking) open(ended bool) (slots vault.Slots, err error) {
+func (l *locking) open(ended bool) (slots keylock.Slots, err error) {
 	if slots, err = slotsOf(l.dir); err != nil {
 		return slots, err
 	}
@@ -188,11 +188,11 @@ func (l *locking) set(file string, only bool) (err error) {
 	if err != nil {
 		return err
 	}
-	var slots vault.Slots
+	var slots keylock.Slots
 	if l.locked {
-		slots, err = l.open(s.way == vault.Passphrase)
+		slots, err = l.open(s.way == keylock.Passphrase)
 	} else {
-		l.dir.Lock = vault.NewKey()
+		l.dir.Lock = keylock.NewKey()
 	}
 	if err == nil && s.way == "" {
 		s, err = l.talk.ask(newPassphrase...)
@@ -203,7 +203,7 @@ func (l *locking) set(file string, only bool) (err error) {
 	}
 	did := setText(slots, s)
 	if only {
-		slots = vault.Slots{}
+		slots = keylock.Slots{}
 	}
 	slots = slots.With(l.dir.Lock, s.way, s.text, cost, time.Now())
 	if err := l.dir.SaveSlots(slots); err != nil {
@@ -214,7 +214,7 @@ func (l *locking) set(file string, only bool) (err error) {
 			return err
 		}
 	}
-	if s.way == vault.KeyFile || only {
+	if s.way == keylock.KeyFile || only {
 		if err := l.remember(file); err != nil {
 			return err
 		}

@@ -23,8 +23,8 @@ import (
 	"dfs/cluster/admin/admintest"
 	"dfs/cluster/fault"
 	"dfs/cluster/identity"
+	"dfs/cluster/identity/keylock"
 	"dfs/cluster/testenv"
-	"dfs/cluster/vault"
 	"dfs/fs/mount"
 	"dfs/net/localrpc"
 	"dfs/sched/control"
@@ -36,7 +36,7 @@ func TestMain(m *testing.M) {
 	switch strings.TrimSuffix(filepath.Base(os.Args[0]), ".exe") {
 	case "dfsd":
 		newDaemon = newFake
-		cost = vault.Cost{Passes: 1, KiB: 8, Threads: 1}
+		cost = keylock.Cost{Passes: 1, KiB: 8, Threads: 1}
 		systemUnits = os.Getenv(testUnits)
 		main()
 	case "dfsplane":

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/term"
 
 	"dfs/cluster/fault"
-	"dfs/cluster/vault"
+	"dfs/cluster/identity/keylock"
 	"dfs/cmd/internal/cli"
 )
 
@@ -66,7 +66,7 @@ func passphrase(text string) (secret, error) {
 		return secret{}, cli.Hint(fault.New("unlock", fault.Invalid, "no passphrase was given"),
 			"type it, or write it to standard input")
 	}
-	return secret{way: vault.Passphrase, text: []byte(text), from: "this passphrase"}, nil
+	return secret{way: keylock.Passphrase, text: []byte(text), from: "this passphrase"}, nil
 }
 
 // askHidden asks on the terminal. All answers must be the same. It also returns when the context ends.
@@ -112,13 +112,13 @@ func readPassphrases(in io.Reader, wanted ...string) (all []secret, err error) {
 	if err != nil {
 		return nil, fault.Because("standard input", fault.Other, err)
 	}
-	lines := strings.Split(string(vault.Trim(text)), "\n")
+	lines := strings.Split(string(keylock.Trim(text)), "\n")
 	if len(lines) > len(wanted) || len(text) > len(wanted)*lineMax {
 		return nil, cli.Hint(fault.New("lock", fault.Invalid, "standard input has more than %s",
 			strings.Join(wanted, " and ")), "write one line for each: %s", strings.Join(wanted, ", then "))
 	}
 	for _, line := range lines {
-		s, err := passphrase(string(vault.Trim([]byte(line))))
+		s, err := passphrase(string(keylock.Trim([]byte(line))))
 		if err != nil {
 			return nil, err
 		}
@@ -133,7 +133,7 @@ func readLine(in io.Reader) (string, error) {
 	for b := make([]byte, 1); len(line) < lineMax; {
 		n, err := in.Read(b)
 		if n == 1 && b[0] == '\n' || errors.Is(err, io.EOF) {
-			return string(vault.Trim(line)), nil
+			return string(keylock.Trim(line)), nil
 		}
 		if err != nil {
 			return "", fault.Because("standard input", fault.Other, err)
@@ -144,7 +144,7 @@ func readLine(in io.Reader) (string, error) {
 }
 
 // setText tells which secret of a lock a command has set.
-func setText(before vault.Slots, s secret) string {
+func setText(before keylock.Slots, s secret) string {
 	if slices.Contains(before.Ways(), s.way) {
 		return fmt.Sprintf("%s changed", s.way)
 	}

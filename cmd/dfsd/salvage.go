@@ -12,7 +12,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/fault"
-	"dfs/cluster/vault"
+	"dfs/cluster/identity/keylock"
 	"dfs/cmd/dfsd/node"
 	"dfs/cmd/internal/cli"
 	"dfs/fs/salvage"
@@ -115,7 +115,7 @@ type unlocker struct {
 	known []secret
 }
 
-func (u *unlocker) unlock(data string, slots vault.Slots) (vault.Key, error) {
+func (u *unlocker) unlock(data string, slots keylock.Slots) (keylock.Key, error) {
 	cfg, _, _ := cli.Resolve(data, pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv) // may be damaged
 	if s, err := givenSecret(cfg.UnlockFile, "", os.LookupEnv); err == nil && s.way != "" {
 		u.known = append(u.known, s)
@@ -126,15 +126,15 @@ func (u *unlocker) unlock(data string, slots vault.Slots) (vault.Key, error) {
 		}
 	}
 	if !u.asks {
-		return vault.Key{}, fault.Locked
+		return keylock.Key{}, fault.Locked
 	}
 	talk := newDialogue(u.c)
 	defer talk.end()
 	s, err := talk.ask("passphrase of " + data + ": ")
 	if fault.KindOf(err) == fault.Invalid { // none was typed
-		return vault.Key{}, fault.Locked
+		return keylock.Key{}, fault.Locked
 	} else if err != nil {
-		return vault.Key{}, err
+		return keylock.Key{}, err
 	}
 	k, err := slots.Open(s.text)
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/fault"
-	"dfs/cluster/vault"
+	"dfs/cluster/identity/keylock"
 	"dfs/cmd/dfsd/node"
 	"dfs/cmd/internal/cli"
 )
@@ -25,7 +25,7 @@ import (
 // supervisor is `dfsd up`. It keeps the daemon and the sidecar running, and prints messages for people.
 type supervisor struct {
 	token string
-	lock  vault.Key // of the identity
+	lock  keylock.Key // of the identity
 	log   *slog.Logger
 	self  string // this program
 	plane string // path of the sidecar; "": off

@@ -14,7 +14,7 @@ import (
 
 	"dfs/cluster/fault"
 	"dfs/cluster/identity"
-	"dfs/cluster/vault"
+	"dfs/cluster/identity/keylock"
 	"dfs/cmd/dfsd/node"
 	"dfs/cmd/internal/cli"
 )
@@ -24,11 +24,11 @@ const (
 	secretMax      = 1 << 20      // bytes of a key file
 )
 
-var cost = vault.Usual // a variable for tests
+var cost = keylock.Usual // a variable for tests
 
 // secret opens the locked identity of a peer.
 type secret struct {
-	way  vault.Way // "": there is none
+	way  keylock.Way // "": there is none
 	text []byte
 	from string // for messages
 }
@@ -36,7 +36,7 @@ type secret struct {
 // unlock returns the key of the identity in cfg.Data, or zero if it is not locked. With asks it asks for a passphrase;
 // otherwise it reads the key file, if there is one. The identity of a new peer is locked from the start if either was
 // given.
-func unlock(c *cobra.Command, cfg cli.Config, asks, fresh bool) (k vault.Key, err error) {
+func unlock(c *cobra.Command, cfg cli.Config, asks, fresh bool) (k keylock.Key, err error) {
 	d := identityOf(cfg.Data)
 	locked, err := d.Locked()
 	if err != nil {
@@ -82,14 +82,14 @@ func unlock(c *cobra.Command, cfg cli.Config, asks, fresh bool) (k vault.Key, er
 	case s.way == "":
 		return k, nil
 	}
-	k = vault.NewKey()
-	return k, d.SaveSlots(vault.Slots{}.With(k, s.way, s.text, cost, time.Now()))
+	k = keylock.NewKey()
+	return k, d.SaveSlots(keylock.Slots{}.With(k, s.way, s.text, cost, time.Now()))
 }
 
 func identityOf(data string) identity.Dir { return identity.Dir{Path: filepath.Join(data, "identity")} }
 
 // open returns the key of a locked identity.
-func open(d identity.Dir, s secret) (k vault.Key, err error) {
+func open(d identity.Dir, s secret) (k keylock.Key, err error) {
 	slots, err := slotsOf(d)
 	if err != nil {
 		return k, err
@@ -102,7 +102,7 @@ func open(d identity.Dir, s secret) (k vault.Key, err error) {
 }
 
 // slotsOf returns the slots of a locked identity.
-func slotsOf(d identity.Dir) (vault.Slots, error) {
+func slotsOf(d identity.Dir) (keylock.Slots, error) {
 	slots, err := d.Slots()
 	if errors.Is(err, fault.NotExist) {
 		err = cli.Hint(err, "put lock.json back from a copy: nothing else opens the private key. If there is none: %s",
@@ -114,7 +114,7 @@ func slotsOf(d identity.Dir) (vault.Slots, error) {
 // insteadOfKeyFile is the next step if the key file of a locked identity is missing or empty.
 func insteadOfKeyFile(d identity.Dir, data string) string {
 	slots, err := d.Slots()
-	if err == nil && slices.Contains(slots.Ways(), vault.Passphrase) {
+	if err == nil && slices.Contains(slots.Ways(), keylock.Passphrase) {
 		return fmt.Sprintf("put its contents back, or type the passphrase: dfsd up --data %s --unlock", data)
 	}
 	return "put its contents back from a copy, or start the service that has the credential " + credentialName +
@@ -124,7 +124,7 @@ func insteadOfKeyFile(d identity.Dir, data string) string {
 // anew is the way out if a locked peer is lost.
 const anew = "remove the peer (dfsctl peer remove, on another one), move its data directory away and join again"
 
-func waysText(slots vault.Slots) string {
+func waysText(slots keylock.Slots) string {
 	if ways := slots.Ways(); len(ways) == 1 {
 		return fmt.Sprintf("a %s", ways[0])
 	}
@@ -167,9 +167,9 @@ func readSecret(file, next string) (s secret, err error) {
 		return s, fault.Because("unlock", fault.Invalid, err)
 	case len(text) > secretMax:
 		return s, fault.New("unlock", fault.Invalid, "the key file %s has more than %d bytes", file, secretMax)
-	case len(vault.Trim(text)) == 0:
+	case len(keylock.Trim(text)) == 0:
 		return s, cli.Hint(fault.New("unlock", fault.Invalid, "the key file %s is empty", file),
 			"%s", next)
 	}
-	return secret{way: vault.KeyFile, text: text, from: "the key file " + file}, nil
+	return secret{way: keylock.KeyFile, text: text, from: "the key file " + file}, nil
 }

@@ -23,7 +23,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/fault"
-	"dfs/cluster/vault"
+	"dfs/cluster/identity/keylock"
 	"dfs/cmd/internal/cli"
 	"dfs/net/localrpc"
 	"dfs/sched/control"
@@ -113,7 +113,7 @@ func runtimes(weaker *bool) *cobra.Command {
 type settings struct {
 	data, listen string
 	open, weaker bool
-	lock         vault.Key // of the peer's identity; zero if it is not locked
+	lock         keylock.Key // of the peer's identity; zero if it is not locked
 }
 
 // run serves until ctx ends.

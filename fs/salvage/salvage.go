@@ -21,8 +21,8 @@ import (
 
 	"dfs/cluster/fault"
 	"dfs/cluster/identity"
+	"dfs/cluster/identity/keylock"
 	"dfs/cluster/state"
-	"dfs/cluster/vault"
 	"dfs/fs/meta"
 )
 
@@ -42,7 +42,7 @@ type Options struct {
 
 	// Unlock returns the key in the slots of a locked identity. After fault.Locked that identity is left out; any other
 	// error ends the run. nil: all locked identities are left out.
-	Unlock func(data string, slots vault.Slots) (vault.Key, error)
+	Unlock func(data string, slots keylock.Slots) (keylock.Key, error)
 
 	Progress func(Progress) // called often; may be nil
 }

@@ -16,8 +16,8 @@ import (
 	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/cluster/identity"
+	"dfs/cluster/identity/keylock"
 	"dfs/cluster/raft"
-	"dfs/cluster/vault"
 )
 
 // source is a data directory, or what is left of it.
@@ -148,7 +148,7 @@ func (r *run) loadKeys() error {
 	failures := map[*source]error{}
 	for _, s := range r.peers {
 		var fatal error
-		s.keys, failures[s] = s.identity().Keys(r.cluster, func(slots vault.Slots) (k vault.Key, err error) {
+		s.keys, failures[s] = s.identity().Keys(r.cluster, func(slots keylock.Slots) (k keylock.Key, err error) {
 			if err = fault.Locked; r.o.Unlock != nil {
 				k, err = r.o.Unlock(s.path, slots)
 			}

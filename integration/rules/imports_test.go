@@ -33,7 +33,7 @@ var only = map[string][]string{
 	"go.starlark.net":                  {"sched/runner"}, // one package runs and confines other people's programs
 	"github.com/tetratelabs/wazero":    {"sched/runner"},
 	"github.com/landlock-lsm":          {"sched/runner"},
-	"golang.org/x/crypto":              {"blockstore/crypt", "cluster/vault"},
+	"golang.org/x/crypto":              {"blockstore/crypt", "cluster/identity/keylock"},
 	"golang.org/x/exp":                 {"integration/goapi"},
 	"golang.org/x/net":                 {"sched/runner"}, // assembles filters for system calls
 	"golang.org/x/term":                {"cmd"},          // raw mode for dfsctl run -it

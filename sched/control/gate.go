@@ -13,7 +13,7 @@ import (
 	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/cluster/identity"
-	"dfs/cluster/vault"
+	"dfs/cluster/identity/keylock"
 )
 
 // Limits of the JSON protocol.
@@ -32,7 +32,7 @@ const (
 
 // Gate serves the JSON protocol on TCP; see the package comment.
 type Gate struct {
-	Lock vault.Key // of the peer's identity; zero if it is not locked. Set it before Serve
+	Lock keylock.Key // of the peer's identity; zero if it is not locked. Set it before Serve
 
 	data     string
 	token    string // "": everybody may ask

@@ -17,7 +17,7 @@ import (
 
 	"dfs/cluster"
 	"dfs/cluster/identity"
-	"dfs/cluster/vault"
+	"dfs/cluster/identity/keylock"
 )
 
 // door is a gate of a peer that has a certificate of a cluster.
@@ -55,7 +55,7 @@ func newDoor(t *testing.T, members func() []cluster.PeerID) *door {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d, lock := &door{t: t}, vault.NewKey()
+	d, lock := &door{t: t}, keylock.NewKey()
 	if d.self, d.ca, err = identity.Create(key, nil); err == nil {
 		err = identity.Dir{Path: filepath.Join(data, "identity"), Lock: lock}.Save(d.self)
 	}

@@ -8,14 +8,14 @@ import (
 
 	"dfs/blockstore/crypt"
 	"dfs/cluster/identity"
-	"dfs/cluster/vault"
+	"dfs/cluster/identity/keylock"
 )
 
 // directory is a peer's data directory.
 type directory struct {
 	path     string
-	lock     vault.Key // of the identity
-	existing bool      // see Config
+	lock     keylock.Key // of the identity
+	existing bool        // see Config
 	log      *slog.Logger
 	id       *identity.Identity // nil until this peer knows who it is
 	cipher   *crypt.Local       // encrypts what only this peer reads

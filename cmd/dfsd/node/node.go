@@ -52,21 +52,21 @@ import (
 	"dfs/blockstore/pool"
 	"dfs/cluster/absence"
 	"dfs/cluster/identity"
+	"dfs/cluster/identity/keylock"
 	"dfs/cluster/state"
-	"dfs/cluster/vault"
 	"dfs/net/peer"
 )
 
 // Config is a peer's configuration. Sizes are in bytes.
 type Config struct {
-	Data      string    // data directory
-	Lock      vault.Key // of the identity; zero if it is not locked
-	Mount     string    // mount point; "" none
-	Name      string    // "" the host's name
-	Listen    string    // HOST:PORT of transport and gossip; port 0 chooses
-	Advertise string    // HOST or HOST:PORT where others reach this peer; "" all addresses of the machine
-	Trackers  []string  // HOST or HOST:PORT of peers that pass on beacons from other networks
-	NoBeacon  bool      // neither send beacons nor listen for them
+	Data      string      // data directory
+	Lock      keylock.Key // of the identity; zero if it is not locked
+	Mount     string      // mount point; "" none
+	Name      string      // "" the host's name
+	Listen    string      // HOST:PORT of transport and gossip; port 0 chooses
+	Advertise string      // HOST or HOST:PORT where others reach this peer; "" all addresses of the machine
+	Trackers  []string    // HOST or HOST:PORT of peers that pass on beacons from other networks
+	NoBeacon  bool        // neither send beacons nor listen for them
 	// Bytes offered to the cluster; 0: 90 % of the disk's free bytes and those that the peer already uses.
 	Capacity   int64
 	Zone       string
