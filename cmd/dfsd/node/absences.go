@@ -13,8 +13,8 @@ import (
 	"dfs/cluster/clock"
 	"dfs/cluster/level"
 	"dfs/cluster/raft"
-	"dfs/cluster/sleep"
 	"dfs/cluster/state"
+	"dfs/cluster/suspend"
 )
 
 const absenceWithin = 5 * time.Second // limit for what one check has to log
@@ -37,12 +37,12 @@ type absences struct {
 	asleep atomic.Int64   // by clock.Boot: until then this peer does not note that it is back
 }
 
-var _ sleep.Sleeper = (*absences)(nil)
+var _ suspend.Sleeper = (*absences)(nil)
 
 // suspendWithin is how long a machine may take to fall asleep. Afterwards it is awake, whether or not it says so.
 const suspendWithin = time.Minute
 
-// Sleep implements sleep.Sleeper: a suspended machine comes back like one that was stopped.
+// Sleep implements suspend.Sleeper: a suspended machine comes back like one that was stopped.
 func (a *absences) Sleep(ctx context.Context) {
 	a.asleep.Store(int64(clock.Boot() + suspendWithin))
 	ctx, cancel := context.WithTimeout(ctx, absenceWithin)
@@ -50,12 +50,12 @@ func (a *absences) Sleep(ctx context.Context) {
 	a.recordPlannedAbsence(ctx)
 }
 
-// Wake implements sleep.Sleeper.
+// Wake implements suspend.Sleeper.
 func (a *absences) Wake() { a.asleep.Store(0) }
 
 // watchSleep notes suspensions until ctx ends.
 func (a *absences) watchSleep(ctx context.Context) error {
-	if err := sleep.Watch(ctx, a); err != nil {
+	if err := suspend.Watch(ctx, a); err != nil {
 		a.log.Info("the others will not be told when this machine is suspended", "err", err)
 	}
 	return nil

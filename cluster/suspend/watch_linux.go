@@ -1,4 +1,4 @@
-package sleep
+package suspend
 
 import (
 	"context"

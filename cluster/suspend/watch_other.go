@@ -1,6 +1,6 @@
 //go:build !linux
 
-package sleep
+package suspend
 
 import "context"
 

@@ -1,5 +1,5 @@
-// Package sleep tells when the machine is about to be suspended, and when it is back.
-package sleep
+// Package suspend tells when the machine is about to be suspended, and when it is back.
+package suspend
 
 import "context"
 
