@@ -3,36 +3,36 @@ package blockstore
 import (
 	"context"
 
-	"dfs/blockstore/runs"
+	"dfs/blockstore/blockset"
 	"dfs/cluster/fault"
 )
 
 // Condition is the state of one extent as a store found it on its disk.
 type Condition struct {
-	Blocks uint32   // number when the extent was put; 0: the store does not know the extent
-	Live   runs.Set // blocks that a Get should find
-	Bad    runs.Set // live blocks that are rotten: wrong bytes, or right bytes of another place
-	Note   Note     // the note that the extent was put with
-	Noted  bool     // Note is intact
-	Key    uint32   // that the extent was put with; 0 also if Noted is false. Bad has whole runs of a sealed extent
+	Blocks uint32       // number when the extent was put; 0: the store does not know the extent
+	Live   blockset.Set // blocks that a Get should find
+	Bad    blockset.Set // live blocks that are rotten: wrong bytes, or right bytes of another place
+	Note   Note         // the note that the extent was put with
+	Noted  bool         // Note is intact
+	Key    uint32       // that the extent was put with; 0 also if Noted is false. Bad has whole runs of a sealed extent
 }
 
 // Patch holds good blocks of an extent for a store that has lost them or let them rot.
 type Patch struct {
 	ID     ID
-	Blocks uint32   // number in the whole extent
-	Set    runs.Set // the blocks of the patch, not empty
-	Data   []byte   // bytes of Set's blocks, in order
-	Sums   []Sum    // one a block of Set
-	Note   Note     // for a store that has lost the extent's note
-	Key    uint32   // that the extent was put with; if not 0, Set consists of whole runs
+	Blocks uint32       // number in the whole extent
+	Set    blockset.Set // the blocks of the patch, not empty
+	Data   []byte       // bytes of Set's blocks, in order
+	Sums   []Sum        // one a block of Set
+	Note   Note         // for a store that has lost the extent's note
+	Key    uint32       // that the extent was put with; if not 0, Set consists of whole runs
 }
 
 // Check returns fault.Invalid unless p is well-formed, and fault.Corrupt unless its blocks match their sums. Every
 // Mender begins its Mend with it.
 func (p *Patch) Check() error {
 	n, sealed := int(p.Set.Len()), p.Key != 0
-	if n == 0 || p.Blocks > MaxBlocks || len(p.Set.Minus(runs.Of(0, p.Blocks))) > 0 ||
+	if n == 0 || p.Blocks > MaxBlocks || len(p.Set.Minus(blockset.Of(0, p.Blocks))) > 0 ||
 		sealed && p.Set.Whole(RunBlocks, p.Blocks).Len() != p.Set.Len() ||
 		int64(len(p.Data)) != BytesOf(uint32(n), sealed) || len(p.Sums) != n {
 		return fault.New("mend", fault.Invalid, "%d of %d blocks of extent %v in %d bytes",

@@ -11,7 +11,7 @@ import (
 	"sync"
 
 	"dfs/blockstore"
-	"dfs/blockstore/runs"
+	"dfs/blockstore/blockset"
 	"dfs/cluster/fault"
 )
 
@@ -31,8 +31,8 @@ type Store struct {
 type extent struct {
 	data []byte
 	sums []blockstore.Sum
-	dead runs.Set
-	lost runs.Set // neither present nor deleted: missing from a partly mended extent
+	dead blockset.Set
+	lost blockset.Set // neither present nor deleted: missing from a partly mended extent
 	note blockstore.Note
 	key  uint32
 }
@@ -43,7 +43,7 @@ func (e extent) at(block uint32) int64 { return blockstore.BytesOf(block, e.key 
 func (e extent) block(b uint32) []byte { return blockstore.BlockOf(e.data, int(b), e.key != 0) }
 
 // readable returns the blocks that a Get finds: the live ones, and in a sealed extent the rest of their runs.
-func (e extent) readable() runs.Set {
+func (e extent) readable() blockset.Set {
 	if e.key == 0 {
 		return e.alive()
 	}
@@ -54,8 +54,8 @@ func (e extent) live() int64 {
 	return int64(e.alive().Len()) * blockstore.Size
 }
 
-func (e extent) alive() runs.Set {
-	return runs.Of(0, uint32(len(e.sums))).Minus(e.dead).Minus(e.lost)
+func (e extent) alive() blockset.Set {
+	return blockset.Of(0, uint32(len(e.sums))).Minus(e.dead).Minus(e.lost)
 }
 
 var (
@@ -126,7 +126,7 @@ func (s *Store) get(ctx context.Context, span blockstore.Span, p []byte) ([]bloc
 	e, known := s.extents[span.Extent]
 	s.mu.RUnlock()
 	end := span.First + span.Count
-	if !known || !e.readable().Covers(runs.Run{First: span.First, End: end}) {
+	if !known || !e.readable().Covers(blockset.Run{First: span.First, End: end}) {
 		return nil, fault.New("mem get", fault.NotExist, "%v", span)
 	}
 	if err := span.CheckRead(p, uint32(len(e.sums)), e.key != 0); err != nil {
@@ -149,7 +149,7 @@ func (s *Store) Delete(ctx context.Context, spans ...blockstore.Span) error {
 		}
 		s.live -= e.live()
 		end := uint32(min(uint64(span.First)+uint64(span.Count), uint64(len(e.sums))))
-		e.dead = e.dead.Add(runs.Run{First: min(span.First, end), End: end})
+		e.dead = e.dead.Add(blockset.Run{First: min(span.First, end), End: end})
 		if len(e.alive()) == 0 {
 			delete(s.extents, span.Extent)
 			continue

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"dfs/blockstore"
-	"dfs/blockstore/runs"
+	"dfs/blockstore/blockset"
 	"dfs/cluster/fault"
 )
 
@@ -26,7 +26,7 @@ func (s *Store) Examine(ctx context.Context, id blockstore.ID) (c blockstore.Con
 	for _, run := range e.readable() {
 		for b := run.First; b < run.End; b++ {
 			if blockstore.SumOf(e.block(b)) != e.sums[b] {
-				c.Bad = c.Bad.Add(runs.Run{First: b, End: b + 1})
+				c.Bad = c.Bad.Add(blockset.Run{First: b, End: b + 1})
 			}
 		}
 	}
@@ -37,7 +37,7 @@ func (s *Store) Examine(ctx context.Context, id blockstore.ID) (c blockstore.Con
 }
 
 // Live returns the blocks of an extent that a Get should find.
-func (s *Store) Live(ctx context.Context, id blockstore.ID) (runs.Set, error) {
+func (s *Store) Live(ctx context.Context, id blockstore.ID) (blockset.Set, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, fault.Because("mem live", fault.Canceled, err)
 	}
@@ -63,7 +63,7 @@ func (s *Store) Mend(ctx context.Context, p blockstore.Patch) error {
 	if !known {
 		n := int(p.Blocks)
 		e = extent{data: make([]byte, blockstore.BytesOf(p.Blocks, p.Key != 0)), sums: make([]blockstore.Sum, n),
-			note: p.Note, lost: runs.Of(0, p.Blocks), key: p.Key}
+			note: p.Note, lost: blockset.Of(0, p.Blocks), key: p.Key}
 	} else if len(e.sums) != int(p.Blocks) || e.key != p.Key {
 		return fault.New("mem mend", fault.Exist, "extent %v has %d blocks and key %d, the patch says %d and %d",
 			p.ID, len(e.sums), e.key, p.Blocks, p.Key)

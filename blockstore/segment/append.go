@@ -8,15 +8,15 @@ import (
 	"strings"
 
 	"dfs/blockstore"
+	"dfs/blockstore/blockset"
 	"dfs/blockstore/disk"
-	"dfs/blockstore/runs"
 	"dfs/cluster/fault"
 )
 
 // record is a record to be appended to the stream.
 type record struct {
 	header header
-	set    runs.Set // blocks it is about; nil: all
+	set    blockset.Set // blocks it is about; nil: all
 	sums   []blockstore.Sum
 	data   []byte
 	next   *entry // new entry of the extent; nil: none. append fills in its place
@@ -129,14 +129,14 @@ func (s *Store) delete(ctx context.Context, spans []blockstore.Span) error {
 	if err := s.usable(); err != nil {
 		return err
 	}
-	dead := map[blockstore.ID]runs.Set{}
+	dead := map[blockstore.ID]blockset.Set{}
 	var ids []blockstore.ID
 	for _, span := range spans {
 		if _, seen := dead[span.Extent]; !seen {
 			ids = append(ids, span.Extent)
 		}
 		end := uint32(min(uint64(span.First)+uint64(span.Count), blockstore.MaxBlocks))
-		dead[span.Extent] = dead[span.Extent].Add(runs.Run{First: min(span.First, end), End: end})
+		dead[span.Extent] = dead[span.Extent].Add(blockset.Run{First: min(span.First, end), End: end})
 	}
 	var records []record
 	for _, id := range ids {
@@ -159,7 +159,7 @@ func (s *Store) delete(ctx context.Context, spans []blockstore.Span) error {
 }
 
 // without returns e with more dead blocks, or nil if none is left alive.
-func (e *entry) without(dead runs.Set) *entry {
+func (e *entry) without(dead blockset.Set) *entry {
 	next := *e
 	next.dead = e.dead.Union(dead)
 	if next.liveBytes() == 0 {

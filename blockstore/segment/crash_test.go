@@ -10,10 +10,10 @@ import (
 	"testing"
 
 	"dfs/blockstore"
+	"dfs/blockstore/blockset"
 	"dfs/blockstore/kv"
 	"dfs/blockstore/kv/kvtest"
 	"dfs/blockstore/kv/mem"
-	"dfs/blockstore/runs"
 	"dfs/blockstore/storetest"
 	"dfs/cluster/fault"
 )
@@ -88,7 +88,7 @@ func readBlock(s *Store, b blockstore.Extent, i int) (right bool, err error) {
 	x, sealed := blockstore.Span{Extent: b.ID, First: uint32(i), Count: 1}, b.Key != 0
 	if sealed {
 		live, err := s.Live(ctx, b.ID)
-		if err == nil && !live.Meets(runs.Run{First: x.First, End: x.First + 1}) {
+		if err == nil && !live.Meets(blockset.Run{First: x.First, End: x.First + 1}) {
 			err = fault.New("live", fault.NotExist, "%v", x)
 		}
 		if err != nil {

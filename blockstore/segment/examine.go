@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"dfs/blockstore"
-	"dfs/blockstore/runs"
+	"dfs/blockstore/blockset"
 	"dfs/cluster/fault"
 )
 
@@ -23,7 +23,7 @@ func (s *Store) Examine(ctx context.Context, id blockstore.ID) (c blockstore.Con
 
 // examinedBlocks is what examine reads: the blocks in set, with their sums.
 type examinedBlocks struct {
-	set    runs.Set
+	set    blockset.Set
 	data   []byte
 	sums   []blockstore.Sum
 	sealed bool
@@ -31,7 +31,7 @@ type examinedBlocks struct {
 
 // block returns a block and its sum, or false if f lacks it.
 func (f *examinedBlocks) block(b uint32) ([]byte, blockstore.Sum, bool) {
-	if !f.set.Covers(runs.Run{First: b, End: b + 1}) {
+	if !f.set.Covers(blockset.Run{First: b, End: b + 1}) {
 		return nil, 0, false
 	}
 	i := int(f.set.Rank(b))
@@ -73,7 +73,7 @@ func (s *Store) examine(seg *segment, id blockstore.ID, e *entry) (c blockstore.
 			from += int64(len(block))
 			if unread || blockstore.SumOf(block) != sum {
 				b := run.First + uint32(i)
-				c.Bad = c.Bad.Add(runs.Run{First: b, End: b + 1})
+				c.Bad = c.Bad.Add(blockset.Run{First: b, End: b + 1})
 			}
 			f.sums = append(f.sums, sum)
 		}
@@ -102,7 +102,7 @@ func (s *Store) readHead(b []byte, id blockstore.ID, e *entry) (header, []blocks
 }
 
 // Live returns the blocks of an extent that a Get should find, according to the index.
-func (s *Store) Live(ctx context.Context, id blockstore.ID) (live runs.Set, err error) {
+func (s *Store) Live(ctx context.Context, id blockstore.ID) (live blockset.Set, err error) {
 	err = s.withRecord(ctx, "segment live", id, func(_ *segment, e *entry) error {
 		live = e.alive()
 		return nil

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"dfs/blockstore"
-	"dfs/blockstore/runs"
+	"dfs/blockstore/blockset"
 	"dfs/cluster/fault"
 	"dfs/net/wire"
 )
@@ -18,27 +18,27 @@ type entry struct {
 	segment uint64
 	offset  int64 // offset of the record
 	blocks  uint32
-	kept    runs.Set // blocks that the record is about; nil: all
-	dead    runs.Set // deleted blocks among them
-	sealed  bool     // the record holds whole runs, and their blocks can be read until the last one is deleted
+	kept    blockset.Set // blocks that the record is about; nil: all
+	dead    blockset.Set // deleted blocks among them
+	sealed  bool         // the record holds whole runs, and their blocks can be read until the last one is deleted
 }
 
 // coveredBlocks returns the blocks that the record is about.
-func (e *entry) coveredBlocks() runs.Set {
+func (e *entry) coveredBlocks() blockset.Set {
 	if e.kept == nil {
-		return runs.Of(0, e.blocks)
+		return blockset.Of(0, e.blocks)
 	}
 	return e.kept
 }
 
 // held returns the blocks in the record.
-func (e *entry) held() runs.Set { return stored(e.coveredBlocks(), e.blocks, e.sealed) }
+func (e *entry) held() blockset.Set { return stored(e.coveredBlocks(), e.blocks, e.sealed) }
 
 // alive returns the blocks that were not deleted.
-func (e *entry) alive() runs.Set { return e.coveredBlocks().Minus(e.dead) }
+func (e *entry) alive() blockset.Set { return e.coveredBlocks().Minus(e.dead) }
 
 // readable returns the blocks that a Get would find.
-func (e *entry) readable() runs.Set { return stored(e.alive(), e.blocks, e.sealed) }
+func (e *entry) readable() blockset.Set { return stored(e.alive(), e.blocks, e.sealed) }
 
 func (e *entry) liveBytes() int64 {
 	held := e.blocks
@@ -93,8 +93,8 @@ func decodeEntry(b []byte) (*entry, error) {
 	e.sealed = e.blocks&sealedBit != 0
 	e.blocks &^= sealedBit
 	var err error
-	if e.kept, err = runs.Read(r, blockstore.MaxBlocks); err == nil {
-		e.dead, err = runs.Read(r, blockstore.MaxBlocks)
+	if e.kept, err = blockset.Read(r, blockstore.MaxBlocks); err == nil {
+		e.dead, err = blockset.Read(r, blockstore.MaxBlocks)
 	}
 	if err == nil {
 		err = r.Done()
@@ -103,7 +103,7 @@ func decodeEntry(b []byte) (*entry, error) {
 		return nil, fault.Because("segment index", fault.Corrupt, err)
 	}
 	sound := e.blocks > 0 && e.blocks <= blockstore.MaxBlocks && e.offset >= 0 && e.offset%alignment == 0
-	if !sound || len(e.coveredBlocks().Minus(runs.Of(0, e.blocks))) > 0 ||
+	if !sound || len(e.coveredBlocks().Minus(blockset.Of(0, e.blocks))) > 0 ||
 		len(e.dead.Minus(e.coveredBlocks())) > 0 {
 		return nil, fault.New("segment index", fault.Corrupt, "entry of %d blocks in segment %d at %d", e.blocks,
 			e.segment, e.offset)

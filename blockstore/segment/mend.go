@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"dfs/blockstore"
-	"dfs/blockstore/runs"
+	"dfs/blockstore/blockset"
 	"dfs/cluster/fault"
 )
 
@@ -73,12 +73,12 @@ func (s *Store) patched(seg *segment, e *entry, p blockstore.Patch) *record {
 
 // mended returns the blocks of a patch that are alive once it is applied. Deleted ones stay deleted, also those that a
 // sealed extent's record still holds, or no longer is about.
-func (e *entry) mended(patch runs.Set) runs.Set {
+func (e *entry) mended(patch blockset.Set) blockset.Set {
 	return e.alive().And(patch).Union(patch.Minus(e.held()))
 }
 
 // newRecord returns a record about the blocks in set. It takes their bytes from p, and those that p lacks from own.
-func newRecord(p blockstore.Patch, note blockstore.Note, set runs.Set, own *examinedBlocks, before *entry) *record {
+func newRecord(p blockstore.Patch, note blockstore.Note, set blockset.Set, own *examinedBlocks, before *entry) *record {
 	sealed := p.Key != 0
 	rec := &record{
 		header: header{kind: kindMove, extent: p.ID, note: note, blocks: p.Blocks, key: p.Key},

@@ -8,15 +8,15 @@ import (
 	"testing"
 
 	"dfs/blockstore"
+	"dfs/blockstore/blockset"
 	"dfs/blockstore/disk"
 	"dfs/blockstore/kv/mem"
-	"dfs/blockstore/runs"
 	"dfs/blockstore/storetest"
 	"dfs/cluster/fault"
 )
 
 // patchOf returns a patch with the blocks of b in set.
-func patchOf(b blockstore.Extent, set runs.Set) blockstore.Patch {
+func patchOf(b blockstore.Extent, set blockset.Set) blockstore.Patch {
 	p := blockstore.Patch{ID: b.ID, Blocks: uint32(len(b.Sums)), Set: set, Note: b.Note, Key: b.Key}
 	for _, r := range set {
 		p.Data = append(p.Data, bytesOf(b, r)...)
@@ -26,7 +26,7 @@ func patchOf(b blockstore.Extent, set runs.Set) blockstore.Patch {
 }
 
 // bytesOf returns the bytes of some blocks of b: whole runs if it is sealed.
-func bytesOf(b blockstore.Extent, r runs.Run) []byte {
+func bytesOf(b blockstore.Extent, r blockset.Run) []byte {
 	return b.Data[blockstore.BytesOf(r.First, b.Key != 0):blockstore.BytesOf(r.End, b.Key != 0)]
 }
 
@@ -49,12 +49,12 @@ func TestEveryFlippedBitIsMended(t *testing.T) {
 		ok(t, s.Put(ctx, b))
 		extents[b.ID], ids = b, append(ids, b.ID)
 	}
-	dead := map[blockstore.ID]runs.Set{}
+	dead := map[blockstore.ID]blockset.Set{}
 	for _, id := range ids[:20] { // some extents have dead blocks
 		if n := uint32(len(extents[id].Sums)); n > 4 {
 			first := rng.Uint32N(n - 3)
 			ok(t, s.Delete(ctx, blockstore.Span{Extent: id, First: first, Count: 3}))
-			dead[id] = runs.Of(first, 3)
+			dead[id] = blockset.Of(first, 3)
 		}
 	}
 	for n := range flips {
@@ -65,7 +65,7 @@ func TestEveryFlippedBitIsMended(t *testing.T) {
 		wantBad := flip(t, rng, d, e)
 		c, err := s.Examine(ctx, id)
 		ok(t, err)
-		live := runs.Of(0, uint32(len(b.Sums))).Minus(dead[id])
+		live := blockset.Of(0, uint32(len(b.Sums))).Minus(dead[id])
 		if !slices.Equal(c.Live, live) || !slices.Equal(c.Bad, wantBad) {
 			t.Fatalf("flip %d of %v: live %v, bad %v; want %v, %v", n, id, c.Live, c.Bad, live, wantBad)
 		}
@@ -107,7 +107,7 @@ func TestEveryFlippedBitIsMended(t *testing.T) {
 }
 
 // flip inverts one bit in the live part of e's record and returns the blocks that it damages.
-func flip(t *testing.T, rng *rand.Rand, d *disk.Memory, e *entry) (bad runs.Set) {
+func flip(t *testing.T, rng *rand.Rand, d *disk.Memory, e *entry) (bad blockset.Set) {
 	t.Helper()
 	h, live := e.header(), e.alive()
 	at := rng.Int64N(headerSize + int64(h.metaLen()))
@@ -119,7 +119,7 @@ func flip(t *testing.T, rng *rand.Rand, d *disk.Memory, e *entry) (bad runs.Set)
 				i -= n
 				continue
 			}
-			bad = stored(runs.Of(r.First+i, 1), e.blocks, e.sealed)
+			bad = stored(blockset.Of(r.First+i, 1), e.blocks, e.sealed)
 			rank := e.held().Rank(r.First + i)
 			at = h.dataAt() + h.lenOf(rank-rank%8) + int64(rank%8)*blockstore.Size + rng.Int64N(blockstore.Size)
 			break
@@ -147,12 +147,12 @@ func TestMisdirectedBlocksAreDetected(t *testing.T) {
 	h := header{held: 4}
 	misdirect(h.size()+h.dataAt(), h.dataAt(), 512) // writes a's first block over b's
 	c, err := s.Examine(ctx, b.ID)
-	if ok(t, err); !slices.Equal(c.Bad, runs.Of(0, 1)) {
+	if ok(t, err); !slices.Equal(c.Bad, blockset.Of(0, 1)) {
 		t.Fatalf("a misdirected block: %+v", c)
 	}
 	misdirect(h.size(), 0, h.size()) // writes a's whole record over b's
 	c, err = s.Examine(ctx, b.ID)
-	if ok(t, err); !slices.Equal(c.Bad, runs.Of(0, 4)) || c.Noted {
+	if ok(t, err); !slices.Equal(c.Bad, blockset.Of(0, 4)) || c.Noted {
 		t.Fatalf("a misdirected record: %+v", c)
 	}
 	ok(t, s.Mend(ctx, patchOf(b, c.Bad)))
@@ -191,18 +191,18 @@ func TestExamineKeepsUnsyncedPages(t *testing.T) {
 func TestMendRestoresLostButNotDeletedBlocks(t *testing.T) {
 	s := open(t, "", Options{Disk: disk.NewMemory(), KV: mem.New()})
 	b := storetest.Extent(1, 8)
-	ok(t, s.Mend(ctx, patchOf(b, runs.Of(2, 4))))
+	ok(t, s.Mend(ctx, patchOf(b, blockset.Of(2, 4))))
 	c, err := s.Examine(ctx, b.ID)
-	if ok(t, err); !slices.Equal(c.Live, runs.Of(2, 4)) || c.Blocks != 8 || c.Note != b.Note {
+	if ok(t, err); !slices.Equal(c.Live, blockset.Of(2, 4)) || c.Blocks != 8 || c.Note != b.Note {
 		t.Fatalf("%+v", c)
 	}
 	ok(t, s.Delete(ctx, blockstore.Span{Extent: b.ID, First: 3, Count: 1}))
-	ok(t, s.Mend(ctx, patchOf(b, runs.Of(0, 8))))
+	ok(t, s.Mend(ctx, patchOf(b, blockset.Of(0, 8))))
 	c, err = s.Examine(ctx, b.ID)
-	if ok(t, err); !slices.Equal(c.Live, runs.Of(0, 8).Minus(runs.Of(3, 1))) {
+	if ok(t, err); !slices.Equal(c.Live, blockset.Of(0, 8).Minus(blockset.Of(3, 1))) {
 		t.Fatalf("%+v", c)
 	}
-	bad := patchOf(b, runs.Of(0, 1))
+	bad := patchOf(b, blockset.Of(0, 1))
 	bad.Data[0] ^= 1
 	if err := s.Mend(ctx, bad); fault.KindOf(err) != fault.Corrupt {
 		t.Fatalf("a patch that is rotten itself: %v", err)
@@ -224,7 +224,7 @@ func TestMendFreesStuckSegment(t *testing.T) {
 	if _, err := s.Compact(ctx); fault.KindOf(err) != fault.Corrupt || !slices.Equal(reported, []blockstore.ID{b.ID}) {
 		t.Fatalf("%v, told %v", err, reported)
 	}
-	ok(t, s.Mend(ctx, patchOf(b, runs.Of(0, 4))))
+	ok(t, s.Mend(ctx, patchOf(b, blockset.Of(0, 4))))
 	if did, err := s.Compact(ctx); !did || err != nil || exists(t, d, segmentName(1)) {
 		t.Fatal(did, err)
 	}

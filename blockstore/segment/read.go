@@ -6,8 +6,8 @@ import (
 	"sync"
 
 	"dfs/blockstore"
+	"dfs/blockstore/blockset"
 	"dfs/blockstore/disk"
-	"dfs/blockstore/runs"
 	"dfs/cluster/fault"
 	"dfs/net/bufpool"
 )
@@ -70,7 +70,7 @@ func (s *Store) withSpan(ctx context.Context, span blockstore.Span, p []byte, re
 	if err := span.Check(p); err != nil {
 		return err
 	}
-	want := runs.Run{First: span.First, End: span.First + span.Count}
+	want := blockset.Run{First: span.First, End: span.First + span.Count}
 	found := false
 	err := s.withRecord(ctx, op, span.Extent, func(seg *segment, e *entry) error {
 		if found = e.readable().Covers(want); !found {

@@ -5,7 +5,7 @@ import (
 	"hash/crc32"
 
 	"dfs/blockstore"
-	"dfs/blockstore/runs"
+	"dfs/blockstore/blockset"
 	"dfs/cluster/fault"
 )
 
@@ -91,7 +91,7 @@ func (h *header) lenOf(n uint32) int64 { return blockstore.BytesOf(n, h.key != 0
 func (h *header) size() int64 { return aligned(h.dataAt() + h.dataLen()) }
 
 // stored returns the blocks whose bytes belong to those in set: in a sealed extent, all of their runs.
-func stored(set runs.Set, blocks uint32, sealed bool) runs.Set {
+func stored(set blockset.Set, blocks uint32, sealed bool) blockset.Set {
 	if sealed {
 		return set.Whole(blockstore.RunBlocks, blocks)
 	}
@@ -102,7 +102,7 @@ func aligned(n int64) int64 { return (n + alignment - 1) &^ (alignment - 1) }
 
 // encode returns the record without its blocks. set lists the blocks that the record is about (nil: all), and sums
 // those of the blocks held.
-func (h *header) encode(store [16]byte, set runs.Set, sums []blockstore.Sum) []byte {
+func (h *header) encode(store [16]byte, set blockset.Set, sums []blockstore.Sum) []byte {
 	h.runs, h.held = uint32(len(set)), uint32(len(sums))
 	b := make([]byte, h.dataAt())
 	le := binary.LittleEndian
@@ -182,15 +182,15 @@ func decodeHeader(store [16]byte, b []byte) (h header, err error) {
 }
 
 // decodeMeta returns the runs (nil: all blocks) and sums that follow h.
-func (h *header) decodeMeta(meta []byte) (runs.Set, []blockstore.Sum, error) {
+func (h *header) decodeMeta(meta []byte) (blockset.Set, []blockstore.Sum, error) {
 	if len(meta) != h.metaLen() || crc32.Checksum(meta, castagnoli) != h.metaSum {
 		return nil, nil, fault.New("segment header", fault.Corrupt, "runs or sums of extent %v", h.extent)
 	}
 	le := binary.LittleEndian
-	var set runs.Set
+	var set blockset.Set
 	at, last := 0, uint32(0)
 	for i := range h.runs {
-		r := runs.Run{First: le.Uint32(meta[at:]), End: le.Uint32(meta[at+4:])}
+		r := blockset.Run{First: le.Uint32(meta[at:]), End: le.Uint32(meta[at+4:])}
 		if r.First >= r.End || r.End > h.blocks || i > 0 && r.First <= last {
 			return nil, nil, fault.New("segment header", fault.Corrupt, "runs of extent %v", h.extent)
 		}

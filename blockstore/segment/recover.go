@@ -8,8 +8,8 @@ import (
 	"syscall"
 
 	"dfs/blockstore"
+	"dfs/blockstore/blockset"
 	"dfs/blockstore/disk"
-	"dfs/blockstore/runs"
 	"dfs/cluster/fault"
 )
 
@@ -295,7 +295,7 @@ func (s *Store) scan(
 // passed allows it to skip.
 func readPages(
 	f disk.File, data []byte, off int64, sealed bool, passed func(error) error,
-) (missing runs.Set, err error) {
+) (missing blockset.Set, err error) {
 	if _, err := f.ReadAt(data, off); err == nil || errors.Is(err, io.EOF) {
 		return nil, nil
 	}
@@ -305,7 +305,7 @@ func readPages(
 			if err := passed(err); err != nil {
 				return nil, err
 			}
-			missing = missing.Add(runs.Run{First: blockAt(at, sealed), End: blockAt(end-1, sealed) + 1})
+			missing = missing.Add(blockset.Run{First: blockAt(at, sealed), End: blockAt(end-1, sealed) + 1})
 		}
 		at = end
 	}
@@ -322,8 +322,8 @@ func blockAt(i int, sealed bool) uint32 {
 }
 
 // matches reports whether all blocks of data except the missing ones match their sums.
-func matches(data []byte, sums []blockstore.Sum, missing runs.Set, sealed bool) bool {
-	for _, r := range runs.Of(0, uint32(len(sums))).Minus(missing) {
+func matches(data []byte, sums []blockstore.Sum, missing blockset.Set, sealed bool) bool {
+	for _, r := range blockset.Of(0, uint32(len(sums))).Minus(missing) {
 		for b := r.First; b < r.End; b++ {
 			if blockstore.SumOf(blockstore.BlockOf(data, int(b), sealed)) != sums[b] {
 				return false

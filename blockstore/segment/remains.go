@@ -9,9 +9,9 @@ import (
 	"slices"
 
 	"dfs/blockstore"
+	"dfs/blockstore/blockset"
 	"dfs/blockstore/disk"
 	"dfs/blockstore/kv"
-	"dfs/blockstore/runs"
 	"dfs/cluster/fault"
 )
 
@@ -163,7 +163,7 @@ func (r *Remains) Get(_ context.Context, span blockstore.Span, p []byte) error {
 	if err := span.Check(p); err != nil {
 		return err
 	}
-	lacking, kind := runs.Of(span.First, span.Count), fault.NotExist
+	lacking, kind := blockset.Of(span.First, span.Count), fault.NotExist
 	index := r.index.At(newest)
 	defer index.Close()
 	var bad error
@@ -188,7 +188,7 @@ func (r *Remains) Get(_ context.Context, span blockstore.Span, p []byte) error {
 }
 
 // fill copies the lacking blocks that are good in the record of e into p, which is for span. It returns the others.
-func (m remaining) fill(span blockstore.Span, p []byte, e *entry, lacking runs.Set) (left runs.Set) {
+func (m remaining) fill(span blockstore.Span, p []byte, e *entry, lacking blockset.Set) (left blockset.Set) {
 	f, err := m.disk.Open(segmentName(m.number), false)
 	if err != nil {
 		return lacking
@@ -201,7 +201,7 @@ func (m remaining) fill(span blockstore.Span, p []byte, e *entry, lacking runs.S
 			if block, sum, ok := read.block(b); ok && blockstore.SumOf(block) == sum {
 				copy(blockstore.BlockOf(p, int(b-span.First), e.sealed), block)
 			} else {
-				left = left.Add(runs.Run{First: b, End: b + 1})
+				left = left.Add(blockset.Run{First: b, End: b + 1})
 			}
 		}
 	}

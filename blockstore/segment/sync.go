@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"dfs/blockstore"
-	"dfs/blockstore/runs"
+	"dfs/blockstore/blockset"
 	"dfs/cluster/fault"
 )
 
@@ -121,7 +121,7 @@ func (s *Store) safeLocked(to position) {
 }
 
 // Safe returns the live blocks that survive a crash of the machine: none, if the extent's record may not be on disk.
-func (s *Store) Safe(ctx context.Context, id blockstore.ID) (live runs.Set, err error) {
+func (s *Store) Safe(ctx context.Context, id blockstore.ID) (live blockset.Set, err error) {
 	err = s.withRecord(ctx, "segment safe", id, func(_ *segment, e *entry) error {
 		s.mu.Lock()
 		defer s.mu.Unlock()

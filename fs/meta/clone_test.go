@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"dfs/blockstore"
+	"dfs/blockstore/blockset"
 	"dfs/blockstore/placement"
-	"dfs/blockstore/runs"
 	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/cluster/testenv"
@@ -163,10 +163,10 @@ func TestTallies(t *testing.T) {
 					t.Fatalf("most %d, want %d", got, most)
 				}
 			} else {
-				var gone, set runs.Set
+				var gone, set blockset.Set
 				for i := first; i < end; i++ {
 					if want[i] == 1 {
-						set = set.Add(runs.Run{First: i, End: i + 1})
+						set = set.Add(blockset.Run{First: i, End: i + 1})
 					}
 					want[i] -= min(want[i], 1)
 				}

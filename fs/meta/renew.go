@@ -1,7 +1,7 @@
 package meta
 
 import (
-	"dfs/blockstore/runs"
+	"dfs/blockstore/blockset"
 	"dfs/cluster/fault"
 )
 
@@ -23,7 +23,7 @@ func (a *apply) addShared(n *node, rec record, again bool) error {
 		if err != nil {
 			return err
 		}
-		run := runs.Run{First: rec.Span.First, End: rec.Span.First + rec.Span.Count}
+		run := blockset.Run{First: rec.Span.First, End: rec.Span.First + rec.Span.Count}
 		if again && !s.ts.blocks().Covers(run) {
 			return fault.New("renew", fault.Conflict, "%v was freed on %s", rec.Span.Extent, p.Short())
 		}

@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"dfs/blockstore"
+	"dfs/blockstore/blockset"
 	"dfs/blockstore/placement"
-	"dfs/blockstore/runs"
 	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/fs/extent"
@@ -101,7 +101,7 @@ func (a *apply) keep(n *node, next, old record) error {
 		if err != nil {
 			return err
 		}
-		run := runs.Run{First: next.Span.First, End: next.Span.First + next.Span.Count}
+		run := blockset.Run{First: next.Span.First, End: next.Span.First + next.Span.Count}
 		if s.stored && !s.ts.blocks().Covers(run) {
 			return fault.New("replace", fault.Conflict, "%s has, or had, a part of %v", p.Short(), s.id)
 		}

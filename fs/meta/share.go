@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"dfs/blockstore"
-	"dfs/blockstore/runs"
+	"dfs/blockstore/blockset"
 	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/fs/extent"
@@ -60,13 +60,13 @@ func (ts tallies) add(first, end uint32) (next tallies, most uint32) {
 
 // take returns ts with one reference less to [first, end), and the blocks without any reference left. It does not
 // return blocks that were never counted, because they may be in use.
-func (ts tallies) take(first, end uint32) (next tallies, gone runs.Set) {
+func (ts tallies) take(first, end uint32) (next tallies, gone blockset.Set) {
 	for _, t := range ts {
 		next = next.push(tally{t.first, min(t.end, first), t.refs})
 		if from, to := max(t.first, first), min(t.end, end); from < to {
 			next = next.push(tally{from, to, t.refs - 1})
 			if t.refs == 1 {
-				gone = gone.Add(runs.Run{First: from, End: to})
+				gone = gone.Add(blockset.Run{First: from, End: to})
 			}
 		}
 		next = next.push(tally{max(t.first, end), t.end, t.refs})
@@ -75,9 +75,9 @@ func (ts tallies) take(first, end uint32) (next tallies, gone runs.Set) {
 }
 
 // blocks returns the blocks with references.
-func (ts tallies) blocks() (s runs.Set) {
+func (ts tallies) blocks() (s blockset.Set) {
 	for _, t := range ts {
-		s = s.Add(runs.Run{First: t.first, End: t.end})
+		s = s.Add(blockset.Run{First: t.first, End: t.end})
 	}
 	return s
 }
@@ -184,7 +184,7 @@ func (a *apply) hold(s blockstore.Span, peers []cluster.PeerID) error {
 
 // release undoes hold. It frees the blocks on each peer that no record places there any more.
 func (a *apply) release(s blockstore.Span, peers []cluster.PeerID) error {
-	var last runs.Set
+	var last blockset.Set
 	var at []cluster.PeerID // the peers on which last is free
 	free := func() error {
 		for _, r := range last {
@@ -202,7 +202,7 @@ func (a *apply) release(s blockstore.Span, peers []cluster.PeerID) error {
 		if err != nil {
 			return err
 		}
-		var gone runs.Set
+		var gone blockset.Set
 		h.ts, gone = h.ts.take(s.First, s.First+s.Count)
 		h.changed = true
 		if !equalRuns(gone, last) {
@@ -216,7 +216,7 @@ func (a *apply) release(s blockstore.Span, peers []cluster.PeerID) error {
 	return free()
 }
 
-func equalRuns(x, y runs.Set) bool { return len(x.Minus(y)) == 0 && len(y.Minus(x)) == 0 }
+func equalRuns(x, y blockset.Set) bool { return len(x.Minus(y)) == 0 && len(y.Minus(x)) == 0 }
 
 // freeBlocks frees the blocks of a record, or of a piece of one. If it is shared, it frees only the blocks that no
 // other record names.
@@ -325,7 +325,7 @@ func (a *apply) unshared(id blockstore.ID, list []*share) (bool, error) {
 // Holding is the blocks of a shared extent that one peer should have.
 type Holding struct {
 	Peer   cluster.PeerID
-	Blocks runs.Set // empty if the peer had some, and they were freed
+	Blocks blockset.Set // empty if the peer had some, and they were freed
 }
 
 // Shared returns the blocks of an extent that each peer should have for records that share it. It does not include the

@@ -2,8 +2,8 @@ package meta
 
 import (
 	"dfs/blockstore"
+	"dfs/blockstore/blockset"
 	"dfs/blockstore/placement"
-	"dfs/blockstore/runs"
 	"dfs/cluster/fault"
 	"dfs/cluster/striping"
 	"dfs/fs/extent"
@@ -48,14 +48,14 @@ func (a *apply) packSmall(op PackSmall) (r Result, err error) {
 	} else if shared {
 		return r, fault.New("pack", fault.Exist, "the pack %v", op.Span.Extent)
 	}
-	unused := runs.Of(0, op.Span.Count)
+	unused := blockset.Of(0, op.Span.Count)
 	for _, p := range op.Pieces {
 		packed, err := a.packSmallOne(op, p)
 		if err != nil {
 			return r, err
 		}
 		if packed {
-			unused = unused.Minus(runs.Of(p.At, p.Span.Count))
+			unused = unused.Minus(blockset.Of(p.At, p.Span.Count))
 		}
 		r.More = r.More || !packed
 	}
@@ -128,7 +128,7 @@ func (u *misfits) liveOf(id blockstore.ID) (uint32, error) {
 		return n, nil
 	}
 	list, err := u.v.Shared(id)
-	var all runs.Set
+	var all blockset.Set
 	for _, h := range list {
 		all = all.Union(h.Blocks)
 	}

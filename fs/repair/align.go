@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"dfs/blockstore"
+	"dfs/blockstore/blockset"
 	"dfs/blockstore/placement"
-	"dfs/blockstore/runs"
 	"dfs/cluster"
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
@@ -129,7 +129,7 @@ func findModels(v *meta.Image, members cluster.View, list []meta.MapEntry, model
 // holdersOf returns the peers that should have all of a span.
 func holdersOf(shared []meta.Holding, s blockstore.Span) (ids []cluster.PeerID) {
 	for _, h := range shared {
-		if h.Blocks.Covers(runs.Run{First: s.First, End: s.First + s.Count}) {
+		if h.Blocks.Covers(blockset.Run{First: s.First, End: s.First + s.Count}) {
 			ids = append(ids, h.Peer)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 
 	"dfs/blockstore"
-	"dfs/blockstore/runs"
+	"dfs/blockstore/blockset"
 	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/fs/extent"
@@ -34,7 +34,7 @@ const (
 type Claims struct {
 	Self    cluster.PeerID
 	View    func() (*meta.Image, error)
-	Live    func(context.Context, blockstore.ID) (runs.Set, error) // returns the blocks that the store has of an extent
+	Live    func(context.Context, blockstore.ID) (blockset.Set, error) // returns the blocks that the store has of an extent
 	Propose func(context.Context, meta.Op) (meta.Result, error)
 	Damaged func(meta.MapEntry) // called for an extent that is missing here and has no other replica
 	// Elsewhere reports whether another peer has an extent now. If none has, the extent counts as Damaged, and this peer

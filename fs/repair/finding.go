@@ -5,7 +5,7 @@ import (
 	"log/slog"
 
 	"dfs/blockstore"
-	"dfs/blockstore/runs"
+	"dfs/blockstore/blockset"
 	"dfs/fs/meta"
 )
 
@@ -38,7 +38,7 @@ type Health struct {
 }
 
 // report reports a bad replica once.
-func (h *Healer) report(s *suspect, pieces []meta.MapEntry, bad runs.Set, c blockstore.Condition) {
+func (h *Healer) report(s *suspect, pieces []meta.MapEntry, bad blockset.Set, c blockstore.Condition) {
 	if s.found != "" {
 		return
 	}
@@ -59,14 +59,14 @@ func (h *Healer) report(s *suspect, pieces []meta.MapEntry, bad runs.Set, c bloc
 
 // noteUnreadable records the blocks of a suspect that could not be fetched. Every holder lacks those that are gone, and
 // counts its share of them. The others are on peers that do not answer.
-func (h *Healer) noteUnreadable(s *suspect, holders int, gone, away runs.Set) {
+func (h *Healer) noteUnreadable(s *suspect, holders int, gone, away blockset.Set) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	s.unreadable = int64(gone.Len())*blockstore.Size/int64(holders) + int64(away.Len())*blockstore.Size
 }
 
 // reportDamage notes that blocks are lost everywhere, and reports that once.
-func (h *Healer) reportDamage(s *suspect, pieces []meta.MapEntry, gone runs.Set) {
+func (h *Healer) reportDamage(s *suspect, pieces []meta.MapEntry, gone blockset.Set) {
 	var list []Finding
 	for _, k := range pieces {
 		for _, r := range gone.And(blocksOf(k.Extent)) {
@@ -83,7 +83,7 @@ func (h *Healer) reportDamage(s *suspect, pieces []meta.MapEntry, gone runs.Set)
 	}
 }
 
-func (h *Healer) tell(s *suspect, state FindingState, pieces []meta.MapEntry, bad runs.Set) {
+func (h *Healer) tell(s *suspect, state FindingState, pieces []meta.MapEntry, bad blockset.Set) {
 	f := Finding{State: state, Ino: s.ino, Extent: s.id, Blocks: bad.Len()}
 	for _, k := range pieces {
 		if here := bad.And(blocksOf(k.Extent)); len(here) > 0 {

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"dfs/blockstore"
+	"dfs/blockstore/blockset"
 	"dfs/blockstore/faulty"
 	"dfs/blockstore/placement"
-	"dfs/blockstore/runs"
 	"dfs/cluster/fault"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
@@ -190,7 +190,7 @@ func TestTheLastGoodCopyIsNeverLost(t *testing.T) {
 	w.Suspect(id, 0)
 	w.rest(0)
 	w.want(repair.Rotten, repair.Damaged)
-	if c, err := r.stores[mine].Examine(ctx, id); err != nil || !slices.Equal(c.Bad, runs.Of(lost.First, lost.Count)) {
+	if c, err := r.stores[mine].Examine(ctx, id); err != nil || !slices.Equal(c.Bad, blockset.Of(lost.First, lost.Count)) {
 		t.Fatalf("%+v, %v", c, err)
 	}
 	w.rest(time.Hour)

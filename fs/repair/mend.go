@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"dfs/blockstore"
+	"dfs/blockstore/blockset"
 	"dfs/blockstore/placement"
-	"dfs/blockstore/runs"
 	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/fs/extent"
@@ -102,7 +102,7 @@ func (h *Healer) pieces(v *meta.Image, s *suspect, c blockstore.Condition) (all 
 func (h *Healer) sharedPieces(s *suspect, c blockstore.Condition, shared []meta.Holding, list []meta.MapEntry) (
 	more []meta.MapEntry,
 ) {
-	var wanted runs.Set
+	var wanted blockset.Set
 	for _, x := range shared {
 		if x.Peer == h.Self {
 			wanted = x.Blocks
@@ -140,12 +140,12 @@ func (h *Healer) sharedPieces(s *suspect, c blockstore.Condition, shared []meta.
 
 // byHolders divides blocks into runs of which each peer holds all or nothing, so that one peer can answer a read of a
 // run. The files of a pack may have their other replicas on different peers.
-func byHolders(blocks runs.Set, shared []meta.Holding) []runs.Run {
-	list := []runs.Run(blocks)
+func byHolders(blocks blockset.Set, shared []meta.Holding) []blockset.Run {
+	list := []blockset.Run(blocks)
 	for _, x := range shared {
-		var finer []runs.Run
+		var finer []blockset.Run
 		for _, r := range list {
-			whole := runs.Set{r}
+			whole := blockset.Set{r}
 			finer = append(append(finer, whole.And(x.Blocks)...), whole.Minus(x.Blocks)...)
 		}
 		list = finer
@@ -177,7 +177,7 @@ func (h *Healer) piecesOf(v *meta.Image, s *suspect, c blockstore.Condition) ([]
 }
 
 func covered(list []meta.MapEntry) uint32 {
-	var all runs.Set
+	var all blockset.Set
 	for _, k := range list {
 		all = all.Union(blocksOf(k.Extent))
 	}
@@ -185,7 +185,7 @@ func covered(list []meta.MapEntry) uint32 {
 }
 
 // lacks returns the blocks of pieces that a store in condition c does not have.
-func lacks(pieces []meta.MapEntry, c blockstore.Condition) (bad runs.Set) {
+func lacks(pieces []meta.MapEntry, c blockstore.Condition) (bad blockset.Set) {
 	good := c.Live.Minus(c.Bad)
 	for _, k := range pieces {
 		bad = bad.Union(blocksOf(k.Extent).Minus(good))
@@ -193,10 +193,10 @@ func lacks(pieces []meta.MapEntry, c blockstore.Condition) (bad runs.Set) {
 	return bad
 }
 
-func blocksOf(e extent.Extent) runs.Set { return runs.Of(e.Span.First, e.Span.Count) }
+func blocksOf(e extent.Extent) blockset.Set { return blockset.Of(e.Span.First, e.Span.Count) }
 
 // within returns the blocks to read and mend for those in bad that belong to e: in a sealed extent, whole runs.
-func within(bad runs.Set, e extent.Extent) runs.Set {
+func within(bad blockset.Set, e extent.Extent) blockset.Set {
 	bad = bad.And(blocksOf(e))
 	if l := e.Location; l.Sealed() {
 		return bad.Whole(blockstore.RunBlocks, l.Blocks)
@@ -206,11 +206,11 @@ func within(bad runs.Set, e extent.Extent) runs.Set {
 
 // fetchedBlocks is blocks that were read from other replicas.
 type fetchedBlocks struct {
-	set  runs.Set
+	set  blockset.Set
 	runs map[uint32][]byte // bytes by first block; the runs are disjoint
 }
 
-func (g *fetchedBlocks) add(r runs.Run, b []byte) {
+func (g *fetchedBlocks) add(r blockset.Run, b []byte) {
 	if g.runs == nil {
 		g.runs = map[uint32][]byte{}
 	}
@@ -239,8 +239,8 @@ func (g *fetchedBlocks) patch(s *suspect, pieces []meta.MapEntry, c blockstore.C
 // gather reads the bad blocks from other replicas. The second result has the blocks without any good replica. err says
 // why further blocks could not be read now.
 func (h *Healer) gather(
-	ctx context.Context, pieces []meta.MapEntry, bad runs.Set,
-) (g fetchedBlocks, gone runs.Set, err error) {
+	ctx context.Context, pieces []meta.MapEntry, bad blockset.Set,
+) (g fetchedBlocks, gone blockset.Set, err error) {
 	for _, k := range pieces {
 		l := h.others(k.Extent.Location)
 		for _, r := range within(bad, k.Extent).Minus(g.set).Minus(gone) {
@@ -278,8 +278,8 @@ func (h *Healer) others(l placement.Location) placement.Location {
 // replicas together lack some block of such a unit, the unit is read from all replicas including this peer's, whose
 // copy of that block may be good.
 func (h *Healer) gatherRun(
-	ctx context.Context, id blockstore.ID, l, all placement.Location, r runs.Run, g *fetchedBlocks,
-) (gone runs.Set, err error) {
+	ctx context.Context, id blockstore.ID, l, all placement.Location, r blockset.Run, g *fetchedBlocks,
+) (gone blockset.Set, err error) {
 	s := blockstore.Span{Extent: id, First: r.First, Count: r.End - r.First}
 	b := make([]byte, blockstore.BytesOf(s.Count, l.Sealed()))
 	err = h.Read(ctx, s, l, b)
@@ -297,11 +297,11 @@ func (h *Healer) gatherRun(
 	case fault.KindOf(err) != fault.Damaged:
 		return nil, err
 	case s.Count <= unit || !errors.Is(err, fault.Corrupt): // no peer has any of it
-		return runs.Of(s.First, s.Count), nil
+		return blockset.Of(s.First, s.Count), nil
 	}
 	middle := r.First + (s.Count/2+unit-1)/unit*unit
-	left, err := h.gatherRun(ctx, id, l, all, runs.Run{First: r.First, End: middle}, g)
-	right, rerr := h.gatherRun(ctx, id, l, all, runs.Run{First: middle, End: r.End}, g)
+	left, err := h.gatherRun(ctx, id, l, all, blockset.Run{First: r.First, End: middle}, g)
+	right, rerr := h.gatherRun(ctx, id, l, all, blockset.Run{First: middle, End: r.End}, g)
 	if err == nil {
 		err = rerr
 	}
@@ -309,7 +309,7 @@ func (h *Healer) gatherRun(
 }
 
 // recheck deletes blocks that were healed although they had been freed meanwhile. Nobody else would delete them again.
-func (h *Healer) recheck(ctx context.Context, s *suspect, set runs.Set) error {
+func (h *Healer) recheck(ctx context.Context, s *suspect, set blockset.Set) error {
 	v, err := h.Latest(ctx)
 	if err != nil {
 		return err

@@ -8,8 +8,8 @@ import (
 	"sync"
 
 	"dfs/blockstore"
+	"dfs/blockstore/blockset"
 	"dfs/blockstore/placement"
-	"dfs/blockstore/runs"
 	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/fs/extent"
@@ -332,7 +332,7 @@ func (k *Keeper) copy(ctx context.Context, p *plan, taken *chosen) error {
 // sharers returns peers that already hold the whole extent for another file. Their replicas only need to be added to
 // the layout.
 func (k *Keeper) sharers(policy placement.Policy, p *plan, shared []meta.Holding) []cluster.PeerID {
-	run := runs.Run{First: p.Extent.Span.First, End: p.Extent.Span.First + p.Extent.Span.Count}
+	run := blockset.Run{First: p.Extent.Span.First, End: p.Extent.Span.First + p.Extent.Span.Count}
 	members := k.room(p)
 	avoid, any := slices.Concat(p.Extent.Location.Peers, p.useless), false
 	for _, m := range members.Peers {
@@ -370,11 +370,11 @@ func (p *plan) whole(shared []meta.Holding) bool {
 	if len(shared) == 0 {
 		return p.pieces == 1 && span.First == 0
 	}
-	var all runs.Set
+	var all blockset.Set
 	for _, h := range shared {
 		all = all.Union(h.Blocks)
 	}
-	return span.First == 0 && all.Len() == span.Count && all.Covers(runs.Run{End: span.Count})
+	return span.First == 0 && all.Len() == span.Count && all.Covers(blockset.Run{End: span.Count})
 }
 
 // pieceCounts counts the pieces of each extent in a part of a file's map. It is read once for all records in that part.

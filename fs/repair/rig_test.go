@@ -10,13 +10,13 @@ import (
 	"testing"
 
 	"dfs/blockstore"
+	"dfs/blockstore/blockset"
 	"dfs/blockstore/crypt"
 	"dfs/blockstore/faulty"
 	"dfs/blockstore/kv/mem"
 	blockmem "dfs/blockstore/mem"
 	"dfs/blockstore/placement"
 	"dfs/blockstore/pool"
-	"dfs/blockstore/runs"
 	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/cluster/raft"
@@ -121,7 +121,7 @@ func (r *rig) join() cluster.PeerID {
 	r.drops = append(r.drops, &repair.Dropper{Self: m.ID, View: r.newest, Store: s})
 	r.claims = append(r.claims, &repair.Claims{
 		Self: m.ID, View: r.newest, Propose: r.propose,
-		Live: func(ctx context.Context, id blockstore.ID) (runs.Set, error) {
+		Live: func(ctx context.Context, id blockstore.ID) (blockset.Set, error) {
 			c, err := s.Examine(ctx, id)
 			return c.Live, err
 		},
@@ -500,7 +500,7 @@ func (r *rig) held(i int) map[blockstore.ID]uint32 {
 func (r *rig) exact(inos ...meta.Ino) {
 	r.t.Helper()
 	for i, id := range r.ids {
-		want := map[blockstore.ID]runs.Set{} // files may share blocks
+		want := map[blockstore.ID]blockset.Set{} // files may share blocks
 		for _, ino := range inos {
 			for _, e := range r.extents(ino) {
 				if e.Location.Striped() {
@@ -509,7 +509,7 @@ func (r *rig) exact(inos ...meta.Ino) {
 				if !slices.Contains(e.Holders(), id) {
 					continue
 				}
-				want[e.Span.Extent] = want[e.Span.Extent].Union(runs.Of(e.Span.First, e.Span.Count))
+				want[e.Span.Extent] = want[e.Span.Extent].Union(blockset.Of(e.Span.First, e.Span.Count))
 				if _, err := stored(r.stores[i], e); err != nil {
 					r.t.Errorf("peer %d should have %v of inode %d: %v", i, e.Span, ino, err)
 				}

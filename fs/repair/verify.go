@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"dfs/blockstore"
-	"dfs/blockstore/runs"
+	"dfs/blockstore/blockset"
 	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/fs/extent"
@@ -32,7 +32,7 @@ type Verifier struct {
 // Indexed is implemented by stores that know their content without reading it.
 type Indexed interface {
 	// Live returns the blocks of an extent that a Get should find.
-	Live(ctx context.Context, id blockstore.ID) (runs.Set, error)
+	Live(ctx context.Context, id blockstore.ID) (blockset.Set, error)
 }
 
 const verifyInos = 256 // files per view

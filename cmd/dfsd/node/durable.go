@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"dfs/blockstore/blockset"
 	"dfs/blockstore/placement"
-	"dfs/blockstore/runs"
 	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/cluster/fault"
@@ -111,7 +111,7 @@ func (d *durability) confirms(ctx context.Context, e extent.Extent, k int) bool 
 		return false
 	}
 	has, err := d.upkeep.holds(ctx, id, examine{Extent: span.Extent, Quick: h.bad == 0})
-	return err == nil && has.Live.Minus(has.Bad).Covers(runs.Run{First: span.First, End: span.First + span.Count})
+	return err == nil && has.Live.Minus(has.Bad).Covers(blockset.Run{First: span.First, End: span.First + span.Count})
 }
 
 // judgeExtents says which extents of w are safe. m has the same extents.

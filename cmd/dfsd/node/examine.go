@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"dfs/blockstore"
-	"dfs/blockstore/runs"
+	"dfs/blockstore/blockset"
 	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/net/wire"
@@ -23,7 +23,7 @@ type examine struct {
 }
 
 // examined is its answer.
-type examined struct{ Live, Bad runs.Set }
+type examined struct{ Live, Bad blockset.Set }
 
 func (*examine) Kind() wire.Kind { return kindExamine }
 func (m *examine) Append(b []byte) []byte {
@@ -40,10 +40,10 @@ func (*examined) Kind() wire.Kind          { return kindExamine }
 func (m *examined) Append(b []byte) []byte { return m.Bad.Append(m.Live.Append(b)) }
 func (m *examined) Decode(b []byte) (err error) {
 	r := wire.NewReader(b)
-	if m.Live, err = runs.Read(r, blockstore.MaxBlocks); err != nil {
+	if m.Live, err = blockset.Read(r, blockstore.MaxBlocks); err != nil {
 		return err
 	}
-	if m.Bad, err = runs.Read(r, blockstore.MaxBlocks); err != nil {
+	if m.Bad, err = blockset.Read(r, blockstore.MaxBlocks); err != nil {
 		return err
 	}
 	return r.Done()

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"dfs/blockstore"
+	"dfs/blockstore/blockset"
 	"dfs/blockstore/placement"
-	"dfs/blockstore/runs"
 	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/fs/extent"
@@ -103,11 +103,11 @@ func (f *fsck) file(ctx context.Context, name string, i meta.Inode) error {
 }
 
 // extent returns the blocks of e that no answering peer has.
-func (f *fsck) extent(ctx context.Context, e extent.Extent) (lost runs.Set, state string) {
+func (f *fsck) extent(ctx context.Context, e extent.Extent) (lost blockset.Set, state string) {
 	if e.Location.Striped() {
 		return f.shard(ctx, e)
 	}
-	lost, state = runs.Of(e.Span.First, e.Span.Count), "damaged"
+	lost, state = blockset.Of(e.Span.First, e.Span.Count), "damaged"
 	for _, p := range e.Location.Peers {
 		if f.away[p] {
 			state = "unreachable"
@@ -120,7 +120,7 @@ func (f *fsck) extent(ctx context.Context, e extent.Extent) (lost runs.Set, stat
 			continue
 		}
 		good := has.Live.Minus(has.Bad)
-		if len(runs.Of(e.Span.First, e.Span.Count).Minus(good)) > 0 {
+		if len(blockset.Of(e.Span.First, e.Span.Count).Minus(good)) > 0 {
 			f.out.Bad++
 			f.in.upkeep.suspectAt(p, e.Span.Extent)
 		}
@@ -131,7 +131,7 @@ func (f *fsck) extent(ctx context.Context, e extent.Extent) (lost runs.Set, stat
 
 // shard returns the blocks of e, a shard of a stripe, that can neither be read nor rebuilt from the peers that answer.
 // It asks the other shards only if e lacks blocks.
-func (f *fsck) shard(ctx context.Context, e extent.Extent) (lost runs.Set, state string) {
+func (f *fsck) shard(ctx context.Context, e extent.Extent) (lost blockset.Set, state string) {
 	own := e
 	own.Location = placement.Location{Data: 1, Peers: e.Holders()} // is not read
 	if lost, state = f.extent(ctx, own); len(lost) == 0 {
@@ -139,7 +139,7 @@ func (f *fsck) shard(ctx context.Context, e extent.Extent) (lost runs.Set, state
 	}
 	spare := len(e.Location.Peers) - 1 - int(e.Location.Data) // number of other shards that may lack a block as well
 	// Blocks that one of them lacks, blocks that two lack, and so on.
-	var lacking []runs.Set
+	var lacking []blockset.Set
 	for i, p := range e.Location.Peers {
 		if i == placement.ShardNumber(e.Span.Extent) {
 			continue

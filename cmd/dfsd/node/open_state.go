@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"dfs/blockstore"
+	"dfs/blockstore/blockset"
 	"dfs/blockstore/crypt"
 	"dfs/blockstore/kv/badger"
 	"dfs/blockstore/kv/gather"
-	"dfs/blockstore/runs"
 	"dfs/cluster"
 	"dfs/cluster/absence"
 	"dfs/cluster/clock"
@@ -155,7 +155,7 @@ func (n *Node) newUpkeep() *upkeep {
 	u.claims = &repair.Claims{
 		Self:      n.id.ID(),
 		View:      n.store.newest,
-		Live:      func(ctx context.Context, id blockstore.ID) (runs.Set, error) { return u.blocks.Live(ctx, id) },
+		Live:      func(ctx context.Context, id blockstore.ID) (blockset.Set, error) { return u.blocks.Live(ctx, id) },
 		Propose:   n.store.Apply,
 		Damaged:   u.damaged,
 		Elsewhere: func(ctx context.Context, e extent.Extent) bool { return elsewhere(u.roster.view(), u.holds)(ctx, e) },

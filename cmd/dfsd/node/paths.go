@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"dfs/blockstore"
+	"dfs/blockstore/blockset"
 	"dfs/blockstore/placement"
-	"dfs/blockstore/runs"
 	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/cluster/clock"
@@ -321,7 +321,7 @@ func (in *inspector) replicaState(ctx context.Context, p cluster.PeerID, span bl
 		}
 		return "missing"
 	}
-	want := runs.Of(span.First, span.Count)
+	want := blockset.Of(span.First, span.Count)
 	switch {
 	case len(want.And(has.Bad)) > 0:
 		return "rotten"

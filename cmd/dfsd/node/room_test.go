@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"dfs/blockstore"
+	"dfs/blockstore/blockset"
 	"dfs/blockstore/placement"
-	"dfs/blockstore/runs"
 	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/fs/extent"
@@ -110,9 +110,9 @@ func TestElsewhere(t *testing.T) {
 			case !m.Quick:
 				t.Error("it has the blocks read")
 			case p == id(partly):
-				return &examined{Live: runs.Of(0, 5)}, nil
+				return &examined{Live: blockset.Of(0, 5)}, nil
 			}
-			return &examined{Live: runs.Of(0, 9)}, nil
+			return &examined{Live: blockset.Of(0, 9)}, nil
 		})
 	for _, c := range []struct {
 		on   []byte

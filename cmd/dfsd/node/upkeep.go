@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"dfs/blockstore"
+	"dfs/blockstore/blockset"
 	"dfs/blockstore/kv/badger"
 	"dfs/blockstore/pool"
-	"dfs/blockstore/runs"
 	"dfs/blockstore/segment"
 	"dfs/cluster"
 	"dfs/cluster/admin"
@@ -183,7 +183,7 @@ func (u *upkeep) syncOwn(ctx context.Context, at uint64) bool {
 type onDisk struct{ *segment.Store }
 
 // Live returns the blocks that are on disk, or none if the index can no longer be read.
-func (s onDisk) Live(ctx context.Context, id blockstore.ID) (runs.Set, error) {
+func (s onDisk) Live(ctx context.Context, id blockstore.ID) (blockset.Set, error) {
 	live, err := s.Safe(ctx, id)
 	if err != nil {
 		return nil, ctx.Err()
@@ -220,7 +220,7 @@ func elsewhere(view cluster.View,
 			}
 			has, err := ask(ctx, id, examine{Extent: e.Span.Extent, Quick: true})
 			there[id] = err == nil
-			return err == nil && has.Live.Covers(runs.Run{First: e.Span.First, End: e.Span.First + e.Span.Count})
+			return err == nil && has.Live.Covers(blockset.Run{First: e.Span.First, End: e.Span.First + e.Span.Count})
 		})
 	}
 }

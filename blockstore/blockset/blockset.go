@@ -1,6 +1,6 @@
-// Package runs stores a set of block numbers as runs, such as the dead blocks of an extent or the blocks of a record.
+// Package blockset stores a set of block numbers as runs, such as the dead blocks of an extent or the blocks of a record.
 // It is pure.
-package runs
+package blockset
 
 import (
 	"dfs/cluster/fault"

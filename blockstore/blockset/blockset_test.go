@@ -1,4 +1,4 @@
-package runs
+package blockset
 
 import (
 	"math/rand/v2"
