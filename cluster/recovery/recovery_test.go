@@ -14,7 +14,7 @@ import (
 	"dfs/blockstore/crypt"
 	"dfs/blockstore/kv"
 	"dfs/blockstore/kv/badger"
-	"dfs/blockstore/kv/gather"
+	"dfs/blockstore/kv/writebuffer"
 	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/cluster/identity"
@@ -46,7 +46,7 @@ func openState(data string) func(*identity.Identity) (kv.Store, error) {
 		if err != nil {
 			return nil, err
 		}
-		return gather.New(below, gather.Options{}), nil
+		return writebuffer.New(below, writebuffer.Options{}), nil
 	}
 }
 

@@ -8,9 +8,9 @@ import (
 	"testing"
 
 	"dfs/blockstore/kv"
-	"dfs/blockstore/kv/gather"
 	"dfs/blockstore/kv/kvtest"
 	"dfs/blockstore/kv/mem"
+	"dfs/blockstore/kv/writebuffer"
 	"dfs/cluster/fault"
 	"dfs/cluster/raft"
 )
@@ -83,7 +83,7 @@ func TestEveryStoreCallFails(t *testing.T) {
 				return nil
 			})
 			if c.gathered {
-				s = gather.New(s, gather.Options{FlushVersions: 2, MaxVersions: 3})
+				s = writebuffer.New(s, writebuffer.Options{FlushVersions: 2, MaxVersions: 3})
 			}
 			if err := live(s); err != nil && (failed == "" || !errors.Is(err, c.err)) {
 				t.Fatalf("%s: %v", what, err)

@@ -12,7 +12,7 @@ import (
 	"dfs/blockstore/disk"
 	"dfs/blockstore/kv"
 	"dfs/blockstore/kv/badger"
-	"dfs/blockstore/kv/gather"
+	"dfs/blockstore/kv/writebuffer"
 	"dfs/cluster"
 	"dfs/cluster/checkpoint"
 	"dfs/cluster/fault"
@@ -318,7 +318,7 @@ func (r *run) openState(m *metadata, key [32]byte) error {
 	if err != nil {
 		return err
 	}
-	m.store = gather.New(store, gather.Options{})
+	m.store = writebuffer.New(store, writebuffer.Options{})
 	if m.gaps != nil {
 		m.gaps.Store, m.store = m.store, m.gaps
 	}

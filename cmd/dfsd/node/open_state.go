@@ -13,7 +13,7 @@ import (
 	"dfs/blockstore/blockset"
 	"dfs/blockstore/crypt"
 	"dfs/blockstore/kv/badger"
-	"dfs/blockstore/kv/gather"
+	"dfs/blockstore/kv/writebuffer"
 	"dfs/cluster"
 	"dfs/cluster/absence"
 	"dfs/cluster/clock"
@@ -83,7 +83,7 @@ const keptSegment = 256 << 10
 
 // stateStore stores the replicated state on disk. Above it, a buffer gathers writes.
 type stateStore struct {
-	*gather.Store
+	*writebuffer.Store
 	disk *badger.Store
 }
 
@@ -102,7 +102,7 @@ func (d *directory) openState(id *identity.Identity) (*stateStore, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &stateStore{gather.New(disk, gather.Options{}), disk}, nil
+	return &stateStore{writebuffer.New(disk, writebuffer.Options{}), disk}, nil
 }
 
 // openMachine opens the state, and creates the parts that use it. The result follows the state.

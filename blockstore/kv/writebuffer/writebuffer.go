@@ -1,4 +1,4 @@
-// Package gather is a write buffer for a kv.Store. It keeps the newest transactions in memory, and merges many of them
+// Package writebuffer is a write buffer for a kv.Store. It keeps the newest transactions in memory, and merges many of them
 // into one transaction of the underlying store, which this package calls the store below.
 //
 // A commit only inserts its keys into a tree. A crash loses the buffered transactions, and replaying the log restores
@@ -10,7 +10,7 @@
 // eighth as much as a transaction of its own. The buffer usually takes FlushBytes of memory. When it reaches
 // MaxBytes or MaxVersions, transactions above the floor are written too, one by one. A transaction larger than
 // LargeBytes is not buffered.
-package gather
+package writebuffer
 
 import (
 	"context"
