@@ -129,7 +129,8 @@ func TestDiskFilledAtOnce(t *testing.T) {
 	}
 	for i := range 60 { // the state's next table is larger than the files that an ending daemon deletes
 		name := p.Path(fmt.Sprint(i))
-		if err := errors.Join(put(name, nil), unix.Setxattr(name, "user.a", content(uint64(i), 60_000), 0)); err != nil {
+		if err := errors.Join(put(name, nil),
+			unix.Setxattr(name, "user.a", content(uint64(i), 60_000), 0)); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -1,5 +1,5 @@
-// Package blockset stores a set of block numbers as runs, such as the dead blocks of an extent or the blocks of a record.
-// It is pure.
+// Package blockset stores a set of block numbers as runs, such as the dead blocks of an extent or the blocks of a
+// record. It is pure.
 package blockset
 
 import (

@@ -69,7 +69,8 @@ type Verdict struct {
 	Have int // pieces on members that count
 	Want int // pieces that the goal asks for, which may be more than there are members
 	Need int // pieces that a read needs
-	// Crowded is the number of pieces that belong on another machine or in another zone. It is 0 while some are missing.
+	// Crowded is the number of pieces that belong on another machine or in another zone. It is 0 while some are
+	// missing.
 	Crowded int
 	// Repairable says that it is not safe, and that the members could make it safer.
 	Repairable bool

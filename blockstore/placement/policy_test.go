@@ -137,7 +137,8 @@ func TestZones(t *testing.T) {
 	}
 	for _, c := range []struct{ zones, n, want int }{{0, 3, 3}, {2, 3, 2}, {1, 3, 1}, {3, 3, 3}, {9, 3, 3}} {
 		for seed := range uint64(20) {
-			got := pick(t, New(Options{Name: LeastStored, Goal: Goal{Zones: uint8(c.zones)}}, rng(seed)), view(peers...), c.n)
+			o := Options{Name: LeastStored, Goal: Goal{Zones: uint8(c.zones)}}
+			got := pick(t, New(o, rng(seed)), view(peers...), c.n)
 			if n := zones(got); n < c.want {
 				t.Fatalf("zones=%d: %d distinct, want %d", c.zones, n, c.want)
 			}

@@ -1,5 +1,6 @@
 // Package pool distributes extents over the stores of many peers. It cuts written bytes into extents, lets
-// blockstore/placement choose their peers, writes all replicas in parallel, and reads from the best replica that answers.
+// blockstore/placement choose their peers, writes all replicas in parallel, and reads from the best replica that
+// answers.
 //
 // A write makes one pass over the data to compute checksums, and sends one request to each peer, however many extents
 // go there. It copies data only to encrypt it. A read sends one request and stores the answer directly in the caller's

@@ -158,7 +158,7 @@ type RepairStatus struct {
 	ExtentsBelowTarget uint64 `json:"extents_below_target"`
 	BytesBelowTarget   int64  `json:"bytes_below_target"`
 	CrowdedBytes       int64  `json:"crowded_bytes"`    // of those: with all copies, but in too few machines or zones
-	UnreadableBytes    int64  `json:"unreadable_bytes"` // no peer can supply them now; an upper bound for stripes and clones
+	UnreadableBytes    int64  `json:"unreadable_bytes"` // no peer can supply them now; may be too high
 	Running            bool   `json:"running"`
 	DoneBytes          int64  `json:"done_bytes"` // copied since all extents had their copies
 

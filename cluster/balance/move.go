@@ -65,7 +65,8 @@ func (p *Plan) Undo(e Extent, from, to cluster.PeerID) {
 // none.
 func (p *Plan) receiver(e Extent, giver int) int {
 	gives := &p.view.Peers[giver]
-	rest := slices.DeleteFunc(slices.Concat(e.Holders, e.Others), func(id cluster.PeerID) bool { return id == gives.ID })
+	rest := slices.DeleteFunc(slices.Concat(e.Holders, e.Others),
+		func(id cluster.PeerID) bool { return id == gives.ID })
 	crowding := p.judge.Crowding(e.Goal, rest)
 	from := &p.loads[giver]
 	before := crowding(&gives.Member)

@@ -139,8 +139,8 @@ func SpanOf(o Options) (Span, error) {
 	return Span{log.First(), log.Last(), conf.peers}, errors.Join(err, log.Close())
 }
 
-// ReplayRemains applies to m the readable entries after its state of the corrupt log in dir, up to the first one that is
-// lost. Unless all is set, it stops at the last one that is known to be committed. It returns the index at which it
+// ReplayRemains applies to m the readable entries after its state of the corrupt log in dir, up to the first one that
+// is lost. Unless all is set, it stops at the last one that is known to be committed. It returns the index at which it
 // would have stopped if no entry were lost.
 func ReplayRemains(dir string, cipher *crypt.Local, m Machine, all bool) (last uint64, err error) {
 	log, err := wal.OpenReadOnly(disk.ReadOnly(dir), cipher)

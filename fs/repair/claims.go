@@ -34,11 +34,11 @@ const (
 type Claims struct {
 	Self    cluster.PeerID
 	View    func() (*meta.Image, error)
-	Live    func(context.Context, blockstore.ID) (blockset.Set, error) // returns the blocks that the store has of an extent
+	Live    func(context.Context, blockstore.ID) (blockset.Set, error) // asks the store
 	Propose func(context.Context, meta.Op) (meta.Result, error)
 	Damaged func(meta.MapEntry) // called for an extent that is missing here and has no other replica
-	// Elsewhere reports whether another peer has an extent now. If none has, the extent counts as Damaged, and this peer
-	// stays in its location: the disk may get it back. It is called concurrently. nil trusts the location.
+	// Elsewhere reports whether another peer has an extent now. If none has, the extent counts as Damaged, and this
+	// peer stays in its location: the disk may get it back. It is called concurrently. nil trusts the location.
 	Elsewhere func(context.Context, extent.Extent) bool
 
 	// Only Look uses these fields.

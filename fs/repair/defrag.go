@@ -128,7 +128,8 @@ func (k *Keeper) crowded(ino meta.Ino, off int64) (meta.Inode, []extent.Map, err
 	}
 	policy, members := k.o.Pick(file.Layout, nil), placement.SpareMaintenance(k.o.Members())
 	todo := slices.DeleteFunc(stretches(m, file.Layout.Unit()), func(run extent.Map) bool {
-		picked, _, err := policy.Pick(members, placement.Target(file.Layout, counted(&members)), file.Layout.Unit(), nil)
+		want := placement.Target(file.Layout, counted(&members))
+		picked, _, err := policy.Pick(members, want, file.Layout.Unit(), nil)
 		return err != nil || !mayReplace(members, file.Layout, run, picked)
 	})
 	return file, todo, nil

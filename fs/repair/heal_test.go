@@ -190,7 +190,8 @@ func TestTheLastGoodCopyIsNeverLost(t *testing.T) {
 	w.Suspect(id, 0)
 	w.rest(0)
 	w.want(repair.Rotten, repair.Damaged)
-	if c, err := r.stores[mine].Examine(ctx, id); err != nil || !slices.Equal(c.Bad, blockset.Of(lost.First, lost.Count)) {
+	if c, err := r.stores[mine].Examine(ctx, id); err != nil ||
+		!slices.Equal(c.Bad, blockset.Of(lost.First, lost.Count)) {
 		t.Fatalf("%+v, %v", c, err)
 	}
 	w.rest(time.Hour)

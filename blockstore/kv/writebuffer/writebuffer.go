@@ -1,5 +1,5 @@
-// Package writebuffer is a write buffer for a kv.Store. It keeps the newest transactions in memory, and merges many of them
-// into one transaction of the underlying store, which this package calls the store below.
+// Package writebuffer is a write buffer for a kv.Store. It keeps the newest transactions in memory, and merges many of
+// them into one transaction of the underlying store, which this package calls the store below.
 //
 // A commit only inserts its keys into a tree. A crash loses the buffered transactions, and replaying the log restores
 // them. Transactions up to the floor (kv.Store.SetFloor) can be merged, because no new reader asks for a version

@@ -1,5 +1,6 @@
-// Package keylock protects small files with a random key. Slots hold that key, each of them encrypted under a passphrase
-// or a key file. So several secrets can open the files, and a secret can be changed without rewriting the files.
+// Package keylock protects small files with a random key. Slots hold that key, each of them encrypted under a
+// passphrase or a key file. So several secrets can open the files, and a secret can be changed without rewriting the
+// files.
 //
 // A slot is opened with any bytes, whether a person typed them or a file had them. All of them go through argon2id, a
 // function that is slow on purpose, because a key file may contain a passphrase. One line break at the end does not

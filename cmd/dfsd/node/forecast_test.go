@@ -38,7 +38,8 @@ func TestTheCostOfTheNextFailure(t *testing.T) {
 		{"all are there", []cluster.Peer{peer("a", here, true), peer("b", here, true), peer("c", here, true)}, nil,
 			"if one peer fails, the drive goes on and all data can be read"},
 	} {
-		if got := (exposure{sole: c.sole}).nextFailure(cluster.NewView(cluster.PeerID{'a'}, 1, c.peers)); got != c.want {
+		e := exposure{sole: c.sole}
+		if got := e.nextFailure(cluster.NewView(cluster.PeerID{'a'}, 1, c.peers)); got != c.want {
 			t.Errorf("%s: %q", c.name, got)
 		}
 	}

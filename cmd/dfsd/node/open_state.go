@@ -153,12 +153,14 @@ func (n *Node) newUpkeep() *upkeep {
 		tellers: newBadReplicaReports(),
 	}
 	u.claims = &repair.Claims{
-		Self:      n.id.ID(),
-		View:      n.store.newest,
-		Live:      func(ctx context.Context, id blockstore.ID) (blockset.Set, error) { return u.blocks.Live(ctx, id) },
-		Propose:   n.store.Apply,
-		Damaged:   u.damaged,
-		Elsewhere: func(ctx context.Context, e extent.Extent) bool { return elsewhere(u.roster.view(), u.holds)(ctx, e) },
+		Self:    n.id.ID(),
+		View:    n.store.newest,
+		Live:    func(ctx context.Context, id blockstore.ID) (blockset.Set, error) { return u.blocks.Live(ctx, id) },
+		Propose: n.store.Apply,
+		Damaged: u.damaged,
+		Elsewhere: func(ctx context.Context, e extent.Extent) bool {
+			return elsewhere(u.roster.view(), u.holds)(ctx, e)
+		},
 	}
 	u.claims.Survey()
 	return u

@@ -185,7 +185,8 @@ func (p *presence) own() hints {
 	health, free := p.upkeep.healer.Health(), p.data.roomOfState()
 	return hints{seen: cluster.Alive, stored: stored, capacity: capacity, reserve: reserve, load: load(),
 		bad: uint64(health.Waiting), damaged: uint64(health.Damaged), free: free, trouble: p.trouble(free),
-		work: p.work(), secrecy: p.secrecy(), surveying: surveying, unreadable: health.UnreadableBytes, stalled: p.data.stalls.Stalled(p.id)}
+		work: p.work(), secrecy: p.secrecy(), surveying: surveying, unreadable: health.UnreadableBytes,
+		stalled: p.data.stalls.Stalled(p.id)}
 }
 
 // noLeader reports whether this peer does not reach the leader without a relay, or knows of none.
@@ -272,8 +273,9 @@ func (p *presence) hint(own hints) {
 		all[id] = hints{seen: h.Seen, stored: h.Report.Stored, capacity: h.Report.Capacity, load: h.Report.Load,
 			bad: h.Report.Bad, damaged: h.Report.Damaged, free: h.Report.Free, trouble: h.Report.Trouble,
 			noLeader: h.Report.NoLeader, misses: h.Report.Misses, work: h.Report.Work, level: levelOf(h),
-			stalled: h.Report.Stalled && h.Seen != cluster.Dead, secrecy: h.Report.Secrecy, reserve: h.Report.Reserve, unreadable: int64(h.Report.Unreadable),
-			surveying: h.Report.Surveying || h.Report == gossip.Report{}}
+			stalled: h.Report.Stalled && h.Seen != cluster.Dead, secrecy: h.Report.Secrecy, reserve: h.Report.Reserve,
+			unreadable: int64(h.Report.Unreadable),
+			surveying:  h.Report.Surveying || h.Report == gossip.Report{}} // the first one of a start is empty
 	}
 	all[p.id] = own
 	p.roster.hint(all)

@@ -344,7 +344,8 @@ func Resolve(data string, f *pflag.FlagSet, env Env) (Config, map[string]string,
 			return c, nil, fault.Wrap(from, err)
 		}
 		// A peer that has run with such a capacity must still start. Its files may have had the setting all along.
-		if s.name == "capacity" && c.TinyCapacity() && text != old[s.name] && (given[s.name] != "" || !KnownPeer(data)) {
+		if s.name == "capacity" && c.TinyCapacity() && text != old[s.name] &&
+			(given[s.name] != "" || !KnownPeer(data)) {
 			return c, nil, Hint(fault.New(from, fault.Invalid, "a capacity of %d bytes is less than 1 MiB", c.Capacity),
 				"give it a unit, such as 200G, or 0 for what is free")
 		}
