@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"dfs/cluster/fault"
-	"dfs/net/wire"
 )
 
 // Epoch identifies the time between two recoveries of a cluster from a lost majority. The zero value is the time
@@ -72,20 +71,4 @@ func ParseEpoch(s string) (e Epoch, err error) {
 		return Epoch{}, fault.New("parse epoch", fault.Invalid, "%q", s)
 	}
 	return e, nil
-}
-
-// Append appends the encoded epoch to b.
-func (e Epoch) Append(b []byte) []byte {
-	b = append(wire.AppendUint(b, e.Number), e.ID[:]...)
-	return wire.AppendInt(wire.AppendUint(wire.AppendUint(b, e.Index), e.Term), e.Began.Unix())
-}
-
-// ReadEpoch decodes the output of Append.
-func ReadEpoch(r *wire.Reader) Epoch {
-	e := Epoch{Number: r.Uint(), ID: EpochID(r.Fixed(5)), Index: r.Uint(), Term: r.Uint()}
-	e.Began = time.Unix(r.Int(), 0).UTC()
-	if e.IsZero() {
-		return Epoch{}
-	}
-	return e
 }

@@ -166,7 +166,7 @@ func (r *JoinReply) Append(b []byte) []byte {
 		b = appendMember(b, m)
 	}
 	if !r.Epoch.IsZero() {
-		b = r.Epoch.Append(b)
+		b = wire.AppendEpoch(b, r.Epoch)
 	}
 	return b
 }
@@ -194,7 +194,7 @@ func (r *JoinReply) Decode(b []byte) error {
 		}
 	}
 	if d.Len() > 0 {
-		r.Epoch = cluster.ReadEpoch(d)
+		r.Epoch = d.Epoch()
 	}
 	if err := d.Done(); err != nil {
 		return err

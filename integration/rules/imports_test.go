@@ -5,17 +5,41 @@ import (
 	"testing"
 )
 
-// never lists the imports that a part of the tree must not have, except its own packages. The longest entry that
-// matches a file's directory applies.
+// layers lists the parts of the tree from the bottom up. A package may import its own layer and those below it. The
+// longest entry that matches a directory applies. The vocabulary is the package cluster itself, without its folders.
+var layers = [][]string{
+	{"cluster/fault", "cluster/clock", "cluster/testenv", vocabulary},
+	{"net"},
+	{"blockstore"},
+	{"cluster"},
+	{"fs", "sched", "osmodel"},
+	{"cmd/dfsd/node", "cmd/dfsd/inspect"},
+	{"cmd"},
+	{"integration"},
+}
+
+const vocabulary = "vocabulary"
+
+// never lists further imports that a part of the tree must not have.
 var never = map[string][]string{
-	"cmd":           {"dfs/integration"},
-	"cmd/dfsd/node": {"dfs/cmd", "dfs/integration"},
-	"fs":            {"dfs/cmd", "dfs/integration", "dfs/sched", "dfs/osmodel", "dfs/cluster/admin"},
-	"blockstore":    {"dfs/cmd", "dfs/integration", "dfs/sched", "dfs/osmodel", "dfs/cluster/admin", "dfs/fs"},
-	"net": {"dfs/cmd", "dfs/integration", "dfs/sched", "dfs/osmodel", "dfs/cluster/admin", "dfs/fs",
-		"dfs/blockstore"},
-	"cluster": {"dfs/cmd", "dfs/integration", "dfs/sched", "dfs/osmodel", "dfs/fs"},
-	"sched":   {"dfs/cmd", "dfs/integration", "dfs/fs"},
+	"fs":    {"dfs/sched", "dfs/osmodel", "dfs/cluster/admin"},
+	"sched": {"dfs/fs"},
+}
+
+// layerOf returns the place of a directory in layers, or -1.
+func layerOf(dir string) int {
+	if dir == "cluster" {
+		dir = vocabulary
+	}
+	at, longest := -1, 0
+	for i, parts := range layers {
+		for _, p := range parts {
+			if Within(dir, p) && len(p) > longest {
+				at, longest = i, len(p)
+			}
+		}
+	}
+	return at
 }
 
 // only lists the directories that may import a library.
@@ -66,16 +90,13 @@ func tree(t *testing.T) []File {
 
 func TestImportsPointOneWay(t *testing.T) {
 	for _, f := range tree(t) {
-		part := ""
-		for p := range never {
-			if Within(f.Dir, p) && len(p) > len(part) {
-				part = p
-			}
-		}
 		for _, imp := range f.Imports {
-			for _, no := range never[part] {
-				if Within(imp, no) && !Within(imp, "dfs/"+part) {
-					t.Errorf("%s imports %s: %s does not import %s", f.Path, imp, part, no)
+			if dir, ours := strings.CutPrefix(imp, "dfs/"); ours && layerOf(dir) > layerOf(f.Dir) {
+				t.Errorf("%s imports %s, which lies above it", f.Path, imp)
+			}
+			for part, dirs := range never {
+				if Within(f.Dir, part) && anyWithin(imp, dirs) {
+					t.Errorf("%s imports %s, which %s must not", f.Path, imp, part)
 				}
 			}
 		}

@@ -128,11 +128,11 @@ type epochMessage struct {
 
 func (*epochMessage) Kind() wire.Kind { return kindOtherEpoch }
 func (m *epochMessage) Append(b []byte) []byte {
-	return wire.AppendBool(m.epoch.Append(b), m.member)
+	return wire.AppendBool(wire.AppendEpoch(b, m.epoch), m.member)
 }
 func (m *epochMessage) Decode(b []byte) error {
 	r := wire.NewReader(b)
-	m.epoch, m.member = cluster.ReadEpoch(r), r.Bool()
+	m.epoch, m.member = r.Epoch(), r.Bool()
 	return r.Err() // a later version may append fields
 }
 
