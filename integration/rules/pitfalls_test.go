@@ -40,7 +40,7 @@ var pitfalls = []struct {
 	{"du counts holes", []string{"fs/fstest/cases/attr.txt holes have no blocks", "fs/vfs TestBlocksAreCountedOnce",
 		"fs/meta TestBlocksOfATruncatedFile"}},
 	{"df counts every copy, or space that only one copy can use",
-		[]string{"cmd/dfsd/node TestDf", "cmd/dfsd/node TestSpread"}},
+		[]string{"blockstore/placement TestDf", "blockstore/placement TestFitting"}},
 
 	// Writing
 	{"close succeeds although the bytes were not stored", []string{"fs/vfs TestErrorsStick"}},
@@ -84,7 +84,7 @@ var pitfalls = []struct {
 		[]string{"cluster/raft TestLostLog", "cluster/raft TestTruncatedLog",
 			"cluster/state TestInterruptedRestoreIsDetected"}},
 	{"with two voters, the loss of one stops the cluster",
-		[]string{"cmd/dfsd/node TestChoiceOfVoters", "cmd/dfsd/node TestPlansAreSound"}},
+		[]string{"cluster/voters TestChoiceOfVoters", "cluster/voters TestPlansAreSound"}},
 	{"a member with a new address is not recognised", []string{"cluster/gossip TestBackAtAnotherAddress"}},
 	{"gossip adds and removes members",
 		[]string{"cmd/dfsd/node TestTheRosterJoinsFactsAndHints", "cluster/gossip TestStrangersAreIgnored"}},
