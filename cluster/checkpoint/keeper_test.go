@@ -112,7 +112,8 @@ func TestStateStaysUntilTheWholeSnapshotIsHere(t *testing.T) {
 
 func TestDamagedPartGoesOnlyAfterItsReplacement(t *testing.T) {
 	r := newRig(t, t.TempDir())
-	for name, move := range map[string]func(string, ...string) (string, error){"a": disk.PutAside, "b": disk.KeepAside} {
+	moves := map[string]func(string, ...string) (string, error){"a": disk.PutAside, "b": disk.KeepAside}
+	for name, move := range moves {
 		must(t, os.WriteFile(filepath.Join(r.part, name), nil, 0o600))
 		_, err := move(r.part, name)
 		must(t, err)

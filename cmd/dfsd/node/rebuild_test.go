@@ -101,8 +101,8 @@ func TestSinglePeerHasTwoCopiesOfItsMetadata(t *testing.T) {
 			}
 		}
 		must(t, a.upkeep.verifyMaps(t.Context()))
-		if _, err := checkpoint.Verify(checkpoint.Path(a.Node.data.at(checkpointDir)), a.Node.data.cipher); err != nil ||
-			disk.HasDamaged(filepath.Join(data, "state")) || disk.HasDamaged(filepath.Join(data, "log")) {
+		_, err := checkpoint.Verify(checkpoint.Path(a.Node.data.at(checkpointDir)), a.Node.data.cipher)
+		if err != nil || disk.HasDamaged(filepath.Join(data, "state")) || disk.HasDamaged(filepath.Join(data, "log")) {
 			t.Fatalf("after harm %d, damage is left: %v", i, err)
 		}
 	}
