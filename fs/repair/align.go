@@ -175,11 +175,6 @@ func (k *Keeper) alignments(
 	return plans, nil
 }
 
-// without returns the peers in ids that are not in known.
-func without(ids, known []cluster.PeerID) []cluster.PeerID {
-	return slices.DeleteFunc(slices.Clone(ids), func(id cluster.PeerID) bool { return slices.Contains(known, id) })
-}
-
 // alignSome verifies the replicas that plans are to name, and commits the plans for which all of them are good.
 func (k *Keeper) alignSome(ctx context.Context, plans []plan) (aligned int) {
 	since := k.o.Pool.Moment()

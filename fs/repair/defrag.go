@@ -228,3 +228,13 @@ func (k *Keeper) readAll(ctx context.Context, m extent.Map, data []byte) error {
 	}
 	return nil
 }
+
+// mayReplace reports whether new replicas on the given peers are as safe as each piece of old, as far as w asks.
+func mayReplace(members cluster.View, w placement.Layout, old extent.Map, peers []cluster.PeerID) bool {
+	judge := placement.JudgeOf(members)
+	want := placement.Target(w, judge.Members())
+	return !slices.ContainsFunc(old, func(e extent.Extent) bool {
+		was := e.Location.Peers
+		return len(peers) < min(len(was), want) || !e.Location.Striped() && judge.Weakens(w.Goal(), was, peers)
+	})
+}

@@ -5,18 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"dfs/blockstore/placement"
-	"dfs/cluster"
 	"dfs/cluster/clock"
 )
-
-// room returns the members that may take p's missing copies. A repair around a dead member leaves a tenth of each free.
-func (k *Keeper) room(p *plan) cluster.View {
-	if !p.around {
-		return k.o.Members()
-	}
-	return placement.KeepFree(k.o.Members())
-}
 
 // pace spreads work over time.
 type pace struct {

@@ -89,16 +89,6 @@ func (k *Keeper) thinAll(
 	return thinned, nil
 }
 
-// Drained returns the members that are being emptied.
-func Drained(v cluster.View) (ids []cluster.PeerID) {
-	for _, p := range v.Peers {
-		if p.State == cluster.Draining {
-			ids = append(ids, p.ID)
-		}
-	}
-	return ids
-}
-
 func (k *Keeper) thin(ctx context.Context, members cluster.View, s meta.Short, file meta.Inode) error {
 	keep, err := placement.Keep(k.o.Pick(file.Layout, nil), members, s.Extent.Location.Peers, s.Want)
 	if err != nil {
@@ -111,4 +101,18 @@ func (k *Keeper) thin(ctx context.Context, members cluster.View, s meta.Short, f
 	next.Location.Peers = keep
 	_, err = k.o.Propose(ctx, meta.Replace{Ino: s.Ino, Old: []extent.Extent{s.Extent}, New: []extent.Extent{next}})
 	return err
+}
+
+// stayApart returns the holders that keep their replicas. These are the chosen ones, unless they are more crowded than
+// others would be. It fails if those others are not all present.
+func stayApart(members cluster.View, g placement.Goal, holders, chosen []cluster.PeerID) ([]cluster.PeerID, error) {
+	judge := placement.JudgeOf(members)
+	if !judge.Weakens(g, holders, chosen) {
+		return chosen, nil
+	}
+	best := judge.Best(g, holders, len(chosen))
+	if slices.ContainsFunc(best, func(id cluster.PeerID) bool { return !members.Find(id).Available() }) {
+		return nil, fault.New("thin", fault.Unreachable, "the replica in another machine or zone is not there")
+	}
+	return best, nil
 }

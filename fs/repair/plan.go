@@ -1,0 +1,211 @@
+package repair
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+
+	"dfs/blockstore"
+	"dfs/blockstore/blockset"
+	"dfs/cluster"
+	"dfs/cluster/fault"
+	"dfs/fs/extent"
+	"dfs/fs/meta"
+)
+
+// plan is the repair of one extent.
+type plan struct {
+	meta.Short
+	pieces int // number of pieces of the extent in the file's map
+	// Peers that must still delete parts of the extent, and would delete a new replica, too; and absent peers.
+	dropping []cluster.PeerID
+	useless  []cluster.PeerID // if it is crowded: peers on which another replica or shard would not help
+	next     []extent.Extent  // the extents that replace it in the map
+	new      []cluster.PeerID // peers that got a replica and must sync it
+	// Session in which next was written as new extents; 0 if next is the old extent with more replicas.
+	session uint64
+	err     error
+	around  bool // it lacks a replica that a dead member has
+}
+
+// batchOf returns the number of plans in the next batch.
+func batchOf(plans []plan) (n int) {
+	bytes := int64(0)
+	for n < min(batch, len(plans)) && bytes < batchBytes {
+		bytes += plans[n].Extent.Span.Bytes()
+		n++
+	}
+	return n
+}
+
+// findDropping notes in the plans which of their extents a peer must still delete parts of.
+func findDropping(v *meta.Image, id cluster.PeerID, plans map[blockstore.ID][]*plan) error {
+	for after := uint64(0); ; {
+		freed, err := v.FreedFor(id, after, dropSpans)
+		if err != nil || len(freed) == 0 {
+			return err
+		}
+		for _, f := range freed {
+			for _, s := range f.Spans {
+				for _, p := range plans[s.Extent] {
+					if !slices.Contains(p.dropping, id) {
+						p.dropping = append(p.dropping, id)
+					}
+				}
+			}
+			after = f.Index
+		}
+	}
+}
+
+// whole reports whether the record in the map covers the whole extent. Overwriting leaves pieces, and a copy of one
+// piece would pass for the extent itself.
+func (p *plan) whole(shared []meta.Holding) bool {
+	span := p.Extent.Span
+	if l := p.Extent.Location; l.Sealed() && span.Count != l.Blocks {
+		return false
+	}
+	if len(shared) == 0 {
+		return p.pieces == 1 && span.First == 0
+	}
+	var all blockset.Set
+	for _, h := range shared {
+		all = all.Union(h.Blocks)
+	}
+	return span.First == 0 && all.Len() == span.Count && all.Covers(blockset.Run{End: span.Count})
+}
+
+func peersOf(shared []meta.Holding) (ids []cluster.PeerID) {
+	for _, h := range shared {
+		ids = append(ids, h.Peer)
+	}
+	return ids
+}
+
+// pieceCounts counts the pieces of each extent in a part of a file's map. It is read once for all records in that part.
+type pieceCounts struct {
+	ino      meta.Ino
+	off, end int64
+	count    map[blockstore.ID]int
+}
+
+// reach is the largest distance between two pieces of an extent that was written to one place. If an extent was
+// gathered from a larger area, not all of its pieces are seen, and a copy of its first piece may pass for the whole
+// extent. Other pieces for the same peer are then written as new extents.
+const reach = blockstore.MaxBlocks * blockstore.Size
+
+// pieces returns the number of pieces of the extent of s in the map. Call it in the order of the map.
+func (w *pieceCounts) pieces(v *meta.Image, s meta.Short) (int, error) {
+	if off := s.Extent.Off; s.Ino != w.ino || off+reach > w.end {
+		*w = pieceCounts{ino: s.Ino, off: max(0, off-reach), end: off + 5*reach, count: map[blockstore.ID]int{}}
+		m, err := v.Extents(w.ino, w.off, w.end-w.off)
+		if err != nil {
+			return 0, err
+		}
+		for _, e := range m {
+			w.count[e.Span.Extent]++
+		}
+	}
+	return w.count[s.Extent.Span.Extent], nil
+}
+
+// tidyUp deletes the extents that were written for p. Call it only if the commit has certainly failed.
+func (k *Keeper) tidyUp(p *plan) {
+	if p.session == 0 {
+		return // the map may already name the extent with its new replica; if not, the sweep finds it
+	}
+	for _, e := range p.next {
+		k.o.Pool.Forget(e.Span, e.Location.Peers...)
+	}
+}
+
+// sync syncs every peer that received a copy since the given moment, once. It returns the peers that have their copies
+// on disk.
+func (k *Keeper) sync(ctx context.Context, plans []plan, since uint64) map[cluster.PeerID]bool {
+	var peers []cluster.PeerID
+	for _, p := range plans {
+		for _, id := range p.new {
+			if !slices.Contains(peers, id) {
+				peers = append(peers, id)
+			}
+		}
+	}
+	synced := map[cluster.PeerID]bool{}
+	for i, err := range k.o.Pool.SyncEach(ctx, peers) {
+		synced[peers[i]] = err == nil && !k.o.Pool.StartedSince(peers[i], since)
+	}
+	return synced
+}
+
+// commit replaces the old record by the new ones if all new replicas are on disk.
+func (k *Keeper) commit(ctx context.Context, p *plan, synced map[cluster.PeerID]bool) error {
+	for _, id := range p.new {
+		if !synced[id] {
+			k.tidyUp(p)
+			return fault.New("raise", fault.Unreachable, "%s could not sync its copy", id.Short())
+		}
+	}
+	if p.Ino == meta.Striped {
+		return k.commitShard(ctx, p)
+	}
+	return k.replace(ctx, p, meta.Replace{Ino: p.Ino, Old: []extent.Extent{p.Extent}, New: p.next})
+}
+
+// replace proposes that p.next replaces the old extents. If the session in which they were written has ended, they may
+// have been swept, and no map may name them.
+func (k *Keeper) replace(ctx context.Context, p *plan, op meta.Op) (err error) {
+	if p.session == 0 {
+		_, err = k.o.Propose(ctx, op)
+	} else {
+		_, err = k.o.ProposeUnder(ctx, p.session, op)
+	}
+	if errors.Is(err, fault.Conflict) || errors.Is(err, fault.Stale) {
+		k.tidyUp(p)
+	}
+	return err
+}
+
+// eachCopy is each for work with known sizes in bytes. Many small copies run at once, because they mostly wait.
+func eachCopy(n int, size func(i int) int64, fn func(i int)) {
+	done := make(chan int64) // receives the size of each finished copy
+	running, bytes := 0, int64(0)
+	wait := func() {
+		bytes -= <-done
+		running--
+	}
+	for i := range n {
+		own := size(i)
+		for running == copies || running > 0 && bytes+own > copyBytes {
+			wait()
+		}
+		running++
+		bytes += own
+		go func() {
+			fn(i)
+			done <- own
+		}()
+	}
+	for running > 0 {
+		wait()
+	}
+}
+
+// without returns the peers in ids that are not in known.
+func without(ids, known []cluster.PeerID) []cluster.PeerID {
+	return slices.DeleteFunc(slices.Clone(ids), func(id cluster.PeerID) bool { return slices.Contains(known, id) })
+}
+
+// each runs fn(0) to fn(n-1), at most parallel at a time, and waits for all.
+func each(n int, fn func(i int)) {
+	slots := make(chan struct{}, parallel)
+	var wg sync.WaitGroup
+	for i := range n {
+		slots <- struct{}{}
+		wg.Go(func() {
+			defer func() { <-slots }()
+			fn(i)
+		})
+	}
+	wg.Wait()
+}
