@@ -1,0 +1,174 @@
+// Package job runs the background work for the whole drive. A job only says what one step of its work is. The Runner
+// decides when steps run:
+//
+//   - Leadership: steps run on the leader, one at a time for each job. A step's context ends with the leader's term.
+//   - Format level: no step runs before all members know the ops that it proposes.
+//   - Pace: the Result of a step sets the pause before the next one. Within a step, Rest limits the share of the
+//     processor, and a Rate the bytes per second.
+//   - Resumption: a step finds its work in the replicated state, so it may be interrupted at any time. Each term begins
+//     without memory of earlier ones, and a new leader goes on where the state says.
+//   - Progress: a Meter estimates the time that is left. A job whose progress all peers show records it in the log, as
+//     often as a Reporter says.
+//
+// To add a job:
+//
+//  1. Write a function that returns its Job, in a new file of fs/repair (if it restores safety or frees space) or of
+//     fs/rewrite (if it stores sound data in another way). fs/rewrite/defrag_job.go is a short example.
+//  2. Add it to the list that the method Jobs of that package returns, in jobs.go.
+//  3. Test its step in a file beside it.
+package job
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"dfs/cluster/clock"
+	"dfs/cluster/level"
+)
+
+// Often is the interval of jobs whose work must begin at once.
+const Often = 250 * time.Millisecond
+
+// Job is one kind of background work.
+type Job struct {
+	Name string
+	// Step does the work that is due. Its error is logged as a warning with the text Failure, unless ctx has ended.
+	Step    func(ctx context.Context) (Result, error)
+	Failure string
+	Begin   func() // if set, it is called before the first step of each term, to forget earlier terms
+
+	Every    time.Duration // interval of the steps; with EveryPeer it may be 0, if Step itself waits for work
+	Pause    time.Duration // see Result
+	PauseMax time.Duration // limits the pauses that grow; 0: no limit
+
+	Level     uint32 // lowest format level of the cluster at which it runs
+	OnChange  bool   // after Done, the next step waits until the log has moved
+	Early     bool   // it also runs while this peer does not serve
+	EveryPeer bool   // it runs at all times on each peer, whoever leads; only Every sets its pace
+}
+
+// Result says how a step has ended, and so when the next one may begin.
+type Result int
+
+const (
+	Done      Result = iota // nothing is left: no pause
+	More                    // work may be left: Job.Pause
+	Fruitless               // a search found no work that is possible: as long as Rest, and at least Job.Pause
+	Retry                   // Job.Pause, doubled for each Retry in a row before
+)
+
+// pause returns the pause after a step. last is the pause before it if that followed a Retry, or else 0.
+func (j *Job) pause(r Result, took, last time.Duration) (d time.Duration) {
+	switch r {
+	case More:
+		d = j.Pause
+	case Fruitless:
+		d = max(j.Pause, restShare*took)
+	case Retry:
+		d = max(j.Pause, 2*last)
+	}
+	if j.PauseMax > 0 {
+		d = min(d, j.PauseMax)
+	}
+	return d
+}
+
+// Runner runs jobs. Set its fields before Run.
+type Runner struct {
+	Levels  level.Source
+	Index   func() uint64 // of the newest state; 0 while this peer fetches the state
+	Serving func() bool   // this peer has started, and is not stopping
+	Log     *slog.Logger
+
+	mu   sync.Mutex
+	term context.Context // ends with this peer's leadership; nil if it does not lead
+	end  context.CancelFunc
+}
+
+// Lead ends the steps of the last term, and says whether this peer leads in the next one. It does not wait.
+func (r *Runner) Lead(leading bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.term != nil {
+		r.end()
+	}
+	if r.term = nil; leading {
+		r.term, r.end = context.WithCancel(context.Background())
+	}
+}
+
+// Run runs the jobs until ctx ends, and waits for their steps.
+func (r *Runner) Run(ctx context.Context, jobs ...Job) {
+	var all sync.WaitGroup
+	for _, j := range jobs {
+		all.Go(func() { r.run(ctx, &j) })
+	}
+	all.Wait()
+}
+
+func (r *Runner) run(ctx context.Context, j *Job) {
+	wait := func(ctx context.Context) bool { return ctx.Err() == nil }
+	if j.Every > 0 {
+		tick := clock.NewTicker(j.Every)
+		defer tick.Stop()
+		wait = func(ctx context.Context) bool {
+			select {
+			case <-ctx.Done():
+			case <-tick.C:
+			}
+			return ctx.Err() == nil
+		}
+	}
+	if j.EveryPeer {
+		for wait(ctx) {
+			r.step(ctx, j)
+		}
+		return
+	}
+	for wait(ctx) {
+		r.mu.Lock()
+		term := r.term
+		r.mu.Unlock()
+		if term != nil {
+			r.lead(ctx, term, j, wait)
+		}
+	}
+}
+
+// lead runs the steps of a job until the term or the runner ends.
+func (r *Runner) lead(runner, term context.Context, j *Job, wait func(context.Context) bool) {
+	ctx, cancel := context.WithCancel(term)
+	defer cancel()
+	defer context.AfterFunc(runner, cancel)()
+	if j.Begin != nil {
+		j.Begin()
+	}
+	var done uint64 // index at the beginning of the last step that left nothing
+	var backOff time.Duration
+	for ok := ctx.Err() == nil; ok && runner.Err() == nil; ok = wait(ctx) {
+		at := r.Index()
+		if at == 0 || j.OnChange && at == done || r.Levels.Level() < j.Level || !j.Early && !r.Serving() {
+			continue
+		}
+		began := time.Now()
+		result := r.step(ctx, j)
+		pause := j.pause(result, time.Since(began), backOff)
+		switch backOff = 0; result {
+		case Done:
+			done = at
+		case Retry:
+			backOff = pause
+		}
+		clock.Sleep(ctx, pause)
+	}
+}
+
+func (r *Runner) step(ctx context.Context, j *Job) Result {
+	result, err := j.Step(ctx)
+	if err != nil && ctx.Err() == nil {
+		r.Log.Warn(j.Failure, "job", j.Name, "err", err)
+	}
+	return result
+}

@@ -1,0 +1,46 @@
+package job
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"dfs/cluster/clock"
+)
+
+const restShare = 9 // a walk rests for this multiple of the time that it has worked
+
+// Rest pauses after work that began at the given time, so that the work takes a tenth of a core. It returns the error
+// of ctx.
+func Rest(ctx context.Context, began time.Time) error {
+	clock.Sleep(ctx, restShare*time.Since(began))
+	return ctx.Err()
+}
+
+// Rate spreads work over time. It is safe for concurrent use.
+type Rate struct {
+	Limit int64 // bytes a second; 0 no limit
+
+	mu   sync.Mutex
+	next time.Time // when the next piece may begin
+}
+
+// Wait returns when a piece of work of so many bytes may begin.
+func (p *Rate) Wait(ctx context.Context, bytes int64) error {
+	if p.Limit == 0 {
+		return nil
+	}
+	clock.Sleep(ctx, p.delay(time.Now(), bytes))
+	return ctx.Err()
+}
+
+func (p *Rate) delay(now time.Time, bytes int64) time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.next.Before(now) {
+		p.next = now
+	}
+	wait := p.next.Sub(now)
+	p.next = p.next.Add(time.Duration(float64(bytes) / float64(p.Limit) * float64(time.Second)))
+	return wait
+}
