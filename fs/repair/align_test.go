@@ -15,7 +15,7 @@ import (
 	"dfs/cluster/balance"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
-	"dfs/fs/repair"
+	"dfs/fs/rewrite"
 )
 
 func always() error { return nil }
@@ -33,8 +33,8 @@ func interrupted(t *testing.T) (r *rig, inos []meta.Ino, contents [][]byte, to c
 	}
 	r.quiet()
 	to = r.join()
-	shared := repair.Shared{}
-	if err := r.Balance(ctx, repair.Balancing{
+	shared := rewrite.Shared{}
+	if err := r.Balance(ctx, rewrite.Balancing{
 		Plan:   balance.NewPlan(r.loads(1000), 0),
 		Shared: &shared,
 		Go:     func(context.Context) error { return nil },
@@ -171,7 +171,7 @@ func TestAlignFilesWithDifferentCounts(t *testing.T) {
 			r.do(meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: placement.Layout{Copies: 3}})
 		}
 	}
-	if _, err := r.Convert(ctx, repair.Conversion{Before: time.Now().Add(time.Hour), Rate: 1 << 40}); err != nil {
+	if _, err := r.Convert(ctx, rewrite.Conversion{Before: time.Now().Add(time.Hour), Rate: 1 << 40}); err != nil {
 		t.Fatal(err)
 	}
 	r.quiet()

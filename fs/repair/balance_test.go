@@ -12,7 +12,7 @@ import (
 	"dfs/cluster"
 	"dfs/cluster/balance"
 	"dfs/fs/meta"
-	"dfs/fs/repair"
+	"dfs/fs/rewrite"
 )
 
 // loads returns a view in which the members' stores are as full as they are, of a capacity of so many blocks.
@@ -32,9 +32,9 @@ func (r *rig) loads(capacity int64) cluster.View {
 // balanceOnce walks once and returns the number of moves.
 func (r *rig) balanceOnce(capacity int64) (moves int) {
 	r.t.Helper()
-	o := repair.Balancing{
+	o := rewrite.Balancing{
 		Plan:   balance.NewPlan(r.loads(capacity), 0),
-		Shared: &repair.Shared{},
+		Shared: &rewrite.Shared{},
 		Go:     func(context.Context) error { return nil },
 		Moved:  func(_, _ cluster.PeerID, bytes int64) { moves++ },
 	}
@@ -209,9 +209,9 @@ func TestAReplicaThatCannotBeReadBackIsNotNamed(t *testing.T) {
 	}
 	r.settle()
 	to, before := r.join(), r.proposed()
-	err := r.Balance(ctx, repair.Balancing{
+	err := r.Balance(ctx, rewrite.Balancing{
 		Plan:   balance.NewPlan(r.loads(100), 0),
-		Shared: &repair.Shared{},
+		Shared: &rewrite.Shared{},
 		Go: func(context.Context) error {
 			r.faults[slices.Index(r.ids, to)].Set(faulty.Rule{Method: faulty.Get, Err: errors.New("unreadable")})
 			return nil
@@ -233,9 +233,9 @@ func TestBalancingThatMayNotGoOn(t *testing.T) {
 	r.settle()
 	r.join()
 	before, moves := r.proposed(), 0
-	o := repair.Balancing{
+	o := rewrite.Balancing{
 		Plan:   balance.NewPlan(r.loads(1000), 0),
-		Shared: &repair.Shared{},
+		Shared: &rewrite.Shared{},
 		Go:     func(context.Context) error { return errors.New("stopped") },
 		Moved:  func(_, _ cluster.PeerID, _ int64) { moves++ },
 	}

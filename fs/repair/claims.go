@@ -179,7 +179,7 @@ func (c *Claims) findMissing(ctx context.Context, list []meta.MapEntry) (missing
 func (c *Claims) giveUp(ctx context.Context, missing []meta.MapEntry) (int, error) {
 	var lost atomic.Int64
 	errs, sole := make([]error, len(missing)), make([]bool, len(missing))
-	eachCopy(len(missing), func(int) int64 { return 0 }, func(i int) {
+	EachCopy(len(missing), func(int) int64 { return 0 }, func(i int) {
 		p := missing[i]
 		sole[i] = len(p.Extent.Holders()) == 1 || c.Elsewhere != nil && !c.Elsewhere(ctx, p.Extent)
 		if sole[i] {

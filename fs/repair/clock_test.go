@@ -9,6 +9,7 @@ import (
 	"dfs/blockstore/pool"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
+	"dfs/fs/rewrite"
 )
 
 const wrongBy = 30 * 24 * time.Hour
@@ -22,7 +23,7 @@ func TestDataFromTheFutureIsConverted(t *testing.T) {
 	r.mustWrite(ino, 0, blocks(8, 1))
 	r.settle()
 	done, err := r.Convert(ctx,
-		repair.Conversion{Before: time.Now().Add(-time.Hour), Rate: 1 << 40, Files: []meta.Ino{ino}})
+		rewrite.Conversion{Before: time.Now().Add(-time.Hour), Rate: 1 << 40, Files: []meta.Ino{ino}})
 	if err != nil || done.Stripes != 1 {
 		t.Errorf("%+v %v", done, err)
 	}

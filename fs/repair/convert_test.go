@@ -17,17 +17,17 @@ import (
 	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/fs/meta"
-	"dfs/fs/repair"
+	"dfs/fs/rewrite"
 )
 
 var twoAndOne = placement.Layout{Data: 2, Parity: 1}
 
 // convert converts all data of the files, and fails the test if any is left.
-func (r *rig) convert(inos ...meta.Ino) repair.Converted {
+func (r *rig) convert(inos ...meta.Ino) rewrite.Converted {
 	r.t.Helper()
 	r.settle()
 	time.Sleep(2 * time.Millisecond) // IDs have a resolution of milliseconds
-	done, err := r.Convert(ctx, repair.Conversion{Before: time.Now(), Rate: 1 << 40, Files: inos})
+	done, err := r.Convert(ctx, rewrite.Conversion{Before: time.Now(), Rate: 1 << 40, Files: inos})
 	if err != nil || done.Left > 0 {
 		r.t.Fatalf("%+v %v", done, err)
 	}
@@ -97,12 +97,12 @@ func TestConversionLeavesAlone(t *testing.T) {
 	r.mustWrite(plain, 0, blocks(8, 1))
 	r.mustWrite(ec, 0, blocks(8, 2))
 	r.settle()
-	done, err := r.Convert(ctx, repair.Conversion{Before: time.Now().Add(-time.Hour), Rate: 1 << 40,
+	done, err := r.Convert(ctx, rewrite.Conversion{Before: time.Now().Add(-time.Hour), Rate: 1 << 40,
 		Files: []meta.Ino{plain, ec}})
 	if err != nil || done.Stripes != 0 || !done.Young {
 		t.Fatalf("%+v %v", done, err)
 	}
-	if done, err = r.Convert(ctx, repair.Conversion{Before: time.Now(), Rate: 1 << 40}); err != nil ||
+	if done, err = r.Convert(ctx, rewrite.Conversion{Before: time.Now(), Rate: 1 << 40}); err != nil ||
 		done.Stripes != 0 {
 		t.Fatalf("a stripe for 4 KiB: %+v %v", done, err)
 	}
@@ -140,7 +140,7 @@ func TestConversionThatFails(t *testing.T) {
 			r.settle()
 			time.Sleep(2 * time.Millisecond)
 			breaks(r)
-			done, err := r.Convert(ctx, repair.Conversion{Before: time.Now(), Rate: 1 << 40, Files: inos})
+			done, err := r.Convert(ctx, rewrite.Conversion{Before: time.Now(), Rate: 1 << 40, Files: inos})
 			if done.Stripes != 0 || done.Left == 0 {
 				t.Fatalf("%+v %v", done, err)
 			}
@@ -291,7 +291,7 @@ func TestNoStripeWithoutEnoughPeers(t *testing.T) {
 	inos, want := r.tree(3)
 	r.settle()
 	time.Sleep(2 * time.Millisecond)
-	done, err := r.Convert(ctx, repair.Conversion{Before: time.Now(), Rate: 1 << 40, Files: inos})
+	done, err := r.Convert(ctx, rewrite.Conversion{Before: time.Now(), Rate: 1 << 40, Files: inos})
 	if !errors.Is(err, fault.NoSpace) || done.Stripes != 0 {
 		t.Fatalf("%+v %v", done, err)
 	}
@@ -351,7 +351,7 @@ func TestPeersFailAtEveryStep(t *testing.T) {
 			s.Set(faulty.Rule{Method: faulty.Get, First: die}, faulty.Rule{Method: faulty.Put, First: die},
 				faulty.Rule{Method: faulty.Sync, First: die})
 		}
-		done, err := r.Convert(ctx, repair.Conversion{Before: time.Now(), Rate: 1 << 40, Files: inos})
+		done, err := r.Convert(ctx, rewrite.Conversion{Before: time.Now(), Rate: 1 << 40, Files: inos})
 		for _, s := range r.faults {
 			s.Set()
 		}

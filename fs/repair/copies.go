@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	examine    = 4096      // records per view
-	batch      = 1024      // maximum extents that are copied before their peers are synced once
-	batchBytes = 128 << 20 // maximum bytes of those extents
+	WalkStep   = 4096      // records per view
+	Batch      = 1024      // maximum extents that are copied before their peers are synced once
+	BatchBytes = 128 << 20 // maximum bytes of those extents
 	parallel   = 4         // maximum concurrent pieces of work that may take 4 MiB each
 	copies     = 64        // maximum concurrent copies
 	copyBytes  = 16 << 20  // maximum bytes of those copies
@@ -73,13 +73,13 @@ type raising struct {
 func (r *raising) walk(ctx context.Context, spare int) (left int, err error) {
 	var at meta.Place
 	for done := false; !done; {
-		var below []plan
+		var below []Plan
 		if below, at, done, err = r.look(at, spare); err != nil {
 			return left, err
 		}
 		for len(below) > 0 && ctx.Err() == nil {
-			n := batchOf(below)
-			ok := r.raiseSome(ctx, below[:n])
+			n := BatchOf(below)
+			ok := r.RaiseSome(ctx, below[:n])
 			r.raised, left = r.raised+ok, left+n-ok
 			below = below[n:]
 			now, err := r.lossMargins()
@@ -95,23 +95,23 @@ func (r *raising) walk(ctx context.Context, spare int) (left int, err error) {
 }
 
 // look returns the next extents with missing copies that survive the loss of at most so many replicas.
-func (k *Keeper) look(at meta.Place, spare int) ([]plan, meta.Place, bool, error) {
+func (k *Keeper) look(at meta.Place, spare int) ([]Plan, meta.Place, bool, error) {
 	v, err := k.o.View()
 	if err != nil {
 		return nil, at, false, err
 	}
 	defer v.Close()
-	below, next, done, err := v.Repairs(at, examine)
+	below, next, done, err := v.Repairs(at, WalkStep)
 	below = slices.DeleteFunc(below, func(s meta.Short) bool { return !s.Repairable || s.Spare() > spare })
 	if err != nil || len(below) == 0 {
 		return nil, next, done, err
 	}
-	plans, byID := make([]plan, len(below)), map[blockstore.ID][]*plan{}
-	var around pieceCounts
+	plans, byID := make([]Plan, len(below)), map[blockstore.ID][]*Plan{}
+	var around PieceCounts
 	for i, s := range below {
 		plans[i].Short = s
 		if s.Ino != meta.Striped { // the map always has the whole shard
-			if plans[i].pieces, err = around.pieces(v, s); err != nil {
+			if plans[i].Pieces, err = around.Count(v, s); err != nil {
 				return nil, at, false, err
 			}
 		}
@@ -130,43 +130,43 @@ func (k *Keeper) look(at meta.Place, spare int) ([]plan, meta.Place, bool, error
 		// the copies are made.
 		if m.Seen == cluster.Dead {
 			away = append(away, m.ID)
-		} else if err := findDropping(v, m.ID, byID); err != nil {
+		} else if err := FindDropping(v, m.ID, byID); err != nil {
 			return nil, at, false, err
 		}
 	}
 	for i := range plans {
-		plans[i].dropping = append(plans[i].dropping, away...)
+		plans[i].Dropping = append(plans[i].Dropping, away...)
 	}
 	return plans, next, done, nil
 }
 
-// raiseSome copies a batch of extents, syncs the peers that received copies, and commits the successful ones.
-func (k *Keeper) raiseSome(ctx context.Context, plans []plan) (raised int) {
+// RaiseSome copies a batch of extents, syncs the peers that received copies, and commits the successful ones.
+func (k *Keeper) RaiseSome(ctx context.Context, plans []Plan) (raised int) {
 	since := k.o.Pool.Moment()
 	width := int64(min(max(len(k.o.Members().Peers)/peersPerCopyBytes, 1), widest))
 	size := func(i int) int64 { return plans[i].Extent.Span.Bytes() / width }
 	var taken chosen
-	eachCopy(len(plans), size, func(i int) { plans[i].err = k.copy(ctx, &plans[i], &taken) })
-	synced := k.sync(ctx, plans, since)
-	eachCopy(len(plans), func(int) int64 { return 0 }, func(i int) {
-		if p := &plans[i]; p.err == nil {
-			p.err = k.commit(ctx, p, synced)
+	EachCopy(len(plans), size, func(i int) { plans[i].Err = k.copy(ctx, &plans[i], &taken) })
+	synced := k.Sync(ctx, plans, since)
+	EachCopy(len(plans), func(int) int64 { return 0 }, func(i int) {
+		if p := &plans[i]; p.Err == nil {
+			p.Err = k.Commit(ctx, p, synced)
 		}
 	})
 	for i := range plans {
 		switch p := &plans[i]; {
-		case p.err == nil:
+		case p.Err == nil:
 			raised++
-		case !errors.Is(p.err, fault.Conflict) && ctx.Err() == nil:
+		case !errors.Is(p.Err, fault.Conflict) && ctx.Err() == nil:
 			k.o.Log.Debug("extent still has too few copies",
-				"ino", p.Ino, "extent", p.Extent.Span.Extent, "err", p.err)
+				"ino", p.Ino, "extent", p.Extent.Span.Extent, "err", p.Err)
 		}
 	}
 	return raised
 }
 
 // copy makes the missing replicas of p on peers that the file's layout selects. One new replica counts as a success.
-func (k *Keeper) copy(ctx context.Context, p *plan, taken *chosen) error {
+func (k *Keeper) copy(ctx context.Context, p *Plan, taken *chosen) error {
 	if p.Ino == meta.Striped {
 		return k.copyShard(ctx, p, taken)
 	}
@@ -193,10 +193,10 @@ func (k *Keeper) copy(ctx context.Context, p *plan, taken *chosen) error {
 		return err
 	}
 	have, policy := e.Location.Peers, k.o.Pick(file.Layout, e.Location.Peers)
-	p.new = k.sharers(policy, p, shared)
-	missing := p.missing() - len(p.new)
-	whole := p.whole(shared)
-	if !whole && len(p.new) == 0 {
+	p.New = k.sharers(policy, p, shared)
+	missing := p.missing() - len(p.New)
+	whole := p.Whole(shared)
+	if !whole && len(p.New) == 0 {
 		return k.rewrite(ctx, p, note, file)
 	}
 	var picked []cluster.PeerID
@@ -204,9 +204,9 @@ func (k *Keeper) copy(ctx context.Context, p *plan, taken *chosen) error {
 		// Leave out peers that have, or had, a part of the extent for other files, because a store accepts an extent
 		// only once.
 		picked, _, err = policy.Pick(k.room(p), missing, e.Span.Count,
-			slices.Concat(have, peersOf(shared), p.dropping, p.useless))
+			slices.Concat(have, PeersOf(shared), p.Dropping, p.useless))
 		switch {
-		case err == nil || len(p.new) > 0:
+		case err == nil || len(p.New) > 0:
 		case len(shared) > 0:
 			return k.rewrite(ctx, p, note, file)
 		default:
@@ -214,29 +214,29 @@ func (k *Keeper) copy(ctx context.Context, p *plan, taken *chosen) error {
 		}
 	}
 	for _, to := range picked {
-		if err = k.pace.wait(ctx, e.Span.Bytes()); err != nil {
+		if err = k.rate.Wait(ctx, e.Span.Bytes()); err != nil {
 			return err
 		}
 		if err = k.o.Pool.Copy(ctx, e.Span, note, e.Location, to); err == nil {
-			p.new = append(p.new, to)
+			p.New = append(p.New, to)
 		}
 	}
-	if len(p.new) == 0 { // err has the reason
+	if len(p.New) == 0 { // err has the reason
 		if errors.Is(err, fault.Exist) { // an earlier try has left more of the extent there than the map shows
 			return k.rewrite(ctx, p, note, file)
 		}
 		return err
 	}
 	members := k.o.Members()
-	e.Location.Peers = slices.DeleteFunc(slices.Concat(have, p.new),
+	e.Location.Peers = slices.DeleteFunc(slices.Concat(have, p.New),
 		func(id cluster.PeerID) bool { return members.Find(id) == nil })
-	p.next = []extent.Extent{e}
+	p.Next = []extent.Extent{e}
 	return nil
 }
 
 // sharers returns peers that already hold the whole extent for another file. Their replicas only need to be added to
 // the layout.
-func (k *Keeper) sharers(policy placement.Policy, p *plan, shared []meta.Holding) []cluster.PeerID {
+func (k *Keeper) sharers(policy placement.Policy, p *Plan, shared []meta.Holding) []cluster.PeerID {
 	run := blockset.Run{First: p.Extent.Span.First, End: p.Extent.Span.First + p.Extent.Span.Count}
 	members := k.room(p)
 	avoid, any := slices.Concat(p.Extent.Location.Peers, p.useless), false
@@ -259,7 +259,7 @@ func (k *Keeper) sharers(policy placement.Policy, p *plan, shared []meta.Holding
 }
 
 // rewrite writes a piece of an extent as new extents.
-func (k *Keeper) rewrite(ctx context.Context, p *plan, note blockstore.Note, file meta.Inode) error {
+func (k *Keeper) rewrite(ctx context.Context, p *Plan, note blockstore.Note, file meta.Inode) error {
 	e := p.Extent
 	if have := e.Location.Peers; !e.Location.Striped() {
 		avoid := slices.Concat(have, p.useless)
@@ -275,17 +275,17 @@ func (k *Keeper) rewrite(ctx context.Context, p *plan, note blockstore.Note, fil
 			return fault.New("raise", fault.NoSpace, "only %d peers can take a replica", len(picked))
 		}
 	}
-	if err := k.recall(ctx, file); err != nil {
+	if err := k.Recall(ctx, file); err != nil {
 		return err
 	}
-	if err := k.pace.wait(ctx, e.Span.Bytes()); err != nil {
+	if err := k.rate.Wait(ctx, e.Span.Bytes()); err != nil {
 		return err
 	}
 	data := make([]byte, e.Span.Bytes())
 	if err := k.o.Pool.Read(ctx, e.Span, e.Location, data); err != nil {
 		return err
 	}
-	note.Session = k.session.Load()
+	note.Session = k.Session()
 	write := k.o.Pool.Write
 	if p.around {
 		write = k.o.Pool.WriteKeepingFree
@@ -294,18 +294,18 @@ func (k *Keeper) rewrite(ctx context.Context, p *plan, note blockstore.Note, fil
 	if err != nil {
 		return err
 	}
-	p.session = note.Session
+	p.Session = note.Session
 	for i, piece := range pieces {
 		n := extent.Extent{Off: e.Off + piece.Off, Span: piece.Span, Location: piece.Location}
 		if i == len(pieces)-1 {
 			n.Tail = e.Tail
 		}
-		p.next = append(p.next, n)
-		p.new = append(p.new, piece.Location.Peers...)
+		p.Next = append(p.Next, n)
+		p.New = append(p.New, piece.Location.Peers...)
 	}
 	for _, piece := range pieces {
 		if !k.improves(p, piece.Location.Peers) {
-			k.tidyUp(p)
+			k.Discard(p)
 			return fault.New("raise", fault.Unreachable, "a piece found no further peer")
 		}
 	}
@@ -313,7 +313,7 @@ func (k *Keeper) rewrite(ctx context.Context, p *plan, note blockstore.Note, fil
 }
 
 // room returns the members that may take p's missing copies. A repair around a dead member leaves a tenth of each free.
-func (k *Keeper) room(p *plan) cluster.View {
+func (k *Keeper) room(p *Plan) cluster.View {
 	if !p.around {
 		return k.o.Members()
 	}

@@ -13,14 +13,14 @@ import (
 	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/fs/meta"
-	"dfs/fs/repair"
+	"dfs/fs/rewrite"
 )
 
 // encrypt walks until nothing is plain, and returns the number of walks.
 func (r *rig) encrypt(may func() error) (walks int) {
 	r.t.Helper()
 	for walks = 1; walks < 10; walks++ {
-		done, err := r.Encrypt(ctx, repair.Encrypting{May: may, Done: func(int64) {}})
+		done, err := r.Encrypt(ctx, rewrite.Encrypting{May: may, Done: func(int64) {}})
 		if err != nil {
 			r.t.Fatal(err)
 		}
@@ -91,7 +91,7 @@ func TestOldDataIsEncrypted(t *testing.T) {
 		t.Fatalf("%d bytes are plain, %v", n, err)
 	}
 	stop, calls := errors.New("on purpose"), 0
-	if _, err := r.Encrypt(ctx, repair.Encrypting{Done: func(int64) {}, May: func() error {
+	if _, err := r.Encrypt(ctx, rewrite.Encrypting{Done: func(int64) {}, May: func() error {
 		if calls++; calls > 2 {
 			return stop
 		}

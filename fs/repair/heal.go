@@ -221,7 +221,7 @@ func (h *Healer) due() (list []*suspect, wait time.Duration) {
 func (h *Healer) healSome(ctx context.Context, list []*suspect) {
 	conds := make([]blockstore.Condition, len(list))
 	errs := make([]error, len(list))
-	each(len(list), func(i int) { conds[i], errs[i] = h.Store.Examine(ctx, list[i].id) })
+	Each(len(list), func(i int) { conds[i], errs[i] = h.Store.Examine(ctx, list[i].id) })
 	v, err := h.Latest(ctx) // after the check: the extents that this view names cannot have been dropped before it
 	if err != nil {
 		for _, s := range list {
@@ -231,7 +231,7 @@ func (h *Healer) healSome(ctx context.Context, list []*suspect) {
 	}
 	defer v.Close()
 	h.place(v, list, conds)
-	each(len(list), func(i int) {
+	Each(len(list), func(i int) {
 		o, err := again, errs[i]
 		if err == nil {
 			o, err = h.heal(ctx, v, list[i], conds[i])
@@ -269,7 +269,7 @@ func (h *Healer) place(v *meta.Image, list []*suspect, conds []blockstore.Condit
 	for done := false; !done; {
 		var found []meta.MapEntry
 		var err error
-		if found, at, done, err = v.Replicas(h.Self, at, examine); err != nil {
+		if found, at, done, err = v.Replicas(h.Self, at, WalkStep); err != nil {
 			return
 		}
 		for _, k := range found {

@@ -375,7 +375,7 @@ func (h *Healer) everywhere(v *meta.Image, id blockstore.ID) (list []meta.MapEnt
 	var at meta.Place
 	for done := false; !done; {
 		var found []meta.MapEntry
-		if found, at, done, err = v.Replicas(h.Self, at, examine); err != nil {
+		if found, at, done, err = v.Replicas(h.Self, at, WalkStep); err != nil {
 			return nil, err
 		}
 		for _, k := range found {

@@ -12,7 +12,7 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
 	"dfs/fs/meta"
-	"dfs/fs/repair"
+	"dfs/fs/rewrite"
 )
 
 var seed = flag.Uint64("seed", 0, "seed of the only history to run; 0 runs some")
@@ -179,7 +179,7 @@ func (h *history) convert() {
 	}
 	slices.Sort(inos)
 	// It may fail for lack of peers.
-	h.disturbed(func() { _, _ = h.Convert(ctx, repair.Conversion{Before: time.Now(), Rate: 1 << 40, Files: inos}) })
+	h.disturbed(func() { _, _ = h.Convert(ctx, rewrite.Conversion{Before: time.Now(), Rate: 1 << 40, Files: inos}) })
 }
 
 // leave removes a member for good when everything is in order. Others join if too few are left for all copies.

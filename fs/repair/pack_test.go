@@ -17,6 +17,7 @@ import (
 	"dfs/cluster/fault"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
+	"dfs/fs/rewrite"
 )
 
 // small is a rig with small files, and a model of them.
@@ -79,7 +80,7 @@ func (s *small) walk() int {
 	s.t.Helper()
 	s.settle()
 	time.Sleep(time.Second) // IDs have a resolution of milliseconds
-	done, err := s.Convert(ctx, repair.Conversion{Before: time.Now(), Rate: 1 << 40, Pack: true})
+	done, err := s.Convert(ctx, rewrite.Conversion{Before: time.Now(), Rate: 1 << 40, Pack: true})
 	if err != nil || done.Left > 0 {
 		s.t.Fatalf("%+v %v", done, err)
 	}
@@ -216,7 +217,7 @@ func TestFailedPacksChangeNothing(t *testing.T) {
 			time.Sleep(time.Hour) // the pool forgets the last failure
 			s.settle()
 			fail()
-			done, err := s.Convert(ctx, repair.Conversion{Before: time.Now(), Rate: 1 << 40, Pack: true})
+			done, err := s.Convert(ctx, rewrite.Conversion{Before: time.Now(), Rate: 1 << 40, Pack: true})
 			if err != nil || done.Packed != 0 || !done.Unripe {
 				t.Errorf("%s: %+v, %v", name, done, err)
 			}
@@ -328,7 +329,7 @@ func playSmall(s *small, rng *rand.Rand) {
 		}
 		s.settle()
 		time.Sleep(time.Second)
-		done, err := s.Convert(ctx, repair.Conversion{Before: time.Now(), Rate: 1 << 40, Pack: true, Files: s.inos()})
+		done, err := s.Convert(ctx, rewrite.Conversion{Before: time.Now(), Rate: 1 << 40, Pack: true, Files: s.inos()})
 		if packed += done.Packed; err != nil {
 			s.t.Fatal(err)
 		}

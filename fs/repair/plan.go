@@ -14,33 +14,34 @@ import (
 	"dfs/fs/meta"
 )
 
-// plan is the repair of one extent.
-type plan struct {
+// Plan is the change of one record of a map. It is copied or written, synced, and committed in that order. Package
+// rewrite uses the same steps.
+type Plan struct {
 	meta.Short
-	pieces int // number of pieces of the extent in the file's map
+	Pieces int // number of pieces of the extent in the file's map
 	// Peers that must still delete parts of the extent, and would delete a new replica, too; and absent peers.
-	dropping []cluster.PeerID
+	Dropping []cluster.PeerID
 	useless  []cluster.PeerID // if it is crowded: peers on which another replica or shard would not help
-	next     []extent.Extent  // the extents that replace it in the map
-	new      []cluster.PeerID // peers that got a replica and must sync it
-	// Session in which next was written as new extents; 0 if next is the old extent with more replicas.
-	session uint64
-	err     error
+	Next     []extent.Extent  // the extents that replace it in the map
+	New      []cluster.PeerID // peers that got a replica and must sync it
+	// Session in which Next was written as new extents; 0 if Next is the old extent with more replicas.
+	Session uint64
+	Err     error
 	around  bool // it lacks a replica that a dead member has
 }
 
-// batchOf returns the number of plans in the next batch.
-func batchOf(plans []plan) (n int) {
+// BatchOf returns the number of plans in the next batch.
+func BatchOf(plans []Plan) (n int) {
 	bytes := int64(0)
-	for n < min(batch, len(plans)) && bytes < batchBytes {
+	for n < min(Batch, len(plans)) && bytes < BatchBytes {
 		bytes += plans[n].Extent.Span.Bytes()
 		n++
 	}
 	return n
 }
 
-// findDropping notes in the plans which of their extents a peer must still delete parts of.
-func findDropping(v *meta.Image, id cluster.PeerID, plans map[blockstore.ID][]*plan) error {
+// FindDropping notes in the plans which of their extents a peer must still delete parts of.
+func FindDropping(v *meta.Image, id cluster.PeerID, plans map[blockstore.ID][]*Plan) error {
 	for after := uint64(0); ; {
 		freed, err := v.FreedFor(id, after, dropSpans)
 		if err != nil || len(freed) == 0 {
@@ -49,8 +50,8 @@ func findDropping(v *meta.Image, id cluster.PeerID, plans map[blockstore.ID][]*p
 		for _, f := range freed {
 			for _, s := range f.Spans {
 				for _, p := range plans[s.Extent] {
-					if !slices.Contains(p.dropping, id) {
-						p.dropping = append(p.dropping, id)
+					if !slices.Contains(p.Dropping, id) {
+						p.Dropping = append(p.Dropping, id)
 					}
 				}
 			}
@@ -59,15 +60,15 @@ func findDropping(v *meta.Image, id cluster.PeerID, plans map[blockstore.ID][]*p
 	}
 }
 
-// whole reports whether the record in the map covers the whole extent. Overwriting leaves pieces, and a copy of one
+// Whole reports whether the record in the map covers the whole extent. Overwriting leaves pieces, and a copy of one
 // piece would pass for the extent itself.
-func (p *plan) whole(shared []meta.Holding) bool {
+func (p *Plan) Whole(shared []meta.Holding) bool {
 	span := p.Extent.Span
 	if l := p.Extent.Location; l.Sealed() && span.Count != l.Blocks {
 		return false
 	}
 	if len(shared) == 0 {
-		return p.pieces == 1 && span.First == 0
+		return p.Pieces == 1 && span.First == 0
 	}
 	var all blockset.Set
 	for _, h := range shared {
@@ -76,15 +77,15 @@ func (p *plan) whole(shared []meta.Holding) bool {
 	return span.First == 0 && all.Len() == span.Count && all.Covers(blockset.Run{End: span.Count})
 }
 
-func peersOf(shared []meta.Holding) (ids []cluster.PeerID) {
+func PeersOf(shared []meta.Holding) (ids []cluster.PeerID) {
 	for _, h := range shared {
 		ids = append(ids, h.Peer)
 	}
 	return ids
 }
 
-// pieceCounts counts the pieces of each extent in a part of a file's map. It is read once for all records in that part.
-type pieceCounts struct {
+// PieceCounts counts the pieces of each extent in a part of a file's map. It is read once for all records in that part.
+type PieceCounts struct {
 	ino      meta.Ino
 	off, end int64
 	count    map[blockstore.ID]int
@@ -95,10 +96,10 @@ type pieceCounts struct {
 // extent. Other pieces for the same peer are then written as new extents.
 const reach = blockstore.MaxBlocks * blockstore.Size
 
-// pieces returns the number of pieces of the extent of s in the map. Call it in the order of the map.
-func (w *pieceCounts) pieces(v *meta.Image, s meta.Short) (int, error) {
+// Count returns the number of pieces of the extent of s in the map. Call it in the order of the map.
+func (w *PieceCounts) Count(v *meta.Image, s meta.Short) (int, error) {
 	if off := s.Extent.Off; s.Ino != w.ino || off+reach > w.end {
-		*w = pieceCounts{ino: s.Ino, off: max(0, off-reach), end: off + 5*reach, count: map[blockstore.ID]int{}}
+		*w = PieceCounts{ino: s.Ino, off: max(0, off-reach), end: off + 5*reach, count: map[blockstore.ID]int{}}
 		m, err := v.Extents(w.ino, w.off, w.end-w.off)
 		if err != nil {
 			return 0, err
@@ -110,22 +111,22 @@ func (w *pieceCounts) pieces(v *meta.Image, s meta.Short) (int, error) {
 	return w.count[s.Extent.Span.Extent], nil
 }
 
-// tidyUp deletes the extents that were written for p. Call it only if the commit has certainly failed.
-func (k *Keeper) tidyUp(p *plan) {
-	if p.session == 0 {
+// Discard deletes the extents that were written for p. Call it only if the commit has certainly failed.
+func (k *Keeper) Discard(p *Plan) {
+	if p.Session == 0 {
 		return // the map may already name the extent with its new replica; if not, the sweep finds it
 	}
-	for _, e := range p.next {
+	for _, e := range p.Next {
 		k.o.Pool.Forget(e.Span, e.Location.Peers...)
 	}
 }
 
-// sync syncs every peer that received a copy since the given moment, once. It returns the peers that have their copies
+// Sync syncs every peer that received a copy since the given moment, once. It returns the peers that have their copies
 // on disk.
-func (k *Keeper) sync(ctx context.Context, plans []plan, since uint64) map[cluster.PeerID]bool {
+func (k *Keeper) Sync(ctx context.Context, plans []Plan, since uint64) map[cluster.PeerID]bool {
 	var peers []cluster.PeerID
 	for _, p := range plans {
-		for _, id := range p.new {
+		for _, id := range p.New {
 			if !slices.Contains(peers, id) {
 				peers = append(peers, id)
 			}
@@ -138,36 +139,36 @@ func (k *Keeper) sync(ctx context.Context, plans []plan, since uint64) map[clust
 	return synced
 }
 
-// commit replaces the old record by the new ones if all new replicas are on disk.
-func (k *Keeper) commit(ctx context.Context, p *plan, synced map[cluster.PeerID]bool) error {
-	for _, id := range p.new {
+// Commit replaces the old record by the new ones if all new replicas are on disk.
+func (k *Keeper) Commit(ctx context.Context, p *Plan, synced map[cluster.PeerID]bool) error {
+	for _, id := range p.New {
 		if !synced[id] {
-			k.tidyUp(p)
+			k.Discard(p)
 			return fault.New("raise", fault.Unreachable, "%s could not sync its copy", id.Short())
 		}
 	}
 	if p.Ino == meta.Striped {
 		return k.commitShard(ctx, p)
 	}
-	return k.replace(ctx, p, meta.Replace{Ino: p.Ino, Old: []extent.Extent{p.Extent}, New: p.next})
+	return k.Replace(ctx, p, meta.Replace{Ino: p.Ino, Old: []extent.Extent{p.Extent}, New: p.Next})
 }
 
-// replace proposes that p.next replaces the old extents. If the session in which they were written has ended, they may
+// Replace proposes that p.Next replaces the old extents. If the session in which they were written has ended, they may
 // have been swept, and no map may name them.
-func (k *Keeper) replace(ctx context.Context, p *plan, op meta.Op) (err error) {
-	if p.session == 0 {
+func (k *Keeper) Replace(ctx context.Context, p *Plan, op meta.Op) (err error) {
+	if p.Session == 0 {
 		_, err = k.o.Propose(ctx, op)
 	} else {
-		_, err = k.o.ProposeUnder(ctx, p.session, op)
+		_, err = k.o.ProposeUnder(ctx, p.Session, op)
 	}
 	if errors.Is(err, fault.Conflict) || errors.Is(err, fault.Stale) {
-		k.tidyUp(p)
+		k.Discard(p)
 	}
 	return err
 }
 
-// eachCopy is each for work with known sizes in bytes. Many small copies run at once, because they mostly wait.
-func eachCopy(n int, size func(i int) int64, fn func(i int)) {
+// EachCopy is Each for work with known sizes in bytes. Many small copies run at once, because they mostly wait.
+func EachCopy(n int, size func(i int) int64, fn func(i int)) {
 	done := make(chan int64) // receives the size of each finished copy
 	running, bytes := 0, int64(0)
 	wait := func() {
@@ -191,13 +192,13 @@ func eachCopy(n int, size func(i int) int64, fn func(i int)) {
 	}
 }
 
-// without returns the peers in ids that are not in known.
-func without(ids, known []cluster.PeerID) []cluster.PeerID {
+// Without returns the peers in ids that are not in known.
+func Without(ids, known []cluster.PeerID) []cluster.PeerID {
 	return slices.DeleteFunc(slices.Clone(ids), func(id cluster.PeerID) bool { return slices.Contains(known, id) })
 }
 
-// each runs fn(0) to fn(n-1), at most parallel at a time, and waits for all.
-func each(n int, fn func(i int)) {
+// Each runs fn(0) to fn(n-1), at most parallel at a time, and waits for all.
+func Each(n int, fn func(i int)) {
 	slots := make(chan struct{}, parallel)
 	var wg sync.WaitGroup
 	for i := range n {

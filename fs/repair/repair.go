@@ -1,12 +1,12 @@
 // Package repair finishes the work that the committed state shows as unfinished: extents with too few copies, commits
-// that may not be on disk, fragmented windows of files, orphans that nobody has open, untrimmed truncations, freed
-// blocks that were not deleted, and extents that were written but never committed.
+// that may not be on disk, orphans that nobody has open, untrimmed truncations, freed blocks that were not deleted, and
+// extents that were written but never committed. Data that is sound is the business of package rewrite.
 //
 // All loops here have the same form. They read a view, decide, do a bounded piece of work, and propose one op that says
 // it is done. Unfinished work shows in the next view. So every step may be interrupted, repeated, or continued by a new
 // leader.
 //
-// Keeper does this for the whole drive, on the leader. (Any peer may call Gather.) The other types handle the peer's
+// Keeper does this for the whole drive, on the leader. The other types handle the peer's
 // own store. Verifier and Claims find extents that a power cut has removed, Dropper deletes freed blocks, Sweeper
 // deletes extents that were never committed, Scrubber finds rot, and Healer repairs it.
 package repair
@@ -21,6 +21,7 @@ import (
 	"dfs/blockstore/placement"
 	"dfs/blockstore/pool"
 	"dfs/cluster"
+	"dfs/cluster/job"
 	"dfs/fs/meta"
 )
 
@@ -53,7 +54,7 @@ type Options struct {
 	Members func() cluster.View
 	Pool    Pool
 	Pick    func(w placement.Layout, have []cluster.PeerID) placement.Policy // selects the peers for further replicas
-	// maximum bytes a second that Raise copies, Balance moves, and Encrypt writes anew; 0: no limit
+	// maximum bytes a second that Raise copies, and that balancing and encryption each write; 0: no limit
 	Rate int64
 	Log  *slog.Logger
 }
@@ -62,9 +63,7 @@ type Options struct {
 type Keeper struct {
 	o       Options
 	session atomic.Uint64
-	pace    pace // of Raise
-	moving  pace // of Balance
-	sealing pace // of Encrypt
+	rate    job.Rate // of Raise
 
 	orphans    []meta.Ino // for ReapOrphans: orphans that were seen, and may still be open
 	orphansAt  uint64     // index of the state in which they were seen
@@ -77,7 +76,7 @@ func New(o Options) *Keeper {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
-	k := &Keeper{o: o, pace: pace{rate: o.Rate}, moving: pace{rate: o.Rate}, sealing: pace{rate: o.Rate}}
+	k := &Keeper{o: o, rate: job.Rate{Limit: o.Rate}}
 	k.Renew(o.Session)
 	return k
 }
@@ -86,8 +85,8 @@ func New(o Options) *Keeper {
 // it done.
 const recallWait = time.Second
 
-// recall ends the delegation of a file, because a delegated file cannot be rewritten.
-func (k *Keeper) recall(ctx context.Context, file meta.Inode) error {
+// Recall ends the delegation of a file, because a delegated file cannot be rewritten.
+func (k *Keeper) Recall(ctx context.Context, file meta.Inode) error {
 	if file.Grant == 0 {
 		return nil
 	}
@@ -95,6 +94,12 @@ func (k *Keeper) recall(ctx context.Context, file meta.Inode) error {
 	defer cancel()
 	return k.o.Recall(ctx, file.Grant, file.Ino)
 }
+
+// Options returns the options of k.
+func (k *Keeper) Options() Options { return k.o }
+
+// Session returns the present session of this peer.
+func (k *Keeper) Session() uint64 { return k.session.Load() }
 
 // Renew sets a new session of this peer.
 func (k *Keeper) Renew(session uint64) { k.session.Store(session) }

@@ -25,6 +25,7 @@ import (
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
+	"dfs/fs/rewrite"
 )
 
 var ctx = context.Background()
@@ -33,6 +34,7 @@ var ctx = context.Background()
 // the leader's Keeper. Members come and go.
 type rig struct {
 	*repair.Keeper
+	*rewrite.Rewriter
 	t       *testing.T
 	machine *state.Machine
 	pool    *pool.Pool
@@ -97,6 +99,7 @@ func (r *rig) elect() {
 		Session: 1, View: r.newest, Propose: r.propose, ProposeUnder: r.proposeUnder, Recall: r.recall,
 		Members: r.pool.View, Pool: r.pool, Pick: r.pool.Policy,
 	})
+	r.Rewriter = rewrite.New(r.Keeper)
 }
 
 // join adds a member with an empty store.

@@ -40,33 +40,33 @@ func (t *chosen) pick(
 // MoveShard rebuilds a whole shard on another peer, because its own can neither read nor heal it. It is safe for
 // concurrent use.
 func (k *Keeper) MoveShard(ctx context.Context, shard extent.Extent) error {
-	plans := []plan{{Short: meta.Short{Ino: meta.Striped, Extent: shard}}}
+	plans := []Plan{{Short: meta.Short{Ino: meta.Striped, Extent: shard}}}
 	v, err := k.o.View()
 	if err != nil {
 		return err
 	}
 	for _, m := range k.o.Members().Peers {
-		err = cmp.Or(err, findDropping(v, m.ID, map[blockstore.ID][]*plan{shard.Span.Extent: {&plans[0]}}))
+		err = cmp.Or(err, FindDropping(v, m.ID, map[blockstore.ID][]*Plan{shard.Span.Extent: {&plans[0]}}))
 	}
 	v.Close()
 	if err != nil {
 		return err
 	}
-	k.raiseSome(ctx, plans)
-	return plans[0].err
+	k.RaiseSome(ctx, plans)
+	return plans[0].Err
 }
 
 // copyShard rebuilds a shard on a peer without another shard of the stripe.
-func (k *Keeper) copyShard(ctx context.Context, p *plan, taken *chosen) error {
+func (k *Keeper) copyShard(ctx context.Context, p *Plan, taken *chosen) error {
 	e := p.Extent
 	if err := k.findRelief(p); err != nil {
 		return err
 	}
 	members, shape := k.room(p), placement.Layout{Data: e.Location.Data, Parity: e.Location.Parity}
-	rest := without(e.Location.Peers, e.Holders())
+	rest := Without(e.Location.Peers, e.Holders())
 	to, err := taken.pick(placement.ShardOf(e.Span.Extent, 0), func(avoid []cluster.PeerID) (cluster.PeerID, error) {
 		policy := k.o.Pick(shape, slices.Concat(rest, avoid))
-		avoid = slices.Concat(avoid, e.Location.Peers, p.dropping, p.useless)
+		avoid = slices.Concat(avoid, e.Location.Peers, p.Dropping, p.useless)
 		picked, _, err := policy.Pick(members, 1, e.Span.Count, avoid)
 		if err != nil {
 			return cluster.PeerID{}, err
@@ -76,7 +76,7 @@ func (k *Keeper) copyShard(ctx context.Context, p *plan, taken *chosen) error {
 	if err != nil {
 		return err
 	}
-	if err := k.pace.wait(ctx, int64(e.Location.Data)*e.Span.Bytes()); err != nil {
+	if err := k.rate.Wait(ctx, int64(e.Location.Data)*e.Span.Bytes()); err != nil {
 		return err
 	}
 	// Without a session, so that the sweep deletes an uncommitted copy as soon as its stripe is gone.
@@ -84,17 +84,17 @@ func (k *Keeper) copyShard(ctx context.Context, p *plan, taken *chosen) error {
 	if err := k.o.Pool.Copy(ctx, e.Span, note, e.Location, to); err != nil {
 		return err
 	}
-	p.new = []cluster.PeerID{to}
+	p.New = []cluster.PeerID{to}
 	return nil
 }
 
 // commitShard records the new peer of a shard. That frees a crowded shard, so its copy is read back first.
-func (k *Keeper) commitShard(ctx context.Context, p *plan) error {
+func (k *Keeper) commitShard(ctx context.Context, p *Plan) error {
 	if p.Crowded > 0 {
-		if err := k.o.Pool.Verify(ctx, p.Extent.Span, p.Extent.Location, p.new[0]); err != nil {
+		if err := k.o.Pool.Verify(ctx, p.Extent.Span, p.Extent.Location, p.New[0]); err != nil {
 			return err
 		}
 	}
-	_, err := k.o.Propose(ctx, meta.MoveShard{Shard: p.Extent.Span.Extent, From: p.Extent.Holders()[0], To: p.new[0]})
+	_, err := k.o.Propose(ctx, meta.MoveShard{Shard: p.Extent.Span.Extent, From: p.Extent.Holders()[0], To: p.New[0]})
 	return err
 }

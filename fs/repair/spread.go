@@ -13,7 +13,7 @@ import (
 // moves. No other work may make data more crowded.
 
 // missing returns how many replicas p is to get now.
-func (p *plan) missing() int {
+func (p *Plan) missing() int {
 	if p.Crowded > 0 {
 		return 1
 	}
@@ -21,7 +21,7 @@ func (p *plan) missing() int {
 }
 
 // findRelief notes the peers that would not help a crowded extent. It fails if no member would.
-func (k *Keeper) findRelief(p *plan) error {
+func (k *Keeper) findRelief(p *Plan) error {
 	if p.Crowded == 0 {
 		return nil
 	}
@@ -39,7 +39,7 @@ func (k *Keeper) findRelief(p *plan) error {
 }
 
 // improves reports whether replicas on the given peers are safer than those that p has.
-func (k *Keeper) improves(p *plan, peers []cluster.PeerID) bool {
+func (k *Keeper) improves(p *Plan, peers []cluster.PeerID) bool {
 	if p.Crowded == 0 {
 		return len(peers) > p.Have
 	}

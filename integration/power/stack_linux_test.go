@@ -26,6 +26,7 @@ import (
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
+	"dfs/fs/rewrite"
 	"dfs/fs/vfs"
 	"dfs/net/simnet"
 )
@@ -248,7 +249,7 @@ func (s *stack) convert(ctx context.Context) int {
 	if err != nil || len(inos) == 0 {
 		return 0
 	}
-	done, _ := s.keeper.Convert(ctx, repair.Conversion{Before: time.Now(), Rate: 1 << 40, Files: inos})
+	done, _ := rewrite.New(s.keeper).Convert(ctx, rewrite.Conversion{Before: time.Now(), Rate: 1 << 40, Files: inos})
 	return done.Stripes
 }
 

@@ -16,6 +16,7 @@ import (
 	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/fs/repair"
+	"dfs/fs/rewrite"
 )
 
 const (
@@ -30,24 +31,24 @@ const (
 // balancer moves data from full peers to emptier ones. It works on the leader. Package balance makes the decisions.
 // Each run is recorded in the log, so that a new leader continues it and all peers can show its progress.
 type balancer struct {
-	log     *slog.Logger
-	store   *store
-	levels  level.Source
-	members func() cluster.View
-	keeper  *repair.Keeper
-	calm    time.Duration // see Config.BalanceAfter
-	rate    int64         // see Config.RepairRate
-	started *atomic.Bool  // this peer serves
-	leading *atomic.Bool
-	stuck   *atomic.Bool // nothing can be repaired at the moment
-	events  *events
+	log      *slog.Logger
+	store    *store
+	levels   level.Source
+	members  func() cluster.View
+	rewriter *rewrite.Rewriter
+	calm     time.Duration // see Config.BalanceAfter
+	rate     int64         // see Config.RepairRate
+	started  *atomic.Bool  // this peer serves
+	leading  *atomic.Bool
+	stuck    *atomic.Bool // nothing can be repaired at the moment
+	events   *events
 
 	// Used only by run.
 	watch  balance.Watch
 	walks  int       // of this run, under this leader
 	moved  bool      // the last walk has moved data
 	walked time.Time // end of the last walk
-	shared repair.Shared
+	shared rewrite.Shared
 }
 
 func (b *balancer) run(ctx context.Context) error {
@@ -181,9 +182,9 @@ func (b *balancer) goOn(ctx context.Context, run state.Balancing) error {
 	}
 	apart := plan.Spread()
 	if b.walks == 0 {
-		b.shared = repair.Shared{}
+		b.shared = rewrite.Shared{}
 	}
-	walk := repair.Balancing{Plan: plan, Shared: &b.shared, Go: b.mayGoOn}
+	walk := rewrite.Balancing{Plan: plan, Shared: &b.shared, Go: b.mayGoOn}
 	switch {
 	case run.Held:
 		return b.end(ctx, run, apart, "somebody has stopped it")
@@ -210,7 +211,7 @@ func (b *balancer) goOn(ctx context.Context, run state.Balancing) error {
 			}
 		}
 	}
-	err = b.keeper.Balance(ctx, walk)
+	err = b.rewriter.Balance(ctx, walk)
 	b.walks, b.walked = b.walks+1, time.Now()
 	if err != nil && fault.KindOf(err) != fault.Canceled {
 		return err

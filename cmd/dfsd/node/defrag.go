@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"dfs/fs/meta"
-	"dfs/fs/repair"
+	"dfs/fs/rewrite"
 )
 
 const (
@@ -24,12 +24,12 @@ type fragmentedWindow struct {
 
 // defragmenter rewrites files with many small extents into fewer, larger ones.
 type defragmenter struct {
-	log     *slog.Logger
-	store   *store
-	keeper  *repair.Keeper
-	calm    time.Duration // see Config
-	started *atomic.Bool  // this peer serves
-	leading *atomic.Bool
+	log      *slog.Logger
+	store    *store
+	rewriter *rewrite.Rewriter
+	calm     time.Duration // see Config
+	started  *atomic.Bool  // this peer serves
+	leading  *atomic.Bool
 
 	crowds   chan fragmentedWindow // windows of this peer's mount, see gather
 	gathered atomic.Int64          // bytes rewritten here
@@ -50,7 +50,7 @@ func (d *defragmenter) gather(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case c := <-d.crowds:
-			bytes, err := d.keeper.Gather(ctx, c.ino, c.off)
+			bytes, err := d.rewriter.Gather(ctx, c.ino, c.off)
 			d.gathered.Add(bytes)
 			if err != nil && ctx.Err() == nil {
 				d.log.Debug("a window with many pieces was not defragmented", "ino", c.ino, "off", c.off, "err", err)
@@ -77,7 +77,7 @@ func (d *defragmenter) defragment(ctx context.Context) error {
 			continue
 		}
 		began := time.Now()
-		bytes, young, err := d.keeper.Defragment(ctx, d.calm, defragRate)
+		bytes, young, err := d.rewriter.Defragment(ctx, d.calm, defragRate)
 		d.gathered.Add(bytes)
 		if err != nil && ctx.Err() == nil {
 			d.log.Warn("the walk for defragmentation ended early", "err", err)

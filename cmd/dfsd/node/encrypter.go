@@ -18,7 +18,7 @@ import (
 	"dfs/cluster/identity"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
-	"dfs/fs/repair"
+	"dfs/fs/rewrite"
 )
 
 const (
@@ -33,16 +33,16 @@ const (
 // encrypter encrypts data that was stored before the cluster had a data key. It works on the leader. The run is
 // recorded in the log, so that a new leader continues it and all peers can show its progress.
 type encrypter struct {
-	id      *identity.Identity
-	log     *slog.Logger
-	store   *store
-	levels  *levels
-	keeper  *repair.Keeper
-	roster  *roster
-	rate    int64 // see Config.RepairRate
-	started *atomic.Bool
-	leading *atomic.Bool
-	events  *events
+	id       *identity.Identity
+	log      *slog.Logger
+	store    *store
+	levels   *levels
+	rewriter *rewrite.Rewriter
+	roster   *roster
+	rate     int64 // see Config.RepairRate
+	started  *atomic.Bool
+	leading  *atomic.Bool
+	events   *events
 }
 
 var _ admin.Encrypter = (*encrypter)(nil)
@@ -133,7 +133,7 @@ func (e *encrypter) run(ctx context.Context) error {
 // walk encrypts what it finds in one walk. It ends the run when there was nothing, and otherwise returns how much is
 // left for the next walk.
 func (e *encrypter) walk(ctx context.Context, run *state.Encryption) (left int, err error) {
-	if run.Left, err = e.keeper.Plain(ctx); err != nil {
+	if run.Left, err = e.rewriter.Plain(ctx); err != nil {
 		return 0, err
 	}
 	if run.Left == 0 {
@@ -152,7 +152,7 @@ func (e *encrypter) walk(ctx context.Context, run *state.Encryption) (left int, 
 		return 1, err
 	}
 	noted := time.Now()
-	done, err := e.keeper.Encrypt(ctx, repair.Encrypting{
+	done, err := e.rewriter.Encrypt(ctx, rewrite.Encrypting{
 		May: func() error {
 			if !e.leading.Load() {
 				return fault.New("encrypt", fault.Canceled, "another peer leads")

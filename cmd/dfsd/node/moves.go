@@ -9,13 +9,13 @@ import (
 
 // followMoves makes the data of moved files want the copies of their new directories, until ctx ends.
 func (s *striper) followMoves(ctx context.Context) error {
-	return s.whileLeading(ctx, choreEvery, s.keeper.FollowMoves)
+	return s.whileLeading(ctx, choreEvery, s.rewriter.FollowMoves)
 }
 
 // convertMoved does the same for stripes with too little parity. That may take long, so it runs beside followMoves.
 func (s *striper) convertMoved(ctx context.Context) error {
 	return s.whileLeading(ctx, convertAgain, func(ctx context.Context) error {
-		return s.keeper.ConvertMoved(ctx, stripeRate)
+		return s.rewriter.ConvertMoved(ctx, stripeRate)
 	})
 }
 

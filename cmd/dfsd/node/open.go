@@ -18,7 +18,7 @@ import (
 	"dfs/fs/delegate"
 	"dfs/fs/delegate/journal"
 	"dfs/fs/meta"
-	"dfs/fs/repair"
+	"dfs/fs/rewrite"
 	"dfs/fs/vfs"
 	"dfs/net/wire"
 )
@@ -164,7 +164,7 @@ func (n *Node) openFiles() (err error) {
 		CatchUp:      n.store.catchUp,
 		Leaving:      n.leavingErr,
 		Fragmented:   n.house.defrag.crowded,
-		FragmentsMax: repair.CrowdMax,
+		FragmentsMax: rewrite.CrowdMax,
 		Inline:       inlines(n.store.machine, n.keys, n.state.disk.Encrypted),
 		Log:          n.log,
 		Journal:      n.mounted.journal,

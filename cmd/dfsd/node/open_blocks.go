@@ -12,6 +12,7 @@ import (
 	"dfs/cluster/balance"
 	"dfs/cluster/striping"
 	"dfs/fs/repair"
+	"dfs/fs/rewrite"
 	"dfs/net/peer"
 	"dfs/net/wire"
 )
@@ -79,33 +80,33 @@ func (n *Node) openKeepers() {
 	})
 	n.store.machine.Subscribe(newFiles{n.lead})
 	n.upkeep.healer.MoveShard = n.lead.keeper.MoveShard
-	h := &n.house
+	h, rw := &n.house, rewrite.New(n.lead.keeper)
 	h.stalls = n.data.stalls
 	h.progress = &progress{usage: n.store.belowBytes}
 	n.caretaker.copying = h.progress
 	h.thinner = &thinner{
-		log: n.log, store: n.store, roster: n.roster, levels: n.store.machine, keeper: n.lead.keeper,
+		log: n.log, store: n.store, roster: n.roster, levels: n.store.machine, rewriter: rw,
 		calm: cmp.Or(n.cfg.SurplusAfter, surplusAfter), leading: &n.lead.leading,
 	}
 	h.balancer = &balancer{
-		log: n.log, store: n.store, levels: n.store.machine, members: n.pool.View, keeper: n.lead.keeper,
+		log: n.log, store: n.store, levels: n.store.machine, members: n.pool.View, rewriter: rw,
 		calm: cmp.Or(n.cfg.BalanceAfter, balance.StartAfter), rate: n.cfg.RepairRate,
 		started: &n.started, leading: &n.lead.leading, stuck: &n.lead.stuck, events: &n.events,
 	}
 	n.balancer = h.balancer
 	h.encrypter = &encrypter{
-		id: n.id, log: n.log, store: n.store, levels: n.levels, keeper: n.lead.keeper, roster: n.roster,
+		id: n.id, log: n.log, store: n.store, levels: n.levels, rewriter: rw, roster: n.roster,
 		rate: n.cfg.RepairRate, started: &n.started, leading: &n.lead.leading, events: &n.events,
 	}
 	n.Encrypter = h.encrypter
 	h.striper = &striper{
 		foundPlain: h.encrypter.foundPlain,
-		log:        n.log, store: n.store, levels: n.store.machine, role: n.roster.role, keeper: n.lead.keeper,
+		log:        n.log, store: n.store, levels: n.store.machine, role: n.roster.role, rewriter: rw,
 		calm:    cmp.Or(n.cfg.StripeAfter, striping.Calm),
 		started: &n.started, leading: &n.lead.leading, asked: make(chan *conversion, convertQueue),
 	}
 	h.defrag = &defragmenter{
-		log: n.log, store: n.store, keeper: n.lead.keeper, calm: cmp.Or(n.cfg.Calm, defragAfter),
+		log: n.log, store: n.store, rewriter: rw, calm: cmp.Or(n.cfg.Calm, defragAfter),
 		started: &n.started, leading: &n.lead.leading, crowds: make(chan fragmentedWindow, crowdQueue),
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"dfs/cluster/balance"
 	"dfs/cluster/fault"
 	"dfs/cluster/state"
-	"dfs/fs/repair"
+	"dfs/fs/rewrite"
 )
 
 var _ admin.Balancer = (*balancer)(nil)
@@ -75,7 +75,7 @@ func (b *balancer) preview(
 		return id.Short()
 	}
 	sums := map[[2]cluster.PeerID]*admin.RebalanceMove{}
-	look := repair.Balancing{Plan: plan, Shared: &repair.Shared{}, Look: true}
+	look := rewrite.Balancing{Plan: plan, Shared: &rewrite.Shared{}, Look: true}
 	look.Moved = func(from, to cluster.PeerID, bytes int64) {
 		m := sums[[2]cluster.PeerID{from, to}]
 		if m == nil {
@@ -85,7 +85,7 @@ func (b *balancer) preview(
 		m.Extents++
 		m.Bytes += bytes
 	}
-	err := b.keeper.Balance(ctx, look)
+	err := b.rewriter.Balance(ctx, look)
 	var moves []admin.RebalanceMove
 	for _, m := range sums {
 		moves = append(moves, *m)

@@ -15,7 +15,7 @@ import (
 	"dfs/cluster/level"
 	"dfs/cluster/striping"
 	"dfs/fs/meta"
-	"dfs/fs/repair"
+	"dfs/fs/rewrite"
 )
 
 const (
@@ -33,14 +33,14 @@ const (
 // striper stores files as their layouts ask: as erasure-coded stripes or as replicas. It also packs small files. On the
 // leader it converts files that were left alone, on any peer the directories that its user asks for.
 type striper struct {
-	log     *slog.Logger
-	store   *store
-	levels  level.Source
-	role    func() cluster.Role
-	keeper  *repair.Keeper
-	calm    time.Duration // see Config
-	started *atomic.Bool  // set when this peer serves
-	leading *atomic.Bool
+	log      *slog.Logger
+	store    *store
+	levels   level.Source
+	role     func() cluster.Role
+	rewriter *rewrite.Rewriter
+	calm     time.Duration // see Config
+	started  *atomic.Bool  // set when this peer serves
+	leading  *atomic.Bool
 
 	foundPlain func(context.Context) // called by a walk that saw data that is not encrypted
 
@@ -111,8 +111,8 @@ func (s *striper) packs() bool { return s.levels.Level() >= level.Packs }
 func (s *striper) work(ctx context.Context, c *conversion) {
 	before, lacking := time.Now().Add(clocksApart), 0
 	for idle := 0; ; idle++ {
-		done, err := s.keeper.Convert(ctx,
-			repair.Conversion{Before: before, Rate: convertRate, Files: c.files, Pack: s.packs()})
+		done, err := s.rewriter.Convert(ctx,
+			rewrite.Conversion{Before: before, Rate: convertRate, Files: c.files, Pack: s.packs()})
 		err = errors.Join(err, done.Err)
 		more := done.Young || done.Left+done.Recount+done.Lacking > 0
 		if done.Bytes > 0 || done.Recount > 0 || done.Lacking < lacking {
@@ -163,12 +163,12 @@ func (s *striper) walk(ctx context.Context) error {
 			continue
 		}
 		began := time.Now()
-		if dirs, err := s.keeper.Relayout(ctx); dirs > 0 || err != nil && ctx.Err() == nil {
+		if dirs, err := s.rewriter.Relayout(ctx); dirs > 0 || err != nil && ctx.Err() == nil {
 			s.log.Info("files and directories got the new layouts of the directories above them", "directories", dirs,
 				"err", err)
 		}
-		done, err := s.keeper.Convert(ctx,
-			repair.Conversion{Before: began.Add(-s.calm), Rate: stripeRate, Pack: s.packs()})
+		done, err := s.rewriter.Convert(ctx,
+			rewrite.Conversion{Before: began.Add(-s.calm), Rate: stripeRate, Pack: s.packs()})
 		if err = errors.Join(err, done.Err); err != nil && ctx.Err() == nil {
 			s.log.Warn("files are not stored as their layouts ask yet", "pieces", done.Left, "err", err)
 		}

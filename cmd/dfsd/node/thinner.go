@@ -12,6 +12,7 @@ import (
 	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/fs/repair"
+	"dfs/fs/rewrite"
 )
 
 // surplusAfter is how long everything must have been well before surplus copies are deleted, because a member that has
@@ -22,13 +23,13 @@ const thinEvery = 2 * time.Second // a drained peer is emptied while its data is
 
 // thinner deletes surplus copies. It runs on the leader.
 type thinner struct {
-	log     *slog.Logger
-	store   *store
-	roster  *roster
-	levels  level.Source
-	keeper  *repair.Keeper
-	calm    time.Duration
-	leading *atomic.Bool
+	log      *slog.Logger
+	store    *store
+	roster   *roster
+	levels   level.Source
+	rewriter *rewrite.Rewriter
+	calm     time.Duration
+	leading  *atomic.Bool
 }
 
 func (t *thinner) run(ctx context.Context) error {
@@ -36,7 +37,7 @@ func (t *thinner) run(ctx context.Context) error {
 	defer tick.Stop()
 	var since time.Time // since when everything has been well; zero: it is not
 	names := aligner{
-		log: t.log, align: t.keeper.Align, known: t.balancing, calm: t.calm,
+		log: t.log, align: t.rewriter.Align, known: t.balancing, calm: t.calm,
 		well: func() bool { // a drained peer must not wait for a long walk
 			view := t.roster.view()
 			return t.leading.Load() && t.well(view) && len(repair.Drained(view)) == 0
@@ -75,7 +76,7 @@ func (t *thinner) run(ctx context.Context) error {
 			continue
 		}
 		names.reset() // the files of a shared extent may keep different copies
-		n, err := t.keeper.Thin(ctx)
+		n, err := t.rewriter.Thin(ctx)
 		if n > 0 || err != nil && ctx.Err() == nil {
 			t.log.Info("deleted surplus copies", "extents", n, "err", err)
 		}
@@ -96,7 +97,7 @@ func (t *thinner) empty(ctx context.Context, view cluster.View) {
 		return
 	}
 	began := time.Now()
-	n, err := t.keeper.Empty(ctx)
+	n, err := t.rewriter.Empty(ctx)
 	if n > 0 || err != nil && ctx.Err() == nil {
 		t.log.Info("deleted the copies of drained peers", "extents", n, "err", err)
 	}

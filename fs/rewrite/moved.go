@@ -1,4 +1,4 @@
-package repair
+package rewrite
 
 import (
 	"context"
@@ -19,12 +19,12 @@ const (
 
 // FollowMoves passes the layouts of moved directories on to their entries, and those of moved files to their extents.
 // Raise then makes the copies.
-func (k *Keeper) FollowMoves(ctx context.Context) error {
+func (rw *Rewriter) FollowMoves(ctx context.Context) error {
 	for _, stage := range []meta.MoveStage{meta.MovedDirs, meta.MovedFiles} {
 		for {
-			list, err := k.moved(stage, 0)
+			list, err := rw.moved(stage, 0)
 			if err == nil {
-				err = k.relayoutAll(ctx, list)
+				err = rw.relayoutAll(ctx, list)
 			}
 			if err != nil {
 				return err
@@ -40,16 +40,16 @@ func (k *Keeper) FollowMoves(ctx context.Context) error {
 // ConvertMoved converts the moved files whose stripes have less parity than their new layouts ask for, at a rate in
 // bytes a second. Files stay listed while another try may succeed. If the members are too few or too full, the files
 // are left to the usual conversion.
-func (k *Keeper) ConvertMoved(ctx context.Context, rate int64) (failed error) {
+func (rw *Rewriter) ConvertMoved(ctx context.Context, rate int64) (failed error) {
 	for after := meta.Ino(0); ; {
-		list, err := k.moved(meta.MovedStripes, after)
+		list, err := rw.moved(meta.MovedStripes, after)
 		if err != nil || len(list) == 0 {
 			return errors.Join(failed, err)
 		}
 		after = list[len(list)-1]
-		done, err := k.Convert(ctx, Conversion{Before: time.Now().Add(clock.SkewMax), Rate: rate, Files: list})
+		done, err := rw.Convert(ctx, Conversion{Before: time.Now().Add(clock.SkewMax), Rate: rate, Files: list})
 		if errors.Is(err, fault.NoSpace) || err == nil && done.Left == 0 && !done.Young {
-			err = k.relayoutAll(ctx, list)
+			err = rw.relayoutAll(ctx, list)
 		}
 		if err != nil {
 			return err
@@ -60,8 +60,8 @@ func (k *Keeper) ConvertMoved(ctx context.Context, rate int64) (failed error) {
 	}
 }
 
-func (k *Keeper) moved(stage meta.MoveStage, after meta.Ino) ([]meta.Ino, error) {
-	v, err := k.o.View()
+func (rw *Rewriter) moved(stage meta.MoveStage, after meta.Ino) ([]meta.Ino, error) {
+	v, err := rw.o.View()
 	if err != nil {
 		return nil, err
 	}
@@ -70,12 +70,12 @@ func (k *Keeper) moved(stage meta.MoveStage, after meta.Ino) ([]meta.Ino, error)
 }
 
 // relayoutAll proposes one Relayout for each inode.
-func (k *Keeper) relayoutAll(ctx context.Context, list []meta.Ino) error {
+func (rw *Rewriter) relayoutAll(ctx context.Context, list []meta.Ino) error {
 	var all errgroup.Group
 	all.SetLimit(movedAtOnce)
 	for _, ino := range list {
 		all.Go(func() error {
-			_, err := k.o.Propose(ctx, meta.Relayout{Dir: ino})
+			_, err := rw.o.Propose(ctx, meta.Relayout{Dir: ino})
 			return err
 		})
 	}

@@ -1,4 +1,4 @@
-package repair
+package rewrite
 
 import (
 	"context"
@@ -8,9 +8,9 @@ import (
 
 // Relayout gives the entries of directories whose layout has changed the new one, down to the last directory. Convert
 // then finds their data. It returns the number of finished directories.
-func (k *Keeper) Relayout(ctx context.Context) (dirs int, err error) {
+func (rw *Rewriter) Relayout(ctx context.Context) (dirs int, err error) {
 	for ctx.Err() == nil {
-		v, err := k.o.View()
+		v, err := rw.o.View()
 		if err != nil {
 			return dirs, err
 		}
@@ -19,7 +19,7 @@ func (k *Keeper) Relayout(ctx context.Context) (dirs int, err error) {
 		if err != nil || len(list) == 0 {
 			return dirs, err
 		}
-		res, err := k.o.Propose(ctx, meta.Relayout{Dir: list[0]})
+		res, err := rw.o.Propose(ctx, meta.Relayout{Dir: list[0]})
 		if err != nil {
 			return dirs, err
 		}

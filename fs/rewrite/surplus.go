@@ -1,4 +1,4 @@
-package repair
+package rewrite
 
 import (
 	"context"
@@ -11,20 +11,21 @@ import (
 	"dfs/cluster/fault"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/fs/repair"
 )
 
 // Thin walks over all extents once and drops surplus replicas. They arise when copies were made during a member's
 // absence and the member then returns, or when a draining member's extents have been copied. As many replicas remain as
 // the layout asks for, all on members that are present. It returns how many extents it thinned.
-func (k *Keeper) Thin(ctx context.Context) (thinned int, err error) {
-	return k.thinAll(ctx, k.o.Members, func(*cluster.View, meta.Short, meta.Inode) bool { return true })
+func (rw *Rewriter) Thin(ctx context.Context) (thinned int, err error) {
+	return rw.thinAll(ctx, rw.o.Members, func(*cluster.View, meta.Short, meta.Inode) bool { return true })
 }
 
 // Empty is Thin for a cluster in which not all is well. It thins only extents with a replica on a drained member, and
 // only if members without a problem keep as many replicas as the layout wants once the dead ones are back.
-func (k *Keeper) Empty(ctx context.Context) (thinned int, err error) {
+func (rw *Rewriter) Empty(ctx context.Context) (thinned int, err error) {
 	reliable := func() cluster.View {
-		v := k.o.Members()
+		v := rw.o.Members()
 		v.Peers = slices.Clone(v.Peers)
 		for i := range v.Peers {
 			if v.Peers[i].Trouble != "" {
@@ -33,7 +34,7 @@ func (k *Keeper) Empty(ctx context.Context) (thinned int, err error) {
 		}
 		return v
 	}
-	return k.thinAll(ctx, reliable, func(v *cluster.View, s meta.Short, file meta.Inode) bool {
+	return rw.thinAll(ctx, reliable, func(v *cluster.View, s meta.Short, file meta.Inode) bool {
 		staying, drained := 0, false
 		for _, p := range v.Peers {
 			if p.Counts() || p.State == cluster.Dead {
@@ -46,18 +47,18 @@ func (k *Keeper) Empty(ctx context.Context) (thinned int, err error) {
 }
 
 // thinAll thins the extents for which the given function returns true.
-func (k *Keeper) thinAll(
+func (rw *Rewriter) thinAll(
 	ctx context.Context, view func() cluster.View, may func(*cluster.View, meta.Short, meta.Inode) bool,
 ) (thinned int, err error) {
 	var at meta.Place
 	for done := false; !done; {
-		v, err := k.o.View()
+		v, err := rw.o.View()
 		if err != nil {
 			return thinned, err
 		}
 		members := view()
 		var list []meta.Short
-		list, at, done, err = v.SurplusIn(Drained(members), at, examine)
+		list, at, done, err = v.SurplusIn(repair.Drained(members), at, repair.WalkStep)
 		var files []meta.Inode
 		for _, s := range list {
 			file, serr := v.Stat(s.Ino)
@@ -69,15 +70,15 @@ func (k *Keeper) thinAll(
 			return thinned, err
 		}
 		var n atomic.Int64
-		eachCopy(len(list), func(int) int64 { return 0 }, func(i int) {
+		repair.EachCopy(len(list), func(int) int64 { return 0 }, func(i int) {
 			if !may(&members, list[i], files[i]) {
 				return
 			}
-			switch err := k.thin(ctx, members, list[i], files[i]); {
+			switch err := rw.thin(ctx, members, list[i], files[i]); {
 			case err == nil:
 				n.Add(1)
 			case !errors.Is(err, fault.Conflict) && ctx.Err() == nil:
-				k.o.Log.Debug("an extent keeps more copies than it needs",
+				rw.o.Log.Debug("an extent keeps more copies than it needs",
 					"extent", list[i].Extent.Span.Extent, "err", err)
 			}
 		})
@@ -89,8 +90,8 @@ func (k *Keeper) thinAll(
 	return thinned, nil
 }
 
-func (k *Keeper) thin(ctx context.Context, members cluster.View, s meta.Short, file meta.Inode) error {
-	keep, err := placement.Keep(k.o.Pick(file.Layout, nil), members, s.Extent.Location.Peers, s.Want)
+func (rw *Rewriter) thin(ctx context.Context, members cluster.View, s meta.Short, file meta.Inode) error {
+	keep, err := placement.Keep(rw.o.Pick(file.Layout, nil), members, s.Extent.Location.Peers, s.Want)
 	if err != nil {
 		return err
 	}
@@ -99,7 +100,7 @@ func (k *Keeper) thin(ctx context.Context, members cluster.View, s meta.Short, f
 	}
 	next := s.Extent
 	next.Location.Peers = keep
-	_, err = k.o.Propose(ctx, meta.Replace{Ino: s.Ino, Old: []extent.Extent{s.Extent}, New: []extent.Extent{next}})
+	_, err = rw.o.Propose(ctx, meta.Replace{Ino: s.Ino, Old: []extent.Extent{s.Extent}, New: []extent.Extent{next}})
 	return err
 }
 

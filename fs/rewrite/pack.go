@@ -1,4 +1,4 @@
-package repair
+package rewrite
 
 import (
 	"bytes"
@@ -46,7 +46,7 @@ func peersKey(peers []cluster.PeerID) string {
 // addSmall collects the small pieces that were found in a view, and makes the packs that are full.
 func (c *converting) addSmall(ctx context.Context, found meta.Misfits) error {
 	c.done.Unripe = c.done.Unripe || found.Unripe
-	view := c.Keeper.o.Members()
+	view := c.Rewriter.o.Members()
 	members := counted(&view)
 	for _, s := range found.Small {
 		peers := s.Extent.Location.Peers
@@ -106,49 +106,49 @@ func (c *converting) packSmall(ctx context.Context, l *load) error {
 	if !l.sparse && (l.places < 2 || l.places < packLeast && c.o.Files == nil) {
 		return nil
 	}
-	packed, err := c.Keeper.packSmall(ctx, l)
+	packed, err := c.Rewriter.packSmall(ctx, l)
 	c.done.Packed += packed
 	c.done.Unripe = c.done.Unripe || packed < len(l.pieces)
 	if err != nil && ctx.Err() == nil {
-		c.Keeper.o.Log.Debug("small files are not packed yet", "pieces", len(l.pieces), "err", err)
+		c.Rewriter.o.Log.Debug("small files are not packed yet", "pieces", len(l.pieces), "err", err)
 	}
 	return c.pace(ctx, l.blocks)
 }
 
 // packSmall makes one pack, and returns the number of pieces that are in it now.
-func (k *Keeper) packSmall(ctx context.Context, l *load) (int, error) {
-	if err := k.haveRoom(l.peers, l.blocks); err != nil {
+func (rw *Rewriter) packSmall(ctx context.Context, l *load) (int, error) {
+	if err := rw.haveRoom(l.peers, l.blocks); err != nil {
 		return 0, err
 	}
-	if err := k.recallAll(ctx, l.pieces); err != nil {
+	if err := rw.recallAll(ctx, l.pieces); err != nil {
 		return 0, err
 	}
 	data := make([]byte, int64(l.blocks)*blockstore.Size)
-	pieces := k.readPieces(ctx, l.pieces, data)
+	pieces := rw.readPieces(ctx, l.pieces, data)
 	if len(pieces) == 0 {
 		return 0, fault.New("pack", fault.Unreachable, "none of %d pieces can be read", len(l.pieces))
 	}
-	note := blockstore.Note{Ino: uint64(meta.InPack), Session: k.session.Load(), Time: time.Now().UnixNano()}
-	x, err := k.writeTo(ctx, data, note, l.peers)
+	note := blockstore.Note{Ino: uint64(meta.InPack), Session: rw.keeper.Session(), Time: time.Now().UnixNano()}
+	x, err := rw.writeTo(ctx, data, note, l.peers)
 	if err != nil {
 		return 0, err
 	}
-	r, err := k.o.ProposeUnder(ctx, note.Session, meta.PackSmall{Span: x.Span, Location: x.Location, Pieces: pieces})
+	r, err := rw.o.ProposeUnder(ctx, note.Session, meta.PackSmall{Span: x.Span, Location: x.Location, Pieces: pieces})
 	if errors.Is(err, fault.Conflict) || errors.Is(err, fault.Stale) || errors.Is(err, fault.Unsupported) {
-		k.o.Pool.Forget(x.Span, l.peers...) // after other errors the outcome is unknown, and the sweep decides
+		rw.o.Pool.Forget(x.Span, l.peers...) // after other errors the outcome is unknown, and the sweep decides
 	}
 	switch {
 	case err != nil:
 		return 0, err
 	case r.More:
-		return k.countPacked(x.Span.Extent, pieces)
+		return rw.countPacked(x.Span.Extent, pieces)
 	}
 	return len(pieces), nil
 }
 
 // countPacked returns how many of the pieces are in a pack.
-func (k *Keeper) countPacked(pack blockstore.ID, pieces []meta.Packed) (n int, err error) {
-	v, err := k.o.View()
+func (rw *Rewriter) countPacked(pack blockstore.ID, pieces []meta.Packed) (n int, err error) {
+	v, err := rw.o.View()
 	if err != nil {
 		return 0, err
 	}
@@ -164,8 +164,8 @@ func (k *Keeper) countPacked(pack blockstore.ID, pieces []meta.Packed) (n int, e
 }
 
 // haveRoom returns an error unless each peer answers and may take so many blocks without using its reserve.
-func (k *Keeper) haveRoom(peers []cluster.PeerID, blocks uint32) error {
-	view := placement.SpareMaintenance(placement.KeepFree(k.o.Members()))
+func (rw *Rewriter) haveRoom(peers []cluster.PeerID, blocks uint32) error {
+	view := placement.SpareMaintenance(placement.KeepFree(rw.o.Members()))
 	for _, id := range peers {
 		var others []cluster.PeerID
 		for _, p := range view.Peers {
@@ -173,7 +173,7 @@ func (k *Keeper) haveRoom(peers []cluster.PeerID, blocks uint32) error {
 				others = append(others, p.ID)
 			}
 		}
-		if _, _, err := k.o.Pick(placement.Layout{}, nil).Pick(view, 1, blocks, others); err != nil {
+		if _, _, err := rw.o.Pick(placement.Layout{}, nil).Pick(view, 1, blocks, others); err != nil {
 			return fault.Wrap("pack on "+id.Short(), err)
 		}
 	}
@@ -181,16 +181,16 @@ func (k *Keeper) haveRoom(peers []cluster.PeerID, blocks uint32) error {
 }
 
 // writeTo writes an extent to peers, and reads it back from each of them.
-func (k *Keeper) writeTo(
+func (rw *Rewriter) writeTo(
 	ctx context.Context, data []byte, note blockstore.Note, peers []cluster.PeerID,
 ) (pool.Piece, error) {
-	x, err := k.o.Pool.WriteTo(ctx, data, note, peers)
+	x, err := rw.o.Pool.WriteTo(ctx, data, note, peers)
 	if err != nil {
 		return x, err
 	}
 	for _, id := range peers {
-		if err := k.o.Pool.Verify(ctx, x.Span, x.Location, id); err != nil {
-			k.o.Pool.Forget(x.Span, peers...)
+		if err := rw.o.Pool.Verify(ctx, x.Span, x.Location, id); err != nil {
+			rw.o.Pool.Forget(x.Span, peers...)
 			return x, err
 		}
 	}
@@ -199,20 +199,20 @@ func (k *Keeper) writeTo(
 
 // unpack moves a piece of a pack by writing it as an extent of its own, because a store takes only whole extents. A
 // later walk packs it on its new peers.
-func (k *Keeper) unpack(ctx context.Context, m *move) error {
+func (rw *Rewriter) unpack(ctx context.Context, m *move) error {
 	e := m.Extent
-	if err := k.recall(ctx, m.file); err != nil {
+	if err := rw.keeper.Recall(ctx, m.file); err != nil {
 		return err
 	}
 	data := make([]byte, e.Span.Bytes())
-	if err := k.o.Pool.Read(ctx, e.Span, e.Location, data); err != nil {
+	if err := rw.o.Pool.Read(ctx, e.Span, e.Location, data); err != nil {
 		return err
 	}
-	note := blockstore.Note{Ino: uint64(m.Ino), Off: e.Off, Session: k.session.Load(), Time: time.Now().UnixNano()}
-	x, err := k.writeTo(ctx, data, note, m.peers())
+	note := blockstore.Note{Ino: uint64(m.Ino), Off: e.Off, Session: rw.keeper.Session(), Time: time.Now().UnixNano()}
+	x, err := rw.writeTo(ctx, data, note, m.peers())
 	if err != nil {
 		return err
 	}
-	m.session, m.next = note.Session, []extent.Extent{{Off: e.Off, Span: x.Span, Location: x.Location, Tail: e.Tail}}
+	m.Session, m.Next = note.Session, []extent.Extent{{Off: e.Off, Span: x.Span, Location: x.Location, Tail: e.Tail}}
 	return nil
 }

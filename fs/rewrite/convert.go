@@ -1,4 +1,4 @@
-package repair
+package rewrite
 
 import (
 	"cmp"
@@ -13,6 +13,7 @@ import (
 	"dfs/cluster/fault"
 	"dfs/cluster/striping"
 	"dfs/fs/meta"
+	"dfs/fs/repair"
 )
 
 // Conversion. Data for erasure coding is first written as replicas. When it has been quiet for a while, pieces of many
@@ -57,8 +58,8 @@ type Converted struct {
 
 // Convert walks over all extents once and converts those that are not stored as their files' layouts ask. Two
 // conversions must not run at the same time.
-func (k *Keeper) Convert(ctx context.Context, o Conversion) (done Converted, err error) {
-	c := converting{Keeper: k, o: o, shared: map[blockstore.Span][]meta.Unfit{}}
+func (rw *Rewriter) Convert(ctx context.Context, o Conversion) (done Converted, err error) {
+	c := converting{Rewriter: rw, o: o, shared: map[blockstore.Span][]meta.Unfit{}}
 	if o.Files != nil {
 		err = c.files(ctx)
 	} else {
@@ -72,7 +73,7 @@ func (k *Keeper) Convert(ctx context.Context, o Conversion) (done Converted, err
 
 // converting is one run of Convert.
 type converting struct {
-	*Keeper
+	*Rewriter
 	o      Conversion
 	packer striping.Packer[meta.Unfit]
 	shared map[blockstore.Span][]meta.Unfit // pieces that share their blocks with others, not all of which were seen
@@ -84,7 +85,7 @@ func (c *converting) all(ctx context.Context) error {
 	var at meta.Place
 	for done := false; !done; {
 		began := time.Now()
-		v, err := c.Keeper.o.View()
+		v, err := c.Rewriter.o.View()
 		if err != nil {
 			return err
 		}
@@ -106,7 +107,7 @@ func (c *converting) all(ctx context.Context) error {
 
 func (c *converting) files(ctx context.Context) error {
 	for _, ino := range c.o.Files {
-		v, err := c.Keeper.o.View()
+		v, err := c.Rewriter.o.View()
 		if err != nil {
 			return err
 		}
@@ -130,7 +131,7 @@ func (c *converting) files(ctx context.Context) error {
 
 // thinFile gives up the surplus replicas of a file, and counts the missing ones, which the leader makes.
 func (c *converting) thinFile(ctx context.Context, ino meta.Ino) error {
-	v, err := c.Keeper.o.View()
+	v, err := c.Rewriter.o.View()
 	if err != nil {
 		return err
 	}
@@ -141,8 +142,8 @@ func (c *converting) thinFile(ctx context.Context, ino meta.Ino) error {
 		return nil
 	}
 	c.done.Lacking += lacking
-	members := c.Keeper.o.Members()
-	eachCopy(len(surplus), func(int) int64 { return 0 }, func(i int) {
+	members := c.Rewriter.o.Members()
+	repair.EachCopy(len(surplus), func(int) int64 { return 0 }, func(i int) {
 		_ = c.thin(ctx, members, surplus[i], file) // otherwise the leader does it, once all peers are well
 	})
 	return cmp.Or(err, ctx.Err())
@@ -153,7 +154,7 @@ func (c *converting) add(ctx context.Context, found meta.Misfits) error {
 	c.done.Young = c.done.Young || found.Young
 	c.done.Plain = c.done.Plain || found.Plain
 	for spots := range slices.Chunk(found.Recount, meta.ListMax) {
-		_, err := c.Keeper.o.Propose(ctx, meta.Recount{Spots: spots})
+		_, err := c.Rewriter.o.Propose(ctx, meta.Recount{Spots: spots})
 		switch {
 		case err == nil:
 			c.done.Recount += len(spots)
@@ -218,8 +219,8 @@ func (c *converting) put(ctx context.Context, list []meta.Unfit) error {
 
 // replicate turns pieces of stripes into replicas.
 func (c *converting) replicate(ctx context.Context, list []meta.Unfit) error {
-	plans := make([]plan, len(list))
-	view := c.Keeper.o.Members()
+	plans := make([]repair.Plan, len(list))
+	view := c.Rewriter.o.Members()
 	members := counted(&view)
 	for i, u := range list {
 		want := placement.Target(u.Layout, members)
@@ -227,15 +228,15 @@ func (c *converting) replicate(ctx context.Context, list []meta.Unfit) error {
 		plans[i].Want, plans[i].Have = want, min(want, members)-1
 	}
 	for len(plans) > 0 && ctx.Err() == nil {
-		n := batchOf(plans)
-		c.raiseSome(ctx, plans[:n])
+		n := repair.BatchOf(plans)
+		c.keeper.RaiseSome(ctx, plans[:n])
 		for _, p := range plans[:n] {
 			switch {
-			case p.err == nil:
+			case p.Err == nil:
 				c.done.Bytes += p.Extent.Span.Bytes()
 				continue
-			case !errors.Is(p.err, fault.Conflict):
-				c.done.Err = p.err
+			case !errors.Is(p.Err, fault.Conflict):
+				c.done.Err = p.Err
 			}
 			c.done.Left++
 		}
@@ -259,7 +260,7 @@ func (c *converting) rest(ctx context.Context) error {
 
 // pack makes a stripe. It returns an error only if the conversion cannot continue.
 func (c *converting) pack(ctx context.Context, load striping.Load[meta.Unfit]) error {
-	packed, err := c.Keeper.pack(ctx, load)
+	packed, err := c.Rewriter.pack(ctx, load)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -286,30 +287,30 @@ func (c *converting) pace(ctx context.Context, blocks uint32) error {
 }
 
 // pack makes one stripe and returns the number of packed bytes.
-func (k *Keeper) pack(ctx context.Context, load striping.Load[meta.Unfit]) (int64, error) {
+func (rw *Rewriter) pack(ctx context.Context, load striping.Load[meta.Unfit]) (int64, error) {
 	w, pieces := load.Layout, load.Pieces
-	if _, err := striping.Peers(k.o.Pick(w, nil), k.o.Members(), w, 1); err != nil {
+	if _, err := striping.Peers(rw.o.Pick(w, nil), rw.o.Members(), w, 1); err != nil {
 		return 0, err
 	}
-	if err := k.recallAll(ctx, pieces); err != nil {
+	if err := rw.recallAll(ctx, pieces); err != nil {
 		return 0, err
 	}
 	each := striping.Shard(load.Blocks, w)
 	data := make([]byte, int64(w.Data)*int64(each)*blockstore.Size)
-	op := meta.Pack{Pieces: k.readPieces(ctx, pieces, data)}
+	op := meta.Pack{Pieces: rw.readPieces(ctx, pieces, data)}
 	if len(op.Pieces) == 0 {
 		return 0, fault.New("convert", fault.Unreachable, "none of %d pieces can be read", len(pieces))
 	}
-	session := k.session.Load()
+	session := rw.keeper.Session()
 	note := blockstore.Note{Ino: uint64(meta.Striped), Session: session, Time: time.Now().UnixNano()}
-	s, err := k.o.Pool.WriteStripe(ctx, data, note, w)
+	s, err := rw.o.Pool.WriteStripe(ctx, data, note, w)
 	if err != nil {
 		return 0, err
 	}
 	op.Stripe = meta.Stripe{ID: s.ID, Data: w.Data, Parity: w.Parity, Blocks: s.Blocks, Peers: s.Peers, Key: s.Key}
-	if _, err := k.o.ProposeUnder(ctx, session, op); err != nil {
+	if _, err := rw.o.ProposeUnder(ctx, session, op); err != nil {
 		if errors.Is(err, fault.Conflict) || errors.Is(err, fault.Stale) || errors.Is(err, fault.Unsupported) {
-			k.forgetStripe(&op.Stripe)
+			rw.forgetStripe(&op.Stripe)
 		}
 		return 0, err // otherwise the outcome is unknown, and the sweep deletes the stripe if no map names it
 	}
@@ -322,14 +323,14 @@ func (k *Keeper) pack(ctx context.Context, load striping.Load[meta.Unfit]) (int6
 
 // recallAll ends the delegations of the files of pieces. If a mount does not answer, the op leaves its files out of the
 // stripe.
-func (k *Keeper) recallAll(ctx context.Context, pieces []meta.Unfit) error {
+func (rw *Rewriter) recallAll(ctx context.Context, pieces []meta.Unfit) error {
 	last := meta.Ino(0)
 	for _, u := range pieces {
 		if u.Ino == last || u.Grant == 0 {
 			continue
 		}
 		last = u.Ino
-		if err := k.recall(ctx, meta.Inode{Ino: u.Ino, Grant: u.Grant}); err != nil && ctx.Err() != nil {
+		if err := rw.keeper.Recall(ctx, meta.Inode{Ino: u.Ino, Grant: u.Grant}); err != nil && ctx.Err() != nil {
 			return err
 		}
 	}
@@ -338,7 +339,7 @@ func (k *Keeper) recallAll(ctx context.Context, pieces []meta.Unfit) error {
 
 // readPieces reads pieces into data, one after the other. Neighbours with the same blocks have one place. It returns
 // the pieces that it could read, with their places.
-func (k *Keeper) readPieces(ctx context.Context, pieces []meta.Unfit, data []byte) (list []meta.Packed) {
+func (rw *Rewriter) readPieces(ctx context.Context, pieces []meta.Unfit, data []byte) (list []meta.Packed) {
 	var distinct []int // the first piece of each place
 	var places []uint32
 	at := uint32(0)
@@ -350,11 +351,11 @@ func (k *Keeper) readPieces(ctx context.Context, pieces []meta.Unfit, data []byt
 	}
 	errs := make([]error, len(distinct))
 	size := func(i int) int64 { return pieces[distinct[i]].Extent.Span.Bytes() }
-	eachCopy(len(distinct), size, func(i int) {
+	repair.EachCopy(len(distinct), size, func(i int) {
 		u := pieces[distinct[i]]
 		from := int64(places[i]) * blockstore.Size
 		dst := data[from : from+size(i)]
-		if errs[i] = k.o.Pool.Read(ctx, u.Extent.Span, u.Extent.Location, dst); errs[i] != nil {
+		if errs[i] = rw.o.Pool.Read(ctx, u.Extent.Span, u.Extent.Location, dst); errs[i] != nil {
 			clear(dst)
 		} else if u.Extent.Tail != 0 && u.Names == 1 {
 			clear(dst[len(dst)-blockstore.Size+int(u.Extent.Tail):])
@@ -373,8 +374,8 @@ func (k *Keeper) readPieces(ctx context.Context, pieces []meta.Unfit, data []byt
 	return list
 }
 
-func (k *Keeper) forgetStripe(s *meta.Stripe) {
+func (rw *Rewriter) forgetStripe(s *meta.Stripe) {
 	for i, p := range s.Peers {
-		k.o.Pool.Forget(s.Shard(i).Span, p)
+		rw.o.Pool.Forget(s.Shard(i).Span, p)
 	}
 }

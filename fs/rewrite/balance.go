@@ -1,4 +1,4 @@
-package repair
+package rewrite
 
 import (
 	"context"
@@ -14,6 +14,7 @@ import (
 	"dfs/cluster/fault"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/fs/repair"
 )
 
 // moveBytes is the most that is copied before it is synced and committed; with a limited rate it is what may be copied
@@ -58,7 +59,7 @@ func (s *Shared) begin(id blockstore.ID) bool {
 
 // end notes whether m has moved its extent.
 func (s *Shared) end(m *move) {
-	if m.err != nil {
+	if m.Err != nil {
 		delete(s.moved, m.Extent.Span.Extent)
 		return
 	}
@@ -80,7 +81,7 @@ func (s *Shared) follows(kept meta.MapEntry) (from, to cluster.PeerID, ok bool) 
 
 // move is an extent of which one replica or shard goes from one peer to another.
 type move struct {
-	plan
+	repair.Plan
 	from, to cluster.PeerID
 	item     balance.Extent
 	shared   bool       // other records name it, too
@@ -99,12 +100,12 @@ func (m *move) peers() []cluster.PeerID {
 // Balance walks over all extents once and moves what o.Plan says. A replica or shard is copied, synced and read back
 // from its new peer. Then an op replaces the old peer with the new one in the map, and the old peer deletes its copy.
 // So the number of copies never drops during a move.
-func (k *Keeper) Balance(ctx context.Context, o Balancing) error {
+func (rw *Rewriter) Balance(ctx context.Context, o Balancing) error {
 	var at meta.Place
 	o.Shared.more = false
 	for done := false; !done; {
 		began := time.Now()
-		moves, next, last, err := k.chooseMoves(o, at)
+		moves, next, last, err := rw.chooseMoves(o, at)
 		if err != nil {
 			return err
 		}
@@ -126,13 +127,13 @@ func (k *Keeper) Balance(ctx context.Context, o Balancing) error {
 				return err
 			}
 			n, most := 0, int64(moveBytes)
-			if k.o.Rate > 0 {
-				most = min(most, k.o.Rate)
+			if rw.o.Rate > 0 {
+				most = min(most, rw.o.Rate)
 			}
 			for bytes := int64(0); n < len(moves) && bytes < most; n++ {
 				bytes += moves[n].item.Bytes
 			}
-			k.moveSome(ctx, o, moves[:n])
+			rw.moveSome(ctx, o, moves[:n])
 			moves = moves[n:]
 		}
 	}
@@ -140,22 +141,22 @@ func (k *Keeper) Balance(ctx context.Context, o Balancing) error {
 }
 
 // chooseMoves shows the next extents to a plan and returns what moves.
-func (k *Keeper) chooseMoves(o Balancing, at meta.Place) (moves []*move, next meta.Place, done bool, err error) {
+func (rw *Rewriter) chooseMoves(o Balancing, at meta.Place) (moves []*move, next meta.Place, done bool, err error) {
 	p := o.Plan
-	v, err := k.o.View()
+	v, err := rw.o.View()
 	if err != nil {
 		return nil, at, false, err
 	}
 	defer v.Close()
-	list, next, done, err := v.Replicas(cluster.PeerID{}, at, examine)
+	list, next, done, err := v.Replicas(cluster.PeerID{}, at, repair.WalkStep)
 	if err != nil {
 		return nil, at, false, err
 	}
-	var around pieceCounts
+	var around repair.PieceCounts
 	var stripe blockstore.ID   // that was seen last, and
 	var taken []cluster.PeerID // peers that get a shard of it
 	for _, kept := range list {
-		m := &move{plan: plan{Short: meta.Short{Ino: kept.Ino, Extent: kept.Extent}}}
+		m := &move{Plan: repair.Plan{Short: meta.Short{Ino: kept.Ino, Extent: kept.Extent}}}
 		if m.from, m.to, m.follows = o.Shared.follows(kept); m.follows {
 			moves = append(moves, m)
 			continue
@@ -176,7 +177,7 @@ func (k *Keeper) chooseMoves(o Balancing, at meta.Place) (moves []*move, next me
 		if m.from, m.to, ok = p.Move(m.item); !ok {
 			continue
 		}
-		if ok, err = k.whole(v, &around, o, m); err != nil {
+		if ok, err = rw.whole(v, &around, o, m); err != nil {
 			return nil, at, false, err
 		}
 		if !ok {
@@ -185,11 +186,11 @@ func (k *Keeper) chooseMoves(o Balancing, at meta.Place) (moves []*move, next me
 		}
 		moves, taken = append(moves, m), append(taken, m.to)
 	}
-	if err := k.noteDropping(v, moves); err != nil {
+	if err := rw.noteDropping(v, moves); err != nil {
 		return nil, at, false, err
 	}
 	moves = slices.DeleteFunc(moves, func(m *move) bool {
-		back := !m.follows && !m.packed && slices.Contains(m.dropping, m.to)
+		back := !m.follows && !m.packed && slices.Contains(m.Dropping, m.to)
 		if back {
 			p.Undo(m.item, m.from, m.to)
 			delete(o.Shared.moved, m.Extent.Span.Extent)
@@ -218,40 +219,40 @@ func movable(v *meta.Image, kept meta.MapEntry) (balance.Extent, error) {
 // whole reports whether a record of the map can be moved. A store accepts only whole extents, and each extent only
 // once. So the record must cover its whole extent, and the new peer must never have had a part of that extent for other
 // records. A file in a pack that has no clones also counts as whole, because the move writes it as a new extent.
-func (k *Keeper) whole(v *meta.Image, around *pieceCounts, o Balancing, m *move) (bool, error) {
+func (rw *Rewriter) whole(v *meta.Image, around *repair.PieceCounts, o Balancing, m *move) (bool, error) {
 	if m.Ino == meta.Striped {
 		return true, nil
 	}
 	var err error
-	if m.pieces, err = around.pieces(v, m.Short); err != nil {
+	if m.Pieces, err = around.Count(v, m.Short); err != nil {
 		return false, err
 	}
 	shared, err := v.Shared(m.Extent.Span.Extent)
-	if err == nil && len(shared) > 0 && !m.plan.whole(shared) {
+	if err == nil && len(shared) > 0 && !m.Plan.Whole(shared) {
 		if m.packed, err = v.AloneInPack(m.Extent); m.packed && err == nil {
 			m.file, err = v.Stat(m.Ino)
 		}
 		return m.packed, err
 	}
 	m.shared = len(shared) > 0
-	if err != nil || !m.plan.whole(shared) || slices.Contains(peersOf(shared), m.to) {
+	if err != nil || !m.Plan.Whole(shared) || slices.Contains(repair.PeersOf(shared), m.to) {
 		return false, err
 	}
 	return !m.shared || o.Shared.begin(m.Extent.Span.Extent), nil
 }
 
 // noteDropping notes which of the peers that are to get an extent must still delete parts of it.
-func (k *Keeper) noteDropping(v *meta.Image, moves []*move) error {
-	byPeer := map[cluster.PeerID]map[blockstore.ID][]*plan{}
+func (rw *Rewriter) noteDropping(v *meta.Image, moves []*move) error {
+	byPeer := map[cluster.PeerID]map[blockstore.ID][]*repair.Plan{}
 	for _, m := range moves {
 		if byPeer[m.to] == nil {
-			byPeer[m.to] = map[blockstore.ID][]*plan{}
+			byPeer[m.to] = map[blockstore.ID][]*repair.Plan{}
 		}
 		id := m.Extent.Span.Extent
-		byPeer[m.to][id] = append(byPeer[m.to][id], &m.plan)
+		byPeer[m.to][id] = append(byPeer[m.to][id], &m.Plan)
 	}
 	for id, plans := range byPeer {
-		if err := findDropping(v, id, plans); err != nil {
+		if err := repair.FindDropping(v, id, plans); err != nil {
 			return err
 		}
 	}
@@ -259,85 +260,85 @@ func (k *Keeper) noteDropping(v *meta.Image, moves []*move) error {
 }
 
 // moveSome carries out moves. An extent whose move fails stays where it is.
-func (k *Keeper) moveSome(ctx context.Context, o Balancing, moves []*move) {
-	since := k.o.Pool.Moment()
+func (rw *Rewriter) moveSome(ctx context.Context, o Balancing, moves []*move) {
+	since := rw.o.Pool.Moment()
 	size := func(i int) int64 { return moves[i].item.Bytes }
-	eachCopy(len(moves), size, func(i int) {
+	repair.EachCopy(len(moves), size, func(i int) {
 		if !moves[i].follows {
-			moves[i].err = k.copyOver(ctx, moves[i])
+			moves[i].Err = rw.copyOver(ctx, moves[i])
 		}
 	})
 	var peers []cluster.PeerID
 	for _, m := range moves {
-		if m.err == nil && !m.follows && !slices.Contains(peers, m.to) {
+		if m.Err == nil && !m.follows && !slices.Contains(peers, m.to) {
 			peers = append(peers, m.to)
 		}
 	}
 	synced := map[cluster.PeerID]bool{}
-	for i, err := range k.o.Pool.SyncEach(ctx, peers) {
-		synced[peers[i]] = err == nil && !k.o.Pool.StartedSince(peers[i], since)
+	for i, err := range rw.o.Pool.SyncEach(ctx, peers) {
+		synced[peers[i]] = err == nil && !rw.o.Pool.StartedSince(peers[i], since)
 	}
-	eachCopy(len(moves), size, func(i int) {
+	repair.EachCopy(len(moves), size, func(i int) {
 		m := moves[i]
-		if m.err == nil && !m.follows && !synced[m.to] {
-			m.err = fault.New("balance", fault.Unreachable, "%s could not sync its copy", m.to.Short())
-			k.tidyUp(&m.plan)
+		if m.Err == nil && !m.follows && !synced[m.to] {
+			m.Err = fault.New("balance", fault.Unreachable, "%s could not sync its copy", m.to.Short())
+			rw.keeper.Discard(&m.Plan)
 		}
-		if m.err == nil {
-			m.err = k.handOver(ctx, m)
+		if m.Err == nil {
+			m.Err = rw.handOver(ctx, m)
 		}
 	})
 	for _, m := range moves {
 		if m.shared {
 			o.Shared.end(m)
 		}
-		if m.err == nil && !m.follows {
+		if m.Err == nil && !m.follows {
 			o.Moved(m.from, m.to, m.item.Bytes)
 		}
-		if m.err == nil || m.follows {
+		if m.Err == nil || m.follows {
 			continue
 		}
 		o.Plan.Undo(m.item, m.from, m.to)
-		if !errors.Is(m.err, fault.Conflict) && ctx.Err() == nil {
-			k.o.Log.Debug("an extent was not moved", "extent", m.Extent.Span.Extent, "from", m.from.Short(), "to",
-				m.to.Short(), "err", m.err)
+		if !errors.Is(m.Err, fault.Conflict) && ctx.Err() == nil {
+			rw.o.Log.Debug("an extent was not moved", "extent", m.Extent.Span.Extent, "from", m.from.Short(), "to",
+				m.to.Short(), "err", m.Err)
 		}
 	}
 }
 
 // copyOver copies the extent of m to its new peer.
-func (k *Keeper) copyOver(ctx context.Context, m *move) error {
-	if err := k.moving.wait(ctx, m.item.Bytes); err != nil {
+func (rw *Rewriter) copyOver(ctx context.Context, m *move) error {
+	if err := rw.moving.Wait(ctx, m.item.Bytes); err != nil {
 		return err
 	}
-	members := k.o.Members()
+	members := rw.o.Members()
 	if p := members.Find(m.to); p == nil || p.State != cluster.Alive || !p.Available() || p.InMaintenance {
 		return fault.New("balance", fault.Unreachable, "%s takes nothing any more", m.to.Short())
 	}
 	if m.packed {
-		return k.unpack(ctx, m)
+		return rw.unpack(ctx, m)
 	}
 	note := blockstore.Note{Ino: uint64(m.Ino), Off: m.Extent.Off, Time: time.Now().UnixNano()}
-	return k.o.Pool.Copy(ctx, m.Extent.Span, note, m.Extent.Location, m.to)
+	return rw.o.Pool.Copy(ctx, m.Extent.Span, note, m.Extent.Location, m.to)
 }
 
 // handOver reads the synced copy back, which verifies it, and names its peer instead of the old one.
-func (k *Keeper) handOver(ctx context.Context, m *move) error {
+func (rw *Rewriter) handOver(ctx context.Context, m *move) error {
 	e := m.Extent
 	if m.packed {
-		return k.replace(ctx, &m.plan, meta.Replace{Ino: m.Ino, Old: []extent.Extent{e}, New: m.next})
+		return rw.keeper.Replace(ctx, &m.Plan, meta.Replace{Ino: m.Ino, Old: []extent.Extent{e}, New: m.Next})
 	}
 	if !m.follows {
-		if err := k.o.Pool.Verify(ctx, e.Span, e.Location, m.to); err != nil {
+		if err := rw.o.Pool.Verify(ctx, e.Span, e.Location, m.to); err != nil {
 			return err
 		}
 	}
 	if m.Ino == meta.Striped {
-		_, err := k.o.Propose(ctx, meta.MoveShard{Shard: e.Span.Extent, From: m.from, To: m.to})
+		_, err := rw.o.Propose(ctx, meta.MoveShard{Shard: e.Span.Extent, From: m.from, To: m.to})
 		return err
 	}
 	next := e
 	next.Location.Peers = m.peers()
-	_, err := k.o.Propose(ctx, meta.Replace{Ino: m.Ino, Old: []extent.Extent{e}, New: []extent.Extent{next}})
+	_, err := rw.o.Propose(ctx, meta.Replace{Ino: m.Ino, Old: []extent.Extent{e}, New: []extent.Extent{next}})
 	return err
 }

@@ -1,4 +1,4 @@
-package repair
+package rewrite
 
 import (
 	"context"
@@ -12,6 +12,7 @@ import (
 	"dfs/cluster/fault"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/fs/repair"
 )
 
 // Encryption of data that was stored before the cluster had a data key. The pool encrypts everything that it writes, so
@@ -36,8 +37,8 @@ type Encrypted struct {
 }
 
 // Plain returns the number of bytes of files that are not encrypted.
-func (k *Keeper) Plain(ctx context.Context) (bytes int64, err error) {
-	err = k.eachPlain(ctx, func(list []meta.Unfit) error {
+func (rw *Rewriter) Plain(ctx context.Context) (bytes int64, err error) {
+	err = rw.eachPlain(ctx, func(list []meta.Unfit) error {
 		for _, u := range list {
 			bytes += u.Extent.Span.Bytes()
 		}
@@ -46,16 +47,16 @@ func (k *Keeper) Plain(ctx context.Context) (bytes int64, err error) {
 	return bytes, err
 }
 
-func (k *Keeper) eachPlain(ctx context.Context, fn func([]meta.Unfit) error) error {
+func (rw *Rewriter) eachPlain(ctx context.Context, fn func([]meta.Unfit) error) error {
 	var at meta.Place
 	for done := false; !done; {
 		began := time.Now()
-		v, err := k.o.View()
+		v, err := rw.o.View()
 		if err != nil {
 			return err
 		}
 		var list []meta.Unfit
-		list, at, done, err = v.Unencrypted(at, examine)
+		list, at, done, err = v.Unencrypted(at, repair.WalkStep)
 		v.Close()
 		if err != nil {
 			return err
@@ -71,13 +72,13 @@ func (k *Keeper) eachPlain(ctx context.Context, fn func([]meta.Unfit) error) err
 }
 
 // Encrypt walks over all extents once and encrypts those that are plain. Two calls must not run at the same time.
-func (k *Keeper) Encrypt(ctx context.Context, o Encrypting) (done Encrypted, err error) {
-	e := encrypting{Keeper: k, o: o, shared: map[blockstore.Span][]extent.Extent{}}
-	e.stripes = converting{Keeper: k, o: Conversion{Rate: k.o.Rate, Files: []meta.Ino{}}}
+func (rw *Rewriter) Encrypt(ctx context.Context, o Encrypting) (done Encrypted, err error) {
+	e := encrypting{Rewriter: rw, o: o, shared: map[blockstore.Span][]extent.Extent{}}
+	e.stripes = converting{Rewriter: rw, o: Conversion{Rate: rw.o.Rate, Files: []meta.Ino{}}}
 	if e.stripes.o.Rate == 0 {
 		e.stripes.o.Rate = 1 << 40
 	}
-	if err = k.eachPlain(ctx, func(list []meta.Unfit) error { return e.add(ctx, list) }); err == nil {
+	if err = rw.eachPlain(ctx, func(list []meta.Unfit) error { return e.add(ctx, list) }); err == nil {
 		err = e.pack(ctx, nil)
 	}
 	e.done.Left += e.stripes.done.Left
@@ -89,7 +90,7 @@ func (k *Keeper) Encrypt(ctx context.Context, o Encrypting) (done Encrypted, err
 
 // encrypting is one run of Encrypt.
 type encrypting struct {
-	*Keeper
+	*Rewriter
 	o       Encrypting
 	stripes converting
 	shared  map[blockstore.Span][]extent.Extent // new extents for shared ones, at offset 0 of a file
@@ -108,7 +109,7 @@ func (e *encrypting) add(ctx context.Context, list []meta.Unfit) error {
 	}
 	for len(single) > 0 {
 		n, bytes := 0, int64(0)
-		for n < min(batch, len(single)) && bytes < batchBytes {
+		for n < min(repair.Batch, len(single)) && bytes < repair.BatchBytes {
 			bytes += single[n].Extent.Span.Bytes()
 			n++
 		}
@@ -144,7 +145,7 @@ func (e *encrypting) pack(ctx context.Context, list []meta.Unfit) error {
 
 // renewal is the replacement of one plain piece.
 type renewal struct {
-	plan
+	repair.Plan
 	shared bool // other records name the same blocks
 	again  bool // next is already named by another record
 }
@@ -158,7 +159,7 @@ func (e *encrypting) renewSome(ctx context.Context, list []meta.Unfit) (later []
 		r, span := &renewal{shared: u.Names != 1}, u.Extent.Span
 		r.Ino, r.Extent = u.Ino, u.Extent
 		if next, known := e.shared[span]; known {
-			r.again, r.next = true, placeAt(next, u.Extent)
+			r.again, r.Next = true, placeAt(next, u.Extent)
 		} else if r.shared && begun[span] {
 			later = append(later, u)
 			continue
@@ -169,26 +170,26 @@ func (e *encrypting) renewSome(ctx context.Context, list []meta.Unfit) (later []
 		begun[span] = true
 		all = append(all, r)
 	}
-	since := e.Keeper.o.Pool.Moment()
+	since := e.Rewriter.o.Pool.Moment()
 	size := func(i int) int64 { return all[i].Extent.Span.Bytes() }
-	eachCopy(len(all), size, func(i int) { all[i].err = e.write(ctx, all[i]) })
-	var plans []plan
+	repair.EachCopy(len(all), size, func(i int) { all[i].Err = e.write(ctx, all[i]) })
+	var plans []repair.Plan
 	for _, r := range all {
-		plans = append(plans, r.plan)
+		plans = append(plans, r.Plan)
 	}
-	synced := e.sync(ctx, plans, since)
-	eachCopy(len(all), func(int) int64 { return 0 }, func(i int) {
-		if r := all[i]; r.err == nil {
-			r.err = e.commit(ctx, r, synced)
+	synced := e.keeper.Sync(ctx, plans, since)
+	repair.EachCopy(len(all), func(int) int64 { return 0 }, func(i int) {
+		if r := all[i]; r.Err == nil {
+			r.Err = e.commit(ctx, r, synced)
 		}
 	})
 	bytes := int64(0)
 	for _, r := range all {
 		span := r.Extent.Span
-		if r.err == nil {
+		if r.Err == nil {
 			bytes += span.Bytes()
 			if r.shared {
-				e.shared[span] = r.next
+				e.shared[span] = r.Next
 			}
 			continue
 		}
@@ -196,8 +197,8 @@ func (e *encrypting) renewSome(ctx context.Context, list []meta.Unfit) (later []
 		if r.again {
 			delete(e.shared, span) // the new extents may be gone
 		}
-		if !errors.Is(r.err, fault.Conflict) && !errors.Is(r.err, fault.NotExist) && ctx.Err() == nil {
-			e.done.Err = r.err
+		if !errors.Is(r.Err, fault.Conflict) && !errors.Is(r.Err, fault.NotExist) && ctx.Err() == nil {
+			e.done.Err = r.Err
 		}
 	}
 	e.o.Done(bytes)
@@ -217,41 +218,41 @@ func placeAt(list []extent.Extent, old extent.Extent) []extent.Extent {
 
 // write writes the new extents of a piece, unless another record has them already.
 func (e *encrypting) write(ctx context.Context, r *renewal) error {
-	v, err := e.Keeper.o.View()
+	v, err := e.Rewriter.o.View()
 	if err != nil {
 		return err
 	}
 	file, err := v.Stat(r.Ino)
 	v.Close()
 	if err == nil {
-		err = e.recall(ctx, file)
+		err = e.keeper.Recall(ctx, file)
 	}
 	if err != nil || r.again {
 		return err
 	}
 	old := r.Extent
-	if err := e.sealing.wait(ctx, old.Span.Bytes()); err != nil {
+	if err := e.encryption.Wait(ctx, old.Span.Bytes()); err != nil {
 		return err
 	}
 	data := make([]byte, old.Span.Bytes())
-	if err := e.Keeper.o.Pool.Read(ctx, old.Span, old.Location, data); err != nil {
+	if err := e.Rewriter.o.Pool.Read(ctx, old.Span, old.Location, data); err != nil {
 		return err
 	}
-	note := blockstore.Note{Ino: uint64(r.Ino), Off: old.Off, Session: e.session.Load(), Time: int64(file.Mtime)}
-	pieces, err := e.Keeper.o.Pool.Write(ctx, data, note, file.Layout)
+	note := blockstore.Note{Ino: uint64(r.Ino), Off: old.Off, Session: e.keeper.Session(), Time: int64(file.Mtime)}
+	pieces, err := e.Rewriter.o.Pool.Write(ctx, data, note, file.Layout)
 	if err != nil {
 		return err
 	}
-	r.session = note.Session
+	r.Session = note.Session
 	for _, x := range pieces {
-		r.next = append(r.next, extent.Extent{Off: old.Off + x.Off, Span: x.Span, Location: x.Location})
-		r.new = append(r.new, x.Location.Peers...)
+		r.Next = append(r.Next, extent.Extent{Off: old.Off + x.Off, Span: x.Span, Location: x.Location})
+		r.New = append(r.New, x.Location.Peers...)
 	}
-	r.next[len(r.next)-1].Tail = old.Tail
-	members := e.Keeper.o.Members()
+	r.Next[len(r.Next)-1].Tail = old.Tail
+	members := e.Rewriter.o.Members()
 	for _, x := range pieces {
 		if !mayReplace(members, file.Layout, extent.Map{old}, x.Location.Peers) || !x.Location.Sealed() {
-			e.tidyUp(&r.plan)
+			e.keeper.Discard(&r.Plan)
 			return fault.New("encrypt", fault.Unreachable, "fewer peers are available than it has now")
 		}
 	}
@@ -260,15 +261,15 @@ func (e *encrypting) write(ctx context.Context, r *renewal) error {
 
 // commit makes the file name the new extents if they are on disk.
 func (e *encrypting) commit(ctx context.Context, r *renewal, synced map[cluster.PeerID]bool) error {
-	for _, id := range r.new {
+	for _, id := range r.New {
 		if !synced[id] {
-			e.tidyUp(&r.plan)
+			e.keeper.Discard(&r.Plan)
 			return fault.New("encrypt", fault.Unreachable, "%s could not sync it", id.Short())
 		}
 	}
-	op := meta.Replace{Ino: r.Ino, Old: []extent.Extent{r.Extent}, New: r.next}
+	op := meta.Replace{Ino: r.Ino, Old: []extent.Extent{r.Extent}, New: r.Next}
 	if r.shared {
-		return e.replace(ctx, &r.plan, meta.Renew{Replace: op, Again: r.again})
+		return e.keeper.Replace(ctx, &r.Plan, meta.Renew{Replace: op, Again: r.again})
 	}
-	return e.replace(ctx, &r.plan, op)
+	return e.keeper.Replace(ctx, &r.Plan, op)
 }

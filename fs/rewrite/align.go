@@ -1,4 +1,4 @@
-package repair
+package rewrite
 
 import (
 	"context"
@@ -14,6 +14,7 @@ import (
 	"dfs/cluster/fault"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/fs/repair"
 )
 
 // Align finds extents whose files name different replicas, and makes the files name the same ones. A replica that no
@@ -26,24 +27,24 @@ import (
 //
 // The given function is called before each batch, and returns an error if Align must end. Align returns how many
 // records it has changed, and how many it could not change.
-func (k *Keeper) Align(ctx context.Context, may func() error) (aligned, left int, err error) {
-	members := k.o.Members()
+func (rw *Rewriter) Align(ctx context.Context, may func() error) (aligned, left int, err error) {
+	members := rw.o.Members()
 	models := map[blockstore.ID]model{}
-	if err := k.eachShared(ctx, may, func(v *meta.Image, list []meta.MapEntry) error {
+	if err := rw.eachShared(ctx, may, func(v *meta.Image, list []meta.MapEntry) error {
 		return findModels(v, members, list, models)
 	}); err != nil || len(models) == 0 {
 		return 0, 0, err
 	}
-	var plans []plan
-	err = k.eachShared(ctx, may, func(v *meta.Image, list []meta.MapEntry) error {
-		more, err := k.alignments(v, members, list, models)
+	var plans []repair.Plan
+	err = rw.eachShared(ctx, may, func(v *meta.Image, list []meta.MapEntry) error {
+		more, err := rw.alignments(v, members, list, models)
 		plans = append(plans, more...)
 		for err == nil && len(plans) > 0 {
 			if err = may(); err != nil {
 				return err
 			}
-			n := batchOf(plans)
-			ok := k.alignSome(ctx, plans[:n])
+			n := repair.BatchOf(plans)
+			ok := rw.alignSome(ctx, plans[:n])
 			aligned, left, plans = aligned+ok, left+n-ok, plans[n:]
 			err = ctx.Err()
 		}
@@ -53,19 +54,21 @@ func (k *Keeper) Align(ctx context.Context, may func() error) (aligned, left int
 }
 
 // eachShared calls fn for all replicated extents that several records may name, some at a time.
-func (k *Keeper) eachShared(ctx context.Context, may func() error, fn func(*meta.Image, []meta.MapEntry) error) error {
+func (rw *Rewriter) eachShared(
+	ctx context.Context, may func() error, fn func(*meta.Image, []meta.MapEntry) error,
+) error {
 	var at meta.Place
 	for done := false; !done; {
 		if err := may(); err != nil {
 			return err
 		}
 		began := time.Now()
-		v, err := k.o.View()
+		v, err := rw.o.View()
 		if err != nil {
 			return err
 		}
 		var list []meta.MapEntry
-		if list, at, done, err = v.SharedIn(at, examine); err == nil {
+		if list, at, done, err = v.SharedIn(at, repair.WalkStep); err == nil {
 			err = fn(v, list)
 		}
 		v.Close()
@@ -137,15 +140,15 @@ func holdersOf(shared []meta.Holding, s blockstore.Span) (ids []cluster.PeerID) 
 }
 
 // alignments returns the changes that make the records in list name the replicas of their models.
-func (k *Keeper) alignments(
+func (rw *Rewriter) alignments(
 	v *meta.Image, members cluster.View, list []meta.MapEntry, models map[blockstore.ID]model,
-) (plans []plan, err error) {
+) (plans []repair.Plan, err error) {
 	judge := placement.JudgeOf(members)
 	for _, kept := range list {
 		e := kept.Extent
 		m, found := models[e.Span.Extent]
 		have, next := e.Location.Peers, m.peers
-		if !found || len(have) > len(next) || len(without(have, next)) == 0 {
+		if !found || len(have) > len(next) || len(repair.Without(have, next)) == 0 {
 			continue
 		}
 		file, err := v.Stat(kept.Ino)
@@ -153,7 +156,7 @@ func (k *Keeper) alignments(
 			return nil, err
 		}
 		if len(have) < len(next) { // its layout asks for fewer
-			if next, err = placement.Keep(k.o.Pick(file.Layout, nil), members, next, len(have)); err != nil {
+			if next, err = placement.Keep(rw.o.Pick(file.Layout, nil), members, next, len(have)); err != nil {
 				continue
 			}
 		}
@@ -164,47 +167,47 @@ func (k *Keeper) alignments(
 		if err != nil {
 			return nil, err
 		}
-		p := plan{Short: meta.Short{Ino: kept.Ino, Extent: e}, new: without(next, have)}
-		if len(without(p.new, holdersOf(shared, e.Span))) > 0 {
+		p := repair.Plan{Short: meta.Short{Ino: kept.Ino, Extent: e}, New: repair.Without(next, have)}
+		if len(repair.Without(p.New, holdersOf(shared, e.Span))) > 0 {
 			continue // they have only a part of what this file needs
 		}
 		e.Location.Peers = slices.Clone(next)
-		p.next = []extent.Extent{e}
+		p.Next = []extent.Extent{e}
 		plans = append(plans, p)
 	}
 	return plans, nil
 }
 
 // alignSome verifies the replicas that plans are to name, and commits the plans for which all of them are good.
-func (k *Keeper) alignSome(ctx context.Context, plans []plan) (aligned int) {
-	since := k.o.Pool.Moment()
-	synced := k.sync(ctx, plans, since)
-	eachCopy(len(plans), func(i int) int64 { return plans[i].Extent.Span.Bytes() }, func(i int) {
+func (rw *Rewriter) alignSome(ctx context.Context, plans []repair.Plan) (aligned int) {
+	since := rw.o.Pool.Moment()
+	synced := rw.keeper.Sync(ctx, plans, since)
+	repair.EachCopy(len(plans), func(i int) int64 { return plans[i].Extent.Span.Bytes() }, func(i int) {
 		p := &plans[i]
-		for _, id := range p.new {
-			if p.err == nil {
-				p.err = k.readBack(ctx, p.Extent, id)
+		for _, id := range p.New {
+			if p.Err == nil {
+				p.Err = rw.readBack(ctx, p.Extent, id)
 			}
 		}
-		if p.err == nil {
-			p.err = k.commit(ctx, p, synced)
+		if p.Err == nil {
+			p.Err = rw.keeper.Commit(ctx, p, synced)
 		}
 	})
 	for _, p := range plans {
 		switch {
-		case p.err == nil:
+		case p.Err == nil:
 			aligned++
-		case !errors.Is(p.err, fault.Conflict) && ctx.Err() == nil:
-			k.o.Log.Debug("files name different replicas of an extent", "extent", p.Extent.Span.Extent, "err", p.err)
+		case !errors.Is(p.Err, fault.Conflict) && ctx.Err() == nil:
+			rw.o.Log.Debug("files name different replicas of an extent", "extent", p.Extent.Span.Extent, "err", p.Err)
 		}
 	}
 	return aligned
 }
 
 // readBack verifies the replica of a peer by reading it.
-func (k *Keeper) readBack(ctx context.Context, e extent.Extent, id cluster.PeerID) error {
-	if err := k.moving.wait(ctx, e.Span.Bytes()); err != nil {
+func (rw *Rewriter) readBack(ctx context.Context, e extent.Extent, id cluster.PeerID) error {
+	if err := rw.moving.Wait(ctx, e.Span.Bytes()); err != nil {
 		return err
 	}
-	return k.o.Pool.Verify(ctx, e.Span, e.Location, id)
+	return rw.o.Pool.Verify(ctx, e.Span, e.Location, id)
 }

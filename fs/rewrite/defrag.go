@@ -1,4 +1,4 @@
-package repair
+package rewrite
 
 import (
 	"context"
@@ -13,6 +13,7 @@ import (
 	"dfs/cluster/fault"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/fs/repair"
 )
 
 // Defragmentation. Small writes leave small extents. Each costs a record on every peer and a request in every read. So
@@ -38,12 +39,14 @@ const CrowdMax = crowdMax
 // Defragment walks over all extents once and rewrites windows with too many pieces: those that were quiet for calm, and
 // the worst ones at once. It returns the number of rewritten bytes, and whether it has seen windows that are still too
 // young. It rewrites at most rate bytes a second, including failed attempts.
-func (k *Keeper) Defragment(ctx context.Context, calm time.Duration, rate int64) (bytes int64, young bool, err error) {
+func (rw *Rewriter) Defragment(
+	ctx context.Context, calm time.Duration, rate int64,
+) (bytes int64, young bool, err error) {
 	var at meta.Place
 	for done := false; !done; {
 		began := time.Now()
 		var list []meta.FragmentedWindow
-		if list, at, done, err = k.crowds(at); err != nil {
+		if list, at, done, err = rw.crowds(at); err != nil {
 			return bytes, young, err
 		}
 		if !clock.Sleep(ctx, walkShare*time.Since(began)) {
@@ -54,9 +57,9 @@ func (k *Keeper) Defragment(ctx context.Context, calm time.Duration, rate int64)
 				young = true
 				continue
 			}
-			n, tried, err := k.gatherAll(ctx, c.Ino, c.Off)
+			n, tried, err := rw.gatherAll(ctx, c.Ino, c.Off)
 			if err != nil && ctx.Err() == nil {
-				k.o.Log.Debug("window not defragmented", "ino", c.Ino, "off", c.Off, "err", err)
+				rw.o.Log.Debug("window not defragmented", "ino", c.Ino, "off", c.Off, "err", err)
 			}
 			bytes += n
 			if !clock.Sleep(ctx, time.Duration(float64(tried)/float64(rate)*float64(time.Second))) {
@@ -67,8 +70,8 @@ func (k *Keeper) Defragment(ctx context.Context, calm time.Duration, rate int64)
 	return bytes, young, nil
 }
 
-func (k *Keeper) crowds(at meta.Place) ([]meta.FragmentedWindow, meta.Place, bool, error) {
-	v, err := k.o.View()
+func (rw *Rewriter) crowds(at meta.Place) ([]meta.FragmentedWindow, meta.Place, bool, error) {
+	v, err := rw.o.View()
 	if err != nil {
 		return nil, at, false, err
 	}
@@ -78,17 +81,17 @@ func (k *Keeper) crowds(at meta.Place) ([]meta.FragmentedWindow, meta.Place, boo
 
 // Gather rewrites the window of ino at off if that leaves much fewer pieces. It returns the number of rewritten bytes.
 // Parts that change meanwhile are not rewritten; the error is then fault.Conflict. It is safe for concurrent use.
-func (k *Keeper) Gather(ctx context.Context, ino meta.Ino, off int64) (bytes int64, err error) {
-	bytes, _, err = k.gatherAll(ctx, ino, off)
+func (rw *Rewriter) Gather(ctx context.Context, ino meta.Ino, off int64) (bytes int64, err error) {
+	bytes, _, err = rw.gatherAll(ctx, ino, off)
 	return bytes, err
 }
 
 // gatherAll is Gather. It also returns the number of bytes that it tried to rewrite.
-func (k *Keeper) gatherAll(ctx context.Context, ino meta.Ino, off int64) (bytes, tried int64, err error) {
-	file, todo, err := k.crowded(ino, off)
+func (rw *Rewriter) gatherAll(ctx context.Context, ino meta.Ino, off int64) (bytes, tried int64, err error) {
+	file, todo, err := rw.crowded(ino, off)
 	if err == nil && len(todo) > 0 && file.Grant != 0 {
-		if err = k.recall(ctx, file); err == nil {
-			file, todo, err = k.crowded(ino, off) // including the flushed bytes
+		if err = rw.keeper.Recall(ctx, file); err == nil {
+			file, todo, err = rw.crowded(ino, off) // including the flushed bytes
 		}
 	}
 	if err != nil {
@@ -98,7 +101,7 @@ func (k *Keeper) gatherAll(ctx context.Context, ino meta.Ino, off int64) (bytes,
 		run := todo[0]
 		todo = todo[1:]
 		tried += run.Bytes()
-		e := k.gather(ctx, file, run)
+		e := rw.gather(ctx, file, run)
 		switch {
 		case e == nil:
 			bytes += run.Bytes()
@@ -116,8 +119,8 @@ func (k *Keeper) gatherAll(ctx context.Context, ino meta.Ino, off int64) (bytes,
 
 // crowded returns a file and the stretches of its window at off that are worth rewriting. It leaves out stretches for
 // which there are too few peers.
-func (k *Keeper) crowded(ino meta.Ino, off int64) (meta.Inode, []extent.Map, error) {
-	v, err := k.o.View()
+func (rw *Rewriter) crowded(ino meta.Ino, off int64) (meta.Inode, []extent.Map, error) {
+	v, err := rw.o.View()
 	if err != nil {
 		return meta.Inode{}, nil, err
 	}
@@ -126,7 +129,7 @@ func (k *Keeper) crowded(ino meta.Ino, off int64) (meta.Inode, []extent.Map, err
 	if err != nil {
 		return file, nil, err
 	}
-	policy, members := k.o.Pick(file.Layout, nil), placement.SpareMaintenance(k.o.Members())
+	policy, members := rw.o.Pick(file.Layout, nil), placement.SpareMaintenance(rw.o.Members())
 	todo := slices.DeleteFunc(stretches(m, file.Layout.Unit()), func(run extent.Map) bool {
 		want := placement.Target(file.Layout, counted(&members))
 		picked, _, err := policy.Pick(members, want, file.Layout.Unit(), nil)
@@ -168,39 +171,40 @@ func stretches(m extent.Map, unit uint32) (list []extent.Map) {
 }
 
 // gather rewrites one stretch.
-func (k *Keeper) gather(ctx context.Context, file meta.Inode, old extent.Map) error {
+func (rw *Rewriter) gather(ctx context.Context, file meta.Inode, old extent.Map) error {
 	data := make([]byte, old.Bytes())
-	if err := k.readAll(ctx, old, data); err != nil {
+	if err := rw.readAll(ctx, old, data); err != nil {
 		return err
 	}
-	note := blockstore.Note{Ino: uint64(file.Ino), Off: old[0].Off, Session: k.session.Load(), Time: int64(file.Mtime)}
-	since := k.o.Pool.Moment()
-	pieces, err := k.o.Pool.Write(ctx, data, note, file.Layout)
+	note := blockstore.Note{Ino: uint64(file.Ino), Off: old[0].Off, Session: rw.keeper.Session(),
+		Time: int64(file.Mtime)}
+	since := rw.o.Pool.Moment()
+	pieces, err := rw.o.Pool.Write(ctx, data, note, file.Layout)
 	if err != nil {
 		return err
 	}
-	p := plan{session: note.Session}
+	p := repair.Plan{Session: note.Session}
 	op := meta.Replace{Ino: file.Ino, Old: old}
 	for _, x := range pieces {
 		op.New = append(op.New, extent.Extent{Off: old[0].Off + x.Off, Span: x.Span, Location: x.Location})
-		p.new = append(p.new, x.Location.Peers...)
+		p.New = append(p.New, x.Location.Peers...)
 	}
 	op.New[len(op.New)-1].Tail = old[len(old)-1].Tail
-	p.next = op.New
-	members := k.o.Members()
+	p.Next = op.New
+	members := rw.o.Members()
 	for _, x := range pieces {
 		if !mayReplace(members, file.Layout, old, x.Location.Peers) {
-			k.tidyUp(&p)
+			rw.keeper.Discard(&p)
 			return fault.New("defragment", fault.Unreachable, "fewer peers are available than it has now")
 		}
 	}
-	for id, synced := range k.sync(ctx, []plan{p}, since) {
+	for id, synced := range rw.keeper.Sync(ctx, []repair.Plan{p}, since) {
 		if !synced {
-			k.tidyUp(&p)
+			rw.keeper.Discard(&p)
 			return fault.New("defragment", fault.Unreachable, "%s could not sync it", id.Short())
 		}
 	}
-	return k.replace(ctx, &p, op)
+	return rw.keeper.Replace(ctx, &p, op)
 }
 
 // counted returns the number of members whose replicas count.
@@ -214,12 +218,12 @@ func counted(v *cluster.View) (members int) {
 }
 
 // readAll reads adjacent pieces into data.
-func (k *Keeper) readAll(ctx context.Context, m extent.Map, data []byte) error {
+func (rw *Rewriter) readAll(ctx context.Context, m extent.Map, data []byte) error {
 	errs := make([]error, len(m))
-	each(len(m), func(i int) {
+	repair.Each(len(m), func(i int) {
 		e := m[i]
 		from := e.Off - m[0].Off
-		errs[i] = k.o.Pool.Read(ctx, e.Span, e.Location, data[from:from+e.Span.Bytes()])
+		errs[i] = rw.o.Pool.Read(ctx, e.Span, e.Location, data[from:from+e.Span.Bytes()])
 	})
 	for _, err := range errs {
 		if err != nil {
