@@ -24,7 +24,7 @@ const absenceWithin = 5 * time.Second // limit for what one check has to log
 type absences struct {
 	self    cluster.PeerID
 	log     *slog.Logger
-	store   *store
+	store   *stateLog
 	roster  *roster
 	levels  level.Source
 	group   *raft.Group

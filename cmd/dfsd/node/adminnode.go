@@ -22,6 +22,9 @@ type adminNode struct {
 
 var (
 	_ admin.Node       = (*Node)(nil)
+	_ admin.Locking    = (*Node)(nil)
+	_ admin.UserLister = (*Node)(nil)
+	_ admin.Recovering = (*Node)(nil)
 	_ admin.Auditor    = (*Node)(nil)
 	_ admin.RoleSetter = (*Node)(nil)
 	_ admin.Balancer   = (*Node)(nil)

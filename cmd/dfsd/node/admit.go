@@ -29,7 +29,7 @@ func usesLeft(t state.Token) int {
 // encrypted form, and every member has the secret that decrypts it. The log accepts new members only from admins.
 type admissions struct {
 	id        *identity.Identity
-	store     *store
+	store     *stateLog
 	roster    *roster
 	members   *membership
 	levels    *levels

@@ -15,9 +15,10 @@ import (
 )
 
 const (
-	bulletinMax  = 64          // events waiting to be logged; further ones stay on this peer
-	bulletinRest = time.Minute // period for which the shared events of each kind are counted
-	bulletinMost = 32          // shared events of a kind in that period: a rack of peers may die at once
+	bulletinWithin = 5 * time.Second // limit for logging one event
+	bulletinMax    = 64              // events waiting to be logged; further ones stay on this peer
+	bulletinRest   = time.Minute     // period for which the shared events of each kind are counted
+	bulletinMost   = 32              // shared events of a kind in that period: a rack of peers may die at once
 )
 
 // bulletin shares this peer's events with all others through the log, and receives theirs. Events in the log survive
@@ -25,7 +26,7 @@ const (
 type bulletin struct {
 	self   cluster.PeerID
 	log    *slog.Logger
-	store  *store
+	store  *stateLog
 	levels level.Source
 	roster *roster
 	events *events
@@ -92,7 +93,7 @@ func (b *bulletin) run(ctx context.Context) error {
 }
 
 func (b *bulletin) tell(ctx context.Context, e admin.Event) bool {
-	ctx, cancel := context.WithTimeout(ctx, absenceWithin)
+	ctx, cancel := context.WithTimeout(ctx, bulletinWithin)
 	defer cancel()
 	_, err := b.store.propose(ctx,
 		state.AddNotice{Notice: state.Notice{Time: e.Time.UnixNano(), Peer: b.self, Kind: e.Kind, Text: e.Text}})

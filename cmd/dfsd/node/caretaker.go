@@ -15,9 +15,9 @@ import (
 type caretaker struct {
 	members  *membership
 	absences *absences
-	holdings *holdings
+	holdings dependents
 	levels   level.Source
-	copying  *progress // of repair, which empties members too
+	copying  func() *float64 // estimates the seconds that repair still needs, which empties members too
 }
 
 var _ admin.Caretaker = (*caretaker)(nil)
@@ -28,7 +28,7 @@ func (c *caretaker) MaintainPeer(ctx context.Context, ask admin.Maintenance) (ad
 	if ask.For < 0 || ask.For > admin.MaintenanceMax {
 		return ask, fault.New(op, fault.Invalid, "%v: up to %v", ask.For, admin.MaintenanceMax)
 	}
-	p, err := c.members.member(op, ask.Peer)
+	p, err := c.members.roster.find(op, ask.Peer)
 	if err != nil {
 		return ask, err
 	}
@@ -49,7 +49,7 @@ func (c *caretaker) DrainPeer(ctx context.Context, ask admin.Drain) (admin.Drain
 	if err := c.members.reached.newest(ctx); err != nil {
 		return ask, err
 	}
-	p, err := c.members.member(op, ask.Peer)
+	p, err := c.members.roster.find(op, ask.Peer)
 	if err != nil {
 		return ask, err
 	}
@@ -77,11 +77,11 @@ func (c *caretaker) DrainPeer(ctx context.Context, ask admin.Drain) (admin.Drain
 		}
 		p.State = next
 	}
-	all, _, err := c.holdings.without(p.ID)
+	all, _, err := c.holdings.Without(p.ID)
 	ask.State = p.State.String()
 	ask.HeldExtents, ask.HeldBytes = all.Held.Extents, int64(all.Held.Blocks)*blockstore.Size
 	if ask.CopyBytes = int64(all.Less.Blocks) * blockstore.Size; p.State == cluster.Draining && ask.CopyBytes > 0 {
-		_, ask.SecondsLeft = c.copying.estimate()
+		ask.SecondsLeft = c.copying()
 	}
 	return ask, err
 }

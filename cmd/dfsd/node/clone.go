@@ -9,7 +9,7 @@ import (
 
 // refuseClone returns an error if this peer still runs where it ran when the data directory was last used. Then the
 // directory is a copy, and must not vote or take over the session of the original. A clone that cannot reach the
-// original is noticed later, see presence.keepSession.
+// original is noticed later, see drive.Mount.KeepSession.
 func (d *directory) refuseClone(ctx context.Context, net *peer.Net) error {
 	for _, m := range d.readPeers() {
 		if m.ID != net.ID() {

@@ -17,7 +17,7 @@ import (
 const keyTries = 8
 
 // newRing returns the data keys of the cluster. They are read from the state, and unwrapped.
-func newRing(id *identity.Identity, s *store) *crypt.Ring {
+func newRing(id *identity.Identity, s *stateLog) *crypt.Ring {
 	return crypt.NewRing(func() (keys map[uint32]crypt.Key, err error) {
 		err = s.facts(func(v state.View) (err error) {
 			keys, err = keyring.DataKeys(id, v)
@@ -107,7 +107,8 @@ func admit(id *identity.Identity, v state.View, f state.Admit) (state.Fact, erro
 
 // proposeKeys proposes the fact that decide makes from the newest state, unless that is nil. After a conflict this peer
 // has applied the change that came between, so decide is asked again.
-func (s *store) proposeKeys(ctx context.Context, decide func(state.View) (state.Fact, error)) (raw []byte, err error) {
+func (s *stateLog) proposeKeys(ctx context.Context, decide func(state.View) (state.Fact, error)) (raw []byte,
+	err error) {
 	for range keyTries {
 		var f state.Fact
 		err = s.facts(func(v state.View) (err error) {
@@ -125,7 +126,7 @@ func (s *store) proposeKeys(ctx context.Context, decide func(state.View) (state.
 }
 
 // renewKeys replaces keys that are due. Only the leader calls it.
-func renewKeys(ctx context.Context, id *identity.Identity, s *store) error {
+func renewKeys(ctx context.Context, id *identity.Identity, s *stateLog) error {
 	_, err := s.proposeKeys(ctx, func(v state.View) (state.Fact, error) { return dueKeys(id, v) })
 	return err
 }

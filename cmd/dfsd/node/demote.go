@@ -47,8 +47,8 @@ func (mb *membership) settle(ctx context.Context, hold bool) {
 		until = clock.Boot() + settleHold
 	}
 	mb.held.Store(int64(until))
-	if mb.fs != nil {
-		mb.fs.FlushAll(ctx)
+	if mb.flush != nil {
+		mb.flush(ctx)
 	}
 }
 

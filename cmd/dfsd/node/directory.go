@@ -15,7 +15,7 @@ import (
 type directory struct {
 	path     string
 	lock     keylock.Key // of the identity
-	existing bool        // see Config
+	existing bool        // a peer has lived here before
 	log      *slog.Logger
 	id       *identity.Identity // nil until this peer knows who it is
 	cipher   *crypt.Local       // encrypts what only this peer reads
@@ -28,9 +28,10 @@ type directory struct {
 	peers  []byte                 // used only by records: the list of members that was last written
 }
 
-func newDirectory(cfg Config, log *slog.Logger) *directory {
-	return &directory{path: cfg.Data, lock: cfg.Lock, existing: cfg.Existing, log: log,
-		places: map[string]fs.FileInfo{}}
+// newDirectory returns the directory at path, without looking at it. existing says that a peer has lived there, so that
+// no new one may be created.
+func newDirectory(path string, lock keylock.Key, existing bool, log *slog.Logger) *directory {
+	return &directory{path: path, lock: lock, existing: existing, log: log, places: map[string]fs.FileInfo{}}
 }
 
 // identity returns the directory of this peer's identity.

@@ -2,9 +2,6 @@ package node
 
 import (
 	"cmp"
-	"os"
-	"strconv"
-	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -22,14 +19,3 @@ func FreeSpace(dir string) (int64, error) {
 
 // free returns the free bytes in st, which counts in fragments. They may be smaller than blocks.
 func free(st *unix.Statfs_t) int64 { return int64(st.Bavail) * cmp.Or(st.Frsize, st.Bsize) }
-
-// load returns the machine's load average of the last minute.
-func load() float64 {
-	b, err := os.ReadFile("/proc/loadavg")
-	if err != nil {
-		return 0
-	}
-	one, _, _ := strings.Cut(string(b), " ")
-	f, _ := strconv.ParseFloat(one, 64)
-	return f
-}

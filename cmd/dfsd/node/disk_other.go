@@ -8,5 +8,3 @@ import "dfs/cluster/fault"
 func FreeSpace(dir string) (int64, error) {
 	return 0, fault.New("free space of "+dir, fault.Unsupported, "on this system")
 }
-
-func load() float64 { return 0 }

@@ -15,5 +15,3 @@ func FreeSpace(dir string) (int64, error) {
 	}
 	return int64(free), fault.Because("free space of "+dir, fault.Other, err)
 }
-
-func load() float64 { return 0 }

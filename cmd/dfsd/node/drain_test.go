@@ -9,7 +9,6 @@ import (
 	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/cluster/fault"
-	"dfs/fs/meta"
 )
 
 func TestADrainedPeerIsEmptied(t *testing.T) {
@@ -123,10 +122,10 @@ func TestNothingIsMissingAfterAPeerHasLeft(t *testing.T) {
 }
 
 func TestConditionsForLeaving(t *testing.T) {
-	none, some := meta.RemovalEffect{}, meta.RemovalEffect{Less: meta.Amount{Extents: 1}}
-	lost := meta.RemovalEffect{Only: meta.Amount{Extents: 1}}
+	none, some := removalEffect{}, removalEffect{Less: amount{Extents: 1}}
+	lost := removalEffect{Only: amount{Extents: 1}}
 	for _, c := range []struct {
-		all, there meta.RemovalEffect
+		all, there removalEffect
 		waited     time.Duration
 		want       bool
 	}{

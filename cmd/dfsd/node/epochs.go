@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"dfs/blockstore"
 	"dfs/blockstore/kv"
@@ -28,7 +29,22 @@ var ErrAgain = fault.New("daemon", fault.Closed, "it must be restarted")
 // epochs is this peer's part in recoveries from a lost majority. It says when a recovery would help, makes the next
 // start carry one out, and knows which members belong to another epoch.
 type epochs struct {
-	n *Node
+	data       *directory
+	log        *slog.Logger
+	events     *events
+	exit       *exit
+	name       string              // of this peer, until the state names it
+	parts      map[byte]state.Part // of the state, besides the facts
+	voterGrace time.Duration       // advice comes after this time, if it is shorter than usual; 0: the default
+
+	// Not needed by finish.
+	id      *identity.Identity
+	net     *peer.Net
+	roster  *roster
+	store   *stateLog
+	members *membership
+	ownLog  *ownLog
+	unsent  func(*admin.Rejoin) // adds the changes of the mount that were never logged
 
 	mu sync.Mutex
 	// Names of the peers that refused this one before it served; it serves nothing until a person has decided.
@@ -44,16 +60,16 @@ var _ admin.Recovering = (*epochs)(nil)
 
 // finish carries out the request that a person gave to the last daemon. No part of this peer is open yet.
 func (e *epochs) finish() error {
-	open := func(id *identity.Identity) (kv.Store, error) { return e.n.data.openState(id) }
-	p := recovery.Peer{Data: e.n.cfg.Data, Lock: e.n.cfg.Lock, Parts: stateParts(e.n.log), Log: e.n.log, State: open,
-		Begun: e.n.data.recovered,
+	open := func(id *identity.Identity) (kv.Store, error) { return e.data.openState(id) }
+	p := recovery.Peer{Data: e.data.path, Lock: e.data.lock, Parts: e.parts, Log: e.log, State: open,
+		Begun: e.data.recovered,
 		Dropped: func(why error) {
-			e.n.events.add("recovery dropped", why.Error()+"; if it is still needed, ask again: "+adviceRecover)
+			e.events.add("recovery dropped", why.Error()+"; if it is still needed, ask again: "+adviceRecover)
 		}}
 	if _, err := p.Finish(); err != nil {
 		return err
 	}
-	r := recovery.Rejoiner{Data: e.n.cfg.Data, Lock: e.n.cfg.Lock, Lost: e.n.data.noteRejoin, Log: e.n.log}
+	r := recovery.Rejoiner{Data: e.data.path, Lock: e.data.lock, Lost: e.data.noteRejoin, Log: e.log}
 	_, err := r.Finish()
 	return err
 }
@@ -66,22 +82,21 @@ func stateParts(log *slog.Logger) map[byte]state.Part {
 // again stores a request with ask and ends this daemon. The supervisor starts the next one, which carries out the
 // request. Nothing is stored if this daemon cannot end yet.
 func (e *epochs) again(ask func() error) error {
-	if !e.n.exit.possible() {
+	if !e.exit.possible() {
 		return fault.New("recover", fault.Busy, "this peer is only just starting")
 	}
 	if err := ask(); err != nil {
 		return err
 	}
-	e.n.quit(ErrAgain)
+	e.exit.quit(ErrAgain)
 	return nil
 }
 
 // Recover implements admin.Recovering.
 func (e *epochs) Recover(ctx context.Context, yes bool) (r admin.Recovery, err error) {
-	n := e.n
-	members := n.roster.view()
+	members := e.roster.view()
 	self, others := e.survey(ctx, members)
-	r = admin.Recovery{Peer: self.name, Epoch: n.id.Epoch.String(), Index: self.tail.Last}
+	r = admin.Recovery{Peer: self.name, Epoch: e.id.Epoch.String(), Index: self.tail.Last}
 	r.Unreachable, r.Survivors = []string{}, []admin.Survivor{}
 	if !self.tail.Written.IsZero() {
 		r.Written = &self.tail.Written
@@ -104,8 +119,8 @@ func (e *epochs) Recover(ctx context.Context, yes bool) (r admin.Recovery, err e
 		return r, nil
 	}
 	err = e.again(func() error {
-		n.log.Warn("restarting the cluster from this peer", "without", strings.Join(r.Unreachable, ", "))
-		return recovery.Ask(n.cfg.Data)
+		e.log.Warn("restarting the cluster from this peer", "without", strings.Join(r.Unreachable, ", "))
+		return recovery.Ask(e.data.path)
 	})
 	r.Begun = err == nil
 	return r, err
@@ -113,21 +128,12 @@ func (e *epochs) Recover(ctx context.Context, yes bool) (r admin.Recovery, err e
 
 // loss adds to r the data that would have no copy if only the peers in stay survived.
 func (e *epochs) loss(r *admin.Recovery, gone, stay []cluster.PeerID) error {
-	v, err := e.n.store.newest()
+	only, files, err := e.members.holdings.LostWithout(gone, stay, lossPaths)
 	if errors.Is(err, errFetching) {
 		r.Unread = true
 		return nil
 	}
-	if err != nil {
-		return err
-	}
-	defer v.Close()
-	parting, err := v.Without(gone, stay)
-	if err != nil || parting.Only.Extents == 0 {
-		return err
-	}
-	r.LostExtents, r.LostBytes = parting.Only.Extents, int64(parting.Only.Blocks)*blockstore.Size
-	r.Files, err = filesWithoutReplica(v, stay, lossPaths)
+	r.LostExtents, r.LostBytes, r.Files = only.Extents, int64(only.Blocks)*blockstore.Size, files
 	return err
 }
 
@@ -192,8 +198,8 @@ func judge(self surveyedMember, others []surveyedMember) (refused, next string) 
 
 // apart returns the members of other epochs that were heard lately.
 func (e *epochs) apart() []peer.OtherEpochPeer {
-	return slices.DeleteFunc(e.n.net.OtherEpochPeers(), func(a peer.OtherEpochPeer) bool {
-		_, ok := e.n.roster.member(a.Peer)
+	return slices.DeleteFunc(e.net.OtherEpochPeers(), func(a peer.OtherEpochPeer) bool {
+		_, ok := e.roster.member(a.Peer)
 		return !ok
 	})
 }
@@ -201,7 +207,7 @@ func (e *epochs) apart() []peer.OtherEpochPeer {
 // otherEpochProblems describes the problem of each member of another epoch, and the next step. A peer that is held back
 // already has a message.
 func (e *epochs) otherEpochProblems() map[cluster.PeerID]string {
-	own, words := e.n.id.Epoch, map[cluster.PeerID]string{}
+	own, words := e.id.Epoch, map[cluster.PeerID]string{}
 	if e.heldBack() != "" {
 		return nil
 	}
@@ -231,13 +237,13 @@ func (e *epochs) tell() {
 	e.mu.Unlock()
 	for id, text := range words {
 		if old[id] != text {
-			e.n.log.Warn("a member belongs to another epoch", "peer", id.Short(), "what", text)
-			e.n.events.add("other epoch", text, "peer", id)
+			e.log.Warn("a member belongs to another epoch", "peer", id.Short(), "what", text)
+			e.events.add("other epoch", text, "peer", id)
 		}
 	}
 }
 
 // nameOf returns the name of a member for people.
 func (e *epochs) nameOf(id cluster.PeerID) string {
-	return e.n.roster.nameOf(id)
+	return e.roster.nameOf(id)
 }

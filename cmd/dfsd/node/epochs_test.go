@@ -104,15 +104,14 @@ func TestWhenAMajorityIsHopeless(t *testing.T) {
 
 // A daemon that cannot end yet stores no request. Otherwise a later start would carry it out.
 func TestNoRequestWhileTheDaemonStarts(t *testing.T) {
-	n := &Node{}
-	e := &epochs{n: n}
+	e := &epochs{exit: &exit{}}
 	asked := 0
 	ask := func() error { asked++; return nil }
 	if err := e.again(ask); !errors.Is(err, fault.Busy) || asked != 0 {
 		t.Errorf("%v, asked %d times", err, asked)
 	}
 	var why error
-	n.exit.fail = func(err error) { why = err }
+	e.exit.set(func(err error) { why = err })
 	if err := e.again(ask); err != nil || asked != 1 || !errors.Is(why, ErrAgain) {
 		t.Errorf("%v, asked %d times, ended with %v", err, asked, why)
 	}

@@ -4,13 +4,11 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
-	"time"
 
 	"dfs/blockstore/crypt"
 	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/cluster/state"
-	"dfs/cmd/dfsd/node/message"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
 )
@@ -166,45 +164,4 @@ func (d *mounted) opened() []meta.Ino {
 		return nil
 	}
 	return d.fs.Opened()
-}
-
-// leads is called when this peer becomes the leader or stops leading.
-func (l *leadership) leads(_ uint64, leading bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.readmits = map[cluster.PeerID]*readmission{}
-	l.peerReports, l.reportedAt, l.ledSince = map[cluster.PeerID]repair.PeerReport{}, map[uint64]time.Time{}, time.Now()
-	l.hasUnsent, l.leavingMembers = map[cluster.PeerID]bool{}, nil
-	l.leading.Store(leading)
-}
-
-// reported processes a peer's report on the leader.
-func (l *leadership) reported(from cluster.PeerID, b []byte) {
-	w, err := message.DecodeNote(b)
-	if err != nil {
-		return // a peer that has not begun yet reports nothing
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.reportedAt[w.Session] = time.Now()
-	l.hasUnsent[from] = w.Owes
-	session := w.Session
-	if w.Many {
-		session = 0 // then no deleted file is removed, because the list of this session is missing
-	}
-	l.peerReports[from] = repair.PeerReport{
-		Peer: from, Session: session, Acked: w.Acked, Synced: w.Synced, Dropped: w.Confirmed,
-		Held: slices.Clone(w.Held), NoMount: !w.Mounted,
-	}
-}
-
-func (l *leadership) allReports() []repair.PeerReport {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	out := make([]repair.PeerReport, 0, len(l.peerReports))
-	for _, w := range l.peerReports {
-		out = append(out, w)
-	}
-	slices.SortFunc(out, func(a, b repair.PeerReport) int { return a.Peer.Compare(b.Peer) })
-	return out
 }

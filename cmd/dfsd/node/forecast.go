@@ -19,8 +19,8 @@ type exposure struct {
 	doubt      string                         // why the maps may name replicas that do not exist; "": they do not
 }
 
-// exposure reads the histogram and the reports of the members in v.
-func (h *holdings) exposure(members cluster.View, hints map[cluster.PeerID]hints) (e exposure, err error) {
+// exposureOf reads the histogram and the reports of the members in v.
+func exposureOf(s *store, members cluster.View, hints map[cluster.PeerID]hints) (e exposure, err error) {
 	var sure, maybe []cluster.PeerID
 	for _, p := range members.Peers {
 		if p.Seen == cluster.Dead {
@@ -38,7 +38,7 @@ func (h *holdings) exposure(members cluster.View, hints map[cluster.PeerID]hints
 	if names := surveying(members, hints); e.doubt == "" && len(names) > 0 {
 		e.doubt = names[0] + " has not checked its copies yet"
 	}
-	v := h.store.image(0)
+	v := s.image(0)
 	defer v.Close()
 	stranded, err := v.Unreadable(sure)
 	if err != nil {

@@ -14,20 +14,40 @@ type holdings struct {
 	roster *roster
 }
 
-// without returns the data that would be lost, or lack copies, without member id. It assumes that all other members
-// remain, and also that only the present ones remain.
-func (h *holdings) without(id cluster.PeerID) (all, there meta.RemovalEffect, err error) {
+var _ dependents = (*holdings)(nil)
+
+// Without implements member.Holdings.
+func (h *holdings) Without(id cluster.PeerID) (all, there removalEffect, err error) {
 	v, err := h.store.newest()
 	if err != nil {
 		return all, there, err
 	}
 	defer v.Close()
+	without := func(stay []cluster.PeerID) (removalEffect, error) {
+		e, err := v.Without([]cluster.PeerID{id}, stay)
+		return removalEffect{Held: amount(e.Held), Only: amount(e.Only), Less: amount(e.Less)}, err
+	}
 	members := h.roster.view()
 	stay, present := others(&members, id)
-	if all, err = v.Without([]cluster.PeerID{id}, stay); err == nil {
-		there, err = v.Without([]cluster.PeerID{id}, present)
+	if all, err = without(stay); err == nil {
+		there, err = without(present)
 	}
 	return all, there, err
+}
+
+// LostWithout implements member.Holdings.
+func (h *holdings) LostWithout(gone, stay []cluster.PeerID, limit int) (amount, []string, error) {
+	v, err := h.store.newest()
+	if err != nil {
+		return amount{}, nil, err
+	}
+	defer v.Close()
+	e, err := v.Without(gone, stay)
+	if err != nil || e.Only.Extents == 0 {
+		return amount{}, nil, err
+	}
+	paths, err := filesWithoutReplica(v, stay, limit)
+	return amount(e.Only), paths, err
 }
 
 // others returns the other members whose replicas count, and those that can be read now. A member that is being emptied
@@ -47,8 +67,8 @@ func others(v *cluster.View, id cluster.PeerID) (stay, there []cluster.PeerID) {
 	return stay, there
 }
 
-// filesLostWith returns the paths of up to limit files that would lose data with member id.
-func (h *holdings) filesLostWith(id cluster.PeerID, limit int) (paths []string, err error) {
+// FilesLostWith implements member.Holdings.
+func (h *holdings) FilesLostWith(id cluster.PeerID, limit int) (paths []string, err error) {
 	v, err := h.store.newest()
 	if err != nil {
 		return nil, err

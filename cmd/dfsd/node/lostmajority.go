@@ -47,16 +47,16 @@ func (a *outage) long(now time.Time, after time.Duration) bool {
 // watch checks whether a majority can come back by itself, and looks for members of other epochs.
 func (e *epochs) watch() {
 	e.tell()
-	after := cmp.Or(min(e.n.cfg.VoterGrace, adviseRecoveryAfter), adviseRecoveryAfter)
-	v := e.n.roster.view()
+	after := cmp.Or(min(e.voterGrace, adviseRecoveryAfter), adviseRecoveryAfter)
+	v := e.roster.view()
 	e.mu.Lock()
 	tell := e.away.look(v, time.Now(), after)
 	e.majorityLongAway = e.away.long(time.Now(), after)
 	e.mu.Unlock()
 	if tell {
 		why := outOfReach(v)
-		e.n.log.Error("most voters are away", "why", why, "if they are lost for good", adviceRecover)
-		e.n.events.add("majority away", why+"; if they are lost for good: "+adviceRecover)
+		e.log.Error("most voters are away", "why", why, "if they are lost for good", adviceRecover)
+		e.events.add("majority away", why+"; if they are lost for good: "+adviceRecover)
 	}
 }
 

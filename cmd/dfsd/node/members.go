@@ -11,7 +11,6 @@ import (
 	"dfs/cluster/gossip"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
-	"dfs/cmd/dfsd/node/message"
 	"dfs/net/addr"
 )
 
@@ -108,7 +107,7 @@ func (r *roster) setAbsences(all map[cluster.PeerID]state.Absence) {
 // introduce adds members that another member has seen join since the newest facts. This peer opens links to them,
 // because one of them may be the leader, which sends the log. In all other respects only the facts decide who is a
 // member.
-func (r *roster) introduce(all []message.Newcomer) {
+func (r *roster) introduce(all []Newcomer) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, p := range all {
@@ -124,19 +123,19 @@ func (r *roster) introduce(all []message.Newcomer) {
 func (r *roster) remember(peers []cluster.Member) {
 	for _, m := range peers {
 		if m.ID != r.self {
-			r.introduce([]message.Newcomer{{ID: m.ID, Addr: m.Addr}})
+			r.introduce([]Newcomer{{ID: m.ID, Addr: m.Addr}})
 			r.found(m.ID, m.Addrs()...)
 		}
 	}
 }
 
 // joinedSince returns the members that the log admitted after index.
-func (r *roster) joinedSince(index uint64) (all []message.Newcomer) {
+func (r *roster) joinedSince(index uint64) (all []Newcomer) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for id, m := range r.members {
-		if m.Joined > index && len(all) < message.NewcomersMax {
-			all = append(all, message.Newcomer{ID: id, Addr: portable(r.addrsWith(id))})
+		if m.Joined > index && len(all) < NewcomersMax {
+			all = append(all, Newcomer{ID: id, Addr: portable(r.addrsWith(id))})
 		}
 	}
 	return all

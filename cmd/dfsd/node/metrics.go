@@ -35,7 +35,7 @@ func (o *observer) Metrics() []admin.Metric {
 	}
 	out = append(out, o.upkeep.replicaMetrics()...)
 	out = append(out, o.plane.metrics()...)
-	out = append(out, o.mounted.metrics()...)
+	out = append(out, mountMetrics(o.mounted.figures())...)
 	if o.mounted.fs != nil {
 		alone := o.mounted.delegations.Status()
 		out = append(out,
@@ -71,9 +71,8 @@ func (d *mounted) figures() mount.Figures {
 	return s.Figures()
 }
 
-// metrics returns the same as metrics.
-func (d *mounted) metrics() []admin.Metric {
-	f := d.figures()
+// mountMetrics returns the metrics of the requests that programs have made.
+func mountMetrics(f mount.Figures) []admin.Metric {
 	out := []admin.Metric{
 		{Name: "dfs_mount_read_bytes_total",
 			Help:    "Bytes that programs have read from this mount, kernel caches not counted.",
@@ -122,7 +121,7 @@ const mostQueues = 100
 
 // metrics tells what the control plane has to do. These numbers are the same on all peers.
 func (p *planeEnd) metrics() []admin.Metric {
-	r, at := p.n.store.machine.At(0)
+	r, at := p.store.machine.At(0)
 	defer r.Close()
 	if at == 0 { // there is no state yet
 		return nil

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"dfs/cluster"
 	"dfs/cluster/identity"
@@ -17,7 +18,7 @@ import (
 
 // mounted is this peer's mount, with its file system, delegations and journal.
 type mounted struct {
-	cfg        Config
+	cfg        mountConfig
 	id         *identity.Identity
 	data       *directory
 	log        *slog.Logger
@@ -63,4 +64,16 @@ func (d *mounted) unmount(ctx context.Context) error {
 	}
 	d.unmounted.Store(true)
 	return s.Unmount()
+}
+
+// mountConfig is the configuration of a mount.
+type mountConfig struct {
+	Data       string // data directory, which the table of mounts shows as the source
+	Mount      string // mount point; "" none
+	AllowOther bool
+	WhenCutOff string        // wait, fail or read; "" fail
+	CutOff     time.Duration // how long operations wait for the cluster; 0: the default
+	KeepMount  bool          // after a failure the dead mount stays in place, because another daemon replaces it
+	Guard      []string      // command of the mount's guard; empty: there is none
+	OldKernel  bool          // behave as on kernels before 6.16 (tests)
 }

@@ -32,15 +32,17 @@ var _ admin.Neighbour = (*neighbours)(nil)
 // beaconsAgain is how long run waits after it could not open the port.
 const beaconsAgain = 30 * time.Second
 
-func (n *Node) newNeighbours() *neighbours {
-	nb := &neighbours{id: n.id, log: n.log, name: n.cfg.name(), off: n.cfg.NoBeacon || onLoopback(n.cfg.Listen)}
+// newNeighbours returns the beacons of a peer with the given name and trackers. With off it sends and hears none.
+func newNeighbours(id *identity.Identity, name string, at addresses, trackers []string, off bool) *neighbours {
+	own := at.own
+	nb := &neighbours{id: id, log: own.log, name: name, off: off || onLoopback(own.listen)}
 	nb.discover = discover.New(discover.Options{
-		Key:      identity.BeaconKey(n.id.Secret),
-		Trackers: n.cfg.Trackers,
-		Log:      n.log,
-		Networks: func() []discover.Network { return reachedFrom(n.cfg.Listen, discover.Interfaces()) },
-		Beacon:   func() discover.Beacon { return nb.beacon(n.cfg.Advertise, n.location.addrs()) },
-		OnPeer:   func(h discover.Heard) { n.roster.recordBeacon(h.Peer, h.At) },
+		Key:      identity.BeaconKey(id.Secret),
+		Trackers: trackers,
+		Log:      nb.log,
+		Networks: func() []discover.Network { return reachedFrom(own.listen, discover.Interfaces()) },
+		Beacon:   func() discover.Beacon { return nb.beacon(own.given, own.addrs()) },
+		OnPeer:   func(h discover.Heard) { at.roster.recordBeacon(h.Peer, h.At) },
 	})
 	return nb
 }

@@ -7,7 +7,6 @@ import (
 
 	"dfs/cluster"
 	"dfs/cluster/clock"
-	"dfs/cmd/dfsd/node/message"
 	"dfs/net/peer"
 	"dfs/net/wire"
 )
@@ -25,16 +24,16 @@ const (
 type introductions struct {
 	self   cluster.PeerID
 	net    *peer.Net
-	store  *store
+	store  *stateLog
 	roster *roster
 }
 
 func (in *introductions) serve(_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message, error) {
-	var m message.JoinedSince
+	var m JoinedSince
 	if err := body.Into(&m); err != nil {
 		return nil, err
 	}
-	return &message.Newcomers{Peers: in.roster.joinedSince(m.Index)}, nil
+	return &Newcomers{Peers: in.roster.joinedSince(m.Index)}, nil
 }
 
 // run regularly asks who has joined, until ctx ends.
@@ -44,7 +43,7 @@ func (in *introductions) run(ctx context.Context) error {
 	for {
 		if from, ok := in.peerToAsk(); ok {
 			call, cancel := context.WithTimeout(ctx, newcomersWithin)
-			ask, reply := message.JoinedSince{Index: in.store.machine.Applied()}, message.Newcomers{}
+			ask, reply := JoinedSince{Index: in.store.machine.Applied()}, Newcomers{}
 			if err := in.net.Call(call, from, &ask, &reply); err == nil {
 				in.roster.introduce(reply.Peers)
 			}

@@ -12,7 +12,6 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cluster/fault"
 	"dfs/cluster/identity"
-	"dfs/cmd/dfsd/node/message"
 )
 
 func TestNewcomersAreConnectedButNoMembers(t *testing.T) {
@@ -25,7 +24,7 @@ func TestNewcomersAreConnectedButNoMembers(t *testing.T) {
 		t.Errorf("%+v have joined since", got)
 	}
 	news := there.joinedSince(8)
-	if want := []message.Newcomer{{ID: pid(3), Addr: "new:3"}}; !reflect.DeepEqual(news, want) {
+	if want := []Newcomer{{ID: pid(3), Addr: "new:3"}}; !reflect.DeepEqual(news, want) {
 		t.Fatalf("%+v, want %+v", news, want)
 	}
 	away.introduce(news)

@@ -143,16 +143,24 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
-	n := &Node{cfg: cfg, log: cfg.Log, data: newDirectory(cfg, cfg.Log), upkeep: &upkeep{}, lead: &leadership{}}
+	n := &Node{cfg: cfg, log: cfg.Log, data: newDirectory(cfg.Data, cfg.Lock, cfg.Existing, cfg.Log), upkeep: &upkeep{},
+		lead: &leadership{}}
 	n.house.bulletin = newBulletin()
 	n.events.tell = n.house.bulletin.offer
-	n.epochs = &epochs{n: n}
+	n.epochs = &epochs{data: n.data, log: n.log, events: &n.events, exit: &n.exit, name: cfg.name(),
+		parts: stateParts(n.log), voterGrace: cfg.VoterGrace}
 	n.adminNode = &adminNode{membership: &membership{gone: make(chan struct{})}, Recovering: n.epochs,
 		auditor: &auditor{queue: make(chan state.Notice, actsMax)}}
-	n.mounted = &mounted{cfg: cfg, log: cfg.Log, data: n.data, events: &n.events, session: &n.session,
+	n.mounted = &mounted{cfg: cfg.mount(), log: cfg.Log, data: n.data, events: &n.events, session: &n.session,
 		started: &n.started, outOfReach: n.outOfReach, volume: &volume{}}
 	if err := n.open(ctx); err != nil {
 		return nil, n.data.diskFailed(errors.Join(err, n.abandon()))
 	}
 	return n, nil
+}
+
+// mount returns the part of c that concerns the mount.
+func (c *Config) mount() mountConfig {
+	return mountConfig{Data: c.Data, Mount: c.Mount, AllowOther: c.AllowOther, WhenCutOff: c.WhenCutOff,
+		CutOff: c.CutOff, KeepMount: c.KeepMount, Guard: c.Guard, OldKernel: c.OldKernel}
 }

@@ -3,6 +3,7 @@ package node
 import (
 	"log/slog"
 
+	"dfs/cluster/identity/keylock"
 	"dfs/cluster/state"
 )
 
@@ -21,5 +22,5 @@ func StateParts() map[byte]state.Part { return stateParts(slog.New(slog.DiscardH
 
 // offline gives access to the records of a peer that need not run.
 func offline(data string) *directory {
-	return newDirectory(Config{Data: data}, slog.New(slog.DiscardHandler))
+	return newDirectory(data, keylock.Key{}, false, slog.New(slog.DiscardHandler))
 }

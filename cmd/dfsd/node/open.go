@@ -13,7 +13,6 @@ import (
 	"dfs/cluster/gossip"
 	"dfs/cluster/identity"
 	"dfs/cluster/stall"
-	"dfs/cmd/dfsd/node/message"
 	"dfs/fs/coherence"
 	"dfs/fs/delegate"
 	"dfs/fs/delegate/journal"
@@ -41,7 +40,7 @@ func (n *Node) open(ctx context.Context) error {
 	if err := os.MkdirAll(n.cfg.Data, 0o700); err != nil {
 		return fault.Because("data directory", fault.Permission, err)
 	}
-	if err := canMount(&n.cfg); err != nil {
+	if err := canMount(n.mounted.cfg); err != nil {
 		return err
 	}
 	var err error
@@ -62,8 +61,9 @@ func (n *Node) open(ctx context.Context) error {
 	}
 	n.roster = newRoster(n.id.ID(), known)
 	n.levels = &levels{roster: n.roster}
-	n.data.stalls = n.newStalls()
-	n.neighbours = n.newNeighbours()
+	n.data.watchDisks(n.roster, n.levels, n.net)
+	at := addresses{own: n.location, roster: n.roster, net: n.net}
+	n.neighbours = newNeighbours(n.id, n.cfg.name(), at, n.cfg.Trackers, n.cfg.NoBeacon)
 	if err := n.data.savePeers(n.roster); err != nil {
 		n.log.Warn("cannot save the list of members", "err", err)
 	}
@@ -94,8 +94,7 @@ func (n *Node) open(ctx context.Context) error {
 		return err
 	}
 	n.inspector = n.newInspector()
-	at := addresses{own: n.location, roster: n.roster, net: n.net}
-	n.admissions = &admissions{id: n.id, store: n.store, roster: n.roster, members: n.membership,
+	n.admissions = &admissions{id: n.id, store: n.store.stateLog, roster: n.roster, members: n.membership,
 		levels: n.levels, net: n.net, addresses: at}
 	n.observer = &observer{
 		cfg: &n.cfg, id: n.id, log: n.log, data: n.data, store: n.store, ownLog: n.ownLog, roster: n.roster,
@@ -120,9 +119,9 @@ func (n *Node) serveOthers() {
 	n.net.Serve(stall.Kind, stall.Kind, n.data.stalls.Serve)
 	n.net.Serve(kindSuspect, kindSuspect, n.upkeep.serveSuspect)
 	n.net.Serve(kindExamine, kindExamine, n.upkeep.serveExamine)
-	n.net.Serve(kindReadmit, kindReadmit, n.lead.serveReadmit)
+	n.net.Serve(kindReadmit, kindReadmit, n.lead.members.serveReadmit)
 	n.net.Serve(kindLogSummary, kindLogSummary, n.epochs.serveLogSummary)
-	n.net.Serve(message.KindNewcomers, message.KindNewcomers, n.introductions.serve)
+	n.net.Serve(KindNewcomers, KindNewcomers, n.introductions.serve)
 	n.net.Serve(kindScrub, kindScrub, only(may.admin, n.upkeep.serveScrub))
 	n.net.Serve(kindPull, kindPull, only(may.admin, n.upkeep.servePull))
 	n.net.Serve(kindSettle, kindSettle, only(may.admin, n.membership.serveSettle))
@@ -179,7 +178,7 @@ func (n *Node) openFiles() (err error) {
 		o.FlushTimeout = forever
 	}
 	n.mounted.fs = vfs.New(n.mounted.delegations, data{n.pool}, n.mounted.delegations, o)
-	n.membership.fs = n.mounted.fs
+	n.membership.flush = func(ctx context.Context) { n.mounted.fs.FlushAll(ctx) }
 	return nil
 }
 
@@ -193,11 +192,9 @@ func (n *Node) newInspector() *inspector {
 
 func (n *Node) openGossip() (err error) {
 	n.presence = &presence{
-		id: n.id.ID(), version: n.cfg.Version, secrecy: n.secrecy, log: n.log, events: &n.events,
-		data: n.data, store: n.store, roster: n.roster, members: n.membership, location: n.location, net: n.net,
-		pool: n.pool, upkeep: n.upkeep,
-		volume: n.mounted.volume, keeper: n.lead.keeper, mounted: n.mounted, epochs: n.epochs,
-		work: n.plane.worker.work, started: &n.started,
+		id: n.id.ID(), version: n.cfg.Version, log: n.log, events: &n.events, data: n.data, store: n.store.stateLog,
+		roster: n.roster, location: n.location, net: n.net, pool: n.pool, started: &n.started,
+		measure: n.measure, failed: n.upkeep.blocks.Failed, synced: n.upkeep.synced.Load, round: n.round,
 	}
 	n.presence.gossip, err = gossip.New(gossip.Options{
 		Self:     n.id.ID(),

@@ -83,7 +83,7 @@ func (n *Node) openKeepers() {
 	h, rw := &n.house, rewrite.New(n.lead.keeper)
 	h.stalls = n.data.stalls
 	h.progress = &progress{usage: n.store.belowBytes}
-	n.caretaker.copying = h.progress
+	n.caretaker.copying = func() *float64 { _, left := h.progress.estimate(); return left }
 	h.thinner = &thinner{
 		log: n.log, store: n.store, roster: n.roster, levels: n.store.machine, rewriter: rw,
 		calm: cmp.Or(n.cfg.SurplusAfter, surplusAfter), leading: &n.lead.leading,

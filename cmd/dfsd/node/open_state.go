@@ -16,6 +16,7 @@ import (
 	"dfs/blockstore/kv/writebuffer"
 	"dfs/cluster"
 	"dfs/cluster/absence"
+	"dfs/cluster/admin"
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 	"dfs/cluster/identity"
@@ -23,8 +24,10 @@ import (
 	"dfs/cluster/level"
 	"dfs/cluster/raft"
 	"dfs/cluster/state"
+	"dfs/cluster/voters"
 	"dfs/fs/coherence"
 	"dfs/fs/extent"
+	"dfs/fs/meta"
 	"dfs/fs/repair"
 	"dfs/net/wire"
 )
@@ -118,26 +121,38 @@ func (n *Node) openMachine() (_ *subscriber, err error) {
 		return nil, err
 	}
 	n.levels.now = machine
-	n.store = &store{machine: machine, released: &gate{}, cut: newCutOff(n.mounted.cutOff), session: &n.session,
-		leaving: n.leavingErr, log: n.log}
+	facts := &stateLog{machine: machine, released: &gate{}, cut: newCutOff(n.mounted.cutOff), session: &n.session}
+	n.store = &store{stateLog: facts, leaving: n.leavingErr, log: n.log}
 	n.store.reached = newReached(machine.Applied(),
 		func(ctx context.Context) (uint64, error) { return n.store.group.ReadIndex(ctx) }, n.epochs.advice)
-	n.keys = newRing(n.id, n.store)
-	n.ownLog.store, n.membership.ownLog = n.store, n.ownLog
+	n.keys = newRing(n.id, facts)
+	n.ownLog.store = facts
 	n.recalls = &recalls{self: n.id.ID(), net: n.net, store: n.store, roster: n.roster, mounted: n.mounted}
-	n.introductions = &introductions{self: n.id.ID(), net: n.net, store: n.store, roster: n.roster}
+	n.introductions = &introductions{self: n.id.ID(), net: n.net, store: facts, roster: n.roster}
 	n.mounted.id, n.mounted.store, n.mounted.roster = n.id, n.store, n.roster
 	mb := n.membership
-	mb.id, mb.data, mb.log, mb.store, mb.reached, mb.roster = n.id, n.data, n.log, n.store, n.store.reached, n.roster
-	mb.location, mb.holdings, mb.net, mb.epochs = n.location, &holdings{n.store, n.roster}, n.net, n.epochs
-	mb.early, mb.redone = &n.mounted.early, &n.mounted.redone
+	mb.id, mb.data, mb.log, mb.store, mb.reached, mb.roster = n.id, n.data, n.log, facts, facts.reached, n.roster
+	mb.location, mb.holdings, mb.net = n.location, &holdings{store: n.store, roster: n.roster}, n.net
+	mb.heldBack, mb.waitsFor = n.epochs.heldBack, n.ownLog.waitsFor
+	mb.early, mb.redone = n.mounted.early.changes, &n.mounted.redone
+	e := n.epochs
+	e.id, e.net, e.roster, e.store, e.members, e.ownLog = n.id, n.net, n.roster, facts, mb, n.ownLog
+	e.unsent = func(r *admin.Rejoin) {
+		u := n.mounted.unsent()
+		r.UnsentChanges, r.UnsentFiles, r.UnsentUnknown = u.Ops, u.Files, u.Unknown
+	}
 	n.upkeep = n.newUpkeep()
 	n.upkeep.checkpoints = n.newKeeper()
 	n.lead = n.newLeadership()
 	f := &subscriber{log: n.log, store: n.store, roster: n.roster, members: n.membership, keys: n.keys,
 		claims: n.upkeep.claims, mounted: n.mounted, reached: n.store.reached}
 	machine.Subscribe(f)
-	if n.plane, err = newPlaneEnd(n); err != nil {
+	n.plane, err = newPlaneEnd(planeParts{id: n.id, data: n.data, log: n.log, store: facts, roster: n.roster,
+		net: n.net, leading: &n.lead.leading,
+		at: func(ctx context.Context, path string, fn func(*meta.Image, meta.Inode) error) error {
+			return n.inspector.at(ctx, path, fn) // the inspector is created later
+		}})
+	if err != nil {
 		return nil, err
 	}
 	machine.Subscribe(n.plane)
@@ -167,15 +182,13 @@ func (n *Node) newUpkeep() *upkeep {
 }
 
 func (n *Node) newLeadership() *leadership {
-	return &leadership{
-		id: n.id, log: n.log, store: n.store, machine: n.store.machine, reached: n.store.reached,
-		roster: n.roster, net: n.net, holdings: n.membership.holdings, levels: n.levels, events: &n.events,
-		voterGrace:    cmp.Or(n.cfg.VoterGrace, voterGrace),
-		sessionExpiry: cmp.Or(n.cfg.SessionExpiry, sessionExpiry),
-		lapsed:        make(chan struct{}, 1),
-		peerReports:   map[cluster.PeerID]repair.PeerReport{},
-		readmits:      map[cluster.PeerID]*readmission{},
-	}
+	l := &leadership{log: n.log, store: n.store, roster: n.roster, events: &n.events, lapsed: make(chan struct{}, 1)}
+	l.members = &memberLeader{id: n.id, log: n.log, store: n.store.stateLog, roster: n.roster, net: n.net,
+		holdings: n.membership.holdings, levels: n.levels, voterGrace: cmp.Or(n.cfg.VoterGrace, voters.Grace)}
+	l.mounts = &mountLeader{log: n.log, store: n.store, roster: n.roster,
+		sessionExpiry: cmp.Or(n.cfg.SessionExpiry, sessionExpiry)}
+	l.leads(0, false)
+	return l
 }
 
 // openDriver creates the coherence driver, which keeps the kernel's caches consistent with the state.
@@ -253,9 +266,9 @@ func (n *Node) openGroup(f *subscriber) error {
 	case err != nil:
 		return n.data.unreadable("log", err)
 	}
-	n.store.group, n.lead.group, n.membership.group = group, group, group
+	n.store.group, n.membership.group = group, group
 	n.house.absences = &absences{
-		self: n.id.ID(), log: n.log, store: n.store, roster: n.roster, levels: n.store.machine, group: group,
+		self: n.id.ID(), log: n.log, store: n.store.stateLog, roster: n.roster, levels: n.store.machine, group: group,
 		grace: absence.Grace{
 			Vanished: cmp.Or(n.cfg.Grace.Vanished, absence.Default.Vanished),
 			Planned:  cmp.Or(n.cfg.Grace.Planned, absence.Default.Planned),
@@ -265,7 +278,7 @@ func (n *Node) openGroup(f *subscriber) error {
 	*n.auditor = auditor{self: n.id.ID(), log: n.log, store: n.store, levels: n.store.machine, roster: n.roster,
 		queue: n.auditor.queue}
 	b := n.house.bulletin
-	b.self, b.log, b.store, b.levels = n.id.ID(), n.log, n.store, n.store.machine
+	b.self, b.log, b.store, b.levels = n.id.ID(), n.log, n.store.stateLog, n.store.machine
 	b.roster, b.events = n.roster, &n.events
 	n.caretaker = &caretaker{members: n.membership, absences: n.house.absences,
 		holdings: n.membership.holdings, levels: n.store.machine}

@@ -17,13 +17,13 @@ const calledWithin = 5 * time.Second
 // outOfReach explains to people why this peer, with the view v, has no majority of voters, or does not know yet that it
 // has one.
 func (mb *membership) outOfReach(v cluster.View) string {
-	if why := mb.epochs.heldBack(); why != "" {
+	if why := mb.heldBack(); why != "" {
 		return why
 	}
 	if why := mb.refusal(); why != "" {
 		return why
 	}
-	if why := mb.data.waitsFor(mb.ownLog.lost.Load(), mb.group.Status()); why != "" {
+	if why := mb.waitsFor(); why != "" {
 		return why
 	}
 	if text := mb.catchingUp(); text != "" {

@@ -40,8 +40,8 @@ func missed(v cluster.View, silent func(cluster.PeerID) bool) (count uint64) {
 }
 
 // handOver gives the leadership to a voter that misses fewer members, if this peer cannot lead some member.
-func (l *leadership) handOver(ctx context.Context) error {
-	st := l.group.Status()
+func (l *memberLeader) handOver(ctx context.Context) error {
+	st := l.store.group.Status()
 	if !st.Leading || st.Joint {
 		return nil
 	}
@@ -52,11 +52,11 @@ func (l *leadership) handOver(ctx context.Context) error {
 	}
 	l.handed = now
 	l.log.Info("handing leadership over: another voter reaches members that this peer does not", "to", to.Short())
-	return l.group.Transfer(ctx, to)
+	return l.store.group.Transfer(ctx, to)
 }
 
 // handTo decides whether to hand over, and to whom. It remembers for how long each member has been without this leader.
-func (l *leadership) handTo(st raft.Status, all map[cluster.PeerID]hints, silent func(cluster.PeerID) bool,
+func (l *memberLeader) handTo(st raft.Status, all map[cluster.PeerID]hints, silent func(cluster.PeerID) bool,
 	now time.Time) (to cluster.PeerID, ok bool) {
 	since := map[cluster.PeerID]time.Time{}
 	long, mine := false, uint64(0)

@@ -55,7 +55,7 @@ func TestWhenALeaderHandsOver(t *testing.T) {
 			}
 		}
 		silent := func(id cluster.PeerID) bool { return slices.Contains(c.silent, id[0]) }
-		l, now := &leadership{}, time.Unix(1, 0)
+		l, now := &memberLeader{}, time.Unix(1, 0)
 		for _, at := range []time.Duration{0, handOverAfter - 1} {
 			if to, ok := l.handTo(st, all, silent, now.Add(at)); ok {
 				t.Errorf("%s: handed over to %d after %v", c.name, to[0], at)
@@ -78,7 +78,7 @@ func TestNoSecondHandOverAtOnce(t *testing.T) {
 	all := map[cluster.PeerID]hints{pid(2): {seen: cluster.Alive}, pid(3): {seen: cluster.Alive, noLeader: true}}
 	silent := func(id cluster.PeerID) bool { return id == pid(3) }
 	now := time.Unix(1000, 0)
-	l := &leadership{handed: now, noLeaderSince: map[cluster.PeerID]time.Time{pid(3): now}}
+	l := &memberLeader{handed: now, noLeaderSince: map[cluster.PeerID]time.Time{pid(3): now}}
 	if to, ok := l.handTo(st, all, silent, now.Add(handAgain-1)); ok {
 		t.Errorf("handed over to %d", to[0])
 	}

@@ -213,11 +213,11 @@ func TestFetchedStateReportsNothingAsMissing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &store{machine: m}
-	if _, _, err := (&membership{store: s}).fact(pid(1)); !errors.Is(err, fault.Busy) {
+	s := &store{stateLog: &stateLog{machine: m}}
+	if _, _, err := (&membership{store: s.stateLog}).fact(pid(1)); !errors.Is(err, fault.Busy) {
 		t.Errorf("a member: %v", err)
 	}
-	a := &admissions{store: s, roster: newRoster(pid(1), nil)}
+	a := &admissions{store: s.stateLog, roster: newRoster(pid(1), nil)}
 	if _, _, _, err := a.TokenKey(identity.TokenID{1}); !errors.Is(err, fault.CutOff) ||
 		errors.Is(err, fault.NotExist) {
 		t.Errorf("a token: %v", err)

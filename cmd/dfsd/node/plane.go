@@ -3,17 +3,22 @@ package node
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"maps"
 	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"dfs/cluster"
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
+	"dfs/cluster/identity"
 	"dfs/cluster/state"
+	"dfs/fs/meta"
 	"dfs/net/localrpc"
+	"dfs/net/peer"
 	"dfs/net/wire"
 	"dfs/sched/control"
 	"dfs/sched/plane"
@@ -26,7 +31,6 @@ const (
 	ringAtOnce    = 64                     // the most Ring ops that are proposed at a time
 	freshEnough   = time.Second            // if the local state may be older than this, Ask tries to catch up
 	freshWithin   = 100 * time.Millisecond // how long Ask tries that, if its caller accepts an old answer
-	entryFull     = 5 * time.Millisecond   // pause before proposing an op again whose log entry was full
 	planeConns    = 256
 	planePatience = 60 * time.Second // the longest wait for an op, or for catching up with the leader
 )
@@ -39,7 +43,7 @@ const (
 //
 // Finally, planeEnd holds the keys and values that this peer stores outside the log (plane.Local).
 type planeEnd struct {
-	n     *Node
+	planeParts
 	hub   link.Hub
 	local *plane.Local
 
@@ -49,6 +53,19 @@ type planeEnd struct {
 	mu     sync.Mutex
 	alarms map[uint64]alarm
 	fresh  time.Duration // when the local state was last known to be up to date, by clock.Boot
+}
+
+// planeParts are the parts of a peer that the control plane uses.
+type planeParts struct {
+	id      *identity.Identity
+	data    *directory
+	log     *slog.Logger
+	store   *stateLog
+	roster  *roster
+	net     *peer.Net
+	leading *atomic.Bool
+	// at runs a function on the newest state, with the inode at the end of a path.
+	at func(ctx context.Context, path string, fn func(*meta.Image, meta.Inode) error) error
 }
 
 // alarm is a time limit of the control plane. The field since says when this peer began to measure it, by clock.Boot.
@@ -65,19 +82,20 @@ var (
 
 // newPlaneEnd reads the current alarms from the state. It must be called before any log entry is applied, so that no
 // change of an alarm is missed.
-func newPlaneEnd(n *Node) (*planeEnd, error) {
-	p := &planeEnd{n: n, local: plane.NewLocal(), near: control.NewClient(n.cfg.Data), fresh: clock.Boot()}
+func newPlaneEnd(parts planeParts) (*planeEnd, error) {
+	p := &planeEnd{planeParts: parts, local: plane.NewLocal(), near: control.NewClient(parts.data.path),
+		fresh: clock.Boot()}
 	return p, p.readAlarms()
 }
 
 // LocalKey implements link.Holder.
 func (p *planeEnd) LocalKey() (key [32]byte, encrypts bool) {
-	return p.n.id.LocalKey(), p.n.data.cipher.On()
+	return p.id.LocalKey(), p.data.cipher.On()
 }
 
 // Run serves the sidecar and handles expired alarms, until ctx ends.
 func (p *planeEnd) Run(ctx context.Context) error {
-	l, err := localrpc.Listen(p.n.cfg.Data, link.SocketName)
+	l, err := localrpc.Listen(p.data.path, link.SocketName)
 	if err != nil {
 		return err
 	}
@@ -117,14 +135,14 @@ func (p *planeEnd) Applied(a state.Applied) {
 // Reset implements state.Subscriber.
 func (p *planeEnd) Reset(uint64) {
 	if err := p.readAlarms(); err != nil {
-		p.n.log.Error("cannot read the control plane's alarms", "err", err)
+		p.log.Error("cannot read the control plane's alarms", "err", err)
 	}
 	p.hub.Publish(nil)
 }
 
 // readAlarms reloads the alarms from the state, and restarts their timers.
 func (p *planeEnd) readAlarms() error {
-	r, _ := p.n.store.machine.At(0)
+	r, _ := p.store.machine.At(0)
 	defer r.Close()
 	all, err := plane.NewView(r).Alarms()
 	p.mu.Lock()
@@ -146,7 +164,7 @@ func (p *planeEnd) ringAll(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		if !p.n.lead.leading.Load() {
+		if !p.leading.Load() {
 			continue
 		}
 		var wg sync.WaitGroup
@@ -155,7 +173,7 @@ func (p *planeEnd) ringAll(ctx context.Context) {
 				ctx, cancel := context.WithTimeout(ctx, ringWithin)
 				defer cancel()
 				if _, err := p.Propose(ctx, &plane.Ring{ID: a.ID, Stamp: a.Stamp}); err != nil && ctx.Err() == nil {
-					p.n.log.Warn("expired timer not processed", "err", err)
+					p.log.Warn("expired timer not processed", "err", err)
 				}
 			})
 		}
@@ -180,19 +198,19 @@ func (p *planeEnd) Propose(ctx context.Context, op plane.Op) (plane.Result, erro
 	if err := plane.Check(op); err != nil {
 		return plane.Result{}, err
 	}
-	if p.n.store.cramped.Load() && plane.Grows(op) {
+	if p.store.cramped.Load() && plane.Grows(op) {
 		return plane.Result{}, fault.New("plane", fault.NoSpace,
 			"the disks of log and state are nearly full: delete something")
 	}
-	if p.n.roster.role() != cluster.Admin {
+	if p.roster.role() != cluster.Admin {
 		plane.Squash(op) // only an admin's tasks may run as root
 	}
 	ctx, cancel := context.WithTimeout(ctx, planePatience)
 	defer cancel()
 	body := plane.Encode(op)
 	for {
-		snapshots := p.n.session.skips.Load()
-		_, raw, err := p.n.store.group.ProposeApplied(ctx, 0, body)
+		snapshots := p.store.session.skips.Load()
+		_, raw, err := p.store.group.ProposeApplied(ctx, 0, body)
 		var res plane.Result
 		if err == nil {
 			res, err = plane.ResultOf(raw)
@@ -204,15 +222,15 @@ func (p *planeEnd) Propose(ctx context.Context, op plane.Op) (plane.Result, erro
 			// This daemon's session has ended, so op will not be applied any more. It is safe to propose op again
 			// once a new session has begun, provided that op was not applied earlier. If this peer has installed a
 			// Raft snapshot meanwhile, it has skipped some log entries, and cannot tell whether op was among them.
-			if p.n.session.skips.Load() != snapshots {
+			if p.store.session.skips.Load() != snapshots {
 				return res, fault.New("plane", fault.Timeout,
 					"this peer was away for so long that nobody knows whether it happened")
 			}
-			if err := p.n.session.wait(ctx, p.n.store); err != nil {
+			if err := p.store.session.wait(ctx, p.store); err != nil {
 				return res, err
 			}
 		default:
-			return res, roles{p.n.roster}.advise(err)
+			return res, roles{p.roster}.advise(err)
 		}
 	}
 }
@@ -235,7 +253,7 @@ func (p *planeEnd) Ask(ctx context.Context, a plane.Ask, fresh bool) (plane.Repl
 		return plane.Reply{Input: in}, 0, err
 	}
 	age := p.age()
-	r, at := p.n.store.machine.At(0)
+	r, at := p.store.machine.At(0)
 	defer r.Close()
 	if at == 0 {
 		return plane.Reply{}, 0, errFetching
@@ -262,11 +280,11 @@ func (p *planeEnd) catchUp(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, planePatience)
 	defer cancel()
 	began := clock.Boot()
-	index, err := p.n.store.group.ReadIndex(ctx)
+	index, err := p.store.group.ReadIndex(ctx)
 	if err != nil {
 		return err
 	}
-	if err := p.n.store.reached.wait(ctx, index); err != nil {
+	if err := p.store.reached.wait(ctx, index); err != nil {
 		return err
 	}
 	p.mu.Lock()
@@ -280,10 +298,10 @@ func (p *planeEnd) Follow(ctx context.Context, fn func([]string)) error { return
 
 // Self implements link.Daemon.
 func (p *planeEnd) Self() string {
-	if m, ok := p.n.roster.member(p.n.id.ID()); ok {
+	if m, ok := p.roster.member(p.id.ID()); ok {
 		return m.Name
 	}
-	return p.n.id.ID().Short()
+	return p.id.ID().Short()
 }
 
 // Kinds of messages that change or read the keys and values that a peer stores outside the log (plane.Local).
@@ -321,19 +339,19 @@ func (p *planeEnd) AskAt(ctx context.Context, peer string, a plane.Ask) (plane.R
 }
 
 func (p *planeEnd) callLocal(ctx context.Context, peer string, m *localMessage) ([]byte, error) {
-	to := p.n.id.ID()
+	to := p.id.ID()
 	if peer != "" {
-		who, err := p.n.member("kv", peer)
+		who, err := p.roster.find("kv", peer)
 		if err != nil {
 			return nil, err
 		}
 		to = who.ID
 	}
-	if to == p.n.id.ID() {
+	if to == p.id.ID() {
 		return p.doLocal(m.kind, m.body)
 	}
 	reply := &localMessage{kind: m.kind}
-	err := p.n.net.Call(ctx, to, m, reply)
+	err := p.net.Call(ctx, to, m, reply)
 	return reply.body, err
 }
 

@@ -16,12 +16,12 @@ const (
 
 // input describes a path, so that a task can run near its data. It reads metadata, and asks no store.
 func (p *planeEnd) input(ctx context.Context, path string) (in plane.Input, err error) {
-	err = p.n.at(ctx, path, func(v *meta.Image, i meta.Inode) error {
+	err = p.at(ctx, path, func(v *meta.Image, i meta.Inode) error {
 		s := survey{v: v, held: map[cluster.PeerID]uint64{}, names: inputNames, extents: inputExtents}
 		err := s.look(i)
 		in = plane.Input{Ino: uint64(i.Ino), Written: i.DataGen, Dir: i.Type == meta.Dir, Blocks: s.blocks}
 		for id, blocks := range s.held {
-			if m, ok := p.n.roster.member(id); ok {
+			if m, ok := p.roster.member(id); ok {
 				in.Near = append(in.Near, plane.PeerBlocks{Peer: m.Name, Blocks: blocks})
 			}
 		}

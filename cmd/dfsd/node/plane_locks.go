@@ -35,7 +35,7 @@ func (p *planeEnd) fileLocks(r kv.Reader, at uint64) (locks []plane.Lock, err er
 	process := func(session uint64, pid uint32) string {
 		id := peers[session]
 		name := id.Short()
-		if m, ok := p.n.roster.member(id); ok {
+		if m, ok := p.roster.member(id); ok {
 			name = m.Name
 		}
 		return fmt.Sprintf("%s/%d", name, pid)

@@ -58,10 +58,10 @@ func (p *planeEnd) ReportCapacity(_ context.Context, w plane.Report) error {
 
 // workers returns the last report of every member's sidecar, by name.
 func (p *planeEnd) workers() (all []plane.Report) {
-	hints := p.n.roster.allHints()
-	for _, m := range p.n.roster.view().Peers {
+	hints := p.roster.allHints()
+	for _, m := range p.roster.view().Peers {
 		w := hints[m.ID].work
-		if m.ID == p.n.id.ID() {
+		if m.ID == p.id.ID() {
 			told := w.Busy // to the other peers, whose plans should agree with this peer's
 			w = p.worker.work()
 			w.Busy = told
@@ -79,19 +79,19 @@ func (p *planeEnd) workers() (all []plane.Report) {
 
 // Relay implements link.Daemon.
 func (p *planeEnd) Relay(ctx context.Context, peer, verb string, ask []byte) ([]byte, error) {
-	to := p.n.id.ID()
+	to := p.id.ID()
 	if peer != "" {
-		who, err := p.n.member("relay", peer)
+		who, err := p.roster.find("relay", peer)
 		if err != nil {
 			return nil, err
 		}
 		to = who.ID
 	}
-	if to == p.n.id.ID() {
+	if to == p.id.ID() {
 		return p.askSidecar(ctx, verb, ask)
 	}
 	reply := &localMessage{kind: kindRelay}
-	err := p.n.net.Call(ctx, to, &localMessage{kindRelay, append(wire.AppendString(nil, verb), ask...)}, reply)
+	err := p.net.Call(ctx, to, &localMessage{kindRelay, append(wire.AppendString(nil, verb), ask...)}, reply)
 	return reply.body, err
 }
 
@@ -105,7 +105,7 @@ func (p *planeEnd) serveRelay(ctx context.Context, from cluster.PeerID, _ wire.K
 	}
 	// the other verbs feed or signal a task, which needs the right to make changes
 	if verb != link.SidecarVerb+"output" {
-		if err := (roles{p.n.roster}).changes(from); err != nil {
+		if err := (roles{p.roster}).changes(from); err != nil {
 			return nil, err
 		}
 	}

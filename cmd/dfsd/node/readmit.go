@@ -21,14 +21,17 @@ import (
 	"dfs/net/wire"
 )
 
-const (
-	kindReadmit   = wire.KindAdmin + 11
-	readmitWithin = 15 * time.Second // time limit for the leader's answer, which needs a change of the configuration
-	readmitServe  = 10 * time.Second
+// readmitWithin is the time limit for the leader's answer, which needs a change of the configuration.
+const readmitWithin = 15 * time.Second
 
-	// lostFile records that this peer's log was put aside, and that the peer is not readmitted yet.
-	lostFile = "log.lost"
-)
+// kindReadmit is the kind of a request for readmission, and of its answer.
+const kindReadmit = wire.KindAdmin + 11
+
+// readmitServe is how long the leader tries to change the configuration for a request.
+const readmitServe = 10 * time.Second
+
+// lostFile records that this peer's log was put aside, and that the peer is not readmitted yet.
+const lostFile = "log.lost"
 
 // lostNote is the content of lostFile.
 type lostNote struct {
@@ -59,7 +62,7 @@ type ownLog struct {
 	events *events
 	net    *peer.Net
 	roster *roster
-	store  *store                // nil before the state is open
+	store  *stateLog             // nil before the state is open
 	hold   func(context.Context) // returns when this peer may take part in the log
 	quit   func(error)           // ends the daemon
 
@@ -294,7 +297,8 @@ type readmission struct {
 
 // serveReadmit answers once the peer is out of the configuration. The leader's chores remove it, and then add it as a
 // learner.
-func (l *leadership) serveReadmit(ctx context.Context, from cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message,
+func (l *memberLeader) serveReadmit(ctx context.Context, from cluster.PeerID, _ wire.Kind,
+	body wire.Body) (wire.Message,
 	error) {
 	var m readmit
 	if err := body.Into(&m); err != nil {
@@ -306,7 +310,7 @@ func (l *leadership) serveReadmit(ctx context.Context, from cluster.PeerID, _ wi
 	defer tick.Stop()
 	for {
 		l.mu.Lock()
-		leading, r := l.leading.Load(), l.readmits[from]
+		leading, r := l.leading, l.readmits[from]
 		if leading && (r == nil || r.nonce != m.Nonce) {
 			r = &readmission{nonce: m.Nonce}
 			l.readmits[from] = r
@@ -334,7 +338,7 @@ func (l *leadership) serveReadmit(ctx context.Context, from cluster.PeerID, _ wi
 
 // unadmitted returns the members that must leave the configuration before they can be readmitted, and records which of
 // them have left.
-func (l *leadership) unadmitted(st raft.Status) (out []cluster.PeerID) {
+func (l *memberLeader) unadmitted(st raft.Status) (out []cluster.PeerID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for id, r := range l.readmits {
@@ -354,3 +358,6 @@ func (l *leadership) unadmitted(st raft.Status) (out []cluster.PeerID) {
 func without(ids, out []cluster.PeerID) []cluster.PeerID {
 	return slices.DeleteFunc(slices.Clone(ids), func(id cluster.PeerID) bool { return slices.Contains(out, id) })
 }
+
+// waitsFor explains what this peer waits for if it has no log or no state, or returns "".
+func (o *ownLog) waitsFor() string { return waitsFor(o.data, o.lost.Load(), o.store.group.Status()) }

@@ -7,7 +7,7 @@ import (
 
 // canMount refuses a mount point that cannot be used, before a cluster is created or a token is used. It accepts a dead
 // mount of an earlier daemon, which mounting the drive removes.
-func canMount(c *Config) error {
+func canMount(c mountConfig) error {
 	if c.Mount == "" {
 		return nil
 	}

@@ -53,12 +53,12 @@ func (l *leadership) reap(ctx context.Context) error {
 func (l *leadership) reapOnce(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, reapWithin)
 	defer cancel()
-	words := l.allReports()
+	words := l.mounts.allReports()
 	sessions, err := l.store.sessions()
 	if err != nil {
 		return err
 	}
-	members := l.group.Status().Match
+	members := l.store.group.Status().Match
 	var absent []repair.Absent
 	for _, s := range sessions {
 		if unseen := members[s.Peer].Unseen; unseen > 0 {

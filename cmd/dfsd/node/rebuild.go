@@ -155,7 +155,7 @@ func (d *directory) unreadable(part string, err error) error {
 
 // waitsFor explains what a peer without a log or a state waits for, and what to do if it never comes. It returns "" if
 // the peer has both, or receives them now.
-func (d *directory) waitsFor(lost bool, g raft.Status) string {
+func waitsFor(d *directory, lost bool, g raft.Status) string {
 	switch {
 	case g.CatchUp.Active:
 		return ""

@@ -22,14 +22,14 @@ type records struct {
 	log    *slog.Logger
 	data   *directory
 	state  *badger.Store
-	store  *store
+	store  *stateLog
 	roster *roster
 	keys   *crypt.Ring
 	events *events
 }
 
 func (n *Node) records() *records {
-	return &records{id: n.id, log: n.log, data: n.data, state: n.state.disk, store: n.store, roster: n.roster,
+	return &records{id: n.id, log: n.log, data: n.data, state: n.state.disk, store: n.store.stateLog, roster: n.roster,
 		keys: n.keys, events: &n.events}
 }
 

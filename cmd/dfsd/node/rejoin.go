@@ -21,12 +21,11 @@ const (
 
 // Rejoin implements admin.Recovering.
 func (e *epochs) Rejoin(ctx context.Context, epoch string, yes bool) (r admin.Rejoin, err error) {
-	n := e.n
-	r = admin.Rejoin{Peer: e.nameOf(n.id.ID()), Epoch: n.id.Epoch.String(), By: []string{}}
+	r = admin.Rejoin{Peer: e.nameOf(e.id.ID()), Epoch: e.id.Epoch.String(), By: []string{}}
 	asked := time.Now()
 	e.callOtherEpochs(ctx, asked)
-	others := otherDrives{own: n.id.Epoch, apart: e.apart(), holders: e.holders(), asked: asked, name: e.nameOf,
-		startOver: n.data.startOver()}
+	others := otherDrives{own: e.id.Epoch, apart: e.apart(), holders: e.holders(), asked: asked, name: e.nameOf,
+		startOver: e.data.startOver()}
 	to, by, err := others.choose(epoch)
 	if err != nil {
 		return r, err
@@ -34,11 +33,10 @@ func (e *epochs) Rejoin(ctx context.Context, epoch string, yes bool) (r admin.Re
 	r.By = by
 	r.To = to.String()
 	var since time.Time
-	if r.Missed = to.Number > n.id.Epoch.Number+1; !r.Missed {
-		r.Entries, r.More, since = n.store.group.Alone(to)
+	if r.Missed = to.Number > e.id.Epoch.Number+1; !r.Missed {
+		r.Entries, r.More, since = e.store.group.Alone(to)
 	}
-	unsent := n.mounted.unsent()
-	r.UnsentChanges, r.UnsentFiles, r.UnsentUnknown = unsent.Ops, unsent.Files, unsent.Unknown
+	e.unsent(&r)
 	if !since.IsZero() {
 		r.Since = &since
 	}
@@ -46,7 +44,7 @@ func (e *epochs) Rejoin(ctx context.Context, epoch string, yes bool) (r admin.Re
 		return r, nil
 	}
 	err = e.again(func() (err error) {
-		r.Aside, err = recovery.AskToRejoin(n.cfg.Data, n.id.Epoch, to)
+		r.Aside, err = recovery.AskToRejoin(e.data.path, e.id.Epoch, to)
 		return err
 	})
 	r.Begun = err == nil
@@ -71,7 +69,7 @@ func (e *epochs) callOtherEpochs(ctx context.Context, asked time.Time) {
 	defer cancel()
 	silent := func(a peer.OtherEpochPeer) bool { return a.Heard.Before(asked) }
 	for slices.ContainsFunc(e.apart(), silent) {
-		e.n.callAll()
+		e.members.callAll()
 		if !clock.Sleep(ctx, heldLook) {
 			return
 		}
@@ -81,22 +79,22 @@ func (e *epochs) callOtherEpochs(ctx context.Context, asked time.Time) {
 // countAgain makes this peer a full member again, whose replicas count, after it has checked which of them exist. The
 // peer was declared dead, because it was away for long or because the cluster was recovered without it.
 func (e *epochs) countAgain(ctx context.Context) {
-	if m, ok := e.n.roster.member(e.n.id.ID()); !ok || m.State != cluster.Dead {
+	if m, ok := e.roster.member(e.id.ID()); !ok || m.State != cluster.Dead {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, openWithin)
 	defer cancel()
-	if err := e.n.declare(ctx, e.n.id.ID(), cluster.Alive); err != nil {
-		e.n.log.Warn("this peer's replicas do not count yet", "err", err)
+	if err := e.members.declare(ctx, e.id.ID(), cluster.Alive); err != nil {
+		e.log.Warn("this peer's replicas do not count yet", "err", err)
 		return
 	}
-	e.n.log.Info("this peer's replicas count again")
+	e.log.Info("this peer's replicas count again")
 }
 
 // later returns the members that belong to a later epoch than this peer.
 func (e *epochs) later() []peer.OtherEpochPeer {
 	return slices.DeleteFunc(e.apart(), func(a peer.OtherEpochPeer) bool {
-		return a.Epoch.Number <= e.n.id.Epoch.Number
+		return a.Epoch.Number <= e.id.Epoch.Number
 	})
 }
 
@@ -112,7 +110,7 @@ func (e *epochs) hold(ctx context.Context) {
 				e.held = append(e.held, a)
 			}
 		}
-		for _, l := range e.n.net.Links() {
+		for _, l := range e.net.Links() {
 			if l.Up { // that member has changed to this peer's epoch
 				e.held = slices.DeleteFunc(e.held, func(h peer.OtherEpochPeer) bool { return h.Peer == l.Peer })
 			}
@@ -124,23 +122,22 @@ func (e *epochs) hold(ctx context.Context) {
 		}
 		if !said {
 			why := e.heldBack()
-			e.n.log.Error("this peer serves nothing and deletes nothing", "why", why)
-			e.n.events.add("recovered apart", why)
+			e.log.Error("this peer serves nothing and deletes nothing", "why", why)
+			e.events.add("recovered apart", why)
 		}
 		clock.Sleep(ctx, heldEvery)
-		e.n.callAll()
+		e.members.callAll()
 	}
 }
 
 // askFirst calls every other member, and waits for a moment until each has answered or failed.
 func (e *epochs) askFirst(ctx context.Context) {
-	n := e.n
 	late, cancel := context.WithTimeout(ctx, heldFirst)
 	defer cancel()
-	n.callAll()
+	e.members.callAll()
 	for late.Err() == nil {
 		open := 0
-		for _, l := range n.net.Links() {
+		for _, l := range e.net.Links() {
 			if !l.Up && l.Fails == 0 {
 				open++
 			}
@@ -162,5 +159,5 @@ func (e *epochs) heldBack() string {
 	}
 	return fmt.Sprintf("the cluster was recovered without this peer (epoch %s by %s, %s here): "+
 		"`dfsctl cluster rejoin` makes it a member again",
-		held[0].Epoch, e.nameOf(held[0].Peer), e.n.id.Epoch)
+		held[0].Epoch, e.nameOf(held[0].Peer), e.id.Epoch)
 }

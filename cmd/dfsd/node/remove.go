@@ -13,8 +13,6 @@ import (
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 	"dfs/cluster/state"
-	"dfs/fs/meta"
-	"dfs/fs/repair"
 )
 
 // A membership ends in one of two ways.
@@ -27,10 +25,10 @@ import (
 
 const idLeast = 4 // minimal number of characters of an id, because fewer might be meant as a name
 
-// member finds a member by its name, its id or the beginning of an id. It returns fault.NotExist or fault.Invalid.
-func (mb *membership) member(op, who string) (cluster.Peer, error) {
+// find looks a member up by its name, its id or the beginning of an id. It returns fault.NotExist or fault.Invalid.
+func (r *roster) find(op, who string) (cluster.Peer, error) {
 	var found []cluster.Peer
-	for _, p := range mb.roster.view().Peers {
+	for _, p := range r.view().Peers {
 		if p.Name == who {
 			return p, nil
 		}
@@ -57,12 +55,12 @@ func (mb *membership) RemovePeer(ctx context.Context, ask admin.RemoveAsk) (r ad
 	if err := mb.reached.newest(ctx); err != nil {
 		return r, err
 	}
-	p, err := mb.member(op, ask.Peer)
+	p, err := mb.roster.find(op, ask.Peer)
 	if err != nil {
 		return r, err
 	}
 	r.ID, r.Name, r.State = p.ID.String(), p.Name, stateOf(p).String()
-	all, there, err := mb.holdings.without(p.ID)
+	all, there, err := mb.holdings.Without(p.ID)
 	if err != nil {
 		return r, err
 	}
@@ -70,7 +68,7 @@ func (mb *membership) RemovePeer(ctx context.Context, ask admin.RemoveAsk) (r ad
 	r.LostExtents, r.LostBytes = there.Only.Extents, int64(there.Only.Blocks)*blockstore.Size
 	live := p.Seen != cluster.Dead
 	if !live && there.Only.Extents > 0 {
-		if r.Files, err = mb.holdings.filesLostWith(p.ID, lossPaths); err != nil {
+		if r.Files, err = mb.holdings.FilesLostWith(p.ID, lossPaths); err != nil {
 			return r, err
 		}
 	}
@@ -102,7 +100,7 @@ func (mb *membership) RemovePeer(ctx context.Context, ask admin.RemoveAsk) (r ad
 }
 
 // refuseLoss lists the data that would be lost with p.
-func (mb *membership) refuseLoss(p cluster.Peer, all, there meta.RemovalEffect, r admin.Removal) error {
+func (mb *membership) refuseLoss(p cluster.Peer, all, there removalEffect, r admin.Removal) error {
 	where := "only there"
 	if all.Only.Extents < there.Only.Extents {
 		where = "only there or on peers that are away too"
@@ -126,14 +124,14 @@ func (mb *membership) Leave(ctx context.Context) error {
 		return fault.Advise(fault.New("leave", fault.Refused, "no other member is there to keep the data"),
 			"start another peer; or give the data up: end dfsd, then rm -r %s", mb.data.path)
 	}
-	if mb.fs != nil && !mb.redone.Load() {
+	if mb.flush != nil && !mb.redone.Load() {
 		return fault.Advise(fault.New("leave", fault.Refused,
 			"what was done here before dfsd was started is not known to the others yet"),
 			"try again in a moment")
 	}
 	mb.leaving.Store(true) // from now on no program can write data here that would be lost with the membership
-	if mb.fs != nil {
-		mb.fs.FlushAll(ctx)
+	if mb.flush != nil {
+		mb.flush(ctx)
 	}
 	err := mb.retire(ctx, mb.id.ID(), leaveStall)
 	mb.leaving.Store(err == nil)
@@ -150,7 +148,7 @@ func (mb *membership) leavingErr() error {
 	if mb.leaving.Load() || mb.declared.Load() {
 		return errLeaving
 	}
-	if err := mb.early.changes(); err != nil {
+	if err := mb.early(); err != nil {
 		return err
 	}
 	if until := mb.held.Load(); mb.roster.role() == cluster.Reader || until != 0 && int64(clock.Boot()) < until {
@@ -208,7 +206,7 @@ func (mb *membership) retire(ctx context.Context, id cluster.PeerID, patience ti
 		}
 		select {
 		case <-tick.C:
-			if left, _, err := mb.holdings.without(id); err != nil ||
+			if left, _, err := mb.holdings.Without(id); err != nil ||
 				!slow.over(time.Now(), left.Less.Extents, patience) {
 				continue
 			}
@@ -216,7 +214,7 @@ func (mb *membership) retire(ctx context.Context, id cluster.PeerID, patience ti
 		}
 		back, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 		defer cancel()
-		all, _, err := mb.holdings.without(id)
+		all, _, err := mb.holdings.Without(id)
 		if derr := mb.declare(back, id, cluster.Alive); derr != nil {
 			return errors.Join(err, derr)
 		}
@@ -268,12 +266,12 @@ type leavingMember struct {
 
 // over reports whether a live member has finished. By its own report it knows that it must leave, so that it refuses
 // new changes, and has no pending ones.
-func (f leavingMember) over(now time.Time, said repair.PeerReport, owes bool) bool {
-	return now.Sub(f.since) >= leaveAfter && said.Acked >= f.index && !owes
+func (f leavingMember) over(now time.Time, acked uint64, owes bool) bool {
+	return now.Sub(f.since) >= leaveAfter && acked >= f.index && !owes
 }
 
 // leavers returns the Lost members that have finished. Dead members need not.
-func (l *leadership) leavers(now time.Time) (all []cluster.Peer) {
+func (l *memberLeader) leavers(now time.Time) (all []cluster.Peer) {
 	members := l.roster.view()
 	lost := slices.DeleteFunc(members.Peers, func(p cluster.Peer) bool { return p.State != cluster.Lost })
 	dead := make([]bool, len(lost))
@@ -281,7 +279,7 @@ func (l *leadership) leavers(now time.Time) (all []cluster.Peer) {
 		dead[i] = p.Seen == cluster.Dead && !answers(l.net, p.ID)
 	}
 	// Read after the members, so that this state includes everything that the members' reports refer to.
-	at := l.machine.Applied()
+	at := l.store.machine.Applied()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	farewells := map[cluster.PeerID]leavingMember{}
@@ -291,11 +289,11 @@ func (l *leadership) leavers(now time.Time) (all []cluster.Peer) {
 			f = leavingMember{since: now, index: at}
 		}
 		farewells[p.ID] = f
-		said, owes := l.peerReports[p.ID], l.hasUnsent[p.ID]
+		acked, owes := l.acked[p.ID], l.hasUnsent[p.ID]
 		if dead[i] {
-			said, owes = repair.PeerReport{Acked: f.index}, false
+			acked, owes = f.index, false
 		}
-		if f.over(now, said, owes) {
+		if f.over(now, acked, owes) {
 			all = append(all, p)
 		}
 	}
@@ -304,20 +302,20 @@ func (l *leadership) leavers(now time.Time) (all []cluster.Peer) {
 }
 
 // removeLeavers removes the Lost members on which nothing depends any more. Only the leader calls it.
-func (l *leadership) removeLeavers(ctx context.Context) error {
+func (l *memberLeader) removeLeavers(ctx context.Context) error {
 	leavers := l.leavers(time.Now())
 	if len(leavers) == 0 {
 		return nil
 	}
-	if err := l.reached.newest(ctx); err != nil { // includes the changes that they have sent
+	if err := l.store.reached.newest(ctx); err != nil { // includes the changes that they have sent
 		return err
 	}
-	st := l.group.Status()
+	st := l.store.group.Status()
 	for _, p := range leavers {
 		if slices.Contains(st.Voters, p.ID) || st.Joint {
 			continue
 		}
-		all, there, err := l.holdings.without(p.ID)
+		all, there, err := l.holdings.Without(p.ID)
 		if err != nil {
 			return err
 		}
@@ -333,7 +331,7 @@ func (l *leadership) removeLeavers(ctx context.Context) error {
 }
 
 // leavesFor returns for how long this leader has known that a member is leaving.
-func (l *leadership) leavesFor(id cluster.PeerID, now time.Time) time.Duration {
+func (l *memberLeader) leavesFor(id cluster.PeerID, now time.Time) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return now.Sub(l.leavingMembers[id].since)
@@ -344,6 +342,6 @@ const waitForSilent = 10 * time.Second
 
 // released reports whether a member may go. All its data must have enough copies elsewhere. If absent members do not
 // come back soon, as many copies as the present members can hold are enough. The absent ones get theirs later.
-func released(all, there meta.RemovalEffect, waited time.Duration) bool {
+func released(all, there removalEffect, waited time.Duration) bool {
 	return all.Less.Extents == 0 || waited >= waitForSilent && there.Less.Extents == 0 && there.Only.Extents == 0
 }

@@ -18,7 +18,6 @@ import (
 	"dfs/cluster/identity"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
-	"dfs/fs/repair"
 	"dfs/net/porttest"
 )
 
@@ -256,7 +255,7 @@ func TestLeaveWaitsForPendingWrites(t *testing.T) {
 	b := up(t, filepath.Join(dir, "b"), a.token())
 	commit := b.placeAlone("f")
 	must(t, a.declare(t.Context(), b.id.ID(), cluster.Lost))
-	must(t, a.lead.removeLeavers(t.Context())) // what its chores do anyway, but at once
+	must(t, a.lead.members.removeLeavers(t.Context())) // what its chores do anyway, but at once
 	commit()
 	b.until("nothing more is written there", func() bool { return errors.Is(b.leavingErr(), fault.ReadOnly) })
 	a.until("it has the file", func() bool { return a.holds("/f", content(4)) })
@@ -268,7 +267,7 @@ func TestLeaveWaitsForPendingWrites(t *testing.T) {
 // A leaving member refuses changes from the moment it knows, and accepts them again if its removal is canceled. It
 // still sends earlier changes.
 func TestLeavingPeerIsReadOnly(t *testing.T) {
-	n := membership{early: &early{}, roster: newRoster(pid(1), nil)}
+	n := membership{early: new(early).changes, roster: newRoster(pid(1), nil)}
 	s := store{leaving: n.leavingErr}
 	for _, state := range []cluster.State{cluster.Alive, cluster.Lost, cluster.Alive} {
 		n.declared.Store(state == cluster.Lost)
@@ -304,7 +303,7 @@ func TestFarewell(t *testing.T) {
 		{time.Hour, 6, false, false},
 		{time.Hour, 7, true, false},
 	} {
-		if got := f.over(now.Add(c.after), repair.PeerReport{Acked: c.acked}, c.owes); got != c.want {
+		if got := f.over(now.Add(c.after), c.acked, c.owes); got != c.want {
 			t.Errorf("%+v: %v", c, got)
 		}
 	}

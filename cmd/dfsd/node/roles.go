@@ -97,7 +97,7 @@ func (a *admissions) SetRole(ctx context.Context, ask admin.PeerRole) (admin.Pee
 	if err != nil {
 		return ask, err
 	}
-	p, err := a.members.member(op, ask.Peer)
+	p, err := a.roster.find(op, ask.Peer)
 	if err != nil {
 		return ask, err
 	}

@@ -12,6 +12,7 @@ import (
 	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/fault"
+	"dfs/cluster/identity/keylock"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 )
@@ -66,7 +67,7 @@ func TestNamesAreRefusedFirst(t *testing.T) {
 
 // A failed disk ends the peer for good. A full disk does not.
 func TestDiskFailed(t *testing.T) {
-	n := newDirectory(Config{Data: "/data"}, nil)
+	n := newDirectory("/data", keylock.Key{}, false, nil)
 	for _, c := range []struct {
 		err  error
 		want fault.Kind

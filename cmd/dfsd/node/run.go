@@ -10,10 +10,18 @@ import (
 	"dfs/cluster/state"
 )
 
-const (
-	flushWithin = 5 * time.Second // at the end, for dirty bytes
-	endWithin   = time.Second     // at the end, for telling the others
-)
+// flushWithin is the time limit for flushing dirty bytes at the end.
+const flushWithin = 5 * time.Second
+
+// endWithin is the time limit for telling the others that this daemon ends.
+const endWithin = time.Second
+
+// choreEvery is the pause between two rounds of a regular check.
+const choreEvery = 250 * time.Millisecond
+
+// stopped is the longest pause between two rounds. After a longer one this process was stopped, or its machine was
+// suspended.
+const stopped = 3 * time.Second
 
 // stage is a group of goroutines that begin and end together. The stages of a node end in the opposite order of their
 // beginning, so that each goroutine outlives those that use it.
@@ -128,7 +136,10 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 
 	chores := newStage(fail) // needs the log
 	defer chores.end()
-	chores.run("presence", n.presence.run)
+	chores.run("presence", func(ctx context.Context) error {
+		defer n.mounted.endWatch()
+		return n.presence.run(ctx)
+	})
 	chores.run("records", n.records().run)
 	chores.run("leader's chores", n.lead.run)
 	chores.run("orphans", n.lead.reap)

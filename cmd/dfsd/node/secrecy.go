@@ -1,6 +1,8 @@
 package node
 
 import (
+	"context"
+
 	"dfs/cluster"
 	"dfs/cluster/admin"
 )
@@ -28,4 +30,26 @@ func privateKeyText(s cluster.Secrecy) string {
 		return admin.KeyPlain
 	}
 	return ""
+}
+
+// measure returns the part of this peer's report that comes from its block store, its tasks and its disk.
+func (n *Node) measure() hints {
+	stored, capacity, reserve := n.mounted.volume.measure()
+	surveying := n.upkeep.claims.Surveying() // before the healer, which gets what the survey finds
+	health := n.upkeep.healer.Health()
+	return hints{stored: stored, capacity: capacity, reserve: reserve, bad: uint64(health.Waiting),
+		damaged: uint64(health.Damaged), unreadable: health.UnreadableBytes, surveying: surveying,
+		work: n.plane.worker.work(), secrecy: n.secrecy()}
+}
+
+// round renews this daemon's session, does the regular checks, and reports to the leader.
+func (n *Node) round(ctx context.Context) error {
+	if err := n.mounted.keepSession(ctx, n.lead.keeper.Renew); err != nil {
+		return err
+	}
+	n.mounted.watch()
+	n.epochs.watch()
+	note := n.mounted.note(n.upkeep.synced.Load(), n.upkeep.dropped.Load(), n.membership.declared.Load())
+	n.store.group.Note(note.Encode())
+	return nil
 }

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	sessionPoll = 20 * time.Millisecond
-	openWithin  = 5 * time.Second // after this time, presence continues while the session is still being opened
+	sessionPoll = 20 * time.Millisecond // pause between two looks for a session
+	openWithin  = 5 * time.Second       // after this time, presence continues while the session is still being opened
 	openAgain   = 30 * time.Second
 )
 
@@ -33,7 +33,7 @@ type incarnation struct {
 }
 
 // wait returns when the present session is open.
-func (i *incarnation) wait(ctx context.Context, s *store) error {
+func (i *incarnation) wait(ctx context.Context, s *stateLog) error {
 	tick := time.NewTicker(sessionPoll)
 	defer tick.Stop()
 	for {
@@ -51,3 +51,6 @@ func (i *incarnation) wait(ctx context.Context, s *store) error {
 		}
 	}
 }
+
+// entryFull is the pause before an op whose log entry was full is proposed again.
+const entryFull = 5 * time.Millisecond

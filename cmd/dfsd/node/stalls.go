@@ -8,6 +8,7 @@ import (
 	"dfs/cluster"
 	"dfs/cluster/raft"
 	"dfs/cluster/stall"
+	"dfs/net/peer"
 )
 
 // noAnswer is the problem of a peer whose disk stalls.
@@ -24,17 +25,6 @@ type stalls struct {
 }
 
 var _ raft.Stalls = (*stalls)(nil)
-
-func (n *Node) newStalls() *stalls {
-	s := &stalls{
-		entries: &disk.Watched{Dir: disk.Dir(n.data.at("log"))},
-		blocks:  &disk.Watched{Dir: disk.Dir(n.data.at("blocks"))},
-		roster:  n.roster, levels: n.levels, log: n.log,
-	}
-	s.Watch = stall.New(stall.Options{Log: s.entries, Blocks: s.blocks, View: n.roster.view, Levels: s,
-		Net: n.net})
-	return s
-}
 
 // Stalled implements raft.Stalls.
 func (s *stalls) Stalled(id cluster.PeerID) bool {
@@ -56,4 +46,16 @@ func (s *stalls) run(ctx context.Context) error {
 		defer d.CloseProbe()
 	}
 	return s.Run(ctx)
+}
+
+// watchDisks creates the watch of the disks, which begins with its run.
+func (d *directory) watchDisks(members *roster, formats *levels, net *peer.Net) {
+	s := &stalls{
+		entries: &disk.Watched{Dir: disk.Dir(d.at("log"))},
+		blocks:  &disk.Watched{Dir: disk.Dir(d.at("blocks"))},
+		roster:  members, levels: formats, log: d.log,
+	}
+	s.Watch = stall.New(stall.Options{Log: s.entries, Blocks: s.blocks, View: members.view, Levels: s,
+		Net: net})
+	d.stalls = s
 }

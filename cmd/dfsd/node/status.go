@@ -39,7 +39,7 @@ type observer struct {
 	lead      *leadership
 	defrag    *defragmenter
 	balancer  *balancer
-	holdings  *holdings
+	holdings  dependents
 	absences  *absences
 	progress  *progress
 	encrypter *encrypter
@@ -144,7 +144,7 @@ func (o *observer) Status(context.Context) (admin.Status, error) {
 
 // forecast adds to s what cannot be read now, and what the next failure would cost.
 func (o *observer) forecast(s *admin.Status, v cluster.View, hints map[cluster.PeerID]hints) error {
-	e, err := o.holdings.exposure(v, hints)
+	e, err := exposureOf(o.store, v, hints)
 	if err != nil {
 		return err
 	}
@@ -183,11 +183,11 @@ func (o *observer) peerStatus(p cluster.Peer) admin.PeerStatus {
 
 // PeerInfo implements admin.Node.
 func (o *observer) PeerInfo(_ context.Context, who string) (i admin.PeerInfo, err error) {
-	p, err := o.members.member("peer info", who)
+	p, err := o.roster.find("peer info", who)
 	if err != nil {
 		return i, err
 	}
-	all, _, err := o.holdings.without(p.ID)
+	all, _, err := o.holdings.Without(p.ID)
 	if err != nil {
 		return i, err
 	}
@@ -227,7 +227,7 @@ func (o *observer) ready() (bool, string) {
 		if why := o.epochs.heldBack(); why != "" {
 			return false, why
 		}
-		if why := o.data.waitsFor(o.ownLog.lost.Load(), g); why != "" {
+		if why := waitsFor(o.data, o.ownLog.lost.Load(), g); why != "" {
 			return false, why
 		}
 		if text := catchingUp(g.CatchUp); text != "" {

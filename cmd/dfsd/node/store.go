@@ -20,6 +20,13 @@ import (
 
 // store is the metadata store of the file system: it returns views of the local replica, and sends ops through the log.
 type store struct {
+	*stateLog
+	leaving func() error
+	log     *slog.Logger
+}
+
+// stateLog reads this peer's copy of the replicated state, and proposes facts to the log.
+type stateLog struct {
 	group    *raft.Group
 	machine  *state.Machine
 	released *gate
@@ -27,8 +34,6 @@ type store struct {
 	cut      *cutOff
 	session  *incarnation
 	cramped  atomic.Bool // the voters' disks are nearly full, so ops that need space are refused
-	leaving  func() error
-	log      *slog.Logger
 }
 
 var (
@@ -57,10 +62,11 @@ func (s *store) newest() (*meta.Image, error) {
 	return v, nil
 }
 
+// errFetching says that this peer has no state yet.
 var errFetching = fault.New("state", fault.Busy, "the state is being fetched from the others")
 
 // facts calls fn with the newest members, tokens and sessions. It returns errFetching while there is no state.
-func (s *store) facts(fn func(state.View) error) error {
+func (s *stateLog) facts(fn func(state.View) error) error {
 	r, at := s.machine.At(0)
 	defer r.Close()
 	if at == 0 {
@@ -70,7 +76,7 @@ func (s *store) facts(fn func(state.View) error) error {
 }
 
 // sessions returns the sessions that have not ended, oldest first.
-func (s *store) sessions() (all []state.Session, err error) {
+func (s *stateLog) sessions() (all []state.Session, err error) {
 	err = s.facts(func(v state.View) (err error) {
 		all, err = v.Sessions()
 		return err
@@ -168,7 +174,7 @@ func (s *store) apply(ctx context.Context, onlySession uint64, op meta.Op,
 			// applied in one of them, so it must not be proposed again.
 			return res, fault.New("change", fault.Other, nobodyKnows)
 		}
-		if err := s.session.wait(ctx, s); err != nil {
+		if err := s.session.wait(ctx, s.stateLog); err != nil {
 			return res, because(ctx, err)
 		}
 		if onlySession != 0 {
@@ -273,7 +279,7 @@ func (s *store) ApplyBatch(ctx context.Context, b meta.Batch) (failures []meta.F
 		if !errors.Is(err, fault.Ended) {
 			return failures, err
 		}
-		if err := s.session.wait(ctx, s); err != nil {
+		if err := s.session.wait(ctx, s.stateLog); err != nil {
 			return nil, err
 		}
 	}
@@ -295,7 +301,7 @@ func (s *store) Wait(ctx context.Context, done <-chan struct{}) error {
 }
 
 // propose sends a state.Fact through the log: an op about the cluster itself, such as its members, tokens or sessions.
-func (s *store) propose(ctx context.Context, f state.Fact) ([]byte, error) {
+func (s *stateLog) propose(ctx context.Context, f state.Fact) ([]byte, error) {
 	body := state.Encode(f)
 	return untilThereIsRoom(ctx, func() ([]byte, error) {
 		_, raw, err := s.group.Propose(ctx, body)

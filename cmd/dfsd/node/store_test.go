@@ -14,7 +14,7 @@ import (
 // An op that did not fit into its entry is proposed again. A program that syncs while others write much does not notice
 // that.
 func TestOpIsRepeatedAfterAFullEntry(t *testing.T) {
-	s := &store{cut: newCutOff(func() bool { return false }), session: &incarnation{}}
+	s := &store{stateLog: &stateLog{cut: newCutOff(func() bool { return false }), session: &incarnation{}}}
 	tries := 0
 	_, err := s.apply(t.Context(), 0, meta.Trim{Ino: 5}, func(context.Context, []byte) ([]byte, error) {
 		if tries++; tries < 3 {
@@ -43,7 +43,7 @@ func TestAFullEntryRefusesNoFact(t *testing.T) {
 
 // A caller that is cut off from a pending append learns its outcome as soon as it is known.
 func TestOutcomeOfAnAppend(t *testing.T) {
-	s := &store{cut: newCutOff(func() bool { return false }), session: &incarnation{}}
+	s := &store{stateLog: &stateLog{cut: newCutOff(func() bool { return false }), session: &incarnation{}}}
 	var raw []byte
 	var end error
 	on := &raft.UnknownOutcome{Err: fault.Canceled, Wait: func(context.Context) ([]byte, error) { return raw, end }}

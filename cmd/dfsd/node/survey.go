@@ -49,16 +49,15 @@ func (w *logSummary) Decode(b []byte) error {
 
 // own returns this peer's description.
 func (e *epochs) own() logSummary {
-	n := e.n
-	st := n.store.group.Status()
-	there, err := recovery.HasDrive(n.store.machine, n.store.group)
+	st := e.store.group.Status()
+	there, err := recovery.HasDrive(e.store.machine, e.store.group)
 	if err != nil {
 		// the recovery checks this again, and refuses.
-		n.log.Warn("cannot tell whether this peer has a state", "err", err)
+		e.log.Warn("cannot tell whether this peer has a state", "err", err)
 	}
-	w := logSummary{tail: n.store.group.Tail(), logless: n.ownLog.lost.Load(), held: e.heldBack() != ""}
-	// Otherwise the log has all entries of it.
-	w.stateless = err == nil && !there || n.store.machine.Applied() == 0 && st.First > 1
+	w := logSummary{tail: e.store.group.Tail(), logless: e.ownLog.lost.Load(), held: e.heldBack() != ""}
+	// An empty state is no loss while the log begins with its first entry.
+	w.stateless = err == nil && !there || e.store.machine.Applied() == 0 && st.First > 1
 	if !st.Leader.IsZero() {
 		w.leader = e.nameOf(st.Leader)
 	}
@@ -77,7 +76,7 @@ func (e *epochs) survey(ctx context.Context, v cluster.View) (self surveyedMembe
 	var asked sync.WaitGroup
 	others = make([]surveyedMember, 0, len(v.Peers))
 	// A peer that starts without a leader may not know yet that it was admitted.
-	self = surveyedMember{id: e.n.id.ID(), name: e.n.cfg.name(), answers: true, logSummary: e.own()}
+	self = surveyedMember{id: e.id.ID(), name: e.name, answers: true, logSummary: e.own()}
 	for _, p := range v.Peers {
 		if p.ID == self.id {
 			self.name, self.voter = p.Name, p.Voter
@@ -88,7 +87,7 @@ func (e *epochs) survey(ctx context.Context, v cluster.View) (self surveyedMembe
 	for i := range others {
 		asked.Go(func() {
 			o := &others[i]
-			err := e.n.net.Call(ctx, o.id, &askLogSummary{}, &o.logSummary)
+			err := e.net.Call(ctx, o.id, &askLogSummary{}, &o.logSummary)
 			o.answers = err == nil
 			if errors.Is(err, fault.Unsupported) {
 				o.answers, o.tooOld = true, true

@@ -8,19 +8,16 @@ import (
 	"dfs/cluster/voters"
 )
 
-// voterGrace is the default of Config.VoterGrace.
-const voterGrace = voters.Grace
-
 // setVoters makes the consensus configuration match the members. Package voters makes the decisions.
-func (l *leadership) setVoters(ctx context.Context) error {
-	st := l.group.Status()
+func (l *memberLeader) setVoters(ctx context.Context) error {
+	st := l.store.group.Status()
 	if !st.Leading || st.Joint {
 		return nil
 	}
 	if out := l.unadmitted(st); len(out) > 0 {
 		// The change may pass through a state with two voters. They tolerate no fewer failures than three voters of
 		// which one is silent.
-		return l.group.SetMembers(ctx, without(st.Voters, out), without(st.Learners, out))
+		return l.store.group.SetMembers(ctx, without(st.Voters, out), without(st.Learners, out))
 	}
 	l.mu.Lock()
 	began := l.ledSince
@@ -39,5 +36,5 @@ func (l *leadership) setVoters(ctx context.Context) error {
 		return nil
 	}
 	l.log.Info("voters change", "from", len(st.Voters), "to", len(vote), "learners", len(learn))
-	return l.group.SetMembers(ctx, vote, learn)
+	return l.store.group.SetMembers(ctx, vote, learn)
 }
