@@ -14,6 +14,9 @@
 // Nothing changes before the second step. If the first step fails, the request is dropped, and the peer starts as
 // usual. A request is also dropped if its first step was not done within a minute, because the lost peers may be back
 // by then.
+//
+// In a running daemon, Epochs says when a recovery would help, stores the request, and holds back a peer whose cluster
+// was recovered without it. OwnLog replaces the log of one peer if it is corrupt, or was restored from a backup.
 package recovery
 
 import (

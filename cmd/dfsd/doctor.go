@@ -17,8 +17,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"dfs/cluster/admin"
+	"dfs/cluster/datadir"
 	"dfs/cluster/fault"
-	"dfs/cmd/dfsd/node"
 	"dfs/cmd/internal/cli"
 	"dfs/net/peer"
 )
@@ -226,7 +226,7 @@ func checkData(data string) finding {
 
 func checkDisk(data string) finding {
 	dir := cli.Existing(data)
-	free, err := node.FreeSpace(dir)
+	free, err := datadir.FreeSpace(dir)
 	switch {
 	case errors.Is(err, fault.Unsupported):
 		return good("disk", "%s", dir)

@@ -5,9 +5,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"dfs/cluster/datadir"
 	"dfs/cluster/fault"
 	"dfs/cluster/identity"
-	"dfs/cmd/dfsd/node"
 	"dfs/cmd/internal/cli"
 )
 
@@ -66,7 +66,7 @@ func mountFlag(cfg cli.Config) string {
 // isMember returns the error of a join in a data directory that already belongs to a member, with next as the advice.
 // For a former member the error says that it has left.
 func isMember(data, token, next string) error {
-	if left := node.Left(data); left != nil {
+	if left := datadir.Left(data); left != nil {
 		return cli.Coded(left, cli.Conflict)
 	}
 	return cli.Hint(ofCluster(data, token), "%s", next)

@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cluster/datadir"
 	"dfs/cluster/fault"
-	"dfs/cmd/dfsd/node"
 	"dfs/cmd/internal/cli"
 )
 
@@ -68,7 +68,7 @@ If other peers reach each other only through this one, leave refuses. With --yes
 		if err := awaitStop(c.Context(), data); err != nil {
 			return err
 		}
-		fmt.Fprintf(c.OutOrStdout(), "to join a cluster again: %s\n", node.StartOver(data))
+		fmt.Fprintf(c.OutOrStdout(), "to join a cluster again: %s\n", datadir.StartOver(data))
 		return nil
 	}
 	return c

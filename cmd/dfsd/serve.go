@@ -19,7 +19,7 @@ import (
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 	"dfs/cluster/identity"
-	"dfs/cmd/dfsd/node"
+	"dfs/cluster/recovery"
 	"dfs/cmd/internal/cli"
 	"dfs/fs/mount"
 )
@@ -130,7 +130,7 @@ func serve(ctx context.Context, stop func(), cfg Config, log *slog.Logger) error
 	err = awaitEnd(ctx, peerEnded, cfg, log)
 	endServer()
 	serr := <-serverEnded
-	if errors.Is(err, node.ErrAgain) {
+	if errors.Is(err, recovery.ErrAgain) {
 		return cli.Code(againCode)
 	}
 	if err == nil {

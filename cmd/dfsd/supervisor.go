@@ -16,9 +16,9 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
+	"dfs/cluster/datadir"
 	"dfs/cluster/fault"
 	"dfs/cluster/identity/keylock"
-	"dfs/cmd/dfsd/node"
 	"dfs/cmd/internal/cli"
 )
 
@@ -155,7 +155,7 @@ func (s *supervisor) daemon() process {
 			return append(line, '\n')
 		},
 		final:     s.final,
-		checkRoom: func() error { return node.CheckRoom(s.cfg.Data) },
+		checkRoom: func() error { return datadir.CheckRoom(s.cfg.Data) },
 	}
 }
 

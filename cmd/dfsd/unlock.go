@@ -12,10 +12,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"dfs/cluster/datadir"
 	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cluster/identity/keylock"
-	"dfs/cmd/dfsd/node"
 	"dfs/cmd/internal/cli"
 )
 
@@ -42,7 +42,7 @@ func unlock(c *cobra.Command, cfg cli.Config, asks, fresh bool) (k keylock.Key, 
 	if err != nil {
 		return k, err
 	}
-	if !locked && fresh && node.HasPeerData(cfg.Data) {
+	if !locked && fresh && datadir.HasPeerData(cfg.Data) {
 		return k, nil // the daemon reports the missing identity; new slots would replace those that open it
 	}
 	if !locked && !fresh {

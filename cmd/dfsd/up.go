@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cluster/datadir"
 	"dfs/cluster/fault"
-	"dfs/cmd/dfsd/node"
 	"dfs/cmd/internal/cli"
 	"dfs/sched/runner/cgroup"
 )
@@ -133,7 +133,7 @@ func refuseSecondJoin(data string, cfg cli.Config, token string) error {
 		start += mountFlag(cfg)
 	}
 	start += " to start it, or join with another --data"
-	if node.Alone(data) {
+	if datadir.Alone(data) {
 		start += fmt.Sprintf("; to give up that cluster and all its files: dfsd stop --data %s, rm -r %s, join again",
 			data, data)
 	}

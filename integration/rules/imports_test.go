@@ -13,7 +13,7 @@ var layers = [][]string{
 	{"blockstore"},
 	{"cluster"},
 	{"fs", "sched", "osmodel"},
-	{"cmd/dfsd/node", "cmd/dfsd/inspect"},
+	{"cmd/dfsd/node", "cmd/dfsd/inspect", "cmd/dfsd/planehost"},
 	{"cmd"},
 	{"integration"},
 }
@@ -66,8 +66,8 @@ var only = map[string][]string{
 	// fs/mount starts fusermount3 and guards before the mount serves, and fs/fstest starts child processes.
 	"os/exec":                        {"cmd", "sched", "integration", "fs/mount", "fs/fstest"},
 	"dfs/integration":                {"integration"},
-	"dfs/fs/mount/fuse":              {"cmd/dfsd/node", "fs/mount", "integration"},
-	"dfs/fs/mount/winfsp":            {"cmd/dfsd/node", "fs/mount"},
+	"dfs/fs/mount/fuse":              {"fs/drive", "fs/mount", "integration"},
+	"dfs/fs/mount/winfsp":            {"fs/drive", "fs/mount"},
 	"honnef.co/go/tools":             {},
 	"github.com/dgraph-io/ristretto": {},
 }

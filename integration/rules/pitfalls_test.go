@@ -87,7 +87,7 @@ var pitfalls = []struct {
 		[]string{"cluster/voters TestChoiceOfVoters", "cluster/voters TestPlansAreSound"}},
 	{"a member with a new address is not recognised", []string{"cluster/gossip TestBackAtAnotherAddress"}},
 	{"gossip adds and removes members",
-		[]string{"cmd/dfsd/node TestTheRosterJoinsFactsAndHints", "cluster/gossip TestStrangersAreIgnored"}},
+		[]string{"cluster/roster TestTheRosterJoinsFactsAndHints", "cluster/gossip TestStrangersAreIgnored"}},
 	{"a second join of the same peer is ignored silently", []string{"integration TestBadInput"}},
 
 	// Running programs

@@ -17,8 +17,8 @@ const (
 	KindRaft   Kind = 0x020 // cluster/raft: consensus messages, proposals, snapshots
 	KindLease  Kind = 0x030 // cluster/lease: reports, grants, releases
 	KindBlock  Kind = 0x040 // blockstore/remote
-	KindRecall Kind = 0x050 // cmd/dfsd/node/message: recall of a delegation
-	KindAdmin  Kind = 0x060 // cmd/dfsd/node: requests between peers on behalf of an admin
+	KindRecall Kind = 0x050 // fs/drive/message: recall of a delegation
+	KindAdmin  Kind = 0x060 // requests between peers about members and stores, or on behalf of an admin
 	KindPlane  Kind = 0x100 // sched
 )
 

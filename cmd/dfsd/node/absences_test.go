@@ -11,6 +11,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
+	"dfs/cluster/stage"
 )
 
 // impatient makes a peer restore copies after a second of absence.
@@ -19,11 +20,11 @@ func impatient(c *Config) {
 	c.SurplusAfter = time.Second
 }
 
-func (l *live) below() int64 { return l.store.belowBytes() }
+func (l *live) below() int64 { return l.store.BelowBytes() }
 
 // fact returns a member's state in the log, as this peer knows it.
 func (l *live) stateOf(p *live) cluster.State {
-	m, _ := l.roster.member(p.id.ID())
+	m, _ := l.roster.Member(p.id.ID())
 	return m.State
 }
 
@@ -120,7 +121,7 @@ func TestAPeerThatFallsAsleepIsExpectedBack(t *testing.T) {
 	a := up(t, filepath.Join(t.TempDir(), "a"))
 	a.until("it is there", a.healthy)
 	planned := func() bool {
-		known, err := a.house.absences.known()
+		known, err := a.house.absences.Known()
 		must(t, err)
 		return known[a.id.ID()].Planned
 	}
@@ -128,7 +129,7 @@ func TestAPeerThatFallsAsleepIsExpectedBack(t *testing.T) {
 	if !planned() {
 		t.Fatal("nothing is known of the suspension")
 	}
-	clock.Sleep(t.Context(), 3*choreEvery) // it would have been taken back by now
+	clock.Sleep(t.Context(), 3*stage.CheckEvery) // it would have been taken back by now
 	if !planned() {
 		t.Fatal("the peer reports itself back before it has slept")
 	}

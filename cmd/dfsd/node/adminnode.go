@@ -4,17 +4,18 @@ import (
 	"context"
 
 	"dfs/cluster/admin"
+	"dfs/cluster/member"
 )
 
 // adminNode implements admin.Node: each part answers the requests that concern it.
 type adminNode struct {
 	*inspector // paths, locks and sessions
 	*observer
-	*admissions
-	*membership
-	*caretaker
+	*member.Admissions
+	*member.Membership
+	*member.Maintenance
 	*balancer
-	*neighbours
+	*member.Beacons
 	*auditor
 	admin.Recovering
 	admin.Encrypter
@@ -36,9 +37,9 @@ var (
 )
 
 // Unmount implements admin.Node.
-func (n *Node) Unmount(ctx context.Context) error { return n.mounted.unmount(ctx) }
+func (n *Node) Unmount(ctx context.Context) error { return n.mounted.Unmount(ctx) }
 
 // Events implements admin.Node.
 func (n *Node) Events(_ context.Context, after uint64) (admin.Events, error) {
-	return n.events.since(after), nil
+	return n.events.Since(after), nil
 }

@@ -1,9 +1,6 @@
 package node
 
-import (
-	"dfs/blockstore"
-	"dfs/cluster"
-)
+import "dfs/cluster"
 
 // recopying notices the end of a repair that was needed because a member died, is drained or was removed. Copies that
 // a short absence has left missing are not worth an event. Every peer keeps track, because any may lead at the end.
@@ -48,16 +45,4 @@ func (r *recopying) look(members []cluster.Peer, complete func() bool) (copied i
 	}
 	r.running, r.copied, r.idle = false, 0, 0
 	return copied
-}
-
-// fullBelow is the room below which a peer counts as full: the largest extent does not fit any more.
-const fullBelow = blockstore.MaxBlocks * blockstore.Size
-
-// isFull reports whether a peer that offers so many bytes counts as full with this much room. One that was full needs a
-// twentieth of its offer, so that a peer at the limit causes one event and not many.
-func isFull(was bool, room, offer int64) bool {
-	if was {
-		return room < fullBelow+offer/20
-	}
-	return room < fullBelow
 }

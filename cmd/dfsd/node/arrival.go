@@ -10,10 +10,15 @@ import (
 
 	"dfs/blockstore/segment"
 	"dfs/cluster/clock"
+	"dfs/cluster/datadir"
 	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cluster/level"
+	"dfs/cluster/member"
+	"dfs/cluster/roster"
 	"dfs/cluster/state"
+	"dfs/cluster/statelog"
+	"dfs/fs/drive"
 	"dfs/fs/meta"
 )
 
@@ -23,17 +28,17 @@ type arrival struct {
 	id         *identity.Identity
 	ca         *identity.CA // see Node
 	log        *slog.Logger
-	data       *directory
-	store      *store
-	roster     *roster
-	location   *location
-	membership *membership
+	data       *datadir.Dir
+	store      *drive.Store
+	roster     *roster.Roster
+	location   *roster.Location
+	membership *member.Membership
 	blocks     segment.Identity
 }
 
 func (n *Node) arrival() *arrival {
 	return &arrival{cfg: n.cfg, id: n.id, ca: n.ca, log: n.log, data: n.data, store: n.store, roster: n.roster,
-		location: n.location, membership: n.membership, blocks: n.upkeep.blocks.Identity()}
+		location: n.location, membership: n.Membership, blocks: n.upkeep.blocks.Identity()}
 }
 
 // begin announces this incarnation to the cluster, and creates the cluster first if this peer is to.
@@ -46,14 +51,14 @@ func (a *arrival) begin(ctx context.Context) error {
 			return err
 		}
 	}
-	m, ok := a.roster.member(a.id.ID())
+	m, ok := a.roster.Member(a.id.ID())
 	if !ok {
-		return a.membership.removed()
+		return a.membership.RemovedError()
 	}
-	addrs := a.location.addrs()
+	addrs := a.location.Addrs()
 	set := state.SetMember{ID: m.ID, Addr: addrs[0], Capacity: a.cfg.Capacity, Zone: a.cfg.Zone, Host: hostID(),
 		Name: a.cfg.Name}
-	if a.store.machine.Level() >= level.Addresses {
+	if a.store.Machine.Level() >= level.Addresses {
 		set.Others = addrs[1:]
 	}
 	for _, f := range []struct {
@@ -79,22 +84,22 @@ func (a *arrival) begin(ctx context.Context) error {
 // proposeUntilLogged proposes a fact until it is in the log or ctx ends.
 func (a *arrival) proposeUntilLogged(ctx context.Context, f state.Fact) error {
 	for {
-		a.membership.callAll() // a peer without a vote calls nobody by itself
+		a.membership.CallAll() // a peer without a vote calls nobody by itself
 		try, cancel := context.WithTimeout(ctx, 10*time.Second)
-		_, err := a.store.propose(try, f)
+		_, err := a.store.Propose(try, f)
 		cancel()
 		if errors.Is(err, fault.Refused) { // by the log, which a call can still reach for a moment after the removal
-			return a.membership.removed()
+			return a.membership.RemovedError()
 		}
 		if err == nil || ctx.Err() != nil || !errors.Is(err, fault.Timeout) {
 			return err
 		}
-		if who := a.membership.refusers(); len(who) > 0 {
-			return fault.Advise(fault.New("start", fault.Refused, "%s", refusedText(who, a.id.Name, time.Now())),
+		if who := a.membership.Refusers(); len(who) > 0 {
+			return fault.Advise(fault.New("start", fault.Refused, "%s", member.RefusedText(who, a.id.Name, time.Now())),
 				"compare date -u here and there, set what is wrong and start again; if they agree: %s",
-				a.data.startOver())
+				a.data.StartOver())
 		}
-		a.log.Warn("waiting for the cluster", "why", a.membership.outOfReach(a.roster.view()), "err", err)
+		a.log.Warn("waiting for the cluster", "why", a.membership.OutOfReach(a.roster.View()), "err", err)
 	}
 }
 
@@ -109,7 +114,7 @@ func (a *arrival) create(ctx context.Context) error {
 		Time:       time.Now().UnixNano(),
 	}
 	genesis.First.ID, genesis.First.Key = a.id.ID(), a.id.PublicKey()
-	genesis.First.Name, genesis.First.Addr = a.cfg.name(), a.location.first()
+	genesis.First.Name, genesis.First.Addr = a.cfg.name(), a.location.First()
 	genesis.First.Zone, genesis.First.Host, genesis.First.Capacity = a.cfg.Zone, hostID(), a.cfg.Capacity
 	if err := a.proposeUntilLogged(ctx, genesis); err != nil {
 		return err
@@ -118,8 +123,8 @@ func (a *arrival) create(ctx context.Context) error {
 		return err
 	}
 	var firstKey state.Fact
-	if err := a.store.facts(func(v state.View) (err error) {
-		firstKey, err = newDataKey(a.id, v)
+	if err := a.store.Facts(func(v state.View) (err error) {
+		firstKey, err = member.NewDataKey(a.id, v)
 		return err
 	}); err != nil {
 		return err
@@ -139,31 +144,31 @@ func (a *arrival) create(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := a.data.identity().Save(a.id); err != nil {
+	if err := a.data.Identity().Save(a.id); err != nil {
 		return err
 	}
-	return a.data.markParts(a.blocks)
+	return a.data.MarkParts(a.blocks)
 }
 
 // openSession opens the first session. It ends the session of the previous daemon, which may have been killed while the
 // clock was ahead.
 func (a *arrival) openSession(ctx context.Context) error {
-	i := a.store.session
+	i := a.store.Session
 	for {
-		all, err := a.store.sessions()
-		if err != nil && !errors.Is(err, errFetching) {
+		all, err := a.store.Sessions()
+		if err != nil && !errors.Is(err, statelog.ErrFetching) {
 			return err
 		}
-		i.number = max(i.number, uint64(time.Now().UnixNano()))
+		i.Number = max(i.Number, uint64(time.Now().UnixNano()))
 		for _, s := range all {
 			if s.Peer == a.id.ID() {
-				i.number = max(i.number, s.Incarnation+1)
+				i.Number = max(i.Number, s.Incarnation+1)
 			}
 		}
-		err = a.proposeUntilLogged(ctx, state.OpenSession{Peer: a.id.ID(), Incarnation: i.number})
+		err = a.proposeUntilLogged(ctx, state.OpenSession{Peer: a.id.ID(), Incarnation: i.Number})
 		if !errors.Is(err, fault.Stale) || ctx.Err() != nil {
 			return err
 		}
-		clock.Sleep(ctx, sessionPoll) // until this replica knows the newer session
+		clock.Sleep(ctx, statelog.SessionPoll) // until this replica knows the newer session
 	}
 }

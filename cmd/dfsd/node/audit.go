@@ -16,7 +16,9 @@ import (
 	"dfs/cluster/clock"
 	"dfs/cluster/identity"
 	"dfs/cluster/level"
+	"dfs/cluster/roster"
 	"dfs/cluster/state"
+	"dfs/fs/drive"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
 )
@@ -32,9 +34,9 @@ const (
 type auditor struct {
 	self   cluster.PeerID
 	log    *slog.Logger
-	store  *store
+	store  *drive.Store
 	levels level.Source
-	roster *roster
+	roster *roster.Roster
 	queue  chan state.Notice
 }
 
@@ -42,7 +44,7 @@ var _ admin.Auditor = (*auditor)(nil)
 
 // Record implements admin.Auditor.
 func (a *auditor) Record(act admin.Act) {
-	act.Peer = a.roster.nameOf(a.self)
+	act.Peer = a.roster.NameOf(a.self)
 	on, result := forLog(act)
 	a.log.Info("audit", "who", act.Who, "what", act.What, "on", on, "result", result)
 	select {
@@ -81,14 +83,14 @@ func (a *auditor) share(ctx context.Context, e state.Notice) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, actsWithin)
 	defer cancel()
-	_, err := a.store.propose(ctx, state.AddNotice{Notice: e})
+	_, err := a.store.Propose(ctx, state.AddNotice{Notice: e})
 	return err == nil
 }
 
 // Audit implements admin.Auditor.
 func (a *auditor) Audit(context.Context) (doc admin.Audit, err error) {
 	var all []state.Notice
-	err = a.store.facts(func(v state.View) (err error) {
+	err = a.store.Facts(func(v state.View) (err error) {
 		all, err = v.Audit()
 		return err
 	})
@@ -96,8 +98,8 @@ func (a *auditor) Audit(context.Context) (doc admin.Audit, err error) {
 	for _, e := range all {
 		act := actOfText(e.Text)
 		act.Time = time.Unix(0, e.Time).UTC()
-		if _, there := a.roster.member(e.Peer); there || act.Peer == "" { // else it was removed
-			act.Peer = a.roster.nameOf(e.Peer)
+		if _, there := a.roster.Member(e.Peer); there || act.Peer == "" { // else it was removed
+			act.Peer = a.roster.NameOf(e.Peer)
 		}
 		doc.Acts = append(doc.Acts, act)
 	}
@@ -117,7 +119,7 @@ func (a *auditor) layoutSet(c vfs.Caller, ino meta.Ino, text string, err error) 
 	if c.UID != 0 && int(c.UID) != os.Geteuid() {
 		return
 	}
-	v := a.store.image(0)
+	v := a.store.Image(0)
 	defer v.Close()
 	a.Record(admin.Act{Who: admin.UserName(int(c.UID)), What: admin.Plain("layout set " + text),
 		On: admin.Plain(dirPath(v, ino)), Result: admin.ResultOf(err)})
@@ -129,7 +131,7 @@ func dirPath(v meta.View, ino meta.Ino) string {
 	for at, looked := ino, 0; at != meta.Root; {
 		dir, err := v.Stat(at)
 		name := ""
-		for after, more := meta.Cursor(0), err == nil; more && name == "" && looked < pathsLook; {
+		for after, more := meta.Cursor(0), err == nil; more && name == "" && looked < drive.PathsLook; {
 			list, err := v.List(dir.Parent, after, 1024)
 			looked += len(list) + 1
 			more = err == nil && len(list) == 1024

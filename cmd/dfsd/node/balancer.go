@@ -12,9 +12,12 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cluster/balance"
 	"dfs/cluster/clock"
+	"dfs/cluster/events"
 	"dfs/cluster/fault"
 	"dfs/cluster/level"
+	"dfs/cluster/member"
 	"dfs/cluster/state"
+	"dfs/fs/drive"
 	"dfs/fs/repair"
 	"dfs/fs/rewrite"
 )
@@ -32,7 +35,7 @@ const (
 // Each run is recorded in the log, so that a new leader continues it and all peers can show its progress.
 type balancer struct {
 	log      *slog.Logger
-	store    *store
+	store    *drive.Store
 	levels   level.Source
 	members  func() cluster.View
 	rewriter *rewrite.Rewriter
@@ -41,7 +44,7 @@ type balancer struct {
 	started  *atomic.Bool  // this peer serves
 	leading  *atomic.Bool
 	stuck    *atomic.Bool // nothing can be repaired at the moment
-	events   *events
+	events   *events.List
 
 	// Used only by run.
 	watch  balance.Watch
@@ -84,7 +87,7 @@ func (b *balancer) run(ctx context.Context) error {
 }
 
 func (b *balancer) known() (known state.Balancing, err error) {
-	err = b.store.facts(func(v state.View) (err error) {
+	err = b.store.Facts(func(v state.View) (err error) {
 		known, err = v.Balancing()
 		return err
 	})
@@ -97,15 +100,15 @@ func (b *balancer) note(ctx context.Context, run state.Balancing) error {
 }
 
 func (b *balancer) propose(ctx context.Context, f state.Fact) error {
-	ctx, cancel := context.WithTimeout(ctx, absenceWithin)
+	ctx, cancel := context.WithTimeout(ctx, member.AbsenceWithin)
 	defer cancel()
-	_, err := b.store.propose(ctx, f)
+	_, err := b.store.Propose(ctx, f)
 	return err
 }
 
 // plan creates a plan for the present state of the peers.
 func (b *balancer) plan() (*balance.Plan, error) {
-	v := b.store.image(0)
+	v := b.store.Image(0)
 	defer v.Close()
 	distinct, err := v.Distinct()
 	if err != nil {
@@ -140,7 +143,7 @@ func (b *balancer) due(known state.Balancing) bool {
 }
 
 // repairs reports whether there are missing copies that can be made.
-func (b *balancer) repairs() bool { return b.store.safety().Repairable.Extents > 0 && !b.stuck.Load() }
+func (b *balancer) repairs() bool { return b.store.Safety().Repairable.Extents > 0 && !b.stuck.Load() }
 
 // settled reports whether all members are present or declared dead, and no surplus replicas remain to be deleted.
 func (b *balancer) settled() bool {
@@ -150,7 +153,7 @@ func (b *balancer) settled() bool {
 			return false
 		}
 	}
-	v := b.store.image(0)
+	v := b.store.Image(0)
 	defer v.Close()
 	surplus, err := v.Surplus(repair.Drained(members))
 	return err == nil && surplus.Extents == 0
@@ -165,7 +168,7 @@ func (b *balancer) begin(ctx context.Context) error {
 	b.walks = 0
 	run := state.Balancing{Began: time.Now().UnixNano(), Left: plan.Left()}
 	if plan.Spread() > balance.StopSpread {
-		b.events.add("rebalance began", fmt.Sprintf("the fills of the peers differ by %.0f %%: %s move",
+		b.events.Add("rebalance began", fmt.Sprintf("the fills of the peers differ by %.0f %%: %s move",
 			100*plan.Spread(), admin.Bytes(run.Left)))
 	}
 	return b.note(ctx, run)
@@ -252,7 +255,7 @@ func (b *balancer) end(ctx context.Context, run state.Balancing, apart float64, 
 		if why != "" {
 			text += "; " + why
 		}
-		b.events.add("rebalance done", text)
+		b.events.Add("rebalance done", text)
 	}
 	return nil
 }

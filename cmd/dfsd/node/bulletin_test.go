@@ -28,7 +28,7 @@ func TestEventsReachAllPeersAndSurviveRestarts(t *testing.T) {
 	for _, name := range []string{"f", "g", "h", "i", "j", "k"} {
 		c.write(name, content(7))
 	}
-	b.events.add("disk", "its disk is nearly full")
+	b.events.Add("disk", "its disk is nearly full")
 	for _, x := range []*live{a, b, c} {
 		x.until("it is told of b's disk", func() bool { return x.told("disk", "nearly full") == 1 })
 	}
@@ -49,11 +49,11 @@ func TestAFloodOfEventsIsOneForAll(t *testing.T) {
 	t.Parallel()
 	a := up(t, filepath.Join(t.TempDir(), "a"))
 	for range 500 {
-		a.events.add("replica rotten", "1 blocks")
+		a.events.Add("replica rotten", "1 blocks")
 	}
-	a.events.add("peer away", "b")
-	a.events.add("peer away", "c")
-	a.events.add("last", "")
+	a.events.Add("peer away", "b")
+	a.events.Add("peer away", "c")
+	a.events.Add("last", "")
 	a.until("the last one is told", func() bool { return a.told("last", "") == 1 })
 	if n := a.told("replica rotten", ""); n != 1 {
 		t.Errorf("%d are told", n)

@@ -10,9 +10,13 @@ import (
 	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/cluster/clock"
+	"dfs/cluster/events"
+	"dfs/cluster/member"
+	"dfs/cluster/roster"
+	"dfs/cluster/stage"
 	"dfs/cluster/state"
-	"dfs/cmd/dfsd/node/message"
-	"dfs/fs/mount"
+	"dfs/fs/drive"
+	"dfs/fs/drive/message"
 	"dfs/fs/repair"
 )
 
@@ -24,44 +28,28 @@ const (
 	disownAgain = 5 * time.Second
 )
 
-// watchMounts checks whether another file system is mounted inside the drive.
-func (d *mounted) watchMounts() {
-	d.mu.Lock()
-	s := d.server
-	d.mu.Unlock()
-	if s == nil || !s.CanExpire() {
-		return
-	}
-	if changed := d.mounts.Changed(); !changed && d.checked == s {
-		return
-	}
-	d.checked = s
-	below, err := mount.Below(d.cfg.Mount)
-	d.driver.CanExpire(err == nil && !below)
-}
-
 // leadership is the leader's work for all peers, with its memory while it leads.
 type leadership struct {
 	log    *slog.Logger
-	store  *store
-	roster *roster
+	store  *drive.Store
+	roster *roster.Roster
 	keeper *repair.Keeper
-	events *events
+	events *events.List
 
 	leading atomic.Bool
 	raising atomic.Bool   // missing copies are being made
 	stuck   atomic.Bool   // the last walk could make none of the missing copies
 	lapsed  chan struct{} // capacity 1: the lease of some mount has certainly ended
 
-	members *memberLeader
-	mounts  *mountLeader
+	members *member.Leader
+	mounts  *drive.Leader
 
 	recopying recopying // used only by run
 }
 
 // run does the leader's work while this peer leads, until ctx ends.
 func (l *leadership) run(ctx context.Context) error {
-	tick := clock.NewTicker(choreEvery)
+	tick := clock.NewTicker(stage.CheckEvery)
 	defer tick.Stop()
 	raised := make(chan int, 1)
 	var next time.Time
@@ -82,22 +70,22 @@ func (l *leadership) run(ctx context.Context) error {
 			next = time.Now().Add(pause)
 		case <-l.lapsed: // others wait for the delegations of such a mount
 			if l.leading.Load() {
-				l.mounts.endDelegations(ctx, l.keeper)
+				l.mounts.EndDelegations(ctx, l.keeper)
 			}
 		case <-tick.C:
-			if time.Since(looked) > stopped {
-				l.members.hearAnew() // this process was stopped and heard no session
-				l.mounts.hearAnew()
+			if time.Since(looked) > stage.StoppedAfter {
+				l.members.HearAnew() // this process was stopped and heard no session
+				l.mounts.HearAnew()
 			}
 			looked = time.Now()
 			l.tellOfRepair()
 			if !l.leading.Load() {
-				l.members.follow()
+				l.members.Follow()
 				continue
 			}
 			l.round(ctx)
 			looked = time.Now()
-			if !l.raising.Load() && time.Now().After(next) && l.store.safety().Repairable.Extents > 0 {
+			if !l.raising.Load() && time.Now().After(next) && l.store.Safety().Repairable.Extents > 0 {
 				l.raising.Store(true)
 				go func() { // owned by this loop, which waits for raised before it ends
 					began := time.Now()
@@ -135,18 +123,18 @@ func (l *leadership) raise(ctx context.Context) (raised int) {
 
 // tellStuck records an event for a repair that cannot go on.
 func (l *leadership) tellStuck() {
-	if below := l.store.belowBytes(); below > 0 {
+	if below := l.store.BelowBytes(); below > 0 {
 		l.log.Warn("the repair is stuck", "bytes", below)
-		l.events.add("repair stuck", admin.Bytes(below)+" cannot be copied: the other peers are too few, full or away")
+		l.events.Add("repair stuck", admin.Bytes(below)+" cannot be copied: the other peers are too few, full or away")
 	}
 }
 
 // tellOfRepair records an event when a repair by this peer has ended.
 func (l *leadership) tellOfRepair() {
-	complete := func() bool { return !l.raising.Load() && l.store.safety().Repairable.Extents == 0 }
-	if n := l.recopying.look(l.roster.view().Peers, complete); n > 0 {
+	complete := func() bool { return !l.raising.Load() && l.store.Safety().Repairable.Extents == 0 }
+	if n := l.recopying.look(l.roster.View().Peers, complete); n > 0 {
 		l.log.Info("the repair is done", "extents", n)
-		l.events.add("repair done", fmt.Sprintf("%d extents were copied: all have their copies again", n))
+		l.events.Add("repair done", fmt.Sprintf("%d extents were copied: all have their copies again", n))
 	}
 }
 
@@ -167,14 +155,14 @@ func (l *leadership) round(ctx context.Context) {
 			l.log.Warn(what, "err", err)
 		}
 	}
-	l.members.round(ctx, warn)
-	l.mounts.round(ctx, l.keeper, warn)
+	l.members.Round(ctx, warn)
+	l.mounts.Round(ctx, l.keeper, warn)
 }
 
 // leads is called when this peer becomes the leader or stops leading.
 func (l *leadership) leads(_ uint64, leading bool) {
-	l.members.newTerm(leading)
-	l.mounts.newTerm()
+	l.members.NewTerm(leading)
+	l.mounts.NewTerm()
 	l.leading.Store(leading)
 }
 
@@ -184,6 +172,6 @@ func (l *leadership) reported(from cluster.PeerID, b []byte) {
 	if err != nil {
 		return // a peer that has not begun yet reports nothing
 	}
-	l.members.reported(from, note.Acked, note.Owes)
-	l.mounts.reported(from, note)
+	l.members.Reported(from, note.Acked, note.Owes)
+	l.mounts.Reported(from, note)
 }

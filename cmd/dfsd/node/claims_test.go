@@ -16,7 +16,7 @@ func TestExtentLostBeforeItsCommitIsRestored(t *testing.T) {
 	a := up(t, filepath.Join(dir, "a"))
 	b := up(t, filepath.Join(dir, "b"), a.token())
 	a.until("both take bytes", func() bool {
-		v := a.roster.view()
+		v := a.roster.View()
 		return len(v.Peers) == 2 && v.Peers[0].Available() && v.Peers[1].Available()
 	})
 	a.write("before", content(2))
@@ -28,7 +28,7 @@ func TestExtentLostBeforeItsCommitIsRestored(t *testing.T) {
 		t.Fatalf("it is on %v", pieces[0].Location.Peers)
 	}
 	must(t, b.upkeep.blocks.Delete(t.Context(), span))
-	_, err := a.store.propose(t.Context(), state.EndSession{Session: b.session.id.Load()})
+	_, err := a.store.Propose(t.Context(), state.EndSession{Session: b.session.ID.Load()})
 	must(t, err)
 	commit()
 	b.until("it has the file again", func() bool {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"dfs/cluster/datadir"
 	"dfs/cluster/fault"
 	"dfs/net/porttest"
 )
@@ -142,7 +143,7 @@ func TestAJoinThatWasCutShortIsFinished(t *testing.T) {
 	a := up(t, filepath.Join(t.TempDir(), "a"))
 	cfg := Config{Data: t.TempDir(), Listen: porttest.Reserve(t), Capacity: 1 << 30, Log: a.log}
 	a.token()(&cfg)
-	n := &Node{cfg: cfg, log: cfg.Log, data: newDirectory(cfg.Data, cfg.Lock, cfg.Existing, cfg.Log)}
+	n := &Node{cfg: cfg, log: cfg.Log, data: datadir.New(cfg.Data, cfg.Lock, cfg.Existing, cfg.Log)}
 	_, err := n.identify(t.Context())
 	must(t, err)
 	must(t, n.port.Close())

@@ -1,25 +1,19 @@
 package node
 
 import (
-	"crypto/ed25519"
-	"maps"
 	"path/filepath"
 	"testing"
 
-	"dfs/blockstore/kv/mem"
-	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/cluster/identity"
 	"dfs/cluster/keyring"
-	"dfs/cluster/level"
-	"dfs/cluster/raft"
 	"dfs/cluster/state"
 )
 
 // keysNow returns the wrapping key in a peer's state, and the data keys as they are stored.
 func (l *live) keysNow() (generation uint32, key identity.Secret, stored []state.DataKey) {
 	l.t.Helper()
-	must(l.t, l.store.facts(func(v state.View) (err error) {
+	must(l.t, l.store.Facts(func(v state.View) (err error) {
 		if generation, key, err = keyring.Wrapping(l.id, v); err == nil {
 			stored, err = v.DataKeys()
 		}
@@ -65,51 +59,8 @@ func TestRetiredKeysOpenNothing(t *testing.T) {
 		return err == nil && r.Removed
 	})
 	a.until("it has replaced the keys", func() bool { g, _, _ := a.keysNow(); return g == 3 })
-	if a.store.facts(func(v state.View) error { _, err := keyring.DataKeys(b.id, v); return err }) == nil {
+	if a.store.Facts(func(v state.View) error { _, err := keyring.DataKeys(b.id, v); return err }) == nil {
 		t.Error("the removed peer's identity opens the data keys")
 	}
 	check(up(t, filepath.Join(dir, "c"), a.token()), 3)
-}
-
-// While a member is older, data keys are wrapped under the secret. After the update the same keys get a wrapping key.
-func TestOlderDataKeysGetAWrappingKey(t *testing.T) {
-	id, _, err := identity.Create(ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize)), nil)
-	must(t, err)
-	m, err := state.New(mem.New(), state.Options{})
-	must(t, err)
-	view := func() state.View {
-		r, _ := m.At(0)
-		t.Cleanup(func() { r.Close() })
-		return state.NewView(r)
-	}
-	apply := func(f state.Fact, err error) {
-		t.Helper()
-		must(t, err)
-		n := m.Applied() + 1
-		results, err := m.Apply(n, []raft.Proposal{{Session: 1, Seq: n, Low: n, Body: state.Encode(f)}})
-		must(t, err)
-		_, err = state.DecodeResult(results[0])
-		must(t, err)
-	}
-	nothingIsDue := func() {
-		t.Helper()
-		if f, err := dueKeys(id, view()); f != nil || err != nil {
-			t.Fatalf("%T is due, %v", f, err)
-		}
-	}
-	apply(state.OpenSession{Peer: id.ID()}, nil)
-	apply(state.Genesis{First: cluster.Member{ID: id.ID(), Key: id.PublicKey()}}, nil)
-	apply(state.SetLevel{Level: level.Wrapping - 1}, nil)
-	apply(newDataKey(id, view()))
-	apply(newDataKey(id, view()))
-	nothingIsDue()
-	before, err := keyring.DataKeys(id, view())
-	must(t, err)
-	apply(state.SetLevel{Level: level.Wrapping}, nil)
-	apply(dueKeys(id, view()))
-	nothingIsDue()
-	id.Secret = identity.NewSecret() // it opens nothing any more
-	if after, err := keyring.DataKeys(id, view()); err != nil || len(before) != 2 || !maps.Equal(before, after) {
-		t.Errorf("%d keys became %d other ones: %v", len(before), len(after), err)
-	}
 }

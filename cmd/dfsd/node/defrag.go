@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"dfs/cluster/stage"
+	"dfs/fs/drive"
 	"dfs/fs/meta"
 	"dfs/fs/rewrite"
 )
@@ -25,7 +27,7 @@ type fragmentedWindow struct {
 // defragmenter rewrites files with many small extents into fewer, larger ones.
 type defragmenter struct {
 	log      *slog.Logger
-	store    *store
+	store    *drive.Store
 	rewriter *rewrite.Rewriter
 	calm     time.Duration // see Config
 	started  *atomic.Bool  // this peer serves
@@ -61,7 +63,7 @@ func (d *defragmenter) gather(ctx context.Context) error {
 
 // defragment walks over all extents on the leader now and then, if the log has moved.
 func (d *defragmenter) defragment(ctx context.Context) error {
-	tick := time.NewTicker(max(d.calm/2, choreEvery))
+	tick := time.NewTicker(max(d.calm/2, stage.CheckEvery))
 	defer tick.Stop()
 	var seen uint64 // index at the last walk that found nothing to do later
 	for {
@@ -70,7 +72,7 @@ func (d *defragmenter) defragment(ctx context.Context) error {
 			return nil
 		case <-tick.C:
 		}
-		v := d.store.image(0)
+		v := d.store.Image(0)
 		at := v.Index()
 		v.Close()
 		if !d.leading.Load() || !d.started.Load() || at == seen {

@@ -37,7 +37,7 @@ func TestFailedDiskGivesUpOnlyReplicatedExtents(t *testing.T) {
 	for _, f := range files {
 		must(t, os.Remove(f))
 	}
-	note := blockstore.Note{Ino: uint64(ino), Off: 4 * blockstore.Size, Session: a.session.id.Load()}
+	note := blockstore.Note{Ino: uint64(ino), Off: 4 * blockstore.Size, Session: a.session.ID.Load()}
 	pieces, err := a.pool.Write(t.Context(), content(1), note, placement.Layout{})
 	must(t, err)
 	op := meta.Commit{Ino: ino, End: 5 * blockstore.Size}
@@ -69,7 +69,7 @@ func TestFailedDiskGivesUpOnlyReplicatedExtents(t *testing.T) {
 		t.Errorf("what was on disk lies on %v", p[0])
 	}
 	b.until("the other has all", func() bool { return b.holds("/f", content(5)) })
-	a.quit(fault.New("test", fault.Canceled, "over"))
+	a.Quit(fault.New("test", fault.Canceled, "over"))
 	if err := a.end(); !errors.Is(err, fault.ReadOnly) {
 		t.Errorf("it ends with %v", err)
 	}

@@ -52,7 +52,7 @@ func TestAPeerIsDrainedWhileAnotherIsDead(t *testing.T) {
 	d := up(t, filepath.Join(t.TempDir(), "d"), a.token())
 	a.until("all is well", func() bool { return a.healthy() && a.sees(d, cluster.Alive)() })
 	d.stop()
-	must(t, a.membership.declare(t.Context(), d.id.ID(), cluster.Dead))
+	must(t, a.Membership.Declare(t.Context(), d.id.ID(), cluster.Dead))
 	c.until("it knows", func() bool { return c.stateOf(d) == cluster.Dead })
 	for _, name := range []string{"f", "g", "h"} {
 		c.write(name, content(7))
@@ -111,49 +111,12 @@ func TestNothingIsMissingAfterAPeerHasLeft(t *testing.T) {
 	a, _, c := three(t)
 	c.write("f", content(7))
 	must(t, c.Leave(t.Context()))
-	a.until("c is gone", func() bool { return len(a.roster.view().Peers) == 2 })
+	a.until("c is gone", func() bool { return len(a.roster.View().Peers) == 2 })
 	w, err := a.Where(t.Context(), "/f")
 	if must(t, err); len(w.Extents[0].Replicas) != 2 {
 		t.Errorf("where lists %+v", w.Extents[0].Replicas)
 	}
 	if f, err := a.Fsck(t.Context(), "/", false); err != nil || f.Bad > 0 {
 		t.Errorf("fsck finds %+v, %v", f, err)
-	}
-}
-
-func TestConditionsForLeaving(t *testing.T) {
-	none, some := removalEffect{}, removalEffect{Less: amount{Extents: 1}}
-	lost := removalEffect{Only: amount{Extents: 1}}
-	for _, c := range []struct {
-		all, there removalEffect
-		waited     time.Duration
-		want       bool
-	}{
-		{none, some, 0, true},
-		{some, none, 0, false},
-		{some, none, waitForSilent, true},
-		{some, some, time.Hour, false},
-		{some, lost, time.Hour, false},
-	} {
-		if got := released(c.all, c.there, c.waited); got != c.want {
-			t.Errorf("%+v: %v", c, got)
-		}
-	}
-}
-
-func TestAStall(t *testing.T) {
-	var s standstill
-	now := time.Unix(100, 0)
-	for i, c := range []struct {
-		after time.Duration
-		left  uint64
-		want  bool
-	}{{0, 9, false}, {50 * time.Second, 8, false}, {100 * time.Second, 8, false}, {110 * time.Second, 8, true}} {
-		if got := s.over(now.Add(c.after), c.left, time.Minute); got != c.want {
-			t.Errorf("look %d: %v", i, got)
-		}
-	}
-	if s.over(now.Add(time.Hour), 8, 0) {
-		t.Error("a wait without a bound ends")
 	}
 }

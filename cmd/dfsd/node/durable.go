@@ -10,6 +10,7 @@ import (
 	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/cluster/fault"
+	"dfs/cluster/roster"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 )
@@ -20,9 +21,9 @@ func (in *inspector) Durable(ctx context.Context, path string) (ok bool, err err
 		if dirs, err := v.Moved(meta.MovedDirs, 0, 1); err != nil || len(dirs) > 0 {
 			return err // the files in a moved directory do not have its new layout yet
 		}
-		members := in.roster.view()
+		members := in.roster.View()
 		d := durability{inspector: in, v: v, members: members, judge: placement.JudgeOf(members),
-			hints: in.roster.allHints()}
+			hints: in.roster.AllHints()}
 		ok, err = d.below(ctx, i)
 		return err
 	})
@@ -35,7 +36,7 @@ type durability struct {
 	v       *meta.Image
 	members cluster.View
 	judge   *placement.Judge
-	hints   map[cluster.PeerID]hints
+	hints   map[cluster.PeerID]roster.Hints
 }
 
 // below reports whether a file, or everything below a directory, is durable.
@@ -101,16 +102,16 @@ func (d *durability) file(ctx context.Context, i meta.Inode) (bool, error) {
 func (d *durability) confirms(ctx context.Context, e extent.Extent, k int) bool {
 	id, span := e.Location.Peers[k], e.Span
 	h := d.hints[id]
-	if h.bad == 0 && !h.surveying {
+	if h.Bad == 0 && !h.Surveying {
 		return true
 	}
 	if e.Location.Striped() {
 		span.Extent = placement.ShardOf(span.Extent, k)
 	}
-	if h.seen == cluster.Dead {
+	if h.Seen == cluster.Dead {
 		return false
 	}
-	has, err := d.upkeep.holds(ctx, id, examine{Extent: span.Extent, Quick: h.bad == 0})
+	has, err := d.upkeep.holds(ctx, id, examine{Extent: span.Extent, Quick: h.Bad == 0})
 	return err == nil && has.Live.Minus(has.Bad).Covers(blockset.Run{First: span.First, End: span.First + span.Count})
 }
 

@@ -14,10 +14,14 @@ import (
 	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/cluster/clock"
+	"dfs/cluster/events"
 	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cluster/level"
+	"dfs/cluster/member"
+	"dfs/cluster/roster"
 	"dfs/cluster/state"
+	"dfs/fs/drive"
 	"dfs/fs/rewrite"
 )
 
@@ -35,20 +39,20 @@ const (
 type encrypter struct {
 	id       *identity.Identity
 	log      *slog.Logger
-	store    *store
-	levels   *levels
+	store    *drive.Store
+	levels   *roster.Levels
 	rewriter *rewrite.Rewriter
-	roster   *roster
+	roster   *roster.Roster
 	rate     int64 // see Config.RepairRate
 	started  *atomic.Bool
 	leading  *atomic.Bool
-	events   *events
+	events   *events.List
 }
 
 var _ admin.Encrypter = (*encrypter)(nil)
 
 func (e *encrypter) known() (known state.Encryption, keys int, err error) {
-	err = e.store.facts(func(v state.View) error {
+	err = e.store.Facts(func(v state.View) error {
 		all, err := v.DataKeys()
 		if keys = len(all); err == nil {
 			known, err = v.Encryption()
@@ -61,19 +65,19 @@ func (e *encrypter) known() (known state.Encryption, keys int, err error) {
 // Encrypt implements admin.Encrypter.
 func (e *encrypter) Encrypt(ctx context.Context, rotate bool) (admin.Encryption, error) {
 	const op = "cluster encrypt"
-	if e.levels.now.Level() < level.Encryption {
-		why := cmp.Or(strings.TrimSpace(e.levels.heldBack()), "that changes in a moment")
+	if e.levels.Now.Level() < level.Encryption {
+		why := cmp.Or(strings.TrimSpace(e.levels.HeldBack()), "that changes in a moment")
 		return admin.Encryption{}, fault.Advise(fault.New(op, fault.Unsupported,
 			"not every peer of the cluster can do that yet: %s", why),
 			"install the newest dfs on every machine, then try again")
 	}
 	known, keys, err := e.known()
 	if err == nil {
-		_, err = e.store.proposeKeys(ctx, func(v state.View) (state.Fact, error) {
+		_, err = e.store.ProposeKeys(ctx, func(v state.View) (state.Fact, error) {
 			if all, err := v.DataKeys(); err != nil || len(all) > 0 && !rotate {
 				return nil, err
 			}
-			return newDataKey(e.id, v)
+			return member.NewDataKey(e.id, v)
 		})
 	}
 	if err == nil && !known.Runs() && !(rotate && keys > 0) {
@@ -90,16 +94,16 @@ func (e *encrypter) begin(ctx context.Context) error {
 }
 
 func (e *encrypter) note(ctx context.Context, run state.Encryption) error {
-	ctx, cancel := context.WithTimeout(ctx, absenceWithin)
+	ctx, cancel := context.WithTimeout(ctx, member.AbsenceWithin)
 	defer cancel()
-	_, err := e.store.propose(ctx, state.SetEncryption{Encryption: run})
+	_, err := e.store.Propose(ctx, state.SetEncryption{Encryption: run})
 	return err
 }
 
 // foundPlain begins a run if a peer stored plain data after the last one: it did not know of the key yet.
 func (e *encrypter) foundPlain(ctx context.Context) {
 	known, keys, err := e.known()
-	if err == nil && keys > 0 && !known.Runs() && e.levels.now.Level() >= level.Encryption {
+	if err == nil && keys > 0 && !known.Runs() && e.levels.Now.Level() >= level.Encryption {
 		err = e.begin(ctx)
 	}
 	if err != nil && ctx.Err() == nil {
@@ -144,7 +148,7 @@ func (e *encrypter) walk(ctx context.Context, run *state.Encryption) (left int, 
 		}
 		if run.Done > 0 {
 			took := time.Duration(run.Ended - run.Began).Round(time.Second)
-			e.events.add("encryption done", fmt.Sprintf("%s were encrypted in %v", admin.Bytes(run.Done), took))
+			e.events.Add("encryption done", fmt.Sprintf("%s were encrypted in %v", admin.Bytes(run.Done), took))
 		}
 		return 0, nil
 	}
@@ -199,11 +203,11 @@ func (e *encrypter) status() admin.Encryption {
 		return s
 	}
 	var absences map[cluster.PeerID]state.Absence
-	_ = e.store.facts(func(v state.View) (err error) { // without them, more peers count
+	_ = e.store.Facts(func(v state.View) (err error) { // without them, more peers count
 		absences, err = v.Absences()
 		return err
 	})
-	peers := slices.SortedFunc(slices.Values(e.roster.view().Peers),
+	peers := slices.SortedFunc(slices.Values(e.roster.View().Peers),
 		func(p, q cluster.Peer) int { return strings.Compare(p.Name, q.Name) })
 	for _, p := range peers {
 		away := absences[p.ID].Since

@@ -75,7 +75,7 @@ func (u *upkeep) holds(ctx context.Context, p cluster.PeerID, m examine) (*exami
 	if p == u.id.ID() {
 		return u.examineHere(ctx, m)
 	}
-	if _, ok := u.roster.member(p); !ok {
+	if _, ok := u.roster.Member(p); !ok {
 		return &examined{}, nil // the replicas of a former member are gone
 	}
 	ctx, cancel := context.WithTimeout(ctx, examineWithin)

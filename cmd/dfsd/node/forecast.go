@@ -7,6 +7,8 @@ import (
 
 	"dfs/cluster"
 	"dfs/cluster/admin"
+	"dfs/cluster/roster"
+	"dfs/fs/drive"
 	"dfs/fs/meta"
 )
 
@@ -20,7 +22,7 @@ type exposure struct {
 }
 
 // exposureOf reads the histogram and the reports of the members in v.
-func exposureOf(s *store, members cluster.View, hints map[cluster.PeerID]hints) (e exposure, err error) {
+func exposureOf(s *drive.Store, members cluster.View, hints map[cluster.PeerID]roster.Hints) (e exposure, err error) {
 	var sure, maybe []cluster.PeerID
 	for _, p := range members.Peers {
 		if p.Seen == cluster.Dead {
@@ -30,15 +32,15 @@ func exposureOf(s *store, members cluster.View, hints map[cluster.PeerID]hints) 
 		if p.Seen == cluster.Alive {
 			sure = append(sure, p.ID)
 		}
-		e.unreadable += hints[p.ID].unreadable
-		if hints[p.ID].bad > 0 {
+		e.unreadable += hints[p.ID].Unreadable
+		if hints[p.ID].Bad > 0 {
 			e.doubt = p.Name + " has rotten or missing copies"
 		}
 	}
 	if names := surveying(members, hints); e.doubt == "" && len(names) > 0 {
 		e.doubt = names[0] + " has not checked its copies yet"
 	}
-	v := s.image(0)
+	v := s.Image(0)
 	defer v.Close()
 	stranded, err := v.Unreadable(sure)
 	if err != nil {
@@ -54,9 +56,9 @@ func exposureOf(s *store, members cluster.View, hints map[cluster.PeerID]hints) 
 }
 
 // surveying returns the names of the members that are still checking their stores after a start.
-func surveying(members cluster.View, hints map[cluster.PeerID]hints) (names []string) {
+func surveying(members cluster.View, hints map[cluster.PeerID]roster.Hints) (names []string) {
 	for _, p := range members.Peers {
-		if p.Seen != cluster.Dead && hints[p.ID].surveying {
+		if p.Seen != cluster.Dead && hints[p.ID].Surveying {
 			names = append(names, p.Name)
 		}
 	}

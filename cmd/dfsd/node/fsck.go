@@ -26,7 +26,7 @@ type fsck struct {
 func (in *inspector) Fsck(ctx context.Context, where string, quick bool) (admin.Fsck, error) {
 	f := &fsck{in: in, quick: quick, away: map[cluster.PeerID]bool{},
 		out: admin.Fsck{Path: where, Damaged: []admin.DamagedFile{}}}
-	for _, p := range in.roster.view().Peers {
+	for _, p := range in.roster.View().Peers {
 		f.away[p.ID] = p.Seen == cluster.Dead
 	}
 	var top meta.Inode
@@ -50,7 +50,7 @@ func (f *fsck) walk(ctx context.Context, name string, i meta.Inode) error {
 		return nil
 	}
 	for after := meta.Cursor(0); ; {
-		v := f.in.store.image(0)
+		v := f.in.store.Image(0)
 		list, err := v.List(i.Ino, after, 256)
 		v.Close()
 		if err != nil || len(list) == 0 {
@@ -67,14 +67,14 @@ func (f *fsck) walk(ctx context.Context, name string, i meta.Inode) error {
 
 func (f *fsck) file(ctx context.Context, name string, i meta.Inode) error {
 	f.out.Files++
-	v := f.in.store.image(0)
+	v := f.in.store.Image(0)
 	m, err := v.Extents(i.Ino, 0, meta.SizeMax)
 	v.Close()
 	if err != nil {
 		return ignoreNotExist(err)
 	}
 	var bad []admin.DamagedRange
-	members := f.in.roster.view()
+	members := f.in.roster.View()
 	for _, e := range m {
 		if err := ctx.Err(); err != nil {
 			return err
@@ -162,7 +162,7 @@ func (f *fsck) shard(ctx context.Context, e extent.Extent) (lost blockset.Set, s
 
 // changed reports whether a file's map has changed since, because overwritten blocks are not damaged.
 func (f *fsck) changed(i meta.Inode, m extent.Map) bool {
-	v := f.in.store.image(0)
+	v := f.in.store.Image(0)
 	defer v.Close()
 	now, err := v.Extents(i.Ino, 0, meta.SizeMax)
 	return err != nil || !slices.EqualFunc(m, now, extent.Extent.Same)

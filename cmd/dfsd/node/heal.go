@@ -72,7 +72,7 @@ func (u *upkeep) toldOfReplica(f repair.Finding) {
 	case meta.InPack:
 		text = fmt.Sprintf("%d blocks of the small files in extent %v at %d", f.Blocks, f.Extent, f.Off)
 	}
-	u.events.add("replica "+string(f.State), text,
+	u.events.Add("replica "+string(f.State), text,
 		"ino", f.Ino, "extent", f.Extent, "offset", f.Off, "blocks", f.Blocks)
 }
 

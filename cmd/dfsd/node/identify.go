@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"os"
-	"strings"
 
 	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/cluster/identity"
+	"dfs/cluster/roster"
 	"dfs/net/addr"
 	"dfs/net/peer"
 )
@@ -16,8 +16,8 @@ import (
 // identify determines this peer's identity, and joins or creates a cluster if it has none. Then it listens. It returns
 // the members named in the answer to a join.
 func (n *Node) identify(ctx context.Context) ([]cluster.Member, error) {
-	dir := n.data.identity()
-	if err := n.data.hasLeft(); err != nil {
+	dir := n.data.Identity()
+	if err := n.data.HasLeft(); err != nil {
 		return nil, err
 	}
 	id, err := dir.Load(nil)
@@ -33,7 +33,7 @@ func (n *Node) identify(ctx context.Context) ([]cluster.Member, error) {
 	case !errors.Is(err, fault.NotExist):
 		return nil, err
 	}
-	if err := n.data.removeUnfinishedPeer(); err != nil {
+	if err := n.data.RemoveUnfinishedPeer(); err != nil {
 		return nil, err
 	}
 	var token identity.Token
@@ -59,7 +59,7 @@ func (n *Node) identify(ctx context.Context) ([]cluster.Member, error) {
 	var reply identity.JoinReply
 	n.id, reply, err = identity.Join(ctx, token, key, identity.JoinRequest{
 		Name: n.cfg.name(), Zone: n.cfg.Zone, Host: hostID(), Capacity: n.cfg.Capacity,
-	}, identity.JoinOptions{Addr: newLocation(n.cfg.Advertise, n.cfg.Listen, n.log).towards})
+	}, identity.JoinOptions{Addr: roster.NewLocation(n.cfg.Advertise, n.cfg.Listen, n.log).Towards})
 	if err != nil {
 		return nil, err
 	}
@@ -70,8 +70,8 @@ func (n *Node) identify(ctx context.Context) ([]cluster.Member, error) {
 			m.Addr, m.Others = reply.At, addr.Merge(m.Addrs()) // the address at which this machine reaches the other
 		}
 	}
-	n.roster = newRoster(n.id.ID(), reply.Members)
-	if err := n.data.savePeers(n.roster); err != nil {
+	n.roster = roster.New(n.id.ID(), reply.Members)
+	if err := n.data.SavePeers(n.roster); err != nil {
 		return nil, err
 	}
 	if err := dir.Save(n.id); err != nil {
@@ -97,18 +97,18 @@ func sameCluster(c *Config, id *identity.Identity) error {
 }
 
 func (n *Node) listen(ctx context.Context) (err error) {
-	n.data.belongTo(n.id)
+	n.data.BelongTo(n.id)
 	transport := peer.New(peer.Options{
 		Identity: n.id,
-		Addrs:    func(id cluster.PeerID) []string { return n.roster.addrsOf(id) },
-		Allowed:  func(id cluster.PeerID) bool { return n.roster.isMember(id) },
-		Members:  func() []cluster.PeerID { return n.roster.everyone() },
+		Addrs:    func(id cluster.PeerID) []string { return n.roster.AddrsOf(id) },
+		Allowed:  func(id cluster.PeerID) bool { return n.roster.IsMember(id) },
+		Members:  func() []cluster.PeerID { return n.roster.Everyone() },
 		Epoch:    n.id.Epoch,
 		Log:      n.log,
 		Record:   n.cfg.Record,
 	})
 	if n.port == nil { // an identity that is new has no clone
-		if err := n.data.refuseClone(ctx, transport); err != nil {
+		if err := n.data.RefuseClone(ctx, transport); err != nil {
 			return err
 		}
 		if err := n.openPort(); err != nil {
@@ -116,7 +116,7 @@ func (n *Node) listen(ctx context.Context) (err error) {
 		}
 	}
 	n.net = transport
-	n.location = newLocation(n.cfg.Advertise, n.cfg.Listen, n.log)
+	n.location = roster.NewLocation(n.cfg.Advertise, n.cfg.Listen, n.log)
 	_, err = n.net.ListenOn(n.port.Streams)
 	return err
 }
@@ -147,26 +147,4 @@ func hostID() string {
 	}
 	h, _ := os.Hostname()
 	return h
-}
-
-// leftFile marks the data directory of a peer that has left its cluster.
-const leftFile = "left"
-
-// markLeft records that this peer is no member any more, so that its next start says so.
-func (d *directory) markLeft() error {
-	return fault.Wrap("leave", identity.WriteFile(d.path, leftFile, []byte(d.id.Name+"\n")))
-}
-
-// hasLeft refuses the data directory of a peer that has left its cluster.
-func (d *directory) hasLeft() error {
-	name, err := os.ReadFile(d.at(leftFile))
-	if errors.Is(err, os.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		return fault.Because("data directory", fault.Permission, err)
-	}
-	return fault.Advise(fault.New("start", fault.Refused,
-		"the peer in %s has left cluster %s; its data is with the others",
-		d.path, strings.TrimSpace(string(name))), "%s", d.startOver())
 }

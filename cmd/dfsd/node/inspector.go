@@ -4,8 +4,11 @@ import (
 	"context"
 
 	"dfs/cluster/identity"
+	"dfs/cluster/roster"
 	"dfs/cluster/state"
+	"dfs/cluster/statelog"
 	"dfs/fs/delegate"
+	"dfs/fs/drive"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
 	"dfs/net/peer"
@@ -14,13 +17,13 @@ import (
 // inspector answers requests about paths, layouts, replicas, locks and sessions from the control socket.
 type inspector struct {
 	id      *identity.Identity
-	store   *store
+	store   *drive.Store
 	machine *state.Machine
-	roster  *roster
+	roster  *roster.Roster
 	net     *peer.Net
 	upkeep  *upkeep
 	striper *striper
-	session *incarnation
+	session *statelog.Session
 
 	fs          *vfs.FS           // nil without a mount
 	delegations *delegate.Manager // likewise

@@ -16,7 +16,7 @@ func TestJoiningADriveWithALongPast(t *testing.T) {
 	dir := t.TempDir()
 	a := up(t, filepath.Join(dir, "a"))
 	a.write("stays", content(2))
-	for i := 0; a.store.group.Status().Last < 2500; i++ {
+	for i := 0; a.store.Group.Status().Last < 2500; i++ {
 		name := fmt.Sprint(i)
 		if _, err := a.store.Apply(t.Context(),
 			meta.Create{Dir: meta.Root, Name: name, Type: meta.File, Mode: 0o644}); err != nil {
@@ -26,13 +26,13 @@ func TestJoiningADriveWithALongPast(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	past := a.store.group.Status()
+	past := a.store.Group.Status()
 	if past.First != 1 {
 		t.Fatalf("the log begins at %d: a snapshot would be needed anyway", past.First)
 	}
 	b := up(t, filepath.Join(dir, "b"), a.token())
 	b.until("the file has a copy here", func() bool { return b.holds("/stays", content(2)) })
-	if s := b.store.group.Status(); s.First <= past.Last || s.Last-past.Last > 500 {
+	if s := b.store.Group.Status(); s.First <= past.Last || s.Last-past.Last > 500 {
 		t.Errorf("the newcomer's log has the entries %d to %d, and the drive's past ends at %d", s.First, s.Last,
 			past.Last)
 	}

@@ -61,7 +61,7 @@ func (in *inspector) PlanLayout(ctx context.Context, path, text string) (admin.L
 	if err != nil {
 		return admin.LayoutPlan{}, err
 	}
-	p := planOf(w, placement.JudgeOf(in.roster.view()).Members())
+	p := planOf(w, placement.JudgeOf(in.roster.View()).Members())
 	p.Path, p.Layout = path, in.layoutOf(w)
 	var files []meta.Ino
 	err = in.below(ctx, top, func(i meta.Inode, _ bool) {
@@ -72,7 +72,7 @@ func (in *inspector) PlanLayout(ctx context.Context, path, text string) (admin.L
 	if err != nil {
 		return p, err
 	}
-	v, err := in.store.newest()
+	v, err := in.store.NewestImage()
 	if err != nil {
 		return p, err
 	}
@@ -143,7 +143,7 @@ func (in *inspector) below(ctx context.Context, top meta.Inode, fn func(i meta.I
 			if err := ctx.Err(); err != nil {
 				return fault.Because("layout", fault.Canceled, err)
 			}
-			v, err := in.store.newest()
+			v, err := in.store.NewestImage()
 			if err != nil {
 				return err
 			}

@@ -5,14 +5,15 @@ import (
 
 	"dfs/cluster"
 	"dfs/cluster/admin"
+	"dfs/cluster/roster"
 	"dfs/net/peer"
 )
 
 // linkOf describes for people how this peer reaches another one: the way, and the name of the relay if there is one.
-func linkOf(net *peer.Net, members *roster, id cluster.PeerID) (link, relay string) {
+func linkOf(net *peer.Net, members *roster.Roster, id cluster.PeerID) (link, relay string) {
 	way, by := net.Way(id)
 	if way == peer.Relayed {
-		relay = members.nameOf(by)
+		relay = members.NameOf(by)
 	}
 	return way.String(), relay
 }
@@ -50,9 +51,9 @@ func relayedFor(net *peer.Net, id cluster.PeerID) (bytes uint64, conns int) {
 }
 
 // relayMetrics returns the metrics of the traffic that this peer relays.
-func relayMetrics(net *peer.Net, members *roster) (all []admin.Metric) {
+func relayMetrics(net *peer.Net, members *roster.Roster) (all []admin.Metric) {
 	for _, r := range net.Relays() {
-		pair := []admin.Label{{Name: "a", Value: members.nameOf(r.A)}, {Name: "b", Value: members.nameOf(r.B)}}
+		pair := []admin.Label{{Name: "a", Value: members.NameOf(r.A)}, {Name: "b", Value: members.NameOf(r.B)}}
 		all = append(all,
 			admin.Metric{Name: "dfs_relayed_bytes_total", Help: "Bytes relayed between two peers.", Counter: true,
 				Labels: pair, Value: float64(r.Bytes)},
@@ -63,9 +64,9 @@ func relayMetrics(net *peer.Net, members *roster) (all []admin.Metric) {
 }
 
 // linkMetrics returns the metrics of the traffic between this peer and the others.
-func linkMetrics(net *peer.Net, members *roster) (all []admin.Metric) {
+func linkMetrics(net *peer.Net, members *roster.Roster) (all []admin.Metric) {
 	for _, f := range net.Figures() {
-		label := []admin.Label{{Name: "peer", Value: members.nameOf(f.Peer)}}
+		label := []admin.Label{{Name: "peer", Value: members.NameOf(f.Peer)}}
 		count := func(name, help string, n uint64) {
 			all = append(all, admin.Metric{Name: name, Help: help, Counter: true, Labels: label, Value: float64(n)})
 		}
@@ -79,10 +80,4 @@ func linkMetrics(net *peer.Net, members *roster) (all []admin.Metric) {
 			Help: "Time until the peer answered a request for blocks.", Labels: label, Times: histogram(f.Blocks)})
 	}
 	return all
-}
-
-// nameOf returns what people call a peer.
-func (r *roster) nameOf(id cluster.PeerID) string {
-	m, _ := r.member(id)
-	return cmp.Or(m.Name, id.Short())
 }

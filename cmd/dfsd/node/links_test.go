@@ -40,9 +40,3 @@ func TestSoleRelay(t *testing.T) {
 		}
 	}
 }
-
-func TestLinkLocalAddressesAreNotPassedOn(t *testing.T) {
-	if got := portable([]string{"", "[fe80::1%eth0]:9001", "10.9.0.1:9001"}); got != "10.9.0.1:9001" {
-		t.Errorf("got %q", got)
-	}
-}

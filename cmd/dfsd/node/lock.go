@@ -35,7 +35,7 @@ func (in *inspector) Locks(ctx context.Context, path string) (doc admin.Locks, e
 }
 
 func (in *inspector) allLocks(ctx context.Context, doc admin.Locks) (admin.Locks, error) {
-	v, err := in.store.newest()
+	v, err := in.store.NewestImage()
 	if err != nil {
 		return doc, err
 	}
@@ -68,7 +68,7 @@ func (in *inspector) locksOf(ctx context.Context, v *meta.Image, ino meta.Ino) (
 	if err != nil {
 		return f, err
 	}
-	err = in.store.facts(func(facts state.View) error {
+	err = in.store.Facts(func(facts state.View) error {
 		for _, l := range t.Held {
 			x, err := lockOf(facts, l)
 			if err != nil {
@@ -96,7 +96,7 @@ func (in *inspector) ungranted(ctx context.Context, ino meta.Ino, t lock.Table) 
 		if at < 0 {
 			return t, nil
 		}
-		if session := t.Held[at].Owner.Session; session != in.session.id.Load() {
+		if session := t.Held[at].Owner.Session; session != in.session.ID.Load() {
 			if err := in.ask(ctx, meta.Inode{Ino: ino, Grant: session}); err != nil {
 				return t, err
 			}

@@ -34,7 +34,7 @@ func TestLocksOfTwoPeers(t *testing.T) {
 	of := func(l *live) admin.Lock {
 		return admin.Lock{Kind: admin.LockRange, Mode: admin.LockExcl, Offset: 10, Length: 10, Peer: l.id.ID().String(),
 			PID:     7,
-			Session: sessionText(l.session.id.Load())}
+			Session: sessionText(l.session.ID.Load())}
 	}
 	want := admin.LockedFile{Ino: uint64(ino), Held: []admin.Lock{of(b)}, Waiting: []admin.Lock{of(a)}}
 	a.lists("/f", want)

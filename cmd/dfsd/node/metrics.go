@@ -9,12 +9,11 @@ import (
 	"dfs/cluster/admin"
 	"dfs/fs/mount"
 	"dfs/net/latency"
-	"dfs/sched/plane"
 )
 
 // Metrics implements admin.Node.
 func (o *observer) Metrics() []admin.Metric {
-	st, u, b := o.store.group.Status(), o.store.usage(), o.upkeep.blocks.Usage()
+	st, u, b := o.store.Group.Status(), o.store.Usage(), o.upkeep.blocks.Usage()
 	out := []admin.Metric{
 		{Name: "dfs_raft_term", Help: "Term of the log.", Value: float64(st.Term)},
 		{Name: "dfs_raft_applied_index", Help: "Newest log index applied here.", Value: float64(st.Applied)},
@@ -27,28 +26,28 @@ func (o *observer) Metrics() []admin.Metric {
 			Value: float64(u.Blocks) * blockstore.Size},
 		{Name: "dfs_extents", Help: "Extents of the drive.", Value: float64(u.Extents)},
 		{Name: "dfs_below_target_bytes", Help: "Bytes that lack a copy, a machine or a zone.",
-			Value: float64(o.store.belowBytes())},
+			Value: float64(o.store.BelowBytes())},
 		{Name: "dfs_defragmented_bytes_total", Help: "Bytes this peer has rewritten as fewer, larger extents.",
 			Counter: true, Value: float64(o.defrag.gathered.Load())},
 		{Name: "dfs_store_live_bytes", Help: "Bytes of live blocks in this peer's store.", Value: float64(b.Live)},
 		{Name: "dfs_store_disk_bytes", Help: "Bytes the store's files take.", Value: float64(b.Disk)},
 	}
 	out = append(out, o.upkeep.replicaMetrics()...)
-	out = append(out, o.plane.metrics()...)
-	out = append(out, mountMetrics(o.mounted.figures())...)
-	if o.mounted.fs != nil {
-		alone := o.mounted.delegations.Status()
+	out = append(out, o.plane.Metrics()...)
+	out = append(out, mountMetrics(o.mounted.Figures())...)
+	if o.mounted.FS != nil {
+		alone := o.mounted.Delegations.Status()
 		out = append(out,
 			admin.Metric{Name: "dfs_dirty_bytes", Help: "Bytes written here and not yet placed.",
-				Value: float64(o.mounted.fs.Dirty())},
+				Value: float64(o.mounted.FS.Dirty())},
 			admin.Metric{Name: "dfs_delegated_inodes", Help: "Inodes this mount has to itself.",
 				Value: float64(alone.Held)},
 			admin.Metric{Name: "dfs_delegated_queue", Help: "Changes made in them that are not in the log yet.",
 				Value: float64(alone.Queue)},
 			admin.Metric{Name: "dfs_journal_bytes", Help: "Size of the journal of those.",
-				Value: float64(o.mounted.journal.Size())})
+				Value: float64(o.mounted.Journal.Size())})
 	}
-	for _, p := range o.roster.view().Peers {
+	for _, p := range o.roster.View().Peers {
 		s := o.pool.Stats(p.ID)
 		label := []admin.Label{{Name: "peer", Value: p.Name}}
 		out = append(out,
@@ -58,17 +57,6 @@ func (o *observer) Metrics() []admin.Metric {
 				Value: o.net.RTT(p.ID).Seconds()})
 	}
 	return slices.Concat(out, linkMetrics(o.net, o.roster), relayMetrics(o.net, o.roster))
-}
-
-// figures tells what programs have asked of this mount.
-func (d *mounted) figures() mount.Figures {
-	d.mu.Lock()
-	s := d.server
-	d.mu.Unlock()
-	if s == nil {
-		return mount.Figures{}
-	}
-	return s.Figures()
 }
 
 // mountMetrics returns the metrics of the requests that programs have made.
@@ -114,43 +102,4 @@ func errorName(no syscall.Errno) string {
 		return name
 	}
 	return strings.ToUpper(no.Error())
-}
-
-// mostQueues bounds the series of queues, which users name.
-const mostQueues = 100
-
-// metrics tells what the control plane has to do. These numbers are the same on all peers.
-func (p *planeEnd) metrics() []admin.Metric {
-	r, at := p.store.machine.At(0)
-	defer r.Close()
-	if at == 0 { // there is no state yet
-		return nil
-	}
-	v := plane.NewView(r)
-	s, err := v.Schedule()
-	if err != nil {
-		return nil
-	}
-	var out []admin.Metric
-	state := func(name, help, state string, counter bool, n uint64) {
-		out = append(out, admin.Metric{Name: name, Help: help, Counter: counter,
-			Labels: []admin.Label{{Name: "state", Value: state}}, Value: float64(n)})
-	}
-	const now, ended = "Tasks that wait or run now.", "Tasks that have ended."
-	state("dfs_tasks", now, "pending", false, s.Pending)
-	state("dfs_tasks", now, "running", false, s.Running)
-	state("dfs_tasks_total", ended, "done", true, s.Done)
-	state("dfs_tasks_total", ended, "failed", true, s.Failed)
-	state("dfs_tasks_total", ended, "cancelled", true, s.Canceled)
-	queues, _ := v.Queues() // without them the rest still counts
-	for _, q := range queues[:min(len(queues), mostQueues)] {
-		name := []admin.Label{{Name: "queue", Value: strings.ToValidUTF8(q.Name, "\uFFFD")}}
-		out = append(out,
-			admin.Metric{Name: "dfs_queue_ready_messages", Help: "Messages that wait for a receiver.", Labels: name,
-				Value: float64(q.Ready)},
-			admin.Metric{Name: "dfs_queue_taken_messages", Help: "Messages received and not yet acknowledged.",
-				Labels: name,
-				Value:  float64(q.InFlight)})
-	}
-	return out
 }

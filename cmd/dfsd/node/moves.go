@@ -5,11 +5,12 @@ import (
 	"time"
 
 	"dfs/cluster/clock"
+	"dfs/cluster/stage"
 )
 
 // followMoves makes the data of moved files want the copies of their new directories, until ctx ends.
 func (s *striper) followMoves(ctx context.Context) error {
-	return s.whileLeading(ctx, choreEvery, s.rewriter.FollowMoves)
+	return s.whileLeading(ctx, stage.CheckEvery, s.rewriter.FollowMoves)
 }
 
 // convertMoved does the same for stripes with too little parity. That may take long, so it runs beside followMoves.

@@ -7,37 +7,15 @@
 //	                                             └── remote (other peers)
 //	gossip: hints of liveness and load
 //
-// Node opens, runs and closes the parts. Other types do the work:
+// Node opens, runs and closes the parts. Other packages do the work:
 //
-//	directory     the data directory: its parts and their owner, free space
-//	arrival       the start of a daemon: it joins the running cluster, or creates a new one
-//	presence      this daemon's session; its reports by gossip, and those of the other peers
-//	records       keeps this peer's certificate and the stored list of members up to date
-//	ownLog        recovery of this peer's log if it is corrupt, or was restored from a backup
-//	membership    this peer's membership; leaving and removing
-//	leadership    the leader's work: voters, sessions, delegations, missing copies
-//	housekeeping  other work in the background for the whole drive
-//	upkeep        this peer's block store: sync, delete, scrub, repair
-//	mounted       the mount and its lease; the programs that use it
-//	adminNode     answers to requests from the control socket
-//	epochs        recovery from a lost majority
-//	planeEnd      the daemon's side of the control plane
-//
-// The data directory:
-//
-//	identity/     key, certificate, the cluster's CA and secret (0600)
-//	log/          the raft log
-//	state/        badger: the replicated state; a start replays the log entries that it lacks
-//	checkpoint/   a second copy of the state
-//	blocks/       segments and their index
-//	journal/      changes made in delegated directories and not logged yet
-//	members.json  the members and their last addresses
-//	parts.json    the peer to which the directories above belong
-//	flags.json    flags of the last start
-//	control.sock  the control socket
-//	machine.sock  the control plane's state, for the sidecar
-//
-// The sidecar adds tasks/ and plane.sock. docs/formats.md lists all files.
+//	cluster/datadir     the data directory
+//	cluster/roster      the members, as this peer knows them now
+//	cluster/statelog    the local state, and proposals to the log
+//	cluster/member      admission, presence, voters, removal
+//	cluster/recovery    a lost log or a lost majority
+//	fs/drive            the mount, its session and its store
+//	cmd/dfsd/planehost  the daemon's side of the control plane
 package node
 
 import (
@@ -51,9 +29,18 @@ import (
 	"dfs/blockstore/crypt"
 	"dfs/blockstore/pool"
 	"dfs/cluster/absence"
+	"dfs/cluster/datadir"
+	"dfs/cluster/events"
 	"dfs/cluster/identity"
 	"dfs/cluster/identity/keylock"
+	"dfs/cluster/member"
+	"dfs/cluster/recovery"
+	"dfs/cluster/roster"
+	"dfs/cluster/stage"
 	"dfs/cluster/state"
+	"dfs/cluster/statelog"
+	"dfs/cmd/dfsd/planehost"
+	"dfs/fs/drive"
 	"dfs/net/peer"
 )
 
@@ -100,26 +87,26 @@ type Config struct {
 type Node struct {
 	cfg     Config
 	log     *slog.Logger
-	data    *directory
+	data    *datadir.Dir
 	id      *identity.Identity
 	ca      *identity.CA // authority of a cluster that this peer is about to create; otherwise nil
-	session incarnation
+	session statelog.Session
 
 	// Others.
 	port          *peer.Port
 	net           *peer.Net
-	location      *location
-	roster        *roster
-	levels        *levels
-	presence      *presence
-	introductions *introductions
-	epochs        *epochs
+	location      *roster.Location
+	roster        *roster.Roster
+	levels        *roster.Levels
+	presence      *member.Presence
+	introductions *member.Introductions
+	epochs        *recovery.Epochs
 
 	// The log and the state.
-	ownLog *ownLog
-	state  *stateStore
-	store  *store
-	plane  *planeEnd
+	ownLog *recovery.OwnLog
+	state  *datadir.State
+	store  *drive.Store
+	plane  *planehost.Host
 	lead   *leadership
 
 	// Data.
@@ -127,14 +114,14 @@ type Node struct {
 	pool    *pool.Pool
 	upkeep  *upkeep
 	house   housekeeping
-	mounted *mounted
-	recalls *recalls
+	mounted *drive.Mount
+	recalls *drive.Recalls
 
 	*adminNode
 
-	events  events
+	events  events.List
 	started atomic.Bool // this peer serves
-	exit
+	stage.Exit
 }
 
 // Open opens the data directory or fills a new one. With a token it joins that cluster, and without one it can create a
@@ -143,24 +130,24 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
-	n := &Node{cfg: cfg, log: cfg.Log, data: newDirectory(cfg.Data, cfg.Lock, cfg.Existing, cfg.Log), upkeep: &upkeep{},
+	n := &Node{cfg: cfg, log: cfg.Log, data: datadir.New(cfg.Data, cfg.Lock, cfg.Existing, cfg.Log), upkeep: &upkeep{},
 		lead: &leadership{}}
-	n.house.bulletin = newBulletin()
-	n.events.tell = n.house.bulletin.offer
-	n.epochs = &epochs{data: n.data, log: n.log, events: &n.events, exit: &n.exit, name: cfg.name(),
-		parts: stateParts(n.log), voterGrace: cfg.VoterGrace}
-	n.adminNode = &adminNode{membership: &membership{gone: make(chan struct{})}, Recovering: n.epochs,
+	n.house.bulletin = events.NewSharer()
+	n.events.Tell = n.house.bulletin.Offer
+	n.epochs = &recovery.Epochs{Data: n.data, Log: n.log, Events: &n.events, Exit: &n.Exit, Name: cfg.name(),
+		Parts: stateParts(n.log), VoterGrace: cfg.VoterGrace}
+	n.adminNode = &adminNode{Membership: &member.Membership{Gone: make(chan struct{})}, Recovering: n.epochs,
 		auditor: &auditor{queue: make(chan state.Notice, actsMax)}}
-	n.mounted = &mounted{cfg: cfg.mount(), log: cfg.Log, data: n.data, events: &n.events, session: &n.session,
-		started: &n.started, outOfReach: n.outOfReach, volume: &volume{}}
+	n.mounted = &drive.Mount{Config: cfg.mount(), Log: cfg.Log, Data: n.data, Events: &n.events, Session: &n.session,
+		Started: &n.started, OutOfReach: n.OutOfReach, Volume: &drive.Volume{}}
 	if err := n.open(ctx); err != nil {
-		return nil, n.data.diskFailed(errors.Join(err, n.abandon()))
+		return nil, n.data.DiskFailed(errors.Join(err, n.abandon()))
 	}
 	return n, nil
 }
 
 // mount returns the part of c that concerns the mount.
-func (c *Config) mount() mountConfig {
-	return mountConfig{Data: c.Data, Mount: c.Mount, AllowOther: c.AllowOther, WhenCutOff: c.WhenCutOff,
+func (c *Config) mount() drive.Config {
+	return drive.Config{Data: c.Data, Mount: c.Mount, AllowOther: c.AllowOther, WhenCutOff: c.WhenCutOff,
 		CutOff: c.CutOff, KeepMount: c.KeepMount, Guard: c.Guard, OldKernel: c.OldKernel}
 }

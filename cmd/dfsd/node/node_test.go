@@ -106,7 +106,7 @@ func (l *live) write(name string, p []byte) meta.Ino {
 		l.t.Fatal(err)
 	}
 	ino := r.Inode.Ino
-	pieces, err := l.pool.Write(ctx, p, blockstore.Note{Ino: uint64(ino), Session: l.session.id.Load()},
+	pieces, err := l.pool.Write(ctx, p, blockstore.Note{Ino: uint64(ino), Session: l.session.ID.Load()},
 		placement.Layout{})
 	if err != nil {
 		l.t.Fatal(err)
@@ -160,7 +160,7 @@ func (l *live) durable() bool {
 	return err == nil && ok
 }
 
-func (l *live) voters() int { return len(l.store.group.Status().Voters) }
+func (l *live) voters() int { return len(l.store.Group.Status().Voters) }
 
 func content(n int) []byte { return bytes.Repeat([]byte("0123456789abcdef"), n*blockstore.Size/16) }
 
@@ -274,7 +274,7 @@ func TestFirstPeerLeaves(t *testing.T) {
 	a.write("f", content(4))
 	b := up(t, filepath.Join(dir, "b"), a.token())
 	a.until("the other is seen",
-		func() bool { p := a.roster.view(); q := p.Find(b.id.ID()); return q != nil && q.Available() })
+		func() bool { p := a.roster.View(); q := p.Find(b.id.ID()); return q != nil && q.Available() })
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	if err := a.Leave(ctx); err != nil {

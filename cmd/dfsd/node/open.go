@@ -12,10 +12,15 @@ import (
 	"dfs/cluster/fault"
 	"dfs/cluster/gossip"
 	"dfs/cluster/identity"
+	"dfs/cluster/member"
+	"dfs/cluster/recovery"
+	"dfs/cluster/roster"
 	"dfs/cluster/stall"
+	"dfs/cmd/dfsd/planehost"
 	"dfs/fs/coherence"
 	"dfs/fs/delegate"
 	"dfs/fs/delegate/journal"
+	"dfs/fs/drive"
 	"dfs/fs/meta"
 	"dfs/fs/rewrite"
 	"dfs/fs/vfs"
@@ -27,29 +32,29 @@ func (n *Node) abandon() error {
 	over, cancel := context.WithCancel(context.Background())
 	cancel()
 	var errs []error
-	if n.store != nil && n.store.group != nil {
-		errs = append(errs, n.store.group.Run(over))
+	if n.store != nil && n.store.Group != nil {
+		errs = append(errs, n.store.Group.Run(over))
 	}
 	if n.net != nil {
 		errs = append(errs, n.net.Run(over))
 	}
-	return errors.Join(append(errs, n.close(), n.mounted.early.removeMount(n.cfg.KeepMount))...)
+	return errors.Join(append(errs, n.close(), n.mounted.Early.RemoveMount(n.cfg.KeepMount))...)
 }
 
 func (n *Node) open(ctx context.Context) error {
 	if err := os.MkdirAll(n.cfg.Data, 0o700); err != nil {
 		return fault.Because("data directory", fault.Permission, err)
 	}
-	if err := canMount(n.mounted.cfg); err != nil {
+	if err := drive.CanMount(n.mounted.Config); err != nil {
 		return err
 	}
 	var err error
-	if n.mounted.volume.given = n.cfg.Capacity; n.cfg.Capacity == 0 {
-		if n.cfg.Capacity, err = n.data.offer(); err != nil {
+	if n.mounted.Volume.Given = n.cfg.Capacity; n.cfg.Capacity == 0 {
+		if n.cfg.Capacity, err = n.data.Offer(); err != nil {
 			return err
 		}
 	}
-	if err := n.epochs.finish(); err != nil {
+	if err := n.epochs.Finish(); err != nil {
 		return err
 	}
 	known, err := n.identify(ctx)
@@ -57,31 +62,31 @@ func (n *Node) open(ctx context.Context) error {
 		return err
 	}
 	if len(known) == 0 && n.ca == nil { // in a new cluster the peers file would be left over from an interrupted join
-		known = n.data.readPeers()
+		known = n.data.ReadPeers()
 	}
-	n.roster = newRoster(n.id.ID(), known)
-	n.levels = &levels{roster: n.roster}
-	n.data.watchDisks(n.roster, n.levels, n.net)
-	at := addresses{own: n.location, roster: n.roster, net: n.net}
-	n.neighbours = newNeighbours(n.id, n.cfg.name(), at, n.cfg.Trackers, n.cfg.NoBeacon)
-	if err := n.data.savePeers(n.roster); err != nil {
+	n.roster = roster.New(n.id.ID(), known)
+	n.levels = &roster.Levels{Roster: n.roster}
+	n.data.WatchDisks(n.roster, n.levels, n.net)
+	at := roster.Addresses{Own: n.location, Roster: n.roster, Net: n.net}
+	n.Beacons = member.NewBeacons(n.id, n.cfg.name(), at, n.cfg.Trackers, n.cfg.NoBeacon)
+	if err := n.data.SavePeers(n.roster); err != nil {
 		n.log.Warn("cannot save the list of members", "err", err)
 	}
-	if err := n.data.checkParts(); err != nil {
+	if err := n.data.CheckParts(); err != nil {
 		return err
 	}
-	if err := n.mounted.appear(ctx); err != nil { // the next steps may take long after a power cut
+	if err := n.mounted.Appear(ctx); err != nil { // the next steps may take long after a power cut
 		return err
 	}
 	if err := n.openState(); err != nil {
 		return err
 	}
-	n.roster.remember(known)
+	n.roster.Remember(known)
 	r := n.records()
-	if err := r.encryptLocalData(); err != nil {
+	if err := r.EncryptLocalData(); err != nil {
 		return err
 	}
-	if err := r.renewCertificate(); err != nil { // the chores try again
+	if err := r.RenewCertificate(); err != nil { // the chores try again
 		n.log.Warn("cannot renew this peer's certificate yet", "err", err)
 	}
 	if err := n.openBlocks(); err != nil {
@@ -94,18 +99,18 @@ func (n *Node) open(ctx context.Context) error {
 		return err
 	}
 	n.inspector = n.newInspector()
-	n.admissions = &admissions{id: n.id, store: n.store.stateLog, roster: n.roster, members: n.membership,
-		levels: n.levels, net: n.net, addresses: at}
+	n.Admissions = &member.Admissions{ID: n.id, State: n.store.Client, Roster: n.roster, Members: n.Membership,
+		Levels: n.levels, Net: n.net, Addresses: at}
 	n.observer = &observer{
 		cfg: &n.cfg, id: n.id, log: n.log, data: n.data, store: n.store, ownLog: n.ownLog, roster: n.roster,
-		members: n.membership, net: n.net, addresses: at, levels: n.levels, keys: n.keys, pool: n.pool,
-		volume: n.mounted.volume, upkeep: n.upkeep, mounted: n.mounted, plane: n.plane, lead: n.lead,
-		defrag: n.house.defrag, balancer: n.balancer, holdings: n.membership.holdings, absences: n.house.absences,
+		members: n.Membership, net: n.net, addresses: at, levels: n.levels, keys: n.keys, pool: n.pool,
+		volume: n.mounted.Volume, upkeep: n.upkeep, mounted: n.mounted, plane: n.plane, lead: n.lead,
+		defrag: n.house.defrag, balancer: n.balancer, holdings: n.Membership.Holdings, absences: n.house.absences,
 		progress: n.house.progress, encrypter: n.house.encrypter, epochs: n.epochs, started: &n.started,
 	}
 	n.serveOthers()
 	if n.ca == nil { // a cluster that is being created has no members yet
-		if err := n.data.markParts(n.upkeep.blocks.Identity()); err != nil {
+		if err := n.data.MarkParts(n.upkeep.blocks.Identity()); err != nil {
 			return err
 		}
 	}
@@ -114,21 +119,21 @@ func (n *Node) open(ctx context.Context) error {
 
 // serveOthers answers requests of other peers, except those for the log and blocks.
 func (n *Node) serveOthers() {
-	may := roles{n.roster}
-	n.net.Serve(wire.KindRecall, wire.KindRecall, n.recalls.serve)
-	n.net.Serve(stall.Kind, stall.Kind, n.data.stalls.Serve)
+	may := roster.Roles{Roster: n.roster}
+	n.net.Serve(wire.KindRecall, wire.KindRecall, n.recalls.Serve)
+	n.net.Serve(stall.Kind, stall.Kind, n.data.Stalls.Serve)
 	n.net.Serve(kindSuspect, kindSuspect, n.upkeep.serveSuspect)
 	n.net.Serve(kindExamine, kindExamine, n.upkeep.serveExamine)
-	n.net.Serve(kindReadmit, kindReadmit, n.lead.members.serveReadmit)
-	n.net.Serve(kindLogSummary, kindLogSummary, n.epochs.serveLogSummary)
-	n.net.Serve(KindNewcomers, KindNewcomers, n.introductions.serve)
-	n.net.Serve(kindScrub, kindScrub, only(may.admin, n.upkeep.serveScrub))
-	n.net.Serve(kindPull, kindPull, only(may.admin, n.upkeep.servePull))
-	n.net.Serve(kindSettle, kindSettle, only(may.admin, n.membership.serveSettle))
+	n.net.Serve(member.KindReadmit, member.KindReadmit, n.lead.members.ServeReadmit)
+	n.net.Serve(recovery.KindLogSummary, recovery.KindLogSummary, n.epochs.ServeLogSummary)
+	n.net.Serve(roster.KindNewcomers, roster.KindNewcomers, n.introductions.Serve)
+	n.net.Serve(kindScrub, kindScrub, roster.Only(may.Admin, n.upkeep.serveScrub))
+	n.net.Serve(kindPull, kindPull, roster.Only(may.Admin, n.upkeep.servePull))
+	n.net.Serve(member.KindSettle, member.KindSettle, roster.Only(may.Admin, n.Membership.ServeSettle))
 	n.net.Serve(kindUsers, kindUsers, n.serveUsers)
-	n.net.Serve(kindLocalDo, kindLocalDo, only(may.changes, n.plane.serveLocal))
-	n.net.Serve(kindLocalAsk, kindLocalAsk, n.plane.serveLocal)
-	n.net.Serve(kindRelay, kindRelay, n.plane.serveRelay)
+	n.net.Serve(planehost.KindLocalDo, planehost.KindLocalDo, roster.Only(may.Changes, n.plane.ServeLocal))
+	n.net.Serve(planehost.KindLocalAsk, planehost.KindLocalAsk, n.plane.ServeLocal)
+	n.net.Serve(planehost.KindRelay, planehost.KindRelay, n.plane.ServeRelay)
 }
 
 // openFiles creates the file system, if it is mounted here.
@@ -136,85 +141,85 @@ func (n *Node) openFiles() (err error) {
 	if n.cfg.Mount == "" {
 		return nil
 	}
-	if n.mounted.journal, n.mounted.undone, err = journal.Open(n.data.at("journal"), n.session.id.Load(),
-		journal.Options{Cipher: n.data.cipher}); err != nil {
+	if n.mounted.Journal, n.mounted.Undone, err = journal.Open(n.data.At("journal"), n.session.ID.Load(),
+		journal.Options{Cipher: n.data.Cipher}); err != nil {
 		return err
 	}
-	n.mounted.delegations = delegate.New(n.store, n.mounted.driver, delegate.Options{
-		Session:     n.session.id.Load(),
-		Journal:     n.mounted.journal,
+	n.mounted.Delegations = delegate.New(n.store, n.mounted.Driver, delegate.Options{
+		Session:     n.session.ID.Load(),
+		Journal:     n.mounted.Journal,
 		Peer:        n.id.ID(),
-		InUse:       func(ino meta.Ino) bool { return n.mounted.fs.InUse(ino) },
-		Refused:     func(ino meta.Ino, err error) { n.mounted.fs.Refused(ino, err) },
-		Recall:      n.recalls.recall,
-		FlushClosed: func() { n.mounted.fs.FlushClosed() },
+		InUse:       func(ino meta.Ino) bool { return n.mounted.FS.InUse(ino) },
+		Refused:     func(ino meta.Ino, err error) { n.mounted.FS.Refused(ino, err) },
+		Recall:      n.recalls.Recall,
+		FlushClosed: func() { n.mounted.FS.FlushClosed() },
 		Log:         n.log,
 	})
-	n.mounted.early.begin(whenCutOff(n.cfg.WhenCutOff), func() bool {
-		_, cut := n.mounted.driver.CutOff()
+	n.mounted.Early.Begin(drive.WhenCutOff(n.cfg.WhenCutOff), func() bool {
+		_, cut := n.mounted.Driver.CutOff()
 		return cut
 	})
 	o := vfs.Options{
-		Session:      n.session.id.Load(),
+		Session:      n.session.ID.Load(),
 		Self:         n.id.ID(),
-		Recall:       n.recalls.recall,
+		Recall:       n.recalls.Recall,
 		Space:        func(w placement.Layout) placement.Space { return placement.SpaceOf(n.pool.View(), w) },
-		CutOff:       func() error { return cmp.Or(n.mounted.early.cutOff(), n.store.cut.err()) },
-		CatchUp:      n.store.catchUp,
-		Leaving:      n.leavingErr,
+		CutOff:       func() error { return cmp.Or(n.mounted.Early.CutOff(), n.store.CutOff.Err()) },
+		CatchUp:      n.store.CatchUp,
+		Leaving:      n.LeavingErr,
 		Fragmented:   n.house.defrag.crowded,
 		FragmentsMax: rewrite.CrowdMax,
-		Inline:       inlines(n.store.machine, n.keys, n.state.disk.Encrypted),
+		Inline:       member.Inlines(n.store.Machine, n.keys, n.state.Disk.Encrypted),
 		Log:          n.log,
-		Journal:      n.mounted.journal,
+		Journal:      n.mounted.Journal,
 
 		LayoutSet: n.auditor.layoutSet,
 
-		Proposer:    n.mounted.delegations,
-		Delegations: n.mounted.delegations,
-		Pusher:      n.mounted.delegations,
+		Proposer:    n.mounted.Delegations,
+		Delegations: n.mounted.Delegations,
+		Pusher:      n.mounted.Delegations,
 	}
-	if whenCutOff(n.cfg.WhenCutOff) == coherence.Wait {
-		o.FlushTimeout = forever
+	if drive.WhenCutOff(n.cfg.WhenCutOff) == coherence.Wait {
+		o.FlushTimeout = drive.Forever
 	}
-	n.mounted.fs = vfs.New(n.mounted.delegations, data{n.pool}, n.mounted.delegations, o)
-	n.membership.flush = func(ctx context.Context) { n.mounted.fs.FlushAll(ctx) }
+	n.mounted.FS = vfs.New(n.mounted.Delegations, drive.Blocks{Pool: n.pool}, n.mounted.Delegations, o)
+	n.Membership.Flush = func(ctx context.Context) { n.mounted.FS.FlushAll(ctx) }
 	return nil
 }
 
 func (n *Node) newInspector() *inspector {
 	return &inspector{
-		id: n.id, store: n.store, machine: n.store.machine, roster: n.roster, net: n.net, upkeep: n.upkeep,
+		id: n.id, store: n.store, machine: n.store.Machine, roster: n.roster, net: n.net, upkeep: n.upkeep,
 		session: &n.session,
-		striper: n.house.striper, fs: n.mounted.fs, delegations: n.mounted.delegations, recall: n.recalls.recall,
+		striper: n.house.striper, fs: n.mounted.FS, delegations: n.mounted.Delegations, recall: n.recalls.Recall,
 	}
 }
 
 func (n *Node) openGossip() (err error) {
-	n.presence = &presence{
-		id: n.id.ID(), version: n.cfg.Version, log: n.log, events: &n.events, data: n.data, store: n.store.stateLog,
-		roster: n.roster, location: n.location, net: n.net, pool: n.pool, started: &n.started,
-		measure: n.measure, failed: n.upkeep.blocks.Failed, synced: n.upkeep.synced.Load, round: n.round,
+	n.presence = &member.Presence{
+		ID: n.id.ID(), Version: n.cfg.Version, Log: n.log, Events: &n.events, Data: n.data, State: n.store.Client,
+		Roster: n.roster, Location: n.location, Net: n.net, Pool: n.pool, Started: &n.started,
+		Measure: n.measure, Failed: n.upkeep.blocks.Failed, Synced: n.upkeep.synced.Load, Round: n.round,
 	}
-	n.presence.gossip, err = gossip.New(gossip.Options{
+	n.presence.Gossip, err = gossip.New(gossip.Options{
 		Self:     n.id.ID(),
 		Packets:  n.port.Packets,
 		Key:      identity.GossipKey(n.id.Secret, n.id.Epoch),
-		Members:  n.roster.everyone,
-		Addrs:    n.roster.addrsOf,
+		Members:  n.roster.Everyone,
+		Addrs:    n.roster.AddrsOf,
 		At:       n.net.At,
 		Dial:     n.net.DialGossip,
 		Link:     n.net.SendPacket,
-		OnChange: n.presence.heard,
+		OnChange: n.presence.Heard,
 		Log:      n.log,
 	})
 	if err != nil {
 		return err
 	}
-	n.net.OnGossip(func(c net.Conn, _ cluster.PeerID) { n.presence.gossip.Accept(c) })
-	n.net.OnPacket(n.presence.gossip.Receive)
+	n.net.OnGossip(func(c net.Conn, _ cluster.PeerID) { n.presence.Gossip.Accept(c) })
+	n.net.OnPacket(n.presence.Gossip.Receive)
 	n.net.OnJoin(identity.NewAdmission(identity.AdmissionOptions{
-		Admitter: n.admissions, Epoch: n.id.Epoch, Level: n.levels.needed, Log: n.log,
+		Admitter: n.Admissions, Epoch: n.id.Epoch, Level: n.levels.Needed, Log: n.log,
 		Told: n.auditor.joined,
 	}).Serve)
 	return nil
@@ -223,14 +228,14 @@ func (n *Node) openGossip() (err error) {
 // close closes all parts after everything that runs has ended.
 func (n *Node) close() error {
 	var errs []error
-	if n.presence != nil && n.presence.gossip != nil {
-		n.presence.gossip.Close()
+	if n.presence != nil && n.presence.Gossip != nil {
+		n.presence.Gossip.Close()
 	}
 	if n.port != nil {
 		errs = append(errs, n.port.Close())
 	}
-	if n.mounted.journal != nil {
-		errs = append(errs, n.mounted.journal.Close())
+	if n.mounted.Journal != nil {
+		errs = append(errs, n.mounted.Journal.Close())
 	}
 	if n.upkeep.blocks != nil {
 		errs = append(errs, n.upkeep.blocks.Close())

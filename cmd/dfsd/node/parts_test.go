@@ -1,21 +1,15 @@
 package node
 
 import (
-	"context"
 	"errors"
 	"strings"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"dfs/blockstore/kv/mem"
 	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/cluster/fault"
-	"dfs/cluster/identity"
-	"dfs/cluster/lease"
-	"dfs/cluster/state"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 )
@@ -112,65 +106,6 @@ func TestWalk(t *testing.T) {
 	}
 }
 
-func TestTheRosterJoinsFactsAndHints(t *testing.T) {
-	r := newRoster(pid(1), nil)
-	if !r.isMember(pid(9)) {
-		t.Error("a peer that knows nobody yet refuses those who know it")
-	}
-	r.setMembers(7, []cluster.Member{
-		{ID: pid(1), Addr: "a:1", Capacity: 1000},
-		{ID: pid(2), Addr: "b:2", Capacity: 1000},
-		{ID: pid(3), Addr: "c:3", Capacity: 1000},
-	})
-	r.setVoters(pids(1, 2))
-	r.setVoters(pids(2))
-	r.hint(map[cluster.PeerID]hints{
-		pid(1): {seen: cluster.Dead, stored: 5},
-		pid(2): {seen: cluster.Alive, stored: 6, capacity: 5000, load: 2},
-		pid(9): {seen: cluster.Alive},
-	})
-	v := r.view()
-	if len(v.Peers) != 3 || v.Index != 7 || v.Self != pid(1) {
-		t.Fatalf("%+v", v)
-	}
-	for _, c := range []struct {
-		id       byte
-		seen     cluster.State
-		capacity int64
-		voter    bool
-	}{
-		{1, cluster.Alive, 1000, false}, // the asking peer is alive
-		{2, cluster.Alive, 5000, true},  // its own report of its capacity is newer than the state
-		{3, cluster.Suspect, 1000, false},
-	} {
-		p := v.Find(pid(c.id))
-		if p.Seen != c.seen || p.Capacity != c.capacity || p.Voter != c.voter || p.Reserve != c.capacity/100 {
-			t.Errorf("%d: %+v", c.id, p)
-		}
-	}
-	if r.isMember(pid(9)) {
-		t.Error("a hint made a member")
-	}
-	at := func(n byte) string { return strings.Join(r.addrsOf(pid(n)), " ") }
-	r.found(pid(2), "new:2", "other:2")
-	if at(2) != "new:2 other:2 b:2" || at(3) != "c:3" || at(9) != "" {
-		t.Errorf("%q %q %q", at(2), at(3), at(9))
-	}
-	r.found(pid(2), "b:2")
-	if at(2) != "b:2" {
-		t.Errorf("%q", at(2))
-	}
-	r.setMembers(8, []cluster.Member{{ID: pid(1)}, {ID: pid(2)}})
-	for range leavingTicks - 1 {
-		if r.tick() || !r.isMember(pid(3)) {
-			t.Error("a peer that was removed is cut off before it can know")
-		}
-	}
-	if !r.tick() || r.isMember(pid(3)) || r.tick() || !r.isMember(pid(2)) {
-		t.Error("a peer that was removed is never cut off, or another is")
-	}
-}
-
 func TestHealth(t *testing.T) {
 	peer := func(name string, fact, seen cluster.State) cluster.Peer {
 		return cluster.Peer{Member: cluster.Member{ID: cluster.PeerID{name[0]}, Name: name, State: fact}, Seen: seen}
@@ -205,52 +140,4 @@ func TestHealth(t *testing.T) {
 			t.Errorf("%s: %s, %q", c.name, h, why)
 		}
 	}
-}
-
-// A peer that still fetches its state says so, and does not report data as missing.
-func TestFetchedStateReportsNothingAsMissing(t *testing.T) {
-	m, err := state.New(mem.New(), state.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := &store{stateLog: &stateLog{machine: m}}
-	if _, _, err := (&membership{store: s.stateLog}).fact(pid(1)); !errors.Is(err, fault.Busy) {
-		t.Errorf("a member: %v", err)
-	}
-	a := &admissions{store: s.stateLog, roster: newRoster(pid(1), nil)}
-	if _, _, _, err := a.TokenKey(identity.TokenID{1}); !errors.Is(err, fault.CutOff) ||
-		errors.Is(err, fault.NotExist) {
-		t.Errorf("a token: %v", err)
-	}
-}
-
-func TestTheGateOpensForWhatIsReleased(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		g := &gate{}
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		ended := map[uint64]error{}
-		for _, index := range []uint64{5, 7, 9} {
-			go func() {
-				err := g.wait(ctx, index)
-				g.mu.Lock()
-				defer g.mu.Unlock()
-				ended[index] = err
-			}()
-		}
-		synctest.Wait()
-		if len(ended) != 0 {
-			t.Fatal(ended)
-		}
-		g.open(lease.NewSeen(5, []uint64{7}))
-		synctest.Wait()
-		if len(ended) != 2 || ended[5] != nil || ended[7] != nil || g.prefix() != 5 {
-			t.Fatal(ended)
-		}
-		time.Sleep(time.Second)
-		synctest.Wait()
-		if !errors.Is(ended[9], fault.Timeout) {
-			t.Fatal(ended)
-		}
-	})
 }

@@ -21,7 +21,6 @@ import (
 	"dfs/cluster/level"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
-	"dfs/net/peer"
 )
 
 // linksMax is the maximal number of symbolic links in one path.
@@ -90,7 +89,7 @@ func (in *inspector) at(ctx context.Context, path string, fn func(*meta.Image, m
 				return err
 			}
 		}
-		v, err := in.store.newest()
+		v, err := in.store.NewestImage()
 		if err != nil {
 			return err
 		}
@@ -112,7 +111,7 @@ func (in *inspector) at(ctx context.Context, path string, fn func(*meta.Image, m
 
 // ours reports whether an inode is delegated to this daemon's own mount. If so, the state has all its flushed changes
 // after a call of WaitLogged.
-func (in *inspector) ours(i meta.Inode) bool { return in.fs != nil && i.Grant == in.session.id.Load() }
+func (in *inspector) ours(i meta.Inode) bool { return in.fs != nil && i.Grant == in.session.ID.Load() }
 
 // ask makes a mount end its delegation of an inode. After nil, the caller should check the state again.
 func (in *inspector) ask(ctx context.Context, i meta.Inode) error {
@@ -155,7 +154,7 @@ var typeText = map[meta.Type]string{
 func (in *inspector) layoutOf(w placement.Layout) admin.Layout {
 	return admin.Layout{
 		Note:       in.unfulfilled(w),
-		Copies:     placement.Target(w, len(in.roster.ids())),
+		Copies:     placement.Target(w, len(in.roster.IDs())),
 		UnitBlocks: int(w.Unit()),
 		Policy:     string(w.PolicyName()),
 		Zones:      int(w.Zones),
@@ -168,7 +167,7 @@ func (in *inspector) layoutOf(w placement.Layout) admin.Layout {
 // unfulfilled describes the part of a requested layout that the present members cannot provide, or returns "". The
 // layout is accepted anyway, because more members may join.
 func (in *inspector) unfulfilled(w placement.Layout) string {
-	judge := placement.JudgeOf(in.roster.view())
+	judge := placement.JudgeOf(in.roster.View())
 	all := judge.Members()
 	var notes []string
 	if want := int(w.Copies); want > all {
@@ -262,7 +261,7 @@ func (in *inspector) WhereFrom(ctx context.Context, path string, from int64) (w 
 		var asked errgroup.Group
 		asked.SetLimit(whereAsked)
 		var silent sync.Map // peers that did not answer any attempt
-		members := in.roster.view()
+		members := in.roster.View()
 		for n, e := range m {
 			e = withoutReplaced(e, i.Layout, &members)
 			m[n] = e
@@ -316,7 +315,7 @@ func (in *inspector) replicaState(ctx context.Context, p cluster.PeerID, span bl
 	}
 	if err != nil {
 		silent.Store(p, true)
-		if _, ok := in.roster.member(p); ok {
+		if _, ok := in.roster.Member(p); ok {
 			return "unreachable"
 		}
 		return "missing"
@@ -333,7 +332,7 @@ func (in *inspector) replicaState(ctx context.Context, p cluster.PeerID, span bl
 
 // everywhere returns the replicas of a block that is in its inode: each member has one.
 func (in *inspector) everywhere() (all []admin.Replica) {
-	for _, p := range in.roster.view().Peers {
+	for _, p := range in.roster.View().Peers {
 		r := admin.Replica{Peer: p.ID.String(), State: "ok"}
 		if p.Seen != cluster.Alive && p.Seen != cluster.Suspect {
 			r.State = "unreachable"
@@ -345,15 +344,9 @@ func (in *inspector) everywhere() (all []admin.Replica) {
 
 // hears reports whether a peer may be alive, as far as this one knows.
 func (in *inspector) hears(id cluster.PeerID) bool {
-	v := in.roster.view()
+	v := in.roster.View()
 	p := v.Find(id)
 	return p != nil && (p.Seen == cluster.Alive || p.Seen == cluster.Suspect)
-}
-
-// answers reports whether net has a link to a peer that is not silent.
-func answers(net *peer.Net, id cluster.PeerID) bool {
-	return slices.ContainsFunc(net.Links(), func(l peer.LinkState) bool { return l.Peer == id && l.Up }) &&
-		!net.Silent(id)
 }
 
 // ignoreNotExist ignores the error for a name that was removed while it was being examined.

@@ -5,6 +5,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"dfs/cluster/datadir"
 )
 
 // The log has each peer's address at its last start, and the peers file has the address at which the others last
@@ -17,12 +19,12 @@ func TestTheBookKnowsBetterThanTheLogWhereOthersAre(t *testing.T) {
 	b.stop()
 	a.stop()
 	moved := up(t, a.data) // neither peer knows the other's present address
-	text, err := os.ReadFile(b.Node.data.at(peersFile))
+	text, err := os.ReadFile(b.Node.data.At(datadir.PeersFile))
 	must(t, err)
 	now := bytes.ReplaceAll(text, []byte(a.net.Addr()), []byte(moved.net.Addr()))
 	if bytes.Equal(now, text) {
 		t.Fatalf("%s is not in the peers file: %s", a.net.Addr(), text)
 	}
-	must(t, os.WriteFile(b.Node.data.at(peersFile), now, 0o600))
+	must(t, os.WriteFile(b.Node.data.At(datadir.PeersFile), now, 0o600))
 	up(t, b.data)
 }

@@ -75,6 +75,3 @@ func (p *progress) estimate() (done int64, secondsLeft *float64) {
 	}
 	return p.most - last.below, secondsLeft
 }
-
-// belowBytes returns the number that progress measures.
-func (s *store) belowBytes() int64 { return s.safety().Below.Bytes() }

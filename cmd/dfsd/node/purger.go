@@ -15,9 +15,11 @@ import (
 	"dfs/blockstore/segment"
 	"dfs/cluster/checkpoint"
 	"dfs/cluster/clock"
+	"dfs/cluster/datadir"
 	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cluster/state"
+	"dfs/fs/drive"
 	"dfs/sched/plane/link"
 )
 
@@ -37,13 +39,13 @@ type purged struct {
 // purger removes plain bytes of deleted data from this peer's blocks and journal, once the cluster has encrypted its
 // files. It also finds out whether the other parts of the data directory have anything plain left.
 type purger struct {
-	data        *directory
+	data        *datadir.Dir
 	log         *slog.Logger
-	store       *store
+	store       *drive.Store
 	blocks      *segment.Store
 	state       *badger.Store
 	checkpoints *checkpoint.Keeper
-	mounted     *mounted
+	mounted     *drive.Mount
 
 	clean atomic.Bool // the disk has no plain data of users
 
@@ -95,26 +97,26 @@ func (p *purger) purge(ctx context.Context, began int64) error {
 // localDataEncrypted reports whether nothing is plain in the state, its checkpoint, the log, the journal and the data
 // of tasks.
 func (p *purger) localDataEncrypted() bool {
-	if !p.data.cipher.On() {
+	if !p.data.Cipher.On() {
 		return false
 	}
-	if j := p.mounted.journal; j != nil {
+	if j := p.mounted.Journal; j != nil {
 		left, err := j.Purge()
 		if err != nil {
 			p.log.Warn("cannot remove plain records from the journal", "err", err)
 		}
-		if left || !p.mounted.redone.Load() { // the last daemon's files stay until then
+		if left || !p.mounted.Redone.Load() { // the last daemon's files stay until then
 			return false
 		}
 	}
-	_, noTasks := os.Stat(p.data.at("tasks"))
-	_, noMark := os.Stat(filepath.Join(p.data.at("tasks"), link.EncryptedFile))
-	return p.state.Encrypted() && p.checkpoints.Encrypted() && p.store.group.Encrypted() &&
+	_, noTasks := os.Stat(p.data.At("tasks"))
+	_, noMark := os.Stat(filepath.Join(p.data.At("tasks"), link.EncryptedFile))
+	return p.state.Encrypted() && p.checkpoints.Encrypted() && p.store.Group.Encrypted() &&
 		(noMark == nil || errors.Is(noTasks, fs.ErrNotExist))
 }
 
 func (p *purger) encryption() (run state.Encryption, err error) {
-	err = p.store.facts(func(v state.View) (err error) {
+	err = p.store.Facts(func(v state.View) (err error) {
 		run, err = v.Encryption()
 		return err
 	})
@@ -122,7 +124,7 @@ func (p *purger) encryption() (run state.Encryption, err error) {
 }
 
 func (p *purger) load() (began int64, err error) {
-	text, err := os.ReadFile(p.data.at(purgedFile))
+	text, err := os.ReadFile(p.data.At(purgedFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return 0, nil
 	}
@@ -136,7 +138,7 @@ func (p *purger) load() (began int64, err error) {
 func (p *purger) save(began int64) error {
 	text, err := json.Marshal(purged{Schema: 1, Began: began})
 	if err == nil {
-		err = identity.WriteFile(p.data.path, purgedFile, append(text, '\n'))
+		err = identity.WriteFile(p.data.Path, purgedFile, append(text, '\n'))
 	}
 	return fault.Wrap("data directory", err)
 }

@@ -26,7 +26,7 @@ func TestPeerThatWasSetBackIsReadmitted(t *testing.T) {
 	c = up(t, c.data)
 	a.write("f", content(3))
 	c.until("it has what is new", func() bool {
-		return c.store.group.Status().Applied >= a.store.group.Status().Commit
+		return c.store.Group.Status().Applied >= a.store.Group.Status().Commit
 	})
 	c.stop()
 	for _, part := range parts {
@@ -46,18 +46,4 @@ func TestPeerThatWasSetBackIsReadmitted(t *testing.T) {
 		return c.at(t.Context(), "/f", func(*meta.Image, meta.Inode) error { return nil }) == nil
 	})
 	a.until("all vote again", func() bool { return a.healthy() && a.voters() == 3 })
-}
-
-// The status gives the reason why a peer has no log, and distinguishes a rejoin from damage.
-func TestStatusOfAPeerWithoutLog(t *testing.T) {
-	d := &directory{path: t.TempDir()}
-	must(t, d.noteRejoin(errors.New("the cluster was recovered without this peer")))
-	if got := d.lostNote(); got.awaits() != "this peer rejoins: it waits for the state of the recovered cluster" ||
-		got.Why != "the cluster was recovered without this peer" {
-		t.Errorf("%+v: %s", got, got.awaits())
-	}
-	must(t, d.noteLost(errors.New("a record is damaged")))
-	if got := d.lostNote().awaits(); got != "its log is lost; it waits for the others to admit it again" {
-		t.Error(got)
-	}
 }

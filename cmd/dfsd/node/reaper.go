@@ -5,7 +5,9 @@ import (
 	"errors"
 
 	"dfs/cluster/clock"
+	"dfs/cluster/stage"
 	"dfs/cluster/state"
+	"dfs/cluster/statelog"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
 )
@@ -33,7 +35,7 @@ func (newFiles) Reset(uint64) {}
 // reap deletes files without a name while this peer leads, until ctx ends. It has its own goroutine, because a large
 // tree takes long.
 func (l *leadership) reap(ctx context.Context) error {
-	tick := clock.NewTicker(choreEvery)
+	tick := clock.NewTicker(stage.CheckEvery)
 	defer tick.Stop()
 	for {
 		select {
@@ -44,7 +46,7 @@ func (l *leadership) reap(ctx context.Context) error {
 		if !l.leading.Load() {
 			continue
 		}
-		if err := l.reapOnce(ctx); err != nil && ctx.Err() == nil && !errors.Is(err, errFetching) {
+		if err := l.reapOnce(ctx); err != nil && ctx.Err() == nil && !errors.Is(err, statelog.ErrFetching) {
 			l.log.Warn("orphans are not reaped", "err", err)
 		}
 	}
@@ -53,12 +55,12 @@ func (l *leadership) reap(ctx context.Context) error {
 func (l *leadership) reapOnce(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, reapWithin)
 	defer cancel()
-	words := l.mounts.allReports()
-	sessions, err := l.store.sessions()
+	words := l.mounts.AllReports()
+	sessions, err := l.store.Sessions()
 	if err != nil {
 		return err
 	}
-	members := l.store.group.Status().Match
+	members := l.store.Group.Status().Match
 	var absent []repair.Absent
 	for _, s := range sessions {
 		if unseen := members[s.Peer].Unseen; unseen > 0 {

@@ -108,7 +108,7 @@ func (b *balancer) status() (s admin.Balancing) {
 	switch {
 	case known.Held:
 		s.State, s.LeftBytes = admin.BalancingStopped, 0
-	case known.Runs() && b.store.safety().Repairable.Extents > 0:
+	case known.Runs() && b.store.Safety().Repairable.Extents > 0:
 		s.State = admin.BalancingWaits
 	case known.Runs() || known.Wanted:
 		s.State = admin.BalancingRuns

@@ -14,6 +14,7 @@ import (
 
 	"dfs/blockstore/disk"
 	"dfs/cluster/checkpoint"
+	"dfs/cluster/datadir"
 	"dfs/cluster/fault"
 	"dfs/fs/meta"
 )
@@ -30,8 +31,8 @@ func (l *live) cutLog() {
 			l.t.Fatal(err)
 		}
 	}
-	l.until("the log is cut", func() bool { return l.store.group.Status().First > 1 })
-	if first, at := l.store.group.Status().First, l.upkeep.checkpoints.Index(); first > at+1 {
+	l.until("the log is cut", func() bool { return l.store.Group.Status().First > 1 })
+	if first, at := l.store.Group.Status().First, l.upkeep.checkpoints.Index(); first > at+1 {
 		l.t.Fatalf("the log begins at %d, and the checkpoint is of %d", first, at)
 	}
 }
@@ -101,7 +102,7 @@ func TestSinglePeerHasTwoCopiesOfItsMetadata(t *testing.T) {
 			}
 		}
 		must(t, a.upkeep.verifyMaps(t.Context()))
-		_, err := checkpoint.Verify(checkpoint.Path(a.Node.data.at(checkpointDir)), a.Node.data.cipher)
+		_, err := checkpoint.Verify(checkpoint.Path(a.Node.data.At(datadir.CheckpointDir)), a.Node.data.Cipher)
 		if err != nil || disk.HasDamaged(filepath.Join(data, "state")) || disk.HasDamaged(filepath.Join(data, "log")) {
 			t.Fatalf("after harm %d, damage is left: %v", i, err)
 		}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"dfs/cluster/identity"
+	"dfs/cluster/member"
 	"dfs/cluster/state"
 )
 
@@ -21,21 +22,21 @@ func TestCertificatesAreRenewed(t *testing.T) {
 	must(t, a.id.Renew(a.expired(a)))
 	a.until("it has a new certificate", func() bool { return !a.id.Due() })
 	a.until("the next start has it too", func() bool {
-		saved, err := identity.Load(a.Node.data.at("identity"), nil)
+		saved, err := identity.Load(a.Node.data.At("identity"), nil)
 		return err == nil && !saved.Due()
 	})
 
 	b.stop()
 	must(t, b.id.Renew(a.expired(b)))
-	must(t, b.id.Save(b.Node.data.at("identity")))
+	must(t, b.id.Save(b.Node.data.At("identity")))
 	up(t, b.data) // the others let it in
 }
 
 // expired returns a copy of p's certificate that has just expired.
 func (l *live) expired(p *live) (leaf []byte) {
 	l.t.Helper()
-	must(l.t, l.store.facts(func(v state.View) error {
-		ca, err := authority(l.id, v)
+	must(l.t, l.store.Facts(func(v state.View) error {
+		ca, err := member.Authority(l.id, v)
 		if err != nil {
 			return err
 		}

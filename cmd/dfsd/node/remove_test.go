@@ -39,14 +39,14 @@ func (l *live) healthy() bool {
 
 func (l *live) sees(p *live, s cluster.State) func() bool {
 	return func() bool {
-		v := l.roster.view()
+		v := l.roster.View()
 		m := v.Find(p.id.ID())
 		return m != nil && m.Seen == s
 	}
 }
 
 func (l *live) hasNo(p *live) func() bool {
-	return func() bool { _, ok := l.roster.member(p.id.ID()); return !ok }
+	return func() bool { _, ok := l.roster.Member(p.id.ID()); return !ok }
 }
 
 func TestADeadMemberIsRemoved(t *testing.T) {
@@ -139,7 +139,7 @@ func (l *live) place(name string, w placement.Layout) (pieces []pool.Piece, comm
 			meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: placement.Layout{Copies: w.Copies}})
 		return err
 	}())
-	note := blockstore.Note{Ino: uint64(ino), Session: l.session.id.Load()}
+	note := blockstore.Note{Ino: uint64(ino), Session: l.session.ID.Load()}
 	pieces, err = l.pool.Write(l.t.Context(), content(4), note, w)
 	must(l.t, err)
 	op := meta.Commit{Ino: ino, End: int64(len(content(4)))}
@@ -225,7 +225,7 @@ func TestALeaveThatWasCutShortIsFinished(t *testing.T) {
 	t.Parallel()
 	a, b, c := three(t)
 	c.write("f", content(5))
-	must(t, c.declare(t.Context(), c.id.ID(), cluster.Lost))
+	must(t, c.Declare(t.Context(), c.id.ID(), cluster.Lost))
 	c.stop()
 	for _, x := range []*live{a, b} {
 		x.until("it is gone", x.hasNo(c))
@@ -237,13 +237,13 @@ func TestALeaveThatWasCutShortIsFinished(t *testing.T) {
 func TestTheLeaderLeavesWhileAVoterIsAway(t *testing.T) {
 	t.Parallel()
 	a, b, c := three(t)
-	if !a.store.group.Status().Leading {
-		must(t, a.store.group.Transfer(t.Context(), a.id.ID()))
+	if !a.store.Group.Status().Leading {
+		must(t, a.store.Group.Transfer(t.Context(), a.id.ID()))
 	}
 	b.stop()
 	a.until("it is seen as dead", a.sees(b, cluster.Dead))
-	must(t, a.declare(t.Context(), a.id.ID(), cluster.Lost))
-	c.until("it alone votes", func() bool { return c.voters() == 1 && c.store.group.Status().Leading })
+	must(t, a.Declare(t.Context(), a.id.ID(), cluster.Lost))
+	c.until("it alone votes", func() bool { return c.voters() == 1 && c.store.Group.Status().Leading })
 	c.write("f", content(5))
 }
 
@@ -254,58 +254,13 @@ func TestLeaveWaitsForPendingWrites(t *testing.T) {
 	a := up(t, filepath.Join(dir, "a"))
 	b := up(t, filepath.Join(dir, "b"), a.token())
 	commit := b.placeAlone("f")
-	must(t, a.declare(t.Context(), b.id.ID(), cluster.Lost))
-	must(t, a.lead.members.removeLeavers(t.Context())) // what its chores do anyway, but at once
+	must(t, a.Declare(t.Context(), b.id.ID(), cluster.Lost))
+	must(t, a.lead.members.RemoveLeavers(t.Context())) // what its chores do anyway, but at once
 	commit()
-	b.until("nothing more is written there", func() bool { return errors.Is(b.leavingErr(), fault.ReadOnly) })
+	b.until("nothing more is written there", func() bool { return errors.Is(b.LeavingErr(), fault.ReadOnly) })
 	a.until("it has the file", func() bool { return a.holds("/f", content(4)) })
 	if err := b.end(); !errors.Is(err, fault.Refused) {
 		t.Errorf("%v, want that it was removed", err)
-	}
-}
-
-// A leaving member refuses changes from the moment it knows, and accepts them again if its removal is canceled. It
-// still sends earlier changes.
-func TestLeavingPeerIsReadOnly(t *testing.T) {
-	n := membership{early: new(early).changes, roster: newRoster(pid(1), nil)}
-	s := store{leaving: n.leavingErr}
-	for _, state := range []cluster.State{cluster.Alive, cluster.Lost, cluster.Alive} {
-		n.declared.Store(state == cluster.Lost)
-		var want error
-		if state == cluster.Lost {
-			want = fault.ReadOnly
-		}
-		for _, op := range []meta.Op{meta.Create{}, meta.Unlink{}, meta.Rename{}, meta.SetXattr{}} {
-			if err := s.Admit(op); !errors.Is(err, want) {
-				t.Errorf("%v: %T: %v", state, op, err)
-			}
-		}
-		for _, op := range []meta.Op{meta.Commit{}, meta.SetAttr{}, meta.EndDelegation{}, meta.Unlock{}} {
-			if err := s.Admit(op); err != nil {
-				t.Errorf("%v: %T: %v", state, op, err)
-			}
-		}
-	}
-}
-
-// The leader does not remove a live member that has not heard of its removal yet, or that still has changes to send.
-func TestFarewell(t *testing.T) {
-	now := time.Now()
-	f := leavingMember{since: now, index: 7}
-	for _, c := range []struct {
-		after time.Duration
-		acked uint64
-		owes  bool
-		want  bool
-	}{
-		{leaveAfter, 7, false, true},
-		{leaveAfter - 1, 7, false, false},
-		{time.Hour, 6, false, false},
-		{time.Hour, 7, true, false},
-	} {
-		if got := f.over(now.Add(c.after), c.acked, c.owes); got != c.want {
-			t.Errorf("%+v: %v", c, got)
-		}
 	}
 }
 
@@ -338,7 +293,7 @@ func TestARemovalIsTakenBack(t *testing.T) {
 	a, _, c := three(t)
 	c.writeAlone("f")
 	c.stop() // no other peer has it, so the member cannot leave
-	must(t, a.declare(t.Context(), c.id.ID(), cluster.Lost))
+	must(t, a.Declare(t.Context(), c.id.ID(), cluster.Lost))
 	a.until("it is about to go",
 		func() bool { s, _ := a.Status(t.Context()); return strings.Contains(s.Cluster.Reason, "c is leaving") })
 	if _, err := a.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "c", Cancel: true}); err != nil {
@@ -359,7 +314,7 @@ func TestAnAbsentVoterIsReplaced(t *testing.T) {
 	a, c, d := all[0], all[2], all[3]
 	a.until("three of four vote", func() bool { return a.healthy() && a.voters() == 3 })
 	c.stop()
-	votes := func(p *live) bool { v := a.roster.view(); m := v.Find(p.id.ID()); return m != nil && m.Voter }
+	votes := func(p *live) bool { v := a.roster.View(); m := v.Find(p.id.ID()); return m != nil && m.Voter }
 	a.until("the fourth votes in its place", func() bool { return votes(d) && !votes(c) && a.voters() == 3 })
 	c = up(t, c.data, soon, func(cfg *Config) { cfg.Listen = c.cfg.Listen })
 	a.until("it learns when it comes back", func() bool { return a.healthy() && !votes(c) && votes(d) })

@@ -56,7 +56,7 @@ func TestRolesOfPeers(t *testing.T) {
 		{c, fault.ReadOnly, fault.ReadOnly, fault.Permission, fault.Permission},
 	} {
 		mine.Name, roots.Name = x.who.cfg.Name, "root's"+x.who.cfg.Name
-		_, created := x.who.store.propose(t.Context(), token)
+		_, created := x.who.store.Propose(t.Context(), token)
 		for what, got := range map[string]struct {
 			err  error
 			want fault.Kind
@@ -75,8 +75,8 @@ func TestRolesOfPeers(t *testing.T) {
 		if _, err := a.SetRole(t.Context(), admin.PeerRole{Peer: "b", Role: role}); err != nil {
 			t.Fatal(role, err)
 		}
-		b.until("it is a "+role, func() bool { return b.roster.role().String() == role })
-		if err := b.leavingErr(); errors.Is(err, fault.ReadOnly) != (role == "reader") {
+		b.until("it is a "+role, func() bool { return b.roster.Role().String() == role })
+		if err := b.LeavingErr(); errors.Is(err, fault.ReadOnly) != (role == "reader") {
 			t.Errorf("the mount of a %s: %v", role, err)
 		}
 	}
@@ -88,7 +88,7 @@ func TestRolesOfPeers(t *testing.T) {
 		}
 	}
 	b.until("it alone votes", func() bool {
-		s := b.group.Status()
+		s := b.Group.Status()
 		return s.Leading && slices.Equal(s.Voters, []cluster.PeerID{b.id.ID()})
 	})
 	roots.Name = "later"
@@ -99,11 +99,11 @@ func TestRolesOfPeers(t *testing.T) {
 	if _, err := b.SetRole(t.Context(), admin.PeerRole{Peer: "b", Role: "reader"}); !errors.Is(err, fault.Refused) {
 		t.Errorf("the last admin became a reader: %v", err)
 	}
-	if err := b.leavingErr(); err != nil {
+	if err := b.LeavingErr(); err != nil {
 		t.Errorf("its mount after the refusal: %v", err)
 	}
 	for _, hold := range []bool{true, false} {
-		if b.settle(t.Context(), hold); (b.leavingErr() != nil) != hold {
+		if b.Settle(t.Context(), hold); (b.LeavingErr() != nil) != hold {
 			t.Errorf("changes are held: %v, want %v", !hold, hold)
 		}
 	}
@@ -128,40 +128,6 @@ func TestRolesOfPeers(t *testing.T) {
 		}
 		return err == nil && has("alice (7)", "peer role user", "a") && has("root (0)", "layout set copies=1", "/d/e")
 	})
-}
-
-// The last admin keeps its role, also if it is alone.
-func TestTheLastAdminStays(t *testing.T) {
-	admin, dead := cluster.Member{ID: pid(1)}, cluster.Member{ID: pid(2), State: cluster.Dead}
-	user, other := cluster.Member{ID: pid(3), Role: cluster.User}, cluster.Member{ID: pid(4)}
-	for _, c := range []struct {
-		all     []cluster.Member
-		refused bool
-	}{
-		{[]cluster.Member{admin}, true}, {[]cluster.Member{admin, dead}, true}, {[]cluster.Member{admin, user}, true},
-		{[]cluster.Member{admin, user, other}, false},
-	} {
-		if err := keepsAdmin(c.all, pid(1)); errors.Is(err, fault.Refused) != c.refused {
-			t.Errorf("%+v: %v", c.all, err)
-		}
-		if err := keepsAdmin(c.all, pid(3)); err != nil {
-			t.Errorf("a user becomes a reader: %v", err)
-		}
-	}
-}
-
-// A reader's mount serves, although it is marked read-only.
-func TestMountOfAReaderIsReady(t *testing.T) {
-	for _, role := range []cluster.Role{cluster.Admin, cluster.User, cluster.Reader} {
-		d := mounted{roster: newRoster(pid(1), []cluster.Member{{ID: pid(1), Role: role}})}
-		if d.markedBriefly() {
-			t.Errorf("%v: nothing is marked", role)
-		}
-		d.labelled.Store(true)
-		if d.markedBriefly() != (role != cluster.Reader) {
-			t.Errorf("%v: the mark passes: %v", role, d.markedBriefly())
-		}
-	}
 }
 
 func (l *live) change(op meta.Op) error {

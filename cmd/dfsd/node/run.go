@@ -3,92 +3,24 @@ package node
 import (
 	"context"
 	"errors"
-	"sync"
-	"time"
 
+	"dfs/cluster/datadir"
 	"dfs/cluster/fault"
+	"dfs/cluster/member"
+	"dfs/cluster/recovery"
+	"dfs/cluster/stage"
 	"dfs/cluster/state"
+	"dfs/cluster/statelog"
 )
-
-// flushWithin is the time limit for flushing dirty bytes at the end.
-const flushWithin = 5 * time.Second
-
-// endWithin is the time limit for telling the others that this daemon ends.
-const endWithin = time.Second
-
-// choreEvery is the pause between two rounds of a regular check.
-const choreEvery = 250 * time.Millisecond
-
-// stopped is the longest pause between two rounds. After a longer one this process was stopped, or its machine was
-// suspended.
-const stopped = 3 * time.Second
-
-// stage is a group of goroutines that begin and end together. The stages of a node end in the opposite order of their
-// beginning, so that each goroutine outlives those that use it.
-type stage struct {
-	ctx  context.Context
-	stop context.CancelFunc
-	wg   sync.WaitGroup
-	fail context.CancelCauseFunc
-}
-
-// newStage returns a stage whose goroutines do not end with the process's context. The first one that fails calls fail.
-func newStage(fail context.CancelCauseFunc) *stage {
-	s := &stage{fail: fail}
-	s.ctx, s.stop = context.WithCancel(context.Background())
-	return s
-}
-
-func (s *stage) run(what string, fn func(context.Context) error) {
-	s.wg.Go(func() {
-		if err := fn(s.ctx); err != nil && s.ctx.Err() == nil {
-			s.fail(fault.Wrap(what, err))
-		}
-	})
-}
-
-func (s *stage) end() {
-	s.stop()
-	s.wg.Wait()
-}
-
-// exit ends a running daemon.
-type exit struct {
-	mu   sync.Mutex
-	fail context.CancelCauseFunc // nil before Run
-}
-
-func (e *exit) set(fail context.CancelCauseFunc) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.fail = fail
-}
-
-// possible reports whether the daemon runs.
-func (e *exit) possible() bool {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return e.fail != nil
-}
-
-// quit ends Run with an error.
-func (e *exit) quit(err error) {
-	e.mu.Lock()
-	fail := e.fail
-	e.mu.Unlock()
-	if fail != nil {
-		fail(err)
-	}
-}
 
 // Run runs the peer until ctx ends or it cannot go on. When it returns, dirty bytes are flushed (or reported as lost),
 // the mount is gone, lease and leadership are given up, and everything is closed.
-func (n *Node) Run(ctx context.Context) error { return n.data.diskFailed(n.runToEnd(ctx)) }
+func (n *Node) Run(ctx context.Context) error { return n.data.DiskFailed(n.runToEnd(ctx)) }
 
 func (n *Node) runToEnd(ctx context.Context) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	n.exit.set(fail)
+	n.Exit.Set(fail)
 	err := n.run(ctx, fail)
 	if cause := context.Cause(ctx); cause != nil && !errors.Is(cause, context.Canceled) {
 		if err == nil || errors.Is(err, fault.Closed) ||
@@ -98,124 +30,115 @@ func (n *Node) runToEnd(ctx context.Context) error {
 	} else if cause != nil && errors.Is(err, context.Canceled) && !n.started.Load() {
 		err = nil // it was stopped while it waited for the others
 	}
-	var strange *dataDirError
+	var strange *datadir.MisfitError
 	if err != nil && !errors.As(err, &strange) {
-		if gone := n.data.inPlace(); gone != nil { // err only tells how the loss was noticed
+		if gone := n.data.InPlace(); gone != nil { // err only tells how the loss was noticed
 			n.log.Info("ended", "err", err)
 			err = gone
 		}
 	}
 	if errors.As(err, &strange) {
 		// Open files cannot be flushed any more: closing them would take forever, and could damage newer data.
-		n.presence.gossip.Close()
+		n.presence.Gossip.Close()
 		return err
 	}
 	return errors.Join(err, n.close())
 }
 
 func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error) {
-	guard := newStage(fail)
-	defer guard.end()
-	guard.run("data directory", n.data.guardParts)
-	guard.run("membership", n.endMembership)
+	guard := stage.New(fail)
+	defer guard.End()
+	guard.Run("data directory", n.data.GuardParts)
+	guard.Run("membership", n.EndMembership)
 
-	links := newStage(fail) // needs nothing
-	defer links.end()
-	links.run("transport", n.net.Run)
-	links.run("addresses", n.location.run)
-	links.run("beacons", n.neighbours.run)
-	links.run("gossip", n.presence.gossip.Run)
-	links.run("block store", n.upkeep.blocks.Run)
-	links.run("pool", n.pool.Run)
+	links := stage.New(fail) // needs nothing
+	defer links.End()
+	links.Run("transport", n.net.Run)
+	links.Run("addresses", n.location.Run)
+	links.Run("beacons", n.Beacons.Run)
+	links.Run("gossip", n.presence.Gossip.Run)
+	links.Run("block store", n.upkeep.blocks.Run)
+	links.Run("pool", n.pool.Run)
 
-	log := newStage(fail) // needs links
-	defer log.end()
-	log.run("log", n.ownLog.run)
-	log.run("cache", n.mounted.driver.Run)
-	log.run("newcomers", n.introductions.run)
+	log := stage.New(fail) // needs links
+	defer log.End()
+	log.Run("log", n.ownLog.Run)
+	log.Run("cache", n.mounted.Driver.Run)
+	log.Run("newcomers", n.introductions.Run)
 
-	chores := newStage(fail) // needs the log
-	defer chores.end()
-	chores.run("presence", func(ctx context.Context) error {
-		defer n.mounted.endWatch()
-		return n.presence.run(ctx)
+	chores := stage.New(fail) // needs the log
+	defer chores.End()
+	chores.Run("presence", func(ctx context.Context) error {
+		defer n.mounted.EndWatch()
+		return n.presence.Run(ctx)
 	})
-	chores.run("records", n.records().run)
-	chores.run("leader's chores", n.lead.run)
-	chores.run("orphans", n.lead.reap)
-	chores.run("busiest leads", func(ctx context.Context) error {
-		next := &candidates{roster: n.roster, absences: n.house.absences, net: n.net, pool: n.pool}
-		return n.store.group.FollowBusiest(ctx, next.fit)
+	chores.Run("records", n.records().Run)
+	chores.Run("leader's chores", n.lead.run)
+	chores.Run("orphans", n.lead.reap)
+	chores.Run("busiest leads", func(ctx context.Context) error {
+		next := &member.Candidates{Roster: n.roster, Absences: n.house.absences, Net: n.net, Pool: n.pool}
+		return n.store.Group.FollowBusiest(ctx, next.Fit)
 	})
-	chores.run("audit", n.auditor.run)
+	chores.Run("audit", n.auditor.run)
 	n.house.start(chores)
 	n.upkeep.start(chores)
 
-	mount, err := n.mounted.mountEarly(ctx, fail)
+	mount, err := n.mounted.BeginEarly(ctx, fail)
 	if err != nil {
 		return err
 	}
-	defer func() { n.mounted.endMount(ctx, mount, err) }()
+	defer func() { n.mounted.End(ctx, mount, err) }()
 	if err := n.arrival().begin(ctx); err != nil {
 		return err
 	}
 	defer n.resign()
-	n.session.begun.Store(true)
-	defer n.session.begun.Store(false)
-	sidecar := newStage(fail) // needs the log
-	defer sidecar.end()
-	sidecar.run("control plane", n.plane.Run)
-	if n.mounted.fs != nil {
-		own := newStage(fail) // needs the log
+	n.session.Begun.Store(true)
+	defer n.session.Begun.Store(false)
+	sidecar := stage.New(fail) // needs the log
+	defer sidecar.End()
+	sidecar.Run("control plane", n.plane.Run)
+	if n.mounted.FS != nil {
+		own := stage.New(fail) // needs the log
 		defer func() {
-			own.end()
-			n.mounted.endJournal()
+			own.End()
+			n.mounted.EndJournal()
 		}()
-		own.run("delegations", n.mounted.delegations.Run)
-		files := newStage(fail)
-		defer n.mounted.flushAll(files)
-		defer n.mounted.ending.Store(true) // however this ends, the end does not wait for an absent cluster
-		files.run("files", n.mounted.fs.Run)
-		defer func() { n.mounted.endMount(ctx, mount, err) }() // before the parts it needs
-		if err := n.mounted.serve(ctx); err != nil {
+		own.Run("delegations", n.mounted.Delegations.Run)
+		files := stage.New(fail)
+		defer n.mounted.FlushAll(files)
+		defer n.mounted.Ending.Store(true) // however this ends, the end does not wait for an absent cluster
+		files.Run("files", n.mounted.FS.Run)
+		defer func() { n.mounted.End(ctx, mount, err) }() // before the parts it needs
+		if err := n.mounted.Serve(ctx); err != nil {
 			return err
 		}
 	}
 	n.upkeep.surveyBriefly(ctx)
-	n.presence.heard()
+	n.presence.Heard()
 	n.started.Store(true)
 	n.log.Info("serving", "peer", n.id.ID().Short(), "listen", n.net.Addr(), "mount", n.cfg.Mount)
 	<-ctx.Done()
 	switch why := context.Cause(ctx); {
-	case errors.Is(why, ErrAgain):
+	case errors.Is(why, recovery.ErrAgain):
 		n.log.Info("stopping for a restart")
 	case !errors.Is(why, context.Canceled):
 		n.log.Error("stopping because of an error", "err", why)
 	}
-	n.mounted.ending.Store(true)
+	n.mounted.Ending.Store(true)
 	n.started.Store(false)
 	if errors.Is(context.Cause(ctx), context.Canceled) {
-		n.house.absences.leave()
+		n.house.absences.Leave()
 	}
 	return nil
 }
 
-// flushAll ends the files' goroutines, which flush all changes.
-func (d *mounted) flushAll(files *stage) {
-	late := time.AfterFunc(flushWithin, func() {
-		d.log.Error("not everything could be flushed in time", "bytes", d.fs.Dirty())
-	})
-	defer late.Stop()
-	files.end()
-}
-
 // resign tells the others that this daemon will answer no more.
 func (n *Node) resign() {
-	n.house.absences.ending.Wait()
-	n.store.group.Resign()
-	ctx, cancel := context.WithTimeout(context.Background(), endWithin)
+	n.house.absences.Ending.Wait()
+	n.store.Group.Resign()
+	ctx, cancel := context.WithTimeout(context.Background(), statelog.EndWithin)
 	defer cancel()
-	if _, err := n.store.propose(ctx, state.EndSession{Session: n.session.id.Load()}); err != nil {
+	if _, err := n.store.Propose(ctx, state.EndSession{Session: n.session.ID.Load()}); err != nil {
 		n.log.Info("the session was left to expire", "err", err)
 	}
 }

@@ -71,7 +71,7 @@ func (in *inspector) Scrub(ctx context.Context, verb string) (admin.Scrub, error
 	out := admin.Scrub{Peers: []admin.ScrubPeer{here}}
 	var mu sync.Mutex // guards out
 	var wg sync.WaitGroup
-	for _, p := range in.roster.view().Peers {
+	for _, p := range in.roster.View().Peers {
 		if p.ID == in.id.ID() {
 			continue
 		}
@@ -108,7 +108,7 @@ func (u *upkeep) scrubHere(verb string) (admin.ScrubPeer, error) {
 	switch verb {
 	case admin.ScrubStart:
 		u.scrubber.Start()
-		u.events.add("scrub started", "everything this peer holds is read and verified")
+		u.events.Add("scrub started", "everything this peer holds is read and verified")
 	case admin.ScrubPause:
 		u.scrubber.Pause()
 	case admin.ScrubStatus:
@@ -120,7 +120,7 @@ func (u *upkeep) scrubHere(verb string) (admin.ScrubPeer, error) {
 		Peer: u.id.ID().String(), State: "idle", Fast: st.Fast, Looked: st.Looked, Total: st.Total, Extents: st.Extents,
 		Found: st.Found, Passes: st.Passes, Began: st.Began, Ended: st.Ended, Health: u.healthOfReplicas(),
 	}
-	if m, ok := u.roster.member(u.id.ID()); ok {
+	if m, ok := u.roster.Member(u.id.ID()); ok {
 		doc.Name = m.Name
 	}
 	switch {
@@ -174,7 +174,7 @@ func (u *upkeep) newScrubber() *repair.Scrubber {
 		Stored:  func() int64 { return u.blocks.Usage().Live },
 		Index:   u.verifyMaps,
 		Load: func() (st repair.ScrubState, err error) {
-			b, err := os.ReadFile(filepath.Join(u.data.path, scrubFile))
+			b, err := os.ReadFile(filepath.Join(u.data.Path, scrubFile))
 			if errors.Is(err, os.ErrNotExist) {
 				return st, nil
 			}
@@ -188,7 +188,7 @@ func (u *upkeep) newScrubber() *repair.Scrubber {
 			if err != nil {
 				return err
 			}
-			return identity.WriteFile(u.data.path, scrubFile, b)
+			return identity.WriteFile(u.data.Path, scrubFile, b)
 		},
 		Log: u.log,
 	}
@@ -205,7 +205,7 @@ func (u *upkeep) verifyMaps(ctx context.Context) error {
 	} else if err != nil { // the disk may have failed, and then the scrub must go on to report the lost replicas
 		u.log.Warn("scrub: cannot verify the block index", "err", err)
 	}
-	if err := raft.VerifyLog(u.data.at("log")); err != nil {
+	if err := raft.VerifyLog(u.data.At("log")); err != nil {
 		return u.distrust("the log", err)
 	}
 	_ = u.checkpoints.Scrub(ctx) // it reports its own failures, and the blocks must still be read

@@ -5,6 +5,7 @@ import (
 
 	"dfs/cluster"
 	"dfs/cluster/admin"
+	"dfs/cluster/roster"
 )
 
 // secrecy returns how this peer's disk is protected.
@@ -16,7 +17,7 @@ func (n *Node) secrecy() cluster.Secrecy {
 	if !n.upkeep.purger.clean.Load() {
 		s |= cluster.PlainLeft
 	}
-	if n.data.stateTried.Load() && !n.state.disk.Encrypted() {
+	if n.data.StateTried.Load() && !n.state.Disk.Encrypted() {
 		s |= cluster.PlainState
 	}
 	return s
@@ -33,23 +34,23 @@ func privateKeyText(s cluster.Secrecy) string {
 }
 
 // measure returns the part of this peer's report that comes from its block store, its tasks and its disk.
-func (n *Node) measure() hints {
-	stored, capacity, reserve := n.mounted.volume.measure()
+func (n *Node) measure() roster.Hints {
+	stored, capacity, reserve := n.mounted.Volume.Measure()
 	surveying := n.upkeep.claims.Surveying() // before the healer, which gets what the survey finds
 	health := n.upkeep.healer.Health()
-	return hints{stored: stored, capacity: capacity, reserve: reserve, bad: uint64(health.Waiting),
-		damaged: uint64(health.Damaged), unreadable: health.UnreadableBytes, surveying: surveying,
-		work: n.plane.worker.work(), secrecy: n.secrecy()}
+	return roster.Hints{Stored: stored, Capacity: capacity, Reserve: reserve, Bad: uint64(health.Waiting),
+		Damaged: uint64(health.Damaged), Unreadable: health.UnreadableBytes, Surveying: surveying,
+		Work: n.plane.Worker.Work(), Secrecy: n.secrecy()}
 }
 
 // round renews this daemon's session, does the regular checks, and reports to the leader.
 func (n *Node) round(ctx context.Context) error {
-	if err := n.mounted.keepSession(ctx, n.lead.keeper.Renew); err != nil {
+	if err := n.mounted.KeepSession(ctx, n.lead.keeper.Renew); err != nil {
 		return err
 	}
-	n.mounted.watch()
-	n.epochs.watch()
-	note := n.mounted.note(n.upkeep.synced.Load(), n.upkeep.dropped.Load(), n.membership.declared.Load())
-	n.store.group.Note(note.Encode())
+	n.mounted.Watch()
+	n.epochs.Watch()
+	note := n.mounted.Note(n.upkeep.synced.Load(), n.upkeep.dropped.Load(), n.Membership.Declared.Load())
+	n.store.Group.Note(note.Encode())
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"dfs/cluster/fault"
 	"dfs/cluster/state"
+	"dfs/cluster/statelog"
 )
 
 // A peer was killed while its clock was an hour ahead. It starts again with the right time.
@@ -16,7 +17,7 @@ func TestStartAfterTheClockWentBack(t *testing.T) {
 	a := up(t, t.TempDir())
 	a.started.Store(false) // from now on its chores do not touch sessions
 	ahead := uint64(time.Now().Add(time.Hour).UnixNano())
-	_, err := a.store.group.Renew(t.Context(), randomSession(),
+	_, err := a.store.Group.Renew(t.Context(), statelog.RandomSession(),
 		state.Encode(state.OpenSession{Peer: a.id.ID(), Incarnation: ahead}))
 	must(t, err)
 	a.stop() // it ends the session that it knows, not the newer one
@@ -28,7 +29,7 @@ func TestAPeerIsToldOfItsClone(t *testing.T) {
 	t.Parallel()
 	a := up(t, t.TempDir())
 	later := uint64(time.Now().Add(time.Hour).UnixNano())
-	_, err := a.store.group.Renew(t.Context(), randomSession(),
+	_, err := a.store.Group.Renew(t.Context(), statelog.RandomSession(),
 		state.Encode(state.OpenSession{Peer: a.id.ID(), Incarnation: later}))
 	must(t, err)
 	err = a.end()

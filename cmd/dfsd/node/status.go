@@ -13,7 +13,13 @@ import (
 	"dfs/blockstore/pool"
 	"dfs/cluster"
 	"dfs/cluster/admin"
+	"dfs/cluster/datadir"
 	"dfs/cluster/identity"
+	"dfs/cluster/member"
+	"dfs/cluster/recovery"
+	"dfs/cluster/roster"
+	"dfs/cmd/dfsd/planehost"
+	"dfs/fs/drive"
 	"dfs/net/peer"
 )
 
@@ -22,37 +28,37 @@ type observer struct {
 	cfg       *Config
 	id        *identity.Identity
 	log       *slog.Logger
-	data      *directory
-	store     *store
-	ownLog    *ownLog
-	roster    *roster
-	members   *membership
+	data      *datadir.Dir
+	store     *drive.Store
+	ownLog    *recovery.OwnLog
+	roster    *roster.Roster
+	members   *member.Membership
 	net       *peer.Net
-	addresses addresses
-	levels    *levels
+	addresses roster.Addresses
+	levels    *roster.Levels
 	keys      *crypt.Ring
 	pool      *pool.Pool
-	volume    *volume
+	volume    *drive.Volume
 	upkeep    *upkeep
-	mounted   *mounted
-	plane     *planeEnd
+	mounted   *drive.Mount
+	plane     *planehost.Host
 	lead      *leadership
 	defrag    *defragmenter
 	balancer  *balancer
-	holdings  dependents
-	absences  *absences
+	holdings  member.Holdings
+	absences  *member.Absences
 	progress  *progress
 	encrypter *encrypter
-	epochs    *epochs
+	epochs    *recovery.Epochs
 	started   *atomic.Bool // see Node
 }
 
 // Status implements admin.Node.
 func (o *observer) Status(context.Context) (admin.Status, error) {
-	v := o.roster.view()
-	g := o.store.group.Status()
-	hints := o.roster.allHints() // before the state: a peer withdraws lost replicas before it ends its survey
-	safety := o.store.safety()
+	v := o.roster.View()
+	g := o.store.Group.Status()
+	hints := o.roster.AllHints() // before the state: a peer withdraws lost replicas before it ends its survey
+	safety := o.store.Safety()
 	members, electors := len(v.Peers), 0
 	for _, p := range v.Peers {
 		if p.MayVote() && p.State != cluster.Dead {
@@ -68,12 +74,12 @@ func (o *observer) Status(context.Context) (admin.Status, error) {
 			Name:         o.id.Name,
 			Epoch:        o.id.Epoch.String(),
 			Term:         g.Term,
-			Copies:       o.volume.rootCopies(members),
+			Copies:       o.volume.RootCopies(members),
 			Voters:       len(g.Voters),
 			VotersTarget: cluster.VotersFor(electors),
 			Index:        g.Applied,
-			FormatLevel:  o.store.machine.Level(),
-			FormatReason: o.levels.heldBack(),
+			FormatLevel:  o.store.Machine.Level(),
+			FormatReason: o.levels.HeldBack(),
 			Note:         sharedMachines(v),
 		},
 		Self: admin.SelfStatus{
@@ -82,9 +88,9 @@ func (o *observer) Status(context.Context) (admin.Status, error) {
 			Data:   o.cfg.Data,
 			Mount:  o.cfg.Mount,
 			Listen: o.net.Addr(),
-			Plane:  o.plane.worker.address(),
+			Plane:  o.plane.Worker.Address(),
 
-			CatchUpPercent: catchUpPercent(g.CatchUp),
+			CatchUpPercent: member.CatchUpPercent(g.CatchUp),
 		},
 		Repair: admin.RepairStatus{
 			ExtentsBelowTarget: safety.Below.Extents,
@@ -97,12 +103,12 @@ func (o *observer) Status(context.Context) (admin.Status, error) {
 	if number, _, err := o.keys.Current(); err == nil {
 		s.Cluster.DataKey = number.Generation()
 	}
-	bad, damaged := o.roster.replicas()
+	bad, damaged := o.roster.Replicas()
 	s.Repair.BadReplicas, s.Repair.DamagedReplicas = int(bad), int(damaged)
-	if o.mounted.fs != nil {
-		f := o.mounted.figures()
+	if o.mounted.FS != nil {
+		f := o.mounted.Figures()
 		s.Self.ReadBytes, s.Self.WrittenBytes = f.Read, f.Wrote
-		s.PendingBytes = o.mounted.fs.Dirty()
+		s.PendingBytes = o.mounted.FS.Dirty()
 	}
 	if !g.Leader.IsZero() {
 		s.Cluster.Leader = g.Leader.String()
@@ -113,27 +119,27 @@ func (o *observer) Status(context.Context) (admin.Status, error) {
 		}
 		s.Peers = append(s.Peers, o.peerStatus(p))
 	}
-	o.absences.describe(s.Peers)
+	o.absences.Describe(s.Peers)
 	o.progress.fill(&s.Repair)
 	s.Rebalance = o.balancer.status()
 	s.Encryption = o.encrypter.status()
 	s.Self.Ready, s.Self.Reason = o.ready()
-	s.Self.Unmounted = o.mounted.unmounted.Load()
+	s.Self.Unmounted = o.mounted.Unmounted.Load()
 	if !s.Self.Ready {
-		s.Self.Next = o.epochs.advice()
+		s.Self.Next = o.epochs.Advice()
 	}
-	s.Cluster.Health, s.Cluster.Reason = health(v, s, o.epochs.otherEpochProblems())
+	s.Cluster.Health, s.Cluster.Reason = health(v, s, o.epochs.OtherEpochProblems())
 	switch names := surveying(v, hints); {
 	case s.Cluster.Health != admin.Healthy:
 	case len(names) > 0:
 		s.Cluster.Health, s.Cluster.Reason = admin.Degraded, names[0]+" is checking its copies after a start"
 	case o.upkeep.checkpoints.Problem() != nil && members == 1:
 		s.Cluster.Health = admin.Degraded
-		s.Cluster.Reason = "the metadata has no second copy: " + cause(o.upkeep.checkpoints.Problem())
+		s.Cluster.Reason = "the metadata has no second copy: " + datadir.Cause(o.upkeep.checkpoints.Problem())
 	case safety.Moving:
 		s.Cluster.Health, s.Cluster.Reason = admin.Degraded, "moved files are getting the layouts of their directories"
 	}
-	if why := o.members.refusal(); why != "" {
+	if why := o.members.Refusal(); why != "" {
 		s.Cluster.Reason = why
 	}
 	if s.Cluster.Health == admin.Unavailable {
@@ -143,7 +149,7 @@ func (o *observer) Status(context.Context) (admin.Status, error) {
 }
 
 // forecast adds to s what cannot be read now, and what the next failure would cost.
-func (o *observer) forecast(s *admin.Status, v cluster.View, hints map[cluster.PeerID]hints) error {
+func (o *observer) forecast(s *admin.Status, v cluster.View, hints map[cluster.PeerID]roster.Hints) error {
 	e, err := exposureOf(o.store, v, hints)
 	if err != nil {
 		return err
@@ -167,9 +173,9 @@ func (o *observer) peerStatus(p cluster.Peer) admin.PeerStatus {
 		Relay:         relay,
 		ID:            p.ID.String(),
 		Name:          p.Name,
-		Addr:          o.addresses.best(p.ID),
+		Addr:          o.addresses.Best(p.ID),
 		Zone:          p.Zone,
-		State:         stateOf(p).String(),
+		State:         roster.StateOf(p).String(),
 		Voter:         p.Voter,
 		Role:          p.Role.String(),
 		StoredBytes:   p.Stored,
@@ -183,7 +189,7 @@ func (o *observer) peerStatus(p cluster.Peer) admin.PeerStatus {
 
 // PeerInfo implements admin.Node.
 func (o *observer) PeerInfo(_ context.Context, who string) (i admin.PeerInfo, err error) {
-	p, err := o.roster.find("peer info", who)
+	p, err := o.roster.Find("peer info", who)
 	if err != nil {
 		return i, err
 	}
@@ -191,10 +197,10 @@ func (o *observer) PeerInfo(_ context.Context, who string) (i admin.PeerInfo, er
 	if err != nil {
 		return i, err
 	}
-	g := o.store.group.Status()
+	g := o.store.Group.Status()
 	i = admin.PeerInfo{
 		PeerStatus:  o.peerStatus(p),
-		Addrs:       o.addresses.of(p.ID),
+		Addrs:       o.addresses.Of(p.ID),
 		Host:        p.Host,
 		Joined:      p.Joined,
 		Leader:      p.ID == g.Leader,
@@ -212,45 +218,37 @@ func (o *observer) PeerInfo(_ context.Context, who string) (i admin.PeerInfo, er
 	return i, nil
 }
 
-// stateOf returns the state of a member for people: the one in the log if there is one, otherwise this peer's belief.
-func stateOf(p cluster.Peer) cluster.State {
-	if p.State != cluster.Alive {
-		return p.State
-	}
-	return p.Seen
-}
-
 // ready reports whether this peer serves reads and writes now, and otherwise the reason.
 func (o *observer) ready() (bool, string) {
-	v, g := o.roster.view(), o.store.group.Status()
+	v, g := o.roster.View(), o.store.Group.Status()
 	if !o.started.Load() {
-		if why := o.epochs.heldBack(); why != "" {
+		if why := o.epochs.HeldBack(); why != "" {
 			return false, why
 		}
-		if why := waitsFor(o.data, o.ownLog.lost.Load(), g); why != "" {
+		if why := recovery.WaitsFor(o.data, o.ownLog.Lost.Load(), g); why != "" {
 			return false, why
 		}
-		if text := catchingUp(g.CatchUp); text != "" {
+		if text := member.CatchingUp(g.CatchUp); text != "" {
 			return false, text
 		}
-		if g.Leader.IsZero() && (len(g.Voters) > 0 || o.net.Unreached() > calledWithin) {
-			return false, "starting: " + o.members.outOfReach(v)
+		if g.Leader.IsZero() && (len(g.Voters) > 0 || o.net.Unreached() > member.CalledWithin) {
+			return false, "starting: " + o.members.OutOfReach(v)
 		}
 		return false, "starting"
 	}
 	if o.cfg.Mount == "" {
 		if p := v.Find(g.Leader); p == nil || p.Seen == cluster.Dead {
-			return false, o.members.outOfReach(v)
+			return false, o.members.OutOfReach(v)
 		}
 		return true, ""
 	}
-	if o.mounted.unmounted.Load() {
+	if o.mounted.Unmounted.Load() {
 		return false, "the drive is not mounted any more: dfsd stop, then dfsd up"
 	}
-	if p, ok := o.mounted.leaseProblem(); !ok {
-		return false, p.why + "; " + p.state
+	if p, ok := o.mounted.LeaseProblem(); !ok {
+		return false, p.Why + "; " + p.State
 	}
-	if o.mounted.markedBriefly() {
+	if o.mounted.MarkedBriefly() {
 		return false, "the mount is marked read-only for a moment yet"
 	}
 	return true, ""
@@ -262,7 +260,7 @@ func health(v cluster.View, s admin.Status, strangers map[cluster.PeerID]string)
 		return admin.Unavailable, s.Self.Reason
 	}
 	if s.Cluster.Leader == "" {
-		return admin.Unavailable, outOfReach(v)
+		return admin.Unavailable, member.OutOfReach(v)
 	}
 	var away []string
 	for _, p := range v.Peers {
@@ -270,7 +268,7 @@ func health(v cluster.View, s admin.Status, strangers map[cluster.PeerID]string)
 			away = append(away, text)
 			continue
 		}
-		switch st := stateOf(p); st {
+		switch st := roster.StateOf(p); st {
 		case cluster.Alive, cluster.Draining:
 			if p.Seen == cluster.Dead {
 				away = append(away, p.Name+" is dead")

@@ -13,7 +13,9 @@ import (
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 	"dfs/cluster/level"
+	"dfs/cluster/stage"
 	"dfs/cluster/striping"
+	"dfs/fs/drive"
 	"dfs/fs/meta"
 	"dfs/fs/rewrite"
 )
@@ -34,7 +36,7 @@ const (
 // leader it converts files that were left alone, on any peer the directories that its user asks for.
 type striper struct {
 	log      *slog.Logger
-	store    *store
+	store    *drive.Store
 	levels   level.Source
 	role     func() cluster.Role
 	rewriter *rewrite.Rewriter
@@ -147,7 +149,7 @@ func (s *striper) work(ctx context.Context, c *conversion) {
 
 // walk examines all extents now and then, on the leader, if the log has moved.
 func (s *striper) walk(ctx context.Context) error {
-	tick := time.NewTicker(min(max(s.calm/4, choreEvery), striping.Every))
+	tick := time.NewTicker(min(max(s.calm/4, stage.CheckEvery), striping.Every))
 	defer tick.Stop()
 	var seen uint64 // index at the last walk that left nothing for later
 	for {
@@ -156,7 +158,7 @@ func (s *striper) walk(ctx context.Context) error {
 			return nil
 		case <-tick.C:
 		}
-		v := s.store.image(0)
+		v := s.store.Image(0)
 		at := v.Index()
 		v.Close()
 		if !s.leading.Load() || !s.started.Load() || at == seen || s.levels.Level() < level.Stripes {

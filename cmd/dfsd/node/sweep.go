@@ -8,6 +8,7 @@ import (
 	"dfs/blockstore/disk"
 	"dfs/blockstore/pool"
 	"dfs/cluster/clock"
+	"dfs/cluster/datadir"
 	"dfs/cluster/recovery"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
@@ -38,8 +39,8 @@ func (u *upkeep) sweep(ctx context.Context) error {
 			next.Reset(sweepEvery) // after damage the daemon ends
 			continue
 		}
-		aside := slices.Concat(recovery.Aside(u.data.path), disk.Asides(u.data.at("log")),
-			disk.Asides(u.data.at(checkpointDir)))
+		aside := slices.Concat(recovery.Aside(u.data.Path), disk.Asides(u.data.At("log")),
+			disk.Asides(u.data.At(datadir.CheckpointDir)))
 		if len(aside) > 0 {
 			u.log.Warn("no orphaned extents are deleted while an old log is kept aside, because it may name them",
 				"remove it once nobody needs it", aside[0])
@@ -57,18 +58,18 @@ func (u *upkeep) sweep(ctx context.Context) error {
 // latest returns the sessions whose writes may still be committed, and then a view. Both are at least as new as the
 // call. The sessions include an ended one if a member still has to replay its journal.
 func (u *upkeep) latest(ctx context.Context) (sessions []uint64, v *meta.Image, err error) {
-	index, err := u.reached.quorum(ctx)
+	index, err := u.reached.Quorum(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := u.reached.wait(ctx, index); err != nil {
+	if err := u.reached.Wait(ctx, index); err != nil {
 		return nil, nil, err
 	}
-	all, err := u.store.sessions()
+	all, err := u.store.Sessions()
 	if err != nil {
 		return nil, nil, err
 	}
-	if v, err = u.store.newest(); err != nil {
+	if v, err = u.store.NewestImage(); err != nil {
 		return nil, nil, err
 	}
 	journals, err := v.Journals()
@@ -78,7 +79,7 @@ func (u *upkeep) latest(ctx context.Context) (sessions []uint64, v *meta.Image, 
 	}
 	sessions = sessionIDs(all)
 	for _, j := range journals {
-		if _, member := u.roster.member(j.Peer); member {
+		if _, member := u.roster.Member(j.Peer); member {
 			sessions = append(sessions, j.Session)
 		}
 	}

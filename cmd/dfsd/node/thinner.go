@@ -10,7 +10,10 @@ import (
 	"dfs/cluster"
 	"dfs/cluster/clock"
 	"dfs/cluster/level"
+	"dfs/cluster/roster"
+	"dfs/cluster/stage"
 	"dfs/cluster/state"
+	"dfs/fs/drive"
 	"dfs/fs/repair"
 	"dfs/fs/rewrite"
 )
@@ -24,8 +27,8 @@ const thinEvery = 2 * time.Second // a drained peer is emptied while its data is
 // thinner deletes surplus copies. It runs on the leader.
 type thinner struct {
 	log      *slog.Logger
-	store    *store
-	roster   *roster
+	store    *drive.Store
+	roster   *roster.Roster
 	levels   level.Source
 	rewriter *rewrite.Rewriter
 	calm     time.Duration
@@ -33,13 +36,13 @@ type thinner struct {
 }
 
 func (t *thinner) run(ctx context.Context) error {
-	tick := clock.NewTicker(min(max(t.calm/4, choreEvery), thinEvery))
+	tick := clock.NewTicker(min(max(t.calm/4, stage.CheckEvery), thinEvery))
 	defer tick.Stop()
 	var since time.Time // since when everything has been well; zero: it is not
 	names := aligner{
 		log: t.log, align: t.rewriter.Align, known: t.balancing, calm: t.calm,
 		well: func() bool { // a drained peer must not wait for a long walk
-			view := t.roster.view()
+			view := t.roster.View()
 			return t.leading.Load() && t.well(view) && len(repair.Drained(view)) == 0
 		},
 	}
@@ -49,7 +52,7 @@ func (t *thinner) run(ctx context.Context) error {
 			return nil
 		case <-tick.C:
 		}
-		view := t.roster.view()
+		view := t.roster.View()
 		if !t.leading.Load() || t.levels.Level() < level.Absences || !t.well(view) {
 			since = time.Time{}
 			if !t.leading.Load() {
@@ -66,7 +69,7 @@ func (t *thinner) run(ctx context.Context) error {
 		if time.Since(since) < t.calm && len(drained) == 0 {
 			continue
 		}
-		v := t.store.image(0)
+		v := t.store.Image(0)
 		surplus, err := v.Surplus(drained)
 		v.Close()
 		if err == nil && surplus.Extents == 0 && time.Since(since) >= t.calm {
@@ -90,7 +93,7 @@ func (t *thinner) empty(ctx context.Context, view cluster.View) {
 	if len(drained) == 0 || t.doubtful(view) {
 		return
 	}
-	v := t.store.image(0)
+	v := t.store.Image(0)
 	held, err := v.Without(drained, nil)
 	v.Close()
 	if err != nil || held.Held.Extents == 0 {
@@ -107,7 +110,7 @@ func (t *thinner) empty(ctx context.Context, view cluster.View) {
 }
 
 func (t *thinner) balancing() (known state.Balancing, err error) {
-	err = t.store.facts(func(v state.View) (err error) {
+	err = t.store.Facts(func(v state.View) (err error) {
 		known, err = v.Balancing()
 		return err
 	})
@@ -121,12 +124,12 @@ func (t *thinner) well(v cluster.View) bool {
 	}) {
 		return false
 	}
-	s := t.store.safety()
+	s := t.store.Safety()
 	return s.Below == s.Crowded // crowded data may wait for the room that surplus copies take
 }
 
 // doubtful reports whether the maps may name replicas that do not exist.
 func (t *thinner) doubtful(v cluster.View) bool {
-	bad, _ := t.roster.replicas()
-	return bad > 0 || len(surveying(v, t.roster.allHints())) > 0
+	bad, _ := t.roster.Replicas()
+	return bad > 0 || len(surveying(v, t.roster.AllHints())) > 0
 }

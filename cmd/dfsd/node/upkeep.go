@@ -17,7 +17,13 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cluster/checkpoint"
 	"dfs/cluster/clock"
+	"dfs/cluster/datadir"
+	"dfs/cluster/events"
 	"dfs/cluster/identity"
+	"dfs/cluster/roster"
+	"dfs/cluster/stage"
+	"dfs/cluster/statelog"
+	"dfs/fs/drive"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
@@ -28,18 +34,18 @@ import (
 // and tells other peers what the store has.
 type upkeep struct {
 	id      *identity.Identity
-	data    *directory
+	data    *datadir.Dir
 	log     *slog.Logger
-	events  *events
+	events  *events.List
 	started *atomic.Bool          // this peer serves
 	quit    func(error)           // ends the daemon
 	checked func(context.Context) // called whenever the store is known to have all data that the state expects
 
 	kv          *badger.Store // returns the newest replicated state
 	checkpoints *checkpoint.Keeper
-	store       *store
-	reached     *reached
-	roster      *roster
+	store       *drive.Store
+	reached     *statelog.Applied
+	roster      *roster.Roster
 	net         *peer.Net
 
 	blocks   *segment.Store
@@ -59,14 +65,14 @@ type upkeep struct {
 }
 
 // start runs the upkeep as a part of s.
-func (u *upkeep) start(s *stage) {
-	s.run("own replicas", u.run)
-	s.run("sweep", u.sweep)
-	s.run("plain remains", u.purger.run)
-	s.run("checkpoints", u.checkpoints.Run)
-	s.run("healer", u.healer.Run)
-	s.run("scrub", u.scrubber.Run)
-	s.run("word of bad replicas", u.tell)
+func (u *upkeep) start(s *stage.Stage) {
+	s.Run("own replicas", u.run)
+	s.Run("sweep", u.sweep)
+	s.Run("plain remains", u.purger.run)
+	s.Run("checkpoints", u.checkpoints.Run)
+	s.Run("healer", u.healer.Run)
+	s.Run("scrub", u.scrubber.Run)
+	s.Run("word of bad replicas", u.tell)
 }
 
 // run syncs, checks and drops until ctx ends.
@@ -78,7 +84,7 @@ func (u *upkeep) run(ctx context.Context) error {
 	if u.blocks.Unread() > 0 { // the lost records may name any extent
 		u.claims.Reset()
 	}
-	tick := clock.NewTicker(choreEvery)
+	tick := clock.NewTicker(stage.CheckEvery)
 	defer tick.Stop()
 	for {
 		select {
@@ -89,12 +95,12 @@ func (u *upkeep) run(ctx context.Context) error {
 		if !verified {
 			verified = u.verify(ctx)
 		}
-		_, there := others(new(u.roster.view()), u.id.ID())
+		_, there := roster.Others(new(u.roster.View()), u.id.ID())
 		if len(there) > present {
 			u.healer.Retry()
 		}
 		present = len(there)
-		at := u.reached.index()
+		at := u.reached.Index()
 		if verified && u.lookAtClaims(ctx) {
 			u.checked(ctx)
 			if time.Now().After(syncing) && !u.syncOwn(ctx, at) {
@@ -103,9 +109,9 @@ func (u *upkeep) run(ctx context.Context) error {
 		}
 		if u.blocks.Failed() != nil {
 			u.scrubStoppedStore()
-		} else if done, err := u.dropper.Pass(ctx, u.store.released.prefix()); err == nil {
+		} else if done, err := u.dropper.Pass(ctx, u.store.Releases.Prefix()); err == nil {
 			u.dropped.Store(done)
-		} else if !errors.Is(err, errFetching) {
+		} else if !errors.Is(err, statelog.ErrFetching) {
 			u.log.Warn("cannot delete freed blocks", "err", err)
 		}
 	}
@@ -116,7 +122,7 @@ func (u *upkeep) verify(ctx context.Context) bool {
 	if !u.started.Load() { // the state is not up to date yet
 		return false
 	}
-	v := repair.Verifier{Self: u.id.ID(), View: u.store.newest, Store: u.blocks, Propose: u.store.Apply,
+	v := repair.Verifier{Self: u.id.ID(), View: u.store.NewestImage, Store: u.blocks, Propose: u.store.Apply,
 		Damaged: u.damaged}
 	lost, damaged, err := v.Run(ctx)
 	if lost+damaged > 0 {
@@ -156,7 +162,7 @@ func (u *upkeep) lookAtClaims(ctx context.Context) (done bool) {
 	if lost > 0 {
 		u.log.Warn("the block store lacks extents; they are copied again from other peers", "extents", lost)
 	}
-	if err != nil && ctx.Err() == nil && !errors.Is(err, errFetching) {
+	if err != nil && ctx.Err() == nil && !errors.Is(err, statelog.ErrFetching) {
 		u.log.Warn("cannot check new commits against the block store", "err", err)
 	}
 	return done
@@ -165,7 +171,7 @@ func (u *upkeep) lookAtClaims(ctx context.Context) (done bool) {
 // syncOwn syncs the extents that were stored for commits up to the given index, if a commit is not known to be on disk.
 // It returns false if the block store has stopped and no other peer has some unsynced extents.
 func (u *upkeep) syncOwn(ctx context.Context, at uint64) bool {
-	v := u.store.image(0)
+	v := u.store.Image(0)
 	_, waiting, err := v.UnsyncedCommits()
 	missed, missedErr := v.Missed(u.id.ID(), 0, 1)
 	v.Close()
@@ -195,8 +201,8 @@ func (s onDisk) Live(ctx context.Context, id blockstore.ID) (blockset.Set, error
 // unsynced extents, if live peers have them too. Other unsynced extents can still be read here, and are lost when the
 // machine stops. It reports whether no unsynced extent is left.
 func (u *upkeep) dropUnsyncedReplicas(ctx context.Context) bool {
-	v := repair.Verifier{Self: u.id.ID(), View: u.store.newest, Store: onDisk{u.blocks}, Propose: u.store.Apply,
-		Elsewhere: elsewhere(u.roster.view(), u.holds)}
+	v := repair.Verifier{Self: u.id.ID(), View: u.store.NewestImage, Store: onDisk{u.blocks}, Propose: u.store.Apply,
+		Elsewhere: elsewhere(u.roster.View(), u.holds)}
 	others, alone, err := v.Run(ctx)
 	if others > 0 || alone > 0 && !u.onlyHere.Swap(true) {
 		u.log.Error("the block store has stopped; other peers have its unsynced extents", "extents", others,

@@ -16,6 +16,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cluster/fault"
 	"dfs/cluster/state"
+	"dfs/cluster/statelog"
 	"dfs/fs/meta"
 	"dfs/net/wire"
 )
@@ -103,7 +104,7 @@ func (in *inspector) Users(ctx context.Context, path string) (doc admin.Users, e
 	defer cancel()
 	var mu sync.Mutex
 	var asked sync.WaitGroup
-	for _, p := range in.roster.ids() {
+	for _, p := range in.roster.IDs() {
 		asked.Go(func() {
 			reply := usedBy{}
 			var err error
@@ -155,7 +156,7 @@ func (in *inspector) EvictSession(ctx context.Context, id string, yes bool) (s a
 	}
 	number, err := strconv.ParseUint(s.ID, 16, 64)
 	if err == nil {
-		_, err = in.store.propose(ctx, state.EndSession{Session: number})
+		_, err = in.store.Propose(ctx, state.EndSession{Session: number})
 	}
 	return s, err
 }
@@ -167,13 +168,13 @@ func (in *inspector) Sessions(context.Context) (doc admin.Sessions, err error) {
 	v := meta.NewView(r, at)
 	defer v.Close()
 	if at == 0 {
-		return doc, errFetching
+		return doc, statelog.ErrFetching
 	}
 	all, err := state.NewView(r).Sessions()
 	if err != nil {
 		return doc, err
 	}
-	view := in.roster.view()
+	view := in.roster.View()
 	for _, s := range all {
 		x := admin.Session{ID: sessionText(s.ID), Peer: s.Peer.String(), Since: time.Unix(0, s.Since).UTC()}
 		for _, p := range view.Peers {

@@ -30,7 +30,7 @@ func TestUsersAndSessions(t *testing.T) {
 			t.Errorf("%+v", s)
 		}
 	}
-	old := sessionText(b.session.id.Load())
+	old := sessionText(b.session.ID.Load())
 	if _, err := a.EvictSession(t.Context(), old, false); !errors.Is(err, fault.Refused) {
 		t.Errorf("the session of a peer that is alive: %v", err)
 	}

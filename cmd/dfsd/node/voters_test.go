@@ -25,9 +25,9 @@ func TestVotersSpreadOverZones(t *testing.T) {
 	join("office")
 	for _, l := range all[2:] {
 		l.until("each zone has one voter", func() bool {
-			st, zones := l.store.group.Status(), map[string]bool{}
+			st, zones := l.store.Group.Status(), map[string]bool{}
 			for _, id := range st.Voters {
-				m, _ := l.roster.member(id)
+				m, _ := l.roster.Member(id)
 				zones[m.Zone] = true
 			}
 			return len(st.Voters) == 3 && len(zones) == 3

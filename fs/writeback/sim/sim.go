@@ -1,5 +1,5 @@
-// Package sim simulates what happens to written bytes: two or three mounts, one log, one file, and a simple model of the
-// file. A seed determines the whole history.
+// Package sim simulates what happens to written bytes: two or three mounts, one log, one file, and a simple model of
+// the file. A seed determines the whole history.
 //
 // The decisions are those of the real writeback.File, and the log applies its ops to the real fs/meta. Everything
 // between them is simulated: bytes are stored, ops are applied and answers arrive one after the other, in an order that

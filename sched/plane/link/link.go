@@ -1,8 +1,8 @@
 // Package link connects the sidecar with the state of the control plane, which lives in the daemon.
 //
-// The interface Daemon lets the sidecar propose ops, read the state, and learn of changes. cmd/dfsd/node implements the
-// interface, and offers it with Serve on the unix socket machine.sock in the data directory (mode 0600). The sidecar
-// connects with Dial. Ops and questions are HTTP requests in the encoding of package plane.
+// The interface Daemon lets the sidecar propose ops, read the state, and learn of changes. cmd/dfsd/planehost
+// implements the interface, and offers it with Serve on the unix socket machine.sock in the data directory (mode 0600).
+// The sidecar connects with Dial. Ops and questions are HTTP requests in the encoding of package plane.
 //
 // Changes arrive as lines of one endless HTTP answer. If the sidecar may have missed some changes, for example after a
 // broken connection, the daemon reports that anything may have changed. So the sidecar never has to poll the state.

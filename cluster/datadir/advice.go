@@ -1,0 +1,68 @@
+package datadir
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"strings"
+	"syscall"
+
+	"dfs/cluster/fault"
+)
+
+// BeyondRepair is the error of a peer whose metadata no start can restore.
+func (d *Dir) BeyondRepair(format string, args ...any) error {
+	return fault.Advise(fault.New("data directory", fault.Corrupt, format, args...),
+		"restore %s from a backup; or save the files with %s", d.Path, d.AdviceSalvage())
+}
+
+func (d *Dir) AdviceSalvage() string { return "dfsd salvage " + d.Path + " --to DIR" }
+
+// Unreadable adds the next step to an error that keeps a part from being opened, and that is not damage.
+func (d *Dir) Unreadable(part string, err error) error {
+	if err == nil || fault.NextStep(err) != "" {
+		return err
+	}
+	is := func(e error) bool { return errors.Is(err, e) || strings.Contains(err.Error(), e.Error()) }
+	switch at := d.At(part); {
+	case is(syscall.EIO) && part == "state":
+		return fault.Advise(err, "look for errors of the disk (dmesg); if only a sector is bad: mv %s %s.bad, and "+
+			"dfsd up rebuilds it", at, at)
+	case is(syscall.EIO):
+		return fault.Advise(err, "look for errors of the disk (dmesg); if only a sector is bad: replace the file "+
+			"with a copy made by ddrescue, then dfsd up")
+	case is(fs.ErrPermission):
+		return fault.Advise(err, "give all of %s to the user who runs dfsd (chown -R; this is user %d), then dfsd up",
+			d.Path, os.Getuid())
+	}
+	return fault.Advise(err, "nothing is damaged: remove the cause, then dfsd up")
+}
+
+// StartOver is the advice to a peer that is no longer a member.
+func (d *Dir) StartOver() string {
+	return fmt.Sprintf("rm -r %s, then dfsd join TOKEN --data %s", d.Path, d.Path)
+}
+
+// Cause returns the text of the innermost error.
+func Cause(err error) string {
+	for {
+		next := errors.Unwrap(err)
+		if next == nil {
+			return err.Error()
+		}
+		err = next
+	}
+}
+
+// DiskFailed adds the kind ReadOnly to an error that ends this peer because of a failed disk. A restart does not help
+// then.
+func (d *Dir) DiskFailed(err error) error {
+	for _, errno := range []error{syscall.EIO, syscall.EROFS, syscall.ENXIO} {
+		if errors.Is(err, errno) && !errors.Is(err, fault.ReadOnly) {
+			return &fault.Error{Op: "disk", Kind: fault.ReadOnly, Detail: "the disk of " + d.Path + " has failed",
+				Err: err}
+		}
+	}
+	return err
+}

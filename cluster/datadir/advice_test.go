@@ -1,0 +1,33 @@
+package datadir
+
+import (
+	"fmt"
+	"syscall"
+	"testing"
+
+	"dfs/cluster/fault"
+	"dfs/cluster/identity/keylock"
+)
+
+// A failed disk ends the peer for good. A full disk does not.
+func TestDiskFailed(t *testing.T) {
+	n := New("/data", keylock.Key{}, false, nil)
+	for _, c := range []struct {
+		err  error
+		want fault.Kind
+	}{
+		{nil, fault.Other},
+		{fmt.Errorf("log: %w", syscall.EIO), fault.ReadOnly},
+		{fault.Wrap("log", syscall.EROFS), fault.ReadOnly},
+		{fault.Because("log", fault.NoSpace, syscall.ENOSPC), fault.NoSpace},
+		{fault.New("state", fault.ReadOnly, "tables cannot be written"), fault.ReadOnly},
+		{fault.New("start", fault.Busy, "port in use"), fault.Busy},
+	} {
+		if got := n.DiskFailed(c.err); fault.KindOf(got) != c.want || (got == nil) != (c.err == nil) {
+			t.Errorf("%v became %v", c.err, got)
+		}
+	}
+	if got := Cause(fault.Wrap("a", fault.Because("b", fault.ReadOnly, syscall.EIO))); got != "input/output error" {
+		t.Errorf("the cause is %q", got)
+	}
+}

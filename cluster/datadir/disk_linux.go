@@ -1,0 +1,21 @@
+package datadir
+
+import (
+	"cmp"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/cluster/fault"
+)
+
+// FreeSpace returns the free bytes of the file system of dir.
+func FreeSpace(dir string) (int64, error) {
+	var st unix.Statfs_t
+	if err := unix.Statfs(dir, &st); err != nil {
+		return 0, fault.Because("free space of "+dir, fault.Other, err)
+	}
+	return free(&st), nil
+}
+
+// free returns the free bytes in st, which counts in fragments. They may be smaller than blocks.
+func free(st *unix.Statfs_t) int64 { return int64(st.Bavail) * cmp.Or(st.Frsize, st.Bsize) }

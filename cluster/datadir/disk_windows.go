@@ -1,0 +1,17 @@
+package datadir
+
+import (
+	"golang.org/x/sys/windows"
+
+	"dfs/cluster/fault"
+)
+
+// FreeSpace returns the free bytes of the file system of dir.
+func FreeSpace(dir string) (int64, error) {
+	p, err := windows.UTF16PtrFromString(dir)
+	var free uint64
+	if err == nil {
+		err = windows.GetDiskFreeSpaceEx(p, &free, nil, nil)
+	}
+	return int64(free), fault.Because("free space of "+dir, fault.Other, err)
+}

@@ -1,0 +1,75 @@
+package datadir
+
+import (
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os"
+	"time"
+
+	"dfs/blockstore/disk"
+	"dfs/cluster/fault"
+	"dfs/cluster/identity"
+)
+
+// LostFile records that this peer's log was put aside, and that the peer is not readmitted yet.
+const LostFile = "log.lost"
+
+// LostNote is the content of LostFile.
+type lostNote struct {
+	Schema int       `json:"schema"`
+	Since  time.Time `json:"since"`
+	Why    string    `json:"why"`
+	Rejoin bool      `json:"rejoin,omitempty"` // a person moved the log aside, to rejoin a recovered cluster
+}
+
+// Awaits describes the event that a peer without a log waits for.
+func (l lostNote) Awaits() string {
+	if l.Rejoin {
+		return "this peer rejoins: it waits for the state of the recovered cluster"
+	}
+	return "its log is lost; it waits for the others to admit it again"
+}
+
+// NoteLost makes the next start put the log aside.
+func (d *Dir) NoteLost(cause error) error { return d.writeLost(lostNote{Why: cause.Error()}) }
+
+// NoteRejoin is NoteLost for a log that was moved aside.
+func (d *Dir) NoteRejoin(cause error) error {
+	return d.writeLost(lostNote{Why: cause.Error(), Rejoin: true})
+}
+
+func (d *Dir) writeLost(l lostNote) error {
+	l.Schema, l.Since = 1, time.Now().UTC()
+	text, err := json.Marshal(l)
+	if err != nil {
+		return err
+	}
+	return identity.WriteFile(d.Path, LostFile, append(text, '\n'))
+}
+
+// LostNote reads the reason why the log was lost. If the note cannot be read, it returns the zero value.
+func (d *Dir) LostNote() (l lostNote) {
+	text, err := os.ReadFile(d.At(LostFile))
+	if err != nil || json.Unmarshal(text, &l) != nil {
+		return lostNote{}
+	}
+	return l
+}
+
+// ForgetLost records that this peer has a log again.
+func (d *Dir) ForgetLost() error {
+	if err := os.Remove(d.At(LostFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fault.Wrap("data directory", err)
+	}
+	return nil
+}
+
+// Recovered is called when the cluster has restarted from this peer. A log that was put aside may have entries that
+// the recovered cluster lacks, so it stays.
+func (d *Dir) Recovered() error {
+	if err := disk.KeepAsides(d.At("log")); err != nil {
+		return err
+	}
+	return d.ForgetLost()
+}

@@ -1,0 +1,22 @@
+package datadir
+
+import (
+	"log/slog"
+
+	"dfs/cluster/identity/keylock"
+)
+
+// Left returns the error with which a peer that has left its cluster does not start, or nil if the peer in data has not
+// left.
+func Left(data string) error { return offline(data).HasLeft() }
+
+// StartOver is the advice to join a cluster again after the peer in data has left its own.
+func StartOver(data string) string { return offline(data).StartOver() }
+
+// Alone reports whether the peer in data was the only member of its cluster when it last wrote the list of members.
+func Alone(data string) bool { return len(offline(data).ReadPeers()) == 1 }
+
+// offline gives access to the records of a peer that need not run.
+func offline(data string) *Dir {
+	return New(data, keylock.Key{}, false, slog.New(slog.DiscardHandler))
+}

@@ -1,0 +1,251 @@
+package datadir
+
+import (
+	"cmp"
+	"context"
+	"crypto/ed25519"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"dfs/blockstore/segment"
+	"dfs/cluster"
+	"dfs/cluster/clock"
+	"dfs/cluster/fault"
+	"dfs/cluster/identity"
+	"dfs/cluster/raft"
+	"dfs/cluster/state"
+)
+
+// The parts of a data directory belong together: an identity, the log with that peer's votes, and the blocks for which
+// others count it as a replica. With another peer's log, a peer would contradict its earlier votes and
+// acknowledgements, and with an empty log it would forget them. With another peer's blocks it would lack replicas that
+// the cluster relies on. So each part names its owner, partsFile records that all parts existed once, and a peer starts
+// with all of them or not at all. The state is no such part, because it is rebuilt from its checkpoint
+// and the log.
+
+// partsFile records which parts a data directory has, and their owner.
+const partsFile = "parts.json"
+
+type parts struct {
+	Schema int            `json:"schema"`
+	Peer   cluster.PeerID `json:"peer"`
+	Store  string         `json:"store"` // of the block store, in hex
+	Sum    string         `json:"sum"`   // CRC-32C of the two, in hex
+
+	rotten bool // the file exists but is damaged
+}
+
+func (p parts) sum() string {
+	return fmt.Sprintf("%08x", crc32.Checksum([]byte(p.Peer.String()+p.Store), crc32.MakeTable(crc32.Castagnoli)))
+}
+
+// MisfitError is the error of a data directory whose parts are missing or belong to another peer.
+type MisfitError struct{ error }
+
+func (m *MisfitError) Unwrap() error { return m.error }
+
+func misfits(next, format string, args ...any) error {
+	return &MisfitError{fault.Advise(fault.New("data directory", fault.Conflict, format, args...), "%s", next)}
+}
+
+// HasPeerData reports whether a peer has lived in a data directory, even if its identity is missing now.
+func HasPeerData(data string) bool {
+	_, err := os.Stat(filepath.Join(data, partsFile))
+	return err == nil
+}
+
+// readParts returns the contents of partsFile. marked is false if no peer has lived here yet.
+func (d *Dir) readParts() (p parts, marked bool, err error) {
+	text, err := os.ReadFile(d.At(partsFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return p, false, nil
+	}
+	if err != nil {
+		return p, false, fault.Because("data directory", fault.Permission, err)
+	}
+	if err := json.Unmarshal(text, &p); err != nil || p.Schema != 1 || p.Sum != p.sum() {
+		d.log.Warn("parts.json is damaged; it is replaced if all parts belong to this peer", "file",
+			d.At(partsFile))
+		return parts{rotten: true}, true, nil // every part must be there and name its owner itself
+	}
+	return p, true, nil
+}
+
+// MarkParts records that all parts exist. A part that is missing later was deleted.
+func (d *Dir) MarkParts(store segment.Identity) error {
+	want := parts{Schema: 1, Peer: d.id.ID(), Store: storeText(store)}
+	want.Sum = want.sum()
+	if p, marked, err := d.readParts(); err != nil || marked && p == want {
+		return err
+	}
+	text, err := json.Marshal(want)
+	if err == nil {
+		err = identity.WriteFile(d.Path, partsFile, append(text, '\n'))
+	}
+	return fault.Wrap("data directory", err)
+}
+
+func storeText(id segment.Identity) string { return hex.EncodeToString(id.Store[:]) }
+
+// anew is the advice if a part is missing that this peer cannot rebuild.
+func (d *Dir) anew(p cluster.PeerID) string {
+	return fmt.Sprintf(
+		"put it back; or give this peer up: rm -r %s, dfsd join TOKEN --data %s, and dfsctl peer remove %s on "+
+			"another peer",
+		d.Path, d.Path, p.Short())
+}
+
+// CheckParts refuses a directory in which a part is missing or belongs to another peer.
+func (d *Dir) CheckParts() error {
+	self := d.id.ID()
+	p, marked, err := d.readParts()
+	if err != nil {
+		return err
+	}
+	if marked && !p.rotten && p.Peer != self {
+		return misfits(fmt.Sprintf("put the identity of %s back into %s", p.Peer.Short(), d.At("identity")),
+			"%s is the directory of peer %s, but the identity in it is that of %s", d.Path, p.Peer.Short(),
+			self.Short())
+	}
+	name, owner, err := raft.OwnerOf(d.At("log"))
+	switch {
+	case err != nil:
+		return err
+	case owner.IsZero() && marked:
+		return misfits(d.anew(self),
+			"the log of peer %s is missing from %s: it may have voted, and without its log it would not know how",
+			self.Short(), d.At("log"))
+	case !owner.IsZero() && owner != self:
+		return misfits("put each peer's log back into its own data directory",
+			"%s is the log of peer %s, and this is peer %s", d.At("log"), owner.Short(), self.Short())
+	case !owner.IsZero() && name != d.id.Cluster.String():
+		return misfits("put the log back that belongs here",
+			"%s is a log of another cluster: %s, and this peer is of %s", d.At("log"), name, d.id.Cluster)
+	}
+	return d.checkBlocks(p, marked)
+}
+
+func (d *Dir) checkBlocks(p parts, marked bool) error {
+	self := d.id.ID()
+	store, err := segment.IdentityOf(d.At("blocks"))
+	if errors.Is(err, fault.NotExist) {
+		if marked {
+			return misfits(d.anew(self), "the blocks of peer %s (store %.8s) are missing from %s", self.Short(),
+				p.Store, d.At("blocks"))
+		}
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	const next = "put each peer's blocks back into its own data directory"
+	switch {
+	case store.Cluster != d.id.Cluster:
+		return misfits(next, "%s are blocks of another cluster: %s, and this peer is of %s",
+			d.At("blocks"), identity.ClusterID(store.Cluster), d.id.Cluster)
+	case store.Owner != "" && store.Owner != self.String():
+		return misfits(next, "%s are the blocks of peer %.7s, and this is peer %s", d.At("blocks"), store.Owner,
+			self.Short())
+	case marked && !p.rotten && storeText(store) != p.Store:
+		return misfits(d.anew(self), "%s is store %.8s, but peer %s keeps its blocks in store %.8s",
+			d.At("blocks"), storeText(store), self.Short(), p.Store)
+	}
+	return nil
+}
+
+// CheckState refuses the state of another cluster, because this cluster's log must not be applied to it.
+func (d *Dir) CheckState(m *state.Machine) error {
+	r, _ := m.At(0)
+	defer r.Close()
+	g, err := state.NewView(r).Genesis()
+	switch {
+	case errors.Is(err, fault.NotExist):
+		return nil
+	case err != nil:
+		return err
+	case g.ClusterID != d.id.Cluster:
+		return misfits("put the state back that belongs here, or rm -r "+d.At("state")+
+			": it is made anew from the log",
+			"%s is the state of another cluster: %s, and this peer is of %s", d.At("state"), identity.ClusterID(
+				g.ClusterID), d.id.Cluster)
+	}
+	return nil
+}
+
+// RemoveUnfinishedPeer deletes the remains of a peer that was killed while it created a cluster. No other machine knows
+// of that cluster. It refuses to delete anything if a peer has lived here.
+func (d *Dir) RemoveUnfinishedPeer() error {
+	if d.existing {
+		return misfits("put the directory back; or dfsd join TOKEN --data "+d.Path+" with a new token",
+			"the peer that lived in %s is gone from there", d.Path)
+	}
+	p, marked, err := d.readParts()
+	if err != nil {
+		return err
+	}
+	if marked {
+		what := cmp.Or(d.Identity().Missing(), "its identity")
+		return misfits(d.anew(p.Peer), "%s is the directory of peer %s, but %s is missing from %s",
+			d.Path, p.Peer.Short(), what, d.At("identity"))
+	}
+	_, owner, err := raft.OwnerOf(d.At("log"))
+	if err != nil || owner.IsZero() {
+		return err
+	}
+	used, err := segment.Used(d.At("blocks"))
+	key, kerr := d.Identity().Key()
+	if err = errors.Join(err, kerr); err != nil {
+		return err
+	}
+	if used || owner != cluster.IDOf(key.Public().(ed25519.PublicKey)) {
+		return misfits("put it back; or rm -r "+d.Path, "%s holds the log of peer %s, but no identity", d.Path,
+			owner.Short())
+	}
+	d.log.Info("clearing away a cluster that was never finished", "data", d.Path)
+	return errors.Join(os.RemoveAll(d.At("log")), os.RemoveAll(d.At("state")), os.RemoveAll(d.At(CheckpointDir)),
+		os.RemoveAll(d.At("blocks")))
+}
+
+const guardEvery = 500 * time.Millisecond
+
+// GuardParts checks that the data directory stays in place. A deleted file can be used while it is open, and disappears
+// when the process ends. So the peer must then stop promising durability.
+func (d *Dir) GuardParts(ctx context.Context) error {
+	tick := clock.NewTicker(guardEvery)
+	defer tick.Stop()
+	for {
+		if err := d.InPlace(); err != nil {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+		}
+	}
+}
+
+// InPlace returns a misfit if a part was deleted or replaced since the first check.
+func (d *Dir) InPlace() error {
+	for _, place := range []string{partsFile, filepath.Join("log", "id"), filepath.Join("blocks", "ID"), "state",
+		"identity"} {
+		info, err := os.Stat(d.At(place))
+		old := d.places[place]
+		switch {
+		case err == nil && old == nil:
+			d.places[place] = info
+		case err == nil && !os.SameFile(old, info):
+			return misfits(d.anew(d.id.ID()), "%s was replaced under this peer", d.At(place))
+		case errors.Is(err, fs.ErrNotExist) && old != nil:
+			return misfits(d.anew(d.id.ID()), "%s was removed under this peer", d.At(place))
+		}
+	}
+	return nil
+}

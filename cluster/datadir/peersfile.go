@@ -1,0 +1,75 @@
+package datadir
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os"
+	"slices"
+
+	"dfs/cluster"
+	"dfs/cluster/fault"
+	"dfs/cluster/identity"
+	"dfs/cluster/roster"
+)
+
+// PeersFile lists the members and their addresses, beside the state. A peer that lost its state, or was killed while it
+// installed a snapshot, would otherwise have nobody to ask. The state decides who is a member; the peers file is a
+// hint. It has newer addresses than the state, which knows only those of each peer's last start.
+const PeersFile = "members.json"
+
+type peersDoc struct {
+	Schema  int     `json:"schema"`
+	Members []known `json:"members"`
+}
+
+// known is one member in the peers file.
+type known struct {
+	ID   cluster.PeerID `json:"id"`
+	Name string         `json:"name"`
+	Addr string         `json:"addr"`
+
+	Others []string `json:"others,omitempty"` // further addresses
+}
+
+// ReadPeers returns the members in the peers file; none if there is no readable peers file.
+func (d *Dir) ReadPeers() (ms []cluster.Member) {
+	text, err := os.ReadFile(d.At(PeersFile))
+	var b peersDoc
+	if err == nil {
+		err = json.Unmarshal(text, &b)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		d.log.Warn("cannot read the list of members", "err", err)
+		return nil
+	}
+	for _, k := range b.Members {
+		ms = append(ms, cluster.Member{ID: k.ID, Name: k.Name, Addr: k.Addr, Others: k.Others})
+	}
+	return ms
+}
+
+// SavePeers writes the peers file if it is out of date.
+func (d *Dir) SavePeers(members *roster.Roster) error {
+	b := peersDoc{Schema: 1}
+	all := members.Everyone()
+	slices.SortFunc(all, cluster.PeerID.Compare)
+	for _, id := range all {
+		m, _ := members.Member(id) // a newcomer has no name yet
+		k := known{ID: id, Name: m.Name}
+		if addrs := members.AddrsOf(id); len(addrs) > 0 {
+			k.Addr, k.Others = addrs[0], addrs[1:]
+		}
+		b.Members = append(b.Members, k)
+	}
+	text, err := json.Marshal(b)
+	if err != nil || len(b.Members) == 0 || bytes.Equal(text, d.peers) {
+		return fault.Because("members", fault.Other, err)
+	}
+	if err := identity.WriteFile(d.Path, PeersFile, append(text, '\n')); err != nil {
+		return err
+	}
+	d.peers = text
+	return nil
+}

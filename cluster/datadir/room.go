@@ -1,0 +1,98 @@
+package datadir
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"dfs/cluster/fault"
+)
+
+// Limits for a full disk, in free bytes. Between two of them there is room for deletes, and for background writes of
+// the log and the state.
+const (
+	DiskReserve  = 256 << 20 // below this, no new extents
+	GrowReserve  = 160 << 20 // below this on the voters that the drive depends on, no new names
+	StartReserve = 128 << 20 // below this, a stopped peer does not start
+	// Below this, log and state stop, because badger's mapped files must never meet a full disk.
+	StateReserve = 96 << 20
+)
+
+// Free returns the free bytes on the disk of a part of the data directory.
+func (d *Dir) Free(part string) (int64, error) {
+	if free, err := FreeSpace(d.At(part)); err == nil {
+		return free, nil
+	}
+	return FreeSpace(d.Path)
+}
+
+// HasRoom refuses to start a peer that would soon stop again because its disk is full.
+func (d *Dir) HasRoom() error {
+	for _, part := range []string{"state", "log"} {
+		free, err := d.Free(part)
+		if err != nil {
+			return fault.Wrap("free space", err)
+		}
+		if free < StartReserve {
+			return fault.New("start", fault.NoSpace,
+				"the disk of %s has %d MiB left, and log and state need %d MiB: make room",
+				d.At(part), free>>20, StartReserve>>20)
+		}
+	}
+	return nil
+}
+
+// RoomOfState returns the free bytes on the disks of log and state, the smaller number of the two; 0: unknown.
+func (d *Dir) RoomOfState() int64 {
+	state, err := d.Free("state")
+	log, lerr := d.Free("log")
+	if err != nil || lerr != nil {
+		return 0
+	}
+	return max(1, min(state, log))
+}
+
+// Scarce reports whether this peer's log should be as short as possible.
+func (d *Dir) Scarce() bool {
+	free := d.RoomOfState()
+	return free > 0 && free < DiskReserve
+}
+
+// Offer returns the default capacity at the start. A new peer is refused if its disk is too small. A peer with data
+// starts, however full its disk has become.
+func (d *Dir) Offer() (int64, error) {
+	free, err := FreeSpace(d.Path)
+	if err != nil {
+		return 0, fault.Wrap("capacity", err)
+	}
+	var held int64
+	err = filepath.WalkDir(d.At("blocks"), func(_ string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() {
+			return nil // files that were deleted meanwhile take no space
+		}
+		if info, err := d.Info(); err == nil {
+			held += info.Size()
+		}
+		return nil
+	})
+	_, fresh := os.Stat(d.At("blocks"))
+	if have := free + held; have < 2*DiskReserve && errors.Is(fresh, fs.ErrNotExist) {
+		return 0, fault.New("capacity", fault.NoSpace,
+			"%d MiB are free at %s; a new peer needs %d MiB, for its log, its state and data: choose another --data",
+			have>>20, d.Path, 2*DiskReserve>>20)
+	}
+	return DefaultOffer(free, held), err
+}
+
+// CheckRoom returns fault.NoSpace if the disk of a data directory is too full for its peer to start.
+func CheckRoom(data string) error {
+	if err := (&Dir{Path: data}).HasRoom(); errors.Is(err, fault.NoSpace) {
+		return err
+	}
+	return nil
+}
+
+// DefaultOffer returns the capacity of a peer that was given none, from the free bytes of its disk and the bytes that
+// its block store takes.
+func DefaultOffer(free, held int64) int64 { return max(1, (free+held)/10*9) }

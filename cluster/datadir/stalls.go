@@ -1,0 +1,62 @@
+package datadir
+
+import (
+	"context"
+	"log/slog"
+
+	"dfs/blockstore/disk"
+	"dfs/cluster"
+	"dfs/cluster/raft"
+	"dfs/cluster/roster"
+	"dfs/cluster/stall"
+	"dfs/net/peer"
+)
+
+// NoAnswer is the problem of a peer whose disk stalls.
+const NoAnswer = "disk does not answer"
+
+// Stalls watches the disks of this peer's log and blocks, and knows the verdicts of the other peers. Package stall
+// makes the decisions.
+type Stalls struct {
+	*stall.Watch
+	Entries, Blocks *disk.Watched
+	roster          *roster.Roster
+	levels          *roster.Levels
+	log             *slog.Logger
+}
+
+var _ raft.Stalls = (*Stalls)(nil)
+
+// Stalled implements raft.Stalls.
+func (s *Stalls) Stalled(id cluster.PeerID) bool {
+	if id == s.roster.Self {
+		return s.Verdict() == stall.Stalled
+	}
+	return s.roster.Stalled(id)
+}
+
+// Level implements level.Source. The state is opened after the watch was made.
+func (s *Stalls) Level() uint32 { return s.levels.Now.Level() }
+
+// Run watches until ctx ends.
+func (s *Stalls) Run(ctx context.Context) error {
+	for _, d := range []*disk.Watched{s.Entries, s.Blocks} {
+		if err := d.OpenProbe(); err != nil {
+			s.log.Warn("cannot watch whether a disk answers", "dir", string(d.Dir), "err", err)
+		}
+		defer d.CloseProbe()
+	}
+	return s.Run(ctx)
+}
+
+// WatchDisks creates the watch of the disks, which begins with its run.
+func (d *Dir) WatchDisks(members *roster.Roster, formats *roster.Levels, net *peer.Net) {
+	s := &Stalls{
+		Entries: &disk.Watched{Dir: disk.Dir(d.At("log"))},
+		Blocks:  &disk.Watched{Dir: disk.Dir(d.At("blocks"))},
+		roster:  members, levels: formats, log: d.log,
+	}
+	s.Watch = stall.New(stall.Options{Log: s.Entries, Blocks: s.Blocks, View: members.View, Levels: s,
+		Net: net})
+	d.Stalls = s
+}

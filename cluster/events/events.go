@@ -1,0 +1,72 @@
+// Package events keeps the recent events of a peer for people, and shares them with the other peers through the log.
+package events
+
+import (
+	"fmt"
+	"sync"
+	"time"
+
+	"dfs/cluster/admin"
+)
+
+const eventsMax = 1024
+
+// List is the list of recent events on this peer.
+type List struct {
+	mu   sync.Mutex
+	next uint64 // number of the next event
+	ring []admin.Event
+	Tell func(admin.Event) // shares events with other peers; nil: events stay here
+}
+
+// Add appends an event. pairs are names and values that describe its subject.
+func (e *List) Add(kind, text string, pairs ...any) {
+	ev := admin.Event{Time: time.Now().UTC(), Kind: kind, Text: text}
+	for i := 0; i+1 < len(pairs); i += 2 {
+		if ev.With == nil {
+			ev.With = map[string]string{}
+		}
+		ev.With[fmt.Sprint(pairs[i])] = fmt.Sprint(pairs[i+1])
+	}
+	e.keep(ev)
+	if e.Tell != nil {
+		e.Tell(ev)
+	}
+}
+
+// heard adds a shared event. This peer's own events are already listed, unless they are from before its start.
+func (e *List) heard(ev admin.Event) {
+	e.mu.Lock()
+	for i, old := range e.ring {
+		if old.Number == 0 && old.Kind == ev.Kind && old.Time.Equal(ev.Time) {
+			e.ring[i].Number, e.ring[i].Peer = ev.Number, ev.Peer
+			e.mu.Unlock()
+			return
+		}
+	}
+	e.mu.Unlock()
+	e.keep(ev)
+}
+
+func (e *List) keep(ev admin.Event) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.next++
+	ev.Seq = e.next
+	if e.ring = append(e.ring, ev); len(e.ring) > eventsMax {
+		e.ring = append(e.ring[:0], e.ring[len(e.ring)-eventsMax:]...)
+	}
+}
+
+// Since returns the events after the given number.
+func (e *List) Since(after uint64) admin.Events {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	out := admin.Events{Next: e.next, Events: []admin.Event{}}
+	for _, ev := range e.ring {
+		if ev.Seq > after {
+			out.Events = append(out.Events, ev)
+		}
+	}
+	return out
+}

@@ -1,0 +1,132 @@
+package events
+
+import (
+	"context"
+	"log/slog"
+	"strings"
+	"sync"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/admin"
+	"dfs/cluster/clock"
+	"dfs/cluster/level"
+	"dfs/cluster/roster"
+	"dfs/cluster/stage"
+	"dfs/cluster/state"
+	"dfs/cluster/statelog"
+)
+
+const (
+	shareWithin  = 5 * time.Second // limit for logging one event
+	queueMax     = 64              // events waiting to be logged; further ones stay on this peer
+	countPeriod  = time.Minute     // period for which the shared events of each kind are counted
+	perPeriodMax = 32              // shared events of a kind in that period: a rack of peers may die at once
+)
+
+// Sharer shares this peer's events with all others through the log, and receives theirs. Events in the log survive
+// restarts.
+type Sharer struct {
+	Self   cluster.PeerID
+	Log    *slog.Logger
+	State  *statelog.Client
+	Levels level.Source
+	Roster *roster.Roster
+	Events *List
+
+	queue chan admin.Event
+
+	mu   sync.Mutex
+	last map[string]period // by kind
+}
+
+// period counts the shared events of one kind.
+type period struct {
+	began  time.Time
+	shared int
+}
+
+func NewSharer() *Sharer {
+	return &Sharer{queue: make(chan admin.Event, queueMax), last: map[string]period{}}
+}
+
+// Offer shares an event, unless too many of its kind were shared lately. It never blocks.
+func (b *Sharer) Offer(e admin.Event) {
+	most := perPeriodMax
+	if strings.HasPrefix(e.Kind, "replica ") { // rot causes thousands, and one is enough to alarm people
+		most = 1
+	}
+	b.mu.Lock()
+	p := b.last[e.Kind]
+	if e.Time.Sub(p.began).Abs() >= countPeriod {
+		p = period{began: e.Time}
+	}
+	p.shared++
+	b.last[e.Kind] = p
+	b.mu.Unlock()
+	if p.shared > most {
+		return
+	}
+	select {
+	case b.queue <- e:
+	default:
+	}
+}
+
+func (b *Sharer) Run(ctx context.Context) error {
+	tick := clock.NewTicker(stage.CheckEvery)
+	defer tick.Stop()
+	seen, began := uint64(0), time.Now()
+	var waiting []admin.Event
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case e := <-b.queue:
+			if len(waiting) < queueMax {
+				waiting = append(waiting, e)
+			}
+		case <-tick.C:
+			seen = b.hear(seen, began)
+		}
+		for len(waiting) > 0 && b.Levels.Level() >= level.Absences && b.tell(ctx, waiting[0]) {
+			waiting = waiting[1:]
+		}
+	}
+}
+
+func (b *Sharer) tell(ctx context.Context, e admin.Event) bool {
+	ctx, cancel := context.WithTimeout(ctx, shareWithin)
+	defer cancel()
+	_, err := b.State.Propose(ctx,
+		state.AddNotice{Notice: state.Notice{Time: e.Time.UnixNano(), Peer: b.Self, Kind: e.Kind, Text: e.Text}})
+	return err == nil
+}
+
+// hear adds the logged events after the given number, and returns the number of the last one. It also prints the
+// events of other peers that are newer than the given time.
+func (b *Sharer) hear(after uint64, began time.Time) uint64 {
+	var all []state.Notice
+	err := b.State.Facts(func(v state.View) (err error) {
+		all, err = v.Notices(after)
+		return err
+	})
+	if err != nil {
+		return after // the state is being fetched
+	}
+	for _, e := range all {
+		if after = e.Seq; e.Kind == state.Audit {
+			continue
+		}
+		who := e.Peer.Short()
+		if m, ok := b.Roster.Member(e.Peer); ok {
+			who = m.Name
+		}
+		if e.Peer != b.Self && e.Time >= began.UnixNano() {
+			b.Log.Info("event", "peer", who, "kind", e.Kind, "text", e.Text)
+		}
+		b.Events.heard(admin.Event{Time: time.Unix(0, e.Time).UTC(), Kind: e.Kind, Text: e.Text, Number: e.Seq,
+			Peer: who})
+	}
+	return after
+}

@@ -1,0 +1,197 @@
+package member
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/absence"
+	"dfs/cluster/admin"
+	"dfs/cluster/clock"
+	"dfs/cluster/events"
+	"dfs/cluster/level"
+	"dfs/cluster/raft"
+	"dfs/cluster/roster"
+	"dfs/cluster/stage"
+	"dfs/cluster/state"
+	"dfs/cluster/statelog"
+	"dfs/cluster/suspend"
+)
+
+const AbsenceWithin = 5 * time.Second // limit for what one check has to log
+
+// Absences records in the log who is away. As the leader this peer reports the others, and every peer reports itself
+// when it ends and when it is back. Package absence makes the decisions.
+type Absences struct {
+	Self    cluster.PeerID
+	Log     *slog.Logger
+	State   *statelog.Client
+	Roster  *roster.Roster
+	Levels  level.Source
+	Group   *raft.Group
+	Grace   absence.Grace
+	Started *atomic.Bool // set when this peer serves
+	Leading *atomic.Bool
+	Events  *events.List
+
+	Ending sync.WaitGroup // waits for leave
+	asleep atomic.Int64   // by clock.Boot: until then this peer does not note that it is back
+}
+
+var _ suspend.Sleeper = (*Absences)(nil)
+
+// suspendWithin is how long a machine may take to fall asleep. Afterwards it is awake, whether or not it says so.
+const suspendWithin = time.Minute
+
+// Sleep implements suspend.Sleeper: a suspended machine comes back like one that was stopped.
+func (a *Absences) Sleep(ctx context.Context) {
+	a.asleep.Store(int64(clock.Boot() + suspendWithin))
+	ctx, cancel := context.WithTimeout(ctx, AbsenceWithin)
+	defer cancel()
+	a.recordPlannedAbsence(ctx)
+}
+
+// Wake implements suspend.Sleeper.
+func (a *Absences) Wake() { a.asleep.Store(0) }
+
+// WatchSleep notes suspensions until ctx ends.
+func (a *Absences) WatchSleep(ctx context.Context) error {
+	if err := suspend.Watch(ctx, a); err != nil {
+		a.Log.Info("the others will not be told when this machine is suspended", "err", err)
+	}
+	return nil
+}
+
+// Run checks for absent members until ctx ends.
+func (a *Absences) Run(ctx context.Context) error {
+	var watch absence.Watch
+	var who memberWatch
+	tick := clock.NewTicker(stage.CheckEvery)
+	defer tick.Stop()
+	for looked := time.Now(); ; looked = time.Now() {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+		}
+		if time.Since(looked) > stage.StoppedAfter || !a.Leading.Load() {
+			watch.Forget() // this process was stopped and heard nobody, so the next term counts anew
+			who = memberWatch{}
+		}
+		if a.Levels.Level() < level.Absences {
+			continue
+		}
+		known, err := a.Known()
+		if err != nil {
+			continue // the state is being fetched
+		}
+		var facts []state.Fact
+		if own := known[a.Self]; own.Since != 0 && a.Started.Load() && clock.Boot() > time.Duration(a.asleep.Load()) {
+			facts = append(facts, absence.Left(a.Self, time.Time{}, false))
+		}
+		if a.Leading.Load() {
+			facts = append(facts, watch.Look(time.Now(), a.others(known), a.Grace)...)
+			for _, n := range who.look(a.Roster.View().Peers, known) {
+				a.Events.Add(n.kind, n.text)
+			}
+		}
+		a.propose(ctx, facts)
+	}
+}
+
+func (a *Absences) propose(ctx context.Context, facts []state.Fact) {
+	ctx, cancel := context.WithTimeout(ctx, AbsenceWithin)
+	defer cancel()
+	for _, f := range facts {
+		if _, err := a.State.Propose(ctx, f); err != nil {
+			if ctx.Err() == nil {
+				a.Log.Warn("cannot record the absence of a member", "err", err)
+			}
+			return
+		}
+		if m, ok := f.(state.SetMember); ok {
+			who, _ := a.Roster.Member(m.ID)
+			a.Log.Warn("a member has been away for long: its copies are made elsewhere", "peer", m.ID.Short(),
+				"name", who.Name)
+			a.Events.Add("peer away", who.Name+" has been away for long: its copies are made elsewhere")
+		}
+	}
+}
+
+func (a *Absences) Known() (known map[cluster.PeerID]state.Absence, err error) {
+	err = a.State.Facts(func(v state.View) (err error) {
+		known, err = v.Absences()
+		return err
+	})
+	return known, err
+}
+
+// others returns the other members in the form that package absence needs.
+func (a *Absences) others(known map[cluster.PeerID]state.Absence) (all []absence.Peer) {
+	match := a.Group.Status().Match
+	for _, p := range a.Roster.View().Peers {
+		if p.ID != a.Self {
+			there := p.Seen != cluster.Dead || match[p.ID].Recent
+			all = append(all, absence.Peer{ID: p.ID, State: p.State, There: there, Known: known[p.ID]})
+		}
+	}
+	return all
+}
+
+// Leave tells the others that a person stops this peer. Meanwhile the peer flushes dirty bytes.
+func (a *Absences) Leave() {
+	a.Ending.Go(func() {
+		ctx, cancel := context.WithTimeout(context.Background(), statelog.EndWithin)
+		defer cancel()
+		a.recordPlannedAbsence(ctx)
+	})
+}
+
+func (a *Absences) recordPlannedAbsence(ctx context.Context) {
+	if a.Levels.Level() < level.Absences {
+		return
+	}
+	f := absence.Left(a.Self, time.Now(), true)
+	if _, err := a.State.Propose(ctx, f); err != nil {
+		a.Log.Info("cannot tell the others that this peer was stopped", "err", err)
+	}
+}
+
+// maintain keeps the copies of a member as they are for this time, even if the member is away. 0 ends that.
+func (a *Absences) maintain(ctx context.Context, p cluster.Peer, last time.Duration) error {
+	next := state.Absence{Peer: p.ID}
+	if last > 0 {
+		next.Until = time.Now().Add(last).UnixNano()
+	}
+	_, err := a.State.Propose(ctx, state.SetAbsence{Mask: state.SetUntil, Absence: next})
+	return err
+}
+
+// Describe adds to each peer what is known of its absence.
+func (a *Absences) Describe(peers []admin.PeerStatus) {
+	known, err := a.Known()
+	if err != nil {
+		return
+	}
+	for i := range peers {
+		id, err := cluster.ParsePeerID(peers[i].ID)
+		if err != nil {
+			continue
+		}
+		k := known[id]
+		if k.Since != 0 {
+			since, due := time.Unix(0, k.Since).UTC(), a.Grace.Due(k).UTC()
+			if m, _ := a.Roster.Member(id); m.State == cluster.Dead && due.After(time.Now()) {
+				due = time.Now().UTC() // maintenance was announced too late, or the leader's grace time is shorter
+			}
+			peers[i].AwaySince, peers[i].RepairAt = &since, &due
+		}
+		if k.Until > time.Now().UnixNano() {
+			until := time.Unix(0, k.Until).UTC()
+			peers[i].MaintenanceUntil = &until
+		}
+	}
+}

@@ -1,0 +1,125 @@
+package member
+
+import (
+	"context"
+	"errors"
+	"math"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/fault"
+	"dfs/cluster/identity"
+	"dfs/cluster/roster"
+	"dfs/cluster/state"
+	"dfs/cluster/statelog"
+	"dfs/net/peer"
+)
+
+// anyUses is the stored value for "any number of uses". Admissions decrement it too, so every value above half of it
+// means unlimited.
+const anyUses = math.MaxUint32
+
+// usesLeft returns how many more machines may join with t; -1 is any number.
+func usesLeft(t state.Token) int {
+	if t.Uses > anyUses/2 {
+		return -1
+	}
+	return int(t.Uses)
+}
+
+// Admissions lets machines join. Every admin can do that: the replicated state contains the authority's key in
+// encrypted form, and every member has the secret that decrypts it. The log accepts new members only from admins.
+type Admissions struct {
+	ID        *identity.Identity
+	State     *statelog.Client
+	Roster    *roster.Roster
+	Members   *Membership
+	Levels    *roster.Levels
+	Net       *peer.Net
+	Addresses roster.Addresses
+}
+
+var _ identity.Admitter = (*Admissions)(nil)
+
+// tokenWait is the longest wait for the newest state before a token counts as unknown.
+const tokenWait = 3 * time.Second
+
+// TokenKey implements identity.Admitter.
+func (a *Admissions) TokenKey(id identity.TokenID) (key []byte, expiry time.Time, left int, err error) {
+	if role := a.Roster.Role(); role != cluster.Admin {
+		return nil, expiry, 0, fault.New("join", fault.CutOff, "%s has the role %s and admits nobody",
+			a.Roster.NameOf(a.ID.ID()), role)
+	}
+	find := func(v state.View) error {
+		t, err := v.Token(state.TokenID(id))
+		if err != nil {
+			return err
+		}
+		key, left = t.Key[:], usesLeft(t)
+		if t.Expiry != 0 {
+			expiry = time.Unix(0, t.Expiry)
+		}
+		return nil
+	}
+	if err = a.State.Facts(find); errors.Is(err, fault.NotExist) { // another peer may have made the token just now
+		ctx, cancel := context.WithTimeout(context.Background(), tokenWait)
+		defer cancel()
+		if err = a.State.Applied.CatchUp(ctx); err == nil {
+			err = a.State.Facts(find)
+		}
+	}
+	if errors.Is(err, statelog.ErrFetching) {
+		err = fault.Because("join", fault.CutOff, err)
+	}
+	return key, expiry, left, err
+}
+
+// Admit implements identity.Admitter.
+func (a *Admissions) Admit(ctx context.Context, req identity.JoinRequest) (reply identity.JoinReply, err error) {
+	f := state.Admit{Token: state.TokenID(req.TokenID), Member: cluster.Member{
+		ID: req.ID(), Key: req.PublicKey, Name: req.Name, Addr: req.Addr, Zone: req.Zone, Host: req.Host,
+		Capacity: req.Capacity,
+	}}
+	raw, err := a.State.ProposeKeys(ctx, func(v state.View) (state.Fact, error) { return admit(a.ID, v, f) })
+	if errors.Is(err, statelog.ErrFetching) {
+		err = fault.Because("join", fault.CutOff, err)
+	}
+	if err != nil {
+		return reply, err
+	}
+	self, err := state.DecodeMember(raw)
+	if err != nil {
+		return reply, err
+	}
+	reply = identity.JoinReply{CA: a.ID.CA(), Cluster: a.ID.Cluster, Name: a.ID.Name, Secret: a.ID.Secret, Self: self}
+	err = a.State.Facts(func(v state.View) (err error) {
+		keys, err := v.DataKeys()
+		if err != nil {
+			return err
+		}
+		reply.Encrypts = len(keys) > 0
+		if reply.Members, err = v.Members(); err != nil {
+			return err
+		}
+		ca, err := Authority(a.ID, v)
+		if err != nil {
+			return err
+		}
+		reply.Cert, err = ca.Issue(req.PublicKey, time.Now())
+		return err
+	})
+	return reply, err
+}
+
+// Authority decrypts the key of the cluster's certificate authority.
+func Authority(id *identity.Identity, v state.View) (*identity.CA, error) {
+	g, err := v.Genesis()
+	if err != nil {
+		return nil, err
+	}
+	key, err := identity.UnwrapKey(id.Secret, id.Cluster, g.WrappedKey)
+	if err != nil {
+		return nil, err
+	}
+	return identity.LoadCA(g.CACert, key)
+}

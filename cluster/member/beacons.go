@@ -1,0 +1,118 @@
+package member
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"net/netip"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/clock"
+	"dfs/cluster/identity"
+	"dfs/cluster/roster"
+	"dfs/net/discover"
+)
+
+// Beacons announces this peer by beacons, and notes where other members are. Members whose addresses all changed
+// while they were off find each other by that.
+type Beacons struct {
+	id       *identity.Identity
+	log      *slog.Logger
+	name     string
+	off      bool
+	discover *discover.Discover
+	problem  atomic.Pointer[string] // why there are no beacons
+}
+
+var _ admin.Neighbour = (*Beacons)(nil)
+
+// beaconsAgain is how long run waits after it could not open the port.
+const beaconsAgain = 30 * time.Second
+
+// NewBeacons returns the beacons of a peer with the given name and trackers. With off it sends and hears none.
+func NewBeacons(id *identity.Identity, name string, at roster.Addresses, trackers []string, off bool) *Beacons {
+	own := at.Own
+	nb := &Beacons{id: id, log: own.Log, name: name, off: off || onLoopback(own.Listen)}
+	nb.discover = discover.New(discover.Options{
+		Key:      identity.BeaconKey(id.Secret),
+		Trackers: trackers,
+		Log:      nb.log,
+		Networks: func() []discover.Network { return reachedFrom(own.Listen, discover.Interfaces()) },
+		Beacon:   func() discover.Beacon { return nb.beacon(own.Given, own.Addrs()) },
+		OnPeer:   func(h discover.Heard) { at.Roster.RecordBeacon(h.Peer, h.At) },
+	})
+	return nb
+}
+
+// beacon describes this peer, which has the addresses addrs.
+func (nb *Beacons) beacon(advertised string, addrs []string) discover.Beacon {
+	b := discover.Beacon{Cluster: nb.id.Cluster, Peer: nb.id.ID(), Name: nb.id.Name, PeerName: nb.name}
+	for _, a := range addrs {
+		if at, err := netip.ParseAddrPort(a); err == nil {
+			b.Addrs = append(b.Addrs, at)
+		}
+	}
+	if _, port, err := net.SplitHostPort(addrs[0]); err == nil && advertised == "" { // else only that address counts
+		n, _ := strconv.ParseUint(port, 10, 16)
+		b.Port = uint16(n)
+	}
+	return b
+}
+
+// onLoopback reports whether only this machine reaches a listener.
+func onLoopback(listen string) bool {
+	host, _, _ := net.SplitHostPort(listen)
+	ip, err := netip.ParseAddr(host)
+	return host == "localhost" || err == nil && ip.IsLoopback()
+}
+
+// reachedFrom returns the networks in which others reach a listener: all, or that of its address.
+func reachedFrom(listen string, all []discover.Network) []discover.Network {
+	host, _, _ := net.SplitHostPort(listen)
+	ip, err := netip.ParseAddr(host)
+	if err != nil || ip.IsUnspecified() {
+		return all
+	}
+	for _, n := range all {
+		if n.Addr == ip {
+			return []discover.Network{n}
+		}
+	}
+	return nil
+}
+
+// Run sends and receives beacons until ctx ends. This peer also works without them.
+func (nb *Beacons) Run(ctx context.Context) error {
+	for !nb.off {
+		err := nb.discover.Run(ctx)
+		if err == nil {
+			return nil
+		}
+		text := err.Error()
+		if nb.problem.Swap(&text) == nil {
+			nb.log.Warn("no beacons: other machines do not find this peer by itself", "err", err)
+		}
+		if !clock.Sleep(ctx, beaconsAgain) {
+			return nil
+		}
+	}
+	return nil
+}
+
+// Nearby implements admin.Neighbour.
+func (nb *Beacons) Nearby(context.Context) (admin.Nearby, error) {
+	c := nb.discover.Counts()
+	doc := admin.Nearby{Off: nb.off, Sent: c.Sent, Received: c.Heard + c.Own + c.Dropped}
+	if p := nb.problem.Load(); p != nil && c.Sent == 0 {
+		doc.Problem = *p
+	}
+	for _, h := range nb.discover.Nearby() {
+		doc.Peers = append(doc.Peers,
+			admin.NearbyPeer{Cluster: h.Name, ClusterID: identity.ClusterID(h.Cluster).String(),
+				Name: h.PeerName, ID: h.Peer.String(), Addrs: h.At, Proven: h.Proven})
+	}
+	return doc, nil
+}

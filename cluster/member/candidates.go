@@ -1,0 +1,56 @@
+package member
+
+import (
+	"slices"
+	"time"
+
+	"dfs/blockstore/pool"
+	"dfs/cluster"
+	"dfs/cluster/roster"
+	"dfs/cluster/state"
+	"dfs/net/peer"
+)
+
+// Candidates tells the leader which peers are fit to lead in its place because they write most, see
+// raft.Group.FollowBusiest.
+type Candidates struct {
+	Roster   *roster.Roster
+	Absences *Absences
+	Net      *peer.Net
+	Pool     *pool.Pool
+}
+
+func (c *Candidates) Fit(id cluster.PeerID) bool {
+	v := c.Roster.View()
+	p := v.Find(id)
+	known, err := c.Absences.Known()
+	if p == nil || err != nil || roster.NotDirect(c.Net, id) || !fitToLead(p, c.Roster.AllHints()[id], known[id],
+		time.Now()) {
+		return false
+	}
+	var others []time.Duration
+	for _, o := range v.Peers {
+		if o.Voter && o.Seen == cluster.Alive && o.ID != id && o.ID != v.Self {
+			others = append(others, c.Pool.Stats(o.ID).Put)
+		}
+	}
+	return !slow(c.Pool.Stats(id).Put, others)
+}
+
+// fitToLead reports whether a peer is well and will stay, also by its absence in the log.
+func fitToLead(p *cluster.Peer, h roster.Hints, a state.Absence, now time.Time) bool {
+	return wellAndStaying(p, h) && a.Since == 0 && a.Until <= now.UnixNano()
+}
+
+// wellAndStaying reports whether a peer has no problem, reaches all others, and is not expected to go.
+func wellAndStaying(p *cluster.Peer, h roster.Hints) bool {
+	well := p.Seen == cluster.Alive && p.Trouble == "" && !h.NoLeader && h.Misses == 0
+	return well && p.State == cluster.Alive && !p.InMaintenance
+}
+
+// slow reports whether a peer takes clearly longer for a write than the fastest of the others. As the leader, a peer
+// with a slow disk or at another place would delay everybody. Zero means not measured.
+func slow(own time.Duration, others []time.Duration) bool {
+	others = slices.DeleteFunc(slices.Clone(others), func(d time.Duration) bool { return d == 0 })
+	return len(others) > 0 && own > 3*slices.Min(others)+5*time.Millisecond
+}

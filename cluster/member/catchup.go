@@ -1,0 +1,30 @@
+package member
+
+import (
+	"fmt"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/raft"
+)
+
+// CatchingUp describes the progress of a peer that lacks much of the log: after it joined, was away, or started with an
+// old state. Otherwise it returns "".
+func (mb *Membership) catchingUp() string { return CatchingUp(mb.Group.Status().CatchUp) }
+
+func CatchingUp(c raft.CatchUp) string {
+	if !c.Active {
+		return ""
+	}
+	if percent, known := c.Percent(); known {
+		return fmt.Sprintf("catching up, %d %%", percent)
+	}
+	return "catching up, " + admin.Bytes(int64(c.Done)) + " so far"
+}
+
+// CatchUpPercent returns the same as a number for programs, or nil if it is unknown.
+func CatchUpPercent(c raft.CatchUp) *int {
+	if percent, known := c.Percent(); c.Active && known {
+		return &percent
+	}
+	return nil
+}

@@ -1,0 +1,141 @@
+package member
+
+import (
+	"context"
+	"slices"
+
+	"dfs/blockstore/crypt"
+	"dfs/cluster/fault"
+	"dfs/cluster/identity"
+	"dfs/cluster/keyring"
+	"dfs/cluster/level"
+	"dfs/cluster/state"
+	"dfs/cluster/statelog"
+)
+
+// NewRing returns the data keys of the cluster. They are read from the state, and unwrapped.
+func NewRing(id *identity.Identity, s *statelog.Client) *crypt.Ring {
+	return crypt.NewRing(func() (keys map[uint32]crypt.Key, err error) {
+		err = s.Facts(func(v state.View) (err error) {
+			keys, err = keyring.DataKeys(id, v)
+			return err
+		})
+		return keys, err
+	})
+}
+
+// NewDataKey returns the fact that adds the next data key, and wraps all data keys under a new wrapping key. The first
+// data key begins the encryption. While some member runs an older dfs, the fact only adds the data key.
+func NewDataKey(id *identity.Identity, v state.View) (state.Fact, error) {
+	now, err := v.Level()
+	if err != nil {
+		return nil, err
+	}
+	if now >= level.Wrapping {
+		return rewrap(id, v, true)
+	}
+	all, err := v.DataKeys()
+	next := uint32(len(all)) + 1
+	wrapped := identity.WrapDataKey(id.Secret, id.Cluster, next, crypt.NewKey())
+	return state.AddDataKey{DataKey: state.DataKey{Generation: next, Wrapped: wrapped}}, err
+}
+
+// rewrap returns the fact that replaces the wrapping key. With add, the fact also adds a data key.
+func rewrap(id *identity.Identity, v state.View, add bool) (f state.Rewrap, err error) {
+	keys, err := keyring.DataKeys(id, v)
+	if err != nil {
+		return f, err
+	}
+	members, err := v.Members()
+	if err != nil {
+		return f, err
+	}
+	if f.Generation, err = v.Wrapping(); err != nil {
+		return f, err
+	}
+	f.Generation++
+	under := identity.NewSecret()
+	for _, m := range members {
+		wrapped, err := identity.WrapFor(m.Key, id.Cluster, f.Generation, under)
+		if err != nil {
+			return f, err
+		}
+		f.Holders = append(f.Holders, state.KeyCopy{Peer: m.ID, Wrapped: wrapped})
+	}
+	next := uint32(len(keys)) + 1
+	for g := uint32(1); g < next; g++ {
+		f.Keys = append(f.Keys, identity.WrapDataKey(under, id.Cluster, g, keys[g]))
+	}
+	if add {
+		f.Added = identity.WrapDataKey(under, id.Cluster, next, crypt.NewKey())
+	}
+	return f, checkRewrap(id, f, keys)
+}
+
+// checkRewrap reads the data keys back from f, because f replaces their only stored form on all peers.
+func checkRewrap(id *identity.Identity, f state.Rewrap, keys map[uint32]crypt.Key) error {
+	own := slices.IndexFunc(f.Holders, func(h state.KeyCopy) bool { return h.Peer == id.ID() })
+	if own < 0 {
+		return fault.New("rewrap", fault.Refused, "this peer is no member")
+	}
+	under, err := id.Unwrap(f.Generation, f.Holders[own].Wrapped)
+	if err != nil {
+		return err
+	}
+	for i, wrapped := range f.Keys {
+		g := uint32(i) + 1
+		got, err := identity.UnwrapDataKey(under, id.Cluster, g, wrapped)
+		if want, known := keys[g]; err != nil || !known || got != want {
+			return fault.New("rewrap", fault.Corrupt, "data key %d cannot be read back: %v", g, err)
+		}
+	}
+	return nil
+}
+
+// admit returns the fact that admits a member, with its copy of the wrapping key if the cluster has one.
+func admit(id *identity.Identity, v state.View, f state.Admit) (state.Fact, error) {
+	generation, key, err := keyring.Wrapping(id, v)
+	if err != nil || generation == 0 {
+		return f, err
+	}
+	wrapped, err := identity.WrapFor(f.Member.Key, id.Cluster, generation, key)
+	return state.AdmitWithKey{Admit: f, Generation: generation, Wrapped: wrapped}, err
+}
+
+// renewKeys replaces keys that are due. Only the leader calls it.
+func renewKeys(ctx context.Context, id *identity.Identity, s *statelog.Client) error {
+	_, err := s.ProposeKeys(ctx, func(v state.View) (state.Fact, error) { return dueKeys(id, v) })
+	return err
+}
+
+// dueKeys returns the fact that replaces keys that a removed peer knows, or that gives a wrapping key to a cluster
+// whose data keys are still wrapped under its secret. It returns nil if nothing is due.
+func dueKeys(id *identity.Identity, v state.View) (state.Fact, error) {
+	if due, err := v.NextDataKey(); err != nil {
+		return nil, err
+	} else if due != 0 {
+		return NewDataKey(id, v)
+	}
+	if generation, err := v.Wrapping(); err != nil || generation != 0 {
+		return nil, err
+	}
+	if now, err := v.Level(); err != nil || now < level.Wrapping {
+		return nil, err
+	}
+	if all, err := v.DataKeys(); err != nil || len(all) == 0 {
+		return nil, err
+	}
+	return rewrap(id, v, false)
+}
+
+// Inlines returns a function that reports whether tiny files may live in their inodes. Their bytes are then in the log
+// and the state of every peer. So if the cluster encrypts, they stay in extents until this peer's state is encrypted.
+func Inlines(levels level.Source, keys *crypt.Ring, encrypted func() bool) func() bool {
+	return func() bool {
+		if levels.Level() < level.Inline {
+			return false
+		}
+		key, _, err := keys.Current()
+		return err == nil && (key == 0 || encrypted())
+	}
+}

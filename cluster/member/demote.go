@@ -1,0 +1,70 @@
+package member
+
+import (
+	"context"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/clock"
+	"dfs/net/wire"
+)
+
+// A machine may have changes that it has confirmed to its programs, but not yet sent to the log. If its role were
+// lowered now, the log would refuse these changes. So the machine is first asked to send them. If its new role is
+// reader, it also refuses new changes from then on. A machine that does not answer loses its rights all the same.
+
+const (
+	KindSettle   = wire.KindAdmin + 17
+	settleWithin = 5 * time.Second
+	settleHold   = settleWithin + 2*time.Second // how long new changes are refused if the role stays after all
+)
+
+// settle asks a peer to send all changes, and is also the answer.
+type settle struct{ Hold bool }
+
+func (*settle) Kind() wire.Kind          { return KindSettle }
+func (m *settle) Append(b []byte) []byte { return wire.AppendBool(b, m.Hold) }
+func (m *settle) Decode(b []byte) error {
+	r := wire.NewReader(b)
+	m.Hold = r.Bool()
+	return r.Done()
+}
+
+func (mb *Membership) ServeSettle(ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message,
+	error) {
+	var m settle
+	if err := body.Into(&m); err != nil {
+		return nil, err
+	}
+	mb.Settle(ctx, m.Hold)
+	return &m, nil
+}
+
+// Settle sends all changes. With hold it refuses new ones for settleHold, and without it accepts them again.
+func (mb *Membership) Settle(ctx context.Context, hold bool) {
+	until := time.Duration(0)
+	if hold {
+		until = clock.Boot() + settleHold
+	}
+	mb.held.Store(int64(until))
+	if mb.Flush != nil {
+		mb.Flush(ctx)
+	}
+}
+
+// settled makes a member send its changes before it gets a role with fewer rights.
+func (mb *Membership) settled(ctx context.Context, p cluster.Peer, role cluster.Role) {
+	if role <= p.Role || p.Seen != cluster.Alive {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, settleWithin)
+	defer cancel()
+	ask := settle{Hold: role == cluster.Reader}
+	if p.ID == mb.ID.ID() {
+		mb.Settle(ctx, ask.Hold)
+		return
+	}
+	if err := mb.Net.Call(ctx, p.ID, &ask, &settle{}); err != nil {
+		mb.Log.Warn("a peer loses rights before it has sent its changes", "peer", p.Name, "err", err)
+	}
+}

@@ -1,0 +1,75 @@
+package member
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/identity"
+	"dfs/cluster/roster"
+	"dfs/cluster/statelog"
+	"dfs/cluster/voters"
+	"dfs/net/peer"
+)
+
+// Leader is the leader's work on the members: votes, the ends of memberships, the format level and keys.
+type Leader struct {
+	ID         *identity.Identity
+	Log        *slog.Logger
+	State      *statelog.Client
+	Roster     *roster.Roster
+	Net        *peer.Net
+	Holdings   Holdings
+	Levels     *roster.Levels
+	VoterGrace time.Duration // a voter that has been away for this time is replaced
+
+	// Used only by round and follow.
+	voting        voters.Watch
+	noLeaderSince map[cluster.PeerID]time.Time // members that only others hear, and since when
+	handed        time.Time                    // when this peer last handed over leadership
+
+	mu             sync.Mutex
+	leading        bool
+	ledSince       time.Time
+	acked          map[cluster.PeerID]uint64 // index up to which each mount has acknowledged changes in this term
+	hasUnsent      map[cluster.PeerID]bool   // reports whether a leaving member still has changes to send
+	leavingMembers map[cluster.PeerID]leavingMember
+	readmits       map[cluster.PeerID]*readmission
+}
+
+// NewTerm forgets all reports and requests. It is called when this peer becomes the leader or stops leading.
+func (l *Leader) NewTerm(leading bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.leading, l.ledSince = leading, time.Now()
+	l.acked, l.hasUnsent, l.leavingMembers = map[cluster.PeerID]uint64{}, map[cluster.PeerID]bool{}, nil
+	l.readmits = map[cluster.PeerID]*readmission{}
+}
+
+// Reported records up to which index a member has acknowledged changes, and whether it has changes to send.
+func (l *Leader) Reported(from cluster.PeerID, acked uint64, unsent bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.acked[from], l.hasUnsent[from] = acked, unsent
+}
+
+// HearAnew starts to measure the absence of each voter again.
+func (l *Leader) HearAnew() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.ledSince = time.Now()
+}
+
+// Follow takes the place of round while another peer leads. The next term then starts counting again.
+func (l *Leader) Follow() { l.noLeaderSince, l.Levels.Since = nil, time.Time{} }
+
+// Round does the short tasks once, and passes their errors to warn.
+func (l *Leader) Round(ctx context.Context, warn func(what string, err error)) {
+	warn("leadership is not handed over", l.handOver(ctx))
+	warn("voters are not as they should be", l.setVoters(ctx))
+	warn("members that leave cannot go yet", l.RemoveLeavers(ctx))
+	warn("the format level is not raised", l.Levels.Raise(ctx, time.Now(), l.State.Propose))
+	warn("keys that a removed peer may know are not replaced yet", renewKeys(ctx, l.ID, l.State))
+}

@@ -1,0 +1,5 @@
+//go:build !linux
+
+package member
+
+func load() float64 { return 0 }

@@ -1,0 +1,88 @@
+package member
+
+import (
+	"context"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/cluster"
+	"dfs/cluster/admin"
+	"dfs/cluster/fault"
+	"dfs/cluster/level"
+	"dfs/cluster/roster"
+)
+
+// Maintenance carries out requests that concern remaining members.
+type Maintenance struct {
+	Members  *Membership
+	Absences *Absences
+	Holdings Holdings
+	Levels   level.Source
+	Copying  func() *float64 // estimates the seconds that repair still needs, which empties members too
+}
+
+var _ admin.Caretaker = (*Maintenance)(nil)
+
+// MaintainPeer implements admin.Caretaker.
+func (c *Maintenance) MaintainPeer(ctx context.Context, ask admin.Maintenance) (admin.Maintenance, error) {
+	const op = "peer maintenance"
+	if ask.For < 0 || ask.For > admin.MaintenanceMax {
+		return ask, fault.New(op, fault.Invalid, "%v: up to %v", ask.For, admin.MaintenanceMax)
+	}
+	p, err := c.Members.Roster.Find(op, ask.Peer)
+	if err != nil {
+		return ask, err
+	}
+	if err := c.Absences.maintain(ctx, p, ask.For); err != nil {
+		return ask, err
+	}
+	ask.Peer = p.Name
+	if ask.For > 0 {
+		until := time.Now().Add(ask.For).UTC()
+		ask.Until, ask.Late = &until, p.State == cluster.Dead
+	}
+	return ask, nil
+}
+
+// DrainPeer implements admin.Caretaker.
+func (c *Maintenance) DrainPeer(ctx context.Context, ask admin.Drain) (admin.Drain, error) {
+	const op = "peer drain"
+	if err := c.Members.Applied.CatchUp(ctx); err != nil {
+		return ask, err
+	}
+	p, err := c.Members.Roster.Find(op, ask.Peer)
+	if err != nil {
+		return ask, err
+	}
+	ask.Peer = p.Name
+	next := cluster.Draining
+	if ask.Undo {
+		next = cluster.Alive
+	}
+	members := c.Members.Roster.View()
+	switch {
+	case ask.Look, p.State == next:
+	case ask.Undo && p.State != cluster.Draining:
+		return ask, fault.New("peer undrain", fault.Invalid, "%s is not being drained", p.Name)
+	case !ask.Undo && p.State != cluster.Alive:
+		return ask, fault.Advise(fault.New(op, fault.Refused, "%s is %s", p.Name, p.State), "dfsctl status")
+	case !ask.Undo && !roster.OthersAcceptData(&members, p.ID):
+		return ask, fault.Advise(fault.New(op, fault.Refused, "no other peer is there to take what %s holds", p.Name),
+			"start another peer, then try again")
+	case c.Levels.Level() < level.Absences:
+		return ask, fault.Advise(fault.New(op, fault.Unsupported, "some peers run a dfs that cannot drain"),
+			"dfsctl status")
+	default:
+		if err := c.Members.Declare(ctx, p.ID, next); err != nil {
+			return ask, err
+		}
+		p.State = next
+	}
+	all, _, err := c.Holdings.Without(p.ID)
+	ask.State = p.State.String()
+	ask.HeldExtents, ask.HeldBytes = all.Held.Extents, int64(all.Held.Blocks)*blockstore.Size
+	if ask.CopyBytes = int64(all.Less.Blocks) * blockstore.Size; p.State == cluster.Draining && ask.CopyBytes > 0 {
+		ask.SecondsLeft = c.Copying()
+	}
+	return ask, err
+}

@@ -1,0 +1,99 @@
+package member
+
+import (
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"dfs/cluster"
+)
+
+// CalledWithin is the time after its start within which a peer should be called by some voter. Usually that happens at
+// once.
+const CalledWithin = 5 * time.Second
+
+// OutOfReach explains to people why this peer, with the view v, has no majority of voters, or does not know yet that it
+// has one.
+func (mb *Membership) OutOfReach(v cluster.View) string {
+	if why := mb.HeldBack(); why != "" {
+		return why
+	}
+	if why := mb.Refusal(); why != "" {
+		return why
+	}
+	if why := mb.WaitsFor(); why != "" {
+		return why
+	}
+	if text := mb.catchingUp(); text != "" {
+		return text
+	}
+	if mb.Net.Unreached() > CalledWithin && quorate(v) {
+		return closed(mb.Location.First())
+	}
+	return OutOfReach(v)
+}
+
+// closed reports that others cannot reach a peer that reaches them.
+func closed(addr string) string {
+	_, port, _ := net.SplitHostPort(addr)
+	return fmt.Sprintf("nobody reaches this peer at %s: open TCP and UDP port %s", addr, port)
+}
+
+// quorate reports whether enough other peers are present to elect a leader, which then calls this peer: most of the
+// voters, or most of the other members while no voter is known.
+func quorate(v cluster.View) bool {
+	known := slices.ContainsFunc(v.Peers, func(p cluster.Peer) bool { return p.Voter })
+	all, there, others := 0, 0, false
+	for _, p := range v.Peers {
+		self := p.ID == v.Self
+		if known && !p.Voter || !known && self {
+			continue
+		}
+		all++
+		if self || p.Seen == cluster.Alive {
+			there++
+			others = others || !self
+		}
+	}
+	return others && there > all/2
+}
+
+// OutOfReach explains to people why a peer with this view has no majority of voters.
+func OutOfReach(v cluster.View) string {
+	var missing []string
+	all := 0
+	for _, p := range v.Peers {
+		if p.Voter {
+			all++
+		}
+		if p.Voter && p.ID != v.Self && p.Seen != cluster.Alive {
+			missing = append(missing, p.Name)
+		}
+	}
+	slices.Sort(missing)
+	need := all/2 + 1
+	switch {
+	case all == 0:
+		return "no voter is known yet"
+	case all-len(missing) >= need:
+		return "the voters are there, and have not agreed on a leader yet that this peer can reach"
+	case all == 1:
+		text := missing[0] + " has the only vote and does not answer: until it is back this peer can neither " +
+			"change nor show anything"
+		if len(v.Peers) == 2 {
+			text += "; a third peer would remove this limit"
+		}
+		return text
+	}
+	return fmt.Sprintf("%s not answer, and %d of the %d voters are needed", doNot(missing), need, all)
+}
+
+// doNot returns the beginning of a sentence: some peers do not ...
+func doNot(names []string) string {
+	if len(names) == 1 {
+		return names[0] + " does"
+	}
+	return strings.Join(names[:len(names)-1], ", ") + " and " + names[len(names)-1] + " do"
+}

@@ -1,0 +1,70 @@
+package member
+
+import (
+	"strings"
+	"testing"
+
+	"dfs/cluster"
+)
+
+func TestMessagesWithoutAMajority(t *testing.T) {
+	const alive, dead, suspect = cluster.Alive, cluster.Dead, cluster.Suspect
+	peer := func(name string, voter bool, seen cluster.State) cluster.Peer {
+		return cluster.Peer{Member: cluster.Member{ID: cluster.PeerID{name[0]}, Name: name}, Voter: voter, Seen: seen}
+	}
+	for _, c := range []struct {
+		peers []cluster.Peer
+		want  string
+	}{
+		{[]cluster.Peer{peer("a", false, alive)}, "no voter is known yet"},
+		{[]cluster.Peer{peer("a", false, alive), peer("b", true, dead)},
+			"b has the only vote and does not answer: until it is back this peer can neither change nor show " +
+				"anything; a third peer would remove this limit"},
+		{[]cluster.Peer{peer("a", false, alive), peer("b", true, dead), peer("c", false, dead)},
+			"b has the only vote and does not answer: until it is back this peer can neither change nor show anything"},
+		{[]cluster.Peer{peer("a", true, alive), peer("b", true, suspect), peer("c", true, dead)},
+			"b and c do not answer, and 2 of the 3 voters are needed"},
+		{[]cluster.Peer{peer("a", false, alive), peer("b", true, dead), peer("c", true, dead), peer("d", true, dead)},
+			"b, c and d do not answer, and 2 of the 3 voters are needed"},
+		{[]cluster.Peer{peer("a", false, alive), peer("b", true, dead), peer("c", true, alive), peer("d", true, alive)},
+			"the voters are there, and have not agreed on a leader yet that this peer can reach"},
+	} {
+		if got := OutOfReach(cluster.NewView(cluster.PeerID{'a'}, 1, c.peers)); got != c.want {
+			t.Errorf("said %q, not %q", got, c.want)
+		}
+	}
+}
+
+// If nobody calls a peer although somebody should, its port is closed.
+func TestClosedPortIsDetected(t *testing.T) {
+	for _, c := range []struct {
+		name                 string
+		there, voters, known string // a calls the others
+		want                 bool
+	}{
+		{"it has just joined one other", "ab", "", "ab", true},
+		{"it has just joined, and who leads may be away", "ab", "", "abc", false},
+		{"it is alone", "a", "a", "a", false},
+		{"its vote is the only one", "ab", "a", "ab", false},
+		{"most voters are there", "abc", "bcd", "abcd", true},
+		{"too few of them are", "ab", "bcd", "abcd", false},
+		{"with its own vote they are enough", "ab", "abc", "abc", true},
+	} {
+		var peers []cluster.Peer
+		for _, name := range c.known {
+			p := cluster.Peer{Member: cluster.Member{ID: cluster.PeerID{byte(name)}},
+				Voter: strings.ContainsRune(c.voters, name), Seen: cluster.Dead}
+			if strings.ContainsRune(c.there, name) {
+				p.Seen = cluster.Alive
+			}
+			peers = append(peers, p)
+		}
+		if got := quorate(cluster.NewView(cluster.PeerID{'a'}, 1, peers)); got != c.want {
+			t.Errorf("%s: %v", c.name, got)
+		}
+	}
+	if got := closed(
+		"192.0.2.7:9001"); got != "nobody reaches this peer at 192.0.2.7:9001: open TCP and UDP port 9001" {
+		t.Error(got)
+	}
+}

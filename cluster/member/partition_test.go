@@ -1,0 +1,103 @@
+package member
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/raft"
+	"dfs/cluster/roster"
+	"dfs/cluster/voters"
+)
+
+// Peer 1 leads; peers 1 to 5 vote.
+func TestWhenALeaderHandsOver(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		silent []byte // to the leader
+		unled  []byte
+		dead   []byte
+		behind []byte
+		misses map[byte]uint64
+		want   byte // 0: it stays
+	}{
+		{name: "all is well"},
+		{name: "a peer that is dead", silent: []byte{2}, unled: []byte{2}, dead: []byte{2}},
+		{name: "a peer that says nothing of it: it is frozen", silent: []byte{2}},
+		{name: "a peer that is heard: it will notice", unled: []byte{2}},
+		{name: "a peer that others hear", silent: []byte{2}, unled: []byte{2}, want: 3},
+		{name: "not to whom the leader does not reach", silent: []byte{2, 3}, unled: []byte{2}, want: 4},
+		{name: "not to whom the leader's word does not reach", silent: []byte{2}, unled: []byte{2, 3}, want: 4},
+		{name: "not to whom lags", silent: []byte{2}, unled: []byte{2}, behind: []byte{3, 4}, want: 5},
+		{name: "not to whom is dead", silent: []byte{2}, unled: []byte{2}, dead: []byte{3}, want: 4},
+		{name: "to whom misses nobody", silent: []byte{2}, unled: []byte{2}, misses: map[byte]uint64{3: 1, 4: 1},
+			want: 5},
+		{name: "to whom misses fewer", silent: []byte{2, 3}, unled: []byte{2, 3}, misses: map[byte]uint64{4: 2, 5: 1},
+			want: 5},
+		{name: "a ring: nobody is better", silent: []byte{2, 3}, unled: []byte{2, 3},
+			misses: map[byte]uint64{4: 2, 5: 2}},
+	} {
+		st := raft.Status{Self: pid(1), Leading: true, Voters: pids(5, 4, 3, 2, 1), Commit: 5000,
+			Match: map[cluster.PeerID]raft.MemberLog{}}
+		all := map[cluster.PeerID]roster.Hints{}
+		for i := byte(1); i <= 5; i++ {
+			h := roster.Hints{Seen: cluster.Alive, NoLeader: slices.Contains(c.unled, i), Misses: c.misses[i]}
+			if slices.Contains(c.silent, i) {
+				h.Seen = cluster.Suspect
+			}
+			if slices.Contains(c.dead, i) {
+				h.Seen = cluster.Dead
+			}
+			all[pid(i)] = h
+			st.Match[pid(i)] = raft.MemberLog{Match: 5000, Recent: h.Seen == cluster.Alive}
+			if slices.Contains(c.behind, i) {
+				st.Match[pid(i)] = raft.MemberLog{Match: 5000 - voters.LagMax - 1, Recent: true}
+			}
+		}
+		silent := func(id cluster.PeerID) bool { return slices.Contains(c.silent, id[0]) }
+		l, now := &Leader{}, time.Unix(1, 0)
+		for _, at := range []time.Duration{0, handOverAfter - 1} {
+			if to, ok := l.handTo(st, all, silent, now.Add(at)); ok {
+				t.Errorf("%s: handed over to %d after %v", c.name, to[0], at)
+			}
+		}
+		if to, ok := l.handTo(st, all, silent, now.Add(handOverAfter)); ok != (c.want != 0) || ok && to != pid(c.want) {
+			t.Errorf("%s: handed over to %d (%v), not %d", c.name, to[0], ok, c.want)
+		}
+		l.handTo(st, all, func(cluster.PeerID) bool { return false }, now.Add(handOverAfter))
+		if to, ok := l.handTo(st, all, silent, now.Add(handOverAfter+1)); ok {
+			t.Errorf("%s: what was over counts: handed over to %d", c.name, to[0])
+		}
+	}
+}
+
+// The leadership does not move back and forth, whatever the peers report about each other.
+func TestNoSecondHandOverAtOnce(t *testing.T) {
+	st := raft.Status{Self: pid(1), Leading: true, Voters: pids(3, 2, 1),
+		Match: map[cluster.PeerID]raft.MemberLog{pid(2): {Recent: true}}}
+	all := map[cluster.PeerID]roster.Hints{pid(2): {Seen: cluster.Alive}, pid(3): {Seen: cluster.Alive, NoLeader: true}}
+	silent := func(id cluster.PeerID) bool { return id == pid(3) }
+	now := time.Unix(1000, 0)
+	l := &Leader{handed: now, noLeaderSince: map[cluster.PeerID]time.Time{pid(3): now}}
+	if to, ok := l.handTo(st, all, silent, now.Add(handAgain-1)); ok {
+		t.Errorf("handed over to %d", to[0])
+	}
+	if to, ok := l.handTo(st, all, silent, now.Add(handAgain)); !ok || to != pid(2) {
+		t.Errorf("handed over to %d (%v), not 2", to[0], ok)
+	}
+}
+
+// If gossip hears a peer and no link reaches it, all peers miss it alike, so no other leader would be better.
+func TestMissedMembers(t *testing.T) {
+	var peers []cluster.Peer
+	for i, seen := range []cluster.State{cluster.Alive, cluster.Alive, cluster.Alive, cluster.Suspect, cluster.Dead} {
+		peers = append(peers, cluster.Peer{Member: cluster.Member{ID: pid(byte(i + 1))}, Seen: seen})
+	}
+	v := cluster.NewView(pid(1), 1, peers)
+	for want, silent := range map[uint64][]cluster.PeerID{1: nil, 2: pids(1, 3, 4, 5), 3: pids(2, 3)} {
+		if got := missed(v, func(id cluster.PeerID) bool { return slices.Contains(silent, id) }); got != want {
+			t.Errorf("%d are missed where %d are silent, not %d", got, len(silent), want)
+		}
+	}
+}

@@ -1,0 +1,233 @@
+package member
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"runtime"
+	"strings"
+	"sync/atomic"
+
+	"dfs/blockstore"
+	"dfs/blockstore/placement"
+	"dfs/blockstore/pool"
+	"dfs/cluster"
+	"dfs/cluster/clock"
+	"dfs/cluster/datadir"
+	"dfs/cluster/events"
+	"dfs/cluster/gossip"
+	"dfs/cluster/level"
+	"dfs/cluster/roster"
+	"dfs/cluster/stage"
+	"dfs/cluster/stall"
+	"dfs/cluster/statelog"
+	"dfs/net/peer"
+)
+
+// Presence publishes this peer's reports by gossip, and receives the reports of the other peers.
+type Presence struct {
+	ID       cluster.PeerID
+	Version  string
+	Log      *slog.Logger
+	Events   *events.List
+	Data     *datadir.Dir
+	State    *statelog.Client
+	Roster   *roster.Roster
+	Location *roster.Location
+	Net      *peer.Net
+	Gossip   *gossip.Gossip
+	Pool     *pool.Pool
+	Started  *atomic.Bool // set when this peer serves
+
+	Measure func() roster.Hints         // the condition of block store, tasks and disk
+	Failed  func() error                // why the block store has stopped, or nil
+	Synced  func() uint64               // all data stored for commits up to this index is on disk
+	Round   func(context.Context) error // called before each regular report; an error ends the daemon
+
+	troubled string // used only by run: the last reported problem
+	full     bool   // used only by run: the last report said that no more data fits
+}
+
+// Run reports this peer's condition regularly to the others. It must never wait for the block store,
+// and not for long for the log, because everything that waits for these depends on presence.
+func (p *Presence) Run(ctx context.Context) error {
+	tick := clock.NewTicker(stage.CheckEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-p.Data.Stalls.Changed():
+			p.publish()
+			continue
+		case <-tick.C:
+		}
+		if p.Roster.Tick() {
+			p.Net.Recheck()
+		}
+		if err := p.Round(ctx); err != nil {
+			return err
+		}
+		p.publish()
+	}
+}
+
+// publish reports this peer's condition to the others.
+func (p *Presence) publish() {
+	own := p.own()
+	report := gossip.Report{
+		Free:     own.Free,
+		Trouble:  own.Trouble,
+		Stalled:  own.Stalled,
+		Bad:      own.Bad,
+		Damaged:  own.Damaged,
+		Version:  p.Version,
+		Stored:   own.Stored,
+		Capacity: own.Capacity,
+		Reserve:  own.Reserve,
+		Load:     own.Load / float64(runtime.NumCPU()),
+		Synced:   p.Synced(),
+		NoLeader: p.noLeader(),
+		Misses:   p.misses(),
+		Work:     own.Work,
+		Level:    level.Newest,
+		Secrecy:  own.Secrecy,
+
+		Surveying:  own.Surveying,
+		Unreadable: uint64(own.Unreadable),
+	}
+	if own.Trouble == "" {
+		p.tellFull(own.Capacity-own.Reserve-own.Stored, own.Capacity)
+	}
+	report.SetAddrs(p.Location.Addrs())
+	p.Gossip.SetReport(report)
+	p.hint(own)
+	p.tellTrouble(own.Trouble) // last, because the log may be a file on a disk that does not answer
+}
+
+// own measures this peer's condition.
+func (p *Presence) own() roster.Hints {
+	h := p.Measure()
+	h.Seen, h.Load, h.Free = cluster.Alive, load(), p.Data.RoomOfState()
+	h.Trouble, h.Stalled = p.trouble(h.Free), p.Data.Stalls.Stalled(p.ID)
+	return h
+}
+
+// NoLeader reports whether this peer does not reach the leader without a relay, or knows of none.
+func (p *Presence) noLeader() bool {
+	lead := p.State.Group.Status().Leader
+	return p.Started.Load() && lead != p.ID && (lead.IsZero() || roster.NotDirect(p.Net, lead))
+}
+
+// misses counts the members that others can hear and this peer cannot reach. Voters report the number, because they may
+// be asked to lead these members.
+func (p *Presence) misses() uint64 {
+	v := p.Roster.View()
+	self := v.Find(v.Self)
+	return missed(v, func(id cluster.PeerID) bool {
+		if self != nil && self.Voter {
+			p.Net.Send(id)
+		}
+		return roster.NotDirect(p.Net, id)
+	})
+}
+
+// tellTrouble logs a problem of this peer when it begins and when it ends.
+func (p *Presence) tellTrouble(now string) {
+	was := p.troubled
+	p.troubled, _, _ = strings.Cut(now, ":") // the details change all the time
+	switch kind := "disk"; {
+	case was == p.troubled:
+	case now == "":
+		p.Log.Info("the problem of this peer is solved")
+		p.Events.Add(kind, "the problem of this peer is solved")
+	default:
+		p.Log.Error("this peer has a problem", "what", now)
+		p.Events.Add(kind, now)
+	}
+}
+
+// tellFull reports when this peer's room for data runs out, and when it has room again.
+func (p *Presence) tellFull(room, capacity int64) {
+	was := p.full
+	switch p.full = isFull(was, room, capacity); {
+	case p.full == was:
+	case p.full:
+		p.Log.Warn("this peer is full and takes no more data")
+		p.Events.Add("disk", "it is full and takes no more data")
+	default:
+		p.Log.Info("this peer has room again")
+		p.Events.Add("disk", "it has room again")
+	}
+}
+
+// trouble describes this peer's present problem, or returns "". free is the room on the disk of the state.
+func (p *Presence) trouble(free int64) string {
+	if err := p.Failed(); err != nil {
+		return "its block store has stopped: " + datadir.Cause(err)
+	}
+	if p.Data.Stalls.Verdict() != stall.Well {
+		return "its " + datadir.NoAnswer
+	}
+	if free > 0 && free < datadir.GrowReserve {
+		return fmt.Sprintf("%s: %d MiB left", placement.NearlyFull, free>>20)
+	}
+	return ""
+}
+
+// Heard updates the roster from the newest reports.
+func (p *Presence) Heard() { p.hint(p.own()) }
+
+// hint updates the roster from the newest reports, and from this peer's own condition.
+func (p *Presence) hint(own roster.Hints) {
+	all := map[cluster.PeerID]roster.Hints{}
+	for id, h := range p.Gossip.Hints() {
+		if h.Report.Addr != "" && id != p.ID {
+			p.Roster.Found(id, h.Report.Addrs()...)
+		}
+		if h.Reports > 0 {
+			p.Pool.Reported(id, h.Report.Stored)
+		}
+		if id == p.ID {
+			own.Work = h.Report.Work // as the other peers know it
+		}
+		// Older versions report a share of a capacity that their disk may not have.
+		if roster.LevelOf(h) < level.Safety {
+			h.Report.Reserve = 0
+		}
+		all[id] = roster.Hints{Seen: h.Seen, Stored: h.Report.Stored, Capacity: h.Report.Capacity, Load: h.Report.Load,
+			Bad: h.Report.Bad, Damaged: h.Report.Damaged, Free: h.Report.Free, Trouble: h.Report.Trouble,
+			NoLeader: h.Report.NoLeader, Misses: h.Report.Misses, Work: h.Report.Work, Level: roster.LevelOf(h),
+			Stalled: h.Report.Stalled && h.Seen != cluster.Dead, Secrecy: h.Report.Secrecy, Reserve: h.Report.Reserve,
+			Unreadable: int64(h.Report.Unreadable),
+			Surveying:  h.Report.Surveying || h.Report == gossip.Report{}} // the first one of a start is empty
+	}
+	all[p.ID] = own
+	p.Roster.SetHints(all)
+	voters := p.State.Group.Status().Voters
+	p.Roster.SetVoters(voters)
+	p.State.Cramped.Store(votersNearlyFull(voters, func(id cluster.PeerID) int64 { return all[id].Free }))
+}
+
+// fullBelow is the room below which a peer counts as full: the largest extent does not fit any more.
+const fullBelow = blockstore.MaxBlocks * blockstore.Size
+
+// isFull reports whether a peer that offers so many bytes counts as full with this much room. One that was full needs a
+// twentieth of its offer, so that a peer at the limit causes one event and not many.
+func isFull(was bool, room, offer int64) bool {
+	if was {
+		return room < fullBelow+offer/20
+	}
+	return room < fullBelow
+}
+
+// votersNearlyFull reports whether so many voters have nearly full disks that the drive would stop without them.
+func votersNearlyFull(voters []cluster.PeerID, free func(cluster.PeerID) int64) bool {
+	ample := 0
+	for _, id := range voters {
+		if f := free(id); f == 0 || f >= datadir.GrowReserve {
+			ample++
+		}
+	}
+	return len(voters) > 0 && ample < len(voters)/2+1
+}

@@ -1,0 +1,116 @@
+package member
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/fault"
+	"dfs/cluster/raft"
+	"dfs/cluster/stage"
+	"dfs/net/wire"
+)
+
+// KindReadmit is the kind of a request for readmission, and of its answer.
+const KindReadmit = wire.KindAdmin + 11
+
+// readmitServe is how long the leader tries to change the configuration for a request.
+const readmitServe = 10 * time.Second
+
+// Readmit asks the leader to admit this peer again, see cluster/raft/lost.go. nonce identifies this start: repeated
+// requests with the same nonce mean the same readmission.
+type Readmit struct{ Nonce uint64 }
+
+// Readmitted is the leader's answer.
+type Readmitted struct{ raft.Admission }
+
+func (*Readmit) Kind() wire.Kind          { return KindReadmit }
+func (m *Readmit) Append(b []byte) []byte { return wire.AppendUint(b, m.Nonce) }
+func (m *Readmit) Decode(b []byte) error {
+	r := wire.NewReader(b)
+	m.Nonce = r.Uint()
+	return r.Done()
+}
+
+func (*Readmitted) Kind() wire.Kind { return KindReadmit }
+func (m *Readmitted) Append(b []byte) []byte {
+	return append(wire.AppendUint(wire.AppendUint(b, m.Index), m.Term), m.Leader[:]...)
+}
+func (m *Readmitted) Decode(b []byte) error {
+	r := wire.NewReader(b)
+	m.Index, m.Term = r.Uint(), r.Uint()
+	copy(m.Leader[:], r.Fixed(len(m.Leader)))
+	return r.Done()
+}
+
+// readmission is the leader's record of one peer: pending until the configuration is without the peer, then done.
+type readmission struct {
+	nonce uint64
+	done  bool
+	at    raft.Admission
+}
+
+// ServeReadmit answers once the peer is out of the configuration. The leader's chores remove it, and then add it as a
+// learner.
+func (l *Leader) ServeReadmit(ctx context.Context, from cluster.PeerID, _ wire.Kind,
+	body wire.Body) (wire.Message,
+	error) {
+	var m Readmit
+	if err := body.Into(&m); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, readmitServe)
+	defer cancel()
+	tick := time.NewTicker(stage.CheckEvery / 5)
+	defer tick.Stop()
+	for {
+		l.mu.Lock()
+		leading, r := l.leading, l.readmits[from]
+		if leading && (r == nil || r.nonce != m.Nonce) {
+			r = &readmission{nonce: m.Nonce}
+			l.readmits[from] = r
+			l.Log.Warn("readmitting a peer that has lost its log", "peer", from.Short())
+		}
+		var at raft.Admission
+		done := leading && r.done
+		if done {
+			at = r.at
+		}
+		l.mu.Unlock()
+		switch {
+		case !leading:
+			return nil, fault.New("readmit", fault.NotLeader, "%s does not lead", l.ID.ID().Short())
+		case done:
+			return &Readmitted{at}, nil
+		}
+		select {
+		case <-ctx.Done():
+			return nil, fault.New("readmit", fault.Timeout, "the configuration could not be changed in time")
+		case <-tick.C:
+		}
+	}
+}
+
+// unadmitted returns the members that must leave the configuration before they can be readmitted, and records which of
+// them have left.
+func (l *Leader) unadmitted(st raft.Status) (out []cluster.PeerID) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for id, r := range l.readmits {
+		switch {
+		case r.done:
+		case slices.Contains(st.Voters, id) || slices.Contains(st.Learners, id):
+			out = append(out, id)
+		default:
+			r.done = true
+			r.at = raft.Admission{Index: st.Applied, Term: st.Term, Leader: st.Self}
+		}
+	}
+	return out
+}
+
+// without returns ids except those in the second list.
+func without(ids, out []cluster.PeerID) []cluster.PeerID {
+	return slices.DeleteFunc(slices.Clone(ids), func(id cluster.PeerID) bool { return slices.Contains(out, id) })
+}

@@ -1,0 +1,114 @@
+package member
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"time"
+
+	"dfs/blockstore/crypt"
+	"dfs/blockstore/kv/badger"
+	"dfs/cluster/clock"
+	"dfs/cluster/datadir"
+	"dfs/cluster/events"
+	"dfs/cluster/fault"
+	"dfs/cluster/identity"
+	"dfs/cluster/roster"
+	"dfs/cluster/stage"
+	"dfs/cluster/state"
+	"dfs/cluster/statelog"
+)
+
+const renewAgain = 10 * time.Second // pause after a failed renewal
+
+// Records keeps this peer's identity and its list of members up to date.
+type Records struct {
+	ID     *identity.Identity
+	Log    *slog.Logger
+	Data   *datadir.Dir
+	Disk   *badger.Store
+	State  *statelog.Client
+	Roster *roster.Roster
+	Keys   *crypt.Ring
+	Events *events.List
+}
+
+// Run keeps the records up to date until ctx ends.
+func (r *Records) Run(ctx context.Context) error {
+	var next time.Time // time of the next attempt, after a failure
+	tick := clock.NewTicker(stage.CheckEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+		}
+		if err := r.Data.SavePeers(r.Roster); err != nil {
+			r.Log.Warn("cannot save the list of members", "err", err)
+		}
+		if time.Now().After(next) {
+			if err := r.RenewCertificate(); err != nil {
+				next = time.Now().Add(renewAgain)
+				r.Log.Warn("cannot renew this peer's certificate", "err", err)
+			}
+			if err := r.EncryptLocalData(); err != nil {
+				next = time.Now().Add(renewAgain)
+				r.Log.Warn("this peer's own data is not encrypted yet", "err", err)
+			}
+		}
+	}
+}
+
+// RenewCertificate renews this peer's certificate when that is due. Every member can sign. So a peer that was off for
+// longer than its certificate lasts can return without help.
+func (r *Records) RenewCertificate() error {
+	const op = "renew certificate"
+	if !r.ID.Due() {
+		return nil
+	}
+	var leaf []byte
+	err := r.State.Facts(func(v state.View) error {
+		ca, err := Authority(r.ID, v)
+		if err != nil {
+			return err
+		}
+		leaf, err = ca.Issue(r.ID.PublicKey(), time.Now())
+		return err
+	})
+	if err != nil {
+		return fault.Wrap(op, err)
+	}
+	if err := r.ID.Renew(leaf); err != nil {
+		return fault.Wrap(op, err)
+	}
+	r.Log.Info("this peer's certificate was renewed", "until", r.ID.Certificate().Leaf.NotAfter)
+	return fault.Wrap(op, r.Data.Identity().Save(r.ID))
+}
+
+// EncryptLocalData begins to encrypt the data that only this peer reads, once the cluster has a data key.
+func (r *Records) EncryptLocalData() error {
+	if r.Data.Cipher.On() {
+		r.Data.StateTried.Store(true) // below, or when the state was opened
+		return nil
+	}
+	number, _, err := r.Keys.Current()
+	if errors.Is(err, statelog.ErrFetching) || err == nil && number == 0 {
+		return nil
+	}
+	if err == nil {
+		r.ID.Encrypts.Store(true)
+		err = r.Data.Identity().Save(r.ID) // before anything is encrypted: see Identity.Encrypts
+	}
+	if err != nil {
+		r.ID.Encrypts.Store(false)
+		return fault.Wrap("encrypt local data", err)
+	}
+	r.Data.Cipher.Begin()
+	if err := r.Disk.Encrypt(); err != nil { // the next start does it
+		r.Log.Warn("this peer's state is not encrypted yet; restart the daemon for that", "err", err)
+		r.Events.Add("state not encrypted yet", "restart dfsd on this machine for that")
+	}
+	r.Log.Info("the cluster encrypts its data, and this peer does, too")
+	return nil
+}

@@ -1,0 +1,313 @@
+package member
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/cluster"
+	"dfs/cluster/admin"
+	"dfs/cluster/clock"
+	"dfs/cluster/fault"
+	"dfs/cluster/roster"
+	"dfs/cluster/stage"
+	"dfs/cluster/state"
+	"dfs/cluster/statelog"
+)
+
+const LossPaths = 10 // maximum of files listed in a refusal
+
+// RemovePeer implements admin.Node.
+func (mb *Membership) RemovePeer(ctx context.Context, ask admin.RemoveAsk) (r admin.Removal, err error) {
+	const op = "peer remove"
+	if err := mb.Applied.CatchUp(ctx); err != nil {
+		return r, err
+	}
+	p, err := mb.Roster.Find(op, ask.Peer)
+	if err != nil {
+		return r, err
+	}
+	r.ID, r.Name, r.State = p.ID.String(), p.Name, roster.StateOf(p).String()
+	all, there, err := mb.Holdings.Without(p.ID)
+	if err != nil {
+		return r, err
+	}
+	r.HeldExtents, r.HeldBytes = all.Held.Extents, int64(all.Held.Blocks)*blockstore.Size
+	r.LostExtents, r.LostBytes = there.Only.Extents, int64(there.Only.Blocks)*blockstore.Size
+	live := p.Seen != cluster.Dead
+	if !live && there.Only.Extents > 0 {
+		if r.Files, err = mb.Holdings.FilesLostWith(p.ID, LossPaths); err != nil {
+			return r, err
+		}
+	}
+	switch {
+	case ask.Cancel:
+		return r, mb.keep(ctx, p)
+	case p.ID == mb.ID.ID():
+		return r, fault.Advise(fault.New(op, fault.Refused, "%s is this peer", p.Name), "dfsd leave --data %s",
+			mb.Data.Path)
+	case ask.DryRun:
+		return r, nil
+	case live && !ask.Yes:
+		return r, fault.Advise(fault.New(op, fault.Refused,
+			"%s is %s: it would lose its mount and its place in the cluster", p.Name, roster.StateOf(p)),
+			"dfsd leave, on %s; or dfsctl peer remove %s --yes", p.Name, p.Name)
+	case live:
+		err = mb.retire(ctx, p.ID, 0)
+	case there.Only.Extents > 0 && !ask.ForceLost:
+		return r, mb.refuseLoss(p, all, there, r)
+	default:
+		mb.Log.Warn("a member is removed", "peer", p.ID.Short(), "name", p.Name, "lost extents", there.Only.Extents)
+		_, err = mb.State.Propose(ctx, state.RemoveMember{ID: p.ID})
+		if errors.Is(err, fault.NotExist) { // another request removed it first
+			err = nil
+		}
+	}
+	r.Removed = err == nil
+	return r, err
+}
+
+// refuseLoss lists the data that would be lost with p.
+func (mb *Membership) refuseLoss(p cluster.Peer, all, there RemovalEffect, r admin.Removal) error {
+	where := "only there"
+	if all.Only.Extents < there.Only.Extents {
+		where = "only there or on peers that are away too"
+	}
+	files := strings.Join(r.Files, ", ")
+	if len(r.Files) >= LossPaths {
+		files += ", ..."
+	}
+	if files != "" {
+		files = ": " + files
+	}
+	return fault.Advise(fault.New("peer remove", fault.Refused, "%s holds %d extents (%s) that are %s%s",
+		p.Name, there.Only.Extents, admin.Bytes(int64(there.Only.Blocks)*blockstore.Size), where, files),
+		"bring %s back; or give that up: dfsctl peer remove %s --force-lost", p.Name, p.Name)
+}
+
+// Leave implements admin.Node. It copies data that only this peer has, and then ends the peer's membership.
+func (mb *Membership) Leave(ctx context.Context) error {
+	members := mb.Roster.View()
+	if !roster.OthersAcceptData(&members, mb.ID.ID()) {
+		return fault.Advise(fault.New("leave", fault.Refused, "no other member is there to keep the data"),
+			"start another peer; or give the data up: end dfsd, then rm -r %s", mb.Data.Path)
+	}
+	if mb.Flush != nil && !mb.Redone.Load() {
+		return fault.Advise(fault.New("leave", fault.Refused,
+			"what was done here before dfsd was started is not known to the others yet"),
+			"try again in a moment")
+	}
+	mb.leaving.Store(true) // from now on no program can write data here that would be lost with the membership
+	if mb.Flush != nil {
+		mb.Flush(ctx)
+	}
+	err := mb.retire(ctx, mb.ID.ID(), leaveStall)
+	mb.leaving.Store(err == nil)
+	if err == nil {
+		err = mb.Data.MarkLeft()
+	}
+	return err
+}
+
+// LeavingErr returns the reason why programs cannot change anything here: this peer leaves, is not ready yet, or
+// is a reader.
+// Otherwise it returns nil.
+func (mb *Membership) LeavingErr() error {
+	if mb.leaving.Load() || mb.Declared.Load() {
+		return errLeaving
+	}
+	if err := mb.Early(); err != nil {
+		return err
+	}
+	if until := mb.held.Load(); mb.Roster.Role() == cluster.Reader || until != 0 && int64(clock.Boot()) < until {
+		return errReader
+	}
+	return nil
+}
+
+var errLeaving = fault.New("change", fault.ReadOnly,
+	"this peer is leaving the drive, which is read-only here until then")
+
+// leaveStall is how long a leaving peer waits while nothing is copied.
+const leaveStall = time.Minute
+
+// standstill detects work that makes no progress. Its zero value is ready to use.
+type standstill struct {
+	least uint64
+	since time.Time
+}
+
+// over reports whether the remaining amount has not decreased for patience. 0 means no limit.
+func (s *standstill) over(now time.Time, left uint64, patience time.Duration) bool {
+	if s.since.IsZero() || left < s.least {
+		s.least, s.since = left, now
+	}
+	return patience > 0 && now.Sub(s.since) >= patience
+}
+
+// retire declares a member Lost and returns when the leader has removed it. If ctx ends before that, or nothing was
+// copied for patience (0: no limit), the member stays.
+func (mb *Membership) retire(ctx context.Context, id cluster.PeerID, patience time.Duration) error {
+	if err := mb.Declare(ctx, id, cluster.Lost); err != nil {
+		return err
+	}
+	tick := time.NewTicker(stage.CheckEvery)
+	defer tick.Stop()
+	var slow standstill
+	for {
+		m, ok, err := mb.Fact(id)
+		switch {
+		case id == mb.ID.ID() && len(mb.Refusers()) > 0:
+			return nil // the others closed their links before this peer heard of the removal
+		case errors.Is(err, statelog.ErrFetching): // the state is being fetched
+		case err != nil:
+			return err
+		case !ok:
+			return nil
+		case m.State != cluster.Lost:
+			return fault.New("leave", fault.Conflict, "the removal of %s was canceled", m.Name)
+		}
+		select {
+		case <-tick.C:
+			if left, _, err := mb.Holdings.Without(id); err != nil ||
+				!slow.over(time.Now(), left.Less.Extents, patience) {
+				continue
+			}
+		case <-ctx.Done():
+		}
+		back, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
+		defer cancel()
+		all, _, err := mb.Holdings.Without(id)
+		if derr := mb.Declare(back, id, cluster.Alive); derr != nil {
+			return errors.Join(err, derr)
+		}
+		if all.Less.Extents > 0 {
+			return fault.Advise(fault.New("leave", fault.Refused, "%d extents could not be copied to others in time",
+				all.Less.Extents),
+				"add a peer or space, then try again")
+		}
+		return fault.Advise(fault.New("leave", fault.Refused,
+			"no other peer could take over its vote, or what was written there, in time"),
+			"dfsctl status; try again when all are there")
+	}
+}
+
+// keep cancels the removal of a member.
+func (mb *Membership) keep(ctx context.Context, p cluster.Peer) error {
+	if p.State != cluster.Lost {
+		return fault.New("peer remove", fault.Invalid, "%s is not being removed", p.Name)
+	}
+	return mb.Declare(ctx, p.ID, cluster.Alive)
+}
+
+func (mb *Membership) Declare(ctx context.Context, id cluster.PeerID, s cluster.State) error {
+	_, err := mb.State.Propose(ctx, state.SetMember{ID: id, Mask: state.SetState, State: s})
+	return err
+}
+
+// Fact returns a member from the local state, if it exists.
+func (mb *Membership) Fact(id cluster.PeerID) (m cluster.Member, ok bool, err error) {
+	err = mb.State.Facts(func(v state.View) (err error) {
+		m, err = v.Member(id)
+		return err
+	})
+	if errors.Is(err, fault.NotExist) {
+		return m, false, nil
+	}
+	return m, err == nil, err
+}
+
+// leaveAfter is the minimal time for which a leaving member stays. Mounts log within a second which blocks they have
+// placed on it. Until then nobody knows that these blocks are needed.
+const leaveAfter = 2 * time.Second
+
+// leavingMember is the leader's record of a leaving member.
+type leavingMember struct {
+	since time.Time // when the leader learned of it
+	index uint64    // index of a state that says so
+}
+
+// over reports whether a live member has finished. By its own report it knows that it must leave, so that it refuses
+// new changes, and has no pending ones.
+func (f leavingMember) over(now time.Time, acked uint64, owes bool) bool {
+	return now.Sub(f.since) >= leaveAfter && acked >= f.index && !owes
+}
+
+// leavers returns the Lost members that have finished. Dead members need not.
+func (l *Leader) leavers(now time.Time) (all []cluster.Peer) {
+	members := l.Roster.View()
+	lost := slices.DeleteFunc(members.Peers, func(p cluster.Peer) bool { return p.State != cluster.Lost })
+	dead := make([]bool, len(lost))
+	for i, p := range lost {
+		dead[i] = p.Seen == cluster.Dead && !roster.Answers(l.Net, p.ID)
+	}
+	// Read after the members, so that this state includes everything that the members' reports refer to.
+	at := l.State.Machine.Applied()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	farewells := map[cluster.PeerID]leavingMember{}
+	for i, p := range lost {
+		f, known := l.leavingMembers[p.ID]
+		if !known {
+			f = leavingMember{since: now, index: at}
+		}
+		farewells[p.ID] = f
+		acked, owes := l.acked[p.ID], l.hasUnsent[p.ID]
+		if dead[i] {
+			acked, owes = f.index, false
+		}
+		if f.over(now, acked, owes) {
+			all = append(all, p)
+		}
+	}
+	l.leavingMembers = farewells
+	return all
+}
+
+// RemoveLeavers removes the Lost members on which nothing depends any more. Only the leader calls it.
+func (l *Leader) RemoveLeavers(ctx context.Context) error {
+	leavers := l.leavers(time.Now())
+	if len(leavers) == 0 {
+		return nil
+	}
+	if err := l.State.Applied.CatchUp(ctx); err != nil { // includes the changes that they have sent
+		return err
+	}
+	st := l.State.Group.Status()
+	for _, p := range leavers {
+		if slices.Contains(st.Voters, p.ID) || st.Joint {
+			continue
+		}
+		all, there, err := l.Holdings.Without(p.ID)
+		if err != nil {
+			return err
+		}
+		if !released(all, there, l.leavesFor(p.ID, time.Now())) {
+			continue
+		}
+		l.Log.Info("a member leaves", "peer", p.ID.Short(), "name", p.Name)
+		if _, err := l.State.Propose(ctx, state.RemoveMember{ID: p.ID}); err != nil && !errors.Is(err, fault.NotExist) {
+			return err
+		}
+	}
+	return nil
+}
+
+// leavesFor returns for how long this leader has known that a member is leaving.
+func (l *Leader) leavesFor(id cluster.PeerID, now time.Time) time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return now.Sub(l.leavingMembers[id].since)
+}
+
+// waitForSilent is how long a leaving member waits for absent members that could take copies.
+const waitForSilent = 10 * time.Second
+
+// released reports whether a member may go. All its data must have enough copies elsewhere. If absent members do not
+// come back soon, as many copies as the present members can hold are enough. The absent ones get theirs later.
+func released(all, there RemovalEffect, waited time.Duration) bool {
+	return all.Less.Extents == 0 || waited >= waitForSilent && there.Less.Extents == 0 && there.Only.Extents == 0
+}

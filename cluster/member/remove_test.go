@@ -1,0 +1,64 @@
+package member
+
+import (
+	"testing"
+	"time"
+)
+
+// The leader does not remove a live member that has not heard of its removal yet, or that still has changes to send.
+func TestFarewell(t *testing.T) {
+	now := time.Now()
+	f := leavingMember{since: now, index: 7}
+	for _, c := range []struct {
+		after time.Duration
+		acked uint64
+		owes  bool
+		want  bool
+	}{
+		{leaveAfter, 7, false, true},
+		{leaveAfter - 1, 7, false, false},
+		{time.Hour, 6, false, false},
+		{time.Hour, 7, true, false},
+	} {
+		if got := f.over(now.Add(c.after), c.acked, c.owes); got != c.want {
+			t.Errorf("%+v: %v", c, got)
+		}
+	}
+}
+
+func TestConditionsForLeaving(t *testing.T) {
+	none, some := RemovalEffect{}, RemovalEffect{Less: Amount{Extents: 1}}
+	lost := RemovalEffect{Only: Amount{Extents: 1}}
+	for _, c := range []struct {
+		all, there RemovalEffect
+		waited     time.Duration
+		want       bool
+	}{
+		{none, some, 0, true},
+		{some, none, 0, false},
+		{some, none, waitForSilent, true},
+		{some, some, time.Hour, false},
+		{some, lost, time.Hour, false},
+	} {
+		if got := released(c.all, c.there, c.waited); got != c.want {
+			t.Errorf("%+v: %v", c, got)
+		}
+	}
+}
+
+func TestAStall(t *testing.T) {
+	var s standstill
+	now := time.Unix(100, 0)
+	for i, c := range []struct {
+		after time.Duration
+		left  uint64
+		want  bool
+	}{{0, 9, false}, {50 * time.Second, 8, false}, {100 * time.Second, 8, false}, {110 * time.Second, 8, true}} {
+		if got := s.over(now.Add(c.after), c.left, time.Minute); got != c.want {
+			t.Errorf("look %d: %v", i, got)
+		}
+	}
+	if s.over(now.Add(time.Hour), 8, 0) {
+		t.Error("a wait without a bound ends")
+	}
+}

@@ -1,0 +1,89 @@
+package member
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"dfs/cluster"
+	"dfs/cluster/admin"
+	"dfs/cluster/fault"
+	"dfs/cluster/level"
+	"dfs/cluster/roster"
+	"dfs/cluster/state"
+)
+
+var errReader = fault.New("change", fault.ReadOnly, "this peer has the role reader")
+
+// Rank implements admin.RoleSetter.
+func (a *Admissions) Rank() (role string, admins []string) {
+	return a.Roster.Role().String(), roster.Roles{Roster: a.Roster}.Admins()
+}
+
+// SetRole implements admin.RoleSetter.
+func (a *Admissions) SetRole(ctx context.Context, ask admin.PeerRole) (admin.PeerRole, error) {
+	const op = "peer role"
+	role, err := cluster.ParseRole(ask.Role)
+	if err != nil {
+		return ask, err
+	}
+	p, err := a.Roster.Find(op, ask.Peer)
+	if err != nil {
+		return ask, err
+	}
+	if err := a.agreedRoles(op); err != nil {
+		return ask, err
+	}
+	if role != cluster.Admin { // a refused change must not make a mount read-only
+		err := a.State.Facts(func(v state.View) error {
+			all, err := v.Members()
+			if err != nil {
+				return err
+			}
+			return keepsAdmin(all, p.ID)
+		})
+		if err != nil {
+			return ask, fault.Advise(err, "dfsctl peer list")
+		}
+	}
+	a.Members.settled(ctx, p, role)
+	if _, err := a.State.Propose(ctx, state.SetRole{ID: p.ID, Role: role}); err != nil {
+		if role == cluster.Reader && denied(err) { // the state here was older than the log
+			a.Members.settled(ctx, p, cluster.User)
+		}
+		return ask, fault.Advise(err, "dfsctl peer list")
+	}
+	return admin.PeerRole{Peer: p.Name, Role: role.String()}, nil
+}
+
+// keepsAdmin returns fault.Refused if no admin is left when a member loses that role. The log refuses that only while
+// there are other members, but nobody could give a lone one its role back.
+func keepsAdmin(all []cluster.Member, id cluster.PeerID) error {
+	loses := slices.IndexFunc(all, func(m cluster.Member) bool { return m.ID == id && m.Role == cluster.Admin })
+	if loses < 0 || slices.ContainsFunc(all, func(m cluster.Member) bool {
+		return m.ID != id && m.Role == cluster.Admin && m.State != cluster.Lost && m.State != cluster.Dead
+	}) {
+		return nil
+	}
+	return fault.New("role", fault.Refused, "%s is the last admin: make another member one first", all[loses].Name)
+}
+
+// denied reports whether the log refused a change. After other errors it may still carry it out.
+func denied(err error) bool {
+	definite := []fault.Kind{fault.Refused, fault.Permission, fault.NotExist, fault.Invalid}
+	return slices.Contains(definite, fault.KindOf(err))
+}
+
+// agreedRoles returns an error while some member does not know roles.
+func (a *Admissions) agreedRoles(op string) error {
+	if a.State.Machine.Level() >= level.Roles {
+		return nil
+	}
+	behind := a.Levels.HeldBack()
+	if strings.TrimSpace(behind) == "" {
+		behind = "that changes in a moment"
+	}
+	return fault.Advise(fault.New(op, fault.Unsupported,
+		"not every peer of the cluster knows roles yet: %s", behind),
+		"install the newest dfs on every machine, then try again")
+}

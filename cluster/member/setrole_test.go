@@ -1,0 +1,29 @@
+package member
+
+import (
+	"errors"
+	"testing"
+
+	"dfs/cluster"
+	"dfs/cluster/fault"
+)
+
+// The last admin keeps its role, also if it is alone.
+func TestTheLastAdminStays(t *testing.T) {
+	admin, dead := cluster.Member{ID: pid(1)}, cluster.Member{ID: pid(2), State: cluster.Dead}
+	user, other := cluster.Member{ID: pid(3), Role: cluster.User}, cluster.Member{ID: pid(4)}
+	for _, c := range []struct {
+		all     []cluster.Member
+		refused bool
+	}{
+		{[]cluster.Member{admin}, true}, {[]cluster.Member{admin, dead}, true}, {[]cluster.Member{admin, user}, true},
+		{[]cluster.Member{admin, user, other}, false},
+	} {
+		if err := keepsAdmin(c.all, pid(1)); errors.Is(err, fault.Refused) != c.refused {
+			t.Errorf("%+v: %v", c.all, err)
+		}
+		if err := keepsAdmin(c.all, pid(3)); err != nil {
+			t.Errorf("a user becomes a reader: %v", err)
+		}
+	}
+}

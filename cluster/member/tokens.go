@@ -1,0 +1,121 @@
+package member
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/admin"
+	"dfs/cluster/fault"
+	"dfs/cluster/identity"
+	"dfs/cluster/state"
+	"dfs/net/addr"
+	"dfs/net/peer"
+)
+
+const tokenTTL = 24 * time.Hour
+
+// CreateToken implements admin.Node.
+func (a *Admissions) CreateToken(ctx context.Context, ask admin.TokenAsk) (admin.Token, error) {
+	if err := a.State.CutOff.Err(); err != nil {
+		return admin.Token{}, err
+	}
+	if ask.TTL < 0 || ask.Uses < 0 {
+		return admin.Token{}, fault.New("token create", fault.Invalid, "a negative limit")
+	}
+	if ask.TTL == 0 {
+		ask.TTL = tokenTTL
+	}
+	role := cluster.Admin
+	if ask.Role != "" {
+		var err error
+		if role, err = cluster.ParseRole(ask.Role); err != nil {
+			return admin.Token{}, err
+		}
+	}
+	if role != cluster.Admin {
+		if err := a.agreedRoles("token create"); err != nil {
+			return admin.Token{}, err
+		}
+	}
+	now := time.Now()
+	t := a.ID.NewToken(now.Add(ask.TTL), a.reachableAddrs())
+	stored := state.Token{ID: state.TokenID(t.ID), Key: t.Key(), Expiry: t.Expiry.UnixNano(), Uses: anyUses,
+		Created: now.UnixNano(), Role: role}
+	if ask.Uses > 0 {
+		stored.Uses = uint32(min(ask.Uses, anyUses/2))
+	}
+	if _, err := a.State.Propose(ctx, state.TokenCreate{Token: stored}); err != nil {
+		return admin.Token{}, err
+	}
+	out := tokenOf(stored)
+	out.Text = t.Text()
+	return out, nil
+}
+
+// reachableAddrs returns addresses for a joining machine: two of this peer, then one of each other member, then the
+// rest of this peer's. A token has room for three. Peers that others cannot dial come last.
+func (a *Admissions) reachableAddrs() []string {
+	own := a.Addresses.Own.Addrs()
+	var others, closed []string
+	for _, p := range a.Roster.View().Peers {
+		if p.ID == a.ID.ID() || p.Seen != cluster.Alive || p.Role != cluster.Admin { // only admins admit
+			continue
+		}
+		if way, _ := a.Net.Way(p.ID); way > peer.Direct {
+			closed = append(closed, a.Addresses.Best(p.ID))
+		} else {
+			others = append(others, a.Addresses.Best(p.ID))
+		}
+	}
+	if a.Net.Closed() {
+		return addr.Merge(others, own, closed)
+	}
+	return addr.Merge(own[:min(2, len(own))], others, own, closed)
+}
+
+// Tokens implements admin.Node.
+func (a *Admissions) Tokens(context.Context) (out []admin.Token, err error) {
+	err = a.State.Facts(func(v state.View) error {
+		all, err := v.Tokens()
+		for _, t := range all {
+			if !t.Dead(time.Now().UnixNano()) {
+				out = append(out, tokenOf(t))
+			}
+		}
+		return err
+	})
+	return out, err
+}
+
+func tokenOf(t state.Token) admin.Token {
+	return admin.Token{ID: identity.TokenID(t.ID).String(), Expires: time.Unix(0, t.Expiry).UTC(),
+		Uses: max(usesLeft(t), 0), Role: t.Role.String()}
+}
+
+// RevokeToken implements admin.Node.
+func (a *Admissions) RevokeToken(ctx context.Context, id string) error {
+	all, err := a.Tokens(ctx)
+	if err != nil {
+		return err
+	}
+	found := ""
+	for _, t := range all {
+		if strings.HasPrefix(t.ID, id) {
+			if found != "" {
+				return fault.New("token revoke", fault.Invalid, "%q begins several ids; say more of it", id)
+			}
+			found = t.ID
+		}
+	}
+	if found == "" || id == "" {
+		return fault.New("token revoke", fault.NotExist, "no token %q; dfsctl token list shows them", id)
+	}
+	t, err := identity.ParseTokenID(found)
+	if err != nil {
+		return err
+	}
+	_, err = a.State.Propose(ctx, state.TokenRevoke{ID: state.TokenID(t)})
+	return err
+}

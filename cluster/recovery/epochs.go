@@ -1,0 +1,247 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/blockstore/kv"
+	"dfs/cluster"
+	"dfs/cluster/admin"
+	"dfs/cluster/datadir"
+	"dfs/cluster/events"
+	"dfs/cluster/fault"
+	"dfs/cluster/identity"
+	"dfs/cluster/member"
+	"dfs/cluster/roster"
+	"dfs/cluster/stage"
+	"dfs/cluster/state"
+	"dfs/cluster/statelog"
+	"dfs/net/peer"
+)
+
+// ErrAgain ends a daemon that must be restarted at once, because the next start has work to do before it opens its log.
+var ErrAgain = fault.New("daemon", fault.Closed, "it must be restarted")
+
+// Epochs is this peer's part in recoveries from a lost majority. It says when a recovery would help, makes the next
+// start carry one out, and knows which members belong to another epoch.
+type Epochs struct {
+	Data       *datadir.Dir
+	Log        *slog.Logger
+	Events     *events.List
+	Exit       *stage.Exit
+	Name       string              // of this peer, until the state names it
+	Parts      map[byte]state.Part // of the state, besides the facts
+	VoterGrace time.Duration       // advice comes after this time, if it is shorter than usual; 0: the default
+
+	// Not needed by finish.
+	ID      *identity.Identity
+	Net     *peer.Net
+	Roster  *roster.Roster
+	State   *statelog.Client
+	Members *member.Membership
+	OwnLog  *OwnLog
+	Unsent  func(*admin.Rejoin) // adds the changes of the mount that were never logged
+
+	mu sync.Mutex
+	// Names of the peers that refused this one before it served; it serves nothing until a person has decided.
+	held []peer.OtherEpochPeer
+
+	told map[cluster.PeerID]string // last message about each member of another epoch
+
+	away             outage
+	majorityLongAway bool // most voters have been away for long
+}
+
+var _ admin.Recovering = (*Epochs)(nil)
+
+// Finish carries out the request that a person gave to the last daemon. No part of this peer is open yet.
+func (e *Epochs) Finish() error {
+	open := func(id *identity.Identity) (kv.Store, error) { return e.Data.OpenState(id) }
+	p := Peer{Data: e.Data.Path, Lock: e.Data.Lock, Parts: e.Parts, Log: e.Log, State: open,
+		Begun: e.Data.Recovered,
+		Dropped: func(why error) {
+			e.Events.Add("recovery dropped", why.Error()+"; if it is still needed, ask again: "+adviceRecover)
+		}}
+	if _, err := p.Finish(); err != nil {
+		return err
+	}
+	r := Rejoiner{Data: e.Data.Path, Lock: e.Data.Lock, Lost: e.Data.NoteRejoin, Log: e.Log}
+	_, err := r.Finish()
+	return err
+}
+
+// again stores a request with ask and ends this daemon. The supervisor starts the next one, which carries out the
+// request. Nothing is stored if this daemon cannot end yet.
+func (e *Epochs) again(ask func() error) error {
+	if !e.Exit.Possible() {
+		return fault.New("recover", fault.Busy, "this peer is only just starting")
+	}
+	if err := ask(); err != nil {
+		return err
+	}
+	e.Exit.Quit(ErrAgain)
+	return nil
+}
+
+// Recover implements admin.Recovering.
+func (e *Epochs) Recover(ctx context.Context, yes bool) (r admin.Recovery, err error) {
+	members := e.Roster.View()
+	self, others := e.survey(ctx, members)
+	r = admin.Recovery{Peer: self.name, Epoch: e.ID.Epoch.String(), Index: self.tail.Last}
+	r.Unreachable, r.Survivors = []string{}, []admin.Survivor{}
+	if !self.tail.Written.IsZero() {
+		r.Written = &self.tail.Written
+	}
+	stay, gone := []cluster.PeerID{self.id}, []cluster.PeerID{}
+	for _, o := range others {
+		if o.answers {
+			r.Survivors = append(r.Survivors, admin.Survivor{Peer: o.name, Index: o.tail.Last})
+			stay = append(stay, o.id)
+		} else {
+			r.Unreachable = append(r.Unreachable, o.name)
+			gone = append(gone, o.id)
+		}
+	}
+	r.Rival = e.HeldBack()
+	if err := e.loss(&r, gone, stay); err != nil {
+		return r, err
+	}
+	if r.Refused, r.Next = judge(self, others); r.Refused != "" || !yes {
+		return r, nil
+	}
+	err = e.again(func() error {
+		e.Log.Warn("restarting the cluster from this peer", "without", strings.Join(r.Unreachable, ", "))
+		return Ask(e.Data.Path)
+	})
+	r.Begun = err == nil
+	return r, err
+}
+
+// loss adds to r the data that would have no copy if only the peers in stay survived.
+func (e *Epochs) loss(r *admin.Recovery, gone, stay []cluster.PeerID) error {
+	only, files, err := e.Members.Holdings.LostWithout(gone, stay, member.LossPaths)
+	if errors.Is(err, statelog.ErrFetching) {
+		r.Unread = true
+		return nil
+	}
+	r.LostExtents, r.LostBytes, r.Files = only.Extents, int64(only.Blocks)*blockstore.Size, files
+	return err
+}
+
+// surveyedMember is a member in the search for the best survivor.
+type surveyedMember struct {
+	id      cluster.PeerID
+	name    string
+	voter   bool
+	answers bool
+	tooOld  bool // it answers, but its version does not support surveys
+	logSummary
+}
+
+// judge returns why the cluster must not be recovered from self, and what to do instead; "" if it may be.
+func judge(self surveyedMember, others []surveyedMember) (refused, next string) {
+	if self.leader != "" {
+		next = "dfsctl status"
+		for _, o := range others {
+			if !o.answers {
+				next = fmt.Sprintf("bring %s back; or, if it is lost for good: dfsctl peer remove %s", o.name, o.name)
+			}
+		}
+		return "nothing is to be recovered: a majority of the voters is there, and " + self.leader + " leads", next
+	}
+	if self.stateless {
+		return "no state here: the others have not sent it yet", "dfsctl cluster recover, on another peer that is left"
+	}
+	voters, there := 0, 0
+	var names []string
+	best := self
+	for _, o := range append([]surveyedMember{self}, others...) {
+		switch {
+		case o.answers && o.leader != "":
+			return fmt.Sprintf("%s answers and has a leader (%s): the cluster works, and this peer does not reach it",
+				o.name, o.leader), "dfsctl status, on " + o.name
+		case o.answers && o.tooOld:
+			return fmt.Sprintf("%s answers, and its dfs is too old to say whether it has a leader", o.name),
+				"update dfs there; or end it, then try again"
+		}
+		if o.voter {
+			voters++
+			if o.answers && !o.logless && !o.held {
+				there++
+				names = append(names, o.name)
+			}
+		}
+		newer := o.tail.Term > best.tail.Term || o.tail.Term == best.tail.Term && o.tail.Last > best.tail.Last
+		if newer && o.answers && !o.logless && !o.stateless {
+			best = o
+		}
+	}
+	switch {
+	case voters > 0 && there > voters/2:
+		return "a majority of the voters answers (" + strings.Join(names, ", ") + "), and will agree on a leader",
+			"dfsctl wait ready"
+	case best.id != self.id:
+		return fmt.Sprintf("%s has a newer log, up to entry %d", best.name, best.tail.Last),
+			"dfsctl cluster recover, on " + best.name
+	}
+	return "", ""
+}
+
+// apart returns the members of other epochs that were heard lately.
+func (e *Epochs) apart() []peer.OtherEpochPeer {
+	return slices.DeleteFunc(e.Net.OtherEpochPeers(), func(a peer.OtherEpochPeer) bool {
+		_, ok := e.Roster.Member(a.Peer)
+		return !ok
+	})
+}
+
+// OtherEpochProblems describes the problem of each member of another epoch, and the next step. A peer that is held back
+// already has a message.
+func (e *Epochs) OtherEpochProblems() map[cluster.PeerID]string {
+	own, words := e.ID.Epoch, map[cluster.PeerID]string{}
+	if e.HeldBack() != "" {
+		return nil
+	}
+	for _, a := range e.apart() {
+		name := e.nameOf(a.Peer)
+		switch {
+		case a.Older:
+			words[a.Peer] = fmt.Sprintf("%s is refused: its dfs is too old for a recovered cluster; "+
+				"update it, then `%s` there", name, adviceRejoin)
+		case a.Epoch.Number < own.Number:
+			words[a.Peer] = fmt.Sprintf("%s is refused: it belongs to the time before the recovery "+
+				"(epoch %s, %s here); `%s` there", name, a.Epoch, own, adviceRejoin)
+		default:
+			words[a.Peer] = fmt.Sprintf("there are two drives: %s was recovered apart (epoch %s, %s here); "+
+				"`%s` on the machine whose drive is to go", name, a.Epoch, own, adviceRejoin)
+		}
+	}
+	return words
+}
+
+// tell logs changes among the members of other epochs.
+func (e *Epochs) tell() {
+	words := e.OtherEpochProblems()
+	e.mu.Lock()
+	old := e.told
+	e.told = words
+	e.mu.Unlock()
+	for id, text := range words {
+		if old[id] != text {
+			e.Log.Warn("a member belongs to another epoch", "peer", id.Short(), "what", text)
+			e.Events.Add("other epoch", text, "peer", id)
+		}
+	}
+}
+
+// NameOf returns the name of a member for people.
+func (e *Epochs) nameOf(id cluster.PeerID) string {
+	return e.Roster.NameOf(id)
+}

@@ -1,0 +1,123 @@
+package recovery
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/fault"
+	"dfs/cluster/raft"
+	"dfs/cluster/stage"
+)
+
+// A recovery is allowed only after the loss of a majority, and only from the survivor with the newest log.
+func TestConditionsForARecovery(t *testing.T) {
+	see := func(name string, last, term uint64, change ...func(*surveyedMember)) surveyedMember {
+		w := surveyedMember{id: cluster.PeerID{name[0]}, name: name, voter: true, answers: true,
+			logSummary: logSummary{tail: raft.Tail{Last: last, Term: term}}}
+		for _, f := range change {
+			f(&w)
+		}
+		return w
+	}
+	gone := func(w *surveyedMember) { w.answers = false }
+	learner := func(w *surveyedMember) { w.voter = false }
+	held := func(w *surveyedMember) { w.held = true }
+	led := func(w *surveyedMember) { w.leader = "x" }
+	for _, c := range []struct {
+		what          string
+		self          surveyedMember
+		others        []surveyedMember
+		refused, next string // parts of the message
+	}{
+		{"the only voter of two is lost", see("b", 9, 2, learner), []surveyedMember{see("a", 0, 0, gone)}, "", ""},
+		{"the learner of two is lost", see("a", 9, 2, led), []surveyedMember{see("b", 0, 0, learner, gone)},
+			"nothing is to be recovered", "dfsctl peer remove b"},
+		{"two of three are lost", see("a", 9, 2), []surveyedMember{see("b", 0, 0, gone), see("c", 0, 0, gone)}, "", ""},
+		{"this one is cut off", see("a", 9, 2), []surveyedMember{see("b", 0, 0, gone), see("c", 12, 3, learner, led)},
+			"c answers and has a leader", "on c"},
+		{"they vote just now", see("a", 9, 2), []surveyedMember{see("b", 9, 2), see("c", 0, 0, gone)},
+			"a majority of the voters answers (a, b)", "wait ready"},
+		{"two voters without logs cannot admit each other", see("a", 9, 2), []surveyedMember{see("b", 0, 0,
+			func(w *surveyedMember) { w.logless = true }), see("c", 0, 0, gone)}, "", ""},
+		{"those that came back too late do not vote", see("a", 9, 2, held),
+			[]surveyedMember{see("b", 9, 2, held), see("c", 0, 0, gone)}, "", ""},
+		{"a learner has a longer log", see("a", 9, 2),
+			[]surveyedMember{see("b", 0, 0, gone), see("c", 0, 0, gone), see("d", 10, 2, learner)},
+			"d has a newer log", "on d"},
+		{"a learner has entries of a later leader", see("a", 9, 2),
+			[]surveyedMember{see("b", 0, 0, gone), see("c", 0, 0, gone), see("d", 8, 3, learner)},
+			"d has a newer log", "on d"},
+		{"an old version answers", see("a", 9, 2), []surveyedMember{see("b", 0, 0, gone), see("c", 0, 0,
+			func(w *surveyedMember) { w.tooOld = true })}, "too old", "update dfs there"},
+		{"there is no state here", see("a", 9, 2, func(w *surveyedMember) { w.stateless = true }),
+			[]surveyedMember{see("b", 0, 0, gone)}, "no state here", "another peer"},
+		{"the last one has lost its log, and has its state",
+			see("a", 9, 2, func(w *surveyedMember) { w.logless = true }),
+			[]surveyedMember{see("b", 0, 0, gone)}, "", ""},
+	} {
+		refused, next := judge(c.self, c.others)
+		if (refused == "") != (c.refused == "") || !strings.Contains(refused, c.refused) || !strings.Contains(next,
+			c.next) {
+			t.Errorf("%s: %q, next %q; want %q and %q", c.what, refused, next, c.refused, c.next)
+		}
+	}
+}
+
+// When the others have been away for long, people are told once how to continue without them. The advice ends when the
+// others are back.
+func TestWhenAMajorityIsHopeless(t *testing.T) {
+	view := func(seen ...cluster.State) cluster.View {
+		var peers []cluster.Peer
+		for i, s := range seen {
+			peers = append(peers, cluster.Peer{Member: cluster.Member{ID: cluster.PeerID{byte(i + 1)}}, Voter: true,
+				Seen: s})
+		}
+		return cluster.NewView(cluster.PeerID{1}, 1, peers)
+	}
+	const dead, alive = cluster.Dead, cluster.Alive
+	var a outage
+	now := time.Now()
+	for i, step := range []struct {
+		after time.Duration
+		v     cluster.View
+		tell  bool
+		long  bool
+	}{
+		{0, view(alive, alive, dead), false, false},
+		{time.Hour, view(alive, dead, dead), false, false},
+		{time.Minute - 1, view(alive, dead, dead), false, false},
+		{1, view(alive, dead, dead), true, true},
+		{1, view(alive, dead, dead), false, true},
+		{time.Minute, view(alive, dead, alive), false, false},
+		{time.Minute, view(alive, dead, dead), false, false},
+		{time.Minute, view(alive, dead, dead), true, true},
+		{time.Minute, view(alive), false, false},
+	} {
+		now = now.Add(step.after)
+		if tell := a.look(step.v, now, time.Minute); tell != step.tell || a.long(now, time.Minute) != step.long {
+			t.Errorf("step %d: told %v, long %v", i, tell, a.long(now, time.Minute))
+		}
+	}
+}
+
+// A daemon that cannot end yet stores no request. Otherwise a later start would carry it out.
+func TestNoRequestWhileTheDaemonStarts(t *testing.T) {
+	e := &Epochs{Exit: &stage.Exit{}}
+	asked := 0
+	ask := func() error { asked++; return nil }
+	if err := e.again(ask); !errors.Is(err, fault.Busy) || asked != 0 {
+		t.Errorf("%v, asked %d times", err, asked)
+	}
+	var why error
+	e.Exit.Set(func(err error) { why = err })
+	if err := e.again(ask); err != nil || asked != 1 || !errors.Is(why, ErrAgain) {
+		t.Errorf("%v, asked %d times, ended with %v", err, asked, why)
+	}
+	why = nil
+	if err := e.again(func() error { return fault.NoSpace }); !errors.Is(err, fault.NoSpace) || why != nil {
+		t.Errorf("%v, ended with %v", err, why)
+	}
+}

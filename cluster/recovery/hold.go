@@ -1,0 +1,163 @@
+package recovery
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/admin"
+	"dfs/cluster/clock"
+	"dfs/cluster/statelog"
+	"dfs/net/peer"
+)
+
+const (
+	heldEvery = 500 * time.Millisecond // time between two checks of the refusals
+	heldFirst = 500 * time.Millisecond // time limit for the first calls, before the log is opened
+	heldLook  = 10 * time.Millisecond
+)
+
+// Rejoin implements admin.Recovering.
+func (e *Epochs) Rejoin(ctx context.Context, epoch string, yes bool) (r admin.Rejoin, err error) {
+	r = admin.Rejoin{Peer: e.nameOf(e.ID.ID()), Epoch: e.ID.Epoch.String(), By: []string{}}
+	asked := time.Now()
+	e.callOtherEpochs(ctx, asked)
+	others := otherDrives{own: e.ID.Epoch, apart: e.apart(), holders: e.holders(), asked: asked, name: e.nameOf,
+		startOver: e.Data.StartOver()}
+	to, by, err := others.choose(epoch)
+	if err != nil {
+		return r, err
+	}
+	r.By = by
+	r.To = to.String()
+	var since time.Time
+	if r.Missed = to.Number > e.ID.Epoch.Number+1; !r.Missed {
+		r.Entries, r.More, since = e.State.Group.Alone(to)
+	}
+	e.Unsent(&r)
+	if !since.IsZero() {
+		r.Since = &since
+	}
+	if !yes {
+		return r, nil
+	}
+	err = e.again(func() (err error) {
+		r.Aside, err = AskToRejoin(e.Data.Path, e.ID.Epoch, to)
+		return err
+	})
+	r.Begun = err == nil
+	return r, err
+}
+
+// holders returns the names of the members that keep this peer from serving.
+func (e *Epochs) holders() (names []string) {
+	e.mu.Lock()
+	held := slices.Clone(e.held)
+	e.mu.Unlock()
+	for _, a := range held {
+		names = append(names, e.nameOf(a.Peer))
+	}
+	return names
+}
+
+// callOtherEpochs calls the members of other epochs. It waits until all of them were heard since asked, for a few
+// seconds at most.
+func (e *Epochs) callOtherEpochs(ctx context.Context, asked time.Time) {
+	ctx, cancel := context.WithTimeout(ctx, surveyWithin)
+	defer cancel()
+	silent := func(a peer.OtherEpochPeer) bool { return a.Heard.Before(asked) }
+	for slices.ContainsFunc(e.apart(), silent) {
+		e.Members.CallAll()
+		if !clock.Sleep(ctx, heldLook) {
+			return
+		}
+	}
+}
+
+// CountAgain makes this peer a full member again, whose replicas count, after it has checked which of them exist. The
+// peer was declared dead, because it was away for long or because the cluster was recovered without it.
+func (e *Epochs) CountAgain(ctx context.Context) {
+	if m, ok := e.Roster.Member(e.ID.ID()); !ok || m.State != cluster.Dead {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, statelog.OpenWithin)
+	defer cancel()
+	if err := e.Members.Declare(ctx, e.ID.ID(), cluster.Alive); err != nil {
+		e.Log.Warn("this peer's replicas do not count yet", "err", err)
+		return
+	}
+	e.Log.Info("this peer's replicas count again")
+}
+
+// later returns the members that belong to a later epoch than this peer.
+func (e *Epochs) later() []peer.OtherEpochPeer {
+	return slices.DeleteFunc(e.apart(), func(a peer.OtherEpochPeer) bool {
+		return a.Epoch.Number <= e.ID.Epoch.Number
+	})
+}
+
+// Hold returns when this peer may open its log. If the cluster was recovered without this peer, it would serve a second
+// drive with its old data. So it first calls the others. If they refuse it, it waits until a person has decided.
+func (e *Epochs) Hold(ctx context.Context) {
+	e.askFirst(ctx)
+	for said := false; ; said = true {
+		by := e.later()
+		e.mu.Lock()
+		for _, a := range by {
+			if i := slices.IndexFunc(e.held, func(h peer.OtherEpochPeer) bool { return h.Peer == a.Peer }); i < 0 {
+				e.held = append(e.held, a)
+			}
+		}
+		for _, l := range e.Net.Links() {
+			if l.Up { // that member has changed to this peer's epoch
+				e.held = slices.DeleteFunc(e.held, func(h peer.OtherEpochPeer) bool { return h.Peer == l.Peer })
+			}
+		}
+		held := len(e.held) > 0
+		e.mu.Unlock()
+		if !held || ctx.Err() != nil {
+			return
+		}
+		if !said {
+			why := e.HeldBack()
+			e.Log.Error("this peer serves nothing and deletes nothing", "why", why)
+			e.Events.Add("recovered apart", why)
+		}
+		clock.Sleep(ctx, heldEvery)
+		e.Members.CallAll()
+	}
+}
+
+// askFirst calls every other member, and waits for a moment until each has answered or failed.
+func (e *Epochs) askFirst(ctx context.Context) {
+	late, cancel := context.WithTimeout(ctx, heldFirst)
+	defer cancel()
+	e.Members.CallAll()
+	for late.Err() == nil {
+		open := 0
+		for _, l := range e.Net.Links() {
+			if !l.Up && l.Fails == 0 {
+				open++
+			}
+		}
+		if open == 0 {
+			return
+		}
+		clock.Sleep(late, heldLook)
+	}
+}
+
+// HeldBack returns the reason why this peer does not serve although it could; otherwise "".
+func (e *Epochs) HeldBack() string {
+	e.mu.Lock()
+	held := slices.Clone(e.held)
+	e.mu.Unlock()
+	if len(held) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("the cluster was recovered without this peer (epoch %s by %s, %s here): "+
+		"`dfsctl cluster rejoin` makes it a member again",
+		held[0].Epoch, e.nameOf(held[0].Peer), e.ID.Epoch)
+}

@@ -1,0 +1,80 @@
+package recovery
+
+import (
+	"cmp"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/member"
+)
+
+// adviseRecoveryAfter is the time for which most voters must be away before people are told how to continue without
+// them. A restart, and usually a reboot, is over by then.
+const adviseRecoveryAfter = time.Minute
+
+// outage measures for how long a majority of the voters has been away.
+type outage struct {
+	since time.Time // zero: a majority may be present
+	told  bool
+}
+
+// look records the present state. It returns true once, when people should be told.
+func (a *outage) look(v cluster.View, now time.Time, after time.Duration) (tell bool) {
+	voters, dead := 0, 0
+	for _, p := range v.Peers {
+		if p.Voter {
+			voters++
+			if p.ID != v.Self && p.Seen == cluster.Dead {
+				dead++
+			}
+		}
+	}
+	switch {
+	case voters == 0 || voters-dead > voters/2:
+		*a = outage{}
+	case a.since.IsZero():
+		a.since = now
+	}
+	tell = a.long(now, after) && !a.told
+	a.told = a.told || tell
+	return tell
+}
+
+// long reports whether the outage has lasted for adviseRecoveryAfter.
+func (a *outage) long(now time.Time, after time.Duration) bool {
+	return !a.since.IsZero() && now.Sub(a.since) >= after
+}
+
+// Watch checks whether a majority can come back by itself, and looks for members of other epochs.
+func (e *Epochs) Watch() {
+	e.tell()
+	after := cmp.Or(min(e.VoterGrace, adviseRecoveryAfter), adviseRecoveryAfter)
+	v := e.Roster.View()
+	e.mu.Lock()
+	tell := e.away.look(v, time.Now(), after)
+	e.majorityLongAway = e.away.long(time.Now(), after)
+	e.mu.Unlock()
+	if tell {
+		why := member.OutOfReach(v)
+		e.Log.Error("most voters are away", "why", why, "if they are lost for good", adviceRecover)
+		e.Events.Add("majority away", why+"; if they are lost for good: "+adviceRecover)
+	}
+}
+
+const (
+	adviceRecover = "dfsctl cluster recover"
+	adviceRejoin  = "dfsctl cluster rejoin"
+)
+
+// Advice returns the command that makes this peer serve again, if a person must run one; otherwise "".
+func (e *Epochs) Advice() string {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	switch {
+	case len(e.held) > 0:
+		return adviceRejoin
+	case e.majorityLongAway:
+		return adviceRecover
+	}
+	return ""
+}

@@ -1,0 +1,60 @@
+package recovery
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/fault"
+	"dfs/net/peer"
+)
+
+// otherDrives describes the members of other epochs. A rejoining peer gets its state from them.
+type otherDrives struct {
+	own       cluster.Epoch
+	apart     []peer.OtherEpochPeer
+	holders   []string  // names of the members that keep this peer from serving
+	asked     time.Time // when the members were called; those not heard since do not answer
+	name      func(cluster.PeerID) string
+	startOver string // the command for a removed peer
+}
+
+// choose returns the epoch that begins with prefix, and the names of its members. Exactly one epoch must match, and one
+// of its members must answer.
+func (o *otherDrives) choose(prefix string) (to cluster.Epoch, by []string, err error) {
+	const op = "rejoin"
+	var found []string
+	there := false
+	for _, a := range o.apart {
+		if !a.Answered || !strings.HasPrefix(a.Epoch.String(), prefix) {
+			continue
+		}
+		if !a.Member {
+			return to, nil, fault.Advise(fault.New(op, fault.Refused, "%s has removed this peer from its cluster",
+				o.name(a.Peer)), "save what only this peer has, then: %s", o.startOver)
+		}
+		if !slices.Contains(found, a.Epoch.String()) {
+			found = append(found, a.Epoch.String())
+		}
+		to, there = a.Epoch, there || !a.Heard.Before(o.asked)
+		by = append(by, o.name(a.Peer))
+	}
+	if len(found) == 0 {
+		by = o.holders
+	}
+	switch {
+	case len(by) == 0:
+		return to, nil, fault.Advise(fault.New(op, fault.Refused,
+			"no member belongs to another epoch than this peer (%s)",
+			o.own), "dfsctl status")
+	case len(found) > 1:
+		return to, nil, fault.Advise(fault.New(op, fault.Refused, "the others belong to several epochs: %s",
+			strings.Join(found, " and ")), "dfsctl cluster rejoin --epoch %s", found[0])
+	case !there:
+		return to, nil, fault.Advise(fault.New(op, fault.Refused,
+			"%s does not answer now, and this peer needs the state of that drive", strings.Join(by, " or ")),
+			"start the daemon on %s, then: %s", by[0], adviceRejoin)
+	}
+	return to, by, nil
+}

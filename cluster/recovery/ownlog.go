@@ -1,0 +1,216 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"os"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/datadir"
+	"dfs/cluster/events"
+	"dfs/cluster/fault"
+	"dfs/cluster/identity"
+	"dfs/cluster/member"
+	"dfs/cluster/raft"
+	"dfs/cluster/roster"
+	"dfs/cluster/state"
+	"dfs/cluster/statelog"
+	"dfs/net/peer"
+)
+
+// readmitWithin is the time limit for the leader's answer, which needs a change of the configuration.
+const readmitWithin = 15 * time.Second
+
+// RottenLog is the error of a log that has rotted.
+type RottenLog struct{ Err error }
+
+func (r *RottenLog) Error() string { return r.Err.Error() }
+func (r *RottenLog) Unwrap() error { return r.Err }
+
+// OwnLog recovers this peer's log if it is corrupt, or if the peer was restored from a backup.
+type OwnLog struct {
+	ID     *identity.Identity
+	Data   *datadir.Dir
+	Log    *slog.Logger
+	Events *events.List
+	Net    *peer.Net
+	Roster *roster.Roster
+	State  *statelog.Client      // nil before the state is open
+	Hold   func(context.Context) // returns when this peer may take part in the log
+	Quit   func(error)           // ends the daemon
+
+	Nonce uint64      // of this start
+	Lost  atomic.Bool // the log was put aside, and this peer is not readmitted yet
+}
+
+// ReadLost checks whether the log was put aside and this peer is not readmitted yet. Then it does the same with the
+// present log, which may be the rest of the old one or half of a new one.
+func (o *OwnLog) ReadLost() error {
+	_, err := os.Stat(o.Data.At(datadir.LostFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return fault.Because("data directory", fault.Permission, err)
+	}
+	o.Lost.Store(true)
+	aside, err := raft.PutLogAside(o.Data.At("log"))
+	if aside != "" {
+		o.Log.Warn("the log was put aside", "to", aside)
+	}
+	return o.Data.Unreadable("log", err)
+}
+
+// Lose handles a rotten log. It first applies the entries that can still be read to the state m. If this peer is the
+// only voter and the state then includes every entry, the log begins anew from the state, because no other peer was
+// promised anything. If there are other voters, the log is put aside, and this peer neither votes nor answers until a
+// leader has readmitted it.
+func (o *OwnLog) Lose(m *state.Machine, cause error) error {
+	dir := o.Data.At("log")
+	left, err := raft.Salvage(dir)
+	if err == nil {
+		_, err = raft.ReplayRemains(dir, o.Data.Cipher, m, false)
+	}
+	var alone bool
+	var others int
+	if err == nil {
+		alone, others, err = o.votesAlone(m, left)
+	}
+	var need uint64
+	if err == nil && alone {
+		need, err = raft.ReplayRemains(dir, o.Data.Cipher, m, true)
+	}
+	if err == nil {
+		err = m.Flush(context.Background())
+	}
+	if err != nil {
+		return o.Data.Unreadable("log", fault.Wrap("mend the log", err))
+	}
+	if !alone {
+		return o.discard(cause)
+	}
+	if left.Hole && others > 0 {
+		need = max(need, left.Last+1) // another peer may have the entry
+	}
+	applied := m.Applied()
+	if applied < need || applied == 0 {
+		return o.Data.BeyondRepair("the log has rotted (%v), the state is only that of entry %d of %d, and no other "+
+			"voter has the entries between", cause, applied, need)
+	}
+	aside, err := raft.Renew(dir, o.ID.ID(), applied, left)
+	if err != nil {
+		return o.Data.Unreadable("log", err)
+	}
+	o.Log.Error("the log has rotted; a new one begins from the state, which has every entry that is known", "index",
+		applied, "aside", aside, "err", cause)
+	o.Events.Add("log damaged", "it begins anew from the state, which has every entry that is known", "index", applied)
+	return nil
+}
+
+// votesAlone reports whether this peer is certainly the only voter, and returns the number of other members.
+func (o *OwnLog) votesAlone(m *state.Machine, left raft.Remains) (alone bool, others int, err error) {
+	r, index := m.At(0)
+	defer r.Close()
+	if index == 0 {
+		return datadir.Alone(o.Data.Path), 0, nil
+	}
+	members, err := state.NewView(r).Members()
+	others = len(members) - 1
+	members = slices.DeleteFunc(members, func(m cluster.Member) bool { return m.Role != cluster.Admin })
+	return others == 0 || len(members) <= 2 && slices.Equal(left.Voters, []cluster.PeerID{o.ID.ID()}), others, err
+}
+
+func (o *OwnLog) discard(cause error) error {
+	if err := o.Data.NoteLost(cause); err != nil {
+		return err
+	}
+	o.Log.Error(
+		"the log has rotted: it is put aside, and this peer neither votes nor answers until it is admitted again",
+		"err", cause)
+	o.Events.Add("log damaged", "it was put aside; this peer waits to be admitted again")
+	return o.ReadLost()
+}
+
+// Run runs the log. A peer that was restored from a backup lacks entries that it had acknowledged. It must give up its
+// log, like a peer with a corrupt log. But other peers may have been restored too, and then these old logs may be all
+// that exists. So the peer gives up its log only after a majority without it has removed it from the configuration.
+// Until then each start tries the log again. That can succeed after an election, because a new leader does not rely on
+// acknowledgements from earlier terms.
+func (o *OwnLog) Run(ctx context.Context) error {
+	o.Hold(ctx)
+	err := o.State.Group.Run(ctx)
+	var back *raft.SetBack
+	if !errors.As(err, &back) {
+		return err
+	}
+	o.Log.Error("the log lacks entries that this peer had acknowledged", "err", err)
+	why := fault.Advise(fault.New("data directory", fault.Corrupt,
+		"%s was set back to an earlier state, by a backup or a snapshot of this machine: the others must send "+
+			"what it lacks", o.Data.Path),
+		"dfsd up --data %s", o.Data.Path)
+	o.Quit(why) // at once, because other parts now end as a consequence
+	asking, cancel := context.WithTimeout(context.WithoutCancel(ctx), readmitWithin)
+	defer cancel()
+	if _, asked := o.Ask(asking); asked != nil {
+		o.Log.Warn("no leader readmits this peer; the next start tries the log again", "err", asked)
+		return why
+	}
+	return errors.Join(why, o.Data.NoteLost(err))
+}
+
+// Readmitted is called when the new log is on disk.
+func (o *OwnLog) Readmitted() error {
+	if err := o.Data.ForgetLost(); err != nil {
+		return err
+	}
+	o.Lost.Store(false)
+	o.Events.Add("log replaced", "admitted again, from a snapshot")
+	return nil
+}
+
+// Ask asks all members, until one is the leader and agrees.
+func (o *OwnLog) Ask(ctx context.Context) (raft.Admission, error) {
+	last := error(fault.New("readmit", fault.Unreachable, "no other member is known"))
+	for _, id := range o.Roster.Everyone() {
+		if id == o.ID.ID() {
+			continue
+		}
+		call, cancel := context.WithTimeout(ctx, readmitWithin)
+		var reply member.Readmitted
+		err := o.Net.Call(call, id, &member.Readmit{Nonce: o.Nonce}, &reply)
+		cancel()
+		if err == nil {
+			return reply.Admission, nil
+		}
+		if ctx.Err() != nil {
+			return raft.Admission{}, ctx.Err()
+		}
+		if last = err; fault.KindOf(err) != fault.NotLeader && fault.KindOf(err) != fault.Unreachable {
+			return raft.Admission{}, err
+		}
+	}
+	return raft.Admission{}, last
+}
+
+// WaitsFor explains what this peer waits for if it has no log or no state, or returns "".
+func (o *OwnLog) WaitsFor() string { return WaitsFor(o.Data, o.Lost.Load(), o.State.Group.Status()) }
+
+// WaitsFor explains what a peer without a log or a state waits for, and what to do if it never comes. It returns "" if
+// the peer has both, or receives them now.
+func WaitsFor(d *datadir.Dir, lost bool, g raft.Status) string {
+	switch {
+	case g.CatchUp.Active:
+		return ""
+	case lost:
+		return d.LostNote().Awaits() + "; start them, or if most voters have lost theirs: " + adviceRecover
+	case g.Applied == 0 && g.First > 1:
+		return "fetching the state from the others, but none sends it yet: start them, or if none has it: " +
+			d.AdviceSalvage()
+	}
+	return ""
+}

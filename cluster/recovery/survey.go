@@ -1,0 +1,98 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/fault"
+	"dfs/cluster/raft"
+	"dfs/net/wire"
+)
+
+const (
+	KindLogSummary = wire.KindAdmin + 16
+	surveyWithin   = 3 * time.Second
+)
+
+// logSummary is a member's description of its log. It is used when a person looks for the best survivor of a lost
+// majority.
+type logSummary struct {
+	tail      raft.Tail
+	leader    string // name of the leader that it knows, or ""
+	logless   bool   // its log was deleted
+	stateless bool   // it has no state
+	held      bool   // it opens no log, because the cluster was recovered without it
+}
+
+type askLogSummary struct{}
+
+func (*askLogSummary) Kind() wire.Kind        { return KindLogSummary }
+func (*askLogSummary) Append(b []byte) []byte { return b }
+func (*askLogSummary) Decode(b []byte) error  { return nil } // a later version may send more
+func (*logSummary) Kind() wire.Kind           { return KindLogSummary }
+func (w *logSummary) Append(b []byte) []byte {
+	b = wire.AppendInt(wire.AppendUint(wire.AppendUint(b, w.tail.Last), w.tail.Term), w.tail.Written.UnixNano())
+	b = wire.AppendBool(wire.AppendBool(wire.AppendString(b, w.leader), w.logless), w.stateless)
+	return wire.AppendBool(b, w.held)
+}
+
+func (w *logSummary) Decode(b []byte) error {
+	r := wire.NewReader(b)
+	w.tail = raft.Tail{Last: r.Uint(), Term: r.Uint(), Written: time.Unix(0, r.Int())}
+	w.leader, w.logless, w.stateless, w.held = r.String(300), r.Bool(), r.Bool(), r.Bool()
+	return r.Err()
+}
+
+// own returns this peer's description.
+func (e *Epochs) own() logSummary {
+	st := e.State.Group.Status()
+	there, err := HasDrive(e.State.Machine, e.State.Group)
+	if err != nil {
+		// the recovery checks this again, and refuses.
+		e.Log.Warn("cannot tell whether this peer has a state", "err", err)
+	}
+	w := logSummary{tail: e.State.Group.Tail(), logless: e.OwnLog.Lost.Load(), held: e.HeldBack() != ""}
+	// An empty state is no loss while the log begins with its first entry.
+	w.stateless = err == nil && !there || e.State.Machine.Applied() == 0 && st.First > 1
+	if !st.Leader.IsZero() {
+		w.leader = e.nameOf(st.Leader)
+	}
+	return w
+}
+
+func (e *Epochs) ServeLogSummary(context.Context, cluster.PeerID, wire.Kind, wire.Body) (wire.Message, error) {
+	w := e.own()
+	return &w, nil
+}
+
+// survey asks all other members at the same time.
+func (e *Epochs) survey(ctx context.Context, v cluster.View) (self surveyedMember, others []surveyedMember) {
+	ctx, cancel := context.WithTimeout(ctx, surveyWithin)
+	defer cancel()
+	var asked sync.WaitGroup
+	others = make([]surveyedMember, 0, len(v.Peers))
+	// A peer that starts without a leader may not know yet that it was admitted.
+	self = surveyedMember{id: e.ID.ID(), name: e.Name, answers: true, logSummary: e.own()}
+	for _, p := range v.Peers {
+		if p.ID == self.id {
+			self.name, self.voter = p.Name, p.Voter
+			continue
+		}
+		others = append(others, surveyedMember{id: p.ID, name: p.Name, voter: p.Voter})
+	}
+	for i := range others {
+		asked.Go(func() {
+			o := &others[i]
+			err := e.Net.Call(ctx, o.id, &askLogSummary{}, &o.logSummary)
+			o.answers = err == nil
+			if errors.Is(err, fault.Unsupported) {
+				o.answers, o.tooOld = true, true
+			}
+		})
+	}
+	asked.Wait()
+	return self, others
+}

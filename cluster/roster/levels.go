@@ -1,0 +1,114 @@
+package roster
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/gossip"
+	"dfs/cluster/level"
+	"dfs/cluster/state"
+)
+
+// levelAfter is how long all members must have supported the next format level before it begins. By then every peer has
+// heard of a member that another peer admits at the same time.
+const levelAfter = 2 * time.Second
+
+// levelAgain is how often the level is logged again for a member that was downgraded.
+const levelAgain = 10 * time.Second
+
+// Levels knows which format levels the members support, and raises the cluster's level.
+type Levels struct {
+	Roster *Roster
+	Now    level.Source
+
+	Since  time.Time // used by the leader's chores: since then all support the next level; zero: they do not
+	warned time.Time // used by the leader's chores: when the level was last logged again
+}
+
+var _ state.Members = (*Levels)(nil)
+
+// Understood implements state.Members.
+func (l *Levels) Understood() (lowest uint32, behind string) {
+	return understood(l.Roster.View().Peers)
+}
+
+// HeldBack names the members that keep the cluster at an earlier level than this program's, or "".
+func (l *Levels) HeldBack() string {
+	if l.Now.Level() >= level.Newest {
+		return ""
+	}
+	_, behind := l.Understood()
+	return behind
+}
+
+// Needed returns the level that a new member must support: the cluster's, or the next one if only the new member would
+// prevent it. An older peer that is admitted just before the level rises would be stopped by the new level.
+func (l *Levels) Needed() uint32 {
+	next, _ := l.Understood()
+	return max(next, l.Now.Level())
+}
+
+// proposer carries a fact through the log and returns its result.
+type proposer func(context.Context, state.Fact) ([]byte, error)
+
+// Raise begins the next level once all members support it, including absent ones. Only the leader calls it.
+func (l *Levels) Raise(ctx context.Context, now time.Time, propose proposer) error {
+	next, _ := l.Understood()
+	at := l.Now.Level()
+	if l.setBack(at) && now.Sub(l.warned) >= levelAgain {
+		l.warned = now
+		_, err := propose(ctx, state.SetLevel{Level: at})
+		return err
+	}
+	switch {
+	case next <= at:
+		l.Since = time.Time{}
+		return nil
+	case l.Since.IsZero():
+		l.Since = now
+		return nil
+	case now.Sub(l.Since) < levelAfter:
+		return nil
+	}
+	l.Since = time.Time{}
+	_, err := propose(ctx, state.SetLevel{Level: next})
+	return err
+}
+
+// setBack reports whether a present member runs a version that does not support the cluster's level. All members
+// supported the level when it began, so such a member was downgraded. It would continue until it misreads something. An
+// op of the cluster's level stops it instead, with an error that says what to do.
+func (l *Levels) setBack(at uint32) bool {
+	return slices.ContainsFunc(l.Roster.View().Peers, func(p cluster.Peer) bool {
+		return p.Seen == cluster.Alive && p.Level > 0 && p.Level < at
+	})
+}
+
+// understood returns the highest level that all members support, and names the members that support less than this
+// program. A member that was never heard counts as the first version.
+func understood(members []cluster.Peer) (lowest uint32, behind string) {
+	lowest = level.Newest
+	var who []string
+	for _, p := range members {
+		lowest = min(lowest, max(p.Level, level.First))
+		switch {
+		case p.Level == 0:
+			who = append(who, p.Name+" has not been heard yet")
+		case p.Level < level.Newest:
+			who = append(who, p.Name+" runs an older dfs")
+		}
+	}
+	slices.Sort(who)
+	return lowest, strings.Join(who, ", ")
+}
+
+// LevelOf returns the level that a member has reported.
+func LevelOf(h gossip.Hint) uint32 {
+	if h.Reports == 0 {
+		return 0
+	}
+	return max(h.Report.Level, level.First)
+}

@@ -1,0 +1,112 @@
+package roster
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/gossip"
+	"dfs/cluster/level"
+	"dfs/cluster/state"
+)
+
+type atLevel uint32
+
+func (l *atLevel) Level() uint32 { return uint32(*l) }
+
+func TestTheLevelWaitsForAllMembers(t *testing.T) {
+	a, b, c := cluster.PeerID{1}, cluster.PeerID{2}, cluster.PeerID{3}
+	members := []cluster.Member{{ID: a, Name: "a"}, {ID: b, Name: "b"}, {ID: c, Name: "c"}}
+	heard := func(reported uint32) Hints {
+		return Hints{Level: LevelOf(gossip.Hint{Reports: 1, Report: gossip.Report{Level: reported}})}
+	}
+	newest := heard(level.Newest)
+	away := newest
+	away.Seen = cluster.Dead
+	for name, test := range map[string]struct {
+		members []cluster.Member
+		hints   map[cluster.PeerID]Hints
+		raised  bool
+		says    string
+	}{
+		"one is older": {members, map[cluster.PeerID]Hints{b: heard(0), c: newest}, false,
+			"b runs an older dfs"},
+		"one was never heard":       {members, map[cluster.PeerID]Hints{b: newest}, false, "c has not been heard yet"},
+		"one is away and was heard": {members, map[cluster.PeerID]Hints{b: newest, c: away}, true, ""},
+		"the older one was removed": {members[:2], map[cluster.PeerID]Hints{b: newest, c: heard(0)}, true, ""},
+		"it is alone":               {members[:1], nil, true, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r, now := New(a, test.members), atLevel(level.First)
+			r.SetHints(test.hints)
+			l := &Levels{Roster: r, Now: &now}
+			propose := func(_ context.Context, f state.Fact) ([]byte, error) {
+				now = atLevel(f.(state.SetLevel).Level)
+				return nil, nil
+			}
+			if got := l.HeldBack(); got != test.says {
+				t.Errorf("held back by %q, want %q", got, test.says)
+			}
+			start := time.Unix(1e9, 0)
+			for _, after := range []time.Duration{0, levelAfter - 1, levelAfter, 2 * levelAfter} {
+				if err := l.Raise(t.Context(), start.Add(after), propose); err != nil {
+					t.Fatal(err)
+				}
+				if raised := now != atLevel(level.First); raised != (test.raised && after >= levelAfter) {
+					t.Errorf("after %v: level %d", after, now)
+				}
+			}
+			if test.raised && l.HeldBack() != "" {
+				t.Error("held back at the newest level:", l.HeldBack())
+			}
+		})
+	}
+}
+
+func TestAMemberThatJoinsMeanwhileIsWaitedFor(t *testing.T) {
+	a, b := cluster.Member{ID: cluster.PeerID{1}, Name: "a"}, cluster.Member{ID: cluster.PeerID{2}, Name: "b"}
+	r, now := New(a.ID, []cluster.Member{a}), atLevel(level.First)
+	l := &Levels{Roster: r, Now: &now}
+	propose := func(context.Context, state.Fact) ([]byte, error) { t.Error("raised"); return nil, nil }
+	start := time.Unix(1e9, 0)
+	for i, ms := range [][]cluster.Member{{a}, {a, b}, {a}} {
+		r.SetMembers(uint64(i), ms)
+		if err := l.Raise(t.Context(), start.Add(time.Duration(i)*levelAfter), propose); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// A member that was started with an earlier version is stopped by a log entry, again and again while it is present.
+func TestAMemberThatWasSetBackIsStopped(t *testing.T) {
+	a, b := cluster.Member{ID: cluster.PeerID{1}, Name: "a"}, cluster.Member{ID: cluster.PeerID{2}, Name: "b"}
+	r, now := New(a.ID, []cluster.Member{a, b}), atLevel(level.Newest)
+	l := &Levels{Roster: r, Now: &now}
+	var logged []state.Fact
+	raise := func(after time.Duration, b Hints) {
+		t.Helper()
+		r.SetHints(map[cluster.PeerID]Hints{{2}: b})
+		err := l.Raise(t.Context(), time.Unix(1e9, 0).Add(after),
+			func(_ context.Context, f state.Fact) ([]byte, error) {
+				logged = append(logged, f)
+				return nil, nil
+			})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	raise(0, Hints{Level: level.Newest})
+	raise(0, Hints{Seen: cluster.Dead, Level: level.First})
+	if len(logged) > 0 {
+		t.Fatal(logged)
+	}
+	for _, after := range []time.Duration{0, time.Second, levelAgain} {
+		raise(after, Hints{Level: level.First})
+	}
+	if want := []state.Fact{state.SetLevel{Level: level.Newest},
+		state.SetLevel{Level: level.Newest}}; !slices.Equal(logged, want) {
+		t.Errorf("%v, want %v", logged, want)
+	}
+}

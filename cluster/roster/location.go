@@ -1,0 +1,109 @@
+package roster
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"dfs/cluster"
+	"dfs/net/addr"
+	"dfs/net/peer"
+)
+
+// Location knows the addresses at which others reach this peer. It is safe for concurrent use.
+type Location struct {
+	Given  string // of --advertise: HOST or HOST:PORT; it alone counts. "" none
+	Listen string // HOST:PORT
+	Log    *slog.Logger
+	own    atomic.Pointer[[]netip.Addr]
+}
+
+func NewLocation(given, listen string, log *slog.Logger) *Location {
+	l := &Location{Given: given, Listen: listen, Log: log}
+	own := addr.Own()
+	l.own.Store(&own)
+	return l
+}
+
+// Addrs returns this peer's addresses, HOST:PORT, the most promising first; one at least.
+func (l *Location) Addrs() []string { return advertise(l.Given, l.Listen, *l.own.Load()) }
+
+// First returns the most promising address.
+func (l *Location) First() string { return l.Addrs()[0] }
+
+// Towards returns the address for a machine that this one reaches from its address local: that one, if this peer
+// advertises it.
+func (l *Location) Towards(local net.Addr) string {
+	all := l.Addrs()
+	if host, _, err := net.SplitHostPort(local.String()); err == nil {
+		_, port, _ := net.SplitHostPort(all[0])
+		if at := net.JoinHostPort(host, port); slices.Contains(all, at) {
+			return at
+		}
+	}
+	return all[0]
+}
+
+// Run notices when this machine's addresses change, until ctx ends.
+func (l *Location) Run(ctx context.Context) error {
+	was := l.Addrs()
+	addr.Follow(ctx, func(own []netip.Addr) {
+		l.own.Store(&own)
+		if now := l.Addrs(); !slices.Equal(now, was) {
+			l.Log.Info("this machine's addresses have changed", "now", strings.Join(now, " "),
+				"before", strings.Join(was, " "))
+			was = now
+		}
+	})
+	return nil
+}
+
+// advertise returns the addresses of a peer that listens at listen on a machine with the addresses in "own".
+func advertise(given, listen string, own []netip.Addr) []string {
+	if given == "" {
+		return addr.Of(listen, own)
+	}
+	if _, _, err := net.SplitHostPort(given); err == nil {
+		return []string{given}
+	}
+	_, port, _ := net.SplitHostPort(listen)
+	return []string{net.JoinHostPort(strings.Trim(given, "[]"), port)}
+}
+
+// Addresses knows where each member is reached, this peer included.
+type Addresses struct {
+	Own    *Location
+	Roster *Roster
+	Net    *peer.Net
+}
+
+// Best returns the address at which a peer answers, or else the most promising one. It returns "" if none is known.
+func (a Addresses) Best(id cluster.PeerID) string {
+	if id == a.Roster.Self {
+		return a.Own.First()
+	}
+	return portable(append([]string{a.Net.At(id)}, a.Roster.AddrsOf(id)...))
+}
+
+// portable returns the first of addrs that means something on other machines, or "". A link-local address such as
+// fe80::1%eth0 names an interface of this machine.
+func portable(addrs []string) string {
+	for _, a := range addrs {
+		if a != "" && !strings.Contains(a, "%") {
+			return a
+		}
+	}
+	return ""
+}
+
+// Of returns all known addresses of a peer, the most promising first.
+func (a Addresses) Of(id cluster.PeerID) []string {
+	if id == a.Roster.Self {
+		return a.Own.Addrs()
+	}
+	return a.Roster.AddrsOf(id)
+}

@@ -1,0 +1,78 @@
+package roster
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"dfs/cluster"
+	"dfs/cluster/fault"
+	"dfs/net/peer"
+	"dfs/net/wire"
+)
+
+// Roles decides what other peers may ask of this one. The log makes the same decisions about ops (state.SetRole). The
+// sender of a request is known by its certificate, and its role by the log; what it says of itself does not count.
+type Roles struct{ Roster *Roster }
+
+// of returns a member's role. A member that this peer does not know yet gets neither all rights nor none: the log may
+// introduce it in a moment.
+func (r Roles) of(id cluster.PeerID) cluster.Role {
+	if m, ok := r.Roster.Member(id); ok {
+		return m.Role
+	}
+	return cluster.User
+}
+
+// Admin returns an error unless a peer has the role admin.
+func (r Roles) Admin(from cluster.PeerID) error {
+	if role := r.of(from); role != cluster.Admin {
+		return fault.New("role", fault.Permission, "%s has the role %s, and only an admin may do that",
+			r.Roster.NameOf(from), role)
+	}
+	return nil
+}
+
+// Changes returns an error if a peer may only read.
+func (r Roles) Changes(from cluster.PeerID) error {
+	if role := r.of(from); role > cluster.User {
+		return fault.New("role", fault.ReadOnly, "%s has the role %s", r.Roster.NameOf(from), role)
+	}
+	return nil
+}
+
+// Only returns h for the peers for which check returns no error.
+func Only(check func(cluster.PeerID) error, h peer.Handler) peer.Handler {
+	return func(ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.Body) (wire.Message, error) {
+		if err := check(from); err != nil {
+			return nil, err
+		}
+		return h(ctx, from, kind, body)
+	}
+}
+
+// Admins returns the names of the members with the role admin, the present ones first.
+func (r Roles) Admins() (names []string) {
+	var away []string
+	for _, p := range r.Roster.View().Peers {
+		switch {
+		case p.Role != cluster.Admin:
+		case p.Seen == cluster.Alive:
+			names = append(names, p.Name)
+		default:
+			away = append(away, p.Name)
+		}
+	}
+	slices.Sort(names)
+	return append(names, away...)
+}
+
+// Advise adds to a refusal because of this peer's role where the same request works.
+func (r Roles) Advise(err error) error {
+	kind := fault.KindOf(err)
+	if r.Roster.Role() == cluster.Admin || err == nil || kind != fault.Permission && kind != fault.ReadOnly {
+		return err
+	}
+	admins := r.Admins()
+	return fault.Advise(err, "the same command on %s", strings.Join(admins[:min(len(admins), 3)], ", or on "))
+}

@@ -1,0 +1,338 @@
+// Package roster is what a peer knows of the members now: the facts from the log, joined with the hints from gossip.
+// From these it derives each member's addresses and rights, and the format level that all support.
+package roster
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/fault"
+	"dfs/cluster/gossip"
+	"dfs/cluster/level"
+	"dfs/cluster/state"
+	"dfs/net/addr"
+)
+
+// Hints is a peer's last report, and whether the peer seems alive.
+type Hints struct {
+	Seen     cluster.State
+	Stored   int64
+	Capacity int64
+	Reserve  int64 // the part of its capacity that can hold no blocks
+	Load     float64
+	Bad      uint64 // bad replicas that wait for repair
+	Damaged  uint64 // those of them without a good replica anywhere
+	Free     int64  // free bytes on the disk of its log and state; 0: unknown
+	Trouble  string
+	Stalled  bool   // its disk does not answer, while others do
+	NoLeader bool   // it cannot reach the leader
+	Misses   uint64 // number of members that others hear and it cannot reach
+	Work     gossip.Work
+	Level    uint32 // highest format level it supports; 0: not heard
+	Secrecy  cluster.Secrecy
+
+	Surveying  bool  // its store may lack replicas that it has not missed yet
+	Unreadable int64 // its share of the bytes in bad replicas that no peer can supply
+}
+
+// Roster lists the members with the newest hints about each. The transport looks up addresses in it, and every
+// cluster.View is made from it. It is safe for concurrent use.
+type Roster struct {
+	Self cluster.PeerID
+	own  atomic.Uint32 // this peer's role
+
+	mu      sync.Mutex
+	index   uint64 // index of the newest facts
+	members map[cluster.PeerID]cluster.Member
+	absent  map[cluster.PeerID]state.Absence // a fact, too
+	voters  map[cluster.PeerID]bool
+	addrs   map[cluster.PeerID][]string // addresses from members' reports, newer than the facts
+	// the sources of beacons, which may be newer than a member's last report
+	sightings map[cluster.PeerID][]string
+
+	hints   map[cluster.PeerID]Hints
+	leaving map[cluster.PeerID]int // removed members, with the ticks until their links are cut
+	// Members that only others know, see introduce, with the ticks until they are forgotten.
+	newcomers map[cluster.PeerID]int
+}
+
+const (
+	leavingTicks = 8 // links to a removed peer stay for this time, so that it learns of its removal
+	// A newcomer is remembered for this time after it was last named. By then the log or a snapshot has arrived.
+	newcomerTicks = 5 * 60 * 4
+)
+
+func New(self cluster.PeerID, known []cluster.Member) *Roster {
+	r := &Roster{
+		Self:   self,
+		voters: map[cluster.PeerID]bool{},
+		addrs:  map[cluster.PeerID][]string{},
+		hints:  map[cluster.PeerID]Hints{},
+
+		sightings: map[cluster.PeerID][]string{},
+
+		leaving:   map[cluster.PeerID]int{},
+		newcomers: map[cluster.PeerID]int{},
+	}
+	r.SetMembers(0, known)
+	return r
+}
+
+// SetMembers replaces the facts.
+func (r *Roster) SetMembers(index uint64, ms []cluster.Member) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for id := range r.members {
+		r.leaving[id] = leavingTicks
+	}
+	r.index = index
+	r.members = make(map[cluster.PeerID]cluster.Member, len(ms))
+	for _, m := range ms {
+		r.members[m.ID] = m
+		delete(r.leaving, m.ID)
+		delete(r.newcomers, m.ID)
+	}
+	if m, ok := r.members[r.Self]; ok { // a removed peer gains no rights
+		r.own.Store(uint32(m.Role))
+	}
+}
+
+func (r *Roster) SetAbsences(all map[cluster.PeerID]state.Absence) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.absent = all
+}
+
+// Introduce adds members that another member has seen join since the newest facts. This peer opens links to them,
+// because one of them may be the leader, which sends the log. In all other respects only the facts decide who is a
+// member.
+func (r *Roster) Introduce(all []Newcomer) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, p := range all {
+		if _, ok := r.members[p.ID]; !ok && p.ID != r.Self {
+			r.newcomers[p.ID] = newcomerTicks
+			r.addrs[p.ID] = addr.Merge([]string{p.Addr}, r.addrs[p.ID])
+		}
+	}
+}
+
+// Remember applies the peers file after the log. The peers file has newer addresses, and newcomers if a person has
+// added them.
+func (r *Roster) Remember(peers []cluster.Member) {
+	for _, m := range peers {
+		if m.ID != r.Self {
+			r.Introduce([]Newcomer{{ID: m.ID, Addr: m.Addr}})
+			r.Found(m.ID, m.Addrs()...)
+		}
+	}
+}
+
+// JoinedSince returns the members that the log admitted after index.
+func (r *Roster) JoinedSince(index uint64) (all []Newcomer) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for id, m := range r.members {
+		if m.Joined > index && len(all) < NewcomersMax {
+			all = append(all, Newcomer{ID: id, Addr: portable(r.addrsWith(id))})
+		}
+	}
+	return all
+}
+
+// Tick counts time, and reports whether links must be cut.
+func (r *Roster) Tick() (cut bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, some := range []map[cluster.PeerID]int{r.leaving, r.newcomers} {
+		for id, left := range some {
+			if left--; left <= 0 {
+				delete(some, id)
+				cut = true
+			} else {
+				some[id] = left
+			}
+		}
+	}
+	return cut
+}
+
+func (r *Roster) SetVoters(ids []cluster.PeerID) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	clear(r.voters)
+	for _, id := range ids {
+		r.voters[id] = true
+	}
+}
+
+// Found records the addresses that a peer reports, or at which it was reached.
+func (r *Roster) Found(id cluster.PeerID, addrs ...string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if m := r.members[id]; slices.Equal(m.Addrs(), addrs) {
+		delete(r.addrs, id)
+	} else {
+		r.addrs[id] = addrs
+	}
+}
+
+func (r *Roster) SetHints(all map[cluster.PeerID]Hints) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.hints = all
+}
+
+// AllHints returns the hints about each member. The caller must not change the map.
+func (r *Roster) AllHints() map[cluster.PeerID]Hints {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.hints
+}
+
+// Stalled reports whether a member says that its disk does not answer, while others do.
+func (r *Roster) Stalled(id cluster.PeerID) bool { return r.AllHints()[id].Stalled }
+
+// AddrsOf is the transport's address book. It returns the addresses that a peer reported last, then those in the log:
+// either may be the older ones.
+func (r *Roster) AddrsOf(id cluster.PeerID) []string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.addrsWith(id)
+}
+
+func (r *Roster) addrsWith(id cluster.PeerID) []string { // with mu held
+	m := r.members[id]
+	return addr.Merge(r.sightings[id], r.addrs[id], m.Addrs())
+}
+
+// IsMember reports whether a peer is a member as far as this one knows, or was one a moment ago. A peer that has just
+// joined knows no members yet, and accepts every valid certificate.
+func (r *Roster) IsMember(id cluster.PeerID) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	_, ok := r.members[id]
+	return ok || len(r.members) == 0 || r.leaving[id] > 0 || r.newcomers[id] > 0
+}
+
+func (r *Roster) Member(id cluster.PeerID) (cluster.Member, bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	m, ok := r.members[id]
+	return m, ok
+}
+
+// View returns the present view of the members.
+func (r *Roster) View() cluster.View {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	peers := make([]cluster.Peer, 0, len(r.members))
+	for id, m := range r.members {
+		h, known := r.hints[id]
+		p := cluster.Peer{Member: m, Voter: r.voters[id], Seen: h.Seen, Stored: h.Stored, Load: h.Load,
+			Trouble: h.Trouble, Level: h.Level, Secrecy: h.Secrecy, Stalled: h.Stalled}
+		if until := r.absent[id].Until; until != 0 {
+			p.InMaintenance = until > time.Now().UnixNano()
+		}
+		if h.Capacity > 0 {
+			p.Capacity = h.Capacity
+		}
+		switch {
+		case id == r.Self:
+			p.Seen, p.Level = cluster.Alive, level.Newest
+		case !known:
+			p.Seen = cluster.Suspect
+		}
+		p.Reserve = max(h.Reserve, p.Capacity/100)
+		peers = append(peers, p)
+	}
+	return cluster.NewView(r.Self, r.index, peers)
+}
+
+// Replicas returns how many replicas of all members wait for repair, and how many of them have no good replica
+// anywhere.
+func (r *Roster) Replicas() (bad, damaged uint64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for id := range r.members {
+		bad, damaged = bad+r.hints[id].Bad, damaged+r.hints[id].Damaged
+	}
+	return bad, damaged
+}
+
+// IDs returns the members' ids.
+func (r *Roster) IDs() []cluster.PeerID {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	out := make([]cluster.PeerID, 0, len(r.members))
+	for id := range r.members {
+		out = append(out, id)
+	}
+	return out
+}
+
+// Everyone returns all peers to connect to: the members, and newcomers that the log has not named yet.
+func (r *Roster) Everyone() []cluster.PeerID {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.AppendSeq(slices.Collect(maps.Keys(r.members)), maps.Keys(r.newcomers))
+}
+
+// NameOf returns what people call a peer.
+func (r *Roster) NameOf(id cluster.PeerID) string {
+	m, _ := r.Member(id)
+	return cmp.Or(m.Name, id.Short())
+}
+
+// sightingsMax is the number of addresses that a roster remembers from beacons of one peer.
+const sightingsMax = 4
+
+// RecordBeacon notes where a beacon comes from that a member has proved to be its own.
+func (r *Roster) RecordBeacon(id cluster.PeerID, at []string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if _, ok := r.members[id]; ok || r.newcomers[id] > 0 {
+		r.sightings[id] = at[:min(len(at), sightingsMax)]
+	}
+}
+
+// A membership ends in one of two ways.
+//
+// A live peer is first declared Lost. From then on its replicas do not count, so that others are made. Another peer
+// gets its vote, and its mount refuses new changes and sends the pending ones. The leader removes the peer once nothing
+// depends on it (see RemoveLeavers), even if the command that asked for it has ended.
+//
+// A dead peer is removed at once, and its data is copied from other replicas.
+
+const idLeast = 4 // minimal number of characters of an id, because fewer might be meant as a name
+
+// Find looks a member up by its name, its id or the beginning of an id. It returns fault.NotExist or fault.Invalid.
+func (r *Roster) Find(op, who string) (cluster.Peer, error) {
+	var found []cluster.Peer
+	for _, p := range r.View().Peers {
+		if p.Name == who {
+			return p, nil
+		}
+		if len(who) >= idLeast && strings.HasPrefix(p.ID.String(), who) {
+			found = append(found, p)
+		}
+	}
+	switch len(found) {
+	case 1:
+		return found[0], nil
+	case 0:
+		return cluster.Peer{}, fault.Advise(fault.New(op, fault.NotExist, "no member is called %q", who),
+			"dfsctl peer list")
+	}
+	return cluster.Peer{}, fault.Advise(fault.New(op, fault.Invalid, "%q begins %d ids; say more of it", who,
+		len(found)), "dfsctl peer list")
+}
+
+// Role returns this peer's own role.
+func (r *Roster) Role() cluster.Role { return cluster.Role(r.own.Load()) }

@@ -1,0 +1,47 @@
+// Package stage runs the goroutines of a daemon in groups that begin and end together, and lets each of them end the
+// daemon.
+package stage
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"dfs/cluster/fault"
+)
+
+// CheckEvery is the pause between two rounds of a regular check.
+const CheckEvery = 250 * time.Millisecond
+
+// StoppedAfter is the longest pause between two rounds. After a longer one this process was stopped, or its machine was
+// suspended.
+const StoppedAfter = 3 * time.Second
+
+// Stage is a group of goroutines that begin and end together. The stages of a node end in the opposite order of their
+// beginning, so that each goroutine outlives those that use it.
+type Stage struct {
+	ctx  context.Context
+	stop context.CancelFunc
+	wg   sync.WaitGroup
+	fail context.CancelCauseFunc
+}
+
+// New returns a stage whose goroutines do not end with the process's context. The first one that fails calls fail.
+func New(fail context.CancelCauseFunc) *Stage {
+	s := &Stage{fail: fail}
+	s.ctx, s.stop = context.WithCancel(context.Background())
+	return s
+}
+
+func (s *Stage) Run(what string, fn func(context.Context) error) {
+	s.wg.Go(func() {
+		if err := fn(s.ctx); err != nil && s.ctx.Err() == nil {
+			s.fail(fault.Wrap(what, err))
+		}
+	})
+}
+
+func (s *Stage) End() {
+	s.stop()
+	s.wg.Wait()
+}

@@ -1,0 +1,75 @@
+package statelog
+
+import (
+	"cmp"
+	"context"
+	"sync"
+	"time"
+
+	"dfs/cluster/clock"
+	"dfs/cluster/fault"
+)
+
+// Applied tells up to which index the log is applied here, including entries without proposals, which the machine does
+// not see. It is safe for concurrent use.
+type Applied struct {
+	mu   sync.Mutex
+	at   uint64
+	next clock.Signal // signals that index has grown
+
+	Quorum func(context.Context) (uint64, error) // returns the newest committed index, confirmed by a quorum
+	advice func() string                         // returns the next step for the user without a quorum; "": unknown
+}
+
+func NewApplied(at uint64, quorum func(context.Context) (uint64, error), advice func() string) *Applied {
+	return &Applied{at: at, Quorum: quorum, advice: advice}
+}
+
+// CatchUp returns when this replica includes everything that was committed before the call. It returns fault.CutOff
+// without a majority.
+func (r *Applied) CatchUp(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	index, err := r.Quorum(ctx)
+	if err == nil {
+		err = r.Wait(ctx, index)
+	}
+	if err != nil {
+		return fault.Advise(fault.New("members", fault.CutOff,
+			"a majority of the voters cannot be reached, and only they change the members"),
+			"%s", cmp.Or(r.advice(), "dfsctl status"))
+	}
+	return nil
+}
+
+func (r *Applied) Grow(at uint64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if at > r.at {
+		r.at = at
+		r.next.Send()
+	}
+}
+
+func (r *Applied) Index() uint64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.at
+}
+
+// Wait returns when index is applied here, or fault.Timeout.
+func (r *Applied) Wait(ctx context.Context, index uint64) error {
+	for {
+		r.mu.Lock()
+		at, next := r.at, r.next.C()
+		r.mu.Unlock()
+		if at >= index {
+			return nil
+		}
+		select {
+		case <-next:
+		case <-ctx.Done():
+			return fault.Because("wait for the log", fault.Timeout, ctx.Err())
+		}
+	}
+}

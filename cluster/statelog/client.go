@@ -1,0 +1,102 @@
+// Package statelog is a peer's access to the replicated state and its log. A Client reads the local copy, proposes
+// facts, and waits until an index is applied or released. It also has the daemon's session, and ends waiting changes
+// when the peer is cut off. Package fs/drive adds the ops of the file system.
+package statelog
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"dfs/cluster/clock"
+	"dfs/cluster/fault"
+	"dfs/cluster/raft"
+	"dfs/cluster/state"
+)
+
+// keyTries is how often a fact with wrapped keys is made anew, because keys or members have changed meanwhile.
+const keyTries = 8
+
+// ProposeKeys proposes the fact that decide makes from the newest state, unless that is nil. After a conflict this peer
+// has applied the change that came between, so decide is asked again.
+func (s *Client) ProposeKeys(ctx context.Context, decide func(state.View) (state.Fact, error)) (raw []byte,
+	err error) {
+	for range keyTries {
+		var f state.Fact
+		err = s.Facts(func(v state.View) (err error) {
+			f, err = decide(v)
+			return err
+		})
+		if err != nil || f == nil {
+			return nil, err
+		}
+		if raw, err = s.Propose(ctx, f); !errors.Is(err, fault.Conflict) {
+			break
+		}
+	}
+	return raw, err
+}
+
+// EndWithin is the time limit for telling the others that this daemon ends.
+const EndWithin = time.Second
+
+// EntryFull is the pause before an op whose log entry was full is proposed again.
+const EntryFull = 5 * time.Millisecond
+
+// Client reads this peer's copy of the replicated state, and proposes facts to the log.
+type Client struct {
+	Group    *raft.Group
+	Machine  *state.Machine
+	Releases *Releases
+	Applied  *Applied // index up to which the log is applied here
+	CutOff   *cutOff
+	Session  *Session
+	Cramped  atomic.Bool // the voters' disks are nearly full, so ops that need space are refused
+}
+
+// ErrFetching says that this peer has no state yet.
+var ErrFetching = fault.New("state", fault.Busy, "the state is being fetched from the others")
+
+// Facts calls fn with the newest members, tokens and sessions. It returns ErrFetching while there is no state.
+func (s *Client) Facts(fn func(state.View) error) error {
+	r, at := s.Machine.At(0)
+	defer r.Close()
+	if at == 0 {
+		return ErrFetching
+	}
+	return fn(state.NewView(r))
+}
+
+// Sessions returns the sessions that have not ended, oldest first.
+func (s *Client) Sessions() (all []state.Session, err error) {
+	err = s.Facts(func(v state.View) (err error) {
+		all, err = v.Sessions()
+		return err
+	})
+	return all, err
+}
+
+// Propose sends a state.Fact through the log: an op about the cluster itself, such as its members, tokens or sessions.
+func (s *Client) Propose(ctx context.Context, f state.Fact) ([]byte, error) {
+	body := state.Encode(f)
+	return untilThereIsRoom(ctx, func() ([]byte, error) {
+		_, raw, err := s.Group.Propose(ctx, body)
+		return raw, err
+	})
+}
+
+// untilThereIsRoom calls the given function, which proposes a state.Fact, and returns the decoded result. It calls the
+// function again after fault.Busy, which means that the log entry had no room for more changes.
+func untilThereIsRoom(ctx context.Context, propose func() ([]byte, error)) ([]byte, error) {
+	for {
+		raw, err := propose()
+		if err == nil {
+			raw, err = state.DecodeResult(raw)
+		}
+		if !errors.Is(err, fault.Busy) {
+			return raw, err
+		}
+		clock.Sleep(ctx, EntryFull) // if ctx has ended, the next try returns its error
+	}
+}

@@ -1,0 +1,77 @@
+package statelog
+
+import (
+	"context"
+	"sync"
+
+	"dfs/cluster/fault"
+)
+
+// CutOff refuses changes while this peer is cut off, if the peer is configured that way. It refuses new changes at
+// once, and ends waiting ones when look finds the peer cut off. It is safe for concurrent use.
+type cutOff struct {
+	is func() bool // the peer is cut off now
+
+	mu      sync.Mutex
+	why     error           // the error for refused changes
+	ctx     context.Context // canceled when look finds the peer cut off
+	release context.CancelCauseFunc
+}
+
+func NewCutOff(is func() bool) *cutOff {
+	c := &cutOff{is: is, why: fault.CutOff}
+	c.ctx, c.release = context.WithCancelCause(context.Background())
+	return c
+}
+
+// Err returns the reason why changes are refused now, or nil.
+func (c *cutOff) Err() error {
+	if !c.is() {
+		return nil
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.why
+}
+
+// Look ends waiting changes if the peer is cut off. They and later ones fail with why.
+func (c *cutOff) Look(why error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.why = why
+	if c.is() {
+		c.release(why)
+	}
+}
+
+// Within returns a context that ends when the peer is cut off, and a function that releases it. It fails if the peer is
+// already cut off.
+func (c *cutOff) Within(ctx context.Context) (context.Context, func(), error) {
+	if err := c.Err(); err != nil {
+		return nil, nil, err
+	}
+	c.mu.Lock()
+	if c.ctx.Err() != nil {
+		c.ctx, c.release = context.WithCancelCause(context.Background())
+	}
+	cut := c.ctx
+	c.mu.Unlock()
+	ctx, cancel := context.WithCancelCause(ctx)
+	stop := context.AfterFunc(cut, func() { cancel(cutOffError{context.Cause(cut)}) })
+	return ctx, func() {
+		stop()
+		cancel(nil)
+	}, nil
+}
+
+// cutOffError is the cause of a context that ended because the peer was cut off.
+type cutOffError struct{ error }
+
+// Because returns the error of a change made under a context from within: err, or the reason if the peer was cut off
+// meanwhile.
+func Because(ctx context.Context, err error) error {
+	if short, ok := context.Cause(ctx).(cutOffError); ok && err != nil {
+		return short.error
+	}
+	return err
+}

@@ -1,0 +1,52 @@
+package statelog
+
+import (
+	"context"
+	"sync"
+
+	"dfs/cluster/clock"
+	"dfs/cluster/fault"
+	"dfs/cluster/lease"
+)
+
+// Releases holds the set of released indexes, and lets callers wait for one.
+type Releases struct {
+	mu   sync.Mutex
+	seen lease.Seen
+	next clock.Signal // signals that more indexes are released
+}
+
+func (g *Releases) Open(seen lease.Seen) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.seen = seen
+	g.next.Send()
+}
+
+func (g *Releases) Has(index uint64) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.seen.Has(index)
+}
+
+func (g *Releases) Prefix() uint64 {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.seen.Prefix
+}
+
+func (g *Releases) Wait(ctx context.Context, index uint64) error {
+	for {
+		g.mu.Lock()
+		has, next := g.seen.Has(index), g.next.C()
+		g.mu.Unlock()
+		if has {
+			return nil
+		}
+		select {
+		case <-next:
+		case <-ctx.Done():
+			return fault.Because("wait for a release", fault.Timeout, ctx.Err())
+		}
+	}
+}

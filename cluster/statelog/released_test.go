@@ -1,0 +1,43 @@
+package statelog
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/cluster/fault"
+	"dfs/cluster/lease"
+)
+
+func TestTheGateOpensForWhatIsReleased(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := &Releases{}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		ended := map[uint64]error{}
+		for _, index := range []uint64{5, 7, 9} {
+			go func() {
+				err := g.Wait(ctx, index)
+				g.mu.Lock()
+				defer g.mu.Unlock()
+				ended[index] = err
+			}()
+		}
+		synctest.Wait()
+		if len(ended) != 0 {
+			t.Fatal(ended)
+		}
+		g.Open(lease.NewSeen(5, []uint64{7}))
+		synctest.Wait()
+		if len(ended) != 2 || ended[5] != nil || ended[7] != nil || g.Prefix() != 5 {
+			t.Fatal(ended)
+		}
+		time.Sleep(time.Second)
+		synctest.Wait()
+		if !errors.Is(ended[9], fault.Timeout) {
+			t.Fatal(ended)
+		}
+	})
+}

@@ -1,0 +1,389 @@
+// Package planehost is the daemon's side of the control plane. It lies above sched and fs, because tasks ask about
+// files and their locks.
+package planehost
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"net/http"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/clock"
+	"dfs/cluster/datadir"
+	"dfs/cluster/fault"
+	"dfs/cluster/identity"
+	"dfs/cluster/roster"
+	"dfs/cluster/state"
+	"dfs/cluster/statelog"
+	"dfs/fs/meta"
+	"dfs/net/localrpc"
+	"dfs/net/peer"
+	"dfs/net/wire"
+	"dfs/sched/control"
+	"dfs/sched/plane"
+	"dfs/sched/plane/link"
+)
+
+const (
+	ringEvery     = 250 * time.Millisecond // how often the leader looks for expired alarms
+	ringWithin    = 5 * time.Second        // time limit for proposing one Ring op
+	ringAtOnce    = 64                     // the most Ring ops that are proposed at a time
+	freshEnough   = time.Second            // if the local state may be older than this, Ask tries to catch up
+	freshWithin   = 100 * time.Millisecond // how long Ask tries that, if its caller accepts an old answer
+	planeConns    = 256
+	planePatience = 60 * time.Second // the longest wait for an op, or for catching up with the leader
+)
+
+// Host proposes the sidecar's ops, answers the sidecar's questions
+// from this peer's copy of the state, and tells the sidecar when the state has changed.
+//
+// It also measures the control plane's time limits, such as the lifetime of a session. The state stores each limit as a
+// plane.Alarm. When an alarm expires, the Host of the leader proposes a plane.Ring op, which acts on the expiry.
+//
+// Finally, Host holds the keys and values that this peer stores outside the log (plane.Local).
+type Host struct {
+	Parts
+	hub   link.Hub
+	local *plane.Local
+
+	Worker workerHint
+	near   *control.Client // this machine's sidecar
+
+	mu     sync.Mutex
+	alarms map[uint64]alarm
+	fresh  time.Duration // when the local state was last known to be up to date, by clock.Boot
+}
+
+// Parts are the parts of a peer that the control plane uses.
+type Parts struct {
+	ID      *identity.Identity
+	Data    *datadir.Dir
+	Log     *slog.Logger
+	State   *statelog.Client
+	Roster  *roster.Roster
+	Net     *peer.Net
+	Leading *atomic.Bool
+	// At runs a function on the newest state, with the inode at the end of a path.
+	At func(ctx context.Context, path string, fn func(*meta.Image, meta.Inode) error) error
+}
+
+// alarm is a time limit of the control plane. The field since says when this peer began to measure it, by clock.Boot.
+type alarm struct {
+	plane.Alarm
+	since time.Duration
+}
+
+var (
+	_ link.Daemon      = (*Host)(nil)
+	_ link.Holder      = (*Host)(nil)
+	_ state.Subscriber = (*Host)(nil)
+)
+
+// New reads the current alarms from the state. It must be called before any log entry is applied, so that no
+// change of an alarm is missed.
+func New(parts Parts) (*Host, error) {
+	p := &Host{Parts: parts, local: plane.NewLocal(), near: control.NewClient(parts.Data.Path),
+		fresh: clock.Boot()}
+	return p, p.readAlarms()
+}
+
+// LocalKey implements link.Holder.
+func (p *Host) LocalKey() (key [32]byte, encrypts bool) {
+	return p.ID.LocalKey(), p.Data.Cipher.On()
+}
+
+// Run serves the sidecar and handles expired alarms, until ctx ends.
+func (p *Host) Run(ctx context.Context) error {
+	l, err := localrpc.Listen(p.Data.Path, link.SocketName)
+	if err != nil {
+		return err
+	}
+	s := &http.Server{Handler: link.Serve(p)}
+	localrpc.BoundTo(s, planeConns)
+	ended := make(chan error, 1)
+	go func() { ended <- s.Serve(l) }()
+	p.ringAll(ctx)
+	s.Close()
+	if err := <-ended; !errors.Is(err, http.ErrServerClosed) {
+		return err
+	}
+	return nil
+}
+
+// Applied implements state.Subscriber.
+func (p *Host) Applied(a state.Applied) {
+	for _, c := range a.Changes {
+		what, ok := c.What.(*plane.Change)
+		if !ok {
+			continue
+		}
+		p.mu.Lock()
+		for _, id := range what.Disarmed {
+			delete(p.alarms, id)
+		}
+		for _, x := range what.Armed {
+			p.alarms[x.ID] = alarm{x, clock.Boot()}
+		}
+		p.mu.Unlock()
+		if len(what.Topics) > 0 {
+			p.hub.Publish(what.Topics)
+		}
+	}
+}
+
+// Reset implements state.Subscriber.
+func (p *Host) Reset(uint64) {
+	if err := p.readAlarms(); err != nil {
+		p.Log.Error("cannot read the control plane's alarms", "err", err)
+	}
+	p.hub.Publish(nil)
+}
+
+// readAlarms reloads the alarms from the state, and restarts their timers.
+func (p *Host) readAlarms() error {
+	r, _ := p.State.Machine.At(0)
+	defer r.Close()
+	all, err := plane.NewView(r).Alarms()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.alarms = map[uint64]alarm{}
+	for _, x := range all {
+		p.alarms[x.ID] = alarm{x, clock.Boot()}
+	}
+	return err
+}
+
+// ringAll runs until ctx ends. While this peer is the leader, it proposes a Ring op for each alarm that has expired.
+func (p *Host) ringAll(ctx context.Context) {
+	tick := clock.NewTicker(ringEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		if !p.Leading.Load() {
+			continue
+		}
+		var wg sync.WaitGroup
+		for _, a := range p.over(clock.Boot()) {
+			wg.Go(func() {
+				ctx, cancel := context.WithTimeout(ctx, ringWithin)
+				defer cancel()
+				if _, err := p.Propose(ctx, &plane.Ring{ID: a.ID, Stamp: a.Stamp}); err != nil && ctx.Err() == nil {
+					p.Log.Warn("expired timer not processed", "err", err)
+				}
+			})
+		}
+		wg.Wait()
+	}
+}
+
+// over returns the alarms that have expired, at most ringAtOnce of them, in the order of their ids.
+func (p *Host) over(now time.Duration) (rings []plane.Alarm) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, id := range slices.Sorted(maps.Keys(p.alarms)) {
+		if a := p.alarms[id]; now-a.since >= time.Duration(a.After) && len(rings) < ringAtOnce {
+			rings = append(rings, a.Alarm)
+		}
+	}
+	return rings
+}
+
+// Propose implements link.Daemon.
+func (p *Host) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
+	if err := plane.Check(op); err != nil {
+		return plane.Result{}, err
+	}
+	if p.State.Cramped.Load() && plane.Grows(op) {
+		return plane.Result{}, fault.New("plane", fault.NoSpace,
+			"the disks of log and state are nearly full: delete something")
+	}
+	if p.Roster.Role() != cluster.Admin {
+		plane.Squash(op) // only an admin's tasks may run as root
+	}
+	ctx, cancel := context.WithTimeout(ctx, planePatience)
+	defer cancel()
+	body := plane.Encode(op)
+	for {
+		snapshots := p.State.Session.Snapshots.Load()
+		_, raw, err := p.State.Group.ProposeApplied(ctx, 0, body)
+		var res plane.Result
+		if err == nil {
+			res, err = plane.ResultOf(raw)
+		}
+		switch {
+		case errors.Is(err, fault.Busy): // the log had no room for op, so op was not applied
+			clock.Sleep(ctx, statelog.EntryFull) // if ctx ends, the next proposal fails with the error of ctx
+		case errors.Is(err, fault.Ended):
+			// This daemon's session has ended, so op will not be applied any more. It is safe to propose op again
+			// once a new session has begun, provided that op was not applied earlier. If this peer has installed a
+			// Raft snapshot meanwhile, it has skipped some log entries, and cannot tell whether op was among them.
+			if p.State.Session.Snapshots.Load() != snapshots {
+				return res, fault.New("plane", fault.Timeout,
+					"this peer was away for so long that nobody knows whether it happened")
+			}
+			if err := p.State.Session.Wait(ctx, p.State); err != nil {
+				return res, err
+			}
+		default:
+			return res, roster.Roles{Roster: p.Roster}.Advise(err)
+		}
+	}
+}
+
+// Ask implements link.Daemon.
+func (p *Host) Ask(ctx context.Context, a plane.Ask, fresh bool) (plane.Reply, time.Duration, error) {
+	var err error
+	if fresh {
+		err = p.catchUp(ctx)
+	} else if p.age() > freshEnough {
+		short, cancel := context.WithTimeout(ctx, freshWithin)
+		_ = p.catchUp(short) // if this fails, the caller gets an older answer, and learns its age
+		cancel()
+	}
+	if err != nil {
+		return plane.Reply{}, 0, err
+	}
+	if a.What == plane.AskInput {
+		in, err := p.input(ctx, a.Name)
+		return plane.Reply{Input: in}, 0, err
+	}
+	age := p.age()
+	r, at := p.State.Machine.At(0)
+	defer r.Close()
+	if at == 0 {
+		return plane.Reply{}, 0, statelog.ErrFetching
+	}
+	reply, err := plane.NewView(r).Answer(a)
+	if err == nil && a.What == plane.AskGraph {
+		reply.Locks, err = p.fileLocks(r, at)
+	}
+	if a.What == plane.AskWork {
+		reply.Reports = p.workers()
+	}
+	return reply, age, err
+}
+
+// age returns the time since this peer's copy of the state was last known to be up to date.
+func (p *Host) age() time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return clock.Boot() - p.fresh
+}
+
+// CatchUp waits until this peer has applied every log entry that was committed before the call.
+func (p *Host) catchUp(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, planePatience)
+	defer cancel()
+	began := clock.Boot()
+	index, err := p.State.Group.ReadIndex(ctx)
+	if err != nil {
+		return err
+	}
+	if err := p.State.Applied.Wait(ctx, index); err != nil {
+		return err
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.fresh = max(p.fresh, began)
+	return nil
+}
+
+// Follow implements link.Daemon.
+func (p *Host) Follow(ctx context.Context, fn func([]string)) error { return p.hub.Follow(ctx, fn) }
+
+// Self implements link.Daemon.
+func (p *Host) Self() string {
+	if m, ok := p.Roster.Member(p.ID.ID()); ok {
+		return m.Name
+	}
+	return p.ID.ID().Short()
+}
+
+// Kinds of messages that change or read the keys and values that a peer stores outside the log (plane.Local).
+const (
+	KindLocalDo  = wire.KindPlane
+	KindLocalAsk = wire.KindPlane + 1
+)
+
+// localMessage carries an op or a question for a peer's plane.Local, or the answer. Package plane encodes the body.
+type localMessage struct {
+	kind wire.Kind
+	body []byte
+}
+
+func (m *localMessage) Kind() wire.Kind        { return m.kind }
+func (m *localMessage) Append(b []byte) []byte { return append(b, m.body...) }
+func (m *localMessage) Decode(b []byte) error  { m.body = b; return nil }
+
+// ProposeAt implements link.Daemon.
+func (p *Host) ProposeAt(ctx context.Context, peer string, op *plane.Commit) (plane.Result, error) {
+	b, err := p.callLocal(ctx, peer, &localMessage{KindLocalDo, plane.Encode(op)})
+	if err != nil {
+		return plane.Result{}, err
+	}
+	return plane.DecodeResult(b)
+}
+
+// AskAt implements link.Daemon.
+func (p *Host) AskAt(ctx context.Context, peer string, a plane.Ask) (plane.Reply, error) {
+	b, err := p.callLocal(ctx, peer, &localMessage{KindLocalAsk, plane.EncodeAsk(a)})
+	if err != nil {
+		return plane.Reply{}, err
+	}
+	return plane.DecodeReply(b)
+}
+
+func (p *Host) callLocal(ctx context.Context, peer string, m *localMessage) ([]byte, error) {
+	to := p.ID.ID()
+	if peer != "" {
+		who, err := p.Roster.Find("kv", peer)
+		if err != nil {
+			return nil, err
+		}
+		to = who.ID
+	}
+	if to == p.ID.ID() {
+		return p.doLocal(m.kind, m.body)
+	}
+	reply := &localMessage{kind: m.kind}
+	err := p.Net.Call(ctx, to, m, reply)
+	return reply.body, err
+}
+
+// ServeLocal answers another peer's request to change or read the keys and values in this peer's plane.Local.
+func (p *Host) ServeLocal(_ context.Context, _ cluster.PeerID, kind wire.Kind, body wire.Body) (wire.Message,
+	error) {
+	b, err := p.doLocal(kind, body.Fields)
+	return &localMessage{kind, b}, err
+}
+
+func (p *Host) doLocal(kind wire.Kind, body []byte) ([]byte, error) {
+	if kind == KindLocalAsk {
+		a, err := plane.DecodeAsk(body)
+		if err != nil {
+			return nil, err
+		}
+		reply, err := p.local.Answer(a)
+		return plane.EncodeReply(reply), err
+	}
+	op, err := plane.Decode(body)
+	if err != nil {
+		return nil, err
+	}
+	c, ok := op.(*plane.Commit)
+	if !ok {
+		return nil, fault.New("plane", fault.Unsupported, "a peer's own memory has only keys and values")
+	}
+	res, err := p.local.Do(c)
+	return plane.EncodeResult(res), err
+}

@@ -1,0 +1,80 @@
+package planehost
+
+import (
+	"context"
+
+	"dfs/cluster"
+	"dfs/fs/meta"
+	"dfs/sched/plane"
+)
+
+// Limits for examining one input. The result is only a hint.
+const (
+	inputNames   = 1_000
+	inputExtents = 10_000
+)
+
+// input describes a path, so that a task can run near its data. It reads metadata, and asks no store.
+func (p *Host) input(ctx context.Context, path string) (in plane.Input, err error) {
+	err = p.At(ctx, path, func(v *meta.Image, i meta.Inode) error {
+		s := survey{v: v, held: map[cluster.PeerID]uint64{}, names: inputNames, extents: inputExtents}
+		err := s.look(i)
+		in = plane.Input{Ino: uint64(i.Ino), Written: i.DataGen, Dir: i.Type == meta.Dir, Blocks: s.blocks}
+		for id, blocks := range s.held {
+			if m, ok := p.Roster.Member(id); ok {
+				in.Near = append(in.Near, plane.PeerBlocks{Peer: m.Name, Blocks: blocks})
+			}
+		}
+		return err
+	})
+	in.Near, _ = plane.Nearest([]plane.Input{in})
+	return in, err
+}
+
+// survey adds up which peers have the blocks of files.
+type survey struct {
+	v              *meta.Image
+	blocks         uint64
+	held           map[cluster.PeerID]uint64
+	names, extents int // number of names that it may still examine
+}
+
+// look examines a file, or the contents of a directory, nearest first.
+func (s *survey) look(i meta.Inode) error {
+	for todo := []meta.Inode{i}; len(todo) > 0 && s.extents > 0; todo = todo[1:] {
+		switch i := todo[0]; i.Type {
+		case meta.File:
+			if err := s.file(i.Ino); err != nil {
+				return err
+			}
+		case meta.Dir:
+			if s.names == 0 {
+				continue
+			}
+			entries, err := s.v.List(i.Ino, 0, s.names)
+			if err != nil {
+				return err
+			}
+			s.names -= len(entries)
+			for _, e := range entries {
+				todo = append(todo, e.Inode)
+			}
+		}
+	}
+	return nil
+}
+
+func (s *survey) file(ino meta.Ino) error {
+	m, err := s.v.ExtentsFrom(ino, 0, s.extents)
+	s.extents -= len(m)
+	for _, e := range m {
+		if e.Inline != "" { // every peer has it
+			continue
+		}
+		s.blocks += uint64(e.Span.Count)
+		for _, p := range e.Holders() {
+			s.held[p] += uint64(e.Span.Count)
+		}
+	}
+	return err
+}

@@ -1,0 +1,62 @@
+package planehost
+
+import (
+	"fmt"
+
+	"dfs/blockstore/kv"
+	"dfs/cluster"
+	"dfs/cluster/state"
+	"dfs/fs/meta"
+	"dfs/sched/plane"
+)
+
+const (
+	lockFiles = 1000   // maximum of files in the wait-for graph
+	lockEdges = 10_000 // maximum of edges
+)
+
+// fileLocks returns the file locks for the wait-for graph, from the same state as its other parts. Each waiting request
+// points to the locks that block it. Processes have the same names as in the other parts, so that mixed cycles are
+// found.
+func (p *Host) fileLocks(r kv.Reader, at uint64) (locks []plane.Lock, err error) {
+	v := meta.NewView(r, at) // closed with r
+	inos, err := v.Locked(0, lockFiles)
+	if err != nil || len(inos) == 0 {
+		return nil, err
+	}
+	sessions, err := state.NewView(r).Sessions()
+	if err != nil {
+		return nil, err
+	}
+	peers := map[uint64]cluster.PeerID{}
+	for _, s := range sessions {
+		peers[s.ID] = s.Peer
+	}
+	process := func(session uint64, pid uint32) string {
+		id := peers[session]
+		name := id.Short()
+		if m, ok := p.Roster.Member(id); ok {
+			name = m.Name
+		}
+		return fmt.Sprintf("%s/%d", name, pid)
+	}
+	for _, ino := range inos {
+		t, err := v.Locks(ino)
+		if err != nil {
+			return nil, err
+		}
+		for _, w := range t.Waits {
+			waiter := process(w.Owner.Session, w.PID)
+			for _, h := range t.Blockers(w.Lock) {
+				if len(locks) >= lockEdges {
+					return locks, nil
+				}
+				holder := process(h.Owner.Session, h.PID)
+				over := fmt.Sprintf("lock of inode %d, %s before %s", ino, holder, waiter)
+				locks = append(locks, plane.Lock{Process: holder, Resource: over},
+					plane.Lock{Process: waiter, Resource: over, Waits: true})
+			}
+		}
+	}
+	return locks, nil
+}

@@ -1,0 +1,47 @@
+package planehost
+
+import (
+	"strings"
+
+	"dfs/cluster/admin"
+	"dfs/sched/plane"
+)
+
+// mostQueues bounds the series of queues, which users name.
+const mostQueues = 100
+
+// Metrics tells what the control plane has to do. These numbers are the same on all peers.
+func (p *Host) Metrics() []admin.Metric {
+	r, at := p.State.Machine.At(0)
+	defer r.Close()
+	if at == 0 { // there is no state yet
+		return nil
+	}
+	v := plane.NewView(r)
+	s, err := v.Schedule()
+	if err != nil {
+		return nil
+	}
+	var out []admin.Metric
+	state := func(name, help, state string, counter bool, n uint64) {
+		out = append(out, admin.Metric{Name: name, Help: help, Counter: counter,
+			Labels: []admin.Label{{Name: "state", Value: state}}, Value: float64(n)})
+	}
+	const now, ended = "Tasks that wait or run now.", "Tasks that have ended."
+	state("dfs_tasks", now, "pending", false, s.Pending)
+	state("dfs_tasks", now, "running", false, s.Running)
+	state("dfs_tasks_total", ended, "done", true, s.Done)
+	state("dfs_tasks_total", ended, "failed", true, s.Failed)
+	state("dfs_tasks_total", ended, "cancelled", true, s.Canceled)
+	queues, _ := v.Queues() // without them the rest still counts
+	for _, q := range queues[:min(len(queues), mostQueues)] {
+		name := []admin.Label{{Name: "queue", Value: strings.ToValidUTF8(q.Name, "\uFFFD")}}
+		out = append(out,
+			admin.Metric{Name: "dfs_queue_ready_messages", Help: "Messages that wait for a receiver.", Labels: name,
+				Value: float64(q.Ready)},
+			admin.Metric{Name: "dfs_queue_taken_messages", Help: "Messages received and not yet acknowledged.",
+				Labels: name,
+				Value:  float64(q.InFlight)})
+	}
+	return out
+}

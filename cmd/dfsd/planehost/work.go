@@ -1,0 +1,123 @@
+package planehost
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/clock"
+	"dfs/cluster/fault"
+	"dfs/cluster/gossip"
+	"dfs/cluster/roster"
+	"dfs/net/wire"
+	"dfs/sched/plane"
+	"dfs/sched/plane/link"
+)
+
+const KindRelay = wire.KindPlane + 2
+
+// workerHint is the last report of this machine's sidecar.
+type workerHint struct {
+	mu   sync.Mutex
+	said gossip.Work
+	gate string        // address of the JSON protocol
+	at   time.Duration // by clock.Boot
+}
+
+func (h *workerHint) Work() gossip.Work {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if clock.Boot()-h.at > link.ReportTTL {
+		return gossip.Work{}
+	}
+	return h.said
+}
+
+func (h *workerHint) Address() string {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if clock.Boot()-h.at > link.ReportTTL {
+		return ""
+	}
+	return h.gate
+}
+
+// ReportCapacity implements link.Daemon.
+func (p *Host) ReportCapacity(_ context.Context, w plane.Report) error {
+	p.Worker.mu.Lock()
+	defer p.Worker.mu.Unlock()
+	p.Worker.gate = w.Gate
+	p.Worker.said, p.Worker.at = gossip.Work{Slots: w.Slots, Room: w.Capacity, Busy: w.OtherLoad, Memory: w.Memory,
+		Runtimes: w.Runtimes}, clock.Boot()
+	return nil
+}
+
+// workers returns the last report of every member's sidecar, by name.
+func (p *Host) workers() (all []plane.Report) {
+	hints := p.Roster.AllHints()
+	for _, m := range p.Roster.View().Peers {
+		w := hints[m.ID].Work
+		if m.ID == p.ID.ID() {
+			told := w.Busy // to the other peers, whose plans should agree with this peer's
+			w = p.Worker.Work()
+			w.Busy = told
+		}
+		if m.State == cluster.Draining {
+			w.Room = 0
+		}
+		all = append(all, plane.Report{Peer: m.Name, Available: m.Available() && m.State == cluster.Alive &&
+			w.Slots > 0 && m.Role <= cluster.User,
+			Slots: w.Slots, Capacity: w.Room, OtherLoad: w.Busy, Memory: w.Memory, Runtimes: w.Runtimes})
+	}
+	slices.SortFunc(all, func(a, b plane.Report) int { return cmp.Compare(a.Peer, b.Peer) })
+	return all
+}
+
+// Relay implements link.Daemon.
+func (p *Host) Relay(ctx context.Context, peer, verb string, ask []byte) ([]byte, error) {
+	to := p.ID.ID()
+	if peer != "" {
+		who, err := p.Roster.Find("relay", peer)
+		if err != nil {
+			return nil, err
+		}
+		to = who.ID
+	}
+	if to == p.ID.ID() {
+		return p.askSidecar(ctx, verb, ask)
+	}
+	reply := &localMessage{kind: KindRelay}
+	err := p.Net.Call(ctx, to, &localMessage{KindRelay, append(wire.AppendString(nil, verb), ask...)}, reply)
+	return reply.body, err
+}
+
+// ServeRelay passes another peer's request to this machine's sidecar.
+func (p *Host) ServeRelay(ctx context.Context, from cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message,
+	error) {
+	r := wire.NewReader(body.Fields)
+	verb := r.String(plane.NameMax)
+	if err := r.Err(); err != nil {
+		return nil, err
+	}
+	// the other verbs feed or signal a task, which needs the right to make changes
+	if verb != link.SidecarVerb+"output" {
+		if err := (roster.Roles{Roster: p.Roster}).Changes(from); err != nil {
+			return nil, err
+		}
+	}
+	b, err := p.askSidecar(ctx, verb, r.Rest())
+	return &localMessage{KindRelay, b}, err
+}
+
+func (p *Host) askSidecar(ctx context.Context, verb string, ask []byte) (answer []byte, err error) {
+	if !strings.HasPrefix(verb, link.SidecarVerb) {
+		return nil, fault.New("relay", fault.Refused, "%s is not for other peers", verb)
+	}
+	err = p.near.Ask(ctx, verb, json.RawMessage(ask), (*json.RawMessage)(&answer))
+	return answer, err
+}

@@ -1,0 +1,128 @@
+package drive
+
+import (
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/clock"
+	"dfs/cluster/datadir"
+	"dfs/cluster/fault"
+	"dfs/cluster/stall"
+	"dfs/fs/coherence"
+	"dfs/fs/mount"
+)
+
+// cutOffAfter is Config.CutOff's default.
+const cutOffAfter = 15 * time.Second
+
+// Forever is the time limit of operations that wait for the cluster without limit.
+const Forever = 10 * 365 * 24 * time.Hour
+
+// CutOff reports whether operations on this mount no longer wait for the cluster.
+func (d *Mount) CutOff() bool {
+	_, cut := d.Driver.CutOff()
+	return cut && d.FS != nil && (d.Started.Load() || d.Ending.Load())
+}
+
+// LeaseProblem describes a mount without a lease: the reason, and the effect on users.
+type leaseProblem struct {
+	long  bool // for longer than --cut-off-after
+	Why   string
+	State string
+}
+
+// LeaseProblem returns the state of this mount; ok is true while it has its lease.
+func (d *Mount) LeaseProblem() (p leaseProblem, ok bool) {
+	if _, held := d.Driver.LeaseUntil(); held {
+		return p, true
+	}
+	lost, cut := d.Driver.CutOff()
+	away := clock.Boot() - lost
+	p.long = cut
+	p.Why = d.OutOfReach(d.Roster.View())
+	if d.Data.Stalls.Verdict() != stall.Well {
+		p.Why = "this peer's " + datadir.NoAnswer
+	}
+	switch policy := WhenCutOff(d.Config.WhenCutOff); {
+	case policy == coherence.Wait:
+		p.long = away >= d.patience()
+		p.State = "operations wait"
+	case !p.long:
+		p.State = "operations wait, for " + d.patience().String() + " at most"
+	case policy == coherence.Read:
+		p.State = "the drive is read-only and shows what this peer last knew, at " + time.Now().Add(-away).Format(
+			time.TimeOnly)
+	default:
+		p.State = "operations fail"
+	}
+	return p, false
+}
+
+// patience is how long operations wait for the cluster.
+func (d *Mount) patience() time.Duration {
+	if d.Config.CutOff == 0 {
+		return cutOffAfter
+	}
+	return d.Config.CutOff
+}
+
+// watchCutOff ends waiting changes once the lease has been lost for too long, and reports when the mount is cut off or
+// back.
+func (d *Mount) watchCutOff() {
+	if d.FS == nil {
+		return
+	}
+	if !d.Started.Load() {
+		d.label(d.Early.readOnly())
+		return
+	}
+	p, ok := d.LeaseProblem()
+	switch {
+	case ok && d.toldCutOff:
+		d.Log.Info("the cluster is back: this mount serves again")
+		d.Events.Add("connected", "the cluster is back: this mount serves again")
+	case p.long && !d.toldCutOff:
+		d.Log.Warn("cut off from the cluster", "why", p.Why, "now", p.State)
+		d.Events.Add("cut off", p.Why+"; "+p.State)
+	}
+	d.toldCutOff = p.long
+	kind := fault.CutOff
+	if WhenCutOff(d.Config.WhenCutOff) == coherence.Read {
+		kind = fault.ReadOnly
+	}
+	if p.long {
+		d.Store.CutOff.Look(fault.New("change", kind, "%s; %s", p.Why, p.State))
+	} else {
+		d.Store.CutOff.Look(kind) // the peer may be cut off before the next call, and the kind decides on EROFS or EIO
+	}
+	d.label(p.long && kind == fault.ReadOnly)
+}
+
+// MarkedBriefly reports whether the mount is marked read-only and will not stay so. That of a reader stays.
+func (d *Mount) MarkedBriefly() bool { return d.labelled.Load() && d.Roster.Role() != cluster.Reader }
+
+// label marks the mount read-only in the kernel. If the kernel refuses that, because a program has a file open for
+// writing or this process is not root, only writes return the error.
+func (d *Mount) label(readOnly bool) {
+	readOnly = readOnly || d.Roster.Role() == cluster.Reader
+	if readOnly == d.labelled.Load() {
+		return
+	}
+	err := mount.SetReadOnly(d.Config.Mount, readOnly)
+	switch {
+	case err == nil:
+		d.labelled.Store(readOnly)
+	case !readOnly:
+		d.Log.Warn("the mount is still marked read-only", "err", err)
+	}
+}
+
+func WhenCutOff(text string) coherence.CutOff {
+	switch text {
+	case "wait":
+		return coherence.Wait
+	case "read":
+		return coherence.Read
+	}
+	return coherence.Fail
+}

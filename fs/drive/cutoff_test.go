@@ -1,0 +1,22 @@
+package drive
+
+import (
+	"testing"
+
+	"dfs/cluster"
+	"dfs/cluster/roster"
+)
+
+// A reader's mount serves, although it is marked read-only.
+func TestMountOfAReaderIsReady(t *testing.T) {
+	for _, role := range []cluster.Role{cluster.Admin, cluster.User, cluster.Reader} {
+		d := Mount{Roster: roster.New(pid(1), []cluster.Member{{ID: pid(1), Role: role}})}
+		if d.MarkedBriefly() {
+			t.Errorf("%v: nothing is marked", role)
+		}
+		d.labelled.Store(true)
+		if d.MarkedBriefly() != (role != cluster.Reader) {
+			t.Errorf("%v: the mark passes: %v", role, d.MarkedBriefly())
+		}
+	}
+}

@@ -1,0 +1,146 @@
+package drive
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+
+	"dfs/cluster/fault"
+	"dfs/cluster/stage"
+	"dfs/fs/coherence"
+	"dfs/fs/mount/fuse"
+)
+
+// early limits what programs may do on a mount that is not served yet. The mount appears when the daemon starts, so
+// that no program writes into the directory below it while this peer waits for the others. The coherence driver handles
+// reads: no lease counts before Serve. early refuses changes until the last daemon's journal is replayed. The zero
+// value refuses nothing. It is safe for concurrent use.
+type early struct {
+	policy coherence.CutOff
+	cut    func() bool // operations no longer wait for the cluster
+	phase  atomic.Int32
+	server front // from the mount until Run; nil: there is no early mount
+}
+
+// Phases of an early mount.
+const (
+	serving int32 = iota // the last one
+	waiting              // the peer waits for the cluster
+	redoing              // the last daemon's journal is being replayed
+)
+
+// Begin is called before the mount appears.
+func (e *early) Begin(policy coherence.CutOff, cut func() bool) {
+	e.policy, e.cut = policy, cut
+	e.phase.Store(waiting)
+}
+
+var errEarly = fault.New("change", fault.ReadOnly,
+	"this peer is starting, and the drive is read-only here until it has reached the others")
+
+// Changes returns the reason why programs cannot change anything yet, or nil.
+func (e *early) Changes() error {
+	if e.phase.Load() == serving {
+		return nil
+	}
+	return errEarly
+}
+
+// CutOff returns errEarly while this peer waits for the cluster and shows its last state. No other peer can be asked
+// then.
+func (e *early) CutOff() error {
+	if e.readOnly() {
+		return errEarly
+	}
+	return nil
+}
+
+// readOnly reports whether the mount shows this peer's last state.
+func (e *early) readOnly() bool {
+	return e.phase.Load() == waiting && e.policy == coherence.Read && e.cut()
+}
+
+// RemoveMount removes the mount of a peer that never ran. If another daemon follows, the mount stays, and is dead after
+// this process has ended.
+func (e *early) RemoveMount(keep bool) error {
+	if e.server == nil || keep {
+		return nil
+	}
+	return e.server.Unmount()
+}
+
+// place is the drive's mount, from its early beginning until the unmount.
+type place struct {
+	*stage.Stage
+	server front // nil: this peer has no mount
+	keep   bool  // see Config.KeepMount
+	ended  bool
+}
+
+// severable is a mount that can stay in place after its service has ended.
+type severable interface {
+	// Disconnect ends the service. Programs then get errors, and the mount stays in place.
+	Disconnect() error
+}
+
+var _ severable = (*fuse.Server)(nil)
+
+// BeginEarly answers requests as --when-cut-off says, until the drive can be served.
+func (d *Mount) BeginEarly(ctx context.Context, fail context.CancelCauseFunc) (*place, error) {
+	p := &place{Stage: stage.New(fail), keep: d.Config.KeepMount}
+	if d.FS == nil {
+		return p, nil
+	}
+	var err error
+	if p.server, err = d.mount(ctx); err != nil {
+		return p, err
+	}
+	p.Run("mount", func(ctx context.Context) error {
+		err := p.server.Run(ctx)
+		if err == nil && ctx.Err() == nil && !d.Unmounted.Swap(true) {
+			d.Log.Warn("another process has unmounted the drive", "mount", d.Config.Mount)
+		}
+		return err
+	})
+	return p, nil
+}
+
+// End unmounts the drive. If this peer fails and another daemon follows, the mount stays in place until that
+// daemon has its own, because programs must not see the directory below it. err is the result of the peer's run, and
+// ctx its context.
+func (d *Mount) End(ctx context.Context, p *place, err error) {
+	if p.ended {
+		return
+	}
+	p.ended = true
+	if s, ok := p.server.(severable); ok && p.keep && failed(ctx, err) {
+		d.Unmounted.Store(true) // by this peer
+		if err := s.Disconnect(); err != nil {
+			d.Log.Warn("the mount point is a plain directory until the next start", "err", err)
+		}
+	}
+	p.Stage.End()
+}
+
+// failed reports whether a run that returned err ended by itself, and not because ctx was canceled.
+func failed(ctx context.Context, err error) bool {
+	if ctx.Err() != nil {
+		return !errors.Is(context.Cause(ctx), context.Canceled)
+	}
+	return err != nil
+}
+
+// Serve replays the last daemon's journal and then lets the mount be served. After an error the mount must not be
+// served: the rest of the journal would be replayed later, over newer changes.
+func (d *Mount) Serve(ctx context.Context) error {
+	d.Early.phase.Store(redoing)
+	if err := d.redo(ctx); err != nil {
+		return fault.Wrap("redo what the last daemon had done", err)
+	}
+	if err := d.beginJournal(ctx); err != nil {
+		return err
+	}
+	d.Early.phase.Store(serving)
+	d.Driver.Serve()
+	return nil
+}

@@ -1,0 +1,39 @@
+package drive
+
+import (
+	"context"
+
+	"dfs/fs/coherence"
+	driver "dfs/fs/mount"
+	"dfs/fs/mount/fuse"
+	"dfs/fs/mount/winfsp"
+)
+
+// front is a mount of this peer's operating system. appear and answer create it; they are in front_windows.go and
+// front_other.go.
+type front interface {
+	coherence.Kernel
+	Run(ctx context.Context) error // until ctx ends or somebody unmounts it
+	Unmount() error                // ends Run
+	CanExpire() bool               // ExpireNames works
+	Guard() coherence.Guard        // nil: there is none
+	Figures() driver.Figures       // what programs have asked
+}
+
+var (
+	_ front = (*fuse.Server)(nil)
+	_ front = (*winfsp.Server)(nil)
+)
+
+// mount lets d.fs answer the drive's mount.
+func (d *Mount) mount(ctx context.Context) (front, error) {
+	s, err := d.answer(ctx)
+	if err != nil {
+		return nil, err
+	}
+	d.Driver.Attach(s, s.CanExpire(), s.Guard())
+	d.mu.Lock()
+	d.server = s
+	d.mu.Unlock()
+	return s, nil
+}

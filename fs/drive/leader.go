@@ -1,0 +1,224 @@
+package drive
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/roster"
+	"dfs/cluster/state"
+	"dfs/cluster/statelog"
+	"dfs/fs/drive/message"
+	"dfs/fs/meta"
+	"dfs/fs/repair"
+)
+
+const (
+	SessionExpiry = 10 * time.Minute // a session ends after this time of silence
+	lockExpiry    = 30 * time.Second // a silent session that has locks, or waits for some, ends earlier
+	waitedExpiry  = 5 * time.Second  // and still earlier if others wait for its locks and its mount has no lease
+	// Over long distances, commits are settled a quarter of the time. Changes of programs take longer meanwhile.
+	settleShare = 3
+	settleLater = 2 * time.Second
+)
+
+// Leader is the leader's work for all mounts. It settles commits, and ends the sessions, delegations and locks of
+// mounts that are gone.
+type Leader struct {
+	Log           *slog.Logger
+	Store         *Store
+	Roster        *roster.Roster
+	SessionExpiry time.Duration // a session ends after this time of silence
+
+	settling time.Time // used only by round: before that, commits are not settled again
+
+	mu          sync.Mutex
+	peerReports map[cluster.PeerID]repair.PeerReport // reports of the peers in this term
+	reportedAt  map[uint64]time.Time                 // time of each session's last report
+	ledSince    time.Time
+}
+
+// NewTerm forgets all reports. It is called when this peer becomes the leader or stops leading.
+func (l *Leader) NewTerm() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.peerReports, l.reportedAt, l.ledSince = map[cluster.PeerID]repair.PeerReport{}, map[uint64]time.Time{}, time.Now()
+}
+
+// Reported processes a peer's report on the leader.
+func (l *Leader) Reported(from cluster.PeerID, w message.Note) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.reportedAt[w.Session] = time.Now()
+	session := w.Session
+	if w.Many {
+		session = 0 // then no deleted file is removed, because the list of this session is missing
+	}
+	l.peerReports[from] = repair.PeerReport{
+		Peer: from, Session: session, Acked: w.Acked, Synced: w.Synced, Dropped: w.Confirmed,
+		Held: slices.Clone(w.Held), NoMount: !w.Mounted,
+	}
+}
+
+// Round does the short tasks once, and passes their errors to warn.
+func (l *Leader) Round(ctx context.Context, keeper *repair.Keeper, warn func(what string, err error)) {
+	words := l.AllReports()
+	view := l.Roster.View()
+	var absent []cluster.PeerID
+	for _, p := range view.Peers {
+		if p.Seen == cluster.Dead {
+			absent = append(absent, p.ID)
+		}
+	}
+	if began := time.Now(); began.After(l.settling) {
+		warn("commits are not settled", keeper.Settle(ctx, words, absent))
+		l.settling = time.Now().Add(min(settleShare*time.Since(began), settleLater))
+	}
+	sessions, err := l.Store.Sessions()
+	warn("cannot read the sessions", err)
+	l.EndDelegations(ctx, keeper)
+	lockers, over, err := l.lockers()
+	warn("locks cannot be read", err)
+	warn("sessions are not ended", l.expire(ctx, sessions, lockers))
+	warn("locks of ended sessions are not freed", keeper.EndLocks(ctx, over))
+}
+
+// HearAnew starts to measure each session's silence again.
+func (l *Leader) HearAnew() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.reportedAt, l.ledSince = map[uint64]time.Time{}, time.Now()
+}
+
+// EndDelegations ends the delegations of mounts without a lease.
+func (l *Leader) EndDelegations(ctx context.Context, keeper *repair.Keeper) {
+	over, err := l.overDelegations()
+	if err == nil {
+		err = keeper.EndDelegations(ctx, over)
+	}
+	if err != nil && ctx.Err() == nil && !errors.Is(err, statelog.ErrFetching) {
+		l.Log.Warn("cannot end the delegations of lost mounts", "err", err)
+	}
+}
+
+// overDelegations returns the sessions whose delegations must end: those of mounts without a lease, and ended sessions
+// that had too many delegations for one entry.
+func (l *Leader) overDelegations() ([]uint64, error) {
+	// Both are read from one state, so a session that is missing in it has no valid delegation.
+	r, at := l.Store.Machine.At(0)
+	v := meta.NewView(r, at)
+	defer v.Close()
+	if at == 0 {
+		return nil, statelog.ErrFetching
+	}
+	sessions, err := state.NewView(r).Sessions()
+	if err != nil {
+		return nil, err
+	}
+	over := l.lost(sessions)
+	holders, err := v.Holders()
+	for _, id := range holders {
+		if !slices.ContainsFunc(sessions, func(s state.Session) bool { return s.ID == id }) {
+			over = append(over, id)
+		}
+	}
+	return over, err
+}
+
+// lost returns the sessions whose leases have certainly ended, so that their mounts answer nothing any more.
+func (l *Leader) lost(all []state.Session) (ids []uint64) {
+	st := l.Store.Group.Status()
+	if !st.HoldersKnown {
+		return nil
+	}
+	for _, s := range all {
+		if !slices.Contains(st.Holders, s.Peer) {
+			ids = append(ids, s.ID)
+		}
+	}
+	return ids
+}
+
+// lockers returns the sessions that have locks or wait for some. It also returns those of them that have ended, and
+// that had too many locks for one entry.
+func (l *Leader) lockers() (all, over []uint64, err error) {
+	r, at := l.Store.Machine.At(0) // both are read from one state, so a session that is missing in it never comes back
+	v := meta.NewView(r, at)
+	defer v.Close()
+	if at == 0 {
+		return nil, nil, nil // the state is being fetched
+	}
+	sessions, err := state.NewView(r).Sessions()
+	if err != nil {
+		return nil, nil, err
+	}
+	all, err = v.Lockers()
+	for _, id := range all {
+		if !slices.ContainsFunc(sessions, func(s state.Session) bool { return s.ID == id }) {
+			over = append(over, id)
+		}
+	}
+	return all, over, err
+}
+
+// expire ends sessions that have been silent for long: earlier if they have or await locks, and earliest if others wait
+// for their locks.
+func (l *Leader) expire(ctx context.Context, all []state.Session, lockers []uint64) error {
+	over := l.lost(all)
+	for _, s := range all {
+		patience := l.SessionExpiry
+		if slices.Contains(lockers, s.ID) {
+			patience = min(patience, lockExpiry)
+		}
+		silent := time.Since(l.lastReport(s.ID))
+		ends := silent >= patience
+		if !ends && silent >= waitedExpiry && slices.Contains(over, s.ID) {
+			var err error
+			if ends, err = l.waitedFor(s.ID, over); err != nil {
+				return err
+			}
+		}
+		if !ends {
+			continue
+		}
+		if _, err := l.Store.Propose(ctx, state.EndSession{Session: s.ID}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// waitedFor reports whether a live session waits for a lock of this one.
+func (l *Leader) waitedFor(session uint64, over []uint64) (bool, error) {
+	v := l.Store.Image(0)
+	defer v.Close()
+	waiters, err := v.WaitersFor(session)
+	return slices.ContainsFunc(waiters, func(w uint64) bool { return !slices.Contains(over, w) }), err
+}
+
+// lastReport returns the time of a session's last report. For a session that never reported, it is the time at which
+// this peer became the leader.
+func (l *Leader) lastReport(session uint64) time.Time {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if at, ok := l.reportedAt[session]; ok {
+		return at
+	}
+	return l.ledSince
+}
+
+// AllReports returns the newest report of each peer in this term.
+func (l *Leader) AllReports() []repair.PeerReport {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	out := make([]repair.PeerReport, 0, len(l.peerReports))
+	for _, w := range l.peerReports {
+		out = append(out, w)
+	}
+	slices.SortFunc(out, func(a, b repair.PeerReport) int { return a.Peer.Compare(b.Peer) })
+	return out
+}

@@ -1,0 +1,152 @@
+// Package drive connects the file system to a running peer.
+//
+//	Store       the metadata: views of the local state, and ops through the log
+//	Blocks      the data: the pool of all block stores
+//	Mount       the mount from its early beginning to its end, with its session and journal
+//	Subscriber  passes each log entry to the mount and the roster
+//	Recalls     asks other mounts to end their delegations
+//	Leader      the leader's work: settles commits, ends the sessions of mounts that are gone
+package drive
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/datadir"
+	"dfs/cluster/events"
+	"dfs/cluster/identity"
+	"dfs/cluster/roster"
+	"dfs/cluster/stage"
+	"dfs/cluster/statelog"
+	"dfs/fs/coherence"
+	"dfs/fs/delegate"
+	"dfs/fs/delegate/journal"
+	"dfs/fs/meta"
+	"dfs/fs/mount"
+	"dfs/fs/vfs"
+)
+
+// Mount is this peer's mount, with its file system, delegations and journal.
+type Mount struct {
+	Config     Config
+	ID         *identity.Identity
+	Data       *datadir.Dir
+	Log        *slog.Logger
+	Events     *events.List
+	Driver     *coherence.Driver
+	Store      *Store
+	Session    *statelog.Session
+	Roster     *roster.Roster
+	OutOfReach func(cluster.View) string
+	Volume     *Volume
+	Started    *atomic.Bool // set when this peer serves
+
+	Early       early
+	FS          *vfs.FS           // nil without a mount
+	Delegations *delegate.Manager // likewise
+	Journal     *journal.Journal
+	Undone      []journal.Leftover // journals of this peer's earlier daemons, until they are replayed
+
+	Redone     atomic.Bool // the last daemon's journal is in the log
+	Ending     atomic.Bool // the mount has served requests
+	Unmounted  atomic.Bool // the mount ended while this peer served
+	labelled   atomic.Bool // the mount is marked read-only
+	toldCutOff bool        // used only by presence: the loss of the cluster was reported
+
+	mounts  mount.Watch // used only by presence
+	checked front       // likewise: the server for which the table of mounts was read last
+
+	mu     sync.Mutex
+	server front // nil before the mount answers requests
+}
+
+// Unmount flushes the drive and unmounts it.
+func (d *Mount) Unmount(ctx context.Context) error {
+	if d.FS == nil {
+		return nil
+	}
+	d.FS.FlushAll(ctx)
+	d.mu.Lock()
+	s := d.server
+	d.mu.Unlock()
+	if s == nil {
+		return nil
+	}
+	d.Unmounted.Store(true)
+	return s.Unmount()
+}
+
+// Config is the configuration of a mount.
+type Config struct {
+	Data       string // data directory, which the table of mounts shows as the source
+	Mount      string // mount point; "" none
+	AllowOther bool
+	WhenCutOff string        // wait, fail or read; "" fail
+	CutOff     time.Duration // how long operations wait for the cluster; 0: the default
+	KeepMount  bool          // after a failure the dead mount stays in place, because another daemon replaces it
+	Guard      []string      // command of the mount's guard; empty: there is none
+	OldKernel  bool          // behave as on kernels before 6.16 (tests)
+}
+
+// watchMounts checks whether another file system is mounted inside the drive.
+func (d *Mount) watchMounts() {
+	d.mu.Lock()
+	s := d.server
+	d.mu.Unlock()
+	if s == nil || !s.CanExpire() {
+		return
+	}
+	if changed := d.mounts.Changed(); !changed && d.checked == s {
+		return
+	}
+	d.checked = s
+	below, err := mount.Below(d.Config.Mount)
+	d.Driver.CanExpire(err == nil && !below)
+}
+
+// owes reports whether this mount has changes that are not in the log yet.
+func (d *Mount) owes() bool {
+	return !d.Redone.Load() || d.FS.AnyUnflushed() || d.Delegations.Status().Queue > 0
+}
+
+// OnLeaseLost is called when this mount's lease was lost.
+func (d *Mount) OnLeaseLost() {
+	if d.FS != nil {
+		d.FS.LoseDelegations()
+	}
+}
+
+// Opened returns the files that programs have open in the mount.
+func (d *Mount) Opened() []meta.Ino {
+	if d.FS == nil {
+		return nil
+	}
+	return d.FS.Opened()
+}
+
+// Figures tells what programs have asked of this mount.
+func (d *Mount) Figures() mount.Figures {
+	d.mu.Lock()
+	s := d.server
+	d.mu.Unlock()
+	if s == nil {
+		return mount.Figures{}
+	}
+	return s.Figures()
+}
+
+// flushWithin is the time limit for flushing dirty bytes at the end.
+const flushWithin = 5 * time.Second
+
+// FlushAll ends the files' goroutines, which flush all changes.
+func (d *Mount) FlushAll(files *stage.Stage) {
+	late := time.AfterFunc(flushWithin, func() {
+		d.Log.Error("not everything could be flushed in time", "bytes", d.FS.Dirty())
+	})
+	defer late.Stop()
+	files.End()
+}

@@ -1,0 +1,25 @@
+package drive
+
+import (
+	"dfs/fs/mount"
+	"dfs/fs/mount/fuse"
+)
+
+// CanMount refuses a mount point that cannot be used, before a cluster is created or a token is used. It accepts a dead
+// mount of an earlier daemon, which mounting the drive removes.
+func CanMount(c Config) error {
+	if c.Mount == "" {
+		return nil
+	}
+	if err := mount.Ready(); err != nil {
+		return err
+	}
+	at, err := mount.At(c.Mount)
+	if err != nil {
+		return err
+	}
+	if at != nil && at.Type == "fuse."+fuse.Subtype && at.Source == c.Data {
+		return nil
+	}
+	return mount.Check(c.Mount)
+}

@@ -1,0 +1,85 @@
+package drive
+
+import (
+	"context"
+
+	"dfs/cluster"
+	"dfs/cluster/fault"
+	"dfs/cluster/roster"
+	"dfs/cluster/state"
+	"dfs/fs/drive/message"
+	"dfs/fs/meta"
+	"dfs/net/peer"
+	"dfs/net/wire"
+)
+
+// Recalls asks other mounts to end their delegations, and answers their requests.
+type Recalls struct {
+	Self    cluster.PeerID
+	Net     *peer.Net
+	Store   *Store
+	Roster  *roster.Roster
+	Mounted *Mount
+}
+
+// Recall implements vfs.Options.Recall. It sends the request to the peer whose session has the delegation. If that peer
+// is silent, recall sends the request through a third peer, in case only the direct connection is broken.
+func (r *Recalls) Recall(ctx context.Context, session uint64, ino meta.Ino) error {
+	to, err := r.holderOf(session)
+	if err != nil {
+		return err
+	}
+	m := &message.Recall{Session: session, Ino: ino}
+	if r.Net.Silent(to) {
+		if bridge, ok := r.bridge(to); ok {
+			to, m.PassOn = bridge, true
+		}
+	}
+	return r.Net.Call(ctx, to, m, &message.Recalled{})
+}
+
+// bridge returns a third peer through which the target may be reachable.
+func (r *Recalls) bridge(target cluster.PeerID) (cluster.PeerID, bool) {
+	fit := func(id cluster.PeerID) bool { return id != target && id != r.Self && !r.Net.Silent(id) }
+	if lead := r.Store.Group.Status().Leader; !lead.IsZero() && fit(lead) {
+		return lead, true
+	}
+	for _, p := range r.Roster.View().Peers {
+		if p.Seen == cluster.Alive && fit(p.ID) {
+			return p.ID, true
+		}
+	}
+	return cluster.PeerID{}, false
+}
+
+// holderOf returns the peer of a session.
+func (r *Recalls) holderOf(session uint64) (who cluster.PeerID, err error) {
+	err = r.Store.Facts(func(v state.View) error {
+		s, err := v.Session(session)
+		who = s.Peer
+		return err
+	})
+	return who, err
+}
+
+// Serve answers another mount's recall.
+func (r *Recalls) Serve(ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message, error) {
+	var m message.Recall
+	if err := body.Into(&m); err != nil {
+		return nil, err
+	}
+	if m.PassOn {
+		to, err := r.holderOf(m.Session)
+		if err != nil {
+			return nil, err
+		}
+		if to != r.Self {
+			m.PassOn = false
+			return &message.Recalled{}, r.Net.Call(ctx, to, &m, &message.Recalled{})
+		}
+	}
+	if m.Session != r.Mounted.Session.ID.Load() || r.Mounted.FS == nil {
+		return nil, fault.New("recall", fault.Stale, "session %x is not this daemon's", m.Session)
+	}
+	return &message.Recalled{}, r.Mounted.FS.AnswerRecall(ctx, m.Ino)
+}

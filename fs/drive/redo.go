@@ -1,0 +1,88 @@
+package drive
+
+import (
+	"context"
+	"errors"
+
+	"dfs/cluster/clock"
+	"dfs/cluster/statelog"
+	"dfs/fs/delegate/journal"
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+)
+
+// beginJournal records this daemon's journal in the state.
+func (d *Mount) beginJournal(ctx context.Context) error {
+	return d.Delegations.Begin(ctx, d.Session.ID.Load())
+}
+
+// redo replays the changes that this peer's last daemon had journalled and not logged when it died. It waits for the
+// cluster. After an error the drive must not be served: the remaining changes would be replayed later, over newer ones.
+func (d *Mount) redo(ctx context.Context) error {
+	if files := d.Journal.Damaged(); len(files) > 0 {
+		const loss = "changes that were not synced before the last daemon died may be lost"
+		d.Log.Error("the journal is damaged, and is put aside: "+loss, "dir", d.Data.At("journal"), "files", files)
+		d.Events.Add("journal damaged", loss)
+	}
+	if len(d.Undone) > 0 {
+		skip, err := d.revoked(ctx)
+		if err != nil {
+			return err
+		}
+		if err := d.Delegations.Redo(ctx, d.Undone, d.FS, skip); err != nil {
+			return err
+		}
+		d.Undone = nil
+	}
+	if err := d.Journal.Forget(); err != nil { // keep the files but do not replay them, because the state forbids it
+		d.Log.Warn("cannot delete redone journal files", "dir", d.Data.At("journal"), "err", err)
+	}
+	d.Redone.Store(true)
+	return d.forgetJournals(ctx)
+}
+
+// revoked is vfs.Revoked for the journals of earlier daemons.
+func (d *Mount) revoked(ctx context.Context) (func(journal.Record) bool, error) {
+	v, err := d.fetched(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer v.Close()
+	return vfs.Revoked(d.Undone, v)
+}
+
+// fetched returns the newest state, as soon as there is one.
+func (d *Mount) fetched(ctx context.Context) (*meta.Image, error) {
+	for {
+		v, err := d.Store.NewestImage()
+		if !errors.Is(err, statelog.ErrFetching) || ctx.Err() != nil {
+			return v, err
+		}
+		clock.Sleep(ctx, statelog.SessionPoll)
+	}
+}
+
+// forgetJournals deletes the records of this peer's earlier journals from the state. They have nothing left to replay.
+func (d *Mount) forgetJournals(ctx context.Context) error {
+	v, err := d.fetched(ctx)
+	if err != nil {
+		return err
+	}
+	all, err := v.Journals()
+	v.Close()
+	for _, j := range all {
+		if err == nil && j.Peer == d.ID.ID() && j.Session != d.Session.ID.Load() {
+			err = d.Delegations.Forget(ctx, j.Session)
+		}
+	}
+	return err
+}
+
+// EndJournal deletes the record of this daemon's journal from the state, if the log includes all its changes.
+func (d *Mount) EndJournal() {
+	ctx, cancel := context.WithTimeout(context.Background(), flushWithin)
+	defer cancel()
+	if err := d.Delegations.End(ctx); err != nil {
+		d.Log.Info("the journal is not closed in the state; the next start does it", "err", err)
+	}
+}

@@ -1,0 +1,98 @@
+package drive
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"dfs/cluster/fault"
+	"dfs/cluster/state"
+	"dfs/cluster/statelog"
+	"dfs/fs/drive/message"
+)
+
+// KeepSession begins a new session when this one has ended. An error means that another process runs as the same peer.
+func (d *Mount) KeepSession(ctx context.Context, renewed func(session uint64)) error {
+	if !d.Store.Session.Begun.Load() {
+		return nil
+	}
+	// otherwise the last daemon's journal must be replayed first
+	journal := d.Delegations != nil && d.Started.Load()
+	i := d.Store.Session
+	short, cancel := context.WithTimeout(ctx, statelog.OpenWithin)
+	defer cancel()
+	all, err := d.Store.Sessions()
+	if err != nil {
+		if !errors.Is(err, statelog.ErrFetching) {
+			d.Log.Error("cannot read the sessions", "err", err)
+		}
+		return nil
+	}
+	if slices.ContainsFunc(all, func(s state.Session) bool { return s.ID == i.ID.Load() }) {
+		i.Asked = time.Time{}
+		if journal && !d.Delegations.Begun(i.ID.Load()) {
+			if err := d.beginJournal(short); err != nil {
+				d.Log.Warn("cannot register the journal yet", "err", err)
+			}
+		}
+		return nil
+	}
+	if slices.ContainsFunc(all, func(s state.Session) bool { return s.Peer == d.ID.ID() && s.Incarnation > i.Number }) {
+		return fault.Advise(fault.New("session", fault.Refused,
+			"another machine runs as this peer by now: the machine was cloned, or its data directory copied"),
+			"on the copy: %s", d.Data.StartOver())
+	}
+	if _, member := d.Roster.Member(d.ID.ID()); !member || time.Since(i.Asked) < statelog.OpenAgain {
+		return nil
+	}
+	d.Log.Warn("the session ended during a long absence; a new one begins")
+	id := statelog.RandomSession()
+	i.Number, i.Asked = max(i.Number+1, uint64(time.Now().UnixNano())), time.Now()
+	i.ID.Store(id)
+	renewed(id)
+	d.Driver.Renew(id)
+	if d.FS != nil {
+		d.FS.Renew(id)
+		d.Delegations.Renew(id)
+	}
+	open := state.OpenSession{Peer: d.ID.ID(), Incarnation: i.Number}
+	raw, err := d.Store.Group.Renew(short, id, state.Encode(open))
+	if err == nil {
+		_, err = state.DecodeResult(raw)
+	}
+	if errors.Is(err, fault.Busy) { // its entry was full
+		_, err = d.Store.Propose(short, open)
+	}
+	if err == nil && journal {
+		err = d.beginJournal(short)
+	}
+	if err != nil {
+		d.Log.Warn("cannot open the session yet", "err", err)
+	}
+	return nil
+}
+
+// Note returns this peer's report to the leader. It reads the mount's progress before the list of open files, so that
+// the list is complete as of that progress.
+func (d *Mount) Note(synced, dropped uint64, leaving bool) message.Note {
+	w := message.Note{Session: d.Store.Session.ID.Load(), Acked: d.Driver.Acked().Prefix,
+		Synced: synced, Confirmed: dropped, Mounted: d.FS != nil}
+	if d.FS != nil {
+		if w.Held = d.FS.OpenOrphans(); len(w.Held) > message.HeldMax {
+			w.Held, w.Many = nil, true
+		}
+		w.Owes = leaving && d.owes()
+	}
+	return w
+}
+
+// Watch does the regular checks of the mount. It lets the state drop the views that the kernel no longer needs.
+func (d *Mount) Watch() {
+	d.Store.Machine.SetFloor(d.Driver.Floor())
+	d.watchMounts()
+	d.watchCutOff()
+}
+
+// EndWatch is called after the last call of watch.
+func (d *Mount) EndWatch() { d.mounts.Close() }

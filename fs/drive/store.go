@@ -1,0 +1,277 @@
+package drive
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+
+	"dfs/blockstore/kv"
+	"dfs/cluster/clock"
+	"dfs/cluster/fault"
+	"dfs/cluster/raft"
+	"dfs/cluster/statelog"
+	"dfs/fs/delegate"
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+)
+
+// Store is the metadata store of the file system: it returns views of the local replica, and sends ops through the log.
+type Store struct {
+	*statelog.Client
+	Leaving func() error
+	Log     *slog.Logger
+}
+
+var (
+	_ meta.Store   = (*Store)(nil)
+	_ vfs.Proposer = (*Store)(nil)
+
+	_ delegate.Metadata = (*Store)(nil)
+)
+
+// At implements meta.Store.
+func (s *Store) At(index uint64) (meta.View, error) { return s.Image(index), nil }
+
+func (s *Store) Image(index uint64) *meta.Image {
+	r, at := s.Machine.At(index)
+	return meta.NewView(r, at)
+}
+
+// NewestImage returns the newest state. While this peer is still fetching the state from other peers, its own copy is
+// empty. newest then returns fault.Busy, so that callers do not conclude that everything was deleted.
+func (s *Store) NewestImage() (*meta.Image, error) {
+	v := s.Image(0)
+	if v.Index() == 0 {
+		v.Close()
+		return nil, statelog.ErrFetching
+	}
+	return v, nil
+}
+
+// Usage returns the drive's usage; zero while it cannot be read.
+func (s *Store) Usage() meta.Usage {
+	v := s.Image(0)
+	defer v.Close()
+	u, err := v.Usage()
+	if err != nil {
+		s.Log.Warn("cannot read the drive's usage", "err", err)
+	}
+	return u
+}
+
+// Safety judges all data.
+func (s *Store) Safety() meta.Safety {
+	v := s.Image(0)
+	defer v.Close()
+	sum, err := v.Safety()
+	if err != nil {
+		s.Log.Warn("cannot tell whether all data is safe", "err", err)
+	}
+	return sum
+}
+
+// Apply implements meta.Store.
+func (s *Store) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
+	return s.apply(ctx, 0, op, func(ctx context.Context, body []byte) ([]byte, error) {
+		_, raw, err := s.Group.Propose(ctx, body)
+		return raw, err
+	})
+}
+
+// ApplyUnreleased implements vfs.Proposer.
+func (s *Store) ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, error) {
+	return s.ApplyUnder(ctx, 0, op)
+}
+
+// ApplyUnder implements vfs.Proposer.
+func (s *Store) ApplyUnder(ctx context.Context, session uint64, op meta.Op) (meta.Result, error) {
+	propose := s.Group.ProposeApplied
+	// A flush may stop waiting for its commit, for example after a time-out, and the commit may still be applied. The
+	// flush must not simply propose it again: if another mount had written in between, the second commit would
+	// overwrite the newer bytes. So a commit uses ProposeLasting, whose error lets the flush ask later whether the
+	// first proposal was applied.
+	if _, ok := op.(meta.Commit); ok {
+		propose = s.Group.ProposeLasting
+	}
+	return s.apply(ctx, session, op, func(ctx context.Context, body []byte) ([]byte, error) {
+		_, raw, err := propose(ctx, session, body)
+		return raw, err
+	})
+}
+
+// apply proposes op and returns its result. If this daemon's session has ended, apply waits for the next session and
+// proposes op again. A caller that does not want this passes its session as onlySession; apply then returns
+// fault.Conflict when that session has ended. Other callers pass 0.
+func (s *Store) apply(ctx context.Context, onlySession uint64, op meta.Op,
+	propose func(context.Context, []byte) ([]byte, error)) (meta.Result, error) {
+	if err := s.Admit(op); err != nil {
+		return meta.Result{}, err
+	}
+	ctx, end, err := s.CutOff.Within(ctx)
+	if err != nil {
+		return meta.Result{}, err
+	}
+	defer end()
+	body := meta.Encode(op)
+	for {
+		skips := s.Session.Snapshots.Load()
+		raw, err := propose(ctx, body)
+		var res meta.Result
+		if err == nil {
+			res, err = meta.ResultOf(raw)
+		}
+		// fault.Busy means that op was not applied, and may succeed a little later. Either its log entry had no room
+		// for more changes, or earlier truncations of the file are unfinished.
+		if errors.Is(err, fault.Busy) && ctx.Err() == nil {
+			clock.Sleep(ctx, statelog.EntryFull)
+			continue
+		}
+		var on *raft.UnknownOutcome
+		if errors.As(err, &on) {
+			return res, s.unknownOutcome(statelog.Because(ctx, err), on, skips)
+		}
+		if !errors.Is(err, fault.Ended) {
+			return res, statelog.Because(ctx, err)
+		}
+		if s.Session.Snapshots.Load() != skips {
+			// This peer has installed a snapshot meanwhile, and so has not seen some log entries. op may have been
+			// applied in one of them, so it must not be proposed again.
+			return res, fault.New("change", fault.Other, nobodyKnows)
+		}
+		if err := s.Session.Wait(ctx, s.Client); err != nil {
+			return res, statelog.Because(ctx, err)
+		}
+		if onlySession != 0 {
+			return res, fault.New("change", fault.Conflict, "session %x has ended", onlySession)
+		}
+	}
+}
+
+const nobodyKnows = "this peer was away for so long that nobody knows whether it happened"
+
+// unknownOutcome returns the error for a caller that has stopped waiting for an op. The error lets the caller ask for
+// the outcome later.
+//
+// If the session ends before this peer has seen the op applied, the op has normally not happened, and never will. That
+// conclusion fails if this peer has installed a snapshot meanwhile, because the snapshot may contain the op. The
+// outcome then stays unknown. snapshotsBefore is the number of snapshots that were installed before the op was
+// proposed.
+func (s *Store) unknownOutcome(why error, on *raft.UnknownOutcome, snapshotsBefore uint64) error {
+	return &meta.UnknownOutcome{Err: why, Outcome: func(ctx context.Context) (happened bool, index uint64, err error) {
+		ctx, end, err := s.CutOff.Within(ctx)
+		if err != nil {
+			return false, 0, err
+		}
+		defer end()
+		raw, err := on.Wait(ctx)
+		if err != nil && !errors.Is(err, fault.Ended) {
+			return false, 0, statelog.Because(ctx, err)
+		}
+		var res meta.Result
+		if err == nil {
+			res, err = meta.ResultOf(raw)
+		}
+		if errors.Is(err, fault.Ended) && s.Session.Snapshots.Load() != snapshotsBefore {
+			return false, 0, fault.New("change", fault.Ended, nobodyKnows)
+		}
+		return err == nil, res.Index, nil
+	}}
+}
+
+// Released implements vfs.Proposer.
+func (s *Store) Released(ctx context.Context, index uint64) error {
+	if s.Releases.Has(index) {
+		return nil
+	}
+	ctx, end, err := s.CutOff.Within(ctx)
+	if err != nil {
+		return err
+	}
+	defer end()
+	if !s.Releases.Has(index) {
+		s.Group.Hurry()
+	}
+	return statelog.Because(ctx, s.Releases.Wait(ctx, index))
+}
+
+// CatchUp returns when everything that was committed before the call is applied here and released.
+func (s *Store) CatchUp(ctx context.Context) error {
+	ctx, end, err := s.CutOff.Within(ctx)
+	if err != nil {
+		return err
+	}
+	defer end()
+	index, err := s.Applied.Quorum(ctx)
+	if err == nil {
+		err = s.Applied.Wait(ctx, index)
+	}
+	if err != nil {
+		return statelog.Because(ctx, err)
+	}
+	return s.Released(ctx, index)
+}
+
+// Admit implements delegate.Metadata.
+func (s *Store) Admit(op meta.Op) error {
+	if s.Leaving != nil && renames(op) {
+		if err := s.Leaving(); err != nil {
+			return err
+		}
+	}
+	return s.grows(op)
+}
+
+// renames reports whether op changes names or extended attributes. While this peer is leaving the cluster, it must
+// refuse all changes. store.Admit refuses these ops, and fs/vfs refuses the other kinds.
+func renames(op meta.Op) bool {
+	e := meta.TraitsOf(op).Effect
+	return e.OfNames() || e == meta.Xattrs
+}
+
+// Newest implements delegate.Metadata.
+func (s *Store) Newest() (kv.Reader, uint64) { return s.Machine.At(0) }
+
+// ApplyBatch implements delegate.Metadata. A batch takes effect once, however often and in whatever session it is
+// proposed.
+func (s *Store) ApplyBatch(ctx context.Context, b meta.Batch) (failures []meta.Failure, err error) {
+	body := meta.Encode(b)
+	for {
+		_, raw, err := s.Group.ProposeApplied(ctx, 0, body)
+		if err == nil {
+			failures, err = meta.FailuresOf(raw)
+		}
+		if !errors.Is(err, fault.Ended) {
+			return failures, err
+		}
+		if err := s.Session.Wait(ctx, s.Client); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// Wait implements delegate.Metadata.
+func (s *Store) Wait(ctx context.Context, done <-chan struct{}) error {
+	ctx, end, err := s.CutOff.Within(ctx)
+	if err != nil {
+		return err
+	}
+	defer end()
+	select {
+	case <-done:
+		return nil
+	case <-ctx.Done():
+		return statelog.Because(ctx, fault.Because("wait for the log", fault.Timeout, ctx.Err()))
+	}
+}
+
+// BelowBytes returns the number that progress measures.
+func (s *Store) BelowBytes() int64 { return s.Safety().Below.Bytes() }
+
+// grows refuses an op that takes space permanently while the disks of log and state are nearly full. The rest of the
+// space is for deletes. The block stores refuse file data earlier.
+func (s *Store) grows(op meta.Op) error {
+	if s.Cramped.Load() && meta.TraitsOf(op).Room == meta.NeedsRoom {
+		return fault.New("meta", fault.NoSpace, "the disks of log and state are nearly full: delete something")
+	}
+	return nil
+}

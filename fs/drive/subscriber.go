@@ -1,0 +1,150 @@
+package drive
+
+import (
+	"errors"
+	"log/slog"
+	"slices"
+
+	"dfs/blockstore/crypt"
+	"dfs/cluster"
+	"dfs/cluster/fault"
+	"dfs/cluster/member"
+	"dfs/cluster/roster"
+	"dfs/cluster/state"
+	"dfs/cluster/statelog"
+	"dfs/fs/meta"
+	"dfs/fs/repair"
+)
+
+// Subscriber passes the changes of each log entry to the mount, to repair and to the list of members. It runs on the
+// goroutine that applies the log.
+type Subscriber struct {
+	Log     *slog.Logger
+	Store   *Store
+	Roster  *roster.Roster
+	Members *member.Membership
+	Keys    *crypt.Ring
+	Claims  *repair.Claims
+	Mounted *Mount
+	Reached *statelog.Applied
+
+	entry []meta.Change // the changes of the present entry
+}
+
+var _ state.PrepareSubscriber = (*Subscriber)(nil)
+
+// Applied implements state.Subscriber.
+func (f *Subscriber) Applied(e state.Applied) {
+	f.Prepared(e)
+	for _, c := range e.Changes {
+		switch what := c.What.(type) {
+		case *meta.Change:
+			f.Claims.Applied(what)
+			if f.Mounted.Delegations != nil {
+				f.Mounted.Delegations.Applied(*what)
+			}
+		case *state.Facts:
+			if f.Mounted.FS != nil && slices.Contains(what.Ended, f.Store.Session.ID.Load()) {
+				// Other mounts may have the locks now. Drop them here before this mount can get a lease again.
+				f.Mounted.FS.LoseLocks()
+			}
+			if what.DataKeys {
+				f.Keys.Changed()
+			}
+			if what.Members || what.Absences {
+				if err := f.ReadMembers(); err != nil {
+					f.Log.Error("cannot read the members", "err", err)
+				}
+			}
+		}
+	}
+}
+
+// Prepared implements state.PrepareSubscriber.
+func (f *Subscriber) Prepared(e state.Applied) {
+	f.entry = f.entry[:0]
+	if e.ShowsEarlier {
+		f.entry = append(f.entry, meta.Change{Index: e.Index, ShowsEarlier: true})
+	}
+	for _, c := range e.Changes {
+		if what, ok := c.What.(*meta.Change); ok {
+			f.entry = append(f.entry, *what)
+		}
+	}
+	if len(f.entry) == 0 {
+		f.entry = append(f.entry, meta.Change{Index: e.Index})
+	}
+}
+
+// Reset implements state.Subscriber. The group calls reset instead.
+func (*Subscriber) Reset(uint64) {}
+
+// OnApplied is called after each entry, in order, also after entries without proposals.
+func (f *Subscriber) OnApplied(index uint64) {
+	cs := f.entry
+	f.entry = f.entry[:0]
+	if len(cs) == 0 {
+		cs = []meta.Change{{Index: index}}
+	}
+	f.Mounted.Driver.Applied(cs...)
+	if f.Mounted.FS != nil {
+		f.Mounted.FS.Applied(cs...)
+	}
+	f.Reached.Grow(index)
+}
+
+// OnPrepared is called after the next entry was prepared.
+func (f *Subscriber) OnPrepared(id uint64) {
+	f.Mounted.Driver.Prepared(id, f.entry...)
+	f.entry = f.entry[:0]
+}
+
+// OnReset is called after a snapshot was installed.
+func (f *Subscriber) OnReset(index uint64) {
+	f.entry = nil
+	f.Store.Session.Snapshots.Add(1)
+	f.Keys.Changed()
+	f.Claims.Reset()
+	if err := f.ReadMembers(); err != nil {
+		f.Log.Error("cannot read the members", "err", err)
+	}
+	if f.Mounted.Delegations != nil {
+		if err := f.Mounted.Delegations.Reset(); err != nil {
+			f.Log.Error("cannot load directory delegations", "err", err)
+		}
+	}
+	if f.Mounted.FS != nil {
+		err := f.Store.Facts(func(v state.View) error { _, err := v.Session(f.Store.Session.ID.Load()); return err })
+		if errors.Is(err, fault.NotExist) {
+			f.Mounted.FS.LoseLocks()
+		}
+	}
+	f.Mounted.Driver.Reset(index)
+	if f.Mounted.FS != nil {
+		f.Mounted.FS.Reset()
+	}
+	f.Reached.Grow(index)
+}
+
+// ReadMembers updates the roster from the state.
+func (f *Subscriber) ReadMembers() error {
+	var ms []cluster.Member
+	var absences map[cluster.PeerID]state.Absence
+	err := f.Store.Facts(func(v state.View) (err error) {
+		if ms, err = v.Members(); err == nil {
+			absences, err = v.Absences()
+		}
+		return err
+	})
+	if errors.Is(err, statelog.ErrFetching) || err == nil &&
+		len(ms) == 0 { // this peer has just joined, and the answer to its join request is newer
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	f.Roster.SetMembers(f.Store.Machine.Applied(), ms)
+	f.Roster.SetAbsences(absences)
+	f.Members.WatchMembership(ms)
+	return nil
+}
