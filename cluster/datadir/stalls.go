@@ -46,7 +46,7 @@ func (s *Stalls) Run(ctx context.Context) error {
 		}
 		defer d.CloseProbe()
 	}
-	return s.Run(ctx)
+	return s.Watch.Run(ctx)
 }
 
 // WatchDisks creates the watch of the disks, which begins with its run.
