@@ -48,15 +48,22 @@ const (
 	addrMax = 261 // a host name, a colon and a port
 )
 
-func (r *JoinRequest) append(b []byte) []byte {
-	b = append(b, r.TokenID[:]...)
-	b = append(b, r.PublicKey...)
-	b = wire.AppendString(b, r.Name)
-	b = wire.AppendString(b, r.Addr)
-	b = wire.AppendString(b, r.Zone)
-	b = wire.AppendString(b, r.Host)
-	return wire.AppendInt(b, r.Capacity)
+func (r *JoinRequest) fields(f *wire.Fields) {
+	if f.Reading() {
+		r.PublicKey = make([]byte, ed25519.PublicKeySize)
+	}
+	wire.Fixed(f, r.TokenID[:])
+	wire.Fixed(f, r.PublicKey)
+	wire.String(f, &r.Name, nameMax)
+	wire.String(f, &r.Addr, addrMax)
+	wire.String(f, &r.Zone, nameMax)
+	wire.String(f, &r.Host, nameMax)
+	if wire.Ints(f, &r.Capacity); r.Capacity < 0 {
+		f.Fail(fault.New("join request", fault.Invalid, "capacity %d", r.Capacity))
+	}
 }
+
+func (r *JoinRequest) append(b []byte) []byte { return wire.AppendFields(b, r.fields) }
 
 func (r *JoinRequest) decode(b []byte) error {
 	d := wire.NewReader(b)
@@ -87,20 +94,15 @@ type proven struct {
 
 func (m *proven) Kind() wire.Kind { return kindRequest }
 
-func (m *proven) Append(b []byte) []byte {
-	b = wire.AppendBytes(b, m.claims)
-	b = append(b, m.proof[:]...)
-	return append(b, m.sig[:]...)
-}
+func (m *proven) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (m *proven) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
 
 const claimsMax = 2048
 
-func (m *proven) Decode(b []byte) error {
-	d := wire.NewReader(b)
-	m.claims = d.Bytes(claimsMax)
-	m.proof = [sha256.Size]byte(d.Fixed(sha256.Size)[:sha256.Size])
-	m.sig = [ed25519.SignatureSize]byte(d.Fixed(ed25519.SignatureSize)[:ed25519.SignatureSize])
-	return d.Done()
+func (m *proven) fields(f *wire.Fields) {
+	wire.Bytes(f, &m.claims, claimsMax)
+	wire.Fixed(f, m.proof[:])
+	wire.Fixed(f, m.sig[:])
 }
 
 // prove adds the proofs that the sender of the claims holds the token and the key, on this connection.
@@ -154,21 +156,19 @@ type JoinReply struct {
 func (r *JoinReply) Kind() wire.Kind { return kindReply }
 
 // Append implements wire.Message.
-func (r *JoinReply) Append(b []byte) []byte {
-	b = wire.AppendBytes(b, r.Cert)
-	b = wire.AppendBytes(b, r.CA)
-	b = append(b, r.Cluster[:]...)
-	b = wire.AppendString(b, r.Name)
-	b = append(b, r.Secret[:]...)
-	b = appendMember(b, r.Self)
-	b = wire.AppendUint(b, uint64(len(r.Members)))
-	for _, m := range r.Members {
-		b = appendMember(b, m)
+func (r *JoinReply) Append(b []byte) []byte { return wire.AppendFields(b, r.fields) }
+
+func (r *JoinReply) fields(f *wire.Fields) {
+	wire.Bytes(f, &r.Cert, certMax)
+	wire.Bytes(f, &r.CA, certMax)
+	wire.Fixed(f, r.Cluster[:])
+	wire.String(f, &r.Name, nameMax)
+	wire.Fixed(f, r.Secret[:])
+	memberFields(f, &r.Self)
+	wire.List(f, &r.Members, membersMax, func(m *cluster.Member) { memberFields(f, m) })
+	if f.More(!r.Epoch.IsZero()) {
+		wire.Field(f, &r.Epoch, wire.AppendEpoch, (*wire.Reader).Epoch)
 	}
-	if !r.Epoch.IsZero() {
-		b = wire.AppendEpoch(b, r.Epoch)
-	}
-	return b
 }
 
 const (
@@ -178,25 +178,8 @@ const (
 
 // Decode implements wire.Message.
 func (r *JoinReply) Decode(b []byte) error {
-	d := wire.NewReader(b)
-	*r = JoinReply{
-		Cert:    d.Bytes(certMax),
-		CA:      d.Bytes(certMax),
-		Cluster: ClusterID(d.Fixed(16)[:16]),
-		Name:    d.String(nameMax),
-		Secret:  Secret(d.Fixed(32)[:32]),
-		Self:    readMember(d),
-	}
-	for range d.Count(membersMax) {
-		r.Members = append(r.Members, readMember(d))
-		if d.Err() != nil {
-			break
-		}
-	}
-	if d.Len() > 0 {
-		r.Epoch = d.Epoch()
-	}
-	if err := d.Done(); err != nil {
+	*r = JoinReply{}
+	if err := wire.ReadFields(b, r.fields); err != nil {
 		return err
 	}
 	for _, m := range append(r.Members, r.Self) {
@@ -207,30 +190,16 @@ func (r *JoinReply) Decode(b []byte) error {
 	return nil
 }
 
-func appendMember(b []byte, m cluster.Member) []byte {
-	b = append(b, m.ID[:]...)
-	b = wire.AppendBytes(b, m.Key)
-	b = wire.AppendString(b, m.Name)
-	b = wire.AppendString(b, m.Addr)
-	b = wire.AppendString(b, m.Zone)
-	b = wire.AppendString(b, m.Host)
-	b = wire.AppendInt(b, m.Capacity)
-	b = append(b, byte(m.State))
-	return wire.AppendUint(b, m.Joined)
-}
-
-func readMember(d *wire.Reader) cluster.Member {
-	return cluster.Member{
-		ID:       cluster.PeerID(d.Fixed(20)[:20]),
-		Key:      ed25519.PublicKey(d.Bytes(ed25519.PublicKeySize)),
-		Name:     d.String(nameMax + 16), // the state machine may have appended a number
-		Addr:     d.String(addrMax),
-		Zone:     d.String(nameMax),
-		Host:     d.String(nameMax),
-		Capacity: d.Int(),
-		State:    cluster.State(d.Byte()),
-		Joined:   d.Uint(),
-	}
+func memberFields(f *wire.Fields, m *cluster.Member) {
+	wire.Fixed(f, m.ID[:])
+	wire.Bytes(f, (*[]byte)(&m.Key), ed25519.PublicKeySize)
+	wire.String(f, &m.Name, nameMax+16) // the state machine may have appended a number
+	wire.String(f, &m.Addr, addrMax)
+	wire.String(f, &m.Zone, nameMax)
+	wire.String(f, &m.Host, nameMax)
+	wire.Ints(f, &m.Capacity)
+	wire.Byte(f, &m.State)
+	wire.Uints(f, &m.Joined)
 }
 
 // limits returns the limits of the exchange: a stranger may send one small request.

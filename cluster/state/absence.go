@@ -29,17 +29,16 @@ type SetAbsence struct {
 func (SetAbsence) fact() byte    { return 10 }
 func (SetAbsence) level() uint32 { return level.Absences }
 
-func (f SetAbsence) append(b []byte) []byte {
-	return appendAbsence(wire.AppendUint(b, uint64(f.Mask)), f.Absence)
+func (s *SetAbsence) fields(f *wire.Fields) {
+	wire.Uint32s(f, &s.Mask)
+	s.Absence.fields(f)
 }
 
-func appendAbsence(b []byte, a Absence) []byte {
-	b = wire.AppendInt(append(b, a.Peer[:]...), a.Since)
-	return wire.AppendInt(wire.AppendBool(b, a.Planned), a.Until)
-}
-
-func readAbsence(d *wire.Reader) Absence {
-	return Absence{Peer: cluster.PeerID(d.Fixed(20)), Since: d.Int(), Planned: d.Bool(), Until: d.Int()}
+func (a *Absence) fields(f *wire.Fields) {
+	wire.Fixed(f, a.Peer[:])
+	wire.Ints(f, &a.Since)
+	wire.Bools(f, &a.Planned)
+	wire.Ints(f, &a.Until)
 }
 
 func (a *factApplier) setAbsence(f SetAbsence) error {
@@ -56,9 +55,7 @@ func (a *factApplier) setAbsence(f SetAbsence) error {
 	}
 	next := Absence{Peer: f.Peer}
 	if known {
-		d := wire.NewReader(b)
-		next = readAbsence(d)
-		if err := corrupt("absence", d.Done()); err != nil {
+		if err := corrupt("absence", wire.ReadFields(b, next.fields)); err != nil {
 			return err
 		}
 	}
@@ -70,7 +67,7 @@ func (a *factApplier) setAbsence(f SetAbsence) error {
 	}
 	a.changed.Absences = true
 	if next.Since != 0 || next.Until != 0 {
-		return a.tx.Set(absenceKey(f.Peer), appendAbsence(nil, next))
+		return a.tx.Set(absenceKey(f.Peer), wire.AppendFields(nil, next.fields))
 	}
 	if known {
 		return a.tx.Delete(absenceKey(f.Peer))
@@ -82,10 +79,10 @@ func (a *factApplier) setAbsence(f SetAbsence) error {
 func (v View) Absences() (map[cluster.PeerID]Absence, error) {
 	all := map[cluster.PeerID]Absence{}
 	err := v.each(absencePrefix, func(_, b []byte) error {
-		d := wire.NewReader(b)
-		a := readAbsence(d)
+		var a Absence
+		err := wire.ReadFields(b, a.fields)
 		all[a.Peer] = a
-		return corrupt("absence", d.Done())
+		return corrupt("absence", err)
 	})
 	return all, err
 }

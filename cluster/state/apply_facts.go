@@ -101,7 +101,7 @@ func (a *factApplier) genesis(f Genesis) error {
 	} else if ok {
 		return fault.New("genesis", fault.Exist, "the cluster has begun")
 	}
-	if err := a.tx.Set(genesisKey, f.append(nil)); err != nil {
+	if err := a.tx.Set(genesisKey, wire.AppendFields(nil, f.fields)); err != nil {
 		return err
 	}
 	a.changed.Genesis = true
@@ -137,11 +137,10 @@ func (a *factApplier) useToken(id TokenID) (cluster.Role, error) {
 	if !ok {
 		return 0, fault.New("admit", fault.NotExist, "token %x: revoked, used up, or of another cluster", id)
 	}
-	d := wire.NewReader(v)
-	t := readToken(d)
+	t, err := decodeToken(v)
 	switch {
-	case d.Done() != nil:
-		return 0, corrupt("token", d.Done())
+	case err != nil:
+		return 0, err
 	case t.Expiry != 0 && a.c.Time >= t.Expiry:
 		return 0, fault.New("admit", fault.Refused, "token %x has expired", id)
 	case t.Uses == 0:
@@ -149,7 +148,7 @@ func (a *factApplier) useToken(id TokenID) (cluster.Role, error) {
 	}
 	t.Uses--
 	a.changed.Tokens = true
-	return t.Role, a.tx.Set(tokenKey(id), appendToken(nil, t))
+	return t.Role, a.tx.Set(tokenKey(id), wire.AppendFields(nil, t.fields))
 }
 
 // join makes m a new member.
@@ -308,7 +307,7 @@ func (a *factApplier) tokenCreate(f TokenCreate) error {
 		return fault.New("token create", fault.Quota, "%d tokens", live)
 	}
 	a.changed.Tokens = true
-	return a.tx.Set(tokenKey(f.Token.ID), appendToken(nil, f.Token))
+	return a.tx.Set(tokenKey(f.Token.ID), wire.AppendFields(nil, f.fields))
 }
 
 func (a *factApplier) tokenRevoke(f TokenRevoke) error {

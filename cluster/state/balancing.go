@@ -37,21 +37,15 @@ type SetBalancing struct {
 func (SetBalancing) fact() byte    { return 12 }
 func (SetBalancing) level() uint32 { return level.Balance }
 
-func (f SetBalancing) append(b []byte) []byte {
-	return appendBalancing(wire.AppendUint(b, uint64(f.Mask)), f.Balancing)
+func (s *SetBalancing) fields(f *wire.Fields) {
+	wire.Uint32s(f, &s.Mask)
+	s.Balancing.fields(f)
 }
 
-func appendBalancing(b []byte, s Balancing) []byte {
-	b = wire.AppendBool(wire.AppendBool(b, s.Held), s.Wanted)
-	for _, n := range []int64{s.Began, s.Ended, s.Moved, s.Left, s.Rest} {
-		b = wire.AppendInt(b, n)
-	}
-	return wire.AppendString(b, s.Note[:min(len(s.Note), textMax)])
-}
-
-func readBalancing(d *wire.Reader) Balancing {
-	return Balancing{Held: d.Bool(), Wanted: d.Bool(), Began: d.Int(), Ended: d.Int(), Moved: d.Int(), Left: d.Int(),
-		Rest: d.Int(), Note: d.String(textMax)}
+func (b *Balancing) fields(f *wire.Fields) {
+	wire.Bools(f, &b.Held, &b.Wanted)
+	wire.Ints(f, &b.Began, &b.Ended, &b.Moved, &b.Left, &b.Rest)
+	clipped(f, &b.Note, textMax)
 }
 
 func (a *factApplier) setBalancing(f SetBalancing) error {
@@ -67,7 +61,7 @@ func (a *factApplier) setBalancing(f SetBalancing) error {
 	if f.Mask&SetWanted != 0 {
 		next.Held, next.Wanted = f.Held, f.Wanted
 	}
-	return a.tx.Set(balancingKey, appendBalancing(nil, next))
+	return a.tx.Set(balancingKey, wire.AppendFields(nil, next.fields))
 }
 
 // Balancing returns the state of balancing.
@@ -76,7 +70,7 @@ func (v View) Balancing() (Balancing, error) {
 	if err != nil || !ok {
 		return Balancing{}, err
 	}
-	d := wire.NewReader(b)
-	s := readBalancing(d)
-	return s, corrupt("balancing", d.Done())
+	var s Balancing
+	err = wire.ReadFields(b, s.fields)
+	return s, corrupt("balancing", err)
 }

@@ -24,12 +24,9 @@ type AddDataKey struct{ DataKey }
 func (AddDataKey) fact() byte    { return 13 }
 func (AddDataKey) level() uint32 { return level.Sealed }
 
-func (f AddDataKey) append(b []byte) []byte {
-	return wire.AppendBytes(wire.AppendUint(b, uint64(f.Generation)), f.Wrapped)
-}
-
-func readAddDataKey(d *wire.Reader) AddDataKey {
-	return AddDataKey{DataKey{Generation: d.Uint32(), Wrapped: d.Bytes(bytesMax)}}
+func (a *AddDataKey) fields(f *wire.Fields) {
+	wire.Uint32s(f, &a.Generation)
+	wire.Bytes(f, &a.Wrapped, bytesMax)
 }
 
 func dataKeyKey(generation uint32) []byte {

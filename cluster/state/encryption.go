@@ -24,21 +24,13 @@ type SetEncryption struct{ Encryption }
 func (SetEncryption) fact() byte    { return 15 }
 func (SetEncryption) level() uint32 { return level.Encryption }
 
-func (f SetEncryption) append(b []byte) []byte { return appendEncryption(b, f.Encryption) }
-
-func appendEncryption(b []byte, e Encryption) []byte {
-	for _, n := range []int64{e.Began, e.Ended, e.Done, e.Left} {
-		b = wire.AppendInt(b, n)
-	}
-	return wire.AppendString(b, e.Note[:min(len(e.Note), textMax)])
-}
-
-func readEncryption(d *wire.Reader) Encryption {
-	return Encryption{Began: d.Int(), Ended: d.Int(), Done: d.Int(), Left: d.Int(), Note: d.String(textMax)}
+func (e *Encryption) fields(f *wire.Fields) {
+	wire.Ints(f, &e.Began, &e.Ended, &e.Done, &e.Left)
+	clipped(f, &e.Note, textMax)
 }
 
 func (a *factApplier) setEncryption(f SetEncryption) error {
-	return a.tx.Set(encryptionKey, appendEncryption(nil, f.Encryption))
+	return a.tx.Set(encryptionKey, wire.AppendFields(nil, f.fields))
 }
 
 // Encryption returns the progress of the encryption.
@@ -47,7 +39,7 @@ func (v View) Encryption() (Encryption, error) {
 	if err != nil || !ok {
 		return Encryption{}, err
 	}
-	d := wire.NewReader(b)
-	e := readEncryption(d)
-	return e, corrupt("encryption", d.Done())
+	var e Encryption
+	err = wire.ReadFields(b, e.fields)
+	return e, corrupt("encryption", err)
 }

@@ -11,7 +11,6 @@ import (
 // Fact is one change of the facts. Encode returns the body of its proposal.
 type Fact interface {
 	fact() byte // number of the fact in the encoding; append-only
-	append(b []byte) []byte
 }
 
 // TokenID identifies a join token. It does not contain the secret.
@@ -116,8 +115,52 @@ const (
 	expiredTokenRetention = int64(24 * time.Hour) // how long an expired token is kept while there is room
 )
 
+// factCodec writes and reads one type of fact.
+type factCodec struct {
+	append func([]byte, Fact) []byte
+	read   func(*wire.Reader) Fact
+}
+
+// factCodecs has all facts by their numbers.
+var factCodecs = map[byte]factCodec{}
+
+func init() {
+	register[Genesis]()
+	register[Admit]()
+	register[SetMember]()
+	register[RemoveMember]()
+	register[TokenCreate]()
+	register[TokenRevoke]()
+	register[OpenSession]()
+	register[EndSession]()
+	register[SetLevel]()
+	register[SetAbsence]()
+	register[AddNotice]()
+	register[SetBalancing]()
+	register[AddDataKey]()
+	register[SetRole]()
+	register[SetEncryption]()
+	register[Rewrap]()
+	register[AdmitWithKey]()
+}
+
+func register[T Fact, P interface {
+	*T
+	fields(*wire.Fields)
+}]() {
+	var zero T
+	factCodecs[zero.fact()] = factCodec{
+		append: func(b []byte, f Fact) []byte { return wire.AppendFields(b, P(new(f.(T))).fields) },
+		read: func(d *wire.Reader) Fact {
+			var f T
+			P(&f).fields(d.Fields())
+			return f
+		},
+	}
+}
+
 // Encode returns the body of a proposal.
-func Encode(f Fact) []byte { return f.append([]byte{TagFacts, f.fact()}) }
+func Encode(f Fact) []byte { return factCodecs[f.fact()].append([]byte{TagFacts, f.fact()}, f) }
 
 // Decode is the inverse of Encode. It returns fault.Invalid, or a Newer for a fact of a later version.
 func Decode(body []byte) (Fact, error) {
@@ -129,56 +172,15 @@ func Decode(body []byte) (Fact, error) {
 }
 
 func decodeFact(d *wire.Reader) (Fact, error) {
-	var f Fact
 	n := d.Byte()
 	if err := d.Err(); err != nil {
 		return nil, err
 	}
-	switch n {
-	case Genesis{}.fact():
-		f = Genesis{ClusterID: [16]byte(d.Fixed(16)), Name: d.String(nameMax), CACert: d.Bytes(bytesMax),
-			WrappedKey: d.Bytes(bytesMax), Time: d.Int(), First: readMember(d)}
-	case Admit{}.fact():
-		f = Admit{Token: TokenID(d.Fixed(8)), Member: readMember(d)}
-	case SetMember{}.fact():
-		f = SetMember{ID: cluster.PeerID(d.Fixed(20)), Mask: d.Uint32(), Name: d.String(nameMax),
-			Addr: d.String(textMax),
-			Zone: d.String(nameMax), Host: d.String(textMax), Capacity: d.Int(), State: cluster.State(d.Byte()),
-			Others: readOthers(d)}
-	case RemoveMember{}.fact():
-		f = RemoveMember{ID: cluster.PeerID(d.Fixed(20))}
-	case TokenCreate{}.fact():
-		f = TokenCreate{Token: readToken(d)}
-	case TokenRevoke{}.fact():
-		f = TokenRevoke{ID: TokenID(d.Fixed(8))}
-	case OpenSession{}.fact():
-		f = OpenSession{Peer: cluster.PeerID(d.Fixed(20)), Incarnation: d.Uint()}
-	case EndSession{}.fact():
-		f = EndSession{Session: d.Uint()}
-	case SetLevel{}.fact():
-		var err error
-		if f, err = readSetLevel(d); err != nil {
-			return nil, err
-		}
-	case AddNotice{}.fact():
-		f = AddNotice{readNotice(d)}
-	case SetAbsence{}.fact():
-		f = SetAbsence{Mask: d.Uint32(), Absence: readAbsence(d)}
-	case SetBalancing{}.fact():
-		f = SetBalancing{Mask: d.Uint32(), Balancing: readBalancing(d)}
-	case SetEncryption{}.fact():
-		f = SetEncryption{readEncryption(d)}
-	case AddDataKey{}.fact():
-		f = readAddDataKey(d)
-	case Rewrap{}.fact():
-		f = readRewrap(d)
-	case AdmitWithKey{}.fact():
-		f = readAdmitWithKey(d)
-	case SetRole{}.fact():
-		f = SetRole{ID: cluster.PeerID(d.Fixed(20)), Role: cluster.Role(d.Byte())}
-	default:
+	codec, ok := factCodecs[n]
+	if !ok {
 		return nil, Newer("fact %d", n)
 	}
+	f := codec.read(d)
 	if err := CheckNoNewerFields(d); err != nil {
 		return nil, err
 	}
@@ -199,79 +201,75 @@ func (TokenRevoke) fact() byte  { return 6 }
 func (OpenSession) fact() byte  { return 7 }
 func (EndSession) fact() byte   { return 8 }
 
-func (f Genesis) append(b []byte) []byte {
-	b = append(b, f.ClusterID[:]...)
-	b = wire.AppendString(b, f.Name)
-	b = wire.AppendBytes(b, f.CACert)
-	b = wire.AppendBytes(b, f.WrappedKey)
-	b = wire.AppendInt(b, f.Time)
-	return AppendMember(b, f.First)
+func (g *Genesis) fields(f *wire.Fields) {
+	wire.Fixed(f, g.ClusterID[:])
+	wire.String(f, &g.Name, nameMax)
+	wire.Bytes(f, &g.CACert, bytesMax)
+	wire.Bytes(f, &g.WrappedKey, bytesMax)
+	wire.Ints(f, &g.Time)
+	memberFields(f, &g.First)
 }
 
-func (f Admit) append(b []byte) []byte { return AppendMember(append(b, f.Token[:]...), f.Member) }
-
-func (f SetMember) append(b []byte) []byte {
-	b = append(b, f.ID[:]...)
-	b = wire.AppendUint(b, uint64(f.Mask))
-	b = wire.AppendString(b, f.Name)
-	b = wire.AppendString(b, f.Addr)
-	b = wire.AppendString(b, f.Zone)
-	b = wire.AppendString(b, f.Host)
-	b = wire.AppendInt(b, f.Capacity)
-	return appendOthers(append(b, byte(f.State)), f.Others)
+func (a *Admit) fields(f *wire.Fields) {
+	wire.Fixed(f, a.Token[:])
+	memberFields(f, &a.Member)
 }
 
-func (f RemoveMember) append(b []byte) []byte { return append(b, f.ID[:]...) }
-func (f TokenCreate) append(b []byte) []byte  { return appendToken(b, f.Token) }
-func (f TokenRevoke) append(b []byte) []byte  { return append(b, f.ID[:]...) }
-
-func (f OpenSession) append(b []byte) []byte {
-	return wire.AppendUint(append(b, f.Peer[:]...), f.Incarnation)
+func (s *SetMember) fields(f *wire.Fields) {
+	wire.Fixed(f, s.ID[:])
+	wire.Uint32s(f, &s.Mask)
+	wire.String(f, &s.Name, nameMax)
+	wire.String(f, &s.Addr, textMax)
+	wire.String(f, &s.Zone, nameMax)
+	wire.String(f, &s.Host, textMax)
+	wire.Ints(f, &s.Capacity)
+	wire.Byte(f, &s.State)
+	if f.More(len(s.Others) > 0) { // since level.Addresses
+		othersFields(f, &s.Others)
+	}
 }
 
-func (f EndSession) append(b []byte) []byte { return wire.AppendUint(b, f.Session) }
+func (r *RemoveMember) fields(f *wire.Fields) { wire.Fixed(f, r.ID[:]) }
+func (t *TokenCreate) fields(f *wire.Fields)  { t.Token.fields(f) }
+func (t *TokenRevoke) fields(f *wire.Fields)  { wire.Fixed(f, t.ID[:]) }
+func (e *EndSession) fields(f *wire.Fields)   { wire.Uints(f, &e.Session) }
+
+func (o *OpenSession) fields(f *wire.Fields) {
+	wire.Fixed(f, o.Peer[:])
+	wire.Uints(f, &o.Incarnation)
+}
 
 // AppendMember encodes m; DecodeMember is its inverse.
 func AppendMember(b []byte, m cluster.Member) []byte {
-	b = append(b, m.ID[:]...)
-	b = wire.AppendBytes(b, m.Key)
-	b = wire.AppendString(b, m.Name)
-	b = wire.AppendString(b, m.Addr)
-	b = wire.AppendString(b, m.Zone)
-	b = wire.AppendString(b, m.Host)
-	b = wire.AppendInt(b, m.Capacity)
-	b = wire.AppendUint(append(b, byte(m.State)), m.Joined)
-	if m.Role == cluster.Admin {
-		return appendOthers(b, m.Others)
-	}
-	if len(m.Others) == 0 {
-		b = append(b, 0) // the role follows the further addresses
-	}
-	return append(appendOthers(b, m.Others), byte(m.Role))
+	return wire.AppendFields(b, func(f *wire.Fields) { memberFields(f, &m) })
 }
 
-// appendOthers encodes further addresses. For an empty list it appends nothing, so that the encoding is the same as
-// before level.Addresses. A decoder then recognizes the empty list by the end of the bytes. So a caller that appends
-// another field must first append the count 0 itself.
-func appendOthers(b []byte, addrs []string) []byte {
-	if len(addrs) == 0 {
-		return b
+func memberFields(f *wire.Fields, m *cluster.Member) {
+	wire.Fixed(f, m.ID[:])
+	wire.OwnBytes(f, (*[]byte)(&m.Key), 32)
+	wire.String(f, &m.Name, nameMax)
+	wire.String(f, &m.Addr, textMax)
+	wire.String(f, &m.Zone, nameMax)
+	wire.String(f, &m.Host, textMax)
+	wire.Ints(f, &m.Capacity)
+	wire.Byte(f, &m.State)
+	wire.Uints(f, &m.Joined)
+	if f.More(len(m.Others) > 0 || m.Role != cluster.Admin) { // since level.Addresses
+		othersFields(f, &m.Others)
 	}
-	b = wire.AppendUint(b, uint64(len(addrs)))
-	for _, a := range addrs {
-		b = wire.AppendString(b, a)
+	if f.More(m.Role != cluster.Admin) { // since level.Roles
+		wire.Byte(f, &m.Role)
 	}
-	return b
 }
 
-func readOthers(d *wire.Reader) (addrs []string) {
-	if d.Len() == 0 {
-		return nil
-	}
-	for range d.Count(othersMax) {
-		addrs = append(addrs, d.String(textMax))
-	}
-	return addrs
+func othersFields(f *wire.Fields, addrs *[]string) {
+	wire.List(f, addrs, othersMax, func(a *string) { wire.String(f, a, textMax) })
+}
+
+// clipped is a text for people, which a writer cuts at the limit.
+func clipped(f *wire.Fields, s *string, limit int) {
+	*s = (*s)[:min(len(*s), limit)]
+	wire.String(f, s, limit)
 }
 
 // levelOfAddrs returns the level of a fact with these further addresses.
@@ -294,42 +292,18 @@ func (f Admit) level() uint32     { return levelOfMember(f.Member) }
 func (f SetMember) level() uint32 { return levelOfAddrs(f.Others) }
 
 // DecodeMember decodes the output of AppendMember. It returns fault.Invalid for other bytes.
-func DecodeMember(b []byte) (cluster.Member, error) {
-	d := wire.NewReader(b)
-	m := readMember(d)
-	return m, d.Done()
+func DecodeMember(b []byte) (m cluster.Member, err error) {
+	err = wire.ReadFields(b, func(f *wire.Fields) { memberFields(f, &m) })
+	return m, err
 }
 
-func readMember(d *wire.Reader) cluster.Member {
-	m := cluster.Member{ID: cluster.PeerID(d.Fixed(20))}
-	if k := d.Bytes(32); len(k) > 0 {
-		m.Key = append(m.Key, k...)
+func (t *Token) fields(f *wire.Fields) {
+	wire.Fixed(f, t.ID[:])
+	wire.Fixed(f, t.Key[:])
+	wire.Ints(f, &t.Expiry)
+	wire.Uint32s(f, &t.Uses)
+	wire.Ints(f, &t.Created)
+	if f.More(t.Role != cluster.Admin) { // since level.Roles
+		wire.Byte(f, &t.Role)
 	}
-	m.Name, m.Addr, m.Zone, m.Host = d.String(nameMax), d.String(textMax), d.String(nameMax), d.String(textMax)
-	m.Capacity, m.State, m.Joined = d.Int(), cluster.State(d.Byte()), d.Uint()
-	m.Others = readOthers(d)
-	if d.Len() > 0 {
-		m.Role = cluster.Role(d.Byte())
-	}
-	return m
-}
-
-func appendToken(b []byte, t Token) []byte {
-	b = append(b, t.ID[:]...)
-	b = append(b, t.Key[:]...)
-	b = wire.AppendInt(b, t.Expiry)
-	b = wire.AppendInt(wire.AppendUint(b, uint64(t.Uses)), t.Created)
-	if t.Role == cluster.Admin {
-		return b // the encoding before level.Roles
-	}
-	return append(b, byte(t.Role))
-}
-
-func readToken(d *wire.Reader) Token {
-	t := Token{ID: TokenID(d.Fixed(8)), Key: [32]byte(d.Fixed(32)), Expiry: d.Int(), Uses: d.Uint32(),
-		Created: d.Int()}
-	if d.Len() > 0 {
-		t.Role = cluster.Role(d.Byte())
-	}
-	return t
 }

@@ -12,22 +12,16 @@ import (
 // members support the new level (see Members).
 type SetLevel struct{ Level uint32 }
 
-func (SetLevel) fact() byte               { return 9 }
-func (f SetLevel) level() uint32          { return f.Level }
-func (f SetLevel) append(b []byte) []byte { return wire.AppendUint(b, uint64(f.Level)) }
+func (SetLevel) fact() byte      { return 9 }
+func (f SetLevel) level() uint32 { return f.Level }
 
-func readSetLevel(d *wire.Reader) (Fact, error) {
-	f := SetLevel{Level: d.Uint32()}
-	if d.Err() != nil {
-		return nil, d.Err()
+func (s *SetLevel) fields(f *wire.Fields) {
+	switch wire.Uint32s(f, &s.Level); {
+	case s.Level == 0:
+		f.Fail(invalid("level 0"))
+	case s.Level > level.Newest:
+		f.Fail(Newer("format level %d", s.Level))
 	}
-	if f.Level == 0 {
-		return nil, invalid("level 0")
-	}
-	if f.Level > level.Newest {
-		return nil, Newer("format level %d", f.Level)
-	}
-	return f, nil
 }
 
 func (a *factApplier) setLevel(f SetLevel) error {
@@ -36,7 +30,7 @@ func (a *factApplier) setLevel(f SetLevel) error {
 		return err
 	}
 	a.changed.Level = f.Level
-	return a.tx.Set(levelKey, f.append(nil))
+	return a.tx.Set(levelKey, wire.AppendFields(nil, f.fields))
 }
 
 // Level returns the format level of the cluster.

@@ -111,7 +111,7 @@ func TestStateOfLaterLevelIsRefused(t *testing.T) {
 	l := begun(t)
 	tx := l.kv.Begin(l.m.Applied() + 1)
 	defer tx.Close()
-	if err := errors.Join(tx.Set(levelKey, SetLevel{Level: level.Newest + 1}.append(nil)), tx.Commit()); err != nil {
+	if err := errors.Join(tx.Set(levelKey, Encode(SetLevel{Level: level.Newest + 1})[2:]), tx.Commit()); err != nil {
 		t.Fatal(err)
 	}
 	l.index++

@@ -38,18 +38,12 @@ func (f AddNotice) level() uint32 {
 	return level.Absences
 }
 
-func (f AddNotice) append(b []byte) []byte { return appendNotice(b, f.Notice) }
-
-func appendNotice(b []byte, e Notice) []byte {
-	b = wire.AppendInt(wire.AppendUint(b, e.Seq), e.Time)
-	b = append(b, e.Peer[:]...)
-	return wire.AppendString(wire.AppendString(b, e.Kind[:min(len(e.Kind), nameMax)]),
-		e.Text[:min(len(e.Text), textMax)])
-}
-
-func readNotice(d *wire.Reader) Notice {
-	return Notice{Seq: d.Uint(), Time: d.Int(), Peer: cluster.PeerID(d.Fixed(20)), Kind: d.String(nameMax),
-		Text: d.String(textMax)}
+func (e *Notice) fields(f *wire.Fields) {
+	wire.Uints(f, &e.Seq)
+	wire.Ints(f, &e.Time)
+	wire.Fixed(f, e.Peer[:])
+	clipped(f, &e.Kind, nameMax)
+	clipped(f, &e.Text, textMax)
 }
 
 // noticeList holds the keys of one list of notices.
@@ -89,7 +83,7 @@ func (a *factApplier) addNotice(f AddNotice) error {
 	if err := a.tx.Set(list.last, wire.AppendUint(nil, f.Seq)); err != nil {
 		return err
 	}
-	return a.tx.Set(list.key(f.Seq), appendNotice(nil, f.Notice))
+	return a.tx.Set(list.key(f.Seq), wire.AppendFields(nil, f.fields))
 }
 
 // Notices returns the remaining notices after a number, oldest first.
@@ -109,9 +103,9 @@ func (v View) Audit() ([]Notice, error) {
 func (v View) notices(list noticeList, after uint64) (all []Notice, err error) {
 	var failed error
 	err = v.r.Scan(list.prefix, list.key(after+1), func(_, b []byte) bool {
-		d := wire.NewReader(b)
-		all = append(all, readNotice(d))
-		failed = corrupt("event", d.Done())
+		var e Notice
+		failed = corrupt("event", wire.ReadFields(b, e.fields))
+		all = append(all, e)
 		return failed == nil
 	})
 	if err == nil {

@@ -7,6 +7,7 @@ import (
 	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/cluster/raft"
+	"dfs/net/wire"
 )
 
 // SetRole gives a member another role. The result is the current member. It returns fault.NotExist if there is none,
@@ -16,9 +17,13 @@ type SetRole struct {
 	Role cluster.Role
 }
 
-func (SetRole) fact() byte               { return 14 }
-func (SetRole) level() uint32            { return level.Roles }
-func (f SetRole) append(b []byte) []byte { return append(append(b, f.ID[:]...), byte(f.Role)) }
+func (SetRole) fact() byte    { return 14 }
+func (SetRole) level() uint32 { return level.Roles }
+
+func (s *SetRole) fields(f *wire.Fields) {
+	wire.Fixed(f, s.ID[:])
+	wire.Byte(f, &s.Role)
+}
 
 func (f TokenCreate) level() uint32 {
 	if f.Token.Role != cluster.Admin {

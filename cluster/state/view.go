@@ -58,9 +58,9 @@ func (v View) Member(id cluster.PeerID) (cluster.Member, error) {
 // Tokens returns all tokens that were not revoked, sorted by ID. Used-up and expired ones are included.
 func (v View) Tokens() (all []Token, err error) {
 	err = v.each(tokenPrefix, func(_, b []byte) error {
-		d := wire.NewReader(b)
-		all = append(all, readToken(d))
-		return corrupt("token", d.Done())
+		t, err := decodeToken(b)
+		all = append(all, t)
+		return err
 	})
 	return all, err
 }
@@ -74,9 +74,12 @@ func (v View) Token(id TokenID) (Token, error) {
 	if !ok {
 		return Token{}, fault.New("token", fault.NotExist, "%x", id)
 	}
-	d := wire.NewReader(b)
-	t := readToken(d)
-	return t, corrupt("token", d.Done())
+	return decodeToken(b)
+}
+
+func decodeToken(b []byte) (t Token, err error) {
+	err = wire.ReadFields(b, t.fields)
+	return t, corrupt("token", err)
 }
 
 // Sessions returns all sessions that have not ended, oldest first.

@@ -37,28 +37,14 @@ type Rewrap struct {
 func (Rewrap) fact() byte    { return 16 }
 func (Rewrap) level() uint32 { return level.Wrapping }
 
-func (f Rewrap) append(b []byte) []byte {
-	b = wire.AppendUint(wire.AppendUint(b, uint64(f.Generation)), uint64(len(f.Holders)))
-	for _, h := range f.Holders {
-		b = wire.AppendBytes(append(b, h.Peer[:]...), h.Wrapped)
-	}
-	b = wire.AppendUint(b, uint64(len(f.Keys)))
-	for _, k := range f.Keys {
-		b = wire.AppendBytes(b, k)
-	}
-	return wire.AppendBytes(b, f.Added)
-}
-
-func readRewrap(d *wire.Reader) Rewrap {
-	f := Rewrap{Generation: d.Uint32()}
-	for range d.Count(membersMax) {
-		f.Holders = append(f.Holders, KeyCopy{cluster.PeerID(d.Fixed(20)), d.Bytes(bytesMax)})
-	}
-	for range d.Count(dataKeysMax) {
-		f.Keys = append(f.Keys, d.Bytes(bytesMax))
-	}
-	f.Added = d.Bytes(bytesMax)
-	return f
+func (r *Rewrap) fields(f *wire.Fields) {
+	wire.Uint32s(f, &r.Generation)
+	wire.List(f, &r.Holders, membersMax, func(h *KeyCopy) {
+		wire.Fixed(f, h.Peer[:])
+		wire.Bytes(f, &h.Wrapped, bytesMax)
+	})
+	wire.List(f, &r.Keys, dataKeysMax, func(k *[]byte) { wire.Bytes(f, k, bytesMax) })
+	wire.Bytes(f, &r.Added, bytesMax)
 }
 
 // AdmitWithKey is Admit in a cluster that has a wrapping key. It returns fault.Conflict if the wrapping key was
@@ -72,14 +58,10 @@ type AdmitWithKey struct {
 func (AdmitWithKey) fact() byte    { return 17 }
 func (AdmitWithKey) level() uint32 { return level.Wrapping }
 
-func (f AdmitWithKey) append(b []byte) []byte {
-	return f.Admit.append(wire.AppendBytes(wire.AppendUint(b, uint64(f.Generation)), f.Wrapped))
-}
-
-func readAdmitWithKey(d *wire.Reader) AdmitWithKey {
-	f := AdmitWithKey{Generation: d.Uint32(), Wrapped: d.Bytes(bytesMax)}
-	f.Admit = Admit{Token: TokenID(d.Fixed(8)), Member: readMember(d)}
-	return f
+func (a *AdmitWithKey) fields(f *wire.Fields) {
+	wire.Uint32s(f, &a.Generation)
+	wire.Bytes(f, &a.Wrapped, bytesMax)
+	a.Admit.fields(f)
 }
 
 func keyCopyKey(id cluster.PeerID) []byte { return append(bytes.Clone(keyCopyPrefix), id[:]...) }

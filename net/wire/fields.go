@@ -137,6 +137,13 @@ func Bytes(f *Fields, v *[]byte, limit int) {
 	}
 }
 
+// OwnBytes is Bytes that reads into a new slice. An empty one becomes nil.
+func OwnBytes(f *Fields, v *[]byte, limit int) {
+	if Bytes(f, v, limit); f.in != nil {
+		*v = append([]byte(nil), *v...)
+	}
+}
+
 // List is a list of at most limit elements, each with the fields that one names. An empty list is read as nil.
 func List[T any](f *Fields, v *[]T, limit int, one func(*T)) {
 	if f.in == nil {

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"dfs/cluster/fault"
+	"dfs/net/wire"
 	"dfs/osmodel/alloc"
 )
 
@@ -25,17 +26,17 @@ type ArenaBlock struct {
 	Start, Size, Requested int64
 }
 
-func (a *Arena) fields(f *fields) {
-	f.text(&a.Name, NameMax)
-	f.text(&a.Fit, NameMax)
-	f.int(&a.Size)
-	f.int(&a.Rover)
-	f.uint(&a.Failed)
-	list(f, &a.Blocks, BlocksMax, func(b *ArenaBlock) {
-		f.text(&b.Name, NameMax)
-		f.int(&b.Start)
-		f.int(&b.Size)
-		f.int(&b.Requested)
+func (a *Arena) fields(f *wire.Fields) {
+	wire.String(f, &a.Name, NameMax)
+	wire.String(f, &a.Fit, NameMax)
+	wire.Ints(f, &a.Size)
+	wire.Ints(f, &a.Rover)
+	wire.Uints(f, &a.Failed)
+	wire.List(f, &a.Blocks, BlocksMax, func(b *ArenaBlock) {
+		wire.String(f, &b.Name, NameMax)
+		wire.Ints(f, &b.Start)
+		wire.Ints(f, &b.Size)
+		wire.Ints(f, &b.Requested)
 	})
 }
 
@@ -54,10 +55,10 @@ type CreateArena struct {
 	Size      int64
 }
 
-func (o *CreateArena) fields(f *fields) {
-	f.text(&o.Name, NameMax+1)
-	f.text(&o.Fit, NameMax)
-	f.int(&o.Size)
+func (o *CreateArena) fields(f *wire.Fields) {
+	wire.String(f, &o.Name, NameMax+1)
+	wire.String(f, &o.Fit, NameMax)
+	wire.Ints(f, &o.Size)
 }
 
 func (o *CreateArena) check() error {
@@ -87,8 +88,8 @@ func (o *CreateArena) apply(m *machine) (Result, error) {
 // DeleteArena removes a memory with all its blocks.
 type DeleteArena struct{ Name string }
 
-func (o *DeleteArena) fields(f *fields) { f.text(&o.Name, NameMax) }
-func (o *DeleteArena) check() error     { return checkName("memory", o.Name) }
+func (o *DeleteArena) fields(f *wire.Fields) { wire.String(f, &o.Name, NameMax) }
+func (o *DeleteArena) check() error          { return checkName("memory", o.Name) }
 
 func (o *DeleteArena) apply(m *machine) (Result, error) {
 	if _, err := m.arena(o.Name); err != nil {
@@ -106,10 +107,10 @@ type Allocate struct {
 	Size        int64
 }
 
-func (o *Allocate) fields(f *fields) {
-	f.text(&o.Arena, NameMax)
-	f.text(&o.Name, NameMax+1)
-	f.int(&o.Size)
+func (o *Allocate) fields(f *wire.Fields) {
+	wire.String(f, &o.Arena, NameMax)
+	wire.String(f, &o.Name, NameMax+1)
+	wire.Ints(f, &o.Size)
 }
 
 func (o *Allocate) check() error {
@@ -133,9 +134,9 @@ func (o *Allocate) apply(m *machine) (Result, error) {
 // Free frees the block with a name. fault.NotExist: it was never allocated, or is free already.
 type Free struct{ Arena, Name string }
 
-func (o *Free) fields(f *fields) {
-	f.text(&o.Arena, NameMax)
-	f.text(&o.Name, NameMax+1)
+func (o *Free) fields(f *wire.Fields) {
+	wire.String(f, &o.Arena, NameMax)
+	wire.String(f, &o.Name, NameMax+1)
 }
 
 func (o *Free) check() error { return (&Allocate{Arena: o.Arena, Name: o.Name}).check() }
@@ -160,8 +161,8 @@ func (o *Free) apply(m *machine) (Result, error) {
 // blocks.
 type Compact struct{ Arena string }
 
-func (o *Compact) fields(f *fields) { f.text(&o.Arena, NameMax) }
-func (o *Compact) check() error     { return checkName("memory", o.Arena) }
+func (o *Compact) fields(f *wire.Fields) { wire.String(f, &o.Arena, NameMax) }
+func (o *Compact) check() error          { return checkName("memory", o.Arena) }
 
 func (o *Compact) apply(m *machine) (Result, error) {
 	a, err := m.arena(o.Arena)

@@ -6,6 +6,7 @@ import (
 
 	"dfs/cluster/fault"
 	"dfs/cluster/level"
+	"dfs/net/wire"
 	"dfs/osmodel/alloc"
 )
 
@@ -17,11 +18,11 @@ type Place struct {
 	Fit            string
 }
 
-func (o *Place) fields(f *fields) {
-	f.text(&o.Arena, NameMax)
-	f.text(&o.Process, NameMax+1)
-	f.int(&o.Size)
-	f.text(&o.Fit, NameMax)
+func (o *Place) fields(f *wire.Fields) {
+	wire.String(f, &o.Arena, NameMax)
+	wire.String(f, &o.Process, NameMax+1)
+	wire.Ints(f, &o.Size)
+	wire.String(f, &o.Fit, NameMax)
 }
 
 func (*Place) level() uint32 { return level.Callers }
@@ -88,11 +89,11 @@ type Vacate struct {
 	All            bool
 }
 
-func (o *Vacate) fields(f *fields) {
-	f.text(&o.Arena, NameMax)
-	f.text(&o.Process, NameMax+1)
-	f.int(&o.Address)
-	f.bool(&o.All)
+func (o *Vacate) fields(f *wire.Fields) {
+	wire.String(f, &o.Arena, NameMax)
+	wire.String(f, &o.Process, NameMax+1)
+	wire.Ints(f, &o.Address)
+	wire.Bools(f, &o.All)
 }
 
 func (*Vacate) level() uint32  { return level.Callers }

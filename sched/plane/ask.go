@@ -2,6 +2,7 @@ package plane
 
 import (
 	"dfs/cluster/fault"
+	"dfs/net/wire"
 	"dfs/osmodel/kv"
 )
 
@@ -55,14 +56,14 @@ func AskTaskWithProgram(id uint64) Ask { return Ask{What: AskTask, Number: id, V
 // AskAllWork returns the question for the running attempts and all ready tasks.
 func AskAllWork() Ask { return Ask{What: AskWork, Variant: true} }
 
-func (a *Ask) fields(f *fields) {
-	f.byte(&a.What)
-	f.text(&a.Name, KeyMax)
-	f.text(&a.After, KeyMax)
-	f.uint(&a.From)
-	f.uint(&a.Number)
-	f.bool(&a.Variant)
-	f.uint(&a.Limit)
+func (a *Ask) fields(f *wire.Fields) {
+	wire.Byte(f, &a.What)
+	wire.String(f, &a.Name, KeyMax)
+	wire.String(f, &a.After, KeyMax)
+	wire.Uints(f, &a.From)
+	wire.Uints(f, &a.Number)
+	wire.Bools(f, &a.Variant)
+	wire.Uints(f, &a.Limit)
 }
 
 // Reply answers an Ask. The question decides which fields are set.
@@ -100,34 +101,33 @@ type Lock struct {
 	Waits    bool
 }
 
-func (r *Reply) fields(f *fields) {
-	f.uint(&r.Revision)
-	f.bool(&r.More)
-	f.bool(&r.Ready)
-	list(f, &r.Entries, replyMax, func(e *kv.Entry) { (*entry)(e).fields(f) })
-	list(f, &r.Events, replyMax, func(e *kv.Event) { (*event)(e).fields(f) })
-	list(f, &r.Sessions, SessionsMax, func(s *Session) { s.fields(f) })
-	list(f, &r.Semaphores, SemaphoresMax, func(s *Semaphore) { s.fields(f) })
-	list(f, &r.Queues, QueuesMax, func(q *Queue) { q.fields(f) })
-	list(f, &r.Messages, replyMax, func(m *Message) { m.fields(f) })
-	list(f, &r.InFlight, replyMax, func(m *Message) { m.fields(f) })
+func (r *Reply) fields(f *wire.Fields) {
+	wire.Uints(f, &r.Revision)
+	wire.Bools(f, &r.More, &r.Ready)
+	wire.List(f, &r.Entries, replyMax, func(e *kv.Entry) { (*entry)(e).fields(f) })
+	wire.List(f, &r.Events, replyMax, func(e *kv.Event) { (*event)(e).fields(f) })
+	wire.List(f, &r.Sessions, SessionsMax, func(s *Session) { s.fields(f) })
+	wire.List(f, &r.Semaphores, SemaphoresMax, func(s *Semaphore) { s.fields(f) })
+	wire.List(f, &r.Queues, QueuesMax, func(q *Queue) { q.fields(f) })
+	wire.List(f, &r.Messages, replyMax, func(m *Message) { m.fields(f) })
+	wire.List(f, &r.InFlight, replyMax, func(m *Message) { m.fields(f) })
 	r.Bank.fields(f)
-	list(f, &r.Arenas, ArenasMax, func(a *Arena) { a.fields(f) })
-	list(f, &r.Locks, replyMax, func(l *Lock) {
-		f.text(&l.Process, KeyMax)
-		f.text(&l.Resource, 4*KeyMax)
-		f.bool(&l.Waits)
+	wire.List(f, &r.Arenas, ArenasMax, func(a *Arena) { a.fields(f) })
+	wire.List(f, &r.Locks, replyMax, func(l *Lock) {
+		wire.String(f, &l.Process, KeyMax)
+		wire.String(f, &l.Resource, 4*KeyMax)
+		wire.Bools(f, &l.Waits)
 	})
-	list(f, &r.Listeners, replyMax, func(l *Listener) { l.fields(f) })
-	list(f, &r.Tasks, replyMax, func(t *Task) { t.fields(f) })
-	f.bytes(&r.Program, ProgramMax)
-	f.bytes(&r.Checkpoint, ValueMax)
-	list(f, &r.Work, replyMax, func(x *Ready) { x.fields(f) })
-	list(f, &r.Attempts, replyMax, func(a *Attempt) { a.fields(f) })
-	list(f, &r.Reports, replyMax, func(w *Report) { w.fields(f) })
-	list(f, &r.Processes, replyMax, func(p *Process) { p.fields(f) })
+	wire.List(f, &r.Listeners, replyMax, func(l *Listener) { l.fields(f) })
+	wire.List(f, &r.Tasks, replyMax, func(t *Task) { t.fields(f) })
+	wire.OwnBytes(f, &r.Program, ProgramMax)
+	wire.OwnBytes(f, &r.Checkpoint, ValueMax)
+	wire.List(f, &r.Work, replyMax, func(x *Ready) { x.fields(f) })
+	wire.List(f, &r.Attempts, replyMax, func(a *Attempt) { a.fields(f) })
+	wire.List(f, &r.Reports, replyMax, func(w *Report) { w.fields(f) })
+	wire.List(f, &r.Processes, replyMax, func(p *Process) { p.fields(f) })
 	r.Schedule.fields(f)
-	list(f, &r.Accounts, AccountsMax, func(a *Account) { a.fields(f) })
+	wire.List(f, &r.Accounts, AccountsMax, func(a *Account) { a.fields(f) })
 	r.Input.fields(f)
 }
 

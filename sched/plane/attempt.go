@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"dfs/cluster/fault"
+	"dfs/net/wire"
 )
 
 // Take assigns tasks to the peer named in the field Peer, and starts an attempt of each task. Only ready tasks can be
@@ -22,11 +23,11 @@ type Take struct {
 	Why     []string // for each of IDs, a text that tells users why this peer was chosen
 }
 
-func (o *Take) fields(f *fields) {
-	f.uint(&o.Session)
-	f.text(&o.Peer, OwnerMax)
-	list(f, &o.IDs, renewedMax, f.uint)
-	list(f, &o.Why, renewedMax, func(s *string) { f.text(s, WhyMax) })
+func (o *Take) fields(f *wire.Fields) {
+	wire.Uints(f, &o.Session)
+	wire.String(f, &o.Peer, OwnerMax)
+	wire.List(f, &o.IDs, renewedMax, func(v *uint64) { wire.Uints(f, v) })
+	wire.List(f, &o.Why, renewedMax, func(s *string) { wire.String(f, s, WhyMax) })
 }
 
 func (o *Take) check() error {
@@ -88,11 +89,10 @@ type Finish struct {
 	Ending
 }
 
-func (o *Finish) fields(f *fields) {
-	f.uint(&o.ID)
-	f.uint(&o.Token)
-	f.bool(&o.NoRetry)
-	f.bool(&o.GiveBack)
+func (o *Finish) fields(f *wire.Fields) {
+	wire.Uints(f, &o.ID)
+	wire.Uints(f, &o.Token)
+	wire.Bools(f, &o.NoRetry, &o.GiveBack)
 	o.Ending.fields(f)
 }
 func (*Finish) check() error { return nil }
@@ -226,8 +226,8 @@ func (m *machine) loseTask(id uint64) {
 // Repeat.
 type Cancel struct{ ID uint64 }
 
-func (o *Cancel) fields(f *fields) { f.uint(&o.ID) }
-func (*Cancel) check() error       { return nil }
+func (o *Cancel) fields(f *wire.Fields) { wire.Uints(f, &o.ID) }
+func (*Cancel) check() error            { return nil }
 
 func (o *Cancel) apply(m *machine) (Result, error) {
 	t, err := m.task(o.ID)
@@ -276,9 +276,9 @@ type Move struct {
 	Peer string
 }
 
-func (o *Move) fields(f *fields) {
-	f.uint(&o.ID)
-	f.text(&o.Peer, OwnerMax)
+func (o *Move) fields(f *wire.Fields) {
+	wire.Uints(f, &o.ID)
+	wire.String(f, &o.Peer, OwnerMax)
 }
 
 func (o *Move) check() error { return checkName("task move", o.Peer) }
@@ -316,8 +316,8 @@ func (o *Move) apply(m *machine) (Result, error) {
 // Retry runs a failed or cancelled task again, with the same id. For any other task the error is fault.Conflict.
 type Retry struct{ ID uint64 }
 
-func (o *Retry) fields(f *fields) { f.uint(&o.ID) }
-func (*Retry) check() error       { return nil }
+func (o *Retry) fields(f *wire.Fields) { wire.Uints(f, &o.ID) }
+func (*Retry) check() error            { return nil }
 
 func (o *Retry) apply(m *machine) (Result, error) {
 	t, err := m.task(o.ID)
@@ -355,10 +355,10 @@ type Keep struct {
 	State     []byte // JSON
 }
 
-func (o *Keep) fields(f *fields) {
-	f.uint(&o.ID)
-	f.uint(&o.Token)
-	f.bytes(&o.State, ValueMax+1)
+func (o *Keep) fields(f *wire.Fields) {
+	wire.Uints(f, &o.ID)
+	wire.Uints(f, &o.Token)
+	wire.OwnBytes(f, &o.State, ValueMax+1)
 }
 
 func (o *Keep) check() error {

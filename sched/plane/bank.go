@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"dfs/cluster/fault"
+	"dfs/net/wire"
 	"dfs/osmodel/banker"
 )
 
@@ -34,23 +35,25 @@ type BankWait struct {
 	Overtaken uint64
 }
 
-func (b *Bank) fields(f *fields) {
-	list(f, &b.Types, ResourcesMax, func(s *string) { f.text(s, NameMax) })
+func (b *Bank) fields(f *wire.Fields) {
+	wire.List(f, &b.Types, ResourcesMax, func(s *string) { wire.String(f, s, NameMax) })
 	amounts(f, &b.Total)
-	list(f, &b.Processes, BankersMax, func(p *Banker) {
-		f.text(&p.Name, NameMax)
-		f.uint(&p.Session)
+	wire.List(f, &b.Processes, BankersMax, func(p *Banker) {
+		wire.String(f, &p.Name, NameMax)
+		wire.Uints(f, &p.Session)
 		amounts(f, &p.Claim)
 		amounts(f, &p.Allocated)
 	})
-	list(f, &b.Waiting, BankersMax, func(w *BankWait) {
-		f.text(&w.Name, NameMax)
+	wire.List(f, &b.Waiting, BankersMax, func(w *BankWait) {
+		wire.String(f, &w.Name, NameMax)
 		amounts(f, &w.Want)
-		f.uint(&w.Overtaken)
+		wire.Uints(f, &w.Overtaken)
 	})
 }
 
-func amounts(f *fields, v *[]int64) { list(f, v, ResourcesMax, f.int) }
+func amounts(f *wire.Fields, v *[]int64) {
+	wire.List(f, v, ResourcesMax, func(v *int64) { wire.Ints(f, v) })
+}
 
 // Model returns the bank of the model.
 func (b *Bank) Model() (*banker.Bank, error) {
@@ -71,10 +74,10 @@ type Amount struct {
 	N        int64
 }
 
-func amountList(f *fields, v *[]Amount) {
-	list(f, v, ResourcesMax, func(a *Amount) {
-		f.text(&a.Resource, NameMax)
-		f.int(&a.N)
+func amountList(f *wire.Fields, v *[]Amount) {
+	wire.List(f, v, ResourcesMax, func(a *Amount) {
+		wire.String(f, &a.Resource, NameMax)
+		wire.Ints(f, &a.N)
 	})
 }
 
@@ -97,9 +100,9 @@ type SetResource struct {
 	Total int64
 }
 
-func (o *SetResource) fields(f *fields) {
-	f.text(&o.Name, NameMax+1)
-	f.int(&o.Total)
+func (o *SetResource) fields(f *wire.Fields) {
+	wire.String(f, &o.Name, NameMax+1)
+	wire.Ints(f, &o.Total)
 }
 
 func (o *SetResource) check() error {
@@ -146,9 +149,9 @@ type Register struct {
 	Claim   []Amount
 }
 
-func (o *Register) fields(f *fields) {
-	f.text(&o.Name, NameMax+1)
-	f.uint(&o.Session)
+func (o *Register) fields(f *wire.Fields) {
+	wire.String(f, &o.Name, NameMax+1)
+	wire.Uints(f, &o.Session)
 	amountList(f, &o.Claim)
 }
 
@@ -196,10 +199,10 @@ type RequestUnits struct {
 	Try  bool
 }
 
-func (o *RequestUnits) fields(f *fields) {
-	f.text(&o.Name, NameMax+1)
+func (o *RequestUnits) fields(f *wire.Fields) {
+	wire.String(f, &o.Name, NameMax+1)
 	amountList(f, &o.Want)
-	f.bool(&o.Try)
+	wire.Bools(f, &o.Try)
 }
 
 func (o *RequestUnits) check() error { return checkBank(o.Name, o.Want) }
@@ -240,10 +243,10 @@ type ReleaseUnits struct {
 	All  bool
 }
 
-func (o *ReleaseUnits) fields(f *fields) {
-	f.text(&o.Name, NameMax+1)
+func (o *ReleaseUnits) fields(f *wire.Fields) {
+	wire.String(f, &o.Name, NameMax+1)
 	amountList(f, &o.Give)
-	f.bool(&o.All)
+	wire.Bools(f, &o.All)
 }
 
 func (o *ReleaseUnits) check() error { return checkBank(o.Name, o.Give) }
@@ -278,8 +281,8 @@ func (o *ReleaseUnits) apply(m *machine) (Result, error) {
 // granted.
 type CancelRequest struct{ Name string }
 
-func (o *CancelRequest) fields(f *fields) { f.text(&o.Name, NameMax+1) }
-func (o *CancelRequest) check() error     { return checkName("bank", o.Name) }
+func (o *CancelRequest) fields(f *wire.Fields) { wire.String(f, &o.Name, NameMax+1) }
+func (o *CancelRequest) check() error          { return checkName("bank", o.Name) }
 
 func (o *CancelRequest) apply(m *machine) (Result, error) {
 	b := m.bank()

@@ -13,101 +13,17 @@ import (
 	"dfs/osmodel/kv"
 )
 
-// fields reads or writes the fields of an op, a result or a record. Each type lists its fields once, for both
-// directions.
-type fields struct {
-	out []byte
-	in  *wire.Reader // nil: write
-}
+// message is an op, a result or a record.
+type message interface{ fields(*wire.Fields) }
 
-// message is a type with fields.
-type message interface{ fields(*fields) }
+func encode(m message) []byte { return wire.AppendFields(nil, m.fields) }
 
-func encode(m message) []byte {
-	f := &fields{}
-	m.fields(f)
-	return f.out
-}
-
-func decode(b []byte, m message) error {
-	f := &fields{in: wire.NewReader(b)}
-	m.fields(f)
-	return f.in.Done()
-}
-
-func (f *fields) uint(v *uint64) {
-	if f.in == nil {
-		f.out = wire.AppendUint(f.out, *v)
-	} else {
-		*v = f.in.Uint()
-	}
-}
-
-func (f *fields) int(v *int64) {
-	if f.in == nil {
-		f.out = wire.AppendInt(f.out, *v)
-	} else {
-		*v = f.in.Int()
-	}
-}
-
-func (f *fields) bool(v *bool) {
-	if f.in == nil {
-		f.out = wire.AppendBool(f.out, *v)
-	} else {
-		*v = f.in.Bool()
-	}
-}
-
-func (f *fields) byte(v *uint8) {
-	if f.in == nil {
-		f.out = append(f.out, *v)
-	} else {
-		*v = f.in.Byte()
-	}
-}
-
-func (f *fields) text(v *string, limit int) {
-	if f.in == nil {
-		f.out = wire.AppendString(f.out, *v)
-	} else {
-		*v = f.in.String(limit)
-	}
-}
-
-// bytes reads a new slice. An empty one becomes nil.
-func (f *fields) bytes(v *[]byte, limit int) {
-	if f.in == nil {
-		f.out = wire.AppendBytes(f.out, *v)
-	} else if b := f.in.Bytes(limit); len(b) > 0 {
-		*v = append([]byte(nil), b...)
-	}
-}
-
-// list is a list of at most limit elements.
-func list[T any](f *fields, v *[]T, limit int, one func(*T)) {
-	if f.in == nil {
-		f.out = wire.AppendUint(f.out, uint64(len(*v)))
-		for i := range *v {
-			one(&(*v)[i])
-		}
-		return
-	}
-	n := f.in.Count(limit)
-	for range n {
-		var e T
-		one(&e)
-		if f.in.Err() != nil {
-			return
-		}
-		*v = append(*v, e)
-	}
-}
+func decode(b []byte, m message) error { return wire.ReadFields(b, m.fields) }
 
 // optional is a value that may be missing.
-func optional[T any](f *fields, v **T, one func(*T)) {
+func optional[T any](f *wire.Fields, v **T, one func(*T)) {
 	there := *v != nil
-	f.bool(&there)
+	wire.Bools(f, &there)
 	if there && *v == nil {
 		*v = new(T)
 	}
@@ -194,9 +110,9 @@ func decodeOp(b []byte) (Op, error) {
 		return nil, state.Newer("op %d of the control plane", b[0])
 	}
 	op := verbs[b[0]]()
-	f := &fields{in: wire.NewReader(b[1:])}
-	op.fields(f)
-	if err := state.CheckNoNewerFields(f.in); err != nil {
+	d := wire.NewReader(b[1:])
+	op.fields(d.Fields())
+	if err := state.CheckNoNewerFields(d); err != nil {
 		return nil, err
 	}
 	return op, op.check()

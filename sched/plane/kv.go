@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"dfs/cluster/fault"
+	"dfs/net/wire"
 	"dfs/osmodel/kv"
 )
 
@@ -13,18 +14,18 @@ type (
 	event kv.Event
 )
 
-func (e *entry) fields(f *fields) {
-	f.text(&e.Key, KeyMax)
-	f.bytes(&e.Value, ValueMax)
-	f.uint(&e.Created)
-	f.uint(&e.Modified)
-	f.uint(&e.Version)
-	f.uint(&e.Lease)
+func (e *entry) fields(f *wire.Fields) {
+	wire.String(f, &e.Key, KeyMax)
+	wire.OwnBytes(f, &e.Value, ValueMax)
+	wire.Uints(f, &e.Created)
+	wire.Uints(f, &e.Modified)
+	wire.Uints(f, &e.Version)
+	wire.Uints(f, &e.Lease)
 }
 
-func (e *event) fields(f *fields) {
+func (e *event) fields(f *wire.Fields) {
 	(*entry)(&e.Entry).fields(f)
-	f.bool(&e.Deleted)
+	wire.Bools(f, &e.Deleted)
 }
 
 // owned is a stored entry with the user and the peer that set it last. It counts for their quotas.
@@ -33,10 +34,10 @@ type owned struct {
 	User, Peer string
 }
 
-func (e *owned) fields(f *fields) {
+func (e *owned) fields(f *wire.Fields) {
 	e.entry.fields(f)
-	f.text(&e.User, OwnerMax)
-	f.text(&e.Peer, OwnerMax)
+	wire.String(f, &e.User, OwnerMax)
+	wire.String(f, &e.Peer, OwnerMax)
 }
 
 // Fence is a condition: the grant of a semaphore with this token has not ended.
@@ -53,29 +54,29 @@ type Commit struct {
 	Peer   string // the peer whose quota counts them
 }
 
-func (o *Commit) fields(f *fields) {
-	list(f, &o.If, StepsMax, func(c *kv.Condition) {
-		f.text(&c.Key, KeyMax+1) // one byte more, so that check can report a key that is too long
-		f.byte((*uint8)(&c.Field))
-		f.byte((*uint8)(&c.Is))
-		f.uint(&c.Number)
-		f.bytes(&c.Value, ValueMax+1)
-		f.bool(&c.Absent)
+func (o *Commit) fields(f *wire.Fields) {
+	wire.List(f, &o.If, StepsMax, func(c *kv.Condition) {
+		wire.String(f, &c.Key, KeyMax+1) // one byte more, so that check can report a key that is too long
+		wire.Byte(f, &c.Field)
+		wire.Byte(f, &c.Is)
+		wire.Uints(f, &c.Number)
+		wire.OwnBytes(f, &c.Value, ValueMax+1)
+		wire.Bools(f, &c.Absent)
 	})
 	for _, steps := range []*[]kv.Step{&o.Then, &o.Else} {
-		list(f, steps, StepsMax, func(s *kv.Step) {
-			f.byte((*uint8)(&s.Do))
-			f.text(&s.Key, KeyMax+1)
-			f.bytes(&s.Value, ValueMax+1)
-			f.uint(&s.Lease)
+		wire.List(f, steps, StepsMax, func(s *kv.Step) {
+			wire.Byte(f, &s.Do)
+			wire.String(f, &s.Key, KeyMax+1)
+			wire.OwnBytes(f, &s.Value, ValueMax+1)
+			wire.Uints(f, &s.Lease)
 		})
 	}
-	list(f, &o.Fences, StepsMax, func(c *Fence) {
-		f.text(&c.Semaphore, NameMax)
-		f.uint(&c.Token)
+	wire.List(f, &o.Fences, StepsMax, func(c *Fence) {
+		wire.String(f, &c.Semaphore, NameMax)
+		wire.Uints(f, &c.Token)
 	})
-	f.text(&o.User, OwnerMax)
-	f.text(&o.Peer, OwnerMax)
+	wire.String(f, &o.User, OwnerMax)
+	wire.String(f, &o.Peer, OwnerMax)
 }
 
 func (o *Commit) check() error {

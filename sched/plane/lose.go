@@ -1,14 +1,17 @@
 package plane
 
-import "dfs/cluster/level"
+import (
+	"dfs/cluster/level"
+	"dfs/net/wire"
+)
 
 // Lose ends one attempt like the end of its session would. A drained peer hands over a task with it, while its session
 // still holds others. The error is fault.Stale if Token does not belong to the running attempt.
 type Lose struct{ ID, Token uint64 }
 
-func (o *Lose) fields(f *fields) {
-	f.uint(&o.ID)
-	f.uint(&o.Token)
+func (o *Lose) fields(f *wire.Fields) {
+	wire.Uints(f, &o.ID)
+	wire.Uints(f, &o.Token)
 }
 func (*Lose) check() error  { return nil }
 func (*Lose) level() uint32 { return level.Safety }

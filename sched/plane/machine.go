@@ -7,6 +7,7 @@ import (
 
 	"dfs/cluster/fault"
 	"dfs/cluster/state"
+	"dfs/net/wire"
 )
 
 // Keys. Numbers are big-endian, so that the order of keys is the order of numbers. A name ends with a zero byte if
@@ -85,10 +86,10 @@ type counters struct {
 	Accounts   uint64
 }
 
-func (c *counters) fields(f *fields) {
+func (c *counters) fields(f *wire.Fields) {
 	for _, v := range []*uint64{&c.Last, &c.Revision, &c.Compacted, &c.Keys, &c.KeyBytes, &c.Events, &c.EventLen,
 		&c.Sessions, &c.Semaphores, &c.Queues, &c.Arenas, &c.Accounts} {
-		f.uint(v)
+		wire.Uints(f, v)
 	}
 }
 
@@ -189,11 +190,11 @@ type Alarm struct {
 	Queue string // of a message
 }
 
-func (a *Alarm) fields(f *fields) {
-	f.uint(&a.ID)
-	f.uint(&a.Stamp)
-	f.int(&a.After)
-	f.text(&a.Queue, NameMax)
+func (a *Alarm) fields(f *wire.Fields) {
+	wire.Uints(f, &a.ID)
+	wire.Uints(f, &a.Stamp)
+	wire.Ints(f, &a.After)
+	wire.String(f, &a.Queue, NameMax)
 }
 
 func (m *machine) arm(a Alarm) {
@@ -212,9 +213,9 @@ func (m *machine) disarm(id uint64) {
 // Ring says that the time of an alarm is over. It does nothing if the stamp has changed.
 type Ring struct{ ID, Stamp uint64 }
 
-func (o *Ring) fields(f *fields) {
-	f.uint(&o.ID)
-	f.uint(&o.Stamp)
+func (o *Ring) fields(f *wire.Fields) {
+	wire.Uints(f, &o.ID)
+	wire.Uints(f, &o.Stamp)
 }
 func (*Ring) check() error { return nil }
 

@@ -38,6 +38,7 @@ import (
 	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
+	"dfs/net/wire"
 )
 
 // Part is the control plane's state machine. Package cluster/state calls it for every op with the tag state.TagPlane.
@@ -182,8 +183,8 @@ func stoppedError(why string) error {
 // Resume makes the control plane accept ops again after a panic has stopped it.
 type Resume struct{}
 
-func (*Resume) fields(*fields) {}
-func (*Resume) check() error   { return nil }
+func (*Resume) fields(*wire.Fields) {}
+func (*Resume) check() error        { return nil }
 func (*Resume) apply(m *machine) (Result, error) {
 	m.delete(stoppedKey)
 	m.topic(TopicPlane)

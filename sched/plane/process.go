@@ -6,6 +6,7 @@ import (
 
 	"dfs/cluster/fault"
 	"dfs/cluster/level"
+	"dfs/net/wire"
 	"dfs/osmodel/proc"
 )
 
@@ -28,21 +29,20 @@ type Process struct {
 	Task uint64 // 0 none
 }
 
-func (p *Process) fields(f *fields) {
+func (p *Process) fields(f *wire.Fields) {
 	for _, v := range []*int64{(*int64)(&p.PID), (*int64)(&p.Parent), (*int64)(&p.Group)} {
-		f.int(v)
+		wire.Ints(f, v)
 	}
-	f.text(&p.Node, OwnerMax)
-	f.text(&p.Name, NameMax)
-	f.byte((*uint8)(&p.State))
-	f.bool(&p.Stopped)
-	f.bool(&p.Catches)
-	list(f, &p.Pending, 4, func(s *proc.Signal) { f.text((*string)(s), NameMax) })
+	wire.String(f, &p.Node, OwnerMax)
+	wire.String(f, &p.Name, NameMax)
+	wire.Byte(f, &p.State)
+	wire.Bools(f, &p.Stopped, &p.Catches)
+	wire.List(f, &p.Pending, 4, func(s *proc.Signal) { wire.String(f, (*string)(s), NameMax) })
 	status := int64(p.Status)
-	f.int(&status)
+	wire.Ints(f, &status)
 	p.Status = int(status)
-	list(f, &p.Children, ProcessesMax, func(c *proc.PID) { f.int((*int64)(c)) })
-	f.uint(&p.Task)
+	wire.List(f, &p.Children, ProcessesMax, func(c *proc.PID) { wire.Ints(f, (*int64)(c)) })
+	wire.Uints(f, &p.Task)
 }
 
 // equal reports whether p is stored like q, which may be nil.
@@ -86,7 +86,7 @@ func (m *machine) processes() *processes {
 // count is a number as a record.
 type count uint64
 
-func (c *count) fields(f *fields) { f.uint((*uint64)(c)) }
+func (c *count) fields(f *wire.Fields) { wire.Uints(f, (*uint64)(c)) }
 
 // saveProcesses stores the processes that have changed.
 func (m *machine) saveProcesses(ps *processes) {
@@ -177,14 +177,14 @@ type Processes struct {
 	Status     int64
 }
 
-func (o *Processes) fields(f *fields) {
-	f.byte(&o.Do)
-	f.uint(&o.PID)
-	f.uint(&o.Other)
-	f.text(&o.Node, OwnerMax)
-	f.text(&o.Name, NameMax+1)
-	f.text(&o.Signal, NameMax)
-	f.int(&o.Status)
+func (o *Processes) fields(f *wire.Fields) {
+	wire.Byte(f, &o.Do)
+	wire.Uints(f, &o.PID)
+	wire.Uints(f, &o.Other)
+	wire.String(f, &o.Node, OwnerMax)
+	wire.String(f, &o.Name, NameMax+1)
+	wire.String(f, &o.Signal, NameMax)
+	wire.Ints(f, &o.Status)
 }
 
 func (o *Processes) level() uint32 {

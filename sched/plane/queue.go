@@ -2,6 +2,7 @@ package plane
 
 import (
 	"dfs/cluster/fault"
+	"dfs/net/wire"
 )
 
 // Keys of queues:
@@ -36,16 +37,16 @@ type Queue struct {
 	Subscribers            []uint64
 }
 
-func (q *Queue) fields(f *fields) {
-	f.text(&q.Name, NameMax)
-	f.int(&q.Visible)
-	f.text(&q.Dead, NameMax)
-	f.bool(&q.Ending)
+func (q *Queue) fields(f *wire.Fields) {
+	wire.String(f, &q.Name, NameMax)
+	wire.Ints(f, &q.Visible)
+	wire.String(f, &q.Dead, NameMax)
+	wire.Bools(f, &q.Ending)
 	for _, v := range []*uint64{&q.MessagesMax, &q.TriesMax, &q.Ready, &q.InFlight, &q.Bytes, &q.Sent, &q.Low,
 		&q.Repeats, &q.FirstRepeat} {
-		f.uint(v)
+		wire.Uints(f, v)
 	}
-	list(f, &q.Subscribers, SubscribersMax, f.uint)
+	wire.List(f, &q.Subscribers, SubscribersMax, func(v *uint64) { wire.Uints(f, v) })
 }
 
 // Message is a message of a queue.
@@ -61,16 +62,16 @@ type Message struct {
 	Key     string // idempotency key
 }
 
-func (m *Message) fields(f *fields) {
-	f.uint(&m.Number)
-	f.bytes(&m.Body, MessageMax)
-	f.int(&m.Sent)
-	f.uint(&m.Tries)
-	f.uint(&m.For)
-	f.text(&m.From, NameMax)
-	f.uint(&m.Receipt)
-	f.uint(&m.Holder)
-	f.text(&m.Key, NameMax)
+func (m *Message) fields(f *wire.Fields) {
+	wire.Uints(f, &m.Number)
+	wire.OwnBytes(f, &m.Body, MessageMax)
+	wire.Ints(f, &m.Sent)
+	wire.Uints(f, &m.Tries)
+	wire.Uints(f, &m.For)
+	wire.String(f, &m.From, NameMax)
+	wire.Uints(f, &m.Receipt)
+	wire.Uints(f, &m.Holder)
+	wire.String(f, &m.Key, NameMax)
 }
 
 // CreateQueue makes a queue, or changes the settings of an existing one (Outcome Repeat). Zero fields mean the default.
@@ -82,12 +83,12 @@ type CreateQueue struct {
 	Dead        string
 }
 
-func (o *CreateQueue) fields(f *fields) {
-	f.text(&o.Name, NameMax+1)
-	f.uint(&o.MessagesMax)
-	f.int(&o.Visible)
-	f.uint(&o.TriesMax)
-	f.text(&o.Dead, NameMax+1)
+func (o *CreateQueue) fields(f *wire.Fields) {
+	wire.String(f, &o.Name, NameMax+1)
+	wire.Uints(f, &o.MessagesMax)
+	wire.Ints(f, &o.Visible)
+	wire.Uints(f, &o.TriesMax)
+	wire.String(f, &o.Dead, NameMax+1)
 }
 
 func (o *CreateQueue) check() error {
@@ -152,9 +153,9 @@ type DeleteQueue struct {
 	Force bool
 }
 
-func (o *DeleteQueue) fields(f *fields) {
-	f.text(&o.Name, NameMax)
-	f.bool(&o.Force)
+func (o *DeleteQueue) fields(f *wire.Fields) {
+	wire.String(f, &o.Name, NameMax)
+	wire.Bools(f, &o.Force)
 }
 
 func (o *DeleteQueue) check() error { return checkName("queue", o.Name) }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"dfs/cluster/fault"
+	"dfs/net/wire"
 )
 
 // Keys of sessions that wait for a message of named senders:
@@ -24,12 +25,12 @@ type Listener struct {
 	Open    bool     // of an answer: the session can go on, whatever they do
 }
 
-func (l *Listener) fields(f *fields) {
-	f.text(&l.Queue, NameMax)
-	f.uint(&l.Session)
-	f.uint(&l.Ask)
-	list(f, &l.From, replyMax, func(s *string) { f.text(s, OwnerMax) })
-	f.bool(&l.Open)
+func (l *Listener) fields(f *wire.Fields) {
+	wire.String(f, &l.Queue, NameMax)
+	wire.Uints(f, &l.Session)
+	wire.Uints(f, &l.Ask)
+	wire.List(f, &l.From, replyMax, func(s *string) { wire.String(f, s, OwnerMax) })
+	wire.Bools(f, &l.Open)
 }
 
 // Listen makes a session a Listener. It stays one until it receives a message from the queue, until it ends, or until a
@@ -42,12 +43,12 @@ type Listen struct {
 	Stop         bool
 }
 
-func (o *Listen) fields(f *fields) {
-	f.text(&o.Name, NameMax)
-	f.uint(&o.Session)
-	f.uint(&o.Ask)
-	list(f, &o.From, SendersMax+1, func(s *string) { f.text(s, OwnerMax) })
-	f.bool(&o.Stop)
+func (o *Listen) fields(f *wire.Fields) {
+	wire.String(f, &o.Name, NameMax)
+	wire.Uints(f, &o.Session)
+	wire.Uints(f, &o.Ask)
+	wire.List(f, &o.From, SendersMax+1, func(s *string) { wire.String(f, s, OwnerMax) })
+	wire.Bools(f, &o.Stop)
 }
 
 func (o *Listen) check() error {

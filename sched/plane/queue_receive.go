@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"dfs/cluster/fault"
+	"dfs/net/wire"
 )
 
 // Receive takes the first message that the session may have. The session holds it until it is settled, its time is
@@ -17,11 +18,11 @@ type Receive struct {
 	Visible int64 // 0: the value of the queue
 }
 
-func (o *Receive) fields(f *fields) {
-	f.text(&o.Name, NameMax)
-	f.uint(&o.Session)
-	f.bool(&o.Own)
-	f.int(&o.Visible)
+func (o *Receive) fields(f *wire.Fields) {
+	wire.String(f, &o.Name, NameMax)
+	wire.Uints(f, &o.Session)
+	wire.Bools(f, &o.Own)
+	wire.Ints(f, &o.Visible)
 }
 
 func (o *Receive) check() error {
@@ -110,11 +111,11 @@ type Settle struct {
 	Visible int64 // of Extend; 0: the value of the queue
 }
 
-func (o *Settle) fields(f *fields) {
-	f.text(&o.Name, NameMax)
-	f.uint(&o.Receipt)
-	f.byte(&o.How)
-	f.int(&o.Visible)
+func (o *Settle) fields(f *wire.Fields) {
+	wire.String(f, &o.Name, NameMax)
+	wire.Uints(f, &o.Receipt)
+	wire.Byte(f, &o.How)
+	wire.Ints(f, &o.Visible)
 }
 
 func (o *Settle) check() error {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"dfs/cluster/fault"
+	"dfs/net/wire"
 )
 
 // Send puts a message into a queue. If one of the newest messages has the same Key, it sends nothing: Outcome Repeat.
@@ -15,10 +16,10 @@ type Send struct {
 	Key  string
 }
 
-func (o *Send) fields(f *fields) {
-	f.text(&o.Name, NameMax)
-	f.bytes(&o.Body, MessageMax+1)
-	f.text(&o.Key, NameMax+1)
+func (o *Send) fields(f *wire.Fields) {
+	wire.String(f, &o.Name, NameMax)
+	wire.OwnBytes(f, &o.Body, MessageMax+1)
+	wire.String(f, &o.Key, NameMax+1)
 }
 
 func (o *Send) check() error {
@@ -96,9 +97,9 @@ type Broadcast struct {
 	Body []byte
 }
 
-func (o *Broadcast) fields(f *fields) {
-	f.text(&o.Name, NameMax)
-	f.bytes(&o.Body, MessageMax+1)
+func (o *Broadcast) fields(f *wire.Fields) {
+	wire.String(f, &o.Name, NameMax)
+	wire.OwnBytes(f, &o.Body, MessageMax+1)
 }
 
 func (o *Broadcast) check() error { return (&Send{Name: o.Name, Body: o.Body}).check() }
@@ -125,9 +126,9 @@ type Subscribe struct {
 	Session uint64
 }
 
-func (o *Subscribe) fields(f *fields) {
-	f.text(&o.Name, NameMax)
-	f.uint(&o.Session)
+func (o *Subscribe) fields(f *wire.Fields) {
+	wire.String(f, &o.Name, NameMax)
+	wire.Uints(f, &o.Session)
 }
 
 func (o *Subscribe) check() error { return checkName("queue", o.Name) }

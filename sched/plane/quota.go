@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"dfs/cluster/fault"
+	"dfs/net/wire"
 )
 
 // Keys of accounts:
@@ -36,10 +37,10 @@ type Limit struct {
 	Within int64 // nanoseconds; only of tasks
 }
 
-func (l *Limit) fields(f *fields) {
-	f.text(&l.Of, NameMax)
-	f.uint(&l.Most)
-	f.int(&l.Within)
+func (l *Limit) fields(f *wire.Fields) {
+	wire.String(f, &l.Of, NameMax)
+	wire.Uints(f, &l.Most)
+	wire.Ints(f, &l.Within)
 }
 
 // Account has the limits and the usage of a user or a peer.
@@ -54,13 +55,13 @@ type Account struct {
 	stored bool
 }
 
-func (a *Account) fields(f *fields) {
-	f.text(&a.Name, accountMax)
-	list(f, &a.Limits, 3, func(l *Limit) { l.fields(f) })
-	f.uint(&a.Keys)
-	f.uint(&a.Bytes)
-	f.uint(&a.Tasks)
-	f.int(&a.Since)
+func (a *Account) fields(f *wire.Fields) {
+	wire.String(f, &a.Name, accountMax)
+	wire.List(f, &a.Limits, 3, func(l *Limit) { l.fields(f) })
+	wire.Uints(f, &a.Keys)
+	wire.Uints(f, &a.Bytes)
+	wire.Uints(f, &a.Tasks)
+	wire.Ints(f, &a.Since)
 }
 
 // Limit returns the limit of an account for a thing: its own, otherwise that of anybody. It returns false if there is
@@ -95,10 +96,10 @@ type SetQuota struct {
 	Lift    []string
 }
 
-func (o *SetQuota) fields(f *fields) {
-	f.text(&o.Account, accountMax)
-	list(f, &o.Limits, 3, func(l *Limit) { l.fields(f) })
-	list(f, &o.Lift, 3, func(s *string) { f.text(s, NameMax) })
+func (o *SetQuota) fields(f *wire.Fields) {
+	wire.String(f, &o.Account, accountMax)
+	wire.List(f, &o.Limits, 3, func(l *Limit) { l.fields(f) })
+	wire.List(f, &o.Lift, 3, func(s *string) { wire.String(f, s, NameMax) })
 }
 
 func (o *SetQuota) check() error {

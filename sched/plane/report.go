@@ -1,6 +1,9 @@
 package plane
 
-import "slices"
+import (
+	"dfs/net/wire"
+	"slices"
+)
 
 // Report describes the capacity of a peer. It travels by gossip, so it is a second or two old.
 type Report struct {
@@ -22,12 +25,12 @@ const Unmounted = 1 << 31
 // Draining reports whether the peer is being drained, so that its tasks have to run elsewhere.
 func (w *Report) Draining() bool { return w.Slots > 0 && w.Capacity == 0 }
 
-func (w *Report) fields(f *fields) {
-	f.text(&w.Peer, OwnerMax)
-	f.bool(&w.Available)
-	f.text(&w.Gate, KeyMax)
+func (w *Report) fields(f *wire.Fields) {
+	wire.String(f, &w.Peer, OwnerMax)
+	wire.Bools(f, &w.Available)
+	wire.String(f, &w.Gate, KeyMax)
 	for _, v := range []*uint64{&w.Slots, &w.Capacity, &w.OtherLoad, &w.Memory, &w.Runtimes} {
-		f.uint(v)
+		wire.Uints(f, v)
 	}
 }
 

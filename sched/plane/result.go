@@ -1,6 +1,9 @@
 package plane
 
-import "dfs/osmodel/kv"
+import (
+	"dfs/net/wire"
+	"dfs/osmodel/kv"
+)
 
 // Outcome is the result of a request that might not be granted at once.
 type Outcome uint8
@@ -30,19 +33,19 @@ type Result struct {
 	Tokens   []uint64    // of Take: one for each task, 0 if it was not taken
 }
 
-func (r *Result) fields(f *fields) {
-	f.uint(&r.Index)
-	f.text(&r.Stopped, whyMax)
-	f.uint(&r.ID)
-	f.byte((*uint8)(&r.Outcome))
-	f.uint(&r.Revision)
+func (r *Result) fields(f *wire.Fields) {
+	wire.Uints(f, &r.Index)
+	wire.String(f, &r.Stopped, whyMax)
+	wire.Uints(f, &r.ID)
+	wire.Byte(f, &r.Outcome)
+	wire.Uints(f, &r.Revision)
 	optional(f, &r.KV, func(o *kv.Outcome) {
-		f.bool(&o.Held)
-		list(f, &o.Found, StepsMax, func(e **kv.Entry) { optional(f, e, func(e *kv.Entry) { (*entry)(e).fields(f) }) })
+		wire.Bools(f, &o.Held)
+		wire.List(f, &o.Found, StepsMax, func(e **kv.Entry) { optional(f, e, func(e *kv.Entry) { (*entry)(e).fields(f) }) })
 	})
 	optional(f, &r.Message, func(m *Message) { m.fields(f) })
-	list(f, &r.Gone, renewedMax, f.uint)
-	f.int(&r.Count)
-	list(f, &r.Names, HoldersMax, func(s *string) { f.text(s, NameMax) })
-	list(f, &r.Tokens, renewedMax, f.uint)
+	wire.List(f, &r.Gone, renewedMax, func(v *uint64) { wire.Uints(f, v) })
+	wire.Ints(f, &r.Count)
+	wire.List(f, &r.Names, HoldersMax, func(s *string) { wire.String(f, s, NameMax) })
+	wire.List(f, &r.Tokens, renewedMax, func(v *uint64) { wire.Uints(f, v) })
 }

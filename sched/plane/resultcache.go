@@ -8,6 +8,7 @@ import (
 	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
+	"dfs/net/wire"
 )
 
 // Keys of the cache of results. A digest is the value of Spec.Same.
@@ -32,10 +33,10 @@ type cachedResult struct {
 	Number uint64
 }
 
-func (x *cachedResult) fields(f *fields) {
-	f.uint(&x.Task)
-	f.int(&x.At)
-	f.uint(&x.Number)
+func (x *cachedResult) fields(f *wire.Fields) {
+	wire.Uints(f, &x.Task)
+	wire.Ints(f, &x.At)
+	wire.Uints(f, &x.Number)
 }
 
 // cacheResult enters the result of t in the cache, if the submitter or the runtime guarantees that it is repeatable.
@@ -106,9 +107,9 @@ type SetResults struct {
 	Fresh int64 // nanoseconds
 }
 
-func (o *SetResults) fields(f *fields) {
-	f.uint(&o.Most)
-	f.int(&o.Fresh)
+func (o *SetResults) fields(f *wire.Fields) {
+	wire.Uints(f, &o.Most)
+	wire.Ints(f, &o.Fresh)
 }
 
 func (o *SetResults) check() error {

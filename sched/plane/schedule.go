@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"dfs/cluster/fault"
+	"dfs/net/wire"
 	"dfs/osmodel/cpu/discipline"
 )
 
@@ -31,15 +32,15 @@ type Schedule struct {
 	cached  uint64
 }
 
-func (s *Schedule) fields(f *fields) {
-	f.text(&s.Discipline, NameMax)
-	f.int(&s.Quantum)
-	f.int(&s.Aging)
+func (s *Schedule) fields(f *wire.Fields) {
+	wire.String(f, &s.Discipline, NameMax)
+	wire.Ints(f, &s.Quantum)
+	wire.Ints(f, &s.Aging)
 	for _, v := range []*uint64{&s.order, &s.oldest, &s.Pending, &s.Running, &s.Remembered, &s.Done, &s.Failed,
 		&s.Canceled, &s.Hits, &s.Misses, &s.Results, &s.cached} {
-		f.uint(v)
+		wire.Uints(f, v)
 	}
-	f.int(&s.Fresh)
+	wire.Ints(f, &s.Fresh)
 }
 
 // The schedule of a new cluster: by priority, with aging so that no task starves.
@@ -126,10 +127,10 @@ type SetDiscipline struct {
 	Aging      int64 // below 0: never
 }
 
-func (o *SetDiscipline) fields(f *fields) {
-	f.text(&o.Discipline, NameMax)
-	f.int(&o.Quantum)
-	f.int(&o.Aging)
+func (o *SetDiscipline) fields(f *wire.Fields) {
+	wire.String(f, &o.Discipline, NameMax)
+	wire.Ints(f, &o.Quantum)
+	wire.Ints(f, &o.Aging)
 }
 
 func (o *SetDiscipline) check() error {

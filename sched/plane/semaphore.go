@@ -6,6 +6,7 @@ import (
 
 	"dfs/cluster/fault"
 	"dfs/cluster/level"
+	"dfs/net/wire"
 )
 
 const keySemaphore = 'w' // 03 'w' name
@@ -28,19 +29,19 @@ type Claimant struct {
 	Token   uint64 // of a holder: it grows with every grant in the cluster
 }
 
-func (c *Claimant) fields(f *fields) {
-	f.uint(&c.Session)
-	f.uint(&c.Ask)
-	f.uint(&c.Permits)
-	f.uint(&c.Token)
+func (c *Claimant) fields(f *wire.Fields) {
+	wire.Uints(f, &c.Session)
+	wire.Uints(f, &c.Ask)
+	wire.Uints(f, &c.Permits)
+	wire.Uints(f, &c.Token)
 }
 
-func (s *Semaphore) fields(f *fields) {
-	f.text(&s.Name, NameMax)
-	f.uint(&s.Permits)
-	f.bool(&s.Binary)
+func (s *Semaphore) fields(f *wire.Fields) {
+	wire.String(f, &s.Name, NameMax)
+	wire.Uints(f, &s.Permits)
+	wire.Bools(f, &s.Binary)
 	for _, l := range []*[]Claimant{&s.Holders, &s.Waiters} {
-		list(f, l, HoldersMax, func(c *Claimant) { c.fields(f) })
+		wire.List(f, l, HoldersMax, func(c *Claimant) { c.fields(f) })
 	}
 }
 
@@ -60,10 +61,10 @@ type CreateSemaphore struct {
 	Binary  bool
 }
 
-func (o *CreateSemaphore) fields(f *fields) {
-	f.text(&o.Name, NameMax+1)
-	f.uint(&o.Permits)
-	f.bool(&o.Binary)
+func (o *CreateSemaphore) fields(f *wire.Fields) {
+	wire.String(f, &o.Name, NameMax+1)
+	wire.Uints(f, &o.Permits)
+	wire.Bools(f, &o.Binary)
 }
 
 func (o *CreateSemaphore) check() error {
@@ -96,9 +97,9 @@ type DeleteSemaphore struct {
 	Force bool
 }
 
-func (o *DeleteSemaphore) fields(f *fields) {
-	f.text(&o.Name, NameMax)
-	f.bool(&o.Force)
+func (o *DeleteSemaphore) fields(f *wire.Fields) {
+	wire.String(f, &o.Name, NameMax)
+	wire.Bools(f, &o.Force)
 }
 
 func (o *DeleteSemaphore) check() error { return checkName("semaphore", o.Name) }
@@ -133,13 +134,12 @@ type Wait struct {
 	Avoid   bool
 }
 
-func (o *Wait) fields(f *fields) {
-	f.text(&o.Name, NameMax)
-	f.uint(&o.Session)
-	f.uint(&o.Ask)
-	f.uint(&o.Permits)
-	f.bool(&o.Try)
-	f.bool(&o.Avoid)
+func (o *Wait) fields(f *wire.Fields) {
+	wire.String(f, &o.Name, NameMax)
+	wire.Uints(f, &o.Session)
+	wire.Uints(f, &o.Ask)
+	wire.Uints(f, &o.Permits)
+	wire.Bools(f, &o.Try, &o.Avoid)
 }
 
 func (o *Wait) check() error {
@@ -203,10 +203,10 @@ type CancelWait struct {
 	Session, Ask uint64
 }
 
-func (o *CancelWait) fields(f *fields) {
-	f.text(&o.Name, NameMax)
-	f.uint(&o.Session)
-	f.uint(&o.Ask)
+func (o *CancelWait) fields(f *wire.Fields) {
+	wire.String(f, &o.Name, NameMax)
+	wire.Uints(f, &o.Session)
+	wire.Uints(f, &o.Ask)
 }
 
 func (o *CancelWait) check() error { return checkName("semaphore", o.Name) }
@@ -235,10 +235,10 @@ type Signal struct {
 	Permits uint64 // number of permits to add without a token
 }
 
-func (o *Signal) fields(f *fields) {
-	f.text(&o.Name, NameMax)
-	f.uint(&o.Token)
-	f.uint(&o.Permits)
+func (o *Signal) fields(f *wire.Fields) {
+	wire.String(f, &o.Name, NameMax)
+	wire.Uints(f, &o.Token)
+	wire.Uints(f, &o.Permits)
 }
 
 func (o *Signal) check() error {
@@ -279,9 +279,9 @@ type UseUp struct {
 	Token uint64
 }
 
-func (o *UseUp) fields(f *fields) {
-	f.text(&o.Name, NameMax)
-	f.uint(&o.Token)
+func (o *UseUp) fields(f *wire.Fields) {
+	wire.String(f, &o.Name, NameMax)
+	wire.Uints(f, &o.Token)
 }
 
 func (*UseUp) level() uint32  { return level.Callers }

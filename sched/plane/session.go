@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"dfs/cluster/fault"
+	"dfs/net/wire"
 )
 
 // Session represents a client, and lasts as long as it is renewed. When the session ends, the log releases everything
@@ -19,13 +20,13 @@ type Session struct {
 	CancelledWaits []uint64 // its newest cancelled waits, which are refused if they arrive late
 }
 
-func (s *Session) fields(f *fields) {
-	f.uint(&s.ID)
-	f.int(&s.TTL)
-	f.text(&s.Owner, OwnerMax)
-	f.text(&s.Home, OwnerMax)
-	f.uint(&s.Owned)
-	list(f, &s.CancelledWaits, cancelledWaitsMax, f.uint)
+func (s *Session) fields(f *wire.Fields) {
+	wire.Uints(f, &s.ID)
+	wire.Ints(f, &s.TTL)
+	wire.String(f, &s.Owner, OwnerMax)
+	wire.String(f, &s.Home, OwnerMax)
+	wire.Uints(f, &s.Owned)
+	wire.List(f, &s.CancelledWaits, cancelledWaitsMax, func(v *uint64) { wire.Uints(f, v) })
 }
 
 // Process returns the name of the process in the wait-for graph.
@@ -43,10 +44,10 @@ type Open struct {
 	Home  string
 }
 
-func (o *Open) fields(f *fields) {
-	f.int(&o.TTL)
-	f.text(&o.Owner, OwnerMax)
-	f.text(&o.Home, OwnerMax)
+func (o *Open) fields(f *wire.Fields) {
+	wire.Ints(f, &o.TTL)
+	wire.String(f, &o.Owner, OwnerMax)
+	wire.String(f, &o.Home, OwnerMax)
 }
 
 func (o *Open) check() error {
@@ -75,8 +76,10 @@ func (o *Open) apply(m *machine) (Result, error) {
 // Renew renews sessions. Result: Gone has those that have ended.
 type Renew struct{ Sessions []uint64 }
 
-func (o *Renew) fields(f *fields) { list(f, &o.Sessions, renewedMax, f.uint) }
-func (*Renew) check() error       { return nil }
+func (o *Renew) fields(f *wire.Fields) {
+	wire.List(f, &o.Sessions, renewedMax, func(v *uint64) { wire.Uints(f, v) })
+}
+func (*Renew) check() error { return nil }
 
 func (o *Renew) apply(m *machine) (Result, error) {
 	var res Result
@@ -94,8 +97,8 @@ func (o *Renew) apply(m *machine) (Result, error) {
 // Close ends a session. If it has ended already, nothing happens.
 type Close struct{ Session uint64 }
 
-func (o *Close) fields(f *fields) { f.uint(&o.Session) }
-func (*Close) check() error       { return nil }
+func (o *Close) fields(f *wire.Fields) { wire.Uints(f, &o.Session) }
+func (*Close) check() error            { return nil }
 
 func (o *Close) apply(m *machine) (Result, error) {
 	m.endSession(o.Session)

@@ -5,6 +5,7 @@ import (
 
 	"dfs/cluster/fault"
 	"dfs/cluster/level"
+	"dfs/net/wire"
 )
 
 // Submit creates tasks that share a program. The tasks get consecutive ids: Result.ID is the first id, and Result.Count
@@ -20,12 +21,12 @@ type Submit struct {
 	onlyPeer string // set by the op SubmitTo: the only peer that may run the tasks; "": any peer
 }
 
-func (o *Submit) fields(f *fields) {
-	f.text(&o.Owner, OwnerMax)
-	f.text(&o.Key, NameMax)
-	f.bytes(&o.Program, ProgramMax+1)
-	f.uint(&o.AtOnce)
-	list(f, &o.Tasks, TasksAtOnce, func(s *Spec) { s.fields(f) })
+func (o *Submit) fields(f *wire.Fields) {
+	wire.String(f, &o.Owner, OwnerMax)
+	wire.String(f, &o.Key, NameMax)
+	wire.OwnBytes(f, &o.Program, ProgramMax+1)
+	wire.Uints(f, &o.AtOnce)
+	wire.List(f, &o.Tasks, TasksAtOnce, func(s *Spec) { s.fields(f) })
 }
 
 func (o *Submit) check() error {
@@ -118,9 +119,9 @@ type SubmitTo struct {
 	Peer string
 }
 
-func (o *SubmitTo) fields(f *fields) {
+func (o *SubmitTo) fields(f *wire.Fields) {
 	o.Submit.fields(f)
-	f.text(&o.Peer, OwnerMax)
+	wire.String(f, &o.Peer, OwnerMax)
 }
 
 func (*SubmitTo) level() uint32 { return level.Callers }

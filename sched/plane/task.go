@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"dfs/cluster/fault"
+	"dfs/net/wire"
 )
 
 // The records for tasks in the key-value store. The left column shows the parts of each key; 03 is the byte
@@ -132,39 +133,38 @@ type Spec struct {
 	Like       []uint64 // keys under which the run times of similar tasks are stored, the most specific first
 }
 
-func (s *Spec) fields(f *fields) {
-	f.text(&s.Name, NameMax+1)
-	f.text(&s.Runtime, NameMax)
-	f.text(&s.Function, NameMax+1)
-	f.bytes(&s.Args, ArgsMax)
-	list(f, &s.Command, WordsMax, func(w *string) { f.text(w, ArgsMax) })
-	f.text(&s.Dir, KeyMax)
-	f.text(&s.Mount, KeyMax)
-	f.text(&s.Out, KeyMax)
-	list(f, &s.Reads, ReadsMax, func(p *string) { f.text(p, KeyMax) })
-	list(f, &s.Env, WordsMax, func(w *string) { f.text(w, ArgsMax) })
-	f.int(&s.Priority)
-	f.int(&s.Estimate)
-	f.uint(&s.Retries)
-	f.int(&s.Timeout)
-	f.int(&s.CPU)
-	f.int(&s.Memory)
-	f.int(&s.Output)
-	f.bool(&s.Network)
-	f.bool(&s.Fed)
-	f.uint(&s.Columns)
-	f.uint(&s.Rows)
-	f.bool(&s.Once)
-	f.text(&s.Home, OwnerMax)
-	f.text(&s.Private, NameMax)
-	list(f, &s.After, AfterMax, f.uint)
+func (s *Spec) fields(f *wire.Fields) {
+	wire.String(f, &s.Name, NameMax+1)
+	wire.String(f, &s.Runtime, NameMax)
+	wire.String(f, &s.Function, NameMax+1)
+	wire.OwnBytes(f, &s.Args, ArgsMax)
+	wire.List(f, &s.Command, WordsMax, func(w *string) { wire.String(f, w, ArgsMax) })
+	wire.String(f, &s.Dir, KeyMax)
+	wire.String(f, &s.Mount, KeyMax)
+	wire.String(f, &s.Out, KeyMax)
+	wire.List(f, &s.Reads, ReadsMax, func(p *string) { wire.String(f, p, KeyMax) })
+	wire.List(f, &s.Env, WordsMax, func(w *string) { wire.String(f, w, ArgsMax) })
+	wire.Ints(f, &s.Priority)
+	wire.Ints(f, &s.Estimate)
+	wire.Uints(f, &s.Retries)
+	wire.Ints(f, &s.Timeout)
+	wire.Ints(f, &s.CPU)
+	wire.Ints(f, &s.Memory)
+	wire.Ints(f, &s.Output)
+	wire.Bools(f, &s.Network, &s.Fed)
+	wire.Uints(f, &s.Columns)
+	wire.Uints(f, &s.Rows)
+	wire.Bools(f, &s.Once)
+	wire.String(f, &s.Home, OwnerMax)
+	wire.String(f, &s.Private, NameMax)
+	wire.List(f, &s.After, AfterMax, func(v *uint64) { wire.Uints(f, v) })
 	amountList(f, &s.Claims)
-	f.uint(&s.Index)
-	f.uint(&s.Parent)
-	f.bytes(&s.Same, sameMax)
-	f.bool(&s.TrustCache)
-	list(f, &s.Like, likeMax, f.uint)
-	f.uint(&s.Input)
+	wire.Uints(f, &s.Index)
+	wire.Uints(f, &s.Parent)
+	wire.OwnBytes(f, &s.Same, sameMax)
+	wire.Bools(f, &s.TrustCache)
+	wire.List(f, &s.Like, likeMax, func(v *uint64) { wire.Uints(f, v) })
+	wire.Uints(f, &s.Input)
 	peerBlocksList(f, &s.Near)
 }
 
@@ -233,15 +233,15 @@ type Ending struct {
 	Repeatable bool // the result depends only on program and arguments, and the attempt had no other effect
 }
 
-func (e *Ending) fields(f *fields) {
-	f.text(&e.Cause, NameMax)
-	f.int(&e.ExitCode)
-	f.bytes(&e.Result, ResultMax)
-	f.text(&e.Error, ErrorMax)
-	f.int(&e.Used)
-	f.int(&e.Peak)
-	f.int(&e.Ran)
-	f.bool(&e.Repeatable)
+func (e *Ending) fields(f *wire.Fields) {
+	wire.String(f, &e.Cause, NameMax)
+	wire.Ints(f, &e.ExitCode)
+	wire.OwnBytes(f, &e.Result, ResultMax)
+	wire.String(f, &e.Error, ErrorMax)
+	wire.Ints(f, &e.Used)
+	wire.Ints(f, &e.Peak)
+	wire.Ints(f, &e.Ran)
+	wire.Bools(f, &e.Repeatable)
 }
 
 // Exited is the Cause of an attempt that ended by itself.
@@ -283,26 +283,24 @@ type Task struct {
 	end   uint64 // sequence number among ended tasks
 }
 
-func (t *Task) fields(f *fields) {
-	f.uint(&t.ID)
-	f.uint(&t.Batch)
-	f.text(&t.Owner, OwnerMax)
+func (t *Task) fields(f *wire.Fields) {
+	wire.Uints(f, &t.ID)
+	wire.Uints(f, &t.Batch)
+	wire.String(f, &t.Owner, OwnerMax)
 	t.Spec.fields(f)
-	f.byte((*uint8)(&t.State))
-	f.byte((*uint8)(&t.Waits))
+	wire.Byte(f, &t.State)
+	wire.Byte(f, &t.Waits)
 	for _, v := range []*uint64{&t.Attempt, &t.Failures, &t.Lost, &t.Token, &t.Session, &t.order, &t.rank, &t.end} {
-		f.uint(v)
+		wire.Uints(f, v)
 	}
-	f.text(&t.Peer, OwnerMax)
-	f.text(&t.Why, WhyMax)
-	f.bool(&t.Cancelled)
-	f.bool(&t.Stopped)
-	f.bool(&t.Moving)
-	f.text(&t.OnlyPeer, OwnerMax)
-	f.uint(&t.PID)
-	f.uint(&t.ResultFrom)
+	wire.String(f, &t.Peer, OwnerMax)
+	wire.String(f, &t.Why, WhyMax)
+	wire.Bools(f, &t.Cancelled, &t.Stopped, &t.Moving)
+	wire.String(f, &t.OnlyPeer, OwnerMax)
+	wire.Uints(f, &t.PID)
+	wire.Uints(f, &t.ResultFrom)
 	for _, v := range []*int64{&t.Expected, &t.Submitted, &t.Started, &t.Ended} {
-		f.int(v)
+		wire.Ints(f, v)
 	}
 	t.Ending.fields(f)
 }
@@ -317,13 +315,13 @@ type Batch struct {
 	Size   uint64 // number of submitted tasks
 }
 
-func (b *Batch) fields(f *fields) {
-	f.uint(&b.First)
-	f.text(&b.Key, NameMax)
-	f.uint(&b.AtOnce)
-	f.uint(&b.Active)
-	f.uint(&b.Stored)
-	f.uint(&b.Size)
+func (b *Batch) fields(f *wire.Fields) {
+	wire.Uints(f, &b.First)
+	wire.String(f, &b.Key, NameMax)
+	wire.Uints(f, &b.AtOnce)
+	wire.Uints(f, &b.Active)
+	wire.Uints(f, &b.Stored)
+	wire.Uints(f, &b.Size)
 }
 
 // Ready has the fields of a ready task that sched/assign needs in order to choose a peer.
@@ -341,16 +339,16 @@ type Ready struct {
 	sortKey []byte // its position among all ready tasks
 }
 
-func (r *Ready) fields(f *fields) {
-	f.uint(&r.ID)
-	f.text(&r.Runtime, NameMax)
-	f.int(&r.Memory)
-	f.int(&r.Estimate)
-	f.text(&r.OnlyPeer, OwnerMax)
+func (r *Ready) fields(f *wire.Fields) {
+	wire.Uints(f, &r.ID)
+	wire.String(f, &r.Runtime, NameMax)
+	wire.Ints(f, &r.Memory)
+	wire.Ints(f, &r.Estimate)
+	wire.String(f, &r.OnlyPeer, OwnerMax)
 	amountList(f, &r.Claims)
-	f.uint(&r.Input)
+	wire.Uints(f, &r.Input)
 	peerBlocksList(f, &r.Near)
-	f.bool(&r.Terminal)
+	wire.Bools(f, &r.Terminal)
 }
 
 // OnDrive reports whether a task needs a peer that has mounted the drive. The Spec of a confidential task has no paths
@@ -381,12 +379,10 @@ type Attempt struct {
 	Terminal  bool // it has a terminal
 }
 
-func (a *Attempt) fields(f *fields) {
-	f.uint(&a.ID)
-	f.uint(&a.Token)
-	f.uint(&a.Session)
-	f.text(&a.Peer, OwnerMax)
-	f.bool(&a.Cancelled)
-	f.bool(&a.Stopped)
-	f.bool(&a.Terminal)
+func (a *Attempt) fields(f *wire.Fields) {
+	wire.Uints(f, &a.ID)
+	wire.Uints(f, &a.Token)
+	wire.Uints(f, &a.Session)
+	wire.String(f, &a.Peer, OwnerMax)
+	wire.Bools(f, &a.Cancelled, &a.Stopped, &a.Terminal)
 }

@@ -3,6 +3,7 @@ package plane
 import (
 	"dfs/cluster/fault"
 	"dfs/cluster/level"
+	"dfs/net/wire"
 )
 
 // The ops in this file combine many submissions or ends of tasks, because one large op costs less than many small ones.
@@ -10,9 +11,11 @@ import (
 // FinishAll reports the ends of several attempts. Result.Gone lists the tasks whose ends were refused as stale.
 type FinishAll struct{ Ends []Finish }
 
-func (o *FinishAll) fields(f *fields) { list(f, &o.Ends, TogetherMax, func(e *Finish) { e.fields(f) }) }
-func (*FinishAll) level() uint32      { return level.Together }
-func (*FinishAll) check() error       { return nil }
+func (o *FinishAll) fields(f *wire.Fields) {
+	wire.List(f, &o.Ends, TogetherMax, func(e *Finish) { e.fields(f) })
+}
+func (*FinishAll) level() uint32 { return level.Together }
+func (*FinishAll) check() error  { return nil }
 
 func (o *FinishAll) apply(m *machine) (res Result, err error) {
 	s := m.schedule()
@@ -36,8 +39,10 @@ func (o *FinishAll) apply(m *machine) (res Result, err error) {
 // id of the first task of each Submit.
 type SubmitAll struct{ All []Submit }
 
-func (o *SubmitAll) fields(f *fields) { list(f, &o.All, TogetherMax, func(s *Submit) { s.fields(f) }) }
-func (*SubmitAll) level() uint32      { return level.Together }
+func (o *SubmitAll) fields(f *wire.Fields) {
+	wire.List(f, &o.All, TogetherMax, func(s *Submit) { s.fields(f) })
+}
+func (*SubmitAll) level() uint32 { return level.Together }
 
 func (o *SubmitAll) check() error {
 	for i := range o.All {

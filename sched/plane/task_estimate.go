@@ -1,6 +1,9 @@
 package plane
 
-import "dfs/osmodel/cpu"
+import (
+	"dfs/net/wire"
+	"dfs/osmodel/cpu"
+)
 
 // Keys of the execution times of earlier tasks:
 //
@@ -20,9 +23,9 @@ type runTime struct {
 	Takes int64 // nanoseconds
 }
 
-func (h *runTime) fields(f *fields) {
-	f.uint(&h.Hash)
-	f.int(&h.Takes)
+func (h *runTime) fields(f *wire.Fields) {
+	wire.Uints(f, &h.Hash)
+	wire.Ints(f, &h.Takes)
 }
 
 // expectedRunTime returns the expected execution time of t: the given estimate, or the time of the most similar earlier

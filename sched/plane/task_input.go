@@ -2,6 +2,7 @@ package plane
 
 import (
 	"cmp"
+	"dfs/net/wire"
 	"slices"
 )
 
@@ -14,11 +15,11 @@ type Input struct {
 	Near    []PeerBlocks // the peers that hold them
 }
 
-func (i *Input) fields(f *fields) {
-	f.uint(&i.Ino)
-	f.uint(&i.Written)
-	f.bool(&i.Dir)
-	f.uint(&i.Blocks)
+func (i *Input) fields(f *wire.Fields) {
+	wire.Uints(f, &i.Ino)
+	wire.Uints(f, &i.Written)
+	wire.Bools(f, &i.Dir)
+	wire.Uints(f, &i.Blocks)
 	peerBlocksList(f, &i.Near)
 }
 
@@ -28,10 +29,10 @@ type PeerBlocks struct {
 	Blocks uint64
 }
 
-func peerBlocksList(f *fields, v *[]PeerBlocks) {
-	list(f, v, replyMax, func(h *PeerBlocks) {
-		f.text(&h.Peer, OwnerMax)
-		f.uint(&h.Blocks)
+func peerBlocksList(f *wire.Fields, v *[]PeerBlocks) {
+	wire.List(f, v, replyMax, func(h *PeerBlocks) {
+		wire.String(f, &h.Peer, OwnerMax)
+		wire.Uints(f, &h.Blocks)
 	})
 }
 
