@@ -93,7 +93,7 @@ func typoDistance(word, command string) (n int) {
 
 // commands lists the first words of the two programs that people type, because they mix them up.
 var commands = map[string][]string{
-	"dfsd": {"up", "join", "lock", "leave", "stop", "service", "dev", "doctor"},
+	"dfsd": {"up", "join", "lock", "leave", "salvage", "stop", "service", "dev", "doctor"},
 	"dfsctl": {"where", "stat", "layout", "lock", "lsof", "fsck", "status", "wait", "events", "explain",
 		"peer", "token",
 		"session", "repair", "rebalance", "scrub", "cluster", "dashboard", "top", "bundle", "run", "task", "sched",
