@@ -286,7 +286,7 @@ func health(v cluster.View, s admin.Status, strangers map[cluster.PeerID]string)
 		return admin.Degraded, strings.Join(away, ", ")
 	case s.Cluster.Voters != s.Cluster.VotersTarget:
 		return admin.Degraded, fmt.Sprintf("%d of %d voters", s.Cluster.Voters, s.Cluster.VotersTarget)
-	case s.Repair.ExtentsBelowTarget > 0 && s.Repair.CrowdedBytes == s.Repair.BytesBelowTarget:
+	case s.Repair.CrowdedBytes > 0 && s.Repair.CrowdedBytes == s.Repair.BytesBelowTarget:
 		return admin.Degraded, admin.Bytes(s.Repair.CrowdedBytes) + " lack a copy on another machine or in another zone"
 	case s.Repair.ExtentsBelowTarget > 0:
 		return admin.Degraded, fmt.Sprintf("%d extents are below their copies", s.Repair.ExtentsBelowTarget)
