@@ -20,7 +20,7 @@ type compaction struct {
 	conf     wal.Conf
 }
 
-// compact seals the log, and deletes entries that neither this machine nor a reasonably slow follower needs.
+// compact marks the log as synced, and deletes entries that neither this machine nor a reasonably slow follower needs.
 func (g *Group) compact() {
 	g.applier.push(applyJob{check: true}) // for the next compaction
 	g.core.StateSize(g.size.Load())
@@ -97,7 +97,7 @@ func (g *Group) write(ctx context.Context) error {
 }
 
 func (g *Group) forget(c *compaction) error {
-	if err := g.log.Seal(); err != nil {
+	if err := g.log.MarkSynced(); err != nil {
 		return err
 	}
 	encrypts := g.o.Cipher.On()

@@ -155,7 +155,7 @@ func (l *Log) Plain() (bool, error) {
 	return true, l.broken
 }
 
-// flush writes and syncs the buffer and the record written by Seal. The entries can then be read.
+// flush writes and syncs the buffer and the record written by MarkSynced. The entries can then be read.
 func (l *Log) flush() error {
 	seg := l.segs[len(l.segs)-1]
 	if len(l.buf) > 0 || seg.end != seg.synced {
@@ -167,7 +167,7 @@ func (l *Log) flush() error {
 		}
 		seg.end += int64(len(l.buf))
 		seg.synced = seg.end
-		l.sealed = false
+		l.marked = false
 	}
 	l.buf = l.buf[:0]
 	if cap(l.buf) > 8<<20 {
@@ -248,7 +248,7 @@ func (l *Log) cut(base Mark, reset bool, need int64) error {
 	}
 	seg := &segment{seq: h.seq, base: base, file: file, size: size, end: int64(len(rec)), synced: int64(len(rec))}
 	l.segs = append(l.segs, seg)
-	l.sealed = false
+	l.marked = false
 	if err = file.Truncate(0); err == nil {
 		err = file.Allocate(size)
 	}

@@ -23,7 +23,7 @@
 // writes zeros ahead. Memory is about 64 bytes per entry, plus the data of the newest entries up to
 // Options.CacheBytes. Older entries are read from disk.
 //
-// The very last records have no record after them until Seal or Close writes one a little later. Damage within that
+// The very last records have no record after them until MarkSynced or Close writes one a little later. Damage within that
 // time looks like a torn tail.
 //
 // A failed write or sync ends the Log. Nothing is retried, because the contents of the disk are unknown after a
@@ -101,7 +101,7 @@ type Log struct {
 	buf    []byte     // records not yet written
 	fresh  []slot     // the entries in buf
 	broken error
-	sealed bool // no save since the last Seal
+	marked bool // no save since the last MarkSynced
 
 	mu          sync.RWMutex
 	base        Mark   // the entry before the first
@@ -218,7 +218,7 @@ func (l *Log) Close() error {
 		err = l.flush()
 	}
 	if err == nil {
-		err = l.Seal()
+		err = l.MarkSynced()
 	}
 	for _, s := range l.segs {
 		s.file.Close()

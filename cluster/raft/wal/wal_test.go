@@ -296,7 +296,7 @@ func TestDamageIsNoTornTail(t *testing.T) {
 	}
 }
 
-// Seal marks synced records soon after a save. If the process is then killed, damage to those records must not look
+// MarkSynced marks synced records soon after a save. If the process is then killed, damage to those records must not look
 // like a torn tail.
 func TestSealDetectsDamage(t *testing.T) {
 	for _, sealed := range []bool{false, true} {
@@ -308,7 +308,7 @@ func TestSealDetectsDamage(t *testing.T) {
 			if !sealed {
 				break
 			}
-			if err := l.Seal(); err != nil {
+			if err := l.MarkSynced(); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -332,7 +332,7 @@ func TestSealDetectsDamage(t *testing.T) {
 		for i := range want { // across the ends of segments, too
 			want[i].Data = make([]byte, 400+8*seed)
 			mustSave(t, l, Batch{Entries: want[i : i+1]})
-			if err := l.Seal(); err != nil {
+			if err := l.MarkSynced(); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -11,15 +11,15 @@ import (
 	"dfs/net/wire"
 )
 
-// Seal appends a record which states that all earlier records were synced. A later damage to the newest records can
-// then be told from a torn tail. The record itself makes no promise, so it is not synced. Call Seal when nothing is
+// MarkSynced appends a record which states that all earlier records were synced. A later damage to the newest records can
+// then be told from a torn tail. The record itself makes no promise, so it is not synced. Call MarkSynced when nothing is
 // being saved. Close calls it too.
-func (l *Log) Seal() error {
+func (l *Log) MarkSynced() error {
 	if l.broken != nil {
 		return l.broken
 	}
 	seg := l.segs[len(l.segs)-1]
-	if l.sealed || len(l.buf) > 0 || seg.end != seg.synced {
+	if l.marked || len(l.buf) > 0 || seg.end != seg.synced {
 		return nil
 	}
 	h := l.hard
@@ -29,11 +29,11 @@ func (l *Log) Seal() error {
 		return nil // the next segment's head will state it
 	}
 	if err := seg.file.WriteAll(seg.end, rec); err != nil {
-		l.broken = disk.Error("log seal", err)
+		l.broken = disk.Error("log marker", err)
 		return l.broken
 	}
 	seg.end += int64(len(rec))
-	l.sealed = true
+	l.marked = true
 	return nil
 }
 
