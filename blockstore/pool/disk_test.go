@@ -8,6 +8,7 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/disk"
+	"dfs/blockstore/disk/disktest"
 	"dfs/blockstore/kv/mem"
 	"dfs/blockstore/placement"
 	"dfs/blockstore/segment"
@@ -38,8 +39,8 @@ func failingDisk(t *testing.T, failAt int64, errno error, forGood bool) int64 {
 	t.Helper()
 	var calls atomic.Int64
 	var armed atomic.Bool
-	memory := disk.NewMemory()
-	bad := disk.Faulty(memory, func(disk.Op, string) error {
+	memory := disktest.NewMemory()
+	bad := disktest.Faulty(memory, func(disktest.Op, string) error {
 		if !armed.Load() {
 			return nil
 		}
@@ -61,8 +62,8 @@ func failingDisk(t *testing.T, failAt int64, errno error, forGood bool) int64 {
 	}
 	index := mem.New()
 	stores[r.ids[0]] = open(bad, index)
-	stores[r.ids[1]] = open(disk.NewMemory(), mem.New())
-	stores[r.ids[2]] = open(disk.NewMemory(), mem.New())
+	stores[r.ids[1]] = open(disktest.NewMemory(), mem.New())
+	stores[r.ids[2]] = open(disktest.NewMemory(), mem.New())
 	armed.Store(true)
 	type written struct {
 		data   []byte

@@ -16,6 +16,7 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/disk"
+	"dfs/blockstore/disk/disktest"
 	"dfs/blockstore/kv/mem"
 	"dfs/blockstore/storetest"
 	"dfs/cluster/fault"
@@ -24,7 +25,7 @@ import (
 
 // Writers, readers and deleters work while one segment after another is compacted. No live extent is ever missing.
 func TestCompactionUnderLoad(t *testing.T) {
-	s := open(t, "", Options{Disk: disk.NewMemory(), KV: mem.New(), SegmentBytes: 64 << 10})
+	s := open(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), SegmentBytes: 64 << 10})
 	stop := make(chan struct{})
 	var compactions int
 	var wg sync.WaitGroup
@@ -131,7 +132,7 @@ func TestCompactionFreesSpace(t *testing.T) {
 
 // A rotten block is still detected as rotten after compaction, and its neighbours are intact.
 func TestCompactionKeepsRot(t *testing.T) {
-	d := disk.NewMemory()
+	d := disktest.NewMemory()
 	var reported []blockstore.ID
 	s := open(t, "", Options{Disk: d, KV: mem.New(), SegmentBytes: 8 << 10,
 		OnBad: func(id blockstore.ID) { reported = append(reported, id) }})
@@ -193,7 +194,7 @@ func (f misreadFile) Forget(off, n int64) {
 
 // A single misread does not become rot when the record is moved.
 func TestCompactionRetriesMisread(t *testing.T) {
-	d := &misread{Disk: disk.NewMemory()}
+	d := &misread{Disk: disktest.NewMemory()}
 	bad := 0
 	s := open(t, "", Options{Disk: d, KV: mem.New(), SegmentBytes: 8 << 10, OnBad: func(blockstore.ID) { bad++ }})
 	b, filler := storetest.Extent(1, 8), storetest.Extent(2, 20)
@@ -212,7 +213,7 @@ func TestCompactionRetriesMisread(t *testing.T) {
 
 // A segment with unreadable records stays where it is.
 func TestCompactionLeavesUnreadableSegment(t *testing.T) {
-	d := disk.NewMemory()
+	d := disktest.NewMemory()
 	s := open(t, "", Options{Disk: d, KV: mem.New(), SegmentBytes: 8 << 10})
 	b, filler := storetest.Extent(1, 4), storetest.Extent(2, 20)
 	ok(t, s.Put(ctx, b, filler))
@@ -260,7 +261,7 @@ func (f *scratchedFile) ReadAt(p []byte, off int64) (int, error) {
 // An unreadable page keeps neither the rest of its segment nor other segments from being compacted. The segment is
 // removed once none of its blocks is alive.
 func TestCompactionSkipsUnreadablePage(t *testing.T) {
-	d := &scratched{Disk: disk.NewMemory(), name: segmentName(1)}
+	d := &scratched{Disk: disktest.NewMemory(), name: segmentName(1)}
 	var reported []blockstore.ID
 	s := open(t, "", Options{Disk: d, KV: mem.New(), SegmentBytes: 128 << 10,
 		OnBad: func(id blockstore.ID) { reported = append(reported, id) }})
@@ -303,7 +304,7 @@ func TestCompactionSkipsUnreadablePage(t *testing.T) {
 
 // Compaction tries a segment that is unreadable as a whole only once.
 func TestUnreadableSegmentIsTriedOnce(t *testing.T) {
-	d := &scratched{Disk: disk.NewMemory(), name: segmentName(1)}
+	d := &scratched{Disk: disktest.NewMemory(), name: segmentName(1)}
 	s := open(t, "", Options{Disk: d, KV: mem.New(), SegmentBytes: 4 << 20})
 	for i := range uint64(3) {
 		b := storetest.Extent(i+1, 2500)
@@ -322,7 +323,7 @@ func TestUnreadableSegmentIsTriedOnce(t *testing.T) {
 // Run syncs and compacts only when its clock ticks, and ends with its context.
 func TestRun(t *testing.T) {
 	tick := make(chan time.Time)
-	s := open(t, "", Options{Disk: disk.NewMemory(), KV: mem.New(), SegmentBytes: 8 << 10,
+	s := open(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), SegmentBytes: 8 << 10,
 		After: func(time.Duration) <-chan time.Time { return tick }})
 	for i := range uint64(20) {
 		b := storetest.Extent(i+1, 8)
@@ -343,7 +344,7 @@ func TestRun(t *testing.T) {
 // A quarter of the bytes is dead, as after a conversion to stripes. Only a store at rest frees them.
 func TestStoreAtRestIsCompacted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := open(t, "", Options{Disk: disk.NewMemory(), KV: mem.New(), SegmentBytes: 1 << 20})
+		s := open(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), SegmentBytes: 1 << 20})
 		run, cancel := context.WithCancel(ctx)
 		done := make(chan error)
 		go func() { done <- s.Run(run) }()
@@ -378,7 +379,7 @@ func TestStoreAtRestIsCompacted(t *testing.T) {
 // Their headers take more than a tenth of such extents. Compaction cannot free that, and would never end.
 func TestSingleBlocksAreNotCompactedInAFullStore(t *testing.T) {
 	free := int64(1 << 30)
-	s := open(t, "", Options{Disk: disk.NewMemory(), KV: mem.New(), SegmentBytes: 16 << 10, Reserve: 1,
+	s := open(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), SegmentBytes: 16 << 10, Reserve: 1,
 		Free: func() (int64, error) { return free, nil }})
 	for i := range uint64(600) {
 		ok(t, s.Put(ctx, storetest.Extent(i+1, 1)))
@@ -393,8 +394,8 @@ func TestSingleBlocksAreNotCompactedInAFullStore(t *testing.T) {
 func TestGroupCommit(t *testing.T) {
 	entered, release := make(chan struct{}, 100), make(chan struct{})
 	var on atomic.Bool
-	gate := disk.Faulty(disk.NewMemory(), func(op disk.Op, _ string) error {
-		if op == disk.Sync && on.Load() {
+	gate := disktest.Faulty(disktest.NewMemory(), func(op disktest.Op, _ string) error {
+		if op == disktest.Sync && on.Load() {
 			entered <- struct{}{}
 			<-release
 		}

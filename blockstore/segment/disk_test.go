@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"dfs/blockstore/disk"
+	"dfs/blockstore/disk/disktest"
 )
 
 var errNoPower = errors.New("no power")
@@ -14,7 +15,7 @@ var errNoPower = errors.New("no power")
 // until cut.
 type faults struct {
 	disk.Disk // used by the store
-	mem       *disk.Memory
+	mem       *disktest.Memory
 	rng       *rand.Rand
 	calls     int   // number of calls so far
 	failAt    int   // number of the call that fails; 0: none
@@ -24,8 +25,8 @@ type faults struct {
 }
 
 func newFaults(seed uint64) *faults {
-	f := &faults{mem: disk.NewMemory(), rng: rand.New(rand.NewPCG(seed, 2))}
-	f.Disk = disk.Faulty(f.mem, func(disk.Op, string) error {
+	f := &faults{mem: disktest.NewMemory(), rng: rand.New(rand.NewPCG(seed, 2))}
+	f.Disk = disktest.Faulty(f.mem, func(disktest.Op, string) error {
 		f.calls++
 		switch f.off = f.off || f.calls == f.offAt; {
 		case f.off:

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"dfs/blockstore"
-	"dfs/blockstore/disk"
+	"dfs/blockstore/disk/disktest"
 	"dfs/blockstore/kv/mem"
 	"dfs/blockstore/storetest"
 	"dfs/cluster/fault"
@@ -74,7 +74,7 @@ func TestDeletesMakeRoomOnFullDisk(t *testing.T) {
 	tick := make(chan time.Time)
 	var s *Store
 	s = open(t, "", Options{
-		Disk: disk.NewMemory(), KV: mem.New(), Capacity: 1 << 30, SegmentBytes: 2 << 20, Reserve: 2 << 20,
+		Disk: disktest.NewMemory(), KV: mem.New(), Capacity: 1 << 30, SegmentBytes: 2 << 20, Reserve: 2 << 20,
 		Free:  func() (int64, error) { return 40<<20 - s.Usage().Disk, nil },
 		After: func(time.Duration) <-chan time.Time { return tick },
 	})
@@ -109,7 +109,7 @@ func TestDeletesMakeRoomOnFullDisk(t *testing.T) {
 // index is lost.
 func TestNoRoomForInterruptedCompaction(t *testing.T) {
 	free := int64(1 << 30)
-	d := disk.NewMemory()
+	d := disktest.NewMemory()
 	o := gauged(&free)
 	o.Disk, o.KV = d, mem.New()
 	s := open(t, "", o)

@@ -9,7 +9,7 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
-	"dfs/blockstore/disk"
+	"dfs/blockstore/disk/disktest"
 	"dfs/blockstore/kv/mem"
 	"dfs/blockstore/storetest"
 	"dfs/cluster/fault"
@@ -39,7 +39,7 @@ func TestEveryFlippedBitIsMended(t *testing.T) {
 		flips = 20_000
 	}
 	rng := storetest.Rand(t)
-	d := disk.NewMemory()
+	d := disktest.NewMemory()
 	index := mem.New()
 	s := open(t, "", Options{Disk: d, KV: index, SegmentBytes: 1 << 20})
 	extents := map[blockstore.ID]blockstore.Extent{}
@@ -107,7 +107,7 @@ func TestEveryFlippedBitIsMended(t *testing.T) {
 }
 
 // flip inverts one bit in the live part of e's record and returns the blocks that it damages.
-func flip(t *testing.T, rng *rand.Rand, d *disk.Memory, e *entry) (bad blockset.Set) {
+func flip(t *testing.T, rng *rand.Rand, d *disktest.Memory, e *entry) (bad blockset.Set) {
 	t.Helper()
 	h, live := e.header(), e.alive()
 	at := rng.Int64N(headerSize + int64(h.metaLen()))
@@ -132,7 +132,7 @@ func flip(t *testing.T, rng *rand.Rand, d *disk.Memory, e *entry) (bad blockset.
 // A block that the disk wrote to a wrong place, and an old block in place of a new one, count as rotten like a
 // flipped bit.
 func TestMisdirectedBlocksAreDetected(t *testing.T) {
-	d := disk.NewMemory()
+	d := disktest.NewMemory()
 	s := open(t, "", Options{Disk: d, KV: mem.New()})
 	a, b := storetest.Extent(1, 4), storetest.Extent(2, 4)
 	ok(t, s.Put(ctx, a, b))
@@ -163,7 +163,7 @@ func TestMisdirectedBlocksAreDetected(t *testing.T) {
 
 // Examine checks the bytes on disk, not those in the page cache.
 func TestExamineBypassesPageCache(t *testing.T) {
-	d := &misread{Disk: disk.NewMemory()}
+	d := &misread{Disk: disktest.NewMemory()}
 	s := open(t, "", Options{Disk: d, KV: mem.New()})
 	b := storetest.Extent(1, 4)
 	ok(t, s.Put(ctx, b))
@@ -179,7 +179,7 @@ func TestExamineBypassesPageCache(t *testing.T) {
 // Examine does not drop unsynced bytes from the page cache, because they exist nowhere else.
 func TestExamineKeepsUnsyncedPages(t *testing.T) {
 	var given int64
-	s := open(t, "", Options{Disk: warmDisk{disk.NewMemory(), &given}, KV: mem.New()})
+	s := open(t, "", Options{Disk: warmDisk{disktest.NewMemory(), &given}, KV: mem.New()})
 	b := storetest.Extent(1, 4)
 	ok(t, s.Put(ctx, b))
 	if c, err := s.Examine(ctx, b.ID); err != nil || len(c.Bad) > 0 || given != 0 {
@@ -189,7 +189,7 @@ func TestExamineKeepsUnsyncedPages(t *testing.T) {
 
 // Mend restores the patch's blocks of a lost extent, but not deleted ones.
 func TestMendRestoresLostButNotDeletedBlocks(t *testing.T) {
-	s := open(t, "", Options{Disk: disk.NewMemory(), KV: mem.New()})
+	s := open(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New()})
 	b := storetest.Extent(1, 8)
 	ok(t, s.Mend(ctx, patchOf(b, blockset.Of(2, 4))))
 	c, err := s.Examine(ctx, b.ID)
@@ -212,7 +212,7 @@ func TestMendRestoresLostButNotDeletedBlocks(t *testing.T) {
 // Compaction reports an unreadable extent and leaves its segment. Once the extent is mended, compaction removes the
 // segment.
 func TestMendFreesStuckSegment(t *testing.T) {
-	d := disk.NewMemory()
+	d := disktest.NewMemory()
 	var reported []blockstore.ID
 	s := open(t, "", Options{Disk: d, KV: mem.New(), SegmentBytes: 8 << 10,
 		OnBad: func(id blockstore.ID) { reported = append(reported, id) }})

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"dfs/blockstore"
-	"dfs/blockstore/disk"
+	"dfs/blockstore/disk/disktest"
 	"dfs/blockstore/kv/mem"
 	"dfs/blockstore/storetest"
 	"dfs/cluster/fault"
@@ -13,7 +13,7 @@ import (
 // The store takes as much as Room has promised: when it is empty, after deletes, and with a larger capacity.
 func TestRoomCanBeFilled(t *testing.T) {
 	const blocks, bytes = 100, 100 * blockstore.Size
-	s := open(t, "", Options{Disk: disk.NewMemory(), KV: mem.New(), Capacity: 4 << 20})
+	s := open(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), Capacity: 4 << 20})
 	var n uint64
 	fill := func(when string, least int64) {
 		t.Helper()

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"dfs/blockstore"
-	"dfs/blockstore/disk"
+	"dfs/blockstore/disk/disktest"
 	"dfs/blockstore/kv/mem"
 	"dfs/blockstore/storetest"
 	"dfs/cluster/fault"
@@ -27,10 +27,10 @@ func get(s *Store, b blockstore.Extent) error { return s.Get(ctx, all(b), make([
 // A failed delete has no effect, even if all its tombstones were written and a later, shorter write leaves some of
 // them behind the end of the stream. Replay ignores them, because their sequence numbers go back.
 func TestRestOfFailedWriteIsIgnored(t *testing.T) {
-	m := disk.NewMemory()
+	m := disktest.NewMemory()
 	fail := false
-	d := disk.Faulty(m, func(op disk.Op, _ string) error {
-		if fail && op == disk.Write {
+	d := disktest.Faulty(m, func(op disktest.Op, _ string) error {
+		if fail && op == disktest.Write {
 			return syscall.ENOSPC
 		}
 		return nil
@@ -68,7 +68,7 @@ func TestRestOfFailedWriteIsIgnored(t *testing.T) {
 func TestInterruptedCompactionComesFirst(t *testing.T) {
 	for name, restart := range map[string]bool{"running": false, "after a restart": true} {
 		t.Run(name, func(t *testing.T) {
-			m, index := disk.NewMemory(), mem.New()
+			m, index := disktest.NewMemory(), mem.New()
 			o := Options{Disk: m, KV: index, SegmentBytes: 16 << 10}
 			s := open(t, "", o)
 			// The victim has few live blocks.
@@ -111,7 +111,7 @@ func TestInterruptedCompactionComesFirst(t *testing.T) {
 
 // A segment is synced before the next one starts, so a sync of the last one covers all.
 func TestSyncAtTheRoll(t *testing.T) {
-	m, index := disk.NewMemory(), mem.New()
+	m, index := disktest.NewMemory(), mem.New()
 	o := Options{Disk: m, KV: index, SegmentBytes: 8 << 10}
 	s := open(t, "", o)
 	first, second := storetest.Extent(1, 30), storetest.Extent(2, 1)
@@ -128,10 +128,10 @@ func TestSyncAtTheRoll(t *testing.T) {
 // confirms a sync of that segment.
 func TestNameOfNewSegmentIsSynced(t *testing.T) {
 	for seed := range uint64(10) {
-		m, index := disk.NewMemory(), mem.New()
+		m, index := disktest.NewMemory(), mem.New()
 		armed := false
-		d := disk.Faulty(m, func(op disk.Op, _ string) error {
-			if op == disk.SyncDir && armed {
+		d := disktest.Faulty(m, func(op disktest.Op, _ string) error {
+			if op == disktest.SyncDir && armed {
 				return syscall.EIO
 			}
 			return nil
@@ -159,7 +159,7 @@ func TestNameOfNewSegmentIsSynced(t *testing.T) {
 func TestOpeningSkipsUnreadablePage(t *testing.T) {
 	for segment := uint64(1); segment <= 2; segment++ {
 		for at := int64(0); at < 48<<10; at += page {
-			m := disk.NewMemory()
+			m := disktest.NewMemory()
 			d := &scratched{Disk: m}
 			o := Options{Disk: d, KV: mem.New(), SegmentBytes: 40 << 10}
 			s := open(t, "", o)
@@ -242,7 +242,7 @@ func blocksOf(list []blockstore.Extent) (n int64) {
 
 // A store does not open on a disk that is unreadable as a whole, because it would lack its extents.
 func TestOpeningNeedsReadableDisk(t *testing.T) {
-	m := disk.NewMemory()
+	m := disktest.NewMemory()
 	d := &scratched{Disk: m}
 	o := Options{Disk: d, KV: mem.New()}
 	s := open(t, "", o)
@@ -260,10 +260,10 @@ func TestOpeningNeedsReadableDisk(t *testing.T) {
 
 // Safe returns only blocks that are on disk, also after a failed sync.
 func TestSafe(t *testing.T) {
-	m := disk.NewMemory()
+	m := disktest.NewMemory()
 	bad := false
-	d := disk.Faulty(m, func(op disk.Op, _ string) error {
-		if bad && op == disk.Sync {
+	d := disktest.Faulty(m, func(op disktest.Op, _ string) error {
+		if bad && op == disktest.Sync {
 			return syscall.EIO
 		}
 		return nil
@@ -309,7 +309,7 @@ func TestSafe(t *testing.T) {
 // An extent was deleted, put again and deleted again while its first record is still on disk. The first tombstone is
 // kept as long as that record, but must not delete the second record.
 func TestTombstoneAffectsOnlyEarlierRecords(t *testing.T) {
-	m := disk.NewMemory()
+	m := disktest.NewMemory()
 	o := Options{Disk: m, KV: mem.New(), SegmentBytes: 64 << 10}
 	s := open(t, "", o)
 	b, stays := storetest.Extent(1, 3), storetest.Extent(2, 40)

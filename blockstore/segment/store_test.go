@@ -10,6 +10,7 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/disk"
+	"dfs/blockstore/disk/disktest"
 	"dfs/blockstore/kv/mem"
 	"dfs/blockstore/storetest"
 	"dfs/cluster/fault"
@@ -40,7 +41,7 @@ func TestContract(t *testing.T) {
 
 func TestContractInMemory(t *testing.T) {
 	storetest.Run(t, func(t *testing.T) blockstore.Store {
-		return open(t, "", Options{Disk: disk.NewMemory(), KV: mem.New(), SegmentBytes: 1 << 16})
+		return open(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), SegmentBytes: 1 << 16})
 	})
 }
 

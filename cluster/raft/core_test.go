@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"dfs/blockstore/disk"
+	"dfs/blockstore/disk/disktest"
 	"dfs/cluster"
 	"dfs/cluster/raft/wal"
 
@@ -15,7 +15,7 @@ import (
 // members of the snapshot.
 func TestSnapshotOvertakesAChangeOfMembers(t *testing.T) {
 	self, first, leader := cluster.PeerID{1}, cluster.PeerID{2}, cluster.PeerID{3}
-	log, err := wal.Open(disk.NewMemory(), "test", wal.Options{})
+	log, err := wal.Open(disktest.NewMemory(), "test", wal.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"dfs/blockstore/disk"
+	"dfs/blockstore/disk/disktest"
 	"dfs/cluster/fault"
 )
 
@@ -57,7 +57,7 @@ func TestLeaderDiskFailures(t *testing.T) {
 		inBubble(t, func(t *testing.T) {
 			errno := []syscall.Errno{syscall.EIO, syscall.ENOSPC}[n%2]
 			err := failLeader(t, n/2, errno, func(l *replica, call func() error) {
-				l.fail = func(op disk.Op, _ string) error {
+				l.fail = func(op disktest.Op, _ string) error {
 					if op.Changes() {
 						return call()
 					}
@@ -89,8 +89,8 @@ func TestBrokenDiskStopsTheReplica(t *testing.T) {
 		c.members(3)
 		l := c.leader()
 		broken := errors.New("broken disk")
-		l.fail = func(op disk.Op, _ string) error {
-			if op == disk.Sync {
+		l.fail = func(op disktest.Op, _ string) error {
+			if op == disktest.Sync {
 				return broken
 			}
 			return nil
@@ -119,8 +119,8 @@ func TestLeaderWithHungDiskHandsOver(t *testing.T) {
 		back := make(chan struct{})
 		goOn := sync.OnceFunc(func() { close(back) })
 		defer goOn()
-		l.fail = func(op disk.Op, _ string) error {
-			if op == disk.Sync {
+		l.fail = func(op disktest.Op, _ string) error {
+			if op == disktest.Sync {
 				<-back
 			}
 			return nil

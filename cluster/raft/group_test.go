@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"dfs/blockstore/disk"
+	"dfs/blockstore/disk/disktest"
 	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/cluster/lease"
@@ -417,7 +417,7 @@ func (r *replica) heldWithin(held chan time.Duration, step func()) bool {
 func TestInRealTime(t *testing.T) {
 	c := &peers{T: t, net: simnet.NewLoop(1)}
 	for i := range 3 {
-		r := &replica{t: t, net: c.net, id: peerID(i), disk: disk.NewMemory(), machine: newJournal(),
+		r := &replica{t: t, net: c.net, id: peerID(i), disk: disktest.NewMemory(), machine: newJournal(),
 			session: uint64(i+1) << 32, boot: time.Now().Add(-time.Hour)}
 		r.o.Bootstrap, r.o.Dir = i == 0, t.TempDir()
 		r.start()

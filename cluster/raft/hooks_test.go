@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"dfs/blockstore/disk"
+	"dfs/blockstore/disk/disktest"
 	"dfs/cluster"
 	"dfs/net/simnet"
 )
@@ -20,7 +20,7 @@ func (blank) Durable() uint64 { return 0 }
 func TestEveryLeaseLossIsReported(t *testing.T) {
 	self, losses := cluster.PeerID{1}, 0
 	g, err := Open(Options{
-		Self: self, Disk: disk.NewMemory(), Transport: simnet.NewLoop(1).Port(self), Machine: blank{}, Session: 1,
+		Self: self, Disk: disktest.NewMemory(), Transport: simnet.NewLoop(1).Port(self), Machine: blank{}, Session: 1,
 		Mounted: true, Bootstrap: true, Now: func() time.Duration { return time.Hour }, Wall: time.Now,
 		OnLease: func(until time.Duration) {
 			if until == 0 {

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"dfs/blockstore/disk"
+	"dfs/blockstore/disk/disktest"
 	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/cluster/raft"
@@ -195,9 +195,9 @@ func TestReplicaSetBack(t *testing.T) {
 }
 
 // copyOf returns another disk with the same files.
-func copyOf(t *testing.T, d *disk.Memory) *disk.Memory {
+func copyOf(t *testing.T, d *disktest.Memory) *disktest.Memory {
 	t.Helper()
-	c := disk.NewMemory()
+	c := disktest.NewMemory()
 	names, err := d.Names()
 	for _, name := range names {
 		from, ferr := d.Open(name, false)

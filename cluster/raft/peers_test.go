@@ -15,7 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"dfs/blockstore/disk"
+	"dfs/blockstore/disk/disktest"
 	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/cluster/raft"
@@ -247,8 +247,8 @@ type replica struct {
 	t       *testing.T
 	net     *simnet.Loop
 	id      cluster.PeerID
-	disk    *disk.Memory
-	fail    func(disk.Op, string) error
+	disk    *disktest.Memory
+	fail    func(disktest.Op, string) error
 	machine *journal
 	session uint64
 	o       raft.Options
@@ -269,7 +269,7 @@ func peerID(n int) cluster.PeerID { return cluster.PeerID{0: byte(n + 1), 19: 7}
 func newPeers(t *testing.T, n int) *peers {
 	c := &peers{T: t, net: simnet.NewLoop(1)}
 	for i := range n {
-		r := &replica{t: t, net: c.net, id: peerID(i), disk: disk.NewMemory(), machine: newJournal(),
+		r := &replica{t: t, net: c.net, id: peerID(i), disk: disktest.NewMemory(), machine: newJournal(),
 			session: uint64(i+1) << 32, boot: time.Now().Add(-time.Hour)}
 		r.o.Bootstrap = i == 0
 		r.start()
@@ -297,7 +297,7 @@ func (r *replica) tryStart() error {
 	o := r.o
 	o.Self, o.Cluster, o.Transport, o.Machine, o.Session = r.id, "test", port, r.machine, r.session
 	if o.Dir == "" {
-		o.Disk = disk.Faulty(r.disk, func(op disk.Op, name string) error {
+		o.Disk = disktest.Faulty(r.disk, func(op disktest.Op, name string) error {
 			if r.fail == nil {
 				return nil
 			}

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"dfs/blockstore/disk"
+	"dfs/blockstore/disk/disktest"
 	"dfs/cluster"
 )
 
@@ -54,8 +54,8 @@ func TestSlowDisksKeepTheirLeader(t *testing.T) {
 			if r == l {
 				takes = 4 * time.Second
 			}
-			r.fail = func(op disk.Op, _ string) error {
-				if op == disk.Sync {
+			r.fail = func(op disktest.Op, _ string) error {
+				if op == disktest.Sync {
 					time.Sleep(takes)
 				}
 				return nil

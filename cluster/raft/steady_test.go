@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"dfs/blockstore/disk"
+	"dfs/blockstore/disk/disktest"
 	"dfs/cluster"
 	"dfs/cluster/raft/wal"
 
@@ -13,7 +13,7 @@ import (
 )
 
 func newLoneCore(t *testing.T) *Core {
-	log, err := wal.Open(disk.NewMemory(), "test", wal.Options{})
+	log, err := wal.Open(disktest.NewMemory(), "test", wal.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}

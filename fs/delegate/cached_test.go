@@ -6,9 +6,10 @@ import (
 
 	"dfs/blockstore/kv/mem"
 	"dfs/fs/coherence"
+	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/delegate"
 	"dfs/fs/meta"
-	"dfs/fs/vfs"
+	"dfs/fs/meta/metatest"
 )
 
 // invalidationRecorder notes which attributes the kernel must drop.
@@ -21,12 +22,12 @@ func (d *invalidationRecorder) InvalidateAttrs(ino meta.Ino) { d.inos = append(d
 
 // The kernel may keep the attributes of a delegated directory while names are made in it, and drops them with each.
 func TestKernelKeepsAttributesOfDirectoryInUse(t *testing.T) {
-	local, err := meta.NewLocal(mem.New(), meta.LocalOptions{})
+	local, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	l := &log{Local: local}
-	d := &invalidationRecorder{leased: leased{vfs.SingleMount{Store: l}}}
+	d := &invalidationRecorder{leased: leased{coherencetest.SingleMount{Store: l}}}
 	m := delegate.New(l, d, delegate.Options{Session: l.Session()})
 	l.Machine().Subscribe(follow{m})
 	create := func(dir meta.Ino, name string, kind meta.Type) meta.Inode {

@@ -16,16 +16,18 @@ import (
 	"dfs/cluster/fault"
 	"dfs/cluster/state"
 	"dfs/fs/coherence"
+	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/delegate"
 	"dfs/fs/delegate/journal"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
+	"dfs/fs/meta/metatest"
 	"dfs/fs/vfs"
 )
 
 // log is the metadata of one machine behind a log that the test can stop.
 type log struct {
-	*meta.Local
+	*metatest.Local
 	mu         sync.Mutex
 	closed     bool // batches wait
 	dead       bool // the daemon has died
@@ -120,7 +122,7 @@ func (l *log) hold(closed bool) {
 }
 
 // leased is the coherence of a mount that always has a lease.
-type leased struct{ vfs.SingleMount }
+type leased struct{ coherencetest.SingleMount }
 
 func (leased) ReadDelegated(_ context.Context, _ coherence.Object, fn func() error) (time.Duration, error) {
 	return time.Second, fn()
@@ -157,7 +159,7 @@ type rig struct {
 
 func newRig(t testing.TB, dir string) *rig {
 	t.Helper()
-	local, err := meta.NewLocal(mem.New(), meta.LocalOptions{Peers: 2})
+	local, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 2})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -182,7 +184,7 @@ func newRigOn(t testing.TB, l *log, b *fstest.Blocks, dir string) *rig {
 		r.j, r.undone = j, left
 	}
 	var flushClosed func()
-	r.m = delegate.New(l, leased{vfs.SingleMount{Store: l}},
+	r.m = delegate.New(l, leased{coherencetest.SingleMount{Store: l}},
 		delegate.Options{Session: l.Session(), Peer: l.Peers()[0], Journal: r.j, FlushClosed: func() { flushClosed() }})
 	l.Machine().Subscribe(follow{r.m})
 	r.fs = vfs.New(r.m, b, r.m, options(r.m, l.Session(), r.j))
@@ -358,7 +360,7 @@ func TestDelegatedOpsTravelInBatches(t *testing.T) {
 	if n := r.log.batches - batches; n > 20 {
 		t.Errorf("%d ops went in %d batches", r.log.ops, n)
 	}
-	if there := snap(t, fstest.Paths(vfs.New(r.log, r.blocks, vfs.SingleMount{Store: r.log}, vfs.Options{})),
+	if there := snap(t, fstest.Paths(vfs.New(r.log, r.blocks, coherencetest.SingleMount{Store: r.log}, vfs.Options{})),
 		"own/a"); len(there) != len(here) {
 		t.Errorf("the log has %d of %d files", len(there), len(here))
 	} else {

@@ -16,11 +16,13 @@ import (
 	"dfs/blockstore/kv/mem"
 	"dfs/blockstore/placement"
 	"dfs/cluster/fault"
+	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/delegate"
 	"dfs/fs/delegate/journal"
 	"dfs/fs/extent"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
+	"dfs/fs/meta/metatest"
 	"dfs/fs/vfs"
 	"dfs/fs/writeback"
 )
@@ -69,7 +71,7 @@ func overwrite(t *testing.T, tree fstest.Tree, p, text string, off int64) {
 
 // other returns the directory as another mount sees it, from the log.
 func (r *rig) other() fstest.Tree {
-	return below{fstest.Paths(vfs.New(r.log, r.blocks, vfs.SingleMount{Store: r.log}, vfs.Options{})), "own"}
+	return below{fstest.Paths(vfs.New(r.log, r.blocks, coherencetest.SingleMount{Store: r.log}, vfs.Options{})), "own"}
 }
 
 func (r *rig) begun(t *testing.T) fstest.Tree {
@@ -376,12 +378,12 @@ func TestInodeTouchedBeforeItsEnd(t *testing.T) {
 	var m *delegate.Manager
 	fired := make(chan struct{})
 	l := &log{}
-	local, err := meta.NewLocal(mem.New(), meta.LocalOptions{})
+	local, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	l.Local = local
-	m = delegate.New(l, leased{vfs.SingleMount{Store: l}}, delegate.Options{
+	m = delegate.New(l, leased{coherencetest.SingleMount{Store: l}}, delegate.Options{
 		Session: l.Session(), DelegatedMax: 8,
 		InUse: func(i meta.Ino) bool {
 			if armed.Swap(false) {
@@ -425,12 +427,12 @@ func TestInodeTouchedBeforeItsEnd(t *testing.T) {
 
 // A snapshot may contain the end of a delegation.
 func TestSnapshotEndsDelegations(t *testing.T) {
-	local, err := meta.NewLocal(mem.New(), meta.LocalOptions{})
+	local, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	l := &log{Local: local}
-	m := delegate.New(l, leased{vfs.SingleMount{Store: l}}, delegate.Options{Session: l.Session()})
+	m := delegate.New(l, leased{coherencetest.SingleMount{Store: l}}, delegate.Options{Session: l.Session()})
 	res, err := m.Apply(t.Context(), meta.Create{Dir: meta.Root, Name: "d", Type: meta.Dir, Delegate: true})
 	if err != nil {
 		t.Fatal(err)
@@ -551,7 +553,8 @@ func TestEachRefusalIsReported(t *testing.T) {
 	if _, err := l.Local.Apply(t.Context(), meta.EndDelegation{Session: l.Session()}); err != nil {
 		t.Fatal(err)
 	}
-	other := below{fstest.Paths(vfs.New(l, fstest.NewBlocks(), vfs.SingleMount{Store: l}, vfs.Options{})), "own"}
+	other := below{fstest.Paths(vfs.New(l, fstest.NewBlocks(), coherencetest.SingleMount{Store: l}, vfs.Options{})),
+		"own"}
 	write(t, other, "x", "")
 	write(t, other, "y", "")
 	l.hold(false)

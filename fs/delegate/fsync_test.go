@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/vfs"
 )
@@ -19,7 +20,7 @@ func TestFsyncKeepsTheOrder(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	there := fstest.Paths(vfs.New(r.log, r.blocks, vfs.SingleMount{Store: r.log}, vfs.Options{}))
+	there := fstest.Paths(vfs.New(r.log, r.blocks, coherencetest.SingleMount{Store: r.log}, vfs.Options{}))
 	sync := func(text string) (throughLog, batches int) {
 		t.Helper()
 		r.log.mu.Lock()

@@ -3,6 +3,7 @@ package delegate_test
 import (
 	"testing"
 
+	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
@@ -71,7 +72,8 @@ func TestLateBatchUndoesNoChanges(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	other := below{fstest.Paths(vfs.New(two, r.blocks, vfs.SingleMount{Store: two}, vfs.Options{Session: 77})), "own"}
+	other := below{fstest.Paths(vfs.New(two, r.blocks, coherencetest.SingleMount{Store: two},
+		vfs.Options{Session: 77})), "own"}
 	overwrite(t, other, "removed", "new", 0)
 	overwrite(t, other, "replaced", "new", 0)
 	if err := other.Chmod("secret", 0o600); err != nil {

@@ -13,11 +13,13 @@ import (
 	"dfs/blockstore/kv/mem"
 	"dfs/blockstore/placement"
 	"dfs/cluster/fault"
+	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/delegate"
 	"dfs/fs/delegate/journal"
 	"dfs/fs/fstest"
 	"dfs/fs/lock"
 	"dfs/fs/meta"
+	"dfs/fs/meta/metatest"
 	"dfs/fs/vfs"
 )
 
@@ -29,7 +31,7 @@ func built(
 	t *testing.T, c func(leased) delegate.Coherence, o delegate.Options, max int64,
 ) (*log, *delegate.Manager, *vfs.FS, *journal.Journal, fstest.Tree) {
 	t.Helper()
-	local, err := meta.NewLocal(mem.New(), meta.LocalOptions{})
+	local, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -41,7 +43,7 @@ func built(
 		t.Fatal(err)
 	}
 	o.Session, o.Journal = l.Session(), j
-	m := delegate.New(l, c(leased{vfs.SingleMount{Store: l}}), o)
+	m := delegate.New(l, c(leased{coherencetest.SingleMount{Store: l}}), o)
 	l.Machine().Subscribe(follow{m})
 	fs := vfs.New(m, b, m, options(m, l.Session(), j))
 	ctx, cancel := context.WithCancel(context.Background())
@@ -259,7 +261,7 @@ func TestCloseWhileTheDelegationEnds(t *testing.T) {
 	if hook.Load() != nil {
 		t.Fatal("the delegation of the quiet file did not end, too")
 	}
-	plain := below{fstest.Paths(vfs.New(l, fs2blocks(fs), vfs.SingleMount{Store: l}, vfs.Options{})), "own"}
+	plain := below{fstest.Paths(vfs.New(l, fs2blocks(fs), coherencetest.SingleMount{Store: l}, vfs.Options{})), "own"}
 	st, err := plain.Stat("f")
 	if err != nil || st.Size != 6 {
 		t.Errorf("another mount sees %d bytes of a closed file, %v", st.Size, err)

@@ -13,6 +13,7 @@ import (
 	"dfs/fs/delegate"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
+	"dfs/fs/meta/metatest"
 	"dfs/fs/vfs"
 )
 
@@ -36,7 +37,7 @@ func (b both) Applied(e state.Applied) {
 // The delegation of a directory ends in the middle of a listing, while an earlier rename is not released. The beginning
 // of the listing no longer had the old name, so the remainder must have the new one.
 func TestListingSurvivesTheEndOfADelegation(t *testing.T) {
-	local, err := meta.NewLocal(mem.New(), meta.LocalOptions{Peers: 2})
+	local, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 2})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"dfs/cluster/fault"
+	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/delegate/journal"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
@@ -356,7 +357,8 @@ func TestRedoResetsNoAttributes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	other := below{fstest.Paths(vfs.New(two, r.blocks, vfs.SingleMount{Store: two}, vfs.Options{Session: 77})), "own"}
+	other := below{fstest.Paths(vfs.New(two, r.blocks, coherencetest.SingleMount{Store: two},
+		vfs.Options{Session: 77})), "own"}
 	if err := other.Chmod("secret", 0o600); err != nil {
 		t.Fatal(err)
 	}

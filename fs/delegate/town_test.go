@@ -22,6 +22,7 @@ import (
 	"dfs/fs/delegate/journal"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
+	"dfs/fs/meta/metatest"
 	"dfs/fs/vfs"
 )
 
@@ -32,7 +33,7 @@ type town struct {
 	r      *rand.Rand
 	begun  time.Time
 	mounts []*resident
-	local  *meta.Local
+	local  *metatest.Local
 
 	mu       sync.Mutex
 	released uint64
@@ -187,7 +188,7 @@ func (f tell) Applied(e state.Applied) {
 func (tell) Reset(uint64) {}
 
 func newTown(t *testing.T, seed uint64, mounts int) *town {
-	local, err := meta.NewLocal(mem.New(), meta.LocalOptions{Peers: mounts})
+	local, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: mounts})
 	must(t, err)
 	w := &town{t: t, r: rand.New(rand.NewPCG(seed, 1)), begun: time.Now(), local: local, changed: make(chan struct{})}
 	blocks := fstest.NewBlocks()

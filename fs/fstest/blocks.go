@@ -10,8 +10,8 @@ import (
 	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/fault"
+	"dfs/cluster/state/statetest"
 	"dfs/fs/extent"
-	"dfs/fs/meta"
 	"dfs/fs/vfs"
 )
 
@@ -33,9 +33,9 @@ type Blocks struct {
 
 var _ vfs.Blocks = (*Blocks)(nil)
 
-// NewBlocks returns an empty data plane. Its peer is the first member of a meta.Local.
+// NewBlocks returns an empty data plane. Its peer is the first member of a metatest.Local.
 func NewBlocks() *Blocks {
-	return &Blocks{Peer: meta.LocalMember(0).ID, extents: map[blockstore.ID][]byte{}}
+	return &Blocks{Peer: statetest.Member(0).ID, extents: map[blockstore.ID][]byte{}}
 }
 
 // Write implements vfs.Blocks.

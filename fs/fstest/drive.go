@@ -4,14 +4,15 @@ import (
 	"testing"
 
 	"dfs/blockstore/kv/mem"
-	"dfs/fs/meta"
+	"dfs/fs/coherence/coherencetest"
+	"dfs/fs/meta/metatest"
 	"dfs/fs/vfs"
 )
 
 // Drive is a file system without a cluster. Metadata and blocks are in memory.
 type Drive struct {
 	FS     *vfs.FS
-	Meta   *meta.Local
+	Meta   *metatest.Local
 	Blocks *Blocks
 }
 
@@ -19,7 +20,7 @@ type Drive struct {
 // o.CloneMin, so that copies of small files share blocks, too.
 func NewDrive(t testing.TB, o vfs.Options) *Drive {
 	t.Helper()
-	m, err := meta.NewLocal(mem.New(), meta.LocalOptions{})
+	m, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -29,5 +30,5 @@ func NewDrive(t testing.TB, o vfs.Options) *Drive {
 	if o.CloneMin == 0 {
 		o.CloneMin = 64 << 10
 	}
-	return &Drive{FS: vfs.New(m, b, vfs.SingleMount{Store: m}, o), Meta: m, Blocks: b}
+	return &Drive{FS: vfs.New(m, b, coherencetest.SingleMount{Store: m}, o), Meta: m, Blocks: b}
 }

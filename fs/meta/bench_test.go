@@ -50,7 +50,7 @@ func smallFiles(b *testing.B, s kv.Store) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		s.SetFloor(l.index)
+		s.SetFloor(l.Index())
 	}
 }
 
@@ -112,7 +112,7 @@ func BenchmarkScattered(b *testing.B) {
 		}); err != nil {
 			b.Fatal(err)
 		}
-		s.SetFloor(l.index)
+		s.SetFloor(l.Index())
 	}
 	for i := range int64(64) {
 		commit(extent.Extent{Off: i * window, Span: blockstore.Span{Count: blockstore.MaxBlocks}})

@@ -388,7 +388,7 @@ func (d *drive) shareAndReplace(n, copies int) {
 // settleAll proposes that everything is stable until no work is left.
 func (d *drive) settleAll() {
 	d.t.Helper()
-	for d.do(Stable{Marks: d.markAll(d.index, d.peers...)}).More {
+	for d.do(Stable{Marks: d.markAll(d.Index(), d.peers...)}).More {
 	}
 }
 
@@ -415,8 +415,7 @@ func TestLongCountsOfReplacedSharedExtents(t *testing.T) {
 	const n, copies = 512, 1
 	d := newDrive(t, copies)
 	d.shareAndReplace(n, copies)
-	d.index++
-	tx := d.kv.Begin(d.index)
+	tx := d.kv.Begin(d.Skip())
 	for k := range d.dump() {
 		if k[1] != 's' {
 			continue
@@ -443,7 +442,7 @@ func TestLongCountsOfReplacedSharedExtents(t *testing.T) {
 func TestOldStableSettlesWholeParts(t *testing.T) {
 	d := newDrive(t, 3)
 	d.shareAndReplace(1024, 3) // more than a new op does at once
-	if d.do(Stable{Marks: d.markAll(d.index, d.peers...), unmeasured: true}).More {
+	if d.do(Stable{Marks: d.markAll(d.Index(), d.peers...), unmeasured: true}).More {
 		t.Error("the old op left work to do")
 	}
 	if n := d.freedOn()[d.peers[0]]; n != 1024 {

@@ -15,6 +15,7 @@ import (
 	"dfs/cluster/level"
 	"dfs/cluster/raft"
 	"dfs/cluster/state"
+	"dfs/cluster/state/statetest"
 	"dfs/cluster/testenv"
 	"dfs/fs/acl"
 	"dfs/fs/extent"
@@ -33,7 +34,7 @@ type history struct {
 
 func newHistory(seed uint64) *history {
 	return &history{r: rand.New(rand.NewPCG(seed, 5)), seqs: map[uint64]uint64{},
-		peers: []cluster.PeerID{LocalMember(0).ID, LocalMember(1).ID, LocalMember(2).ID}}
+		peers: []cluster.PeerID{statetest.Member(0).ID, statetest.Member(1).ID, statetest.Member(2).ID}}
 }
 
 // begin makes the peers members.
@@ -41,8 +42,9 @@ func (h *history) begin() (ps []raft.Proposal) {
 	h.index++
 	token := state.Token{ID: state.TokenID{1}, Uses: 2}
 	for _, f := range []state.Fact{
-		state.OpenSession{Peer: h.peers[0]}, state.Genesis{First: LocalMember(0)}, state.TokenCreate{Token: token},
-		state.Admit{Token: token.ID, Member: LocalMember(1)}, state.Admit{Token: token.ID, Member: LocalMember(2)},
+		state.OpenSession{Peer: h.peers[0]}, state.Genesis{First: statetest.Member(0)}, state.TokenCreate{Token: token},
+		state.Admit{Token: token.ID, Member: statetest.Member(1)},
+		state.Admit{Token: token.ID, Member: statetest.Member(2)},
 	} {
 		h.seqs[1]++
 		ps = append(ps, raft.Proposal{Session: 1, Seq: h.seqs[1], Low: 1, Body: state.Encode(f)})

@@ -255,7 +255,7 @@ func TestTheLargestCommit(t *testing.T) {
 	if n := d.stat(f); n.Blocks != CommitExtents {
 		t.Fatalf("%d blocks", n.Blocks)
 	}
-	for d.do(Stable{Marks: d.markAll(d.index, d.peers...)}).More {
+	for d.do(Stable{Marks: d.markAll(d.Index(), d.peers...)}).More {
 	}
 	v := d.view()
 	defer v.Close()

@@ -158,8 +158,8 @@ func (d *drive) usage() Usage {
 // entry applies several proposals as one entry.
 func (d *drive) entry(ps ...raft.Proposal) [][]byte {
 	d.t.Helper()
-	d.index++
-	rs, err := d.machine.Apply(d.index, ps)
+	d.Index()++
+	rs, err := d.machine.Apply(d.Index(), ps)
 	if err != nil {
 		d.t.Fatal(err)
 	}
@@ -169,7 +169,7 @@ func (d *drive) entry(ps ...raft.Proposal) [][]byte {
 // fact applies a fact.
 func (d *drive) fact(f state.Fact) []byte {
 	d.t.Helper()
-	raw, err := d.propose(state.Encode(f))
+	raw, err := d.Propose(state.Encode(f))
 	if err == nil {
 		raw, err = state.DecodeResult(raw)
 	}

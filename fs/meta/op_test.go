@@ -226,14 +226,14 @@ func FuzzApply(f *testing.F) {
 	}
 	h := newHistory(11)
 	for range 300 {
-		if _, err := l.propose(Encode(h.op())); err != nil {
+		if _, err := l.Propose(Encode(h.op())); err != nil {
 			f.Fatal(err)
 		}
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		m := machine(t, base.Clone())
-		p := raft.Proposal{Session: 1, Seq: l.seq + 1, Low: l.seq, Body: append([]byte{tag}, b...)}
-		rs, err := m.Apply(l.index+1, []raft.Proposal{p})
+		p := raft.Proposal{Session: 1, Seq: l.Proposed() + 1, Low: l.Proposed(), Body: append([]byte{tag}, b...)}
+		rs, err := m.Apply(l.Index()+1, []raft.Proposal{p})
 		if (err == nil) != m.Knows(p.Body) {
 			t.Fatal(err)
 		}

@@ -12,6 +12,7 @@ import (
 	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/cluster/state"
+	"dfs/cluster/state/statetest"
 	"dfs/fs/acl"
 	"dfs/fs/extent"
 	"dfs/fs/lock"
@@ -31,7 +32,7 @@ func newGuarded(t *testing.T) *guarded {
 	}
 	g := &guarded{t: t, roles: map[cluster.Role]*Local{cluster.Admin: admin}, inos: map[string]Ino{"": Root}}
 	for i, role := range []cluster.Role{cluster.User, cluster.Reader} {
-		raw, err := admin.propose(state.Encode(state.SetRole{ID: admin.Peers()[i+1], Role: role}))
+		raw, err := admin.Propose(state.Encode(state.SetRole{ID: admin.Peers()[i+1], Role: role}))
 		if err == nil {
 			_, err = state.DecodeResult(raw)
 		}
@@ -154,7 +155,7 @@ func TestWhatRolesMayChange(t *testing.T) {
 
 // Every peer says so when its disk has lost a replica, but only that.
 func TestReplicasThatRolesMayWithdraw(t *testing.T) {
-	a, b := LocalMember(0).ID, LocalMember(1).ID
+	a, b := statetest.Member(0).ID, statetest.Member(1).ID
 	was := extent.Extent{Location: placement.Location{Peers: []cluster.PeerID{a, b}}}
 	less, none, other := was, was, was
 	less.Location.Peers, none.Location.Peers = []cluster.PeerID{a}, nil

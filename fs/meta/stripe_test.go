@@ -224,7 +224,7 @@ func TestPackLeavesBusyFilesAlone(t *testing.T) {
 		op := Pack{Stripe: Stripe{ID: blockstore.ID{0xee}, Data: 2, Parity: 1, Blocks: 2, Peers: d.peers}}
 		op.Pieces = []Packed{{Ino: i, Span: e.Span}}
 		d.refuse(fault.Conflict, op)
-		d.do(Stable{Marks: d.markAll(d.index, d.peers...)})
+		d.do(Stable{Marks: d.markAll(d.Index(), d.peers...)})
 		d.do(EndDelegation{Session: d.Session()})
 		d.do(op)
 	}

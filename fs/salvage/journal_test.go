@@ -12,6 +12,7 @@ import (
 	"dfs/fs/delegate/journal"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/fs/meta/metatest"
 	"dfs/fs/writeback"
 	"dfs/net/wire"
 )
@@ -26,7 +27,7 @@ func must(t *testing.T, err error) {
 // crashed is a mount that has died with changes in its journal. The journal is from another boot.
 type crashed struct {
 	*testing.T
-	log     *meta.Local
+	log     *metatest.Local
 	journal *journal.Journal
 	data    string
 	ops     uint64
@@ -36,7 +37,7 @@ type crashed struct {
 func newCrashed(t *testing.T) *crashed {
 	c := &crashed{T: t, data: t.TempDir(), ops: 1, now: time.Unix(1e9, 0)}
 	var err error
-	c.log, err = meta.NewLocal(mem.New(), meta.LocalOptions{})
+	c.log, err = metatest.NewLocal(mem.New(), metatest.LocalOptions{})
 	must(t, err)
 	_, err = c.log.ApplyBatch(meta.Batch{For: c.log.Session(), Upto: c.ops, Peer: c.log.Peers()[0]})
 	must(t, err)

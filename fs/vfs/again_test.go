@@ -6,14 +6,16 @@ import (
 	"testing"
 
 	"dfs/cluster/fault"
+	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
+	"dfs/fs/meta/metatest"
 	"dfs/fs/vfs"
 )
 
 // losing applies one commit but loses its answer.
 type losing struct {
-	*meta.Local
+	*metatest.Local
 	lose bool
 }
 
@@ -33,8 +35,8 @@ func (s *losing) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 func TestUnheardCommitDoesNotReplaceNewerBytes(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	s := &losing{Local: d.Meta}
-	a := vfs.New(s, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
-	b := vfs.New(d.Meta, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: 99})
+	a := vfs.New(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
+	b := vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: 99})
 	ino, h := create(t, a, "f")
 	put(t, a, h, 0, strings.Repeat("0", 1024))
 	a.FlushAll(bg)

@@ -10,9 +10,11 @@ import (
 	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/fault"
+	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/extent"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
+	"dfs/fs/meta/metatest"
 	"dfs/fs/vfs"
 )
 
@@ -32,7 +34,7 @@ func (d *deadPeer) Read(ctx context.Context, s blockstore.Span, l placement.Loca
 // A leader may commit a new replica, and die with the old one before a mount has learnt of it.
 func TestAReadFindsAReplicaThatWasJustAdded(t *testing.T) {
 	for _, added := range []bool{false, true} {
-		m, err := meta.NewLocal(mem.New(), meta.LocalOptions{Peers: 2})
+		m, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 2})
 		must(t, err)
 		blocks := &deadPeer{Blocks: fstest.NewBlocks()}
 		blocks.Peer = m.Peers()[0]
@@ -47,7 +49,8 @@ func TestAReadFindsAReplicaThatWasJustAdded(t *testing.T) {
 			_, err := m.Apply(ctx, meta.Replace{Ino: ino, Old: old, New: []extent.Extent{next}})
 			return err
 		}
-		fs := vfs.New(m, blocks, vfs.SingleMount{Store: m}, vfs.Options{Session: m.Session(), CatchUp: catchUp})
+		fs := vfs.New(m, blocks, coherencetest.SingleMount{Store: m},
+			vfs.Options{Session: m.Session(), CatchUp: catchUp})
 		ino, h := create(t, fs, "f")
 		_, err = fs.Write(bg, h, 0, make([]byte, 4096), false)
 		must(t, err)

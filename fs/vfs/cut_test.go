@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"dfs/cluster/fault"
+	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
@@ -36,7 +37,8 @@ func (s *unreleased) Released(context.Context, uint64) error {
 func TestATruncationThatIsNotReleased(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	s := &unreleased{Store: d.Meta}
-	fs := vfs.New(s, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session(), Proposer: s})
+	fs := vfs.New(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
+		vfs.Options{Session: d.Meta.Session(), Proposer: s})
 	ino, h := create(t, fs, "f")
 	put(t, fs, h, 0, "0123456789")
 	must(t, fs.Flush(bg, h))

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"dfs/cluster/fault"
+	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
@@ -94,7 +95,7 @@ func TestCutOffShowsFilesOfOthers(t *testing.T) {
 	ino, h := create(t, d.FS, "f")
 	put(t, d.FS, h, 0, "kept here")
 	asked := 0
-	other := vfs.New(d.Meta, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{
+	other := vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{
 		Session: d.Meta.Session() + 1,
 		CutOff:  func() error { return cut },
 		Recall: func(context.Context, uint64, meta.Ino) error {

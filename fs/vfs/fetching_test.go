@@ -10,14 +10,16 @@ import (
 
 	"dfs/blockstore/kv/mem"
 	"dfs/cluster/fault"
+	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
+	"dfs/fs/meta/metatest"
 	"dfs/fs/vfs"
 )
 
 // fetching is a store whose newest state is empty while a snapshot is installed.
 type fetching struct {
-	*meta.Local
+	*metatest.Local
 	empty atomic.Bool
 }
 
@@ -32,7 +34,7 @@ func newFetching(t *testing.T, o vfs.Options) (*vfs.FS, *fetching) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	s := &fetching{Local: d.Meta}
 	o.Session = d.Meta.Session()
-	return vfs.New(s, d.Blocks, vfs.SingleMount{Store: d.Meta}, o), s
+	return vfs.New(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, o), s
 }
 
 // While the state is being fetched, close, fsync and append wait for it, and no file counts as missing.

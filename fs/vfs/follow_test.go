@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
@@ -15,7 +16,7 @@ import (
 func TestAFollowedLogHasNoZeros(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	store := newSlow(d.Meta)
-	writer := vfs.New(store, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
+	writer := vfs.New(store, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
 	text := make([]byte, 9<<20)
 	rand.NewChaCha8([32]byte{1}).Read(text)
 	ino, h := create(t, writer, "log")

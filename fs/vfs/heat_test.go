@@ -8,6 +8,7 @@ import (
 
 	"dfs/blockstore"
 	"dfs/cluster"
+	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/vfs"
 )
@@ -47,7 +48,7 @@ func TestScatteredReadsFetchHotSteps(t *testing.T) {
 		if c.self {
 			o.Self = d.Blocks.Peer
 		}
-		fs := vfs.New(d.Meta, d.Blocks, vfs.SingleMount{Store: d.Meta}, o)
+		fs := vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, o)
 		running(t, fs)
 		open, err := fs.Open(bg, ino, vfs.Mode{Read: true})
 		must(t, err)

@@ -7,13 +7,15 @@ import (
 	"time"
 
 	"dfs/fs/coherence"
+	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
+	"dfs/fs/meta/metatest"
 	"dfs/fs/vfs"
 )
 
 // here is a store that applies ops locally, like a mount with delegations: its results have no index.
-type here struct{ *meta.Local }
+type here struct{ *metatest.Local }
 
 func (h here) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	r, err := h.Local.Apply(ctx, op)
@@ -33,7 +35,7 @@ func (h here) Released(context.Context, uint64) error { return nil }
 
 // dawdler is a Coherence that calls meanwhile once, after a reader has read obj from its view.
 type dawdler struct {
-	vfs.SingleMount
+	coherencetest.SingleMount
 	obj       coherence.Object
 	meanwhile func()
 }
@@ -55,7 +57,7 @@ func (s *dawdler) Read(ctx context.Context, obj coherence.Object, fn func(meta.V
 func TestACommitHereWhileSomebodyLooks(t *testing.T) {
 	for _, obj := range []func(meta.Ino) coherence.Object{coherence.Attr, coherence.Bytes} {
 		d := fstest.NewDrive(t, vfs.Options{})
-		c := &dawdler{SingleMount: vfs.SingleMount{Store: d.Meta}}
+		c := &dawdler{SingleMount: coherencetest.SingleMount{Store: d.Meta}}
 		s := here{d.Meta}
 		fs := vfs.New(s, d.Blocks, c, vfs.Options{Session: d.Meta.Session(), Proposer: s})
 		e, o, err := fs.Create(bg, vfs.Caller{}, meta.Root, "f", 0o644, vfs.Mode{Read: true, Write: true}, nil)
@@ -83,7 +85,7 @@ func TestACommitThatIsReleasedWhileSomebodyLooks(t *testing.T) {
 	for _, obj := range []func(meta.Ino) coherence.Object{coherence.Attr, coherence.Bytes} {
 		for _, closed := range []bool{false, true} {
 			d := fstest.NewDrive(t, vfs.Options{})
-			c := &dawdler{SingleMount: vfs.SingleMount{Store: d.Meta}}
+			c := &dawdler{SingleMount: coherencetest.SingleMount{Store: d.Meta}}
 			s := newSlow(d.Meta)
 			fs := vfs.New(s, d.Blocks, c, vfs.Options{Session: d.Meta.Session(), Proposer: s})
 			ino, h := create(t, fs, "f")
@@ -108,7 +110,7 @@ func TestACommitThatIsReleasedWhileSomebodyLooks(t *testing.T) {
 
 // past is a Coherence that shows the state after a fixed index, as while a later change is being acknowledged.
 type past struct {
-	vfs.SingleMount
+	coherencetest.SingleMount
 	at uint64 // 0: the newest
 }
 
@@ -125,8 +127,8 @@ func (p *past) Read(_ context.Context, _ coherence.Object, fn func(meta.View) er
 // was before both, and never zeros in place of the other mount's bytes.
 func TestAnAppendBehindOneThatIsBeingTakenIn(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	other := vfs.New(d.Meta, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
-	store, c := newSlow(d.Meta), &past{SingleMount: vfs.SingleMount{Store: d.Meta}}
+	other := vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
+	store, c := newSlow(d.Meta), &past{SingleMount: coherencetest.SingleMount{Store: d.Meta}}
 	fs := vfs.New(store, d.Blocks, c, vfs.Options{Session: d.Meta.Session(), Proposer: store})
 	ino, h := create(t, other, "log")
 	put(t, other, h, 0, "first ")

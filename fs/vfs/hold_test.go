@@ -6,14 +6,16 @@ import (
 	"testing"
 
 	"dfs/cluster/fault"
+	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
+	"dfs/fs/meta/metatest"
 	"dfs/fs/vfs"
 )
 
 // holds is a Coherence that records which directories are held exclusively.
 type holds struct {
-	vfs.SingleMount
+	coherencetest.SingleMount
 	held, all []meta.Ino
 }
 
@@ -30,7 +32,7 @@ func (h *holds) Hold(exclusive bool, dirs ...meta.Ino) func() {
 // changed.
 func TestDirectoriesAreHeld(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	h := &holds{SingleMount: vfs.SingleMount{Store: d.Meta}}
+	h := &holds{SingleMount: coherencetest.SingleMount{Store: d.Meta}}
 	fs := vfs.New(d.Meta, d.Blocks, h, vfs.Options{Session: d.Meta.Session()})
 	mkdir := func(in meta.Ino, name string) meta.Ino {
 		e, err := fs.Mkdir(bg, vfs.Caller{}, in, name, 0o755, nil)
@@ -59,7 +61,7 @@ func TestDirectoriesAreHeld(t *testing.T) {
 
 // lagging is a store whose newest view is older than the state that ops find.
 type lagging struct {
-	*meta.Local
+	*metatest.Local
 	at uint64
 }
 
@@ -78,7 +80,7 @@ func TestTheLogDecidesAboutNames(t *testing.T) {
 	before := v.Index()
 	v.Close()
 	ino, _ := create(t, d.FS, "f")
-	fs := vfs.New(&lagging{d.Meta, before}, d.Blocks, vfs.SingleMount{Store: d.Meta},
+	fs := vfs.New(&lagging{d.Meta, before}, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
 		vfs.Options{Session: d.Meta.Session()})
 	must(t, fs.Rename(bg, meta.Root, "f", meta.Root, "g", 0))
 	_, err = fs.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetSize, Size: 700, Time: 1})

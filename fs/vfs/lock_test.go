@@ -17,16 +17,18 @@ import (
 	"dfs/cluster/fault"
 	"dfs/cluster/state"
 	"dfs/cluster/testenv"
+	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/lock"
 	"dfs/fs/meta"
+	"dfs/fs/meta/metatest"
 	"dfs/fs/vfs"
 )
 
 // mates are two mounts of one drive with a session each.
 type mates struct {
 	a, b   *vfs.FS
-	am, bm *meta.Local
+	am, bm *metatest.Local
 	blocks *fstest.Blocks
 	ops    atomic.Int32  // locks and unlocks that b asked for
 	deaf   atomic.Bool   // applied changes are not reported
@@ -41,7 +43,7 @@ func newMates(t *testing.T) *mates { return newMatesWith(t, nil) }
 // newMatesWith gives b delegations. nil: it has none.
 func newMatesWith(t *testing.T, alone func(*mates) vfs.Delegations) *mates {
 	t.Helper()
-	am, err := meta.NewLocal(mem.New(), meta.LocalOptions{Peers: 3})
+	am, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 3})
 	must(t, err)
 	m := &mates{am: am}
 	am.Machine().Subscribe(m)
@@ -53,18 +55,19 @@ func newMatesWith(t *testing.T, alone func(*mates) vfs.Delegations) *mates {
 	recall := func(fs **vfs.FS) func(context.Context, uint64, meta.Ino) error {
 		return func(ctx context.Context, _ uint64, ino meta.Ino) error { return (*fs).AnswerRecall(ctx, ino) }
 	}
-	m.a = vfs.New(am, blocks, vfs.SingleMount{Store: am}, vfs.Options{Session: am.Session(), Recall: recall(&m.b)})
+	m.a = vfs.New(am, blocks, coherencetest.SingleMount{Store: am},
+		vfs.Options{Session: am.Session(), Recall: recall(&m.b)})
 	o := vfs.Options{Session: mateSession, Recall: recall(&m.a)}
 	if alone != nil {
 		o.Delegations = alone(m)
 	}
-	m.b = vfs.New(mate{m.bm, m}, blocks, vfs.SingleMount{Store: m.bm}, o)
+	m.b = vfs.New(mate{m.bm, m}, blocks, coherencetest.SingleMount{Store: m.bm}, o)
 	return m
 }
 
 // mate is b's store.
 type mate struct {
-	*meta.Local
+	*metatest.Local
 	m *mates
 }
 

@@ -13,8 +13,10 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
 	"dfs/cluster/fault"
+	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
+	"dfs/fs/meta/metatest"
 	"dfs/fs/vfs"
 )
 
@@ -71,7 +73,7 @@ func (w watched) Done() <-chan struct{} {
 // If a mount appends to a delegated file while another one recalls it, its bytes replace none that the other appends.
 func TestAppendWhileTheFileIsRecalled(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	other := vfs.New(d.Meta, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{
+	other := vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{
 		Session: 99,
 		Recall:  func(ctx context.Context, _ uint64, ino meta.Ino) error { return d.FS.AnswerRecall(ctx, ino) },
 	})
@@ -128,7 +130,7 @@ func TestRoomTakenByAnother(t *testing.T) {
 	s := &refilled{slow: newSlow(d.Meta)}
 	o.Session = d.Meta.Session()
 	o.Proposer = s
-	fs := vfs.New(s, d.Blocks, vfs.SingleMount{Store: d.Meta}, o)
+	fs := vfs.New(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, o)
 	part := strings.Repeat("x", 7<<10)
 	var hs []vfs.Handle
 	for _, name := range []string{"a", "b", "c", "d"} {
@@ -195,7 +197,7 @@ func TestModeSetAfterAWrite(t *testing.T) {
 // It does not undo a chmod on another mount either.
 func TestModeSetByAnotherAfterAWrite(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	other := vfs.New(d.Meta, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: 99})
+	other := vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: 99})
 	ino, h := create(t, d.FS, "tool")
 	must(t, d.FS.Flush(bg, h))
 	for _, set := range []struct{ mode, want uint32 }{{0o6755, 0o755}, {0o600, 0o600}} {
@@ -217,7 +219,7 @@ func TestModeSetByAnotherAfterAWrite(t *testing.T) {
 
 // picky is a store that refuses changes of size while refuse is set.
 type picky struct {
-	*meta.Local
+	*metatest.Local
 	refuse error
 }
 
@@ -232,7 +234,7 @@ func (p *picky) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 func TestRefusedSizeChangesNothing(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	s := &picky{Local: d.Meta}
-	fs := vfs.New(s, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
+	fs := vfs.New(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
 	ino, h := create(t, fs, "f")
 	resize := func(size int64) error {
 		_, err := fs.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetSize, Size: size, Time: 1})
@@ -361,7 +363,7 @@ func TestAppendUnderWayWhenTheLeaseIsLost(t *testing.T) {
 			_, err := d.FS.Setattr(bg, meta.Root,
 				meta.SetAttr{Mask: meta.SetLayout, Layout: placement.Layout{Copies: 1, UnitBlocks: of.unit}})
 			must(t, err)
-			other := vfs.New(d.Meta, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: 99})
+			other := vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: 99})
 			e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appending, nil)
 			must(t, err)
 			var lost atomic.Bool
@@ -396,7 +398,7 @@ func TestFailedAppendWhenTheLeaseIsLost(t *testing.T) {
 			d := fstest.NewDrive(t, vfs.Options{})
 			running(t, d.FS)
 			synctest.Wait()
-			other := vfs.New(d.Meta, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: 99})
+			other := vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: 99})
 			e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appending, nil)
 			must(t, err)
 			lose := func() {
@@ -437,7 +439,7 @@ func TestFailedAppendWhenTheLeaseIsLost(t *testing.T) {
 // meanwhile.
 func TestAppendWhenTheLeaseIsLost(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	other := vfs.New(d.Meta, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: 99})
+	other := vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: 99})
 	e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appending, nil)
 	must(t, err)
 	put(t, d.FS, o.Handle, 0, "one ")
@@ -450,7 +452,7 @@ func TestAppendWhenTheLeaseIsLost(t *testing.T) {
 
 // cutOffStore is a store whose mount is cut off during an append, so its outcome is unknown.
 type cutOffStore struct {
-	*meta.Local
+	*metatest.Local
 	cut, happens bool
 }
 
@@ -479,8 +481,9 @@ func TestAppendWithUnknownOutcome(t *testing.T) {
 		for _, own := range []bool{true, false} {
 			d := fstest.NewDrive(t, vfs.Options{})
 			s := &cutOffStore{Local: d.Meta, happens: happens}
-			d.FS = vfs.New(s, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
-			other := vfs.New(d.Meta, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: 99})
+			d.FS = vfs.New(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
+				vfs.Options{Session: d.Meta.Session()})
+			other := vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: 99})
 			e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appending, nil)
 			must(t, err)
 			if !own {
@@ -538,7 +541,7 @@ func TestARemovedFileIsLetGoOnAFullDrive(t *testing.T) {
 func TestAnUnheardAppendIsReadOnce(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	s := &cutOffStore{Local: d.Meta, happens: true}
-	d.FS = vfs.New(s, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
+	d.FS = vfs.New(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
 	e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appending, nil)
 	must(t, err)
 	d.FS.FlushAll(bg) // not delegated
@@ -578,7 +581,7 @@ func TestBytesWithoutRoomDoNotReplaceNewerOnes(t *testing.T) {
 // lost.
 func TestAppendAndHeadWhenTheLeaseIsLost(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	other := vfs.New(d.Meta, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: 99})
+	other := vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: 99})
 	e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appending, nil)
 	must(t, err)
 	put(t, d.FS, o.Handle, 0, "one ")

@@ -8,8 +8,10 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
 	"dfs/cluster/fault"
+	"dfs/cluster/state/statetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
+	"dfs/fs/meta/metatest"
 	"dfs/fs/vfs"
 )
 
@@ -46,12 +48,12 @@ func TestFsyncFindsLostBytes(t *testing.T) {
 }
 
 // settle records that every commit so far is synced on all its peers.
-func settle(t *testing.T, m *meta.Local) {
+func settle(t *testing.T, m *metatest.Local) {
 	t.Helper()
 	v, err := m.At(0)
 	must(t, err)
 	defer v.Close()
-	_, err = m.Apply(bg, meta.Stable{Marks: []meta.Mark{{Peer: meta.LocalMember(0).ID, Index: v.Index()}}})
+	_, err = m.Apply(bg, meta.Stable{Marks: []meta.Mark{{Peer: statetest.Member(0).ID, Index: v.Index()}}})
 	must(t, err)
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"dfs/blockstore"
 	"dfs/cluster/fault"
+	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/vfs"
 )
@@ -16,7 +17,7 @@ import (
 // deleted.
 func TestAnAppendThatWasOvertakenLeavesNothingBehind(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	other := vfs.New(d.Meta, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: 99})
+	other := vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: 99})
 	ino, h := create(t, d.FS, "log")
 	d.FS.FlushAll(bg)
 	line := strings.Repeat("a", blockstore.Size)

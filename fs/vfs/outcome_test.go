@@ -6,14 +6,16 @@ import (
 	"testing"
 
 	"dfs/cluster/fault"
+	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
+	"dfs/fs/meta/metatest"
 	"dfs/fs/vfs"
 )
 
 // forgetful is a store that never tells the outcome of the first append.
 type forgetful struct {
-	*meta.Local
+	*metatest.Local
 	appends int
 }
 
@@ -31,7 +33,7 @@ func (s *forgetful) Apply(ctx context.Context, op meta.Op) (meta.Result, error) 
 func TestAppendWhoseOutcomeStaysUnknown(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	s := &forgetful{Local: d.Meta}
-	d.FS = vfs.New(s, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
+	d.FS = vfs.New(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
 	e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appending, nil)
 	must(t, err)
 	put(t, d.FS, o.Handle, 0, "one ")

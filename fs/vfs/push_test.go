@@ -12,6 +12,7 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
+	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
@@ -19,7 +20,7 @@ import (
 
 // taker is a mount whose kernel accepts pushed pages.
 type taker struct {
-	vfs.SingleMount
+	coherencetest.SingleMount
 	mu   sync.Mutex
 	got  map[int64][]byte // by offset
 	hold chan struct{}    // not nil: a push waits for it before it lands
@@ -66,7 +67,7 @@ func scattered(t *testing.T) (*fstest.Drive, *taker, meta.Ino, []byte) {
 	_, err := d.FS.Write(bg, h, 0, data, false)
 	must(t, err)
 	must(t, d.FS.Flush(bg, h))
-	return d, &taker{SingleMount: vfs.SingleMount{Store: d.Meta}, got: map[int64][]byte{}}, ino, data
+	return d, &taker{SingleMount: coherencetest.SingleMount{Store: d.Meta}, got: map[int64][]byte{}}, ino, data
 }
 
 // readPages reads n scattered pages of the second megabyte.

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"dfs/cluster/fault"
+	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
@@ -27,7 +28,7 @@ func (delegated) GiveUp(context.Context, meta.Ino) error { return nil }
 // If the log has refused a change in a directory, the next fsync of the directory reports it, once.
 func TestFsyncOfADirectoryReportsRefusedChanges(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	fs := vfs.New(d.Meta, d.Blocks, vfs.SingleMount{Store: d.Meta},
+	fs := vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
 		vfs.Options{Session: d.Meta.Session(), Delegations: delegated{}})
 	h, err := fs.Opendir(bg, meta.Root)
 	must(t, err)

@@ -11,14 +11,16 @@ import (
 
 	"dfs/cluster/fault"
 	"dfs/fs/coherence"
+	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
+	"dfs/fs/meta/metatest"
 	"dfs/fs/vfs"
 )
 
 // slow is a store that releases nothing while it is shut.
 type slow struct {
-	*meta.Local
+	*metatest.Local
 	applied func(meta.Op) // called when an op is applied, before anybody knows; may be nil
 	waits   chan struct{} // told of everybody who waits for a release
 
@@ -26,7 +28,7 @@ type slow struct {
 	gate chan struct{} // closed: open
 }
 
-func newSlow(l *meta.Local) *slow {
+func newSlow(l *metatest.Local) *slow {
 	s := &slow{Local: l, waits: make(chan struct{}, 100), gate: make(chan struct{})}
 	close(s.gate)
 	return s
@@ -82,7 +84,7 @@ func (s *slow) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 
 // pinned is a Coherence that answers bytes and attributes from an old view while at is not 0.
 type pinned struct {
-	vfs.SingleMount
+	coherencetest.SingleMount
 	at    uint64
 	reads chan struct{} // told when bytes are about to be read; may be nil
 }
@@ -113,9 +115,9 @@ func (p *pinned) Read(_ context.Context, o coherence.Object, fn func(meta.View) 
 func two(t *testing.T, o vfs.Options) (fs, other *vfs.FS, s *slow, c *pinned) {
 	d := fstest.NewDrive(t, o)
 	s = newSlow(d.Meta)
-	c = &pinned{SingleMount: vfs.SingleMount{Store: d.Meta}}
+	c = &pinned{SingleMount: coherencetest.SingleMount{Store: d.Meta}}
 	o.Session = d.Meta.Session()
-	other = vfs.New(d.Meta, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: o.Session})
+	other = vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: o.Session})
 	o.CloneMin = 64 << 10
 	o.Proposer = s
 	return vfs.New(s, d.Blocks, c, o), other, s, c
@@ -307,7 +309,7 @@ func TestSeekFindsUnreleasedBytes(t *testing.T) {
 
 // slowly is a store whose truncations are released late.
 type slowly struct {
-	*meta.Local
+	*metatest.Local
 	cut  uint64
 	free chan struct{}
 }
@@ -336,7 +338,7 @@ func TestAWriteDoesNotWaitForTheReleaseOfATruncation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
 		s := &slowly{Local: d.Meta, free: make(chan struct{})}
-		fs := vfs.New(s, d.Blocks, vfs.SingleMount{Store: d.Meta},
+		fs := vfs.New(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
 			vfs.Options{Session: d.Meta.Session(), Proposer: s, DirtyBytes: 1 << 20, FileBytes: 1 << 20})
 		ino, y := create(t, fs, "y")
 		put(t, fs, y, 0, strings.Repeat("y", 1000))

@@ -9,6 +9,7 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
 	"dfs/cluster/fault"
+	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/extent"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
@@ -76,7 +77,7 @@ func TestNoExtentIsCommittedTwice(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			d := fstest.NewDrive(t, vfs.Options{})
 			s := &interrupted{Store: d.Meta, t: t, drive: d, next: c.next}
-			s.fs = vfs.New(s, d.Blocks, vfs.SingleMount{Store: d.Meta},
+			s.fs = vfs.New(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
 				vfs.Options{Session: d.Meta.Session(), Proposer: s})
 			ino, h := create(t, s.fs, "f")
 			for _, op := range []meta.Op{meta.EndDelegation{Session: d.Meta.Session()}, // others may use the file

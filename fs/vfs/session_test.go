@@ -13,6 +13,7 @@ import (
 	"dfs/blockstore/placement"
 	"dfs/cluster/fault"
 	"dfs/fs/coherence"
+	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/extent"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
@@ -28,7 +29,7 @@ func TestLoseDelegations(t *testing.T) {
 	run.Go(func() { _ = d.FS.Run(ctx) })
 	defer run.Wait()
 	defer cancel()
-	other := vfs.New(d.Meta, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: 99})
+	other := vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: 99})
 	ino, _ := create(t, d.FS, "f")
 	chmod := func(mode uint32) {
 		t.Helper()
@@ -108,7 +109,7 @@ func TestNothingIsChangedUnderLostLocks(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			d := fstest.NewDrive(t, vfs.Options{})
 			s := &turning{Store: d.Meta, next: 4711}
-			s.fs = vfs.New(s, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{
+			s.fs = vfs.New(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{
 				Session: d.Meta.Session(), Proposer: s, CloneMin: blockstore.Size,
 			})
 			ino, h := create(t, s.fs, "f")
@@ -156,7 +157,7 @@ func TestAFileThatIsGoneBeforeItsMakerWakes(t *testing.T) {
 // returning is the mount of a peer that was away: until it has its lease back, its state may name old extents.
 type returning struct {
 	vfs.Blocks
-	vfs.SingleMount
+	coherencetest.SingleMount
 	back bool
 }
 
@@ -178,7 +179,7 @@ func (b oldBlocks) Read(ctx context.Context, s blockstore.Span, l placement.Loca
 // blocks from the new extents.
 func TestAFlushWaitsForTheLeaseWhenItsStateIsOld(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	r := &returning{Blocks: d.Blocks, SingleMount: vfs.SingleMount{Store: d.Meta}}
+	r := &returning{Blocks: d.Blocks, SingleMount: coherencetest.SingleMount{Store: d.Meta}}
 	fs := vfs.New(d.Meta, oldBlocks{r}, r, vfs.Options{Session: d.Meta.Session()})
 	ino, h := create(t, fs, "f")
 	put(t, fs, h, 0, "old bytes")
@@ -212,7 +213,7 @@ func TestExtentsOfAnEndedSessionAreNotCommitted(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	s := &turning{Store: d.Meta, ended: d.Meta.Session(), next: 4711}
 	b := &signed{Blocks: d.Blocks, by: map[blockstore.ID]uint64{}}
-	s.fs = vfs.New(s, b, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: s.ended, Proposer: s})
+	s.fs = vfs.New(s, b, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: s.ended, Proposer: s})
 	ino, h := create(t, s.fs, "f")
 	put(t, s.fs, h, 0, "bytes")
 	must(t, s.fs.Fsync(bg, h))
@@ -237,7 +238,8 @@ func TestTruncationWhenTheSessionEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
 		s := &turning{Store: d.Meta, next: 4711}
-		s.fs = vfs.New(s, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session(), Proposer: s})
+		s.fs = vfs.New(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
+			vfs.Options{Session: d.Meta.Session(), Proposer: s})
 		running(t, s.fs)
 		synctest.Wait() // Run has begun
 		e, o, err := s.fs.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appending, nil)

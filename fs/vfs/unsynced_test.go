@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
@@ -26,7 +27,8 @@ func TestRenameBesideTheEndOfAFlush(t *testing.T) {
 		}
 		return time.Now()
 	}
-	fs := vfs.New(d.Meta, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session(), Now: now})
+	fs := vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
+		vfs.Options{Session: d.Meta.Session(), Now: now})
 	_, h := create(t, fs, "dst")
 	put(t, fs, h, 0, "old, synced")
 	must(t, fs.Fsync(bg, h))

@@ -10,15 +10,17 @@ import (
 
 	"dfs/cluster/fault"
 	"dfs/fs/coherence"
+	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
+	"dfs/fs/meta/metatest"
 	"dfs/fs/vfs"
 )
 
 // leased is a Coherence that allows the kernel to cache everything until the lease ends. It calls before at the start
 // of each read.
 type leased struct {
-	vfs.SingleMount
+	coherencetest.SingleMount
 	now, until time.Duration
 	before     func(coherence.Object)
 	pin        uint64 // index that listings are read at; 0 the newest
@@ -51,7 +53,7 @@ func (c counted) Drop(ino meta.Ino) { c[ino]-- }
 
 // under returns a file system like d's that uses c.
 func under(d *fstest.Drive, c *leased) *vfs.FS {
-	c.SingleMount = vfs.SingleMount{Store: d.Meta}
+	c.SingleMount = coherencetest.SingleMount{Store: d.Meta}
 	return vfs.New(d.Meta, d.Blocks, c, vfs.Options{Session: d.Meta.Session(),
 		Boot: func() time.Duration { return c.now }})
 }
@@ -126,7 +128,7 @@ func TestNoNameOutlastsItsLeaseWhereAFileIsOpened(t *testing.T) {
 
 // committing is a store that calls during when a commit is applied, before its answer.
 type committing struct {
-	*meta.Local
+	*metatest.Local
 	during func()
 }
 
@@ -143,7 +145,7 @@ func TestNoNameOutlastsItsLeaseWhereAFileIsLinked(t *testing.T) {
 	for _, lost := range []uint64{0, 1} {
 		synctest.Test(t, func(t *testing.T) {
 			d := fstest.NewDrive(t, vfs.Options{})
-			c := &leased{until: time.Minute, SingleMount: vfs.SingleMount{Store: d.Meta}}
+			c := &leased{until: time.Minute, SingleMount: coherencetest.SingleMount{Store: d.Meta}}
 			s := &committing{Local: d.Meta}
 			fs := vfs.New(s, d.Blocks, c, vfs.Options{Session: d.Meta.Session(),
 				Boot: func() time.Duration { return c.now }})
@@ -283,7 +285,7 @@ func TestListingsCarryNothingThatChangesMeanwhile(t *testing.T) {
 	ino, h := create(t, d.FS, "f")
 	must(t, d.FS.Flush(bg, h))
 	d.FS.FlushAll(bg)
-	c := &leased{until: time.Minute, SingleMount: vfs.SingleMount{Store: d.Meta}}
+	c := &leased{until: time.Minute, SingleMount: coherencetest.SingleMount{Store: d.Meta}}
 	p := &passing{leased: c, Store: d.Meta, ino: ino}
 	fs := vfs.New(p, d.Blocks, p, vfs.Options{Session: d.Meta.Session(), Boot: func() time.Duration { return c.now }})
 	refs := counted{}
@@ -326,7 +328,7 @@ func TestReplyDoesNotWaitForItself(t *testing.T) {
 	ino, h := create(t, d.FS, "f")
 	must(t, d.FS.Flush(bg, h))
 	d.FS.FlushAll(bg)
-	c := &leased{until: time.Minute, SingleMount: vfs.SingleMount{Store: d.Meta}}
+	c := &leased{until: time.Minute, SingleMount: coherencetest.SingleMount{Store: d.Meta}}
 	p := &pending{leased: c, t: t, refs: counted{}, ino: ino}
 	fs := vfs.New(d.Meta, d.Blocks, p, vfs.Options{Session: d.Meta.Session(),
 		Boot: func() time.Duration { return c.now }})
@@ -339,7 +341,7 @@ func TestReplyDoesNotWaitForItself(t *testing.T) {
 // restless is a Coherence whose attributes change all the time. They are answered after a wait, and may never be
 // cached.
 type restless struct {
-	vfs.SingleMount
+	coherencetest.SingleMount
 	waits int
 }
 
@@ -359,7 +361,7 @@ func TestALookupOfWhatChangesAllTheTimeEnds(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	ino, _ := create(t, d.FS, "f")
 	refs := counted{}
-	fs := vfs.New(d.Meta, d.Blocks, &restless{SingleMount: vfs.SingleMount{Store: d.Meta}},
+	fs := vfs.New(d.Meta, d.Blocks, &restless{SingleMount: coherencetest.SingleMount{Store: d.Meta}},
 		vfs.Options{Session: d.Meta.Session()})
 	e, err := fs.Lookup(bg, meta.Root, "f", refs)
 	must(t, err)

@@ -33,7 +33,7 @@
 //   - In an existing directory that is delegated to this mount, close commits the file, and the file stays delegated.
 //   - In a delegated directory that this mount has created, close only writes the bytes to a journal on the local disk
 //     (journal.go). The flush follows a tenth of a second later, or when another mount recalls the file (delay.go).
-//     Such delayed flushes of many files share their requests to the peers (together.go).
+//     Such delayed flushes of many files share their requests to the peers (flushbatch.go).
 //
 // The table shows the lock order, outer first. node.turn is held while a flush takes bytes from the buffer, and during
 // a whole truncation. The other locks are mutexes. No mutex is held during a call of the interfaces meta.Store, Blocks

@@ -10,6 +10,7 @@ import (
 	"dfs/cluster/fault"
 	"dfs/fs/acl"
 	"dfs/fs/coherence"
+	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
@@ -127,7 +128,8 @@ func TestXattrsOfANewFile(t *testing.T) {
 			}
 			o.fs.Release(o.h)
 			o.want("closed", c.mode, c.want)
-			o.fs = vfs.New(d.Meta, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
+			o.fs = vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
+				vfs.Options{Session: d.Meta.Session()})
 			o.want("elsewhere", c.mode, c.want)
 		})
 	}
@@ -200,7 +202,7 @@ func TestTrustedNames(t *testing.T) {
 
 // keepAll is a Coherence that allows the kernel to cache everything for a minute, or nothing.
 type keepAll struct {
-	vfs.SingleMount
+	coherencetest.SingleMount
 	kept bool
 }
 
@@ -230,7 +232,8 @@ func TestACLsThatMayNotBeKept(t *testing.T) {
 			t.Fatal(err)
 		}
 		var inos []meta.Ino
-		fs := vfs.New(d.Meta, d.Blocks, invalidationRecorder{keepAll{vfs.SingleMount{Store: d.Meta}, kept}, &inos},
+		fs := vfs.New(d.Meta, d.Blocks,
+			invalidationRecorder{keepAll{coherencetest.SingleMount{Store: d.Meta}, kept}, &inos},
 			vfs.Options{Session: d.Meta.Session()})
 		for _, name := range []string{"user.a", meta.AccessACL, meta.DefaultACL} {
 			_, _ = fs.Getxattr(context.Background(), o.ino, name)

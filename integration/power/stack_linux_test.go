@@ -23,6 +23,7 @@ import (
 	"dfs/cluster/level"
 	"dfs/cluster/raft"
 	"dfs/cluster/state"
+	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
@@ -114,7 +115,7 @@ func openStack(ctx context.Context, dir string, layout placement.Layout, log *sl
 		ProposeUnder: func(ctx context.Context, _ uint64, op meta.Op) (meta.Result, error) { return s.Apply(ctx, op) },
 		Recall:       func(ctx context.Context, _ uint64, ino meta.Ino) error { return s.fs.AnswerRecall(ctx, ino) },
 	})
-	s.fs = vfs.New(s, data{p}, vfs.SingleMount{Store: s},
+	s.fs = vfs.New(s, data{p}, coherencetest.SingleMount{Store: s},
 		vfs.Options{Session: s.session, Self: s.self.ID, Idle: 50 * time.Millisecond, Log: log})
 	runs := []func(context.Context) error{port.Run, s.group.Run, p.Run, s.fs.Run}
 	for _, h := range s.peers {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
-	"dfs/blockstore/disk"
+	"dfs/blockstore/disk/disktest"
 	"dfs/blockstore/kv/mem"
 	"dfs/cluster"
 	"dfs/cluster/fault"
@@ -40,7 +40,7 @@ func rounds() int {
 // replica is a peer: a log, a machine, and the disk that survives a kill.
 type replica struct {
 	id   cluster.PeerID
-	disk *disk.Memory
+	disk *disktest.Memory
 	boot time.Time
 
 	mu      sync.Mutex // guards the parts that a restart replaces
@@ -61,7 +61,7 @@ type peers struct {
 func newPeers(t *testing.T) *peers {
 	c := &peers{t: t, net: simnet.NewLoop(1)}
 	for i := range 3 {
-		r := &replica{id: cluster.PeerID{0: byte(i + 1)}, disk: disk.NewMemory(), boot: time.Now().Add(-time.Hour),
+		r := &replica{id: cluster.PeerID{0: byte(i + 1)}, disk: disktest.NewMemory(), boot: time.Now().Add(-time.Hour),
 			session: uint64(i+1) << 32}
 		c.all = append(c.all, r)
 		c.start(r, i == 0)

@@ -41,7 +41,8 @@ func (r *Result) fields(f *wire.Fields) {
 	wire.Uints(f, &r.Revision)
 	optional(f, &r.KV, func(o *kv.Outcome) {
 		wire.Bools(f, &o.Held)
-		wire.List(f, &o.Found, StepsMax, func(e **kv.Entry) { optional(f, e, func(e *kv.Entry) { (*entry)(e).fields(f) }) })
+		wire.List(f, &o.Found, StepsMax,
+			func(e **kv.Entry) { optional(f, e, func(e *kv.Entry) { (*entry)(e).fields(f) }) })
 	})
 	optional(f, &r.Message, func(m *Message) { m.fields(f) })
 	wire.List(f, &r.Gone, renewedMax, func(v *uint64) { wire.Uints(f, v) })

@@ -16,7 +16,7 @@ import (
 	"slices"
 	"time"
 
-	"dfs/blockstore/disk"
+	"dfs/blockstore/disk/disktest"
 	"dfs/cluster"
 	"dfs/net/simnet"
 )
@@ -71,7 +71,7 @@ func New(rng *rand.Rand, fail func(format string, args ...any)) *Cluster {
 func (c *Cluster) Add(id cluster.PeerID, h Host) *Replica {
 	n := len(c.Replicas)
 	r := &Replica{
-		c: c, host: h, N: n, ID: id, Disk: disk.NewMemory(), Session: uint64(n+1) << 32,
+		c: c, host: h, N: n, ID: id, Disk: disktest.NewMemory(), Session: uint64(n+1) << 32,
 		skew: 1 + (c.Rand.Float64()-0.5)/25, offset: time.Duration(c.Rand.Int64N(int64(time.Hour))),
 	}
 	c.Replicas = append(c.Replicas, r)

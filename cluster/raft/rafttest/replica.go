@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"dfs/blockstore/disk"
+	"dfs/blockstore/disk/disktest"
 	"dfs/cluster"
 	"dfs/cluster/lease"
 	"dfs/cluster/raft"
@@ -44,7 +44,7 @@ type Replica struct {
 	N       int // its index in Cluster.Replicas
 	ID      cluster.PeerID
 	Epoch   int // replicas of different epochs exchange no messages
-	Disk    *disk.Memory
+	Disk    *disktest.Memory
 	Core    *raft.Core // nil while the replica is stopped
 	Session uint64
 	Through uint64 // the newest entry that was applied or installed

@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"dfs/blockstore/disk"
+	"dfs/blockstore/disk/disktest"
 	"dfs/cluster/fault"
 )
 
@@ -85,9 +85,9 @@ func TestEveryCallFails(t *testing.T) {
 
 // failAt fails call n. The result done means that there were fewer calls.
 func failAt(n int, errno syscall.Errno) (done bool, err error) {
-	m := disk.NewMemory()
+	m := disktest.NewMemory()
 	calls := 0
-	d := disk.Faulty(m, func(disk.Op, string) error {
+	d := disktest.Faulty(m, func(disktest.Op, string) error {
 		if calls++; calls == n {
 			return errno
 		}

@@ -11,9 +11,9 @@ import (
 	"dfs/net/wire"
 )
 
-// MarkSynced appends a record which states that all earlier records were synced. A later damage to the newest records can
-// then be told from a torn tail. The record itself makes no promise, so it is not synced. Call MarkSynced when nothing is
-// being saved. Close calls it too.
+// MarkSynced appends a record which states that all earlier records were synced. A later damage to the newest records
+// can then be told from a torn tail. The record itself makes no promise, so it is not synced. Call MarkSynced when
+// nothing is being saved. Close calls it too.
 func (l *Log) MarkSynced() error {
 	if l.broken != nil {
 		return l.broken

@@ -8,13 +8,14 @@ import (
 
 	"dfs/blockstore/crypt"
 	"dfs/blockstore/disk"
+	"dfs/blockstore/disk/disktest"
 	"dfs/cluster/fault"
 )
 
 // A log that began plain goes on encrypted. Then its new data is on the disk only in encrypted form, and a salvage
 // needs no key for everything else.
 func TestALogBecomesEncrypted(t *testing.T) {
-	d := disk.NewMemory()
+	d := disktest.NewMemory()
 	o := Options{SegmentBytes: 4 << 10, CacheBytes: 1, Cipher: crypt.NewLocal(crypt.Key{1})}
 	open := func() *Log {
 		t.Helper()

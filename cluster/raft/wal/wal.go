@@ -23,8 +23,8 @@
 // writes zeros ahead. Memory is about 64 bytes per entry, plus the data of the newest entries up to
 // Options.CacheBytes. Older entries are read from disk.
 //
-// The very last records have no record after them until MarkSynced or Close writes one a little later. Damage within that
-// time looks like a torn tail.
+// The very last records have no record after them until MarkSynced or Close writes one a little later. Damage within
+// that time looks like a torn tail.
 //
 // A failed write or sync ends the Log. Nothing is retried, because the contents of the disk are unknown after a
 // failed sync.

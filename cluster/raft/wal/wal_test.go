@@ -9,6 +9,7 @@ import (
 
 	"dfs/blockstore/crypt"
 	"dfs/blockstore/disk"
+	"dfs/blockstore/disk/disktest"
 	"dfs/cluster/fault"
 )
 
@@ -65,7 +66,7 @@ func same(a, b []Entry) bool {
 }
 
 func TestReopen(t *testing.T) {
-	for name, d := range map[string]disk.Disk{"memory": disk.NewMemory(), "directory": disk.Dir(t.TempDir())} {
+	for name, d := range map[string]disk.Disk{"memory": disktest.NewMemory(), "directory": disk.Dir(t.TempDir())} {
 		t.Run(name, func(t *testing.T) {
 			l := mustOpen(t, d)
 			mustSave(t, l, Batch{Entries: entries(1, 300, 1), Hard: &HardState{1, 7, 12},
@@ -129,10 +130,10 @@ func TestPowerCuts(t *testing.T) {
 
 func powerCuts(t *testing.T, seed uint64) error {
 	rng := rand.New(rand.NewPCG(seed, 1))
-	m := disk.NewMemory()
+	m := disktest.NewMemory()
 	left := 0
 	cut := errors.New("power cut")
-	d := disk.Faulty(m, func(op disk.Op, _ string) error {
+	d := disktest.Faulty(m, func(op disktest.Op, _ string) error {
 		if !op.Changes() {
 			return nil
 		}
@@ -250,7 +251,7 @@ func powerCuts(t *testing.T, seed uint64) error {
 	return nil
 }
 
-// TestDamageIsNoTornTail flips bits of a log that was synced and sealed. Open must refuse the log or lose nothing,
+// TestDamageIsNoTornTail flips bits of a log that was synced and marked. Open must refuse the log or lose nothing,
 // not even the very last record. Verify must give the same verdict, and Salvage must find the same entries.
 func TestDamageIsNoTornTail(t *testing.T) {
 	d := rebuilt(t)
@@ -296,24 +297,24 @@ func TestDamageIsNoTornTail(t *testing.T) {
 	}
 }
 
-// MarkSynced marks synced records soon after a save. If the process is then killed, damage to those records must not look
-// like a torn tail.
-func TestSealDetectsDamage(t *testing.T) {
-	for _, sealed := range []bool{false, true} {
-		d := disk.NewMemory()
+// MarkSynced marks synced records soon after a save. If the process is then killed, damage to those records must not
+// look like a torn tail.
+func TestMarkerDetectsDamage(t *testing.T) {
+	for _, marked := range []bool{false, true} {
+		d := disktest.NewMemory()
 		l := mustOpen(t, d)
 		mustSave(t, l, Batch{Entries: entries(1, 4, 1), Hard: &HardState{1, 1, 3}})
 		end := l.segs[0].end
 		for range 3 { // the first call is enough, and the others must do nothing
-			if !sealed {
+			if !marked {
 				break
 			}
 			if err := l.MarkSynced(); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if grown := l.segs[0].end > end; grown != sealed || l.segs[0].end > end+64 {
-			t.Fatalf("sealed %v: %d, then %d", sealed, end, l.segs[0].end)
+		if grown := l.segs[0].end > end; grown != marked || l.segs[0].end > end+64 {
+			t.Fatalf("marked %v: %d, then %d", marked, end, l.segs[0].end)
 		}
 		d.Cut(nil) // killed
 		d.Flip(segmentName(1), end-9, 0)
@@ -321,12 +322,12 @@ func TestSealDetectsDamage(t *testing.T) {
 		if err == nil {
 			l.Close()
 		}
-		if errors.Is(err, fault.Corrupt) != sealed {
-			t.Fatalf("sealed %v: %v", sealed, err)
+		if errors.Is(err, fault.Corrupt) != marked {
+			t.Fatalf("marked %v: %v", marked, err)
 		}
 	}
 	for seed := range uint64(100) {
-		d := disk.NewMemory()
+		d := disktest.NewMemory()
 		l := mustOpen(t, d)
 		want := entries(1, 40, 1)
 		for i := range want { // across the ends of segments, too
@@ -370,8 +371,8 @@ func TestDiscardAndOwner(t *testing.T) {
 	}
 }
 
-func rebuilt(t *testing.T) *disk.Memory {
-	d := disk.NewMemory()
+func rebuilt(t *testing.T) *disktest.Memory {
+	d := disktest.NewMemory()
 	l := mustOpen(t, d)
 	for i := uint64(1); i < 150; i++ {
 		mustSave(t, l, Batch{Entries: entries(i, i+1, 1), Hard: &HardState{1, 1, i}})

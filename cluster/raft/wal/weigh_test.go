@@ -3,12 +3,12 @@ package wal
 import (
 	"testing"
 
-	"dfs/blockstore/disk"
+	"dfs/blockstore/disk/disktest"
 )
 
 // The weight must be correct after the log has grown, and after it was cut, replaced or opened again.
 func TestWeight(t *testing.T) {
-	d := disk.NewMemory()
+	d := disktest.NewMemory()
 	l, err := Open(d, "test", Options{SegmentBytes: 1 << 10})
 	if err != nil {
 		t.Fatal(err)

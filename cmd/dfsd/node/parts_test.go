@@ -12,6 +12,7 @@ import (
 	"dfs/cluster/fault"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/fs/meta/metatest"
 )
 
 func TestWhyAnExtentIsUnsafe(t *testing.T) {
@@ -44,7 +45,7 @@ func TestWhyAnExtentIsUnsafe(t *testing.T) {
 }
 
 func TestWalk(t *testing.T) {
-	l, err := meta.NewLocal(mem.New(), meta.LocalOptions{})
+	l, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}

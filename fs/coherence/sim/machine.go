@@ -12,6 +12,7 @@ import (
 	"dfs/cluster/fault"
 	"dfs/cluster/raft"
 	"dfs/cluster/state"
+	"dfs/cluster/state/statetest"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 )
@@ -37,7 +38,7 @@ func (m *machine) Reset(uint64) {}
 // newMachine returns a machine with both directories and a session for each peer, and if necessary with the file for
 // appends.
 func newMachine(sessions int, appends bool) (*machine, error) {
-	m := &machine{peer: meta.LocalMember(0).ID}
+	m := &machine{peer: statetest.Member(0).ID}
 	var err error
 	m.Machine, err = state.New(mem.New(), state.Options{Parts: map[byte]state.Part{state.TagMeta: meta.Part{}}})
 	if err != nil {
@@ -49,7 +50,7 @@ func newMachine(sessions int, appends bool) (*machine, error) {
 	if appends {
 		bodies = append(bodies, meta.Encode(meta.Create{Dir: meta.Root, Name: "log", Type: meta.File, Mode: 0o644}))
 	}
-	bodies = append(bodies, state.Encode(state.Genesis{First: meta.LocalMember(0)})) // extents are placed on members
+	bodies = append(bodies, state.Encode(state.Genesis{First: statetest.Member(0)})) // extents are placed on members
 	for n := range sessions {
 		open := state.Encode(state.OpenSession{Peer: cluster.PeerID{byte(n + 1)}})
 		if _, err := m.put(raft.Proposal{Session: uint64(n + 1), Seq: 1, Body: open}); err != nil {

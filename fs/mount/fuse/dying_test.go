@@ -15,8 +15,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/blockstore/kv/mem"
+	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
+	"dfs/fs/meta/metatest"
 	"dfs/fs/mount"
 	"dfs/fs/vfs"
 )
@@ -43,12 +45,12 @@ func (d deaf) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 // dyingDaemon serves a drive at point. When a request creates a directory there, the daemon makes the kernel drop
 // another name of the root. That waits for the root's lock, which the kernel holds until the directory is created.
 func dyingDaemon(point string) error {
-	m, err := meta.NewLocal(mem.New(), meta.LocalOptions{})
+	m, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{})
 	if err != nil {
 		return err
 	}
 	store := deaf{m, make(chan struct{})}
-	fs := vfs.New(store, fstest.NewBlocks(), vfs.SingleMount{Store: m}, vfs.Options{Session: m.Session()})
+	fs := vfs.New(store, fstest.NewBlocks(), coherencetest.SingleMount{Store: m}, vfs.Options{Session: m.Session()})
 	s, err := Mount(context.Background(), point, fs,
 		Options{Guard: []string{"/proc/self/exe", guardArg}, NoExpiry: os.Getenv(oldVar) == "true"})
 	if err != nil {

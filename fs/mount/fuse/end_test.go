@@ -14,6 +14,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/mount"
@@ -90,7 +91,8 @@ func TestCleanStopExpiresNamesFirst(t *testing.T) {
 		t.Fatal(err)
 	}
 	d := fstest.NewDrive(t, vfs.Options{})
-	d.FS = vfs.New(d.Meta, d.Blocks, keeps{vfs.SingleMount{Store: d.Meta}}, vfs.Options{Session: d.Meta.Session()})
+	d.FS = vfs.New(d.Meta, d.Blocks, keeps{coherencetest.SingleMount{Store: d.Meta}},
+		vfs.Options{Session: d.Meta.Session()})
 	writeFile(t, d.FS, "f", "x")
 	var s *Server
 	answer := func() (entry, attr time.Duration) {

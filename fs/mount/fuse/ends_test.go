@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"dfs/fs/coherence"
+	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/vfs"
 )
@@ -22,10 +23,11 @@ func TestNoZerosBeyondTheNewEnd(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			st := &stalls{obj: make(chan coherence.Object, 1), read: make(chan struct{}), pass: make(chan struct{})}
 			s, d := mountedWith(t, Options{}, func(d *fstest.Drive) {
-				st.keeps = keeps{vfs.SingleMount{Store: d.Meta}}
+				st.keeps = keeps{coherencetest.SingleMount{Store: d.Meta}}
 				d.FS = vfs.New(d.Meta, d.Blocks, st, vfs.Options{Session: d.Meta.Session()})
 			})
-			other := vfs.New(d.Meta, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
+			other := vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
+				vfs.Options{Session: d.Meta.Session()})
 			ino := writeFile(t, other, "f", strings.Repeat("old", 1000))
 			f, err := os.Open(filepath.Join(s.Point(), "f"))
 			if err != nil {

@@ -20,6 +20,7 @@ import (
 
 	"dfs/cluster/fault"
 	"dfs/fs/coherence"
+	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/mount"
@@ -53,7 +54,7 @@ func TestErrno(t *testing.T) {
 }
 
 // keeps is a Coherence with a validity of one minute for everything, so that the kernel asks again only after a notify.
-type keeps struct{ vfs.SingleMount }
+type keeps struct{ coherencetest.SingleMount }
 
 func (k keeps) Read(ctx context.Context, o coherence.Object, fn func(meta.View) error) (time.Duration, error) {
 	_, err := k.SingleMount.Read(ctx, o, fn)
@@ -64,9 +65,11 @@ func (k keeps) Read(ctx context.Context, o coherence.Object, fn func(meta.View) 
 // blocks. The kernel does not notice its changes.
 func cached(t *testing.T, o Options) (*Server, *vfs.FS) {
 	s, d := mountedWith(t, o, func(d *fstest.Drive) {
-		d.FS = vfs.New(d.Meta, d.Blocks, keeps{vfs.SingleMount{Store: d.Meta}}, vfs.Options{Session: d.Meta.Session()})
+		d.FS = vfs.New(d.Meta, d.Blocks, keeps{coherencetest.SingleMount{Store: d.Meta}},
+			vfs.Options{Session: d.Meta.Session()})
 	})
-	return s, vfs.New(d.Meta, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
+	return s, vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
+		vfs.Options{Session: d.Meta.Session()})
 }
 
 // writeFile creates a file that the kernel does not know of.
@@ -176,10 +179,10 @@ func (s *stalls) Read(ctx context.Context, o coherence.Object, fn func(meta.View
 func TestInvalidateReplyInFlight(t *testing.T) {
 	st := &stalls{obj: make(chan coherence.Object, 1), read: make(chan struct{}), pass: make(chan struct{})}
 	s, d := mountedWith(t, Options{}, func(d *fstest.Drive) {
-		st.keeps = keeps{vfs.SingleMount{Store: d.Meta}}
+		st.keeps = keeps{coherencetest.SingleMount{Store: d.Meta}}
 		d.FS = vfs.New(d.Meta, d.Blocks, st, vfs.Options{Session: d.Meta.Session()})
 	})
-	other := vfs.New(d.Meta, d.Blocks, vfs.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
+	other := vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
 	ino := writeFile(t, other, "f", "old")
 	path := filepath.Join(s.Point(), "f")
 	st.obj <- coherence.Attr(ino)

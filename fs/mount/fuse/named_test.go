@@ -13,8 +13,10 @@ import (
 	"dfs/blockstore/kv/mem"
 	"dfs/cluster/fault"
 	"dfs/fs/coherence"
+	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
+	"dfs/fs/meta/metatest"
 	"dfs/fs/mount"
 	"dfs/fs/vfs"
 )
@@ -36,7 +38,7 @@ func (u unreleased) Apply(ctx context.Context, op meta.Op) (meta.Result, error) 
 }
 
 // keeping gives every answer a long validity.
-type keeping struct{ vfs.SingleMount }
+type keeping struct{ coherencetest.SingleMount }
 
 func (k keeping) Read(ctx context.Context, obj coherence.Object, fn func(meta.View) error) (time.Duration, error) {
 	_, err := k.SingleMount.Read(ctx, obj, fn)
@@ -47,12 +49,13 @@ func (k keeping) Read(ctx context.Context, obj coherence.Object, fn func(meta.Vi
 // the kernel had cached it before.
 func TestNamesChangedByAKilledProgram(t *testing.T) {
 	needsFuse(t)
-	m, err := meta.NewLocal(mem.New(), meta.LocalOptions{})
+	m, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	store := unreleased{m, make(chan meta.Op, 1)}
-	fs := vfs.New(store, fstest.NewBlocks(), keeping{vfs.SingleMount{Store: m}}, vfs.Options{Session: m.Session()})
+	fs := vfs.New(store, fstest.NewBlocks(), keeping{coherencetest.SingleMount{Store: m}},
+		vfs.Options{Session: m.Session()})
 	point := t.TempDir()
 	s, err := Mount(context.Background(), point, fs, Options{})
 	if err != nil {

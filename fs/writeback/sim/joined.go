@@ -7,6 +7,7 @@ import (
 	"dfs/cluster"
 	"dfs/cluster/raft/rafttest"
 	"dfs/cluster/state"
+	"dfs/cluster/state/statetest"
 	"dfs/fs/coherence"
 	"dfs/fs/meta"
 	"dfs/fs/writeback"
@@ -67,7 +68,7 @@ func (s *sim) beginJoined() {
 		m := &mount{sim: s, n: n}
 		m.daemon = &daemon{m: m}
 		m.daemon.Wipe()
-		ids = append(ids, meta.LocalMember(n).ID)
+		ids = append(ids, statetest.Member(n).ID)
 		m.daemon.Replica = s.cluster.Add(ids[n], m.daemon)
 		s.mounts = append(s.mounts, m)
 		m.daemon.Start()
@@ -87,10 +88,10 @@ func (s *sim) beginJoined() {
 		return p.result
 	}
 	token := state.Token{ID: state.TokenID{1}, Uses: raftPeers}
-	apply(state.Encode(state.Genesis{First: meta.LocalMember(0)}))
+	apply(state.Encode(state.Genesis{First: statetest.Member(0)}))
 	apply(state.Encode(state.TokenCreate{Token: token}))
 	for n := 1; n < raftPeers; n++ {
-		apply(state.Encode(state.Admit{Token: token.ID, Member: meta.LocalMember(n)}))
+		apply(state.Encode(state.Admit{Token: token.ID, Member: statetest.Member(n)}))
 	}
 	apply(meta.Encode(meta.Format{Mode: 0o755, Time: 1}))
 	res, _ := meta.ResultOf(apply(meta.Encode(meta.Create{Dir: meta.Root, Name: "f", Type: meta.File, Time: 1})))

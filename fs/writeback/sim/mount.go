@@ -8,22 +8,24 @@ import (
 	"dfs/blockstore"
 	"dfs/cluster"
 	"dfs/cluster/fault"
+	"dfs/cluster/state/statetest"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/fs/meta/metatest"
 	"dfs/fs/writeback"
 )
 
 var (
 	bg       = context.Background()
-	onlyPeer = []cluster.PeerID{meta.LocalMember(0).ID}
+	onlyPeer = []cluster.PeerID{statetest.Member(0).ID}
 )
 
 // mount is one mount with its daemon.
 type mount struct {
 	*sim
 	n       int
-	log     *meta.Local // nil with Options.Raft
-	daemon  *daemon     // nil without Options.Raft
+	log     *metatest.Local // nil with Options.Raft
+	daemon  *daemon         // nil without Options.Raft
 	session uint64
 	file    *writeback.File
 	view    meta.View // the state that this mount may show; older than the log

@@ -42,6 +42,7 @@ import (
 	"dfs/cluster/raft/rafttest"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/fs/meta/metatest"
 	"dfs/fs/writeback"
 )
 
@@ -169,7 +170,7 @@ func (s *sim) run() {
 
 // begin creates the log and the file.
 func (s *sim) begin() error {
-	l, err := meta.NewLocal(mem.New(), meta.LocalOptions{Peers: 2, Now: s.clock})
+	l, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 2, Now: s.clock})
 	if err != nil {
 		return err
 	}

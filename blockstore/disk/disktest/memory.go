@@ -1,4 +1,5 @@
-package disk
+// Package disktest has disks for tests: one in memory that can lose power, and one that fails on request.
+package disktest
 
 import (
 	"io"
@@ -8,6 +9,7 @@ import (
 	"slices"
 	"sync"
 
+	"dfs/blockstore/disk"
 	"dfs/cluster/fault"
 )
 
@@ -24,7 +26,7 @@ type Memory struct {
 	era    int // counts cuts: files opened before the last one are dead
 }
 
-var _ Disk = (*Memory)(nil)
+var _ disk.Disk = (*Memory)(nil)
 
 // NewMemory returns an empty disk.
 func NewMemory() *Memory { return &Memory{now: map[string]*inode{}, safe: map[string]*inode{}} }
@@ -132,7 +134,7 @@ func (m *Memory) Names() ([]string, error) {
 }
 
 // Open implements Disk.
-func (m *Memory) Open(name string, create bool) (File, error) {
+func (m *Memory) Open(name string, create bool) (disk.File, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	i := m.now[name]

@@ -1,8 +1,10 @@
-package disk
+package disktest
 
 import (
 	"io"
 	"sync/atomic"
+
+	"dfs/blockstore/disk"
 )
 
 // Op names a call of Disk or File.
@@ -37,12 +39,12 @@ func (o Op) Changes() bool {
 // Faulty returns d with faults. It calls fail before each call of d, in the goroutine that makes the call; an error
 // from fail becomes the call's. A failed write has written none, a third, two thirds or all of its bytes, in turns.
 // If d is a Memory, a failed sync leaves the bytes readable and never written out, as real systems do.
-func Faulty(d Disk, fail func(op Op, name string) error) Disk {
+func Faulty(d disk.Disk, fail func(op Op, name string) error) disk.Disk {
 	return &faulty{d: d, fail: fail}
 }
 
 type faulty struct {
-	d     Disk
+	d     disk.Disk
 	fail  func(Op, string) error
 	turns atomic.Int64
 }
@@ -61,7 +63,7 @@ func (d *faulty) Names() ([]string, error) {
 	return d.d.Names()
 }
 
-func (d *faulty) Open(name string, create bool) (File, error) {
+func (d *faulty) Open(name string, create bool) (disk.File, error) {
 	op := Open
 	if create {
 		op = Create
@@ -91,7 +93,7 @@ func (d *faulty) Sync() error {
 }
 
 type faultyFile struct {
-	f    File
+	f    disk.File
 	d    *faulty
 	name string
 }

@@ -1,4 +1,4 @@
-package disk
+package disktest
 
 import (
 	"bytes"
@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"testing"
 
+	"dfs/blockstore/disk"
 	"dfs/cluster/fault"
 )
 
@@ -20,7 +21,7 @@ func ok(t *testing.T, err error) {
 	}
 }
 
-func content(t *testing.T, f File) []byte {
+func content(t *testing.T, f disk.File) []byte {
 	t.Helper()
 	n, err := f.Size()
 	ok(t, err)
@@ -34,8 +35,8 @@ func content(t *testing.T, f File) []byte {
 // Every Disk passes the same checks.
 func TestContract(t *testing.T) {
 	never := func(Op, string) error { return nil }
-	for name, d := range map[string]Disk{
-		"directory": Dir(t.TempDir()), "memory": NewMemory(), "no faults": Faulty(NewMemory(), never),
+	for name, d := range map[string]disk.Disk{
+		"directory": disk.Dir(t.TempDir()), "memory": NewMemory(), "no faults": Faulty(NewMemory(), never),
 	} {
 		t.Run(name, func(t *testing.T) {
 			lock, err := d.Lock()
@@ -201,7 +202,7 @@ func TestShortWrite(t *testing.T) {
 		ok(t, err)
 		ok(t, f.Truncate(0))
 		err = f.WriteAll(0, make([]byte, 20), make([]byte, 10))
-		if fault.KindOf(Error("write", err)) != fault.NoSpace {
+		if fault.KindOf(disk.Error("write", err)) != fault.NoSpace {
 			t.Fatal(err)
 		}
 		sizes = append(sizes, len(content(t, f)))

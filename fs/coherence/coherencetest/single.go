@@ -1,4 +1,5 @@
-package vfs
+// Package coherencetest has a stand-in for the coherence of a cluster.
+package coherencetest
 
 import (
 	"context"
@@ -8,11 +9,9 @@ import (
 	"dfs/fs/meta"
 )
 
-// SingleMount is the Coherence of the only mount of a store, whose kernel caches nothing. It reads the newest state and
-// never waits.
+// SingleMount is the vfs.Coherence of the only mount of a store, whose kernel caches nothing. It reads the newest state
+// and never waits.
 type SingleMount struct{ Store meta.Store }
-
-var _ Coherence = SingleMount{}
 
 // Read runs fn on the newest state. valid is 0.
 func (a SingleMount) Read(_ context.Context, _ coherence.Object, fn func(meta.View) error) (time.Duration, error) {

@@ -1,0 +1,118 @@
+// Package statetest has a log without a cluster, for tests of the state's parts.
+package statetest
+
+import (
+	"crypto/ed25519"
+	"sync"
+	"time"
+
+	"dfs/blockstore/kv"
+	"dfs/cluster"
+	"dfs/cluster/raft"
+	"dfs/cluster/state"
+)
+
+// Log applies the proposals of one session directly to a machine, in the order of the calls.
+type Log struct {
+	*shared
+	session, seq uint64 // seq is guarded by mu
+}
+
+// shared is the part that the sessions of one machine share.
+type shared struct {
+	machine *state.Machine
+	peers   []cluster.PeerID
+	now     func() time.Time
+
+	mu    sync.Mutex
+	index uint64
+}
+
+// New begins a cluster of invented members on an empty store. The session belongs to the first member.
+func New(kvs kv.Store, parts map[byte]state.Part, members int, session uint64, now func() time.Time) (*Log, error) {
+	m, err := state.New(kvs, state.Options{Parts: parts})
+	if err != nil {
+		return nil, err
+	}
+	l := &Log{shared: &shared{machine: m, now: now}, session: session}
+	token := state.Token{ID: state.TokenID{1}, Uses: uint32(members)}
+	facts := []state.Fact{state.OpenSession{Peer: Member(0).ID}, state.Genesis{First: Member(0)},
+		state.TokenCreate{Token: token}}
+	for i := range members {
+		if l.peers = append(l.peers, Member(i).ID); i > 0 {
+			facts = append(facts, state.Admit{Token: token.ID, Member: Member(i)})
+		}
+	}
+	return l, l.record(facts...)
+}
+
+// Member returns the i-th of the invented members.
+func Member(i int) cluster.Member {
+	key := ed25519.PublicKey(make([]byte, 32))
+	key[0] = byte(i + 1)
+	return cluster.Member{ID: cluster.IDOf(key), Key: key}
+}
+
+// Join returns the same log for the daemon of another member, with a session of its own.
+func (l *Log) Join(session uint64, member int) (*Log, error) {
+	j := &Log{shared: l.shared, session: session}
+	return j, j.record(state.OpenSession{Peer: l.peers[member], Incarnation: session})
+}
+
+func (l *Log) record(facts ...state.Fact) error {
+	for _, f := range facts {
+		raw, err := l.Propose(state.Encode(f))
+		if err == nil {
+			_, err = state.DecodeResult(raw)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Propose applies one body as an entry of its own. An error of the op itself is in the result.
+func (l *Log) Propose(body []byte) ([]byte, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.index++
+	l.seq++
+	p := raft.Proposal{Session: l.session, Seq: l.seq, Low: l.seq, Time: l.now().UnixNano(), Body: body}
+	results, err := l.machine.Apply(l.index, []raft.Proposal{p})
+	if err != nil {
+		return nil, err
+	}
+	return results[0], nil
+}
+
+// Machine returns the underlying machine. Add subscribers before the ops that they must see.
+func (l *Log) Machine() *state.Machine { return l.machine }
+
+// Session returns the session in which ops are proposed.
+func (l *Log) Session() uint64 { return l.session }
+
+// Peers returns the IDs of the invented members.
+func (l *Log) Peers() []cluster.PeerID { return l.peers }
+
+// Index returns the index of the last entry.
+func (l *Log) Index() uint64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.index
+}
+
+// Skip uses up the next index and returns it, for a test that writes to the store itself.
+func (l *Log) Skip() uint64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.index++
+	return l.index
+}
+
+// Proposed returns the number of this session's proposals.
+func (l *Log) Proposed() uint64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.seq
+}

@@ -1,0 +1,71 @@
+// Package metatest has the metadata of a drive without a cluster, for tests of code that uses a meta.Store.
+package metatest
+
+import (
+	"context"
+	"time"
+
+	"dfs/blockstore/kv"
+	"dfs/cluster/fault"
+	"dfs/cluster/state"
+	"dfs/cluster/state/statetest"
+	"dfs/fs/meta"
+)
+
+// LocalOptions are the options of a Local. The zero value is a drive with one invented member, owned by root.
+type LocalOptions struct {
+	Session  uint64           // 0 takes 1
+	Peers    int              // number of members; 0 takes 1
+	UID, GID uint32           // owner of the root
+	Now      func() time.Time // nil takes time.Now
+}
+
+// Local is a meta.Store that applies ops in the order of the calls. Only the kv store keeps its data.
+type Local struct{ *statetest.Log }
+
+var _ meta.Store = (*Local)(nil)
+
+// NewLocal returns a formatted drive on an empty kv store.
+func NewLocal(kvs kv.Store, o LocalOptions) (*Local, error) {
+	if o.Now == nil {
+		o.Now = time.Now
+	}
+	parts := map[byte]state.Part{state.TagMeta: meta.Part{}}
+	log, err := statetest.New(kvs, parts, max(o.Peers, 1), max(o.Session, 1), o.Now)
+	if err != nil {
+		return nil, err
+	}
+	l, root := &Local{log}, meta.Format{Mode: 0o755, UID: o.UID, GID: o.GID, Time: meta.Time(o.Now().UnixNano())}
+	_, err = l.Apply(context.Background(), root)
+	return l, err
+}
+
+// Join returns the same drive for the daemon of another peer, with a session of its own. That peer must exist.
+func (l *Local) Join(session uint64, peer int) (*Local, error) {
+	log, err := l.Log.Join(session, peer)
+	return &Local{log}, err
+}
+
+// At implements meta.Store.
+func (l *Local) At(index uint64) (meta.View, error) { return meta.NewView(l.Machine().At(index)), nil }
+
+// Apply implements meta.Store.
+func (l *Local) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
+	if err := ctx.Err(); err != nil {
+		return meta.Result{}, fault.Because("apply", fault.Canceled, err)
+	}
+	raw, err := l.Propose(meta.Encode(op))
+	if err != nil {
+		return meta.Result{}, err
+	}
+	return meta.ResultOf(raw)
+}
+
+// ApplyBatch applies a batch and returns the refused ops.
+func (l *Local) ApplyBatch(b meta.Batch) ([]meta.Failure, error) {
+	raw, err := l.Propose(meta.Encode(b))
+	if err != nil {
+		return nil, err
+	}
+	return meta.FailuresOf(raw)
+}

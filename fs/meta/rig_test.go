@@ -1,0 +1,61 @@
+package meta
+
+import (
+	"context"
+	"time"
+
+	"dfs/blockstore/kv"
+	"dfs/cluster"
+	"dfs/cluster/state"
+	"dfs/cluster/state/statetest"
+)
+
+// Local is metatest.Local for the tests inside this package, which cannot import it.
+type Local struct {
+	*statetest.Log
+	machine *state.Machine
+	peers   []cluster.PeerID
+}
+
+type LocalOptions struct {
+	Session  uint64
+	Peers    int
+	UID, GID uint32
+	Now      func() time.Time
+}
+
+func NewLocal(kvs kv.Store, o LocalOptions) (*Local, error) {
+	if o.Now == nil {
+		o.Now = time.Now
+	}
+	log, err := statetest.New(kvs, map[byte]state.Part{tag: Part{}}, max(o.Peers, 1), max(o.Session, 1), o.Now)
+	if err != nil {
+		return nil, err
+	}
+	l := &Local{log, log.Machine(), log.Peers()}
+	_, err = l.Apply(context.Background(), Format{Mode: 0o755, UID: o.UID, GID: o.GID, Time: Time(o.Now().UnixNano())})
+	return l, err
+}
+
+func (l *Local) Join(session uint64, peer int) (*Local, error) {
+	log, err := l.Log.Join(session, peer)
+	return &Local{log, l.machine, l.peers}, err
+}
+
+func (l *Local) Apply(_ context.Context, op Op) (Result, error) {
+	raw, err := l.Propose(Encode(op))
+	if err != nil {
+		return Result{}, err
+	}
+	return ResultOf(raw)
+}
+
+func (l *Local) At(index uint64) (View, error) { return NewView(l.machine.At(index)), nil }
+
+func (l *Local) ApplyBatch(b Batch) ([]Failure, error) {
+	raw, err := l.Propose(Encode(b))
+	if err != nil {
+		return nil, err
+	}
+	return FailuresOf(raw)
+}
