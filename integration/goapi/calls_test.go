@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"dfs/cluster/vault"
 	"dfs/net/localrpc"
 	"dfs/sched/control"
 	"dfs/sched/plane"
@@ -14,6 +15,9 @@ import (
 	"dfs/sched/plane/link/linktest"
 	"dfs/sched/worker"
 )
+
+// Release 0.2.0 gave a gate its lock like this.
+var _ = control.Gate{Lock: vault.Key(vault.NewKey())}
 
 // firstLog is link.Log as release 0.1.0 declared it.
 type firstLog interface {

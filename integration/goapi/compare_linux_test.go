@@ -22,7 +22,12 @@ var harmless = map[string][]string{
 		"dfs/sched/control: FeedAsk.Food: changed from dfs/sched/worker.Food to dfs/sched/worker.StdinChunk",
 		widened("Log"),
 	},
-	"0.2.0": {widened("Daemon")},
+	"0.2.0": {
+		// Likewise for the alias vault.Key, which calls_test.go uses.
+		"dfs/cluster/vault: removed",
+		"dfs/sched/control: Gate.Lock: changed from dfs/cluster/vault.Key to dfs/cluster/identity/keylock.Key",
+		widened("Daemon"),
+	},
 }
 
 // widened is the report that New accepts more than the interface of one release. TestCallsOfNew tries both.
