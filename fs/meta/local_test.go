@@ -158,8 +158,7 @@ func (d *drive) usage() Usage {
 // entry applies several proposals as one entry.
 func (d *drive) entry(ps ...raft.Proposal) [][]byte {
 	d.t.Helper()
-	d.Index()++
-	rs, err := d.machine.Apply(d.Index(), ps)
+	rs, err := d.machine.Apply(d.Skip(), ps)
 	if err != nil {
 		d.t.Fatal(err)
 	}
