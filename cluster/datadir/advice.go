@@ -33,7 +33,7 @@ func (d *Dir) Unreadable(part string, err error) error {
 		return fault.Advise(err, "look for errors of the disk (dmesg); if only a sector is bad: replace the file "+
 			"with a copy made by ddrescue, then dfsd up")
 	case is(fs.ErrPermission):
-		return fault.Advise(err, "give all of %s to the user who runs dfsd (chown -R; this is user %d), then dfsd up",
+		return fault.Advise(err, "give all of %s to the daemon's user (chown -R; this is user %d), then dfsd up",
 			d.Path, os.Getuid())
 	}
 	return fault.Advise(err, "nothing is damaged: remove the cause, then dfsd up")
