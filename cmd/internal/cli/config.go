@@ -41,7 +41,7 @@ type Config struct {
 	Capacity    int64         // bytes offered; 0: the free space of Data's disk, less a reserve
 	Zone        string        // "" is a zone like any other
 	Copies      int           // of the root's layout; 0 is auto. Only the peer that creates the cluster is asked
-	HTTP        string        // HOST:PORT of dashboard and metrics, or "off"
+	HTTP        string        // HOST:PORT of status page and metrics, or "off"
 	Plane       string        // HOST:PORT of the sidecar, or "off"
 	PlaneOpen   bool          // clients of the sidecar's port need no token
 	Weaker      bool          // commands run also if a layer of their sandbox is missing
@@ -90,12 +90,12 @@ var settings = []setting{
 	{name: "zone", usage: "failure zone of this peer, such as a room or a site",
 		set: func(c *Config, s string) error { c.Zone = s; return nil }},
 	{name: "copies", text: "0", usage: "copies of each file (0: as many as peers, at most 2)", set: setCopies},
-	{name: "http", text: "127.0.0.1:7420", usage: "HOST:PORT of dashboard and metrics, or off",
+	{name: "http", text: "127.0.0.1:7420", usage: "HOST:PORT of status page and metrics, or off",
 		set: toAddress(true, func(c *Config) *string { return &c.HTTP })},
-	{name: "plane", text: "127.0.0.1:9000", usage: "HOST:PORT of the sidecar, or off",
+	{name: "plane", text: "127.0.0.1:9000", usage: "HOST:PORT of the JSON protocol, or off for no control plane",
 		set: toAddress(true, func(c *Config) *string { return &c.Plane })},
 	{name: "plane-open", flag: true,
-		usage: "let programs use the sidecar's port without a token; only with a loopback address",
+		usage: "let programs use the JSON protocol without a token; only with a loopback address",
 		set:   toBool(func(c *Config) *bool { return &c.PlaneOpen })},
 	{name: "weaker-sandbox", flag: true,
 		usage: "run the programs of tasks even if this machine lacks control groups or Landlock",
