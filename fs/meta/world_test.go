@@ -136,11 +136,11 @@ func (w *world) step() {
 	case n < 93:
 		w.both(Reap{Inos: []Ino{w.ino()}})
 	case n < 96:
-		w.do(Stable{Marks: w.markAll(w.index-min(w.index, w.r.Uint64N(20)), w.peers...)})
+		w.do(Stable{Marks: w.markAll(w.Index()-min(w.Index(), w.r.Uint64N(20)), w.peers...)})
 	case n < 97:
 		w.moveShard()
 	case n < 98:
-		w.do(Confirm{Peer: w.peers[w.r.IntN(3)], Index: w.index})
+		w.do(Confirm{Peer: w.peers[w.r.IntN(3)], Index: w.Index()})
 	default:
 		w.do(EndDelegation{Session: w.Session()})
 	}
@@ -406,7 +406,7 @@ func (w *world) settle() {
 		w.both(Reap{Inos: orphans})
 		w.track()
 	}
-	w.do(Stable{Marks: w.markAll(w.index, w.peers...)})
+	w.do(Stable{Marks: w.markAll(w.Index(), w.peers...)})
 	w.track()
 	w.compare()
 	for _, p := range w.peers {
@@ -423,7 +423,7 @@ func (w *world) settle() {
 				}
 			}
 		}
-		for w.do(Confirm{Peer: p, Index: w.index}).More {
+		for w.do(Confirm{Peer: p, Index: w.Index()}).More {
 		}
 	}
 	w.do(EndDelegation{Session: w.Session()})
