@@ -100,7 +100,7 @@ func TestFetchedStateReportsNothingAsMissing(t *testing.T) {
 // still sends earlier changes.
 func TestLeavingPeerIsReadOnly(t *testing.T) {
 	n := member.Membership{Early: new(early).Changes, Roster: roster.New(pid(1), nil)}
-	s := Store{Leaving: n.LeavingErr}
+	s := Store{Client: &statelog.Client{}, Leaving: n.LeavingErr}
 	for _, state := range []cluster.State{cluster.Alive, cluster.Lost, cluster.Alive} {
 		n.Declared.Store(state == cluster.Lost)
 		var want error
@@ -122,7 +122,7 @@ func TestLeavingPeerIsReadOnly(t *testing.T) {
 
 // The last space on nearly full disks is for deletes, and for commits of bytes that are already placed.
 func TestNamesAreRefusedFirst(t *testing.T) {
-	var s Store
+	s := Store{Client: &statelog.Client{}}
 	ops := []struct {
 		op   meta.Op
 		grow bool
