@@ -87,6 +87,15 @@ func (l *Leader) Round(ctx context.Context, keeper *repair.Keeper, warn func(wha
 	warn("locks of ended sessions are not freed", keeper.EndLocks(ctx, over))
 }
 
+// Unseen implements repair.Cluster.Unseen.
+func (l *Leader) Unseen() map[cluster.PeerID]uint64 {
+	unseen := map[cluster.PeerID]uint64{}
+	for id, m := range l.Store.Group.Status().Match {
+		unseen[id] = m.Unseen
+	}
+	return unseen
+}
+
 // HearAnew starts to measure each session's silence again.
 func (l *Leader) HearAnew() {
 	l.mu.Lock()

@@ -121,11 +121,11 @@ func TestAPeerThatFallsAsleepIsExpectedBack(t *testing.T) {
 	a := up(t, filepath.Join(t.TempDir(), "a"))
 	a.until("it is there", a.healthy)
 	planned := func() bool {
-		known, err := a.house.absences.Known()
+		known, err := a.absences.Known()
 		must(t, err)
 		return known[a.id.ID()].Planned
 	}
-	a.house.absences.Sleep(t.Context())
+	a.absences.Sleep(t.Context())
 	if !planned() {
 		t.Fatal("nothing is known of the suspension")
 	}
@@ -133,6 +133,6 @@ func TestAPeerThatFallsAsleepIsExpectedBack(t *testing.T) {
 	if !planned() {
 		t.Fatal("the peer reports itself back before it has slept")
 	}
-	a.house.absences.Wake()
+	a.absences.Wake()
 	a.until("it is back", func() bool { return !planned() })
 }

@@ -18,7 +18,7 @@ type adminNode struct {
 	*member.Beacons
 	*auditor
 	admin.Recovering
-	admin.Encrypter
+	*encrypter
 }
 
 var (

@@ -10,20 +10,21 @@ import (
 	"dfs/fs/delegate"
 	"dfs/fs/drive"
 	"dfs/fs/meta"
+	"dfs/fs/rewrite"
 	"dfs/fs/vfs"
 	"dfs/net/peer"
 )
 
 // inspector answers requests about paths, layouts, replicas, locks and sessions from the control socket.
 type inspector struct {
-	id      *identity.Identity
-	store   *drive.Store
-	machine *state.Machine
-	roster  *roster.Roster
-	net     *peer.Net
-	upkeep  *upkeep
-	striper *striper
-	session *statelog.Session
+	id       *identity.Identity
+	store    *drive.Store
+	machine  *state.Machine
+	roster   *roster.Roster
+	net      *peer.Net
+	upkeep   *upkeep
+	rewrites *rewrite.Jobs
+	session  *statelog.Session
 
 	fs          *vfs.FS           // nil without a mount
 	delegations *delegate.Manager // likewise

@@ -9,9 +9,11 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"dfs/blockstore/placement"
+	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/cluster/fault"
 	"dfs/fs/meta"
+	"dfs/fs/rewrite"
 )
 
 var _ admin.Striper = (*inspector)(nil)
@@ -43,12 +45,23 @@ func (in *inspector) ConvertLayout(ctx context.Context, path string) (admin.Conv
 	if err = errors.Join(err, set.Wait()); err != nil {
 		return admin.Conversion{}, err
 	}
-	return in.striper.convert(path, files)
+	if role := in.roster.Role(); role != cluster.Admin {
+		// The log would refuse the new stripes and packs, and the other peers would refuse to delete them.
+		return admin.Conversion{}, fault.Advise(fault.New("convert", fault.Permission,
+			"the files have the layout now, but a peer with the role %s cannot convert them", role),
+			"wait until the leader does it, an hour after their last write; or use an admin's machine")
+	}
+	return conversionOf(in.rewrites.Request(path, files))
 }
 
 // Conversion implements admin.Striper.
 func (in *inspector) Conversion(_ context.Context, path string) (admin.Conversion, error) {
-	return in.striper.conversion(path)
+	return conversionOf(in.rewrites.Requested(path))
+}
+
+func conversionOf(r rewrite.Request, err error) (admin.Conversion, error) {
+	return admin.Conversion{Path: r.Path, Running: r.Running, Files: r.Files, Bytes: r.Bytes, Stripes: r.Stripes,
+		Packed: r.Packed, Left: r.Left, Note: r.Note}, err
 }
 
 // PlanLayout implements admin.Striper.

@@ -28,7 +28,7 @@ func (o *observer) Metrics() []admin.Metric {
 		{Name: "dfs_below_target_bytes", Help: "Bytes that lack a copy, a machine or a zone.",
 			Value: float64(o.store.BelowBytes())},
 		{Name: "dfs_defragmented_bytes_total", Help: "Bytes this peer has rewritten as fewer, larger extents.",
-			Counter: true, Value: float64(o.defrag.gathered.Load())},
+			Counter: true, Value: float64(o.rewrites.Defragmented())},
 		{Name: "dfs_store_live_bytes", Help: "Bytes of live blocks in this peer's store.", Value: float64(b.Live)},
 		{Name: "dfs_store_disk_bytes", Help: "Bytes the store's files take.", Value: float64(b.Disk)},
 	}

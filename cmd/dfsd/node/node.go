@@ -41,6 +41,8 @@ import (
 	"dfs/cluster/statelog"
 	"dfs/cmd/dfsd/planehost"
 	"dfs/fs/drive"
+	"dfs/fs/repair"
+	"dfs/fs/rewrite"
 	"dfs/net/peer"
 )
 
@@ -101,6 +103,8 @@ type Node struct {
 	presence      *member.Presence
 	introductions *member.Introductions
 	epochs        *recovery.Epochs
+	absences      *member.Absences
+	sharer        *events.Sharer
 
 	// The log and the state.
 	ownLog *recovery.OwnLog
@@ -110,12 +114,13 @@ type Node struct {
 	lead   *leadership
 
 	// Data.
-	keys    *crypt.Ring
-	pool    *pool.Pool
-	upkeep  *upkeep
-	house   housekeeping
-	mounted *drive.Mount
-	recalls *drive.Recalls
+	keys     *crypt.Ring
+	pool     *pool.Pool
+	upkeep   *upkeep
+	repairs  *repair.Jobs
+	rewrites *rewrite.Jobs
+	mounted  *drive.Mount
+	recalls  *drive.Recalls
 
 	*adminNode
 
@@ -132,8 +137,8 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	}
 	n := &Node{cfg: cfg, log: cfg.Log, data: datadir.New(cfg.Data, cfg.Lock, cfg.Existing, cfg.Log), upkeep: &upkeep{},
 		lead: &leadership{}}
-	n.house.bulletin = events.NewSharer()
-	n.events.Tell = n.house.bulletin.Offer
+	n.sharer = events.NewSharer()
+	n.events.Tell = n.sharer.Offer
 	n.epochs = &recovery.Epochs{Data: n.data, Log: n.log, Events: &n.events, Exit: &n.Exit, Name: cfg.name(),
 		Parts: stateParts(n.log), VoterGrace: cfg.VoterGrace}
 	n.adminNode = &adminNode{Membership: &member.Membership{Gone: make(chan struct{})}, Recovering: n.epochs,

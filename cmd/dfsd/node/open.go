@@ -95,6 +95,7 @@ func (n *Node) open(ctx context.Context) error {
 	n.upkeep.healer = n.upkeep.newHealer()
 	n.upkeep.scrubber = n.upkeep.newScrubber() // uses the healer
 	n.openKeepers()
+	n.openJobs()
 	if err := n.openFiles(); err != nil {
 		return err
 	}
@@ -104,9 +105,9 @@ func (n *Node) open(ctx context.Context) error {
 	n.observer = &observer{
 		cfg: &n.cfg, id: n.id, log: n.log, data: n.data, store: n.store, ownLog: n.ownLog, roster: n.roster,
 		members: n.Membership, net: n.net, addresses: at, levels: n.levels, keys: n.keys, pool: n.pool,
-		volume: n.mounted.Volume, upkeep: n.upkeep, mounted: n.mounted, plane: n.plane, lead: n.lead,
-		defrag: n.house.defrag, balancer: n.balancer, holdings: n.Membership.Holdings, absences: n.house.absences,
-		progress: n.house.progress, encrypter: n.house.encrypter, epochs: n.epochs, started: &n.started,
+		volume: n.mounted.Volume, upkeep: n.upkeep, mounted: n.mounted, plane: n.plane,
+		rewrites: n.rewrites, balancer: n.balancer, holdings: n.Membership.Holdings, absences: n.absences,
+		repairs: n.repairs, encrypter: n.encrypter, epochs: n.epochs, started: &n.started,
 	}
 	n.serveOthers()
 	if n.ca == nil { // a cluster that is being created has no members yet
@@ -167,7 +168,7 @@ func (n *Node) openFiles() (err error) {
 		CutOff:       func() error { return cmp.Or(n.mounted.Early.CutOff(), n.store.CutOff.Err()) },
 		CatchUp:      n.store.CatchUp,
 		Leaving:      n.LeavingErr,
-		Fragmented:   n.house.defrag.crowded,
+		Fragmented:   n.rewrites.Fragmented,
 		FragmentsMax: rewrite.CrowdMax,
 		Inline:       member.Inlines(n.store.Machine, n.keys, n.state.Disk.Encrypted),
 		Log:          n.log,
@@ -190,8 +191,8 @@ func (n *Node) openFiles() (err error) {
 func (n *Node) newInspector() *inspector {
 	return &inspector{
 		id: n.id, store: n.store, machine: n.store.Machine, roster: n.roster, net: n.net, upkeep: n.upkeep,
-		session: &n.session,
-		striper: n.house.striper, fs: n.mounted.FS, delegations: n.mounted.Delegations, recall: n.recalls.Recall,
+		session:  &n.session,
+		rewrites: n.rewrites, fs: n.mounted.FS, delegations: n.mounted.Delegations, recall: n.recalls.Recall,
 	}
 }
 

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"sync"
 
 	"dfs/blockstore"
@@ -9,12 +8,9 @@ import (
 	"dfs/blockstore/remote"
 	"dfs/blockstore/segment"
 	"dfs/cluster"
-	"dfs/cluster/balance"
 	"dfs/cluster/datadir"
 	"dfs/cluster/roster"
-	"dfs/cluster/striping"
 	"dfs/fs/repair"
-	"dfs/fs/rewrite"
 	"dfs/net/peer"
 	"dfs/net/wire"
 )
@@ -60,57 +56,13 @@ func (n *Node) openBlocks() (err error) {
 	return nil
 }
 
-// openKeepers creates three parts. The dropper and the sweeper delete blocks that no file names. The keeper copies and
-// rewrites extents, settles commits, and ends the locks and delegations of dead mounts.
+// openKeepers creates the parts that delete blocks.
 func (n *Node) openKeepers() {
 	n.upkeep.dropper = repair.Dropper{Self: n.id.ID(), View: n.store.NewestImage, Store: n.upkeep.blocks}
 	n.upkeep.purger = &purger{data: n.data, log: n.log, store: n.store, blocks: n.upkeep.blocks,
 		state: n.state.Disk, checkpoints: n.upkeep.checkpoints, mounted: n.mounted}
 	n.upkeep.sweeper = repair.Sweeper{Store: n.upkeep.blocks, Latest: n.upkeep.latest, Released: n.store.Released,
 		Rest: rest}
-	n.lead.keeper = repair.New(repair.Options{
-		Session:      n.session.ID.Load(),
-		View:         n.store.NewestImage,
-		Propose:      n.store.Apply,
-		ProposeUnder: n.store.ApplyUnder,
-		Recall:       n.recalls.Recall,
-		Members:      n.pool.View,
-		Pool:         n.pool,
-		Pick:         n.pool.Policy,
-		Rate:         n.cfg.RepairRate,
-		Log:          n.log,
-	})
-	n.store.Machine.Subscribe(newFiles{n.lead})
-	n.upkeep.healer.MoveShard = n.lead.keeper.MoveShard
-	h, rw := &n.house, rewrite.New(n.lead.keeper)
-	h.stalls = n.data.Stalls
-	h.progress = &progress{usage: n.store.BelowBytes}
-	n.Maintenance.Copying = func() *float64 { _, left := h.progress.estimate(); return left }
-	h.thinner = &thinner{
-		log: n.log, store: n.store, roster: n.roster, levels: n.store.Machine, rewriter: rw,
-		calm: cmp.Or(n.cfg.SurplusAfter, surplusAfter), leading: &n.lead.leading,
-	}
-	h.balancer = &balancer{
-		log: n.log, store: n.store, levels: n.store.Machine, members: n.pool.View, rewriter: rw,
-		calm: cmp.Or(n.cfg.BalanceAfter, balance.StartAfter), rate: n.cfg.RepairRate,
-		started: &n.started, leading: &n.lead.leading, stuck: &n.lead.stuck, events: &n.events,
-	}
-	n.balancer = h.balancer
-	h.encrypter = &encrypter{
-		id: n.id, log: n.log, store: n.store, levels: n.levels, rewriter: rw, roster: n.roster,
-		rate: n.cfg.RepairRate, started: &n.started, leading: &n.lead.leading, events: &n.events,
-	}
-	n.Encrypter = h.encrypter
-	h.striper = &striper{
-		foundPlain: h.encrypter.foundPlain,
-		log:        n.log, store: n.store, levels: n.store.Machine, role: n.roster.Role, rewriter: rw,
-		calm:    cmp.Or(n.cfg.StripeAfter, striping.Calm),
-		started: &n.started, leading: &n.lead.leading, asked: make(chan *conversion, convertQueue),
-	}
-	h.defrag = &defragmenter{
-		log: n.log, store: n.store, rewriter: rw, calm: cmp.Or(n.cfg.Calm, defragAfter),
-		started: &n.started, leading: &n.lead.leading, crowds: make(chan fragmentedWindow, crowdQueue),
-	}
 }
 
 // stores finds the block store of each peer.

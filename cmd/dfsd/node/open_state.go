@@ -15,6 +15,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
+	"dfs/cluster/job"
 	"dfs/cluster/lease"
 	"dfs/cluster/level"
 	"dfs/cluster/member"
@@ -160,7 +161,12 @@ func (n *Node) newUpkeep() *upkeep {
 }
 
 func (n *Node) newLeadership() *leadership {
-	l := &leadership{log: n.log, store: n.store, roster: n.roster, events: &n.events, lapsed: make(chan struct{}, 1)}
+	l := &leadership{log: n.log, lapsed: make(chan struct{}, 1)}
+	l.jobs = &job.Runner{Levels: n.store.Machine, Serving: n.started.Load, Log: n.log, Index: func() uint64 {
+		v := n.store.Image(0)
+		defer v.Close()
+		return v.Index()
+	}}
 	l.members = &member.Leader{ID: n.id, Log: n.log, State: n.store.Client, Roster: n.roster, Net: n.net,
 		Holdings: n.Membership.Holdings, Levels: n.levels, VoterGrace: cmp.Or(n.cfg.VoterGrace, voters.Grace)}
 	l.mounts = &drive.Leader{Log: n.log, Store: n.store, Roster: n.roster,
@@ -245,7 +251,7 @@ func (n *Node) openGroup(f *drive.Subscriber) error {
 		return n.data.Unreadable("log", err)
 	}
 	n.store.Group, n.Membership.Group = group, group
-	n.house.absences = &member.Absences{
+	n.absences = &member.Absences{
 		Self: n.id.ID(), Log: n.log, State: n.store.Client, Roster: n.roster, Levels: n.store.Machine, Group: group,
 		Grace: absence.Grace{
 			Vanished: cmp.Or(n.cfg.Grace.Vanished, absence.Default.Vanished),
@@ -255,10 +261,10 @@ func (n *Node) openGroup(f *drive.Subscriber) error {
 	}
 	*n.auditor = auditor{self: n.id.ID(), log: n.log, store: n.store, levels: n.store.Machine, roster: n.roster,
 		queue: n.auditor.queue}
-	b := n.house.bulletin
+	b := n.sharer
 	b.Self, b.Log, b.State, b.Levels = n.id.ID(), n.log, n.store.Client, n.store.Machine
 	b.Roster, b.Events = n.roster, &n.events
-	n.Maintenance = &member.Maintenance{Members: n.Membership, Absences: n.house.absences,
+	n.Maintenance = &member.Maintenance{Members: n.Membership, Absences: n.absences,
 		Holdings: n.Membership.Holdings, Levels: n.store.Machine}
 	n.net.Prompt(wire.KindRaft, wire.KindLease+15)
 	return f.ReadMembers()

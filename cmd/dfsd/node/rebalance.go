@@ -10,9 +10,15 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cluster/balance"
 	"dfs/cluster/fault"
-	"dfs/cluster/state"
+	"dfs/fs/drive"
 	"dfs/fs/rewrite"
 )
+
+// balancer answers requests about balancing.
+type balancer struct {
+	store *drive.Store
+	jobs  *rewrite.Jobs
+}
 
 var _ admin.Balancer = (*balancer)(nil)
 
@@ -21,27 +27,21 @@ func (b *balancer) Rebalance(ctx context.Context, verb string) (r admin.Rebalanc
 	switch verb {
 	case admin.RebalanceStatus, admin.RebalancePlan:
 	case admin.RebalanceStart:
-		known, err := b.known()
-		if err == nil && (known.Held || !known.Runs()) {
-			err = b.propose(ctx, state.SetBalancing{Mask: state.SetWanted, Balancing: state.Balancing{Wanted: true}})
-		}
-		if err != nil {
-			return r, err
-		}
+		err = b.jobs.StartBalancing(ctx)
 	case admin.RebalanceStop:
-		err := b.propose(ctx, state.SetBalancing{Mask: state.SetWanted, Balancing: state.Balancing{Held: true}})
-		if err != nil {
-			return r, err
-		}
+		err = b.jobs.StopBalancing(ctx)
 	default:
-		return r, fault.New("rebalance", fault.Invalid, "%q: plan, start, status or stop", verb)
+		err = fault.New("rebalance", fault.Invalid, "%q: plan, start, status or stop", verb)
 	}
-	plan, err := b.plan()
+	if err != nil {
+		return r, err
+	}
+	plan, err := b.jobs.BalancePlan()
 	if err != nil {
 		return r, err
 	}
 	r.Balancing, r.ApartPercent = b.status(), 100*plan.Spread()
-	members := b.peers()
+	members := b.jobs.Peers()
 	if verb == admin.RebalancePlan {
 		r.LeftBytes = 0
 		if r.Moves, err = b.preview(ctx, plan, members); err != nil {
@@ -50,7 +50,7 @@ func (b *balancer) Rebalance(ctx context.Context, verb string) (r admin.Rebalanc
 		for _, m := range r.Moves {
 			r.LeftBytes += m.Bytes
 		}
-		r.SecondsLeft = b.secondsFor(r.LeftBytes)
+		r.SecondsLeft = b.jobs.SecondsToMove(r.LeftBytes)
 	}
 	for _, p := range members.Peers {
 		row := admin.RebalancePeer{Peer: p.ID.String(), Name: p.Name, CapacityBytes: p.Capacity,
@@ -75,8 +75,7 @@ func (b *balancer) preview(
 		return id.Short()
 	}
 	sums := map[[2]cluster.PeerID]*admin.RebalanceMove{}
-	look := rewrite.Balancing{Plan: plan, Shared: &rewrite.Shared{}, Look: true}
-	look.Moved = func(from, to cluster.PeerID, bytes int64) {
+	err := b.jobs.Preview(ctx, plan, func(from, to cluster.PeerID, bytes int64) {
 		m := sums[[2]cluster.PeerID{from, to}]
 		if m == nil {
 			m = &admin.RebalanceMove{From: name(from), To: name(to)}
@@ -84,8 +83,7 @@ func (b *balancer) preview(
 		}
 		m.Extents++
 		m.Bytes += bytes
-	}
-	err := b.rewriter.Balance(ctx, look)
+	})
 	var moves []admin.RebalanceMove
 	for _, m := range sums {
 		moves = append(moves, *m)
@@ -98,7 +96,7 @@ func (b *balancer) preview(
 
 // status returns the progress of balancing according to the log.
 func (b *balancer) status() (s admin.Balancing) {
-	known, err := b.known()
+	known, err := b.jobs.Balancing()
 	s.State = admin.BalancingIdle
 	if err != nil {
 		return s
@@ -114,7 +112,7 @@ func (b *balancer) status() (s admin.Balancing) {
 		s.State = admin.BalancingRuns
 	}
 	if known.Runs() && !known.Held {
-		s.SecondsLeft = b.secondsFor(known.Left)
+		s.SecondsLeft = b.jobs.SecondsToMove(known.Left)
 	}
 	return s
 }
@@ -125,25 +123,4 @@ func moment(ns int64) *time.Time {
 	}
 	t := time.Unix(0, ns).UTC()
 	return &t
-}
-
-// steadyRun is the minimal duration of a run from which the rate can be computed, because each run ends with a check of
-// the result.
-const steadyRun = 2 * balanceSettle
-
-// secondsFor returns how long it takes to move that many bytes. It uses the rate of this run or the last one, or else
-// the highest allowed rate. It returns nil if the time is unknown.
-func (b *balancer) secondsFor(bytes int64) *float64 {
-	rate := float64(b.rate)
-	if known, err := b.known(); err == nil && known.Moved > 0 {
-		ended := cmp.Or(known.Ended, time.Now().UnixNano())
-		if took := time.Duration(ended - known.Began); took >= steadyRun || known.Runs() && took > 0 {
-			rate = float64(known.Moved) / took.Seconds()
-		}
-	}
-	if rate <= 0 {
-		return nil
-	}
-	seconds := float64(bytes) / rate
-	return &seconds
 }

@@ -74,13 +74,16 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 	})
 	chores.Run("records", n.records().Run)
 	chores.Run("leader's chores", n.lead.run)
-	chores.Run("orphans", n.lead.reap)
+	chores.Run("jobs", n.runJobs)
 	chores.Run("busiest leads", func(ctx context.Context) error {
-		next := &member.Candidates{Roster: n.roster, Absences: n.house.absences, Net: n.net, Pool: n.pool}
+		next := &member.Candidates{Roster: n.roster, Absences: n.absences, Net: n.net, Pool: n.pool}
 		return n.store.Group.FollowBusiest(ctx, next.Fit)
 	})
 	chores.Run("audit", n.auditor.run)
-	n.house.start(chores)
+	chores.Run("events for all", n.sharer.Run)
+	chores.Run("absences", n.absences.Run)
+	chores.Run("suspensions", n.absences.WatchSleep)
+	chores.Run("stalled disks", n.data.Stalls.Run)
 	n.upkeep.start(chores)
 
 	mount, err := n.mounted.BeginEarly(ctx, fail)
@@ -127,14 +130,14 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 	n.mounted.Ending.Store(true)
 	n.started.Store(false)
 	if errors.Is(context.Cause(ctx), context.Canceled) {
-		n.house.absences.Leave()
+		n.absences.Leave()
 	}
 	return nil
 }
 
 // resign tells the others that this daemon will answer no more.
 func (n *Node) resign() {
-	n.house.absences.Ending.Wait()
+	n.absences.Ending.Wait()
 	n.store.Group.Resign()
 	ctx, cancel := context.WithTimeout(context.Background(), statelog.EndWithin)
 	defer cancel()

@@ -20,6 +20,8 @@ import (
 	"dfs/cluster/roster"
 	"dfs/cmd/dfsd/planehost"
 	"dfs/fs/drive"
+	"dfs/fs/repair"
+	"dfs/fs/rewrite"
 	"dfs/net/peer"
 )
 
@@ -42,12 +44,11 @@ type observer struct {
 	upkeep    *upkeep
 	mounted   *drive.Mount
 	plane     *planehost.Host
-	lead      *leadership
-	defrag    *defragmenter
+	rewrites  *rewrite.Jobs
 	balancer  *balancer
 	holdings  member.Holdings
 	absences  *member.Absences
-	progress  *progress
+	repairs   *repair.Jobs
 	encrypter *encrypter
 	epochs    *recovery.Epochs
 	started   *atomic.Bool // see Node
@@ -96,7 +97,7 @@ func (o *observer) Status(context.Context) (admin.Status, error) {
 			ExtentsBelowTarget: safety.Below.Extents,
 			BytesBelowTarget:   safety.Below.Bytes(),
 			CrowdedBytes:       safety.Crowded.Bytes(),
-			Running:            o.lead.raising.Load(),
+			Running:            o.repairs.Copying(),
 			Here:               o.upkeep.healthOfReplicas(),
 		},
 	}
@@ -120,7 +121,7 @@ func (o *observer) Status(context.Context) (admin.Status, error) {
 		s.Peers = append(s.Peers, o.peerStatus(p))
 	}
 	o.absences.Describe(s.Peers)
-	o.progress.fill(&s.Repair)
+	s.Repair.DoneBytes, s.Repair.SecondsLeft = o.repairs.Progress.Estimate()
 	s.Rebalance = o.balancer.status()
 	s.Encryption = o.encrypter.status()
 	s.Self.Ready, s.Self.Reason = o.ready()

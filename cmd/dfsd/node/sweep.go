@@ -10,6 +10,7 @@ import (
 	"dfs/cluster/clock"
 	"dfs/cluster/datadir"
 	"dfs/cluster/recovery"
+	"dfs/cluster/state"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
 )
@@ -102,4 +103,12 @@ func (u *upkeep) named(ctx context.Context, strays []pool.Stray) ([]bool, error)
 func rest(ctx context.Context, worked time.Duration) error {
 	clock.Sleep(ctx, min(max(sweepShare*worked, sweepRest), sweepPause))
 	return ctx.Err()
+}
+
+func sessionIDs(all []state.Session) []uint64 {
+	ids := make([]uint64, len(all))
+	for i, s := range all {
+		ids[i] = s.ID
+	}
+	return ids
 }

@@ -30,6 +30,9 @@ import (
 	"dfs/net/peer"
 )
 
+// disownAgain is the pause between attempts to give up replicas that a stopped block store had not synced.
+const disownAgain = 5 * time.Second
+
 // upkeep maintains this peer's own block store. It syncs new data, deletes freed blocks, scrubs, repairs bad replicas,
 // and tells other peers what the store has.
 type upkeep struct {

@@ -1,11 +1,9 @@
-package node
+package repair
 
 import (
-	"path/filepath"
 	"testing"
 
 	"dfs/cluster"
-	"dfs/fs/meta"
 )
 
 func TestWhichRepairsEndWithAnEvent(t *testing.T) {
@@ -16,7 +14,7 @@ func TestWhichRepairsEndWithAnEvent(t *testing.T) {
 		return all
 	}
 	const alive, dead, drained = cluster.Alive, cluster.Dead, cluster.Draining
-	var r recopying
+	var r episode
 	for _, step := range []struct {
 		what     string
 		members  []cluster.Peer
@@ -42,20 +40,10 @@ func TestWhichRepairsEndWithAnEvent(t *testing.T) {
 }
 
 func TestAStuckRepairIsReportedOnce(t *testing.T) {
-	r := recopying{running: true}
+	r := episode{running: true}
 	for i, raised := range []int{0, 0, 5, 0, 0, 0, 0, 0} {
 		if got := r.walked(raised); got != (i == 5) {
 			t.Errorf("walk %d: %v", i, got)
 		}
 	}
-}
-
-func TestAPeerThatFillsCausesAnEvent(t *testing.T) {
-	t.Parallel()
-	a := up(t, filepath.Join(t.TempDir(), "a"), func(c *Config) { c.Capacity = 8 << 20 })
-	a.write("f", content(10<<10))
-	a.until("it says that it is full", func() bool { return a.told("disk", "is full") == 1 })
-	_, err := a.store.Apply(t.Context(), meta.Unlink{Dir: meta.Root, Name: "f"})
-	must(t, err)
-	a.until("it says that it has room", func() bool { return a.told("disk", "has room again") == 1 })
 }

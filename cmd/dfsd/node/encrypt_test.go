@@ -58,8 +58,8 @@ func TestOlderFilesAreEncrypted(t *testing.T) {
 	}
 	a.stop()
 	a = up(t, data)
-	a.until("the run has ended", func() bool { return !a.house.encrypter.status().Running })
-	if s := a.house.encrypter.status(); s.DoneBytes != int64(len(secret)) || s.LeftBytes != 0 || s.Ended == nil {
+	a.until("the run has ended", func() bool { return !a.encrypter.status().Running })
+	if s := a.encrypter.status(); s.DoneBytes != int64(len(secret)) || s.LeftBytes != 0 || s.Ended == nil {
 		t.Errorf("%+v", s)
 	}
 	a.until("its plain bytes are gone", func() bool { return !onDisk() })
@@ -74,8 +74,8 @@ func TestOlderFilesAreEncrypted(t *testing.T) {
 		t.Errorf("another key: %+v, %v", e, err)
 	}
 	began := time.Now()
-	a.house.encrypter.foundPlain(t.Context())
-	if e := a.house.encrypter.status(); e.Began.Before(began.Add(-time.Second)) {
+	a.rewrites.FoundPlain(t.Context())
+	if e := a.encrypter.status(); e.Began.Before(began.Add(-time.Second)) {
 		t.Errorf("later plain data begins no run: %+v", e)
 	}
 }

@@ -1,4 +1,4 @@
-package node
+package rewrite
 
 import (
 	"context"
@@ -9,7 +9,7 @@ import (
 	"dfs/cluster/state"
 )
 
-// aligner frees the replicas that an interrupted move of a shared extent has left, see repair.Keeper.Align. That is a
+// aligner frees the replicas that an interrupted move of a shared extent has left, see Rewriter.Align. That is a
 // walk over all extents, so there is one for each new leader, and one after each change that may leave such replicas:
 // a run of balancing, or the deletion of surplus copies.
 type aligner struct {

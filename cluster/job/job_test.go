@@ -1,0 +1,144 @@
+package job
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// peer is a runner whose surroundings a test sets.
+type peer struct {
+	Runner
+	level   atomic.Uint32
+	index   atomic.Uint64
+	serving atomic.Bool
+	logged  bytes.Buffer
+	stop    func() // returns when the runner has ended
+}
+
+func (p *peer) Level() uint32 { return p.level.Load() }
+
+// start runs jobs on a peer that serves and does not lead.
+func start(t *testing.T, jobs ...Job) *peer {
+	p := &peer{}
+	p.Levels, p.Index, p.Serving, p.Log = p, p.index.Load, p.serving.Load, slog.New(slog.NewTextHandler(&p.logged, nil))
+	p.index.Store(1)
+	p.serving.Store(true)
+	ctx, cancel := context.WithCancel(t.Context())
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		p.Run(ctx, jobs...)
+	}()
+	p.stop = func() { cancel(); <-ended }
+	t.Cleanup(p.stop)
+	return p
+}
+
+// pass lets a minute pass on the clock of the bubble.
+func pass() {
+	time.Sleep(time.Minute)
+	synctest.Wait()
+}
+
+func TestWhenStepsRun(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		jobs := []Job{{Name: "plain"}, {Name: "early", Early: true}, {Name: "level", Level: 2},
+			{Name: "change", OnChange: true}, {Name: "peer", EveryPeer: true}}
+		ran := make([]atomic.Bool, len(jobs))
+		for i := range jobs {
+			jobs[i].Every = time.Second
+			jobs[i].Step = func(context.Context) (Result, error) { ran[i].Store(true); return Done, nil }
+		}
+		p := start(t, jobs...)
+		expect := func(what, want string) {
+			t.Helper()
+			pass()
+			var got []string
+			for i, j := range jobs {
+				if ran[i].Swap(false) {
+					got = append(got, j.Name)
+				}
+			}
+			if strings.Join(got, " ") != want {
+				t.Errorf("%s: %v ran, want %s", what, got, want)
+			}
+		}
+		expect("a follower", "peer")
+		p.serving.Store(false)
+		p.Lead(true)
+		expect("a leader that starts", "early peer")
+		p.serving.Store(true)
+		expect("it serves", "plain early change peer")
+		p.level.Store(2)
+		expect("the level has risen", "plain early level peer")
+		p.index.Store(2)
+		expect("the log has moved", "plain early level change peer")
+		p.Lead(true)
+		expect("another term", "plain early level change peer")
+		p.index.Store(0)
+		expect("it has no state", "peer")
+	})
+}
+
+func TestAStepEndsWithItsTerm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var begun, running atomic.Int32
+		p := start(t, Job{Every: time.Second, Begin: func() { begun.Add(1) },
+			Step: func(ctx context.Context) (Result, error) {
+				running.Add(1)
+				defer running.Add(-1)
+				<-ctx.Done()
+				return Retry, ctx.Err()
+			}})
+		for i, c := range []struct {
+			leading        bool
+			begun, running int32
+		}{{true, 1, 1}, {false, 1, 0}, {true, 2, 1}, {true, 3, 1}} {
+			p.Lead(c.leading)
+			if pass(); begun.Load() != c.begun || running.Load() != c.running {
+				t.Errorf("term %d: begun %d times, %d steps run", i, begun.Load(), running.Load())
+			}
+		}
+		if p.stop(); running.Load() != 0 || p.logged.Len() > 0 {
+			t.Errorf("at the end %d steps run, and the log has %q", running.Load(), &p.logged)
+		}
+	})
+}
+
+func TestResultsSetThePauses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		results := []Result{Retry, Retry, Retry, Retry, More, Retry, Fruitless, Done}
+		want := []int{2, 4, 8, 10, 2, 2, 9}
+		var pauses []int
+		var ended time.Time
+		p := start(t, Job{Every: time.Millisecond, Pause: 2 * time.Second, PauseMax: 10 * time.Second, OnChange: true,
+			Failure: "it failed",
+			Step: func(context.Context) (r Result, err error) {
+				if !ended.IsZero() {
+					pauses = append(pauses, int(time.Since(ended)/time.Second))
+				}
+				time.Sleep(time.Second)
+				ended = time.Now()
+				if r, results = results[0], results[1:]; r == More {
+					err = errors.New("the cause")
+				}
+				return r, err
+			}})
+		p.Lead(true)
+		pass()
+		if p.stop(); !slices.Equal(pauses, want) {
+			t.Errorf("pauses %v, want %v", pauses, want)
+		}
+		if text := p.logged.String(); strings.Count(text, "it failed") != 1 || !strings.Contains(text, "the cause") {
+			t.Errorf("the log has %q", text)
+		}
+	})
+}

@@ -1,0 +1,117 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/admin"
+	"dfs/cluster/fault"
+	"dfs/cluster/identity"
+	"dfs/cluster/level"
+	"dfs/cluster/member"
+	"dfs/cluster/roster"
+	"dfs/cluster/state"
+	"dfs/fs/drive"
+	"dfs/fs/rewrite"
+)
+
+const (
+	remainsReported = 10 * time.Second // within which all peers have reported whether they have plain data left
+	remainsGone     = 24 * time.Hour   // within which a peer that runs has removed it
+)
+
+// encrypter answers requests about the encryption of the cluster.
+type encrypter struct {
+	id     *identity.Identity
+	store  *drive.Store
+	levels *roster.Levels
+	roster *roster.Roster
+	jobs   *rewrite.Jobs
+	rate   int64 // see Config.RepairRate
+}
+
+var _ admin.Encrypter = (*encrypter)(nil)
+
+// Encrypt implements admin.Encrypter.
+func (e *encrypter) Encrypt(ctx context.Context, rotate bool) (admin.Encryption, error) {
+	const op = "cluster encrypt"
+	if e.levels.Now.Level() < level.Encryption {
+		why := cmp.Or(strings.TrimSpace(e.levels.HeldBack()), "that changes in a moment")
+		return admin.Encryption{}, fault.Advise(fault.New(op, fault.Unsupported,
+			"not every peer of the cluster can do that yet: %s", why),
+			"install the newest dfs on every machine, then try again")
+	}
+	known, keys, err := e.jobs.Encryption()
+	if err == nil {
+		_, err = e.store.ProposeKeys(ctx, func(v state.View) (state.Fact, error) {
+			if all, err := v.DataKeys(); err != nil || len(all) > 0 && !rotate {
+				return nil, err
+			}
+			return member.NewDataKey(e.id, v)
+		})
+	}
+	if err == nil && !known.Runs() && !(rotate && keys > 0) {
+		err = e.jobs.BeginEncryption(ctx)
+	}
+	if err != nil {
+		return admin.Encryption{}, fault.Wrap(op, err)
+	}
+	return e.status(), nil
+}
+
+// status returns the progress according to the log.
+func (e *encrypter) status() admin.Encryption {
+	s := admin.Encryption{Remains: []string{}}
+	known, keys, err := e.jobs.Encryption()
+	if err != nil {
+		return s
+	}
+	s.DataKey, s.Running, s.DoneBytes, s.LeftBytes = uint32(keys), known.Runs(), known.Done, max(0, known.Left)
+	s.Began, s.Ended, s.Note = moment(known.Began), moment(known.Ended), known.Note
+	if took := time.Since(time.Unix(0, known.Began)); known.Runs() && known.Done > 0 && took > 0 {
+		seconds := took.Seconds() / float64(known.Done) * float64(known.Left)
+		s.SecondsLeft = &seconds
+	} else if known.Runs() && known.Left > 0 && e.rate > 0 {
+		seconds := float64(known.Left) / float64(e.rate)
+		s.SecondsLeft = &seconds
+	}
+	if known.Began == 0 {
+		return s
+	}
+	var absences map[cluster.PeerID]state.Absence
+	_ = e.store.Facts(func(v state.View) (err error) { // without them, more peers count
+		absences, err = v.Absences()
+		return err
+	})
+	peers := slices.SortedFunc(slices.Values(e.roster.View().Peers),
+		func(p, q cluster.Peer) int { return strings.Compare(p.Name, q.Name) })
+	for _, p := range peers {
+		away := absences[p.ID].Since
+		if !mayHavePlain(known, p.Secrecy, away, time.Now().UnixNano()) {
+			continue
+		}
+		s.Remains = append(s.Remains, p.Name)
+		if away != 0 {
+			s.Away = append(s.Away, p.Name)
+		} else if p.Secrecy.Has(cluster.PlainState) {
+			s.Restart = append(s.Restart, p.Name)
+		}
+	}
+	return s
+}
+
+// mayHavePlain reports whether a peer's disk may still have plain data. s is its last report, and away the time since
+// which it is absent, or 0.
+func mayHavePlain(run state.Encryption, s cluster.Secrecy, away, now int64) bool {
+	switch {
+	case s.Has(cluster.PlainLeft):
+		return true
+	case s.Has(cluster.SecrecyReported): // the report may be older than the run
+		return run.Done > 0 && run.Ended > 0 && now-run.Ended < int64(remainsReported)
+	}
+	return run.Runs() || cmp.Or(away, now)-run.Ended < int64(remainsGone)
+}

@@ -1,0 +1,98 @@
+package node
+
+import (
+	"context"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/clock"
+	"dfs/cluster/job"
+	"dfs/cluster/member"
+	"dfs/cluster/stage"
+	"dfs/fs/drive"
+	"dfs/fs/drive/message"
+	"dfs/fs/repair"
+)
+
+// leadership is the leader's work for all peers, with its memory while it leads.
+type leadership struct {
+	log    *slog.Logger
+	keeper *repair.Keeper
+	jobs   *job.Runner
+
+	leading atomic.Bool
+	lapsed  chan struct{} // capacity 1: the lease of some mount has certainly ended
+
+	members *member.Leader
+	mounts  *drive.Leader
+}
+
+// run does the leader's short tasks while this peer leads, until ctx ends.
+func (l *leadership) run(ctx context.Context) error {
+	tick := clock.NewTicker(stage.CheckEvery)
+	defer tick.Stop()
+	looked := time.Now()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-l.lapsed: // others wait for the delegations of such a mount
+			if l.leading.Load() {
+				l.mounts.EndDelegations(ctx, l.keeper)
+			}
+		case <-tick.C:
+			if time.Since(looked) > stage.StoppedAfter {
+				l.members.HearAnew() // this process was stopped and heard no session
+				l.mounts.HearAnew()
+			}
+			looked = time.Now()
+			if !l.leading.Load() {
+				l.members.Follow()
+				continue
+			}
+			l.round(ctx)
+			looked = time.Now()
+		}
+	}
+}
+
+// lapse is called when the lease of some mount has certainly ended.
+func (l *leadership) lapse() {
+	select {
+	case l.lapsed <- struct{}{}:
+	default:
+	}
+}
+
+// round does the short tasks once.
+func (l *leadership) round(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	warn := func(what string, err error) {
+		if err != nil && ctx.Err() == nil {
+			l.log.Warn(what, "err", err)
+		}
+	}
+	l.members.Round(ctx, warn)
+	l.mounts.Round(ctx, l.keeper, warn)
+}
+
+// leads is called when this peer becomes the leader or stops leading.
+func (l *leadership) leads(_ uint64, leading bool) {
+	l.members.NewTerm(leading)
+	l.mounts.NewTerm()
+	l.leading.Store(leading)
+	l.jobs.Lead(leading)
+}
+
+// reported processes a peer's report on the leader.
+func (l *leadership) reported(from cluster.PeerID, b []byte) {
+	note, err := message.DecodeNote(b)
+	if err != nil {
+		return // a peer that has not begun yet reports nothing
+	}
+	l.members.Reported(from, note.Acked, note.Owes)
+	l.mounts.Reported(from, note)
+}

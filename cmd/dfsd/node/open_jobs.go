@@ -1,0 +1,48 @@
+package node
+
+import (
+	"context"
+	"slices"
+
+	"dfs/fs/repair"
+	"dfs/fs/rewrite"
+)
+
+// openJobs creates the background work for the whole drive.
+func (n *Node) openJobs() {
+	keeper := repair.New(repair.Options{
+		Session:      n.session.ID.Load(),
+		View:         n.store.NewestImage,
+		Propose:      n.store.Apply,
+		ProposeUnder: n.store.ApplyUnder,
+		Recall:       n.recalls.Recall,
+		Members:      n.pool.View,
+		Pool:         n.pool,
+		Pick:         n.pool.Policy,
+		Rate:         n.cfg.RepairRate,
+		Log:          n.log,
+	})
+	n.lead.keeper, n.upkeep.healer.MoveShard = keeper, keeper.MoveShard
+	n.store.Machine.Subscribe(repair.NewFiles{Keeper: keeper, Leading: n.lead.leading.Load})
+	c := repair.Cluster{Roster: n.roster.View, Facts: n.store.Facts, Event: n.events.Add,
+		Reports: n.lead.mounts.AllReports, Unseen: n.lead.mounts.Unseen}
+	n.repairs = repair.NewJobs(keeper, c)
+	n.rewrites = rewrite.NewJobs(rewrite.New(keeper), rewrite.Options{
+		Cluster: c, Repair: n.repairs, Levels: n.store.Machine, Propose: n.store.Propose,
+		Doubtful: func() bool {
+			bad, _ := n.roster.Replicas()
+			return bad > 0 || len(surveying(n.roster.View(), n.roster.AllHints())) > 0
+		},
+		SurplusAfter: n.cfg.SurplusAfter, BalanceAfter: n.cfg.BalanceAfter,
+		DefragAfter: n.cfg.Calm, ConvertAfter: n.cfg.StripeAfter,
+	})
+	n.Maintenance.Copying = func() *float64 { _, left := n.repairs.Progress.Estimate(); return left }
+	n.balancer = &balancer{store: n.store, jobs: n.rewrites}
+	n.encrypter = &encrypter{id: n.id, store: n.store, levels: n.levels, jobs: n.rewrites, roster: n.roster,
+		rate: n.cfg.RepairRate}
+}
+
+func (n *Node) runJobs(ctx context.Context) error {
+	n.lead.jobs.Run(ctx, slices.Concat(n.repairs.Jobs(), n.rewrites.Jobs())...)
+	return nil
+}

@@ -1,0 +1,116 @@
+package repair
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/job"
+)
+
+// copiesJob makes missing copies.
+func (j *Jobs) copiesJob() job.Job {
+	return job.Job{Name: "missing copies", Every: job.Often, Pause: 2 * time.Second, PauseMax: time.Minute,
+		Early: true, Step: j.makeCopies}
+}
+
+// Copying reports whether this peer is making missing copies.
+func (j *Jobs) Copying() bool { return j.copying.Load() }
+
+// Due reports whether copies are missing that can be made. Other work waits for them.
+func (j *Jobs) Due() bool { return j.Safety().Repairable.Extents > 0 && !j.stuck.Load() }
+
+func (j *Jobs) makeCopies(ctx context.Context) (job.Result, error) {
+	if j.Safety().Repairable.Extents == 0 {
+		return job.Done, nil
+	}
+	j.copying.Store(true)
+	defer j.copying.Store(false)
+	began := time.Now()
+	raised, left, err := j.k.Raise(ctx)
+	if raised == 0 && ctx.Err() != nil { // an interrupted walk does not show that the repair is stuck
+		return job.More, nil
+	}
+	if raised > 0 || err != nil {
+		j.k.o.Log.Info("made missing copies", "extents", raised, "left", left,
+			"took", time.Since(began).Round(time.Millisecond), "err", err)
+	}
+	j.stuck.Store(raised == 0)
+	j.mu.Lock()
+	stuck := j.episode.walked(raised)
+	j.mu.Unlock()
+	if stuck {
+		j.reportStuck()
+	}
+	if raised == 0 {
+		return job.Fruitless, nil
+	}
+	return job.More, nil
+}
+
+// reportStuck records an event for a repair that cannot go on.
+func (j *Jobs) reportStuck() {
+	if below := j.Safety().Below.Bytes(); below > 0 {
+		j.k.o.Log.Warn("the repair is stuck", "bytes", below)
+		j.c.Event("repair stuck", cluster.Bytes(below)+" cannot be copied: the other peers are too few, full or away")
+	}
+}
+
+// reportEnd records an event when a repair by this peer has ended.
+func (j *Jobs) reportEnd(context.Context) (job.Result, error) {
+	members := j.c.Roster().Peers
+	j.mu.Lock()
+	n := j.episode.look(members, func() bool { return !j.Copying() && j.Safety().Repairable.Extents == 0 })
+	j.mu.Unlock()
+	if n > 0 {
+		j.k.o.Log.Info("the repair is done", "extents", n)
+		j.c.Event("repair done", fmt.Sprintf("%d extents were copied: all have their copies again", n))
+	}
+	return job.Done, nil
+}
+
+// episode notices the end of a repair that was needed because a member died, is drained or was removed. Copies that
+// a short absence has left missing are not worth an event. Every peer keeps track, because any may lead at the end.
+type episode struct {
+	counted map[cluster.PeerID]bool // members at the last look, and whether their replicas counted
+	running bool
+	copied  int // extents that this peer has raised since no copy was missing
+	idle    int // walks in a row that raised nothing
+}
+
+// stuckAfter is the number of useless walks after which a repair counts as stuck, and not only as disturbed.
+const stuckAfter = 3
+
+// walked takes the result of a walk. It returns true once when a repair gets stuck.
+func (r *episode) walked(raised int) (stuck bool) {
+	r.copied += raised
+	if r.idle++; raised > 0 || !r.running {
+		r.idle = 0
+	}
+	return r.idle == stuckAfter
+}
+
+// look takes the members, and a function that reports whether all copies exist. At the end of a repair it returns how
+// many extents this peer has copied for it, otherwise 0.
+func (r *episode) look(members []cluster.Peer, complete func() bool) (copied int) {
+	now := make(map[cluster.PeerID]bool, len(members))
+	for i := range members {
+		p := &members[i]
+		_, known := r.counted[p.ID]
+		now[p.ID] = p.Counts()
+		r.running = r.running || !known && !p.Counts()
+	}
+	for id, counted := range r.counted {
+		r.running = r.running || counted && !now[id]
+	}
+	r.counted = now
+	if !r.running && r.copied == 0 || !complete() {
+		return 0
+	}
+	if r.running {
+		copied = r.copied
+	}
+	r.running, r.copied, r.idle = false, 0, 0
+	return copied
+}

@@ -1,0 +1,70 @@
+package repair
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/job"
+	"dfs/cluster/state"
+	"dfs/fs/meta"
+)
+
+// Cluster tells the jobs of this package and of package rewrite about the cluster.
+type Cluster struct {
+	Roster func() cluster.View                // the members, without what the pool has learned about them
+	Facts  func(func(state.View) error) error // calls its argument with the newest facts
+	Event  func(kind, text string, pairs ...any)
+
+	Reports func() []PeerReport              // the peers' latest reports in this term
+	Unseen  func() map[cluster.PeerID]uint64 // Absent.Unseen of each member; 0 if it is not absent
+}
+
+// Jobs is the background work of a Keeper.
+type Jobs struct {
+	// Progress measures the bytes that lack copies. Every peer sees them in its own state, so each can report the
+	// progress of the repair, whoever leads.
+	Progress job.Meter
+
+	k       *Keeper
+	c       Cluster
+	copying atomic.Bool
+	stuck   atomic.Bool
+
+	mu      sync.Mutex
+	episode episode
+}
+
+// NewJobs returns the jobs of k.
+func NewJobs(k *Keeper, c Cluster) *Jobs { return &Jobs{k: k, c: c} }
+
+// Jobs lists the jobs for the runner.
+func (j *Jobs) Jobs() []job.Job {
+	return []job.Job{
+		j.copiesJob(),
+		j.orphansJob(),
+		{Name: "end of a repair", Every: job.Often, EveryPeer: true, Step: j.reportEnd},
+		{Name: "progress of repair", Every: time.Second, EveryPeer: true, Step: j.measure},
+	}
+}
+
+func (j *Jobs) measure(context.Context) (job.Result, error) {
+	j.Progress.Look(time.Now(), j.Safety().Below.Bytes())
+	return job.Done, nil
+}
+
+// Safety judges all data. The result is zero while the state cannot be read.
+func (j *Jobs) Safety() meta.Safety {
+	v, err := j.k.o.View()
+	if err != nil {
+		return meta.Safety{}
+	}
+	defer v.Close()
+	sum, err := v.Safety()
+	if err != nil {
+		j.k.o.Log.Warn("cannot tell whether all data is safe", "err", err)
+	}
+	return sum
+}

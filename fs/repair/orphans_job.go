@@ -1,0 +1,62 @@
+package repair
+
+import (
+	"context"
+	"time"
+
+	"dfs/cluster/job"
+	"dfs/cluster/state"
+	"dfs/fs/meta"
+)
+
+const reapWithin = 30 * time.Second // time limit of one pass over orphans
+
+// orphansJob deletes files without a name.
+func (j *Jobs) orphansJob() job.Job {
+	return job.Job{Name: "orphans", Every: job.Often, Early: true, Step: j.reap, Failure: "orphans are not reaped"}
+}
+
+func (j *Jobs) reap(ctx context.Context) (job.Result, error) {
+	ctx, cancel := context.WithTimeout(ctx, reapWithin)
+	defer cancel()
+	reports := j.c.Reports()
+	var sessions []state.Session
+	if err := j.c.Facts(func(v state.View) (err error) {
+		sessions, err = v.Sessions()
+		return err
+	}); err != nil {
+		return job.More, err
+	}
+	unseen := j.c.Unseen()
+	var ids []uint64
+	var absent []Absent
+	for _, s := range sessions {
+		if ids = append(ids, s.ID); unseen[s.Peer] > 0 {
+			absent = append(absent, Absent{Session: s.ID, Unseen: unseen[s.Peer]})
+		}
+	}
+	return job.More, j.k.ReapOrphans(ctx, reports, ids, absent...)
+}
+
+// NewFiles tells the leader's Keeper of each change, so that it learns which files an absent mount cannot know.
+type NewFiles struct {
+	Keeper  *Keeper
+	Leading func() bool
+}
+
+var _ state.Subscriber = NewFiles{}
+
+// Applied implements state.Subscriber.
+func (f NewFiles) Applied(e state.Applied) {
+	if !f.Leading() {
+		return
+	}
+	for _, c := range e.Changes {
+		if what, ok := c.What.(*meta.Change); ok {
+			f.Keeper.Applied(what)
+		}
+	}
+}
+
+// Reset implements state.Subscriber.
+func (NewFiles) Reset(uint64) {}

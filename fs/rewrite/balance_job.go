@@ -1,0 +1,263 @@
+package rewrite
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/cluster"
+	"dfs/cluster/balance"
+	"dfs/cluster/clock"
+	"dfs/cluster/fault"
+	"dfs/cluster/job"
+	"dfs/cluster/level"
+	"dfs/cluster/state"
+	"dfs/fs/repair"
+)
+
+const (
+	balanceLook   = time.Second      // maximal time between two looks at how full the peers are
+	balanceSettle = 10 * time.Second // time after a walk in which all peers delete the moved data and report that
+	balanceReport = 5 * time.Second  // time between two records of the progress in the log
+	// balanceWalks limits the walks of a run. Usually the second one finds nothing. More are needed if programs write
+	// faster than data can move.
+	balanceWalks = 8
+)
+
+// balancer is the memory of balanceJob.
+type balancer struct {
+	*Jobs
+	calm   time.Duration
+	watch  balance.Watch
+	walks  int       // of this run, under this leader
+	moved  bool      // the last walk has moved data
+	walked time.Time // end of the last walk
+	shared Shared
+}
+
+// balanceJob moves data from full peers to emptier ones. Package balance makes the decisions.
+func (j *Jobs) balanceJob() job.Job {
+	b := &balancer{Jobs: j, calm: cmp.Or(j.o.BalanceAfter, balance.StartAfter)}
+	return job.Job{
+		Name: "balancing", Every: min(balanceLook, b.calm/4), Level: level.Balance, Failure: "data is not moved",
+		Step: b.step,
+		Begin: func() {
+			b.watch.Forget()
+			b.walks = 0
+		},
+	}
+}
+
+func (b *balancer) step(ctx context.Context) (job.Result, error) {
+	known, err := b.Balancing()
+	switch {
+	case err != nil:
+	case known.Runs():
+		err = b.goOn(ctx, known)
+	case known.Held:
+		b.watch.Forget()
+	case known.Wanted || b.due(known):
+		err = b.begin(ctx)
+	}
+	return job.More, err
+}
+
+// Balancing returns the present or last run.
+func (j *Jobs) Balancing() (state.Balancing, error) { return fact(j, state.View.Balancing) }
+
+// StartBalancing asks the leader for a run, unless one goes on.
+func (j *Jobs) StartBalancing(ctx context.Context) error {
+	known, err := j.Balancing()
+	if err != nil || known.Runs() && !known.Held {
+		return err
+	}
+	return j.record(ctx, state.SetBalancing{Mask: state.SetWanted, Balancing: state.Balancing{Wanted: true}})
+}
+
+// StopBalancing ends the run, and keeps others from beginning.
+func (j *Jobs) StopBalancing(ctx context.Context) error {
+	return j.record(ctx, state.SetBalancing{Mask: state.SetWanted, Balancing: state.Balancing{Held: true}})
+}
+
+// note records the leader's progress in the log.
+func (b *balancer) note(ctx context.Context, run state.Balancing) error {
+	return b.record(ctx, state.SetBalancing{Mask: state.SetRun, Balancing: run})
+}
+
+// BalancePlan creates a plan for the present state of the peers.
+func (j *Jobs) BalancePlan() (*balance.Plan, error) {
+	v, err := j.rw.o.View()
+	if err != nil {
+		return nil, err
+	}
+	defer v.Close()
+	distinct, err := v.Distinct()
+	if err != nil {
+		return nil, err
+	}
+	return balance.NewPlan(j.Peers(), int64(distinct.Blocks)*blockstore.Size), nil
+}
+
+// Preview calls fn for each move that a walk would make, and moves nothing. The plan follows the moves.
+func (j *Jobs) Preview(ctx context.Context, plan *balance.Plan, fn func(from, to cluster.PeerID, bytes int64)) error {
+	return j.rw.Balance(ctx, Balancing{Plan: plan, Shared: &Shared{}, Look: true, Moved: fn})
+}
+
+// Peers returns the members with the amounts that they report. Data on its way to a peer is not added, because it would
+// be counted twice for up to ten seconds after its arrival.
+func (j *Jobs) Peers() cluster.View {
+	v := j.rw.o.Members()
+	for i := range v.Peers {
+		v.Peers[i].InFlight = 0
+	}
+	return v
+}
+
+// due reports whether balancing must begin automatically. It does not begin while members join or leave, because their
+// data may move anyway.
+func (b *balancer) due(known state.Balancing) bool {
+	rest := float64(known.Rest) / 1000
+	if !b.watch.Look(time.Now(), balance.NewPlan(b.Peers(), 0).Spread(), rest, b.calm) {
+		return false
+	}
+	b.watch.Forget() // the checks below count in the state, so they are not made every second
+	if b.o.Repair.Due() || !b.settled() {
+		return false
+	}
+	plan, err := b.BalancePlan()
+	return err == nil && plan.Spread() >= balance.StartSpread
+}
+
+// settled reports whether all members are present or declared dead, and no surplus replicas remain to be deleted.
+func (b *balancer) settled() bool {
+	members := b.rw.o.Members()
+	for _, p := range members.Peers {
+		if p.Seen == cluster.Dead && p.State != cluster.Dead {
+			return false
+		}
+	}
+	any, err := b.hasSurplus(repair.Drained(members))
+	return err == nil && !any
+}
+
+func (b *balancer) begin(ctx context.Context) error {
+	plan, err := b.BalancePlan()
+	if err != nil {
+		return err
+	}
+	b.watch.Forget()
+	b.walks = 0
+	run := state.Balancing{Began: time.Now().UnixNano(), Left: plan.Left()}
+	if plan.Spread() > balance.StopSpread {
+		b.o.Event("rebalance began", fmt.Sprintf("the fills of the peers differ by %.0f %%: %s move",
+			100*plan.Spread(), cluster.Bytes(run.Left)))
+	}
+	return b.note(ctx, run)
+}
+
+// goOn does the next walk of a run, or ends the run.
+func (b *balancer) goOn(ctx context.Context, run state.Balancing) error {
+	if b.walks > 0 && time.Since(b.walked) < min(balanceSettle, b.calm) {
+		return nil
+	}
+	plan, err := b.BalancePlan()
+	if err != nil {
+		return err
+	}
+	apart := plan.Spread()
+	if b.walks == 0 {
+		b.shared = Shared{}
+	}
+	walk := Balancing{Plan: plan, Shared: &b.shared, Go: b.mayGoOn}
+	switch {
+	case run.Held:
+		return b.end(ctx, run, apart, "somebody has stopped it")
+	case b.walks > 0 && b.shared.Unfinished(): // the plan is correct only after these moves
+		walk.Plan = nil
+	case apart <= balance.StopSpread:
+		return b.end(ctx, run, apart, "")
+	case b.walks > 0 && !b.moved:
+		return b.end(ctx, run, apart,
+			"nothing more can move: copies stay on different machines and in different zones, "+
+				"and a tenth of each peer stays free")
+	case b.walks >= balanceWalks:
+		return b.end(ctx, run, apart, "programs write faster than data can move")
+	}
+	b.moved = false
+	left := plan.Left() + run.Moved
+	note := func() error {
+		run.Left = max(0, left-run.Moved)
+		return b.note(ctx, run)
+	}
+	report := job.Reporter(balanceReport, note)
+	walk.Moved = func(_, _ cluster.PeerID, bytes int64) {
+		b.moved = true
+		run.Moved += bytes
+		report()
+	}
+	err = b.rw.Balance(ctx, walk)
+	b.walks, b.walked = b.walks+1, time.Now()
+	if err != nil && fault.KindOf(err) != fault.Canceled {
+		return err
+	}
+	return note()
+}
+
+// mayGoOn returns when nothing needs repair. It returns an error if a user has stopped balancing.
+func (b *balancer) mayGoOn(ctx context.Context) error {
+	for {
+		known, err := b.Balancing()
+		switch {
+		case err != nil:
+			return err
+		case known.Held:
+			return fault.New("balance", fault.Canceled, "it was stopped")
+		case !b.o.Repair.Due():
+			return ctx.Err()
+		}
+		if !clock.Sleep(ctx, balanceLook) {
+			return ctx.Err()
+		}
+	}
+}
+
+func (b *balancer) end(ctx context.Context, run state.Balancing, apart float64, why string) error {
+	run.Ended, run.Left, run.Rest, run.Note = time.Now().UnixNano(), 0, int64(1000*apart), why
+	if err := b.note(ctx, run); err != nil {
+		return err
+	}
+	took := time.Duration(run.Ended - run.Began).Round(time.Second)
+	b.log.Info("data was moved to even out the peers", "bytes", run.Moved, "took", took, "why it ended", why)
+	if run.Moved > 0 {
+		text := fmt.Sprintf("%s moved in %v: the fills of the peers differ by %.0f %%", cluster.Bytes(run.Moved), took,
+			100*apart)
+		if why != "" {
+			text += "; " + why
+		}
+		b.o.Event("rebalance done", text)
+	}
+	return nil
+}
+
+// steadyRun is the minimal duration of a run from which the rate can be computed, because each run ends with a check of
+// the result.
+const steadyRun = 2 * balanceSettle
+
+// SecondsToMove returns how long it takes to move that many bytes. It uses the rate of this run or the last one, or else
+// the highest allowed rate. It returns nil if the time is unknown.
+func (j *Jobs) SecondsToMove(bytes int64) *float64 {
+	rate := float64(j.rw.o.Rate)
+	if known, err := j.Balancing(); err == nil && known.Moved > 0 {
+		ended := cmp.Or(known.Ended, time.Now().UnixNano())
+		if took := time.Duration(ended - known.Began); took >= steadyRun || known.Runs() && took > 0 {
+			rate = float64(known.Moved) / took.Seconds()
+		}
+	}
+	if rate <= 0 {
+		return nil
+	}
+	seconds := float64(bytes) / rate
+	return &seconds
+}

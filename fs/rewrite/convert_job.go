@@ -1,0 +1,163 @@
+package rewrite
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"dfs/cluster/clock"
+	"dfs/cluster/fault"
+	"dfs/cluster/job"
+	"dfs/cluster/level"
+	"dfs/cluster/striping"
+	"dfs/fs/meta"
+)
+
+const (
+	convertRate  = 32 << 20    // rate limit of a walk, in bytes per second
+	requestRate  = 256 << 20   // rate limit of requested conversions
+	convertAgain = time.Second // pause between attempts, because commits reach the disk with a delay
+	convertTries = 100         // attempts without progress after which the rest is left to the walk
+	packTries    = 5           // the same if only the packing of small files is left
+	// Data that is written after a request is left to the walk, or a busy directory would keep the request busy for
+	// ever. The clock of a writer may be ahead by so much.
+	clocksApart  = time.Minute
+	requestQueue = 64 // maximal number of requests that wait or are remembered
+)
+
+// convertJob stores files that were left alone as their layouts ask, and packs small ones.
+func (j *Jobs) convertJob() job.Job {
+	calm := cmp.Or(j.o.ConvertAfter, striping.Calm)
+	return job.Job{
+		Name: "conversion", Every: min(max(calm/4, job.Often), striping.Every), Level: level.Stripes, OnChange: true,
+		Step:    func(ctx context.Context) (job.Result, error) { return j.convertAll(ctx, calm) },
+		Failure: "files are not stored as their layouts ask yet",
+	}
+}
+
+func (j *Jobs) convertAll(ctx context.Context, calm time.Duration) (job.Result, error) {
+	began := time.Now()
+	if dirs, err := j.rw.Relayout(ctx); dirs > 0 || err != nil && ctx.Err() == nil {
+		j.log.Info("files and directories got the new layouts of the directories above them", "directories", dirs,
+			"err", err)
+	}
+	done, err := j.rw.Convert(ctx, Conversion{Before: began.Add(-calm), Rate: convertRate, Pack: j.packs()})
+	if done.Plain {
+		j.FoundPlain(ctx)
+	}
+	if done.Bytes > 0 {
+		took := time.Since(began).Round(time.Millisecond)
+		j.log.Info("converted files to their layouts", "stripes", done.Stripes, "bytes", done.Bytes, "took", took)
+	}
+	if done.Packed > 0 {
+		j.log.Info("packed small files", "pieces", done.Packed)
+	}
+	switch err = errors.Join(err, done.Err); {
+	case err != nil:
+		return job.More, fmt.Errorf("%d pieces: %w", done.Left, err)
+	case done.Young || done.Unripe || done.Left+done.Recount > 0:
+		return job.More, nil
+	}
+	return job.Done, nil
+}
+
+// packs reports whether all members know packs of small files.
+func (j *Jobs) packs() bool { return j.o.Levels.Level() >= level.Packs }
+
+// Request is the progress of a conversion that a user has asked for.
+type Request struct {
+	Path    string
+	Running bool
+	Files   int
+	Bytes   int64
+	Stripes int
+	Packed  int
+	Left    int
+	Note    string // why pieces are left
+}
+
+type request struct {
+	Request // guarded by Jobs.mu
+	files   []meta.Ino
+}
+
+// Request begins to convert the files of a directory on this peer, unless too many requests wait.
+func (j *Jobs) Request(path string, files []meta.Ino) (Request, error) {
+	begun := Request{Path: path, Running: true, Files: len(files)}
+	r := &request{begun, files}
+	select {
+	case j.requested <- r:
+	default:
+		return Request{}, fault.New("convert", fault.Busy, "%d conversions wait", requestQueue)
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.requests = append(j.requests, r); len(j.requests) > requestQueue {
+		j.requests = j.requests[1:]
+	}
+	return begun, nil
+}
+
+// Requested returns the progress of a directory's last request.
+func (j *Jobs) Requested(path string) (Request, error) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for i := len(j.requests) - 1; i >= 0; i-- {
+		if j.requests[i].Path == path {
+			return j.requests[i].Request, nil
+		}
+	}
+	return Request{}, fault.New("convert", fault.NotExist, "%s was not converted since this peer started", path)
+}
+
+// requestsJob carries out the requests, one after the other.
+func (j *Jobs) requestsJob() job.Job {
+	return job.Job{Name: "requested conversions", EveryPeer: true, Step: func(ctx context.Context) (job.Result, error) {
+		select {
+		case <-ctx.Done():
+		case r := <-j.requested:
+			j.convertNow(ctx, r)
+		}
+		return job.Done, nil
+	}}
+}
+
+// convertNow converts files until none are left, or no progress is possible.
+func (j *Jobs) convertNow(ctx context.Context, r *request) {
+	before, lacking := time.Now().Add(clocksApart), 0
+	for idle := 0; ; idle++ {
+		done, err := j.rw.Convert(ctx,
+			Conversion{Before: before, Rate: requestRate, Files: r.files, Pack: j.packs()})
+		err = errors.Join(err, done.Err)
+		more := done.Young || done.Left+done.Recount+done.Lacking > 0
+		if done.Bytes > 0 || done.Recount > 0 || done.Lacking < lacking {
+			idle = 0
+		}
+		lacking = done.Lacking
+		hopeless := errors.Is(err, fault.NoSpace) || errors.Is(err, fault.Unsupported) || idle >= convertTries
+		j.mu.Lock()
+		r.Bytes += done.Bytes
+		r.Stripes += done.Stripes
+		r.Packed += done.Packed
+		r.Left, r.Note = done.Left+done.Lacking, ""
+		switch {
+		case err != nil:
+			r.Note = err.Error()
+		case done.Lacking > 0:
+			r.Note = "more copies are still being made"
+		case more && hopeless:
+			r.Note = "some files are being written; they follow once they are left alone"
+		case done.Unripe && idle >= packTries:
+			r.Note = "some small files are not packed yet; the leader packs them later"
+		}
+		r.Running = (more || done.Unripe && idle < packTries) && !hopeless && ctx.Err() == nil
+		running := r.Running
+		j.mu.Unlock()
+		if !running {
+			return
+		}
+		clock.Sleep(ctx, convertAgain)
+	}
+}

@@ -1,0 +1,65 @@
+package rewrite
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"dfs/cluster/job"
+	"dfs/fs/meta"
+)
+
+const (
+	defragAfter     = time.Minute // default of Options.DefragAfter
+	defragRate      = 32 << 20    // bytes a second
+	fragmentedQueue = 64          // windows that wait for fragmentedJob; the leader's walk finds any others
+)
+
+// defragJob walks over all extents now and then, and rewrites fragmented windows.
+func (j *Jobs) defragJob() job.Job {
+	calm := cmp.Or(j.o.DefragAfter, defragAfter)
+	step := func(ctx context.Context) (job.Result, error) {
+		began := time.Now()
+		bytes, young, err := j.rw.Defragment(ctx, calm, defragRate)
+		if j.defragmented.Add(bytes); bytes > 0 {
+			j.log.Info("defragmented", "bytes", bytes, "took", time.Since(began).Round(time.Millisecond))
+		}
+		if err != nil || young {
+			return job.More, err
+		}
+		return job.Done, nil
+	}
+	return job.Job{Name: "defragmentation", Every: max(calm/2, job.Often), OnChange: true, Step: step,
+		Failure: "the walk for defragmentation ended early"}
+}
+
+// Defragmented returns the number of bytes that this peer has defragmented.
+func (j *Jobs) Defragmented() int64 { return j.defragmented.Load() }
+
+type fragmentedWindow struct {
+	ino meta.Ino
+	off int64
+}
+
+// Fragmented queues a window that this peer's mount has written in many pieces. It never blocks.
+func (j *Jobs) Fragmented(ino meta.Ino, off int64) {
+	select {
+	case j.fragmented <- fragmentedWindow{ino, off}:
+	default:
+	}
+}
+
+// fragmentedJob rewrites the queued windows at once.
+func (j *Jobs) fragmentedJob() job.Job {
+	return job.Job{Name: "fragmented windows", EveryPeer: true, Step: func(ctx context.Context) (job.Result, error) {
+		select {
+		case <-ctx.Done():
+		case w := <-j.fragmented:
+			bytes, err := j.rw.Gather(ctx, w.ino, w.off)
+			if j.defragmented.Add(bytes); err != nil && ctx.Err() == nil {
+				j.log.Debug("a window with many pieces was not defragmented", "ino", w.ino, "off", w.off, "err", err)
+			}
+		}
+		return job.Done, nil
+	}}
+}

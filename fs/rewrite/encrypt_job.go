@@ -1,0 +1,84 @@
+package rewrite
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/job"
+	"dfs/cluster/level"
+	"dfs/cluster/state"
+)
+
+const encryptReport = 2 * time.Second // time between two records of the progress in the log
+
+// encryptJob encrypts data that was stored before the cluster had a data key, while the log says that a run goes on.
+func (j *Jobs) encryptJob() job.Job {
+	return job.Job{Name: "encryption", Every: time.Second, Pause: time.Second, PauseMax: time.Minute, Step: j.encrypt,
+		Failure: "not all data could be encrypted yet"}
+}
+
+// Encryption returns the present or last run, and the number of data keys.
+func (j *Jobs) Encryption() (run state.Encryption, keys int, err error) {
+	run, err = fact(j, func(v state.View) (state.Encryption, error) {
+		all, err := v.DataKeys()
+		if keys = len(all); err != nil {
+			return state.Encryption{}, err
+		}
+		return v.Encryption()
+	})
+	return run, keys, err
+}
+
+// BeginEncryption begins a run.
+func (j *Jobs) BeginEncryption(ctx context.Context) error {
+	return j.record(ctx, state.SetEncryption{Encryption: state.Encryption{Began: time.Now().UnixNano(), Left: -1}})
+}
+
+// FoundPlain begins a run if a peer stored plain data after the last one: it did not know of the key yet.
+func (j *Jobs) FoundPlain(ctx context.Context) {
+	run, keys, err := j.Encryption()
+	if err == nil && keys > 0 && !run.Runs() && j.o.Levels.Level() >= level.Encryption {
+		err = j.BeginEncryption(ctx)
+	}
+	if err != nil && ctx.Err() == nil {
+		j.log.Warn("some data is not encrypted yet", "err", err)
+	}
+}
+
+// encrypt encrypts the data that it finds in one walk. It ends the run when there was none.
+func (j *Jobs) encrypt(ctx context.Context) (job.Result, error) {
+	run, _, err := j.Encryption()
+	if err != nil || !run.Runs() {
+		return job.Done, err
+	}
+	note := func() error { return j.record(ctx, state.SetEncryption{Encryption: run}) }
+	if run.Left, err = j.rw.Plain(ctx); err != nil {
+		return job.Retry, err
+	}
+	if run.Left == 0 {
+		run.Ended, run.Note = time.Now().UnixNano(), ""
+	}
+	if err := note(); err != nil {
+		return job.Retry, err
+	}
+	if run.Left == 0 {
+		if run.Done > 0 {
+			took := time.Duration(run.Ended - run.Began).Round(time.Second)
+			j.o.Event("encryption done", fmt.Sprintf("%s were encrypted in %v", cluster.Bytes(run.Done), took))
+		}
+		return job.Done, nil
+	}
+	report := job.Reporter(encryptReport, note)
+	done, err := j.rw.Encrypt(ctx, Encrypting{May: ctx.Err, Done: func(bytes int64) {
+		run.Done, run.Left = run.Done+bytes, max(0, run.Left-bytes)
+		report()
+	}})
+	if run.Note, err = "", errors.Join(err, done.Err); err != nil {
+		run.Note = err.Error()
+	}
+	return job.Retry, cmp.Or(err, note())
+}

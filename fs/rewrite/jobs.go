@@ -1,0 +1,82 @@
+package rewrite
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"dfs/cluster/job"
+	"dfs/cluster/level"
+	"dfs/cluster/state"
+	"dfs/fs/repair"
+)
+
+// Options are the options of the jobs. A zero duration selects the default.
+type Options struct {
+	repair.Cluster
+	Repair   *repair.Jobs
+	Levels   level.Source
+	Propose  func(context.Context, state.Fact) ([]byte, error)
+	Doubtful func() bool // the maps may name replicas that do not exist
+
+	SurplusAfter time.Duration // everything must have been well for so long before surplus copies are deleted
+	BalanceAfter time.Duration // data moves once peers have been unevenly full for so long
+	DefragAfter  time.Duration // time without writes after which a window is defragmented
+	ConvertAfter time.Duration // time without writes after which data is erasure-coded or packed
+}
+
+// Jobs is the background work of a Rewriter.
+type Jobs struct {
+	rw  *Rewriter
+	o   Options
+	log *slog.Logger
+
+	fragmented   chan fragmentedWindow
+	defragmented atomic.Int64 // bytes
+
+	requested chan *request
+	mu        sync.Mutex
+	requests  []*request // the last ones, oldest first
+}
+
+// NewJobs returns the jobs of rw.
+func NewJobs(rw *Rewriter, o Options) *Jobs {
+	return &Jobs{rw: rw, o: o, log: rw.o.Log, fragmented: make(chan fragmentedWindow, fragmentedQueue),
+		requested: make(chan *request, requestQueue)}
+}
+
+// Jobs lists the jobs for the runner.
+func (j *Jobs) Jobs() []job.Job {
+	return []job.Job{
+		j.balanceJob(),
+		j.convertJob(),
+		j.defragJob(),
+		j.encryptJob(),
+		j.fragmentedJob(),
+		j.movedFilesJob(),
+		j.movedStripesJob(),
+		j.requestsJob(),
+		j.surplusJob(),
+	}
+}
+
+// fact reads one of the newest facts.
+func fact[T any](j *Jobs, read func(state.View) (T, error)) (known T, err error) {
+	err = j.o.Facts(func(v state.View) (err error) {
+		known, err = read(v)
+		return err
+	})
+	return known, err
+}
+
+const recordWithin = 5 * time.Second
+
+// record proposes a fact about a run. A new leader continues the run from it, and all peers show its progress.
+func (j *Jobs) record(ctx context.Context, f state.Fact) error {
+	ctx, cancel := context.WithTimeout(ctx, recordWithin)
+	defer cancel()
+	_, err := j.o.Propose(ctx, f)
+	return err
+}

@@ -1,0 +1,28 @@
+package rewrite
+
+import (
+	"context"
+	"time"
+
+	"dfs/cluster/job"
+)
+
+// movedFilesJob makes the data of moved files want the copies of their new directories.
+func (j *Jobs) movedFilesJob() job.Job { return movedJob("moved files", job.Often, j.rw.FollowMoves) }
+
+// movedStripesJob does the same for stripes with too little parity. That may take long, so it is a job of its own.
+func (j *Jobs) movedStripesJob() job.Job {
+	return movedJob("moved stripes", convertAgain,
+		func(ctx context.Context) error { return j.rw.ConvertMoved(ctx, convertRate) })
+}
+
+func movedJob(name string, every time.Duration, follow func(context.Context) error) job.Job {
+	step := func(ctx context.Context) (job.Result, error) {
+		if err := follow(ctx); err != nil {
+			return job.Retry, err
+		}
+		return job.Done, nil
+	}
+	return job.Job{Name: name, Every: every, Pause: every, PauseMax: time.Minute, Step: step,
+		Failure: "moved files are not stored as their new directories ask yet"}
+}

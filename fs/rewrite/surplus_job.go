@@ -1,0 +1,121 @@
+package rewrite
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/job"
+	"dfs/cluster/level"
+	"dfs/cluster/state"
+	"dfs/fs/repair"
+)
+
+const (
+	surplusAfter = time.Hour       // default of Options.SurplusAfter: a member that has returned may leave again
+	surplusEvery = 2 * time.Second // a drained peer is emptied while its data is copied
+)
+
+// surplus is the memory of surplusJob.
+type surplus struct {
+	*Jobs
+	calm  time.Duration
+	since time.Time // since when everything has been well; zero: it is not
+	names aligner
+}
+
+// surplusJob deletes surplus copies, and aligns shared extents when there are none.
+func (j *Jobs) surplusJob() job.Job {
+	s := &surplus{Jobs: j, calm: cmp.Or(j.o.SurplusAfter, surplusAfter)}
+	s.names = aligner{
+		log: j.log, align: j.rw.Align, calm: s.calm,
+		known: func() (state.Balancing, error) { return fact(j, state.View.Balancing) },
+		well: func() bool { // a drained peer must not wait for a long walk
+			view := j.o.Roster()
+			return s.well(view) && len(repair.Drained(view)) == 0
+		},
+	}
+	return job.Job{
+		Name: "surplus copies", Every: min(max(s.calm/4, job.Often), surplusEvery), Level: level.Absences, Early: true,
+		Step: func(ctx context.Context) (job.Result, error) { return s.step(ctx), nil },
+		Begin: func() {
+			s.since = time.Time{}
+			s.names.reset()
+		},
+	}
+}
+
+func (s *surplus) step(ctx context.Context) job.Result {
+	view := s.o.Roster()
+	drained := repair.Drained(view)
+	if !s.well(view) {
+		s.since = time.Time{}
+		return s.empty(ctx, drained)
+	}
+	if s.since.IsZero() {
+		s.since = time.Now()
+	}
+	calm := time.Since(s.since) >= s.calm
+	if !calm && len(drained) == 0 {
+		return job.More
+	}
+	switch any, err := s.hasSurplus(drained); {
+	case err != nil:
+	case any:
+		s.names.reset() // the files of a shared extent may keep different copies
+		if n, err := s.rw.Thin(ctx); n > 0 || err != nil && ctx.Err() == nil {
+			s.log.Info("deleted surplus copies", "extents", n, "err", err)
+		}
+	case calm:
+		s.names.pass(ctx, time.Now())
+	}
+	return job.More
+}
+
+func (j *Jobs) hasSurplus(drained []cluster.PeerID) (bool, error) {
+	v, err := j.rw.o.View()
+	if err != nil {
+		return false, err
+	}
+	defer v.Close()
+	sum, err := v.Surplus(drained)
+	return sum.Extents > 0, err
+}
+
+// empty deletes the replicas of drained members while not all is well. Otherwise a dead member would hold up the
+// drain for ever, and so would the full or failing disk that is the reason for it.
+func (s *surplus) empty(ctx context.Context, drained []cluster.PeerID) job.Result {
+	if len(drained) == 0 || s.o.Doubtful() {
+		return job.More
+	}
+	v, err := s.rw.o.View()
+	if err != nil {
+		return job.More
+	}
+	held, err := v.Without(drained, nil)
+	v.Close()
+	if err != nil || held.Held.Extents == 0 {
+		return job.More
+	}
+	n, err := s.rw.Empty(ctx)
+	if n > 0 || err != nil && ctx.Err() == nil {
+		s.log.Info("deleted the copies of drained peers", "extents", n, "err", err)
+	}
+	if n == 0 {
+		return job.Fruitless
+	}
+	return job.More
+}
+
+// well reports whether all named copies are reliable.
+func (s *surplus) well(v cluster.View) bool {
+	if s.o.Doubtful() || slices.ContainsFunc(v.Peers, func(p cluster.Peer) bool {
+		return p.Seen != cluster.Alive || p.State == cluster.Dead || p.Trouble != ""
+	}) {
+		return false
+	}
+	sum := s.o.Repair.Safety()
+	return sum.Below == sum.Crowded // crowded data may wait for the room that surplus copies take
+}
