@@ -245,8 +245,8 @@ func (b *balancer) end(ctx context.Context, run state.Balancing, apart float64, 
 // the result.
 const steadyRun = 2 * balanceSettle
 
-// SecondsToMove returns how long it takes to move that many bytes. It uses the rate of this run or the last one, or else
-// the highest allowed rate. It returns nil if the time is unknown.
+// SecondsToMove returns how long it takes to move that many bytes. It uses the rate of this run or the last one, or
+// else the highest allowed rate. It returns nil if the time is unknown.
 func (j *Jobs) SecondsToMove(bytes int64) *float64 {
 	rate := float64(j.rw.o.Rate)
 	if known, err := j.Balancing(); err == nil && known.Moved > 0 {

@@ -38,7 +38,7 @@ type arrival struct {
 
 func (n *Node) arrival() *arrival {
 	return &arrival{cfg: n.cfg, id: n.id, ca: n.ca, log: n.log, data: n.data, store: n.store, roster: n.roster,
-		location: n.location, membership: n.Membership, blocks: n.upkeep.blocks.Identity()}
+		location: n.location, membership: n.Membership, blocks: n.upkeep.Blocks.Identity()}
 }
 
 // begin announces this incarnation to the cluster, and creates the cluster first if this peer is to.

@@ -46,7 +46,7 @@ func TestFailedDiskGivesUpOnlyReplicatedExtents(t *testing.T) {
 	}
 	_, err = a.store.Apply(t.Context(), op)
 	must(t, err)
-	a.until("it says that some is only here", a.upkeep.onlyHere.Load)
+	a.until("it says that some is only here", a.upkeep.OnlyHere.Load)
 	on := func() (peers [][]cluster.PeerID) { // of each extent
 		must(t, a.at(context.Background(), "/f", func(v *meta.Image, i meta.Inode) error {
 			m, err := v.Extents(ino, 0, i.Size)

@@ -13,6 +13,7 @@ import (
 	"dfs/cluster/roster"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/fs/upkeep"
 )
 
 // Durable implements admin.Node.
@@ -111,7 +112,7 @@ func (d *durability) confirms(ctx context.Context, e extent.Extent, k int) bool 
 	if h.Seen == cluster.Dead {
 		return false
 	}
-	has, err := d.upkeep.holds(ctx, id, examine{Extent: span.Extent, Quick: h.Bad == 0})
+	has, err := d.upkeep.Holds(ctx, id, upkeep.Examine{Extent: span.Extent, Quick: h.Bad == 0})
 	return err == nil && has.Live.Minus(has.Bad).Covers(blockset.Run{First: span.First, End: span.First + span.Count})
 }
 

@@ -13,6 +13,7 @@ import (
 	"dfs/cluster/state"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/fs/upkeep"
 )
 
 // writePlain makes a file that is not encrypted, as clusters without a data key have them.
@@ -20,7 +21,7 @@ func (l *live) writePlain(name string, p []byte) {
 	l.t.Helper()
 	n := uint32(len(p) / blockstore.Size)
 	b := blockstore.Extent{ID: blockstore.ID{byte(len(name)), 1}, Data: p, Sums: blockstore.SumsOf(p, n, false)}
-	must(l.t, l.upkeep.blocks.Put(l.t.Context(), b))
+	must(l.t, l.upkeep.Blocks.Put(l.t.Context(), b))
 	r, err := l.store.Apply(l.t.Context(), meta.Create{Dir: meta.Root, Name: name, Type: meta.File, Mode: 0o644})
 	must(l.t, err)
 	e := extent.Extent{Span: blockstore.Span{Extent: b.ID, Count: n}, Location: placement.Location{Data: 1,
@@ -64,7 +65,7 @@ func TestOlderFilesAreEncrypted(t *testing.T) {
 	}
 	a.until("its plain bytes are gone", func() bool { return !onDisk() })
 	a.until("the peer knows that", func() bool {
-		_, err := os.Stat(filepath.Join(data, purgedFile))
+		_, err := os.Stat(filepath.Join(data, upkeep.PurgedFile))
 		return err == nil && !a.secrecy().Has(cluster.PlainLeft)
 	})
 	if !a.holds("/old", secret) || !a.holds("/new", content(300)) {

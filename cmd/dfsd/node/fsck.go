@@ -12,6 +12,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/fs/upkeep"
 )
 
 // fsck is one walk over files.
@@ -113,7 +114,7 @@ func (f *fsck) extent(ctx context.Context, e extent.Extent) (lost blockset.Set, 
 			state = "unreachable"
 			continue
 		}
-		has, err := f.in.upkeep.holds(ctx, p, examine{e.Span.Extent, f.quick})
+		has, err := f.in.upkeep.Holds(ctx, p, upkeep.Examine{Extent: e.Span.Extent, Quick: f.quick})
 		if err != nil {
 			f.away[p] = ctx.Err() == nil
 			state = "unreachable"
@@ -122,7 +123,7 @@ func (f *fsck) extent(ctx context.Context, e extent.Extent) (lost blockset.Set, 
 		good := has.Live.Minus(has.Bad)
 		if len(blockset.Of(e.Span.First, e.Span.Count).Minus(good)) > 0 {
 			f.out.Bad++
-			f.in.upkeep.suspectAt(p, e.Span.Extent)
+			f.in.upkeep.SuspectAt(p, e.Span.Extent)
 		}
 		lost = lost.Minus(good)
 	}

@@ -11,6 +11,7 @@ import (
 	"dfs/fs/drive"
 	"dfs/fs/meta"
 	"dfs/fs/rewrite"
+	"dfs/fs/upkeep"
 	"dfs/fs/vfs"
 	"dfs/net/peer"
 )
@@ -22,7 +23,7 @@ type inspector struct {
 	machine  *state.Machine
 	roster   *roster.Roster
 	net      *peer.Net
-	upkeep   *upkeep
+	upkeep   *upkeep.Upkeep
 	rewrites *rewrite.Jobs
 	session  *statelog.Session
 

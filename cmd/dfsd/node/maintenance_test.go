@@ -30,7 +30,7 @@ func TestAPeerInMaintenanceGetsNoNewExtents(t *testing.T) {
 	for i := range 10 { // the writer would otherwise keep a copy of each
 		c.write(fmt.Sprint("during", i), content(8))
 	}
-	if live := c.upkeep.blocks.Usage().Live; live > 0 {
+	if live := c.upkeep.Blocks.Usage().Live; live > 0 {
 		t.Errorf("it has got %d bytes", live)
 	}
 	b.until("it has a file", func() bool { return b.holds("/during9", content(8)) })

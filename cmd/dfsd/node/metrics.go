@@ -13,7 +13,7 @@ import (
 
 // Metrics implements admin.Node.
 func (o *observer) Metrics() []admin.Metric {
-	st, u, b := o.store.Group.Status(), o.store.Usage(), o.upkeep.blocks.Usage()
+	st, u, b := o.store.Group.Status(), o.store.Usage(), o.upkeep.Blocks.Usage()
 	out := []admin.Metric{
 		{Name: "dfs_raft_term", Help: "Term of the log.", Value: float64(st.Term)},
 		{Name: "dfs_raft_applied_index", Help: "Newest log index applied here.", Value: float64(st.Applied)},
@@ -32,7 +32,7 @@ func (o *observer) Metrics() []admin.Metric {
 		{Name: "dfs_store_live_bytes", Help: "Bytes of live blocks in this peer's store.", Value: float64(b.Live)},
 		{Name: "dfs_store_disk_bytes", Help: "Bytes the store's files take.", Value: float64(b.Disk)},
 	}
-	out = append(out, o.upkeep.replicaMetrics()...)
+	out = append(out, scrubs{o.upkeep}.replicaMetrics()...)
 	out = append(out, o.plane.Metrics()...)
 	out = append(out, mountMetrics(o.mounted.Figures())...)
 	if o.mounted.FS != nil {

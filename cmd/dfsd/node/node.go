@@ -43,6 +43,7 @@ import (
 	"dfs/fs/drive"
 	"dfs/fs/repair"
 	"dfs/fs/rewrite"
+	"dfs/fs/upkeep"
 	"dfs/net/peer"
 )
 
@@ -116,7 +117,7 @@ type Node struct {
 	// Data.
 	keys     *crypt.Ring
 	pool     *pool.Pool
-	upkeep   *upkeep
+	upkeep   *upkeep.Upkeep
 	repairs  *repair.Jobs
 	rewrites *rewrite.Jobs
 	mounted  *drive.Mount
@@ -135,8 +136,8 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
-	n := &Node{cfg: cfg, log: cfg.Log, data: datadir.New(cfg.Data, cfg.Lock, cfg.Existing, cfg.Log), upkeep: &upkeep{},
-		lead: &leadership{}}
+	n := &Node{cfg: cfg, log: cfg.Log, data: datadir.New(cfg.Data, cfg.Lock, cfg.Existing, cfg.Log),
+		upkeep: &upkeep.Upkeep{}, lead: &leadership{}}
 	n.sharer = events.NewSharer()
 	n.events.Tell = n.sharer.Offer
 	n.epochs = &recovery.Epochs{Data: n.data, Log: n.log, Events: &n.events, Exit: &n.Exit, Name: cfg.name(),

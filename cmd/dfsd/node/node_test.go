@@ -141,11 +141,11 @@ func (l *live) holds(path string, want []byte) bool {
 // readHere reads an extent from this peer's own store.
 func (l *live) readHere(e extent.Extent, b []byte) error {
 	if !e.Location.Sealed() {
-		return l.upkeep.blocks.Get(l.t.Context(), e.Span, b)
+		return l.upkeep.Blocks.Get(l.t.Context(), e.Span, b)
 	}
 	whole, number := e.Location.Stored(e.Span), crypt.Number(e.Location.Key)
 	sealed := make([]byte, blockstore.SealedBytes(whole.Count))
-	if err := l.upkeep.blocks.Get(l.t.Context(), whole, sealed); err != nil {
+	if err := l.upkeep.Blocks.Get(l.t.Context(), whole, sealed); err != nil {
 		return err
 	}
 	key, err := l.keys.Key(number)

@@ -23,6 +23,7 @@ import (
 	"dfs/fs/drive"
 	"dfs/fs/meta"
 	"dfs/fs/rewrite"
+	"dfs/fs/upkeep"
 	"dfs/fs/vfs"
 	"dfs/net/wire"
 )
@@ -92,9 +93,7 @@ func (n *Node) open(ctx context.Context) error {
 	if err := n.openBlocks(); err != nil {
 		return err
 	}
-	n.upkeep.healer = n.upkeep.newHealer()
-	n.upkeep.scrubber = n.upkeep.newScrubber() // uses the healer
-	n.openKeepers()
+	n.upkeep.Open()
 	n.openJobs()
 	if err := n.openFiles(); err != nil {
 		return err
@@ -111,7 +110,7 @@ func (n *Node) open(ctx context.Context) error {
 	}
 	n.serveOthers()
 	if n.ca == nil { // a cluster that is being created has no members yet
-		if err := n.data.MarkParts(n.upkeep.blocks.Identity()); err != nil {
+		if err := n.data.MarkParts(n.upkeep.Blocks.Identity()); err != nil {
 			return err
 		}
 	}
@@ -123,13 +122,13 @@ func (n *Node) serveOthers() {
 	may := roster.Roles{Roster: n.roster}
 	n.net.Serve(wire.KindRecall, wire.KindRecall, n.recalls.Serve)
 	n.net.Serve(stall.Kind, stall.Kind, n.data.Stalls.Serve)
-	n.net.Serve(kindSuspect, kindSuspect, n.upkeep.serveSuspect)
-	n.net.Serve(kindExamine, kindExamine, n.upkeep.serveExamine)
+	n.net.Serve(upkeep.KindSuspect, upkeep.KindSuspect, n.upkeep.ServeSuspect)
+	n.net.Serve(upkeep.KindExamine, upkeep.KindExamine, n.upkeep.ServeExamine)
 	n.net.Serve(member.KindReadmit, member.KindReadmit, n.lead.members.ServeReadmit)
 	n.net.Serve(recovery.KindLogSummary, recovery.KindLogSummary, n.epochs.ServeLogSummary)
 	n.net.Serve(roster.KindNewcomers, roster.KindNewcomers, n.introductions.Serve)
-	n.net.Serve(kindScrub, kindScrub, roster.Only(may.Admin, n.upkeep.serveScrub))
-	n.net.Serve(kindPull, kindPull, roster.Only(may.Admin, n.upkeep.servePull))
+	n.net.Serve(kindScrub, kindScrub, roster.Only(may.Admin, scrubs{n.upkeep}.serveScrub))
+	n.net.Serve(upkeep.KindPull, upkeep.KindPull, roster.Only(may.Admin, n.upkeep.ServePull))
 	n.net.Serve(member.KindSettle, member.KindSettle, roster.Only(may.Admin, n.Membership.ServeSettle))
 	n.net.Serve(kindUsers, kindUsers, n.serveUsers)
 	n.net.Serve(planehost.KindLocalDo, planehost.KindLocalDo, roster.Only(may.Changes, n.plane.ServeLocal))
@@ -200,7 +199,7 @@ func (n *Node) openGossip() (err error) {
 	n.presence = &member.Presence{
 		ID: n.id.ID(), Version: n.cfg.Version, Log: n.log, Events: &n.events, Data: n.data, State: n.store.Client,
 		Roster: n.roster, Location: n.location, Net: n.net, Pool: n.pool, Started: &n.started,
-		Measure: n.measure, Failed: n.upkeep.blocks.Failed, Synced: n.upkeep.synced.Load, Round: n.round,
+		Measure: n.measure, Failed: n.upkeep.Blocks.Failed, Synced: n.upkeep.Synced.Load, Round: n.round,
 	}
 	n.presence.Gossip, err = gossip.New(gossip.Options{
 		Self:     n.id.ID(),
@@ -238,8 +237,8 @@ func (n *Node) close() error {
 	if n.mounted.Journal != nil {
 		errs = append(errs, n.mounted.Journal.Close())
 	}
-	if n.upkeep.blocks != nil {
-		errs = append(errs, n.upkeep.blocks.Close())
+	if n.upkeep.Blocks != nil {
+		errs = append(errs, n.upkeep.Blocks.Close())
 	}
 	if n.state != nil {
 		errs = append(errs, n.state.Close())

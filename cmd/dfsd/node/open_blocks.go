@@ -10,14 +10,13 @@ import (
 	"dfs/cluster"
 	"dfs/cluster/datadir"
 	"dfs/cluster/roster"
-	"dfs/fs/repair"
 	"dfs/net/peer"
 	"dfs/net/wire"
 )
 
 // openBlocks opens this peer's block store, and the pool of all peers' stores.
 func (n *Node) openBlocks() (err error) {
-	n.upkeep.blocks, err = segment.Open(n.data.At("blocks"), segment.Options{
+	n.upkeep.Blocks, err = segment.Open(n.data.At("blocks"), segment.Options{
 		Disk:     n.data.Stalls.Blocks,
 		Cluster:  n.id.Cluster,
 		Owner:    n.id.ID().String(),
@@ -26,8 +25,8 @@ func (n *Node) openBlocks() (err error) {
 		Reserve:  datadir.DiskReserve,
 		Spare:    datadir.StateReserve,
 		// Called only after Run has begun, when there is a healer.
-		OnBad:   func(id blockstore.ID) { n.upkeep.healer.Suspect(id, 0) },
-		OnIndex: func(err error) { n.upkeep.distrust("the block index", err) },
+		OnBad:   func(id blockstore.ID) { n.upkeep.Healer.Suspect(id, 0) },
+		OnIndex: func(err error) { n.upkeep.Distrust("the block index", err) },
 		Log:     n.log,
 	})
 	if err != nil {
@@ -35,34 +34,25 @@ func (n *Node) openBlocks() (err error) {
 	}
 	may := roster.Roles{Roster: n.roster}
 	n.net.Serve(wire.KindBlock, wire.KindRecall-1,
-		remote.Guard(remote.Handler(n.upkeep.blocks), may.Changes, may.Admin))
-	all := &stores{own: n.upkeep.blocks, net: n.net, roster: n.roster, remotes: map[cluster.PeerID]blockstore.Store{}}
+		remote.Guard(remote.Handler(n.upkeep.Blocks), may.Changes, may.Admin))
+	all := &stores{own: n.upkeep.Blocks, net: n.net, roster: n.roster, remotes: map[cluster.PeerID]blockstore.Store{}}
 	n.pool = pool.New(pool.Options{
 		Self:    n.id.ID(),
 		Keys:    n.keys,
 		View:    n.roster.View,
 		Store:   all.of,
-		Named:   n.upkeep.named,
-		Ask:     n.upkeep.askToPull,
+		Named:   n.upkeep.Named,
+		Ask:     n.upkeep.AskToPull,
 		Silent:  func(id cluster.PeerID) bool { return n.net.Silent(id) || n.roster.Stalled(id) },
 		Relayed: n.net.Relayed,
 		Answers: func(id cluster.PeerID) bool { return roster.Answers(n.net, id) },
-		OnBad:   n.upkeep.bad,
+		OnBad:   n.upkeep.OnBad,
 		Log:     n.log,
 	})
-	all.pool, n.upkeep.pool = n.pool, n.pool
+	all.pool, n.upkeep.Pool = n.pool, n.pool
 	v := n.mounted.Volume
-	v.Data, v.Blocks, v.Store = n.data, n.upkeep.blocks, n.store
+	v.Data, v.Blocks, v.Store = n.data, n.upkeep.Blocks, n.store
 	return nil
-}
-
-// openKeepers creates the parts that delete blocks.
-func (n *Node) openKeepers() {
-	n.upkeep.dropper = repair.Dropper{Self: n.id.ID(), View: n.store.NewestImage, Store: n.upkeep.blocks}
-	n.upkeep.purger = &purger{data: n.data, log: n.log, store: n.store, blocks: n.upkeep.blocks,
-		state: n.state.Disk, checkpoints: n.upkeep.checkpoints, mounted: n.mounted}
-	n.upkeep.sweeper = repair.Sweeper{Store: n.upkeep.blocks, Latest: n.upkeep.latest, Released: n.store.Released,
-		Rest: rest}
 }
 
 // stores finds the block store of each peer.

@@ -22,7 +22,7 @@ func (n *Node) openJobs() {
 		Rate:         n.cfg.RepairRate,
 		Log:          n.log,
 	})
-	n.lead.keeper, n.upkeep.healer.MoveShard = keeper, keeper.MoveShard
+	n.lead.keeper, n.upkeep.Healer.MoveShard = keeper, keeper.MoveShard
 	n.store.Machine.Subscribe(repair.NewFiles{Keeper: keeper, Leading: n.lead.leading.Load})
 	c := repair.Cluster{Roster: n.roster.View, Facts: n.store.Facts, Event: n.events.Add,
 		Reports: n.lead.mounts.AllReports, Unseen: n.lead.mounts.Unseen}

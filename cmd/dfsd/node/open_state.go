@@ -8,8 +8,6 @@ import (
 	"math"
 	"time"
 
-	"dfs/blockstore"
-	"dfs/blockstore/blockset"
 	"dfs/cluster"
 	"dfs/cluster/absence"
 	"dfs/cluster/admin"
@@ -27,11 +25,11 @@ import (
 	"dfs/cmd/dfsd/planehost"
 	"dfs/fs/coherence"
 	"dfs/fs/drive"
-	"dfs/fs/extent"
 	"dfs/fs/meta"
-	"dfs/fs/repair"
+	"dfs/fs/upkeep"
 	"dfs/net/wire"
 	"dfs/sched/plane"
+	"dfs/sched/plane/link"
 )
 
 // OpenState opens the log and the state. It replaces either if it is provably damaged. Any other error ends the start.
@@ -65,7 +63,7 @@ func (n *Node) openState() error {
 	if n.ownLog.Lost.Load() {
 		last = math.MaxUint64
 	}
-	return n.upkeep.checkpoints.Open(last)
+	return n.upkeep.Checkpoints.Open(last)
 }
 
 // tryState opens the state and the log as they are on the disk. It may return a *RottenLog or an *unusableState.
@@ -120,11 +118,16 @@ func (n *Node) openMachine() (_ *drive.Subscriber, err error) {
 		u := n.mounted.Unsent()
 		r.UnsentChanges, r.UnsentFiles, r.UnsentUnknown = u.Ops, u.Files, u.Unknown
 	}
-	n.upkeep = n.newUpkeep()
-	n.upkeep.checkpoints = n.newKeeper()
+	n.upkeep = &upkeep.Upkeep{
+		ID: n.id, Data: n.data, Log: n.log, Events: &n.events, Started: &n.started, Quit: n.Quit,
+		Checked: n.epochs.CountAgain, KV: n.state.Disk, Store: n.store, Roster: n.roster, Net: n.net,
+		Mount: n.mounted, TasksMark: link.EncryptedFile,
+	}
+	n.upkeep.Init()
+	n.upkeep.Checkpoints = n.newKeeper()
 	n.lead = n.newLeadership()
 	f := &drive.Subscriber{Log: n.log, Store: n.store, Roster: n.roster, Members: n.Membership, Keys: n.keys,
-		Claims: n.upkeep.claims, Mounted: n.mounted, Reached: n.store.Applied}
+		Claims: n.upkeep.Claims, Mounted: n.mounted, Reached: n.store.Applied}
 	machine.Subscribe(f)
 	n.plane, err = planehost.New(planehost.Parts{ID: n.id, Data: n.data, Log: n.log, State: facts, Roster: n.roster,
 		Net: n.net, Leading: &n.lead.leading,
@@ -136,28 +139,6 @@ func (n *Node) openMachine() (_ *drive.Subscriber, err error) {
 	}
 	machine.Subscribe(n.plane)
 	return f, nil
-}
-
-// newUpkeep returns the upkeep of a block store that is opened later.
-func (n *Node) newUpkeep() *upkeep {
-	u := &upkeep{
-		id: n.id, data: n.data, log: n.log, events: &n.events, started: &n.started, quit: n.Quit,
-		checked: n.epochs.CountAgain,
-		kv:      n.state.Disk, store: n.store, reached: n.store.Applied, roster: n.roster, net: n.net,
-		tellers: newBadReplicaReports(),
-	}
-	u.claims = &repair.Claims{
-		Self:    n.id.ID(),
-		View:    n.store.NewestImage,
-		Live:    func(ctx context.Context, id blockstore.ID) (blockset.Set, error) { return u.blocks.Live(ctx, id) },
-		Propose: n.store.Apply,
-		Damaged: u.damaged,
-		Elsewhere: func(ctx context.Context, e extent.Extent) bool {
-			return elsewhere(u.roster.View(), u.holds)(ctx, e)
-		},
-	}
-	u.claims.Survey()
-	return u
 }
 
 func (n *Node) newLeadership() *leadership {
@@ -213,7 +194,7 @@ func (n *Node) openGroup(f *drive.Subscriber) error {
 		Disk:      n.data.Stalls.Entries,
 		Stalls:    n.data.Stalls,
 		Transport: n.net,
-		Machine:   n.upkeep.checkpoints,
+		Machine:   n.upkeep.Checkpoints,
 		Session:   n.session.ID.Load(),
 		Mounted:   n.cfg.Mount != "",
 		Bootstrap: n.ca != nil,

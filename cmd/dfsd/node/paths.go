@@ -21,6 +21,7 @@ import (
 	"dfs/cluster/level"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/fs/upkeep"
 )
 
 // linksMax is the maximal number of symbolic links in one path.
@@ -305,13 +306,13 @@ func withoutReplaced(e extent.Extent, w placement.Layout, v *cluster.View) exten
 // answer. If a member does not answer, the state is unknown. Former members are not asked.
 func (in *inspector) replicaState(ctx context.Context, p cluster.PeerID, span blockstore.Span,
 	silent *sync.Map) string {
-	has, err := in.upkeep.holds(ctx, p, examine{Extent: span.Extent})
+	has, err := in.upkeep.Holds(ctx, p, upkeep.Examine{Extent: span.Extent})
 	for again := 1; err != nil && again < whereTries && ctx.Err() == nil; again++ {
 		if _, is := silent.Load(p); is || !in.hears(p) {
 			break
 		}
 		clock.Sleep(ctx, whereAgain)
-		has, err = in.upkeep.holds(ctx, p, examine{Extent: span.Extent})
+		has, err = in.upkeep.Holds(ctx, p, upkeep.Examine{Extent: span.Extent})
 	}
 	if err != nil {
 		silent.Store(p, true)

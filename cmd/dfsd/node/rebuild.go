@@ -31,7 +31,7 @@ func (n *Node) newKeeper() *checkpoint.Keeper {
 	u, s := n.upkeep, n.store
 	return checkpoint.NewKeeper(s.Machine, checkpoint.Options{
 		Dir: n.data.At(datadir.CheckpointDir), Owner: checkpointOwner(n.id), Cipher: n.data.Cipher, Log: n.log,
-		Verify: func() error { return u.distrust("the replicated state", u.kv.Verify()) },
+		Verify: func() error { return u.Distrust("the replicated state", u.KV.Verify()) },
 		Free:   func() (int64, error) { return n.data.Free(datadir.CheckpointDir) },
 		Spare:  datadir.GrowReserve, SpareLeast: datadir.StartReserve,
 		Serves: n.started.Load, Drain: n.state.Drain,

@@ -32,7 +32,7 @@ func (l *live) cutLog() {
 		}
 	}
 	l.until("the log is cut", func() bool { return l.store.Group.Status().First > 1 })
-	if first, at := l.store.Group.Status().First, l.upkeep.checkpoints.Index(); first > at+1 {
+	if first, at := l.store.Group.Status().First, l.upkeep.Checkpoints.Index(); first > at+1 {
 		l.t.Fatalf("the log begins at %d, and the checkpoint is of %d", first, at)
 	}
 }
@@ -101,7 +101,7 @@ func TestSinglePeerHasTwoCopiesOfItsMetadata(t *testing.T) {
 				t.Fatalf("after harm %d, file %d is lost", i, j)
 			}
 		}
-		must(t, a.upkeep.verifyMaps(t.Context()))
+		must(t, a.upkeep.VerifyMaps(t.Context()))
 		_, err := checkpoint.Verify(checkpoint.Path(a.Node.data.At(datadir.CheckpointDir)), a.Node.data.Cipher)
 		if err != nil || disk.HasDamaged(filepath.Join(data, "state")) || disk.HasDamaged(filepath.Join(data, "log")) {
 			t.Fatalf("after harm %d, damage is left: %v", i, err)

@@ -57,7 +57,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 	links.Run("addresses", n.location.Run)
 	links.Run("beacons", n.Beacons.Run)
 	links.Run("gossip", n.presence.Gossip.Run)
-	links.Run("block store", n.upkeep.blocks.Run)
+	links.Run("block store", n.upkeep.Blocks.Run)
 	links.Run("pool", n.pool.Run)
 
 	log := stage.New(fail) // needs links
@@ -84,7 +84,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 	chores.Run("absences", n.absences.Run)
 	chores.Run("suspensions", n.absences.WatchSleep)
 	chores.Run("stalled disks", n.data.Stalls.Run)
-	n.upkeep.start(chores)
+	n.upkeep.Start(chores)
 
 	mount, err := n.mounted.BeginEarly(ctx, fail)
 	if err != nil {
@@ -116,7 +116,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 			return err
 		}
 	}
-	n.upkeep.surveyBriefly(ctx)
+	n.upkeep.SurveyBriefly(ctx)
 	n.presence.Heard()
 	n.started.Store(true)
 	n.log.Info("serving", "peer", n.id.ID().Short(), "listen", n.net.Addr(), "mount", n.cfg.Mount)

@@ -3,9 +3,6 @@ package node
 import (
 	"context"
 	"encoding/json"
-	"errors"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -14,9 +11,7 @@ import (
 	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/cluster/fault"
-	"dfs/cluster/identity"
-	"dfs/cluster/raft"
-	"dfs/fs/repair"
+	"dfs/fs/upkeep"
 	"dfs/net/wire"
 )
 
@@ -24,8 +19,10 @@ const (
 	kindScrub   = wire.KindAdmin + 10
 	scrubWithin = 5 * time.Second // time limit for a peer's answer
 	scrubMax    = 32 << 10        // maximal size of an answer
-	scrubFile   = "scrub.json"    // in the data directory: the progress of the scrub
 )
+
+// scrubs describes this peer's replicas and its scrub in the documents of package admin.
+type scrubs struct{ *upkeep.Upkeep }
 
 // scrubAsk starts or pauses a peer's scrub, or asks for its state.
 type scrubAsk struct{ Verb string }
@@ -49,7 +46,7 @@ func (m *scrubAnswer) Decode(b []byte) error {
 	return r.Done()
 }
 
-func (u *upkeep) serveScrub(_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message, error) {
+func (u scrubs) serveScrub(_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message, error) {
 	var m scrubAsk
 	if err := body.Into(&m); err != nil {
 		return nil, err
@@ -64,7 +61,7 @@ func (u *upkeep) serveScrub(_ context.Context, _ cluster.PeerID, _ wire.Kind, bo
 
 // Scrub implements admin.Node.
 func (in *inspector) Scrub(ctx context.Context, verb string) (admin.Scrub, error) {
-	here, err := in.upkeep.scrubHere(verb)
+	here, err := scrubs{in.upkeep}.scrubHere(verb)
 	if err != nil {
 		return admin.Scrub{}, err
 	}
@@ -76,7 +73,7 @@ func (in *inspector) Scrub(ctx context.Context, verb string) (admin.Scrub, error
 			continue
 		}
 		wg.Go(func() {
-			there := in.upkeep.scrubThere(ctx, p, verb)
+			there := scrubs{in.upkeep}.scrubThere(ctx, p, verb)
 			mu.Lock()
 			defer mu.Unlock()
 			out.Peers = append(out.Peers, there)
@@ -87,12 +84,12 @@ func (in *inspector) Scrub(ctx context.Context, verb string) (admin.Scrub, error
 	return out, nil
 }
 
-func (u *upkeep) scrubThere(ctx context.Context, p cluster.Peer, verb string) admin.ScrubPeer {
+func (u scrubs) scrubThere(ctx context.Context, p cluster.Peer, verb string) admin.ScrubPeer {
 	ctx, cancel := context.WithTimeout(ctx, scrubWithin)
 	defer cancel()
 	var said scrubAnswer
 	var doc admin.ScrubPeer
-	err := u.net.Call(ctx, p.ID, &scrubAsk{verb}, &said)
+	err := u.Net.Call(ctx, p.ID, &scrubAsk{verb}, &said)
 	if err == nil {
 		err = json.Unmarshal(said.Doc, &doc)
 	}
@@ -104,23 +101,22 @@ func (u *upkeep) scrubThere(ctx context.Context, p cluster.Peer, verb string) ad
 }
 
 // scrubHere carries out verb on this peer.
-func (u *upkeep) scrubHere(verb string) (admin.ScrubPeer, error) {
+func (u scrubs) scrubHere(verb string) (admin.ScrubPeer, error) {
 	switch verb {
 	case admin.ScrubStart:
-		u.scrubber.Start()
-		u.events.Add("scrub started", "everything this peer holds is read and verified")
+		u.StartScrub()
 	case admin.ScrubPause:
-		u.scrubber.Pause()
+		u.Scrubber.Pause()
 	case admin.ScrubStatus:
 	default:
 		return admin.ScrubPeer{}, fault.New("scrub", fault.Invalid, "%q: start, status or pause", verb)
 	}
-	st := u.scrubber.State()
+	st := u.Scrubber.State()
 	doc := admin.ScrubPeer{
-		Peer: u.id.ID().String(), State: "idle", Fast: st.Fast, Looked: st.Looked, Total: st.Total, Extents: st.Extents,
+		Peer: u.ID.ID().String(), State: "idle", Fast: st.Fast, Looked: st.Looked, Total: st.Total, Extents: st.Extents,
 		Found: st.Found, Passes: st.Passes, Began: st.Began, Ended: st.Ended, Health: u.healthOfReplicas(),
 	}
-	if m, ok := u.roster.Member(u.id.ID()); ok {
+	if m, ok := u.Roster.Member(u.ID.ID()); ok {
 		doc.Name = m.Name
 	}
 	switch {
@@ -134,15 +130,15 @@ func (u *upkeep) scrubHere(verb string) (admin.ScrubPeer, error) {
 	return doc, nil
 }
 
-func (u *upkeep) healthOfReplicas() admin.Health {
-	h := u.healer.Health()
+func (u scrubs) healthOfReplicas() admin.Health {
+	h := u.Healer.Health()
 	return admin.Health{Rotten: h.Rotten, Missing: h.Missing, Healed: h.Healed, Retired: h.Retired,
-		Waiting: h.Waiting, Damaged: h.Damaged, Pending: u.healer.Pending()}
+		Waiting: h.Waiting, Damaged: h.Damaged, Pending: u.Healer.Pending()}
 }
 
 // replicaMetrics returns the numbers of replicas as metrics.
-func (u *upkeep) replicaMetrics() []admin.Metric {
-	h, st := u.healer.Health(), u.scrubber.State()
+func (u scrubs) replicaMetrics() []admin.Metric {
+	h, st := u.Healer.Health(), u.Scrubber.State()
 	kind := func(k string) []admin.Label { return []admin.Label{{Name: "kind", Value: k}} }
 	const found = "Replicas in this peer's store found bad."
 	return []admin.Metric{
@@ -161,63 +157,6 @@ func (u *upkeep) replicaMetrics() []admin.Metric {
 			Help:  "When this peer had last read and verified all that it keeps.",
 			Value: float64(max(0, st.Ended.Unix()))},
 		{Name: "dfs_certificate_end_timestamp_seconds", Help: "Until when this peer's certificate is valid.",
-			Value: float64(u.id.Certificate().Leaf.NotAfter.Unix())},
+			Value: float64(u.ID.Certificate().Leaf.NotAfter.Unix())},
 	}
-}
-
-func (u *upkeep) newScrubber() *repair.Scrubber {
-	return &repair.Scrubber{
-		Self:    u.id.ID(),
-		Store:   u.blocks,
-		Latest:  u.healer.Latest,
-		Suspect: u.healer.Suspect,
-		Stored:  func() int64 { return u.blocks.Usage().Live },
-		Index:   u.verifyMaps,
-		Load: func() (st repair.ScrubState, err error) {
-			b, err := os.ReadFile(filepath.Join(u.data.Path, scrubFile))
-			if errors.Is(err, os.ErrNotExist) {
-				return st, nil
-			}
-			if err == nil {
-				err = json.Unmarshal(b, &st)
-			}
-			return st, err
-		},
-		Save: func(st repair.ScrubState) error {
-			b, err := json.Marshal(st)
-			if err != nil {
-				return err
-			}
-			return identity.WriteFile(u.data.Path, scrubFile, b)
-		},
-		Log: u.log,
-	}
-}
-
-// verifyMaps reads the state, the block index and the log from the disk. If one of them has rotted, its copy in memory
-// cannot be trusted either. So the daemon ends, and the next one rebuilds it. A bad checkpoint is replaced.
-func (u *upkeep) verifyMaps(ctx context.Context) error {
-	if err := u.kv.Verify(); err != nil {
-		return u.distrust("the replicated state", err)
-	}
-	if err := u.blocks.VerifyIndex(); errors.Is(err, fault.Corrupt) {
-		return u.distrust("the block index", err)
-	} else if err != nil { // the disk may have failed, and then the scrub must go on to report the lost replicas
-		u.log.Warn("scrub: cannot verify the block index", "err", err)
-	}
-	if err := raft.VerifyLog(u.data.At("log")); err != nil {
-		return u.distrust("the log", err)
-	}
-	_ = u.checkpoints.Scrub(ctx) // it reports its own failures, and the blocks must still be read
-	return nil
-}
-
-// distrust ends the daemon because a part has rotted, which the next start rebuilds.
-func (u *upkeep) distrust(what string, err error) error {
-	if errors.Is(err, fault.Corrupt) {
-		u.log.Error("a part of the data directory has rotted; the daemon restarts to rebuild it",
-			"what", what, "err", err)
-		u.quit(fault.Because(what+" has rotted", fault.Corrupt, err))
-	}
-	return err
 }

@@ -14,7 +14,7 @@ func (n *Node) secrecy() cluster.Secrecy {
 	if !n.cfg.Lock.IsZero() {
 		s |= cluster.KeyLocked
 	}
-	if !n.upkeep.purger.clean.Load() {
+	if !n.upkeep.Encrypted.Load() {
 		s |= cluster.PlainLeft
 	}
 	if n.data.StateTried.Load() && !n.state.Disk.Encrypted() {
@@ -36,8 +36,8 @@ func privateKeyText(s cluster.Secrecy) string {
 // measure returns the part of this peer's report that comes from its block store, its tasks and its disk.
 func (n *Node) measure() roster.Hints {
 	stored, capacity, reserve := n.mounted.Volume.Measure()
-	surveying := n.upkeep.claims.Surveying() // before the healer, which gets what the survey finds
-	health := n.upkeep.healer.Health()
+	surveying := n.upkeep.Claims.Surveying() // before the healer, which gets what the survey finds
+	health := n.upkeep.Healer.Health()
 	return roster.Hints{Stored: stored, Capacity: capacity, Reserve: reserve, Bad: uint64(health.Waiting),
 		Damaged: uint64(health.Damaged), Unreadable: health.UnreadableBytes, Surveying: surveying,
 		Work: n.plane.Worker.Work(), Secrecy: n.secrecy()}
@@ -50,7 +50,7 @@ func (n *Node) round(ctx context.Context) error {
 	}
 	n.mounted.Watch()
 	n.epochs.Watch()
-	note := n.mounted.Note(n.upkeep.synced.Load(), n.upkeep.dropped.Load(), n.Membership.Declared.Load())
+	note := n.mounted.Note(n.upkeep.Synced.Load(), n.upkeep.Dropped.Load(), n.Membership.Declared.Load())
 	n.store.Group.Note(note.Encode())
 	return nil
 }

@@ -22,6 +22,7 @@ import (
 	"dfs/fs/drive"
 	"dfs/fs/repair"
 	"dfs/fs/rewrite"
+	"dfs/fs/upkeep"
 	"dfs/net/peer"
 )
 
@@ -41,7 +42,7 @@ type observer struct {
 	keys      *crypt.Ring
 	pool      *pool.Pool
 	volume    *drive.Volume
-	upkeep    *upkeep
+	upkeep    *upkeep.Upkeep
 	mounted   *drive.Mount
 	plane     *planehost.Host
 	rewrites  *rewrite.Jobs
@@ -98,7 +99,7 @@ func (o *observer) Status(context.Context) (admin.Status, error) {
 			BytesBelowTarget:   safety.Below.Bytes(),
 			CrowdedBytes:       safety.Crowded.Bytes(),
 			Running:            o.repairs.Copying(),
-			Here:               o.upkeep.healthOfReplicas(),
+			Here:               scrubs{o.upkeep}.healthOfReplicas(),
 		},
 	}
 	if number, _, err := o.keys.Current(); err == nil {
@@ -134,9 +135,9 @@ func (o *observer) Status(context.Context) (admin.Status, error) {
 	case s.Cluster.Health != admin.Healthy:
 	case len(names) > 0:
 		s.Cluster.Health, s.Cluster.Reason = admin.Degraded, names[0]+" is checking its copies after a start"
-	case o.upkeep.checkpoints.Problem() != nil && members == 1:
+	case o.upkeep.Checkpoints.Problem() != nil && members == 1:
 		s.Cluster.Health = admin.Degraded
-		s.Cluster.Reason = "the metadata has no second copy: " + datadir.Cause(o.upkeep.checkpoints.Problem())
+		s.Cluster.Reason = "the metadata has no second copy: " + datadir.Cause(o.upkeep.Checkpoints.Problem())
 	case safety.Moving:
 		s.Cluster.Health, s.Cluster.Reason = admin.Degraded, "moved files are getting the layouts of their directories"
 	}

@@ -1,4 +1,4 @@
-package node
+package upkeep
 
 import (
 	"context"
@@ -14,7 +14,8 @@ import (
 	"dfs/net/wire"
 )
 
-const kindSuspect = wire.KindAdmin + 8
+// KindSuspect is the kind of reports about bad replicas.
+const KindSuspect = wire.KindAdmin + 8
 
 // suspect tells a peer that an extent in its store may be bad. The peer checks that itself.
 type suspect struct{ Extent blockstore.ID }
@@ -22,9 +23,9 @@ type suspect struct{ Extent blockstore.ID }
 // suspected is its answer.
 type suspected struct{}
 
-func (*suspect) Kind() wire.Kind          { return kindSuspect }
+func (*suspect) Kind() wire.Kind          { return KindSuspect }
 func (m *suspect) Append(b []byte) []byte { return append(b, m.Extent[:]...) }
-func (*suspected) Kind() wire.Kind        { return kindSuspect }
+func (*suspected) Kind() wire.Kind        { return KindSuspect }
 func (*suspected) Append(b []byte) []byte { return b }
 func (*suspected) Decode(b []byte) error  { return wire.NewReader(b).Done() }
 func (m *suspect) Decode(b []byte) error {
@@ -33,23 +34,24 @@ func (m *suspect) Decode(b []byte) error {
 	return r.Done()
 }
 
-func (u *upkeep) serveSuspect(_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message, error) {
+// ServeSuspect answers KindSuspect.
+func (u *Upkeep) ServeSuspect(_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message, error) {
 	var m suspect
 	if err := body.Into(&m); err != nil {
 		return nil, err
 	}
-	u.healer.Suspect(m.Extent, 0)
+	u.Healer.Suspect(m.Extent, 0)
 	return &suspected{}, nil
 }
 
 // newHealer returns the healer of this peer's own replicas.
-func (u *upkeep) newHealer() *repair.Healer {
+func (u *Upkeep) newHealer() *repair.Healer {
 	return &repair.Healer{
-		Self:  u.id.ID(),
-		Store: u.blocks,
-		Read:  u.pool.ReadStored,
+		Self:  u.ID.ID(),
+		Store: u.Blocks,
+		Read:  u.Pool.ReadStored,
 		Latest: func(ctx context.Context) (*meta.Image, error) {
-			if !u.started.Load() {
+			if !u.Started.Load() {
 				return nil, fault.New("heal", fault.Busy, "starting")
 			}
 			ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
@@ -57,14 +59,14 @@ func (u *upkeep) newHealer() *repair.Healer {
 			_, v, err := u.latest(ctx)
 			return v, err
 		},
-		Propose: u.store.Apply,
-		Log:     u.log,
+		Propose: u.Store.Apply,
+		Log:     u.Log,
 		Told:    u.toldOfReplica,
 	}
 }
 
 // toldOfReplica records an event about one of this peer's replicas.
-func (u *upkeep) toldOfReplica(f repair.Finding) {
+func (u *Upkeep) toldOfReplica(f repair.Finding) {
 	text := fmt.Sprintf("%d blocks of inode %d at %d", f.Blocks, f.Ino, f.Off)
 	switch f.Ino {
 	case meta.Striped:
@@ -72,7 +74,7 @@ func (u *upkeep) toldOfReplica(f repair.Finding) {
 	case meta.InPack:
 		text = fmt.Sprintf("%d blocks of the small files in extent %v at %d", f.Blocks, f.Extent, f.Off)
 	}
-	u.events.Add("replica "+string(f.State), text,
+	u.Events.Add("replica "+string(f.State), text,
 		"ino", f.Ino, "extent", f.Extent, "offset", f.Off, "blocks", f.Blocks)
 }
 
@@ -120,21 +122,21 @@ func (t *badReplicaReports) fresh(r replica, now time.Time) bool {
 	return true
 }
 
-// bad is the pool's OnBad: a read found a replica missing or rotten.
-func (u *upkeep) bad(p cluster.PeerID, s blockstore.Span, k fault.Kind) {
+// OnBad is the pool's OnBad: a read found a replica missing or rotten.
+func (u *Upkeep) OnBad(p cluster.PeerID, s blockstore.Span, k fault.Kind) {
 	r := replica{p, s.Extent}
 	if !u.tellers.fresh(r, time.Now()) {
 		return
 	}
-	u.log.Debug("replica is bad", "peer", p.Short(), "extent", s.Extent, "kind", k)
-	u.suspectAt(p, s.Extent)
+	u.Log.Debug("replica is bad", "peer", p.Short(), "extent", s.Extent, "kind", k)
+	u.SuspectAt(p, s.Extent)
 }
 
-// suspectAt asks a peer to check one of its replicas.
-func (u *upkeep) suspectAt(p cluster.PeerID, id blockstore.ID) {
+// SuspectAt asks a peer to check one of its replicas.
+func (u *Upkeep) SuspectAt(p cluster.PeerID, id blockstore.ID) {
 	r := replica{p, id}
-	if p == u.id.ID() {
-		u.healer.Suspect(id, 0)
+	if p == u.ID.ID() {
+		u.Healer.Suspect(id, 0)
 		return
 	}
 	select {
@@ -144,15 +146,15 @@ func (u *upkeep) suspectAt(p cluster.PeerID, id blockstore.ID) {
 }
 
 // tell sends reports about bad replicas to their peers.
-func (u *upkeep) tell(ctx context.Context) error {
+func (u *Upkeep) tell(ctx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case r := <-u.tellers.queue:
 			call, cancel := context.WithTimeout(ctx, time.Second)
-			if err := u.net.Call(call, r.peer, &suspect{r.extent}, &suspected{}); err != nil {
-				u.log.Debug("cannot report a bad replica to its peer", "peer", r.peer.Short(), "err", err)
+			if err := u.Net.Call(call, r.peer, &suspect{r.extent}, &suspected{}); err != nil {
+				u.Log.Debug("cannot report a bad replica to its peer", "peer", r.peer.Short(), "err", err)
 			}
 			cancel()
 		}

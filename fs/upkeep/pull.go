@@ -1,4 +1,4 @@
-package node
+package upkeep
 
 import (
 	"context"
@@ -9,7 +9,8 @@ import (
 	"dfs/net/wire"
 )
 
-const kindPull = wire.KindAdmin + 25
+// KindPull is the kind of requests to copy an extent.
+const KindPull = wire.KindAdmin + 25
 
 // pull asks a peer to copy an extent from its holders into its own store. Older versions answer fault.Unsupported.
 type pull pool.Order
@@ -17,7 +18,7 @@ type pull pool.Order
 // pulled is its answer: the copy is on disk.
 type pulled struct{}
 
-func (*pull) Kind() wire.Kind { return kindPull }
+func (*pull) Kind() wire.Kind { return KindPull }
 func (m *pull) Append(b []byte) []byte {
 	b = wire.AppendUint(append(b, m.Span.Extent[:]...), uint64(m.Span.Count))
 	b = wire.AppendInt(wire.AppendUint(b, m.Note.Ino), m.Note.Off)
@@ -34,21 +35,22 @@ func (m *pull) Decode(b []byte) error {
 	return r.Done()
 }
 
-func (*pulled) Kind() wire.Kind        { return kindPull }
+func (*pulled) Kind() wire.Kind        { return KindPull }
 func (*pulled) Append(b []byte) []byte { return b }
 func (*pulled) Decode(b []byte) error  { return wire.NewReader(b).Done() }
 
-// askToPull is the pool's Ask.
-func (u *upkeep) askToPull(ctx context.Context, to cluster.PeerID, o pool.Order) error {
-	return u.net.Call(ctx, to, (*pull)(&o), &pulled{})
+// AskToPull is the pool's Ask.
+func (u *Upkeep) AskToPull(ctx context.Context, to cluster.PeerID, o pool.Order) error {
+	return u.Net.Call(ctx, to, (*pull)(&o), &pulled{})
 }
 
-func (u *upkeep) servePull(ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message, error) {
+// ServePull answers KindPull.
+func (u *Upkeep) ServePull(ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message, error) {
 	var m pull
 	if err := body.Into(&m); err != nil {
 		return nil, err
 	}
-	if err := u.pool.Pull(ctx, pool.Order(m)); err != nil {
+	if err := u.Pool.Pull(ctx, pool.Order(m)); err != nil {
 		return nil, err
 	}
 	return &pulled{}, nil

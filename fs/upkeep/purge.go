@@ -1,26 +1,18 @@
-package node
+package upkeep
 
 import (
 	"context"
 	"encoding/json"
 	"errors"
 	"io/fs"
-	"log/slog"
 	"os"
 	"path/filepath"
-	"sync/atomic"
 	"time"
 
-	"dfs/blockstore/kv/badger"
-	"dfs/blockstore/segment"
-	"dfs/cluster/checkpoint"
 	"dfs/cluster/clock"
-	"dfs/cluster/datadir"
 	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cluster/state"
-	"dfs/fs/drive"
-	"dfs/sched/plane/link"
 )
 
 const (
@@ -28,8 +20,8 @@ const (
 	purgeSeldom = 10 * time.Minute // longest pause
 )
 
-// purgedFile records for which run of the encryption this peer's blocks have nothing plain any more.
-const purgedFile = "encrypted.json"
+// PurgedFile records for which run of the encryption this peer's blocks have nothing plain any more.
+const PurgedFile = "encrypted.json"
 
 type purged struct {
 	Schema int   `json:"schema"`
@@ -39,15 +31,7 @@ type purged struct {
 // purger removes plain bytes of deleted data from this peer's blocks and journal, once the cluster has encrypted its
 // files. It also finds out whether the other parts of the data directory have anything plain left.
 type purger struct {
-	data        *datadir.Dir
-	log         *slog.Logger
-	store       *drive.Store
-	blocks      *segment.Store
-	state       *badger.Store
-	checkpoints *checkpoint.Keeper
-	mounted     *drive.Mount
-
-	clean atomic.Bool // the disk has no plain data of users
+	*Upkeep
 
 	// used only by run
 	done  int64         // the last run after which the blocks were purged
@@ -63,7 +47,7 @@ func (p *purger) run(ctx context.Context) (err error) {
 		local = local || p.localDataEncrypted()     // it stays so
 		if run, err := p.encryption(); err == nil { // else the state is being fetched
 			purged := run.Began == 0 || run.Began == p.done
-			p.clean.Store(local && purged)
+			p.Encrypted.Store(local && purged)
 			if !purged && !run.Runs() {
 				if err := p.purge(ctx, run.Began); err != nil {
 					return err
@@ -81,42 +65,42 @@ func (p *purger) purge(ctx context.Context, began int64) error {
 	if clock.Boot() < p.next {
 		return nil
 	}
-	if left, err := p.blocks.Purge(ctx); err != nil || left > 0 {
+	if left, err := p.Blocks.Purge(ctx); err != nil || left > 0 {
 		if err != nil && ctx.Err() == nil {
-			p.log.Warn("cannot remove the plain bytes of deleted data", "err", err)
+			p.Log.Warn("cannot remove the plain bytes of deleted data", "err", err)
 		}
 		p.pause = min(max(2*p.pause, purgeLook), purgeSeldom)
 		p.next = clock.Boot() + p.pause
 		return nil
 	}
 	p.done, p.pause = began, 0
-	p.log.Info("this peer's disk has no plain contents of files any more")
+	p.Log.Info("this peer's disk has no plain contents of files any more")
 	return p.save(began)
 }
 
 // localDataEncrypted reports whether nothing is plain in the state, its checkpoint, the log, the journal and the data
 // of tasks.
 func (p *purger) localDataEncrypted() bool {
-	if !p.data.Cipher.On() {
+	if !p.Data.Cipher.On() {
 		return false
 	}
-	if j := p.mounted.Journal; j != nil {
+	if j := p.Mount.Journal; j != nil {
 		left, err := j.Purge()
 		if err != nil {
-			p.log.Warn("cannot remove plain records from the journal", "err", err)
+			p.Log.Warn("cannot remove plain records from the journal", "err", err)
 		}
-		if left || !p.mounted.Redone.Load() { // the last daemon's files stay until then
+		if left || !p.Mount.Redone.Load() { // the last daemon's files stay until then
 			return false
 		}
 	}
-	_, noTasks := os.Stat(p.data.At("tasks"))
-	_, noMark := os.Stat(filepath.Join(p.data.At("tasks"), link.EncryptedFile))
-	return p.state.Encrypted() && p.checkpoints.Encrypted() && p.store.Group.Encrypted() &&
+	_, noTasks := os.Stat(p.Data.At("tasks"))
+	_, noMark := os.Stat(filepath.Join(p.Data.At("tasks"), p.TasksMark))
+	return p.KV.Encrypted() && p.Checkpoints.Encrypted() && p.Store.Group.Encrypted() &&
 		(noMark == nil || errors.Is(noTasks, fs.ErrNotExist))
 }
 
 func (p *purger) encryption() (run state.Encryption, err error) {
-	err = p.store.Facts(func(v state.View) (err error) {
+	err = p.Store.Facts(func(v state.View) (err error) {
 		run, err = v.Encryption()
 		return err
 	})
@@ -124,7 +108,7 @@ func (p *purger) encryption() (run state.Encryption, err error) {
 }
 
 func (p *purger) load() (began int64, err error) {
-	text, err := os.ReadFile(p.data.At(purgedFile))
+	text, err := os.ReadFile(p.Data.At(PurgedFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return 0, nil
 	}
@@ -138,7 +122,7 @@ func (p *purger) load() (began int64, err error) {
 func (p *purger) save(began int64) error {
 	text, err := json.Marshal(purged{Schema: 1, Began: began})
 	if err == nil {
-		err = identity.WriteFile(p.data.Path, purgedFile, append(text, '\n'))
+		err = identity.WriteFile(p.Data.Path, PurgedFile, append(text, '\n'))
 	}
 	return fault.Wrap("data directory", err)
 }

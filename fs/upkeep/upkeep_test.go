@@ -1,4 +1,4 @@
-package node
+package upkeep
 
 import (
 	"context"
@@ -27,7 +27,7 @@ func TestElsewhere(t *testing.T) {
 	}
 	asked := map[cluster.PeerID]int{}
 	is := elsewhere(cluster.NewView(id(self), 1, peers),
-		func(_ context.Context, p cluster.PeerID, m examine) (*examined, error) {
+		func(_ context.Context, p cluster.PeerID, m Examine) (*Examined, error) {
 			asked[p]++
 			switch {
 			case p == id(silent):
@@ -35,9 +35,9 @@ func TestElsewhere(t *testing.T) {
 			case !m.Quick:
 				t.Error("it has the blocks read")
 			case p == id(partly):
-				return &examined{Live: blockset.Of(0, 5)}, nil
+				return &Examined{Live: blockset.Of(0, 5)}, nil
 			}
-			return &examined{Live: blockset.Of(0, 9)}, nil
+			return &Examined{Live: blockset.Of(0, 9)}, nil
 		})
 	for _, c := range []struct {
 		on   []byte

@@ -1,4 +1,4 @@
-package node
+package upkeep
 
 import (
 	"context"
@@ -27,7 +27,7 @@ const (
 
 // sweep deletes extents that were written to this peer's store and never committed. It runs soon after the start and
 // then hourly, and deletes extents that two passes have found.
-func (u *upkeep) sweep(ctx context.Context) error {
+func (u *Upkeep) sweep(ctx context.Context) error {
 	next := time.NewTimer(sweepFirst)
 	defer next.Stop()
 	for {
@@ -36,21 +36,21 @@ func (u *upkeep) sweep(ctx context.Context) error {
 			return nil
 		case <-next.C:
 		}
-		if err := u.verifyMaps(ctx); err != nil {
+		if err := u.VerifyMaps(ctx); err != nil {
 			next.Reset(sweepEvery) // after damage the daemon ends
 			continue
 		}
-		aside := slices.Concat(recovery.Aside(u.data.Path), disk.Asides(u.data.At("log")),
-			disk.Asides(u.data.At(datadir.CheckpointDir)))
+		aside := slices.Concat(recovery.Aside(u.Data.Path), disk.Asides(u.Data.At("log")),
+			disk.Asides(u.Data.At(datadir.CheckpointDir)))
 		if len(aside) > 0 {
-			u.log.Warn("no orphaned extents are deleted while an old log is kept aside, because it may name them",
+			u.Log.Warn("no orphaned extents are deleted while an old log is kept aside, because it may name them",
 				"remove it once nobody needs it", aside[0])
 			next.Reset(sweepEvery)
 			continue
 		}
 		swept, err := u.sweeper.Pass(ctx)
 		if swept > 0 || err != nil && ctx.Err() == nil {
-			u.log.Info("swept extents that were never committed", "extents", swept, "err", err)
+			u.Log.Info("swept extents that were never committed", "extents", swept, "err", err)
 		}
 		next.Reset(sweepEvery)
 	}
@@ -58,19 +58,19 @@ func (u *upkeep) sweep(ctx context.Context) error {
 
 // latest returns the sessions whose writes may still be committed, and then a view. Both are at least as new as the
 // call. The sessions include an ended one if a member still has to replay its journal.
-func (u *upkeep) latest(ctx context.Context) (sessions []uint64, v *meta.Image, err error) {
-	index, err := u.reached.Quorum(ctx)
+func (u *Upkeep) latest(ctx context.Context) (sessions []uint64, v *meta.Image, err error) {
+	index, err := u.Store.Applied.Quorum(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := u.reached.Wait(ctx, index); err != nil {
+	if err := u.Store.Applied.Wait(ctx, index); err != nil {
 		return nil, nil, err
 	}
-	all, err := u.store.Sessions()
+	all, err := u.Store.Sessions()
 	if err != nil {
 		return nil, nil, err
 	}
-	if v, err = u.store.NewestImage(); err != nil {
+	if v, err = u.Store.NewestImage(); err != nil {
 		return nil, nil, err
 	}
 	journals, err := v.Journals()
@@ -80,15 +80,15 @@ func (u *upkeep) latest(ctx context.Context) (sessions []uint64, v *meta.Image, 
 	}
 	sessions = sessionIDs(all)
 	for _, j := range journals {
-		if _, member := u.roster.Member(j.Peer); member {
+		if _, member := u.Roster.Member(j.Peer); member {
 			sessions = append(sessions, j.Session)
 		}
 	}
 	return sessions, v, nil
 }
 
-// named implements pool.Options.Named.
-func (u *upkeep) named(ctx context.Context, strays []pool.Stray) ([]bool, error) {
+// Named implements pool.Options.Named.
+func (u *Upkeep) Named(ctx context.Context, strays []pool.Stray) ([]bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, namedWithin)
 	defer cancel()
 	_, v, err := u.latest(ctx)

@@ -1,0 +1,89 @@
+package upkeep
+
+import (
+	"context"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/blockstore/blockset"
+	"dfs/cluster"
+	"dfs/cluster/fault"
+	"dfs/net/wire"
+)
+
+const (
+	KindExamine   = wire.KindAdmin + 9 // of Examine
+	examineWithin = 10 * time.Second   // enough for 4 MiB from a slow disk
+)
+
+// Examine asks a peer which blocks of an extent its store has.
+type Examine struct {
+	Extent blockstore.ID
+	Quick  bool // do not read the blocks
+}
+
+// Examined is its answer.
+type Examined struct{ Live, Bad blockset.Set }
+
+func (*Examine) Kind() wire.Kind { return KindExamine }
+func (m *Examine) Append(b []byte) []byte {
+	return wire.AppendBool(append(b, m.Extent[:]...), m.Quick)
+}
+func (m *Examine) Decode(b []byte) error {
+	r := wire.NewReader(b)
+	copy(m.Extent[:], r.Fixed(len(m.Extent)))
+	m.Quick = r.Bool()
+	return r.Done()
+}
+
+func (*Examined) Kind() wire.Kind          { return KindExamine }
+func (m *Examined) Append(b []byte) []byte { return m.Bad.Append(m.Live.Append(b)) }
+func (m *Examined) Decode(b []byte) (err error) {
+	r := wire.NewReader(b)
+	if m.Live, err = blockset.Read(r, blockstore.MaxBlocks); err != nil {
+		return err
+	}
+	if m.Bad, err = blockset.Read(r, blockstore.MaxBlocks); err != nil {
+		return err
+	}
+	return r.Done()
+}
+
+// ServeExamine answers Examine.
+func (u *Upkeep) ServeExamine(ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message,
+	error) {
+	var m Examine
+	if err := body.Into(&m); err != nil {
+		return nil, err
+	}
+	return u.examineHere(ctx, m)
+}
+
+func (u *Upkeep) examineHere(ctx context.Context, m Examine) (*Examined, error) {
+	if m.Quick {
+		live, err := u.Blocks.Live(ctx, m.Extent)
+		return &Examined{Live: live}, err
+	}
+	c, err := u.Blocks.Examine(ctx, m.Extent)
+	if c.Bad.Len() > 0 {
+		u.Healer.Suspect(m.Extent, 0) // that read may have used checksums in memory and missed the damage
+	}
+	return &Examined{c.Live, c.Bad}, err
+}
+
+// Holds asks a member which blocks of an extent it has. It returns fault.Unreachable if the member does not answer.
+func (u *Upkeep) Holds(ctx context.Context, p cluster.PeerID, m Examine) (*Examined, error) {
+	if p == u.ID.ID() {
+		return u.examineHere(ctx, m)
+	}
+	if _, ok := u.Roster.Member(p); !ok {
+		return &Examined{}, nil // the replicas of a former member are gone
+	}
+	ctx, cancel := context.WithTimeout(ctx, examineWithin)
+	defer cancel()
+	var reply Examined
+	if err := u.Net.Call(ctx, p, &m, &reply); err != nil {
+		return nil, fault.Because("examine", fault.Unreachable, err)
+	}
+	return &reply, nil
+}

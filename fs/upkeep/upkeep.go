@@ -1,0 +1,272 @@
+// Package upkeep maintains a peer's own block store. It syncs new data, deletes freed blocks and plain remains, scrubs,
+// heals bad replicas, and tells other peers what the store has. Package repair has the passes; this package runs them
+// and connects them with the other peers.
+package upkeep
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/blockstore/blockset"
+	"dfs/blockstore/kv/badger"
+	"dfs/blockstore/pool"
+	"dfs/blockstore/segment"
+	"dfs/cluster"
+	"dfs/cluster/checkpoint"
+	"dfs/cluster/clock"
+	"dfs/cluster/datadir"
+	"dfs/cluster/events"
+	"dfs/cluster/identity"
+	"dfs/cluster/roster"
+	"dfs/cluster/stage"
+	"dfs/cluster/statelog"
+	"dfs/fs/drive"
+	"dfs/fs/extent"
+	"dfs/fs/meta"
+	"dfs/fs/repair"
+	"dfs/net/peer"
+)
+
+// disownAgain is the pause between attempts to give up replicas that a stopped block store had not synced.
+const disownAgain = 5 * time.Second
+
+// Upkeep maintains this peer's own block store. Set the first two groups of fields and call Init before the log is
+// applied. Call Open once the block store and the pool exist.
+type Upkeep struct {
+	ID      *identity.Identity
+	Data    *datadir.Dir
+	Log     *slog.Logger
+	Events  *events.List
+	Started *atomic.Bool          // this peer serves
+	Quit    func(error)           // ends the daemon
+	Checked func(context.Context) // called whenever the store is known to have all data that the state expects
+
+	KV          *badger.Store // the replicated state on disk
+	Checkpoints *checkpoint.Keeper
+	Store       *drive.Store
+	Roster      *roster.Roster
+	Net         *peer.Net
+	Mount       *drive.Mount
+	TasksMark   string // name of the file among the tasks' data which says that they are encrypted
+
+	Blocks   *segment.Store
+	Pool     *pool.Pool
+	Claims   *repair.Claims
+	Healer   *repair.Healer
+	Scrubber *repair.Scrubber
+	dropper  repair.Dropper
+	sweeper  repair.Sweeper
+	tellers  *badReplicaReports
+
+	Synced    atomic.Uint64 // all data stored for commits up to this index is on disk
+	Dropped   atomic.Uint64 // all blocks freed up to this index are deleted
+	OnlyHere  atomic.Bool   // the block store has stopped, and no other peer has some of its unsynced extents
+	Encrypted atomic.Bool   // the disk has no plain data of users
+	looked    bool          // used only by run: a stopped block store is being read completely
+}
+
+// Init begins to collect the claims of commits on the block store.
+func (u *Upkeep) Init() {
+	u.tellers = newBadReplicaReports()
+	u.Claims = &repair.Claims{
+		Self:    u.ID.ID(),
+		View:    u.Store.NewestImage,
+		Live:    func(ctx context.Context, id blockstore.ID) (blockset.Set, error) { return u.Blocks.Live(ctx, id) },
+		Propose: u.Store.Apply,
+		Damaged: u.damaged,
+		Elsewhere: func(ctx context.Context, e extent.Extent) bool {
+			return elsewhere(u.Roster.View(), u.Holds)(ctx, e)
+		},
+	}
+	u.Claims.Survey()
+}
+
+// Open creates the parts that need Blocks and Pool.
+func (u *Upkeep) Open() {
+	u.Healer = u.newHealer()
+	u.Scrubber = u.newScrubber() // uses the healer
+	u.dropper = repair.Dropper{Self: u.ID.ID(), View: u.Store.NewestImage, Store: u.Blocks}
+	u.sweeper = repair.Sweeper{Store: u.Blocks, Latest: u.latest, Released: u.Store.Released, Rest: rest}
+}
+
+// Start runs the upkeep as a part of s.
+func (u *Upkeep) Start(s *stage.Stage) {
+	s.Run("own replicas", u.run)
+	s.Run("sweep", u.sweep)
+	s.Run("plain remains", (&purger{Upkeep: u}).run)
+	s.Run("checkpoints", u.Checkpoints.Run)
+	s.Run("healer", u.Healer.Run)
+	s.Run("scrub", u.Scrubber.Run)
+	s.Run("word of bad replicas", u.tell)
+}
+
+// run syncs, checks and drops until ctx ends.
+func (u *Upkeep) run(ctx context.Context) error {
+	verified := false     // the store was checked for extents that were unsynced when this peer last stopped
+	var syncing time.Time // time of the next attempt
+	present := 0          // number of peers that answered at the last tick
+
+	if u.Blocks.Unread() > 0 { // the lost records may name any extent
+		u.Claims.Reset()
+	}
+	tick := clock.NewTicker(stage.CheckEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+		}
+		if !verified {
+			verified = u.verify(ctx)
+		}
+		_, there := roster.Others(new(u.Roster.View()), u.ID.ID())
+		if len(there) > present {
+			u.Healer.Retry()
+		}
+		present = len(there)
+		at := u.Store.Applied.Index()
+		if verified && u.lookAtClaims(ctx) {
+			u.Checked(ctx)
+			if time.Now().After(syncing) && !u.syncOwn(ctx, at) {
+				syncing = time.Now().Add(disownAgain)
+			}
+		}
+		if u.Blocks.Failed() != nil {
+			u.scrubStoppedStore()
+		} else if done, err := u.dropper.Pass(ctx, u.Store.Releases.Prefix()); err == nil {
+			u.Dropped.Store(done)
+		} else if !errors.Is(err, statelog.ErrFetching) {
+			u.Log.Warn("cannot delete freed blocks", "err", err)
+		}
+	}
+}
+
+// verify finds the extents that a power cut has taken from the store. It reports whether it is done.
+func (u *Upkeep) verify(ctx context.Context) bool {
+	if !u.Started.Load() { // the state is not up to date yet
+		return false
+	}
+	v := repair.Verifier{Self: u.ID.ID(), View: u.Store.NewestImage, Store: u.Blocks, Propose: u.Store.Apply,
+		Damaged: u.damaged}
+	lost, damaged, err := v.Run(ctx)
+	if lost+damaged > 0 {
+		u.Log.Warn("extents that were not synced are gone", "copied again from others", lost, "damaged", damaged)
+	}
+	if err != nil && ctx.Err() == nil {
+		u.Log.Warn("cannot check for extents lost before they were synced", "err", err)
+	}
+	return err == nil
+}
+
+// damaged passes an extent without any known replica to the healer, which finds its file and tries again from time to
+// time.
+func (u *Upkeep) damaged(k meta.MapEntry) { u.Healer.Missing(k) }
+
+// surveySlice is the time that the survey after a start takes of each tick.
+const surveySlice = 100 * time.Millisecond
+
+// SurveyBriefly begins the survey before this peer serves. A small store is then never reported as unchecked.
+func (u *Upkeep) SurveyBriefly(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	u.lookAtClaims(ctx)
+}
+
+// lookAtClaims checks that the store has the extents that new commits name, and continues the survey. It reports
+// whether all new ones were checked.
+func (u *Upkeep) lookAtClaims(ctx context.Context) (done bool) {
+	lost, err := 0, error(nil)
+	for end := time.Now().Add(surveySlice); u.Healer.HasRoom(); {
+		var n int
+		n, done, err = u.Claims.Look(ctx)
+		if lost += n; err != nil || !u.Claims.Surveying() || time.Now().After(end) {
+			break
+		}
+	}
+	if lost > 0 {
+		u.Log.Warn("the block store lacks extents; they are copied again from other peers", "extents", lost)
+	}
+	if err != nil && ctx.Err() == nil && !errors.Is(err, statelog.ErrFetching) {
+		u.Log.Warn("cannot check new commits against the block store", "err", err)
+	}
+	return done
+}
+
+// syncOwn syncs the extents that were stored for commits up to the given index, if a commit is not known to be on disk.
+// It returns false if the block store has stopped and no other peer has some unsynced extents.
+func (u *Upkeep) syncOwn(ctx context.Context, at uint64) bool {
+	v := u.Store.Image(0)
+	_, waiting, err := v.UnsyncedCommits()
+	missed, missedErr := v.Missed(u.ID.ID(), 0, 1)
+	v.Close()
+	if err != nil || missedErr != nil || !waiting && len(missed) == 0 || at == u.Synced.Load() {
+		return true
+	}
+	if err := u.Blocks.Sync(ctx); err != nil && (u.Blocks.Failed() == nil || !u.dropUnsyncedReplicas(ctx)) {
+		return false // or until this peer ends, which does not change the disk
+	}
+	u.Synced.Store(at)
+	return true
+}
+
+// onDisk is a stopped store without its unsynced extents, which must not be relied on.
+type onDisk struct{ *segment.Store }
+
+// Live returns the blocks that are on disk, or none if the index can no longer be read.
+func (s onDisk) Live(ctx context.Context, id blockstore.ID) (blockset.Set, error) {
+	live, err := s.Safe(ctx, id)
+	if err != nil {
+		return nil, ctx.Err()
+	}
+	return live, nil
+}
+
+// dropUnsyncedReplicas is used when this peer's block store has stopped. It removes the peer from the layouts of its
+// unsynced extents, if live peers have them too. Other unsynced extents can still be read here, and are lost when the
+// machine stops. It reports whether no unsynced extent is left.
+func (u *Upkeep) dropUnsyncedReplicas(ctx context.Context) bool {
+	v := repair.Verifier{Self: u.ID.ID(), View: u.Store.NewestImage, Store: onDisk{u.Blocks}, Propose: u.Store.Apply,
+		Elsewhere: elsewhere(u.Roster.View(), u.Holds)}
+	others, alone, err := v.Run(ctx)
+	if others > 0 || alone > 0 && !u.OnlyHere.Swap(true) {
+		u.Log.Error("the block store has stopped; other peers have its unsynced extents", "extents", others,
+			"only here", alone)
+	}
+	return err == nil && alone == 0
+}
+
+// elsewhere returns a function that reports whether another live peer confirms that it has the whole extent. The layout
+// alone is not enough, because it may name peers that are off or gone. A peer that does not answer is not asked again.
+func elsewhere(view cluster.View,
+	ask func(context.Context, cluster.PeerID, Examine) (*Examined, error)) func(context.Context, extent.Extent) bool {
+	there := map[cluster.PeerID]bool{}
+	for _, p := range view.Peers {
+		there[p.ID] = p.ID != view.Self && p.Seen == cluster.Alive
+	}
+	return func(ctx context.Context, e extent.Extent) bool {
+		return slices.ContainsFunc(e.Holders(), func(id cluster.PeerID) bool {
+			if !there[id] {
+				return false
+			}
+			has, err := ask(ctx, id, Examine{Extent: e.Span.Extent, Quick: true})
+			there[id] = err == nil
+			return err == nil && has.Live.Covers(blockset.Run{First: e.Span.First, End: e.Span.First + e.Span.Count})
+		})
+	}
+}
+
+// scrubStoppedStore scrubs a stopped block store once. Extents that its disk no longer returns are copied again from
+// others.
+func (u *Upkeep) scrubStoppedStore() {
+	if u.looked {
+		return
+	}
+	u.looked = true
+	u.StartScrub()
+}
