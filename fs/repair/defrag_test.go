@@ -1,6 +1,7 @@
 package repair_test
 
 import (
+	"context"
 	"errors"
 	"math/rand/v2"
 	"testing"
@@ -10,8 +11,11 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/faulty"
 	"dfs/blockstore/placement"
+	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/fs/meta"
+	"dfs/fs/repair"
+	"dfs/fs/rewrite"
 )
 
 const allAtOnce = 1 << 40 // bytes a second
@@ -264,6 +268,39 @@ func TestRewriteOfAnEndedSessionIsNotCommitted(t *testing.T) {
 		if _, _, err := r.Defragment(ctx, 0, allAtOnce); err != nil {
 			t.Fatal(err)
 		}
+		r.same(ino, data)
+	})
+}
+
+// afterSync is a pool that calls a function after each sync.
+type afterSync struct {
+	repair.Pool
+	then func()
+}
+
+func (p afterSync) SyncEach(ctx context.Context, peers []cluster.PeerID) []error {
+	defer p.then()
+	return p.Pool.SyncEach(ctx, peers)
+}
+
+// The leader's term ends between the sync and the commit. Its session goes on, so no sweep would delete the extents.
+func TestARewriteAtTheEndOfATermLeavesNoExtents(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, ino, data := scattered(t, two, 300, 200)
+		defer r.run()()
+		r.quiet()
+		term, end := context.WithCancel(ctx)
+		defer end()
+		o := r.Options()
+		o.Pool = afterSync{o.Pool, end}
+		o.ProposeUnder = func(ctx context.Context, _ uint64, _ meta.Op) (meta.Result, error) {
+			return meta.Result{}, ctx.Err()
+		}
+		if _, err := rewrite.New(repair.New(o)).Gather(term, ino, 0); !errors.Is(err, context.Canceled) {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+		r.exact(ino)
 		r.same(ino, data)
 	})
 }

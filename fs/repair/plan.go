@@ -156,6 +156,10 @@ func (k *Keeper) Commit(ctx context.Context, p *Plan, synced map[cluster.PeerID]
 // Replace proposes that p.Next replaces the old extents. If the session in which they were written has ended, they may
 // have been swept, and no map may name them.
 func (k *Keeper) Replace(ctx context.Context, p *Plan, op meta.Op) (err error) {
+	if err := ctx.Err(); err != nil { // the sweep would spare the extents for as long as this peer's session lasts
+		k.Discard(p)
+		return err
+	}
 	if p.Session == 0 {
 		_, err = k.o.Propose(ctx, op)
 	} else {
