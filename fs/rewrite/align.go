@@ -10,8 +10,8 @@ import (
 	"dfs/blockstore/blockset"
 	"dfs/blockstore/placement"
 	"dfs/cluster"
-	"dfs/cluster/clock"
 	"dfs/cluster/fault"
+	"dfs/cluster/job"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
@@ -75,7 +75,7 @@ func (rw *Rewriter) eachShared(
 		if err != nil {
 			return err
 		}
-		if !done && !clock.Sleep(ctx, walkShare*time.Since(began)) {
+		if !done && job.Rest(ctx, began) != nil {
 			return ctx.Err()
 		}
 	}

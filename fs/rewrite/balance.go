@@ -10,8 +10,8 @@ import (
 	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/balance"
-	"dfs/cluster/clock"
 	"dfs/cluster/fault"
+	"dfs/cluster/job"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
@@ -119,8 +119,8 @@ func (rw *Rewriter) Balance(ctx context.Context, o Balancing) error {
 			}
 			continue
 		}
-		if !clock.Sleep(ctx, walkShare*time.Since(began)) {
-			return ctx.Err()
+		if err := job.Rest(ctx, began); err != nil {
+			return err
 		}
 		for len(moves) > 0 {
 			if err := o.Go(ctx); err != nil {

@@ -38,7 +38,7 @@ type Conversion struct {
 	Rate   int64     // highest rate of reading, in bytes a second
 	// Files, unless nil, lists the files to convert. They are converted completely, even if the last stripe is small.
 	Files []meta.Ino
-	Pack  bool // small files are packed, too (small.go)
+	Pack  bool // small files are packed, too (pack.go)
 }
 
 // Converted is the result of Convert.
@@ -82,27 +82,9 @@ type converting struct {
 }
 
 func (c *converting) all(ctx context.Context) error {
-	var at meta.Place
-	for done := false; !done; {
-		began := time.Now()
-		v, err := c.Rewriter.o.View()
-		if err != nil {
-			return err
-		}
-		var found meta.Misfits
-		found, at, done, err = v.Unfit(at, stripeLook, c.o.Before)
-		v.Close()
-		if err != nil {
-			return err
-		}
-		if !clock.Sleep(ctx, walkShare*time.Since(began)) {
-			return ctx.Err()
-		}
-		if err := c.add(ctx, found); err != nil {
-			return err
-		}
-	}
-	return nil
+	return walk(ctx, c.Rewriter, func(v *meta.Image, at meta.Place) (meta.Misfits, meta.Place, bool, error) {
+		return v.Unfit(at, stripeLook, c.o.Before)
+	}, func(found meta.Misfits) error { return c.add(ctx, found) })
 }
 
 func (c *converting) files(ctx context.Context) error {

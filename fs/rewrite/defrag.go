@@ -29,7 +29,6 @@ const (
 	gain      = 4       // the number of pieces must fall by this factor
 	oldMax    = 1024    // maximum pieces in one op
 	crowdLook = 4 << 12 // extents per view
-	walkShare = 9       // a walk pauses for this multiple of the time that it has worked
 	quarters  = 4       // number of parts that are tried separately after a conflict
 )
 
@@ -42,16 +41,10 @@ const CrowdMax = crowdMax
 func (rw *Rewriter) Defragment(
 	ctx context.Context, calm time.Duration, rate int64,
 ) (bytes int64, young bool, err error) {
-	var at meta.Place
-	for done := false; !done; {
-		began := time.Now()
-		var list []meta.FragmentedWindow
-		if list, at, done, err = rw.crowds(at); err != nil {
-			return bytes, young, err
-		}
-		if !clock.Sleep(ctx, walkShare*time.Since(began)) {
-			return bytes, young, ctx.Err()
-		}
+	find := func(v *meta.Image, at meta.Place) ([]meta.FragmentedWindow, meta.Place, bool, error) {
+		return v.FragmentedWindows(at, crowdLook, crowdMin)
+	}
+	err = walk(ctx, rw, find, func(list []meta.FragmentedWindow) error {
 		for _, c := range list {
 			if c.Pieces <= crowdMax && time.Since(c.Newest) < calm {
 				young = true
@@ -63,20 +56,12 @@ func (rw *Rewriter) Defragment(
 			}
 			bytes += n
 			if !clock.Sleep(ctx, time.Duration(float64(tried)/float64(rate)*float64(time.Second))) {
-				return bytes, young, ctx.Err()
+				return ctx.Err()
 			}
 		}
-	}
-	return bytes, young, nil
-}
-
-func (rw *Rewriter) crowds(at meta.Place) ([]meta.FragmentedWindow, meta.Place, bool, error) {
-	v, err := rw.o.View()
-	if err != nil {
-		return nil, at, false, err
-	}
-	defer v.Close()
-	return v.FragmentedWindows(at, crowdLook, crowdMin)
+		return nil
+	})
+	return bytes, young, err
 }
 
 // Gather rewrites the window of ino at off if that leaves much fewer pieces. It returns the number of rewritten bytes.

@@ -4,11 +4,9 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
 
 	"dfs/blockstore"
 	"dfs/cluster"
-	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
@@ -48,27 +46,9 @@ func (rw *Rewriter) Plain(ctx context.Context) (bytes int64, err error) {
 }
 
 func (rw *Rewriter) eachPlain(ctx context.Context, fn func([]meta.Unfit) error) error {
-	var at meta.Place
-	for done := false; !done; {
-		began := time.Now()
-		v, err := rw.o.View()
-		if err != nil {
-			return err
-		}
-		var list []meta.Unfit
-		list, at, done, err = v.Unencrypted(at, repair.WalkStep)
-		v.Close()
-		if err != nil {
-			return err
-		}
-		if !done && !clock.Sleep(ctx, walkShare*time.Since(began)) {
-			return ctx.Err()
-		}
-		if err := fn(list); err != nil {
-			return err
-		}
-	}
-	return ctx.Err()
+	return walk(ctx, rw, func(v *meta.Image, at meta.Place) ([]meta.Unfit, meta.Place, bool, error) {
+		return v.Unencrypted(at, repair.WalkStep)
+	}, fn)
 }
 
 // Encrypt walks over all extents once and encrypts those that are plain. Two calls must not run at the same time.

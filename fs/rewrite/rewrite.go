@@ -12,12 +12,16 @@
 //
 // Each of them is a walk that reads a view, writes and syncs the new data, and proposes an op that compares the old
 // records. So a program's write always wins, and a walk may be interrupted at any time. The steps are those of package
-// repair.
+// repair. The files *_job.go say when the walks run. The walks are tested in fs/repair, together with the repairs that
+// they must not disturb.
 package rewrite
 
 import (
+	"context"
 	"dfs/cluster/job"
+	"dfs/fs/meta"
 	"dfs/fs/repair"
+	"time"
 )
 
 // Rewriter does the walks. Two walks of one kind must not run at the same time.
@@ -32,4 +36,32 @@ type Rewriter struct {
 func New(k *repair.Keeper) *Rewriter {
 	o := k.Options()
 	return &Rewriter{keeper: k, o: o, moving: job.Rate{Limit: o.Rate}, encryption: job.Rate{Limit: o.Rate}}
+}
+
+// walk goes over all extents once. For each part, find reads a view and returns the next place and whether that is the
+// end; the time for that is limited to a tenth of a core. Then work gets the result, while no view is open.
+func walk[T any](
+	ctx context.Context, rw *Rewriter, find func(*meta.Image, meta.Place) (T, meta.Place, bool, error), work func(T) error,
+) error {
+	var at meta.Place
+	for done := false; !done; {
+		began := time.Now()
+		v, err := rw.o.View()
+		if err != nil {
+			return err
+		}
+		var found T
+		found, at, done, err = find(v, at)
+		v.Close()
+		if err == nil {
+			err = job.Rest(ctx, began)
+		}
+		if err == nil {
+			err = work(found)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return ctx.Err()
 }
