@@ -44,8 +44,8 @@ type draft struct {
 //
 // After an error no extent counts as written, and the replicas that were stored are deleted in the background
 // (Pool.Run). The error is fault.NoSpace when no peer may take an extent, and fault.Unreachable when the chosen peers
-// did not answer. Write makes replicas even if the layout w asks for erasure coding; fs/repair converts them later. The
-// caller owns data and must not change it before Write has returned.
+// did not answer. Write makes replicas even if the layout w asks for erasure coding; fs/rewrite converts them later.
+// The caller owns data and must not change it before Write has returned.
 func (p *Pool) Write(ctx context.Context, data []byte, note blockstore.Note, w placement.Layout) ([]Piece, error) {
 	return singleBuffer(p.write(ctx, [][]byte{data}, []blockstore.Note{note}, w, writeMode{}))
 }

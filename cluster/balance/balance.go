@@ -1,6 +1,6 @@
 // Package balance decides which replicas and shards move, so that all peers become equally full in percent of their own
 // capacities. It only computes: a Plan gets the state of the peers and one extent after the other, and returns the
-// moves. The leader carries them out (fs/repair). The simulation of redundancy does the same in virtual time.
+// moves. The leader carries them out (fs/rewrite). The simulation of redundancy does the same in virtual time.
 package balance
 
 import (

@@ -15,7 +15,7 @@
 //  1. Write a function that returns its Job, in a new file of fs/repair (if it restores safety or frees space) or of
 //     fs/rewrite (if it stores sound data in another way). fs/rewrite/defrag_job.go is a short example.
 //  2. Add it to the list that the method Jobs of that package returns, in jobs.go.
-//  3. Test its step in a file beside it.
+//  3. Test it. The tests of both packages are in fs/repair, which has a cluster without a network (rig_test.go).
 package job
 
 import (

@@ -1,5 +1,5 @@
 // Package striping decides which data becomes erasure-coded stripes: when, together with what, and on which peers. It
-// only computes. The leader carries the decisions out (fs/repair). The simulation of redundancy does the same in
+// only computes. The leader carries the decisions out (fs/rewrite). The simulation of redundancy does the same in
 // virtual time.
 package striping
 

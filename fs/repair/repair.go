@@ -6,9 +6,9 @@
 // it is done. Unfinished work shows in the next view. So every step may be interrupted, repeated, or continued by a new
 // leader.
 //
-// Keeper does this for the whole drive, on the leader. The other types handle the peer's
-// own store. Verifier and Claims find extents that a power cut has removed, Dropper deletes freed blocks, Sweeper
-// deletes extents that were never committed, Scrubber finds rot, and Healer repairs it.
+// Keeper does this for the whole drive, on the leader, and Jobs says when. The other types handle the peer's own store,
+// and package upkeep runs them. Verifier and Claims find extents that a power cut has removed, Dropper deletes freed
+// blocks, Sweeper deletes extents that were never committed, Scrubber finds rot, and Healer repairs it.
 package repair
 
 import (

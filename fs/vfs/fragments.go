@@ -7,7 +7,7 @@ import (
 
 // countFragmentsLocked counts the extents that this mount has committed to each window of n. It returns the windows
 // whose count now exceeds the limit, and resets their counts. The counts are lost with the node; the leader's
-// background scan (fs/repair) finds the windows that are missed.
+// background scan (fs/rewrite) finds the windows that are missed.
 func (n *node) countFragmentsLocked(list []extent.Extent, limit int) (windows []int64) {
 	for _, e := range list {
 		off := e.Off / writeback.WindowBytes * writeback.WindowBytes
