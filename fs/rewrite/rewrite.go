@@ -41,7 +41,8 @@ func New(k *repair.Keeper) *Rewriter {
 // walk goes over all extents once. For each part, find reads a view and returns the next place and whether that is the
 // end; the time for that is limited to a tenth of a core. Then work gets the result, while no view is open.
 func walk[T any](
-	ctx context.Context, rw *Rewriter, find func(*meta.Image, meta.Place) (T, meta.Place, bool, error), work func(T) error,
+	ctx context.Context, rw *Rewriter,
+	find func(*meta.Image, meta.Place) (T, meta.Place, bool, error), work func(T) error,
 ) error {
 	var at meta.Place
 	for done := false; !done; {
