@@ -2,6 +2,7 @@ package admin
 
 import (
 	"crypto/subtle"
+	"dfs/cluster"
 	_ "embed"
 	"encoding/json"
 	"html/template"
@@ -17,7 +18,7 @@ import (
 var dashboardText string
 
 var dashboard = template.Must(template.New("dashboard").Funcs(template.FuncMap{
-	"bytes": Bytes,
+	"bytes": cluster.Bytes,
 	"ms":    func(ns int64) string { return (time.Duration(ns)).Round(10 * time.Microsecond).String() },
 }).Parse(dashboardText))
 

@@ -3,7 +3,7 @@ package member
 import (
 	"fmt"
 
-	"dfs/cluster/admin"
+	"dfs/cluster"
 	"dfs/cluster/raft"
 )
 
@@ -18,7 +18,7 @@ func CatchingUp(c raft.CatchUp) string {
 	if percent, known := c.Percent(); known {
 		return fmt.Sprintf("catching up, %d %%", percent)
 	}
-	return "catching up, " + admin.Bytes(int64(c.Done)) + " so far"
+	return "catching up, " + cluster.Bytes(int64(c.Done)) + " so far"
 }
 
 // CatchUpPercent returns the same as a number for programs, or nil if it is unknown.

@@ -84,7 +84,7 @@ func (mb *Membership) refuseLoss(p cluster.Peer, all, there RemovalEffect, r adm
 		files = ": " + files
 	}
 	return fault.Advise(fault.New("peer remove", fault.Refused, "%s holds %d extents (%s) that are %s%s",
-		p.Name, there.Only.Extents, admin.Bytes(int64(there.Only.Blocks)*blockstore.Size), where, files),
+		p.Name, there.Only.Extents, cluster.Bytes(int64(there.Only.Blocks)*blockstore.Size), where, files),
 		"bring %s back; or give that up: dfsctl peer remove %s --force-lost", p.Name, p.Name)
 }
 

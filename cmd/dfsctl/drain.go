@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
@@ -64,7 +65,7 @@ func followDrain(
 	for d.HeldExtents > 0 && d.State == "draining" {
 		if patience > 0 && time.Since(began) >= patience {
 			return d, cli.Hint(fault.New("peer drain", fault.Timeout, "%s still holds %s", d.Peer,
-				admin.Bytes(d.HeldBytes)),
+				cluster.Bytes(d.HeldBytes)),
 				"dfsctl status; draining goes on")
 		}
 		select {
@@ -86,7 +87,7 @@ func followDrain(
 		}
 		if time.Since(told) >= 5*time.Second {
 			told = time.Now()
-			fmt.Fprintf(w, "%s to be copied from %s%s\n", admin.Bytes(d.CopyBytes), d.Peer, timeLeft(d.SecondsLeft))
+			fmt.Fprintf(w, "%s to be copied from %s%s\n", cluster.Bytes(d.CopyBytes), d.Peer, timeLeft(d.SecondsLeft))
 		}
 	}
 	return d, nil
@@ -101,7 +102,7 @@ func drainText(w io.Writer, d admin.Drain) {
 	default:
 		fmt.Fprintf(w, "%s is being emptied: it has %d extents, %s, of which %s are to be copied%s\n",
 			d.Peer, d.HeldExtents,
-			admin.Bytes(d.HeldBytes), admin.Bytes(d.CopyBytes), timeLeft(d.SecondsLeft))
+			cluster.Bytes(d.HeldBytes), cluster.Bytes(d.CopyBytes), timeLeft(d.SecondsLeft))
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
@@ -143,7 +144,8 @@ func encryptionLine(e admin.Encryption) string {
 	if stillSearching(e) {
 		return "encrypting older files: looking for them"
 	}
-	text := fmt.Sprintf("encrypting older files: %s done, %s left", admin.Bytes(e.DoneBytes), admin.Bytes(e.LeftBytes))
+	text := fmt.Sprintf("encrypting older files: %s done, %s left", cluster.Bytes(e.DoneBytes),
+		cluster.Bytes(e.LeftBytes))
 	if text += timeLeft(e.SecondsLeft); e.Note != "" {
 		text += "; " + e.Note
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
 )
@@ -47,7 +48,7 @@ file is damaged.`,
 }
 
 func fsckText(w io.Writer, doc admin.Fsck) {
-	fmt.Fprintf(w, "%s: %d files, %s in %d extents: ", doc.Path, doc.Files, admin.Bytes(doc.Bytes), doc.Extents)
+	fmt.Fprintf(w, "%s: %d files, %s in %d extents: ", doc.Path, doc.Files, cluster.Bytes(doc.Bytes), doc.Extents)
 	if len(doc.Damaged) == 0 {
 		fmt.Fprint(w, "all can be read")
 	} else {

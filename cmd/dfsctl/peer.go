@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
 )
@@ -92,14 +93,14 @@ func infoText(w io.Writer, i admin.PeerInfo) {
 	}
 	fmt.Fprintf(w, "link\t%s\n", linkText(i.PeerStatus))
 	if i.Relayed > 0 {
-		fmt.Fprintf(w, "relayed here\t%s between it and others\n", admin.Bytes(int64(i.Relayed)))
+		fmt.Fprintf(w, "relayed here\t%s between it and others\n", cluster.Bytes(int64(i.Relayed)))
 	}
 	fmt.Fprintf(w, "zone\t%s\n", dash(i.Zone))
 	fmt.Fprintf(w, "host\t%s\n", dash(i.Host))
 	fmt.Fprintf(w, "joined at\tlog index %d\n", i.Joined)
-	fmt.Fprintf(w, "stored\t%s of %s\n", admin.Bytes(i.StoredBytes), admin.Bytes(i.CapacityBytes))
-	fmt.Fprintf(w, "replicas\t%d extents, %s\n", i.HeldExtents, admin.Bytes(i.HeldBytes))
-	fmt.Fprintf(w, "only here\t%d extents, %s\n", i.OnlyExtents, admin.Bytes(i.OnlyBytes))
+	fmt.Fprintf(w, "stored\t%s of %s\n", cluster.Bytes(i.StoredBytes), cluster.Bytes(i.CapacityBytes))
+	fmt.Fprintf(w, "replicas\t%d extents, %s\n", i.HeldExtents, cluster.Bytes(i.HeldBytes))
+	fmt.Fprintf(w, "only here\t%d extents, %s\n", i.OnlyExtents, cluster.Bytes(i.OnlyBytes))
 	if i.RTTNS > 0 {
 		fmt.Fprintf(w, "round trip\t%s\n", time.Duration(i.RTTNS).Round(time.Microsecond))
 	}
@@ -213,7 +214,8 @@ func removalText(w io.Writer, ask admin.RemoveAsk, r admin.Removal) {
 		fmt.Fprintf(w, "%d extents that it held have other replicas and are copied from there (dfsctl status)\n", kept)
 	}
 	if r.LostExtents > 0 && r.State == "dead" {
-		fmt.Fprintf(w, "%d extents, %s, were on no other peer that is there\n", r.LostExtents, admin.Bytes(r.LostBytes))
+		fmt.Fprintf(w, "%d extents, %s, were on no other peer that is there\n", r.LostExtents,
+			cluster.Bytes(r.LostBytes))
 		for _, f := range r.Files {
 			fmt.Fprintf(w, "  %s\n", f)
 		}

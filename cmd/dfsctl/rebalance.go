@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
@@ -86,7 +87,7 @@ func followRebalance(c *cobra.Command, client *admin.Client, patience time.Durat
 				return r, c.Context().Err()
 			}
 			return r, cli.Hint(fault.New("rebalance start", fault.Timeout, "%s are still to be moved",
-				admin.Bytes(r.LeftBytes)),
+				cluster.Bytes(r.LeftBytes)),
 				"dfsctl rebalance status; the moves continue")
 		case <-tick.C:
 		}
@@ -95,7 +96,7 @@ func followRebalance(c *cobra.Command, client *admin.Client, patience time.Durat
 
 // progressOf returns the progress of a run as text.
 func progressOf(b admin.Balancing) string {
-	text := fmt.Sprintf("%s moved, %s left", admin.Bytes(b.MovedBytes), admin.Bytes(b.LeftBytes))
+	text := fmt.Sprintf("%s moved, %s left", cluster.Bytes(b.MovedBytes), cluster.Bytes(b.LeftBytes))
 	if b.State == admin.BalancingWaits {
 		return text + ", waits for repair"
 	}
@@ -116,7 +117,7 @@ func rebalanceText(w io.Writer, verb string, r admin.Rebalance) {
 	case plan && len(r.Moves) == 0:
 		fmt.Fprintln(w, "nothing would move")
 	case plan:
-		fmt.Fprintf(w, "%s would move%s\n", admin.Bytes(r.LeftBytes), timeLeft(r.SecondsLeft))
+		fmt.Fprintf(w, "%s would move%s\n", cluster.Bytes(r.LeftBytes), timeLeft(r.SecondsLeft))
 	case r.State == admin.BalancingStopped:
 		fmt.Fprintln(w, `stopped: nothing moves by itself until "dfsctl rebalance start"`)
 	case r.State == admin.BalancingIdle:
@@ -129,7 +130,7 @@ func rebalanceText(w io.Writer, verb string, r admin.Rebalance) {
 	}
 	if !plan && r.Ended != nil {
 		took := r.Ended.Sub(*r.Began).Round(time.Second)
-		fmt.Fprintf(w, "last run: %s in %v, ended %s", admin.Bytes(r.MovedBytes), took,
+		fmt.Fprintf(w, "last run: %s in %v, ended %s", cluster.Bytes(r.MovedBytes), took,
 			r.Ended.Local().Format(time.DateTime))
 		if r.Note != "" {
 			fmt.Fprintf(w, ": %s", r.Note)
@@ -143,8 +144,8 @@ func rebalanceText(w io.Writer, verb string, r admin.Rebalance) {
 	}
 	fmt.Fprintln(w)
 	for _, p := range r.Peers {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%.0f %%", p.Name, admin.Bytes(p.StoredBytes),
-			admin.Bytes(p.CapacityBytes), p.FillPercent)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%.0f %%", p.Name, cluster.Bytes(p.StoredBytes),
+			cluster.Bytes(p.CapacityBytes), p.FillPercent)
 		if plan {
 			fmt.Fprintf(w, "\t%.0f %%", p.ThenPercent)
 		}
@@ -153,7 +154,7 @@ func rebalanceText(w io.Writer, verb string, r admin.Rebalance) {
 	if len(r.Moves) > 0 {
 		fmt.Fprintln(w, "\nFROM\tTO\tEXTENTS\tBYTES")
 		for _, m := range r.Moves {
-			fmt.Fprintf(w, "%s\t%s\t%d\t%s\n", m.From, m.To, m.Extents, admin.Bytes(m.Bytes))
+			fmt.Fprintf(w, "%s\t%s\t%d\t%s\n", m.From, m.To, m.Extents, cluster.Bytes(m.Bytes))
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
@@ -126,7 +127,7 @@ func recoveryText(w io.Writer, r admin.Recovery) {
 	}
 	if r.LostExtents > 0 {
 		fmt.Fprintf(w, "%d extents, %s, exist only on unreachable peers: reading them would fail\n",
-			r.LostExtents, admin.Bytes(r.LostBytes))
+			r.LostExtents, cluster.Bytes(r.LostBytes))
 		for _, f := range r.Files {
 			fmt.Fprintf(w, "  %s\n", f)
 		}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
 )
@@ -38,7 +39,7 @@ func (x *ctl) repair() *cobra.Command {
 			}
 			if r.ExtentsBelowTarget > 0 {
 				fmt.Fprintf(w, "below their copies: %d extents, %s", r.ExtentsBelowTarget,
-					admin.Bytes(r.BytesBelowTarget))
+					cluster.Bytes(r.BytesBelowTarget))
 				if r.Running {
 					fmt.Fprint(w, ", being copied")
 				}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
@@ -90,7 +91,7 @@ func scrubText(w io.Writer, doc admin.Scrub) {
 		if p.State == "running" {
 			left = (time.Duration(p.ETA) * time.Second).String()
 		}
-		verified := fmt.Sprintf("%s of %s", admin.Bytes(p.Looked), admin.Bytes(p.Total))
+		verified := fmt.Sprintf("%s of %s", cluster.Bytes(p.Looked), cluster.Bytes(p.Total))
 		ended := "-"
 		if !p.Ended.IsZero() {
 			ended = p.Ended.Local().Format(time.DateTime)

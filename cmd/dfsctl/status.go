@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
 )
@@ -107,7 +108,7 @@ func statusText(w io.Writer, st admin.Status) {
 	fmt.Fprintf(w, "\ncopies %d", st.Cluster.Copies)
 	if st.Repair.ExtentsBelowTarget > 0 {
 		fmt.Fprintf(w, "; below their layout: %d extents, %s", st.Repair.ExtentsBelowTarget,
-			admin.Bytes(st.Repair.BytesBelowTarget))
+			cluster.Bytes(st.Repair.BytesBelowTarget))
 		if st.Repair.Running {
 			fmt.Fprint(w, ", being copied")
 		}
@@ -123,7 +124,7 @@ func statusText(w io.Writer, st admin.Status) {
 		fmt.Fprint(w, "; rebalancing is stopped")
 	}
 	if st.PendingBytes > 0 {
-		fmt.Fprintf(w, "; waiting to be placed: %s", admin.Bytes(st.PendingBytes))
+		fmt.Fprintf(w, "; waiting to be placed: %s", cluster.Bytes(st.PendingBytes))
 	}
 	switch e := st.Encryption; {
 	case st.Cluster.DataKey == 0:
@@ -145,7 +146,7 @@ func peersText(w io.Writer, st admin.Status) {
 			latency = time.Duration(p.LatencyNS).Round(10 * time.Microsecond).String()
 		}
 		fmt.Fprintf(w, "%s\t%.7s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", p.Name, p.ID, p.State, role, dash(p.Zone),
-			admin.Bytes(p.StoredBytes), admin.Bytes(p.CapacityBytes), latency, linkText(p), p.Addr)
+			cluster.Bytes(p.StoredBytes), cluster.Bytes(p.CapacityBytes), latency, linkText(p), p.Addr)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
 )
@@ -117,7 +118,7 @@ func (s *supervisor) joined(ctx context.Context, client *admin.Client, st admin.
 	line := fmt.Sprintf("joined %s as %s", st.Cluster.Name, st.Self.Name)
 	if below := st.Repair.BytesBelowTarget; below > 0 && st.Cluster.Copies > 1 {
 		line += fmt.Sprintf("; raising copies %d -> %d for %s", st.Cluster.Copies-1, st.Cluster.Copies,
-			admin.Bytes(below))
+			cluster.Bytes(below))
 	}
 	fmt.Fprintln(s.out, line)
 	s.place(st)

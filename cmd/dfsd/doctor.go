@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/cluster/datadir"
 	"dfs/cluster/fault"
@@ -233,9 +234,9 @@ func checkDisk(data string) finding {
 	case err != nil:
 		return bad("disk", "choose another --data", "%v", err)
 	case free < diskMin:
-		return bad("disk", "free some space, or choose another --data", "%s free at %s", admin.Bytes(free), dir)
+		return bad("disk", "free some space, or choose another --data", "%s free at %s", cluster.Bytes(free), dir)
 	}
-	return good("disk", "%s free at %s", admin.Bytes(free), dir)
+	return good("disk", "%s free at %s", cluster.Bytes(free), dir)
 }
 
 // checkPort tries to listen as the peer would.

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"dfs/cluster/admin"
+	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
 	"dfs/fs/mount"
@@ -115,10 +115,10 @@ func checkMemory() finding {
 		return good("memory", "unknown")
 	}
 	if free < memoryMin {
-		return bad("memory", "end other programs: a peer needs about "+admin.Bytes(memoryMin), "%s available",
-			admin.Bytes(free))
+		return bad("memory", "end other programs: a peer needs about "+cluster.Bytes(memoryMin), "%s available",
+			cluster.Bytes(free))
 	}
-	return good("memory", "%s available", admin.Bytes(free))
+	return good("memory", "%s available", cluster.Bytes(free))
 }
 
 func memoryAvailable() (int64, bool) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/cluster/datadir"
 	"dfs/cluster/fault"
@@ -123,7 +124,7 @@ func leavingLine(st admin.Status) string {
 	if left == 0 {
 		return "everything is copied; waiting for the other peers to take over"
 	}
-	line := "copying to other peers: " + admin.Bytes(left) + " left"
+	line := "copying to other peers: " + cluster.Bytes(left) + " left"
 	if s := st.Repair.SecondsLeft; s != nil {
 		line += ", " + time.Duration(*s*float64(time.Second)).Round(time.Second).String()
 	}

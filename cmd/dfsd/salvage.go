@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"dfs/cluster/admin"
+	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/cluster/identity/keylock"
 	"dfs/cmd/dfsd/node"
@@ -84,7 +84,7 @@ func salvageText(w io.Writer, r salvage.Report, to string) {
 		result = "later changes may be missing"
 	}
 	fmt.Fprintf(w, "copied %s and %s (%s) to %s; %s\n", counted(r.Files, "file", "files"),
-		counted(r.Directories, "directory", "directories"), admin.Bytes(r.Bytes), to, result)
+		counted(r.Directories, "directory", "directories"), cluster.Bytes(r.Bytes), to, result)
 	if !r.Changed.IsZero() {
 		fmt.Fprintf(w, "the last change in them is from %s\n", r.Changed.Local().Format(time.DateTime))
 	}
@@ -166,7 +166,7 @@ func (l *salvageLines) show(p salvage.Progress) {
 	l.shown = now
 	line := string(p.Step)
 	if p.Step == salvage.Files {
-		line += fmt.Sprintf(": %s of %s", admin.Bytes(p.Done), admin.Bytes(p.Total))
+		line += fmt.Sprintf(": %s of %s", cluster.Bytes(p.Done), cluster.Bytes(p.Total))
 	}
 	if p.Total > 0 {
 		line += "  " + progressLine(p.Total, p.Total-p.Done, now.Sub(l.began))

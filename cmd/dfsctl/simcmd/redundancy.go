@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"dfs/blockstore/placement"
+	"dfs/cluster"
 	"dfs/cluster/absence"
-	"dfs/cluster/admin"
 	"dfs/cluster/redundancy"
 	"dfs/cmd/internal/cli"
 	"dfs/osmodel/trace"
@@ -214,7 +214,7 @@ const eventsShown = 30
 
 func redundancyText(w io.Writer, d redundancyDoc) {
 	if d.Lost > 0 {
-		fmt.Fprintf(w, "%s of data are lost\n", admin.Bytes(d.Lost))
+		fmt.Fprintf(w, "%s of data are lost\n", cluster.Bytes(d.Lost))
 	} else {
 		fmt.Fprintln(w, "nothing is lost")
 	}
@@ -222,8 +222,8 @@ func redundancyText(w io.Writer, d redundancyDoc) {
 	fmt.Fprintf(w, "full\t%.0f %% the emptiest, %.0f %% on average, %.0f %% the fullest\n", d.Fill.Least, d.Fill.Mean,
 		d.Fill.Most)
 	fmt.Fprintf(w, "written to disks\t%s repaired, %s rebalanced, %s new, %s erasure-coded\n",
-		admin.Bytes(d.Traffic.Repaired), admin.Bytes(d.Traffic.Rebalanced), admin.Bytes(d.Traffic.Written),
-		admin.Bytes(d.Traffic.Converted))
+		cluster.Bytes(d.Traffic.Repaired), cluster.Bytes(d.Traffic.Rebalanced), cluster.Bytes(d.Traffic.Written),
+		cluster.Bytes(d.Traffic.Converted))
 	if r := d.Repair; r != nil {
 		fmt.Fprintf(w, "deaths\t%d; all data had its copies again after %s on average, %s at most\n", d.Deaths,
 			days(r.Mean), days(r.Most))

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"dfs/cluster"
-	"dfs/cluster/admin"
 	"dfs/cluster/roster"
 	"dfs/fs/drive"
 	"dfs/fs/meta"
@@ -74,7 +73,7 @@ func (e exposure) headline() string {
 	if e.damaged { // only reading finds rot
 		command = "dfsctl fsck"
 	}
-	return fmt.Sprintf("%s cannot be read now (%s lists the files)", admin.Bytes(e.unreadable), command)
+	return fmt.Sprintf("%s cannot be read now (%s lists the files)", cluster.Bytes(e.unreadable), command)
 }
 
 // nextFailure describes in one sentence what the failure of another peer would cost. It names the peer whose failure
@@ -109,7 +108,7 @@ func (e exposure) nextFailure(v cluster.View) string {
 	if voters == 1 {
 		until = "it is back"
 	}
-	bytes := admin.Bytes(lost.Bytes())
+	bytes := cluster.Bytes(lost.Bytes())
 	switch {
 	case worstStops && lost.Blocks > 0:
 		return fmt.Sprintf("if %s fails%s, the drive stops until %s, and %s has no other copy that is there",

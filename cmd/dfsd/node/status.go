@@ -289,7 +289,8 @@ func health(v cluster.View, s admin.Status, strangers map[cluster.PeerID]string)
 	case s.Cluster.Voters != s.Cluster.VotersTarget:
 		return admin.Degraded, fmt.Sprintf("%d of %d voters", s.Cluster.Voters, s.Cluster.VotersTarget)
 	case s.Repair.CrowdedBytes > 0 && s.Repair.CrowdedBytes == s.Repair.BytesBelowTarget:
-		return admin.Degraded, admin.Bytes(s.Repair.CrowdedBytes) + " lack a copy on another machine or in another zone"
+		return admin.Degraded,
+			cluster.Bytes(s.Repair.CrowdedBytes) + " lack a copy on another machine or in another zone"
 	case s.Repair.ExtentsBelowTarget > 0:
 		return admin.Degraded, fmt.Sprintf("%d extents are below their copies", s.Repair.ExtentsBelowTarget)
 	case s.Repair.DamagedReplicas > 0:
