@@ -264,7 +264,7 @@ func (s *Store) Wait(ctx context.Context, done <-chan struct{}) error {
 	}
 }
 
-// BelowBytes returns the number that progress measures.
+// BelowBytes returns how many bytes lack copies.
 func (s *Store) BelowBytes() int64 { return s.Safety().Below.Bytes() }
 
 // grows refuses an op that takes space permanently while the disks of log and state are nearly full. The rest of the

@@ -294,15 +294,7 @@ func (k *Keeper) rewrite(ctx context.Context, p *Plan, note blockstore.Note, fil
 	if err != nil {
 		return err
 	}
-	p.Session = note.Session
-	for i, piece := range pieces {
-		n := extent.Extent{Off: e.Off + piece.Off, Span: piece.Span, Location: piece.Location}
-		if i == len(pieces)-1 {
-			n.Tail = e.Tail
-		}
-		p.Next = append(p.Next, n)
-		p.New = append(p.New, piece.Location.Peers...)
-	}
+	p.Written(note.Session, pieces, e.Off, e.Tail)
 	for _, piece := range pieces {
 		if !k.improves(p, piece.Location.Peers) {
 			k.Discard(p)

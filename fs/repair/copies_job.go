@@ -19,10 +19,10 @@ func (j *Jobs) copiesJob() job.Job {
 func (j *Jobs) Copying() bool { return j.copying.Load() }
 
 // Due reports whether copies are missing that can be made. Other work waits for them.
-func (j *Jobs) Due() bool { return j.Safety().Repairable.Extents > 0 && !j.stuck.Load() }
+func (j *Jobs) Due() bool { return j.c.Safety().Repairable.Extents > 0 && !j.stuck.Load() }
 
 func (j *Jobs) makeCopies(ctx context.Context) (job.Result, error) {
-	if j.Safety().Repairable.Extents == 0 {
+	if j.c.Safety().Repairable.Extents == 0 {
 		return job.Done, nil
 	}
 	j.copying.Store(true)
@@ -51,7 +51,7 @@ func (j *Jobs) makeCopies(ctx context.Context) (job.Result, error) {
 
 // reportStuck records an event for a repair that cannot go on.
 func (j *Jobs) reportStuck() {
-	if below := j.Safety().Below.Bytes(); below > 0 {
+	if below := j.c.Safety().Below.Bytes(); below > 0 {
 		j.k.o.Log.Warn("the repair is stuck", "bytes", below)
 		j.c.Event("repair stuck", cluster.Bytes(below)+" cannot be copied: the other peers are too few, full or away")
 	}
@@ -61,7 +61,7 @@ func (j *Jobs) reportStuck() {
 func (j *Jobs) reportEnd(context.Context) (job.Result, error) {
 	members := j.c.Roster().Peers
 	j.mu.Lock()
-	n := j.episode.look(members, func() bool { return !j.Copying() && j.Safety().Repairable.Extents == 0 })
+	n := j.episode.look(members, func() bool { return !j.Copying() && j.c.Safety().Repairable.Extents == 0 })
 	j.mu.Unlock()
 	if n > 0 {
 		j.k.o.Log.Info("the repair is done", "extents", n)

@@ -14,12 +14,13 @@ import (
 
 // Cluster tells the jobs of this package and of package rewrite about the cluster.
 type Cluster struct {
-	Roster func() cluster.View                // the members, without what the pool has learned about them
-	Facts  func(func(state.View) error) error // calls its argument with the newest facts
+	Roster func() cluster.View // the members, without what the pool has learned about them
+	Safety func() meta.Safety  // zero while the state cannot be read
 	Event  func(kind, text string, pairs ...any)
 
-	Reports func() []PeerReport              // the peers' latest reports in this term
-	Unseen  func() map[cluster.PeerID]uint64 // Absent.Unseen of each member; 0 if it is not absent
+	Sessions func() ([]state.Session, error)
+	Reports  func() []PeerReport              // the peers' latest reports in this term
+	Unseen   func() map[cluster.PeerID]uint64 // Absent.Unseen of each member; 0 if it is not absent
 }
 
 // Jobs is the background work of a Keeper.
@@ -51,20 +52,6 @@ func (j *Jobs) Jobs() []job.Job {
 }
 
 func (j *Jobs) measure(context.Context) (job.Result, error) {
-	j.Progress.Look(time.Now(), j.Safety().Below.Bytes())
+	j.Progress.Look(time.Now(), j.c.Safety().Below.Bytes())
 	return job.Done, nil
-}
-
-// Safety judges all data. The result is zero while the state cannot be read.
-func (j *Jobs) Safety() meta.Safety {
-	v, err := j.k.o.View()
-	if err != nil {
-		return meta.Safety{}
-	}
-	defer v.Close()
-	sum, err := v.Safety()
-	if err != nil {
-		j.k.o.Log.Warn("cannot tell whether all data is safe", "err", err)
-	}
-	return sum
 }

@@ -20,11 +20,8 @@ func (j *Jobs) reap(ctx context.Context) (job.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, reapWithin)
 	defer cancel()
 	reports := j.c.Reports()
-	var sessions []state.Session
-	if err := j.c.Facts(func(v state.View) (err error) {
-		sessions, err = v.Sessions()
-		return err
-	}); err != nil {
+	sessions, err := j.c.Sessions()
+	if err != nil {
 		return job.More, err
 	}
 	unseen := j.c.Unseen()

@@ -8,6 +8,7 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
+	"dfs/blockstore/pool"
 	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/fs/extent"
@@ -109,6 +110,16 @@ func (w *PieceCounts) Count(v *meta.Image, s meta.Short) (int, error) {
 		}
 	}
 	return w.count[s.Extent.Span.Extent], nil
+}
+
+// Written notes the pieces that a session has written for the bytes from off on. The last one gets the tail.
+func (p *Plan) Written(session uint64, pieces []pool.Piece, off int64, tail uint16) {
+	p.Session = session
+	for _, x := range pieces {
+		p.Next = append(p.Next, extent.Extent{Off: off + x.Off, Span: x.Span, Location: x.Location})
+		p.New = append(p.New, x.Location.Peers...)
+	}
+	p.Next[len(p.Next)-1].Tail = tail
 }
 
 // Discard deletes the extents that were written for p. Call it only if the commit has certainly failed.

@@ -168,14 +168,8 @@ func (rw *Rewriter) gather(ctx context.Context, file meta.Inode, old extent.Map)
 	if err != nil {
 		return err
 	}
-	p := repair.Plan{Session: note.Session}
-	op := meta.Replace{Ino: file.Ino, Old: old}
-	for _, x := range pieces {
-		op.New = append(op.New, extent.Extent{Off: old[0].Off + x.Off, Span: x.Span, Location: x.Location})
-		p.New = append(p.New, x.Location.Peers...)
-	}
-	op.New[len(op.New)-1].Tail = old[len(old)-1].Tail
-	p.Next = op.New
+	var p repair.Plan
+	p.Written(note.Session, pieces, old[0].Off, old[len(old)-1].Tail)
 	members := rw.o.Members()
 	for _, x := range pieces {
 		if !mayReplace(members, file.Layout, old, x.Location.Peers) {
@@ -189,7 +183,7 @@ func (rw *Rewriter) gather(ctx context.Context, file meta.Inode, old extent.Map)
 			return fault.New("defragment", fault.Unreachable, "%s could not sync it", id.Short())
 		}
 	}
-	return rw.keeper.Replace(ctx, &p, op)
+	return rw.keeper.Replace(ctx, &p, meta.Replace{Ino: file.Ino, Old: old, New: p.Next})
 }
 
 // counted returns the number of members whose replicas count.

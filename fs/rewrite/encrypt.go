@@ -223,12 +223,7 @@ func (e *encrypting) write(ctx context.Context, r *renewal) error {
 	if err != nil {
 		return err
 	}
-	r.Session = note.Session
-	for _, x := range pieces {
-		r.Next = append(r.Next, extent.Extent{Off: old.Off + x.Off, Span: x.Span, Location: x.Location})
-		r.New = append(r.New, x.Location.Peers...)
-	}
-	r.Next[len(r.Next)-1].Tail = old.Tail
+	r.Written(note.Session, pieces, old.Off, old.Tail)
 	members := e.Rewriter.o.Members()
 	for _, x := range pieces {
 		if !mayReplace(members, file.Layout, extent.Map{old}, x.Location.Peers) || !x.Location.Sealed() {

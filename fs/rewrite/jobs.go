@@ -18,6 +18,7 @@ type Options struct {
 	repair.Cluster
 	Repair   *repair.Jobs
 	Levels   level.Source
+	Facts    func(func(state.View) error) error // calls its argument with the newest facts
 	Propose  func(context.Context, state.Fact) ([]byte, error)
 	Doubtful func() bool // the maps may name replicas that do not exist
 

@@ -116,6 +116,6 @@ func (s *surplus) well(v cluster.View) bool {
 	}) {
 		return false
 	}
-	sum := s.o.Repair.Safety()
+	sum := s.o.Safety()
 	return sum.Below == sum.Crowded // crowded data may wait for the room that surplus copies take
 }

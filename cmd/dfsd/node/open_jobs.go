@@ -24,11 +24,11 @@ func (n *Node) openJobs() {
 	})
 	n.lead.keeper, n.upkeep.Healer.MoveShard = keeper, keeper.MoveShard
 	n.store.Machine.Subscribe(repair.NewFiles{Keeper: keeper, Leading: n.lead.leading.Load})
-	c := repair.Cluster{Roster: n.roster.View, Facts: n.store.Facts, Event: n.events.Add,
-		Reports: n.lead.mounts.AllReports, Unseen: n.lead.mounts.Unseen}
+	c := repair.Cluster{Roster: n.roster.View, Safety: n.store.Safety, Event: n.events.Add,
+		Sessions: n.store.Sessions, Reports: n.lead.mounts.AllReports, Unseen: n.lead.mounts.Unseen}
 	n.repairs = repair.NewJobs(keeper, c)
 	n.rewrites = rewrite.NewJobs(rewrite.New(keeper), rewrite.Options{
-		Cluster: c, Repair: n.repairs, Levels: n.store.Machine, Propose: n.store.Propose,
+		Cluster: c, Repair: n.repairs, Levels: n.store.Machine, Facts: n.store.Facts, Propose: n.store.Propose,
 		Doubtful: func() bool {
 			bad, _ := n.roster.Replicas()
 			return bad > 0 || len(surveying(n.roster.View(), n.roster.AllHints())) > 0
