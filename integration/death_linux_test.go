@@ -48,10 +48,11 @@ func outlive(t *testing.T, c *harness.Cluster, dir string, victim *harness.Peer,
 	t.Helper()
 	const tasks = 6
 	survivor := c.Peers()[(number(victim)+1)%3]
+	gate := survivor.Path(dir + " may end") // no task ends before its peer has died
 	var ids []string
 	for i := range tasks {
 		ids = append(ids, begin(survivor, "--out", survivor.Path(dir, fmt.Sprint(i)), "--", "sh", "-c",
-			"sleep 4; echo whole > $DFS_OUT/file"))
+			`until [ -e "$0" ]; do sleep 0.2; done; echo whole > $DFS_OUT/file`, gate))
 	}
 	ran := map[string]string{}
 	eventually(t, "the victim runs one", func() error {
@@ -73,6 +74,7 @@ func outlive(t *testing.T, c *harness.Cluster, dir string, victim *harness.Peer,
 	})
 	kill(victim)
 	died := time.Now()
+	must(t, os.WriteFile(gate, nil, 0o644))
 	for _, id := range ids {
 		if ran[id] == victim.Name() {
 			eventually(t, "its task begins again", func() error {
