@@ -40,6 +40,9 @@ type auditor struct {
 	queue  chan state.Notice
 }
 
+// newAuditor returns an auditor whose other fields must be set before its first use.
+func newAuditor() *auditor { return &auditor{queue: make(chan state.Notice, actsMax)} }
+
 var _ admin.Auditor = (*auditor)(nil)
 
 // Record implements admin.Auditor.

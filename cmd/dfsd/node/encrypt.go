@@ -31,7 +31,7 @@ type encrypter struct {
 	levels *roster.Levels
 	roster *roster.Roster
 	jobs   *rewrite.Jobs
-	rate   int64 // see Config.RepairRate
+	rate   int64 // bytes a second that are rewritten; 0: no limit
 }
 
 var _ admin.Encrypter = (*encrypter)(nil)

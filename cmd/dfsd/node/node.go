@@ -37,7 +37,6 @@ import (
 	"dfs/cluster/recovery"
 	"dfs/cluster/roster"
 	"dfs/cluster/stage"
-	"dfs/cluster/state"
 	"dfs/cluster/statelog"
 	"dfs/cmd/dfsd/planehost"
 	"dfs/fs/drive"
@@ -143,7 +142,7 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	n.epochs = &recovery.Epochs{Data: n.data, Log: n.log, Events: &n.events, Exit: &n.Exit, Name: cfg.name(),
 		Parts: stateParts(n.log), VoterGrace: cfg.VoterGrace}
 	n.adminNode = &adminNode{Membership: &member.Membership{Gone: make(chan struct{})}, Recovering: n.epochs,
-		auditor: &auditor{queue: make(chan state.Notice, actsMax)}}
+		auditor: newAuditor()}
 	n.mounted = &drive.Mount{Config: cfg.mount(), Log: cfg.Log, Data: n.data, Events: &n.events, Session: &n.session,
 		Started: &n.started, OutOfReach: n.OutOfReach, Volume: &drive.Volume{}}
 	if err := n.open(ctx); err != nil {

@@ -102,7 +102,7 @@ func (n *Node) open(ctx context.Context) error {
 	n.Admissions = &member.Admissions{ID: n.id, State: n.store.Client, Roster: n.roster, Members: n.Membership,
 		Levels: n.levels, Net: n.net, Addresses: at}
 	n.observer = &observer{
-		cfg: &n.cfg, id: n.id, log: n.log, data: n.data, store: n.store, ownLog: n.ownLog, roster: n.roster,
+		name: n.cfg.name(), id: n.id, data: n.data, store: n.store, ownLog: n.ownLog, roster: n.roster,
 		members: n.Membership, net: n.net, addresses: at, levels: n.levels, keys: n.keys, pool: n.pool,
 		volume: n.mounted.Volume, upkeep: n.upkeep, mounted: n.mounted, plane: n.plane,
 		rewrites: n.rewrites, balancer: n.balancer, holdings: n.Membership.Holdings, absences: n.absences,
@@ -127,7 +127,7 @@ func (n *Node) serveOthers() {
 	n.net.Serve(member.KindReadmit, member.KindReadmit, n.lead.members.ServeReadmit)
 	n.net.Serve(recovery.KindLogSummary, recovery.KindLogSummary, n.epochs.ServeLogSummary)
 	n.net.Serve(roster.KindNewcomers, roster.KindNewcomers, n.introductions.Serve)
-	n.net.Serve(kindScrub, kindScrub, roster.Only(may.Admin, scrubs{n.upkeep}.serveScrub))
+	n.net.Serve(kindScrub, kindScrub, roster.Only(may.Admin, n.serveScrub))
 	n.net.Serve(upkeep.KindPull, upkeep.KindPull, roster.Only(may.Admin, n.upkeep.ServePull))
 	n.net.Serve(member.KindSettle, member.KindSettle, roster.Only(may.Admin, n.Membership.ServeSettle))
 	n.net.Serve(kindUsers, kindUsers, n.serveUsers)

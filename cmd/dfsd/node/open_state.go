@@ -240,8 +240,8 @@ func (n *Node) openGroup(f *drive.Subscriber) error {
 		},
 		Started: &n.started, Leading: &n.lead.leading, Events: &n.events,
 	}
-	*n.auditor = auditor{self: n.id.ID(), log: n.log, store: n.store, levels: n.store.Machine, roster: n.roster,
-		queue: n.auditor.queue}
+	a := n.auditor
+	a.self, a.log, a.store, a.levels, a.roster = n.id.ID(), n.log, n.store, n.store.Machine, n.roster
 	b := n.sharer
 	b.Self, b.Log, b.State, b.Levels = n.id.ID(), n.log, n.store.Client, n.store.Machine
 	b.Roster, b.Events = n.roster, &n.events

@@ -46,7 +46,7 @@ func (m *scrubAnswer) Decode(b []byte) error {
 	return r.Done()
 }
 
-func (u scrubs) serveScrub(_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message, error) {
+func (u scrubs) serve(_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message, error) {
 	var m scrubAsk
 	if err := body.Into(&m); err != nil {
 		return nil, err
@@ -159,4 +159,10 @@ func (u scrubs) replicaMetrics() []admin.Metric {
 		{Name: "dfs_certificate_end_timestamp_seconds", Help: "Until when this peer's certificate is valid.",
 			Value: float64(u.ID.Certificate().Leaf.NotAfter.Unix())},
 	}
+}
+
+// serveScrub answers another peer's request about the scrub of this peer's store.
+func (in *inspector) serveScrub(ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.Body) (wire.Message,
+	error) {
+	return scrubs{in.upkeep}.serve(ctx, from, kind, body)
 }

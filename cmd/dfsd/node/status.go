@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -28,9 +27,8 @@ import (
 
 // observer describes this peer and the cluster for people and for monitoring. It changes nothing.
 type observer struct {
-	cfg       *Config
+	name      string // of this peer, until the state names it
 	id        *identity.Identity
-	log       *slog.Logger
 	data      *datadir.Dir
 	store     *drive.Store
 	ownLog    *recovery.OwnLog
@@ -52,7 +50,7 @@ type observer struct {
 	repairs   *repair.Jobs
 	encrypter *encrypter
 	epochs    *recovery.Epochs
-	started   *atomic.Bool // see Node
+	started   *atomic.Bool // set when this peer serves
 }
 
 // Status implements admin.Node.
@@ -86,9 +84,9 @@ func (o *observer) Status(context.Context) (admin.Status, error) {
 		},
 		Self: admin.SelfStatus{
 			ID:     o.id.ID().String(),
-			Name:   o.cfg.name(), // until the state contains it
-			Data:   o.cfg.Data,
-			Mount:  o.cfg.Mount,
+			Name:   o.name,
+			Data:   o.data.Path,
+			Mount:  o.mounted.Config.Mount,
 			Listen: o.net.Addr(),
 			Plane:  o.plane.Worker.Address(),
 
@@ -238,7 +236,7 @@ func (o *observer) ready() (bool, string) {
 		}
 		return false, "starting"
 	}
-	if o.cfg.Mount == "" {
+	if o.mounted.Config.Mount == "" {
 		if p := v.Find(g.Leader); p == nil || p.Seen == cluster.Dead {
 			return false, o.members.OutOfReach(v)
 		}
