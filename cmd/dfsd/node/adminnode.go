@@ -5,20 +5,21 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/member"
+	"dfs/cmd/dfsd/inspect"
 )
 
 // adminNode implements admin.Node: each part answers the requests that concern it.
 type adminNode struct {
-	*inspector // paths, locks and sessions
-	*observer
+	*inspect.Inspector // paths, locks and sessions
+	*inspect.Observer
 	*member.Admissions
 	*member.Membership
 	*member.Maintenance
-	*balancer
+	*inspect.Balancer
 	*member.Beacons
-	*auditor
+	*inspect.Auditor
 	admin.Recovering
-	*encrypter
+	*inspect.Encrypter
 }
 
 var (

@@ -66,14 +66,6 @@ func TestAPeerIsDrainedWhileAnotherIsDead(t *testing.T) {
 	})
 }
 
-func TestADrainedPeerThatIsAwayDegradesTheCluster(t *testing.T) {
-	gone := cluster.Peer{Member: cluster.Member{Name: "c", State: cluster.Draining}, Seen: cluster.Dead}
-	s := admin.Status{Self: admin.SelfStatus{Ready: true}, Cluster: admin.ClusterStatus{Leader: "a"}}
-	if h, why := health(cluster.View{Peers: []cluster.Peer{gone}}, s, nil); h != admin.Degraded || why != "c is dead" {
-		t.Errorf("%s: %s", h, why)
-	}
-}
-
 func TestTheOnlyPeerIsNotDrained(t *testing.T) {
 	t.Parallel()
 	a := up(t, filepath.Join(t.TempDir(), "a"))

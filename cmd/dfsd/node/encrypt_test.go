@@ -10,7 +10,6 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
 	"dfs/cluster"
-	"dfs/cluster/state"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/upkeep"
@@ -59,8 +58,8 @@ func TestOlderFilesAreEncrypted(t *testing.T) {
 	}
 	a.stop()
 	a = up(t, data)
-	a.until("the run has ended", func() bool { return !a.encrypter.status().Running })
-	if s := a.encrypter.status(); s.DoneBytes != int64(len(secret)) || s.LeftBytes != 0 || s.Ended == nil {
+	a.until("the run has ended", func() bool { return !a.Encrypter.Progress().Running })
+	if s := a.Encrypter.Progress(); s.DoneBytes != int64(len(secret)) || s.LeftBytes != 0 || s.Ended == nil {
 		t.Errorf("%+v", s)
 	}
 	a.until("its plain bytes are gone", func() bool { return !onDisk() })
@@ -76,34 +75,7 @@ func TestOlderFilesAreEncrypted(t *testing.T) {
 	}
 	began := time.Now()
 	a.rewrites.FoundPlain(t.Context())
-	if e := a.encrypter.status(); e.Began.Before(began.Add(-time.Second)) {
+	if e := a.Encrypter.Progress(); e.Began.Before(began.Add(-time.Second)) {
 		t.Errorf("later plain data begins no run: %+v", e)
-	}
-}
-
-// A peer counts as finished only when it has said so, or has run for a day after the files were encrypted.
-func TestMayHavePlain(t *testing.T) {
-	const ended, hour = int64(100 * time.Hour), int64(time.Hour)
-	const clean, plain = cluster.SecrecyReported, cluster.SecrecyReported | cluster.PlainLeft
-	files, none := state.Encryption{Began: 1, Ended: ended, Done: 1}, state.Encryption{Began: 1, Ended: ended}
-	for name, c := range map[string]struct {
-		run       state.Encryption
-		report    cluster.Secrecy
-		away, now int64
-		want      bool
-	}{
-		"it says so":                  {files, plain, 0, ended + 50*hour, true},
-		"it has only names and tasks": {none, plain, 0, ended + hour, true},
-		"it has finished":             {files, clean, 0, ended + hour, false},
-		"its report may be old":       {files, clean, 0, ended + 1, true},
-		"nothing was plain":           {none, clean, 0, ended + 1, false},
-		"it has not reported yet":     {files, 0, 0, ended + hour, true},
-		"it missed the run":           {files, 0, ended - hour, ended + 50*hour, true},
-		"the command was repeated":    {none, 0, ended - hour, ended + hour, true},
-		"it left long after the run":  {files, 0, ended + 40*hour, ended + 50*hour, false},
-	} {
-		if got := mayHavePlain(c.run, c.report, c.away, c.now); got != c.want {
-			t.Errorf("%s: %v", name, got)
-		}
 	}
 }

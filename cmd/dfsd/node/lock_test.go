@@ -7,6 +7,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/fault"
+	"dfs/cmd/dfsd/inspect"
 	"dfs/fs/lock"
 	"dfs/fs/meta"
 )
@@ -34,7 +35,7 @@ func TestLocksOfTwoPeers(t *testing.T) {
 	of := func(l *live) admin.Lock {
 		return admin.Lock{Kind: admin.LockRange, Mode: admin.LockExcl, Offset: 10, Length: 10, Peer: l.id.ID().String(),
 			PID:     7,
-			Session: sessionText(l.session.ID.Load())}
+			Session: inspect.SessionText(l.session.ID.Load())}
 	}
 	want := admin.LockedFile{Ino: uint64(ino), Held: []admin.Lock{of(b)}, Waiting: []admin.Lock{of(a)}}
 	a.lists("/f", want)

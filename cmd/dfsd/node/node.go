@@ -15,6 +15,10 @@
 //	cluster/member      admission, presence, voters, removal
 //	cluster/recovery    a lost log or a lost majority
 //	fs/drive            the mount, its session and its store
+//	fs/upkeep           this peer's block store: sync, delete, scrub, heal
+//	fs/repair           the leader's jobs for missing copies
+//	fs/rewrite          the leader's jobs that rewrite sound data
+//	cmd/dfsd/inspect    status, metrics, and requests about the drive
 //	cmd/dfsd/planehost  the daemon's side of the control plane
 package node
 
@@ -38,6 +42,7 @@ import (
 	"dfs/cluster/roster"
 	"dfs/cluster/stage"
 	"dfs/cluster/statelog"
+	"dfs/cmd/dfsd/inspect"
 	"dfs/cmd/dfsd/planehost"
 	"dfs/fs/drive"
 	"dfs/fs/repair"
@@ -142,7 +147,7 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	n.epochs = &recovery.Epochs{Data: n.data, Log: n.log, Events: &n.events, Exit: &n.Exit, Name: cfg.name(),
 		Parts: stateParts(n.log), VoterGrace: cfg.VoterGrace}
 	n.adminNode = &adminNode{Membership: &member.Membership{Gone: make(chan struct{})}, Recovering: n.epochs,
-		auditor: newAuditor()}
+		Auditor: inspect.NewAuditor()}
 	n.mounted = &drive.Mount{Config: cfg.mount(), Log: cfg.Log, Data: n.data, Events: &n.events, Session: &n.session,
 		Started: &n.started, OutOfReach: n.OutOfReach, Volume: &drive.Volume{}}
 	if err := n.open(ctx); err != nil {

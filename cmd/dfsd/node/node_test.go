@@ -67,7 +67,7 @@ func up(t testing.TB, data string, change ...func(*Config)) *live {
 		}
 	}
 	t.Cleanup(l.stop)
-	l.until("it serves", func() bool { ok, _ := n.ready(); return ok })
+	l.until("it serves", func() bool { ok, _ := n.Ready(); return ok })
 	return l
 }
 
@@ -124,7 +124,7 @@ func (l *live) write(name string, p []byte) meta.Ino {
 // holds reports whether this peer's own store has the whole file.
 func (l *live) holds(path string, want []byte) bool {
 	var got []byte
-	err := l.at(context.Background(), path, func(v *meta.Image, i meta.Inode) error {
+	err := l.At(context.Background(), path, func(v *meta.Image, i meta.Inode) error {
 		m, err := v.Extents(i.Ino, 0, i.Size)
 		for _, e := range m {
 			b := make([]byte, e.Span.Bytes())

@@ -16,6 +16,7 @@ import (
 	"dfs/cluster/recovery"
 	"dfs/cluster/roster"
 	"dfs/cluster/stall"
+	"dfs/cmd/dfsd/inspect"
 	"dfs/cmd/dfsd/planehost"
 	"dfs/fs/coherence"
 	"dfs/fs/delegate"
@@ -98,15 +99,15 @@ func (n *Node) open(ctx context.Context) error {
 	if err := n.openFiles(); err != nil {
 		return err
 	}
-	n.inspector = n.newInspector()
+	n.Inspector = n.newInspector()
 	n.Admissions = &member.Admissions{ID: n.id, State: n.store.Client, Roster: n.roster, Members: n.Membership,
 		Levels: n.levels, Net: n.net, Addresses: at}
-	n.observer = &observer{
-		name: n.cfg.name(), id: n.id, data: n.data, store: n.store, ownLog: n.ownLog, roster: n.roster,
-		members: n.Membership, net: n.net, addresses: at, levels: n.levels, keys: n.keys, pool: n.pool,
-		volume: n.mounted.Volume, upkeep: n.upkeep, mounted: n.mounted, plane: n.plane,
-		rewrites: n.rewrites, balancer: n.balancer, holdings: n.Membership.Holdings, absences: n.absences,
-		repairs: n.repairs, encrypter: n.encrypter, epochs: n.epochs, started: &n.started,
+	n.Observer = &inspect.Observer{
+		Name: n.cfg.name(), ID: n.id, Data: n.data, Store: n.store, OwnLog: n.ownLog, Roster: n.roster,
+		Members: n.Membership, Net: n.net, Addresses: at, Levels: n.levels, Keys: n.keys, Pool: n.pool,
+		Volume: n.mounted.Volume, Upkeep: n.upkeep, Mounted: n.mounted, Plane: n.plane,
+		Rewrites: n.rewrites, Balancer: n.Balancer, Holdings: n.Membership.Holdings, Absences: n.absences,
+		Repairs: n.repairs, Encrypter: n.Encrypter, Epochs: n.epochs, Started: &n.started,
 	}
 	n.serveOthers()
 	if n.ca == nil { // a cluster that is being created has no members yet
@@ -127,10 +128,10 @@ func (n *Node) serveOthers() {
 	n.net.Serve(member.KindReadmit, member.KindReadmit, n.lead.members.ServeReadmit)
 	n.net.Serve(recovery.KindLogSummary, recovery.KindLogSummary, n.epochs.ServeLogSummary)
 	n.net.Serve(roster.KindNewcomers, roster.KindNewcomers, n.introductions.Serve)
-	n.net.Serve(kindScrub, kindScrub, roster.Only(may.Admin, n.serveScrub))
+	n.net.Serve(inspect.KindScrub, inspect.KindScrub, roster.Only(may.Admin, n.ServeScrub))
 	n.net.Serve(upkeep.KindPull, upkeep.KindPull, roster.Only(may.Admin, n.upkeep.ServePull))
 	n.net.Serve(member.KindSettle, member.KindSettle, roster.Only(may.Admin, n.Membership.ServeSettle))
-	n.net.Serve(kindUsers, kindUsers, n.serveUsers)
+	n.net.Serve(inspect.KindUsers, inspect.KindUsers, n.ServeUsers)
 	n.net.Serve(planehost.KindLocalDo, planehost.KindLocalDo, roster.Only(may.Changes, n.plane.ServeLocal))
 	n.net.Serve(planehost.KindLocalAsk, planehost.KindLocalAsk, n.plane.ServeLocal)
 	n.net.Serve(planehost.KindRelay, planehost.KindRelay, n.plane.ServeRelay)
@@ -173,7 +174,7 @@ func (n *Node) openFiles() (err error) {
 		Log:          n.log,
 		Journal:      n.mounted.Journal,
 
-		LayoutSet: n.auditor.layoutSet,
+		LayoutSet: n.Auditor.LayoutSet,
 
 		Proposer:    n.mounted.Delegations,
 		Delegations: n.mounted.Delegations,
@@ -187,11 +188,11 @@ func (n *Node) openFiles() (err error) {
 	return nil
 }
 
-func (n *Node) newInspector() *inspector {
-	return &inspector{
-		id: n.id, store: n.store, machine: n.store.Machine, roster: n.roster, net: n.net, upkeep: n.upkeep,
-		session:  &n.session,
-		rewrites: n.rewrites, fs: n.mounted.FS, delegations: n.mounted.Delegations, recall: n.recalls.Recall,
+func (n *Node) newInspector() *inspect.Inspector {
+	return &inspect.Inspector{
+		ID: n.id, Store: n.store, Machine: n.store.Machine, Roster: n.roster, Net: n.net, Upkeep: n.upkeep,
+		Session:  &n.session,
+		Rewrites: n.rewrites, FS: n.mounted.FS, Delegations: n.mounted.Delegations, Recall: n.recalls.Recall,
 	}
 }
 
@@ -220,7 +221,7 @@ func (n *Node) openGossip() (err error) {
 	n.net.OnPacket(n.presence.Gossip.Receive)
 	n.net.OnJoin(identity.NewAdmission(identity.AdmissionOptions{
 		Admitter: n.Admissions, Epoch: n.id.Epoch, Level: n.levels.Needed, Log: n.log,
-		Told: n.auditor.joined,
+		Told: n.Auditor.Joined,
 	}).Serve)
 	return nil
 }
@@ -244,4 +245,10 @@ func (n *Node) close() error {
 		errs = append(errs, n.state.Close())
 	}
 	return errors.Join(errs...)
+}
+
+func (n *Node) records() *member.Records {
+	return &member.Records{ID: n.id, Log: n.log, Data: n.data, Disk: n.state.Disk, State: n.store.Client,
+		Roster: n.roster,
+		Keys:   n.keys, Events: &n.events}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"dfs/cmd/dfsd/inspect"
 	"dfs/fs/repair"
 	"dfs/fs/rewrite"
 )
@@ -31,15 +32,15 @@ func (n *Node) openJobs() {
 		Cluster: c, Repair: n.repairs, Levels: n.store.Machine, Facts: n.store.Facts, Propose: n.store.Propose,
 		Doubtful: func() bool {
 			bad, _ := n.roster.Replicas()
-			return bad > 0 || len(surveying(n.roster.View(), n.roster.AllHints())) > 0
+			return bad > 0 || len(inspect.Surveying(n.roster.View(), n.roster.AllHints())) > 0
 		},
 		SurplusAfter: n.cfg.SurplusAfter, BalanceAfter: n.cfg.BalanceAfter,
 		DefragAfter: n.cfg.Calm, ConvertAfter: n.cfg.StripeAfter,
 	})
 	n.Maintenance.Copying = func() *float64 { _, left := n.repairs.Progress.Estimate(); return left }
-	n.balancer = &balancer{store: n.store, jobs: n.rewrites}
-	n.encrypter = &encrypter{id: n.id, store: n.store, levels: n.levels, jobs: n.rewrites, roster: n.roster,
-		rate: n.cfg.RepairRate}
+	n.Balancer = &inspect.Balancer{Store: n.store, Jobs: n.rewrites}
+	n.Encrypter = &inspect.Encrypter{ID: n.id, Store: n.store, Levels: n.levels, Jobs: n.rewrites, Roster: n.roster,
+		Rate: n.cfg.RepairRate}
 }
 
 func (n *Node) runJobs(ctx context.Context) error {

@@ -132,7 +132,7 @@ func (n *Node) openMachine() (_ *drive.Subscriber, err error) {
 	n.plane, err = planehost.New(planehost.Parts{ID: n.id, Data: n.data, Log: n.log, State: facts, Roster: n.roster,
 		Net: n.net, Leading: &n.lead.leading,
 		At: func(ctx context.Context, path string, fn func(*meta.Image, meta.Inode) error) error {
-			return n.inspector.at(ctx, path, fn) // the inspector is created later
+			return n.Inspector.At(ctx, path, fn) // the inspector is created later
 		}})
 	if err != nil {
 		return nil, err
@@ -240,8 +240,8 @@ func (n *Node) openGroup(f *drive.Subscriber) error {
 		},
 		Started: &n.started, Leading: &n.lead.leading, Events: &n.events,
 	}
-	a := n.auditor
-	a.self, a.log, a.store, a.levels, a.roster = n.id.ID(), n.log, n.store, n.store.Machine, n.roster
+	a := n.Auditor
+	a.Self, a.Log, a.Store, a.Levels, a.Roster = n.id.ID(), n.log, n.store, n.store.Machine, n.roster
 	b := n.sharer
 	b.Self, b.Log, b.State, b.Levels = n.id.ID(), n.log, n.store.Client, n.store.Machine
 	b.Roster, b.Events = n.roster, &n.events

@@ -38,7 +38,7 @@ func (l *live) cutLog() {
 }
 
 func (l *live) has(path string) bool {
-	return l.at(l.t.Context(), path, func(*meta.Image, meta.Inode) error { return nil }) == nil
+	return l.At(l.t.Context(), path, func(*meta.Image, meta.Inode) error { return nil }) == nil
 }
 
 // flip inverts a bit of the first file in data that matches.
@@ -162,7 +162,7 @@ func TestPeerWithoutStateSaysWhatItWaitsFor(t *testing.T) {
 		must(t, <-ended)
 	}()
 	state := filepath.Join(b.data, "state")
-	if _, why := n.ready(); !strings.Contains(why, "dfsd salvage") || !disk.HasDamaged(state) {
+	if _, why := n.Ready(); !strings.Contains(why, "dfsd salvage") || !disk.HasDamaged(state) {
 		t.Fatalf("it says %q, and has put %v aside", why, disk.Asides(state))
 	}
 	up(t, a.data, func(c *Config) { c.Listen = a.cfg.Listen })

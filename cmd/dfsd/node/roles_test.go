@@ -114,8 +114,8 @@ func TestRolesOfPeers(t *testing.T) {
 		must(t, err)
 		at = made.Inode
 	}
-	b.layoutSet(vfs.Caller{}, at.Ino, "copies=1", nil)
-	b.layoutSet(vfs.Caller{UID: 4242}, at.Ino, "copies=2", nil) // is not recorded
+	b.LayoutSet(vfs.Caller{}, at.Ino, "copies=1", nil)
+	b.LayoutSet(vfs.Caller{UID: 4242}, at.Ino, "copies=2", nil) // is not recorded
 	c.until("it shows who did what", func() bool {
 		doc, err := c.Audit(t.Context())
 		has := func(who, what, on string) bool {

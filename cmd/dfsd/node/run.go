@@ -79,7 +79,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 		next := &member.Candidates{Roster: n.roster, Absences: n.absences, Net: n.net, Pool: n.pool}
 		return n.store.Group.FollowBusiest(ctx, next.Fit)
 	})
-	chores.Run("audit", n.auditor.run)
+	chores.Run("audit", n.Auditor.Run)
 	chores.Run("events for all", n.sharer.Run)
 	chores.Run("absences", n.absences.Run)
 	chores.Run("suspensions", n.absences.WatchSleep)

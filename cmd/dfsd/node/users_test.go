@@ -8,6 +8,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/fault"
+	"dfs/cmd/dfsd/inspect"
 )
 
 // Every peer lists the programs that have a file open (none here, because these peers have no mounts). Each peer has
@@ -30,7 +31,7 @@ func TestUsersAndSessions(t *testing.T) {
 			t.Errorf("%+v", s)
 		}
 	}
-	old := sessionText(b.session.ID.Load())
+	old := inspect.SessionText(b.session.ID.Load())
 	if _, err := a.EvictSession(t.Context(), old, false); !errors.Is(err, fault.Refused) {
 		t.Errorf("the session of a peer that is alive: %v", err)
 	}

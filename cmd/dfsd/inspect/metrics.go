@@ -1,4 +1,4 @@
-package node
+package inspect
 
 import (
 	"slices"
@@ -12,8 +12,8 @@ import (
 )
 
 // Metrics implements admin.Node.
-func (o *observer) Metrics() []admin.Metric {
-	st, u, b := o.store.Group.Status(), o.store.Usage(), o.upkeep.Blocks.Usage()
+func (o *Observer) Metrics() []admin.Metric {
+	st, u, b := o.Store.Group.Status(), o.Store.Usage(), o.Upkeep.Blocks.Usage()
 	out := []admin.Metric{
 		{Name: "dfs_raft_term", Help: "Term of the log.", Value: float64(st.Term)},
 		{Name: "dfs_raft_applied_index", Help: "Newest log index applied here.", Value: float64(st.Applied)},
@@ -26,37 +26,37 @@ func (o *observer) Metrics() []admin.Metric {
 			Value: float64(u.Blocks) * blockstore.Size},
 		{Name: "dfs_extents", Help: "Extents of the drive.", Value: float64(u.Extents)},
 		{Name: "dfs_below_target_bytes", Help: "Bytes that lack a copy, a machine or a zone.",
-			Value: float64(o.store.BelowBytes())},
+			Value: float64(o.Store.BelowBytes())},
 		{Name: "dfs_defragmented_bytes_total", Help: "Bytes this peer has rewritten as fewer, larger extents.",
-			Counter: true, Value: float64(o.rewrites.Defragmented())},
+			Counter: true, Value: float64(o.Rewrites.Defragmented())},
 		{Name: "dfs_store_live_bytes", Help: "Bytes of live blocks in this peer's store.", Value: float64(b.Live)},
 		{Name: "dfs_store_disk_bytes", Help: "Bytes the store's files take.", Value: float64(b.Disk)},
 	}
-	out = append(out, scrubs{o.upkeep}.replicaMetrics()...)
-	out = append(out, o.plane.Metrics()...)
-	out = append(out, mountMetrics(o.mounted.Figures())...)
-	if o.mounted.FS != nil {
-		alone := o.mounted.Delegations.Status()
+	out = append(out, scrubs{o.Upkeep}.replicaMetrics()...)
+	out = append(out, o.Plane.Metrics()...)
+	out = append(out, mountMetrics(o.Mounted.Figures())...)
+	if o.Mounted.FS != nil {
+		alone := o.Mounted.Delegations.Status()
 		out = append(out,
 			admin.Metric{Name: "dfs_dirty_bytes", Help: "Bytes written here and not yet placed.",
-				Value: float64(o.mounted.FS.Dirty())},
+				Value: float64(o.Mounted.FS.Dirty())},
 			admin.Metric{Name: "dfs_delegated_inodes", Help: "Inodes this mount has to itself.",
 				Value: float64(alone.Held)},
 			admin.Metric{Name: "dfs_delegated_queue", Help: "Changes made in them that are not in the log yet.",
 				Value: float64(alone.Queue)},
 			admin.Metric{Name: "dfs_journal_bytes", Help: "Size of the journal of those.",
-				Value: float64(o.mounted.Journal.Size())})
+				Value: float64(o.Mounted.Journal.Size())})
 	}
-	for _, p := range o.roster.View().Peers {
-		s := o.pool.Stats(p.ID)
+	for _, p := range o.Roster.View().Peers {
+		s := o.Pool.Stats(p.ID)
 		label := []admin.Label{{Name: "peer", Value: p.Name}}
 		out = append(out,
 			admin.Metric{Name: "dfs_peer_put_seconds", Help: "EWMA of an acknowledged block write, disk included.",
 				Labels: label, Value: s.Put.Seconds()},
 			admin.Metric{Name: "dfs_peer_rtt_seconds", Help: "Smoothed round-trip time.", Labels: label,
-				Value: o.net.RTT(p.ID).Seconds()})
+				Value: o.Net.RTT(p.ID).Seconds()})
 	}
-	return slices.Concat(out, linkMetrics(o.net, o.roster), relayMetrics(o.net, o.roster))
+	return slices.Concat(out, linkMetrics(o.Net, o.Roster), relayMetrics(o.Net, o.Roster))
 }
 
 // mountMetrics returns the metrics of the requests that programs have made.

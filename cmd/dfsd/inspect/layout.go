@@ -1,4 +1,4 @@
-package node
+package inspect
 
 import (
 	"context"
@@ -16,12 +16,12 @@ import (
 	"dfs/fs/rewrite"
 )
 
-var _ admin.Striper = (*inspector)(nil)
+var _ admin.Striper = (*Inspector)(nil)
 
 const relayouts = 64 // maximum of files whose layout changes at once
 
 // ConvertLayout implements admin.Striper.
-func (in *inspector) ConvertLayout(ctx context.Context, path string) (admin.Conversion, error) {
+func (in *Inspector) ConvertLayout(ctx context.Context, path string) (admin.Conversion, error) {
 	top, err := in.directory(ctx, path)
 	if err != nil {
 		return admin.Conversion{}, err
@@ -45,18 +45,18 @@ func (in *inspector) ConvertLayout(ctx context.Context, path string) (admin.Conv
 	if err = errors.Join(err, set.Wait()); err != nil {
 		return admin.Conversion{}, err
 	}
-	if role := in.roster.Role(); role != cluster.Admin {
+	if role := in.Roster.Role(); role != cluster.Admin {
 		// The log would refuse the new stripes and packs, and the other peers would refuse to delete them.
 		return admin.Conversion{}, fault.Advise(fault.New("convert", fault.Permission,
 			"the files have the layout now, but a peer with the role %s cannot convert them", role),
 			"wait until the leader does it, an hour after their last write; or use an admin's machine")
 	}
-	return conversionOf(in.rewrites.Request(path, files))
+	return conversionOf(in.Rewrites.Request(path, files))
 }
 
 // Conversion implements admin.Striper.
-func (in *inspector) Conversion(_ context.Context, path string) (admin.Conversion, error) {
-	return conversionOf(in.rewrites.Requested(path))
+func (in *Inspector) Conversion(_ context.Context, path string) (admin.Conversion, error) {
+	return conversionOf(in.Rewrites.Requested(path))
 }
 
 func conversionOf(r rewrite.Request, err error) (admin.Conversion, error) {
@@ -65,7 +65,7 @@ func conversionOf(r rewrite.Request, err error) (admin.Conversion, error) {
 }
 
 // PlanLayout implements admin.Striper.
-func (in *inspector) PlanLayout(ctx context.Context, path, text string) (admin.LayoutPlan, error) {
+func (in *Inspector) PlanLayout(ctx context.Context, path, text string) (admin.LayoutPlan, error) {
 	top, err := in.directory(ctx, path)
 	if err != nil {
 		return admin.LayoutPlan{}, err
@@ -74,7 +74,7 @@ func (in *inspector) PlanLayout(ctx context.Context, path, text string) (admin.L
 	if err != nil {
 		return admin.LayoutPlan{}, err
 	}
-	p := planOf(w, placement.JudgeOf(in.roster.View()).Members())
+	p := planOf(w, placement.JudgeOf(in.Roster.View()).Members())
 	p.Path, p.Layout = path, in.layoutOf(w)
 	var files []meta.Ino
 	err = in.below(ctx, top, func(i meta.Inode, _ bool) {
@@ -85,7 +85,7 @@ func (in *inspector) PlanLayout(ctx context.Context, path, text string) (admin.L
 	if err != nil {
 		return p, err
 	}
-	v, err := in.store.NewestImage()
+	v, err := in.Store.NewestImage()
 	if err != nil {
 		return p, err
 	}
@@ -137,8 +137,8 @@ func planOf(w placement.Layout, members int) admin.LayoutPlan {
 }
 
 // directory returns the inode that a path names, which must be a directory.
-func (in *inspector) directory(ctx context.Context, path string) (top meta.Inode, err error) {
-	err = in.at(ctx, path, func(_ *meta.Image, i meta.Inode) error {
+func (in *Inspector) directory(ctx context.Context, path string) (top meta.Inode, err error) {
+	err = in.At(ctx, path, func(_ *meta.Image, i meta.Inode) error {
 		if top = i; i.Type != meta.Dir {
 			return fault.New(path, fault.NotDir, "a layout is a directory's")
 		}
@@ -149,14 +149,14 @@ func (in *inspector) directory(ctx context.Context, path string) (top meta.Inode
 
 // below calls fn for all files and directories below a directory, once for each inode. elsewhere says that a file also
 // has a name outside.
-func (in *inspector) below(ctx context.Context, top meta.Inode, fn func(i meta.Inode, elsewhere bool)) error {
+func (in *Inspector) below(ctx context.Context, top meta.Inode, fn func(i meta.Inode, elsewhere bool)) error {
 	linked := map[meta.Ino]meta.Inode{} // the files with several names; Nlink counts those that were not seen
 	for todo := []meta.Ino{top.Ino}; len(todo) > 0; todo = todo[1:] {
 		for after, more := meta.Cursor(0), true; more; {
 			if err := ctx.Err(); err != nil {
 				return fault.Because("layout", fault.Canceled, err)
 			}
-			v, err := in.store.NewestImage()
+			v, err := in.Store.NewestImage()
 			if err != nil {
 				return err
 			}
@@ -194,18 +194,18 @@ func (in *inspector) below(ctx context.Context, top meta.Inode, fn func(i meta.I
 }
 
 // changeLayout changes the layout of a file or directory, but not its timestamps.
-func (in *inspector) changeLayout(ctx context.Context, ino meta.Ino, w placement.Layout) error {
+func (in *Inspector) changeLayout(ctx context.Context, ino meta.Ino, w placement.Layout) error {
 	set := meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: w}
 	_, err := in.setAttr(ctx, set)
 	return err
 }
 
-func (in *inspector) setAttr(ctx context.Context, set meta.SetAttr) (meta.Result, error) {
-	if in.delegations == nil {
-		return in.store.Apply(ctx, set)
+func (in *Inspector) setAttr(ctx context.Context, set meta.SetAttr) (meta.Result, error) {
+	if in.Delegations == nil {
+		return in.Store.Apply(ctx, set)
 	}
-	if err := in.delegations.GiveUp(ctx, set.Ino); err != nil { // with commit=close it is never delegated
+	if err := in.Delegations.GiveUp(ctx, set.Ino); err != nil { // with commit=close it is never delegated
 		return meta.Result{}, err
 	}
-	return in.delegations.Apply(ctx, set)
+	return in.Delegations.Apply(ctx, set)
 }

@@ -1,4 +1,4 @@
-package node
+package inspect
 
 import (
 	"cmp"
@@ -14,34 +14,34 @@ import (
 	"dfs/fs/rewrite"
 )
 
-// balancer answers requests about balancing.
-type balancer struct {
-	store *drive.Store
-	jobs  *rewrite.Jobs
+// Balancer answers requests about balancing.
+type Balancer struct {
+	Store *drive.Store
+	Jobs  *rewrite.Jobs
 }
 
-var _ admin.Balancer = (*balancer)(nil)
+var _ admin.Balancer = (*Balancer)(nil)
 
 // Rebalance implements admin.Balancer.
-func (b *balancer) Rebalance(ctx context.Context, verb string) (r admin.Rebalance, err error) {
+func (b *Balancer) Rebalance(ctx context.Context, verb string) (r admin.Rebalance, err error) {
 	switch verb {
 	case admin.RebalanceStatus, admin.RebalancePlan:
 	case admin.RebalanceStart:
-		err = b.jobs.StartBalancing(ctx)
+		err = b.Jobs.StartBalancing(ctx)
 	case admin.RebalanceStop:
-		err = b.jobs.StopBalancing(ctx)
+		err = b.Jobs.StopBalancing(ctx)
 	default:
 		err = fault.New("rebalance", fault.Invalid, "%q: plan, start, status or stop", verb)
 	}
 	if err != nil {
 		return r, err
 	}
-	plan, err := b.jobs.BalancePlan()
+	plan, err := b.Jobs.BalancePlan()
 	if err != nil {
 		return r, err
 	}
-	r.Balancing, r.ApartPercent = b.status(), 100*plan.Spread()
-	members := b.jobs.Peers()
+	r.Balancing, r.ApartPercent = b.Progress(), 100*plan.Spread()
+	members := b.Jobs.Peers()
 	if verb == admin.RebalancePlan {
 		r.LeftBytes = 0
 		if r.Moves, err = b.preview(ctx, plan, members); err != nil {
@@ -50,7 +50,7 @@ func (b *balancer) Rebalance(ctx context.Context, verb string) (r admin.Rebalanc
 		for _, m := range r.Moves {
 			r.LeftBytes += m.Bytes
 		}
-		r.SecondsLeft = b.jobs.SecondsToMove(r.LeftBytes)
+		r.SecondsLeft = b.Jobs.SecondsToMove(r.LeftBytes)
 	}
 	for _, p := range members.Peers {
 		row := admin.RebalancePeer{Peer: p.ID.String(), Name: p.Name, CapacityBytes: p.Capacity,
@@ -65,7 +65,7 @@ func (b *balancer) Rebalance(ctx context.Context, verb string) (r admin.Rebalanc
 func percent(part, whole int64) float64 { return 100 * float64(part) / float64(max(1, whole)) }
 
 // preview returns the moves that a walk would make, with the sums for each peer.
-func (b *balancer) preview(
+func (b *Balancer) preview(
 	ctx context.Context, plan *balance.Plan, members cluster.View,
 ) ([]admin.RebalanceMove, error) {
 	name := func(id cluster.PeerID) string {
@@ -75,7 +75,7 @@ func (b *balancer) preview(
 		return id.Short()
 	}
 	sums := map[[2]cluster.PeerID]*admin.RebalanceMove{}
-	err := b.jobs.Preview(ctx, plan, func(from, to cluster.PeerID, bytes int64) {
+	err := b.Jobs.Preview(ctx, plan, func(from, to cluster.PeerID, bytes int64) {
 		m := sums[[2]cluster.PeerID{from, to}]
 		if m == nil {
 			m = &admin.RebalanceMove{From: name(from), To: name(to)}
@@ -94,9 +94,9 @@ func (b *balancer) preview(
 	return moves, err
 }
 
-// status returns the progress of balancing according to the log.
-func (b *balancer) status() (s admin.Balancing) {
-	known, err := b.jobs.Balancing()
+// Progress returns the progress of balancing according to the log.
+func (b *Balancer) Progress() (s admin.Balancing) {
+	known, err := b.Jobs.Balancing()
 	s.State = admin.BalancingIdle
 	if err != nil {
 		return s
@@ -106,13 +106,13 @@ func (b *balancer) status() (s admin.Balancing) {
 	switch {
 	case known.Held:
 		s.State, s.LeftBytes = admin.BalancingStopped, 0
-	case known.Runs() && b.store.Safety().Repairable.Extents > 0:
+	case known.Runs() && b.Store.Safety().Repairable.Extents > 0:
 		s.State = admin.BalancingWaits
 	case known.Runs() || known.Wanted:
 		s.State = admin.BalancingRuns
 	}
 	if known.Runs() && !known.Held {
-		s.SecondsLeft = b.jobs.SecondsToMove(known.Left)
+		s.SecondsLeft = b.Jobs.SecondsToMove(known.Left)
 	}
 	return s
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"dfs/cluster"
-	"dfs/cluster/admin"
 	"dfs/cluster/roster"
 )
 
@@ -21,16 +20,6 @@ func (n *Node) secrecy() cluster.Secrecy {
 		s |= cluster.PlainState
 	}
 	return s
-}
-
-func privateKeyText(s cluster.Secrecy) string {
-	switch {
-	case s.Has(cluster.KeyLocked):
-		return admin.KeyLocked
-	case s.Has(cluster.SecrecyReported):
-		return admin.KeyPlain
-	}
-	return ""
 }
 
 // measure returns the part of this peer's report that comes from its block store, its tasks and its disk.

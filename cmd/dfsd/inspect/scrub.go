@@ -1,4 +1,4 @@
-package node
+package inspect
 
 import (
 	"context"
@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	kindScrub   = wire.KindAdmin + 10
+	KindScrub   = wire.KindAdmin + 10
 	scrubWithin = 5 * time.Second // time limit for a peer's answer
 	scrubMax    = 32 << 10        // maximal size of an answer
 )
@@ -30,7 +30,7 @@ type scrubAsk struct{ Verb string }
 // scrubAnswer is the answer: an admin.ScrubPeer in JSON.
 type scrubAnswer struct{ Doc []byte }
 
-func (*scrubAsk) Kind() wire.Kind          { return kindScrub }
+func (*scrubAsk) Kind() wire.Kind          { return KindScrub }
 func (m *scrubAsk) Append(b []byte) []byte { return wire.AppendString(b, m.Verb) }
 func (m *scrubAsk) Decode(b []byte) error {
 	r := wire.NewReader(b)
@@ -38,7 +38,7 @@ func (m *scrubAsk) Decode(b []byte) error {
 	return r.Done()
 }
 
-func (*scrubAnswer) Kind() wire.Kind          { return kindScrub }
+func (*scrubAnswer) Kind() wire.Kind          { return KindScrub }
 func (m *scrubAnswer) Append(b []byte) []byte { return wire.AppendBytes(b, m.Doc) }
 func (m *scrubAnswer) Decode(b []byte) error {
 	r := wire.NewReader(b)
@@ -60,20 +60,20 @@ func (u scrubs) serve(_ context.Context, _ cluster.PeerID, _ wire.Kind, body wir
 }
 
 // Scrub implements admin.Node.
-func (in *inspector) Scrub(ctx context.Context, verb string) (admin.Scrub, error) {
-	here, err := scrubs{in.upkeep}.scrubHere(verb)
+func (in *Inspector) Scrub(ctx context.Context, verb string) (admin.Scrub, error) {
+	here, err := scrubs{in.Upkeep}.scrubHere(verb)
 	if err != nil {
 		return admin.Scrub{}, err
 	}
 	out := admin.Scrub{Peers: []admin.ScrubPeer{here}}
 	var mu sync.Mutex // guards out
 	var wg sync.WaitGroup
-	for _, p := range in.roster.View().Peers {
-		if p.ID == in.id.ID() {
+	for _, p := range in.Roster.View().Peers {
+		if p.ID == in.ID.ID() {
 			continue
 		}
 		wg.Go(func() {
-			there := scrubs{in.upkeep}.scrubThere(ctx, p, verb)
+			there := scrubs{in.Upkeep}.scrubThere(ctx, p, verb)
 			mu.Lock()
 			defer mu.Unlock()
 			out.Peers = append(out.Peers, there)
@@ -161,8 +161,8 @@ func (u scrubs) replicaMetrics() []admin.Metric {
 	}
 }
 
-// serveScrub answers another peer's request about the scrub of this peer's store.
-func (in *inspector) serveScrub(ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.Body) (wire.Message,
+// ServeScrub answers another peer's request about the scrub of this peer's store.
+func (in *Inspector) ServeScrub(ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.Body) (wire.Message,
 	error) {
-	return scrubs{in.upkeep}.serve(ctx, from, kind, body)
+	return scrubs{in.Upkeep}.serve(ctx, from, kind, body)
 }

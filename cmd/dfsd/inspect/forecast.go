@@ -1,4 +1,4 @@
-package node
+package inspect
 
 import (
 	"fmt"
@@ -36,7 +36,7 @@ func exposureOf(s *drive.Store, members cluster.View, hints map[cluster.PeerID]r
 			e.doubt = p.Name + " has rotten or missing copies"
 		}
 	}
-	if names := surveying(members, hints); e.doubt == "" && len(names) > 0 {
+	if names := Surveying(members, hints); e.doubt == "" && len(names) > 0 {
 		e.doubt = names[0] + " has not checked its copies yet"
 	}
 	v := s.Image(0)
@@ -54,8 +54,8 @@ func exposureOf(s *drive.Store, members cluster.View, hints map[cluster.PeerID]r
 	return e, err
 }
 
-// surveying returns the names of the members that are still checking their stores after a start.
-func surveying(members cluster.View, hints map[cluster.PeerID]roster.Hints) (names []string) {
+// Surveying returns the names of the members that are still checking their stores after a start.
+func Surveying(members cluster.View, hints map[cluster.PeerID]roster.Hints) (names []string) {
 	for _, p := range members.Peers {
 		if p.Seen != cluster.Dead && hints[p.ID].Surveying {
 			names = append(names, p.Name)

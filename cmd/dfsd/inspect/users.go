@@ -1,4 +1,4 @@
-package node
+package inspect
 
 import (
 	"cmp"
@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	kindUsers   = wire.KindAdmin + 12
+	KindUsers   = wire.KindAdmin + 12
 	usersWithin = 2 * time.Second
 	usersMax    = 10_000 // maximum reported by one peer
 )
@@ -33,7 +33,7 @@ type users struct{ Ino meta.Ino }
 // usedBy is its answer.
 type usedBy struct{ Users []admin.User }
 
-func (*users) Kind() wire.Kind          { return kindUsers }
+func (*users) Kind() wire.Kind          { return KindUsers }
 func (m *users) Append(b []byte) []byte { return wire.AppendUint(b, uint64(m.Ino)) }
 func (m *users) Decode(b []byte) error {
 	r := wire.NewReader(b)
@@ -41,7 +41,7 @@ func (m *users) Decode(b []byte) error {
 	return r.Done()
 }
 
-func (*usedBy) Kind() wire.Kind { return kindUsers }
+func (*usedBy) Kind() wire.Kind { return KindUsers }
 func (m *usedBy) Append(b []byte) []byte {
 	b = wire.AppendUint(b, uint64(len(m.Users)))
 	for _, u := range m.Users {
@@ -58,7 +58,7 @@ func (m *usedBy) Decode(b []byte) error {
 	return r.Done()
 }
 
-func (in *inspector) serveUsers(_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message,
+func (in *Inspector) ServeUsers(_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message,
 	error) {
 	var m users
 	if err := body.Into(&m); err != nil {
@@ -68,11 +68,11 @@ func (in *inspector) serveUsers(_ context.Context, _ cluster.PeerID, _ wire.Kind
 }
 
 // usersHere returns the programs that have an inode open in this peer's mount.
-func (in *inspector) usersHere(ino meta.Ino) (all []admin.User) {
-	if in.fs == nil {
+func (in *Inspector) usersHere(ino meta.Ino) (all []admin.User) {
+	if in.FS == nil {
 		return nil
 	}
-	for _, o := range in.fs.Openers(ino) {
+	for _, o := range in.FS.Openers(ino) {
 		u := admin.User{PID: o.PID, Mode: "r"}
 		if o.Write {
 			u.Mode = "w"
@@ -91,9 +91,9 @@ func (in *inspector) usersHere(ino meta.Ino) (all []admin.User) {
 }
 
 // Users implements admin.UserLister.
-func (in *inspector) Users(ctx context.Context, path string) (doc admin.Users, err error) {
+func (in *Inspector) Users(ctx context.Context, path string) (doc admin.Users, err error) {
 	doc = admin.Users{Path: path, Open: []admin.User{}, Silent: []string{}}
-	err = in.at(ctx, path, func(_ *meta.Image, i meta.Inode) error {
+	err = in.At(ctx, path, func(_ *meta.Image, i meta.Inode) error {
 		doc.Ino = uint64(i.Ino)
 		return nil
 	})
@@ -104,14 +104,14 @@ func (in *inspector) Users(ctx context.Context, path string) (doc admin.Users, e
 	defer cancel()
 	var mu sync.Mutex
 	var asked sync.WaitGroup
-	for _, p := range in.roster.IDs() {
+	for _, p := range in.Roster.IDs() {
 		asked.Go(func() {
 			reply := usedBy{}
 			var err error
-			if p == in.id.ID() {
+			if p == in.ID.ID() {
 				reply.Users = in.usersHere(meta.Ino(doc.Ino))
 			} else {
-				err = in.net.Call(ctx, p, &users{meta.Ino(doc.Ino)}, &reply)
+				err = in.Net.Call(ctx, p, &users{meta.Ino(doc.Ino)}, &reply)
 			}
 			mu.Lock()
 			defer mu.Unlock()
@@ -134,7 +134,7 @@ func (in *inspector) Users(ctx context.Context, path string) (doc admin.Users, e
 }
 
 // EvictSession implements admin.UserLister.
-func (in *inspector) EvictSession(ctx context.Context, id string, yes bool) (s admin.Session, err error) {
+func (in *Inspector) EvictSession(ctx context.Context, id string, yes bool) (s admin.Session, err error) {
 	const op = "session evict"
 	all, err := in.Sessions(ctx)
 	if err != nil {
@@ -156,15 +156,15 @@ func (in *inspector) EvictSession(ctx context.Context, id string, yes bool) (s a
 	}
 	number, err := strconv.ParseUint(s.ID, 16, 64)
 	if err == nil {
-		_, err = in.store.Propose(ctx, state.EndSession{Session: number})
+		_, err = in.Store.Propose(ctx, state.EndSession{Session: number})
 	}
 	return s, err
 }
 
 // Sessions implements admin.UserLister.
-func (in *inspector) Sessions(context.Context) (doc admin.Sessions, err error) {
+func (in *Inspector) Sessions(context.Context) (doc admin.Sessions, err error) {
 	doc.Sessions = []admin.Session{}
-	r, at := in.machine.At(0) // all from one state
+	r, at := in.Machine.At(0) // all from one state
 	v := meta.NewView(r, at)
 	defer v.Close()
 	if at == 0 {
@@ -174,9 +174,9 @@ func (in *inspector) Sessions(context.Context) (doc admin.Sessions, err error) {
 	if err != nil {
 		return doc, err
 	}
-	view := in.roster.View()
+	view := in.Roster.View()
 	for _, s := range all {
-		x := admin.Session{ID: sessionText(s.ID), Peer: s.Peer.String(), Since: time.Unix(0, s.Since).UTC()}
+		x := admin.Session{ID: SessionText(s.ID), Peer: s.Peer.String(), Since: time.Unix(0, s.Since).UTC()}
 		for _, p := range view.Peers {
 			if p.ID == s.Peer {
 				x.State = p.Seen.String()

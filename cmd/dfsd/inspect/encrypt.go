@@ -1,4 +1,4 @@
-package node
+package inspect
 
 import (
 	"cmp"
@@ -24,49 +24,49 @@ const (
 	remainsGone     = 24 * time.Hour   // within which a peer that runs has removed it
 )
 
-// encrypter answers requests about the encryption of the cluster.
-type encrypter struct {
-	id     *identity.Identity
-	store  *drive.Store
-	levels *roster.Levels
-	roster *roster.Roster
-	jobs   *rewrite.Jobs
-	rate   int64 // bytes a second that are rewritten; 0: no limit
+// Encrypter answers requests about the encryption of the cluster.
+type Encrypter struct {
+	ID     *identity.Identity
+	Store  *drive.Store
+	Levels *roster.Levels
+	Roster *roster.Roster
+	Jobs   *rewrite.Jobs
+	Rate   int64 // bytes a second that are rewritten; 0: no limit
 }
 
-var _ admin.Encrypter = (*encrypter)(nil)
+var _ admin.Encrypter = (*Encrypter)(nil)
 
 // Encrypt implements admin.Encrypter.
-func (e *encrypter) Encrypt(ctx context.Context, rotate bool) (admin.Encryption, error) {
+func (e *Encrypter) Encrypt(ctx context.Context, rotate bool) (admin.Encryption, error) {
 	const op = "cluster encrypt"
-	if e.levels.Now.Level() < level.Encryption {
-		why := cmp.Or(strings.TrimSpace(e.levels.HeldBack()), "that changes in a moment")
+	if e.Levels.Now.Level() < level.Encryption {
+		why := cmp.Or(strings.TrimSpace(e.Levels.HeldBack()), "that changes in a moment")
 		return admin.Encryption{}, fault.Advise(fault.New(op, fault.Unsupported,
 			"not every peer of the cluster can do that yet: %s", why),
 			"install the newest dfs on every machine, then try again")
 	}
-	known, keys, err := e.jobs.Encryption()
+	known, keys, err := e.Jobs.Encryption()
 	if err == nil {
-		_, err = e.store.ProposeKeys(ctx, func(v state.View) (state.Fact, error) {
+		_, err = e.Store.ProposeKeys(ctx, func(v state.View) (state.Fact, error) {
 			if all, err := v.DataKeys(); err != nil || len(all) > 0 && !rotate {
 				return nil, err
 			}
-			return member.NewDataKey(e.id, v)
+			return member.NewDataKey(e.ID, v)
 		})
 	}
 	if err == nil && !known.Runs() && !(rotate && keys > 0) {
-		err = e.jobs.BeginEncryption(ctx)
+		err = e.Jobs.BeginEncryption(ctx)
 	}
 	if err != nil {
 		return admin.Encryption{}, fault.Wrap(op, err)
 	}
-	return e.status(), nil
+	return e.Progress(), nil
 }
 
-// status returns the progress according to the log.
-func (e *encrypter) status() admin.Encryption {
+// Progress returns the progress according to the log.
+func (e *Encrypter) Progress() admin.Encryption {
 	s := admin.Encryption{Remains: []string{}}
-	known, keys, err := e.jobs.Encryption()
+	known, keys, err := e.Jobs.Encryption()
 	if err != nil {
 		return s
 	}
@@ -75,19 +75,19 @@ func (e *encrypter) status() admin.Encryption {
 	if took := time.Since(time.Unix(0, known.Began)); known.Runs() && known.Done > 0 && took > 0 {
 		seconds := took.Seconds() / float64(known.Done) * float64(known.Left)
 		s.SecondsLeft = &seconds
-	} else if known.Runs() && known.Left > 0 && e.rate > 0 {
-		seconds := float64(known.Left) / float64(e.rate)
+	} else if known.Runs() && known.Left > 0 && e.Rate > 0 {
+		seconds := float64(known.Left) / float64(e.Rate)
 		s.SecondsLeft = &seconds
 	}
 	if known.Began == 0 {
 		return s
 	}
 	var absences map[cluster.PeerID]state.Absence
-	_ = e.store.Facts(func(v state.View) (err error) { // without them, more peers count
+	_ = e.Store.Facts(func(v state.View) (err error) { // without them, more peers count
 		absences, err = v.Absences()
 		return err
 	})
-	peers := slices.SortedFunc(slices.Values(e.roster.View().Peers),
+	peers := slices.SortedFunc(slices.Values(e.Roster.View().Peers),
 		func(p, q cluster.Peer) int { return strings.Compare(p.Name, q.Name) })
 	for _, p := range peers {
 		away := absences[p.ID].Since

@@ -1,4 +1,4 @@
-package node
+package inspect
 
 import (
 	"context"
@@ -25,40 +25,40 @@ import (
 	"dfs/net/peer"
 )
 
-// observer describes this peer and the cluster for people and for monitoring. It changes nothing.
-type observer struct {
-	name      string // of this peer, until the state names it
-	id        *identity.Identity
-	data      *datadir.Dir
-	store     *drive.Store
-	ownLog    *recovery.OwnLog
-	roster    *roster.Roster
-	members   *member.Membership
-	net       *peer.Net
-	addresses roster.Addresses
-	levels    *roster.Levels
-	keys      *crypt.Ring
-	pool      *pool.Pool
-	volume    *drive.Volume
-	upkeep    *upkeep.Upkeep
-	mounted   *drive.Mount
-	plane     *planehost.Host
-	rewrites  *rewrite.Jobs
-	balancer  *balancer
-	holdings  member.Holdings
-	absences  *member.Absences
-	repairs   *repair.Jobs
-	encrypter *encrypter
-	epochs    *recovery.Epochs
-	started   *atomic.Bool // set when this peer serves
+// Observer describes this peer and the cluster for people and for monitoring. It changes nothing.
+type Observer struct {
+	Name      string // of this peer, until the state names it
+	ID        *identity.Identity
+	Data      *datadir.Dir
+	Store     *drive.Store
+	OwnLog    *recovery.OwnLog
+	Roster    *roster.Roster
+	Members   *member.Membership
+	Net       *peer.Net
+	Addresses roster.Addresses
+	Levels    *roster.Levels
+	Keys      *crypt.Ring
+	Pool      *pool.Pool
+	Volume    *drive.Volume
+	Upkeep    *upkeep.Upkeep
+	Mounted   *drive.Mount
+	Plane     *planehost.Host
+	Rewrites  *rewrite.Jobs
+	Balancer  *Balancer
+	Holdings  member.Holdings
+	Absences  *member.Absences
+	Repairs   *repair.Jobs
+	Encrypter *Encrypter
+	Epochs    *recovery.Epochs
+	Started   *atomic.Bool // set when this peer serves
 }
 
 // Status implements admin.Node.
-func (o *observer) Status(context.Context) (admin.Status, error) {
-	v := o.roster.View()
-	g := o.store.Group.Status()
-	hints := o.roster.AllHints() // before the state: a peer withdraws lost replicas before it ends its survey
-	safety := o.store.Safety()
+func (o *Observer) Status(context.Context) (admin.Status, error) {
+	v := o.Roster.View()
+	g := o.Store.Group.Status()
+	hints := o.Roster.AllHints() // before the state: a peer withdraws lost replicas before it ends its survey
+	safety := o.Store.Safety()
 	members, electors := len(v.Peers), 0
 	for _, p := range v.Peers {
 		if p.MayVote() && p.State != cluster.Dead {
@@ -70,25 +70,25 @@ func (o *observer) Status(context.Context) (admin.Status, error) {
 	}
 	s := admin.Status{
 		Cluster: admin.ClusterStatus{
-			ID:           o.id.Cluster.String(),
-			Name:         o.id.Name,
-			Epoch:        o.id.Epoch.String(),
+			ID:           o.ID.Cluster.String(),
+			Name:         o.ID.Name,
+			Epoch:        o.ID.Epoch.String(),
 			Term:         g.Term,
-			Copies:       o.volume.RootCopies(members),
+			Copies:       o.Volume.RootCopies(members),
 			Voters:       len(g.Voters),
 			VotersTarget: cluster.VotersFor(electors),
 			Index:        g.Applied,
-			FormatLevel:  o.store.Machine.Level(),
-			FormatReason: o.levels.HeldBack(),
+			FormatLevel:  o.Store.Machine.Level(),
+			FormatReason: o.Levels.HeldBack(),
 			Note:         sharedMachines(v),
 		},
 		Self: admin.SelfStatus{
-			ID:     o.id.ID().String(),
-			Name:   o.name,
-			Data:   o.data.Path,
-			Mount:  o.mounted.Config.Mount,
-			Listen: o.net.Addr(),
-			Plane:  o.plane.Worker.Address(),
+			ID:     o.ID.ID().String(),
+			Name:   o.Name,
+			Data:   o.Data.Path,
+			Mount:  o.Mounted.Config.Mount,
+			Listen: o.Net.Addr(),
+			Plane:  o.Plane.Worker.Address(),
 
 			CatchUpPercent: member.CatchUpPercent(g.CatchUp),
 		},
@@ -96,50 +96,50 @@ func (o *observer) Status(context.Context) (admin.Status, error) {
 			ExtentsBelowTarget: safety.Below.Extents,
 			BytesBelowTarget:   safety.Below.Bytes(),
 			CrowdedBytes:       safety.Crowded.Bytes(),
-			Running:            o.repairs.Copying(),
-			Here:               scrubs{o.upkeep}.healthOfReplicas(),
+			Running:            o.Repairs.Copying(),
+			Here:               scrubs{o.Upkeep}.healthOfReplicas(),
 		},
 	}
-	if number, _, err := o.keys.Current(); err == nil {
+	if number, _, err := o.Keys.Current(); err == nil {
 		s.Cluster.DataKey = number.Generation()
 	}
-	bad, damaged := o.roster.Replicas()
+	bad, damaged := o.Roster.Replicas()
 	s.Repair.BadReplicas, s.Repair.DamagedReplicas = int(bad), int(damaged)
-	if o.mounted.FS != nil {
-		f := o.mounted.Figures()
+	if o.Mounted.FS != nil {
+		f := o.Mounted.Figures()
 		s.Self.ReadBytes, s.Self.WrittenBytes = f.Read, f.Wrote
-		s.PendingBytes = o.mounted.FS.Dirty()
+		s.PendingBytes = o.Mounted.FS.Dirty()
 	}
 	if !g.Leader.IsZero() {
 		s.Cluster.Leader = g.Leader.String()
 	}
 	for _, p := range v.Peers {
-		if p.ID == o.id.ID() {
+		if p.ID == o.ID.ID() {
 			s.Self.Name = p.Name
 		}
 		s.Peers = append(s.Peers, o.peerStatus(p))
 	}
-	o.absences.Describe(s.Peers)
-	s.Repair.DoneBytes, s.Repair.SecondsLeft = o.repairs.Progress.Estimate()
-	s.Rebalance = o.balancer.status()
-	s.Encryption = o.encrypter.status()
-	s.Self.Ready, s.Self.Reason = o.ready()
-	s.Self.Unmounted = o.mounted.Unmounted.Load()
+	o.Absences.Describe(s.Peers)
+	s.Repair.DoneBytes, s.Repair.SecondsLeft = o.Repairs.Progress.Estimate()
+	s.Rebalance = o.Balancer.Progress()
+	s.Encryption = o.Encrypter.Progress()
+	s.Self.Ready, s.Self.Reason = o.Ready()
+	s.Self.Unmounted = o.Mounted.Unmounted.Load()
 	if !s.Self.Ready {
-		s.Self.Next = o.epochs.Advice()
+		s.Self.Next = o.Epochs.Advice()
 	}
-	s.Cluster.Health, s.Cluster.Reason = health(v, s, o.epochs.OtherEpochProblems())
-	switch names := surveying(v, hints); {
+	s.Cluster.Health, s.Cluster.Reason = health(v, s, o.Epochs.OtherEpochProblems())
+	switch names := Surveying(v, hints); {
 	case s.Cluster.Health != admin.Healthy:
 	case len(names) > 0:
 		s.Cluster.Health, s.Cluster.Reason = admin.Degraded, names[0]+" is checking its copies after a start"
-	case o.upkeep.Checkpoints.Problem() != nil && members == 1:
+	case o.Upkeep.Checkpoints.Problem() != nil && members == 1:
 		s.Cluster.Health = admin.Degraded
-		s.Cluster.Reason = "the metadata has no second copy: " + datadir.Cause(o.upkeep.Checkpoints.Problem())
+		s.Cluster.Reason = "the metadata has no second copy: " + datadir.Cause(o.Upkeep.Checkpoints.Problem())
 	case safety.Moving:
 		s.Cluster.Health, s.Cluster.Reason = admin.Degraded, "moved files are getting the layouts of their directories"
 	}
-	if why := o.members.Refusal(); why != "" {
+	if why := o.Members.Refusal(); why != "" {
 		s.Cluster.Reason = why
 	}
 	if s.Cluster.Health == admin.Unavailable {
@@ -149,8 +149,8 @@ func (o *observer) Status(context.Context) (admin.Status, error) {
 }
 
 // forecast adds to s what cannot be read now, and what the next failure would cost.
-func (o *observer) forecast(s *admin.Status, v cluster.View, hints map[cluster.PeerID]roster.Hints) error {
-	e, err := exposureOf(o.store, v, hints)
+func (o *Observer) forecast(s *admin.Status, v cluster.View, hints map[cluster.PeerID]roster.Hints) error {
+	e, err := exposureOf(o.Store, v, hints)
 	if err != nil {
 		return err
 	}
@@ -159,28 +159,28 @@ func (o *observer) forecast(s *admin.Status, v cluster.View, hints map[cluster.P
 		s.Cluster.Reason = strings.TrimSuffix(s.Cluster.Unreadable+"; "+s.Cluster.Reason, "; ")
 	}
 	s.Cluster.NextFailure = e.nextFailure(v)
-	relays := slices.ContainsFunc(o.net.Relays(), func(r peer.Relay) bool { return r.Conns > 0 })
+	relays := slices.ContainsFunc(o.Net.Relays(), func(r peer.Relay) bool { return r.Conns > 0 })
 	if relay := soleRelay(*s, relays); relay != "" {
 		s.Cluster.NextFailure = withRelay(s.Cluster.NextFailure, relay)
 	}
 	return nil
 }
 
-func (o *observer) peerStatus(p cluster.Peer) admin.PeerStatus {
-	link, relay := linkOf(o.net, o.roster, p.ID)
+func (o *Observer) peerStatus(p cluster.Peer) admin.PeerStatus {
+	link, relay := linkOf(o.Net, o.Roster, p.ID)
 	return admin.PeerStatus{
 		Link:          link,
 		Relay:         relay,
 		ID:            p.ID.String(),
 		Name:          p.Name,
-		Addr:          o.addresses.Best(p.ID),
+		Addr:          o.Addresses.Best(p.ID),
 		Zone:          p.Zone,
 		State:         roster.StateOf(p).String(),
 		Voter:         p.Voter,
 		Role:          p.Role.String(),
 		StoredBytes:   p.Stored,
 		CapacityBytes: p.Capacity,
-		LatencyNS:     int64(o.pool.Stats(p.ID).Put),
+		LatencyNS:     int64(o.Pool.Stats(p.ID).Put),
 		Trouble:       p.Trouble,
 		FormatLevel:   p.Level,
 		PrivateKey:    privateKeyText(p.Secrecy),
@@ -188,67 +188,67 @@ func (o *observer) peerStatus(p cluster.Peer) admin.PeerStatus {
 }
 
 // PeerInfo implements admin.Node.
-func (o *observer) PeerInfo(_ context.Context, who string) (i admin.PeerInfo, err error) {
-	p, err := o.roster.Find("peer info", who)
+func (o *Observer) PeerInfo(_ context.Context, who string) (i admin.PeerInfo, err error) {
+	p, err := o.Roster.Find("peer info", who)
 	if err != nil {
 		return i, err
 	}
-	all, _, err := o.holdings.Without(p.ID)
+	all, _, err := o.Holdings.Without(p.ID)
 	if err != nil {
 		return i, err
 	}
-	g := o.store.Group.Status()
+	g := o.Store.Group.Status()
 	i = admin.PeerInfo{
 		PeerStatus:  o.peerStatus(p),
-		Addrs:       o.addresses.Of(p.ID),
+		Addrs:       o.Addresses.Of(p.ID),
 		Host:        p.Host,
 		Joined:      p.Joined,
 		Leader:      p.ID == g.Leader,
 		Lease:       slices.Contains(g.Holders, p.ID),
-		RTTNS:       int64(o.net.RTT(p.ID)),
+		RTTNS:       int64(o.Net.RTT(p.ID)),
 		HeldExtents: all.Held.Extents,
 		HeldBytes:   int64(all.Held.Blocks) * blockstore.Size,
 		OnlyExtents: all.Only.Extents,
 		OnlyBytes:   int64(all.Only.Blocks) * blockstore.Size,
 	}
-	i.Relayed, i.RelayedNow = relayedFor(o.net, p.ID)
+	i.Relayed, i.RelayedNow = relayedFor(o.Net, p.ID)
 	if m, ok := g.Match[p.ID]; ok {
 		i.Log, i.Behind = m.Match, max(g.Last, m.Match)-m.Match
 	}
 	return i, nil
 }
 
-// ready reports whether this peer serves reads and writes now, and otherwise the reason.
-func (o *observer) ready() (bool, string) {
-	v, g := o.roster.View(), o.store.Group.Status()
-	if !o.started.Load() {
-		if why := o.epochs.HeldBack(); why != "" {
+// Ready reports whether this peer serves reads and writes now, and otherwise the reason.
+func (o *Observer) Ready() (bool, string) {
+	v, g := o.Roster.View(), o.Store.Group.Status()
+	if !o.Started.Load() {
+		if why := o.Epochs.HeldBack(); why != "" {
 			return false, why
 		}
-		if why := recovery.WaitsFor(o.data, o.ownLog.Lost.Load(), g); why != "" {
+		if why := recovery.WaitsFor(o.Data, o.OwnLog.Lost.Load(), g); why != "" {
 			return false, why
 		}
 		if text := member.CatchingUp(g.CatchUp); text != "" {
 			return false, text
 		}
-		if g.Leader.IsZero() && (len(g.Voters) > 0 || o.net.Unreached() > member.CalledWithin) {
-			return false, "starting: " + o.members.OutOfReach(v)
+		if g.Leader.IsZero() && (len(g.Voters) > 0 || o.Net.Unreached() > member.CalledWithin) {
+			return false, "starting: " + o.Members.OutOfReach(v)
 		}
 		return false, "starting"
 	}
-	if o.mounted.Config.Mount == "" {
+	if o.Mounted.Config.Mount == "" {
 		if p := v.Find(g.Leader); p == nil || p.Seen == cluster.Dead {
-			return false, o.members.OutOfReach(v)
+			return false, o.Members.OutOfReach(v)
 		}
 		return true, ""
 	}
-	if o.mounted.Unmounted.Load() {
+	if o.Mounted.Unmounted.Load() {
 		return false, "the drive is not mounted any more: dfsd stop, then dfsd up"
 	}
-	if p, ok := o.mounted.LeaseProblem(); !ok {
+	if p, ok := o.Mounted.LeaseProblem(); !ok {
 		return false, p.Why + "; " + p.State
 	}
-	if o.mounted.MarkedBriefly() {
+	if o.Mounted.MarkedBriefly() {
 		return false, "the mount is marked read-only for a moment yet"
 	}
 	return true, ""
@@ -299,4 +299,14 @@ func health(v cluster.View, s admin.Status, strangers map[cluster.PeerID]string)
 		return admin.Degraded, fmt.Sprintf("%d replicas are rotten or missing, and being healed", s.Repair.BadReplicas)
 	}
 	return admin.Healthy, ""
+}
+
+func privateKeyText(s cluster.Secrecy) string {
+	switch {
+	case s.Has(cluster.KeyLocked):
+		return admin.KeyLocked
+	case s.Has(cluster.SecrecyReported):
+		return admin.KeyPlain
+	}
+	return ""
 }

@@ -1,4 +1,4 @@
-package node
+package inspect
 
 import (
 	"context"
@@ -17,12 +17,12 @@ import (
 const reservationLooks = 5
 
 // Locks implements admin.Locking.
-func (in *inspector) Locks(ctx context.Context, path string) (doc admin.Locks, err error) {
+func (in *Inspector) Locks(ctx context.Context, path string) (doc admin.Locks, err error) {
 	doc.Files = []admin.LockedFile{}
 	if path == "" {
 		return in.allLocks(ctx, doc)
 	}
-	err = in.at(ctx, path, func(v *meta.Image, i meta.Inode) error {
+	err = in.At(ctx, path, func(v *meta.Image, i meta.Inode) error {
 		if i.Type == meta.Dir {
 			return fault.New(path, fault.IsDir, "say which file in it, or none for all")
 		}
@@ -34,8 +34,8 @@ func (in *inspector) Locks(ctx context.Context, path string) (doc admin.Locks, e
 	return doc, err
 }
 
-func (in *inspector) allLocks(ctx context.Context, doc admin.Locks) (admin.Locks, error) {
-	v, err := in.store.NewestImage()
+func (in *Inspector) allLocks(ctx context.Context, doc admin.Locks) (admin.Locks, error) {
+	v, err := in.Store.NewestImage()
 	if err != nil {
 		return doc, err
 	}
@@ -59,16 +59,16 @@ func (in *inspector) allLocks(ctx context.Context, doc admin.Locks) (admin.Locks
 	return doc, nil
 }
 
-func (in *inspector) locksOf(ctx context.Context, v *meta.Image, ino meta.Ino) (f admin.LockedFile, err error) {
+func (in *Inspector) locksOf(ctx context.Context, v *meta.Image, ino meta.Ino) (f admin.LockedFile, err error) {
 	f = admin.LockedFile{Ino: uint64(ino), Held: []admin.Lock{}, Waiting: []admin.Lock{}}
 	t, err := v.Locks(ino)
-	if err == nil && in.fs != nil {
+	if err == nil && in.FS != nil {
 		t, err = in.ungranted(ctx, ino, t)
 	}
 	if err != nil {
 		return f, err
 	}
-	err = in.store.Facts(func(facts state.View) error {
+	err = in.Store.Facts(func(facts state.View) error {
 		for _, l := range t.Held {
 			x, err := lockOf(facts, l)
 			if err != nil {
@@ -90,31 +90,31 @@ func (in *inspector) locksOf(ctx context.Context, v *meta.Image, ino meta.Ino) (
 
 // ungranted returns the locks of an inode that programs have. In t, which is from the log, a mount may have a
 // reservation instead of locks that it granted itself. This mount knows its own, and others bring theirs into the log.
-func (in *inspector) ungranted(ctx context.Context, ino meta.Ino, t lock.Table) (lock.Table, error) {
+func (in *Inspector) ungranted(ctx context.Context, ino meta.Ino, t lock.Table) (lock.Table, error) {
 	for range reservationLooks {
 		at := slices.IndexFunc(t.Held, func(l lock.Lock) bool { return l.Owner.ID == lock.Reservation })
 		if at < 0 {
 			return t, nil
 		}
-		if session := t.Held[at].Owner.Session; session != in.session.ID.Load() {
+		if session := t.Held[at].Owner.Session; session != in.Session.ID.Load() {
 			if err := in.ask(ctx, meta.Inode{Ino: ino, Grant: session}); err != nil {
 				return t, err
 			}
 		}
 		var err error
-		if t, err = in.fs.Locks(ino); err != nil {
+		if t, err = in.FS.Locks(ino); err != nil {
 			return t, err
 		}
 	}
 	return t, nil // that machine does not answer: it is shown with all that it reserved
 }
 
-// sessionText returns a session's number as people see it.
-func sessionText(id uint64) string { return fmt.Sprintf("%x", id) }
+// SessionText returns a session's number as people see it.
+func SessionText(id uint64) string { return fmt.Sprintf("%x", id) }
 
 func lockOf(facts state.View, l lock.Lock) (admin.Lock, error) {
 	x := admin.Lock{Kind: admin.LockRange, Mode: admin.LockShared, Offset: l.From, PID: l.PID,
-		Session: sessionText(l.Owner.Session)}
+		Session: SessionText(l.Owner.Session)}
 	if l.Whole {
 		x.Kind = admin.LockWhole
 	}

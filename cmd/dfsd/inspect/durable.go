@@ -1,4 +1,4 @@
-package node
+package inspect
 
 import (
 	"context"
@@ -17,14 +17,14 @@ import (
 )
 
 // Durable implements admin.Node.
-func (in *inspector) Durable(ctx context.Context, path string) (ok bool, err error) {
-	err = in.at(ctx, path, func(v *meta.Image, i meta.Inode) error {
+func (in *Inspector) Durable(ctx context.Context, path string) (ok bool, err error) {
+	err = in.At(ctx, path, func(v *meta.Image, i meta.Inode) error {
 		if dirs, err := v.Moved(meta.MovedDirs, 0, 1); err != nil || len(dirs) > 0 {
 			return err // the files in a moved directory do not have its new layout yet
 		}
-		members := in.roster.View()
-		d := durability{inspector: in, v: v, members: members, judge: placement.JudgeOf(members),
-			hints: in.roster.AllHints()}
+		members := in.Roster.View()
+		d := durability{Inspector: in, v: v, members: members, judge: placement.JudgeOf(members),
+			hints: in.Roster.AllHints()}
 		ok, err = d.below(ctx, i)
 		return err
 	})
@@ -33,7 +33,7 @@ func (in *inspector) Durable(ctx context.Context, path string) (ok bool, err err
 
 // durability is one answer to Durable.
 type durability struct {
-	*inspector
+	*Inspector
 	v       *meta.Image
 	members cluster.View
 	judge   *placement.Judge
@@ -66,7 +66,7 @@ func (d *durability) below(ctx context.Context, i meta.Inode) (bool, error) {
 }
 
 func (d *durability) file(ctx context.Context, i meta.Inode) (bool, error) {
-	if d.fs != nil && d.fs.Unflushed(i.Ino) {
+	if d.FS != nil && d.FS.Unflushed(i.Ino) {
 		return false, nil
 	}
 	unsynced, err := d.v.Unsynced(i.Ino)
@@ -112,7 +112,7 @@ func (d *durability) confirms(ctx context.Context, e extent.Extent, k int) bool 
 	if h.Seen == cluster.Dead {
 		return false
 	}
-	has, err := d.upkeep.Holds(ctx, id, upkeep.Examine{Extent: span.Extent, Quick: h.Bad == 0})
+	has, err := d.Upkeep.Holds(ctx, id, upkeep.Examine{Extent: span.Extent, Quick: h.Bad == 0})
 	return err == nil && has.Live.Minus(has.Bad).Covers(blockset.Run{First: span.First, End: span.First + span.Count})
 }
 

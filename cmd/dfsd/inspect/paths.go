@@ -1,4 +1,4 @@
-package node
+package inspect
 
 import (
 	"context"
@@ -81,16 +81,16 @@ func notThere(path, name string, err error) error {
 	return fault.Wrap(path, err)
 }
 
-// at runs fn on the newest state, with the inode at the end of path. If an inode on the path is delegated to another
+// At runs fn on the newest state, with the inode at the end of path. If an inode on the path is delegated to another
 // mount, that mount must first end the delegation.
-func (in *inspector) at(ctx context.Context, path string, fn func(*meta.Image, meta.Inode) error) error {
+func (in *Inspector) At(ctx context.Context, path string, fn func(*meta.Image, meta.Inode) error) error {
 	for {
-		if in.delegations != nil {
-			if err := in.delegations.WaitLogged(ctx); err != nil {
+		if in.Delegations != nil {
+			if err := in.Delegations.WaitLogged(ctx); err != nil {
 				return err
 			}
 		}
-		v, err := in.store.NewestImage()
+		v, err := in.Store.NewestImage()
 		if err != nil {
 			return err
 		}
@@ -112,11 +112,11 @@ func (in *inspector) at(ctx context.Context, path string, fn func(*meta.Image, m
 
 // ours reports whether an inode is delegated to this daemon's own mount. If so, the state has all its flushed changes
 // after a call of WaitLogged.
-func (in *inspector) ours(i meta.Inode) bool { return in.fs != nil && i.Grant == in.session.ID.Load() }
+func (in *Inspector) ours(i meta.Inode) bool { return in.FS != nil && i.Grant == in.Session.ID.Load() }
 
 // ask makes a mount end its delegation of an inode. After nil, the caller should check the state again.
-func (in *inspector) ask(ctx context.Context, i meta.Inode) error {
-	_ = in.recall(ctx, i.Grant, i.Ino) // the delegations of a dead mount end with its lease
+func (in *Inspector) ask(ctx context.Context, i meta.Inode) error {
+	_ = in.Recall(ctx, i.Grant, i.Ino) // the delegations of a dead mount end with its lease
 	if !clock.Sleep(ctx, askAgain) {
 		return fault.Because("look at inode", fault.Timeout, ctx.Err())
 	}
@@ -124,8 +124,8 @@ func (in *inspector) ask(ctx context.Context, i meta.Inode) error {
 }
 
 // Stat implements admin.Node.
-func (in *inspector) Stat(ctx context.Context, path string) (s admin.FileStat, err error) {
-	err = in.at(ctx, path, func(v *meta.Image, i meta.Inode) error {
+func (in *Inspector) Stat(ctx context.Context, path string) (s admin.FileStat, err error) {
+	err = in.At(ctx, path, func(v *meta.Image, i meta.Inode) error {
 		extents, err := v.CountOf(i.Ino)
 		if err != nil {
 			return err
@@ -152,10 +152,10 @@ var typeText = map[meta.Type]string{
 }
 
 // layoutOf describes a requested layout, and what it means with the present number of members.
-func (in *inspector) layoutOf(w placement.Layout) admin.Layout {
+func (in *Inspector) layoutOf(w placement.Layout) admin.Layout {
 	return admin.Layout{
 		Note:       in.unfulfilled(w),
-		Copies:     placement.Target(w, len(in.roster.IDs())),
+		Copies:     placement.Target(w, len(in.Roster.IDs())),
 		UnitBlocks: int(w.Unit()),
 		Policy:     string(w.PolicyName()),
 		Zones:      int(w.Zones),
@@ -167,8 +167,8 @@ func (in *inspector) layoutOf(w placement.Layout) admin.Layout {
 
 // unfulfilled describes the part of a requested layout that the present members cannot provide, or returns "". The
 // layout is accepted anyway, because more members may join.
-func (in *inspector) unfulfilled(w placement.Layout) string {
-	judge := placement.JudgeOf(in.roster.View())
+func (in *Inspector) unfulfilled(w placement.Layout) string {
+	judge := placement.JudgeOf(in.Roster.View())
 	all := judge.Members()
 	var notes []string
 	if want := int(w.Copies); want > all {
@@ -194,8 +194,8 @@ func peerCount(n int) string {
 }
 
 // Layout implements admin.Node.
-func (in *inspector) Layout(ctx context.Context, path string) (l admin.Layout, err error) {
-	err = in.at(ctx, path, func(_ *meta.Image, i meta.Inode) error {
+func (in *Inspector) Layout(ctx context.Context, path string) (l admin.Layout, err error) {
+	err = in.At(ctx, path, func(_ *meta.Image, i meta.Inode) error {
 		l = in.layoutOf(i.Layout)
 		return nil
 	})
@@ -204,10 +204,10 @@ func (in *inspector) Layout(ctx context.Context, path string) (l admin.Layout, e
 
 // SetLayout implements admin.Node. New files and directories in it get the whole layout. Existing ones follow its
 // number of copies or shards: see meta.Relayout.
-func (in *inspector) SetLayout(ctx context.Context, path, text string) (admin.Layout, error) {
+func (in *Inspector) SetLayout(ctx context.Context, path, text string) (admin.Layout, error) {
 	var set meta.SetAttr
 	var was placement.Redundancy
-	err := in.at(ctx, path, func(_ *meta.Image, i meta.Inode) (err error) {
+	err := in.At(ctx, path, func(_ *meta.Image, i meta.Inode) (err error) {
 		if i.Type != meta.Dir {
 			return fault.New(path, fault.NotDir,
 				"a layout is a directory's, for the files in it")
@@ -222,7 +222,7 @@ func (in *inspector) SetLayout(ctx context.Context, path, text string) (admin.La
 	}
 	r, err := in.setAttr(ctx, set)
 	l := in.layoutOf(r.Inode.Layout)
-	if was != set.Layout.Redundancy() && in.machine.Level() < level.Relayouts {
+	if was != set.Layout.Redundancy() && in.Machine.Level() < level.Relayouts {
 		l.Note = strings.TrimPrefix(l.Note+
 			"; some peers run an older dfs: what is there already keeps its layout until "+
 			"dfsctl layout convert", "; ")
@@ -231,7 +231,7 @@ func (in *inspector) SetLayout(ctx context.Context, path, text string) (admin.La
 }
 
 // Where implements admin.Node. It makes every peer read its replicas of every extent.
-func (in *inspector) Where(ctx context.Context, path string) (admin.Where, error) {
+func (in *Inspector) Where(ctx context.Context, path string) (admin.Where, error) {
 	return admin.AllOf(func(from int64) (admin.Where, error) { return in.WhereFrom(ctx, path, from) })
 }
 
@@ -244,8 +244,8 @@ const (
 )
 
 // WhereFrom implements admin.Pager.
-func (in *inspector) WhereFrom(ctx context.Context, path string, from int64) (w admin.Where, err error) {
-	err = in.at(ctx, path, func(v *meta.Image, i meta.Inode) error {
+func (in *Inspector) WhereFrom(ctx context.Context, path string, from int64) (w admin.Where, err error) {
+	err = in.At(ctx, path, func(v *meta.Image, i meta.Inode) error {
 		if i.Type == meta.Dir {
 			return fault.New(path, fault.IsDir, "say which file in it")
 		}
@@ -262,7 +262,7 @@ func (in *inspector) WhereFrom(ctx context.Context, path string, from int64) (w 
 		var asked errgroup.Group
 		asked.SetLimit(whereAsked)
 		var silent sync.Map // peers that did not answer any attempt
-		members := in.roster.View()
+		members := in.Roster.View()
 		for n, e := range m {
 			e = withoutReplaced(e, i.Layout, &members)
 			m[n] = e
@@ -304,19 +304,19 @@ func withoutReplaced(e extent.Extent, w placement.Layout, v *cluster.View) exten
 
 // replicaState asks a store to check the blocks themselves, and repeats the request if a live peer was too busy to
 // answer. If a member does not answer, the state is unknown. Former members are not asked.
-func (in *inspector) replicaState(ctx context.Context, p cluster.PeerID, span blockstore.Span,
+func (in *Inspector) replicaState(ctx context.Context, p cluster.PeerID, span blockstore.Span,
 	silent *sync.Map) string {
-	has, err := in.upkeep.Holds(ctx, p, upkeep.Examine{Extent: span.Extent})
+	has, err := in.Upkeep.Holds(ctx, p, upkeep.Examine{Extent: span.Extent})
 	for again := 1; err != nil && again < whereTries && ctx.Err() == nil; again++ {
 		if _, is := silent.Load(p); is || !in.hears(p) {
 			break
 		}
 		clock.Sleep(ctx, whereAgain)
-		has, err = in.upkeep.Holds(ctx, p, upkeep.Examine{Extent: span.Extent})
+		has, err = in.Upkeep.Holds(ctx, p, upkeep.Examine{Extent: span.Extent})
 	}
 	if err != nil {
 		silent.Store(p, true)
-		if _, ok := in.roster.Member(p); ok {
+		if _, ok := in.Roster.Member(p); ok {
 			return "unreachable"
 		}
 		return "missing"
@@ -332,8 +332,8 @@ func (in *inspector) replicaState(ctx context.Context, p cluster.PeerID, span bl
 }
 
 // everywhere returns the replicas of a block that is in its inode: each member has one.
-func (in *inspector) everywhere() (all []admin.Replica) {
-	for _, p := range in.roster.View().Peers {
+func (in *Inspector) everywhere() (all []admin.Replica) {
+	for _, p := range in.Roster.View().Peers {
 		r := admin.Replica{Peer: p.ID.String(), State: "ok"}
 		if p.Seen != cluster.Alive && p.Seen != cluster.Suspect {
 			r.State = "unreachable"
@@ -344,8 +344,8 @@ func (in *inspector) everywhere() (all []admin.Replica) {
 }
 
 // hears reports whether a peer may be alive, as far as this one knows.
-func (in *inspector) hears(id cluster.PeerID) bool {
-	v := in.roster.View()
+func (in *Inspector) hears(id cluster.PeerID) bool {
+	v := in.Roster.View()
 	p := v.Find(id)
 	return p != nil && (p.Seen == cluster.Alive || p.Seen == cluster.Suspect)
 }

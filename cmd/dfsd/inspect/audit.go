@@ -1,4 +1,4 @@
-package node
+package inspect
 
 import (
 	"cmp"
@@ -30,30 +30,30 @@ const (
 	actsTries  = 60
 )
 
-// auditor records administrative acts: at once in the daemon's log, and then in that of the cluster.
-type auditor struct {
-	self   cluster.PeerID
-	log    *slog.Logger
-	store  *drive.Store
-	levels level.Source
-	roster *roster.Roster
+// Auditor records administrative acts: at once in the daemon's log, and then in that of the cluster.
+type Auditor struct {
+	Self   cluster.PeerID
+	Log    *slog.Logger
+	Store  *drive.Store
+	Levels level.Source
+	Roster *roster.Roster
 	queue  chan state.Notice
 }
 
-// newAuditor returns an auditor whose other fields must be set before its first use.
-func newAuditor() *auditor { return &auditor{queue: make(chan state.Notice, actsMax)} }
+// NewAuditor returns an auditor whose other fields must be set before its first use.
+func NewAuditor() *Auditor { return &Auditor{queue: make(chan state.Notice, actsMax)} }
 
-var _ admin.Auditor = (*auditor)(nil)
+var _ admin.Auditor = (*Auditor)(nil)
 
 // Record implements admin.Auditor.
-func (a *auditor) Record(act admin.Act) {
-	act.Peer = a.roster.NameOf(a.self)
+func (a *Auditor) Record(act admin.Act) {
+	act.Peer = a.Roster.NameOf(a.Self)
 	on, result := forLog(act)
-	a.log.Info("audit", "who", act.Who, "what", act.What, "on", on, "result", result)
+	a.Log.Info("audit", "who", act.Who, "what", act.What, "on", on, "result", result)
 	select {
-	case a.queue <- state.Notice{Time: time.Now().UnixNano(), Peer: a.self, Kind: state.Audit, Text: textOfAct(act)}:
+	case a.queue <- state.Notice{Time: time.Now().UnixNano(), Peer: a.Self, Kind: state.Audit, Text: textOfAct(act)}:
 	default:
-		a.log.Warn("too many administrative acts: the last one is in this log only")
+		a.Log.Warn("too many administrative acts: the last one is in this log only")
 	}
 }
 
@@ -68,7 +68,7 @@ func forLog(act admin.Act) (on, result string) {
 	return "a path", act.Result
 }
 
-func (a *auditor) run(ctx context.Context) error {
+func (a *Auditor) Run(ctx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():
@@ -80,20 +80,20 @@ func (a *auditor) run(ctx context.Context) error {
 	}
 }
 
-func (a *auditor) share(ctx context.Context, e state.Notice) bool {
-	if a.levels.Level() < level.Roles {
+func (a *Auditor) share(ctx context.Context, e state.Notice) bool {
+	if a.Levels.Level() < level.Roles {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, actsWithin)
 	defer cancel()
-	_, err := a.store.Propose(ctx, state.AddNotice{Notice: e})
+	_, err := a.Store.Propose(ctx, state.AddNotice{Notice: e})
 	return err == nil
 }
 
 // Audit implements admin.Auditor.
-func (a *auditor) Audit(context.Context) (doc admin.Audit, err error) {
+func (a *Auditor) Audit(context.Context) (doc admin.Audit, err error) {
 	var all []state.Notice
-	err = a.store.Facts(func(v state.View) (err error) {
+	err = a.Store.Facts(func(v state.View) (err error) {
 		all, err = v.Audit()
 		return err
 	})
@@ -101,8 +101,8 @@ func (a *auditor) Audit(context.Context) (doc admin.Audit, err error) {
 	for _, e := range all {
 		act := actOfText(e.Text)
 		act.Time = time.Unix(0, e.Time).UTC()
-		if _, there := a.roster.Member(e.Peer); there || act.Peer == "" { // else it was removed
-			act.Peer = a.roster.NameOf(e.Peer)
+		if _, there := a.Roster.Member(e.Peer); there || act.Peer == "" { // else it was removed
+			act.Peer = a.Roster.NameOf(e.Peer)
 		}
 		doc.Acts = append(doc.Acts, act)
 	}
@@ -110,19 +110,19 @@ func (a *auditor) Audit(context.Context) (doc admin.Audit, err error) {
 	return doc, err
 }
 
-// joined records that a machine used a token, or was refused.
-func (a *auditor) joined(from string, req identity.JoinRequest, err error) {
+// Joined records that a machine used a token, or was refused.
+func (a *Auditor) Joined(from string, req identity.JoinRequest, err error) {
 	a.Record(admin.Act{Who: admin.Plain(req.Name + " at " + from), What: "join", On: req.TokenID.String(),
 		Result: admin.ResultOf(err)})
 }
 
-// layoutSet records that root or the daemon's user set the layout of a directory by its attribute, as dfsctl does for
+// LayoutSet records that root or the daemon's user set the layout of a directory by its attribute, as dfsctl does for
 // them. Other users can only set that of their own directories. They must not fill the audit.
-func (a *auditor) layoutSet(c vfs.Caller, ino meta.Ino, text string, err error) {
+func (a *Auditor) LayoutSet(c vfs.Caller, ino meta.Ino, text string, err error) {
 	if c.UID != 0 && int(c.UID) != os.Geteuid() {
 		return
 	}
-	v := a.store.Image(0)
+	v := a.Store.Image(0)
 	defer v.Close()
 	a.Record(admin.Act{Who: admin.UserName(int(c.UID)), What: admin.Plain("layout set " + text),
 		On: admin.Plain(dirPath(v, ino)), Result: admin.ResultOf(err)})

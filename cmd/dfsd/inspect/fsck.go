@@ -1,4 +1,4 @@
-package node
+package inspect
 
 import (
 	"context"
@@ -17,21 +17,21 @@ import (
 
 // fsck is one walk over files.
 type fsck struct {
-	in    *inspector
+	in    *Inspector
 	quick bool
 	out   admin.Fsck
 	away  map[cluster.PeerID]bool // peers that did not answer; this walk does not ask them again
 }
 
 // Fsck implements admin.Node.
-func (in *inspector) Fsck(ctx context.Context, where string, quick bool) (admin.Fsck, error) {
+func (in *Inspector) Fsck(ctx context.Context, where string, quick bool) (admin.Fsck, error) {
 	f := &fsck{in: in, quick: quick, away: map[cluster.PeerID]bool{},
 		out: admin.Fsck{Path: where, Damaged: []admin.DamagedFile{}}}
-	for _, p := range in.roster.View().Peers {
+	for _, p := range in.Roster.View().Peers {
 		f.away[p.ID] = p.Seen == cluster.Dead
 	}
 	var top meta.Inode
-	err := in.at(ctx, where, func(_ *meta.Image, i meta.Inode) error {
+	err := in.At(ctx, where, func(_ *meta.Image, i meta.Inode) error {
 		top = i
 		return nil
 	})
@@ -51,7 +51,7 @@ func (f *fsck) walk(ctx context.Context, name string, i meta.Inode) error {
 		return nil
 	}
 	for after := meta.Cursor(0); ; {
-		v := f.in.store.Image(0)
+		v := f.in.Store.Image(0)
 		list, err := v.List(i.Ino, after, 256)
 		v.Close()
 		if err != nil || len(list) == 0 {
@@ -68,14 +68,14 @@ func (f *fsck) walk(ctx context.Context, name string, i meta.Inode) error {
 
 func (f *fsck) file(ctx context.Context, name string, i meta.Inode) error {
 	f.out.Files++
-	v := f.in.store.Image(0)
+	v := f.in.Store.Image(0)
 	m, err := v.Extents(i.Ino, 0, meta.SizeMax)
 	v.Close()
 	if err != nil {
 		return ignoreNotExist(err)
 	}
 	var bad []admin.DamagedRange
-	members := f.in.roster.View()
+	members := f.in.Roster.View()
 	for _, e := range m {
 		if err := ctx.Err(); err != nil {
 			return err
@@ -114,7 +114,7 @@ func (f *fsck) extent(ctx context.Context, e extent.Extent) (lost blockset.Set, 
 			state = "unreachable"
 			continue
 		}
-		has, err := f.in.upkeep.Holds(ctx, p, upkeep.Examine{Extent: e.Span.Extent, Quick: f.quick})
+		has, err := f.in.Upkeep.Holds(ctx, p, upkeep.Examine{Extent: e.Span.Extent, Quick: f.quick})
 		if err != nil {
 			f.away[p] = ctx.Err() == nil
 			state = "unreachable"
@@ -123,7 +123,7 @@ func (f *fsck) extent(ctx context.Context, e extent.Extent) (lost blockset.Set, 
 		good := has.Live.Minus(has.Bad)
 		if len(blockset.Of(e.Span.First, e.Span.Count).Minus(good)) > 0 {
 			f.out.Bad++
-			f.in.upkeep.SuspectAt(p, e.Span.Extent)
+			f.in.Upkeep.SuspectAt(p, e.Span.Extent)
 		}
 		lost = lost.Minus(good)
 	}
@@ -163,7 +163,7 @@ func (f *fsck) shard(ctx context.Context, e extent.Extent) (lost blockset.Set, s
 
 // changed reports whether a file's map has changed since, because overwritten blocks are not damaged.
 func (f *fsck) changed(i meta.Inode, m extent.Map) bool {
-	v := f.in.store.Image(0)
+	v := f.in.Store.Image(0)
 	defer v.Close()
 	now, err := v.Extents(i.Ino, 0, meta.SizeMax)
 	return err != nil || !slices.EqualFunc(m, now, extent.Extent.Same)

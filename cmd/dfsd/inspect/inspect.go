@@ -1,0 +1,42 @@
+// Package inspect answers the requests of the control socket that concern the drive and its data.
+//
+//	Observer   status, the cost of the next failure, and metrics
+//	Inspector  paths, layouts, replicas, fsck, scrubs, locks and sessions
+//	Balancer   plans, starts and stops balancing
+//	Encrypter  begins the encryption, and reports its progress
+//	Auditor    records administrative acts
+//
+// It is not below fs, because it speaks the types of cluster/admin. Requests about members go to cluster/member.
+package inspect
+
+import (
+	"context"
+
+	"dfs/cluster/identity"
+	"dfs/cluster/roster"
+	"dfs/cluster/state"
+	"dfs/cluster/statelog"
+	"dfs/fs/delegate"
+	"dfs/fs/drive"
+	"dfs/fs/meta"
+	"dfs/fs/rewrite"
+	"dfs/fs/upkeep"
+	"dfs/fs/vfs"
+	"dfs/net/peer"
+)
+
+// Inspector answers requests about paths, layouts, replicas, locks and sessions from the control socket.
+type Inspector struct {
+	ID       *identity.Identity
+	Store    *drive.Store
+	Machine  *state.Machine
+	Roster   *roster.Roster
+	Net      *peer.Net
+	Upkeep   *upkeep.Upkeep
+	Rewrites *rewrite.Jobs
+	Session  *statelog.Session
+
+	FS          *vfs.FS           // nil without a mount
+	Delegations *delegate.Manager // likewise
+	Recall      func(ctx context.Context, session uint64, ino meta.Ino) error
+}

@@ -1,0 +1,62 @@
+package inspect
+
+import (
+	"strings"
+	"testing"
+
+	"dfs/cluster"
+	"dfs/cluster/admin"
+)
+
+func pid(n byte) cluster.PeerID { return cluster.PeerID{n} }
+
+func pids(ns ...byte) (ids []cluster.PeerID) {
+	for _, n := range ns {
+		ids = append(ids, pid(n))
+	}
+	return ids
+}
+
+func TestHealth(t *testing.T) {
+	peer := func(name string, fact, seen cluster.State) cluster.Peer {
+		return cluster.Peer{Member: cluster.Member{ID: cluster.PeerID{name[0]}, Name: name, State: fact}, Seen: seen}
+	}
+	well := []cluster.Peer{peer("a", cluster.Alive, cluster.Alive), peer("b", cluster.Draining, cluster.Alive)}
+	status := func(change ...func(*admin.Status)) (s admin.Status) {
+		s.Cluster.Leader, s.Cluster.Voters, s.Cluster.VotersTarget, s.Self.Ready = "a", 1, 1, true
+		for _, f := range change {
+			f(&s)
+		}
+		return s
+	}
+	for _, c := range []struct {
+		name           string
+		peers          []cluster.Peer
+		s              admin.Status
+		health, reason string
+	}{
+		{"well", well, status(), admin.Healthy, ""},
+		{"no leader", well, status(func(s *admin.Status) { s.Cluster.Leader = "" }), admin.Unavailable,
+			"no voter is known"},
+		{"not ready", well, status(func(s *admin.Status) { s.Self.Ready, s.Self.Reason = false, "starting" }),
+			admin.Unavailable, "starting"},
+		{"away", []cluster.Peer{well[0], peer("b", cluster.Alive, cluster.Dead),
+			peer("c", cluster.Lost, cluster.Alive)}, status(), admin.Degraded, "b is dead, c is leaving"},
+		{"voters", well, status(func(s *admin.Status) { s.Cluster.VotersTarget = 3 }), admin.Degraded, "1 of 3 voters"},
+		{"copies", well, status(func(s *admin.Status) { s.Repair.ExtentsBelowTarget = 4 }), admin.Degraded,
+			"4 extents are below"},
+	} {
+		h, why := health(cluster.NewView(pid(1), 1, c.peers), c.s, nil)
+		if h != c.health || !strings.Contains(why, c.reason) || (why == "") != (c.reason == "") {
+			t.Errorf("%s: %s, %q", c.name, h, why)
+		}
+	}
+}
+
+func TestADrainedPeerThatIsAwayDegradesTheCluster(t *testing.T) {
+	gone := cluster.Peer{Member: cluster.Member{Name: "c", State: cluster.Draining}, Seen: cluster.Dead}
+	s := admin.Status{Self: admin.SelfStatus{Ready: true}, Cluster: admin.ClusterStatus{Leader: "a"}}
+	if h, why := health(cluster.View{Peers: []cluster.Peer{gone}}, s, nil); h != admin.Degraded || why != "c is dead" {
+		t.Errorf("%s: %s", h, why)
+	}
+}
