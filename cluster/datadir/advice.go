@@ -17,6 +17,7 @@ func (d *Dir) BeyondRepair(format string, args ...any) error {
 		"restore %s from a backup; or save the files with %s", d.Path, d.AdviceSalvage())
 }
 
+// AdviceSalvage returns the command that saves the files of this directory.
 func (d *Dir) AdviceSalvage() string { return "dfsd salvage " + d.Path + " --to DIR" }
 
 // Unreadable adds the next step to an error that keeps a part from being opened, and that is not damage.

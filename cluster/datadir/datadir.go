@@ -41,7 +41,7 @@ type Dir struct {
 	StateTried atomic.Bool // the state is encrypted by now, unless that has failed
 
 	places map[string]fs.FileInfo // used only by GuardParts: the parts at the first check
-	peers  []byte                 // used only by records: the list of members that was last written
+	peers  []byte                 // used only by SavePeers: the list of members that was last written
 }
 
 // New returns the directory at path, without looking at it. existing says that a peer has lived there, so that

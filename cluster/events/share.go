@@ -46,6 +46,7 @@ type period struct {
 	shared int
 }
 
+// NewSharer returns a Sharer that accepts offers at once. Its other fields must be set before Run.
 func NewSharer() *Sharer {
 	return &Sharer{queue: make(chan admin.Event, queueMax), last: map[string]period{}}
 }
@@ -73,6 +74,7 @@ func (b *Sharer) Offer(e admin.Event) {
 	}
 }
 
+// Run logs this peer's events and reads those of the others, until ctx ends.
 func (b *Sharer) Run(ctx context.Context) error {
 	tick := clock.NewTicker(stage.CheckEvery)
 	defer tick.Stop()

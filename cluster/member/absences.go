@@ -121,6 +121,7 @@ func (a *Absences) propose(ctx context.Context, facts []state.Fact) {
 	}
 }
 
+// Known returns the absences that the log records.
 func (a *Absences) Known() (known map[cluster.PeerID]state.Absence, err error) {
 	err = a.State.Facts(func(v state.View) (err error) {
 		known, err = v.Absences()

@@ -20,6 +20,7 @@ type Candidates struct {
 	Pool     *pool.Pool
 }
 
+// Fit reports whether a peer may get the leadership.
 func (c *Candidates) Fit(id cluster.PeerID) bool {
 	v := c.Roster.View()
 	p := v.Find(id)

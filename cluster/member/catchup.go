@@ -11,6 +11,7 @@ import (
 // old state. Otherwise it returns "".
 func (mb *Membership) catchingUp() string { return CatchingUp(mb.Group.Status().CatchUp) }
 
+// CatchingUp describes the progress of catching up for people, or returns "" if there is none.
 func CatchingUp(c raft.CatchUp) string {
 	if !c.Active {
 		return ""

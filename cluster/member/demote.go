@@ -30,6 +30,7 @@ func (m *settle) Decode(b []byte) error {
 	return r.Done()
 }
 
+// ServeSettle answers a request to send all changes.
 func (mb *Membership) ServeSettle(ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message,
 	error) {
 	var m settle

@@ -25,7 +25,7 @@ type Leader struct {
 	Levels     *roster.Levels
 	VoterGrace time.Duration // a voter that has been away for this time is replaced
 
-	// Used only by round and follow.
+	// Used only by Round and Follow.
 	voting        voters.Watch
 	noLeaderSince map[cluster.PeerID]time.Time // members that only others hear, and since when
 	handed        time.Time                    // when this peer last handed over leadership

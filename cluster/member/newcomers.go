@@ -30,6 +30,7 @@ type Introductions struct {
 	Roster *roster.Roster
 }
 
+// Serve tells another peer who has joined since an index.
 func (in *Introductions) Serve(_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message, error) {
 	var m roster.JoinedSince
 	if err := body.Into(&m); err != nil {

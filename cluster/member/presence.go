@@ -44,8 +44,8 @@ type Presence struct {
 	Synced  func() uint64               // all data stored for commits up to this index is on disk
 	Round   func(context.Context) error // called before each regular report; an error ends the daemon
 
-	troubled string // used only by run: the last reported problem
-	full     bool   // used only by run: the last report said that no more data fits
+	troubled string // used only by Run: the last reported problem
+	full     bool   // used only by Run: the last report said that no more data fits
 }
 
 // Run reports this peer's condition regularly to the others. It must never wait for the block store,

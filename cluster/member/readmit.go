@@ -51,7 +51,7 @@ type readmission struct {
 	at    raft.Admission
 }
 
-// ServeReadmit answers once the peer is out of the configuration. The leader's chores remove it, and then add it as a
+// ServeReadmit answers once the peer is out of the configuration. Round removes it, and then adds it as a
 // learner.
 func (l *Leader) ServeReadmit(ctx context.Context, from cluster.PeerID, _ wire.Kind,
 	body wire.Body) (wire.Message,

@@ -110,6 +110,7 @@ func (mb *Membership) Refusal() string {
 	return ""
 }
 
+// RefusedText says that the peers in by refuse this one as a member of the cluster named from.
 func RefusedText(by []string, from string, now time.Time) string {
 	verb := "take"
 	if len(by) == 1 {

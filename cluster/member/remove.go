@@ -203,6 +203,7 @@ func (mb *Membership) keep(ctx context.Context, p cluster.Peer) error {
 	return mb.Declare(ctx, p.ID, cluster.Alive)
 }
 
+// Declare logs the state of a member.
 func (mb *Membership) Declare(ctx context.Context, id cluster.PeerID, s cluster.State) error {
 	_, err := mb.State.Propose(ctx, state.SetMember{ID: id, Mask: state.SetState, State: s})
 	return err

@@ -63,6 +63,7 @@ func (e *Epochs) own() logSummary {
 	return w
 }
 
+// ServeLogSummary describes this peer's log to a peer that looks for the best survivor.
 func (e *Epochs) ServeLogSummary(context.Context, cluster.PeerID, wire.Kind, wire.Body) (wire.Message, error) {
 	w := e.own()
 	return &w, nil

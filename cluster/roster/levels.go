@@ -24,8 +24,8 @@ type Levels struct {
 	Roster *Roster
 	Now    level.Source
 
-	Since  time.Time // used by the leader's chores: since then all support the next level; zero: they do not
-	warned time.Time // used by the leader's chores: when the level was last logged again
+	Since  time.Time // used only by the leader: since then all support the next level; zero: they do not
+	warned time.Time // used only by the leader: when the level was last logged again
 }
 
 var _ state.Members = (*Levels)(nil)

@@ -22,6 +22,7 @@ type Location struct {
 	own    atomic.Pointer[[]netip.Addr]
 }
 
+// NewLocation returns the location of a peer that listens at listen. given is the value of --advertise, or "".
 func NewLocation(given, listen string, log *slog.Logger) *Location {
 	l := &Location{Given: given, Listen: listen, Log: log}
 	own := addr.Own()

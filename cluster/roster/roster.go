@@ -68,6 +68,7 @@ const (
 	newcomerTicks = 5 * 60 * 4
 )
 
+// New returns the roster of the peer self, with the members that are known before the state is read.
 func New(self cluster.PeerID, known []cluster.Member) *Roster {
 	r := &Roster{
 		Self:   self,
@@ -103,6 +104,7 @@ func (r *Roster) SetMembers(index uint64, ms []cluster.Member) {
 	}
 }
 
+// SetAbsences replaces the absences that the log records.
 func (r *Roster) SetAbsences(all map[cluster.PeerID]state.Absence) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -163,6 +165,7 @@ func (r *Roster) Tick() (cut bool) {
 	return cut
 }
 
+// SetVoters replaces the set of voters.
 func (r *Roster) SetVoters(ids []cluster.PeerID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -183,6 +186,7 @@ func (r *Roster) Found(id cluster.PeerID, addrs ...string) {
 	}
 }
 
+// SetHints replaces the hints about all members. The caller must not change the map afterwards.
 func (r *Roster) SetHints(all map[cluster.PeerID]Hints) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -221,6 +225,7 @@ func (r *Roster) IsMember(id cluster.PeerID) bool {
 	return ok || len(r.members) == 0 || r.leaving[id] > 0 || r.newcomers[id] > 0
 }
 
+// Member returns the facts about a member.
 func (r *Roster) Member(id cluster.PeerID) (cluster.Member, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -11,6 +11,7 @@ type Exit struct {
 	fail context.CancelCauseFunc // nil before Run
 }
 
+// Set names the function that ends the daemon.
 func (e *Exit) Set(fail context.CancelCauseFunc) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

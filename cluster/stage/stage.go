@@ -33,6 +33,7 @@ func New(fail context.CancelCauseFunc) *Stage {
 	return s
 }
 
+// Run starts fn. An error before the stage's end fails the daemon, with what as its subject.
 func (s *Stage) Run(what string, fn func(context.Context) error) {
 	s.wg.Go(func() {
 		if err := fn(s.ctx); err != nil && s.ctx.Err() == nil {
@@ -41,6 +42,7 @@ func (s *Stage) Run(what string, fn func(context.Context) error) {
 	})
 }
 
+// End cancels the goroutines and waits for them.
 func (s *Stage) End() {
 	s.stop()
 	s.wg.Wait()

@@ -21,6 +21,7 @@ type Applied struct {
 	advice func() string                         // returns the next step for the user without a quorum; "": unknown
 }
 
+// NewApplied returns an Applied that begins at the given index.
 func NewApplied(at uint64, quorum func(context.Context) (uint64, error), advice func() string) *Applied {
 	return &Applied{at: at, Quorum: quorum, advice: advice}
 }
@@ -42,6 +43,7 @@ func (r *Applied) CatchUp(ctx context.Context) error {
 	return nil
 }
 
+// Grow records that the log is applied up to at.
 func (r *Applied) Grow(at uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -51,6 +53,7 @@ func (r *Applied) Grow(at uint64) {
 	}
 }
 
+// Index returns the newest applied index.
 func (r *Applied) Index() uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()

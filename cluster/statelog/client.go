@@ -50,7 +50,7 @@ type Client struct {
 	Machine  *state.Machine
 	Releases *Releases
 	Applied  *Applied // index up to which the log is applied here
-	CutOff   *cutOff
+	CutOff   *CutOff
 	Session  *Session
 	Cramped  atomic.Bool // the voters' disks are nearly full, so ops that need space are refused
 }

@@ -9,7 +9,7 @@ import (
 
 // CutOff refuses changes while this peer is cut off, if the peer is configured that way. It refuses new changes at
 // once, and ends waiting ones when look finds the peer cut off. It is safe for concurrent use.
-type cutOff struct {
+type CutOff struct {
 	is func() bool // the peer is cut off now
 
 	mu      sync.Mutex
@@ -18,14 +18,15 @@ type cutOff struct {
 	release context.CancelCauseFunc
 }
 
-func NewCutOff(is func() bool) *cutOff {
-	c := &cutOff{is: is, why: fault.CutOff}
+// NewCutOff returns a CutOff that asks the given function whether the peer is cut off now.
+func NewCutOff(is func() bool) *CutOff {
+	c := &CutOff{is: is, why: fault.CutOff}
 	c.ctx, c.release = context.WithCancelCause(context.Background())
 	return c
 }
 
 // Err returns the reason why changes are refused now, or nil.
-func (c *cutOff) Err() error {
+func (c *CutOff) Err() error {
 	if !c.is() {
 		return nil
 	}
@@ -35,7 +36,7 @@ func (c *cutOff) Err() error {
 }
 
 // Look ends waiting changes if the peer is cut off. They and later ones fail with why.
-func (c *cutOff) Look(why error) {
+func (c *CutOff) Look(why error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.why = why
@@ -46,7 +47,7 @@ func (c *cutOff) Look(why error) {
 
 // Within returns a context that ends when the peer is cut off, and a function that releases it. It fails if the peer is
 // already cut off.
-func (c *cutOff) Within(ctx context.Context) (context.Context, func(), error) {
+func (c *CutOff) Within(ctx context.Context) (context.Context, func(), error) {
 	if err := c.Err(); err != nil {
 		return nil, nil, err
 	}

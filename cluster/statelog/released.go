@@ -16,6 +16,7 @@ type Releases struct {
 	next clock.Signal // signals that more indexes are released
 }
 
+// Open replaces the set, and wakes the callers that wait.
 func (g *Releases) Open(seen lease.Seen) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -23,18 +24,21 @@ func (g *Releases) Open(seen lease.Seen) {
 	g.next.Send()
 }
 
+// Has reports whether index is released.
 func (g *Releases) Has(index uint64) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.seen.Has(index)
 }
 
+// Prefix returns the index up to which all are released.
 func (g *Releases) Prefix() uint64 {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.seen.Prefix
 }
 
+// Wait returns when index is released, or fault.Timeout.
 func (g *Releases) Wait(ctx context.Context, index uint64) error {
 	for {
 		g.mu.Lock()

@@ -19,8 +19,8 @@ const (
 )
 
 // Session is the session in which this daemon proposes ops. Usually it lasts as long as the process. But the leader
-// ends the session if the process is silent for SessionExpiry, for example because it is frozen or cut off. A session
-// with locks ends sooner, after lockExpiry or waitedExpiry. The session's locks are then freed, and its pending
+// ends the session if the process is silent for long, for example because it is frozen or cut off. A session
+// with locks ends sooner; drive.Leader decides. The session's locks are then freed, and its pending
 // proposals are refused. The daemon begins a new session, and keeps its mount and its open files.
 type Session struct {
 	ID atomic.Uint64
@@ -29,7 +29,7 @@ type Session struct {
 	Snapshots atomic.Uint64
 	Begun     atomic.Bool // the session is open, and is renewed until it ends
 
-	// Used only by presence.
+	// Used only by the goroutine that opens and renews the session.
 	Number uint64    // orders the incarnations of this peer
 	Asked  time.Time // when the newest session was requested; zero: it is open
 }
@@ -57,6 +57,7 @@ func (i *Session) Wait(ctx context.Context, s *Client) error {
 // RandomSession returns a number that no other session has, and that is not 0.
 func RandomSession() uint64 { return Random() | 1 }
 
+// Random returns a number that cannot be predicted.
 func Random() uint64 {
 	var b [8]byte
 	rand.Read(b[:])

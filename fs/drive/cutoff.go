@@ -117,6 +117,7 @@ func (d *Mount) label(readOnly bool) {
 	}
 }
 
+// WhenCutOff returns the policy for a value of --when-cut-off.
 func WhenCutOff(text string) coherence.CutOff {
 	switch text {
 	case "wait":

@@ -11,11 +11,11 @@ import (
 	"dfs/fs/mount/fuse"
 )
 
-// early limits what programs may do on a mount that is not served yet. The mount appears when the daemon starts, so
+// Early limits what programs may do on a mount that is not served yet. The mount appears when the daemon starts, so
 // that no program writes into the directory below it while this peer waits for the others. The coherence driver handles
-// reads: no lease counts before Serve. early refuses changes until the last daemon's journal is replayed. The zero
+// reads: no lease counts before Serve. Early refuses changes until the last daemon's journal is replayed. The zero
 // value refuses nothing. It is safe for concurrent use.
-type early struct {
+type Early struct {
 	policy coherence.CutOff
 	cut    func() bool // operations no longer wait for the cluster
 	phase  atomic.Int32
@@ -30,7 +30,7 @@ const (
 )
 
 // Begin is called before the mount appears.
-func (e *early) Begin(policy coherence.CutOff, cut func() bool) {
+func (e *Early) Begin(policy coherence.CutOff, cut func() bool) {
 	e.policy, e.cut = policy, cut
 	e.phase.Store(waiting)
 }
@@ -39,7 +39,7 @@ var errEarly = fault.New("change", fault.ReadOnly,
 	"this peer is starting, and the drive is read-only here until it has reached the others")
 
 // Changes returns the reason why programs cannot change anything yet, or nil.
-func (e *early) Changes() error {
+func (e *Early) Changes() error {
 	if e.phase.Load() == serving {
 		return nil
 	}
@@ -48,7 +48,7 @@ func (e *early) Changes() error {
 
 // CutOff returns errEarly while this peer waits for the cluster and shows its last state. No other peer can be asked
 // then.
-func (e *early) CutOff() error {
+func (e *Early) CutOff() error {
 	if e.readOnly() {
 		return errEarly
 	}
@@ -56,13 +56,13 @@ func (e *early) CutOff() error {
 }
 
 // readOnly reports whether the mount shows this peer's last state.
-func (e *early) readOnly() bool {
+func (e *Early) readOnly() bool {
 	return e.phase.Load() == waiting && e.policy == coherence.Read && e.cut()
 }
 
 // RemoveMount removes the mount of a peer that never ran. If another daemon follows, the mount stays, and is dead after
 // this process has ended.
-func (e *early) RemoveMount(keep bool) error {
+func (e *Early) RemoveMount(keep bool) error {
 	if e.server == nil || keep {
 		return nil
 	}

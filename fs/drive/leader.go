@@ -34,7 +34,7 @@ type Leader struct {
 	Roster        *roster.Roster
 	SessionExpiry time.Duration // a session ends after this time of silence
 
-	settling time.Time // used only by round: before that, commits are not settled again
+	settling time.Time // used only by Round: before that, commits are not settled again
 
 	mu          sync.Mutex
 	peerReports map[cluster.PeerID]repair.PeerReport // reports of the peers in this term

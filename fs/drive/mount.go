@@ -45,7 +45,7 @@ type Mount struct {
 	Volume     *Volume
 	Started    *atomic.Bool // set when this peer serves
 
-	Early       early
+	Early       Early
 	FS          *vfs.FS           // nil without a mount
 	Delegations *delegate.Manager // likewise
 	Journal     *journal.Journal
@@ -55,9 +55,9 @@ type Mount struct {
 	Ending     atomic.Bool // the mount has served requests
 	Unmounted  atomic.Bool // the mount ended while this peer served
 	labelled   atomic.Bool // the mount is marked read-only
-	toldCutOff bool        // used only by presence: the loss of the cluster was reported
+	toldCutOff bool        // used only by Watch: the loss of the cluster was reported
 
-	mounts  mount.Watch // used only by presence
+	mounts  mount.Watch // used only by Watch
 	checked front       // likewise: the server for which the table of mounts was read last
 
 	mu     sync.Mutex

@@ -32,6 +32,7 @@ var (
 // At implements meta.Store.
 func (s *Store) At(index uint64) (meta.View, error) { return s.Image(index), nil }
 
+// Image is At with the queries for background work. 0 is the newest state, even if it is empty.
 func (s *Store) Image(index uint64) *meta.Image {
 	r, at := s.Machine.At(index)
 	return meta.NewView(r, at)
@@ -222,7 +223,7 @@ func (s *Store) Admit(op meta.Op) error {
 }
 
 // renames reports whether op changes names or extended attributes. While this peer is leaving the cluster, it must
-// refuse all changes. store.Admit refuses these ops, and fs/vfs refuses the other kinds.
+// refuse all changes. Store.Admit refuses these ops, and fs/vfs refuses the other kinds.
 func renames(op meta.Op) bool {
 	e := meta.TraitsOf(op).Effect
 	return e.OfNames() || e == meta.Xattrs

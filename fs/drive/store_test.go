@@ -99,7 +99,7 @@ func TestFetchedStateReportsNothingAsMissing(t *testing.T) {
 // A leaving member refuses changes from the moment it knows, and accepts them again if its removal is canceled. It
 // still sends earlier changes.
 func TestLeavingPeerIsReadOnly(t *testing.T) {
-	n := member.Membership{Early: new(early).Changes, Roster: roster.New(pid(1), nil)}
+	n := member.Membership{Early: new(Early).Changes, Roster: roster.New(pid(1), nil)}
 	s := Store{Client: &statelog.Client{}, Leaving: n.LeavingErr}
 	for _, state := range []cluster.State{cluster.Alive, cluster.Lost, cluster.Alive} {
 		n.Declared.Store(state == cluster.Lost)

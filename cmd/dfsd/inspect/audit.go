@@ -68,6 +68,7 @@ func forLog(act admin.Act) (on, result string) {
 	return "a path", act.Result
 }
 
+// Run logs the recorded acts until ctx ends.
 func (a *Auditor) Run(ctx context.Context) error {
 	for {
 		select {

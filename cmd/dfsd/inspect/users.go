@@ -58,6 +58,7 @@ func (m *usedBy) Decode(b []byte) error {
 	return r.Done()
 }
 
+// ServeUsers tells another peer which programs have an inode open here.
 func (in *Inspector) ServeUsers(_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message,
 	error) {
 	var m users

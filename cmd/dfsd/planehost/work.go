@@ -19,6 +19,7 @@ import (
 	"dfs/sched/plane/link"
 )
 
+// KindRelay is the kind of a request for another machine's sidecar.
 const KindRelay = wire.KindPlane + 2
 
 // workerHint is the last report of this machine's sidecar.
