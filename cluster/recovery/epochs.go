@@ -178,8 +178,7 @@ func judge(self surveyedMember, others []surveyedMember) (refused, next string) 
 				names = append(names, o.name)
 			}
 		}
-		newer := o.tail.Term > best.tail.Term || o.tail.Term == best.tail.Term && o.tail.Last > best.tail.Last
-		if newer && o.answers && !o.logless && !o.stateless {
+		if o.answers && !o.stateless && o.newerThan(best.logSummary) {
 			best = o
 		}
 	}
@@ -188,7 +187,7 @@ func judge(self surveyedMember, others []surveyedMember) (refused, next string) 
 		return "a majority of the voters answers (" + strings.Join(names, ", ") + "), and will agree on a leader",
 			"dfsctl wait ready"
 	case best.id != self.id:
-		return fmt.Sprintf("%s has a newer log, up to entry %d", best.name, best.tail.Last),
+		return fmt.Sprintf("%s has newer changes, up to entry %d", best.name, best.tail.Last),
 			"dfsctl cluster recover, on " + best.name
 	}
 	return "", ""

@@ -25,6 +25,7 @@ func TestConditionsForARecovery(t *testing.T) {
 	gone := func(w *surveyedMember) { w.answers = false }
 	learner := func(w *surveyedMember) { w.voter = false }
 	held := func(w *surveyedMember) { w.held = true }
+	logless := func(w *surveyedMember) { w.logless = true }
 	led := func(w *surveyedMember) { w.leader = "x" }
 	for _, c := range []struct {
 		what          string
@@ -46,10 +47,14 @@ func TestConditionsForARecovery(t *testing.T) {
 			[]surveyedMember{see("b", 9, 2, held), see("c", 0, 0, gone)}, "", ""},
 		{"a learner has a longer log", see("a", 9, 2),
 			[]surveyedMember{see("b", 0, 0, gone), see("c", 0, 0, gone), see("d", 10, 2, learner)},
-			"d has a newer log", "on d"},
+			"d has newer changes", "on d"},
 		{"a learner has entries of a later leader", see("a", 9, 2),
 			[]surveyedMember{see("b", 0, 0, gone), see("c", 0, 0, gone), see("d", 8, 3, learner)},
-			"d has a newer log", "on d"},
+			"d has newer changes", "on d"},
+		{"a peer has lost its log, and has the newest state", see("a", 9, 2),
+			[]surveyedMember{see("b", 20, 0, logless), see("c", 0, 0, gone)}, "b has newer changes", "on b"},
+		{"this one is that peer", see("b", 20, 0, logless),
+			[]surveyedMember{see("a", 9, 2), see("c", 0, 0, gone)}, "", ""},
 		{"an old version answers", see("a", 9, 2), []surveyedMember{see("b", 0, 0, gone), see("c", 0, 0,
 			func(w *surveyedMember) { w.tooOld = true })}, "too old", "update dfs there"},
 		{"there is no state here", see("a", 9, 2, func(w *surveyedMember) { w.stateless = true }),

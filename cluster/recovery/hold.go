@@ -36,6 +36,9 @@ func (e *Epochs) Rejoin(ctx context.Context, epoch string, yes bool) (r admin.Re
 	if r.Missed = to.Number > e.ID.Epoch.Number+1; !r.Missed {
 		r.Entries, r.More, since = e.State.Group.Alone(to)
 	}
+	if e.OwnLog.Lost.Load() { // its state may still have changes that the other drive lacks
+		r.More = e.State.Machine.Applied() > to.Index
+	}
 	e.Unsent(&r)
 	if !since.IsZero() {
 		r.Since = &since

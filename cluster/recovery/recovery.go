@@ -225,7 +225,7 @@ func (p *Peer) inspect(s *raft.Survivor, id *identity.Identity, w *request) erro
 		return fault.New("recover", fault.Refused, "no state here: neither the log nor the state has a cluster")
 	}
 	last, term := s.End()
-	w.Epoch = id.Epoch.Next(last.Index, last.Term, time.Now())
+	w.Epoch = id.Epoch.Next(max(last.Index, m.Applied()), last.Term, time.Now())
 	w.From, w.Term = max(last.Index, m.Applied())+raft.RecoveryIndexGap, term+1
 	return write(p.Data, *w)
 }

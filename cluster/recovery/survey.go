@@ -27,6 +27,14 @@ type logSummary struct {
 	held      bool   // it opens no log, because the cluster was recovered without it
 }
 
+// newerThan reports whether w has changes that other lacks. A peer without a log knows only the index of its state.
+func (w logSummary) newerThan(other logSummary) bool {
+	if w.logless || other.logless || w.tail.Term == other.tail.Term {
+		return w.tail.Last > other.tail.Last
+	}
+	return w.tail.Term > other.tail.Term
+}
+
 type askLogSummary struct{}
 
 func (*askLogSummary) Kind() wire.Kind        { return KindLogSummary }
@@ -55,6 +63,9 @@ func (e *Epochs) own() logSummary {
 		e.Log.Warn("cannot tell whether this peer has a state", "err", err)
 	}
 	w := logSummary{tail: e.State.Group.Tail(), logless: e.OwnLog.Lost.Load(), held: e.HeldBack() != ""}
+	if w.logless { // its state has all that it knows
+		w.tail = raft.Tail{Last: e.State.Machine.Applied()}
+	}
 	// An empty state is no loss while the log begins with its first entry.
 	w.stateless = err == nil && !there || e.State.Machine.Applied() == 0 && st.First > 1
 	if !st.Leader.IsZero() {
