@@ -94,12 +94,15 @@ func (d *Dir) MarkParts(store segment.Identity) error {
 
 func storeText(id segment.Identity) string { return hex.EncodeToString(id.Store[:]) }
 
-// anew is the advice if a part is missing that this peer cannot rebuild.
+// anew is the advice if a part is missing that this peer cannot rebuild. It deletes nothing, because the other
+// parts may be the only copy of some files.
 func (d *Dir) anew(p cluster.PeerID) string {
+	if Alone(d.Path) {
+		return "put it back; or save the files, which no other peer has: " + d.AdviceSalvage()
+	}
 	return fmt.Sprintf(
-		"put it back; or give this peer up: rm -r %s, dfsd join TOKEN --data %s, and dfsctl peer remove %s on "+
-			"another peer",
-		d.Path, d.Path, p.Short())
+		"put it back; or give this peer up: mv %[1]s %[1]s.old, dfsd join TOKEN --data %[1]s, and "+
+			"dfsctl peer remove %[2]s on another peer", d.Path, p.Short())
 }
 
 // CheckParts refuses a directory in which a part is missing or belongs to another peer.
@@ -175,6 +178,13 @@ func (d *Dir) CheckState(m *state.Machine) error {
 			": it is made anew from the log",
 			"%s is the state of another cluster: %s, and this peer is of %s", d.At("state"), identity.ClusterID(
 				g.ClusterID), d.id.Cluster)
+	case len(g.WrappedKey) > 0:
+		// The secret has no sum of its own. With a wrong one, this peer and the others would take each other for dead.
+		if _, err := identity.UnwrapKey(d.id.Secret, d.id.Cluster, g.WrappedKey); err != nil {
+			file := filepath.Join(d.At("identity"), "secret")
+			return misfits("restore it from a backup; if no identity is locked, every other peer has the same file",
+				"%s is damaged: it is not the secret of this cluster", file)
+		}
 	}
 	return nil
 }
@@ -205,7 +215,8 @@ func (d *Dir) RemoveUnfinishedPeer() error {
 		return err
 	}
 	if used || owner != cluster.IDOf(key.Public().(ed25519.PublicKey)) {
-		return misfits("put it back; or rm -r "+d.Path, "%s holds the log of peer %s, but no identity", d.Path,
+		return misfits("put it back; or mv "+d.Path+" "+d.Path+".old",
+			"%s holds the log of peer %s, but no identity", d.Path,
 			owner.Short())
 	}
 	d.log.Info("clearing away a cluster that was never finished", "data", d.Path)

@@ -106,9 +106,10 @@ func (o *OwnLog) Lose(m *state.Machine, cause error) error {
 	if err != nil {
 		return o.Data.Unreadable("log", err)
 	}
-	o.Log.Error("the log has rotted; a new one begins from the state, which has every entry that is known", "index",
+	o.Log.Error("the log has rotted; a new one begins from the state, and the last changes may be lost", "index",
 		applied, "aside", aside, "err", cause)
-	o.Events.Add("log damaged", "it begins anew from the state, which has every entry that is known", "index", applied)
+	o.Events.Add("log damaged", "it begins anew from the state; if the daemon had crashed, the last changes before "+
+		"that may be lost: check the newest files", "index", applied)
 	return nil
 }
 

@@ -128,5 +128,5 @@ func Peers(p placement.Policy, v cluster.View, w placement.Layout, blocks uint32
 		kind = fault.Unreachable
 	}
 	return nil, fault.New("convert", kind,
-		"%d+%d shards need as many peers; %d are there", w.Data, w.Parity, len(picked))
+		"%d+%d shards need as many peers; only %d answer and have room", w.Data, w.Parity, len(picked))
 }

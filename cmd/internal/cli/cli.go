@@ -119,12 +119,18 @@ func nextStep(program string, err error) string {
 	case fault.Timeout:
 		return "dfsctl status, then try again"
 	case fault.Corrupt, fault.Damaged:
+		if program == "dfsd" {
+			return "restore the file from a backup, then dfsd up; or save the files with dfsd salvage DATA --to DIR"
+		}
 		return "dfsctl where PATH"
 	case fault.NoSpace:
+		if program == "dfsd" {
+			return "free some space on that disk, then try again"
+		}
 		return "dfsctl peer list"
 	case fault.ReadOnly:
 		if program == "dfsd" {
-			return "look for errors of the disk (dmesg), then dfsd up; or remove the data directory and join anew"
+			return "look for errors of the disk (dmesg), then dfsd up; or join anew with another data directory"
 		}
 	}
 	return lastResort
