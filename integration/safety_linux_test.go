@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -74,6 +75,56 @@ func TestDurableAfterLostSegments(t *testing.T) {
 	ctlOK(t, emptied, "wait", "durable", emptied.Path("d"))
 	stopped.Kill()
 	allReadable(t, reader, want, "after wait durable")
+}
+
+// Most voters lose their logs, and the only whole log is old. The recovery must begin from the newest state.
+func TestRecoveryAfterRotKeepsTheNewestFiles(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 3, harness.Options{})
+	stale, writer := c.Peer(1), c.Peer(2)
+	stop(t, stale)
+	want := files(t, writer, "d", 5, 50_000)
+	must(t, os.WriteFile(writer.Path("later"), nil, 0o644)) // both logs now know that the files are committed
+	stop(t, c.Peer(3))
+	stop(t, writer)
+	for _, p := range c.Peers()[1:] {
+		logs, _ := filepath.Glob(filepath.Join(p.Data, "log", "*.log"))
+		flipAt(t, logs[0], 1400, 0)
+	}
+	for _, p := range c.Peers() {
+		p.Up()
+	}
+	var r admin.Recovery
+	until(t, "the stale peer names a better one", func() bool {
+		r, _ = stale.Admin.Recover(t.Context(), false)
+		return len(r.Survivors) == 2 && r.Refused != ""
+	})
+	best := c.Peer(int(r.Next[len(r.Next)-1] - '0'))
+	if !strings.Contains(r.Refused, "has newer changes") {
+		t.Fatalf("%+v", r)
+	}
+	ctlOK(t, best, "cluster", "recover", "--yes")
+	best.WaitReady()
+	allReadable(t, best, want, "after the recovery")
+}
+
+func TestADamagedSecretIsNamed(t *testing.T) {
+	harness.Together(t)
+	p := harness.Start(t, 1, harness.Options{}).Peer(1)
+	stop(t, p)
+	file := filepath.Join(p.Data, "identity", "secret")
+	good, err := os.ReadFile(file)
+	must(t, err)
+	bad := bytes.Clone(good)
+	i := bytes.IndexFunc(good[:40], func(r rune) bool { return byte(r) != good[0] })
+	bad[0] = good[i] // another letter of its alphabet
+	must(t, os.WriteFile(file, bad, 0o600))
+	p.Up()
+	if code, _ := p.Ended(); code == 0 || p.Logged(file+" is damaged") == 0 {
+		t.Fatalf("exit code %d", code)
+	}
+	must(t, os.WriteFile(file, good, 0o600))
+	p.Restart()
 }
 
 func TestCopiesReachEveryZone(t *testing.T) {

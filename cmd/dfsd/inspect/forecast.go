@@ -2,9 +2,11 @@ package inspect
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
+	"dfs/blockstore"
 	"dfs/cluster"
 	"dfs/cluster/roster"
 	"dfs/fs/drive"
@@ -15,7 +17,7 @@ import (
 type exposure struct {
 	unreadable int64                          // bytes on dead peers only, and bytes in bad replicas only
 	damaged    bool                           // some of them are of the second kind
-	stranded   bool                           // some data is only on peers that are dead or suspect
+	stranded   bool                           // some data is only on peers that are dead, suspect or stalled
 	sole       map[cluster.PeerID]meta.Amount // data that depends on one peer
 	doubt      string                         // why the maps may name replicas that do not exist; "": they do not
 }
@@ -28,7 +30,7 @@ func exposureOf(s *drive.Store, members cluster.View, hints map[cluster.PeerID]r
 			continue
 		}
 		maybe = append(maybe, p.ID)
-		if p.Seen == cluster.Alive {
+		if serves(&p) {
 			sure = append(sure, p.ID)
 		}
 		e.unreadable += hints[p.ID].Unreadable
@@ -52,6 +54,41 @@ func exposureOf(s *drive.Store, members cluster.View, hints map[cluster.PeerID]r
 	e.damaged, e.stranded, e.unreadable = e.unreadable > 0, stranded.Blocks > 0, e.unreadable+gone.Bytes()
 	e.sole, err = v.Sole(sure)
 	return e, err
+}
+
+// serves reports whether a peer can serve reads and vote now.
+func serves(p *cluster.Peer) bool { return p.Seen == cluster.Alive && !p.Stalled }
+
+// forgetEmptySurveys returns hints in which only peers with replicas survey their stores. A new peer cannot lack any.
+func forgetEmptySurveys(s *drive.Store, hints map[cluster.PeerID]roster.Hints) map[cluster.PeerID]roster.Hints {
+	v := s.Image(0)
+	defer v.Close()
+	hints = maps.Clone(hints)
+	for id, h := range hints {
+		if !h.Surveying {
+			continue
+		}
+		if effect, err := v.Without([]cluster.PeerID{id}, nil); err == nil && effect.Held.Extents == 0 {
+			h.Surveying = false
+			hints[id] = h
+		}
+	}
+	return hints
+}
+
+// fullPeers names the members that have no room for another extent, as a clause of a sentence, or returns "".
+func fullPeers(v cluster.View) string {
+	var names []string
+	for _, p := range v.Peers {
+		if p.Counts() && p.Capacity > 0 && p.Capacity-p.Reserve-p.Stored < blockstore.MaxBlocks*blockstore.Size {
+			names = append(names, p.Name)
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	slices.Sort(names)
+	return "; no room is left on " + strings.Join(names, ", ")
 }
 
 // Surveying returns the names of the members that are still checking their stores after a start.
@@ -87,7 +124,7 @@ func (e exposure) nextFailure(v cluster.View) string {
 		}
 		if v.Peers[i].Voter {
 			voters++
-			if v.Peers[i].Seen == cluster.Alive {
+			if serves(&v.Peers[i]) {
 				there++
 			}
 		}
@@ -96,7 +133,7 @@ func (e exposure) nextFailure(v cluster.View) string {
 	worst, worstStops, lost := "", false, meta.Amount{}
 	for i := range v.Peers {
 		p := &v.Peers[i]
-		if p.Seen != cluster.Alive {
+		if !serves(p) {
 			continue
 		}
 		stops, only := critical && p.Voter, e.sole[p.ID]

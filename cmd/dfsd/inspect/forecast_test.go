@@ -12,6 +12,8 @@ func TestTheCostOfTheNextFailure(t *testing.T) {
 		return cluster.Peer{Member: cluster.Member{ID: cluster.PeerID{name[0]}, Name: name}, Seen: seen, Voter: voter}
 	}
 	const here, away = cluster.Alive, cluster.Dead
+	stalled := peer("c", here, true)
+	stalled.Stalled = true
 	gigabyte := meta.Amount{Extents: 500, Blocks: 2_000_000}
 	for _, c := range []struct {
 		name  string
@@ -32,6 +34,8 @@ func TestTheCostOfTheNextFailure(t *testing.T) {
 		{"both", []cluster.Peer{peer("a", here, true), peer("b", here, true), peer("c", away, true)},
 			map[cluster.PeerID]meta.Amount{{'b'}: gigabyte},
 			"if b fails too, the drive stops until most voters are back, and 1.0 GB has no other copy that is there"},
+		{"a voter's disk stalls", []cluster.Peer{peer("a", here, true), peer("b", here, true), stalled}, nil,
+			"if a fails, the drive stops until most voters are back"},
 		{"nobody else", []cluster.Peer{peer("a", here, true)}, nil, "if a fails, the drive stops until it is back"},
 		{"all are there", []cluster.Peer{peer("a", here, true), peer("b", here, true), peer("c", here, true)}, nil,
 			"if one peer fails, the drive goes on and all data can be read"},

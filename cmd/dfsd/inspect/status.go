@@ -57,7 +57,8 @@ type Observer struct {
 func (o *Observer) Status(context.Context) (admin.Status, error) {
 	v := o.Roster.View()
 	g := o.Store.Group.Status()
-	hints := o.Roster.AllHints() // before the state: a peer withdraws lost replicas before it ends its survey
+	// The hints come before the state, because a peer withdraws lost replicas before it ends its survey.
+	hints := forgetEmptySurveys(o.Store, o.Roster.AllHints())
 	safety := o.Store.Safety()
 	members, electors := len(v.Peers), 0
 	for _, p := range v.Peers {
@@ -288,9 +289,10 @@ func health(v cluster.View, s admin.Status, strangers map[cluster.PeerID]string)
 		return admin.Degraded, fmt.Sprintf("%d of %d voters", s.Cluster.Voters, s.Cluster.VotersTarget)
 	case s.Repair.CrowdedBytes > 0 && s.Repair.CrowdedBytes == s.Repair.BytesBelowTarget:
 		return admin.Degraded,
-			cluster.Bytes(s.Repair.CrowdedBytes) + " lack a copy on another machine or in another zone"
+			cluster.Bytes(s.Repair.CrowdedBytes) + " lack a copy on another machine or in another zone" + fullPeers(v)
 	case s.Repair.ExtentsBelowTarget > 0:
-		return admin.Degraded, fmt.Sprintf("%d extents are below their copies", s.Repair.ExtentsBelowTarget)
+		return admin.Degraded, fmt.Sprintf("%d extents are below their copies%s", s.Repair.ExtentsBelowTarget,
+			fullPeers(v))
 	case s.Repair.DamagedReplicas > 0:
 		return admin.Degraded, fmt.Sprintf(
 			"%d replicas are damaged and no peer has what they lack: dfsctl fsck names the files",
