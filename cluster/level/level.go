@@ -18,7 +18,7 @@ package level
 const (
 	First  uint32 = 1 // the format of the first release; a peer that reports no level has this one
 	Levels uint32 = 2 // the log states the level of the cluster: state.SetLevel
-	// Stripes adds erasure coding: the ops Pack and MoveShard, layouts with parity in maps and directories.
+	// Stripes adds erasure coding: the ops MakeStripe and MoveShard, layouts with parity in maps and directories.
 	Stripes uint32 = 3
 	// Absences adds the facts SetAbsence and AddNotice. From this level on, members can be declared dead or draining.
 	// Their replicas then no longer count, which the first release would not know.
@@ -50,8 +50,8 @@ const (
 	// Inline adds tiny files that live in their inodes: commits with their bytes, and inodes in a shorter form.
 	Inline uint32 = 12
 
-	// Takes adds the op Take: a mount gets the delegation of files and directories that exist.
-	Takes uint32 = 13
+	// Acquisitions adds the op Acquire: a mount gets the delegation of files and directories that exist.
+	Acquisitions uint32 = 13
 
 	// Encryption adds the encryption of data that was stored before the cluster had a data key: the fact SetEncryption,
 	// and the op Renew for shared extents.

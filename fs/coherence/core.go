@@ -232,8 +232,8 @@ func (m *Core) add(o *op, c meta.Change) {
 		}
 		return
 	}
-	if len(c.Taken) > 0 {
-		m.addTaken(o, c.Taken, own)
+	if len(c.Acquired) > 0 {
+		m.addAcquired(o, c.Acquired, own)
 	}
 	content := map[meta.Ino]bool{}
 	for _, d := range c.Data {

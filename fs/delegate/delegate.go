@@ -3,17 +3,17 @@
 // Normally a change waits twice. First the log must commit it. Then the leader must release it, which the leader does
 // when all mounts have dropped the old state from their kernels' caches (fs/coherence). Neither wait is needed for an
 // inode that only one mount uses. Such an inode can be delegated to that mount, which is then its holder
-// (meta.Inode.Grant).
+// (meta.Inode.DelegatedTo).
 //
 // A new directory is delegated to the mount that created it, and so are the new files in it. An op that touches only
 // delegated inodes is a local op: the holder carries it out, queues it, and answers at once. The queued ops travel to
 // the log in order, one batch at a time.
 //
 // An existing directory can be delegated, too. If a mount changes the directory often and no other mount looks into it,
-// the mount takes the delegation with the op meta.Take (take.go). This package calls such a directory "taken" or "old".
-// The mount uses the delegation only once the leader has released the Take op, because until then other kernels may
-// have the directory in their caches. In a taken directory only removals are answered at once. Other ops there wait for
-// the log, but need no release.
+// the mount takes the delegation with the op meta.Acquire (acquire.go). This package calls such a directory "acquired"
+// or "old". The mount uses the delegation only once the leader has released the Acquire op, because until then other
+// kernels may have the directory in their caches. In an acquired directory only removals are answered at once. Other
+// ops there wait for the log, but need no release.
 //
 // Before another mount reads a delegated inode, it recalls the delegation. The holder then sends its queued ops and
 // ends the delegation (end.go). So programs on other mounts see all changes, unless the holder's machine crashes.
@@ -156,7 +156,7 @@ type Manager struct {
 	ends        ends
 	slots       slots
 	tries       uint64 // number of ops that were tried here
-	taking      takeState
+	acquiring   acquireState
 	nextIno     meta.Ino // reserved inode numbers are [nextIno, endIno)
 	endIno      meta.Ino
 	begun       []uint64      // sessions for which Begin has succeeded
@@ -165,22 +165,22 @@ type Manager struct {
 	incomingMu sync.Mutex
 	incoming   []meta.Change // applied changes, until Manager.lock processes them; guarded by incomingMu
 
-	work       chan struct{} // capacity 1: there are ops to send
-	urgent     chan struct{} // capacity 1: a caller waits for queued ops
-	syncing    atomic.Int32  // fsyncs in progress
-	nearLimit  chan struct{} // capacity 1: there are nearly too many delegations
-	takeWanted chan struct{} // capacity 1: there is a directory to take
+	work          chan struct{} // capacity 1: there are ops to send
+	urgent        chan struct{} // capacity 1: a caller waits for queued ops
+	syncing       atomic.Int32  // fsyncs in progress
+	nearLimit     chan struct{} // capacity 1: there are nearly too many delegations
+	acquireWanted chan struct{} // capacity 1: there is a directory to take
 }
 
 // delegation is the state of one delegated inode.
 type delegation struct {
 	typ    meta.Type // 0 if it is not known yet
 	newDir bool      // created in a new directory of this mount: closing it need not commit
-	// oldDir is set for an inode that existed before it was delegated (by a Take op). It is also set for a file that
-	// was created in such a directory, or moved into one. Most ops on these inodes are answered only when they are in
-	// the log; removals and changes of the atime are answered at once.
+	// oldDir is set for an inode that existed before it was delegated (by an Acquire op). It is also set for a file
+	// that was created in such a directory, or moved into one. Most ops on these inodes are answered only when they are
+	// in the log; removals and changes of the atime are answered at once.
 	oldDir     bool
-	unreleased bool   // its Take op is not known to be released, so other kernels may still cache it
+	unreleased bool   // its Acquire op is not known to be released, so other kernels may still cache it
 	confirmed  bool   // the state contains the delegation
 	ending     bool   // the end of the delegation was requested
 	cached     bool   // the kernel may have cached its attributes since the newest op
@@ -217,10 +217,10 @@ func New(below Metadata, coh Coherence, o Options) *Manager {
 	m := &Manager{
 		metadata: below, coh: coh, o: o, began: o.Now(),
 		work: make(chan struct{}, 1), urgent: make(chan struct{}, 1), nearLimit: make(chan struct{}, 1),
-		takeWanted: make(chan struct{}, 1),
-		slots:      slots{of: map[meta.Ino]uint64{}, flushWanted: make(chan struct{}, 1)},
-		ends:       ends{inFlight: map[meta.Ino]int{}, background: make(chan []meta.Ino, 1)},
-		session:    o.Session, waits: map[*waiter]bool{},
+		acquireWanted: make(chan struct{}, 1),
+		slots:         slots{of: map[meta.Ino]uint64{}, flushWanted: make(chan struct{}, 1)},
+		ends:          ends{inFlight: map[meta.Ino]int{}, background: make(chan []meta.Ino, 1)},
+		session:       o.Session, waits: map[*waiter]bool{},
 		last: beginOp, applied: beginOp,
 	}
 	m.clear()
@@ -236,11 +236,11 @@ func (m *Manager) clear() {
 // the replica has applied the entry. Applied must not block, because that would stall the log. So it does not take mu,
 // which may be held during a write to the journal.
 func (m *Manager) Applied(c meta.Change) {
-	if len(c.Delegated)+len(c.Taken)+len(c.Ended)+len(c.Gone) == 0 {
+	if len(c.Delegated)+len(c.Acquired)+len(c.Ended)+len(c.Gone) == 0 {
 		return
 	}
 	c = meta.Change{
-		Session: c.Session, Delegated: slices.Clone(c.Delegated), Taken: slices.Clone(c.Taken),
+		Session: c.Session, Delegated: slices.Clone(c.Delegated), Acquired: slices.Clone(c.Acquired),
 		Ended: slices.Clone(c.Ended), Gone: slices.Clone(c.Gone),
 	}
 	m.incomingMu.Lock()
@@ -268,8 +268,8 @@ func (m *Manager) process(c meta.Change) {
 			}
 			m.delegations[ino].confirmed = true
 		}
-		for _, t := range c.Taken {
-			m.addDelegation(t.Ino, m.taking.delegation(t, m.now()))
+		for _, t := range c.Acquired {
+			m.addDelegation(t.Ino, m.acquiring.delegation(t, m.now()))
 		}
 	}
 	for _, ino := range c.Ended {
@@ -309,7 +309,7 @@ func (m *Manager) Reset() error {
 	m.delegations = map[meta.Ino]*delegation{}
 	for _, ino := range inos {
 		h := old[ino]
-		if h == nil { // a Take op in the snapshot may have delegated it, and may not be released yet
+		if h == nil { // an Acquire op in the snapshot may have delegated it, and may not be released yet
 			h = &delegation{lastUsed: now, unreleased: true}
 		}
 		h.confirmed = true

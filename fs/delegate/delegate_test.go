@@ -483,7 +483,7 @@ func TestEndOfADelegation(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer v2.Close()
-	if f, err = v2.Stat(f.Ino); err != nil || f.Size != 4 || f.Grant != 0 {
+	if f, err = v2.Stat(f.Ino); err != nil || f.Size != 4 || f.DelegatedTo != 0 {
 		t.Fatalf("after GiveUp the file is %+v, %v", f, err)
 	}
 	before := r.log.throughLog

@@ -110,7 +110,7 @@ func (m *Manager) endInBackground(ctx context.Context) {
 func (m *Manager) markRecalled(ino meta.Ino) (ours bool, err error) {
 	m.lock()
 	defer m.mu.Unlock()
-	m.taking.noteRecall(m.now(), ino, m.delegations[ino])
+	m.acquiring.noteRecall(m.now(), ino, m.delegations[ino])
 	if h := m.delegations[ino]; h != nil {
 		h.ending = true
 		return true, nil
@@ -121,7 +121,7 @@ func (m *Manager) markRecalled(ino meta.Ino) (ours bool, err error) {
 	if errors.Is(err, fault.NotExist) {
 		return false, nil
 	}
-	return st.Grant == m.session, err
+	return st.DelegatedTo == m.session, err
 }
 
 // likelyNext returns the delegated inodes that the recalling mount will probably look at after ino. For a directory,
@@ -162,7 +162,7 @@ func (m *Manager) neighbours(ino meta.Ino) (inos []meta.Ino) {
 		}
 		looks -= len(in)
 		for _, e := range in {
-			if busy := e.Inode.Type == meta.Dir && !m.idleDir(e.Inode.Ino); e.Inode.Grant == 0 || busy {
+			if busy := e.Inode.Type == meta.Dir && !m.idleDir(e.Inode.Ino); e.Inode.DelegatedTo == 0 || busy {
 				continue
 			}
 			inos = append(inos, e.Inode.Ino)

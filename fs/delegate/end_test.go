@@ -45,7 +45,7 @@ func look(t *testing.T, r *rig, dir meta.Ino) (recalls int) {
 			st, err := v.Stat(ino)
 			v.Close()
 			must(t, err)
-			if st.Grant == 0 {
+			if st.DelegatedTo == 0 {
 				return st
 			}
 			if try == 2 {

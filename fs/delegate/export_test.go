@@ -13,5 +13,5 @@ func (m *Manager) GiveUpAll(ctx context.Context, inos []meta.Ino) error { return
 func (m *Manager) ForgetLooks() {
 	m.lock()
 	defer m.mu.Unlock()
-	m.taking.backoff = nil
+	m.acquiring.backoff = nil
 }

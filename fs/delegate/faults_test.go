@@ -479,8 +479,8 @@ func TestOnlyTheLogConfirmsADelegation(t *testing.T) {
 	v, _ := r.log.At(0)
 	defer v.Close()
 	st, err := v.Stat(sub)
-	if err != nil || r.m.Delegated(sub) != (st.Grant != 0) {
-		t.Errorf("delegated here: %v; in the state: %x, %v", r.m.Delegated(sub), st.Grant, err)
+	if err != nil || r.m.Delegated(sub) != (st.DelegatedTo != 0) {
+		t.Errorf("delegated here: %v; in the state: %x, %v", r.m.Delegated(sub), st.DelegatedTo, err)
 	}
 }
 

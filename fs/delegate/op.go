@@ -55,7 +55,7 @@ func (m *Manager) do(ctx context.Context, op meta.Op, below apply) (meta.Result,
 	for {
 		admitted := m.metadata.Admit(op) == nil
 		m.lock()
-		if len(m.delegations) == 0 && m.overlay.Len() == 0 && !m.taking.inFlight {
+		if len(m.delegations) == 0 && m.overlay.Len() == 0 && !m.acquiring.inFlight {
 			return m.proposeUninspected(ctx, op, below) // unlocks
 		}
 		t, err := m.inspect(op)

@@ -36,10 +36,10 @@ func (m *Manager) checkOtherHolder(v meta.View, obj coherence.Object) error {
 		return nil
 	}
 	st, err := v.Stat(obj.Ino())
-	if err != nil || st.Grant == 0 || !m.foreign(st.Grant) || !m.leased() {
+	if err != nil || st.DelegatedTo == 0 || !m.foreign(st.DelegatedTo) || !m.leased() {
 		return nil // if Stat has failed, the caller's own read fails too
 	}
-	return &delegatedElsewhere{st.Grant, st.Ino}
+	return &delegatedElsewhere{st.DelegatedTo, st.Ino}
 }
 
 func (m *Manager) foreign(session uint64) bool {
@@ -114,10 +114,10 @@ func (m *Manager) recallAll(ctx context.Context, ask *recaller, inos []meta.Ino)
 			v := meta.NewView(r, index)
 			st, err := v.Stat(ino)
 			v.Close()
-			if err != nil || st.Grant == 0 || !m.foreign(st.Grant) {
+			if err != nil || st.DelegatedTo == 0 || !m.foreign(st.DelegatedTo) {
 				break
 			}
-			if err := ask.recall(ctx, m, st.Grant, ino); err != nil {
+			if err := ask.recall(ctx, m, st.DelegatedTo, ino); err != nil {
 				return err
 			}
 		}

@@ -26,7 +26,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(sendAfterEnd, stop) })()
 	var others sync.WaitGroup
 	defer others.Wait()
-	others.Go(func() { m.take(ctx) })
+	others.Go(func() { m.acquire(ctx) })
 	others.Go(func() { m.endInBackground(ctx) })
 	others.Go(func() { m.flushClosed(ctx) })
 	rush := false // somebody waits for ops behind an empty slot

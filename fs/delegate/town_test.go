@@ -38,7 +38,7 @@ type town struct {
 	mu       sync.Mutex
 	released uint64
 	changed  chan struct{} // closed when released has grown
-	takes    int
+	acquires int
 }
 
 // resident is one mount: kernel, file system, delegations and coherence.
@@ -111,9 +111,9 @@ type townLog struct {
 
 func (l *townLog) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	r, err := l.ApplyEarly(ctx, op)
-	if _, take := op.(meta.Take); take && err == nil {
+	if _, take := op.(meta.Acquire); take && err == nil {
 		l.p.town.mu.Lock()
-		l.p.town.takes++
+		l.p.town.acquires++
 		l.p.town.mu.Unlock()
 	}
 	index := r.Index
@@ -529,7 +529,7 @@ func (s drive) step(c call) (drive, bool) {
 	return s, there == c.There
 }
 
-// explain looks for an order of all calls in which each one takes effect between its begin and its end, and every
+// explain looks for an order of all calls in which each one acquires effect between its begin and its end, and every
 // answer is right. If there is none, it returns where the longest order ends.
 func explain(programs [][]call) (stuck string) {
 	longest := 0
@@ -574,7 +574,7 @@ func explain(programs [][]call) (stuck string) {
 	return stuck
 }
 
-// program makes operations in bursts, so that its mount takes the directory.
+// program makes operations in bursts, so that its mount acquires the directory.
 func (p *resident) program(ctx context.Context, r *rand.Rand, dir meta.Ino, bursts int) (ops []call) {
 	p.Add(dir)
 	for range bursts {
@@ -617,16 +617,16 @@ func seeds() int {
 }
 
 // Mounts take one directory from each other while programs work in it. No answer contradicts another.
-func TestTakenDirectoriesAreLinearizable(t *testing.T) {
-	takes := 0
+func TestAcquiredDirectoriesAreLinearizable(t *testing.T) {
+	acquires := 0
 	for seed := range uint64(seeds()) {
-		synctest.Test(t, func(t *testing.T) { takes += playTown(t, seed) })
+		synctest.Test(t, func(t *testing.T) { acquires += playTown(t, seed) })
 		if t.Failed() {
 			t.Fatalf("seed %d", seed)
 		}
 	}
-	if takes < 2*seeds() {
-		t.Errorf("only %d takes", takes)
+	if acquires < 2*seeds() {
+		t.Errorf("only %d acquires", takes)
 	}
 }
 
@@ -657,5 +657,5 @@ func playTown(t *testing.T, seed uint64) int {
 	if stuck := explain(programs); stuck != "" {
 		t.Errorf("no order explains all answers: %s", stuck)
 	}
-	return w.takes
+	return w.acquires
 }

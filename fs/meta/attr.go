@@ -138,7 +138,7 @@ func (a *apply) accessed(op Accessed) error {
 		if err != nil {
 			return err
 		}
-		if n == nil || n.Grant != 0 && n.Grant != a.c.Session {
+		if n == nil || n.DelegatedTo != 0 && n.DelegatedTo != a.c.Session {
 			continue
 		}
 		// An atime after the ctime may have been set by a program.

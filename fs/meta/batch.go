@@ -179,7 +179,7 @@ func fence(r reader, op Op, journal, proposer uint64) error {
 	n, ok, err := getInode(r, ino)
 	ours := []uint64{journal, proposer}
 	switch {
-	case err != nil || !ok || slices.Contains(ours, n.Grant):
+	case err != nil || !ok || slices.Contains(ours, n.DelegatedTo):
 		return err
 	case at != 0 && journal == proposer && n.Ctime > at:
 		return fault.New("batch", fault.Conflict, "inode %d was changed by another mount since", ino)

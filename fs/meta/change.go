@@ -36,7 +36,7 @@ func (c *Change) add(o *Change) {
 	c.Orphaned = append(c.Orphaned, o.Orphaned...)
 	c.Gone = append(c.Gone, o.Gone...)
 	c.Delegated = append(c.Delegated, o.Delegated...)
-	c.Taken = append(c.Taken, o.Taken...)
+	c.Acquired = append(c.Acquired, o.Acquired...)
 	c.Ended = append(c.Ended, o.Ended...)
 	c.Freed = append(c.Freed, o.Freed...)
 	c.Added = append(c.Added, o.Added...)
@@ -47,7 +47,7 @@ func (c *Change) add(o *Change) {
 
 // orNil returns the change for subscribers: nil if nothing changed.
 func (c *Change) orNil() any {
-	if len(c.Attrs)+len(c.Data)+len(c.Names)+len(c.Orphaned)+len(c.Gone)+len(c.Delegated)+len(c.Taken)+
+	if len(c.Attrs)+len(c.Data)+len(c.Names)+len(c.Orphaned)+len(c.Gone)+len(c.Delegated)+len(c.Acquired)+
 		len(c.Ended)+len(c.Freed)+len(c.Added)+len(c.Locked) == 0 && !c.Members {
 		return nil
 	}

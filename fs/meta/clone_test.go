@@ -100,7 +100,7 @@ func (w *world) replace() {
 		}
 		next.Location.Peers = append(slices.Clone(peers), more[0])
 	case 2:
-		if w.stat(i).Grant != 0 {
+		if w.stat(i).DelegatedTo != 0 {
 			return
 		}
 		next = w.extent(old.Off/512, old.Span.Count, 1+w.r.IntN(3))

@@ -18,7 +18,7 @@ func appendInode(b []byte, n Inode) []byte {
 	b = append(b, inodeFormat, byte(n.Type))
 	for _, v := range [...]uint64{uint64(n.Ino), uint64(n.Mode), uint64(n.UID), uint64(n.GID),
 		uint64(n.Nlink), n.Blocks, uint64(n.Rdev),
-		n.TruncGen, n.Changed, n.DataGen, n.Writer, n.Grant, uint64(n.Parent), uint64(n.cuts)} {
+		n.TruncGen, n.Changed, n.DataGen, n.Writer, n.DelegatedTo, uint64(n.Parent), uint64(n.cuts)} {
 		b = wire.AppendUint(b, v)
 	}
 	for _, v := range [...]int64{n.Size, int64(n.Atime), int64(n.Mtime), int64(n.Ctime), int64(n.Btime)} {
@@ -94,7 +94,7 @@ func readInode(d *wire.Reader) (Inode, error) {
 	n := Inode{Type: Type(d.Byte()), Ino: Ino(d.Uint()), Mode: d.Uint32(), UID: d.Uint32(),
 		GID: d.Uint32(), Nlink: d.Uint32(),
 		Blocks: d.Uint(), Rdev: d.Uint32(), TruncGen: d.Uint(), Changed: d.Uint(), DataGen: d.Uint(), Writer: d.Uint(),
-		Grant: d.Uint(), Parent: Ino(d.Uint()), cuts: uint8(d.Uint())}
+		DelegatedTo: d.Uint(), Parent: Ino(d.Uint()), cuts: uint8(d.Uint())}
 	n.Size, n.Atime, n.Mtime, n.Ctime, n.Btime = d.Int(), Time(d.Int()), Time(d.Int()), Time(d.Int()), Time(d.Int())
 	n.Target = d.String(TargetMax)
 	var err error

@@ -28,7 +28,7 @@ const (
 	hasCtime // not mtime
 	hasAtime // not the time of the creation
 	hasNlink // not that of a new inode
-	hasGrant
+	hasDelegation
 	hasParent
 	hasLayout
 	hasFolded
@@ -89,7 +89,7 @@ func encodeShort(n Inode) []byte {
 	since(hasCtime, n.Ctime, n.Mtime)
 	since(hasAtime, n.Atime, n.Btime)
 	number(hasNlink, uint64(n.Nlink), uint64(nlink))
-	number(hasGrant, n.Grant, 0)
+	number(hasDelegation, n.DelegatedTo, 0)
 	number(hasParent, uint64(n.Parent), 0)
 	if has(hasLayout, n.Layout != placement.Layout{}) {
 		b = n.Layout.Append(b)
@@ -153,7 +153,7 @@ func readShort(ino Ino, d *wire.Reader) (n Inode, err error) {
 	n.Ctime = since(hasCtime, n.Mtime)
 	n.Atime = since(hasAtime, n.Btime)
 	n.Nlink = uint32(number(hasNlink, uint64(nlink)))
-	n.Grant = number(hasGrant, 0)
+	n.DelegatedTo = number(hasDelegation, 0)
 	n.Parent = Ino(number(hasParent, 0))
 	if set&hasLayout != 0 {
 		if n.Layout, err = placement.ReadLayout(d); err != nil {

@@ -46,7 +46,7 @@ func (a *apply) commit(op Commit) error {
 			return err
 		}
 	}
-	if op.EndDelegation && n.Grant != 0 && n.Grant == a.c.Session {
+	if op.EndDelegation && n.DelegatedTo != 0 && n.DelegatedTo == a.c.Session {
 		return a.undelegate(n)
 	}
 	return nil

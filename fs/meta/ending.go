@@ -32,7 +32,7 @@ func (a *apply) endDelegation(op EndDelegation) (r Result, err error) {
 		if err != nil {
 			return Result{}, err
 		}
-		if n == nil || n.Grant == 0 || n.Grant != op.Session {
+		if n == nil || n.DelegatedTo == 0 || n.DelegatedTo != op.Session {
 			continue
 		}
 		if bytes += inodeBytes + len(n.Target); all && bytes > endBytes {
@@ -48,15 +48,15 @@ func (a *apply) endDelegation(op EndDelegation) (r Result, err error) {
 
 func (a *apply) undelegate(n *node) error {
 	a.ch.Ended = append(a.ch.Ended, n.Ino)
-	holder := n.Grant
-	n.Grant, n.dirty = 0, true
+	holder := n.DelegatedTo
+	n.DelegatedTo, n.dirty = 0, true
 	return a.tx.Delete(delegationKey(holder, n.Ino))
 }
 
 // NewNameless reports whether a file was created without a name and is still delegated to its creator. The creator may
 // not have had time to report that it has the file open.
 func (n *Inode) NewNameless() bool {
-	return n.Type == File && n.Nlink == 0 && n.Parent != 0 && n.Grant != 0
+	return n.Type == File && n.Nlink == 0 && n.Parent != 0 && n.DelegatedTo != 0
 }
 
 // reap drops as many orphans as one op may.
@@ -113,7 +113,7 @@ func (a *apply) remove(n *node) error {
 	if err := a.deleteAll(append(keys, orphanKey(n.Ino)), err); err != nil {
 		return err
 	}
-	if n.Grant != 0 {
+	if n.DelegatedTo != 0 {
 		if err := a.undelegate(n); err != nil {
 			return err
 		}

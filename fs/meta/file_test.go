@@ -386,7 +386,7 @@ func TestDelegations(t *testing.T) {
 	n := d.do(Commit{
 		Ino: a, Extents: []extent.Extent{d.extent(0, 1, 1)}, End: 9, Mtime: 5, Attrs: attrs, EndDelegation: true,
 	}).Inode
-	if n.Grant != 0 || n.Mode != 0o4711 || n.UID != 3 || n.Mtime != 77 || n.Size != 9 {
+	if n.DelegatedTo != 0 || n.Mode != 0o4711 || n.UID != 3 || n.Mtime != 77 || n.Size != 9 {
 		t.Fatalf("%+v", n)
 	}
 	if ch := d.last(); !slices.Equal(ch.Ended, []Ino{a}) {

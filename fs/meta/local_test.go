@@ -189,7 +189,7 @@ func TestLocalDriveStoresFiles(t *testing.T) {
 	d := newDrive(t, 2)
 	a := d.dir(Root, "a")
 	f := d.do(Create{Dir: a, Name: "f", Type: File, Mode: 0o600, UID: 7, GID: 8, Time: 9, Delegate: true}).Inode
-	if f.Nlink != 1 || f.Mode != 0o600 || f.UID != 7 || f.Grant != d.Session() || f.Changed != d.last().Index {
+	if f.Nlink != 1 || f.Mode != 0o600 || f.UID != 7 || f.DelegatedTo != d.Session() || f.Changed != d.last().Index {
 		t.Fatalf("%+v", f)
 	}
 	d.write(f.Ino, d.extent(0, 4, 2))

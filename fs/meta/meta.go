@@ -80,29 +80,29 @@ func TimeAt(sec, nsec int64) Time {
 
 // Inode is the attributes of a file.
 type Inode struct {
-	Ino      Ino
-	Type     Type
-	Mode     uint32 // permission bits, setuid, setgid, sticky: 07777
-	UID, GID uint32
-	Nlink    uint32
-	Size     int64  // bytes of a file, entries of a directory, bytes of a symlink's target
-	Blocks   uint64 // 512-byte blocks, without holes; may be too high after a truncation (see View.Blocks)
-	Atime    Time
-	Mtime    Time // of a directory: strictly increases with every change of its names
-	Ctime    Time
-	Btime    Time
-	Rdev     uint32
-	TruncGen uint64           // number of truncations; a Commit with another number is refused
-	Changed  uint64           // log index of the last change of these attributes
-	DataGen  uint64           // log index of the last change of the file's bytes
-	Writer   uint64           // session that last changed the file's bytes
-	Grant    uint64           // session to which it is delegated; 0: none
-	Parent   Ino              // parent directory, of a directory or of a file that never had a name; otherwise 0
-	Target   string           // of a symlink
-	Layout   placement.Layout // layout for new extents of this file, or for new entries of this directory
-	Xattrs   uint32           // length of the list of its extended attributes' names; 0 if it has none
-	Special  Special          // marks its extended attributes that dfs itself interprets, such as ACLs
-	Flags    Flags
+	Ino         Ino
+	Type        Type
+	Mode        uint32 // permission bits, setuid, setgid, sticky: 07777
+	UID, GID    uint32
+	Nlink       uint32
+	Size        int64  // bytes of a file, entries of a directory, bytes of a symlink's target
+	Blocks      uint64 // 512-byte blocks, without holes; may be too high after a truncation (see View.Blocks)
+	Atime       Time
+	Mtime       Time // of a directory: strictly increases with every change of its names
+	Ctime       Time
+	Btime       Time
+	Rdev        uint32
+	TruncGen    uint64           // number of truncations; a Commit with another number is refused
+	Changed     uint64           // log index of the last change of these attributes
+	DataGen     uint64           // log index of the last change of the file's bytes
+	Writer      uint64           // session that last changed the file's bytes
+	DelegatedTo uint64           // session to which it is delegated; 0: none
+	Parent      Ino              // parent directory, of a directory or of a file that never had a name; otherwise 0
+	Target      string           // of a symlink
+	Layout      placement.Layout // layout for new extents of this file, or for new entries of this directory
+	Xattrs      uint32           // length of the list of its extended attributes' names; 0 if it has none
+	Special     Special          // marks its extended attributes that dfs itself interprets, such as ACLs
+	Flags       Flags
 
 	// A truncation of a large file deletes only some of the records beyond the new end. The others are called doomed:
 	// reads skip them, and later Trim ops delete them. This field counts their blocks.
@@ -546,7 +546,7 @@ type Change struct {
 	Orphaned  []Ino      // inodes that lost their last name
 	Gone      []Ino      // deleted inodes
 	Delegated []Ino      // new inodes that are delegated to Session
-	Taken     []Taken    // existing inodes that are delegated to Session from now on
+	Acquired  []Acquired // existing inodes that are delegated to Session from now on
 	Ended     []Ino      // inodes whose delegation ended
 	Freed     []Freed    // blocks that no map names any more
 	Added     []MapEntry // new records of maps, and records with changed peers

@@ -90,9 +90,9 @@ func (a *apply) create(op Create) error {
 		return err
 	}
 	if op.Delegate && a.c.Session != 0 && (n.Type != Dir || !n.Layout.CommitClose) {
-		n.Grant = a.c.Session
+		n.DelegatedTo = a.c.Session
 		a.ch.Delegated = append(a.ch.Delegated, n.Ino)
-		if err := a.tx.Set(delegationKey(n.Grant, n.Ino), nil); err != nil {
+		if err := a.tx.Set(delegationKey(n.DelegatedTo, n.Ino), nil); err != nil {
 			return err
 		}
 	}

@@ -308,12 +308,12 @@ func TestLinksAreCounted(t *testing.T) {
 func TestNamelessFiles(t *testing.T) {
 	d := newDrive(t, 1)
 	f := d.do(Create{Dir: Root, Name: Nameless, Type: File, Mode: 0o600, Time: 5, Delegate: true}).Inode
-	if f.Nlink != 0 || f.Grant == 0 || d.stat(Root).Size != 0 || !slices.Equal(d.last().Orphaned, []Ino{f.Ino}) {
+	if f.Nlink != 0 || f.DelegatedTo == 0 || d.stat(Root).Size != 0 || !slices.Equal(d.last().Orphaned, []Ino{f.Ino}) {
 		t.Fatalf("%+v", f)
 	}
 	d.do(Reap{Inos: []Ino{f.Ino}})
 	d.do(Link{Ino: f.Ino, Dir: Root, Name: "f", Time: 6})
-	d.do(EndDelegation{Session: f.Grant, Inos: []Ino{f.Ino}})
+	d.do(EndDelegation{Session: f.DelegatedTo, Inos: []Ino{f.Ino}})
 	d.do(Reap{Inos: []Ino{f.Ino}})
 	if n, err := d.walk("f"); err != nil || n.Ino != f.Ino || n.Nlink != 1 {
 		t.Fatalf("%+v, %v", n, err)
@@ -326,7 +326,7 @@ func TestNamelessFiles(t *testing.T) {
 	d.do(Unlink{Dir: Root, Name: "f"})
 	d.refuse(fault.NotExist, Link{Ino: f.Ino, Dir: Root, Name: "again"})
 	g := d.do(Create{Dir: Root, Name: Nameless, Type: File, Delegate: true}).Inode
-	d.do(EndDelegation{Session: g.Grant, Inos: []Ino{g.Ino}})
+	d.do(EndDelegation{Session: g.DelegatedTo, Inos: []Ino{g.Ino}})
 	d.do(Reap{Inos: []Ino{f.Ino, g.Ino}})
 	if c := d.last(); !slices.Equal(c.Gone, []Ino{f.Ino, g.Ino}) {
 		t.Fatalf("%+v", c)

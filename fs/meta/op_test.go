@@ -58,7 +58,8 @@ func every() []Op {
 		Unlock{Ino: 5, Owner: 1 << 63, Whole: true, From: 1, End: lock.EndOfAll, Cancel: 3},
 		EndLocks{Session: 1 << 62},
 		Clone{Src: 4, Dst: 5, SrcOff: 512, DstOff: 1024, N: 99, Mtime: 6, Time: 7},
-		Pack{Stripe: Stripe{ID: blockstore.ID{9}, Data: 2, Parity: 1, Blocks: 8, Peers: []cluster.PeerID{p, q, {4}}},
+		MakeStripe{Stripe: Stripe{ID: blockstore.ID{9}, Data: 2, Parity: 1, Blocks: 8,
+			Peers: []cluster.PeerID{p, q, {4}}},
 			Pieces: []Packed{{Ino: 7, Off: 512, Span: es[0].Span, Tail: 3, At: 5}}},
 		PackSmall{Span: blockstore.Span{Extent: blockstore.ID{8}, Count: 9},
 			Location: placement.Location{Data: 1, Peers: []cluster.PeerID{p, q}, Key: 2, Blocks: 9},
@@ -148,7 +149,7 @@ func TestLateFieldsReadBack(t *testing.T) {
 func TestInodesReadBack(t *testing.T) {
 	n := Inode{Ino: 1, Type: 2, Mode: 3, UID: 4, GID: 5, Nlink: 6, Size: 7, Blocks: 8, Atime: 9, Mtime: 10, Ctime: 11,
 		Btime: -12, Rdev: 13,
-		TruncGen: 14, Changed: 15, DataGen: 16, Writer: 17, Grant: 18, Parent: 19, Target: "x",
+		TruncGen: 14, Changed: 15, DataGen: 16, Writer: 17, DelegatedTo: 18, Parent: 19, Target: "x",
 		Layout: placement.Layout{Copies: 2}, cuts: 3,
 		Xattrs: 20, Special: HasCapability, xbytes: 21, Flags: Archive, folded: true, doomed: 22, rough: true,
 		inline: "y", salt: 23, older: 24}

@@ -158,24 +158,24 @@ var endLocksOp = describe(spec[EndLocks]{
 	apply:  (*apply).endLocks,
 })
 
-func (Pack) kind() *kind { return packOp }
+func (MakeStripe) kind() *kind { return makeStripeOp }
 
-var packOp = describe(spec[Pack]{
+var makeStripeOp = describe(spec[MakeStripe]{
 	number: 26, name: "make a stripe", Traits: upkeep, sender: admins,
-	level: level.Stripes, levelOf: func(o Pack) uint32 {
+	level: level.Stripes, levelOf: func(o MakeStripe) uint32 {
 		if o.Stripe.Key != 0 {
 			return level.Sealed
 		}
 		return level.Stripes
 	},
-	fields: func(f *wire.Fields, o *Pack) {
+	fields: func(f *wire.Fields, o *MakeStripe) {
 		id := o.Stripe.ID
 		wire.Fixed(f, id[:])
 		wire.Checked(f, &o.Stripe, func(s Stripe, b []byte) []byte { return s.append(b) }, readStripe)
 		o.Stripe.ID = id
 		packedFields(f, &o.Pieces)
 	},
-	apply: plain((*apply).pack),
+	apply: plain((*apply).makeStripe),
 })
 
 func packedFields(f *wire.Fields, pieces *[]Packed) {
@@ -221,12 +221,12 @@ var recountOp = describe(spec[Recount]{
 	apply: plain((*apply).recount),
 })
 
-func (Take) kind() *kind { return takeOp }
+func (Acquire) kind() *kind { return acquireOp }
 
-var takeOp = describe(spec[Take]{
-	number: 30, name: "delegate", level: level.Takes, Traits: upkeep, sender: admins,
-	fields: func(f *wire.Fields, o *Take) { inosFields(f, &o.Inos) },
-	apply:  plain((*apply).take),
+var acquireOp = describe(spec[Acquire]{
+	number: 30, name: "delegate", level: level.Acquisitions, Traits: upkeep, sender: admins,
+	fields: func(f *wire.Fields, o *Acquire) { inosFields(f, &o.Inos) },
+	apply:  plain((*apply).acquire),
 })
 
 func (Renew) kind() *kind { return renewOp }

@@ -58,7 +58,7 @@ func applyOne(a *apply, op Op) (Result, *Change, error) {
 	}
 	r, err := op.kind().apply(a, op)
 	if err == nil {
-		err = a.checkNotTaken(op)
+		err = a.checkNotAcquired(op)
 	}
 	if err == nil {
 		err = a.finish()
@@ -173,7 +173,7 @@ func (a *apply) node(ino Ino) (*node, error) {
 	}
 	n := &node{Inode: in}
 	a.nodes = append(a.nodes, n)
-	if n.Grant == 0 || n.Grant != a.c.Session {
+	if n.DelegatedTo == 0 || n.DelegatedTo != a.c.Session {
 		a.foreign++
 	}
 	return n, nil

@@ -27,7 +27,7 @@ func (a *apply) replace(op Replace, add func(*node, record) error) error {
 	if !sameCover(op.Old, op.New) {
 		return fault.New("replace", fault.Invalid, "new records cover other bytes")
 	}
-	if n.Grant != 0 && !extent.Map(op.Old).SameSpans(op.New) {
+	if n.DelegatedTo != 0 && !extent.Map(op.Old).SameSpans(op.New) {
 		return fault.New("replace", fault.Conflict,
 			"inode %d is delegated to a mount, which may have written to these blocks", n.Ino)
 	}

@@ -42,13 +42,13 @@ func (s *Stripe) Shard(i int) extent.Extent {
 // Striped stands for the file of a whole shard, which belongs to no single file.
 const Striped = ^Ino(1)
 
-// Pack creates a new stripe, whose shards are already on the disks of its peers. Files then name its blocks instead of
-// their current ones. If a piece has changed in its file, or the file is delegated, the piece stays as it is, and its
-// place in the stripe is never used. There may be at most PackMax pieces.
+// MakeStripe creates a new stripe, whose shards are already on the disks of its peers. Files then name its blocks
+// instead of their current ones. If a piece has changed in its file, or the file is delegated, the piece stays as it
+// is, and its place in the stripe is never used. There may be at most PackMax pieces.
 //
 // Errors: fault.Conflict if less than half of the stripe would be live. Stale if a peer is no member any more. Exist if
 // the stripe was proposed before; then its shards must not be deleted.
-type Pack struct {
+type MakeStripe struct {
 	Stripe Stripe // without Live
 	Pieces []Packed
 }
@@ -63,7 +63,7 @@ type Packed struct {
 	At   uint32
 }
 
-// PackMax is the most pieces in one Pack. It is part of the format.
+// PackMax is the most pieces in one MakeStripe. It is part of the format.
 const PackMax = DropMax
 
 // MoveShard records that a shard is on another peer, which has it on disk. The old peer deletes it. Errors:
@@ -223,7 +223,7 @@ func (a *apply) writeStripes() error {
 	return nil
 }
 
-func (a *apply) pack(op Pack) error {
+func (a *apply) makeStripe(op MakeStripe) error {
 	s := &stripe{Stripe: op.Stripe}
 	s.Live = 0
 	if err := s.check(); err != nil {
@@ -294,7 +294,7 @@ func checkPacked(pieces []Packed, room uint64) error {
 // packable returns the file and the record of a piece. The file is nil if the piece has changed, or may be about to.
 func (a *apply) packable(p Packed) (*node, record, error) {
 	n, err := a.node(p.Ino)
-	if err != nil || n == nil || n.Type != File || n.Grant != 0 {
+	if err != nil || n == nil || n.Type != File || n.DelegatedTo != 0 {
 		return nil, record{}, err
 	}
 	cs, err := loadCuts(a.tx, &n.Inode)

@@ -17,7 +17,7 @@ import (
 
 // pack makes a stripe of random pieces of random files, like a conversion.
 func (w *world) pack() {
-	var op Pack
+	var op MakeStripe
 	var data []byte
 	for range 1 + w.r.IntN(5) {
 		i := w.aFile()
@@ -124,7 +124,7 @@ func striped(t *testing.T) (d *drive, a, b Ino, s Stripe) {
 	t.Helper()
 	d = newDrive(t, 4)
 	a, b = d.file("a"), d.file("b")
-	op := Pack{Stripe: Stripe{ID: blockstore.ID{0xee}, Data: 2, Parity: 1, Blocks: 2, Peers: d.peers[:3]}}
+	op := MakeStripe{Stripe: Stripe{ID: blockstore.ID{0xee}, Data: 2, Parity: 1, Blocks: 2, Peers: d.peers[:3]}}
 	at := uint32(0)
 	for i, n := range map[Ino]uint32{a: 3, b: 1} {
 		e := d.extent(0, n, 2)
@@ -188,23 +188,26 @@ func TestPackRefuses(t *testing.T) {
 	i := d.file("a")
 	e := d.extent(0, 4, 2)
 	d.do(Commit{Ino: i, Extents: []extent.Extent{e}, End: 2048, Synced: true, Time: 5})
-	good := Pack{Stripe: Stripe{ID: blockstore.ID{0xee}, Data: 2, Parity: 1, Blocks: 2, Peers: d.peers[:3]},
+	good := MakeStripe{Stripe: Stripe{ID: blockstore.ID{0xee}, Data: 2, Parity: 1, Blocks: 2, Peers: d.peers[:3]},
 		Pieces: []Packed{{Ino: i, Span: e.Span}}}
-	change := func(fn func(*Pack)) Pack {
+	change := func(fn func(*MakeStripe)) MakeStripe {
 		op := good
 		op.Stripe.Peers, op.Pieces = slices.Clone(op.Stripe.Peers), slices.Clone(op.Pieces)
 		fn(&op)
 		return op
 	}
-	d.refuse(fault.Invalid, change(func(o *Pack) { o.Stripe.Peers[1] = o.Stripe.Peers[0] }))
-	d.refuse(fault.Invalid, change(func(o *Pack) { o.Stripe.Peers = o.Stripe.Peers[:2] }))
-	d.refuse(fault.Invalid, change(func(o *Pack) { o.Stripe.ID[15] = 1 }))
-	d.refuse(fault.Invalid, change(func(o *Pack) { o.Stripe.Blocks = 1 }))
-	d.refuse(fault.Invalid, change(func(o *Pack) { o.Pieces = nil }))
-	d.refuse(fault.Invalid, change(func(o *Pack) { o.Pieces = append(o.Pieces, Packed{Ino: 9, Span: e.Span, At: 1}) }))
-	d.refuse(fault.Stale, change(func(o *Pack) { o.Stripe.Peers[1] = cluster.PeerID{77} }))
-	d.refuse(fault.Conflict, change(func(o *Pack) { o.Pieces[0].Off = 512 }))
-	d.refuse(fault.Conflict, change(func(o *Pack) { o.Pieces[0].Tail = 1 }))
+	d.refuse(fault.Invalid, change(func(o *MakeStripe) { o.Stripe.Peers[1] = o.Stripe.Peers[0] }))
+	d.refuse(fault.Invalid, change(func(o *MakeStripe) { o.Stripe.Peers = o.Stripe.Peers[:2] }))
+	d.refuse(fault.Invalid, change(func(o *MakeStripe) { o.Stripe.ID[15] = 1 }))
+	d.refuse(fault.Invalid, change(func(o *MakeStripe) { o.Stripe.Blocks = 1 }))
+	d.refuse(fault.Invalid, change(func(o *MakeStripe) { o.Pieces = nil }))
+	d.refuse(fault.Invalid, change(func(o *MakeStripe) {
+		o.Pieces = append(o.Pieces,
+			Packed{Ino: 9, Span: e.Span, At: 1})
+	}))
+	d.refuse(fault.Stale, change(func(o *MakeStripe) { o.Stripe.Peers[1] = cluster.PeerID{77} }))
+	d.refuse(fault.Conflict, change(func(o *MakeStripe) { o.Pieces[0].Off = 512 }))
+	d.refuse(fault.Conflict, change(func(o *MakeStripe) { o.Pieces[0].Tail = 1 }))
 	d.do(good)
 	d.refuse(fault.Exist, good)
 	d.refuse(fault.Conflict, MoveShard{Shard: good.Stripe.ID, From: d.peers[1], To: d.peers[3]})
@@ -213,7 +216,7 @@ func TestPackRefuses(t *testing.T) {
 	d.refuse(fault.Conflict, MoveShard{Shard: placement.ShardOf(good.Stripe.ID, 9), From: d.peers[0], To: d.peers[3]})
 }
 
-// Pack skips a file whose newest bytes may still be lost in a power cut, and a delegated file.
+// MakeStripe skips a file whose newest bytes may still be lost in a power cut, and a delegated file.
 func TestPackLeavesBusyFilesAlone(t *testing.T) {
 	for name, last := range map[string]Commit{"unsynced": {}, "alone": {Synced: true}} {
 		d := newDrive(t, 3)
@@ -221,7 +224,7 @@ func TestPackLeavesBusyFilesAlone(t *testing.T) {
 		e := d.extent(0, 4, 2)
 		last.Ino, last.Extents, last.End, last.Time = i, []extent.Extent{e}, 2048, 5
 		d.do(last)
-		op := Pack{Stripe: Stripe{ID: blockstore.ID{0xee}, Data: 2, Parity: 1, Blocks: 2, Peers: d.peers}}
+		op := MakeStripe{Stripe: Stripe{ID: blockstore.ID{0xee}, Data: 2, Parity: 1, Blocks: 2, Peers: d.peers}}
 		op.Pieces = []Packed{{Ino: i, Span: e.Span}}
 		d.refuse(fault.Conflict, op)
 		d.do(Stable{Marks: d.markAll(d.Index(), d.peers...)})
@@ -266,7 +269,7 @@ func TestFailuresThatAStripeSurvives(t *testing.T) {
 func TestStripesHaveTheirLevel(t *testing.T) {
 	ec := placement.Layout{Data: 2, Parity: 1}
 	set := SetAttr{Mask: SetLayout, Layout: ec}
-	for _, op := range []Op{Pack{}, MoveShard{}, set, Commit{Attrs: set}} {
+	for _, op := range []Op{MakeStripe{}, MoveShard{}, set, Commit{Attrs: set}} {
 		if l := levelOf(op); l != level.Stripes {
 			t.Errorf("%T is of level %d", op, l)
 		}

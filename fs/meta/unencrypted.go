@@ -41,6 +41,6 @@ func (u *misfits) plain(rec record) (Unfit, bool, error) {
 		return Unfit{}, false, err
 	}
 	names, err := u.v.names(rec)
-	found := Unfit{Ino: u.file.Ino, Extent: m[0], Layout: u.file.Layout, Grant: u.file.Grant, Names: names}
+	found := Unfit{Ino: u.file.Ino, Extent: m[0], Layout: u.file.Layout, DelegatedTo: u.file.DelegatedTo, Names: names}
 	return found, err == nil, err
 }

@@ -12,11 +12,11 @@ import (
 // Unfit is a piece of a file that is not stored as the file's layout asks. It should be in a new stripe, because it has
 // replicas, or is in a sparse stripe or in one of another shape. Or it should have replicas, and is in a stripe.
 type Unfit struct {
-	Ino    Ino
-	Extent extent.Extent
-	Layout placement.Layout // of the file
-	Grant  uint64           // session to which the file is delegated; 0 if it is not
-	Names  uint32           // number of pieces, in this and other files, that name the same blocks
+	Ino         Ino
+	Extent      extent.Extent
+	Layout      placement.Layout // of the file
+	DelegatedTo uint64           // session to which the file is delegated; 0 if it is not
+	Names       uint32           // number of pieces, in this and other files, that name the same blocks
 }
 
 // Misfits is the result of a walk over extents.
@@ -147,7 +147,8 @@ func (u *misfits) rewritable(rec record) (piece *Unfit, young bool, err error) {
 	if err := u.v.locate(m); err != nil {
 		return nil, false, err
 	}
-	return &Unfit{Ino: u.file.Ino, Extent: m[0], Layout: u.file.Layout, Grant: u.file.Grant, Names: names}, false, nil
+	return &Unfit{Ino: u.file.Ino, Extent: m[0], Layout: u.file.Layout, DelegatedTo: u.file.DelegatedTo, Names: names},
+		false, nil
 }
 
 // fits reports whether rec is stored as the file's layout asks, apart from the number of replicas.

@@ -118,14 +118,14 @@ func TestConversionThatFails(t *testing.T) {
 		"a peer dies": func(r *rig) { r.setAway(true, r.ids[0], r.ids[1]) },
 		"the leader's session ends before the op": func(r *rig) {
 			r.before = func(op meta.Op) {
-				if _, is := op.(meta.Pack); is {
+				if _, is := op.(meta.MakeStripe); is {
 					r.session = 99
 				}
 			}
 		},
 		"all is overwritten before the op": func(r *rig) {
 			r.before = func(op meta.Op) {
-				if p, is := op.(meta.Pack); is {
+				if p, is := op.(meta.MakeStripe); is {
 					r.before = nil
 					for _, x := range p.Pieces {
 						r.mustWrite(x.Ino, x.Off, blocks(int(x.Span.Count), 77))

@@ -201,9 +201,9 @@ func TestPiecesOfAnOpenFileAreRewritten(t *testing.T) {
 	copy(data[5*512:], blocks(4, 9))
 	r.mustWrite(ino, 5*512, blocks(4, 9))
 	r.raise()
-	if r.stat(ino).Grant == 0 || len(r.held(0)) != 2 {
+	if r.stat(ino).DelegatedTo == 0 || len(r.held(0)) != 2 {
 		t.Errorf("delegated to session %d, in %d extents: something was done although no peer is there",
-			r.stat(ino).Grant, len(r.held(0)))
+			r.stat(ino).DelegatedTo, len(r.held(0)))
 	}
 	r.setAway(false, r.ids[1])
 	if raised, left := r.raise(); raised != 3 || left != 0 {

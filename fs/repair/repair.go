@@ -87,12 +87,12 @@ const recallWait = time.Second
 
 // Recall ends the delegation of a file, because a delegated file cannot be rewritten.
 func (k *Keeper) Recall(ctx context.Context, file meta.Inode) error {
-	if file.Grant == 0 {
+	if file.DelegatedTo == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, recallWait)
 	defer cancel()
-	return k.o.Recall(ctx, file.Grant, file.Ino)
+	return k.o.Recall(ctx, file.DelegatedTo, file.Ino)
 }
 
 // Options returns the options of k.

@@ -303,8 +303,8 @@ func (r *rig) open(name string, w placement.Layout) meta.Ino {
 	r.t.Helper()
 	i := r.do(meta.Create{Dir: meta.Root, Name: name, Type: meta.File, Mode: 0o644, Delegate: true}).Inode
 	r.do(meta.SetAttr{Ino: i.Ino, Mask: meta.SetLayout, Layout: w})
-	if i.Grant != r.session {
-		r.t.Fatalf("the file is delegated to session %d", i.Grant)
+	if i.DelegatedTo != r.session {
+		r.t.Fatalf("the file is delegated to session %d", i.DelegatedTo)
 	}
 	return i.Ino
 }

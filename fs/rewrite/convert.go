@@ -279,7 +279,7 @@ func (rw *Rewriter) pack(ctx context.Context, load striping.Load[meta.Unfit]) (i
 	}
 	each := striping.Shard(load.Blocks, w)
 	data := make([]byte, int64(w.Data)*int64(each)*blockstore.Size)
-	op := meta.Pack{Pieces: rw.readPieces(ctx, pieces, data)}
+	op := meta.MakeStripe{Pieces: rw.readPieces(ctx, pieces, data)}
 	if len(op.Pieces) == 0 {
 		return 0, fault.New("convert", fault.Unreachable, "none of %d pieces can be read", len(pieces))
 	}
@@ -308,11 +308,12 @@ func (rw *Rewriter) pack(ctx context.Context, load striping.Load[meta.Unfit]) (i
 func (rw *Rewriter) recallAll(ctx context.Context, pieces []meta.Unfit) error {
 	last := meta.Ino(0)
 	for _, u := range pieces {
-		if u.Ino == last || u.Grant == 0 {
+		if u.Ino == last || u.DelegatedTo == 0 {
 			continue
 		}
 		last = u.Ino
-		if err := rw.keeper.Recall(ctx, meta.Inode{Ino: u.Ino, Grant: u.Grant}); err != nil && ctx.Err() != nil {
+		if err := rw.keeper.Recall(ctx, meta.Inode{Ino: u.Ino, DelegatedTo: u.DelegatedTo}); err != nil &&
+			ctx.Err() != nil {
 			return err
 		}
 	}

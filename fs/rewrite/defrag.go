@@ -74,7 +74,7 @@ func (rw *Rewriter) Gather(ctx context.Context, ino meta.Ino, off int64) (bytes 
 // gatherAll is Gather. It also returns the number of bytes that it tried to rewrite.
 func (rw *Rewriter) gatherAll(ctx context.Context, ino meta.Ino, off int64) (bytes, tried int64, err error) {
 	file, todo, err := rw.crowded(ino, off)
-	if err == nil && len(todo) > 0 && file.Grant != 0 {
+	if err == nil && len(todo) > 0 && file.DelegatedTo != 0 {
 		if err = rw.keeper.Recall(ctx, file); err == nil {
 			file, todo, err = rw.crowded(ino, off) // including the flushed bytes
 		}

@@ -145,7 +145,7 @@ func (d *drive) doubt(st meta.Inode) string {
 		if _, changed := d.later[st.Ino]; changed {
 			return "it was written after the metadata ends, so it is an old or unfinished version"
 		}
-		if st.Grant != 0 && st.Writer == 0 && (d.unsure || d.unread[st.Grant]) {
+		if st.DelegatedTo != 0 && st.Writer == 0 && (d.unsure || d.unread[st.DelegatedTo]) {
 			return "it has no bytes yet; if it had any, they are in a log or journal that is missing or damaged"
 		}
 	}

@@ -68,7 +68,7 @@ func (f *FS) inOldDir(n *node) bool { return f.delegations != nil && f.delegatio
 
 // delegatedElsewhere reports whether st is delegated to another mount.
 func (f *FS) delegatedElsewhere(st meta.Inode) bool {
-	return st.Grant != 0 && st.Grant != f.session.Load()
+	return st.DelegatedTo != 0 && st.DelegatedTo != f.session.Load()
 }
 
 // recaller recalls the delegation of one file until the other mount has given it up. The leader ends the delegations of
@@ -91,7 +91,7 @@ func (r *recaller) recall(ctx context.Context, f *FS, st meta.Inode) error {
 	}
 	one, cancel := context.WithTimeout(ctx, recallTry)
 	defer cancel()
-	err := f.o.Recall(one, st.Grant, st.Ino)
+	err := f.o.Recall(one, st.DelegatedTo, st.Ino)
 	if err == nil && r.tries == 1 {
 		return nil
 	}

@@ -160,7 +160,7 @@ func TestDelegationRecalled(t *testing.T) {
 	must(t, err)
 	a, err := other.Getattr(bg, ino)
 	must(t, err)
-	if a.Inode.Size != 5 || a.Inode.Mode != 0o600 || a.Inode.Grant != 0 || recalls != 1 {
+	if a.Inode.Size != 5 || a.Inode.Mode != 0o600 || a.Inode.DelegatedTo != 0 || recalls != 1 {
 		t.Fatalf("%+v after %d recalls", a.Inode, recalls)
 	}
 	put(t, d.FS, h, 5, " more")
@@ -206,7 +206,7 @@ func TestDelegationsGivenUp(t *testing.T) {
 	after, err := d.Meta.At(0)
 	must(t, err)
 	for _, ino := range inos {
-		if st, err := after.Stat(ino); err != nil || st.Grant != 0 {
+		if st, err := after.Stat(ino); err != nil || st.DelegatedTo != 0 {
 			t.Fatalf("inode %d: %+v, %v", ino, st, err)
 		}
 	}

@@ -531,7 +531,7 @@ func TestARemovedFileIsLetGoOnAFullDrive(t *testing.T) {
 		if held := d.FS.OpenOrphans(); len(held) != 0 || d.FS.Dirty() != 0 {
 			t.Errorf("held: %v, %d bytes", held, d.FS.Dirty())
 		}
-		if a, err := d.FS.Getattr(bg, ino); err != nil || a.Inode.Grant != 0 {
+		if a, err := d.FS.Getattr(bg, ino); err != nil || a.Inode.DelegatedTo != 0 {
 			t.Errorf("%+v, %v", a.Inode, err)
 		}
 	})

@@ -149,7 +149,7 @@ func (f *FS) openNew(st meta.Inode, m Mode, refs Refs) Opened {
 	n := f.pin(st.Ino)
 	recalled := f.endings.endCreate(st.Ino)
 	n.mu.Lock()
-	if st.Grant != 0 && st.Grant == f.session.Load() && !recalled {
+	if st.DelegatedTo != 0 && st.DelegatedTo == f.session.Load() && !recalled {
 		n.file.Delegate(0)
 	}
 	n.created = &st

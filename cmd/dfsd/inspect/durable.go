@@ -45,7 +45,7 @@ func (d *durability) below(ctx context.Context, i meta.Inode) (bool, error) {
 	if err := ctx.Err(); err != nil {
 		return false, fault.Because("durable", fault.Timeout, err)
 	}
-	if i.Grant != 0 && !d.ours(i) {
+	if i.DelegatedTo != 0 && !d.ours(i) {
 		return false, d.ask(ctx, i)
 	}
 	if i.Type != meta.Dir {

@@ -97,7 +97,7 @@ func (in *Inspector) ungranted(ctx context.Context, ino meta.Ino, t lock.Table) 
 			return t, nil
 		}
 		if session := t.Held[at].Owner.Session; session != in.Session.ID.Load() {
-			if err := in.ask(ctx, meta.Inode{Ino: ino, Grant: session}); err != nil {
+			if err := in.ask(ctx, meta.Inode{Ino: ino, DelegatedTo: session}); err != nil {
 				return t, err
 			}
 		}

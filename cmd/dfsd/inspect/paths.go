@@ -55,7 +55,7 @@ func walk(v meta.View, path string, through func(meta.Inode) bool) (meta.Inode, 
 		if err != nil {
 			return next, notThere(path, name, err)
 		}
-		if next.Grant != 0 && !through(next) {
+		if next.DelegatedTo != 0 && !through(next) {
 			return next, nil
 		}
 		if next.Type != meta.Symlink || len(rest) == 0 {
@@ -95,7 +95,7 @@ func (in *Inspector) At(ctx context.Context, path string, fn func(*meta.Image, m
 			return err
 		}
 		ino, err := walk(v, path, in.ours)
-		if err == nil && (ino.Grant == 0 || in.ours(ino)) {
+		if err == nil && (ino.DelegatedTo == 0 || in.ours(ino)) {
 			err = fn(v, ino)
 			v.Close()
 			return err
@@ -112,11 +112,13 @@ func (in *Inspector) At(ctx context.Context, path string, fn func(*meta.Image, m
 
 // ours reports whether an inode is delegated to this daemon's own mount. If so, the state has all its flushed changes
 // after a call of WaitLogged.
-func (in *Inspector) ours(i meta.Inode) bool { return in.FS != nil && i.Grant == in.Session.ID.Load() }
+func (in *Inspector) ours(i meta.Inode) bool {
+	return in.FS != nil && i.DelegatedTo == in.Session.ID.Load()
+}
 
 // ask makes a mount end its delegation of an inode. After nil, the caller should check the state again.
 func (in *Inspector) ask(ctx context.Context, i meta.Inode) error {
-	_ = in.Recall(ctx, i.Grant, i.Ino) // the delegations of a dead mount end with its lease
+	_ = in.Recall(ctx, i.DelegatedTo, i.Ino) // the delegations of a dead mount end with its lease
 	if !clock.Sleep(ctx, askAgain) {
 		return fault.Because("look at inode", fault.Timeout, ctx.Err())
 	}

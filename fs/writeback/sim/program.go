@@ -270,8 +270,8 @@ func (m *mount) close(delayed bool) call {
 func (s *sim) pass(m *mount) *mount {
 	m.finish()
 	m.file.EndDelegation()
-	if st, _ := m.view.Stat(m.ino); st.Grant != 0 {
-		if _, err := m.log.Apply(bg, meta.EndDelegation{Session: st.Grant, Inos: []meta.Ino{m.ino}}); err != nil {
+	if st, _ := m.view.Stat(m.ino); st.DelegatedTo != 0 {
+		if _, err := m.log.Apply(bg, meta.EndDelegation{Session: st.DelegatedTo, Inos: []meta.Ino{m.ino}}); err != nil {
 			s.fail("end of the delegation: %v", err)
 		}
 	}

@@ -234,7 +234,7 @@ func (s *sim) defragment() {
 	v, _ := l.At(0)
 	defer v.Close()
 	list, _ := v.Extents(s.ino, 0, s.region.End)
-	if st, _ := v.Stat(s.ino); len(list) == 0 || st.Grant != 0 {
+	if st, _ := v.Stat(s.ino); len(list) == 0 || st.DelegatedTo != 0 {
 		return
 	}
 	old := list[s.r.IntN(len(list))]

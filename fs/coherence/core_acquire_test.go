@@ -9,8 +9,8 @@ import (
 	"dfs/fs/meta"
 )
 
-func take(index, session uint64) meta.Change {
-	return meta.Change{Index: index, Session: session, Taken: []meta.Taken{{Ino: dirD, Dir: true}, {Ino: fileF}}}
+func acquire(index, session uint64) meta.Change {
+	return meta.Change{Index: index, Session: session, Acquired: []meta.Acquired{{Ino: dirD, Dir: true}, {Ino: fileF}}}
 }
 
 // step completes the notifies that are due now, and returns them.
@@ -27,15 +27,15 @@ func has(ns []Notify, kind NotifyKind) bool {
 	return slices.ContainsFunc(ns, func(n Notify) bool { return n.Kind == kind })
 }
 
-// Another mount takes a directory. All its names are dropped before that counts as acknowledged, also if an epoch was
-// being expired meanwhile. No answer read before that may be cached.
-func TestTakenDirectoryLosesItsNames(t *testing.T) {
+// Another mount acquires a directory. All its names are dropped before that counts as acknowledged, also if an epoch
+// was being expired meanwhile. No answer read before that may be cached.
+func TestAcquiredDirectoryLosesItsNames(t *testing.T) {
 	m := leased(me, 0, true)
 	m.Named(dirD, GuardedValidity)
 	m.Hold(dirE)
 	m.Apply(meta.Change{Index: 1, Session: other, Names: []meta.Name{{Dir: dirE, Name: "x"}}})
 	epoch := m.Notifies() // one for the name in the locked directory, and an epoch
-	m.Apply(take(2, other))
+	m.Apply(acquire(2, other))
 	if m.Clean(Entry(dirD, "a")) || m.Clean(Attr(fileF)) || m.Clean(Bytes(fileF)) {
 		t.Error("answers from before may be cached")
 	}
@@ -58,23 +58,23 @@ func TestTakenDirectoryLosesItsNames(t *testing.T) {
 }
 
 // Nobody has looked into the directory for a while. Then the names of others stay.
-func TestQuietDirectoryIsTakenWithoutAnEpoch(t *testing.T) {
+func TestQuietDirectoryIsAcquiredWithoutAnEpoch(t *testing.T) {
 	m := leased(me, 0, true)
 	m.Named(dirD, GuardedValidity)
 	for now := range 4 {
 		m.Named(dirE, time.Duration(now+1)*11*time.Second)
 		m.Sweep(time.Duration(now+1) * 11 * time.Second)
 	}
-	m.Apply(take(1, other))
+	m.Apply(acquire(1, other))
 	if ns := step(m); !m.Acked().Has(1) || has(append(ns, m.Notifies()...), ExpireNames) {
 		t.Errorf("%v; acknowledged: %v", ns, m.Acked())
 	}
 }
 
-func TestTakenDirectoryWaitsForValiditiesOfOldKernels(t *testing.T) {
+func TestAcquiredDirectoryWaitsForValiditiesOfOldKernels(t *testing.T) {
 	m := leased(me, 0, false)
 	m.Named(dirD, OldKernelValidity)
-	m.Apply(take(1, other))
+	m.Apply(acquire(1, other))
 	step(m)
 	m.Tick(10 * time.Millisecond)
 	m.Tick(OldKernelValidity)
@@ -87,11 +87,11 @@ func TestTakenDirectoryWaitsForValiditiesOfOldKernels(t *testing.T) {
 	}
 }
 
-// The session that takes a directory sees the newest state from the release on. So earlier changes must be released.
-func TestOwnTakeComesAfterEarlierChanges(t *testing.T) {
+// The session that acquires a directory sees the newest state from the release on. So earlier changes must be released.
+func TestOwnAcquireComesAfterEarlierChanges(t *testing.T) {
 	m := leased(me, 0, true)
 	m.Apply(create(1, other, "a"))
-	m.Apply(take(2, me))
+	m.Apply(acquire(2, me))
 	if m.Acked().Has(2) {
 		t.Error("acknowledged before an earlier change")
 	}

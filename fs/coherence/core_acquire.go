@@ -6,9 +6,9 @@ import (
 	"dfs/fs/meta"
 )
 
-// When another mount takes over a directory (fs/delegate), its later changes there cause no notifies. So this mount's
-// kernel must first drop all cached names of the directory, including names that are cached as absent. The daemon has
-// no list of these names, so it uses two steps:
+// When another mount acquires over a directory (fs/delegate), its later changes there cause no notifies. So this
+// mount's kernel must first drop all cached names of the directory, including names that are cached as absent. The
+// daemon has no list of these names, so it uses two steps:
 //
 // First it invalidates a name that cannot exist (InvalNames). That notify waits for the directory's lock, so afterwards
 // no reply with a name is on its way.
@@ -16,14 +16,14 @@ import (
 // Then it expires all names of the mount, or on an old kernel waits until they time out. This step is skipped if no
 // name of the directory was answered recently, which is the usual case.
 
-// names is the object that stands for all names of a directory. It changes when another mount takes the directory. Only
-// Clean uses it.
+// names is the object that stands for all names of a directory. It changes when another mount acquires the directory.
+// Only Clean uses it.
 func names(dir meta.Ino) Object { return Object{kind: every, ino: dir} }
 
-// addTaken records that a mount has got the delegation of existing inodes (meta.Take). It marks the inodes as changed,
-// so that the delegation is released only after all earlier changes of them.
-func (m *Core) addTaken(o *op, taken []meta.Taken, own bool) {
-	for _, t := range taken {
+// addAcquired records that a mount has got the delegation of existing inodes (meta.Acquire). It marks the inodes as
+// changed, so that the delegation is released only after all earlier changes of them.
+func (m *Core) addAcquired(o *op, acquired []meta.Acquired, own bool) {
+	for _, t := range acquired {
 		o.objects = append(o.objects, Attr(t.Ino))
 		if t.Dir {
 			o.objects = append(o.objects, List(t.Ino), names(t.Ino))

@@ -7,8 +7,8 @@ import (
 	"dfs/cluster/fault"
 )
 
-// A mount takes a directory and what is in it. Until the delegation ends, no other mount can change them.
-func TestTakenInodesAreChangedByOneSession(t *testing.T) {
+// A mount acquires a directory and what is in it. Until the delegation ends, no other mount can change them.
+func TestAcquiredInodesAreChangedByOneSession(t *testing.T) {
 	a := newDrive(t, 2)
 	d := a.do(Create{Dir: Root, Name: "d", Type: Dir, Mode: 0o755}).Inode.Ino
 	f := a.do(Create{Dir: d, Name: "f", Type: File, Mode: 0o644}).Inode.Ino
@@ -20,9 +20,9 @@ func TestTakenInodesAreChangedByOneSession(t *testing.T) {
 		t.Fatal(err)
 	}
 	b := &drive{Local: other, t: t, kv: a.kv}
-	a.do(Take{Inos: []Ino{Root, d, f, strict, 999}})
-	if got := a.last().Taken; len(got) != 2 || got[0] != (Taken{d, true}) || got[1] != (Taken{f, false}) {
-		t.Errorf("taken: %v", got)
+	a.do(Acquire{Inos: []Ino{Root, d, f, strict, 999}})
+	if got := a.last().Acquired; len(got) != 2 || got[0] != (Acquired{d, true}) || got[1] != (Acquired{f, false}) {
+		t.Errorf("acquired: %v", got)
 	}
 	for _, op := range []Op{
 		Create{Dir: d, Name: "g", Type: File}, Unlink{Dir: d, Name: "f"}, Link{Ino: f, Dir: Root, Name: "g"},
@@ -32,14 +32,14 @@ func TestTakenInodesAreChangedByOneSession(t *testing.T) {
 	} {
 		b.refuse(fault.Delegated, op)
 	}
-	b.do(Take{Inos: []Ino{d, f}})
+	b.do(Acquire{Inos: []Ino{d, f}})
 	a.do(Create{Dir: d, Name: "g", Type: File})
 	a.do(Unlink{Dir: d, Name: "f"})
 	a.do(EndDelegation{Session: a.Session(), Inos: []Ino{d, f}})
 	b.do(Unlink{Dir: d, Name: "g"})
 	b.do(Unlink{Dir: Root, Name: "other"})
-	b.do(Take{Inos: []Ino{d, f}}) // f has no name any more
-	if got := a.last().Taken; len(got) != 1 || got[0].Ino != d {
-		t.Errorf("taken: %v", got)
+	b.do(Acquire{Inos: []Ino{d, f}}) // f has no name any more
+	if got := a.last().Acquired; len(got) != 1 || got[0].Ino != d {
+		t.Errorf("acquired: %v", got)
 	}
 }

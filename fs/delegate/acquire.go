@@ -10,36 +10,36 @@ import (
 	"dfs/fs/meta"
 )
 
-// Taking an existing directory pays off only if no other mount will look at it, and that cannot be known in advance. So
-// a mount takes a directory after a few changes in it. If another mount then recalls the directory, this mount does not
-// take it again for a while. Each recall makes that pause longer.
+// Acquiring an existing directory pays off only if no other mount will look at it, and that cannot be known in advance.
+// So a mount acquires a directory after a few changes in it. If another mount then recalls the directory, this mount
+// does not acquire it again for a while. Each recall makes that pause longer.
 
 const (
-	takeAfter    = 4                // a directory is taken after this many changes within takeWithin
-	takeWithin   = time.Second      //
-	takeFirst    = 32               // maximum inodes in the first Take op; the limit doubles with each op of a series
-	takeWalk     = 10 * time.Second // a Take op continues a series if it follows the last one within this time
-	takeWait     = 5 * time.Second  // time limit for the release of a Take
-	backoffFirst = 10 * time.Second // pause after the first recall of a directory
-	backoffMax   = 10 * time.Minute
-	trackedMax   = 4096        // maximum directories in each map of takeState
-	depthMax     = 16          // ancestors of a directory that are checked for recent recalls
-	takeRetry    = time.Minute // pause after a failure
+	acquireAfter  = 4                // a directory is acquired after this many changes within acquireWithin
+	acquireWithin = time.Second      //
+	acquireFirst  = 32               // most inodes in the first op of a series; each further one doubles it
+	acquireWalk   = 10 * time.Second // an Acquire op continues a series if it follows the last one within this time
+	acquireWait   = 5 * time.Second  // time limit for the release of an Acquire
+	backoffFirst  = 10 * time.Second // pause after the first recall of a directory
+	backoffMax    = 10 * time.Minute
+	trackedMax    = 4096        // maximum directories in each map of acquireState
+	depthMax      = 16          // ancestors of a directory that are checked for recent recalls
+	acquireRetry  = time.Minute // pause after a failure
 )
 
-// takeState decides which directories to take. Manager.mu guards it.
-type takeState struct {
-	inFlight    bool // a Take is in flight, so the inodes of every op must be inspected
+// acquireState decides which directories to acquire. Manager.mu guards it.
+type acquireState struct {
+	inFlight    bool // an Acquire is in flight, so the inodes of every op must be inspected
 	uninspected int  // ops in flight whose inodes were not inspected
 	want        meta.Ino
-	files       bool          // also take the files below want, because its names are being removed or renamed
+	files       bool          // also acquire the files below want, because its names are being removed or renamed
 	next        time.Duration // earliest time of the next op
 	lastSize    int           // inodes in the last op
 	last        time.Duration // its time
 	changes     map[meta.Ino]changeCount
 	backoff     map[meta.Ino]backoff
 	dirOf       map[meta.Ino]meta.Ino // directories of the inodes in the op under way
-	failed      bool                  // a Take has failed, but may still have delegated its inodes
+	failed      bool                  // an Acquire has failed, but may still have delegated its inodes
 }
 
 // changeCount is the recent changes of one directory.
@@ -48,20 +48,20 @@ type changeCount struct {
 	changes int
 }
 
-// backoff says how long a directory is not taken, because another mount has recalled it.
+// backoff says how long a directory is not acquired, because another mount has recalled it.
 type backoff struct{ until, pause time.Duration }
 
-// delegation returns the state of an inode that was just taken. The kernel may have cached its attributes.
-func (t *takeState) delegation(x meta.Taken, now time.Duration) *delegation {
+// delegation returns the state of an inode that was just acquired. The kernel may have cached its attributes.
+func (t *acquireState) delegation(x meta.Acquired, now time.Duration) *delegation {
 	return &delegation{
 		oldDir: true, unreleased: true, confirmed: true, cached: true, lastUsed: now, dir: t.dirOf[x.Ino],
 	}
 }
 
-// changed notes a change of a directory's names that went through the log. It reports whether to take the directory.
-func (t *takeState) changed(dir meta.Ino, now time.Duration) bool {
+// changed notes a change of a directory's names that went through the log. It reports whether to acquire the directory.
+func (t *acquireState) changed(dir meta.Ino, now time.Duration) bool {
 	h := t.changes[dir]
-	if h.changes == 0 || now-h.since > takeWithin {
+	if h.changes == 0 || now-h.since > acquireWithin {
 		h = changeCount{since: now}
 	}
 	h.changes++
@@ -69,17 +69,17 @@ func (t *takeState) changed(dir meta.Ino, now time.Duration) bool {
 		t.changes = map[meta.Ino]changeCount{}
 	}
 	t.changes[dir] = h
-	return h.changes >= takeAfter && !t.inFlight && now >= t.next && t.mayTake(dir, now)
+	return h.changes >= acquireAfter && !t.inFlight && now >= t.next && t.mayAcquire(dir, now)
 }
 
-// mayTake reports whether no other mount has recalled dir lately.
-func (t *takeState) mayTake(dir meta.Ino, now time.Duration) bool {
+// mayAcquire reports whether no other mount has recalled dir lately.
+func (t *acquireState) mayAcquire(dir meta.Ino, now time.Duration) bool {
 	return dir != meta.Root && now >= t.backoff[dir].until
 }
 
-// noteRecall records a recall of ino, whose delegation is h. Neither ino nor its directory is taken again for a while.
-// Each recall makes this pause four times as long.
-func (t *takeState) noteRecall(now time.Duration, ino meta.Ino, h *delegation) {
+// noteRecall records a recall of ino, whose delegation is h. Neither ino nor its directory is acquired again for a
+// while. Each recall makes this pause four times as long.
+func (t *acquireState) noteRecall(now time.Duration, ino meta.Ino, h *delegation) {
 	if h == nil {
 		return
 	}
@@ -101,9 +101,9 @@ func (t *takeState) noteRecall(now time.Duration, ino meta.Ino, h *delegation) {
 }
 
 // size returns the number of inodes for the next op.
-func (t *takeState) size(now time.Duration) int {
-	if t.lastSize == 0 || now-t.last > takeWalk {
-		t.lastSize = takeFirst / 2
+func (t *acquireState) size(now time.Duration) int {
+	if t.lastSize == 0 || now-t.last > acquireWalk {
+		t.lastSize = acquireFirst / 2
 	}
 	t.lastSize, t.last = min(2*t.lastSize, meta.ListMax), now
 	return t.lastSize
@@ -113,12 +113,12 @@ func (t *takeState) size(now time.Duration) int {
 // holds mu, which straight unlocks.
 func (m *Manager) proposeUninspected(ctx context.Context, op meta.Op, below apply) (meta.Result, error) {
 	m.noteChange(op)
-	m.taking.uninspected++
+	m.acquiring.uninspected++
 	m.mu.Unlock()
 	defer func() {
 		m.lock()
 		defer m.mu.Unlock()
-		if m.taking.uninspected--; m.taking.uninspected == 0 && m.taking.inFlight {
+		if m.acquiring.uninspected--; m.acquiring.uninspected == 0 && m.acquiring.inFlight {
 			m.progress.Send()
 		}
 	}()
@@ -132,14 +132,14 @@ func (m *Manager) noteChange(op meta.Op) {
 	}
 	uses := meta.Touches(op)
 	for _, e := range append(uses.Old, uses.New) {
-		if e.Dir != 0 && m.taking.changed(e.Dir, m.now()) {
-			m.taking.want, m.taking.files = e.Dir, len(uses.Old) > 0
-			poke(m.takeWanted)
+		if e.Dir != 0 && m.acquiring.changed(e.Dir, m.now()) {
+			m.acquiring.want, m.acquiring.files = e.Dir, len(uses.Old) > 0
+			poke(m.acquireWanted)
 		}
 	}
 }
 
-// mustLog reports whether the caller of a local op must wait until the op is in the log. That is the case in taken
+// mustLog reports whether the caller of a local op must wait until the op is in the log. That is the case in acquired
 // directories, except for removals and changes of the atime.
 func (m *Manager) mustLog(op meta.Op, t touches) bool {
 	if e := meta.TraitsOf(op).Effect; e == meta.Removal || e == meta.AccessTime {
@@ -148,31 +148,31 @@ func (m *Manager) mustLog(op meta.Op, t touches) bool {
 	return slices.ContainsFunc(t.inos, func(i meta.Ino) bool { return m.delegations[i].oldDir })
 }
 
-// take takes the wanted directories until ctx ends.
-func (m *Manager) take(ctx context.Context) {
+// acquire gets the wanted directories until ctx ends.
+func (m *Manager) acquire(ctx context.Context) {
 	for {
 		select {
-		case <-m.takeWanted:
+		case <-m.acquireWanted:
 		case <-ctx.Done():
 			return
 		}
 		m.endFailed(ctx)
 		m.lock()
-		now, dir, files := m.now(), m.taking.want, m.taking.files
-		m.taking.inFlight = true
+		now, dir, files := m.now(), m.acquiring.want, m.acquiring.files
+		m.acquiring.inFlight = true
 		m.mu.Unlock()
-		all := m.worthTaking(dir, files, now)
+		all := m.worthAcquiring(dir, files, now)
 		var err error
 		if len(all) > 0 {
-			err = m.takeAll(ctx, all)
+			err = m.acquireAll(ctx, all)
 		}
 		m.lock()
-		m.taking.inFlight, m.taking.dirOf = false, nil
+		m.acquiring.inFlight, m.acquiring.dirOf = false, nil
 		switch {
 		case err != nil:
-			m.taking.next, m.taking.failed = m.now()+takeRetry, true
+			m.acquiring.next, m.acquiring.failed = m.now()+acquireRetry, true
 		case len(all) == 0:
-			m.taking.next = m.now() + takeWithin
+			m.acquiring.next = m.now() + acquireWithin
 		}
 		m.mu.Unlock()
 		if err != nil && ctx.Err() == nil && !refusesTakes(err) {
@@ -187,19 +187,19 @@ func refusesTakes(err error) bool {
 	return errors.Is(err, fault.Unsupported) || errors.Is(err, fault.Permission) || errors.Is(err, fault.ReadOnly)
 }
 
-// endFailed cleans up after a failed Take op. The log may have applied the op, although this mount never saw its
+// endFailed cleans up after a failed Acquire op. The log may have applied the op, although this mount never saw its
 // release. This mount cannot use such delegations, so endFailed ends them.
 func (m *Manager) endFailed(ctx context.Context) {
 	var inos []meta.Ino
 	m.lock()
-	if m.taking.failed {
+	if m.acquiring.failed {
 		for ino, h := range m.delegations {
 			if h.unreleased {
 				inos = append(inos, ino)
 			}
 		}
 	}
-	m.taking.failed = false
+	m.acquiring.failed = false
 	m.mu.Unlock()
 	for part := range slices.Chunk(inos, meta.ListMax) {
 		if err := m.endAll(ctx, part); err != nil {
@@ -208,23 +208,23 @@ func (m *Manager) endFailed(ctx context.Context) {
 	}
 }
 
-// takeAll takes inodes. It returns when they can be changed here.
-func (m *Manager) takeAll(ctx context.Context, all []candidate) error {
-	ctx, cancel := context.WithTimeout(ctx, takeWait)
+// acquireAll acquires inodes. It returns when they can be changed here.
+func (m *Manager) acquireAll(ctx context.Context, all []candidate) error {
+	ctx, cancel := context.WithTimeout(ctx, acquireWait)
 	defer cancel()
-	var op meta.Take
+	var op meta.Acquire
 	in := make(map[meta.Ino]meta.Ino, len(all))
 	for _, c := range all {
 		op.Inos = append(op.Inos, c.ino)
 		in[c.ino] = c.dir
 	}
 	m.lock()
-	m.taking.dirOf = in
+	m.acquiring.dirOf = in
 	m.mu.Unlock()
 	_, err := m.metadata.Apply(ctx, op) // returns when no other kernel has any of them in its caches
 	for err == nil {
 		m.lock()
-		uninspected, progress := m.taking.uninspected, m.progress.C()
+		uninspected, progress := m.acquiring.uninspected, m.progress.C()
 		if uninspected == 0 {
 			for _, c := range all {
 				if h := m.delegations[c.ino]; h != nil {
@@ -247,7 +247,7 @@ func (m *Manager) recentlyRecalled(v *meta.Image, dir meta.Ino, now time.Duratio
 			return false
 		}
 		m.lock()
-		free := m.taking.mayTake(dir, now)
+		free := m.acquiring.mayAcquire(dir, now)
 		m.mu.Unlock()
 		if !free {
 			return true
@@ -261,12 +261,13 @@ func (m *Manager) recentlyRecalled(v *meta.Image, dir meta.Ino, now time.Duratio
 	return false
 }
 
-// candidate is an inode to take, and its directory.
+// candidate is an inode to acquire, and its directory.
 type candidate struct{ ino, dir meta.Ino }
 
-// worthTaking returns the inodes to take after changes in dir. That is dir itself and, if files is true, everything
-// below it. If a program seems to be walking through a tree, worthTaking adds the parent and the siblings of dir.
-func (m *Manager) worthTaking(dir meta.Ino, files bool, now time.Duration) (all []candidate) {
+// worthAcquiring returns the inodes to acquire after changes in dir. That is dir itself and, if files is true,
+// everything below it. If a program seems to be walking through a tree, worthAcquiring adds the parent and the siblings
+// of dir.
+func (m *Manager) worthAcquiring(dir meta.Ino, files bool, now time.Duration) (all []candidate) {
 	m.lock()
 	v := m.view()
 	m.mu.Unlock()
@@ -281,8 +282,8 @@ func (m *Manager) worthTaking(dir meta.Ino, files bool, now time.Duration) (all 
 		m.addCandidates(nil, &all, now, 1, top.Parent, top)
 		return all
 	}
-	limit := m.taking.size(now)
-	walks := limit > takeFirst || m.delegations[top.Parent] != nil
+	limit := m.acquiring.size(now)
+	walks := limit > acquireFirst || m.delegations[top.Parent] != nil
 	dirs := m.addCandidates(nil, &all, now, limit, top.Parent, top)
 	m.mu.Unlock()
 	if up, err := v.Stat(top.Parent); err == nil && walks {
@@ -317,13 +318,13 @@ func (m *Manager) addCandidates(
 ) []meta.Ino {
 	for _, st := range in {
 		if st.Type == meta.Dir {
-			ours := st.Grant == 0 || m.delegations[st.Ino] != nil
-			if st.Layout.CommitClose || !ours || !m.taking.mayTake(st.Ino, now) {
+			ours := st.DelegatedTo == 0 || m.delegations[st.Ino] != nil
+			if st.Layout.CommitClose || !ours || !m.acquiring.mayAcquire(st.Ino, now) {
 				continue
 			}
 			dirs = append(dirs, st.Ino)
 		}
-		if st.Grant == 0 && len(*all) < limit {
+		if st.DelegatedTo == 0 && len(*all) < limit {
 			*all = append(*all, candidate{st.Ino, dir})
 		}
 	}

@@ -56,9 +56,9 @@ func old(t *testing.T, l interface {
 	return d.Inode.Ino
 }
 
-// A mount that removes files from an old directory takes it. Then removals need no round of the log. Other changes are
-// in the log when they return.
-func TestOldDirectoriesAreTaken(t *testing.T) {
+// A mount that removes files from an old directory acquires it. Then removals need no round of the log. Other changes
+// are in the log when they return.
+func TestOldDirectoriesAreAcquired(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTown(t, 1, 2)
 		w.begin()
@@ -97,7 +97,7 @@ func TestOldDirectoriesAreTaken(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		if a.m.Delegated(d) {
-			t.Error("the directory was taken back at once")
+			t.Error("the directory was acquired back at once")
 		}
 		time.Sleep(time.Minute)
 		for i := range 8 {
@@ -105,14 +105,14 @@ func TestOldDirectoriesAreTaken(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		if !a.m.Delegated(d) {
-			t.Error("the directory was not taken again after a minute")
+			t.Error("the directory was not acquired again after a minute")
 		}
 	})
 }
 
-// A mount takes a directory while another one has a file in it open, which has a second name elsewhere. The other mount
-// sees the removal at once, keeps its bytes, and can write.
-func TestTakenFilesThatOthersHaveOpen(t *testing.T) {
+// A mount acquires a directory while another one has a file in it open, which has a second name elsewhere. The other
+// mount sees the removal at once, keeps its bytes, and can write.
+func TestAcquiredFilesThatOthersHaveOpen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTown(t, 2, 2)
 		w.begin()
@@ -128,7 +128,7 @@ func TestTakenFilesThatOthersHaveOpen(t *testing.T) {
 		g, err := theirs.Open("old/written", fstest.Flags{Write: true})
 		must(t, err)
 		removed := 0
-		take := func() {
+		acquire := func() {
 			time.Sleep(time.Minute)
 			for range 10 {
 				must(t, ours.Remove(fmt.Sprint("old/", removed)))
@@ -139,14 +139,14 @@ func TestTakenFilesThatOthersHaveOpen(t *testing.T) {
 				t.Fatal("the directory or its file is not delegated")
 			}
 		}
-		take()
+		acquire()
 		_, err = g.WriteAt([]byte("B"), 0)
 		must(t, err)
 		must(t, g.Close())
 		if got := text(t, ours, "old/written"); got != "Bytes" {
 			t.Errorf("bytes written through an open file: %q", got)
 		}
-		take()
+		acquire()
 		must(t, ours.Remove("old/open"))
 		if st, err := b.fs.Getattr(t.Context(), ino); err != nil || st.Inode.Nlink != 1 {
 			t.Errorf("after the removal the open file has %d links, %v", st.Inode.Nlink, err)
@@ -188,9 +188,9 @@ func TestRemovalsSurviveACrash(t *testing.T) {
 	}
 }
 
-// Mounts are cut off again and again, and lose their leases, while they take a directory from each other. In the end
+// Mounts are cut off again and again, and lose their leases, while they acquire a directory from each other. In the end
 // all of them agree with the log, and nothing waits.
-func TestTakenDirectoriesAndLostLeases(t *testing.T) {
+func TestAcquiredDirectoriesAndLostLeases(t *testing.T) {
 	for seed := range uint64(seeds()) {
 		synctest.Test(t, func(t *testing.T) { playStorm(t, seed) })
 		if t.Failed() {
@@ -251,7 +251,7 @@ func playStorm(t *testing.T, seed uint64) {
 	}
 }
 
-// Two mounts change names in one directory in turns. They soon stop taking it from each other.
+// Two mounts change names in one directory in turns. They soon stop acquiring it from each other.
 func TestAlternatingMountsLeaveADirectory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTown(t, 2, 2)
@@ -267,8 +267,8 @@ func TestAlternatingMountsLeaveADirectory(t *testing.T) {
 				must(t, tree.Remove(fmt.Sprint("s", k)))
 			}
 		}
-		if w.takes > 6 {
-			t.Errorf("%d takes in %v", w.takes, time.Since(began))
+		if w.acquires > 6 {
+			t.Errorf("%d acquires in %v", w.acquires, time.Since(began))
 		}
 	})
 }

@@ -1,0 +1,69 @@
+package meta
+
+import (
+	"dfs/cluster/fault"
+)
+
+// Acquire delegates existing inodes to the session that proposes it. Other mounts must drop what their kernels have
+// cached of them (Change.Acquired). So the session may change them alone from the release of the entry on. Until the
+// delegation ends, changes by other sessions have the error fault.Delegated.
+//
+// The op skips inodes that are gone, delegated or without a name, the root, and directories with the layout option
+// commit=close. It also skips the rest once it has written as much as one op may. Change.Acquired lists the others.
+type Acquire struct{ Inos []Ino }
+
+// Acquired is an inode of an Acquire.
+type Acquired struct {
+	Ino Ino
+	Dir bool
+}
+
+// acquiredMark is the value of a delegation whose inode existed before. Other delegations have no value.
+var acquiredMark = []byte{1}
+
+func (a *apply) acquire(op Acquire) error {
+	if a.c.Session == 0 {
+		return fault.New("acquire", fault.Invalid, "no session")
+	}
+	bytes := 0
+	for _, ino := range op.Inos {
+		n, err := a.node(ino)
+		if err != nil {
+			return err
+		}
+		if n == nil || n.DelegatedTo != 0 || n.Nlink == 0 || n.Ino == Root || n.Type == Dir && n.Layout.CommitClose {
+			continue
+		}
+		if bytes += inodeBytes + len(n.Target); bytes > endBytes {
+			return nil
+		}
+		n.DelegatedTo, n.dirty = a.c.Session, true
+		a.ch.Acquired = append(a.ch.Acquired, Acquired{n.Ino, n.Type == Dir})
+		if err := a.tx.Set(delegationKey(n.DelegatedTo, n.Ino), acquiredMark); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkNotAcquired returns fault.Delegated if op uses an inode that another session has acquired. Ops that change
+// neither names nor bytes nor attributes for programs are always possible. For inodes that another session has created
+// there is no such check: no mount knows them before it has recalled them.
+func (a *apply) checkNotAcquired(op Op) error {
+	if e := op.kind().Effect; e == Bookkeeping || e == AccessTime {
+		return nil
+	}
+	for _, n := range a.nodes {
+		if n.DelegatedTo == 0 || n.DelegatedTo == a.c.Session {
+			continue
+		}
+		mark, _, err := a.tx.Get(delegationKey(n.DelegatedTo, n.Ino))
+		if err != nil {
+			return err
+		}
+		if len(mark) > 0 {
+			return fault.New("change", fault.Delegated, "inode %d, to session %x", n.Ino, n.DelegatedTo)
+		}
+	}
+	return nil
+}
