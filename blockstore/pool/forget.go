@@ -41,17 +41,11 @@ type pendingDelete struct {
 // arrive. It keeps an extent that a file uses, because repair may be putting a replica on the same peer (see
 // DESIGN.md). It tries each deletion a few times; the sweep finds the rest. It returns when ctx has ended.
 func (p *Pool) Run(ctx context.Context) error {
-	tick := clock.NewTicker(time.Second)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
+	for range clock.Ticks(ctx, time.Second) {
 		p.forgetDue(ctx)
 		p.prune()
 	}
+	return nil
 }
 
 // Forget makes Run delete a span at its peers. The caller wrote the span and did not commit it, or knows that it is

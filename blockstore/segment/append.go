@@ -10,6 +10,7 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
 	"dfs/blockstore/disk"
+	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 )
 
@@ -276,12 +277,7 @@ func (s *Store) accountLocked(e *entry, sign int64) {
 	}
 }
 
-func (s *Store) wakeLocked() {
-	select {
-	case s.kick <- struct{}{}:
-	default:
-	}
-}
+func (s *Store) wakeLocked() { clock.Wake(s.kick) }
 
 const suffix = ".seg"
 

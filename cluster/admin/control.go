@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"time"
 
+	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 	"dfs/net/localrpc"
 )
@@ -273,14 +274,12 @@ func (c *control) wait(ctx context.Context, q question) error {
 		if err != nil && ctx.Err() == nil {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !clock.Await(ctx, tick.C) {
 			err := error(fault.New("wait "+q.Text, fault.Timeout, "%s", why))
 			if next != "" {
 				err = fault.Advise(err, "%s", next)
 			}
 			return err
-		case <-tick.C:
 		}
 	}
 }

@@ -113,12 +113,7 @@ func (k *Keeper) Open(last uint64) error {
 func (k *Keeper) Checkpointed() uint64 { return max(k.index.Load(), k.waived.Load()) }
 
 // AskCheckpoint implements raft.Checkpointer.
-func (k *Keeper) AskCheckpoint() {
-	select {
-	case k.asked <- struct{}{}:
-	default:
-	}
-}
+func (k *Keeper) AskCheckpoint() { clock.Wake(k.asked) }
 
 // Index returns the index of the checkpoint, or 0 if there is none that can be used.
 func (k *Keeper) Index() uint64 { return k.index.Load() }

@@ -13,10 +13,33 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 	}
 	t := time.NewTimer(d)
 	defer t.Stop()
+	return Await(ctx, t.C)
+}
+
+// Await waits until it can receive from c. It returns false if ctx ended first.
+func Await[T any](ctx context.Context, c <-chan T) bool {
 	select {
-	case <-t.C:
+	case <-c:
 		return true
 	case <-ctx.Done():
+		return false
+	}
+}
+
+// Wake sends to c without waiting. If c is full, its receiver has a wake-up pending already.
+func Wake(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// Closed reports whether c is closed. Nothing may be sent to c.
+func Closed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
 		return false
 	}
 }

@@ -1,6 +1,7 @@
 package clock
 
 import (
+	"context"
 	"sync"
 	"time"
 )
@@ -27,6 +28,19 @@ func NewTicker(every time.Duration) *Ticker {
 	defer t.mu.Unlock()
 	t.timer = time.AfterFunc(t.leftLocked(), t.tick)
 	return t
+}
+
+// Ticks is a loop that runs at each tick of a Ticker, until ctx ends.
+func Ticks(ctx context.Context, every time.Duration) func(yield func() bool) {
+	return func(yield func() bool) {
+		t := NewTicker(every)
+		defer t.Stop()
+		for Await(ctx, t.C) {
+			if !yield() {
+				return
+			}
+		}
+	}
 }
 
 // Rest(true) makes the ticker skip every second tick (those at odd multiples of its period), so that an idle loop wakes

@@ -182,10 +182,7 @@ func (g *Gossip) SetReport(r Report) {
 	defer g.mu.Unlock()
 	if old := g.report; r.NoLeader != old.NoLeader || r.Stalled != old.Stalled || r.Surveying != old.Surveying ||
 		(r.Bad > 0) != (old.Bad > 0) {
-		select {
-		case g.urgent <- struct{}{}:
-		default:
-		}
+		clock.Wake(g.urgent)
 	}
 	if r != g.report && !(r.near(g.report) && time.Since(g.reported) < driftRounds*g.o.Refresh) {
 		g.report, g.fresh, g.reported = r, true, time.Now()
@@ -279,12 +276,7 @@ func (g *Gossip) notify(ctx context.Context) {
 	}
 }
 
-func (g *Gossip) change() {
-	select {
-	case g.changed <- struct{}{}:
-	default:
-	}
-}
+func (g *Gossip) change() { clock.Wake(g.changed) }
 
 // every calls fn at once and then every d, until ctx ends.
 func every(ctx context.Context, d time.Duration, fn func()) {
@@ -292,10 +284,8 @@ func every(ctx context.Context, d time.Duration, fn func()) {
 	defer tick.Stop()
 	for {
 		fn()
-		select {
-		case <-ctx.Done():
+		if !clock.Await(ctx, tick.C) {
 			return
-		case <-tick.C:
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"dfs/cluster"
+	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 	"dfs/net/addr"
 )
@@ -107,14 +108,7 @@ func (t *transport) accept(conn net.Conn) {
 	}
 }
 
-func (t *transport) closed() bool {
-	select {
-	case <-t.done:
-		return true
-	default:
-		return false
-	}
-}
+func (t *transport) closed() bool { return clock.Closed(t.done) }
 
 // drain closes the streams that memberlist has not taken.
 func (t *transport) drain() {

@@ -72,10 +72,8 @@ func (a *Absences) Run(ctx context.Context) error {
 	tick := clock.NewTicker(stage.CheckEvery)
 	defer tick.Stop()
 	for looked := time.Now(); ; looked = time.Now() {
-		select {
-		case <-ctx.Done():
+		if !clock.Await(ctx, tick.C) {
 			return nil
-		case <-tick.C:
 		}
 		if time.Since(looked) > stage.StoppedAfter || !a.Leading.Load() {
 			watch.Forget() // this process was stopped and heard nobody, so the next term counts anew

@@ -52,10 +52,8 @@ func (in *Introductions) Run(ctx context.Context) error {
 			}
 			cancel()
 		}
-		select {
-		case <-ctx.Done():
+		if !clock.Await(ctx, tick.C) {
 			return nil
-		case <-tick.C:
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"dfs/cluster"
+	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 	"dfs/cluster/raft"
 	"dfs/cluster/stage"
@@ -84,10 +85,8 @@ func (l *Leader) ServeReadmit(ctx context.Context, from cluster.PeerID, _ wire.K
 		case done:
 			return &Readmitted{at}, nil
 		}
-		select {
-		case <-ctx.Done():
+		if !clock.Await(ctx, tick.C) {
 			return nil, fault.New("readmit", fault.Timeout, "the configuration could not be changed in time")
-		case <-tick.C:
 		}
 	}
 }

@@ -36,14 +36,7 @@ type Records struct {
 // Run keeps the records up to date until ctx ends.
 func (r *Records) Run(ctx context.Context) error {
 	var next time.Time // time of the next attempt, after a failure
-	tick := clock.NewTicker(stage.CheckEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
+	for range clock.Ticks(ctx, stage.CheckEvery) {
 		if err := r.Data.SavePeers(r.Roster); err != nil {
 			r.Log.Warn("cannot save the list of members", "err", err)
 		}
@@ -58,6 +51,7 @@ func (r *Records) Run(ctx context.Context) error {
 			}
 		}
 	}
+	return nil
 }
 
 // RenewCertificate renews this peer's certificate when that is due. Every member can sign. So a peer that was off for

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"dfs/cluster"
+	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 )
 
@@ -65,12 +66,7 @@ func (g *Group) FollowBusiest(ctx context.Context, may func(cluster.PeerID) bool
 	var b busiest
 	tick := time.NewTicker(busyEvery)
 	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
+	for clock.Await(ctx, tick.C) {
 		to, ok := b.look(g.o.Now(), g.Status(), may)
 		if !ok {
 			continue
@@ -81,4 +77,5 @@ func (g *Group) FollowBusiest(ctx context.Context, may func(cluster.PeerID) bool
 			b.since = g.o.Now() // a peer that did not take over is not asked again at once
 		}
 	}
+	return nil
 }

@@ -3,6 +3,8 @@ package raft
 import (
 	"context"
 	"log/slog"
+
+	"dfs/cluster/clock"
 )
 
 // flusher makes the machine's state durable when enough log has accumulated, so that the log can be cut. Entries are
@@ -19,21 +21,11 @@ func newFlusher(m Flusher, flushed func(), log *slog.Logger) *flusher {
 }
 
 // ask requests a flush, unless one is already requested.
-func (f *flusher) ask() {
-	select {
-	case f.due <- struct{}{}:
-	default:
-	}
-}
+func (f *flusher) ask() { clock.Wake(f.due) }
 
 // run flushes on request until ctx ends.
 func (f *flusher) run(ctx context.Context) error {
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-f.due:
-		}
+	for clock.Await(ctx, f.due) {
 		if err := f.machine.Flush(ctx); err != nil && ctx.Err() == nil {
 			// A warning is enough: if the state is broken, applying the next entry fails.
 			f.log.Warn("cannot flush the state; the log keeps growing", "err", err)
@@ -44,6 +36,7 @@ func (f *flusher) run(ctx context.Context) error {
 		default:
 		}
 	}
+	return nil
 }
 
 // measure records the size of the machine's state and the index up to which it is durable. It is safe for concurrent

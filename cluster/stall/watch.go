@@ -89,10 +89,7 @@ func (w *Watch) Run(ctx context.Context) error {
 		log, blocks := w.parts[0].look(j.verdict != Well), w.parts[1].look(j.verdict != Well)
 		w.logLate.Store(log > 0)
 		if now := j.look(max(log, blocks)); w.verdict.Swap(uint32(now)) != uint32(now) {
-			select {
-			case w.changed <- struct{}{}:
-			default:
-			}
+			clock.Wake(w.changed)
 		}
 		if j.age == 0 {
 			answers = nil // the round says nothing about the next wait

@@ -69,9 +69,7 @@ func (r *Applied) Wait(ctx context.Context, index uint64) error {
 		if at >= index {
 			return nil
 		}
-		select {
-		case <-next:
-		case <-ctx.Done():
+		if !clock.Await(ctx, next) {
 			return fault.Because("wait for the log", fault.Timeout, ctx.Err())
 		}
 	}

@@ -47,9 +47,7 @@ func (g *Releases) Wait(ctx context.Context, index uint64) error {
 		if has {
 			return nil
 		}
-		select {
-		case <-next:
-		case <-ctx.Done():
+		if !clock.Await(ctx, next) {
 			return fault.Because("wait for a release", fault.Timeout, ctx.Err())
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 	"dfs/cluster/state"
 )
@@ -46,9 +47,7 @@ func (i *Session) Wait(ctx context.Context, s *Client) error {
 		if !errors.Is(err, fault.NotExist) && !errors.Is(err, ErrFetching) {
 			return err
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
+		if !clock.Await(ctx, tick.C) {
 			return fault.Because("wait for a session", fault.Timeout, ctx.Err())
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"dfs/cluster"
 	"dfs/cluster/admin"
+	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
 )
@@ -68,10 +69,8 @@ func followDrain(
 				cluster.Bytes(d.HeldBytes)),
 				"dfsctl status; draining goes on")
 		}
-		select {
-		case <-ctx.Done():
+		if !clock.Await(ctx, tick.C) {
 			return d, ctx.Err()
-		case <-tick.C:
 		}
 		next, err := client.DrainPeer(ctx, admin.Drain{Peer: d.Peer, Look: true})
 		if err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cluster/clock"
 )
 
 func (x *ctl) events() *cobra.Command {
@@ -47,10 +48,8 @@ func (x *ctl) events() *cobra.Command {
 			if !*follow {
 				return nil
 			}
-			select {
-			case <-c.Context().Done():
+			if !clock.Await(c.Context(), tick.C) {
 				return nil
-			case <-tick.C:
 			}
 		}
 	}

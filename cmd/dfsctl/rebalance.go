@@ -10,6 +10,7 @@ import (
 
 	"dfs/cluster"
 	"dfs/cluster/admin"
+	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
 )
@@ -81,15 +82,13 @@ func followRebalance(c *cobra.Command, client *admin.Client, patience time.Durat
 			told = time.Now()
 			fmt.Fprintln(c.ErrOrStderr(), progressOf(r.Balancing))
 		}
-		select {
-		case <-ctx.Done():
+		if !clock.Await(ctx, tick.C) {
 			if c.Context().Err() != nil {
 				return r, c.Context().Err()
 			}
 			return r, cli.Hint(fault.New("rebalance start", fault.Timeout, "%s are still to be moved",
 				cluster.Bytes(r.LeftBytes)),
 				"dfsctl rebalance status; the moves continue")
-		case <-tick.C:
 		}
 	}
 }

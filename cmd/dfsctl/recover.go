@@ -12,6 +12,7 @@ import (
 
 	"dfs/cluster"
 	"dfs/cluster/admin"
+	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
 )
@@ -85,11 +86,9 @@ func awaitEpoch(ctx context.Context, client *admin.Client, old string, timeout t
 			}
 			why = "the drive is not served yet: " + st.Self.Reason
 		}
-		select {
-		case <-ctx.Done():
+		if !clock.Await(ctx, tick.C) {
 			return old, cli.Hint(fault.New("cluster", fault.Timeout, "%s", why),
 				"dfsctl wait ready; if no daemon runs here: %s", cli.StartCommand(client.Data()))
-		case <-tick.C:
 		}
 	}
 }

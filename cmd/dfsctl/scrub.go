@@ -11,6 +11,7 @@ import (
 
 	"dfs/cluster"
 	"dfs/cluster/admin"
+	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
 )
@@ -75,11 +76,9 @@ func awaitScrub(c *cobra.Command, client *admin.Client) (doc admin.Scrub, err er
 		if err != nil && fault.KindOf(err) != fault.Unreachable {
 			return doc, err
 		}
-		select {
-		case <-ctx.Done():
+		if !clock.Await(ctx, tick.C) {
 			return doc, fault.New("scrub start", fault.Timeout,
 				"the scrub is not done yet, and continues; dfsctl scrub status shows its progress")
-		case <-tick.C:
 		}
 	}
 }

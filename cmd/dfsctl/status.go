@@ -11,6 +11,7 @@ import (
 
 	"dfs/cluster"
 	"dfs/cluster/admin"
+	"dfs/cluster/clock"
 	"dfs/cmd/internal/cli"
 )
 
@@ -40,10 +41,8 @@ func (x *ctl) status() *cobra.Command {
 			if err := x.showStatus(c, client); err != nil && cli.ExitCode(err) != cli.Degraded {
 				cli.PrintError(c.ErrOrStderr(), "dfsctl", err)
 			}
-			select {
-			case <-c.Context().Done():
+			if !clock.Await(c.Context(), tick.C) {
 				return nil
-			case <-tick.C:
 			}
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"dfs/cluster"
 	"dfs/cluster/admin"
+	"dfs/cluster/clock"
 	"dfs/cmd/internal/cli"
 )
 
@@ -74,10 +75,8 @@ func awaitReady(ctx context.Context, client *admin.Client, out io.Writer, meanwh
 		default:
 			catchUp.see(st)
 		}
-		select {
-		case <-ctx.Done():
+		if !clock.Await(ctx, tick.C) {
 			return admin.Status{}, ctx.Err()
-		case <-tick.C:
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
+	"dfs/cluster/clock"
 )
 
 func (d *dev) announce(ctx context.Context, n int, started time.Time) {
@@ -65,10 +66,8 @@ func (d *dev) plane(ctx context.Context, i int) string {
 		if err == nil && st.Self.Plane != "" {
 			return st.Self.Plane
 		}
-		select {
-		case <-ctx.Done():
+		if !clock.Await(ctx, tick.C) {
 			return ""
-		case <-tick.C:
 		}
 	}
 }

@@ -75,10 +75,8 @@ func (h *hook) run(ctx context.Context) {
 		if err := h.look(ctx); err != nil && ctx.Err() == nil {
 			h.log.Debug("cannot read the events for the hook", "err", err)
 		}
-		select {
-		case <-ctx.Done():
+		if !clock.Await(ctx, tick.C) {
 			return
-		case <-tick.C:
 		}
 	}
 }

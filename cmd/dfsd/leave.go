@@ -14,6 +14,7 @@ import (
 
 	"dfs/cluster"
 	"dfs/cluster/admin"
+	"dfs/cluster/clock"
 	"dfs/cluster/datadir"
 	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
@@ -107,12 +108,7 @@ const leaveProgressEvery = 3 * time.Second // time between two lines about the p
 func tellLeaving(ctx context.Context, w io.Writer, client *admin.Client) {
 	tick := time.NewTicker(leaveProgressEvery)
 	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for clock.Await(ctx, tick.C) {
 		if st, err := client.Status(ctx); err == nil {
 			fmt.Fprintln(w, leavingLine(st))
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"dfs/cluster/admin"
+	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
 )
@@ -172,10 +173,8 @@ func awaitMount(ctx context.Context, data string) string {
 		if st, err := client.Status(ctx); err == nil && (st.Self.Unmounted || st.Self.Mount == "") {
 			return ""
 		}
-		select {
-		case <-ctx.Done():
+		if !clock.Await(ctx, tick.C) {
 			return ""
-		case <-tick.C:
 		}
 	}
 }

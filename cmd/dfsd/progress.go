@@ -11,6 +11,7 @@ import (
 	"golang.org/x/term"
 
 	"dfs/cluster/admin"
+	"dfs/cluster/clock"
 )
 
 const (
@@ -24,13 +25,7 @@ func progress(ctx context.Context, w io.Writer, client *admin.Client, total int6
 	started := time.Now()
 	tick := time.NewTicker(progressEvery)
 	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			fmt.Fprintln(w)
-			return
-		case <-tick.C:
-		}
+	for clock.Await(ctx, tick.C) {
 		st, err := client.Status(ctx)
 		if err != nil {
 			continue
@@ -43,6 +38,7 @@ func progress(ctx context.Context, w io.Writer, client *admin.Client, total int6
 			return
 		}
 	}
+	fmt.Fprintln(w)
 }
 
 // progressLine is "[####------------]  14 s left".

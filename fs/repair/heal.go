@@ -9,6 +9,7 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
 	"dfs/cluster"
+	"dfs/cluster/clock"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 )
@@ -109,10 +110,7 @@ func (h *Healer) add(s *suspect) {
 	}
 	s.due = h.now()
 	h.suspects[s.id] = s
-	select {
-	case h.kick <- struct{}{}:
-	default:
-	}
+	clock.Wake(h.kick)
 }
 
 // Retry makes all suspects due, because a peer that may have their blocks is back.
@@ -123,10 +121,7 @@ func (h *Healer) Retry() {
 	for _, s := range h.suspects {
 		s.due = h.now()
 	}
-	select {
-	case h.kick <- struct{}{}:
-	default:
-	}
+	clock.Wake(h.kick)
 }
 
 func (h *Healer) initLocked() {

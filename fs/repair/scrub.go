@@ -101,10 +101,7 @@ func (s *Scrubber) change(fn func(*ScrubState)) {
 	s.mu.Lock()
 	s.initLocked()
 	fn(&s.state)
-	select {
-	case s.kick <- struct{}{}:
-	default:
-	}
+	clock.Wake(s.kick)
 	s.mu.Unlock()
 	s.save()
 }

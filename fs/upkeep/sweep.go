@@ -30,12 +30,7 @@ const (
 func (u *Upkeep) sweep(ctx context.Context) error {
 	next := time.NewTimer(sweepFirst)
 	defer next.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-next.C:
-		}
+	for clock.Await(ctx, next.C) {
 		if err := u.VerifyMaps(ctx); err != nil {
 			next.Reset(sweepEvery) // after damage the daemon ends
 			continue
@@ -54,6 +49,7 @@ func (u *Upkeep) sweep(ctx context.Context) error {
 		}
 		next.Reset(sweepEvery)
 	}
+	return nil
 }
 
 // latest returns the sessions whose writes may still be committed, and then a view. Both are at least as new as the

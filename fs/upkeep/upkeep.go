@@ -114,14 +114,7 @@ func (u *Upkeep) run(ctx context.Context) error {
 	if u.Blocks.Unread() > 0 { // the lost records may name any extent
 		u.Claims.Reset()
 	}
-	tick := clock.NewTicker(stage.CheckEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
+	for range clock.Ticks(ctx, stage.CheckEvery) {
 		if !verified {
 			verified = u.verify(ctx)
 		}
@@ -145,6 +138,7 @@ func (u *Upkeep) run(ctx context.Context) error {
 			u.Log.Warn("cannot delete freed blocks", "err", err)
 		}
 	}
+	return nil
 }
 
 // verify finds the extents that a power cut has taken from the store. It reports whether it is done.

@@ -24,38 +24,21 @@ func Follow(ctx context.Context, changed func([]netip.Addr)) {
 		defer close(done)
 		report(ctx, events)
 	}()
-	for {
-		select {
-		case <-ctx.Done():
-			<-done
-			return
-		case <-events:
-		}
+	for clock.Await(ctx, events) {
 		clock.Sleep(ctx, calm)
 		if now := Own(); !slices.Equal(now, own) {
 			own = now
 			changed(own)
 		}
 	}
+	<-done
 }
 
 // look sends an event now and then, until ctx ends.
 func look(ctx context.Context, events chan<- struct{}) {
 	tick := time.NewTicker(lookEvery)
 	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-		signal(events)
-	}
-}
-
-func signal(events chan<- struct{}) {
-	select {
-	case events <- struct{}{}:
-	default:
+	for clock.Await(ctx, tick.C) {
+		clock.Wake(events)
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"os"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/cluster/clock"
 )
 
 // report sends an event when the kernel reports a change of interfaces, addresses or routes, until ctx ends.
@@ -17,7 +19,7 @@ func report(ctx context.Context, events chan<- struct{}) {
 	}
 	defer context.AfterFunc(ctx, func() { socket.Close() })()
 	defer socket.Close()
-	signal(events) // for a change before the socket was open
+	clock.Wake(events) // for a change before the socket was open
 	b := make([]byte, 64<<10)
 	for {
 		_, err := socket.Read(b)
@@ -25,7 +27,7 @@ func report(ctx context.Context, events chan<- struct{}) {
 			look(ctx, events) // returns at once if ctx has ended
 			return
 		}
-		signal(events)
+		clock.Wake(events)
 	}
 }
 

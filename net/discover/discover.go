@@ -132,10 +132,8 @@ func (d *Discover) every(ctx context.Context, fn func()) {
 	defer tick.Stop()
 	for {
 		fn()
-		select {
-		case <-ctx.Done():
+		if !clock.Await(ctx, tick.C) {
 			return
-		case <-tick.C:
 		}
 	}
 }

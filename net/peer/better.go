@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 )
 
@@ -76,9 +77,7 @@ func (c *conn) leave(why error) {
 	tick := time.NewTicker(leaveCheck)
 	defer tick.Stop()
 	for end := time.Now().Add(leaveTime); time.Now().Before(end) && c.busy(); {
-		select {
-		case <-tick.C:
-		case <-c.ctx.Done():
+		if !clock.Await(c.ctx, tick.C) {
 			return
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"dfs/cluster"
+	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 	"dfs/net/addr"
 )
@@ -48,10 +49,7 @@ func (n *Net) dial(ctx context.Context, addrs []string, config *tls.Config, want
 		if err != nil {
 			return c, err
 		}
-		select {
-		case found <- struct{}{}:
-		default:
-		}
+		clock.Wake(found)
 		c.tls, c.wire, err = n.secure(ctx, raw, config)
 		return c, err
 	}, func(c secured) { c.wire.Conn.Close() })

@@ -6,6 +6,7 @@ import (
 	"io"
 	"time"
 
+	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 	"dfs/net/wire"
 )
@@ -135,15 +136,7 @@ func (c *conn) receive(n note) {
 
 // first reports whether all notices of the sender's previous connection are handled.
 func (c *conn) first() bool {
-	if c.after == nil {
-		return true
-	}
-	select {
-	case <-c.after:
-		return true
-	default:
-		return false
-	}
+	return c.after == nil || clock.Closed(c.after)
 }
 
 // handleNotices handles notices one by one, after those of the sender's previous connection.

@@ -19,10 +19,8 @@ func (n *Net) watch(ctx context.Context) {
 	var conns []*conn
 	last := n.clock()
 	for round := uint64(1); ; round++ {
-		select {
-		case <-ctx.Done():
+		if !clock.Await(ctx, tick.C) {
 			return
-		case <-tick.C:
 		}
 		n.mu.Lock()
 		conns = conns[:0]

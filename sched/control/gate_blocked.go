@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 	"dfs/sched/plane"
 )
@@ -29,11 +30,7 @@ func (p *processes) showWaiting(ctx context.Context, find func(plane.Process) bo
 // pause waits for pauseAfter, marks the process as WAITING, and returns its pid. It returns 0 if it has marked no
 // process.
 func (p *processes) pause(ctx context.Context, find func(plane.Process) bool) uint64 {
-	t := time.NewTimer(pauseAfter)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
+	if !clock.Sleep(ctx, pauseAfter) {
 		return 0
 	}
 	r, _, err := p.log.Ask(ctx, plane.Ask{What: plane.AskProcesses}, false)

@@ -12,6 +12,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 )
 
@@ -270,15 +271,11 @@ func (b *inbox) gone(ctx context.Context) bool {
 	}
 	tick := time.NewTicker(heartbeat)
 	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return true
-		case <-tick.C:
-		}
+	for clock.Await(ctx, tick.C) {
 		b.conn.SetWriteDeadline(time.Now().Add(partWithin))
 		if _, err := b.conn.Write([]byte{' '}); err != nil {
 			return true
 		}
 	}
+	return true
 }

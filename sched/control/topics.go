@@ -63,10 +63,7 @@ func (t *topics) changed(names []string) {
 
 func (t *topics) wakeLocked(topic string) {
 	for ch := range t.waiting[topic] {
-		select {
-		case ch <- struct{}{}:
-		default: // the waiter has a wake-up pending
-		}
+		clock.Wake(ch)
 	}
 }
 
@@ -80,9 +77,7 @@ func (t *topics) until(ctx context.Context, topic string, look func(context.Cont
 		if done || err != nil && !outcomeUnknown(err) {
 			return err
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
+		if !clock.Await(ctx, changed) {
 			return waitError(ctx)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 
+	"dfs/cluster/clock"
 	"dfs/sched/plane"
 )
 
@@ -65,7 +66,7 @@ func newSharedReads(log planeLog) *sharedReads {
 func (q *sharedReads) ask(ctx context.Context, topic string, a plane.Ask) (plane.Reply, error) {
 	q.mu.Lock()
 	x := q.last[topic]
-	if before := x; x == nil || closed(x.begun) {
+	if before := x; x == nil || clock.Closed(x.begun) {
 		x = &sharedRead{begun: make(chan struct{}), ended: make(chan struct{})}
 		q.last[topic] = x
 		go q.run(context.WithoutCancel(ctx), topic, a, x, before) // it ends within opWithin after the one before
@@ -94,14 +95,5 @@ func (q *sharedReads) run(ctx context.Context, topic string, a plane.Ask, x, bef
 	defer q.mu.Unlock()
 	if q.last[topic] == x {
 		delete(q.last, topic)
-	}
-}
-
-func closed(c chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
 	}
 }

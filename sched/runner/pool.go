@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"dfs/cluster/clock"
 )
 
 // Limits of idle workers. A worker keeps the memory of its programs, so it is not kept for long.
@@ -101,10 +103,7 @@ func (p *pool) choose(k key) (*interpreter, error) {
 	if w != nil && w.tasks > 0 {
 		return w, nil
 	}
-	select {
-	case p.wake <- struct{}{}:
-	default:
-	}
+	clock.Wake(p.wake)
 	if w == nil {
 		var err error
 		if w, err = startInterpreter(p.o.Binary); err != nil {

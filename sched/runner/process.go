@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 )
 
@@ -130,10 +131,7 @@ func (p *Process) setFrozen(frozen bool) error {
 	} else {
 		p.since = time.Now()
 	}
-	select {
-	case p.changed <- struct{}{}:
-	default:
-	}
+	clock.Wake(p.changed)
 	if p.body == nil {
 		return nil
 	}

@@ -29,14 +29,7 @@ type attempt struct {
 	grace    *time.Duration // between TERM and KILL; nil: the task's own setting
 }
 
-func (a *attempt) isDone() bool {
-	select {
-	case <-a.done:
-		return true
-	default:
-		return false
-	}
-}
+func (a *attempt) isDone() bool { return clock.Closed(a.done) }
 
 // reconcile compares the attempts that run on this machine with the list of attempts in the replicated state. It starts
 // the listed attempts of this peer's session, stops the cancelled ones, and kills attempts that are not listed.

@@ -13,14 +13,7 @@ import (
 )
 
 // requestStep wakes the work loop for another step.
-func (w *Worker) requestStep() { signal(w.wake) }
-
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
+func (w *Worker) requestStep() { clock.Wake(w.wake) }
 
 // requestStepIn makes sure that the work loop is woken after the duration d at the latest. If a wake-up is already
 // scheduled for an earlier time, that wake-up is enough. Only the work loop may call requestStepIn.
@@ -39,11 +32,11 @@ func (w *Worker) watchTasks(ctx context.Context) {
 		_ = w.o.Daemon.Follow(ctx, func(topics []string) { // after an error, the loop subscribes again
 			for _, t := range topics {
 				if t == plane.TopicTasks {
-					signal(w.tasksChanged)
+					clock.Wake(w.tasksChanged)
 				}
 			}
 			if topics == nil { // anything may have changed
-				signal(w.tasksChanged)
+				clock.Wake(w.tasksChanged)
 			}
 		})
 		clock.Sleep(ctx, retryAfter)

@@ -245,9 +245,7 @@ func (w *Worker) Read(ctx context.Context, task, attempt uint64, from int64) (ps
 		if err != nil || len(ps) > 0 || live == nil {
 			return ps, next, live == nil && len(ps) == 0, err
 		}
-		select {
-		case <-more:
-		case <-ctx.Done():
+		if !clock.Await(ctx, more) {
 			return nil, from, false, nil
 		}
 	}

@@ -55,14 +55,7 @@ func (w *Worker) ensureSession(ctx context.Context, self string) (uint64, error)
 
 // keepSession renews the session every second. It closes the session when this peer has had no attempt for idleFor.
 func (w *Worker) keepSession(ctx context.Context) {
-	tick := clock.NewTicker(renewEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for range clock.Ticks(ctx, renewEvery) {
 		w.mu.Lock()
 		id, idle := w.session, len(w.attempts) == 0 && w.clock()-w.lastActive > idleFor
 		w.mu.Unlock()

@@ -107,9 +107,7 @@ func (f *Feed) take(ctx context.Context, x StdinChunk) (next int64, err error) {
 		if room {
 			return next, err
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
+		if !clock.Await(ctx, changed) {
 			return next, nil
 		}
 	}

@@ -161,14 +161,7 @@ func (p *Host) readAlarms() error {
 
 // ringAll runs until ctx ends. While this peer is the leader, it proposes a Ring op for each alarm that has expired.
 func (p *Host) ringAll(ctx context.Context) {
-	tick := clock.NewTicker(ringEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for range clock.Ticks(ctx, ringEvery) {
 		if !p.Leading.Load() {
 			continue
 		}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 )
 
@@ -45,10 +46,8 @@ func TakeWithin(ctx context.Context, path string) (*Lock, error) {
 		if err == nil || !errors.Is(err, fault.Busy) {
 			return l, err
 		}
-		select {
-		case <-ctx.Done():
+		if !clock.Await(ctx, tick.C) {
 			return nil, err
-		case <-tick.C:
 		}
 	}
 }

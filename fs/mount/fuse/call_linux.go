@@ -110,15 +110,8 @@ func (c *call) Deadline() (time.Time, bool) { return time.Time{}, false }
 
 // run ends the requests of dying threads until ctx ends.
 func (cs *calls) run(ctx context.Context) {
-	tick := clock.NewTicker(dyingEvery)
-	defer tick.Stop()
 	var before []*call // the waiting requests of the previous check; /proc is read only for those that still wait
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for range clock.Ticks(ctx, dyingEvery) {
 		now := cs.all()
 		for _, c := range now {
 			if slices.Contains(before, c) && dying(c.thread) {

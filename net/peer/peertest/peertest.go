@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"dfs/cluster"
+	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 	"dfs/net/peer"
 	"dfs/net/wire"
@@ -143,10 +144,7 @@ func (g *group) handleText(
 		g.mu.Lock()
 		g.notices = append(g.notices, m.N)
 		g.mu.Unlock()
-		select {
-		case g.arrived <- struct{}{}:
-		default:
-		}
+		clock.Wake(g.arrived)
 		return nil, nil
 	}
 	return nil, fault.New("suite", fault.Unsupported, "%s", m.Verb)

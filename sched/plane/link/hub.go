@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"sync"
+
+	"dfs/cluster/clock"
 )
 
 const topicsMax = 1_000 // if more topics are pending for a follower, it gets nil, which means all
@@ -35,10 +37,7 @@ func (h *Hub) Publish(topics []string) {
 		if topics == nil || len(f.topics) > topicsMax {
 			f.all, f.topics = true, nil
 		}
-		select {
-		case f.ready <- struct{}{}:
-		default:
-		}
+		clock.Wake(f.ready)
 	}
 }
 
@@ -57,12 +56,7 @@ func (h *Hub) Follow(ctx context.Context, fn func([]string)) error {
 		defer h.mu.Unlock()
 		delete(h.followers, f)
 	}()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-f.ready:
-		}
+	for clock.Await(ctx, f.ready) {
 		h.mu.Lock()
 		topics, all := f.topics, f.all
 		f.topics, f.all = nil, false
@@ -73,4 +67,5 @@ func (h *Hub) Follow(ctx context.Context, fn func([]string)) error {
 			fn(topics)
 		}
 	}
+	return nil
 }
