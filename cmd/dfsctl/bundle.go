@@ -43,11 +43,7 @@ directory. It contains no secrets, no contents of files, and no names of files, 
 before you send it. If the daemon does not answer, the archive has the versions and the result of "dfsd doctor".`,
 		Args: cobra.MaximumNArgs(1),
 	}
-	c.RunE = func(c *cobra.Command, args []string) error {
-		client, err := x.client(c)
-		if err != nil {
-			return err
-		}
+	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		ctx, cancel := context.WithTimeout(c.Context(), bundlePatience)
 		defer cancel()
 		st, silent := client.Status(ctx)
@@ -81,7 +77,7 @@ before you send it. If the daemon does not answer, the archive has the versions 
 			File   string `json:"file"`
 		}{admin.Schema, name}
 		return x.answer(c, doc, func(w io.Writer) { fmt.Fprintln(w, name) })
-	}
+	})
 	return c
 }
 

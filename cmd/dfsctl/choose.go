@@ -107,6 +107,31 @@ func (x *ctl) client(c *cobra.Command) (*admin.Client, error) {
 	return admin.NewClient(data).Through(x.through), nil
 }
 
+// runE is the body of a command.
+type runE = func(c *cobra.Command, args []string) error
+
+// onPeer returns the body of a command that talks to the selected peer.
+func (x *ctl) onPeer(run func(c *cobra.Command, client *admin.Client, args []string) error) runE {
+	return func(c *cobra.Command, args []string) error {
+		client, err := x.client(c)
+		if err != nil {
+			return err
+		}
+		return run(c, client, args)
+	}
+}
+
+// onPath returns the body of a command whose first argument is a path. run gets the results of forPath.
+func (x *ctl) onPath(run func(c *cobra.Command, client *admin.Client, path string, args []string) error) runE {
+	return func(c *cobra.Command, args []string) error {
+		client, path, err := x.forPath(c, args[0])
+		if err != nil {
+			return err
+		}
+		return run(c, client, path, args)
+	}
+}
+
 // forPath returns the client for the peer whose mount contains path, and the path within the drive. An absolute path
 // outside all mounts counts as a path within the drive in two cases: the user has named a peer, or the selected peer
 // has no mount. Any other path outside all mounts is an error.

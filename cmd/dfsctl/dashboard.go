@@ -17,6 +17,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"dfs/cluster/admin"
 	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/dashboard"
@@ -41,11 +42,7 @@ fingerprint is printed.`,
 		Args: cobra.NoArgs,
 	}
 	listen, browse := windowFlags(c)
-	c.RunE = func(c *cobra.Command, _ []string) error {
-		client, err := x.client(c)
-		if err != nil {
-			return err
-		}
+	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		if _, err := client.Status(c.Context()); err != nil {
 			return notRunning(client, err)
 		}
@@ -65,7 +62,7 @@ fingerprint is printed.`,
 			Entered: func(ctx context.Context, from string, ok bool) {
 				_ = client.Entered(ctx, from, ok) // the daemon records it, and refuses what it records as a refusal
 			}})
-	}
+	})
 	return c
 }
 

@@ -108,16 +108,12 @@ func drainText(w io.Writer, d admin.Drain) {
 func (x *ctl) peerUndrain() *cobra.Command {
 	c := &cobra.Command{Use: "undrain PEER", Short: "stop draining a peer; it gets new data again",
 		Args: cobra.ExactArgs(1), ValidArgsFunction: x.peerNames}
-	c.RunE = func(c *cobra.Command, args []string) error {
-		client, err := x.client(c)
-		if err != nil {
-			return err
-		}
+	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		d, err := client.DrainPeer(c.Context(), admin.Drain{Peer: args[0], Undo: true})
 		if err != nil {
 			return notRunning(client, err)
 		}
 		return x.answer(c, d, func(w io.Writer) { drainText(w, d) })
-	}
+	})
 	return c
 }

@@ -19,11 +19,7 @@ func (x *ctl) events() *cobra.Command {
 	follow := c.Flags().BoolP("follow", "f", false, "continue, and print new events")
 	acts := c.Flags().Bool("audit", false, "who did what instead: the last 1000 administrative acts, also refused ones")
 	c.MarkFlagsMutuallyExclusive("follow", "audit")
-	c.RunE = func(c *cobra.Command, _ []string) error {
-		client, err := x.client(c)
-		if err != nil {
-			return err
-		}
+	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		if *acts {
 			doc, err := client.Audit(c.Context())
 			if err != nil {
@@ -52,7 +48,7 @@ func (x *ctl) events() *cobra.Command {
 				return nil
 			}
 		}
-	}
+	})
 	return c
 }
 

@@ -23,11 +23,7 @@ writing, or unreachable if the peer does not answer. It says so if the file is n
 asks. Every peer has the files of up to 256 bytes.`,
 		Args: cobra.ExactArgs(1),
 	}
-	c.RunE = func(c *cobra.Command, args []string) error {
-		client, path, err := x.forPath(c, args[0])
-		if err != nil {
-			return err
-		}
+	c.RunE = x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
 		doc, err := client.Where(c.Context(), path)
 		if err != nil {
 			return x.pathHint(c, client, args[0], err)
@@ -40,7 +36,7 @@ asks. Every peer has the files of up to 256 bytes.`,
 		}
 		names := namesOf(c, client)
 		return x.answer(c, doc, func(w io.Writer) { whereText(w, doc, names) })
-	}
+	})
 	return c
 }
 
@@ -83,11 +79,7 @@ func whereText(w io.Writer, doc admin.Where, names map[string]string) {
 
 func (x *ctl) stat() *cobra.Command {
 	c := &cobra.Command{Use: "stat PATH", Short: "the metadata of a file", Args: cobra.ExactArgs(1)}
-	c.RunE = func(c *cobra.Command, args []string) error {
-		client, path, err := x.forPath(c, args[0])
-		if err != nil {
-			return err
-		}
+	c.RunE = x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
 		doc, err := client.Stat(c.Context(), path)
 		if err != nil {
 			return x.pathHint(c, client, args[0], err)
@@ -102,23 +94,19 @@ func (x *ctl) stat() *cobra.Command {
 			fmt.Fprintf(w, "log\tattributes at index %d, bytes at index %d\n", doc.Changed, doc.Written)
 			fmt.Fprintf(w, "layout\t%s\n", layoutText(doc.Layout))
 		})
-	}
+	})
 	return c
 }
 
 func (x *ctl) layout() *cobra.Command {
 	get := &cobra.Command{Use: "get PATH", Short: "how PATH is stored", Args: cobra.ExactArgs(1)}
-	get.RunE = func(c *cobra.Command, args []string) error {
-		client, path, err := x.forPath(c, args[0])
-		if err != nil {
-			return err
-		}
+	get.RunE = x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
 		doc, err := client.Layout(c.Context(), path)
 		if err != nil {
 			return x.pathHint(c, client, args[0], err)
 		}
 		return x.answer(c, doc, func(w io.Writer) { layoutLines(w, doc) })
-	}
+	})
 	set := &cobra.Command{
 		Use:   "set PATH LAYOUT",
 		Short: "change how a directory is stored",
@@ -131,17 +119,13 @@ when it has not changed for an hour, or at once by "dfsctl layout convert".
 		Example: "  dfsctl layout set ~/dfs/photos copies=3,policy=least-stored",
 		Args:    cobra.ExactArgs(2),
 	}
-	set.RunE = func(c *cobra.Command, args []string) error {
-		client, path, err := x.forPath(c, args[0])
-		if err != nil {
-			return err
-		}
+	set.RunE = x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
 		doc, err := client.SetLayout(c.Context(), path, args[1])
 		if err != nil {
 			return x.pathHint(c, client, args[0], err)
 		}
 		return x.answer(c, doc, func(w io.Writer) { layoutLines(w, doc) })
-	}
+	})
 	return cli.Group(&cobra.Command{Use: "layout", Short: "copies, parity, policy and unit of a directory"}, get, set,
 		x.layoutPlan(), x.layoutConvert())
 }

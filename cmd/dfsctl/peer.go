@@ -19,11 +19,7 @@ func (x *ctl) peer() *cobra.Command {
 	list := &cobra.Command{Use: "list", Short: "the members", Args: cobra.NoArgs}
 	near := list.Flags().Bool("nearby", false,
 		"the peers whose beacons arrive here instead, also those of other clusters")
-	list.RunE = func(c *cobra.Command, _ []string) error {
-		client, err := x.client(c)
-		if err != nil {
-			return err
-		}
+	list.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		if *near {
 			doc, err := client.Nearby(c.Context())
 			if err != nil {
@@ -40,7 +36,7 @@ func (x *ctl) peer() *cobra.Command {
 			Peers  []admin.PeerStatus `json:"peers"`
 		}{admin.Schema, st.Peers}
 		return x.answer(c, doc, func(w io.Writer) { peersText(w, st) })
-	}
+	})
 	return cli.Group(&cobra.Command{Use: "peer", Short: "the peers of the cluster"}, list, x.peerInfo(),
 		x.peerMaintenance(),
 		x.peerDrain(), x.peerUndrain(), x.peerRole(), x.peerRemove())
@@ -69,17 +65,13 @@ func nearbyText(w io.Writer, doc admin.Nearby) {
 func (x *ctl) peerInfo() *cobra.Command {
 	c := &cobra.Command{Use: "info PEER", Short: "the details of a member", Args: cobra.ExactArgs(1),
 		ValidArgsFunction: x.peerNames}
-	c.RunE = func(c *cobra.Command, args []string) error {
-		client, err := x.client(c)
-		if err != nil {
-			return err
-		}
+	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		i, err := client.PeerInfo(c.Context(), args[0])
 		if err != nil {
 			return notRunning(client, err)
 		}
 		return x.answer(c, i, func(w io.Writer) { infoText(w, i) })
-	}
+	})
 	return c
 }
 
@@ -175,11 +167,7 @@ A removed peer that comes back learns that it was removed. It can join again as 
 	c.Flags().BoolVar(&ask.Cancel, "cancel", false, "cancel a removal that was interrupted")
 	timeout := c.Flags().String("timeout", "0",
 		"how long copying the data of a living member may take; 0 for ever")
-	c.RunE = func(c *cobra.Command, args []string) error {
-		client, err := x.client(c)
-		if err != nil {
-			return err
-		}
+	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		ctx := c.Context()
 		if d, err := cli.ParseDuration(*timeout); err != nil {
 			return err
@@ -194,7 +182,7 @@ A removed peer that comes back learns that it was removed. It can join again as 
 			return notRunning(client, err)
 		}
 		return x.answer(c, r, func(w io.Writer) { removalText(w, ask, r) })
-	}
+	})
 	return c
 }
 

@@ -14,11 +14,7 @@ import (
 func (x *ctl) repair() *cobra.Command {
 	status := &cobra.Command{Use: "status", Short: "missing copies, bad replicas and completed repairs",
 		Args: cobra.NoArgs}
-	status.RunE = func(c *cobra.Command, _ []string) error {
-		client, err := x.client(c)
-		if err != nil {
-			return err
-		}
+	status.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		st, err := client.Status(c.Context())
 		if err != nil {
 			return notRunning(client, err)
@@ -63,6 +59,6 @@ func (x *ctl) repair() *cobra.Command {
 					p.Waiting, p.Damaged)
 			}
 		})
-	}
+	})
 	return cli.Group(&cobra.Command{Use: "repair", Short: "missing copies and bad replicas"}, status)
 }

@@ -26,16 +26,12 @@ within a second. One peer always remains admin.`,
 		}
 		return x.peerNames(c, args, text)
 	}
-	c.RunE = func(c *cobra.Command, args []string) error {
-		client, err := x.client(c)
-		if err != nil {
-			return err
-		}
+	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		r, err := client.SetRole(c.Context(), admin.PeerRole{Peer: args[0], Role: args[1]})
 		if err != nil {
 			return notRunning(client, err)
 		}
 		return x.answer(c, r, func(w io.Writer) { fmt.Fprintf(w, "%s has the role %s\n", r.Peer, r.Role) })
-	}
+	})
 	return c
 }

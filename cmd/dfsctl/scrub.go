@@ -19,11 +19,7 @@ import (
 func (x *ctl) scrub() *cobra.Command {
 	verb := func(use, verb, short string) *cobra.Command {
 		c := &cobra.Command{Use: use, Short: short, Args: cobra.NoArgs}
-		c.RunE = func(c *cobra.Command, _ []string) error {
-			client, err := x.client(c)
-			if err != nil {
-				return err
-			}
+		c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 			doc, err := client.Scrub(c.Context(), verb)
 			if err != nil {
 				return notRunning(client, err)
@@ -34,7 +30,7 @@ func (x *ctl) scrub() *cobra.Command {
 				}
 			}
 			return x.answer(c, doc, func(w io.Writer) { scrubText(w, doc) })
-		}
+		})
 		return c
 	}
 	start := verb("start", admin.ScrubStart, "verify all data on all peers now")

@@ -24,11 +24,7 @@ func (x *ctl) status() *cobra.Command {
 		Args:  cobra.NoArgs,
 	}
 	watch := c.Flags().Bool("watch", false, "show it again every second")
-	c.RunE = func(c *cobra.Command, _ []string) error {
-		client, err := x.client(c)
-		if err != nil {
-			return err
-		}
+	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		if !*watch {
 			return x.showStatus(c, client)
 		}
@@ -45,7 +41,7 @@ func (x *ctl) status() *cobra.Command {
 				return nil
 			}
 		}
-	}
+	})
 	return c
 }
 

@@ -25,17 +25,13 @@ It also shows how many peers may fail at the same time, and how much must be rea
 		Example: "  dfsctl layout plan ~/dfs/photos ec=4+2",
 		Args:    cobra.ExactArgs(2),
 	}
-	c.RunE = func(c *cobra.Command, args []string) error {
-		client, path, err := x.forPath(c, args[0])
-		if err != nil {
-			return err
-		}
+	c.RunE = x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
 		doc, err := client.PlanLayout(c.Context(), path, args[1])
 		if err != nil {
 			return x.pathHint(c, client, args[0], err)
 		}
 		return x.answer(c, doc, func(w io.Writer) { planText(w, doc) })
-	}
+	})
 	return c
 }
 
@@ -66,11 +62,7 @@ returns when all files are converted.`,
 		Args:    cobra.ExactArgs(1),
 	}
 	wait := c.Flags().Bool("wait", false, "return when the files are converted")
-	c.RunE = func(c *cobra.Command, args []string) error {
-		client, path, err := x.forPath(c, args[0])
-		if err != nil {
-			return err
-		}
+	c.RunE = x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
 		doc, err := client.ConvertLayout(c.Context(), path)
 		if err == nil && *wait {
 			doc, err = converted(c.Context(), client, path)
@@ -87,7 +79,7 @@ returns when all files are converted.`,
 				"dfsctl status")
 		}
 		return nil
-	}
+	})
 	return c
 }
 

@@ -49,11 +49,7 @@ func (x *ctl) token() *cobra.Command {
 		return x.answer(c, t, func(w io.Writer) { fmt.Fprintln(w, t.Text) })
 	}
 	list := &cobra.Command{Use: "list", Short: "the valid tokens", Args: cobra.NoArgs}
-	list.RunE = func(c *cobra.Command, _ []string) error {
-		client, err := x.client(c)
-		if err != nil {
-			return err
-		}
+	list.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		ts, err := client.Tokens(c.Context())
 		if err != nil {
 			return notRunning(client, err)
@@ -75,14 +71,10 @@ func (x *ctl) token() *cobra.Command {
 				fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", t.ID, t.Expires.Local().Format(time.DateTime), left, dash(t.Role))
 			}
 		})
-	}
+	})
 	revoke := &cobra.Command{Use: "revoke ID", Short: "invalidate a token, so that no more peers join with it",
 		Args: cobra.ExactArgs(1)}
-	revoke.RunE = func(c *cobra.Command, args []string) error {
-		client, err := x.client(c)
-		if err != nil {
-			return err
-		}
+	revoke.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		if err := client.RevokeToken(c.Context(), args[0]); err != nil {
 			return cli.Hint(notRunning(client, err), "dfsctl token list")
 		}
@@ -91,6 +83,6 @@ func (x *ctl) token() *cobra.Command {
 			Revoked string `json:"revoked"`
 		}{admin.Schema, args[0]}
 		return x.answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "revoked %s\n", args[0]) })
-	}
+	})
 	return cli.Group(&cobra.Command{Use: "token", Short: "tokens with which peers join"}, create, list, revoke)
 }

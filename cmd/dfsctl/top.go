@@ -51,11 +51,7 @@ func (x *ctl) top() *cobra.Command {
 --json, or where the output is no terminal, it shows that once.`,
 		Args: cobra.NoArgs,
 	}
-	c.RunE = func(c *cobra.Command, _ []string) error {
-		client, err := x.client(c)
-		if err != nil {
-			return err
-		}
+	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		f, screen := c.OutOrStdout().(*os.File)
 		screen = screen && !x.json && term.IsTerminal(int(f.Fd()))
 		for {
@@ -78,7 +74,7 @@ func (x *ctl) top() *cobra.Command {
 				return nil
 			}
 		}
-	}
+	})
 	return c
 }
 

@@ -21,11 +21,7 @@ func (x *ctl) session() *cobra.Command {
 ends with its daemon, or after the daemon has been silent for long. Then its locks and delegations are free.`,
 		Args: cobra.NoArgs,
 	}
-	list.RunE = func(c *cobra.Command, _ []string) error {
-		client, err := x.client(c)
-		if err != nil {
-			return err
-		}
+	list.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		doc, err := client.Sessions(c.Context())
 		if err != nil {
 			return notRunning(client, err)
@@ -42,7 +38,7 @@ ends with its daemon, or after the daemon has been silent for long. Then its loc
 					s.Since.Local().Format(time.DateTime), s.Locks, s.Alone, s.ID)
 			}
 		})
-	}
+	})
 	return cli.Group(&cobra.Command{Use: "session", Short: "the sessions of running daemons"}, list,
 		x.sessionEvict())
 }
@@ -62,11 +58,7 @@ needed to end the session of a living peer.`,
 		ValidArgsFunction: x.sessionIDs,
 	}
 	yes := c.Flags().Bool("yes", false, "end it even if its peer is alive")
-	c.RunE = func(c *cobra.Command, args []string) error {
-		client, err := x.client(c)
-		if err != nil {
-			return err
-		}
+	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		s, err := client.EvictSession(c.Context(), args[0], *yes)
 		if err != nil {
 			return notRunning(client, err)
@@ -80,7 +72,7 @@ needed to end the session of a living peer.`,
 			fmt.Fprintf(w, "ended session %s of %s, which had %d locks and %d delegations\n", s.ID,
 				peerName(names, s.Peer), s.Locks, s.Alone)
 		})
-	}
+	})
 	return c
 }
 
@@ -103,11 +95,7 @@ inherited an open file, lsof shows the program that opened it. It does not show 
 only mapped into memory.`,
 		Args: cobra.ExactArgs(1),
 	}
-	c.RunE = func(c *cobra.Command, args []string) error {
-		client, path, err := x.forPath(c, args[0])
-		if err != nil {
-			return err
-		}
+	c.RunE = x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
 		doc, err := client.Users(c.Context(), path)
 		if err != nil {
 			return x.pathHint(c, client, args[0], err)
@@ -117,7 +105,7 @@ only mapped into memory.`,
 		}
 		names := namesOf(c, client)
 		return x.answer(c, doc, func(w io.Writer) { usersText(w, doc, names) })
-	}
+	})
 	return c
 }
 
