@@ -3,6 +3,8 @@
 package blockset
 
 import (
+	"slices"
+
 	"dfs/cluster/fault"
 	"dfs/net/wire"
 )
@@ -96,12 +98,7 @@ func (s Set) Whole(unit, limit uint32) Set {
 
 // Meets reports whether any block of r is in s.
 func (s Set) Meets(r Run) bool {
-	for _, x := range s {
-		if x.First < r.End && r.First < x.End {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(s, func(x Run) bool { return x.First < r.End && r.First < x.End })
 }
 
 // Covers reports whether every block of r is in s.

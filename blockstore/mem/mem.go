@@ -7,6 +7,7 @@ package mem
 import (
 	"bytes"
 	"context"
+	"maps"
 	"slices"
 	"sync"
 
@@ -167,9 +168,7 @@ func (s *Store) Sync(ctx context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.synced = make(map[blockstore.ID]extent, len(s.extents))
-	for id, e := range s.extents {
-		s.synced[id] = e
-	}
+	maps.Copy(s.synced, s.extents)
 	s.through = s.puts
 	return nil
 }

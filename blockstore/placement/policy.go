@@ -34,9 +34,7 @@ func For(name Name, rng *rand.Rand) Policy { return New(Options{Name: name}, rng
 
 // New returns the policy that o describes. It draws from rng.
 func New(o Options, rng *rand.Rand) Policy {
-	if o.MaxErrors == 0 {
-		o.MaxErrors = 0.5
-	}
+	o.MaxErrors = cmp.Or(o.MaxErrors, 0.5)
 	return &policy{o, rng}
 }
 

@@ -10,6 +10,7 @@
 package pool
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/binary"
@@ -109,18 +110,11 @@ type Pool struct {
 
 // New returns a Pool. The caller must start Pool.Run, which deletes the extents of failed writes.
 func New(o Options) *Pool {
-	def := func(d *time.Duration, v time.Duration) {
-		if *d == 0 {
-			*d = v
-		}
-	}
-	def(&o.PutTimeout, time.Second)
-	def(&o.GetTimeout, time.Second)
-	def(&o.SyncTimeout, 10*time.Second)
-	def(&o.ForgetAfter, 5*time.Second)
-	if o.Tries == 0 {
-		o.Tries = 3
-	}
+	o.PutTimeout = cmp.Or(o.PutTimeout, time.Second)
+	o.GetTimeout = cmp.Or(o.GetTimeout, time.Second)
+	o.SyncTimeout = cmp.Or(o.SyncTimeout, 10*time.Second)
+	o.ForgetAfter = cmp.Or(o.ForgetAfter, 5*time.Second)
+	o.Tries = cmp.Or(o.Tries, 3)
 	if o.Bytes == 0 {
 		o.Bytes = 64 << 20
 	}
@@ -130,9 +124,7 @@ func New(o Options) *Pool {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
-	}
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	if o.Silent == nil {
 		o.Silent = func(cluster.PeerID) bool { return false }
 	}

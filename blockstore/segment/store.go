@@ -68,6 +68,7 @@
 package segment
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -136,9 +137,7 @@ type Options struct {
 }
 
 func (o Options) filled() Options {
-	if o.SyncEvery == 0 {
-		o.SyncEvery = time.Second
-	}
+	o.SyncEvery = cmp.Or(o.SyncEvery, time.Second)
 	if o.CompactBytes == 0 {
 		o.CompactBytes = 64 << 20
 	}
@@ -151,9 +150,7 @@ func (o Options) filled() Options {
 	if o.OnIndex == nil {
 		o.OnIndex = func(error) {}
 	}
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
-	}
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	if o.Rand == nil {
 		o.Rand = rand.Reader
 	}

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"net"
@@ -36,9 +37,7 @@ type Server struct {
 // cluster is created or joined. Questions wait until Run answers them. NewServer returns fault.Busy when another
 // program uses the HTTP address.
 func NewServer(o Options) (*Server, error) {
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
-	}
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	if o.Stop == nil {
 		o.Stop = func() {}
 	}

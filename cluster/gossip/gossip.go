@@ -12,6 +12,7 @@
 package gossip
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"math/rand/v2"
@@ -80,15 +81,9 @@ func New(o Options) (*Gossip, error) {
 	if n := len(o.Key); n != 16 && n != 24 && n != 32 {
 		return nil, fault.New("gossip", fault.Invalid, "a key of %d bytes", n)
 	}
-	if o.Probe == 0 {
-		o.Probe = 250 * time.Millisecond
-	}
-	if o.Refresh == 0 {
-		o.Refresh = time.Second
-	}
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
-	}
+	o.Probe = cmp.Or(o.Probe, 250*time.Millisecond)
+	o.Refresh = cmp.Or(o.Refresh, time.Second)
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	if o.At == nil {
 		o.At = func(cluster.PeerID) string { return "" }
 	}

@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"cmp"
 	"context"
 	"crypto/ed25519"
 	"crypto/hmac"
@@ -57,18 +58,10 @@ func NewAdmission(o AdmissionOptions) *Admission {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
-	}
-	if o.Failures == 0 {
-		o.Failures = 5
-	}
-	if o.Window == 0 {
-		o.Window = time.Minute
-	}
-	if o.Patience == 0 {
-		o.Patience = 5 * time.Second
-	}
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
+	o.Failures = cmp.Or(o.Failures, 5)
+	o.Window = cmp.Or(o.Window, time.Minute)
+	o.Patience = cmp.Or(o.Patience, 5*time.Second)
 	return &Admission{o: o, limiter: limiter{most: o.Failures, window: o.Window}}
 }
 

@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"cmp"
 	"context"
 	"crypto/ed25519"
 	"crypto/tls"
@@ -65,13 +66,9 @@ func join(
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	if o.Patience == 0 {
-		o.Patience = 15 * time.Second
-	}
+	o.Patience = cmp.Or(o.Patience, 15*time.Second)
 	req.TokenID, req.PublicKey = t.ID, key.Public().(ed25519.PublicKey)
-	if req.Level == 0 {
-		req.Level = level.Newest
-	}
+	req.Level = cmp.Or(req.Level, level.Newest)
 	if len(t.Addrs) == 0 {
 		return nil, JoinReply{}, fault.New("join", fault.Invalid, "the token holds no address")
 	}

@@ -2,6 +2,7 @@ package lease
 
 import (
 	"bytes"
+	"maps"
 	"slices"
 	"time"
 )
@@ -123,11 +124,7 @@ func (h *Holder) Report(now time.Duration) (Report, bool) {
 		h.lastRenewal = now
 		r.Seq = h.seq
 		h.sent[h.seq] = now
-		for seq, at := range h.sent {
-			if now-at > Length {
-				delete(h.sent, seq)
-			}
-		}
+		maps.DeleteFunc(h.sent, func(_ uint64, at time.Duration) bool { return now-at > Length })
 	}
 	return r, true
 }

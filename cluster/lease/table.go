@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -328,11 +329,7 @@ func (t *Table) Lapsed() bool {
 // Holders returns the peers for which releases wait, sorted. The second result says that the list is complete. It is
 // false during the hold-off, when other peers may still have leases from an earlier leader.
 func (t *Table) Holders() (ids []cluster.PeerID, known bool) {
-	for id := range t.holders {
-		ids = append(ids, id)
-	}
-	slices.SortFunc(ids, cluster.PeerID.Compare)
-	return ids, t.ready
+	return slices.SortedFunc(maps.Keys(t.holders), cluster.PeerID.Compare), t.ready
 }
 
 // drop ends the lease of a peer, if it has one.

@@ -1,6 +1,7 @@
 package member
 
 import (
+	"cmp"
 	"context"
 	"strings"
 	"time"
@@ -24,9 +25,7 @@ func (a *Admissions) CreateToken(ctx context.Context, ask admin.TokenAsk) (admin
 	if ask.TTL < 0 || ask.Uses < 0 {
 		return admin.Token{}, fault.New("token create", fault.Invalid, "a negative limit")
 	}
-	if ask.TTL == 0 {
-		ask.TTL = tokenTTL
-	}
+	ask.TTL = cmp.Or(ask.TTL, tokenTTL)
 	role := cluster.Admin
 	if ask.Role != "" {
 		var err error

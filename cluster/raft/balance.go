@@ -1,6 +1,7 @@
 package raft
 
 import (
+	"cmp"
 	"maps"
 	"time"
 
@@ -46,9 +47,7 @@ type balance struct {
 }
 
 func newBalance(log *wal.Log, least int64) balance {
-	if least == 0 {
-		least = stateWeight
-	}
+	least = cmp.Or(least, stateWeight)
 	return balance{log: log, least: least, match: map[uint64]uint64{}, owed: map[uint64]uint64{},
 		sent: map[uint64]uint64{}}
 }

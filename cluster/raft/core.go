@@ -1,6 +1,7 @@
 package raft
 
 import (
+	"cmp"
 	"log/slog"
 	"slices"
 	"time"
@@ -171,9 +172,7 @@ type round struct {
 // NewCore returns the replica described by log and o. It returns fault.Conflict when the machine's state does not fit
 // the log.
 func NewCore(o CoreOptions, log *wal.Log, now time.Duration) (*Core, error) {
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
-	}
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	conf, err := readConfig(log.Conf().Data)
 	if err != nil {
 		return nil, fault.Because("raft open", fault.Corrupt, err)

@@ -1,6 +1,7 @@
 package raft
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"strings"
@@ -146,9 +147,7 @@ type Group struct {
 // empty the machine and open again. It returns fault.Corrupt when the log is damaged or has lost entries, and
 // fault.Busy when another process has it open.
 func Open(o Options) (*Group, error) {
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
-	}
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	if o.KeepBytes == 0 {
 		o.KeepBytes = 256 << 20
 	}

@@ -1,6 +1,7 @@
 package redundancy
 
 import (
+	"cmp"
 	"container/heap"
 	"fmt"
 	"math"
@@ -181,9 +182,7 @@ func (w *world) step(s Step) {
 
 // join adds an empty peer.
 func (w *world) join(capacity int64) {
-	if capacity == 0 {
-		capacity = w.Capacity
-	}
+	capacity = cmp.Or(capacity, w.Capacity)
 	w.last++
 	p := cluster.Peer{Member: cluster.Member{ID: idOf(w.last), Capacity: capacity, Host: fmt.Sprint("host", w.last)},
 		Reserve: capacity / 100}

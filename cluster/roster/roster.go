@@ -275,11 +275,7 @@ func (r *Roster) Replicas() (bad, damaged uint64) {
 func (r *Roster) IDs() []cluster.PeerID {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	out := make([]cluster.PeerID, 0, len(r.members))
-	for id := range r.members {
-		out = append(out, id)
-	}
-	return out
+	return slices.Collect(maps.Keys(r.members))
 }
 
 // Everyone returns all peers to connect to: the members, and newcomers that the log has not named yet.

@@ -1,6 +1,8 @@
 package state
 
 import (
+	"cmp"
+
 	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/cluster/raft"
@@ -98,9 +100,7 @@ func (m *Machine) Admits(body []byte) error {
 	if isSetLevel(body) && need <= lowest {
 		return nil
 	}
-	if behind == "" {
-		behind = "the next one begins in a moment"
-	}
+	behind = cmp.Or(behind, "the next one begins in a moment")
 	return fault.Advise(fault.New("propose", fault.Unsupported,
 		"this needs format level %d, and the cluster is at %d: %s", need, now, behind),
 		"install the newest dfs on every peer, or remove those that are gone for good (dfsctl peer remove)")

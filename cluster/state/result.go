@@ -18,8 +18,7 @@ func EncodeResult(payload []byte, err error) []byte {
 		return append([]byte{0}, payload...)
 	}
 	op, detail := "apply", err.Error()
-	var f *fault.Error
-	if errors.As(err, &f) {
+	if f, ok := errors.AsType[*fault.Error](err); ok {
 		op, detail = f.Op, f.Detail
 		if f.Err != nil {
 			if detail != "" {

@@ -33,6 +33,7 @@
 package state
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -129,9 +130,7 @@ type Change struct {
 // The state is unusable then: start over with an empty store, from the log or another snapshot.
 func New(store kv.Store, o Options) (*Machine, error) {
 	m := &Machine{store: store, parts: maps.Clone(o.Parts), log: o.Log, members: o.Members}
-	if m.log == nil {
-		m.log = slog.New(slog.DiscardHandler)
-	}
+	m.log = cmp.Or(m.log, slog.New(slog.DiscardHandler))
 	m.tags = slices.Sorted(maps.Keys(m.parts))
 	if len(m.tags) > 0 && m.tags[0] <= TagFacts {
 		return nil, fault.New("state open", fault.Invalid, "tag %d is taken", m.tags[0])

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -279,9 +280,7 @@ func serviceStatus(c *cobra.Command, asJSON bool) error {
 			boot = cfg.StartType == mgr.StartAutomatic
 			state = map[svc.State]string{svc.Running: "active", svc.StartPending: "activating",
 				svc.StopPending: "deactivating"}[st.State]
-			if state == "" {
-				state = "inactive"
-			}
+			state = cmp.Or(state, "inactive")
 		}
 		if asJSON {
 			if err := json.NewEncoder(c.OutOrStdout()).Encode(map[string]any{"schema": 1, "installed": s != nil,

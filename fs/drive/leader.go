@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -224,10 +225,7 @@ func (l *Leader) lastReport(session uint64) time.Time {
 func (l *Leader) AllReports() []repair.PeerReport {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	out := make([]repair.PeerReport, 0, len(l.peerReports))
-	for _, w := range l.peerReports {
-		out = append(out, w)
-	}
+	out := slices.Collect(maps.Values(l.peerReports))
 	slices.SortFunc(out, func(a, b repair.PeerReport) int { return a.Peer.Compare(b.Peer) })
 	return out
 }

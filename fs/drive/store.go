@@ -127,8 +127,7 @@ func (s *Store) apply(ctx context.Context, onlySession uint64, op meta.Op,
 			clock.Sleep(ctx, statelog.EntryFull)
 			continue
 		}
-		var on *raft.UnknownOutcome
-		if errors.As(err, &on) {
+		if on, ok := errors.AsType[*raft.UnknownOutcome](err); ok {
 			return res, s.unknownOutcome(statelog.Because(ctx, err), on, skips)
 		}
 		if !errors.Is(err, fault.Ended) {

@@ -1,6 +1,7 @@
 package fstest
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"slices"
@@ -51,9 +52,7 @@ func (b *Blocks) Write(
 		}
 	}
 	unit := int(w.UnitBlocks)
-	if unit == 0 {
-		unit = blockstore.MaxBlocks
-	}
+	unit = cmp.Or(unit, blockstore.MaxBlocks)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.writes++

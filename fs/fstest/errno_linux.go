@@ -10,8 +10,7 @@ import (
 
 // errnoName returns the name of a system call's error.
 func errnoName(err error) string {
-	var no syscall.Errno
-	if errors.As(err, &no) {
+	if no, ok := errors.AsType[syscall.Errno](err); ok {
 		return unix.ErrnoName(no)
 	}
 	return fmt.Sprint(err)

@@ -97,8 +97,7 @@ var kinds = map[syscall.Errno]fault.Kind{
 
 // KindOf returns the kind of an error from any Tree.
 func KindOf(err error) fault.Kind {
-	var no syscall.Errno
-	if errors.As(err, &no) {
+	if no, ok := errors.AsType[syscall.Errno](err); ok {
 		return kinds[no]
 	}
 	return fault.KindOf(err)

@@ -513,8 +513,7 @@ func isErrno(w string) bool {
 
 // errnoIs reports whether err is the named errno. Without a kernel, a mount must convert the kind of err to that errno.
 func errnoIs(err error, name string) bool {
-	var no syscall.Errno
-	if errors.As(err, &no) || fault.KindOf(err) == fault.Other {
+	if _, ok := errors.AsType[syscall.Errno](err); ok || fault.KindOf(err) == fault.Other {
 		return errnoName(err) == name
 	}
 	for k, names := range kindNames {

@@ -4,6 +4,7 @@ import (
 	"embed"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path"
 	"regexp"
@@ -117,9 +118,7 @@ func parse(group, text string) (list []Script, err error) {
 			}
 			seen[trimmed] = true
 			not := map[string]string{}
-			for k, v := range general {
-				not[k] = v
-			}
+			maps.Copy(not, general)
 			list = append(list, Script{Name: group + "/" + trimmed, Not: not})
 		case len(list) == 0:
 			return nil, fail("a step before the first case")

@@ -301,8 +301,7 @@ func onMap(call func(m []byte, a []string) (any, error)) func(*player, []string)
 func callExec(_ *player, a []string) (any, error) {
 	cmd := exec.Cmd{Path: a[0], Args: a}
 	out, err := cmd.CombinedOutput()
-	var p *os.PathError
-	if errors.As(err, &p) {
+	if p, ok := errors.AsType[*os.PathError](err); ok {
 		err = p.Err
 	}
 	return strings.TrimSpace(string(out)), err

@@ -12,6 +12,7 @@
 package repair
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"sync/atomic"
@@ -73,9 +74,7 @@ type Keeper struct {
 
 // New returns a Keeper.
 func New(o Options) *Keeper {
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
-	}
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	k := &Keeper{o: o, rate: job.Rate{Limit: o.Rate}}
 	k.Renew(o.Session)
 	return k

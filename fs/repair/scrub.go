@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"sync"
@@ -117,9 +118,7 @@ func (s *Scrubber) initLocked() {
 	if s.After == nil {
 		s.After = time.After
 	}
-	if s.Log == nil {
-		s.Log = slog.New(slog.DiscardHandler)
-	}
+	s.Log = cmp.Or(s.Log, slog.New(slog.DiscardHandler))
 	st, err := s.Load()
 	if err != nil {
 		s.Log.Warn("scrub: cannot load the position; beginning anew", "err", err)

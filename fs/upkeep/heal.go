@@ -3,6 +3,7 @@ package upkeep
 import (
 	"context"
 	"fmt"
+	"maps"
 	"sync"
 	"time"
 
@@ -109,11 +110,7 @@ func (t *badReplicaReports) fresh(r replica, now time.Time) bool {
 		return false
 	}
 	if len(t.told) >= tellMax {
-		for old, at := range t.told {
-			if now.Sub(at) >= tellAgain {
-				delete(t.told, old)
-			}
-		}
+		maps.DeleteFunc(t.told, func(_ replica, at time.Time) bool { return now.Sub(at) >= tellAgain })
 		if len(t.told) >= tellMax {
 			return false
 		}

@@ -3,6 +3,7 @@ package vfs
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -82,11 +83,7 @@ func (r *reservations) get(ctx context.Context, k lockKind) (*reservation, error
 func (r *reservations) make(k lockKind, now time.Time) *reservation {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for old, at := range r.contended {
-		if now.Sub(at) >= contendedFor {
-			delete(r.contended, old)
-		}
-	}
+	maps.DeleteFunc(r.contended, func(_ lockKind, at time.Time) bool { return now.Sub(at) >= contendedFor })
 	if _, waits := r.contended[k]; waits || r.all[k] != nil || len(r.all) >= reservedMax {
 		return nil
 	}
@@ -140,10 +137,7 @@ func (r *reservations) lose() {
 func (r *reservations) kinds() (all []lockKind) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for k := range r.all {
-		all = append(all, k)
-	}
-	return all
+	return slices.Collect(maps.Keys(r.all))
 }
 
 // merge puts the locks granted here into t, the locks of an inode in the log, in place of this mount's reservations.

@@ -284,12 +284,8 @@ func (o *Options) setDefaults() {
 	if o.PageBytes == 0 {
 		o.PageBytes = os.Getpagesize()
 	}
-	if o.FragmentsMax == 0 {
-		o.FragmentsMax = 1024
-	}
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
-	}
+	o.FragmentsMax = cmp.Or(o.FragmentsMax, 1024)
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	if o.Now == nil {
 		o.Now = time.Now
 	}

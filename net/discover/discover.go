@@ -11,6 +11,7 @@
 package discover
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -67,21 +68,15 @@ type Discover struct {
 
 // New returns a Discover. Run starts its work.
 func New(o Options) *Discover {
-	if o.Port == 0 {
-		o.Port = Port
-	}
-	if o.Every == 0 {
-		o.Every = 5 * time.Second
-	}
+	o.Port = cmp.Or(o.Port, Port)
+	o.Every = cmp.Or(o.Every, 5*time.Second)
 	if o.OnPeer == nil {
 		o.OnPeer = func(Heard) {}
 	}
 	if o.Networks == nil {
 		o.Networks = Interfaces
 	}
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
-	}
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	return &Discover{o: o}
 }
 

@@ -1,6 +1,7 @@
 package localrpc
 
 import (
+	"cmp"
 	"encoding/json"
 	"io"
 	"net/http"
@@ -46,9 +47,7 @@ func RefusalOf(op string, resp *http.Response) error {
 	if err := json.NewDecoder(io.LimitReader(resp.Body, refusalMax)).Decode(&f); err != nil {
 		return fault.New(op, fault.Other, "the daemon answered %s", resp.Status)
 	}
-	if f.Op == "" {
-		f.Op = op
-	}
+	f.Op = cmp.Or(f.Op, op)
 	err := error(&fault.Error{Op: f.Op, Kind: f.Kind, Detail: f.Detail})
 	if f.Next != "" {
 		err = fault.Advise(err, "%s", f.Next)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/x509"
 	"errors"
+	"maps"
 	"net"
 	"slices"
 	"strings"
@@ -115,10 +116,7 @@ func (n *Net) Relayed(to cluster.PeerID) bool {
 // Links returns the state of every link that was ever needed, by id.
 func (n *Net) Links() []LinkState {
 	n.mu.Lock()
-	all := make([]*link, 0, len(n.links))
-	for _, l := range n.links {
-		all = append(all, l)
-	}
+	all := slices.Collect(maps.Values(n.links))
 	n.mu.Unlock()
 	states := make([]LinkState, 0, len(all))
 	for _, l := range all {

@@ -32,8 +32,7 @@ func ListenError(flag, addr string, err error) error {
 
 // cause returns the system's error without the operations around it.
 func cause(err error) error {
-	var e syscall.Errno
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[syscall.Errno](err); ok {
 		return e
 	}
 	return err

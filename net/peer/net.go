@@ -3,6 +3,7 @@ package peer
 import (
 	"context"
 	"crypto/tls"
+	"maps"
 	"net"
 	"slices"
 	"sync"
@@ -236,10 +237,7 @@ func (n *Net) handler(k wire.Kind) Handler {
 // Recheck closes every connection to a peer that Allowed now denies.
 func (n *Net) Recheck() {
 	n.mu.Lock()
-	conns := make([]*conn, 0, len(n.conns))
-	for c := range n.conns {
-		conns = append(conns, c)
-	}
+	conns := slices.Collect(maps.Keys(n.conns))
 	var streams []*stream
 	for _, s := range n.gossip {
 		streams = append(streams, s...)

@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"io"
@@ -81,24 +82,17 @@ const (
 )
 
 func (o Options) withDefaults() Options {
-	def := func(d *time.Duration, v time.Duration) {
-		if *d == 0 {
-			*d = v
-		}
-	}
-	def(&o.CallTimeout, 5*time.Second)
-	def(&o.Handshake, 5*time.Second)
-	def(&o.Ping, 100*time.Millisecond)
-	def(&o.Quiet, 400*time.Millisecond)
-	def(&o.Silence, time.Second)
-	def(&o.FrameTime, 15*time.Second)
-	def(&o.Idle, 30*time.Second)
-	def(&o.BackoffMin, 20*time.Millisecond)
-	def(&o.BackoffMax, time.Second)
-	def(&o.JoinTime, 15*time.Second)
-	if o.Handlers == 0 {
-		o.Handlers = 256
-	}
+	o.CallTimeout = cmp.Or(o.CallTimeout, 5*time.Second)
+	o.Handshake = cmp.Or(o.Handshake, 5*time.Second)
+	o.Ping = cmp.Or(o.Ping, 100*time.Millisecond)
+	o.Quiet = cmp.Or(o.Quiet, 400*time.Millisecond)
+	o.Silence = cmp.Or(o.Silence, time.Second)
+	o.FrameTime = cmp.Or(o.FrameTime, 15*time.Second)
+	o.Idle = cmp.Or(o.Idle, 30*time.Second)
+	o.BackoffMin = cmp.Or(o.BackoffMin, 20*time.Millisecond)
+	o.BackoffMax = cmp.Or(o.BackoffMax, time.Second)
+	o.JoinTime = cmp.Or(o.JoinTime, 15*time.Second)
+	o.Handlers = cmp.Or(o.Handlers, 256)
 	if o.Allowed == nil {
 		o.Allowed = func(cluster.PeerID) bool { return true }
 	}
@@ -108,9 +102,7 @@ func (o Options) withDefaults() Options {
 	if o.Limits == nil {
 		o.Limits = wire.DefaultLimits
 	}
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
-	}
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	if o.Listen == "" {
 		o.Listen = "127.0.0.1:0"
 	}

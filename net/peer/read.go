@@ -2,6 +2,7 @@ package peer
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"io"
 	"time"
@@ -236,9 +237,7 @@ func (c *conn) endTurn(bytes int64) {
 func (c *conn) serve(h wire.Header, body wire.Body, bytes int64) {
 	defer c.endTurn(bytes)
 	wait := time.Duration(h.Wait) * time.Millisecond
-	if wait == 0 {
-		wait = c.net.o.CallTimeout
-	}
+	wait = cmp.Or(wait, c.net.o.CallTimeout)
 	ctx, cancel := context.WithTimeout(c.ctx, wait)
 	defer cancel()
 	c.mu.Lock()

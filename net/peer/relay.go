@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/tls"
 	"io"
+	"maps"
 	"net"
 	"slices"
 	"sync"
@@ -99,10 +100,7 @@ func (n *Net) through(ctx context.Context, to cluster.PeerID) (net.Conn, cluster
 // relaysTo returns the members that have links with this peer and with another one, the fastest first.
 func (n *Net) relaysTo(ctx context.Context, to cluster.PeerID) []cluster.PeerID {
 	n.mu.Lock()
-	ids := make([]cluster.PeerID, 0, len(n.links))
-	for id := range n.links {
-		ids = append(ids, id)
-	}
+	ids := slices.Collect(maps.Keys(n.links))
 	n.mu.Unlock()
 	type relay struct {
 		conn *conn

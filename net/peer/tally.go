@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -61,10 +62,7 @@ func (t *tallies) of(id cluster.PeerID) *tally {
 // recheck forgets peers that are no members any more.
 func (t *tallies) recheck(allowed func(cluster.PeerID) bool) {
 	t.mu.Lock()
-	ids := make([]cluster.PeerID, 0, len(t.all))
-	for id := range t.all {
-		ids = append(ids, id)
-	}
+	ids := slices.Collect(maps.Keys(t.all))
 	t.mu.Unlock()
 	ids = slices.DeleteFunc(ids, allowed)
 	t.mu.Lock()

@@ -3,6 +3,8 @@ package peer
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -23,10 +25,7 @@ func (n *Net) watch(ctx context.Context) {
 			return
 		}
 		n.mu.Lock()
-		conns = conns[:0]
-		for c := range n.conns {
-			conns = append(conns, c)
-		}
+		conns = slices.AppendSeq(conns[:0], maps.Keys(n.conns))
 		n.mu.Unlock()
 		now := n.clock()
 		// After this process itself was stopped, silence proves nothing about the other peers.

@@ -1,6 +1,7 @@
 package alloc
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 )
@@ -29,9 +30,7 @@ func NewFit(n Name, regions []int64, o Options) (*Fit, error) {
 	if !slices.Contains([]Name{First, Best, Worst, Next}, n) {
 		return nil, fmt.Errorf("alloc: %q is no fit", n)
 	}
-	if o.Align == 0 {
-		o.Align = 1
-	}
+	o.Align = cmp.Or(o.Align, 1)
 	if o.Align < 0 || o.Align > MaxSize || o.Align&(o.Align-1) != 0 {
 		return nil, fmt.Errorf("alloc: an alignment of %d is no power of two", o.Align)
 	}

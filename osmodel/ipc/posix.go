@@ -1,6 +1,7 @@
 package ipc
 
 import (
+	"cmp"
 	"slices"
 )
 
@@ -27,12 +28,8 @@ func NewQueue(messages, bytes int) (*Queue, error) {
 	if messages < 0 || bytes < 0 {
 		return nil, ErrInvalid
 	}
-	if messages == 0 {
-		messages = DefaultMessages
-	}
-	if bytes == 0 {
-		bytes = DefaultBytes
-	}
+	messages = cmp.Or(messages, DefaultMessages)
+	bytes = cmp.Or(bytes, DefaultBytes)
 	return &Queue{maxMessages: messages, maxBytes: bytes}, nil
 }
 

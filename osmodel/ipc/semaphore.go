@@ -1,5 +1,7 @@
 package ipc
 
+import "cmp"
+
 // MaxSemaphore is the largest value, SEM_VALUE_MAX.
 const MaxSemaphore = 1<<31 - 1
 
@@ -13,9 +15,7 @@ type Semaphore struct {
 
 // NewSemaphore makes a semaphore with a value and a limit; a limit of 0 means MaxSemaphore.
 func NewSemaphore(value, limit int) (*Semaphore, error) {
-	if limit == 0 {
-		limit = MaxSemaphore
-	}
+	limit = cmp.Or(limit, MaxSemaphore)
 	if value < 0 || limit < 1 || limit > MaxSemaphore || value > limit {
 		return nil, ErrInvalid
 	}

@@ -1,6 +1,9 @@
 package ipc
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // DefaultQueueBytes is the capacity of a System V queue, MSGMNB.
 const DefaultQueueBytes = 16384
@@ -25,9 +28,7 @@ func NewTypedQueue(bytes int) (*TypedQueue, error) {
 	if bytes < 0 {
 		return nil, ErrInvalid
 	}
-	if bytes == 0 {
-		bytes = DefaultQueueBytes
-	}
+	bytes = cmp.Or(bytes, DefaultQueueBytes)
 	return &TypedQueue{capacity: bytes}, nil
 }
 

@@ -2,6 +2,7 @@ package kv
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"maps"
 	"slices"
@@ -41,15 +42,11 @@ type Store struct {
 
 // NewStore makes an empty store.
 func NewStore(o Options) *Store {
-	if o.Keys == 0 {
-		o.Keys = 10_000
-	}
+	o.Keys = cmp.Or(o.Keys, 10_000)
 	if o.Bytes == 0 {
 		o.Bytes = 16 << 20
 	}
-	if o.History == 0 {
-		o.History = 1_000
-	}
+	o.History = cmp.Or(o.History, 1_000)
 	return &Store{o: o, entries: map[string]Entry{}}
 }
 

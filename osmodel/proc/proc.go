@@ -10,8 +10,10 @@
 package proc
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 )
 
@@ -164,9 +166,7 @@ func (t *Table) Fork(parent PID, node, name string) (PID, error) {
 	if err != nil {
 		return 0, err
 	}
-	if node == "" {
-		node = p.Node
-	}
+	node = cmp.Or(node, p.Node)
 	if _, there := t.inits[node]; !there {
 		return 0, ErrNode
 	}
@@ -386,11 +386,4 @@ func (t *Table) List() []Process {
 	return list
 }
 
-func (t *Table) pids() []PID {
-	ids := make([]PID, 0, len(t.procs))
-	for id := range t.procs {
-		ids = append(ids, id)
-	}
-	slices.Sort(ids)
-	return ids
-}
+func (t *Table) pids() []PID { return slices.Sorted(maps.Keys(t.procs)) }

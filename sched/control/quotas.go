@@ -149,8 +149,7 @@ func (l accounted) Propose(ctx context.Context, op plane.Op) (plane.Result, erro
 		c.Peer = l.Self()
 	}
 	res, err := l.State.Propose(ctx, op)
-	var e *fault.Error
-	if errors.As(err, &e) && strings.HasPrefix(e.Op, plane.QuotaOp) {
+	if e, ok := errors.AsType[*fault.Error](err); ok && strings.HasPrefix(e.Op, plane.QuotaOp) {
 		whose := strings.TrimPrefix(e.Op, plane.QuotaOp)
 		i := strings.LastIndexByte(whose, ' ')
 		account, limit := whose[:i], whose[i+1:]+"=NUMBER"

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -118,10 +119,7 @@ func (s *sessions) session(ctx context.Context, h Hold) (id uint64, renewed bool
 		return h.session, true, nil
 	}
 	if h.PID == 0 {
-		ttl := h.TTL
-		if ttl == 0 {
-			ttl = sessionTTL
-		}
+		ttl := cmp.Or(h.TTL, sessionTTL)
 		res, err := s.log.Propose(ctx, &plane.Open{TTL: int64(ttl), Owner: h.Owner})
 		return res.ID, false, err
 	}

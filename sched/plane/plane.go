@@ -123,8 +123,7 @@ func (p Part) Apply(tx state.Tx, c state.Context, body []byte) ([]byte, any, err
 		}
 		return err
 	})
-	var bug *state.Panic
-	if errors.As(err, &bug) {
+	if bug, ok := errors.AsType[*state.Panic](err); ok {
 		return p.stop(tx, op, bug)
 	}
 	if err != nil {

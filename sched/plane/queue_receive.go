@@ -1,6 +1,7 @@
 package plane
 
 import (
+	"cmp"
 	"encoding/binary"
 	"slices"
 
@@ -53,10 +54,7 @@ func (o *Receive) apply(m *machine) (Result, error) {
 		}
 	}
 	m.save(key(keyFlight, o.Name, end, msg.Receipt), &msg)
-	after := o.Visible
-	if after == 0 {
-		after = q.Visible
-	}
+	after := cmp.Or(o.Visible, q.Visible)
 	m.arm(Alarm{ID: msg.Receipt, After: after, Queue: o.Name})
 	q.Ready--
 	q.InFlight++
@@ -138,10 +136,7 @@ func (o *Settle) apply(m *machine) (Result, error) {
 	}
 	switch o.How {
 	case Extend:
-		after := o.Visible
-		if after == 0 {
-			after = q.Visible
-		}
+		after := cmp.Or(o.Visible, q.Visible)
 		m.arm(Alarm{ID: o.Receipt, After: after, Queue: o.Name})
 	case Back:
 		m.requeue(o.Name, o.Receipt)

@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -142,9 +143,7 @@ func (j Job) complete(d Limits) (Job, error) {
 	if j.Dir == "/" {
 		j.Dir = "/tmp"
 	}
-	if j.Runtime == "" {
-		j.Runtime = Auto
-	}
+	j.Runtime = cmp.Or(j.Runtime, Auto)
 	var args []json.RawMessage
 	switch {
 	case j.ID == "":
@@ -170,9 +169,7 @@ func (j Job) complete(d Limits) (Job, error) {
 			return j, fault.New(op, fault.Invalid, "a program cannot see a directory as %q", b.Inside)
 		}
 	}
-	if j.Name == "" {
-		j.Name = "program"
-	}
+	j.Name = cmp.Or(j.Name, "program")
 	return j, nil
 }
 

@@ -1,10 +1,13 @@
 package runner
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
+	"maps"
 	"os"
 	"runtime"
+	"slices"
 	"sync"
 
 	"dfs/cluster/fault"
@@ -63,12 +66,8 @@ func New(o Options) (*Runner, error) {
 		}
 		o.Binary = self
 	}
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
-	}
-	if o.Warm == 0 {
-		o.Warm = 2
-	}
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
+	o.Warm = cmp.Or(o.Warm, 2)
 	r := &Runner{o: o, pool: newPool(o), running: map[string]*Process{}}
 	worker, sandbox := jail.WorkerMissing(), jail.SandboxMissing(o.Binary, o.Weaker)
 	python := Ability{Runtime: Python}
@@ -88,10 +87,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	r.pool.run(ctx)
 	r.mu.Lock()
 	r.closed = true
-	left := make([]*Process, 0, len(r.running))
-	for _, p := range r.running {
-		left = append(left, p)
-	}
+	left := slices.Collect(maps.Values(r.running))
 	r.mu.Unlock()
 	for _, p := range left {
 		p.end(Killed, "the runner ended")

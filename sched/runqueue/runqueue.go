@@ -7,6 +7,7 @@ package runqueue
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -194,10 +195,5 @@ func (q *Queue) Switch(o discipline.Options) error {
 
 // orderLocked returns the tasks in order of submission.
 func (q *Queue) orderLocked() []*entry {
-	var es []*entry
-	for _, e := range q.tasks {
-		es = append(es, e)
-	}
-	slices.SortFunc(es, func(a, b *entry) int { return a.Seq - b.Seq })
-	return es
+	return slices.SortedFunc(maps.Values(q.tasks), func(a, b *entry) int { return a.Seq - b.Seq })
 }

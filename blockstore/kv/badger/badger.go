@@ -15,6 +15,7 @@
 package badger
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -98,9 +99,7 @@ type generation struct {
 // is encrypted with another key than Options.Key. After any other error the store is as good as before. Open reads and
 // verifies every table, at the disk's speed. Badger's own goroutines run until Close.
 func Open(dir string, o Options) (*Store, error) {
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
-	}
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	if o.MemtableBytes == 0 {
 		o.MemtableBytes = 16 << 20
 	}

@@ -2,6 +2,7 @@ package planecmd
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -124,9 +125,7 @@ func batchTask(object json.RawMessage) (t control.BatchTask, files *taskFlags, e
 		if !known {
 			return t, nil, batchError(fmt.Sprintf("there is no field %q: dfsctl task batch --help", name))
 		}
-		if f.as == "" {
-			f.as = lower
-		}
+		f.as = cmp.Or(f.as, lower)
 		if request[f.as] != nil {
 			return t, nil, batchError(fmt.Sprintf("the field %s is there twice", name))
 		}

@@ -128,8 +128,7 @@ func simulate(s simulator) *cobra.Command {
 
 // simFault turns an error of the models into a usage error. Other errors, such as those about files, stay as they are.
 func simFault(c *cobra.Command, err error) error {
-	var t *trace.Error
-	if errors.As(err, &t) || fault.KindOf(err) == fault.Other {
+	if _, ok := errors.AsType[*trace.Error](err); ok || fault.KindOf(err) == fault.Other {
 		return cli.Hint(fault.Because(c.CommandPath(), fault.Invalid, err), "%s --help", c.CommandPath())
 	}
 	return err

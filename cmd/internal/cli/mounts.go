@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"path/filepath"
 	"strings"
 
@@ -39,9 +40,7 @@ func Containing(mounts []Mount, path string) (m Mount, inside string, ok bool) {
 		if !within || rest != "" && rest[0] != '/' || ok && len(c.Point) < len(m.Point) {
 			continue
 		}
-		if rest == "" {
-			rest = "/"
-		}
+		rest = cmp.Or(rest, "/")
 		m, inside, ok = c, rest, true
 	}
 	return m, inside, ok

@@ -7,6 +7,7 @@
 package dashboard
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"embed"
@@ -142,9 +143,7 @@ func (s *Server) guard(next http.Handler) http.Handler {
 // page serves the embedded files.
 func (s *Server) page(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("file")
-	if name == "" {
-		name = "index.html"
-	}
+	name = cmp.Or(name, "index.html")
 	if _, err := fs.Stat(pages, "page/"+name); err != nil {
 		http.NotFound(w, r)
 		return

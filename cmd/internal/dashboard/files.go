@@ -102,8 +102,7 @@ func refuse(w http.ResponseWriter, err error) {
 		code = http.StatusConflict
 	}
 	text := err.Error()
-	var at *fs.PathError
-	if errors.As(err, &at) {
+	if at, ok := errors.AsType[*fs.PathError](err); ok {
 		text = at.Err.Error()
 	}
 	http.Error(w, text, code)

@@ -2,6 +2,7 @@ package fuse
 
 import (
 	"context"
+	"maps"
 	"os"
 	"slices"
 	"strconv"
@@ -125,11 +126,7 @@ func (cs *calls) run(ctx context.Context) {
 func (cs *calls) all() []*call {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	out := make([]*call, 0, len(cs.wait))
-	for c := range cs.wait {
-		out = append(out, c)
-	}
-	return out
+	return slices.Collect(maps.Keys(cs.wait))
 }
 
 // dying reports whether the thread has a SIGKILL pending or was ended by a signal. It returns false for a thread that

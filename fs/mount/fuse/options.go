@@ -1,6 +1,7 @@
 package fuse
 
 import (
+	"cmp"
 	"log/slog"
 	"time"
 )
@@ -39,16 +40,10 @@ const (
 )
 
 func (o *Options) setDefaults() {
-	if o.Source == "" {
-		o.Source = "dfs"
-	}
+	o.Source = cmp.Or(o.Source, "dfs")
 	if o.Readahead == 0 {
 		o.Readahead = 4 << 20
 	}
-	if o.Background == 0 {
-		o.Background = 64
-	}
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
-	}
+	o.Background = cmp.Or(o.Background, 64)
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 }

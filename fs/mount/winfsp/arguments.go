@@ -3,6 +3,7 @@
 package winfsp
 
 import (
+	"cmp"
 	"log/slog"
 	"os"
 	"runtime"
@@ -10,16 +11,12 @@ import (
 )
 
 func (o *Options) setDefaults() {
-	if o.Source == "" {
-		o.Source = "dfs"
-	}
+	o.Source = cmp.Or(o.Source, "dfs")
 	if o.Label = label(o.Label); o.Label == "" {
 		o.Label = "dfs"
 	}
 	o.Windows = o.Windows || runtime.GOOS == "windows"
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
-	}
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 }
 
 // labelMax is the longest label of a volume.

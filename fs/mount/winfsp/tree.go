@@ -1,6 +1,7 @@
 package winfsp
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -58,9 +59,7 @@ func (t *tree) walk(path string) (place, error) {
 			return place{}, err
 		}
 	}
-	if p.shown == "" {
-		p.shown = "/"
-	}
+	p.shown = cmp.Or(p.shown, "/")
 	if p.node.Ino != 0 {
 		t.seen.add(p.node.Ino, p.shown)
 	}

@@ -1,6 +1,7 @@
 package discipline
 
 import (
+	"cmp"
 	"math"
 	"math/bits"
 	"slices"
@@ -51,9 +52,7 @@ type fair struct {
 }
 
 func newFair(latency, granularity, fixed int64) fair {
-	if latency == 0 {
-		latency = 48
-	}
+	latency = cmp.Or(latency, 48)
 	if granularity == 0 {
 		granularity = min(6, latency)
 	}

@@ -1,5 +1,7 @@
 package discipline
 
+import "cmp"
+
 // feedback is the multi-level feedback queue with the rules of OSTEP. The highest level runs first, in turns within a
 // level. New items start at the top. An item that has used up its allotment moves one level down, however often it gave
 // up the CPU in between. Every Boost ticks all items move to the top with new allotments. A boost does not preempt.
@@ -11,12 +13,8 @@ type feedback struct {
 }
 
 func newFeedback(quantum int64, levels int, allotment, boost int64) feedback {
-	if levels == 0 {
-		levels = 3
-	}
-	if allotment == 0 {
-		allotment = quantum
-	}
+	levels = cmp.Or(levels, 3)
+	allotment = cmp.Or(allotment, quantum)
 	return feedback{quantum: quantum, allotment: allotment, boost: boost, levels: levels, boosts: new(int64)}
 }
 

@@ -4,6 +4,7 @@
 package files
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"io/fs"
@@ -102,9 +103,7 @@ func (t *Tree) Find(name string) (Place, error) {
 	}
 	m := t.mounts[best]
 	rel := strings.TrimPrefix(strings.TrimPrefix(name, m.Inside), "/")
-	if rel == "" {
-		rel = "."
-	}
+	rel = cmp.Or(rel, ".")
 	return Place{m.root, rel, m.Writable}, nil
 }
 

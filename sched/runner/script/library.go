@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io/fs"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -93,9 +94,7 @@ var shared = func() starlark.StringDict {
 // names returns the library of a run.
 func (l *library) names(restored json.RawMessage) (starlark.StringDict, error) {
 	names := make(starlark.StringDict, len(shared)+1)
-	for name, v := range shared {
-		names[name] = v
-	}
+	maps.Copy(names, shared)
 	state, err := decode(new(starlark.Thread), restored)
 	names["restored"] = state
 	return names, err
