@@ -64,26 +64,7 @@ func (r *JoinRequest) fields(f *wire.Fields) {
 }
 
 func (r *JoinRequest) append(b []byte) []byte { return wire.AppendFields(b, r.fields) }
-
-func (r *JoinRequest) decode(b []byte) error {
-	d := wire.NewReader(b)
-	*r = JoinRequest{
-		TokenID:   TokenID(d.Fixed(8)[:8]),
-		PublicKey: ed25519.PublicKey(d.Fixed(ed25519.PublicKeySize)),
-		Name:      d.String(nameMax),
-		Addr:      d.String(addrMax),
-		Zone:      d.String(nameMax),
-		Host:      d.String(nameMax),
-		Capacity:  d.Int(),
-	}
-	if err := d.Done(); err != nil {
-		return err
-	}
-	if r.Capacity < 0 {
-		return fault.New("join request", fault.Invalid, "capacity %d", r.Capacity)
-	}
-	return nil
-}
+func (r *JoinRequest) decode(b []byte) error  { return wire.ReadFields(b, r.fields) }
 
 // proven is a JoinRequest with its proofs, which are valid on one connection only.
 type proven struct {

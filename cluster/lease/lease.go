@@ -106,9 +106,9 @@ func NewSeen(prefix uint64, above []uint64) Seen {
 	return Seen{Prefix: prefix, Above: above}
 }
 
-// append encodes the set with at most aboveMax indexes beyond the prefix. A later message carries the remaining
+// appendSeen encodes the set with at most aboveMax indexes beyond the prefix. A later message carries the remaining
 // indexes.
-func (s Seen) append(b []byte) []byte {
+func appendSeen(b []byte, s Seen) []byte {
 	above := s.Above[:min(len(s.Above), aboveMax)]
 	b = wire.AppendUint(b, s.Prefix)
 	b = wire.AppendUint(b, uint64(len(above)))
@@ -119,6 +119,8 @@ func (s Seen) append(b []byte) []byte {
 	}
 	return b
 }
+
+func seenField(f *wire.Fields, s *Seen) { wire.Field(f, s, appendSeen, readSeen) }
 
 func readSeen(r *wire.Reader) Seen {
 	s := Seen{Prefix: r.Uint()}
@@ -179,57 +181,45 @@ func (*Prepared) Kind() wire.Kind { return KindPrepared }
 func (*Hurry) Kind() wire.Kind    { return KindHurry }
 
 // Append implements wire.Message.
-func (m *Report) Append(b []byte) []byte {
-	b = wire.AppendUint(b, m.Lease)
-	b = wire.AppendUint(b, m.Seq)
-	b = wire.AppendBool(b, m.Holding)
-	b = m.Seen.append(b)
-	return wire.AppendBytes(b, m.Note)
-}
+func (m *Report) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
 
 // Decode implements wire.Message.
-func (m *Report) Decode(b []byte) error {
-	r := wire.NewReader(b)
-	*m = Report{Lease: r.Uint(), Seq: r.Uint(), Holding: r.Bool(), Seen: readSeen(r), Note: r.Bytes(noteMax)}
-	return r.Err()
+func (m *Report) Decode(b []byte) error { return wire.ReadKnownFields(b, m.fields) }
+
+func (m *Report) fields(f *wire.Fields) {
+	wire.Uints(f, &m.Lease, &m.Seq)
+	wire.Bools(f, &m.Holding)
+	seenField(f, &m.Seen)
+	wire.Bytes(f, &m.Note, noteMax)
 }
 
 // Append implements wire.Message.
-func (m *Grant) Append(b []byte) []byte {
-	b = wire.AppendUint(b, m.Lease)
-	b = wire.AppendUint(b, m.Seq)
-	b = wire.AppendBool(b, m.Refused)
-	return m.Released.append(b)
-}
+func (m *Grant) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
 
 // Decode implements wire.Message.
-func (m *Grant) Decode(b []byte) error {
-	r := wire.NewReader(b)
-	*m = Grant{Lease: r.Uint(), Seq: r.Uint(), Refused: r.Bool(), Released: readSeen(r)}
-	return r.Err()
+func (m *Grant) Decode(b []byte) error { return wire.ReadKnownFields(b, m.fields) }
+
+func (m *Grant) fields(f *wire.Fields) {
+	wire.Uints(f, &m.Lease, &m.Seq)
+	wire.Bools(f, &m.Refused)
+	seenField(f, &m.Released)
 }
 
 // Append implements wire.Message.
-func (m *Release) Append(b []byte) []byte { return m.Released.append(b) }
+func (m *Release) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
 
 // Decode implements wire.Message.
-func (m *Release) Decode(b []byte) error {
-	r := wire.NewReader(b)
-	*m = Release{Released: readSeen(r)}
-	return r.Err()
-}
+func (m *Release) Decode(b []byte) error { return wire.ReadKnownFields(b, m.fields) }
+
+func (m *Release) fields(f *wire.Fields) { seenField(f, &m.Released) }
 
 // Append implements wire.Message.
-func (m *Prepared) Append(b []byte) []byte {
-	return wire.AppendUint(wire.AppendUint(wire.AppendUint(b, m.Lease), m.Index), m.Term)
-}
+func (m *Prepared) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
 
 // Decode implements wire.Message.
-func (m *Prepared) Decode(b []byte) error {
-	r := wire.NewReader(b)
-	*m = Prepared{Lease: r.Uint(), Index: r.Uint(), Term: r.Uint()}
-	return r.Err()
-}
+func (m *Prepared) Decode(b []byte) error { return wire.ReadKnownFields(b, m.fields) }
+
+func (m *Prepared) fields(f *wire.Fields) { wire.Uints(f, &m.Lease, &m.Index, &m.Term) }
 
 // Append implements wire.Message.
 func (*Hurry) Append(b []byte) []byte { return b }

@@ -27,22 +27,17 @@ type Readmit struct{ Nonce uint64 }
 type Readmitted struct{ raft.Admission }
 
 func (*Readmit) Kind() wire.Kind          { return KindReadmit }
-func (m *Readmit) Append(b []byte) []byte { return wire.AppendUint(b, m.Nonce) }
-func (m *Readmit) Decode(b []byte) error {
-	r := wire.NewReader(b)
-	m.Nonce = r.Uint()
-	return r.Done()
-}
+func (m *Readmit) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (m *Readmit) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
+func (m *Readmit) fields(f *wire.Fields)  { wire.Uints(f, &m.Nonce) }
 
-func (*Readmitted) Kind() wire.Kind { return KindReadmit }
-func (m *Readmitted) Append(b []byte) []byte {
-	return append(wire.AppendUint(wire.AppendUint(b, m.Index), m.Term), m.Leader[:]...)
-}
-func (m *Readmitted) Decode(b []byte) error {
-	r := wire.NewReader(b)
-	m.Index, m.Term = r.Uint(), r.Uint()
-	copy(m.Leader[:], r.Fixed(len(m.Leader)))
-	return r.Done()
+func (*Readmitted) Kind() wire.Kind          { return KindReadmit }
+func (m *Readmitted) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (m *Readmitted) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
+
+func (m *Readmitted) fields(f *wire.Fields) {
+	wire.Uints(f, &m.Index, &m.Term)
+	wire.Fixed(f, m.Leader[:])
 }
 
 // readmission is the leader's record of one peer: pending until the configuration is without the peer, then done.

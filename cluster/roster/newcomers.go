@@ -31,35 +31,25 @@ type Newcomer struct {
 func (*JoinedSince) Kind() wire.Kind { return KindNewcomers }
 
 // Append implements wire.Message.
-func (m *JoinedSince) Append(b []byte) []byte { return wire.AppendUint(b, m.Index) }
+func (m *JoinedSince) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
 
 // Decode implements wire.Message.
-func (m *JoinedSince) Decode(b []byte) error {
-	r := wire.NewReader(b)
-	m.Index = r.Uint()
-	return r.Done()
-}
+func (m *JoinedSince) Decode(b []byte) error { return wire.ReadFields(b, m.fields) }
+
+func (m *JoinedSince) fields(f *wire.Fields) { wire.Uints(f, &m.Index) }
 
 // Kind implements wire.Message.
 func (*Newcomers) Kind() wire.Kind { return KindNewcomers }
 
 // Append implements wire.Message.
-func (m *Newcomers) Append(b []byte) []byte {
-	b = wire.AppendUint(b, uint64(len(m.Peers)))
-	for _, p := range m.Peers {
-		b = wire.AppendString(append(b, p.ID[:]...), p.Addr)
-	}
-	return b
-}
+func (m *Newcomers) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
 
 // Decode implements wire.Message.
-func (m *Newcomers) Decode(b []byte) error {
-	r := wire.NewReader(b)
-	for range r.Count(NewcomersMax) {
-		var p Newcomer
-		copy(p.ID[:], r.Fixed(len(p.ID)))
-		p.Addr = r.String(newcomerAddrMax)
-		m.Peers = append(m.Peers, p)
-	}
-	return r.Done()
+func (m *Newcomers) Decode(b []byte) error { return wire.ReadFields(b, m.fields) }
+
+func (m *Newcomers) fields(f *wire.Fields) {
+	wire.List(f, &m.Peers, NewcomersMax, func(p *Newcomer) {
+		wire.Fixed(f, p.ID[:])
+		wire.String(f, &p.Addr, newcomerAddrMax)
+	})
 }

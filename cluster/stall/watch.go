@@ -166,12 +166,9 @@ const Kind = wire.KindAdmin + 30
 type message struct{ prompt bool }
 
 func (*message) Kind() wire.Kind          { return Kind }
-func (m *message) Append(b []byte) []byte { return wire.AppendBool(b, m.prompt) }
-func (m *message) Decode(b []byte) error {
-	r := wire.NewReader(b)
-	m.prompt = r.Bool()
-	return r.Err()
-}
+func (m *message) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (m *message) Decode(b []byte) error  { return wire.ReadKnownFields(b, m.fields) }
+func (m *message) fields(f *wire.Fields)  { wire.Bools(f, &m.prompt) }
 
 // part probes one disk, with one goroutine, so that probes do not pile up while the disk hangs.
 type part struct {

@@ -45,7 +45,7 @@ func (s *SetBalancing) fields(f *wire.Fields) {
 func (b *Balancing) fields(f *wire.Fields) {
 	wire.Bools(f, &b.Held, &b.Wanted)
 	wire.Ints(f, &b.Began, &b.Ended, &b.Moved, &b.Left, &b.Rest)
-	clipped(f, &b.Note, textMax)
+	wire.Clipped(f, &b.Note, textMax)
 }
 
 func (a *factApplier) setBalancing(f SetBalancing) error {

@@ -26,7 +26,7 @@ func (SetEncryption) level() uint32 { return level.Encryption }
 
 func (e *Encryption) fields(f *wire.Fields) {
 	wire.Ints(f, &e.Began, &e.Ended, &e.Done, &e.Left)
-	clipped(f, &e.Note, textMax)
+	wire.Clipped(f, &e.Note, textMax)
 }
 
 func (a *factApplier) setEncryption(f SetEncryption) error {

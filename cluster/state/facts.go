@@ -266,12 +266,6 @@ func othersFields(f *wire.Fields, addrs *[]string) {
 	wire.List(f, addrs, othersMax, func(a *string) { wire.String(f, a, textMax) })
 }
 
-// clipped is a text for people, which a writer cuts at the limit.
-func clipped(f *wire.Fields, s *string, limit int) {
-	*s = (*s)[:min(len(*s), limit)]
-	wire.String(f, s, limit)
-}
-
 // levelOfAddrs returns the level of a fact with these further addresses.
 func levelOfAddrs(others []string) uint32 {
 	if len(others) > 0 {

@@ -42,8 +42,8 @@ func (e *Notice) fields(f *wire.Fields) {
 	wire.Uints(f, &e.Seq)
 	wire.Ints(f, &e.Time)
 	wire.Fixed(f, e.Peer[:])
-	clipped(f, &e.Kind, nameMax)
-	clipped(f, &e.Text, textMax)
+	wire.Clipped(f, &e.Kind, nameMax)
+	wire.Clipped(f, &e.Text, textMax)
 }
 
 // noticeList holds the keys of one list of notices.

@@ -25,15 +25,13 @@ type Examine struct {
 // Examined is its answer.
 type Examined struct{ Live, Bad blockset.Set }
 
-func (*Examine) Kind() wire.Kind { return KindExamine }
-func (m *Examine) Append(b []byte) []byte {
-	return wire.AppendBool(append(b, m.Extent[:]...), m.Quick)
-}
-func (m *Examine) Decode(b []byte) error {
-	r := wire.NewReader(b)
-	copy(m.Extent[:], r.Fixed(len(m.Extent)))
-	m.Quick = r.Bool()
-	return r.Done()
+func (*Examine) Kind() wire.Kind          { return KindExamine }
+func (m *Examine) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (m *Examine) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
+
+func (m *Examine) fields(f *wire.Fields) {
+	wire.Fixed(f, m.Extent[:])
+	wire.Bools(f, &m.Quick)
 }
 
 func (*Examined) Kind() wire.Kind          { return KindExamine }

@@ -34,12 +34,9 @@ type ticket [16]byte
 type dialMe struct{ ticket }
 
 func (*dialMe) Kind() wire.Kind          { return kindDialMe }
-func (m *dialMe) Append(b []byte) []byte { return append(b, m.ticket[:]...) }
-func (m *dialMe) Decode(b []byte) error {
-	r := wire.NewReader(b)
-	copy(m.ticket[:], r.Fixed(len(m.ticket)))
-	return r.Err() // a later version may append fields
-}
+func (m *dialMe) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (m *dialMe) Decode(b []byte) error  { return wire.ReadKnownFields(b, m.fields) }
+func (m *dialMe) fields(f *wire.Fields)  { wire.Fixed(f, m.ticket[:]) }
 
 // tickets holds the tickets whose connections have not arrived yet. Safe for concurrent use.
 type tickets struct {

@@ -126,14 +126,13 @@ type epochMessage struct {
 	member bool
 }
 
-func (*epochMessage) Kind() wire.Kind { return kindOtherEpoch }
-func (m *epochMessage) Append(b []byte) []byte {
-	return wire.AppendBool(wire.AppendEpoch(b, m.epoch), m.member)
-}
-func (m *epochMessage) Decode(b []byte) error {
-	r := wire.NewReader(b)
-	m.epoch, m.member = r.Epoch(), r.Bool()
-	return r.Err() // a later version may append fields
+func (*epochMessage) Kind() wire.Kind          { return kindOtherEpoch }
+func (m *epochMessage) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (m *epochMessage) Decode(b []byte) error  { return wire.ReadKnownFields(b, m.fields) }
+
+func (m *epochMessage) fields(f *wire.Fields) {
+	wire.Field(f, &m.epoch, wire.AppendEpoch, (*wire.Reader).Epoch)
+	wire.Bools(f, &m.member)
 }
 
 // otherEpochTLS returns the configuration for callers of another epoch. They must be peers of this cluster, but need

@@ -35,12 +35,9 @@ const (
 type relayQuery struct{ with cluster.PeerID }
 
 func (*relayQuery) Kind() wire.Kind          { return kindRelayQuery }
-func (m *relayQuery) Append(b []byte) []byte { return append(b, m.with[:]...) }
-func (m *relayQuery) Decode(b []byte) error {
-	r := wire.NewReader(b)
-	copy(m.with[:], r.Fixed(len(m.with)))
-	return r.Err() // a later version may append fields
-}
+func (m *relayQuery) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (m *relayQuery) Decode(b []byte) error  { return wire.ReadKnownFields(b, m.fields) }
+func (m *relayQuery) fields(f *wire.Fields)  { wire.Fixed(f, m.with[:]) }
 
 // relayAnswer is the answer: whether there is a link, and its round-trip time.
 type relayAnswer struct {
@@ -48,14 +45,13 @@ type relayAnswer struct {
 	rtt    time.Duration
 }
 
-func (*relayAnswer) Kind() wire.Kind { return kindRelayQuery }
-func (m *relayAnswer) Append(b []byte) []byte {
-	return wire.AppendInt(wire.AppendBool(b, m.linked), int64(m.rtt))
-}
-func (m *relayAnswer) Decode(b []byte) error {
-	r := wire.NewReader(b)
-	m.linked, m.rtt = r.Bool(), time.Duration(r.Int())
-	return r.Err()
+func (*relayAnswer) Kind() wire.Kind          { return kindRelayQuery }
+func (m *relayAnswer) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (m *relayAnswer) Decode(b []byte) error  { return wire.ReadKnownFields(b, m.fields) }
+
+func (m *relayAnswer) fields(f *wire.Fields) {
+	wire.Bools(f, &m.linked)
+	wire.Ints(f, &m.rtt)
 }
 
 // meets answers the question of a peer that looks for a relay.

@@ -23,6 +23,13 @@ func ReadFields(b []byte, list func(*Fields)) error {
 	return r.Done()
 }
 
+// ReadKnownFields is ReadFields that skips the fields which a later version has added at the end.
+func ReadKnownFields(b []byte, list func(*Fields)) error {
+	r := NewReader(b)
+	list(r.Fields())
+	return r.Err()
+}
+
 // Reading reports whether f reads.
 func (f *Fields) Reading() bool { return f.in != nil }
 
@@ -126,6 +133,12 @@ func String[T ~string](f *Fields, v *T, limit int) {
 	} else {
 		*v = T(f.in.String(limit))
 	}
+}
+
+// Clipped is a text for people, which a writer cuts at the limit.
+func Clipped(f *Fields, v *string, limit int) {
+	*v = (*v)[:min(len(*v), limit)]
+	String(f, v, limit)
 }
 
 // Bytes is a byte string of at most limit bytes. A slice that was read aliases the input.

@@ -23,15 +23,14 @@ var _ = []wire.Message{&Recall{}, &Recalled{}}
 func (*Recall) Kind() wire.Kind { return wire.KindRecall }
 
 // Append implements wire.Message.
-func (m *Recall) Append(b []byte) []byte {
-	return wire.AppendBool(wire.AppendUint(wire.AppendUint(b, m.Session), uint64(m.Ino)), m.PassOn)
-}
+func (m *Recall) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
 
 // Decode implements wire.Message.
-func (m *Recall) Decode(b []byte) error {
-	r := wire.NewReader(b)
-	*m = Recall{Session: r.Uint(), Ino: meta.Ino(r.Uint()), PassOn: r.Bool()}
-	return r.Done()
+func (m *Recall) Decode(b []byte) error { return wire.ReadFields(b, m.fields) }
+
+func (m *Recall) fields(f *wire.Fields) {
+	wire.Uints(f, &m.Session, (*uint64)(&m.Ino))
+	wire.Bools(f, &m.PassOn)
 }
 
 // Kind implements wire.Message.

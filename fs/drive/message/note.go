@@ -22,32 +22,21 @@ const HeldMax = 4096
 
 // Encode returns the note's bytes in a lease report.
 func (n Note) Encode() []byte {
-	b := wire.AppendUint(nil, n.Session)
-	b = wire.AppendUint(b, n.Acked)
-	b = wire.AppendUint(b, n.Synced)
-	b = wire.AppendUint(b, n.Confirmed)
-	b = wire.AppendBool(wire.AppendBool(b, n.Mounted), n.Many)
-	held := n.Held[:min(len(n.Held), HeldMax)]
-	b = wire.AppendUint(b, uint64(len(held)))
-	for _, ino := range held {
-		b = wire.AppendUint(b, uint64(ino))
-	}
-	if n.Owes { // otherwise the field is omitted, as by versions that do not know it
-		b = wire.AppendBool(b, true)
-	}
-	return b
+	n.Held = n.Held[:min(len(n.Held), HeldMax)]
+	return wire.AppendFields(nil, n.fields)
 }
 
 // DecodeNote reads the bytes of Encode, also those of other versions.
-func DecodeNote(b []byte) (Note, error) {
-	r := wire.NewReader(b)
-	n := Note{Session: r.Uint(), Acked: r.Uint(), Synced: r.Uint(), Confirmed: r.Uint(), Mounted: r.Bool(),
-		Many: r.Bool()}
-	for range r.Count(HeldMax) {
-		n.Held = append(n.Held, meta.Ino(r.Uint()))
+func DecodeNote(b []byte) (n Note, err error) {
+	err = wire.ReadKnownFields(b, n.fields)
+	return n, err
+}
+
+func (n *Note) fields(f *wire.Fields) {
+	wire.Uints(f, &n.Session, &n.Acked, &n.Synced, &n.Confirmed)
+	wire.Bools(f, &n.Mounted, &n.Many)
+	wire.List(f, &n.Held, HeldMax, func(ino *meta.Ino) { wire.Uints(f, ino) })
+	if f.More(n.Owes) { // otherwise the field is omitted, as by versions that do not know it
+		wire.Bools(f, &n.Owes)
 	}
-	if r.Len() > 0 {
-		n.Owes = r.Bool()
-	}
-	return n, r.Err() // fields of later versions are skipped
 }

@@ -18,14 +18,12 @@ type Text struct {
 
 func (m *Text) Kind() wire.Kind { return kindText }
 
-func (m *Text) Append(b []byte) []byte {
-	return wire.AppendUint(wire.AppendString(b, m.Verb), m.N)
-}
+func (m *Text) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (m *Text) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
 
-func (m *Text) Decode(b []byte) error {
-	r := wire.NewReader(b)
-	m.Verb, m.N = r.String(1<<20), r.Uint()
-	return r.Done()
+func (m *Text) fields(f *wire.Fields) {
+	wire.String(f, &m.Verb, 1<<20)
+	wire.Uints(f, &m.N)
 }
 
 // Blob is a message with a payload.
@@ -35,13 +33,9 @@ type Blob struct {
 }
 
 func (m *Blob) Kind() wire.Kind        { return kindBlob }
-func (m *Blob) Append(b []byte) []byte { return wire.AppendString(b, m.Name) }
-
-func (m *Blob) Decode(b []byte) error {
-	r := wire.NewReader(b)
-	m.Name = r.String(1 << 10)
-	return r.Done()
-}
+func (m *Blob) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (m *Blob) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
+func (m *Blob) fields(f *wire.Fields)  { wire.String(f, &m.Name, 1<<10) }
 
 func (m *Blob) Payload() [][]byte { return m.Parts }
 
