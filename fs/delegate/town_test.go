@@ -529,7 +529,7 @@ func (s drive) step(c call) (drive, bool) {
 	return s, there == c.There
 }
 
-// explain looks for an order of all calls in which each one acquires effect between its begin and its end, and every
+// explain looks for an order of all calls in which each one takes effect between its begin and its end, and every
 // answer is right. If there is none, it returns where the longest order ends.
 func explain(programs [][]call) (stuck string) {
 	longest := 0
@@ -626,7 +626,7 @@ func TestAcquiredDirectoriesAreLinearizable(t *testing.T) {
 		}
 	}
 	if acquires < 2*seeds() {
-		t.Errorf("only %d acquires", takes)
+		t.Errorf("only %d acquisitions", acquires)
 	}
 }
 
