@@ -6,7 +6,7 @@ import (
 	"dfs/fs/meta"
 )
 
-// When another mount acquires over a directory (fs/delegate), its later changes there cause no notifies. So this
+// When another mount acquires a directory (fs/delegate), its later changes there cause no notifies. So this
 // mount's kernel must first drop all cached names of the directory, including names that are cached as absent. The
 // daemon has no list of these names, so it uses two steps:
 //
