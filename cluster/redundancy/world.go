@@ -2,7 +2,6 @@ package redundancy
 
 import (
 	"cmp"
-	"container/heap"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -15,6 +14,7 @@ import (
 	"dfs/cluster"
 	"dfs/cluster/absence"
 	"dfs/cluster/balance"
+	"dfs/cluster/clock/agenda"
 	"dfs/cluster/fault"
 	"dfs/cluster/state"
 	"dfs/cluster/striping"
@@ -49,8 +49,7 @@ type world struct {
 	rng   *rand.Rand
 	now   time.Duration
 	began time.Duration // when all data was written
-	queue events
-	seq   int
+	queue agenda.Agenda[func()]
 
 	members cluster.View
 	last    int   // number of the newest peer
@@ -115,10 +114,10 @@ func (w *world) play() error {
 		end = max(end, w.began+s.At+30*24*time.Hour)
 		w.at(w.began+s.At, func() { w.step(s) })
 	}
-	for len(w.queue) > 0 && w.queue[0].at <= end {
-		e := heap.Pop(&w.queue).(event)
-		w.now = e.at
-		e.do()
+	for w.queue.Due(end) {
+		e := w.queue.Pop()
+		w.now = e.At
+		e.What()
 		if w.check != nil {
 			w.check()
 		}

@@ -1,11 +1,11 @@
 package simnet
 
 import (
-	"container/heap"
 	"math/rand/v2"
 	"time"
 
 	"dfs/cluster"
+	"dfs/cluster/clock/agenda"
 	"dfs/net/wire"
 )
 
@@ -23,8 +23,7 @@ type Net struct {
 	rng     *rand.Rand
 	links   links
 	weather Conditions
-	events  queue
-	order   uint64 // number of notices sent; orders events of the same time
+	events  agenda.Agenda[Event]
 	// arrival of the latest notice in each direction; the next one does not arrive earlier
 	last map[way]time.Duration
 }
@@ -59,64 +58,29 @@ func (n *Net) Send(now time.Duration, from, to cluster.PeerID, m wire.Message) {
 	}
 	at := max(now+n.weather.delay(n.rng), n.last[way{from, to}])
 	n.last[way{from, to}] = at
-	n.order++
-	heap.Push(&n.events, queued{Event{at, from, to, m.Kind(), encode(m)}, n.order})
+	n.events.Add(at, Event{at, from, to, m.Kind(), encode(m)})
 }
 
-// Due returns the time of the next event, if there is one.
+// Due returns the time of the next event, if there is one. It drops earlier events whose direction is closed.
 func (n *Net) Due() (at time.Duration, ok bool) {
-	n.drop()
-	if len(n.events) == 0 {
-		return 0, false
+	for {
+		e, ok := n.events.Peek()
+		if !ok || n.links.open(e.What.From, e.What.To) {
+			return e.At, ok
+		}
+		n.events.Pop()
 	}
-	return n.events[0].At, true
 }
 
 // Next removes and returns the next event.
 func (n *Net) Next() (Event, bool) {
-	n.drop()
-	if len(n.events) == 0 {
+	if _, ok := n.Due(); !ok {
 		return Event{}, false
 	}
-	return heap.Pop(&n.events).(queued).Event, true
-}
-
-// drop removes the next events as long as their direction is closed.
-func (n *Net) drop() {
-	for len(n.events) > 0 && !n.links.open(n.events[0].From, n.events[0].To) {
-		heap.Pop(&n.events)
-	}
+	return n.events.Pop().What, true
 }
 
 // Forget drops every notice in flight from or to a peer whose process ended.
 func (n *Net) Forget(id cluster.PeerID) {
-	kept := n.events[:0]
-	for _, e := range n.events {
-		if e.From != id && e.To != id {
-			kept = append(kept, e)
-		}
-	}
-	n.events = kept
-	heap.Init(&n.events)
-}
-
-type queued struct {
-	Event
-	order uint64
-}
-
-// queue is a heap ordered by arrival, then by sending.
-type queue []queued
-
-func (q queue) Len() int { return len(q) }
-func (q queue) Less(i, j int) bool {
-	return q[i].At < q[j].At || q[i].At == q[j].At && q[i].order < q[j].order
-}
-func (q queue) Swap(i, j int) { q[i], q[j] = q[j], q[i] }
-func (q *queue) Push(x any)   { *q = append(*q, x.(queued)) }
-func (q *queue) Pop() any {
-	old := *q
-	last := old[len(old)-1]
-	*q = old[:len(old)-1]
-	return last
+	n.events.DeleteFunc(func(e Event) bool { return e.From == id || e.To == id })
 }

@@ -8,7 +8,6 @@
 package rafttest
 
 import (
-	"container/heap"
 	"crypto/sha256"
 	"fmt"
 	"hash"
@@ -18,6 +17,7 @@ import (
 
 	"dfs/blockstore/disk/disktest"
 	"dfs/cluster"
+	"dfs/cluster/clock/agenda"
 	"dfs/net/simnet"
 )
 
@@ -35,8 +35,7 @@ type Cluster struct {
 	failed   bool
 	snapshot int64 // weight of a snapshot
 	far      bool  // proposals take shortcuts
-	events   queue
-	order    uint64
+	events   agenda.Agenda[func()]
 	trace    hash.Hash
 }
 
@@ -83,10 +82,7 @@ func (c *Cluster) replica(id cluster.PeerID) *Replica {
 }
 
 // After runs fn when d has passed.
-func (c *Cluster) After(d time.Duration, fn func()) {
-	c.order++
-	heap.Push(&c.events, event{c.Now + d, c.order, fn})
-}
+func (c *Cluster) After(d time.Duration, fn func()) { c.events.Add(c.Now+d, fn) }
 
 // Between returns a random time from lo up to hi.
 func (c *Cluster) Between(lo, hi time.Duration) time.Duration {
@@ -106,13 +102,13 @@ func (c *Cluster) Until(end time.Duration) {
 	for !c.failed {
 		at, arrives := c.Net.Due()
 		switch {
-		case arrives && at <= end && (len(c.events) == 0 || at <= c.events[0].at):
+		case arrives && at <= end && !c.events.Due(at-1): // an arrival precedes the events of its time
 			c.deliver()
-		case len(c.events) > 0 && c.events[0].at <= end:
-			e := heap.Pop(&c.events).(event)
-			c.Now = e.at
-			fmt.Fprint(c.trace, "e", e.at, e.order)
-			e.fn()
+		case c.events.Due(end):
+			e := c.events.Pop()
+			c.Now = e.At
+			fmt.Fprint(c.trace, "e", e.At, e.Order)
+			e.What()
 		default:
 			c.Now = end
 			return
@@ -189,26 +185,4 @@ func (c *Cluster) Calm() {
 	for _, r := range c.Replicas {
 		r.Start()
 	}
-}
-
-type event struct {
-	at    time.Duration
-	order uint64
-	fn    func()
-}
-
-// queue is a heap of events, ordered by their time and then by their creation.
-type queue []event
-
-func (q queue) Len() int { return len(q) }
-func (q queue) Less(i, j int) bool {
-	return q[i].at < q[j].at || q[i].at == q[j].at && q[i].order < q[j].order
-}
-func (q queue) Swap(i, j int) { q[i], q[j] = q[j], q[i] }
-func (q *queue) Push(x any)   { *q = append(*q, x.(event)) }
-func (q *queue) Pop() any {
-	old := *q
-	e := old[len(old)-1]
-	*q = old[:len(old)-1]
-	return e
 }

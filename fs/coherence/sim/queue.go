@@ -1,11 +1,12 @@
 package sim
 
 import (
-	"container/heap"
 	"fmt"
 	"iter"
 	"math/rand/v2"
 	"time"
+
+	"dfs/cluster/clock/agenda"
 )
 
 // queue is virtual time: ordered events, and processes that sleep and wait. Only one process runs at a time, and all
@@ -13,53 +14,28 @@ import (
 type queue struct {
 	now    time.Duration
 	rng    *rand.Rand
-	events events
-	order  uint64
+	events agenda.Agenda[func()]
 	cur    *process
 	alive  map[*process]bool
 	hash   uint64 // hash of the history
 	trace  func(string)
 }
 
-type event struct {
-	at    time.Duration
-	order uint64
-	do    func()
-}
-
-type events []event
-
-func (e events) Len() int { return len(e) }
-func (e events) Less(i, j int) bool {
-	return e[i].at < e[j].at || e[i].at == e[j].at && e[i].order < e[j].order
-}
-func (e events) Swap(i, j int) { e[i], e[j] = e[j], e[i] }
-func (e *events) Push(x any)   { *e = append(*e, x.(event)) }
-func (e *events) Pop() any {
-	old := *e
-	last := old[len(old)-1]
-	*e = old[:len(old)-1]
-	return last
-}
-
 func newQueue(seed uint64) *queue {
 	return &queue{rng: rand.New(rand.NewPCG(seed, 0x5eed)), alive: map[*process]bool{}, hash: 14695981039346656037}
 }
 
-func (q *queue) after(d time.Duration, do func()) {
-	q.order++
-	heap.Push(&q.events, event{q.now + d, q.order, do})
-}
+func (q *queue) after(d time.Duration, do func()) { q.events.Add(q.now+d, do) }
 
 // step runs the next event. It returns false if there is none before the limit.
 func (q *queue) step(limit time.Duration) bool {
-	if len(q.events) == 0 || q.events[0].at > limit {
+	if !q.events.Due(limit) {
 		return false
 	}
-	e := heap.Pop(&q.events).(event)
-	q.now = e.at
-	q.hash = (q.hash^uint64(e.at)^e.order<<40)*1099511628211 + q.order
-	e.do()
+	e := q.events.Pop()
+	q.now = e.At
+	q.hash = (q.hash^uint64(e.At)^e.Order<<40)*1099511628211 + q.events.Added()
+	e.What()
 	return true
 }
 
