@@ -5,8 +5,6 @@ import (
 
 	"dfs/fs/coherence"
 	driver "dfs/fs/mount"
-	"dfs/fs/mount/fuse"
-	"dfs/fs/mount/winfsp"
 )
 
 // front is a mount of this peer's operating system. appear and answer create it; they are in front_windows.go and
@@ -19,11 +17,6 @@ type front interface {
 	Guard() coherence.Guard        // nil: there is none
 	Figures() driver.Figures       // what programs have asked
 }
-
-var (
-	_ front = (*fuse.Server)(nil)
-	_ front = (*winfsp.Server)(nil)
-)
 
 // mount lets d.fs answer the drive's mount.
 func (d *Mount) mount(ctx context.Context) (front, error) {

@@ -3,7 +3,6 @@ package meta
 import (
 	"dfs/blockstore/kv"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/fs/extent"
 )
@@ -230,23 +229,4 @@ func (v *Image) CountOf(ino Ino) (n uint64, err error) {
 func (v *Image) Usage() (Usage, error) {
 	t, err := readCounters(v.r)
 	return Usage{Inodes: t.inodes, Blocks: t.blocks, Extents: t.extents}, err
-}
-
-// BlocksByPeer returns the number of blocks that the maps place on each peer, including removed members.
-func (v *Image) BlocksByPeer() (map[cluster.PeerID]uint64, error) {
-	held := map[cluster.PeerID]uint64{}
-	err := eachBucket(v.r, func(b bucket) {
-		for _, p := range b.peers {
-			held[p] += b.blocks
-		}
-	})
-	if err != nil {
-		return nil, err
-	}
-	err = eachStripes(v.r, func(b stripes) {
-		for _, p := range b.peers {
-			held[p] += b.blocks
-		}
-	})
-	return held, err
 }

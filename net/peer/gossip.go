@@ -34,24 +34,6 @@ func (n *Net) DialGossip(ctx context.Context, to cluster.PeerID) (net.Conn, erro
 	return n.openStream(l.tls, to)
 }
 
-// DialGossipAddr opens a gossip stream to the member that listens at addr, and returns its id.
-func (n *Net) DialGossipAddr(ctx context.Context, addr string) (net.Conn, cluster.PeerID, error) {
-	ctx, cancel := context.WithTimeout(ctx, n.o.Handshake)
-	defer cancel()
-	var id cluster.PeerID
-	config := once(n.clientTLS(inEpoch(protoGossip, n.o.Epoch), id))
-	c, _, err := n.dial(ctx, []string{addr}, config, id, nil)
-	if err != nil {
-		return nil, id, fault.Because("dial gossip", fault.Unreachable, err)
-	}
-	if id, err = n.identify(c.ConnectionState().PeerCertificates); err != nil {
-		c.NetConn().Close()
-		return nil, id, err
-	}
-	s, err := n.openStream(c, id)
-	return s, id, err
-}
-
 // openStream is newStream for a stream that this side has dialled. It closes c after an error.
 func (n *Net) openStream(c *tls.Conn, id cluster.PeerID) (net.Conn, error) {
 	s, err := n.newStream(c, id)

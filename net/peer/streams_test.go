@@ -110,9 +110,9 @@ func TestGossipStreamsCarryBytesBothWays(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b, id, err := nets[0].DialGossipAddr(t.Context(), nets[1].Addr())
-	if err != nil || id != nets[1].self {
-		t.Fatal(id, err)
+	b, err := nets[0].DialGossip(t.Context(), nets[1].self)
+	if err != nil {
+		t.Fatal(err)
 	}
 	for _, c := range []net.Conn{a, b} {
 		c.SetDeadline(time.Now().Add(patience))

@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 
 	"dfs/cluster/fault"
-	"dfs/cluster/state"
 	"dfs/osmodel/kv"
 )
 
@@ -193,6 +192,3 @@ func must(r reader, k []byte, m message, what string) error {
 	}
 	return err
 }
-
-// Prefix returns the prefix of all keys of the plane's state.
-func Prefix() []byte { return []byte{state.TagPlane} }

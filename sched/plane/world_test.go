@@ -135,7 +135,7 @@ func (w *world) dump() []byte {
 	var b []byte
 	r, _ := w.m.At(0)
 	defer r.Close()
-	if err := r.Scan(Prefix(), nil, func(k, v []byte) bool {
+	if err := r.Scan([]byte{state.TagPlane}, nil, func(k, v []byte) bool {
 		b = fmt.Appendf(b, "%x=%x\n", k, v)
 		return true
 	}); err != nil {
