@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 	"dfs/fs/meta"
 )
@@ -134,7 +135,7 @@ func (m *Manager) noteChange(op meta.Op) {
 	for _, e := range append(uses.Old, uses.New) {
 		if e.Dir != 0 && m.acquiring.changed(e.Dir, m.now()) {
 			m.acquiring.want, m.acquiring.files = e.Dir, len(uses.Old) > 0
-			poke(m.acquireWanted)
+			clock.Wake(m.acquireWanted)
 		}
 	}
 }

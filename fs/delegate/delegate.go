@@ -284,7 +284,7 @@ func (m *Manager) process(c meta.Change) {
 func (m *Manager) addDelegation(ino meta.Ino, h *delegation) {
 	m.delegations[ino] = h
 	if len(m.delegations) > m.o.DelegatedMax/8*7 {
-		poke(m.nearLimit)
+		clock.Wake(m.nearLimit)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 
+	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 	"dfs/cluster/state"
 	"dfs/fs/meta"
@@ -329,19 +330,12 @@ func (m *Manager) queueUp(q queued) {
 		m.oldest = q.at
 	}
 	m.queue = append(m.queue, q)
-	poke(m.work)
+	clock.Wake(m.work)
 }
 
 // knownToKernel reports whether the kernel knows that op changes a file's attributes, because it has asked for the
 // change. The kernel then ignores the attributes in older replies by itself, and needs no invalidation.
 func knownToKernel(op meta.Op) bool { return meta.TraitsOf(op).Effect == meta.Contents }
-
-func poke(ch chan struct{}) {
-	select {
-	case ch <- struct{}{}:
-	default:
-	}
-}
 
 // throughLog proposes op, once the log has applied the queued ops on the same inodes. t and err are the results of
 // Manager.inspect. The caller holds mu, which throughLog unlocks.
@@ -410,7 +404,7 @@ func (m *Manager) ready(ctx context.Context, op meta.Op) error {
 		m.mu.Unlock()
 		switch {
 		case full:
-			poke(m.urgent)
+			clock.Wake(m.urgent)
 			if err := m.metadata.Wait(ctx, progress); err != nil {
 				return err
 			}

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 	"dfs/fs/delegate/journal"
 	"dfs/fs/meta"
@@ -45,7 +46,7 @@ func (m *Manager) Run(ctx context.Context) error {
 				}
 				if err != nil {
 					m.o.Log.Warn("local changes are not in the log yet; trying again", "err", err)
-					time.AfterFunc(retryAfter, func() { poke(m.work) })
+					time.AfterFunc(retryAfter, func() { clock.Wake(m.work) })
 				}
 				continue
 			}
@@ -276,9 +277,9 @@ func (m *Manager) waitApplied(ctx context.Context, n uint64) error {
 		if done {
 			return nil
 		}
-		poke(m.urgent)
+		clock.Wake(m.urgent)
 		if empty { // the sender may have stopped at an empty slot
-			poke(m.work)
+			clock.Wake(m.work)
 		}
 		if err := m.metadata.Wait(ctx, progress); err != nil {
 			return err

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"dfs/cluster/clock"
 	"dfs/fs/delegate/journal"
 	"dfs/fs/meta"
 	"dfs/net/wire"
@@ -67,7 +68,7 @@ func (m *Manager) freeSlots(inos ...meta.Ino) {
 	for _, ino := range inos {
 		if m.slots.of[ino] != 0 {
 			delete(m.slots.of, ino)
-			poke(m.work)
+			clock.Wake(m.work)
 		}
 	}
 }
@@ -91,7 +92,7 @@ func (m *Manager) fill(ino meta.Ino, q queued) {
 	q.at, q.bytes, q.slotTicket = was.at, q.bytes+was.bytes, was.ticket
 	m.queue[i] = q
 	delete(m.slots.of, ino)
-	poke(m.work)
+	clock.Wake(m.work)
 }
 
 // waitsForCommit reports whether the sender must wait for the commit in q. The caller holds mu.
@@ -103,9 +104,9 @@ func (m *Manager) waitsForCommit(q queued) bool {
 // If rush is true, a caller waits for ops behind the slot, and stoppedAtSlot also starts the delayed flushes.
 func (m *Manager) stoppedAtSlot(rush bool) {
 	if rush {
-		poke(m.slots.flushWanted)
+		clock.Wake(m.slots.flushWanted)
 	}
-	time.AfterFunc(slotWait/8, func() { poke(m.work) })
+	time.AfterFunc(slotWait/8, func() { clock.Wake(m.work) })
 }
 
 // flushClosed asks for the flush of closed files when somebody waits for it, until ctx ends.

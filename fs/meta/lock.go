@@ -339,17 +339,7 @@ func (v *Image) Locked(after Ino, limit int) ([]Ino, error) {
 }
 
 // Lockers returns the sessions that have locks or wait for them.
-func (v *Image) Lockers() (sessions []uint64, err error) {
-	for from, more := locksOf(0), true; more && err == nil; {
-		more = false
-		err = v.r.Scan(prefix('l'), from, func(k, _ []byte) bool {
-			s := number(k, 2)
-			sessions, from, more = append(sessions, s), locksOf(s+1), s+1 != 0
-			return false
-		})
-	}
-	return sessions, err
-}
+func (v *Image) Lockers() ([]uint64, error) { return v.sessionsUnder(prefix('l'), locksOf) }
 
 // LocksOf returns the number of locks that a session has or waits for.
 func (v *Image) LocksOf(session uint64) (uint64, error) { return countOf(v.r, session) }

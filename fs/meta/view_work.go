@@ -34,12 +34,17 @@ func (v *Image) DelegatedTo(session uint64, after Ino, limit int) ([]Ino, error)
 }
 
 // Holders returns the sessions with delegations.
-func (v *Image) Holders() (sessions []uint64, err error) {
-	for from, more := delegationKey(0, 0), true; more && err == nil; {
+func (v *Image) Holders() ([]uint64, error) {
+	return v.sessionsUnder(prefix('g'), func(s uint64) []byte { return delegationKey(s, 0) })
+}
+
+// sessionsUnder returns the sessions that have keys with a prefix. first returns the lowest key of a session.
+func (v *Image) sessionsUnder(prefix []byte, first func(uint64) []byte) (sessions []uint64, err error) {
+	for from, more := first(0), true; more && err == nil; {
 		more = false
-		err = v.r.Scan(prefix('g'), from, func(k, _ []byte) bool {
+		err = v.r.Scan(prefix, from, func(k, _ []byte) bool {
 			s := number(k, 2)
-			sessions, from, more = append(sessions, s), delegationKey(s+1, 0), s+1 != 0
+			sessions, from, more = append(sessions, s), first(s+1), s+1 != 0
 			return false
 		})
 	}
