@@ -84,11 +84,8 @@ func stillSearching(e admin.Encryption) bool { return e.Running && e.DoneBytes+e
 func encrypted(ctx context.Context, client *admin.Client, patience time.Duration, w io.Writer) (
 	e admin.Encryption, err error,
 ) {
-	if patience > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, patience)
-		defer cancel()
-	}
+	ctx, cancel := within(ctx, patience)
+	defer cancel()
 	for told := time.Now(); ; {
 		st, err := client.Status(ctx)
 		if err != nil && ctx.Err() == nil {

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"slices"
@@ -168,14 +167,12 @@ A removed peer that comes back learns that it was removed. It can join again as 
 	timeout := c.Flags().String("timeout", "0",
 		"how long copying the data of a living member may take; 0 for ever")
 	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
-		ctx := c.Context()
-		if d, err := cli.ParseDuration(*timeout); err != nil {
+		d, err := cli.ParseDuration(*timeout)
+		if err != nil {
 			return err
-		} else if d > 0 {
-			var cancel context.CancelFunc
-			ctx, cancel = context.WithTimeout(ctx, d)
-			defer cancel()
 		}
+		ctx, cancel := within(c.Context(), d)
+		defer cancel()
 		ask.Peer = args[0]
 		r, err := client.RemovePeer(ctx, ask)
 		if err != nil {

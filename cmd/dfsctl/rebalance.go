@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"time"
@@ -62,12 +61,8 @@ most 2 points. A tenth of each peer stays free. Missing copies are repaired firs
 
 // followRebalance returns when no data moves any more. It prints the progress every few seconds.
 func followRebalance(c *cobra.Command, client *admin.Client, patience time.Duration) (r admin.Rebalance, err error) {
-	ctx := c.Context()
-	if patience > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, patience)
-		defer cancel()
-	}
+	ctx, cancel := within(c.Context(), patience)
+	defer cancel()
 	tick := time.NewTicker(rebalancePoll)
 	defer tick.Stop()
 	for told := time.Now(); ; {

@@ -71,11 +71,8 @@ The lost peers remain members until "dfsctl peer remove". If one comes back, it 
 
 // awaitEpoch waits until the restarted daemon serves in another epoch than old.
 func awaitEpoch(ctx context.Context, client *admin.Client, old string, timeout time.Duration) (now string, err error) {
-	if timeout > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, timeout)
-		defer cancel()
-	}
+	ctx, cancel := within(ctx, timeout)
+	defer cancel()
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
 	why := "the daemon has not come back yet"

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"slices"
@@ -53,12 +52,8 @@ func awaitScrub(c *cobra.Command, client *admin.Client) (doc admin.Scrub, err er
 	if err != nil {
 		return doc, err
 	}
-	ctx := c.Context()
-	if d > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, d)
-		defer cancel()
-	}
+	ctx, cancel := within(c.Context(), d)
+	defer cancel()
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
 	for {

@@ -58,13 +58,18 @@ ready also waits for a daemon that is just starting.`,
 	return c
 }
 
+// within returns a context that ends after a --timeout; 0 means for ever.
+func within(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
+	if timeout <= 0 {
+		return ctx, func() {}
+	}
+	return context.WithTimeout(ctx, timeout)
+}
+
 // waitFor asks the daemon to wait for a state. If no daemon answers, it tries again until the time is over.
 func waitFor(ctx context.Context, client *admin.Client, what, path string, timeout time.Duration) error {
-	if timeout > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, timeout)
-		defer cancel()
-	}
+	ctx, cancel := within(ctx, timeout)
+	defer cancel()
 	for {
 		left := time.Duration(0)
 		if end, ok := ctx.Deadline(); ok {
