@@ -34,28 +34,20 @@ type users struct{ Ino meta.Ino }
 type usedBy struct{ Users []admin.User }
 
 func (*users) Kind() wire.Kind          { return KindUsers }
-func (m *users) Append(b []byte) []byte { return wire.AppendUint(b, uint64(m.Ino)) }
-func (m *users) Decode(b []byte) error {
-	r := wire.NewReader(b)
-	m.Ino = meta.Ino(r.Uint())
-	return r.Done()
-}
+func (m *users) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (m *users) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
+func (m *users) fields(f *wire.Fields)  { wire.Uints(f, &m.Ino) }
 
-func (*usedBy) Kind() wire.Kind { return KindUsers }
-func (m *usedBy) Append(b []byte) []byte {
-	b = wire.AppendUint(b, uint64(len(m.Users)))
-	for _, u := range m.Users {
-		b = wire.AppendString(wire.AppendString(wire.AppendUint(b, uint64(u.PID)), u.Program), u.Mode)
-	}
-	return b
-}
+func (*usedBy) Kind() wire.Kind          { return KindUsers }
+func (m *usedBy) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (m *usedBy) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
 
-func (m *usedBy) Decode(b []byte) error {
-	r := wire.NewReader(b)
-	for range r.Count(usersMax) {
-		m.Users = append(m.Users, admin.User{PID: r.Uint32(), Program: r.String(64), Mode: r.String(2)})
-	}
-	return r.Done()
+func (m *usedBy) fields(f *wire.Fields) {
+	wire.List(f, &m.Users, usersMax, func(u *admin.User) {
+		wire.Uint32s(f, &u.PID)
+		wire.String(f, &u.Program, 64)
+		wire.String(f, &u.Mode, 2)
+	})
 }
 
 // ServeUsers tells another peer which programs have an inode open here.
