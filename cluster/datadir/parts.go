@@ -235,10 +235,8 @@ func (d *Dir) GuardParts(ctx context.Context) error {
 		if err := d.InPlace(); err != nil {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !clock.Await(ctx, tick.C) {
 			return nil
-		case <-tick.C:
 		}
 	}
 }

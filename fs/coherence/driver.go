@@ -1,6 +1,7 @@
 package coherence
 
 import (
+	"cmp"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -114,9 +115,7 @@ type Driver struct {
 // NewDriver returns the driver of a mount whose replica is at index applied. Without a kernel it acknowledges every
 // change at once.
 func NewDriver(applied uint64, o Options) *Driver {
-	if o.CutOffAfter == 0 {
-		o.CutOffAfter = cutOffAfter
-	}
+	o.CutOffAfter = cmp.Or(o.CutOffAfter, cutOffAfter)
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
@@ -281,12 +280,7 @@ func (d *Driver) recheck() {
 	d.changed.Send()
 }
 
-func (d *Driver) wakeRun() {
-	select {
-	case d.work <- struct{}{}:
-	default:
-	}
-}
+func (d *Driver) wakeRun() { clock.Wake(d.work) }
 
 // Floor returns the lowest index whose state a request may still read.
 func (d *Driver) Floor() uint64 {

@@ -42,6 +42,7 @@
 package delegate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -211,9 +212,7 @@ func New(below Metadata, coh Coherence, o Options) *Manager {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	if o.DelegatedMax == 0 {
-		o.DelegatedMax = delegatedMax
-	}
+	o.DelegatedMax = cmp.Or(o.DelegatedMax, delegatedMax)
 	m := &Manager{
 		metadata: below, coh: coh, o: o, began: o.Now(),
 		work: make(chan struct{}, 1), urgent: make(chan struct{}, 1), nearLimit: make(chan struct{}, 1),

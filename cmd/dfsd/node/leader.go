@@ -59,12 +59,7 @@ func (l *leadership) run(ctx context.Context) error {
 }
 
 // lapse is called when the lease of some mount has certainly ended.
-func (l *leadership) lapse() {
-	select {
-	case l.lapsed <- struct{}{}:
-	default:
-	}
-}
+func (l *leadership) lapse() { clock.Wake(l.lapsed) }
 
 // round does the short tasks once.
 func (l *leadership) round(ctx context.Context) {

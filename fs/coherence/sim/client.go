@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -140,13 +141,7 @@ func (c *client) one() {
 	}
 }
 
-func (c *client) known() (inos []meta.Ino) {
-	for ino := range c.k.inodes {
-		inos = append(inos, ino)
-	}
-	slices.Sort(inos)
-	return inos
-}
+func (c *client) known() []meta.Ino { return slices.Sorted(maps.Keys(c.k.inodes)) }
 
 func entrySight(at place, index uint64) sight {
 	return sight{coherence.Entry(at.dir, at.name), index, nil}

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -410,11 +411,7 @@ func (p *peer) dropCaches() {
 	if !p.s.o.OldKernel {
 		p.kernel.epoch++
 	}
-	var inos []meta.Ino
-	for ino := range p.count {
-		inos = append(inos, ino)
-	}
-	slices.Sort(inos)
+	inos := slices.Sorted(maps.Keys(p.count))
 	for _, ino := range inos {
 		p.kernel.invalInode(ino, false)
 	}
@@ -445,10 +442,6 @@ func (p *peer) guard() {
 }
 
 // openNotifies returns the notifies that have not returned.
-func (p *peer) openNotifies() (all []coherence.Notify) {
-	for _, n := range p.sent {
-		all = append(all, n)
-	}
-	slices.SortFunc(all, func(a, b coherence.Notify) int { return int(int64(a.ID - b.ID)) })
-	return all
+func (p *peer) openNotifies() []coherence.Notify {
+	return slices.SortedFunc(maps.Values(p.sent), func(a, b coherence.Notify) int { return int(int64(a.ID - b.ID)) })
 }
