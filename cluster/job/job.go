@@ -39,7 +39,7 @@ type Job struct {
 	Failure string
 	Begin   func() // if set, it is called before the first step of each term, to forget earlier terms
 
-	Every    time.Duration // interval of the steps; with EveryPeer it may be 0, if Step itself waits for work
+	Every    time.Duration // interval of the steps; 0: Often, or with EveryPeer none, if Step waits for work
 	Pause    time.Duration // see Result
 	PauseMax time.Duration // limits the pauses that grow; 0: no limit
 
@@ -109,6 +109,9 @@ func (r *Runner) Run(ctx context.Context, jobs ...Job) {
 }
 
 func (r *Runner) run(ctx context.Context, j *Job) {
+	if j.Every == 0 && !j.EveryPeer {
+		j.Every = Often
+	}
 	wait := func(ctx context.Context) bool { return ctx.Err() == nil }
 	if j.Every > 0 {
 		tick := clock.NewTicker(j.Every)
@@ -123,7 +126,11 @@ func (r *Runner) run(ctx context.Context, j *Job) {
 	}
 	if j.EveryPeer {
 		for wait(ctx) {
-			r.step(ctx, j)
+			if j.Level == 0 || r.Levels.Level() >= j.Level {
+				r.step(ctx, j)
+			} else {
+				clock.Sleep(ctx, Often)
+			}
 		}
 		return
 	}

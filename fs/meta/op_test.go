@@ -12,6 +12,7 @@ import (
 	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/fault"
+	"dfs/cluster/level"
 	"dfs/cluster/raft"
 	"dfs/cluster/state"
 	"dfs/fs/extent"
@@ -68,6 +69,58 @@ func every() []Op {
 	}
 }
 
+// The highest number of an op in the last release, and the level of that release.
+const releasedOps, releasedLevel = 32, level.Packs
+
+// A field that is missing in an op's codec would be lost on the way to the log.
+func TestOpsEncodeEveryField(t *testing.T) {
+	for _, k := range kinds {
+		if k == nil {
+			continue
+		}
+		op := k.read(wire.NewReader(nil))
+		for _, full := range every() { // some fields count only together with others
+			if full.kind() == k && !reflect.ValueOf(full).IsZero() {
+				op = full
+			}
+		}
+		if _, is := op.(Batch); is {
+			op = Batch{Peer: cluster.PeerID{1}}
+		}
+		for _, field := range reflect.VisibleFields(reflect.TypeOf(op)) {
+			changed := reflect.New(reflect.TypeOf(op)).Elem()
+			changed.Set(reflect.ValueOf(op))
+			if field.IsExported() && alter(changed.FieldByIndex(field.Index)) &&
+				bytes.Equal(Encode(changed.Interface().(Op)), Encode(op)) {
+				t.Errorf("%T does not encode %s", op, field.Name)
+			}
+		}
+	}
+}
+
+// alter gives v another value, and reports whether it knows how.
+func alter(v reflect.Value) bool {
+	switch {
+	case v.CanInt():
+		v.SetInt(v.Int() + 1)
+	case v.CanUint():
+		v.SetUint(v.Uint() + 1)
+	case v.Kind() == reflect.Bool:
+		v.SetBool(!v.Bool())
+	case v.Kind() == reflect.String:
+		v.SetString(v.String() + "x")
+	case v.Kind() == reflect.Array:
+		return alter(v.Index(0))
+	case v.Kind() == reflect.Struct:
+		return alter(v.Field(0))
+	case v.Kind() == reflect.Slice && v.Type().Elem().Kind() != reflect.Interface:
+		v.Set(reflect.MakeSlice(v.Type(), v.Len()+1, v.Len()+1))
+	default:
+		return false
+	}
+	return true
+}
+
 // Every op has a whole description. Otherwise it would skip a check, such as that of delegations or of a full disk.
 func TestOpsAreComplete(t *testing.T) {
 	for _, k := range kinds {
@@ -86,6 +139,9 @@ func TestOpsAreComplete(t *testing.T) {
 			if s.FieldByName(name).IsZero() {
 				t.Errorf("%v lacks %s", s.Type(), name)
 			}
+		}
+		if k.number > releasedOps && uint32(s.FieldByName("level").Uint()) <= releasedLevel {
+			t.Errorf("%v is new, and released versions do not know it: it needs a later level", s.Type())
 		}
 		if !s.FieldByName("fields").IsNil() && k.read(wire.NewReader(nil)).kind() != k {
 			t.Errorf("%v has the method kind of another op", s.Type())
