@@ -113,7 +113,7 @@ func (s *Store) Compact(ctx context.Context) (bool, error) {
 }
 
 func (s *Store) compact(ctx context.Context, pace func(context.Context, int64) error) (bool, error) {
-	if err := s.sealActive(); err != nil {
+	if err := s.retireActive(); err != nil {
 		return false, err
 	}
 	if err := s.removeRetired(); err != nil {
@@ -173,8 +173,8 @@ func (s *Store) reportUnread(victim *segment) {
 	}
 }
 
-// sealActive starts a new segment when the last one is mostly dead, so that it can be compacted too.
-func (s *Store) sealActive() error {
+// retireActive starts a new segment when the last one is mostly dead, so that it can be compacted too.
+func (s *Store) retireActive() error {
 	s.appendMu.Lock()
 	defer s.appendMu.Unlock()
 	if err := s.usable(); err != nil {

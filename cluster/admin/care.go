@@ -8,8 +8,8 @@ import (
 // MaintenanceMax is the longest maintenance: a member that is away for longer should be removed.
 const MaintenanceMax = 30 * 24 * time.Hour
 
-// Caretaker is implemented by nodes that repair and move data by themselves.
-type Caretaker interface {
+// Maintainer is implemented by nodes that repair and move data by themselves.
+type Maintainer interface {
 	// MaintainPeer has the copies of a member not be made elsewhere for so long, however long it is away.
 	MaintainPeer(ctx context.Context, ask Maintenance) (Maintenance, error)
 

@@ -88,7 +88,7 @@ func (c *control) verbs() map[string]func(context.Context, question) (any, error
 			if q.Care == nil {
 				return nil, fault.New("peer maintenance", fault.Invalid, "which peer?")
 			}
-			return withSchema(optional(n, func(c Caretaker) (Maintenance, error) {
+			return withSchema(optional(n, func(c Maintainer) (Maintenance, error) {
 				return c.MaintainPeer(ctx, *q.Care)
 			}))
 		},
@@ -96,7 +96,7 @@ func (c *control) verbs() map[string]func(context.Context, question) (any, error
 			if q.Drain == nil {
 				return nil, fault.New("peer drain", fault.Invalid, "which peer?")
 			}
-			return withSchema(optional(n, func(c Caretaker) (Drain, error) { return c.DrainPeer(ctx, *q.Drain) }))
+			return withSchema(optional(n, func(c Maintainer) (Drain, error) { return c.DrainPeer(ctx, *q.Drain) }))
 		},
 		"rebalance": func(ctx context.Context, q question) (any, error) {
 			return withSchema(optional(n, func(b Balancer) (Rebalance, error) { return b.Rebalance(ctx, q.Text) }))

@@ -15,7 +15,7 @@ import (
 // LostFile records that this peer's log was put aside, and that the peer is not readmitted yet.
 const LostFile = "log.lost"
 
-// LostNote is the content of LostFile.
+// lostNote is the content of LostFile.
 type lostNote struct {
 	Schema int       `json:"schema"`
 	Since  time.Time `json:"since"`

@@ -9,8 +9,9 @@
 //
 // To change a format:
 //   - Add a level here with a comment that names the addition, and let Newest follow.
-//   - A new op, or a new field of an op, declares its level: see state.Leveled, and the level methods of ops and facts.
-//     state.Machine keeps it out of the log until the cluster reaches that level. Its proposer gets fault.Unsupported.
+//   - A new op, or a new field of an op, declares its level: see the descriptions of ops in fs/meta, and the level
+//     methods of facts and of the plane's ops. state.Machine keeps it out of the log until the cluster reaches that
+//     level. Its proposer gets fault.Unsupported.
 //   - Code that writes another format to a disk or a connection asks a Source first, each time.
 package level
 
@@ -36,8 +37,8 @@ const (
 	// notes which directories got another one.
 	Relayouts uint32 = 8
 
-	// Together adds ops for many tasks at once: FinishAll, SubmitAll.
-	Together uint32 = 9
+	// TaskBatches adds ops for many tasks at once: FinishAll, SubmitAll.
+	TaskBatches uint32 = 9
 
 	// Sealed adds encrypted extents: the fact AddDataKey, keys in the locations of maps and stripes, and in the records
 	// of block stores and their messages.

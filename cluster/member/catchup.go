@@ -7,7 +7,7 @@ import (
 	"dfs/cluster/raft"
 )
 
-// CatchingUp describes the progress of a peer that lacks much of the log: after it joined, was away, or started with an
+// catchingUp describes the progress of a peer that lacks much of the log: after it joined, was away, or started with an
 // old state. Otherwise it returns "".
 func (mb *Membership) catchingUp() string { return CatchingUp(mb.Group.Status().CatchUp) }
 

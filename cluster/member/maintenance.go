@@ -21,9 +21,9 @@ type Maintenance struct {
 	Copying  func() *float64 // estimates the seconds that repair still needs, which empties members too
 }
 
-var _ admin.Caretaker = (*Maintenance)(nil)
+var _ admin.Maintainer = (*Maintenance)(nil)
 
-// MaintainPeer implements admin.Caretaker.
+// MaintainPeer implements admin.Maintainer.
 func (c *Maintenance) MaintainPeer(ctx context.Context, ask admin.Maintenance) (admin.Maintenance, error) {
 	const op = "peer maintenance"
 	if ask.For < 0 || ask.For > admin.MaintenanceMax {
@@ -44,7 +44,7 @@ func (c *Maintenance) MaintainPeer(ctx context.Context, ask admin.Maintenance) (
 	return ask, nil
 }
 
-// DrainPeer implements admin.Caretaker.
+// DrainPeer implements admin.Maintainer.
 func (c *Maintenance) DrainPeer(ctx context.Context, ask admin.Drain) (admin.Drain, error) {
 	const op = "peer drain"
 	if err := c.Members.Applied.CatchUp(ctx); err != nil {

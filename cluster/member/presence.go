@@ -113,7 +113,7 @@ func (p *Presence) own() roster.Hints {
 	return h
 }
 
-// NoLeader reports whether this peer does not reach the leader without a relay, or knows of none.
+// noLeader reports whether this peer does not reach the leader without a relay, or knows of none.
 func (p *Presence) noLeader() bool {
 	lead := p.State.Group.Status().Leader
 	return p.Started.Load() && lead != p.ID && (lead.IsZero() || roster.NotDirect(p.Net, lead))

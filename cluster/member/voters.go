@@ -9,7 +9,7 @@ import (
 	"dfs/cluster/voters"
 )
 
-// SetVoters makes the consensus configuration match the members. Package voters makes the decisions.
+// setVoters makes the consensus configuration match the members. Package voters makes the decisions.
 func (l *Leader) setVoters(ctx context.Context) error {
 	st := l.State.Group.Status()
 	if !st.Leading || st.Joint {

@@ -240,7 +240,7 @@ func (e *Epochs) tell() {
 	}
 }
 
-// NameOf returns the name of a member for people.
+// nameOf returns the name of a member for people.
 func (e *Epochs) nameOf(id cluster.PeerID) string {
 	return e.Roster.NameOf(id)
 }

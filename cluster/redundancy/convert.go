@@ -27,7 +27,7 @@ func (w *world) convert() {
 	if int(w.Layout.Data)+int(w.Layout.Parity) > w.counting() {
 		return // list schedules a walk once there are enough members
 	}
-	var packer striping.Packer[*extent]
+	var collector striping.Collector[*extent]
 	var loads []striping.Load[*extent]
 	before, young := w.time().Add(-striping.Calm), false
 	for _, e := range w.extents {
@@ -36,16 +36,16 @@ func (w *world) convert() {
 		case !striping.OldEnough(e.written, before):
 			young = true
 		default:
-			if full, any := packer.Put(w.Layout, blocks(e.bytes), e); any {
+			if full, any := collector.Put(w.Layout, blocks(e.bytes), e); any {
 				loads = append(loads, full)
 			}
 		}
 	}
-	if loads = append(loads, packer.Rest(false)...); len(loads) > 0 {
+	if loads = append(loads, collector.Rest(false)...); len(loads) > 0 {
 		defer w.changed()
 	}
 	for _, load := range loads {
-		switch err := w.pack(load); {
+		switch err := w.makeStripe(load); {
 		case err == nil:
 			continue
 		case fault.KindOf(err) == fault.NoSpace: // the next stripe would fail, too
@@ -59,8 +59,9 @@ func (w *world) convert() {
 	}
 }
 
-// pack makes a stripe of extents. One that is larger than a real stripe stands for many of them on the same peers.
-func (w *world) pack(load striping.Load[*extent]) error {
+// makeStripe makes a stripe of extents. One that is larger than a real stripe stands for many of them on the same
+// peers.
+func (w *world) makeStripe(load striping.Load[*extent]) error {
 	bytes := int64(0)
 	for _, e := range load.Pieces {
 		bytes += e.bytes

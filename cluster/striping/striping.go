@@ -57,12 +57,12 @@ type Load[P any] struct {
 	Blocks uint32
 }
 
-// Packer collects pieces for stripes, by the shape of their layouts. The zero value is empty.
-type Packer[P any] struct{ loads map[placement.Layout]*Load[P] }
+// Collector collects pieces for stripes, by the shape of their layouts. The zero value is empty.
+type Collector[P any] struct{ loads map[placement.Layout]*Load[P] }
 
 // Put adds pieces that name the same blocks. If they do not fit into the stripe that is being filled, it returns that
 // one, which is full, and begins another.
-func (p *Packer[P]) Put(w placement.Layout, blocks uint32, pieces ...P) (full Load[P], any bool) {
+func (p *Collector[P]) Put(w placement.Layout, blocks uint32, pieces ...P) (full Load[P], any bool) {
 	w = Shape(w)
 	l := p.loads[w]
 	if l == nil {
@@ -89,7 +89,7 @@ func Room(w placement.Layout) uint32 {
 
 // Rest returns the stripes that are not full and still worth their cost. If somebody waits for them, small ones are,
 // too.
-func (p *Packer[P]) Rest(awaited bool) (list []Load[P]) {
+func (p *Collector[P]) Rest(awaited bool) (list []Load[P]) {
 	for w, l := range p.loads {
 		if len(l.Pieces) == 0 || !awaited && int64(l.Blocks)*blockstore.Size < least {
 			continue

@@ -46,12 +46,12 @@ func TestOldEnough(t *testing.T) {
 
 // Each stripe has as much as fits, each piece is in one stripe, and layouts do not mix. Settings that do not matter for
 // a stripe do not separate pieces.
-func TestPacker(t *testing.T) {
+func TestCollector(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	layouts := []placement.Layout{
 		fourAndTwo, {Data: 4, Parity: 2, CommitClose: true}, {Data: 2, Parity: 1}, {Data: 30, Parity: 2},
 	}
-	var p Packer[int]
+	var p Collector[int]
 	var loads []Load[int]
 	sizes, shapes := map[int]uint32{}, map[int]placement.Layout{}
 	for i := range 20_000 {
@@ -94,7 +94,7 @@ func TestRest(t *testing.T) {
 		{least/blockstore.Size - 1, false, false}, {least / blockstore.Size, false, true},
 		{8, true, true}, {1, true, false},
 	} {
-		var p Packer[int]
+		var p Collector[int]
 		p.Put(fourAndTwo, c.blocks, 1)
 		if got := p.Rest(c.awaited); (len(got) == 1) != c.packs {
 			t.Errorf("%d blocks, awaited %v: %v", c.blocks, c.awaited, got)

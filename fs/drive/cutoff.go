@@ -24,7 +24,7 @@ func (d *Mount) CutOff() bool {
 	return cut && d.FS != nil && (d.Started.Load() || d.Ending.Load())
 }
 
-// LeaseProblem describes a mount without a lease: the reason, and the effect on users.
+// leaseProblem describes a mount without a lease: the reason, and the effect on users.
 type leaseProblem struct {
 	long  bool // for longer than --cut-off-after
 	Why   string

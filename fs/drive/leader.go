@@ -67,7 +67,7 @@ func (l *Leader) Reported(from cluster.PeerID, w message.Note) {
 
 // Round does the short tasks once, and passes their errors to warn.
 func (l *Leader) Round(ctx context.Context, keeper *repair.Keeper, warn func(what string, err error)) {
-	words := l.AllReports()
+	reports := l.AllReports()
 	view := l.Roster.View()
 	var absent []cluster.PeerID
 	for _, p := range view.Peers {
@@ -76,7 +76,7 @@ func (l *Leader) Round(ctx context.Context, keeper *repair.Keeper, warn func(wha
 		}
 	}
 	if began := time.Now(); began.After(l.settling) {
-		warn("commits are not settled", keeper.Settle(ctx, words, absent))
+		warn("commits are not settled", keeper.Settle(ctx, reports, absent))
 		l.settling = time.Now().Add(min(settleShare*time.Since(began), settleLater))
 	}
 	sessions, err := l.Store.Sessions()

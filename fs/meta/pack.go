@@ -92,13 +92,13 @@ func (a *apply) packSmallOne(op PackSmall, p Packed) (packed bool, err error) {
 
 // Small is a piece that would take less room in a new pack.
 type Small struct {
-	Unfit
+	Convertible
 	Sparse bool // it is in a pack of which less than half is live
 }
 
 // small notes rec if it is alone in its extent and its file is small, or if it is in a sparse pack. Only encrypted
 // packs count as sparse, because a store frees the blocks of a plain one singly.
-func (u *misfits) small(rec record) error {
+func (u *convertibles) small(rec record) error {
 	if rec.Span.Count > SmallBlocks || u.file.Layout.Striped() || u.file.Layout.Unit() < packBlocks {
 		return nil
 	}
@@ -123,7 +123,7 @@ func (u *misfits) small(rec record) error {
 }
 
 // liveOf returns the number of blocks of a shared extent that any record names.
-func (u *misfits) liveOf(id blockstore.ID) (uint32, error) {
+func (u *convertibles) liveOf(id blockstore.ID) (uint32, error) {
 	if n, known := u.live[id]; known {
 		return n, nil
 	}

@@ -244,7 +244,7 @@ func (a *apply) makeStripe(op MakeStripe) error {
 	}
 	a.keepStripe(s)
 	for _, p := range op.Pieces {
-		if err := a.packOne(s, p); err != nil {
+		if err := a.stripeOne(s, p); err != nil {
 			return err
 		}
 	}
@@ -312,8 +312,8 @@ func (a *apply) packable(p Packed) (*node, record, error) {
 	return n, rec, nil
 }
 
-// packOne makes a file name s for one of its pieces, if the piece has not changed.
-func (a *apply) packOne(s *stripe, p Packed) error {
+// stripeOne makes a file name s for one of its pieces, if the piece has not changed.
+func (a *apply) stripeOne(s *stripe, p Packed) error {
 	n, rec, err := a.packable(p)
 	if err != nil || n == nil {
 		return err

@@ -6,9 +6,9 @@ import (
 
 // Unencrypted checks up to examine extents after a place, and returns those that are not encrypted. It also returns the
 // place to continue.
-func (v *Image) Unencrypted(after Place, examine int) (list []Unfit, next Place, done bool, err error) {
+func (v *Image) Unencrypted(after Place, examine int) (list []Convertible, next Place, done bool, err error) {
 	next, done = after, true
-	at := misfits{v: v}
+	at := convertibles{v: v}
 	err = scan(v.r, prefix('x'), extentKey(after.Ino, after.End+1), func(k, b []byte) (more bool, err error) {
 		if examine--; examine < 0 {
 			done = false
@@ -32,15 +32,16 @@ func (v *Image) Unencrypted(after Place, examine int) (list []Unfit, next Place,
 }
 
 // plain returns rec if its blocks are not encrypted. The records of a stripe do not tell that.
-func (u *misfits) plain(rec record) (Unfit, bool, error) {
+func (u *convertibles) plain(rec record) (Convertible, bool, error) {
 	if u.file.Nlink == 0 || u.cs.doomed(rec) { // they are deleted soon
-		return Unfit{}, false, nil
+		return Convertible{}, false, nil
 	}
 	m := extent.Map{rec.Extent}
 	if err := u.v.locate(m); err != nil || m[0].Location.Sealed() {
-		return Unfit{}, false, err
+		return Convertible{}, false, err
 	}
 	names, err := u.v.names(rec)
-	found := Unfit{Ino: u.file.Ino, Extent: m[0], Layout: u.file.Layout, DelegatedTo: u.file.DelegatedTo, Names: names}
+	found := Convertible{Ino: u.file.Ino, Extent: m[0], Layout: u.file.Layout, DelegatedTo: u.file.DelegatedTo,
+		Names: names}
 	return found, err == nil, err
 }

@@ -9,9 +9,9 @@ import (
 	"dfs/fs/extent"
 )
 
-// Unfit is a piece of a file that is not stored as the file's layout asks. It should be in a new stripe, because it has
-// replicas, or is in a sparse stripe or in one of another shape. Or it should have replicas, and is in a stripe.
-type Unfit struct {
+// Convertible is a piece of a file that is not stored as the file's layout asks. It should be in a new stripe, because
+// it has replicas, or is in a sparse stripe or in one of another shape. Or it should have replicas, and is in a stripe.
+type Convertible struct {
 	Ino         Ino
 	Extent      extent.Extent
 	Layout      placement.Layout // of the file
@@ -19,9 +19,9 @@ type Unfit struct {
 	Names       uint32           // number of pieces, in this and other files, that name the same blocks
 }
 
-// Misfits is the result of a walk over extents.
-type Misfits struct {
-	Pieces  []Unfit
+// Convertibles is the result of a walk over extents.
+type Convertibles struct {
+	Pieces  []Convertible
 	Recount []FileOffset // files with extents that have another goal than the file's layout
 	Young   bool         // some pieces were written too recently, or may not be on disk yet
 	Plain   bool         // some replicas are not encrypted
@@ -30,12 +30,13 @@ type Misfits struct {
 	Unripe bool    // Young for such pieces
 }
 
-// Unfit checks up to examine extents after a place, and returns those that were written before a time and do not fit.
-// It also returns the place to continue. It leaves out files with unsynced commits, and blocks of which several files
-// name different parts, because each of them would get blocks of its own.
-func (v *Image) Unfit(after Place, examine int, before time.Time) (found Misfits, next Place, done bool, err error) {
+// ToConvert checks up to examine extents after a place, and returns those that were written before a time and do not
+// fit. It also returns the place to continue. It leaves out files with unsynced commits, and blocks of which several
+// files name different parts, because each of them would get blocks of its own.
+func (v *Image) ToConvert(after Place, examine int, before time.Time) (found Convertibles, next Place, done bool,
+	err error) {
 	next, done = after, true
-	at := misfits{v: v, before: before}
+	at := convertibles{v: v, before: before}
 	err = scan(v.r, prefix('x'), extentKey(after.Ino, after.End+1), func(k, b []byte) (more bool, err error) {
 		if examine--; examine < 0 {
 			done = false
@@ -54,9 +55,9 @@ func (v *Image) Unfit(after Place, examine int, before time.Time) (found Misfits
 	return at.found, next, done, err
 }
 
-// UnfitOf is Unfit for all of one file.
-func (v *Image) UnfitOf(ino Ino, before time.Time) (Misfits, error) {
-	at := misfits{v: v, before: before}
+// ToConvertOf is ToConvert for all of one file.
+func (v *Image) ToConvertOf(ino Ino, before time.Time) (Convertibles, error) {
+	at := convertibles{v: v, before: before}
 	if err := at.enter(ino); err != nil {
 		return at.found, err
 	}
@@ -70,8 +71,8 @@ func (v *Image) UnfitOf(ino Ino, before time.Time) (Misfits, error) {
 	return at.found, err
 }
 
-// misfits collects pieces file by file.
-type misfits struct {
+// convertibles collects pieces file by file.
+type convertibles struct {
 	v      *Image
 	before time.Time
 
@@ -80,11 +81,11 @@ type misfits struct {
 	goal  placement.Goal // of its new records
 	known bool           // busy is known
 	busy  bool           // the file has unsynced commits
-	found Misfits
+	found Convertibles
 	live  map[blockstore.ID]uint32 // see liveOf
 }
 
-func (u *misfits) enter(ino Ino) (err error) {
+func (u *convertibles) enter(ino Ino) (err error) {
 	if u.file.Ino == ino {
 		return nil
 	}
@@ -99,7 +100,7 @@ func (u *misfits) enter(ino Ino) (err error) {
 	return err
 }
 
-func (u *misfits) look(rec record) error {
+func (u *convertibles) look(rec record) error {
 	if u.file.Nlink == 0 || u.cs.doomed(rec) {
 		return nil
 	}
@@ -129,7 +130,7 @@ func (u *misfits) look(rec record) error {
 }
 
 // rewritable returns rec as a piece that may be written anew, or nil. young says that it may be later.
-func (u *misfits) rewritable(rec record) (piece *Unfit, young bool, err error) {
+func (u *convertibles) rewritable(rec record) (piece *Convertible, young bool, err error) {
 	if !u.known {
 		if u.busy, err = isUnsynced(u.v.r, u.file.Ino); err != nil {
 			return nil, false, err
@@ -147,12 +148,13 @@ func (u *misfits) rewritable(rec record) (piece *Unfit, young bool, err error) {
 	if err := u.v.locate(m); err != nil {
 		return nil, false, err
 	}
-	return &Unfit{Ino: u.file.Ino, Extent: m[0], Layout: u.file.Layout, DelegatedTo: u.file.DelegatedTo, Names: names},
+	return &Convertible{Ino: u.file.Ino, Extent: m[0], Layout: u.file.Layout, DelegatedTo: u.file.DelegatedTo,
+			Names: names},
 		false, nil
 }
 
 // fits reports whether rec is stored as the file's layout asks, apart from the number of replicas.
-func (u *misfits) fits(rec record) (bool, error) {
+func (u *convertibles) fits(rec record) (bool, error) {
 	sparse := false
 	if u.file.Layout.Striped() && rec.striped() {
 		s, ok, err := u.v.Stripe(rec.Span.Extent)
@@ -166,7 +168,7 @@ func (u *misfits) fits(rec record) (bool, error) {
 
 // recount notes that the file's extents from rec on are to be recounted. Recount looks at DropMax extents, so the next
 // ones that do not fit are found after it.
-func (u *misfits) recount(rec record) {
+func (u *convertibles) recount(rec record) {
 	if k := len(u.found.Recount) - 1; k < 0 || u.found.Recount[k].Ino != u.file.Ino {
 		u.found.Recount = append(u.found.Recount, FileOffset{Ino: u.file.Ino, Off: rec.Off})
 	}

@@ -173,7 +173,7 @@ func TestWriteWinsOverDefragmentation(t *testing.T) {
 				copy(data, b)
 			}
 		}
-		if _, err := r.Gather(ctx, ino, 0); err != nil && !errors.Is(err, fault.Conflict) {
+		if _, err := r.DefragmentWindow(ctx, ino, 0); err != nil && !errors.Is(err, fault.Conflict) {
 			t.Fatal(err)
 		}
 		r.before = nil
@@ -296,7 +296,7 @@ func TestARewriteAtTheEndOfATermLeavesNoExtents(t *testing.T) {
 		o.ProposeUnder = func(ctx context.Context, _ uint64, _ meta.Op) (meta.Result, error) {
 			return meta.Result{}, ctx.Err()
 		}
-		if _, err := rewrite.New(repair.New(o)).Gather(term, ino, 0); !errors.Is(err, context.Canceled) {
+		if _, err := rewrite.New(repair.New(o)).DefragmentWindow(term, ino, 0); !errors.Is(err, context.Canceled) {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)

@@ -164,7 +164,7 @@ func (h *history) step() {
 // gather defragments a file, sometimes while it is written.
 func (h *history) gather() {
 	if ino, ok := h.pick(); ok {
-		h.disturbed(func() { _, _ = h.Gather(ctx, ino, 0) }) // it may fail by a conflict or for lack of peers
+		h.disturbed(func() { _, _ = h.DefragmentWindow(ctx, ino, 0) }) // it may fail by a conflict or for lack of peers
 	}
 }
 

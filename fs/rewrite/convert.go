@@ -17,14 +17,14 @@ import (
 )
 
 // Conversion. Data for erasure coding is first written as replicas. When it has been quiet for a while, pieces of many
-// files are packed into the data shards of a stripe. The shards are on disk and were read back before an op makes the
+// files are put into the data shards of a stripe. The shards are on disk and were read back before an op makes the
 // files name them, and only that op frees the replicas. So after a crash either the replicas or the stripe remain
 // named; the sweep deletes the rest.
 //
 // Files whose layout has changed are converted, too: to stripes of another shape, or back to replicas, which are also
 // synced before the files name them. Another number of replicas is only noted (meta.Recount); repair does the rest.
 //
-// Package striping decides what is packed together, and when.
+// Package striping decides what shares a stripe, and when.
 const (
 	stripeLook = 4 << 10 // extents per view
 	sharedMost = 1 << 16 // blocks of which several files are known, and others still looked for
@@ -59,7 +59,7 @@ type Converted struct {
 // Convert walks over all extents once and converts those that are not stored as their files' layouts ask. Two
 // conversions must not run at the same time.
 func (rw *Rewriter) Convert(ctx context.Context, o Conversion) (done Converted, err error) {
-	c := converting{Rewriter: rw, o: o, shared: map[blockstore.Span][]meta.Unfit{}}
+	c := converting{Rewriter: rw, o: o, shared: map[blockstore.Span][]meta.Convertible{}}
 	if o.Files != nil {
 		err = c.files(ctx)
 	} else {
@@ -74,17 +74,17 @@ func (rw *Rewriter) Convert(ctx context.Context, o Conversion) (done Converted, 
 // converting is one run of Convert.
 type converting struct {
 	*Rewriter
-	o      Conversion
-	packer striping.Packer[meta.Unfit]
-	shared map[blockstore.Span][]meta.Unfit // pieces that share their blocks with others, not all of which were seen
-	packs  map[string]*load                 // by their peers
-	done   Converted
+	o         Conversion
+	collector striping.Collector[meta.Convertible]
+	shared    map[blockstore.Span][]meta.Convertible // pieces with shared blocks, until all were seen
+	packs     map[string]*load                       // by their peers
+	done      Converted
 }
 
 func (c *converting) all(ctx context.Context) error {
-	return walk(ctx, c.Rewriter, func(v *meta.Image, at meta.Place) (meta.Misfits, meta.Place, bool, error) {
-		return v.Unfit(at, stripeLook, c.o.Before)
-	}, func(found meta.Misfits) error { return c.add(ctx, found) })
+	return walk(ctx, c.Rewriter, func(v *meta.Image, at meta.Place) (meta.Convertibles, meta.Place, bool, error) {
+		return v.ToConvert(at, stripeLook, c.o.Before)
+	}, func(found meta.Convertibles) error { return c.add(ctx, found) })
 }
 
 func (c *converting) files(ctx context.Context) error {
@@ -93,7 +93,7 @@ func (c *converting) files(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		found, err := v.UnfitOf(ino, c.o.Before)
+		found, err := v.ToConvertOf(ino, c.o.Before)
 		v.Close()
 		if errors.Is(err, fault.NotExist) {
 			continue
@@ -132,7 +132,7 @@ func (c *converting) thinFile(ctx context.Context, ino meta.Ino) error {
 }
 
 // add converts pieces that were found in a view, except for those that wait for others of the same stripe.
-func (c *converting) add(ctx context.Context, found meta.Misfits) error {
+func (c *converting) add(ctx context.Context, found meta.Convertibles) error {
 	c.done.Young = c.done.Young || found.Young
 	c.done.Plain = c.done.Plain || found.Plain
 	for spots := range slices.Chunk(found.Recount, meta.ListMax) {
@@ -145,7 +145,7 @@ func (c *converting) add(ctx context.Context, found meta.Misfits) error {
 			return err
 		}
 	}
-	var replicate []meta.Unfit
+	var replicate []meta.Convertible
 	for _, u := range found.Pieces {
 		if !u.Layout.Striped() {
 			if u.Names == 1 {
@@ -153,7 +153,7 @@ func (c *converting) add(ctx context.Context, found meta.Misfits) error {
 			}
 			continue
 		}
-		list := []meta.Unfit{u}
+		list := []meta.Convertible{u}
 		if u.Names > 1 {
 			if list = c.sharing(u); list == nil {
 				continue
@@ -171,7 +171,7 @@ func (c *converting) add(ctx context.Context, found meta.Misfits) error {
 
 // sharing returns u and all other pieces that name the same blocks, once all of them were seen. Then they can name the
 // same blocks of a stripe. If they have different layouts, they are not converted.
-func (c *converting) sharing(u meta.Unfit) []meta.Unfit {
+func (c *converting) sharing(u meta.Convertible) []meta.Convertible {
 	list := c.shared[u.Extent.Span]
 	if list == nil && len(c.shared) == sharedMost {
 		return nil // the next walk sees it again
@@ -184,23 +184,23 @@ func (c *converting) sharing(u meta.Unfit) []meta.Unfit {
 	delete(c.shared, u.Extent.Span)
 	shape := striping.Shape(u.Layout)
 	if len(list) > striping.MaxPieces ||
-		slices.ContainsFunc(list, func(o meta.Unfit) bool { return striping.Shape(o.Layout) != shape }) {
+		slices.ContainsFunc(list, func(o meta.Convertible) bool { return striping.Shape(o.Layout) != shape }) {
 		return nil
 	}
 	return list
 }
 
-// put adds pieces with the same blocks to a stripe, and packs the one before if it is full.
-func (c *converting) put(ctx context.Context, list []meta.Unfit) error {
-	full, any := c.packer.Put(list[0].Layout, list[0].Extent.Span.Count, list...)
+// put adds pieces with the same blocks to a stripe, and makes the one before if it is full.
+func (c *converting) put(ctx context.Context, list []meta.Convertible) error {
+	full, any := c.collector.Put(list[0].Layout, list[0].Extent.Span.Count, list...)
 	if !any {
 		return nil
 	}
-	return c.pack(ctx, full)
+	return c.makeStripe(ctx, full)
 }
 
 // replicate turns pieces of stripes into replicas.
-func (c *converting) replicate(ctx context.Context, list []meta.Unfit) error {
+func (c *converting) replicate(ctx context.Context, list []meta.Convertible) error {
 	plans := make([]repair.Plan, len(list))
 	view := c.Rewriter.o.Members()
 	members := counted(&view)
@@ -232,17 +232,17 @@ func (c *converting) rest(ctx context.Context) error {
 	if err := c.packRemainder(ctx); err != nil {
 		return err
 	}
-	for _, load := range c.packer.Rest(c.o.Files != nil) {
-		if err := c.pack(ctx, load); err != nil {
+	for _, load := range c.collector.Rest(c.o.Files != nil) {
+		if err := c.makeStripe(ctx, load); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// pack makes a stripe. It returns an error only if the conversion cannot continue.
-func (c *converting) pack(ctx context.Context, load striping.Load[meta.Unfit]) error {
-	packed, err := c.Rewriter.pack(ctx, load)
+// makeStripe makes a stripe. It returns an error only if the conversion cannot continue.
+func (c *converting) makeStripe(ctx context.Context, load striping.Load[meta.Convertible]) error {
+	packed, err := c.Rewriter.makeStripe(ctx, load)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -268,8 +268,8 @@ func (c *converting) pace(ctx context.Context, blocks uint32) error {
 	return ctx.Err()
 }
 
-// pack makes one stripe and returns the number of packed bytes.
-func (rw *Rewriter) pack(ctx context.Context, load striping.Load[meta.Unfit]) (int64, error) {
+// makeStripe makes one stripe and returns the number of bytes in it.
+func (rw *Rewriter) makeStripe(ctx context.Context, load striping.Load[meta.Convertible]) (int64, error) {
 	w, pieces := load.Layout, load.Pieces
 	if _, err := striping.Peers(rw.o.Pick(w, nil), rw.o.Members(), w, 1); err != nil {
 		return 0, err
@@ -305,7 +305,7 @@ func (rw *Rewriter) pack(ctx context.Context, load striping.Load[meta.Unfit]) (i
 
 // recallAll ends the delegations of the files of pieces. If a mount does not answer, the op leaves its files out of the
 // stripe.
-func (rw *Rewriter) recallAll(ctx context.Context, pieces []meta.Unfit) error {
+func (rw *Rewriter) recallAll(ctx context.Context, pieces []meta.Convertible) error {
 	last := meta.Ino(0)
 	for _, u := range pieces {
 		if u.Ino == last || u.DelegatedTo == 0 {
@@ -322,7 +322,7 @@ func (rw *Rewriter) recallAll(ctx context.Context, pieces []meta.Unfit) error {
 
 // readPieces reads pieces into data, one after the other. Neighbours with the same blocks have one place. It returns
 // the pieces that it could read, with their places.
-func (rw *Rewriter) readPieces(ctx context.Context, pieces []meta.Unfit, data []byte) (list []meta.Packed) {
+func (rw *Rewriter) readPieces(ctx context.Context, pieces []meta.Convertible, data []byte) (list []meta.Packed) {
 	var distinct []int // the first piece of each place
 	var places []uint32
 	at := uint32(0)

@@ -32,7 +32,7 @@ const (
 	quarters  = 4       // number of parts that are tried separately after a conflict
 )
 
-// CrowdMax is how many extents a mount may commit to one window before it should call Gather.
+// CrowdMax is how many extents a mount may commit to one window before it should call DefragmentWindow.
 const CrowdMax = crowdMax
 
 // Defragment walks over all extents once and rewrites windows with too many pieces: those that were quiet for calm, and
@@ -64,14 +64,15 @@ func (rw *Rewriter) Defragment(
 	return bytes, young, err
 }
 
-// Gather rewrites the window of ino at off if that leaves much fewer pieces. It returns the number of rewritten bytes.
-// Parts that change meanwhile are not rewritten; the error is then fault.Conflict. It is safe for concurrent use.
-func (rw *Rewriter) Gather(ctx context.Context, ino meta.Ino, off int64) (bytes int64, err error) {
+// DefragmentWindow rewrites the window of ino at off if that leaves much fewer pieces. It returns the number of
+// rewritten bytes. Parts that change meanwhile are not rewritten; the error is then fault.Conflict. It is safe for
+// concurrent use.
+func (rw *Rewriter) DefragmentWindow(ctx context.Context, ino meta.Ino, off int64) (bytes int64, err error) {
 	bytes, _, err = rw.gatherAll(ctx, ino, off)
 	return bytes, err
 }
 
-// gatherAll is Gather. It also returns the number of bytes that it tried to rewrite.
+// gatherAll is DefragmentWindow. It also returns the number of bytes that it tried to rewrite.
 func (rw *Rewriter) gatherAll(ctx context.Context, ino meta.Ino, off int64) (bytes, tried int64, err error) {
 	file, todo, err := rw.crowded(ino, off)
 	if err == nil && len(todo) > 0 && file.DelegatedTo != 0 {

@@ -55,7 +55,7 @@ func (j *Jobs) fragmentedJob() job.Job {
 		select {
 		case <-ctx.Done():
 		case w := <-j.fragmented:
-			bytes, err := j.rw.Gather(ctx, w.ino, w.off)
+			bytes, err := j.rw.DefragmentWindow(ctx, w.ino, w.off)
 			if j.defragmented.Add(bytes); err != nil && ctx.Err() == nil {
 				j.log.Debug("a window with many pieces was not defragmented", "ino", w.ino, "off", w.off, "err", err)
 			}

@@ -36,7 +36,7 @@ type Encrypted struct {
 
 // Plain returns the number of bytes of files that are not encrypted.
 func (rw *Rewriter) Plain(ctx context.Context) (bytes int64, err error) {
-	err = rw.eachPlain(ctx, func(list []meta.Unfit) error {
+	err = rw.eachPlain(ctx, func(list []meta.Convertible) error {
 		for _, u := range list {
 			bytes += u.Extent.Span.Bytes()
 		}
@@ -45,8 +45,8 @@ func (rw *Rewriter) Plain(ctx context.Context) (bytes int64, err error) {
 	return bytes, err
 }
 
-func (rw *Rewriter) eachPlain(ctx context.Context, fn func([]meta.Unfit) error) error {
-	return walk(ctx, rw, func(v *meta.Image, at meta.Place) ([]meta.Unfit, meta.Place, bool, error) {
+func (rw *Rewriter) eachPlain(ctx context.Context, fn func([]meta.Convertible) error) error {
+	return walk(ctx, rw, func(v *meta.Image, at meta.Place) ([]meta.Convertible, meta.Place, bool, error) {
 		return v.Unencrypted(at, repair.WalkStep)
 	}, fn)
 }
@@ -58,7 +58,7 @@ func (rw *Rewriter) Encrypt(ctx context.Context, o Encrypting) (done Encrypted, 
 	if e.stripes.o.Rate == 0 {
 		e.stripes.o.Rate = 1 << 40
 	}
-	if err = rw.eachPlain(ctx, func(list []meta.Unfit) error { return e.add(ctx, list) }); err == nil {
+	if err = rw.eachPlain(ctx, func(list []meta.Convertible) error { return e.add(ctx, list) }); err == nil {
 		err = e.pack(ctx, nil)
 	}
 	e.done.Left += e.stripes.done.Left
@@ -77,9 +77,9 @@ type encrypting struct {
 	done    Encrypted
 }
 
-func (e *encrypting) add(ctx context.Context, list []meta.Unfit) error {
+func (e *encrypting) add(ctx context.Context, list []meta.Convertible) error {
 	e.done.Found += len(list)
-	var packed, single []meta.Unfit
+	var packed, single []meta.Convertible
 	for _, u := range list {
 		if u.Layout.Striped() && u.Names == 1 {
 			packed = append(packed, u)
@@ -108,7 +108,7 @@ func (e *encrypting) add(ctx context.Context, list []meta.Unfit) error {
 }
 
 // pack makes stripes of pieces; nil: of those that wait for others.
-func (e *encrypting) pack(ctx context.Context, list []meta.Unfit) error {
+func (e *encrypting) pack(ctx context.Context, list []meta.Convertible) error {
 	if err := e.o.May(); err != nil {
 		return err
 	}
@@ -117,7 +117,7 @@ func (e *encrypting) pack(ctx context.Context, list []meta.Unfit) error {
 	if list == nil {
 		err = e.stripes.rest(ctx)
 	} else {
-		err = e.stripes.add(ctx, meta.Misfits{Pieces: list})
+		err = e.stripes.add(ctx, meta.Convertibles{Pieces: list})
 	}
 	e.o.Done(e.stripes.done.Bytes - before)
 	return err
@@ -132,7 +132,7 @@ type renewal struct {
 
 // renewSome replaces plain pieces by encrypted ones. Pieces that share their blocks come one after the other, so it may
 // return some for the next call.
-func (e *encrypting) renewSome(ctx context.Context, list []meta.Unfit) (later []meta.Unfit) {
+func (e *encrypting) renewSome(ctx context.Context, list []meta.Convertible) (later []meta.Convertible) {
 	var all []*renewal
 	begun := map[blockstore.Span]bool{}
 	for _, u := range list {

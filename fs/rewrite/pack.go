@@ -27,7 +27,7 @@ const (
 // load is the data of one pack.
 type load struct {
 	peers  []cluster.PeerID
-	pieces []meta.Unfit
+	pieces []meta.Convertible
 	places int // pieces with different blocks
 	blocks uint32
 	sparse bool // some pieces come from a sparse pack
@@ -44,7 +44,7 @@ func peersKey(peers []cluster.PeerID) string {
 }
 
 // addSmall collects the small pieces that were found in a view, and makes the packs that are full.
-func (c *converting) addSmall(ctx context.Context, found meta.Misfits) error {
+func (c *converting) addSmall(ctx context.Context, found meta.Convertibles) error {
 	c.done.Unripe = c.done.Unripe || found.Unripe
 	view := c.Rewriter.o.Members()
 	members := counted(&view)
@@ -53,11 +53,11 @@ func (c *converting) addSmall(ctx context.Context, found meta.Misfits) error {
 		if len(peers) != placement.Target(s.Layout, members) {
 			continue // repair is about to add or drop a replica
 		}
-		list, key := []meta.Unfit{s.Unfit}, peersKey(peers)
+		list, key := []meta.Convertible{s.Convertible}, peersKey(peers)
 		if s.Names > 1 {
-			list = c.sharing(s.Unfit)
+			list = c.sharing(s.Convertible)
 		}
-		elsewhere := func(u meta.Unfit) bool { return peersKey(u.Extent.Location.Peers) != key }
+		elsewhere := func(u meta.Convertible) bool { return peersKey(u.Extent.Location.Peers) != key }
 		if list == nil || slices.ContainsFunc(list, elsewhere) {
 			continue
 		}

@@ -18,10 +18,11 @@ package rewrite
 
 import (
 	"context"
+	"time"
+
 	"dfs/cluster/job"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
-	"time"
 )
 
 // Rewriter does the walks. Two walks of one kind must not run at the same time.

@@ -54,7 +54,7 @@ var only = map[string][]string{
 	"github.com/godbus":                {"cluster/suspend"},
 	"github.com/spf13":                 {"cmd"},
 	"github.com/BurntSushi/toml":       {"cmd"},
-	"go.starlark.net":                  {"sched/runner"}, // one package blockset and confines other people's programs
+	"go.starlark.net":                  {"sched/runner"}, // one package runs and confines other people's programs
 	"github.com/tetratelabs/wazero":    {"sched/runner"},
 	"github.com/landlock-lsm":          {"sched/runner"},
 	"golang.org/x/crypto":              {"blockstore/crypt", "cluster/identity/keylock"},

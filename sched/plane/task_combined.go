@@ -14,7 +14,7 @@ type FinishAll struct{ Ends []Finish }
 func (o *FinishAll) fields(f *wire.Fields) {
 	wire.List(f, &o.Ends, TogetherMax, func(e *Finish) { e.fields(f) })
 }
-func (*FinishAll) level() uint32 { return level.Together }
+func (*FinishAll) level() uint32 { return level.TaskBatches }
 func (*FinishAll) check() error  { return nil }
 
 func (o *FinishAll) apply(m *machine) (res Result, err error) {
@@ -42,7 +42,7 @@ type SubmitAll struct{ All []Submit }
 func (o *SubmitAll) fields(f *wire.Fields) {
 	wire.List(f, &o.All, TogetherMax, func(s *Submit) { s.fields(f) })
 }
-func (*SubmitAll) level() uint32 { return level.Together }
+func (*SubmitAll) level() uint32 { return level.TaskBatches }
 
 func (o *SubmitAll) check() error {
 	for i := range o.All {

@@ -30,7 +30,7 @@ var (
 	_ admin.Auditor    = (*Node)(nil)
 	_ admin.RoleSetter = (*Node)(nil)
 	_ admin.Balancer   = (*Node)(nil)
-	_ admin.Caretaker  = (*Node)(nil)
+	_ admin.Maintainer = (*Node)(nil)
 	_ admin.Neighbour  = (*Node)(nil)
 	_ admin.Pager      = (*Node)(nil)
 	_ admin.Striper    = (*Node)(nil)

@@ -32,7 +32,7 @@ import (
 	"dfs/sched/plane/link"
 )
 
-// OpenState opens the log and the state. It replaces either if it is provably damaged. Any other error ends the start.
+// openState opens the log and the state. It replaces either if it is provably damaged. Any other error ends the start.
 func (n *Node) openState() error {
 	n.session.ID.Store(statelog.RandomSession())
 	n.ownLog = &recovery.OwnLog{ID: n.id, Data: n.data, Log: n.log, Events: &n.events, Net: n.net, Roster: n.roster,

@@ -273,7 +273,7 @@ func (p *Host) age() time.Duration {
 	return clock.Boot() - p.fresh
 }
 
-// CatchUp waits until this peer has applied every log entry that was committed before the call.
+// catchUp waits until this peer has applied every log entry that was committed before the call.
 func (p *Host) catchUp(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, planePatience)
 	defer cancel()
