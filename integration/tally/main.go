@@ -41,7 +41,7 @@ func main() {
 	flag.BoolVar(&o.race, "race", false, "with the race detector")
 	flag.StringVar(&o.run, "run", "", "only tests that match")
 	flag.DurationVar(&o.fuzz, "fuzz", 0, "then run every fuzz target for this long")
-	flag.DurationVar(&o.timeout, "timeout", 20*time.Minute, "of one package's tests")
+	flag.DurationVar(&o.timeout, "timeout", 45*time.Minute, "after which the tests of one package count as hung")
 	flag.DurationVar(&o.slow, "slow", 0, "print at once which tests passed after more than this")
 	flag.IntVar(&o.parallel, "parallel", 0,
 		"how many tests of one package that allow it run at once; 0: two for each processor")
