@@ -144,10 +144,11 @@ func SpanOf(o Options) (Span, error) {
 // would have stopped if no entry were lost.
 func ReplayRemains(dir string, cipher *crypt.Local, m Machine, all bool) (last uint64, err error) {
 	log, err := wal.OpenReadOnly(disk.ReadOnly(dir), cipher)
-	defer log.Close()
 	if err != nil {
+		log.Close() // it holds the segments that could be read
 		return 0, fault.Wrap("log replay", err)
 	}
+	defer log.Close()
 	history := NewHistory([]*wal.ReadOnly{log})
 	if last = log.Commit; all {
 		last = history.Last()
