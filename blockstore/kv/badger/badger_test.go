@@ -323,7 +323,6 @@ func verify(t *testing.T, o Options) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// larger steps: some damage makes badger panic
 	for off := 0; off < len(was); off += 1 + min(len(was)/200, max(0, len(was)-off-100)) {
 		if _, err := f.WriteAt([]byte{^was[off]}, int64(off)); err != nil {
 			t.Fatal(err)
@@ -334,6 +333,16 @@ func verify(t *testing.T, o Options) {
 		if _, err := f.WriteAt(was[off:off+1], int64(off)); err != nil {
 			t.Fatal(err)
 		}
+	}
+	// This destroys the offsets in the table's index, which badger has mapped into memory.
+	if _, err := f.WriteAt(bytes.Repeat([]byte{0x7f}, len(was)), 0); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.Verify(); fault.KindOf(err) != fault.Corrupt {
+		t.Errorf("overwritten table: %v, want corrupt", err)
+	}
+	if _, err := f.WriteAt(was, 0); err != nil {
+		t.Fatal(err)
 	}
 }
 

@@ -6,8 +6,11 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
+
+	bdg "github.com/dgraph-io/badger/v4"
 
 	"dfs/cluster/fault"
 )
@@ -30,7 +33,7 @@ func TestCompactionThatLosesATableIsNoticed(t *testing.T) {
 		}
 		tick, late := time.NewTicker(10*time.Millisecond), time.After(time.Minute)
 		defer tick.Stop()
-		for s.gen.tables()[1] {
+		for slices.ContainsFunc(s.gen.db.Tables(), func(t bdg.TableInfo) bool { return t.ID == 1 }) {
 			select {
 			case <-tick.C:
 			case <-late:

@@ -34,28 +34,33 @@ func (s *Store) Verify() error {
 	if err := gen.log.compactions.check(); err != nil {
 		return fault.Because("kv verify "+gen.dir, kindOf(err), err)
 	}
-	tables := gen.tables()
-	c, err := readCatalog(gen.db.Opts())
-	if err != nil {
+	if err := verifyOpen(gen.db.Opts()); err != nil {
 		return fault.Because("kv verify "+gen.dir, kindOf(err), err)
-	}
-	for id := range tables {
-		// a table that is gone was compacted away meanwhile
-		if err := c.verify(id); err != nil && gen.tables()[id] {
-			return fault.Because("kv verify "+gen.dir, kindOf(err), err)
-		}
 	}
 	return nil
 }
 
-// tables returns the numbers of the tables in badger's manifest. The directory may hold other tables, which are being
-// written or removed.
-func (gen *generation) tables() map[uint64]bool {
-	ids := map[uint64]bool{}
-	for _, t := range gen.db.Tables() {
-		ids[t.ID] = true
+// verifyOpen checks the tables that the manifest names. The directory may hold others, which are being written or
+// removed. It does not ask badger for the list, because badger then parses each table's index, and panics on rot.
+func verifyOpen(o bdg.Options) error {
+	c, err := readCatalog(o)
+	if err != nil {
+		return err
 	}
-	return ids
+	for id := range c.tables {
+		failure := c.verify(id)
+		if failure == nil {
+			continue
+		}
+		now, err := readCatalog(o)
+		if err != nil {
+			return err
+		}
+		if _, named := now.tables[id]; named { // or else it was compacted away meanwhile
+			return failure
+		}
+	}
+	return nil
 }
 
 // corrupt returns the error for damage that a check has proved in bytes which were read without an error.
@@ -115,10 +120,7 @@ func (c *catalog) key(id uint64) ([]byte, error) {
 
 // verify checks one table.
 func (c *catalog) verify(id uint64) error {
-	t, ok := c.tables[id]
-	if !ok {
-		return nil // compacted away meanwhile
-	}
+	t := c.tables[id]
 	key, err := c.key(t.KeyID)
 	if err == nil {
 		err = verifyTable(table.NewFilename(id, c.dir), key, t.Compression)
