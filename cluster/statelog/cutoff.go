@@ -3,14 +3,17 @@ package statelog
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 
 	"dfs/cluster/fault"
 )
 
 // CutOff refuses changes while this peer is cut off, if the peer is configured that way. It refuses new changes at
-// once, and ends waiting ones when look finds the peer cut off. It is safe for concurrent use.
+// once, and ends waiting ones when Look finds the peer cut off. A peer whose log has ended is cut off for good. It is
+// safe for concurrent use.
 type CutOff struct {
-	is func() bool // the peer is cut off now
+	is     func() bool // the peer is cut off now
+	closed atomic.Bool // the log has ended
 
 	mu      sync.Mutex
 	why     error           // the error for refused changes
@@ -27,6 +30,9 @@ func NewCutOff(is func() bool) *CutOff {
 
 // Err returns the reason why changes are refused now, or nil.
 func (c *CutOff) Err() error {
+	if c.closed.Load() {
+		return errClosed
+	}
 	if !c.is() {
 		return nil
 	}
@@ -45,6 +51,16 @@ func (c *CutOff) Look(why error) {
 	}
 }
 
+var errClosed = fault.New("log", fault.Closed, "")
+
+// Close ends all waits, and refuses later ones, with fault.Closed. Call it when the log has ended.
+func (c *CutOff) Close() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.closed.Store(true)
+	c.release(errClosed)
+}
+
 // Within returns a context that ends when the peer is cut off, and a function that releases it. It fails if the peer is
 // already cut off.
 func (c *CutOff) Within(ctx context.Context) (context.Context, func(), error) {
@@ -52,7 +68,7 @@ func (c *CutOff) Within(ctx context.Context) (context.Context, func(), error) {
 		return nil, nil, err
 	}
 	c.mu.Lock()
-	if c.ctx.Err() != nil {
+	if c.ctx.Err() != nil && !c.closed.Load() {
 		c.ctx, c.release = context.WithCancelCause(context.Background())
 	}
 	cut := c.ctx

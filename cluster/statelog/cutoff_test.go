@@ -73,3 +73,21 @@ func TestCutOff(t *testing.T) {
 		t.Error("an outcome of its own is changed")
 	}
 }
+
+// Nothing waits for a log that has ended: the daemon is about to end, and its successor is waiting.
+func TestClosedLogEndsAllWaits(t *testing.T) {
+	c := NewCutOff(func() bool { return false })
+	ctx, end, err := c.Within(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer end()
+	c.Close()
+	<-ctx.Done()
+	if err := Because(ctx, ctx.Err()); !errors.Is(err, fault.Closed) {
+		t.Errorf("the wait ended with %v", err)
+	}
+	if _, _, err := c.Within(t.Context()); !errors.Is(err, fault.Closed) {
+		t.Errorf("a later wait: %v", err)
+	}
+}

@@ -31,6 +31,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	others.Go(func() { m.endInBackground(ctx) })
 	others.Go(func() { m.flushClosed(ctx) })
 	rush := false // somebody waits for ops behind an empty slot
+	told := false // the log has refused the last batch too
 	for {
 		select {
 		case <-m.work:
@@ -44,8 +45,10 @@ func (m *Manager) Run(ctx context.Context) error {
 				if rush = stopped && (rush || urgent); stopped {
 					m.stoppedAtSlot(rush)
 				}
-				if err != nil {
+				if err != nil && !told {
 					m.o.Log.Warn("local changes are not in the log yet; trying again", "err", err)
+				}
+				if told = err != nil; told {
 					time.AfterFunc(retryAfter, func() { clock.Wake(m.work) })
 				}
 				continue

@@ -62,7 +62,10 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 
 	log := stage.New(fail) // needs links
 	defer log.End()
-	log.Run("log", n.ownLog.Run)
+	log.Run("log", func(ctx context.Context) error {
+		defer n.store.CutOff.Close()
+		return n.ownLog.Run(ctx)
+	})
 	log.Run("cache", n.mounted.Driver.Run)
 	log.Run("newcomers", n.introductions.Run)
 
