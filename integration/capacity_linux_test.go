@@ -135,10 +135,13 @@ func TestDiskFilledAtOnce(t *testing.T) {
 		}
 	}
 	before := p.Daemon()
-	used, _ := df(t, disk)
-	if err := unix.Mount("tmpfs", disk, "tmpfs", unix.MS_REMOUNT, fmt.Sprint("size=", used)); err != nil {
+	if err := writeSynced(p.Path("last"), nil); err != nil {
 		t.Fatal(err)
 	}
+	eventually(t, "a full disk", func() error { // tmpfs refuses the size if the daemon has just written more
+		used, _ := df(t, disk)
+		return unix.Mount("tmpfs", disk, "tmpfs", unix.MS_REMOUNT, fmt.Sprint("size=", used))
+	})
 	eventually(t, "the end of the daemon", func() error {
 		if os.Chmod(p.Path("f"), 0o600); p.Daemon() == before {
 			return errors.New("it goes on")
