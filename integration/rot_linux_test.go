@@ -324,6 +324,23 @@ func rot(t *testing.T, rng *rand.Rand, path string, flips int) {
 	}
 }
 
+// rotBelowTheCache is rot that only a new read of the file finds: a process that has mapped it keeps its good pages.
+// Otherwise any lookup could crash the daemon before a scrub, and it would be the next start that finds the damage.
+func rotBelowTheCache(t *testing.T, rng *rand.Rand, path string, flips int) {
+	t.Helper()
+	b, err := os.ReadFile(path)
+	if err == nil {
+		err = os.WriteFile(path+".rotten", b, 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	rot(t, rng, path+".rotten", flips)
+	if err := os.Rename(path+".rotten", path); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // Any file of a peer rots while the peer is stopped or after it was killed. The peer returns by itself, the drive shows
 // the same data, and all replicas become good again.
 func TestPeerSurvivesRotInAnyFile(t *testing.T) {
@@ -405,7 +422,11 @@ func TestRottenIndexIsRebuilt(t *testing.T) {
 			t.Fatalf("%s: no files", x.what)
 		}
 		for _, path := range rotten {
-			rot(t, rng, path, 20)
+			if x.pattern == "*.sst" {
+				rotBelowTheCache(t, rng, path, 20)
+			} else {
+				rot(t, rng, path, 20)
+			}
 		}
 		p.Ctl("scrub", "start") // the daemon may end before it answers
 		eventually(t, "the daemon to start again because of "+x.what, func() error {
