@@ -17,13 +17,13 @@ const (
 
 // Bound limits a server's connections, the time to send a question, and the idle time. When there are too many
 // connections, it closes the oldest one that is not being answered. A client with a question therefore gets through,
-// however many idle connections there are.
+// however many idle connections there are. Bound also makes a panic in s.Handler end the process.
 func Bound(s *http.Server) { BoundTo(s, connsMax) }
 
 // BoundTo is Bound with another limit for connections.
 func BoundTo(s *http.Server, conns int) {
 	c := &connLimit{max: conns}
-	s.ConnState = c.state
+	s.ConnState, s.Handler = c.state, crashOnPanic(s.Handler)
 	s.ReadHeaderTimeout, s.IdleTimeout, s.MaxHeaderBytes = AskWithin, idleMax, 16<<10
 }
 
