@@ -88,6 +88,7 @@ func (c *collector) take(e event) {
 		buffer(c.builds, e.ImportPath).WriteString(e.Output)
 	case "pass", "fail", "skip":
 		c.end(k, e)
+		c.t.ended(k)
 	}
 }
 
@@ -177,6 +178,9 @@ func reason(output string) string {
 
 // heavy is the package that tests whole clusters. It runs alone, because it would slow down other tests.
 const heavy = "dfs/integration"
+
+// needsIdleCPU is a test that is skipped if anything runs beside it, also with a low priority.
+var needsIdleCPU = key{heavy, "TestTasksAvoidBusyPeers"}
 
 // split returns the packages that match the patterns, in groups that run one after the other.
 func split(ctx context.Context, patterns []string) [][]string {

@@ -80,22 +80,28 @@ func runAll(ctx context.Context, t *totals, o options) {
 	var checks []checked
 	var targets []*fuzzed
 	var meanwhile sync.WaitGroup
+	startChecks := sync.OnceFunc(func() {
+		meanwhile.Go(func() {
+			if o.check {
+				checks = check(ctx)
+			}
+			if o.fuzz > 0 {
+				targets, err = buildFuzzed(ctx, o.packages, programs)
+			}
+		})
+	})
+	t.ended = func(k key) { // the tests of whole clusters leave a third of the processor time unused
+		if k == needsIdleCPU {
+			startChecks()
+		}
+	}
 	groups := split(ctx, o.packages)
 	t.progress.expect(len(slices.Concat(groups...)))
-	for i, packages := range groups {
-		if i == len(groups)-1 { // the tests of whole clusters leave a third of the processor time unused
-			meanwhile.Go(func() {
-				if o.check {
-					checks = check(ctx)
-				}
-				if o.fuzz > 0 {
-					targets, err = buildFuzzed(ctx, o.packages, programs)
-				}
-			})
-		}
+	for _, packages := range groups {
 		test(ctx, t, o, packages, lessCollection(o, packages)...)
 		testLibfuse(ctx, t, o, packages)
 	}
+	startChecks()
 	t.progress.begin("static checks, fuzz builds")
 	meanwhile.Wait()
 	t.progress.end("static checks, fuzz builds")
@@ -136,11 +142,12 @@ type totals struct {
 	progress        *progress // nil: none is shown
 	ci              bool
 	slow            time.Duration // a test that passed after a longer time is printed at once; 0: none
+	ended           func(key)     // is told of each test that has ended
 	passed, failed  int
 	skips, failures []string
 }
 
-func newTotals(out io.Writer, ci bool) *totals { return &totals{out: out, ci: ci} }
+func newTotals(out io.Writer, ci bool) *totals { return &totals{out: out, ci: ci, ended: func(key) {}} }
 
 func (t *totals) pass() {
 	t.passed++

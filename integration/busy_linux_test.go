@@ -8,8 +8,8 @@ import (
 	"dfs/integration/harness"
 )
 
-// Tasks avoid a peer whose CPU is busy with other work. This test runs alone, because other tests could keep all CPUs
-// busy.
+// Tasks avoid a peer whose CPU is busy with other work. This test needs an idle CPU. So it runs alone, and tally
+// starts its static checks only afterwards. It is the first such test of the package, so that they need not wait long.
 func TestTasksAvoidBusyPeers(t *testing.T) {
 	cpus := harness.CPUs(t)
 	if len(cpus) < 2 {
@@ -22,7 +22,7 @@ func TestTasksAvoidBusyPeers(t *testing.T) {
 	harness.Hog(t, cpus[0])
 	program := filepath.Join(scripts(t), "sq.py")
 	wrong := 0
-	for end := time.Now().Add(45 * time.Second); time.Now().Before(end); <-time.After(500 * time.Millisecond) {
+	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); <-time.After(500 * time.Millisecond) {
 		if !firstIsBusier(c) {
 			continue
 		}
