@@ -36,9 +36,10 @@ func (c *peers) lose(r *replica) {
 
 // readmit is the leader's part. It removes the replica from the configuration, and then adds it as a learner.
 func (c *peers) readmit(ctx context.Context, returning *replica) (raft.Admission, error) {
-	for _, l := range c.all {
+	for _, r := range c.all {
+		l := r.latest.Load()
 		st := l.Status()
-		if l == returning || !st.Leading {
+		if r == returning || !st.Leading {
 			continue
 		}
 		out := func(ids []cluster.PeerID) []cluster.PeerID {
@@ -51,7 +52,7 @@ func (c *peers) readmit(ctx context.Context, returning *replica) (raft.Admission
 		if !at.Leading || slices.Contains(at.Voters, returning.id) {
 			return raft.Admission{}, fault.New("readmit", fault.NotLeader, "")
 		}
-		return raft.Admission{Index: at.Applied, Term: at.Term, Leader: l.id},
+		return raft.Admission{Index: at.Applied, Term: at.Term, Leader: r.id},
 			l.SetMembers(ctx, at.Voters, append(at.Learners, returning.id))
 	}
 	return raft.Admission{}, fault.New("readmit", fault.NotLeader, "")

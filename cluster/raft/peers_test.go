@@ -11,6 +11,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -244,6 +245,7 @@ func (j *journal) Restore(index uint64, next func() ([]byte, error)) error {
 // replica is one peer of a test's cluster. It can be stopped, killed and started again.
 type replica struct {
 	*raft.Group
+	latest  atomic.Pointer[raft.Group] // Group, for the goroutines of other replicas
 	t       *testing.T
 	net     *simnet.Loop
 	id      cluster.PeerID
@@ -317,6 +319,7 @@ func (r *replica) tryStart() error {
 		return err
 	}
 	r.Group = g
+	r.latest.Store(g)
 	ctx, cancel := context.WithCancel(context.Background())
 	netCtx, netCancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
