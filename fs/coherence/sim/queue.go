@@ -16,13 +16,14 @@ type queue struct {
 	rng    *rand.Rand
 	events agenda.Agenda[func()]
 	cur    *process
-	alive  map[*process]bool
-	hash   uint64 // hash of the history
+	all    []*process
+	idle   []*process // their bodies have returned
+	hash   uint64     // hash of the history
 	trace  func(string)
 }
 
 func newQueue(seed uint64) *queue {
-	return &queue{rng: rand.New(rand.NewPCG(seed, 0x5eed)), alive: map[*process]bool{}, hash: 14695981039346656037}
+	return &queue{rng: rand.New(rand.NewPCG(seed, 0x5eed)), hash: 14695981039346656037}
 }
 
 func (q *queue) after(d time.Duration, do func()) { q.events.Add(q.now+d, do) }
@@ -54,8 +55,10 @@ func (q *queue) between(lo, hi time.Duration) time.Duration {
 // chance returns true once in n calls, on average.
 func (q *queue) chance(n int) bool { return q.rng.IntN(n) == 0 }
 
-// process is a thread of the simulated world, written as sequential code.
+// process is a thread of the simulated world, written as sequential code. Its coroutine runs one body after the other:
+// a new one is slow to make, and the race detector never frees the memory of one that has ended.
 type process struct {
+	body  func()
 	next  func() (struct{}, bool)
 	stop  func()
 	yield func(struct{}) bool
@@ -65,6 +68,16 @@ type killed struct{}
 
 // start begins a process now, after the current event has ended.
 func (q *queue) start(body func()) {
+	if len(q.idle) == 0 {
+		q.idle = append(q.idle, q.newProcess())
+	}
+	last := len(q.idle) - 1
+	p := q.idle[last]
+	p.body, q.idle = body, q.idle[:last]
+	q.after(0, func() { q.resume(p) })
+}
+
+func (q *queue) newProcess() *process {
 	p := &process{}
 	p.next, p.stop = iter.Pull(func(yield func(struct{}) bool) {
 		p.yield = yield
@@ -73,17 +86,19 @@ func (q *queue) start(body func()) {
 				panic(r)
 			}
 		}()
-		body()
+		for {
+			p.body()
+			q.idle = append(q.idle, p)
+			q.park()
+		}
 	})
-	q.alive[p] = true
-	q.after(0, func() { q.resume(p) })
+	q.all = append(q.all, p)
+	return p
 }
 
 func (q *queue) resume(p *process) {
 	q.cur = p
-	if _, more := p.next(); !more {
-		delete(q.alive, p)
-	}
+	p.next()
 	q.cur = nil
 }
 
@@ -102,10 +117,10 @@ func (q *queue) sleep(d time.Duration) {
 
 // end stops all remaining processes.
 func (q *queue) end() {
-	for p := range q.alive {
+	for _, p := range q.all {
 		p.stop()
 	}
-	q.alive = nil
+	q.all, q.idle = nil, nil
 }
 
 // gate is an event that processes can wait for.
