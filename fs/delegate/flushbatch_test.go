@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -48,9 +49,9 @@ func TestOneOfManyClosedFilesIsNotStored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, dir)
 		tree := r.own()
-		bad := true
+		var mended atomic.Bool
 		r.blocks.OnWrite = func(data []byte) error {
-			if bad && bytes.HasPrefix(data, []byte("bad")) {
+			if !mended.Load() && bytes.HasPrefix(data, []byte("bad")) {
 				return fault.Unreachable
 			}
 			return nil
@@ -68,7 +69,7 @@ func TestOneOfManyClosedFilesIsNotStored(t *testing.T) {
 		if !r.fs.Unflushed(inoOf(t, tree, "bad")) {
 			t.Error("a file is flushed whose bytes nobody has")
 		}
-		bad = false
+		mended.Store(true)
 		time.Sleep(time.Minute)
 		if r.fs.AnyUnflushed() {
 			t.Error("the file is not flushed although it can be stored again")
