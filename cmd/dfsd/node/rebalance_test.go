@@ -65,15 +65,18 @@ func TestANewPeerGetsItsShareByItself(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 	for _, name := range names {
-		copies := 0
-		for _, x := range []*live{a, b, c} {
-			if x.holds("/"+name, content(256)) {
-				copies++
+		b.until(name+" has two copies", func() bool { // the last ones that were moved may not be freed yet
+			copies := 0
+			for _, x := range []*live{a, b, c} {
+				if x.holds("/"+name, content(256)) {
+					copies++
+				}
 			}
-		}
-		if copies != 2 {
-			t.Errorf("%s has %d copies", name, copies)
-		}
+			if copies < 2 {
+				t.Fatalf("%s has %d copies", name, copies)
+			}
+			return copies == 2
+		})
 	}
 	if _, err := a.Rebalance(t.Context(), "begin"); !errors.Is(err, fault.Invalid) {
 		t.Errorf("an unknown verb: %v", err)
