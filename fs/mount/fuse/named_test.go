@@ -4,6 +4,7 @@ package fuse
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -42,7 +43,7 @@ type keeping struct{ coherencetest.SingleMount }
 
 func (k keeping) Read(ctx context.Context, obj coherence.Object, fn func(meta.View) error) (time.Duration, error) {
 	_, err := k.SingleMount.Read(ctx, obj, fn)
-	return time.Minute, err
+	return time.Hour, err
 }
 
 // A program is killed while its change of a name waits for other mounts. The name shows the change afterwards, even if
@@ -104,12 +105,8 @@ func TestNamesChangedByAKilledProgram(t *testing.T) {
 			t.Fatal(err)
 		}
 		<-over
-		s.raw.forgetting.Wait()
-		if c.made != "" && !there(c.made) {
-			t.Errorf("after %v there is no %s", c.args, c.made)
-		}
-		if c.gone != "" && there(c.gone) {
-			t.Errorf("after %v there is %s", c.args, c.gone)
-		}
+		until(t, fmt.Sprint("the names show ", c.args), func() bool { // the kernel would keep them for an hour
+			return (c.made == "" || there(c.made)) && (c.gone == "" || !there(c.gone))
+		})
 	}
 }
