@@ -34,7 +34,8 @@ var fileKinds = []fileKind{
 	{pattern: "blocks/ID"}, {pattern: "blocks/ID.copy"}, {pattern: segmentFiles},
 	{pattern: "journal/journal.*", killed: true},
 	{pattern: "parts.json"}, {pattern: "members.json"}, {pattern: "scrub.json"},
-	{pattern: "flags.json", unique: true}, {pattern: "plane.token", unique: true}, {pattern: "http.key", unique: true},
+	{pattern: "flags.json", unique: true}, {pattern: "plane.token", unique: true},
+	// http.key is left out. Only a peer that listens beyond loopback has it, and reads it like plane.token.
 	{pattern: "identity/key.pem", unique: true}, {pattern: "identity/cert.pem", unique: true},
 	{pattern: "identity/authority.pem", unique: true}, {pattern: "identity/secret", unique: true},
 	{pattern: "identity/cluster.json", unique: true},
