@@ -301,8 +301,10 @@ func (s *Store) roll() error {
 	return s.nextSegment()
 }
 
-func (s *Store) nextSegment() error {
-	number := uint64(1)
+func (s *Store) nextSegment() error { return s.nextSegmentAfter(0) }
+
+// nextSegmentAfter is nextSegment with a higher number than the given one.
+func (s *Store) nextSegmentAfter(number uint64) error {
 	if s.active != nil {
 		s.mu.Lock()
 		end := s.active.size
@@ -313,8 +315,9 @@ func (s *Store) nextSegment() error {
 		if err := s.active.file.Sync(); err != nil {
 			return s.fail(err)
 		}
-		number = s.active.number + 1
+		number = max(number, s.active.number)
 	}
+	number++
 	f, err := s.disk.Open(segmentName(number), true)
 	if err != nil {
 		return disk.Error("segment create", err)

@@ -172,6 +172,9 @@ func (s *Store) look(id blockstore.ID) (*entry, error) {
 // flush writes changes to the index, and the stream position that they reach. It uses transactions of limited size.
 // The last one contains the position, so an interrupted flush is replayed.
 func (s *Store) flush(c changes, to position, victim uint64) error {
+	if err := s.flushInventory(); err != nil {
+		return err
+	}
 	x := s.index.Begin(s.index.Newest() + 1)
 	defer func() { x.Close() }()
 	size := 0

@@ -19,11 +19,17 @@ func (s *Store) recover() error {
 		return err
 	}
 	from, victim, err := s.readPosition()
+	if err != nil {
+		from = position{}
+	}
 	if err == nil && !s.reaches(from) {
 		err = fault.New("segment index", fault.Corrupt, "it knows more than the segments hold")
 	}
 	if err == nil {
-		err = s.catchUp(from, victim)
+		err = s.checkInventory()
+	}
+	if err == nil {
+		err = s.catchUp(from, from, victim)
 	}
 	if !errors.Is(err, fault.Corrupt) {
 		return err
@@ -32,16 +38,17 @@ func (s *Store) recover() error {
 	if err := s.index.Wipe(); err != nil {
 		return err
 	}
-	s.pending, s.liveBytes, s.victim = changes{}, 0, 0
+	s.pending, s.unlisted, s.liveBytes, s.victim = changes{}, nil, 0, 0
 	s.entries = entryCache{} // entries from the discarded index
 	for _, seg := range s.segments {
 		seg.live = 0
 	}
-	return s.catchUp(position{}, 0)
+	return s.catchUp(position{}, from, 0)
 }
 
-// catchUp replays the records after a position and counts the live blocks.
-func (s *Store) catchUp(from position, victim uint64) error {
+// catchUp replays the records after a position and counts the live blocks. The stream is known to have been at
+// least as long as reached.
+func (s *Store) catchUp(from, reached position, victim uint64) error {
 	s.seq = from.seq
 	if s.segments[victim] != nil {
 		s.victim = victim
@@ -49,7 +56,13 @@ func (s *Store) catchUp(from position, victim uint64) error {
 	if err := s.replay(from); err != nil {
 		return err
 	}
+	if err := s.leaveLost(reached); err != nil {
+		return err
+	}
 	if err := s.leaveUnread(); err != nil {
+		return err
+	}
+	if err := s.takeInventory(); err != nil {
 		return err
 	}
 	if err := s.count(); err != nil {

@@ -194,6 +194,7 @@ type Store struct {
 	unsynced  int64  // bytes appended since the last sync began
 
 	partlyUnreadable []blockstore.ID // extents with blocks that opening could not read
+	unlisted         inventory       // changes that the index's inventory lacks; used only by opening and by flush
 
 	syncing chan struct{} // closed when the current sync ends; nil: none
 	synced  uint64        // highest sequence number that is durable

@@ -1,0 +1,116 @@
+package segment
+
+import (
+	"encoding/binary"
+	"maps"
+	"slices"
+
+	"dfs/cluster/fault"
+	"dfs/net/wire"
+)
+
+// The index forgets the extents of a segment that is missing or cut short. If a person puts the file back, compaction
+// would take it for dead and remove it. So the index also has an inventory: the size of each segment when the store was
+// last opened. A segment that has come back shows as a difference, and the index is rebuilt.
+
+// inventory maps the numbers of segments to their sizes.
+type inventory map[uint64]int64
+
+// absent is the size of a segment that leaves the inventory.
+const absent = -1
+
+var inventoryPrefix = []byte("s")
+
+func (s *Store) readInventory() (inventory, error) {
+	r := s.index.At(newest)
+	defer r.Close()
+	known, sound := inventory{}, true
+	err := r.Scan(inventoryPrefix, nil, func(k, v []byte) bool {
+		d := wire.NewReader(v)
+		size := d.Int()
+		if sound = len(k) == len(inventoryPrefix)+8 && d.Done() == nil; sound {
+			known[binary.BigEndian.Uint64(k[len(inventoryPrefix):])] = size
+		}
+		return sound
+	})
+	if err == nil && !sound {
+		err = fault.New("segment index", fault.Corrupt, "its inventory cannot be decoded")
+	}
+	return known, err
+}
+
+// checkInventory returns fault.Corrupt if a segment has records that the index may have forgotten. Only the last
+// segment of the inventory and later ones can have grown by appends.
+func (s *Store) checkInventory() error {
+	known, err := s.readInventory()
+	if err != nil || len(known) == 0 {
+		return err
+	}
+	last := slices.Max(slices.Collect(maps.Keys(known)))
+	for n, seg := range s.segments {
+		if n < last && seg.size > known[n] {
+			return fault.New("segment index", fault.Corrupt, "%s has come back", segmentName(n))
+		}
+	}
+	return nil
+}
+
+// takeInventory notes how the segments differ from the inventory. The next flush writes that.
+func (s *Store) takeInventory() error {
+	known, err := s.readInventory()
+	if err != nil {
+		return err
+	}
+	s.unlisted = inventory{}
+	for n := range known {
+		s.unlisted[n] = absent
+	}
+	for n, seg := range s.segments {
+		if s.unlisted[n] = seg.size; known[n] == seg.size && seg.size > 0 {
+			delete(s.unlisted, n)
+		}
+	}
+	return nil
+}
+
+// flushInventory writes the changes of the inventory. Call it before the index forgets any extent.
+func (s *Store) flushInventory() error {
+	for numbers := range slices.Chunk(slices.Sorted(maps.Keys(s.unlisted)), flushBytes/128) {
+		if err := s.listSegments(numbers); err != nil {
+			return err
+		}
+	}
+	s.unlisted = nil
+	return nil
+}
+
+func (s *Store) listSegments(numbers []uint64) (err error) {
+	x := s.index.Begin(s.index.Newest() + 1)
+	defer x.Close()
+	for _, n := range numbers {
+		key := binary.BigEndian.AppendUint64(slices.Clone(inventoryPrefix), n)
+		if size := s.unlisted[n]; size == absent {
+			err = x.Delete(key)
+		} else {
+			err = x.Set(key, wire.AppendInt(nil, size))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return x.Commit()
+}
+
+// lostRecords is more than the number of records that the index can lag behind the stream.
+const lostRecords = 1 << 32
+
+// leaveLost makes sure that a lost end of the stream can be put back. The stream had reached the given position. It
+// continues in a later segment, with higher sequence numbers.
+func (s *Store) leaveLost(reached position) error {
+	s.seq = max(s.seq, reached.seq)
+	if s.reaches(reached) {
+		return nil
+	}
+	s.seq += lostRecords
+	return s.nextSegmentAfter(reached.segment)
+}

@@ -1,0 +1,78 @@
+package segment
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"dfs/blockstore"
+	"dfs/blockstore/storetest"
+)
+
+// A person puts segment files back after the store has run without them. They may be the only copy of their extents.
+func TestSegmentsThatComeBack(t *testing.T) {
+	halve := func(name string) error { return os.Truncate(name, 1<<15) }
+	for name, c := range map[string]struct {
+		numbers []uint64
+		damage  func(name string) error
+		noIndex bool
+	}{
+		"one is missing":               {[]uint64{2}, os.Remove, false},
+		"one is short":                 {[]uint64{2}, halve, false},
+		"the last is missing":          {[]uint64{4}, os.Remove, false},
+		"the last is short":            {[]uint64{4}, halve, false},
+		"all are missing":              {[]uint64{1, 2, 3, 4}, os.Remove, false},
+		"one is missing, and no index": {[]uint64{2}, os.Remove, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir, o := t.TempDir(), Options{SegmentBytes: 1 << 16}
+			var all []blockstore.Extent
+			s := open(t, dir, o)
+			put := func() {
+				all = append(all, storetest.Extent(uint64(len(all)+1), 50))
+				ok(t, s.Put(ctx, all[len(all)-1]))
+			}
+			for range 12 {
+				put()
+			}
+			if s.active.number != 4 {
+				t.Fatalf("the last segment is %d", s.active.number)
+			}
+			ok(t, s.Close())
+
+			saved := map[string][]byte{}
+			for _, n := range c.numbers {
+				file := filepath.Join(dir, segmentName(n))
+				b, err := os.ReadFile(file)
+				ok(t, err)
+				saved[file] = b
+				ok(t, c.damage(file))
+			}
+			if c.noIndex {
+				ok(t, os.RemoveAll(filepath.Join(dir, "index")))
+			}
+			ok(t, open(t, dir, o).Close())
+			s = open(t, dir, o)
+			put()
+			ok(t, s.Close())
+
+			for file, b := range saved {
+				ok(t, os.WriteFile(file, b, 0o600))
+			}
+			s = open(t, dir, o)
+			for more := true; more; {
+				var err error
+				more, err = s.Compact(ctx)
+				ok(t, err)
+			}
+			for i, x := range all {
+				got := make([]byte, len(x.Data))
+				if err := s.Get(ctx, blockstore.Span{Extent: x.ID, Count: 50}, got); err != nil ||
+					!bytes.Equal(got, x.Data) {
+					t.Errorf("extent %d is lost: %v", i+1, err)
+				}
+			}
+		})
+	}
+}
