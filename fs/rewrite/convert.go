@@ -125,7 +125,7 @@ func (c *converting) thinFile(ctx context.Context, ino meta.Ino) error {
 	}
 	c.done.Lacking += lacking
 	members := c.Rewriter.o.Members()
-	repair.EachCopy(len(surplus), func(int) int64 { return 0 }, func(i int) {
+	repair.EachCopy(len(surplus), func(i int) int64 { return surplus[i].Extent.Span.Bytes() }, func(i int) {
 		_ = c.thin(ctx, members, surplus[i], file) // otherwise the leader does it, once all peers are well
 	})
 	return cmp.Or(err, ctx.Err())

@@ -29,7 +29,7 @@ import (
 type Rewriter struct {
 	keeper     *repair.Keeper
 	o          repair.Options
-	moving     job.Rate // of Balance and Align
+	moving     job.Rate // of Balance, Align and Thin
 	encryption job.Rate // of Encrypt
 }
 

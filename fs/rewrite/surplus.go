@@ -16,7 +16,8 @@ import (
 
 // Thin walks over all extents once and drops surplus replicas. They arise when copies were made during a member's
 // absence and the member then returns, or when a draining member's extents have been copied. As many replicas remain as
-// the layout asks for, all on members that are present. It returns how many extents it thinned.
+// the layout asks for, all on members that are present, and one of them was just read back. It returns how many extents
+// it thinned.
 func (rw *Rewriter) Thin(ctx context.Context) (thinned int, err error) {
 	return rw.thinAll(ctx, rw.o.Members, func(*cluster.View, meta.Short, meta.Inode) bool { return true })
 }
@@ -70,7 +71,7 @@ func (rw *Rewriter) thinAll(
 			return thinned, err
 		}
 		var n atomic.Int64
-		repair.EachCopy(len(list), func(int) int64 { return 0 }, func(i int) {
+		repair.EachCopy(len(list), func(i int) int64 { return list[i].Extent.Span.Bytes() }, func(i int) {
 			if !may(&members, list[i], files[i]) {
 				return
 			}
@@ -98,9 +99,23 @@ func (rw *Rewriter) thin(ctx context.Context, members cluster.View, s meta.Short
 	if keep, err = stayApart(members, s.Goal, s.Extent.Location.Peers, keep); err != nil {
 		return err
 	}
+	if err := rw.oneIsGood(ctx, s.Extent, keep); err != nil {
+		return err
+	}
 	next := s.Extent
 	next.Location.Peers = keep
 	_, err = rw.o.Propose(ctx, meta.Replace{Ino: s.Ino, Old: []extent.Extent{s.Extent}, New: []extent.Extent{next}})
+	return err
+}
+
+// oneIsGood reads the replicas on the given peers until one is whole. Rot is unknown until it is read, so a surplus
+// replica may be the last good one. The pool reports bad replicas, and their peers heal them before a later try.
+func (rw *Rewriter) oneIsGood(ctx context.Context, e extent.Extent, peers []cluster.PeerID) (err error) {
+	for _, id := range peers {
+		if err = rw.readBack(ctx, e, id); err == nil {
+			break
+		}
+	}
 	return err
 }
 
