@@ -114,3 +114,32 @@ func (s *Store) leaveLost(reached position) error {
 	s.seq += lostRecords
 	return s.nextSegmentAfter(reached.segment)
 }
+
+// listEvery is the number of syncs between two calls of failIfRemoved.
+const listEvery = 5
+
+// failIfRemoved stops the store if another program has removed a segment. Its bytes can be read until this process
+// ends, so no read would notice, and a person who is told in time can still drain the peer.
+func (s *Store) failIfRemoved() {
+	s.mu.Lock()
+	unseen := maps.Clone(s.segments)
+	s.mu.Unlock()
+	names, err := s.disk.Names()
+	if err != nil {
+		return // that proves nothing
+	}
+	for _, name := range names {
+		if n, is := segmentNumber(name); is {
+			delete(unseen, n)
+		}
+	}
+	for n := range unseen {
+		s.mu.Lock()
+		used := s.segments[n] != nil // compaction drops a segment before it removes the file
+		s.mu.Unlock()
+		if used {
+			_ = s.fail(fault.New("segment list", fault.NotExist, "%s was removed", segmentName(n)))
+			return
+		}
+	}
+}

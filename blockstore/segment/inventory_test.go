@@ -2,11 +2,17 @@ package segment
 
 import (
 	"bytes"
+	"context"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"dfs/blockstore"
+	"dfs/blockstore/disk"
+	"dfs/blockstore/kv/mem"
 	"dfs/blockstore/storetest"
 )
 
@@ -75,4 +81,33 @@ func TestSegmentsThatComeBack(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The bytes of a removed file can be read until the process ends. An idle store must not hide that they go then.
+func TestARemovedSegmentStopsTheStore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		s := open(t, "", Options{Disk: disk.Dir(dir), KV: mem.New(), SegmentBytes: 1 << 16})
+		run, cancel := context.WithCancel(ctx)
+		done := make(chan error)
+		go func() { done <- s.Run(run) }()
+		defer func() { cancel(); <-done }()
+		for i := range uint64(9) {
+			ok(t, s.Put(ctx, storetest.Extent(i+1, 50)))
+		}
+		for i := range uint64(3) {
+			ok(t, s.Delete(ctx, blockstore.Span{Extent: storetest.Extent(i+1, 50).ID, Count: 50}))
+		}
+		time.Sleep(time.Minute)
+		if _, err := os.Stat(filepath.Join(dir, segmentName(1))); err == nil || s.Failed() != nil {
+			t.Fatalf("after compaction: %v, %v", err, s.Failed())
+		}
+		ok(t, os.Remove(filepath.Join(dir, segmentName(2))))
+		time.Sleep(time.Minute)
+		if err := s.Failed(); err == nil || !strings.Contains(err.Error(), segmentName(2)) {
+			t.Errorf("the store reports %v", err)
+		}
+		x := storetest.Extent(4, 50)
+		ok(t, s.Get(ctx, blockstore.Span{Extent: x.ID, Count: 50}, x.Data))
+	})
 }

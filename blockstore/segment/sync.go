@@ -160,10 +160,13 @@ func (s *Store) Run(ctx context.Context) error {
 	var loops sync.WaitGroup
 	loops.Go(func() { s.compactLoop(ctx) })
 	loops.Go(func() { s.warmLoop(ctx) })
-	for ctx.Err() == nil {
+	for syncs := 1; ctx.Err() == nil; syncs++ {
 		select {
 		case <-ctx.Done():
 		case <-s.o.After(s.o.SyncEvery):
+			if syncs%listEvery == 0 {
+				s.failIfRemoved()
+			}
 			if err := s.checkpoint(ctx); err != nil && s.Failed() != nil {
 				<-ctx.Done() // the error was logged; the store does not retry
 			}
