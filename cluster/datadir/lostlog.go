@@ -65,11 +65,13 @@ func (d *Dir) ForgetLost() error {
 	return nil
 }
 
-// Recovered is called when the cluster has restarted from this peer. A log that was put aside may have entries that
+// Recovered is called when the cluster has restarted from this peer. Metadata that was put aside may have changes that
 // the recovered cluster lacks, so it stays.
 func (d *Dir) Recovered() error {
-	if err := disk.KeepAsides(d.At("log")); err != nil {
-		return err
+	for _, part := range []string{"log", "state", CheckpointDir} {
+		if err := disk.KeepAsides(d.At(part)); err != nil {
+			return err
+		}
 	}
 	return d.ForgetLost()
 }

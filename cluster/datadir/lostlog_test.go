@@ -1,27 +1,31 @@
 package datadir
 
 import (
-	"errors"
+	"os"
+	"path/filepath"
 	"testing"
+
+	"dfs/blockstore/disk"
 )
 
-// The status gives the reason why a peer has no log, and distinguishes a rejoin from damage.
-func TestStatusOfAPeerWithoutLog(t *testing.T) {
+// Until a recovery, other peers were to replace the damaged parts. Afterwards nothing has their later changes.
+func TestRecoveryKeepsDamagedParts(t *testing.T) {
 	d := &Dir{Path: t.TempDir()}
-	must(t, d.NoteRejoin(errors.New("the cluster was recovered without this peer")))
-	if got := d.LostNote(); got.Awaits() != "this peer rejoins: it waits for the state of the recovered cluster" ||
-		got.Why != "the cluster was recovered without this peer" {
-		t.Errorf("%+v: %s", got, got.Awaits())
+	parts := []string{"log", "state", CheckpointDir}
+	for _, part := range parts {
+		if err := os.MkdirAll(filepath.Join(d.At(part), "old"), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := disk.PutAside(d.At(part), "old"); err != nil {
+			t.Fatal(err)
+		}
 	}
-	must(t, d.NoteLost(errors.New("a record is damaged")))
-	if got := d.LostNote().Awaits(); got != "its log is lost; it waits for the others to admit it again" {
-		t.Error(got)
-	}
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
+	if err := d.Recovered(); err != nil {
 		t.Fatal(err)
+	}
+	for _, part := range parts {
+		if err := disk.DropAsides(d.At(part)); err != nil || len(disk.Asides(d.At(part))) != 1 {
+			t.Errorf("the damaged %s was not kept: %v", part, err)
+		}
 	}
 }
