@@ -91,7 +91,11 @@ func (d *durability) file(ctx context.Context, i meta.Inode) (bool, error) {
 		has := func(k int) bool { // shards are on disk before a file names them
 			return (e.Location.Striped() || !slices.Contains(away, e.Location.Peers[k])) && d.confirms(ctx, e, k)
 		}
-		if unsafeBecause(d.judge, i.Layout, e, has) != "" {
+		answers := func(k int) bool {
+			p := d.members.Find(e.Location.Peers[k])
+			return p != nil && p.Seen != cluster.Dead
+		}
+		if stranded(e, answers) || unsafeBecause(d.judge, i.Layout, e, has) != "" {
 			return false, nil
 		}
 	}
@@ -123,10 +127,28 @@ func judgeExtents(w *admin.Where, j *placement.Judge, layout placement.Layout, m
 		why := unsafeBecause(j, layout, e, func(k int) bool {
 			return x.Replicas[k].State == "ok" || x.Replicas[k].State == "unreachable"
 		})
+		if why == "" && stranded(e, func(k int) bool { return x.Replicas[k].State == "ok" }) {
+			why = "depends on peers that do not answer"
+		}
 		if x.Safe = why == ""; !x.Safe && w.Unsafe == "" {
 			w.Unsafe = fmt.Sprintf("the extent at %d %s", e.Off, why)
 		}
 	}
+}
+
+// stranded reports whether too few of an extent's peers answer to restore it. A peer that is away still counts for the
+// layout, but it may never come back. answers takes a place of the location.
+func stranded(e extent.Extent, answers func(k int) bool) bool {
+	need := 1
+	if e.Location.Striped() {
+		need = int(e.Location.Data)
+	}
+	for k := range e.Location.Peers {
+		if answers(k) {
+			need--
+		}
+	}
+	return need > 0 && e.Inline == ""
 }
 
 // unsafeBecause says why an extent is not as safe as its file's layout asks, or returns "". has reports whether the

@@ -14,6 +14,11 @@ func TestACopyOnASilentPeerIsUnreachable(t *testing.T) {
 	for _, name := range []string{"f", "g", "h", "i"} {
 		c.write(name, content(7))
 	}
+	c.writeAlone("alone")
+	a.until("all is on disk", func() bool {
+		_, err := a.Where(t.Context(), "/alone")
+		return err == nil && a.durable() && a.healthy()
+	})
 	if s, err := a.Status(t.Context()); err != nil || s.Cluster.NextFailure == "" ||
 		strings.Contains(s.Cluster.NextFailure, " too") {
 		t.Errorf("before any failure: %q, %v", s.Cluster.NextFailure, err)
@@ -35,6 +40,14 @@ func TestACopyOnASilentPeerIsUnreachable(t *testing.T) {
 	}
 	if states["unreachable"] == 0 || states["ok"] == 0 {
 		t.Errorf("%v", states)
+	}
+	for name, readable := range map[string]bool{"/f": true, "/alone": false} {
+		w, err := a.Where(t.Context(), name)
+		must(t, err)
+		if durable, err := a.Durable(t.Context(), name); err != nil || durable != readable ||
+			(w.Unsafe == "") != readable {
+			t.Errorf("%s: durable is %v, and where says %q: %v", name, durable, w.Unsafe, err)
+		}
 	}
 	for _, x := range []*live{a, b} {
 		s, err := x.Status(t.Context())
