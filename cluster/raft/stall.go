@@ -9,6 +9,8 @@ type Stalls interface {
 	Stalled(cluster.PeerID) bool
 	// LogStalled reports that about the disk of this peer's log. The peer applies no entry then.
 	LogStalled() bool
+	// Shared reports that this peer's disk hangs, and the disks of other peers too.
+	Shared() bool
 }
 
 // A leader whose write hangs hands over by its own observation too, because Stalls may know nothing.
@@ -44,6 +46,9 @@ func (c *Core) overtaken() bool {
 			if c.commit >= w.Batch.Entries[0].Index {
 				w.committed = c.ticks
 			}
+			return false
+		}
+		if c.o.Stalls != nil && c.o.Stalls.Shared() { // the others wrote just before a common disk stalled
 			return false
 		}
 		return w.committed-w.tick <= promptTicks && c.ticks-w.tick >= writeTicks || c.ticks-w.committed >= laggedTicks

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -12,10 +13,14 @@ import (
 )
 
 // stalls is a set of peers with stalled disks.
-type stalls struct{ ids sync.Map }
+type stalls struct {
+	ids    sync.Map
+	shared atomic.Bool
+}
 
 func (s *stalls) Stalled(id cluster.PeerID) bool { _, is := s.ids.Load(id); return is }
 func (s *stalls) LogStalled() bool               { return false }
+func (s *stalls) Shared() bool                   { return s.shared.Load() }
 
 // Two of five voters have stalled disks. The leadership goes to a third one, and not back and forth between the two.
 func TestStalledLeaderHandsOverToAWellVoter(t *testing.T) {
@@ -66,6 +71,43 @@ func TestSlowDisksKeepTheirLeader(t *testing.T) {
 		}
 		if s := l.Status(); !s.Leading || s.Term != term {
 			t.Errorf("after term %d: %v", term, s)
+		}
+	})
+}
+
+// A common disk stalls after the followers have written an entry, and before the leader has. The leader stays while
+// the other disks hang too, and hands over once only its own does.
+func TestLeaderStaysWhileAllDisksHang(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c := newPeers(t, 3)
+		c.members(3)
+		var sick stalls
+		for _, r := range c.all {
+			r.kill(nil)
+			r.o.Stalls = &sick
+			r.start()
+		}
+		c.agree()
+		l := c.leader()
+		term := l.Status().Term
+		thaw := make(chan struct{})
+		defer close(thaw)
+		l.fail = func(op disktest.Op, _ string) error {
+			if op == disktest.Sync {
+				<-thaw
+			}
+			return nil
+		}
+		sick.shared.Store(true)
+		go l.Propose(t.Context(), []byte("late"))
+		time.Sleep(time.Minute)
+		if s := l.Status(); !s.Leading || s.Term != term {
+			t.Fatalf("after term %d: %v", term, s)
+		}
+		sick.shared.Store(false)
+		time.Sleep(5 * time.Second)
+		if s := c.leader().Status(); s.Self == l.id {
+			t.Errorf("the leader stays although only its disk hangs: %v", s)
 		}
 	})
 }

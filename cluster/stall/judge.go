@@ -37,15 +37,16 @@ const (
 // judge decides on the verdict. The zero value is ready to use.
 type judge struct {
 	verdict Verdict
-	age     int // looks for which the oldest probe has been waiting
-	rounds  int // successive rounds during that wait in which the other disks were prompt
-	calm    int // looks since a probe had the age stalledLooks
+	age     int  // looks for which the oldest probe has been waiting
+	rounds  int  // successive rounds during that wait in which the other disks were prompt
+	shared  bool // the other disks were not prompt in the latest round of that wait
+	calm    int  // looks since a probe had the age stalledLooks
 }
 
 // look takes the age of the oldest probe, and returns the verdict.
 func (j *judge) look(age int) Verdict {
 	if age <= j.age { // that probe has returned
-		j.rounds = 0
+		j.rounds, j.shared = 0, false
 	}
 	if j.age = age; age < stalledLooks {
 		if j.calm++; j.calm >= calmLooks && age == 0 {
@@ -76,4 +77,5 @@ func (j *judge) heard(asked, prompt int) {
 	} else {
 		j.rounds = 0
 	}
+	j.shared = asked > 0 && j.rounds == 0
 }

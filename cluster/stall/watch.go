@@ -46,6 +46,7 @@ type Watch struct {
 
 	verdict atomic.Uint32
 	logLate atomic.Bool
+	shared  atomic.Bool
 }
 
 // New returns a Watch. The caller must start Run, and pass requests of the kind Kind to Serve.
@@ -58,6 +59,9 @@ func (w *Watch) Verdict() Verdict { return Verdict(w.verdict.Load()) }
 
 // LogStalled reports whether the verdict is Stalled and the disk of the log does not answer at the moment.
 func (w *Watch) LogStalled() bool { return w.Verdict() == Stalled && w.logLate.Load() }
+
+// Shared reports whether a disk of this peer does not answer, and those of the peers that it asked do not either.
+func (w *Watch) Shared() bool { return w.shared.Load() }
 
 // Changed returns a channel that receives after the verdict has changed. It is for one receiver.
 func (w *Watch) Changed() <-chan struct{} { return w.changed }
@@ -91,6 +95,7 @@ func (w *Watch) Run(ctx context.Context) error {
 		if now := j.look(max(log, blocks)); w.verdict.Swap(uint32(now)) != uint32(now) {
 			clock.Wake(w.changed)
 		}
+		w.shared.Store(j.shared)
 		if j.age == 0 {
 			answers = nil // the round says nothing about the next wait
 		} else if answers == nil && j.asks() {

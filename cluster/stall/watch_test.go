@@ -208,3 +208,19 @@ func TestIdleDisksStayAsleep(t *testing.T) {
 		}
 	})
 }
+
+// A stall is shared only while the other disks hang too.
+func TestShared(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := start(t, 3, level.Safety)
+		c.logs[0].hang(4 * time.Second)
+		c.logs[1].hang(2 * time.Second)
+		c.logs[2].hang(2 * time.Second)
+		for i, want := range []bool{true, false, false} {
+			time.Sleep(1500 * time.Millisecond)
+			if got := c.watches[0].Shared(); got != want {
+				t.Errorf("at look %d: %v", i, got)
+			}
+		}
+	})
+}
