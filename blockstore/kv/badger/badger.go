@@ -166,8 +166,11 @@ func (s *Store) Encrypted() bool {
 	return s.gen != nil && s.gen.encrypted
 }
 
+// generationsApart is more than the number of wipes that a reader outlives.
+const generationsApart = 1000
+
 // pickGeneration returns the directory with the highest number and removes the others. A Wipe that was interrupted
-// thus counts as done, as its caller wanted.
+// thus counts as done, as its caller wanted. Directories that no Wipe can have made are not touched.
 func (s *Store) pickGeneration() (string, error) {
 	entries, err := os.ReadDir(s.dir)
 	if err != nil {
@@ -175,7 +178,7 @@ func (s *Store) pickGeneration() (string, error) {
 	}
 	var numbers []int
 	for _, e := range entries {
-		if n, err := strconv.Atoi(e.Name()); err == nil && e.IsDir() {
+		if n, err := strconv.Atoi(e.Name()); err == nil && e.IsDir() && e.Name() == filepath.Base(s.numbered(n)) {
 			numbers = append(numbers, n)
 		}
 	}
@@ -184,6 +187,11 @@ func (s *Store) pickGeneration() (string, error) {
 	}
 	slices.Sort(numbers)
 	last := len(numbers) - 1
+	if numbers[last]-numbers[0] > generationsApart {
+		err := fault.New("kv open", fault.Other, "both %s and %s may be the store",
+			s.numbered(numbers[0]), s.numbered(numbers[last]))
+		return "", fault.Advise(err, "move the one that dfs has not made out of %s", s.dir)
+	}
 	for _, n := range numbers[:last] {
 		if err := os.RemoveAll(s.numbered(n)); err != nil {
 			return "", fault.Wrap("kv open", err)

@@ -240,3 +240,28 @@ func TestInterruptedWritesAreNoDamage(t *testing.T) {
 		}
 	})
 }
+
+// A person's directory with a number as its name, such as the date of a copy, does not replace the store.
+func TestStrayDirectoryIsNoWipe(t *testing.T) {
+	for name, opens := range map[string]bool{"2": true, "20261226": false, "261226": false} {
+		dir := t.TempDir()
+		s := open(t, dir, Options{})
+		x := s.Begin(1)
+		stray := filepath.Join(dir, name)
+		err := errors.Join(x.Set([]byte("k"), []byte("v")), x.Commit(), s.Close(), os.Mkdir(stray, 0o700))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !opens {
+			if _, err := Open(dir, Options{}); err == nil || errors.Is(err, fault.Corrupt) {
+				t.Fatalf("beside %s: %v", name, err)
+			}
+			if err := os.Remove(stray); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if v, _ := get(t, open(t, dir, Options{}), 1, "k"); v != "v" {
+			t.Errorf("after %s: %q", name, v)
+		}
+	}
+}
