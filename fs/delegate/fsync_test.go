@@ -2,6 +2,7 @@ package delegate_test
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"dfs/fs/coherence/coherencetest"
@@ -11,8 +12,11 @@ import (
 
 // If no op is queued, fsync sends the file's commit to the log without a batch. Otherwise the commit follows all
 // earlier ops.
-func TestFsyncKeepsTheOrder(t *testing.T) {
+func TestFsyncKeepsTheOrder(t *testing.T) { synctest.Test(t, fsyncKeepsTheOrder) }
+
+func fsyncKeepsTheOrder(t *testing.T) {
 	r := newRig(t, t.TempDir())
+	defer r.stop()
 	tree := r.own()
 	write(t, tree, "f", "first")
 	f, err := tree.Open("f", fstest.Flags{Read: true, Write: true})
@@ -64,8 +68,11 @@ func TestFsyncKeepsTheOrder(t *testing.T) {
 
 // Ops that wait for others also wait for the commit of an fsync that stores its bytes on distant peers. So all are in
 // the log after one round trip.
-func TestOpsWaitForTheCommitOfAnFsync(t *testing.T) {
+func TestOpsWaitForTheCommitOfAnFsync(t *testing.T) { synctest.Test(t, opsWaitForTheCommit) }
+
+func opsWaitForTheCommit(t *testing.T) {
 	r := newRig(t, t.TempDir())
+	defer r.stop()
 	tree := r.own()
 	f, err := tree.Open("f", fstest.Flags{Create: true, Read: true, Write: true})
 	if err != nil {
