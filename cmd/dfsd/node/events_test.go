@@ -32,16 +32,18 @@ func TestEventsReachAllPeersAndSurviveRestarts(t *testing.T) {
 	for _, x := range []*live{a, b, c} {
 		x.until("it is told of b's disk", func() bool { return x.told("disk", "nearly full") == 1 })
 	}
+	a.until("all is well", a.healthy)
+	earlier := a.told("peer away", "c has been away") // on a busy machine c may have been silent for a second
 	c.stop()
 	for _, x := range []*live{a, b} {
-		x.until("it is told of c", func() bool { return x.told("peer away", "c has been away") == 1 })
+		x.until("it is told of c", func() bool { return x.told("peer away", "c has been away") == earlier+1 })
 		x.until("it is told of the end of the repair", func() bool { return x.told("repair done", "copies again") > 0 })
 	}
 	b.stop()
 	b = up(t, b.data, impatient)
 	b.until("it still knows", func() bool {
 		return b.told("disk", "nearly full") == 1 &&
-			b.told("peer away", "c has") == 1
+			b.told("peer away", "c has been away") == earlier+1
 	})
 }
 
