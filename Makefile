@@ -56,7 +56,7 @@ test: tally ## everything CI checks: check, all tests, every fuzz target for FUZ
 check: tally ## gofmt, vet for Linux and Windows, staticcheck, the rules of the tree
 	@$(TALLY) -check ./integration/rules/...
 
-race: tally ## all tests under the race detector
+race: tally ## all tests but the simulators under the race detector
 	CGO_ENABLED=1 $(TALLY) -race ./...
 
 fuzz: tally ## every fuzz target for FUZZ=3s (make fuzz FUZZ=1m)

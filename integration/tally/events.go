@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -182,17 +183,21 @@ const heavy = "dfs/integration"
 // needsIdleCPU is a test that is skipped if anything runs beside it, also with a low priority.
 var needsIdleCPU = key{heavy, "TestTasksAvoidBusyPeers"}
 
+// oneThread lists simulators that run one process at a time. The race detector would take minutes and find nothing.
+var oneThread = []string{"dfs/fs/coherence/sim", "dfs/fs/writeback/sim"}
+
 // split returns the packages that match the patterns, in groups that run one after the other.
-func split(ctx context.Context, patterns []string) [][]string {
-	out, err := command(ctx, "go", append([]string{"list"}, patterns...)...).Output()
+func split(ctx context.Context, o options) [][]string {
+	out, err := command(ctx, "go", append([]string{"list"}, o.packages...)...).Output()
 	if err != nil {
-		return [][]string{patterns} // go test reports the error
+		return [][]string{o.packages} // go test reports the error
 	}
 	light, last := []string{}, []string{}
 	for _, p := range strings.Fields(string(out)) {
-		if p == heavy {
+		switch {
+		case p == heavy:
 			last = append(last, p)
-		} else {
+		case !o.race || !slices.Contains(oneThread, p):
 			light = append(light, p)
 		}
 	}
@@ -215,7 +220,10 @@ func test(ctx context.Context, t *totals, o options, packages []string, env ...s
 		args = append(args, "-p", strconv.Itoa(2*runtime.NumCPU()))
 	}
 	if o.parallel == 0 {
-		o.parallel = 2 * runtime.NumCPU() // tests that allow it have clusters, which mostly wait
+		o.parallel = 2 * runtime.NumCPU()                // tests that allow it have clusters, which mostly wait
+		if o.race && !slices.Contains(packages, heavy) { // but not if the race detector slows their peers down
+			o.parallel = runtime.NumCPU()
+		}
 	}
 	args = append(args, "-parallel", strconv.Itoa(o.parallel))
 	if o.run != "" {

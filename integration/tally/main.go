@@ -95,7 +95,7 @@ func runAll(ctx context.Context, t *totals, o options) {
 			startChecks()
 		}
 	}
-	groups := split(ctx, o.packages)
+	groups := split(ctx, o)
 	t.progress.expect(len(slices.Concat(groups...)))
 	for _, packages := range groups {
 		test(ctx, t, o, packages, lessCollection(o, packages)...)
