@@ -38,8 +38,9 @@
 //
 // To break this deadlock, the driver expires all names of the mount at once, which needs no lock
 // (FUSE_NOTIFY_INC_EPOCH, Linux 6.16). On older kernels, names are cached only briefly, and the driver waits until they
-// have expired. The driver also uses these remedies whenever a notify for a name takes long, because the notify may be
-// waiting for a directory lock that the daemon does not know of.
+// have expired; after that, the directory's names are not cached while the conflicts go on (core_contended.go). The
+// driver also uses these remedies whenever a notify for a name takes long, because the notify may be waiting for a
+// directory lock that the daemon does not know of.
 //
 // The reply to an op that failed or changed nothing can reveal earlier changes. For example, EEXIST reveals that a name
 // exists. The caller must not learn of a change while another mount still shows the old state. So such an op is

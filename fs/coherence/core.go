@@ -15,7 +15,7 @@ const (
 	InvalAttr   NotifyKind = iota // drop the inode's attributes; never waits
 	InvalBytes                    // drop attributes and pages; waits for pages that a read has locked
 	InvalEntry                    // drop a name; waits for requests that lock the directory
-	InvalNames                    // drop nothing, but wait until no request locks the directory (core_take.go)
+	InvalNames                    // drop nothing, but wait until no request locks the directory (core_acquire.go)
 	ExpireNames                   // drop every name; never waits
 	// Moved never reaches the kernel. It tells package fs/mount/fuse that another mount has renamed an inode. It never
 	// waits.
@@ -46,7 +46,7 @@ type Decision struct {
 type Core struct {
 	session    uint64
 	canExpire  bool
-	namesUntil time.Duration // names that were answered while canExpire was true may be cached until this time
+	namesUntil time.Duration // names that were answered while canExpire was true may be cached until this time, or 0
 	// cacheEmpty is true from the moment at which the kernel has dropped its whole cache until the mount gets its next
 	// lease. Nothing is cached in that time.
 	cacheEmpty bool
@@ -101,6 +101,9 @@ type dir struct {
 	held    int           // number of requests in the daemon for which the kernel locks it exclusively
 	until   time.Duration // latest end of a validity given for one of its names
 	pending int           // number of name notifies that are neither done nor obsolete
+
+	conflict bool          // since the last Sweep, a name notify was blocked here (core_contended.go)
+	calmAt   time.Duration // the directory is contended until this time; 0 if it is not
 }
 
 // NewCore returns the state of a mount with an empty kernel cache and a replica at index applied. session identifies
@@ -128,13 +131,13 @@ func (m *Core) Reset(index uint64) {
 	m.ops, m.order, m.showEarlier, m.prepared = map[uint64]*op{}, nil, nil, nil
 	m.objects = map[Object][]uint64{}
 	m.waiting = map[uint64]*notify{}
-	held := map[meta.Ino]*dir{}
-	for ino, d := range m.dirs {
-		if d.held > 0 {
-			held[ino] = &dir{held: d.held}
-		}
+	if m.dirs == nil {
+		m.dirs = map[meta.Ino]*dir{}
 	}
-	m.dirs = held
+	for ino, d := range m.dirs {
+		d.pending = 0
+		m.prune(ino)
+	}
 	m.out, m.expiry = nil, 0
 }
 

@@ -68,7 +68,7 @@ func (l *recentDirs) rotate(now time.Duration) {
 // waited handles an InvalNames notify that has returned. It returns true if the kernel has no cached name of the
 // directory. Otherwise n is done after the next ExpireNames, or when Tick finds that the names have timed out.
 func (m *Core) waited(n *notify) (done bool) {
-	if n.obsolete || !m.named.has(n.Ino) {
+	if n.obsolete || !m.named.has(n.Ino) || m.uncached(n.Ino) {
 		return true
 	}
 	n.returned = true

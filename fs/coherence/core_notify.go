@@ -89,7 +89,7 @@ func (m *Core) Dropped() {
 	}
 	m.waiting = map[uint64]*notify{}
 	for _, d := range m.dirs {
-		d.pending, d.until = 0, 0
+		*d = dir{held: d.held}
 	}
 	m.out, m.expiry = nil, 0
 	for _, i := range slices.Clone(m.order) {
@@ -101,13 +101,12 @@ func (m *Core) Dropped() {
 }
 
 // Hold notes that the daemon has a request for which the kernel locks these directories exclusively. Free must follow
-// when the request is answered. Hold reports whether notifies wait to be sent.
-func (m *Core) Hold(dirs ...meta.Ino) (notifies bool) {
+// when the request is answered. Hold reports whether there are notifies to send or acknowledgements to report.
+func (m *Core) Hold(dirs ...meta.Ino) (work bool) {
 	for _, ino := range dirs {
 		m.dirOf(ino).held++
 	}
-	m.unblock()
-	return len(m.out) > 0
+	return m.unblock() || len(m.out) > 0
 }
 
 // Free undoes one Hold.
@@ -119,10 +118,13 @@ func (m *Core) Free(dirs ...meta.Ino) {
 }
 
 // unblock expires all names if a name notify waits for a directory that the kernel has locked for a request in progress
-// (see Hold).
-func (m *Core) unblock() {
-	if !m.canExpire || m.expiry != 0 || !m.blocked() {
-		return
+// (see Hold). It reports whether it has counted a notify as done.
+func (m *Core) unblock() (completed bool) {
+	if !m.canExpire {
+		return m.skipUncached()
+	}
+	if m.expiry != 0 || !m.blocked() {
+		return false
 	}
 	m.expire()
 	// The expiry makes the pending notifies of a directory unnecessary, but only if a request has locked that
@@ -133,6 +135,7 @@ func (m *Core) unblock() {
 			n.expiring = true
 		}
 	}
+	return false
 }
 
 // expire queues a notify that makes the kernel forget all names.
@@ -190,6 +193,7 @@ func (m *Core) Tick(now time.Duration) {
 	case len(over) == 0:
 	case !m.canExpire:
 		for _, n := range inOrder(over) {
+			m.dirOf(n.Ino).conflict = true
 			m.complete(n)
 		}
 	case m.expiry == 0:

@@ -75,15 +75,7 @@ func (m *Core) Answer(q *Question) Decision {
 			return Decision{Wait: true}
 		}
 	}
-	d := Decision{At: m.applied, Cache: true}
-	if !m.canExpire && (obj.kind == entry || obj.kind == list) {
-		if at := m.dirs[obj.ino]; at != nil && at.pending > 0 {
-			// This kernel cannot expire names on request, so a pending change waits until the cached names of the
-			// directory time out. Caching another name would prolong that wait.
-			d.Cache = false
-		}
-	}
-	return d
+	return Decision{At: m.applied, Cache: true}
 }
 
 // dropAgain makes sure that a notify which drops the pages of ino starts after this call. The op o is not acknowledged
@@ -124,22 +116,26 @@ func (m *Core) dirOf(ino meta.Ino) *dir {
 	return d
 }
 
-// prune forgets a directory once no request locks it, no notify for it is pending, and none of its names is recorded as
-// cached. Such records are kept only for kernels that cannot expire all names; Sweep clears them when their time has
-// passed.
+// prune forgets a directory once no request locks it, no notify for it is pending, it is not contended, and none of its
+// names is recorded as cached. The last two are recorded only for kernels that cannot expire all names; Sweep clears
+// them when their time has passed.
 func (m *Core) prune(ino meta.Ino) {
-	if d := m.dirs[ino]; d != nil && d.held == 0 && d.pending == 0 && d.until == 0 {
+	if d := m.dirs[ino]; d != nil && d.held == 0 && d.pending == 0 && d.until == 0 && !d.contended() {
 		delete(m.dirs, ino)
 	}
 }
 
-// Sweep clears the records of cached names whose validity has ended.
+// Sweep clears the records of cached names whose validity has ended, and of conflicts that are long past.
 func (m *Core) Sweep(now time.Duration) {
 	m.named.rotate(now)
+	if now > m.namesUntil+DeliverySlack {
+		m.namesUntil = 0
+	}
 	for ino, d := range m.dirs {
-		if d.until != 0 && now > d.until+DeliverySlack {
+		if now > d.until+DeliverySlack {
 			d.until = 0
-			m.prune(ino)
 		}
+		d.cool(now)
+		m.prune(ino)
 	}
 }

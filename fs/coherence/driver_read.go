@@ -203,6 +203,9 @@ func (d *Driver) validity(obj Object, cache bool) (time.Duration, bool) {
 func (d *Driver) grantValidity(obj Object, now time.Duration) time.Duration {
 	valid := Validity(obj, now, d.until, d.guarded && d.canExpire)
 	if obj.kind == entry || obj.kind == list {
+		if !d.core.MayCacheNames(obj.ino) {
+			return 0
+		}
 		if !d.canExpire {
 			valid = min(valid, OldKernelValidity)
 		}

@@ -15,9 +15,9 @@ func (d *Driver) Hold(exclusive bool, dirs ...meta.Ino) (end func()) {
 		return func() {}
 	}
 	d.mu.Lock()
-	notifies := d.core.Hold(dirs...)
+	work := d.core.Hold(dirs...)
 	d.mu.Unlock()
-	if notifies { // do not wake Run for every change of a name
+	if work { // do not wake Run for every change of a name
 		d.wakeRun()
 	}
 	return func() {

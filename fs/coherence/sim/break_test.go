@@ -39,7 +39,8 @@ var breaks = []struct {
 	{ShowPrepared, Options{Prepare: true}, 20, 0},
 	{HideMoves, Options{}, 60, 0},
 	{OutlastLease, Options{Guard: true, Rough: true}, 60, 520},
-	{DropAtOnce, Options{Rough: true, OldKernel: true}, 400, 0},
+	{CacheContended, Options{OldKernel: true}, 50, 0},
+	{DropAtOnce, Options{Rough: true, OldKernel: true}, 400, 150},
 }
 
 // TestSimNoticesBrokenRules switches off one rule at a time, and expects a broken promise within a few histories.

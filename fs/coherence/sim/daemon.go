@@ -103,8 +103,14 @@ func (p *peer) validity(obj coherence.Object, cache bool) (until time.Duration, 
 		until += 5 * time.Second
 	}
 	if dir, ok := dirOf(obj); ok && p.s.o.OldKernel {
+		may := p.mount.MayCacheNames(dir)
+		if !may && p.s.o.Break != CacheContended {
+			return 0, true
+		}
 		until = min(until, now+coherence.OldKernelValidity)
-		p.mount.Named(dir, until)
+		if may {
+			p.mount.Named(dir, until)
+		}
 	}
 	return until, true
 }

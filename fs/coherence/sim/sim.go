@@ -75,6 +75,7 @@ const (
 	ShowPrepared      Break = "answers do not wait for prepared changes"
 	HideMoves         Break = "a rename gets no fake number for a renamed inode"
 	OutlastLease      Break = "an answer is cached although its lease ended while it waited"
+	CacheContended    Break = "an old kernel caches names in a contended directory"
 	BlindAppend       Break = "the offset of an append is fixed before its commit applies"
 )
 

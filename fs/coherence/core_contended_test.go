@@ -1,0 +1,123 @@
+package coherence
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// contended returns an old kernel's mount on which a first conflict in dirD has ended, and the time.
+func contended(t *testing.T) (*Core, time.Duration) {
+	t.Helper()
+	m := leased(me, 0, false)
+	m.Named(dirD, OldKernelValidity)
+	m.Hold(dirD)
+	m.Apply(create(1, other, "a"))
+	finish(m, dirD)
+	now := time.Duration(0)
+	for ; !m.Acked().Has(1); now += poll {
+		m.Tick(now)
+		m.Sweep(now)
+	}
+	if now < OldKernelValidity+DeliverySlack {
+		t.Fatalf("acknowledged after %v, while a name is cached", now)
+	}
+	m.Free(dirD)
+	return m, now
+}
+
+func TestOnlyTheFirstConflictWaits(t *testing.T) {
+	m, _ := contended(t)
+	m.Hold(dirD)
+	m.Apply(create(2, other, "b"))
+	if sent := finish(m, dirD); len(sent) != 1 || !m.Acked().Has(2) {
+		t.Fatalf("a change of a locked directory: notifies %v, acknowledged %v", sent, m.Acked())
+	}
+	m.Free(dirD)
+	m.Apply(create(3, other, "c"))
+	finish(m, dirD)
+	if m.Acked().Has(3) {
+		t.Fatal("did not wait for a notify that can get the lock")
+	}
+	if !m.Hold(dirD) || !m.Acked().Has(3) {
+		t.Fatalf("a lock after the change: acknowledged %v", m.Acked())
+	}
+	m.Free(dirD)
+	m.Apply(acquire(4, other))
+	if step(m); !m.Acked().Has(4) {
+		t.Fatal("a delegation waits for names that are not cached")
+	}
+}
+
+func TestNamesAreCachedAgainAfterTheConflicts(t *testing.T) {
+	m, now := contended(t)
+	if m.MayCacheNames(dirD) || !m.MayCacheNames(dirE) {
+		t.Fatal("only the contended directory must be uncached")
+	}
+	now += contendedFor / 2
+	m.Hold(dirD)
+	m.Apply(create(2, other, "b"))
+	m.Free(dirD)
+	m.Sweep(now)
+	if m.Sweep(now + contendedFor); m.MayCacheNames(dirD) {
+		t.Fatal("the second conflict did not count")
+	}
+	if m.Sweep(now + contendedFor + 1); !m.MayCacheNames(dirD) || len(m.dirs) > 0 {
+		t.Fatalf("still contended: %v", m.dirs)
+	}
+}
+
+func TestChangesOfOthersAloneAreNoConflict(t *testing.T) {
+	m := leased(me, 0, false)
+	m.Apply(create(1, other, "a"))
+	if finish(m); !m.MayCacheNames(dirD) {
+		t.Fatal("a mount that only reads caches no names")
+	}
+}
+
+// These names are cached although no reply about the directory has allowed that since the conflict began.
+func TestConflictWaitsForNamesFromEarlier(t *testing.T) {
+	for name, cache := range map[string]func(*Core){
+		"before a mount inside the drive": func(m *Core) {
+			m.CanExpire(true, 0)
+			m.CanExpire(false, GuardedValidity)
+		},
+		"before a snapshot": func(m *Core) {
+			m.Named(dirD, OldKernelValidity)
+			m.Reset(0)
+		},
+	} {
+		m := leased(me, 0, false)
+		cache(m)
+		m.Sweep(OldKernelValidity)
+		m.Hold(dirD)
+		m.Apply(create(1, other, "a"))
+		if finish(m, dirD); m.Acked().Has(1) {
+			t.Errorf("acknowledged while a name from %s is cached", name)
+		}
+	}
+}
+
+// No time passes here. The change is reported although its notify is stuck.
+func TestDriverReportsAnUncachedConflictAtOnce(t *testing.T) {
+	drive(t, Options{}, false, func(b *bench) {
+		b.lease(2 * time.Second)
+		time.Sleep(3 * poll) // names from before Attach time out
+		b.k.stuck["name 10 a"] = make(chan struct{})
+		b.Applied(create(5, other, "a"))
+		synctest.Wait()
+		end := b.Hold(true, dirD)
+		synctest.Wait()
+		b.reporting.Lock()
+		reported := b.reported
+		b.reporting.Unlock()
+		if !reported.Has(5) {
+			t.Errorf("reported %v", reported)
+		}
+		end()
+		close(b.k.stuck["name 10 a"])
+		if a := b.got(b.ask(Entry(dirD, "b"), 0)); a.valid != 0 {
+			t.Errorf("a name of the contended directory is valid for %v", a.valid)
+		}
+	})
+}
