@@ -22,10 +22,10 @@ COMPILE  = CGO_ENABLED=0 $(GO) build -trimpath -buildvcs=false -ldflags "-X 'dfs
 tally:
 	@$(GO) build -o $(TALLY) ./integration/tally
 
-.PHONY: help build install uninstall package run docs test check race fuzz bench soak sim windows clean
+.PHONY: help build install uninstall package run docs test test-guest check race fuzz bench soak sim windows clean
 
 help: ## print the targets
-	@awk -F ':.*## ' '/^[a-z]+:.*## /{printf "  make %-9s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 build: ## dfsd, dfsplane and dfsctl into bin/
 	@mkdir -p $(BIN)
@@ -69,6 +69,9 @@ bench: build ## ext4, a plain FUSE loopback and a three-peer dfs in one run (roo
 LONG := ./integration/... ./cmd/internal/dashboard ./sched/plane ./sched/worker ./blockstore/segment ./blockstore/kv/badger ./fs/coherence/sim ./fs/writeback/sim ./fs/delegate ./fs/fstest ./fs/mount/...
 soak: tally ## every test that has a long version, in that, with new seeds; make soak ONLY=regexp runs some
 	DFS_SOAK=1 DFS_SEED=$(or $(DFS_SEED),new) $(TALLY) -timeout 3h -slow 5s -parallel 3 $(if $(ONLY),-run '$(ONLY)') $(LONG)
+
+test-guest: ## the package and the mount in an emulated Debian 12 (root); KERNEL=6.1 or 6.12, ONLY=regexp
+	DFS_GUEST=1 $(GO) test -count=1 -v -timeout 6h -run '/$(if $(KERNEL),^$(KERNEL)$$)/($(ONLY))' ./integration/guest
 
 sim: ## the simulators of coherence and of written bytes on thousands of seeds; make sim SEED=n replays one
 ifdef SEED

@@ -20,20 +20,8 @@ func source(t *testing.T, commit string, archive bool) string {
 	if archive {
 		get = `cd "$(git rev-parse --show-toplevel)" && git archive "$1" | tar -x -C "$0"`
 	}
-	shell(t, ".", get, src, commit)
+	harness.Shell(t, ".", get, src, commit)
 	return src
-}
-
-// shell runs a line of shell and returns its output.
-func shell(t *testing.T, dir, line string, args ...string) string {
-	t.Helper()
-	cmd := exec.Command("sh", append([]string{"-ec", line}, args...)...)
-	cmd.Dir = dir
-	out, err := cmd.CombinedOutput()
-	if err != nil {
-		t.Fatalf("%s: %v\n%s", line, err, out)
-	}
-	return string(out)
 }
 
 // Two builds of one commit are identical to the last byte, in a clone and without git, and contain their version.
@@ -42,17 +30,17 @@ func TestBuildsAreIdentical(t *testing.T) {
 	harness.Together(t)
 	harness.Need(t, "make", "make")
 	const sums = `find . -type f -exec sha256sum {} + | sort -k 2; find . -type l -printf '%p %l\n' | sort`
-	commit := strings.TrimSpace(shell(t, ".", "git rev-parse HEAD"))
+	commit := strings.TrimSpace(harness.Shell(t, ".", "git rev-parse HEAD"))
 	var made []string
 	for _, archive := range []bool{false, true} {
 		src, to := source(t, commit, archive), t.TempDir()
-		shell(t, src, `make install DESTDIR="$0"`, to)
-		made = append(made, shell(t, to, sums))
-		if v := shell(t, to, "usr/local/bin/dfsctl --version"); !strings.Contains(v, "."+commit[:7]+" ") {
+		harness.Shell(t, src, `make install DESTDIR="$0"`, to)
+		made = append(made, harness.Shell(t, to, sums))
+		if v := harness.Shell(t, to, "usr/local/bin/dfsctl --version"); !strings.Contains(v, "."+commit[:7]+" ") {
 			t.Errorf("the version of %s is %s", commit, v)
 		}
-		shell(t, src, `make uninstall DESTDIR="$0"`, to)
-		if left := shell(t, to, "find . ! -type d"); left != "" {
+		harness.Shell(t, src, `make uninstall DESTDIR="$0"`, to)
+		if left := harness.Shell(t, to, "find . ! -type d"); left != "" {
 			t.Errorf("make uninstall leaves %s", left)
 		}
 	}
@@ -62,37 +50,6 @@ func TestBuildsAreIdentical(t *testing.T) {
 	if !strings.Contains(made[0], "man8/dfsd.8\n") {
 		t.Errorf("no manual in %s", made[0])
 	}
-}
-
-// cleanRoot returns the root of a small Debian. It is created once and then cached.
-func cleanRoot(t *testing.T) string {
-	t.Helper()
-	cache, err := os.UserCacheDir()
-	if err != nil {
-		t.Skip(err)
-	}
-	root := filepath.Join(cache, "dfs-test", "bookworm-systemd")
-	if _, err := os.Stat(root); err == nil {
-		return root
-	}
-	debootstrap := harness.Need(t, "debootstrap", "debootstrap")
-	if err := os.MkdirAll(filepath.Dir(root), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	making, err := os.MkdirTemp(filepath.Dir(root), "making-")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer os.RemoveAll(making)
-	out, err := exec.Command(debootstrap, "--variant=minbase", "--include=fuse3,mount,systemd,dbus", "bookworm",
-		making).CombinedOutput()
-	if err != nil {
-		t.Skipf("debootstrap: %v\n%s", err, out)
-	}
-	if err := os.Rename(making, root); err != nil {
-		t.Fatal(err)
-	}
-	return root
 }
 
 // On a clean machine, the package installs, runs a cluster of two peers, and can be removed. The files of `make
@@ -106,11 +63,11 @@ func TestInstallation(t *testing.T) {
 		t.Skip("a clean root needs root")
 	}
 	harness.NeedFUSE(t)
-	root, work := cleanRoot(t), t.TempDir()
+	root, work := harness.DebianRoot(t, "fuse3", "mount", "systemd", "dbus"), t.TempDir()
 	made, dist := filepath.Join(work, "made"), filepath.Join(work, "dist")
-	shell(t, work, `git clone -q "$0" clone && make -C clone install PREFIX=/usr DESTDIR="$1"
+	harness.Shell(t, work, `git clone -q "$0" clone && make -C clone install PREFIX=/usr DESTDIR="$1"
 		make -C clone package ARCHES="$(go env GOARCH)" && mv clone/dist "$2" && rm -r clone`,
-		strings.TrimSpace(shell(t, ".", "git rev-parse --show-toplevel")), made, dist)
+		strings.TrimSpace(harness.Shell(t, ".", "git rev-parse --show-toplevel")), made, dist)
 	scripts, err := filepath.Abs("testdata")
 	if err != nil {
 		t.Fatal(err)
@@ -133,7 +90,7 @@ func TestInstallation(t *testing.T) {
 	})
 	t.Run("restarts", func(t *testing.T) {
 		harness.NeedNet(t)
-		shell(t, scripts, `timeout 30m unshare --mount --pid --net --kill-child --mount-proc \
+		harness.Shell(t, scripts, `timeout 30m unshare --mount --pid --net --kill-child --mount-proc \
 			bash "$PWD/three-machines.sh" "$0" "$1" "$2"/*.deb`, root, t.TempDir(), dist)
 	})
 }

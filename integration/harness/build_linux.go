@@ -17,7 +17,8 @@ var bin string
 // forksMax is how many forks may wait for a frozen mount at once. Each keeps one of Go's processors: see frozenPeers.
 const forksMax = 4
 
-// Main builds the programs, runs the tests and deletes the programs. Call it from TestMain.
+// Main builds the programs, runs the tests and deletes the programs. Call it from TestMain. On a machine without Go,
+// the variable DFS_PROGRAMS names a directory with programs that were built elsewhere.
 func Main(m *testing.M) {
 	code, err := buildAndRun(m)
 	if err != nil {
@@ -28,6 +29,9 @@ func Main(m *testing.M) {
 }
 
 func buildAndRun(m *testing.M) (int, error) {
+	if dir := os.Getenv("DFS_PROGRAMS"); dir != "" {
+		return runWith(m, dir), nil
+	}
 	dir, err := os.MkdirTemp("", "dfs-bin-")
 	if err != nil {
 		return 1, err
@@ -40,11 +44,15 @@ func buildAndRun(m *testing.M) (int, error) {
 	if out, err := build.CombinedOutput(); err != nil {
 		return 1, fmt.Errorf("build: %w\n%s", err, out)
 	}
-	bin = dir
+	return runWith(m, dir), nil
+}
+
+func runWith(m *testing.M, programs string) int {
+	bin = programs
 	runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + forksMax)
 	os.Setenv("DFS_NO_BEACON", "true") // tests announce nothing on the machine's own networks
 	testenv.DefaultSignals()
-	return m.Run(), nil
+	return m.Run()
 }
 
 // Program returns the path of dfsd, dfsctl or dfsplane.
