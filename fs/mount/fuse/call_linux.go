@@ -49,8 +49,9 @@ type calls struct {
 	wait map[*call]struct{}
 }
 
-// call returns the context of a new request. The caller must end it.
+// call returns the context of a new request. The caller must end it, and must not read h.NodeId before.
 func (r *raw) call(h *fuse.InHeader) *call {
+	unaliasRoot(h)
 	return &call{requester: requester{h.Pid, time.Now()}, calls: &r.calls, meter: r.meter, kind: h.Opcode}
 }
 

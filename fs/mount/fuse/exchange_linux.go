@@ -12,8 +12,16 @@ import (
 
 // Codes of requests in the kernel's protocol.
 const (
+	opLookup      = 1
 	opForget      = 2
 	opReadlink    = 5
+	opSymlink     = 6
+	opMknod       = 8
+	opMkdir       = 9
+	opUnlink      = 10
+	opRmdir       = 11
+	opRename      = 12
+	opLink        = 13
 	opRead        = 15
 	opWrite       = 16
 	opRelease     = 18
@@ -21,11 +29,13 @@ const (
 	opListxattr   = 23
 	opReaddir     = 28
 	opReleaseDir  = 29
+	opCreate      = 35
 	opInterrupt   = 36
 	opIoctl       = 39
 	opNotifyReply = 41
 	opBatchForget = 42
 	opReaddirPlus = 44
+	opRename2     = 45
 )
 
 const (
@@ -119,6 +129,7 @@ func (x *exchange) answer(device int, protocol *fuse.ProtocolServer) (err error)
 		defer mediumBuffers.Put(b)
 		out = b[:]
 	}
+	x.aliasRoot()
 	n, st := protocol.HandleRequest([][]byte{x.request}, [][]byte{out})
 	if !st.Ok() { // without a reply, the program would wait for ever
 		h := (*fuse.OutHeader)(unsafe.Pointer(&out[0]))

@@ -3,11 +3,14 @@ package fuse
 import (
 	"log/slog"
 	"runtime"
+	"sync"
 	"time"
 	"unsafe"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
+
+	"dfs/fs/mount"
 )
 
 // loop reads the requests of a mount and writes the replies. go-fuse decodes and encodes them.
@@ -18,6 +21,7 @@ type loop struct {
 	log      *slog.Logger
 	ended    func()        // called, perhaps several times, when the connection has ended
 	done     chan struct{} // closed when the last worker has ended
+	refusals sync.Map      // the opcodes of the requests whose refused reply was logged
 }
 
 // newLoop returns a loop for a device whose INIT request has already been answered.
@@ -53,14 +57,25 @@ func (l *loop) work() {
 			l.fail(err)
 			return
 		}
-		from := x.origin()
+		from, opcode := x.origin(), as[fuse.InHeader](x).Opcode
 		l.start(l.readers.received(from))
 		began := time.Now()
-		// ENOENT means that the kernel no longer has the request, for example because the connection has ended.
-		if err := x.answer(l.device, l.protocol); err != nil && err != unix.ENOENT {
-			l.log.Debug("the kernel refused a reply", "err", err)
+		if err := x.answer(l.device, l.protocol); err != nil {
+			l.refused(opcode, err)
 		}
 		next = l.readers.answered(from, began, time.Now())
+	}
+}
+
+// refused logs a reply that the kernel has refused, once for each kind of request. Such a reply is a bug.
+func (l *loop) refused(opcode uint32, err error) {
+	// ENOENT means that the kernel no longer has the request, for example because its program was killed.
+	if err == unix.ENOENT || mount.Device(l.device).Ended() {
+		return
+	}
+	if _, again := l.refusals.LoadOrStore(opcode, nil); !again {
+		l.log.Error("the kernel refused a reply, so a program gets an error; please report this",
+			"opcode", opcode, "err", err)
 	}
 }
 
@@ -87,7 +102,7 @@ func (l *loop) poll() bool {
 
 // fail ends a worker that cannot read.
 func (l *loop) fail(err error) {
-	if err == unix.ENODEV {
+	if err == unix.ENODEV || err == unix.ECONNABORTED { // ECONNABORTED: the connection ended during the read
 		l.ended()
 	} else {
 		l.log.Error("cannot read a request of the kernel", "err", err)

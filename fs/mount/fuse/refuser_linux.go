@@ -70,7 +70,7 @@ func refuseAll(ctx context.Context, device int) error {
 				return err
 			}
 		case unix.EINTR, unix.ENOENT:
-		case unix.ENODEV: // unmounted
+		case unix.ENODEV, unix.ECONNABORTED: // unmounted
 			return nil
 		default:
 			return err

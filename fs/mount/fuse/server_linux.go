@@ -163,8 +163,10 @@ func (s *Server) options() *fuse.MountOptions {
 		DisableSplice:     true, // bytes come from memory, so a pipe would only add cost
 		EnableLocks:       true,
 		ExtraCapabilities: extraCaps,
-		Debug:             s.o.Debug,
-		Logger:            log.New(lines{s.o.Log}, "", 0),
+		// Passthrough is never used, and would take one of the kernel's two levels of stacked file systems.
+		DisabledCapabilities: fuse.CAP_PASSTHROUGH,
+		Debug:                s.o.Debug,
+		Logger:               log.New(lines{s.o.Log}, "", 0),
 		PanicHandler: func(value any) fuse.Status {
 			mount.Crash(s.o.Log, value)
 			return fuse.EIO

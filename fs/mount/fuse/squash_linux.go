@@ -49,6 +49,7 @@ type request struct {
 
 // check begins the checks of a request, and makes its root nobody. It returns nil if nothing is squashed.
 func (s *squash) check(h *fuse.InHeader) *request {
+	unaliasRoot(h)
 	if !s.on() {
 		return nil
 	}
