@@ -1,6 +1,7 @@
 package mount
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -72,13 +73,18 @@ func attachHelper(point string, o Options) (int, error) {
 	out, err := cmd.CombinedOutput()
 	theirs.Close()
 	if err != nil {
-		err := fault.New("mount "+point, fault.Permission, "fusermount3: %s", strings.TrimSpace(string(out)))
+		err := fault.New("mount "+point, fault.Permission, "%s", helperSays(out, err))
 		if advice, barred := BlockedByAppArmor(point); barred {
 			return -1, fault.Advise(err, "%s", advice)
 		}
 		return -1, err
 	}
 	return receiveFD(pair[0])
+}
+
+// helperSays returns why fusermount3 failed: its output, which begins with its name, or else how it ended.
+func helperSays(out []byte, err error) string {
+	return cmp.Or(strings.TrimSpace(string(out)), "fusermount3: "+err.Error())
 }
 
 func receiveFD(sock int) (int, error) {
@@ -132,7 +138,7 @@ func detachHelper(point string, force bool) error {
 		args = []string{"-u", "-z", "--", point}
 	}
 	if out, err := exec.Command("fusermount3", args...).CombinedOutput(); err != nil {
-		return fault.New("unmount "+point, fault.Busy, "fusermount3: %s", strings.TrimSpace(string(out)))
+		return fault.New("unmount "+point, fault.Busy, "%s", helperSays(out, err))
 	}
 	return nil
 }

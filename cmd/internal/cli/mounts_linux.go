@@ -1,8 +1,11 @@
 package cli
 
 import (
+	"cmp"
+	"fmt"
 	"os"
 	"os/exec"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -25,8 +28,11 @@ func Detach(point string) error {
 	if err == nil {
 		return nil
 	}
-	if exec.Command("fusermount3", "-u", "-z", "--", point).Run() == nil {
+	out, failure := exec.Command("fusermount3", "-u", "-z", "--", point).CombinedOutput()
+	if failure == nil {
 		return nil
 	}
-	return fault.Because("unmount "+point, fault.Other, err)
+	// A user other than root always gets EPERM from the system call. Only fusermount3 knows the cause then.
+	cause := cmp.Or(strings.TrimSpace(string(out)), "fusermount3: "+failure.Error())
+	return fault.Because("unmount "+point, fault.Other, fmt.Errorf("%w; %s", err, cause))
 }
