@@ -1,5 +1,7 @@
 package disk
 
+import "sync/atomic"
+
 // Boot identifies one mount of a file system during one run of the machine's kernel. Unsynced bytes outlive the
 // process that wrote them, in the kernel's page cache, but not the mount: some of them may be lost when the machine
 // crashes, a disk is unplugged or a file system stops.
@@ -11,3 +13,16 @@ const UnknownBoot Boot = ""
 
 // Lasted reports whether this is certainly the same mount as was, so that nothing written since is lost.
 func (b Boot) Lasted(was Boot) bool { return b != UnknownBoot && b == was }
+
+// Pin proves that a mount has lasted, on kernels that reuse the ids of mounts. While a process keeps a directory open,
+// the kernel keeps its mount, and gives the id to no other. So two daemons that get the same Pin from their supervisor,
+// and find their files on the mount with its id, use the same mount. The zero value proves nothing.
+type Pin struct {
+	Mount uint64 // the kernel's id
+	Token string // random, and so different for each call of PinMount
+}
+
+var trusted atomic.Pointer[Pin]
+
+// Trust makes BootOf use p. The process that made p must outlive this one.
+func Trust(p Pin) { trusted.Store(&p) }

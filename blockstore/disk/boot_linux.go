@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"crypto/rand"
 	"fmt"
 	"os"
 	"strings"
@@ -8,22 +9,42 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// BootOf returns the current Boot of the file system that contains dir. It is UnknownBoot before Linux 6.8: older
-// kernels may reuse the id of a mount that has ended, and a disk that was unplugged and came back would pass for the
-// same mount. A private mount namespace counts as another mount too; that costs a replay.
-func BootOf(dir string) Boot { return bootOf(dir, unix.Statx) }
+// BootOf returns the current Boot of the file system that contains dir. Before Linux 6.8 it is UnknownBoot, unless dir
+// is on the mount of a trusted Pin: older kernels may reuse the id of a mount that has ended, and a disk that was
+// unplugged and came back would pass for the same mount. A private mount namespace counts as another mount too; that
+// costs a replay.
+func BootOf(dir string) Boot { return bootOf(dir, trusted.Load(), unix.Statx) }
 
-func bootOf(dir string, statx func(dirfd int, path string, flags, mask int, x *unix.Statx_t) error) Boot {
+func bootOf(dir string, pin *Pin, statx func(dirfd int, path string, flags, mask int, x *unix.Statx_t) error) Boot {
 	kernel, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {
 		return UnknownBoot
 	}
 	var x unix.Statx_t
-	if err := statx(unix.AT_FDCWD, dir, 0, unix.STATX_MNT_ID_UNIQUE, &x); err != nil {
+	if err := statx(unix.AT_FDCWD, dir, 0, unix.STATX_MNT_ID_UNIQUE|unix.STATX_MNT_ID, &x); err != nil {
 		return UnknownBoot
 	}
-	if x.Mask&unix.STATX_MNT_ID_UNIQUE == 0 { // older kernels return a reusable id or none
-		return UnknownBoot
+	boot := Boot(fmt.Sprintf("%s mount %d", strings.TrimSpace(string(kernel)), x.Mnt_id))
+	switch {
+	case x.Mask&unix.STATX_MNT_ID_UNIQUE != 0:
+		return boot
+	case x.Mask&unix.STATX_MNT_ID != 0 && pin != nil && pin.Token != "" && pin.Mount == x.Mnt_id:
+		return boot + " pin " + Boot(pin.Token)
 	}
-	return Boot(fmt.Sprintf("%s mount %d", strings.TrimSpace(string(kernel)), x.Mnt_id))
+	return UnknownBoot
+}
+
+// PinMount keeps the mount that contains dir until release is called. It returns the zero Pin if dir cannot be opened,
+// and before Linux 5.8, which does not tell the id.
+func PinMount(dir string) (p Pin, release func()) {
+	fd, err := unix.Open(dir, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return Pin{}, func() {}
+	}
+	var x unix.Statx_t
+	err = unix.Statx(fd, "", unix.AT_EMPTY_PATH, unix.STATX_MNT_ID, &x)
+	if err == nil && x.Mask&unix.STATX_MNT_ID != 0 {
+		p = Pin{Mount: x.Mnt_id, Token: rand.Text()}
+	}
+	return p, func() { unix.Close(fd) }
 }

@@ -9,7 +9,7 @@ import (
 // Only an id that is never reused tells a mount from a later one.
 func TestBootNeedsUniqueMountID(t *testing.T) {
 	answer := func(mask uint32, id uint64, err error) Boot {
-		return bootOf("/", func(_ int, _ string, _, _ int, x *unix.Statx_t) error {
+		return bootOf("/", nil, func(_ int, _ string, _, _ int, x *unix.Statx_t) error {
 			x.Mask, x.Mnt_id = mask, id
 			return err
 		})
@@ -30,5 +30,50 @@ func TestBootNeedsUniqueMountID(t *testing.T) {
 	}
 	if other := answer(basic|unix.STATX_MNT_ID_UNIQUE, 32, nil); other.Lasted(one) {
 		t.Errorf("two mounts are both %q", one)
+	}
+}
+
+// With real mounts and the reusable ids of old kernels: a pinned mount lasts, and a disk that was removed and mounted
+// again does not.
+func TestPinProvesThatAMountLasted(t *testing.T) {
+	dir := t.TempDir()
+	if err := unix.Mount("none", dir, "tmpfs", 0, ""); err != nil {
+		t.Skipf("cannot mount: %v", err)
+	}
+	defer unix.Unmount(dir, unix.MNT_DETACH)
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	replug := func() {
+		must(unix.Unmount(dir, unix.MNT_DETACH))
+		must(unix.Mount("none", dir, "tmpfs", 0, ""))
+	}
+	with := func(p Pin) Boot {
+		return bootOf(dir, &p, func(fd int, path string, flags, mask int, x *unix.Statx_t) error {
+			return unix.Statx(fd, path, flags, mask&^unix.STATX_MNT_ID_UNIQUE, x)
+		})
+	}
+
+	pin, release := PinMount(dir)
+	first := with(pin)
+	if !with(pin).Lasted(first) {
+		t.Errorf("the pinned mount has not lasted: %q", first)
+	}
+	if b := with(Pin{Mount: pin.Mount}); b != UnknownBoot {
+		t.Errorf("an id without a token gives %q", b)
+	}
+	replug()
+	if b := with(pin); b != UnknownBoot {
+		t.Errorf("a new mount under the old pin is %q", b)
+	}
+	release()
+	replug() // the kernel may use the first id again
+	pin, release = PinMount(dir)
+	defer release()
+	if b := with(pin); b == UnknownBoot || b.Lasted(first) {
+		t.Errorf("the first mount was %q, and a new one with a new pin is %q", first, b)
 	}
 }

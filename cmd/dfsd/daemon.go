@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"dfs/blockstore/disk"
 	"dfs/cluster/absence"
 	"dfs/cluster/admin"
 	"dfs/cluster/fault"
@@ -32,6 +33,7 @@ type Config struct {
 	KeepMount bool     // after a failure the mount stays in place for the next daemon
 	OldKernel bool     // behave as on kernels before 6.16
 	Version   string
+	Pin       disk.Pin // of the data directory's mount, held by the supervisor
 
 	// For tests: shorter times and smaller sizes.
 	VoterGrace    time.Duration // DFS_VOTER_GRACE

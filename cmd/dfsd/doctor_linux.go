@@ -38,7 +38,7 @@ var kernelFeatures = []struct {
 }{
 	{6, 16, "names that change at once on all mounts (6.16)"},
 	{6, 13, "noticing late answers about files that left its memory (6.13)"},
-	{6, 8, "telling a killed daemon from a power cut (6.8)"},
+	{6, 8, "telling a killed dfsd up from a power cut (6.8)"},
 	{6, 6, "shared maps of files that are open for appending (6.6)"},
 	{6, 5, "a restart under the mount of a crashed daemon (6.5)"},
 }

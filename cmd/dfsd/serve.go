@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"dfs/blockstore/disk"
 	"dfs/cluster/admin"
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
@@ -43,6 +44,7 @@ func serveCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		disk.Trust(cfg.Pin)
 		boundHeap(ctx, os.LookupEnv)
 		cfg.Version, cfg.KeepMount = cli.Version, *supervised
 		cfg.OldKernel = os.Getenv("DFS_FORCE_OLD_KERNEL") == "1"

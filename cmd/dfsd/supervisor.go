@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"dfs/blockstore/disk"
 	"dfs/cluster/admin"
 	"dfs/cluster/datadir"
 	"dfs/cluster/fault"
@@ -117,7 +118,9 @@ func (s *supervisor) run(ctx context.Context) error {
 		close(alone)
 	}
 	context.AfterFunc(ctx, func() { s.manager.tell("STOPPING=1") })
-	daemon := s.daemon()
+	pin, unpin := disk.PinMount(s.cfg.Data)
+	defer unpin()
+	daemon := s.daemon(pin)
 	daemon.late = late
 	code, err := daemon.run(serving, s.log)
 	switch {
@@ -137,12 +140,12 @@ func (s *supervisor) run(ctx context.Context) error {
 }
 
 // daemon describes the daemon's process. It is restarted whenever it ends, unless final says otherwise.
-func (s *supervisor) daemon() process {
+func (s *supervisor) daemon(pin disk.Pin) process {
 	return process{
 		name: "daemon", path: s.self, args: []string{"serve", "--supervised", "--data", s.cfg.Data}, out: os.Stderr,
 		stdin: func() []byte {
 			s.mu.Lock()
-			cfg := Config{Config: s.cfg, Lock: s.lock}
+			cfg := Config{Config: s.cfg, Lock: s.lock, Pin: pin}
 			s.mu.Unlock()
 			cfg.Existing = s.ready.Load()
 			if !hasIdentity(s.cfg.Data) && !cfg.Existing {
