@@ -102,11 +102,7 @@ func checkMounts() finding {
 // leftBehind reports whether the daemon of a mount has ended. The locks of other users' peers cannot be read, so the
 // mount itself is tried, too.
 func leftBehind(m cli.Mount) bool {
-	if cli.Holder(filepath.Join(m.Data, serveLock)) != 0 {
-		return false
-	}
-	dead, err := mount.Dead(m.Point, strings.TrimPrefix(cli.FSType, "fuse."))
-	return err == nil && dead
+	return cli.Holder(filepath.Join(m.Data, serveLock)) == 0 && isDead(m.Point)
 }
 
 func checkMemory() finding {

@@ -146,7 +146,7 @@ func mountPeer(ctx context.Context, data, point string, settings []string) error
 		return err
 	case err = <-serves:
 	}
-	switch at := mountedAt(data); {
+	switch at := servedAt(data); {
 	case at != "" && at != point:
 		return cli.Hint(fault.New("mount", fault.Conflict, "the drive is mounted at %s", at),
 			"remove \"mount\" from %s", filepath.Join(data, "dfsd.toml"))
@@ -167,7 +167,7 @@ func awaitMount(ctx context.Context, data string) string {
 	tick := time.NewTicker(readyPoll)
 	defer tick.Stop()
 	for {
-		if at := mountedAt(data); at != "" {
+		if at := servedAt(data); at != "" {
 			return at
 		}
 		if st, err := client.Status(ctx); err == nil && (st.Self.Unmounted || st.Self.Mount == "") {
@@ -177,6 +177,15 @@ func awaitMount(ctx context.Context, data string) string {
 			return ""
 		}
 	}
+}
+
+// servedAt is mountedAt without dead mounts. Before Linux 6.5 the mount of a crashed daemon stays beneath the next one,
+// and umount uncovers it.
+func servedAt(data string) string {
+	if at := mountedAt(data); at != "" && !isDead(at) {
+		return at
+	}
+	return ""
 }
 
 func mountedAt(data string) string {
