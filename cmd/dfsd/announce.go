@@ -33,7 +33,7 @@ func (s *supervisor) announce(ctx context.Context) {
 		return // ctx ended
 	}
 	s.ready.Store(true)
-	s.manager.tell("READY=1")
+	close(s.served)
 	if strings.HasSuffix(s.cfg.Listen, ":0") && st.Self.Listen != "" {
 		s.keep["listen"] = st.Self.Listen
 		s.mu.Lock()

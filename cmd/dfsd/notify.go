@@ -1,8 +1,20 @@
 package main
 
 import (
+	"cmp"
+	"context"
 	"net"
 	"os"
+	"strings"
+	"time"
+
+	"dfs/cluster/admin"
+)
+
+const (
+	startWithin  = 15 * time.Second // the meaning of --cut-off-after 0
+	reportEvery  = 2 * time.Second  // interval at which the status text is renewed
+	answerWithin = 10 * time.Second // time after which the text says that the daemon does not answer
 )
 
 // manager is the socket on which a service manager such as systemd receives messages from this process (sd_notify(3));
@@ -25,4 +37,59 @@ func (m manager) tell(state string) {
 		c.Write([]byte(state))
 		c.Close()
 	}
+}
+
+// report keeps the unit's status text up to date until ctx ends. It reports the start as complete when served is
+// closed, or at the latest after within. The machine's boot waits for that, and must end without a majority too.
+func (m manager) report(ctx context.Context, client *admin.Client, served <-chan struct{}, within time.Duration) {
+	if m == "" {
+		return
+	}
+	late := time.AfterFunc(cmp.Or(within, startWithin), func() { m.tell("READY=1") }) // even if the daemon hangs
+	defer late.Stop()
+	tick := time.NewTicker(reportEvery)
+	defer tick.Stop()
+	told, answered := "starting", false
+	m.tell("STATUS=" + told)
+	defer m.tell("STATUS=") // systemd would keep showing the last text
+	for {
+		ready := false
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		case <-served:
+			served, ready = nil, true
+		}
+		asking, cancel := context.WithTimeout(ctx, answerWithin)
+		st, err := client.Status(asking)
+		cancel()
+		text := told
+		if err == nil {
+			text, answered = statusText(st.Self), true
+		} else if answered {
+			text = "the daemon does not answer"
+		}
+		if text != told && ctx.Err() == nil {
+			m.tell("STATUS=" + text)
+			told = text
+		}
+		if ready && late.Stop() {
+			m.tell("READY=1")
+		}
+	}
+}
+
+// statusText says in one line whether the peer serves, or why not.
+func statusText(self admin.SelfStatus) string {
+	text := "serving"
+	switch {
+	case !self.Ready && self.Next != "":
+		text = "not serving: " + self.Reason + "; next: " + self.Next
+	case !self.Ready:
+		text = "not serving: " + self.Reason
+	case self.Mount != "":
+		text += " " + self.Mount
+	}
+	return strings.ReplaceAll(text, "\n", " ") // another line would be another message
 }

@@ -58,12 +58,17 @@ dfsd.`,
 		Args: cobra.NoArgs}
 	program := printed.Flags().String("program", "/usr/bin/dfsd", "path of dfsd on the machine")
 	user := printed.Flags().Bool("user", false, "the unit of a user's own manager")
+	ready := printed.Flags().Bool("ready", false, "the unit that waits until the drive works")
 	printed.RunE = func(c *cobra.Command, _ []string) error {
 		data := admin.MachineData
 		if *user {
 			data = "%h/.local/share/dfs"
 		}
-		_, err := fmt.Fprint(c.OutOrStdout(), strings.ReplaceAll(unit(*program, data, *user), "%%h", "%h"))
+		name := unitName
+		if *ready {
+			name = readyUnit
+		}
+		_, err := fmt.Fprint(c.OutOrStdout(), strings.ReplaceAll(units(*program, data, *user)[name], "%%h", "%h"))
 		return err
 	}
 	return cli.Group(&cobra.Command{Use: "service", Short: "run this peer as a service of the machine or the user"},

@@ -5,12 +5,15 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
+	"dfs/fs/mount"
 )
 
 // systemctl replaces the real program. It has one unit, runs it as its text says, and records its arguments.
@@ -101,27 +104,37 @@ func TestService(t *testing.T) {
 	}
 }
 
-// The service manager learns when the peer serves and when it begins to end.
-func TestReadiness(t *testing.T) {
-	dir, data := programs(t), filepath.Join(t.TempDir(), "data")
+// listenAsManager makes the test the service manager of the programs that it starts. It returns a function that reads
+// messages until it has heard each of the wanted ones.
+func listenAsManager(t *testing.T) (hear func(want ...string)) {
 	path := filepath.Join(t.TempDir(), "notify")
 	l, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer l.Close()
+	t.Cleanup(func() { l.Close() })
 	t.Setenv("NOTIFY_SOCKET", path)
-	hear := func(want string) {
+	return func(want ...string) {
 		t.Helper()
-		l.SetReadDeadline(time.Now().Add(30 * time.Second))
-		heard := make([]byte, 100)
-		n, err := l.Read(heard)
-		if err != nil || string(heard[:n]) != want {
-			t.Errorf("heard %q, %v instead of %q", heard[:n], err, want)
+		l.SetReadDeadline(time.Now().Add(time.Minute))
+		for message := make([]byte, 4096); len(want) > 0; {
+			n, err := l.Read(message)
+			if err != nil {
+				t.Fatalf("not heard: %q: %v", want, err)
+			}
+			want = slices.DeleteFunc(want, func(w string) bool { return strings.HasPrefix(string(message[:n]), w) })
 		}
 	}
-	r := start(t, dir, "", args("up", data)...)
-	hear("READY=1")
+}
+
+// The service manager learns when the peer serves and when it begins to end.
+func TestReadiness(t *testing.T) {
+	dir, data, hear := programs(t), filepath.Join(t.TempDir(), "data"), listenAsManager(t)
+	r := start(t, dir, "", args("up", data, "--cut-off-after", "1h")...)
+	hear("READY=1", "STATUS=serving")
+	if st, err := admin.NewClient(data).Status(t.Context()); err != nil || !st.Self.Ready {
+		t.Errorf("ready for the manager, but %+v, %v", st.Self, err)
+	}
 	r.cmd.Process.Signal(syscall.SIGTERM)
 	hear("STOPPING=1")
 	if code := r.end(t); code != 0 {
@@ -129,17 +142,47 @@ func TestReadiness(t *testing.T) {
 	}
 }
 
+// A peer that waits for the others does not hold up the machine's boot, and says that it does not serve.
+func TestStartCompletesWithoutMajority(t *testing.T) {
+	dir, data, hear := programs(t), filepath.Join(t.TempDir(), "data"), listenAsManager(t)
+	r := start(t, dir, "", args("join", data, "waits", "--cut-off-after", "10ms")...)
+	hear("READY=1", "STATUS=not serving: ")
+	r.cmd.Process.Signal(syscall.SIGTERM)
+	r.end(t)
+}
+
 func TestUnit(t *testing.T) {
-	text := unit("/opt/my dfs/dfsd", "/data/100%", false)
-	for _, line := range []string{`ExecStart="/opt/my dfs/dfsd" up --data /data/100%%`, "RequiresMountsFor=/data/100%%",
-		"WantedBy=multi-user.target"} {
-		if !strings.Contains(text, line+"\n") {
-			t.Errorf("no line %s in\n%s", line, text)
+	made := units("/opt/my dfs/dfsd", "/data/100% full", false)
+	for name, lines := range map[string][]string{
+		unitName: {`ExecStart="/opt/my dfs/dfsd" up --data "/data/100%% full"`, "RequiresMountsFor=/data/100%% full",
+			"WantedBy=multi-user.target"},
+		readyUnit: {`ExecStart="/opt/my dfs/dfsctl" wait ready --timeout 0 --data "/data/100%% full"`,
+			"Requires=" + unitName},
+	} {
+		for _, line := range lines {
+			if !strings.Contains(made[name], line+"\n") {
+				t.Errorf("no line %s in\n%s", line, made[name])
+			}
 		}
 	}
-	if text := unit("/usr/bin/dfsd", "/home/a/d", true); strings.Contains(text, "network") ||
-		strings.Contains(text, "@") {
-		t.Errorf("a user's unit:\n%s", text)
+	for _, text := range units("/usr/bin/dfsd", "/home/a/d", true) {
+		if strings.Contains(text, "network") || strings.Contains(text, "@") {
+			t.Errorf("a user's unit:\n%s", text)
+		}
+	}
+}
+
+// mount(8) must not take the mount of a dead daemon for the drive.
+func TestDeadMountIsNotServed(t *testing.T) {
+	point, data := t.TempDir(), t.TempDir()
+	fd, err := mount.Attach(point, mount.Options{Source: data, Subtype: "dfs", MaxRead: 1 << 20})
+	if err != nil {
+		t.Skip(err)
+	}
+	t.Cleanup(func() { mount.Detach(point, true) })
+	syscall.Close(fd)
+	if listed, served := mountedAt(data), servedAt(data); listed != point || served != "" {
+		t.Errorf("the dead mount at %s is listed at %q, and served at %q", point, listed, served)
 	}
 }
 

@@ -3,10 +3,12 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -17,6 +19,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
 )
@@ -48,26 +51,21 @@ func installService(c *cobra.Command, token string) error {
 		return err
 	}
 	began := time.Now()
-	for _, args := range [][]string{{"daemon-reload"}, {"enable", unitName}, {"restart", unitName}} {
-		if _, err := manager.ask(c.Context(), args...); err != nil {
-			why := manager.reason(c.Context(), began)
-			switch now, _ := manager.properties(c.Context()); {
-			case now["ActiveState"] == "activating":
-				fmt.Fprintln(c.ErrOrStderr(), "the service is installed and tries again until dfsd service remove")
-			case now["ActiveState"] != "failed":
-			case undo(): // systemd has given up, so the flags are wrong, or the token
-				_, _ = manager.ask(c.Context(), "restart", unitName) // the peer ran before
-			case !enabled(known) && !hasIdentity(data):
-				_ = manager.remove(c.Context()) // the first error says more
-			}
-			if why != nil {
-				return why
-			}
-			return cli.Hint(err, "%s", manager.log())
-		}
-	}
-	st, err := admin.NewClient(data).Status(c.Context())
+	st, err := manager.start(c.Context(), data, c.ErrOrStderr())
 	if err != nil {
+		why := manager.reason(c.Context(), began)
+		switch now, _ := manager.properties(c.Context()); {
+		case now["ActiveState"] == "activating":
+			fmt.Fprintln(c.ErrOrStderr(), "the service is installed and tries again until dfsd service remove")
+		case now["ActiveState"] != "failed":
+		case undo(): // systemd has given up, so the flags are wrong, or the token
+			_, _ = manager.ask(c.Context(), "restart", unitName) // the peer ran before
+		case !enabled(known) && !hasIdentity(data):
+			_ = manager.remove(c.Context()) // the first error says more
+		}
+		if why != nil {
+			return why
+		}
 		return cli.Hint(err, "%s", manager.log())
 	}
 	fmt.Fprintf(c.OutOrStdout(), "%s runs as a service of cluster %s, with its data in %s\n",
@@ -79,6 +77,42 @@ func installService(c *cobra.Command, token string) error {
 		fmt.Fprintln(c.OutOrStdout(), "It ends when you log out. To keep it running, type once: loginctl enable-linger")
 	}
 	return nil
+}
+
+// start enables and starts the service, and returns when its peer serves or its process has ended. systemd's start may
+// be complete before that; then start tells out what the peer waits for.
+func (s systemd) start(ctx context.Context, data string, out io.Writer) (admin.Status, error) {
+	for _, args := range [][]string{{"daemon-reload"}, {"enable", unitName}, {"restart", unitName}} {
+		if _, err := s.ask(ctx, args...); err != nil {
+			return admin.Status{}, err
+		}
+	}
+	client, process, told := admin.NewClient(data), "", false
+	for {
+		asking, cancel := context.WithTimeout(ctx, answerWithin)
+		st, err := client.Status(asking)
+		cancel()
+		if err == nil && st.Self.Ready {
+			return st, nil
+		}
+		if err == nil && !told {
+			told = true
+			fmt.Fprintf(out, "the service runs, and is %s\nwaiting until it serves; Ctrl-C leaves it running\n",
+				statusText(st.Self))
+		}
+		now, err := s.properties(ctx)
+		if err != nil {
+			return st, err
+		}
+		process = cmp.Or(process, now["MainPID"])
+		state := now["ActiveState"]
+		if state != "deactivating" && (state != "active" || now["MainPID"] != process) {
+			return st, fault.New("service", fault.Other, "the peer ended before it served")
+		}
+		if !clock.Sleep(ctx, 500*time.Millisecond) {
+			return st, ctx.Err()
+		}
+	}
 }
 
 // serviceData returns the data directory of a service. The machine's own peer has a fixed one.
@@ -97,7 +131,7 @@ func serviceData(c *cobra.Command, manager systemd) (string, error) {
 // packaged lists the directories for units of packages and of `make install`.
 var packaged = []string{"/usr/lib/systemd", "/lib/systemd", "/usr/local/lib/systemd"}
 
-// place writes the unit, unless a package has installed the same one.
+// place writes the units, unless a package has installed the same ones.
 func (s systemd) place(data string) error {
 	self, err := os.Executable()
 	if err != nil {
@@ -107,13 +141,20 @@ func (s systemd) place(data string) error {
 	if err != nil {
 		return err
 	}
-	text, path := unit(self, data, s.user), filepath.Join(dir, unitName)
+	for name, text := range units(self, data, s.user) {
+		if err := s.placeUnit(dir, name, text); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s systemd) placeUnit(dir, name, text string) error {
+	path := filepath.Join(dir, name)
 	for _, brought := range packaged {
-		if !s.user {
-			if have, err := os.ReadFile(filepath.Join(brought, "system", unitName)); err == nil &&
-				string(have) == text {
-				return forgetUnit(path)
-			}
+		if have, err := os.ReadFile(filepath.Join(brought, "system", name)); err == nil && !s.user &&
+			string(have) == text {
+			return forgetUnit(path)
 		}
 	}
 	if err := os.MkdirAll(dir, 0o755); err != nil {
@@ -142,7 +183,7 @@ func (s systemd) remove(ctx context.Context) error {
 	}
 	dir, err := s.dir()
 	if err == nil {
-		err = forgetUnit(filepath.Join(dir, unitName))
+		err = errors.Join(forgetUnit(filepath.Join(dir, unitName)), forgetUnit(filepath.Join(dir, readyUnit)))
 	}
 	if err == nil {
 		_, err = s.ask(ctx, "daemon-reload")

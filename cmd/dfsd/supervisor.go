@@ -35,6 +35,7 @@ type supervisor struct {
 	out   io.Writer
 
 	manager manager
+	served  chan struct{} // closed when ready is set
 
 	answered atomic.Bool // the daemon has answered since this start, so its settings are valid
 	ready    atomic.Bool // the daemon has served since this start
@@ -46,7 +47,7 @@ type supervisor struct {
 }
 
 func newSupervisor(cfg cli.Config, token string, log *slog.Logger) (*supervisor, error) {
-	s := &supervisor{cfg: cfg, token: token, log: log, manager: serviceManager()}
+	s := &supervisor{cfg: cfg, token: token, log: log, manager: serviceManager(), served: make(chan struct{})}
 	var err error
 	if s.self, err = os.Executable(); err != nil {
 		return nil, fault.Because("start", fault.Other, err)
@@ -95,8 +96,12 @@ func (s *supervisor) run(ctx context.Context) error {
 		}
 		release()
 	})()
-	parts := 2
-	ended := make(chan struct{}, 3)
+	parts := 3
+	ended := make(chan struct{}, 4)
+	go func() {
+		s.manager.report(ctx, admin.NewClient(s.cfg.Data), s.served, s.cfg.CutOffAfter)
+		ended <- struct{}{}
+	}()
 	go func() {
 		h := hook{target: s.cfg.OnEvent, data: s.cfg.Data, log: s.log, events: admin.NewClient(s.cfg.Data).Events,
 			grace: s.cfg.RepairAfter, again: hookAgain}

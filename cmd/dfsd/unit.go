@@ -2,27 +2,41 @@ package main
 
 import (
 	_ "embed"
+	"path"
 	"strings"
+)
+
+const (
+	unitName  = "dfsd.service"
+	readyUnit = "dfs-ready.service" // services that need a working drive are ordered after it
 )
 
 //go:embed unit.service
 var unitText string
 
-const unitName = "dfsd.service"
+//go:embed unit_ready.service
+var readyText string
 
-// unit returns the systemd unit that runs program on data, for the machine or for a user's own manager.
-func unit(program, data string, user bool) string {
+// units returns the systemd units by their names. They run program on data, for the machine or for a user's own
+// manager.
+func units(program, data string, user bool) map[string]string {
 	text, target := unitText, "multi-user.target"
 	if user { // it has no network-online.target
 		target = "default.target"
 		text = strings.ReplaceAll(text, "Wants=network-online.target\nAfter=network-online.target\n", "")
 	}
-	text = strings.ReplaceAll(text, "@PROGRAM@ up --data @DATA@", unitWord(program)+" up --data "+unitWord(data))
-	return strings.NewReplacer("@DATA@", unitPath(data), "@TARGET@", target).Replace(text)
+	fill := func(text, program string) string {
+		return strings.NewReplacer("@PROGRAM@", unitWord(program), "--data @DATA@", "--data "+unitWord(data),
+			"@DATA@", unitPath(data), "@TARGET@", target).Replace(text)
+	}
+	return map[string]string{
+		unitName:  fill(text, program),
+		readyUnit: fill(readyText, path.Join(path.Dir(program), "dfsctl")),
+	}
 }
 
 // unitPath writes a path for systemd, where a percent sign begins a specifier.
-func unitPath(path string) string { return strings.ReplaceAll(path, "%", "%%") }
+func unitPath(name string) string { return strings.ReplaceAll(name, "%", "%%") }
 
 // unitWord writes one word of a command line in a unit.
 func unitWord(word string) string {
