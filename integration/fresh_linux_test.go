@@ -43,6 +43,8 @@ func TestFreshness(t *testing.T) {
 		rounds := 1000
 		if harness.Soak() {
 			rounds = 10_000
+		} else if testing.Short() { // in an emulated machine
+			rounds = 120
 		}
 		stale := 0
 		complain := func(round int, format string, args ...any) {

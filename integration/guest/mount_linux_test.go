@@ -35,13 +35,9 @@ func TestMount(t *testing.T) {
 			run("command", lines)
 			return
 		}
-		for _, s := range [][2]string{
-			{"freshness", "^TestFreshness$/this_kernel"},
-			{"one directory", "^TestContention$/this_kernel"},
-			{"locks", "^TestLocksAcrossMounts$/counter|size|deadlock|listed|killed"},
-		} {
-			name, subtests, _ := strings.Cut(s[1], "/")
-			run(s[0], "./integration.test -test.v -test.short -test.run '"+name+"/("+subtests+")'")
-		}
+		const test = "./integration.test -test.v -test.short -test.run "
+		run("freshness", test+"'^TestFreshness$/this_kernel'")
+		run("one directory", "DFS_SOAK=1 "+test+"'^TestTwoMountsChangeOneDirectory$/this_kernel'")
+		run("locks", test+"'^TestLocksAcrossMounts$/(counter|size|deadlock|listed|killed)'")
 	})
 }

@@ -1,0 +1,125 @@
+package guest
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"dfs/integration/harness"
+)
+
+// The package works under systemd. Each scenario begins without peers, and can run alone.
+func TestPackage(t *testing.T) {
+	eachKernel(t, func(t *testing.T, k Kernel) {
+		machine := lazily(t, k, givePackages)
+		for _, s := range []struct {
+			name string
+			run  func(session)
+		}{
+			{"upgrade", upgrade}, {"system service", systemService}, {"user service", userService},
+			{"crash", crash}, {"fstab", fstab}, {"reboot", reboot}, {"no majority", bootWithoutMajority},
+			{"hard reset", hardReset}, {"updatedb and removal", updatedbAndRemoval},
+		} {
+			t.Run(s.name, func(t *testing.T) {
+				g := session{t, machine(t)}
+				defer g.showLogsAfterFailure()
+				g.run(forgetPeers)
+				s.run(g)
+			})
+		}
+	})
+}
+
+// built is the package of this tree. The variable DEB may name one that was built before.
+var built = os.Getenv("DEB")
+
+// givePackages provides new.deb, old.deb of the latest release, and the scripts of the installation test.
+func givePackages(t *testing.T, dir string) {
+	const build = `make package ARCHES=amd64 >&2`
+	if built == "" {
+		harness.Shell(t, "../..", build)
+		built = strings.TrimSpace(harness.Shell(t, "../..", `echo "$PWD"/dist/*.deb`))
+	}
+	r := harness.Releases[len(harness.Releases)-1]
+	old := harness.Cached(t, "package", r.Commit, func(dir string) {
+		src := t.TempDir()
+		if err := os.WriteFile(filepath.Join(src, "source.tar"), r.Source(t), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		harness.Shell(t, src, `tar -xf source.tar && `+build+` && mv dist/*.deb "$0/old.deb"`, dir)
+	})
+	harness.Shell(t, ".", `cp "$1" "$0/new.deb" && cp -r "$2/old.deb" ../testdata "$0"`, dir, built, old)
+}
+
+// forgetPeers undoes all that a scenario does, except for the installation of the package.
+const forgetPeers = `rm -f /etc/systemd/system/*.wants/dfsd.service /etc/systemd/system/*.wants/test-* /root/*
+sed -i /^dfs/d /etc/fstab
+loginctl disable-linger ` + User + `
+for unit in dfsd.service 'test-*' user@1000.service; do systemctl stop "$unit" || [ $? = 5 ]; done # 5: not installed
+for data in /var/lib/dfs /second; do dfsd stop --data $data || :; done
+while grep -q ' /dfs ' /proc/mounts; do umount -l /dfs; done
+rm -rf /etc/systemd/system/test-* /srv/* /second /home/` + User + `/.config /home/` + User + `/.local
+[ ! -d /var/lib/dfs ] || find /var/lib/dfs -mindepth 1 ! -name dfsd.toml -delete`
+
+// session is the use of a machine by one scenario.
+type session struct {
+	t *testing.T
+	*Machine
+}
+
+// commandMax is the time limit of each command, by the guest's clock.
+const commandMax = 2 * time.Minute
+
+// run runs lines of shell that must succeed, and returns their output.
+func (g session) run(lines string) string {
+	g.t.Helper()
+	r := g.Run(g.t, commandMax, lines)
+	if r.Code != 0 {
+		g.t.Fatalf("%s\nexit code %d:\n%s", lines, r.Code, r.Output)
+	}
+	return strings.TrimSpace(r.Output)
+}
+
+// is checks the output of lines that must succeed.
+func (g session) is(lines, want string) {
+	g.t.Helper()
+	if got := g.run(lines); got != want {
+		g.t.Errorf("%s\nprints %q, want %q", lines, got, want)
+	}
+}
+
+// await repeats a command until it succeeds.
+func (g session) await(command string) {
+	g.t.Helper()
+	g.run("until " + command + "; do sleep 0.5; done")
+}
+
+// write creates a file in the guest.
+func (g session) write(path, text string) {
+	g.t.Helper()
+	g.run("printf %s " + quote(text) + " >" + path)
+}
+
+func quote(word string) string { return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'" }
+
+// asUser returns a command that runs lines as the ordinary user, who must have a manager.
+func asUser(lines string) string {
+	return "cd /home/" + User + " && setpriv --reuid 1000 --regid 1000 --init-groups --reset-env " +
+		"env XDG_RUNTIME_DIR=/run/user/1000 sh -ec " + quote(lines)
+}
+
+// install installs the package of this tree, unless that has been done.
+func (g session) install() {
+	g.t.Helper()
+	g.run(`have=$(dpkg-query -Wf '${db:Status-Status} ${Version}' dfs) || :
+		[ "$have" = "installed $(dpkg-deb -f /given/new.deb Version)" ] || dpkg -i /given/new.deb`)
+}
+
+func (g session) showLogsAfterFailure() {
+	if g.t.Failed() && g.On() {
+		g.t.Log(g.Run(g.t, commandMax, `systemctl list-jobs; grep dfs /proc/mounts || :
+			journalctl --boot --no-pager --no-hostname --output=short-monotonic --lines=60`).Output)
+	}
+}

@@ -1,0 +1,160 @@
+package guest
+
+import "strings"
+
+const (
+	installService = "dfsd service install --mount /dfs"
+	unitStatus     = "systemctl show --value --property=StatusText dfsd"
+
+	// fill writes files and their sums, and verify compares them.
+	fill = `cp -r /usr/share/common-licenses /dfs/ && head -c 300k /dev/urandom >/dfs/random
+		find /dfs -type f -exec sync {} + -exec sha256sum {} + >/root/sums && sync /root/sums /root`
+	verify = "sha256sum --check --quiet /root/sums"
+)
+
+// The package is installed over that of the latest release. The service continues with the new programs.
+func upgrade(g session) {
+	g.run("dpkg -i /given/old.deb && " + installService)
+	g.run(fill)
+	g.install()
+	g.run("systemctl start dfs-ready")
+	g.run(`[ /proc/"$(cat /var/lib/dfs/serve.lock)"/exe -ef /usr/bin/dfsd ]`)
+	g.run(verify)
+}
+
+func systemService(g session) {
+	g.install()
+	g.run(installService)
+	g.await(unitStatus + " | grep -x 'serving /dfs'")
+	g.is("find /etc/systemd/system -maxdepth 1 -name 'dfs*'", "") // the package's units are used
+	g.run("dfsd service status && systemctl start dfs-ready")
+	runTasks(g, "/dfs", "/var/lib/dfs", func(lines string) string { return lines })
+	g.run("dfsd service remove")
+	g.is("grep -c dfs /proc/mounts || systemctl is-active dfs-ready || :", "0\ninactive")
+}
+
+func userService(g session) {
+	g.install()
+	g.run("loginctl enable-linger " + User + " && systemctl start user@1000")
+	g.run(asUser("dfsd service install --mount ~/dfs && dfsd service status && systemctl --user start dfs-ready"))
+	runTasks(g, "~/dfs", "~/.local/share/dfs", asUser)
+	g.run(asUser("dfsd service remove"))
+	g.is("grep -c dfs /proc/mounts || :", "0")
+}
+
+// runTasks checks that tasks run, that they can use the drive, and that the sandbox hides the peer's data from them.
+func runTasks(g session, drive, data string, as func(lines string) string) {
+	g.is(as("cd "+drive+` && mkdir -m 777 work && cd work
+		dfsctl run -- sh -c 'echo made >note' 2>~/waits && cat note`), "made")
+	g.is(as(`echo 'print(6 * 7)' >~/answer.py && dfsctl run ~/answer.py 2>~/waits`), "42")
+	g.is(as(`test -e `+data+`/flags.json && dfsctl run -- sh -c 'test -e "$0" || echo hidden' `+data+` 2>~/waits`),
+		"hidden")
+}
+
+// writeAndKill closes 40 files in a new directory, and kills the daemon at once. Only its journal has the latest ones.
+const writeAndKill = `python3 -c '
+import os
+daemon = int(open("/var/lib/dfs/serve.lock").read())
+os.mkdir("/dfs/new")
+for i in range(40):
+    with open(f"/dfs/new/{i}", "w") as f:
+        f.write(f"file {i}\n" * 100)
+os.kill(daemon, 9)
+print(daemon)'`
+
+// A killed daemon loses no closed file. Before Linux 6.5 its mount stays beneath the next one; mount(8) must not take
+// that for the drive.
+func crash(g session) {
+	g.install()
+	g.run(installService)
+	killed := g.run(writeAndKill)
+	g.await("[ ! -e /proc/" + killed + " ]")
+	g.run("dfsctl wait ready")
+	const lines = "cat /dfs/new/* | grep -c '^file'"
+	g.is(lines+" || :", "4000")
+	g.run("echo 'dfs /dfs dfs _netdev,nofail 0 0' >>/etc/fstab && umount /dfs && mount /dfs")
+	g.is(lines, "4000")
+}
+
+// The script of the installation test runs two peers by hand, and mounts by /etc/fstab. Here that starts the service.
+func fstab(g session) {
+	g.install()
+	g.run(". /given/testdata/two-peers.sh")
+	g.is("systemctl is-active dfsd", "active")
+}
+
+// threePeers starts the machine's service, and two more peers that stand for other machines. All start at boot.
+func threePeers(g session) {
+	g.install()
+	g.run(installService)
+	g.write("/etc/systemd/system/test-peer@.service", `[Service]
+ExecStart=dfsd up --data /srv/%i --name %i --listen 127.0.0.1:%i --no-mount --http off --plane off
+KillMode=mixed
+[Install]
+WantedBy=multi-user.target
+`)
+	g.run(`token=$(dfsctl token create | grep -o 'dfs1[^ ]*' | head -n 1)
+		for port in 7002 7003; do mkdir -m 700 /srv/$port && echo $token >/srv/$port/join.token; done`)
+	g.run("systemctl enable --now " + otherPeers)
+	g.await(`[ "$(dfsctl peer list --json | grep -o '"voter": *true' | wc -l)" = 3 ]`)
+	g.run("echo 'dfs /dfs dfs _netdev,nofail 0 0' >>/etc/fstab && dfsctl wait healthy")
+	g.run(fill)
+}
+
+const otherPeers = "test-peer@7002 test-peer@7003"
+
+func reboot(g session) {
+	threePeers(g)
+	g.ShutDown(g.t)
+	g.Boot(g.t)
+	g.is("systemctl is-system-running --wait || systemctl --failed", "running")
+	g.run("dfsctl wait healthy && " + verify)
+}
+
+// The boot ends, and so does the restart that an upgrade makes. A service that needs the drive waits until it works.
+func bootWithoutMajority(g session) {
+	threePeers(g)
+	g.write("/etc/systemd/system/test-reader.service", `[Unit]
+Requires=dfs-ready.service
+After=dfs-ready.service multi-user.target
+[Service]
+Type=oneshot
+RemainAfterExit=yes
+ExecStart=`+verify+`
+[Install]
+WantedBy=multi-user.target
+`)
+	g.run("systemctl enable test-reader && systemctl disable " + otherPeers)
+	g.ShutDown(g.t)
+	g.Boot(g.t)
+	g.await("systemctl is-active multi-user.target")
+	if text := g.run(unitStatus); !strings.HasPrefix(text, "not serving: ") || !strings.Contains(text, "7002") {
+		g.t.Errorf("the unit's status does not name the missing peers: %q", text)
+	}
+	g.run("systemctl try-restart dfsd")
+	g.is("systemctl is-active dfsd dfs-ready test-reader", "active\nactivating\ninactive")
+	g.run("systemctl start " + otherPeers)
+	g.await("systemctl is-active test-reader")
+	g.await(unitStatus + " | grep -x 'serving /dfs'")
+}
+
+// All three peers lose power at once. Synced files survive.
+func hardReset(g session) {
+	threePeers(g)
+	g.run("sync && head -c 300k /dev/urandom >/dfs/last && sync /dfs/last /dfs")
+	sum := g.run("sha256sum /dfs/last")
+	g.CutPower()
+	g.Boot(g.t)
+	g.run("systemctl start dfs-ready && dfsctl wait healthy && " + verify)
+	g.is("sha256sum /dfs/last", sum)
+}
+
+// The daily index leaves the drive out. Removal stops the peer, keeps its data, and leaves updatedb as it was.
+func updatedbAndRemoval(g session) {
+	g.install()
+	g.run(installService + " && touch /dfs/canary /root/canary")
+	g.is("systemctl start plocate-updatedb && plocate canary", "/root/canary")
+	g.run("dpkg -r dfs && test -d /var/lib/dfs/blocks")
+	g.is("grep -c dfs /proc/mounts || :", "0")
+	g.is("systemctl cat plocate-updatedb | grep dfs || dpkg --verify plocate", "")
+}
