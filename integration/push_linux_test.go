@@ -170,13 +170,18 @@ func (s *scribbled) open(p *harness.Peer, flags int, do func(*os.File)) {
 	s.must(f.Close())
 }
 
-// scatter reads random places of the file, so that the daemon pushes the rest.
+// scatter reads random places of the file, or its beginning in small requests, so that the daemon pushes the rest.
 func (s *scribbled) scatter(p *harness.Peer) {
 	s.open(p, os.O_RDONLY, func(f *os.File) {
 		s.must(unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED))
 		s.must(unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_RANDOM))
-		for i := range 12 {
-			if _, err := f.ReadAt(make([]byte, 512), int64(i%3)<<20+s.random.Int64N(1<<20)); err != io.EOF {
+		narrow := s.random.IntN(2) == 0
+		for i := range int64(12) {
+			size, off := int64(512), i%3<<20+s.random.Int64N(1<<20)
+			if narrow {
+				size, off = 96<<10, i*96<<10
+			}
+			if _, err := f.ReadAt(make([]byte, size), off); err != io.EOF {
 				s.must(err)
 			}
 		}

@@ -25,6 +25,8 @@ const (
 // sequence detects sequential reads through one handle.
 type sequence struct {
 	mu    sync.Mutex
+	start int64 // offset at which the sequence began
+	wide  bool  // it had a read of more than narrowBytes
 	next  int64 // largest end of a read so far
 	run   int64 // bytes read in sequence
 	asked int64 // bytes before this offset were read ahead already
@@ -37,9 +39,10 @@ func (s *sequence) ahead(off int64, n int) int64 {
 	defer s.mu.Unlock()
 	end := off + int64(n)
 	if off > s.next+slackBytes || off < s.next-slackBytes || off < s.next && s.run == 0 {
-		s.next, s.run, s.asked = end, 0, 0
+		s.start, s.next, s.run, s.asked, s.wide = off, end, 0, 0, false
 		return 0
 	}
+	s.wide = s.wide || n > narrowBytes
 	s.run += min(int64(n), max(0, end-s.next)) // skipped bytes do not count
 	s.next = max(s.next, end)
 	if s.run < provenBytes {
@@ -57,11 +60,11 @@ func (s *sequence) proven() bool {
 
 // want reads ahead the part of e after the given file offset, unless this handle has requested it before. It returns
 // false if there are too many reads already. Then the extents after e must not be requested either.
-func (s *sequence) want(a *ahead, ino meta.Ino, e extent.Extent, from int64) bool {
+func (s *sequence) want(a *ahead, ino meta.Ino, e extent.Extent, from int64, then afterFetch) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if from = max(from, s.asked); from < e.End() {
-		s.asked = a.want(ino, e, from)
+		s.asked = a.want(ino, e, from, then)
 		return s.asked >= e.End()
 	}
 	return true
@@ -101,19 +104,22 @@ type fetched struct {
 	err   error
 }
 
+// afterFetch is called when a step of e has been read. It may use x.data until it returns.
+type afterFetch func(e extent.Extent, x *fetched)
+
 func newAhead(b Blocks, limit int64, t *tasks) *ahead {
 	return &ahead{blocks: b, limit: limit, tasks: t, steps: map[step]*list.Element{}, order: list.New()}
 }
 
 // want starts to read e from the given file offset, and returns how far it got: to the end of e, unless there are too
 // many reads already.
-func (a *ahead) want(ino meta.Ino, e extent.Extent, from int64) int64 {
+func (a *ahead) want(ino meta.Ino, e extent.Extent, from int64, then afterFetch) int64 {
 	end := e.Span.First + e.Span.Count
 	for first := e.Span.First + uint32(max(0, from-e.Off)/blockstore.Size); first < end; {
 		k := first / stepBlocks
 		next := min((k+1)*stepBlocks, end)
-		if !a.begin(ino, e, step{e.Span.Extent, k}, blockstore.Span{Extent: e.Span.Extent, First: first,
-			Count: next - first}) {
+		span := blockstore.Span{Extent: e.Span.Extent, First: first, Count: next - first}
+		if !a.begin(ino, e, step{e.Span.Extent, k}, span, then) {
 			return e.Off + int64(first-e.Span.First)*blockstore.Size
 		}
 		first = next
@@ -121,8 +127,9 @@ func (a *ahead) want(ino meta.Ino, e extent.Extent, from int64) int64 {
 	return e.End()
 }
 
-// begin starts to read one step unless it is cached. It returns false if there are too many reads already.
-func (a *ahead) begin(ino meta.Ino, e extent.Extent, s step, span blockstore.Span) bool {
+// begin starts to read one step unless it is cached. It returns false if there are too many reads already. then may be
+// nil.
+func (a *ahead) begin(ino meta.Ino, e extent.Extent, s step, span blockstore.Span, then afterFetch) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.steps[s] != nil {
@@ -139,6 +146,9 @@ func (a *ahead) begin(ino meta.Ino, e extent.Extent, s step, span blockstore.Spa
 		x.err = a.blocks.Read(ctx, span, e.Location, data)
 		x.data = data
 		close(x.done)
+		if x.err == nil && then != nil {
+			then(e, x)
+		}
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		a.jobs--

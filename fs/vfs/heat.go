@@ -71,6 +71,6 @@ func (f *FS) missed(ino meta.Ino, e extent.Extent, off int64, n int) {
 	hot := f.ahead.heat.read(s, hotReads)
 	f.ahead.mu.Unlock()
 	if hot {
-		f.ahead.begin(ino, e, s, blockstore.Span{Extent: e.Span.Extent, First: first, Count: end - first})
+		f.ahead.begin(ino, e, s, blockstore.Span{Extent: e.Span.Extent, First: first, Count: end - first}, nil)
 	}
 }

@@ -87,7 +87,16 @@ func (f *FS) push(s stretch) {
 		return
 	}
 	defer f.pushing.putBuffer(buf)
-	n := f.pin(s.ino) // keep the node even if the file is closed, so that a new writer finds this push
+	f.pushWith(s.ino, func(ctx context.Context, n *node) (int64, []byte, error) {
+		h := &handle{n: n, mode: Mode{Read: true, NoAtime: true}, seq: sequence{next: math.MinInt64 / 2}}
+		got, err := f.readUnder(ctx, h, s.n*pushBytes, buf)
+		return s.n * pushBytes, buf[:got-got%f.o.PageBytes], err
+	})
+}
+
+// pushWith pushes the whole pages that read returns, unless programs here may write the file.
+func (f *FS) pushWith(ino meta.Ino, read func(context.Context, *node) (off int64, p []byte, err error)) {
+	n := f.pin(ino) // keep the node even if the file is closed, so that a new writer finds this push
 	defer f.unpin(n)
 	wanted, ok := n.beginPush()
 	if !ok {
@@ -96,13 +105,9 @@ func (f *FS) push(s stretch) {
 	defer n.endPush()
 	ctx, cancel := context.WithTimeout(wanted, aheadWait)
 	defer cancel()
-	err := f.o.Pusher.Push(s.ino, func() (int64, []byte, error) {
-		h := &handle{n: n, mode: Mode{Read: true, NoAtime: true}, seq: sequence{next: math.MinInt64 / 2}}
-		got, err := f.readUnder(ctx, h, s.n*pushBytes, buf)
-		return s.n * pushBytes, buf[:got-got%f.o.PageBytes], err
-	})
+	err := f.o.Pusher.Push(ino, func() (int64, []byte, error) { return read(ctx, n) })
 	if err != nil {
-		f.o.Log.Debug("cannot push pages into the kernel's cache", "ino", s.ino, "err", err)
+		f.o.Log.Debug("cannot push pages into the kernel's cache", "ino", ino, "err", err)
 	}
 }
 

@@ -156,12 +156,23 @@ func (f *FS) fill(ctx context.Context, h *handle, m extent.Map, off int64, p []b
 	end := off + int64(len(p))
 	var reads []func() error
 	at, full := off, false
+	narrow := h.seq.narrow()
+	var then afterFetch
+	if narrow && f.o.Pusher != nil && !h.mode.Uncached {
+		then = func(e extent.Extent, x *fetched) { f.pushStep(h, e, x) }
+	}
+	// This peer's own disk is read ahead by the kernel, unless the reader is narrow.
+	readAhead := func(e extent.Extent, from int64) {
+		if e.Inline == "" && (narrow || !slices.Contains(e.Holders(), f.o.Self)) {
+			full = !h.seq.want(f.ahead, h.n.ino, e, from, then)
+		}
+	}
 	for _, e := range m {
 		if e.Off >= end {
 			if full {
 				break
 			}
-			full = !slices.Contains(e.Holders(), f.o.Self) && !h.seq.want(f.ahead, h.n.ino, e, e.Off)
+			readAhead(e, e.Off)
 			continue
 		}
 		from, to := max(e.Off, off), min(e.End(), end)
@@ -174,8 +185,8 @@ func (f *FS) fill(ctx context.Context, h *handle, m extent.Map, off int64, p []b
 		at = to
 		dst := p[from-off : to-off]
 		reads = append(reads, func() error { return f.readExtent(ctx, h.n.ino, e, from, dst) })
-		if to < e.End() && e.Inline == "" && !slices.Contains(e.Holders(), f.o.Self) && h.seq.proven() {
-			full = !h.seq.want(f.ahead, h.n.ino, e, to)
+		if to < e.End() && h.seq.proven() {
+			readAhead(e, to)
 		}
 	}
 	clear(p[at-off:])

@@ -1,0 +1,82 @@
+package vfs
+
+import (
+	"context"
+
+	"dfs/blockstore"
+	"dfs/fs/coherence"
+	"dfs/fs/extent"
+	"dfs/fs/meta"
+)
+
+// Only root can let the kernel read far ahead. In other mounts a sequential reader is narrow: it causes one request for
+// every 128 KiB, and the disk is idle between them. For such a reader the daemon does the kernel's part. It reads ahead
+// from its own disk, too, and pushes each step into the kernel's cache (push.go has the rules).
+//
+// The first page of each step is left out. The kernel's request for that page tells how far the reader has come, and is
+// answered from the read-ahead cache.
+
+const (
+	narrowBytes = 256 << 10 // the largest request of a narrow reader: POSIX_FADV_SEQUENTIAL doubles the 128 KiB
+	narrowAfter = 1 << 20   // a kernel that may send larger requests has done so after so many bytes
+)
+
+// narrow reports whether the handle reads most bytes of a long range in small requests.
+func (s *sequence) narrow() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return !s.wide && s.run >= narrowAfter && s.run >= (s.next-s.start)/2
+}
+
+// pushed counts bytes that the reader gets without a request.
+func (s *sequence) pushed(n int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.run >= narrowAfter { // otherwise another sequence has begun since
+		s.run += n
+	}
+}
+
+// pushStep pushes a step of e that was read ahead for h. The pushed bytes then count as read.
+func (f *FS) pushStep(h *handle, e extent.Extent, x *fetched) {
+	page := int64(f.o.PageBytes)
+	off := e.Off + int64(x.span.First-e.Span.First)*blockstore.Size
+	from, to := (off/page+1)*page, min(off+x.span.Bytes(), e.Shown())/page*page
+	if to-from < hotSmall {
+		return
+	}
+	var given int64
+	f.pushWith(x.ino, func(ctx context.Context, n *node) (int64, []byte, error) {
+		if same, err := f.stillHas(ctx, n, e, from, to); err != nil || !same {
+			return 0, nil, err
+		}
+		given = to - from
+		h.seq.pushed(given)
+		return from, x.data[from-off : to-off], nil
+	})
+	f.ahead.taken(x, int(given))
+}
+
+// stillHas reports whether a read of [from, to) would now return the bytes of e.
+func (f *FS) stillHas(ctx context.Context, n *node, e extent.Extent, from, to int64) (bool, error) {
+	var m extent.Map
+	var st meta.Inode
+	var at uint64
+	mergeCount := f.merged.of(n.ino)
+	_, err := f.coh.Read(ctx, coherence.Bytes(n.ino), func(v meta.View) (err error) {
+		at = v.Index()
+		if st, err = v.Stat(n.ino); err == nil {
+			m, err = v.Extents(n.ino, from, to-from)
+		}
+		return err
+	})
+	if err != nil || len(m) != 1 || st.Size < to || m[0].Off > from || m[0].Shown() < to {
+		return false, err
+	}
+	if m[0].Block(from) != e.Block(from) {
+		return false, nil
+	}
+	// The file has no unflushed bytes during a push, but the view may still lack a commit.
+	over, err := f.overlayOf(ctx, n, at, st, from, to-from)
+	return len(over.Committed) == 0 && mergeCount == f.merged.of(n.ino), err
+}

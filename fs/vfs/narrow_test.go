@@ -1,0 +1,153 @@
+package vfs_test
+
+import (
+	"bytes"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"testing/synctest"
+
+	"dfs/fs/coherence/coherencetest"
+	"dfs/fs/fstest"
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+)
+
+// streamed is a file on this peer's own disk, and a mount whose kernel accepts pushed pages.
+type streamed struct {
+	t      *testing.T
+	fs     *vfs.FS
+	writer *vfs.FS // another mount
+	k      *lateTaker
+	ino    meta.Ino
+	data   []byte
+}
+
+// lateTaker can delay pushes before they have looked at the file.
+type lateTaker struct {
+	taker
+	begin chan struct{} // not nil: a push waits for it
+}
+
+func (k *lateTaker) Push(ino meta.Ino, read func() (int64, []byte, error)) error {
+	if k.begin != nil {
+		<-k.begin
+	}
+	return k.taker.Push(ino, read)
+}
+
+func stream(t *testing.T, name string, test func(*streamed)) {
+	t.Run(name, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			d := fstest.NewDrive(t, vfs.Options{})
+			s := &streamed{t: t, writer: d.FS, data: make([]byte, 15<<19+1000)}
+			rand.NewChaCha8([32]byte{3}).Read(s.data)
+			var h vfs.Handle
+			s.ino, h = create(t, d.FS, "f")
+			_, err := d.FS.Write(bg, h, 0, s.data, false)
+			must(t, err)
+			must(t, d.FS.Flush(bg, h))
+			s.k = &lateTaker{taker: taker{
+				SingleMount: coherencetest.SingleMount{Store: d.Meta}, got: map[int64][]byte{},
+			}}
+			s.fs = vfs.New(d.Meta, d.Blocks, s.k, vfs.Options{Self: d.Blocks.Peer, Pusher: s.k, PageBytes: 4096})
+			running(t, s.fs)
+			synctest.Wait()
+			test(s)
+		})
+	})
+}
+
+// read reads like a kernel: n bytes at every stride, unless their last page was pushed. It returns the number of
+// requests and the pushed pages.
+func (s *streamed) read(m vfs.Mode, n, stride, end int) (requests int, pushed map[int64][]byte) {
+	o, err := s.fs.Open(bg, s.ino, m)
+	must(s.t, err)
+	s.t.Cleanup(func() { s.fs.Release(o.Handle) })
+	pushed = map[int64][]byte{}
+	for off := 0; off < end; {
+		p := make([]byte, n)
+		for at := range pushed {
+			if d := int(at) - off; d > 0 && d < len(p) {
+				p = p[:d]
+			}
+		}
+		got, err := s.fs.Read(bg, o.Handle, int64(off), p)
+		must(s.t, err)
+		if !bytes.Equal(p[:got], s.data[off:min(off+len(p), len(s.data))]) {
+			s.t.Fatalf("wrong bytes at %d", off)
+		}
+		requests++
+		synctest.Wait()
+		maps.Copy(pushed, s.k.taken())
+		off += len(p) + stride - n
+		off += len(pushed[int64(off)])
+	}
+	return requests, pushed
+}
+
+// check compares pushed pages with the file.
+func (s *streamed) check(pushed map[int64][]byte) {
+	for off, p := range pushed {
+		if len(p) > 0 && (off%4096 != 0 || len(p)%4096 != 0 || !bytes.HasPrefix(s.data[off:], p)) {
+			s.t.Errorf("%d bytes that were pushed at %d are not whole pages of the file", len(p), off)
+		}
+	}
+}
+
+func TestNarrowReaderGetsItsPagesPushed(t *testing.T) {
+	const narrow = 128 << 10
+	reading := vfs.Mode{Read: true}
+	stream(t, "narrow", func(s *streamed) {
+		requests, pushed := s.read(reading, narrow, narrow, len(s.data))
+		s.check(pushed)
+		// The first MiB, the first page of each further one, and the partial page at the end.
+		if want := 8 + 7 + 1; requests != want {
+			s.t.Errorf("%d requests, want %d; pushed at %v", requests, want, slices.Sorted(maps.Keys(pushed)))
+		}
+	})
+	for name, c := range map[string]struct {
+		m         vfs.Mode
+		n, stride int
+	}{
+		"wide":     {reading, 1 << 20, 1 << 20},
+		"strided":  {reading, narrow, 3 * narrow},
+		"uncached": {vfs.Mode{Read: true, Uncached: true}, narrow, narrow},
+		"writable": {vfs.Mode{Read: true, Write: true}, narrow, narrow},
+	} {
+		stream(t, name, func(s *streamed) {
+			if _, pushed := s.read(c.m, c.n, c.stride, len(s.data)); len(pushed) > 0 {
+				s.t.Errorf("pushed at %v", slices.Sorted(maps.Keys(pushed)))
+			}
+		})
+	}
+	// The steps were read before these changes, and their pushes begin after them.
+	for name, change := range map[string]func(s *streamed, h vfs.Handle) error{
+		"overwritten": func(s *streamed, h vfs.Handle) error {
+			clear(s.data[1<<20 : 5<<19])
+			_, err := s.writer.Write(bg, h, 1<<20, s.data[1<<20:5<<19], false)
+			return err
+		},
+		"truncated": func(s *streamed, h vfs.Handle) error {
+			s.data = s.data[:3<<20-100]
+			_, err := s.writer.Fsetattr(bg, h, meta.SetAttr{Mask: meta.SetSize, Size: int64(len(s.data))})
+			return err
+		},
+	} {
+		stream(t, name, func(s *streamed) {
+			s.k.begin = make(chan struct{})
+			s.read(reading, narrow, narrow, 1<<20)
+			o, err := s.writer.Open(bg, s.ino, vfs.Mode{Write: true})
+			must(s.t, err)
+			must(s.t, change(s, o.Handle))
+			must(s.t, s.writer.Flush(bg, o.Handle))
+			close(s.k.begin)
+			synctest.Wait()
+			pushed := s.k.taken()
+			if s.check(pushed); len(pushed) < 2 {
+				s.t.Errorf("the unchanged step was not pushed: %v", slices.Sorted(maps.Keys(pushed)))
+			}
+		})
+	}
+}
