@@ -11,7 +11,7 @@ set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 top=$(cd "$here/../.." && pwd)
 [ -z "${RTT:-}" ] || exec "$here/far.sh" ${ONLY:+"$ONLY"}
-only=${ONLY:-idle,seq,rand,small,meta,tree,tasks,stripes,encryption} cap=${CAP:-6}
+only=${ONLY:-idle,seq,rand,small,meta,tree,tasks,stripes,encryption,user} cap=${CAP:-6}
 for tool in fio jq git go; do
   command -v "$tool" >/dev/null || { echo "bench: $tool is missing" >&2; exit 1; }
 done
@@ -75,6 +75,10 @@ esac
 case ",$only," in *,encryption,*)
   "$here/encryption.sh" "$top/bin" "$work" > "$work/encryption" || echo "encryption: failed" >> "$work/encryption";;
 esac
+case ",$only," in *,user,*)
+  chmod go+x "$work"
+  "$here/user.sh" "$top/bin" "$work" > "$work/user" || echo "user: failed" >> "$work/user";;
+esac
 case ",$only," in *,tasks,*) "$here/parallel.sh" "$work/figures" > "$work/parallel" || true;; esac
 
 # floors are the ratios to the loopback or the plain directory that dfs must reach; for memory, the maximum.
@@ -129,3 +133,4 @@ jq -r '[.label, .name, .value, .unit] | @tsv' "$work/figures" | awk -F '\t' -v f
 [ ! -e "$work/parallel" ] || { echo; cat "$work/parallel"; }
 [ ! -e "$work/stripes" ] || cat "$work/stripes"
 [ ! -e "$work/encryption" ] || cat "$work/encryption"
+[ ! -e "$work/user" ] || cat "$work/user"
