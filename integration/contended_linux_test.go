@@ -45,8 +45,8 @@ func churn(t *testing.T, writer, watcher *harness.Peer, prefix string, rounds in
 	return took
 }
 
-// Two mounts change one directory at the same time, and each sees the other's changes at once. The long form reports
-// how much slower a change is than with one mount alone.
+// Two mounts change one directory at the same time, and each sees the other's changes at once. The test reports how
+// much slower a change is than with one mount alone.
 func TestTwoMountsChangeOneDirectory(t *testing.T) {
 	harness.Together(t)
 	kernels(t, func(t *testing.T, o harness.Options) {
@@ -61,7 +61,7 @@ func TestTwoMountsChangeOneDirectory(t *testing.T) {
 			both.Go(func() { took[i] = churn(t, c.Peer(1+i), c.Peer(2-i), fmt.Sprint(i), rounds) })
 		}
 		both.Wait()
-		if !harness.Soak() || t.Failed() {
+		if t.Failed() {
 			return
 		}
 		report := func(what string, ds []time.Duration) {
