@@ -164,6 +164,9 @@ func (m *Manager) inspect(op meta.Op) (t touches, err error) {
 	case len(uses.Old) == 2 && uses.Old[0].Dir != uses.Old[1].Dir && (m.isDir(t.want) || m.isDir(t.over)):
 		return t, nil // only the log can check that a directory is not moved below itself
 	}
+	if r, ok := op.(meta.Rename); ok && r.Flags&meta.RenameWhiteout != 0 {
+		return t, nil // the log gives the whiteout its inode number
+	}
 	t.local = true
 	for _, ino := range t.inos {
 		t.local = t.local && m.delegated(ino) && m.busy[ino] == 0

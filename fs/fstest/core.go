@@ -133,7 +133,9 @@ func (c core) rename(old, p string, flags []string) error {
 	}
 	bits := uint32(0)
 	for _, f := range flags {
-		bits |= map[string]uint32{"noreplace": meta.RenameNoReplace, "exchange": meta.RenameExchange, "whiteout": 4}[f]
+		bits |= map[string]uint32{
+			"noreplace": meta.RenameNoReplace, "exchange": meta.RenameExchange, "whiteout": meta.RenameWhiteout,
+		}[f]
 	}
 	return c.fs.Rename(ctx, from, oldName, to, name, bits)
 }

@@ -310,12 +310,14 @@ type Rmdir struct {
 const (
 	RenameNoReplace = 1
 	RenameExchange  = 2
+	RenameWhiteout  = 4 // since level.Safety
 )
 
 // Rename renames an inode, and replaces the one under the new name. The rules of rename(2) hold: files replace files,
 // empty directories replace directories, two names of one inode stay as they are, and a directory never moves below
 // itself. If the field Ino is not 0, the old name must refer to that inode. If the field Over is not 0, the new name
 // must refer to that inode; the special value Nothing requires that the new name does not exist.
+// With RenameWhiteout, the old name gets a new whiteout (see IsWhiteout) that belongs to UID and GID.
 //
 // Errors: fault.NotExist (also if the field Ino does not match), Exist (with RenameNoReplace), NotDir, IsDir, NotEmpty,
 // Loop, Conflict (the field Over does not match).
@@ -328,6 +330,8 @@ type Rename struct {
 	Time    Time
 	Ino     Ino
 	Over    Ino
+	UID     uint32
+	GID     uint32
 }
 
 // Nameless is the name with which Create creates a file without a name. No entry can have this name.

@@ -89,7 +89,8 @@ var rmdirOp = describe(spec[Rmdir]{
 func (Rename) kind() *kind { return renameOp }
 
 var renameOp = describe(spec[Rename]{
-	number: 5, name: "rename", level: level.First, Traits: Traits{Naming, FitsAlways, Batched},
+	number: 5, name: "rename", Traits: Traits{Naming, FitsAlways, Batched},
+	level: level.First, levelOf: levelOfRename,
 	sender: users, userMay: (*apply).mayRename,
 	touches: func(o Rename) Touched {
 		t := Touched{Old: []Entry{{o.OldDir, o.OldName}, {o.NewDir, o.NewName}}}
@@ -103,11 +104,15 @@ var renameOp = describe(spec[Rename]{
 		entryFields(f, &o.NewDir, &o.NewName)
 		wire.Uint32s(f, &o.Flags)
 		wire.Ints(f, &o.Time)
-		if f.More(o.Ino != 0 || o.Over != 0) {
+		owned := o.UID != 0 || o.GID != 0
+		if f.More(o.Ino != 0 || o.Over != 0 || owned) {
 			wire.Uints(f, &o.Ino)
 		}
-		if f.More(o.Over != 0) {
+		if f.More(o.Over != 0 || owned) {
 			wire.Uints(f, &o.Over)
+		}
+		if f.More(owned) { // since level.Safety
+			wire.Uint32s(f, &o.UID, &o.GID)
 		}
 	},
 	apply: plain((*apply).rename),

@@ -6,7 +6,7 @@ import "dfs/cluster/fault"
 const depthMax = 1 << 16
 
 func (a *apply) rename(op Rename) error {
-	if op.Flags&^(RenameNoReplace|RenameExchange) != 0 || op.Flags == RenameNoReplace|RenameExchange {
+	if op.Flags&^(RenameNoReplace|RenameWhiteout) != 0 && op.Flags != RenameExchange {
 		return fault.New("rename", fault.Invalid, "flags %#x", op.Flags)
 	}
 	oldDir, old, n, err := a.named(op.OldDir, op.OldName, op.Ino)
@@ -27,7 +27,7 @@ func (a *apply) rename(op Rename) error {
 	if op.Over != 0 && op.Over != Nothing && (!there || place.ino != op.Over) || op.Over == Nothing && there {
 		return fault.New("rename", fault.Conflict, "%q has another inode now", op.NewName)
 	}
-	if there && op.Flags == RenameNoReplace {
+	if there && op.Flags&RenameNoReplace != 0 {
 		return fault.New("rename", fault.Exist, "%q", op.NewName)
 	}
 	if !there && op.Flags == RenameExchange {
@@ -61,7 +61,10 @@ func (a *apply) rename(op Rename) error {
 			return err
 		}
 	}
-	return a.move(op, oldDir, newDir, old, place, n, target)
+	if err := a.move(op, oldDir, newDir, old, place, n, target); err != nil || op.Flags&RenameWhiteout == 0 {
+		return err
+	}
+	return a.leaveWhiteout(op)
 }
 
 // replaceable checks whether a rename may replace target.

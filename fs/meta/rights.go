@@ -48,8 +48,8 @@ func reportsLostReplica(op Replace, peer cluster.PeerID) bool {
 }
 
 func (a *apply) mayCreate(op Create) (bool, error) {
-	if op.UID == 0 || op.Type == CharDev || op.Type == BlockDev {
-		return false, nil
+	if ok, err := a.mayCreateType(op); err != nil || !ok || op.UID == 0 {
+		return false, err
 	}
 	if ok, err := a.open(op.Dir, mayWrite|maySearch); err != nil || !ok || op.GID != 0 {
 		return ok, err
@@ -61,6 +61,11 @@ func (a *apply) mayCreate(op Create) (bool, error) {
 func (a *apply) mayRename(op Rename) (bool, error) {
 	if ok, err := a.mayUnname(op.OldDir, op.OldName); err != nil || !ok {
 		return ok, err
+	}
+	if op.Flags&RenameWhiteout != 0 {
+		if ok, err := a.mayCreate(op.whiteout()); err != nil || !ok {
+			return ok, err
+		}
 	}
 	return a.mayUnname(op.NewDir, op.NewName)
 }

@@ -297,16 +297,31 @@ func (f *FS) Rmdir(ctx context.Context, dir meta.Ino, name string) error {
 func (f *FS) Rename(
 	ctx context.Context, oldDir meta.Ino, oldName string, newDir meta.Ino, newName string, flags uint32,
 ) error {
+	return f.rename(ctx, meta.Rename{OldDir: oldDir, OldName: oldName, NewDir: newDir, NewName: newName, Flags: flags})
+}
+
+// RenameWhiteout is like Rename, and leaves a whiteout of the caller under the old name. It fails with
+// fault.Unsupported while the cluster has older peers.
+func (f *FS) RenameWhiteout(
+	ctx context.Context, c Caller, oldDir meta.Ino, oldName string, newDir meta.Ino, newName string, flags uint32,
+) error {
+	return f.rename(ctx, meta.Rename{
+		OldDir: oldDir, OldName: oldName, NewDir: newDir, NewName: newName, Flags: flags | meta.RenameWhiteout,
+		UID: c.UID, GID: c.GID,
+	})
+}
+
+func (f *FS) rename(ctx context.Context, op meta.Rename) error {
 	// This look-up may see an unreleased state. That is harmless, because it only decides which directories are
 	// reported to fs/coherence as locked by the kernel (Hold), and whether to sync. The op checks the names again.
-	held := []meta.Ino{oldDir}
-	if newDir != oldDir {
-		held = append(held, newDir)
+	held := []meta.Ino{op.OldDir}
+	if op.NewDir != op.OldDir {
+		held = append(held, op.NewDir)
 	}
 	var source, target meta.Inode
 	_ = f.awaitNewest(ctx, func(v meta.View) (err error) {
-		if source, err = v.Lookup(oldDir, oldName); err == nil {
-			target, err = v.Lookup(newDir, newName)
+		if source, err = v.Lookup(op.OldDir, op.OldName); err == nil {
+			target, err = v.Lookup(op.NewDir, op.NewName)
 		}
 		return err
 	})
@@ -320,9 +335,8 @@ func (f *FS) Rename(
 			return err
 		}
 	}
-	_, err := f.store.Apply(ctx, meta.Rename{
-		OldDir: oldDir, OldName: oldName, NewDir: newDir, NewName: newName, Flags: flags, Time: f.now(),
-	})
+	op.Time = f.now()
+	_, err := f.store.Apply(ctx, op)
 	return err
 }
 

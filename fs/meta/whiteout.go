@@ -1,0 +1,43 @@
+package meta
+
+import (
+	"dfs/cluster/level"
+	"dfs/cluster/state"
+)
+
+// A whiteout is a character device with the number 0. In the upper directory of Linux's overlay file system, it hides
+// the file of the same name in a lower one. No driver has that number, so any user may create a whiteout.
+
+// IsWhiteout reports whether a file of this type and device number is a whiteout.
+func IsWhiteout(t Type, rdev uint32) bool { return t == CharDev && rdev == 0 }
+
+// whiteout returns the creation that follows a rename with RenameWhiteout.
+func (op Rename) whiteout() Create {
+	return Create{Dir: op.OldDir, Name: op.OldName, Type: CharDev, UID: op.UID, GID: op.GID, Time: op.Time}
+}
+
+func levelOfRename(op Rename) uint32 {
+	if op.Flags&RenameWhiteout != 0 || op.UID != 0 || op.GID != 0 {
+		return level.Safety
+	}
+	return level.First
+}
+
+// leaveWhiteout creates a whiteout under the name that a rename has just freed.
+func (a *apply) leaveWhiteout(op Rename) error {
+	moved, names := a.subject, len(a.ch.Names)
+	if err := a.create(op.whiteout()); err != nil {
+		return err
+	}
+	a.subject, a.ch.Names = moved, a.ch.Names[:names] // the name is listed already, and a rename lists exactly two
+	return nil
+}
+
+// mayCreateType reports whether a user other than root may create this type of file.
+func (a *apply) mayCreateType(op Create) (bool, error) {
+	if !IsWhiteout(op.Type, op.Rdev) {
+		return op.Type != CharDev && op.Type != BlockDev, nil
+	}
+	now, err := state.NewView(a.tx).Level()
+	return now >= level.Safety, err
+}

@@ -1,0 +1,58 @@
+package meta
+
+import (
+	"errors"
+	"slices"
+	"testing"
+
+	"dfs/cluster"
+	"dfs/cluster/fault"
+	"dfs/cluster/level"
+	"dfs/cluster/state"
+)
+
+func TestWhiteoutsWaitForTheirLevel(t *testing.T) {
+	op := Rename{OldDir: Root, OldName: "a", NewDir: Root, NewName: "b", Flags: RenameWhiteout}
+	if got := levelOf(op); got != level.Safety {
+		t.Errorf("a rename with a whiteout has the level %d", got)
+	}
+	op.UID = 7
+	if got, err := Decode(Encode(op)); err != nil || got != op {
+		t.Errorf("decoded %+v, %v", got, err)
+	}
+}
+
+func TestUsersMayCreateWhiteoutsButNoDevices(t *testing.T) {
+	g := newGuarded(t)
+	tmp := g.inos["tmp"]
+	want := func(what string, op Op, allowed bool) {
+		t.Helper()
+		_, err := g.roles[cluster.User].Apply(t.Context(), op)
+		if allowed && err != nil || !allowed && !errors.Is(err, fault.Permission) {
+			t.Errorf("%s: %v", what, err)
+		}
+	}
+	create := Create{Dir: tmp, Name: "hidden", Type: CharDev, UID: 7, GID: 7}
+	want("a whiteout, which older peers refuse", create, false)
+	if _, err := g.roles[cluster.Admin].Propose(state.Encode(state.SetLevel{Level: level.Safety})); err != nil {
+		t.Fatal(err)
+	}
+	want("a whiteout", create, true)
+	create.Name, create.Rdev = "device", 0x103
+	want("a device", create, false)
+	rename := Rename{OldDir: tmp, OldName: "own", NewDir: tmp, NewName: "n", Flags: RenameWhiteout}
+	want("a rename with a whiteout of root", rename, false)
+	rename.UID, rename.GID = 7, 7
+	want("a rename with a whiteout", rename, true)
+}
+
+// Mounts recognise a rename by its two names.
+func TestRenameWithAWhiteoutListsTwoNames(t *testing.T) {
+	d, dirs := driveOfCopies(t, level.Safety)
+	f := d.fileIn(dirs[1], "f")
+	r := d.do(Rename{OldDir: dirs[1], OldName: "f", NewDir: dirs[2], NewName: "g", Flags: RenameWhiteout})
+	want := []Name{{Dir: dirs[1], Name: "f", Child: f}, {Dir: dirs[2], Name: "g", Child: f}}
+	if got := d.last().Names; !slices.Equal(got, want) || r.Inode.Ino != f || d.stat(dirs[1]).Size != 1 {
+		t.Errorf("names %v, result %+v", got, r.Inode)
+	}
+}
