@@ -59,6 +59,7 @@ type Mount struct {
 
 	mounts  mount.Watch // used only by Watch
 	checked front       // likewise: the server for which the table of mounts was read last
+	built   bool        // likewise: that table has a mount that builds on the drive
 
 	mu     sync.Mutex
 	server front // nil before the mount answers requests
@@ -92,7 +93,8 @@ type Config struct {
 	OldKernel  bool          // behave as on kernels before 6.16 (tests)
 }
 
-// watchMounts checks whether another file system is mounted inside the drive.
+// watchMounts checks whether another file system is mounted inside the drive, or has it as a layer. Expiring the names
+// would break that file system.
 func (d *Mount) watchMounts() {
 	d.mu.Lock()
 	s := d.server
@@ -100,12 +102,11 @@ func (d *Mount) watchMounts() {
 	if s == nil || !s.CanExpire() {
 		return
 	}
-	if changed := d.mounts.Changed(); !changed && d.checked == s {
-		return
+	if changed := d.mounts.Changed(); changed || d.checked != s {
+		below, err := mount.Below(d.Config.Mount)
+		d.checked, d.built = s, below || err != nil
 	}
-	d.checked = s
-	below, err := mount.Below(d.Config.Mount)
-	d.Driver.CanExpire(err == nil && !below)
+	d.Driver.CanExpire(!d.built && !s.Overlaid())
 }
 
 // owes reports whether this mount has changes that are not in the log yet.

@@ -7,6 +7,7 @@ package mount
 
 import (
 	"path/filepath"
+	"strings"
 
 	"dfs/cluster/fault"
 	"dfs/cluster/mountinfo"
@@ -39,7 +40,7 @@ func At(point string) (*mountinfo.Mount, error) {
 	return at, nil
 }
 
-// Below reports whether a file system is mounted inside point.
+// Below reports whether a file system is mounted inside point, or is an overlay with a layer there.
 func Below(point string) (bool, error) {
 	all, err := Table()
 	if err != nil {
@@ -48,6 +49,10 @@ func Below(point string) (bool, error) {
 	prefix := filepath.Clean(point) + string(filepath.Separator)
 	for _, i := range all {
 		if len(i.Point) > len(prefix) && i.Point[:len(prefix)] == prefix {
+			return true, nil
+		}
+		layer := strings.Contains(i.FSOptions, "="+prefix) || strings.Contains(i.FSOptions, ":"+prefix)
+		if layer && i.Type == "overlay" {
 			return true, nil
 		}
 	}

@@ -23,6 +23,7 @@ type raw struct {
 	fs                 *vfs.FS
 	refs               refs
 	moves              moves
+	overlays           overlays
 	calls              calls
 	meter              *mount.Meter
 	direct             sync.Map      // handles whose pages the kernel does not cache
@@ -231,10 +232,15 @@ func (r *raw) Rmdir(_ <-chan struct{}, h *fuse.InHeader, name string) fuse.Statu
 func (r *raw) Rename(_ <-chan struct{}, in *fuse.RenameIn, oldName, newName string) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
-	if in.Flags&^uint32(meta.RenameNoReplace|meta.RenameExchange) != 0 {
-		return fuse.EINVAL // RENAME_WHITEOUT is not supported
+	var err error
+	switch {
+	case in.Flags&^uint32(meta.RenameNoReplace|meta.RenameExchange|meta.RenameWhiteout) != 0:
+		return fuse.EINVAL
+	case in.Flags&meta.RenameWhiteout != 0:
+		err = r.renameWhiteout(ctx, in, oldName, newName)
+	default:
+		err = r.fs.Rename(ctx, meta.Ino(in.NodeId), oldName, meta.Ino(in.Newdir), newName, in.Flags)
 	}
-	err := r.fs.Rename(ctx, meta.Ino(in.NodeId), oldName, meta.Ino(in.Newdir), newName, in.Flags)
 	return r.nameChangeStatus(err, entry{in.NodeId, oldName}, entry{in.Newdir, newName})
 }
 

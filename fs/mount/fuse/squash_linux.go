@@ -249,7 +249,7 @@ func (s *squash) Tmpfile(c <-chan struct{}, in *fuse.CreateIn, out *fuse.CreateO
 func (s *squash) Mknod(c <-chan struct{}, in *fuse.MknodIn, name string, out *fuse.EntryOut) fuse.Status {
 	r := s.check(&in.InHeader)
 	defer r.end()
-	if t := typeOf(in.Mode); r != nil && (t == meta.CharDev || t == meta.BlockDev) {
+	if t := typeOf(in.Mode); r != nil && (t == meta.CharDev || t == meta.BlockDev) && !meta.IsWhiteout(t, in.Rdev) {
 		return fuse.EPERM
 	}
 	if st := r.enter(in.NodeId); !st.Ok() {

@@ -1,0 +1,52 @@
+package fuse
+
+import (
+	"maps"
+	"sync"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+
+	"dfs/cluster/fault"
+	"dfs/fs/meta"
+)
+
+// Linux's overlay file system keeps the kernel's entries for the names in its layers, and never looks them up again.
+// After an expiry of all names these entries are invalid for good, and programs in the overlay get ESTALE. If the
+// overlay is mounted inside the drive, it is detached. So names must not be expired while the drive is a layer.
+//
+// The overlay of a container is not in the daemon's table of mounts. But each overlay with an upper directory on the
+// drive begins by trying RENAME_WHITEOUT in its work directory, and keeps a reference to that directory until it ends.
+
+// overlays has the directories in which a rename has left a whiteout.
+type overlays struct {
+	mu   sync.Mutex
+	dirs map[meta.Ino]bool
+}
+
+// renameWhiteout answers a RENAME with the flag RENAME_WHITEOUT.
+func (r *raw) renameWhiteout(ctx *call, in *fuse.RenameIn, oldName, newName string) error {
+	dir := meta.Ino(in.NodeId)
+	err := r.fs.RenameWhiteout(ctx, callerOf(&in.InHeader), dir, oldName, meta.Ino(in.Newdir), newName, in.Flags)
+	if fault.KindOf(err) == fault.Unsupported { // the format level is too low; EINVAL means "no such flag"
+		return fault.Because("rename", fault.Invalid, err)
+	}
+	if err != nil {
+		return err
+	}
+	r.overlays.mu.Lock()
+	defer r.overlays.mu.Unlock()
+	if r.overlays.dirs == nil {
+		r.overlays.dirs = map[meta.Ino]bool{}
+	}
+	r.overlays.dirs[dir] = true
+	return nil
+}
+
+// Overlaid reports whether an overlay may have its upper directory on this mount.
+func (s *Server) Overlaid() bool {
+	o := &s.raw.overlays
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	maps.DeleteFunc(o.dirs, func(dir meta.Ino, _ bool) bool { return !s.raw.refs.has(dir) })
+	return len(o.dirs) > 0
+}

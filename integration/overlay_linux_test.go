@@ -1,0 +1,125 @@
+package integration
+
+import (
+	"bufio"
+	"io"
+	"os"
+	"os/exec"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"dfs/fs/coherence"
+	"dfs/integration/harness"
+)
+
+// overlayScript uses an overlay whose directories are all in $1, with the further options $2. It waits for a line
+// between changing the overlay and showing it.
+const overlayScript = `cd "$1"
+mkdir lower lower/dir lower/emptied upper work merged
+for f in kept changed moved removed dir/inner emptied/old; do echo $f > lower/$f; done
+overlay() { mount -t overlay overlay -o "lowerdir=$PWD/lower,upperdir=$PWD/upper,workdir=$PWD/work$1" merged; }
+show() { (cd merged && grep -r . | LC_ALL=C sort | xargs); }
+overlay "$2"
+echo more >> merged/changed
+mv merged/moved merged/dir/arrived
+rm merged/removed
+rm -r merged/emptied
+mkdir merged/emptied
+echo new > merged/emptied/new
+show
+read line
+show
+umount merged
+overlay "$2"
+show
+umount merged
+`
+
+const overlayShows = "changed:changed changed:more dir/arrived:moved dir/inner:dir/inner emptied/new:new kept:kept\n"
+
+// useOverlay runs overlayScript in dir, in a mount namespace that the daemons do not see. It calls meanwhile while the
+// overlay is mounted.
+func useOverlay(t *testing.T, dir string, rootless bool, meanwhile func()) {
+	t.Helper()
+	if err := os.Mkdir(dir, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	args := []string{"--mount", "sh", "-ec", overlayScript, "sh", dir, ""}
+	if rootless {
+		args = []string{"--map-root-user", "--mount", "sh", "-ec", overlayScript, "sh", dir, ",userxattr"}
+	}
+	cmd := exec.CommandContext(t.Context(), "unshare", args...)
+	var complaints strings.Builder
+	cmd.Stderr = &complaints
+	in, _ := cmd.StdinPipe()
+	out, _ := cmd.StdoutPipe()
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	lines := bufio.NewReader(out)
+	first, err := lines.ReadString('\n')
+	if err == nil {
+		meanwhile()
+	}
+	io.WriteString(in, "\n")
+	rest, _ := io.ReadAll(lines)
+	if err := cmd.Wait(); err != nil || first+string(rest) != strings.Repeat(overlayShows, 3) {
+		t.Fatalf("%v: %s\nthe overlay shows:\n%s%s", err, &complaints, first, rest)
+	}
+}
+
+func needOverlay(t *testing.T) {
+	const try = `mount -t tmpfs tmpfs "$0"; cd "$0"; mkdir a b c; mount -t overlay overlay -o lowerdir=a:b c`
+	err := exec.Command("unshare", "--map-root-user", "--mount", "sh", "-ec", try, t.TempDir()).Run()
+	if err != nil || os.Geteuid() != 0 {
+		t.Skip("needs root, user namespaces and the overlay file system")
+	}
+}
+
+// The drive can have all directories of an overlay, also of one in a user namespace. Other mounts see the whiteouts.
+func TestDriveUnderAnOverlay(t *testing.T) {
+	harness.Together(t)
+	needOverlay(t)
+	// On newer kernels a late lease breaks an overlay in its first seconds (docs/limits.md).
+	c := harness.Start(t, 2, harness.Options{Env: oldKernel})
+	for name, rootless := range map[string]bool{"root": false, "rootless": true} {
+		useOverlay(t, c.Peer(1).Path(name), rootless, func() {})
+		for _, hidden := range []string{"moved", "removed"} {
+			var st syscall.Stat_t
+			err := syscall.Lstat(c.Peer(2).Path(name, "upper", hidden), &st)
+			if err != nil || st.Mode != syscall.S_IFCHR || st.Rdev != 0 {
+				t.Errorf("%s: %s is no whiteout on the other mount: mode %o, %v", name, hidden, st.Mode, err)
+			}
+		}
+	}
+	// The drive takes neither of the kernel's two levels of stacked file systems.
+	harness.Shell(t, t.TempDir(), `mkdir empty first second; unshare --mount sh -ec '
+		mount -t overlay overlay -o "lowerdir=$0:empty" first
+		mount -t overlay overlay -o lowerdir=first:empty second
+		cat second/kept' "$0"`, c.Peer(1).Path("root", "lower"))
+}
+
+// Conflicts with another mount and a lost lease make a daemon expire all names, unless that would break an overlay.
+func TestOverlayOutlivesConflictsAndLeases(t *testing.T) {
+	if !harness.Soak() {
+		t.Skip("waits until cached names have timed out: set DFS_SOAK")
+	}
+	needOverlay(t)
+	c := harness.Start(t, 3, harness.Options{})
+	useOverlay(t, c.Peer(1).Path("overlay"), true, func() {
+		after(coherence.GuardedValidity + 5*time.Second)
+		var both sync.WaitGroup
+		both.Go(func() { churn(t, c.Peer(1), c.Peer(2), "one", 20) })
+		both.Go(func() { churn(t, c.Peer(2), c.Peer(1), "two", 20) })
+		both.Wait()
+		c.Peer(1).FreezeDaemon()
+		if err := put(c.Peer(2).Path("after the lease"), nil); err != nil {
+			t.Error(err)
+		}
+		c.Peer(1).Thaw()
+		c.Peer(1).WaitReady()
+	})
+}
