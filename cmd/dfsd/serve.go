@@ -156,9 +156,16 @@ func awaitEnd(ctx context.Context, ended <-chan error, cfg Config, log *slog.Log
 	case <-late.C:
 		log.Error("the peer did not end in time; unflushed bytes are lost", "after", endWithin)
 		if cfg.Mount != "" {
-			cli.Detach(cfg.Mount)
+			detach(cfg.Mount, log)
 		}
 		return nil
+	}
+}
+
+// detach removes the mount of a daemon that could not unmount it.
+func detach(point string, log *slog.Logger) {
+	if err := cli.Detach(point); err != nil {
+		log.Warn("a dead mount may be left; the next start replaces it", "mount", point, "err", err)
 	}
 }
 

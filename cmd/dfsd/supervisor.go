@@ -208,7 +208,7 @@ func (s *supervisor) clear() {
 	mounts, _ := cli.Mounts()
 	for _, m := range mounts {
 		if m.Data == s.cfg.Data {
-			cli.Detach(m.Point)
+			detach(m.Point, s.log)
 		}
 	}
 }
