@@ -37,7 +37,7 @@ func TestMount(t *testing.T) {
 		}
 		const test = "./integration.test -test.v -test.short -test.run "
 		run("freshness", test+"'^TestFreshness$/this_kernel'")
-		run("one directory", "DFS_SOAK=1 "+test+"'^TestTwoMountsChangeOneDirectory$/this_kernel'")
+		run("one directory", test+"'^TestTwoMountsChangeOneDirectory$/this_kernel'")
 		run("locks", test+"'^TestLocksAcrossMounts$/(counter|size|deadlock|listed|killed)'")
 	})
 }

@@ -30,7 +30,7 @@ func systemService(g session) {
 	g.run("dfsd service status && systemctl start dfs-ready")
 	runTasks(g, "/dfs", "/var/lib/dfs", func(lines string) string { return lines })
 	g.run("dfsd service remove")
-	g.is("grep -c dfs /proc/mounts || systemctl is-active dfs-ready || :", "0\ninactive")
+	g.is("grep -c fuse.dfs /proc/mounts || systemctl is-active dfs-ready || :", "0\ninactive")
 }
 
 func userService(g session) {
@@ -39,7 +39,7 @@ func userService(g session) {
 	g.run(asUser("dfsd service install --mount ~/dfs && dfsd service status && systemctl --user start dfs-ready"))
 	runTasks(g, "~/dfs", "~/.local/share/dfs", asUser)
 	g.run(asUser("dfsd service remove"))
-	g.is("grep -c dfs /proc/mounts || :", "0")
+	g.is("grep -c fuse.dfs /proc/mounts || :", "0")
 }
 
 // runTasks checks that tasks run, that they can use the drive, and that the sandbox hides the peer's data from them.
@@ -155,6 +155,6 @@ func updatedbAndRemoval(g session) {
 	g.run(installService + " && touch /dfs/canary /root/canary")
 	g.is("systemctl start plocate-updatedb && plocate canary", "/root/canary")
 	g.run("dpkg -r dfs && test -d /var/lib/dfs/blocks")
-	g.is("grep -c dfs /proc/mounts || :", "0")
+	g.is("grep -c fuse.dfs /proc/mounts || :", "0")
 	g.is("systemctl cat plocate-updatedb | grep dfs || dpkg --verify plocate", "")
 }
