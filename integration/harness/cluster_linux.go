@@ -47,6 +47,7 @@ type Options struct {
 	Copies int                // 0: auto
 	From   string             // directory of the programs that the peers run, see Peer.From
 	Net    bool               // gives each peer a network namespace, see Net
+	Far    bool               // with Net: packets can be delayed and lost, see Cluster.Distance
 	Behind map[int]Barrier    // with Net: what keeps others from dialling a peer
 }
 
@@ -84,6 +85,7 @@ func Start(t testing.TB, n int, o Options) *Cluster {
 	}
 	if o.Net {
 		c.net = newNet(t)
+		c.net.far = o.Far
 	}
 	t.Cleanup(c.cleanup)
 	for range n {

@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"runtime"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -22,6 +23,9 @@ type Net struct {
 	t      testing.TB
 	middle space   // the switch, with the ports p1, p2, ... for the peers
 	spaces []space // one for each peer
+
+	far      bool // the cables to the switch are long ones
+	distance atomic.Pointer[distance]
 }
 
 // Barrier keeps others from dialling a peer that can dial them.
@@ -89,7 +93,11 @@ func (n *Net) plug(behind Barrier) string {
 		outer = n.newSpace() // the router
 	}
 	addr := fmt.Sprintf("10.9.0.%d", i)
-	n.cable(n.middle, cable, outer, "eth0", addr)
+	if n.far {
+		n.longCable(n.middle, cable, outer, "eth0", addr)
+	} else {
+		n.cable(n.middle, cable, outer, "eth0", addr)
+	}
 	n.run(n.middle, "ip", "link", "set", cable, "master", "switch")
 	switch behind {
 	case Firewall:
@@ -115,6 +123,12 @@ func (n *Net) cable(near space, nearName string, far space, farName, addr string
 	n.t.Helper()
 	n.run(near, "ip", "link", "add", nearName, "type", "veth", "peer", "name", farName, "netns",
 		fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), far.Fd()))
+	n.connect(near, nearName, far, farName, addr)
+}
+
+// connect switches both ends of a cable on.
+func (n *Net) connect(near space, nearName string, far space, farName, addr string) {
+	n.t.Helper()
 	n.run(near, "ip", "link", "set", nearName, "up")
 	n.run(far, "ip", "link", "set", "lo", "up")
 	n.run(far, "ip", "addr", "add", addr+"/24", "dev", farName)

@@ -1,0 +1,97 @@
+package harness
+
+import (
+	"math/rand/v2"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// distance is what long cables do to the packets that a peer sends.
+type distance struct {
+	delay time.Duration
+	loss  float64 // share of the packets
+}
+
+// Distance delays every packet between two peers, in each direction, and drops a share of them. It needs Options.Far.
+func (c *Cluster) Distance(delay time.Duration, loss float64) {
+	c.net.distance.Store(&distance{delay, loss})
+}
+
+// longCable is like cable, but this process carries the packets, because not every kernel can delay them (netem).
+func (n *Net) longCable(near space, nearName string, far space, farName, addr string) {
+	n.t.Helper()
+	var work sync.WaitGroup
+	n.t.Cleanup(work.Wait)
+	a, b := n.tap(near, nearName), n.tap(far, farName)
+	random := rand.New(rand.NewPCG(1, uint64(len(n.spaces))))
+	work.Go(func() { carry(a, b, func() (time.Duration, bool) { return 0, false }) })
+	work.Go(func() {
+		carry(b, a, func() (time.Duration, bool) {
+			if d := n.distance.Load(); d != nil {
+				return d.delay, random.Float64() < d.loss
+			}
+			return 0, false
+		})
+	})
+	n.connect(near, nearName, far, farName, addr)
+}
+
+// tap creates a network device whose packets are read from the returned file, and written to it.
+func (n *Net) tap(s space, name string) (f *os.File) {
+	n.t.Helper()
+	err := s.in(func() error {
+		device, err := unix.NewIfreq(name)
+		if err != nil {
+			return err
+		}
+		device.SetUint16(unix.IFF_TAP | unix.IFF_NO_PI)
+		fd, err := unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
+		if err != nil {
+			return err
+		}
+		if err := unix.IoctlIfreq(fd, unix.TUNSETIFF, device); err != nil {
+			unix.Close(fd)
+			return err
+		}
+		f = os.NewFile(uintptr(fd), name)
+		return nil
+	})
+	if err != nil {
+		Lacks(n.t, "no tap devices here: "+err.Error())
+	}
+	n.t.Cleanup(func() { f.Close() })
+	return f
+}
+
+// carry passes packets on in their order, until from is closed. fate decides on each.
+func carry(from, to *os.File, fate func() (delay time.Duration, lost bool)) {
+	type packet struct {
+		due   time.Time
+		bytes []byte
+	}
+	cable := make(chan packet, 1<<14)
+	var work sync.WaitGroup
+	defer work.Wait()
+	defer close(cable)
+	work.Go(func() {
+		for p := range cable {
+			if wait := time.Until(p.due); wait > 0 {
+				<-time.After(wait)
+			}
+			_, _ = to.Write(p.bytes) // the device may be down
+		}
+	})
+	for buf := make([]byte, 1<<16); ; {
+		size, err := from.Read(buf)
+		if err != nil {
+			return
+		}
+		if delay, lost := fate(); !lost {
+			cable <- packet{time.Now().Add(delay), slices.Clone(buf[:size])}
+		}
+	}
+}

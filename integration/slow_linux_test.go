@@ -1,0 +1,99 @@
+package integration
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"dfs/integration/harness"
+)
+
+// Slow machines and links make the drive slow, but cause no error. The cluster starts healthy, and is slowed down from
+// one moment to the next.
+func TestSlowIsNoError(t *testing.T) {
+	if !harness.Soak() {
+		t.Skip("takes minutes; set DFS_SOAK")
+	}
+	each := func(slow func(*harness.Peer) func()) func(*harness.Cluster) {
+		return func(c *harness.Cluster) {
+			for _, p := range c.Peers() {
+				slow(p)
+			}
+		}
+	}
+	for _, test := range []struct {
+		name string
+		o    harness.Options
+		slow func(*harness.Cluster)
+	}{
+		{"a twentieth of a core", harness.Options{}, each(func(p *harness.Peer) func() { return p.Throttle(20) })},
+		{"a twentieth of each second", harness.Options{Env: oldKernel},
+			each(func(p *harness.Peer) func() { return p.Stutter(20, time.Second) })},
+		{"far and lossy", harness.Options{Net: true, Far: true},
+			func(c *harness.Cluster) { c.Distance(300*time.Millisecond, 0.02) }},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			harness.Together(t)
+			tree := mixedTree(t)
+			test.o.Copies = 2 // so some reads need another peer
+			c := harness.Start(t, 3, test.o)
+			writer := others(c, c.Leader(t, c.Peer(1)))[0]
+			test.slow(c)
+			defer logTroubles(t, c)
+			began := time.Now()
+			if out, err := exec.Command("cp", "-r", tree, writer.Path("tree")).CombinedOutput(); err != nil {
+				t.Fatalf("cp: %v\n%s", err, out)
+			}
+			if out, err := exec.Command("sync", writer.Path("tree", "large")).CombinedOutput(); err != nil {
+				t.Fatalf("sync: %v\n%s", err, out)
+			}
+			t.Logf("copied after %v", time.Since(began).Round(time.Second))
+			for _, p := range others(c, writer) {
+				harness.Same(t, p.Mount, harness.ReadTree(t, p.Path("tree")), harness.ReadTree(t, tree))
+				if err := errors.Join(put(p.Path("note"), content(1, 5000)), os.Remove(p.Path("note"))); err != nil {
+					t.Error(err)
+				}
+				t.Logf("read and changed on another mount after %v", time.Since(began).Round(time.Second))
+			}
+			// The task outlasts several renewals of its session, and must not be started again.
+			if out, code := writer.Ctl("run", "--at-most-once", "--", "sleep", "15"); code != 0 {
+				t.Errorf("a task ended with %d: %s", code, out)
+			}
+		})
+	}
+}
+
+// mixedTree returns a directory with 59 small files in a few directories, and a large file.
+func mixedTree(t *testing.T) string {
+	tree := t.TempDir()
+	err := put(filepath.Join(tree, "large"), content(0, 5<<20))
+	for i := range 59 {
+		dir := filepath.Join(tree, fmt.Sprint("dir", i%6))
+		file := filepath.Join(dir, fmt.Sprint(i))
+		err = errors.Join(err, os.MkdirAll(dir, 0o755), put(file, content(uint64(i), 20*i*i)))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return tree
+}
+
+// logTroubles tells how often the peers have lost links, leases and leaders.
+func logTroubles(t *testing.T, c *harness.Cluster) {
+	var logs []byte
+	for _, p := range c.Peers() {
+		log, err := os.ReadFile(p.Log)
+		if err != nil {
+			t.Error(err)
+		}
+		logs = append(logs, log...)
+	}
+	for _, text := range []string{"link given up", "its lease had ended", "leading=true", "put failed", "cut off"} {
+		t.Logf("%q: %d times", text, strings.Count(string(logs), text))
+	}
+}
