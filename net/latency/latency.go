@@ -1,4 +1,5 @@
-// Package latency counts how long requests take, in classes, for the histograms of the metrics.
+// Package latency counts how long requests take, in classes, for the histograms of the metrics. It also estimates
+// delays, and stretches time limits by them (DESIGN.md).
 package latency
 
 import (

@@ -42,7 +42,7 @@ func (n *Net) welcome(ctx context.Context, s *unidentifiedConn) {
 	raw := s.conn
 	w := n.watched(raw)
 	secure := tls.Server(w, n.server)
-	hctx, cancel := context.WithTimeout(ctx, n.o.Handshake)
+	hctx, cancel := context.WithTimeout(ctx, n.Stretch(n.o.Handshake))
 	err := secure.HandshakeContext(hctx)
 	cancel()
 	if err != nil {

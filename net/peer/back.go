@@ -86,7 +86,7 @@ func (n *Net) caller(id cluster.PeerID) *conn {
 	c := n.control[id]
 	n.mu.Unlock()
 	if c == nil || c.way == Relayed || c.ctx.Err() != nil ||
-		time.Duration(n.clock()-c.wire.heard.Load()) > n.o.Silence {
+		time.Duration(n.clock()-c.wire.heard.Load()) > n.Stretch(n.o.Silence) {
 		return nil
 	}
 	return c
@@ -129,7 +129,7 @@ func (n *Net) askBack(ctx context.Context, to cluster.PeerID) (net.Conn, error) 
 // takeBack passes a connection that this peer asked for to the call that waits for it.
 func (n *Net) takeBack(c *tls.Conn, raw net.Conn) {
 	var k ticket
-	c.SetDeadline(time.Now().Add(n.o.Handshake))
+	c.SetDeadline(time.Now().Add(n.Stretch(n.o.Handshake)))
 	_, err := io.ReadFull(c, k[:])
 	c.SetDeadline(time.Time{})
 	if err != nil || !n.tickets.redeem(k, raw) {
@@ -167,7 +167,7 @@ func (n *Net) lend(c *conn, m dialMe) {
 
 // dialBack opens the connection of s and shows the ticket.
 func (n *Net) dialBack(ctx context.Context, s *unidentifiedConn, addr string, k ticket) error {
-	ctx, cancel := context.WithTimeout(ctx, n.o.Handshake)
+	ctx, cancel := context.WithTimeout(ctx, n.Stretch(n.o.Handshake))
 	defer cancel()
 	raw, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
 	if err != nil {

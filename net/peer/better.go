@@ -55,7 +55,7 @@ func (p *pipe) improve(ctx context.Context, c *conn) {
 
 // reachable reports whether a connection to the peer can be opened by the worst way given, or a better one.
 func (p *pipe) reachable(ctx context.Context, worst Way) bool {
-	ctx, cancel := context.WithTimeout(ctx, p.net.o.Handshake)
+	ctx, cancel := context.WithTimeout(ctx, p.net.Stretch(p.net.o.Handshake))
 	defer cancel()
 	raw, err := p.net.pass(ctx, p.peer, p.peer, worst)
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 
 	"dfs/cluster"
 	"dfs/cluster/fault"
+	"dfs/net/latency"
 	"dfs/net/wire"
 )
 
@@ -17,7 +18,7 @@ import (
 func (n *Net) Call(ctx context.Context, to cluster.PeerID, req, reply wire.Message) error {
 	if _, ok := ctx.Deadline(); !ok {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, n.o.CallTimeout)
+		ctx, cancel = context.WithTimeout(ctx, latency.Stretch(n.o.CallTimeout, n.Delay(to)))
 		defer cancel()
 	}
 	if ctx.Err() != nil {

@@ -25,7 +25,7 @@ type stream struct {
 
 // DialGossip opens a gossip stream to a peer.
 func (n *Net) DialGossip(ctx context.Context, to cluster.PeerID) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, n.o.Handshake)
+	ctx, cancel := context.WithTimeout(ctx, n.Stretch(n.o.Handshake))
 	defer cancel()
 	l, err := n.open(ctx, to, protoGossip, Relayed)
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 
 	"dfs/cluster"
 	"dfs/cluster/fault"
+	"dfs/net/latency"
 	"dfs/net/wire"
 )
 
@@ -24,7 +25,8 @@ type link struct {
 	turn    atomic.Uint32 // selects the next bulk pipe
 	rtt     atomic.Int64  // smoothed round-trip time in nanoseconds
 	least   atomic.Int64  // see Net.Distance
-	at      atomic.Value  // string: the address that answered last
+	pings   latency.Delay
+	at      atomic.Value // string: the address that answered last
 }
 
 // pipe keeps one connection to a peer. It dials when a call or notice needs the connection, and again after the
@@ -178,7 +180,7 @@ func (p *pipe) get(ctx context.Context) (*conn, error) {
 	}
 	var limit <-chan time.Time
 	if again {
-		timer := time.NewTimer(redialWait)
+		timer := time.NewTimer(latency.Stretch(redialWait, p.link.delay()))
 		defer timer.Stop()
 		limit = timer.C
 	}
@@ -232,7 +234,7 @@ func (p *pipe) peek() *conn {
 
 // connect dials once, wakes the waiting calls and runs the connection.
 func (p *pipe) connect(ctx context.Context, done chan struct{}) {
-	hctx, cancel := context.WithTimeout(ctx, p.net.o.Handshake)
+	hctx, cancel := context.WithTimeout(ctx, latency.Stretch(p.net.o.Handshake, p.link.delay()))
 	c, err := p.handshake(hctx)
 	if err == nil {
 		// The server checks our certificate after our side of the handshake has ended: only its first answer proves
@@ -345,7 +347,9 @@ func (p *pipe) handshake(ctx context.Context) (*conn, error) {
 func (p *pipe) measure(first func()) func(sent int64) {
 	return func(sent int64) {
 		if p.lead == nil {
-			took := max(p.net.clock()-sent, 1)
+			now := p.net.clock()
+			took := max(now-sent, 1)
+			p.link.pings.Took(time.Duration(now), time.Duration(took))
 			p.link.least.Store(nextLeast(p.link.least.Load(), took))
 			if old := p.link.rtt.Load(); old != 0 {
 				took = max(old+(took-old)/8, 1)

@@ -13,6 +13,7 @@ import (
 	"dfs/cluster"
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
+	"dfs/net/latency"
 	"dfs/net/wire"
 )
 
@@ -53,12 +54,14 @@ type Net struct {
 	tickets tickets
 	traffic traffic
 	tallies tallies
+	pauses  latency.Delay // of this process
 	server  *tls.Config
 	toSelf  chan note
 	begun   chan struct{} // closed when Run starts
 
 	accepted atomic.Uint64 // connections accepted so far; numbers them in order
 	looked   atomic.Int64  // when watch last checked the connections; clock
+	slowest  atomic.Int64  // see Slowest
 	lending  atomic.Int32  // dials in progress for peers that asked for them
 	found    atomic.Bool   // some member has dialled this peer
 	sought   atomic.Int64  // when a member last used a connection that it had not dialled; clock

@@ -22,7 +22,8 @@ type Identity interface {
 	Verify(chain []*x509.Certificate) (cluster.PeerID, error)
 }
 
-// Options configure a Net. Identity and Addrs are required; the zero value of every other field works.
+// Options configure a Net. Identity and Addrs are required; the zero value of every other field works. The time
+// limits are those for healthy machines and links, see Net.Delay.
 type Options struct {
 	Identity Identity
 

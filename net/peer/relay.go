@@ -112,7 +112,7 @@ func (n *Net) relaysTo(ctx context.Context, to cluster.PeerID) []cluster.PeerID 
 	slices.SortFunc(all, nearest)
 	all = all[:min(len(all), askedMax)]
 
-	ctx, cancel := context.WithTimeout(ctx, askedTime)
+	ctx, cancel := context.WithTimeout(ctx, n.Stretch(askedTime))
 	defer cancel()
 	var asking sync.WaitGroup
 	for i := range all {
@@ -170,7 +170,7 @@ const (
 // takePass serves a connection for protoPass that another member has opened.
 func (n *Net) takePass(ctx context.Context, c *tls.Conn, s *unidentifiedConn, from cluster.PeerID) {
 	var to cluster.PeerID
-	c.SetDeadline(time.Now().Add(n.o.Handshake))
+	c.SetDeadline(time.Now().Add(n.Stretch(n.o.Handshake)))
 	_, err := io.ReadFull(c, to[:])
 	if err == nil && to == n.self {
 		if _, err = c.Write([]byte{passed}); err == nil {
@@ -222,7 +222,7 @@ func (n *Net) reach(ctx context.Context, to cluster.PeerID) (net.Conn, error) {
 	if !n.o.Allowed(to) || n.near(to) == nil && n.caller(to) == nil {
 		return nil, fault.New("relay", fault.Unreachable, "no link with %s", to.Short())
 	}
-	ctx, cancel := context.WithTimeout(ctx, n.o.Handshake)
+	ctx, cancel := context.WithTimeout(ctx, n.Stretch(n.o.Handshake))
 	defer cancel()
 	return n.pass(ctx, to, to, Inbound)
 }

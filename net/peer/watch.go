@@ -11,6 +11,7 @@ import (
 	"dfs/cluster"
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
+	"dfs/net/latency"
 	"dfs/net/wire"
 )
 
@@ -30,9 +31,11 @@ func (n *Net) watch(ctx context.Context) {
 		now := n.clock()
 		// After this process itself was stopped, silence proves nothing about the other peers.
 		stopped := time.Duration(now-last) > n.o.Silence/2+n.o.Ping
+		n.measureDelays(now, time.Duration(now-last)-n.o.Ping)
 		last = now
 		n.looked.Store(now)
 		for _, c := range conns {
+			c.delay.Store(int64(n.Delay(c.peer)))
 			if stopped {
 				c.resetSilence(now)
 			}
@@ -80,7 +83,7 @@ func (n *Net) Silent(id cluster.PeerID) bool {
 	p.mu.Lock()
 	c, fails := p.conn, p.fails
 	now := n.clock()
-	slow := p.dial != nil && time.Duration(now-p.began) > n.o.Quiet
+	slow := p.dial != nil && time.Duration(now-p.began) > latency.Stretch(n.o.Quiet, l.delay())
 	p.mu.Unlock()
 	stopped := time.Duration(now-n.looked.Load()) > n.o.Quiet/2+n.o.Ping // this process was stopped, not the peer
 	if c == nil || c.ctx.Err() != nil {
@@ -96,7 +99,8 @@ func (n *Net) Silent(id cluster.PeerID) bool {
 // late reports whether the other side of a connection has not answered a ping for longer than Options.Quiet.
 func (n *Net) late(c *conn) bool {
 	pinged := c.pinged.Load()
-	return pinged != 0 && time.Duration(n.clock()-max(pinged, c.wire.heard.Load(), c.progress.Load())) > n.o.Quiet
+	return pinged != 0 && time.Duration(n.clock()-max(pinged, c.wire.heard.Load(), c.progress.Load())) >
+		c.stretch(n.o.Quiet)
 }
 
 // ping sends a ping unless the last one is still unanswered.
@@ -109,9 +113,9 @@ func (c *conn) ping() {
 	}
 }
 
-// resetSilence restarts the times that judge checks.
+// resetSilence restarts the times that judge checks. The time of the ping stays, because its answer measures the delay.
 func (c *conn) resetSilence(now int64) {
-	for _, t := range []*atomic.Int64{&c.pinged, &c.reading, &c.writing} {
+	for _, t := range []*atomic.Int64{&c.reading, &c.writing} {
 		if old := t.Load(); old != 0 {
 			t.CompareAndSwap(old, now)
 		}
@@ -140,19 +144,21 @@ func (c *conn) judge(now int64) error {
 		return since(max(began, last))
 	}
 	o := &c.net.o
-	heard := c.wire.heard.Load()
+	heard, frameTime := c.wire.heard.Load(), c.stretch(o.FrameTime)
 	switch {
-	case moving(c.reading.Load(), heard) > o.FrameTime:
+	case moving(c.reading.Load(), heard) > frameTime:
 		return fault.New("link", fault.Timeout, "a frame did not arrive in time")
-	case moving(c.writing.Load(), c.progress.Load()) > o.FrameTime:
+	case moving(c.writing.Load(), c.progress.Load()) > frameTime:
 		return fault.New("link", fault.Timeout, "a frame did not leave in time")
-	case !c.dialled && since(heard) > o.Idle:
+	case !c.dialled && since(heard) > c.stretch(o.Idle):
 		return fault.New("link", fault.Timeout, "idle")
 	}
 	if pinged := c.pinged.Load(); c.dialled && pinged != 0 {
-		limit := o.Silence
+		limit := c.stretch(o.Silence)
 		if c.bulk {
-			limit = o.FrameTime
+			limit = frameTime
+		} else if !c.answered.Load() { // otherwise the delay of a very slow link could never be measured
+			limit = max(limit, o.Handshake)
 		}
 		if since(max(pinged, heard, c.progress.Load())) > limit {
 			return errSilent

@@ -1,0 +1,52 @@
+package latency
+
+import (
+	"testing"
+	"time"
+)
+
+func TestStretch(t *testing.T) {
+	for delay, want := range map[time.Duration]time.Duration{
+		0: time.Second, Usual: time.Second, 3 * Usual: 3 * time.Second, time.Hour: StretchMax * time.Second,
+	} {
+		if got := Stretch(time.Second, delay); got != want {
+			t.Errorf("a delay of %v stretches a second to %v", delay, got)
+		}
+	}
+	if forever := 100 * 365 * 24 * time.Hour; Stretch(forever, time.Hour) < forever {
+		t.Error("a long limit overflows")
+	}
+}
+
+func TestDelayFollowsFrequentDelaysOnly(t *testing.T) {
+	var d Delay
+	var now time.Duration
+	answers := func(n int, took time.Duration) {
+		for range n {
+			now += max(took, 100*time.Millisecond)
+			d.Took(now, took)
+		}
+	}
+	want := func(what string, delay time.Duration) {
+		t.Helper()
+		if got := d.At(now); got != delay {
+			t.Errorf("%s: %v instead of %v", what, got, delay)
+		}
+	}
+	for range often - 1 {
+		answers(20, time.Millisecond)
+		answers(1, time.Minute)
+	}
+	want("after a few freezes", time.Millisecond)
+	answers(10*seconds, time.Millisecond)
+	answers(often, time.Second)
+	want("slow", time.Second)
+	answers(10*seconds, time.Millisecond)
+	want("fast again", time.Millisecond)
+	answers(often, time.Minute)
+	want("very slow", StretchMax*Usual)
+	now += forget + 1
+	want("long after the last answer", 0)
+	answers(1, time.Second)
+	want("back", 0)
+}
