@@ -4,7 +4,7 @@ import "testing"
 
 // A new leader does not wait for a mount that abstains. The mount gets a lease once it asks again.
 func TestAbstainingMountDelaysNothing(t *testing.T) {
-	tab := NewTable(0, nil, false)
+	tab := shortTable(0, nil, false)
 	tab.Committed(0, 5, 1)
 	h := NewHolder(true, 1)
 	h.Acked(NewSeen(5, nil), nil)

@@ -21,6 +21,10 @@ type simulation struct {
 	seen    []Seen // indexes that each kernel has acknowledged
 	stuck   []bool
 	mail    []func()
+
+	long  bool          // the lengths of leases vary
+	limit time.Duration // in the log
+	deaf  []bool        // holders that are cut off
 }
 
 // later queues fn to run at some time, or drops it.
@@ -39,8 +43,35 @@ func (w *simulation) elect(removedLately bool) {
 		w.past = append(w.past[max(0, len(w.past)-1):], w.tab)
 	}
 	w.tab, w.own = NewTable(w.now, members, removedLately), w.commit+1
-	for _, h := range w.holders {
-		h.LeaderChanged()
+	if !w.long {
+		w.tab.Limited(w.now, Length)
+	}
+	for i, h := range w.holders {
+		if !w.deaf[i] {
+			h.LeaderChanged()
+		}
+	}
+}
+
+// vary changes the lengths that holders need, cuts holders off, and lets the log follow the limit.
+func (w *simulation) vary() {
+	tab, i := w.tab, w.rng.IntN(len(w.holders))
+	switch n := w.rng.IntN(100); {
+	case n < 5:
+		tab.Needs(id(byte(i)), time.Duration(w.rng.Int64N(int64(Longest))*w.rng.Int64N(2)))
+	case n < 8:
+		if w.deaf[i] = !w.deaf[i]; !w.deaf[i] {
+			w.holders[i].LeaderChanged()
+		}
+	case n < 50 && tab.limit == 0:
+		tab.Limited(w.now, w.limit)
+	case n < 50 && tab.proposed == w.limit:
+		tab.Limited(w.now, w.limit)
+	case n < 50 && tab.proposed != 0:
+		w.limit = tab.proposed // committed, and not applied yet
+	}
+	if limit, wanted := tab.NextLimit(w.now); wanted {
+		tab.ProposedLimit(limit)
 	}
 }
 
@@ -59,6 +90,9 @@ func (w *simulation) step() {
 		w.holders[i].Installed(w.commit)
 		w.seen[i] = NewSeen(w.commit, nil)
 	}
+	if w.long {
+		w.vary()
+	}
 	w.commit += uint64(w.rng.IntN(3))
 	if w.commit >= w.own {
 		tab.Committed(w.now, w.commit, w.own)
@@ -69,11 +103,11 @@ func (w *simulation) step() {
 			h.Acked(w.seen[i], nil)
 			h.Rejoin()
 		}
-		if !w.stuck[i] && w.rng.IntN(2) == 0 && w.seen[i].Prefix < w.commit {
+		if !w.stuck[i] && !w.deaf[i] && w.rng.IntN(2) == 0 && w.seen[i].Prefix < w.commit {
 			w.take(i)
 			h.Acked(w.seen[i], nil)
 		}
-		if r, due := h.Report(w.now); due {
+		if r, due := h.Report(w.now); due && !w.deaf[i] {
 			w.later(func() {
 				if w.tab == tab {
 					tab.Reported(w.now, id(byte(i)), r)
@@ -125,8 +159,9 @@ func (w *simulation) take(i int) {
 // the end.
 func TestHistories(t *testing.T) {
 	held := 0
-	for seed := range uint64(80) {
-		w := &simulation{rng: rand.New(rand.NewPCG(seed, 5)), commit: 1}
+	for seed := range uint64(160) {
+		w := &simulation{rng: rand.New(rand.NewPCG(seed, 5)), commit: 1, limit: Length, long: seed >= 80}
+		w.deaf = make([]bool, 3)
 		for i := range 3 {
 			w.holders = append(w.holders, NewHolder(true, uint64(i+1)*1000))
 			w.seen, w.stuck = append(w.seen, Seen{}), append(w.stuck, false)
@@ -151,7 +186,9 @@ func TestHistories(t *testing.T) {
 			}
 		}
 		for range 3 { // every kernel is stuck for good: after one lease no change waits for them
-			w.now += Length + Slack
+			if w.now += Span(Length); w.long {
+				w.now += Span(Longest)
+			}
 			w.tab.Committed(w.now, max(w.commit, w.own), w.own)
 			pass(w.tab, w.now, w.commit)
 		}

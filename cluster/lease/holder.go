@@ -25,7 +25,7 @@ type Holder struct {
 	state        State
 	lease        uint64
 	seq          uint64
-	sent         map[uint64]time.Duration // when each renewal in flight was sent; those older than Length are dropped
+	sent         map[uint64]time.Duration // when each renewal in flight was sent; those older than Longest are dropped
 	until        time.Duration
 	seen         Seen          // changes that the kernel has acknowledged
 	lostEnd      time.Duration // end of the lost lease: until then the kernel may answer from its caches
@@ -75,8 +75,12 @@ func (h *Holder) Tick(now time.Duration) { h.renewEarly = now-h.lastRenewal >= R
 // change would wait for it. A present lease runs out. Abstain(false) ends that.
 func (h *Holder) Abstain(on bool) { h.abstains = on }
 
-// LeaderChanged makes the next Report due at once: a new leader waits for a report from every member.
-func (h *Holder) LeaderChanged() { h.lastRenewal, h.dirty, h.prepared = -Length, true, 0 }
+// LeaderChanged makes the next Report due at once: a new leader waits for a report from every member. Grants that
+// are still on their way no longer count, because the new leader relies on that report.
+func (h *Holder) LeaderChanged() {
+	h.lastRenewal, h.dirty, h.prepared = -Length, true, 0
+	clear(h.sent)
+}
 
 // Prepared returns the message that announces the acknowledgement of an uncommitted entry and of all entries before it.
 // It returns false without a lease. Send the message to the leader of the entry's term.
@@ -124,7 +128,7 @@ func (h *Holder) Report(now time.Duration) (Report, bool) {
 		h.lastRenewal = now
 		r.Seq = h.seq
 		h.sent[h.seq] = now
-		maps.DeleteFunc(h.sent, func(_ uint64, at time.Duration) bool { return now-at > Length })
+		maps.DeleteFunc(h.sent, func(_ uint64, at time.Duration) bool { return now-at > Longest })
 	}
 	return r, true
 }
@@ -144,7 +148,7 @@ func (h *Holder) Granted(now time.Duration, g Grant) {
 		return
 	}
 	delete(h.sent, g.Seq)
-	if until := at + Length; until > max(h.until, now) {
+	if until := at + Length + g.Extra; until > max(h.until, now) {
 		h.until = until
 	}
 	h.check(now)
@@ -194,7 +198,6 @@ func (h *Holder) Rejoin() {
 	}
 	h.lease++
 	h.state, h.until = Joining, 0
-	clear(h.sent)
 	h.LeaderChanged()
 }
 

@@ -47,6 +47,9 @@
 // So changes stop for up to 3 s, and for 5 s if two candidates collide. Leases that outlast an election would let
 // mounts keep their caches meanwhile. But then every silent mount would delay changes for seconds, so leases are short.
 //
+// A slow machine, or one with a slow link, could not keep such a lease. It gets a longer one, up to Longest. The log
+// has a limit for all leases, so that a new leader knows how long to wait. DESIGN.md has the rules.
+//
 // Times are CLOCK_BOOTTIME readings, because a machine that was suspended must notice that its lease is over.
 package lease
 
@@ -59,7 +62,7 @@ import (
 )
 
 const (
-	Length = 700 * time.Millisecond // duration of a lease, counted by the holder
+	Length = 700 * time.Millisecond // of a lease on healthy machines and links, counted by the holder
 	Renew  = 100 * time.Millisecond // between renewals
 	Slack  = Length / 10            // added by the leader, because clocks of two machines run at different speeds
 	Resend = 100 * time.Millisecond // pause before an unanswered report, or request to a quorum, is repeated
@@ -153,6 +156,7 @@ type Grant struct {
 	Lease, Seq uint64
 	Refused    bool // this lease is over: drop every cache and begin a new lease
 	Released   Seen
+	Extra      time.Duration // by which the lease is longer than Length; only from level.Safety on
 }
 
 // Release is the leader's message with the released changes: those that every holder has acknowledged.
@@ -203,6 +207,11 @@ func (m *Grant) fields(f *wire.Fields) {
 	wire.Uints(f, &m.Lease, &m.Seq)
 	wire.Bools(f, &m.Refused)
 	seenField(f, &m.Released)
+	if f.More(m.Extra != 0) {
+		extra := uint64(m.Extra)
+		wire.Uints(f, &extra)
+		m.Extra = time.Duration(min(extra, uint64(Longest-Length)))
+	}
 }
 
 // Append implements wire.Message.

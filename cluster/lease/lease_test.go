@@ -45,7 +45,7 @@ func grant(t *testing.T, tab *Table, h *Holder, who cluster.PeerID, now time.Dur
 }
 
 func TestReleaseWaitsForHolder(t *testing.T) {
-	tab := NewTable(0, nil, false)
+	tab := shortTable(0, nil, false)
 	tab.Committed(0, 5, 1)
 	h := NewHolder(true, 1)
 	h.Acked(NewSeen(5, nil), nil)
@@ -66,7 +66,7 @@ func TestReleaseWaitsForHolder(t *testing.T) {
 }
 
 func TestSilentHolderDelaysReleaseForOneLease(t *testing.T) {
-	tab := NewTable(0, nil, false)
+	tab := shortTable(0, nil, false)
 	tab.Committed(0, 1, 1)
 	h := NewHolder(true, 1)
 	h.Acked(NewSeen(1, nil), nil)
@@ -94,7 +94,7 @@ func TestSilentHolderDelaysReleaseForOneLease(t *testing.T) {
 }
 
 func TestStuckMountIsNotRenewed(t *testing.T) {
-	tab := NewTable(0, nil, false)
+	tab := shortTable(0, nil, false)
 	tab.Committed(0, 1, 1)
 	h := NewHolder(true, 1)
 	h.Acked(NewSeen(1, nil), nil)
@@ -132,7 +132,7 @@ func TestStuckMountIsNotRenewed(t *testing.T) {
 
 // A mount that hangs before its first lease, or while it fetches its state, also delays only one change.
 func TestStuckJoinerDelaysOneRelease(t *testing.T) {
-	tab := NewTable(0, nil, false)
+	tab := shortTable(0, nil, false)
 	h := NewHolder(true, 1)
 	h.Acked(NewSeen(5, nil), nil)
 	now := time.Duration(0)
@@ -154,7 +154,7 @@ func TestStuckJoinerDelaysOneRelease(t *testing.T) {
 }
 
 func TestOldLeaseIsRefused(t *testing.T) {
-	tab := NewTable(0, nil, false)
+	tab := shortTable(0, nil, false)
 	tab.Committed(0, 1, 1)
 	h := NewHolder(true, 1)
 	h.Acked(NewSeen(1, nil), nil)
@@ -173,7 +173,7 @@ func TestOldLeaseIsRefused(t *testing.T) {
 }
 
 func TestJoinerIsGrantedOnceCaughtUp(t *testing.T) {
-	tab := NewTable(0, nil, false)
+	tab := shortTable(0, nil, false)
 	tab.Committed(0, 7, 3)
 	h := NewHolder(true, 1)
 	h.Acked(NewSeen(6, nil), nil)
@@ -192,7 +192,7 @@ func TestJoinerIsGrantedOnceCaughtUp(t *testing.T) {
 
 func TestNewLeaderWaitsForReportsOrOneLease(t *testing.T) {
 	for _, removedLately := range []bool{false, true} {
-		tab := NewTable(0, []cluster.PeerID{id(1), id(2)}, removedLately)
+		tab := shortTable(0, []cluster.PeerID{id(1), id(2)}, removedLately)
 		tab.Committed(0, 4, 2)
 		tab.Reported(0, id(1), Report{Lease: 1, Holding: true, Seen: NewSeen(4, nil)})
 		if r, _ := tab.Released(); r.Prefix != 0 {
@@ -210,7 +210,7 @@ func TestNewLeaderWaitsForReportsOrOneLease(t *testing.T) {
 }
 
 func TestNoGrantBeforeFirstEntryOfTerm(t *testing.T) {
-	tab := NewTable(0, nil, false)
+	tab := shortTable(0, nil, false)
 	tab.Reported(0, id(1), Report{Lease: 1, Seq: 1, Seen: NewSeen(9, nil)})
 	if _, ok := tab.NextRound(0); ok {
 		t.Fatal("a round before the own-term entry is committed")
@@ -250,7 +250,7 @@ func TestDecodeSkipsLaterFields(t *testing.T) {
 	seen := Seen{5, []uint64{7}}
 	for _, m := range []struct{ sent, got wire.Message }{
 		{&Report{Lease: 3, Seq: 9, Holding: true, Seen: seen, Note: []byte("n")}, &Report{}},
-		{&Grant{Lease: 3, Seq: 9, Refused: true, Released: seen}, &Grant{}},
+		{&Grant{Lease: 3, Seq: 9, Refused: true, Released: seen, Extra: Length}, &Grant{}},
 		{&Release{seen}, &Release{}},
 		{&Prepared{Lease: 3, Index: 9, Term: 2}, &Prepared{}},
 		{&Hurry{}, &Hurry{}},
@@ -288,7 +288,7 @@ func TestPreparedChangeIsReleasedOnCommit(t *testing.T) {
 	r, _ := h.Report(moment)
 	h.Granted(moment, Grant{Lease: 7, Seq: r.Seq})
 	a := id(1)
-	table := NewTable(0, []cluster.PeerID{a}, false)
+	table := shortTable(0, []cluster.PeerID{a}, false)
 	table.Committed(moment, 5, 5)
 	table.Reported(moment, a, r)
 	round, _ := table.NextRound(moment)
@@ -344,7 +344,7 @@ func FuzzReport(f *testing.F) {
 }
 
 func TestSnapshotCountsOnceCachesAreDropped(t *testing.T) {
-	tab := NewTable(0, nil, false)
+	tab := shortTable(0, nil, false)
 	tab.Committed(0, 5, 1)
 	h := NewHolder(true, 1)
 	h.Acked(NewSeen(5, nil), nil)
@@ -372,7 +372,7 @@ func TestUndonePreparedChangeEndsLease(t *testing.T) {
 		early, acked uint64
 		want         State
 	}{{0, 5, Held}, {6, 5, Lost}, {6, 6, Held}} {
-		tab := NewTable(0, nil, false)
+		tab := shortTable(0, nil, false)
 		tab.Committed(0, 5, 1)
 		h := NewHolder(true, 1)
 		h.Acked(NewSeen(5, nil), nil)
@@ -390,13 +390,13 @@ func TestUndonePreparedChangeEndsLease(t *testing.T) {
 }
 
 func TestNewLeaderWaitsForMountWithoutLeaseButWithCaches(t *testing.T) {
-	tab := NewTable(0, nil, false)
+	tab := shortTable(0, nil, false)
 	tab.Committed(0, 5, 1)
 	h := NewHolder(true, 1)
 	h.Acked(NewSeen(5, nil), nil)
 	grant(t, tab, h, id(1), 0, 5)
 	h.Installed(9)
-	next := NewTable(moment, []cluster.PeerID{id(1)}, false)
+	next := shortTable(moment, []cluster.PeerID{id(1)}, false)
 	next.Committed(moment, 9, 6)
 	h.LeaderChanged()
 	r, _ := h.Report(moment)
@@ -413,7 +413,7 @@ func TestNewLeaderWaitsForMountWithoutLeaseButWithCaches(t *testing.T) {
 }
 
 func TestLaggingJoinerDelaysNoRelease(t *testing.T) {
-	tab := NewTable(0, nil, false)
+	tab := shortTable(0, nil, false)
 	tab.Committed(0, 10_000, 1)
 	h := NewHolder(true, 1)
 	h.Acked(NewSeen(5, nil), nil)
@@ -432,7 +432,7 @@ func TestLaggingJoinerDelaysNoRelease(t *testing.T) {
 
 // A leader is stopped, and its successor grants leases. When the first one goes on, every lease it knows of is over.
 func TestStoppedLeaderAsksQuorumBeforeRelease(t *testing.T) {
-	tab := NewTable(0, []cluster.PeerID{id(1)}, false)
+	tab := shortTable(0, []cluster.PeerID{id(1)}, false)
 	h := NewHolder(true, 1)
 	h.Acked(NewSeen(5, nil), nil)
 	tab.Committed(0, 5, 5)
@@ -458,7 +458,7 @@ func TestStoppedLeaderAsksQuorumBeforeRelease(t *testing.T) {
 
 // A proposer that releases an entry itself does not wait for mounts that came later. So they must show the entry.
 func TestJoinerNeedsADelegatedEntry(t *testing.T) {
-	tab := NewTable(0, nil, false)
+	tab := shortTable(0, nil, false)
 	tab.Committed(0, 7, 3)
 	if holders, ok := tab.AllowShortcut(8); !ok || len(holders) != 0 {
 		t.Fatalf("waits for %v, %v", holders, ok)
@@ -478,7 +478,7 @@ func TestJoinerNeedsADelegatedEntry(t *testing.T) {
 }
 
 func TestNoReleaseIsDelegatedDuringTheHoldOff(t *testing.T) {
-	tab := NewTable(0, []cluster.PeerID{id(1)}, false)
+	tab := shortTable(0, []cluster.PeerID{id(1)}, false)
 	tab.Committed(0, 7, 3)
 	if _, ok := tab.AllowShortcut(8); ok {
 		t.Error("entrusted during the hold-off")
@@ -487,7 +487,7 @@ func TestNoReleaseIsDelegatedDuringTheHoldOff(t *testing.T) {
 
 // The earlier leader may have released the entry.
 func TestLeaseEndsWithAPreparedEntryOfAnEarlierLeader(t *testing.T) {
-	tab := NewTable(0, nil, false)
+	tab := shortTable(0, nil, false)
 	tab.Committed(0, 7, 3)
 	h := NewHolder(true, 1)
 	h.Acked(NewSeen(7, nil), nil)
@@ -541,7 +541,7 @@ func TestRepeatedNoteWaitsForRenewal(t *testing.T) {
 
 // The table tells when no further renewal is to be expected, and when a lease needs watching.
 func TestHasAllRenewalsAndSteady(t *testing.T) {
-	tab := NewTable(0, nil, false)
+	tab := shortTable(0, nil, false)
 	if tab.Steady(0) {
 		t.Error("calm before the first commit")
 	}

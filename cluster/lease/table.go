@@ -13,10 +13,11 @@ import (
 //
 // The Table is not stored. So a new leader does not know which mounts have leases from earlier leaders, and at first it
 // releases no change. This period is the hold-off. It ends when every member has reported, or when all leases of
-// earlier terms have run out.
+// earlier terms have run out. The limit in the log says how long that takes (Limited).
 //
 // Not safe for concurrent use.
 type Table struct {
+	lengths
 	holdOff     time.Duration           // end of the hold-off
 	unreported  map[cluster.PeerID]bool // members that have not reported in this term
 	ready       bool                    // the hold-off is over
@@ -65,6 +66,7 @@ type round struct {
 type renewal struct {
 	lease, seq uint64
 	refuse     bool
+	length     time.Duration
 }
 
 // OutgoingGrant is a grant to send.
@@ -78,7 +80,8 @@ type OutgoingGrant struct {
 // removed member never reports, so the table then waits for the whole hold-off.
 func NewTable(now time.Duration, members []cluster.PeerID, removedLately bool) *Table {
 	t := &Table{
-		holdOff:     now + Length + Slack,
+		lengths:     lengths{elected: now, needs: map[cluster.PeerID]time.Duration{}},
+		holdOff:     now + Span(Longest),
 		unreported:  map[cluster.PeerID]bool{},
 		holders:     map[cluster.PeerID]*holder{},
 		rounds:      map[uint64]round{},
@@ -128,7 +131,7 @@ func (t *Table) Reported(now time.Duration, from cluster.PeerID, r Report) {
 		if r.Holding && t.ready {
 			// The peer believes in a lease that this table has already ended. Refuse it, once a quorum confirms this
 			// leader.
-			t.renewals[from] = renewal{r.Lease, r.Seq, true}
+			t.renewals[from] = renewal{lease: r.Lease, seq: r.Seq, refuse: true}
 			return
 		}
 		h = &holder{lease: r.Lease, granted: r.Holding, end: now + Length + Slack, needs: t.shortcut}
@@ -142,12 +145,13 @@ func (t *Table) Reported(now time.Duration, from cluster.PeerID, r Report) {
 	if r.Seq == 0 {
 		return
 	}
-	if h.seen.Prefix < h.missing && now-h.since > Budget {
+	length := t.length(from)
+	if h.seen.Prefix < h.missing && now-h.since > Budget+length-Length {
 		t.stuck[from] = h.seen.Prefix
 		return // The mount is stuck. Without a renewal, it delays changes only until its lease ends.
 	}
-	h.end = max(h.end, now+Length+Slack)
-	t.renewals[from] = renewal{r.Lease, r.Seq, false}
+	h.end = max(h.end, now+Span(length))
+	t.renewals[from] = renewal{lease: r.Lease, seq: r.Seq, length: length}
 }
 
 // Prepared records that a mount has acknowledged all entries up to e.Index, which may not be committed yet. The caller
@@ -203,8 +207,8 @@ func (t *Table) NextRound(now time.Duration) (number uint64, wanted bool) {
 	t.round++
 	t.rounds[t.round] = round{now, t.renewals}
 	t.renewals = map[cluster.PeerID]renewal{}
-	for n := range t.rounds {
-		if n+64 < t.round {
+	for n, r := range t.rounds {
+		if n+64 < t.round && now-r.began > t.limit {
 			delete(t.rounds, n)
 		}
 	}
@@ -266,7 +270,7 @@ func (t *Table) mustConfirm(now time.Duration) bool {
 		return true
 	}
 	for _, h := range t.holders {
-		if over(h.end) {
+		if over(t.end(h)) {
 			return true
 		}
 	}
@@ -296,7 +300,8 @@ func (t *Table) Confirmed(now time.Duration, number, index uint64) {
 			continue // a joining mount that has not caught up; its next renewal asks again
 		}
 		h.granted = true
-		t.out = append(t.out, OutgoingGrant{from, Grant{Lease: a.lease, Seq: a.seq, Released: t.released}})
+		grant := Grant{Lease: a.lease, Seq: a.seq, Released: t.released, Extra: a.length - Length}
+		t.out = append(t.out, OutgoingGrant{from, grant})
 	}
 	delete(t.rounds, number)
 }
@@ -373,7 +378,7 @@ func (t *Table) Behind() []cluster.PeerID {
 // advance drops holders whose lease is certainly over and releases the changes that all others have acknowledged.
 func (t *Table) advance(now time.Duration) {
 	for id, h := range t.holders {
-		if t.confirmedAt > h.end {
+		if t.confirmedAt > t.end(h) {
 			t.drop(id)
 			t.lapsed = true
 			continue

@@ -74,6 +74,7 @@ const (
 	//   - Rename and Link give an inode the layout of a safer directory, and Relayout passes it on.
 	//   - A peer whose disk is late asks others to probe theirs (stall.Kind), and may then report that it has stalled.
 	//   - The op Lose of the control plane ends one attempt of a task.
+	//   - Slow mounts get longer leases (lease.Grant.Extra), and the log has a limit for them.
 	Safety uint32 = 18
 
 	Newest = Safety // the highest level that this program understands

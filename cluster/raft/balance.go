@@ -3,7 +3,6 @@ package raft
 import (
 	"cmp"
 	"maps"
-	"time"
 
 	"dfs/cluster/raft/wal"
 
@@ -119,8 +118,8 @@ func (b *balance) withholds(m *pb.Message) bool {
 }
 
 // forget removes silent followers. They are assessed again when they return.
-func (b *balance) forget(heard map[uint64]time.Duration, now time.Duration) {
-	silent := func(id, _ uint64) bool { return now-heard[id] > electionTicks*Tick }
+func (b *balance) forget(answers func(id uint64) bool) {
+	silent := func(id, _ uint64) bool { return !answers(id) }
 	maps.DeleteFunc(b.owed, silent)
 	maps.DeleteFunc(b.sent, silent)
 }
@@ -140,7 +139,7 @@ func (c *Core) needed() uint64 {
 		needed = min(needed, at)
 	}
 	c.node.WithProgress(func(id uint64, _ etcd.ProgressType, pr tracker.Progress) {
-		if id != c.id && pr.State == tracker.StateReplicate && c.now-c.heard[id] <= electionTicks*Tick {
+		if id != c.id && pr.State == tracker.StateReplicate && c.answers(id) {
 			needed = min(needed, pr.Match)
 		}
 	})

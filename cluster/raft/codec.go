@@ -3,7 +3,9 @@ package raft
 import (
 	"dfs/cluster"
 	"dfs/cluster/fault"
+	"dfs/cluster/lease"
 	"dfs/net/wire"
+	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
@@ -65,6 +67,15 @@ func readProposals(b []byte) ([]Proposal, error) {
 	return ps, r.Done()
 }
 
+// limitEntry returns an entry that sets the limit of leases: no proposals, and then the limit. It needs level.Safety.
+func limitEntry(limit time.Duration) []byte { return wire.AppendUint([]byte{0}, uint64(limit)) }
+
+func isLimitEntry(b []byte) bool { return len(b) > 1 && b[0] == 0 }
+
+func readLimit(r *wire.Reader) time.Duration {
+	return time.Duration(min(r.Uint(), uint64(lease.Longest)))
+}
+
 // forward carries proposals to the leader.
 type forward struct{ ps []Proposal }
 
@@ -114,6 +125,7 @@ var sentToPeers = map[pb.MessageType]bool{
 type config struct {
 	state *pb.ConfState
 	peers []cluster.PeerID // sorted
+	limit time.Duration    // no lease is longer than this, or than lease.Length
 }
 
 func (c config) append(b []byte) []byte {
@@ -121,7 +133,11 @@ func (c config) append(b []byte) []byte {
 	if err != nil {
 		panic(err)
 	}
-	return appendPeers(wire.AppendBytes(b, state), c.peers)
+	b = appendPeers(wire.AppendBytes(b, state), c.peers)
+	if c.limit > lease.Length {
+		b = wire.AppendUint(b, uint64(c.limit))
+	}
+	return b
 }
 
 func readConfig(b []byte) (config, error) {
@@ -133,7 +149,9 @@ func readConfig(b []byte) (config, error) {
 	if err := proto.Unmarshal(r.Bytes(64<<10), c.state); err != nil {
 		return c, fault.Because("raft config", fault.Invalid, err)
 	}
-	c.peers = readPeers(r)
+	if c.peers = readPeers(r); r.Len() > 0 {
+		c.limit = readLimit(r)
+	}
 	return c, r.Done()
 }
 

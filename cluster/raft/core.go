@@ -115,6 +115,7 @@ type Core struct {
 	snapFrom       cluster.PeerID
 	snapSize       int64 // approximate size in bytes of the snapshot at snapFrom; 0: unknown
 	lag            lag
+	pace           pace
 	writing        []*Write      // handed out and not yet persisted, oldest first
 	hard           wal.HardState // the hard state in the newest write, or in the next one
 	unsaved        bool          // hard has a commit index that is in no write yet
@@ -146,6 +147,7 @@ type CoreOptions struct {
 	Far func(peer cluster.PeerID) bool
 
 	Stalls Stalls // nil: no stalled disk is known
+	Delays Delays // nil: no peer is slow
 }
 
 type proposalKey struct{ session, seq uint64 }
@@ -192,7 +194,7 @@ func NewCore(o CoreOptions, log *wal.Log, now time.Duration) (*Core, error) {
 		o: o, id: o.Self.Raft(), log: log, view: v, now: now,
 		conf: conf, applied: start, confAt: start, names: map[uint64]cluster.PeerID{},
 		holder:         lease.NewHolder(o.Mounted, o.Lease),
-		removed:        now - 2*(lease.Length+lease.Slack),
+		removed:        now - lease.Span(lease.Longest),
 		balance:        newBalance(log, o.SnapshotWeight),
 		accepted:       map[proposalKey]struct{}{},
 		active:         map[uint64]time.Duration{},
@@ -278,7 +280,8 @@ func (c *Core) learn(ids ...cluster.PeerID) {
 func (c *Core) Tick(now time.Duration) {
 	c.now = now
 	c.ticks++
-	c.node.Tick()
+	c.measure()
+	c.tickLibrary()
 	c.holder.Tick(now)
 	c.forgetLeader()
 	c.sendDue()
@@ -288,6 +291,7 @@ func (c *Core) Tick(now time.Duration) {
 	if c.table != nil {
 		c.table.Tick(now)
 	}
+	c.adaptLeases()
 	c.advanceChange()
 	c.refused = false
 }
@@ -322,7 +326,8 @@ func (c *Core) redundantHeartbeat(m *pb.Message) bool {
 // forgetLeader clears a leader that has been silent for two election timeouts. A voter campaigns earlier. A replica
 // without a vote would otherwise keep the last known leader for ever.
 func (c *Core) forgetLeader() {
-	if !c.leading && !c.leader.IsZero() && c.ticks-c.heartbeatTick > 2*electionTicks {
+	silent := time.Duration(c.ticks-c.heartbeatTick) * Tick
+	if !c.leading && !c.leader.IsZero() && silent > c.stretch(2*electionTicks*Tick) {
 		_ = c.node.ForgetLeader() // it fails only when the library manages the leases
 	}
 }
@@ -498,6 +503,7 @@ func (c *Core) applyOne(e *Entry) {
 	if e.change != nil {
 		c.reconfigure(e)
 	}
+	c.applyLimit(e)
 	if len(e.Proposals) == 0 {
 		c.emptyEntries = append(c.emptyEntries, e.Index)
 		c.updateHolder()

@@ -5,6 +5,7 @@ import (
 	"dfs/cluster/fault"
 	"dfs/cluster/lease"
 	"dfs/cluster/raft/wal"
+	"dfs/net/wire"
 
 	etcd "go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -128,6 +129,11 @@ func decodeEntry(index uint64, kind pb.EntryType, data []byte) (e Entry, err err
 		e.change, e.peers, err = decodeChange(data)
 		return e, err
 	}
+	if isLimitEntry(data) {
+		r := wire.NewReader(data[1:])
+		e.limit = readLimit(r)
+		return e, r.Done()
+	}
 	e.Proposals, err = readProposals(data)
 	return e, err
 }
@@ -176,7 +182,8 @@ func (c *Core) leaderChanged(term uint64, leader cluster.PeerID, leading bool) {
 		c.heartbeatTick = c.ticks
 	}
 	if fresh {
-		removedLately := c.now-c.removed < lease.Length+lease.Slack
+		removedLately := c.now-c.removed < lease.Span(lease.Longest)
+		c.pace.limited = false
 		c.table = lease.NewTable(c.now, c.conf.peers, removedLately)
 	}
 	if !leading {
@@ -185,7 +192,7 @@ func (c *Core) leaderChanged(term uint64, leader cluster.PeerID, leading bool) {
 	if changed && !leader.IsZero() {
 		c.holder.LeaderChanged()
 		for _, p := range c.window { // proposals sent to the previous leader may be lost
-			p.next, p.retry = c.now, retryFirst
+			p.next, p.retry = c.now, c.stretch(retryFirst)
 		}
 		c.sendDue()
 		c.retryRounds()

@@ -51,7 +51,7 @@ func TestSnapshotOvertakesAChangeOfMembers(t *testing.T) {
 	snapshot := func() *pb.Message {
 		state := &pb.ConfState{Voters: []uint64{leader.Raft()}, Learners: []uint64{self.Raft()}}
 		return &pb.Message{Type: pb.MsgSnap.Enum(), Snapshot: &pb.Snapshot{
-			Data:     config{state, []cluster.PeerID{self, leader}}.append(nil),
+			Data:     config{state: state, peers: []cluster.PeerID{self, leader}}.append(nil),
 			Metadata: &pb.SnapshotMetadata{Index: new(uint64(10)), Term: new(uint64(2)), ConfState: state},
 		}}
 	}

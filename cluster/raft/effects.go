@@ -73,6 +73,7 @@ type Entry struct {
 	Results   [][]byte
 	change    *pb.ConfChangeV2
 	peers     []cluster.PeerID
+	limit     time.Duration // of leases, if the entry sets it
 }
 
 // Outcome is the result of a proposal. Ended means that the proposal was never applied, because its session had

@@ -61,6 +61,7 @@ type Options struct {
 	Far func(cluster.PeerID) bool
 
 	Stalls Stalls // nil: no stalled disk is known
+	Delays Delays // nil: no peer is slow
 
 	// Hooks. All may be nil; OnPrepared and OnUnprepared go together.
 	//
@@ -223,6 +224,7 @@ func (g *Group) begin() (err error) {
 	o := CoreOptions{
 		Self: g.o.Self, Session: g.o.Session, Applied: g.o.Machine.Applied(), Mounted: g.o.Mounted,
 		Lease: uint64(g.o.Wall().UnixNano()), Log: g.o.Log, Far: g.o.Far, Stalls: g.o.Stalls,
+		Delays: g.o.Delays,
 	}
 	if m, ok := g.o.Machine.(Recognizer); ok {
 		o.Knows = m.Knows

@@ -245,7 +245,16 @@ func (c *Core) CancelRead(token uint64) {
 
 // startRounds begins one round for all waiting readers.
 func (c *Core) startRounds() {
-	if len(c.reads) == 0 || c.leader.IsZero() || len(c.rounds) >= roundsMax || c.leading && c.termIndex == 0 {
+	if len(c.reads) == 0 || c.leader.IsZero() || c.leading && c.termIndex == 0 {
+		return
+	}
+	reading := 0 // over slow links, many rounds for leases are in progress too
+	for _, r := range c.rounds {
+		if r.tokens != nil {
+			reading++
+		}
+	}
+	if reading >= roundsMax {
 		return
 	}
 	c.beginRound(&round{tokens: c.reads})
@@ -281,7 +290,7 @@ func (c *Core) confirmed(ctx string, index uint64) {
 // next round. A round for leases is not repeated, because the next renewal begins another one.
 func (c *Core) retryRounds() {
 	c.rounds = slices.DeleteFunc(c.rounds, func(r *round) bool {
-		if r.term == c.term && c.now-r.began < roundRetry {
+		if r.term == c.term && c.now-r.began < roundRetry+3*c.pace.delay { // a follower needs two round trips
 			return false
 		}
 		c.reads = append(c.reads, r.tokens...)

@@ -8,6 +8,7 @@ import (
 	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/cluster/lease"
+	"dfs/net/latency"
 
 	etcd "go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -72,7 +73,7 @@ func (c *Core) advanceChange() {
 	if c.change == nil || !c.leading || len(c.conf.state.GetVotersOutgoing()) > 0 {
 		return
 	}
-	if c.change.underWay && c.now-c.change.sent < stepRetry {
+	if c.change.underWay && c.now-c.change.sent < c.stretch(stepRetry) {
 		return
 	}
 	steps, hand := c.steps()
@@ -173,8 +174,7 @@ func (c *Core) reached() bool {
 func (c *Core) progress() map[uint64]tracker.Progress {
 	all := map[uint64]tracker.Progress{}
 	c.node.WithProgress(func(id uint64, _ etcd.ProgressType, pr tracker.Progress) {
-		at, ok := c.heard[id]
-		pr.RecentActive = id == c.id || ok && c.now-at < electionTicks*Tick
+		pr.RecentActive = id == c.id || c.answers(id)
 		all[id] = pr
 	})
 	return all
@@ -254,9 +254,10 @@ func (c *Core) watchSnapshots() {
 	if !c.leading {
 		return
 	}
-	c.balance.forget(c.heard, c.now)
+	c.balance.forget(c.answers)
 	c.node.WithProgress(func(id uint64, _ etcd.ProgressType, pr tracker.Progress) {
-		if pr.State == tracker.StateSnapshot && c.now-c.active[id] > snapSilence {
+		if pr.State == tracker.StateSnapshot &&
+			c.now-c.active[id] > latency.Stretch(snapSilence, c.delayOf(c.names[id])) {
 			c.active[id] = c.now
 			c.view.snap = nil // the next follower pulls from a new snapshot
 			c.node.ReportSnapshot(id, etcd.SnapshotFailure)

@@ -26,7 +26,8 @@ func (c *Core) appended(es []*pb.Entry) {
 	}
 	c.recordProposers(es)
 	c.tail = nil
-	if last := es[len(es)-1]; last.GetType() == pb.EntryNormal && len(last.GetData()) > 0 {
+	if last := es[len(es)-1]; last.GetType() == pb.EntryNormal && len(last.GetData()) > 0 &&
+		!isLimitEntry(last.GetData()) {
 		c.tail = last
 	}
 }

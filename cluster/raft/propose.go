@@ -23,7 +23,7 @@ func (c *Core) Propose(now time.Duration, wallTime int64, body []byte) (seq uint
 	c.seq++
 	p := &pending{
 		p:    Proposal{Session: c.o.Session, Seq: c.seq, Time: wallTime, Body: body},
-		next: now, retry: retryFirst,
+		next: now, retry: c.stretch(retryFirst),
 	}
 	c.window = append(c.window, p)
 	return c.seq, nil
@@ -72,7 +72,7 @@ func (c *Core) sendDue() {
 			continue
 		}
 		p.next = c.now + p.retry
-		p.retry = min(2*p.retry, retryMax)
+		p.retry = min(2*p.retry, c.stretch(retryMax))
 		p.p.Low = c.window[0].p.Seq
 		if len(due) == batchMax || sum+len(p.p.Body) > batchSum {
 			flush()

@@ -11,6 +11,7 @@ import (
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 	"dfs/cluster/raft/wal"
+	"dfs/net/latency"
 	"dfs/net/wire"
 )
 
@@ -365,7 +366,11 @@ func (g *Group) pull(
 // call sends one request of a pull, and repeats it a few times.
 func (g *Group) call(ctx context.Context, to cluster.PeerID, req, reply wire.Message) (err error) {
 	for range chunkTries {
-		one, cancel := context.WithTimeout(ctx, chunkTime)
+		limit := chunkTime
+		if g.o.Delays != nil {
+			limit = latency.Stretch(limit, g.o.Delays.Delay(to))
+		}
+		one, cancel := context.WithTimeout(ctx, limit)
 		err = g.o.Transport.Call(one, to, req, reply)
 		cancel()
 		if err == nil || ctx.Err() != nil {

@@ -41,7 +41,7 @@ type Cluster struct {
 
 // Counts tells what has happened in a run.
 type Counts struct {
-	Crashes, Cuts, Partitions, Snapshots, Cheaper, Rebuilt, Elections, LostLeases, Events int
+	Crashes, Cuts, Partitions, Snapshots, Cheaper, Rebuilt, Elections, LostLeases, LongLeases, Events int
 }
 
 // Add adds the counts of another run.
@@ -54,6 +54,7 @@ func (a *Counts) Add(b Counts) {
 	a.Rebuilt += b.Rebuilt
 	a.Elections += b.Elections
 	a.LostLeases += b.LostLeases
+	a.LongLeases += b.LongLeases
 	a.Events += b.Events
 }
 
@@ -72,6 +73,7 @@ func (c *Cluster) Add(id cluster.PeerID, h Host) *Replica {
 	r := &Replica{
 		c: c, host: h, N: n, ID: id, Disk: disktest.NewMemory(), Session: uint64(n+1) << 32,
 		skew: 1 + (c.Rand.Float64()-0.5)/25, offset: time.Duration(c.Rand.Int64N(int64(time.Hour))),
+		delays: map[cluster.PeerID]time.Duration{},
 	}
 	c.Replicas = append(c.Replicas, r)
 	return r
@@ -183,6 +185,7 @@ func (c *Cluster) Calm() {
 	c.Net.Heal()
 	c.Net.SetConditions(simnet.Conditions{Min: time.Millisecond, Max: 2 * time.Millisecond})
 	for _, r := range c.Replicas {
+		clear(r.delays)
 		r.Start()
 	}
 }

@@ -60,6 +60,7 @@ type Replica struct {
 	jobs    []func() // for the machine, in order
 	wake    time.Duration
 	lost    bool
+	delays  map[cluster.PeerID]time.Duration // see SetDelay
 	skew    float64
 	offset  time.Duration
 	term    uint64 // the newest term that this replica led
@@ -126,7 +127,7 @@ func (r *Replica) Start() {
 	}
 	r.Core, err = raft.NewCore(raft.CoreOptions{
 		Self: r.ID, Session: r.Session, Applied: r.machine.Applied(), Mounted: true, Lease: r.Session << 8,
-		SnapshotWeight: c.snapshot, Far: func(cluster.PeerID) bool { return c.far },
+		SnapshotWeight: c.snapshot, Far: func(cluster.PeerID) bool { return c.far }, Delays: r,
 	}, log, r.Clock())
 	if !r.ok("start", err) {
 		return

@@ -35,6 +35,7 @@ var breaks = []struct {
 	{NoGuard, Options{Guard: true, Rough: true}, 40, 130},
 	{IgnoreLease, Options{Rough: true}, 100, 0},
 	{NoHoldOff, Options{Rough: true}, 100, 0},
+	{ShortHoldOff, Options{Rough: true, Long: true}, 100, 0},
 	{NoQuorumRound, Options{Rough: true}, 60, 100},
 	{ShowPrepared, Options{Prepare: true}, 20, 0},
 	{HideMoves, Options{}, 60, 0},

@@ -127,6 +127,7 @@ func (s *sim) commit(l *leader, a *applied) {
 	}
 	if a.change.kind == opNone {
 		l.own = index
+		l.learnLimit()
 	}
 	l.table.Committed(l.p.clock(), index, l.own)
 	for _, q := range s.peers {
@@ -166,6 +167,7 @@ func (l *leader) run() {
 	var beat time.Duration
 	for l.p.leads == l {
 		l.table.Tick(l.p.clock())
+		l.varyLeases()
 		l.act()
 		if s.now >= beat {
 			beat = s.now + heartbeat

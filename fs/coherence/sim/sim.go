@@ -53,6 +53,7 @@ const (
 	NoGuard           Break = "validity outlasts the lease without a guard"
 	IgnoreLease       Break = "answers are given without a lease"
 	NoHoldOff         Break = "a new leader releases at once"
+	ShortHoldOff      Break = "a new leader waits only for short leases"
 	NoQuorumRound     Break = "grants without a quorum"
 	NoRetry           Break = "a notify about an unknown inode is not repeated"
 	ExpireAlways      Break = "names are expired although no change is held"
@@ -90,6 +91,7 @@ type Options struct {
 	Machine   bool          // the mounts follow the real machine, which also recognises repeats
 	Appends   bool          // all mounts append to one file
 	Prepare   bool          // changes are prepared before they are committed, and some are never committed
+	Long      bool          // the lengths of leases vary
 	Break     Break         // a rule that is switched off
 	Length    time.Duration // virtual; default 3 s, 9 s if rough
 	Trace     func(string)  // gets every event
@@ -125,6 +127,7 @@ type sim struct {
 	term       uint64
 	done       map[proposal]bool
 	committed  uint64
+	limit      time.Duration // of leases, in the log
 	lag        time.Duration // longest time for a request, reply or notify
 	commitSlow time.Duration
 

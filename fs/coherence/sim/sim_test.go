@@ -31,6 +31,8 @@ var weathers = []struct {
 	{"CalmGuarded", Options{Guard: true}},
 	{"RoughGuarded", Options{Guard: true, Rough: true}},
 	{"RoughGuardedEarlyMachine", Options{Guard: true, Prepare: true, Machine: true, Rough: true}},
+	{"RoughLongGuardedEarly", Options{Long: true, Guard: true, Prepare: true, Rough: true}},
+	{"RoughLongOldKernel", Options{Long: true, OldKernel: true, Rough: true}},
 	{"RoughOldKernel", Options{Rough: true, OldKernel: true}},
 }
 

@@ -33,6 +33,9 @@ func (s *sim) runJoined() {
 	if s.o.Crashes {
 		s.cluster.After(s.cluster.Between(0, time.Second), s.cluster.Disturb)
 	}
+	if s.o.Long {
+		s.cluster.VaryDelays()
+	}
 	for step := 0; step < s.o.Steps && s.fault == ""; step++ {
 		s.stepJoined(func(m *mount) {
 			if m.daemon.program == nil {

@@ -73,6 +73,7 @@ type Options struct {
 	// The log is real, see joined.go. Crashes then causes all faults of package rafttest.
 	// A seed repeats only if the caller fixes the election timeouts, see raft.Core.
 	Raft  bool
+	Long  bool // with Raft: the lengths of leases vary
 	Tiny  bool // the file is often so small that it lives in its inode
 	Break Break
 	Steps int          // default 400; with Raft 6000

@@ -35,6 +35,7 @@ var kinds = []struct {
 	{"RaftShared", Options{Raft: true, Shared: true, Crashes: true}},
 	{"RaftEverything", Options{Raft: true, Shared: true, Crashes: true, Faults: true, Ends: true, Cuts: true}},
 	// Without Ends: an append may be repeated if its session ends while a snapshot hides its outcome.
+	{"RaftLongLeases", Options{Raft: true, Long: true, Shared: true, Crashes: true}},
 	{"RaftCrashes", Options{Raft: true, Crashes: true, Faults: true, Cuts: true}},
 	{"RaftTiny", Options{Raft: true, Tiny: true, Crashes: true, Faults: true}},
 	{"RaftAppends", Options{Raft: true, Appends: true, Crashes: true, Faults: true, Cuts: true}},

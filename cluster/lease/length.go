@@ -1,0 +1,87 @@
+package lease
+
+import (
+	"time"
+
+	"dfs/cluster"
+	"dfs/net/latency"
+)
+
+// This file decides how long leases are. DESIGN.md has the reasons.
+
+const (
+	// Longest is the longest lease, for the slowest machines and links. It is part of the protocol: a leader that does
+	// not know the limit yet assumes this one.
+	Longest = 18 * Length
+
+	lowerAfter = 10 * time.Second // the limit is lowered only so long after its last change, to keep the log quiet
+)
+
+// For returns the length of lease that a mount needs whose renewals meet this delay. A lease must outlast the two round
+// trips of a renewal, and a pause between two renewals. The longer the delays, the more they vary.
+func For(delay time.Duration) time.Duration {
+	return min(max(latency.Stretch(Length, delay), 7*delay-2*Length), Longest)
+}
+
+// Span returns for how long a leader waits for a lease of this length. The margin grows faster than the lease: on a
+// slow machine, the guard and replies to the kernel are late too.
+func Span(length time.Duration) time.Duration { return length + Slack + (length-Length)/2 }
+
+// lengths is the part of a Table that knows how long leases may be. No lease is longer than the limit in the log.
+type lengths struct {
+	elected  time.Duration
+	limit    time.Duration // in the log; 0: not known yet
+	proposed time.Duration // a limit that is in the log and not applied yet; 0: none
+	changed  time.Duration // when the field "limit" was set
+	needs    map[cluster.PeerID]time.Duration
+}
+
+// Limited records the limit in the log. The first call must come after this leader has applied an entry of its own
+// term. It shortens the hold-off. Later calls report that the limit of ProposedLimit is applied.
+func (t *Table) Limited(now, limit time.Duration) {
+	if t.limit == 0 {
+		t.holdOff = t.elected + Span(limit)
+	}
+	t.limit, t.proposed, t.changed = limit, 0, now
+	t.advance(now)
+}
+
+// Needs records the length of lease that a peer should get from now on, as far as the limit allows.
+func (t *Table) Needs(id cluster.PeerID, length time.Duration) {
+	if length <= Length {
+		delete(t.needs, id)
+	} else {
+		t.needs[id] = min(length, Longest)
+	}
+}
+
+// NextLimit returns the limit that the leader should append to the log now, if any. If it does, it must call
+// ProposedLimit before any other method. The entry must be of this term, or never be committed.
+func (t *Table) NextLimit(now time.Duration) (limit time.Duration, wanted bool) {
+	if t.limit == 0 || t.proposed != 0 {
+		return 0, false
+	}
+	limit = Length
+	end := t.holdOff // of all leases
+	for id, h := range t.holders {
+		limit, end = max(limit, (t.needs[id]+Length-1)/Length*Length), max(end, h.end)
+	}
+	// The next leader may be elected at once, and waits only for the new limit.
+	return limit, limit > t.limit || limit < t.limit && now-t.changed >= lowerAfter && end <= now+Span(limit)
+}
+
+// ProposedLimit records that the leader has appended the result of NextLimit.
+func (t *Table) ProposedLimit(limit time.Duration) { t.proposed = limit }
+
+// length returns the length of the next lease of a peer. A higher limit counts when it is committed, and a lower one as
+// soon as it may be.
+func (t *Table) length(id cluster.PeerID) time.Duration {
+	length := min(t.needs[id], t.limit)
+	if t.proposed != 0 {
+		length = min(length, t.proposed)
+	}
+	return max(length, Length)
+}
+
+// end returns when a holder's lease is over. Until the end of the hold-off it may be that of an earlier leader.
+func (t *Table) end(h *holder) time.Duration { return max(h.end, t.holdOff) }

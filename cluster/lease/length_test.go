@@ -1,0 +1,112 @@
+package lease
+
+import (
+	"testing"
+	"time"
+
+	"dfs/cluster"
+)
+
+// shortTable returns the table of a leader whose log allows no long leases.
+func shortTable(now time.Duration, members []cluster.PeerID, removedLately bool) *Table {
+	tab := NewTable(now, members, removedLately)
+	tab.Limited(now, Length)
+	return tab
+}
+
+// A lease grows only when the log allows that, and only for the mount that needs it.
+func TestLongLeaseWaitsForTheLimit(t *testing.T) {
+	tab, slow, fast := shortTable(0, nil, false), NewHolder(true, 1), NewHolder(true, 1)
+	tab.Committed(0, 1, 1)
+	slow.Acked(Seen{Prefix: 1}, nil)
+	fast.Acked(Seen{Prefix: 1}, nil)
+	const need = 5 * Length / 2
+	tab.Needs(id(1), need)
+	grant(t, tab, slow, id(1), 0, 1)
+	limit, wanted := tab.NextLimit(0)
+	if !wanted || limit != 3*Length {
+		t.Fatalf("the next limit is %v, %v", limit, wanted)
+	}
+	tab.ProposedLimit(limit)
+	if grant(t, tab, slow, id(1), 0, 1); slow.Until() != Length {
+		t.Errorf("a lease of %v before the limit is committed", slow.Until())
+	}
+	tab.Limited(0, limit)
+	grant(t, tab, slow, id(1), 0, 1)
+	grant(t, tab, fast, id(2), 0, 1)
+	if slow.Until() != need || fast.Until() != Length {
+		t.Errorf("leases of %v and %v", slow.Until(), fast.Until())
+	}
+	if pass(tab, Span(Length)+1, 1); !tab.Holds(id(1)) || tab.Holds(id(2)) {
+		t.Error("the leader must wait for the long lease alone")
+	}
+	if pass(tab, Span(need)+1, 1); tab.Holds(id(1)) {
+		t.Error("the long lease does not end")
+	}
+}
+
+// The limit goes down only when the next leader, which waits for the lower limit, would outwait every lease.
+func TestLimitOutlastsLongLeases(t *testing.T) {
+	tab, h := NewTable(0, nil, false), NewHolder(true, 1)
+	tab.Limited(0, Longest)
+	tab.Committed(0, 1, 1)
+	h.Acked(Seen{Prefix: 1}, nil)
+	tab.Needs(id(1), Longest)
+	grant(t, tab, h, id(1), ages, 1)
+	tab.Needs(id(1), Length)
+	from := ages + Span(Longest) - Span(Length)
+	if limit, wanted := tab.NextLimit(from - 1); wanted {
+		t.Errorf("the limit falls to %v under a long lease", limit)
+	}
+	if limit, wanted := tab.NextLimit(from); !wanted || limit != Length {
+		t.Errorf("the next limit is %v, %v", limit, wanted)
+	}
+	tab.ProposedLimit(Length)
+	tab.Needs(id(1), Longest)
+	if grant(t, tab, h, id(1), 2*ages, 1); h.Until() > 2*ages+Length {
+		t.Error("a long lease although the lower limit may be committed")
+	}
+}
+
+// A new leader waits for the limit in the log, and for the longest lease while it does not know the limit. That also
+// holds for a mount that has reported once.
+func TestHoldOffFollowsTheLimit(t *testing.T) {
+	for limit, wait := range map[time.Duration]time.Duration{
+		0: Span(Longest), Length: 770 * time.Millisecond, 3 * Length: Span(3 * Length),
+	} {
+		for _, reports := range []bool{false, true} {
+			tab := NewTable(0, []cluster.PeerID{id(1)}, false)
+			if reports {
+				tab.Reported(0, id(1), Report{Lease: 1, Holding: true})
+			}
+			if tab.Committed(0, 1, 1); limit != 0 {
+				tab.Limited(0, limit)
+			}
+			for _, now := range []time.Duration{wait, wait + 1} {
+				pass(tab, now, 1)
+				if released, _ := tab.Released(); released.Has(1) != (now > wait) {
+					t.Errorf("limit %v, reported %v: after %v, %v is released", limit, reports, now, released)
+				}
+			}
+		}
+	}
+}
+
+// A holder that has told a new leader that it has no lease must not get one from the old leader afterwards.
+func TestGrantOfAnEarlierLeaderIsIgnored(t *testing.T) {
+	h := NewHolder(true, 1)
+	r, _ := h.Report(0)
+	h.LeaderChanged()
+	if h.Granted(moment, Grant{Lease: r.Lease, Seq: r.Seq, Extra: Length}); h.State(moment) != Joining {
+		t.Errorf("the lease is %v", h.State(moment))
+	}
+}
+
+func TestGrantCarriesItsLength(t *testing.T) {
+	for sent, want := range map[time.Duration]time.Duration{0: 0, Length: Length, time.Hour: Longest - Length} {
+		var got Grant
+		if err := got.Decode((&Grant{Lease: 1, Seq: 2, Extra: sent}).Append(nil)); err != nil || got.Extra != want {
+			t.Errorf("%v arrives as %v, %v", sent, got.Extra, err)
+		}
+	}
+}

@@ -1,0 +1,49 @@
+package rafttest
+
+import (
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/lease"
+	"dfs/net/latency"
+)
+
+// Delay implements raft.Delays.
+func (r *Replica) Delay(id cluster.PeerID) time.Duration { return r.delays[id] }
+
+// LongLeases implements raft.Delays.
+func (r *Replica) LongLeases() bool { return true }
+
+// SetDelay sets the delay that the replica has measured for a peer. The network does not change.
+func (r *Replica) SetDelay(id cluster.PeerID, d time.Duration) { r.delays[id] = d }
+
+// VaryDelays changes the delays that replicas have measured, again and again until Calm. They have nothing to do with
+// the network, and replicas disagree: no measurement may endanger a promise. Most of the time a majority is fast, so
+// that elections end while long leases still last.
+func (c *Cluster) VaryDelays() {
+	if c.Quiet {
+		return
+	}
+	c.After(c.Between(time.Second, 8*time.Second), c.VaryDelays)
+	slow := c.Replicas[c.Rand.IntN(len(c.Replicas))]
+	calm := c.Rand.IntN(4) == 0
+	for _, r := range c.Replicas {
+		if state, until := r.lease(); state == lease.Held && until-r.Clock() > lease.Length {
+			c.Counts.LongLeases++
+		}
+		clear(r.delays)
+		if !calm && r != slow && c.Rand.IntN(4) > 0 {
+			r.SetDelay(slow.ID, c.Between(0, latency.StretchMax*latency.Usual))
+		}
+		if !calm && c.Rand.IntN(10) == 0 {
+			r.SetDelay(c.Replicas[c.Rand.IntN(len(c.Replicas))].ID, c.Between(0, 3*latency.Usual))
+		}
+	}
+}
+
+func (r *Replica) lease() (lease.State, time.Duration) {
+	if r.Core == nil {
+		return lease.Lost, 0
+	}
+	return r.Core.Lease(r.Clock())
+}

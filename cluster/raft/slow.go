@@ -1,0 +1,100 @@
+package raft
+
+import (
+	"slices"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/lease"
+	"dfs/net/latency"
+)
+
+// Delays tells how slow peers and their links are. Its methods are called in turns, so they must not block.
+type Delays interface {
+	// Delay returns how long a peer, which may be this one, often takes to answer. See latency.Delay.
+	Delay(cluster.PeerID) time.Duration
+	// LongLeases reports whether all members understand leases that are longer than lease.Length.
+	LongLeases() bool
+}
+
+// pace is the part of a Core that follows the delays.
+type pace struct {
+	delay   time.Duration // of the leader and a majority of the voters
+	ticked  time.Duration // the library has had all ticks up to this time
+	limited bool          // while leading: the lease table knows the limit
+}
+
+func (c *Core) delayOf(id cluster.PeerID) time.Duration {
+	if c.o.Delays == nil {
+		return 0
+	}
+	return c.o.Delays.Delay(id)
+}
+
+// measure finds the delay on which this peer depends. A slow minority slows only itself.
+func (c *Core) measure() {
+	delays := make([]time.Duration, 0, 8)
+	for _, v := range c.conf.state.GetVoters() {
+		delays = append(delays, c.delayOf(c.names[v]))
+	}
+	slices.Sort(delays)
+	c.pace.delay = c.delayOf(c.leader)
+	if len(delays) > 0 {
+		c.pace.delay = max(c.pace.delay, delays[len(delays)/2])
+	}
+}
+
+// stretch stretches a time limit for work that needs the leader and a majority.
+func (c *Core) stretch(limit time.Duration) time.Duration {
+	return latency.Stretch(limit, c.pace.delay)
+}
+
+// answers reports whether the leader has heard from a follower within that follower's election timeout.
+func (c *Core) answers(id uint64) bool {
+	at, ok := c.heard[id]
+	return ok && c.now-at < latency.Stretch(electionTicks*Tick, c.delayOf(c.names[id]))
+}
+
+// tickLibrary passes the time on to the consensus library. Its timeouts are fixed numbers of ticks, so on slow machines
+// and links it gets fewer ticks. They follow the clock then, because a slow process misses ticks by itself.
+func (c *Core) tickLibrary() {
+	tick := c.stretch(Tick)
+	if tick == Tick {
+		c.pace.ticked = c.now
+		c.node.Tick()
+		return
+	}
+	c.pace.ticked = max(c.pace.ticked, c.now-c.pace.delay) // a longer pause says nothing about the other peers
+	for ; c.pace.ticked+tick <= c.now; c.pace.ticked += tick {
+		c.node.Tick()
+	}
+	// The library's heartbeats are rarer now, but a follower with a fast link still expects them. A round sends some.
+	if c.leading && c.termIndex > 0 && c.ticks%heartbeatTicks == 0 && c.now-c.leaseRoundBegan > 2*lease.Renew {
+		c.beginRound(&round{})
+	}
+}
+
+// adaptLeases tells the leader's table which leases the mounts need, and logs another limit for them if that is due.
+func (c *Core) adaptLeases() {
+	if !c.leading || c.o.Delays == nil || !c.o.Delays.LongLeases() {
+		return
+	}
+	for _, id := range c.conf.peers {
+		c.table.Needs(id, lease.For(max(c.pace.delay, c.delayOf(id))))
+	}
+	if limit, wanted := c.table.NextLimit(c.now); wanted && c.node.Propose(limitEntry(limit)) == nil {
+		c.table.ProposedLimit(limit)
+	}
+}
+
+// applyLimit keeps the limit of leases up to date after an entry was applied. A leader knows the limit once it has
+// applied all entries of earlier terms.
+func (c *Core) applyLimit(e *Entry) {
+	if e.limit != 0 {
+		c.conf.limit = e.limit
+	}
+	if c.leading && c.termIndex > 0 && e.Index >= c.termIndex && (e.limit != 0 || !c.pace.limited) {
+		c.pace.limited = true
+		c.table.Limited(c.now, max(c.conf.limit, lease.Length))
+	}
+}

@@ -1,0 +1,105 @@
+package raft_test
+
+import (
+	"fmt"
+	"testing"
+	"testing/cryptotest"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/lease"
+	"dfs/net/simnet"
+)
+
+// steadySim returns a simulation without faults, in which all replicas vote and have leases.
+func steadySim(t *testing.T, seed uint64) *sim {
+	cryptotest.SetGlobalRandom(t, seed)
+	s := newSim(t, seed)
+	s.Net.SetConditions(simnet.Conditions{Min: time.Millisecond, Max: 2 * time.Millisecond})
+	s.Until(time.Second)
+	var all []cluster.PeerID
+	for _, r := range s.all {
+		all = append(all, r.ID)
+	}
+	s.askLeaders(map[int][]cluster.PeerID{0: all}, len(all))
+	s.Until(5 * time.Second)
+	return s
+}
+
+// TestSimulationOfLongLeases is TestSimulation with leases whose lengths change all the time.
+func TestSimulationOfLongLeases(t *testing.T) {
+	long := 0
+	for i := range (*simRuns + 2) / 3 {
+		seed := *simSeed + uint64(i)
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			cryptotest.SetGlobalRandom(t, seed)
+			s := newSim(t, seed)
+			s.VaryDelays()
+			s.run()
+			long += s.Counts.LongLeases
+		})
+	}
+	if *simRuns > 1 && long == 0 {
+		t.Error("no lease was long")
+	}
+}
+
+// Over links that take up to a second each way, the leader and the leases stay, and changes and reads end.
+func TestSlowLinksKeepLeaderAndLeases(t *testing.T) {
+	s := steadySim(t, 1)
+	for _, r := range s.all {
+		for _, other := range s.all {
+			r.SetDelay(other.ID, 2*time.Second)
+		}
+	}
+	s.Until(s.Now + time.Second)
+	s.Net.SetConditions(simnet.Conditions{Min: 500 * time.Millisecond, Max: time.Second})
+	before, released := s.Counts, s.counts.Released
+	last := s.all[len(s.all)-1]
+	token := last.Core.ReadIndex(last.Clock())
+	last.reads[token] = 0
+	s.Until(s.Now + 20*time.Second)
+	if s.Counts.Elections != before.Elections || s.Counts.LostLeases != before.LostLeases {
+		t.Errorf("%+v became %+v", before, s.Counts)
+	}
+	if _, waits := last.reads[token]; waits || s.counts.Released < released+100 {
+		t.Errorf("%d changes have ended; a read still waits: %v", s.counts.Released-released, waits)
+	}
+}
+
+// The leader grants a long lease, and is cut off together with its holder. The next leader has measured no delay, and
+// has been restarted. It learns from the log alone how long to wait; the simulation checks each release. When all is
+// fast again, so is the next change of the leader.
+func TestNewLeaderOutwaitsLongLeases(t *testing.T) {
+	for _, slow := range []bool{true, false} {
+		s := steadySim(t, 1)
+		old := s.all[0]
+		for _, r := range s.all {
+			old.SetDelay(r.ID, 2*time.Second)
+		}
+		s.Until(s.Now + 5*time.Second)
+		if _, until := old.Core.Lease(old.Clock()); until-old.Clock() < lease.Longest-lease.Length {
+			t.Fatalf("the lease lasts for %v", until-old.Clock())
+		}
+		if !slow {
+			for _, r := range s.all {
+				old.SetDelay(r.ID, 0)
+			}
+			s.Until(s.Now + 2*lease.Span(lease.Longest))
+		}
+		for _, r := range s.all[1:] {
+			s.Net.Cut(old.ID, r.ID)
+			s.Net.Cut(r.ID, old.ID)
+			r.Crash(true)
+			r.Start()
+		}
+		s.Until(s.Now + time.Second/2)
+		released := s.counts.Released
+		if s.Until(s.Now + 5*time.Second); (s.counts.Released == released) != slow {
+			t.Errorf("slow %v: %d changes were released within five seconds", slow, s.counts.Released-released)
+		}
+		if s.Until(s.Now + lease.Span(lease.Longest)); s.counts.Released == released {
+			t.Error("no change is released")
+		}
+	}
+}

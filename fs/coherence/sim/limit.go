@@ -1,0 +1,44 @@
+package sim
+
+import (
+	"time"
+
+	"dfs/cluster/lease"
+)
+
+// With Options.Long, leaders want leases of random lengths, and keep their limit in the idealised log.
+
+// learnLimit tells the table the limit of earlier terms, some time after the leader's first entry was committed.
+func (l *leader) learnLimit() {
+	s := l.p.s
+	limit := max(s.limit, lease.Length)
+	if !s.o.Long || s.o.Break == ShortHoldOff {
+		l.table.Limited(l.p.clock(), lease.Length)
+		return
+	}
+	s.after(s.between(0, 300*time.Millisecond), func() { l.table.Limited(l.p.clock(), limit) })
+}
+
+// varyLeases changes the length that some mount needs now and then, and logs the limits that the table asks for.
+func (l *leader) varyLeases() {
+	s := l.p.s
+	if !s.o.Long {
+		return
+	}
+	if s.chance(20) {
+		l.table.Needs(s.peers[s.rng.IntN(len(s.peers))].id, s.between(0, lease.Longest)*time.Duration(s.rng.IntN(2)))
+	}
+	limit, wanted := l.table.NextLimit(l.p.clock())
+	if !wanted {
+		return
+	}
+	l.table.ProposedLimit(limit)
+	s.after(s.between(0, s.commitSlow), func() {
+		if l.term != s.term || !s.majority(l.p, l.term) {
+			return
+		}
+		s.limit = limit
+		s.note("leases are limited to %v", limit)
+		s.after(s.between(0, s.commitSlow), func() { l.table.Limited(l.p.clock(), limit) })
+	})
+}
