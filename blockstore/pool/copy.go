@@ -77,7 +77,7 @@ func (p *Pool) ask(ctx context.Context, to cluster.PeerID, o Order) (err error) 
 		}
 	}()
 	reads := queue * int64(max(1, o.From.Data))
-	ctx, cancel := context.WithTimeout(ctx, p.o.SyncTimeout+transferTime(slowLinkRate, reads))
+	ctx, cancel := context.WithTimeout(ctx, p.stretch(p.o.SyncTimeout+transferTime(slowLinkRate, reads), to))
 	defer cancel()
 	ctx, letGo := p.unlessSilent(ctx, to)
 	defer letGo()

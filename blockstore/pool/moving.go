@@ -13,10 +13,13 @@ import (
 // connection each.
 const arriving = 2 * blockstore.MaxBlocks * blockstore.Size
 
+// movingMax is the deadline of a put on a slow link. Without one, the transport would apply its own, of a few seconds.
+const movingMax = time.Hour
+
 // whileMoving returns a context for a put on a slow link, and a function that releases it. The context ends with ctx,
 // or when peer has acknowledged no put at all within the given patience. So a put may wait behind many others.
 func (p *Pool) whileMoving(ctx context.Context, peer cluster.PeerID, patience time.Duration) (context.Context, func()) {
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := context.WithTimeout(ctx, movingMax)
 	began := p.o.Now()
 	var mu sync.Mutex // guards timer, which check resets
 	var timer *time.Timer

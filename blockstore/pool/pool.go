@@ -57,6 +57,10 @@ type Options struct {
 	// the peer if the result is true. nil: always false.
 	Answers func(cluster.PeerID) bool
 
+	// Delay returns how long a peer, which may be this one, often takes to answer a ping. The time limits below are
+	// stretched by it (latency.Stretch). nil: no peer is slow.
+	Delay func(cluster.PeerID) time.Duration
+
 	// Named is called before the pool deletes strays: replicas that a failed put may have left on a peer. It reports
 	// for each stray whether a file's map refers to the stray's extent. It must use a state that is at least as new as
 	// the call. The pool keeps such a stray, because fs/repair may have chosen the same peer for a real replica of that
@@ -70,10 +74,10 @@ type Options struct {
 	Keys Keys // nil: extents are not encrypted
 
 	// PutTimeout is the basic time limit of a put, which is one request that stores extents on one peer. The pool adds
-	// the time that the bytes queued for that peer need at 16 MiB/s. If no other peer could take the extents, a slower
-	// put is allowed to continue as long as it makes progress. Default 1 s.
+	// the time that the bytes queued for that peer need at 16 MiB/s. If the peer is slow, or no other peer could take
+	// the extents, a slower put is allowed to continue as long as it makes progress. Default 1 s.
 	PutTimeout  time.Duration
-	GetTimeout  time.Duration // for one get; default 1 s, about one lease
+	GetTimeout  time.Duration // for one get from a peer that answers no pings; default 1 s, about one lease
 	SyncTimeout time.Duration // for one sync; default 10 s
 	ForgetAfter time.Duration // wait before deleting the extents of a failed put; default 5 s
 	Tries       int           // maximum rounds in which one write chooses peers; default 3
@@ -134,6 +138,9 @@ func New(o Options) *Pool {
 	if o.Answers == nil {
 		o.Answers = func(cluster.PeerID) bool { return false }
 	}
+	if o.Delay == nil {
+		o.Delay = func(cluster.PeerID) time.Duration { return 0 }
+	}
 	if o.Keys == nil {
 		o.Keys = unsealed{}
 	}
@@ -165,7 +172,7 @@ func (p *Pool) Delete(ctx context.Context, peer cluster.PeerID, s ...blockstore.
 	if store == nil {
 		return unknownPeer(peer)
 	}
-	ctx, cancel := context.WithTimeout(ctx, p.o.PutTimeout)
+	ctx, cancel := context.WithTimeout(ctx, p.stretch(p.o.PutTimeout, peer))
 	defer cancel()
 	return fault.Wrap("pool delete", store.Delete(ctx, s...))
 }

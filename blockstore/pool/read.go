@@ -147,7 +147,7 @@ func (p *Pool) getBy(ctx context.Context, by getter, peer cluster.PeerID, s bloc
 		return unknownPeer(peer)
 	}
 	done := p.startGet(peer, s)
-	getCtx, cancel := context.WithTimeout(ctx, p.o.GetTimeout)
+	getCtx, cancel := p.whileAnswering(ctx, peer)
 	defer cancel()
 	err := classifyError(ctx, getCtx, by(store, getCtx, s, into))
 	done(err)

@@ -200,7 +200,7 @@ func (p *Pool) assemble(ctx context.Context, s blockstore.Span, peers []cluster.
 			continue
 		}
 		data, sums := make([]byte, len(dst)), make([]blockstore.Sum, s.Count)
-		getCtx, cancel := context.WithTimeout(ctx, p.o.GetTimeout)
+		getCtx, cancel := p.whileAnswering(ctx, peer)
 		err := store.GetRaw(getCtx, s, data, sums)
 		cancel()
 		for i := range good {

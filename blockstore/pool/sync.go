@@ -72,8 +72,9 @@ func (p *Pool) SyncLocations(ctx context.Context, locations []placement.Location
 	return failed, nil
 }
 
-// awaitStalled repeats the syncs that were given up because of a stalled disk, if a location depends on them. The disk
-// may answer in a moment, and the fsync would otherwise fail. errs has the result for each of peers, and is updated.
+// awaitStalled repeats the syncs that were given up because of a stalled disk or a slow link, if a location depends on
+// them. The disk may answer in a moment, and the fsync would otherwise fail. errs has the result for each of peers, and
+// is updated.
 func (p *Pool) awaitStalled(ctx context.Context, locations []placement.Location, peers []cluster.PeerID, errs []error) {
 	if errors.Join(errs...) == nil {
 		return
@@ -87,15 +88,17 @@ func (p *Pool) awaitStalled(ctx context.Context, locations []placement.Location,
 			}
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, p.o.SyncTimeout)
-	defer cancel()
 	v := p.o.View()
 	var wg sync.WaitGroup
 	for i, id := range peers {
 		peer, store := v.Find(id), p.o.Store(id)
 		if needed[id] && errors.Is(errs[i], errSilent) && peer != nil && store != nil &&
-			(peer.Stalled || !p.o.Silent(id)) {
-			wg.Go(func() { errs[i] = fault.Wrap("pool sync of "+id.Short(), store.Sync(ctx)) })
+			(peer.Stalled || p.slow(id) || !p.o.Silent(id)) {
+			wg.Go(func() {
+				ctx, cancel := context.WithTimeout(ctx, p.stretch(p.o.SyncTimeout, id))
+				defer cancel()
+				errs[i] = fault.Wrap("pool sync of "+id.Short(), store.Sync(ctx))
+			})
 		}
 	}
 	wg.Wait()
@@ -118,7 +121,7 @@ func (p *Pool) syncOne(ctx context.Context, peer cluster.PeerID) error {
 	defer letGo()
 	return silence(ctx, g.do(ctx, func() error {
 		// Other callers share this sync, so it must not end when the caller that runs it gives up.
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), p.o.SyncTimeout)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), p.stretch(p.o.SyncTimeout, peer))
 		defer cancel()
 		ctx, letGo := p.unlessSilent(ctx, peer)
 		defer letGo()

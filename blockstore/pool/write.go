@@ -18,8 +18,8 @@ import (
 // putRate is in bytes a second. The time limit of a put assumes that a peer accepts bytes at least this fast.
 const putRate = 16 << 20
 
-// slowLinkRate is the rate of the slowest usable link, in bytes a second. It replaces putRate when the peer is the only
-// one that can take an extent, because giving up would then fail the write.
+// slowLinkRate is the rate of the slowest usable link, in bytes a second. It replaces putRate when the peer is slow, or
+// the only one that can take an extent, because giving up would then fail the write.
 const slowLinkRate = 64 << 10
 
 // draft is an extent that is being written. A peer is in at most one of the lists "have" and "failed".
@@ -394,8 +394,9 @@ func (p *Pool) putExtents(
 	}
 	var putCtx context.Context
 	var cancel context.CancelFunc
-	if onlyChoice {
-		putCtx, cancel = p.whileMoving(ctx, peer, limit+transferTime(slowLinkRate, min(queue+bytes, arriving)))
+	if onlyChoice || p.slow(peer) {
+		limit += transferTime(slowLinkRate, min(queue+bytes, arriving))
+		putCtx, cancel = p.whileMoving(ctx, peer, p.stretch(limit, peer))
 	} else {
 		putCtx, cancel = context.WithTimeout(ctx, limit+transferTime(putRate, queue+bytes))
 	}

@@ -1,0 +1,62 @@
+package pool
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/blockstore/placement"
+	"dfs/cluster"
+	"dfs/cluster/fault"
+	"dfs/net/latency"
+)
+
+// A read waits for the only replica while its peer answers pings, or is known to be slow. It does not wait for ever.
+func TestReadWaitsForASlowPeer(t *testing.T) {
+	for name, change := range map[string]func(*Options){
+		"answers": func(o *Options) { o.Answers = func(cluster.PeerID) bool { return true } },
+		"slow":    func(o *Options) { o.Delay = func(cluster.PeerID) time.Duration { return 2 * latency.Usual } },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(3, 1)
+			change(&r.o)
+			x, _ := kept(t, r, 1)
+			r.stores[1].set(takes("get", time.Minute))
+			if err := r.Read(t.Context(), x.Span, x.Location, make([]byte, 4096)); err != nil {
+				t.Errorf("%s: %v", name, err)
+			}
+			r.stores[1].set(hangs("get"))
+			began := time.Now()
+			err := r.Read(t.Context(), x.Span, x.Location, make([]byte, 4096))
+			if took := time.Since(began); !errors.Is(err, fault.Unreachable) || took > 5*time.Minute {
+				t.Errorf("%s: %v after %v", name, err, took)
+			}
+		})
+	}
+}
+
+// Slow peers get all their replicas, and sync them.
+func TestWriteWaitsForSlowPeers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(3, 1)
+		r.o.Delay = func(cluster.PeerID) time.Duration { return time.Second }
+		for _, s := range r.stores[1:] {
+			s.set(func(ctx context.Context, op string) error {
+				if _, ok := ctx.Deadline(); !ok {
+					t.Errorf("a %s without a deadline gets the short one of the transport", op)
+				}
+				return takes(op, 40*time.Second)(ctx, op)
+			})
+		}
+		pieces, err := r.Write(t.Context(), blocks(2048, 1), blockstore.Note{}, placement.Layout{Copies: 3})
+		if err != nil || pieces[0].Degraded {
+			t.Fatalf("%+v, %v", pieces, err)
+		}
+		if err := errors.Join(r.SyncEach(t.Context(), r.ids)...); err != nil {
+			t.Error(err)
+		}
+	})
+}
