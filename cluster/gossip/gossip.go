@@ -51,6 +51,10 @@ type Options struct {
 	// peers. It must not block. The peer passes the packet to Receive. Default: no peer needs it.
 	Link func(to cluster.PeerID, packet []byte) bool
 
+	// Slow reports whether a peer answers on the transport's link, but late. It then counts as alive, whatever the
+	// probes find, because their time limits are fixed. It must not block. Default: no peer is slow.
+	Slow func(cluster.PeerID) bool
+
 	// OnChange is called after hints have changed. Calls never overlap, and one call may cover several changes.
 	OnChange func()
 
@@ -90,6 +94,9 @@ func New(o Options) (*Gossip, error) {
 	if o.Link == nil {
 		o.Link = func(cluster.PeerID, []byte) bool { return false }
 	}
+	if o.Slow == nil {
+		o.Slow = func(cluster.PeerID) bool { return false }
+	}
 	if o.OnChange == nil {
 		o.OnChange = func() {}
 	}
@@ -97,7 +104,7 @@ func New(o Options) (*Gossip, error) {
 		o: o, changed: make(chan struct{}, 1), urgent: make(chan struct{}, 1), heard: map[cluster.PeerID]*heard{},
 	}
 	g.transport = newTransport(o.Self, o.Packets, g.addrs, g.dial)
-	g.transport.link = o.Link
+	g.transport.link, g.transport.slow = o.Link, o.Slow
 	return g, nil
 }
 

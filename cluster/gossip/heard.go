@@ -14,6 +14,7 @@ const silent = 3
 type heard struct {
 	up       bool // memberlist regards it as alive
 	suspect  bool
+	slow     bool // see Options.Slow
 	since    time.Time
 	answered time.Time // when it last answered this peer, or came up
 	rtt      time.Duration
@@ -42,12 +43,24 @@ func (g *Gossip) Hints() map[cluster.PeerID]Hint {
 
 func (h *heard) seen() cluster.State {
 	switch {
+	case h.slow:
+		return cluster.Alive
 	case !h.up:
 		return cluster.Dead
 	case h.suspect:
 		return cluster.Suspect
 	}
 	return cluster.Alive
+}
+
+// update makes a change, and reports whether the peer is in another state then.
+func (h *heard) update(now time.Time, change func()) bool {
+	was := h.seen()
+	if change(); h.seen() == was {
+		return false
+	}
+	h.since = now
+	return true
 }
 
 func (g *Gossip) alive(id cluster.PeerID) bool {
@@ -68,9 +81,8 @@ func (g *Gossip) note(id cluster.PeerID, up bool, meta []byte) {
 		g.heard[id] = h
 	}
 	if h.up != up {
-		h.since, h.answered, h.suspect = now, now, false
+		h.update(now, func() { h.up, h.answered, h.suspect = up, now, false })
 	}
-	h.up = up
 	if err == nil && report != h.report {
 		h.report = report
 		h.reports++
@@ -87,25 +99,22 @@ func (g *Gossip) pong(id cluster.PeerID, rtt time.Duration) {
 		g.mu.Unlock()
 		return
 	}
-	was := h.suspect
-	h.answered, h.suspect = time.Now(), false
+	h.answered = time.Now()
+	changed := h.update(h.answered, func() { h.suspect = false })
 	if rtt > 0 {
 		h.rtt = rtt
 	}
-	if was {
-		h.since = h.answered
-	}
 	g.mu.Unlock()
-	if was {
+	if changed {
 		g.change()
 	}
 }
 
 // suspect marks peers that have not answered this peer's probes for some rounds, and forgets former members.
 func (g *Gossip) suspect() {
-	members := map[cluster.PeerID]bool{}
+	members, slow := map[cluster.PeerID]bool{}, map[cluster.PeerID]bool{}
 	for _, id := range g.o.Members() {
-		members[id] = true
+		members[id], slow[id] = true, g.o.Slow(id)
 	}
 	now := time.Now()
 	g.mu.Lock()
@@ -121,9 +130,8 @@ func (g *Gossip) suspect() {
 	patience := silent * g.o.Probe * time.Duration(max(up, 2)) // each probe goes to one peer
 	changed := false
 	for id, h := range g.heard {
-		if id != g.o.Self && h.up && !h.suspect && now.Sub(h.answered) > patience {
-			h.suspect, h.since, changed = true, now, true
-		}
+		late := id != g.o.Self && h.up && now.Sub(h.answered) > patience
+		changed = h.update(now, func() { h.slow, h.suspect = slow[id], h.suspect || late }) || changed
 	}
 	g.mu.Unlock()
 	if changed {

@@ -15,6 +15,7 @@ import (
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 	"dfs/net/addr"
+	"dfs/net/latency"
 )
 
 const (
@@ -32,6 +33,7 @@ type transport struct {
 	addrs   func(cluster.PeerID) []string
 	dial    func(context.Context, cluster.PeerID) (net.Conn, error)
 	link    func(cluster.PeerID, []byte) bool // see Options.Link
+	slow    func(cluster.PeerID) bool         // see Options.Slow; may be nil
 	in      chan *memberlist.Packet
 	streams chan net.Conn
 	done    chan struct{} // closed by Shutdown
@@ -176,9 +178,30 @@ func (t *transport) DialAddressTimeout(to memberlist.Address, timeout time.Durat
 	t.mu.Lock()
 	ctx := t.ctx
 	t.mu.Unlock()
+	slow := t.slow != nil && t.slow(id)
+	if slow {
+		timeout *= latency.StretchMax
+	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return t.dial(ctx, id)
+	conn, err := t.dial(ctx, id)
+	if err == nil && slow {
+		conn = patientConn{conn, time.Now().Add(timeout)}
+	}
+	return conn, err
+}
+
+// patientConn is a stream to a slow peer. It keeps memberlist from setting an early deadline.
+type patientConn struct {
+	net.Conn
+	earliest time.Time
+}
+
+func (c patientConn) SetDeadline(t time.Time) error {
+	if !t.IsZero() && t.Before(c.earliest) {
+		t = c.earliest
+	}
+	return c.Conn.SetDeadline(t)
 }
 
 // WriteTo and DialTimeout serve nodes without names; every node here has one.
