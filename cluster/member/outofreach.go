@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"dfs/cluster"
+	"dfs/net/latency"
 )
 
 // CalledWithin is the time after its start within which a peer should be called by some voter. Usually that happens at
@@ -32,8 +33,26 @@ func (mb *Membership) OutOfReach(v cluster.View) string {
 	if mb.Net.Unreached() > CalledWithin && quorate(v) {
 		return closed(mb.Location.First())
 	}
-	return OutOfReach(v)
+	return explain(v, mb.Group.Status().Leader, mb.Net.Slowest())
 }
+
+// explain is like OutOfReach, for a peer that may know a leader, and has measured this delay of machines and links.
+func explain(v cluster.View, leader cluster.PeerID, delay time.Duration) string {
+	text := OutOfReach(v)
+	if text != noLeader {
+		return text
+	}
+	if p := v.Find(leader); p != nil && (leader == v.Self || p.Seen == cluster.Alive) {
+		text = p.Name + " is the leader, but has not confirmed in time that this peer is up to date"
+	}
+	if delay > latency.Usual {
+		text += fmt.Sprintf(" (answers take %v or more: check the load of the machines, and the network)",
+			delay.Round(100*time.Millisecond))
+	}
+	return text
+}
+
+const noLeader = "the voters are there, and have not agreed on a leader yet that this peer can reach"
 
 // closed reports that others cannot reach a peer that reaches them.
 func closed(addr string) string {
@@ -78,7 +97,7 @@ func OutOfReach(v cluster.View) string {
 	case all == 0:
 		return "no voter is known yet"
 	case all-len(missing) >= need:
-		return "the voters are there, and have not agreed on a leader yet that this peer can reach"
+		return noLeader
 	case all == 1:
 		text := missing[0] + " has the only vote and does not answer: until it is back this peer can neither " +
 			"change nor show anything"

@@ -3,6 +3,7 @@ package member
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"dfs/cluster"
 )
@@ -66,5 +67,34 @@ func TestClosedPortIsDetected(t *testing.T) {
 	if got := closed(
 		"192.0.2.7:9001"); got != "nobody reaches this peer at 192.0.2.7:9001: open TCP and UDP port 9001" {
 		t.Error(got)
+	}
+}
+
+// An election is blamed only while this peer knows no leader.
+func TestExplainNamesTheLeader(t *testing.T) {
+	a, b := cluster.PeerID{'a'}, cluster.PeerID{'b'}
+	voter := func(name byte, seen cluster.State) (p cluster.Peer) {
+		p.ID, p.Name, p.Voter, p.Seen = cluster.PeerID{name}, string(name), true, seen
+		return p
+	}
+	const waits = "b is the leader, but has not confirmed in time that this peer is up to date"
+	const slow = " (answers take 1.2s or more: check the load of the machines, and the network)"
+	for _, c := range []struct {
+		seen   cluster.State
+		leader cluster.PeerID
+		delay  time.Duration
+		want   string
+	}{
+		{cluster.Alive, b, time.Millisecond, waits},
+		{cluster.Alive, b, 1234 * time.Millisecond, waits + slow},
+		{cluster.Alive, cluster.PeerID{}, 1234 * time.Millisecond, noLeader + slow},
+		{cluster.Dead, b, 0, noLeader},
+	} {
+		v := cluster.NewView(a, 1, []cluster.Peer{
+			voter('a', cluster.Alive), voter('b', c.seen), voter('c', cluster.Alive),
+		})
+		if got := explain(v, c.leader, c.delay); got != c.want {
+			t.Errorf("%q instead of %q", got, c.want)
+		}
 	}
 }
