@@ -57,6 +57,6 @@ func (d *Dir) WatchDisks(members *roster.Roster, formats *roster.Levels, net *pe
 		roster:  members, levels: formats, log: d.log,
 	}
 	s.Watch = stall.New(stall.Options{Log: s.Entries, Blocks: s.Blocks, View: members.View, Levels: s,
-		Net: net})
+		Net: net, Delay: net.Delay})
 	d.Stalls = s
 }

@@ -10,6 +10,7 @@ import (
 	"dfs/cluster"
 	"dfs/cluster/clock"
 	"dfs/cluster/level"
+	"dfs/net/latency"
 	"dfs/net/peer"
 	"dfs/net/wire"
 )
@@ -30,12 +31,13 @@ type Disk interface {
 	Probe() error
 }
 
-// Options configure a Watch. All fields are required.
+// Options configure a Watch. All fields but Delay are required.
 type Options struct {
 	Log, Blocks Disk
 	View        func() cluster.View
 	Levels      level.Source
 	Net         peer.Caller
+	Delay       func(cluster.PeerID) time.Duration // how slow a peer is, see latency.Delay; this one is the zero id
 }
 
 // Watch watches this peer's disks. Its methods are safe for concurrent use.
@@ -92,7 +94,7 @@ func (w *Watch) Run(ctx context.Context) error {
 		}
 		log, blocks := w.parts[0].look(j.verdict != Well), w.parts[1].look(j.verdict != Well)
 		w.logLate.Store(log > 0)
-		if now := j.look(max(log, blocks)); w.verdict.Swap(uint32(now)) != uint32(now) {
+		if now := j.look(w.age(max(log, blocks))); w.verdict.Swap(uint32(now)) != uint32(now) {
 			clock.Wake(w.changed)
 		}
 		w.shared.Store(j.shared)
@@ -106,6 +108,25 @@ func (w *Watch) Run(ctx context.Context) error {
 	}
 }
 
+// stretch stretches a time limit by the longest delay of this peer and the given ones.
+func (w *Watch) stretch(limit time.Duration, others ...cluster.PeerID) time.Duration {
+	if w.o.Delay == nil {
+		return limit
+	}
+	delay := w.o.Delay(cluster.PeerID{})
+	for _, id := range others {
+		delay = max(delay, w.o.Delay(id))
+	}
+	return latency.Stretch(limit, delay)
+}
+
+// age returns the age of a probe for the judge. It grows more slowly on a slow machine, where a probe also waits for
+// the processor.
+func (w *Watch) age(looks int) int {
+	look := w.stretch(every)
+	return int((time.Duration(looks)*every + look - 1) / look)
+}
+
 // ask makes some other peers probe their disks. It returns as soon as half of them were prompt.
 func (w *Watch) ask(ctx context.Context) (r round) {
 	if w.o.Levels.Level() < level.Safety {
@@ -114,7 +135,7 @@ func (w *Watch) ask(ctx context.Context) (r round) {
 	others := witnesses(w.o.View())
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	ctx, cancel := context.WithTimeout(ctx, askWithin)
+	ctx, cancel := context.WithTimeout(ctx, w.stretch(askWithin, others...))
 	defer cancel()
 	answers := make(chan bool, len(others))
 	for _, id := range others {

@@ -10,6 +10,7 @@ import (
 	"dfs/cluster/clock"
 	"dfs/cluster/lease"
 	"dfs/fs/meta"
+	"dfs/net/latency"
 )
 
 // Kernel is the mount's kernel, as far as the driver uses it. It is no error to invalidate an inode or a name that the
@@ -61,6 +62,8 @@ type Options struct {
 	CutOffAfter   time.Duration // default 15 s
 	Early         bool          // the peer is not ready yet: ignore leases until Driver.Serve is called
 	Log           *slog.Logger
+
+	Stretch func(time.Duration) time.Duration // lengthens a wait on slow machines and links; may be nil
 }
 
 const (
@@ -116,6 +119,9 @@ type Driver struct {
 // change at once.
 func NewDriver(applied uint64, o Options) *Driver {
 	o.CutOffAfter = cmp.Or(o.CutOffAfter, cutOffAfter)
+	if o.Stretch == nil {
+		o.Stretch = latency.Unstretched
+	}
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}

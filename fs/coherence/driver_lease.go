@@ -53,7 +53,7 @@ func (d *Driver) leased(until time.Duration) {
 		// The kernel may have cached pages that were read without a lease. Drop them first, and ignore this grant. The
 		// next renewal sets the lease.
 		d.drop, d.dropAt = true, d.o.Now()
-		d.noStaleUntil = d.dropAt + lease.Length
+		d.noStaleUntil = d.dropAt + d.o.Stretch(lease.Length)
 		d.wakeRun()
 	case until > 0 && !d.drop:
 		d.until, d.held, d.lostAt = until, true, until
@@ -227,10 +227,13 @@ func (d *Driver) CatchingUp() {
 	d.lostAt = max(d.lostAt, d.o.Now())
 }
 
+// Patience returns how long operations wait for a lease: Options.CutOffAfter, or longer on slow machines and links.
+func (d *Driver) Patience() time.Duration { return d.o.Stretch(d.o.CutOffAfter) }
+
 // waitLeft returns how much longer operations wait for a lease. Time during which the process was stopped, or its
 // machine suspended, does not count: the mount could not try to get a lease.
 func (d *Driver) waitLeft(now time.Duration) time.Duration {
-	left := d.lostAt + d.o.CutOffAfter - now
+	left := d.lostAt + d.Patience() - now
 	if d.lastTick > 0 && now-d.lastTick > stopped {
 		left = max(left, poll)
 	}

@@ -59,6 +59,7 @@ import (
 	"dfs/fs/coherence"
 	"dfs/fs/delegate/journal"
 	"dfs/fs/meta"
+	"dfs/net/latency"
 )
 
 const (
@@ -129,6 +130,8 @@ type Options struct {
 	// of each closed file, and the ops behind it are held back until the commit arrives. FlushClosed is called when a
 	// caller, such as an fsync, waits for ops that are held back. It may be nil.
 	FlushClosed func()
+
+	Stretch func(time.Duration) time.Duration // lengthens time limits on slow machines and links; may be nil
 }
 
 // Manager manages the delegations of one mount. fs/vfs sends all its ops and reads of metadata through the Manager,
@@ -211,6 +214,9 @@ func New(below Metadata, coh Coherence, o Options) *Manager {
 	}
 	if o.Now == nil {
 		o.Now = time.Now
+	}
+	if o.Stretch == nil {
+		o.Stretch = latency.Unstretched
 	}
 	o.DelegatedMax = cmp.Or(o.DelegatedMax, delegatedMax)
 	m := &Manager{

@@ -40,7 +40,7 @@ func (m *Manager) GiveUp(ctx context.Context, ino meta.Ino) error {
 	first := min(len(next), endFirst)
 	// The other mount waits only briefly for an answer, and then repeats its recall. The op must continue meanwhile.
 	// The repeated recall waits for it in awaitEnd.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), endWithin)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), m.o.Stretch(endWithin))
 	defer cancel()
 	err = m.endAll(ctx, append([]meta.Ino{ino}, m.markEnding(next[:first], false)...))
 	if len(next) > first {

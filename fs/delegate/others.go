@@ -147,7 +147,7 @@ func (m *Manager) recallLost(ctx context.Context, b []queued) {
 	}
 	m.mu.Unlock()
 	if len(lost) > 0 {
-		ctx, cancel := context.WithTimeout(ctx, recallLostWait)
+		ctx, cancel := context.WithTimeout(ctx, m.o.Stretch(recallLostWait))
 		defer cancel()
 		_ = m.recallAll(ctx, &recaller{}, lost) // after an error, the log may refuse the ops
 	}
@@ -158,7 +158,7 @@ func (m *Manager) recallLostFor(ctx context.Context, ops []meta.Op) {
 	if m.o.Recall == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, recallLostWait)
+	ctx, cancel := context.WithTimeout(ctx, m.o.Stretch(recallLostWait))
 	defer cancel()
 	for _, op := range ops {
 		_ = m.recallFor(ctx, &recaller{}, op) // after an error, the log may refuse the op

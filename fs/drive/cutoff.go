@@ -45,10 +45,11 @@ func (d *Mount) LeaseProblem() (p leaseProblem, ok bool) {
 	}
 	switch policy := WhenCutOff(d.Config.WhenCutOff); {
 	case policy == coherence.Wait:
-		p.long = away >= d.patience()
+		p.long = away >= d.Driver.Patience()
 		p.State = "operations wait"
 	case !p.long:
-		p.State = "operations wait, for " + d.patience().String() + " at most"
+		most := max(d.patience(), d.Driver.Patience().Truncate(time.Second))
+		p.State = "operations wait, for " + most.String() + " at most"
 	case policy == coherence.Read:
 		p.State = "the drive is read-only and shows what this peer last knew, at " + time.Now().Add(-away).Format(
 			time.TimeOnly)
@@ -58,7 +59,7 @@ func (d *Mount) LeaseProblem() (p leaseProblem, ok bool) {
 	return p, false
 }
 
-// patience is how long operations wait for the cluster.
+// patience is how long operations wait for the cluster, unless machines or links are slow.
 func (d *Mount) patience() time.Duration {
 	if d.Config.CutOff == 0 {
 		return cutOffAfter

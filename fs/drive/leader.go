@@ -33,7 +33,8 @@ type Leader struct {
 	Log           *slog.Logger
 	Store         *Store
 	Roster        *roster.Roster
-	SessionExpiry time.Duration // a session ends after this time of silence
+	SessionExpiry time.Duration                     // a session ends after this time of silence
+	Stretch       func(time.Duration) time.Duration // lengthens the shorter times on slow machines and links
 
 	settling time.Time // used only by Round: before that, commits are not settled again
 
@@ -182,11 +183,11 @@ func (l *Leader) expire(ctx context.Context, all []state.Session, lockers []uint
 	for _, s := range all {
 		patience := l.SessionExpiry
 		if slices.Contains(lockers, s.ID) {
-			patience = min(patience, lockExpiry)
+			patience = min(patience, l.Stretch(lockExpiry))
 		}
 		silent := time.Since(l.lastReport(s.ID))
 		ends := silent >= patience
-		if !ends && silent >= waitedExpiry && slices.Contains(over, s.ID) {
+		if !ends && silent >= l.Stretch(waitedExpiry) && slices.Contains(over, s.ID) {
 			var err error
 			if ends, err = l.waitedFor(s.ID, over); err != nil {
 				return err

@@ -123,7 +123,7 @@ func (f *FS) sendAccessed() {
 	if ops == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), f.o.FlushTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), f.o.Stretch(f.o.FlushTimeout))
 	defer cancel()
 	for _, op := range ops {
 		if len(op.Inos) > 0 {

@@ -85,9 +85,9 @@ func (r *recaller) recall(ctx context.Context, f *FS, st meta.Inode) error {
 	now := f.o.Boot()
 	if r.tries++; r.tries == 1 {
 		r.since = now
-	} else if now-r.since >= f.o.RecallWait {
+	} else if waited := now - r.since; waited >= f.o.Stretch(f.o.RecallWait) {
 		return fault.New("vfs recall", fault.CutOff, "another mount has not given up inode %d after %v", st.Ino,
-			f.o.RecallWait)
+			waited.Round(time.Second))
 	}
 	one, cancel := context.WithTimeout(ctx, recallTry)
 	defer cancel()
@@ -244,7 +244,7 @@ func (f *FS) sendEnds() {
 		n.mu.Unlock()
 	}
 	if len(inos) > 0 {
-		ctx, cancel := context.WithTimeout(context.Background(), f.o.FlushTimeout)
+		ctx, cancel := context.WithTimeout(context.Background(), f.o.Stretch(f.o.FlushTimeout))
 		defer cancel()
 		if err := f.endDelegations(ctx, inos); err != nil {
 			f.o.Log.Warn("cannot give up delegations; other mounts will recall them", "files", len(inos), "err", err)

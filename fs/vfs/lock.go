@@ -260,7 +260,7 @@ func (f *FS) awaitLock(ctx context.Context, a *lockRequest, interrupt <-chan str
 	case <-over:
 		err = fault.Because("vfs lock", fault.EndOf(ctx), ctx.Err())
 	}
-	work, cancel := context.WithTimeout(context.WithoutCancel(ctx), lockTry)
+	work, cancel := context.WithTimeout(context.WithoutCancel(ctx), f.o.Stretch(lockTry))
 	defer cancel()
 	res, cerr := f.proposer.ApplyUnreleased(work, meta.Unlock{Ino: a.ino, Owner: a.lock.Owner.ID, Cancel: a.id})
 	switch {
@@ -340,7 +340,7 @@ func (f *FS) unlock(ctx context.Context, n *node, o ownerOf, from, end uint64) e
 // locked the file through another handle keeps all its locks.
 func (f *FS) closeLocks(id Handle, h *handle) {
 	for _, o := range f.locks.closeHandle(h.n.ino, id) {
-		ctx, cancel := context.WithTimeout(context.Background(), f.o.FlushTimeout)
+		ctx, cancel := context.WithTimeout(context.Background(), f.o.Stretch(f.o.FlushTimeout))
 		if err := f.unlock(ctx, h.n, o, 0, lock.EndOfAll); err != nil {
 			f.o.Log.Info("cannot give up the locks of a closed file yet", "ino", h.n.ino, "err", err)
 		}
@@ -413,7 +413,7 @@ func (f *FS) sendUnlocks(ctx context.Context) error {
 		}
 		op := f.locks.unlocks[0]
 		f.locks.mu.Unlock()
-		ctx, cancel := context.WithTimeout(ctx, lockTry)
+		ctx, cancel := context.WithTimeout(ctx, f.o.Stretch(lockTry))
 		_, err := f.proposer.ApplyUnreleased(ctx, op)
 		cancel()
 		if err != nil && !refused(err) {

@@ -62,7 +62,7 @@ func (f *FS) do(ctx context.Context, t *flushRun) (answer writeback.Answer) {
 	case writeback.Place:
 		return f.place(ctx, t.n, a)
 	}
-	ctx, cancel := context.WithTimeout(ctx, f.o.FlushTimeout)
+	ctx, cancel := context.WithTimeout(ctx, f.o.Stretch(f.o.FlushTimeout))
 	defer cancel()
 	switch a := t.next.(type) {
 	case writeback.Ask:

@@ -66,6 +66,7 @@ import (
 	"dfs/fs/delegate/journal"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/net/latency"
 )
 
 // Blocks stores extents at peers and reads them.
@@ -220,6 +221,8 @@ type Options struct {
 	FlushTimeout time.Duration // time limit of a step of a flush (see FS.do); default 60 s
 	RecallWait   time.Duration // limit on the wait until another mount gives up a file; default FlushTimeout
 
+	Stretch func(time.Duration) time.Duration // lengthens time limits on slow machines and links; may be nil
+
 	// Proposer changes the metadata without waiting for the release. nil: every change waits.
 	Proposer Proposer
 	// Delegations are this mount's delegated directories. nil: only new files are delegated, until their close.
@@ -281,6 +284,9 @@ func (o *Options) setDefaults() {
 	set(&o.Idle, time.Second)
 	set(&o.FlushTimeout, time.Minute)
 	set(&o.RecallWait, o.FlushTimeout)
+	if o.Stretch == nil {
+		o.Stretch = latency.Unstretched
+	}
 	if o.PageBytes == 0 {
 		o.PageBytes = os.Getpagesize()
 	}

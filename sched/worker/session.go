@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
@@ -47,9 +48,14 @@ func (w *Worker) ensureSession(ctx context.Context, self string) (uint64, error)
 	if err != nil {
 		return 0, err
 	}
+	ttl := sessionTTL // the daemon grants more on slow machines and links
+	r, _, err := w.o.Daemon.Ask(ctx, plane.Ask{What: plane.AskSession, Number: res.ID}, false)
+	if err == nil && len(r.Sessions) == 1 {
+		ttl = time.Duration(r.Sessions[0].TTL)
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.session, w.renewed = res.ID, began
+	w.session, w.renewed, w.extra = res.ID, began, ttl-sessionTTL
 	return res.ID, nil
 }
 
@@ -76,7 +82,7 @@ func (w *Worker) renew(ctx context.Context, id uint64) {
 	for {
 		began := w.clock()
 		w.mu.Lock()
-		left := w.renewed + sessionTTL - began
+		left := w.renewed + sessionTTL + w.extra - began
 		w.mu.Unlock()
 		switch {
 		case left <= 0:
@@ -118,7 +124,7 @@ func (w *Worker) renew(ctx context.Context, id uint64) {
 func (w *Worker) setDeadlineLocked() {
 	for _, a := range w.attempts {
 		if a.launched && a.Session == w.session && !a.isDone() {
-			w.o.Deadline(max(w.renewed+sessionTTL-killMargin-w.clock(), 1))
+			w.o.Deadline(max(w.renewed+sessionTTL+w.extra-killMargin-w.clock(), 1))
 			return
 		}
 	}
@@ -130,7 +136,7 @@ func (w *Worker) setDeadlineLocked() {
 func (w *Worker) sessionIsSafe(session uint64) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.session == session && w.clock()-w.renewed < sessionTTL-freezeMargin
+	return w.session == session && w.clock()-w.renewed < sessionTTL+w.extra-freezeMargin
 }
 
 // awaitSession waits until sessionIsSafe is true. It returns false if ctx ends first.

@@ -130,6 +130,7 @@ type Worker struct {
 	mu           sync.Mutex
 	session      uint64
 	renewed      time.Duration       // when the last successful renewal of the session was sent, by w.clock
+	extra        time.Duration       // by which the session lasts longer than sessionTTL
 	lastActive   time.Duration       // when this peer last had an attempt
 	meanDuration time.Duration       // average duration of attempts
 	attempts     map[uint64]*attempt // by fencing token; an attempt stays until the state no longer lists it

@@ -63,7 +63,7 @@ func (l *leadership) lapse() { clock.Wake(l.lapsed) }
 
 // round does the short tasks once.
 func (l *leadership) round(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, l.mounts.Stretch(5*time.Second))
 	defer cancel()
 	warn := func(what string, err error) {
 		if err != nil && ctx.Err() == nil {

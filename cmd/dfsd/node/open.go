@@ -150,6 +150,7 @@ func (n *Node) openFiles() (err error) {
 		Session:     n.session.ID.Load(),
 		Journal:     n.mounted.Journal,
 		Peer:        n.id.ID(),
+		Stretch:     n.net.Stretch,
 		InUse:       func(ino meta.Ino) bool { return n.mounted.FS.InUse(ino) },
 		Refused:     func(ino meta.Ino, err error) { n.mounted.FS.Refused(ino, err) },
 		Recall:      n.recalls.Recall,
@@ -167,6 +168,7 @@ func (n *Node) openFiles() (err error) {
 		Space:        func(w placement.Layout) placement.Space { return placement.SpaceOf(n.pool.View(), w) },
 		CutOff:       func() error { return cmp.Or(n.mounted.Early.CutOff(), n.store.CutOff.Err()) },
 		CatchUp:      n.store.CatchUp,
+		Stretch:      n.net.Stretch,
 		Leaving:      n.LeavingErr,
 		Fragmented:   n.rewrites.Fragmented,
 		FragmentsMax: rewrite.CrowdMax,
@@ -211,6 +213,7 @@ func (n *Node) openGossip() (err error) {
 		At:       n.net.At,
 		Dial:     n.net.DialGossip,
 		Link:     n.net.SendPacket,
+		Slow:     n.net.Slow,
 		OnChange: n.presence.Heard,
 		Log:      n.log,
 	})

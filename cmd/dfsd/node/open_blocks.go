@@ -46,6 +46,7 @@ func (n *Node) openBlocks() (err error) {
 		Silent:  func(id cluster.PeerID) bool { return n.net.Silent(id) || n.roster.Stalled(id) },
 		Relayed: n.net.Relayed,
 		Answers: func(id cluster.PeerID) bool { return roster.Answers(n.net, id) },
+		Delay:   n.net.Delay,
 		OnBad:   n.upkeep.OnBad,
 		Log:     n.log,
 	})

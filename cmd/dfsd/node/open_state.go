@@ -27,6 +27,7 @@ import (
 	"dfs/fs/drive"
 	"dfs/fs/meta"
 	"dfs/fs/upkeep"
+	"dfs/net/peer"
 	"dfs/net/wire"
 	"dfs/sched/plane"
 	"dfs/sched/plane/link"
@@ -151,7 +152,7 @@ func (n *Node) newLeadership() *leadership {
 	l.members = &member.Leader{ID: n.id, Log: n.log, State: n.store.Client, Roster: n.roster, Net: n.net,
 		Holdings: n.Membership.Holdings, Levels: n.levels, VoterGrace: cmp.Or(n.cfg.VoterGrace, voters.Grace)}
 	l.mounts = &drive.Leader{Log: n.log, Store: n.store, Roster: n.roster,
-		SessionExpiry: cmp.Or(n.cfg.SessionExpiry, drive.SessionExpiry)}
+		SessionExpiry: cmp.Or(n.cfg.SessionExpiry, drive.SessionExpiry), Stretch: n.net.Stretch}
 	l.leads(0, false)
 	return l
 }
@@ -170,6 +171,7 @@ func (n *Node) openDriver() {
 		Now:           clock.Boot,
 		WhenCutOff:    drive.WhenCutOff(n.cfg.WhenCutOff),
 		CutOffAfter:   n.cfg.CutOff,
+		Stretch:       n.net.Stretch,
 		Early:         n.cfg.Mount != "",
 		Log:           n.log,
 	})
@@ -208,6 +210,7 @@ func (n *Node) openGroup(f *drive.Subscriber) error {
 		Log:            n.log,
 		DiskNearlyFull: n.data.Scarce,
 		Far:            n.far,
+		Delays:         delays{n.net, n.store.Machine},
 		Lost:           n.ownLog.Lost.Load(),
 		Readmit:        n.ownLog.Ask,
 		Members:        n.roster.Everyone,
@@ -258,6 +261,14 @@ const farFrom = time.Millisecond
 func (n *Node) far(id cluster.PeerID) bool {
 	return n.store.Machine.Level() >= level.Shortcuts && n.net.Distance(id) >= farFrom
 }
+
+// delays implements raft.Delays.
+type delays struct {
+	*peer.Net
+	levels level.Source
+}
+
+func (d delays) LongLeases() bool { return d.levels.Level() >= level.Safety }
 
 // stateParts returns the parts of the state that follow the log, besides the facts.
 func stateParts(log *slog.Logger) map[byte]state.Part {

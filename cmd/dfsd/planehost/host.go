@@ -22,6 +22,7 @@ import (
 	"dfs/cluster/state"
 	"dfs/cluster/statelog"
 	"dfs/fs/meta"
+	"dfs/net/latency"
 	"dfs/net/localrpc"
 	"dfs/net/peer"
 	"dfs/net/wire"
@@ -202,6 +203,11 @@ func (p *Host) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
 	}
 	if p.Roster.Role() != cluster.Admin {
 		plane.Squash(op) // only an admin's tasks may run as root
+	}
+	if open, ok := op.(*plane.Open); ok && open.Home != "" {
+		// A machine renews this session, and needs longer for that if it is slow. Sessions are long enough for
+		// twice the usual delay.
+		open.TTL = int64(min(latency.Stretch(time.Duration(open.TTL), p.Net.Slowest()/2), plane.TTLMax))
 	}
 	ctx, cancel := context.WithTimeout(ctx, planePatience)
 	defer cancel()
