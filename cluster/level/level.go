@@ -75,6 +75,7 @@ const (
 	//   - A peer whose disk is late asks others to probe theirs (stall.Kind), and may then report that it has stalled.
 	//   - The op Lose of the control plane ends one attempt of a task.
 	//   - Slow mounts get longer leases (lease.Grant.Extra), and the log has a limit for them.
+	//   - Rename can leave a whiteout, and members of the role User may create whiteouts.
 	Safety uint32 = 18
 
 	Newest = Safety // the highest level that this program understands
