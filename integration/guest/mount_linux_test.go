@@ -39,5 +39,6 @@ func TestMount(t *testing.T) {
 		run("freshness", test+"'^TestFreshness$/this_kernel'")
 		run("one directory", test+"'^TestTwoMountsChangeOneDirectory$/this_kernel'")
 		run("locks", test+"'^TestLocksAcrossMounts$/(counter|size|deadlock|listed|killed)'")
+		run("overlay", test+"'^TestDriveUnderAnOverlay$'")
 	})
 }
