@@ -32,7 +32,7 @@ var files = map[string]string{
 	"etc/hostname":   "guest\n",
 	"etc/hosts":      "127.0.0.1 localhost guest\n",
 	"etc/machine-id": "0123456789abcdef0123456789abcdef\n",
-	"etc/fstab":      "/dev/nvme0n2 /given ext4 ro 0 0\n",
+	"etc/fstab":      "/dev/vda /given ext4 ro 0 0\n",
 	"etc/systemd/system/agent.service": `[Unit]
 # No target waits for the agent, and the agent does not wait for a target that dfs could hold up.
 DefaultDependencies=no

@@ -70,7 +70,8 @@ func (m *Machine) Boot(t testing.TB) {
 			"tsc=reliable clocksource=tsc cryptomgr.notests init_on_alloc=0 audit=0 apparmor=0",
 		"-drive", "if=none,id=root,format=raw,cache=unsafe,file=root.img",
 		"-drive", "if=none,id=given,format=raw,cache=unsafe,file=given.img",
-		"-device", "nvme,serial=disks", "-device", "nvme-ns,drive=root", "-device", "nvme-ns,drive=given",
+		// Two kinds of disks, because Linux 6.12 numbers those of one kind in any order.
+		"-device", "nvme,serial=root,drive=root", "-device", "virtio-blk-pci,drive=given",
 		"-device", "virtio-rng-pci", "-device", "virtio-serial-pci", "-chardev", "socket,id=agent,fd=3",
 		"-device", "virtserialport,chardev=agent,name="+call.Port, "-serial", "stdio")
 	qemu.Dir, qemu.Stdout, qemu.Stderr, qemu.ExtraFiles = m.dir, console, console, []*os.File{theirs}
