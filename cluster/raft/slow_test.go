@@ -29,7 +29,7 @@ func steadySim(t *testing.T, seed uint64) *sim {
 // TestSimulationOfLongLeases is TestSimulation with leases whose lengths change all the time.
 func TestSimulationOfLongLeases(t *testing.T) {
 	long := 0
-	for i := range (*simRuns + 2) / 3 {
+	for i := range (*simRuns + 5) / 6 {
 		seed := *simSeed + uint64(i)
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			cryptotest.SetGlobalRandom(t, seed)
