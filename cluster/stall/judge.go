@@ -43,12 +43,12 @@ type judge struct {
 	calm    int  // looks since a probe had the age stalledLooks
 }
 
-// look takes the age of the oldest probe, and returns the verdict.
-func (j *judge) look(age int) Verdict {
-	if age <= j.age { // that probe has returned
+// look takes the age of the oldest probe, and the age by which it is judged. It returns the verdict.
+func (j *judge) look(looks, age int) Verdict {
+	if looks <= j.age { // that probe has returned
 		j.rounds, j.shared = 0, false
 	}
-	if j.age = age; age < stalledLooks {
+	if j.age = looks; age < stalledLooks {
 		if j.calm++; j.calm >= calmLooks && age == 0 {
 			j.verdict = Well
 		}

@@ -94,7 +94,8 @@ func (w *Watch) Run(ctx context.Context) error {
 		}
 		log, blocks := w.parts[0].look(j.verdict != Well), w.parts[1].look(j.verdict != Well)
 		w.logLate.Store(log > 0)
-		if now := j.look(w.age(max(log, blocks))); w.verdict.Swap(uint32(now)) != uint32(now) {
+		looks := max(log, blocks)
+		if now := j.look(looks, w.age(looks)); w.verdict.Swap(uint32(now)) != uint32(now) {
 			clock.Wake(w.changed)
 		}
 		w.shared.Store(j.shared)

@@ -65,6 +65,7 @@ func (d *drive) Probe() error {
 // peers is a cluster of watches. Each peer has a disk for its log and one for its blocks.
 type peers struct {
 	level        uint32
+	delay        atomic.Int64 // of every peer
 	watches      []*Watch
 	logs, blocks []*drive
 }
@@ -87,7 +88,8 @@ func start(t *testing.T, n int, at uint32) *peers {
 		all = append(all, cluster.Peer{Member: cluster.Member{ID: id}})
 		c.logs, c.blocks = append(c.logs, &drive{}), append(c.blocks, &drive{})
 		c.watches = append(c.watches, New(Options{Log: c.logs[i], Blocks: c.blocks[i], Levels: c, Net: c,
-			View: func() cluster.View { return cluster.View{Self: id, Peers: all} }}))
+			Delay: func(cluster.PeerID) time.Duration { return time.Duration(c.delay.Load()) },
+			View:  func() cluster.View { return cluster.View{Self: id, Peers: all} }}))
 	}
 	var wg sync.WaitGroup
 	t.Cleanup(wg.Wait)
@@ -130,6 +132,7 @@ func TestVerdicts(t *testing.T) {
 		by    time.Duration
 	}{
 		{"the log hangs", 3, level.Safety, first, Stalled, 3 * s / 2},
+		{"on slow machines", 3, level.Safety, func(c *peers) { c.delay.Store(int64(s / 2)); first(c) }, Stalled, 3 * s},
 		{"one of two", 2, level.Safety, first, Stalled, 3 * s / 2},
 		{"the blocks hang", 3, level.Safety, func(c *peers) { c.blocks[0].hang(10 * s) }, Stalled, 3 * s / 2},
 		{"frozen while idle", 3, level.Safety, func(c *peers) {
