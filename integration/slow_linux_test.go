@@ -17,7 +17,7 @@ import (
 // one moment to the next.
 func TestSlowIsNoError(t *testing.T) {
 	if !harness.Soak() {
-		t.Skip("takes minutes; set DFS_SOAK")
+		t.Skip("takes minutes: DFS_SOAK=1 runs it")
 	}
 	each := func(slow func(*harness.Peer) func()) func(*harness.Cluster) {
 		return func(c *harness.Cluster) {

@@ -1,11 +1,12 @@
 package raft
 
 import (
+	"time"
+
 	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/cluster/lease"
 	"dfs/net/wire"
-	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"

@@ -227,8 +227,14 @@ func (d *Driver) CatchingUp() {
 	d.lostAt = max(d.lostAt, d.o.Now())
 }
 
-// Patience returns how long operations wait for a lease: Options.CutOffAfter, or longer on slow machines and links.
-func (d *Driver) Patience() time.Duration { return d.o.Stretch(d.o.CutOffAfter) }
+// Patience returns how long operations wait for a lease. The default grows on slow machines and links, but a limit that
+// a person has chosen holds.
+func (d *Driver) Patience() time.Duration {
+	if d.o.CutOffAfter != cutOffAfter {
+		return d.o.CutOffAfter
+	}
+	return d.o.Stretch(cutOffAfter)
+}
 
 // waitLeft returns how much longer operations wait for a lease. Time during which the process was stopped, or its
 // machine suspended, does not count: the mount could not try to get a lease.
