@@ -127,6 +127,8 @@ var exceptions = []struct{ part, why string }{
 	{"a new file has one time", "libfuse has no birth times"},
 	{"utimensat sets the time it is", "cgofuse passes the time, not UTIME_NOW"},
 	{"seeking data and holes", "cgofuse does not seek"},
+	{"WHITEOUT leaves", "Windows has no overlays"},
+	{"a whiteout belongs", "Windows has no overlays"},
 	{"O_NOATIME leaves", "cgofuse does not pass the flag"},
 	{"O_DIRECT ", "cgofuse does not pass the flag, and needs no alignment"},
 	{"a map of a file opened to append", "needs a flag that libfuse does not request"},
