@@ -33,7 +33,18 @@ func (mb *Membership) OutOfReach(v cluster.View) string {
 	if mb.Net.Unreached() > CalledWithin && quorate(v) {
 		return closed(mb.Location.First())
 	}
-	return explain(v, mb.Group.Status().Leader, mb.Net.Slowest())
+	return explain(suspecting(v, mb.Net.Silent), mb.Group.Status().Leader, mb.Net.Slowest())
+}
+
+// suspecting returns v with the silent peers as suspects. Links notice a failure some seconds before gossip does.
+func suspecting(v cluster.View, silent func(cluster.PeerID) bool) cluster.View {
+	v.Peers = slices.Clone(v.Peers)
+	for i, p := range v.Peers {
+		if p.Seen == cluster.Alive && silent(p.ID) {
+			v.Peers[i].Seen = cluster.Suspect
+		}
+	}
+	return v
 }
 
 // explain is like OutOfReach, for a peer that may know a leader, and has measured this delay of machines and links.

@@ -36,6 +36,18 @@ func TestMessagesWithoutAMajority(t *testing.T) {
 	}
 }
 
+// A voter whose link is down does not answer, although gossip still believes in it.
+func TestSilentVoterIsNoElection(t *testing.T) {
+	a, b := cluster.PeerID{'a'}, cluster.PeerID{'b'}
+	v := cluster.NewView(a, 1, []cluster.Peer{
+		{Member: cluster.Member{ID: a, Name: "a"}}, {Member: cluster.Member{ID: b, Name: "b"}, Voter: true},
+	})
+	got := explain(suspecting(v, func(id cluster.PeerID) bool { return id == b }), b, 0)
+	if !strings.HasPrefix(got, "b has the only vote and does not answer") || v.Find(b).Seen != cluster.Alive {
+		t.Errorf("said %q of %+v", got, v)
+	}
+}
+
 // If nobody calls a peer although somebody should, its port is closed.
 func TestClosedPortIsDetected(t *testing.T) {
 	for _, c := range []struct {
