@@ -104,7 +104,7 @@ func TestFailedDisks(t *testing.T) {
 	}
 	text, err := os.ReadFile(c.Peer(3).Log)
 	if err != nil || !strings.Contains(string(text), "has failed") ||
-		strings.Count(string(text), "starting it again") > 1 {
+		strings.Count(string(text), "restarting it") > 1 {
 		t.Errorf("peer 3 says (%v):\n%s", err, text)
 	}
 	check(1, 2)

@@ -363,10 +363,9 @@ func TestTwoPeers(t *testing.T) {
 	if !strings.Contains(string(doctor), words) {
 		t.Errorf("doctor says\n%s", doctor)
 	}
-	log, err := os.ReadFile(s.Peer(2).Log)
-	if err != nil || !strings.Contains(string(log), "peer-1 has the only vote and does not answer") {
-		t.Errorf("the log does not say why, %v", err)
-	}
+	until(t, "the log says why", func() bool {
+		return s.Peer(2).Logged("peer-1 has the only vote and does not answer") > 0
+	})
 	s.Peer(1).Restart()
 	s.healed()
 	s.Peer(2).Kill()
