@@ -447,6 +447,9 @@ func (c *Core) Persisted(now time.Duration, w *Write) {
 	if in := w.Install; in != nil {
 		c.conf, c.applied, c.confAt = in.conf, in.Index, in.Index
 		c.learn(in.conf.peers...)
+		if in.conf.limit > lease.Length { // the snapshot may hide a removal, and a long lease outlasts an election
+			c.removed = now
+		}
 		c.kernelAcked, c.emptyEntries = lease.NewSeen(max(in.Index, c.kernelAcked.Prefix), nil), nil
 		c.holder.Installed(c.kernelAcked.Prefix)
 	}

@@ -3,9 +3,11 @@ package raft
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"dfs/blockstore/disk/disktest"
 	"dfs/cluster"
+	"dfs/cluster/lease"
 	"dfs/cluster/raft/wal"
 
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -60,5 +62,50 @@ func TestSnapshotOvertakesAChangeOfMembers(t *testing.T) {
 	receive(snapshot()) // the leader repeats it
 	if got := c.node.Status().Config.Voters[0].Slice(); !slices.Equal(got, []uint64{leader.Raft()}) {
 		t.Errorf("the voters are %x, want only %x", got, leader.Raft())
+	}
+}
+
+// A snapshot hides the removal of a peer, whose long lease may outlast the next election. That peer never reports.
+func TestLeaderOutwaitsPeersThatASnapshotHides(t *testing.T) {
+	self, leader := cluster.PeerID{1}, cluster.PeerID{2}
+	log, err := wal.Open(disktest.NewMemory(), "test", wal.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer log.Close()
+	c, err := NewCore(CoreOptions{Self: self, Session: 1}, log, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	state := &pb.ConfState{Voters: []uint64{self.Raft()}}
+	err = c.step(leader, &pb.Message{
+		Type: pb.MsgSnap.Enum(), From: new(leader.Raft()), To: new(self.Raft()), Term: new(uint64(2)),
+		Snapshot: &pb.Snapshot{
+			Data:     config{state: state, peers: []cluster.PeerID{self}, limit: lease.Longest}.append(nil),
+			Metadata: &pb.SnapshotMetadata{Index: new(uint64(10)), Term: new(uint64(2)), ConfState: state},
+		},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var now time.Duration
+	for ; !c.Released().Has(11); now += Tick { // the first entry of its own term
+		if now > 2*lease.Span(lease.Longest) {
+			t.Fatal("nothing is released")
+		}
+		c.Tick(now)
+		e := c.Next()
+		for _, w := range e.Write {
+			if err := log.Save(w.Batch); err != nil {
+				t.Fatal(err)
+			}
+			c.Persisted(now, w)
+		}
+		for _, a := range e.Apply {
+			c.Applied(now, a)
+		}
+	}
+	if now < lease.Span(lease.Longest) {
+		t.Errorf("an entry was released after %v", now)
 	}
 }
