@@ -83,7 +83,8 @@ func (p *Pool) race(
 		into := dst
 		if !dstFree {
 			if !p.bytes.TryAcquire(min(s.Bytes(), p.o.Bytes)) {
-				return // too many bytes in use for a second buffer: wait for the first answer
+				hedge.Reset(hedgeMin) // too many bytes in use for a second buffer: try again later
+				return
 			}
 			releases = append(releases, func() { p.bytes.Release(min(s.Bytes(), p.o.Bytes)) })
 			into = make([]byte, len(dst))

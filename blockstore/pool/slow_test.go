@@ -60,3 +60,23 @@ func TestWriteWaitsForSlowPeers(t *testing.T) {
 		}
 	})
 }
+
+// A get that hangs may last for minutes while its peer answers pings. So if the read has no room for a second buffer
+// at first, it must ask the next replica as soon as there is room.
+func TestHedgeWaitsForRoom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(3, 1)
+		r.o.Answers = func(cluster.PeerID) bool { return true }
+		x, _ := kept(t, r, 1, 2)
+		r.stores[1].set(hangs("get"))
+		if !r.bytes.TryAcquire(r.o.Bytes) {
+			t.Fatal("the pool is not idle")
+		}
+		time.AfterFunc(time.Second/2, func() { r.bytes.Release(r.o.Bytes) })
+		began := time.Now()
+		err := r.Read(t.Context(), x.Span, x.Location, make([]byte, 4096))
+		if took := time.Since(began); err != nil || took < time.Second/2 || took > time.Second {
+			t.Errorf("%v after %v", err, took)
+		}
+	})
+}
