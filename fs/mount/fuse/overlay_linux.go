@@ -21,6 +21,25 @@ import (
 type overlays struct {
 	mu   sync.Mutex
 	dirs map[meta.Ino]bool
+	kept int // number of dirs after the last prune
+}
+
+// add records dir. It prunes whenever the set has doubled, because nobody calls Overlaid on old kernels.
+func (o *overlays) add(dir meta.Ino, known *refs) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.dirs == nil {
+		o.dirs = map[meta.Ino]bool{}
+	}
+	if o.dirs[dir] = true; len(o.dirs) > 2*o.kept {
+		o.prune(known)
+	}
+}
+
+// prune drops the directories that the kernel has forgotten. The caller holds mu.
+func (o *overlays) prune(known *refs) {
+	maps.DeleteFunc(o.dirs, func(dir meta.Ino, _ bool) bool { return !known.has(dir) })
+	o.kept = len(o.dirs)
 }
 
 // renameWhiteout answers a RENAME with the flag RENAME_WHITEOUT.
@@ -33,12 +52,7 @@ func (r *raw) renameWhiteout(ctx *call, in *fuse.RenameIn, oldName, newName stri
 	if err != nil {
 		return err
 	}
-	r.overlays.mu.Lock()
-	defer r.overlays.mu.Unlock()
-	if r.overlays.dirs == nil {
-		r.overlays.dirs = map[meta.Ino]bool{}
-	}
-	r.overlays.dirs[dir] = true
+	r.overlays.add(dir, &r.refs)
 	return nil
 }
 
@@ -47,6 +61,6 @@ func (s *Server) Overlaid() bool {
 	o := &s.raw.overlays
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	maps.DeleteFunc(o.dirs, func(dir meta.Ino, _ bool) bool { return !s.raw.refs.has(dir) })
+	o.prune(&s.raw.refs)
 	return len(o.dirs) > 0
 }

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/fs/meta"
 )
 
 func TestWhiteoutMarksTheMountWhileItsDirectoryIsKnown(t *testing.T) {
@@ -32,5 +34,18 @@ func TestWhiteoutMarksTheMountWhileItsDirectoryIsKnown(t *testing.T) {
 		if time.Now().After(end) {
 			t.Fatal("still overlaid after the directory was removed")
 		}
+	}
+}
+
+// Nobody calls Overlaid on a kernel that cannot expire names.
+func TestForgottenDirectoriesOfWhiteoutsDoNotPileUp(t *testing.T) {
+	const work = meta.Root + 1
+	r := newRaw(nil)
+	r.refs.Add(work)
+	for dir := range meta.Ino(1000) {
+		r.overlays.add(work+dir, &r.refs)
+	}
+	if dirs := r.overlays.dirs; !dirs[work] || len(dirs) > 10 {
+		t.Errorf("%d directories are recorded; the one that the kernel knows: %v", len(dirs), dirs[work])
 	}
 }
