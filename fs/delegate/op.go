@@ -7,6 +7,7 @@ import (
 
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
+	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/fs/meta"
 	"dfs/net/wire"
@@ -167,11 +168,22 @@ func (m *Manager) inspect(op meta.Op) (t touches, err error) {
 	if r, ok := op.(meta.Rename); ok && r.Flags&meta.RenameWhiteout != 0 {
 		return t, nil // the log gives the whiteout its inode number
 	}
+	if c, ok := op.(meta.Create); ok && meta.IsWhiteout(c.Type, c.Rdev) && !m.hasLevel(level.Safety) {
+		return t, nil // only the log checks the role, and below that level it refuses the whiteouts of users
+	}
 	t.local = true
 	for _, ino := range t.inos {
 		t.local = t.local && m.delegated(ino) && m.busy[ino] == 0
 	}
 	return t, nil
+}
+
+// hasLevel reports whether the cluster has certainly reached a format level.
+func (m *Manager) hasLevel(want uint32) bool {
+	r, _ := m.metadata.Newest()
+	defer r.Close()
+	now, err := state.NewView(r).Level()
+	return err == nil && now >= want
 }
 
 // lookUp returns the inode of a name, or 0 if there is none.

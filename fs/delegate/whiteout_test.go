@@ -1,0 +1,39 @@
+package delegate_test
+
+import (
+	"errors"
+	"testing"
+
+	"dfs/blockstore/kv/mem"
+	"dfs/cluster"
+	"dfs/cluster/fault"
+	"dfs/cluster/level"
+	"dfs/cluster/state"
+	"dfs/fs/fstest"
+	"dfs/fs/meta"
+	"dfs/fs/meta/metatest"
+	"dfs/fs/vfs"
+)
+
+// Below level.Safety the log refuses the whiteouts of the role user. The program must get that error.
+func TestRefusedWhiteoutIsNotAcknowledged(t *testing.T) {
+	admin, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 2, UID: 7, GID: 7})
+	must(t, err)
+	_, err = admin.Propose(state.Encode(state.SetRole{ID: admin.Peers()[1], Role: cluster.User}))
+	must(t, err)
+	user, err := admin.Join(2, 1)
+	must(t, err)
+	r, ctx, caller := newRigOn(t, &log{Local: user}, fstest.NewBlocks(), ""), t.Context(), vfs.Caller{UID: 7, GID: 7}
+	dir, err := r.fs.Mkdir(ctx, caller, meta.Root, "own", 0o755, nil)
+	must(t, err)
+	whiteout := meta.Create{Dir: dir.Inode.Ino, Name: "hidden", Type: meta.CharDev, UID: 7, GID: 7}
+	if _, err := r.m.Apply(ctx, whiteout); !errors.Is(err, fault.Permission) {
+		t.Fatalf("below the level: %v; then the log says: %v", err, r.m.WaitLogged(ctx))
+	}
+	_, err = admin.Propose(state.Encode(state.SetLevel{Level: level.Safety}))
+	must(t, err)
+	if res, err := r.m.Apply(ctx, whiteout); err != nil || res.Index != 0 {
+		t.Errorf("at the level, a whiteout is no local change: index %d, %v", res.Index, err)
+	}
+	must(t, r.m.WaitLogged(ctx))
+}
