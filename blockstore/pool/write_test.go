@@ -195,6 +195,8 @@ func TestStraggler(t *testing.T) {
 					time.Sleep(time.Second)
 					r.stores[1].mu.Lock()
 					defer r.stores[1].mu.Unlock()
+					r.stores[2].mu.Lock()
+					defer r.stores[2].mu.Unlock()
 					for id, data := range r.stores[2].extents {
 						r.stores[1].extents[id] = data
 					}
