@@ -313,7 +313,7 @@ func (t *Table) Tick(now time.Duration) { t.advance(now) }
 func (t *Table) TakeGrants() []OutgoingGrant {
 	out := t.out
 	t.out = nil
-	slices.SortFunc(out, func(a, b OutgoingGrant) int { return a.To.Compare(b.To) })
+	slices.SortStableFunc(out, func(a, b OutgoingGrant) int { return a.To.Compare(b.To) })
 	return out
 }
 
