@@ -117,7 +117,8 @@ func (d *Driver) lease(ctx context.Context) (stale bool, err error) {
 }
 
 func (d *Driver) cutOff() error {
-	return fault.New("read metadata", fault.CutOff, "no lease for %v: this peer cannot reach a quorum", d.o.CutOffAfter)
+	return fault.New("read metadata", fault.CutOff, "no lease for %v: this peer cannot reach a quorum",
+		d.Patience().Round(time.Millisecond))
 }
 
 // view waits until q may be answered, and opens the view for the answer. The result "cache" says that the kernel may
