@@ -7,7 +7,7 @@ import (
 )
 
 // A kernel answers from its cache even if the daemon is frozen or dead. So without further help, nothing may be cached
-// beyond the end of the lease. That is a short time. A lease cannot be made longer, because a silent mount delays all
+// beyond the end of the lease. That is a short time. Leases are kept short, because a silent mount delays all
 // changes until its lease ends.
 //
 // A guard allows names and attributes to be cached for longer. The guard is a separate process that shares the mount's

@@ -156,14 +156,14 @@ func (n *node) blockPushes(ctx context.Context) (end func(), err error) {
 	}
 	n.mu.Lock()
 	n.pushed.blocked++
-	on, mergeCount, stop := n.pushed.active, n.pushed.done, n.pushed.stop
+	on, done, stop := n.pushed.active, n.pushed.done, n.pushed.stop
 	n.mu.Unlock()
 	if on == 0 {
 		return end, nil
 	}
 	stop()
 	select {
-	case <-mergeCount:
+	case <-done:
 		return end, nil
 	case <-ctx.Done():
 		end()
