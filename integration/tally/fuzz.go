@@ -26,12 +26,12 @@ type result struct {
 }
 
 // buildFuzzed builds the tests of all packages with fuzz targets as programs in dir.
-func buildFuzzed(ctx context.Context, patterns []string, dir string) ([]*fuzzed, error) {
+func buildFuzzed(ctx, tests context.Context, patterns []string, dir string) ([]*fuzzed, error) {
 	packages, err := fuzzTargets(ctx, patterns)
 	for i, p := range packages {
 		p.program = filepath.Join(dir, fmt.Sprint(i))
-		p.built = inBackground(command(ctx, "go", "test", "-c", "-vet=off", "-fuzz", ".",
-			"-ldflags=-w", "-o", p.program, p.pkg)) // links faster without data for debuggers
+		p.built = beside(ctx, tests, nil, "go", "test", "-c", "-vet=off", "-fuzz", ".",
+			"-ldflags=-w", "-o", p.program, p.pkg) // links faster without data for debuggers
 	}
 	return packages, err
 }

@@ -80,13 +80,14 @@ func runAll(ctx context.Context, t *totals, o options) {
 	var checks []checked
 	var targets []*fuzzed
 	var meanwhile sync.WaitGroup
+	tests, endTests := context.WithCancel(ctx)
 	startChecks := sync.OnceFunc(func() {
 		meanwhile.Go(func() {
 			if o.check {
-				checks = check(ctx)
+				checks = check(ctx, tests)
 			}
 			if o.fuzz > 0 {
-				targets, err = buildFuzzed(ctx, o.packages, programs)
+				targets, err = buildFuzzed(ctx, tests, o.packages, programs)
 			}
 		})
 	})
@@ -101,6 +102,7 @@ func runAll(ctx context.Context, t *totals, o options) {
 		test(ctx, t, o, packages, lessCollection(o, packages)...)
 		testLibfuse(ctx, t, o, packages)
 	}
+	endTests()
 	startChecks()
 	t.progress.begin("static checks, fuzz builds")
 	meanwhile.Wait()

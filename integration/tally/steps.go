@@ -36,16 +36,14 @@ type checked struct {
 }
 
 // check runs all steps.
-func check(ctx context.Context) (all []checked) {
+func check(ctx, tests context.Context) (all []checked) {
 	for _, s := range steps {
 		c := checked{step: s}
 		if s.wants != nil {
 			c.missing = s.wants()
 		}
 		if c.missing == "" {
-			cmd := command(ctx, s.args[0], s.args[1:]...)
-			cmd.Env = append(os.Environ(), s.env...)
-			c.result = inBackground(cmd)
+			c.result = beside(ctx, tests, s.env, s.args...)
 		}
 		all = append(all, c)
 	}
@@ -64,15 +62,24 @@ func (c checked) count(t *totals) {
 	}
 }
 
-// inBackground runs a command with the lowest priority, so that tests beside it keep their times.
-func inBackground(cmd *exec.Cmd) result {
-	var out bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &out
-	err := startLast(cmd)
-	if err == nil {
-		err = cmd.Wait()
+// beside runs a command with the lowest priority until tests ends, so that the tests keep their times. If it has not
+// ended by then, it starts again with the usual priority: on a busy machine it would never end, and only root could
+// raise its priority. Go's build cache keeps the work that was done.
+func beside(ctx, tests context.Context, env []string, args ...string) result {
+	run := func(ctx context.Context, start func(*exec.Cmd) error) result {
+		var out bytes.Buffer
+		cmd := command(ctx, args[0], args[1:]...)
+		cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), env...), &out, &out
+		err := start(cmd)
+		if err == nil {
+			err = cmd.Wait()
+		}
+		return result{out.Bytes(), err}
 	}
-	return result{out.Bytes(), err}
+	if r := run(tests, startLast); r.err == nil || tests.Err() == nil {
+		return r
+	}
+	return run(ctx, (*exec.Cmd).Start)
 }
 
 func errText(err error) string {
