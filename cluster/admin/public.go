@@ -41,6 +41,8 @@ var (
 	openVerbs = []string{"status", "peer", "nearby", "wait"}
 	// for files that belong to the user
 	fileVerbs = []string{"where", "stat", "layout", "locks", "users", "durable", "wait"}
+	// the node checks the rights of the Caller itself
+	checkedVerbs = []string{"du", "watch"}
 )
 
 // staleAfter is the age from which a public socket that nobody serves is removed. Killed daemons leave them.
@@ -88,7 +90,8 @@ func listenPublic(path string) (net.Listener, error) {
 type userKey struct{}
 
 func withUser(ctx context.Context, c net.Conn) context.Context {
-	return context.WithValue(ctx, userKey{}, userOf(c))
+	user, groups := userOf(c)
+	return context.WithValue(context.WithValue(ctx, userKey{}, user), groupsKey{}, groups)
 }
 
 // publicHandler passes all requests of root and of this daemon's user to h. Other users may ask for the state of the
@@ -113,6 +116,9 @@ const ownLayout = "for your own directory: setfattr -n user.dfs.layout -v copies
 func permit(w http.ResponseWriter, r *http.Request, node Node, user int) error {
 	verb, ok := strings.CutPrefix(r.URL.Path, "/v1/")
 	open, file := slices.Contains(openVerbs, verb), slices.Contains(fileVerbs, verb)
+	if slices.Contains(checkedVerbs, verb) && user >= 0 {
+		return nil
+	}
 	if verb == "setlayout" {
 		err := fault.New("layout set", fault.Permission, "the peer of this machine belongs to another user")
 		return fault.Advise(err, "%s; for others the same command with sudo", ownLayout)

@@ -2,22 +2,39 @@ package admin
 
 import (
 	"net"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
 
-// userOf returns the user id of the process at the other end of a unix socket, or -1.
-func userOf(c net.Conn) int {
-	if s, ok := c.(*net.UnixConn); ok {
-		if raw, err := s.SyscallConn(); err == nil {
-			var cred *unix.Ucred
-			err := raw.Control(func(fd uintptr) {
-				cred, _ = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED)
-			})
-			if err == nil && cred != nil {
-				return int(cred.Uid)
+// userOf returns the user id and the groups of the process at the other end of a unix socket, or -1.
+func userOf(c net.Conn) (user int, groups []uint32) {
+	user = -1
+	s, ok := c.(*net.UnixConn)
+	if !ok {
+		return user, nil
+	}
+	if raw, err := s.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { // after an error the user stays unknown
+			if cred, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED); err == nil {
+				user, groups = int(cred.Uid), append(furtherGroups(fd), cred.Gid)
 			}
+		})
+	}
+	return user, groups
+}
+
+// furtherGroups returns the supplementary groups that the other end had when it connected.
+func furtherGroups(fd uintptr) []uint32 {
+	for size := uint32(256); ; {
+		groups := make([]uint32, size/4)
+		_, _, errno := unix.Syscall6(unix.SYS_GETSOCKOPT, fd, unix.SOL_SOCKET, unix.SO_PEERGROUPS,
+			uintptr(unsafe.Pointer(&groups[0])), uintptr(unsafe.Pointer(&size)), 0)
+		if errno == 0 {
+			return groups[:size/4]
+		}
+		if errno != unix.ERANGE { // with ERANGE the kernel has set the size that it needs
+			return nil
 		}
 	}
-	return -1
 }

@@ -84,6 +84,11 @@ func notThere(path, name string, err error) error {
 // At runs fn on the newest state, with the inode at the end of path. If an inode on the path is delegated to another
 // mount, that mount must first end the delegation.
 func (in *Inspector) At(ctx context.Context, path string, fn func(*meta.Image, meta.Inode) error) error {
+	return in.atFor(ctx, caller{}, path, fn)
+}
+
+// atFor is At for a user, who must have the right to search the directories on the way.
+func (in *Inspector) atFor(ctx context.Context, who caller, path string, fn func(*meta.Image, meta.Inode) error) error {
 	for {
 		if in.Delegations != nil {
 			if err := in.Delegations.WaitLogged(ctx); err != nil {
@@ -94,7 +99,7 @@ func (in *Inspector) At(ctx context.Context, path string, fn func(*meta.Image, m
 		if err != nil {
 			return err
 		}
-		ino, err := walk(v, path, in.ours)
+		ino, err := walk(searching{v, who}, path, in.ours)
 		if err == nil && (ino.DelegatedTo == 0 || in.ours(ino)) {
 			err = fn(v, ino)
 			v.Close()

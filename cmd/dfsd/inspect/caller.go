@@ -1,0 +1,80 @@
+package inspect
+
+import (
+	"context"
+	"slices"
+
+	"dfs/cluster"
+	"dfs/cluster/admin"
+	"dfs/cluster/fault"
+	"dfs/fs/acl"
+	"dfs/fs/meta"
+)
+
+// Rights to files and directories.
+const (
+	mayRead, mayWrite, maySearch = 4, 2, 1
+
+	mayList = mayRead | maySearch
+)
+
+// nobody is the user and the group that root is on a machine without the role admin.
+const nobody = 65534
+
+// caller is the user who has sent a request, with the rights that this user has in the mount. The zero value is root.
+type caller struct{ acl.Subject }
+
+// callerOf returns the user who has sent a request.
+func (in *Inspector) callerOf(ctx context.Context) caller {
+	return newCaller(admin.CallerOf(ctx), in.Roster.Role())
+}
+
+// newCaller returns c as a user of a machine with this role.
+func newCaller(c admin.Caller, role cluster.Role) caller {
+	groups := slices.Clone(c.Groups)
+	if role != cluster.Admin {
+		if c.UID == 0 {
+			c.UID, groups = nobody, []uint32{nobody}
+		}
+		groups = slices.DeleteFunc(groups, func(g uint32) bool { return g == 0 })
+	}
+	return caller{acl.Subject{UID: c.UID, In: func(g uint32) bool { return slices.Contains(groups, g) }}}
+}
+
+// has reports whether c has all rights of want.
+func (c caller) has(f acl.File, want uint32) bool { return c.UID == 0 || f.May(c.Subject, want) }
+
+// may is has for an inode of v.
+func (c caller) may(v *meta.Image, n meta.Inode, want uint32) (bool, error) {
+	if c.UID == 0 {
+		return true, nil
+	}
+	f, err := v.Access(n)
+	return err == nil && c.has(f, want), err
+}
+
+// need returns fault.Permission unless c has all rights of want to n, the inode of path.
+func (c caller) need(v *meta.Image, n meta.Inode, want uint32, path string) error {
+	ok, err := c.may(v, n, want)
+	if err == nil && !ok {
+		err = fault.New("path", fault.Permission, "%q", path)
+	}
+	return err
+}
+
+// searching is a view in which a user looks up names only in the directories that this user may search.
+type searching struct {
+	*meta.Image
+	who caller
+}
+
+func (s searching) Lookup(dir meta.Ino, name string) (meta.Inode, error) {
+	d, err := s.Stat(dir)
+	if err == nil && d.Type == meta.Dir {
+		err = s.who.need(s.Image, d, maySearch, name)
+	}
+	if err != nil {
+		return meta.Inode{}, err
+	}
+	return s.Image.Lookup(dir, name)
+}
