@@ -76,6 +76,7 @@ const (
 	//   - The op Lose of the control plane ends one attempt of a task.
 	//   - Slow mounts get longer leases (lease.Grant.Extra), and the log has a limit for them.
 	//   - Rename can leave a whiteout, and members of the role User may create whiteouts.
+	//   - Inodes have backlinks to their names, and the op AddBacklinks adds those of older names.
 	Safety uint32 = 18
 
 	Newest = Safety // the highest level that this program understands

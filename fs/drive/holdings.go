@@ -66,7 +66,7 @@ func (h *Holdings) FilesLostWith(id cluster.PeerID, limit int) (paths []string, 
 }
 
 // filesWithoutReplica returns the paths of up to limit files with an extent that has no replica on any of the given
-// peers.
+// peers. For a file whose name it does not find, it returns the inode number.
 func filesWithoutReplica(v *meta.Image, there []cluster.PeerID, limit int) (paths []string, err error) {
 	var inos []meta.Ino
 	for at, done := (meta.Place{}), false; !done && len(inos) < limit; {
@@ -80,45 +80,11 @@ func filesWithoutReplica(v *meta.Image, there []cluster.PeerID, limit int) (path
 			}
 		}
 	}
-	return pathsTo(v, inos)
-}
-
-const PathsLook = 1 << 18 // names to search for paths; files beyond that are given as inode numbers
-
-// pathsTo returns the paths of files. For a file that it does not find, or that has no name any more, it returns the
-// inode number.
-func pathsTo(v meta.View, inos []meta.Ino) ([]string, error) {
-	found := map[meta.Ino]string{}
-	type dir struct {
-		ino  meta.Ino
-		path string
-	}
-	looked := 0
-	for todo := []dir{{meta.Root, "/"}}; len(todo) > 0 && len(found) < len(inos) &&
-		looked < PathsLook; todo = todo[1:] {
-		for after, more := meta.Cursor(0), true; more; {
-			list, err := v.List(todo[0].ino, after, 1024)
-			if err != nil {
-				return nil, err
-			}
-			more = len(list) == 1024
-			looked += len(list)
-			for _, e := range list {
-				after = e.Cursor
-				switch {
-				case e.Inode.Type == meta.Dir:
-					todo = append(todo, dir{e.Inode.Ino, todo[0].path + e.Name + "/"})
-				case slices.Contains(inos, e.Inode.Ino):
-					found[e.Inode.Ino] = todo[0].path + e.Name
-				}
-			}
+	paths, err = v.Paths(inos...)
+	for i, path := range paths {
+		if path == "" {
+			paths[i] = fmt.Sprintf("inode %d", inos[i])
 		}
 	}
-	paths := make([]string, len(inos))
-	for i, ino := range inos {
-		if paths[i] = found[ino]; paths[i] == "" {
-			paths[i] = fmt.Sprintf("inode %d", ino)
-		}
-	}
-	return paths, nil
+	return paths, err
 }

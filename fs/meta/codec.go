@@ -43,6 +43,9 @@ func appendInode(b []byte, n Inode) []byte {
 	if n.inline != "" {
 		b = wire.AppendUint(appendInline(append(b, fieldInline), n.salt, n.inline), n.older)
 	}
+	if n.back != (backlink{}) {
+		b = n.back.append(append(b, fieldBacklink))
+	}
 	return b
 }
 
@@ -55,6 +58,8 @@ const (
 	fieldDoomed = 4
 	fieldRough  = 5
 	fieldInline = 6
+
+	fieldBacklink = 7
 )
 
 // readFields reads fields up to the end of d.
@@ -78,6 +83,8 @@ func (n *Inode) readFields(d *wire.Reader) error {
 		case f == fieldInline:
 			n.salt, n.inline = readInline(d)
 			n.older = d.Uint()
+		case f == fieldBacklink:
+			n.back = readBacklink(d)
 		default:
 			return fault.New("decode inode", fault.Invalid, "field %d", f)
 		}
@@ -107,7 +114,7 @@ func readInode(d *wire.Reader) (Inode, error) {
 // decodeInode decodes the stored inode ino.
 func decodeInode(ino Ino, b []byte) (n Inode, err error) {
 	d := wire.NewReader(b)
-	if len(b) > 0 && b[0] == shortFormat {
+	if len(b) > 0 && (b[0] == shortFormat || b[0] == backlinkFormat) {
 		n, err = readShort(ino, d)
 	} else {
 		n, err = readInode(d)

@@ -15,6 +15,10 @@ import (
 // follow, in this order. Times are differences, and the number of the inode is in its key.
 const shortFormat = 2
 
+// backlinkFormat is shortFormat with a backlink after the time of the creation. Nearly every inode has one, and a bit
+// for it would make the set two or three bytes longer.
+const backlinkFormat = 3
+
 // The bits of the set. The ones that small files have come first, because the set is a varint.
 const (
 	hasUID = 1 << iota
@@ -110,15 +114,19 @@ func encodeShort(n Inode) []byte {
 	if has(hasFlags, n.Flags != 0) {
 		b = append(b, byte(n.Flags))
 	}
-	head := make([]byte, 0, 24+len(b))
+	head := make([]byte, 0, 40+len(b))
 	head = appendUints(append(head, shortFormat), uint64(n.Mode)<<3|uint64(n.Type), n.Changed, set)
 	head = binary.BigEndian.AppendUint64(head, uint64(n.Btime))
+	if n.back != (backlink{}) {
+		head[0] = backlinkFormat
+		head = n.back.append(head)
+	}
 	return append(head, b...)
 }
 
 // readShort is the inverse of encodeShort for the inode ino.
 func readShort(ino Ino, d *wire.Reader) (n Inode, err error) {
-	d.Byte()
+	format := d.Byte()
 	kind := d.Uint32()
 	n = Inode{Ino: ino, Type: Type(kind & 7), Mode: kind >> 3, Changed: d.Uint()}
 	set := d.Uint()
@@ -126,6 +134,9 @@ func readShort(ino Ino, d *wire.Reader) (n Inode, err error) {
 		return n, fault.New("decode inode", fault.Invalid, "fields %x", set)
 	}
 	n.Btime = Time(binary.BigEndian.Uint64(d.Fixed(8)))
+	if format == backlinkFormat {
+		n.back = readBacklink(d)
+	}
 	number := func(bit, usual uint64) uint64 {
 		if set&bit != 0 {
 			return d.Uint()
@@ -181,19 +192,25 @@ func readShort(ino Ino, d *wire.Reader) (n Inode, err error) {
 
 // form selects the form in which an op stores inodes. The ops of a batch share one, because the level cannot change
 // between them.
-type form struct{ known, short bool }
+type form struct{ level uint32 } // 0: not read yet
+
+// levelIn returns the format level of the state behind r.
+func (f *form) levelIn(r reader) (uint32, error) {
+	if f.level == 0 {
+		now, err := state.NewView(r).Level()
+		if err != nil {
+			return 0, err
+		}
+		f.level = now
+	}
+	return f.level, nil
+}
 
 // encode returns n as the state behind r stores it.
 func (f *form) encode(r reader, n Inode) ([]byte, error) {
-	if !f.known {
-		now, err := state.NewView(r).Level()
-		if err != nil {
-			return nil, err
-		}
-		f.known, f.short = true, now >= level.Inline
-	}
-	if f.short {
+	now, err := f.levelIn(r)
+	if now >= level.Inline {
 		return encodeShort(n), nil
 	}
-	return appendInode(nil, n), nil
+	return appendInode(nil, n), err
 }

@@ -16,6 +16,8 @@ import (
 //	'D'                          members that do not count now, and shall delete what is freed once they are back
 //	'i' ino                      inode
 //	'd' dir cursor               dentry: type, inode, name
+//	'b' ino dir cursor           backlink of a further name
+//	'B'                          how far older names have got their backlinks
 //	'x' ino end                  extent that ends at byte end
 //	'a' ino name                 extended attribute: its value
 //	't' ino gen                  a truncation with records that are not dropped yet: its offset

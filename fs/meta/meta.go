@@ -104,6 +104,8 @@ type Inode struct {
 	Special     Special          // marks its extended attributes that dfs itself interprets, such as ACLs
 	Flags       Flags
 
+	back backlink // leads to one of its names
+
 	// A truncation of a large file deletes only some of the records beyond the new end. The others are called doomed:
 	// reads skip them, and later Trim ops delete them. This field counts their blocks.
 	doomed uint64

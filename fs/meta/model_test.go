@@ -220,5 +220,8 @@ func (m *model) rename(op Rename) fault.Kind {
 	}
 	delete(od.names, op.OldName)
 	nd.names[op.NewName] = i
+	if op.Flags == RenameWhiteout {
+		return m.apply(op.whiteout())
+	}
 	return 0
 }

@@ -21,6 +21,9 @@ func (a *apply) format(op Format) error {
 	n := &node{Inode: Inode{Ino: Root, Type: Dir, Mode: op.Mode & modeBits, UID: op.UID,
 		GID: op.GID, Nlink: 2, Parent: Root, folded: true,
 		Atime: op.Time, Mtime: op.Time, Ctime: op.Time, Btime: op.Time}}
+	if err := a.skipBacklinkWalk(); err != nil {
+		return err
+	}
 	return a.addInode(n)
 }
 
@@ -256,9 +259,17 @@ func (a *apply) enter(dir *node, e dent, at Time) error {
 }
 
 // setDent writes an entry. The parameter "was" is the previous inode of the name, or the new one if the name is new.
+// The caller has dropped the backlink of the previous inode.
 func (a *apply) setDent(dir *node, e dent, was Ino, at Time) error {
 	a.stamp(dir, at)
 	a.ch.Names = append(a.ch.Names, Name{Dir: dir.Ino, Name: e.name, Child: was})
+	n, err := a.file(e.ino)
+	if err == nil {
+		err = a.addBacklink(n, backlink{dir.Ino, e.at})
+	}
+	if err != nil {
+		return err
+	}
 	return a.tx.Set(dentKey(dir.Ino, e.at), e.encode())
 }
 
@@ -267,6 +278,13 @@ func (a *apply) leave(dir *node, e dent, at Time) error {
 	dir.Size--
 	a.stamp(dir, at)
 	a.ch.Names = append(a.ch.Names, Name{Dir: dir.Ino, Name: e.name, Child: e.ino})
+	n, err := a.file(e.ino)
+	if err == nil {
+		err = a.dropBacklink(n, backlink{dir.Ino, e.at})
+	}
+	if err != nil {
+		return err
+	}
 	if e.at&0xff != 0xff {
 		if _, more, err := a.tx.Get(dentKey(dir.Ino, e.at+1)); err != nil {
 			return err

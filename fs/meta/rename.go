@@ -96,6 +96,9 @@ func (a *apply) move(op Rename, oldDir, newDir *node, old, place dent, n, target
 		if target.Type == Dir {
 			newDir.Nlink--
 		}
+		if err := a.dropBacklink(target, backlink{newDir.Ino, place.at}); err != nil {
+			return err
+		}
 		if err := a.unname(target, op.Time); err != nil {
 			return err
 		}
@@ -109,6 +112,12 @@ func (a *apply) move(op Rename, oldDir, newDir *node, old, place dent, n, target
 }
 
 func (a *apply) exchange(op Rename, oldDir, newDir *node, old, place dent, n, target *node) error {
+	if err := a.dropBacklink(n, backlink{oldDir.Ino, old.at}); err != nil {
+		return err
+	}
+	if err := a.dropBacklink(target, backlink{newDir.Ino, place.at}); err != nil {
+		return err
+	}
 	old.ino, old.typ = target.Ino, target.Type
 	place.ino, place.typ = n.Ino, n.Type
 	if err := a.moved(n, oldDir, newDir, op.Time); err != nil {

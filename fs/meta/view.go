@@ -75,7 +75,7 @@ func (v *Image) List(dir Ino, after Cursor, limit int) ([]Dentry, error) {
 	if _, err := v.directory(dir); err != nil {
 		return nil, err
 	}
-	list, err := v.Names(dir, after, limit)
+	list, err := v.Entries(dir, after, limit)
 	for i := range list {
 		if err != nil {
 			return nil, err
@@ -85,8 +85,8 @@ func (v *Image) List(dir Ino, after Cursor, limit int) ([]Dentry, error) {
 	return list, err
 }
 
-// Names is List without reading any inode. Of each Dentry.Inode it sets only the number and the type.
-func (v *Image) Names(dir Ino, after Cursor, limit int) (list []Dentry, err error) {
+// Entries is List without reading any inode. Of each Dentry.Inode it sets only the number and the type.
+func (v *Image) Entries(dir Ino, after Cursor, limit int) (list []Dentry, err error) {
 	err = scan(v.r, dirPrefix(dir), dentKey(dir, after+1), func(k, b []byte) (more bool, err error) {
 		e, err := decodeDent(Cursor(number(k, 10)), b)
 		if err != nil || len(list) >= limit {

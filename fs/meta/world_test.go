@@ -56,6 +56,9 @@ func TestTheMachineIsATree(t *testing.T) {
 				w.fact(state.SetLevel{Level: level.Newest})
 			}
 			for n := range 1500 {
+				if i == 1 && n == 1000 { // an update
+					w.fact(state.SetLevel{Level: level.Newest})
+				}
 				w.step()
 				if n%100 == 99 {
 					w.compare()
@@ -98,6 +101,13 @@ func (w *world) aFile() Ino { return w.pick(func(f *mfile) bool { return f.typ =
 
 func (w *world) name() string { return string(rune('a' + w.r.IntN(7))) }
 
+func (w *world) renameFlags() uint32 {
+	if w.machine.Level() >= level.Safety && w.r.IntN(6) == 0 {
+		return RenameWhiteout
+	}
+	return uint32(w.r.IntN(3))
+}
+
 func (w *world) step() {
 	now := Time(w.clock)
 	switch n := w.r.IntN(100); {
@@ -116,7 +126,7 @@ func (w *world) step() {
 		w.both(Rmdir{Dir: w.aDir(), Name: w.name(), Time: now})
 	case n < 52:
 		w.both(Rename{OldDir: w.aDir(), OldName: w.name(), NewDir: w.aDir(),
-			NewName: w.name(), Flags: uint32(w.r.IntN(3)), Time: now})
+			NewName: w.name(), Flags: w.renameFlags(), Time: now})
 	case n < 55:
 		w.xattr(now)
 	case n < 60:
@@ -159,11 +169,25 @@ func (w *world) xattr(now Time) {
 // both applies op to the machine and the model.
 func (w *world) both(op Op) {
 	w.t.Helper()
-	_, err := w.Apply(context.Background(), op)
+	var err error
+	if TraitsOf(op).Effect.OfNames() && w.r.IntN(4) == 0 {
+		err = w.batched(op)
+	} else {
+		_, err = w.Apply(context.Background(), op)
+	}
 	want := w.m.apply(op)
 	if got := fault.KindOf(err); (err != nil) != (want != 0) || err != nil && got != want {
 		w.t.Fatalf("%T%+v: %v, want %v", op, op, err, want)
 	}
+}
+
+// batched applies op in a Batch, and returns its error.
+func (w *world) batched(op Op) error {
+	failed, err := w.ApplyBatch(Batch{For: w.Session(), Ops: []Op{op}})
+	if len(failed) > 0 {
+		return failed[0].Err
+	}
+	return err
 }
 
 // write writes random bytes at a random offset, like a file system: in whole blocks, with completed edges.
@@ -285,6 +309,7 @@ func (w *world) compare() {
 	w.t.Helper()
 	v := w.view()
 	defer v.Close()
+	w.compareNames(v)
 	var blocks, extents uint64
 	for i, f := range w.m.files {
 		n, err := v.Stat(i)
@@ -396,6 +421,8 @@ func (w *world) compareDir(v *Image, i Ino, n Inode, f *mfile) {
 // orphans. Every block must be either named or freed.
 func (w *world) settle() {
 	w.t.Helper()
+	for w.machine.Level() >= level.Safety && w.do(AddBacklinks{}).More {
+	}
 	for {
 		v := w.view()
 		orphans, _ := v.Orphans(0, 100)

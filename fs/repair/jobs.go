@@ -44,6 +44,7 @@ func NewJobs(k *Keeper, c Cluster) *Jobs { return &Jobs{k: k, c: c} }
 // Jobs lists the jobs for the runner.
 func (j *Jobs) Jobs() []job.Job {
 	return []job.Job{
+		j.backlinksJob(),
 		j.copiesJob(),
 		j.orphansJob(),
 		{Name: "end of a repair", Every: job.Often, EveryPeer: true, Step: j.reportEnd},

@@ -72,7 +72,7 @@ func (d *drive) each(ctx context.Context, dir meta.Ino, fn func(meta.Dentry) err
 	whole = true
 	for after := meta.Cursor(0); ; {
 		var list []meta.Dentry
-		if d.gaps.during(func() { list, err = d.view.Names(dir, after, page) }) {
+		if d.gaps.during(func() { list, err = d.view.Entries(dir, after, page) }) {
 			whole = false
 		}
 		for _, e := range list {

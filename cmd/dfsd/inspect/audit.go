@@ -1,7 +1,6 @@
 package inspect
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -130,27 +129,11 @@ func (a *Auditor) LayoutSet(c vfs.Caller, ino meta.Ino, text string, err error) 
 }
 
 // dirPath returns the path of a directory, or its inode number if it cannot be found.
-func dirPath(v meta.View, ino meta.Ino) string {
-	path := ""
-	for at, looked := ino, 0; at != meta.Root; {
-		dir, err := v.Stat(at)
-		name := ""
-		for after, more := meta.Cursor(0), err == nil; more && name == "" && looked < drive.PathsLook; {
-			list, err := v.List(dir.Parent, after, 1024)
-			looked += len(list) + 1
-			more = err == nil && len(list) == 1024
-			for _, e := range list {
-				if after = e.Cursor; e.Inode.Ino == at {
-					name = e.Name
-				}
-			}
-		}
-		if name == "" {
-			return fmt.Sprintf("/inode %d", ino)
-		}
-		path, at = "/"+name+path, dir.Parent
+func dirPath(v *meta.Image, ino meta.Ino) string {
+	if paths, err := v.Paths(ino); err == nil && paths[0] != "" {
+		return paths[0]
 	}
-	return cmp.Or(path, "/")
+	return fmt.Sprintf("/inode %d", ino)
 }
 
 // Bytes of the fields in the text of a notice, which has 256 in all. The result also gets what the others leave.

@@ -1,0 +1,118 @@
+package meta
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"dfs/cluster/level"
+	"dfs/cluster/state"
+)
+
+// compareNames compares the names and paths of all inodes with the model.
+func (w *world) compareNames(v *Image) {
+	w.t.Helper()
+	want := map[Ino][]Entry{}
+	for dir, f := range w.m.files {
+		for name, ino := range f.names {
+			want[ino] = append(want[ino], Entry{dir, name})
+		}
+	}
+	all, err := v.AllBacklinked()
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	keys := 0
+	for ino := range w.m.files {
+		got, complete, err := v.Names(ino)
+		if err != nil || complete != (len(got) == len(want[ino])) || all && !complete {
+			w.t.Fatalf("inode %d has the names %v (complete: %v, %v), want %v", ino, got, complete, err, want[ino])
+		}
+		for i, e := range got {
+			if !slices.Contains(want[ino], e) || slices.Contains(got[:i], e) || w.machine.Level() < level.Safety {
+				w.t.Fatalf("inode %d has the names %v, want %v", ino, got, want[ino])
+			}
+		}
+		if keys += len(got); w.stat(ino).back != (backlink{}) {
+			keys--
+		}
+		paths, err := v.Paths(ino)
+		if err != nil || (paths[0] == "") != (len(want[ino]) == 0 && ino != Root) {
+			w.t.Fatalf("inode %d with the names %v has the path %q (%v)", ino, want[ino], paths, err)
+		}
+		at := Root
+		for name := range strings.FieldsFuncSeq(paths[0], func(r rune) bool { return r == '/' }) {
+			at = w.m.files[at].names[name]
+		}
+		if paths[0] != "" && at != ino {
+			w.t.Fatalf("inode %d has the path of %d: %q", ino, at, paths[0])
+		}
+	}
+	if err := v.r.Scan(prefix('b'), nil, func(_, _ []byte) bool { keys--; return true }); err != nil || keys != 0 {
+		w.t.Fatalf("%d backlinks belong to no name (%v)", -keys, err)
+	}
+}
+
+// The walk takes several ops, however large the inodes are. It finds names that move while it runs.
+func TestOlderNamesGetBacklinks(t *testing.T) {
+	d := newDrive(t, 1)
+	early, late := d.dir(Root, "early"), d.dir(Root, "late")
+	want := map[Ino]string{}
+	for i := range 500 {
+		op := Create{Dir: late, Name: fmt.Sprint(i), Type: Symlink, Target: strings.Repeat("x", TargetMax)}
+		want[d.do(op).Inode.Ino] = op.Name
+	}
+	file := d.do(Create{Dir: late, Name: "file", Type: File}).Inode.Ino
+	for i := range DropMax {
+		d.do(Link{Ino: file, Dir: late, Name: fmt.Sprint("link", i)})
+	}
+	before := d.stat(file)
+	d.fact(state.SetLevel{Level: level.Safety})
+	if !d.do(AddBacklinks{}).More {
+		t.Fatal("one op did everything")
+	}
+	for _, name := range want {
+		if strings.HasSuffix(name, "7") {
+			d.do(Rename{OldDir: late, OldName: name, NewDir: early, NewName: name})
+		}
+	}
+	for d.do(AddBacklinks{}).More {
+	}
+	v := d.view()
+	defer v.Close()
+	if all, err := v.AllBacklinked(); err != nil || !all {
+		t.Fatal(all, err)
+	}
+	for ino, name := range want {
+		dir := "/late/"
+		if strings.HasSuffix(name, "7") {
+			dir = "/early/"
+		}
+		if path, err := v.Path(ino); err != nil || path != dir+name {
+			t.Fatalf("%q (%v), want %q", path, err, dir+name)
+		}
+	}
+	if names, complete, err := v.Names(file); err != nil || !complete || len(names) != DropMax+1 {
+		t.Fatalf("%d names, complete: %v, %v", len(names), complete, err)
+	}
+	after := d.stat(file)
+	if after.back = (backlink{}); after != before {
+		t.Fatalf("%+v became %+v", before, after)
+	}
+}
+
+func TestBacklinksOfNamesWithOneHash(t *testing.T) {
+	was := hashName
+	hashName = func(bool, string) uint64 { return 5 << 40 }
+	defer func() { hashName = was }()
+	d := newDrive(t, 1)
+	d.fact(state.SetLevel{Level: level.Safety})
+	a, b := d.dir(Root, "a"), d.dir(Root, "b")
+	d.do(Rename{OldDir: Root, OldName: "a", NewDir: Root, NewName: "c"})
+	v := d.view()
+	defer v.Close()
+	if paths, err := v.Paths(a, b); err != nil || !slices.Equal(paths, []string{"/c", "/b"}) {
+		t.Fatal(paths, err)
+	}
+}

@@ -1,0 +1,78 @@
+package meta
+
+import (
+	"slices"
+
+	"dfs/cluster/level"
+	"dfs/net/wire"
+)
+
+// AddBacklinks takes the next step of a walk over all names of the drive, and records the backlinks that names from
+// before level.Safety lack. It changes no timestamps. Repeat it while Result.More is true.
+type AddBacklinks struct{}
+
+func (AddBacklinks) kind() *kind { return addBacklinksOp }
+
+var addBacklinksOp = describe(spec[AddBacklinks]{
+	number: 65, name: "add backlinks", level: level.Safety, Traits: Traits{Bookkeeping, NeedsRoom, Proposed},
+	sender: admins,
+	fields: func(*wire.Fields, *AddBacklinks) {},
+	apply:  (*apply).addBacklinks,
+})
+
+// The value of backlinkWalkKey is the key of the dentry at which the walk continues. It is empty after the walk.
+var backlinkWalkKey = []byte{tag, 'B'}
+
+// AllBacklinked reports whether Names is complete for every inode that has names.
+func (v *Image) AllBacklinked() (bool, error) {
+	next, begun, err := v.r.Get(backlinkWalkKey)
+	return begun && len(next) == 0, err
+}
+
+// skipBacklinkWalk notes that a new drive has no older names.
+func (a *apply) skipBacklinkWalk() error {
+	if now, err := a.form.levelIn(a.tx); err != nil || now < level.Safety {
+		return err
+	}
+	return a.tx.Set(backlinkWalkKey, nil)
+}
+
+func (a *apply) addBacklinks(AddBacklinks) (Result, error) {
+	from, begun, err := a.tx.Get(backlinkWalkKey)
+	if err != nil || begun && len(from) == 0 {
+		return Result{}, err
+	}
+	var keys [][]byte
+	var inos []Ino
+	err = scan(a.tx, prefix('d'), from, func(k, b []byte) (bool, error) {
+		e, err := decodeDent(0, b)
+		keys, inos = append(keys, slices.Clone(k)), append(inos, e.ino)
+		return len(keys) <= DropMax, err
+	})
+	if err != nil {
+		return Result{}, err
+	}
+	bytes := 0
+	for i, k := range keys {
+		if i == DropMax || bytes > endBytes {
+			return Result{More: true}, a.tx.Set(backlinkWalkKey, k)
+		}
+		n, err := a.node(inos[i])
+		if err != nil {
+			return Result{}, err
+		}
+		l := backlink{Ino(number(k, 2)), Cursor(number(k, 10))}
+		if n == nil || n.back == l {
+			continue
+		}
+		_, there, err := a.tx.Get(backlinkKey(n.Ino, l))
+		if err == nil && !there {
+			bytes += inodeBytes + len(n.Target) + len(n.inline)
+			err = a.addBacklink(n, l)
+		}
+		if err != nil {
+			return Result{}, err
+		}
+	}
+	return Result{}, a.tx.Set(backlinkWalkKey, nil)
+}

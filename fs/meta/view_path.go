@@ -1,0 +1,103 @@
+package meta
+
+import (
+	"slices"
+	"strings"
+
+	"dfs/cluster/fault"
+)
+
+// Names returns the names of an inode. complete is true if they are as many as the inode has; see AllBacklinked. The
+// root and orphans have no names. The error is fault.NotExist if the inode is gone.
+func (v *Image) Names(ino Ino) (names []Entry, complete bool, err error) {
+	n, err := v.Stat(ino)
+	if err != nil {
+		return nil, false, err
+	}
+	list, complete, err := backlinks(v.r, &n)
+	if err != nil {
+		return nil, false, err
+	}
+	for _, l := range list {
+		name, err := v.nameAt(ino, l)
+		if err != nil {
+			return nil, false, err
+		}
+		names = append(names, Entry{l.dir, name})
+	}
+	return names, complete, nil
+}
+
+// nameAt returns the name to which a backlink of ino leads.
+func (v *Image) nameAt(ino Ino, l backlink) (string, error) {
+	b, _, err := v.r.Get(dentKey(l.dir, l.at))
+	if err != nil {
+		return "", err
+	}
+	e, err := decodeDent(l.at, b)
+	if err == nil && e.ino != ino {
+		err = fault.New("names", fault.Corrupt, "inode %d is not where it says in directory %d", ino, l.dir)
+	}
+	return e.name, err
+}
+
+// Path returns one path of an inode, such as "/docs/a.txt". It returns "" if the inode is gone, or if it or a directory
+// above it has no name that Names knows.
+func (v *Image) Path(ino Ino) (string, error) {
+	var names []string
+	for ino != Root {
+		n, ok, err := getInode(v.r, ino)
+		if err != nil || !ok || len(names) == depthMax {
+			return "", err
+		}
+		list, _, err := backlinks(v.r, &n)
+		if err != nil || len(list) == 0 {
+			return "", err
+		}
+		name, err := v.nameAt(ino, list[0])
+		if err != nil {
+			return "", err
+		}
+		names, ino = append(names, name), list[0].dir
+	}
+	slices.Reverse(names)
+	return "/" + strings.Join(names, "/"), nil
+}
+
+// pathsLook limits the names that Paths searches.
+const pathsLook = 1 << 18
+
+// Paths is Path for several inodes. While older names lack backlinks, it also searches a limited part of the tree.
+func (v *Image) Paths(inos ...Ino) ([]string, error) {
+	paths := make([]string, len(inos))
+	for i, ino := range inos {
+		var err error
+		if paths[i], err = v.Path(ino); err != nil {
+			return nil, err
+		}
+	}
+	if all, err := v.AllBacklinked(); err != nil || all {
+		return paths, err
+	}
+	type dir struct {
+		ino  Ino
+		path string
+	}
+	looked := 0
+	for todo := []dir{{Root, "/"}}; len(todo) > 0 && slices.Contains(paths, "") && looked < pathsLook; todo = todo[1:] {
+		list, err := v.Entries(todo[0].ino, 0, pathsLook-looked)
+		if err != nil {
+			return nil, err
+		}
+		looked += len(list)
+		for _, e := range list {
+			if e.Inode.Type == Dir {
+				todo = append(todo, dir{e.Inode.Ino, todo[0].path + e.Name + "/"})
+			}
+			if i := slices.Index(inos, e.Inode.Ino); i >= 0 {
+				paths[i] = todo[0].path + e.Name
+			}
+		}
+	}
+	return paths, nil
+}

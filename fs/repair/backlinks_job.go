@@ -1,0 +1,38 @@
+package repair
+
+import (
+	"context"
+	"time"
+
+	"dfs/cluster/clock"
+	"dfs/cluster/job"
+	"dfs/cluster/level"
+	"dfs/fs/meta"
+)
+
+// backlinksJob lets the files of an updated cluster find their names.
+func (j *Jobs) backlinksJob() job.Job {
+	return job.Job{Name: "backlinks", Level: level.Safety, OnChange: true, Pause: time.Second, PauseMax: time.Minute,
+		Step: j.addBacklinks, Failure: "the names of older files are not indexed"}
+}
+
+func (j *Jobs) addBacklinks(ctx context.Context) (job.Result, error) {
+	v, err := j.k.o.View()
+	if err != nil {
+		return job.Retry, err
+	}
+	done, err := v.AllBacklinked()
+	v.Close()
+	for err == nil && !done {
+		began := time.Now()
+		var r meta.Result
+		r, err = j.k.o.Propose(ctx, meta.AddBacklinks{})
+		if done = !r.More; !done {
+			clock.Sleep(ctx, time.Since(began)) // programs get half of the log's time
+		}
+	}
+	if err != nil {
+		return job.Retry, err
+	}
+	return job.Done, nil
+}
