@@ -33,6 +33,7 @@ func (c *Change) add(o *Change) {
 	c.Attrs = append(c.Attrs, o.Attrs...)
 	c.Data = append(c.Data, o.Data...)
 	c.Names = append(c.Names, o.Names...)
+	c.Events = append(c.Events, o.Events...)
 	c.Orphaned = append(c.Orphaned, o.Orphaned...)
 	c.Gone = append(c.Gone, o.Gone...)
 	c.Delegated = append(c.Delegated, o.Delegated...)

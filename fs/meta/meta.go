@@ -549,6 +549,7 @@ type Change struct {
 	Attrs     []Ino      // inodes with changed attributes, parents included
 	Data      []Data     // files with changed bytes
 	Names     []Name     // names that were created or removed, or now refer to another inode
+	Events    []Event    // what programs have done, in order
 	Orphaned  []Ino      // inodes that lost their last name
 	Gone      []Ino      // deleted inodes
 	Delegated []Ino      // new inodes that are delegated to Session

@@ -183,6 +183,7 @@ func (a *apply) unlink(op Unlink) error {
 		return fault.New("unlink", fault.IsDir, "%q", op.Name)
 	}
 	a.subject = n
+	a.event(EventRemove, n, Entry{dir.Ino, e.name}, Entry{})
 	if err := a.leave(dir, e, op.Time); err != nil {
 		return err
 	}
@@ -198,6 +199,7 @@ func (a *apply) rmdir(op Rmdir) error {
 		return err
 	}
 	a.subject = n
+	a.event(EventRemove, n, Entry{dir.Ino, e.name}, Entry{})
 	dir.Nlink--
 	if err := a.leave(dir, e, op.Time); err != nil {
 		return err
@@ -254,6 +256,11 @@ func (a *apply) named(dir Ino, name string, want Ino) (*node, dent, *node, error
 
 // enter adds an entry to dir.
 func (a *apply) enter(dir *node, e dent, at Time) error {
+	n, err := a.file(e.ino)
+	if err != nil {
+		return err
+	}
+	a.event(EventCreate, n, Entry{}, Entry{dir.Ino, e.name})
 	dir.Size++
 	return a.setDent(dir, e, e.ino, at)
 }

@@ -56,7 +56,7 @@ func applyOne(a *apply, op Op) (Result, *Change, error) {
 	if err := a.permit(op); err != nil {
 		return Result{}, nil, err
 	}
-	r, err := op.kind().apply(a, op)
+	r, err := a.applyAndTell(op)
 	if err == nil {
 		err = a.checkNotAcquired(op)
 	}

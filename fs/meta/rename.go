@@ -93,6 +93,7 @@ func (a *apply) move(op Rename, oldDir, newDir *node, old, place dent, n, target
 	place.ino, place.typ = n.Ino, n.Type
 	if target != nil {
 		was = target.Ino
+		a.event(EventReplace, target, Entry{newDir.Ino, place.name}, Entry{})
 		if target.Type == Dir {
 			newDir.Nlink--
 		}
@@ -108,6 +109,7 @@ func (a *apply) move(op Rename, oldDir, newDir *node, old, place dent, n, target
 	if err := a.moved(n, oldDir, newDir, op.Time); err != nil {
 		return err
 	}
+	a.event(EventRename, n, Entry{oldDir.Ino, old.name}, Entry{newDir.Ino, place.name})
 	return a.setDent(newDir, place, was, op.Time)
 }
 
@@ -118,6 +120,9 @@ func (a *apply) exchange(op Rename, oldDir, newDir *node, old, place dent, n, ta
 	if err := a.dropBacklink(target, backlink{newDir.Ino, place.at}); err != nil {
 		return err
 	}
+	from, to := Entry{oldDir.Ino, old.name}, Entry{newDir.Ino, place.name}
+	a.event(EventExchange, n, from, to)
+	a.event(EventExchange, target, to, from)
 	old.ino, old.typ = target.Ino, target.Type
 	place.ino, place.typ = n.Ino, n.Type
 	if err := a.moved(n, oldDir, newDir, op.Time); err != nil {

@@ -1,0 +1,78 @@
+package meta
+
+import (
+	"slices"
+
+	"dfs/fs/acl"
+)
+
+// Event is one change of a file as programs see it. Unlike Change.Names, events say what has happened. They are not
+// stored.
+type Event struct {
+	Kind EventKind
+	Type Type
+	Ino  Ino
+	From Entry // the name that it lost; Dir is 0 if there is none
+	To   Entry // the name that it got
+	Time Time  // by the clock of the peer that proposed the op
+	// Was is set if a directory was changed or lost its name. It has the owner, mode and ACL before the event.
+	Was *acl.File
+}
+
+// EventKind says what has happened to the inode of an Event.
+type EventKind uint8
+
+const (
+	EventCreate   EventKind = iota + 1 // it got a further name, or its first one
+	EventChange                        // its bytes or attributes changed, but not by a change of its entries
+	EventRemove                        // it lost a name
+	EventRename                        // one of its names moved
+	EventReplace                       // it lost a name to the rename that follows
+	EventExchange                      // one of its names moved, and the previous or next event has the opposite move
+)
+
+// event lists an event of n.
+func (a *apply) event(kind EventKind, n *node, from, to Entry) {
+	e := Event{Kind: kind, Type: n.Type, Ino: n.Ino, From: from, To: to, Time: Time(a.c.Time)}
+	if to.Dir == 0 && from.Dir != 0 {
+		e.Was = a.dirAccess(n)
+	}
+	a.ch.Events = append(a.ch.Events, e)
+}
+
+// dirAccess returns the present rights to n, or nil if it is no directory. Events must not make an op fail, so only
+// root has rights to a directory whose ACL cannot be read.
+func (a *apply) dirAccess(n *node) *acl.File {
+	if n == nil || n.Type != Dir {
+		return nil
+	}
+	f, err := accessOf(a.tx, &n.Inode)
+	if err != nil {
+		f = acl.File{}
+	}
+	return &f
+}
+
+// applyAndTell applies op, and lists the events of changed bytes and attributes. The ops on names list their own.
+func (a *apply) applyAndTell(op Op) (Result, error) {
+	k := op.kind()
+	if k.Effect != Contents && k.Effect != Xattrs {
+		return k.apply(a, op)
+	}
+	var was *acl.File
+	target := k.touches(op).Overwrites
+	if target != 0 {
+		n, _ := a.node(target) // the op meets the same error
+		was = a.dirAccess(n)
+	}
+	r, err := k.apply(a, op)
+	for _, n := range a.nodes {
+		if slices.Contains(a.ch.Attrs, n.Ino) && n.Nlink > 0 {
+			a.event(EventChange, n, Entry{}, Entry{})
+			if n.Ino == target {
+				a.ch.Events[len(a.ch.Events)-1].Was = was
+			}
+		}
+	}
+	return r, err
+}
