@@ -32,6 +32,8 @@ type question struct {
 	From    int64         `json:"from,omitempty"` // for where: an offset
 	Token   *TokenAsk     `json:"token,omitempty"`
 	Quick   bool          `json:"quick,omitempty"` // for fsck
+	Top     int           `json:"top,omitempty"`   // for du
+	Watch   *WatchAsk     `json:"watch,omitempty"`
 	After   uint64        `json:"after,omitempty"` // for events
 	Remove  *RemoveAsk    `json:"remove,omitempty"`
 	Care    *Maintenance  `json:"care,omitempty"`
@@ -66,6 +68,8 @@ func (c *control) verbs() map[string]func(context.Context, question) (any, error
 		"setlayout": func(ctx context.Context, q question) (any, error) {
 			return withSchema(n.SetLayout(ctx, string(q.Path), q.Text))
 		},
+		"du":    c.sizes,
+		"watch": c.watch,
 		"convert": func(ctx context.Context, q question) (any, error) {
 			return withSchema(optional(n, func(s Striper) (Conversion, error) {
 				return s.ConvertLayout(ctx,

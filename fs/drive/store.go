@@ -13,6 +13,7 @@ import (
 	"dfs/fs/delegate"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/fs/watch"
 )
 
 // Store is the metadata store of the file system: it returns views of the local replica, and sends ops through the log.
@@ -20,6 +21,7 @@ type Store struct {
 	*statelog.Client
 	Leaving func() error
 	Log     *slog.Logger
+	Recent  watch.Ring // the latest events of files
 }
 
 var (

@@ -25,6 +25,7 @@ type adminNode struct {
 var (
 	_ admin.Node       = (*Node)(nil)
 	_ admin.Locking    = (*Node)(nil)
+	_ admin.Looker     = (*Node)(nil)
 	_ admin.UserLister = (*Node)(nil)
 	_ admin.Recovering = (*Node)(nil)
 	_ admin.Auditor    = (*Node)(nil)

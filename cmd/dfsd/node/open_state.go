@@ -130,6 +130,8 @@ func (n *Node) openMachine() (_ *drive.Subscriber, err error) {
 	f := &drive.Subscriber{Log: n.log, Store: n.store, Roster: n.roster, Members: n.Membership, Keys: n.keys,
 		Claims: n.upkeep.Claims, Mounted: n.mounted, Reached: n.store.Applied}
 	machine.Subscribe(f)
+	n.store.Recent.Reset(machine.Applied())
+	machine.Subscribe(&n.store.Recent)
 	n.plane, err = planehost.New(planehost.Parts{ID: n.id, Data: n.data, Log: n.log, State: facts, Roster: n.roster,
 		Net: n.net, Leading: &n.lead.leading,
 		At: func(ctx context.Context, path string, fn func(*meta.Image, meta.Inode) error) error {

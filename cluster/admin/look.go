@@ -1,0 +1,109 @@
+package admin
+
+import (
+	"context"
+	"time"
+
+	"dfs/cluster/fault"
+)
+
+// Looker is implemented by nodes that can add up and watch trees. Both methods show only what the Caller may list.
+type Looker interface {
+	// Sizes adds up path, and returns its top largest entries. It returns fault.NotExist or fault.Permission.
+	Sizes(ctx context.Context, path string, top int) (Sizes, error)
+	// Watch returns the next events below a path. It returns fault.Unsupported until all peers are updated.
+	Watch(ctx context.Context, ask WatchAsk) (FileEvents, error)
+}
+
+// SizesMax is the largest number of entries in Sizes.
+const SizesMax = 10_000
+
+// Size is the sum of a file, or of a directory with everything in it. A file with several names counts once.
+type Size struct {
+	Bytes       int64 `json:"bytes"`       // the lengths of the files
+	Used        int64 `json:"used_bytes"`  // their blocks: without holes, and without copies
+	Files       int64 `json:"files"`       // everything but directories
+	Directories int64 `json:"directories"` // a directory counts itself
+	Unlisted    int64 `json:"unlisted"`    // directories that the caller may not list; their contents are left out
+}
+
+// Sizes is the answer of dfsctl du.
+type Sizes struct {
+	Schema int    `json:"schema"`
+	Path   string `json:"path"`
+	Name   []byte `json:"path_bytes,omitempty"` // Path, if it is not UTF-8
+	Size
+	Entries []SizedEntry `json:"entries"` // the largest first
+	More    int          `json:"more"`    // number of smaller entries that are left out
+	Note    string       `json:"note,omitempty"`
+}
+
+// SizedEntry is an entry of a directory with its size.
+type SizedEntry struct {
+	Path string `json:"path"`
+	Name []byte `json:"path_bytes,omitempty"`
+	Type string `json:"type"`
+	Size
+}
+
+// WatchAsk asks for events.
+type WatchAsk struct {
+	Path Path          `json:"path"`
+	From uint64        `json:"from,omitempty"`    // the first log index; 0: from now on
+	Wait time.Duration `json:"wait_ns,omitempty"` // for the first event
+	// Again says that Path and From are those of an earlier answer. Path then need not exist any more.
+	Again bool `json:"again,omitempty"`
+}
+
+// FileEvents is the answer to a WatchAsk.
+type FileEvents struct {
+	Path   Path        `json:"path"` // without symbolic links
+	Events []FileEvent `json:"events"`
+	Missed bool        `json:"missed"` // the peer does not have all events before Next
+	Next   uint64      `json:"next"`   // the index at which to continue
+}
+
+// FileEvent is one line of dfsctl watch.
+type FileEvent struct {
+	Schema   int       `json:"schema"`
+	Index    uint64    `json:"index"`
+	Time     time.Time `json:"time"`
+	Event    string    `json:"event"` // create, change, rename, exchange, remove or missed
+	Path     string    `json:"path"`
+	Name     []byte    `json:"path_bytes,omitempty"`
+	From     string    `json:"from,omitempty"` // the old path of a rename, or the other path of an exchange
+	FromName []byte    `json:"from_bytes,omitempty"`
+	Type     string    `json:"type,omitempty"`
+	Ino      uint64    `json:"ino,omitempty"`
+}
+
+func (c *Client) Sizes(ctx context.Context, path string, top int) (s Sizes, err error) {
+	return s, c.ask(ctx, "du", question{Path: Path(path), Top: top}, &s)
+}
+
+func (c *Client) Watch(ctx context.Context, ask WatchAsk) (e FileEvents, err error) {
+	return e, c.ask(ctx, "watch", question{Watch: &ask}, &e)
+}
+
+func (c *control) sizes(ctx context.Context, q question) (any, error) {
+	s, err := optional(c.node, func(l Looker) (Sizes, error) {
+		return l.Sizes(ctx, string(q.Path), min(max(q.Top, 0), SizesMax))
+	})
+	s.Schema, s.Name = Schema, nonUTF8(s.Path)
+	for i, e := range s.Entries {
+		s.Entries[i].Name = nonUTF8(e.Path)
+	}
+	return s, err
+}
+
+func (c *control) watch(ctx context.Context, q question) (any, error) {
+	if q.Watch == nil {
+		return nil, fault.New("watch", fault.Invalid, "which path?")
+	}
+	doc, err := optional(c.node, func(l Looker) (FileEvents, error) { return l.Watch(ctx, *q.Watch) })
+	for i := range doc.Events {
+		e := &doc.Events[i]
+		e.Schema, e.Name, e.FromName = Schema, nonUTF8(e.Path), nonUTF8(e.From)
+	}
+	return doc, err
+}

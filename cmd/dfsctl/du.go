@@ -1,0 +1,78 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"path"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster"
+	"dfs/cluster/admin"
+	"dfs/cluster/fault"
+	"dfs/cmd/internal/cli"
+)
+
+func (x *ctl) du() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "du [DIR]",
+		Short: "the size of a directory and of its entries, largest first",
+		Long: `du adds up DIR from this peer's metadata. Without DIR it takes the current directory, or else the whole
+drive. USED is the space of one copy, without holes; SIZE is the length of the files. A file with several names
+counts once. Directories that you may not list are left out.`,
+		Args: cobra.MaximumNArgs(1),
+	}
+	top := c.Flags().Int("top", 1000, fmt.Sprintf("show this many entries, at most %d", admin.SizesMax))
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if *top < 0 || *top > admin.SizesMax {
+			return fault.New("du", fault.Invalid, "--top is between 0 and %d", admin.SizesMax)
+		}
+		arg := append(args, ".")[0]
+		client, at, err := x.forPath(c, arg)
+		if len(args) == 0 && fault.KindOf(err) == fault.NotExist {
+			at = "/"
+			client, err = x.client(c)
+		}
+		if err != nil {
+			return err
+		}
+		doc, err := client.Sizes(c.Context(), at, *top)
+		if err != nil {
+			return x.pathHint(c, client, arg, err)
+		}
+		return x.answer(c, doc, func(w io.Writer) { sizesText(w, doc) })
+	}
+	return c
+}
+
+func sizesText(w io.Writer, doc admin.Sizes) {
+	fmt.Fprintf(w, "%s: %s used by %s\n", named(doc.Path, doc.Name), cluster.Bytes(doc.Used),
+		cli.Count(int(doc.Files), "file"))
+	if len(doc.Entries) > 0 {
+		fmt.Fprintln(w, "USED\tSIZE\tFILES\tNAME")
+	}
+	for _, e := range doc.Entries {
+		if e.Name != nil {
+			e.Path = string(e.Name)
+		}
+		name := cli.Printable(path.Base(e.Path))
+		switch {
+		case e.Unlisted > 0:
+			name += "/ (or more)"
+		case e.Directories > 0:
+			name += "/"
+		case e.Files == 0:
+			name += " (counted under another name)"
+		}
+		fmt.Fprintf(w, "%s\t%s\t%d\t%s\n", cluster.Bytes(e.Used), cluster.Bytes(e.Bytes), e.Files, name)
+	}
+	if doc.More > 0 && len(doc.Entries) > 0 {
+		fmt.Fprintf(w, "and %d more\n", doc.More)
+	}
+	if doc.Unlisted > 0 {
+		fmt.Fprintf(w, "note: you may not list %d of the directories, so their contents are left out\n", doc.Unlisted)
+	}
+	if doc.Note != "" {
+		fmt.Fprintf(w, "note: %s\n", doc.Note)
+	}
+}

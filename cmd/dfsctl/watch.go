@@ -1,0 +1,124 @@
+package main
+
+import (
+	"bufio"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/fault"
+	"dfs/cmd/internal/cli"
+)
+
+// watchTurn is how long one request waits for events.
+const watchTurn = 20 * time.Second
+
+// watcher is one run of dfsctl watch.
+type watcher struct {
+	client  *admin.Client
+	ask     admin.WatchAsk
+	count   int           // events until the end; 0: no limit
+	timeout time.Duration // without events until the end; 0: no limit
+}
+
+func (x *ctl) watch() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "watch PATH",
+		Short: "print the changes that any machine makes below PATH; Ctrl-C ends it",
+		Long: `watch prints a line for each change of PATH or below it: the log index, then create, change, rename,
+exchange or remove, and the path within the drive. With --json it prints one document a line. It shows only
+the names that you may list.
+
+With --from it begins at an earlier index. If events were missed, it says so and ends with exit code 7.`,
+		Args: cobra.ExactArgs(1),
+	}
+	var w watcher
+	c.Flags().Uint64Var(&w.ask.From, "from", 0, "from this index on (default: from now on)")
+	c.Flags().IntVar(&w.count, "count", 0, "end after this many changes")
+	timeout := c.Flags().String("timeout", "", "end with exit code 5 when nothing has changed for this time")
+	c.RunE = x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) (err error) {
+		if w.count < 0 {
+			return fault.New("watch", fault.Invalid, "--count is not negative")
+		}
+		if *timeout != "" {
+			if w.timeout, err = cli.ParseDuration(*timeout); err != nil {
+				return err
+			}
+		}
+		w.client, w.ask.Path = client, admin.Path(path)
+		switch err = w.run(c); {
+		case err == nil || c.Context().Err() != nil:
+			return nil
+		case w.ask.Again:
+			return cli.Hint(err, "to go on from here: dfsctl watch %s --from %d", cli.Printable(args[0]), w.ask.From)
+		}
+		return x.pathHint(c, client, args[0], err)
+	})
+	return c
+}
+
+func (w *watcher) run(c *cobra.Command) error {
+	out := bufio.NewWriter(c.OutOrStdout())
+	for last := time.Now(); ; {
+		doc, err := w.client.Watch(c.Context(), w.ask)
+		if err != nil {
+			return err
+		}
+		if !w.ask.Again && !doc.Missed && !cli.JSON(c) {
+			fmt.Fprintf(c.ErrOrStderr(), "watching %s from index %d\n", cli.Printable(string(doc.Path)),
+				cmp.Or(w.ask.From, firstIndex(doc)))
+		}
+		if len(doc.Events) > 0 || !w.ask.Again {
+			last = time.Now()
+		}
+		w.ask = admin.WatchAsk{Path: doc.Path, From: doc.Next, Wait: watchTurn, Again: true}
+		for _, e := range doc.Events {
+			printFileEvent(c, out, e)
+			if w.count--; w.count == 0 {
+				return out.Flush()
+			}
+		}
+		if doc.Missed {
+			printFileEvent(c, out, admin.FileEvent{Schema: admin.Schema, Index: doc.Next - 1, Time: time.Now().UTC(),
+				Event: "missed", Path: string(doc.Path)})
+			err = fault.New("watch", fault.Conflict,
+				"changes up to index %d were missed, so read the files again", doc.Next-1)
+		} else if left := w.timeout - time.Since(last); w.timeout > 0 {
+			if w.ask.Wait = min(watchTurn, left); left <= 0 {
+				err = fault.New("watch", fault.Timeout, "nothing has changed")
+			}
+		}
+		if err = cmp.Or(out.Flush(), err); err != nil {
+			return err
+		}
+	}
+}
+
+// firstIndex returns an index from which an answer has all events.
+func firstIndex(doc admin.FileEvents) uint64 {
+	if len(doc.Events) > 0 {
+		return doc.Events[0].Index
+	}
+	return doc.Next
+}
+
+// printFileEvent writes to a buffer, which keeps the error.
+func printFileEvent(c *cobra.Command, w io.Writer, e admin.FileEvent) {
+	if cli.JSON(c) {
+		_ = json.NewEncoder(w).Encode(e)
+		return
+	}
+	what := named(e.Path, e.Name)
+	switch e.Event {
+	case "rename":
+		what = named(e.From, e.FromName) + " -> " + what
+	case "exchange":
+		what = named(e.From, e.FromName) + " <-> " + what
+	}
+	fmt.Fprintf(w, "%d %s %s\n", e.Index, e.Event, what)
+}

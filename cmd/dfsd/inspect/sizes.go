@@ -1,0 +1,202 @@
+package inspect
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"path"
+	"slices"
+
+	"dfs/blockstore"
+	"dfs/cluster/admin"
+	"dfs/cluster/fault"
+	"dfs/fs/meta"
+)
+
+var _ admin.Looker = (*Inspector)(nil)
+
+const (
+	sizesPage  = 4096    // names read at once
+	sizesBatch = 1 << 20 // files whose inodes are read together, in the order of their numbers
+)
+
+// adding has one token for each tree that is being added up. Every user may ask for that.
+var adding = make(chan struct{}, 2)
+
+// Sizes implements admin.Looker. It ends no delegation.
+func (in *Inspector) Sizes(ctx context.Context, at string, top int) (admin.Sizes, error) {
+	note, err := in.settle(ctx)
+	if err != nil {
+		return admin.Sizes{}, err
+	}
+	select {
+	case adding <- struct{}{}:
+		defer func() { <-adding }()
+	case <-ctx.Done():
+		return admin.Sizes{}, fault.Because("du", fault.Canceled, ctx.Err())
+	}
+	v, err := in.Store.NewestImage()
+	if err != nil {
+		return admin.Sizes{}, err
+	}
+	defer v.Close()
+	s, err := sizesOf(ctx, v, in.callerOf(ctx), at, top)
+	s.Note = note
+	return s, err
+}
+
+// follow returns the inode at the end of a path, also behind a last symbolic link, and whoever has its delegation.
+func follow(v *meta.Image, who caller, at string) (meta.Inode, error) {
+	always := func(meta.Inode) bool { return true }
+	n, err := walk(searching{v, who}, at, always)
+	if err == nil && n.Type == meta.Symlink {
+		return walk(searching{v, who}, at+"/", always)
+	}
+	return n, err
+}
+
+// sum adds up the entries of one directory.
+type sum struct {
+	v       *meta.Image
+	who     caller
+	entries []admin.SizedEntry // Path is only the name
+	dirs    []found            // not listed yet
+	files   []found            // not read yet
+	linked  map[meta.Ino]bool  // counted files with several names
+}
+
+// found is an inode in or below one of the entries.
+type found struct {
+	ino   meta.Ino
+	entry int
+}
+
+func sizesOf(ctx context.Context, v *meta.Image, who caller, at string, top int) (admin.Sizes, error) {
+	doc := admin.Sizes{Path: at, Entries: []admin.SizedEntry{}}
+	s := sum{v: v, who: who, linked: map[meta.Ino]bool{}}
+	n, err := follow(v, who, at)
+	if err != nil {
+		return doc, err
+	}
+	if n.Type != meta.Dir {
+		return doc, s.count(&doc.Size, n)
+	}
+	if err := who.need(v, n, mayList, at); err != nil {
+		return doc, err
+	}
+	err = s.list(ctx, found{n.Ino, -1})
+	for err == nil && len(s.dirs) > 0 {
+		dir := s.dirs[len(s.dirs)-1]
+		s.dirs = s.dirs[:len(s.dirs)-1]
+		err = s.enter(ctx, dir)
+	}
+	if err = cmp.Or(err, s.readFiles()); err != nil {
+		return doc, err
+	}
+	doc.Directories = 1
+	for _, e := range s.entries {
+		doc.Bytes, doc.Used, doc.Files = plus(doc.Bytes, e.Bytes), plus(doc.Used, e.Used), doc.Files+e.Files
+		doc.Directories, doc.Unlisted = doc.Directories+e.Directories, doc.Unlisted+e.Unlisted
+	}
+	slices.SortFunc(s.entries, func(a, b admin.SizedEntry) int {
+		if c := cmp.Or(cmp.Compare(b.Used, a.Used), cmp.Compare(b.Bytes, a.Bytes)); c != 0 {
+			return c
+		}
+		return cmp.Compare(a.Path, b.Path)
+	})
+	for _, e := range s.entries[:min(top, len(s.entries))] {
+		e.Path = path.Join(at, e.Path)
+		doc.Entries = append(doc.Entries, e)
+	}
+	doc.More = len(s.entries) - len(doc.Entries)
+	return doc, nil
+}
+
+// plus adds sizes. A few hundred files with holes can be longer than any int64.
+func plus(a, b int64) int64 { return a + min(b, math.MaxInt64-a) }
+
+// enter counts a directory, and lists it if the user may.
+func (s *sum) enter(ctx context.Context, dir found) error {
+	n, err := s.v.Stat(dir.ino)
+	if err != nil {
+		return err
+	}
+	e := &s.entries[dir.entry]
+	e.Directories++
+	if ok, err := s.who.may(s.v, n, mayList); !ok {
+		e.Unlisted++
+		return err
+	}
+	if n.Size == 0 {
+		return nil
+	}
+	return s.list(ctx, dir)
+}
+
+// list notes the inodes in a directory. If dir.entry is negative, each of them is an entry of its own.
+func (s *sum) list(ctx context.Context, dir found) error {
+	for after := meta.Cursor(0); ; {
+		if ctx.Err() != nil {
+			return fault.Because("du", fault.Canceled, ctx.Err())
+		}
+		list, err := s.v.Entries(dir.ino, after, sizesPage)
+		for i := range list {
+			d := &list[i]
+			f := found{d.Inode.Ino, dir.entry}
+			if after = d.Cursor; f.entry < 0 {
+				f.entry = len(s.entries)
+				s.entries = append(s.entries, admin.SizedEntry{Path: d.Name, Type: typeText[d.Inode.Type]})
+			}
+			if d.Inode.Type == meta.Dir {
+				s.dirs = append(s.dirs, f)
+			} else {
+				s.files = append(s.files, f)
+			}
+		}
+		if err == nil && len(s.files) >= sizesBatch {
+			err = s.readFiles()
+		}
+		if err != nil || len(list) < sizesPage {
+			return err
+		}
+	}
+}
+
+// readFiles counts the noted files.
+func (s *sum) readFiles() (failed error) {
+	slices.SortFunc(s.files, func(a, b found) int { return cmp.Or(cmp.Compare(a.ino, b.ino), a.entry-b.entry) })
+	inos := make([]meta.Ino, len(s.files))
+	for i, f := range s.files {
+		inos[i] = f.ino
+	}
+	err := s.v.StatEach(inos, func(i int, n meta.Inode) {
+		failed = cmp.Or(failed, s.count(&s.entries[s.files[i].entry].Size, n))
+	})
+	s.files = s.files[:0]
+	return cmp.Or(err, failed)
+}
+
+// count adds a file to a size, unless it was counted under another name.
+func (s *sum) count(to *admin.Size, n meta.Inode) error {
+	if n.Nlink > 1 {
+		if s.linked[n.Ino] {
+			return nil
+		}
+		s.linked[n.Ino] = true
+	}
+	blocks, err := s.v.Blocks(n)
+	to.Files++
+	to.Bytes, to.Used = plus(to.Bytes, n.Size), plus(to.Used, int64(blocks)*blockstore.Size)
+	return err
+}
+
+// settle brings the changes that mounts have answered into this peer's state, without ending a delegation. The note
+// says what may be missing.
+func (in *Inspector) settle(ctx context.Context) (note string, err error) {
+	if in.Delegations != nil {
+		if err := in.Delegations.WaitLogged(ctx); err != nil {
+			return "", err
+		}
+	}
+	return "", in.Store.CatchUp(ctx)
+}

@@ -1,0 +1,144 @@
+package inspect
+
+import (
+	"context"
+	"errors"
+	"path"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/clock"
+	"dfs/cluster/fault"
+	"dfs/cluster/level"
+	"dfs/cluster/statelog"
+	"dfs/fs/meta"
+	"dfs/fs/watch"
+)
+
+const (
+	watchWaitMax = time.Minute
+	watchPause   = 10 * time.Millisecond // after events that the watcher does not see, so that more come together
+)
+
+var eventText = map[meta.EventKind]string{
+	meta.EventCreate: "create", meta.EventChange: "change", meta.EventRemove: "remove", meta.EventRename: "rename",
+	meta.EventExchange: "exchange",
+}
+
+// Watch implements admin.Looker. It ends no delegation.
+func (in *Inspector) Watch(ctx context.Context, ask admin.WatchAsk) (doc admin.FileEvents, err error) {
+	who := in.callerOf(ctx)
+	if !ask.Again {
+		if ask, err = in.beginWatch(ctx, who, ask); err != nil {
+			return doc, err
+		}
+	}
+	ctx, end, err := in.Store.CutOff.Within(ctx)
+	if err != nil {
+		return doc, err
+	}
+	defer end()
+	wait, cancel := context.WithTimeout(ctx, min(ask.Wait, watchWaitMax))
+	defer cancel()
+	doc = admin.FileEvents{Path: ask.Path, Next: ask.From}
+	for {
+		added := in.Store.Recent.Added()
+		err := in.nextEvents(ctx, watch.Filter{Path: string(ask.Path), May: who.has}, &doc)
+		if err != nil || doc.Missed || len(doc.Events) > 0 {
+			return doc, statelog.Because(ctx, err)
+		}
+		if !clock.Await(wait, added) || !clock.Sleep(wait, watchPause) {
+			return doc, statelog.Because(ctx, ctx.Err())
+		}
+	}
+}
+
+// beginWatch returns ask with the path that events have, and with its first index.
+func (in *Inspector) beginWatch(ctx context.Context, who caller, ask admin.WatchAsk) (admin.WatchAsk, error) {
+	if in.Machine.Level() < level.Safety {
+		return ask, fault.Advise(fault.New("watch", fault.Unsupported, "all peers must be updated first"),
+			"install the newest dfs on every peer; dfsctl status shows their versions")
+	}
+	if _, err := in.settle(ctx); err != nil {
+		return ask, err
+	}
+	v, err := in.Store.NewestImage()
+	if err != nil {
+		return ask, err
+	}
+	defer v.Close()
+	if ask.From > v.Index()+1 {
+		return ask, fault.New("watch", fault.Invalid, "the log has no index %d yet: it ends at %d", ask.From, v.Index())
+	}
+	at, err := watchedPath(v, who, string(ask.Path))
+	if errors.Is(err, fault.NotExist) && ask.From > 0 { // its removal may be among the events
+		at, err = path.Join("/", string(ask.Path)), nil
+	}
+	if ask.Path = admin.Path(at); ask.From == 0 {
+		ask.From = v.Index() + 1
+	}
+	return ask, err
+}
+
+// watchedPath returns a path without symbolic links, if the user may watch it.
+func watchedPath(v *meta.Image, who caller, at string) (string, error) {
+	n, err := follow(v, who, at)
+	switch {
+	case err != nil:
+		return "", err
+	case n.Type == meta.Dir:
+		if err := who.need(v, n, mayList, at); err != nil {
+			return "", err
+		}
+		return v.Path(n.Ino)
+	}
+	dir, name := path.Split(at) // a file may have further names, which the user must not learn
+	d, err := follow(v, who, dir)
+	if err != nil {
+		return "", err
+	}
+	if dir, err = v.Path(d.Ino); err != nil {
+		return "", err
+	}
+	link, err := v.Lookup(d.Ino, name)
+	if err == nil && link.Type == meta.Symlink {
+		return watchedPath(v, who, dir+"/"+link.Target) // follow has found no loop
+	}
+	return path.Join(dir, name), err
+}
+
+// nextEvents adds the events from doc.Next on to doc, as soon as they are released.
+func (in *Inspector) nextEvents(ctx context.Context, f watch.Filter, doc *admin.FileEvents) error {
+	v, err := in.Store.NewestImage()
+	if err != nil {
+		return err
+	}
+	defer v.Close()
+	if all, err := v.AllBacklinked(); err != nil {
+		return err
+	} else if !all {
+		return fault.Advise(fault.New("watch", fault.Unsupported, "the names of older files are still being indexed"),
+			"the same command in a minute")
+	}
+	if err := in.Store.Applied.Wait(ctx, v.Index()); err != nil { // the ring follows the state
+		return err
+	}
+	events, whole := in.Store.Recent.Between(doc.Next, v.Index())
+	if !whole {
+		doc.Missed, doc.Next = true, v.Index()+1
+		return nil
+	}
+	page, next, err := f.Page(ctx, v, events)
+	if err != nil {
+		return err
+	}
+	for _, e := range page {
+		if err := in.Store.Released(ctx, e.Index); err != nil {
+			return err
+		}
+		doc.Events = append(doc.Events, admin.FileEvent{Index: e.Index, Time: time.Unix(0, int64(e.Time)).UTC(),
+			Event: eventText[e.Kind], Path: e.Path, From: e.From, Type: typeText[e.Type], Ino: uint64(e.Ino)})
+	}
+	doc.Next = max(doc.Next, next)
+	return nil
+}

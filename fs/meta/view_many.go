@@ -1,0 +1,43 @@
+package meta
+
+// nearInodes is the distance between inode numbers up to which a scan is cheaper than a look-up.
+const nearInodes = 8
+
+// StatEach calls fn with each of the inodes and its position in inos, which must be in ascending order. It skips those
+// that are gone. For many inodes it is several times faster than Stat, because it scans runs of similar numbers.
+func (v *Image) StatEach(inos []Ino, fn func(i int, n Inode)) error {
+	for i := 0; i < len(inos); {
+		end := i + 1
+		for end < len(inos) && inos[end]-inos[end-1] <= nearInodes {
+			end++
+		}
+		if end-i < nearInodes {
+			for ; i < end; i++ {
+				n, ok, err := getInode(v.r, inos[i])
+				if err != nil {
+					return err
+				}
+				if ok {
+					fn(i, n)
+				}
+			}
+			continue
+		}
+		err := scan(v.r, prefix('i'), inodeKey(inos[i]), func(k, b []byte) (bool, error) {
+			for ino := Ino(number(k, 2)); i < end && inos[i] <= ino; i++ {
+				if inos[i] == ino {
+					n, err := decodeInode(ino, b)
+					if err != nil {
+						return false, err
+					}
+					fn(i, n)
+				}
+			}
+			return i < end, nil
+		})
+		if i = end; err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,140 @@
+package watch
+
+import (
+	"context"
+	"strings"
+
+	"dfs/cluster/fault"
+	"dfs/fs/acl"
+	"dfs/fs/meta"
+)
+
+// Filter selects the events that a user sees of one path.
+//
+// The user sees a name if, at the time of the event, the user could search the directories down to Path, and list those
+// from there on. A rename between a name that is seen and one that is not shows as a create or a removal. The same
+// holds for the directories above Path, because they take it with them.
+type Filter struct {
+	Path string // clean and absolute; it need not exist
+	May  func(dir acl.File, want uint32) bool
+}
+
+// Event is an event as a user sees it.
+type Event struct {
+	Index uint64
+	Time  meta.Time
+	Kind  meta.EventKind // never meta.EventReplace
+	Type  meta.Type
+	Ino   meta.Ino
+	Path  string
+	From  string // the old path of a rename, or the other path of an exchange
+}
+
+const (
+	mayRead, maySearch = 4, 1
+
+	pageBytes  = 1 << 20 // approximate size of the events that Page returns
+	eventBytes = 128     // without the paths
+	linksMax   = 16      // names under which the change of one file is reported
+)
+
+// Page returns the first of the selected events, and the index at which to continue. It never divides an entry. v is
+// the state after the last of events.
+func (f Filter) Page(ctx context.Context, v *meta.Image, events []Logged) (page []Event, next uint64, err error) {
+	s := selection{Filter: f, past: newPast(v, events)}
+	s.top = strings.FieldsFunc(f.Path, func(r rune) bool { return r == '/' })
+	for i, e := range events {
+		if s.bytes >= pageBytes && e.Index != events[i-1].Index {
+			return s.page, e.Index, nil
+		}
+		if ctx.Err() != nil {
+			return nil, 0, fault.Because("watch", fault.Canceled, ctx.Err())
+		}
+		switch e.Kind {
+		case meta.EventReplace:
+		case meta.EventChange:
+			err = s.changed(e)
+		default:
+			err = s.named(e)
+		}
+		if err != nil {
+			return nil, 0, err
+		}
+		s.past.pass(i)
+	}
+	return s.page, v.Index() + 1, nil
+}
+
+// selection is a Page under way.
+type selection struct {
+	Filter
+	top   []string // the names in Path
+	past  *past
+	page  []Event
+	bytes int
+}
+
+// seen returns the path of e and the number of its names, or "" if the user does not see it.
+func (s *selection) seen(e meta.Entry) (path string, depth int, err error) {
+	way, err := s.past.path(e)
+	var b strings.Builder
+	for i, at := range way {
+		want := uint32(mayRead | maySearch)
+		if i < len(s.top) {
+			want = maySearch
+		}
+		if i < len(s.top) && at.name != s.top[i] || !s.May(*at.dir, want) {
+			return "", 0, nil
+		}
+		b.WriteByte('/')
+		b.WriteString(at.name)
+	}
+	return b.String(), len(way), err
+}
+
+func (s *selection) add(e Logged, kind meta.EventKind, path, from string) {
+	out := Event{Index: e.Index, Time: e.Time, Kind: kind, Type: e.Type, Ino: e.Ino, Path: path, From: from}
+	if n := len(s.page); n > 0 && kind == meta.EventChange && s.page[n-1] == out {
+		return
+	}
+	s.page = append(s.page, out)
+	s.bytes += eventBytes + len(path) + len(from)
+}
+
+func (s *selection) changed(e Logged) error {
+	if e.Ino == meta.Root && len(s.top) == 0 {
+		s.add(e, e.Kind, "/", "")
+	}
+	n, err := s.past.inode(e.Ino)
+	for i, left := 0, linksMax; err == nil && i < len(n.names) && left > 0; i++ {
+		path, depth, err := s.seen(n.names[i])
+		if err != nil {
+			return err
+		}
+		if path != "" && depth >= len(s.top) {
+			s.add(e, e.Kind, path, "")
+			left--
+		}
+	}
+	return err
+}
+
+func (s *selection) named(e Logged) error {
+	from, _, err := s.seen(e.From)
+	if err != nil {
+		return err
+	}
+	to, _, err := s.seen(e.To)
+	switch {
+	case err != nil:
+	case from != "" && to != "":
+		if e.Kind == meta.EventRename || from < to { // an exchange has two events
+			s.add(e, e.Kind, to, from)
+		}
+	case to != "":
+		s.add(e, meta.EventCreate, to, "")
+	case from != "" && e.Kind != meta.EventExchange:
+		s.add(e, meta.EventRemove, from, "")
+	}
+	return err
+}

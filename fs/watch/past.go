@@ -1,0 +1,114 @@
+package watch
+
+import (
+	"errors"
+	"slices"
+
+	"dfs/cluster/fault"
+	"dfs/fs/acl"
+	"dfs/fs/meta"
+)
+
+// past is the tree as it was before one of the events that have led to a state. It reads only the inodes that it is
+// asked for.
+type past struct {
+	v      *meta.Image
+	events []Logged
+	ahead  map[meta.Ino][]int // positions of the events of an inode that have not been passed
+	known  map[meta.Ino]*inode
+}
+
+// inode is an inode in the past.
+type inode struct {
+	names  []meta.Entry
+	access []acl.File // of a directory: the rights to it at this point, and after each later change
+}
+
+// newPast returns the tree before events. v is the state after the last one.
+func newPast(v *meta.Image, events []Logged) *past {
+	p := &past{v: v, events: events, ahead: map[meta.Ino][]int{}, known: map[meta.Ino]*inode{}}
+	for i, e := range events {
+		if e.Kind != meta.EventChange || e.Was != nil {
+			p.ahead[e.Ino] = append(p.ahead[e.Ino], i)
+		}
+	}
+	return p
+}
+
+// pass moves to the point after the next event, which has the position i.
+func (p *past) pass(i int) {
+	e := p.events[i]
+	if list := p.ahead[e.Ino]; len(list) > 0 && list[0] == i {
+		p.ahead[e.Ino] = list[1:]
+	}
+	if n := p.known[e.Ino]; n != nil {
+		if n.rename(e.From, e.To); e.Was != nil {
+			n.access = n.access[1:]
+		}
+	}
+}
+
+func (n *inode) rename(from, to meta.Entry) {
+	if i := slices.Index(n.names, from); i >= 0 {
+		n.names = slices.Delete(n.names, i, i+1)
+	}
+	if to.Dir != 0 {
+		n.names = append(n.names, to)
+	}
+}
+
+// inode returns an inode at the present point.
+func (p *past) inode(ino meta.Ino) (*inode, error) {
+	if n := p.known[ino]; n != nil {
+		return n, nil
+	}
+	n := &inode{access: []acl.File{{}}}
+	st, err := p.v.Stat(ino)
+	if err == nil && st.Type == meta.Dir {
+		n.access[0], err = p.v.Access(st)
+	}
+	if err == nil {
+		n.names, _, err = p.v.Names(ino)
+	}
+	if err != nil && !errors.Is(err, fault.NotExist) {
+		return nil, err
+	}
+	for _, i := range slices.Backward(p.ahead[ino]) {
+		e := p.events[i]
+		if n.rename(e.To, e.From); e.Was != nil {
+			n.access = append(n.access, *e.Was)
+		}
+	}
+	slices.Reverse(n.access)
+	p.known[ino] = n
+	return n, nil
+}
+
+// step is a name in a path, with the rights to the directory that has the name.
+type step struct {
+	name string
+	dir  *acl.File
+}
+
+// depthMax limits the directories above an event. Deeper ones count as outside of every watched path.
+const depthMax = 4096
+
+// path returns the way from the root to e, or nil if there is none.
+func (p *past) path(e meta.Entry) (way []step, err error) {
+	for e.Dir != 0 && len(way) < depthMax {
+		dir, err := p.inode(e.Dir)
+		if err != nil {
+			return nil, err
+		}
+		way = append(way, step{e.Name, &dir.access[0]})
+		if e.Dir == meta.Root {
+			slices.Reverse(way)
+			return way, nil
+		}
+		if len(dir.names) == 0 {
+			break
+		}
+		e = dir.names[0]
+	}
+	return nil, nil
+}

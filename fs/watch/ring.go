@@ -1,0 +1,88 @@
+// Package watch reports the creates, changes, renames and removals that programs make on any machine.
+//
+// Every peer applies every change, so watching needs no messages and ends no delegation. A Ring keeps the latest events
+// as the log gives them, with inode numbers. It costs the goroutine that applies the log no read. Paths and rights are
+// found only when somebody asks: a Filter begins with the newest state, and takes back the later events.
+package watch
+
+import (
+	"sort"
+	"sync"
+
+	"dfs/cluster/clock"
+	"dfs/cluster/state"
+	"dfs/fs/meta"
+)
+
+// Kept is the number of events in a full Ring. They take about 7 MB with names of usual length.
+const Kept = 1 << 16
+
+// Logged is an event with the index of its log entry.
+type Logged struct {
+	meta.Event
+	Index uint64
+}
+
+// Ring has the latest events. It is safe for concurrent use. Call Reset before the first entry.
+type Ring struct {
+	mu     sync.Mutex
+	events []Logged
+	oldest int    // position in events
+	lost   uint64 // entries up to this index may have had events that are not here
+	added  clock.Signal
+}
+
+var _ state.Subscriber = (*Ring)(nil)
+
+// Applied implements state.Subscriber.
+func (r *Ring) Applied(a state.Applied) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, c := range a.Changes {
+		what, ok := c.What.(*meta.Change)
+		if !ok || len(what.Events) == 0 {
+			continue
+		}
+		for _, e := range what.Events {
+			if len(r.events) < Kept {
+				r.events = append(r.events, Logged{e, a.Index})
+				continue
+			}
+			r.lost = r.events[r.oldest].Index
+			r.events[r.oldest] = Logged{e, a.Index}
+			r.oldest = (r.oldest + 1) % Kept
+		}
+		r.added.Send()
+	}
+}
+
+// Reset implements state.Subscriber.
+func (r *Ring) Reset(index uint64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.events, r.oldest, r.lost = nil, 0, index
+	r.added.Send()
+}
+
+// Added returns a channel that is closed at the next event or Reset.
+func (r *Ring) Added() <-chan struct{} {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.added.C()
+}
+
+// Between returns the events of the entries from first to last, which must be applied. If some may be missing, it
+// returns none and false.
+func (r *Ring) Between(first, last uint64) (list []Logged, whole bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if first <= r.lost {
+		return nil, false
+	}
+	for _, part := range [][]Logged{r.events[r.oldest:], r.events[:r.oldest]} {
+		from := sort.Search(len(part), func(i int) bool { return part[i].Index >= first })
+		end := sort.Search(len(part), func(i int) bool { return part[i].Index > last })
+		list = append(list, part[from:max(from, end)]...)
+	}
+	return list, true
+}
