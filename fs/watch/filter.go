@@ -2,6 +2,7 @@ package watch
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"dfs/cluster/fault"
@@ -106,17 +107,24 @@ func (s *selection) changed(e Logged) error {
 		s.add(e, e.Kind, "/", "")
 	}
 	n, err := s.past.inode(e.Ino)
-	for i, left := 0, linksMax; err == nil && i < len(n.names) && left > 0; i++ {
-		path, depth, err := s.seen(n.names[i])
+	if err != nil {
+		return err
+	}
+	var paths []string
+	for _, name := range n.names {
+		path, depth, err := s.seen(name)
 		if err != nil {
 			return err
 		}
 		if path != "" && depth >= len(s.top) {
-			s.add(e, e.Kind, path, "")
-			left--
+			paths = append(paths, path)
 		}
 	}
-	return err
+	slices.Sort(paths)
+	for _, path := range paths[:min(len(paths), linksMax)] {
+		s.add(e, e.Kind, path, "")
+	}
+	return nil
 }
 
 func (s *selection) named(e Logged) error {

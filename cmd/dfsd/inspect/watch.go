@@ -67,6 +67,12 @@ func (in *Inspector) beginWatch(ctx context.Context, who caller, ask admin.Watch
 		return ask, err
 	}
 	defer v.Close()
+	if all, err := v.AllBacklinked(); err != nil {
+		return ask, err
+	} else if !all {
+		return ask, fault.Advise(fault.New("watch", fault.Unsupported, "the names of older files are still being indexed"),
+			"the same command in a minute")
+	}
 	if ask.From > v.Index()+1 {
 		return ask, fault.New("watch", fault.Invalid, "the log has no index %d yet: it ends at %d", ask.From, v.Index())
 	}
@@ -114,12 +120,6 @@ func (in *Inspector) nextEvents(ctx context.Context, f watch.Filter, doc *admin.
 		return err
 	}
 	defer v.Close()
-	if all, err := v.AllBacklinked(); err != nil {
-		return err
-	} else if !all {
-		return fault.Advise(fault.New("watch", fault.Unsupported, "the names of older files are still being indexed"),
-			"the same command in a minute")
-	}
 	if err := in.Store.Applied.Wait(ctx, v.Index()); err != nil { // the ring follows the state
 		return err
 	}

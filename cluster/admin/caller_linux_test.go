@@ -1,0 +1,53 @@
+package admin
+
+import (
+	"net"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+func TestCallerHasAllGroups(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("needs root, to choose groups")
+	}
+	path := filepath.Join(t.TempDir(), "s")
+	l, err := net.Listen("unix", path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	var groups []int
+	var want []uint32
+	for g := range 100 { // more than the first buffer takes
+		groups, want = append(groups, 1000+g), append(want, uint32(1000+g))
+	}
+	dialed := make(chan error)
+	go func() {
+		runtime.LockOSThread() // only this thread changes its groups, and it ends with the goroutine
+		err := unix.Setgroups(groups)
+		if err == nil {
+			var c net.Conn
+			if c, err = net.Dial("unix", path); err == nil {
+				defer c.Close()
+			}
+		}
+		dialed <- err
+	}()
+	if err := <-dialed; err != nil {
+		t.Skip(err)
+	}
+	c, err := l.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	got := CallerOf(withUser(t.Context(), c))
+	if want = append(want, uint32(os.Getegid())); got.UID != 0 || !slices.Equal(got.Groups, want) {
+		t.Errorf("%+v, want the groups %v", got, want)
+	}
+}

@@ -1,0 +1,275 @@
+package watch
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"dfs/blockstore/kv/mem"
+	"dfs/cluster/level"
+	"dfs/cluster/state"
+	"dfs/cluster/testenv"
+	"dfs/fs/acl"
+	"dfs/fs/meta"
+	"dfs/fs/meta/metatest"
+)
+
+// rig is a drive with a Ring.
+type rig struct {
+	*metatest.Local
+	t    *testing.T
+	ring Ring
+}
+
+func newRig(t *testing.T) *rig {
+	l, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{})
+	if err == nil {
+		_, err = l.Propose(state.Encode(state.SetLevel{Level: level.Newest}))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := &rig{Local: l, t: t}
+	r.ring.Reset(l.Index())
+	l.Machine().Subscribe(&r.ring)
+	return r
+}
+
+func (r *rig) do(op meta.Op) meta.Ino {
+	r.t.Helper()
+	res, err := r.Apply(r.t.Context(), op)
+	if err != nil {
+		r.t.Fatalf("%+v: %v", op, err)
+	}
+	return res.Inode.Ino
+}
+
+func (r *rig) make(dir meta.Ino, name string, typ meta.Type, mode uint32) meta.Ino {
+	r.t.Helper()
+	return r.do(meta.Create{Dir: dir, Name: name, Type: typ, Mode: mode})
+}
+
+// since returns all selected events from an index on.
+func (r *rig) since(f Filter, from uint64) (all []Event) {
+	r.t.Helper()
+	v := meta.NewView(r.Machine().At(0))
+	defer v.Close()
+	for from <= v.Index() {
+		events, whole := r.ring.Between(from, v.Index())
+		page, next, err := f.Page(r.t.Context(), v, events)
+		if err != nil || !whole || next <= from {
+			r.t.Fatalf("from %d: whole %v, next %d, %v", from, whole, next, err)
+		}
+		all, from = append(all, page...), next
+	}
+	return all
+}
+
+// tree returns the inodes of all paths.
+func (r *rig) tree() map[string]meta.Ino {
+	v := meta.NewView(r.Machine().At(0))
+	defer v.Close()
+	all := map[string]meta.Ino{}
+	var add func(string, meta.Ino)
+	add = func(path string, dir meta.Ino) {
+		list, err := v.Entries(dir, 0, 1000)
+		if err != nil {
+			r.t.Fatal(err)
+		}
+		for _, e := range list {
+			all[path+"/"+e.Name] = e.Inode.Ino
+			add(path+"/"+e.Name, e.Inode.Ino)
+		}
+	}
+	add("", meta.Root)
+	return all
+}
+
+func root(acl.File, uint32) bool { return true }
+
+func ann(f acl.File, want uint32) bool {
+	return f.May(acl.Subject{UID: 1000, In: func(g uint32) bool { return g == 50 }}, want)
+}
+
+func randomOp(rnd *rand.Rand, tree map[string]meta.Ino) meta.Op {
+	inos := append(slices.Sorted(maps.Values(tree)), meta.Root, meta.Root)
+	ino := func() meta.Ino { return inos[rnd.IntN(len(inos))] }
+	name := func() string { return string(rune('a' + rnd.IntN(3))) }
+	mode := []uint32{0o755, 0o755, 0o755, 0o711, 0o700}[rnd.IntN(5)]
+	switch rnd.IntN(12) {
+	case 0, 1:
+		return meta.Create{Dir: ino(), Name: name(), Type: []meta.Type{meta.File, meta.Dir, meta.Dir}[rnd.IntN(3)], Mode: mode}
+	case 2:
+		return meta.Link{Ino: ino(), Dir: ino(), Name: name()}
+	case 3, 4:
+		return meta.Unlink{Dir: ino(), Name: name()}
+	case 5, 6:
+		return meta.Rmdir{Dir: ino(), Name: name()}
+	case 7:
+		return meta.SetAttr{Ino: ino(), Mask: meta.SetMode, Mode: mode}
+	}
+	return meta.Rename{OldDir: ino(), OldName: name(), NewDir: ino(), NewName: name(),
+		Flags: []uint32{0, 0, meta.RenameExchange, meta.RenameWhiteout}[rnd.IntN(4)]}
+}
+
+// mirror applies an event to a copy of the tree.
+func mirror(t *testing.T, tree map[string]meta.Ino, e Event) {
+	take := func(path string) map[string]meta.Ino {
+		part := map[string]meta.Ino{}
+		for p, ino := range tree {
+			if rest, ok := strings.CutPrefix(p, path); ok && (rest == "" || rest[0] == '/') {
+				part[rest] = ino
+				delete(tree, p)
+			}
+		}
+		return part
+	}
+	put := func(path string, part map[string]meta.Ino) {
+		for rest, ino := range part {
+			tree[path+rest] = ino
+		}
+	}
+	switch e.Kind {
+	case meta.EventCreate:
+		tree[e.Path] = e.Ino
+	case meta.EventRemove:
+		take(e.Path)
+	case meta.EventChange:
+		if e.Path != "/" && tree[e.Path] != e.Ino {
+			t.Fatalf("%+v: that path has inode %d", e, tree[e.Path])
+		}
+	default:
+		moved, other := take(e.From), take(e.Path)
+		if put(e.Path, moved); e.Kind == meta.EventExchange {
+			put(e.From, other)
+		}
+	}
+}
+
+// The events of random histories rebuild the tree. They are the same whether they are read at once or much later, when
+// their directories have moved, are gone, or have other modes.
+func TestEventsMirrorTheTree(t *testing.T) {
+	rnd := rand.New(rand.NewPCG(testenv.Seed(t), 1))
+	r := newRig(t)
+	first := r.Index() + 1
+	filters := []Filter{{"/", root}, {"/", ann}, {"/a", ann}, {"/b/a", root}}
+	live := make([][]Event, len(filters))
+	copied := map[string]meta.Ino{}
+	for range 800 {
+		from := r.Index() + 1
+		ops := []meta.Op{meta.Create{Dir: meta.Root, Name: "a", Type: meta.Dir, Mode: 0o755}}
+		for range rnd.IntN(8) {
+			ops = append(ops, randomOp(rnd, copied))
+		}
+		if _, err := r.ApplyBatch(meta.Batch{For: r.Session(), Ops: ops}); err != nil {
+			t.Fatal(err)
+		}
+		v := meta.NewView(r.Machine().At(0))
+		orphans, _ := v.Orphans(0, 100)
+		v.Close()
+		r.do(meta.Reap{Inos: orphans})
+		for i, f := range filters {
+			live[i] = append(live[i], r.since(f, from)...)
+		}
+		for _, e := range r.since(filters[0], from) {
+			mirror(t, copied, e)
+		}
+		if tree := r.tree(); !maps.Equal(copied, tree) {
+			t.Fatalf("after %+v the events give %v, want %v", ops, copied, tree)
+		}
+	}
+	for i, f := range filters {
+		if late := r.since(f, first); !slices.Equal(late, live[i]) {
+			t.Errorf("filter %d: %d events later differ from the %d at once", i, len(late), len(live[i]))
+		}
+	}
+}
+
+func lines(events []Event) (all []string) {
+	kinds := []string{"", "create", "change", "remove", "rename", "", "exchange"}
+	for _, e := range events {
+		all = append(all, strings.TrimSpace(kinds[e.Kind]+" "+e.Path+" "+e.From))
+	}
+	return all
+}
+
+func TestUsersSeeWhatTheyMayList(t *testing.T) {
+	r := newRig(t)
+	top := r.make(meta.Root, "top", meta.Dir, 0o711)
+	w := r.make(top, "w", meta.Dir, 0o755)
+	secret, blind := r.make(w, "secret", meta.Dir, 0o700), r.make(w, "blind", meta.Dir, 0o711)
+	below := r.make(blind, "below", meta.Dir, 0o755)
+	group := r.do(meta.Create{Dir: w, Name: "group", Type: meta.Dir, Mode: 0o750, GID: 50})
+	from := r.Index() + 1
+
+	r.make(top, "w2", meta.File, 0o644)
+	r.make(below, "hidden", meta.File, 0o644)
+	f := r.make(secret, "hidden", meta.File, 0o644)
+	r.make(group, "g", meta.File, 0o600)
+	r.do(meta.Link{Ino: f, Dir: w, Name: "link"})
+	r.do(meta.SetAttr{Ino: f, Mask: meta.SetSize, Size: 5})
+	r.do(meta.Rename{OldDir: w, OldName: "link", NewDir: secret, NewName: "hidden2"})
+	r.do(meta.Rename{OldDir: secret, OldName: "hidden2", NewDir: w, NewName: "out"})
+	r.do(meta.Unlink{Dir: secret, Name: "hidden"})
+	list := acl.ACL{{Tag: acl.UserObj, Perm: 7}, {Tag: acl.User, Perm: 5, ID: 1000}, {Tag: acl.GroupObj},
+		{Tag: acl.Mask, Perm: 5}, {Tag: acl.Other}}
+	r.do(meta.SetXattr{Ino: secret, Name: meta.AccessACL, Value: list.Append(nil)})
+	r.do(meta.Rename{OldDir: w, OldName: "out", NewDir: secret, NewName: "shared"})
+	r.do(meta.Unlink{Dir: secret, Name: "shared"})
+	r.do(meta.Rmdir{Dir: w, Name: "secret"})
+	r.do(meta.Reap{Inos: []meta.Ino{secret, f}})
+	r.do(meta.Rename{OldDir: meta.Root, OldName: "top", NewDir: meta.Root, NewName: "elsewhere"})
+
+	want := []string{"create /top/w/group/g", "create /top/w/link", "change /top/w/link", "remove /top/w/link",
+		"create /top/w/out", "change /top/w/secret", "rename /top/w/secret/shared /top/w/out",
+		"remove /top/w/secret/shared", "remove /top/w/secret", "remove /top"}
+	if got := lines(r.since(Filter{"/top/w", ann}, from)); !slices.Equal(got, want) {
+		t.Errorf("%q, want %q", got, want)
+	}
+}
+
+func TestRingKnowsWhatItLacks(t *testing.T) {
+	r := &rig{t: t}
+	r.ring.Reset(10)
+	const each = 1000 // does not divide Kept, so the oldest entry is there only in part
+	events := make([]meta.Event, each)
+	last := uint64(10)
+	for range 2 * Kept / each {
+		last++
+		r.ring.Applied(state.Applied{Index: last, Changes: []state.Change{{What: &meta.Change{Events: events}}}})
+	}
+	first := last - Kept/each + 1
+	list, whole := r.ring.Between(first, last-1)
+	if !whole || len(list) != (Kept/each-1)*each || list[0].Index != first || list[len(list)-1].Index != last-1 {
+		t.Errorf("%d events, whole: %v", len(list), whole)
+	}
+	if _, whole := r.ring.Between(first-1, last); whole {
+		t.Error("an entry with overwritten events counts as whole")
+	}
+	added := r.ring.Added()
+	r.ring.Reset(last + 5)
+	<-added
+	if _, whole := r.ring.Between(last+1, last+5); whole {
+		t.Error("skipped entries count as whole")
+	}
+}
+
+func TestPagesEndBetweenEntries(t *testing.T) {
+	r := newRig(t)
+	from := r.Index() + 1
+	for entry := range 5 {
+		b := meta.Batch{For: r.Session()}
+		for i := range 1000 {
+			b.Ops = append(b.Ops, meta.Create{Dir: meta.Root, Name: fmt.Sprintf("%d%0250d", entry, i), Type: meta.File})
+		}
+		if _, err := r.ApplyBatch(b); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if n := len(r.since(Filter{"/", root}, from)); n != 5000 {
+		t.Errorf("%d events", n)
+	}
+}
