@@ -101,7 +101,8 @@ func randomOp(rnd *rand.Rand, tree map[string]meta.Ino) meta.Op {
 	mode := []uint32{0o755, 0o755, 0o755, 0o711, 0o700}[rnd.IntN(5)]
 	switch rnd.IntN(12) {
 	case 0, 1:
-		return meta.Create{Dir: ino(), Name: name(), Type: []meta.Type{meta.File, meta.Dir, meta.Dir}[rnd.IntN(3)], Mode: mode}
+		typ := []meta.Type{meta.File, meta.Dir, meta.Dir}[rnd.IntN(3)]
+		return meta.Create{Dir: ino(), Name: name(), Type: typ, Mode: mode}
 	case 2:
 		return meta.Link{Ino: ino(), Dir: ino(), Name: name()}
 	case 3, 4:

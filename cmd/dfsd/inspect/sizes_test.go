@@ -70,7 +70,8 @@ func TestSizes(t *testing.T) {
 	d.file(d.dir(group, "open", 0o755, 0), "f", 7)
 	d.do(meta.Link{Ino: d.file(listed, "f", 100), Dir: listed, Name: "again"})
 	d.do(meta.SetXattr{Ino: listed, Name: meta.AccessACL, Value: acl.ACL{{Tag: acl.UserObj, Perm: 7},
-		{Tag: acl.User, Perm: 5, ID: 1001}, {Tag: acl.GroupObj}, {Tag: acl.Mask, Perm: 5}, {Tag: acl.Other}}.Append(nil)})
+		{Tag: acl.User, Perm: 5, ID: 1001}, {Tag: acl.GroupObj}, {Tag: acl.Mask, Perm: 5},
+		{Tag: acl.Other}}.Append(nil)})
 	d.do(meta.Create{Dir: meta.Root, Name: "link", Type: meta.Symlink, Target: "top/many"})
 	d.do(meta.Create{Dir: meta.Root, Name: "to file", Type: meta.Symlink, Target: "link/3"})
 	holes := d.dir(meta.Root, "holes", 0o755, 0)
@@ -142,9 +143,10 @@ func BenchmarkSizes(b *testing.B) {
 			dir := next
 			batch.Ops = append(batch.Ops, meta.Create{Dir: top, Name: fmt.Sprint(dir), Type: meta.Dir, Ino: dir})
 			for next++; next <= dir+50; next++ {
+				data := extent.InInode(1, fmt.Sprintf("%100d", next))
 				batch.Ops = append(batch.Ops,
 					meta.Create{Dir: dir, Name: fmt.Sprint("file-", next), Type: meta.File, Ino: next},
-					meta.Commit{Ino: next, Extents: []extent.Extent{extent.InInode(1, fmt.Sprintf("%100d", next))}, End: 100})
+					meta.Commit{Ino: next, Extents: []extent.Extent{data}, End: 100})
 				made++
 			}
 		}

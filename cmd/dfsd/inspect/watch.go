@@ -70,7 +70,7 @@ func (in *Inspector) beginWatch(ctx context.Context, who caller, ask admin.Watch
 	if all, err := v.AllBacklinked(); err != nil {
 		return ask, err
 	} else if !all {
-		return ask, fault.Advise(fault.New("watch", fault.Unsupported, "the names of older files are still being indexed"),
+		return ask, fault.Advise(fault.New("watch", fault.Unsupported, "the names of older files are not indexed yet"),
 			"the same command in a minute")
 	}
 	if ask.From > v.Index()+1 {
