@@ -118,6 +118,10 @@ func (f *File) answered(at EventContext, fl *Flush, a Proposed) Action {
 		t.most = len(p.op.Extents) / 2
 		t.chunks = split(t.chunks, t.most)
 		return f.next(at, fl)
+	case errors.Is(err, fault.TooBig) && len(p.op.Extents) == 1 && p.op.Extents[0].Span.Count > 1 && len(fl.tail) == 0:
+		// The extent replaces thousands of pieces, and each of them may have to be kept for a snapshot.
+		t.most, t.chunks = 1, split(halve(t.chunks), 1)
+		return f.next(at, fl)
 	case errors.Is(err, fault.Stale) && !a.Gone: // all peers that stored an extent have left the cluster
 		unplaceAll(fl.parts)
 		err = fault.Because("vfs flush", fault.Conflict, err)

@@ -372,6 +372,30 @@ func TestTheFirstOpOfASeriesRemovesSetuid(t *testing.T) {
 	}
 }
 
+// One extent may replace more pieces than an op can keep for a snapshot.
+func TestAnExtentThatIsTooBigForOneOpIsHalved(t *testing.T) {
+	l := newLab(t)
+	l.write(0, strings.Repeat("a", 64*512))
+	var committed extent.Map
+	l.answer = func(a Answer) Answer {
+		if _, ok := a.(Proposed); !ok {
+			return a
+		}
+		es := extent.Map(l.ops[len(l.ops)-1].Extents)
+		if es.Bytes() > 16*512 {
+			return Proposed{Err: fault.TooBig}
+		}
+		committed = append(committed, es...)
+		return a
+	}
+	if err := l.flush(How{}); err != nil {
+		t.Fatal(err)
+	}
+	if committed.Check() != nil || committed.Bytes() != 64*512 || l.f.Pending() {
+		t.Errorf("%+v", committed)
+	}
+}
+
 // A flush takes appended and other bytes to the log, and the lease is lost meanwhile. What another mount has appended
 // by then stays, and the appended bytes follow it.
 func TestAppendedBesideOthersWhenTheLeaseIsLost(t *testing.T) {

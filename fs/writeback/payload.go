@@ -269,6 +269,18 @@ func split(cs []chunk, maxExtents int) []chunk {
 	return out
 }
 
+// halve returns cs with two pieces in place of the first extent.
+func halve(cs []chunk) []chunk {
+	cs = slices.Clone(cs)
+	c := &cs[slices.IndexFunc(cs, func(c chunk) bool { return len(c.extents) > 0 })]
+	e := c.extents[0]
+	middle := extent.Floor(e.Off + e.Span.Bytes()/2)
+	front, _ := e.Clip(e.Off, middle)
+	back, _ := e.Clip(middle, e.End())
+	c.extents = append([]extent.Extent{front, back}, c.extents[1:]...)
+	return cs
+}
+
 func within(edges []meta.Edge, from, to int64) []meta.Edge {
 	return slices.DeleteFunc(slices.Clone(edges), func(e meta.Edge) bool { return e.Off < from || e.Off >= to })
 }
