@@ -24,8 +24,10 @@ var addBacklinksOp = describe(spec[AddBacklinks]{
 var backlinkWalkKey = []byte{tag, 'B'}
 
 // AllBacklinked reports whether Names is complete for every inode that has names.
-func (v *Image) AllBacklinked() (bool, error) {
-	next, begun, err := v.r.Get(backlinkWalkKey)
+func (v *Image) AllBacklinked() (bool, error) { return allBacklinked(v.r) }
+
+func allBacklinked(r reader) (bool, error) {
+	next, begun, err := r.Get(backlinkWalkKey)
 	return begun && len(next) == 0, err
 }
 
@@ -45,6 +47,9 @@ func (a *apply) addBacklinks(AddBacklinks) (Result, error) {
 	var keys [][]byte
 	var inos []Ino
 	err = scan(a.tx, prefix('d'), from, func(k, b []byte) (bool, error) {
+		if Ino(number(k, 2)).slot() != live {
+			return false, nil
+		}
 		e, err := decodeDent(0, b)
 		keys, inos = append(keys, slices.Clone(k)), append(inos, e.ino)
 		return len(keys) <= DropMax, err

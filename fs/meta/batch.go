@@ -13,13 +13,22 @@ import (
 // batchedMax is the largest size of one op in a Batch.
 const batchedMax = 512 << 10
 
+// triedWritesMax limits the keys of a tried commit, with those that it would write for a snapshot. One may be taken
+// before the commit reaches the log, which must not refuse it then. The writer divides a commit that is too big.
+const triedWritesMax = state.OpWrites * 3 / 4
+
 // Try carries out op on l like Part, for session and without a log. n must differ for each op whose writes are in l.
 // The result and the writes equal those of applying op later, as long as nobody else changes the inodes that it
 // touches. Exceptions are the drive's counters and the log indexes (Inode.Changed and DataGen; Result.Index is 0).
 // After an error l is unchanged.
 func Try(l *Layer, session, n uint64, op Op) (Result, *Change, error) {
 	before := l.Writes()
-	r, ch, err := applyOne(newApply(l, state.Context{Index: 1<<62 + n, Session: session}), op)
+	a := newApply(l, state.Context{Index: 1<<62 + n, Session: session})
+	a.history.known = true // as if there were no snapshots: only the log saves history
+	r, ch, err := applyOne(a, op)
+	if _, is := op.(Commit); err == nil && is && l.Writes().Len()-before.Len()+a.mayMove > triedWritesMax {
+		err = fault.New("commit", fault.TooBig, "it replaces too many pieces")
+	}
 	if err != nil {
 		l.writes = before.t.Edit()
 		return Result{}, nil, err

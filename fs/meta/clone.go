@@ -12,7 +12,7 @@ import (
 // Clone makes [DstOff, DstOff+N) of Dst equal to [SrcOff, SrcOff+N) of Src by naming the same blocks, so no bytes are
 // copied. Offsets are at block boundaries. N may end inside a block if Dst does not extend beyond it. Holes become
 // holes. Dst grows to the end of the range if it is shorter. Src and Dst may be the same file if the ranges do not
-// overlap.
+// overlap. Src may be in a snapshot.
 //
 // A clone keeps the same promises as a write to Dst. So the layouts of both files must be equal (fault.Unsupported),
 // and Dst is unsynced as long as Src is.
@@ -32,7 +32,7 @@ type Clone struct {
 const CloneMax = DropMax
 
 func (a *apply) clone(op Clone) error {
-	src, err := a.file(op.Src)
+	src, err := a.source(op.Src)
 	if err != nil {
 		return err
 	}
@@ -106,30 +106,20 @@ func SameLayout(a, b Inode) bool {
 
 // pieces marks src's records in the range as shared, and returns the records for dst.
 func (a *apply) pieces(src, dst *node, op Clone) (copies []record, err error) {
-	goal, err := goalOf(a.tx, &dst.Inode)
-	if err != nil {
-		return nil, err
-	}
-	cs, err := loadCuts(a.tx, &src.Inode)
+	next, err := a.newRecord(dst)
 	if err != nil {
 		return nil, err
 	}
 	end := op.SrcOff + op.N
-	list, more, err := a.firstOverlapping(src, op.SrcOff, end, CloneMax)
-	if err == nil && more {
-		err = fault.New("clone", fault.TooBig, "inode %d has more than %d records there", src.Ino, CloneMax)
+	list, err := a.sourceRecords(src, op.SrcOff, end)
+	if err != nil {
+		return nil, err
 	}
 	for _, rec := range list {
-		if err != nil {
-			return nil, err
-		}
-		if cs.doomed(rec) {
-			continue
-		}
 		if rec.Inline != "" && op.DstOff != 0 {
 			return nil, fault.New("clone", fault.Unsupported, "the first block of inode %d is in it", src.Ino)
 		}
-		if err = a.markShared(src, &rec); err != nil {
+		if err = a.markShared(rec.in, &rec.record); err != nil {
 			return nil, err
 		}
 		c, _ := rec.Clip(op.SrcOff, end)
@@ -137,13 +127,40 @@ func (a *apply) pieces(src, dst *node, op Clone) (copies []record, err error) {
 			c.Tail = rest
 		}
 		c.Off += op.DstOff - op.SrcOff
-		copies = append(copies, record{Extent: c, gen: dst.TruncGen, goal: goal, shared: rec.shared})
+		next.Extent, next.shared = c, rec.shared
+		copies = append(copies, next)
 	}
-	return copies, err
+	return copies, nil
 }
 
-// markShared counts rec as shared from now on.
-func (a *apply) markShared(n *node, rec *record) error {
+// sourceRecords returns the records of src in [from, to) that are not doomed.
+func (a *apply) sourceRecords(src *node, from, to int64) (list []mapped, err error) {
+	more := false
+	if src.Ino.InSnapshot() {
+		w := newWithSnapshots(a.tx)
+		err = w.records(&src.Inode, from, to, func(rec mapped) bool {
+			list = append(list, rec)
+			more = len(list) > CloneMax
+			return !more
+		})
+	} else {
+		var all []record
+		var cs cuts
+		if cs, err = loadCuts(a.tx, &src.Inode); err == nil {
+			all, more, err = a.firstOverlapping(src, from, to, CloneMax)
+		}
+		for _, rec := range slices.DeleteFunc(all, cs.doomed) {
+			list = append(list, mapped{src.Ino, rec})
+		}
+	}
+	if err == nil && more {
+		err = fault.New("clone", fault.TooBig, "inode %d has more than %d records there", src.Ino, CloneMax)
+	}
+	return list, err
+}
+
+// markShared counts rec, which is in the map of ino, as shared from now on.
+func (a *apply) markShared(ino Ino, rec *record) error {
 	if rec.shared || rec.Inline != "" {
 		return nil
 	}
@@ -151,7 +168,7 @@ func (a *apply) markShared(n *node, rec *record) error {
 	if err := a.hold(rec.Span, rec.holders()); err != nil {
 		return err
 	}
-	return a.tx.Set(extentKey(n.Ino, rec.End()), rec.encode())
+	return a.tx.Set(extentKey(ino, rec.End()), rec.encode())
 }
 
 // makeRoom removes [from, to) from n's map and returns the removed pieces.
@@ -181,9 +198,9 @@ func (a *apply) retireClone(src, dst *node, copies []record, replaced []Freed) e
 			}
 		}
 	}
-	waits, err := a.missed(src.Ino, peers)
+	waits, err := a.missed(Live(src.Ino), peers)
 	if err == nil && !waits && len(copies) > 0 {
-		waits, err = isUnsynced(a.tx, src.Ino)
+		waits, err = isUnsynced(a.tx, Live(src.Ino))
 	}
 	switch {
 	case err != nil:

@@ -127,12 +127,12 @@ func (a *apply) insert(n *node, cs cuts, list []extent.Extent) (replaced []Freed
 			return nil, err
 		}
 		replaced = append(replaced, gone...)
-		goal, err := goalOf(a.tx, &n.Inode)
+		rec, err := a.newRecord(n)
 		if err != nil {
 			return nil, err
 		}
 		for _, e := range list[:run] {
-			if err := a.addNew(n, record{Extent: e, gen: n.TruncGen, goal: goal}); err != nil {
+			if err := a.addNew(n, rec.piece(e)); err != nil {
 				return nil, err
 			}
 		}
@@ -142,15 +142,15 @@ func (a *apply) insert(n *node, cs cuts, list []extent.Extent) (replaced []Freed
 }
 
 // carve removes the byte range [from, to) from the given records of the file's map. It returns the removed pieces,
-// whose blocks the caller must free. A record that a truncation has already cut off (a doomed record) is not returned:
-// carve removes it whole, and frees its blocks.
-func (a *apply) carve(n *node, cs cuts, under []record, from, to int64) (live []Freed, err error) {
+// whose blocks the caller must free, except those that it has moved to a shadow. A record that a truncation has already
+// cut off (a doomed record) is not returned: carve removes it whole, and discards it.
+func (a *apply) carve(n *node, cs cuts, under []record, from, to int64) (replaced []Freed, err error) {
 	for _, rec := range under {
 		if cs.doomed(rec) {
 			if err := a.dropDoomed(n, rec); err != nil {
 				return nil, err
 			}
-			if err := a.freeBlocks(rec.freed()); err != nil {
+			if err := a.discard(n, rec); err != nil {
 				return nil, err
 			}
 			continue
@@ -165,11 +165,17 @@ func (a *apply) carve(n *node, cs cuts, under []record, from, to int64) (live []
 				}
 			}
 		}
-		if gone, ok := rec.Clip(from, to); ok {
-			live = append(live, rec.piece(gone).freed())
+		gone, ok := rec.Clip(from, to)
+		if !ok {
+			continue
+		}
+		if moved, err := a.shelter(n, rec.piece(gone)); err != nil {
+			return nil, err
+		} else if !moved {
+			replaced = append(replaced, rec.piece(gone).freed())
 		}
 	}
-	return live, nil
+	return replaced, nil
 }
 
 // firstOverlapping returns the records of the file's map that overlap [from, to), up to the given limit, and reports

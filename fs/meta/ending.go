@@ -61,7 +61,10 @@ func (n *Inode) NewNameless() bool {
 
 // reap drops as many orphans as one op may.
 func (a *apply) reap(op Reap) (r Result, err error) {
-	left := DropMax
+	left, err := a.history.dropLimit()
+	if err != nil {
+		return Result{}, err
+	}
 	for _, ino := range op.Inos {
 		n, err := a.node(ino)
 		if err != nil {
@@ -70,7 +73,7 @@ func (a *apply) reap(op Reap) (r Result, err error) {
 		if n == nil || n.Nlink > 0 || n.NewNameless() {
 			continue
 		}
-		if left <= 0 {
+		if left <= 0 || a.history.heavy() {
 			return Result{More: true}, nil
 		}
 		dropped, err := a.empty(n, left)

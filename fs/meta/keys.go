@@ -39,6 +39,10 @@ import (
 //	'n' dir ino                  an entry that has arrived since, and does not follow
 //	'r' stage ino                work that is left after a move; for MovedFiles, the offset at which it continues
 //	'j' data parity peers        histogram: stripes of this shape on this set of peers, and blocks per shard
+//	'S'                          the numbers of the last and of the newest snapshot
+//	'S' slot                     snapshot: its number, directory, name and time
+//	'H' key 0 number             an old value of a key under 'a', 'b', 'd', 'i' or 't' (history.go)
+//	'Y' ino number               the shadow of a file for a snapshot (shadow.go)
 //
 // The blocks of a shard that files name are counted once, under 's' with a peer of zeros.
 //

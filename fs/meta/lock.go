@@ -58,7 +58,7 @@ func (a *apply) lock(op Lock) (Result, error) {
 	if !l.Valid() || op.ID == 0 {
 		return Result{}, fault.New("lock", fault.Invalid, "bytes [%d, %d), request %d", l.From, l.End, op.ID)
 	}
-	if _, err := a.file(op.Ino); err != nil {
+	if _, err := a.source(op.Ino); err != nil {
 		return Result{}, err
 	}
 	t, err := a.lockTable(op.Ino)

@@ -30,7 +30,7 @@ import (
 )
 
 // Ino is the number of an inode. The top 8 bits are always 0. They are reserved for the number of a log, so that the
-// metadata can be divided among several logs without a change of the format.
+// metadata can be divided among several logs without a change of the format. The next 16 are 0 outside of snapshots.
 type Ino uint64
 
 // Root is the inode of the drive's root directory.
@@ -116,6 +116,7 @@ type Inode struct {
 	inline string // the file's first bytes, if they are stored in the inode; the rest of that block is zeros
 	salt   uint32 // part of the extent ID of the inline bytes (see extent.InInode)
 	older  uint64 // number of truncations since the inline bytes were written
+	shown  slot   // in a snapshot: see Shown; it is not stored
 }
 
 // Flags are attributes that Windows programs set and read. The drive does not obey them. The numbers are stored and

@@ -280,7 +280,7 @@ func (a *apply) setDent(dir *node, e dent, was Ino, at Time) error {
 	return a.tx.Set(dentKey(dir.Ino, e.at), e.encode())
 }
 
-// leave removes an entry from dir, and the empty values before it that are no longer needed.
+// leave removes an entry from dir.
 func (a *apply) leave(dir *node, e dent, at Time) error {
 	dir.Size--
 	a.stamp(dir, at)
@@ -292,6 +292,11 @@ func (a *apply) leave(dir *node, e dent, at Time) error {
 	if err != nil {
 		return err
 	}
+	return a.deleteDent(dir, e)
+}
+
+// deleteDent deletes the key of an entry, and the empty values before it that are no longer needed.
+func (a *apply) deleteDent(dir *node, e dent) error {
 	if e.at&0xff != 0xff {
 		if _, more, err := a.tx.Get(dentKey(dir.Ino, e.at+1)); err != nil {
 			return err

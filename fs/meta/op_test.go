@@ -211,7 +211,7 @@ func TestInodesReadBack(t *testing.T) {
 		inline: "y", salt: 23, older: 24, back: backlink{25, 1<<61 | 26}}
 	v := reflect.ValueOf(n)
 	for i := range v.NumField() {
-		if v.Field(i).IsZero() {
+		if v.Field(i).IsZero() && v.Type().Field(i).Name != "shown" { // only views set that one
 			t.Fatalf("%s is not set", v.Type().Field(i).Name)
 		}
 	}

@@ -53,6 +53,7 @@ func (Part) Apply(tx state.Tx, c state.Context, body []byte) ([]byte, any, error
 
 // applyOne applies one op. After an error the caller must discard its writes.
 func applyOne(a *apply, op Op) (Result, *Change, error) {
+	a.upkeep = op.kind().Effect == Bookkeeping
 	if err := a.permit(op); err != nil {
 		return Result{}, nil, err
 	}
@@ -99,7 +100,8 @@ func (Part) Event(tx state.Tx, c state.Context, e state.Event) (any, error) {
 // apply is the application of one op. Each inode is loaded once and written once at the end, so that an op that uses an
 // inode in two roles changes the same one.
 type apply struct {
-	tx      state.Tx
+	tx      state.Tx // history
+	history recorder
 	c       state.Context
 	ch      Change
 	nodes   []*node
@@ -115,6 +117,8 @@ type apply struct {
 	late    bool             // the op belongs to a Batch: it was answered before
 	house   []cluster.PeerID // peers that checkHasMember has already accepted
 	form    *form
+	upkeep  bool // the op may change shadows
+	mayMove int  // further keys that the op would write if snapshots saw all pieces that it has removed
 }
 
 // node is an inode that an op uses.
@@ -125,7 +129,10 @@ type node struct {
 }
 
 func newApply(tx state.Tx, c state.Context) *apply {
-	return &apply{tx: tx, c: c, ch: Change{Index: c.Index, Session: c.Session}, form: &form{}}
+	a := &apply{history: recorder{Tx: tx, index: c.Index}, c: c, ch: Change{Index: c.Index, Session: c.Session},
+		form: &form{}}
+	a.tx = &a.history
+	return a
 }
 
 // finish writes the collected changes: inodes, counters and freed spans.
@@ -157,8 +164,15 @@ func (a *apply) finish() error {
 	return a.writeFreed()
 }
 
-// node returns an inode, or nil if there is none.
+// node returns an inode, or nil if there is none. If it belongs to a snapshot, the error is fault.ReadOnly.
 func (a *apply) node(ino Ino) (*node, error) {
+	if ino.InSnapshot() || ino.IsShadow() && !a.upkeep {
+		return nil, errInSnapshot(ino)
+	}
+	return a.loadNode(ino)
+}
+
+func (a *apply) loadNode(ino Ino) (*node, error) {
 	for _, n := range a.nodes {
 		if n.Ino == ino {
 			if n.gone {
@@ -173,7 +187,7 @@ func (a *apply) node(ino Ino) (*node, error) {
 	}
 	n := &node{Inode: in}
 	a.nodes = append(a.nodes, n)
-	if n.DelegatedTo == 0 || n.DelegatedTo != a.c.Session {
+	if (n.DelegatedTo == 0 || n.DelegatedTo != a.c.Session) && !ino.IsShadow() {
 		a.foreign++
 	}
 	return n, nil

@@ -1,6 +1,8 @@
 package meta
 
 import (
+	"slices"
+
 	"dfs/blockstore"
 	"dfs/cluster/fault"
 )
@@ -45,7 +47,7 @@ func (a *apply) punch(op Punch) (Result, error) {
 	if err := a.freeAllBlocks(gone); err != nil {
 		return Result{}, err
 	}
-	if len(gone) > 0 {
+	if slices.ContainsFunc(under, func(rec record) bool { return !cs.doomed(rec) }) {
 		a.wrote(n, false)
 	}
 	a.setWriteTimes(n, op.Mtime, op.Time)

@@ -19,12 +19,14 @@ type record struct {
 	gen    uint64         // the file's TruncGen when it was written
 	goal   placement.Goal // of replicas, as the file's layout was then; see goalOf
 	shared bool           // its blocks are counted, and others may name them (share.go)
+	born   uint64         // the newest snapshot when a program wrote its bytes; 0: there was none (shadow.go)
 }
 
 // One stored number has the copies of a record's goal, and above them these fields.
 const (
 	sharedBit  = 1 << 8
 	zonesShift = 9
+	bornShift  = 17
 )
 
 // goalOf returns the goal that new records of a file get. Zones are stored since level.Safety; without them a record
@@ -41,8 +43,18 @@ func goalOf(r reader, file *Inode) (placement.Goal, error) {
 	return g, err
 }
 
+// newRecord returns the record, without its extent, for bytes that a program writes to n now.
+func (a *apply) newRecord(n *node) (record, error) {
+	goal, err := goalOf(a.tx, &n.Inode)
+	if err != nil {
+		return record{}, err
+	}
+	e, err := a.history.now()
+	return record{gen: n.TruncGen, goal: goal, born: e.newest}, err
+}
+
 func (rec record) encode() []byte {
-	copies := uint64(rec.goal.Copies) | uint64(rec.goal.Zones)<<zonesShift
+	copies := uint64(rec.goal.Copies) | uint64(rec.goal.Zones)<<zonesShift | rec.born<<bornShift
 	if rec.shared {
 		copies |= sharedBit
 	}
@@ -55,7 +67,7 @@ func decodeRecord(end int64, b []byte) (record, error) {
 	rec := record{gen: d.Uint()}
 	copies := d.Uint()
 	rec.goal = placement.Goal{Copies: uint8(copies), Zones: uint8(copies >> zonesShift)}
-	rec.shared = copies&sharedBit != 0
+	rec.shared, rec.born = copies&sharedBit != 0, copies>>bornShift
 	rec.Tail = uint16(d.Uint())
 	rec.Span = readSpan(d)
 	rec.Location = placement.ReadLocation(d)

@@ -61,6 +61,7 @@ func (a *apply) replace(op Replace, add func(*node, record) error) error {
 			return err
 		}
 	}
+	g := ages{r: a.tx, shadow: n.Ino.IsShadow()}
 	for _, e := range op.New {
 		i, _ := slices.BinarySearchFunc(old, e.Off+1, func(rec record, off int64) int {
 			if rec.End() < off {
@@ -68,12 +69,15 @@ func (a *apply) replace(op Replace, add func(*node, record) error) error {
 			}
 			return 1
 		})
-		next := record{Extent: e, gen: n.TruncGen, goal: old[i].goal}
-		var err error
-		if old[i].Off == e.Off && old[i].Span == e.Span {
-			err = a.keep(n, next, old[i])
-		} else {
-			err = add(n, next)
+		heirs, err := g.heirs(n, e, old[i:])
+		for _, next := range heirs {
+			switch {
+			case err != nil:
+			case old[i].Off == e.Off && old[i].Span == e.Span:
+				err = a.keep(n, next, old[i])
+			default:
+				err = add(n, next)
+			}
 		}
 		if err != nil {
 			return err

@@ -324,7 +324,7 @@ func (a *apply) stripeOne(s *stripe, p Packed) error {
 	if err := a.freeBlocks(rec.freed()); err != nil {
 		return err
 	}
-	next := record{gen: rec.gen, goal: placement.Goal{Copies: n.Layout.Replicas()}, shared: true}
+	next := record{gen: rec.gen, born: rec.born, goal: placement.Goal{Copies: n.Layout.Replicas()}, shared: true}
 	next.Location = placement.Location{Data: s.Data, Parity: s.Parity}
 	for off, at, left := rec.Off, p.At, rec.Span.Count; left > 0; {
 		first := at % s.Blocks

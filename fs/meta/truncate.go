@@ -95,9 +95,11 @@ func (a *apply) cut(n *node, size int64, limit int) (dropped int, err error) {
 		gone := rec
 		if left, ok := rec.Clip(rec.Off, size); ok && rec.Off < size && !old.doomed(rec) {
 			if rest := uint16(size % blockstore.Size); rest != 0 && (left.Tail == 0 || left.Tail > rest) {
-				left.Tail = rest
+				err = a.addShortened(n, rec.piece(left), rest)
+			} else {
+				err = a.addRecord(n, rec.piece(left))
 			}
-			if err := a.addRecord(n, rec.piece(left)); err != nil {
+			if err != nil {
 				return 0, err
 			}
 			rest, ok := rec.Clip(left.End(), rec.End())
@@ -106,7 +108,7 @@ func (a *apply) cut(n *node, size int64, limit int) (dropped int, err error) {
 			}
 			gone = rec.piece(rest)
 		}
-		if err := a.freeBlocks(gone.freed()); err != nil {
+		if err := a.discard(n, gone); err != nil {
 			return 0, err
 		}
 	}
@@ -222,10 +224,14 @@ func (a *apply) trimmed(n *node) error {
 			return corrupt("truncation", err)
 		}
 	}
+	limit, err := a.history.dropLimit()
+	if err != nil {
+		return err
+	}
 	var drop []record
 	looked, more := 0, false
 	err = scanRecords(a.tx, &n.Inode, at, func(rec record) bool {
-		if more = len(drop) >= DropMax || looked >= trimLook; more {
+		if more = len(drop) >= limit || looked >= trimLook; more {
 			return false
 		}
 		looked++
@@ -242,7 +248,7 @@ func (a *apply) trimmed(n *node) error {
 		if err := a.dropDoomed(n, rec); err != nil {
 			return err
 		}
-		if err := a.freeBlocks(rec.freed()); err != nil {
+		if err := a.discard(n, rec); err != nil {
 			return err
 		}
 	}

@@ -1,6 +1,8 @@
 package meta
 
 import (
+	"slices"
+
 	"dfs/blockstore/kv"
 	"dfs/blockstore/placement"
 	"dfs/cluster/fault"
@@ -10,18 +12,23 @@ import (
 // Image is the state after one log index. It implements View, and has further queries for background work such as
 // repair.
 type Image struct {
-	r     kv.Reader
+	r     *withSnapshots
 	index uint64
 	last  Inode // the inode read last, cached because a read of its map often follows; empty if Ino is 0
 
 	stripe Stripe           // the stripe read last, cached; empty if its field Data is 0
 	judge  *placement.Judge // cached; nil before its first use
+	state  withSnapshots    // r points here, which saves an allocation
 }
 
 var _ View = (*Image)(nil)
 
 // NewView returns a view of r, the state after index. Closing the view closes r.
-func NewView(r kv.Reader, index uint64) *Image { return &Image{r: r, index: index} }
+func NewView(r kv.Reader, index uint64) *Image {
+	v := &Image{state: newWithSnapshots(r), index: index}
+	v.r = &v.state
+	return v
+}
 
 func (v *Image) Index() uint64 { return v.index }
 func (v *Image) Close()        { v.r.Close() }
@@ -30,7 +37,7 @@ func (v *Image) Stat(ino Ino) (Inode, error) {
 	if ino != 0 && v.last.Ino == ino {
 		return v.last, nil
 	}
-	n, ok, err := getInode(v.r, ino)
+	n, ok, err := v.r.inode(ino)
 	switch {
 	case err != nil:
 	case !ok:
@@ -65,7 +72,8 @@ func (v *Image) lookup(
 		return Inode{}, "", err
 	}
 	if !ok {
-		return Inode{}, "", fault.New("lookup", fault.NotExist, "%q", name)
+		n, err := v.shelfOf(dir, name)
+		return n, name, err
 	}
 	n, err := v.Stat(e.ino)
 	return n, e.name, err
@@ -100,9 +108,10 @@ func (v *Image) Entries(dir Ino, after Cursor, limit int) (list []Dentry, err er
 	return list, err
 }
 
-// Inodes returns, in order, up to limit inodes after the given one.
+// Inodes returns, in order, up to limit inodes of the live drive after the given one.
 func (v *Image) Inodes(after Ino, limit int) ([]Ino, error) {
-	return v.inos(prefix('i'), inodeKey(after+1), 2, limit)
+	list, err := v.inos(prefix('i'), inodeKey(after+1), 2, limit)
+	return slices.DeleteFunc(list, func(i Ino) bool { return i.slot() != live }), err
 }
 
 func (v *Image) directory(dir Ino) (Inode, error) {
@@ -118,22 +127,13 @@ func (v *Image) Extents(ino Ino, off, n int64) (extent.Map, error) {
 	if err != nil || n <= 0 {
 		return nil, err
 	}
-	cs, err := loadCuts(v.r, &node)
-	if err != nil {
-		return nil, err
-	}
 	end := off + n
 	if end < off {
 		end = SizeMax
 	}
 	var m extent.Map
-	err = scanRecords(v.r, &node, max(off, 0), func(rec record) bool {
-		if rec.Off >= end {
-			return false
-		}
-		if !cs.doomed(rec) {
-			m = append(m, rec.Extent)
-		}
+	err = v.r.records(&node, max(off, 0), end, func(rec mapped) bool {
+		m = append(m, rec.Extent)
 		return true
 	})
 	if err != nil {
@@ -191,14 +191,8 @@ func (v *Image) ExtentsFrom(ino Ino, off int64, limit int) (m extent.Map, err er
 	if err != nil {
 		return nil, err
 	}
-	cs, err := loadCuts(v.r, &node)
-	if err != nil {
-		return nil, err
-	}
-	err = scanRecords(v.r, &node, max(off, 0), func(rec record) bool {
-		if !cs.doomed(rec) {
-			m = append(m, rec.Extent)
-		}
+	err = v.r.records(&node, max(off, 0), SizeMax, func(rec mapped) bool {
+		m = append(m, rec.Extent)
 		return len(m) < limit
 	})
 	if err != nil {
@@ -213,14 +207,8 @@ func (v *Image) CountOf(ino Ino) (n uint64, err error) {
 	if err != nil {
 		return 0, err
 	}
-	cs, err := loadCuts(v.r, &node)
-	if err != nil {
-		return 0, err
-	}
-	err = scanRecords(v.r, &node, 0, func(rec record) bool {
-		if !cs.doomed(rec) {
-			n++
-		}
+	err = v.r.records(&node, 0, SizeMax, func(mapped) bool {
+		n++
 		return true
 	})
 	return n, err

@@ -14,11 +14,15 @@ func (v *Image) Names(ino Ino) (names []Entry, complete bool, err error) {
 	if err != nil {
 		return nil, false, err
 	}
+	if n.Parent.slot() == shelves { // the top of a snapshot has the backlink of the live directory
+		return nil, false, nil
+	}
 	list, complete, err := backlinks(v.r, &n)
 	if err != nil {
 		return nil, false, err
 	}
 	for _, l := range list {
+		l.dir = ino.slot().of(l.dir)
 		name, err := v.nameAt(ino, l)
 		if err != nil {
 			return nil, false, err
@@ -44,6 +48,9 @@ func (v *Image) nameAt(ino Ino, l backlink) (string, error) {
 // Path returns one path of an inode, such as "/docs/a.txt". It returns "" if the inode is gone, or if it or a directory
 // above it has no name that Names knows.
 func (v *Image) Path(ino Ino) (string, error) {
+	if ino.slot() != live {
+		return v.snapshotPath(ino)
+	}
 	var names []string
 	for ino != Root {
 		n, ok, err := getInode(v.r, ino)

@@ -1,0 +1,245 @@
+package meta
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+
+	"dfs/blockstore/kv"
+	"dfs/cluster/fault"
+	"dfs/cluster/state"
+	"dfs/net/wire"
+)
+
+// The history has the old values of the keys that snapshots read, except for the maps of files. The first change of a
+// key after a snapshot saves its value, or its absence, as a version under (key, number of the last snapshot). So the
+// value of a key in snapshot s is its first version with a number from s on, or else the live value.
+
+// hasHistory reports whether a key is saved before it changes. All such keys begin with the number of their inode.
+func hasHistory(key []byte) bool {
+	if len(key) < 10 || Ino(number(key, 2)).slot() != live {
+		return false
+	}
+	return isOfInode(key[1])
+}
+
+// isOfInode reports whether the keys of a kind describe an inode, its names or its attributes.
+func isOfInode(kind byte) bool {
+	return kind == 'i' || kind == 'd' || kind == 'a' || kind == 't' || kind == 'b'
+}
+
+// inHistory returns the place of a key, or of a prefix of keys, in the history. It keeps their order.
+func inHistory(key []byte) []byte {
+	return append(append(make([]byte, 0, len(key)+10), tag, 'H'), key[1:]...)
+}
+
+// versionsOf returns the prefix of a key's versions. The zero byte ends the name of an extended attribute.
+func versionsOf(key []byte) []byte { return append(inHistory(key), 0) }
+
+func versionKey(key []byte, number uint64) []byte { return be(versionsOf(key), number) }
+
+// splitVersionKey is the inverse of versionKey. The key that it returns has no tag.
+func splitVersionKey(k []byte) (key []byte, n uint64) {
+	return k[2:max(2, len(k)-9)], number(k, max(0, len(k)-8))
+}
+
+// restKey returns the key with the end of a version that does not fit into one value.
+func restKey(versionKey []byte) []byte { return append(append(prefix('H'), '+'), versionKey[2:]...) }
+
+// version is an old value of a key.
+type version struct {
+	index uint64 // of the log entry that saved it
+	there bool
+	value []byte
+}
+
+func (v version) encode() []byte {
+	return append(wire.AppendBool(wire.AppendUint(make([]byte, 0, 10+len(v.value)), v.index), v.there), v.value...)
+}
+
+// decodeVersion decodes the version b, which r has under k. The value is a copy.
+func decodeVersion(r reader, k, b []byte) (version, error) {
+	d := wire.NewReader(b)
+	v := version{index: d.Uint(), there: d.Bool(), value: bytes.Clone(d.Rest())}
+	if d.Err() != nil || len(b) < kv.MaxValue {
+		return v, corrupt("history", d.Err())
+	}
+	rest, there, err := r.Get(restKey(k))
+	if err == nil && !there {
+		err = corrupt("history", fault.New("version", fault.NotExist, "the end of %x", k))
+	}
+	v.value = append(v.value, rest...)
+	return v, err
+}
+
+// recorder is a transaction that saves history. Without snapshots it costs one read for each op.
+type recorder struct {
+	state.Tx
+	index uint64 // of the log entry
+	known bool   // era is loaded
+	era   era
+	load  int // approximate number of bytes that the op has written for snapshots
+}
+
+var _ state.Tx = (*recorder)(nil)
+
+// now returns the era in which the op began.
+func (r *recorder) now() (_ era, err error) {
+	if !r.known {
+		r.era, err = readEra(r.Tx)
+		r.known = err == nil
+	}
+	return r.era, err
+}
+
+func (r *recorder) Set(key, value []byte) error {
+	if err := r.save(key, false); err != nil {
+		return err
+	}
+	return r.Tx.Set(key, value)
+}
+
+func (r *recorder) Delete(key []byte) error {
+	if err := r.save(key, true); err != nil {
+		return err
+	}
+	return r.Tx.Delete(key)
+}
+
+// save saves the value of a key that is about to change, unless that has happened since the last snapshot.
+func (r *recorder) save(key []byte, deleting bool) error {
+	if !hasHistory(key) {
+		return nil
+	}
+	e, err := r.now()
+	if err != nil || e.newest == 0 {
+		return err
+	}
+	value, there, err := r.Tx.Get(key)
+	if err != nil || !there && deleting {
+		return err
+	}
+	if key[1] == 'i' {
+		// No name in a snapshot leads to a new inode, and an inode that has changed since the snapshot is saved.
+		if !there {
+			return nil
+		}
+		if n, err := decodeInode(Ino(number(key, 2)), value); err != nil || n.Changed > e.index {
+			return err
+		}
+	}
+	k := versionKey(key, e.last)
+	b, saved, err := r.Tx.Get(k)
+	switch {
+	case err != nil:
+		return err
+	case !saved:
+		return r.put(k, version{r.index, there, value}.encode())
+	case !deleting:
+		return nil
+	}
+	v, err := decodeVersion(r.Tx, k, b)
+	if err != nil || v.there {
+		return err
+	}
+	return r.Tx.Delete(k) // the key is absent again, so temporary files leave no history
+}
+
+// put stores an encoded version.
+func (r *recorder) put(k, b []byte) error {
+	r.load += keyBytes + len(k) + len(b)
+	if len(b) >= kv.MaxValue {
+		if err := r.Tx.Set(restKey(k), b[kv.MaxValue:]); err != nil {
+			return err
+		}
+		b = b[:kv.MaxValue]
+	}
+	return r.Tx.Set(k, b)
+}
+
+// heavy reports whether a bounded op has written so much for snapshots that it should stop.
+func (r *recorder) heavy() bool { return r.load >= 256<<10 }
+
+// dropLimit returns how many records a Reap or Trim may drop. Moving a record to a shadow writes more than dropping it.
+func (r *recorder) dropLimit() (int, error) {
+	e, err := r.now()
+	if e.newest != 0 {
+		return DropMax / 4, err
+	}
+	return DropMax, err
+}
+
+// past reads the keys with history as they were in the snapshot with the given number.
+type past struct {
+	r      reader
+	number uint64
+}
+
+var _ reader = past{}
+
+func (p past) Get(key []byte) (value []byte, there bool, err error) {
+	saved := false
+	err = scan(p.r, versionsOf(key), versionKey(key, p.number), func(k, b []byte) (more bool, err error) {
+		v, err := decodeVersion(p.r, k, b)
+		value, there, saved = v.value, v.there, true
+		return false, err
+	})
+	if err != nil || saved {
+		return value, there, err
+	}
+	return p.r.Get(key)
+}
+
+// pastStep is the number of versions that a scan of the past reads at once.
+const pastStep = 256
+
+// Scan reads the history in steps, and lays each step over the live keys of the same range.
+func (p past) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
+	if bytes.Compare(from, prefix) < 0 {
+		from = prefix
+	}
+	for going := true; going && from != nil; {
+		l, next, err := p.step(prefix, from)
+		if err != nil {
+			return err
+		}
+		err = l.Scan(prefix, from, func(k, v []byte) bool {
+			if next != nil && bytes.Compare(k, next) >= 0 {
+				return false
+			}
+			going = fn(k, v)
+			return going
+		})
+		if err != nil {
+			return err
+		}
+		from = next
+	}
+	return nil
+}
+
+// step returns the state with the old values of the keys in [from, next). If next is nil, that is all keys from there.
+func (p past) step(prefix, from []byte) (l *Layer, next []byte, err error) {
+	l = &Layer{below: p.r}
+	var key []byte
+	looked, found := 0, false
+	err = scan(p.r, inHistory(prefix), inHistory(from), func(k, b []byte) (more bool, err error) {
+		of, n := splitVersionKey(k)
+		if key == nil || !bytes.Equal(of, key[1:]) {
+			if key, found = slices.Concat([]byte{tag}, of), false; looked >= pastStep {
+				next = key
+				return false, nil
+			}
+		}
+		if looked++; found || n < p.number {
+			return true, nil
+		}
+		found = true
+		v, err := decodeVersion(p.r, k, b)
+		if err != nil || !v.there {
+			return true, cmp.Or(err, l.Delete(key))
+		}
+		return true, l.Set(key, v.value)
+	})
+	return l, next, err
+}

@@ -1,0 +1,225 @@
+package meta
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"slices"
+
+	"dfs/blockstore/kv"
+	"dfs/cluster/fault"
+	"dfs/fs/extent"
+)
+
+// withSnapshots is a reader that also has the keys of the inodes in snapshots. So all queries of an Image work for
+// them. Only the maps of files need their own code (records).
+type withSnapshots struct {
+	reader
+	// logged is the state without a mount's own changes on top. Those have saved no history, and would show in
+	// snapshots.
+	logged reader
+	last   Snapshot // the snapshot read last, cached
+}
+
+var _ kv.Reader = (*withSnapshots)(nil)
+
+func newWithSnapshots(r reader) withSnapshots {
+	logged := r
+	for l, ok := logged.(*Layer); ok; l, ok = logged.(*Layer) {
+		logged = l.below
+	}
+	return withSnapshots{reader: r, logged: logged}
+}
+
+func (w *withSnapshots) Close() {
+	if r, ok := w.reader.(kv.Reader); ok {
+		r.Close()
+	}
+}
+
+// snapshot returns the snapshot in a slot, and whether there is one.
+func (w *withSnapshots) snapshot(at slot) (_ Snapshot, there bool, err error) {
+	if w.last.slot == at {
+		return w.last, true, nil
+	}
+	b, there, err := w.logged.Get(snapshotKey(at))
+	if err != nil || !there {
+		return Snapshot{}, false, err
+	}
+	s, err := decodeSnapshot(at, b)
+	if err == nil {
+		w.last = s
+	}
+	return s, err == nil, err
+}
+
+// slotOfKey returns the slot of the inode that a key, or a prefix of keys, describes.
+func slotOfKey(key []byte) slot {
+	if len(key) < 10 || key[0] != tag || !isOfInode(key[1]) {
+		return live
+	}
+	return Ino(number(key, 2)).slot()
+}
+
+// inSlot returns a copy of a key, in which its inode is in the given slot.
+func inSlot(key []byte, s slot) []byte {
+	if len(key) < 10 {
+		return nil
+	}
+	key = bytes.Clone(key)
+	binary.BigEndian.PutUint16(key[3:], uint16(s))
+	return key
+}
+
+// entryInSlot returns the value of a key with the inode that it names, if it is an entry of a directory, in the slot.
+func entryInSlot(key, value []byte, s slot) ([]byte, error) {
+	if key[1] != 'd' || len(value) == 0 {
+		return value, nil
+	}
+	e, err := decodeDent(0, value)
+	e.ino = s.of(e.ino)
+	return e.encode(), err
+}
+
+func (w *withSnapshots) Get(key []byte) ([]byte, bool, error) {
+	at := slotOfKey(key)
+	if !at.isSnapshot() {
+		return w.reader.Get(key)
+	}
+	s, there, err := w.snapshot(at)
+	if err != nil || !there {
+		return nil, false, err
+	}
+	value, there, err := past{w.logged, s.Number}.Get(inSlot(key, live))
+	if err == nil {
+		value, err = entryInSlot(key, value, at)
+	}
+	return value, there, err
+}
+
+func (w *withSnapshots) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
+	at := slotOfKey(prefix)
+	if !at.isSnapshot() {
+		return w.reader.Scan(prefix, from, fn)
+	}
+	s, there, err := w.snapshot(at)
+	if err != nil || !there {
+		return err
+	}
+	return scan(past{w.logged, s.Number}, inSlot(prefix, live), inSlot(from, live), func(k, v []byte) (bool, error) {
+		v, err := entryInSlot(k, v, at)
+		return err == nil && fn(inSlot(k, at), v), err
+	})
+}
+
+// inode is getInode, also for an inode in a snapshot.
+func (w *withSnapshots) inode(ino Ino) (Inode, bool, error) {
+	n, there, err := getInode(w, ino)
+	if err != nil || !there || !ino.slot().isSnapshot() {
+		return n, there, err
+	}
+	s := w.last
+	n.Ino, n.shown, n.DelegatedTo, n.rough = ino, s.shown, 0, false
+	switch {
+	case ino == s.Root():
+		n.Parent = shelves.of(s.Dir)
+	case n.Type == Dir:
+		n.Parent = s.slot.of(n.Parent)
+	}
+	return n, true, nil
+}
+
+// source is apply.file for an inode that the op does not change, and that may be in a snapshot.
+func (a *apply) source(ino Ino) (*node, error) {
+	if !ino.InSnapshot() {
+		return a.file(ino)
+	}
+	w := newWithSnapshots(a.tx)
+	n, there, err := w.inode(ino)
+	if err == nil && !there {
+		err = fault.New("inode", fault.Stale, "%d is gone", ino)
+	}
+	return &node{Inode: n}, err
+}
+
+// mapped is a record, and the inode whose map has it.
+type mapped struct {
+	in Ino
+	record
+}
+
+// records calls fn, in order, for the records of n that overlap [off, end) and are not doomed, until fn returns false.
+func (w *withSnapshots) records(n *Inode, off, end int64, fn func(mapped) bool) error {
+	cs, err := loadCuts(w, n)
+	if err != nil {
+		return err
+	}
+	going := true
+	each := func(rec mapped) bool {
+		going = rec.Off < end && (cs.doomed(rec.record) || fn(rec))
+		return going
+	}
+	// In a snapshot this finds only inline bytes.
+	err = scanRecords(w, n, off, func(rec record) bool { return each(mapped{n.Ino, rec}) })
+	if err != nil || !going || !n.Ino.slot().isSnapshot() || n.allInline() {
+		return err
+	}
+	s, there, err := w.snapshot(n.Ino.slot())
+	if err != nil || !there {
+		return cmp.Or[error](err, fault.New("snapshot", fault.NotExist, "inode %d", n.Ino))
+	}
+	maps, err := shadowsFrom(w.logged, Live(n.Ino), s.Number)
+	if err != nil {
+		return err
+	}
+	return mergeMaps(w.logged, append(maps, Live(n.Ino)), s.Number, off, min(end, extent.Ceil(n.Size)), each)
+}
+
+// mergeStep is the number of records that mergeMaps reads from one map at once.
+const mergeStep = 128
+
+// mergeMaps calls fn for the records of several maps that overlap [off, end) and were born before a snapshot, in the
+// order of their ends, until fn returns false.
+func mergeMaps(r reader, maps []Ino, snapshot uint64, off, end int64, fn func(mapped) bool) error {
+	for off < end {
+		var list []mapped
+		upto := SizeMax // every map has been read up to here
+		for _, in := range maps {
+			looked := 0
+			err := scan(r, extentsOf(in), extentKey(in, off+1), func(k, b []byte) (more bool, err error) {
+				rec, err := decodeRecord(int64(number(k, 10)), b)
+				if err != nil || rec.Off >= end || rec.End() > upto {
+					return false, err
+				}
+				if rec.born < snapshot {
+					list = append(list, mapped{in, rec})
+				}
+				if looked++; looked == mergeStep {
+					upto = rec.End()
+				}
+				return looked < mergeStep, nil
+			})
+			if err != nil {
+				return err
+			}
+		}
+		slices.SortFunc(list, func(x, y mapped) int { return cmp.Compare(x.End(), y.End()) })
+		for _, o := range list {
+			if o.End() <= upto && !fn(o) {
+				return nil
+			}
+		}
+		off = upto
+	}
+	return nil
+}
+
+// shelfOf returns the directory with the snapshots of dir, if name asks for it. It returns fault.NotExist otherwise.
+func (v *Image) shelfOf(dir Ino, name string) (Inode, error) {
+	if name == SnapshotsName && dir.slot() == live {
+		if n, there, err := getInode(v.r, shelves.of(dir)); err != nil || there {
+			return n, err
+		}
+	}
+	return Inode{}, fault.New("lookup", fault.NotExist, "%q", name)
+}

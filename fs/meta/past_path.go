@@ -1,0 +1,57 @@
+package meta
+
+import (
+	"path"
+	"slices"
+)
+
+// snapshotPath is Path for an inode that is not in the live drive. For a shadow it returns the path of its file in the
+// newest snapshot that reads it. The path begins with the one that the top directory had when that snapshot was taken.
+func (v *Image) snapshotPath(ino Ino) (string, error) {
+	all, err := readSnapshots(v.r)
+	if err != nil {
+		return "", err
+	}
+	r, upto := newReach(v.r, all), uint64(0)
+	if i := slices.IndexFunc(all, func(s Snapshot) bool { return s.slot == ino.slot() }); i >= 0 {
+		ino, upto = Live(ino), all[i].Number
+	} else if ino.IsShadow() {
+		ino, upto, err = v.fileOf(ino)
+	}
+	if err == nil {
+		upto, err = r.newest(ino, 0, upto)
+	}
+	if err != nil || upto == 0 {
+		return "", err
+	}
+	s := all[slices.IndexFunc(all, func(s Snapshot) bool { return s.Number == upto })]
+	below := ""
+	for depth := 0; ino != s.Dir; depth++ {
+		n, _, err := getInode(past{v.r, s.Number}, ino)
+		if err != nil {
+			return "", err
+		}
+		name, _, err := r.nameIn(s, &n)
+		if err != nil || name.Dir == 0 || depth == depthMax {
+			return "", err
+		}
+		below, ino = path.Join(name.Name, below), name.Dir
+	}
+	return path.Join(s.Path, SnapshotsName, s.Name, below), nil
+}
+
+// fileOf returns the file of a shadow, and the number of its snapshot. Both are 0 if the shadow is gone.
+func (v *Image) fileOf(ino Ino) (file Ino, snapshot uint64, err error) {
+	n, _, err := getInode(v.r, ino)
+	if err != nil {
+		return 0, 0, err
+	}
+	err = scan(v.r, shadowsOf(n.Parent), nil, func(k, b []byte) (more bool, err error) {
+		s, err := decodeShadow(k, b)
+		if s.ino == ino {
+			file, snapshot = s.file, s.number
+		}
+		return file == 0, err
+	})
+	return file, snapshot, err
+}

@@ -1,0 +1,111 @@
+package meta
+
+import (
+	"math"
+
+	"dfs/blockstore/kv"
+	"dfs/blockstore/placement"
+	"dfs/cluster/fault"
+	"dfs/cluster/level"
+	"dfs/net/wire"
+)
+
+// Prune drops history that no snapshot needs; a Pruner finds it. One op does limited work: repeat it while Result.More
+// is true. It skips versions and shadows that are gone.
+type Prune struct {
+	Versions [][]byte // their keys, without the prefix of the history
+	Shadows  []Merge
+}
+
+// Merge says what becomes of the shadow of File for the snapshot Number. Into is the newest snapshot that needs it, or
+// 0 if there is none. The records that this snapshot sees move to its shadow, and the others are freed. The remaining
+// shadow gets the given Layout.
+type Merge struct {
+	File         Ino
+	Number, Into uint64
+	Layout       placement.Layout
+}
+
+// Empty reports whether p has no work.
+func (p Prune) Empty() bool { return len(p.Versions)+len(p.Shadows) == 0 }
+
+// The most versions and shadows in one Prune.
+const (
+	pruneVersions = ListMax
+	pruneShadows  = DropMax / 4
+)
+
+func (Prune) kind() *kind { return pruneOp }
+
+var pruneOp = describe(spec[Prune]{
+	number: 72, name: "prune history", level: level.Safety, Traits: upkeep, sender: admins,
+	fields: func(f *wire.Fields, o *Prune) {
+		wire.List(f, &o.Versions, pruneVersions, func(k *[]byte) { wire.Bytes(f, k, kv.MaxKey/2) })
+		wire.List(f, &o.Shadows, pruneShadows, func(m *Merge) {
+			wire.Uints(f, &m.File)
+			wire.Uints(f, &m.Number, &m.Into)
+			wire.Checked(f, &m.Layout, placement.Layout.Append, placement.ReadLayout)
+		})
+	},
+	apply: (*apply).prune,
+})
+
+func (a *apply) prune(op Prune) (Result, error) {
+	for _, k := range op.Versions {
+		k = append(prefix('H'), k...)
+		b, there, err := a.tx.Get(k)
+		if err == nil && len(b) == kv.MaxValue {
+			err = a.tx.Delete(restKey(k))
+		}
+		if err == nil && there {
+			err = a.tx.Delete(k)
+		}
+		if err != nil {
+			return Result{}, err
+		}
+	}
+	left := pruneShadows
+	for _, m := range op.Shadows {
+		if more, err := a.merge(m, &left); err != nil || more {
+			return Result{More: more}, err
+		}
+	}
+	return Result{}, nil
+}
+
+// merge carries out m for so many records as are left.
+func (a *apply) merge(m Merge, left *int) (more bool, err error) {
+	if m.Into > m.Number {
+		return false, fault.New("prune", fault.Invalid, "snapshot %d is after %d", m.Into, m.Number)
+	}
+	s, err := a.shadow(m.File, m.Number)
+	if err != nil || s == nil {
+		return false, err
+	}
+	if m.Into == m.Number {
+		s.Layout, s.dirty = m.Layout, true
+		return false, nil
+	}
+	list, more, err := a.firstOverlapping(s, 0, math.MaxInt64, *left)
+	if err != nil {
+		return false, err
+	}
+	*left -= len(list)
+	for _, rec := range list {
+		if err := a.dropRecord(s, rec); err != nil {
+			return false, err
+		}
+		if rec.born < m.Into {
+			err = a.toShadow(m.File, m.Into, m.Layout, rec)
+		} else {
+			err = a.freeBlocks(rec.freed())
+		}
+		if err != nil {
+			return false, err
+		}
+	}
+	if s.gone = !more; more {
+		return true, nil
+	}
+	return false, a.tx.Delete(shadowKey(m.File, m.Number))
+}

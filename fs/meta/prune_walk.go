@@ -1,0 +1,192 @@
+package meta
+
+import (
+	"bytes"
+	"slices"
+
+	"dfs/blockstore"
+	"dfs/blockstore/placement"
+)
+
+// Pruner walks over the history, and finds the parts that no snapshot needs. Ops save history for the whole drive, so
+// these are the parts outside of the snapshots' trees, and those of deleted snapshots. The zero value is ready.
+//
+// A verdict holds until a snapshot is deleted. So a pass only judges the history that is newer than the previous pass,
+// or that a deleted snapshot has needed.
+type Pruner struct {
+	judged pass   // the last complete pass
+	now    pass   // the one in progress
+	from   []byte // where it goes on; nil before its first step
+}
+
+// pass is the state in which a pass began.
+type pass struct {
+	index     uint64
+	snapshots []uint64
+}
+
+// pruneLook is the number of versions or shadows that one step reads.
+const pruneLook = 4 * DropMax
+
+// Next takes one step. The caller must apply op completely, or else go on with a new Pruner. done ends a pass.
+func (p *Pruner) Next(v *Image) (op Prune, done bool, err error) {
+	all, err := readSnapshots(v.r)
+	if err != nil {
+		return op, false, err
+	}
+	if p.from == nil {
+		p.now, p.from = pass{index: v.index}, prefix('Y') // shadows come first, because they hold the space
+		for _, s := range all {
+			p.now.snapshots = append(p.now.snapshots, s.Number)
+		}
+	}
+	gone := slices.DeleteFunc(slices.Clone(p.judged.snapshots), func(n uint64) bool {
+		_, stays := slices.BinarySearch(p.now.snapshots, n)
+		return stays
+	})
+	stale := func(index, after, upto uint64) bool {
+		return index > p.judged.index || slices.ContainsFunc(gone, func(n uint64) bool { return after < n && n <= upto })
+	}
+	if p.from[1] == 'Y' {
+		op.Shadows, err = p.shadows(newReach(v.r, all), stale)
+	} else {
+		op.Versions, err = p.versions(newReach(v.r, all), stale)
+	}
+	if done = err == nil && p.from == nil; done {
+		p.judged = p.now
+	}
+	return op, done, err
+}
+
+// Outdated reports whether a snapshot has been deleted since the last pass began.
+func (p *Pruner) Outdated(v *Image) (bool, error) {
+	all, err := readSnapshots(v.r)
+	had := p.judged.snapshots
+	return len(had) > 0 && (len(all) < len(had) || all[len(had)-1].Number != had[len(had)-1]), err
+}
+
+// staleness reports whether a part of the history must be judged. It was saved at a log index, for the snapshots with
+// numbers in (after, upto].
+type staleness func(index, after, upto uint64) bool
+
+// shadows judges the next shadows.
+func (p *Pruner) shadows(r *reach, stale staleness) (list []Merge, err error) {
+	next, looked := append(prefix('H'), 'a'), 0 // the first kind of versions
+	err = scan(r.r, prefix('Y'), p.from, func(k, b []byte) (more bool, err error) {
+		if looked++; looked > pruneLook || len(list) == pruneShadows {
+			next = bytes.Clone(k)
+			return false, nil
+		}
+		s, err := decodeShadow(k, b)
+		if err != nil || !stale(s.index, 0, s.number) {
+			return true, err
+		}
+		m, needed, err := r.merge(s)
+		if needed {
+			list = append(list, m)
+		}
+		return true, err
+	})
+	p.from = next
+	return list, err
+}
+
+// versions judges the next versions. It stops only between two keys, because the snapshots that read a version follow
+// from the version before it.
+func (p *Pruner) versions(r *reach, stale staleness) (list [][]byte, err error) {
+	var next, key []byte
+	looked, before := 0, uint64(0)
+	err = scan(r.r, prefix('H'), p.from, func(k, b []byte) (more bool, err error) {
+		of, n := splitVersionKey(k)
+		if looked++; !bytes.Equal(of, key) {
+			key, before = bytes.Clone(of), 0
+		}
+		if len(list) == pruneVersions || looked > pruneLook && before == 0 {
+			next = slices.Concat(prefix('H'), key)
+			return false, nil
+		}
+		after := before
+		before = n
+		v, err := decodeVersion(r.r, k, b)
+		if err != nil || !stale(v.index, after, n) {
+			return true, err
+		}
+		needed, err := r.newest(Ino(number(k, 3)), after, n)
+		if needed == 0 {
+			list = append(list, bytes.Clone(k[2:]))
+		}
+		return true, err
+	})
+	p.from = next
+	return list, err
+}
+
+// Held returns how many bytes only the given snapshots hold, without their copies. Deleting these snapshots frees them,
+// except for those that a copy within the drive shares.
+func (v *Image) Held(of []Snapshot) (bytes int64, err error) {
+	all, err := readSnapshots(v.r)
+	if err != nil || len(of) == 0 {
+		return 0, err
+	}
+	r := newReach(v.r, slices.DeleteFunc(all, func(s Snapshot) bool {
+		return slices.ContainsFunc(of, func(x Snapshot) bool { return x.Number == s.Number })
+	}))
+	err = scan(v.r, prefix('Y'), nil, func(k, b []byte) (more bool, err error) {
+		s, err := decodeShadow(k, b)
+		if err != nil {
+			return false, err
+		}
+		into, err := r.newest(s.file, 0, s.number)
+		if err != nil || into == s.number {
+			return true, err
+		}
+		n, err := v.Stat(s.ino)
+		if err != nil || into == 0 {
+			bytes += int64(n.Blocks) * blockstore.Size
+			return true, err
+		}
+		return true, scanRecords(v.r, &n, 0, func(rec record) bool {
+			if rec.born >= into {
+				bytes += rec.Span.Bytes()
+			}
+			return true
+		})
+	})
+	return bytes, err
+}
+
+// merge returns the future of a shadow, and whether that needs an op.
+func (r *reach) merge(s shadow) (m Merge, needed bool, err error) {
+	m = Merge{File: s.file, Number: s.number}
+	if m.Into, err = r.newest(s.file, 0, s.number); err != nil || m.Into == 0 {
+		return m, true, err
+	}
+	n, _, err := getInode(r.r, s.ino)
+	if err == nil {
+		m.Layout, err = r.layout(m.Into, s.file, n.Layout)
+	}
+	return m, m.Into != m.Number || m.Layout != n.Layout, err
+}
+
+// layout returns the layout that a file's shadow should have instead of its present one. That is the file's. If the
+// file is gone, and had the redundancy of its directory, it is the one that this directory, or the next above, has now.
+func (r *reach) layout(snapshot uint64, file Ino, now placement.Layout) (placement.Layout, error) {
+	var was placement.Redundancy
+	for ino, depth := file, 0; ino != 0 && depth < depthMax; depth++ {
+		then, there, err := getInode(past{r.r, snapshot}, ino)
+		if err != nil || !there || ino != file && then.Layout.Redundancy() != was {
+			return now, err
+		}
+		n, _, err := getInode(r.r, ino)
+		switch {
+		case err != nil:
+			return now, err
+		case n.Nlink > 0 && ino == file:
+			return n.Layout, nil
+		case n.Nlink > 0:
+			return now.As(n.Layout.Redundancy()), nil
+		}
+		was, ino = then.Layout.Redundancy(), then.back.dir
+	}
+	return now, nil
+}

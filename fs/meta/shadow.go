@@ -1,0 +1,220 @@
+package meta
+
+import (
+	"cmp"
+	"slices"
+
+	"dfs/blockstore"
+	"dfs/blockstore/placement"
+	"dfs/cluster/fault"
+	"dfs/fs/extent"
+	"dfs/net/wire"
+)
+
+// Each record has the number of the newest snapshot at the time when a program wrote its bytes (record.born). Later
+// snapshots see the record. When a program overwrites or deletes such a piece, its record moves to a shadow: a hidden
+// file with the pieces that one file had in one snapshot. So the map of a file in snapshot s consists of the records
+// born before s, in the live file and in its shadows from s on. Shadows have ordinary maps, and all background work
+// covers them.
+
+// shadow is an entry of the index of shadows.
+type shadow struct {
+	file   Ino
+	number uint64 // of the newest snapshot that sees its records
+	ino    Ino
+	index  uint64 // of the log entry that created it
+}
+
+func shadowsOf(file Ino) []byte           { return be(prefix('Y'), uint64(file)) }
+func shadowKey(file Ino, n uint64) []byte { return be(shadowsOf(file), n) }
+
+func decodeShadow(k, b []byte) (shadow, error) {
+	d := wire.NewReader(b)
+	s := shadow{file: Ino(number(k, 2)), number: number(k, 10), ino: shadows.of(Ino(d.Uint())), index: d.Uint()}
+	return s, corrupt("shadow", d.Done())
+}
+
+// shadowsFrom returns the shadows of a file from a snapshot's number on.
+func shadowsFrom(r reader, file Ino, n uint64) (list []Ino, err error) {
+	err = scan(r, shadowsOf(file), shadowKey(file, n), func(k, b []byte) (more bool, err error) {
+		s, err := decodeShadow(k, b)
+		list = append(list, s.ino)
+		return true, err
+	})
+	return list, err
+}
+
+// Shadows returns the hidden files with the bytes that a file, which may be gone, had in snapshots.
+func (v *Image) Shadows(file Ino) ([]Ino, error) { return shadowsFrom(v.r, file, 0) }
+
+// shadow returns the shadow of a file for the snapshot with the number n, or nil if there is none.
+func (a *apply) shadow(file Ino, n uint64) (*node, error) {
+	k := shadowKey(file, n)
+	b, there, err := a.tx.Get(k)
+	if err != nil || !there {
+		return nil, err
+	}
+	s, err := decodeShadow(k, b)
+	if err != nil {
+		return nil, err
+	}
+	found, err := a.loadNode(s.ino)
+	if err == nil && found == nil {
+		err = corrupt("shadow", fault.New("shadow", fault.NotExist, "inode %d", s.ino))
+	}
+	return found, err
+}
+
+// newShadow creates such a shadow.
+func (a *apply) newShadow(file Ino, n uint64, layout placement.Layout) (*node, error) {
+	c, err := a.counters()
+	if err != nil {
+		return nil, err
+	}
+	low := c.next
+	c.next++
+	s := &node{Inode: Inode{Ino: shadows.of(low), Type: File, Nlink: 1, Parent: file, Layout: layout}, dirty: true}
+	a.nodes = append(a.nodes, s)
+	a.history.load += 2 * keyBytes
+	return s, a.tx.Set(shadowKey(file, n), appendUints(nil, uint64(low), a.c.Index))
+}
+
+// toShadow adds rec, which was just dropped from a map, to a file's shadow for the snapshot n. The record counts as
+// shared from now on, because its extent is no longer in the file that it was written for, where a sweep would seek it.
+func (a *apply) toShadow(file Ino, n uint64, layout placement.Layout, rec record) error {
+	s, err := a.shadow(file, n)
+	if err == nil && s == nil {
+		s, err = a.newShadow(file, n, layout)
+	}
+	if err == nil && !rec.shared {
+		rec.shared, err = true, a.hold(rec.Span, rec.holders())
+	}
+	if err != nil {
+		return err
+	}
+	s.Size = max(s.Size, rec.End())
+	a.history.load += (2 + len(rec.holders())) * keyBytes
+	a.ch.Added = append(a.ch.Added, MapEntry{s.Ino, rec.Extent})
+	return a.addRecord(s, rec)
+}
+
+// seen reports whether a snapshot sees rec. Inline bytes are in the history of their inode instead.
+func (a *apply) seen(rec record) (bool, error) {
+	e, err := a.history.now()
+	return rec.Inline == "" && rec.born < e.newest, err
+}
+
+// shelter moves a piece that a program has removed from n's map to a shadow, if a snapshot sees it. Otherwise the
+// caller must free its blocks.
+func (a *apply) shelter(n *node, rec record) (moved bool, err error) {
+	a.mayMove += 1 + len(rec.holders())
+	if moved, err = a.seen(rec); err != nil || !moved {
+		return false, err
+	}
+	return true, a.toShadow(n.Ino, a.history.era.newest, n.Layout, rec)
+}
+
+// discard is shelter, and frees the blocks of a piece that no snapshot sees.
+func (a *apply) discard(n *node, rec record) error {
+	if moved, err := a.shelter(n, rec); err != nil || moved {
+		return err
+	}
+	return a.freeBlocks(rec.freed())
+}
+
+// addShortened adds rec to n's map with a lower Tail. If a snapshot sees rec, it needs the bytes that the new Tail
+// hides. Then the last block gets a record of its own, which is both in the shadow and in the live map.
+func (a *apply) addShortened(n *node, rec record, tail uint16) error {
+	seen, err := a.seen(rec)
+	if err != nil {
+		return err
+	}
+	if seen {
+		at := rec.End() - blockstore.Size
+		if front, ok := rec.Clip(rec.Off, at); ok {
+			if err := a.addRecord(n, rec.piece(front)); err != nil {
+				return err
+			}
+		}
+		last, _ := rec.Clip(at, rec.End())
+		rec = rec.piece(last)
+		if err := cmp.Or(a.discard(n, rec), a.hold(rec.Span, rec.holders())); err != nil {
+			return err
+		}
+		rec.born, rec.shared = a.history.era.newest, true
+	}
+	rec.Tail = tail
+	return a.addRecord(n, rec)
+}
+
+// ages tells which records of a file the same snapshots see. Only those may be joined.
+type ages struct {
+	r      reader
+	shadow bool
+	all    []Snapshot
+	known  bool
+}
+
+// seam reports whether two records are of different ages. A shadow may have records that a truncation had doomed in
+// some snapshots, so their generations count, too.
+func (g *ages) seam(x, y record) (_ bool, err error) {
+	if g.shadow && x.gen != y.gen {
+		return true, nil
+	}
+	if x.born == y.born {
+		return false, nil
+	}
+	if !g.known {
+		g.all, err = readSnapshots(g.r)
+		g.known = true
+	}
+	return slices.ContainsFunc(g.all, func(s Snapshot) bool {
+		return (x.born < s.Number) != (y.born < s.Number)
+	}), err
+}
+
+// Seams returns the offsets in [off, off+n) at which a file's piece is of another age than the piece before it. A
+// Replace divides its new extents there, so it gains nothing by joining these pieces.
+func (v *Image) Seams(ino Ino, off, n int64) (seams []int64, err error) {
+	g := ages{r: v.r, shadow: ino.IsShadow()}
+	var last *record
+	err = scan(v.r, extentsOf(ino), extentKey(ino, off+1), func(k, b []byte) (more bool, err error) {
+		rec, err := decodeRecord(int64(number(k, 10)), b)
+		seam := false
+		if err == nil && last != nil {
+			seam, err = g.seam(*last, rec)
+		}
+		if last = &rec; seam {
+			seams = append(seams, rec.Off)
+		}
+		return rec.End() < off+n, err
+	})
+	return seams, err
+}
+
+// heirs returns the records for e, a new extent of a Replace. old begins with the first record that e replaces. The
+// records keep the goal and the age of the old ones, so there are several if these differ in age.
+func (g *ages) heirs(n *node, e extent.Extent, old []record) (list []record, err error) {
+	first := old[0]
+	add := func(from, to int64) {
+		part, _ := e.Clip(from, to)
+		rec := record{Extent: part, gen: n.TruncGen, goal: first.goal, born: first.born}
+		if g.shadow {
+			rec.gen = first.gen
+		}
+		list = append(list, rec)
+	}
+	for _, rec := range old[1:] {
+		if rec.Off >= e.End() {
+			break
+		}
+		if seam, err := g.seam(first, rec); err != nil {
+			return nil, err
+		} else if seam {
+			add(first.Off, rec.Off)
+			first = rec
+		}
+	}
+	add(first.Off, e.End())
+	return list, nil
+}

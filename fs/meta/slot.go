@@ -1,0 +1,72 @@
+package meta
+
+import "dfs/cluster/fault"
+
+// slot is bits 40 to 55 of an inode's number. It says where the inode belongs: to the live drive, to one snapshot, or
+// to the two kinds of inodes that snapshots need for themselves.
+type slot uint16
+
+const (
+	slotShift = 40
+
+	live    slot = 0
+	shadows slot = 0xfffe // hidden files with the bytes that only snapshots hold
+	shelves slot = 0xffff // the directories with the name SnapshotsName; the low bits are those of the parent
+)
+
+func (i Ino) slot() slot {
+	if i>>56 != 0 { // no inode, but a mark such as Striped
+		return live
+	}
+	return slot(i >> slotShift)
+}
+
+// of returns the number that the live inode i has in the slot.
+func (s slot) of(i Ino) Ino { return i | Ino(s)<<slotShift }
+
+// isSnapshot reports whether s may belong to a snapshot.
+func (s slot) isSnapshot() bool { return s != live && s < shadows }
+
+// nextFree returns the first slot after s that none of the snapshots uses. Slots are used in turn, so that kernels have
+// long forgotten a slot's inodes when it is used again.
+func (s slot) nextFree(all []Snapshot) slot {
+	used := make(map[slot]bool, len(all))
+	for _, x := range all {
+		used[x.slot], used[x.shown] = true, true
+	}
+	for s++; used[s] || !s.isSnapshot(); {
+		s++
+	}
+	return s
+}
+
+// InSnapshot reports whether i belongs to a snapshot, or is the directory that lists snapshots. No op changes it.
+func (i Ino) InSnapshot() bool { return i.slot().isSnapshot() || i.slot() == shelves }
+
+// IsShadow reports whether i is a hidden file with bytes that only snapshots hold. Its Inode.Parent is the file that
+// had the bytes.
+func (i Ino) IsShadow() bool { return i.slot() == shadows }
+
+// Live returns the number that an inode of a snapshot has, or had, in the live drive.
+func Live(i Ino) Ino {
+	if i.slot().isSnapshot() {
+		return i & (1<<slotShift - 1)
+	}
+	return i
+}
+
+// Shown returns the inode number that programs see. Backup programs compare it, so it stays the same when a snapshot is
+// replaced, while Ino changes.
+func (n *Inode) Shown() uint64 {
+	if n.shown == live {
+		return uint64(n.Ino)
+	}
+	return uint64(n.shown.of(Live(n.Ino)))
+}
+
+// Bare returns n without anything but its numbers and its type.
+func (n *Inode) Bare() Inode { return Inode{Ino: n.Ino, Type: n.Type, shown: n.shown} }
+
+func errInSnapshot(i Ino) error {
+	return fault.New("change", fault.ReadOnly, "inode %d is in a snapshot", i)
+}

@@ -1,0 +1,284 @@
+package meta
+
+import (
+	"cmp"
+	"slices"
+
+	"dfs/cluster/fault"
+	"dfs/cluster/level"
+	"dfs/net/wire"
+)
+
+// A snapshot is a number and a directory. Taking one copies nothing: from then on, ops save the old values of keys
+// (history.go) and move the overwritten pieces of files to shadows (shadow.go). past.go reads a snapshot, and prune.go
+// drops the history that no snapshot needs any more. DESIGN.md has the reasons.
+
+// SnapshotsName is the name under which a directory shows its snapshots. Listings leave it out, and a real entry of
+// that name hides it.
+const SnapshotsName = ".snapshots"
+
+// SnapshotsMax is the most snapshots of a drive.
+const SnapshotsMax = 4096
+
+// pathMax is the longest path that a snapshot records.
+const pathMax = 8192
+
+// Snapshot is a tree as it was at one moment.
+type Snapshot struct {
+	Number    uint64 // grows with each snapshot of the drive
+	Dir       Ino    // the live directory, which may be gone
+	Name      string
+	Path      string // of Dir at that moment
+	Time      Time
+	Scheduled bool // a schedule has taken it, and may drop it
+
+	slot  slot // in the numbers of its inodes
+	shown slot // in the numbers that programs see; it stays when the snapshot is replaced
+
+	backlinked bool // all its names have backlinks
+}
+
+// Root returns the top directory of s. Every View reads it, and all below it, like live inodes.
+func (s Snapshot) Root() Ino { return s.slot.of(s.Dir) }
+
+// TakeSnapshot takes a snapshot of Dir. With Replace it takes the place of a snapshot of the same name, and shows the
+// same inode numbers to programs. Result.Inode is the directory that lists Dir's snapshots.
+//
+// Errors: fault.NotExist, NotDir, ReadOnly (Dir is in a snapshot), Exist (the name), Invalid and NameTooLong (the
+// name), TooBig (the drive has SnapshotsMax).
+type TakeSnapshot struct {
+	Dir       Ino
+	Name      string
+	Path      string
+	Time      Time
+	Scheduled bool
+	Replace   bool
+}
+
+// DropSnapshot deletes a snapshot of Dir, which may be gone. Later Prune ops free its space. Errors: fault.NotExist.
+type DropSnapshot struct {
+	Dir  Ino
+	Name string
+}
+
+func (TakeSnapshot) kind() *kind { return takeSnapshotOp }
+
+var takeSnapshotOp = describe(spec[TakeSnapshot]{
+	number: 70, name: "take a snapshot", level: level.Safety, Traits: Traits{Bookkeeping, NeedsRoom, Proposed},
+	sender: admins,
+	fields: func(f *wire.Fields, o *TakeSnapshot) {
+		wire.Uints(f, &o.Dir)
+		wire.String(f, &o.Name, pathMax)
+		wire.String(f, &o.Path, pathMax)
+		wire.Ints(f, &o.Time)
+		wire.Bools(f, &o.Scheduled, &o.Replace)
+	},
+	apply: plain((*apply).takeSnapshot),
+})
+
+func (DropSnapshot) kind() *kind { return dropSnapshotOp }
+
+var dropSnapshotOp = describe(spec[DropSnapshot]{
+	number: 71, name: "delete a snapshot", level: level.Safety, Traits: upkeep, sender: admins,
+	fields: func(f *wire.Fields, o *DropSnapshot) {
+		wire.Uints(f, &o.Dir)
+		wire.String(f, &o.Name, pathMax)
+	},
+	apply: plain((*apply).dropSnapshot),
+})
+
+// era is the stored state that all ops need to know about snapshots.
+type era struct {
+	last   uint64 // number of the last snapshot that was taken; it may be gone
+	index  uint64 // log index at which that happened
+	slot   slot   // and its slot
+	newest uint64 // number of the newest snapshot that exists; 0: there is none
+}
+
+var eraKey = []byte{tag, 'S'}
+
+func snapshotKey(s slot) []byte { return append(prefix('S'), byte(s>>8), byte(s)) }
+
+func readEra(r reader) (era, error) {
+	b, ok, err := r.Get(eraKey)
+	if err != nil || !ok {
+		return era{}, err
+	}
+	d := wire.NewReader(b)
+	e := era{last: d.Uint(), index: d.Uint(), slot: slot(d.Uint()), newest: d.Uint()}
+	return e, corrupt("snapshots", d.Done())
+}
+
+func (e era) encode() []byte { return appendUints(nil, e.last, e.index, uint64(e.slot), e.newest) }
+
+func (s Snapshot) encode() []byte {
+	b := wire.AppendInt(appendUints(nil, s.Number, uint64(s.Dir), uint64(s.shown)), int64(s.Time))
+	b = wire.AppendBool(wire.AppendBool(b, s.Scheduled), s.backlinked)
+	return wire.AppendString(wire.AppendString(b, s.Name), s.Path)
+}
+
+func decodeSnapshot(at slot, b []byte) (Snapshot, error) {
+	d := wire.NewReader(b)
+	s := Snapshot{slot: at, Number: d.Uint(), Dir: Ino(d.Uint()), shown: slot(d.Uint()), Time: Time(d.Int()),
+		Scheduled: d.Bool(), backlinked: d.Bool(), Name: d.String(NameMax), Path: d.String(pathMax)}
+	return s, corrupt("snapshot", d.Done())
+}
+
+// readSnapshots returns all snapshots, the oldest first.
+func readSnapshots(r reader) (all []Snapshot, err error) {
+	err = scan(r, prefix('S'), snapshotKey(0), func(k, b []byte) (more bool, err error) {
+		s, err := decodeSnapshot(slot(k[2])<<8|slot(k[3]), b)
+		all = append(all, s)
+		return true, err
+	})
+	slices.SortFunc(all, func(x, y Snapshot) int { return cmp.Compare(x.Number, y.Number) })
+	return all, err
+}
+
+// Snapshots returns all snapshots of the drive, the oldest first.
+func (v *Image) Snapshots() ([]Snapshot, error) { return readSnapshots(v.r) }
+
+func (a *apply) takeSnapshot(op TakeSnapshot) error {
+	if err := checkName(op.Name); err != nil {
+		return err
+	}
+	dir, err := a.snapshotTop(op.Dir)
+	if err != nil {
+		return err
+	}
+	all, err := readSnapshots(a.tx)
+	if err != nil {
+		return err
+	}
+	e, err := readEra(a.tx)
+	if err != nil {
+		return err
+	}
+	s := Snapshot{Number: e.last + 1, Dir: op.Dir, Name: op.Name, Path: op.Path, Time: op.Time,
+		Scheduled: op.Scheduled, slot: e.slot.nextFree(all)}
+	s.shown = s.slot
+	if s.backlinked, err = allBacklinked(a.tx); err != nil {
+		return err
+	}
+	shelf, err := a.shelf(dir, op.Time)
+	if err != nil {
+		return err
+	}
+	switch i := findSnapshot(all, op.Dir, op.Name); {
+	case i >= 0 && !op.Replace:
+		return fault.New("snapshot", fault.Exist, "%q", op.Name)
+	case i >= 0:
+		s.shown = all[i].shown
+		if err := a.unshelve(shelf, all[i], op.Time); err != nil {
+			return err
+		}
+	case len(all) >= SnapshotsMax:
+		return fault.New("snapshot", fault.TooBig, "the drive has %d snapshots", len(all))
+	}
+	name, err := a.vacant(shelf, op.Name)
+	if err != nil {
+		return err
+	}
+	name.ino, name.typ = s.Root(), Dir
+	a.subject = shelf
+	a.countOnShelf(shelf, name, 1, op.Time)
+	return cmp.Or(a.tx.Set(dentKey(shelf.Ino, name.at), name.encode()), a.tx.Set(snapshotKey(s.slot), s.encode()),
+		a.tx.Set(eraKey, era{last: s.Number, index: a.c.Index, slot: s.slot, newest: s.Number}.encode()))
+}
+
+// snapshotTop returns a directory of which a snapshot may be taken. It is not loaded as a node, because the op does not
+// change it, and must not end its delegation.
+func (a *apply) snapshotTop(ino Ino) (Inode, error) {
+	c, err := readCounters(a.tx)
+	if err != nil {
+		return Inode{}, err
+	}
+	dir, there, err := getInode(a.tx, ino)
+	switch {
+	case err != nil:
+	case ino.slot() != live:
+		err = errInSnapshot(ino)
+	case !there || dir.Nlink == 0:
+		err = fault.New("snapshot", fault.NotExist, "inode %d", ino)
+	case dir.Type != Dir:
+		err = fault.New("snapshot", fault.NotDir, "inode %d", ino)
+	case c.next.slot() != live:
+		err = fault.New("snapshot", fault.TooBig, "the drive has used more than 2^%d inode numbers", slotShift)
+	}
+	return dir, err
+}
+
+func findSnapshot(all []Snapshot, dir Ino, name string) int {
+	return slices.IndexFunc(all, func(s Snapshot) bool { return s.Dir == dir && s.Name == name })
+}
+
+// shelf returns the directory that lists the snapshots of dir, and creates it if there is none. It is stored like any
+// directory, but has no entry in dir.
+func (a *apply) shelf(dir Inode, now Time) (*node, error) {
+	a.ch.Session = 0 // no request of a kernel has caused the op, so the proposer's kernel must be told, too
+	in, there, err := getInode(a.tx, shelves.of(dir.Ino))
+	if err != nil {
+		return nil, err
+	}
+	if !there {
+		in = Inode{Ino: shelves.of(dir.Ino), Type: Dir, Mode: 0o555, UID: dir.UID, GID: dir.GID, Nlink: 2,
+			Parent: dir.Ino, folded: true, Atime: now, Mtime: now, Ctime: now, Btime: now}
+		a.ch.Names = append(a.ch.Names, Name{Dir: dir.Ino, Name: SnapshotsName, Child: in.Ino})
+	}
+	n := &node{Inode: in}
+	a.nodes = append(a.nodes, n)
+	a.foreign++
+	return n, nil
+}
+
+// unshelve deletes the record and the name of s.
+func (a *apply) unshelve(shelf *node, s Snapshot, now Time) error {
+	name, there, err := findDent(a.tx, &shelf.Inode, s.Name)
+	if err == nil && !there {
+		err = corrupt("snapshot", fault.New("snapshot", fault.NotExist, "the name %q", s.Name))
+	}
+	if err != nil {
+		return err
+	}
+	a.countOnShelf(shelf, name, -1, now)
+	return cmp.Or(a.deleteDent(shelf, name), a.tx.Delete(snapshotKey(s.slot)))
+}
+
+// countOnShelf updates the attributes of a shelf for an entry more (n is 1) or less (-1).
+func (a *apply) countOnShelf(shelf *node, e dent, n int64, now Time) {
+	shelf.Size += n
+	shelf.Nlink = uint32(2 + shelf.Size)
+	a.stamp(shelf, now)
+	a.ch.Names = append(a.ch.Names, Name{Dir: shelf.Ino, Name: e.name, Child: e.ino})
+}
+
+func (a *apply) dropSnapshot(op DropSnapshot) error {
+	all, err := readSnapshots(a.tx)
+	if err != nil {
+		return err
+	}
+	i := findSnapshot(all, op.Dir, op.Name)
+	if i < 0 {
+		return fault.New("snapshot", fault.NotExist, "%q", op.Name)
+	}
+	now := Time(a.c.Time)
+	shelf, err := a.shelf(Inode{Ino: op.Dir}, now)
+	if err != nil {
+		return err
+	}
+	if err := a.unshelve(shelf, all[i], now); err != nil {
+		return err
+	}
+	if shelf.gone = shelf.Size == 0; shelf.gone {
+		a.ch.Names = append(a.ch.Names, Name{Dir: op.Dir, Name: SnapshotsName, Child: shelf.Ino})
+	}
+	e, err := readEra(a.tx)
+	if err != nil {
+		return err
+	}
+	e.newest = 0
+	if all = slices.Delete(all, i, i+1); len(all) > 0 {
+		e.newest = all[len(all)-1].Number
+	}
+	return a.tx.Set(eraKey, e.encode())
+}

@@ -1,0 +1,277 @@
+package meta
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+
+	"dfs/blockstore/placement"
+	"dfs/cluster/fault"
+	"dfs/cluster/level"
+	"dfs/cluster/state"
+	"dfs/fs/extent"
+)
+
+func newDriveForSnapshots(t *testing.T) *drive {
+	d := newDrive(t, 4)
+	d.fact(state.SetLevel{Level: level.Newest})
+	return d
+}
+
+func (d *drive) snapshot(dir Ino, name string) Snapshot {
+	d.t.Helper()
+	d.do(TakeSnapshot{Dir: dir, Name: name, Path: "/", Replace: true})
+	v := d.view()
+	defer v.Close()
+	all := must(v.Snapshots())
+	return all[len(all)-1]
+}
+
+// prune takes a new Pruner through one pass.
+func (d *drive) prune() {
+	d.t.Helper()
+	var p Pruner
+	for done := false; !done; {
+		v := d.view()
+		op, last, err := p.Next(v)
+		v.Close()
+		if done = last; err != nil {
+			d.t.Fatal(err)
+		}
+		for d.do(op).More {
+		}
+	}
+}
+
+// keysUnder counts the keys of one kind.
+func (d *drive) keysUnder(kind byte) (n int) {
+	for k := range d.dump() {
+		if k[1] == kind {
+			n++
+		}
+	}
+	return n
+}
+
+// fragments gives a file one extent for each of its first n blocks.
+func (d *drive) fragments(ino Ino, n int) (all []extent.Extent) {
+	for i := range n {
+		all = append(all, d.extent(int64(i), 1, 3))
+	}
+	for some := range slices.Chunk(all, 1000) {
+		d.do(Commit{Ino: ino, Extents: some, End: some[len(some)-1].End(), TruncGen: d.stat(ino).TruncGen,
+			Synced: true})
+	}
+	return all
+}
+
+func TestSnapshotsAreReadOnlyAndUnlisted(t *testing.T) {
+	d := newDriveForSnapshots(t)
+	dir := d.dir(Root, "dir")
+	f := d.do(Create{Dir: dir, Name: "f", Type: File}).Inode.Ino
+	d.write(f, d.extent(0, 2, 2))
+	s := d.snapshot(dir, "s")
+	old, shelf := s.slot.of(f), shelves.of(dir)
+	d.write(f, d.extent(0, 2, 2))
+	v := d.view()
+	defer v.Close()
+	shadow := must(v.Shadows(f))[0]
+	for _, op := range []Op{
+		Create{Dir: s.Root(), Name: "n", Type: File}, Create{Dir: shelf, Name: "n", Type: Dir},
+		Unlink{Dir: s.Root(), Name: "f"}, Rmdir{Dir: shelf, Name: "s"}, Link{Ino: old, Dir: dir, Name: "n"},
+		Rename{OldDir: s.Root(), OldName: "f", NewDir: dir, NewName: "n"},
+		Rename{OldDir: dir, OldName: "f", NewDir: s.Root(), NewName: "n"},
+		SetAttr{Ino: old, Mask: SetSize}, Commit{Ino: old, End: 9999}, Punch{Ino: old, N: 512},
+		SetXattr{Ino: old, Name: "user.a"}, Clone{Src: f, Dst: old, N: 512}, TakeSnapshot{Dir: s.Root(), Name: "n"},
+		SetAttr{Ino: shadow, Mask: SetSize}, Link{Ino: shadow, Dir: dir, Name: "n"},
+	} {
+		d.refuse(fault.ReadOnly, op)
+	}
+	if list := must(v.List(dir, 0, 9)); len(list) != 1 || must(v.Lookup(dir, SnapshotsName)).Ino != shelf {
+		t.Errorf("the directory lists %v", list)
+	}
+	for _, other := range []Ino{Root, s.Root(), shelf} {
+		if _, err := v.Lookup(other, SnapshotsName); !errors.Is(err, fault.NotExist) {
+			t.Errorf("%s in %x: %v", SnapshotsName, other, err)
+		}
+	}
+	if got := must(v.Path(shadow)); got != "/.snapshots/s/f" {
+		t.Errorf("the shadow has the path %q", got)
+	}
+	real := d.dir(dir, SnapshotsName)
+	now := d.view()
+	defer now.Close()
+	if got := must(now.Lookup(dir, SnapshotsName)).Ino; got != real {
+		t.Errorf("the real entry is hidden by %x", got)
+	}
+}
+
+func TestAReplacedSnapshotShowsTheSameNumbers(t *testing.T) {
+	d := newDriveForSnapshots(t)
+	f := d.file("f")
+	first := d.stat(d.snapshot(Root, "backup").slot.of(f))
+	other := d.stat(d.snapshot(Root, "other").slot.of(f))
+	second := d.stat(d.snapshot(Root, "backup").slot.of(f))
+	if first.Shown() != second.Shown() || first.Ino == second.Ino {
+		t.Errorf("%x shown as %x became %x shown as %x", first.Ino, first.Shown(), second.Ino, second.Shown())
+	}
+	if first.Shown() == other.Shown() || first.Shown() == uint64(f) {
+		t.Errorf("%x is the number of another file", first.Shown())
+	}
+}
+
+func TestSlotsAreUsedInTurn(t *testing.T) {
+	used := []Snapshot{{slot: 1, shown: 2}, {slot: 4, shown: 4}}
+	for last, want := range map[slot]slot{0: 3, 3: 5, 9: 10, shadows - 1: 3} {
+		if got := last.nextFree(used); got != want {
+			t.Errorf("after %d comes %d, want %d", last, got, want)
+		}
+	}
+}
+
+// A long truncation leaves records to Trim. Snapshots before it see them, and those after it do not.
+func TestSnapshotsAroundALongTruncation(t *testing.T) {
+	d := newDriveForSnapshots(t)
+	f := d.file("f")
+	all := d.fragments(f, 3*DropMax)
+	before := d.snapshot(Root, "before")
+	d.do(SetAttr{Ino: f, Mask: SetSize, Size: 5 * 512})
+	d.do(SetAttr{Ino: f, Mask: SetSize, Size: 1 << 30})
+	between := d.snapshot(Root, "between")
+	d.do(SetAttr{Ino: f, Mask: SetSize}) // this cut covers the first one
+	check := func(when string) {
+		t.Helper()
+		if got := d.extents(before.slot.of(f)); !extent.Map(all).SameSpans(got) {
+			t.Fatalf("%s, the first snapshot has %d of %d pieces", when, len(got), len(all))
+		}
+		if got := d.extents(between.slot.of(f)); !extent.Map(all[:5]).SameSpans(got) {
+			t.Fatalf("%s, the second snapshot has %d of 5 pieces", when, len(got))
+		}
+	}
+	check("before Trim")
+	for d.do(Trim{Ino: f}).More {
+	}
+	check("after Trim")
+	d.do(Unlink{Dir: Root, Name: "f"})
+	d.do(Reap{Inos: []Ino{f}})
+	d.prune()
+	check("after pruning")
+	for _, c := range d.changes {
+		if len(c.Freed) > 0 {
+			t.Fatalf("%v was freed", c.Freed[0])
+		}
+	}
+	d.do(DropSnapshot{Dir: Root, Name: "between"})
+	d.prune()
+	if got := d.extents(before.slot.of(f)); !extent.Map(all).SameSpans(got) || d.keysUnder('Y') != 1 {
+		t.Fatalf("the merged shadow has %d of %d pieces", len(got), len(all))
+	}
+}
+
+// The history makes ops write more. The leader repeats a refused Reap for ever, so it must still fit.
+func TestReapingFitsWithASnapshot(t *testing.T) {
+	d := newDriveForSnapshots(t)
+	var inos []Ino
+	for i := range ListMax {
+		inos = append(inos, d.file(fmt.Sprint(i)))
+		d.write(inos[i], d.extent(0, 1, 4), d.extent(1, 1, 4))
+	}
+	value := bytes.Repeat([]byte("value..!"), XattrValueMax/8)
+	for _, ino := range inos[:3] {
+		for i := range XattrSumMax / XattrValueMax {
+			d.do(SetXattr{Ino: ino, Name: fmt.Sprint("user.", i), Value: value[:len(value)-i]})
+		}
+	}
+	s := d.snapshot(Root, "s")
+	for i := range inos {
+		d.do(Unlink{Dir: Root, Name: fmt.Sprint(i)})
+	}
+	for d.do(Reap{Inos: inos}).More {
+	}
+	d.prune()
+	v := d.view()
+	defer v.Close()
+	for i := range XattrSumMax / XattrValueMax {
+		if got := must(v.Xattr(s.slot.of(inos[2]), fmt.Sprint("user.", i))); !bytes.Equal(got, value[:len(value)-i]) {
+			t.Errorf("attribute %d has %d bytes", i, len(got))
+		}
+	}
+	var names []Dentry
+	for page := must(v.List(s.Root(), 0, 300)); len(page) > 0; {
+		names = append(names, page...)
+		page = must(v.List(s.Root(), page[len(page)-1].Cursor, 300))
+	}
+	if held := must(v.Held([]Snapshot{s})); len(names) != ListMax || held != ListMax*1024 {
+		t.Errorf("the snapshot has %d names, and holds %d bytes", len(names), held)
+	}
+	d.do(DropSnapshot{Dir: Root, Name: "s"})
+	if d.prune(); d.keysUnder('H')+d.keysUnder('Y')+d.keysUnder('x') > 0 {
+		t.Errorf("%d versions and %d shadows are left", d.keysUnder('H'), d.keysUnder('Y'))
+	}
+}
+
+func TestTemporaryFilesLeaveNoHistory(t *testing.T) {
+	d := newDriveForSnapshots(t)
+	d.snapshot(Root, "s")
+	for i := range 20 {
+		f := d.file(fmt.Sprint(i))
+		d.write(f, d.extent(0, 1, 2))
+		d.do(Unlink{Dir: Root, Name: fmt.Sprint(i)})
+		d.do(Reap{Inos: []Ino{f}})
+	}
+	if versions, shadows := d.keysUnder('H'), d.keysUnder('Y'); versions != 1 || shadows != 0 {
+		t.Errorf("%d versions and %d shadows, want only the version of the root", versions, shadows)
+	}
+}
+
+// A mount's own changes save no history before they reach the log.
+func TestAnOverlayDoesNotShowInSnapshots(t *testing.T) {
+	d := newDriveForSnapshots(t)
+	f := d.file("f")
+	all := d.fragments(f, 3*DropMax)
+	s := d.snapshot(Root, "s")
+	l := Over(d.kv.At(d.kv.Newest()), Writes{})
+	v := NewView(l, 1)
+	defer v.Close()
+	over := Commit{Ino: f, Extents: []extent.Extent{d.extent(0, 3*DropMax, 2)}, Synced: true}
+	if _, _, err := Try(l, d.Session(), 1, over); !errors.Is(err, fault.TooBig) {
+		t.Errorf("a commit that the log would refuse is tried with %v", err)
+	}
+	d.refuse(fault.TooBig, over)
+	for i, op := range []Op{SetAttr{Ino: f, Mask: SetSize}, Unlink{Dir: Root, Name: "f"}} {
+		if _, _, err := Try(l, d.Session(), uint64(2+i), op); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if m := must(v.Extents(must(v.Lookup(s.Root(), "f")).Ino, 0, SizeMax)); len(m) != len(all) {
+		t.Errorf("the snapshot has %d of %d pieces", len(m), len(all))
+	}
+}
+
+func TestShadowsFollowLayouts(t *testing.T) {
+	d := newDriveForSnapshots(t)
+	top := d.dir(Root, "top")
+	sub := d.dir(top, "sub")
+	kept := d.do(Create{Dir: top, Name: "kept", Type: File}).Inode.Ino
+	gone := d.do(Create{Dir: sub, Name: "gone", Type: File}).Inode.Ino
+	d.write(kept, d.extent(0, 1, 2))
+	d.write(gone, d.extent(0, 1, 2))
+	d.snapshot(top, "s")
+	d.write(kept, d.extent(0, 1, 2))
+	d.do(Unlink{Dir: sub, Name: "gone"})
+	d.do(Rmdir{Dir: top, Name: "sub"})
+	d.do(Reap{Inos: []Ino{gone, sub}})
+	want := placement.Layout{Data: 2, Parity: 1}
+	d.do(SetAttr{Ino: top, Mask: SetLayout, Layout: want})
+	d.do(Relayout{Dir: top})
+	d.prune()
+	v := d.view()
+	defer v.Close()
+	for _, f := range []Ino{kept, gone} {
+		if got := must(v.Stat(must(v.Shadows(f))[0])).Layout; got != want {
+			t.Errorf("the shadow of %d has the layout %v", f, got)
+		}
+	}
+}

@@ -1,0 +1,323 @@
+package meta
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"path"
+	"slices"
+	"testing"
+
+	"dfs/blockstore"
+	"dfs/cluster/fault"
+	"dfs/cluster/level"
+	"dfs/cluster/state"
+	"dfs/cluster/testenv"
+	"dfs/fs/extent"
+)
+
+// timeline is a world with snapshots. The model of a snapshot is a whole copy of its tree.
+type timeline struct {
+	*world
+	copies []copied
+	pruner Pruner
+	stale  Prune // found a while ago, and not applied yet
+}
+
+type copied struct {
+	Snapshot
+	files map[Ino]*mfile
+}
+
+// TestSnapshotsKeepTheirTrees applies random histories with snapshots, restores, rewrites and pruning. Every snapshot
+// must stay equal to its copy. No block that it needs may be freed, and all others must be freed in the end.
+func TestSnapshotsKeepTheirTrees(t *testing.T) {
+	seed, runs := testenv.Seed(t), uint64(4)
+	if os.Getenv("DFS_SOAK") != "" {
+		runs = 300
+	}
+	for i := range runs {
+		t.Run(fmt.Sprint(i), func(t *testing.T) {
+			w := &timeline{world: &world{drive: newDrive(t, 4), m: newModel(), r: rand.New(rand.NewPCG(seed, i)),
+				blocks: map[blockstore.ID][]byte{}, held: map[held]bool{}, freed: map[held]bool{}}}
+			for range 200 * (i % 2) { // these files have no backlinks at first
+				w.step()
+			}
+			w.fact(state.SetLevel{Level: level.Newest})
+			for n := range 1500 {
+				if n == 50 {
+					for w.do(AddBacklinks{}).More {
+					}
+				}
+				w.travel()
+				if n%50 == 49 {
+					w.compareSnapshots()
+				}
+				if n%500 == 499 {
+					w.checkNothingIsKept()
+				}
+			}
+			for len(w.copies) > 0 {
+				w.drop()
+			}
+			w.pruneAll()
+			for k := range w.dump() {
+				if k[1] == 'H' || k[1] == 'Y' || k[1] == 'S' && len(k) > 2 || slotOfKey([]byte(k)) != live {
+					t.Fatalf("%q is left", k)
+				}
+			}
+			w.settle()
+		})
+	}
+}
+
+func (w *timeline) travel() {
+	switch n := w.r.IntN(100); {
+	case n < 3:
+		w.take()
+	case n < 5 && len(w.copies) > 2:
+		w.drop()
+	case n < 9:
+		w.pruneStep()
+	case n < 12:
+		w.restore()
+	case n < 20:
+		w.rewrite()
+	case n < 35:
+		w.write()
+	default:
+		w.step()
+	}
+	w.track()
+	r := w.kv.At(w.kv.Newest())
+	defer r.Close()
+	w.m.next = must(readCounters(r)).next // shadows take numbers, too
+}
+
+// must returns a result whose error would be a fault of the test.
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+func (w *timeline) take() {
+	dir := w.pick(func(f *mfile) bool { return f.typ == Dir && f.links > 0 && len(f.names) > 1 })
+	if w.r.IntN(4) == 0 {
+		dir = Root
+	}
+	op := TakeSnapshot{Dir: dir, Name: w.name(), Path: "/top", Replace: w.r.IntN(2) == 0}
+	old := slices.IndexFunc(w.copies, func(c copied) bool { return c.Dir == dir && c.Name == op.Name })
+	if old >= 0 && !op.Replace {
+		w.refuse(fault.Exist, op)
+		return
+	}
+	w.do(op)
+	if old >= 0 {
+		w.copies = slices.Delete(w.copies, old, old+1)
+	}
+	v := w.view()
+	defer v.Close()
+	all := must(v.Snapshots())
+	c := copied{all[len(all)-1], map[Ino]*mfile{}}
+	var add func(Ino)
+	add = func(i Ino) {
+		f := *w.m.files[i]
+		f.names, f.xattrs, f.data = maps.Clone(f.names), maps.Clone(f.xattrs), slices.Clone(f.data)
+		c.files[i] = &f
+		for _, child := range f.names {
+			add(child)
+		}
+	}
+	add(dir)
+	w.copies = append(w.copies, c)
+}
+
+func (w *timeline) drop() {
+	i := w.r.IntN(len(w.copies))
+	w.do(DropSnapshot{Dir: w.copies[i].Dir, Name: w.copies[i].Name})
+	w.copies = slices.Delete(w.copies, i, i+1)
+}
+
+// pruneStep applies the op of the last step, and finds the next one.
+func (w *timeline) pruneStep() (done bool) {
+	for w.do(w.stale).More {
+	}
+	v := w.view()
+	defer v.Close()
+	var err error
+	if w.stale, done, err = w.pruner.Next(v); err != nil {
+		w.t.Fatal(err)
+	}
+	return done
+}
+
+func (w *timeline) pruneAll() {
+	for range 3 { // the pass in progress, a whole one, and its last op
+		for !w.pruneStep() {
+		}
+	}
+	w.track()
+}
+
+// restore clones a file of a snapshot over a live one.
+func (w *timeline) restore() {
+	dst := w.aFile()
+	if len(w.copies) == 0 || dst == Root {
+		return
+	}
+	c := w.copies[w.r.IntN(len(w.copies))]
+	inos := slices.Sorted(maps.Keys(c.files))
+	src := inos[w.r.IntN(len(inos))]
+	if data := c.files[src].data; len(data) > 0 {
+		w.both(SetAttr{Ino: dst, Mask: SetSize})
+		w.do(Clone{Src: c.slot.of(src), Dst: dst, N: int64(len(data))})
+		w.m.files[dst].data = slices.Clone(data)
+	}
+}
+
+// maps returns the files and shadows.
+func (w *timeline) maps() (list []Ino) {
+	v := w.view()
+	defer v.Close()
+	return slices.Compact(must(v.inos(prefix('x'), nil, 2, 1<<20)))
+}
+
+// rewrite joins adjacent pieces of a file or a shadow, as one new extent or in a stripe.
+func (w *timeline) rewrite() {
+	all := w.maps()
+	if len(all) == 0 {
+		return
+	}
+	ino := all[w.r.IntN(len(all))]
+	m := slices.DeleteFunc(w.extents(ino), func(e extent.Extent) bool { return e.Inline != "" })
+	if w.stat(ino).DelegatedTo != 0 {
+		return
+	}
+	m = m[w.r.IntN(len(m)):]
+	var data []byte
+	var pieces []Packed
+	for k, e := range m {
+		if k > 0 && (m[k-1].End() != e.Off || m[k-1].Tail != 0) {
+			m = m[:k]
+			break
+		}
+		pieces = append(pieces, Packed{ino, e.Off, e.Span, e.Tail, uint32(len(data) / 512)})
+		data = append(data, w.blocks[e.Span.Extent][e.Span.First*512:][:e.Span.Bytes()]...)
+	}
+	next := w.extent(m[0].Off/512, uint32(len(data)/512), 2)
+	next.Tail = m[len(m)-1].Tail
+	if w.r.IntN(3) > 0 {
+		w.do(Replace{Ino: ino, Old: m, New: []extent.Extent{next}})
+		w.blocks[next.Span.Extent] = data
+		each(next.Span, next.Location.Peers, func(h held) { w.held[h] = true })
+		return
+	}
+	s := Stripe{ID: blockstore.ID{0xee, byte(w.ids >> 8), byte(w.ids)}, Data: 2, Parity: 1,
+		Blocks: (next.Span.Count + 1) / 2, Peers: w.peers[:3]}
+	if _, err := w.Apply(context.Background(), MakeStripe{s, pieces}); errors.Is(err, fault.Conflict) {
+		return // the file is unsynced
+	} else if err != nil {
+		w.t.Fatal(err)
+	}
+	data = append(data, make([]byte, 512)...)
+	for i := range 3 {
+		e := s.Shard(i)
+		w.blocks[e.Span.Extent] = data[i%2*int(s.Blocks)*512:][:s.Blocks*512]
+		each(e.Span, e.Holders(), func(h held) { w.held[h] = true })
+	}
+}
+
+func (w *timeline) compareSnapshots() {
+	v := w.view()
+	defer v.Close()
+	for _, c := range w.copies {
+		if top := must(v.Lookup(shelves.of(c.Dir), c.Name)); top.Ino != c.Root() {
+			w.t.Fatalf("snapshot %d is at %x", c.Number, top.Ino)
+		}
+		for i, f := range c.files {
+			ino := c.slot.of(i)
+			n := must(v.Stat(ino))
+			w.compareXattrs(v, ino, f)
+			names := map[string]Ino{}
+			for _, e := range must(v.Entries(ino, 0, 100)) {
+				if names[e.Name] = Live(e.Inode.Ino); must(v.Lookup(ino, e.Name)).Ino != e.Inode.Ino {
+					w.t.Fatalf("snapshot %d: %q is listed as another inode", c.Number, e.Name)
+				}
+			}
+			if n.Type != f.typ || !maps.Equal(names, f.names) || f.typ != Dir && int(n.Nlink) != f.links {
+				w.t.Fatalf("snapshot %d: inode %d is %+v with %v, want %+v", c.Number, i, n, names, f)
+			}
+			if f.typ == File && string(w.read(ino, 0, n.Size)) != string(f.data) {
+				w.t.Fatalf("snapshot %d: the bytes of inode %d differ", c.Number, i)
+			}
+			w.comparePath(v, c, i)
+		}
+	}
+}
+
+func (w *timeline) comparePath(v *Image, c copied, i Ino) {
+	var want []string
+	var find func(Ino, string)
+	find = func(at Ino, where string) {
+		if at == i {
+			want = append(want, where)
+		}
+		for name, child := range c.files[at].names {
+			find(child, path.Join(where, name))
+		}
+	}
+	find(c.Dir, "/top/.snapshots/"+c.Name)
+	if got := must(v.Path(c.slot.of(i))); !slices.Contains(want, got) && (got != "" || c.backlinked) {
+		w.t.Fatalf("snapshot %d: inode %d has the path %q, want one of %q", c.Number, i, got, want)
+	}
+}
+
+// checkNothingIsKept checks that after pruning each block of a shadow is one that a snapshot shows, and that Held
+// foretells what deleting a snapshot frees.
+func (w *timeline) checkNothingIsKept() {
+	for _, c := range slices.Clone(w.copies) {
+		if !c.backlinked { // it keeps the files whose names are unknown
+			w.do(DropSnapshot{Dir: c.Dir, Name: c.Name})
+			w.copies = slices.DeleteFunc(w.copies, func(x copied) bool { return x.Number == c.Number })
+		}
+	}
+	w.pruneAll()
+	type place struct {
+		file Ino
+		off  int64
+		span blockstore.Span
+	}
+	shown := map[place]bool{}
+	for _, c := range w.copies {
+		for i := range c.files {
+			for _, e := range w.extents(c.slot.of(i)) {
+				shown[place{i, e.Off, e.Span}] = true
+			}
+		}
+	}
+	for _, ino := range slices.DeleteFunc(w.maps(), func(i Ino) bool { return !i.IsShadow() }) {
+		for _, e := range w.extents(ino) {
+			if file := w.stat(ino).Parent; !shown[place{file, e.Off, e.Span}] {
+				w.t.Fatalf("no snapshot shows %+v of inode %d", e, file)
+			}
+		}
+	}
+	if len(w.copies) == 0 {
+		return
+	}
+	v, before, oldest := w.view(), w.usage().Blocks, w.copies[0]
+	held := must(v.Held([]Snapshot{oldest.Snapshot}))
+	v.Close()
+	w.do(DropSnapshot{Dir: oldest.Dir, Name: oldest.Name})
+	w.copies = w.copies[1:]
+	w.pruneAll()
+	if freed := int64(before-w.usage().Blocks) * 512; freed != held {
+		w.t.Fatalf("deleting snapshot %d has freed %d bytes, and not %d", oldest.Number, freed, held)
+	}
+}
+
