@@ -171,6 +171,11 @@ func (h *Healer) piecesOf(v *meta.Image, s *suspect, c blockstore.Condition) ([]
 	if err == nil && (!c.Noted || covered(list) < c.Blocks) {
 		list, err = v.Pieces(s.id, s.ino, 0, meta.SizeMax)
 	}
+	if shadow, _ := v.Stat(s.ino); err == nil && shadow.Ino.IsShadow() { // the rest of the extent may still be live
+		var rest []meta.MapEntry
+		rest, err = v.Pieces(s.id, shadow.Parent, 0, meta.SizeMax)
+		list = append(list, rest...)
+	}
 	return slices.DeleteFunc(list, func(k meta.MapEntry) bool {
 		return !slices.Contains(k.Extent.Location.Peers, h.Self)
 	}), err

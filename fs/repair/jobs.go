@@ -47,6 +47,7 @@ func (j *Jobs) Jobs() []job.Job {
 		j.backlinksJob(),
 		j.copiesJob(),
 		j.orphansJob(),
+		j.pruneJob(),
 		{Name: "end of a repair", Every: job.Often, EveryPeer: true, Step: j.reportEnd},
 		{Name: "progress of repair", Every: time.Second, EveryPeer: true, Step: j.measure},
 	}

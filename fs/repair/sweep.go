@@ -186,6 +186,11 @@ func near(v *meta.Image, x pool.Stray) (bool, error) {
 	if _, is, err := v.Stripe(x.Span.Extent); err != nil || is {
 		return true, err
 	}
+	// The map hides what a truncation has cut off, but a snapshot may still see it. Trim frees it, or shares it.
+	if pending, err := v.TrimPending(meta.Ino(x.Note.Ino)-1, 1); err != nil ||
+		slices.Contains(pending, meta.Ino(x.Note.Ino)) {
+		return true, err
+	}
 	m, err := v.Extents(meta.Ino(x.Note.Ino), x.Note.Off&^blockstore.Gathered, x.Span.Bytes())
 	if errors.Is(err, fault.NotExist) {
 		return false, nil

@@ -98,6 +98,14 @@ func (r *Verifier) look(ctx context.Context, after meta.Ino) (missing []meta.Map
 	slices.Sort(inos)
 	inos = slices.Compact(inos)
 	inos = inos[:min(len(inos), verifyInos)]
+	last = inos[len(inos)-1]
+	for _, ino := range inos { // unsynced pieces may have moved to shadows
+		shadows, err := v.Shadows(ino)
+		if err != nil {
+			return nil, after, err
+		}
+		inos = append(inos, shadows...)
+	}
 	for _, ino := range inos {
 		file, err := v.Stat(ino)
 		if errors.Is(err, fault.NotExist) {
@@ -120,7 +128,7 @@ func (r *Verifier) look(ctx context.Context, after meta.Ino) (missing []meta.Map
 			}
 		}
 	}
-	return missing, inos[len(inos)-1], nil
+	return missing, last, nil
 }
 
 // has reports whether the store has its replica of e, or need not have one. A rotten block counts as present: the scrub

@@ -1,6 +1,7 @@
 package rewrite
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -115,8 +116,17 @@ func (rw *Rewriter) crowded(ino meta.Ino, off int64) (meta.Inode, []extent.Map, 
 	if err != nil {
 		return file, nil, err
 	}
+	seams, err := v.Seams(ino, off, meta.WindowBytes)
+	if err != nil {
+		return file, nil, err
+	}
+	var todo []extent.Map
+	for _, seam := range append(seams, meta.SizeMax) { // pieces that different snapshots see stay apart
+		k, _ := slices.BinarySearchFunc(m, seam, func(e extent.Extent, at int64) int { return cmp.Compare(e.Off, at) })
+		todo, m = append(todo, stretches(m[:k], file.Layout.Unit())...), m[k:]
+	}
 	policy, members := rw.o.Pick(file.Layout, nil), placement.SpareMaintenance(rw.o.Members())
-	todo := slices.DeleteFunc(stretches(m, file.Layout.Unit()), func(run extent.Map) bool {
+	todo = slices.DeleteFunc(todo, func(run extent.Map) bool {
 		want := placement.Target(file.Layout, counted(&members))
 		picked, _, err := policy.Pick(members, want, file.Layout.Unit(), nil)
 		return err != nil || !mayReplace(members, file.Layout, run, picked)

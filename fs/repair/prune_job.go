@@ -1,0 +1,83 @@
+package repair
+
+import (
+	"context"
+	"time"
+
+	"dfs/cluster/job"
+	"dfs/cluster/level"
+	"dfs/fs/meta"
+)
+
+const (
+	// rejudgeEvery is the time after which a pass judges all history again. Such a pass also lets the data that only
+	// snapshots hold follow changed layouts.
+	rejudgeEvery = time.Hour
+	// pruneRest is the pause after a pass, as a multiple of its duration. A deleted snapshot ends the pause.
+	pruneRest = 5
+)
+
+// pruning is the leader's work on the history of snapshots.
+type pruning struct {
+	k      *Keeper
+	pruner meta.Pruner
+	since  time.Time // when the pruner was new
+	next   time.Time // end of the pause
+}
+
+// pruneJob drops the history that no snapshot needs, and so frees the space of deleted snapshots.
+func (j *Jobs) pruneJob() job.Job {
+	p := &pruning{k: j.k}
+	return job.Job{Name: "history", Level: level.Safety, Every: time.Second, OnChange: true, Begin: p.forget,
+		Step: p.step, Pause: time.Second, PauseMax: time.Minute, Failure: "the history of snapshots is not pruned"}
+}
+
+func (p *pruning) forget() { *p = pruning{k: p.k, since: time.Now()} }
+
+func (p *pruning) step(ctx context.Context) (job.Result, error) {
+	began := time.Now()
+	if began.Sub(p.since) > rejudgeEvery {
+		p.forget()
+	}
+	if began.Before(p.next) && !p.outdated() {
+		return job.More, nil
+	}
+	if err := p.k.Prune(ctx, &p.pruner); err != nil {
+		p.forget()
+		return job.Retry, err
+	}
+	p.next = time.Now().Add(pruneRest * time.Since(began))
+	return job.Done, nil
+}
+
+func (p *pruning) outdated() bool {
+	v, err := p.k.o.View()
+	if err != nil {
+		return true // the pass reports the error
+	}
+	defer v.Close()
+	is, err := p.pruner.Outdated(v)
+	return is || err != nil
+}
+
+// Prune takes p through one pass. After an error p is of no further use.
+func (k *Keeper) Prune(ctx context.Context, p *meta.Pruner) error {
+	for {
+		began := time.Now()
+		v, err := k.o.View()
+		if err != nil {
+			return err
+		}
+		op, done, err := p.Next(v)
+		v.Close()
+		if err == nil && op.Empty() {
+			err = job.Rest(ctx, began)
+		}
+		for r := (meta.Result{More: !op.Empty()}); err == nil && r.More; {
+			r, err = k.o.Propose(ctx, op)
+		}
+		if err != nil || done {
+			return err
+		}
+	}
+}
