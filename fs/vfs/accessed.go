@@ -73,7 +73,7 @@ func accessCounts(atime, mtime, ctime, now meta.Time) bool {
 // noteAccess records a read of an inode. st includes all changes of this mount.
 func (f *FS) noteAccess(st *meta.Inode) {
 	now := f.now()
-	if !accessCounts(st.Atime, st.Mtime, st.Ctime, now) || f.Writable() != nil {
+	if !accessCounts(st.Atime, st.Mtime, st.Ctime, now) || st.Ino.InSnapshot() || f.Writable() != nil {
 		return
 	}
 	a := &f.accessed

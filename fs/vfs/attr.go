@@ -155,7 +155,7 @@ func (f *FS) setattr(ctx context.Context, ino meta.Ino, h *handle, s meta.SetAtt
 	if s.Mask&meta.SetSize != 0 && (s.Size < 0 || s.Size > meta.SizeMax) {
 		return Attr{}, fault.New("vfs truncate", fault.TooBig, "%d bytes", s.Size)
 	}
-	if err := f.Writable(); err != nil {
+	if err := f.changeable(ino); err != nil {
 		return Attr{}, err
 	}
 	// If ino is a directory, the kernel keeps it locked during this request. Hold tells fs/coherence of that lock, so

@@ -118,7 +118,7 @@ func (f *FS) addAttributes(dir meta.Ino, ls []Listed, until time.Duration, lease
 		l.Full = l.Full && ok && before[i] && clean(l) && mergeCount[i] == f.merged.of(l.Inode.Ino)
 		if !l.Full {
 			drop(refs, l.Inode.Ino)
-			l.Entry = Entry{Inode: meta.Inode{Ino: l.Inode.Ino, Type: l.Inode.Type}}
+			l.Entry = Entry{Inode: l.Inode.Bare()}
 		}
 	}
 }
@@ -133,6 +133,16 @@ func (f *FS) Parent(ctx context.Context, ino meta.Ino) (meta.Ino, error) {
 		return ino, nil
 	}
 	return a.Inode.Parent, nil
+}
+
+// Shown returns the number that programs see for ino: see meta.Inode.Shown.
+func (f *FS) Shown(ctx context.Context, ino meta.Ino) uint64 {
+	if ino.InSnapshot() {
+		if a, err := f.Getattr(ctx, ino); err == nil {
+			return a.Inode.Shown()
+		}
+	}
+	return uint64(ino)
 }
 
 // Fsyncdir returns when all earlier changes are in the synced log. If changes of the directory were refused since the

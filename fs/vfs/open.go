@@ -74,7 +74,7 @@ func (f *FS) handle(id Handle) (*handle, error) {
 // fault.Stale or IsDir.
 func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
 	if m.Write || m.Trunc {
-		if err := f.Writable(); err != nil {
+		if err := f.changeable(ino); err != nil {
 			return Opened{}, err
 		}
 	}
@@ -120,8 +120,16 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
 		f.coh.Clean(coherence.Bytes(ino)) && !f.lostBytes.Load()
 	// A read from cached pages does not reach the daemon, so it does not update the atime. An atime before the file's
 	// creation was set by a program, which may check that a read updates it. So drop the cached pages of such a file.
-	o.KeepCache = o.KeepCache && a.Inode.Atime >= a.Inode.Btime
+	o.KeepCache = o.KeepCache && (a.Inode.Atime >= a.Inode.Btime || ino.InSnapshot())
 	return o, nil
+}
+
+// changeable returns the reason why ino cannot be changed now, or nil.
+func (f *FS) changeable(ino meta.Ino) error {
+	if ino.InSnapshot() {
+		return fault.New("vfs", fault.ReadOnly, "inode %d is in a snapshot", ino)
+	}
+	return f.Writable()
 }
 
 // opened returns a new handle of n. The caller has pinned n, and must not unpin it: FS.Release does that when the

@@ -34,7 +34,7 @@ func typeOf(mode uint32) meta.Type {
 const ioSize = 1 << 20 // st_blksize: the recommended size of reads and writes
 
 func fillAttr(a *fuse.Attr, st *meta.Inode) {
-	a.Ino = uint64(st.Ino)
+	a.Ino = st.Shown()
 	a.Size = uint64(st.Size)
 	a.Blocks = st.Blocks
 	a.Atime, a.Atimensec = split(st.Atime)

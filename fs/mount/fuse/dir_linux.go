@@ -66,7 +66,10 @@ func (r *raw) list(
 	add func(fuse.DirEntry, *vfs.Listed) bool,
 ) fuse.Status {
 	dir, at := meta.Ino(in.NodeId), in.Offset
-	if at < afterDot && !dot(fuse.DirEntry{Name: ".", Ino: uint64(dir), Mode: formats[meta.Dir], Off: afterDot}) {
+	addDot := func(name string, ino meta.Ino, off uint64) bool {
+		return dot(fuse.DirEntry{Name: name, Ino: r.fs.Shown(ctx, ino), Mode: formats[meta.Dir], Off: off})
+	}
+	if at < afterDot && !addDot(".", dir, afterDot) {
 		return fuse.OK
 	}
 	if at < afterDotDot {
@@ -74,7 +77,7 @@ func (r *raw) list(
 		if err != nil {
 			return r.status(err)
 		}
-		if !dot(fuse.DirEntry{Name: "..", Ino: uint64(parent), Mode: formats[meta.Dir], Off: afterDotDot}) {
+		if !addDot("..", parent, afterDotDot) {
 			return fuse.OK
 		}
 		at = 0
@@ -92,7 +95,7 @@ func (r *raw) list(
 		for i := range ls {
 			l := &ls[i]
 			e := fuse.DirEntry{
-				Name: l.Name, Ino: uint64(l.Inode.Ino), Mode: formats[l.Inode.Type], Off: uint64(l.Cursor),
+				Name: l.Name, Ino: l.Inode.Shown(), Mode: formats[l.Inode.Type], Off: uint64(l.Cursor),
 			}
 			if !add(e, l) {
 				r.unlist(ls[i:])

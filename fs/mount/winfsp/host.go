@@ -279,7 +279,7 @@ const ioSize = 1 << 20 // the recommended size of reads and writes
 
 func fill(out *fuse.Stat_t, st *meta.Inode) {
 	*out = fuse.Stat_t{
-		Ino: uint64(st.Ino), Mode: formats[st.Type] | st.Mode&0o7777, Nlink: st.Nlink,
+		Ino: st.Shown(), Mode: formats[st.Type] | st.Mode&0o7777, Nlink: st.Nlink,
 		Uid: st.UID, Gid: st.GID, Rdev: uint64(st.Rdev),
 		Size: st.Size, Blocks: int64(st.Blocks), Blksize: ioSize,
 		Atim: split(st.Atime), Mtim: split(st.Mtime), Ctim: split(st.Ctime), Birthtim: split(st.Btime),
