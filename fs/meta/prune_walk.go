@@ -45,7 +45,8 @@ func (p *Pruner) Next(v *Image) (op Prune, done bool, err error) {
 		return stays
 	})
 	stale := func(index, after, upto uint64) bool {
-		return index > p.judged.index || slices.ContainsFunc(gone, func(n uint64) bool { return after < n && n <= upto })
+		needed := func(n uint64) bool { return after < n && n <= upto }
+		return index > p.judged.index || slices.ContainsFunc(gone, needed)
 	}
 	if p.from[1] == 'Y' {
 		op.Shadows, err = p.shadows(newReach(v.r, all), stale)

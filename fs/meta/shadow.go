@@ -47,6 +47,12 @@ func shadowsFrom(r reader, file Ino, n uint64) (list []Ino, err error) {
 // Shadows returns the hidden files with the bytes that a file, which may be gone, had in snapshots.
 func (v *Image) Shadows(file Ino) ([]Ino, error) { return shadowsFrom(v.r, file, 0) }
 
+// AllShadows returns, in order, up to limit shadows after the given inode.
+func (v *Image) AllShadows(after Ino, limit int) ([]Ino, error) {
+	list, err := v.inos(prefix('i'), inodeKey(max(after, shadows.of(0))+1), 2, limit)
+	return slices.DeleteFunc(list, func(i Ino) bool { return !i.IsShadow() }), err
+}
+
 // shadow returns the shadow of a file for the snapshot with the number n, or nil if there is none.
 func (a *apply) shadow(file Ino, n uint64) (*node, error) {
 	k := shadowKey(file, n)

@@ -320,4 +320,3 @@ func (w *timeline) checkNothingIsKept() {
 		w.t.Fatalf("deleting snapshot %d has freed %d bytes, and not %d", oldest.Number, freed, held)
 	}
 }
-

@@ -1,0 +1,217 @@
+package repair_test
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/blockstore/crypt"
+	"dfs/blockstore/placement"
+	"dfs/cluster/level"
+	"dfs/cluster/state"
+	"dfs/cluster/testenv"
+	"dfs/fs/meta"
+)
+
+// yesterday is a rig with snapshots, and the bytes that each file in them and in the live drive must have.
+type yesterday struct {
+	*rig
+	files map[string]meta.Ino
+	want  map[meta.Ino][]byte
+}
+
+func newYesterday(r *rig) *yesterday {
+	r.fact(state.SetLevel{Level: level.Newest})
+	r.do(meta.AddBacklinks{})
+	return &yesterday{r, map[string]meta.Ino{}, map[meta.Ino][]byte{}}
+}
+
+// set overwrites blocks of a file, which it creates if necessary.
+func (y *yesterday) set(name string, w placement.Layout, block int, data []byte) {
+	if y.files[name] == 0 {
+		y.files[name] = y.file(name, w)
+	}
+	ino, off := y.files[name], block*blockstore.Size
+	y.mustWrite(ino, int64(off), data)
+	all := append(slices.Clone(y.want[ino]), make([]byte, max(0, off+len(data)-len(y.want[ino])))...)
+	copy(all[off:], data)
+	y.want[ino] = all
+}
+
+func (y *yesterday) unlink(name string) {
+	y.do(meta.Unlink{Dir: meta.Root, Name: name})
+	delete(y.want, y.files[name])
+	delete(y.files, name)
+}
+
+// take takes a snapshot, and returns the inodes of its files.
+func (y *yesterday) take(name string) (inos []meta.Ino) {
+	shelf := y.do(meta.TakeSnapshot{Dir: meta.Root, Name: name}).Inode.Ino
+	v := y.image()
+	defer v.Close()
+	top, err := v.Lookup(shelf, name)
+	for file, ino := range y.files {
+		var old meta.Inode
+		if err == nil {
+			old, err = v.Lookup(top.Ino, file)
+		}
+		inos, y.want[old.Ino] = append(inos, old.Ino), y.want[ino]
+	}
+	if err != nil {
+		y.t.Fatal(err)
+	}
+	return inos
+}
+
+func (y *yesterday) drop(name string, inos []meta.Ino) {
+	y.do(meta.DropSnapshot{Dir: meta.Root, Name: name})
+	for _, ino := range inos {
+		delete(y.want, ino)
+	}
+}
+
+// check ends the session, and lets all background work finish. Then the stores must have just the needed blocks.
+func (y *yesterday) check() {
+	y.t.Helper()
+	y.endSession()
+	y.sweepAll()
+	y.quiet()
+	if err := y.Prune(ctx, &meta.Pruner{}); err != nil {
+		y.t.Fatal(err)
+	}
+	y.quiet()
+	y.sweepAll()
+	y.sameAll(y.want)
+	y.exact(slices.Collect(maps.Keys(y.want))...)
+}
+
+// Random histories with real stores: each kind of background work meets data that only snapshots hold.
+func TestBackgroundWorkKeepsSnapshots(t *testing.T) {
+	y, rng := newYesterday(newRig(t, 5)), testenv.Rand(t)
+	snapshots := map[string][]meta.Ino{}
+	for step := range 300 {
+		i := rng.IntN(6)
+		name := fmt.Sprint("f", i)
+		switch n := rng.IntN(100); {
+		case n < 60:
+			y.set(name, []placement.Layout{two, twoAndOne}[i%2], rng.IntN(40), blocks(1+rng.IntN(20), byte(step)))
+		case n < 66 && y.files[name] != 0:
+			size := rng.IntN(len(y.want[y.files[name]])/blockstore.Size+1) * blockstore.Size
+			y.do(meta.SetAttr{Ino: y.files[name], Mask: meta.SetSize, Size: int64(size)})
+			y.want[y.files[name]] = y.want[y.files[name]][:size]
+		case n < 72 && y.files[name] != 0:
+			y.unlink(name)
+		case n < 86 && snapshots[name] == nil:
+			snapshots[name] = append(y.take(name), 0)
+		case n < 86:
+			y.drop(name, snapshots[name])
+			delete(snapshots, name)
+		case n < 92:
+			y.quiet()
+			y.convert()
+		case n < 95: // a peer is replaced, and repair restores its replicas and shards
+			y.quiet()
+			y.join()
+			y.remove(y.ids[1+rng.IntN(4)])
+			y.quiet()
+		default:
+			y.check()
+		}
+	}
+	for name, inos := range snapshots {
+		y.drop(name, inos)
+		y.check()
+	}
+}
+
+func TestTheSweepSparesWhatATruncationHides(t *testing.T) {
+	y := newYesterday(newRig(t, 2))
+	y.set("f", placement.Layout{Copies: 2, UnitBlocks: 1}, 0, blocks(meta.DropMax+9, 1))
+	y.take("s")
+	y.do(meta.SetAttr{Ino: y.files["f"], Mask: meta.SetSize})
+	y.want[y.files["f"]] = nil
+	y.check()
+}
+
+func TestDefragmentationAddsNoSpaceToASnapshot(t *testing.T) {
+	y := newYesterday(newRig(t, 3))
+	ino := y.file("f", two)
+	y.files["f"], y.want[ino] = ino, y.scatter(ino, 1000, 300)
+	y.take("s")
+	for i := range 100 {
+		y.set("f", two, 700+3*i, blocks(1, 9))
+	}
+	y.check()
+	before, pieces := y.total(), len(y.extents(ino))
+	y.defragment(0)
+	y.check()
+	if y.total() != before || len(y.extents(ino)) > pieces/2 {
+		t.Errorf("%d blocks in %d pieces became %d in %d", before, pieces, y.total(), len(y.extents(ino)))
+	}
+	if bytes, _ := y.defragment(0); bytes != 0 {
+		t.Errorf("%d bytes were rewritten again", bytes)
+	}
+}
+
+func TestDataOfSnapshotsIsEncryptedAndStriped(t *testing.T) {
+	var sealed atomic.Bool
+	ring := crypt.NewRing(func() (map[uint32]crypt.Key, error) {
+		return map[bool]map[uint32]crypt.Key{true: {1: {1}}}[sealed.Load()], nil
+	})
+	y := newYesterday(newRigWith(t, 4, ring))
+	y.set("changed", two, 0, blocks(64, 1))
+	y.set("gone", twoAndOne, 0, blocks(4096, 2))
+	old := y.take("s")
+	y.set("changed", two, 9, blocks(9, 3))
+	y.unlink("gone")
+	y.check()
+	y.convert()
+	sealed.Store(true)
+	ring.Changed()
+	y.encrypt(func() error { return nil })
+	y.convert()
+	y.check()
+	for _, ino := range old {
+		for _, e := range y.extents(ino) {
+			if !e.Location.Sealed() || e.Location.Striped() != y.stat(ino).Layout.Striped() {
+				t.Errorf("inode %x has %+v", ino, e)
+			}
+		}
+	}
+}
+
+func TestReplicasOfSnapshotsAreHealed(t *testing.T) {
+	y := newYesterday(newRig(t, 2))
+	y.set("f", placement.Layout{Copies: 2, UnitBlocks: 8}, 0, blocks(32, 1))
+	old := y.take("s")[0]
+	y.set("f", two, 0, blocks(20, 2))
+	w := newWard(y.rig, 0)
+	for _, e := range y.extents(old) {
+		if e.Off/(8*blockstore.Size)%2 == 0 {
+			y.stores[0].Lose(e.Span.Extent)
+		} else {
+			y.stores[0].Rot(e.Span.Extent, e.Span.First)
+		}
+		w.Suspect(e.Span.Extent, 0)
+	}
+	w.rest(0)
+	w.rest(time.Minute)
+	w.good(old)
+	y.check()
+}
+
+// A power cut takes unsynced bytes from a peer after their records have moved to a shadow.
+func TestUnsyncedDataOfASnapshotIsVerified(t *testing.T) {
+	y := newYesterday(newRig(t, 2))
+	y.set("f", two, 0, blocks(8, 1))
+	y.take("s")
+	y.do(meta.SetAttr{Ino: y.files["f"], Mask: meta.SetSize})
+	y.stores[0].Crash()
+	if lost, damaged := y.verify(0); lost != 1 || damaged != 0 {
+		t.Errorf("%d replicas are lost, and %d extents", lost, damaged)
+	}
+}
