@@ -32,8 +32,9 @@ const page = 256
 
 // directory returns the directory at a path of the drive.
 func (d *drive) directory(path string) (meta.Inode, error) {
-	st, err := d.stat(meta.Root, meta.Dir), error(nil)
-	for name := range strings.SplitSeq(path, "/") {
+	start, rest := d.startOf(path)
+	st, err := d.stat(start, meta.Dir), error(nil)
+	for name := range strings.SplitSeq(rest, "/") {
 		if err == nil && name != "" && name != "." {
 			st, err = d.view.Lookup(st.Ino, name)
 		}

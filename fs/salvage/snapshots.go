@@ -1,0 +1,39 @@
+package salvage
+
+import (
+	"path"
+	"slices"
+	"strings"
+
+	"dfs/fs/meta"
+)
+
+// snapshotsNamed is the number of snapshots that a report names.
+const snapshotsNamed = 3
+
+func pathOf(s meta.Snapshot) string { return path.Join("/", s.Path, meta.SnapshotsName, s.Name) }
+
+// startOf returns the inode from which a path is followed, and the rest of the path. A snapshot is found by the path
+// that its directory had, because the directory may be gone.
+func (d *drive) startOf(where string) (meta.Ino, string) {
+	all, _ := d.view.Snapshots() // if they are lost, the live tree may still have the path
+	for _, s := range slices.Backward(all) {
+		if rest, in := strings.CutPrefix(path.Join("/", where)+"/", pathOf(s)+"/"); in {
+			return s.Root(), rest
+		}
+	}
+	return meta.Root, where
+}
+
+// noteSnapshots tells of the snapshots, because a salvage of the live drive leaves them out.
+func (r *run) noteSnapshots(d *drive) {
+	all, _ := d.view.Snapshots()
+	var paths []string
+	for _, s := range slices.Backward(all[max(0, len(all)-snapshotsNamed):]) {
+		paths = append(paths, printable(pathOf(s)))
+	}
+	if len(all) > 0 {
+		r.report.note("snapshots are not copied; --only copies one of the %d. The newest: %s", len(all),
+			strings.Join(paths, ", "))
+	}
+}

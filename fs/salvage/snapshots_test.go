@@ -1,0 +1,45 @@
+package salvage
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"dfs/cluster/level"
+	"dfs/cluster/state"
+	"dfs/fs/meta"
+)
+
+func TestASnapshotOfARemovedDirectoryIsSalvaged(t *testing.T) {
+	c := newCrashed(t)
+	_, err := c.log.Propose(state.Encode(state.SetLevel{Level: level.Newest}))
+	must(t, err)
+	dir := c.logged(meta.Create{Dir: meta.Root, Name: "work", Type: meta.Dir, Mode: 0o755})
+	sub := c.logged(meta.Create{Dir: dir, Name: "sub", Type: meta.Dir, Mode: 0o755})
+	ino := c.logged(meta.Create{Dir: sub, Name: "f", Type: meta.File, Mode: 0o644})
+	c.committed(ino, "yesterday", c.now)
+	c.logged(meta.TakeSnapshot{Dir: dir, Name: "s", Path: "/work"})
+	c.committed(ino, "and today", c.now)
+	c.journaled(meta.Unlink{Dir: sub, Name: "f"})
+	c.journaled(meta.Rmdir{Dir: dir, Name: "sub"})
+	c.journaled(meta.Rmdir{Dir: meta.Root, Name: "work"})
+
+	r := &run{o: Options{Progress: func(Progress) {}}}
+	r.to, err = newTarget(t.TempDir(), nil)
+	must(t, err)
+	defer r.to.root.Close()
+	d, err := r.applyJournals(t.Context(),
+		&metadata{machine: c.log.Machine(), sources: []*source{{path: c.data, peer: c.log.Peers()[0]}}})
+	must(t, err)
+	if r.noteSnapshots(d); !strings.Contains(strings.Join(r.report.Notes, "\n"), "/work/.snapshots/s") {
+		t.Errorf("%q", r.report.Notes)
+	}
+	top, err := d.directory("work/.snapshots/s/sub/")
+	must(t, err)
+	cp := &copier{run: r, drive: d, blocks: &blocks{buffer: make([]byte, 512)}}
+	must(t, cp.directory(t.Context(), top.Ino, "", "."))
+	if got, err := os.ReadFile(filepath.Join(r.to.path, "f")); err != nil || string(got) != "yesterday" {
+		t.Errorf("%q, %v", got, err)
+	}
+}
