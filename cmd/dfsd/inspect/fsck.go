@@ -38,6 +38,9 @@ func (in *Inspector) Fsck(ctx context.Context, where string, quick bool) (admin.
 	if err == nil {
 		err = f.walk(ctx, where, top)
 	}
+	if err == nil {
+		err = f.shadows(ctx, top)
+	}
 	return f.out, err
 }
 
