@@ -8,6 +8,7 @@ import (
 
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
+	"dfs/net/latency"
 )
 
 // Applied tells up to which index the log is applied here, including entries without proposals, which the machine does
@@ -19,17 +20,19 @@ type Applied struct {
 
 	Quorum func(context.Context) (uint64, error) // returns the newest committed index, confirmed by a quorum
 	advice func() string                         // returns the next step for the user without a quorum; "": unknown
+
+	Stretch func(time.Duration) time.Duration // lengthens time limits on slow machines and links
 }
 
 // NewApplied returns an Applied that begins at the given index.
 func NewApplied(at uint64, quorum func(context.Context) (uint64, error), advice func() string) *Applied {
-	return &Applied{at: at, Quorum: quorum, advice: advice}
+	return &Applied{at: at, Quorum: quorum, advice: advice, Stretch: latency.Unstretched}
 }
 
 // CatchUp returns when this replica includes everything that was committed before the call. It returns fault.CutOff
 // without a majority.
 func (r *Applied) CatchUp(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, r.Stretch(10*time.Second))
 	defer cancel()
 	index, err := r.Quorum(ctx)
 	if err == nil {

@@ -211,7 +211,7 @@ func (m *Manager) endFailed(ctx context.Context) {
 
 // acquireAll acquires inodes. It returns when they can be changed here.
 func (m *Manager) acquireAll(ctx context.Context, all []candidate) error {
-	ctx, cancel := context.WithTimeout(ctx, acquireWait)
+	ctx, cancel := context.WithTimeout(ctx, m.o.Stretch(acquireWait))
 	defer cancel()
 	var op meta.Acquire
 	in := make(map[meta.Ino]meta.Ino, len(all))

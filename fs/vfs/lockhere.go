@@ -322,7 +322,7 @@ func (f *FS) expireReservations() {
 		if !over {
 			continue
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), lockTry)
+		ctx, cancel := context.WithTimeout(context.Background(), f.o.Stretch(lockTry))
 		if err := f.handOver(ctx, k); err != nil {
 			f.o.Log.Info("cannot write the locks of a file to the log yet", "ino", k.ino, "err", err)
 		}
