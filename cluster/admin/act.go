@@ -31,6 +31,8 @@ func actOf(verb string, q question) (a act, ok bool) {
 		a = act{what: "layout set " + q.Text, on: string(q.Path), own: true}
 	case "convert":
 		a = act{what: "layout convert", on: string(q.Path), own: true}
+	case "backup":
+		return q.Backup.act()
 	case "evict":
 		a = act{what: "session evict", on: q.Text}
 	case "leave":

@@ -17,7 +17,7 @@ var asks = []string{"status", "where", "stat", "layout", "conversion", "planlayo
 // Every verb of the control socket is either an administrative act or known to be none.
 func TestEveryVerbHasItsRule(t *testing.T) {
 	full := question{Path: "/d", Text: "start", Yes: true, Token: &TokenAsk{Role: "user"},
-		Remove: &RemoveAsk{Peer: "host-b"}, Care: &Maintenance{Peer: "host-b"},
+		Remove: &RemoveAsk{Peer: "host-b"}, Care: &Maintenance{Peer: "host-b"}, Backup: &backupAsk{Remove: "1"},
 		Drain: &Drain{Peer: "host-b"}, Role: &PeerRole{Peer: "host-b", Role: "user"}}
 	for verb := range (&control{}).verbs() {
 		a, acts := actOf(verb, full)

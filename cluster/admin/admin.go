@@ -82,6 +82,8 @@ type Status struct {
 	Rebalance    Balancing     `json:"rebalance"`
 	Encryption   Encryption    `json:"encryption"`
 	PendingBytes int64         `json:"pending_bytes"` // dirty data on this peer that is not yet placed
+
+	Backups []BackupStatus `json:"backups,omitempty"`
 }
 
 // ClusterStatus is the part of the status that all peers share.

@@ -37,6 +37,7 @@ type question struct {
 	After   uint64        `json:"after,omitempty"` // for events
 	Remove  *RemoveAsk    `json:"remove,omitempty"`
 	Care    *Maintenance  `json:"care,omitempty"`
+	Backup  *backupAsk    `json:"backup,omitempty"`
 	Drain   *Drain        `json:"drain,omitempty"`
 	Role    *PeerRole     `json:"role,omitempty"`
 	Yes     bool          `json:"yes,omitempty"` // for evict, recover, rejoin and encrypt
@@ -102,6 +103,7 @@ func (c *control) verbs() map[string]func(context.Context, question) (any, error
 			}
 			return withSchema(optional(n, func(c Maintainer) (Drain, error) { return c.DrainPeer(ctx, *q.Drain) }))
 		},
+		"backup": c.backup,
 		"rebalance": func(ctx context.Context, q question) (any, error) {
 			return withSchema(optional(n, func(b Balancer) (Rebalance, error) { return b.Rebalance(ctx, q.Text) }))
 		},

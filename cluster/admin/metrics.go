@@ -69,7 +69,7 @@ func statusMetrics(st Status) []Metric {
 			Metric{Name: "dfs_peer_latency_seconds", Help: "Mean time of a block write to the peer.", Labels: labels,
 				Value: float64(p.LatencyNS) / 1e9})
 	}
-	return ms
+	return append(ms, backupMetrics(st.Backups)...)
 }
 
 func one(b bool) float64 {

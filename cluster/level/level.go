@@ -73,6 +73,7 @@ const (
 	//   - A change replaces a ctime or atime that is far in the future, and a cached result from there is not used.
 	//   - Rename and Link give an inode the layout of a safer directory, and Relayout passes it on.
 	//   - A peer whose disk is late asks others to probe theirs (stall.Kind), and may then report that it has stalled.
+	//   - The fact SetBackup records the schedules and results of backups.
 	//   - The op Lose of the control plane ends one attempt of a task.
 	//   - Slow mounts get longer leases (lease.Grant.Extra), and the log has a limit for them.
 	//   - Rename can leave a whiteout, and members of the role User may create whiteouts.

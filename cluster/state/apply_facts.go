@@ -85,6 +85,8 @@ func (a *factApplier) apply(f Fact) ([]byte, error) {
 		return nil, a.setEncryption(f)
 	case SetBalancing:
 		return nil, a.setBalancing(f)
+	case SetBackup:
+		return nil, a.setBackup(f)
 	case AddDataKey:
 		return nil, a.addDataKey(f)
 	case Rewrap:

@@ -142,6 +142,7 @@ func init() {
 	register[SetEncryption]()
 	register[Rewrap]()
 	register[AdmitWithKey]()
+	register[SetBackup]()
 }
 
 func register[T Fact, P interface {

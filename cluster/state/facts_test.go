@@ -32,6 +32,8 @@ func every() []Fact {
 			Planned: true, Until: 9}},
 		SetBalancing{Mask: SetWanted | SetRun, Balancing: Balancing{Held: true, Wanted: true, Began: 1, Ended: 2,
 			Moved: 3, Left: 4, Rest: 5, Note: "x"}},
+		SetBackup{BackupDefined, Backup{ID: BackupID{1}, Peer: cluster.PeerID{2}, Dir: "/d", Repository: "/r", Every: 3,
+			Since: 4, Good: 5, Took: 6, Files: 7, Bytes: 8, Failed: 9, Failures: 10, Cause: "c", Reminded: true}},
 		AddDataKey{DataKey{Generation: 1, Wrapped: []byte("w")}},
 		Rewrap{Generation: 2, Holders: []KeyCopy{{cluster.PeerID{1}, []byte("h")}}, Keys: [][]byte{[]byte("k")},
 			Added: []byte("a")},

@@ -18,6 +18,7 @@ import (
 //	01 'r' session seq      result
 //	01 'w' peer             absence of a member
 //	01 'b'                  balancing
+//	01 'B' id               backup
 //	01 'k' generation       data key, wrapped
 //	01 'K'                  the next data key is due
 //	01 'W'                  generation of the wrapping key
@@ -41,6 +42,7 @@ var (
 	auditPrefix   = []byte{TagFacts, 'u'}
 	lastAuditKey  = []byte{TagFacts, 'U'}
 	balancingKey  = []byte{TagFacts, 'b'}
+	backupPrefix  = []byte{TagFacts, 'B'}
 	absencePrefix = []byte{TagFacts, 'w'}
 	dataKeyPrefix = []byte{TagFacts, 'k'}
 	dataKeyDueKey = []byte{TagFacts, 'K'}
@@ -52,6 +54,8 @@ var (
 func memberKey(id cluster.PeerID) []byte { return append([]byte{TagFacts, 'm'}, id[:]...) }
 
 func absenceKey(id cluster.PeerID) []byte { return append([]byte{TagFacts, 'w'}, id[:]...) }
+
+func backupKey(id BackupID) []byte { return append([]byte{TagFacts, 'B'}, id[:]...) }
 
 func tokenKey(id TokenID) []byte { return append([]byte{TagFacts, 't'}, id[:]...) }
 

@@ -66,6 +66,7 @@ func TestFactsOfMembersWithoutTheRoleAdmin(t *testing.T) {
 		{AddNotice{Notice{Peer: self, Kind: "disk"}}, ok},
 		{AddNotice{Notice{Peer: other, Kind: "disk"}}, no},
 		{SetBalancing{Mask: SetWanted}, no},
+		{SetBackup{Backup: Backup{Peer: self}}, no},
 		{AddDataKey{DataKey{Generation: 1, Wrapped: []byte("w")}}, no},
 		{Rewrap{Generation: 1}, no},
 		{AdmitWithKey{Admit: Admit{Token: TokenID{1}, Member: member(5, "host-e")}}, no},

@@ -12,6 +12,7 @@ import (
 	"dfs/blockstore/pool"
 	"dfs/cluster"
 	"dfs/cluster/admin"
+	"dfs/cluster/backups"
 	"dfs/cluster/datadir"
 	"dfs/cluster/identity"
 	"dfs/cluster/member"
@@ -45,6 +46,7 @@ type Observer struct {
 	Plane     *planehost.Host
 	Rewrites  *rewrite.Jobs
 	Balancer  *Balancer
+	Backups   *backups.Keeper
 	Holdings  member.Holdings
 	Absences  *member.Absences
 	Repairs   *repair.Jobs
@@ -123,6 +125,7 @@ func (o *Observer) Status(context.Context) (admin.Status, error) {
 	o.Absences.Describe(s.Peers)
 	s.Repair.DoneBytes, s.Repair.SecondsLeft = o.Repairs.Progress.Estimate()
 	s.Rebalance = o.Balancer.Progress()
+	s.Backups = o.Backups.BackupStatus()
 	s.Encryption = o.Encrypter.Progress()
 	s.Self.Ready, s.Self.Reason = o.Ready()
 	s.Self.Unmounted = o.Mounted.Unmounted.Load()

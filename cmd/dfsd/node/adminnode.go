@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"dfs/cluster/admin"
+	"dfs/cluster/backups"
 	"dfs/cluster/member"
 	"dfs/cmd/dfsd/inspect"
 )
@@ -16,6 +17,7 @@ type adminNode struct {
 	*member.Membership
 	*member.Maintenance
 	*inspect.Balancer
+	*backups.Keeper
 	*member.Beacons
 	*inspect.Auditor
 	admin.Recovering

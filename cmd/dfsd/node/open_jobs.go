@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"dfs/cluster/backups"
 	"dfs/cmd/dfsd/inspect"
 	"dfs/fs/repair"
 	"dfs/fs/rewrite"
@@ -37,6 +38,9 @@ func (n *Node) openJobs() {
 		SurplusAfter: n.cfg.SurplusAfter, BalanceAfter: n.cfg.BalanceAfter,
 		DefragAfter: n.cfg.Calm, ConvertAfter: n.cfg.StripeAfter,
 	})
+	n.Keeper = &backups.Keeper{Self: n.id.ID(), Levels: n.store.Machine, Facts: n.store.Facts, Propose: n.store.Propose,
+		Member: n.roster.Member, Serving: n.started.Load, Event: n.events.Add,
+		Secrets: backups.Secrets{Data: n.data.Path, Cipher: n.data.Cipher}}
 	n.Maintenance.Copying = func() *float64 { _, left := n.repairs.Progress.Estimate(); return left }
 	n.Balancer = &inspect.Balancer{Store: n.store, Jobs: n.rewrites}
 	n.Encrypter = &inspect.Encrypter{ID: n.id, Store: n.store, Levels: n.levels, Jobs: n.rewrites, Roster: n.roster,
@@ -44,6 +48,6 @@ func (n *Node) openJobs() {
 }
 
 func (n *Node) runJobs(ctx context.Context) error {
-	n.lead.jobs.Run(ctx, slices.Concat(n.repairs.Jobs(), n.rewrites.Jobs())...)
+	n.lead.jobs.Run(ctx, slices.Concat(n.Keeper.Jobs(), n.repairs.Jobs(), n.rewrites.Jobs())...)
 	return nil
 }

@@ -1,0 +1,188 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"dfs/cluster/fault"
+)
+
+// BackupKeeper is implemented by nodes that keep the records of backups. Other processes make the backups, and report
+// to it. All methods return fault.Unsupported while the cluster has peers that do not know backups.
+type BackupKeeper interface {
+	// Backups returns the backups of all peers.
+	Backups(ctx context.Context) (Backups, error)
+	// SetBackup adds a backup of this peer, or changes its schedule.
+	SetBackup(ctx context.Context, plan BackupPlan) (Backup, error)
+	// BackupAccess returns the secrets of a schedule of this peer.
+	BackupAccess(ctx context.Context, id string) (BackupAccess, error)
+	// ReportBackup notes the progress or the end of a run. It returns fault.NotExist if the backup was removed.
+	ReportBackup(ctx context.Context, r BackupReport) error
+	// RemoveBackup removes the record and the schedule of a backup of any peer.
+	RemoveBackup(ctx context.Context, id string) error
+}
+
+// States of a backup, the worst first.
+const (
+	BackupOverdue = "overdue" // its schedule should have made a newer complete run by now
+	BackupFailed  = "failed"  // the last run failed, or was incomplete
+	BackupNone    = "none"    // no run has ended yet
+	BackupGood    = "good"
+)
+
+// BackupStatus is the part of a backup that every user may see. It names no file and no repository.
+type BackupStatus struct {
+	ID           string     `json:"id"`
+	Peer         string     `json:"peer"` // name of the peer that makes it
+	State        string     `json:"state"`
+	EverySeconds float64    `json:"every_seconds"`         // 0: there is no schedule
+	LastGood     *time.Time `json:"last_good,omitempty"`   // time of the files in the last complete run
+	AgeSeconds   *float64   `json:"age_seconds,omitempty"` // of LastGood
+	Failures     int        `json:"failures"`              // since then
+	FailedAt     *time.Time `json:"failed_at,omitempty"`
+	Cause        string     `json:"cause,omitempty"` // of the last failure
+	Next         *time.Time `json:"next,omitempty"`  // when the schedule wants the next run; may have passed
+
+	Running *BackupProgress `json:"running,omitempty"` // only the peer that makes the backup knows it
+}
+
+// InTrouble reports whether the backup needs a person's attention.
+func (s BackupStatus) InTrouble() bool { return s.State == BackupFailed || s.State == BackupOverdue }
+
+// Backup is one directory that one peer copies to one repository.
+type Backup struct {
+	BackupStatus
+	Path       Path   `json:"path"`
+	Repository Path   `json:"repository"`
+	Here       bool   `json:"here"`             // the peer that answers makes it
+	Files      int64  `json:"files"`            // in the last complete run
+	Bytes      int64  `json:"bytes"`            // likewise
+	Detail     string `json:"detail,omitempty"` // the whole message of the last failure, if this daemon has it
+}
+
+// Backups is the output of `dfsctl backup list`.
+type Backups struct {
+	Schema  int      `json:"schema"`
+	Backups []Backup `json:"backups"`
+}
+
+// BackupProgress is the progress of a run. The totals grow until all files are counted.
+type BackupProgress struct {
+	FilesDone   int64 `json:"files_done"`
+	Files       int64 `json:"files"`
+	BytesDone   int64 `json:"bytes_done"`
+	Bytes       int64 `json:"bytes"`
+	SecondsLeft int64 `json:"seconds_left,omitempty"` // absent: unknown
+}
+
+// BackupPlan describes a backup of this peer.
+type BackupPlan struct {
+	Path       Path          `json:"path"`
+	Repository Path          `json:"repository"`
+	Every      time.Duration `json:"every_ns"` // 0: no schedule
+	Access     BackupAccess  `json:"access"`   // stored only for a schedule, and only on this peer
+}
+
+// BackupAccess is all that a run needs to open a repository.
+type BackupAccess struct {
+	Program  string   `json:"program"` // path of restic
+	Password []byte   `json:"password"`
+	Env      []string `json:"env"` // NAME=VALUE, such as the keys for S3
+}
+
+// Format keeps the secrets out of logs.
+func (BackupAccess) Format(f fmt.State, _ rune) { fmt.Fprint(f, "redacted") }
+
+// BackupReport is news of a run: Progress, a failure with its Cause, or else its success.
+type BackupReport struct {
+	ID       string          `json:"id"`
+	Progress *BackupProgress `json:"progress,omitempty"`
+
+	Cause  string `json:"cause,omitempty"` // for all users of all peers, so it names no file
+	Detail string `json:"detail,omitempty"`
+
+	Taken time.Time `json:"taken,omitzero"` // time of the snapshot that was copied
+	Files int64     `json:"files,omitempty"`
+	Bytes int64     `json:"bytes,omitempty"`
+}
+
+// backupAsk is the question of the verb "backup". One field is set, or none for the list.
+type backupAsk struct {
+	Set    *BackupPlan   `json:"set,omitempty"`
+	Access string        `json:"access,omitempty"`
+	Report *BackupReport `json:"report,omitempty"`
+	Remove string        `json:"remove,omitempty"`
+}
+
+func (c *control) backup(ctx context.Context, q question) (any, error) {
+	return optional(c.node, func(k BackupKeeper) (any, error) {
+		switch ask := q.Backup; {
+		case ask == nil:
+			return withSchema(k.Backups(ctx))
+		case ask.Set != nil:
+			return k.SetBackup(ctx, *ask.Set)
+		case ask.Access != "":
+			return k.BackupAccess(ctx, ask.Access)
+		case ask.Report != nil:
+			return nil, k.ReportBackup(ctx, *ask.Report)
+		case ask.Remove != "":
+			return nil, k.RemoveBackup(ctx, ask.Remove)
+		}
+		return nil, fault.New("backup", fault.Invalid, "which backup?")
+	})
+}
+
+// act returns the administrative act in a question about backups, if there is one.
+func (ask *backupAsk) act() (act, bool) {
+	switch {
+	case ask == nil:
+		return act{}, false
+	case ask.Set != nil && ask.Set.Every > 0:
+		return act{what: "backup run --every " + ask.Set.Every.String(), on: Plain(string(ask.Set.Path))}, true
+	case ask.Set != nil:
+		return act{what: "backup run", on: Plain(string(ask.Set.Path))}, true
+	}
+	return act{what: "backup remove", on: Plain(ask.Remove)}, ask.Remove != ""
+}
+
+func backupMetrics(all []BackupStatus) (ms []Metric) {
+	troubled := 0.0
+	for _, b := range all {
+		troubled += one(b.InTrouble())
+		labels := []Label{{"backup", b.ID}, {"name", b.Peer}}
+		ms = append(ms,
+			Metric{Name: "dfs_backup_failures", Help: "Failed runs of the backup since its last good one.",
+				Labels: labels, Value: float64(b.Failures)},
+			Metric{Name: "dfs_backup_overdue", Help: "1 while the backup is older than its schedule allows.",
+				Labels: labels, Value: one(b.State == BackupOverdue)})
+		if b.AgeSeconds != nil {
+			ms = append(ms, Metric{Name: "dfs_backup_age_seconds", Help: "Age of the files in the last good backup.",
+				Labels: labels, Value: *b.AgeSeconds})
+		}
+	}
+	return append(ms, Metric{Name: "dfs_backups_in_trouble", Help: "Backups that have failed or are overdue.",
+		Value: troubled})
+}
+
+var _ BackupKeeper = (*Client)(nil)
+
+func (c *Client) Backups(ctx context.Context) (b Backups, err error) {
+	return b, c.ask(ctx, "backup", question{}, &b)
+}
+
+func (c *Client) SetBackup(ctx context.Context, plan BackupPlan) (b Backup, err error) {
+	return b, c.ask(ctx, "backup", question{Backup: &backupAsk{Set: &plan}}, &b)
+}
+
+func (c *Client) BackupAccess(ctx context.Context, id string) (a BackupAccess, err error) {
+	return a, c.ask(ctx, "backup", question{Backup: &backupAsk{Access: id}}, &a)
+}
+
+func (c *Client) ReportBackup(ctx context.Context, r BackupReport) error {
+	return c.ask(ctx, "backup", question{Backup: &backupAsk{Report: &r}}, nil)
+}
+
+func (c *Client) RemoveBackup(ctx context.Context, id string) error {
+	return c.ask(ctx, "backup", question{Backup: &backupAsk{Remove: id}}, nil)
+}

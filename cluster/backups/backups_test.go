@@ -1,0 +1,150 @@
+package backups
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"testing"
+	"time"
+
+	"dfs/blockstore/crypt"
+	"dfs/blockstore/kv/mem"
+	"dfs/cluster"
+	"dfs/cluster/admin"
+	"dfs/cluster/fault"
+	"dfs/cluster/level"
+	"dfs/cluster/state"
+	"dfs/cluster/state/statetest"
+)
+
+const day = 24 * time.Hour
+
+func TestSchedules(t *testing.T) {
+	now := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
+	ago := func(d time.Duration) int64 { return now.Add(-d).UnixNano() }
+	for name, x := range map[string]struct {
+		b     state.Backup
+		state string
+		next  time.Duration
+	}{
+		"new":             {state.Backup{Since: ago(time.Hour)}, admin.BackupNone, 0},
+		"never completed": {state.Backup{Since: ago(2 * day)}, admin.BackupOverdue, 0},
+		"fresh":           {state.Backup{Good: ago(time.Hour)}, admin.BackupGood, 23 * time.Hour},
+		"a little late":   {state.Backup{Good: ago(26 * time.Hour)}, admin.BackupGood, 0},
+		"its peer is off": {state.Backup{Good: ago(31 * time.Hour)}, admin.BackupOverdue, 0},
+		"slow":            {state.Backup{Good: ago(31 * time.Hour), Took: int64(8 * time.Hour)}, admin.BackupGood, 0},
+		"failed once":     {state.Backup{Good: ago(day), Failed: ago(0), Failures: 1}, admin.BackupFailed, time.Minute},
+		"failed often": {state.Backup{Good: ago(9 * day), Failed: ago(0), Failures: 200},
+			admin.BackupOverdue, time.Hour},
+		"wrong clock": {state.Backup{Good: ago(-300 * day)}, admin.BackupOverdue, 0},
+	} {
+		x.b.Every = int64(day)
+		if s := judge(x.b, "a", now); s.State != x.state || s.Next.Sub(now) != x.next {
+			t.Errorf("%s: %s, next in %v; want %s, %v", name, s.State, s.Next.Sub(now), x.state, x.next)
+		}
+	}
+	if s := judge(state.Backup{Good: ago(400 * day)}, "a", now); s.State != admin.BackupGood || s.Next != nil ||
+		LastGood(s) != "the last good one is 400d old" {
+		t.Errorf("without a schedule: %+v", s)
+	}
+}
+
+// keepers returns the keepers of two peers, and the kinds of their events.
+func keepers(t *testing.T, at uint32) (a, b *Keeper, events *[]string) {
+	t.Helper()
+	log, err := statetest.New(mem.New(), nil, 2, 1, time.Now)
+	if err != nil {
+		t.Fatal(err)
+	}
+	propose := func(_ context.Context, f state.Fact) ([]byte, error) {
+		raw, err := log.Propose(state.Encode(f))
+		if err != nil {
+			return nil, err
+		}
+		return state.DecodeResult(raw)
+	}
+	if _, err := propose(t.Context(), state.SetLevel{Level: at}); err != nil {
+		t.Fatal(err)
+	}
+	events = new([]string)
+	keeper := func(i int) *Keeper {
+		return &Keeper{Self: log.Peers()[i], Levels: log.Machine(), Propose: propose,
+			Facts: func(fn func(state.View) error) error {
+				r, _ := log.Machine().At(0)
+				defer r.Close()
+				return fn(state.NewView(r))
+			},
+			Member:  func(cluster.PeerID) (cluster.Member, bool) { return cluster.Member{}, false },
+			Serving: func() bool { return true },
+			Event:   func(kind, _ string, _ ...any) { *events = append(*events, kind) },
+			Secrets: Secrets{t.TempDir(), crypt.NewLocal(crypt.NewKey())},
+		}
+	}
+	return keeper(0), keeper(1), events
+}
+
+var plan = admin.BackupPlan{Path: "/photos", Repository: "/mnt/usb", Every: day,
+	Access: admin.BackupAccess{Password: []byte("open sesame"), Env: []string{"AWS_SECRET_ACCESS_KEY=hidden"}}}
+
+func TestLifeOfABackup(t *testing.T) {
+	a, b, events := keepers(t, level.Safety)
+	ctx := t.Context()
+	must := func(errs ...error) {
+		t.Helper()
+		if err := errors.Join(errs...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	doc, err := a.SetBackup(ctx, plan)
+	must(err)
+	id := doc.ID
+	stored, err := os.ReadFile(a.Secrets.path(id))
+	if must(err); bytes.Contains(stored, []byte("hidden")) {
+		t.Error("the secrets are stored plain")
+	}
+	got, err := a.BackupAccess(ctx, id)
+	if must(err); string(got.Password) != "open sesame" || fmt.Sprintf("%+v", got) != "redacted" {
+		t.Errorf("the password is %q, and printed as %+v", got.Password, got)
+	}
+	if _, err := b.BackupAccess(ctx, id); !errors.Is(err, fault.Refused) {
+		t.Errorf("another peer: %v", err)
+	}
+
+	failure, later := admin.BackupReport{ID: id, Cause: "why", Detail: "/photos/x"}, time.Now().Add(2*day)
+	must(a.ReportBackup(ctx, failure), a.ReportBackup(ctx, failure), b.remind(ctx, time.Now()))
+	all, err := b.Backups(ctx)
+	if s := all.Backups[0]; err != nil || s.State != admin.BackupFailed || s.Failures != 2 || s.Detail != "" || s.Here {
+		t.Errorf("after two failures, elsewhere: %+v, %v", s, err)
+	}
+	must(b.remind(ctx, later), a.remind(ctx, later))
+	must(a.ReportBackup(ctx, admin.BackupReport{ID: id, Taken: time.Now()}))
+	if s := b.BackupStatus()[0]; s.State != admin.BackupGood || s.Failures != 0 || s.Cause != "" {
+		t.Errorf("after a good run: %+v", s)
+	}
+	must(b.remind(ctx, later))
+	want := []string{"backup failed", "backup overdue", "backup done", "backup overdue"}
+	if !slices.Equal(*events, want) {
+		t.Errorf("events %q, want %q", *events, want)
+	}
+
+	if must(a.eraseUnused()); len(Scheduled(a.Secrets.Data)) != 1 {
+		t.Error("the secrets of a schedule are gone")
+	}
+	if must(b.RemoveBackup(ctx, id), a.eraseUnused()); len(Scheduled(a.Secrets.Data)) != 0 {
+		t.Error("the secrets outlive the schedule")
+	}
+	if err := a.ReportBackup(ctx, failure); !errors.Is(err, fault.NotExist) {
+		t.Errorf("a report after the removal: %v", err)
+	}
+}
+
+func TestBackupsWaitForAllPeers(t *testing.T) {
+	a, _, _ := keepers(t, level.Safety-1)
+	if _, err := a.SetBackup(t.Context(), plan); !errors.Is(err, fault.Unsupported) ||
+		Scheduled(a.Secrets.Data) != nil {
+		t.Errorf("%v, with the secrets %v", err, Scheduled(a.Secrets.Data))
+	}
+}

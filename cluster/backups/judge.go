@@ -1,0 +1,93 @@
+package backups
+
+import (
+	"fmt"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/state"
+)
+
+const (
+	retryMin = time.Minute // pause after the first failure; it doubles with each further one
+	retryMax = time.Hour
+	// clocksApart is how far a recorded time may be in the future. A later one came from a wrong clock, and must not
+	// put off backups until then.
+	clocksApart = 10 * time.Minute
+)
+
+// believed returns a recorded time, or the year 1970 if it is far in the future.
+func believed(ns int64, now time.Time) time.Time {
+	if t := time.Unix(0, ns); t.Sub(now) <= clocksApart {
+		return t.UTC()
+	}
+	return time.Unix(0, 0).UTC()
+}
+
+// nextRun returns when a schedule wants its next run, which is now if it has missed one.
+func nextRun(b state.Backup, now time.Time) time.Time {
+	every := time.Duration(b.Every)
+	next := believed(b.Good, now).Add(every)
+	if b.Failures > 0 {
+		next = believed(b.Failed, now).Add(min(retryMin<<min(b.Failures-1, 16), retryMax, every))
+	}
+	if b.Good == 0 && b.Failures == 0 || next.Before(now) {
+		return now.UTC()
+	}
+	return next
+}
+
+// overdue reports whether a schedule should have completed a newer run. It needs no news from the peer that makes the
+// backup. The grace allows for a run that begins late, and takes twice as long as the last one.
+func overdue(b state.Backup, now time.Time) bool {
+	every := time.Duration(b.Every)
+	age := min(now.Sub(believed(b.Good, now)), now.Sub(believed(b.Since, now)))
+	return every > 0 && age-every > every/4+2*time.Duration(b.Took)+retryMin
+}
+
+// judge returns the status of a backup that the named peer makes.
+func judge(b state.Backup, peer string, now time.Time) admin.BackupStatus {
+	s := admin.BackupStatus{ID: idText(b.ID), Peer: peer, State: admin.BackupNone,
+		EverySeconds: time.Duration(b.Every).Seconds(), Failures: int(b.Failures), Cause: b.Cause}
+	if good := believed(b.Good, now); good.UnixNano() != 0 {
+		s.State, s.LastGood, s.AgeSeconds = admin.BackupGood, &good, new(max(0, now.Sub(good).Seconds()))
+	}
+	if b.Failures > 0 {
+		s.State, s.FailedAt = admin.BackupFailed, new(time.Unix(0, b.Failed).UTC())
+	}
+	if b.Every > 0 {
+		s.Next = new(nextRun(b, now))
+	}
+	if overdue(b, now) {
+		s.State = admin.BackupOverdue
+	}
+	return s
+}
+
+// LastGood tells people the age of the last good run.
+func LastGood(s admin.BackupStatus) string {
+	if s.AgeSeconds == nil {
+		return "there is no good one yet"
+	}
+	return fmt.Sprintf("the last good one is %s old", Span(*s.AgeSeconds))
+}
+
+// Span formats a time for people, with at most two units: "45s", "3h20m", "2d4h".
+func Span(seconds float64) string {
+	n := int64(seconds)
+	units := []struct {
+		name    string
+		seconds int64
+	}{{"d", 86400}, {"h", 3600}, {"m", 60}, {"s", 1}}
+	for i, u := range units[:3] {
+		if n < u.seconds {
+			continue
+		}
+		text, small := fmt.Sprint(n/u.seconds, u.name), units[i+1]
+		if rest := n % u.seconds / small.seconds; rest > 0 {
+			text += fmt.Sprint(rest, small.name)
+		}
+		return text
+	}
+	return fmt.Sprint(n, "s")
+}

@@ -1,0 +1,72 @@
+package backups
+
+import (
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"dfs/blockstore/crypt"
+	"dfs/blockstore/disk"
+	"dfs/cluster/admin"
+	"dfs/cluster/fault"
+	"dfs/cluster/identity"
+)
+
+// Folder is the part of a data directory with the secrets of schedules, the locks of runs, and restic's cache.
+const Folder = "backups"
+
+const secretSuffix = ".secret"
+
+// Secrets stores what the schedules of this peer need to open their repositories. The files are encrypted with a key
+// that is derived from the peer's private key, so a lock of that key also protects the backups.
+type Secrets struct {
+	Data   string // the data directory
+	Cipher *crypt.Local
+}
+
+// Scheduled returns the ids of the backups whose secrets are in a data directory.
+func Scheduled(data string) (ids []string) {
+	entries, _ := os.ReadDir(filepath.Join(data, Folder)) // a schedule that cannot run becomes overdue
+	for _, e := range entries {
+		if id, ok := strings.CutSuffix(e.Name(), secretSuffix); ok {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+func (s Secrets) path(id string) string { return filepath.Join(s.Data, Folder, id+secretSuffix) }
+
+func (s Secrets) save(id string, a admin.BackupAccess) error {
+	plain, err := json.Marshal(a)
+	if err != nil {
+		return err
+	}
+	dir, name := filepath.Split(s.path(id))
+	if err := errors.Join(os.MkdirAll(dir, 0o700), disk.Dir(s.Data).Sync()); err != nil {
+		return fault.Because("save the password of the backup", fault.Other, err)
+	}
+	return identity.WriteFile(dir, name, s.Cipher.Seal(nil, plain, []byte(name)))
+}
+
+func (s Secrets) load(id string) (a admin.BackupAccess, err error) {
+	raw, err := os.ReadFile(s.path(id))
+	if err == nil {
+		raw, err = s.Cipher.Open(nil, raw, []byte(id+secretSuffix))
+	}
+	if err == nil {
+		err = json.Unmarshal(raw, &a)
+	}
+	return a, fault.Advise(fault.Because("read the password of the backup", fault.Other, err),
+		"give it again: dfsctl backup run DIR --to REPOSITORY --every 24h --password-file FILE")
+}
+
+func (s Secrets) erase(id string) error {
+	if err := os.Remove(s.path(id)); !errors.Is(err, fs.ErrNotExist) {
+		return fault.Because("delete the password of the backup", fault.Other, err)
+	}
+	return nil
+}

@@ -1,0 +1,146 @@
+package state
+
+import (
+	"dfs/cluster"
+	"dfs/cluster/fault"
+	"dfs/cluster/level"
+	"dfs/net/wire"
+)
+
+// Limits of backups. They are part of the format.
+const (
+	BackupsMax    = 256  // in the cluster; beyond it, SetBackup returns fault.Quota
+	BackupPathMax = 4096 // bytes in the path of a directory or repository
+)
+
+// BackupID identifies a Backup.
+type BackupID [4]byte
+
+// Backup records that a peer copies a directory to a repository outside the drive, and the results. It contains no
+// secret. Times are UTC nanoseconds.
+type Backup struct {
+	ID         BackupID
+	Peer       cluster.PeerID
+	Dir        string
+	Repository string
+	Every      int64 // nanoseconds between two runs; 0: there is no schedule
+	Since      int64 // when the schedule began
+
+	Good  int64 // time of the files in the last complete run; 0: there was none
+	Took  int64 // nanoseconds that this run took
+	Files int64
+	Bytes int64
+
+	Failed   int64  // end of the last failed run
+	Failures uint32 // since the last complete run
+	Cause    string // of the last failure; it names no file
+
+	Reminded bool // an event has said that the next complete run is overdue
+}
+
+// BackupChange is the kind of a SetBackup. The numbers are in logs: append only.
+type BackupChange uint8
+
+// The changes, and the fields that they take besides ID.
+const (
+	BackupDefined  BackupChange = iota // Peer, Dir, Repository, Every, Since; it creates the record if necessary
+	BackupGood                         // Good, Took, Files, Bytes
+	BackupFailed                       // Failed, Cause
+	BackupReminded                     // Good, which must still be that of the record
+	BackupRemoved
+)
+
+// SetBackup changes the record of a backup. It returns fault.NotExist if there is none, and fault.Conflict if the id
+// belongs to another backup, or if a reminder is no longer needed.
+type SetBackup struct {
+	Change BackupChange
+	Backup
+}
+
+func (SetBackup) fact() byte    { return 18 }
+func (SetBackup) level() uint32 { return level.Safety }
+
+func (s *SetBackup) fields(f *wire.Fields) {
+	wire.Byte(f, &s.Change)
+	s.Backup.fields(f)
+}
+
+func (b *Backup) fields(f *wire.Fields) {
+	wire.Fixed(f, b.ID[:])
+	wire.Fixed(f, b.Peer[:])
+	wire.String(f, &b.Dir, BackupPathMax)
+	wire.String(f, &b.Repository, BackupPathMax)
+	wire.Ints(f, &b.Every, &b.Since, &b.Good, &b.Took, &b.Files, &b.Bytes, &b.Failed)
+	wire.Uint32s(f, &b.Failures)
+	wire.Clipped(f, &b.Cause, textMax)
+	wire.Bools(f, &b.Reminded)
+}
+
+func (a *factApplier) setBackup(f SetBackup) error {
+	b, known, err := View{r: a.tx}.Backup(f.ID)
+	switch {
+	case err != nil:
+		return err
+	case !known && f.Change != BackupDefined:
+		return fault.New("backup", fault.NotExist, "%x", f.ID)
+	case !known:
+		all, err := View{r: a.tx}.Backups()
+		if err != nil {
+			return err
+		}
+		if len(all) >= BackupsMax {
+			return fault.New("backup", fault.Quota, "the cluster has %d backups", len(all))
+		}
+		b = Backup{ID: f.ID, Peer: f.Peer, Dir: f.Dir, Repository: f.Repository}
+	}
+	switch f.Change {
+	case BackupDefined:
+		if b.Peer != f.Peer || b.Dir != f.Dir || b.Repository != f.Repository {
+			return fault.New("backup", fault.Conflict, "another backup has the id %x", f.ID)
+		}
+		if b.Every == 0 { // a schedule that is set again stays overdue
+			b.Since, b.Reminded = f.Since, false
+		}
+		b.Every = f.Every
+	case BackupGood:
+		b.Good, b.Took, b.Files, b.Bytes = f.Good, f.Took, f.Files, f.Bytes
+		b.Failed, b.Failures, b.Cause, b.Reminded = 0, 0, "", false
+	case BackupFailed:
+		b.Failed, b.Failures, b.Cause = f.Failed, b.Failures+1, f.Cause
+	case BackupReminded:
+		if b.Reminded || b.Good != f.Good {
+			return fault.New("backup", fault.Conflict, "%x needs no reminder", f.ID)
+		}
+		b.Reminded = true
+	case BackupRemoved:
+		return a.tx.Delete(backupKey(f.ID))
+	default:
+		return invalid("change %d of a backup", f.Change)
+	}
+	return a.tx.Set(backupKey(f.ID), wire.AppendFields(nil, b.fields))
+}
+
+// Backup returns the record of one backup.
+func (v View) Backup(id BackupID) (b Backup, known bool, err error) {
+	raw, known, err := v.r.Get(backupKey(id))
+	if err != nil || !known {
+		return Backup{}, false, err
+	}
+	err = wire.ReadFields(raw, b.fields)
+	return b, err == nil, corrupt("backup", err)
+}
+
+// Backups returns the records of all backups, ordered by id.
+func (v View) Backups() (all []Backup, err error) {
+	var failed error
+	err = v.r.Scan(backupPrefix, nil, func(_, raw []byte) bool {
+		var b Backup
+		failed = corrupt("backup", wire.ReadFields(raw, b.fields))
+		all = append(all, b)
+		return failed == nil
+	})
+	if err == nil {
+		err = failed
+	}
+	return all, err
+}
