@@ -77,7 +77,7 @@ func TestSizesAndEventsOnAnotherMachine(t *testing.T) {
 	if !slices.Equal(got, want) || !changed {
 		t.Errorf("%q, want %q; the write was seen: %v", got, want, changed)
 	}
-	out, code := p.Ctl("watch", p.Path("top", "new"), "--from", fmt.Sprint(root.Changed), "--count", "2")
+	out, code := p.Ctl("watch", p.Path("top", "new"), "--from", fmt.Sprint(root.Changed+1), "--count", "2")
 	if code != 0 || !strings.Contains(out, ` create "/top/new/a\nb\xff"`) {
 		t.Errorf("earlier events: exit code %d, %s", code, out)
 	}

@@ -11,9 +11,9 @@ func (v *Image) StatEach(inos []Ino, fn func(i int, n Inode)) error {
 		for end < len(inos) && inos[end]-inos[end-1] <= nearInodes {
 			end++
 		}
-		if end-i < nearInodes {
+		if end-i < nearInodes || inos[i].InSnapshot() {
 			for ; i < end; i++ {
-				n, ok, err := getInode(v.r, inos[i])
+				n, ok, err := v.r.inode(inos[i])
 				if err != nil {
 					return err
 				}

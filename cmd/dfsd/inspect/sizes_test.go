@@ -78,8 +78,15 @@ func TestSizes(t *testing.T) {
 	for i := range 130 {
 		d.file(holes, fmt.Sprint(i), meta.SizeMax)
 	}
+	d.do(meta.TakeSnapshot{Dir: top, Name: "s", Path: "/top"})
 	v := meta.NewView(d.Machine().At(0))
 	defer v.Close()
+	if got, err := sizesOf(t.Context(), v, caller{}, "/top/.snapshots", 1); err != nil || got.Bytes != 547 {
+		t.Errorf("the snapshots: %+v, %v", got, err)
+	}
+	if _, err := watchedPath(v, caller{}, "/top/.snapshots"); !errors.Is(err, fault.Invalid) {
+		t.Errorf("watch of the snapshots: %v", err)
+	}
 	ann := newCaller(admin.Caller{UID: 1000, Groups: []uint32{1000, 50}}, cluster.Admin)
 	bob := newCaller(admin.Caller{UID: 1001}, cluster.Admin)
 	squashed := newCaller(admin.Caller{Groups: []uint32{0, 50}}, cluster.User)

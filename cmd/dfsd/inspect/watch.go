@@ -92,6 +92,8 @@ func watchedPath(v *meta.Image, who caller, at string) (string, error) {
 	switch {
 	case err != nil:
 		return "", err
+	case n.Ino.InSnapshot():
+		return "", fault.New("watch", fault.Invalid, "%q is in a snapshot, which never changes", at)
 	case n.Type == meta.Dir:
 		if err := who.need(v, n, mayList, at); err != nil {
 			return "", err
