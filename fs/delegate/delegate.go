@@ -172,6 +172,7 @@ type Manager struct {
 	work          chan struct{} // capacity 1: there are ops to send
 	urgent        chan struct{} // capacity 1: a caller waits for queued ops
 	syncing       atomic.Int32  // fsyncs in progress
+	through       atomic.Int32  // callers of WriteThrough
 	nearLimit     chan struct{} // capacity 1: there are nearly too many delegations
 	acquireWanted chan struct{} // capacity 1: there is a directory to take
 }

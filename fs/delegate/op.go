@@ -80,10 +80,10 @@ func (m *Manager) do(ctx context.Context, op meta.Op, below apply) (meta.Result,
 		n, fills := m.numberOf(op)
 		r, stale, err := m.tryLocally(op, t, n, fills)
 		var w *waiter
-		// Usually the caller is answered at once. It must wait for the log in two cases. The first is a lost lease: the
-		// delegations may have ended, so the log may refuse the op. The second is an op in a directory that existed
-		// before it was delegated (see mustLog).
-		if err == nil && (!m.leased() || m.mustLog(op, t)) {
+		// Usually the caller is answered at once. It must wait for the log in three cases. The first is a lost lease:
+		// the delegations may have ended, so the log may refuse the op. The second is an op in a directory that existed
+		// before it was delegated (see mustLog). The third is WriteThrough.
+		if err == nil && (!m.leased() || m.mustLog(op, t) || m.through.Load() > 0 && !fills) {
 			w = m.waitLocked(n, n)
 		}
 		m.mu.Unlock()
@@ -110,6 +110,13 @@ func (m *Manager) do(ctx context.Context, op meta.Op, below apply) (meta.Result,
 		}
 		return r, err
 	}
+}
+
+// WriteThrough makes the caller of every op wait until the op is in the log, until end is called. The delayed commit of
+// a closed file does not wait: its slot is older, so a WaitLogged after this call covers it.
+func (m *Manager) WriteThrough() (end func()) {
+	m.through.Add(1)
+	return func() { m.through.Add(-1) }
 }
 
 // awaitOutcome waits until the log has accepted or refused a queued op. If ctx ends while the outcome of a commit is

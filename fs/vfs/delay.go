@@ -26,6 +26,7 @@ type delayedFlushes struct {
 	// stuck is set if a file that was restored from the journal after a crash could not be flushed. The replay of the
 	// journal (FS.Redo) then no longer waits for flushes.
 	stuck atomic.Bool
+	off   atomic.Int32 // callers of FS.WriteThrough
 }
 
 func (d *delayedFlushes) any() bool {
@@ -53,7 +54,7 @@ func (f *FS) delay(n *node) bool {
 		return false
 	}
 	at := f.lockNode(n)
-	delayed := n.file.Delay(at) && f.writeRecords(n)
+	delayed := f.delayed.off.Load() == 0 && n.file.Delay(at) && f.writeRecords(n)
 	add := delayed && n.file.Queue()
 	c := closedFile{node: n, at: f.o.Now()}
 	if add {

@@ -48,6 +48,10 @@ func FuzzNote(f *testing.F) {
 func FuzzRecall(f *testing.F) {
 	f.Add((&Recall{Session: 3, Ino: 1 << 60}).Append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
+		var flush, same Flush
+		if flush.Decode(b) == nil && (same.Decode(flush.Append(nil)) != nil || same != flush) {
+			t.Fatalf("%+v became %+v", flush, same)
+		}
 		var m, again Recall
 		if m.Decode(b) != nil {
 			return

@@ -1,0 +1,203 @@
+package drive
+
+import (
+	"context"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/clock"
+	"dfs/cluster/fault"
+	"dfs/cluster/roster"
+	"dfs/cluster/state"
+	"dfs/fs/drive/message"
+	"dfs/net/peer"
+	"dfs/net/wire"
+)
+
+const (
+	answerWithin = 10 * time.Second // for a peer that answers pings
+	silentWithin = time.Second      // for a peer that does not
+	silentLook   = 50 * time.Millisecond
+	holdMax      = 3 * answerWithin // a hold ends by itself after this time, in case its end is lost
+	holdsMax     = 256              // holds of one mount at a time
+)
+
+// Flushes brings the changes that mounts have answered into the log, without ending their delegations. A recall would
+// do that too, but it suspends the delegations for minutes. Flushes needs level.Safety.
+type Flushes struct {
+	Self    cluster.PeerID
+	Net     *peer.Net
+	Store   *Store
+	Roster  *roster.Roster
+	Mounted *Mount
+
+	mu    sync.Mutex
+	holds map[uint64]func() // ends a hold of this mount
+}
+
+// All returns when the state of this peer has every change that a mount had answered before the call, apart from bytes
+// in open files. missed names the peers for which that is not certain.
+func (f *Flushes) All(ctx context.Context) (missed []string, err error) {
+	peers, err := f.running()
+	if err != nil {
+		return nil, err
+	}
+	return f.flush(ctx, peers, 0)
+}
+
+// Hold is All, and then calls fn. Until fn returns, the mounts answer each change only when it is in the log. So if the
+// log has a change at some moment of fn, it also has all that were answered before that change began, on any mount.
+// Only admins may hold.
+func (f *Flushes) Hold(ctx context.Context, fn func() error) (missed []string, err error) {
+	peers, err := f.running()
+	if err != nil {
+		return nil, err
+	}
+	hold := rand.Uint64() | 1
+	defer func() {
+		heard := slices.DeleteFunc(peers, f.Net.Silent)
+		f.askAll(context.WithoutCancel(ctx), heard, &message.Flush{Hold: hold, End: true})
+	}()
+	if missed, err = f.flush(ctx, peers, hold); err != nil {
+		return nil, err
+	}
+	return missed, fn()
+}
+
+// running returns the peers with a session. The others have flushed when they stopped, or have been away for long.
+func (f *Flushes) running() (peers []cluster.PeerID, err error) {
+	err = f.Store.Facts(func(v state.View) error {
+		sessions, err := v.Sessions()
+		for _, s := range sessions {
+			if !slices.Contains(peers, s.Peer) {
+				peers = append(peers, s.Peer)
+			}
+		}
+		return err
+	})
+	return peers, err
+}
+
+func (f *Flushes) flush(ctx context.Context, peers []cluster.PeerID, hold uint64) (missed []string, err error) {
+	for i, err := range f.askAll(ctx, peers, &message.Flush{Hold: hold}) {
+		if err != nil && ctx.Err() == nil {
+			missed = append(missed, f.Roster.NameOf(peers[i]))
+			f.Store.Log.Info("a mount has not flushed", "peer", missed[len(missed)-1], "err", err)
+		}
+	}
+	slices.Sort(missed)
+	return missed, f.Store.CatchUp(ctx)
+}
+
+func (f *Flushes) askAll(ctx context.Context, peers []cluster.PeerID, m *message.Flush) []error {
+	return f.Each(ctx, peers, func(ctx context.Context, p cluster.PeerID) error {
+		if p == f.Self {
+			return f.flushHere(ctx, *m)
+		}
+		return f.Net.Call(ctx, p, m, &message.Flushed{})
+	})
+}
+
+// Each calls fn for all peers at once, and returns the results in their order. The context of a call ends when its peer
+// is silent, and at the latest after some seconds.
+func (f *Flushes) Each(
+	ctx context.Context, peers []cluster.PeerID, fn func(context.Context, cluster.PeerID) error,
+) []error {
+	errs := make([]error, len(peers))
+	var all sync.WaitGroup
+	for i, p := range peers {
+		ctx, cancel := context.WithTimeout(ctx, f.Net.Stretch(answerWithin))
+		all.Go(func() {
+			defer cancel()
+			errs[i] = fn(ctx, p)
+		})
+		all.Go(func() {
+			defer cancel()
+			f.awaitSilence(ctx, p)
+		})
+	}
+	all.Wait()
+	return errs
+}
+
+// awaitSilence returns when ctx ends, or p has been silent for a while, or is silent and taken for dead.
+func (f *Flushes) awaitSilence(ctx context.Context, p cluster.PeerID) {
+	for heard := time.Now(); clock.Sleep(ctx, silentLook); {
+		if !f.Net.Silent(p) {
+			heard = time.Now()
+			continue
+		}
+		members := f.Roster.View()
+		if m := members.Find(p); m == nil || m.Seen == cluster.Dead || time.Since(heard) > f.Net.Stretch(silentWithin) {
+			return
+		}
+	}
+}
+
+// Serve answers another peer's Flush.
+func (f *Flushes) Serve(ctx context.Context, from cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message, error) {
+	var m message.Flush
+	if err := body.Into(&m); err != nil {
+		return nil, err
+	}
+	if m.Hold != 0 {
+		if err := (roster.Roles{Roster: f.Roster}).Admin(from); err != nil {
+			return nil, err
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, f.Net.Stretch(answerWithin))
+	defer cancel()
+	return &message.Flushed{}, f.flushHere(ctx, m)
+}
+
+func (f *Flushes) flushHere(ctx context.Context, m message.Flush) error {
+	switch {
+	case f.Mounted.FS == nil:
+		return nil
+	case m.End:
+		f.endHold(m.Hold)
+		return nil
+	case !f.Mounted.Started.Load():
+		return fault.New("flush", fault.Busy, "this daemon is starting or stopping")
+	case m.Hold != 0:
+		if err := f.beginHold(m.Hold); err != nil {
+			return err
+		}
+	}
+	return f.Mounted.FS.LogClosed(ctx)
+}
+
+func (f *Flushes) beginHold(hold uint64) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.holds[hold] != nil {
+		return nil
+	}
+	if len(f.holds) >= holdsMax {
+		return fault.New("flush", fault.Busy, "%d snapshots are being taken", len(f.holds))
+	}
+	if f.holds == nil {
+		f.holds = map[uint64]func(){}
+	}
+	ops, files := f.Mounted.Delegations.WriteThrough(), f.Mounted.FS.WriteThrough()
+	late := time.AfterFunc(f.Net.Stretch(holdMax), func() { f.endHold(hold) })
+	f.holds[hold] = func() {
+		late.Stop()
+		files()
+		ops()
+	}
+	return nil
+}
+
+func (f *Flushes) endHold(hold uint64) {
+	f.mu.Lock()
+	end := f.holds[hold]
+	delete(f.holds, hold)
+	f.mu.Unlock()
+	if end != nil {
+		end()
+	}
+}

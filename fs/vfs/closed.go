@@ -1,0 +1,44 @@
+package vfs
+
+import (
+	"cmp"
+	"context"
+)
+
+// WriteThrough makes every close flush its file at once, until the caller calls end.
+func (f *FS) WriteThrough() (end func()) {
+	f.delayed.off.Add(1)
+	return func() { f.delayed.off.Add(-1) }
+}
+
+// LogClosed returns when the log has all changes that were answered before the call, apart from the bytes of files that
+// have not been closed since. It ends no delegation.
+func (f *FS) LogClosed(ctx context.Context) error {
+	if f.delegations == nil {
+		return nil // every close has committed its file
+	}
+	var owing []*node
+	for _, n := range f.pinAll() {
+		if n.owesFlush() { // it takes the node's lock, so a close that has missed WriteThrough has its slot by now
+			owing = append(owing, n)
+		} else {
+			f.unpin(n)
+		}
+	}
+	f.FlushClosed()
+	err := f.delegations.WaitLogged(ctx) // this waits for most delayed flushes, which store many files together
+	for _, n := range owing {
+		if ctx.Err() == nil && n.owesFlush() {
+			err = cmp.Or(err, f.flushNode(ctx, n, flushOptions{skipRelease: true}))
+		}
+		f.unpin(n)
+	}
+	return cmp.Or(err, ctx.Err(), f.delegations.WaitLogged(ctx))
+}
+
+// owesFlush reports whether n has uncommitted changes for which a close or another call has reported success.
+func (n *node) owesFlush() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.file.Unflushed() && (n.file.Recorded() || n.writers == 0 && !n.file.Failing())
+}
