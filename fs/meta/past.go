@@ -115,6 +115,9 @@ func (w *withSnapshots) Scan(prefix, from []byte, fn func(key, value []byte) boo
 // inode is getInode, also for an inode in a snapshot.
 func (w *withSnapshots) inode(ino Ino) (Inode, bool, error) {
 	n, there, err := getInode(w, ino)
+	if err == nil && there && ino.slot() == shelves {
+		err = markStray(w, &n)
+	}
 	if err != nil || !there || !ino.slot().isSnapshot() {
 		return n, there, err
 	}
@@ -216,8 +219,11 @@ func mergeMaps(r reader, maps []Ino, snapshot uint64, off, end int64, fn func(ma
 
 // shelfOf returns the directory with the snapshots of dir, if name asks for it. It returns fault.NotExist otherwise.
 func (v *Image) shelfOf(dir Ino, name string) (Inode, error) {
+	if IsStrayName(dir, name) {
+		return v.strayShelf(name)
+	}
 	if name == SnapshotsName && dir.slot() == live {
-		if n, there, err := getInode(v.r, shelves.of(dir)); err != nil || there {
+		if n, there, err := v.r.inode(shelves.of(dir)); err != nil || there {
 			return n, err
 		}
 	}

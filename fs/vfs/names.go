@@ -25,6 +25,9 @@ func (f *FS) lookup(ctx context.Context, dir meta.Ino, name string, refs Refs) (
 			st, err = v.Lookup(dir, name)
 			return err
 		})
+		if meta.IsStrayName(dir, name) {
+			until = 0
+		}
 		if errors.Is(err, fault.NotExist) {
 			return Entry{EntryUntil: until}, nil
 		}
