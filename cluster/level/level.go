@@ -78,6 +78,7 @@ const (
 	//   - Slow mounts get longer leases (lease.Grant.Extra), and the log has a limit for them.
 	//   - Rename can leave a whiteout, and members of the role User may create whiteouts.
 	//   - Inodes have backlinks to their names, and the op AddBacklinks adds those of older names.
+	//   - The op Schedule makes the leader take snapshots, and mounts flush on request (message.Flush).
 	Safety uint32 = 18
 
 	Newest = Safety // the highest level that this program understands

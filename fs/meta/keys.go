@@ -38,6 +38,7 @@ import (
 //	'p' dir                      its redundancy changed: the earlier ones, and how far its entries have followed
 //	'n' dir ino                  an entry that has arrived since, and does not follow
 //	'r' stage ino                work that is left after a move; for MovedFiles, the offset at which it continues
+//	'N' dir                      the schedule of its snapshots
 //	'j' data parity peers        histogram: stripes of this shape on this set of peers, and blocks per shard
 //	'S'                          the numbers of the last and of the newest snapshot
 //	'S' slot                     snapshot: its number, directory, name and time

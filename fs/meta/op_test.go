@@ -252,10 +252,12 @@ func FuzzInode(f *testing.F) {
 
 // A decoded op encodes to bytes that decode to the same op.
 func FuzzOp(f *testing.F) {
+	f.Add([]byte("hourly=24, daily = 7"))
 	for _, op := range every() {
 		f.Add(Encode(op)[1:])
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
+		retentionReadsBack(t, string(b))
 		op, err := decodeOp(b)
 		if err != nil {
 			return

@@ -1,0 +1,139 @@
+package meta
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"dfs/cluster/fault"
+	"dfs/cluster/level"
+	"dfs/net/wire"
+)
+
+// Period is a length of time in a schedule. The numbers are stored.
+type Period int
+
+const (
+	Hourly Period = iota
+	Daily
+	Weekly
+	Monthly
+	periods
+)
+
+var periodNames = [periods]string{"hourly", "daily", "weekly", "monthly"}
+
+// Limits of schedules. They are part of the format.
+const (
+	RetentionMax = 1000 // snapshots of one Period
+	SchedulesMax = 1024 // of a drive
+)
+
+// Retention says, for each Period, of how many of them a snapshot is kept. The zero value is no schedule.
+type Retention [periods]uint32
+
+// String returns r as ParseRetention reads it.
+func (r Retention) String() string {
+	var parts []string
+	for p, n := range r {
+		if n > 0 {
+			parts = append(parts, fmt.Sprintf("%s=%d", periodNames[p], n))
+		}
+	}
+	if parts == nil {
+		return "off"
+	}
+	return strings.Join(parts, ",")
+}
+
+// ParseRetention reads "hourly=24,daily=7" or "off". Case and spaces do not matter. The error is fault.Invalid.
+func ParseRetention(text string) (r Retention, err error) {
+	words := strings.Fields(strings.NewReplacer(",", " ", "=", " = ").Replace(strings.ToLower(text)))
+	if slices.Equal(words, []string{"off"}) {
+		return r, nil
+	}
+	var seen [periods]bool
+	for first := true; first || len(words) > 0; first, words = false, words[3:] {
+		if len(words) < 3 || words[1] != "=" {
+			return Retention{}, fault.New("schedule", fault.Invalid,
+				"%q does not say how many snapshots to keep, as in hourly=24,daily=7", text)
+		}
+		p := slices.Index(periodNames[:], words[0])
+		n, err := strconv.ParseUint(words[2], 10, 32)
+		switch {
+		case p < 0:
+			return Retention{}, fault.New("schedule", fault.Invalid, "%q is none of %s", words[0],
+				strings.Join(periodNames[:], ", "))
+		case err != nil || n > RetentionMax:
+			return Retention{}, fault.New("schedule", fault.Invalid, "%q is no number from 0 to %d", words[2],
+				RetentionMax)
+		case seen[p]:
+			return Retention{}, fault.New("schedule", fault.Invalid, "%s is given twice", words[0])
+		}
+		r[p], seen[p] = uint32(n), true
+	}
+	return r, nil
+}
+
+// Schedule says that the leader takes snapshots of a directory, and how many it keeps. As an op it replaces the
+// schedule of Dir, or with a zero Keep removes it; then Dir may be gone.
+//
+// Errors: those of TakeSnapshot for Dir, Invalid (more than RetentionMax), TooBig (the drive has SchedulesMax).
+type Schedule struct {
+	Dir  Ino
+	Path string // of Dir when the schedule was set
+	Time Time   // and that moment
+	Keep Retention
+}
+
+func (Schedule) kind() *kind { return scheduleOp }
+
+var scheduleOp = describe(spec[Schedule]{
+	number: 75, name: "schedule snapshots", level: level.Safety, Traits: upkeep, sender: admins,
+	fields: func(f *wire.Fields, o *Schedule) { o.fields(f) },
+	apply:  plain((*apply).schedule),
+})
+
+func (s *Schedule) fields(f *wire.Fields) {
+	wire.Uints(f, &s.Dir)
+	wire.String(f, &s.Path, pathMax)
+	wire.Ints(f, &s.Time)
+	for p := range s.Keep {
+		wire.Uint32s(f, &s.Keep[p])
+	}
+}
+
+func scheduleKey(dir Ino) []byte { return be(prefix('N'), uint64(dir)) }
+
+func (a *apply) schedule(op Schedule) error {
+	if op.Keep == (Retention{}) {
+		return a.tx.Delete(scheduleKey(op.Dir))
+	}
+	if _, err := a.snapshotTop(op.Dir); err != nil {
+		return err
+	}
+	all, err := readSchedules(a.tx)
+	switch {
+	case err != nil:
+		return err
+	case slices.Max(op.Keep[:]) > RetentionMax:
+		return fault.New("schedule", fault.Invalid, "%v keeps too many", op.Keep)
+	case len(all) >= SchedulesMax && !slices.ContainsFunc(all, func(s Schedule) bool { return s.Dir == op.Dir }):
+		return fault.New("schedule", fault.TooBig, "the drive has %d schedules", len(all))
+	}
+	return a.tx.Set(scheduleKey(op.Dir), wire.AppendFields(nil, op.fields))
+}
+
+func readSchedules(r reader) (all []Schedule, err error) {
+	err = scan(r, prefix('N'), nil, func(_, b []byte) (more bool, err error) {
+		var s Schedule
+		err = corrupt("schedule", wire.ReadFields(b, s.fields))
+		all = append(all, s)
+		return true, err
+	})
+	return all, err
+}
+
+// Schedules returns the schedules of the drive, also those of directories that are gone.
+func (v *Image) Schedules() ([]Schedule, error) { return readSchedules(v.r) }

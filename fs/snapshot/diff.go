@@ -1,0 +1,177 @@
+package snapshot
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"dfs/cluster/fault"
+	"dfs/fs/meta"
+)
+
+// Kinds of differences. They are in the output of dfsctl.
+const (
+	Added      = "added"
+	Removed    = "removed"
+	Modified   = "modified"   // its bytes were written
+	Replaced   = "replaced"   // the name belongs to another file, whose bytes may be the same
+	Attributes = "attributes" // only its owner, mode, time or extended attributes differ
+	Unreadable = "unreadable" // a directory that the user may not list
+)
+
+// Difference is a path that differs between two trees.
+type Difference struct {
+	Kind string
+	Path string // below the tops of the trees; "": the tops themselves
+	Type meta.Type
+}
+
+// SameBytes reports whether two inodes are one file with the same contents.
+func SameBytes(a, b meta.Inode) bool {
+	return meta.Live(a.Ino) == meta.Live(b.Ino) && a.DataGen == b.DataGen && a.Size == b.Size &&
+		a.TruncGen == b.TruncGen
+}
+
+// Comparison compares two trees by their metadata. It reads no bytes.
+type Comparison struct {
+	View    *meta.Image
+	MayList func(meta.Inode) (bool, error)
+	// Found gets the differences in the order of their paths, until it returns false. Of a directory that only one tree
+	// has, it does not get the entries.
+	Found func(Difference) bool
+}
+
+// errEnough ends a comparison early.
+var errEnough = errors.New("enough")
+
+// Run compares a with b. If after is set, it continues after the difference with that path.
+func (c *Comparison) Run(ctx context.Context, a, b meta.Inode, after *string) error {
+	var skip []string
+	if after != nil {
+		skip = append([]string{""}, strings.FieldsFunc(*after, func(r rune) bool { return r == '/' })...)
+	}
+	if err := c.compare(ctx, "", a, b, skip); !errors.Is(err, errEnough) {
+		return err
+	}
+	return nil
+}
+
+func (c *Comparison) report(kind, path string, t meta.Type) error {
+	if kind != "" && !c.Found(Difference{kind, path, t}) {
+		return errEnough
+	}
+	return nil
+}
+
+// compare compares one path. skip is empty, or the rest of the path that was reported last, beginning with this name.
+func (c *Comparison) compare(ctx context.Context, path string, a, b meta.Inode, skip []string) error {
+	kind, err := c.kindOf(a, b)
+	if err == nil && len(skip) == 0 {
+		err = c.report(kind, path, cmp.Or(b.Type, a.Type))
+	}
+	if err != nil || a.Type != meta.Dir || b.Type != meta.Dir || kind == Unreadable {
+		return err
+	}
+	pairs, err := c.pairs(a.Ino, b.Ino)
+	if err != nil {
+		return err
+	}
+	for _, p := range pairs {
+		var rest []string
+		if len(skip) > 1 && p.name < skip[1] {
+			continue
+		} else if len(skip) > 1 && p.name == skip[1] {
+			rest = skip[1:]
+		}
+		if ctx.Err() != nil {
+			return fault.Because("snapshot diff", fault.EndOf(ctx), ctx.Err())
+		}
+		var sides [2]meta.Inode
+		for i, ino := range p.inos {
+			if ino != 0 && err == nil {
+				sides[i], err = c.View.Stat(ino)
+			}
+		}
+		if err == nil {
+			err = c.compare(ctx, strings.TrimPrefix(path+"/"+p.name, "/"), sides[0], sides[1], rest)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// pair is a name in two directories. An inode is 0 where the name is missing.
+type pair struct {
+	name string
+	inos [2]meta.Ino
+}
+
+// pairs returns the sorted names of two directories.
+func (c *Comparison) pairs(dirs ...meta.Ino) (all []pair, err error) {
+	const page = 4096
+	at := map[string]int{}
+	for side, dir := range dirs {
+		for after, more := meta.Cursor(0), true; more; {
+			list, err := c.View.Entries(dir, after, page)
+			if err != nil {
+				return nil, err
+			}
+			for _, e := range list {
+				i, known := at[e.Name]
+				if !known {
+					i, at[e.Name] = len(all), len(all)
+					all = append(all, pair{name: e.Name})
+				}
+				all[i].inos[side], after = e.Inode.Ino, e.Cursor
+			}
+			more = len(list) == page
+		}
+	}
+	slices.SortFunc(all, func(x, y pair) int { return strings.Compare(x.name, y.name) })
+	return all, nil
+}
+
+// kindOf returns how two inodes differ, or "". The time and the number of a directory do not count.
+func (c *Comparison) kindOf(a, b meta.Inode) (string, error) {
+	switch dirs := a.Type == meta.Dir && b.Type == meta.Dir; {
+	case a.Ino == 0:
+		return Added, nil
+	case b.Ino == 0:
+		return Removed, nil
+	case dirs:
+		for _, d := range []meta.Inode{a, b} {
+			if ok, err := c.MayList(d); err != nil || !ok {
+				return Unreadable, err
+			}
+		}
+	case meta.Live(a.Ino) != meta.Live(b.Ino):
+		return Replaced, nil
+	case !SameBytes(a, b):
+		return Modified, nil
+	case a.Mtime != b.Mtime:
+		return Attributes, nil
+	}
+	if a.Mode != b.Mode || a.UID != b.UID || a.GID != b.GID || a.Flags != b.Flags || a.Xattrs != b.Xattrs {
+		return Attributes, nil
+	}
+	if a.Xattrs == 0 || meta.Live(a.Ino) == meta.Live(b.Ino) && a.Ctime == b.Ctime {
+		return "", nil
+	}
+	names, err := c.View.Xattrs(a.Ino)
+	for _, name := range names {
+		x, errA := c.View.Xattr(a.Ino, name)
+		y, errB := c.View.Xattr(b.Ino, name)
+		if errors.Is(errB, fault.NotExist) {
+			return Attributes, nil
+		}
+		if err := cmp.Or(errA, errB); err != nil || !bytes.Equal(x, y) {
+			return Attributes, err
+		}
+	}
+	return "", err
+}

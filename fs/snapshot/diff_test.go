@@ -1,0 +1,55 @@
+package snapshot
+
+import (
+	"slices"
+	"testing"
+
+	"dfs/fs/meta"
+)
+
+// Differences are the same whether they come at once or one by one.
+func TestDifferencesInPages(t *testing.T) {
+	r := newRig(t)
+	a := r.create(meta.Root, "a", meta.Dir)
+	b := r.create(a, "b", meta.Dir)
+	closed := r.create(meta.Root, "closed", meta.Dir)
+	written, marked := r.create(b, "written", meta.File), r.create(meta.Root, "a-marked", meta.File)
+	r.do(meta.SetXattr{Ino: marked, Name: "user.a", Value: []byte("1")})
+	r.create(a, "kind", meta.File)
+	r.create(a, "same", meta.File)
+	r.create(b, "removed", meta.Fifo)
+	r.do(meta.TakeSnapshot{Dir: meta.Root, Name: "s"})
+	r.write(written)
+	r.do(meta.SetXattr{Ino: marked, Name: "user.a", Value: []byte("2"), Time: 5})
+	r.do(meta.Unlink{Dir: b, Name: "removed"})
+	r.do(meta.Unlink{Dir: a, Name: "kind"})
+	r.create(r.create(a, "kind", meta.Dir), "below", meta.File)
+	r.create(closed, "secret", meta.File)
+	for _, dir := range []meta.Ino{meta.Root, b} {
+		r.do(meta.SetAttr{Ino: dir, Mask: meta.SetMode, Mode: 0o700})
+	}
+	want := []Difference{{Attributes, "", meta.Dir}, {Attributes, "a/b", meta.Dir}, {Removed, "a/b/removed", meta.Fifo},
+		{Modified, "a/b/written", meta.File}, {Replaced, "a/kind", meta.Dir}, {Attributes, "a-marked", meta.File},
+		{Unreadable, "closed", meta.Dir}}
+
+	v, err := r.Taker.View()
+	r.must(err)
+	defer v.Close()
+	then, err := v.Stat(r.snapshots()[0].Root())
+	r.must(err)
+	now, err := v.Stat(meta.Root)
+	r.must(err)
+	for page := 1; page <= len(want)+1; page++ {
+		var got []Difference
+		c := Comparison{View: v, MayList: func(n meta.Inode) (bool, error) { return n.Ino != closed, nil },
+			Found: func(d Difference) bool { got = append(got, d); return len(got)%page != 0 }}
+		var after *string
+		for had := -1; had < len(got) && len(got) <= len(want); after = &got[len(got)-1].Path {
+			had = len(got)
+			r.must(c.Run(t.Context(), then, now, after))
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("in pages of %d: %v", page, got)
+		}
+	}
+}

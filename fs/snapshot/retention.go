@@ -1,0 +1,75 @@
+package snapshot
+
+import (
+	"slices"
+	"time"
+
+	"dfs/fs/meta"
+)
+
+// The functions of this file get the scheduled snapshots of one directory in the order in which they were taken. Their
+// times may be in any order, because clocks jump. Only periods that have a snapshot are counted. So a cluster that was
+// off for a year, or whose clock says so, loses only one snapshot of each kind.
+
+// periodOf returns the number of the hour, day, week or month of a time, in UTC. Weeks begin on Monday.
+func periodOf(p meta.Period, at meta.Time) int64 {
+	t := time.Unix(0, int64(at)).UTC()
+	const hour, day = 3600, 24 * 3600
+	switch p {
+	case meta.Hourly:
+		return t.Unix() / hour
+	case meta.Daily:
+		return t.Unix() / day
+	case meta.Weekly:
+		return (t.Unix()/day + 3) / 7 // 1970 began on a Thursday
+	}
+	return int64(t.Year())*12 + int64(t.Month())
+}
+
+// behindMax is how far a clock may be behind the last snapshot without causing another one. The clock of a new leader
+// may still be in the period before.
+const behindMax = 10 * time.Minute
+
+// due reports whether a snapshot should be taken now, if the last one has the given time.
+func due(keep meta.Retention, last, now meta.Time) bool {
+	if now <= last && time.Duration(last-now) < behindMax {
+		return false
+	}
+	for p, n := range keep {
+		if n > 0 && periodOf(meta.Period(p), last) != periodOf(meta.Period(p), now) {
+			return true
+		}
+	}
+	return false
+}
+
+// expired returns the snapshots that are not kept. Kept are the newest one, and the first one of each of the last
+// periods. A clock that has jumped may visit a period several times. Then two rules apply, and either keeps a snapshot:
+// one counts each visit as a period, the other only different periods.
+func expired(keep meta.Retention, taken []meta.Snapshot) (drop []meta.Snapshot) {
+	kept := make([]bool, len(taken))
+	for p, n := range keep {
+		of := func(i int) int64 { return periodOf(meta.Period(p), taken[i].Time) }
+		visits, firsts := 0, map[int64]int{}
+		for i := range slices.Backward(taken) {
+			if i > 0 && of(i-1) == of(i) {
+				continue
+			}
+			if visits++; visits <= int(n) {
+				kept[i] = true
+			}
+			if _, counted := firsts[of(i)]; counted || len(firsts) < int(n) {
+				firsts[of(i)] = i
+			}
+		}
+		for _, i := range firsts {
+			kept[i] = true
+		}
+	}
+	for i, s := range taken {
+		if !kept[i] && i < len(taken)-1 {
+			drop = append(drop, s)
+		}
+	}
+	return drop
+}

@@ -1,0 +1,120 @@
+package snapshot
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/blockstore/kv/mem"
+	"dfs/blockstore/placement"
+	"dfs/cluster"
+	"dfs/fs/extent"
+	"dfs/fs/meta"
+	"dfs/fs/meta/metatest"
+)
+
+// rig is a drive of one peer without mounts, with a scheduler whose clock the test sets.
+type rig struct {
+	*testing.T
+	*Scheduler
+	log     *metatest.Local
+	now     time.Time
+	free    int64 // of the peer's GiB
+	events  []string
+	extents byte
+}
+
+// noMounts is a cluster that has nothing to flush.
+type noMounts struct{}
+
+func (noMounts) Hold(_ context.Context, fn func() error) ([]string, error) { return nil, fn() }
+
+func (noMounts) Each(context.Context, []cluster.PeerID, func(context.Context, cluster.PeerID) error) []error {
+	return nil
+}
+
+func newRig(t *testing.T) *rig {
+	r := &rig{T: t, now: time.Date(2026, 1, 14, 10, 20, 0, 0, time.UTC), free: 1 << 30}
+	now := func() time.Time { return r.now }
+	var err error
+	r.log, err = metatest.NewLocal(mem.New(), metatest.LocalOptions{Now: now})
+	r.must(err)
+	r.Scheduler = &Scheduler{Now: now, Event: func(kind, _ string, _ ...any) { r.events = append(r.events, kind) },
+		Members: func() cluster.View {
+			m := cluster.Member{ID: r.log.Peers()[0], State: cluster.Alive, Capacity: 1 << 30}
+			return cluster.View{Peers: []cluster.Peer{{Member: m, Seen: cluster.Alive, Stored: m.Capacity - r.free}}}
+		},
+		Taker: &Taker{Mounts: noMounts{}, Apply: r.log.Apply, Members: r.log.Peers,
+			View:    func() (*meta.Image, error) { return meta.NewView(r.log.Machine().At(0)), nil },
+			Stretch: func(d time.Duration) time.Duration { return d }}}
+	r.begin()
+	return r
+}
+
+func (r *rig) must(err error) {
+	r.Helper()
+	if err != nil {
+		r.Fatal(err)
+	}
+}
+
+func (r *rig) do(op meta.Op) meta.Inode {
+	r.Helper()
+	res, err := r.log.Apply(r.Context(), op)
+	r.must(err)
+	return res.Inode
+}
+
+func (r *rig) create(dir meta.Ino, name string, t meta.Type) meta.Ino {
+	r.Helper()
+	return r.do(meta.Create{Dir: dir, Name: name, Type: t, Mode: 0o755}).Ino
+}
+
+// write overwrites the first 4 MiB of a file.
+func (r *rig) write(file meta.Ino) {
+	r.Helper()
+	r.extents++
+	e := extent.Extent{Span: blockstore.Span{Extent: blockstore.ID{r.extents}, Count: 4 << 20 / blockstore.Size},
+		Location: placement.Location{Data: 1, Peers: r.log.Peers()}}
+	r.do(meta.Commit{Ino: file, Extents: []extent.Extent{e}, End: 4 << 20, Synced: true})
+}
+
+func (r *rig) schedule(dir meta.Ino, text string) {
+	r.Helper()
+	keep, err := meta.ParseRetention(text)
+	r.must(err)
+	r.do(meta.Schedule{Dir: dir, Keep: keep, Time: meta.Time(r.now.UnixNano())})
+}
+
+// run lets time pass, and takes two steps after each interval.
+func (r *rig) run(d, every time.Duration) {
+	r.Helper()
+	for end := r.now.Add(d); r.now.Before(end); {
+		r.now = r.now.Add(every)
+		for range 2 {
+			_, err := r.step(r.Context())
+			r.must(err)
+		}
+	}
+}
+
+func (r *rig) snapshots() (all []meta.Snapshot) {
+	r.Helper()
+	r.must(r.Taker.read(func(v *meta.Image) (err error) { all, err = v.Snapshots(); return err }))
+	return all
+}
+
+func (r *rig) names() (names []string) {
+	for _, s := range r.snapshots() {
+		names = append(names, s.Name)
+	}
+	return names
+}
+
+func (r *rig) totals() Totals {
+	r.Helper()
+	t, err := (&Counter{View: r.Taker.View}).Totals(r.now)
+	r.must(err)
+	return t
+}

@@ -1,0 +1,153 @@
+package snapshot
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/fault"
+	"dfs/cluster/job"
+	"dfs/cluster/level"
+	"dfs/fs/meta"
+)
+
+const (
+	takeWithin = time.Minute
+	failedRest = time.Minute      // after a snapshot has failed, its schedule rests for this time
+	failedTell = time.Hour        // and causes no further event for this time
+	overdue    = 10 * time.Minute // a schedule is reported if a snapshot has been due for this time
+)
+
+// Scheduler takes and drops the snapshots of schedules. It runs on the leader.
+type Scheduler struct {
+	Taker   *Taker
+	Members func() cluster.View
+	Event   func(kind, text string, pairs ...any)
+	Now     func() time.Time
+
+	failed map[meta.Ino]failure
+}
+
+// failure says when the snapshot of a schedule has last failed, and when an event has said so.
+type failure struct{ at, told time.Time }
+
+// Job returns the work of s for the runner.
+func (s *Scheduler) Job() job.Job {
+	return job.Job{Name: "snapshots", Level: level.Safety, Every: time.Second, Begin: s.begin, Step: s.step,
+		Pause: time.Second, PauseMax: time.Minute, Failure: "the schedules of snapshots are not kept"}
+}
+
+func (s *Scheduler) begin() { s.failed = map[meta.Ino]failure{} }
+
+func (s *Scheduler) step(ctx context.Context) (job.Result, error) {
+	var plans []plan
+	err := s.Taker.read(func(v *meta.Image) (err error) { plans, err = plansOf(v); return err })
+	for _, p := range plans {
+		if !p.gone {
+			err = errors.Join(err, s.follow(ctx, p))
+		}
+	}
+	if err != nil {
+		return job.Retry, err
+	}
+	return job.Done, nil
+}
+
+// plan is a schedule with its snapshots.
+type plan struct {
+	meta.Schedule
+	gone  bool // its directory
+	taken []meta.Snapshot
+}
+
+func plansOf(v *meta.Image) (plans []plan, err error) {
+	schedules, err := v.Schedules()
+	if err != nil || len(schedules) == 0 {
+		return nil, err
+	}
+	all, err := v.Snapshots()
+	if err != nil {
+		return nil, err
+	}
+	taken := map[meta.Ino][]meta.Snapshot{}
+	for _, s := range all {
+		if s.Scheduled {
+			taken[s.Dir] = append(taken[s.Dir], s)
+		}
+	}
+	for _, s := range schedules {
+		p := plan{Schedule: s, taken: taken[s.Dir]}
+		if p.gone, err = Gone(v, s.Dir); err != nil {
+			return nil, err
+		}
+		plans = append(plans, p)
+	}
+	return plans, nil
+}
+
+// Gone reports whether a directory has been removed.
+func Gone(v *meta.Image, dir meta.Ino) (bool, error) {
+	n, err := v.Stat(dir)
+	if errors.Is(err, fault.NotExist) {
+		return true, nil
+	}
+	return n.Nlink == 0, err
+}
+
+func (p *plan) due(now time.Time) bool {
+	return len(p.taken) == 0 || due(p.Keep, p.taken[len(p.taken)-1].Time, meta.Time(now.UnixNano()))
+}
+
+// overdue reports whether p should have taken a snapshot a while ago.
+func (p *plan) overdue(now time.Time) bool {
+	then := now.Add(-overdue)
+	return !p.gone && p.Time < meta.Time(then.UnixNano()) && p.due(now) && p.due(then)
+}
+
+// follow drops the snapshots that a schedule no longer keeps, and takes the one that is due. The next step drops the
+// one that it replaces.
+func (s *Scheduler) follow(ctx context.Context, p plan) error {
+	if err := s.drop(ctx, expired(p.Keep, p.taken)); err != nil {
+		return err
+	}
+	now, f := s.Now(), s.failed[p.Dir]
+	if !p.due(now) || now.Sub(f.at).Abs() < failedRest {
+		return nil
+	}
+	limited, cancel := context.WithTimeout(ctx, s.Taker.Stretch(takeWithin))
+	defer cancel()
+	path := p.Path
+	taken, err := s.Taker.take(limited, s.Now, func(v *meta.Image) (meta.TakeSnapshot, error) {
+		present, err := v.Path(p.Dir)
+		if present != "" {
+			path = present
+		}
+		return meta.TakeSnapshot{Dir: p.Dir, Path: path, Scheduled: true}, err
+	})
+	if err == nil || ctx.Err() != nil {
+		delete(s.failed, p.Dir)
+		if err == nil && len(taken.Missed) > 0 {
+			s.Event("snapshot incomplete", fmt.Sprintf("the scheduled snapshot %s may lack the newest changes of %s",
+				ID(taken.Snapshot), strings.Join(taken.Missed, ", ")))
+		}
+		return nil
+	}
+	if f.at = now; now.Sub(f.told).Abs() >= failedTell {
+		f.told = now
+		s.Event("snapshot failed", fmt.Sprintf("a scheduled snapshot was not taken: %v", fault.KindOf(err)))
+	}
+	s.failed[p.Dir] = f
+	return fault.Wrap(fmt.Sprintf("snapshot of %q", path), err)
+}
+
+func (s *Scheduler) drop(ctx context.Context, list []meta.Snapshot) error {
+	for _, x := range list {
+		if err := s.Taker.Drop(ctx, x); err != nil && !errors.Is(err, fault.NotExist) {
+			return err
+		}
+	}
+	return nil
+}

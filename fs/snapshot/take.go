@@ -1,0 +1,147 @@
+// Package snapshot takes the snapshots of a running drive, on request and by schedules, and compares them. fs/meta
+// stores them.
+package snapshot
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/clock"
+	"dfs/cluster/fault"
+	"dfs/fs/meta"
+)
+
+// NameFormat is the layout of default names, which are UTC times. Windows allows no colons in names.
+const NameFormat = "2006-01-02T15-04-05Z"
+
+const (
+	stableWithin = 3 * time.Second // how long Take waits for the log to settle commits that a peer has not synced
+	stableLook   = 20 * time.Millisecond
+	nameTries    = 3 // seconds that are tried for a default name
+)
+
+// Mounts reaches all peers. drive.Flushes implements it.
+type Mounts interface {
+	Hold(ctx context.Context, fn func() error) (missed []string, err error)
+	Each(ctx context.Context, peers []cluster.PeerID, fn func(context.Context, cluster.PeerID) error) []error
+}
+
+// Taker takes snapshots.
+type Taker struct {
+	Mounts  Mounts
+	View    func() (*meta.Image, error)
+	Apply   func(context.Context, meta.Op) (meta.Result, error)
+	Members func() []cluster.PeerID
+	Sync    func(context.Context, []cluster.PeerID) error // syncs the block stores of peers
+	Stretch func(time.Duration) time.Duration             // lengthens a time limit on slow machines and links
+}
+
+// ID returns the short name that tells a snapshot from all others of the drive.
+func ID(s meta.Snapshot) string { return "@" + strconv.FormatUint(s.Number, 10) }
+
+// Taken is a new snapshot.
+type Taken struct {
+	meta.Snapshot
+	Missed []string // peers whose newest changes it may lack
+	Stable bool     // its bytes survive a power cut
+}
+
+// Take flushes all mounts, takes the snapshot that decide describes, and syncs its bytes. decide gets the state after
+// the flush. An empty name stands for the present time.
+func (t *Taker) Take(ctx context.Context, decide func(*meta.Image) (meta.TakeSnapshot, error)) (Taken, error) {
+	return t.take(ctx, time.Now, decide)
+}
+
+func (t *Taker) take(
+	ctx context.Context, wall func() time.Time, decide func(*meta.Image) (meta.TakeSnapshot, error),
+) (s Taken, err error) {
+	var index uint64
+	for try := 1; ; try++ {
+		var op meta.TakeSnapshot
+		unnamed := false
+		s.Missed, err = t.Mounts.Hold(ctx, func() error {
+			if err := t.read(func(v *meta.Image) (err error) { op, err = decide(v); return err }); err != nil {
+				return err
+			}
+			now := wall()
+			if op.Time, unnamed = meta.Time(now.UnixNano()), op.Name == ""; unnamed {
+				op.Name, op.Replace = now.UTC().Format(NameFormat), false
+			}
+			r, err := t.Apply(ctx, op)
+			index = r.Index
+			return err
+		})
+		if unnamed && errors.Is(err, fault.Exist) && try < nameTries {
+			clock.Sleep(ctx, time.Second-time.Duration(op.Time)%time.Second)
+			continue
+		}
+		if err == nil {
+			s.Snapshot, err = t.find(op)
+		}
+		if err != nil {
+			return s, err
+		}
+		s.Stable = t.stabilize(ctx, index)
+		return s, nil
+	}
+}
+
+// Drop deletes a snapshot. Its space is freed in the background.
+func (t *Taker) Drop(ctx context.Context, s meta.Snapshot) error {
+	_, err := t.Apply(ctx, meta.DropSnapshot{Dir: s.Dir, Name: s.Name})
+	return err
+}
+
+func (t *Taker) read(fn func(*meta.Image) error) error {
+	v, err := t.View()
+	if err != nil {
+		return err
+	}
+	defer v.Close()
+	return fn(v)
+}
+
+// find returns the snapshot that op has taken, or one that has replaced it since.
+func (t *Taker) find(op meta.TakeSnapshot) (s meta.Snapshot, err error) {
+	err = t.read(func(v *meta.Image) error {
+		all, err := v.Snapshots()
+		i := slices.IndexFunc(all, func(s meta.Snapshot) bool { return s.Dir == op.Dir && s.Name == op.Name })
+		if err == nil && i < 0 {
+			return fault.New("snapshot", fault.Conflict, "%q was deleted at once", op.Name)
+		} else if err == nil {
+			s = all[i]
+		}
+		return err
+	})
+	return s, err
+}
+
+// stabilize reports whether the bytes of all commits up to an index are on disk. The peers would sync them within a
+// second by themselves, but a request is faster.
+func (t *Taker) stabilize(ctx context.Context, index uint64) bool {
+	stable := func() (yes bool) {
+		err := t.read(func(v *meta.Image) error {
+			lowest, any, err := v.UnsyncedCommits()
+			yes = !any || lowest > index
+			return err
+		})
+		return yes && err == nil
+	}
+	if stable() || errors.Join(t.Mounts.Each(ctx, t.Members(), func(ctx context.Context, p cluster.PeerID) error {
+		return t.Sync(ctx, []cluster.PeerID{p})
+	})...) == nil {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(ctx, t.Stretch(stableWithin))
+	defer cancel()
+	for !stable() {
+		if !clock.Sleep(ctx, stableLook) {
+			return false
+		}
+	}
+	return true
+}
