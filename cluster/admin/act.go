@@ -33,6 +33,8 @@ func actOf(verb string, q question) (a act, ok bool) {
 		a = act{what: "layout convert", on: string(q.Path), own: true}
 	case "backup":
 		return q.Backup.act()
+	case "createsnapshot", "deletesnapshots", "schedule":
+		a = snapshotAct(verb, q)
 	case "evict":
 		a = act{what: "session evict", on: q.Text}
 	case "leave":

@@ -83,6 +83,8 @@ type Status struct {
 	Encryption   Encryption    `json:"encryption"`
 	PendingBytes int64         `json:"pending_bytes"` // dirty data on this peer that is not yet placed
 
+	Snapshots SnapshotStatus `json:"snapshots"`
+
 	Backups []BackupStatus `json:"backups,omitempty"`
 }
 

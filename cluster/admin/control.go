@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"maps"
 	"net/http"
 	"reflect"
 	"time"
@@ -43,6 +44,8 @@ type question struct {
 	Yes     bool          `json:"yes,omitempty"` // for evict, recover, rejoin and encrypt
 	Act     *Act          `json:"act,omitempty"`
 	Timeout time.Duration `json:"timeout_ns,omitempty"` // for wait; 0: for ever
+
+	Snapshot snapshotAsk `json:"snapshot,omitzero"`
 }
 
 // control serves the control socket for node. The function status extends the node's status, and stop ends the
@@ -228,7 +231,9 @@ func (c *control) carry(
 
 func (c *control) handler() http.Handler {
 	mux := http.NewServeMux()
-	for name, answer := range c.verbs() {
+	verbs := c.verbs()
+	maps.Copy(verbs, snapshotVerbs(c.node))
+	for name, answer := range verbs {
 		mux.HandleFunc("POST /v1/"+name, func(w http.ResponseWriter, r *http.Request) {
 			q, err := readQuestion(w, r)
 			if err != nil {

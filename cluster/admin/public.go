@@ -42,7 +42,7 @@ var (
 	// for files that belong to the user
 	fileVerbs = []string{"where", "stat", "layout", "locks", "users", "durable", "wait"}
 	// the node checks the rights of the Caller itself
-	checkedVerbs = []string{"du", "watch"}
+	checkedVerbs = []string{"snapshots", "findinsnapshot", "diffsnapshots", "du", "watch"}
 )
 
 // staleAfter is the age from which a public socket that nobody serves is removed. Killed daemons leave them.

@@ -130,6 +130,7 @@ func statusText(w io.Writer, st admin.Status) {
 	default:
 		fmt.Fprintln(w, "; disks are encrypted")
 	}
+	snapshotsText(w, st.Snapshots)
 	privateKeysText(w, st)
 }
 

@@ -4,6 +4,7 @@
 //	Inspector  paths, layouts, replicas, fsck, scrubs, locks and sessions
 //	Balancer   plans, starts and stops balancing
 //	Encrypter  begins the encryption, and reports its progress
+//	Snapshotter  takes, lists, compares and deletes snapshots
 //	Auditor    records administrative acts
 //
 // It is not below fs, because it speaks the types of cluster/admin. Requests about members go to cluster/member.

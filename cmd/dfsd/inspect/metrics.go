@@ -34,6 +34,7 @@ func (o *Observer) Metrics() []admin.Metric {
 	}
 	out = append(out, scrubs{o.Upkeep}.replicaMetrics()...)
 	out = append(out, o.Plane.Metrics()...)
+	out = append(out, snapshotMetrics(o.Snapshotter.SnapshotStatus())...)
 	out = append(out, mountMetrics(o.Mounted.Figures())...)
 	if o.Mounted.FS != nil {
 		alone := o.Mounted.Delegations.Status()

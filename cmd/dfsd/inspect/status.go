@@ -53,6 +53,8 @@ type Observer struct {
 	Encrypter *Encrypter
 	Epochs    *recovery.Epochs
 	Started   *atomic.Bool // set when this peer serves
+
+	Snapshotter *Snapshotter
 }
 
 // Status implements admin.Node.
@@ -127,6 +129,7 @@ func (o *Observer) Status(context.Context) (admin.Status, error) {
 	s.Rebalance = o.Balancer.Progress()
 	s.Backups = o.Backups.BackupStatus()
 	s.Encryption = o.Encrypter.Progress()
+	s.Snapshots = o.Snapshotter.SnapshotStatus()
 	s.Self.Ready, s.Self.Reason = o.Ready()
 	s.Self.Unmounted = o.Mounted.Unmounted.Load()
 	if !s.Self.Ready {

@@ -22,22 +22,24 @@ type adminNode struct {
 	*inspect.Auditor
 	admin.Recovering
 	*inspect.Encrypter
+	*inspect.Snapshotter
 }
 
 var (
-	_ admin.Node       = (*Node)(nil)
-	_ admin.Locking    = (*Node)(nil)
-	_ admin.Looker     = (*Node)(nil)
-	_ admin.UserLister = (*Node)(nil)
-	_ admin.Recovering = (*Node)(nil)
-	_ admin.Auditor    = (*Node)(nil)
-	_ admin.RoleSetter = (*Node)(nil)
-	_ admin.Balancer   = (*Node)(nil)
-	_ admin.Maintainer = (*Node)(nil)
-	_ admin.Neighbour  = (*Node)(nil)
-	_ admin.Pager      = (*Node)(nil)
-	_ admin.Striper    = (*Node)(nil)
-	_ admin.Encrypter  = (*Node)(nil)
+	_ admin.Node        = (*Node)(nil)
+	_ admin.Locking     = (*Node)(nil)
+	_ admin.Looker      = (*Node)(nil)
+	_ admin.UserLister  = (*Node)(nil)
+	_ admin.Recovering  = (*Node)(nil)
+	_ admin.Auditor     = (*Node)(nil)
+	_ admin.RoleSetter  = (*Node)(nil)
+	_ admin.Balancer    = (*Node)(nil)
+	_ admin.Maintainer  = (*Node)(nil)
+	_ admin.Neighbour   = (*Node)(nil)
+	_ admin.Pager       = (*Node)(nil)
+	_ admin.Striper     = (*Node)(nil)
+	_ admin.Snapshotter = (*Node)(nil)
+	_ admin.Encrypter   = (*Node)(nil)
 )
 
 // Unmount implements admin.Node.

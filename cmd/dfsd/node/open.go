@@ -22,6 +22,7 @@ import (
 	"dfs/fs/delegate"
 	"dfs/fs/delegate/journal"
 	"dfs/fs/drive"
+	"dfs/fs/drive/message"
 	"dfs/fs/meta"
 	"dfs/fs/rewrite"
 	"dfs/fs/upkeep"
@@ -96,6 +97,7 @@ func (n *Node) open(ctx context.Context) error {
 	}
 	n.upkeep.Open()
 	n.openJobs()
+	n.openSnapshots()
 	if err := n.openFiles(); err != nil {
 		return err
 	}
@@ -108,6 +110,7 @@ func (n *Node) open(ctx context.Context) error {
 		Volume: n.mounted.Volume, Upkeep: n.upkeep, Mounted: n.mounted, Plane: n.plane,
 		Rewrites: n.rewrites, Balancer: n.Balancer, Holdings: n.Membership.Holdings, Absences: n.absences,
 		Repairs: n.repairs, Backups: n.Keeper, Encrypter: n.Encrypter, Epochs: n.epochs, Started: &n.started,
+		Snapshotter: n.Snapshotter,
 	}
 	n.serveOthers()
 	if n.ca == nil { // a cluster that is being created has no members yet
@@ -122,6 +125,7 @@ func (n *Node) open(ctx context.Context) error {
 func (n *Node) serveOthers() {
 	may := roster.Roles{Roster: n.roster}
 	n.net.Serve(wire.KindRecall, wire.KindRecall, n.recalls.Serve)
+	n.net.Serve(message.KindFlush, message.KindFlush, n.Snapshotter.Flushes.Serve)
 	n.net.Serve(stall.Kind, stall.Kind, n.data.Stalls.Serve)
 	n.net.Serve(upkeep.KindSuspect, upkeep.KindSuspect, n.upkeep.ServeSuspect)
 	n.net.Serve(upkeep.KindExamine, upkeep.KindExamine, n.upkeep.ServeExamine)

@@ -48,6 +48,6 @@ func (n *Node) openJobs() {
 }
 
 func (n *Node) runJobs(ctx context.Context) error {
-	n.lead.jobs.Run(ctx, slices.Concat(n.Keeper.Jobs(), n.repairs.Jobs(), n.rewrites.Jobs())...)
+	n.lead.jobs.Run(ctx, slices.Concat(n.Keeper.Jobs(), n.repairs.Jobs(), n.rewrites.Jobs(), n.snapshotJobs())...)
 	return nil
 }

@@ -96,6 +96,7 @@ var commands = map[string][]string{
 	"dfsd": {"up", "join", "lock", "leave", "salvage", "stop", "service", "dev", "doctor"},
 	"dfsctl": {"where", "stat", "layout", "lock", "lsof", "fsck", "status", "wait", "events", "explain",
 		"peer", "token",
+		"snapshot",
 		"session", "repair", "rebalance", "scrub", "cluster", "dashboard", "top", "bundle", "run", "task", "sched",
 		"quota", "plane", "kv", "queue", "sem", "bank", "deadlock", "proc", "mem", "sim", "lab"},
 }

@@ -1,0 +1,203 @@
+package restore
+
+import (
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+	"time"
+)
+
+// copyStep limits the bytes between two looks at the context.
+const copyStep = 256 << 20
+
+// copier is one Run.
+type copier struct {
+	Result
+	ctx      context.Context
+	progress func(Result)
+	stage    *dir
+	links    map[uint64]string // by inode of the source: the copy of a file with several names, as a path in the stage
+	begun    bool              // the source itself could be read
+}
+
+// attributes are those of a file or directory.
+type attributes struct {
+	fs.FileInfo
+	ino, links   uint64
+	uid, gid     int
+	mode         uint32 // as in stat(2)
+	device       uint64
+	atime, mtime time.Time
+	xattrs       []xattr
+}
+
+type xattr struct {
+	name  string
+	value []byte
+}
+
+// errUnreadable marks a source that this user may not read.
+var errUnreadable = errors.New("unreadable")
+
+// unreadable returns the error for a source that could not be opened.
+func (c *copier) unreadable(e entry, err error) error {
+	if c.begun && errors.Is(err, fs.ErrPermission) {
+		return errUnreadable
+	}
+	return e.failed(err)
+}
+
+// copy copies a file or tree to a new name in the stage. Of a tree it copies only one path, unless that is empty.
+func (c *copier) copy(from, to entry, only []string) error {
+	if err := c.ctx.Err(); err != nil {
+		return err
+	}
+	a, err := attributesOf(from)
+	if err != nil {
+		return c.unreadable(from, err)
+	}
+	first, linked := c.links[a.ino]
+	switch {
+	case linked:
+		err = to.failed(os.Link(entry{c.stage, first}.at(), to.at()))
+	case a.IsDir():
+		err = c.copyDir(from, to, only)
+	case a.Mode().IsRegular():
+		err = c.copyFile(from, to, a.Size())
+	case a.Mode()&fs.ModeSymlink != 0:
+		var target string
+		if target, err = os.Readlink(from.at()); err == nil {
+			err = os.Symlink(target, to.at())
+		}
+		err = from.failed(err)
+	default:
+		if !c.try("special files", makeNode(to, a)) {
+			return nil
+		}
+	}
+	if err != nil {
+		return err
+	}
+	if c.Files++; c.progress != nil {
+		c.progress(c.Result)
+	}
+	if linked {
+		return nil
+	}
+	if a.links > 1 && !a.IsDir() {
+		if c.links[a.ino], err = filepath.Rel(c.stage.path, to.path()); err != nil {
+			return err
+		}
+	}
+	return c.set(to, a)
+}
+
+func (c *copier) copyDir(from, to entry, only []string) error {
+	src, err := from.open()
+	if err != nil {
+		return c.unreadable(from, err)
+	}
+	defer src.Close()
+	if err := os.Mkdir(to.at(), 0o700); err != nil {
+		return to.failed(err)
+	}
+	dst, err := to.open()
+	if err != nil {
+		return to.failed(err)
+	}
+	defer dst.Close()
+	c.try("layouts", copyLayout(from, to))
+	return c.copyEntries(src, dst, only)
+}
+
+func (c *copier) copyEntries(src, dst *dir, only []string) error {
+	if len(only) > 0 {
+		return c.copy(entry{src, only[0]}, entry{dst, only[0]}, only[1:])
+	}
+	names, err := src.names()
+	if err != nil {
+		return src.self().failed(err)
+	}
+	c.begun = true
+	for _, name := range names {
+		switch err := c.copy(entry{src, name}, entry{dst, name}, nil); {
+		case errors.Is(err, errUnreadable):
+			if c.Unreadable++; len(c.Skipped) < skippedMax {
+				c.Skipped = append(c.Skipped, entry{src, name}.path())
+			}
+		case err != nil:
+			return err
+		}
+	}
+	return nil
+}
+
+// copyFile copies the bytes of a file, without its holes. On Linux io.CopyN uses copy_file_range, so that the files
+// share their blocks within a drive.
+func (c *copier) copyFile(from, to entry, size int64) (err error) {
+	src, err := os.Open(from.at())
+	if err != nil {
+		return c.unreadable(from, err)
+	}
+	defer src.Close()
+	dst, err := os.OpenFile(to.at(), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	if err != nil {
+		return to.failed(err)
+	}
+	defer func() { err = from.failed(errors.Join(err, dst.Close())) }()
+	at := int64(0)
+	for at < size {
+		begin, end, err := nextData(src, at, size)
+		if err != nil || begin >= size {
+			return errors.Join(err, dst.Truncate(size))
+		}
+		at = min(end, begin+copyStep)
+		if err := errors.Join(c.ctx.Err(), seek(src, begin), seek(dst, begin)); err != nil {
+			return err
+		}
+		if _, err := io.CopyN(dst, src, at-begin); err != nil {
+			return err
+		}
+		c.Bytes += at - begin
+	}
+	return nil
+}
+
+func seek(f *os.File, to int64) error {
+	_, err := f.Seek(to, io.SeekStart)
+	return err
+}
+
+// set gives e the attributes, as far as this user and the file system allow.
+func (c *copier) set(e entry, a attributes) (fatal error) {
+	try := func(what string, err error) bool {
+		if errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EROFS) || errors.Is(err, fs.ErrNotExist) {
+			fatal = e.failed(err)
+		}
+		return c.try(what, err)
+	}
+	const setIDs = 0o6000
+	if !try("owners", chown(e, a)) && !a.IsDir() {
+		a.mode &^= setIDs // the program would run with the rights of this user
+	}
+	for _, x := range a.xattrs { // after the owner, whose change removes capabilities
+		try("extended attributes", setXattr(e, x))
+	}
+	if a.Mode()&fs.ModeSymlink == 0 {
+		try("modes", chmod(e, a))
+	}
+	try("times", setTimes(e, a))
+	return fatal
+}
+
+// try counts a failure, and reports whether there was none.
+func (c *copier) try(what string, err error) bool {
+	if err != nil {
+		c.Unset[what]++
+	}
+	return err == nil
+}

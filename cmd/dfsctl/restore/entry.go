@@ -1,0 +1,75 @@
+package restore
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+)
+
+// dir is an open directory.
+type dir struct {
+	*handle
+	path string // for people
+}
+
+// entry is a name in a directory.
+type entry struct {
+	in   *dir
+	name string
+}
+
+func (d *dir) self() entry { return entry{d, "."} }
+
+func (e entry) path() string { return filepath.Join(e.in.path, e.name) }
+
+// failed returns err with the path of e, as people know it, or nil.
+func (e entry) failed(err error) error {
+	if err == nil {
+		return nil
+	}
+	return &fs.PathError{Op: "restore", Path: e.path(), Err: cause(err)}
+}
+
+// cause returns err without the path that the system was given.
+func cause(err error) error {
+	if e, ok := errors.AsType[*fs.PathError](err); ok {
+		return cause(e.Err)
+	}
+	if e, ok := errors.AsType[*os.LinkError](err); ok {
+		return e.Err
+	}
+	return err
+}
+
+// names returns the sorted names in d.
+func (d *dir) names() ([]string, error) {
+	f, err := os.Open(d.self().at())
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	names, err := f.Readdirnames(0)
+	if errors.Is(err, io.EOF) {
+		err = nil
+	}
+	slices.Sort(names)
+	return names, err
+}
+
+// empty removes everything in d, a directory that no other user can enter. The caller notices if something stays.
+func (d *dir) empty() {
+	names, _ := d.names()
+	for _, name := range names {
+		e := entry{d, name}
+		if info, err := os.Lstat(e.at()); err == nil && info.IsDir() && os.Chmod(e.at(), 0o700) == nil {
+			if sub, err := e.open(); err == nil {
+				sub.empty()
+				sub.Close()
+			}
+		}
+		os.Remove(e.at())
+	}
+}

@@ -1,0 +1,182 @@
+package restore
+
+import (
+	"bytes"
+	"errors"
+	"io/fs"
+	"os"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/fs/meta"
+)
+
+const layoutXattr = meta.ReservedXattrs + "layout"
+
+type handle struct{ fd int }
+
+func (h *handle) Close() { unix.Close(h.fd) }
+
+// at returns a path of e for system calls. It is short, and stays right whatever happens to the directories above.
+func (e entry) at() string { return "/proc/self/fd/" + strconv.Itoa(e.in.fd) + "/" + e.name }
+
+// openPath opens a directory, which need not be readable.
+func openPath(path string) (*dir, error) {
+	fd, err := unix.Open(path, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return nil, &fs.PathError{Op: "open", Path: path, Err: err}
+	}
+	return &dir{&handle{fd}, path}, nil
+}
+
+// open opens a directory that this user may list, and follows no symbolic link.
+func (e entry) open() (*dir, error) {
+	fd, err := unix.Openat(e.in.fd, e.name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return nil, err
+	}
+	return &dir{&handle{fd}, e.path()}, nil
+}
+
+// makePrivate makes a directory that no other user can enter, and that passes on no ACL.
+func (e entry) makePrivate() (*dir, error) {
+	if err := unix.Mkdirat(e.in.fd, e.name, 0o700); err != nil {
+		return nil, err
+	}
+	d, err := e.open()
+	if err != nil {
+		return nil, err
+	}
+	var st unix.Stat_t
+	const nobody = 65534 // root on a machine without the role admin
+	err = unix.Fstat(d.fd, &st)
+	if me := uint32(os.Geteuid()); err == nil && (st.Mode&0o077 != 0 || st.Uid != me && (me != 0 || st.Uid != nobody)) {
+		err = errors.New("a new directory is open to other users")
+	}
+	if err != nil {
+		d.Close()
+		return nil, errors.Join(err, unix.Unlinkat(e.in.fd, e.name, unix.AT_REMOVEDIR))
+	}
+	for _, name := range []string{meta.DefaultACL, meta.AccessACL} {
+		_ = unix.Fremovexattr(d.fd, name) // most have none
+	}
+	return d, nil
+}
+
+// move renames an entry, and replaces nothing.
+func move(from, to entry) error {
+	rename := func() error {
+		err := unix.Renameat2(from.in.fd, from.name, to.in.fd, to.name, unix.RENAME_NOREPLACE)
+		if err != unix.EINVAL { // otherwise the file system does not know the flag
+			return err
+		}
+		if !missing(to.at()) {
+			return unix.EEXIST
+		}
+		return unix.Renameat(from.in.fd, from.name, to.in.fd, to.name)
+	}
+	err := rename()
+	if err != unix.EACCES {
+		return err
+	}
+	// A directory gets another parent only if it is writable, which its owner can arrange.
+	d, openErr := from.open()
+	if openErr != nil {
+		return err
+	}
+	defer d.Close()
+	var st unix.Stat_t
+	if unix.Fstat(d.fd, &st) != nil || unix.Fchmod(d.fd, st.Mode&0o7777|0o200) != nil {
+		return err
+	}
+	return errors.Join(rename(), unix.Fchmod(d.fd, st.Mode&0o7777))
+}
+
+func exchange(a, b entry) error {
+	return unix.Renameat2(a.in.fd, a.name, b.in.fd, b.name, unix.RENAME_EXCHANGE)
+}
+
+func attributesOf(e entry) (a attributes, err error) {
+	if a.FileInfo, err = os.Lstat(e.at()); err != nil {
+		return a, err
+	}
+	st := a.Sys().(*syscall.Stat_t)
+	a.ino, a.links, a.mode, a.device = st.Ino, uint64(st.Nlink), st.Mode, uint64(st.Rdev)
+	a.uid, a.gid, a.atime, a.mtime = int(st.Uid), int(st.Gid), time.Unix(st.Atim.Unix()), a.ModTime()
+	list, err := sized(func(b []byte) (int, error) { return unix.Llistxattr(e.at(), b) })
+	if errors.Is(err, errors.ErrUnsupported) {
+		return a, nil
+	}
+	for name := range strings.SplitSeq(string(list), "\x00") {
+		if name != "" && err == nil {
+			x := xattr{name: name}
+			x.value, err = getXattr(e, name)
+			a.xattrs = append(a.xattrs, x)
+		}
+	}
+	return a, err
+}
+
+func getXattr(e entry, name string) ([]byte, error) {
+	return sized(func(b []byte) (int, error) { return unix.Lgetxattr(e.at(), name, b) })
+}
+
+// sized returns what get writes to a buffer that is large enough.
+func sized(get func([]byte) (int, error)) ([]byte, error) {
+	b := make([]byte, 1024)
+	n, err := get(b)
+	if err == unix.ERANGE {
+		b = make([]byte, meta.XattrValueMax)
+		n, err = get(b)
+	}
+	return b[:max(n, 0)], err
+}
+
+// copyLayout gives a new directory the layout of another, if both lie in a drive.
+func copyLayout(from, to entry) error {
+	want, err := getXattr(from, layoutXattr)
+	has, noDrive := getXattr(to, layoutXattr)
+	if noDrive != nil || err == nil && bytes.Equal(want, has) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return setXattr(to, xattr{layoutXattr, want})
+}
+
+// nextData returns the first range of f from an offset on that is no hole. After the last one, it begins at size.
+func nextData(f *os.File, from, size int64) (begin, end int64, err error) {
+	if begin, err = f.Seek(from, unix.SEEK_DATA); errors.Is(err, unix.ENXIO) {
+		return size, size, nil
+	}
+	if err == nil {
+		end, err = f.Seek(begin, unix.SEEK_HOLE)
+	}
+	return begin, min(end, size), err
+}
+
+func makeNode(e entry, a attributes) error {
+	return unix.Mknodat(e.in.fd, e.name, a.mode&unix.S_IFMT|0o600, int(a.device))
+}
+
+func chown(e entry, a attributes) error {
+	err := unix.Fchownat(e.in.fd, e.name, a.uid, a.gid, unix.AT_SYMLINK_NOFOLLOW)
+	if err != nil {
+		_ = unix.Fchownat(e.in.fd, e.name, -1, a.gid, unix.AT_SYMLINK_NOFOLLOW) // members may set the group
+	}
+	return err
+}
+
+func chmod(e entry, a attributes) error      { return unix.Fchmodat(e.in.fd, e.name, a.mode&0o7777, 0) }
+func setXattr(e entry, x xattr) error        { return unix.Lsetxattr(e.at(), x.name, x.value, 0) }
+func removeXattr(e entry, name string) error { return unix.Lremovexattr(e.at(), name) }
+
+func setTimes(e entry, a attributes) error {
+	times := []unix.Timespec{unix.NsecToTimespec(a.atime.UnixNano()), unix.NsecToTimespec(a.mtime.UnixNano())}
+	return unix.UtimesNanoAt(e.in.fd, e.name, times, unix.AT_SYMLINK_NOFOLLOW)
+}

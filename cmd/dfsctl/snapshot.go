@@ -1,0 +1,263 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster"
+	"dfs/cluster/admin"
+	"dfs/cluster/fault"
+	"dfs/cmd/internal/cli"
+)
+
+func (x *ctl) snapshot() *cobra.Command {
+	return cli.Group(&cobra.Command{
+		Use:   "snapshot",
+		Short: "keep a directory as it is now, and get earlier versions back",
+		Long: `A snapshot is a directory with everything below it, as it was at one moment. It is read-only under
+DIR/.snapshots/NAME, which ls does not list. It takes space only for what changes afterwards.`,
+	}, x.snapshotCreate(), x.snapshotList(), x.snapshotDiff(), x.snapshotRestore(), x.snapshotDelete(),
+		x.snapshotSchedule())
+}
+
+// drivePath is a path argument of a command about snapshots.
+type drivePath struct {
+	client *admin.Client
+	path   string // within the drive
+	point  string // where the drive is mounted here; "": nowhere
+}
+
+// local returns the path that a path of the drive has on this machine, or itself without a mount.
+func (p drivePath) local(path admin.Path) string {
+	if p.point == "" {
+		return string(path)
+	}
+	return filepath.Join(p.point, filepath.FromSlash(string(path)))
+}
+
+// shown returns local for people.
+func (p drivePath) shown(path admin.Path) string { return cli.Printable(p.local(path)) }
+
+// drivePathOf is forPath for a path of which several elements may be gone. A symbolic link at its end is followed if
+// the argument must be a directory, or ends with a slash. Without arguments it is the whole drive.
+func (x *ctl) drivePathOf(c *cobra.Command, arg string, directory bool) (p drivePath, err error) {
+	switch {
+	case len(c.Flags().Args()) == 0:
+		p.path = "/"
+		p.client, err = x.client(c)
+	case arg == "": // an unset variable must not mean the current directory
+		err = cli.Hint(fault.New(c.Name(), fault.Invalid, "the path is empty"), "%s --help", c.CommandPath())
+	default:
+		arg = withoutLinks(arg, directory || strings.HasSuffix(arg, "/"))
+		p.client, p.path, err = x.forPath(c, arg)
+	}
+	if err != nil {
+		return p, err
+	}
+	mounts, err := x.mounts()
+	if i := slices.IndexFunc(mounts, func(m cli.Mount) bool { return m.Data == p.client.Data() }); i >= 0 {
+		p.point = mounts[i].Point
+	}
+	abs, _ := filepath.Abs(arg)
+	if m, inside, _ := cli.Containing(mounts, abs); inside == p.path && m.Data == p.client.Data() {
+		p.point = m.Point // a drive may be mounted at several places
+	}
+	return p, err
+}
+
+// withoutLinks resolves the symbolic links in the part of a path that exists.
+func withoutLinks(path string, last bool) string {
+	abs, err := filepath.Abs(path)
+	if err != nil {
+		return path
+	}
+	there := abs
+	if !last {
+		there = filepath.Dir(abs)
+	}
+	there = cli.Existing(there)
+	real, err := filepath.EvalSymlinks(there)
+	if err != nil || real == there {
+		return path
+	}
+	return filepath.Join(real, abs[len(there):])
+}
+
+// onDrivePath returns the body of a command whose first argument, if it has one, is a path.
+func (x *ctl) onDrivePath(directory bool, run func(c *cobra.Command, p drivePath, args []string) error) runE {
+	return func(c *cobra.Command, args []string) error {
+		p, err := x.drivePathOf(c, argument(args, 0), directory)
+		if err != nil {
+			return err
+		}
+		return notRunning(p.client, run(c, p, args))
+	}
+}
+
+// argument returns an optional argument, or "".
+func argument(args []string, i int) string {
+	if i < len(args) {
+		return args[i]
+	}
+	return ""
+}
+
+// snapshotName returns the name in an argument, which the shell may have completed to the snapshot's path.
+func snapshotName(arg string) string {
+	dir, name := filepath.Split(strings.TrimRight(arg, "/"+string(os.PathSeparator)))
+	if name == "" || dir != "" && filepath.Base(dir) != ".snapshots" {
+		return arg
+	}
+	return name
+}
+
+func (x *ctl) snapshotCreate() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "create DIR [NAME]",
+		Short: "take a snapshot of a directory",
+		Long: `create takes a snapshot of DIR at one moment for all machines. It has every file that was closed or
+synced before. Files that are being written look as after a power cut. The default name is the time in UTC.`,
+		Example: "  dfsctl snapshot create ~/dfs/thesis before-review",
+		Args:    cobra.RangeArgs(1, 2),
+	}
+	replace := c.Flags().Bool("replace", false,
+		"replace the snapshot of this name; its paths and inode numbers stay the same")
+	c.RunE = x.onDrivePath(true, func(c *cobra.Command, p drivePath, args []string) error {
+		doc, err := p.client.CreateSnapshot(c.Context(), p.path, argument(args, 1), *replace)
+		if err != nil {
+			return err
+		}
+		return x.answer(c, doc, func(w io.Writer) {
+			fmt.Fprintf(w, "took the snapshot %s\n", p.shown(doc.At))
+			missedText(w, "the snapshot", doc.Missed)
+			if !doc.Stable {
+				fmt.Fprintln(w, "note: some of its newest bytes are not yet synced on all their peers (dfsctl status)")
+			}
+		})
+	})
+	return c
+}
+
+func missedText(w io.Writer, what string, peers []string) {
+	if len(peers) > 0 {
+		fmt.Fprintf(w, "note: %s did not answer, so %s may lack the newest changes made there\n",
+			strings.Join(peers, ", "), what)
+	}
+}
+
+func (x *ctl) snapshotDelete() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "delete DIR NAME...",
+		Short: "delete snapshots of a directory",
+		Long: `delete deletes snapshots for good. Their space comes back in the background. DIR may have been removed.
+Snapshots share their data, so several together may free more than the sum of each.`,
+		Args: cobra.MinimumNArgs(2),
+	}
+	dryRun := c.Flags().Bool("dry-run", false, "only say how much space that would free")
+	c.RunE = x.onDrivePath(true, func(c *cobra.Command, p drivePath, args []string) error {
+		var names []string
+		for _, arg := range args[1:] {
+			names = append(names, snapshotName(arg))
+		}
+		doc, err := p.client.DeleteSnapshots(c.Context(), p.path, names, *dryRun)
+		if err != nil {
+			return err
+		}
+		return x.answer(c, doc, func(w io.Writer) {
+			what := cli.Count(len(doc.Snapshots), "snapshot") + " of " + p.shown(admin.Path(p.path))
+			if doc.FreedBytes != nil {
+				fmt.Fprintf(w, "deleting %s would free %s, copies not counted\n", what, cluster.Bytes(*doc.FreedBytes))
+			} else {
+				fmt.Fprintf(w, "deleted %s; the space comes back in the background\n", what)
+			}
+		})
+	})
+	return c
+}
+
+func (x *ctl) snapshotSchedule() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "schedule [DIR] [KEEP...]",
+		Short: "take snapshots regularly, or show the schedules",
+		Long: `schedule makes the cluster take snapshots of DIR, the first one at once. KEEP says for how many hours,
+days, weeks and months one is kept, and replaces the earlier schedule:
+
+  hourly=N  daily=N  weekly=N  monthly=N    older ones are deleted
+  off                                       take no more; the present ones stay
+
+A nearly full drive deletes its oldest scheduled snapshots, but never those of "dfsctl snapshot create".`,
+		Example: "  dfsctl snapshot schedule ~/dfs hourly=24,daily=7",
+		Args:    cobra.ArbitraryArgs,
+	}
+	c.RunE = x.onDrivePath(true, func(c *cobra.Command, p drivePath, args []string) error {
+		if len(args) < 2 {
+			return x.showSchedules(c, p)
+		}
+		doc, err := p.client.ScheduleSnapshots(c.Context(), p.path, strings.Join(args[1:], " "))
+		if err != nil {
+			return err
+		}
+		return x.answer(c, doc, func(w io.Writer) {
+			if doc.Keep == "off" {
+				fmt.Fprintf(w, "%s has no schedule now; its snapshots stay\n", p.shown(doc.Dir))
+			} else {
+				scheduleText(w, p, doc)
+			}
+		})
+	})
+	return c
+}
+
+func (x *ctl) showSchedules(c *cobra.Command, p drivePath) error {
+	all, err := p.client.Snapshots(c.Context(), p.path)
+	if err != nil {
+		return err
+	}
+	doc := struct {
+		Schema    int                      `json:"schema"`
+		Schedules []admin.SnapshotSchedule `json:"schedules"`
+	}{admin.Schema, all.Schedules}
+	return x.answer(c, doc, func(w io.Writer) {
+		if len(doc.Schedules) == 0 {
+			fmt.Fprintf(w, "%s has no schedule\n", p.shown(all.Path))
+		}
+		for _, s := range doc.Schedules {
+			scheduleText(w, p, s)
+		}
+	})
+}
+
+func scheduleText(w io.Writer, p drivePath, s admin.SnapshotSchedule) {
+	fmt.Fprintf(w, "%s has the schedule %s", p.shown(s.Dir), s.Keep)
+	if s.Gone {
+		fmt.Fprint(w, ", which takes nothing: the directory was removed; set it again, or to off")
+	}
+	fmt.Fprintln(w)
+}
+
+// snapshotsText prints the line of the status about snapshots, if there are any.
+func snapshotsText(w io.Writer, s admin.SnapshotStatus) {
+	if s.Count+s.Schedules == 0 {
+		return
+	}
+	parts := []string{cli.Count(s.Count, "snapshot")}
+	if s.HeldBytes != nil && s.Count > 0 {
+		parts[0] += ", holding " + cluster.Bytes(*s.HeldBytes) + " of earlier data"
+	}
+	if s.Schedules > 0 {
+		parts = append(parts, cli.Count(s.Schedules, "schedule"))
+	}
+	if s.Overdue > 0 {
+		parts = append(parts, fmt.Sprintf("%d overdue (dfsctl events)", s.Overdue))
+	}
+	if s.Resting > 0 {
+		parts = append(parts, fmt.Sprintf("%d without a directory (dfsctl snapshot schedule)", s.Resting))
+	}
+	fmt.Fprintln(w, strings.Join(parts, "; "))
+}

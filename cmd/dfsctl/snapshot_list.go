@@ -1,0 +1,132 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster"
+	"dfs/cluster/admin"
+	"dfs/cmd/internal/cli"
+)
+
+func (x *ctl) snapshotList() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "list [PATH]",
+		Short: "the snapshots of a directory, or the earlier versions of a file",
+		Long: `list shows the snapshots that have PATH (default: the whole drive), and those of directories below it.
+For a file it shows each earlier version once. PATH may have been removed. Where two snapshots have the same name, the
+other commands take the ID instead.`,
+		Args: cobra.MaximumNArgs(1),
+	}
+	c.RunE = x.onDrivePath(false, func(c *cobra.Command, p drivePath, _ []string) error {
+		doc, err := p.client.Snapshots(c.Context(), p.path)
+		if err != nil {
+			return err
+		}
+		return x.answer(c, doc, func(w io.Writer) {
+			if doc.File {
+				versionsText(w, p, doc)
+			} else {
+				snapshotListText(w, p, doc)
+			}
+		})
+	})
+	return c
+}
+
+func localTime(t time.Time) string { return t.Local().Format(time.DateTime) }
+
+func snapshotListText(w io.Writer, p drivePath, doc admin.Snapshots) {
+	if len(doc.Snapshots) == 0 {
+		fmt.Fprintf(w, "%s has no snapshots\n", p.shown(doc.Path))
+	} else {
+		fmt.Fprintln(w, "NAME\tID\tTAKEN\tKIND\tDIRECTORY")
+	}
+	for _, s := range doc.Snapshots {
+		kind, dir := "named", p.shown(s.Dir)
+		if s.Scheduled {
+			kind = "scheduled"
+		}
+		if s.Gone {
+			dir += " (removed)"
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", cli.Printable(s.Name), s.ID, localTime(s.Time), kind, dir)
+	}
+	for _, s := range doc.Schedules {
+		scheduleText(w, p, s)
+	}
+}
+
+func versionsText(w io.Writer, p drivePath, doc admin.Snapshots) {
+	switch n := len(doc.Snapshots); {
+	case n == 0:
+		fmt.Fprintf(w, "%s is in no snapshot\n", p.shown(doc.Path))
+	case len(doc.Versions) == 0:
+		fmt.Fprintf(w, "%s has no earlier version: it is the same in %s\n", p.shown(doc.Path), cli.Count(n, "snapshot"))
+	default:
+		fmt.Fprintln(w, "SNAPSHOT\tID\tMODIFIED\tSIZE\tPATH")
+	}
+	for _, v := range doc.Versions {
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", cli.Printable(v.Snapshot.Name), v.Snapshot.ID, localTime(v.Mtime),
+			cluster.Bytes(v.Size), p.shown(v.At))
+	}
+}
+
+func (x *ctl) snapshotDiff() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "diff DIR A [B]",
+		Short: "what has changed since a snapshot, or between two",
+		Long: `diff compares DIR in the snapshot A with the snapshot B, or with the present. It reads no contents:
+
+  added, removed  of a directory, the entries are not listed
+  modified        the file was written to
+  replaced        the name belongs to another file, whose contents may be the same
+  attributes      only the owner, mode, time or extended attributes differ
+  unreadable      you may not list the directory`,
+		Args: cobra.RangeArgs(2, 3),
+	}
+	c.RunE = x.onDrivePath(true, func(c *cobra.Command, p drivePath, args []string) error {
+		var all admin.SnapshotDiff
+		var after *admin.Path
+		for more := true; more; {
+			page, err := p.client.DiffSnapshots(c.Context(), p.path, snapshotName(args[1]),
+				snapshotName(argument(args, 2)), after)
+			if err != nil {
+				return err
+			}
+			if !x.json {
+				differencesText(c.OutOrStdout(), page, after == nil)
+			} else if after == nil {
+				all = page
+			} else {
+				all.Changes = append(all.Changes, page.Changes...)
+			}
+			if more, all.More = page.More && len(page.Changes) > 0, false; more {
+				after = &page.Changes[len(page.Changes)-1].Path
+			}
+		}
+		return x.answer(c, all, func(io.Writer) {})
+	})
+	return c
+}
+
+func differencesText(w io.Writer, page admin.SnapshotDiff, first bool) {
+	if first && len(page.Changes) == 0 {
+		fmt.Fprintln(w, "no differences")
+	}
+	for _, d := range page.Changes {
+		path := string(d.Path)
+		if path == "" {
+			path = "."
+		} else if d.Type == "directory" {
+			path += "/"
+		}
+		fmt.Fprintf(w, "%-10s  %s\n", d.Change, cli.Printable(path))
+	}
+	if !page.More {
+		missedText(w, "this list", page.Missed)
+	}
+}

@@ -1,0 +1,143 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster"
+	"dfs/cluster/admin"
+	"dfs/cluster/fault"
+	"dfs/cmd/dfsctl/restore"
+	"dfs/cmd/internal/cli"
+)
+
+// snapshotRestored is the output of `dfsctl snapshot restore`. Its paths are those of this machine.
+type snapshotRestored struct {
+	Schema     int            `json:"schema"`
+	Snapshot   admin.Snapshot `json:"snapshot"`
+	To         admin.Path     `json:"to"`
+	Aside      admin.Path     `json:"aside,omitempty"` // where the version is that was present
+	Files      int            `json:"files"`
+	Bytes      int64          `json:"bytes"`
+	Unreadable int            `json:"unreadable"` // files and directories that were left out
+	Skipped    []admin.Path   `json:"skipped"`    // the first of them
+	Unset      map[string]int `json:"unset"`      // attributes that could not be set, by kind
+}
+
+func (x *ctl) snapshotRestore() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "restore PATH NAME",
+		Short: "get a file or a directory back from a snapshot",
+		Long: `restore makes PATH what it was in the snapshot NAME, with owners, modes, times, extended attributes,
+links and holes. It overwrites nothing: the present version becomes PATH.before-restore. Stop the programs that use
+PATH first.
+
+It copies with your rights. If you may not read some files, it restores the others, and the exit code is 4.`,
+		Example: "  dfsctl snapshot restore ~/dfs/thesis/main.tex before-review\n" +
+			"  dfsctl snapshot restore ~/dfs/thesis before-review --to ~/dfs/old-thesis",
+		Args: cobra.ExactArgs(2),
+	}
+	to := cli.Path(c.Flags(), "to", "", "restore to this new path, also outside the drive, and leave PATH alone")
+	c.RunE = x.onDrivePath(false, func(c *cobra.Command, p drivePath, args []string) error {
+		if c.Flags().Changed("to") && *to == "" {
+			return cli.Hint(fault.New("snapshot restore", fault.Invalid, "--to is empty"), "give it a new path")
+		}
+		v, err := p.client.FindInSnapshot(c.Context(), p.path, snapshotName(args[1]))
+		if err != nil {
+			return err
+		}
+		if p.point == "" {
+			return cli.Hint(fault.New("snapshot restore", fault.Unsupported, "the drive is not mounted here"),
+				"the same command on a machine with a mount")
+		}
+		doc, err := restoreVersion(c, p, v, *to)
+		if err != nil {
+			return restoreError(err, p.local(v.At))
+		}
+		if err := x.answer(c, doc, func(w io.Writer) { snapshotRestoredText(w, doc) }); err != nil ||
+			doc.Unreadable == 0 {
+			return err
+		}
+		return cli.Code(cli.Refused)
+	})
+	return c
+}
+
+// restoreVersion copies v to a path, or if that is "" to its own place.
+func restoreVersion(c *cobra.Command, p drivePath, v admin.Version, to string) (doc snapshotRestored, err error) {
+	told := time.Now()
+	o := restore.Options{InPlace: to == "", Depth: strings.Count(string(v.At[len(v.Snapshot.At):]), "/"),
+		Ino: v.Ino, Progress: func(r restore.Result) {
+			if time.Since(told) >= 5*time.Second {
+				told = time.Now()
+				fmt.Fprintf(c.ErrOrStderr(), "%s, %s so far\n", cli.Count(r.Files, "file"), cluster.Bytes(r.Bytes))
+			}
+		}}
+	if o.InPlace {
+		to = p.local(admin.Path(p.path))
+	} else if info, err := os.Stat(to); err == nil && info.IsDir() && v.Type != "directory" {
+		to = filepath.Join(to, filepath.Base(p.path))
+	}
+	if to, err = filepath.Abs(to); err != nil {
+		return doc, err
+	}
+	r, err := restore.Run(c.Context(), p.local(v.At), to, o)
+	doc = snapshotRestored{Schema: admin.Schema, Snapshot: v.Snapshot, To: admin.Path(to), Aside: admin.Path(r.Aside),
+		Files: r.Files, Bytes: r.Bytes, Unreadable: r.Unreadable, Skipped: []admin.Path{}, Unset: r.Unset}
+	for _, path := range r.Skipped {
+		doc.Skipped = append(doc.Skipped, admin.Path(path))
+	}
+	return doc, err
+}
+
+// restoreError gives an error of the system its kind and a next step.
+func restoreError(err error, from string) error {
+	kind, next := fault.Other, "dfsctl status, then try again"
+	switch {
+	case errors.Is(err, context.Canceled):
+		kind, next = fault.Canceled, "the same command begins anew; nothing has changed"
+	case errors.Is(err, restore.ErrHidden):
+		kind, next = fault.Conflict, "rename the entry .snapshots on that path"
+	case errors.Is(err, fs.ErrExist):
+		kind, next = fault.Exist, "give --to a path that does not exist"
+	case errors.Is(err, fs.ErrPermission):
+		kind, next = fault.Permission, "the same command with sudo, or with --to and a place where you may write"
+	case errors.Is(err, syscall.EROFS):
+		kind, next = fault.ReadOnly, "give --to a place where you may write"
+	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
+		kind, next = fault.NoSpace, "free some space, or give --to a place on another disk"
+	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
+		kind, next = fault.NotExist, "ls -d "+cli.Printable(from)+", and check the directory of the target"
+	}
+	text := strings.TrimPrefix(strings.ReplaceAll(err.Error(), "\n", "; "), "restore ")
+	return cli.Hint(fault.New("snapshot restore", kind, "%s", admin.Plain(text)), "%s", next)
+}
+
+func snapshotRestoredText(w io.Writer, doc snapshotRestored) {
+	fmt.Fprintf(w, "restored %s from the snapshot %s: %s, %s\n", cli.Printable(string(doc.To)),
+		cli.Printable(doc.Snapshot.Name), cli.Count(doc.Files, "file"), cluster.Bytes(doc.Bytes))
+	if doc.Aside != "" {
+		fmt.Fprintf(w, "the version that was there is now %s\n", cli.Printable(string(doc.Aside)))
+	}
+	for _, what := range slices.Sorted(maps.Keys(doc.Unset)) {
+		fmt.Fprintf(w, "note: %s could not be restored for %s\n", what, cli.Count(doc.Unset[what], "file"))
+	}
+	if doc.Unreadable > 0 {
+		fmt.Fprintf(w, "left out, because you may not read them: %d\n", doc.Unreadable)
+	}
+	for _, path := range doc.Skipped {
+		fmt.Fprintf(w, "  %s\n", cli.Printable(string(path)))
+	}
+}

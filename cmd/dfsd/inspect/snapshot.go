@@ -1,0 +1,223 @@
+package inspect
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/fault"
+	"dfs/cluster/level"
+	"dfs/cluster/roster"
+	"dfs/fs/drive"
+	"dfs/fs/meta"
+	"dfs/fs/snapshot"
+)
+
+// Snapshotter answers requests about snapshots. This file has those that change something.
+type Snapshotter struct {
+	Store   *drive.Store
+	Roster  *roster.Roster
+	Levels  *roster.Levels
+	Flushes *drive.Flushes
+	Taker   *snapshot.Taker
+	Counter *snapshot.Counter
+}
+
+var _ admin.Snapshotter = (*Snapshotter)(nil)
+
+// supported returns an error unless all members know snapshots.
+func (s *Snapshotter) supported(op string) error {
+	if s.Levels.Now.Level() >= level.Safety {
+		return nil
+	}
+	why := cmp.Or(strings.TrimSpace(s.Levels.HeldBack()), "that changes in a moment")
+	err := fault.New(op, fault.Unsupported, "all peers must be updated before there are snapshots: %s", why)
+	return fault.Advise(err, "install the newest dfs on every machine, then try again")
+}
+
+// read calls fn with a state that has the changes of all mounts, apart from those of the peers in the result. Unlike
+// Inspector.At, it recalls no delegation.
+func (s *Snapshotter) read(ctx context.Context, op string, who caller, fn func(*catalog) error) ([]string, error) {
+	if err := s.supported(op); err != nil {
+		return nil, err
+	}
+	missed, err := s.Flushes.All(ctx)
+	if err != nil {
+		return nil, fault.Wrap(op, err)
+	}
+	v, err := s.Store.NewestImage()
+	if err != nil {
+		return nil, err
+	}
+	defer v.Close()
+	c, err := newCatalog(op, v, who)
+	if err != nil {
+		return nil, err
+	}
+	return append([]string{}, missed...), fn(c)
+}
+
+// checkSnapshotName refuses names that cannot be typed, shown or told from an ID.
+func checkSnapshotName(op, name string) error {
+	why := ""
+	switch {
+	case len(name) > meta.NameMax:
+		why = "is too long"
+	case name == "." || name == ".." || strings.Contains(name, "/"):
+		why = "cannot be the name of a directory"
+	case admin.Plain(name) != name:
+		why = "has characters that cannot be printed"
+	case strings.HasPrefix(name, "@") || strings.HasPrefix(name, "-"):
+		why = "begins with " + name[:1]
+	default:
+		return nil
+	}
+	return fault.Advise(fault.New(op, fault.Invalid, "the name %.300q %s", name, why),
+		"a name such as before-upgrade, or none for the present time")
+}
+
+// CreateSnapshot implements admin.Snapshotter.
+func (s *Snapshotter) CreateSnapshot(ctx context.Context, dir, name string, replace bool) (
+	doc admin.SnapshotTaken, err error,
+) {
+	const op = "snapshot create"
+	if err := cmp.Or(s.supported(op), checkSnapshotName(op, name)); err != nil {
+		return doc, err
+	}
+	taken, err := s.Taker.Take(ctx, func(v *meta.Image) (meta.TakeSnapshot, error) {
+		top, at, err := snapshotTop(op, v, dir)
+		return meta.TakeSnapshot{Dir: top, Name: name, Path: at, Replace: replace}, err
+	})
+	switch {
+	case errors.Is(err, fault.Exist):
+		return doc, fault.Advise(fault.New(op, fault.Exist, "%q has a snapshot %q", dir, name),
+			"another name, or the same command with --replace")
+	case errors.Is(err, fault.TooBig):
+		return doc, fault.Advise(err, "dfsctl snapshot list, and delete some")
+	case err != nil:
+		return doc, err
+	}
+	return admin.SnapshotTaken{Snapshot: describeSnapshot(taken.Snapshot, taken.Path, false),
+		Missed: append([]string{}, taken.Missed...), Stable: taken.Stable}, nil
+}
+
+// snapshotTop returns the directory at a path, if it can have snapshots, and its path without symbolic links.
+func snapshotTop(op string, v *meta.Image, dir string) (meta.Ino, string, error) {
+	n, err := walk(v, dir+"/", func(meta.Inode) bool { return true })
+	switch {
+	case err != nil:
+		return 0, "", err
+	case n.Ino.InSnapshot():
+		return 0, "", errInSnapshot(op, dir)
+	case n.Type != meta.Dir:
+		return 0, "", fault.Advise(fault.New(op, fault.NotDir, "%q: a snapshot is a directory's", dir),
+			"the same command with the directory of that file")
+	}
+	if hides, err := v.Lookup(n.Ino, meta.SnapshotsName); err == nil && !hides.Ino.InSnapshot() {
+		return 0, "", fault.Advise(fault.New(op, fault.Refused, "%q has an entry %s, which would hide its snapshots",
+			dir, meta.SnapshotsName), "rename that entry")
+	}
+	at, err := v.Path(n.Ino)
+	return n.Ino, cmp.Or(at, path.Clean(dir)), err
+}
+
+func errInSnapshot(op, path string) error {
+	return fault.Advise(fault.New(op, fault.Invalid, "%q lies in a snapshot", path),
+		"the same command with the path that it has outside of %s", meta.SnapshotsName)
+}
+
+// DeleteSnapshots implements admin.Snapshotter.
+func (s *Snapshotter) DeleteSnapshots(ctx context.Context, dir string, names []string, dryRun bool) (
+	doc admin.SnapshotsDeleted, err error,
+) {
+	doc = admin.SnapshotsDeleted{Snapshots: []admin.Snapshot{}, DryRun: dryRun}
+	var doomed []meta.Snapshot
+	_, err = s.read(ctx, "snapshot delete", caller{}, func(c *catalog) error {
+		own, err := c.ofDirectory(dir)
+		for _, name := range names {
+			var one listed
+			if err == nil {
+				one, err = c.pick(own, dir, name)
+			}
+			if err == nil && !slices.Contains(doomed, one.Snapshot) {
+				doomed, doc.Snapshots = append(doomed, one.Snapshot), append(doc.Snapshots, one.doc)
+			}
+		}
+		if err != nil || !dryRun {
+			return err
+		}
+		held, err := c.v.Held(doomed)
+		unneeded, unneededErr := snapshot.Unneeded(c.v)
+		doc.FreedBytes = new(max(0, held-unneeded))
+		return cmp.Or(err, unneededErr)
+	})
+	for _, x := range doomed {
+		if err == nil && !dryRun {
+			err = ignoreNotExist(s.Taker.Drop(ctx, x))
+		}
+	}
+	return doc, err
+}
+
+// ScheduleSnapshots implements admin.Snapshotter.
+func (s *Snapshotter) ScheduleSnapshots(ctx context.Context, dir, text string) (doc admin.SnapshotSchedule, err error) {
+	const op = "snapshot schedule"
+	keep, err := meta.ParseRetention(text)
+	if err != nil {
+		return doc, fault.Advise(err, "dfsctl snapshot schedule DIR hourly=24,daily=7, or off")
+	}
+	var ops []meta.Schedule
+	_, err = s.read(ctx, op, caller{}, func(c *catalog) error {
+		top, at, topErr := snapshotTop(op, c.v, dir)
+		if topErr == nil {
+			ops = append(ops, meta.Schedule{Dir: top, Path: at, Time: meta.Time(time.Now().UnixNano()), Keep: keep})
+		}
+		doc = admin.SnapshotSchedule{Dir: admin.Path(cmp.Or(at, path.Clean(dir))), Keep: keep.String()}
+		all, err := c.v.Schedules()
+		for _, old := range all { // a directory that was at this path has no further use for its schedule
+			place, err := c.placeOf(old.Dir, old.Path)
+			if err != nil {
+				return err
+			}
+			if place.path == string(doc.Dir) && (place.gone || topErr != nil) {
+				ops = append(ops, meta.Schedule{Dir: old.Dir})
+			}
+		}
+		if keep == (meta.Retention{}) && len(ops) > 0 {
+			return err
+		}
+		return cmp.Or(topErr, err)
+	})
+	for _, op := range ops {
+		if err == nil {
+			_, err = s.Store.Apply(ctx, op)
+		}
+	}
+	return doc, err
+}
+
+// SnapshotStatus returns the part of the status that concerns snapshots. It is zero while the state cannot be read.
+func (s *Snapshotter) SnapshotStatus() admin.SnapshotStatus {
+	t, _ := s.Counter.Totals(time.Now())
+	return admin.SnapshotStatus{Count: t.Count, HeldBytes: t.Held, Schedules: t.Schedules, Resting: t.Resting,
+		Overdue: t.Overdue}
+}
+
+func snapshotMetrics(s admin.SnapshotStatus) []admin.Metric {
+	out := []admin.Metric{
+		{Name: "dfs_snapshots", Help: "Snapshots of the drive.", Value: float64(s.Count)},
+		{Name: "dfs_snapshot_schedules", Help: "Schedules of snapshots.", Value: float64(s.Schedules)},
+		{Name: "dfs_snapshot_schedules_behind", Help: "Schedules that are overdue, or whose directory is gone.",
+			Value: float64(s.Overdue + s.Resting)},
+	}
+	if s.HeldBytes != nil {
+		out = append(out, admin.Metric{Name: "dfs_snapshot_held_bytes",
+			Help: "Bytes that only snapshots hold, copies not counted.", Value: float64(*s.HeldBytes)})
+	}
+	return out
+}

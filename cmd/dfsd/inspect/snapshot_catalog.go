@@ -1,0 +1,207 @@
+package inspect
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/fault"
+	"dfs/fs/meta"
+	"dfs/fs/snapshot"
+)
+
+// catalog finds snapshots by paths and names, in one state and for one user. A user sees a snapshot if the mount would
+// let that user reach it.
+//
+// A snapshot belongs to the present path of its directory. It is also found under the path that was recorded when it
+// was taken, because the directory may have been renamed or removed since.
+type catalog struct {
+	op     string
+	v      *meta.Image
+	who    caller
+	all    []listed // the oldest first
+	places map[meta.Ino]place
+}
+
+// listed is a snapshot, and perhaps an inode in it.
+type listed struct {
+	meta.Snapshot
+	doc admin.Snapshot
+
+	below string // the path of the inode, relative to the top
+	inode meta.Inode
+}
+
+// place is where a directory with snapshots or a schedule is.
+type place struct {
+	path string // the recorded one if it is gone
+	gone bool
+	seen bool // by the user
+}
+
+func newCatalog(op string, v *meta.Image, who caller) (*catalog, error) {
+	c := &catalog{op: op, v: v, who: who, places: map[meta.Ino]place{}}
+	all, err := v.Snapshots()
+	for _, s := range all {
+		p, err := c.placeOf(s.Dir, s.Path)
+		if err != nil {
+			return nil, err
+		}
+		if p.seen {
+			c.all = append(c.all, listed{Snapshot: s, doc: describeSnapshot(s, p.path, p.gone)})
+		}
+	}
+	return c, err
+}
+
+func describeSnapshot(s meta.Snapshot, dir string, gone bool) admin.Snapshot {
+	shelf := path.Join(dir, meta.SnapshotsName)
+	if gone {
+		shelf = "/" + meta.StrayName(s.Dir)
+	}
+	return admin.Snapshot{ID: snapshot.ID(s), Name: s.Name, Dir: admin.Path(dir), Gone: gone,
+		At: admin.Path(path.Join(shelf, s.Name)), Time: time.Unix(0, int64(s.Time)).UTC(), Scheduled: s.Scheduled}
+}
+
+// placeOf returns where a directory is that once had the recorded path.
+func (c *catalog) placeOf(dir meta.Ino, recorded string) (p place, err error) {
+	p, known := c.places[dir]
+	if !known {
+		if p, err = c.locate(dir); err != nil {
+			return p, err
+		}
+		c.places[dir] = p
+	}
+	p.path = cmp.Or(p.path, recorded)
+	return p, nil
+}
+
+func (c *catalog) locate(dir meta.Ino) (p place, err error) {
+	if p.gone, err = snapshot.Gone(c.v, dir); err != nil {
+		return p, err
+	}
+	way := "/" + meta.StrayName(dir)
+	if !p.gone {
+		paths, err := c.v.Paths(dir)
+		if err != nil {
+			return p, err
+		}
+		p.path, way = paths[0], paths[0]
+	}
+	if p.seen = c.who.UID == 0; p.seen || way == "" {
+		return p, nil
+	}
+	n, err := c.descend(meta.Root, way)
+	if err == nil && n.Ino != 0 {
+		p.seen, err = c.who.may(c.v, n, maySearch)
+	}
+	return p, err
+}
+
+// descend returns the inode at a path below a directory. Its number is 0 if there is none that the user may see. It
+// follows no symbolic link, because that could lead out of a snapshot.
+func (c *catalog) descend(top meta.Ino, below string) (meta.Inode, error) {
+	n, err := c.v.Stat(top)
+	for name := range strings.FieldsFuncSeq(below, func(r rune) bool { return r == '/' }) {
+		if err == nil {
+			n, err = searching{c.v, c.who}.Lookup(n.Ino, name)
+		}
+	}
+	if errors.Is(err, fault.NotExist) || errors.Is(err, fault.NotDir) || errors.Is(err, fault.Permission) {
+		return meta.Inode{}, nil
+	}
+	return n, err
+}
+
+// present returns the live inode at a path, as descend does.
+func (c *catalog) present(at string) (meta.Inode, error) {
+	n, err := c.descend(meta.Root, at)
+	if err == nil && n.Ino.InSnapshot() {
+		err = errInSnapshot(c.op, at)
+	}
+	return n, err
+}
+
+// relative returns a path relative to dir, and whether it is dir or lies below it.
+func relative(dir, at string) (string, bool) {
+	rest, ok := strings.CutPrefix(at+"/", strings.TrimSuffix(dir, "/")+"/")
+	return strings.TrimSuffix(rest, "/"), ok
+}
+
+// having returns the snapshots that have a clean path, with its inodes.
+func (c *catalog) having(at string) (list []listed, err error) {
+	for _, f := range c.all {
+		for _, dir := range []string{string(f.doc.Dir), f.Path} {
+			var covers bool
+			if f.below, covers = relative(dir, at); !covers {
+				continue
+			}
+			if f.inode, err = c.descend(f.Root(), f.below); err != nil {
+				return nil, err
+			}
+			if f.inode.Ino != 0 {
+				list = append(list, f)
+				break
+			}
+		}
+	}
+	return list, nil
+}
+
+// ofDirectory returns the snapshots of the directory at a path, and of removed directories that had this path.
+func (c *catalog) ofDirectory(dir string) ([]listed, error) {
+	dir = path.Clean(dir)
+	_, err := c.present(dir)
+	return slices.DeleteFunc(slices.Clone(c.all), func(f listed) bool { return string(f.doc.Dir) != dir }), err
+}
+
+func (f listed) is(name string) bool { return f.Name == name || f.doc.ID == name }
+
+// pick returns the one snapshot of a list that has a name or ID. The list was made for the given path.
+func (c *catalog) pick(list []listed, at, name string) (listed, error) {
+	list = slices.DeleteFunc(slices.Clone(list), func(f listed) bool { return !f.is(name) })
+	switch len(list) {
+	case 0:
+		return listed{}, fault.Advise(fault.New(c.op, fault.NotExist, "%q has no snapshot %q", at, name),
+			"dfsctl snapshot list")
+	case 1:
+		return list[0], nil
+	}
+	var choices []string
+	for _, f := range list[:min(len(list), 5)] {
+		choices = append(choices, fmt.Sprintf("%s (%q at %s)", f.doc.ID, f.doc.Dir, f.doc.Time.Format(time.RFC3339)))
+	}
+	return listed{}, fault.Advise(fault.New(c.op, fault.Conflict, "%q has %d snapshots with the name %q", at, len(list),
+		name), "the same command with %s in place of the name", strings.Join(choices, " or "))
+}
+
+// find returns a path in the snapshot with a name or ID.
+func (c *catalog) find(at, name string) (listed, error) {
+	if _, err := c.present(at); err != nil {
+		return listed{}, err
+	}
+	list, err := c.having(at)
+	if err != nil {
+		return listed{}, err
+	}
+	if !slices.ContainsFunc(list, func(f listed) bool { return f.is(name) }) {
+		for _, f := range c.all {
+			if _, covers := relative(string(f.doc.Dir), at); covers && f.is(name) {
+				return listed{}, fault.Advise(fault.New(c.op, fault.NotExist,
+					"%q is not in the snapshot %q, or you may not see it there", at, name), "dfsctl snapshot list PATH")
+			}
+		}
+	}
+	return c.pick(list, at, name)
+}
+
+func (f listed) version() admin.Version {
+	return admin.Version{Snapshot: f.doc, At: admin.Path(path.Join(string(f.doc.At), f.below)),
+		Ino: f.inode.Shown(), Type: typeText[f.inode.Type], Size: f.inode.Size,
+		Mtime: time.Unix(0, int64(f.inode.Mtime)).UTC()}
+}

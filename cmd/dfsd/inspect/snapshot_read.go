@@ -1,0 +1,143 @@
+package inspect
+
+import (
+	"context"
+	"path"
+	"slices"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/fault"
+	"dfs/fs/meta"
+	"dfs/fs/snapshot"
+)
+
+// diffPage limits the bytes of one page of differences. Each counts as its path and diffEntry.
+const diffPage, diffEntry = 4 << 20, 64
+
+func (s *Snapshotter) readAsCaller(ctx context.Context, op string, fn func(*catalog) error) ([]string, error) {
+	return s.read(ctx, op, newCaller(admin.CallerOf(ctx), s.Roster.Role()), fn)
+}
+
+// Snapshots implements admin.Snapshotter.
+func (s *Snapshotter) Snapshots(ctx context.Context, at string) (doc admin.Snapshots, err error) {
+	_, err = s.readAsCaller(ctx, "snapshot list", func(c *catalog) (err error) {
+		doc, err = c.list(path.Clean("/" + at))
+		return err
+	})
+	return doc, err
+}
+
+func (c *catalog) list(at string) (doc admin.Snapshots, err error) {
+	doc = admin.Snapshots{Path: admin.Path(at), Snapshots: []admin.Snapshot{}, Versions: []admin.Version{}}
+	now, err := c.present(at)
+	if err != nil {
+		return doc, err
+	}
+	having, err := c.having(at)
+	if err != nil {
+		return doc, err
+	}
+	has := map[uint64]bool{}
+	for _, f := range having {
+		has[f.Number] = true
+	}
+	for _, f := range c.all {
+		if _, below := relative(at, string(f.doc.Dir)); below || has[f.Number] {
+			doc.Snapshots = append(doc.Snapshots, f.doc)
+		}
+	}
+	if doc.Schedules, err = c.schedules(at); err != nil {
+		return doc, err
+	}
+	newest := now
+	if now.Ino == 0 && len(having) > 0 {
+		newest = having[len(having)-1].inode
+	}
+	if newest.Ino == 0 && len(doc.Snapshots) == 0 &&
+		!slices.ContainsFunc(doc.Schedules, func(s admin.SnapshotSchedule) bool { return s.Gone }) {
+		return doc, fault.Advise(fault.New(c.op, fault.NotExist,
+			"neither the drive nor a snapshot has %q, or you may not see it", at), "dfsctl snapshot list")
+	}
+	if doc.File = newest.Ino != 0 && newest.Type != meta.Dir; !doc.File {
+		return doc, nil
+	}
+	seen := []meta.Inode{now}
+	for _, f := range slices.Backward(having) {
+		if !slices.ContainsFunc(seen, func(n meta.Inode) bool { return snapshot.SameBytes(n, f.inode) }) {
+			seen, doc.Versions = append(seen, f.inode), append(doc.Versions, f.version())
+		}
+	}
+	slices.Reverse(doc.Versions)
+	return doc, nil
+}
+
+// schedules returns the schedules of a path, and of the directories above and below it.
+func (c *catalog) schedules(at string) ([]admin.SnapshotSchedule, error) {
+	list := []admin.SnapshotSchedule{}
+	all, err := c.v.Schedules()
+	for _, s := range all {
+		p, err := c.placeOf(s.Dir, s.Path)
+		if err != nil {
+			return nil, err
+		}
+		_, above := relative(p.path, at)
+		if _, below := relative(at, p.path); p.seen && (above || below) {
+			list = append(list, admin.SnapshotSchedule{Dir: admin.Path(p.path), Gone: p.gone, Keep: s.Keep.String()})
+		}
+	}
+	return list, err
+}
+
+// FindInSnapshot implements admin.Snapshotter.
+func (s *Snapshotter) FindInSnapshot(ctx context.Context, at, name string) (doc admin.Version, err error) {
+	_, err = s.readAsCaller(ctx, "snapshot restore", func(c *catalog) error {
+		f, err := c.find(path.Clean("/"+at), name)
+		doc = f.version()
+		return err
+	})
+	return doc, err
+}
+
+// DiffSnapshots implements admin.Snapshotter.
+func (s *Snapshotter) DiffSnapshots(ctx context.Context, at, a, b string, after *admin.Path) (
+	doc admin.SnapshotDiff, err error,
+) {
+	missed, err := s.readAsCaller(ctx, "snapshot diff", func(c *catalog) (err error) {
+		doc, err = c.diff(ctx, path.Clean("/"+at), a, b, (*string)(after))
+		return err
+	})
+	if doc.Missed = []string{}; b == "" {
+		doc.Missed = missed
+	}
+	return doc, err
+}
+
+func (c *catalog) diff(ctx context.Context, at, a, b string, after *string) (doc admin.SnapshotDiff, err error) {
+	from, err := c.find(at, a)
+	if err != nil {
+		return doc, err
+	}
+	doc = admin.SnapshotDiff{Path: admin.Path(at), From: from.doc, Changes: []admin.Difference{}}
+	var to listed
+	if b == "" {
+		to.inode, err = c.present(at)
+	} else if to, err = c.find(at, b); err == nil {
+		doc.To = &to.doc
+	}
+	if err != nil {
+		return doc, err
+	}
+	room := diffPage
+	run := snapshot.Comparison{View: c.v,
+		MayList: func(n meta.Inode) (bool, error) { return c.who.may(c.v, n, mayList) },
+		Found: func(d snapshot.Difference) bool {
+			if doc.More = room <= 0; !doc.More {
+				room -= len(d.Path) + diffEntry
+				doc.Changes = append(doc.Changes,
+					admin.Difference{Change: d.Kind, Path: admin.Path(d.Path), Type: typeText[d.Type]})
+			}
+			return !doc.More
+		}}
+	err = run.Run(ctx, from.inode, to.inode, after)
+	return doc, err
+}

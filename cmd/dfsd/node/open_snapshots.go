@@ -1,0 +1,24 @@
+package node
+
+import (
+	"time"
+
+	"dfs/cluster/job"
+	"dfs/cmd/dfsd/inspect"
+	"dfs/fs/drive"
+	"dfs/fs/snapshot"
+)
+
+// openSnapshots creates the parts that take and describe snapshots.
+func (n *Node) openSnapshots() {
+	flushes := &drive.Flushes{Self: n.id.ID(), Net: n.net, Store: n.store, Roster: n.roster, Mounted: n.mounted}
+	n.Snapshotter = &inspect.Snapshotter{Store: n.store, Roster: n.roster, Levels: n.levels, Flushes: flushes,
+		Counter: &snapshot.Counter{View: n.store.NewestImage},
+		Taker: &snapshot.Taker{Mounts: flushes, View: n.store.NewestImage, Apply: n.store.Apply, Members: n.roster.IDs,
+			Sync: n.pool.Sync, Stretch: n.net.Stretch}}
+}
+
+func (n *Node) snapshotJobs() []job.Job {
+	s := &snapshot.Scheduler{Taker: n.Snapshotter.Taker, Members: n.roster.View, Event: n.events.Add, Now: time.Now}
+	return []job.Job{s.Job(), n.Snapshotter.Counter.Job()}
+}
