@@ -79,6 +79,7 @@ const (
 	//   - Rename can leave a whiteout, and members of the role User may create whiteouts.
 	//   - Inodes have backlinks to their names, and the op AddBacklinks adds those of older names.
 	//   - The op Schedule makes the leader take snapshots, and mounts flush on request (message.Flush).
+	//   - Directories can have quotas: the ops SetQuota and WalkTrees, and tree numbers in inodes.
 	Safety uint32 = 18
 
 	Newest = Safety // the highest level that this program understands

@@ -43,13 +43,14 @@ func (c *Change) add(o *Change) {
 	c.Added = append(c.Added, o.Added...)
 	c.Locked = append(c.Locked, o.Locked...)
 	c.Woken = append(c.Woken, o.Woken...)
+	c.Retreed = append(c.Retreed, o.Retreed...)
 	c.Members = c.Members || o.Members
 }
 
 // orNil returns the change for subscribers: nil if nothing changed.
 func (c *Change) orNil() any {
 	if len(c.Attrs)+len(c.Data)+len(c.Names)+len(c.Orphaned)+len(c.Gone)+len(c.Delegated)+len(c.Acquired)+
-		len(c.Ended)+len(c.Freed)+len(c.Added)+len(c.Locked) == 0 && !c.Members {
+		len(c.Ended)+len(c.Freed)+len(c.Added)+len(c.Locked)+len(c.Retreed) == 0 && !c.Members {
 		return nil
 	}
 	return c

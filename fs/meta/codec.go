@@ -46,6 +46,9 @@ func appendInode(b []byte, n Inode) []byte {
 	if n.back != (backlink{}) {
 		b = n.back.append(append(b, fieldBacklink))
 	}
+	if n.Tree != 0 {
+		b = wire.AppendUint(append(b, fieldTree), uint64(n.Tree))
+	}
 	return b
 }
 
@@ -60,6 +63,7 @@ const (
 	fieldInline = 6
 
 	fieldBacklink = 7
+	fieldTree     = 8
 )
 
 // readFields reads fields up to the end of d.
@@ -85,6 +89,8 @@ func (n *Inode) readFields(d *wire.Reader) error {
 			n.older = d.Uint()
 		case f == fieldBacklink:
 			n.back = readBacklink(d)
+		case f == fieldTree:
+			n.Tree = Ino(d.Uint())
 		default:
 			return fault.New("decode inode", fault.Invalid, "field %d", f)
 		}

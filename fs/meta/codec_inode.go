@@ -44,6 +44,8 @@ const (
 	hasTarget
 	hasXattrs
 	hasFlags
+
+	hasTree
 	allFields = 1<<iota - 1
 )
 
@@ -114,6 +116,7 @@ func encodeShort(n Inode) []byte {
 	if has(hasFlags, n.Flags != 0) {
 		b = append(b, byte(n.Flags))
 	}
+	number(hasTree, uint64(n.Tree), 0)
 	head := make([]byte, 0, 40+len(b))
 	head = appendUints(append(head, shortFormat), uint64(n.Mode)<<3|uint64(n.Type), n.Changed, set)
 	head = binary.BigEndian.AppendUint64(head, uint64(n.Btime))
@@ -187,6 +190,7 @@ func readShort(ino Ino, d *wire.Reader) (n Inode, err error) {
 	if set&hasFlags != 0 {
 		n.Flags = Flags(d.Byte())
 	}
+	n.Tree = Ino(number(hasTree, 0))
 	return n, d.Err()
 }
 

@@ -103,6 +103,7 @@ type Inode struct {
 	Xattrs      uint32           // length of the list of its extended attributes' names; 0 if it has none
 	Special     Special          // marks its extended attributes that dfs itself interprets, such as ACLs
 	Flags       Flags
+	Tree        Ino // the nearest directory with a quota, for which it counts; 0: none
 
 	back backlink // leads to one of its names
 
@@ -173,6 +174,8 @@ type View interface {
 	Unsynced(ino Ino) ([]cluster.PeerID, error)
 	// Locks returns the locks of the file and the waiting requests.
 	Locks(ino Ino) (lock.Table, error)
+	// QuotasOf returns the quotas that limit st, the innermost first.
+	QuotasOf(st Inode) ([]Quota, error)
 	Usage() (Usage, error)
 	Close()
 }
@@ -565,6 +568,12 @@ type Change struct {
 	// ShowsEarlier is set if an op of the entry failed, was repeated or changed nothing. The reply to such an op may
 	// reveal any earlier change. For example, fault.Exist reveals that a name was created.
 	ShowsEarlier bool
+
+	Retreed []Ino // delegated inodes that count for another quota now
+	// For Try: Limited says that the op uses room of a quota. Fits is the number of such ops for which the quotas
+	// had room, or 0 if ops of this type differ in size.
+	Limited bool
+	Fits    int64
 }
 
 // Data says that the bytes of a file changed. Normally the writer's kernel may keep its cached pages, because they

@@ -75,7 +75,7 @@ func (a *apply) create(op Create) error {
 	n := &node{Inode: Inode{Ino: ino, Type: op.Type, Mode: op.Mode & modeBits &^ (op.Umask & 0o777),
 		UID: op.UID, GID: op.GID, Nlink: 1, Rdev: op.Rdev,
 		Size: int64(len(op.Target)), Target: op.Target, Atime: op.Time, Mtime: op.Time, Ctime: op.Time,
-		Btime: op.Time, Layout: dir.Layout}}
+		Btime: op.Time, Layout: dir.Layout, Tree: dir.Tree}}
 	if n.Type != CharDev && n.Type != BlockDev {
 		n.Rdev = 0
 	}
@@ -152,6 +152,9 @@ func (a *apply) link(op Link) error {
 	}
 	e, err := a.vacant(dir, op.Name)
 	if err != nil {
+		return err
+	}
+	if err := a.checkLinkBorder(n, dir); err != nil {
 		return err
 	}
 	if n.Nlink >= LinkMax {
@@ -273,6 +276,9 @@ func (a *apply) setDent(dir *node, e dent, was Ino, at Time) error {
 	n, err := a.file(e.ino)
 	if err == nil {
 		err = a.addBacklink(n, backlink{dir.Ino, e.at})
+	}
+	if err == nil {
+		err = a.joinTree(n, dir)
 	}
 	if err != nil {
 		return err

@@ -64,6 +64,9 @@ func applyOne(a *apply, op Op) (Result, *Change, error) {
 	if err == nil {
 		err = a.finish()
 	}
+	if err == nil {
+		err = a.checkQuotas(op)
+	}
 	if err != nil {
 		return Result{}, nil, err
 	}
@@ -119,6 +122,7 @@ type apply struct {
 	form    *form
 	upkeep  bool // the op may change shadows
 	mayMove int  // further keys that the op would write if snapshots saw all pieces that it has removed
+	trees   []*loadedTree
 }
 
 // node is an inode that an op uses.
@@ -126,6 +130,9 @@ type node struct {
 	Inode
 	dirty bool
 	gone  bool
+
+	counted portion // before the op
+	links   uint32  // likewise
 }
 
 func newApply(tx state.Tx, c state.Context) *apply {
@@ -137,6 +144,9 @@ func newApply(tx state.Tx, c state.Context) *apply {
 
 // finish writes the collected changes: inodes, counters and freed spans.
 func (a *apply) finish() error {
+	if err := a.countTrees(); err != nil {
+		return err
+	}
 	for _, n := range a.nodes {
 		var err error
 		switch {
@@ -185,7 +195,8 @@ func (a *apply) loadNode(ino Ino) (*node, error) {
 	if err != nil || !ok {
 		return nil, err
 	}
-	n := &node{Inode: in}
+	n := &node{Inode: in, links: in.Nlink}
+	n.counted = n.portion()
 	a.nodes = append(a.nodes, n)
 	if (n.DelegatedTo == 0 || n.DelegatedTo != a.c.Session) && !ino.IsShadow() {
 		a.foreign++

@@ -139,6 +139,9 @@ func (a *apply) exchange(op Rename, oldDir, newDir *node, old, place dent, n, ta
 
 // moved updates the parents and link counts of directories, and the layout of n.
 func (a *apply) moved(n, from, to *node, at Time) error {
+	if err := a.checkBorder(n, from, to); err != nil {
+		return err
+	}
 	n.Ctime = at
 	a.touch(n)
 	if n.Type == Dir && from != to {

@@ -45,6 +45,7 @@ func NewJobs(k *Keeper, c Cluster) *Jobs { return &Jobs{k: k, c: c} }
 func (j *Jobs) Jobs() []job.Job {
 	return []job.Job{
 		j.backlinksJob(),
+		j.quotasJob(),
 		j.copiesJob(),
 		j.orphansJob(),
 		j.pruneJob(),

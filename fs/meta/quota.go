@@ -1,0 +1,221 @@
+package meta
+
+import (
+	"slices"
+
+	"dfs/cluster/fault"
+	"dfs/net/wire"
+)
+
+// A directory with a quota is the top of a tree, whose number is the directory's inode number. Inode.Tree says for
+// which tree an inode counts. Each tree has one key with its limits, its usage and the tree around it. The usage
+// includes the trees inside. No op counts for itself: apply.countTrees compares each inode before and after the op.
+// quota_walk.go keeps the tree numbers right.
+
+// Values of a limit besides numbers.
+const (
+	NoLimit   = -1
+	SameLimit = -2 // in SetQuota: the limit stays
+)
+
+// Quota is the limits of a directory, and the usage of all inodes below it that have a name.
+type Quota struct {
+	Dir                Ino
+	Bytes, Files       int64 // Bytes counts blocks, like Inode.Blocks; Files counts inodes of all types
+	MaxBytes, MaxFiles int64 // or NoLimit
+}
+
+// portion is the part of a tree's usage that one inode or inner tree has.
+type portion struct {
+	tree          Ino
+	blocks, files int64
+}
+
+func (n *node) portion() portion {
+	if n.gone || n.Nlink == 0 || n.Tree == 0 {
+		return portion{}
+	}
+	return portion{n.Tree, int64(n.Blocks), 1}
+}
+
+// quotaTree is the stored state of a tree. After the removal of its quota, it stays until no inode counts for it.
+type quotaTree struct {
+	outer              Ino   // the tree around it; 0: none
+	blocks, files      int64 // with the top directory
+	maxBytes, maxFiles int64
+}
+
+func (t *quotaTree) limited() bool { return t.maxBytes != NoLimit || t.maxFiles != NoLimit }
+
+func (t *quotaTree) quota(dir Ino) Quota {
+	return Quota{Dir: dir, Bytes: t.blocks * 512, Files: t.files - 1, MaxBytes: t.maxBytes, MaxFiles: t.maxFiles}
+}
+
+var noTree = quotaTree{maxBytes: NoLimit, maxFiles: NoLimit}
+
+func treeKey(dir Ino) []byte { return be(prefix('Q'), uint64(dir)) }
+
+func (t *quotaTree) encode() []byte {
+	b := wire.AppendUint(make([]byte, 0, 32), uint64(t.outer))
+	for _, v := range [...]int64{t.blocks, t.files, t.maxBytes, t.maxFiles} {
+		b = wire.AppendInt(b, v)
+	}
+	return b
+}
+
+func decodeTree(b []byte) (quotaTree, error) {
+	d := wire.NewReader(b)
+	t := quotaTree{outer: Ino(d.Uint()), blocks: d.Int(), files: d.Int(), maxBytes: d.Int(), maxFiles: d.Int()}
+	return t, corrupt("quota", d.Done())
+}
+
+func readTree(r reader, dir Ino) (quotaTree, error) {
+	b, ok, err := r.Get(treeKey(dir))
+	if err != nil || !ok {
+		return noTree, err
+	}
+	return decodeTree(b)
+}
+
+var errTreeLoop = fault.New("quota", fault.Corrupt, "a tree lies inside itself")
+
+// loadedTree is a tree that an op uses.
+type loadedTree struct {
+	quotaTree
+	dir Ino
+	was quotaTree
+}
+
+func (a *apply) tree(dir Ino) (*loadedTree, error) {
+	if i := slices.IndexFunc(a.trees, func(t *loadedTree) bool { return t.dir == dir }); i >= 0 {
+		return a.trees[i], nil
+	}
+	stored, err := readTree(a.tx, dir)
+	t := &loadedTree{quotaTree: stored, dir: dir, was: stored}
+	a.trees = append(a.trees, t)
+	return t, err
+}
+
+// outwards calls fn for a tree and all trees around it.
+func (a *apply) outwards(dir Ino, fn func(*loadedTree)) error {
+	for depth := 0; dir != 0; depth++ {
+		if depth == depthMax {
+			return errTreeLoop
+		}
+		t, err := a.tree(dir)
+		if err != nil {
+			return err
+		}
+		fn(t)
+		dir = t.outer
+	}
+	return nil
+}
+
+// movePortion replaces one portion by another.
+func (a *apply) movePortion(from, to portion) error {
+	if from == to {
+		return nil
+	}
+	err := a.outwards(from.tree, func(t *loadedTree) { t.blocks, t.files = t.blocks-from.blocks, t.files-from.files })
+	if err != nil {
+		return err
+	}
+	return a.outwards(to.tree, func(t *loadedTree) { t.blocks, t.files = t.blocks+to.blocks, t.files+to.files })
+}
+
+// countTrees updates the usage of the trees for all inodes that the op has changed. It runs before they are written.
+func (a *apply) countTrees() error {
+	for _, n := range a.nodes {
+		if n.Tree == 0 && n.counted.tree == 0 {
+			continue
+		}
+		if n.Type != Dir && 0 < n.Nlink && n.Nlink < n.links {
+			if err := a.retreeLinked(n, 0); err != nil {
+				return err
+			}
+		}
+		if err := a.movePortion(n.counted, n.portion()); err != nil {
+			return err
+		}
+		if n.gone && n.Tree == n.Ino { // until then the directory may come back from the trash, with its quota
+			t, err := a.tree(n.Ino)
+			if err != nil {
+				return err
+			}
+			t.maxBytes, t.maxFiles = NoLimit, NoLimit
+		}
+	}
+	for _, t := range a.trees {
+		var err error
+		switch {
+		case t.quotaTree == t.was:
+		case t.files == 0 && !t.limited():
+			err = a.tx.Delete(treeKey(t.dir))
+		default:
+			err = a.tx.Set(treeKey(t.dir), t.encode())
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkQuotas returns fault.Quota if op has taken a tree over a limit. It follows countTrees. Ops that were answered
+// before the log saw them are never refused; that includes each Commit, for which fs/vfs checks the limit.
+func (a *apply) checkQuotas(op Op) error {
+	_, commit := op.(Commit)
+	if e := op.kind().Effect; a.late || commit || e == Bookkeeping || e == Removal {
+		return nil
+	}
+	_, create := op.(Create)
+	for _, t := range a.trees {
+		q, moreBytes, moreFiles := t.quota(t.dir), t.blocks > t.was.blocks, t.files > t.was.files
+		fits := int64(0)
+		switch {
+		case moreBytes && q.MaxBytes != NoLimit && q.Bytes > q.MaxBytes:
+			return fault.New("change", fault.Quota, "directory %d may hold %d bytes", q.Dir, q.MaxBytes)
+		case moreFiles && q.MaxFiles != NoLimit && q.Files > q.MaxFiles:
+			return fault.New("change", fault.Quota, "directory %d may hold %d files", q.Dir, q.MaxFiles)
+		case !t.limited() || !moreBytes && !moreFiles || create && q.MaxFiles == NoLimit:
+			continue
+		case create:
+			fits = q.MaxFiles - q.Files + 1
+		}
+		if !a.ch.Limited || fits < a.ch.Fits {
+			a.ch.Limited, a.ch.Fits = true, fits
+		}
+	}
+	return nil
+}
+
+// QuotasOf implements View.
+func (v *Image) QuotasOf(st Inode) (list []Quota, err error) {
+	for dir, depth := st.Tree, 0; dir != 0; depth++ {
+		if depth == depthMax {
+			return nil, errTreeLoop
+		}
+		t, err := readTree(v.r, dir)
+		if err != nil {
+			return nil, err
+		}
+		if t.limited() && t.files > 0 {
+			list = append(list, t.quota(dir))
+		}
+		dir = t.outer
+	}
+	return list, nil
+}
+
+// Quotas returns the quotas of all directories that have a name.
+func (v *Image) Quotas() (list []Quota, err error) {
+	err = scan(v.r, prefix('Q'), nil, func(k, b []byte) (bool, error) {
+		t, err := decodeTree(b)
+		if t.limited() && t.files > 0 {
+			list = append(list, t.quota(Ino(number(k, 2))))
+		}
+		return true, err
+	})
+	return list, err
+}

@@ -1,0 +1,365 @@
+package meta
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"dfs/blockstore"
+	"dfs/cluster/fault"
+	"dfs/cluster/level"
+	"dfs/cluster/state"
+	"dfs/cluster/testenv"
+	"dfs/fs/extent"
+)
+
+func newQuotaDrive(t *testing.T) *drive {
+	d := newDrive(t, 2)
+	d.fact(state.SetLevel{Level: level.Newest})
+	return d
+}
+
+func (d *drive) filled(dir Ino, name string, blocks uint32) Ino {
+	d.t.Helper()
+	ino := d.do(Create{Dir: dir, Name: name, Type: File, Mode: 0o644, Time: 1}).Inode.Ino
+	if blocks > 0 {
+		d.write(ino, d.extent(0, blocks, 1))
+	}
+	return ino
+}
+
+func (d *drive) uncounted() []Ino {
+	d.t.Helper()
+	v := d.view()
+	defer v.Close()
+	list, err := v.Uncounted(0, ListMax)
+	if err != nil {
+		d.t.Fatal(err)
+	}
+	return list
+}
+
+// endWalks walks until no directory is listed.
+func (d *drive) endWalks() {
+	d.t.Helper()
+	for range 1000 {
+		list := d.uncounted()
+		if len(list) == 0 {
+			return
+		}
+		d.do(WalkTrees{Dirs: list})
+	}
+	d.t.Fatal("the walk does not end")
+}
+
+func (d *drive) quotas() []Quota {
+	d.t.Helper()
+	v := d.view()
+	defer v.Close()
+	list, err := v.Quotas()
+	if err != nil {
+		d.t.Fatal(err)
+	}
+	return list
+}
+
+func (d *drive) uses(dir Ino, blocks, files int64) {
+	d.t.Helper()
+	list := d.quotas()
+	i := slices.IndexFunc(list, func(q Quota) bool { return q.Dir == dir })
+	if i < 0 || list[i].Bytes != blocks*512 || list[i].Files != files {
+		d.t.Fatalf("quotas %+v, want %d blocks and %d files in %d", list, blocks, files, dir)
+	}
+}
+
+// late applies an op as a mount sends it that has answered it already.
+func (d *drive) late(op Op) error {
+	d.t.Helper()
+	failures, err := d.ApplyBatch(Batch{Ops: []Op{op}})
+	if err != nil {
+		d.t.Fatal(err)
+	}
+	if len(failures) > 0 {
+		return failures[0].Err
+	}
+	return nil
+}
+
+func TestQuotaRefusesGrowth(t *testing.T) {
+	d := newQuotaDrive(t)
+	top := d.dir(Root, "top")
+	in, big, small := d.filled(top, "in", 4), d.filled(Root, "big", 7), d.filled(Root, "small", 6)
+	d.do(SetQuota{Dir: top, MaxBytes: 10 * 512, MaxFiles: 2})
+	d.refuse(fault.Quota, Rename{OldDir: Root, OldName: "big", NewDir: top, NewName: "big"})
+	d.refuse(fault.Quota, Clone{Src: big, Dst: in, DstOff: 4 * 512, N: 7 * 512})
+	d.do(Rename{OldDir: Root, OldName: "small", NewDir: top, NewName: "small"})
+	d.uses(top, 10, 2)
+	for _, typ := range []Type{File, Dir, Fifo} {
+		d.refuse(fault.Quota, Create{Dir: top, Name: "more", Type: typ})
+	}
+	d.refuse(fault.Quota, Rename{OldDir: top, OldName: "in", NewDir: top, NewName: "x", Flags: RenameWhiteout})
+	d.refuse(fault.Quota, Link{Ino: d.filled(top, Nameless, 0), Dir: top, Name: "more"})
+	d.do(Link{Ino: in, Dir: top, Name: "again"})
+	d.do(Clone{Src: big, Dst: in, N: 4 * 512})
+
+	d.write(small, d.extent(6, 5, 1))
+	if err := d.late(Create{Dir: top, Name: "answered", Type: File}); err != nil {
+		t.Fatal(err)
+	}
+	d.uses(top, 15, 3)
+	d.do(Rename{OldDir: Root, OldName: "big", NewDir: top, NewName: "small"}) // it is smaller than the old one
+	d.do(Unlink{Dir: top, Name: "answered"})
+	d.uses(top, 11, 2)
+
+	d.do(SetQuota{Dir: top, MaxBytes: SameLimit, MaxFiles: NoLimit})
+	if got, want := d.quotas(), (Quota{top, 11 * 512, 2, 10 * 512, NoLimit}); len(got) != 1 || got[0] != want {
+		t.Fatalf("%+v, want %+v", got, want)
+	}
+	d.refuse(fault.NotDir, SetQuota{Dir: in})
+	d.refuse(fault.Invalid, SetQuota{Dir: top, MaxBytes: -3})
+}
+
+func TestQuotaBorders(t *testing.T) {
+	d := newQuotaDrive(t)
+	top := d.dir(Root, "top")
+	a, b := d.dir(top, "a"), d.dir(top, "b")
+	deep := d.dir(b, "deep")
+	d.dir(a, "moving")
+	both := d.filled(Root, "both", 3)
+	d.do(Link{Ino: both, Dir: a, Name: "both"})
+	d.do(SetQuota{Dir: top, MaxBytes: 1 << 20, MaxFiles: NoLimit})
+	if d.stat(deep).Tree == d.stat(a).Tree {
+		t.Fatal("the walk has ended too early for this test")
+	}
+	d.do(Rename{OldDir: a, OldName: "moving", NewDir: deep, NewName: "moving"})
+	d.refuse(fault.Cross, Rename{OldDir: top, OldName: "b", NewDir: Root, NewName: "b"})
+	d.endWalks()
+	d.uses(top, 3, 5)
+
+	d.refuse(fault.Cross, Link{Ino: both, Dir: Root, Name: "third"})
+	d.refuse(fault.Cross, Link{Ino: d.filled(Root, "out", 1), Dir: a, Name: "out"})
+	d.refuse(fault.Cross, Rename{OldDir: a, OldName: "both", NewDir: Root, NewName: "x"})
+	d.refuse(fault.Cross, Rename{OldDir: Root, OldName: "out", NewDir: top, NewName: "b", Flags: RenameExchange})
+	d.do(Rename{OldDir: Root, OldName: "both", NewDir: Root, NewName: "renamed"})
+	d.do(Rename{OldDir: Root, OldName: "top", NewDir: d.dir(Root, "other"), NewName: "top"})
+	d.uses(top, 3, 5)
+	d.do(Unlink{Dir: a, Name: "both"})
+	d.uses(top, 0, 4)
+}
+
+func TestNestedQuotas(t *testing.T) {
+	d := newQuotaDrive(t)
+	outer := d.dir(Root, "outer")
+	inner := d.dir(d.dir(outer, "between"), "inner")
+	d.filled(inner, "f", 5)
+	d.do(SetQuota{Dir: inner, MaxBytes: NoLimit, MaxFiles: 100})
+	d.do(SetQuota{Dir: outer, MaxBytes: NoLimit, MaxFiles: 3})
+	d.endWalks()
+	d.uses(inner, 5, 1)
+	d.uses(outer, 5, 3)
+	d.refuse(fault.Quota, Create{Dir: inner, Name: "g", Type: File})
+	d.do(Rename{OldDir: inner, OldName: "f", NewDir: outer, NewName: "f"})
+	d.uses(inner, 0, 0)
+	d.uses(outer, 5, 3)
+}
+
+// Two moves that a mount has answered turn two trees inside out, before the walk has seen the first.
+func TestTreesSwapPlaces(t *testing.T) {
+	d := newQuotaDrive(t)
+	a := d.dir(Root, "a")
+	b := d.dir(d.dir(a, "between"), "b")
+	d.filled(b, "f", 5)
+	for _, dir := range []Ino{a, b} {
+		d.do(SetQuota{Dir: dir, MaxBytes: NoLimit, MaxFiles: 100})
+		d.endWalks()
+	}
+	err := errors.Join(d.late(Rename{OldDir: a, OldName: "between", NewDir: Root, NewName: "between"}),
+		d.late(Rename{OldDir: Root, OldName: "a", NewDir: b, NewName: "a"}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	d.endWalks()
+	d.uses(a, 0, 0)
+	d.uses(b, 5, 2)
+}
+
+// A directory of long symbolic links does not fit into one op.
+func TestTreeWalkIsBounded(t *testing.T) {
+	d := newQuotaDrive(t)
+	top := d.dir(Root, "top")
+	for i := range 480 {
+		d.do(Create{Dir: top, Name: fmt.Sprint(i), Type: Symlink, Target: strings.Repeat("x", TargetMax)})
+	}
+	d.do(SetQuota{Dir: top, MaxBytes: NoLimit, MaxFiles: 1})
+	d.endWalks()
+	d.uses(top, 0, 480)
+}
+
+// survey is the drive as a walk over all names finds it.
+type survey struct {
+	dirs    []Ino
+	entries []Entry
+	inos    []Ino
+	inodes  map[Ino]Inode
+	in      map[Ino][]Ino // for each inode, the directories of its names
+}
+
+func (d *drive) survey() survey {
+	v := d.view()
+	defer v.Close()
+	s := survey{dirs: []Ino{Root}, inodes: map[Ino]Inode{Root: d.stat(Root)}, in: map[Ino][]Ino{}}
+	for i := 0; i < len(s.dirs); i++ {
+		list, err := v.List(s.dirs[i], 0, 1<<20)
+		if err != nil {
+			d.t.Fatal(err)
+		}
+		for _, e := range list {
+			ino := e.Inode.Ino
+			s.entries, s.inos = append(s.entries, Entry{s.dirs[i], e.Name}), append(s.inos, ino)
+			s.inodes[ino], s.in[ino] = e.Inode, append(s.in[ino], s.dirs[i])
+			if e.Inode.Type == Dir {
+				s.dirs = append(s.dirs, ino)
+			}
+		}
+	}
+	return s
+}
+
+// recount compares the counters with a plain count of the trees. limited has the directories that were given a quota.
+func (d *drive) recount(limited map[Ino]bool) {
+	d.t.Helper()
+	s := d.survey()
+	above := func(dir Ino) (tops []Ino) { // the quotas of dir and above, the innermost first
+		for ; ; dir = s.in[dir][0] {
+			if limited[dir] {
+				tops = append(tops, dir)
+			}
+			if dir == Root {
+				return append(tops, 0)
+			}
+		}
+	}
+	want := map[Ino]Quota{}
+	for ino, n := range s.inodes {
+		dirs := s.in[ino]
+		if n.Type == Dir {
+			dirs = []Ino{ino}
+		}
+		i := slices.IndexFunc(dirs, func(dir Ino) bool { return above(dir)[0] == n.Tree })
+		if i < 0 || n.Tree == 0 && slices.ContainsFunc(dirs, func(dir Ino) bool { return above(dir)[0] != 0 }) {
+			d.t.Fatalf("inode %d counts for %d, and has names in %v; quotas: %v", ino, n.Tree, dirs, limited)
+		}
+		for _, top := range above(dirs[i]) {
+			q := want[top]
+			if top != ino {
+				q.Bytes, q.Files = q.Bytes+int64(n.Blocks)*512, q.Files+1
+			}
+			want[top] = q
+		}
+	}
+	delete(want, 0)
+	got := d.quotas()
+	for _, q := range got {
+		if w, ok := want[q.Dir]; !ok || q.Bytes != w.Bytes || q.Files != w.Files {
+			d.t.Fatalf("%+v, want %+v (%v)", q, w, ok)
+		}
+	}
+	if len(got) != len(want) {
+		d.t.Fatalf("quotas %+v, want %+v", got, want)
+	}
+}
+
+// randomQuotaOp returns an op on the drive that s describes.
+func (d *drive) randomQuotaOp(r *rand.Rand, s survey) Op {
+	dir, name := s.dirs[r.IntN(len(s.dirs))], string(rune('a'+r.IntN(5)))
+	n := r.IntN(100)
+	if n < 25 || len(s.entries) == 0 {
+		return Create{Dir: dir, Name: name, Type: []Type{File, Dir}[r.IntN(2)]}
+	}
+	i := r.IntN(len(s.entries))
+	e, ino, other := s.entries[i], s.inos[i], s.inos[r.IntN(len(s.inos))]
+	switch {
+	case n < 33:
+		return Link{Ino: ino, Dir: dir, Name: name}
+	case n < 40:
+		return Unlink{Dir: e.Dir, Name: e.Name}
+	case n < 46:
+		return Rmdir{Dir: e.Dir, Name: e.Name}
+	case n < 68:
+		return Rename{OldDir: e.Dir, OldName: e.Name, NewDir: dir, NewName: name,
+			Flags: []uint32{0, 0, RenameExchange, RenameWhiteout}[r.IntN(4)]}
+	case n < 76:
+		x := d.extent(r.Int64N(20), 1+r.Uint32N(8), 1)
+		return Commit{Ino: ino, Extents: []extent.Extent{x}, End: x.End(), TruncGen: s.inodes[ino].TruncGen}
+	case n < 79:
+		return SetAttr{Ino: ino, Mask: SetSize, Size: r.Int64N(20 * blockstore.Size)}
+	case n < 81:
+		return Punch{Ino: ino, Off: r.Int64N(20) * 512, N: 2048}
+	case n < 84:
+		return Clone{Src: other, Dst: ino, N: extent.Floor(s.inodes[other].Size)}
+	case n < 86:
+		v := d.view()
+		defer v.Close()
+		orphans, _ := v.Orphans(0, 10)
+		return Reap{Inos: orphans}
+	case n < 90:
+		return SetQuota{Dir: dir, MaxBytes: 512 * r.Int64N(200), MaxFiles: r.Int64N(100)}
+	case n < 94:
+		return SetQuota{Dir: max(Root, s.inodes[ino].Tree), MaxBytes: NoLimit, MaxFiles: NoLimit}
+	}
+	if list := d.uncounted(); len(list) > 0 {
+		dir = list[r.IntN(len(list))]
+	}
+	return WalkTrees{Dirs: []Ino{dir}}
+}
+
+// Random histories change the drive during unfinished walks, also with ops that the log may not refuse. When the walks
+// have ended, the counters equal a plain count. After the removal of all quotas nothing is left of them.
+func TestQuotasAgreeWithARecount(t *testing.T) {
+	seed := testenv.Seed(t)
+	for i := range uint64(3) {
+		t.Run(fmt.Sprint(i), func(t *testing.T) {
+			d, r := newQuotaDrive(t), rand.New(rand.NewPCG(seed, i))
+			limited := map[Ino]bool{}
+			for step := range 500 {
+				op := d.randomQuotaOp(r, d.survey())
+				var err error
+				if TraitsOf(op).Route == Batched && r.IntN(2) == 0 {
+					if err = d.late(op); errors.Is(err, fault.Quota) || errors.Is(err, fault.Cross) {
+						t.Fatalf("%T%+v was answered, and is refused: %v", op, op, err)
+					}
+				} else if _, err = d.Apply(context.Background(), op); errors.Is(err, fault.Corrupt) {
+					t.Fatal(err)
+				}
+				if q, ok := op.(SetQuota); ok && err == nil {
+					limited[q.Dir] = q.MaxBytes != NoLimit
+				}
+				if step%100 == 99 {
+					d.endWalks()
+				}
+				if step%5 == 4 && len(d.uncounted()) == 0 {
+					d.recount(limited)
+				}
+			}
+			for _, q := range d.quotas() {
+				d.do(SetQuota{Dir: q.Dir, MaxBytes: NoLimit, MaxFiles: NoLimit})
+			}
+			d.endWalks()
+			d.recount(nil)
+			v := d.view()
+			defer v.Close()
+			orphans, _ := v.Orphans(0, ListMax)
+			for d.do(Reap{Inos: orphans}).More {
+			}
+			for k := range d.dump() {
+				if k[1] == 'Q' || k[1] == 'y' {
+					t.Fatalf("%q is left", k)
+				}
+			}
+		})
+	}
+}

@@ -1,0 +1,330 @@
+package meta
+
+import (
+	"slices"
+
+	"dfs/cluster/fault"
+	"dfs/cluster/level"
+	"dfs/net/wire"
+)
+
+// An entry has the tree number of its directory, unless it is the top of a tree or has names in other trees. Whenever
+// a directory gets another number, it is listed for a walk that passes the number on. Each new name takes the present
+// number of its directory, so programs may change anything during a walk.
+
+// SetQuota changes the limits of a directory; with NoLimit for both, the directory has no quota. The op counts a small
+// directory at once, and leaves the rest to WalkTrees. Errors: fault.NotExist, NotDir, Invalid.
+type SetQuota struct {
+	Dir                Ino
+	MaxBytes, MaxFiles int64 // or NoLimit, or SameLimit
+}
+
+// WalkTrees takes the next step for directories that Image.Uncounted lists. Its work is bounded.
+type WalkTrees struct{ Dirs []Ino }
+
+func (SetQuota) kind() *kind { return setQuotaOp }
+
+var setQuotaOp = describe(spec[SetQuota]{
+	number: 80, name: "set a quota", level: level.Safety, Traits: upkeep, sender: admins,
+	fields: func(f *wire.Fields, o *SetQuota) {
+		wire.Uints(f, &o.Dir)
+		wire.Ints(f, &o.MaxBytes, &o.MaxFiles)
+	},
+	apply: plain((*apply).setQuota),
+})
+
+func (WalkTrees) kind() *kind { return walkTreesOp }
+
+var walkTreesOp = describe(spec[WalkTrees]{
+	number: 81, name: "count for quotas", level: level.Safety, Traits: upkeep, sender: admins,
+	fields: func(f *wire.Fields, o *WalkTrees) { inosFields(f, &o.Dirs) },
+	apply:  plain((*apply).walkTrees),
+})
+
+// Limits of the walk. They are part of the format.
+const (
+	treeWalkBytes = 128 << 10 // of the inodes that one op looks at
+	treeNames     = 64        // names of a file that decide about its tree
+)
+
+func treeWalkKey(dir Ino) []byte { return be(prefix('y'), uint64(dir)) }
+
+// Uncounted returns, in order, up to limit directories after the given one that wait for WalkTrees.
+func (v *Image) Uncounted(after Ino, limit int) ([]Ino, error) {
+	return v.inos(prefix('y'), treeWalkKey(after+1), 2, limit)
+}
+
+func (a *apply) setQuota(op SetQuota) error {
+	if op.MaxBytes < SameLimit || op.MaxFiles < SameLimit {
+		return fault.New("set a quota", fault.Invalid, "%d bytes and %d files", op.MaxBytes, op.MaxFiles)
+	}
+	dir, err := a.dir(op.Dir)
+	if err != nil {
+		return err
+	}
+	t, err := a.tree(dir.Ino)
+	if err != nil {
+		return err
+	}
+	a.subject = dir
+	if op.MaxBytes != SameLimit {
+		t.maxBytes = op.MaxBytes
+	}
+	if op.MaxFiles != SameLimit {
+		t.maxFiles = op.MaxFiles
+	}
+	if t.limited() == t.was.limited() {
+		return nil
+	}
+	next := dir.Ino
+	if !t.limited() {
+		next, err = a.treeAbove(dir)
+	} else {
+		err = a.nestAtParent(dir)
+	}
+	if err == nil {
+		err = a.retree(dir, next)
+	}
+	if err != nil {
+		return err
+	}
+	return a.walkTrees(WalkTrees{Dirs: []Ino{dir.Ino}})
+}
+
+// peek returns an inode as the op has left it so far, without making the op use it. A missing inode is empty.
+func (a *apply) peek(ino Ino) (Inode, error) {
+	if i := slices.IndexFunc(a.nodes, func(n *node) bool { return n.Ino == ino }); i >= 0 {
+		return a.nodes[i].Inode, nil
+	}
+	n, _, err := getInode(a.tx, ino)
+	return n, err
+}
+
+// treeAbove returns the tree number of dir's parent.
+func (a *apply) treeAbove(dir *node) (Ino, error) {
+	if dir.Ino == Root {
+		return 0, nil
+	}
+	up, err := a.peek(dir.Parent)
+	return up.Tree, err
+}
+
+// hasQuota reports whether n is the top of a tree.
+func (a *apply) hasQuota(n *Inode) (bool, error) {
+	if n.Tree != n.Ino {
+		return false, nil
+	}
+	t, err := a.tree(n.Ino)
+	return t.limited(), err
+}
+
+// joinTree makes n count for the tree of dir, in which it has a name.
+func (a *apply) joinTree(n, dir *node) error {
+	if top, err := a.hasQuota(&n.Inode); err != nil {
+		return err
+	} else if top {
+		return a.nest(n, dir.Tree)
+	}
+	if n.Type != Dir && n.Nlink > 1 && n.Tree != 0 && n.Tree != dir.Tree {
+		return a.retreeLinked(n, dir.Ino)
+	}
+	return a.retree(n, dir.Tree)
+}
+
+// retree gives n a tree number.
+func (a *apply) retree(n *node, next Ino) error {
+	if n.Tree == next {
+		return nil
+	}
+	n.Tree, n.dirty = next, true
+	if n.DelegatedTo != 0 && n.links > 0 {
+		a.ch.Retreed = append(a.ch.Retreed, n.Ino)
+	}
+	if n.Type != Dir || n.Size == 0 {
+		return nil
+	}
+	return a.tx.Set(treeWalkKey(n.Ino), nil)
+}
+
+// retreeLinked chooses the tree of a file that has, or has just had, several names. The file stays in its tree while
+// it has a name there. Otherwise it takes the first tree in which it has one. found is a directory with a name of the
+// file, or 0 if the file has just lost a name.
+func (a *apply) retreeLinked(n *node, found Ino) error {
+	var dirs []Ino
+	if n.back.dir != 0 {
+		dirs = append(dirs, n.back.dir)
+	}
+	if len(dirs) < n.nameCount() {
+		err := a.tx.Scan(backlinksOf(n.Ino), nil, func(k, _ []byte) bool {
+			dirs = append(dirs, Ino(number(k, 10)))
+			return len(dirs) < treeNames
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if found != 0 {
+		dirs = append(dirs, found)
+	} else if len(dirs) < n.nameCount() {
+		return nil
+	}
+	next := Ino(0)
+	for _, ino := range slices.Compact(dirs) {
+		dir, err := a.peek(ino)
+		if err != nil || dir.Tree == n.Tree {
+			return err
+		}
+		if next == 0 {
+			next = dir.Tree
+		}
+	}
+	return a.retree(n, next)
+}
+
+// nest puts the tree of the directory top inside another one. While walks are unfinished, the numbers may say that
+// this outer tree lies inside top's. Then top is listed, and the end of its walk tries again.
+func (a *apply) nest(top *node, outer Ino) error {
+	t, err := a.tree(top.Ino)
+	if err != nil || t.outer == outer {
+		return err
+	}
+	loop := false
+	if err := a.outwards(outer, func(o *loadedTree) { loop = loop || o == t }); err != nil {
+		return err
+	}
+	if loop {
+		if _, listed, err := a.tx.Get(treeWalkKey(top.Ino)); err != nil || listed {
+			return err
+		}
+		return a.tx.Set(treeWalkKey(top.Ino), wire.AppendUint(nil, 1<<62))
+	}
+	from := portion{t.outer, t.blocks, t.files}
+	t.outer = outer
+	return a.movePortion(from, portion{outer, t.blocks, t.files})
+}
+
+func (a *apply) nestAtParent(top *node) error {
+	outer, err := a.treeAbove(top)
+	if err != nil {
+		return err
+	}
+	return a.nest(top, outer)
+}
+
+func (a *apply) walkTrees(op WalkTrees) error {
+	left := treeWalkBytes
+	for _, ino := range op.Dirs {
+		b, listed, err := a.tx.Get(treeWalkKey(ino))
+		if err == nil && listed {
+			after := Cursor(0)
+			if len(b) > 0 {
+				after = Cursor(wire.NewReader(b).Uint())
+			}
+			err = a.walkTree(ino, after, &left)
+		}
+		if err != nil || left <= 0 {
+			return err
+		}
+	}
+	return nil
+}
+
+// walkTree passes a directory's number on to its entries after a cursor, as far as the bytes that are left allow.
+func (a *apply) walkTree(ino Ino, after Cursor, left *int) error {
+	dir, err := a.node(ino)
+	if err != nil {
+		return err
+	}
+	if dir == nil || dir.Nlink == 0 {
+		return a.tx.Delete(treeWalkKey(ino))
+	}
+	var list []dent
+	more := false
+	err = scan(a.tx, dirPrefix(ino), dentKey(ino, after+1), func(k, b []byte) (bool, error) {
+		if more = len(list)*inodeBytes >= *left; more {
+			return false, nil
+		}
+		e, err := decodeDent(Cursor(number(k, 10)), b)
+		if e.ino != 0 {
+			list = append(list, e)
+		}
+		return true, err
+	})
+	if err != nil {
+		return err
+	}
+	for _, e := range list {
+		if *left <= 0 {
+			more = true
+			break
+		}
+		n, err := a.file(e.ino)
+		if err == nil {
+			err = a.joinTree(n, dir)
+		}
+		if err != nil {
+			return err
+		}
+		after, *left = e.at, *left-inodeBytes-len(n.Target)-len(n.inline)
+	}
+	if more {
+		return a.tx.Set(treeWalkKey(ino), wire.AppendUint(nil, uint64(after)))
+	}
+	if err := a.tx.Delete(treeWalkKey(ino)); err != nil {
+		return err
+	}
+	if top, err := a.hasQuota(&dir.Inode); err != nil || !top {
+		return err
+	}
+	return a.nestAtParent(dir)
+}
+
+// checkBorder returns fault.Cross if a rename would take a directory, or one of a file's several names, to another
+// tree. A move that a mount has answered already is accepted, and a walk counts it.
+func (a *apply) checkBorder(n, from, to *node) error {
+	if a.late || from.Tree == to.Tree || n.Type != Dir && n.Nlink < 2 {
+		return nil
+	}
+	old, err := a.finalTree(from.Inode)
+	if err != nil {
+		return err
+	}
+	if next, err := a.finalTree(to.Inode); err != nil || next == old {
+		return err
+	}
+	return fault.New("rename", fault.Cross, "inode %d would count for another quota", n.Ino)
+}
+
+// finalTree returns the number that dir will have when all walks have ended.
+func (a *apply) finalTree(dir Inode) (Ino, error) {
+	for range depthMax {
+		if top, err := a.hasQuota(&dir); err != nil || top {
+			return dir.Ino, err
+		}
+		if dir.Ino <= Root {
+			break
+		}
+		var err error
+		if dir, err = a.peek(dir.Parent); err != nil {
+			return 0, err
+		}
+	}
+	return 0, nil
+}
+
+// checkLinkBorder returns fault.Cross if a further name of n would be in another tree. During a walk the numbers cannot
+// tell that, and the link is accepted.
+func (a *apply) checkLinkBorder(n, dir *node) error {
+	if a.late || n.Nlink == 0 || n.Tree == dir.Tree {
+		return nil
+	}
+	walking := false
+	err := a.tx.Scan(prefix('y'), nil, func(_, _ []byte) bool {
+		walking = true
+		return false
+	})
+	if err != nil || walking {
+		return err
+	}
+	return fault.New("link", fault.Cross, "inode %d counts for another quota", n.Ino)
+}

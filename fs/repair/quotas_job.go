@@ -1,0 +1,43 @@
+package repair
+
+import (
+	"context"
+	"time"
+
+	"dfs/cluster/job"
+	"dfs/cluster/level"
+	"dfs/fs/meta"
+)
+
+const uncountedBatch = 256 // directories in one op
+
+// quotasJob counts the files below directories whose quota was set or removed.
+func (j *Jobs) quotasJob() job.Job {
+	return job.Job{Name: "quotas", Level: level.Safety, OnChange: true, Pause: job.Often, PauseMax: time.Minute,
+		Step: j.countTrees, Failure: "the files below a new quota are not counted yet"}
+}
+
+// countTrees goes round the listed directories until none is left. One of them may have to wait for the others.
+func (j *Jobs) countTrees(ctx context.Context) (job.Result, error) {
+	for after := meta.Ino(0); ; {
+		v, err := j.k.o.View()
+		if err != nil {
+			return job.Retry, err
+		}
+		list, err := v.Uncounted(after, uncountedBatch)
+		v.Close()
+		switch {
+		case err != nil:
+			return job.Retry, err
+		case len(list) == 0 && after == 0:
+			return job.Done, nil
+		case len(list) == 0:
+			after = 0
+			continue
+		}
+		if _, err := j.k.o.Propose(ctx, meta.WalkTrees{Dirs: list}); err != nil {
+			return job.Retry, err
+		}
+		after = list[len(list)-1]
+	}
+}
