@@ -154,6 +154,7 @@ type Manager struct {
 	bytes       int                 // size of the ops that are not applied yet
 	last        uint64              // number of the newest op
 	applied     uint64              // the log has applied all ops up to this number
+	outdated    uint64              // the overlay is outdated until this op is applied; see retreed
 	oldest      time.Time           // time of the oldest op that is not applied yet
 	progress    clock.Signal        // sent when the field "applied" has grown
 	waits       map[*waiter]bool    // callers that wait for ops
@@ -242,12 +243,12 @@ func (m *Manager) clear() {
 // the replica has applied the entry. Applied must not block, because that would stall the log. So it does not take mu,
 // which may be held during a write to the journal.
 func (m *Manager) Applied(c meta.Change) {
-	if len(c.Delegated)+len(c.Acquired)+len(c.Ended)+len(c.Gone) == 0 {
+	if len(c.Delegated)+len(c.Acquired)+len(c.Ended)+len(c.Gone)+len(c.Retreed) == 0 {
 		return
 	}
 	c = meta.Change{
 		Session: c.Session, Delegated: slices.Clone(c.Delegated), Acquired: slices.Clone(c.Acquired),
-		Ended: slices.Clone(c.Ended), Gone: slices.Clone(c.Gone),
+		Ended: slices.Clone(c.Ended), Gone: slices.Clone(c.Gone), Retreed: slices.Clone(c.Retreed),
 	}
 	m.incomingMu.Lock()
 	defer m.incomingMu.Unlock()
@@ -278,6 +279,7 @@ func (m *Manager) process(c meta.Change) {
 			m.addDelegation(t.Ino, m.acquiring.delegation(t, m.now()))
 		}
 	}
+	m.retreed(c.Retreed)
 	for _, ino := range c.Ended {
 		delete(m.delegations, ino)
 	}
@@ -312,6 +314,7 @@ func (m *Manager) Reset() error {
 	m.lock()
 	defer m.mu.Unlock()
 	now, old := m.now(), m.delegations
+	m.outdated = m.last
 	m.delegations = map[meta.Ino]*delegation{}
 	for _, ino := range inos {
 		h := old[ino]

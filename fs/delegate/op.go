@@ -44,7 +44,7 @@ type apply func(ctx context.Context, op meta.Op) (meta.Result, error)
 
 func (m *Manager) do(ctx context.Context, op meta.Op, below apply) (meta.Result, error) {
 	var ask recaller
-	below = m.withRecalls(below)
+	below = m.afterRemovals(m.withRecalls(below))
 	if l, ok := op.(meta.Lock); ok { // the file's creation may still be queued, and must reach the log first
 		m.lock()
 		after := m.touched[l.Ino]
@@ -102,7 +102,12 @@ func (m *Manager) do(ctx context.Context, op meta.Op, below apply) (meta.Result,
 			}
 		case errNoNumbers, errFull:
 			continue
-		case errNotJournaled:
+		case errNotJournaled, errNearQuota:
+			if err == errNearQuota {
+				if err := m.waitQueue(ctx); err != nil {
+					return meta.Result{}, err
+				}
+			}
 			m.lock()
 			t, err := m.inspect(op)
 			t.local = false
@@ -270,6 +275,9 @@ func (m *Manager) tryLocally(
 	top := meta.Over(under, meta.Writes{})
 	m.tries++
 	res, ch, err := meta.Try(top, m.session, m.tries, op)
+	if m.nearQuota(ch, err) {
+		return res, nil, errNearQuota
+	}
 	if err != nil {
 		return res, nil, err
 	}
@@ -441,10 +449,11 @@ func (m *Manager) ready(ctx context.Context, op meta.Op) error {
 }
 
 // full reports whether new ops must wait, because the unapplied ops are too many or too large, or the oldest of them is
-// too old. The caller holds mu.
+// too old, or some are outdated. The caller holds mu.
 func (m *Manager) full() bool {
 	n := m.last - m.applied
-	return n >= queueMax || m.bytes >= bytesMax || n > 0 && m.o.Now().Sub(m.oldest) >= oldestMax
+	return n >= queueMax || m.bytes >= bytesMax || n > 0 && m.o.Now().Sub(m.oldest) >= oldestMax ||
+		m.applied < m.outdated
 }
 
 // reserve reserves inode numbers. Two concurrent calls reserve two ranges, and the numbers of one range are wasted.

@@ -25,8 +25,8 @@ const (
 // Allocate only checks that the drive has room for the range now. It reserves no blocks, because every overwrite takes
 // new ones, and the range stays a hole.
 //
-// fault.Invalid: an empty range, or a handle that cannot write; TooBig; NoSpace, from Allocate and Zero; Ended: the
-// handle has lost locks.
+// fault.Invalid: an empty range, or a handle that cannot write; TooBig; NoSpace and Quota, from Allocate and Zero;
+// Ended: the handle has lost locks.
 func (f *FS) Fallocate(ctx context.Context, id Handle, what Alloc, off, size int64, keep, killPriv bool) error {
 	h, err := f.handle(id)
 	if err != nil {
@@ -47,6 +47,9 @@ func (f *FS) Fallocate(ctx context.Context, id Handle, what Alloc, off, size int
 		return err
 	}
 	if what != Punch {
+		if _, err := f.checkQuotas(ctx, n, off, size, false); err != nil {
+			return err
+		}
 		if err := f.checkRoom(ctx, n.ino, off, off+size); err != nil {
 			return err
 		}
@@ -69,8 +72,17 @@ func (f *FS) Fallocate(ctx context.Context, id Handle, what Alloc, off, size int
 // checkRoom returns fault.NoSpace if the drive has no room for the holes in a range of ino.
 func (f *FS) checkRoom(ctx context.Context, ino meta.Ino, off, end int64) error {
 	free := f.o.Space(f.layoutOf(ino)).Writable
+	need, err := f.holes(ctx, ino, off, end, free)
+	if err == nil && need > free {
+		return fault.New("vfs fallocate", fault.NoSpace, "%d bytes, and room for %d", need, free)
+	}
+	return err
+}
+
+// holes returns the bytes of [off, end) that the map of ino lacks. It stops looking once they are at most "enough".
+func (f *FS) holes(ctx context.Context, ino meta.Ino, off, end, enough int64) (int64, error) {
 	need := end - off
-	for at := off; need > free && at < end; { // existing blocks need no room
+	for at := off; need > enough && at < end; {
 		err := f.awaitNewest(ctx, func(v meta.View) error {
 			m, next, err := mapFrom(v, ino, at, end)
 			need -= m.Slice(at, next-at).Bytes()
@@ -78,13 +90,10 @@ func (f *FS) checkRoom(ctx context.Context, ino meta.Ino, off, end int64) error 
 			return err
 		})
 		if err != nil {
-			return asStale(err)
+			return 0, asStale(err)
 		}
 	}
-	if need > free {
-		return fault.New("vfs fallocate", fault.NoSpace, "%d bytes, and room for %d", need, free)
-	}
-	return nil
+	return need, nil
 }
 
 // grow extends the file to at least end, unless keep is set, and updates its times. For a delegated file the change

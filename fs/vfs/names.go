@@ -257,6 +257,9 @@ func (f *FS) Readlink(ctx context.Context, ino meta.Ino) (string, error) {
 // Link gives ino another name. It may fail with fault.Exist, IsDir or TooManyLinks.
 func (f *FS) Link(ctx context.Context, ino, dir meta.Ino, name string, refs Refs) (Entry, error) {
 	defer f.coh.Hold(true, dir)()
+	if err := f.flushBeforeCrossing(ctx, ino, dir); err != nil {
+		return Entry{}, err
+	}
 	add(refs, ino)
 	res, err := f.store.Apply(ctx, meta.Link{Ino: ino, Dir: dir, Name: name, Time: f.now()})
 	if err != nil {
@@ -332,6 +335,11 @@ func (f *FS) rename(ctx context.Context, op meta.Rename) error {
 	defer f.coh.Hold(true, held...)()
 	if err := f.Writable(); err != nil {
 		return err
+	}
+	if op.OldDir != op.NewDir {
+		if err := f.flushBeforeCrossing(ctx, source.Ino, op.NewDir); err != nil {
+			return err
+		}
 	}
 	if target.Ino != 0 && source.Type == meta.File {
 		if err := f.syncRecent(ctx, source.Ino); err != nil {

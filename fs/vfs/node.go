@@ -3,6 +3,7 @@ package vfs
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
@@ -17,6 +18,8 @@ type node struct {
 	ino  meta.Ino
 	turn chan struct{} // a lock that orders the file's flushes and truncations; see takeTurn
 	refs int           // number of handles, requests and flushes that use the node; guarded by FS.mu
+
+	quotas atomic.Pointer[knownQuotas]
 
 	mu        sync.Mutex
 	file      writeback.File // uncommitted writes; lock with FS.lockNode to change them

@@ -18,18 +18,25 @@ import (
 // Space describes how full the drive is.
 type Space struct {
 	placement.Space
-	Inodes uint64
+	Inodes, FreeInodes uint64
 }
 
-// Statfs returns the space of the drive under the layout of ino, and its number of inodes.
+// Statfs returns the space of the drive under the layout of ino, and its number of inodes. Below a quota, it returns
+// the limits and the usage of that quota.
 func (f *FS) Statfs(_ context.Context, ino meta.Ino) (Space, error) {
-	s := Space{Space: f.o.Space(f.layoutOf(ino))}
+	s := Space{Space: f.o.Space(f.layoutOf(ino)), FreeInodes: 1 << 32} // only space limits the inodes
 	if f.o.CutOff() != nil {
 		s.Free, s.Writable = 0, 0
 	}
 	err := f.newest(func(v meta.View) error {
 		u, err := v.Usage()
+		if err != nil {
+			return err
+		}
 		s.Inodes = u.Inodes
+		st, _ := v.Stat(ino) // an inode that is gone has no quota
+		quotas, err := v.QuotasOf(st)
+		s.limit(quotas)
 		return err
 	})
 	if errors.Is(err, fault.Busy) {

@@ -44,7 +44,8 @@
 //	    node.mu           one file's state
 //	      ahead.mu, endings.mu, locks.mu, pushing.mu
 //
-// sequence.mu (of a handle) is taken before ahead.mu, delayed.mu before node.mu, and accessed.mu last.
+// sequence.mu (of a handle) is taken before ahead.mu, delayed.mu before node.mu, and accessed.mu last. charges.turn is
+// taken before node.turn, and charges.mu alone.
 package vfs
 
 import (
@@ -257,6 +258,9 @@ type Options struct {
 	// Inline reports whether the bytes of tiny files may be stored in their inodes instead of in extents. nil: never.
 	Inline func() bool
 
+	// Applied returns the log index of the newest state. nil: each write reads the quotas of its file again.
+	Applied func() uint64
+
 	// Space returns the space of the drive under a layout. nil: 1 TiB, all free.
 	Space func(placement.Layout) placement.Space
 }
@@ -329,6 +333,7 @@ type FS struct {
 	recent     recentUnsynced
 	delayed    delayedFlushes
 	shortage   shortage
+	charges    charges
 	records    atomic.Uint64 // number of the newest journal record
 	merged     mergeCounters
 	locks      locks
@@ -351,6 +356,7 @@ func New(m meta.Store, b Blocks, c Coherence, o Options) *FS {
 		store: m, proposer: o.Proposer, delegations: o.Delegations, blocks: b, coh: c, o: o,
 		nodes:   map[meta.Ino]*node{},
 		handles: map[Handle]*handle{},
+		charges: newCharges(),
 	}
 	f.locks = newLocks()
 	f.reserved = reservations{all: map[lockKind]*reservation{}, contended: map[lockKind]time.Time{}}

@@ -16,7 +16,7 @@ const AtEnd = int64(-1)
 // returns at once, and a later failure of the flush is reported at close (FS.Flush) or by Fsync. Write waits if the
 // buffer is full, or if earlier changes must be committed first. If the handle was opened with Mode.Sync, Write also
 // calls Fsync. That is the only case in which Write waits until other mounts see the bytes. If killPriv is true, the
-// write removes the file's setuid and setgid bits.
+// write removes the file's setuid and setgid bits. A write for which a quota has no room fails with fault.Quota.
 func (f *FS) Write(ctx context.Context, id Handle, off int64, p []byte, killPriv bool) (int, error) {
 	if err := f.o.Leaving(); err != nil {
 		return 0, err
@@ -83,6 +83,11 @@ func (f *FS) put(ctx context.Context, n *node, off int64, p []byte) error {
 	if err := f.makeRoom(ctx, n, int64(len(p))+writeback.RunCost); err != nil {
 		return err
 	}
+	charged, err := f.chargeWrite(ctx, n, off, int64(len(p)))
+	if err != nil {
+		return err
+	}
+	defer f.written(n.ino, charged)
 	write := func(at writeback.EventContext) bool { return n.file.Write(at, off, p) }
 	if off == AtEnd {
 		write = func(at writeback.EventContext) bool { return n.file.Append(at, p) }

@@ -172,6 +172,7 @@ func (n *Node) openFiles() (err error) {
 		Space:        func(w placement.Layout) placement.Space { return placement.SpaceOf(n.pool.View(), w) },
 		CutOff:       func() error { return cmp.Or(n.mounted.Early.CutOff(), n.store.CutOff.Err()) },
 		CatchUp:      n.store.CatchUp,
+		Applied:      n.store.Machine.Applied,
 		Stretch:      n.net.Stretch,
 		Leaving:      n.LeavingErr,
 		Fragmented:   n.rewrites.Fragmented,

@@ -257,7 +257,7 @@ func (r *raw) StatFs(_ <-chan struct{}, h *fuse.InHeader, out *fuse.StatfsOut) f
 	out.Blocks = uint64(s.Total) / block
 	out.Bfree = uint64(max(0, s.Free)) / block
 	out.Bavail = uint64(max(0, s.Writable)) / block
-	out.Ffree = 1 << 32 // only space limits the number of inodes
+	out.Ffree = s.FreeInodes
 	out.Files = s.Inodes + out.Ffree
 	return fuse.OK
 }

@@ -57,7 +57,7 @@ func (h *host) Statfs(_ string, out *fuse.Statfs_t) int {
 		return errc(err)
 	}
 	free := uint64(max(0, s.Writable)) / blockBytes
-	const files = 1 << 32 // only space limits the number of inodes
+	files := s.FreeInodes
 	*out = fuse.Statfs_t{
 		Bsize: blockBytes, Frsize: blockBytes, Blocks: uint64(s.Total) / blockBytes, Bfree: free, Bavail: free,
 		Files: s.Inodes + files, Ffree: files, Favail: files, Namemax: meta.NameMax,

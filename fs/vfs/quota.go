@@ -1,0 +1,330 @@
+package vfs
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/cluster/clock"
+	"dfs/cluster/fault"
+	"dfs/fs/extent"
+	"dfs/fs/meta"
+)
+
+// The log checks quotas for every op but Commit, whose writes were answered long before. So the mount checks each
+// write. To the usage in the state it adds its charges: an upper bound of the bytes that it has accepted and that the
+// state does not count yet. Each write is charged in full. Settling lowers the charges to the true numbers.
+
+const (
+	chargedMax  = 64 << 20 // all charges of a mount; a quota is passed by at most this for each mount
+	settleEvery = 16 << 20 // new charges after which they are settled in the background
+	settleTries = 3        // before a write is refused although other writes are under way
+)
+
+// charges is the account of this mount's writes below directories with a limit on bytes.
+type charges struct {
+	turn    chan struct{} // a lock for settling
+	settled atomic.Uint64 // how often charges were lowered; changed under mu
+
+	mu    sync.Mutex
+	files map[meta.Ino]*charge
+	dirs  map[meta.Ino]int64 // sums, by the directory with the quota
+	total int64
+	fresh int64 // since the last settling began
+}
+
+// charge is the account of one file.
+type charge struct {
+	quotas  []meta.Quota
+	bytes   int64
+	writing int64 // the part of bytes that is not in the file's buffer yet
+}
+
+func newCharges() charges {
+	return charges{turn: make(chan struct{}, 1), files: map[meta.Ino]*charge{}, dirs: map[meta.Ino]int64{}}
+}
+
+// change adds bytes to a charge. The caller holds mu.
+func (c *charges) change(file *charge, bytes int64) {
+	file.bytes += bytes
+	c.total += bytes
+	for _, q := range file.quotas {
+		if c.dirs[q.Dir] += bytes; c.dirs[q.Dir] == 0 {
+			delete(c.dirs, q.Dir)
+		}
+	}
+}
+
+// exceeded returns the outermost quota that has no room for more bytes, or nil. The caller holds mu.
+func (c *charges) exceeded(quotas []meta.Quota, bytes int64) *meta.Quota {
+	for i, q := range slices.Backward(quotas) {
+		if q.Bytes+c.dirs[q.Dir]+bytes > q.MaxBytes {
+			return &quotas[i]
+		}
+	}
+	return nil
+}
+
+// add charges a file for a write. The caller holds mu, and must call written afterwards.
+func (c *charges) add(ino meta.Ino, quotas []meta.Quota, bytes int64) {
+	file := c.files[ino]
+	if file == nil {
+		file = &charge{}
+		c.files[ino] = file
+	}
+	before := file.bytes
+	c.change(file, -before) // the file may have been moved
+	file.quotas = quotas
+	c.change(file, before+bytes)
+	file.writing += bytes
+	c.fresh += bytes
+}
+
+// written ends a write for which bytes were charged.
+func (f *FS) written(ino meta.Ino, bytes int64) {
+	if bytes == 0 {
+		return
+	}
+	c := &f.charges
+	c.mu.Lock()
+	c.files[ino].writing -= bytes
+	due := c.fresh >= settleEvery && len(c.turn) == 0
+	if due {
+		c.fresh = 0
+	}
+	c.mu.Unlock()
+	if due {
+		f.tasks.run(func() {
+			ctx, cancel := context.WithTimeout(context.Background(), logWaitMax)
+			defer cancel()
+			_ = f.settle(ctx, nil) // after an error the charges stay, and a later write settles them
+		})
+	}
+}
+
+// chargeWrite returns fault.Quota unless the quotas of n have room for a write; off may be AtEnd. Otherwise it returns
+// the charge, which the caller must pass to FS.written.
+func (f *FS) chargeWrite(ctx context.Context, n *node, off, size int64) (int64, error) {
+	return f.checkQuotas(ctx, n, off, size, true)
+}
+
+// checkQuotas returns fault.Quota unless the quotas of n have room for the holes in a range. If write is true, it also
+// charges the file.
+func (f *FS) checkQuotas(ctx context.Context, n *node, off, size int64, write bool) (charged int64, err error) {
+	c := &f.charges
+	from, end := extent.Floor(off), extent.Ceil(off+size)
+	need := end - from
+	if off == AtEnd {
+		need = extent.Ceil(size)
+	}
+	exact := off == AtEnd // need cannot be lowered
+	for full, crowded := 0, 0; ; {
+		seen := c.settled.Load()
+		quotas, err := f.byteQuotas(ctx, n)
+		if err != nil || len(quotas) == 0 {
+			return 0, err
+		}
+		c.mu.Lock()
+		stale := seen != c.settled.Load() // the usage may lack bytes that are no longer charged
+		over := c.exceeded(quotas, need)
+		final := over != nil && (full >= settleTries || full > 0 && c.dirs[over.Dir] == 0)
+		ok := !stale && over == nil && (!write || c.total+need <= chargedMax)
+		if ok && write {
+			c.add(n.ino, quotas, need)
+			charged = need
+		}
+		c.mu.Unlock()
+		switch {
+		case ok:
+			return charged, nil
+		case stale:
+		case over == nil:
+			if err := f.settleCrowded(ctx, crowded); err != nil {
+				return 0, err
+			}
+			crowded++
+		case !exact:
+			if need, err = f.holes(ctx, n.ino, from, end, 0); err != nil || need == 0 {
+				return 0, err // an overwrite needs no room
+			}
+			exact = true
+		case final:
+			return 0, fault.New("vfs write", fault.Quota, "directory %d may hold %d bytes", over.Dir, over.MaxBytes)
+		default:
+			err := f.settle(ctx, func(file *charge) bool {
+				return slices.ContainsFunc(file.quotas, func(q meta.Quota) bool { return q.Dir == over.Dir })
+			})
+			if err != nil && (ctx.Err() != nil || f.o.CutOff() != nil) { // else a flush failed, and stays charged
+				return 0, err
+			}
+			full, exact = full+1, off == AtEnd
+		}
+	}
+}
+
+// settleCrowded lowers charges that have reached chargedMax. Each further try does more.
+func (f *FS) settleCrowded(ctx context.Context, try int) error {
+	if try == 0 {
+		return f.settle(ctx, nil)
+	}
+	if try > settleTries && !clock.Sleep(ctx, time.Millisecond) { // for writes that are under way
+		return fault.Because("wait for a flush", fault.EndOf(ctx), ctx.Err())
+	}
+	err := f.settle(ctx, func(*charge) bool { return true })
+	if try < settleTries { // the flushes of other files may have made room
+		return nil
+	}
+	return err
+}
+
+// byteQuotas returns the quotas that limit the bytes of n.
+func (f *FS) byteQuotas(ctx context.Context, n *node) (quotas []meta.Quota, err error) {
+	var index uint64
+	if f.o.Applied != nil {
+		index = f.o.Applied()
+		if known := n.quotas.Load(); known != nil && known.index == index {
+			return known.list, nil
+		}
+	}
+	err = f.awaitNewest(ctx, func(v meta.View) error {
+		st, err := v.Stat(n.ino)
+		if err == nil {
+			quotas, err = v.QuotasOf(st)
+		}
+		return err
+	})
+	if err != nil && !errors.Is(err, fault.NotExist) { // the flush reports a file that is gone
+		return nil, err
+	}
+	quotas = slices.DeleteFunc(quotas, func(q meta.Quota) bool { return q.MaxBytes == meta.NoLimit })
+	n.quotas.Store(&knownQuotas{index, quotas})
+	return quotas, nil
+}
+
+// knownQuotas is the result of byteQuotas at a log index.
+type knownQuotas struct {
+	index uint64
+	list  []meta.Quota
+}
+
+// settle lowers the charges to the bytes that the state lacks, and brings queued removals into the state. It first
+// flushes the files that the function flush selects; that function may be nil.
+func (f *FS) settle(ctx context.Context, flush func(*charge) bool) (failed error) {
+	c := &f.charges
+	select {
+	case c.turn <- struct{}{}:
+		defer func() { <-c.turn }()
+	case <-ctx.Done():
+		return fault.Because("wait for a flush", fault.EndOf(ctx), ctx.Err())
+	}
+	type refund struct {
+		ino   meta.Ino
+		bytes int64
+		flush bool
+	}
+	c.mu.Lock()
+	refunds := make([]refund, 0, len(c.files))
+	for ino, file := range c.files {
+		refunds = append(refunds, refund{ino, file.bytes - file.writing, flush != nil && flush(file)})
+	}
+	c.fresh = 0
+	c.mu.Unlock()
+	if flush != nil {
+		f.FlushClosed() // many at a time
+	}
+	for i, r := range refunds {
+		n := f.pinExisting(r.ino)
+		if n == nil {
+			continue
+		}
+		if r.flush && n.unflushed() {
+			failed = cmp.Or(failed, f.flushNode(ctx, n, flushOptions{skipRelease: true}))
+		}
+		refunds[i].bytes -= min(r.bytes, f.growth(n))
+		f.unpin(n)
+	}
+	if f.delegations != nil {
+		if err := f.delegations.WaitLogged(ctx); err != nil {
+			return err
+		}
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, r := range refunds {
+		file := c.files[r.ino]
+		if c.change(file, -r.bytes); file.bytes == 0 {
+			delete(c.files, r.ino)
+		}
+	}
+	c.settled.Add(1)
+	return failed
+}
+
+// growth returns the bytes by which the uncommitted writes of n will raise its blocks, or more.
+func (f *FS) growth(n *node) (bytes int64) {
+	if !n.unflushed() {
+		return 0
+	}
+	merges := f.merged.of(n.ino)
+	err := f.newest(func(v meta.View) error {
+		st, err := v.Stat(n.ino)
+		if err != nil {
+			return err
+		}
+		now, err := v.Blocks(st)
+		if err != nil {
+			return err
+		}
+		then, err := f.blocksOf(v, st)
+		bytes = int64(then-now) * blockstore.Size
+		return err
+	})
+	if err != nil || merges != f.merged.of(n.ino) {
+		return math.MaxInt64
+	}
+	return bytes
+}
+
+// flushBeforeCrossing commits a file that is about to get a name below another quota, so that the log checks the quota
+// with all of the file's bytes.
+func (f *FS) flushBeforeCrossing(ctx context.Context, ino, dir meta.Ino) error {
+	n := f.pinExisting(ino)
+	if n == nil {
+		return nil
+	}
+	defer f.unpin(n)
+	crosses := false
+	if n.unflushed() {
+		_ = f.newest(func(v meta.View) error { // the op reports errors
+			file, _ := v.Stat(ino)
+			to, err := v.Stat(dir)
+			crosses = to.Tree != 0 && (file.Tree != to.Tree || file.Nlink == 0)
+			return err
+		})
+	}
+	if !crosses {
+		return nil
+	}
+	return f.flushNode(ctx, n, flushOptions{skipRelease: true})
+}
+
+// limit makes s describe the quotas with the least room.
+func (s *Space) limit(quotas []meta.Quota) {
+	bytes, files := int64(math.MaxInt64), int64(math.MaxInt64)
+	for _, q := range quotas {
+		if room := q.MaxBytes - q.Bytes; q.MaxBytes != meta.NoLimit && room < bytes {
+			bytes = room
+			s.Total, s.Free, s.Writable = q.MaxBytes, max(room, 0), min(s.Writable, max(room, 0))
+		}
+		if room := q.MaxFiles - q.Files; q.MaxFiles != meta.NoLimit && room < files {
+			files = room
+			s.Inodes, s.FreeInodes = uint64(q.Files), uint64(max(room, 0))
+		}
+	}
+}
