@@ -29,6 +29,8 @@ func actOf(verb string, q question) (a act, ok bool) {
 		a = act{what: "token revoke", on: q.Text}
 	case "setlayout":
 		a = act{what: "layout set " + q.Text, on: string(q.Path), own: true}
+	case "setquota":
+		a = act{what: "quota set " + q.Quota.String(), on: string(q.Path)}
 	case "convert":
 		a = act{what: "layout convert", on: string(q.Path), own: true}
 	case "backup":

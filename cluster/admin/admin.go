@@ -81,6 +81,7 @@ type Status struct {
 	Repair       RepairStatus  `json:"repair"`
 	Rebalance    Balancing     `json:"rebalance"`
 	Encryption   Encryption    `json:"encryption"`
+	FullQuotas   int           `json:"full_quotas"`   // directories; see DirQuota.Full
 	PendingBytes int64         `json:"pending_bytes"` // dirty data on this peer that is not yet placed
 
 	Snapshots SnapshotStatus `json:"snapshots"`

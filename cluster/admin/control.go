@@ -40,6 +40,7 @@ type question struct {
 	Care    *Maintenance  `json:"care,omitempty"`
 	Backup  *backupAsk    `json:"backup,omitempty"`
 	Drain   *Drain        `json:"drain,omitempty"`
+	Quota   QuotaLimits   `json:"quota,omitzero"`
 	Role    *PeerRole     `json:"role,omitempty"`
 	Yes     bool          `json:"yes,omitempty"` // for evict, recover, rejoin and encrypt
 	Act     *Act          `json:"act,omitempty"`
@@ -116,6 +117,7 @@ func (c *control) verbs() map[string]func(context.Context, question) (any, error
 			}
 			return withSchema(n.CreateToken(ctx, *q.Token))
 		},
+		"quotas": c.quotas, "setquota": c.setQuota,
 		"tokens":  func(ctx context.Context, _ question) (any, error) { return n.Tokens(ctx) },
 		"revoke":  func(ctx context.Context, q question) (any, error) { return nil, n.RevokeToken(ctx, q.Text) },
 		"durable": func(ctx context.Context, q question) (any, error) { return n.Durable(ctx, string(q.Path)) },

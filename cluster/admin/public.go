@@ -40,7 +40,7 @@ func PublicSocket(data string) string {
 var (
 	openVerbs = []string{"status", "peer", "nearby", "wait"}
 	// for files that belong to the user
-	fileVerbs = []string{"where", "stat", "layout", "locks", "users", "durable", "wait"}
+	fileVerbs = []string{"where", "stat", "layout", "quotas", "locks", "users", "durable", "wait"}
 	// the node checks the rights of the Caller itself
 	checkedVerbs = []string{"snapshots", "findinsnapshot", "diffsnapshots", "du", "watch"}
 )

@@ -79,6 +79,9 @@ func statusText(w io.Writer, st admin.Status) {
 	if st.Cluster.Note != "" {
 		fmt.Fprintf(w, "note: %s\n", st.Cluster.Note)
 	}
+	if st.FullQuotas > 0 {
+		fmt.Fprintf(w, "note: %s\n", admin.FullQuotasText(st.FullQuotas))
+	}
 	fmt.Fprintf(w, "this is %s", st.Self.Name)
 	if st.Self.Mount != "" {
 		fmt.Fprintf(w, ", mounted at %s", st.Self.Mount)

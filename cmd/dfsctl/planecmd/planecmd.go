@@ -18,7 +18,7 @@ type Commands struct {
 
 // Programs returns the commands that run tasks and control their scheduling.
 func (x *Commands) Programs() []*cobra.Command {
-	return []*cobra.Command{x.run(), x.task(), schedCommand(), quotaCommand(), planeCommand()}
+	return []*cobra.Command{x.run(), x.task(), schedCommand(), planeCommand()}
 }
 
 // Objects returns the commands for shared objects.

@@ -14,49 +14,44 @@ import (
 	"dfs/sched/plane"
 )
 
-func quotaCommand() *cobra.Command {
-	list := &cobra.Command{Use: "list", Short: "the limits of all accounts, and what they use", Args: cobra.NoArgs}
-	list.RunE = func(c *cobra.Command, _ []string) error {
-		return planeDo(c, "quota/list", struct{}{}, func(w io.Writer, d control.Quotas) {
-			writeQuotas(w, d.Quotas...)
-		})
-	}
-	get := &cobra.Command{Use: "get ACCOUNT", Short: "the limits of an account, and what it uses",
-		Args: cobra.ExactArgs(1), ValidArgsFunction: completeAccount}
-	get.RunE = func(c *cobra.Command, args []string) error {
-		return planeDo(c, "quota/get", control.QuotaAsk{Account: args[0]}, func(w io.Writer, q control.Quota) {
-			writeQuotas(w, q)
-		})
-	}
-	set := &cobra.Command{
-		Use:   "set ACCOUNT LIMITS",
-		Short: "change the limits of an account",
-		Long: `set changes the limits that you name and leaves the others. ACCOUNT is user:NAME or peer:NAME;
-user:* and peer:* apply to all accounts that have no such limit of their own. LIMITS are
+// The command quota also serves directories, so dfsctl builds it from these parts.
 
-  tasks=N/TIME         tasks submitted within TIME
-  keys=N  bytes=SIZE   keys of the shared memory (dfsctl kv) and their bytes, counted for the account that set them last
-
-The value "none" removes a limit.`,
-		Example: `  dfsctl quota set user:ann tasks=100/1h,keys=1000,bytes=4M
-  dfsctl quota set 'user:*' tasks=1000/1d`,
-		Args: cobra.ExactArgs(2), ValidArgsFunction: completeAccount,
-	}
-	set.RunE = func(c *cobra.Command, args []string) error {
-		limits, err := parseLimits(args[1])
-		if err != nil {
-			return err
-		}
-		return planeDo(c, "quota/set", control.QuotaAsk{Account: args[0], Limits: limits},
-			func(w io.Writer, q control.Quota) {
-				writeQuotas(w, q)
-			})
-	}
-	return cli.Group(&cobra.Command{Use: "quota", Short: "how many tasks and keys a user or a peer may have"}, get, set,
-		list)
+// ListQuotas returns the quotas of all accounts.
+func ListQuotas(c *cobra.Command) ([]control.Quota, error) {
+	d, err := planeAsk[control.Quotas](c, "quota/list", struct{}{})
+	return d.Quotas, err
 }
 
-var completeAccount = planeNames("quota/list", func(d control.Quotas) (names []string) {
+// GetQuota prints the quota of the account args[0].
+func GetQuota(c *cobra.Command, args []string) error {
+	return planeDo(c, "quota/get", control.QuotaAsk{Account: args[0]}, func(w io.Writer, q control.Quota) {
+		WriteQuotas(w, q)
+	})
+}
+
+// SetQuota gives the account args[0] the limits args[1].
+func SetQuota(c *cobra.Command, args []string) error {
+	limits, err := parseLimits(args[1])
+	if err != nil {
+		return err
+	}
+	ask := control.QuotaAsk{Account: args[0], Limits: limits}
+	return planeDo(c, "quota/set", ask, func(w io.Writer, q control.Quota) {
+		WriteQuotas(w, q)
+		if limits[plane.OfBytes] != nil {
+			fmt.Fprintln(w, "note: this limits the bytes in dfsctl kv, and is no limit on files; "+
+				"for files: dfsctl quota set DIR bytes=SIZE")
+		}
+	})
+}
+
+// RemoveQuota removes all limits of the account args[0].
+func RemoveQuota(c *cobra.Command, args []string) error {
+	return SetQuota(c, []string{args[0], "tasks=none,keys=none,bytes=none"})
+}
+
+// CompleteAccount completes the names of accounts.
+var CompleteAccount = planeNames("quota/list", func(d control.Quotas) (names []string) {
 	for _, q := range d.Quotas {
 		names = append(names, q.Account)
 	}
@@ -68,6 +63,10 @@ func parseLimits(text string) (map[string]*control.QuotaLimit, error) {
 	limits := map[string]*control.QuotaLimit{}
 	for _, part := range strings.Split(text, ",") {
 		of, value, _ := strings.Cut(part, "=")
+		if of == "files" {
+			return nil, cli.Hint(fault.New("quota", fault.Invalid, "an account has no limit on files"),
+				"dfsctl quota set DIR %s", cli.Printable(part))
+		}
 		if value == "none" {
 			limits[of] = nil
 			continue
@@ -87,7 +86,8 @@ func parseLimits(text string) (map[string]*control.QuotaLimit, error) {
 	return limits, nil
 }
 
-func writeQuotas(w io.Writer, qs ...control.Quota) {
+// WriteQuotas prints a table of accounts.
+func WriteQuotas(w io.Writer, qs ...control.Quota) {
 	fmt.Fprintln(w, "ACCOUNT\tTASKS\tKEYS\tBYTES")
 	for _, q := range qs {
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", cli.Printable(q.Account), ofLimit(q, plane.OfTasks, q.Tasks),

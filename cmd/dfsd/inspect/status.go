@@ -130,6 +130,7 @@ func (o *Observer) Status(context.Context) (admin.Status, error) {
 	s.Backups = o.Backups.BackupStatus()
 	s.Encryption = o.Encrypter.Progress()
 	s.Snapshots = o.Snapshotter.SnapshotStatus()
+	s.FullQuotas = fullQuotas(o.Store)
 	s.Self.Ready, s.Self.Reason = o.Ready()
 	s.Self.Unmounted = o.Mounted.Unmounted.Load()
 	if !s.Self.Ready {

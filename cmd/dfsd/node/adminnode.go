@@ -39,6 +39,7 @@ var (
 	_ admin.Pager       = (*Node)(nil)
 	_ admin.Striper     = (*Node)(nil)
 	_ admin.Snapshotter = (*Node)(nil)
+	_ admin.QuotaKeeper = (*Node)(nil)
 	_ admin.Encrypter   = (*Node)(nil)
 )
 

@@ -1,0 +1,92 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+)
+
+// QuotaKeeper is implemented by nodes that have quotas on directories.
+type QuotaKeeper interface {
+	// Quotas returns the quotas that limit a path, the innermost first; for "" it returns all, sorted by their paths.
+	Quotas(ctx context.Context, path string) (DirQuotas, error)
+	// SetQuota changes the limits of a directory, and returns the quotas that limit it. Errors: fault.NotDir;
+	// NotExist, also if a quota that does not exist is removed; Unsupported while some peers run an older version.
+	SetQuota(ctx context.Context, path string, l QuotaLimits) (DirQuotas, error)
+}
+
+// NoLimit removes a limit in QuotaLimits.
+const NoLimit = -1
+
+// QuotaLimits changes the limits that are not nil. A directory without any limit has no quota.
+type QuotaLimits struct {
+	Bytes *int64 `json:"bytes,omitempty"`
+	Files *int64 `json:"files,omitempty"`
+}
+
+// String returns the limits as people write them.
+func (l QuotaLimits) String() string {
+	var parts []string
+	add := func(name string, n *int64) {
+		switch {
+		case n == nil:
+		case *n == NoLimit:
+			parts = append(parts, name+"=none")
+		default:
+			parts = append(parts, name+"="+strconv.FormatInt(*n, 10))
+		}
+	}
+	add("bytes", l.Bytes)
+	add("files", l.Files)
+	return strings.Join(parts, ",")
+}
+
+// DirQuotas is a list of quotas on directories.
+type DirQuotas struct {
+	Schema      int        `json:"schema"`
+	Directories []DirQuota `json:"directories"`
+	Counting    bool       `json:"counting"` // a quota was set or removed, and the usage is not exact yet
+}
+
+// DirQuota is the limits of a directory, and the usage of everything below it.
+type DirQuota struct {
+	Path     Path   `json:"path"` // "" if it is not known
+	Ino      uint64 `json:"ino"`
+	Bytes    int64  `json:"bytes"`
+	Files    int64  `json:"files"`
+	MaxBytes *int64 `json:"max_bytes"` // null: no limit
+	MaxFiles *int64 `json:"max_files"`
+	Full     bool   `json:"full"` // FullPercent of a limit are used
+}
+
+// FullPercent is the share of a limit from which a quota counts as full. Writes fail before the last byte is used.
+const FullPercent = 95
+
+// FullQuotasText returns the line of the status about so many full quotas.
+func FullQuotasText(n int) string {
+	if n == 1 {
+		return "the quota of 1 directory is full or nearly full (dfsctl quota list)"
+	}
+	return fmt.Sprintf("the quotas of %d directories are full or nearly full (dfsctl quota list)", n)
+}
+
+func (c *control) quotas(ctx context.Context, q question) (any, error) {
+	return withSchema(optional(c.node, func(k QuotaKeeper) (DirQuotas, error) { return k.Quotas(ctx, string(q.Path)) }))
+}
+
+func (c *control) setQuota(ctx context.Context, q question) (any, error) {
+	return withSchema(optional(c.node, func(k QuotaKeeper) (DirQuotas, error) {
+		return k.SetQuota(ctx, string(q.Path), q.Quota)
+	}))
+}
+
+// Quotas is QuotaKeeper.Quotas.
+func (c *Client) Quotas(ctx context.Context, path string) (d DirQuotas, err error) {
+	return d, c.ask(ctx, "quotas", question{Path: Path(path)}, &d)
+}
+
+// SetQuota is QuotaKeeper.SetQuota.
+func (c *Client) SetQuota(ctx context.Context, path string, l QuotaLimits) (d DirQuotas, err error) {
+	return d, c.ask(ctx, "setquota", question{Path: Path(path), Quota: l}, &d)
+}

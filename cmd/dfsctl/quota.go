@@ -1,0 +1,223 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"math"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster"
+	"dfs/cluster/admin"
+	"dfs/cluster/clock"
+	"dfs/cluster/fault"
+	"dfs/cmd/dfsctl/planecmd"
+	"dfs/cmd/internal/cli"
+	"dfs/sched/control"
+)
+
+func (x *ctl) quota() *cobra.Command {
+	get := &cobra.Command{Use: "get PATH|ACCOUNT", Short: "the quotas that limit a path or an account, and their usage",
+		Args: cobra.ExactArgs(1), ValidArgsFunction: completeQuota}
+	get.RunE = orAccount(planecmd.GetQuota, x.onPath(x.getQuota))
+	set := &cobra.Command{
+		Use:   "set DIR|ACCOUNT LIMITS",
+		Short: "change the limits of a directory or an account",
+		Long: `set changes the limits that you name and leaves the others. The value "none" removes a limit.
+
+For a directory, set returns when its files are counted. Beyond a limit, programs get EDQUOT. LIMITS are
+
+  bytes=SIZE  files=N   the data of everything below it, and the number of its files and directories
+
+An ACCOUNT is user:NAME or peer:NAME; user:* and peer:* apply to all accounts that have no such limit of their own.
+Its limits concern the control plane, and are no limits on files:
+
+  tasks=N/TIME         tasks submitted within TIME
+  keys=N  bytes=SIZE   keys of the shared memory (dfsctl kv) and their bytes, for the account that set them last`,
+		Example: `  dfsctl quota set ./photos bytes=100G,files=50000
+  dfsctl quota set user:ann tasks=100/1h,keys=1000,bytes=4M
+  dfsctl quota set 'user:*' tasks=1000/1d`,
+		Args: cobra.ExactArgs(2), ValidArgsFunction: completeQuota,
+	}
+	set.RunE = orAccount(planecmd.SetQuota,
+		x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
+			limits, err := parseDirLimits(args[1])
+			if err != nil {
+				return err
+			}
+			return x.setQuota(c, client, path, args[0], limits)
+		}))
+	remove := &cobra.Command{Use: "remove DIR|ACCOUNT", Short: "remove all limits of a directory or an account",
+		Args: cobra.ExactArgs(1), ValidArgsFunction: completeQuota}
+	remove.RunE = orAccount(planecmd.RemoveQuota,
+		x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
+			none := int64(admin.NoLimit)
+			return x.setQuota(c, client, path, args[0], admin.QuotaLimits{Bytes: &none, Files: &none})
+		}))
+	list := &cobra.Command{Use: "list", Short: "all quotas, and their usage", Args: cobra.NoArgs,
+		RunE: x.onPeer(x.listQuotas)}
+	group := &cobra.Command{Use: "quota", Short: "limits on a directory's files, or on a user's tasks and keys"}
+	return cli.Group(group, get, set, remove, list)
+}
+
+// orAccount returns the body of a command whose first argument is an account or a path. A word without a slash is a
+// path only if it exists.
+func orAccount(account, path runE) runE {
+	return func(c *cobra.Command, args []string) error {
+		if strings.HasPrefix(args[0], "user:") || strings.HasPrefix(args[0], "peer:") {
+			return account(c, args)
+		}
+		if !strings.ContainsAny(args[0], `/\`) {
+			if _, err := os.Lstat(args[0]); err != nil {
+				return cli.Hint(fault.New("quota", fault.Invalid, "%q is neither a directory nor an account", args[0]),
+					"name a directory, or user:NAME, or peer:NAME")
+			}
+		}
+		return path(c, args)
+	}
+}
+
+func completeQuota(c *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
+	if len(args) == 0 && strings.ContainsAny(word, `./\~`) {
+		return nil, cobra.ShellCompDirectiveFilterDirs
+	}
+	return planecmd.CompleteAccount(c, args, word)
+}
+
+// parseDirLimits reads limits such as bytes=100G,files=none.
+func parseDirLimits(text string) (l admin.QuotaLimits, err error) {
+	for part := range strings.SplitSeq(strings.TrimSuffix(strings.TrimSpace(text), ","), ",") {
+		name, value, _ := strings.Cut(strings.ToLower(part), "=")
+		limit, parse := &l.Bytes, cli.ParseSize
+		switch strings.TrimSpace(name) {
+		case "bytes":
+		case "files":
+			limit, parse = &l.Files, parseCount
+		default:
+			limit = nil
+		}
+		n := int64(admin.NoLimit)
+		if value = strings.TrimSpace(value); value != "none" {
+			n, err = parse(value)
+		}
+		if err != nil || limit == nil || *limit != nil {
+			return l, fault.New("quota", fault.Invalid,
+				"%q: for a directory write bytes=100G, files=50000, or =none, each once and without commas", part)
+		}
+		*limit = &n
+	}
+	return l, nil
+}
+
+// parseCount reads a number such as 50000, 50k or 2m.
+func parseCount(text string) (int64, error) {
+	unit := uint64(1)
+	if number, ok := strings.CutSuffix(text, "k"); ok {
+		text, unit = number, 1e3
+	} else if number, ok := strings.CutSuffix(text, "m"); ok {
+		text, unit = number, 1e6
+	}
+	n, err := strconv.ParseUint(strings.TrimSpace(text), 10, 63)
+	if err != nil || n > math.MaxInt64/unit {
+		return 0, fault.Invalid
+	}
+	return int64(n * unit), nil
+}
+
+func (x *ctl) getQuota(c *cobra.Command, client *admin.Client, path string, args []string) error {
+	doc, err := client.Quotas(c.Context(), cmp.Or(path, "/"))
+	if err != nil {
+		return x.pathHint(c, client, args[0], err)
+	}
+	return x.answer(c, doc, func(w io.Writer) { quotasOfText(w, args[0], doc) })
+}
+
+const (
+	countingPoll = 100 * time.Millisecond
+	countingTell = 20 // polls after which the user is told why the command waits
+)
+
+// setQuota changes limits, and waits until the usage is exact. arg is the path as the user has written it.
+func (x *ctl) setQuota(c *cobra.Command, client *admin.Client, path, arg string, l admin.QuotaLimits) error {
+	doc, err := client.SetQuota(c.Context(), path, l)
+	for polls := 1; err == nil && doc.Counting && clock.Sleep(c.Context(), countingPoll); polls++ {
+		if polls == countingTell {
+			fmt.Fprintln(c.ErrOrStderr(), "the limits are changed; counting the files, which goes on after Ctrl-C")
+		}
+		doc, err = client.Quotas(c.Context(), cmp.Or(path, "/"))
+	}
+	if err != nil {
+		return x.pathHint(c, client, arg, err)
+	}
+	return x.answer(c, doc, func(w io.Writer) { quotasOfText(w, arg, doc) })
+}
+
+// allQuotas is the answer of quota list. A list is null if it is not known.
+type allQuotas struct {
+	admin.DirQuotas
+	Accounts []control.Quota `json:"quotas"`
+}
+
+// listQuotas asks the daemon and the control plane. One of them may be off, or older.
+func (x *ctl) listQuotas(c *cobra.Command, client *admin.Client, _ []string) error {
+	dirs, dirsErr := client.Quotas(c.Context(), "")
+	accounts, accountsErr := planecmd.ListQuotas(c)
+	absent := []fault.Kind{fault.Unreachable, fault.NotExist, fault.Unsupported}
+	switch {
+	case accountsErr != nil && (dirsErr != nil || fault.KindOf(accountsErr) != fault.Unreachable):
+		return accountsErr
+	case dirsErr != nil && !slices.Contains(absent, fault.KindOf(dirsErr)):
+		return dirsErr
+	}
+	dirs.Schema = admin.Schema
+	return x.answer(c, allQuotas{dirs, accounts}, func(w io.Writer) {
+		if len(dirs.Directories) > 0 || accountsErr != nil {
+			dirQuotasText(w, dirs)
+		}
+		switch {
+		case accountsErr != nil:
+			fmt.Fprintln(w, "accounts are not listed, because no control plane runs here")
+		case len(dirs.Directories) == 0:
+			planecmd.WriteQuotas(w, accounts...)
+		case len(accounts) > 0:
+			fmt.Fprintln(w)
+			planecmd.WriteQuotas(w, accounts...)
+		}
+	})
+}
+
+func quotasOfText(w io.Writer, path string, doc admin.DirQuotas) {
+	if len(doc.Directories) == 0 {
+		fmt.Fprintf(w, "no quota limits %s\n", cli.Printable(path))
+		return
+	}
+	dirQuotasText(w, doc)
+}
+
+func dirQuotasText(w io.Writer, doc admin.DirQuotas) {
+	of := func(used int64, limit *int64, text func(int64) string) string {
+		if limit == nil {
+			return text(used)
+		}
+		return text(used) + " of " + text(*limit)
+	}
+	fmt.Fprintln(w, "DIRECTORY\tBYTES\tFILES")
+	for _, q := range doc.Directories {
+		fmt.Fprintf(w, "%s\t%s\t%s", cmp.Or(cli.Printable(string(q.Path)), fmt.Sprint("inode ", q.Ino)),
+			of(q.Bytes, q.MaxBytes, cluster.Bytes),
+			of(q.Files, q.MaxFiles, func(n int64) string { return strconv.FormatInt(n, 10) }))
+		if q.Full {
+			fmt.Fprint(w, " (full)")
+		}
+		fmt.Fprintln(w)
+	}
+	if doc.Counting {
+		fmt.Fprintln(w, "note: files are still being counted")
+	}
+}

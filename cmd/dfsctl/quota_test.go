@@ -1,0 +1,25 @@
+package main
+
+import (
+	"errors"
+	"testing"
+
+	"dfs/cluster/fault"
+)
+
+func TestLimitsOfDirectories(t *testing.T) {
+	for text, want := range map[string]string{
+		"bytes=100G,files=50000":          "bytes=107374182400,files=50000",
+		" Files = 50K , BYTES = 100 GiB,": "bytes=107374182400,files=50000",
+		"bytes=1.5GB":                     "bytes=1500000000",
+		"bytes=None,files=0":              "bytes=none,files=0",
+
+		"": "", "100G": "", "bytes=": "", "bytes=-1": "", "files=50,000": "", "files=1.5": "", "tasks=1/1h": "",
+		"files=1,files=2": "", "files=9999999999999m": "", "bytes=9999P": "",
+	} {
+		l, err := parseDirLimits(text)
+		if want == "" && !errors.Is(err, fault.Invalid) || want != "" && (err != nil || l.String() != want) {
+			t.Errorf("%q: %v (%v), want %q", text, l, err, want)
+		}
+	}
+}

@@ -1,0 +1,117 @@
+package inspect
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/fault"
+	"dfs/cluster/level"
+	"dfs/fs/drive"
+	"dfs/fs/meta"
+)
+
+var _ admin.QuotaKeeper = (*Inspector)(nil)
+
+// Quotas implements admin.QuotaKeeper.
+func (in *Inspector) Quotas(ctx context.Context, path string) (d admin.DirQuotas, err error) {
+	err = in.At(ctx, path, func(v *meta.Image, i meta.Inode) (err error) {
+		if path == "" {
+			d, err = allQuotas(v)
+			return err
+		}
+		list, err := v.QuotasOf(i)
+		if err == nil {
+			d, err = describeQuotas(v, list)
+		}
+		return err
+	})
+	return d, err
+}
+
+func allQuotas(v *meta.Image) (admin.DirQuotas, error) {
+	list, err := v.Quotas()
+	if err != nil {
+		return admin.DirQuotas{}, err
+	}
+	d, err := describeQuotas(v, list)
+	slices.SortFunc(d.Directories, func(a, b admin.DirQuota) int { return cmp.Compare(a.Path, b.Path) })
+	return d, err
+}
+
+func describeQuotas(v *meta.Image, list []meta.Quota) (d admin.DirQuotas, err error) {
+	dirs := make([]meta.Ino, len(list))
+	for i, q := range list {
+		dirs[i] = q.Dir
+	}
+	paths, err := v.Paths(dirs...)
+	if err != nil {
+		return d, err
+	}
+	limit := func(n int64) *int64 {
+		if n == meta.NoLimit {
+			return nil
+		}
+		return &n
+	}
+	d.Directories = make([]admin.DirQuota, len(list))
+	for i, q := range list {
+		d.Directories[i] = admin.DirQuota{Path: admin.Path(paths[i]), Ino: uint64(q.Dir), Bytes: q.Bytes,
+			Files: q.Files, MaxBytes: limit(q.MaxBytes), MaxFiles: limit(q.MaxFiles), Full: full(q)}
+	}
+	uncounted, err := v.Uncounted(0, 1)
+	d.Counting = len(uncounted) > 0
+	return d, err
+}
+
+func full(q meta.Quota) bool {
+	near := func(used, limit int64) bool {
+		return limit != meta.NoLimit && float64(used)*100 >= float64(limit)*admin.FullPercent
+	}
+	return near(q.Bytes, q.MaxBytes) || near(q.Files, q.MaxFiles)
+}
+
+// fullQuotas returns the number of full quotas.
+func fullQuotas(s *drive.Store) int {
+	v := s.Image(0)
+	defer v.Close()
+	list, err := v.Quotas()
+	if err != nil {
+		s.Log.Warn("cannot read the quotas", "err", err)
+	}
+	return len(slices.DeleteFunc(list, func(q meta.Quota) bool { return !full(q) }))
+}
+
+// SetQuota implements admin.QuotaKeeper.
+func (in *Inspector) SetQuota(ctx context.Context, path string, l admin.QuotaLimits) (admin.DirQuotas, error) {
+	if in.Machine.Level() < level.Safety {
+		return admin.DirQuotas{}, fault.Advise(fault.New("quota", fault.Unsupported,
+			"quotas on directories need all peers to be updated, and some run an older dfs"),
+			"dfsctl status names them")
+	}
+	op := meta.SetQuota{MaxBytes: meta.SameLimit, MaxFiles: meta.SameLimit}
+	if l.Bytes != nil {
+		op.MaxBytes = *l.Bytes
+	}
+	if l.Files != nil {
+		op.MaxFiles = *l.Files
+	}
+	err := in.At(ctx, path, func(_ *meta.Image, i meta.Inode) error {
+		switch op.Dir = i.Ino; {
+		case i.Type != meta.Dir:
+			return fault.New(path, fault.NotDir, "only a directory can have a quota")
+		case op.MaxBytes == meta.NoLimit && op.MaxFiles == meta.NoLimit && i.Tree != i.Ino:
+			return fault.Advise(fault.New(path, fault.NotExist, "the directory has no quota of its own"),
+				"dfsctl quota list")
+		}
+		return nil
+	})
+	if err == nil {
+		_, err = in.Store.Apply(ctx, op)
+	}
+	if err != nil {
+		return admin.DirQuotas{}, err
+	}
+	return in.Quotas(ctx, cmp.Or(path, "/"))
+}

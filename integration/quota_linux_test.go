@@ -1,0 +1,140 @@
+package integration
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"sync"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/cluster/admin"
+	"dfs/integration/harness"
+)
+
+// writeUntilRefused writes files of some MiB into a new directory. It returns the accepted bytes and the first error.
+func writeUntilRefused(dir string, mibs int) (accepted int64, err error) {
+	if err := os.Mkdir(dir, 0o755); err != nil {
+		return 0, err
+	}
+	piece := make([]byte, 1<<20)
+	for i := 0; err == nil && accepted < 4<<30; i++ {
+		var f *os.File
+		if f, err = os.Create(fmt.Sprint(dir, "/", i)); err != nil {
+			break
+		}
+		for k := 0; k < mibs && err == nil; k++ {
+			var n int
+			n, err = f.Write(piece)
+			accepted += int64(n)
+		}
+		err = errors.Join(err, f.Close())
+	}
+	return accepted, err
+}
+
+// Quotas work without the control plane, and hold on all mounts.
+func TestQuotasOnDirectories(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 2, harness.Options{Args: []string{"--plane", "off"}})
+	a, b := c.Peer(1), c.Peer(2)
+	fails := func(what string, want, err error) {
+		t.Helper()
+		if !errors.Is(err, want) {
+			t.Fatalf("%s: %v, want %v", what, err, want)
+		}
+	}
+	quota := func(args ...string) admin.DirQuota {
+		t.Helper()
+		var d admin.DirQuotas
+		if code := a.CtlJSON(&d, append([]string{"quota"}, args...)...); code != 0 || len(d.Directories) != 1 {
+			t.Fatalf("quota %v: %+v, exit code %d", args, d, code)
+		}
+		return d.Directories[0]
+	}
+	must(t, errors.Join(os.MkdirAll(a.Path("photos/old/deep"), 0o755), os.Mkdir(a.Path("outside"), 0o755),
+		os.WriteFile(a.Path("photos/old/deep/f"), make([]byte, 1<<20), 0o644),
+		os.WriteFile(a.Path("big"), make([]byte, 4<<20), 0o644)))
+	if q := quota("set", a.Path("photos")+"/", "bytes=4 MiB, files=4"); q.Path != "/photos" || q.Bytes != 1<<20 ||
+		q.Files != 3 {
+		t.Fatalf("%+v", q)
+	}
+
+	var df unix.Statfs_t
+	_, err := os.Stat(b.Path("photos/old/deep/f"))
+	must(t, errors.Join(err, unix.Statfs(b.Path("photos/old"), &df)))
+	if unit := uint64(df.Bsize); df.Blocks*unit != 4<<20 || df.Bavail*unit != 3<<20 || df.Files != 4 || df.Ffree != 1 {
+		t.Errorf("df: %+v", df)
+	}
+	fails("moving a large file in", unix.EDQUOT, os.Rename(b.Path("big"), b.Path("photos/big")))
+	fails("moving a directory in", unix.EXDEV, os.Rename(b.Path("outside"), b.Path("photos/in")))
+	fails("link", unix.EXDEV, os.Link(b.Path("big"), b.Path("photos/big")))
+	f, err := os.Create(b.Path("photos/new"))
+	must(t, err)
+	defer f.Close()
+	big, err := os.Open(b.Path("big"))
+	must(t, err)
+	defer big.Close()
+	fails("create", unix.EDQUOT, os.WriteFile(b.Path("photos/more"), nil, 0o644))
+	fails("mkdir", unix.EDQUOT, os.Mkdir(b.Path("photos/more"), 0o755))
+	fails("symlink", unix.EDQUOT, os.Symlink("new", b.Path("photos/more")))
+	fails("fallocate", unix.EDQUOT, unix.Fallocate(int(f.Fd()), 0, 0, 4<<20))
+	_, err = unix.CopyFileRange(int(big.Fd()), nil, int(f.Fd()), nil, 4<<20, 0)
+	fails("copy_file_range", unix.EDQUOT, err)
+	_, err = f.Write(make([]byte, 4<<20))
+	fails("write", unix.EDQUOT, err)
+	must(t, f.Close())
+	if out, _ := b.Ctl("status"); !strings.Contains(out, "the quota of 1 directory is full") {
+		t.Errorf("status: %s", out)
+	}
+	if out, code := b.Ctl("quota", "list"); code != 0 || !strings.Contains(out, "4 of 4 (full)") {
+		t.Errorf("quota list: %s", out)
+	}
+
+	limit := int64(16 << 20)
+	if harness.Soak() {
+		limit = 512 << 20
+	}
+	must(t, errors.Join(os.Remove(b.Path("photos/new")), os.RemoveAll(b.Path("photos/old"))))
+	quota("set", a.Path("photos"), fmt.Sprintf("files=none,bytes=%d", limit))
+	var writers sync.WaitGroup
+	var accepted [2]int64
+	var errs [2]error
+	for i, p := range c.Peers() {
+		writers.Go(func() { accepted[i], errs[i] = writeUntilRefused(p.Path("photos", fmt.Sprint(i)), 1+i*1000) })
+	}
+	writers.Wait()
+	for i, p := range c.Peers() {
+		fails("writing on two mounts", unix.EDQUOT, errs[i])
+		p.Ctl("quota", "list") // it waits until the log has the mount's changes
+	}
+	all := accepted[0] + accepted[1]
+	t.Logf("%d MiB were accepted under a limit of %d", all>>20, limit>>20)
+	if all < limit || all > limit+2*64<<20 {
+		t.Errorf("%d bytes were accepted under a limit of %d", all, limit)
+	}
+	for _, dir := range []string{"photos/0", "photos/1"} { // a look from the other side ends the delegations
+		for _, p := range c.Peers() {
+			list, err := os.ReadDir(p.Path(dir))
+			must(t, err)
+			for _, e := range list {
+				_, err := e.Info()
+				must(t, err)
+			}
+		}
+	}
+	if q := quota("list"); q.Bytes != all {
+		t.Errorf("%+v, and %d bytes were written", q, all)
+	}
+
+	if out, code := a.Ctl("quota", "remove", a.Path("photos")); code != 0 {
+		t.Fatal(out)
+	}
+	must(t, os.Rename(b.Path("big"), b.Path("photos/big")))
+	must(t, os.Rename(b.Path("outside"), b.Path("photos/in")))
+	if out, code := a.Ctl("quota", "remove", a.Path("photos")); code != 3 {
+		t.Errorf("a second removal has the exit code %d: %s", code, out)
+	}
+}
