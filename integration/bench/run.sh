@@ -4,6 +4,7 @@
 #
 #   make bench [ONLY=seq,meta] [BENCH_DIR=/var/tmp] [CAP=6]
 #   make bench PEER=moosefs [...]      MooseFS, too, see moosefs.sh
+#   make bench ONLY=yesterday [FILES=5000 MIB=16 ROUNDS=1]    trash, snapshots and so on, see yesterday.sh
 #   make bench RTT=10ms [ONLY=tree]    round trips between machines that are so far apart, see far.sh
 #
 # Needs root, fio, jq, git, go and /dev/fuse. Everything is in one directory below BENCH_DIR and removed at the end.
@@ -11,7 +12,9 @@ set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 top=$(cd "$here/../.." && pwd)
 [ -z "${RTT:-}" ] || exec "$here/far.sh" ${ONLY:+"$ONLY"}
-only=${ONLY:-idle,seq,rand,small,meta,tree,tasks,stripes,encryption,user} cap=${CAP:-6}
+only=${ONLY:-idle,seq,rand,small,meta,tree,tasks,stripes,encryption,user,yesterday} cap=${CAP:-6}
+yesterday=trash,restore,backup,history,du,snapshot
+only=${only/yesterday/$yesterday}
 for tool in fio jq git go; do
   command -v "$tool" >/dev/null || { echo "bench: $tool is missing" >&2; exit 1; }
 done
@@ -41,6 +44,12 @@ until_mounted() { # DIR PID
   exit 1
 }
 measure() { "$here/bench.sh" --only "$only" --cap "$cap" "$@" >> "$work/figures"; }
+
+# The sections of yesterday.sh have clusters of their own.
+if tr , '\n' <<<"$only" | grep -qxE "${yesterday//,/|}"; then
+  "$here/yesterday.sh" "$top/bin" "$work" "$only" > "$work/yesterday" || echo "yesterday: failed" >> "$work/yesterday"
+  tr , '\n' <<<"$only" | grep -qvxE "${yesterday//,/|}" || { cat "$work/yesterday"; exit; }
+fi
 
 mkdir "$work/plain" "$work/behind" "$work/loopback"
 fs=$(stat -f -c %T "$work")
@@ -134,3 +143,4 @@ jq -r '[.label, .name, .value, .unit] | @tsv' "$work/figures" | awk -F '\t' -v f
 [ ! -e "$work/stripes" ] || cat "$work/stripes"
 [ ! -e "$work/encryption" ] || cat "$work/encryption"
 [ ! -e "$work/user" ] || cat "$work/user"
+[ ! -e "$work/yesterday" ] || cat "$work/yesterday"
