@@ -322,6 +322,12 @@ func (a *apply) unshared(id blockstore.ID, list []*share) (bool, error) {
 	return over, err
 }
 
+// EverShared reports whether any replicated extent was ever shared.
+func (v *Image) EverShared() (bool, error) {
+	c, err := readCounters(v.r)
+	return c.shared != blockstore.ID{}, err
+}
+
 // Holding is the blocks of a shared extent that one peer should have.
 type Holding struct {
 	Peer   cluster.PeerID

@@ -3,7 +3,6 @@ package meta
 import (
 	"slices"
 
-	"dfs/blockstore"
 	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/fs/extent"
@@ -102,7 +101,7 @@ func (v *Image) CountsOf(ino Ino) (extra []Short, lacking int, err error) {
 // SharedIn checks up to examine extents after a place. It returns the replicated ones that several records may name,
 // and the place to continue; done says that there are no more. If nothing was ever shared, it reads no record.
 func (v *Image) SharedIn(after Place, examine int) (list []MapEntry, next Place, done bool, err error) {
-	if c, err := readCounters(v.r); err != nil || c.shared == (blockstore.ID{}) {
+	if ever, err := v.EverShared(); err != nil || !ever {
 		return nil, after, true, err
 	}
 	var found []short

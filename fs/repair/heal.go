@@ -69,6 +69,7 @@ type Healer struct {
 type suspect struct {
 	id      blockstore.ID
 	ino     meta.Ino // 0 if it is unknown
+	sought  bool     // a walk over all maps has found ino
 	due     time.Time
 	tries   int
 	missing bool         // the store is known to lack it, even before the first check
@@ -268,8 +269,13 @@ func (h *Healer) place(v *meta.Image, list []*suspect, conds []blockstore.Condit
 			return
 		}
 		for _, k := range found {
-			if s := lost[k.Extent.Span.Extent]; s != nil {
-				s.ino = k.Ino
+			s := lost[k.Extent.Span.Extent]
+			if s == nil {
+				continue
+			}
+			// At most one file has unshared pieces. It is the best choice, because the counts tell of all others.
+			if counted, err := isCounted(v, k); s.ino == 0 || err == nil && !counted {
+				s.ino, s.sought = k.Ino, true
 			}
 		}
 	}

@@ -23,6 +23,9 @@ func (h *Healer) heal(ctx context.Context, v *meta.Image, s *suspect, c blocksto
 	case noFile:
 		return dismissed, nil
 	}
+	if err := h.preferLiveFile(v, s); err != nil {
+		return again, err
+	}
 	pieces, own, err := h.pieces(v, s, c)
 	if err != nil {
 		return again, err
@@ -33,6 +36,12 @@ func (h *Healer) heal(ctx context.Context, v *meta.Image, s *suspect, c blocksto
 	}
 	if len(lacks(pieces, c)) == 0 {
 		return h.whole(s), nil
+	}
+	if partial, err := h.mayBePartial(v, s, c, pieces[0]); err != nil {
+		return again, err
+	} else if partial {
+		s.ino = 0
+		return unknown, nil
 	}
 	// Examine the replica again, because a copy may have arrived between the first check and the view.
 	if c, err = h.Store.Examine(ctx, s.id); err != nil {
@@ -72,6 +81,47 @@ func (h *Healer) heal(ctx context.Context, v *meta.Image, s *suspect, c blocksto
 	}
 	h.tell(s, Healed, pieces, bad)
 	return mended, nil
+}
+
+// preferLiveFile replaces a shadow as the suspect's file by its live file, if that places the rest of the extent here.
+// Only the live map tells of these blocks, while those of the shadow are counted as shared.
+func (h *Healer) preferLiveFile(v *meta.Image, s *suspect) error {
+	if !s.ino.IsShadow() {
+		return nil
+	}
+	h.reading.Lock()
+	defer h.reading.Unlock()
+	shadow, err := v.Stat(s.ino)
+	if errors.Is(err, fault.NotExist) {
+		return nil
+	}
+	var rest []meta.MapEntry
+	if err == nil {
+		rest, err = v.Pieces(s.id, shadow.Parent, 0, meta.SizeMax)
+	}
+	if slices.ContainsFunc(rest, func(k meta.MapEntry) bool { return slices.Contains(k.Extent.Holders(), h.Self) }) {
+		s.ino = shadow.Parent
+	}
+	return err
+}
+
+// mayBePartial reports whether another file may have an unshared part of a replica that is lost completely. The healed
+// replica of a plain extent ends with the last known piece, and could not take that part later.
+func (h *Healer) mayBePartial(v *meta.Image, s *suspect, c blockstore.Condition, piece meta.MapEntry) (bool, error) {
+	if l := piece.Extent.Location; c.Noted || s.sought || l.Sealed() || l.Striped() {
+		return false, nil
+	}
+	h.reading.Lock()
+	defer h.reading.Unlock()
+	return isCounted(v, piece)
+}
+
+// isCounted reports whether the blocks of a piece are shared.
+func isCounted(v *meta.Image, k meta.MapEntry) (bool, error) {
+	shared, err := v.Shared(k.Extent.Span.Extent)
+	return slices.ContainsFunc(shared, func(x meta.Holding) bool {
+		return len(x.Blocks.And(blocksOf(k.Extent))) > 0
+	}), err
 }
 
 // whole returns the outcome for a suspect without missing blocks. It may have been overwritten or healed in another
@@ -170,11 +220,6 @@ func (h *Healer) piecesOf(v *meta.Image, s *suspect, c blockstore.Condition) ([]
 	}
 	if err == nil && (!c.Noted || covered(list) < c.Blocks) {
 		list, err = v.Pieces(s.id, s.ino, 0, meta.SizeMax)
-	}
-	if shadow, _ := v.Stat(s.ino); err == nil && shadow.Ino.IsShadow() { // the rest of the extent may still be live
-		var rest []meta.MapEntry
-		rest, err = v.Pieces(s.id, shadow.Parent, 0, meta.SizeMax)
-		list = append(list, rest...)
 	}
 	return slices.DeleteFunc(list, func(k meta.MapEntry) bool {
 		return !slices.Contains(k.Extent.Location.Peers, h.Self)

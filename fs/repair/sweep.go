@@ -8,6 +8,7 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/pool"
+	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
@@ -129,12 +130,38 @@ func (s *Sweeper) orphansOf(v *meta.Image, sessions []uint64, list []pool.Stray)
 	if err != nil {
 		return nil, err
 	}
+	copies := map[blockstore.ID]bool{} // true if a map names it
 	for i, x := range over {
-		if !named[i] {
+		if !named[i] && x.Note.Session == 0 {
+			copies[x.Span.Extent] = false
+		}
+	}
+	if err := findInAllMaps(v, copies); err != nil {
+		return nil, err
+	}
+	for i, x := range over {
+		if !named[i] && !copies[x.Span.Extent] {
 			orphans = append(orphans, x.Span)
 		}
 	}
 	return orphans, nil
+}
+
+// findInAllMaps searches the whole drive for replicas that were copied or healed. Their notes may name a file that
+// shared only a part of the extent, and is gone. Few such replicas ever look like orphans.
+func findInAllMaps(v *meta.Image, shown map[blockstore.ID]bool) error {
+	shared, err := v.EverShared()
+	var at meta.Place
+	for done := !shared || len(shown) == 0; !done && err == nil; {
+		var list []meta.MapEntry
+		list, at, done, err = v.Replicas(cluster.PeerID{}, at, WalkStep)
+		for _, k := range list {
+			if _, asked := shown[k.Extent.Span.Extent]; asked {
+				shown[k.Extent.Span.Extent] = true
+			}
+		}
+	}
+	return err
 }
 
 // Names reports for each extent whether v names it, in the file that it was written for or in another. It also counts
@@ -186,7 +213,7 @@ func near(v *meta.Image, x pool.Stray) (bool, error) {
 	if _, is, err := v.Stripe(x.Span.Extent); err != nil || is {
 		return true, err
 	}
-	// The map hides what a truncation has cut off, but a snapshot may still see it. Trim frees it, or shares it.
+	// The map hides the records beyond a truncation, but a snapshot may still see them. Trim frees or shares them.
 	if pending, err := v.TrimPending(meta.Ino(x.Note.Ino)-1, 1); err != nil ||
 		slices.Contains(pending, meta.Ino(x.Note.Ino)) {
 		return true, err
