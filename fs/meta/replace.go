@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"cmp"
 	"slices"
 
 	"dfs/blockstore"
@@ -8,6 +9,7 @@ import (
 	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/fault"
+	"dfs/cluster/level"
 	"dfs/fs/extent"
 )
 
@@ -98,7 +100,7 @@ func (a *apply) keep(n *node, next, old record) error {
 	a.ch.Added = append(a.ch.Added, MapEntry{n.Ino, next.Extent})
 	next.shared = old.shared
 	if !old.shared {
-		return a.addRecord(n, next)
+		return cmp.Or(a.checkNoOtherPart(next, old), a.addRecord(n, next))
 	}
 	for _, p := range without(next.Location.Peers, old.Location.Peers) {
 		s, err := a.share(next.Span.Extent, p)
@@ -114,6 +116,22 @@ func (a *apply) keep(n *node, next, old record) error {
 		}
 	}
 	return a.addRecord(n, next)
+}
+
+// checkNoOtherPart refuses a new peer for a record that is not shared, if the peer has, or had, another part of the
+// extent for other files. Its store cannot have taken this part, too.
+func (a *apply) checkNoOtherPart(next, old record) error {
+	for _, p := range without(next.Location.Peers, old.Location.Peers) {
+		now, err := a.form.levelIn(a.tx)
+		if err != nil || now < level.Safety {
+			return err
+		}
+		if _, counted, err := a.tx.Get(shareKey(next.Span.Extent, p)); err != nil || counted {
+			return cmp.Or[error](err,
+				fault.New("replace", fault.Conflict, "%s has, or had, a part of %v", p.Short(), next.Span.Extent))
+		}
+	}
+	return nil
 }
 
 // is reports whether rec is the record that a view returned as e. Views add the peers and the key of a stripe, records

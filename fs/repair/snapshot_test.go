@@ -54,7 +54,8 @@ func (y *yesterday) take(name string) (inos []meta.Ino) {
 	v := y.image()
 	defer v.Close()
 	top, err := v.Lookup(shelf, name)
-	for file, ino := range y.files {
+	for _, file := range slices.Sorted(maps.Keys(y.files)) {
+		ino := y.files[file]
 		var old meta.Inode
 		if err == nil {
 			old, err = v.Lookup(top.Ino, file)
@@ -71,6 +72,36 @@ func (y *yesterday) drop(name string, inos []meta.Ino) {
 	y.do(meta.DropSnapshot{Dir: meta.Root, Name: name})
 	for _, ino := range inos {
 		delete(y.want, ino)
+	}
+}
+
+// clone replaces the first blocks of a file by those of a file in a snapshot, if both have the same layout.
+func (y *yesterday) clone(src meta.Ino, name string) {
+	dst, part := y.files[name], y.want[src][:min(len(y.want[src]), 5*blockstore.Size)]
+	if dst != 0 && len(part) > 0 && meta.SameLayout(y.stat(src), y.stat(dst)) {
+		y.do(meta.Clone{Src: src, Dst: dst, N: int64(len(part))})
+		y.want[dst] = slices.Concat(part, y.want[dst][min(len(part), len(y.want[dst])):])
+	}
+}
+
+// loseAndHeal takes all replicas from a store, and has them healed as if readers and the peer's survey had missed them.
+func (y *yesterday) loseAndHeal(i int) {
+	w := newWard(y.rig, i)
+	for id := range y.held(i) {
+		y.stores[i].Lose(id)
+		w.Suspect(id, 0)
+	}
+	w.rest(0)
+	w.rest(time.Minute)
+	v := y.image()
+	defer v.Close()
+	list, _, _, err := v.Replicas(y.ids[i], meta.Place{}, 1<<20)
+	if err != nil {
+		y.t.Fatal(err)
+	}
+	for _, k := range list {
+		w.Suspect(k.Extent.Span.Extent, k.Ino)
+		w.rest(time.Minute)
 	}
 }
 
@@ -97,8 +128,16 @@ func TestBackgroundWorkKeepsSnapshots(t *testing.T) {
 		i := rng.IntN(6)
 		name := fmt.Sprint("f", i)
 		switch n := rng.IntN(100); {
+		case n < 4:
+			y.quiet()
+			y.balanceOnce(1000)
+		case n < 8:
+			y.check()
+			y.loseAndHeal(rng.IntN(5))
+		case n < 12 && len(snapshots[name]) > 1:
+			y.clone(snapshots[name][0], fmt.Sprint("f", rng.IntN(6)))
 		case n < 60:
-			y.set(name, []placement.Layout{two, twoAndOne}[i%2], rng.IntN(40), blocks(1+rng.IntN(20), byte(step)))
+			y.set(name, []placement.Layout{two, two, twoAndOne}[i%3], rng.IntN(40), blocks(1+rng.IntN(20), byte(step)))
 		case n < 66 && y.files[name] != 0:
 			size := rng.IntN(len(y.want[y.files[name]])/blockstore.Size+1) * blockstore.Size
 			y.do(meta.SetAttr{Ino: y.files[name], Mask: meta.SetSize, Size: int64(size)})
@@ -117,7 +156,9 @@ func TestBackgroundWorkKeepsSnapshots(t *testing.T) {
 			y.quiet()
 			y.join()
 			y.remove(y.ids[1+rng.IntN(4)])
-			y.quiet()
+			if y.quiet(); y.below() > 0 {
+				t.Fatalf("%d extents lack copies", y.below())
+			}
 		default:
 			y.check()
 		}
@@ -128,7 +169,7 @@ func TestBackgroundWorkKeepsSnapshots(t *testing.T) {
 	}
 }
 
-func TestTheSweepSparesWhatATruncationHides(t *testing.T) {
+func TestTheSweepSparesTruncatedBytesOfASnapshot(t *testing.T) {
 	y := newYesterday(newRig(t, 2))
 	y.set("f", placement.Layout{Copies: 2, UnitBlocks: 1}, 0, blocks(meta.DropMax+9, 1))
 	y.take("s")
@@ -214,4 +255,50 @@ func TestUnsyncedDataOfASnapshotIsVerified(t *testing.T) {
 	if lost, damaged := y.verify(0); lost != 1 || damaged != 0 {
 		t.Errorf("%d replicas are lost, and %d extents", lost, damaged)
 	}
+}
+
+// An overwrite leaves an extent that is shared in part. A healed replica of it must outlive the sharing.
+func TestHealedReplicasOutliveTheirSharing(t *testing.T) {
+	for _, how := range []string{"snapshot", "clone"} {
+		y := newYesterday(newRig(t, 2))
+		y.set("f", two, 0, blocks(32, 1))
+		old := y.take("s")
+		y.set("f", two, 8, blocks(8, 2))
+		if how == "clone" {
+			y.drop("s", old)
+			y.set("copy", two, 0, blocks(1, 3))
+			y.clone(y.files["f"], "copy")
+		}
+		y.check()
+		y.loseAndHeal(0)
+		y.loseAndHeal(1)
+		y.check()
+		if how == "clone" {
+			y.unlink("copy")
+			y.set("f", two, 0, blocks(8, 4))
+		} else {
+			y.drop("s", old)
+		}
+		y.check()
+	}
+}
+
+// A move copies only the shared part of a plain extent, so the live rest must not follow it.
+func TestTheLiveRestOfAnExtentDoesNotFollowItsShadow(t *testing.T) {
+	plain := crypt.NewRing(func() (map[uint32]crypt.Key, error) { return nil, nil })
+	y := newYesterday(newRigWith(t, 2, plain))
+	for _, n := range []int{40, 20} {
+		for i := range 8 {
+			y.set(fmt.Sprint("f", i), placement.Layout{Copies: 1}, 0, blocks(n, byte(n+i)))
+		}
+		y.take(fmt.Sprint(n))
+	}
+	y.check()
+	for range 4 {
+		y.join()
+	}
+	if y.balanceOnce(1000) == 0 {
+		t.Error("nothing has moved")
+	}
+	y.check()
 }

@@ -75,7 +75,11 @@ func (s *Shared) follows(kept meta.MapEntry) (from, to cluster.PeerID, ok bool) 
 	if m == nil || kept.Ino == meta.Striped {
 		return from, to, false
 	}
-	have := kept.Extent.Location.Peers
+	// The move has copied the blocks that are shared. The rest of the extent may belong to one file alone.
+	copied, span, have := m.Extent.Span, kept.Extent.Span, kept.Extent.Location.Peers
+	if span.First < copied.First || span.First+span.Count > copied.First+copied.Count {
+		return from, to, false
+	}
 	return m.from, m.to, slices.Contains(have, m.from) && !slices.Contains(have, m.to)
 }
 
