@@ -76,6 +76,7 @@ func (a *apply) reap(op Reap) (r Result, err error) {
 		if left <= 0 || a.history.heavy() {
 			return Result{More: true}, nil
 		}
+		a.history.expect(n)
 		dropped, err := a.empty(n, left)
 		if err != nil {
 			return Result{}, err

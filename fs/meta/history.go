@@ -36,7 +36,7 @@ func inHistory(key []byte) []byte {
 // versionsOf returns the prefix of a key's versions. The zero byte ends the name of an extended attribute.
 func versionsOf(key []byte) []byte { return append(inHistory(key), 0) }
 
-func versionKey(key []byte, number uint64) []byte { return be(versionsOf(key), number) }
+func versionKey(key []byte, snapshot uint64) []byte { return be(versionsOf(key), snapshot) }
 
 // splitVersionKey is the inverse of versionKey. The key that it returns has no tag.
 func splitVersionKey(k []byte) (key []byte, n uint64) {
@@ -157,10 +157,17 @@ func (r *recorder) put(k, b []byte) error {
 	return r.Tx.Set(k, b)
 }
 
+// expect counts the version of an inode, which is saved only when the op finishes.
+func (r *recorder) expect(n *node) {
+	if r.era.newest != 0 {
+		r.load += inodeBytes + len(n.Target) + len(n.inline)
+	}
+}
+
 // heavy reports whether a bounded op has written so much for snapshots that it should stop.
 func (r *recorder) heavy() bool { return r.load >= 256<<10 }
 
-// dropLimit returns how many records a Reap or Trim may drop. Moving a record to a shadow writes more than dropping it.
+// dropLimit returns how many records a bounded op may drop. Moving a record to a shadow writes more than dropping it.
 func (r *recorder) dropLimit() (int, error) {
 	e, err := r.now()
 	if e.newest != 0 {

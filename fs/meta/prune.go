@@ -17,7 +17,7 @@ type Prune struct {
 	Shadows  []Merge
 }
 
-// Merge says what becomes of the shadow of File for the snapshot Number. Into is the newest snapshot that needs it, or
+// Merge is the future of the shadow of File for the snapshot Number. Into is the newest snapshot that needs it, or
 // 0 if there is none. The records that this snapshot sees move to its shadow, and the others are freed. The remaining
 // shadow gets the given Layout.
 type Merge struct {

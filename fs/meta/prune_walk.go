@@ -124,7 +124,7 @@ func (p *Pruner) versions(r *reach, stale staleness) (list [][]byte, err error) 
 
 // Held returns how many bytes only the given snapshots hold, without their copies. Deleting these snapshots frees them,
 // except for those that a copy within the drive shares.
-func (v *Image) Held(of []Snapshot) (bytes int64, err error) {
+func (v *Image) Held(of []Snapshot) (size int64, err error) {
 	all, err := readSnapshots(v.r)
 	if err != nil || len(of) == 0 {
 		return 0, err
@@ -143,17 +143,17 @@ func (v *Image) Held(of []Snapshot) (bytes int64, err error) {
 		}
 		n, err := v.Stat(s.ino)
 		if err != nil || into == 0 {
-			bytes += int64(n.Blocks) * blockstore.Size
+			size += int64(n.Blocks) * blockstore.Size
 			return true, err
 		}
 		return true, scanRecords(v.r, &n, 0, func(rec record) bool {
 			if rec.born >= into {
-				bytes += rec.Span.Bytes()
+				size += rec.Span.Bytes()
 			}
 			return true
 		})
 	})
-	return bytes, err
+	return size, err
 }
 
 // merge returns the future of a shadow, and whether that needs an op.

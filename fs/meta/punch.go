@@ -36,7 +36,11 @@ func (a *apply) punch(op Punch) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	under, more, err := a.firstOverlapping(n, op.Off, op.Off+op.N, DropMax)
+	limit, err := a.history.dropLimit()
+	if err != nil {
+		return Result{}, err
+	}
+	under, more, err := a.firstOverlapping(n, op.Off, op.Off+op.N, limit)
 	if err != nil {
 		return Result{}, err
 	}

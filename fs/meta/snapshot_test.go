@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"dfs/blockstore/placement"
@@ -209,6 +210,22 @@ func TestReapingFitsWithASnapshot(t *testing.T) {
 	d.do(DropSnapshot{Dir: Root, Name: "s"})
 	if d.prune(); d.keysUnder('H')+d.keysUnder('Y')+d.keysUnder('x') > 0 {
 		t.Errorf("%d versions and %d shadows are left", d.keysUnder('H'), d.keysUnder('Y'))
+	}
+}
+
+func TestReapingLongSymlinksFitsWithASnapshot(t *testing.T) {
+	d := newDriveForSnapshots(t)
+	var inos []Ino
+	for range 512 {
+		op := Create{Dir: Root, Name: "l", Type: Symlink, Target: strings.Repeat("t", TargetMax)}
+		inos = append(inos, d.do(op).Inode.Ino)
+		d.do(Unlink{Dir: Root, Name: "l"})
+	}
+	d.snapshot(Root, "s")
+	for d.do(Reap{Inos: inos}).More {
+	}
+	if n := d.usage().Inodes; n != 1 {
+		t.Errorf("%d inodes are left", n)
 	}
 }
 

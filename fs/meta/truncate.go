@@ -21,7 +21,11 @@ func (a *apply) setSize(n *node, op SetAttr) error {
 		return nil
 	}
 	if op.Size < n.Size {
-		if _, err := a.cut(n, op.Size, DropMax); err != nil {
+		limit, err := a.history.dropLimit()
+		if err == nil {
+			_, err = a.cut(n, op.Size, limit)
+		}
+		if err != nil {
 			return err
 		}
 	}

@@ -237,7 +237,7 @@ func (c *copying) next(
 
 // fitting returns how much of op's range one op can clone, and the locations of its extents if they may be unsynced.
 func fitting(v meta.View, op meta.Clone) (size int64, at []placement.Location, err error) {
-	unsynced, err := v.Unsynced(op.Src)
+	unsynced, err := v.Unsynced(meta.Live(op.Src))
 	if err != nil {
 		return 0, nil, err
 	}
