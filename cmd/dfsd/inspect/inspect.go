@@ -36,6 +36,7 @@ type Inspector struct {
 	Upkeep   *upkeep.Upkeep
 	Rewrites *rewrite.Jobs
 	Session  *statelog.Session
+	Flushes  *drive.Flushes
 
 	FS          *vfs.FS           // nil without a mount
 	Delegations *delegate.Manager // likewise

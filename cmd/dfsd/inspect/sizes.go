@@ -3,13 +3,16 @@ package inspect
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"math"
 	"path"
 	"slices"
+	"strings"
 
 	"dfs/blockstore"
 	"dfs/cluster/admin"
 	"dfs/cluster/fault"
+	"dfs/cluster/level"
 	"dfs/fs/meta"
 )
 
@@ -193,10 +196,18 @@ func (s *sum) count(to *admin.Size, n meta.Inode) error {
 // settle brings the changes that mounts have answered into this peer's state, without ending a delegation. The note
 // says what may be missing.
 func (in *Inspector) settle(ctx context.Context) (note string, err error) {
+	const lacking = "the newest changes of %s may be missing"
+	if in.Machine.Level() >= level.Safety {
+		missed, err := in.Flushes.All(ctx)
+		if len(missed) > 0 {
+			note = fmt.Sprintf(lacking, strings.Join(missed, ", "))
+		}
+		return note, err
+	}
 	if in.Delegations != nil {
 		if err := in.Delegations.WaitLogged(ctx); err != nil {
 			return "", err
 		}
 	}
-	return "", in.Store.CatchUp(ctx)
+	return fmt.Sprintf(lacking+" until all peers are updated", "other machines"), in.Store.CatchUp(ctx)
 }

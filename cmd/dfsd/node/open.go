@@ -199,6 +199,7 @@ func (n *Node) newInspector() *inspect.Inspector {
 	return &inspect.Inspector{
 		ID: n.id, Store: n.store, Machine: n.store.Machine, Roster: n.roster, Net: n.net, Upkeep: n.upkeep,
 		Session:  &n.session,
+		Flushes:  n.Snapshotter.Flushes,
 		Rewrites: n.rewrites, FS: n.mounted.FS, Delegations: n.mounted.Delegations, Recall: n.recalls.Recall,
 	}
 }

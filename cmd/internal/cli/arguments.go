@@ -94,7 +94,7 @@ func typoDistance(word, command string) (n int) {
 // commands lists the first words of the two programs that people type, because they mix them up.
 var commands = map[string][]string{
 	"dfsd": {"up", "join", "lock", "leave", "salvage", "stop", "service", "dev", "doctor"},
-	"dfsctl": {"where", "stat", "layout", "lock", "lsof", "fsck", "status", "wait", "events", "explain",
+	"dfsctl": {"where", "stat", "layout", "lock", "lsof", "fsck", "du", "watch", "status", "wait", "events", "explain",
 		"peer", "token",
 		"snapshot",
 		"session", "repair", "rebalance", "scrub", "cluster", "dashboard", "top", "bundle", "run", "task", "sched",
