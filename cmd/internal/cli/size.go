@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 )
 
@@ -35,34 +36,5 @@ func ParseSize(s string) (int64, error) {
 	return int64(n * unit), nil
 }
 
-// ParseDuration reads "1.5s", "30m", "24h" and, beyond the standard library, "7d" and "2w" in front of them. It may
-// fail with fault.Invalid.
-func ParseDuration(s string) (time.Duration, error) {
-	rest, sum := strings.TrimSpace(s), time.Duration(0)
-	for _, u := range []struct {
-		letter string
-		length time.Duration
-	}{{"w", 7 * 24 * time.Hour}, {"d", 24 * time.Hour}} {
-		number, after, found := strings.Cut(rest, u.letter)
-		if !found {
-			continue
-		}
-		n, err := strconv.ParseUint(number, 10, 31)
-		if err != nil || time.Duration(n) > math.MaxInt64/2/u.length {
-			return 0, badDuration(s)
-		}
-		sum += time.Duration(n) * u.length
-		if rest = after; rest == "" {
-			return sum, nil
-		}
-	}
-	d, err := time.ParseDuration(rest)
-	if err != nil || d < 0 || sum+d < 0 {
-		return 0, badDuration(s)
-	}
-	return sum + d, nil
-}
-
-func badDuration(s string) error {
-	return fault.New("duration", fault.Invalid, "%q: write 15s, 30m, 24h or 7d", s)
-}
+// ParseDuration is clock.ParseDuration.
+func ParseDuration(s string) (time.Duration, error) { return clock.ParseDuration(s) }

@@ -27,12 +27,15 @@ func TestSizes(t *testing.T) {
 func TestDurations(t *testing.T) {
 	for s, want := range map[string]time.Duration{
 		"15s": 15 * time.Second, "1h30m": 90 * time.Minute, "7d": 168 * time.Hour, "1w1d1h": 193 * time.Hour, "0": 0,
+		"7D": 168 * time.Hour, "1 week": 168 * time.Hour, "2 Days 3 hours": 51 * time.Hour, "10 min": 10 * time.Minute,
+		"250ms": 250 * time.Millisecond,
 	} {
 		if got, err := ParseDuration(s); err != nil || got != want {
 			t.Errorf("%q: %v, %v; want %v", s, got, err, want)
 		}
 	}
-	for _, s := range []string{"", "5", "-1s", "d", "1.5d", "-3d", "99999999999d", "1x", "200w9999999h9999999h"} {
+	for _, s := range []string{"", "5", "-1s", "d", "1.5d", "-3d", "99999999999d", "1x", "200w9999999h9999999h",
+		"1M", "1 month", "1 0d"} {
 		if d, err := ParseDuration(s); !errors.Is(err, fault.Invalid) {
 			t.Errorf("%q: %v, %v", s, d, err)
 		}
