@@ -76,6 +76,7 @@ const (
 	//   - The fact SetBackup records the schedules and results of backups.
 	//   - The op Lose of the control plane ends one attempt of a task.
 	//   - Slow mounts get longer leases (lease.Grant.Extra), and the log has a limit for them.
+	//   - The trash: the ops SetTrash, Restore, DropTrash and WantRoom, Unlink.Unflushed, and their keys and fields.
 	//   - Rename can leave a whiteout, and members of the role User may create whiteouts.
 	//   - Inodes have backlinks to their names, and the op AddBacklinks adds those of older names.
 	//   - The op Schedule makes the leader take snapshots, and mounts flush on request (message.Flush).

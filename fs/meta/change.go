@@ -35,6 +35,7 @@ func (c *Change) add(o *Change) {
 	c.Names = append(c.Names, o.Names...)
 	c.Events = append(c.Events, o.Events...)
 	c.Orphaned = append(c.Orphaned, o.Orphaned...)
+	c.Trashed = append(c.Trashed, o.Trashed...)
 	c.Gone = append(c.Gone, o.Gone...)
 	c.Delegated = append(c.Delegated, o.Delegated...)
 	c.Acquired = append(c.Acquired, o.Acquired...)

@@ -49,6 +49,9 @@ func appendInode(b []byte, n Inode) []byte {
 	if n.Tree != 0 {
 		b = wire.AppendUint(append(b, fieldTree), uint64(n.Tree))
 	}
+	if n.trash != (trashMarks{}) {
+		b = n.trash.append(append(b, fieldTrash))
+	}
 	return b
 }
 
@@ -64,6 +67,7 @@ const (
 
 	fieldBacklink = 7
 	fieldTree     = 8
+	fieldTrash    = 9
 )
 
 // readFields reads fields up to the end of d.
@@ -91,6 +95,8 @@ func (n *Inode) readFields(d *wire.Reader) error {
 			n.back = readBacklink(d)
 		case f == fieldTree:
 			n.Tree = Ino(d.Uint())
+		case f == fieldTrash:
+			n.trash = readTrashMarks(d)
 		default:
 			return fault.New("decode inode", fault.Invalid, "field %d", f)
 		}

@@ -46,6 +46,7 @@ const (
 	hasFlags
 
 	hasTree
+	hasTrash
 	allFields = 1<<iota - 1
 )
 
@@ -117,6 +118,9 @@ func encodeShort(n Inode) []byte {
 		b = append(b, byte(n.Flags))
 	}
 	number(hasTree, uint64(n.Tree), 0)
+	if has(hasTrash, n.trash != trashMarks{}) {
+		b = n.trash.append(b)
+	}
 	head := make([]byte, 0, 40+len(b))
 	head = appendUints(append(head, shortFormat), uint64(n.Mode)<<3|uint64(n.Type), n.Changed, set)
 	head = binary.BigEndian.AppendUint64(head, uint64(n.Btime))
@@ -191,6 +195,9 @@ func readShort(ino Ino, d *wire.Reader) (n Inode, err error) {
 		n.Flags = Flags(d.Byte())
 	}
 	n.Tree = Ino(number(hasTree, 0))
+	if set&hasTrash != 0 {
+		n.trash = readTrashMarks(d)
+	}
 	return n, d.Err()
 }
 

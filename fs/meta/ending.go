@@ -70,7 +70,7 @@ func (a *apply) reap(op Reap) (r Result, err error) {
 		if err != nil {
 			return Result{}, err
 		}
-		if n == nil || n.Nlink > 0 || n.NewNameless() {
+		if n == nil || !n.Orphan() || n.NewNameless() {
 			continue
 		}
 		if left <= 0 || a.history.heavy() {
@@ -119,6 +119,11 @@ func (a *apply) remove(n *node) error {
 	}
 	if n.DelegatedTo != 0 {
 		if err := a.undelegate(n); err != nil {
+			return err
+		}
+	}
+	if n.Type == Dir {
+		if err := a.setRule(n.Ino, 0); err != nil {
 			return err
 		}
 	}

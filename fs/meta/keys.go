@@ -22,7 +22,10 @@ import (
 //	'a' ino name                 extended attribute: its value
 //	't' ino gen                  a truncation with records that are not dropped yet: its offset
 //	't' ino 0                    where Trim continues
-//	'o' ino                      orphan: log index at which it lost its last name
+//	'o' ino                      orphan: log index at which it became one; after the trash, also NamelessSince
+//	'T' keep index op            entry of the trash: a removed name
+//	'R' dir                      how long the trash keeps names that are removed below a directory
+//	'z'                          size and history of the trash, and the rule of the root
 //	'g' session ino              delegation; it has a value if the inode existed before
 //	'q' session                  the number of the newest op of its batches that was applied, and whose it is
 //	'h' copies peers             histogram: extents and blocks with this number of wanted copies on this set of peers

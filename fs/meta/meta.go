@@ -107,6 +107,8 @@ type Inode struct {
 
 	back backlink // leads to one of its names
 
+	trash trashMarks
+
 	// A truncation of a large file deletes only some of the records beyond the new end. The others are called doomed:
 	// reads skip them, and later Trim ops delete them. This field counts their blocks.
 	doomed uint64
@@ -295,13 +297,17 @@ type Link struct {
 	Time Time
 }
 
-// Unlink removes the name of a file. An inode that loses its last name becomes an orphan, which exists until a Reap op
-// deletes it. If Ino is not 0, the name must refer to that inode. Errors: fault.NotExist, IsDir.
+// Unlink removes the name of a file. An inode that loses its last name goes into the trash, or else becomes an orphan,
+// which exists until a Reap op deletes it. If Ino is not 0, the name must refer to that inode. Errors: fault.NotExist,
+// IsDir.
 type Unlink struct {
 	Dir  Ino
 	Name string
 	Time Time
 	Ino  Ino
+	// Unflushed says that the mount has not flushed the file since its close. If no bytes of it were ever committed, it
+	// bypasses the trash, so that the mount may drop them. Since level.Safety.
+	Unflushed bool
 }
 
 // Rmdir removes an empty directory. Ino has the same meaning as in Unlink. Errors: fault.NotExist, NotDir, NotEmpty.
@@ -555,6 +561,7 @@ type Change struct {
 	Names     []Name     // names that were created or removed, or now refer to another inode
 	Events    []Event    // what programs have done, in order
 	Orphaned  []Ino      // inodes that lost their last name
+	Trashed   []Ino      // those of them that the trash keeps
 	Gone      []Ino      // deleted inodes
 	Delegated []Ino      // new inodes that are delegated to Session
 	Acquired  []Acquired // existing inodes that are delegated to Session from now on

@@ -190,7 +190,10 @@ func (a *apply) unlink(op Unlink) error {
 	if err := a.leave(dir, e, op.Time); err != nil {
 		return err
 	}
-	return a.unname(n, op.Time)
+	if op.Unflushed && n.DataGen == 0 && n.Nlink == 1 && n.trash.entries == 0 {
+		return a.unname(n, op.Time)
+	}
+	return a.unnameToTrash(n, dir, e.name, op.Time)
 }
 
 func (a *apply) rmdir(op Rmdir) error {
@@ -207,7 +210,7 @@ func (a *apply) rmdir(op Rmdir) error {
 	if err := a.leave(dir, e, op.Time); err != nil {
 		return err
 	}
-	return a.unname(n, op.Time)
+	return a.unnameToTrash(n, dir, e.name, op.Time)
 }
 
 // emptyDir returns fault.NotDir or NotEmpty if rmdir and rename must not remove n.
@@ -328,7 +331,16 @@ func (a *apply) stamp(dir *node, at Time) {
 	a.touch(dir)
 }
 
-// unname removes one name from n. Without names, n becomes an orphan; a directory has only one name.
+// unnameToTrash is unname for a name that the trash may keep.
+func (a *apply) unnameToTrash(n, dir *node, name string, at Time) error {
+	if err := a.putInTrash(n, dir, name, at); err != nil {
+		return err
+	}
+	return a.unname(n, at)
+}
+
+// unname removes one name from n. Without names, n becomes an orphan unless the trash keeps it; a directory has only
+// one name.
 func (a *apply) unname(n *node, at Time) error {
 	n.Ctime = at
 	n.Nlink--
@@ -344,6 +356,9 @@ func (a *apply) unname(n *node, at Time) error {
 
 // orphan records that n has no name.
 func (a *apply) orphan(n *node) error {
-	a.ch.Orphaned = append(a.ch.Orphaned, n.Ino)
+	if a.ch.Orphaned = append(a.ch.Orphaned, n.Ino); n.InTrash() {
+		a.ch.Trashed = append(a.ch.Trashed, n.Ino)
+		return nil
+	}
 	return a.tx.Set(orphanKey(n.Ino), be(nil, a.c.Index))
 }

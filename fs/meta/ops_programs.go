@@ -61,20 +61,22 @@ var linkOp = describe(spec[Link]{
 func (Unlink) kind() *kind { return unlinkOp }
 
 var unlinkOp = describe(spec[Unlink]{
-	number: 3, name: "unlink", level: level.First, Traits: Traits{Removal, FitsAlways, Batched},
+	number: 3, name: "unlink", Traits: Traits{Removal, FitsAlways, Batched},
+	level: level.First, levelOf: levelOfUnlink,
 	sender: users, userMay: func(a *apply, o Unlink) (bool, error) { return a.mayUnname(o.Dir, o.Name) },
 	touches: func(o Unlink) Touched { return Touched{Old: []Entry{{o.Dir, o.Name}}, Overwrites: o.Ino} },
-	fields:  unlinkFields,
-	apply:   plain((*apply).unlink),
+	fields: func(f *wire.Fields, o *Unlink) {
+		entryFields(f, &o.Dir, &o.Name)
+		wire.Ints(f, &o.Time)
+		if f.More(o.Ino != 0 || o.Unflushed) {
+			wire.Uints(f, &o.Ino)
+		}
+		if f.More(o.Unflushed) { // since level.Safety
+			wire.Bools(f, &o.Unflushed)
+		}
+	},
+	apply: plain((*apply).unlink),
 })
-
-func unlinkFields(f *wire.Fields, o *Unlink) {
-	entryFields(f, &o.Dir, &o.Name)
-	wire.Ints(f, &o.Time)
-	if f.More(o.Ino != 0) {
-		wire.Uints(f, &o.Ino)
-	}
-}
 
 func (Rmdir) kind() *kind { return rmdirOp }
 
@@ -82,8 +84,14 @@ var rmdirOp = describe(spec[Rmdir]{
 	number: 4, name: "rmdir", level: level.First, Traits: Traits{Removal, FitsAlways, Batched},
 	sender: users, userMay: func(a *apply, o Rmdir) (bool, error) { return a.mayUnname(o.Dir, o.Name) },
 	touches: func(o Rmdir) Touched { return Touched{Old: []Entry{{o.Dir, o.Name}}} },
-	fields:  func(f *wire.Fields, o *Rmdir) { unlinkFields(f, (*Unlink)(o)) },
-	apply:   plain((*apply).rmdir),
+	fields: func(f *wire.Fields, o *Rmdir) {
+		entryFields(f, &o.Dir, &o.Name)
+		wire.Ints(f, &o.Time)
+		if f.More(o.Ino != 0) {
+			wire.Uints(f, &o.Ino)
+		}
+	},
+	apply: plain((*apply).rmdir),
 })
 
 func (Rename) kind() *kind { return renameOp }

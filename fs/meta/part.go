@@ -110,6 +110,7 @@ type apply struct {
 	nodes   []*node
 	subject *node // the inode in the result
 	count   counting
+	trash   trashing
 	freed   map[cluster.PeerID][]blockstore.Span
 	shares  map[blockstore.ID][]*share
 	stripes map[blockstore.ID]*stripe // by the ID of shard 0
@@ -131,8 +132,9 @@ type node struct {
 	dirty bool
 	gone  bool
 
-	counted portion // before the op
-	links   uint32  // likewise
+	counted        portion // before the op
+	links          uint32  // likewise
+	trashBlocksWas uint64  // before the op
 }
 
 func newApply(tx state.Tx, c state.Context) *apply {
@@ -161,6 +163,9 @@ func (a *apply) finish() error {
 		if err != nil {
 			return err
 		}
+	}
+	if err := a.writeTrash(); err != nil {
+		return err
 	}
 	if err := a.writeShares(); err != nil {
 		return err
@@ -197,6 +202,7 @@ func (a *apply) loadNode(ino Ino) (*node, error) {
 	}
 	n := &node{Inode: in, links: in.Nlink}
 	n.counted = n.portion()
+	n.trashBlocksWas = in.trashBlocks()
 	a.nodes = append(a.nodes, n)
 	if (n.DelegatedTo == 0 || n.DelegatedTo != a.c.Session) && !ino.IsShadow() {
 		a.foreign++

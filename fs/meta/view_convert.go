@@ -101,7 +101,7 @@ func (u *convertibles) enter(ino Ino) (err error) {
 }
 
 func (u *convertibles) look(rec record) error {
-	if u.file.Nlink == 0 || u.cs.doomed(rec) {
+	if u.file.Orphan() || u.cs.doomed(rec) {
 		return nil
 	}
 	u.found.Plain = u.found.Plain || !rec.striped() && !rec.Location.Sealed()

@@ -1,0 +1,286 @@
+package meta
+
+import (
+	"dfs/blockstore/placement"
+	"dfs/cluster/fault"
+	"dfs/cluster/level"
+	"dfs/net/wire"
+)
+
+// SetTrash sets how long the trash keeps the names that are removed from now on in a directory and below it, down to
+// the next directory with a rule. With Keep 0 it keeps none. With Inherit, the directory loses its rule.
+//
+// Errors: fault.NotExist, NotDir.
+type SetTrash struct {
+	Dir     Ino
+	Keep    Keep
+	Inherit bool
+}
+
+// Restore gives names to the inodes of entries of the trash, in order. It skips an entry that is gone, whose new name
+// is taken, or whose new directory is not in the tree. The op is bounded: repeat it while Result.More is true.
+//
+// Errors: fault.Delegated (one of the inodes is delegated to any session), NameTooLong, Invalid (a name).
+type Restore struct {
+	Names []Restored // at most RestoreMax
+	Time  Time
+}
+
+// Restored is an entry of the trash, and its new name.
+type Restored struct {
+	Key TrashKey
+	To  Entry
+}
+
+// RestoreMax is the most names in a Restore. It is part of the format.
+const RestoreMax = 512
+
+// DropTrash drops entries of the trash. An inode that has neither a name nor an entry left becomes an orphan. The op
+// skips entries that are gone. It is bounded: repeat it while Result.More is true.
+type DropTrash struct {
+	Keys  []TrashKey // at most ListMax
+	Cause DropCause
+	Time  Time
+}
+
+// DropCause says why entries leave the trash. The numbers are sent.
+type DropCause uint8
+
+const (
+	Emptied DropCause = iota // by a user
+	Expired
+	OverLimit
+	GaveWay
+)
+
+// WantRoom tells the leader that a write with this layout waits for the trash to give way.
+type WantRoom struct {
+	Layout placement.Layout
+	Time   Time
+}
+
+func (SetTrash) kind() *kind { return setTrashOp }
+
+var setTrashOp = describe(spec[SetTrash]{
+	number: 60, name: "set the trash", level: level.Safety, Traits: upkeep,
+	sender: users, userMay: func(a *apply, o SetTrash) (bool, error) { return a.owned(o.Dir) },
+	touches: func(o SetTrash) Touched { return Touched{Inos: []Ino{o.Dir}} },
+	fields: func(f *wire.Fields, o *SetTrash) {
+		wire.Uints(f, &o.Dir)
+		wire.Uint32s(f, (*uint32)(&o.Keep))
+		wire.Bools(f, &o.Inherit)
+	},
+	apply: plain((*apply).setTrash),
+})
+
+func (Restore) kind() *kind { return restoreOp }
+
+var restoreOp = describe(spec[Restore]{
+	number: 61, name: "restore", level: level.Safety, Traits: Traits{Naming, FitsAlways, Proposed},
+	sender: users, userMay: (*apply).mayRestore,
+	touches: func(o Restore) (t Touched) {
+		for _, r := range o.Names {
+			t.Inos = append(t.Inos, r.To.Dir)
+		}
+		return t
+	},
+	fields: func(f *wire.Fields, o *Restore) {
+		wire.List(f, &o.Names, RestoreMax, func(r *Restored) {
+			trashKeyFields(f, &r.Key)
+			entryFields(f, &r.To.Dir, &r.To.Name)
+		})
+		wire.Ints(f, &o.Time)
+	},
+	apply: (*apply).restore,
+})
+
+func (DropTrash) kind() *kind { return dropTrashOp }
+
+var dropTrashOp = describe(spec[DropTrash]{
+	number: 62, name: "drop trash", level: level.Safety, Traits: upkeep,
+	sender: users, userMay: (*apply).mayDropTrash,
+	fields: func(f *wire.Fields, o *DropTrash) {
+		wire.List(f, &o.Keys, ListMax, func(k *TrashKey) { trashKeyFields(f, k) })
+		wire.Byte(f, &o.Cause)
+		wire.Ints(f, &o.Time)
+	},
+	apply: (*apply).dropTrash,
+})
+
+func (WantRoom) kind() *kind { return wantRoomOp }
+
+var wantRoomOp = describe(spec[WantRoom]{
+	number: 63, name: "ask for room", level: level.Safety, Traits: upkeep, sender: users,
+	fields: func(f *wire.Fields, o *WantRoom) {
+		wire.Checked(f, &o.Layout, placement.Layout.Append, placement.ReadLayout)
+		wire.Ints(f, &o.Time)
+	},
+	apply: plain(func(a *apply, o WantRoom) error {
+		t, err := a.trashState()
+		t.Wanted, t.WantedAt = o.Layout, o.Time
+		return err
+	}),
+})
+
+func trashKeyFields(f *wire.Fields, k *TrashKey) {
+	wire.Uint32s(f, (*uint32)(&k.Keep), &k.Op)
+	wire.Uints(f, &k.Index)
+}
+
+func levelOfUnlink(op Unlink) uint32 {
+	if op.Unflushed {
+		return level.Safety
+	}
+	return level.First
+}
+
+func (a *apply) setTrash(op SetTrash) error {
+	if _, err := a.dir(op.Dir); err != nil {
+		return err
+	}
+	if op.Inherit {
+		return a.setRule(op.Dir, 0)
+	}
+	return a.setRule(op.Dir, rule(op.Keep)+1)
+}
+
+// trashed returns an entry of the trash and its inode. The inode is nil if the entry is gone.
+func (a *apply) trashed(key TrashKey) (Trashed, *node, error) {
+	e, ok, err := getTrashed(a.tx, key)
+	if err != nil || !ok {
+		return e, nil, err
+	}
+	n, err := a.file(e.Ino)
+	return e, n, err
+}
+
+// storedBytes returns roughly how many bytes a write of n takes.
+func (n *node) storedBytes() int { return inodeBytes + len(n.Target) + len(n.inline) }
+
+func (a *apply) restore(op Restore) (Result, error) {
+	a.ch.Session = 0 // no kernel has asked for these names, so that of the proposer must be told like all others
+	bytes := 0
+	for _, r := range op.Names {
+		e, n, err := a.trashed(r.Key)
+		if err != nil {
+			return Result{}, err
+		}
+		if n == nil || n.Nlink >= LinkMax {
+			continue
+		}
+		if bytes += n.storedBytes() + len(r.To.Name); bytes > endBytes {
+			return Result{More: true}, nil
+		}
+		left := n.trash.entries
+		if err := a.restoreOne(e, n, r.To, op.Time); err != nil {
+			return Result{}, err
+		}
+		if n.trash.entries == left { // skipped entries must not keep a repeated op from its end
+			bytes -= n.storedBytes() + len(r.To.Name)
+		}
+	}
+	return Result{}, nil
+}
+
+func (a *apply) restoreOne(e Trashed, n *node, to Entry, at Time) error {
+	dir, err := a.dir(to.Dir)
+	var place dent
+	if err == nil {
+		place, err = a.vacant(dir, to.Name)
+	}
+	if kind := fault.KindOf(err); kind == fault.NotExist || kind == fault.Exist {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	// A mount changes its delegated inodes without asking the log, so it might take the name at the same moment.
+	if n.DelegatedTo != 0 || dir.DelegatedTo != 0 {
+		return fault.New("restore", fault.Delegated, "inode %d or its directory", n.Ino)
+	}
+	if err := a.takeFromTrash(n, e.Key); err != nil {
+		return err
+	}
+	n.Nlink++
+	if n.Type == Dir {
+		n.Nlink, n.Parent = 2, dir.Ino
+		n.trash.restores++
+		dir.Nlink++
+	}
+	n.Ctime = at
+	a.touch(n)
+	var from *node // the directory as it was: no Relayout has reached n since
+	if e.inherited {
+		from = &node{Inode: Inode{Ino: e.Dir, Layout: n.Layout}}
+	}
+	if err := a.arrive(n, from, dir); err != nil {
+		return err
+	}
+	place.ino, place.typ = n.Ino, n.Type
+	return a.enter(dir, place, at)
+}
+
+func (a *apply) dropTrash(op DropTrash) (Result, error) {
+	t, err := a.trashState()
+	if err != nil {
+		return Result{}, err
+	}
+	bytes := 0
+	for _, key := range op.Keys {
+		_, n, err := a.trashed(key)
+		if err != nil {
+			return Result{}, err
+		}
+		if n == nil {
+			continue
+		}
+		if bytes += n.storedBytes(); bytes > endBytes {
+			return Result{More: true}, nil
+		}
+		switch t.Dropped = op.Time; op.Cause {
+		case OverLimit:
+			t.OverLimit = op.Time
+		case GaveWay:
+			t.GaveWay = op.Time
+		}
+		if err = a.takeFromTrash(n, key); err == nil && n.Orphan() {
+			// The removal of its last name was a change, and no later one has given it a name.
+			err = a.tx.Set(orphanKey(n.Ino), be(be(nil, a.c.Index), n.Changed))
+		}
+		if err != nil {
+			return Result{}, err
+		}
+	}
+	return Result{}, nil
+}
+
+// mayRestore permits what a rename from the old name to the new one would be permitted.
+func (a *apply) mayRestore(op Restore) (bool, error) {
+	for _, r := range op.Names {
+		e, n, err := a.trashed(r.Key)
+		if err != nil {
+			return false, err
+		}
+		if n == nil {
+			continue
+		}
+		if e.DirUID == 0 && e.DirMode&sticky != 0 && n.UID == 0 {
+			return false, nil
+		}
+		for _, dir := range []Ino{e.Dir, r.To.Dir} {
+			if ok, err := a.open(dir, mayWrite|maySearch); err != nil || !ok {
+				return false, err
+			}
+		}
+	}
+	return true, nil
+}
+
+// mayDropTrash permits the emptying of entries, unless both the file and its directory belong to root.
+func (a *apply) mayDropTrash(op DropTrash) (bool, error) {
+	for _, key := range op.Keys {
+		if e, n, err := a.trashed(key); err != nil || n != nil && n.UID == 0 && e.DirUID == 0 {
+			return false, err
+		}
+	}
+	return op.Cause == Emptied, nil
+}

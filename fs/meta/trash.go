@@ -1,0 +1,282 @@
+package meta
+
+import (
+	"cmp"
+	"encoding/binary"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/blockstore/placement"
+	"dfs/net/wire"
+)
+
+// The trash delays the Reap of removed files. Where a rule asks for it (SetTrash), the removal of a name writes an entry
+// of the trash, and no orphan's key. An inode without a name stays as long as it has such an entry. Rules exist only
+// since level.Safety, so the state of an older cluster has none of these keys and fields.
+
+// Keep is a number of seconds for which the trash keeps a removed name.
+type Keep uint32
+
+// Duration returns k as a duration.
+func (k Keep) Duration() time.Duration { return time.Duration(k) * time.Second }
+
+// A file that has lived less than briefLife is kept for briefKeep at most. Both are part of the format.
+const (
+	briefLife      = Time(time.Minute)
+	briefKeep Keep = 600
+)
+
+// trashMarks are the fields of an inode that concern the trash.
+type trashMarks struct {
+	entries  uint32 // of the trash that name the inode
+	longest  Keep   // of a directory: the longest Keep of a name that was removed from it
+	restores uint32 // of a directory: how often it was restored
+}
+
+func (m trashMarks) append(b []byte) []byte {
+	return appendUints(b, uint64(m.entries), uint64(m.longest), uint64(m.restores))
+}
+
+func readTrashMarks(d *wire.Reader) trashMarks {
+	return trashMarks{d.Uint32(), Keep(d.Uint32()), d.Uint32()}
+}
+
+// InTrash reports whether only the trash keeps n.
+func (n *Inode) InTrash() bool { return n.Nlink == 0 && n.trash.entries > 0 }
+
+// Orphan reports whether n has no name and is not in the trash. It is deleted once no mount has it open.
+func (n *Inode) Orphan() bool { return n.Nlink == 0 && n.trash.entries == 0 }
+
+// Restores returns how often a directory has come back from the trash.
+func (n *Inode) Restores() uint32 { return n.trash.restores }
+
+// trashBlocks returns the blocks that n adds to the size of the trash.
+func (n *Inode) trashBlocks() uint64 {
+	if n.InTrash() {
+		return n.Blocks
+	}
+	return 0
+}
+
+// TrashKey identifies an entry of the trash. Entries with the same Keep are stored in the order of their removal, which
+// is also the order in which they expire.
+type TrashKey struct {
+	Keep  Keep
+	Index uint64 // of the log entry that removed the name
+	Op    uint32 // number of the op in that entry
+}
+
+// Compare orders entries by their removal.
+func (k TrashKey) Compare(o TrashKey) int {
+	return cmp.Or(cmp.Compare(k.Index, o.Index), cmp.Compare(k.Op, o.Op))
+}
+
+func (k TrashKey) encode() []byte {
+	b := binary.BigEndian.AppendUint32(prefix('T'), uint32(k.Keep))
+	return binary.BigEndian.AppendUint32(be(b, k.Index), k.Op)
+}
+
+func readTrashKey(k []byte) TrashKey {
+	return TrashKey{Keep(binary.BigEndian.Uint32(k[2:])), number(k, 6), binary.BigEndian.Uint32(k[14:])}
+}
+
+// Trashed is an entry of the trash: a removed name. Its directory is in the tree, or stays in the trash at least as
+// long.
+type Trashed struct {
+	Key TrashKey
+	Entry
+	Ino  Ino
+	Type Type
+	Time Time // of the removal
+
+	DirUID, DirGID, DirMode uint32 // of the directory, at that time
+
+	inherited bool // the inode had the redundancy of its directory
+}
+
+// Expires returns the time from which the entry may be dropped.
+func (e *Trashed) Expires() Time { return e.Time + Time(e.Key.Keep.Duration()) }
+
+func (e *Trashed) encode() []byte {
+	b := appendUints(append(make([]byte, 0, 40+len(e.Name)), byte(e.Type)), uint64(e.Ino), uint64(e.Dir),
+		uint64(e.DirUID), uint64(e.DirGID), uint64(e.DirMode))
+	return append(wire.AppendBool(wire.AppendInt(b, int64(e.Time)), e.inherited), e.Name...)
+}
+
+func decodeTrashed(key TrashKey, b []byte) (Trashed, error) {
+	d := wire.NewReader(b)
+	e := Trashed{Key: key, Type: Type(d.Byte()), Ino: Ino(d.Uint()), Entry: Entry{Dir: Ino(d.Uint())},
+		DirUID: d.Uint32(), DirGID: d.Uint32(), DirMode: d.Uint32(), Time: Time(d.Int()), inherited: d.Bool()}
+	e.Name = string(d.Rest())
+	return e, corrupt("trash entry", d.Err())
+}
+
+func getTrashed(r reader, key TrashKey) (Trashed, bool, error) {
+	b, ok, err := r.Get(key.encode())
+	if err != nil || !ok {
+		return Trashed{}, false, err
+	}
+	e, err := decodeTrashed(key, b)
+	return e, err == nil, err
+}
+
+// Trash is the size and the recent history of the trash.
+type Trash struct {
+	Entries uint64
+	Blocks  uint64 // of the inodes that only the trash keeps
+
+	Dropped   Time // when entries were last dropped, for any cause
+	OverLimit Time // when entries last went early because the trash was too large
+	GaveWay   Time // when entries last went early because space was short
+
+	Wanted   placement.Layout // the layout of the last WantRoom
+	WantedAt Time
+
+	root  rule   // the rule of the root is here, so that most removals read no other
+	rules uint64 // of other directories
+}
+
+// Bytes returns the size of the blocks.
+func (t *Trash) Bytes() int64 { return int64(t.Blocks) * blockstore.Size }
+
+// rule is the setting of one directory: 0 if it has none, and otherwise its Keep plus one.
+type rule uint64
+
+func (r rule) keep() Keep { return Keep(max(r, 1) - 1) }
+
+var trashStateKey = []byte{tag, 'z'}
+
+func ruleKey(dir Ino) []byte { return be(prefix('R'), uint64(dir)) }
+
+func (t *Trash) encode() []byte {
+	b := appendUints(nil, t.Entries, t.Blocks, uint64(t.root), t.rules)
+	for _, at := range [...]Time{t.Dropped, t.OverLimit, t.GaveWay, t.WantedAt} {
+		b = wire.AppendInt(b, int64(at))
+	}
+	return t.Wanted.Append(b)
+}
+
+func readTrash(r reader) (t Trash, err error) {
+	b, ok, err := r.Get(trashStateKey)
+	if err != nil || !ok {
+		return t, err
+	}
+	d := wire.NewReader(b)
+	t = Trash{Entries: d.Uint(), Blocks: d.Uint(), root: rule(d.Uint()), rules: d.Uint(),
+		Dropped: Time(d.Int()), OverLimit: Time(d.Int()), GaveWay: Time(d.Int()), WantedAt: Time(d.Int())}
+	t.Wanted, err = placement.ReadLayout(d)
+	return t, corrupt("trash", cmp.Or(err, d.Done()))
+}
+
+func readRule(r reader, dir Ino) (rule, error) {
+	b, _, err := r.Get(ruleKey(dir))
+	return rule(number(b, 0)), err
+}
+
+// ruleFor returns the rule of dir or of the nearest directory above it, and that directory. It loads no inode into an
+// op, because the op would then count as a change of inodes that are not delegated.
+func (t *Trash) ruleFor(r reader, dir Inode) (rule, Ino, error) {
+	for depth := 0; t.rules > 0 && dir.Ino > Root && depth < depthMax; depth++ {
+		own, err := readRule(r, dir.Ino)
+		if err != nil || own != 0 {
+			return own, dir.Ino, err
+		}
+		if dir, _, err = getInode(r, dir.Parent); err != nil {
+			return 0, 0, err
+		}
+	}
+	return t.root, Root, nil
+}
+
+// trashing is the state of the trash during one op.
+type trashing struct {
+	was, now Trash
+	loaded   bool
+}
+
+// trashState returns the state of the trash. finish writes it if the caller has changed it.
+func (a *apply) trashState() (_ *Trash, err error) {
+	if t := &a.trash; !t.loaded {
+		t.was, err = readTrash(a.tx)
+		t.now, t.loaded = t.was, err == nil
+	}
+	return &a.trash.now, err
+}
+
+// writeTrash stores the state of the trash. Its size follows the inodes of the op, so that it is also right when a
+// program goes on writing to a removed file.
+func (a *apply) writeTrash() error {
+	for _, n := range a.nodes {
+		if now := n.trashBlocks(); now != n.trashBlocksWas {
+			t, err := a.trashState()
+			if err != nil {
+				return err
+			}
+			t.Blocks += now - n.trashBlocksWas
+		}
+	}
+	if a.trash.now == a.trash.was {
+		return nil
+	}
+	return a.tx.Set(trashStateKey, a.trash.now.encode())
+}
+
+// putInTrash gives a name of n that has just left dir an entry of the trash, if a rule asks for that.
+func (a *apply) putInTrash(n, dir *node, name string, at Time) error {
+	t, err := a.trashState()
+	if err != nil {
+		return err
+	}
+	r, _, err := t.ruleFor(a.tx, dir.Inode)
+	if err != nil {
+		return err
+	}
+	keep := r.keep()
+	if lived := at - n.Btime; -clockSkewMax < lived && lived < briefLife {
+		keep = min(keep, briefKeep)
+	}
+	if keep = max(keep, n.trash.longest); keep == 0 { // the paths of other entries lead through a directory
+		return nil
+	}
+	dir.trash.longest = max(dir.trash.longest, keep)
+	n.trash.entries++
+	t.Entries++
+	e := Trashed{Key: TrashKey{keep, a.c.Index, a.c.Op}, Entry: Entry{dir.Ino, name}, Ino: n.Ino, Type: n.Type, Time: at,
+		DirUID: dir.UID, DirGID: dir.GID, DirMode: dir.Mode, inherited: n.Layout.Redundancy() == dir.Layout.Redundancy()}
+	return a.tx.Set(e.Key.encode(), e.encode())
+}
+
+// takeFromTrash deletes an entry of n.
+func (a *apply) takeFromTrash(n *node, key TrashKey) error {
+	t, err := a.trashState()
+	if err != nil {
+		return err
+	}
+	t.Entries--
+	n.trash.entries--
+	n.dirty = true
+	return a.tx.Delete(key.encode())
+}
+
+// setRule replaces the rule of a directory.
+func (a *apply) setRule(dir Ino, r rule) error {
+	t, err := a.trashState()
+	switch {
+	case err != nil || r == 0 && t.rules == 0 && dir != Root:
+		return err
+	case dir == Root:
+		t.root = r
+		return nil
+	}
+	was, err := readRule(a.tx, dir)
+	switch {
+	case err != nil || r == was:
+		return err
+	case r == 0:
+		t.rules--
+		return a.tx.Delete(ruleKey(dir))
+	case was == 0:
+		t.rules++
+	}
+	return a.tx.Set(ruleKey(dir), be(nil, uint64(r)))
+}

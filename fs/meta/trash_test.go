@@ -1,0 +1,192 @@
+package meta
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"dfs/blockstore/placement"
+	"dfs/cluster"
+	"dfs/cluster/fault"
+	"dfs/cluster/level"
+	"dfs/cluster/state"
+)
+
+func newTrashDrive(t *testing.T) *drive {
+	d := newDrive(t, 3)
+	d.fact(state.SetLevel{Level: level.Newest})
+	d.do(SetTrash{Dir: Root, Keep: 3600})
+	return d
+}
+
+// trashed returns all entries of the trash, the oldest first.
+func (d *drive) trashed() []Trashed {
+	d.t.Helper()
+	return allTrashed(d.t, d.Local)
+}
+
+func allTrashed(t *testing.T, l *Local) (all []Trashed) {
+	t.Helper()
+	v := NewView(l.machine.At(0))
+	defer v.Close()
+	keeps, err := v.TrashKeeps()
+	for _, keep := range keeps {
+		list, failed := v.TrashAfter(TrashKey{Keep: keep}, 1<<20)
+		all, err = append(all, list...), errors.Join(err, failed)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	slices.SortFunc(all, func(a, b Trashed) int { return a.Key.Compare(b.Key) })
+	return all
+}
+
+func TestTrashOpsWaitForTheLevel(t *testing.T) {
+	for _, op := range []Op{
+		SetTrash{Dir: 2, Keep: 3, Inherit: true},
+		Restore{Names: []Restored{{TrashKey{1, 2, 1 << 31}, Entry{4, "n"}}}, Time: 5},
+		DropTrash{Keys: []TrashKey{{1, 2, 3}}, Cause: GaveWay, Time: 4},
+		WantRoom{Layout: placement.Layout{Copies: 3}, Time: 4},
+		Unlink{Dir: 1, Name: "n", Unflushed: true},
+	} {
+		if got, err := Decode(Encode(op)); err != nil || !reflect.DeepEqual(got, op) || levelOf(op) != level.Safety {
+			t.Errorf("%+v (%v) of level %d, want %+v", got, err, levelOf(op), op)
+		}
+	}
+}
+
+// An entry of the trash takes the place of an orphan's key. A whole batch adds one key, the size of the trash.
+func TestRemovalsWriteNoFurtherKeys(t *testing.T) {
+	const files = 200
+	changed := func(keep Keep) (n int) {
+		d := newTrashDrive(t)
+		d.do(SetTrash{Dir: Root, Keep: keep})
+		b := Batch{For: d.Session()}
+		for i := range files {
+			d.write(d.file(fmt.Sprint(i)), d.extent(0, 1, 2))
+			b.Ops = append(b.Ops, Unlink{Dir: Root, Name: fmt.Sprint(i), Time: 9})
+		}
+		before := d.dump()
+		if failed, err := d.ApplyBatch(b); err != nil || len(failed) > 0 {
+			t.Fatal(failed, err)
+		}
+		for k, v := range d.dump() {
+			if before[k] != v {
+				n++
+			}
+		}
+		if got := len(d.trashed()); got != min(int(keep), files) {
+			t.Errorf("%d entries with Keep %d", got, keep)
+		}
+		return n
+	}
+	if with, without := changed(3600), changed(0); with != without+1 {
+		t.Errorf("%d keys are set with the trash, and %d without", with, without)
+	}
+}
+
+// A rule above a delegated directory must not make its batches concern other mounts.
+func TestRemovalsInDelegatedDirectoriesStayLocal(t *testing.T) {
+	d := newTrashDrive(t)
+	top := d.dir(Root, "top")
+	d.do(SetTrash{Dir: top, Keep: 300})
+	dir := d.do(Create{Dir: top, Name: "d", Type: Dir, Delegate: true}).Inode.Ino
+	var inos []Ino
+	for _, name := range []string{"flushed", "partly", "unflushed"} {
+		inos = append(inos, d.do(Create{Dir: dir, Name: name, Type: File, Delegate: true}).Inode.Ino)
+	}
+	d.write(inos[1], d.extent(0, 1, 2))
+	if failed, err := d.ApplyBatch(Batch{For: d.Session(), Ops: []Op{
+		Unlink{Dir: dir, Name: "flushed"},
+		Unlink{Dir: dir, Name: "partly", Unflushed: true},
+		Unlink{Dir: dir, Name: "unflushed", Unflushed: true},
+	}}); err != nil || len(failed) > 0 {
+		t.Fatal(failed, err)
+	}
+	entries := d.trashed()
+	if c := d.last(); !c.Local || !slices.Equal(c.Trashed, inos[:2]) || len(entries) != 2 || entries[0].Key.Keep != 300 {
+		t.Fatalf("%+v, with the entries %+v", c, entries)
+	}
+	back := Restore{Names: []Restored{{entries[0].Key, entries[0].Entry}}}
+	d.refuse(fault.Delegated, back)
+	d.do(EndDelegation{Session: d.Session()})
+	if d.do(back); d.last().Session != 0 || len(d.last().Names) != 1 {
+		t.Errorf("the proposer's kernel is not told of %+v", d.last())
+	}
+}
+
+func TestLargeInodesAreRestoredAndDroppedInSteps(t *testing.T) {
+	d := newTrashDrive(t)
+	removeAll := func() {
+		for i := range RestoreMax {
+			d.do(Unlink{Dir: Root, Name: fmt.Sprint(i)})
+		}
+	}
+	for i := range RestoreMax {
+		d.do(Create{Dir: Root, Name: fmt.Sprint(i), Type: Symlink, Target: strings.Repeat("x", TargetMax)})
+	}
+	removeAll()
+	var back Restore
+	for _, e := range d.trashed() {
+		back.Names = append(back.Names, Restored{e.Key, e.Entry})
+	}
+	for d.do(back).More {
+	}
+	removeAll()
+	var drop DropTrash
+	for _, e := range d.trashed() {
+		drop.Keys = append(drop.Keys, e.Key)
+	}
+	for d.do(drop).More {
+	}
+	if left := d.trashed(); len(drop.Keys) != RestoreMax || len(left) > 0 {
+		t.Errorf("%d were removed again, and %d are left", len(drop.Keys), len(left))
+	}
+}
+
+func TestRestoredTreeTakesASaferLayout(t *testing.T) {
+	d := newTrashDrive(t)
+	dir := d.dir(Root, "d")
+	file := d.do(Create{Dir: dir, Name: "f", Type: File}).Inode.Ino
+	d.do(Unlink{Dir: dir, Name: "f"})
+	d.do(Rmdir{Dir: Root, Name: "d"})
+	d.do(SetAttr{Ino: Root, Mask: SetLayout, Layout: placement.Layout{Copies: 3}})
+	e := d.trashed()
+	d.do(Restore{Names: []Restored{{e[1].Key, e[1].Entry}, {e[0].Key, e[0].Entry}}})
+	if a, b := d.stat(dir).Layout, d.stat(file).Layout; a.Copies != 3 || b.Copies != 3 {
+		t.Errorf("the layouts are %v and %v", a, b)
+	}
+}
+
+func TestRolesHoldForTheTrash(t *testing.T) {
+	g := newGuarded(t)
+	g.must(SetTrash{Dir: Root, Keep: 3600})
+	for _, dir := range []string{"root", "tmp", "home"} {
+		g.must(Unlink{Dir: g.inos[dir], Name: "f"})
+	}
+	g.must(Unlink{Dir: g.inos["tmp"], Name: "own"})
+	e := allTrashed(t, g.roles[cluster.Admin])
+	back := func(i int, dir string) Op {
+		return Restore{Names: []Restored{{e[i].Key, Entry{g.inos[dir], fmt.Sprint(i)}}}}
+	}
+	for _, c := range []struct {
+		op  Op
+		may bool
+	}{
+		{SetTrash{Dir: Root}, false}, {SetTrash{Dir: g.inos["home"]}, true},
+		{back(0, "home"), false}, {back(1, "home"), false}, {back(2, "root"), false}, {back(2, "home"), true},
+		{DropTrash{Keys: []TrashKey{e[0].Key}}, false}, {DropTrash{Keys: []TrashKey{e[3].Key}, Cause: GaveWay}, false},
+		{DropTrash{Keys: []TrashKey{e[3].Key}}, true},
+	} {
+		if _, err := g.roles[cluster.Reader].Apply(t.Context(), c.op); !errors.Is(err, fault.ReadOnly) {
+			t.Errorf("%T%+v of a reader: %v", c.op, c.op, err)
+		}
+		if _, err := g.roles[cluster.User].Apply(t.Context(), c.op); c.may && err != nil ||
+			!c.may && !errors.Is(err, fault.Permission) {
+			t.Errorf("%T%+v of a user: %v", c.op, c.op, err)
+		}
+	}
+}

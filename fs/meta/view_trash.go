@@ -1,0 +1,51 @@
+package meta
+
+import "math"
+
+// Trash returns the size and the recent history of the trash.
+func (v *Image) Trash() (Trash, error) { return readTrash(v.r) }
+
+// TrashRule returns how long the trash keeps the names that are removed from dir. from is the directory that has this
+// rule, or 0 if no directory up to the root has one.
+func (v *Image) TrashRule(dir Inode) (keep Keep, from Ino, err error) {
+	t, err := readTrash(v.r)
+	if err != nil {
+		return 0, 0, err
+	}
+	r, from, err := t.ruleFor(v.r, dir)
+	if r == 0 {
+		from = 0
+	}
+	return r.keep(), from, err
+}
+
+// TrashKeeps returns the values of Keep that entries have, in ascending order.
+func (v *Image) TrashKeeps() (keeps []Keep, err error) {
+	for next, more := Keep(0), true; more && err == nil; {
+		more = false
+		err = v.r.Scan(prefix('T'), TrashKey{Keep: next}.encode(), func(k, _ []byte) bool {
+			keep := readTrashKey(k).Keep
+			keeps, next, more = append(keeps, keep), keep+1, keep < math.MaxUint32
+			return false
+		})
+	}
+	return keeps, err
+}
+
+// TrashAfter returns up to limit entries with the Keep of the given key that were removed after it, the oldest first.
+func (v *Image) TrashAfter(after TrashKey, limit int) (list []Trashed, err error) {
+	from := after.encode()
+	err = scan(v.r, from[:6], append(from, 0), func(k, b []byte) (bool, error) {
+		e, err := decodeTrashed(readTrashKey(k), b)
+		list = append(list, e)
+		return len(list) < limit, err
+	})
+	return list, err
+}
+
+// NamelessSince returns a log index at which an orphan that has come from the trash already had no name. For other
+// inodes it returns 0.
+func (v *Image) NamelessSince(ino Ino) (uint64, error) {
+	b, _, err := v.r.Get(orphanKey(ino))
+	return number(b, 8), err
+}
