@@ -22,7 +22,7 @@ const (
 var Names = []Name{Balanced, LeastStored, LowestLatency, LocalFirst}
 
 const known = "known are copies=N|auto, policy=balanced|least-stored|lowest-latency|local-first, " +
-	"unit=512..4M, zones=N, commit=close|auto, ec=DATA+PARITY"
+	"unit=512..4M, zones=N, commit=close|auto, ec=DATA+PARITY, trash=TIME|off|inherit"
 
 // PolicyName returns the requested policy, never "".
 func (l Layout) PolicyName() Name {

@@ -230,6 +230,7 @@ func New(below Metadata, coh Coherence, o Options) *Manager {
 		session:       o.Session, waits: map[*waiter]bool{},
 		last: beginOp, applied: beginOp,
 	}
+	m.ends.anyTrashed = make(chan struct{}, 1)
 	m.clear()
 	return m
 }
@@ -243,16 +244,19 @@ func (m *Manager) clear() {
 // the replica has applied the entry. Applied must not block, because that would stall the log. So it does not take mu,
 // which may be held during a write to the journal.
 func (m *Manager) Applied(c meta.Change) {
-	if len(c.Delegated)+len(c.Acquired)+len(c.Ended)+len(c.Gone)+len(c.Retreed) == 0 {
+	if len(c.Delegated)+len(c.Acquired)+len(c.Ended)+len(c.Gone)+len(c.Retreed)+len(c.Trashed) == 0 {
 		return
 	}
 	c = meta.Change{
 		Session: c.Session, Delegated: slices.Clone(c.Delegated), Acquired: slices.Clone(c.Acquired),
 		Ended: slices.Clone(c.Ended), Gone: slices.Clone(c.Gone), Retreed: slices.Clone(c.Retreed),
+		Trashed: slices.Clone(c.Trashed),
 	}
 	m.incomingMu.Lock()
 	defer m.incomingMu.Unlock()
-	m.incoming = append(m.incoming, c)
+	if m.incoming = append(m.incoming, c); len(c.Trashed) > 0 {
+		clock.Wake(m.ends.anyTrashed)
+	}
 }
 
 // lock locks mu. It then updates the table of delegations with the changes that Manager.Applied has noted.
@@ -280,6 +284,11 @@ func (m *Manager) process(c meta.Change) {
 		}
 	}
 	m.retreed(c.Retreed)
+	for _, ino := range c.Trashed {
+		if m.delegations[ino] != nil {
+			m.ends.trashed = append(m.ends.trashed, ino)
+		}
+	}
 	for _, ino := range c.Ended {
 		delete(m.delegations, ino)
 	}

@@ -258,6 +258,7 @@ func (m *Manager) tryLocally(
 		op = o
 	case meta.Unlink:
 		o.Ino = t.want
+		o.Unflushed = m.slots.of[t.want] != 0 && m.hasLevel(level.Safety)
 		op = o
 	case meta.Rmdir:
 		o.Ino = t.want

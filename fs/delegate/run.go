@@ -29,6 +29,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	defer others.Wait()
 	others.Go(func() { m.acquire(ctx) })
 	others.Go(func() { m.endInBackground(ctx) })
+	others.Go(func() { m.endTrashed(ctx) })
 	others.Go(func() { m.flushClosed(ctx) })
 	rush := false // somebody waits for ops behind an empty slot
 	told := false // the log has refused the last batch too

@@ -14,9 +14,10 @@ import (
 
 // Cluster tells the jobs of this package and of package rewrite about the cluster.
 type Cluster struct {
-	Roster func() cluster.View // the members, without what the pool has learned about them
-	Safety func() meta.Safety  // zero while the state cannot be read
-	Event  func(kind, text string, pairs ...any)
+	Roster  func() cluster.View // the members, without what the pool has learned about them
+	Safety  func() meta.Safety  // zero while the state cannot be read
+	Cramped func() bool         // the disks of the metadata are so full that new names are refused
+	Event   func(kind, text string, pairs ...any)
 
 	Sessions func() ([]state.Session, error)
 	Reports  func() []PeerReport              // the peers' latest reports in this term
@@ -49,6 +50,7 @@ func (j *Jobs) Jobs() []job.Job {
 		j.copiesJob(),
 		j.orphansJob(),
 		j.pruneJob(),
+		j.trashJob(),
 		{Name: "end of a repair", Every: job.Often, EveryPeer: true, Step: j.reportEnd},
 		{Name: "progress of repair", Every: time.Second, EveryPeer: true, Step: j.measure},
 	}

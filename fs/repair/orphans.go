@@ -23,15 +23,24 @@ type Absent struct{ Session, Unseen uint64 }
 // and not have reported that yet. So one pass only notes an orphan. A later pass deletes it, once every session has
 // sent a report that is newer than the state in which the orphan was noted, and no report lists the file as open.
 //
-// An absent session need not report for files that it has never seen (Keeper.Applied). The list of absent sessions must
-// be newer than the previous pass.
+// An absent session need not report for files that it has never seen (Keeper.Applied), nor for files that
+// were already in the trash at its last report. The list of absent sessions must be newer than the previous pass.
 func (k *Keeper) ReapOrphans(ctx context.Context, words []PeerReport, sessions []uint64, absent ...Absent) error {
 	absent = slices.DeleteFunc(slices.Clone(absent), func(a Absent) bool { return !hasMount(words, a.Session) })
 	sessions = slices.DeleteFunc(slices.Clone(sessions), func(s uint64) bool { return !hasMount(words, s) })
 	k.births.keep(seenByAll(words, sessions, absent), len(absent) > 0)
 	silent, ready := unreported(words, sessions, absent, k.orphansAt)
+	v, err := k.o.View()
+	if err != nil {
+		return err
+	}
+	defer func() { v.Close() }()
 	mayBeOpen := func(ino meta.Ino) bool {
-		return slices.ContainsFunc(silent, func(a Absent) bool { return !k.births.unknownTo(a, ino) })
+		return slices.ContainsFunc(silent, func(a Absent) bool {
+			since, _ := v.NamelessSince(ino) // 0 after an error
+			w, _ := reportOf(words, a.Session)
+			return !k.births.unknownTo(a, ino) && (since == 0 || w.Acked <= since)
+		})
 	}
 	if ready {
 		held := heldIn(words, sessions)
@@ -43,11 +52,12 @@ func (k *Keeper) ReapOrphans(ctx context.Context, words []PeerReport, sessions [
 			}
 		}
 	}
-	v, err := k.o.View()
+	newer, err := k.o.View()
 	if err != nil {
 		return err
 	}
-	defer v.Close()
+	v.Close()
+	v = newer
 	if len(k.orphans) == 0 {
 		if k.orphans, err = k.nextOrphans(v, mayBeOpen); err != nil {
 			return err

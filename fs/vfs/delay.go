@@ -161,14 +161,14 @@ func (f *FS) takeDelayed() (files []closedFile) {
 	return files
 }
 
-// discard drops the bytes of a file that has no name and is not open. It reports whether it did.
+// discard drops the bytes of a file that has no name, is not in the trash and is not open. It reports whether it did.
 func (f *FS) discard(n *node) bool {
 	var st meta.Inode
 	err := f.newest(func(v meta.View) (err error) {
 		st, err = v.Stat(n.ino)
 		return err
 	})
-	if err != nil || st.Nlink > 0 || !n.tryTurn() {
+	if err != nil || !st.Orphan() || !n.tryTurn() {
 		return false
 	}
 	defer n.endTurn()

@@ -24,7 +24,7 @@ type Space struct {
 // Statfs returns the space of the drive under the layout of ino, and its number of inodes. Below a quota, it returns
 // the limits and the usage of that quota.
 func (f *FS) Statfs(_ context.Context, ino meta.Ino) (Space, error) {
-	s := Space{Space: f.o.Space(f.layoutOf(ino)), FreeInodes: 1 << 32} // only space limits the inodes
+	s := Space{Space: f.o.ShownSpace(f.layoutOf(ino)), FreeInodes: 1 << 32} // only space limits the inodes
 	if f.o.CutOff() != nil {
 		s.Free, s.Writable = 0, 0
 	}

@@ -251,6 +251,8 @@ type Options struct {
 	Fragmented   func(ino meta.Ino, off int64)
 	FragmentsMax int // default 1024
 
+	ShownSpace func(placement.Layout) placement.Space // is Space with the trash as free, for Statfs; nil: Space
+
 	// LayoutSet is called after a program has tried to set the layout of a directory; err is nil if it succeeded. It
 	// must not block. nil: no calls.
 	LayoutSet func(c Caller, ino meta.Ino, text string, err error)
@@ -280,6 +282,9 @@ func (o *Options) setDefaults() {
 		o.Space = func(placement.Layout) placement.Space {
 			return placement.Space{Total: 1 << 40, Free: 1 << 40, Writable: 1 << 40}
 		}
+	}
+	if o.ShownSpace == nil {
+		o.ShownSpace = o.Space
 	}
 	size(&o.DirtyBytes, 64<<20)
 	size(&o.FileBytes, o.DirtyBytes/2)

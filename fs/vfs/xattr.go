@@ -9,6 +9,7 @@ import (
 	"dfs/cluster/fault"
 	"dfs/fs/acl"
 	"dfs/fs/meta"
+	"dfs/fs/trash"
 )
 
 // Extended attributes follow the same coherence rules as other attributes. An inode records whether it has any, so a
@@ -173,7 +174,11 @@ func (f *FS) setLayout(ctx context.Context, c Caller, ino meta.Ino, text string)
 	case c.UID != 0 && c.UID != a.Inode.UID:
 		return fault.New("layout", fault.Refused, "inode %d does not belong to user %d", ino, c.UID)
 	}
-	w, err := a.Inode.Layout.With(text)
+	rule, text, err := trash.CutRule(ino, text)
+	w := a.Inode.Layout
+	if err == nil && (rule == nil || text != "") {
+		w, err = w.With(text)
+	}
 	if err != nil {
 		return err
 	}
@@ -183,6 +188,11 @@ func (f *FS) setLayout(ctx context.Context, c Caller, ino meta.Ino, text string)
 	defer f.coh.Hold(true, ino)()
 	if err := f.giveUp(ctx, ino); err != nil { // directories with commit=close are not delegated
 		return err
+	}
+	if rule != nil {
+		if _, err := f.store.Apply(ctx, *rule); err != nil || text == "" {
+			return asStale(err)
+		}
 	}
 	_, err = f.store.Apply(ctx, meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: w, Time: f.now()})
 	return asStale(err)

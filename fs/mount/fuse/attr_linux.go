@@ -79,6 +79,9 @@ func (r *raw) remaining(until time.Duration) time.Duration {
 // is absent.
 func (r *raw) fillEntry(to requester, out *fuse.EntryOut, e *vfs.Entry) {
 	out.NodeId = uint64(e.Inode.Ino)
+	// The kernel refuses new names in a directory that it has removed, for as long as a program is in it. With another
+	// generation it takes the restored directory for a new one.
+	out.Generation += uint64(e.Inode.Restores())
 	out.SetEntryTimeout(r.remaining(e.EntryUntil))
 	if e.Inode.Ino != 0 {
 		fillAttr(&out.Attr, &e.Inode)

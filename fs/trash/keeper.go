@@ -1,0 +1,213 @@
+package trash
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/blockstore/placement"
+	"dfs/cluster"
+	"dfs/cluster/clock"
+	"dfs/cluster/fault"
+	"dfs/fs/meta"
+)
+
+const (
+	stepMax = 1 << 14 // entries that one step drops
+	// entryBytes is what an entry counts for the limit besides its blocks, because every peer stores its metadata.
+	entryBytes = 512
+	// crampedBytes is how much one step drops while a disk with the metadata is nearly full.
+	crampedBytes = 8 << 20
+	expireEvery  = 2 * time.Second
+	wantedFor    = 10 * time.Second // a WantRoom counts for this time
+
+	// After the trash has given way, it waits until the peers have freed the blocks and reported their room. A file that
+	// is still open is not freed, so the wait is limited, and more so while a write waits.
+	reportedAfter    = 2 * time.Second
+	freedWithin      = time.Minute
+	freedWhileWanted = 5 * time.Second
+)
+
+// Keeper drops the entries whose time has come. It runs on the leader.
+type Keeper struct {
+	View    func() (*meta.Image, error)
+	Propose Propose
+	Members func() cluster.View
+	Stuck   func() bool // repair cannot make missing copies
+	Cramped func() bool // the disks of the metadata are so full that new names are refused
+	Event   func(kind, text string, pairs ...any)
+	Now     func() time.Time
+
+	memory
+}
+
+// memory is what a Keeper knows in one term.
+type memory struct {
+	limit    int64 // the last known Limit; 0: none
+	expired  time.Time
+	wantedAt meta.Time // of the last WantRoom
+	wanted   time.Time // when that was first seen
+
+	freeing []meta.Ino // files that have given way, and are not deleted yet
+	gaveWay time.Time
+	freed   time.Time // when the last of them was seen
+}
+
+// Begin forgets earlier terms.
+func (k *Keeper) Begin() { k.memory = memory{} }
+
+// Step drops the entries that are due, and reports whether it has dropped any.
+func (k *Keeper) Step(ctx context.Context) (dropped bool, err error) {
+	now := k.Now()
+	v, err := k.View()
+	if err != nil {
+		return false, err
+	}
+	due, cause, err := k.due(ctx, v, now)
+	v.Close()
+	if err != nil || len(due) == 0 {
+		return false, err
+	}
+	return true, k.Propose.Drop(ctx, due, cause, meta.Time(now.UnixNano()))
+}
+
+func (k *Keeper) due(ctx context.Context, v *meta.Image, now time.Time) ([]meta.Trashed, meta.DropCause, error) {
+	t, err := v.Trash()
+	if err != nil || t.Entries == 0 {
+		return nil, 0, err
+	}
+	if now.Sub(k.expired) >= expireEvery {
+		if list, err := expired(v, now); err != nil || len(list) > 0 {
+			return list, meta.Expired, err
+		}
+		k.expired = now
+	}
+	root, err := v.Stat(meta.Root)
+	if err != nil {
+		return nil, 0, err
+	}
+	members := k.Members()
+	if limit, known := Limit(members, root.Layout); known {
+		k.limit = limit
+	}
+	if excess := t.Bytes() + int64(t.Entries)*entryBytes - k.limit; k.limit > 0 && excess > 0 {
+		list, err := overLimit(ctx, v, excess, k.limit)
+		return list, meta.OverLimit, err
+	}
+	list, err := k.giveWay(ctx, v, t, k.short(members, root.Layout, t, now), now)
+	return list, meta.GaveWay, err
+}
+
+// expired returns entries whose time is over. It skips those that a clock has put into the future.
+func expired(v *meta.Image, now time.Time) (due []meta.Trashed, err error) {
+	keeps, err := v.TrashKeeps()
+	for _, keep := range keeps {
+		after, going := meta.TrashKey{Keep: keep}, true
+		for n := 1; going && err == nil; n = page { // usually the first entry decides
+			var list []meta.Trashed
+			list, err = v.TrashAfter(after, n)
+			going = len(list) == n
+			for _, e := range list {
+				if after = e.Key; e.Expires() <= meta.Time(now.UnixNano()) {
+					due = append(due, e)
+				} else if !clock.Ahead(time.Unix(0, int64(e.Time)), now) {
+					going = false
+					break
+				}
+			}
+			if len(due) >= stepMax {
+				return due, err
+			}
+		}
+	}
+	return due, err
+}
+
+// oldest calls fn for the oldest entries and the bytes of their files, until these add up to the given number.
+func oldest(ctx context.Context, v *meta.Image, bytes int64, fn func(e meta.Trashed, size int64) (more bool)) error {
+	return oldestFirst(ctx, v, func(e meta.Trashed) (bool, error) {
+		st, err := v.Stat(e.Ino)
+		size := int64(0)
+		if st.InTrash() {
+			size = int64(st.Blocks) * blockstore.Size
+		}
+		bytes -= size + entryBytes
+		return err == nil && fn(e, size) && bytes > 0, err
+	})
+}
+
+// overLimit returns the entries to drop if the trash has too many bytes. A file that is larger than the limit must go
+// in any case, so it goes alone, and does not push out the older ones.
+func overLimit(ctx context.Context, v *meta.Image, excess, limit int64) (due []meta.Trashed, err error) {
+	looks := 8 * stepMax
+	err = oldest(ctx, v, excess, func(e meta.Trashed, size int64) bool {
+		if size+entryBytes > limit {
+			due = []meta.Trashed{e}
+			return false
+		}
+		if len(due) < stepMax {
+			due = append(due, e)
+		}
+		looks--
+		return looks > 0
+	})
+	return due, err
+}
+
+// short returns how many bytes should go because space is short.
+func (k *Keeper) short(members cluster.View, root placement.Layout, t meta.Trash, now time.Time) (bytes int64) {
+	if t.WantedAt != k.wantedAt {
+		// A new leader cannot tell a recent op from an old one, except by the proposer's clock.
+		if !k.wanted.IsZero() || now.Sub(time.Unix(0, int64(t.WantedAt))).Abs() < clock.SkewMax {
+			k.wanted = now
+		}
+		k.wantedAt = t.WantedAt
+	}
+	if now.Sub(k.wanted) < wantedFor {
+		bytes = 2 * shortage(members, t.Wanted)
+	}
+	if k.Cramped() {
+		bytes = max(bytes, crampedBytes)
+	}
+	bytes = max(bytes, shortage(members, root))
+	// Repair leaves more room free than programs do. But while a member is away, room may not be its problem.
+	away := slices.ContainsFunc(members.Peers, func(p cluster.Peer) bool { return p.Counts() && !p.Available() })
+	if repair := shortage(placement.KeepFree(members), root); repair > bytes && !away && k.Stuck() {
+		bytes = repair
+	}
+	return bytes
+}
+
+// giveWay returns the oldest entries with so many bytes, unless the last ones are still being freed.
+func (k *Keeper) giveWay(
+	ctx context.Context, v *meta.Image, t meta.Trash, bytes int64, now time.Time,
+) (due []meta.Trashed, err error) {
+	for len(k.freeing) > 0 {
+		k.freed = now
+		if st, err := v.Stat(k.freeing[0]); err == nil && st.Orphan() {
+			break
+		} else if err != nil && fault.KindOf(err) != fault.NotExist {
+			return nil, err
+		}
+		k.freeing = k.freeing[1:]
+	}
+	patience := freedWithin
+	if now.Sub(k.wanted) < wantedFor {
+		patience = freedWhileWanted
+	}
+	if bytes == 0 || now.Sub(k.freed) < reportedAfter && now.Sub(k.gaveWay) < patience {
+		return nil, nil
+	}
+	k.freeing, k.gaveWay = nil, now
+	err = oldest(ctx, v, bytes, func(e meta.Trashed, size int64) bool {
+		if due = append(due, e); size > 0 {
+			k.freeing = append(k.freeing, e.Ino)
+		}
+		return len(due) < stepMax
+	})
+	if now.Sub(time.Unix(0, int64(t.GaveWay))).Abs() > time.Hour {
+		k.Event("trash", "space is short, so the oldest entries of the trash go early")
+	}
+	return due, err
+}

@@ -1,0 +1,140 @@
+package trash
+
+import (
+	"testing"
+	"time"
+
+	"dfs/blockstore/placement"
+	"dfs/cluster"
+	"dfs/fs/meta"
+)
+
+const mib = 1 << 20
+
+// kept is a rig with a Keeper, and three peers of 400 MiB. So the drive has some 600 MiB.
+type kept struct {
+	*rig
+	k       *Keeper
+	members cluster.View
+	cramped bool
+	events  int
+}
+
+func newKept(t *testing.T) *kept {
+	r := &kept{rig: newRig(t)}
+	for _, id := range r.Peers() {
+		r.members.Peers = append(r.members.Peers,
+			cluster.Peer{Member: cluster.Member{ID: id, State: cluster.Alive, Capacity: 400 * mib}, Seen: cluster.Alive})
+	}
+	r.k = &Keeper{View: func() (*meta.Image, error) { return meta.NewView(r.Machine().At(0)), nil }, Propose: r.Apply,
+		Members: func() cluster.View { return r.members }, Now: func() time.Time { return r.now },
+		Stuck: func() bool { return false }, Cramped: func() bool { return r.cramped },
+		Event: func(string, string, ...any) { r.events++ }}
+	return r
+}
+
+// after lets time pass and the Keeper work, and checks what is left.
+func (r *kept) after(d time.Duration, want string) {
+	r.t.Helper()
+	r.now = r.now.Add(d)
+	for dropped := true; dropped; {
+		var err error
+		dropped, err = r.k.Step(r.t.Context())
+		r.must(err)
+	}
+	r.lists(root, "/", want)
+}
+
+// leaveRoom sets the room of each peer, in MiB.
+func (r *kept) leaveRoom(rooms ...int64) {
+	for i, room := range rooms {
+		r.members.Peers[i].Stored = r.members.Peers[i].Capacity - room*mib
+	}
+}
+
+func (r *kept) reap() {
+	orphans, err := r.view().Orphans(0, 100)
+	r.must(err)
+	r.do(meta.Reap{Inos: orphans})
+}
+
+func TestExpiry(t *testing.T) {
+	const day = 24 * time.Hour
+	r := newKept(t)
+	r.make(0, 0o755, "/old", "/ahead", "/a/", "/a/long/", "/a/long/f", "/off/", "/off/f")
+	r.do(meta.SetTrash{Dir: r.stat("/a/long").Ino, Keep: meta.Keep(30 * day / time.Second)})
+	r.do(meta.SetTrash{Dir: r.stat("/off").Ino})
+	r.now = r.now.Add(400 * day)
+	r.remove("/ahead")
+	r.now = r.now.Add(time.Minute - 400*day)
+	r.make(0, 0o644, "/brief")
+	r.remove("/old", "/a", "/brief", "/off/f")
+	r.after(10*time.Minute-3*time.Second, "/a /a/long /a/long/f /ahead /brief /old")
+	r.after(3*time.Second, "/a /a/long /a/long/f /ahead /old")
+	r.after(7*day-11*time.Minute, "/a /a/long /a/long/f /ahead /old")
+	r.after(time.Minute, "/a /a/long /a/long/f /ahead")
+	r.after(23*day, "/ahead")
+}
+
+func TestTrashTakesATenth(t *testing.T) {
+	r := newKept(t)
+	for _, name := range []string{"/1", "/2", "/3"} {
+		r.fill(name, 25)
+	}
+	r.fill("/huge", 100)
+	r.remove("/1", "/2", "/huge")
+	r.after(0, "/1 /2")
+
+	r.k.Begin()
+	r.members.Peers[0].Seen, r.members.Peers[1].Capacity = cluster.Dead, 0
+	r.remove("/3")
+	r.after(0, "/1 /2 /3") // the size of the drive is unknown
+	r.members.Peers[0].Seen, r.members.Peers[1].Capacity = cluster.Alive, 400*mib
+	r.after(0, "/2 /3")
+	if s, _ := r.view().Trash(); s.OverLimit == 0 || s.GaveWay != 0 {
+		t.Errorf("%+v", s)
+	}
+}
+
+func TestTrashGivesWay(t *testing.T) {
+	r := newKept(t)
+	for _, name := range []string{"/1", "/2", "/3", "/4", "/5"} {
+		r.fill(name, 10)
+		r.remove(name)
+	}
+	r.leaveRoom(18, 100, 100)
+	r.after(0, "/1 /2 /3 /4 /5") // two copies still fit
+	r.leaveRoom(18, 18, 100)
+	r.after(0, "/2 /3 /4 /5")
+	r.after(10*time.Second, "/2 /3 /4 /5") // the first is not freed yet
+	r.reap()
+	r.after(time.Second, "/2 /3 /4 /5") // nor is its room reported
+	r.after(reportedAfter, "/3 /4 /5")
+
+	r.reap()
+	r.leaveRoom(18, 100, 100)
+	r.after(time.Second, "/3 /4 /5")
+	r.after(time.Minute, "/3 /4 /5")
+	r.do(meta.WantRoom{Layout: placement.Layout{Copies: 3}, Time: r.time()})
+	r.after(0, "/4 /5")
+	r.reap()
+	r.after(wantedFor, "/4 /5")
+	r.cramped = true
+	r.after(reportedAfter, "/5")
+	if s, _ := r.view().Trash(); s.GaveWay == 0 || r.events != 1 {
+		t.Errorf("%+v, with %d events", s, r.events)
+	}
+}
+
+func TestTrashCountsAsFree(t *testing.T) {
+	r := newKept(t)
+	r.fill("/stays", 30)
+	r.fill("/goes", 30)
+	r.leaveRoom(360, 360, 360)
+	before := placement.SpaceOf(AsFree(r.members, r.view()), placement.Layout{})
+	r.remove("/goes")
+	after := placement.SpaceOf(AsFree(r.members, r.view()), placement.Layout{})
+	if gain := after.Free - before.Free; gain < 29*mib || gain > 30*mib || after.Total-after.Free != 30*mib {
+		t.Errorf("%+v became %+v", before, after)
+	}
+}

@@ -1,0 +1,215 @@
+package trash
+
+import (
+	"context"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"dfs/cluster/fault"
+	"dfs/fs/meta"
+)
+
+// Ask says what to restore. Paths are clean and absolute.
+type Ask struct {
+	Path  string
+	ID    string    // one of the entries with that path; "": the newest
+	To    string    // the new path, or a directory that takes it; "": the old path
+	Since meta.Time // names that were removed earlier stay in the trash
+}
+
+// Plan is the way to restore a file or a tree.
+type Plan struct {
+	Path  string // that it will have
+	Steps []Step // a directory comes before its entries
+	Left  []Left
+}
+
+// Step gives one entry a name.
+type Step struct {
+	Item
+	To meta.Entry
+}
+
+// Left is an entry that stays in the trash, with everything below it.
+type Left struct {
+	Path  string
+	Cause fault.Kind // fault.Exist or Permission
+}
+
+// planner makes one Plan.
+type planner struct {
+	*Bin
+	Plan
+	below map[meta.Ino]map[string]Item // the newest entry of each name in each directory
+}
+
+// Restore plans to bring back the entry at a path, with everything that was removed from it. If the path is a directory
+// in the tree, it plans to bring back everything that was removed below. No step replaces anything.
+//
+// Errors: fault.NotExist (also for an entry that the user may not see), Exist, Permission, NotDir, Invalid.
+func (b *Bin) Restore(ctx context.Context, ask Ask) (Plan, error) {
+	p := planner{Bin: b, below: map[meta.Ino]map[string]Item{}}
+	var top Item
+	fill := false // the newest removal was from a directory that is still in the tree
+	err := b.Each(ctx, ask.Path, func(it Item) error {
+		switch {
+		case it.Time < ask.Since:
+		case it.Path != ask.Path:
+			if p.below[it.Dir] == nil {
+				p.below[it.Dir] = map[string]Item{}
+			}
+			p.below[it.Dir][it.Name] = it
+			fill = fill || it.in.live
+		case ask.ID == "" || ask.ID == ID(it.Key):
+			top, fill = it, false
+		}
+		return nil
+	})
+	switch {
+	case err != nil:
+	case fill && ask.To == "" && ask.ID == "":
+		err = p.fill(ask.Path, top)
+	case top.Ino != 0:
+		err = p.one(top, ask.To)
+	case fill && ask.ID == "":
+		err = fault.Advise(fault.New("restore", fault.Invalid, "the directory %q was not removed", ask.Path),
+			"the same command without --to, or with the path of something that was removed from it")
+	default:
+		err = fault.New("restore", fault.NotExist, "%q is not in the trash", ask.Path)
+	}
+	return p.Plan, err
+}
+
+// fill plans the entries of all directories that are in the tree. older is a removed directory with the same path.
+func (p *planner) fill(at string, older Item) error {
+	if p.Path = at; older.Ino != 0 {
+		p.Left = append(p.Left, Left{older.Path, fault.Exist})
+	}
+	for _, dir := range slices.Sorted(maps.Keys(p.below)) {
+		if !p.dirs[dir].live {
+			continue
+		}
+		if err := p.entriesOf(dir); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// one plans an entry and its tree.
+func (p *planner) one(it Item, to string) (err error) {
+	p.Path = it.Path
+	place := meta.Entry{Name: it.Name}
+	if to == "" {
+		place.Dir, err = p.wayTo(it.Dir)
+	} else {
+		place, err = p.target(it, to)
+	}
+	if err == nil {
+		err = p.step(it, place, p.Path)
+	}
+	if err != nil {
+		return err
+	}
+	return p.entriesOf(it.Ino)
+}
+
+// wayTo returns the directory that will have the path of dir. It plans the removed directories on the way, without
+// their other entries, unless new directories have their names.
+func (p *planner) wayTo(dir meta.Ino) (meta.Ino, error) {
+	e, removed := p.removed[dir]
+	if !removed {
+		if !p.dirs[dir].live {
+			return 0, fault.Advise(fault.New("restore", fault.NotExist, "its directory is gone"), "--to PATH")
+		}
+		return dir, nil
+	}
+	up, err := p.wayTo(e.Dir)
+	if err != nil {
+		return 0, err
+	}
+	if st, err := p.v.Lookup(up, e.Name); err == nil && st.Type == meta.Dir {
+		return st.Ino, nil
+	}
+	it, err := p.item(e)
+	if err != nil {
+		return 0, err
+	}
+	return dir, p.step(it, meta.Entry{Dir: up, Name: e.Name}, it.Path)
+}
+
+// target returns the new name for an entry that shall have the path "to", or go into that directory.
+func (p *planner) target(it Item, to string) (meta.Entry, error) {
+	place, names := meta.Entry{Dir: meta.Root, Name: it.Name}, strings.FieldsFunc(to, func(r rune) bool { return r == '/' })
+	p.Path = path.Join(to, it.Name)
+	for i, name := range names {
+		if d, err := p.directory(place.Dir); err != nil {
+			return place, err
+		} else if !p.has(d.access, maySearch) {
+			return place, fault.New("restore", fault.Permission, "%q", to)
+		}
+		st, err := p.v.Lookup(place.Dir, name)
+		switch {
+		case err == nil && st.Type == meta.Dir:
+			place.Dir = st.Ino
+		case err != nil && fault.KindOf(err) != fault.NotExist:
+			return place, fault.Wrap("restore", err)
+		case i == len(names)-1:
+			place.Name, p.Path = name, to
+		default:
+			return place, fault.Advise(fault.New("restore", fault.NotExist, "there is no directory %q", path.Dir(to)),
+				"create it first")
+		}
+	}
+	return place, nil
+}
+
+// step plans one entry. at is the path of its new name.
+func (p *planner) step(it Item, to meta.Entry, at string) error {
+	in, err := p.directory(to.Dir)
+	if err != nil {
+		return err
+	}
+	ok, err := p.mayTake(it)
+	if ok && it.Type == meta.Dir && to.Dir != it.Dir { // as in a rename, because its ".." changes
+		var own *directory
+		own, err = p.directory(it.Ino)
+		ok = p.has(own.access, mayWrite)
+	}
+	if err != nil {
+		return err
+	}
+	if !ok || !in.reached || !p.has(in.access, mayWrite|maySearch) {
+		return fault.New("restore", fault.Permission, "you may not move %q to %q", it.Path, at)
+	}
+	if in.live {
+		if _, err := p.v.Lookup(to.Dir, to.Name); err == nil {
+			return fault.Advise(fault.New("restore", fault.Exist, "%q, and restoring never overwrites", at),
+				"the same command with --to and a new path")
+		} else if fault.KindOf(err) != fault.NotExist {
+			return err
+		}
+	}
+	p.Steps = append(p.Steps, Step{it, to})
+	return nil
+}
+
+// entriesOf plans everything that was removed from a directory, under the old names.
+func (p *planner) entriesOf(dir meta.Ino) error {
+	for _, name := range slices.Sorted(maps.Keys(p.below[dir])) {
+		it := p.below[dir][name]
+		err := p.step(it, it.Entry, it.Path)
+		switch kind := fault.KindOf(err); {
+		case err == nil && it.Type == meta.Dir:
+			err = p.entriesOf(it.Ino)
+		case kind == fault.Exist || kind == fault.Permission:
+			p.Left, err = append(p.Left, Left{it.Path, kind}), nil
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,78 @@
+package trash
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"dfs/cluster/clock"
+	"dfs/cluster/fault"
+	"dfs/fs/meta"
+)
+
+// Default is the rule of a new drive.
+const Default meta.Keep = 7 * day
+
+const (
+	day     = 24 * 60 * 60
+	keepMax = 3650 * day
+)
+
+// ParseKeep reads "off" or a duration. The error is fault.Invalid.
+func ParseKeep(text string) (meta.Keep, error) {
+	if strings.EqualFold(strings.TrimSpace(text), "off") {
+		return 0, nil
+	}
+	d, err := clock.ParseDuration(text)
+	if err != nil || d > keepMax*time.Second {
+		return 0, fault.New("trash", fault.Invalid, "%q: want off, or a time of up to 3650d, such as 12h or 30d", text)
+	}
+	return meta.Keep((d + time.Second - 1) / time.Second), nil
+}
+
+// KeepText is the inverse of ParseKeep.
+func KeepText(k meta.Keep) string {
+	switch {
+	case k == 0:
+		return "off"
+	case k%day == 0:
+		return fmt.Sprintf("%dd", k/day)
+	case k%3600 == 0:
+		return fmt.Sprintf("%dh", k/3600)
+	case k%60 == 0:
+		return fmt.Sprintf("%dm", k/60)
+	}
+	return fmt.Sprintf("%ds", k)
+}
+
+// CutRule takes the setting "trash" out of the text of a layout for dir. set is nil if there is none; otherwise rest
+// may be empty. The rule is not stored in the layout, which each inode copies. The error is fault.Invalid.
+func CutRule(dir meta.Ino, text string) (set *meta.SetTrash, rest string, err error) {
+	var others []string
+	for part := range strings.SplitSeq(text, ",") {
+		key, value, _ := strings.Cut(part, "=")
+		switch {
+		case strings.TrimSpace(key) != "trash":
+			others = append(others, part)
+			continue
+		case set != nil:
+			return nil, "", fault.New("layout", fault.Invalid, "%q: name each setting once", part)
+		}
+		set = &meta.SetTrash{Dir: dir, Inherit: strings.TrimSpace(value) == "inherit"}
+		if set.Inherit && dir == meta.Root {
+			return nil, "", fault.New("layout", fault.Invalid, "the top of the drive cannot inherit: want off or a time")
+		}
+		if !set.Inherit {
+			if set.Keep, err = ParseKeep(value); err != nil {
+				return nil, "", err
+			}
+		}
+	}
+	return set, strings.Join(others, ","), nil
+}
+
+// Outdated returns the error for a cluster that has no trash yet.
+func Outdated() error {
+	return fault.Advise(fault.New("trash", fault.Unsupported, "all peers must be updated first"),
+		"dfsctl status names the peers that run an older dfs")
+}

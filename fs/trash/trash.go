@@ -1,0 +1,254 @@
+// Package trash decides what happens to the entries of the trash. fs/meta stores them, and carries out the ops.
+//
+//	Bin     the trash as one user sees it: paths, rights, and plans to restore or to empty
+//	Keeper  the leader's work: expiry, the limit of a tenth, and giving way when space is short
+//	Waiter  lets a write wait while the trash gives way
+//
+// An entry names its directory by the inode number, so its path follows later renames of the directories above it.
+// DESIGN.md gives the reasons.
+package trash
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"dfs/cluster/fault"
+	"dfs/fs/acl"
+	"dfs/fs/meta"
+)
+
+// page is the number of entries that are read at once.
+const page = 256
+
+// Rights to directories.
+const (
+	mayRead, mayWrite, maySearch = 4, 2, 1
+
+	sticky = 0o1000
+)
+
+// Bin is the trash in one view of the state, for one user. Its memory grows with the directories of the entries. It is
+// not safe for concurrent use.
+type Bin struct {
+	v       *meta.Image
+	who     acl.Subject
+	removed map[meta.Ino]meta.Trashed // the directories in the trash
+	dirs    map[meta.Ino]*directory
+}
+
+// directory is one that has entries in the trash, or is above such a one.
+type directory struct {
+	path    string // without a slash at its end, so "" for the root
+	live    bool
+	access  acl.File
+	reached bool // the user may search all directories above it
+}
+
+// Item is an entry of the trash with the path that it would get back.
+type Item struct {
+	meta.Trashed
+	Path string
+
+	in *directory
+}
+
+// ID returns a short text that tells an entry from others with the same path.
+func ID(k meta.TrashKey) string {
+	return strconv.FormatUint(k.Index, 36) + "." + strconv.FormatUint(uint64(k.Op), 36)
+}
+
+// ParseID is the inverse of ID, except for the Keep. An empty text is the zero key. The error is fault.Invalid.
+func ParseID(id string) (meta.TrashKey, error) {
+	first, second, _ := strings.Cut(id, ".")
+	index, err1 := strconv.ParseUint(first, 36, 64)
+	op, err2 := strconv.ParseUint(second, 36, 32)
+	if id != "" && (err1 != nil || err2 != nil) {
+		return meta.TrashKey{}, fault.New("trash", fault.Invalid, "%q is no ID of an entry", id)
+	}
+	return meta.TrashKey{Index: index, Op: uint32(op)}, nil
+}
+
+// Open reads the trash of v. The user with the UID 0 has all rights.
+func Open(ctx context.Context, v *meta.Image, who acl.Subject) (*Bin, error) {
+	b := &Bin{v: v, who: who, removed: map[meta.Ino]meta.Trashed{}, dirs: map[meta.Ino]*directory{}}
+	return b, oldestFirst(ctx, v, func(e meta.Trashed) (bool, error) {
+		if e.Type == meta.Dir {
+			b.removed[e.Ino] = e
+		}
+		return true, nil
+	})
+}
+
+// oldestFirst calls fn for the entries of the trash in the order of their removal, until it returns false.
+func oldestFirst(ctx context.Context, v *meta.Image, fn func(meta.Trashed) (more bool, err error)) error {
+	keeps, err := v.TrashKeeps()
+	var queues [][]meta.Trashed // for each Keep its next entries
+	read := func(after meta.TrashKey) {
+		var list []meta.Trashed
+		if list, err = v.TrashAfter(after, page); len(list) > 0 {
+			queues = append(queues, list)
+		}
+		if err == nil && ctx.Err() != nil {
+			err = fault.Because("trash", fault.EndOf(ctx), ctx.Err())
+		}
+	}
+	for i := 0; i < len(keeps) && err == nil; i++ {
+		read(meta.TrashKey{Keep: keeps[i]})
+	}
+	for err == nil && len(queues) > 0 {
+		first := 0
+		for i, q := range queues {
+			if q[0].Key.Compare(queues[first][0].Key) < 0 {
+				first = i
+			}
+		}
+		e := queues[first][0]
+		if more, err := fn(e); err != nil || !more {
+			return err
+		}
+		if queues[first] = queues[first][1:]; len(queues[first]) == 0 {
+			queues = slices.Delete(queues, first, first+1)
+			read(e.Key)
+		}
+	}
+	return err
+}
+
+// Each calls fn for the entries at a path and below it that the user may see, the oldest first. The path is clean and
+// absolute.
+func (b *Bin) Each(ctx context.Context, path string, fn func(Item) error) error {
+	return b.all(ctx, path, func(it Item, visible bool) error {
+		if !visible {
+			return nil
+		}
+		return fn(it)
+	})
+}
+
+// all is Each with the entries that the user may not see.
+func (b *Bin) all(ctx context.Context, path string, fn func(it Item, visible bool) error) error {
+	path = strings.TrimSuffix(path, "/")
+	return oldestFirst(ctx, b.v, func(e meta.Trashed) (bool, error) {
+		it, err := b.item(e)
+		if rest, below := strings.CutPrefix(it.Path, path); err != nil || !below || rest != "" && rest[0] != '/' {
+			return true, err
+		}
+		visible, err := b.maySee(it)
+		if err == nil {
+			err = fn(it, visible)
+		}
+		return true, err
+	})
+}
+
+func (b *Bin) item(e meta.Trashed) (Item, error) {
+	in, err := b.directory(e.Dir)
+	return Item{Trashed: e, Path: in.path + "/" + e.Name, in: in}, err
+}
+
+// directory describes a directory. If it is gone, which takes a wrong clock or damage, it has a path that only root
+// reaches.
+func (b *Bin) directory(ino meta.Ino) (*directory, error) {
+	if d := b.dirs[ino]; d != nil {
+		return d, nil
+	}
+	d := &directory{path: fmt.Sprintf("/(lost directory %d)", ino), reached: b.who.UID == 0}
+	b.dirs[ino] = d
+	st, err := b.v.Stat(ino)
+	if fault.KindOf(err) == fault.NotExist {
+		return d, nil
+	}
+	if err == nil {
+		d.access, err = b.v.Access(st)
+	}
+	e, removed := b.removed[ino]
+	switch d.live = st.Nlink > 0; {
+	case err != nil || !d.live && !removed:
+		return d, err
+	case ino == meta.Root:
+		d.path, d.reached = "", true
+		return d, nil
+	case d.live:
+		if e.Entry, err = b.nameOf(st); err != nil || e.Name == "" {
+			return d, err
+		}
+	}
+	up, err := b.directory(e.Dir)
+	d.path, d.reached = up.path+"/"+e.Name, up.reached && b.has(up.access, maySearch)
+	if removed {
+		d.reached = d.reached && b.has(then(e, up), maySearch)
+	}
+	return d, err
+}
+
+// PathOf returns the path of a directory, for Each.
+func (b *Bin) PathOf(dir meta.Ino) (string, error) {
+	d, err := b.directory(dir)
+	return d.path, err
+}
+
+// nameOf returns the name of a directory in the tree.
+func (b *Bin) nameOf(dir meta.Inode) (meta.Entry, error) {
+	names, _, err := b.v.Names(dir.Ino)
+	if err != nil || len(names) > 0 {
+		return append(names, meta.Entry{})[0], err
+	}
+	for after := meta.Cursor(0); ; { // it has no backlink yet
+		list, err := b.v.Entries(dir.Parent, after, page)
+		for _, e := range list {
+			if after = e.Cursor; e.Inode.Ino == dir.Ino {
+				return meta.Entry{Dir: dir.Parent, Name: e.Name}, nil
+			}
+		}
+		if err != nil || len(list) < page {
+			return meta.Entry{}, err
+		}
+	}
+}
+
+// has reports whether the user has all rights of want. An owner can always get them.
+func (b *Bin) has(f acl.File, want uint32) bool {
+	return b.who.UID == 0 || b.who.UID == f.UID || f.May(b.who, want)
+}
+
+// then returns the owner and the mode that an entry's directory had at the removal, with its present ACL.
+func then(e meta.Trashed, in *directory) acl.File {
+	f := acl.File{UID: e.DirUID, GID: e.DirGID, Mode: e.DirMode}
+	if in.access.List != nil {
+		f.List = slices.Clone(in.access.List).Chmod(e.DirMode)
+	}
+	return f
+}
+
+// had reports whether the user had rights to an entry's directory at the removal, and still has them.
+func (b *Bin) had(it Item, want uint32) bool {
+	return b.who.UID == 0 || it.in.reached && b.has(it.in.access, want) && b.has(then(it.Trashed, it.in), want)
+}
+
+// owns reports whether the entry's file or its directory belongs to the user.
+func (b *Bin) owns(it Item) (bool, error) {
+	if b.who.UID == 0 || b.who.UID == it.DirUID && b.who.UID == it.in.access.UID {
+		return true, nil
+	}
+	st, err := b.v.Stat(it.Ino)
+	return err == nil && st.UID == b.who.UID, err
+}
+
+// maySee reports whether the user could list the name, or could reach it and owns the file.
+func (b *Bin) maySee(it Item) (bool, error) {
+	if listed := b.had(it, mayRead|maySearch); listed || !b.had(it, maySearch) {
+		return listed, nil
+	}
+	return b.owns(it)
+}
+
+// mayTake reports whether the user could have renamed the file.
+func (b *Bin) mayTake(it Item) (bool, error) {
+	if ok := b.had(it, mayWrite|maySearch); !ok || (it.DirMode|it.in.access.Mode)&sticky == 0 {
+		return ok, nil
+	}
+	return b.owns(it)
+}

@@ -1,0 +1,147 @@
+package trash
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"dfs/cluster/fault"
+	"dfs/fs/meta"
+)
+
+func TestTreeComesBack(t *testing.T) {
+	r := newRig(t)
+	r.make(7, 0o750, "/a/", "/a/b/", "/a/b/f", "/a/g", "/ab")
+	r.remove("/a/g")
+	r.make(7, 0o600, "/a/g")
+	r.do(meta.Link{Ino: r.stat("/a/g").Ino, Dir: r.stat("/a/b").Ino, Name: "link"})
+	g := r.stat("/a/g")
+	r.remove("/a", "/ab")
+	r.lists(root, "/a", "/a /a/b /a/b/f /a/b/link /a/g /a/g")
+
+	_, err := r.restore(root, Ask{Path: "/a/b/f"})
+	r.must(err)
+	r.lists(root, "/", "/a/b/link /a/g /a/g /ab")
+	_, err = r.restore(root, Ask{Path: "/a"})
+	r.must(err)
+	if a, b := r.stat("/a/g"), r.stat("/a/b/link"); a.Ino != g.Ino || b.Ino != g.Ino || a.Nlink != 2 {
+		t.Errorf("%+v and %+v, want %+v", a, b, g)
+	}
+	if st := r.stat("/a/b"); st.UID != 7 || st.Mode != 0o750 {
+		t.Errorf("%+v", st)
+	}
+	r.do(meta.Rename{OldDir: meta.Root, OldName: "a", NewDir: meta.Root, NewName: "moved"})
+	r.lists(root, "/moved", "/moved/g")
+}
+
+func TestRestoringNeverOverwrites(t *testing.T) {
+	r := newRig(t)
+	r.make(0, 0o755, "/d/", "/d/f", "/d/g", "/into/")
+	first := r.stat("/d/f").Ino
+	r.remove("/d")
+	r.make(0, 0o755, "/d/", "/d/f")
+	for _, c := range []struct {
+		ask  Ask
+		kind fault.Kind
+		path string
+	}{
+		{Ask{Path: "/d"}, fault.Exist, ""},
+		{Ask{Path: "/d/f"}, fault.Exist, ""},
+		{Ask{Path: "/d/g", To: "/d/f"}, fault.Exist, ""},
+		{Ask{Path: "/d/g", To: "/no/g"}, fault.NotExist, ""},
+		{Ask{Path: "/d/g", ID: "1.1"}, fault.NotExist, ""},
+		{Ask{Path: "/d/g", Since: r.time() + 1}, fault.NotExist, ""},
+		{Ask{Path: "/d/h"}, fault.NotExist, ""},
+		{Ask{Path: "/d/g"}, 0, "/d/g"},
+		{Ask{Path: "/d", To: "/into"}, 0, "/into/d"},
+	} {
+		p, err := r.restore(root, c.ask)
+		if c.kind == 0 && (err != nil || p.Path != c.path || r.stat(c.path).Ino == 0) ||
+			c.kind != 0 && !errors.Is(err, c.kind) {
+			t.Errorf("%+v: %+v, %v", c.ask, p, err)
+		}
+	}
+	if r.stat("/into/d/f").Ino != first {
+		t.Error("the directory came without its file")
+	}
+	r.remove("/d/f")
+	r.make(0, 0o644, "/d/f")
+	if p, err := r.restore(root, Ask{Path: "/d"}); err != nil || !slices.Equal(p.Left, []Left{{"/d/f", fault.Exist}}) {
+		t.Errorf("%+v, %v", p, err)
+	}
+}
+
+func TestUsersGetOnlyWhatTheyHadTheRightTo(t *testing.T) {
+	r := newRig(t)
+	r.make(0, 0o1777, "/tmp/")
+	r.make(0, 0o1733, "/box/")
+	r.make(7, 0o700, "/private/", "/opened/")
+	r.make(7, 0o755, "/public/", "/private/in/", "/private/in/f", "/opened/f", "/public/f", "/tmp/7", "/box/7")
+	r.make(8, 0o755, "/tmp/8", "/box/8", "/eight/")
+	r.make(8, 0o1777, "/tmp/both/", "/tmp/both/8")
+	r.make(0, 0o700, "/tmp/both/root/", "/tmp/both/root/f")
+	r.remove("/private/in", "/opened/f", "/public/f", "/tmp/7", "/tmp/8", "/box/7", "/box/8", "/tmp/both")
+	r.do(meta.SetAttr{Ino: r.stat("/opened").Ino, Mask: meta.SetMode, Mode: 0o777})
+	r.lists(user(8), "/", "/box/8 /public/f /tmp/7 /tmp/8 /tmp/both /tmp/both/8 /tmp/both/root")
+
+	for ask, kind := range map[Ask]fault.Kind{
+		{Path: "/private/in/f"}:            fault.NotExist,
+		{Path: "/opened/f"}:                fault.NotExist,
+		{Path: "/box/7"}:                   fault.NotExist,
+		{Path: "/public/f"}:                fault.Permission,
+		{Path: "/public/f", To: "/eight"}:  fault.Permission,
+		{Path: "/tmp/7", To: "/eight"}:     fault.Permission,
+		{Path: "/tmp/8", To: "/public"}:    fault.Permission,
+		{Path: "/tmp/8", To: "/private/x"}: fault.Permission,
+	} {
+		if _, err := r.restore(user(8), ask); !errors.Is(err, kind) {
+			t.Errorf("%+v: %v, want %v", ask, err, kind)
+		}
+	}
+	_, err := r.restore(user(8), Ask{Path: "/tmp/8", To: "/eight"})
+	r.must(err)
+
+	drop, left, err := r.bin(user(8)).Empty(t.Context(), "/")
+	r.must(errors.Join(err, Propose(r.Apply).Drop(t.Context(), drop, meta.Emptied, r.time())))
+	if left != 4 {
+		t.Errorf("%d entries are left", left)
+	}
+	r.lists(root, "/tmp", "/tmp/7 /tmp/both /tmp/both/root /tmp/both/root/f")
+	r.lists(root, "/box", "/box/7")
+}
+
+func TestEntriesComeInTheOrderOfTheirRemoval(t *testing.T) {
+	r := newRig(t)
+	var want, got []string
+	for i := range 3 * page {
+		want = append(want, fmt.Sprint("/", i))
+		r.make(0, 0o644, want[i])
+		r.now = r.now.Add(time.Duration(i%2) * time.Hour)
+		r.remove(want[i])
+	}
+	r.must(r.bin(root).Each(t.Context(), "/", func(it Item) error {
+		key, err := ParseID(ID(it.Key))
+		if got = append(got, it.Path); key.Compare(it.Key) != 0 {
+			t.Errorf("%+v became %+v", it.Key, key)
+		}
+		return err
+	}))
+	if !slices.Equal(got, want) {
+		t.Error(got)
+	}
+}
+
+func TestRulesInLayouts(t *testing.T) {
+	for text, want := range map[string]string{
+		"trash=30d": "30d ", "trash = 1 Week": "7d ", "trash=OFF": "off ", "trash=0": "off ", "trash=90s": "90s ",
+		"copies=3, trash=36h,unit=4K": "36h copies=3,unit=4K",
+		"trash":                       "", "trash=7": "", "trash=-1d": "", "trash=9999w": "", "trash=1d,trash=2d": "", "trash=inherit": "",
+	} {
+		set, rest, err := CutRule(meta.Root, text)
+		if want == "" && !errors.Is(err, fault.Invalid) || want != "" && (err != nil || KeepText(set.Keep)+" "+rest != want) {
+			t.Errorf("%q: %+v, %q, %v", text, set, rest, err)
+		}
+	}
+}
