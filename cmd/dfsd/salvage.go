@@ -37,6 +37,7 @@ that list in DIR. The exit code is then 6.`,
 	from := cli.Path(f, "metadata-from", "", "use only the metadata of this DATA, or of a directory in its aside/")
 	asks := f.Bool("unlock", false, "ask for the passphrase of each locked identity; an empty one skips it")
 	files := f.StringArray("unlock-file", nil, "a key file of locked identities; may be repeated")
+	trash := f.Bool("trash", false, "also copy the files of the trash, into dfs-salvage.trash")
 	asJSON := f.Bool("json", false, "as JSON")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if *to == "" {
@@ -55,7 +56,7 @@ that list in DIR. The exit code is then 6.`,
 			lines.terminal = isTerminal(f)
 		}
 		r, err := salvage.Run(c.Context(), salvage.Options{Data: args, To: *to, Only: *only, MetadataFrom: *from,
-			Parts: node.StateParts(), Unlock: keys.unlock, Progress: lines.show})
+			Parts: node.StateParts(), Unlock: keys.unlock, Progress: lines.show, Trash: *trash})
 		if lines.end(); err != nil {
 			return err
 		}

@@ -34,6 +34,8 @@ type Options struct {
 	To   string   // a new or empty directory
 	Only string   // a directory of the drive; "": all of it
 
+	Trash bool // also copy the files that only the trash has
+
 	// MetadataFrom is the only directory whose log, state, checkpoint and journal are used: one of Data, or a directory
 	// in its aside/. "": those of all peers of the newest epoch.
 	MetadataFrom string
@@ -130,6 +132,9 @@ func (r *run) copyAll(ctx context.Context) (root attributes, err error) {
 	if c.total, err = d.measure(ctx, top.Ino, map[meta.Ino]bool{}); err != nil {
 		return root, err
 	}
+	if err := c.measureTrash(ctx); err != nil {
+		return root, err
+	}
 	if c.blocks, err = r.openBlocks(ctx, m, d); err != nil {
 		return root, err
 	}
@@ -142,6 +147,9 @@ func (r *run) copyAll(ctx context.Context) (root attributes, err error) {
 	d.beginWalk(top.Ino)
 	if err = c.directory(ctx, top.Ino, "", "."); err == nil && d.gaps != nil && top.Ino == meta.Root {
 		err = c.nameless(ctx)
+	}
+	if err == nil && r.o.Trash {
+		err = c.trash(ctx)
 	}
 	if err != nil {
 		return root, err

@@ -1,0 +1,86 @@
+package salvage
+
+import (
+	"context"
+	"path"
+	"strings"
+
+	"dfs/blockstore"
+	"dfs/fs/acl"
+	"dfs/fs/meta"
+	"dfs/fs/trash"
+)
+
+// trashName is the directory of the target that has the files of the trash.
+const trashName = "dfs-salvage.trash"
+
+// eachInTrash calls fn for everything but directories that was removed below Options.Only, and is not in the tree under
+// another name. The path is relative to that directory.
+func (c *copier) eachInTrash(ctx context.Context, fn func(it trash.Item, path string, st meta.Inode) error) error {
+	v, top := c.drive.view, path.Join("/", c.o.Only)
+	var err error
+	if c.drive.gaps.during(func() {
+		var b *trash.Bin
+		if b, err = trash.Open(ctx, v, acl.Subject{}); err != nil {
+			return
+		}
+		err = b.Each(ctx, top, func(it trash.Item) error {
+			st := c.drive.stat(it.Ino, 0)
+			if it.Type == meta.Dir || it.Path == top || st.Nlink > 0 {
+				return nil
+			}
+			return fn(it, strings.TrimPrefix(it.Path[len(top):], "/"), st)
+		})
+	}) && c.o.Trash && c.to.begun {
+		c.report.doubt("files of the trash may be missing, because %s", inGap)
+	}
+	return err
+}
+
+// measureTrash adds the trash to the bytes to copy. If it is not wanted, the report says how to get it.
+func (c *copier) measureTrash(ctx context.Context) error {
+	files, bytes := 0, int64(0)
+	err := c.eachInTrash(ctx, func(_ trash.Item, _ string, st meta.Inode) error {
+		files, bytes = files+1, bytes+min(int64(st.Blocks)*blockstore.Size, st.Size)
+		return nil
+	})
+	switch {
+	case c.o.Trash:
+		c.total += bytes
+		return err
+	case files > 0:
+		c.report.note("the trash has removed files (%d), which only --trash copies", files)
+	}
+	return nil // damage in the trash must not keep the other files from being saved
+}
+
+// trash copies the files of the trash under their old paths. Each name gets the ID of its entry, because a path may
+// have several. The directories are private, because those in the trash may have had other rights each time.
+func (c *copier) trash(ctx context.Context) error {
+	made := map[string]string{} // directories in the target, by their paths in the trash
+	var directory func(rel string, ino meta.Ino) (string, error)
+	directory = func(rel string, ino meta.Ino) (to string, err error) {
+		if to = made[rel]; to != "" {
+			return to, nil
+		}
+		at := place{dir: ".", name: trashName, ino: ino}
+		if rel != "." {
+			if at.dir, err = directory(path.Dir(rel), ino); err != nil {
+				return "", err
+			}
+			at.name = path.Base(rel)
+		}
+		made[rel], err = c.to.put(at, c.to.mkdir)
+		return made[rel], err
+	}
+	return c.eachInTrash(ctx, func(it trash.Item, rel string, st meta.Inode) error {
+		dir, err := directory(path.Dir(rel), it.Dir)
+		if err != nil {
+			return c.failed(Loss{Path: printable(it.Path) + " (in the trash)"}, err)
+		}
+		name := it.Name[:min(len(it.Name), meta.NameMax-32)] + "@" + trash.ID(it.Key)
+		changed := c.report.Changed // a removal is no change of the files that the report speaks of
+		defer func() { c.report.Changed = changed }()
+		return c.entry(ctx, st, "/"+rel+" (in the trash)", place{dir: dir, name: name, ino: it.Ino})
+	})
+}
