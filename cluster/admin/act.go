@@ -37,6 +37,8 @@ func actOf(verb string, q question) (a act, ok bool) {
 		return q.Backup.act()
 	case "createsnapshot", "deletesnapshots", "schedule":
 		a = snapshotAct(verb, q)
+	case "trash-restore", "trash-empty":
+		return trashAct(verb, q.Trash)
 	case "evict":
 		a = act{what: "session evict", on: q.Text}
 	case "leave":

@@ -79,6 +79,7 @@ type Status struct {
 	Self         SelfStatus    `json:"self"`
 	Peers        []PeerStatus  `json:"peers"`
 	Repair       RepairStatus  `json:"repair"`
+	Trash        TrashStatus   `json:"trash"`
 	Rebalance    Balancing     `json:"rebalance"`
 	Encryption   Encryption    `json:"encryption"`
 	FullQuotas   int           `json:"full_quotas"`   // directories; see DirQuota.Full
@@ -184,7 +185,8 @@ type Layout struct {
 	Zones      int    `json:"zones"`
 	Data       int    `json:"data"`
 	Parity     int    `json:"parity"`
-	Text       string `json:"text,omitempty"` // in the syntax of `layout set`
+	Text       string `json:"text,omitempty"`  // in the syntax of `layout set`
+	Trash      string `json:"trash,omitempty"` // of a directory: how long removed files are kept, or "off"
 	// for people: the part of the layout that the current peers cannot satisfy
 	Note string `json:"note,omitempty"`
 }

@@ -32,6 +32,7 @@ type question struct {
 	Text    string        `json:"text,omitempty"` // a layout, a token id, or a condition to wait for
 	From    int64         `json:"from,omitempty"` // for where: an offset
 	Token   *TokenAsk     `json:"token,omitempty"`
+	Trash   *TrashAsk     `json:"trash,omitempty"`
 	Quick   bool          `json:"quick,omitempty"` // for fsck
 	Top     int           `json:"top,omitempty"`   // for du
 	Watch   *WatchAsk     `json:"watch,omitempty"`
@@ -118,6 +119,10 @@ func (c *control) verbs() map[string]func(context.Context, question) (any, error
 			return withSchema(n.CreateToken(ctx, *q.Token))
 		},
 		"quotas": c.quotas, "setquota": c.setQuota,
+		"trash-list":    trashVerb(n, Trasher.ListTrash),
+		"trash-restore": trashVerb(n, Trasher.RestoreTrash),
+		"trash-empty":   trashVerb(n, Trasher.EmptyTrash),
+
 		"tokens":  func(ctx context.Context, _ question) (any, error) { return n.Tokens(ctx) },
 		"revoke":  func(ctx context.Context, q question) (any, error) { return nil, n.RevokeToken(ctx, q.Text) },
 		"durable": func(ctx context.Context, q question) (any, error) { return n.Durable(ctx, string(q.Path)) },

@@ -81,6 +81,8 @@ type DamagedFile struct {
 	Name   []byte         `json:"path_bytes,omitempty"` // the path itself, if it is not UTF-8
 	Ino    uint64         `json:"ino"`
 	Ranges []DamagedRange `json:"ranges"`
+
+	InTrash bool `json:"in_trash,omitempty"` // it was removed from this path
 }
 
 // DamagedRange is a range of unreadable blocks. State is damaged (no good replica is left; overwriting heals it) or

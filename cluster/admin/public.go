@@ -42,7 +42,8 @@ var (
 	// for files that belong to the user
 	fileVerbs = []string{"where", "stat", "layout", "quotas", "locks", "users", "durable", "wait"}
 	// the node checks the rights of the Caller itself
-	checkedVerbs = []string{"snapshots", "findinsnapshot", "diffsnapshots", "du", "watch"}
+	checkedVerbs = []string{"snapshots", "findinsnapshot", "diffsnapshots", "du", "watch",
+		"trash-list", "trash-restore", "trash-empty"}
 )
 
 // staleAfter is the age from which a public socket that nobody serves is removed. Killed daemons leave them.

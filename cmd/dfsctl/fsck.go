@@ -64,6 +64,9 @@ func fsckText(w io.Writer, doc admin.Fsck) {
 	fmt.Fprintln(w, "FILE\tOFFSET\tBYTES\tSTATE")
 	for _, f := range doc.Damaged {
 		for _, r := range f.Ranges {
+			if f.InTrash {
+				r.State += ", in the trash"
+			}
 			fmt.Fprintf(w, "%q\t%d\t%d\t%s\n", f.Path, r.Offset, r.Bytes, r.State)
 		}
 	}

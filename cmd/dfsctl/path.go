@@ -115,7 +115,8 @@ Existing ones follow a new number of copies or shards, unless it was set for the
 when it has not changed for an hour, or at once by "dfsctl layout convert".
 
   copies=N|auto  policy=balanced|least-stored|lowest-latency|local-first  unit=512..4M  zones=N  commit=close|auto
-  ec=DATA+PARITY  erasure coding: any PARITY peers may fail. A file is converted when it has not changed for an hour`,
+  ec=DATA+PARITY  erasure coding: any PARITY peers may fail. A file is converted when it has not changed for an hour
+  trash=TIME|off|inherit  how long files that are removed from now on, in PATH and below, can be had back`,
 		Example: "  dfsctl layout set ~/dfs/photos copies=3,policy=least-stored",
 		Args:    cobra.ExactArgs(2),
 	}

@@ -134,6 +134,7 @@ func statusText(w io.Writer, st admin.Status) {
 		fmt.Fprintln(w, "; disks are encrypted")
 	}
 	snapshotsText(w, st.Snapshots)
+	trashText(w, st.Trash, time.Now())
 	privateKeysText(w, st)
 }
 

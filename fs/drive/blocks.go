@@ -2,21 +2,27 @@ package drive
 
 import (
 	"context"
+	"errors"
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
 	"dfs/blockstore/pool"
 	"dfs/cluster"
+	"dfs/cluster/fault"
 	"dfs/fs/extent"
+	"dfs/fs/trash"
 	"dfs/fs/vfs"
 )
 
 // Blocks adapts the pool for the file system. It turns spans into extents.
-type Blocks struct{ *pool.Pool }
+type Blocks struct {
+	*pool.Pool
+	Store *Store
+}
 
 var _ vfs.Blocks = Blocks{}
 
-// Write implements vfs.Blocks.
+// Write implements vfs.Blocks. If the drive is full, it waits while the trash gives way.
 func (d Blocks) Write(ctx context.Context, p []byte, n blockstore.Note, w placement.Layout, hard bool) ([]extent.Extent,
 	error) {
 	write := d.Pool.WriteStrict
@@ -24,6 +30,12 @@ func (d Blocks) Write(ctx context.Context, p []byte, n blockstore.Note, w placem
 		write = d.Pool.WriteSynced
 	}
 	pieces, err := write(ctx, p, n, w)
+	if errors.Is(err, fault.NoSpace) {
+		room := trash.Waiter{State: d.Store.Trash, Propose: d.Store.ApplyUnreleased, Layout: w}
+		for errors.Is(err, fault.NoSpace) && room.Await(ctx) {
+			pieces, err = write(ctx, p, n, w)
+		}
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -51,6 +51,7 @@ func runWith(m *testing.M, programs string) int {
 	bin = programs
 	runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + forksMax)
 	os.Setenv("DFS_NO_BEACON", "true") // tests announce nothing on the machine's own networks
+	os.Setenv("DFS_TRASH", "off")      // most tests expect that removed files free their space; see Options.Trash
 	testenv.DefaultSignals()
 	return m.Run()
 }

@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -45,6 +46,7 @@ type Options struct {
 	Args   []string           // flags for the first start of each peer, added to the harness's
 	Zones  []string           // of the first peers
 	Copies int                // 0: auto
+	Trash  bool               // the cluster has the trash, as it has by default outside tests
 	From   string             // directory of the programs that the peers run, see Peer.From
 	Net    bool               // gives each peer a network namespace, see Net
 	Far    bool               // with Net: packets can be delayed and lost, see Cluster.Distance
@@ -180,6 +182,9 @@ func (p *Peer) start(token string, args ...string) {
 	defer log.Close()
 	cmd := exec.Command(p.program("dfsd"), args...)
 	cmd.Env = append(os.Environ(), p.c.o.Env...)
+	if p.c.o.Trash {
+		cmd.Env = slices.DeleteFunc(cmd.Env, func(v string) bool { return v == "DFS_TRASH=off" })
+	}
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(token+"\n"), log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	begin := cmd.Start

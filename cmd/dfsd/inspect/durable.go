@@ -25,8 +25,15 @@ func (in *Inspector) Durable(ctx context.Context, path string) (ok bool, err err
 		members := in.Roster.View()
 		d := durability{Inspector: in, v: v, members: members, judge: placement.JudgeOf(members),
 			hints: in.Roster.AllHints()}
-		ok, err = d.below(ctx, i)
-		return err
+		if ok, err = d.below(ctx, i); err != nil || !ok {
+			return err
+		}
+		return filesInTrash(ctx, v, i, func(_ string, st meta.Inode) (err error) {
+			if ok {
+				ok, err = d.below(ctx, st)
+			}
+			return err
+		})
 	})
 	return ok, err
 }

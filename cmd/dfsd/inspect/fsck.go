@@ -41,7 +41,35 @@ func (in *Inspector) Fsck(ctx context.Context, where string, quick bool) (admin.
 	if err == nil {
 		err = f.shadows(ctx, top)
 	}
+	if err == nil {
+		err = f.trash(ctx, top)
+	}
 	return f.out, err
+}
+
+// trash checks the files that were removed below a directory, and that only the trash keeps.
+func (f *fsck) trash(ctx context.Context, dir meta.Inode) error {
+	var paths []string
+	var inos []meta.Ino
+	v := f.in.Store.Image(0)
+	err := filesInTrash(ctx, v, dir, func(path string, st meta.Inode) error {
+		paths, inos = append(paths, path), append(inos, st.Ino)
+		return nil
+	})
+	v.Close()
+	for i := 0; i < len(inos) && err == nil; i++ {
+		v := f.in.Store.Image(0)
+		st, gone := v.Stat(inos[i])
+		v.Close()
+		before := len(f.out.Damaged)
+		if err = ignoreNotExist(gone); gone == nil {
+			err = f.file(ctx, paths[i], st)
+		}
+		if len(f.out.Damaged) > before {
+			f.out.Damaged[before].InTrash = true
+		}
+	}
+	return err
 }
 
 // walk checks all files below a name. No view is open while stores are asked.

@@ -14,6 +14,7 @@ import (
 	"dfs/cluster/fault"
 	"dfs/fs/meta"
 	"dfs/fs/rewrite"
+	"dfs/fs/trash"
 )
 
 var _ admin.Striper = (*Inspector)(nil)
@@ -70,7 +71,11 @@ func (in *Inspector) PlanLayout(ctx context.Context, path, text string) (admin.L
 	if err != nil {
 		return admin.LayoutPlan{}, err
 	}
-	w, err := top.Layout.With(text)
+	rule, text, err := trash.CutRule(top.Ino, text)
+	w := top.Layout
+	if err == nil && (rule == nil || text != "") {
+		w, err = w.With(text)
+	}
 	if err != nil {
 		return admin.LayoutPlan{}, err
 	}

@@ -21,6 +21,7 @@ import (
 	"dfs/cluster/level"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/fs/trash"
 	"dfs/fs/upkeep"
 )
 
@@ -202,9 +203,9 @@ func peerCount(n int) string {
 
 // Layout implements admin.Node.
 func (in *Inspector) Layout(ctx context.Context, path string) (l admin.Layout, err error) {
-	err = in.At(ctx, path, func(_ *meta.Image, i meta.Inode) error {
+	err = in.At(ctx, path, func(v *meta.Image, i meta.Inode) error {
 		l = in.layoutOf(i.Layout)
-		return nil
+		return addTrashRule(&l, v, i)
 	})
 	return l, err
 }
@@ -213,22 +214,39 @@ func (in *Inspector) Layout(ctx context.Context, path string) (l admin.Layout, e
 // number of copies or shards: see meta.Relayout.
 func (in *Inspector) SetLayout(ctx context.Context, path, text string) (admin.Layout, error) {
 	var set meta.SetAttr
+	var rule *meta.SetTrash
 	var was placement.Redundancy
+	rest := text
 	err := in.At(ctx, path, func(_ *meta.Image, i meta.Inode) (err error) {
 		if i.Type != meta.Dir {
 			return fault.New(path, fault.NotDir,
 				"a layout is a directory's, for the files in it")
 		}
 		set = meta.SetAttr{Ino: i.Ino, Mask: meta.SetLayout, Time: meta.Time(time.Now().UnixNano())}
-		set.Layout, err = i.Layout.With(text)
-		was = i.Layout.Redundancy()
+		was, set.Layout = i.Layout.Redundancy(), i.Layout
+		if rule, rest, err = trash.CutRule(i.Ino, text); err == nil && (rule == nil || rest != "") {
+			set.Layout, err = i.Layout.With(rest)
+		}
 		return err
 	})
+	if err == nil && rule != nil {
+		err = in.setTrashRule(ctx, *rule)
+	}
+	if err == nil && rest != "" {
+		_, err = in.setAttr(ctx, set)
+	}
 	if err != nil {
 		return admin.Layout{}, err
 	}
-	r, err := in.setAttr(ctx, set)
-	l := in.layoutOf(r.Inode.Layout)
+	l := in.layoutOf(set.Layout)
+	v := in.Store.Image(0)
+	defer v.Close()
+	if dir, gone := v.Stat(set.Ino); gone == nil {
+		err = addTrashRule(&l, v, dir)
+	}
+	if rule != nil && !strings.Contains(l.Text, "trash=") {
+		l.Text += ",trash=" + l.Trash
+	}
 	if was != set.Layout.Redundancy() && in.Machine.Level() < level.Relayouts {
 		l.Note = strings.TrimPrefix(l.Note+
 			"; some peers run an older dfs: what is there already keeps its layout until "+

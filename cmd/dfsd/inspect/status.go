@@ -126,6 +126,7 @@ func (o *Observer) Status(context.Context) (admin.Status, error) {
 	}
 	o.Absences.Describe(s.Peers)
 	s.Repair.DoneBytes, s.Repair.SecondsLeft = o.Repairs.Progress.Estimate()
+	s.Trash = o.trashStatus(v)
 	s.Rebalance = o.Balancer.Progress()
 	s.Backups = o.Backups.BackupStatus()
 	s.Encryption = o.Encrypter.Progress()

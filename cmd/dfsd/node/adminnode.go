@@ -37,6 +37,7 @@ var (
 	_ admin.Maintainer  = (*Node)(nil)
 	_ admin.Neighbour   = (*Node)(nil)
 	_ admin.Pager       = (*Node)(nil)
+	_ admin.Trasher     = (*Node)(nil)
 	_ admin.Striper     = (*Node)(nil)
 	_ admin.Snapshotter = (*Node)(nil)
 	_ admin.QuotaKeeper = (*Node)(nil)

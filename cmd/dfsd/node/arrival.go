@@ -137,6 +137,9 @@ func (a *arrival) create(ctx context.Context) error {
 	if _, err := a.store.Apply(ctx, root); err != nil {
 		return err
 	}
+	if err := a.store.BeginTrash(ctx, a.cfg.Trash); err != nil {
+		return err
+	}
 	if a.cfg.Copies > 0 {
 		set := meta.SetAttr{Ino: meta.Root, Mask: meta.SetLayout, Time: root.Time}
 		set.Layout.Copies = uint8(a.cfg.Copies)

@@ -45,6 +45,7 @@ import (
 	"dfs/cmd/dfsd/inspect"
 	"dfs/cmd/dfsd/planehost"
 	"dfs/fs/drive"
+	"dfs/fs/meta"
 	"dfs/fs/repair"
 	"dfs/fs/rewrite"
 	"dfs/fs/upkeep"
@@ -64,8 +65,9 @@ type Config struct {
 	// Bytes offered to the cluster; 0: 90 % of the disk's free bytes and those that the peer already uses.
 	Capacity   int64
 	Zone       string
-	Copies     int    // copies in the root's layout of a new cluster; 0: auto
-	Token      string // join with this token; "": start or create
+	Copies     int       // copies in the root's layout of a new cluster; 0: auto
+	Trash      meta.Keep // how long a new cluster keeps removed files; 0: it has no trash
+	Token      string    // join with this token; "": start or create
 	AllowOther bool
 	WhenCutOff string // wait, fail or read; "" fail
 	CutOff     time.Duration

@@ -190,7 +190,9 @@ func (n *Node) openFiles() (err error) {
 	if drive.WhenCutOff(n.cfg.WhenCutOff) == coherence.Wait {
 		o.FlushTimeout = drive.Forever
 	}
-	n.mounted.FS = vfs.New(n.mounted.Delegations, drive.Blocks{Pool: n.pool}, n.mounted.Delegations, o)
+	o.ShownSpace = func(w placement.Layout) placement.Space { return n.store.SpaceWithoutTrash(n.pool.View(), w) }
+	blocks := drive.Blocks{Pool: n.pool, Store: n.store}
+	n.mounted.FS = vfs.New(n.mounted.Delegations, blocks, n.mounted.Delegations, o)
 	n.Membership.Flush = func(ctx context.Context) { n.mounted.FS.FlushAll(ctx) }
 	return nil
 }

@@ -24,7 +24,9 @@ import (
 
 	"dfs/blockstore/disk"
 	"dfs/cluster/fault"
+	"dfs/fs/meta"
 	"dfs/fs/mount"
+	"dfs/fs/trash"
 )
 
 // Config is the resolved configuration of one peer. It travels as JSON from `dfsd up` to the daemon it starts.
@@ -41,6 +43,7 @@ type Config struct {
 	Capacity    int64         // bytes offered; 0: the free space of Data's disk, less a reserve
 	Zone        string        // "" is a zone like any other
 	Copies      int           // of the root's layout; 0 is auto. Only the peer that creates the cluster is asked
+	Trash       meta.Keep     // how long removed files are kept; likewise
 	HTTP        string        // HOST:PORT of status page and metrics, or "off"
 	Plane       string        // HOST:PORT of the sidecar, or "off"
 	PlaneOpen   bool          // clients of the sidecar's port need no token
@@ -90,6 +93,8 @@ var settings = []setting{
 	{name: "zone", usage: "failure zone of this peer, such as a room or a site",
 		set: func(c *Config, s string) error { c.Zone = s; return nil }},
 	{name: "copies", text: "0", usage: "copies of each file (0: as many as peers, at most 2)", set: setCopies},
+	{name: "trash", text: trash.KeepText(trash.Default), usage: "how long a new cluster keeps removed files, or off",
+		set: func(c *Config, s string) (err error) { c.Trash, err = trash.ParseKeep(s); return err }},
 	{name: "http", text: "127.0.0.1:7420", usage: "HOST:PORT of status page and metrics, or off",
 		set: toAddress(true, func(c *Config) *string { return &c.HTTP })},
 	{name: "plane", text: "127.0.0.1:9000", usage: "HOST:PORT of the JSON protocol, or off for no control plane",

@@ -1,0 +1,162 @@
+package admin
+
+import (
+	"context"
+	"time"
+
+	"dfs/cluster/fault"
+)
+
+// Trasher is implemented by nodes that have a trash. Each method acts with the rights of the Caller, and returns
+// fault.Unsupported while the cluster has older peers.
+type Trasher interface {
+	// ListTrash returns the entries at Path and below it, the newest first. It uses Limit, Before and Shallow.
+	ListTrash(ctx context.Context, ask TrashAsk) (TrashList, error)
+	// RestoreTrash brings back the entry at Path with its tree. If Path is a directory that exists, it brings back what
+	// was removed below it. It uses ID, To and Within, and returns fault.NotExist, Exist or Permission.
+	RestoreTrash(ctx context.Context, ask TrashAsk) (Restored, error)
+	// EmptyTrash drops the entries at Path and below it. Without Yes it only counts them.
+	EmptyTrash(ctx context.Context, ask TrashAsk) (Emptied, error)
+}
+
+// TrashAsk is a request about the trash.
+type TrashAsk struct {
+	Path Path `json:"path"`
+
+	Limit   int    `json:"limit,omitempty"`   // most entries to list; 0 or more than TrashPage: TrashPage
+	Before  string `json:"before,omitempty"`  // list the entries that are older than the one with this id
+	Shallow bool   `json:"shallow,omitempty"` // list only the entries of the directory Path itself
+
+	ID     string        `json:"id,omitempty"`        // of the entry to restore; "": the newest one with the path
+	To     Path          `json:"to,omitempty"`        // the new path, or a directory that takes it; "": the old path
+	Within time.Duration `json:"within_ns,omitempty"` // restore only what was removed so recently; 0: all
+
+	Yes bool `json:"yes,omitempty"`
+}
+
+// TrashPage is the most entries in one TrashList.
+const TrashPage = 20_000
+
+// TrashList is the output of `dfsctl trash list`.
+type TrashList struct {
+	Schema  int          `json:"schema"`
+	Path    string       `json:"path"`
+	Keep    string       `json:"keep,omitempty"` // the rule of the directory Path, if it exists: "7d", "off"
+	Total   int          `json:"total"`          // entries, also those that are not in this list
+	Bytes   int64        `json:"bytes"`          // of the files that only the listed entries keep
+	Entries []TrashEntry `json:"entries"`
+	More    bool         `json:"more,omitempty"` // older entries follow
+}
+
+// TrashEntry is a removed name.
+type TrashEntry struct {
+	ID      string    `json:"id"`
+	Path    string    `json:"path"`
+	Name    []byte    `json:"path_bytes,omitempty"` // the path itself, if it is not UTF-8
+	Type    string    `json:"type"`                 // as in FileStat
+	Size    int64     `json:"size"`
+	UID     uint32    `json:"uid"`
+	Removed time.Time `json:"removed"`
+	Expires time.Time `json:"expires"` // it goes earlier if space is short
+}
+
+// Restored is the output of `dfsctl trash restore`.
+type Restored struct {
+	Schema      int    `json:"schema"`
+	Path        string `json:"path"`                 // that it has now
+	Name        []byte `json:"path_bytes,omitempty"` // the path itself, if it is not UTF-8
+	Files       int    `json:"files"`                // names of everything except directories
+	Directories int    `json:"directories"`
+	Bytes       int64  `json:"bytes"`
+
+	Skipped  int           `json:"skipped"`
+	Examples []SkippedName `json:"skipped_names"` // the first SkippedMax of them
+}
+
+// SkippedMax limits Restored.Examples.
+const SkippedMax = 100
+
+// SkippedName is a name that was not restored.
+type SkippedName struct {
+	Path  string `json:"path"`
+	Name  []byte `json:"path_bytes,omitempty"` // the path itself, if it is not UTF-8
+	Cause string `json:"cause"`
+}
+
+// Causes of a SkippedName.
+const (
+	SkippedExists  = "the name is taken"
+	SkippedDenied  = "permission denied"
+	SkippedChanged = "it or its directory has changed meanwhile"
+)
+
+// Skip notes a name that was not restored.
+func (r *Restored) Skip(path, cause string) {
+	if r.Skipped++; len(r.Examples) < SkippedMax {
+		r.Examples = append(r.Examples, SkippedName{path, nonUTF8(path), cause})
+	}
+}
+
+// Emptied is the output of `dfsctl trash empty`.
+type Emptied struct {
+	Schema  int    `json:"schema"`
+	Path    string `json:"path"`
+	Done    bool   `json:"done"` // false: they were only counted
+	Entries int    `json:"entries"`
+	Bytes   int64  `json:"bytes"`
+	Left    int    `json:"left"` // entries that belong to others, and their directories
+}
+
+// TrashStatus is the state of the trash of the whole drive.
+type TrashStatus struct {
+	Keep       string `json:"keep"` // the rule of the top directory: "7d", "off"
+	Entries    uint64 `json:"entries"`
+	Bytes      int64  `json:"bytes"`
+	LimitBytes int64  `json:"limit_bytes,omitempty"` // a tenth of the drive; absent while a peer is away
+
+	OverLimit *time.Time `json:"over_limit,omitempty"` // when entries last went early because of the limit
+	GaveWay   *time.Time `json:"gave_way,omitempty"`   // when entries last went early because space was short
+}
+
+// trashVerb returns the handler of a request about the trash.
+func trashVerb[T any](
+	n Node, method func(Trasher, context.Context, TrashAsk) (T, error),
+) func(context.Context, question) (any, error) {
+	return func(ctx context.Context, q question) (any, error) {
+		if q.Trash == nil || q.Trash.Path == "" {
+			return nil, fault.New("trash", fault.Invalid, "which path?")
+		}
+		doc, err := optional(n, func(t Trasher) (T, error) { return method(t, ctx, *q.Trash) })
+		switch d := any(&doc).(type) {
+		case *TrashList:
+			for i := range d.Entries {
+				d.Entries[i].Name = nonUTF8(d.Entries[i].Path)
+			}
+		case *Restored:
+			d.Name = nonUTF8(d.Path)
+		}
+		return withSchema(doc, err)
+	}
+}
+
+// trashAct returns the act of such a request. The node checks the rights.
+func trashAct(verb string, ask *TrashAsk) (a act, ok bool) {
+	if ask == nil || verb == "trash-empty" && !ask.Yes {
+		return act{}, false
+	}
+	return act{what: "trash " + verb[len("trash-"):], on: Plain(string(ask.Path)), own: true}, true
+}
+
+var _ Trasher = (*Client)(nil)
+
+func (c *Client) ListTrash(ctx context.Context, ask TrashAsk) (l TrashList, err error) {
+	return l, c.ask(ctx, "trash-list", question{Trash: &ask}, &l)
+}
+
+func (c *Client) RestoreTrash(ctx context.Context, ask TrashAsk) (r Restored, err error) {
+	return r, c.ask(ctx, "trash-restore", question{Trash: &ask}, &r)
+}
+
+func (c *Client) EmptyTrash(ctx context.Context, ask TrashAsk) (e Emptied, err error) {
+	return e, c.ask(ctx, "trash-empty", question{Trash: &ask}, &e)
+}

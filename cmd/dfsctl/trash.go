@@ -1,0 +1,260 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster"
+	"dfs/cluster/admin"
+	"dfs/cluster/fault"
+	"dfs/cmd/internal/cli"
+)
+
+func (x *ctl) trash() *cobra.Command {
+	return cli.Group(&cobra.Command{Use: "trash", Short: "get removed files back"},
+		x.trashList(), x.trashRestore(), x.trashEmpty())
+}
+
+// inTrash is forPath for a path that may be removed, with directories above it. Without arguments it is the whole
+// drive.
+func (x *ctl) inTrash(c *cobra.Command, args []string) (*admin.Client, admin.Path, error) {
+	if len(args) == 0 {
+		client, err := x.client(c)
+		return client, "/", err
+	}
+	if args[0] == "" {
+		return nil, "", fault.New("trash "+c.Name(), fault.Invalid, "the path is empty")
+	}
+	client, path, err := x.forPath(c, throughLinks(args[0]))
+	return client, admin.Path(path), err
+}
+
+// throughLinks resolves the symbolic links in the directories of a path that exist. It leaves other paths alone.
+func throughLinks(path string) string {
+	abs, err := filepath.Abs(path)
+	for dir, rest := abs, ""; err == nil && dir != filepath.Dir(dir); {
+		if info, err := os.Stat(dir); err == nil && info.IsDir() {
+			if real, err := filepath.EvalSymlinks(dir); err == nil && real != dir {
+				return filepath.Join(real, rest)
+			}
+			break
+		}
+		dir, rest = filepath.Dir(dir), filepath.Join(filepath.Base(dir), rest)
+	}
+	return path
+}
+
+// shownIn returns a function that turns a path of the drive into one that the user can give to a command.
+func (x *ctl) shownIn(client *admin.Client) func(path string, bytes []byte) string {
+	point := ""
+	mounts, _ := x.mounts() // without them, paths begin at the top of the drive
+	for _, m := range mounts {
+		if m.Data == client.Data() {
+			point = m.Point
+			break
+		}
+	}
+	return func(path string, bytes []byte) string {
+		if bytes != nil {
+			path = string(bytes)
+		}
+		return cli.Printable(filepath.Join(point, path))
+	}
+}
+
+func (x *ctl) trashList() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "list [DIR]",
+		Short: "what was removed, the newest first",
+		Long: `list shows the files and directories that were removed in DIR and below it (default: the whole drive), or were
+replaced by a rename. It shows only what you could list.`,
+		Args: cobra.MaximumNArgs(1),
+	}
+	limit := c.Flags().Uint("limit", 0, "show only the newest N entries (0: all)")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		client, path, err := x.inTrash(c, args)
+		if err != nil {
+			return err
+		}
+		ask := admin.TrashAsk{Path: path, Limit: int(*limit)}
+		all, err := client.ListTrash(c.Context(), ask)
+		for err == nil && all.More && len(all.Entries) != int(*limit) {
+			var next admin.TrashList
+			ask.Before, ask.Limit = all.Entries[len(all.Entries)-1].ID, max(0, int(*limit)-len(all.Entries))
+			next, err = client.ListTrash(c.Context(), ask)
+			all.Entries, all.Bytes, all.More = append(all.Entries, next.Entries...), all.Bytes+next.Bytes, next.More
+		}
+		if err != nil {
+			return notRunning(client, err)
+		}
+		return x.answer(c, all, func(w io.Writer) { trashListText(w, all, x.shownIn(client)) })
+	}
+	return c
+}
+
+func entryCount(n int) string {
+	if n == 1 {
+		return "1 entry"
+	}
+	return fmt.Sprint(n, " entries")
+}
+
+func trashListText(w io.Writer, l admin.TrashList, shown func(string, []byte) string) {
+	switch dir := shown(l.Path, nil); {
+	case len(l.Entries) == 0:
+		fmt.Fprintf(w, "the trash has nothing from %s\n", dir)
+	case l.More:
+		fmt.Fprintf(w, "the newest %d of %d entries from %s\n", len(l.Entries), l.Total, dir)
+	default:
+		fmt.Fprintf(w, "%s from %s, %s\n", entryCount(len(l.Entries)), dir, cluster.Bytes(l.Bytes))
+	}
+	if l.Keep == "off" {
+		fmt.Fprintf(w, "note: the trash is off there; to turn it on: dfsctl layout set %s trash=7d\n", shown(l.Path, nil))
+	}
+	if len(l.Entries) > 0 {
+		fmt.Fprintln(w, "REMOVED\tKEPT UNTIL\tSIZE\tID\tPATH")
+	}
+	for _, e := range l.Entries {
+		size := e.Type
+		if e.Type == "file" {
+			size = cluster.Bytes(e.Size)
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", e.Removed.Local().Format(time.DateTime),
+			e.Expires.Local().Format("2006-01-02 15:04"), size, e.ID, shown(e.Path, e.Name))
+	}
+}
+
+func (x *ctl) trashRestore() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "restore PATH",
+		Short: "bring back a file, or a directory with its tree",
+		Long: `restore brings back what was last removed at PATH, with owners, modes and attributes. A directory comes with
+everything that was removed from it. If PATH is a directory that still exists, restore brings back what was removed
+below it.
+
+restore never overwrites. If PATH is taken, or nothing below it can come back because the names are taken, the exit
+code is 7.`,
+		Example: "  dfsctl trash restore ~/dfs/photos\n  dfsctl trash restore report.txt --to report-old.txt",
+		Args:    cobra.ExactArgs(1),
+	}
+	to := c.Flags().String("to", "", "restore under this path, or into this directory")
+	id := c.Flags().String("id", "", "restore this one of several entries with the same path")
+	within := c.Flags().String("within", "", "restore only what was removed so recently, such as 10m")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		client, path, err := x.inTrash(c, args)
+		ask := admin.TrashAsk{Path: path, ID: *id}
+		if err == nil && *within != "" {
+			ask.Within, err = cli.ParseDuration(*within)
+		}
+		if err == nil && c.Flags().Changed("to") {
+			var other *admin.Client
+			if other, ask.To, err = x.inTrash(c, []string{*to}); err == nil && other.Data() != client.Data() {
+				err = fault.New("trash restore", fault.Invalid, "%s lies in another mount", cli.Printable(*to))
+			}
+			err = withNextStep(err, "restore it inside the same mount, and then move it")
+		}
+		if err != nil {
+			return err
+		}
+		r, err := client.RestoreTrash(c.Context(), ask)
+		if err = notRunning(client, err); fault.KindOf(err) == fault.NotExist && fault.NextStep(err) == "" {
+			err = cli.Hint(err, "dfsctl trash list")
+		}
+		if err != nil {
+			return err
+		}
+		if err := x.answer(c, r, func(w io.Writer) { restoredText(w, r, x.shownIn(client)) }); err != nil {
+			return err
+		}
+		if r.Files+r.Directories > 0 || len(r.Examples) == 0 {
+			return nil
+		} else if r.Examples[0].Cause == admin.SkippedDenied {
+			return cli.Code(cli.Refused)
+		}
+		return cli.Code(cli.Conflict)
+	}
+	return c
+}
+
+func withNextStep(err error, next string) error {
+	if err == nil {
+		return nil
+	}
+	return cli.Hint(err, "%s", next)
+}
+
+func restoredText(w io.Writer, r admin.Restored, shown func(string, []byte) string) {
+	const examples = 10
+	directories := fmt.Sprint(r.Directories, " directories")
+	if r.Directories == 1 {
+		directories = "1 directory"
+	}
+	fmt.Fprintf(w, "restored %s: %s and %s, %s\n", shown(r.Path, r.Name), cli.Count(r.Files, "file"), directories,
+		cluster.Bytes(r.Bytes))
+	for _, s := range r.Examples[:min(examples, len(r.Examples))] {
+		fmt.Fprintf(w, "not restored: %s: %s\n", shown(s.Path, s.Name), s.Cause)
+	}
+	if r.Skipped > examples {
+		fmt.Fprintf(w, "and %d more, which dfsctl trash list shows\n", r.Skipped-examples)
+	}
+}
+
+func (x *ctl) trashEmpty() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "empty [PATH]",
+		Short: "delete removed files for good (--yes)",
+		Long: `empty deletes the entries of the trash at PATH and below it (default: the whole drive). Users other than root
+delete only their own files, and those from their own directories. Without --yes it says how much it would delete.`,
+		Args: cobra.MaximumNArgs(1),
+	}
+	yes := c.Flags().Bool("yes", false, "confirm the deletion")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		client, path, err := x.inTrash(c, args)
+		if err != nil {
+			return err
+		}
+		e, err := client.EmptyTrash(c.Context(), admin.TrashAsk{Path: path, Yes: *yes})
+		if err != nil {
+			return notRunning(client, err)
+		}
+		what := fmt.Sprintf("%s from %s, %s", entryCount(e.Entries), x.shownIn(client)(e.Path, nil),
+			cluster.Bytes(e.Bytes))
+		if !e.Done && e.Entries > 0 {
+			return cli.Hint(fault.New("trash empty", fault.Refused, "this deletes %s, for good", what),
+				"the same command with --yes")
+		}
+		return x.answer(c, e, func(w io.Writer) {
+			if fmt.Fprintf(w, "deleted %s\n", what); e.Left > 0 {
+				fmt.Fprintf(w, "left in the trash because of other users' files: %s\n", entryCount(e.Left))
+			}
+		})
+	}
+	return c
+}
+
+// trashText describes the trash in the status. It tells of early losses for as long as the trash usually keeps files.
+func trashText(w io.Writer, t admin.TrashStatus, now time.Time) {
+	switch {
+	case t.Keep == "": // an older daemon
+		return
+	case t.Keep == "off" && t.Entries == 0:
+		fmt.Fprintln(w, "the trash is off (dfsctl layout set DIR trash=7d)")
+	case t.Keep == "off":
+		fmt.Fprintf(w, "trash: %s in %s; off at the top of the drive\n", cluster.Bytes(t.Bytes), entryCount(int(t.Entries)))
+	default:
+		fmt.Fprintf(w, "trash: %s in %s, kept for %s\n", cluster.Bytes(t.Bytes), entryCount(int(t.Entries)), t.Keep)
+	}
+	early := func(at *time.Time, why string) {
+		if at != nil && now.Sub(*at) < 7*24*time.Hour {
+			fmt.Fprintf(w, "the oldest entries of the trash went early, last at %s: %s\n",
+				at.Local().Format(time.DateTime), why)
+		}
+	}
+	early(t.GaveWay, "space was short")
+	early(t.OverLimit, "the trash may take only a tenth of the drive")
+}

@@ -1,0 +1,320 @@
+package inspect
+
+import (
+	"context"
+	"errors"
+	"path"
+	"slices"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/cluster"
+	"dfs/cluster/admin"
+	"dfs/cluster/fault"
+	"dfs/cluster/level"
+	"dfs/fs/meta"
+	"dfs/fs/trash"
+)
+
+var _ admin.Trasher = (*Inspector)(nil)
+
+// inBin runs fn on the trash as the caller sees it. The state has all removals that any mount has answered.
+func (in *Inspector) inBin(ctx context.Context, fn func(*meta.Image, *trash.Bin) error) error {
+	if in.Machine.Level() < level.Safety {
+		return trash.Outdated()
+	}
+	if _, err := in.Flushes.All(ctx); err != nil {
+		return err
+	}
+	v, err := in.Store.NewestImage()
+	if err != nil {
+		return err
+	}
+	defer v.Close()
+	b, err := trash.Open(ctx, v, in.callerOf(ctx).Subject)
+	if err != nil {
+		return err
+	}
+	return fn(v, b)
+}
+
+func cleanPath(p admin.Path) string { return path.Clean("/" + string(p)) }
+
+func timeOf(t meta.Time) time.Time { return time.Unix(0, int64(t)).UTC() }
+
+func metaNow() meta.Time { return meta.Time(time.Now().UnixNano()) }
+
+// trashBytes returns the bytes that only the trash keeps of an inode.
+func trashBytes(st meta.Inode) int64 {
+	if !st.InTrash() {
+		return 0
+	}
+	return int64(st.Blocks) * blockstore.Size
+}
+
+// ListTrash implements admin.Trasher.
+func (in *Inspector) ListTrash(ctx context.Context, ask admin.TrashAsk) (l admin.TrashList, err error) {
+	l = admin.TrashList{Path: cleanPath(ask.Path), Entries: []admin.TrashEntry{}}
+	if ask.Limit <= 0 || ask.Limit > admin.TrashPage {
+		ask.Limit = admin.TrashPage
+	}
+	before, err := trash.ParseID(ask.Before)
+	if err != nil {
+		return l, err
+	}
+	err = in.inBin(ctx, func(v *meta.Image, b *trash.Bin) error {
+		var newest []trash.Item
+		older := 0
+		err := b.Each(ctx, l.Path, func(it trash.Item) error {
+			if ask.Shallow && path.Dir(it.Path) != l.Path {
+				return nil
+			}
+			if l.Total++; ask.Before == "" || it.Key.Compare(before) < 0 {
+				older++
+				newest = append(newest[max(0, len(newest)+1-ask.Limit):], it)
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+		if err := in.describeDirectory(ctx, v, &l); err != nil {
+			return err
+		}
+		counted, room := map[meta.Ino]bool{}, listBytes
+		for _, it := range slices.Backward(newest) {
+			st, err := v.Stat(it.Ino)
+			if room -= len(it.Path); err != nil || room < 0 && len(l.Entries) > 0 {
+				l.More = true
+				return err
+			}
+			e := admin.TrashEntry{ID: trash.ID(it.Key), Path: it.Path, Type: typeText[it.Type], Size: st.Size,
+				UID: st.UID, Removed: timeOf(it.Time), Expires: timeOf(it.Expires())}
+			if l.Entries = append(l.Entries, e); !counted[it.Ino] {
+				counted[it.Ino], l.Bytes = true, l.Bytes+trashBytes(st)
+			}
+		}
+		l.More = older > len(newest)
+		return nil
+	})
+	return l, err
+}
+
+// listBytes limits the paths in one list, so that it fits into an answer.
+const listBytes = 4 << 20
+
+// describeDirectory adds the rule of the listed directory. A path that is neither in the tree nor in the trash is an
+// error, because it is probably misspelled.
+func (in *Inspector) describeDirectory(ctx context.Context, v *meta.Image, l *admin.TrashList) error {
+	dir, err := walk(searching{v, in.callerOf(ctx)}, l.Path, func(meta.Inode) bool { return true })
+	if err != nil && l.Total == 0 {
+		return err
+	}
+	if err != nil || dir.Type != meta.Dir {
+		return nil
+	}
+	keep, _, err := v.TrashRule(dir)
+	l.Keep = trash.KeepText(keep)
+	return err
+}
+
+// RestoreTrash implements admin.Trasher.
+func (in *Inspector) RestoreTrash(ctx context.Context, ask admin.TrashAsk) (r admin.Restored, err error) {
+	what := trash.Ask{Path: cleanPath(ask.Path), ID: ask.ID}
+	if ask.To != "" {
+		what.To = cleanPath(ask.To)
+	}
+	if ask.Within > 0 {
+		what.Since = metaNow() - meta.Time(ask.Within)
+	}
+	var plan trash.Plan
+	if err := in.inBin(ctx, func(_ *meta.Image, b *trash.Bin) (err error) {
+		plan, err = b.Restore(ctx, what)
+		return err
+	}); err != nil {
+		return r, err
+	}
+	r = admin.Restored{Path: plan.Path, Examples: []admin.SkippedName{}}
+	for _, left := range plan.Left {
+		if left.Cause == fault.Exist {
+			r.Skip(left.Path, admin.SkippedExists)
+		} else {
+			r.Skip(left.Path, admin.SkippedDenied)
+		}
+	}
+	for steps := range slices.Chunk(plan.Steps, meta.RestoreMax) {
+		if err := in.restore(ctx, steps); err != nil {
+			if r.Files+r.Directories > 0 {
+				err = fault.Advise(err, "a part is back; for the rest: dfsctl trash restore with the path %q", r.Path)
+			}
+			return r, err
+		}
+		if err := in.countRestored(&r, steps); err != nil {
+			return r, err
+		}
+	}
+	return r, nil
+}
+
+// restore carries out steps of a plan. Before that it ends the delegations of their inodes.
+func (in *Inspector) restore(ctx context.Context, steps []trash.Step) error {
+	op := meta.Restore{Time: metaNow()}
+	for _, s := range steps {
+		op.Names = append(op.Names, meta.Restored{Key: s.Key, To: s.To})
+	}
+	for {
+		err := trash.Propose(in.Store.Apply).Repeat(ctx, op)
+		if !errors.Is(err, fault.Delegated) {
+			return err
+		}
+		for _, s := range steps {
+			if err := in.undelegate(ctx, s.To.Dir, s.Dir, s.Ino); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// undelegate returns when none of the inodes is delegated to any mount.
+func (in *Inspector) undelegate(ctx context.Context, inos ...meta.Ino) error {
+	for len(inos) > 0 {
+		v := in.Store.Image(0)
+		st, err := v.Stat(inos[0])
+		v.Close()
+		switch {
+		case err != nil || st.DelegatedTo == 0:
+			inos, err = inos[1:], ignoreNotExist(err)
+		case in.ours(st):
+			err = in.FS.AnswerRecall(ctx, st.Ino)
+		default:
+			err = in.ask(ctx, st)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// countRestored adds the outcome of steps to r.
+func (in *Inspector) countRestored(r *admin.Restored, steps []trash.Step) error {
+	v := in.Store.Image(0)
+	defer v.Close()
+	for _, s := range steps {
+		st, err := v.Lookup(s.To.Dir, s.To.Name)
+		switch {
+		case ignoreNotExist(err) != nil:
+			return err
+		case err != nil || st.Ino != s.Ino:
+			r.Skip(s.Path, admin.SkippedChanged)
+		case st.Type == meta.Dir:
+			r.Directories++
+		default:
+			r.Files, r.Bytes = r.Files+1, r.Bytes+st.Size
+		}
+	}
+	return nil
+}
+
+// EmptyTrash implements admin.Trasher.
+func (in *Inspector) EmptyTrash(ctx context.Context, ask admin.TrashAsk) (e admin.Emptied, err error) {
+	e.Path = cleanPath(ask.Path)
+	var drop []meta.Trashed
+	err = in.inBin(ctx, func(v *meta.Image, b *trash.Bin) (err error) {
+		drop, e.Left, err = b.Empty(ctx, e.Path)
+		counted := map[meta.Ino]bool{}
+		for i := 0; i < len(drop) && err == nil; i++ {
+			var st meta.Inode
+			if st, err = v.Stat(drop[i].Ino); !counted[st.Ino] {
+				counted[st.Ino], e.Bytes = true, e.Bytes+trashBytes(st)
+			}
+		}
+		return err
+	})
+	if e.Entries = len(drop); err != nil || !ask.Yes {
+		return e, err
+	}
+	e.Done = true
+	return e, trash.Propose(in.Store.Apply).Drop(ctx, drop, meta.Emptied, metaNow())
+}
+
+// filesInTrash calls fn for the files that only the trash keeps and that were removed below a directory, once for each.
+func filesInTrash(ctx context.Context, v *meta.Image, dir meta.Inode, fn func(path string, st meta.Inode) error) error {
+	t, err := v.Trash()
+	if err != nil || t.Blocks == 0 || dir.Type != meta.Dir {
+		return err
+	}
+	b, err := trash.Open(ctx, v, caller{}.Subject)
+	if err != nil {
+		return err
+	}
+	top, err := b.PathOf(dir.Ino)
+	if err != nil {
+		return err
+	}
+	seen := map[meta.Ino]bool{}
+	return b.Each(ctx, top, func(it trash.Item) error {
+		if it.Type != meta.File || seen[it.Ino] {
+			return nil
+		}
+		st, err := v.Stat(it.Ino)
+		if err != nil || !st.InTrash() {
+			return err
+		}
+		seen[it.Ino] = true
+		return fn(it.Path, st)
+	})
+}
+
+// addTrashRule adds the rule of a directory to its layout. The text names it only if somebody has chosen it.
+func addTrashRule(l *admin.Layout, v *meta.Image, dir meta.Inode) error {
+	if dir.Type != meta.Dir {
+		return nil
+	}
+	keep, from, err := v.TrashRule(dir)
+	if l.Trash = trash.KeepText(keep); from > meta.Root || from == meta.Root && keep != trash.Default {
+		l.Text += ",trash=" + l.Trash
+	}
+	return err
+}
+
+// setTrashRule proposes a rule for a directory.
+func (in *Inspector) setTrashRule(ctx context.Context, set meta.SetTrash) (err error) {
+	if in.Machine.Level() < level.Safety {
+		return trash.Outdated()
+	}
+	if _, err = in.Flushes.All(ctx); err == nil { // earlier removals get the earlier rule
+		_, err = in.Store.Apply(ctx, set)
+	}
+	return err
+}
+
+// trashStatus describes the trash. It is empty while the state cannot be read.
+func (o *Observer) trashStatus(members cluster.View) (s admin.TrashStatus) {
+	v := o.Store.Image(0)
+	defer v.Close()
+	root, err := v.Stat(meta.Root)
+	t, terr := v.Trash()
+	keep, _, rerr := v.TrashRule(root)
+	if errors.Join(err, terr, rerr) != nil {
+		return s
+	}
+	s = admin.TrashStatus{Keep: trash.KeepText(keep), Entries: t.Entries, Bytes: t.Bytes()}
+	s.LimitBytes, _ = trash.Limit(members, root.Layout)
+	if t.OverLimit != 0 {
+		s.OverLimit = new(timeOf(t.OverLimit))
+	}
+	if t.GaveWay != 0 {
+		s.GaveWay = new(timeOf(t.GaveWay))
+	}
+	return s
+}
+
+func (o *Observer) trashMetrics() []admin.Metric {
+	t := o.Store.Trash()
+	return []admin.Metric{
+		{Name: "dfs_trash_bytes", Help: "Bytes of removed files in the trash, copies not counted.",
+			Value: float64(t.Bytes())},
+		{Name: "dfs_trash_entries", Help: "Removed names in the trash.", Value: float64(t.Entries)},
+	}
+}
