@@ -75,7 +75,8 @@ func (b bin) treeComesBack() {
 	b.must(os.MkdirAll(p.Path("tree", "sub", "empty"), 0o750))
 	b.save(p.Path("tree", "large"), content(1, mib))
 	b.save(p.Path("tree", "sub", "odd\n\xff"), []byte("tiny"))
-	b.must(os.Link(p.Path("tree", "large"), p.Path("tree", "sub", "link")), os.Symlink("../large", p.Path("tree", "sub", "s")),
+	b.must(os.Link(p.Path("tree", "large"), p.Path("tree", "sub", "link")),
+		os.Symlink("../large", p.Path("tree", "sub", "s")),
 		unix.Setxattr(p.Path("tree", "sub"), "user.a", []byte("b"), 0), os.Chmod(p.Path("tree", "large"), 0o640))
 	want := harness.ReadTree(b.t, p.Path("tree"))
 	held, err := os.Open(p.Path("tree", "sub")) // as by a shell that is in it
@@ -145,7 +146,8 @@ func (b bin) salvageReadsTheTrash() {
 	b.list(p.Mount)
 	b.ctl(1, 0, "", "wait", "durable", p.Mount, "--timeout", "2m")
 	b.KillAll()
-	out, _ := exec.Command(harness.Program("dfsd"), "salvage", p.Data, b.Peer(2).Data, "--trash", "--to", to).CombinedOutput()
+	salvage := exec.Command(harness.Program("dfsd"), "salvage", p.Data, b.Peer(2).Data, "--trash", "--to", to)
+	out, _ := salvage.CombinedOutput() // it may doubt whether the log is complete
 	found, _ := filepath.Glob(filepath.Join(to, "dfs-salvage.trash", "docs", "letter@*"))
 	if len(found) != 1 {
 		b.t.Fatalf("%q after:\n%s", found, out)

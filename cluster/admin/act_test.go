@@ -12,13 +12,14 @@ import (
 // asks are the verbs that change nothing, or only this machine.
 var asks = []string{"status", "where", "stat", "layout", "conversion", "planlayout", "tokens", "durable", "wait",
 	"fsck", "locks", "sessions", "users", "events", "nearby", "peer", "audit", "unmount", "stop", "record",
-	"du", "watch", "quotas"}
+	"trash-list", "du", "watch", "quotas"}
 
 // Every verb of the control socket is either an administrative act or known to be none.
 func TestEveryVerbHasItsRule(t *testing.T) {
 	full := question{Path: "/d", Text: "start", Yes: true, Token: &TokenAsk{Role: "user"},
 		Remove: &RemoveAsk{Peer: "host-b"}, Care: &Maintenance{Peer: "host-b"}, Backup: &backupAsk{Remove: "1"},
-		Drain: &Drain{Peer: "host-b"}, Role: &PeerRole{Peer: "host-b", Role: "user"}}
+		Drain: &Drain{Peer: "host-b"}, Role: &PeerRole{Peer: "host-b", Role: "user"},
+		Trash: &TrashAsk{Path: "/d", Yes: true}}
 	for verb := range (&control{}).verbs() {
 		a, acts := actOf(verb, full)
 		if acts == slices.Contains(asks, verb) || acts && a.what == "" {

@@ -71,8 +71,8 @@ func (x *ctl) trashList() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "list [DIR]",
 		Short: "what was removed, the newest first",
-		Long: `list shows the files and directories that were removed in DIR and below it (default: the whole drive), or were
-replaced by a rename. It shows only what you could list.`,
+		Long: `list shows the files and directories that were removed in DIR and below it (default: the whole drive),
+or were replaced by a rename. It shows only what you could list.`,
 		Args: cobra.MaximumNArgs(1),
 	}
 	limit := c.Flags().Uint("limit", 0, "show only the newest N entries (0: all)")
@@ -114,7 +114,8 @@ func trashListText(w io.Writer, l admin.TrashList, shown func(string, []byte) st
 		fmt.Fprintf(w, "%s from %s, %s\n", entryCount(len(l.Entries)), dir, cluster.Bytes(l.Bytes))
 	}
 	if l.Keep == "off" {
-		fmt.Fprintf(w, "note: the trash is off there; to turn it on: dfsctl layout set %s trash=7d\n", shown(l.Path, nil))
+		fmt.Fprintf(w, "note: the trash is off there; to turn it on: dfsctl layout set %s trash=7d\n",
+			shown(l.Path, nil))
 	}
 	if len(l.Entries) > 0 {
 		fmt.Fprintln(w, "REMOVED\tKEPT UNTIL\tSIZE\tID\tPATH")
@@ -133,9 +134,9 @@ func (x *ctl) trashRestore() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "restore PATH",
 		Short: "bring back a file, or a directory with its tree",
-		Long: `restore brings back what was last removed at PATH, with owners, modes and attributes. A directory comes with
-everything that was removed from it. If PATH is a directory that still exists, restore brings back what was removed
-below it.
+		Long: `restore brings back what was last removed at PATH, with owners, modes and attributes. A directory
+comes with everything that was removed from it. If PATH is a directory that still exists, restore brings back what was
+removed below it.
 
 restore never overwrites. If PATH is taken, or nothing below it can come back because the names are taken, the exit
 code is 7.`,
@@ -208,8 +209,8 @@ func (x *ctl) trashEmpty() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "empty [PATH]",
 		Short: "delete removed files for good (--yes)",
-		Long: `empty deletes the entries of the trash at PATH and below it (default: the whole drive). Users other than root
-delete only their own files, and those from their own directories. Without --yes it says how much it would delete.`,
+		Long: `empty deletes the entries of the trash at PATH and below it (default: the whole drive). Users other
+than root delete only their own files, and those from their own directories. Without --yes it only counts them.`,
 		Args: cobra.MaximumNArgs(1),
 	}
 	yes := c.Flags().Bool("yes", false, "confirm the deletion")
@@ -245,7 +246,8 @@ func trashText(w io.Writer, t admin.TrashStatus, now time.Time) {
 	case t.Keep == "off" && t.Entries == 0:
 		fmt.Fprintln(w, "the trash is off (dfsctl layout set DIR trash=7d)")
 	case t.Keep == "off":
-		fmt.Fprintf(w, "trash: %s in %s; off at the top of the drive\n", cluster.Bytes(t.Bytes), entryCount(int(t.Entries)))
+		fmt.Fprintf(w, "trash: %s in %s; off at the top of the drive\n", cluster.Bytes(t.Bytes),
+			entryCount(int(t.Entries)))
 	default:
 		fmt.Fprintf(w, "trash: %s in %s, kept for %s\n", cluster.Bytes(t.Bytes), entryCount(int(t.Entries)), t.Keep)
 	}

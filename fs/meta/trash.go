@@ -10,9 +10,9 @@ import (
 	"dfs/net/wire"
 )
 
-// The trash delays the Reap of removed files. Where a rule asks for it (SetTrash), the removal of a name writes an entry
-// of the trash, and no orphan's key. An inode without a name stays as long as it has such an entry. Rules exist only
-// since level.Safety, so the state of an older cluster has none of these keys and fields.
+// The trash delays the Reap of removed files. Where a rule asks for it (SetTrash), the removal of a name writes an
+// entry of the trash, and no orphan's key. An inode without a name stays as long as it has such an entry. Rules exist
+// only since level.Safety, so the state of an older cluster has none of these keys and fields.
 
 // Keep is a number of seconds for which the trash keeps a removed name.
 type Keep uint32
@@ -241,8 +241,9 @@ func (a *apply) putInTrash(n, dir *node, name string, at Time) error {
 	dir.trash.longest = max(dir.trash.longest, keep)
 	n.trash.entries++
 	t.Entries++
-	e := Trashed{Key: TrashKey{keep, a.c.Index, a.c.Op}, Entry: Entry{dir.Ino, name}, Ino: n.Ino, Type: n.Type, Time: at,
-		DirUID: dir.UID, DirGID: dir.GID, DirMode: dir.Mode, inherited: n.Layout.Redundancy() == dir.Layout.Redundancy()}
+	e := Trashed{Key: TrashKey{keep, a.c.Index, a.c.Op}, Entry: Entry{dir.Ino, name}, Ino: n.Ino, Type: n.Type,
+		Time: at, DirUID: dir.UID, DirGID: dir.GID, DirMode: dir.Mode,
+		inherited: n.Layout.Redundancy() == dir.Layout.Redundancy()}
 	return a.tx.Set(e.Key.encode(), e.encode())
 }
 

@@ -295,7 +295,8 @@ func (w *binWorld) compare() {
 	}
 	var entries []binEntry
 	for _, e := range w.trashed() {
-		if entries = append(entries, binEntry{e.Entry, e.Ino, e.Key.Keep, e.Time}); !w.live(e.Dir) && !w.inTrash(e.Dir) {
+		entries = append(entries, binEntry{e.Entry, e.Ino, e.Key.Keep, e.Time})
+		if !w.live(e.Dir) && !w.inTrash(e.Dir) {
 			w.t.Fatalf("%+v has outlived its directory", e)
 		}
 	}

@@ -106,8 +106,8 @@ func TestRemovalsInDelegatedDirectoriesStayLocal(t *testing.T) {
 	}}); err != nil || len(failed) > 0 {
 		t.Fatal(failed, err)
 	}
-	entries := d.trashed()
-	if c := d.last(); !c.Local || !slices.Equal(c.Trashed, inos[:2]) || len(entries) != 2 || entries[0].Key.Keep != 300 {
+	entries, c := d.trashed(), d.last()
+	if !c.Local || !slices.Equal(c.Trashed, inos[:2]) || len(entries) != 2 || entries[0].Key.Keep != 300 {
 		t.Fatalf("%+v, with the entries %+v", c, entries)
 	}
 	back := Restore{Names: []Restored{{entries[0].Key, entries[0].Entry}}}
@@ -158,6 +158,39 @@ func TestRestoredTreeTakesASaferLayout(t *testing.T) {
 	d.do(Restore{Names: []Restored{{e[1].Key, e[1].Entry}, {e[0].Key, e[0].Entry}}})
 	if a, b := d.stat(dir).Layout, d.stat(file).Layout; a.Copies != 3 || b.Copies != 3 {
 		t.Errorf("the layouts are %v and %v", a, b)
+	}
+}
+
+// The trash does not count for a quota. A restored tree counts again, with the quota that it had, and needs room.
+func TestTrashAndQuotas(t *testing.T) {
+	d := newTrashDrive(t)
+	top := d.dir(Root, "top")
+	dir := d.dir(top, "d")
+	d.write(d.do(Create{Dir: dir, Name: "f", Type: File}).Inode.Ino, d.extent(0, 8, 2))
+	d.do(SetQuota{Dir: top, MaxBytes: 4096, MaxFiles: NoLimit})
+	d.do(SetQuota{Dir: dir, MaxBytes: NoLimit, MaxFiles: 5})
+	quotas := func() []Quota {
+		v := d.view()
+		defer v.Close()
+		list, err := v.Quotas()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return list
+	}
+	before := quotas()
+	d.do(Unlink{Dir: dir, Name: "f"})
+	d.do(Rmdir{Dir: top, Name: "d"})
+	if got := quotas(); len(got) != 1 || got[0].Bytes != 0 || got[0].Files != 0 {
+		t.Errorf("%+v after the removal", got)
+	}
+	e := d.trashed()
+	back := Restore{Names: []Restored{{e[1].Key, e[1].Entry}, {e[0].Key, e[0].Entry}}}
+	d.write(d.do(Create{Dir: top, Name: "other", Type: File}).Inode.Ino, d.extent(0, 1, 2))
+	d.refuse(fault.Quota, back)
+	d.do(Unlink{Dir: top, Name: "other"})
+	if d.do(back); before[0].Bytes != 4096 || !slices.Equal(quotas(), before) {
+		t.Errorf("%+v, want %+v", quotas(), before)
 	}
 }
 

@@ -91,7 +91,8 @@ func TestAbsentMountDoesNotKeepOldTrash(t *testing.T) {
 	r.emptyTrash()
 	for range 2 {
 		words := []repair.PeerReport{{Session: 1, Acked: r.now()}, last}
-		if err := r.ReapOrphans(ctx, words, []uint64{1, 2}, repair.Absent{Session: 2, Unseen: last.Acked + 1}); err != nil {
+		absent := repair.Absent{Session: 2, Unseen: last.Acked + 1}
+		if err := r.ReapOrphans(ctx, words, []uint64{1, 2}, absent); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -22,8 +22,8 @@ const (
 	expireEvery  = 2 * time.Second
 	wantedFor    = 10 * time.Second // a WantRoom counts for this time
 
-	// After the trash has given way, it waits until the peers have freed the blocks and reported their room. A file that
-	// is still open is not freed, so the wait is limited, and more so while a write waits.
+	// After the trash has given way, it waits until the peers have freed the blocks and reported their room. A file
+	// that is still open is not freed, so the wait is limited, and more so while a write waits.
 	reportedAfter    = 2 * time.Second
 	freedWithin      = time.Minute
 	freedWhileWanted = 5 * time.Second

@@ -23,8 +23,8 @@ type kept struct {
 func newKept(t *testing.T) *kept {
 	r := &kept{rig: newRig(t)}
 	for _, id := range r.Peers() {
-		r.members.Peers = append(r.members.Peers,
-			cluster.Peer{Member: cluster.Member{ID: id, State: cluster.Alive, Capacity: 400 * mib}, Seen: cluster.Alive})
+		r.members.Peers = append(r.members.Peers, cluster.Peer{Seen: cluster.Alive,
+			Member: cluster.Member{ID: id, State: cluster.Alive, Capacity: 400 * mib}})
 	}
 	r.k = &Keeper{View: func() (*meta.Image, error) { return meta.NewView(r.Machine().At(0)), nil }, Propose: r.Apply,
 		Members: func() cluster.View { return r.members }, Now: func() time.Time { return r.now },

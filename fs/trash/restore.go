@@ -142,7 +142,8 @@ func (p *planner) wayTo(dir meta.Ino) (meta.Ino, error) {
 
 // target returns the new name for an entry that shall have the path "to", or go into that directory.
 func (p *planner) target(it Item, to string) (meta.Entry, error) {
-	place, names := meta.Entry{Dir: meta.Root, Name: it.Name}, strings.FieldsFunc(to, func(r rune) bool { return r == '/' })
+	place := meta.Entry{Dir: meta.Root, Name: it.Name}
+	names := strings.FieldsFunc(to, func(r rune) bool { return r == '/' })
 	p.Path = path.Join(to, it.Name)
 	for i, name := range names {
 		if d, err := p.directory(place.Dir); err != nil {

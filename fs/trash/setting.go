@@ -60,7 +60,7 @@ func CutRule(dir meta.Ino, text string) (set *meta.SetTrash, rest string, err er
 		}
 		set = &meta.SetTrash{Dir: dir, Inherit: strings.TrimSpace(value) == "inherit"}
 		if set.Inherit && dir == meta.Root {
-			return nil, "", fault.New("layout", fault.Invalid, "the top of the drive cannot inherit: want off or a time")
+			return nil, "", fault.New("layout", fault.Invalid, "the top of the drive has nothing to inherit from")
 		}
 		if !set.Inherit {
 			if set.Keep, err = ParseKeep(value); err != nil {

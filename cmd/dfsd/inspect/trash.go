@@ -3,6 +3,7 @@ package inspect
 import (
 	"context"
 	"errors"
+	"fmt"
 	"path"
 	"slices"
 	"time"
@@ -144,10 +145,15 @@ func (in *Inspector) RestoreTrash(ctx context.Context, ask admin.TrashAsk) (r ad
 	}
 	for steps := range slices.Chunk(plan.Steps, meta.RestoreMax) {
 		if err := in.restore(ctx, steps); err != nil {
+			next := "the same command again"
 			if r.Files+r.Directories > 0 {
-				err = fault.Advise(err, "a part is back; for the rest: dfsctl trash restore with the path %q", r.Path)
+				next = fmt.Sprintf("a part is back; for the rest, restore %q", r.Path)
 			}
-			return r, err
+			if errors.Is(err, fault.Quota) {
+				err = fault.New("restore", fault.Quota, "%q does not fit into its quota", r.Path)
+				next = "make room, or raise the limit that dfsctl quota list shows; then " + next
+			}
+			return r, fault.Advise(err, "%s", next)
 		}
 		if err := in.countRestored(&r, steps); err != nil {
 			return r, err

@@ -26,7 +26,8 @@ func (n *Node) openJobs() {
 	})
 	n.lead.keeper, n.upkeep.Healer.MoveShard = keeper, keeper.MoveShard
 	n.store.Machine.Subscribe(repair.NewFiles{Keeper: keeper, Leading: n.lead.leading.Load})
-	c := repair.Cluster{Roster: n.roster.View, Safety: n.store.Safety, Event: n.events.Add, Cramped: n.store.Cramped.Load,
+	c := repair.Cluster{Roster: n.roster.View, Safety: n.store.Safety, Event: n.events.Add,
+		Cramped:  n.store.Cramped.Load,
 		Sessions: n.store.Sessions, Reports: n.lead.mounts.AllReports, Unseen: n.lead.mounts.Unseen}
 	n.repairs = repair.NewJobs(keeper, c)
 	n.rewrites = rewrite.NewJobs(rewrite.New(keeper), rewrite.Options{
