@@ -46,7 +46,7 @@ type Observer struct {
 	Plane     *planehost.Host
 	Rewrites  *rewrite.Jobs
 	Balancer  *Balancer
-	Backups   *backups.Keeper
+	Keeper    *backups.Keeper
 	Holdings  member.Holdings
 	Absences  *member.Absences
 	Repairs   *repair.Jobs
@@ -128,7 +128,7 @@ func (o *Observer) Status(context.Context) (admin.Status, error) {
 	s.Repair.DoneBytes, s.Repair.SecondsLeft = o.Repairs.Progress.Estimate()
 	s.Trash = o.trashStatus(v)
 	s.Rebalance = o.Balancer.Progress()
-	s.Backups = o.Backups.BackupStatus()
+	s.Backups = o.Keeper.BackupStatus()
 	s.Encryption = o.Encrypter.Progress()
 	s.Snapshots = o.Snapshotter.SnapshotStatus()
 	s.FullQuotas = fullQuotas(o.Store)

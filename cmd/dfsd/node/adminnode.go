@@ -44,6 +44,8 @@ var (
 	_ admin.Encrypter   = (*Node)(nil)
 )
 
+var _ admin.BackupKeeper = (*Node)(nil)
+
 // Unmount implements admin.Node.
 func (n *Node) Unmount(ctx context.Context) error { return n.mounted.Unmount(ctx) }
 

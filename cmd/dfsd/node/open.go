@@ -109,7 +109,7 @@ func (n *Node) open(ctx context.Context) error {
 		Members: n.Membership, Net: n.net, Addresses: at, Levels: n.levels, Keys: n.keys, Pool: n.pool,
 		Volume: n.mounted.Volume, Upkeep: n.upkeep, Mounted: n.mounted, Plane: n.plane,
 		Rewrites: n.rewrites, Balancer: n.Balancer, Holdings: n.Membership.Holdings, Absences: n.absences,
-		Repairs: n.repairs, Backups: n.Keeper, Encrypter: n.Encrypter, Epochs: n.epochs, Started: &n.started,
+		Repairs: n.repairs, Keeper: n.Keeper, Encrypter: n.Encrypter, Epochs: n.epochs, Started: &n.started,
 		Snapshotter: n.Snapshotter,
 	}
 	n.serveOthers()
