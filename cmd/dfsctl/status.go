@@ -53,7 +53,11 @@ func (x *ctl) showStatus(c *cobra.Command, client *admin.Client) error {
 	if err != nil {
 		return notRunning(client, err)
 	}
-	if err := x.answer(c, st, func(w io.Writer) { statusText(w, st) }); err != nil {
+	err = x.answer(c, st, func(w io.Writer) {
+		statusText(w, st)
+		backupLines(ctx, w, client, st.Backups)
+	})
+	if err != nil {
 		return err
 	}
 	if st.Cluster.Health != admin.Healthy {

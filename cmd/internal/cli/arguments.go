@@ -98,7 +98,7 @@ var commands = map[string][]string{
 		"peer", "token",
 		"snapshot", "trash",
 		"session", "repair", "rebalance", "scrub", "cluster", "dashboard", "top", "bundle", "run", "task", "sched",
-		"quota", "plane", "kv", "queue", "sem", "bank", "deadlock", "proc", "mem", "sim", "lab"},
+		"quota", "plane", "kv", "queue", "sem", "bank", "deadlock", "proc", "mem", "sim", "lab", "backup"},
 }
 
 // programOf returns the program that has a command, or "".

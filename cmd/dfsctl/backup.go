@@ -1,0 +1,167 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster"
+	"dfs/cluster/admin"
+	"dfs/cluster/backups"
+	"dfs/cluster/fault"
+	"dfs/cmd/internal/backup"
+	"dfs/cmd/internal/cli"
+)
+
+func (x *ctl) backup() *cobra.Command {
+	return cli.Group(&cobra.Command{
+		Use:   "backup",
+		Short: "copy a directory to another disk or to S3, with restic",
+		Long: `A backup copies a snapshot of a directory to a repository of restic, which must be installed. Restoring
+needs only restic and the password: restic -r REPOSITORY restore latest --target DIR`,
+	}, x.backupRun(), x.backupList(), x.backupRemove())
+}
+
+func (x *ctl) backupList() *cobra.Command {
+	c := &cobra.Command{Use: "list", Args: cobra.NoArgs,
+		Short: "the backups of all peers; exit code 6 if one has failed or is overdue"}
+	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
+		doc, err := client.Backups(c.Context())
+		if err != nil {
+			return notRunning(client, err)
+		}
+		if err := x.answer(c, doc, func(w io.Writer) { backupsText(w, doc.Backups) }); err != nil {
+			return err
+		}
+		if slices.ContainsFunc(doc.Backups, admin.Backup.InTrouble) {
+			return cli.Code(cli.Degraded)
+		}
+		return nil
+	})
+	return c
+}
+
+func backupsText(w io.Writer, all []admin.Backup) {
+	if len(all) == 0 {
+		fmt.Fprintln(w, "no backups: dfsctl backup run DIR --to REPOSITORY makes one")
+		return
+	}
+	fmt.Fprintln(w, "ID\tDIRECTORY\tREPOSITORY\tPEER\tSTATE\tAGE\tSIZE\tEVERY\tNEXT")
+	for _, b := range all {
+		age, size, every, next := "-", "-", "-", "-"
+		if b.AgeSeconds != nil {
+			age, size = backups.Span(*b.AgeSeconds), cluster.Bytes(b.Bytes)
+		}
+		if b.Next != nil {
+			every, next = backups.Span(b.EverySeconds), "now"
+			if wait := time.Until(*b.Next); wait >= time.Second {
+				next = "in " + backups.Span(wait.Seconds())
+			}
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", b.ID, cli.Printable(string(b.Path)),
+			cli.Printable(string(b.Repository)), b.Peer, b.State, age, size, every, next)
+	}
+	for _, b := range all {
+		if b.FailedAt != nil {
+			why := b.Cause
+			if b.Detail != "" {
+				why = strings.TrimPrefix(b.Detail, "backup: ")
+			}
+			fmt.Fprintf(w, "%s failed at %s: %s\n", b.ID, b.FailedAt.Local().Format(time.DateTime), why)
+		}
+		if b.Running != nil {
+			fmt.Fprintf(w, "%s is running: %s\n", b.ID, backupProgressText(*b.Running))
+		}
+	}
+}
+
+// backupLines prints the backups in the status. Only the peer's owner learns their directories.
+func backupLines(ctx context.Context, w io.Writer, client *admin.Client, all []admin.BackupStatus) {
+	if len(all) == 0 {
+		return
+	}
+	details, _ := client.Backups(ctx)
+	for _, s := range all {
+		what := s.ID
+		if b, ok := backup.Find(details, s.ID); ok {
+			what += " of " + cli.Printable(string(b.Path))
+		}
+		fmt.Fprintf(w, "backup %s by %s: ", what, s.Peer)
+		if s.State == admin.BackupOverdue {
+			fmt.Fprint(w, "overdue; ")
+		}
+		if s.Failures > 0 {
+			fmt.Fprintf(w, "failed, because %s; ", s.Cause)
+		}
+		fmt.Fprint(w, backups.LastGood(s))
+		if s.Running != nil {
+			fmt.Fprintf(w, "; running: %s", backupProgressText(*s.Running))
+		}
+		fmt.Fprintln(w)
+	}
+}
+
+func (x *ctl) backupRemove() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "remove ID|DIR",
+		Short: "end a backup and its schedule; the repository stays",
+		Long: `remove ends the schedule and a run in progress. It deletes the stored password, the backup's snapshot in
+the drive, and its line in the status. It does not touch the repository. It works on every admin, also if the peer that
+made the backup is gone.`,
+		Args: cobra.ExactArgs(1),
+	}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		client, dir, err := x.forPath(c, args[0])
+		if err != nil || !x.mounted && !filepath.IsAbs(args[0]) {
+			if client, err = x.client(c); err != nil {
+				return err
+			}
+		}
+		all, err := client.Backups(c.Context())
+		if err != nil {
+			return notRunning(client, err)
+		}
+		b, err := chooseBackup(all.Backups, args[0], dir)
+		if err != nil {
+			return err
+		}
+		if err := client.RemoveBackup(c.Context(), b.ID); err != nil {
+			return err
+		}
+		if err := backup.DeleteSnapshots(c.Context(), client, b.ID); err != nil && !errors.Is(err, fault.NotExist) {
+			return cli.Hint(fault.Wrap("the backup is removed, but its snapshot is left", err), "dfsctl snapshot list")
+		}
+		doc := struct {
+			Schema int    `json:"schema"`
+			ID     string `json:"id"`
+		}{admin.Schema, b.ID}
+		return x.answer(c, doc, func(w io.Writer) {
+			fmt.Fprintf(w, "removed the backup of %s; the repository %s stays\n", cli.Printable(string(b.Path)),
+				cli.Printable(string(b.Repository)))
+		})
+	}
+	return c
+}
+
+// chooseBackup returns the only backup of dir, or whose id begins with word.
+func chooseBackup(all []admin.Backup, word, dir string) (admin.Backup, error) {
+	all = slices.DeleteFunc(all, func(b admin.Backup) bool {
+		return word == "" || string(b.Path) != dir && !strings.HasPrefix(b.ID, strings.ToLower(word))
+	})
+	switch len(all) {
+	case 0:
+		return admin.Backup{}, cli.Hint(fault.New("backup", fault.NotExist, "%s", cli.Printable(word)),
+			"dfsctl backup list")
+	case 1:
+		return all[0], nil
+	}
+	return admin.Backup{}, cli.Hint(fault.New("backup", fault.Invalid, "%d backups match %s", len(all),
+		cli.Printable(word)), "dfsctl backup list shows their ids")
+}

@@ -1,0 +1,212 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"dfs/cluster"
+	"dfs/cluster/admin"
+	"dfs/cluster/backups"
+	"dfs/cluster/fault"
+	"dfs/cmd/internal/backup"
+	"dfs/cmd/internal/cli"
+)
+
+// progressLineEvery is the time between two lines of progress if they go to no terminal.
+const progressLineEvery = 10 * time.Second
+
+func (x *ctl) backupRun() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "run DIR",
+		Short: "back up a directory now, and with --every from now on",
+		Long: `run takes a snapshot of DIR and copies it to the repository. The first run creates the repository. Later
+runs read only new and changed files. With --every, this peer stores the password and the keys, and repeats the backup
+by itself, also after restarts.
+
+The password comes from --password-file, from restic's variables such as RESTIC_PASSWORD, from the backup's schedule, or
+from the terminal. The keys for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.`,
+		Example: `  dfsctl backup run ~/dfs --to /mnt/usb/dfs
+  dfsctl backup run ~/dfs/photos --to s3:https://s3.example.com/bucket --every 24h`,
+		Args: cobra.ExactArgs(1),
+	}
+	to := cli.Path(c.Flags(), "to", "", "the repository: a directory, s3:https://HOST/BUCKET, or another of restic")
+	every := c.Flags().String("every", "", "repeat it at this interval, such as 24h or 7d; off ends that")
+	file := cli.Path(c.Flags(), "password-file", "", "a file with the password of the repository")
+	create := c.Flags().Bool("create", false, "create a missing repository, also if its disk seems to be absent")
+	c.RunE = func(c *cobra.Command, args []string) (err error) {
+		job := backup.Job{Create: *create}
+		if job.Repository, err = backup.ParseRepository(*to); err != nil {
+			return err
+		}
+		if c.Flags().Changed("every") {
+			if job.Every, err = parseEvery(*every); err != nil {
+				return err
+			}
+		}
+		dir := args[0]
+		if real, err := filepath.EvalSymlinks(dir); err == nil { // scheduled runs follow no links
+			dir = real
+		}
+		if job.Client, job.Dir, err = x.forPath(c, dir); err != nil {
+			return err
+		}
+		job.Access = func(ctx context.Context, stored *admin.BackupAccess, unchecked bool) (admin.BackupAccess, error) {
+			return backupAccess(ctx, c, *file, stored, unchecked)
+		}
+		view := &backupView{w: c.ErrOrStderr(), terminal: terminalOf(c.ErrOrStderr()) != nil, last: time.Now()}
+		job.Progress, job.Note = view.progress, view.note
+		doc, err := backup.Run(c.Context(), job)
+		if view.clear(); err != nil && fault.NextStep(err) == "" {
+			return notRunning(job.Client, err)
+		} else if err != nil {
+			return err
+		}
+		return x.answer(c, doc, func(w io.Writer) { backupResultText(w, doc) })
+	}
+	return c
+}
+
+// parseEvery reads the interval of a schedule. "off" is 0.
+func parseEvery(text string) (*time.Duration, error) {
+	word := strings.ToLower(strings.TrimSpace(text))
+	if same, ok := map[string]string{"off": "0", "never": "0", "hour": "1h", "hourly": "1h", "day": "1d", "daily": "1d",
+		"week": "1w", "weekly": "1w"}[word]; ok {
+		text = same
+	}
+	d, err := cli.ParseDuration(text)
+	if err == nil && d != 0 && (d < backups.EveryMin || d > backups.EveryMax) {
+		err = fault.New("--every", fault.Invalid, "%q: write a time between a second and a year, or off", text)
+	}
+	return &d, err
+}
+
+// backupAccess collects the secrets for a repository. New ones replace those that the schedule has stored.
+func backupAccess(
+	ctx context.Context, c *cobra.Command, file string, stored *admin.BackupAccess, unchecked bool,
+) (a admin.BackupAccess, err error) {
+	if stored != nil {
+		a = *stored
+	}
+	a.Env = backup.StorageEnv(a.Env, os.Environ())
+	if path, err := backup.FindProgram(""); err == nil {
+		a.Program = path
+	} else if a.Program == "" {
+		return a, err
+	}
+	given, err := backup.Password(ctx, file)
+	switch {
+	case given != nil:
+		a.Password = given
+	case err == nil && a.Password == nil:
+		a.Password, err = askPassword(ctx, c, unchecked)
+	}
+	return a, err
+}
+
+// terminalOf returns a stream's file if it is a terminal, or else nil.
+func terminalOf(stream any) *os.File {
+	if f, ok := stream.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
+		return f
+	}
+	return nil
+}
+
+// askPassword reads the password of a repository from the terminal.
+func askPassword(ctx context.Context, c *cobra.Command, twice bool) ([]byte, error) {
+	tty := terminalOf(c.InOrStdin())
+	if tty == nil {
+		return nil, cli.Hint(fault.New("backup", fault.Invalid, "the repository needs a password"),
+			"add --password-file FILE, or set RESTIC_PASSWORD")
+	}
+	before, err := term.MakeRaw(int(tty.Fd()))
+	if err != nil {
+		return nil, fault.Because("terminal", fault.Other, err)
+	}
+	defer term.Restore(int(tty.Fd()), before)
+	screen := term.NewTerminal(struct {
+		io.Reader
+		io.Writer
+	}{tty, c.ErrOrStderr()}, "")
+	ask := func(prompt string) []byte {
+		answer := make(chan string, 1)
+		go func() { // ends with the answer, or with the process
+			text, _ := screen.ReadPassword(prompt) // empty after Ctrl-C
+			answer <- text
+		}()
+		select {
+		case text := <-answer:
+			return []byte(text)
+		case <-ctx.Done():
+			return nil
+		}
+	}
+	password := ask("password of the repository: ")
+	switch {
+	case len(password) == 0:
+		return nil, cli.Hint(fault.New("backup", fault.Invalid, "no password was given"), "try again")
+	case twice && !bytes.Equal(password, ask("once more: ")):
+		return nil, cli.Hint(fault.New("backup", fault.Invalid, "the two passwords differ"), "try again")
+	}
+	return password, nil
+}
+
+// backupView shows the progress of a run: on a terminal in one line, and elsewhere in a new line now and then.
+type backupView struct {
+	w        io.Writer
+	terminal bool
+	last     time.Time // of the last line
+	open     bool      // the cursor is in the line of progress
+}
+
+func (v *backupView) progress(p admin.BackupProgress) {
+	if v.terminal {
+		fmt.Fprintf(v.w, "\r%s\x1b[K", backupProgressText(p))
+		v.open = true
+	} else if time.Since(v.last) >= progressLineEvery {
+		fmt.Fprintln(v.w, backupProgressText(p))
+		v.last = time.Now()
+	}
+}
+
+func (v *backupView) note(text string) {
+	v.clear()
+	fmt.Fprintln(v.w, text)
+}
+
+func (v *backupView) clear() {
+	if v.open {
+		fmt.Fprint(v.w, "\r\x1b[K")
+		v.open = false
+	}
+}
+
+func backupProgressText(p admin.BackupProgress) string {
+	if p.Files == 0 {
+		return "preparing"
+	}
+	text := fmt.Sprintf("%.0f %%, %s of %s, %d of %d files", 100*float64(p.BytesDone)/float64(max(1, p.Bytes)),
+		cluster.Bytes(p.BytesDone), cluster.Bytes(p.Bytes), p.FilesDone, p.Files)
+	if p.SecondsLeft > 0 {
+		text += ", " + backups.Span(float64(p.SecondsLeft)) + " left"
+	}
+	return text
+}
+
+func backupResultText(w io.Writer, r backup.Result) {
+	fmt.Fprintf(w, "backed up %s to %s: %s, %s; %d read, %s added\n", cli.Printable(string(r.Path)),
+		cli.Printable(string(r.Repository)), cli.Count(int(r.Files), "file"), cluster.Bytes(r.Bytes), r.FilesRead,
+		cluster.Bytes(r.AddedBytes))
+	if r.EverySeconds > 0 {
+		fmt.Fprintf(w, "this peer repeats it every %s; dfsctl backup remove %s ends that\n",
+			backups.Span(r.EverySeconds), r.ID)
+	}
+}

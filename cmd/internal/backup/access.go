@@ -1,0 +1,133 @@
+package backup
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+
+	"dfs/cluster/fault"
+)
+
+const passwordMax = 4096 // bytes
+
+var (
+	// storagePrefixes begin the variables that restic and its helpers read. A schedule stores them.
+	storagePrefixes = []string{"RESTIC_", "AWS_", "MINIO_", "B2_", "AZURE_", "GOOGLE_", "OS_", "ST_", "RCLONE_"}
+	// ownVariables begin the variables for which dfs sets the values.
+	ownVariables = []string{"RESTIC_PASSWORD", "RESTIC_REPOSITORY", "RESTIC_PROGRESS_FPS", "RESTIC_FROM_"}
+	// pathSuffixes end the names of variables whose values are paths.
+	pathSuffixes = []string{"_FILE", "_DIR", "CACERT", "_CERT", "APPLICATION_CREDENTIALS", "RCLONE_CONFIG"}
+	// secretWords are in the names of variables whose values must not be shown.
+	secretWords = []string{"SECRET", "KEY", "PASS", "TOKEN", "SAS"}
+)
+
+func hasPrefix(s string, prefixes []string) bool {
+	return slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(s, p) })
+}
+
+// StorageEnv returns the variables that concern the repository. Those in env replace the stored ones. Paths become
+// absolute, because restic runs in the snapshot, where other users choose the names.
+func StorageEnv(stored, env []string) (all []string) {
+	values := map[string]string{}
+	for _, v := range slices.Concat(stored, env) {
+		name, value, _ := strings.Cut(v, "=")
+		if !hasPrefix(name, storagePrefixes) || hasPrefix(name, ownVariables) || value == "" {
+			continue
+		}
+		if slices.ContainsFunc(pathSuffixes, func(s string) bool { return strings.HasSuffix(name, s) }) {
+			paths := []string{value}
+			if name == "RESTIC_CACERT" {
+				paths = strings.Split(value, ",")
+			}
+			for i := range paths {
+				paths[i], _ = filepath.Abs(paths[i]) // empty without a current directory
+			}
+			value = strings.Join(paths, ",")
+		}
+		values[name] = value
+	}
+	for name, value := range values {
+		all = append(all, name+"="+value)
+	}
+	slices.Sort(all)
+	return all
+}
+
+// inherited returns the other variables of this process that restic gets. It leaves out all that could make restic
+// look for programs or files in its current directory.
+func inherited(env []string) (all []string) {
+	for _, v := range env {
+		switch name, value, _ := strings.Cut(v, "="); {
+		case hasPrefix(name, storagePrefixes):
+		case name == "PATH" || name == "LD_LIBRARY_PATH" || name == "TMPDIR" || name == "HOME":
+			paths := slices.DeleteFunc(filepath.SplitList(value), func(p string) bool { return !filepath.IsAbs(p) })
+			if len(paths) > 0 {
+				all = append(all, name+"="+strings.Join(paths, string(filepath.ListSeparator)))
+			}
+		default:
+			all = append(all, v)
+		}
+	}
+	return all
+}
+
+// Password returns the password from a file, or else from restic's variables, in restic's order. It returns nil if
+// none of them is set.
+func Password(ctx context.Context, file string) (password []byte, err error) {
+	command := os.Getenv("RESTIC_PASSWORD_COMMAND")
+	if file == "" && command == "" {
+		file = os.Getenv("RESTIC_PASSWORD_FILE")
+	}
+	switch {
+	case file != "":
+		f, err := os.Open(file)
+		if err == nil {
+			defer f.Close()
+			password, err = io.ReadAll(io.LimitReader(f, passwordMax+1))
+		}
+		if err != nil {
+			return nil, fault.Because("password file", fault.Invalid, err)
+		}
+	case command != "":
+		c := exec.CommandContext(ctx, "/bin/sh", "-c", command)
+		if runtime.GOOS == "windows" {
+			c = exec.CommandContext(ctx, "cmd", "/C", command)
+		}
+		c.Stderr = os.Stderr
+		if password, err = c.Output(); err != nil {
+			return nil, fault.Because("RESTIC_PASSWORD_COMMAND", fault.Invalid, err)
+		}
+	case os.Getenv("RESTIC_PASSWORD") != "":
+		return []byte(os.Getenv("RESTIC_PASSWORD")), nil
+	default:
+		return nil, nil
+	}
+	if len(password) > passwordMax || bytes.Contains(password, []byte{0}) {
+		return nil, fault.New("password", fault.Invalid, "it must be text in UTF-8, of at most %d bytes", passwordMax)
+	}
+	// restic reads the same file in this way when it restores.
+	if password = bytes.TrimSpace(bytes.TrimPrefix(password, []byte("\uFEFF"))); len(password) == 0 {
+		return nil, fault.New("password", fault.Invalid, "it is empty")
+	}
+	return password, nil
+}
+
+// withoutSecrets returns a replacer that hides the values of secret variables.
+func withoutSecrets(env []string) *strings.Replacer {
+	var pairs []string
+	for _, v := range env {
+		name, value, _ := strings.Cut(v, "=")
+		// A shorter value would match ordinary words, and so reveal itself.
+		if len(value) >= 6 &&
+			slices.ContainsFunc(secretWords, func(w string) bool { return strings.Contains(name, w) }) {
+			pairs = append(pairs, value, "***")
+		}
+	}
+	return strings.NewReplacer(pairs...)
+}

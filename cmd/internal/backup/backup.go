@@ -1,0 +1,366 @@
+// Package backup copies a snapshot of a directory to a repository of restic, and reports the result to the daemon,
+// where package cluster/backups keeps it.
+//
+// Run is called by `dfsctl backup run`, and for schedules by a child of `dfsd up`. The daemon cannot call it, because
+// it must not start programs that use its mount. DESIGN.md has the reasons for the details.
+package backup
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/backups"
+	"dfs/cluster/clock"
+	"dfs/cluster/fault"
+	"dfs/cmd/internal/cli"
+)
+
+const (
+	reportEvery  = 2 * time.Second // of progress
+	lockWithin   = time.Minute     // for the end of another run
+	reportWithin = time.Minute     // of the result: the daemon may be restarting
+)
+
+// Causes of failures. All users of all peers see them, so they name no file.
+const (
+	causeProgram    = "restic cannot be started"
+	causeSecret     = "the stored password cannot be read"
+	causeMissing    = "the repository is missing"
+	causePlace      = "the repository is in the wrong place"
+	causePassword   = "the password is wrong"
+	causeLocked     = "the repository is locked"
+	causeFull       = "the disk of the repository is full"
+	causeOpen       = "the repository cannot be opened"
+	causeSnapshot   = "no snapshot of the directory can be read"
+	causeIncomplete = "some files could not be read"
+	causeOther      = "restic has failed"
+)
+
+// failure is an error with one of the causes above.
+type failure struct {
+	error
+	cause string
+}
+
+func (f *failure) Unwrap() error { return f.error }
+
+func failed(cause string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return &failure{err, cause}
+}
+
+// Job is a request for one run.
+type Job struct {
+	Client     *admin.Client
+	Dir        string // within the drive
+	Repository Repository
+	Every      *time.Duration // the new schedule; 0: none; nil: as it is
+	Create     bool           // create the repository also if its disk seems to be missing
+	IfDue      bool           // do nothing unless the schedule wants a run now
+
+	// Access returns the secrets. stored says that the schedule has some, and unchecked that the repository may be new,
+	// so that nothing would reveal a mistyped password.
+	Access   func(ctx context.Context, stored *admin.BackupAccess, unchecked bool) (admin.BackupAccess, error)
+	Progress func(admin.BackupProgress) // may be nil
+	Note     func(text string)          // for people; may be nil
+}
+
+// Result describes a complete run.
+type Result struct {
+	Schema       int        `json:"schema"`
+	ID           string     `json:"id"`
+	Path         admin.Path `json:"path"`
+	Repository   admin.Path `json:"repository"`
+	Created      bool       `json:"created"`         // this run has created the repository
+	Snapshot     string     `json:"restic_snapshot"` // its id in the repository
+	Taken        time.Time  `json:"taken"`           // time of the files
+	Files        int64      `json:"files"`
+	Bytes        int64      `json:"bytes"`
+	FilesRead    int64      `json:"files_read"` // new or changed
+	AddedBytes   int64      `json:"added_bytes"`
+	EverySeconds float64    `json:"every_seconds"` // 0: there is no schedule
+}
+
+// run is the state of one run.
+type run struct {
+	Job
+	status   admin.Status
+	result   Result
+	recorded atomic.Bool // the cluster has a record of this backup
+	progress atomic.Pointer[admin.BackupProgress]
+}
+
+// ErrRunning is the error of a run while another one is in progress.
+var ErrRunning = fault.New("backup", fault.Busy, "another run is in progress")
+
+// errRemoved ends a run whose backup a user has removed.
+var errRemoved = fault.Advise(fault.New("backup", fault.Canceled, "it was removed meanwhile"), "dfsctl backup list")
+
+// Run makes one backup. The cluster learns of a new backup only once its repository is open, so a mistyped command
+// leaves no failure in the status. An interrupted run is not recorded either.
+func Run(ctx context.Context, j Job) (_ Result, err error) {
+	r := &run{Job: j}
+	if r.Note == nil {
+		r.Note = func(string) {}
+	}
+	if err := checkOwner(j.Client.Data()); err != nil {
+		return r.result, err
+	}
+	if r.status, err = j.Client.Status(ctx); err != nil {
+		return r.result, err
+	}
+	if err := checkPeer(r.status); err != nil {
+		return r.result, err
+	}
+	r.result = Result{Schema: admin.Schema, ID: backups.ID(r.status.Self.ID, j.Dir, string(j.Repository)),
+		Path: admin.Path(j.Dir), Repository: admin.Path(j.Repository)}
+	unlock, err := r.lock(ctx)
+	if err != nil {
+		return r.result, err
+	}
+	defer unlock()
+	all, err := j.Client.Backups(ctx)
+	if err != nil {
+		return r.result, err
+	}
+	own, known := Find(all, r.result.ID)
+	if j.IfDue && !Due(own) {
+		return r.result, nil
+	}
+	r.recorded.Store(known)
+	r.result.EverySeconds = own.EverySeconds
+	used := slices.ContainsFunc(all.Backups, func(b admin.Backup) bool {
+		return b.Here && Repository(b.Repository) == j.Repository
+	})
+	err = r.whileReporting(ctx, func(ctx context.Context) error { return r.backUp(ctx, used) })
+	return r.result, r.finish(ctx, err)
+}
+
+// Find returns the backup with an id.
+func Find(all admin.Backups, id string) (admin.Backup, bool) {
+	if i := slices.IndexFunc(all.Backups, func(b admin.Backup) bool { return b.ID == id }); i >= 0 {
+		return all.Backups[i], true
+	}
+	return admin.Backup{}, false
+}
+
+// Due reports whether the schedule of a backup wants a run on this machine now.
+func Due(b admin.Backup) bool { return b.Here && b.Next != nil && !b.Next.After(time.Now()) }
+
+// checkPeer returns an error if the peer cannot make backups.
+func checkPeer(st admin.Status) error {
+	for _, p := range st.Peers {
+		if p.ID == st.Self.ID && p.Role != "admin" {
+			return cli.Hint(fault.New("backup", fault.Permission,
+				"this peer has the role %s, and only an admin may do that", p.Role), "the same command on an admin")
+		}
+	}
+	if st.Self.Mount == "" {
+		return cli.Hint(fault.New("backup", fault.Refused, "this peer has no mount, so restic cannot read the files"),
+			"the same command on a peer with a mount")
+	}
+	return nil
+}
+
+// lock keeps a second run from replacing the snapshot that this one reads.
+func (r *run) lock(ctx context.Context) (unlock func(), err error) {
+	if err := os.MkdirAll(r.folder(), 0o700); err != nil {
+		return nil, fault.Because("backup", fault.Other, err)
+	}
+	path := filepath.Join(r.folder(), r.result.ID+".lock")
+	l, err := cli.Take(path)
+	if errors.Is(err, fault.Busy) && !r.IfDue {
+		r.Note("waiting for another run of this backup")
+		ctx, cancel := context.WithTimeout(ctx, lockWithin)
+		defer cancel()
+		l, err = cli.TakeWithin(ctx, path)
+	}
+	if errors.Is(err, fault.Busy) {
+		return nil, cli.Hint(ErrRunning, "dfsctl backup list shows its progress")
+	} else if err != nil {
+		return nil, err
+	}
+	return l.Release, nil
+}
+
+func (r *run) folder() string { return filepath.Join(r.Client.Data(), backups.Folder) }
+
+// whileReporting runs fn, and meanwhile tells the daemon its progress. It cancels fn if the backup is removed.
+func (r *run) whileReporting(ctx context.Context, fn func(context.Context) error) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	var reporter sync.WaitGroup
+	defer reporter.Wait()
+	defer cancel(nil)
+	r.progress.Store(&admin.BackupProgress{})
+	reporter.Go(func() {
+		for ok := true; ok; ok = clock.Sleep(ctx, reportEvery) {
+			if r.recorded.Load() && r.removed(ctx) {
+				cancel(errRemoved)
+			}
+		}
+	})
+	err := fn(ctx)
+	if err != nil && context.Cause(ctx) == errRemoved {
+		return errRemoved
+	}
+	return err
+}
+
+// removed reports the progress, and returns whether the record is gone.
+func (r *run) removed(ctx context.Context) bool {
+	err := r.Client.ReportBackup(ctx, admin.BackupReport{ID: r.result.ID, Progress: r.progress.Load()})
+	if !errors.Is(err, fault.NotExist) { // a missing socket has this kind, too
+		return false
+	}
+	all, err := r.Client.Backups(ctx)
+	_, known := Find(all, r.result.ID)
+	return err == nil && !known
+}
+
+// backUp does the work. used says that this peer has written to the repository before.
+func (r *run) backUp(ctx context.Context, used bool) error {
+	if err := r.checkDir(); err != nil {
+		return failed(causeSnapshot, err)
+	}
+	if err := r.Repository.checkOutside(ctx, r.status); err != nil {
+		return failed(causePlace, err)
+	}
+	tool, err := r.openRepository(ctx, used)
+	if err != nil {
+		return err
+	}
+	if !r.recorded.Load() || r.Every != nil {
+		plan := admin.BackupPlan{Path: r.result.Path, Repository: r.result.Repository}
+		if r.Every != nil && *r.Every > 0 {
+			plan.Every, plan.Access = *r.Every, tool.access
+		}
+		b, err := r.Client.SetBackup(ctx, plan)
+		if err != nil {
+			return err
+		}
+		r.recorded.Store(true)
+		r.result.EverySeconds = b.EverySeconds
+	}
+	snap, err := r.takeSnapshot(ctx)
+	if err != nil {
+		return failed(causeSnapshot, err)
+	}
+	defer snap.dir.Close()
+	sum, err := tool.backUp(ctx, snap.dir, r.status.Cluster.Name, func(p admin.BackupProgress) {
+		if r.progress.Store(&p); r.Progress != nil {
+			r.Progress(p)
+		}
+	})
+	if err == nil { // restic skips files that vanish, and creates missing folders
+		err = errors.Join(failed(causeIncomplete, r.checkUnchanged(ctx, snap)), r.Repository.checkPresent())
+	}
+	if err != nil {
+		tool.markIncomplete(ctx, sum.Snapshot)
+		return err
+	}
+	r.result.Snapshot, r.result.Taken, r.result.AddedBytes = sum.Snapshot, snap.Time, sum.Added
+	r.result.Files, r.result.Bytes, r.result.FilesRead = sum.Files, sum.Bytes, sum.New+sum.Changed
+	return nil
+}
+
+// openRepository gets the secrets, and creates the repository if that is safe.
+func (r *run) openRepository(ctx context.Context, used bool) (*restic, error) {
+	mayCreate := r.Create || !used
+	missing, err := r.Repository.checkLocal(mayCreate, r.Create)
+	if err != nil {
+		return nil, err
+	}
+	var stored *admin.BackupAccess
+	if r.result.EverySeconds > 0 {
+		if a, err := r.Client.BackupAccess(ctx, r.result.ID); err == nil {
+			stored = &a
+		} else if r.IfDue {
+			return nil, failed(causeSecret, err)
+		}
+	}
+	access, err := r.Access(ctx, stored, missing || mayCreate && !r.Repository.local())
+	if err != nil {
+		return nil, err
+	}
+	tool, err := newRestic(r.Repository, access, filepath.Join(r.folder(), "cache"), r.Note)
+	if err != nil {
+		return nil, err
+	}
+	// A known backup needs no separate test, unless its secrets are about to be stored.
+	if !missing && (!r.recorded.Load() || r.Every != nil || r.Create) {
+		err = tool.open(ctx)
+		missing = mayCreate && !r.Repository.local() && causeOf(err) == causeMissing
+	}
+	if !missing {
+		return tool, err
+	}
+	if err := tool.create(ctx); err != nil {
+		return nil, err
+	}
+	r.result.Created = true
+	r.Note("created the repository. Keep its password outside the drive: without it, nothing can be restored")
+	if r.Repository.local() && sameDisk(string(r.Repository), r.Client.Data()) {
+		r.Note("the repository is on the same disk as this peer's data, and would be lost with that disk")
+	}
+	return tool, nil
+}
+
+func causeOf(err error) string {
+	var f *failure
+	if errors.As(err, &f) {
+		return f.cause
+	}
+	return ""
+}
+
+// finish reports the end of a run, and returns its error.
+func (r *run) finish(ctx context.Context, err error) error {
+	report := admin.BackupReport{ID: r.result.ID, Taken: r.result.Taken, Files: r.result.Files, Bytes: r.result.Bytes}
+	switch {
+	case err == errRemoved:
+		_ = DeleteSnapshots(ctx, r.Client, r.result.ID) // one that this run took after the removal
+		return err
+	case err != nil && ctx.Err() != nil:
+		next := "the same command continues it"
+		if r.result.EverySeconds > 0 {
+			next = "its schedule continues it; dfsctl backup list shows the progress"
+		}
+		return cli.Hint(fault.New("backup", fault.Canceled, "it is not complete"), "%s", next)
+	case err != nil && (!r.recorded.Load() || causeOf(err) == ""):
+		return err
+	case err != nil:
+		report.Cause, report.Detail = causeOf(err), err.Error()
+	}
+	if unheard := r.report(ctx, report); unheard != nil && err == nil {
+		return fault.Wrap("the backup is complete, but the cluster has not recorded it", unheard)
+	}
+	return err
+}
+
+// report sends a result, and repeats that while the daemon is away.
+func (r *run) report(ctx context.Context, report admin.BackupReport) error {
+	ctx, cancel := context.WithTimeout(ctx, reportWithin)
+	defer cancel()
+	for {
+		err := r.Client.ReportBackup(ctx, report)
+		if err == nil || errors.Is(err, fault.Permission) {
+			return err
+		}
+		if errors.Is(err, fault.NotExist) && r.removed(ctx) {
+			_ = DeleteSnapshots(ctx, r.Client, r.result.ID) // as in finish
+			return errRemoved
+		}
+		if !clock.Sleep(ctx, reportEvery) {
+			return err
+		}
+	}
+}

@@ -1,0 +1,161 @@
+package backup
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/internal/cli"
+)
+
+// Bounds of what is kept of restic's output.
+const (
+	lineMax  = 1 << 20 // bytes; a message of progress has some paths
+	textMax  = 500     // bytes of one line for people
+	wordsMax = 4       // last lines of standard error
+	namesMax = 3       // unreadable files
+)
+
+// retryText is in the message "REQUEST returned error, retrying after PAUSE: ERROR".
+const retryText = "retrying after"
+
+// stackLine matches the lines of the stack of an unexpected error, which would push out its message.
+var stackLine = regexp.MustCompile(`^(github\.com/|golang\.org/|main\.|runtime\.)|\.(go|s):\d+$`)
+
+// lines is a writer that calls a function for each line. It cuts long ones.
+type lines struct {
+	each func([]byte)
+	line []byte
+}
+
+func (l *lines) Write(p []byte) (int, error) {
+	for part := range bytes.Lines(p) {
+		l.line = append(l.line, part[:min(len(part), lineMax-len(l.line))]...)
+		if part[len(part)-1] == '\n' {
+			l.flush()
+		}
+	}
+	return len(p), nil
+}
+
+func (l *lines) flush() {
+	// Some versions clear the line of a terminal even in a pipe.
+	if line := bytes.TrimSpace(bytes.ReplaceAll(l.line, []byte("\x1b[2K"), nil)); len(line) > 0 {
+		l.each(line)
+	}
+	l.line = l.line[:0]
+}
+
+// summary is the last message of `restic backup --json`.
+type summary struct {
+	Snapshot string `json:"snapshot_id"`
+	New      int64  `json:"files_new"`
+	Changed  int64  `json:"files_changed"`
+	Files    int64  `json:"total_files_processed"`
+	Bytes    int64  `json:"total_bytes_processed"`
+	Added    int64  `json:"data_added"`
+}
+
+// message has the fields that are used of all of restic's messages.
+type message struct {
+	Type string `json:"message_type"`
+	summary
+
+	FilesDone   int64 `json:"files_done"`
+	TotalFiles  int64 `json:"total_files"`
+	BytesDone   int64 `json:"bytes_done"`
+	TotalBytes  int64 `json:"total_bytes"`
+	SecondsLeft int64 `json:"seconds_remaining"`
+
+	During string `json:"during"`
+	Item   string `json:"item"`
+	Error  struct {
+		Message string `json:"message"` // since 0.17
+	} `json:"error"`
+	Message string `json:"message"`
+}
+
+// output collects what one restic prints.
+type output struct {
+	progress func(admin.BackupProgress) // may be nil
+	note     func(string)
+	hide     *strings.Replacer
+
+	summary summary
+
+	mu     sync.Mutex // the callbacks run one at a time
+	words  []string
+	names  []string
+	unread int
+}
+
+// readMessage takes a line of standard output.
+func (o *output) readMessage(line []byte) {
+	var m message
+	if json.Unmarshal(line, &m) != nil {
+		return
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	switch {
+	case m.Type == "summary":
+		o.summary = m.summary
+	case m.Type == "status" && o.progress != nil:
+		o.progress(admin.BackupProgress{FilesDone: m.FilesDone, Files: max(m.TotalFiles, m.FilesDone),
+			BytesDone: m.BytesDone, Bytes: max(m.TotalBytes, m.BytesDone), SecondsLeft: m.SecondsLeft})
+	}
+}
+
+// readError takes a line of standard error, which is a message or plain text.
+func (o *output) readError(line []byte) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	var m message
+	_ = json.Unmarshal(line, &m) // the field error has another form in each version
+	text := string(line)
+	switch m.Type {
+	case "error":
+		if m.During != "archival" { // the count of the files meets the same errors
+			return
+		}
+		if o.unread++; len(o.names) < namesMax {
+			o.names = append(o.names, o.clean(strings.TrimSuffix(m.Item+" ("+m.Error.Message+")", " ()")))
+		}
+		return
+	case "exit_error":
+		text = strings.ReplaceAll(m.Message, "\n", " ")
+	}
+	text = o.clean(text)
+	if strings.Contains(text, retryText) {
+		o.note("restic: " + text)
+	}
+	if !stackLine.MatchString(text) && !slices.Contains(o.words, text) {
+		o.words = append(o.words[max(0, len(o.words)+1-wordsMax):], text)
+	}
+}
+
+// clean returns text of restic without secrets and control characters.
+func (o *output) clean(text string) string {
+	text = o.hide.Replace(text)
+	return admin.Plain(text[:min(len(text), textMax)])
+}
+
+// lastWords returns the last messages on standard error.
+func (o *output) lastWords() string { return strings.TrimPrefix(strings.Join(o.words, " "), "Fatal: ") }
+
+// unreadable names some of the files that restic could not read; "": none.
+func (o *output) unreadable() string {
+	if o.unread == 0 {
+		return ""
+	}
+	text := fmt.Sprintf("%s could not be read: %s", cli.Count(o.unread, "file"), strings.Join(o.names, ", "))
+	if o.unread > len(o.names) {
+		text += ", ..."
+	}
+	return text
+}

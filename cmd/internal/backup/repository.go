@@ -1,0 +1,191 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/fault"
+	"dfs/cluster/mountinfo"
+	"dfs/cmd/internal/cli"
+)
+
+// Repository is the place of a repository as restic writes it: an absolute path, or SCHEME:ADDRESS. It has no secret.
+type Repository string
+
+// schemes are restic's kinds of remote storage.
+var schemes = []string{"s3", "sftp", "rest", "b2", "azure", "gs", "swift", "rclone"}
+
+// secretInAddress matches USER:PASSWORD@, a query, and the options in an address of rclone.
+var secretInAddress = regexp.MustCompile(`^[^@]*:[^@]*@|\?|,.*=`)
+
+// ParseRepository checks what a user wrote. Its errors do not repeat the text, which may have a password.
+func ParseRepository(text string) (Repository, error) {
+	bad := func(problem, next string) (Repository, error) {
+		return "", cli.Hint(fault.New("--to", fault.Invalid, "%s", problem), "%s", next)
+	}
+	scheme, rest, colon := strings.Cut(text, ":")
+	scheme = strings.ToLower(scheme)
+	switch {
+	case text == "" || colon && rest == "" && filepath.VolumeName(text) == "":
+		return bad("the repository is missing", "add --to /mnt/disk/backup, or --to s3:https://HOST/BUCKET")
+	case !colon || filepath.VolumeName(text) != "" || strings.ContainsAny(scheme, `/\`):
+	case scheme == "local":
+		text = rest
+	case scheme == "http" || scheme == "https":
+		return bad("the address does not name its kind of storage", "--to s3:https://HOST/BUCKET")
+	case !slices.Contains(schemes, scheme):
+		return bad("restic knows only paths, and addresses that begin with "+strings.Join(schemes, ": ")+":",
+			"--to sftp:USER@HOST:/PATH for another machine; --to ./NAME for a directory with a colon in its name")
+	default:
+		if rest = strings.TrimRight(rest, "/"); rest == "" {
+			return ParseRepository("")
+		}
+		address := strings.TrimPrefix(strings.TrimPrefix(rest, "http://"), "https://")
+		if secretInAddress.MatchString(address) {
+			return bad("the address has a password or options, which every user of this machine could read",
+				"give them in restic's variables, such as AWS_SECRET_ACCESS_KEY or RESTIC_REST_PASSWORD")
+		}
+		return Repository(scheme + ":" + rest), nil
+	}
+	abs, err := filepath.Abs(text)
+	return Repository(abs), fault.Because("--to", fault.Invalid, err)
+}
+
+func (r Repository) local() bool { return filepath.IsAbs(string(r)) }
+
+// String returns the place in a form that is safe to print.
+func (r Repository) String() string { return cli.Printable(string(r)) }
+
+// resolved follows the symbolic links in the part of path that exists.
+func resolved(path string) string {
+	if real, err := filepath.EvalSymlinks(path); err == nil {
+		return real
+	}
+	if parent := filepath.Dir(path); parent != path {
+		return filepath.Join(resolved(parent), filepath.Base(path))
+	}
+	return path
+}
+
+func within(path, dir string) bool {
+	rest, err := filepath.Rel(dir, path)
+	return err == nil && filepath.IsLocal(rest)
+}
+
+// checkOutside refuses a repository that would be lost with the cluster. The drive of another cluster is allowed.
+func (r Repository) checkOutside(ctx context.Context, st admin.Status) error {
+	if !r.local() {
+		return nil
+	}
+	refuse := func(place string) error {
+		return cli.Hint(fault.New("backup", fault.Refused, "%s is inside %s, and would be lost with it", r, place),
+			"choose another disk, or --to s3:https://HOST/BUCKET")
+	}
+	path := resolved(string(r))
+	if within(path, resolved(st.Self.Data)) {
+		return refuse("this peer's data directory")
+	}
+	mounts, err := cli.Drives()
+	if err != nil {
+		return err
+	}
+	m, _, inside := cli.Containing(mounts, path)
+	if !inside {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	if other, err := admin.NewClient(m.Data).Status(ctx); err == nil && other.Cluster.ID != st.Cluster.ID {
+		return nil
+	}
+	return refuse("the drive")
+}
+
+// errMissing is the error for a repository that must not be created without a user's word.
+func (r Repository) errMissing(why string) error {
+	return failed(causeMissing, cli.Hint(fault.New("backup", fault.NotExist, "no repository is at %s%s", r, why),
+		"connect and mount its disk; to begin a new repository there, dfsctl backup run with --create"))
+}
+
+// checkPresent returns an error if a local repository is missing.
+func (r Repository) checkPresent() error {
+	_, err := r.checkLocal(false, false)
+	return err
+}
+
+// checkLocal reports whether a local repository is missing and should be created. Without sure, it must not look as if
+// the disk for it were absent.
+func (r Repository) checkLocal(mayCreate, sure bool) (create bool, err error) {
+	if !r.local() {
+		return false, nil
+	}
+	path := string(r)
+	if _, err := os.Stat(filepath.Join(path, "config")); !errors.Is(err, fs.ErrNotExist) {
+		return false, failed(causeOpen, cli.Hint(fault.Because("backup", fault.Other, err), "check %s", r))
+	}
+	if !mayCreate {
+		return false, r.errMissing("")
+	}
+	if hasFiles(path) {
+		return false, failed(causeMissing, cli.Hint(
+			fault.New("backup", fault.NotEmpty, "%s has other files, and is no repository", r),
+			"--to %s", Repository(filepath.Join(path, "dfs-backup"))))
+	}
+	if sure {
+		return true, nil
+	}
+	table, _ := os.ReadFile("/etc/fstab") // other systems have neither table
+	mounts, _ := mountinfo.Read(mountinfo.Self)
+	if place := absentDisk(resolved(path), string(table), mounts); place != "" {
+		return false, r.errMissing(", and no disk is mounted at " + cli.Printable(place))
+	}
+	if _, err := os.Stat(filepath.Dir(path)); err != nil {
+		return false, r.errMissing(", and the directory above it is missing")
+	}
+	return true, nil
+}
+
+// hasFiles reports whether a directory has more than a new file system.
+func hasFiles(path string) bool {
+	f, err := os.Open(path)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	names, _ := f.Readdirnames(2) // restic reports errors
+	return slices.ContainsFunc(names, func(name string) bool { return name != "lost+found" })
+}
+
+// diskFolders are the directories in which people and desktops mount further disks.
+var diskFolders = []string{"/mnt", "/media", "/run/media"}
+
+// absentDisk returns the place above path at which a disk is expected and none is mounted, or "". fstab is the text of
+// /etc/fstab.
+func absentDisk(path, fstab string, mounts []mountinfo.Mount) string {
+	expected := slices.Clone(diskFolders)
+	for line := range strings.Lines(fstab) {
+		if f := strings.Fields(line); len(f) > 1 && !strings.HasPrefix(f[0], "#") && strings.HasPrefix(f[1], "/") {
+			expected = append(expected, filepath.Clean(strings.ReplaceAll(f[1], `\040`, " ")))
+		}
+	}
+	for _, place := range expected {
+		mounted := func(m mountinfo.Mount) bool {
+			return m.Type != "autofs" && within(m.Point, place) && within(path, m.Point)
+		}
+		if len(mounts) > 0 && place != "/" && within(path, place) && !slices.ContainsFunc(mounts, mounted) {
+			if slices.Contains(diskFolders, place) {
+				return path + " or above"
+			}
+			return place
+		}
+	}
+	return ""
+}

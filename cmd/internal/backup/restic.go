@@ -1,0 +1,198 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/fault"
+	"dfs/cmd/internal/cli"
+)
+
+const (
+	openTries  = 3
+	openWithin = 2 * time.Minute
+	endWithin  = 3 * time.Second // between the interrupt, after which restic removes its lock, and the kill
+)
+
+// Exit codes of restic. Before 0.17, all but the first are 1.
+const (
+	exitIncomplete = 3
+	exitMissing    = 10
+	exitLocked     = 11
+	exitPassword   = 12
+)
+
+// incompleteTag marks the snapshots in a repository that lack files.
+const incompleteTag = "incomplete"
+
+// missingTexts are the ways in which storage says that a repository's first file does not exist.
+var missingTexts = []string{"specified key does not exist", "specified bucket does not exist", "file does not exist",
+	"<config/> does not exist", "object doesn't exist", "no such file or directory"}
+
+// restic runs the program of that name on one repository.
+type restic struct {
+	repository Repository
+	access     admin.BackupAccess
+	env        []string // with the secrets: only the same user can read the variables of a process
+	note       func(string)
+}
+
+// FindProgram returns the path of restic. It prefers the one that a schedule has stored, because a service may have
+// another PATH than the user had.
+func FindProgram(stored string) (string, error) {
+	path, err := exec.LookPath(cmp.Or(stored, "restic"))
+	if err != nil && stored != "" {
+		return FindProgram("")
+	}
+	if err != nil {
+		return "", failed(causeProgram, cli.Hint(fault.New("backup", fault.NotExist, "restic is not installed"),
+			"install the package restic, for example with: sudo apt-get install restic"))
+	}
+	return path, nil
+}
+
+// newRestic returns a restic whose cache is in the given directory, unless the user has chosen one. A service may have
+// no home directory.
+func newRestic(r Repository, a admin.BackupAccess, cache string, note func(string)) (_ *restic, err error) {
+	if a.Program, err = FindProgram(a.Program); err != nil {
+		return nil, err
+	}
+	env := slices.Concat([]string{"RESTIC_CACHE_DIR=" + cache}, a.Env,
+		[]string{"RESTIC_REPOSITORY=" + string(r), "RESTIC_PASSWORD=" + string(a.Password), "RESTIC_PROGRESS_FPS=2"})
+	return &restic{repository: r, access: a, env: env, note: note}, nil
+}
+
+// open checks that the repository exists, and that the secrets are right. It does not wait for all retries, because
+// newer versions also repeat requests after a missing bucket or a wrong key.
+func (t *restic) open(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, openWithin)
+	defer cancel()
+	var retries []string
+	once := *t
+	once.note = func(retry string) {
+		if retries = append(retries, retry); len(retries) == openTries {
+			cancel()
+		}
+	}
+	out, err := once.call(ctx, nil, nil, "cat", "config", "--no-lock")
+	if err != nil && len(retries) >= openTries {
+		_, answer, _ := strings.Cut(retries[openTries-1], retryText)
+		_, answer, _ = strings.Cut(answer, ": ")
+		return t.explain(1, "unable to open config file: "+answer, out)
+	}
+	return err
+}
+
+func (t *restic) create(ctx context.Context) error {
+	_, err := t.call(ctx, nil, nil, "init")
+	return err
+}
+
+// backUp copies the content of a directory. restic compares it with the last snapshot of the same host and path. The
+// summary may name a snapshot also after an error.
+func (t *restic) backUp(
+	ctx context.Context, dir *os.File, host string, progress func(admin.BackupProgress),
+) (summary, error) {
+	backUp := func(target string) (*output, error) {
+		return t.call(ctx, dir, progress, "backup", "--json", "--host="+host, "--tag=dfs", target)
+	}
+	out, err := backUp(".")
+	if err != nil && out.unread == 0 && strings.Contains(out.lastWords(), "snapshot is empty") {
+		out, err = backUp(filepath.Join("..", filepath.Base(dir.Name()))) // the directory itself
+	}
+	if err == nil && out.summary.Snapshot == "" {
+		err = failed(causeOther, fault.New("restic", fault.Other, "it has ended without naming its snapshot"))
+	}
+	return out.summary, err
+}
+
+// markIncomplete tags a snapshot, so that people do not take it for a good one when they restore.
+func (t *restic) markIncomplete(ctx context.Context, snapshot string) {
+	if snapshot == "" {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), openWithin)
+	defer cancel()
+	tag := []string{"tag", "--add=" + incompleteTag, "--", snapshot}
+	_, err := t.call(ctx, nil, nil, tag...)
+	if causeOf(err) == causeLocked { // a killed run leaves its lock; unlock removes only those of dead processes
+		if _, err = t.call(ctx, nil, nil, "unlock"); err == nil {
+			_, err = t.call(ctx, nil, nil, tag...)
+		}
+	}
+	if err != nil {
+		t.note("the incomplete snapshot " + admin.Plain(snapshot) + " is in the repository, and could not be tagged")
+	}
+}
+
+// call runs restic, in dir if that is not nil.
+func (t *restic) call(
+	ctx context.Context, dir *os.File, progress func(admin.BackupProgress), args ...string,
+) (*output, error) {
+	out := &output{progress: progress, note: t.note, hide: withoutSecrets(t.env)}
+	stdout, stderr := &lines{each: out.readMessage}, &lines{each: out.readError}
+	c := exec.CommandContext(ctx, t.access.Program, args...)
+	c.Env, c.Stdout, c.Stderr = slices.Concat(inherited(os.Environ()), t.env), stdout, stderr
+	if dir != nil {
+		c.Dir, c.Env = pathOfOpen(dir), append(c.Env, "PWD="+dir.Name())
+	}
+	c.WaitDelay, c.SysProcAttr = endWithin, endWithParent()
+	if runtime.GOOS != "windows" {
+		c.Cancel = func() error { return c.Process.Signal(os.Interrupt) }
+	}
+	runtime.LockOSThread() // the kernel signals restic when the thread that started it ends
+	err := c.Run()
+	runtime.UnlockOSThread()
+	stdout.flush()
+	stderr.flush()
+	var exit *exec.ExitError
+	switch {
+	case err == nil, errors.Is(err, exec.ErrWaitDelay) && ctx.Err() == nil: // ssh may keep the pipes open
+		return out, nil
+	case errors.Is(ctx.Err(), context.DeadlineExceeded):
+		return out, failed(causeOpen, cli.Hint(fault.New("restic", fault.Timeout, "%s does not answer", t.repository),
+			"check the address and the network"))
+	case errors.As(err, &exit):
+		return out, t.explain(exit.ExitCode(), cmp.Or(out.lastWords(), exit.String()), out)
+	}
+	return out, failed(causeProgram, fault.Because("start restic", fault.Other, err))
+}
+
+// explain returns the error for an exit code and the last messages of restic.
+func (t *restic) explain(code int, words string, out *output) error {
+	has := func(texts ...string) bool {
+		return slices.ContainsFunc(texts, func(s string) bool { return strings.Contains(words, s) })
+	}
+	because := func(cause string, kind fault.Kind, next string) error {
+		return failed(cause, cli.Hint(fault.Because("restic", kind, errors.New(words)), "%s", next))
+	}
+	unopened := has("unable to open config file", "unable to open repository", "create repository at")
+	switch {
+	case code == exitIncomplete:
+		return failed(causeIncomplete, cli.Hint(fault.Because("the backup is incomplete", fault.Other,
+			errors.New(cmp.Or(out.unreadable(), words))),
+			"give this user the right to read them; dfsctl fsck finds damaged files"))
+	case code == exitPassword || has("wrong password"):
+		return failed(causePassword, cli.Hint(fault.New("backup", fault.Permission, "the password does not open %s",
+			t.repository), "give the password with which the repository was created"))
+	case code == exitLocked || has("already locked"):
+		return because(causeLocked, fault.Busy, "wait until the other restic has ended; if none runs, restic unlock")
+	case has("no space left on device", "disk quota exceeded"):
+		return because(causeFull, fault.NoSpace, "make room there; restic forget --prune removes old backups")
+	// Old versions also ask whether there is a repository after a refusal or a failure of the network.
+	case code == exitMissing || has("unable to open config file") && has(missingTexts...):
+		return t.repository.errMissing("")
+	case unopened:
+		return because(causeOpen, fault.Other, "check the address, the rights, and keys such as AWS_ACCESS_KEY_ID")
+	}
+	return because(causeOther, fault.Other, "remove that cause, and try again; restic check tests the repository")
+}

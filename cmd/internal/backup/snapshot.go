@@ -1,0 +1,103 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path"
+	"slices"
+	"strings"
+	"syscall"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/fault"
+	"dfs/cmd/internal/cli"
+	"dfs/fs/meta"
+)
+
+// snapshot is the snapshot that a run copies.
+type snapshot struct {
+	admin.Snapshot
+	dir *os.File // its top directory in the mount
+}
+
+// snapshotName is the name of a backup's snapshot. Each backup has its own, so that no run replaces that of another.
+func snapshotName(id string) string { return "backup-" + id }
+
+// checkDir returns an error unless the mount shows the directory, and can show its snapshots.
+func (r *run) checkDir() error {
+	if self := r.status.Self; !self.Ready {
+		return cli.Hint(fault.New("backup", fault.Unreachable, "the mount does not serve: %s", self.Reason),
+			"dfsctl wait ready")
+	}
+	dir, ino, err := openInDrive(r.status.Self.Mount, r.Dir)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return cli.Hint(fault.New("backup", fault.NotExist, "%s", cli.Printable(r.Dir)), "check the name")
+	case errors.Is(err, syscall.ENOTDIR):
+		return cli.Hint(fault.New("backup", fault.NotDir, "%s", cli.Printable(r.Dir)), "give a directory")
+	case err != nil:
+		return fault.Because("backup", fault.Other, err)
+	}
+	dir.Close()
+	if meta.Ino(ino).InSnapshot() {
+		return cli.Hint(fault.New("backup", fault.Invalid, "%s is in a snapshot", cli.Printable(r.Dir)),
+			"give the directory itself: each run takes its own snapshot")
+	}
+	return nil
+}
+
+// takeSnapshot replaces the backup's snapshot, and opens it.
+func (r *run) takeSnapshot(ctx context.Context) (s snapshot, err error) {
+	name := snapshotName(r.result.ID)
+	taken, err := r.Client.CreateSnapshot(ctx, r.Dir, name, true)
+	if err != nil {
+		return s, err
+	}
+	if len(taken.Missed) > 0 {
+		r.Note("the backup may lack the newest changes of peers that did not answer: " +
+			strings.Join(taken.Missed, ", "))
+	}
+	// Another directory may have had this path at the last run.
+	if err := deleteSnapshots(ctx, r.Client, name, taken.ID); err != nil {
+		r.Note("an older snapshot of this backup is left: " + err.Error())
+	}
+	shelf := path.Join(r.Dir, meta.SnapshotsName)
+	dir, ino, err := openInDrive(r.status.Self.Mount, path.Join(shelf, name))
+	if err == nil && (ino == 0 || meta.Ino(ino).InSnapshot()) {
+		return snapshot{taken.Snapshot, dir}, nil
+	}
+	if err == nil {
+		dir.Close()
+	} else if !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ENOTDIR) {
+		return s, fault.Because("backup", fault.Other, err)
+	}
+	return s, cli.Hint(fault.New("backup", fault.Conflict, "a real entry %s hides the snapshots", cli.Printable(shelf)),
+		"rename it")
+}
+
+// checkUnchanged returns an error if somebody has replaced or deleted the snapshot.
+func (r *run) checkUnchanged(ctx context.Context, s snapshot) error {
+	all, err := r.Client.Snapshots(ctx, "/")
+	if err != nil || slices.ContainsFunc(all.Snapshots, func(x admin.Snapshot) bool { return x.ID == s.ID }) {
+		return err
+	}
+	return cli.Hint(fault.New("backup", fault.Conflict, "its snapshot was deleted while restic read it"), "try again")
+}
+
+// DeleteSnapshots deletes the snapshots of a backup in the drive, wherever their directories are now.
+func DeleteSnapshots(ctx context.Context, client *admin.Client, id string) error {
+	return deleteSnapshots(ctx, client, snapshotName(id), "")
+}
+
+// deleteSnapshots deletes the snapshots with a name, except the one whose id is keep.
+func deleteSnapshots(ctx context.Context, client *admin.Client, name, keep string) error {
+	all, err := client.Snapshots(ctx, "/")
+	for _, s := range all.Snapshots {
+		if err == nil && s.Name == name && s.ID != keep {
+			_, err = client.DeleteSnapshots(ctx, string(s.Dir), []string{s.ID}, false)
+		}
+	}
+	return err
+}
