@@ -143,7 +143,7 @@ func examine(ctx context.Context, cfg cli.Config) []finding {
 	running := cli.Holder(filepath.Join(cfg.Data, serveLock)) != 0
 	found := []finding{checkData(cfg.Data), checkDisk(cfg.Data), checkMemory(), checkFiles(), checkClock()}
 	if !cfg.NoMount {
-		found = append(found, checkFUSE(), checkMounts())
+		found = append(found, checkFUSE(), checkMounts(), checkRestic(ctx, cfg.Data))
 	}
 	if cfg.Plane != "off" {
 		found = append(found, checkPrograms(ctx, cfg, running))

@@ -50,5 +50,5 @@ in the data directory, the flags of the last start. Use dfsctl to work with a ru
 	cli.Section(c, "This machine's peer", upCommand(), joinCommand(), lockCommand(), leaveCommand(), stopCommand(),
 		serviceCommand())
 	cli.Section(c, "Help", devCommand(), doctorCommand(), salvageCommand(), versionCommand())
-	return cli.Group(c, serveCommand(), guardCommand())
+	return cli.Group(c, serveCommand(), guardCommand(), backupCommand())
 }

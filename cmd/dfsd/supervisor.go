@@ -78,14 +78,13 @@ func sidecarBeside(self string) string {
 // planeWithin is the time limit for the sidecar's end, before the daemon is told to end.
 const planeWithin = 4500 * time.Millisecond
 
-// run returns when both processes have ended. The sidecar is told to end first, because the programs that it runs may
-// still write to the drive.
+// run returns when all processes have ended. The sidecar and backups are told to end first, because they use the drive.
 func (s *supervisor) run(ctx context.Context) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	serving, release := context.WithCancel(context.WithoutCancel(ctx))
 	defer release()
-	alone := make(chan struct{}) // closed when the sidecar has ended
+	alone := make(chan struct{}) // closed when the sidecar and the backups have ended
 	late, kill := context.WithCancel(context.WithoutCancel(ctx))
 	defer kill()
 	defer context.AfterFunc(ctx, func() {
@@ -96,8 +95,8 @@ func (s *supervisor) run(ctx context.Context) error {
 		}
 		release()
 	})()
-	parts := 3
-	ended := make(chan struct{}, 4)
+	const parts = 4
+	ended := make(chan struct{}, parts)
 	go func() {
 		s.manager.report(ctx, admin.NewClient(s.cfg.Data), s.served, s.cfg.CutOffAfter)
 		ended <- struct{}{}
@@ -112,16 +111,16 @@ func (s *supervisor) run(ctx context.Context) error {
 		s.announce(ctx)
 		ended <- struct{}{}
 	}()
-	if s.plane != "" {
-		parts++
-		go func() {
-			s.sidecar().run(ctx, s.log)
-			close(alone)
-			ended <- struct{}{}
-		}()
-	} else {
+	go func() {
+		var users sync.WaitGroup
+		if s.plane != "" {
+			users.Go(func() { s.sidecar().run(ctx, s.log) })
+		}
+		(&backupStarter{self: s.self, client: admin.NewClient(s.cfg.Data), log: s.log}).run(ctx)
+		users.Wait()
 		close(alone)
-	}
+		ended <- struct{}{}
+	}()
 	context.AfterFunc(ctx, func() { s.manager.tell("STOPPING=1") })
 	pin, unpin := disk.PinMount(s.cfg.Data)
 	defer unpin()
