@@ -64,6 +64,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has not verified its copies for two months"
           description: "dfsctl scrub status says how far it is."
+      - alert: DfsBackupInTrouble
+        expr: dfs_backups_in_trouble > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "A backup of the cluster of {{ $labels.instance }} has failed, or is overdue"
+          description: "dfsctl backup list says which, and why."
       - alert: DfsCertificateEnds
         expr: dfs_certificate_end_timestamp_seconds - time() < 14 * 86400
         labels: {severity: critical}

@@ -11,6 +11,7 @@ description: |-
   dfs joins the disks of several machines into one drive, which each of them mounts. Files are stored on more than one.
 license: Apache-2.0
 depends: [fuse3]
+recommends: [restic] # for dfsctl backup
 overrides:
   rpm:
     depends: [fuse3, /bin/sh] # the scripts need it before they run

@@ -170,6 +170,7 @@ dfs_ready{instance="a"}: 1x60`},
 dfs_peer_capacity_bytes{instance="a",name="b"}: 100x660`},
 		"DfsErrors":          {"1m", "120m", `dfs_mount_errors_total{instance="a",error="EIO"}: 5x60 5+1x600`},
 		"DfsLinkBreaks":      {"1m", "120m", `dfs_link_reconnects_total{instance="a",peer="b"}: 5x60 5+1x600`},
+		"DfsBackupInTrouble": {"1m", "120m", `dfs_backups_in_trouble{instance="a"}: 0x60 1x600`},
 		"DfsScrubIsLate":     {"1h", "1500h", `dfs_scrub_last_end_timestamp_seconds{instance="a"}: 3600x1600`},
 		"DfsCertificateEnds": {"1h", "1500h", `dfs_certificate_end_timestamp_seconds{instance="a"}: 5400000x1600`},
 	}
