@@ -1,0 +1,326 @@
+package integration
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/backups"
+	"dfs/integration/harness"
+	"dfs/net/porttest"
+)
+
+const backupPassword = "RESTIC_PASSWORD=correct horse 7"
+
+// withEnv runs a program with only these of restic's variables, and returns its output, its messages and its exit code.
+func withEnv(t *testing.T, env []string, program string, args ...string) (out, errs string, code int) {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), program, args...)
+	cmd.Env = append([]string{"PATH=" + os.Getenv("PATH"), "HOME=" + t.TempDir()}, env...)
+	var stderr bytes.Buffer
+	cmd.Stderr = &stderr
+	text, err := cmd.Output()
+	if cmd.ProcessState == nil {
+		t.Fatal(err)
+	}
+	return string(text), stderr.String(), cmd.ProcessState.ExitCode()
+}
+
+// backupRun is the answer of dfsctl backup run.
+type backupRun struct {
+	ID        string
+	Created   bool
+	Files     int
+	FilesRead int `json:"files_read"`
+}
+
+func backUp(t *testing.T, env []string, args ...string) (doc backupRun) {
+	t.Helper()
+	args = append([]string{"backup", "run", "--json"}, args...)
+	out, errs, code := withEnv(t, env, harness.Program("dfsctl"), args...)
+	if err := json.Unmarshal([]byte(out), &doc); code != 0 || err != nil {
+		t.Fatalf("%q: exit code %d, %v\n%s%s", args, code, err, out, errs)
+	}
+	return doc
+}
+
+func backupFails(t *testing.T, env []string, wantCode int, want string, args ...string) {
+	t.Helper()
+	_, errs, code := withEnv(t, env, harness.Program("dfsctl"), append([]string{"backup", "run"}, args...)...)
+	if code != wantCode || !strings.Contains(errs, want) {
+		t.Fatalf("backup run %q: exit code %d, want %d and %q\n%s", args, code, wantCode, want, errs)
+	}
+}
+
+// awaitBackup waits until the only backup in a peer's status fits.
+func awaitBackup(t *testing.T, p *harness.Peer, what string, fits func(admin.BackupStatus) bool) {
+	t.Helper()
+	until(t, p.Name()+" shows that the backup "+what, func() bool {
+		all := p.Status().Backups
+		return len(all) == 1 && fits(all[0])
+	})
+}
+
+// awaitNewBackup waits for a good backup that began after the call.
+func awaitNewBackup(t *testing.T, p *harness.Peer) {
+	t.Helper()
+	now := time.Now()
+	awaitBackup(t, p, "is new", func(b admin.BackupStatus) bool { return b.LastGood != nil && b.LastGood.After(now) })
+}
+
+func awaitEventKind(t *testing.T, p *harness.Peer, kind string) {
+	t.Helper()
+	until(t, p.Name()+" has the event "+kind, func() bool {
+		doc, err := p.Admin.Events(t.Context(), 0)
+		return err == nil && slices.ContainsFunc(doc.Events, func(e admin.Event) bool { return e.Kind == kind })
+	})
+}
+
+// backupTree fills a new directory.
+func backupTree(t *testing.T, dir string) {
+	t.Helper()
+	must(t, errors.Join(os.MkdirAll(filepath.Join(dir, "sub", "empty"), 0o750),
+		os.WriteFile(filepath.Join(dir, "large"), bytes.Repeat([]byte("photo "), 200_000), 0o640),
+		os.WriteFile(filepath.Join(dir, "sub", "new\nline"), []byte("tiny"), 0o600),
+		os.Link(filepath.Join(dir, "large"), filepath.Join(dir, "sub", "hard")),
+		os.Symlink("../large", filepath.Join(dir, "sub", "soft")),
+		unix.Setxattr(filepath.Join(dir, "large"), "user.colour", []byte("red"), 0)))
+}
+
+// restoreWithoutCluster ends the peers that still run, deletes all their data, and restores as the manual says.
+func restoreWithoutCluster(t *testing.T, c *harness.Cluster, env []string, repository string) harness.Tree {
+	t.Helper()
+	c.KillAll()
+	for _, p := range c.Peers() {
+		must(t, os.RemoveAll(p.Data))
+	}
+	to := t.TempDir()
+	if out, errs, code := withEnv(t, env, "restic", "-r", repository, "restore", "latest", "--target", to); code != 0 {
+		t.Fatalf("restic restore: exit code %d\n%s%s", code, out, errs)
+	}
+	return details(t, to, false)
+}
+
+// noSecrets checks the logs of the peers, and the files in which they keep schedules.
+func noSecrets(t *testing.T, c *harness.Cluster, env ...string) {
+	t.Helper()
+	for _, p := range c.Peers() {
+		files, err := filepath.Glob(filepath.Join(p.Data, "backups", "*.*"))
+		must(t, err)
+		answers, _ := p.Ctl("backup", "list", "--json")
+		audit, _ := p.Ctl("events", "--audit")
+		all := answers + audit
+		for _, file := range append(files, p.Log) {
+			text, err := os.ReadFile(file)
+			must(t, err)
+			all += string(text)
+		}
+		for _, v := range env {
+			if name, secret, _ := strings.Cut(v, "="); strings.Contains(all, secret) {
+				t.Errorf("%s reveals %s", p.Name(), name)
+			}
+		}
+	}
+}
+
+func TestBackupToADisk(t *testing.T) {
+	harness.Need(t, "restic", "restic")
+	harness.Together(t)
+	c := harness.Start(t, 2, harness.Options{Args: []string{"--plane", "off"}})
+	other, p := c.Peer(1), c.Peer(2)
+	dir, disk, env := p.Path("photos"), t.TempDir(), []string{backupPassword}
+	repository := filepath.Join(disk, "backup")
+	backupTree(t, other.Path("photos"))
+
+	must(t, os.Symlink(other.Mount, filepath.Join(disk, "link")))
+	backupFails(t, env, 4, "inside the drive", dir, "--to", filepath.Join(disk, "link", "backup"))
+	backupFails(t, env, 3, "--create", dir, "--to", filepath.Join(disk, "absent", "backup"))
+	backupFails(t, env, 7, "has other files", dir, "--to", disk)
+	backupFails(t, env, 2, "not a directory", filepath.Join(dir, "large"), "--to", repository)
+	backupFails(t, nil, 2, "needs a password", dir, "--to", repository)
+	if all := p.Status().Backups; len(all) != 0 {
+		t.Errorf("refused commands have left %+v", all)
+	}
+
+	first := backUp(t, env, dir+"/", "--to", repository, "--every", "24h")
+	if !first.Created || first.Files != 3 || first.FilesRead != 3 {
+		t.Errorf("the first run: %+v", first)
+	}
+
+	must(t, os.Rename(repository, repository+".away"))
+	backupFails(t, nil, 3, "no repository", dir, "--to", repository)
+	if _, err := os.Stat(repository); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("a repository was created in place of the absent one: %v", err)
+	}
+	must(t, os.Rename(repository+".away", repository))
+	awaitBackup(t, other, "has failed", func(b admin.BackupStatus) bool {
+		return b.State == admin.BackupFailed && b.LastGood != nil
+	})
+	awaitEventKind(t, other, "backup failed")
+	if out, _ := other.Ctl("status"); !strings.Contains(out, "of /photos by peer-2: failed, because the repo") {
+		t.Errorf("status:\n%s", out)
+	}
+	labels := fmt.Sprintf(`{backup=%q,name="peer-2"}`, first.ID)
+	if other.Metric("dfs_backup_failures"+labels) < 1 || other.Metric("dfs_backup_age_seconds"+labels) <= 0 {
+		t.Error("the metrics do not show the failure and the age")
+	}
+
+	// The schedule has the password. Its own runs may begin at once, and read nothing either.
+	read := p.Status().Self.ReadBytes
+	second := backUp(t, nil, dir, "--to", repository, "--every", "1s")
+	if more := p.Status().Self.ReadBytes - read; second.Files != 3 || second.FilesRead != 0 || more != 0 || read == 0 {
+		t.Errorf("the second run: %+v; it read %d bytes, the first %d", second, more, read)
+	}
+
+	p.Terminate()
+	must(t, os.WriteFile(other.Path("photos", "sub", "new\nline"), []byte("TINY"), 0o600))
+	p.Restart()
+	awaitNewBackup(t, other)
+	noSecrets(t, c, env...)
+	want := details(t, dir, false)
+	p.Terminate()
+
+	if out, code := other.Ctl("backup", "remove", other.Path("photos")); code != 0 || other.Status().Backups != nil {
+		t.Errorf("remove: exit code %d\n%s", code, out)
+	}
+	if names, _ := os.ReadDir(other.Path("photos", ".snapshots")); len(names) != 0 {
+		t.Errorf("snapshots are left: %v", names)
+	}
+	harness.Same(t, "the restored tree", restoreWithoutCluster(t, c, env, repository), want)
+}
+
+func TestBackupsThatAreNotGood(t *testing.T) {
+	if !harness.Soak() {
+		t.Skip("make soak runs it")
+	}
+	harness.Need(t, "restic", "restic")
+	harness.Together(t)
+	c := harness.Start(t, 3, harness.Options{})
+	other, p := c.Peer(1), c.Peer(2)
+	dir, repository, env := p.Path("photos"), t.TempDir(), []string{backupPassword}
+	must(t, os.Mkdir(dir, 0o755))
+	backUp(t, env, dir, "--to", repository) // of an empty directory
+	backupTree(t, dir)
+	backUp(t, env, dir, "--to", repository)
+	backupFails(t, []string{"RESTIC_PASSWORD=other"}, 4, "password does not open", dir, "--to", repository)
+
+	// A user's own directory of that name is not taken for the snapshot.
+	mine := p.Path("mine")
+	fake := backups.ID(p.Status().Self.ID, "/mine", repository)
+	backupTree(t, filepath.Join(mine, ".snapshots", "backup-"+fake))
+	backupFails(t, env, 4, "hide its snapshots", mine, "--to", repository)
+	if out, code := p.Ctl("backup", "remove", fake); code != 0 {
+		t.Fatal(out)
+	}
+
+	// The only copy of a file is on a peer that is off.
+	third, lonely := c.Peer(3), filepath.Join("photos", "lonely")
+	must(t, os.Mkdir(third.Path(lonely), 0o755))
+	must(t, unix.Setxattr(third.Path(lonely), "user.dfs.layout", []byte("copies=1,policy=local-first"), 0))
+	must(t, os.WriteFile(third.Path(lonely, "file"), bytes.Repeat([]byte("x"), 1<<20), 0o644))
+	third.Terminate()
+	backupFails(t, env, 1, "incomplete", dir, "--to", repository)
+	awaitBackup(t, other, "is incomplete", func(b admin.BackupStatus) bool {
+		return b.Cause == "some files could not be read" && b.LastGood.Before(*b.FailedAt)
+	})
+	out, _, _ := withEnv(t, env, "restic", "-r", repository, "snapshots", "--json", "--tag", "incomplete")
+	if strings.Count(out, `"short_id"`) != 1 {
+		t.Errorf("incomplete snapshots: %s", out)
+	}
+	third.Restart()
+	c.WaitHealthy()
+	if doc := backUp(t, env, dir, "--to", repository, "--every", "2s"); doc.FilesRead != 1 {
+		t.Errorf("the run after the incomplete one: %+v", doc)
+	}
+
+	p.Kill()
+	awaitBackup(t, other, "is overdue", func(b admin.BackupStatus) bool { return b.State == admin.BackupOverdue })
+	awaitEventKind(t, third, "backup overdue")
+	if out, code := other.Ctl("backup", "list"); code != 6 {
+		t.Errorf("list: exit code %d\n%s", code, out)
+	}
+	p.Restart()
+	awaitNewBackup(t, other)
+}
+
+// startS3 starts the S3 server of SeaweedFS on loopback, and returns its address and the variables with its keys.
+func startS3(t *testing.T) (address string, keys []string) {
+	weed, err := exec.LookPath("weed")
+	if err != nil {
+		t.Skip("weed is missing: install seaweedfs from conda-forge")
+	}
+	dir := t.TempDir()
+	config := filepath.Join(dir, "s3.json")
+	must(t, os.WriteFile(config, []byte(`{"identities": [{"name": "dfs", "actions": ["Admin", "Read", "Write", "List"],
+		"credentials": [{"accessKey": "the-key-id", "secretKey": "the-secret-key"}]}]}`), 0o600))
+	args := []string{"server", "-dir=" + dir, "-master.telemetry=false",
+		"-master.volumeSizeLimitMB=64", "-volume.max=32", "-s3", "-s3.config=" + config, "-s3.port.iceberg=0"}
+	for _, server := range []string{"master", "volume", "filer", "s3"} {
+		for _, flag := range []string{".port.grpc", ".port"} {
+			address = porttest.Reserve(t)
+			_, port, _ := net.SplitHostPort(address)
+			args = append(args, "-"+server+flag+"="+port)
+			t.Cleanup(func() { // it ignores TMPDIR
+				os.Remove("/tmp/seaweedfs-" + server + "-" + port + ".sock")
+				os.Remove("/tmp/seaweedfs-" + server + "-grpc-" + port + ".sock")
+			})
+		}
+	}
+	host, _, _ := net.SplitHostPort(address)
+	args = append(args, "-ip="+host, "-ip.bind="+host)
+	var log bytes.Buffer
+	cmd := exec.CommandContext(t.Context(), weed, args...)
+	cmd.Dir, cmd.Env, cmd.Stderr = dir, []string{"HOME=" + dir, "TMPDIR=" + dir}, &log
+	must(t, cmd.Start())
+	t.Cleanup(func() {
+		if cmd.Wait(); t.Failed() {
+			t.Log(log.String())
+		}
+	})
+	until(t, "the S3 server listens", func() bool {
+		conn, err := net.Dial("tcp", address)
+		return err == nil && conn.Close() == nil
+	})
+	return address, []string{"AWS_ACCESS_KEY_ID=the-key-id", "AWS_SECRET_ACCESS_KEY=the-secret-key"}
+}
+
+func TestBackupToS3(t *testing.T) {
+	if !harness.Soak() {
+		t.Skip("make soak runs it")
+	}
+	harness.Need(t, "restic", "restic")
+	harness.Together(t)
+	address, keys := startS3(t)
+	c := harness.Start(t, 1, harness.Options{})
+	p, repository, env := c.Peer(1), "s3:http://"+address+"/bucket/dfs", append(keys, backupPassword)
+	backupTree(t, p.Mount)
+	if doc := backUp(t, env, p.Mount, "--to", repository); !doc.Created || doc.FilesRead != 3 {
+		t.Errorf("the first run: %+v", doc)
+	}
+	backupFails(t, append(slices.Clone(env), "AWS_SECRET_ACCESS_KEY=a-wrong-key"), 1, "signature", p.Mount, "--to",
+		repository, "--create")
+	if doc := backUp(t, env, p.Mount, "--to", repository, "--every", "3s"); doc.Created || doc.FilesRead != 0 {
+		t.Errorf("the second run: %+v", doc)
+	}
+	must(t, os.WriteFile(p.Path("late"), []byte("after the schedule"), 0o644))
+	p.Kill()
+	p.Restart()
+	awaitNewBackup(t, p)
+	noSecrets(t, c, env...)
+	want := details(t, p.Mount, false)
+	p.Terminate()
+	harness.Same(t, "the restored tree", restoreWithoutCluster(t, c, env, repository), want)
+}
