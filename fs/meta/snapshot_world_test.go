@@ -75,6 +75,9 @@ func TestSnapshotsKeepTheirTrees(t *testing.T) {
 }
 
 func (w *timeline) travel() {
+	r := w.kv.At(w.kv.Newest())
+	w.m.next = must(readCounters(r)).next // shadows take numbers, too
+	r.Close()
 	switch n := w.r.IntN(100); {
 	case n < 3:
 		w.take()
@@ -92,9 +95,6 @@ func (w *timeline) travel() {
 		w.step()
 	}
 	w.track()
-	r := w.kv.At(w.kv.Newest())
-	defer r.Close()
-	w.m.next = must(readCounters(r)).next // shadows take numbers, too
 }
 
 // must returns a result whose error would be a fault of the test.
