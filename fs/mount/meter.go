@@ -56,15 +56,25 @@ type Kind struct {
 	latency.Figures
 }
 
-// Figures returns the counts until now. Kinds that never came are left out.
+// Figures returns the counts until now. Kinds that never came are left out, and those of one name are added up.
 func (m *Meter) Figures() Figures {
 	f := Figures{Read: m.read.Load(), Wrote: m.wrote.Load()}
 	for i := range m.failed {
 		f.Failed[i] = m.failed[i].Load()
 	}
 	for i := range m.kinds {
-		if one := (Kind{m.Names[i], m.kinds[i].Figures()}); one.Name != "" && one.Count() > 0 {
+		one := Kind{m.Names[i], m.kinds[i].Figures()}
+		if one.Name == "" || one.Count() == 0 {
+			continue
+		}
+		same := slices.IndexFunc(f.Kinds, func(k Kind) bool { return k.Name == one.Name })
+		if same < 0 {
 			f.Kinds = append(f.Kinds, one)
+			continue
+		}
+		f.Kinds[same].Spent += one.Spent
+		for slot, n := range one.Slots {
+			f.Kinds[same].Slots[slot] += n
 		}
 	}
 	slices.SortFunc(f.Kinds, func(a, b Kind) int { return strings.Compare(a.Name, b.Name) })

@@ -1,0 +1,18 @@
+package mount
+
+import (
+	"testing"
+	"time"
+)
+
+// The kernel has two requests for renames. Prometheus refuses all metrics if a series appears twice.
+func TestKindsOfOneNameAreAddedUp(t *testing.T) {
+	m := Meter{Names: [64]string{1: "rename", 2: "read", 3: "rename"}}
+	for number := range uint32(4) {
+		m.Took(number, time.Duration(number)*time.Second)
+	}
+	k := m.Figures().Kinds
+	if len(k) != 2 || k[1].Name != "rename" || k[1].Count() != 2 || k[1].Spent != 4*time.Second {
+		t.Errorf("%+v", k)
+	}
+}
