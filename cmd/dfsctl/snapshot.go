@@ -96,7 +96,10 @@ func (x *ctl) onDrivePath(directory bool, run func(c *cobra.Command, p drivePath
 		if err != nil {
 			return err
 		}
-		return notRunning(p.client, run(c, p, args))
+		if err = run(c, p, args); fault.NextStep(err) == "" {
+			err = notRunning(p.client, err)
+		}
+		return err
 	}
 }
 

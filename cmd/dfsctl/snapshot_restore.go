@@ -66,8 +66,11 @@ It copies with your rights. If you may not read some files, it restores the othe
 		if err != nil {
 			return restoreError(err, p.local(v.At))
 		}
-		if err := x.answer(c, doc, func(w io.Writer) { snapshotRestoredText(w, doc) }); err != nil ||
-			doc.Unreadable == 0 {
+		err = x.answer(c, doc, func(w io.Writer) {
+			snapshotRestoredText(w, doc)
+			movedSchedulesText(c.Context(), w, p, string(doc.Aside))
+		})
+		if err != nil || doc.Unreadable == 0 {
 			return err
 		}
 		return cli.Code(cli.Refused)
@@ -123,6 +126,21 @@ func restoreError(err error, from string) error {
 	}
 	text := strings.TrimPrefix(strings.ReplaceAll(err.Error(), "\n", "; "), "restore ")
 	return cli.Hint(fault.New("snapshot restore", kind, "%s", admin.Plain(text)), "%s", next)
+}
+
+// movedSchedulesText names the schedules that have moved aside with their directories.
+func movedSchedulesText(ctx context.Context, w io.Writer, p drivePath, aside string) {
+	below, err := filepath.Rel(p.point, aside)
+	if aside == "" || err != nil {
+		return
+	}
+	doc, _ := p.client.Snapshots(ctx, filepath.ToSlash(below)) // the restore is done in any case
+	for _, s := range doc.Schedules {
+		if strings.HasPrefix(string(s.Dir)+"/", string(doc.Path)+"/") {
+			fmt.Fprintf(w, "note: the schedule %s has moved with %s; set it again for the restored directory\n", s.Keep,
+				p.shown(s.Dir))
+		}
+	}
 }
 
 func snapshotRestoredText(w io.Writer, doc snapshotRestored) {

@@ -106,9 +106,9 @@ func (s *Snapshotter) CreateSnapshot(ctx context.Context, dir, name string, repl
 		Missed: append([]string{}, taken.Missed...), Stable: taken.Stable}, nil
 }
 
-// snapshotTop returns the directory at a path, if it can have snapshots, and its path without symbolic links.
+// snapshotTop returns the directory at a path, if it can have snapshots, and its path in the drive.
 func snapshotTop(op string, v *meta.Image, dir string) (meta.Ino, string, error) {
-	n, err := walk(v, dir+"/", func(meta.Inode) bool { return true })
+	n, err := walk(v, dir, func(meta.Inode) bool { return true })
 	switch {
 	case err != nil:
 		return 0, "", err

@@ -56,7 +56,7 @@ func (c *catalog) list(at string) (doc admin.Snapshots, err error) {
 	if newest.Ino == 0 && len(doc.Snapshots) == 0 &&
 		!slices.ContainsFunc(doc.Schedules, func(s admin.SnapshotSchedule) bool { return s.Gone }) {
 		return doc, fault.Advise(fault.New(c.op, fault.NotExist,
-			"neither the drive nor a snapshot has %q, or you may not see it", at), "dfsctl snapshot list")
+			"neither the drive nor a snapshot has %q, or you may not see it", at), "dfsctl trash list")
 	}
 	if doc.File = newest.Ino != 0 && newest.Type != meta.Dir; !doc.File {
 		return doc, nil
