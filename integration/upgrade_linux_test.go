@@ -57,6 +57,9 @@ func upgradeOnePeerAtATime(t *testing.T, r *harness.Release) {
 				t.Errorf("%s: format level %d", q.Name(), n)
 			}
 		}
+		if i == 1 {
+			snapshotsAreRefused(t, p)
+		}
 	}
 	for _, p := range c.Peers() {
 		until(t, "the new format level begins", func() bool { return p.Status().Cluster.FormatLevel == level.Newest })
@@ -65,7 +68,7 @@ func upgradeOnePeerAtATime(t *testing.T, r *harness.Release) {
 		}
 	}
 	c.WaitHealthy()
-	busy("at the new level", func() {}, c.Peers()...)
+	busy("at the new level", func() { takeSnapshot(t, c.Peer(1), "") }, c.Peers()...)
 	l.same(c.Peers())
 }
 

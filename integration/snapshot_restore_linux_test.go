@@ -1,0 +1,193 @@
+package integration
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/cluster/admin"
+	"dfs/fs/acl"
+	"dfs/integration/harness"
+)
+
+func versionsOfAFile(t *testing.T, c *harness.Cluster) {
+	p, q := c.Peer(1), c.Peer(3)
+	must(t, os.Mkdir(p.Path("text"), 0o755))
+	harness.Shell(t, p.Path("text"),
+		"mkdir -p old/deep; echo 1 > old/deep/f; echo 1 > f; touch mode saved; chmod 750 old")
+	takeSnapshot(t, q, "text", "one")
+	takeSnapshot(t, q, "text", "same")
+	harness.Shell(t, p.Path("text"), "echo two > f")
+	takeSnapshot(t, q, "text", "two")
+	harness.Shell(t, p.Path("text"),
+		"echo three > f; rm -r old; mkdir new; chmod 600 mode; touch saved~ 'a\nb'; mv saved~ saved")
+
+	var list admin.Snapshots
+	q.CtlJSON(&list, "snapshot", "list", q.Path("text", "f"))
+	if v := list.Versions; len(v) != 2 || v[0].Snapshot.Name != "same" || v[1].Size != 4 || len(list.Snapshots) != 3 {
+		t.Errorf("versions: %+v", list)
+	}
+	const want = `added       "a\nb"
+modified    f
+attributes  mode
+added       new/
+removed     old/
+replaced    saved
+`
+	snapshotSays(t, q, 0, want, "diff", q.Path("text"), "one")
+	snapshotSays(t, q, 0, "no differences", "diff", q.Path("text"), "one", "same")
+
+	for _, name := range []string{"one", "two"} {
+		snapshotSays(t, q, 0, "f.before-restore", "restore", q.Path("text", "f"), name)
+	}
+	snapshotSays(t, q, 7, "exists", "restore", q.Path("text", "f"), "one", "--to", q.Path("text", "mode"))
+	snapshotSays(t, q, 3, "is not in the snapshot", "restore", q.Path("text", "new"), "one")
+	snapshotSays(t, q, 0, "restored", "restore", q.Path("text", "old", "deep", "f"), "one")
+	out := harness.Shell(t, p.Path("text"), "cat f f.before-restore f.before-restore-2 old/deep/f; stat -c %a old")
+	if out != "two\nthree\n1\n1\n750\n" {
+		t.Errorf("after restoring:\n%s", out)
+	}
+}
+
+// detailedTree is ReadTree with everything else that a restore must bring back.
+func detailedTree(t *testing.T, dir string) harness.Tree {
+	t.Helper()
+	tree := harness.ReadTree(t, dir)
+	firstName := map[uint64]string{}
+	must(t, filepath.Walk(dir, func(path string, info fs.FileInfo, err error) error {
+		if err != nil {
+			return err
+		}
+		rel, st := "."+path[len(dir):], info.Sys().(*syscall.Stat_t)
+		if firstName[st.Ino] == "" {
+			firstName[st.Ino] = rel
+		}
+		text := fmt.Sprintf(" %d:%d %v %s", st.Uid, st.Gid, st.Mtim, firstName[st.Ino])
+		if info.Size() > 1<<20 {
+			text += fmt.Sprint(" sparse: ", st.Blocks*512 < info.Size()/2)
+		}
+		for _, name := range []string{"user.colour", "system.posix_acl_access", "system.posix_acl_default"} {
+			value := make([]byte, 100)
+			if n, err := unix.Lgetxattr(path, name, value); err == nil {
+				text += fmt.Sprintf(" %s=%x", name, value[:n])
+			}
+		}
+		tree[filepath.Clean(rel)] += text
+		return nil
+	}))
+	return tree
+}
+
+func restoreATree(t *testing.T, c *harness.Cluster) {
+	p, q := c.Peer(1), c.Peer(2)
+	must(t, os.Mkdir(p.Path("tree"), 0o750))
+	must(t, os.WriteFile(p.Path("tree", "plain"), content(1, 1_500_000), 0o644))
+	harness.Shell(t, p.Path("tree"), `mkdir -p a/b/empty shut; echo x > a/b/f; ln a/b/f second; ln -s nowhere a/link
+		mkfifo fifo; echo y > "$(printf 'odd\377\n')"; echo z > shut/f; echo tiny > program
+		printf middle | dd of=sparse bs=1M seek=2 2>/dev/null; truncate -s 5M sparse
+		[ $(id -u) != 0 ] || chown -h 12:34 program a/link a/b
+		chmod 4750 program; chmod 1770 a/b; chmod 555 shut; touch -h -d 2001-02-03 a/link a/b plain .`)
+	list := acl.ACL{{Tag: acl.UserObj, Perm: 7}, {Tag: acl.User, Perm: 5, ID: 7}, {Tag: acl.GroupObj, Perm: 5},
+		{Tag: acl.Mask, Perm: 5}, {Tag: acl.Other}}.Append(nil)
+	must(t, errors.Join(unix.Setxattr(p.Path("tree", "a"), "system.posix_acl_default", list, 0),
+		unix.Setxattr(p.Path("tree", "plain"), "system.posix_acl_access", list, 0),
+		unix.Setxattr(p.Path("tree", "program"), "user.colour", []byte("red"), 0)))
+	mustCtl(t, p, "layout", "set", p.Path("tree", "a", "b", "empty"), "copies=3")
+	want := detailedTree(t, p.Path("tree"))
+	takeSnapshot(t, p, "tree", "s")
+
+	harness.Shell(t, p.Path("tree"), "rm -r a plain; echo changed > second; echo new > new; chmod 755 .")
+	must(t, unix.Setxattr(p.Path("tree"), "system.posix_acl_default", list, 0))
+	present := detailedTree(t, p.Path("tree"))
+	snapshotSays(t, q, 0, "is now "+q.Path("tree.before-restore"), "restore", q.Path("tree"), "s")
+	harness.Same(t, "the restored tree", detailedTree(t, p.Path("tree")), want)
+	harness.Same(t, "the tree that was present", detailedTree(t, p.Path("tree.before-restore")), present)
+	if l, err := p.Admin.Layout(t.Context(), "/tree/a/b/empty"); err != nil || l.Copies != 3 {
+		t.Errorf("the restored layout: %+v, %v", l, err)
+	}
+	extent := func(path string) string {
+		w, err := p.Admin.Where(t.Context(), path)
+		must(t, err)
+		return w.Extents[0].ID
+	}
+	if extent("/tree/plain") != extent("/tree/.snapshots/s/plain") {
+		t.Error("the restored file does not share its blocks with the snapshot")
+	}
+
+	// The snapshot outlives its directory.
+	harness.Shell(t, p.Mount, "chmod 755 tree/shut; rm -r tree")
+	snapshotSays(t, q, 0, "tree (removed)", "list", q.Path("tree"))
+	outside := filepath.Join(t.TempDir(), "copy")
+	snapshotSays(t, q, 0, "restored", "restore", q.Path("tree", "plain"), "s", "--to", outside)
+	mustRead(t, outside, content(1, 1_500_000))
+	snapshotSays(t, q, 0, "restored", "restore", q.Path("tree"), "s")
+	harness.Same(t, "the tree that was removed", detailedTree(t, p.Path("tree")), want)
+	again := takeSnapshot(t, p, "tree", "s")
+	snapshotSays(t, q, 7, again.ID, "delete", q.Path("tree"), "s")
+	snapshotSays(t, q, 0, "deleted 1 snapshot", "delete", q.Path("tree"), again.ID)
+	snapshotSays(t, q, 0, "deleted 1 snapshot", "delete", q.Path("tree"), "s")
+	snapshotSays(t, q, 0, "has no snapshots", "list", q.Path("tree"))
+}
+
+// Another user of the machine takes and deletes no snapshot, and sees and restores only what that user may read.
+func snapshotsOfAnotherUser(t *testing.T, c *harness.Cluster) {
+	if os.Geteuid() != 0 {
+		t.Skip("needs root, to become another user")
+	}
+	p := c.Peer(1)
+	program := filepath.Join(filepath.Dir(p.Mount), "dfsctl") // the user cannot reach the harness's
+	harness.Shell(t, p.Mount, `cp "$0" "$1"; chmod 755 ../../..
+		mkdir -p home/mine/shut home/theirs closed/open gone; echo 1 > home/mine/f; chown -R 65534:65534 home/mine
+		touch home/mine/roots home/theirs/hidden gone/f; chmod 600 home/mine/roots; chmod 700 home/theirs closed
+		chmod 555 home/mine/shut`, harness.Program("dfsctl"), program)
+	takeSnapshot(t, p, "home", "s")
+	takeSnapshot(t, p, "closed/open", "secret")
+	takeSnapshot(t, p, "gone", "secret")
+	harness.Shell(t, p.Mount, "echo 2 > home/mine/f; rm -r home/theirs/hidden gone; chmod 755 home/theirs")
+	stray, err := p.Admin.FindInSnapshot(t.Context(), "/gone/f", "secret")
+	must(t, err)
+	as := func(name string, args ...string) (string, int) {
+		cmd := exec.Command(name, args...)
+		cmd.Dir, cmd.Env = p.Mount, []string{"HOME=/nonexistent"}
+		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
+		out, _ := cmd.CombinedOutput()
+		return string(out), cmd.ProcessState.ExitCode()
+	}
+	if out, _ := as("cat", p.Path(string(stray.At))); !strings.Contains(out, "Permission denied") {
+		t.Errorf("the user reads the snapshot of a removed directory: %s", out)
+	}
+	for _, try := range []struct {
+		args string
+		code int
+		want string
+	}{
+		{"create home/mine", 4, "sudo"},
+		{"delete home s", 4, "sudo"},
+		{"schedule home daily=1", 4, "sudo"},
+		{"list", 0, "/home"},
+		{"list closed/open", 3, ""},
+		{"list home/theirs/hidden", 3, ""},
+		{"list home/mine/f", 0, "home/.snapshots/s/mine/f"},
+		{"diff home s", 0, "modified    mine/f\nunreadable  theirs/\n"},
+		{"restore gone/f secret --to home/mine/x", 3, ""},
+		{"restore home/mine/roots s --to home/mine/x", 4, "permission denied"},
+		{"restore home/mine s", 4, "may not read them: 1"},
+	} {
+		out, code := as(program, append([]string{"snapshot"}, strings.Fields(try.args)...)...)
+		leaks := func(name string) bool { return strings.Contains(out, name) && !strings.Contains(try.args, name) }
+		if code != try.code || !strings.Contains(out, try.want) || leaks("secret") || leaks("hidden") {
+			t.Errorf("snapshot %s: exit code %d:\n%s", try.args, code, out)
+		}
+	}
+	if out := harness.Shell(t, p.Path("home", "mine"), "cat f before-restore-*/f; ls -A | wc -l"); out != "1\n2\n3\n" {
+		t.Errorf("after the user's restore:\n%s", out)
+	}
+}
