@@ -9,6 +9,8 @@ import (
 	"dfs/blockstore/kv/mem"
 	"dfs/blockstore/placement"
 	"dfs/cluster"
+	"dfs/cluster/level"
+	"dfs/cluster/state"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
@@ -39,6 +41,8 @@ func newRig(t *testing.T) *rig {
 	now := func() time.Time { return r.now }
 	var err error
 	r.log, err = metatest.NewLocal(mem.New(), metatest.LocalOptions{Now: now})
+	r.must(err)
+	_, err = r.log.Propose(state.Encode(state.SetLevel{Level: level.Newest}))
 	r.must(err)
 	r.Scheduler = &Scheduler{Now: now, Event: func(kind, _ string, _ ...any) { r.events = append(r.events, kind) },
 		Members: func() cluster.View {

@@ -165,15 +165,15 @@ func (k *Keeper) short(members cluster.View, root placement.Layout, t meta.Trash
 		k.wantedAt = t.WantedAt
 	}
 	if now.Sub(k.wanted) < wantedFor {
-		bytes = 2 * shortage(members, t.Wanted)
+		bytes = 2 * Shortage(members, t.Wanted)
 	}
 	if k.Cramped() {
 		bytes = max(bytes, crampedBytes)
 	}
-	bytes = max(bytes, shortage(members, root))
+	bytes = max(bytes, Shortage(members, root))
 	// Repair leaves more room free than programs do. But while a member is away, room may not be its problem.
 	away := slices.ContainsFunc(members.Peers, func(p cluster.Peer) bool { return p.Counts() && !p.Available() })
-	if repair := shortage(placement.KeepFree(members), root); repair > bytes && !away && k.Stuck() {
+	if repair := Shortage(placement.KeepFree(members), root); repair > bytes && !away && k.Stuck() {
 		bytes = repair
 	}
 	return bytes

@@ -37,8 +37,8 @@ func Limit(v cluster.View, root placement.Layout) (bytes int64, known bool) {
 	return total / limitShare, total > 0
 }
 
-// shortage returns how many bytes of files must go so that the peers have their margins for the copies of w.
-func shortage(v cluster.View, w placement.Layout) int64 {
+// Shortage returns how many bytes of files must go so that the peers have their margins for the copies of w.
+func Shortage(v cluster.View, w placement.Layout) int64 {
 	var lacking int64
 	if !placement.Full(&v, w, func(p *cluster.Peer) bool {
 		margin := min(max(p.Capacity/marginShare, marginMin), marginMax)

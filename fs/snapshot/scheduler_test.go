@@ -1,0 +1,177 @@
+package snapshot
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"dfs/cluster/fault"
+	"dfs/fs/meta"
+)
+
+const day = 24 * time.Hour
+
+func (r *rig) want(names string) {
+	r.Helper()
+	if got := r.names(); !slices.Equal(got, strings.Fields(names)) {
+		r.Fatalf("at %v:\n%q, want\n%q", r.now, got, strings.Fields(names))
+	}
+}
+
+func TestScheduleOverMonths(t *testing.T) {
+	r := newRig(t)
+	r.do(meta.TakeSnapshot{Dir: meta.Root, Name: "named"})
+	r.schedule(meta.Root, "hourly=3,daily=2,weekly=2,monthly=3")
+	r.run(time.Second, time.Second)
+	r.want("named 2026-01-14T10-20-01Z")
+	r.now = time.Date(2026, 1, 14, 10, 30, 0, 0, time.UTC)
+	for range 120 {
+		r.run(day, 30*time.Minute)
+		if r.begin(); len(r.names()) > 1+3+2+2+3 { // a new leader every day
+			t.Fatalf("at %v: %q", r.now, r.names())
+		}
+	}
+	r.want(`named 2026-03-01T00-00-00Z 2026-04-01T00-00-00Z 2026-05-01T00-00-00Z 2026-05-04T00-00-00Z
+		2026-05-11T00-00-00Z 2026-05-13T00-00-00Z 2026-05-14T00-00-00Z
+		2026-05-14T08-00-00Z 2026-05-14T09-00-00Z 2026-05-14T10-00-00Z`)
+	r.schedule(meta.Root, "monthly=1")
+	r.run(time.Hour, time.Hour)
+	r.want("named 2026-05-01T00-00-00Z 2026-05-14T10-00-00Z")
+	r.schedule(meta.Root, "off")
+	r.run(60*day, day)
+	r.want("named 2026-05-01T00-00-00Z 2026-05-14T10-00-00Z")
+	if len(r.events) > 0 {
+		t.Errorf("events: %q", r.events)
+	}
+}
+
+func TestScheduleWithAClockThatJumps(t *testing.T) {
+	r := newRig(t)
+	r.now = time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
+	r.schedule(meta.Root, "daily=4")
+	r.run(4*day, day)
+	const days = "2026-03-04T00-00-00Z 2026-03-05T00-00-00Z "
+	r.want("2026-03-02T00-00-00Z 2026-03-03T00-00-00Z " + days)
+
+	r.now = r.now.Add(-time.Minute) // a new leader is still in the day before
+	r.run(time.Minute, 10*time.Second)
+	r.want("2026-03-02T00-00-00Z 2026-03-03T00-00-00Z " + days)
+
+	r.now = r.now.AddDate(10, 0, 0) // ten years cost one snapshot
+	r.run(time.Hour, time.Hour)
+	r.want("2026-03-03T00-00-00Z " + days + "2036-03-05T01-00-00Z")
+
+	for range 20 { // two leaders disagree, and take turns
+		for _, years := range []int{-10, 10} {
+			r.now = r.now.AddDate(years, 0, 0)
+			r.run(time.Minute, time.Minute)
+		}
+	}
+	if names := r.names(); len(names) > 8 || names[0] != "2026-03-03T00-00-00Z" {
+		t.Fatalf("after many jumps: %q", names)
+	}
+
+	r.now = time.Date(2026, 3, 6, 0, 0, 0, 0, time.UTC) // the future does not stay, and holds nothing up
+	r.run(4*day, day)
+	r.want("2026-03-07T00-00-00Z 2026-03-08T00-00-00Z 2026-03-09T00-00-00Z 2026-03-10T00-00-00Z")
+
+	r.now = r.now.Add(-2*day + time.Hour) // days that come again get snapshots again
+	r.run(day, day)
+	if names := r.names(); names[len(names)-1] != "2026-03-09T01-00-00Z" {
+		t.Fatalf("after a jump back: %q", names)
+	}
+}
+
+func TestScheduleThatCannotBeKept(t *testing.T) {
+	r := newRig(t)
+	dir := r.create(meta.Root, "d", meta.Dir)
+	r.schedule(dir, "hourly=1")
+	r.Taker.Apply = func(context.Context, meta.Op) (meta.Result, error) { return meta.Result{}, fault.NoSpace }
+	failures := 0
+	for range 15 * 60 {
+		r.now = r.now.Add(time.Second)
+		if _, err := r.step(t.Context()); err != nil {
+			failures++
+		}
+	}
+	if failures != 15 || !slices.Equal(r.events, []string{"snapshot failed"}) || r.totals().Overdue != 1 {
+		t.Errorf("%d failures, events %q, %+v", failures, r.events, r.totals())
+	}
+	r.Taker.Apply = r.log.Apply
+	r.do(meta.Rename{OldDir: meta.Root, OldName: "d", NewDir: meta.Root, NewName: "e"})
+	r.run(time.Minute, time.Minute)
+	taken := r.snapshots()
+	if len(taken) != 1 || taken[0].Path != "/e" || r.totals().Overdue != 0 {
+		t.Errorf("%+v, %+v", taken, r.totals())
+	}
+	r.do(meta.Rmdir{Dir: meta.Root, Name: "e"})
+	r.run(day, time.Hour)
+	if got := r.totals(); !slices.Equal(r.snapshots(), taken) || got.Resting != 1 || got.Overdue != 0 {
+		t.Errorf("after the directory was removed: %q, %+v", r.names(), got)
+	}
+}
+
+// prune frees what no snapshot needs, as the leader and the peer would.
+func (r *rig) prune() {
+	var p meta.Pruner
+	for done := false; !done; {
+		var op meta.Prune
+		r.must(r.Taker.read(func(v *meta.Image) (err error) { op, done, err = p.Next(v); return err }))
+		r.do(op)
+	}
+	r.do(meta.Confirm{Peer: r.log.Peers()[0], Index: r.log.Index()})
+}
+
+func TestANearlyFullDriveDropsItsOldestScheduledSnapshots(t *testing.T) {
+	const margin = 1 << 30 / 20
+	r := newRig(t)
+	r.now = time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
+	file := r.create(meta.Root, "f", meta.File)
+	r.write(file)
+	r.do(meta.TakeSnapshot{Dir: meta.Root, Name: "named"})
+	r.schedule(meta.Root, "daily=9")
+	for range 4 {
+		r.write(file)
+		r.run(day, day)
+	}
+	r.do(meta.SetTrash{Dir: meta.Root, Keep: 1 << 20})
+	trashed := r.create(meta.Root, "trashed", meta.File)
+	r.write(trashed)
+	r.do(meta.Unlink{Dir: meta.Root, Name: "trashed", Time: meta.Time(r.now.UnixNano())})
+	all := strings.Join(r.names(), " ")
+
+	r.free = margin - 6<<20
+	r.run(time.Hour, time.Minute)
+	r.want(all) // the trash goes first
+	r.emptyTrash(1 << 20)
+	r.run(30*time.Second, time.Second)
+	r.want(all) // its files are not freed yet
+	r.do(meta.Reap{Inos: []meta.Ino{trashed}})
+	r.prune()
+	r.run(5*time.Second, time.Second)
+	const rest = "named 2026-03-04T00-00-00Z 2026-03-05T00-00-00Z"
+	r.want(rest)
+	r.run(time.Hour, time.Minute)
+	r.want(rest) // enough is being freed
+	if !slices.Equal(r.events, []string{"snapshots dropped"}) {
+		t.Errorf("events: %q", r.events)
+	}
+
+	r.prune()
+	r.free = 0
+	r.run(time.Minute, time.Second)
+	r.prune()
+	r.run(time.Hour, time.Minute)
+	r.want("named 2026-03-05T00-00-00Z") // that one holds nothing
+}
+
+func (r *rig) emptyTrash(keep meta.Keep) {
+	var entries []meta.Trashed
+	r.must(r.Taker.read(func(v *meta.Image) (err error) {
+		entries, err = v.TrashAfter(meta.TrashKey{Keep: keep}, 1)
+		return err
+	}))
+	r.do(meta.DropTrash{Keys: []meta.TrashKey{entries[0].Key}, Cause: meta.GaveWay})
+}
