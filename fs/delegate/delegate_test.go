@@ -187,7 +187,9 @@ func newRigOn(t testing.TB, l *log, b *fstest.Blocks, dir string) *rig {
 	r.m = delegate.New(l, leased{coherencetest.SingleMount{Store: l}},
 		delegate.Options{Session: l.Session(), Peer: l.Peers()[0], Journal: r.j, FlushClosed: func() { flushClosed() }})
 	l.Machine().Subscribe(follow{r.m})
-	r.fs = vfs.New(r.m, b, r.m, options(r.m, l.Session(), r.j))
+	o := options(r.m, l.Session(), r.j)
+	o.Applied = l.Machine().Applied
+	r.fs = vfs.New(r.m, b, r.m, o)
 	flushClosed = r.fs.FlushClosed
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup

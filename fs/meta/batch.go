@@ -25,6 +25,7 @@ func Try(l *Layer, session, n uint64, op Op) (Result, *Change, error) {
 	before := l.Writes()
 	a := newApply(l, state.Context{Index: 1<<62 + n, Session: session})
 	a.history.known = true // as if there were no snapshots: only the log saves history
+	a.tried = true
 	r, ch, err := applyOne(a, op)
 	if _, is := op.(Commit); err == nil && is && l.Writes().Len()-before.Len()+a.mayMove > triedWritesMax {
 		err = fault.New("commit", fault.TooBig, "it replaces too many pieces")

@@ -124,6 +124,7 @@ type apply struct {
 	upkeep  bool // the op may change shadows
 	mayMove int  // further keys that the op would write if snapshots saw all pieces that it has removed
 	trees   []*loadedTree
+	tried   bool // by Try: only the private keys of its writes are used
 }
 
 // node is an inode that an op uses.

@@ -149,7 +149,7 @@ func (a *apply) countTrees() error {
 	for _, t := range a.trees {
 		var err error
 		switch {
-		case t.quotaTree == t.was:
+		case t.quotaTree == t.was || a.tried:
 		case t.files == 0 && !t.limited():
 			err = a.tx.Delete(treeKey(t.dir))
 		default:

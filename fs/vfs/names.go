@@ -150,6 +150,7 @@ func (f *FS) Tmpfile(
 func (f *FS) openNew(st meta.Inode, m Mode, refs Refs) Opened {
 	add(refs, st.Ino)
 	n := f.pin(st.Ino)
+	f.inheritQuotas(n, st)
 	recalled := f.endings.endCreate(st.Ino)
 	n.mu.Lock()
 	if st.DelegatedTo != 0 && st.DelegatedTo == f.session.Load() && !recalled {

@@ -31,6 +31,7 @@ const (
 type charges struct {
 	turn    chan struct{} // a lock for settling
 	settled atomic.Uint64 // how often charges were lowered; changed under mu
+	newest  atomic.Pointer[knownQuotas]
 
 	mu    sync.Mutex
 	files map[meta.Ino]*charge
@@ -192,9 +193,9 @@ func (f *FS) byteQuotas(ctx context.Context, n *node) (quotas []meta.Quota, err 
 			return known.list, nil
 		}
 	}
-	err = f.awaitNewest(ctx, func(v meta.View) error {
-		st, err := v.Stat(n.ino)
-		if err == nil {
+	var st meta.Inode
+	err = f.awaitNewest(ctx, func(v meta.View) (err error) {
+		if st, err = v.Stat(n.ino); err == nil {
 			quotas, err = v.QuotasOf(st)
 		}
 		return err
@@ -203,14 +204,24 @@ func (f *FS) byteQuotas(ctx context.Context, n *node) (quotas []meta.Quota, err 
 		return nil, err
 	}
 	quotas = slices.DeleteFunc(quotas, func(q meta.Quota) bool { return q.MaxBytes == meta.NoLimit })
-	n.quotas.Store(&knownQuotas{index, quotas})
+	known := &knownQuotas{index, st.Tree, quotas}
+	n.quotas.Store(known)
+	f.charges.newest.Store(known)
 	return quotas, nil
 }
 
 // knownQuotas is the result of byteQuotas at a log index.
 type knownQuotas struct {
 	index uint64
+	tree  meta.Ino
 	list  []meta.Quota
+}
+
+// inheritQuotas saves a new file the reading of its quotas, if the last file has had the same.
+func (f *FS) inheritQuotas(n *node, st meta.Inode) {
+	if known := f.charges.newest.Load(); known != nil && known.tree == st.Tree {
+		n.quotas.Store(known)
+	}
 }
 
 // settle lowers the charges to the bytes that the state lacks, and brings queued removals into the state. It first
