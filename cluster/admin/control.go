@@ -61,7 +61,7 @@ type control struct {
 // verbs returns the handlers of the paths below /v1/.
 func (c *control) verbs() map[string]func(context.Context, question) (any, error) {
 	n := c.node
-	return map[string]func(context.Context, question) (any, error){
+	verbs := map[string]func(context.Context, question) (any, error){
 		"status": func(ctx context.Context, _ question) (any, error) { return c.status(ctx) },
 		"where": func(ctx context.Context, q question) (any, error) {
 			return withSchema(whereFrom(ctx, n, string(q.Path), q.From))
@@ -178,6 +178,8 @@ func (c *control) verbs() map[string]func(context.Context, question) (any, error
 		},
 		"stop": func(context.Context, question) (any, error) { c.stop(); return nil, nil },
 	}
+	maps.Copy(verbs, snapshotVerbs(n))
+	return verbs
 }
 
 // optional calls fn if n has the methods of I, which not every Node has.
@@ -238,9 +240,7 @@ func (c *control) carry(
 
 func (c *control) handler() http.Handler {
 	mux := http.NewServeMux()
-	verbs := c.verbs()
-	maps.Copy(verbs, snapshotVerbs(c.node))
-	for name, answer := range verbs {
+	for name, answer := range c.verbs() {
 		mux.HandleFunc("POST /v1/"+name, func(w http.ResponseWriter, r *http.Request) {
 			q, err := readQuestion(w, r)
 			if err != nil {
