@@ -36,6 +36,8 @@ func TestSlowIsNoError(t *testing.T) {
 			each(func(p *harness.Peer) func() { return p.Stutter(20, time.Second) })},
 		{"far and lossy", harness.Options{Net: true, Far: true},
 			func(c *harness.Cluster) { c.Distance(300*time.Millisecond, 0.02) }},
+		{"a round trip of 1.8 s", harness.Options{Net: true, Far: true},
+			func(c *harness.Cluster) { c.Distance(900*time.Millisecond, 0) }},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			harness.Together(t)

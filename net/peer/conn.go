@@ -56,7 +56,7 @@ type conn struct {
 	writing  atomic.Int64 // start of the frame being sent
 	progress atomic.Int64 // when bytes of a large payload were last sent
 	pinged   atomic.Int64 // when the unanswered ping was sent
-	answered atomic.Bool  // some ping was answered
+	lastPing atomic.Int64 // how long the last answer to a ping took
 	delay    atomic.Int64 // Net.Delay of the peer at the last tick
 
 	mu      sync.Mutex

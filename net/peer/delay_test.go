@@ -5,21 +5,21 @@ import (
 	"time"
 )
 
-// A link may be silent for longer if its pings are slow, and while its first ping is on the way.
+// A link may be silent for longer if its pings are slow, if its last one was, and while its first ping is on the way.
 func TestSilenceFollowsTheDelay(t *testing.T) {
 	n := &Net{o: Options{}.withDefaults()}
 	for _, test := range []struct {
-		answered     bool
-		delay, limit time.Duration
+		last, delay, limit time.Duration
 	}{
-		{true, time.Millisecond, time.Second},
-		{true, time.Second, 5 * time.Second},
-		{true, time.Hour, 10 * time.Second},
-		{false, 0, 5 * time.Second},
+		{time.Millisecond, time.Millisecond, time.Second},
+		{time.Millisecond, time.Second, 5 * time.Second},
+		{time.Millisecond, time.Hour, 10 * time.Second},
+		{0, 0, 5 * time.Second},
+		{1600 * time.Millisecond, 0, 8 * time.Second},
 	} {
 		c := &conn{net: n, wire: &watched{}, dialled: true}
 		c.pinged.Store(1)
-		c.answered.Store(test.answered)
+		c.lastPing.Store(int64(test.last))
 		c.delay.Store(int64(test.delay))
 		if end := 1 + int64(test.limit); c.judge(end) != nil || !silent(c.judge(end+1)) {
 			t.Errorf("%+v: the link does not end at the limit", test)

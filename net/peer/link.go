@@ -234,8 +234,11 @@ func (p *pipe) peek() *conn {
 
 // connect dials once, wakes the waiting calls and runs the connection.
 func (p *pipe) connect(ctx context.Context, done chan struct{}) {
-	hctx, cancel := context.WithTimeout(ctx, latency.Stretch(p.net.o.Handshake, p.link.delay()))
+	limit := latency.Stretch(p.net.o.Handshake, p.link.delay())
+	hctx, cancel := context.WithTimeout(ctx, limit)
 	c, err := p.handshake(hctx)
+	cancel()
+	hctx, cancel = context.WithTimeout(ctx, limit) // the handshake may have taken nearly all of its time
 	if err == nil {
 		// The server checks our certificate after our side of the handshake has ended: only its first answer proves
 		// that it has accepted us.

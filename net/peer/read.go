@@ -68,7 +68,7 @@ func (c *conn) readAnswer(frames *wire.FrameReader, h wire.Header) error {
 	}
 	if h.Kind == kindPing {
 		if sent := c.pinged.Swap(0); sent != 0 && c.pong != nil {
-			c.answered.Store(true)
+			c.lastPing.Store(max(c.net.clock()-sent, 1))
 			c.pong(sent)
 		}
 		return nil

@@ -154,10 +154,12 @@ func (c *conn) judge(now int64) error {
 		return fault.New("link", fault.Timeout, "idle")
 	}
 	if pinged := c.pinged.Load(); c.dialled && pinged != 0 {
-		limit := c.stretch(o.Silence)
+		// The last ping counts, too. Otherwise a link that has just become slow would be closed after each measurement.
+		last := time.Duration(c.lastPing.Load())
+		limit := max(c.stretch(o.Silence), latency.Stretch(o.Silence, last))
 		if c.bulk {
 			limit = frameTime
-		} else if !c.answered.Load() { // otherwise the delay of a very slow link could never be measured
+		} else if last == 0 { // otherwise the delay of a very slow link could never be measured
 			limit = max(limit, o.Handshake)
 		}
 		if since(max(pinged, heard, c.progress.Load())) > limit {
