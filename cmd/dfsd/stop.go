@@ -38,6 +38,10 @@ drive is unmounted. The peer remains a member of its cluster. "dfsd up" starts i
 			return err
 		}
 		fmt.Fprintf(c.OutOrStdout(), "stopped the peer in %s\n", data)
+		if at := mountedAt(data); at != "" {
+			return cli.Hint(fault.New("stop", fault.Busy, "%s is still mounted, but no longer works", at),
+				"findmnt %s shows the mounts there, and umount removes the top one", at)
+		}
 		return nil
 	}
 	return c

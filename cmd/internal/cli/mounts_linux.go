@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -22,9 +23,22 @@ func Mounts() ([]Mount, error) {
 	return ParseMounts(table), nil
 }
 
-// Detach removes a mount from the tree at once, even if programs use it or its daemon hangs.
+// Detach removes a mount from the tree at once, even if programs use it or its daemon hangs. It returns
+// fault.Busy if another file system covers the mount, because unmounting the path would remove that one.
 func Detach(point string) error {
-	err := unix.Unmount(point, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW)
+	all, err := mountinfo.Read(mountinfo.Self)
+	if err != nil {
+		return fault.Because("unmount "+point, fault.Other, err)
+	}
+	for _, m := range slices.Backward(all) {
+		if m.Point == point && m.Type == FSType {
+			break
+		}
+		if m.Point == point {
+			return fault.New("unmount "+point, fault.Busy, "a file system of the type %s is mounted there", m.Type)
+		}
+	}
+	err = unix.Unmount(point, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW)
 	if err == nil {
 		return nil
 	}

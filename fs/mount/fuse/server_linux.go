@@ -244,7 +244,7 @@ func (s *Server) leave(served <-chan struct{}) error {
 	defer try.Stop()
 	end := time.NewTimer(busyWait)
 	defer end.Stop()
-	for s.unmount(false) != nil {
+	for err := s.unmount(false); err != nil; err = s.unmount(false) {
 		select {
 		case <-served:
 			return nil
@@ -252,7 +252,7 @@ func (s *Server) leave(served <-chan struct{}) error {
 			continue
 		case <-end.C:
 		}
-		s.o.Log.Warn("mount is in use; cutting it off", "point", s.point)
+		s.o.Log.Warn("cannot unmount; cutting the mount off", "point", s.point, "err", err)
 		if err := s.Unmount(); err != nil {
 			return err
 		}
