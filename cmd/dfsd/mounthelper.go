@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"os/user"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -55,7 +56,7 @@ when-cut-off=wait. The peer must exist already: create it with "dfsd service ins
 			os.Setenv("PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin")
 		}
 		settings, err := mountSettings(*options, c.Flags().Changed("sloppy"))
-		if err != nil || *fake {
+		if err != nil {
 			return err
 		}
 		point, err := filepath.Abs(args[1])
@@ -67,8 +68,18 @@ when-cut-off=wait. The peer must exist already: create it with "dfsd service ins
 		if namesData(args[0], point) {
 			up.Set("data", args[0])
 		}
+		if u, err := user.Current(); err == nil && os.Getenv("HOME") == "" { // mount(8) passes none either
+			os.Setenv("HOME", u.HomeDir)
+		}
 		data, err := cli.ResolveData(up, os.LookupEnv)
 		if err != nil {
+			return err
+		}
+		// Check the values now, because a peer that runs without its mount is about to be stopped.
+		if err := up.Parse(settings); err != nil {
+			return fault.Because("mount", fault.Invalid, err)
+		}
+		if _, _, err := cli.Resolve(data, up, os.LookupEnv); err != nil || *fake {
 			return err
 		}
 		return mountPeer(c.Context(), data, cli.RealMount(point), settings)
