@@ -154,8 +154,8 @@ func TestStartCompletesWithoutMajority(t *testing.T) {
 func TestUnit(t *testing.T) {
 	made := units("/opt/my dfs/dfsd", "/data/100% full", false)
 	for name, lines := range map[string][]string{
-		unitName: {`ExecStart="/opt/my dfs/dfsd" up --data "/data/100%% full"`, "RequiresMountsFor=/data/100%% full",
-			"WantedBy=multi-user.target"},
+		unitName: {`ExecStart="/opt/my dfs/dfsd" up --data "/data/100%% full"`,
+			`RequiresMountsFor="/data/100%% full"`, "WantedBy=multi-user.target"},
 		readyUnit: {`ExecStart="/opt/my dfs/dfsctl" wait ready --timeout 0 --data "/data/100%% full"`,
 			"Requires=" + unitName},
 	} {
@@ -199,6 +199,14 @@ func TestMountOptions(t *testing.T) {
 	}
 	if got, err := mountSettings([]string{"unknown"}, true); err != nil || len(got) > 0 {
 		t.Errorf("a sloppy mount: %v, %v", got, err)
+	}
+	for value, valid := range map[string]bool{"wait": true, "maybe": false} {
+		c := mountHelper()
+		c.SilenceErrors, c.SilenceUsage = true, true
+		c.SetArgs([]string{"-f", "-o", "when-cut-off=" + value, t.TempDir(), t.TempDir()})
+		if err := c.Execute(); (err == nil) != valid {
+			t.Errorf("when-cut-off=%s: %v", value, err)
+		}
 	}
 }
 

@@ -27,7 +27,7 @@ func units(program, data string, user bool) map[string]string {
 	}
 	fill := func(text, program string) string {
 		return strings.NewReplacer("@PROGRAM@", unitWord(program), "--data @DATA@", "--data "+unitWord(data),
-			"@DATA@", unitPath(data), "@TARGET@", target).Replace(text)
+			"@DATA@", unitListed(data), "@TARGET@", target).Replace(text)
 	}
 	return map[string]string{
 		unitName:  fill(text, program),
@@ -37,6 +37,14 @@ func units(program, data string, user bool) map[string]string {
 
 // unitPath writes a path for systemd, where a percent sign begins a specifier.
 func unitPath(name string) string { return strings.ReplaceAll(name, "%", "%%") }
+
+// unitListed writes a path in a list of paths. Unlike in a command line, a dollar sign has no meaning there.
+func unitListed(name string) string {
+	if name = unitPath(name); !strings.ContainsAny(name, " \t\"'\\") {
+		return name
+	}
+	return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(name) + `"`
+}
 
 // unitWord writes one word of a command line in a unit.
 func unitWord(word string) string {

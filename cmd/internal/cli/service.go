@@ -42,6 +42,9 @@ func dataOfUnit(path string) string {
 	text, _ := os.ReadFile(path) // most machines have none
 	for line := range strings.Lines(string(text)) {
 		if data, ok := strings.CutPrefix(strings.TrimSpace(line), "RequiresMountsFor="); ok {
+			if inner, quoted := strings.CutPrefix(data, `"`); quoted {
+				data = strings.NewReplacer(`\\`, `\`, `\"`, `"`).Replace(strings.TrimSuffix(inner, `"`))
+			}
 			home, _ := os.UserHomeDir()
 			return strings.NewReplacer("%%", "%", "%h", home).Replace(data)
 		}
