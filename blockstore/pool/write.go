@@ -427,9 +427,9 @@ func classifyError(caller, ours context.Context, err error) error {
 	case err == nil:
 		return nil
 	case caller.Err() != nil:
-		return fault.Because("given up", fault.Canceled, err)
+		return fault.Because("the caller stopped waiting", fault.Canceled, err)
 	case ours.Err() != nil:
-		return fault.Because("late", fault.Timeout, err)
+		return fault.Because("the peer did not answer in time", fault.Timeout, err)
 	}
 	return err
 }
