@@ -68,7 +68,7 @@ const (
 	// Packs adds the op PackSmall: small files share replicated extents.
 	Packs uint32 = 17
 
-	// Safety adds rules that keep data and times true after a fault.
+	// Safety adds rules that keep data and times true after a fault, and ways back to earlier files.
 	//   - The records of a file's map store the number of zones that its layout asks for.
 	//   - A change replaces a ctime or atime that is far in the future, and a cached result from there is not used.
 	//   - Rename and Link give an inode the layout of a safer directory, and Relayout passes it on.
@@ -79,6 +79,8 @@ const (
 	//   - The trash: the ops SetTrash, Restore, DropTrash and WantRoom, Unlink.Unflushed, and their keys and fields.
 	//   - Rename can leave a whiteout, and members of the role User may create whiteouts.
 	//   - Inodes have backlinks to their names, and the op AddBacklinks adds those of older names.
+	//   - Snapshots: the ops TakeSnapshot, DropSnapshot and Prune, their history, and the ages of records.
+	//   - Replace refuses a peer that has, or had, another part of the extent.
 	//   - The op Schedule makes the leader take snapshots, and mounts flush on request (message.Flush).
 	//   - Directories can have quotas: the ops SetQuota and WalkTrees, and tree numbers in inodes.
 	Safety uint32 = 18
