@@ -180,7 +180,7 @@ func (t *restic) explain(code int, words string, out *output) error {
 	case code == exitIncomplete:
 		return failed(causeIncomplete, cli.Hint(fault.Because("the backup is incomplete", fault.Other,
 			errors.New(cmp.Or(out.unreadable(), words))),
-			"give this user the right to read them; dfsctl fsck finds damaged files"))
+			"try again while all peers run, as a user who may read the files; dfsctl fsck finds damaged ones"))
 	case code == exitPassword || has("wrong password"):
 		return failed(causePassword, cli.Hint(fault.New("backup", fault.Permission, "the password does not open %s",
 			t.repository), "give the password with which the repository was created"))
