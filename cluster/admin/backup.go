@@ -168,7 +168,7 @@ func backupMetrics(all []BackupStatus) (ms []Metric) {
 var _ BackupKeeper = (*Client)(nil)
 
 func (c *Client) Backups(ctx context.Context) (b Backups, err error) {
-	return b, c.ask(ctx, "backup", question{}, &b)
+	return b, c.askNewer(ctx, "backup", question{}, &b)
 }
 
 func (c *Client) SetBackup(ctx context.Context, plan BackupPlan) (b Backup, err error) {
