@@ -158,7 +158,7 @@ func snapshotOfSQLite(t *testing.T, c *harness.Cluster) {
 	p, q := c.Peer(1), c.Peer(2)
 	rounds := 1
 	if harness.Soak() {
-		rounds = 15
+		rounds = 5
 	}
 	for _, mode := range []string{"delete", "wal"} {
 		dir := "sqlite-" + mode

@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -148,15 +149,18 @@ func (c *copier) copyFile(from, to entry, size int64) (err error) {
 	if err != nil {
 		return to.failed(err)
 	}
-	defer func() { err = from.failed(errors.Join(err, dst.Close())) }()
+	defer func() { err = from.failed(cmp.Or(err, dst.Close())) }()
 	at := int64(0)
 	for at < size {
 		begin, end, err := nextData(src, at, size)
-		if err != nil || begin >= size {
-			return errors.Join(err, dst.Truncate(size))
+		if err != nil {
+			return err
+		}
+		if begin >= size {
+			return dst.Truncate(size)
 		}
 		at = min(end, begin+copyStep)
-		if err := errors.Join(c.ctx.Err(), seek(src, begin), seek(dst, begin)); err != nil {
+		if err := cmp.Or(c.ctx.Err(), seek(src, begin), seek(dst, begin)); err != nil {
 			return err
 		}
 		if _, err := io.CopyN(dst, src, at-begin); err != nil {

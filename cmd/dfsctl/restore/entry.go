@@ -35,10 +35,10 @@ func (e entry) failed(err error) error {
 
 // cause returns err without the path that the system was given.
 func cause(err error) error {
-	if e, ok := errors.AsType[*fs.PathError](err); ok {
+	switch e := err.(type) {
+	case *fs.PathError:
 		return cause(e.Err)
-	}
-	if e, ok := errors.AsType[*os.LinkError](err); ok {
+	case *os.LinkError:
 		return e.Err
 	}
 	return err

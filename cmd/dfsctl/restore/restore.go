@@ -132,8 +132,11 @@ func replace(made, present entry) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if err := exchange(aside, present); err != nil {
+	switch err := exchange(aside, present); {
+	case errors.Is(err, fs.ErrPermission):
 		return "", errors.Join(err, move(aside, made))
+	case err != nil: // the exchange may still happen, so either name may have the present version
+		return "", fmt.Errorf("%w; one of the two versions is %s", err, aside.path())
 	}
 	return aside.path(), nil
 }
@@ -191,7 +194,7 @@ func (c *copier) refill(from, to entry, inPlace bool) error {
 		}
 		_, err := moveEntries(c.stage, dst)
 		if err != nil && c.Aside != "" {
-			return fmt.Errorf("%w; the earlier entries are in %s", err, c.Aside)
+			return fmt.Errorf("%w; the entries that were present are in %s", err, c.Aside)
 		}
 		return err
 	})
