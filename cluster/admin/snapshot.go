@@ -186,7 +186,7 @@ func (c *Client) askSnapshots(ctx context.Context, verb, path string, a snapshot
 func (c *Client) askNewer(ctx context.Context, verb string, q question, doc any) error {
 	err := c.ask(ctx, verb, q, doc)
 	if fault.KindOf(err) == fault.Unsupported && fault.NextStep(err) == "" {
-		return fault.Advise(err, "install the newest dfs on every machine, and restart dfsd there")
+		return fault.Advise(err, "install the newest dfs on every machine, then try again")
 	}
 	return err
 }
