@@ -25,7 +25,7 @@ func TestUpgradeOnePeerAtATime(t *testing.T) {
 
 func upgradeOnePeerAtATime(t *testing.T, r *harness.Release) {
 	harness.Together(t)
-	c := harness.Start(t, 3, harness.Options{From: r.Programs(t)})
+	c := harness.Start(t, 3, harness.Options{From: r.Programs(t), Trash: true})
 	l := newLoad(t)
 	busy := func(what string, during func(), peers ...*harness.Peer) {
 		t.Helper()
@@ -56,6 +56,11 @@ func upgradeOnePeerAtATime(t *testing.T, r *harness.Release) {
 			if n := q.Status().Cluster.FormatLevel; n != r.Level {
 				t.Errorf("%s: format level %d", q.Name(), n)
 			}
+			for _, args := range [][]string{{"trash", "list"}, {"layout", "set", q.Mount, "trash=7d"}} {
+				if out, code := q.Ctl(args...); code == 0 || !strings.Contains(out, "all peers must be updated") {
+					t.Errorf("dfsctl %q: exit code %d: %s", args, code, out)
+				}
+			}
 		}
 		if i == 1 {
 			snapshotsAreRefused(t, p)
@@ -65,6 +70,9 @@ func upgradeOnePeerAtATime(t *testing.T, r *harness.Release) {
 		until(t, "the new format level begins", func() bool { return p.Status().Cluster.FormatLevel == level.Newest })
 		if why := p.Status().Cluster.FormatReason; why != "" {
 			t.Errorf("%s is held back by %s", p.Name(), why)
+		}
+		if keep := p.Status().Trash.Keep; keep != "off" {
+			t.Errorf("the update has set the trash to %s", keep)
 		}
 	}
 	c.WaitHealthy()

@@ -85,6 +85,9 @@ func filesWithoutReplica(v *meta.Image, there []cluster.PeerID, limit int) (path
 		if path == "" {
 			paths[i] = fmt.Sprintf("inode %d", inos[i])
 		}
+		if st, _ := v.Stat(inos[i]); st.InTrash() {
+			paths[i] += " (in the trash)"
+		}
 	}
 	return paths, err
 }

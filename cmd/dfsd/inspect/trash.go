@@ -247,7 +247,7 @@ func (in *Inspector) EmptyTrash(ctx context.Context, ask admin.TrashAsk) (e admi
 // filesInTrash calls fn for the files that only the trash keeps and that were removed below a directory, once for each.
 func filesInTrash(ctx context.Context, v *meta.Image, dir meta.Inode, fn func(path string, st meta.Inode) error) error {
 	t, err := v.Trash()
-	if err != nil || t.Blocks == 0 || dir.Type != meta.Dir {
+	if err != nil || t.Blocks == 0 || dir.Type != meta.Dir || dir.Ino.InSnapshot() {
 		return err
 	}
 	b, err := trash.Open(ctx, v, caller{}.Subject)
