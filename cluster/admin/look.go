@@ -78,11 +78,11 @@ type FileEvent struct {
 }
 
 func (c *Client) Sizes(ctx context.Context, path string, top int) (s Sizes, err error) {
-	return s, c.ask(ctx, "du", question{Path: Path(path), Top: top}, &s)
+	return s, c.askNewer(ctx, "du", question{Path: Path(path), Top: top}, &s)
 }
 
 func (c *Client) Watch(ctx context.Context, ask WatchAsk) (e FileEvents, err error) {
-	return e, c.ask(ctx, "watch", question{Watch: &ask}, &e)
+	return e, c.askNewer(ctx, "watch", question{Watch: &ask}, &e)
 }
 
 func (c *control) sizes(ctx context.Context, q question) (any, error) {

@@ -182,7 +182,7 @@ func (c *Client) askSnapshots(ctx context.Context, verb, path string, a snapshot
 	return c.askNewer(ctx, verb, question{Path: Path(path), Snapshot: a}, doc)
 }
 
-// askNewer is ask for a verb about snapshots or backups, which an older daemon does not know.
+// askNewer is ask for a verb that an older daemon does not know.
 func (c *Client) askNewer(ctx context.Context, verb string, q question, doc any) error {
 	err := c.ask(ctx, verb, q, doc)
 	if fault.KindOf(err) == fault.Unsupported && fault.NextStep(err) == "" {

@@ -57,7 +57,7 @@ func (c caller) may(v *meta.Image, n meta.Inode, want uint32) (bool, error) {
 func (c caller) need(v *meta.Image, n meta.Inode, want uint32, path string) error {
 	ok, err := c.may(v, n, want)
 	if err == nil && !ok {
-		err = fault.New("path", fault.Permission, "%q", path)
+		err = fault.Advise(fault.New("path", fault.Permission, "%q", path), "ask its owner for the right")
 	}
 	return err
 }
