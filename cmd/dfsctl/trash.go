@@ -76,12 +76,13 @@ or were replaced by a rename. It shows only what you could list.`,
 		Args: cobra.MaximumNArgs(1),
 	}
 	limit := c.Flags().Uint("limit", 0, "show only the newest N entries (0: all)")
+	shallow := c.Flags().Bool("shallow", false, "leave out what was removed in directories below DIR")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		client, path, err := x.inTrash(c, args)
 		if err != nil {
 			return err
 		}
-		ask := admin.TrashAsk{Path: path, Limit: int(*limit)}
+		ask := admin.TrashAsk{Path: path, Limit: int(*limit), Shallow: *shallow}
 		all, err := client.ListTrash(c.Context(), ask)
 		for err == nil && all.More && len(all.Entries) != int(*limit) {
 			var next admin.TrashList
