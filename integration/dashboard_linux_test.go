@@ -149,6 +149,7 @@ func TestDashboardPage(t *testing.T) {
 	b.Wait("a large directory", "document.querySelectorAll('main tbody tr').length === 500")
 	press(b, "Show more")
 	b.Wait("more of it", "document.querySelectorAll('main tbody tr').length === 1000")
+	restoreInPage(t, b, p)
 
 	b.Eval("location.hash = '#/jobs'", nil)
 	b.Wait("jobs", "document.querySelector('input[name=command]')")

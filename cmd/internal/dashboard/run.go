@@ -25,7 +25,7 @@ func (s *Server) run(w http.ResponseWriter, r *http.Request) {
 	var ask struct {
 		Args []string `json:"args"`
 		In   string   `json:"in"`
-		File *string  `json:"file"` // in the drive, written as in a link: stands for the argument {}
+		File *string  `json:"file"` // in the drive, written as in a link: stands for {} at the start of an argument
 	}
 	if !read(w, r, &ask) {
 		return
@@ -41,8 +41,8 @@ func (s *Server) run(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		for i, a := range ask.Args {
-			if a == "{}" {
-				ask.Args[i] = full
+			if rest, ok := strings.CutPrefix(a, "{}"); ok {
+				ask.Args[i] = full + rest
 			}
 		}
 	}

@@ -21,7 +21,7 @@ async function post(path, body) {
 }
 
 // run runs a command and returns its answer; with --json also the document. A file, written as in a link, stands
-// for the argument {}.
+// for {} at the start of an argument.
 export async function run(args, { input = '', file } = {}) {
   const a = await post('run', { args, in: input, file })
   if (a.out.startsWith('{')) {
@@ -168,7 +168,7 @@ export function said(text, answer) {
 
 // does runs a command that changes something, and shows it. Full is the path of the file for people.
 export async function does(args, { file, full, then, sure } = {}) {
-  const text = shell(args.map(a => (a === '{}' && full ? full : a)))
+  const text = shell(args.map(a => (a.startsWith('{}') && full ? full + a.slice(2) : a)))
   if (sure && !confirm(sure + '\n\n' + text)) return
   said(text)
   let answer

@@ -1,5 +1,6 @@
 import { h, bytes, clock, count, dash, lanes, moment, table } from './dom.js'
 import { does, quoted, repeat, run, same, said } from './ask.js'
+import { askTrash, askVersions, linkOf, trash, versions } from './earlier.js'
 import { byName } from './home.js'
 
 let dir = '' // of the shown directory, written for a link
@@ -19,6 +20,49 @@ const readable = path => {
     return path
   }
 }
+
+// costly keeps the answer to a question that may take the peer seconds. It asks again when the answer is old, and the
+// longer that has taken, the less often.
+function costly(subject, ask) {
+  const it = {
+    async update() {
+      if (it.of !== subject()) Object.assign(it, { of: subject(), answer: undefined, asking: false, ended: 0 })
+      const { of, took } = it
+      if (it.asking || (it.ended && Date.now() - it.ended < 10 * took + (it.old ? 0 : 15000))) return
+      Object.assign(it, { asking: true, old: false })
+      const began = Date.now()
+      const answer = await ask(of).catch(err => ({ err: err.message }))
+      if (it.of !== of) return
+      Object.assign(it, { answer, asking: false, ended: Date.now(), took: Date.now() - began })
+      refresh()
+    }
+  }
+  return it
+}
+
+const sizes = costly(
+  () => dir,
+  async file => {
+    const { doc } = await run(['du', '{}', '--top', '10000', '--json'], { file })
+    return { doc, byName: new Map(doc?.entries.map(e => [lastBytes(linkOf(e.path, e.path_bytes)), e])) }
+  }
+)
+const removed = costly(() => dir, askTrash)
+const earlier = costly(() => chosen, askVersions)
+const updateCostly = async () => [sizes, removed, earlier].forEach(c => (c !== earlier || chosen) && c.update())
+
+// outdate has the costly answers renewed soon. After a change by the user, that is at once.
+function outdate(byUser) {
+  for (const c of [sizes, removed, earlier]) Object.assign(c, { old: true }, byUser && { ended: 0 })
+  if (byUser) load()
+}
+
+// lastBytes returns the last name of a link in one form, however it is escaped.
+const lastBytes = path =>
+  path
+    .split('/')
+    .pop()
+    .replace(/%(..)/g, (_, hex) => String.fromCharCode(parseInt(hex, 16)))
 
 // load asks for names in the directory: the first ones, or those that the more of an earlier answer asks for. A later
 // question ends an earlier one.
@@ -135,7 +179,13 @@ const put = (path, file, job) =>
     r.send(file)
   })
 
-const size = e => (e.kind === 'dir' ? '' : bytes(e.size))
+const sum = s => bytes(s.bytes) + (s.unlisted ? ' or more' : '')
+function size(e) {
+  if (e.kind !== 'dir') return bytes(e.size)
+  const s = sizes.answer?.byName?.get(lastBytes(e.path))
+  return s && h('span', { title: count(s.files, 'file') }, sum(s))
+}
+
 // sign is a small picture of what an entry is; fonts with such signs are not everywhere.
 const sign = kind =>
   h(
@@ -194,22 +244,24 @@ function holders(names) {
 
 function details(names) {
   const e = list?.entries.find(e => e.path === chosen)
+  const name = readable(chosen.split('/').pop())
   return h(
     'section',
     { class: 'card first', 'data-key': 'details', id: 'chosen' },
     h(
       'div',
       { class: 'row apart' },
-      h('h2', null, e?.name ?? readable(chosen.split('/').pop())),
+      h('h2', null, e?.name ?? name),
       h('a', { href: link(dir), 'aria-label': 'close the details' }, 'close')
     ),
     e && h('p', { class: 'small faint' }, `${bytes(e.size)}, written ${clock(e.time)}`),
     h(
       'div',
       { class: 'row' },
-      h('a', { class: 'button', href: 'file/' + chosen, download: readable(chosen.split('/').pop()) }, 'Download'),
+      h('a', { class: 'button', href: 'file/' + chosen, download: name }, 'Download'),
       h('a', { class: 'button', href: 'file/' + chosen + '?show', target: '_blank', rel: 'noopener' }, 'Open')
     ),
+    versions(earlier.answer, name, { file: chosen, full: list && `${list.full}/${name}`, then: outdate }, refresh),
     h('h3', null, 'Who holds it'),
     holders(names),
     layout && h('p', { class: 'small' }, 'Layout: ', h('code', null, layout.text)),
@@ -225,15 +277,17 @@ function details(names) {
         )
       ),
     open?.open?.length > 0 && h('p', { class: 'small' }, 'Open in ', open.open.map(o => holder(o, names)).join(', ')),
-    same('where FILE', 'layout get FILE', 'lock list FILE', 'lsof FILE')
+    same('snapshot list FILE', 'where FILE', 'layout get FILE', 'lock list FILE', 'lsof FILE')
   )
 }
 
 function settings() {
+  const all = sizes.answer?.doc
   return h(
     'section',
     { class: 'card', 'data-key': 'layout' },
     h('h2', null, 'How this directory is stored'),
+    all && h('p', null, `${sum(all)} in ${count(all.files, 'file')}`),
     layout
       ? h('p', null, h('code', null, layout.text), layout.note && h('span', { class: 'warn' }, ' ' + layout.note))
       : h('p', { class: 'faint' }, '…'),
@@ -253,7 +307,7 @@ function settings() {
       }),
       h('button', null, 'Set')
     ),
-    same('layout set DIR copies=3', 'layout plan DIR ec=4+2')
+    same('du DIR', 'layout set DIR copies=3', 'layout plan DIR ec=4+2')
   )
 }
 
@@ -299,7 +353,8 @@ export default {
       dir = to
       load()
     }
-    const stops = [repeat(5000, update, () => {}), ...look()] // sizes change while the names stay
+    // Sizes change while the names stay.
+    const stops = [repeat(5000, update, () => {}), repeat(500, updateCostly, () => {}), ...look()]
     return () => {
       stops.forEach(stop => stop())
       clearTimeout(typing)
@@ -308,7 +363,10 @@ export default {
     }
   },
   show({ names = {}, directory }) {
-    if (directory && changed && directory !== changed) again()
+    if (directory && changed && directory !== changed) {
+      again()
+      outdate(false)
+    }
     changed = directory ?? changed
     const pick = h('input', {
       type: 'file',
@@ -380,7 +438,7 @@ export default {
             ),
           list && h('p', { class: 'same' }, 'On the command line: ', h('code', null, quoted(['ls', '-l', list.full])))
         ),
-        chosen ? details(names) : settings()
+        chosen ? details(names) : h('div', null, trash(removed.answer, list?.full, outdate, refresh), settings())
       )
     ]
   }

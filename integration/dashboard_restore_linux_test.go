@@ -1,0 +1,70 @@
+package integration
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"dfs/integration/browser"
+	"dfs/integration/harness"
+)
+
+// restoreInPage checks the sizes of folders, and restores from the trash and from a snapshot.
+func restoreInPage(t *testing.T, b *browser.Browser, p *harness.Peer) {
+	t.Helper()
+	const odd = "f\xff %41#" + hostile // a folder
+	write := func(text string, path ...string) { must(t, os.WriteFile(p.Path(path...), []byte(text), 0o644)) }
+	has := func(want string, path ...string) {
+		t.Helper()
+		if got, err := os.ReadFile(p.Path(path...)); err != nil || string(got) != want {
+			t.Errorf("%q has %q (%v), want %q", path, got, err, want)
+		}
+	}
+	row := func(within, text string) string {
+		return fmt.Sprintf("[...document.querySelectorAll('%s tr')].find(r => r.textContent.includes(%q))",
+			within, text)
+	}
+	restore := func(within, text string) {
+		b.Wait(text+" in "+within, row(within, text))
+		b.Eval(row(within, text)+".querySelector('button').click()", nil)
+	}
+	done := func(command string) {
+		b.Wait(command, fmt.Sprintf(`document.querySelector('#console .good') &&
+			document.querySelector('#console code').textContent.includes(%q)`, command))
+	}
+	must(t, os.MkdirAll(p.Path("past", odd, "sub"), 0o755))
+	write(strings.Repeat("x", 123), "past", odd, "sub", "inner")
+	write("first", "past", "letter")
+	for _, args := range [][]string{
+		{"layout", "set", p.Path("past"), "trash=7d"}, {"snapshot", "create", p.Path("past"), "monday"},
+	} {
+		if out, code := p.Ctl(args...); code != 0 {
+			t.Fatalf("%v: %s", args, out)
+		}
+	}
+	write("the second", "past", "new")
+	must(t, os.Rename(p.Path("past", "new"), p.Path("past", "letter")))
+	must(t, os.RemoveAll(p.Path("past", odd)))
+
+	b.Eval("window.confirm = () => true; location.hash = '#/files/past'", nil)
+	b.Wait("one row for each removal", "document.querySelectorAll('#trash tbody tr').length === 2")
+	pictures(b, "trash")
+	restore("#trash", hostile)
+	done("trash restore")
+	has(strings.Repeat("x", 123), "past", odd, "sub", "inner")
+	b.Wait("the size of a folder", row("[data-key=list]", "123 B"))
+	restore("#trash", "letter")
+	done("letter.restored-")
+	has("the second", "past", "letter")
+
+	b.Eval("location.hash = '#/files/past/letter?file'", nil)
+	b.Wait("an earlier version", row("#versions", "monday"))
+	pictures(b, "versions")
+	b.Eval("fetch(document.querySelector('#versions a').href).then(r => r.text()).then(t => window.old = t)", nil)
+	b.Wait("its download", "window.old === 'first'")
+	restore("#versions", "monday")
+	done("snapshot restore")
+	has("first", "past", "letter")
+	has("the second", "past", "letter.before-restore")
+}
