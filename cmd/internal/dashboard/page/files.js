@@ -26,10 +26,10 @@ const readable = path => {
 function costly(subject, ask) {
   const it = {
     async update() {
-      if (it.of !== subject()) Object.assign(it, { of: subject(), answer: undefined, asking: false, ended: 0 })
+      if (it.of !== subject()) Object.assign(it, { of: subject(), answer: undefined, asking: false, due: true })
       const { of, took } = it
-      if (it.asking || (it.ended && Date.now() - it.ended < 10 * took + (it.old ? 0 : 15000))) return
-      Object.assign(it, { asking: true, old: false })
+      if (it.asking || (!it.due && Date.now() - it.ended < 10 * took + (it.old ? 0 : 15000))) return
+      Object.assign(it, { asking: true, old: false, due: false })
       const began = Date.now()
       const answer = await ask(of).catch(err => ({ err: err.message }))
       if (it.of !== of) return
@@ -53,7 +53,7 @@ const updateCostly = async () => [sizes, removed, earlier].forEach(c => (c !== e
 
 // outdate has the costly answers renewed soon. After a change by the user, that is at once.
 function outdate(byUser) {
-  for (const c of [sizes, removed, earlier]) Object.assign(c, { old: true }, byUser && { ended: 0 })
+  for (const c of [sizes, removed, earlier]) Object.assign(c, { old: true }, byUser && { due: true })
   if (byUser) load()
 }
 
