@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -113,7 +112,7 @@ func argument(args []string, i int) string {
 
 // snapshotName returns the name in an argument, which the shell may have completed to the snapshot's path.
 func snapshotName(arg string) string {
-	dir, name := filepath.Split(strings.TrimRight(arg, "/"+string(os.PathSeparator)))
+	dir, name := filepath.Split(strings.TrimRight(filepath.ToSlash(arg), "/"))
 	if name == "" || dir != "" && filepath.Base(dir) != ".snapshots" {
 		return arg
 	}
