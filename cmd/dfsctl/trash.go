@@ -91,7 +91,7 @@ or were replaced by a rename. It shows only what you could list.`,
 			all.Entries, all.Bytes, all.More = append(all.Entries, next.Entries...), all.Bytes+next.Bytes, next.More
 		}
 		if err != nil {
-			return notRunning(client, err)
+			return trashHint(client, err)
 		}
 		return x.answer(c, all, func(w io.Writer) { trashListText(w, all, x.shownIn(client)) })
 	}
@@ -164,11 +164,8 @@ code is 7.`,
 			return err
 		}
 		r, err := client.RestoreTrash(c.Context(), ask)
-		if err = notRunning(client, err); fault.KindOf(err) == fault.NotExist && fault.NextStep(err) == "" {
-			err = cli.Hint(err, "dfsctl trash list")
-		}
 		if err != nil {
-			return err
+			return trashHint(client, err)
 		}
 		if err := x.answer(c, r, func(w io.Writer) { restoredText(w, r, x.shownIn(client)) }); err != nil {
 			return err
@@ -181,6 +178,14 @@ code is 7.`,
 		return cli.Code(cli.Conflict)
 	}
 	return c
+}
+
+// trashHint adds a next step to the error of a request, unless the daemon has given one.
+func trashHint(client *admin.Client, err error) error {
+	if fault.NextStep(err) != "" {
+		return err
+	}
+	return notRunning(client, err)
 }
 
 func withNextStep(err error, next string) error {

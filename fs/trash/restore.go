@@ -77,7 +77,8 @@ func (b *Bin) Restore(ctx context.Context, ask Ask) (Plan, error) {
 		err = fault.Advise(fault.New("restore", fault.Invalid, "the directory %q was not removed", ask.Path),
 			"the same command without --to, or with the path of something that was removed from it")
 	default:
-		err = fault.New("restore", fault.NotExist, "%q is not in the trash", ask.Path)
+		err = fault.Advise(fault.New("restore", fault.NotExist, "%q is not in the trash", ask.Path),
+			"dfsctl trash list")
 	}
 	return p.Plan, err
 }
@@ -149,7 +150,7 @@ func (p *planner) target(it Item, to string) (meta.Entry, error) {
 		if d, err := p.directory(place.Dir); err != nil {
 			return place, err
 		} else if !p.has(d.access, maySearch) {
-			return place, fault.New("restore", fault.Permission, "%q", to)
+			return place, fault.Advise(fault.New("restore", fault.Permission, "%q", to), "--to with your own path")
 		}
 		st, err := p.v.Lookup(place.Dir, name)
 		switch {
@@ -183,7 +184,8 @@ func (p *planner) step(it Item, to meta.Entry, at string) error {
 		return err
 	}
 	if !ok || !in.reached || !p.has(in.access, mayWrite|maySearch) {
-		return fault.New("restore", fault.Permission, "you may not move %q to %q", it.Path, at)
+		return fault.Advise(fault.New("restore", fault.Permission, "you may not put %q there", at),
+			"ask its owner, or an admin")
 	}
 	if in.live {
 		if _, err := p.v.Lookup(to.Dir, to.Name); err == nil {

@@ -109,7 +109,7 @@ const listBytes = 4 << 20
 func (in *Inspector) describeDirectory(ctx context.Context, v *meta.Image, l *admin.TrashList) error {
 	dir, err := walk(searching{v, in.callerOf(ctx)}, l.Path, func(meta.Inode) bool { return true })
 	if err != nil && l.Total == 0 {
-		return err
+		return fault.Advise(err, "dfsctl trash list, which shows all that you may see")
 	}
 	if err != nil || dir.Type != meta.Dir {
 		return nil
