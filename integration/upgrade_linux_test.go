@@ -56,7 +56,9 @@ func upgradeOnePeerAtATime(t *testing.T, r *harness.Release) {
 			if n := q.Status().Cluster.FormatLevel; n != r.Level {
 				t.Errorf("%s: format level %d", q.Name(), n)
 			}
-			for _, args := range [][]string{{"trash", "list"}, {"layout", "set", q.Mount, "trash=7d"}} {
+			for _, args := range [][]string{
+				{"trash", "list"}, {"layout", "set", q.Mount, "trash=7d"}, {"quota", "set", q.Mount, "files=1"},
+			} {
 				if out, code := q.Ctl(args...); code == 0 || !strings.Contains(out, "all peers must be updated") {
 					t.Errorf("dfsctl %q: exit code %d: %s", args, code, out)
 				}

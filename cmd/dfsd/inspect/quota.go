@@ -87,7 +87,7 @@ func fullQuotas(s *drive.Store) int {
 func (in *Inspector) SetQuota(ctx context.Context, path string, l admin.QuotaLimits) (admin.DirQuotas, error) {
 	if in.Machine.Level() < level.Safety {
 		return admin.DirQuotas{}, fault.Advise(fault.New("quota", fault.Unsupported,
-			"quotas on directories need all peers to be updated, and some run an older dfs"),
+			"some peers run an older dfs, and all peers must be updated for quotas on directories"),
 			"dfsctl status names them")
 	}
 	op := meta.SetQuota{MaxBytes: meta.SameLimit, MaxFiles: meta.SameLimit}
