@@ -58,7 +58,7 @@ func TestBackgroundWorkCoversTheTrash(t *testing.T) {
 	}
 	r.quiet()
 	r.exact(inos...)
-	r.remove(r.ids[0])
+	r.remove(r.ids[1])
 	r.quiet()
 	for i, ino := range inos {
 		r.same(ino, blocks(40, byte(i)))
