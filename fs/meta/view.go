@@ -73,7 +73,10 @@ func (v *Image) lookup(
 	}
 	if !ok {
 		n, err := v.shelfOf(dir, name)
-		return n, name, err
+		if err != nil {
+			return Inode{}, "", err
+		}
+		return n, name, nil
 	}
 	n, err := v.Stat(e.ino)
 	return n, e.name, err
