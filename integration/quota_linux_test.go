@@ -57,13 +57,16 @@ func TestQuotasOnDirectories(t *testing.T) {
 	must(t, errors.Join(os.MkdirAll(a.Path("photos/old/deep"), 0o755), os.Mkdir(a.Path("outside"), 0o755),
 		os.WriteFile(a.Path("photos/old/deep/f"), make([]byte, 1<<20), 0o644),
 		os.WriteFile(a.Path("big"), make([]byte, 4<<20), 0o644)))
+	_, err := os.Stat(b.Path("photos/old/deep/f")) // it makes the first mount commit the file
+	must(t, err)
 	if q := quota("set", a.Path("photos")+"/", "bytes=4 MiB, files=4"); q.Path != "/photos" || q.Bytes != 1<<20 ||
 		q.Files != 3 {
 		t.Fatalf("%+v", q)
 	}
 
 	var df unix.Statfs_t
-	_, err := os.Stat(b.Path("photos/old/deep/f"))
+	must(t, os.Chmod(a.Path("big"), 0o600)) // a mount that shows this has also applied the count before it
+	_, err = os.Stat(b.Path("big"))
 	must(t, errors.Join(err, unix.Statfs(b.Path("photos/old"), &df)))
 	if unit := uint64(df.Bsize); df.Blocks*unit != 4<<20 || df.Bavail*unit != 3<<20 || df.Files != 4 || df.Ffree != 1 {
 		t.Errorf("df: %+v", df)
