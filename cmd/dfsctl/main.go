@@ -81,8 +81,9 @@ func (x *ctl) answer(c *cobra.Command, doc any, text func(w io.Writer)) error {
 func notRunning(client *admin.Client, err error) error {
 	switch fault.KindOf(err) {
 	case fault.NotExist, fault.Unreachable:
-		if _, serr := os.Stat(filepath.Join(client.Data(), admin.SocketName)); serr != nil ||
-			fault.KindOf(err) == fault.Unreachable {
+		// Other users may not look at the socket, although the peer runs and has answered them.
+		_, serr := os.Stat(filepath.Join(client.Data(), admin.SocketName))
+		if serr != nil && !os.IsPermission(serr) || fault.KindOf(err) == fault.Unreachable {
 			data := client.Data()
 			switch {
 			case !cli.NoPeer(data):
