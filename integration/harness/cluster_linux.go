@@ -280,6 +280,9 @@ func (p *Peer) Kill() {
 		return
 	}
 	daemon, plane := p.pid("serve.lock"), p.pid("plane.lock")
+	if daemon != 0 { // otherwise it could notice the end of `dfsd up`, and unmount before it is killed
+		syscall.Kill(daemon, syscall.SIGSTOP)
+	}
 	cmd.Process.Kill()
 	for _, pid := range []int{daemon, plane} {
 		if pid != 0 {
