@@ -123,6 +123,10 @@ func applyBatch(tx state.Tx, c state.Context, b Batch) ([]byte, any, error) {
 	sum := Change{Index: c.Index, Session: c.Session, Local: true}
 	var failed []Failure
 	stored := &form{}
+	snapshots, err := readEra(tx) // no op of a batch changes it
+	if err != nil {
+		return nil, nil, err
+	}
 	for i, op := range b.Ops {
 		if b.Upto > 0 && first+uint64(i)+1 <= done {
 			continue
@@ -138,6 +142,7 @@ func applyBatch(tx state.Tx, c state.Context, b Batch) ([]byte, any, error) {
 		if err == nil {
 			a := newApply(l, one)
 			a.late, a.form = true, stored
+			a.history.era, a.history.known = snapshots, true
 			_, ch, err = applyOne(a, op)
 		}
 		if err != nil { // also for an error of the store: then the replica stops, whatever the answer is

@@ -72,7 +72,7 @@ func decodeVersion(r reader, k, b []byte) (version, error) {
 	return v, err
 }
 
-// recorder is a transaction that saves history. Without snapshots it costs one read for each op.
+// recorder is a transaction that saves history. Without snapshots it costs one read for each op or batch.
 type recorder struct {
 	state.Tx
 	index uint64 // of the log entry
