@@ -87,32 +87,40 @@ func (in *Inspector) beginWatch(ctx context.Context, who caller, ask admin.Watch
 }
 
 // watchedPath returns a path without symbolic links, if the user may watch it.
-func watchedPath(v *meta.Image, who caller, at string) (string, error) {
-	n, err := follow(v, who, at)
-	switch {
-	case err != nil:
-		return "", err
-	case n.Ino.InSnapshot():
-		return "", fault.New("watch", fault.Invalid, "%q is in a snapshot, which never changes", at)
-	case n.Type == meta.Dir:
-		if err := who.need(v, n, mayList, at); err != nil {
+func watchedPath(v *meta.Image, who caller, asked string) (string, error) {
+	inSnapshot := fault.New("watch", fault.Invalid, "%q is in a snapshot, which never changes", asked)
+	at := asked
+	for range linksMax + 1 {
+		n, err := follow(v, who, at)
+		switch {
+		case err != nil:
+			return "", err
+		case n.Ino.InSnapshot():
+			return "", inSnapshot
+		case n.Type == meta.Dir:
+			if err := who.need(v, n, mayList, at); err != nil {
+				return "", err
+			}
+			return v.Path(n.Ino)
+		}
+		dir, name := path.Split(at) // a file may have further names, which the user must not learn
+		d, err := follow(v, who, dir)
+		if err != nil {
 			return "", err
 		}
-		return v.Path(n.Ino)
+		if d.Ino.InSnapshot() { // its recorded path may lead to another directory by now
+			return "", inSnapshot
+		}
+		if dir, err = v.Path(d.Ino); err != nil {
+			return "", err
+		}
+		link, err := v.Lookup(d.Ino, name)
+		if err != nil || link.Type != meta.Symlink {
+			return path.Join(dir, name), err
+		}
+		at = dir + "/" + link.Target
 	}
-	dir, name := path.Split(at) // a file may have further names, which the user must not learn
-	d, err := follow(v, who, dir)
-	if err != nil {
-		return "", err
-	}
-	if dir, err = v.Path(d.Ino); err != nil {
-		return "", err
-	}
-	link, err := v.Lookup(d.Ino, name)
-	if err == nil && link.Type == meta.Symlink {
-		return watchedPath(v, who, dir+"/"+link.Target) // follow has found no loop
-	}
-	return path.Join(dir, name), err
+	return "", fault.New("watch", fault.Loop, "%q leads through more than %d symbolic links", asked, linksMax)
 }
 
 // nextEvents adds the events from doc.Next on to doc, as soon as they are released.
