@@ -19,8 +19,11 @@ const (
 	Modified   = "modified"   // its bytes were written
 	Replaced   = "replaced"   // the name belongs to another file, whose bytes may be the same
 	Attributes = "attributes" // only its owner, mode, time or extended attributes differ
-	Unreadable = "unreadable" // a directory that the user may not list
+	Unreadable = "unreadable" // a directory that the user may not list, or one with a path beyond pathMax
 )
+
+// pathMax limits the depth of a comparison, whose memory grows with the square of the depth.
+const pathMax = 8192
 
 // Difference is a path that differs between two trees.
 type Difference struct {
@@ -69,6 +72,9 @@ func (c *Comparison) report(kind, path string, t meta.Type) error {
 // compare compares one path. skip is empty, or the rest of the path that was reported last, beginning with this name.
 func (c *Comparison) compare(ctx context.Context, path string, a, b meta.Inode, skip []string) error {
 	kind, err := c.kindOf(a, b)
+	if len(path) > pathMax && a.Type == meta.Dir && b.Type == meta.Dir {
+		kind = Unreadable
+	}
 	if err == nil && len(skip) == 0 {
 		err = c.report(kind, path, cmp.Or(b.Type, a.Type))
 	}

@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"dfs/fs/meta"
@@ -51,5 +52,29 @@ func TestDifferencesInPages(t *testing.T) {
 		if !slices.Equal(got, want) {
 			t.Errorf("in pages of %d: %v", page, got)
 		}
+	}
+}
+
+func TestComparisonHasALimitedDepth(t *testing.T) {
+	r := newRig(t)
+	dir := meta.Root
+	for range 2 * pathMax / 200 {
+		dir = r.create(dir, strings.Repeat("d", 199), meta.Dir)
+	}
+	r.do(meta.TakeSnapshot{Dir: meta.Root, Name: "s"})
+	r.create(dir, "new", meta.File)
+	v, err := r.Taker.View()
+	r.must(err)
+	defer v.Close()
+	then, err := v.Stat(r.snapshots()[0].Root())
+	r.must(err)
+	now, err := v.Stat(meta.Root)
+	r.must(err)
+	var got []Difference
+	c := Comparison{View: v, MayList: func(meta.Inode) (bool, error) { return true, nil },
+		Found: func(d Difference) bool { got = append(got, d); return true }}
+	r.must(c.Run(t.Context(), then, now, nil))
+	if len(got) != 1 || got[0].Kind != Unreadable || len(got[0].Path) > pathMax+200 {
+		t.Errorf("%.20v", got)
 	}
 }
