@@ -82,7 +82,7 @@ It copies with your rights. If you may not read some files, it restores the othe
 func restoreVersion(c *cobra.Command, p drivePath, v admin.Version, to string) (doc snapshotRestored, err error) {
 	told := time.Now()
 	o := restore.Options{InPlace: to == "", Depth: strings.Count(string(v.At[len(v.Snapshot.At):]), "/"),
-		Ino: v.Ino, Progress: func(r restore.Result) {
+		Mount: p.point, Ino: v.Ino, Progress: func(r restore.Result) {
 			if time.Since(told) >= 5*time.Second {
 				told = time.Now()
 				fmt.Fprintf(c.ErrOrStderr(), "%s, %s so far\n", cli.Count(r.Files, "file"), cluster.Bytes(r.Bytes))

@@ -15,6 +15,9 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
+
+	"dfs/cmd/internal/cli"
 )
 
 const (
@@ -32,6 +35,8 @@ type Options struct {
 	// InPlace says that the target is the place that the source had. Then a present version is set aside, and missing
 	// directories above it are made. Otherwise the target must be new, or an empty directory.
 	InPlace bool
+	// Mount is the mount point of the drive. Below it, no symbolic link on the way to the target is followed.
+	Mount string
 	// Depth is the number of directories of the snapshot above the source. Missing directories get their attributes.
 	Depth int
 	// Ino is the inode number that the source must have, unless it is 0. Whoever may write to a directory can hide its
@@ -67,17 +72,12 @@ func (c *copier) run(from, to string, o Options) error {
 		only = slices.Insert(only, 0, filepath.Base(from))
 		from, to = filepath.Dir(from), filepath.Dir(to)
 	}
-	if o.InPlace { // nothing is known of the directories above the snapshot
-		if err := os.MkdirAll(filepath.Dir(to), 0o700); err != nil {
-			return err
-		}
-	}
 	src, err := openPath(filepath.Dir(from))
 	if err != nil {
 		return err
 	}
 	defer src.Close()
-	dst, err := openPath(filepath.Dir(to))
+	dst, err := openParent(to, o)
 	if err != nil {
 		return err
 	}
@@ -107,6 +107,29 @@ func (c *copier) run(from, to string, o Options) error {
 		}
 		return b.failed(err)
 	})
+}
+
+// openParent opens the directory of the target. In place, it makes the missing directories, which lie above the
+// snapshot, so that nothing is known of their attributes.
+func openParent(to string, o Options) (*dir, error) {
+	const separator = string(filepath.Separator)
+	parent := filepath.Dir(to)
+	below, inside := strings.CutPrefix(parent+separator, strings.TrimSuffix(o.Mount, separator)+separator)
+	if !inside {
+		return openPath(parent)
+	}
+	f, _, err := cli.OpenInDrive(o.Mount, filepath.ToSlash(below), o.InPlace)
+	if errors.Is(err, syscall.ENOTDIR) {
+		return nil, fmt.Errorf("%w; restore follows no symbolic link in the drive", err)
+	} else if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	d, err := openPath(cli.PathOfOpen(f))
+	if err == nil {
+		d.path = parent
+	}
+	return d, err
 }
 
 func missing(path string) bool {

@@ -143,7 +143,7 @@ func (t *restic) call(
 	c := exec.CommandContext(ctx, t.access.Program, args...)
 	c.Env, c.Stdout, c.Stderr = slices.Concat(inherited(os.Environ()), t.env), stdout, stderr
 	if dir != nil {
-		c.Dir, c.Env = pathOfOpen(dir), append(c.Env, "PWD="+dir.Name())
+		c.Dir, c.Env = cli.PathOfOpen(dir), append(c.Env, "PWD="+dir.Name())
 	}
 	c.WaitDelay, c.SysProcAttr = endWithin, endWithParent()
 	if runtime.GOOS != "windows" {

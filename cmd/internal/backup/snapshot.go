@@ -31,7 +31,7 @@ func (r *run) checkDir() error {
 		return cli.Hint(fault.New("backup", fault.Unreachable, "the mount does not serve: %s", self.Reason),
 			"dfsctl wait ready")
 	}
-	dir, ino, err := openInDrive(r.status.Self.Mount, r.Dir)
+	dir, ino, err := cli.OpenInDrive(r.status.Self.Mount, r.Dir, false)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return cli.Hint(fault.New("backup", fault.NotExist, "%s", cli.Printable(r.Dir)), "check the name")
@@ -64,7 +64,7 @@ func (r *run) takeSnapshot(ctx context.Context) (s snapshot, err error) {
 		r.Note("an older snapshot of this backup is left: " + err.Error())
 	}
 	shelf := path.Join(r.Dir, meta.SnapshotsName)
-	dir, ino, err := openInDrive(r.status.Self.Mount, path.Join(shelf, name))
+	dir, ino, err := cli.OpenInDrive(r.status.Self.Mount, path.Join(shelf, name), false)
 	if err == nil && (ino == 0 || meta.Ino(ino).InSnapshot()) {
 		return snapshot{taken.Snapshot, dir}, nil
 	}
