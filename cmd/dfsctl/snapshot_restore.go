@@ -28,7 +28,8 @@ type snapshotRestored struct {
 	Schema     int            `json:"schema"`
 	Snapshot   admin.Snapshot `json:"snapshot"`
 	To         admin.Path     `json:"to"`
-	Aside      admin.Path     `json:"aside,omitempty"` // where the version is that was present
+	Aside      admin.Path     `json:"aside,omitempty"`     // where the version is that was present
+	Displaced  []admin.Path   `json:"displaced,omitempty"` // entries that programs created meanwhile
 	Files      int            `json:"files"`
 	Bytes      int64          `json:"bytes"`
 	Unreadable int            `json:"unreadable"` // files and directories that were left out
@@ -102,6 +103,9 @@ func restoreVersion(c *cobra.Command, p drivePath, v admin.Version, to string) (
 	for _, path := range r.Skipped {
 		doc.Skipped = append(doc.Skipped, admin.Path(path))
 	}
+	for _, path := range r.Displaced {
+		doc.Displaced = append(doc.Displaced, admin.Path(path))
+	}
 	return doc, err
 }
 
@@ -148,6 +152,9 @@ func snapshotRestoredText(w io.Writer, doc snapshotRestored) {
 		cli.Printable(doc.Snapshot.Name), cli.Count(doc.Files, "file"), cluster.Bytes(doc.Bytes))
 	if doc.Aside != "" {
 		fmt.Fprintf(w, "the version that was there is now %s\n", cli.Printable(string(doc.Aside)))
+	}
+	for _, path := range doc.Displaced {
+		fmt.Fprintf(w, "note: a file that a program created meanwhile is now %s\n", cli.Printable(string(path)))
 	}
 	for _, what := range slices.Sorted(maps.Keys(doc.Unset)) {
 		fmt.Fprintf(w, "note: %s could not be restored for %s\n", what, cli.Count(doc.Unset[what], "file"))

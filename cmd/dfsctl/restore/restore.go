@@ -6,6 +6,7 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -50,6 +51,7 @@ type Result struct {
 	Files      int            // of all types, directories too
 	Bytes      int64          // without holes
 	Aside      string         // the path of the version that was present; "": there was none
+	Displaced  []string       // the new paths of entries that programs created during the restore
 	Unreadable int            // files and directories that were left out, because this user may not read them
 	Skipped    []string       // the first of them
 	Unset      map[string]int // by kind: attributes that could not be set, and special files that could not be made
@@ -59,6 +61,9 @@ type Result struct {
 func Run(ctx context.Context, from, to string, o Options) (Result, error) {
 	c := &copier{ctx: ctx, progress: o.Progress, links: map[uint64]string{}, Result: Result{Unset: map[string]int{}}}
 	err := c.run(from, to, o)
+	if err != nil && c.Aside != "" {
+		err = fmt.Errorf("%w; the version that was there is now %s", err, c.Aside)
+	}
 	return c.Result, err
 }
 
@@ -212,14 +217,11 @@ func (c *copier) refill(from, to entry, inPlace bool) error {
 		if err := c.copyEntries(src, c.stage, nil); err != nil {
 			return err
 		}
-		if err := c.setAside(to, dst, was); err != nil {
+		emptied, err := c.setAside(to, dst, was)
+		if !emptied {
 			return err
 		}
-		_, err := moveEntries(c.stage, dst)
-		if err != nil && c.Aside != "" {
-			return fmt.Errorf("%w; the entries that were present are in %s", err, c.Aside)
-		}
-		return err
+		return errors.Join(err, c.moveIn(dst))
 	})
 	if err != nil {
 		return err
@@ -233,29 +235,52 @@ func (c *copier) refill(from, to entry, inPlace bool) error {
 }
 
 // setAside moves the present entries of d, the directory e, into a new one with the attributes a. That one lies beside
-// d if possible, and otherwise in it.
-func (c *copier) setAside(e entry, d *dir, a attributes) error {
+// d if possible, and otherwise in it. They may have moved despite an error.
+func (c *copier) setAside(e entry, d *dir, a attributes) (emptied bool, _ error) {
 	names, err := d.names()
 	if err != nil || len(names) == 1 { // only the stage
-		return e.failed(err)
+		return err == nil, e.failed(err)
 	}
 	inside := entry{d, asideSuffix[1:] + "-" + strings.ToLower(rand.Text()[:4])}
 	aside, err := inside.makePrivate()
 	if err != nil {
-		return inside.failed(err)
+		return false, inside.failed(err)
 	}
 	defer aside.Close()
 	if moved, err := moveEntries(d, aside, inside.name, filepath.Base(c.stage.path)); err != nil {
 		for _, name := range moved {
 			err = errors.Join(err, move(entry{aside, name}, entry{d, name}))
 		}
-		return errors.Join(err, inside.failed(os.Remove(inside.at())))
+		if os.Remove(inside.at()) != nil {
+			err = fmt.Errorf("%w; some of the present entries are in %s", err, inside.path())
+		}
+		return false, err
 	}
 	c.Aside = inside.path()
 	if beside, err := moveAside(inside, e); err == nil {
 		c.Aside = beside.path()
 	}
-	return c.set(aside.self(), a)
+	return true, c.set(aside.self(), a)
+}
+
+// moveIn moves the entries of the stage into d. It goes on after an error, because d has lost its own entries.
+func (c *copier) moveIn(d *dir) (first error) {
+	names, err := c.stage.names()
+	if err != nil {
+		return d.self().failed(err)
+	}
+	for _, name := range names {
+		made, place := entry{c.stage, name}, entry{d, name}
+		err := move(made, place)
+		if errors.Is(err, fs.ErrExist) { // a running program has created the name again
+			var aside string
+			if aside, err = replace(made, place); err == nil {
+				c.Displaced = append(c.Displaced, aside)
+			}
+		}
+		first = cmp.Or(first, place.failed(err))
+	}
+	return first
 }
 
 // moveEntries moves the entries of one directory into another, and returns the names of those that it has moved.
@@ -268,10 +293,12 @@ func moveEntries(from, to *dir, except ...string) (moved []string, err error) {
 		if slices.Contains(except, name) {
 			continue
 		}
-		if err := move(entry{from, name}, entry{to, name}); err != nil {
+		switch err := move(entry{from, name}, entry{to, name}); {
+		case err == nil:
+			moved = append(moved, name)
+		case !errors.Is(err, fs.ErrNotExist): // otherwise a running program has removed it
 			return moved, entry{from, name}.failed(err)
 		}
-		moved = append(moved, name)
 	}
 	return moved, nil
 }

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"syscall"
 	"testing"
 )
@@ -47,4 +49,41 @@ func TestLinksAboveTheTargetAreNotFollowed(t *testing.T) {
 	_, err = Run(t.Context(), from, mount+"/link/f", Options{Mount: t.TempDir()}) // the link lies outside that drive
 	must(t, err)
 	want(t, outside+"/f", "then")
+}
+
+func TestANameThatIsCreatedMeanwhileGivesWay(t *testing.T) {
+	top := t.TempDir()
+	d, err := openPath(top)
+	must(t, err)
+	defer d.Close()
+	c := &copier{}
+	must(t, c.staged(d, func() error {
+		for _, name := range []string{"/a", "/b", "/c"} {
+			write(t, c.stage.path+name, "then")
+		}
+		write(t, top+"/b", "meanwhile")
+		return c.moveIn(d)
+	}))
+	for _, name := range []string{"/a", "/b", "/c"} {
+		want(t, top+name, "then")
+	}
+	if want(t, top+"/b"+asideSuffix, "meanwhile"); !slices.Equal(c.Displaced, []string{top + "/b" + asideSuffix}) {
+		t.Errorf("displaced: %q", c.Displaced)
+	}
+}
+
+func TestALateErrorNamesThePresentVersion(t *testing.T) {
+	from, mount := t.TempDir(), t.TempDir()
+	write(t, from+"/f", "then")
+	write(t, mount+"/d/f", "now")
+	loseStage := func(Result) { // its removal, the last step, then fails
+		stages, err := filepath.Glob(mount + "/d/" + stagePrefix + "*")
+		must(t, err, os.Rename(stages[0], mount+"/d/renamed"))
+	}
+	r, err := Run(t.Context(), from, mount+"/d", Options{InPlace: true, Mount: mount, Progress: loseStage})
+	if err == nil || r.Aside == "" || !strings.Contains(err.Error(), r.Aside) {
+		t.Fatalf("aside %q: %v", r.Aside, err)
+	}
+	want(t, r.Aside+"/f", "now")
+	want(t, mount+"/d/f", "then")
 }
