@@ -105,6 +105,8 @@ type BackupReport struct {
 	Taken time.Time `json:"taken,omitzero"` // time of the snapshot that was copied
 	Files int64     `json:"files,omitempty"`
 	Bytes int64     `json:"bytes,omitempty"`
+
+	Missed []string `json:"missed,omitempty"` // peers whose newest changes the snapshot may lack
 }
 
 // backupAsk is the question of the verb "backup". One field is set, or none for the list.

@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -212,6 +213,10 @@ func (k *Keeper) ReportBackup(ctx context.Context, r admin.BackupReport) error {
 	}
 	err = k.change(ctx, state.BackupGood, state.Backup{ID: b.ID, Good: r.Taken.UnixNano(),
 		Took: int64(max(0, now.Sub(r.Taken))), Files: r.Files, Bytes: r.Bytes})
+	if err == nil && len(r.Missed) > 0 {
+		k.Event("snapshot incomplete", fmt.Sprintf("backup %s may lack the newest changes of %s", r.ID,
+			admin.Plain(strings.Join(r.Missed, ", "))))
+	}
 	if err == nil && (b.Every == 0 || b.Every >= int64(quietBelow) || before.State != admin.BackupGood) {
 		k.Event("backup done", fmt.Sprintf("backup %s is complete, with %s", r.ID, cluster.Bytes(r.Bytes)))
 	}

@@ -148,3 +148,14 @@ func TestBackupsWaitForAllPeers(t *testing.T) {
 		t.Errorf("%v, with the secrets %v", err, Scheduled(a.Secrets.Data))
 	}
 }
+
+func TestABackupThatMissedAMountIsAnEvent(t *testing.T) {
+	k, _, events := keepers(t, level.Safety)
+	doc, err := k.SetBackup(t.Context(), plan)
+	if err == nil {
+		err = k.ReportBackup(t.Context(), admin.BackupReport{ID: doc.ID, Taken: time.Now(), Missed: []string{"b"}})
+	}
+	if err != nil || !slices.Equal(*events, []string{"snapshot incomplete", "backup done"}) {
+		t.Errorf("events %q, %v", *events, err)
+	}
+}

@@ -88,6 +88,8 @@ type Result struct {
 	FilesRead    int64      `json:"files_read"` // new or changed
 	AddedBytes   int64      `json:"added_bytes"`
 	EverySeconds float64    `json:"every_seconds"` // 0: there is no schedule
+
+	Missed []string `json:"missed,omitempty"` // peers whose newest changes it may lack
 }
 
 // run is the state of one run.
@@ -324,7 +326,8 @@ func causeOf(err error) string {
 
 // finish reports the end of a run, and returns its error.
 func (r *run) finish(ctx context.Context, err error) error {
-	report := admin.BackupReport{ID: r.result.ID, Taken: r.result.Taken, Files: r.result.Files, Bytes: r.result.Bytes}
+	report := admin.BackupReport{ID: r.result.ID, Taken: r.result.Taken, Files: r.result.Files, Bytes: r.result.Bytes,
+		Missed: r.result.Missed}
 	switch {
 	case err == errRemoved:
 		_ = DeleteSnapshots(ctx, r.Client, r.result.ID) // one that this run took after the removal
