@@ -50,13 +50,13 @@ func (f *Flushes) All(ctx context.Context) (missed []string, err error) {
 
 // Hold is All, and then calls fn. Until fn returns, the mounts answer each change only when it is in the log. So if the
 // log has a change at some moment of fn, it also has all that were answered before that change began, on any mount.
-// Only admins may hold.
+// If fn outlasts the hold, all peers are missed. Only admins may hold.
 func (f *Flushes) Hold(ctx context.Context, fn func() error) (missed []string, err error) {
 	peers, err := f.running()
 	if err != nil {
 		return nil, err
 	}
-	hold := rand.Uint64() | 1
+	hold, began := rand.Uint64()|1, time.Now()
 	defer func() {
 		heard := slices.DeleteFunc(peers, f.Net.Silent)
 		f.askAll(context.WithoutCancel(ctx), heard, &message.Flush{Hold: hold, End: true})
@@ -64,7 +64,21 @@ func (f *Flushes) Hold(ctx context.Context, fn func() error) (missed []string, e
 	if missed, err = f.flush(ctx, peers, hold); err != nil {
 		return nil, err
 	}
-	return missed, fn()
+	err = fn()
+	return f.missedAfter(time.Since(began), peers, missed), err
+}
+
+// missedAfter returns the names of the peers that may not have held for so long. Each peer stretches holdMax by its own
+// measure, so only the plain limit is certain.
+func (f *Flushes) missedAfter(held time.Duration, peers []cluster.PeerID, unflushed []string) (missed []string) {
+	if held < holdMax {
+		return unflushed
+	}
+	for _, p := range peers {
+		missed = append(missed, f.Roster.NameOf(p))
+	}
+	slices.Sort(missed)
+	return missed
 }
 
 // running returns the peers with a session. The others have flushed when they stopped, or have been away for long.
