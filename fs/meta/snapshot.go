@@ -57,8 +57,9 @@ type TakeSnapshot struct {
 
 // DropSnapshot deletes a snapshot of Dir, which may be gone. Later Prune ops free its space. Errors: fault.NotExist.
 type DropSnapshot struct {
-	Dir  Ino
-	Name string
+	Dir    Ino
+	Name   string
+	Number uint64 // spares a snapshot that has taken the name since; 0: any
 }
 
 func (TakeSnapshot) kind() *kind { return takeSnapshotOp }
@@ -83,6 +84,7 @@ var dropSnapshotOp = describe(spec[DropSnapshot]{
 	fields: func(f *wire.Fields, o *DropSnapshot) {
 		wire.Uints(f, &o.Dir)
 		wire.String(f, &o.Name, pathMax)
+		wire.Uints(f, &o.Number)
 	},
 	apply: plain((*apply).dropSnapshot),
 })
@@ -258,7 +260,7 @@ func (a *apply) dropSnapshot(op DropSnapshot) error {
 		return err
 	}
 	i := findSnapshot(all, op.Dir, op.Name)
-	if i < 0 {
+	if i < 0 || op.Number != 0 && op.Number != all[i].Number {
 		return fault.New("snapshot", fault.NotExist, "%q", op.Name)
 	}
 	now := Time(a.c.Time)

@@ -113,6 +113,17 @@ func TestScheduleThatCannotBeKept(t *testing.T) {
 	}
 }
 
+func TestDropSparesASnapshotThatHasTakenTheName(t *testing.T) {
+	r := newRig(t)
+	r.do(meta.TakeSnapshot{Dir: meta.Root, Name: "s", Scheduled: true})
+	listed := r.snapshots()
+	r.do(meta.TakeSnapshot{Dir: meta.Root, Name: "s", Replace: true})
+	r.must(r.drop(t.Context(), listed))
+	r.want("s")
+	r.must(r.drop(t.Context(), r.snapshots()))
+	r.want("")
+}
+
 // prune frees what no snapshot needs, as the leader and the peer would.
 func (r *rig) prune() {
 	var p meta.Pruner

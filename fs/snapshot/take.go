@@ -90,9 +90,9 @@ func (t *Taker) take(
 	}
 }
 
-// Drop deletes a snapshot. Its space is freed in the background.
+// Drop deletes a snapshot, but not one that has replaced it. Its space is freed in the background.
 func (t *Taker) Drop(ctx context.Context, s meta.Snapshot) error {
-	_, err := t.Apply(ctx, meta.DropSnapshot{Dir: s.Dir, Name: s.Name})
+	_, err := t.Apply(ctx, meta.DropSnapshot{Dir: s.Dir, Name: s.Name, Number: s.Number})
 	return err
 }
 
