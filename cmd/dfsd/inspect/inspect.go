@@ -12,6 +12,7 @@ package inspect
 
 import (
 	"context"
+	"sync"
 
 	"dfs/cluster/identity"
 	"dfs/cluster/roster"
@@ -41,4 +42,7 @@ type Inspector struct {
 	FS          *vfs.FS           // nil without a mount
 	Delegations *delegate.Manager // likewise
 	Recall      func(ctx context.Context, session uint64, ino meta.Ino) error
+
+	addingOnce sync.Once
+	adding     chan struct{} // has one token for each tree that Sizes adds up
 }

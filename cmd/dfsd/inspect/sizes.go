@@ -19,12 +19,10 @@ import (
 var _ admin.Looker = (*Inspector)(nil)
 
 const (
-	sizesPage  = 4096    // names read at once
-	sizesBatch = 1 << 20 // files whose inodes are read together, in the order of their numbers
+	sizesPage   = 4096    // names read at once
+	sizesBatch  = 1 << 20 // files whose inodes are read together, in the order of their numbers
+	sizesAtOnce = 2       // trees that are added up at a time; every user may ask for that
 )
-
-// adding has one token for each tree that is being added up. Every user may ask for that.
-var adding = make(chan struct{}, 2)
 
 // Sizes implements admin.Looker. It ends no delegation.
 func (in *Inspector) Sizes(ctx context.Context, at string, top int) (admin.Sizes, error) {
@@ -32,9 +30,10 @@ func (in *Inspector) Sizes(ctx context.Context, at string, top int) (admin.Sizes
 	if err != nil {
 		return admin.Sizes{}, err
 	}
+	in.addingOnce.Do(func() { in.adding = make(chan struct{}, sizesAtOnce) })
 	select {
-	case adding <- struct{}{}:
-		defer func() { <-adding }()
+	case in.adding <- struct{}{}:
+		defer func() { <-in.adding }()
 	case <-ctx.Done():
 		return admin.Sizes{}, fault.Because("du", fault.Canceled, ctx.Err())
 	}
@@ -48,7 +47,7 @@ func (in *Inspector) Sizes(ctx context.Context, at string, top int) (admin.Sizes
 	return s, err
 }
 
-// follow returns the inode at the end of a path, also behind a last symbolic link, and whoever has its delegation.
+// follow returns the inode at the end of a path. It follows a last symbolic link, and ignores delegations.
 func follow(v *meta.Image, who caller, at string) (meta.Inode, error) {
 	always := func(meta.Inode) bool { return true }
 	n, err := walk(searching{v, who}, at, always)
