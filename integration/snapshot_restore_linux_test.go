@@ -104,6 +104,7 @@ func restoreATree(t *testing.T, c *harness.Cluster) {
 	want := detailedTree(t, p.Path("tree"))
 	takeSnapshot(t, p, "tree", "s")
 
+	mustCtl(t, p, "layout", "set", p.Path("tree"), "unit=64K")
 	harness.Shell(t, p.Path("tree"), "rm -r a plain; echo changed > second; echo new > new; chmod 755 .")
 	must(t, unix.Setxattr(p.Path("tree"), "system.posix_acl_default", list, 0))
 	present := detailedTree(t, p.Path("tree"))
@@ -112,6 +113,11 @@ func restoreATree(t *testing.T, c *harness.Cluster) {
 	harness.Same(t, "the tree that was present", detailedTree(t, p.Path("tree.before-restore")), present)
 	if l, err := p.Admin.Layout(t.Context(), "/tree/a/b/empty"); err != nil || l.Copies != 3 {
 		t.Errorf("the restored layout: %+v, %v", l, err)
+	}
+	for _, path := range []string{"/tree", "/tree/program"} {
+		if s, err := p.Admin.Stat(t.Context(), path); err != nil || strings.Contains(s.Layout.Text, "unit=64K") {
+			t.Errorf("%s has kept the later layout: %+v, %v", path, s.Layout, err)
+		}
 	}
 	extent := func(path string) string {
 		w, err := p.Admin.Where(t.Context(), path)

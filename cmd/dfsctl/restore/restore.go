@@ -214,6 +214,7 @@ func (c *copier) refill(from, to entry, inPlace bool) error {
 		return to.failed(errors.Join(err, fs.ErrExist))
 	}
 	err = c.staged(dst, func() error {
+		c.try("layouts", copyLayout(from, c.stage.self())) // for the files that are created in it
 		if err := c.copyEntries(src, c.stage, nil); err != nil {
 			return err
 		}
@@ -226,6 +227,7 @@ func (c *copier) refill(from, to entry, inPlace bool) error {
 	if err != nil {
 		return err
 	}
+	c.try("layouts", copyLayout(from, dst.self()))
 	for _, x := range was.xattrs {
 		if !slices.ContainsFunc(a.xattrs, func(y xattr) bool { return x.name == y.name }) {
 			c.try("extended attributes", removeXattr(dst.self(), x.name))
