@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -17,8 +18,9 @@ const (
 	// reportedAfter. A busy drive always frees something, so they also go when it has been short for freedWithin.
 	reportedAfter = 3 * time.Second
 	freedWithin   = time.Minute
-	// worthMin is the least that all scheduled snapshots must hold. Otherwise their loss would help nobody.
-	worthMin = 1 << 20
+	// Snapshots go only if they free at least worthMin bytes, and one part in worthShare of the lacking ones.
+	worthMin   = 1 << 20
+	worthShare = 20
 )
 
 // room is what a Scheduler knows about a shortage of space.
@@ -27,7 +29,7 @@ type room struct {
 	freeing time.Time // when space was last seen being freed
 }
 
-// makeRoom drops the oldest scheduled snapshots while the drive is nearly full.
+// makeRoom drops old scheduled snapshots while the drive is nearly full.
 func (s *Scheduler) makeRoom(ctx context.Context) error {
 	var list []meta.Snapshot
 	var bytes int64
@@ -65,23 +67,45 @@ func (r *room) giveWay(v *meta.Image, members cluster.View, now time.Time) (_ []
 		return nil, 0, err
 	}
 	*r = room{now, now}
-	held := func(n int) int64 {
-		bytes, heldErr := v.Held(scheduled[:n])
-		if heldErr != nil {
-			err = heldErr
-		}
-		return bytes
-	}
-	all := held(len(scheduled))
-	if err != nil || all-unneeded < worthMin {
-		return nil, 0, err
-	}
-	n := 1 + sort.Search(len(scheduled)-1, func(i int) bool { return held(i+1) >= min(lacking, all) })
-	return scheduled[:n], held(n) - unneeded, err
+	return choose(v, scheduled, lacking-unneeded, unneeded)
 }
 
-// shortage returns the scheduled snapshots, and how many bytes they should free. The trash has the same measure for a
-// nearly full drive, and goes first.
+// choose returns the oldest of the candidates that free the lacking bytes, and the bytes that they free. It spares the
+// directories whose snapshots would help little. unneeded is the result of Unneeded.
+func choose(
+	v *meta.Image, candidates []meta.Snapshot, lacking, unneeded int64,
+) (_ []meta.Snapshot, _ int64, err error) {
+	frees := func(list []meta.Snapshot) int64 {
+		bytes, heldErr := v.Held(list)
+		err = cmp.Or(err, heldErr)
+		return max(0, bytes-unneeded)
+	}
+	all := frees(candidates)
+	if err != nil || all < max(worthMin, lacking/worthShare) {
+		return nil, 0, err
+	}
+	spared := map[meta.Ino]bool{}
+	for _, s := range candidates {
+		spared[s.Dir] = false
+	}
+	// Many directories may each hold little, so the average is enough. Nested directories hold the same bytes, so the
+	// share of one is what the others cannot free without it.
+	share := max(worthMin, min(lacking/worthShare, all/int64(len(spared))))
+	for dir := range spared {
+		others := slices.DeleteFunc(slices.Clone(candidates), func(s meta.Snapshot) bool { return s.Dir == dir })
+		spared[dir] = all-frees(others) < share
+	}
+	list := slices.DeleteFunc(candidates, func(s meta.Snapshot) bool { return spared[s.Dir] })
+	if all = frees(list); err != nil || all < worthMin {
+		return nil, 0, err
+	}
+	list = list[:1+sort.Search(len(list)-1, func(i int) bool { return frees(list[:i+1]) >= min(lacking, all) })]
+	bytes := frees(list)
+	return list, bytes, err
+}
+
+// shortage returns the scheduled snapshots except the newest of each directory, and how many bytes they should free.
+// The trash has the same measure for a nearly full drive, and goes first.
 func shortage(v *meta.Image, members cluster.View) (scheduled []meta.Snapshot, bytes int64, err error) {
 	root, err := v.Stat(meta.Root)
 	if bytes = trash.Shortage(members, root.Layout); err != nil || bytes == 0 {
@@ -91,7 +115,14 @@ func shortage(v *meta.Image, members cluster.View) (scheduled []meta.Snapshot, b
 		return nil, 0, err
 	}
 	all, err := v.Snapshots()
-	if scheduled = slices.DeleteFunc(all, func(s meta.Snapshot) bool { return !s.Scheduled }); len(scheduled) == 0 {
+	newest := map[meta.Ino]uint64{}
+	for _, s := range all {
+		if s.Scheduled {
+			newest[s.Dir] = s.Number
+		}
+	}
+	scheduled = slices.DeleteFunc(all, func(s meta.Snapshot) bool { return !s.Scheduled || s.Number == newest[s.Dir] })
+	if len(scheduled) == 0 {
 		bytes = 0
 	}
 	return scheduled, bytes, err

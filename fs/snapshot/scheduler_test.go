@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -11,7 +12,10 @@ import (
 	"dfs/fs/meta"
 )
 
-const day = 24 * time.Hour
+const (
+	day    = 24 * time.Hour
+	margin = 1 << 30 / 20 // the rig is nearly full with less room
+)
 
 func (r *rig) want(names string) {
 	r.Helper()
@@ -136,7 +140,6 @@ func (r *rig) prune() {
 }
 
 func TestANearlyFullDriveDropsItsOldestScheduledSnapshots(t *testing.T) {
-	const margin = 1 << 30 / 20
 	r := newRig(t)
 	r.now = time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
 	file := r.create(meta.Root, "f", meta.File)
@@ -175,7 +178,56 @@ func TestANearlyFullDriveDropsItsOldestScheduledSnapshots(t *testing.T) {
 	r.run(time.Minute, time.Second)
 	r.prune()
 	r.run(time.Hour, time.Minute)
-	r.want("named 2026-03-05T00-00-00Z") // that one holds nothing
+	r.want("named 2026-03-05T00-00-00Z") // the newest stays
+}
+
+// overwritten makes a directory with so many files, and takes scheduled snapshots that each hold all of them.
+func (r *rig) overwritten(name string, files, snapshots int) {
+	dir := r.create(meta.Root, name, meta.Dir)
+	var all []meta.Ino
+	for i := range files {
+		all = append(all, r.create(dir, fmt.Sprint(i), meta.File))
+	}
+	for i := 0; i <= snapshots; i++ {
+		for _, file := range all {
+			r.write(file)
+		}
+		if i < snapshots {
+			r.do(meta.TakeSnapshot{Dir: dir, Name: fmt.Sprint(name, i), Scheduled: true})
+		}
+	}
+	r.prune()
+}
+
+func TestOnlySnapshotsThatHelpGiveWay(t *testing.T) {
+	r := newRig(t)
+	r.overwritten("thesis", 0, 3)
+	r.overwritten("video", 1, 3)
+	r.free = margin - 3<<20
+	r.run(time.Minute, time.Second)
+	r.want("thesis0 thesis1 thesis2 video1 video2")
+	r.prune()
+	r.free = 0
+	r.run(time.Minute, time.Second)
+	r.prune()
+	r.run(time.Minute, time.Second)
+	r.want("thesis0 thesis1 thesis2 video2")
+}
+
+func TestChoiceOfSnapshotsByTheirShare(t *testing.T) {
+	r := newRig(t)
+	r.overwritten("small", 1, 1)
+	r.overwritten("large", 5, 2)
+	for lacking, want := range map[int64]string{3: "small0", 100: "large0 large1", 1000: ""} {
+		r.must(r.Taker.read(func(v *meta.Image) error {
+			list, _, err := choose(v, r.snapshots(), lacking<<20, 0)
+			named := func(s meta.Snapshot, name string) bool { return s.Name == name }
+			if !slices.EqualFunc(list, strings.Fields(want), named) {
+				t.Errorf("for %d MiB: %v, want %q", lacking, list, want)
+			}
+			return err
+		}))
+	}
 }
 
 func (r *rig) emptyTrash(keep meta.Keep) {
