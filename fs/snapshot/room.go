@@ -8,6 +8,7 @@ import (
 	"sort"
 	"time"
 
+	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/fs/meta"
 	"dfs/fs/trash"
@@ -15,9 +16,11 @@ import (
 
 const (
 	// Freed space shows in the peers' reports only after a while. Snapshots go when nothing has been freed for
-	// reportedAfter. A busy drive always frees something, so they also go when it has been short for freedWithin.
+	// reportedAfter. A busy drive always frees something, so they also go when it has been short for freedWithin, but
+	// only for the bytes that are not about to be freed.
 	reportedAfter = 3 * time.Second
 	freedWithin   = time.Minute
+	spansMax      = 1 << 16 // unconfirmed deletions of one peer that are counted
 	// Snapshots go only if they free at least worthMin bytes, and one part in worthShare of the lacking ones.
 	worthMin   = 1 << 20
 	worthShare = 20
@@ -67,7 +70,12 @@ func (r *room) giveWay(v *meta.Image, members cluster.View, now time.Time) (_ []
 		return nil, 0, err
 	}
 	*r = room{now, now}
-	return choose(v, scheduled, lacking-unneeded, unneeded)
+	lacking -= unneeded
+	soon, err := aboutToBeFreed(v, members, lacking)
+	if err != nil || lacking <= soon {
+		return nil, 0, err
+	}
+	return choose(v, scheduled, lacking-soon, unneeded)
 }
 
 // choose returns the oldest of the candidates that free the lacking bytes, and the bytes that they free. It spares the
@@ -139,4 +147,32 @@ func freeing(v *meta.Image, members cluster.View) (bool, error) {
 		}
 	}
 	return false, nil
+}
+
+// aboutToBeFreed returns the bytes that freeing waits for, without copies. Orphans may wait long for an absent mount.
+// It may stop counting when it has enough.
+func aboutToBeFreed(v *meta.Image, members cluster.View, enough int64) (int64, error) {
+	root, err := v.Stat(meta.Root)
+	if err != nil {
+		return 0, err
+	}
+	var stored int64
+	for _, p := range members.Peers {
+		if p.Seen == cluster.Dead {
+			continue
+		}
+		freed, err := v.FreedFor(p.ID, 0, spansMax)
+		if err != nil {
+			return 0, err
+		}
+		for _, f := range freed {
+			for _, s := range f.Spans {
+				stored += s.Bytes()
+			}
+		}
+	}
+	n := placement.JudgeOf(members).Members()
+	copies := max(1, min(placement.Target(root.Layout, n), n))
+	orphans, err := trash.Unreaped(v, enough, true)
+	return orphans + stored/int64(copies), err
 }

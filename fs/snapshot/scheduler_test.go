@@ -214,6 +214,25 @@ func TestOnlySnapshotsThatHelpGiveWay(t *testing.T) {
 	r.want("thesis0 thesis1 thesis2 video2")
 }
 
+func TestSnapshotsStayForSpaceThatIsAboutToBeFreed(t *testing.T) {
+	r := newRig(t)
+	r.overwritten("s", 1, 3)
+	r.do(meta.SetTrash{Dir: meta.Root, Keep: 1 << 20})
+	file := r.create(meta.Root, "f", meta.File)
+	r.write(file)
+	r.do(meta.Unlink{Dir: meta.Root, Name: "f", Time: meta.Time(r.now.UnixNano())})
+	r.emptyTrash(1 << 20)
+	r.free = margin - 3<<20
+	r.run(time.Hour, time.Minute)
+	r.want("s0 s1 s2") // the orphan waits
+	r.do(meta.Reap{Inos: []meta.Ino{file}})
+	r.run(time.Hour, time.Minute)
+	r.want("s0 s1 s2") // the peer has not confirmed its deletion
+	r.free = margin - 7<<20
+	r.run(time.Hour, time.Minute)
+	r.want("s1 s2") // one makes up for the rest
+}
+
 func TestChoiceOfSnapshotsByTheirShare(t *testing.T) {
 	r := newRig(t)
 	r.overwritten("small", 1, 1)
