@@ -47,6 +47,9 @@ func (n *Inode) InTrash() bool { return n.Nlink == 0 && n.trash.entries > 0 }
 // Orphan reports whether n has no name and is not in the trash. It is deleted once no mount has it open.
 func (n *Inode) Orphan() bool { return n.Nlink == 0 && n.trash.entries == 0 }
 
+// TrashEntries returns how many entries of the trash name n.
+func (n *Inode) TrashEntries() uint32 { return n.trash.entries }
+
 // Restores returns how often a directory has come back from the trash.
 func (n *Inode) Restores() uint32 { return n.trash.restores }
 

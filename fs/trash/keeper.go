@@ -44,7 +44,9 @@ type Keeper struct {
 
 // memory is what a Keeper knows in one term.
 type memory struct {
-	limit    int64 // the last known Limit; 0: none
+	limit    int64     // the last known Limit; 0: none
+	excess   int64     // bytes over the limit that the oldest entries must still make up for
+	searched time.Time // for intruders
 	expired  time.Time
 	wantedAt meta.Time // of the last WantRoom
 	wanted   time.Time // when that was first seen
@@ -91,8 +93,7 @@ func (k *Keeper) due(ctx context.Context, v *meta.Image, now time.Time) ([]meta.
 	if limit, known := Limit(members, root.Layout); known {
 		k.limit = limit
 	}
-	if excess := t.Bytes() + int64(t.Entries)*entryBytes - k.limit; k.limit > 0 && excess > 0 {
-		list, err := overLimit(ctx, v, excess, k.limit)
+	if list, err := k.overLimit(ctx, v, t, now); err != nil || len(list) > 0 {
 		return list, meta.OverLimit, err
 	}
 	list, err := k.giveWay(ctx, v, t, k.short(members, root.Layout, t, now), now)
@@ -124,36 +125,27 @@ func expired(v *meta.Image, now time.Time) (due []meta.Trashed, err error) {
 	return due, err
 }
 
-// oldest calls fn for the oldest entries and the bytes of their files, until these add up to the given number.
-func oldest(ctx context.Context, v *meta.Image, bytes int64, fn func(e meta.Trashed, size int64) (more bool)) error {
-	return oldestFirst(ctx, v, func(e meta.Trashed) (bool, error) {
+// oldest returns the oldest entries that free so many bytes, but at most stepMax, and the bytes that they free. The
+// blocks of a file count with its last entry.
+func oldest(ctx context.Context, v *meta.Image, bytes int64) (due []meta.Trashed, freed int64, err error) {
+	seen := map[meta.Ino]uint32{}
+	err = oldestFirst(ctx, v, func(e meta.Trashed) (bool, error) {
 		st, err := v.Stat(e.Ino)
-		size := int64(0)
-		if st.InTrash() {
-			size = int64(st.Blocks) * blockstore.Size
+		if err != nil {
+			return false, err
 		}
-		bytes -= size + entryBytes
-		return err == nil && fn(e, size) && bytes > 0, err
+		due = append(due, e)
+		freed += entryBytes
+		seen[e.Ino]++
+		if st.InTrash() && seen[e.Ino] == st.TrashEntries() {
+			freed += bytesOf(st)
+		}
+		return freed < bytes && len(due) < stepMax, nil
 	})
+	return due, freed, err
 }
 
-// overLimit returns the entries to drop if the trash has too many bytes. A file that is larger than the limit must go
-// in any case, so it goes alone, and does not push out the older ones.
-func overLimit(ctx context.Context, v *meta.Image, excess, limit int64) (due []meta.Trashed, err error) {
-	looks := 8 * stepMax
-	err = oldest(ctx, v, excess, func(e meta.Trashed, size int64) bool {
-		if size+entryBytes > limit {
-			due = []meta.Trashed{e}
-			return false
-		}
-		if len(due) < stepMax {
-			due = append(due, e)
-		}
-		looks--
-		return looks > 0
-	})
-	return due, err
-}
+func bytesOf(st meta.Inode) int64 { return int64(st.Blocks) * blockstore.Size }
 
 // short returns how many bytes should go because space is short.
 func (k *Keeper) short(members cluster.View, root placement.Layout, t meta.Trash, now time.Time) (bytes int64) {
@@ -200,12 +192,10 @@ func (k *Keeper) giveWay(
 		return nil, nil
 	}
 	k.freeing, k.gaveWay = nil, now
-	err = oldest(ctx, v, bytes, func(e meta.Trashed, size int64) bool {
-		if due = append(due, e); size > 0 {
-			k.freeing = append(k.freeing, e.Ino)
-		}
-		return len(due) < stepMax
-	})
+	due, _, err = oldest(ctx, v, bytes)
+	for _, e := range due {
+		k.freeing = append(k.freeing, e.Ino)
+	}
 	if now.Sub(time.Unix(0, int64(t.GaveWay))).Abs() > time.Hour {
 		k.Event("trash", "space is short, so the oldest entries of the trash go early")
 	}

@@ -4,8 +4,10 @@ import (
 	"testing"
 	"time"
 
+	"dfs/blockstore"
 	"dfs/blockstore/placement"
 	"dfs/cluster"
+	"dfs/fs/extent"
 	"dfs/fs/meta"
 )
 
@@ -136,5 +138,46 @@ func TestTrashCountsAsFree(t *testing.T) {
 	after := placement.SpaceOf(AsFree(r.members, r.view()), placement.Layout{})
 	if gain := after.Free - before.Free; gain < 29*mib || gain > 30*mib || after.Total-after.Free != 30*mib {
 		t.Errorf("%+v became %+v", before, after)
+	}
+}
+
+func TestGrowingRemovedFileGoesFirst(t *testing.T) {
+	r := newKept(t)
+	r.fill("/thesis", 5)
+	r.now = r.now.Add(time.Hour)
+	r.remove("/thesis")
+	r.make(0, 0o600, "/scratch")
+	ino := r.stat("/scratch").Ino
+	r.remove("/scratch") // still open
+	for i := range int64(70) {
+		r.extents++
+		r.do(meta.Commit{Ino: ino, End: (i + 1) << 20, Synced: true, Extents: []extent.Extent{{Off: i << 20,
+			Span:     blockstore.Span{Extent: blockstore.ID{r.extents}, Count: 2048},
+			Location: placement.Location{Data: 1, Peers: r.Peers()[:2]}}}})
+		_, err := r.k.Step(t.Context())
+		r.must(err)
+	}
+	r.after(0, "/thesis")
+}
+
+func TestHugeFileGoesAloneBehindHardLinks(t *testing.T) {
+	r := newKept(t)
+	r.fill("/thesis", 5)
+	r.fill("/a", 20)
+	r.do(meta.Link{Ino: r.stat("/a").Ino, Dir: meta.Root, Name: "b"})
+	r.fill("/huge", 70)
+	r.remove("/thesis", "/a", "/b", "/huge")
+	r.after(0, "/a /b /thesis")
+}
+
+func TestHardLinksCountOnce(t *testing.T) {
+	r := newKept(t)
+	r.fill("/a", 20)
+	r.do(meta.Link{Ino: r.stat("/a").Ino, Dir: meta.Root, Name: "b"})
+	r.fill("/c", 20)
+	r.remove("/a", "/b", "/c")
+	due, freed, err := oldest(t.Context(), r.view(), 30*mib)
+	if err != nil || len(due) != 3 || freed != 40*mib+3*entryBytes {
+		t.Errorf("%d entries free %d bytes: %v", len(due), freed, err)
 	}
 }
