@@ -9,7 +9,6 @@ import (
 	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
 )
 
@@ -22,11 +21,8 @@ const (
 	expireEvery  = 2 * time.Second
 	wantedFor    = 10 * time.Second // a WantRoom counts for this time
 
-	// After the trash has given way, it waits until the peers have freed the blocks and reported their room. A file
-	// that is still open is not freed, so the wait is limited, and more so while a write waits.
-	reportedAfter    = 2 * time.Second
-	freedWithin      = time.Minute
-	freedWhileWanted = 5 * time.Second
+	reportedAfter = 2 * time.Second // the peers have reported the room of a reaped file after this time
+	orphansMax    = 8 * stepMax     // that one step reads
 )
 
 // Keeper drops the entries whose time has come. It runs on the leader.
@@ -51,9 +47,8 @@ type memory struct {
 	wantedAt meta.Time // of the last WantRoom
 	wanted   time.Time // when that was first seen
 
-	freeing []meta.Ino // files that have given way, and are not deleted yet
-	gaveWay time.Time
-	freed   time.Time // when the last of them was seen
+	freeing int64     // bytes that have left the trash, and that the peers do not report as room yet
+	reaped  time.Time // when fewer than these were first seen as orphans
 }
 
 // Begin forgets earlier terms.
@@ -171,33 +166,61 @@ func (k *Keeper) short(members cluster.View, root placement.Layout, t meta.Trash
 	return bytes
 }
 
-// giveWay returns the oldest entries with so many bytes, unless the last ones are still being freed.
+// giveWay returns the oldest entries with so many bytes, less those that have left the trash and are not free yet.
 func (k *Keeper) giveWay(
 	ctx context.Context, v *meta.Image, t meta.Trash, bytes int64, now time.Time,
-) (due []meta.Trashed, err error) {
-	for len(k.freeing) > 0 {
-		k.freed = now
-		if st, err := v.Stat(k.freeing[0]); err == nil && st.Orphan() {
-			break
-		} else if err != nil && fault.KindOf(err) != fault.NotExist {
-			return nil, err
-		}
-		k.freeing = k.freeing[1:]
-	}
-	patience := freedWithin
-	if now.Sub(k.wanted) < wantedFor {
-		patience = freedWhileWanted
-	}
-	if bytes == 0 || now.Sub(k.freed) < reportedAfter && now.Sub(k.gaveWay) < patience {
+) ([]meta.Trashed, error) {
+	if bytes == 0 {
+		k.freeing = 0
 		return nil, nil
 	}
-	k.freeing, k.gaveWay = nil, now
-	due, _, err = oldest(ctx, v, bytes)
-	for _, e := range due {
-		k.freeing = append(k.freeing, e.Ino)
+	waiting, err := unreaped(v, max(2*bytes, k.freeing))
+	if err != nil {
+		return nil, err
 	}
+	if waiting < k.freeing && k.reaped.IsZero() {
+		k.reaped = now
+	}
+	if waiting >= k.freeing || now.Sub(k.reaped) >= reportedAfter {
+		k.freeing, k.reaped = waiting, time.Time{}
+	}
+	if bytes <= k.freeing {
+		return nil, nil
+	}
+	due, freed, err := oldest(ctx, v, bytes-k.freeing)
+	k.freeing += freed
+	k.reaped = time.Time{}
 	if now.Sub(time.Unix(0, int64(t.GaveWay))).Abs() > time.Hour {
 		k.Event("trash", "space is short, so the oldest entries of the trash go early")
 	}
 	return due, err
+}
+
+// unreaped returns the bytes of the orphans that have come from the trash. It stops counting when it has enough. An
+// orphan that has been written since is open, and will not be freed soon, so it does not count.
+func unreaped(v *meta.Image, enough int64) (bytes int64, err error) {
+	for after, looks := meta.Ino(0), 0; bytes < enough && looks < orphansMax; looks += page {
+		orphans, err := v.Orphans(after, page)
+		if err != nil || len(orphans) == 0 {
+			return bytes, err
+		}
+		for _, ino := range orphans {
+			since, err := v.NamelessSince(ino)
+			if err != nil {
+				return 0, err
+			}
+			if since == 0 {
+				continue
+			}
+			st, err := v.Stat(ino)
+			if err != nil {
+				return 0, err
+			}
+			if st.DataGen <= since {
+				bytes += bytesOf(st) + entryBytes
+			}
+		}
+		after = orphans[len(orphans)-1]
+	}
+	return bytes, nil
 }

@@ -181,3 +181,22 @@ func TestHardLinksCountOnce(t *testing.T) {
 		t.Errorf("%d entries free %d bytes: %v", len(due), freed, err)
 	}
 }
+
+func TestOneShortageCostsOnce(t *testing.T) {
+	r := newKept(t)
+	r.do(meta.SetAttr{Ino: meta.Root, Mask: meta.SetLayout, Layout: placement.Layout{Copies: 3}})
+	for _, name := range []string{"/1", "/2", "/3", "/4", "/5"} {
+		r.fill(name, 10)
+	}
+	r.now = r.now.Add(time.Hour)
+	r.remove("/1", "/2", "/3", "/4", "/5")
+	r.members.Peers[2].Seen = cluster.Dead // the reaper waits for it
+	r.leaveRoom(18, 100, 100)              // 2 MiB are lacking
+	for range 5 {
+		r.now = r.now.Add(time.Minute)
+		_, err := r.k.Step(t.Context())
+		r.must(err)
+	}
+	r.k.Begin()
+	r.after(time.Minute, "/2 /3 /4 /5")
+}
