@@ -1,6 +1,8 @@
 package meta
 
 import (
+	"time"
+
 	"dfs/blockstore/placement"
 	"dfs/cluster/fault"
 	"dfs/cluster/level"
@@ -38,9 +40,10 @@ const RestoreMax = 512
 // DropTrash drops entries of the trash. An inode that has neither a name nor an entry left becomes an orphan. The op
 // skips entries that are gone. It is bounded: repeat it while Result.More is true.
 type DropTrash struct {
-	Keys  []TrashKey // at most ListMax
-	Cause DropCause
-	Time  Time
+	Keys   []TrashKey // at most ListMax
+	Cause  DropCause
+	Time   Time
+	Uptime time.Duration // raises Trash.Uptime; only from the leader
 }
 
 // DropCause says why entries leave the trash. The numbers are sent.
@@ -103,6 +106,7 @@ var dropTrashOp = describe(spec[DropTrash]{
 		wire.List(f, &o.Keys, ListMax, func(k *TrashKey) { trashKeyFields(f, k) })
 		wire.Byte(f, &o.Cause)
 		wire.Ints(f, &o.Time)
+		wire.Ints(f, &o.Uptime)
 	},
 	apply: (*apply).dropTrash,
 })
@@ -224,6 +228,7 @@ func (a *apply) dropTrash(op DropTrash) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
+	t.Uptime = max(t.Uptime, op.Uptime)
 	bytes := 0
 	for _, key := range op.Keys {
 		_, n, err := a.trashed(key)
@@ -282,5 +287,5 @@ func (a *apply) mayDropTrash(op DropTrash) (bool, error) {
 			return false, err
 		}
 	}
-	return op.Cause == Emptied, nil
+	return op.Cause == Emptied && op.Uptime == 0, nil
 }

@@ -88,9 +88,10 @@ func readTrashKey(k []byte) TrashKey {
 type Trashed struct {
 	Key TrashKey
 	Entry
-	Ino  Ino
-	Type Type
-	Time Time // of the removal
+	Ino    Ino
+	Type   Type
+	Time   Time          // of the removal
+	Uptime time.Duration // Trash.Uptime at the removal
 
 	DirUID, DirGID, DirMode uint32 // of the directory, at that time
 
@@ -103,13 +104,15 @@ func (e *Trashed) Expires() Time { return e.Time + Time(e.Key.Keep.Duration()) }
 func (e *Trashed) encode() []byte {
 	b := appendUints(append(make([]byte, 0, 40+len(e.Name)), byte(e.Type)), uint64(e.Ino), uint64(e.Dir),
 		uint64(e.DirUID), uint64(e.DirGID), uint64(e.DirMode))
-	return append(wire.AppendBool(wire.AppendInt(b, int64(e.Time)), e.inherited), e.Name...)
+	b = wire.AppendInt(wire.AppendInt(b, int64(e.Time)), int64(e.Uptime))
+	return append(wire.AppendBool(b, e.inherited), e.Name...)
 }
 
 func decodeTrashed(key TrashKey, b []byte) (Trashed, error) {
 	d := wire.NewReader(b)
 	e := Trashed{Key: key, Type: Type(d.Byte()), Ino: Ino(d.Uint()), Entry: Entry{Dir: Ino(d.Uint())},
-		DirUID: d.Uint32(), DirGID: d.Uint32(), DirMode: d.Uint32(), Time: Time(d.Int()), inherited: d.Bool()}
+		DirUID: d.Uint32(), DirGID: d.Uint32(), DirMode: d.Uint32(), Time: Time(d.Int()),
+		Uptime: time.Duration(d.Int()), inherited: d.Bool()}
 	e.Name = string(d.Rest())
 	return e, corrupt("trash entry", d.Err())
 }
@@ -127,6 +130,9 @@ func getTrashed(r reader, key TrashKey) (Trashed, bool, error) {
 type Trash struct {
 	Entries uint64
 	Blocks  uint64 // of the inodes that only the trash keeps
+
+	// Uptime is how long leaders have run while the trash had entries. No wall clock has a part in it.
+	Uptime time.Duration
 
 	Dropped   Time // when entries were last dropped, for any cause
 	OverLimit Time // when entries last went early because the trash was too large
@@ -156,7 +162,7 @@ func (t *Trash) encode() []byte {
 	for _, at := range [...]Time{t.Dropped, t.OverLimit, t.GaveWay, t.WantedAt} {
 		b = wire.AppendInt(b, int64(at))
 	}
-	return t.Wanted.Append(b)
+	return t.Wanted.Append(wire.AppendInt(b, int64(t.Uptime)))
 }
 
 func readTrash(r reader) (t Trash, err error) {
@@ -166,7 +172,8 @@ func readTrash(r reader) (t Trash, err error) {
 	}
 	d := wire.NewReader(b)
 	t = Trash{Entries: d.Uint(), Blocks: d.Uint(), root: rule(d.Uint()), rules: d.Uint(),
-		Dropped: Time(d.Int()), OverLimit: Time(d.Int()), GaveWay: Time(d.Int()), WantedAt: Time(d.Int())}
+		Dropped: Time(d.Int()), OverLimit: Time(d.Int()), GaveWay: Time(d.Int()), WantedAt: Time(d.Int()),
+		Uptime: time.Duration(d.Int())}
 	t.Wanted, err = placement.ReadLayout(d)
 	return t, corrupt("trash", cmp.Or(err, d.Done()))
 }
@@ -245,7 +252,7 @@ func (a *apply) putInTrash(n, dir *node, name string, at Time) error {
 	n.trash.entries++
 	t.Entries++
 	e := Trashed{Key: TrashKey{keep, a.c.Index, a.c.Op}, Entry: Entry{dir.Ino, name}, Ino: n.Ino, Type: n.Type,
-		Time: at, DirUID: dir.UID, DirGID: dir.GID, DirMode: dir.Mode,
+		Time: at, Uptime: t.Uptime, DirUID: dir.UID, DirGID: dir.GID, DirMode: dir.Mode,
 		inherited: n.Layout.Redundancy() == dir.Layout.Redundancy()}
 	return a.tx.Set(e.Key.encode(), e.encode())
 }

@@ -11,7 +11,9 @@ import (
 
 // trashJob turns entries of the trash into orphans when their time has come.
 func (j *Jobs) trashJob() job.Job {
-	k := &trash.Keeper{View: j.k.o.View, Propose: j.k.o.Propose, Members: j.c.Roster, Cramped: j.c.Cramped,
+	began := time.Now()
+	k := &trash.Keeper{Running: func() time.Duration { return time.Since(began) },
+		View: j.k.o.View, Propose: j.k.o.Propose, Members: j.c.Roster, Cramped: j.c.Cramped,
 		Stuck: func() bool { return j.stuck.Load() && j.c.Safety().Repairable.Extents > 0 },
 		Event: j.c.Event, Now: time.Now}
 	return job.Job{Name: "trash", Level: level.Safety, Begin: k.Begin, Failure: "the trash is not cleared",

@@ -19,6 +19,7 @@ const (
 	// crampedBytes is how much one step drops while a disk with the metadata is nearly full.
 	crampedBytes = 8 << 20
 	expireEvery  = 2 * time.Second
+	uptimeEvery  = 10 * time.Minute // how often the uptime is logged
 	wantedFor    = 10 * time.Second // a WantRoom counts for this time
 
 	reportedAfter = 2 * time.Second // the peers have reported the room of a reaped file after this time
@@ -34,12 +35,16 @@ type Keeper struct {
 	Cramped func() bool // the disks of the metadata are so full that new names are refused
 	Event   func(kind, text string, pairs ...any)
 	Now     func() time.Time
+	Running func() time.Duration // a clock that cannot be set
 
 	memory
 }
 
 // memory is what a Keeper knows in one term.
 type memory struct {
+	running time.Duration // at the last step
+	uptime  time.Duration // meta.Trash.Uptime, with the part that is not logged yet
+
 	limit    int64     // the last known Limit; 0: none
 	excess   int64     // bytes over the limit that the oldest entries must still make up for
 	searched time.Time // for intruders
@@ -52,7 +57,7 @@ type memory struct {
 }
 
 // Begin forgets earlier terms.
-func (k *Keeper) Begin() { k.memory = memory{} }
+func (k *Keeper) Begin() { k.memory = memory{running: k.Running()} }
 
 // Step drops the entries that are due, and reports whether it has dropped any.
 func (k *Keeper) Step(ctx context.Context) (dropped bool, err error) {
@@ -61,21 +66,41 @@ func (k *Keeper) Step(ctx context.Context) (dropped bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	due, cause, err := k.due(ctx, v, now)
+	t, err := v.Trash()
+	if err != nil {
+		v.Close()
+		return false, err
+	}
+	k.countUptime(t)
+	due, cause, err := k.due(ctx, v, t, now)
 	v.Close()
+	if err == nil && k.uptime-t.Uptime >= uptimeEvery {
+		_, err = k.Propose(ctx, meta.DropTrash{Cause: meta.Expired, Uptime: k.uptime})
+	}
 	if err != nil || len(due) == 0 {
 		return false, err
 	}
 	return true, k.Propose.Drop(ctx, due, cause, meta.Time(now.UnixNano()))
 }
 
-func (k *Keeper) due(ctx context.Context, v *meta.Image, now time.Time) ([]meta.Trashed, meta.DropCause, error) {
-	t, err := v.Trash()
-	if err != nil || t.Entries == 0 {
-		return nil, 0, err
+// countUptime adds the time since the last step. An empty trash needs no uptime, and so causes no log entries.
+func (k *Keeper) countUptime(t meta.Trash) {
+	running := k.Running()
+	k.uptime = max(k.uptime, t.Uptime) + running - k.running
+	k.running = running
+	if t.Entries == 0 {
+		k.uptime = t.Uptime
 	}
-	if now.Sub(k.expired) >= expireEvery {
-		if list, err := expired(v, now); err != nil || len(list) > 0 {
+}
+
+func (k *Keeper) due(
+	ctx context.Context, v *meta.Image, t meta.Trash, now time.Time,
+) ([]meta.Trashed, meta.DropCause, error) {
+	if t.Entries == 0 {
+		return nil, 0, nil
+	}
+	if now.Sub(k.expired).Abs() >= expireEvery {
+		if list, err := expired(v, now, k.uptime); err != nil || len(list) > 0 {
 			return list, meta.Expired, err
 		}
 		k.expired = now
@@ -95,8 +120,9 @@ func (k *Keeper) due(ctx context.Context, v *meta.Image, now time.Time) ([]meta.
 	return list, meta.GaveWay, err
 }
 
-// expired returns entries whose time is over. It skips those that a clock has put into the future.
-func expired(v *meta.Image, now time.Time) (due []meta.Trashed, err error) {
+// expired returns entries whose time is over both by the wall clocks and by the uptime. It skips those that a clock has
+// put into the future.
+func expired(v *meta.Image, now time.Time, uptime time.Duration) (due []meta.Trashed, err error) {
 	keeps, err := v.TrashKeeps()
 	for _, keep := range keeps {
 		after, going := meta.TrashKey{Keep: keep}, true
@@ -105,7 +131,12 @@ func expired(v *meta.Image, now time.Time) (due []meta.Trashed, err error) {
 			list, err = v.TrashAfter(after, n)
 			going = len(list) == n
 			for _, e := range list {
-				if after = e.Key; e.Expires() <= meta.Time(now.UnixNano()) {
+				after = e.Key
+				if uptime-e.Uptime < keep.Duration() {
+					going = false
+					break
+				}
+				if e.Expires() <= meta.Time(now.UnixNano()) {
 					due = append(due, e)
 				} else if !clock.Ahead(time.Unix(0, int64(e.Time)), now) {
 					going = false

@@ -18,6 +18,7 @@ type kept struct {
 	*rig
 	k       *Keeper
 	members cluster.View
+	running time.Duration
 	cramped bool
 	events  int
 }
@@ -31,7 +32,8 @@ func newKept(t *testing.T) *kept {
 	r.k = &Keeper{View: func() (*meta.Image, error) { return meta.NewView(r.Machine().At(0)), nil }, Propose: r.Apply,
 		Members: func() cluster.View { return r.members }, Now: func() time.Time { return r.now },
 		Stuck: func() bool { return false }, Cramped: func() bool { return r.cramped },
-		Event: func(string, string, ...any) { r.events++ }}
+		Running: func() time.Duration { return r.running },
+		Event:   func(string, string, ...any) { r.events++ }}
 	return r
 }
 
@@ -39,6 +41,7 @@ func newKept(t *testing.T) *kept {
 func (r *kept) after(d time.Duration, want string) {
 	r.t.Helper()
 	r.now = r.now.Add(d)
+	r.running += d
 	for dropped := true; dropped; {
 		var err error
 		dropped, err = r.k.Step(r.t.Context())
@@ -199,4 +202,22 @@ func TestOneShortageCostsOnce(t *testing.T) {
 	}
 	r.k.Begin()
 	r.after(time.Minute, "/2 /3 /4 /5")
+}
+
+func TestWrongClocksExpireNothing(t *testing.T) {
+	const day = 24 * time.Hour
+	r := newKept(t)
+	r.make(0, 0o644, "/first", "/thesis")
+	r.after(day, "")
+	r.remove("/first")
+	r.after(3*day, "/first")
+	r.do(meta.Unlink{Dir: meta.Root, Name: "thesis", Time: r.time() - meta.Time(8*day)}) // the remover is behind
+	r.after(3*time.Second, "/first /thesis")
+
+	r.now = r.now.Add(400 * day) // the leader's clock jumps
+	r.after(time.Hour, "/first /thesis")
+	r.k.Begin() // a new leader is as far ahead
+	r.after(3*day, "/first /thesis")
+	r.after(day, "/thesis")
+	r.after(3*day, "")
 }
