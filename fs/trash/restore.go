@@ -118,7 +118,7 @@ func (p *planner) one(it Item, to string) (err error) {
 }
 
 // wayTo returns the directory that will have the path of dir. It plans the removed directories on the way, without
-// their other entries, unless new directories have their names.
+// their other entries, unless new directories have their names and may stand in for them.
 func (p *planner) wayTo(dir meta.Ino) (meta.Ino, error) {
 	e, removed := p.removed[dir]
 	if !removed {
@@ -132,13 +132,31 @@ func (p *planner) wayTo(dir meta.Ino) (meta.Ino, error) {
 		return 0, err
 	}
 	if st, err := p.v.Lookup(up, e.Name); err == nil && st.Type == meta.Dir {
-		return st.Ino, nil
+		if ok, err := p.mayStandIn(st.Ino, dir); err != nil || ok {
+			return st.Ino, err
+		}
 	}
 	it, err := p.item(e)
 	if err != nil {
 		return 0, err
 	}
 	return dir, p.step(it, meta.Entry{Dir: up, Name: e.Name}, it.Path)
+}
+
+// mayStandIn reports whether a new directory has the owner of a removed one, and gives nobody else more rights.
+func (p *planner) mayStandIn(created, removed meta.Ino) (bool, error) {
+	a, err := p.directory(created)
+	if err != nil {
+		return false, err
+	}
+	b, err := p.directory(removed)
+	if err != nil {
+		return false, err
+	}
+	now, was := a.access, b.access
+	wider := now.Mode&^was.Mode&0o077 != 0 || was.Mode&^now.Mode&sticky != 0 && now.Mode&0o022 != 0
+	sameGroups := now.GID == was.GID && slices.Equal(now.List, was.List)
+	return now.UID == was.UID && !wider && (sameGroups || now.Mode&0o077 == 0), nil
 }
 
 // target returns the new name for an entry that shall have the path "to", or go into that directory.

@@ -1,0 +1,29 @@
+package trash
+
+import (
+	"strings"
+	"testing"
+
+	"dfs/cluster/fault"
+)
+
+// taken checks that a restore is refused with the advice to give another path.
+func (r *rig) taken(ask Ask) {
+	r.t.Helper()
+	if _, err := r.restore(root, ask); fault.KindOf(err) != fault.Exist || !strings.Contains(fault.NextStep(err), "--to") {
+		r.t.Errorf("restoring %s: %v", ask.Path, err)
+	}
+}
+
+func TestRestoreAvoidsAMoreOpenDirectory(t *testing.T) {
+	r := newRig(t)
+	r.make(1, 0o750, "/stranger/", "/wider/", "/narrower/", "/stranger/f", "/wider/f", "/narrower/f")
+	r.remove("/stranger", "/wider", "/narrower")
+	r.make(2, 0o750, "/stranger/")
+	r.make(1, 0o755, "/wider/")
+	r.make(1, 0o700, "/narrower/")
+	r.taken(Ask{Path: "/stranger/f"})
+	r.taken(Ask{Path: "/wider/f"})
+	_, err := r.restore(user(1), Ask{Path: "/narrower/f"})
+	r.must(err)
+}
