@@ -45,14 +45,14 @@ type planner struct {
 	below map[meta.Ino]map[string]Item // the newest entry of each name in each directory
 }
 
-// Restore plans to bring back the entry at a path, with everything that was removed from it. If the path is a directory
-// in the tree, it plans to bring back everything that was removed below. No step replaces anything.
+// Restore plans to bring back the entry at a path, with everything that was removed from it. If the path has no entry
+// and is a directory in the tree, it plans to bring back everything that was removed below. No step replaces anything.
 //
 // Errors: fault.NotExist (also for an entry that the user may not see), Exist, Permission, NotDir, Invalid.
 func (b *Bin) Restore(ctx context.Context, ask Ask) (Plan, error) {
 	p := planner{Bin: b, below: map[meta.Ino]map[string]Item{}}
 	var top Item
-	fill := false // the newest removal was from a directory that is still in the tree
+	fill := false // something was removed from a directory that is still in the tree
 	err := b.Each(ctx, ask.Path, func(it Item) error {
 		switch {
 		case it.Time < ask.Since:
@@ -63,16 +63,16 @@ func (b *Bin) Restore(ctx context.Context, ask Ask) (Plan, error) {
 			p.below[it.Dir][it.Name] = it
 			fill = fill || it.in.live
 		case ask.ID == "" || ask.ID == ID(it.Key):
-			top, fill = it, false
+			top = it
 		}
 		return nil
 	})
 	switch {
 	case err != nil:
-	case fill && ask.To == "" && ask.ID == "":
-		err = p.fill(ask.Path, top)
 	case top.Ino != 0:
 		err = p.one(top, ask.To)
+	case fill && ask.To == "" && ask.ID == "":
+		err = p.fill(ask.Path)
 	case fill && ask.ID == "":
 		err = fault.Advise(fault.New("restore", fault.Invalid, "the directory %q was not removed", ask.Path),
 			"the same command without --to, or with the path of something that was removed from it")
@@ -83,11 +83,9 @@ func (b *Bin) Restore(ctx context.Context, ask Ask) (Plan, error) {
 	return p.Plan, err
 }
 
-// fill plans the entries of all directories that are in the tree. older is a removed directory with the same path.
-func (p *planner) fill(at string, older Item) error {
-	if p.Path = at; older.Ino != 0 {
-		p.Left = append(p.Left, Left{older.Path, fault.Exist})
-	}
+// fill plans the entries of all directories that are in the tree.
+func (p *planner) fill(at string) error {
+	p.Path = at
 	for _, dir := range slices.Sorted(maps.Keys(p.below)) {
 		if !p.dirs[dir].live {
 			continue

@@ -3,6 +3,7 @@ package trash
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"dfs/cluster/fault"
 )
@@ -26,4 +27,17 @@ func TestRestoreAvoidsAMoreOpenDirectory(t *testing.T) {
 	r.taken(Ask{Path: "/wider/f"})
 	_, err := r.restore(user(1), Ask{Path: "/narrower/f"})
 	r.must(err)
+}
+
+func TestRestoreOfARecreatedDirectoryIsRefused(t *testing.T) {
+	r := newRig(t)
+	r.make(0, 0o755, "/p/", "/p/work")
+	r.remove("/p")
+	r.now = r.now.Add(time.Hour)
+	r.make(0, 0o755, "/p/", "/p/index.lock")
+	r.remove("/p/index.lock")
+	r.taken(Ask{Path: "/p"})
+	_, err := r.restore(root, Ask{Path: "/p", Since: r.time()})
+	r.must(err)
+	r.lists(root, "/", "/p /p/work")
 }
