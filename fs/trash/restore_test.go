@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"dfs/cluster/fault"
+	"dfs/fs/meta"
 )
 
 // taken checks that a restore is refused with the advice to give another path.
@@ -40,4 +41,15 @@ func TestRestoreOfARecreatedDirectoryIsRefused(t *testing.T) {
 	_, err := r.restore(root, Ask{Path: "/p", Since: r.time()})
 	r.must(err)
 	r.lists(root, "/", "/p /p/work")
+}
+
+func TestPresentModeOfAnAncestorCounts(t *testing.T) {
+	r := newRig(t)
+	r.make(1, 0o700, "/home/")
+	r.make(1, 0o777, "/home/sub/")
+	r.make(1, 0o644, "/home/sub/secret")
+	r.remove("/home/sub/secret")
+	r.lists(user(2), "/", "")
+	r.do(meta.SetAttr{Ino: r.stat("/home").Ino, Mask: meta.SetMode, Mode: 0o755})
+	r.lists(user(2), "/", "/home/sub/secret")
 }
