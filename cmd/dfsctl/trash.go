@@ -30,8 +30,26 @@ func (x *ctl) inTrash(c *cobra.Command, args []string) (*admin.Client, admin.Pat
 	if args[0] == "" {
 		return nil, "", fault.New("trash "+c.Name(), fault.Invalid, "the path is empty")
 	}
+	mounts, err := x.mounts()
+	if err != nil {
+		return nil, "", err
+	}
+	if m, inside, ok := nameInMount(mounts, args[0]); ok {
+		x.mounted = true
+		return admin.NewClient(m.Data).Through(x.through), admin.Path(inside), nil
+	}
 	client, path, err := x.forPath(c, throughLinks(args[0]))
 	return client, admin.Path(path), err
+}
+
+// nameInMount finds a path whose last name lies in a mount. It does not follow that name if it is a symbolic link,
+// because the trash has entries for names.
+func nameInMount(mounts []cli.Mount, path string) (m cli.Mount, inside string, ok bool) {
+	abs, err := filepath.Abs(path)
+	if name := filepath.Base(path); err != nil || name == "." || name == ".." {
+		return m, "", false
+	}
+	return cli.Containing(mounts, filepath.Join(throughLinks(filepath.Dir(abs)), filepath.Base(abs)))
 }
 
 // throughLinks resolves the symbolic links in the directories of a path that exist. It leaves other paths alone.
