@@ -1,9 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"os"
+	"path"
 	"path/filepath"
 	"time"
 
@@ -90,11 +92,13 @@ func (x *ctl) trashList() *cobra.Command {
 		Use:   "list [DIR]",
 		Short: "what was removed, the newest first",
 		Long: `list shows the files and directories that were removed in DIR and below it (default: the whole drive),
-or were replaced by a rename. It shows only what you could list.`,
+or were replaced by a rename. It shows only what you could list. A removed directory has one line for
+itself and all that was in it, unless it is DIR.`,
 		Args: cobra.MaximumNArgs(1),
 	}
 	limit := c.Flags().Uint("limit", 0, "show only the newest N entries (0: all)")
 	shallow := c.Flags().Bool("shallow", false, "leave out what was removed in directories below DIR")
+	unfolded := c.Flags().Bool("all", false, "also list what was in removed directories, as --json does")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		client, path, err := x.inTrash(c, args)
 		if err != nil {
@@ -111,7 +115,7 @@ or were replaced by a rename. It shows only what you could list.`,
 		if err != nil {
 			return trashHint(client, err)
 		}
-		return x.answer(c, all, func(w io.Writer) { trashListText(w, all, x.shownIn(client)) })
+		return x.answer(c, all, func(w io.Writer) { trashListText(w, all, *unfolded, x.shownIn(client)) })
 	}
 	return c
 }
@@ -123,7 +127,43 @@ func entryCount(n int) string {
 	return fmt.Sprint(n, " entries")
 }
 
-func trashListText(w io.Writer, l admin.TrashList, shown func(string, []byte) string) {
+// trashRow is an entry, with the number and the size of the entries that it stands for.
+type trashRow struct {
+	admin.TrashEntry
+	below int
+	bytes int64
+}
+
+// trashRows folds entries into the topmost removed directory below l.Path. The list has the newest first, so a
+// directory comes before what was in it, and after what was removed from a new one with its name.
+func trashRows(l admin.TrashList, unfolded bool) (rows []*trashRow) {
+	dirs := map[string]*trashRow{}
+	for _, e := range l.Entries {
+		name := e.Path
+		if e.Name != nil {
+			name = string(e.Name)
+		}
+		var top *trashRow
+		for up := path.Dir(name); len(up) > 1; up = path.Dir(up) {
+			top = cmp.Or(dirs[up], top)
+		}
+		if top != nil {
+			top.below++
+			if e.Type == "file" {
+				top.bytes += e.Size
+			}
+			continue
+		}
+		row := &trashRow{TrashEntry: e}
+		rows = append(rows, row)
+		if e.Type == "directory" && !unfolded && e.Path != l.Path {
+			dirs[name] = row
+		}
+	}
+	return rows
+}
+
+func trashListText(w io.Writer, l admin.TrashList, unfolded bool, shown func(string, []byte) string) {
 	switch dir := shown(l.Path, nil); {
 	case len(l.Entries) == 0:
 		fmt.Fprintf(w, "the trash has nothing from %s\n", dir)
@@ -139,10 +179,12 @@ func trashListText(w io.Writer, l admin.TrashList, shown func(string, []byte) st
 	if len(l.Entries) > 0 {
 		fmt.Fprintln(w, "REMOVED\tKEPT UNTIL\tSIZE\tID\tPATH")
 	}
-	for _, e := range l.Entries {
+	for _, e := range trashRows(l, unfolded) {
 		size := e.Type
 		if e.Type == "file" {
 			size = cluster.Bytes(e.Size)
+		} else if e.below > 0 {
+			size = fmt.Sprintf("%s in %s", cluster.Bytes(e.bytes), entryCount(e.below))
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", e.Removed.Local().Format(time.DateTime),
 			e.Expires.Local().Format("2006-01-02 15:04"), size, e.ID, shown(e.Path, e.Name))
