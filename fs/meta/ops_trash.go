@@ -238,16 +238,19 @@ func (a *apply) dropTrash(op DropTrash) (Result, error) {
 		if n == nil {
 			continue
 		}
-		if bytes += n.storedBytes(); bytes > endBytes {
+		bytes += n.storedBytes()
+		if bytes > endBytes {
 			return Result{More: true}, nil
 		}
-		switch t.Dropped = op.Time; op.Cause {
+		t.DroppedAt = op.Time
+		switch op.Cause {
 		case OverLimit:
-			t.OverLimit = op.Time
+			t.OverLimitAt = op.Time
 		case GaveWay:
-			t.GaveWay = op.Time
+			t.GaveWayAt = op.Time
 		}
-		if err = a.takeFromTrash(n, key); err == nil && n.Orphan() {
+		err = a.takeFromTrash(n, key)
+		if err == nil && n.Orphan() {
 			// The removal of its last name was a change, and no later one has given it a name.
 			err = a.tx.Set(orphanKey(n.Ino), be(be(nil, a.c.Index), n.Changed))
 		}

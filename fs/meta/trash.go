@@ -134,9 +134,9 @@ type Trash struct {
 	// Uptime is how long leaders have run while the trash had entries. No wall clock has a part in it.
 	Uptime time.Duration
 
-	Dropped   Time // when entries were last dropped, for any cause
-	OverLimit Time // when entries last went early because the trash was too large
-	GaveWay   Time // when entries last went early because space was short
+	DroppedAt   Time // when entries were last dropped, for any cause
+	OverLimitAt Time // when entries last went early because the trash was too large
+	GaveWayAt   Time // when entries last went early because space was short
 
 	Wanted   placement.Layout // the layout of the last WantRoom
 	WantedAt Time
@@ -159,7 +159,7 @@ func ruleKey(dir Ino) []byte { return be(prefix('R'), uint64(dir)) }
 
 func (t *Trash) encode() []byte {
 	b := appendUints(nil, t.Entries, t.Blocks, uint64(t.root), t.rules)
-	for _, at := range [...]Time{t.Dropped, t.OverLimit, t.GaveWay, t.WantedAt} {
+	for _, at := range [...]Time{t.DroppedAt, t.OverLimitAt, t.GaveWayAt, t.WantedAt} {
 		b = wire.AppendInt(b, int64(at))
 	}
 	return t.Wanted.Append(wire.AppendInt(b, int64(t.Uptime)))
@@ -172,7 +172,7 @@ func readTrash(r reader) (t Trash, err error) {
 	}
 	d := wire.NewReader(b)
 	t = Trash{Entries: d.Uint(), Blocks: d.Uint(), root: rule(d.Uint()), rules: d.Uint(),
-		Dropped: Time(d.Int()), OverLimit: Time(d.Int()), GaveWay: Time(d.Int()), WantedAt: Time(d.Int()),
+		DroppedAt: Time(d.Int()), OverLimitAt: Time(d.Int()), GaveWayAt: Time(d.Int()), WantedAt: Time(d.Int()),
 		Uptime: time.Duration(d.Int())}
 	t.Wanted, err = placement.ReadLayout(d)
 	return t, corrupt("trash", cmp.Or(err, d.Done()))

@@ -221,7 +221,7 @@ func (k *Keeper) giveWay(
 	due, freed, err := oldest(ctx, v, bytes-k.freeing)
 	k.freeing += freed
 	k.reaped = time.Time{}
-	if now.Sub(time.Unix(0, int64(t.GaveWay))).Abs() > time.Hour {
+	if now.Sub(time.Unix(0, int64(t.GaveWayAt))).Abs() > time.Hour {
 		k.Event("trash", "space is short, so the oldest entries of the trash go early")
 	}
 	return due, err

@@ -96,7 +96,7 @@ func TestTrashTakesATenth(t *testing.T) {
 	r.after(0, "/1 /2 /3") // the size of the drive is unknown
 	r.members.Peers[0].Seen, r.members.Peers[1].Capacity = cluster.Alive, 400*mib
 	r.after(0, "/2 /3")
-	if s, _ := r.view().Trash(); s.OverLimit == 0 || s.GaveWay != 0 {
+	if s, _ := r.view().Trash(); s.OverLimitAt == 0 || s.GaveWayAt != 0 {
 		t.Errorf("%+v", s)
 	}
 }
@@ -126,7 +126,7 @@ func TestTrashGivesWay(t *testing.T) {
 	r.after(wantedFor, "/4 /5")
 	r.cramped = true
 	r.after(reportedAfter, "/5")
-	if s, _ := r.view().Trash(); s.GaveWay == 0 || r.events != 1 {
+	if s, _ := r.view().Trash(); s.GaveWayAt == 0 || r.events != 1 {
 		t.Errorf("%+v, with %d events", s, r.events)
 	}
 }

@@ -52,7 +52,7 @@ type planner struct {
 func (b *Bin) Restore(ctx context.Context, ask Ask) (Plan, error) {
 	p := planner{Bin: b, below: map[meta.Ino]map[string]Item{}}
 	var top Item
-	fill := false // something was removed from a directory that is still in the tree
+	fromLive := false // something was removed from a directory that is still in the tree
 	err := b.Each(ctx, ask.Path, func(it Item) error {
 		switch {
 		case it.Time < ask.Since:
@@ -61,7 +61,7 @@ func (b *Bin) Restore(ctx context.Context, ask Ask) (Plan, error) {
 				p.below[it.Dir] = map[string]Item{}
 			}
 			p.below[it.Dir][it.Name] = it
-			fill = fill || it.in.live
+			fromLive = fromLive || it.in.live
 		case ask.ID == "" || ask.ID == ID(it.Key):
 			top = it
 		}
@@ -70,10 +70,10 @@ func (b *Bin) Restore(ctx context.Context, ask Ask) (Plan, error) {
 	switch {
 	case err != nil:
 	case top.Ino != 0:
-		err = p.one(top, ask.To)
-	case fill && ask.To == "" && ask.ID == "":
-		err = p.fill(ask.Path)
-	case fill && ask.ID == "":
+		err = p.planEntry(top, ask.To)
+	case fromLive && ask.To == "" && ask.ID == "":
+		err = p.planBelow(ask.Path)
+	case fromLive && ask.ID == "":
 		err = fault.Advise(fault.New("restore", fault.Invalid, "the directory %q was not removed", ask.Path),
 			"the same command without --to, or with the path of something that was removed from it")
 	default:
@@ -83,8 +83,8 @@ func (b *Bin) Restore(ctx context.Context, ask Ask) (Plan, error) {
 	return p.Plan, err
 }
 
-// fill plans the entries of all directories that are in the tree.
-func (p *planner) fill(at string) error {
+// planBelow plans the entries of all directories that are in the tree.
+func (p *planner) planBelow(at string) error {
 	p.Path = at
 	for _, dir := range slices.Sorted(maps.Keys(p.below)) {
 		if !p.dirs[dir].live {
@@ -97,8 +97,8 @@ func (p *planner) fill(at string) error {
 	return nil
 }
 
-// one plans an entry and its tree.
-func (p *planner) one(it Item, to string) (err error) {
+// planEntry plans an entry and its tree.
+func (p *planner) planEntry(it Item, to string) (err error) {
 	p.Path = it.Path
 	place := meta.Entry{Name: it.Name}
 	if to == "" {
@@ -165,7 +165,7 @@ func (p *planner) target(it Item, to string) (meta.Entry, error) {
 	for i, name := range names {
 		if d, err := p.directory(place.Dir); err != nil {
 			return place, err
-		} else if !p.has(d.access, maySearch) {
+		} else if !p.allowed(d.access, maySearch) {
 			return place, fault.Advise(fault.New("restore", fault.Permission, "%q", to), "--to with your own path")
 		}
 		st, err := p.v.Lookup(place.Dir, name)
@@ -194,12 +194,12 @@ func (p *planner) step(it Item, to meta.Entry, at string) error {
 	if ok && it.Type == meta.Dir && to.Dir != it.Dir { // as in a rename, because its ".." changes
 		var own *directory
 		own, err = p.directory(it.Ino)
-		ok = p.has(own.access, mayWrite)
+		ok = p.allowed(own.access, mayWrite)
 	}
 	if err != nil {
 		return err
 	}
-	if !ok || !in.reached || !p.has(in.access, mayWrite|maySearch) {
+	if !ok || !in.reached || !p.allowed(in.access, mayWrite|maySearch) {
 		return fault.Advise(fault.New("restore", fault.Permission, "you may not put %q there", at),
 			"ask its owner, or an admin")
 	}

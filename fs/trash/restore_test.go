@@ -12,7 +12,8 @@ import (
 // taken checks that a restore is refused with the advice to give another path.
 func (r *rig) taken(ask Ask) {
 	r.t.Helper()
-	if _, err := r.restore(root, ask); fault.KindOf(err) != fault.Exist || !strings.Contains(fault.NextStep(err), "--to") {
+	_, err := r.restore(root, ask)
+	if fault.KindOf(err) != fault.Exist || !strings.Contains(fault.NextStep(err), "--to") {
 		r.t.Errorf("restoring %s: %v", ask.Path, err)
 	}
 }

@@ -91,9 +91,9 @@ type Waiter struct {
 func (w *Waiter) Await(ctx context.Context) bool {
 	now, t := time.Now(), w.State()
 	at := meta.Time(now.UnixNano())
-	switch age := time.Duration(at - t.Dropped); {
+	switch age := time.Duration(at - t.DroppedAt); {
 	case !w.began.IsZero():
-		if t.Dropped != w.last.Dropped {
+		if t.DroppedAt != w.last.DroppedAt {
 			w.moved = now
 		}
 	case t.Blocks > 0:
@@ -103,7 +103,8 @@ func (w *Waiter) Await(ctx context.Context) bool {
 	default:
 		return false
 	}
-	if w.last = t; now.Sub(w.moved) > awaitIdle || now.Sub(w.began) > awaitMax {
+	w.last = t
+	if now.Sub(w.moved) > awaitIdle || now.Sub(w.began) > awaitMax {
 		return false
 	}
 	asked := t.Wanted == w.Layout && time.Duration(at-t.WantedAt).Abs() < wantEvery // by another write

@@ -109,7 +109,8 @@ func oldestFirst(ctx context.Context, v *meta.Image, fn func(meta.Trashed) (more
 		if more, err := fn(e); err != nil || !more {
 			return err
 		}
-		if queues[first] = queues[first][1:]; len(queues[first]) == 0 {
+		queues[first] = queues[first][1:]
+		if len(queues[first]) == 0 {
 			queues = slices.Delete(queues, first, first+1)
 			read(e.Key)
 		}
@@ -177,9 +178,9 @@ func (b *Bin) directory(ino meta.Ino) (*directory, error) {
 		}
 	}
 	up, err := b.directory(e.Dir)
-	d.path, d.reached = up.path+"/"+e.Name, up.reached && b.has(up.access, maySearch)
+	d.path, d.reached = up.path+"/"+e.Name, up.reached && b.allowed(up.access, maySearch)
 	if removed {
-		d.reached = d.reached && b.has(then(e, up), maySearch)
+		d.reached = d.reached && b.allowed(accessAtRemoval(e, up), maySearch)
 	}
 	return d, err
 }
@@ -209,13 +210,13 @@ func (b *Bin) nameOf(dir meta.Inode) (meta.Entry, error) {
 	}
 }
 
-// has reports whether the user has all rights of want. An owner can always get them.
-func (b *Bin) has(f acl.File, want uint32) bool {
+// allowed reports whether the user has all rights of want. An owner can always get them.
+func (b *Bin) allowed(f acl.File, want uint32) bool {
 	return b.who.UID == 0 || b.who.UID == f.UID || f.May(b.who, want)
 }
 
-// then returns the owner and the mode that an entry's directory had at the removal, with its present ACL.
-func then(e meta.Trashed, in *directory) acl.File {
+// accessAtRemoval returns the owner and the mode that an entry's directory had at the removal, with its present ACL.
+func accessAtRemoval(e meta.Trashed, in *directory) acl.File {
 	f := acl.File{UID: e.DirUID, GID: e.DirGID, Mode: e.DirMode}
 	if in.access.List != nil {
 		f.List = slices.Clone(in.access.List).Chmod(e.DirMode)
@@ -223,9 +224,10 @@ func then(e meta.Trashed, in *directory) acl.File {
 	return f
 }
 
-// had reports whether the user had rights to an entry's directory at the removal, and still has them.
-func (b *Bin) had(it Item, want uint32) bool {
-	return b.who.UID == 0 || it.in.reached && b.has(it.in.access, want) && b.has(then(it.Trashed, it.in), want)
+// allowedSinceRemoval reports whether the user had rights to an entry's directory at the removal, and still has them.
+func (b *Bin) allowedSinceRemoval(it Item, want uint32) bool {
+	return b.who.UID == 0 ||
+		it.in.reached && b.allowed(it.in.access, want) && b.allowed(accessAtRemoval(it.Trashed, it.in), want)
 }
 
 // owns reports whether the entry's file or its directory belongs to the user.
@@ -239,7 +241,7 @@ func (b *Bin) owns(it Item) (bool, error) {
 
 // maySee reports whether the user could list the name, or could reach it and owns the file.
 func (b *Bin) maySee(it Item) (bool, error) {
-	if listed := b.had(it, mayRead|maySearch); listed || !b.had(it, maySearch) {
+	if listed := b.allowedSinceRemoval(it, mayRead|maySearch); listed || !b.allowedSinceRemoval(it, maySearch) {
 		return listed, nil
 	}
 	return b.owns(it)
@@ -247,7 +249,7 @@ func (b *Bin) maySee(it Item) (bool, error) {
 
 // mayTake reports whether the user could have renamed the file.
 func (b *Bin) mayTake(it Item) (bool, error) {
-	if ok := b.had(it, mayWrite|maySearch); !ok || (it.DirMode|it.in.access.Mode)&sticky == 0 {
+	if ok := b.allowedSinceRemoval(it, mayWrite|maySearch); !ok || (it.DirMode|it.in.access.Mode)&sticky == 0 {
 		return ok, nil
 	}
 	return b.owns(it)

@@ -307,11 +307,11 @@ func (o *Observer) trashStatus(members cluster.View) (s admin.TrashStatus) {
 	}
 	s = admin.TrashStatus{Keep: trash.KeepText(keep), Entries: t.Entries, Bytes: t.Bytes()}
 	s.LimitBytes, _ = trash.Limit(members, root.Layout)
-	if t.OverLimit != 0 {
-		s.OverLimit = new(timeOf(t.OverLimit))
+	if t.OverLimitAt != 0 {
+		s.OverLimit = new(timeOf(t.OverLimitAt))
 	}
-	if t.GaveWay != 0 {
-		s.GaveWay = new(timeOf(t.GaveWay))
+	if t.GaveWayAt != 0 {
+		s.GaveWay = new(timeOf(t.GaveWayAt))
 	}
 	return s
 }
