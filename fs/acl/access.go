@@ -1,5 +1,11 @@
 package acl
 
+// Rights to files and directories, as in each three bits of a mode.
+const MayRead, MayWrite, MaySearch = 4, 2, 1
+
+// Sticky is the bit of a directory's mode with which only owners may remove names.
+const Sticky = 0o1000
+
 // Subject is a user without any capability.
 type Subject struct {
 	UID uint32

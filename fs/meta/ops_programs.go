@@ -6,6 +6,7 @@ import (
 	"dfs/blockstore/placement"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
+	"dfs/fs/acl"
 	"dfs/fs/extent"
 	"dfs/fs/lock"
 	"dfs/net/wire"
@@ -48,7 +49,7 @@ func (Link) kind() *kind { return linkOp }
 
 var linkOp = describe(spec[Link]{
 	number: 2, name: "link", level: level.First, Traits: Traits{Naming, NeedsRoom, Batched},
-	sender: users, userMay: func(a *apply, o Link) (bool, error) { return a.open(o.Dir, mayWrite|maySearch) },
+	sender: users, userMay: func(a *apply, o Link) (bool, error) { return a.open(o.Dir, acl.MayWrite|acl.MaySearch) },
 	touches: func(o Link) Touched { return Touched{New: Entry{o.Dir, o.Name}, Inos: []Ino{o.Ino}} },
 	fields: func(f *wire.Fields, o *Link) {
 		wire.Uints(f, &o.Ino)
@@ -288,7 +289,7 @@ func (Punch) kind() *kind { return punchOp }
 
 var punchOp = describe(spec[Punch]{
 	number: 22, name: "punch a hole", level: level.First, Traits: Traits{Contents, FitsAlways, Proposed},
-	sender: users, userMay: func(a *apply, o Punch) (bool, error) { return a.open(o.Ino, mayWrite) },
+	sender: users, userMay: func(a *apply, o Punch) (bool, error) { return a.open(o.Ino, acl.MayWrite) },
 	touches: func(o Punch) Touched { return Touched{Inos: []Ino{o.Ino}} },
 	fields: func(f *wire.Fields, o *Punch) {
 		wire.Uints(f, &o.Ino)
@@ -302,7 +303,7 @@ func (Clone) kind() *kind { return cloneOp }
 
 var cloneOp = describe(spec[Clone]{
 	number: 23, name: "clone", level: level.First, Traits: Traits{Contents, NeedsRoom, Proposed},
-	sender: users, userMay: func(a *apply, o Clone) (bool, error) { return a.open(o.Dst, mayWrite) },
+	sender: users, userMay: func(a *apply, o Clone) (bool, error) { return a.open(o.Dst, acl.MayWrite) },
 	touches: func(o Clone) Touched { return Touched{Inos: []Ino{o.Src, o.Dst}} },
 	fields: func(f *wire.Fields, o *Clone) {
 		wire.Uints(f, &o.Src, &o.Dst)

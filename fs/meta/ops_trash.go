@@ -6,6 +6,7 @@ import (
 	"dfs/blockstore/placement"
 	"dfs/cluster/fault"
 	"dfs/cluster/level"
+	"dfs/fs/acl"
 	"dfs/net/wire"
 )
 
@@ -271,11 +272,11 @@ func (a *apply) mayRestore(op Restore) (bool, error) {
 		if n == nil {
 			continue
 		}
-		if e.DirUID == 0 && e.DirMode&sticky != 0 && n.UID == 0 {
+		if e.DirUID == 0 && e.DirMode&acl.Sticky != 0 && n.UID == 0 {
 			return false, nil
 		}
 		for _, dir := range []Ino{e.Dir, r.To.Dir} {
-			if ok, err := a.open(dir, mayWrite|maySearch); err != nil || !ok {
+			if ok, err := a.open(dir, acl.MayWrite|acl.MaySearch); err != nil || !ok {
 				return false, err
 			}
 		}

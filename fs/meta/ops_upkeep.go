@@ -6,6 +6,7 @@ import (
 	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
+	"dfs/fs/acl"
 	"dfs/net/wire"
 )
 
@@ -71,7 +72,7 @@ func (Replace) kind() *kind { return replaceOp }
 
 var replaceOp = describe(spec[Replace]{
 	number: 12, name: "replace extents", level: level.First, levelOf: levelOfReplace, Traits: upkeep,
-	sender: users, userMay: func(a *apply, o Replace) (bool, error) { return a.open(o.Ino, mayWrite) },
+	sender: users, userMay: func(a *apply, o Replace) (bool, error) { return a.open(o.Ino, acl.MayWrite) },
 	readerMay: func(o Replace, c state.Context) bool { return reportsLostReplica(o, c.Peer) },
 	fields:    replaceFields,
 	apply:     plain(func(a *apply, o Replace) error { return a.replace(o, a.addNew) }),

@@ -14,13 +14,6 @@ import (
 // make. Nothing that belongs to root alone changes, and nothing new belongs to root. Where an op
 // names something that is gone, it is permitted, and fails by itself.
 
-const (
-	mayWrite  = 2
-	maySearch = 1
-
-	sticky = 01000
-)
-
 // permit returns fault.Permission, or fault.ReadOnly for a reader, unless the proposer's role permits op.
 func (a *apply) permit(op Op) error {
 	switch {
@@ -51,7 +44,7 @@ func (a *apply) mayCreate(op Create) (bool, error) {
 	if ok, err := a.mayCreateType(op); err != nil || !ok || op.UID == 0 {
 		return false, err
 	}
-	if ok, err := a.open(op.Dir, mayWrite|maySearch); err != nil || !ok || op.GID != 0 {
+	if ok, err := a.open(op.Dir, acl.MayWrite|acl.MaySearch); err != nil || !ok || op.GID != 0 {
 		return ok, err
 	}
 	dir, err := a.node(op.Dir)
@@ -76,12 +69,12 @@ func (a *apply) mayCommit(op Commit) (bool, error) {
 			return ok, err
 		}
 	}
-	return a.open(op.Ino, mayWrite)
+	return a.open(op.Ino, acl.MayWrite)
 }
 
 func (a *apply) mayRemoveXattr(op RemoveXattr) (bool, error) {
 	if op.Name == Capability { // kernels remove them before a program is changed
-		return a.open(op.Ino, mayWrite)
+		return a.open(op.Ino, acl.MayWrite)
 	}
 	return a.mayName(op.Ino, op.Name)
 }
@@ -121,11 +114,11 @@ func (a *apply) owned(ino Ino) (bool, error) {
 
 // mayUnname reports whether a name may be removed, or given to another inode.
 func (a *apply) mayUnname(dir Ino, name string) (bool, error) {
-	if ok, err := a.open(dir, mayWrite|maySearch); err != nil || !ok {
+	if ok, err := a.open(dir, acl.MayWrite|acl.MaySearch); err != nil || !ok {
 		return ok, err
 	}
 	d, err := a.node(dir)
-	if err != nil || d == nil || d.Type != Dir || d.UID != 0 || d.Mode&sticky == 0 {
+	if err != nil || d == nil || d.Type != Dir || d.UID != 0 || d.Mode&acl.Sticky == 0 {
 		return err == nil, err
 	}
 	e, there, err := findDent(a.tx, &d.Inode, name)
@@ -146,7 +139,7 @@ func (a *apply) maySet(ino Ino, s SetAttr) (bool, error) {
 	if s.Mask&^(SetSize|SetAtime|SetMtime|SetCtime|KillPriv) != 0 {
 		return n.UID != 0, nil
 	}
-	return a.open(ino, mayWrite)
+	return a.open(ino, acl.MayWrite)
 }
 
 // mayName reports whether an extended attribute of this name may be changed.
@@ -155,7 +148,7 @@ func (a *apply) mayName(ino Ino, name string) (bool, error) {
 	case IsACL(name):
 		return a.owned(ino)
 	case strings.HasPrefix(name, "user."):
-		return a.open(ino, mayWrite)
+		return a.open(ino, acl.MayWrite)
 	}
 	return false, nil
 }

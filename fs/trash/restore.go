@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"dfs/cluster/fault"
+	"dfs/fs/acl"
 	"dfs/fs/meta"
 )
 
@@ -152,7 +153,7 @@ func (p *planner) mayStandIn(created, removed meta.Ino) (bool, error) {
 		return false, err
 	}
 	now, was := a.access, b.access
-	wider := now.Mode&^was.Mode&0o077 != 0 || was.Mode&^now.Mode&sticky != 0 && now.Mode&0o022 != 0
+	wider := now.Mode&^was.Mode&0o077 != 0 || was.Mode&^now.Mode&acl.Sticky != 0 && now.Mode&0o022 != 0
 	sameGroups := now.GID == was.GID && slices.Equal(now.List, was.List)
 	return now.UID == was.UID && !wider && (sameGroups || now.Mode&0o077 == 0), nil
 }
@@ -165,7 +166,7 @@ func (p *planner) target(it Item, to string) (meta.Entry, error) {
 	for i, name := range names {
 		if d, err := p.directory(place.Dir); err != nil {
 			return place, err
-		} else if !p.allowed(d.access, maySearch) {
+		} else if !p.allowed(d.access, acl.MaySearch) {
 			return place, fault.Advise(fault.New("restore", fault.Permission, "%q", to), "--to with your own path")
 		}
 		st, err := p.v.Lookup(place.Dir, name)
@@ -194,12 +195,12 @@ func (p *planner) step(it Item, to meta.Entry, at string) error {
 	if ok && it.Type == meta.Dir && to.Dir != it.Dir { // as in a rename, because its ".." changes
 		var own *directory
 		own, err = p.directory(it.Ino)
-		ok = p.allowed(own.access, mayWrite)
+		ok = p.allowed(own.access, acl.MayWrite)
 	}
 	if err != nil {
 		return err
 	}
-	if !ok || !in.reached || !p.allowed(in.access, mayWrite|maySearch) {
+	if !ok || !in.reached || !p.allowed(in.access, acl.MayWrite|acl.MaySearch) {
 		return fault.Advise(fault.New("restore", fault.Permission, "you may not put %q there", at),
 			"ask its owner, or an admin")
 	}

@@ -23,13 +23,6 @@ import (
 // page is the number of entries that are read at once.
 const page = 256
 
-// Rights to directories.
-const (
-	mayRead, mayWrite, maySearch = 4, 2, 1
-
-	sticky = 0o1000
-)
-
 // Bin is the trash in one view of the state, for one user. Its memory grows with the directories of the entries. It is
 // not safe for concurrent use.
 type Bin struct {
@@ -178,9 +171,9 @@ func (b *Bin) directory(ino meta.Ino) (*directory, error) {
 		}
 	}
 	up, err := b.directory(e.Dir)
-	d.path, d.reached = up.path+"/"+e.Name, up.reached && b.allowed(up.access, maySearch)
+	d.path, d.reached = up.path+"/"+e.Name, up.reached && b.allowed(up.access, acl.MaySearch)
 	if removed {
-		d.reached = d.reached && b.allowed(accessAtRemoval(e, up), maySearch)
+		d.reached = d.reached && b.allowed(accessAtRemoval(e, up), acl.MaySearch)
 	}
 	return d, err
 }
@@ -241,7 +234,8 @@ func (b *Bin) owns(it Item) (bool, error) {
 
 // maySee reports whether the user could list the name, or could reach it and owns the file.
 func (b *Bin) maySee(it Item) (bool, error) {
-	if listed := b.allowedSinceRemoval(it, mayRead|maySearch); listed || !b.allowedSinceRemoval(it, maySearch) {
+	listed := b.allowedSinceRemoval(it, acl.MayRead|acl.MaySearch)
+	if listed || !b.allowedSinceRemoval(it, acl.MaySearch) {
 		return listed, nil
 	}
 	return b.owns(it)
@@ -249,7 +243,8 @@ func (b *Bin) maySee(it Item) (bool, error) {
 
 // mayTake reports whether the user could have renamed the file.
 func (b *Bin) mayTake(it Item) (bool, error) {
-	if ok := b.allowedSinceRemoval(it, mayWrite|maySearch); !ok || (it.DirMode|it.in.access.Mode)&sticky == 0 {
+	ok := b.allowedSinceRemoval(it, acl.MayWrite|acl.MaySearch)
+	if !ok || (it.DirMode|it.in.access.Mode)&acl.Sticky == 0 {
 		return ok, nil
 	}
 	return b.owns(it)

@@ -32,8 +32,6 @@ type Event struct {
 }
 
 const (
-	mayRead, maySearch = 4, 1
-
 	pageBytes  = 1 << 20 // approximate size of the events that Page returns
 	eventBytes = 128     // without the paths
 	linksMax   = 16      // names under which the change of one file is reported
@@ -80,9 +78,9 @@ func (s *selection) seen(e meta.Entry) (path string, depth int, err error) {
 	way, err := s.past.path(e)
 	var b strings.Builder
 	for i, at := range way {
-		want := uint32(mayRead | maySearch)
+		want := uint32(acl.MayRead | acl.MaySearch)
 		if i < len(s.top) {
-			want = maySearch
+			want = acl.MaySearch
 		}
 		if i < len(s.top) && at.name != s.top[i] || !s.May(*at.dir, want) {
 			return "", 0, nil

@@ -11,12 +11,7 @@ import (
 	"dfs/fs/meta"
 )
 
-// Rights to files and directories.
-const (
-	mayRead, mayWrite, maySearch = 4, 2, 1
-
-	mayList = mayRead | maySearch
-)
+const mayList = acl.MayRead | acl.MaySearch
 
 // nobody is the user and the group that root is on a machine without the role admin.
 const nobody = 65534
@@ -71,7 +66,7 @@ type searching struct {
 func (s searching) Lookup(dir meta.Ino, name string) (meta.Inode, error) {
 	d, err := s.Stat(dir)
 	if err == nil && d.Type == meta.Dir {
-		err = s.who.need(s.Image, d, maySearch, name)
+		err = s.who.need(s.Image, d, acl.MaySearch, name)
 	}
 	if err != nil {
 		return meta.Inode{}, err

@@ -11,6 +11,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/fault"
+	"dfs/fs/acl"
 	"dfs/fs/meta"
 	"dfs/fs/snapshot"
 )
@@ -98,7 +99,7 @@ func (c *catalog) locate(dir meta.Ino) (p place, err error) {
 	}
 	n, err := c.descend(meta.Root, way)
 	if err == nil && n.Ino != 0 {
-		p.seen, err = c.who.may(c.v, n, maySearch)
+		p.seen, err = c.who.may(c.v, n, acl.MaySearch)
 	}
 	return p, err
 }
