@@ -85,7 +85,7 @@ func (x *ctl) snapshotDiff() *cobra.Command {
   modified        the file was written to
   replaced        the name belongs to another file, whose contents may be the same
   attributes      only the owner, mode, time or extended attributes differ
-  unreadable      you may not list the directory`,
+  unreadable      you may not list the directory, or its path is over 8 KiB long`,
 		Args: cobra.RangeArgs(2, 3),
 	}
 	c.RunE = x.onDrivePath(true, func(c *cobra.Command, p drivePath, args []string) error {
