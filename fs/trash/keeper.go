@@ -205,7 +205,7 @@ func (k *Keeper) giveWay(
 		k.freeing = 0
 		return nil, nil
 	}
-	waiting, err := unreaped(v, max(2*bytes, k.freeing))
+	waiting, err := Unreaped(v, max(2*bytes, k.freeing), false)
 	if err != nil {
 		return nil, err
 	}
@@ -225,33 +225,4 @@ func (k *Keeper) giveWay(
 		k.Event("trash", "space is short, so the oldest entries of the trash go early")
 	}
 	return due, err
-}
-
-// unreaped returns the bytes of the orphans that have come from the trash. It stops counting when it has enough. An
-// orphan that has been written since is open, and will not be freed soon, so it does not count.
-func unreaped(v *meta.Image, enough int64) (bytes int64, err error) {
-	for after, looks := meta.Ino(0), 0; bytes < enough && looks < orphansMax; looks += page {
-		orphans, err := v.Orphans(after, page)
-		if err != nil || len(orphans) == 0 {
-			return bytes, err
-		}
-		for _, ino := range orphans {
-			since, err := v.NamelessSince(ino)
-			if err != nil {
-				return 0, err
-			}
-			if since == 0 {
-				continue
-			}
-			st, err := v.Stat(ino)
-			if err != nil {
-				return 0, err
-			}
-			if st.DataGen <= since {
-				bytes += bytesOf(st) + entryBytes
-			}
-		}
-		after = orphans[len(orphans)-1]
-	}
-	return bytes, nil
 }

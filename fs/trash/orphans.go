@@ -1,16 +1,12 @@
 package trash
 
-import (
-	"dfs/blockstore"
-	"dfs/fs/meta"
-)
+import "dfs/fs/meta"
 
 // Unreaped returns the bytes of the orphans that have come from the trash, and with others set also those of the other
 // orphans. It stops counting when it has enough. An orphan that has been written since it left the trash is open, and
 // will not be freed soon, so it does not count.
 func Unreaped(v *meta.Image, enough int64, others bool) (bytes int64, err error) {
-	const looksMax = 8 * stepMax
-	for after, looks := meta.Ino(0), 0; bytes < enough && looks < looksMax; looks += page {
+	for after, looks := meta.Ino(0), 0; bytes < enough && looks < orphansMax; looks += page {
 		orphans, err := v.Orphans(after, page)
 		if err != nil || len(orphans) == 0 {
 			return bytes, err
@@ -28,7 +24,7 @@ func Unreaped(v *meta.Image, enough int64, others bool) (bytes int64, err error)
 				return 0, err
 			}
 			if since == 0 || st.DataGen <= since {
-				bytes += int64(st.Blocks)*blockstore.Size + entryBytes
+				bytes += bytesOf(st) + entryBytes
 			}
 		}
 		after = orphans[len(orphans)-1]
