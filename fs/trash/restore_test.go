@@ -1,6 +1,7 @@
 package trash
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -53,4 +54,18 @@ func TestPresentModeOfAnAncestorCounts(t *testing.T) {
 	r.lists(user(2), "/", "")
 	r.do(meta.SetAttr{Ino: r.stat("/home").Ino, Mask: meta.SetMode, Mode: 0o755})
 	r.lists(user(2), "/", "/home/sub/secret")
+}
+
+func TestPathsInTheTrashHaveALimit(t *testing.T) {
+	r := newRig(t)
+	at := ""
+	for len(at) < pathMax {
+		at += "/" + strings.Repeat("d", 250)
+		r.make(0, 0o755, at+"/")
+	}
+	r.make(0, 0o755, at+"/f")
+	dir := r.stat(at).Ino
+	r.remove(at + "/f")
+	r.lists(root, "/", fmt.Sprintf("/(lost directory %d)/f", dir))
+	r.lists(user(1), "/", "")
 }

@@ -143,39 +143,58 @@ func (b *Bin) item(e meta.Trashed) (Item, error) {
 	return Item{Trashed: e, Path: in.path + "/" + e.Name, in: in}, err
 }
 
-// directory describes a directory. If it is gone, which takes a wrong clock or damage, it has a path that only root
-// reaches.
-func (b *Bin) directory(ino meta.Ino) (*directory, error) {
-	if d := b.dirs[ino]; d != nil {
-		return d, nil
+// pathMax limits the paths of directories. Users can build trees of any depth, and each level has its whole path.
+const pathMax = 16 << 10
+
+// directory describes a directory. If it is gone, which takes a wrong clock or damage, or its path is beyond pathMax,
+// it has a path that only root reaches.
+func (b *Bin) directory(ino meta.Ino) (_ *directory, err error) {
+	type step struct {
+		*directory
+		meta.Trashed
+		removed bool
 	}
-	d := &directory{path: fmt.Sprintf("/(lost directory %d)", ino), reached: b.who.UID == 0}
-	b.dirs[ino] = d
+	var way []step // upwards, until a directory that is known or has no name
+	for at := ino; b.dirs[at] == nil && err == nil; {
+		s := step{directory: &directory{path: fmt.Sprintf("/(lost directory %d)", at), reached: b.who.UID == 0}}
+		b.dirs[at] = s.directory
+		s.Trashed, s.removed = b.removed[at]
+		if s.Entry, err = b.read(at, s.directory); err == nil && s.Name != "" {
+			way, at = append(way, s), s.Dir
+		}
+	}
+	for _, s := range slices.Backward(way) {
+		up := b.dirs[s.Dir]
+		if len(up.path)+len(s.Name) >= pathMax {
+			continue
+		}
+		s.path, s.reached = up.path+"/"+s.Name, up.reached && b.allowed(up.access, acl.MaySearch)
+		if s.removed {
+			s.reached = s.reached && b.allowed(accessAtRemoval(s.Trashed, up), acl.MaySearch)
+		}
+	}
+	return b.dirs[ino], err
+}
+
+// read fills in the facts of a directory that do not depend on those above it. It returns its name, if it has one.
+func (b *Bin) read(ino meta.Ino, d *directory) (name meta.Entry, err error) {
 	st, err := b.v.Stat(ino)
 	if fault.KindOf(err) == fault.NotExist {
-		return d, nil
+		return name, nil
 	}
 	if err == nil {
 		d.access, err = b.v.Access(st)
 	}
-	e, removed := b.removed[ino]
 	switch d.live = st.Nlink > 0; {
-	case err != nil || !d.live && !removed:
-		return d, err
+	case err != nil:
+		return name, err
 	case ino == meta.Root:
 		d.path, d.reached = "", true
-		return d, nil
+		return name, nil
 	case d.live:
-		if e.Entry, err = b.nameOf(st); err != nil || e.Name == "" {
-			return d, err
-		}
+		return b.nameOf(st)
 	}
-	up, err := b.directory(e.Dir)
-	d.path, d.reached = up.path+"/"+e.Name, up.reached && b.allowed(up.access, acl.MaySearch)
-	if removed {
-		d.reached = d.reached && b.allowed(accessAtRemoval(e, up), acl.MaySearch)
-	}
-	return d, err
+	return b.removed[ino].Entry, nil
 }
 
 // PathOf returns the path of a directory, for Each.
