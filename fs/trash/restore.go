@@ -206,7 +206,7 @@ func (p *planner) step(it Item, to meta.Entry, at string) error {
 	}
 	if in.live {
 		if _, err := p.v.Lookup(to.Dir, to.Name); err == nil {
-			return fault.Advise(fault.New("restore", fault.Exist, "%q, and restoring never overwrites", at),
+			return fault.Advise(fault.New("restore", fault.Exist, "never overwrites, and %q is taken", at),
 				"the same command with --to and a new path")
 		} else if fault.KindOf(err) != fault.NotExist {
 			return err
