@@ -1,6 +1,68 @@
 package meta
 
-import "dfs/cluster/state"
+import (
+	"dfs/blockstore"
+	"dfs/cluster"
+	"dfs/cluster/state"
+)
+
+// Change is the effect of one applied log entry. Code that must react to the log subscribes to the Changes. After the
+// installation of a snapshot there are no Changes for the skipped entries, and subscribers are only told the index of
+// the snapshot.
+type Change struct {
+	Index     uint64
+	Session   uint64     // the proposer; 0 if the entry has ops of several sessions
+	Attrs     []Ino      // inodes with changed attributes, parents included
+	Data      []Data     // files with changed bytes
+	Names     []Name     // names that were created or removed, or now refer to another inode
+	Events    []Event    // what programs have done, in order
+	Orphaned  []Ino      // inodes that lost their last name
+	Trashed   []Ino      // those of them that the trash keeps
+	Gone      []Ino      // deleted inodes
+	Delegated []Ino      // new inodes that are delegated to Session
+	Acquired  []Acquired // existing inodes that are delegated to Session from now on
+	Ended     []Ino      // inodes whose delegation ended
+	Freed     []Freed    // blocks that no map names any more
+	Added     []MapEntry // new records of maps, and records with changed peers
+	Locked    []Ino      // inodes with changed locks or waiting requests
+	Woken     []Woken    // waiting requests for locks that were granted
+	Members   bool       // the list of members, or the data about a member, changed
+	Local     bool       // a Batch that touched only inodes delegated to Session
+	// ShowsEarlier is set if an op of the entry failed, was repeated or changed nothing. The reply to such an op may
+	// reveal any earlier change. For example, fault.Exist reveals that a name was created.
+	ShowsEarlier bool
+
+	Retreed []Ino // delegated inodes that count for another quota now
+	// For Try: Limited says that the op uses room of a quota. Fits is the number of such ops for which the quotas
+	// had room, or 0 if ops of this type differ in size.
+	Limited bool
+	Fits    int64
+}
+
+// Data says that the bytes of a file changed. Normally the writer's kernel may keep its cached pages, because they
+// contain the write. If the field Merged is set, that kernel must drop its pages like all others. This has two causes:
+// another session has written to the file since the writer's previous write, or an append has put the bytes at an
+// offset that the writer's kernel did not expect.
+type Data struct {
+	Ino    Ino
+	Merged bool
+}
+
+// Name is a changed name. Child is the inode to which the name referred before the change. For a new name, Child is the
+// new inode.
+type Name struct {
+	Dir   Ino
+	Name  string
+	Child Ino
+}
+
+// Freed is a run of blocks that no file uses any more. The listed peers must delete their replicas of it.
+type Freed struct {
+	Span  blockstore.Span
+	Peers []cluster.PeerID
+
+	shared bool // other records may use the same blocks, so the blocks have reference counts
+}
 
 // ChangeOf returns the effect of one log entry on the metadata as one Change. If the entry has ops of several sessions,
 // Session is 0 and all data counts as merged.

@@ -116,7 +116,7 @@ func (w *withSnapshots) Scan(prefix, from []byte, fn func(key, value []byte) boo
 func (w *withSnapshots) inode(ino Ino) (Inode, bool, error) {
 	n, there, err := getInode(w, ino)
 	if err == nil && there && ino.slot() == shelves {
-		err = markStray(w, &n)
+		err = closeIfRemoved(w, &n)
 	}
 	if err != nil || !there || !ino.slot().isSnapshot() {
 		return n, there, err
@@ -219,8 +219,8 @@ func mergeMaps(r reader, maps []Ino, snapshot uint64, off, end int64, fn func(ma
 
 // shelfOf returns the directory with the snapshots of dir, if name asks for it. It returns fault.NotExist otherwise.
 func (v *Image) shelfOf(dir Ino, name string) (Inode, error) {
-	if IsStrayName(dir, name) {
-		return v.strayShelf(name)
+	if IsShelfName(dir, name) {
+		return v.shelfOfRemoved(name)
 	}
 	if name == SnapshotsName && dir.slot() == live {
 		if n, there, err := v.r.inode(shelves.of(dir)); err != nil || there {

@@ -25,7 +25,7 @@ func (f *FS) lookup(ctx context.Context, dir meta.Ino, name string, refs Refs) (
 			st, err = v.Lookup(dir, name)
 			return err
 		})
-		if meta.IsStrayName(dir, name) {
+		if meta.IsShelfName(dir, name) {
 			until = 0
 		}
 		if errors.Is(err, fault.NotExist) {

@@ -63,7 +63,7 @@ func newCatalog(op string, v *meta.Image, who caller) (*catalog, error) {
 func describeSnapshot(s meta.Snapshot, dir string, gone bool) admin.Snapshot {
 	shelf := path.Join(dir, meta.SnapshotsName)
 	if gone {
-		shelf = "/" + meta.StrayName(s.Dir)
+		shelf = "/" + meta.ShelfName(s.Dir)
 	}
 	return admin.Snapshot{ID: snapshot.ID(s), Name: s.Name, Dir: admin.Path(dir), Gone: gone,
 		At: admin.Path(path.Join(shelf, s.Name)), Time: time.Unix(0, int64(s.Time)).UTC(), Scheduled: s.Scheduled}
@@ -86,7 +86,7 @@ func (c *catalog) locate(dir meta.Ino) (p place, err error) {
 	if p.gone, err = snapshot.Gone(c.v, dir); err != nil {
 		return p, err
 	}
-	way := "/" + meta.StrayName(dir)
+	way := "/" + meta.ShelfName(dir)
 	if !p.gone {
 		paths, err := c.v.Paths(dir)
 		if err != nil {

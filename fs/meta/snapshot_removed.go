@@ -1,0 +1,42 @@
+package meta
+
+import (
+	"strconv"
+	"strings"
+
+	"dfs/cluster/fault"
+)
+
+// The root shows the snapshots of a removed directory under a name of their own, which listings leave
+// out like SnapshotsName. The directories that once protected them may be gone too, so only root and the owner of the
+// removed directory may enter there.
+
+const shelfPrefix = SnapshotsName + "-"
+
+// ShelfName returns the name in the root under which the snapshots of dir are, once dir is removed.
+func ShelfName(dir Ino) string { return shelfPrefix + strconv.FormatUint(uint64(dir), 10) }
+
+// IsShelfName reports whether a name may lead to such snapshots. No Change says when it begins or ends to do so.
+func IsShelfName(dir Ino, name string) bool {
+	return dir == Root && strings.HasPrefix(name, shelfPrefix)
+}
+
+// closeIfRemoved closes a shelf to other users if its directory is removed, and moves it into the root.
+func closeIfRemoved(r reader, shelf *Inode) error {
+	dir, _, err := getInode(r, shelf.Parent)
+	if err == nil && dir.Nlink == 0 {
+		shelf.Mode, shelf.Parent = 0o500, Root
+	}
+	return err
+}
+
+// shelfOfRemoved returns the shelf with a ShelfName, or fault.NotExist.
+func (v *Image) shelfOfRemoved(name string) (Inode, error) {
+	dir, _ := strconv.ParseUint(strings.TrimPrefix(name, shelfPrefix), 10, slotShift)
+	if ShelfName(Ino(dir)) == name {
+		if n, there, err := v.r.inode(shelves.of(Ino(dir))); err != nil || there && n.Parent != Ino(dir) {
+			return n, err
+		}
+	}
+	return Inode{}, fault.New("lookup", fault.NotExist, "%q", name)
+}
