@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/fs/acl"
 	"dfs/fs/meta"
@@ -57,6 +58,7 @@ func (b *Bin) Restore(ctx context.Context, ask Ask) (Plan, error) {
 	err := b.Each(ctx, ask.Path, func(it Item) error {
 		switch {
 		case it.Time < ask.Since:
+		case it.Path != ask.Path && cluster.IsStaged(it.Name): // no part of the tree that the user knew
 		case it.Path != ask.Path:
 			if p.below[it.Dir] == nil {
 				p.below[it.Dir] = map[string]Item{}

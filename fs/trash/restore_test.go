@@ -69,3 +69,12 @@ func TestPathsInTheTrashHaveALimit(t *testing.T) {
 	r.lists(root, "/", fmt.Sprintf("/(lost directory %d)/f", dir))
 	r.lists(user(1), "/", "")
 }
+
+func TestATreeComesBackWithoutStagedNames(t *testing.T) {
+	r := newRig(t)
+	r.make(0, 0o755, "/p/", "/p/work", "/p/.dfs-restore-X/", "/p/.dfs-restore-X/half")
+	r.remove("/p")
+	_, err := r.restore(root, Ask{Path: "/p"})
+	r.must(err)
+	r.lists(root, "/", "/p/.dfs-restore-X /p/.dfs-restore-X/half")
+}

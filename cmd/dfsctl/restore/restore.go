@@ -18,11 +18,12 @@ import (
 	"strings"
 	"syscall"
 
+	"dfs/cluster"
 	"dfs/cmd/internal/cli"
 )
 
 const (
-	stagePrefix = ".dfs-restore-"
+	stagePrefix = cluster.RestorePrefix
 	asideSuffix = ".before-restore"
 	nameMax     = 255
 	skippedMax  = 20 // names in Result.Skipped

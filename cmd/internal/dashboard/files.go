@@ -19,6 +19,7 @@ import (
 	"strings"
 	"time"
 
+	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
 )
@@ -320,7 +321,7 @@ func (s *Server) upload(w http.ResponseWriter, r *http.Request) {
 		refuse(w, fs.ErrExist)
 		return
 	}
-	part := path.Join(path.Dir(name), ".upload-"+rand.Text())
+	part := path.Join(path.Dir(name), cluster.UploadPrefix+rand.Text())
 	err = receive(root, part, r.Body, old)
 	switch {
 	case err != nil:
