@@ -343,17 +343,22 @@ func (r *run) finish(ctx context.Context, err error) error {
 	case err != nil:
 		report.Cause, report.Detail = causeOf(err), err.Error()
 	}
-	if unheard := r.report(ctx, report); unheard != nil && err == nil {
+	switch unheard := r.report(ctx, report); {
+	case unheard == nil:
+		return err
+	case err == nil:
 		return fault.Wrap("the backup is complete, but the cluster has not recorded it", unheard)
+	default:
+		r.Note("the cluster has not recorded this failure: " + unheard.Error())
+		return err
 	}
-	return err
 }
 
 // report sends a result, and repeats that while the daemon is away.
 func (r *run) report(ctx context.Context, report admin.BackupReport) error {
 	ctx, cancel := context.WithTimeout(ctx, reportWithin)
 	defer cancel()
-	for {
+	for told := false; ; told = true {
 		err := r.Client.ReportBackup(ctx, report)
 		if err == nil || errors.Is(err, fault.Permission) {
 			return err
@@ -361,6 +366,9 @@ func (r *run) report(ctx context.Context, report admin.BackupReport) error {
 		if errors.Is(err, fault.NotExist) && r.removed(ctx) {
 			_ = DeleteSnapshots(ctx, r.Client, r.result.ID) // as in finish
 			return errRemoved
+		}
+		if !told {
+			r.Note("the peer has stopped or cannot reach the others; waiting a minute to tell it the result")
 		}
 		if !clock.Sleep(ctx, reportEvery) {
 			return err
