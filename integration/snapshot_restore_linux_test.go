@@ -108,7 +108,11 @@ func restoreATree(t *testing.T, c *harness.Cluster) {
 	harness.Shell(t, p.Path("tree"), "rm -r a plain; echo changed > second; echo new > new; chmod 755 .")
 	must(t, unix.Setxattr(p.Path("tree"), "system.posix_acl_default", list, 0))
 	present := detailedTree(t, p.Path("tree"))
-	snapshotSays(t, q, 0, "is now "+q.Path("tree.before-restore"), "restore", q.Path("tree"), "s")
+	mustCtl(t, p, "quota", "set", p.Path("tree", "shut"), "files=9")
+	snapshotSays(t, q, 3, "mkdir", "restore", q.Path("tree", "plain"), "s", "--to", q.Path("missing")+"/")
+	aside := q.Path("tree.before-restore")
+	snapshotSays(t, q, 0, "is now "+aside+"\nnote: a quota has moved with "+aside+"/shut;",
+		"restore", q.Path("tree"), "s")
 	harness.Same(t, "the restored tree", detailedTree(t, p.Path("tree")), want)
 	harness.Same(t, "the tree that was present", detailedTree(t, p.Path("tree.before-restore")), present)
 	if l, err := p.Admin.Layout(t.Context(), "/tree/a/b/empty"); err != nil || l.Copies != 3 {

@@ -108,7 +108,7 @@ func parseDirLimits(text string) (l admin.QuotaLimits, err error) {
 		}
 		if err != nil || limit == nil || *limit != nil {
 			return l, fault.New("quota", fault.Invalid,
-				"%q: for a directory write bytes=100G, files=50000, or =none, each once and without commas", part)
+				"%q: for a directory write bytes=100G,files=50000 or bytes=none; name each limit once", part)
 		}
 		*limit = &n
 	}

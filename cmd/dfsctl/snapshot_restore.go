@@ -63,13 +63,20 @@ It copies with your rights. If you may not read some files, it restores the othe
 			return cli.Hint(fault.New("snapshot restore", fault.Unsupported, "the drive is not mounted here"),
 				"the same command on a machine with a mount")
 		}
+		if err := checkInto(*to); err != nil && v.Type != "directory" {
+			return err
+		}
+		_, absent := os.Lstat(p.local(admin.Path(p.path)))
 		doc, err := restoreVersion(c, p, v, *to)
 		if err != nil {
 			return restoreError(err, p.local(v.At))
 		}
 		err = x.answer(c, doc, func(w io.Writer) {
 			snapshotRestoredText(w, doc)
-			movedSchedulesText(c.Context(), w, p, string(doc.Aside))
+			movedSettingsText(c.Context(), w, p, string(doc.Aside))
+			if absent != nil && *to == "" && v.Type == "directory" {
+				fmt.Fprintln(w, "note: it is a new directory, without the quota, schedule and snapshots of the old one")
+			}
 		})
 		if err != nil || doc.Unreadable == 0 {
 			return err
@@ -123,7 +130,9 @@ func restoreError(err error, from string) error {
 		kind, next = fault.Permission, "the same command with sudo, or with --to and a place where you may write"
 	case errors.Is(err, syscall.EROFS):
 		kind, next = fault.ReadOnly, "give --to a place where you may write"
-	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
+	case errors.Is(err, syscall.EDQUOT):
+		kind, next = fault.Quota, "both versions must fit: make room, or raise the limit (dfsctl quota list)"
+	case errors.Is(err, syscall.ENOSPC):
 		kind, next = fault.NoSpace, "free some space, or give --to a place on another disk"
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
 		kind, next = fault.NotExist, "ls -d "+cli.Printable(from)+", and check the directory of the target"
@@ -132,8 +141,8 @@ func restoreError(err error, from string) error {
 	return cli.Hint(fault.New("snapshot restore", kind, "%s", admin.Plain(text)), "%s", next)
 }
 
-// movedSchedulesText names the schedules that have moved aside with their directories.
-func movedSchedulesText(ctx context.Context, w io.Writer, p drivePath, aside string) {
+// movedSettingsText names the schedules and quotas that have moved aside with their directories.
+func movedSettingsText(ctx context.Context, w io.Writer, p drivePath, aside string) {
 	below, err := filepath.Rel(p.point, aside)
 	if aside == "" || err != nil {
 		return
@@ -143,6 +152,13 @@ func movedSchedulesText(ctx context.Context, w io.Writer, p drivePath, aside str
 		if strings.HasPrefix(string(s.Dir)+"/", string(doc.Path)+"/") {
 			fmt.Fprintf(w, "note: the schedule %s has moved with %s; set it again for the restored directory\n", s.Keep,
 				p.shown(s.Dir))
+		}
+	}
+	quotas, _ := p.client.Quotas(ctx, "")
+	for _, q := range quotas.Directories {
+		if strings.HasPrefix(string(q.Path)+"/", "/"+filepath.ToSlash(below)+"/") {
+			fmt.Fprintf(w, "note: a quota has moved with %s; set it again for the restored directory\n",
+				p.shown(q.Path))
 		}
 	}
 }

@@ -218,7 +218,7 @@ code is 7.`,
 			if other, ask.To, err = x.inTrash(c, []string{*to}); err == nil && other.Data() != client.Data() {
 				err = fault.New("trash restore", fault.Invalid, "%s lies in another mount", cli.Printable(*to))
 			}
-			err = withNextStep(err, "restore it inside the same mount, and then move it")
+			err = cmp.Or(withNextStep(err, "restore it inside the same mount, and then move it"), checkInto(*to))
 		}
 		if err != nil {
 			return err
@@ -238,6 +238,19 @@ code is 7.`,
 		return cli.Code(cli.Conflict)
 	}
 	return c
+}
+
+// checkInto refuses a value of --to that ends with a slash, unless it is a directory. Otherwise a file would get the
+// name of the directory that the user meant.
+func checkInto(to string) error {
+	if to == "" || !os.IsPathSeparator(to[len(to)-1]) {
+		return nil
+	}
+	if info, err := os.Stat(to); err == nil && info.IsDir() {
+		return nil
+	}
+	return cli.Hint(fault.New("--to", fault.NotExist, "the directory %s", cli.Printable(to)),
+		"mkdir %s, or leave out the slash to give a new name", cli.Printable(to))
 }
 
 // trashHint adds a next step to the error of a request, unless the daemon has given one.
