@@ -68,7 +68,8 @@ when-cut-off=wait. The peer must exist already: create it with "dfsd service ins
 		if namesData(args[0], point) {
 			up.Set("data", args[0])
 		}
-		if u, err := user.Current(); err == nil && os.Getenv("HOME") == "" { // mount(8) passes none either
+		// mount(8) passes no HOME either. It matters only if the machine has no peer of its own.
+		if u, err := user.Current(); err == nil && os.Getenv("HOME") == "" && !hasIdentity(admin.MachineData) {
 			os.Setenv("HOME", u.HomeDir)
 		}
 		data, err := cli.ResolveData(up, os.LookupEnv)
