@@ -4,7 +4,7 @@ GO      := $(or $(GO),$(shell PATH="$$PATH:/usr/local/go/bin"; command -v go),go
 BIN     := bin
 PEERS   ?= 3
 RUN     ?= run
-FUZZ    ?= 2s
+FUZZ    ?= 3s
 TALLY   := $(BIN)/tally
 PREFIX  ?= /usr/local
 DESTDIR ?=
@@ -50,7 +50,7 @@ run: build ## a cluster of PEERS=3 real peers in RUN=run; Ctrl-C ends it
 docs: ## docs/commands.md anew, from the programs
 	$(GO) test -count=1 -run TestCommandsPage ./integration/manual -update
 
-test: tally ## everything CI checks: check, all tests, every fuzz target for FUZZ=2s; DFS_SEED=new varies seeds
+test: tally ## everything CI checks: check, all tests, every fuzz target for FUZZ=3s; DFS_SEED=new varies seeds
 	@$(TALLY) -check -fuzz $(FUZZ) ./...
 
 check: tally ## gofmt, vet for Linux and Windows, staticcheck, the rules of the tree
@@ -59,7 +59,7 @@ check: tally ## gofmt, vet for Linux and Windows, staticcheck, the rules of the 
 race: tally ## all tests but the simulators under the race detector
 	CGO_ENABLED=1 $(TALLY) -race ./...
 
-fuzz: tally ## every fuzz target for FUZZ=2s (make fuzz FUZZ=1m)
+fuzz: tally ## every fuzz target for FUZZ=3s (make fuzz FUZZ=1m)
 	@$(TALLY) -run '^$$' -fuzz $(FUZZ) ./...
 
 bench: build ## ext4, a plain FUSE loopback and a three-peer dfs in one run (root); or RTT=10ms: trips between machines
