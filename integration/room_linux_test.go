@@ -44,9 +44,8 @@ func TestRoomOfTinyFiles(t *testing.T) {
 	t.Logf("before: %v; after: %v", before, after)
 	blocks, state := (after["blocks"]-before["blocks"])/files, (after["state"]-before["state"])/files
 	t.Logf("a file of 100 bytes takes %d bytes in blocks and %d in the state", blocks, state)
-	const backlinks = 3 * 10 // each peer stores the way from the file to its name
-	if blocks+state > 600+backlinks {
-		t.Errorf("that is more than %d bytes", 600+backlinks)
+	if blocks+state > 600 {
+		t.Error("that is more than 600 bytes")
 	}
 }
 
