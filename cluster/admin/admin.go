@@ -85,6 +85,7 @@ type Status struct {
 	FullQuotas   int           `json:"full_quotas"`   // directories; see DirQuota.Full
 	PendingBytes int64         `json:"pending_bytes"` // dirty data on this peer that is not yet placed
 
+	Space     *SpaceStatus   `json:"space,omitempty"` // absent while the state cannot be read
 	Snapshots SnapshotStatus `json:"snapshots"`
 
 	Backups []BackupStatus `json:"backups,omitempty"`
@@ -142,7 +143,8 @@ type PeerStatus struct {
 	Zone          string `json:"zone"`
 	State         string `json:"state"`
 	Voter         bool   `json:"voter"`
-	Role          string `json:"role"` // admin, user or reader
+	Role          string `json:"role"`    // admin, user or reader
+	Version       string `json:"version"` // of its dfsd; "": not heard since this peer started
 	StoredBytes   int64  `json:"stored_bytes"`
 	CapacityBytes int64  `json:"capacity_bytes"`
 	LatencyNS     int64  `json:"latency_ns"`   // of an acknowledged block write, including the disk; 0: unknown
@@ -155,8 +157,15 @@ type PeerStatus struct {
 	Relay string `json:"relay,omitempty"` // the peer that relays
 
 	AwaySince        *time.Time `json:"away_since,omitempty"`
-	RepairAt         *time.Time `json:"repair_at,omitempty"` // when its data is copied to others, if it stays away
+	RepairAt         *time.Time `json:"repair_at,omitempty"`   // when its data is copied to others, if it stays away
+	RepairDone       bool       `json:"repair_done,omitempty"` // its copies no longer count, and nothing is left to copy
 	MaintenanceUntil *time.Time `json:"maintenance_until,omitempty"`
+}
+
+// SpaceStatus is the space of the drive in bytes of files. Copies are not counted, and the trash counts as free.
+type SpaceStatus struct {
+	UsedBytes int64 `json:"used_bytes"` // by files and snapshots
+	FreeBytes int64 `json:"free_bytes"` // can be written now with the layout of the top directory, as in df
 }
 
 // RepairStatus describes extents that are not where their layouts want them.

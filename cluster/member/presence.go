@@ -108,6 +108,7 @@ func (p *Presence) publish() {
 // own measures this peer's condition.
 func (p *Presence) own() roster.Hints {
 	h := p.Measure()
+	h.Version = p.Version
 	h.Seen, h.Load, h.Free = cluster.Alive, load(), p.Data.RoomOfState()
 	h.Trouble, h.Stalled = p.trouble(h.Free), p.Data.Stalls.Stalled(p.ID)
 	return h
@@ -199,6 +200,7 @@ func (p *Presence) hint(own roster.Hints) {
 			Bad: h.Report.Bad, Damaged: h.Report.Damaged, Free: h.Report.Free, Trouble: h.Report.Trouble,
 			NoLeader: h.Report.NoLeader, Misses: h.Report.Misses, Work: h.Report.Work, Level: roster.LevelOf(h),
 			Stalled: h.Report.Stalled && h.Seen != cluster.Dead, Secrecy: h.Report.Secrecy, Reserve: h.Report.Reserve,
+			Version:    h.Report.Version,
 			Unreadable: int64(h.Report.Unreadable),
 			Surveying:  h.Report.Surveying || h.Report == gossip.Report{}} // the first one of a start is empty
 	}

@@ -35,6 +35,7 @@ type Hints struct {
 	Misses   uint64 // number of members that others hear and it cannot reach
 	Work     gossip.Work
 	Level    uint32 // highest format level it supports; 0: not heard
+	Version  string // of its program; "": not heard
 	Secrecy  cluster.Secrecy
 
 	Surveying  bool  // its store may lack replicas that it has not missed yet

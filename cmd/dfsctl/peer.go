@@ -78,6 +78,7 @@ func infoText(w io.Writer, i admin.PeerInfo) {
 	fmt.Fprintf(w, "%s is %s, %s\n", i.Name, i.State, partOf(i.PeerStatus, i.Leader))
 	fmt.Fprintf(w, "id\t%s\n", i.ID)
 	fmt.Fprintf(w, "role\t%s\n", dash(i.Role))
+	fmt.Fprintf(w, "version\t%s\n", dash(cli.Printable(i.Version)))
 	fmt.Fprintf(w, "address\t%s\n", i.Addr)
 	if others := slices.DeleteFunc(slices.Clone(i.Addrs), func(a string) bool { return a == i.Addr }); len(others) > 0 {
 		fmt.Fprintf(w, "further addresses\t%s\n", strings.Join(others, ", "))

@@ -180,6 +180,8 @@ func linkText(p admin.PeerStatus) string {
 func absenceText(w io.Writer, p admin.PeerStatus, now time.Time) {
 	in := func(t *time.Time) time.Duration { return t.Sub(now).Abs().Round(time.Second) }
 	switch {
+	case p.AwaySince != nil && p.RepairDone:
+		fmt.Fprintf(w, "%s has been away for %s; nothing is left to copy\n", p.Name, in(p.AwaySince))
 	case p.AwaySince != nil && p.RepairAt.After(now):
 		fmt.Fprintf(w, "%s has been away for %s; its copies are made elsewhere in %s\n", p.Name, in(p.AwaySince),
 			in(p.RepairAt))

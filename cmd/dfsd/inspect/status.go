@@ -122,11 +122,13 @@ func (o *Observer) Status(context.Context) (admin.Status, error) {
 		if p.ID == o.ID.ID() {
 			s.Self.Name = p.Name
 		}
-		s.Peers = append(s.Peers, o.peerStatus(p))
+		one := o.peerStatus(p)
+		one.RepairDone = p.State == cluster.Dead && safety.Below.Extents == 0
+		s.Peers = append(s.Peers, one)
 	}
 	o.Absences.Describe(s.Peers)
 	s.Repair.DoneBytes, s.Repair.SecondsLeft = o.Repairs.Progress.Estimate()
-	s.Trash = o.trashStatus(v)
+	s.Space, s.Trash = o.spaceStatus(), o.trashStatus(v)
 	s.Rebalance = o.Balancer.Progress()
 	s.Backups = o.Keeper.BackupStatus()
 	s.Encryption = o.Encrypter.Progress()
@@ -187,7 +189,8 @@ func (o *Observer) peerStatus(p cluster.Peer) admin.PeerStatus {
 		State:         roster.StateOf(p).String(),
 		Voter:         p.Voter,
 		Role:          p.Role.String(),
-		StoredBytes:   p.Stored,
+		Version:       o.Roster.AllHints()[p.ID].Version,
+		StoredBytes:   o.storedOn(p),
 		CapacityBytes: p.Capacity,
 		LatencyNS:     int64(o.Pool.Stats(p.ID).Put),
 		Trouble:       p.Trouble,

@@ -17,15 +17,16 @@ function away(p) {
   if (p.maintenance_until) return `in maintenance until ${clock(p.maintenance_until)}`
   if (!p.away_since) return ''
   const since = seconds((Date.now() - new Date(p.away_since)) / 1000)
-  const at = new Date(p.repair_at)
-  const when = at > Date.now() ? 'in ' + seconds((at - Date.now()) / 1000) : 'now'
-  return `away for ${since}; its copies are made elsewhere ${when}`
+  if (p.repair_done) return `away for ${since}; nothing is left to copy`
+  const left = (new Date(p.repair_at) - Date.now()) / 1000
+  return `away for ${since}; its copies are ${left > 0 ? 'made elsewhere in ' + seconds(left) : 'to be made elsewhere'}`
 }
 
 const well = p => (p.state === 'alive' && !p.trouble ? 1 : 0)
 const role = (p, leader) => (gone(p) ? '' : p.id === leader ? ', leads' : p.voter ? ', votes' : '')
 
-export const machine = (p, leader) =>
+// machine is the card of a peer. More are further lines for its end.
+export const machine = (p, leader, ...more) =>
   h(
     'div',
     { class: 'card', 'data-key': p.id },
@@ -45,11 +46,12 @@ export const machine = (p, leader) =>
       p.latency_ns > 0 && !gone(p) && ` · writes in ${seconds(p.latency_ns / 1e9)}`
     ),
     p.trouble && h('div', { class: 'small bad' }, p.trouble),
-    away(p) && h('div', { class: 'small warn' }, away(p))
+    away(p) && h('div', { class: 'small warn' }, away(p)),
+    more
   )
 
 function repair(r, peers, healthy) {
-  const missing = peers.filter(gone).map(p => p.name)
+  const missing = peers.filter(p => gone(p) && !p.repair_done).map(p => p.name)
   if (!r.extents_below_target && !r.bad_replicas && !r.unreadable_bytes) {
     return h(
       'p',
@@ -58,7 +60,9 @@ function repair(r, peers, healthy) {
         ? `The copies on ${missing.join(', ')} are out of reach; no others are made yet.`
         : healthy
           ? 'Every file has all its copies.'
-          : 'No copy is known to be missing.'
+          : peers.some(p => p.repair_done)
+            ? 'The repair has ended: nothing is left to copy.'
+            : 'No copy is known to be missing.'
     )
   }
   const whole = r.done_bytes + r.bytes_below_target
@@ -88,7 +92,8 @@ function repair(r, peers, healthy) {
 }
 
 const balancing = b =>
-  b?.state === 'running' && [
+  b?.state === 'running' &&
+  b.left_bytes > 0 && [
     h(
       'p',
       null,

@@ -6,11 +6,42 @@ let chosen = ''
 let about // the answer of peer info for the chosen machine
 let token
 
+const unheard = 'not known yet'
+
+// Versions are numbers with dots, and then the time of a commit that has no tag.
+const byVersion = (a, b) => a.localeCompare(b, 'en', { numeric: true })
+const versionsOf = peers => [...new Set(peers.map(p => p.version).filter(Boolean))].sort(byVersion)
+
+const version = (p, newest) =>
+  p.version && p.version !== newest
+    ? h('div', { class: 'small warn version' }, `dfs ${p.version}, older than others`)
+    : h('div', { class: 'small faint version' }, p.version ? 'dfs ' + p.version : 'version ' + unheard)
+
+// updates says whether the peers run the same version, and what an older one holds back.
+function updates({ peers, cluster }, all) {
+  const heard = peers.every(p => p.version)
+  return h(
+    'div',
+    { class: 'lead' },
+    h(
+      'p',
+      { class: 'faint version' },
+      'Every peer shows the same drive.',
+      all.length === 1 && heard && peers.length > 1 && ` All run dfs ${all[0]}.`,
+      all.length > 1 && ` They run ${all.length} versions of dfs; the newest is ${all.at(-1)}.`
+    ),
+    cluster.format_reason &&
+      h('p', { class: 'warn' }, `The format stays at level ${cluster.format_level}: ${cluster.format_reason}.`)
+  )
+}
+
 const facts = p =>
   table(
     null,
     [
       ['address', p.addr],
+      ['version', p.version || unheard],
+      ['format level', p.format_level || '-'],
       ['zone', dash(p.zone)],
       ['state', p.state + (p.trouble ? ': ' + p.trouble : '')],
       ['role', p.leader ? 'leader' : p.voter ? 'voter' : !p.role || p.role === 'admin' ? 'learner' : p.role],
@@ -102,14 +133,15 @@ export default {
   show({ status: s, trouble }, redraw) {
     if (!s) return !trouble && h('p', { class: 'faint' }, 'One moment …')
     const p = s.peers.find(p => p.id === chosen || p.name === chosen)
+    const versions = versionsOf(s.peers)
     return [
       h('h1', null, 'Peers'),
-      h('p', { class: 'lead faint' }, 'Every peer shows the same drive.'),
+      updates(s, versions),
       p && one(p),
       h(
         'div',
         { class: 'cards' },
-        byName(s.peers).map(p => machine(p, s.cluster.leader))
+        byName(s.peers).map(p => machine(p, s.cluster.leader, version(p, versions.at(-1))))
       ),
       joining(redraw)
     ]

@@ -1,0 +1,39 @@
+package inspect
+
+import (
+	"dfs/blockstore"
+	"dfs/cluster"
+	"dfs/cluster/admin"
+	"dfs/fs/meta"
+)
+
+// spaceStatus returns the space of the drive in bytes of files, or nil while the state cannot be read.
+func (o *Observer) spaceStatus() *admin.SpaceStatus {
+	v := o.Store.Image(0)
+	defer v.Close()
+	root, err := v.Stat(meta.Root)
+	u, uerr := v.Usage()
+	t, terr := v.Trash()
+	if err != nil || uerr != nil || terr != nil {
+		return nil
+	}
+	return &admin.SpaceStatus{
+		UsedBytes: int64(u.Blocks-min(u.Blocks, t.Blocks)) * blockstore.Size,
+		FreeBytes: o.Store.SpaceWithoutTrash(o.Pool.View(), root.Layout).Writable,
+	}
+}
+
+// storedOn returns the bytes on a member. One that has been away since this daemon started has reported nothing, so the
+// maps of the files answer for it.
+func (o *Observer) storedOn(p cluster.Peer) int64 {
+	if p.Stored > 0 || p.Seen == cluster.Alive {
+		return p.Stored
+	}
+	v := o.Store.Image(0)
+	defer v.Close()
+	e, err := v.Without([]cluster.PeerID{p.ID}, nil)
+	if err != nil {
+		return 0
+	}
+	return e.Held.Bytes()
+}
