@@ -55,6 +55,8 @@ type Observer struct {
 	Started   *atomic.Bool // set when this peer serves
 
 	Snapshotter *Snapshotter
+
+	activity activity
 }
 
 // Status implements admin.Node.

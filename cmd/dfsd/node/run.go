@@ -83,6 +83,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 		return n.store.Group.FollowBusiest(ctx, next.Fit)
 	})
 	chores.Run("audit", n.Auditor.Run)
+	chores.Run("activity", n.Observer.RecordActivity)
 	chores.Run("events for all", n.sharer.Run)
 	chores.Run("absences", n.absences.Run)
 	chores.Run("suspensions", n.absences.WatchSleep)

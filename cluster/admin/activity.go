@@ -1,0 +1,50 @@
+package admin
+
+import (
+	"context"
+	"time"
+)
+
+// ActivityKeeper is implemented by nodes that remember how busy they have been.
+type ActivityKeeper interface {
+	// Activity returns the last hour, or the last day.
+	Activity(ctx context.Context, day bool) (Activity, error)
+}
+
+// Activity is the output of `dfsctl activity`: the time from From to To, in steps of equal length.
+type Activity struct {
+	Schema      int            `json:"schema"`
+	From        time.Time      `json:"from"`
+	To          time.Time      `json:"to"`
+	StepSeconds int            `json:"step_seconds"`
+	Steps       []ActivityStep `json:"steps"` // the oldest first; those in which the peer did not run are left out
+}
+
+// ActivityStep has the means for each second of one step, and the space at its end.
+type ActivityStep struct {
+	Start      time.Time `json:"start"`
+	Read       float64   `json:"read_bytes_per_second"` // by programs on this peer
+	Written    float64   `json:"written_bytes_per_second"`
+	Sent       float64   `json:"sent_bytes_per_second"` // to other peers
+	Received   float64   `json:"received_bytes_per_second"`
+	Operations float64   `json:"operations_per_second"` // requests that this peer's mount has answered
+	SpaceStatus
+}
+
+const lastDay = "day" // the text of a question for the last day
+
+func (c *control) activity(ctx context.Context, q question) (any, error) {
+	return withSchema(optional(c.node, func(k ActivityKeeper) (Activity, error) {
+		return k.Activity(ctx, q.Text == lastDay)
+	}))
+}
+
+var _ ActivityKeeper = (*Client)(nil)
+
+func (c *Client) Activity(ctx context.Context, day bool) (a Activity, err error) {
+	var q question
+	if day {
+		q.Text = lastDay
+	}
+	return a, c.ask(ctx, "activity", q, &a)
+}

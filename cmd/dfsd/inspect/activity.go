@@ -1,0 +1,128 @@
+package inspect
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/clock"
+)
+
+const (
+	sampleEvery = 5 * time.Second
+	hourStep    = 30 * time.Second
+	dayStep     = 5 * time.Minute
+)
+
+var _ admin.ActivityKeeper = (*Observer)(nil)
+
+// Activity implements admin.ActivityKeeper.
+func (o *Observer) Activity(_ context.Context, day bool) (admin.Activity, error) {
+	return o.activity.until(time.Now(), day), nil
+}
+
+// RecordActivity samples this peer's counters until ctx ends.
+func (o *Observer) RecordActivity(ctx context.Context) error {
+	for range clock.Ticks(ctx, sampleEvery) {
+		if !o.Started.Load() {
+			continue
+		}
+		if space := o.spaceStatus(); space != nil {
+			o.activity.add(time.Now(), o.counters(), *space)
+		}
+	}
+	return nil
+}
+
+// counters count bytes and requests.
+type counters struct{ read, written, sent, received, operations uint64 }
+
+func (o *Observer) counters() counters {
+	f := o.Mounted.Figures()
+	c := counters{read: f.Read, written: f.Wrote}
+	for _, k := range f.Kinds {
+		c.operations += k.Count()
+	}
+	for _, link := range o.Net.Figures() {
+		c.sent, c.received = c.sent+link.Sent, c.received+link.Received
+	}
+	return c
+}
+
+// grow adds the growth from was to now. A counter that has fallen adds nothing.
+func (c *counters) grow(was, now counters) {
+	c.read += now.read - min(was.read, now.read)
+	c.written += now.written - min(was.written, now.written)
+	c.sent += now.sent - min(was.sent, now.sent)
+	c.received += now.received - min(was.received, now.received)
+	c.operations += now.operations - min(was.operations, now.operations)
+}
+
+// activity remembers the last hour and the last day in two rings of fixed size. The zero value is empty.
+type activity struct {
+	mu      sync.Mutex
+	sampled time.Time
+	was     counters
+	hour    [time.Hour / hourStep]step
+	day     [24 * time.Hour / dayStep]step
+}
+
+// step has the sums of the samples that began in one step of a ring.
+type step struct {
+	start   time.Time
+	covered time.Duration
+	sums    counters
+	space   admin.SpaceStatus
+}
+
+// stepAt returns the place in a ring for the step that begins at start. An older step may still be there.
+func stepAt(ring []step, length time.Duration, start time.Time) *step {
+	return &ring[uint64(start.Unix()/int64(length/time.Second))%uint64(len(ring))]
+}
+
+// add takes a sample. A long time since the last one stays a gap: the machine slept, or its clock was set.
+func (a *activity) add(now time.Time, c counters, space admin.SpaceStatus) {
+	now = now.Round(0) // the monotonic clock stands still while a machine sleeps
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	began, was := a.sampled, a.was
+	a.sampled, a.was = now, c
+	passed := now.Sub(began)
+	if passed <= 0 || passed > hourStep {
+		return
+	}
+	for length, ring := range map[time.Duration][]step{hourStep: a.hour[:], dayStep: a.day[:]} {
+		start := began.Truncate(length)
+		s := stepAt(ring, length, start)
+		if !s.start.Equal(start) {
+			*s = step{start: start}
+		}
+		s.covered, s.space = s.covered+passed, space
+		s.sums.grow(was, c)
+	}
+}
+
+// until returns the hour or the day that ends with the step of now.
+func (a *activity) until(now time.Time, day bool) admin.Activity {
+	length, ring := hourStep, a.hour[:]
+	if day {
+		length, ring = dayStep, a.day[:]
+	}
+	to := now.Truncate(length).Add(length).UTC()
+	doc := admin.Activity{From: to.Add(-length * time.Duration(len(ring))), To: to,
+		StepSeconds: int(length / time.Second), Steps: []admin.ActivityStep{}}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for start := doc.From; start.Before(to); start = start.Add(length) {
+		s := stepAt(ring, length, start)
+		if !s.start.Equal(start) {
+			continue
+		}
+		mean := func(sum uint64) float64 { return float64(sum) / s.covered.Seconds() }
+		doc.Steps = append(doc.Steps, admin.ActivityStep{Start: start, Read: mean(s.sums.read),
+			Written: mean(s.sums.written), Sent: mean(s.sums.sent), Received: mean(s.sums.received),
+			Operations: mean(s.sums.operations), SpaceStatus: s.space})
+	}
+	return doc
+}
