@@ -46,6 +46,8 @@ type TrashList struct {
 	Bytes   int64        `json:"bytes"`          // of the files that only the listed entries keep
 	Entries []TrashEntry `json:"entries"`
 	More    bool         `json:"more,omitempty"` // older entries follow
+
+	KeepLeast string `json:"keep_least,omitempty"` // the shortest rule of Path and of the directories below it
 }
 
 // TrashEntry is a removed name.

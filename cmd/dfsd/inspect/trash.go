@@ -115,8 +115,9 @@ func (in *Inspector) describeDirectory(ctx context.Context, v *meta.Image, l *ad
 		return nil
 	}
 	keep, _, err := v.TrashRule(dir)
-	l.Keep = trash.KeepText(keep)
-	return err
+	least, lerr := v.LeastKeepBelow(dir)
+	l.Keep, l.KeepLeast = trash.KeepText(keep), trash.KeepText(least)
+	return errors.Join(err, lerr)
 }
 
 // RestoreTrash implements admin.Trasher.

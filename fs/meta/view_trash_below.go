@@ -1,0 +1,32 @@
+package meta
+
+// LeastKeepBelow returns the shortest time for which the trash keeps names that are removed from dir or from any
+// directory below it. It reads the rules, not the tree.
+func (v *Image) LeastKeepBelow(dir Inode) (Keep, error) {
+	least, _, err := v.TrashRule(dir)
+	if err != nil {
+		return 0, err
+	}
+	var shorter []Ino
+	keeps := map[Ino]Keep{}
+	err = scan(v.r, prefix('R'), prefix('R'), func(k, b []byte) (bool, error) {
+		if ino, keep := Ino(number(k, 2)), rule(number(b, 0)).keep(); keep < least {
+			shorter, keeps[ino] = append(shorter, ino), keep
+		}
+		return true, nil
+	})
+	for _, ruled := range shorter {
+		at := ruled
+		for depth := 0; err == nil && at != dir.Ino && at > Root && depth < depthMax; depth++ {
+			var n Inode
+			if n, _, err = getInode(v.r, at); n.Nlink == 0 { // a removed directory may still have its rule
+				break
+			}
+			at = n.Parent
+		}
+		if at == dir.Ino {
+			least = min(least, keeps[ruled])
+		}
+	}
+	return least, err
+}
