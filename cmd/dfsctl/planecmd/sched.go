@@ -107,8 +107,8 @@ func recorded(c *cobra.Command, f *control.TaskFilter, usual uint64) (svg *strin
 	return cli.Path(c.Flags(), "svg", "", "also draw a picture into this file")
 }
 
-// ran returns the selected tasks that have run, ordered by their start.
-func ran(c *cobra.Command, f control.TaskFilter) ([]control.TaskInfo, error) {
+// ran returns the selected tasks that have run, and the given running ones, ordered by their start.
+func ran(c *cobra.Command, f control.TaskFilter, running ...control.TaskInfo) ([]control.TaskInfo, error) {
 	f.Brief = true
 	text, err := c.Flags().GetString("since")
 	if err != nil {
@@ -123,6 +123,11 @@ func ran(c *cobra.Command, f control.TaskFilter) ([]control.TaskInfo, error) {
 		end := t.Submitted.Add(time.Duration(t.Turnaround * float64(time.Second)))
 		return t.Attempt == 0 || t.Execution == 0 || t.Of != "" || since > 0 && time.Since(end) > since
 	})
+	for _, t := range running { // it may have ended meanwhile
+		if !slices.ContainsFunc(ts, func(ended control.TaskInfo) bool { return ended.ID == t.ID }) {
+			ts = append(ts, t)
+		}
+	}
 	slices.SortStableFunc(ts, func(a, b control.TaskInfo) int { return cmp.Compare(began(a), began(b)) })
 	if err == nil && len(ts) == 0 {
 		why := "no task has run yet"

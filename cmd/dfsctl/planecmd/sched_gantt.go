@@ -28,6 +28,8 @@ type slot struct {
 	Name  string `json:"name"`
 	Start int64  `json:"start"` // milliseconds after the first task started
 	End   int64  `json:"end"`
+
+	Running bool `json:"running,omitempty"` // End is now
 }
 
 type ganttDoc struct {
@@ -39,7 +41,8 @@ type ganttDoc struct {
 func lanes(ts []control.TaskInfo) (all []lane) {
 	first := began(ts[0])
 	for _, t := range ts {
-		s := slot{t.ID, t.Name, began(t) - first, began(t) - first + max(1, int64(t.Execution*1000))}
+		s := slot{t.ID, t.Name, began(t) - first, began(t) - first + max(1, int64(t.Execution*1000)),
+			t.State == "running"}
 		i := slices.IndexFunc(all, func(l lane) bool {
 			return l.Peer == t.Peer && l.Tasks[len(l.Tasks)-1].End <= s.Start
 		})
@@ -67,12 +70,20 @@ tasks it draws how many ran on each peer. The drawing is as wide as the terminal
 	f := control.TaskFilter{}
 	svg := recorded(c, &f, 30)
 	whole := c.Flags().Bool("all", false, "look at all tasks that the cluster remembers")
+	live := c.Flags().Bool("running", false, "also draw the tasks that run now")
 	c.MarkFlagsMutuallyExclusive("all", "limit")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if *whole {
 			f.Limit = plane.TasksRemembered
 		}
-		ts, err := ran(c, f)
+		var ts []control.TaskInfo
+		var err error
+		if *live {
+			ts, err = runningTasks(c, f.Peer)
+		}
+		if err == nil {
+			ts, err = ran(c, f, ts...)
+		}
 		if err != nil {
 			return err
 		}
@@ -85,6 +96,14 @@ tasks it draws how many ran on each peer. The drawing is as wide as the terminal
 		return cli.Answer(c, ganttDoc{1, all}, func(w io.Writer) { writeGantt(w, all, columnsOf(c)) })
 	}
 	return c
+}
+
+// runningTasks returns the tasks that run on a peer, or with "" on all.
+func runningTasks(c *cobra.Command, peer string) ([]control.TaskInfo, error) {
+	d, err := planeAsk[control.Tasks](c, "task/list", control.TaskPage{})
+	return slices.DeleteFunc(d.Tasks, func(t control.TaskInfo) bool {
+		return t.State != "running" || peer != "" && t.Peer != peer
+	}), err
 }
 
 func span(all []lane) (end int64) {
