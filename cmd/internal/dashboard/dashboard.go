@@ -47,8 +47,10 @@ type Server struct {
 	logins   *logins
 	feeds    *feeds
 	commands chan struct{} // one token for each command that may run at once
-	sorted   int           // the most names of a directory that are sorted
-	uploads  sync.RWMutex  // each upload holds it for reading, so that Serve can wait for them
+	sorted   int           // the most names of a directory that are sorted at once
+	looked   int           // the most names at which a search looks
+	windows  windows
+	uploads  sync.RWMutex // each upload holds it for reading, so that Serve can wait for them
 	handler  http.Handler
 }
 
@@ -62,7 +64,8 @@ const (
 
 // New makes a server.
 func New(o Options) *Server {
-	s := &Server{o: o, logins: newLogins(), commands: make(chan struct{}, mostCommands), sorted: mostSorted}
+	s := &Server{o: o, logins: newLogins(), commands: make(chan struct{}, mostCommands), sorted: mostSorted,
+		looked: mostLooked}
 	s.feeds = newFeeds(s)
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /login/{key}", s.login)
@@ -74,6 +77,10 @@ func New(o Options) *Server {
 		mux.Handle("GET /live", s.requireSession(s.feeds.serve))
 		mux.Handle("GET /follow", s.requireSession(s.follow))
 		mux.Handle("GET /list/{path...}", s.requireSession(s.list))
+		mux.Handle("GET /entry/{path...}", s.requireSession(s.one))
+		mux.Handle("GET /search/{path...}", s.requireSession(s.search))
+		mux.Handle("POST /move/{path...}", s.requireSession(s.move))
+		mux.Handle("DELETE /file/{path...}", s.requireSession(s.remove))
 		mux.Handle("GET /file/{path...}", s.requireSession(s.download))
 		mux.Handle("PUT /file/{path...}", s.requireSession(s.upload))
 		mux.Handle("POST /folder/{path...}", s.requireSession(s.makeFolder))

@@ -320,7 +320,7 @@ func TestALargeDirectoryComesInPages(t *testing.T) {
 		}
 		return l
 	}
-	for _, most := range []int{mostSorted, onePage} { // the second is a directory that is too large to be sorted
+	for _, most := range []int{mostSorted, onePage} { // the second is too small for the whole directory
 		p.s.sorted = most
 		var names []string
 		for more := ""; ; {
@@ -332,7 +332,7 @@ func TestALargeDirectoryComesInPages(t *testing.T) {
 				break
 			}
 		}
-		if most == mostSorted && !slices.IsSorted(names) {
+		if !slices.IsSorted(names) {
 			t.Error("the names are not sorted")
 		}
 		slices.Sort(names)

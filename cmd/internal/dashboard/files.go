@@ -1,9 +1,6 @@
 package dashboard
 
 import (
-	"cmp"
-	"container/heap"
-	"context"
 	"crypto/rand"
 	"errors"
 	"io"
@@ -17,32 +14,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
+	"syscall"
 
 	"dfs/cluster"
 	"dfs/cluster/fault"
-	"dfs/cmd/internal/cli"
 )
-
-// onePage is how many names of a directory are sent at once.
-const onePage = 500
-
-// entry is one name of a directory. Path is written for a link, so that names that are not UTF-8 survive.
-type entry struct {
-	Name string    `json:"name"`
-	Path string    `json:"path"`
-	Kind string    `json:"kind"` // file, dir, link, other
-	Dir  bool      `json:"dir"`  // also of a link to one
-	Size int64     `json:"size"`
-	Time time.Time `json:"time"`
-}
-
-type listing struct {
-	Full    string  `json:"full"` // for the command line
-	Entries []entry `json:"entries"`
-	Total   int     `json:"total"`          // names that match; 0: too many to count
-	More    string  `json:"more,omitempty"` // what to ask for the next ones
-}
 
 // drive opens the mounted drive. No name leads out of it, also not by way of links.
 func (s *Server) drive() (root *os.Root, point string, err error) {
@@ -97,7 +73,7 @@ func refuse(w http.ResponseWriter, err error) {
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, fault.NotExist):
 		code = http.StatusNotFound
-	case errors.Is(err, fs.ErrPermission):
+	case errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.EROFS):
 		code = http.StatusForbidden
 	case errors.Is(err, fs.ErrExist):
 		code = http.StatusConflict
@@ -105,140 +81,12 @@ func refuse(w http.ResponseWriter, err error) {
 	text := err.Error()
 	if at, ok := errors.AsType[*fs.PathError](err); ok {
 		text = at.Err.Error()
+	} else if at, ok := errors.AsType[*os.LinkError](err); ok {
+		text = at.Err.Error()
+	} else if _, ok := errors.AsType[refusal](err); ok {
+		code = http.StatusBadRequest
 	}
 	http.Error(w, text, code)
-}
-
-// list sends one page of the names in a directory, and never has more than one page in memory. It sorts the names,
-// except in a very large directory, which it would have to read to its end for each page.
-func (s *Server) list(w http.ResponseWriter, r *http.Request) {
-	root, point, err := s.drive()
-	if err != nil {
-		refuse(w, err)
-		return
-	}
-	defer root.Close()
-	dir := inside(r)
-	here, err := root.OpenRoot(dir)
-	if err != nil {
-		refuse(w, err)
-		return
-	}
-	defer here.Close()
-	l := listing{Full: filepath.Join(point, filepath.FromSlash(dir)), Entries: []entry{}}
-	names, err := s.names(r, here, &l)
-	if err != nil {
-		refuse(w, err)
-		return
-	}
-	for _, name := range names {
-		e := entry{Name: cli.Printable(name), Path: escaped(path.Join(dir, name)), Kind: "other"}
-		if info, err := here.Lstat(name); err == nil {
-			e.Size, e.Time = info.Size(), info.ModTime()
-			switch {
-			case info.IsDir():
-				e.Kind, e.Dir = "dir", true
-			case info.Mode().IsRegular():
-				e.Kind = "file"
-			case info.Mode()&fs.ModeSymlink != 0:
-				e.Kind = "link"
-				to, err := root.Stat(path.Join(dir, name))
-				e.Dir = err == nil && to.IsDir()
-			}
-		} else if errors.Is(err, fs.ErrNotExist) {
-			continue // deleted meanwhile
-		}
-		l.Entries = append(l.Entries, e)
-	}
-	write(w, l)
-}
-
-// names returns the page of names that r asks for, and writes into l how to go on.
-func (s *Server) names(r *http.Request, here *os.Root, l *listing) (names []string, err error) {
-	d, err := here.Open(".")
-	if err != nil {
-		return nil, err
-	}
-	defer d.Close()
-	q := r.URL.Query()
-	find := strings.ToLower(q.Get("find"))
-	matches := func(name string) bool { return strings.Contains(strings.ToLower(name), find) }
-	from, err := strconv.ParseInt(cmp.Or(q.Get("from"), "0"), 10, 64)
-	if err != nil {
-		return nil, fault.Because("list", fault.Invalid, err)
-	}
-	if from == 0 {
-		sorted, total, whole, err := firstNames(r.Context(), d, q.Get("after"), matches, s.sorted)
-		if err != nil {
-			return nil, err
-		}
-		if whole {
-			if l.Total = total; total > len(sorted) {
-				l.More = "after=" + url.QueryEscape(sorted[len(sorted)-1])
-			}
-			return sorted, nil
-		}
-	}
-	looked := 0
-	err = readNames(d, from, func(name string, next int64) bool {
-		if matches(name) {
-			names = append(names, name)
-		}
-		if looked++; len(names) == onePage || looked == mostLooked || r.Context().Err() != nil {
-			l.More = "from=" + strconv.FormatInt(next, 10)
-			return false
-		}
-		return true
-	})
-	return names, err
-}
-
-const (
-	mostSorted = 20_000  // names in a directory that is shown in the order of its names
-	mostLooked = 200_000 // names that one request looks at in a larger one
-)
-
-// firstNames returns one page of the matching names that sort after the name "after", and the total number of such
-// names. If the directory has more than most names, firstNames stops early and returns whole as false. It does so only
-// on systems where readNames can resume (canGoOn).
-func firstNames(ctx context.Context, d *os.File, after string, matches func(string) bool, most int) (
-	names []string, total int, whole bool, err error) {
-	kept, looked := &largestFirst{}, 0
-	err = readNames(d, 0, func(name string, _ int64) bool {
-		if looked++; canGoOn && looked > most || ctx.Err() != nil {
-			return false
-		}
-		if name <= after || !matches(name) {
-			return true
-		}
-		total++
-		if kept.Len() < onePage {
-			heap.Push(kept, name)
-		} else if name < (*kept)[0] {
-			(*kept)[0] = name
-			heap.Fix(kept, 0)
-		}
-		return true
-	})
-	if err == nil {
-		err = ctx.Err()
-	}
-	slices.Sort(*kept)
-	return *kept, total, !canGoOn || looked <= most, err
-}
-
-// largestFirst is a heap with the last name on top.
-type largestFirst []string
-
-func (l largestFirst) Len() int           { return len(l) }
-func (l largestFirst) Less(i, j int) bool { return l[i] > l[j] }
-func (l largestFirst) Swap(i, j int)      { l[i], l[j] = l[j], l[i] }
-func (l *largestFirst) Push(x any)        { *l = append(*l, x.(string)) }
-func (l *largestFirst) Pop() any {
-	old := *l
-	x := old[len(old)-1]
-	*l = old[:len(old)-1]
-	return x
 }
 
 // escaped writes a path for a link, element by element.

@@ -20,10 +20,12 @@ import (
 // shown lists the documents that a view can watch, with the command that prints each.
 var shown = map[string][]string{
 	"status":   {"status"},
+	"hour":     {"activity"},
+	"day":      {"activity", "--day"},
 	"tasks":    {"task", "list", "--limit", "1000"},
 	"history":  {"task", "history", "--limit", "200"},
 	"queue":    {"sched", "queue"},
-	"gantt":    {"sched", "gantt", "--limit", "200"},
+	"gantt":    {"sched", "gantt", "--limit", "200", "--running"},
 	"keys":     {"kv", "list", "--limit", "200"},
 	"queues":   {"queue", "list"},
 	"sems":     {"sem", "list"},

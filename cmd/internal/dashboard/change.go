@@ -1,0 +1,79 @@
+package dashboard
+
+import (
+	"errors"
+	"io/fs"
+	"net/http"
+	"os"
+	"strings"
+	"syscall"
+)
+
+// refusal is a request that cannot be right. Its text is for the user.
+type refusal string
+
+func (r refusal) Error() string { return string(r) }
+
+// change answers a request that changes the name in its path.
+func (s *Server) change(w http.ResponseWriter, r *http.Request, fn func(root *os.Root, name string) error) {
+	root, _, err := s.drive()
+	if err != nil {
+		refuse(w, err)
+		return
+	}
+	defer root.Close()
+	if name := inside(r); name == "." {
+		err = refusal("that is the whole drive")
+	} else {
+		err = fn(root, name)
+	}
+	if err != nil {
+		refuse(w, err)
+		return
+	}
+	w.WriteHeader(http.StatusNoContent)
+}
+
+// move gives a name the path ?to. Only with ?replace does it take the place of a file, and never that of a directory.
+func (s *Server) move(w http.ResponseWriter, r *http.Request) {
+	q := r.URL.Query()
+	s.change(w, r, func(root *os.Root, from string) error {
+		to := relative(q.Get("to"))
+		switch {
+		case to == ".":
+			return refusal("the new name is missing")
+		case strings.HasPrefix(to, from+"/"):
+			return refusal("a folder cannot be moved into itself")
+		case to == from:
+			return nil
+		}
+		err := renameAnew(root, from, to)
+		if errors.Is(err, fs.ErrExist) {
+			if isDir(root, from) || isDir(root, to) {
+				return refusal("the name is taken, and folders are neither replaced nor merged")
+			}
+			if q.Has("replace") {
+				err = root.Rename(from, to)
+			}
+		}
+		if errors.Is(err, syscall.EXDEV) {
+			return refusal("it would enter or leave a quota or a snapshot, so it must be copied: use mv")
+		}
+		return err
+	})
+}
+
+func isDir(root *os.Root, name string) bool {
+	info, err := root.Lstat(name)
+	return err == nil && info.IsDir()
+}
+
+// remove deletes a name. Only with ?all does it delete a directory that is not empty. It follows no links.
+func (s *Server) remove(w http.ResponseWriter, r *http.Request) {
+	s.change(w, r, func(root *os.Root, name string) error {
+		if _, err := root.Lstat(name); err != nil || !r.URL.Query().Has("all") {
+			return root.Remove(name) // unlike RemoveAll, it reports a missing name
+		}
+		return root.RemoveAll(name)
+	})
+}

@@ -1,0 +1,137 @@
+package dashboard
+
+import (
+	"context"
+	"encoding/binary"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+)
+
+// rank is a name in a form that sorts as people expect: folders first, capitals like small letters, and numbers by
+// their value. The name itself follows the last zero byte, so that different names have different ranks.
+type rank string
+
+func rankOf(name string, dir bool) rank {
+	b := append(make([]byte, 0, 2*len(name)+16), 'f')
+	if dir {
+		b[0] = 'd'
+	}
+	digit := func(c byte) bool { return '0' <= c && c <= '9' }
+	for rest := strings.ToLower(name); rest != ""; {
+		n := 0
+		for n < len(rest) && digit(rest[n]) {
+			n++
+		}
+		if n == 0 {
+			b, rest = append(b, rest[0]), rest[1:]
+			continue
+		}
+		number := strings.TrimLeft(rest[:n], "0") // of two numbers, the longer one is the larger one
+		b, rest = append(binary.BigEndian.AppendUint16(append(b, '0'), uint16(len(number))), number...), rest[n:]
+	}
+	return rank(append(append(b, 0), name...))
+}
+
+func (r rank) name() string { return string(r[strings.LastIndexByte(string(r), 0)+1:]) }
+
+// mostSorted is how many names of a directory are sorted at once. Memory does not grow beyond twice as many.
+const mostSorted = 20_000
+
+// window is a run of the sorted names in a directory that match a text.
+type window struct {
+	dir   os.FileInfo // before it was read
+	find  string
+	after rank
+	ranks []rank // the first ones behind after
+	more  bool   // others follow
+	total int    // all names that match
+	large bool   // the directory has more names than a window
+	ends  time.Time
+}
+
+// readWindow reads a whole directory, and keeps the first names that match find and rank behind after.
+func readWindow(ctx context.Context, here *os.Root, find string, after rank, most int) (*window, error) {
+	w, matches, looked := &window{find: find, after: after}, matcher(find), 0
+	cut := func() {
+		if slices.Sort(w.ranks); len(w.ranks) > most {
+			w.ranks, w.more = w.ranks[:most], true
+		}
+	}
+	err := readNames(here, func(name string, dir bool) bool {
+		if looked++; matches(name) {
+			w.total++
+			if r := rankOf(name, dir); r > after && (!w.more || r < w.ranks[most-1]) {
+				if w.ranks = append(w.ranks, r); len(w.ranks) == 2*most {
+					cut()
+				}
+			}
+		}
+		return ctx.Err() == nil
+	})
+	if err == nil {
+		err = ctx.Err()
+	}
+	cut()
+	w.large = looked > most
+	return w, err
+}
+
+// page returns the first names behind after, and whether more follow. ok says that the window has them.
+func (w *window) page(after rank) (ranks []rank, more, ok bool) {
+	at, found := slices.BinarySearch(w.ranks, after)
+	if found {
+		at++
+	}
+	end := min(at+onePage, len(w.ranks))
+	return w.ranks[at:end], w.more || end < len(w.ranks), after >= w.after && (at < end || !w.more)
+}
+
+const (
+	mostWindows = 4
+	windowLasts = time.Minute // at least; a change within the clock tick of the one before it may go unnoticed
+)
+
+// windows keeps the newest windows of large directories, so that these are not read anew for each page.
+type windows struct {
+	mu   sync.Mutex
+	kept []*window
+}
+
+// at returns a window that has the page behind after.
+func (ws *windows) at(ctx context.Context, here *os.Root, find string, after rank, most int) (*window, error) {
+	dir, err := here.Stat(".")
+	if err != nil {
+		return nil, err
+	}
+	if w := ws.find(dir, find, after); w != nil {
+		return w, nil
+	}
+	began := time.Now()
+	w, err := readWindow(ctx, here, find, after, most)
+	if err == nil && w.large {
+		w.dir, w.ends = dir, time.Now().Add(max(windowLasts, 20*time.Since(began)))
+		ws.mu.Lock()
+		defer ws.mu.Unlock()
+		if ws.kept = append(ws.kept, w); len(ws.kept) > mostWindows {
+			ws.kept = slices.Delete(ws.kept, 0, 1)
+		}
+	}
+	return w, err
+}
+
+func (ws *windows) find(dir os.FileInfo, find string, after rank) *window {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	ws.kept = slices.DeleteFunc(ws.kept, func(w *window) bool {
+		return time.Now().After(w.ends) || os.SameFile(w.dir, dir) && changeOf(w.dir) != changeOf(dir)
+	})
+	for _, w := range ws.kept {
+		if _, _, ok := w.page(after); ok && w.find == find && os.SameFile(w.dir, dir) {
+			return w
+		}
+	}
+	return nil
+}

@@ -1,0 +1,110 @@
+package dashboard
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"net/http"
+	"os"
+	"path"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Limits of one search. It also ends when it has found one page of names.
+const (
+	mostLooked   = 500_000  // names
+	mostPending  = 16 << 20 // bytes in the paths of directories that wait
+	searchWithin = 10 * time.Second
+)
+
+// matcher returns a function that reports whether a name has all words of a text in it, whatever their case. A word may
+// also be a pattern for the whole name, such as *.jpg.
+func matcher(text string) func(name string) bool {
+	words := strings.Fields(strings.ToLower(text))
+	return func(name string) bool {
+		return !slices.ContainsFunc(words, func(word string) bool {
+			name = strings.ToLower(name)
+			fits, _ := path.Match(word, name) // a bad pattern is a plain word
+			return !fits && !strings.Contains(name, word)
+		})
+	}
+}
+
+// search sends the names in a directory and below it that match a text. It follows no links.
+func (s *Server) search(w http.ResponseWriter, r *http.Request) {
+	ctx, cancel := context.WithTimeout(r.Context(), searchWithin)
+	defer cancel()
+	dir := inside(r)
+	s.inDirectory(w, dir, func(root, _ *os.Root, l *listing) error {
+		f := finder{root: root, matches: matcher(r.URL.Query().Get("find")), left: s.looked, l: l}
+		return f.walk(ctx, dir)
+	})
+}
+
+// finder is one search. It looks at the nearest directories first.
+type finder struct {
+	root    *os.Root
+	matches func(name string) bool
+	l       *listing
+	left    int      // names at which it may still look
+	pending []string // directories
+	bytes   int      // in pending
+}
+
+func (f *finder) walk(ctx context.Context, top string) error {
+	if err := f.read(ctx, top); err != nil {
+		return err
+	}
+	for len(f.pending) > 0 && !f.stops(ctx) {
+		dir := f.pending[0]
+		f.pending, f.bytes = f.pending[1:], f.bytes-len(dir)
+		if err := f.read(ctx, dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			f.l.Unread++
+		}
+	}
+	f.l.Total = len(f.l.Entries)
+	return nil
+}
+
+// stops is called where there is more to look at, and reports whether a limit forbids that.
+func (f *finder) stops(ctx context.Context) bool {
+	f.l.Stopped = f.l.Stopped || f.left <= 0 || f.bytes > mostPending || ctx.Err() != nil
+	return f.l.Stopped
+}
+
+// read adds the matches in one directory, and notes its subdirectories.
+func (f *finder) read(ctx context.Context, dir string) error {
+	here, err := f.root.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	defer here.Close()
+	var found []rank
+	waited := len(f.pending)
+	err = readNames(here, func(name string, isDir bool) bool {
+		if f.stops(ctx) {
+			return false
+		}
+		if f.left--; isDir {
+			below := path.Join(dir, name)
+			f.pending, f.bytes = append(f.pending, below), f.bytes+len(below)
+		}
+		if f.matches(name) {
+			if f.l.Stopped = len(f.l.Entries)+len(found) == onePage; !f.l.Stopped {
+				found = append(found, rankOf(name, isDir))
+			}
+		}
+		return true
+	})
+	slices.SortFunc(f.pending[waited:], func(a, b string) int { return cmp.Compare(rankOf(a, true), rankOf(b, true)) })
+	slices.Sort(found)
+	for _, r := range found {
+		if e, ok := describe(f.root, here, path.Join(dir, r.name())); ok {
+			f.l.Entries = append(f.l.Entries, e)
+		}
+	}
+	return err
+}
