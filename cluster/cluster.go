@@ -103,6 +103,7 @@ type Member struct {
 	Joined   uint64            // log index of admission; members are ordered by it
 	Others   []string          // further addresses like Addr, the most promising first
 	Role     Role              // Admin unless its token or an op says otherwise
+	NoStore  bool              // it runs with --no-store: it is to hold no replicas, and may come and go
 }
 
 // Addrs returns the addresses of the member, the most promising first.
@@ -114,9 +115,15 @@ func (m *Member) Addrs() []string {
 }
 
 // Counts reports whether the replicas on m count towards the requested number of copies. It is false for a lost, dead
-// or draining member, so repair copies the extents of such a member to other peers. The size of the cluster, which
-// limits the number of copies, also includes only members that count.
-func (m *Member) Counts() bool { return m.State != Lost && m.State != Dead && m.State != Draining }
+// or draining member and for one that stores nothing, so repair copies the extents of such a member to other peers. The
+// size of the cluster, which limits the number of copies, also includes only members that count.
+func (m *Member) Counts() bool { return m.Awaited() && m.State != Dead }
+
+// Awaited reports whether m counts, or is dead and will count when it is back.
+func (m *Member) Awaited() bool { return !m.NoStore && m.State != Lost && m.State != Draining }
+
+// Drains reports whether m stays a member, and loses its replicas once others have enough.
+func (m *Member) Drains() bool { return m.State == Draining || m.NoStore && m.State != Lost }
 
 // Peer is a member as one peer sees it now: the facts and the latest hints.
 type Peer struct {
@@ -143,6 +150,10 @@ type Peer struct {
 func (p *Peer) Available() bool {
 	return p.Seen == Alive && !p.Stalled && (p.State == Alive || p.State == Draining)
 }
+
+// Optional reports whether the cluster is complete without p, because p neither stores nor votes. Replicas that it
+// still has do not count, so data that depends on them is below its layout.
+func (p *Peer) Optional() bool { return p.NoStore && !p.Voter }
 
 // View is one peer's view of all members at one moment. It is immutable and may be shared.
 type View struct {

@@ -35,7 +35,7 @@ func filter(peer *cluster.Peer, blocks uint32, maxErrors float64, avoid []cluste
 		return FilterDead
 	case peer.Errors > maxErrors:
 		return FilterErrors
-	case peer.Capacity <= 0:
+	case peer.NoStore, peer.Capacity <= 0:
 		return FilterNone
 	case peer.Stored+peer.InFlight+int64(blocks)*blockstore.Size+peer.Reserve > peer.Capacity:
 		return FilterFull

@@ -27,7 +27,7 @@ func NewJudge(members []cluster.Member) *Judge {
 	hosts, zones, awaited := map[string]int{}, map[string]int{}, map[string]bool{}
 	for i := range members {
 		m := &members[i]
-		if m.Counts() || m.State == cluster.Dead {
+		if m.Awaited() {
 			j.awaited, awaited[m.Zone] = append(j.awaited, m), true
 		}
 		if !m.Counts() {

@@ -358,7 +358,7 @@ func (p *Pool) putAll(ctx context.Context, v cluster.View, drafts []*draft, with
 func isOnlyChoice(v cluster.View, peer cluster.PeerID, ds []*draft) bool {
 	return slices.ContainsFunc(ds, func(d *draft) bool {
 		return len(d.have) == 0 && !slices.ContainsFunc(v.Peers, func(q cluster.Peer) bool {
-			return q.ID != peer && q.Available() && !slices.Contains(d.failed, q.ID)
+			return q.ID != peer && q.Counts() && q.Available() && !slices.Contains(d.failed, q.ID)
 		})
 	})
 }

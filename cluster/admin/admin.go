@@ -61,7 +61,7 @@ type Node interface {
 
 // Health of a cluster, as seen by one peer.
 const (
-	Healthy     = "healthy"     // every member is alive, voters are at their target, no extent lacks copies
+	Healthy     = "healthy"     // every storing member is alive, voters are at their target, no extent lacks copies
 	Degraded    = "degraded"    // the drive works, but it is less safe than requested, or some data is unreadable
 	Unavailable = "unavailable" // no quorum, or no mount
 )
@@ -143,8 +143,9 @@ type PeerStatus struct {
 	Zone          string `json:"zone"`
 	State         string `json:"state"`
 	Voter         bool   `json:"voter"`
-	Role          string `json:"role"`    // admin, user or reader
-	Version       string `json:"version"` // of its dfsd; "": not heard since this peer started
+	Role          string `json:"role"`     // admin, user or reader
+	Version       string `json:"version"`  // of its dfsd; "": not heard since this peer started
+	NoStore       bool   `json:"no_store"` // it runs with --no-store
 	StoredBytes   int64  `json:"stored_bytes"`
 	CapacityBytes int64  `json:"capacity_bytes"`
 	LatencyNS     int64  `json:"latency_ns"`   // of an acknowledged block write, including the disk; 0: unknown
@@ -158,7 +159,7 @@ type PeerStatus struct {
 
 	AwaySince        *time.Time `json:"away_since,omitempty"`
 	RepairAt         *time.Time `json:"repair_at,omitempty"`   // when its data is copied to others, if it stays away
-	RepairDone       bool       `json:"repair_done,omitempty"` // its copies no longer count, and nothing is left to copy
+	RepairDone       bool       `json:"repair_done,omitempty"` // its copies no longer count, and none is missing
 	MaintenanceUntil *time.Time `json:"maintenance_until,omitempty"`
 }
 
@@ -166,6 +167,17 @@ type PeerStatus struct {
 type SpaceStatus struct {
 	UsedBytes int64 `json:"used_bytes"` // by files and snapshots
 	FreeBytes int64 `json:"free_bytes"` // can be written now with the layout of the top directory, as in df
+}
+
+// Optional reports whether the cluster is complete without p: see cluster.Peer.Optional.
+func (p PeerStatus) Optional() bool { return p.NoStore && !p.Voter }
+
+// StateText returns the state for people. An optional peer is not dead, but away.
+func (p PeerStatus) StateText() string {
+	if p.Optional() && p.State == "dead" {
+		return "away"
+	}
+	return p.State
 }
 
 // RepairStatus describes extents that are not where their layouts want them.

@@ -41,7 +41,7 @@ type Options struct {
 
 	// Serves reports whether this peer has caught up with its cluster since it started.
 	Serves func() bool
-	// Alone reports whether the cluster has no other member.
+	// Alone reports whether the cluster has no other member that is expected to be there.
 	Alone func() bool
 	// Drain writes the changes that the state has only in memory to its files, without a sync.
 	Drain func() error

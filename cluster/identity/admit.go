@@ -244,6 +244,8 @@ func host(a net.Addr) string {
 type refusal struct {
 	why  fault.Kind
 	text string
+
+	olderCluster bool // see RefuseNoStore
 }
 
 func (r *refusal) Error() string { return "join: " + r.text }

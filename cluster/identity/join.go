@@ -43,6 +43,9 @@ func Join(
 ) (*Identity, JoinReply, error) {
 	i, reply, err := join(ctx, t, key, req, o)
 	switch {
+	case req.NoStore && tooOldForNoStore(err):
+		err = fault.Advise(olderCluster(err),
+			"install the newest dfs on every peer of the cluster, or join without --no-store")
 	case errors.Is(err, fault.Busy):
 		err = fault.Advise(err, "wait, then try again")
 	case errors.Is(err, fault.Unsupported):
@@ -241,6 +244,9 @@ func readReply(c *tls.Conn) (reply JoinReply, err error) {
 		var e *fault.Error
 		if errors.As(f.Err, &e) && e.Op == opLater {
 			return reply, errLater
+		}
+		if e != nil && e.Op == opNoStore {
+			return reply, &refusal{why: fault.Unsupported, text: e.Detail, olderCluster: true}
 		}
 		if e != nil && e.Op == opOlder {
 			return reply, &refusal{why: fault.Unsupported, text: e.Detail}

@@ -32,6 +32,7 @@ type JoinRequest struct {
 	Zone      string
 	Host      string
 	Capacity  int64
+	NoStore   bool // since level.Safety; earlier versions refuse a request that has it
 
 	// Level is the highest format level that the joiner supports, see package level. It is sent as the ID of the
 	// request's frame, which has no other use here, because the first release refuses a request with an additional
@@ -60,6 +61,9 @@ func (r *JoinRequest) fields(f *wire.Fields) {
 	wire.String(f, &r.Host, nameMax)
 	if wire.Ints(f, &r.Capacity); r.Capacity < 0 {
 		f.Fail(fault.New("join request", fault.Invalid, "capacity %d", r.Capacity))
+	}
+	if f.More(r.NoStore) {
+		wire.Bools(f, &r.NoStore)
 	}
 }
 

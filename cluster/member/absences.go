@@ -111,7 +111,11 @@ func (a *Absences) propose(ctx context.Context, facts []state.Fact) {
 			return
 		}
 		if m, ok := f.(state.SetMember); ok {
-			who, _ := a.Roster.Member(m.ID)
+			members := a.Roster.View()
+			who := members.Find(m.ID)
+			if who == nil || who.Optional() {
+				continue
+			}
 			a.Log.Warn("a member has been away for long: its copies are made elsewhere", "peer", m.ID.Short(),
 				"name", who.Name)
 			a.Events.Add("peer away", who.Name+" has been away for long: its copies are made elsewhere")
@@ -186,7 +190,9 @@ func (a *Absences) Describe(peers []admin.PeerStatus) {
 			if m, _ := a.Roster.Member(id); m.State == cluster.Dead && due.After(time.Now()) {
 				due = time.Now().UTC() // maintenance was announced too late, or the leader's grace time is shorter
 			}
-			peers[i].AwaySince, peers[i].RepairAt = &since, &due
+			if peers[i].AwaySince = &since; !peers[i].NoStore {
+				peers[i].RepairAt = &due
+			}
 		}
 		if k.Until > time.Now().UnixNano() {
 			until := time.Unix(0, k.Until).UTC()

@@ -1,6 +1,7 @@
 package member
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -9,6 +10,7 @@ import (
 	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/cluster/identity"
+	"dfs/cluster/level"
 	"dfs/cluster/roster"
 	"dfs/cluster/state"
 	"dfs/cluster/statelog"
@@ -78,8 +80,11 @@ func (a *Admissions) TokenKey(id identity.TokenID) (key []byte, expiry time.Time
 func (a *Admissions) Admit(ctx context.Context, req identity.JoinRequest) (reply identity.JoinReply, err error) {
 	f := state.Admit{Token: state.TokenID(req.TokenID), Member: cluster.Member{
 		ID: req.ID(), Key: req.PublicKey, Name: req.Name, Addr: req.Addr, Zone: req.Zone, Host: req.Host,
-		Capacity: req.Capacity,
+		Capacity: req.Capacity, NoStore: req.NoStore,
 	}}
+	if req.NoStore && a.State.Machine.Level() < level.Safety {
+		return reply, identity.RefuseNoStore(cmp.Or(a.Levels.HeldBack(), "a peer runs an older dfs"))
+	}
 	raw, err := a.State.ProposeKeys(ctx, func(v state.View) (state.Fact, error) { return admit(a.ID, v, f) })
 	if errors.Is(err, statelog.ErrFetching) {
 		err = fault.Because("join", fault.CutOff, err)

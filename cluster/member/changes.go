@@ -29,7 +29,7 @@ func (c *memberWatch) look(members []cluster.Peer, away map[cluster.PeerID]state
 	for _, p := range members {
 		was, known := c.seen[p.ID]
 		is := memberState{name: p.Name, away: away[p.ID].Since != 0}
-		is.dead = is.away && (was.dead || p.State == cluster.Dead)
+		is.dead = is.away && !p.NoStore && (was.dead || p.State == cluster.Dead)
 		now[p.ID] = is
 		switch {
 		case c.seen == nil || known && was.away == is.away:

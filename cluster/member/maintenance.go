@@ -61,7 +61,10 @@ func (c *Maintenance) DrainPeer(ctx context.Context, ask admin.Drain) (admin.Dra
 	}
 	members := c.Members.Roster.View()
 	switch {
-	case ask.Look, p.State == next:
+	case ask.Undo && p.NoStore && p.State != cluster.Draining:
+		return ask, fault.Advise(fault.New("peer undrain", fault.Refused, "%s runs with --no-store", p.Name),
+			"start it with --no-store=false")
+	case ask.Look, p.State == next, !ask.Undo && p.Drains():
 	case ask.Undo && p.State != cluster.Draining:
 		return ask, fault.New("peer undrain", fault.Invalid, "%s is not being drained", p.Name)
 	case !ask.Undo && p.State != cluster.Alive:
@@ -79,6 +82,9 @@ func (c *Maintenance) DrainPeer(ctx context.Context, ask admin.Drain) (admin.Dra
 		p.State = next
 	}
 	all, _, err := c.Holdings.Without(p.ID)
+	if p.Drains() {
+		p.State = cluster.Draining
+	}
 	ask.State = p.State.String()
 	ask.HeldExtents, ask.HeldBytes = all.Held.Extents, int64(all.Held.Blocks)*blockstore.Size
 	if ask.CopyBytes = int64(all.Less.Blocks) * blockstore.Size; p.State == cluster.Draining && ask.CopyBytes > 0 {

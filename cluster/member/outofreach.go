@@ -93,8 +93,11 @@ func quorate(v cluster.View) bool {
 // OutOfReach explains to people why a peer with this view has no majority of voters.
 func OutOfReach(v cluster.View) string {
 	var missing []string
-	all := 0
+	all, storing := 0, 0
 	for _, p := range v.Peers {
+		if !p.NoStore {
+			storing++
+		}
 		if p.Voter {
 			all++
 		}
@@ -112,7 +115,7 @@ func OutOfReach(v cluster.View) string {
 	case all == 1:
 		text := missing[0] + " has the only vote and does not answer: until it is back this peer can neither " +
 			"change nor show anything"
-		if len(v.Peers) == 2 {
+		if storing == 2 {
 			text += "; a third peer would remove this limit"
 		}
 		return text

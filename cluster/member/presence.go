@@ -96,7 +96,7 @@ func (p *Presence) publish() {
 		Surveying:  own.Surveying,
 		Unreadable: uint64(own.Unreadable),
 	}
-	if own.Trouble == "" {
+	if self, _ := p.Roster.Member(p.ID); own.Trouble == "" && !self.NoStore {
 		p.tellFull(own.Capacity-own.Reserve-own.Stored, own.Capacity)
 	}
 	report.SetAddrs(p.Location.Addrs())

@@ -20,6 +20,10 @@ type outage struct {
 
 // look records the present state. It returns true once, when people should be told.
 func (a *outage) look(v cluster.View, now time.Time, after time.Duration) (tell bool) {
+	if self := v.Find(v.Self); self != nil && self.Optional() { // more likely, this machine is the one that is away
+		*a = outage{}
+		return false
+	}
 	voters, dead := 0, 0
 	for _, p := range v.Peers {
 		if p.Voter {

@@ -299,7 +299,7 @@ func startEpoch(m *state.Machine, self cluster.PeerID, from uint64, step func() 
 		}
 	}
 	for _, one := range members {
-		if one.ID != self && (one.Counts() || one.State == cluster.Draining) {
+		if one.ID != self && one.State != cluster.Lost && one.State != cluster.Dead {
 			facts = append(facts, state.SetMember{ID: one.ID, Mask: state.SetState, State: cluster.Dead})
 		}
 	}

@@ -8,10 +8,10 @@ import (
 )
 
 // Others returns the other members whose replicas count, and those that can be read now. A member that is being emptied
-// can be read.
+// can be read. Members that store nothing are in neither list.
 func Others(v *cluster.View, id cluster.PeerID) (stay, there []cluster.PeerID) {
 	for _, p := range v.Peers {
-		if p.ID == id {
+		if p.ID == id || p.NoStore {
 			continue
 		}
 		if p.Counts() {
@@ -22,6 +22,16 @@ func Others(v *cluster.View, id cluster.PeerID) (stay, there []cluster.PeerID) {
 		}
 	}
 	return stay, there
+}
+
+// Storing returns the members that do not run with --no-store.
+func (r *Roster) Storing() (ids []cluster.PeerID) {
+	for _, p := range r.View().Peers {
+		if !p.NoStore {
+			ids = append(ids, p.ID)
+		}
+	}
+	return ids
 }
 
 // A network may be broken between two peers only, or in one direction between them, while both hear a third. Then the

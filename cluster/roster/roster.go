@@ -256,6 +256,9 @@ func (r *Roster) View() cluster.View {
 			p.Seen = cluster.Suspect
 		}
 		p.Reserve = max(h.Reserve, p.Capacity/100)
+		if m.NoStore {
+			p.Capacity, p.Reserve = 0, 0
+		}
 		peers = append(peers, p)
 	}
 	return cluster.NewView(r.Self, r.index, peers)
@@ -266,8 +269,10 @@ func (r *Roster) View() cluster.View {
 func (r *Roster) Replicas() (bad, damaged uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for id := range r.members {
-		bad, damaged = bad+r.hints[id].Bad, damaged+r.hints[id].Damaged
+	for id, m := range r.members {
+		if h := r.hints[id]; !m.NoStore || h.Seen != cluster.Dead {
+			bad, damaged = bad+h.Bad, damaged+h.Damaged
+		}
 	}
 	return bad, damaged
 }

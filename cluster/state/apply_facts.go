@@ -235,6 +235,9 @@ func (a *factApplier) setMember(f SetMember) ([]byte, error) {
 	if f.Mask&SetCapacity != 0 {
 		m.Capacity = max(f.Capacity, 0)
 	}
+	if f.Mask&SetNoStore != 0 {
+		m.NoStore = f.NoStore
+	}
 	if f.Mask&SetState != 0 {
 		if f.State == cluster.Suspect || f.State > cluster.Lost {
 			return nil, invalid("%v is no fact about a member", f.State)

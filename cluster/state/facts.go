@@ -57,6 +57,7 @@ const (
 	SetHost
 	SetCapacity
 	SetState
+	SetNoStore
 )
 
 // SetMember changes facts of a member. The result is the current member. It returns fault.NotExist if there is none.
@@ -70,6 +71,7 @@ type SetMember struct {
 	Capacity int64
 	State    cluster.State // Alive, Draining, Maintenance, Dead or Lost
 	Others   []string      // replaces the further addresses together with Addr
+	NoStore  bool
 }
 
 // Dead reports whether t is used up or has expired. now is in UTC nanoseconds.
@@ -225,8 +227,11 @@ func (s *SetMember) fields(f *wire.Fields) {
 	wire.String(f, &s.Host, textMax)
 	wire.Ints(f, &s.Capacity)
 	wire.Byte(f, &s.State)
-	if f.More(len(s.Others) > 0) { // since level.Addresses
+	if f.More(len(s.Others) > 0 || s.NoStore) { // since level.Addresses
 		othersFields(f, &s.Others)
+	}
+	if f.More(s.NoStore) { // since level.Safety
+		wire.Bools(f, &s.NoStore)
 	}
 }
 
@@ -255,11 +260,14 @@ func memberFields(f *wire.Fields, m *cluster.Member) {
 	wire.Ints(f, &m.Capacity)
 	wire.Byte(f, &m.State)
 	wire.Uints(f, &m.Joined)
-	if f.More(len(m.Others) > 0 || m.Role != cluster.Admin) { // since level.Addresses
+	if f.More(len(m.Others) > 0 || m.Role != cluster.Admin || m.NoStore) { // since level.Addresses
 		othersFields(f, &m.Others)
 	}
-	if f.More(m.Role != cluster.Admin) { // since level.Roles
+	if f.More(m.Role != cluster.Admin || m.NoStore) { // since level.Roles
 		wire.Byte(f, &m.Role)
+	}
+	if f.More(m.NoStore) { // since level.Safety
+		wire.Bools(f, &m.NoStore)
 	}
 }
 
@@ -276,15 +284,24 @@ func levelOfAddrs(others []string) uint32 {
 }
 
 func levelOfMember(m cluster.Member) uint32 {
+	if m.NoStore {
+		return level.Safety
+	}
 	if m.Role != cluster.Admin {
 		return level.Roles
 	}
 	return levelOfAddrs(m.Others)
 }
 
-func (f Genesis) level() uint32   { return levelOfMember(f.First) }
-func (f Admit) level() uint32     { return levelOfMember(f.Member) }
-func (f SetMember) level() uint32 { return levelOfAddrs(f.Others) }
+func (f Genesis) level() uint32 { return levelOfMember(f.First) }
+func (f Admit) level() uint32   { return levelOfMember(f.Member) }
+
+func (f SetMember) level() uint32 {
+	if f.NoStore || f.Mask&SetNoStore != 0 {
+		return level.Safety
+	}
+	return levelOfAddrs(f.Others)
+}
 
 // DecodeMember decodes the output of AppendMember. It returns fault.Invalid for other bytes.
 func DecodeMember(b []byte) (m cluster.Member, err error) {

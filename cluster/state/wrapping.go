@@ -55,8 +55,8 @@ type AdmitWithKey struct {
 	Wrapped    []byte // the new member's copy
 }
 
-func (AdmitWithKey) fact() byte    { return 17 }
-func (AdmitWithKey) level() uint32 { return level.Wrapping }
+func (AdmitWithKey) fact() byte      { return 17 }
+func (a AdmitWithKey) level() uint32 { return max(level.Wrapping, a.Admit.level()) }
 
 func (a *AdmitWithKey) fields(f *wire.Fields) {
 	wire.Uint32s(f, &a.Generation)

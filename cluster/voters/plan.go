@@ -1,7 +1,7 @@
 // Package voters decides which members vote. It only computes; the leader carries the decisions out.
 //
-// The number of voters follows the number of admins (cluster.VotersFor). They are spread over zones and machines, so
-// that a majority survives the loss of one zone or machine wherever the members allow it. Votes move seldom: a voter
+// The number of voters follows the number of admins that store data (Target). They are spread over zones and machines,
+// so that a majority survives the loss of one zone or machine wherever the members allow it. Votes move seldom: a voter
 // keeps its vote unless it leaves, is away for long, or another member would spread the voters better.
 package voters
 
@@ -18,33 +18,31 @@ const LagMax = 1000
 // plan decides who votes. absent lists the voters that have been away for long, and steady the members that may get a
 // vote only to spread the voters.
 //
-// Only admins vote. A voter that is present normally keeps its vote, unless it is leaving the cluster. Missing voters
-// are replaced by live members that have caught up: those that spread the voters best, and of them the oldest. The
-// number of voters is odd, or unchanged. It is never two: a voter that is lost, gone or absent for long keeps its place
-// until another can take it. If nothing else is to be done and all voters are present, one vote may move; see swap.
+// Only admins vote, and one that stores nothing only if there is no other. A voter that is present normally keeps its
+// vote, unless it is leaving the cluster. Missing voters are replaced by live members that have caught up: those that
+// spread the voters best, and of them the oldest. The number of voters is odd, or unchanged. It is never two: a voter
+// that is lost, gone or absent for long keeps its place until another can take it. If nothing else is to be done and
+// all voters are present, one vote may move; see swap.
 //
 // A majority of the new voters must be present. Otherwise the voters stay as they are, because the new configuration
 // could commit nothing, not even its own reversal. An empty result means that no change is possible yet.
 func plan(peers []cluster.Peer, st raft.Status, absent, steady []cluster.PeerID) (voters, learners []cluster.PeerID) {
 	byAge := slices.Clone(peers)
 	slices.SortFunc(byAge, func(a, b cluster.Peer) int { return cluster.ByJoined(a.Member, b.Member) })
-	var stay, able []cluster.PeerID // oldest first
-	for _, p := range byAge {
+	chosen, want := electors(slices.DeleteFunc(slices.Clone(byAge), func(p cluster.Peer) bool {
 		// A dead voter keeps its vote until another member can take it. With fewer voters the drive would stop at the
 		// next failure, although the dead one may come back.
-		votes := slices.Contains(st.Voters, p.ID)
-		keeps := p.State == cluster.Draining || p.State == cluster.Dead && votes
-		if !p.Counts() && !keeps || !p.MayVote() {
-			continue
-		}
-		if stay = append(stay, p.ID); votes {
+		return p.State == cluster.Lost || p.State == cluster.Dead && !slices.Contains(st.Voters, p.ID)
+	}))
+	var stay, able []cluster.PeerID // oldest first
+	for _, p := range chosen {
+		if stay = append(stay, p.ID); slices.Contains(st.Voters, p.ID) {
 			voters = append(voters, p.ID)
 		}
 		if p.ID == st.Self || fit(p, st) {
 			able = append(able, p.ID)
 		}
 	}
-	want := cluster.VotersFor(len(stay))
 	// There are too many voters. Those that could not take part now lose their votes first, but never the leader.
 	for _, candidates := range [][]cluster.PeerID{without(stay, able...), without(able, st.Self)} {
 		for ok := true; ok && len(voters) > want; {
@@ -80,6 +78,37 @@ func plan(peers []cluster.Peer, st raft.Status, absent, steady []cluster.PeerID)
 		}
 	}
 	return voters, learners
+}
+
+// electors returns those of the peers that may get a vote, and how many of them should have one.
+func electors(peers []cluster.Peer) (chosen []cluster.Peer, want int) {
+	var storeNothing []cluster.Peer
+	for _, p := range peers {
+		switch {
+		case !p.MayVote():
+		case p.NoStore:
+			storeNothing = append(storeNothing, p)
+		default:
+			chosen = append(chosen, p)
+		}
+	}
+	if len(chosen) == 0 {
+		return storeNothing, min(len(storeNothing), 1)
+	}
+	return chosen, cluster.VotersFor(len(chosen))
+}
+
+// Target returns how many of the peers should vote. It also names those that store nothing and vote in the place of an
+// admin that stores.
+func Target(peers []cluster.Peer) (want int, standIns []string) {
+	alive := slices.DeleteFunc(slices.Clone(peers), func(p cluster.Peer) bool { return p.State == cluster.Dead })
+	chosen, want := electors(alive)
+	for _, p := range peers {
+		if p.NoStore && p.Voter && len(chosen) > 0 && !chosen[0].NoStore {
+			standIns = append(standIns, p.Name)
+		}
+	}
+	return want, standIns
 }
 
 // fit reports whether p can be made a voter now.

@@ -74,8 +74,15 @@ func (x *ctl) peerInfo() *cobra.Command {
 	return c
 }
 
+func offerText(p admin.PeerStatus) string {
+	if p.NoStore {
+		return "nothing (--no-store)"
+	}
+	return cluster.Bytes(p.CapacityBytes)
+}
+
 func infoText(w io.Writer, i admin.PeerInfo) {
-	fmt.Fprintf(w, "%s is %s, %s\n", i.Name, i.State, partOf(i.PeerStatus, i.Leader))
+	fmt.Fprintf(w, "%s is %s, %s\n", i.Name, i.StateText(), partOf(i.PeerStatus, i.Leader))
 	fmt.Fprintf(w, "id\t%s\n", i.ID)
 	fmt.Fprintf(w, "role\t%s\n", dash(i.Role))
 	fmt.Fprintf(w, "version\t%s\n", dash(cli.Printable(i.Version)))
@@ -90,7 +97,7 @@ func infoText(w io.Writer, i admin.PeerInfo) {
 	fmt.Fprintf(w, "zone\t%s\n", dash(i.Zone))
 	fmt.Fprintf(w, "host\t%s\n", dash(i.Host))
 	fmt.Fprintf(w, "joined at\tlog index %d\n", i.Joined)
-	fmt.Fprintf(w, "stored\t%s of %s\n", cluster.Bytes(i.StoredBytes), cluster.Bytes(i.CapacityBytes))
+	fmt.Fprintf(w, "stored\t%s of %s\n", cluster.Bytes(i.StoredBytes), offerText(i.PeerStatus))
 	fmt.Fprintf(w, "replicas\t%d extents, %s\n", i.HeldExtents, cluster.Bytes(i.HeldBytes))
 	fmt.Fprintf(w, "only here\t%d extents, %s\n", i.OnlyExtents, cluster.Bytes(i.OnlyBytes))
 	if i.RTTNS > 0 {

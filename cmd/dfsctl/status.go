@@ -150,9 +150,16 @@ func peersText(w io.Writer, st admin.Status) {
 		if p.LatencyNS > 0 {
 			latency = time.Duration(p.LatencyNS).Round(10 * time.Microsecond).String()
 		}
-		fmt.Fprintf(w, "%s\t%.7s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", p.Name, p.ID, p.State, role, dash(p.Zone),
-			cluster.Bytes(p.StoredBytes), cluster.Bytes(p.CapacityBytes), latency, linkText(p), p.Addr)
+		fmt.Fprintf(w, "%s\t%.7s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", p.Name, p.ID, p.StateText(), role, dash(p.Zone),
+			cluster.Bytes(p.StoredBytes), capacityText(p), latency, linkText(p), p.Addr)
 	}
+}
+
+func capacityText(p admin.PeerStatus) string {
+	if p.NoStore {
+		return "no-store"
+	}
+	return cluster.Bytes(p.CapacityBytes)
 }
 
 // partOf returns a member's part in the cluster. Without the role admin it has no vote.
@@ -182,6 +189,7 @@ func absenceText(w io.Writer, p admin.PeerStatus, now time.Time) {
 	switch {
 	case p.AwaySince != nil && p.RepairDone:
 		fmt.Fprintf(w, "%s has been away for %s; nothing is left to copy\n", p.Name, in(p.AwaySince))
+	case p.NoStore:
 	case p.AwaySince != nil && p.RepairAt.After(now):
 		fmt.Fprintf(w, "%s has been away for %s; its copies are made elsewhere in %s\n", p.Name, in(p.AwaySince),
 			in(p.RepairAt))

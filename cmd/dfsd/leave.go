@@ -125,7 +125,7 @@ func leavingLine(st admin.Status) string {
 		line += ", " + time.Duration(*s*float64(time.Second)).Round(time.Second).String()
 	}
 	for _, p := range st.Peers {
-		if p.State == "dead" {
+		if p.State == "dead" && !p.Optional() {
 			line += "; " + p.Name + " cannot be reached"
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -220,6 +221,26 @@ func (l *Leader) lastReport(session uint64) time.Time {
 		return at
 	}
 	return l.ledSince
+}
+
+// ReportsOnOpenFiles is AllReports for the deletion of files without a name. The last report of a member that stores
+// nothing and is away counts as current. So only the files that it lists wait for that member.
+func (l *Leader) ReportsOnOpenFiles() []repair.PeerReport {
+	members := l.Roster.View()
+	return withoutWaiting(l.AllReports(), &members, func(session uint64) bool {
+		return time.Since(l.lastReport(session)) >= l.Stretch(lockExpiry)
+	})
+}
+
+func withoutWaiting(
+	reports []repair.PeerReport, members *cluster.View, silentForLong func(session uint64) bool,
+) []repair.PeerReport {
+	for i, r := range reports {
+		if p := members.Find(r.Peer); p != nil && p.NoStore && p.Seen == cluster.Dead && silentForLong(r.Session) {
+			reports[i].Acked = math.MaxUint64
+		}
+	}
+	return reports
 }
 
 // AllReports returns the newest report of each peer in this term.

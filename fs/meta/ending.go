@@ -147,7 +147,7 @@ func (a *apply) membersChanged(all []cluster.Member) error {
 	for _, m := range all {
 		if m.Counts() {
 			ids = append(ids, m.ID)
-		} else if m.State == cluster.Dead || m.State == cluster.Draining {
+		} else if m.State == cluster.Dead || m.Drains() {
 			dead = append(dead, m.ID)
 		}
 	}

@@ -122,7 +122,7 @@ func (k *Keeper) look(at meta.Place, spare int) ([]Plan, meta.Place, bool, error
 	for i := range plans {
 		plans[i].around = slices.ContainsFunc(plans[i].Extent.Location.Peers, func(id cluster.PeerID) bool {
 			m := members.Find(id)
-			return m != nil && m.State == cluster.Dead
+			return m != nil && m.State == cluster.Dead && !m.NoStore
 		})
 	}
 	for _, m := range members.Peers {
@@ -312,10 +312,10 @@ func (k *Keeper) room(p *Plan) cluster.View {
 	return placement.KeepFree(k.o.Members())
 }
 
-// Drained returns the members that are being emptied.
+// Drained returns the members that are being emptied, or are to stay empty.
 func Drained(v cluster.View) (ids []cluster.PeerID) {
 	for _, p := range v.Peers {
-		if p.State == cluster.Draining {
+		if p.Drains() {
 			ids = append(ids, p.ID)
 		}
 	}

@@ -38,10 +38,10 @@ func (rw *Rewriter) Empty(ctx context.Context) (thinned int, err error) {
 	return rw.thinAll(ctx, reliable, func(v *cluster.View, s meta.Short, file meta.Inode) bool {
 		staying, drained := 0, false
 		for _, p := range v.Peers {
-			if p.Counts() || p.State == cluster.Dead {
+			if p.Awaited() {
 				staying++
 			}
-			drained = drained || p.State == cluster.Draining && slices.Contains(s.Extent.Location.Peers, p.ID)
+			drained = drained || p.Drains() && slices.Contains(s.Extent.Location.Peers, p.ID)
 		}
 		return drained && s.Want >= placement.Target(file.Layout, staying)
 	})

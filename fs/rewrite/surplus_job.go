@@ -34,7 +34,7 @@ func (j *Jobs) surplusJob() job.Job {
 		known: func() (state.Balancing, error) { return fact(j, state.View.Balancing) },
 		well: func() bool { // a drained peer must not wait for a long walk
 			view := j.o.Roster()
-			return s.well(view) && len(repair.Drained(view)) == 0
+			return s.well(view) && len(s.draining(view)) == 0
 		},
 	}
 	return job.Job{
@@ -49,7 +49,7 @@ func (j *Jobs) surplusJob() job.Job {
 
 func (s *surplus) step(ctx context.Context) job.Result {
 	view := s.o.Roster()
-	drained := repair.Drained(view)
+	drained := s.draining(view)
 	if !s.well(view) {
 		s.since = time.Time{}
 		return s.empty(ctx, drained)
@@ -72,6 +72,27 @@ func (s *surplus) step(ctx context.Context) job.Result {
 		s.names.pass(ctx, time.Now())
 	}
 	return job.More
+}
+
+// draining returns the members that are being emptied. A member that stores nothing is one of them only while it has
+// replicas. Otherwise surplus copies would never get their time of calm.
+func (s *surplus) draining(members cluster.View) []cluster.PeerID {
+	ids := repair.Drained(members)
+	if len(ids) == 0 {
+		return nil
+	}
+	v, err := s.rw.o.View()
+	if err != nil {
+		return nil
+	}
+	defer v.Close()
+	return slices.DeleteFunc(ids, func(id cluster.PeerID) bool {
+		if !members.Find(id).NoStore {
+			return false
+		}
+		effect, err := v.Without([]cluster.PeerID{id}, nil)
+		return err != nil || effect.Held.Extents == 0
+	})
 }
 
 func (j *Jobs) hasSurplus(drained []cluster.PeerID) (bool, error) {
@@ -112,7 +133,7 @@ func (s *surplus) empty(ctx context.Context, drained []cluster.PeerID) job.Resul
 // well reports whether all named copies are reliable.
 func (s *surplus) well(v cluster.View) bool {
 	if s.o.Doubtful() || slices.ContainsFunc(v.Peers, func(p cluster.Peer) bool {
-		return p.Seen != cluster.Alive || p.State == cluster.Dead || p.Trouble != ""
+		return !p.NoStore && (p.Seen != cluster.Alive || p.State == cluster.Dead || p.Trouble != "")
 	}) {
 		return false
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -130,9 +131,9 @@ func (s *Scheduler) follow(ctx context.Context, p plan) error {
 	})
 	if err == nil || ctx.Err() != nil {
 		delete(s.failed, p.Dir)
-		if err == nil && len(taken.Missed) > 0 {
+		if missed := s.expected(taken.Missed); err == nil && len(missed) > 0 {
 			s.Event("snapshot incomplete", fmt.Sprintf("the scheduled snapshot %s may lack the newest changes of %s",
-				ID(taken.Snapshot), strings.Join(taken.Missed, ", ")))
+				ID(taken.Snapshot), strings.Join(missed, ", ")))
 		}
 		return nil
 	}
@@ -151,4 +152,12 @@ func (s *Scheduler) drop(ctx context.Context, list []meta.Snapshot) error {
 		}
 	}
 	return nil
+}
+
+// expected returns the names without those of optional peers, whose absence is no event.
+func (s *Scheduler) expected(names []string) []string {
+	peers := s.Members().Peers
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+		return slices.ContainsFunc(peers, func(p cluster.Peer) bool { return p.Name == name && p.Optional() })
+	})
 }

@@ -119,7 +119,7 @@ func (e exposure) nextFailure(v cluster.View) string {
 	voters, there := 0, 0
 	too, more := "", ""
 	for i := range v.Peers {
-		if v.Peers[i].Seen == cluster.Dead {
+		if v.Peers[i].Seen == cluster.Dead && !v.Peers[i].Optional() {
 			too, more = " too", " more"
 		}
 		if v.Peers[i].Voter {

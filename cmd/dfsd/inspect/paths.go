@@ -321,10 +321,20 @@ func (in *Inspector) WhereFrom(ctx context.Context, path string, from int64) (w 
 // naming a member that has left, but nothing is missing then.
 func withoutReplaced(e extent.Extent, w placement.Layout, v *cluster.View) extent.Extent {
 	now := slices.DeleteFunc(slices.Clone(e.Location.Peers), func(id cluster.PeerID) bool { return v.Find(id) == nil })
-	if !e.Location.Striped() && len(now) >= placement.Target(w, len(v.Peers)) {
+	if !e.Location.Striped() && len(now) >= placement.Target(w, storing(v)) {
 		e.Location.Peers = now
 	}
 	return e
+}
+
+// storing counts the members that do not run with --no-store.
+func storing(v *cluster.View) (n int) {
+	for i := range v.Peers {
+		if !v.Peers[i].NoStore {
+			n++
+		}
+	}
+	return n
 }
 
 // replicaState asks a store to check the blocks themselves, and repeats the request if a live peer was too busy to
@@ -356,9 +366,13 @@ func (in *Inspector) replicaState(ctx context.Context, p cluster.PeerID, span bl
 	return "ok"
 }
 
-// everywhere returns the replicas of a block that is in its inode: each member has one.
+// everywhere returns the replicas of a block that is in its inode: each member has one. Nobody relies on those of
+// optional members.
 func (in *Inspector) everywhere() (all []admin.Replica) {
 	for _, p := range in.Roster.View().Peers {
+		if p.Optional() {
+			continue
+		}
 		r := admin.Replica{Peer: p.ID.String(), State: "ok"}
 		if p.Seen != cluster.Alive && p.Seen != cluster.Suspect {
 			r.State = "unreachable"

@@ -53,6 +53,9 @@ func (b *Balancer) Rebalance(ctx context.Context, verb string) (r admin.Rebalanc
 		r.SecondsLeft = b.Jobs.SecondsToMove(r.LeftBytes)
 	}
 	for _, p := range members.Peers {
+		if p.NoStore {
+			continue
+		}
 		row := admin.RebalancePeer{Peer: p.ID.String(), Name: p.Name, CapacityBytes: p.Capacity,
 			StoredBytes: p.Stored, ThenBytes: plan.Stored(p.ID)}
 		row.FillPercent, row.ThenPercent = percent(row.StoredBytes, p.Capacity), percent(row.ThenBytes, p.Capacity)

@@ -18,6 +18,7 @@ import (
 	"dfs/cluster/member"
 	"dfs/cluster/recovery"
 	"dfs/cluster/roster"
+	"dfs/cluster/voters"
 	"dfs/cmd/dfsd/planehost"
 	"dfs/fs/drive"
 	"dfs/fs/repair"
@@ -66,12 +67,10 @@ func (o *Observer) Status(context.Context) (admin.Status, error) {
 	// The hints come before the state, because a peer withdraws lost replicas before it ends its survey.
 	hints := forgetEmptySurveys(o.Store, o.Roster.AllHints())
 	safety := o.Store.Safety()
-	members, electors := len(v.Peers), 0
+	members := len(v.Peers)
+	votersTarget, _ := voters.Target(v.Peers)
 	for _, p := range v.Peers {
-		if p.MayVote() && p.State != cluster.Dead {
-			electors++
-		}
-		if p.State == cluster.Dead { // the cluster was recovered without this peer
+		if p.State == cluster.Dead || p.NoStore {
 			members--
 		}
 	}
@@ -83,7 +82,7 @@ func (o *Observer) Status(context.Context) (admin.Status, error) {
 			Term:         g.Term,
 			Copies:       o.Volume.RootCopies(members),
 			Voters:       len(g.Voters),
-			VotersTarget: cluster.VotersFor(electors),
+			VotersTarget: votersTarget,
 			Index:        g.Applied,
 			FormatLevel:  o.Store.Machine.Level(),
 			FormatReason: o.Levels.HeldBack(),
@@ -282,6 +281,9 @@ func health(v cluster.View, s admin.Status, strangers map[cluster.PeerID]string)
 			away = append(away, text)
 			continue
 		}
+		if p.Optional() && p.State != cluster.Lost && (p.Seen != cluster.Alive || p.Trouble == "") {
+			continue
+		}
 		switch st := roster.StateOf(p); st {
 		case cluster.Alive, cluster.Draining:
 			if p.Seen == cluster.Dead {
@@ -295,9 +297,13 @@ func health(v cluster.View, s admin.Status, strangers map[cluster.PeerID]string)
 			away = append(away, p.Name+" is "+st.String())
 		}
 	}
-	switch {
+	switch _, standIns := voters.Target(v.Peers); {
 	case len(away) > 0:
 		return admin.Degraded, strings.Join(away, ", ")
+	case len(v.Peers) > 0 && !slices.ContainsFunc(v.Peers, func(p cluster.Peer) bool { return !p.NoStore }):
+		return admin.Degraded, "all peers run with --no-store, so no data can be written"
+	case len(standIns) > 0:
+		return admin.Degraded, standIns[0] + " runs with --no-store, and has not handed its vote over yet"
 	case s.Cluster.Voters != s.Cluster.VotersTarget:
 		return admin.Degraded, fmt.Sprintf("%d of %d voters", s.Cluster.Voters, s.Cluster.VotersTarget)
 	case s.Repair.CrowdedBytes > 0 && s.Repair.CrowdedBytes == s.Repair.BytesBelowTarget:

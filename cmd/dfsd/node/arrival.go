@@ -31,6 +31,7 @@ type arrival struct {
 	data       *datadir.Dir
 	store      *drive.Store
 	roster     *roster.Roster
+	levels     *roster.Levels
 	location   *roster.Location
 	membership *member.Membership
 	blocks     segment.Identity
@@ -38,7 +39,7 @@ type arrival struct {
 
 func (n *Node) arrival() *arrival {
 	return &arrival{cfg: n.cfg, id: n.id, ca: n.ca, log: n.log, data: n.data, store: n.store, roster: n.roster,
-		location: n.location, membership: n.Membership, blocks: n.upkeep.Blocks.Identity()}
+		levels: n.levels, location: n.location, membership: n.Membership, blocks: n.upkeep.Blocks.Identity()}
 }
 
 // begin announces this incarnation to the cluster, and creates the cluster first if this peer is to.
@@ -55,9 +56,14 @@ func (a *arrival) begin(ctx context.Context) error {
 	if !ok {
 		return a.membership.RemovedError()
 	}
+	if a.cfg.NoStore {
+		if err := member.AwaitNoStore(ctx, a.levels); err != nil {
+			return err
+		}
+	}
 	addrs := a.location.Addrs()
 	set := state.SetMember{ID: m.ID, Addr: addrs[0], Capacity: a.cfg.Capacity, Zone: a.cfg.Zone, Host: hostID(),
-		Name: a.cfg.Name}
+		Name: a.cfg.Name, NoStore: a.cfg.NoStore}
 	if a.store.Machine.Level() >= level.Addresses {
 		set.Others = addrs[1:]
 	}
@@ -67,6 +73,7 @@ func (a *arrival) begin(ctx context.Context) error {
 	}{
 		{state.SetAddr, set.Addr != m.Addr || !slices.Equal(set.Others, m.Others)},
 		{state.SetCapacity, set.Capacity != m.Capacity},
+		{state.SetNoStore, set.NoStore != m.NoStore},
 		{state.SetZone, set.Zone != m.Zone},
 		{state.SetHost, set.Host != m.Host},
 		{state.SetName, set.Name != "" && set.Name != m.Name},

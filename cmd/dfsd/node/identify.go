@@ -58,7 +58,7 @@ func (n *Node) identify(ctx context.Context) ([]cluster.Member, error) {
 	}
 	var reply identity.JoinReply
 	n.id, reply, err = identity.Join(ctx, token, key, identity.JoinRequest{
-		Name: n.cfg.name(), Zone: n.cfg.Zone, Host: hostID(), Capacity: n.cfg.Capacity,
+		Name: n.cfg.name(), Zone: n.cfg.Zone, Host: hostID(), Capacity: n.cfg.Capacity, NoStore: n.cfg.NoStore,
 	}, identity.JoinOptions{Addr: roster.NewLocation(n.cfg.Advertise, n.cfg.Listen, n.log).Towards})
 	if err != nil {
 		return nil, err

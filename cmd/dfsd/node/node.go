@@ -64,6 +64,7 @@ type Config struct {
 	NoBeacon  bool        // neither send beacons nor listen for them
 	// Bytes offered to the cluster; 0: 90 % of the disk's free bytes and those that the peer already uses.
 	Capacity   int64
+	NoStore    bool // hold no replicas
 	Zone       string
 	Copies     int       // copies in the root's layout of a new cluster; 0: auto
 	Trash      meta.Keep // how long a new cluster keeps removed files; 0: it has no trash

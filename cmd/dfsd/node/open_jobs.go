@@ -28,7 +28,7 @@ func (n *Node) openJobs() {
 	n.store.Machine.Subscribe(repair.NewFiles{Keeper: keeper, Leading: n.lead.leading.Load})
 	c := repair.Cluster{Roster: n.roster.View, Safety: n.store.Safety, Event: n.events.Add,
 		Cramped:  n.store.Cramped.Load,
-		Sessions: n.store.Sessions, Reports: n.lead.mounts.AllReports, Unseen: n.lead.mounts.Unseen}
+		Sessions: n.store.Sessions, Reports: n.lead.mounts.ReportsOnOpenFiles, Unseen: n.lead.mounts.Unseen}
 	n.repairs = repair.NewJobs(keeper, c)
 	n.rewrites = rewrite.NewJobs(rewrite.New(keeper), rewrite.Options{
 		Cluster: c, Repair: n.repairs, Levels: n.store.Machine, Facts: n.store.Facts, Propose: n.store.Propose,

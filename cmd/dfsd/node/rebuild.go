@@ -2,8 +2,10 @@ package node
 
 import (
 	"errors"
+	"slices"
 
 	"dfs/blockstore/kv/badger"
+	"dfs/cluster"
 	"dfs/cluster/checkpoint"
 	"dfs/cluster/datadir"
 	"dfs/cluster/fault"
@@ -38,7 +40,9 @@ func (n *Node) newKeeper() *checkpoint.Keeper {
 		Alone: func() (alone bool) {
 			err := s.Facts(func(v state.View) error {
 				members, err := v.Members()
-				alone = len(members) == 1
+				alone = len(members) > 0 && !slices.ContainsFunc(members, func(m cluster.Member) bool {
+					return m.ID != n.id.ID() && !m.NoStore
+				})
 				return err
 			})
 			return alone || err != nil

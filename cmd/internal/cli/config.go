@@ -41,6 +41,7 @@ type Config struct {
 	Trackers    string
 	NoBeacon    bool          // neither send beacons nor listen for them
 	Capacity    int64         // bytes offered; 0: the free space of Data's disk, less a reserve
+	NoStore     bool          // hold no replicas, whatever the capacity
 	Zone        string        // "" is a zone like any other
 	Copies      int           // of the root's layout; 0 is auto. Only the peer that creates the cluster is asked
 	Trash       meta.Keep     // how long removed files are kept; likewise
@@ -88,8 +89,11 @@ var settings = []setting{
 		set: setTrackers},
 	{name: "no-beacon", flag: true, usage: "do not announce this peer on the local network, nor listen for others",
 		set: toBool(func(c *Config) *bool { return &c.NoBeacon })},
-	{name: "capacity", usage: "bytes this peer offers, such as 200G (default: what is free)",
-		set: toSize(func(c *Config) *int64 { return &c.Capacity })},
+	{name: "capacity",
+		usage: "bytes this peer offers, such as 200G (default, or 0: what is free; for none use --no-store)",
+		set:   toSize(func(c *Config) *int64 { return &c.Capacity })},
+	{name: "no-store", flag: true, usage: "hold no copies, so that this machine may come and go, like a laptop",
+		set: toBool(func(c *Config) *bool { return &c.NoStore })},
 	{name: "zone", usage: "failure zone of this peer, such as a room or a site",
 		set: func(c *Config, s string) error { c.Zone = s; return nil }},
 	{name: "copies", text: "0", usage: "copies of each file (0: as many as peers, at most 2)", set: setCopies},

@@ -1,0 +1,38 @@
+package identity
+
+import (
+	"errors"
+	"strings"
+
+	"dfs/cluster/fault"
+)
+
+// opNoStore marks the refusal of a joiner that wants to store nothing, by a cluster that cannot record that.
+const opNoStore = "join without storing"
+
+// RefuseNoStore returns an Admitter's answer to JoinRequest.NoStore while some members are too old for it. behind says
+// which.
+func RefuseNoStore(behind string) error {
+	return fault.New(opNoStore, fault.Refused, "%s: %s", NoStoreNeedsUpdate, behind)
+}
+
+// NoStoreNeedsUpdate begins each refusal of --no-store.
+const NoStoreNeedsUpdate = "--no-store works only after all peers are updated"
+
+// tooOldForNoStore reports whether a cluster has refused a request because of JoinRequest.NoStore. A member that does
+// not know the field finds more bytes than it expects.
+func tooOldForNoStore(err error) bool {
+	var r *refusal
+	if !errors.As(err, &r) {
+		return false
+	}
+	return r.olderCluster || r.why == fault.Invalid && strings.Contains(r.text, "trailing bytes")
+}
+
+// olderCluster returns the error for the user, for an error that satisfies tooOldForNoStore.
+func olderCluster(err error) error {
+	if errors.Is(err, fault.Unsupported) {
+		return err
+	}
+	return &refusal{why: fault.Unsupported, text: NoStoreNeedsUpdate + ": the one that answered runs an older dfs"}
+}

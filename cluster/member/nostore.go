@@ -1,0 +1,37 @@
+package member
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/clock"
+	"dfs/cluster/fault"
+	"dfs/cluster/identity"
+	"dfs/cluster/level"
+	"dfs/cluster/roster"
+	"dfs/cluster/stage"
+)
+
+// levelWithin is how long a starting peer waits for the format level. If it was the last one to be updated, the level
+// rises a few seconds after its start.
+const levelWithin = 20 * time.Second
+
+// AwaitNoStore returns when the log can record that a member stores nothing. It returns fault.Refused if another member
+// prevents that.
+func AwaitNoStore(ctx context.Context, l *roster.Levels) error {
+	older := func(p cluster.Peer) bool { return p.Seen == cluster.Alive && p.Level > 0 && p.Level < level.Safety }
+	for began := clock.Boot(); l.Now.Level() < level.Safety; {
+		if clock.Boot()-began >= levelWithin || slices.ContainsFunc(l.Roster.View().Peers, older) {
+			err := fault.New("start", fault.Refused, "%s: %s", identity.NoStoreNeedsUpdate,
+				cmp.Or(l.HeldBack(), "the leader has not noticed that yet"))
+			return fault.Advise(err, "install the newest dfs on every peer, or start this one with --no-store=false")
+		}
+		if !clock.Sleep(ctx, stage.CheckEvery) {
+			return ctx.Err()
+		}
+	}
+	return nil
+}
