@@ -74,6 +74,8 @@ const (
 	//   - Rename and Link give an inode the layout of a safer directory, and Relayout passes it on.
 	//   - A peer whose disk is late asks others to probe theirs (stall.Kind), and may then report that it has stalled.
 	//   - The fact SetBackup records the schedules and results of backups.
+	//   - Members can store nothing: NoStore in members, in SetMember and in join requests.
+	//   - A member that was declared dead may declare its return also if it is no admin.
 	//   - The op Lose of the control plane ends one attempt of a task.
 	//   - Slow mounts get longer leases (lease.Grant.Extra), and the log has a limit for them.
 	//   - The trash: the ops SetTrash, Restore, DropTrash and WantRoom, Unlink.Unflushed, and their keys and fields.

@@ -96,12 +96,17 @@ func (a *factApplier) checkRole(f Fact) error {
 		ok = !known || s.Peer == a.c.Peer
 	case SetMember:
 		ok = f.ID == a.c.Peer
-		if ok && f.Mask&SetState != 0 { // it may leave, and change its mind
+		if ok && f.Mask&SetState != 0 { // it may leave, change its mind, and return after a long absence
 			m, _, err := a.member(f.ID)
 			if err != nil {
 				return err
 			}
-			ok = f.State == cluster.Lost || m.State == cluster.Lost && f.State == cluster.Alive
+			now, err := View{r: a.tx}.Level()
+			if err != nil {
+				return err
+			}
+			back := m.State == cluster.Lost || m.State == cluster.Dead && now >= level.Safety
+			ok = f.State == cluster.Lost || back && f.State == cluster.Alive
 		}
 	case SetAbsence:
 		ok = f.Peer == a.c.Peer && f.Mask == SetAway
