@@ -152,8 +152,10 @@ func TestBadInput(t *testing.T) {
 			"dfsctl status"},
 		{"token of another cluster on a joined peer", "", join(foreign, in(b)...), 7,
 			"and the token is of " + other.Peer(1).Status().Cluster.Name, "dfsd up --data " + b.Data},
-		{"token of the same cluster on a joined peer", "", join(good, in(b)...), 7,
+		{"token cut off on a joined peer", "", join(good[:len(good)-3], in(b)...), 7,
 			"belongs to a member of cluster " + a.Status().Cluster.Name, "dfsd up --data " + b.Data},
+		{"token with useless addresses on a joined peer", "", join(nobody, in(b)...), 1,
+			"no member was found at the token's addresses: " + parsed.Addrs[0], "check that this machine reaches"},
 		{"empty token", "", []string{"dfsd", "join", "", "--data", "DIR/data", "--no-mount"}, 2, "the token is empty",
 			"dfsctl token create"},
 

@@ -124,7 +124,8 @@ type SelfStatus struct {
 	Plane  string `json:"plane"`
 	Ready  bool   `json:"ready"` // this mount serves reads and writes; without a mount: this peer does
 	Reason string `json:"reason,omitempty"`
-	Next   string `json:"next,omitempty"` // the command to run when this peer will not serve again by itself
+	Next   string `json:"next,omitempty"`   // the command to run when this peer will not serve again by itself
+	Advice string `json:"advice,omitempty"` // for people: what to try if no other member can be reached
 
 	Unmounted bool `json:"unmounted,omitempty"` // another program unmounted the drive; this peer only serves the others
 

@@ -37,6 +37,7 @@ type question struct {
 	Top     int           `json:"top,omitempty"`   // for du
 	Watch   *WatchAsk     `json:"watch,omitempty"`
 	After   uint64        `json:"after,omitempty"` // for events
+	Addrs   []string      `json:"addrs,omitempty"` // for find
 	Remove  *RemoveAsk    `json:"remove,omitempty"`
 	Care    *Maintenance  `json:"care,omitempty"`
 	Backup  *backupAsk    `json:"backup,omitempty"`
@@ -109,6 +110,7 @@ func (c *control) verbs() map[string]func(context.Context, question) (any, error
 			return withSchema(optional(n, func(c Maintainer) (Drain, error) { return c.DrainPeer(ctx, *q.Drain) }))
 		},
 		"backup": c.backup,
+		"find":   c.findMembers,
 		"rebalance": func(ctx context.Context, q question) (any, error) {
 			return withSchema(optional(n, func(b Balancer) (Rebalance, error) { return b.Rebalance(ctx, q.Text) }))
 		},

@@ -42,7 +42,7 @@ func NewBeacons(id *identity.Identity, name string, at roster.Addresses, tracker
 		Log:      nb.log,
 		Networks: func() []discover.Network { return reachedFrom(own.Listen, discover.Interfaces()) },
 		Beacon:   func() discover.Beacon { return nb.beacon(own.Given, own.Addrs()) },
-		OnPeer:   func(h discover.Heard) { at.Roster.RecordBeacon(h.Peer, h.At) },
+		OnPeer:   func(h discover.Heard) { at.Roster.Sighted(h.Peer, h.At) },
 	})
 	return nb
 }

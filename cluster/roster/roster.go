@@ -54,7 +54,7 @@ type Roster struct {
 	absent  map[cluster.PeerID]state.Absence // a fact, too
 	voters  map[cluster.PeerID]bool
 	addrs   map[cluster.PeerID][]string // addresses from members' reports, newer than the facts
-	// the sources of beacons, which may be newer than a member's last report
+	// see Sighted; they may be newer than a member's last report
 	sightings map[cluster.PeerID][]string
 
 	hints   map[cluster.PeerID]Hints
@@ -300,8 +300,8 @@ func (r *Roster) NameOf(id cluster.PeerID) string {
 // sightingsMax is the number of addresses that a roster remembers from beacons of one peer.
 const sightingsMax = 4
 
-// RecordBeacon notes where a beacon comes from that a member has proved to be its own.
-func (r *Roster) RecordBeacon(id cluster.PeerID, at []string) {
+// Sighted notes addresses at which a member has proved its identity, by a beacon or a handshake.
+func (r *Roster) Sighted(id cluster.PeerID, at []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if _, ok := r.members[id]; ok || r.newcomers[id] > 0 {

@@ -21,8 +21,8 @@ func pids(ns ...byte) (ids []cluster.PeerID) {
 func TestSightings(t *testing.T) {
 	r := New(pid(1), []cluster.Member{{ID: pid(1)}, {ID: pid(2), Addr: "old:2"}})
 	r.Found(pid(2), "older:2")
-	r.RecordBeacon(pid(2), []string{"new:2"})
-	r.RecordBeacon(pid(3), []string{"new:3"})
+	r.Sighted(pid(2), []string{"new:2"})
+	r.Sighted(pid(3), []string{"new:3"})
 	if got := r.AddrsOf(pid(2)); !slices.Equal(got, []string{"new:2", "older:2", "old:2"}) {
 		t.Errorf("a member is looked for at %v", got)
 	}

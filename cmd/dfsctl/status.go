@@ -97,6 +97,9 @@ func statusText(w io.Writer, st admin.Status) {
 		}
 	}
 	fmt.Fprintln(w)
+	if st.Self.Advice != "" {
+		fmt.Fprintf(w, "no other machine answers; %s\n", st.Self.Advice)
+	}
 	if st.Self.Next != "" {
 		fmt.Fprintf(w, "next: %s\n", st.Self.Next)
 	}

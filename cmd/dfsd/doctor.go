@@ -178,6 +178,12 @@ func checkPeer(ctx context.Context, data string) finding {
 		return bad("peer", "look into its log; or end it, then dfsd up", "it runs and does not answer: %v", err)
 	case st.Self.Unmounted:
 		return bad("peer", mountAgain(data), "somebody has unmounted its drive")
+	case st.Self.Advice != "":
+		next := "start the machines that it waits for; " + st.Self.Advice
+		if st.Self.Next != "" {
+			next += "; if they are lost for good: " + st.Self.Next
+		}
+		return bad("peer", next, "it does not serve: %s", st.Self.Reason)
 	case !st.Self.Ready:
 		return bad("peer", cmp.Or(st.Self.Next, "start the machines that it waits for; it serves once they answer"),
 			"it does not serve: %s", st.Self.Reason)

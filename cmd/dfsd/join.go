@@ -19,7 +19,10 @@ func joinCommand() *cobra.Command {
 		Short: "join a cluster with a token, then do as up",
 		Long: `join makes this machine a peer of the cluster that TOKEN comes from ("dfsctl token create" there), then
 does as up. "join -" reads the token from standard input, where no other user of this machine can see it. Without
-TOKEN, join lists the clusters that announce themselves on the local network, and asks for a token of one.`,
+TOKEN, join lists the clusters that announce themselves on the local network, and asks for a token of one.
+
+If this machine is a member of that cluster already, join only gives its peer the addresses in the token. That helps
+when the other machines have got new addresses. A peer that runs goes on running, and join returns.`,
 		Args: cobra.MaximumNArgs(1),
 	}
 	cli.Flags(c.Flags())
@@ -78,7 +81,12 @@ func ofCluster(data, token string) error {
 	if err != nil {
 		return fault.New("join", fault.Conflict, "%s belongs to a member of a cluster already", data)
 	}
-	if t, err := identity.ParseToken(token); err == nil && t.Cluster != id {
+	t, err := identity.ParseToken(token)
+	if err != nil {
+		return fault.New("join", fault.Conflict,
+			"%s belongs to a member of cluster %s already, and the token is mistyped or cut off", data, name)
+	}
+	if t.Cluster != id {
 		return fault.New("join", fault.Conflict, "%s belongs to a member of cluster %s already, and the token is of %s",
 			data, name, t.Cluster.Name())
 	}

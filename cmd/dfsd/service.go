@@ -96,7 +96,11 @@ func prepare(c *cobra.Command, data, token, main string) (undo func() bool, err 
 	}
 	if hasIdentity(data) {
 		if token != "" {
-			return nil, isMember(data, token, c.CommandPath()+" without a token")
+			next := c.CommandPath() + " without a token"
+			if len(addressesFor(data, token)) > 0 {
+				next += "; to give it new addresses: dfsd join TOKEN --data " + data
+			}
+			return nil, isMember(data, token, next)
 		}
 	} else if err := cli.CheckFresh(data, cfg.Mount); err != nil {
 		return nil, err

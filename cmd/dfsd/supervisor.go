@@ -26,6 +26,7 @@ import (
 // supervisor is `dfsd up`. It keeps the daemon and the sidecar running, and prints messages for people.
 type supervisor struct {
 	token string
+	addrs []string    // where to look for members; from a token of the peer's own cluster
 	lock  keylock.Key // of the identity
 	log   *slog.Logger
 	self  string // this program
@@ -108,7 +109,10 @@ func (s *supervisor) run(ctx context.Context) error {
 		ended <- struct{}{}
 	}()
 	go func() {
+		var finding sync.WaitGroup
+		finding.Go(func() { s.findMembers(ctx) })
 		s.announce(ctx)
+		finding.Wait()
 		ended <- struct{}{}
 	}()
 	go func() {

@@ -75,6 +75,13 @@ func up(c *cobra.Command, token string) error {
 	if err != nil {
 		return err
 	}
+	addrs := addressesFor(data, token)
+	if len(addrs) > 0 && hasIdentity(data) {
+		if runs(data) {
+			return giveAddresses(c, data, addrs, keep)
+		}
+		token = ""
+	}
 	if err := requireMountChoice(c, cfg, token); err != nil {
 		return err
 	}
@@ -99,6 +106,9 @@ func up(c *cobra.Command, token string) error {
 	if err != nil {
 		return err
 	}
+	if !fresh {
+		s.addrs = addrs
+	}
 	return runAndRememberFlags(c.Context(), s, data)
 }
 
@@ -111,8 +121,11 @@ func requireMountChoice(c *cobra.Command, cfg cli.Config, token string) error {
 	if token != "" {
 		command += " TOKEN"
 	}
-	return cli.Hint(fault.New(c.Name(), fault.Invalid, "no mount point was given"),
-		"%s --mount ~/dfs, or --no-mount", command)
+	next := command + " --mount ~/dfs, or --no-mount"
+	if service := cli.MachineService(); service != "" && token != "" {
+		next += "; to give this machine's service new addresses: sudo " + command + " --data " + service
+	}
+	return cli.Hint(fault.New(c.Name(), fault.Invalid, "no mount point was given"), "%s", next)
 }
 
 // checkNewPeer checks that a new peer can be created in data. It returns the token to join with: the given one, or else

@@ -44,6 +44,12 @@ func (p *Peer) Join(token string) {
 	p.WaitReady()
 }
 
+// JoinAgain starts a member that has ended with `dfsd join`, and does not wait.
+func (p *Peer) JoinAgain(token string) {
+	p.c.t.Helper()
+	p.start(token, "join", "-", "--data", p.Data)
+}
+
 // Dfsd runs a dfsd command with the peer's data directory, and returns its output and exit code.
 func (p *Peer) Dfsd(verb string, args ...string) (string, int) {
 	p.c.t.Helper()

@@ -23,6 +23,7 @@ type Net struct {
 	t      testing.TB
 	middle space   // the switch, with the ports p1, p2, ... for the peers
 	spaces []space // one for each peer
+	outers []space // for each peer, the one with the cable to the switch: its own, or that of its router
 
 	far      bool // the cables to the switch are long ones
 	distance atomic.Pointer[distance]
@@ -92,6 +93,7 @@ func (n *Net) plug(behind Barrier) string {
 	if behind == NAT {
 		outer = n.newSpace() // the router
 	}
+	n.outers = append(n.outers, outer)
 	addr := fmt.Sprintf("10.9.0.%d", i)
 	if n.far {
 		n.longCable(n.middle, cable, outer, "eth0", addr)
@@ -215,6 +217,15 @@ func (c *Cluster) Route(networks ...int) {
 		"net.ipv4.conf.switch.send_redirects=0")
 	for _, n := range networks {
 		c.net.run(c.net.middle, "ip", "addr", "add", fmt.Sprintf("10.7.%d.254/24", n), "dev", "switch")
+	}
+}
+
+// Renumber moves all machines and routers at the switch to the network 10.9.N.0/24.
+func (c *Cluster) Renumber(network int) {
+	c.t.Helper()
+	for i, s := range c.net.outers {
+		c.net.run(s, "ip", "-4", "addr", "flush", "dev", "eth0")
+		c.net.run(s, "ip", "addr", "add", fmt.Sprintf("10.9.%d.%d/24", network, i+1), "dev", "eth0")
 	}
 }
 

@@ -138,7 +138,7 @@ func (o *Observer) Status(context.Context) (admin.Status, error) {
 	s.Self.Ready, s.Self.Reason = o.Ready()
 	s.Self.Unmounted = o.Mounted.Unmounted.Load()
 	if !s.Self.Ready {
-		s.Self.Next = o.Epochs.Advice()
+		s.Self.Next, s.Self.Advice = o.Epochs.Advice(), o.Members.AddressAdvice()
 	}
 	s.Cluster.Health, s.Cluster.Reason = health(v, s, o.Epochs.OtherEpochProblems())
 	switch names := Surveying(v, hints); {

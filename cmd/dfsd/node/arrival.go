@@ -106,7 +106,11 @@ func (a *arrival) proposeUntilLogged(ctx context.Context, f state.Fact) error {
 				"compare date -u here and there, set what is wrong and start again; if they agree: %s",
 				a.data.StartOver())
 		}
-		a.log.Warn("waiting for the cluster", "why", a.membership.OutOfReach(a.roster.View()), "err", err)
+		log := a.log
+		if next := a.membership.AddressAdvice(); next != "" {
+			log = log.With("next", next)
+		}
+		log.Warn("waiting for the cluster", "why", a.membership.OutOfReach(a.roster.View()), "err", err)
 	}
 }
 

@@ -1,0 +1,92 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/clock"
+	"dfs/cluster/datadir"
+	"dfs/cluster/fault"
+	"dfs/cluster/identity"
+	"dfs/cmd/internal/cli"
+)
+
+// A member that joins its own cluster again only takes the addresses from the token. The token's secret is not used.
+
+const findWithin = 30 * time.Second // time limit for a running daemon's answer
+
+// addressesFor returns the addresses in a token, if it is of the cluster that the peer in data belongs to.
+func addressesFor(data, token string) []string {
+	t, err := identity.ParseToken(token)
+	if err != nil || datadir.Left(data) != nil {
+		return nil
+	}
+	if id, _, err := identityOf(data).Cluster(); err != nil || id != t.Cluster {
+		return nil
+	}
+	return t.Addrs
+}
+
+// giveAddresses passes addresses to the running peer in data. keep has the flags of this command and the remembered
+// ones.
+func giveAddresses(c *cobra.Command, data string, addrs []string, keep map[string]string) error {
+	ctx, cancel := context.WithTimeout(c.Context(), findWithin)
+	defer cancel()
+	found, err := admin.NewClient(data).FindMembers(ctx, addrs)
+	switch {
+	case errors.Is(err, fault.Unsupported):
+		return cli.Hint(fault.New("join", fault.Unsupported, "the peer in %s runs an older dfsd", data),
+			"dfsd stop --data %s, then this command again", data)
+	case err != nil && fault.NextStep(err) == "":
+		return cli.Hint(err, "the same command in a moment, if the peer is just starting")
+	case err != nil:
+		return err
+	}
+	printFound(c.OutOrStdout(), found)
+	fmt.Fprintf(c.OutOrStdout(), "the peer in %s runs already, and connects now\n", data)
+	if before, err := cli.Remembered(data); err == nil && differ(before, keep) {
+		fmt.Fprintln(c.OutOrStdout(), "note: other flags have no effect on a peer that runs")
+	}
+	return nil
+}
+
+// differ reports whether keep has settings that before lacks. A port that was left to the kernel is no difference.
+func differ(before, keep map[string]string) bool {
+	keep = maps.Clone(keep)
+	if strings.HasSuffix(keep["listen"], ":0") {
+		keep["listen"] = before["listen"]
+	}
+	return !maps.Equal(before, keep)
+}
+
+func printFound(w io.Writer, found []admin.Found) {
+	for _, f := range found {
+		fmt.Fprintf(w, "found %s at %s\n", cli.Printable(f.Name), cli.Printable(f.Addr))
+	}
+}
+
+// findMembers passes the addresses of a token to the daemon, as soon as it answers.
+func (s *supervisor) findMembers(ctx context.Context) {
+	if len(s.addrs) == 0 {
+		return
+	}
+	client := admin.NewClient(s.cfg.Data)
+	for !s.answered.Load() {
+		if !clock.Sleep(ctx, readyPoll) {
+			return
+		}
+	}
+	found, err := client.FindMembers(ctx, s.addrs)
+	if err != nil && ctx.Err() == nil {
+		s.log.Warn("the token did not help; this peer keeps its old addresses", "err", err, "next", fault.NextStep(err))
+	}
+	printFound(s.out, found)
+}

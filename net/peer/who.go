@@ -1,0 +1,40 @@
+package peer
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+
+	"dfs/cluster"
+	"dfs/cluster/fault"
+)
+
+// WhoIsAt returns the member that proves its identity at an address. It returns fault.Unreachable if nothing answers
+// there, and fault.Refused if something else does. It may be called before Run.
+func (n *Net) WhoIsAt(ctx context.Context, at string) (cluster.PeerID, error) {
+	const op = "connect"
+	ctx, cancel := context.WithTimeout(ctx, n.o.Handshake)
+	defer cancel()
+	raw, err := new(net.Dialer).DialContext(ctx, "tcp", at)
+	if err != nil {
+		return cluster.PeerID{}, fault.New(op, fault.Unreachable, "nothing answers")
+	}
+	defer raw.Close()
+	var id cluster.PeerID
+	var stranger error
+	config := n.clientTLS(inEpoch(protoGossip, n.o.Epoch), id)
+	config.VerifyConnection = func(s tls.ConnectionState) error {
+		id, stranger = n.identify(s.PeerCertificates)
+		return stranger
+	}
+	// The certificate alone proves nothing: the other side shows that it has the key only later in the handshake.
+	switch err := tls.Client(raw, config).HandshakeContext(ctx); {
+	case err == nil:
+		return id, nil
+	case isCertDateError(stranger):
+		return cluster.PeerID{}, fault.New(op, fault.Refused, "its certificate is not valid now: a clock is wrong")
+	case stranger != nil:
+		return cluster.PeerID{}, fault.New(op, fault.Refused, "it is no member that this peer knows")
+	}
+	return cluster.PeerID{}, fault.New(op, fault.Unreachable, "no peer answers")
+}
