@@ -43,6 +43,37 @@ func TestClosedFilesAreStoredTogether(t *testing.T) {
 	})
 }
 
+// A caller that waits for the log speeds up only the files that were closed before. Later ones share their puts again.
+func TestHasteEndsWithTheWait(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, dir)
+		tree := r.own()
+		r.blocks.OnWrite = func([]byte) error {
+			time.Sleep(300 * time.Microsecond) // so that there is always a closed file that is not stored yet
+			return nil
+		}
+		var puts [2]int
+		for round := range puts {
+			if round == 1 {
+				time.AfterFunc(5*time.Millisecond, func() { _ = r.m.WaitLogged(t.Context()) })
+			}
+			before, _ := r.blocks.Counts()
+			for i := range 400 {
+				write(t, tree, fmt.Sprint("f", round, i), strings.Repeat("x", 2000))
+				time.Sleep(time.Millisecond)
+			}
+			time.Sleep(time.Second)
+			after, _ := r.blocks.Counts()
+			puts[round] = int(after - before)
+		}
+		if puts[1] > puts[0]+5 {
+			t.Errorf("%d puts after one wait, %d without", puts[1], puts[0])
+		}
+		r.stop()
+	})
+}
+
 // If one file cannot be stored, the others that were to share its put are.
 func TestOneOfManyClosedFilesIsNotStored(t *testing.T) {
 	dir := t.TempDir()

@@ -26,9 +26,7 @@ func (m *Manager) nearQuota(ch *meta.Change, err error) bool {
 
 // waitQueue waits until the log has applied all earlier local ops.
 func (m *Manager) waitQueue(ctx context.Context) error {
-	m.lock()
-	last := m.last
-	m.mu.Unlock()
+	_, last := m.reached()
 	return m.waitApplied(ctx, last)
 }
 

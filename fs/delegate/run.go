@@ -31,8 +31,9 @@ func (m *Manager) Run(ctx context.Context) error {
 	others.Go(func() { m.endInBackground(ctx) })
 	others.Go(func() { m.endTrashed(ctx) })
 	others.Go(func() { m.flushClosed(ctx) })
-	rush := false // somebody waits for ops behind an empty slot
-	told := false // the log has refused the last batch too
+	rush := false      // somebody waits for ops behind an empty slot
+	var awaited uint64 // nobody waits for a later op
+	told := false      // the log has refused the last batch too
 	for {
 		select {
 		case <-m.work:
@@ -42,8 +43,12 @@ func (m *Manager) Run(ctx context.Context) error {
 			}
 			urgent, err := m.gather(ctx, every)
 			if err == nil {
+				if urgent {
+					_, awaited = m.reached()
+				}
 				stopped, err := m.send(sending)
-				if rush = stopped && (rush || urgent); stopped {
+				applied, _ := m.reached()
+				if rush = stopped && applied < awaited; stopped {
 					m.stoppedAtSlot(rush)
 				}
 				if err != nil && !told {
@@ -68,6 +73,13 @@ func (m *Manager) Run(ctx context.Context) error {
 		}
 		return nil
 	}
+}
+
+// reached returns the numbers of the last op that the log has applied, and of the last local op.
+func (m *Manager) reached() (applied, last uint64) {
+	m.lock()
+	defer m.mu.Unlock()
+	return m.applied, m.last
 }
 
 // gather waits for more ops to join the batch. It returns at once, with urgent set, if a caller waits for the queued
