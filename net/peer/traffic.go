@@ -99,14 +99,16 @@ func (t *traffic) recheck(allowed func(cluster.PeerID) bool) {
 	}
 }
 
-// Relays returns the relayed traffic for each pair of peers.
+// Relays returns the relayed traffic for each pair of peers. It leaves out pairs that it has never connected.
 func (n *Net) Relays() []Relay {
 	t := &n.traffic
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	all := make([]Relay, 0, len(t.pairs))
 	for pair, bytes := range t.pairs {
-		all = append(all, Relay{A: pair[0], B: pair[1], Conns: t.count(pair), Bytes: bytes.Load()})
+		if sum := bytes.Load(); sum > 0 {
+			all = append(all, Relay{A: pair[0], B: pair[1], Conns: t.count(pair), Bytes: sum})
+		}
 	}
 	slices.SortFunc(all, func(x, y Relay) int {
 		if c := x.A.Compare(y.A); c != 0 {

@@ -177,7 +177,12 @@ func TestAnotherRelayTakesOver(t *testing.T) {
 	start := time.Now()
 	mustCall(t, all[2], all[3])
 	t.Logf("relay %d stopped, the next call came through after %v", relay, time.Since(start))
-	if r := all[1-relay].Relays(); len(r) != 1 || r[0].Conns == 0 {
+	if _, err := all[2].pass(t.Context(), all[1-relay].self, all[relay].self, Inbound); err == nil {
+		t.Error("a connection was relayed to the stopped peer")
+	}
+	r := all[1-relay].Relays() // at the start it may also have connected the other relay
+	carried := func(r Relay) bool { return pairOf(r.A, r.B) == pairOf(all[2].self, all[3].self) && r.Conns > 0 }
+	if !slices.ContainsFunc(r, carried) || slices.ContainsFunc(r, func(r Relay) bool { return r.Bytes == 0 }) {
 		t.Errorf("%+v", r)
 	}
 }
