@@ -81,6 +81,9 @@ func scanRecords(r reader, n *Inode, off int64, fn func(record) bool) error {
 	if n.inline != "" && off < blockstore.Size && !fn(n.inlineRecord()) || n.allInline() {
 		return nil
 	}
+	if n.Blocks+n.doomed == 0 && n.cuts == 0 { // the first commit of each file comes here, and a scan is slow
+		return nil
+	}
 	return scan(r, extentsOf(n.Ino), extentKey(n.Ino, off+1), func(k, v []byte) (more bool, err error) {
 		rec, err := decodeRecord(int64(number(k, 10)), v)
 		return err == nil && fn(rec), err
