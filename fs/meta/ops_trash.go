@@ -35,6 +35,9 @@ type Restored struct {
 	To  Entry
 }
 
+// Restored returns how many names a Restore gave, and the sum of the sizes of those that are no directories.
+func (r Result) Restored() (names int, size int64) { return int(r.Inode.Nlink), r.Inode.Size }
+
 // RestoreMax is the most names in a Restore. It is part of the format.
 const RestoreMax = 512
 
@@ -164,7 +167,10 @@ func (n *node) storedBytes() int { return inodeBytes + len(n.Target) + len(n.inl
 
 func (a *apply) restore(op Restore) (Result, error) {
 	a.ch.Session = 0 // no kernel has asked for these names, so that of the proposer must be told like all others
-	bytes := 0
+	if err := a.readRestoredAhead(op.Names); err != nil {
+		return Result{}, err
+	}
+	bytes, done := 0, Result{Inode: Inode{Ino: Root, Type: File}}
 	for _, r := range op.Names {
 		e, n, err := a.trashed(r.Key)
 		if err != nil {
@@ -174,7 +180,8 @@ func (a *apply) restore(op Restore) (Result, error) {
 			continue
 		}
 		if bytes += n.storedBytes() + len(r.To.Name); bytes > endBytes {
-			return Result{More: true}, nil
+			done.More = true
+			break
 		}
 		left := n.trash.entries
 		if err := a.restoreOne(e, n, r.To, op.Time); err != nil {
@@ -182,9 +189,60 @@ func (a *apply) restore(op Restore) (Result, error) {
 		}
 		if n.trash.entries == left { // skipped entries must not keep a repeated op from its end
 			bytes -= n.storedBytes() + len(r.To.Name)
+			continue
+		}
+		if done.Inode.Nlink++; n.Type != Dir {
+			done.Inode.Size += min(n.Size, SizeMax-done.Inode.Size)
 		}
 	}
-	return Result{}, nil
+	return done, nil
+}
+
+// readTrashedAhead reads entries of the trash ahead, and their inodes.
+func (a *apply) readTrashedAhead(entries []TrashKey) error {
+	keys := make([][]byte, len(entries))
+	for i, key := range entries {
+		keys[i] = key.encode()
+	}
+	err := a.readAhead(prefix('T'), keys)
+	keys = keys[:0]
+	for i := 0; i < len(entries) && err == nil; i++ {
+		var e Trashed
+		var there bool
+		if e, there, err = getTrashed(a.tx, entries[i]); there {
+			keys = append(keys, inodeKey(e.Ino))
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return a.readAhead(prefix('i'), keys)
+}
+
+// readRestoredAhead also reads the places of the new names ahead, in directories that are still small.
+func (a *apply) readRestoredAhead(names []Restored) error {
+	entries := make([]TrashKey, len(names))
+	byDir := map[Ino][]string{}
+	for i, r := range names {
+		entries[i], byDir[r.To.Dir] = r.Key, append(byDir[r.To.Dir], r.To.Name)
+	}
+	for ino, list := range byDir {
+		if len(list) < aheadMin {
+			continue
+		}
+		dir, there, err := getInode(a.tx, ino)
+		if err == nil && there && dir.Size < int64(aheadWalk*len(list)) {
+			keys := make([][]byte, len(list))
+			for i, name := range list {
+				keys[i] = dentKey(ino, firstCursor(dir.folded, name))
+			}
+			err = a.readAhead(dirPrefix(ino), keys)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return a.readTrashedAhead(entries)
 }
 
 func (a *apply) restoreOne(e Trashed, n *node, to Entry, at Time) error {
@@ -230,6 +288,9 @@ func (a *apply) dropTrash(op DropTrash) (Result, error) {
 		return Result{}, err
 	}
 	t.Uptime = max(t.Uptime, op.Uptime)
+	if err := a.readTrashedAhead(op.Keys); err != nil {
+		return Result{}, err
+	}
 	bytes := 0
 	for _, key := range op.Keys {
 		_, n, err := a.trashed(key)

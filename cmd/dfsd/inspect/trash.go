@@ -145,7 +145,8 @@ func (in *Inspector) RestoreTrash(ctx context.Context, ask admin.TrashAsk) (r ad
 		}
 	}
 	for steps := range slices.Chunk(plan.Steps, meta.RestoreMax) {
-		if err := in.restore(ctx, steps); err != nil {
+		names, size, err := in.restore(ctx, steps)
+		if err != nil {
 			next := "the same command again"
 			if r.Files+r.Directories > 0 {
 				next = fmt.Sprintf("a part is back; for the rest, restore %q", r.Path)
@@ -156,27 +157,34 @@ func (in *Inspector) RestoreTrash(ctx context.Context, ask admin.TrashAsk) (r ad
 			}
 			return r, fault.Advise(err, "%s", next)
 		}
-		if err := in.countRestored(&r, steps); err != nil {
+		if names == len(steps) {
+			countAllRestored(&r, steps, size)
+		} else if err := in.countRestored(&r, steps); err != nil {
 			return r, err
 		}
 	}
 	return r, nil
 }
 
-// restore carries out steps of a plan. Before that it ends the delegations of their inodes.
-func (in *Inspector) restore(ctx context.Context, steps []trash.Step) error {
+// restore carries out steps of a plan. Before that it ends the delegations of their inodes. The results are those of
+// meta.Result.Restored.
+func (in *Inspector) restore(ctx context.Context, steps []trash.Step) (names int, size int64, err error) {
 	op := meta.Restore{Time: metaNow()}
 	for _, s := range steps {
 		op.Names = append(op.Names, meta.Restored{Key: s.Key, To: s.To})
 	}
 	for {
-		err := trash.Propose(in.Store.Apply).Repeat(ctx, op)
+		r, err := in.Store.Apply(ctx, op)
 		if !errors.Is(err, fault.Delegated) {
-			return err
+			n, bytes := r.Restored()
+			if names, size = names+n, size+bytes; err != nil || !r.More {
+				return names, size, err
+			}
+			continue
 		}
 		for _, s := range steps {
 			if err := in.undelegate(ctx, s.To.Dir, s.Dir, s.Ino); err != nil {
-				return err
+				return names, size, err
 			}
 		}
 	}
@@ -203,7 +211,19 @@ func (in *Inspector) undelegate(ctx context.Context, inos ...meta.Ino) error {
 	return nil
 }
 
-// countRestored adds the outcome of steps to r.
+// countAllRestored adds steps to r that have all succeeded.
+func countAllRestored(r *admin.Restored, steps []trash.Step, size int64) {
+	r.Bytes += size
+	for _, s := range steps {
+		if s.Type == meta.Dir {
+			r.Directories++
+		} else {
+			r.Files++
+		}
+	}
+}
+
+// countRestored adds the outcome of steps to r. It looks up each name.
 func (in *Inspector) countRestored(r *admin.Restored, steps []trash.Step) error {
 	v := in.Store.Image(0)
 	defer v.Close()

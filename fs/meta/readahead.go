@@ -1,0 +1,72 @@
+package meta
+
+import (
+	"bytes"
+	"slices"
+
+	"dfs/cluster/state"
+)
+
+// A read of one key from the store costs as much as about ten steps of a scan. An op that is about to read hundreds of
+// neighbouring keys therefore scans for them first. This changes no result.
+
+const (
+	aheadMin  = 32 // fewer keys are read one by one
+	aheadWalk = 8  // other keys that a scan may pass for each wanted key that it has decided
+)
+
+// readAhead is a transaction that remembers the values of some keys, until they are written.
+type readAhead struct {
+	state.Tx
+	values map[string][]byte // nil: the key does not exist
+}
+
+// readAhead makes the op's later reads of the keys cheap. The keys have the same prefix. It sorts them.
+func (a *apply) readAhead(prefix []byte, keys [][]byte) error {
+	if len(keys) < aheadMin {
+		return nil
+	}
+	r, ok := a.history.Tx.(*readAhead)
+	if !ok {
+		r = &readAhead{a.history.Tx, make(map[string][]byte, 3*len(keys))}
+		a.history.Tx = r
+	}
+	slices.SortFunc(keys, bytes.Compare)
+	credit, stopped := aheadMin, false
+	err := r.Tx.Scan(prefix, keys[0], func(k, v []byte) bool {
+		for ; len(keys) > 0 && bytes.Compare(keys[0], k) <= 0; keys = keys[1:] {
+			var value []byte
+			if bytes.Equal(keys[0], k) {
+				value = append([]byte{}, v...)
+			}
+			r.values[string(keys[0])] = value
+			credit += aheadWalk
+		}
+		credit--
+		stopped = len(keys) == 0 || credit == 0
+		return !stopped
+	})
+	if err == nil && !stopped {
+		for _, k := range keys { // they are behind the last key
+			r.values[string(k)] = nil
+		}
+	}
+	return err
+}
+
+func (r *readAhead) Get(key []byte) ([]byte, bool, error) {
+	if v, known := r.values[string(key)]; known {
+		return bytes.Clone(v), v != nil, nil
+	}
+	return r.Tx.Get(key)
+}
+
+func (r *readAhead) Set(key, value []byte) error {
+	delete(r.values, string(key))
+	return r.Tx.Set(key, value)
+}
+
+func (r *readAhead) Delete(key []byte) error {
+	delete(r.values, string(key))
+	return r.Tx.Delete(key)
+}

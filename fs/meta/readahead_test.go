@@ -1,0 +1,94 @@
+package meta
+
+import (
+	"bytes"
+	"fmt"
+	"math/rand/v2"
+	"testing"
+
+	"dfs/blockstore/kv/mem"
+	"dfs/cluster/state"
+)
+
+// countedGets counts the reads of single keys.
+type countedGets struct {
+	state.Tx
+	gets int
+}
+
+func (c *countedGets) Get(key []byte) ([]byte, bool, error) {
+	c.gets++
+	return c.Tx.Get(key)
+}
+
+// Reading ahead changes no answer, however the wanted keys lie among the others, and whatever is written after it.
+func TestReadAheadChangesNoAnswer(t *testing.T) {
+	rng := rand.New(rand.NewPCG(1, 2))
+	check := func(err error) {
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, c := range []struct {
+		stored, wanted int // of 1,000 keys
+		cheap          bool
+	}{{0, 100, true}, {100, 900, true}, {900, 500, true}, {1000, 40, false}} {
+		plain := mem.New().Begin(1)
+		for _, i := range rng.Perm(1000)[:c.stored] {
+			check(plain.Set(inodeKey(Ino(i)), make([]byte, i%3)))
+		}
+		var keys [][]byte
+		for _, i := range rng.Perm(1000)[:c.wanted] {
+			keys = append(keys, inodeKey(Ino(i)))
+		}
+		below := &countedGets{Tx: plain}
+		a := newApply(below, state.Context{})
+		check(a.readAhead(prefix('i'), keys))
+		tx := a.history.Tx
+		compare := func() {
+			for _, k := range keys {
+				got, there, err := tx.Get(k)
+				if want, is, _ := plain.Get(k); err != nil || there != is || !bytes.Equal(got, want) {
+					t.Fatalf("%+v: %x is %x, %t (%v), want %x, %t", c, k, got, there, err, want, is)
+				}
+			}
+		}
+		if compare(); c.cheap != (below.gets == 0) {
+			t.Errorf("%+v: %d single reads", c, below.gets)
+		}
+		for i, k := range keys {
+			if i%2 == 0 {
+				check(tx.Set(k, []byte("new")))
+			} else {
+				check(tx.Delete(k))
+			}
+		}
+		compare()
+		plain.Close()
+	}
+}
+
+// A restore of many names says how many it gave, and skips those that are taken.
+func TestRestoreOfManyNames(t *testing.T) {
+	d := newTrashDrive(t)
+	const files = 4 * aheadMin
+	for i := range files {
+		d.write(d.file(fmt.Sprint(i)), d.extent(0, 1, 2))
+		d.do(Unlink{Dir: Root, Name: fmt.Sprint(i)})
+	}
+	var op Restore
+	for _, e := range d.trashed() {
+		op.Names = append(op.Names, Restored{e.Key, e.Entry})
+	}
+	taken := d.file("7")
+	op.Names[9].To.Name = "8"
+	names, size := d.do(op).Restored()
+	if left := d.trashed(); names != files-2 || size != 512*(files-2) || len(left) != 2 || left[1].Name != "9" {
+		t.Errorf("%d names with %d bytes; left: %+v", names, size, left)
+	}
+	v := NewView(d.machine.At(0))
+	defer v.Close()
+	if st, err := v.Lookup(Root, "7"); err != nil || st.Ino != taken {
+		t.Errorf("the taken name leads to %+v (%v)", st, err)
+	}
+}
