@@ -59,6 +59,11 @@ func statusMetrics(st Status) []Metric {
 	}
 	for _, p := range st.Peers {
 		labels := []Label{{"peer", p.ID}, {"name", p.Name}}
+		if p.Optional() { // alerts on the usual series must not fire for it
+			ms = append(ms, Metric{Name: "dfs_no_store_peer_alive", Labels: labels, Value: one(p.State == "alive"),
+				Help: "dfs_peer_alive for a peer that neither stores nor votes."})
+			continue
+		}
 		ms = append(ms,
 			Metric{Name: "dfs_peer_alive", Help: "1 while the peer is alive in this peer's view.", Labels: labels,
 				Value: one(p.State == "alive")},

@@ -83,7 +83,9 @@ func awaitReady(ctx context.Context, client *admin.Client, out io.Writer, meanwh
 
 func (s *supervisor) created(ctx context.Context, client *admin.Client, st admin.Status) {
 	copies := "copies 1 until a second peer joins" // not from st, which may already list a second peer
-	if s.cfg.Copies == 1 {
+	if s.cfg.NoStore {
+		copies = "no room for data until a peer joins that stores"
+	} else if s.cfg.Copies == 1 {
 		copies = "copies 1"
 	} else if s.cfg.Copies > 1 {
 		copies = fmt.Sprintf("1 of %d copies until more join", s.cfg.Copies)
@@ -115,15 +117,19 @@ func (s *supervisor) mountForOthers() string {
 
 func (s *supervisor) joined(ctx context.Context, client *admin.Client, st admin.Status) {
 	line := fmt.Sprintf("joined %s as %s", st.Cluster.Name, st.Self.Name)
-	if below := st.Repair.BytesBelowTarget; below > 0 && st.Cluster.Copies > 1 {
+	if below := st.Repair.BytesBelowTarget; below > 0 && st.Cluster.Copies > 1 && !s.cfg.NoStore {
 		line += fmt.Sprintf("; raising copies %d -> %d for %s", st.Cluster.Copies-1, st.Cluster.Copies,
 			cluster.Bytes(below))
 	}
 	fmt.Fprintln(s.out, line)
 	s.place(st)
-	if len(st.Peers) == 2 {
-		for _, p := range st.Peers {
-			if p.Voter && !slices.ContainsFunc(st.Peers, func(p admin.PeerStatus) bool { return p.Role != "admin" }) {
+	if s.cfg.NoStore {
+		return
+	}
+	storing := slices.DeleteFunc(st.Peers, func(p admin.PeerStatus) bool { return p.NoStore })
+	if len(storing) == 2 {
+		for _, p := range storing {
+			if p.Voter && !slices.ContainsFunc(storing, func(p admin.PeerStatus) bool { return p.Role != "admin" }) {
 				fmt.Fprintf(s.out, "note: two peers have one voter (%s). A third peer removes this limit.\n", p.Name)
 			}
 		}
@@ -144,6 +150,9 @@ func (s *supervisor) place(st admin.Status) {
 	}
 	if len(parts) > 0 {
 		fmt.Fprintln(s.out, strings.Join(parts, "      "))
+	}
+	if s.cfg.NoStore {
+		fmt.Fprintln(s.out, "this peer stores nothing; to change that, start it with --no-store=false")
 	}
 }
 

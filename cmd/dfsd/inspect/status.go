@@ -124,7 +124,7 @@ func (o *Observer) Status(context.Context) (admin.Status, error) {
 			s.Self.Name = p.Name
 		}
 		one := o.peerStatus(p)
-		one.RepairDone = p.State == cluster.Dead && safety.Below.Extents == 0
+		one.RepairDone = p.State == cluster.Dead && !p.NoStore && safety.Below.Extents == 0
 		s.Peers = append(s.Peers, one)
 	}
 	o.Absences.Describe(s.Peers)
