@@ -64,7 +64,7 @@ Exit codes: 0 ok, 1 failed, 2 usage, 3 not found, 4 refused, 5 timed out, 6 degr
 		x.trash(), x.snapshot(), x.quota())
 	cli.Section(c, "Cluster", x.status(), x.wait(), x.events(), x.explain(), x.peer(), x.token(),
 		x.session(), x.repair(),
-		x.rebalance(), x.scrub(), x.backup(), x.cluster(), x.dashboard(), x.top(), x.bundle())
+		x.rebalance(), x.scrub(), x.backup(), x.cluster(), x.dashboard(), x.top(), x.activity(), x.bundle())
 	plane := planecmd.Commands{Mounts: x.mounts, PeerNames: x.peerNames}
 	cli.Section(c, "Programs", plane.Programs()...)
 	cli.Section(c, "Shared objects", plane.Objects()...)

@@ -1,0 +1,51 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster"
+	"dfs/cluster/admin"
+)
+
+func (x *ctl) activity() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "activity",
+		Short: "traffic, operations and space in the last hour or day",
+		Long: `activity lists how much programs on this peer have read and written, how much it has exchanged with other
+peers, how many operations its mount has answered, and the space of the drive. The daemon remembers that while it runs,
+in steps of 30 seconds for the last hour and of 5 minutes for the last day. The dashboard draws the same figures.`,
+		Args: cobra.NoArgs,
+	}
+	day := c.Flags().Bool("day", false, "the last day instead of the last hour")
+	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
+		doc, err := client.Activity(c.Context(), *day)
+		if err != nil {
+			return notRunning(client, err)
+		}
+		return x.answer(c, doc, func(w io.Writer) { activityText(w, doc) })
+	})
+	return c
+}
+
+func activityText(w io.Writer, doc admin.Activity) {
+	if len(doc.Steps) == 0 {
+		fmt.Fprintln(w, "nothing is recorded yet; the first figures come ten seconds after a start")
+		return
+	}
+	fmt.Fprintln(w, "TIME\tREAD/S\tWRITTEN/S\tSENT/S\tRECEIVED/S\tOPERATIONS/S\tUSED\tFREE")
+	bytes := func(n float64) string { return cluster.Bytes(int64(n)) }
+	next := doc.Steps[0].Start
+	for _, s := range doc.Steps {
+		if s.Start.After(next) {
+			fmt.Fprintf(w, "%s\t-\t-\t-\t-\t-\t-\t-\n", next.Local().Format(time.TimeOnly))
+		}
+		next = s.Start.Add(time.Duration(doc.StepSeconds) * time.Second)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%.1f\t%s\t%s\n", s.Start.Local().Format(time.TimeOnly), bytes(s.Read),
+			bytes(s.Written), bytes(s.Sent), bytes(s.Received), s.Operations, cluster.Bytes(s.UsedBytes),
+			cluster.Bytes(s.FreeBytes))
+	}
+}
