@@ -47,6 +47,10 @@ export function draw(place, ...kids) {
   const wanted = h('div', null, ...kids)
   children(place, wanted)
   for (const e of place.querySelectorAll('[data-width]')) e.style.width = e.dataset.width + '%'
+  for (const e of place.querySelectorAll('[data-from-end]')) {
+    if (!e.opened) e.scrollTop = e.scrollHeight
+    e.opened = true
+  }
 }
 
 // children reuses a child with the same tag and key; those without a key in their order. It removes the others first,
@@ -86,7 +90,7 @@ function change(old, wanted) {
   }
   if (old.nodeName === 'INPUT') {
     if (wanted.hasAttribute('value') && !typedIn(old)) old.value = wanted.getAttribute('value')
-    if (old.type === 'checkbox') old.checked = wanted.hasAttribute('checked')
+    if (old.type === 'checkbox' || old.type === 'radio') old.checked = wanted.hasAttribute('checked')
     return
   }
   const stays = old.nodeName === 'PRE' && old.scrollTop + old.clientHeight >= old.scrollHeight - 4
@@ -139,7 +143,7 @@ export const bar = (part, whole) => {
 }
 
 // lanes draws a row of slices for each { name, slices }, from 0 to end. A slice is { start, end, fill, title }, and may
-// have a label and be one level of several. The rows stretch with the window and the text keeps its size.
+// have a label, run yet, and be one level of several. The rows stretch with the window and the text keeps its size.
 export function lanes(about, list, end, { levels = 1, scale } = {}) {
   const tall = Math.max(20, Math.min(48, 6 * levels))
   const room = Math.min(innerWidth, 1170) - 170 // pixels, roughly
@@ -153,7 +157,7 @@ export function lanes(about, list, end, { levels = 1, scale } = {}) {
         y: ((s.level ?? 0) * tall) / levels,
         height: tall / levels,
         fill: s.fill,
-        class: (room * (s.end - s.start)) / end > 4 && 'parted'
+        class: s.running ? 'running' : (room * (s.end - s.start)) / end > 4 && 'parted'
       },
       h('title', null, s.title)
     ),
