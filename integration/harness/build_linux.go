@@ -38,7 +38,8 @@ func buildAndRun(m *testing.M) (int, error) {
 	}
 	defer os.RemoveAll(dir)
 	// With -trimpath, most of what is compiled here serves the builds of other trees too, from the build cache.
-	build := exec.Command("go", "build", "-trimpath", "-o", dir+"/",
+	// Without data for debuggers, linking takes half the time.
+	build := exec.Command("go", "build", "-trimpath", "-ldflags=-w", "-o", dir+"/",
 		"dfs/cmd/dfsd", "dfs/cmd/dfsplane", "dfs/cmd/dfsctl")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {

@@ -69,7 +69,7 @@ func buildArchive(archive []byte, to string) error {
 	}
 	defer os.RemoveAll(src)
 	// With -trimpath, results in the build cache do not depend on the directory.
-	const script = `tar -x && go build -trimpath -o "$0/" ./cmd/dfsd ./cmd/dfsplane ./cmd/dfsctl`
+	const script = `tar -x && go build -trimpath -ldflags=-w -o "$0/" ./cmd/dfsd ./cmd/dfsplane ./cmd/dfsctl`
 	build := exec.Command("sh", "-c", script, to)
 	build.Dir, build.Env, build.Stdin = src, append(os.Environ(), "CGO_ENABLED=0"), bytes.NewReader(archive)
 	if out, err := build.CombinedOutput(); err != nil {
