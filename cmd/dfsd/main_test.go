@@ -25,6 +25,7 @@ import (
 	"dfs/cluster/identity"
 	"dfs/cluster/identity/keylock"
 	"dfs/cluster/testenv"
+	"dfs/cmd/internal/systemd"
 	"dfs/fs/mount"
 	"dfs/net/localrpc"
 	"dfs/sched/control"
@@ -37,7 +38,7 @@ func TestMain(m *testing.M) {
 	case "dfsd":
 		newDaemon = newFake
 		cost = keylock.Cost{Passes: 1, KiB: 8, Threads: 1}
-		systemUnits = os.Getenv(testUnits)
+		systemd.MachineUnits = os.Getenv(testUnits)
 		main()
 	case "dfsplane":
 		if dir := os.Getenv(planeCrash); dir != "" {

@@ -218,8 +218,8 @@ func startMounted(ctx context.Context, data, point string, settings []string) (e
 	}
 	args := append([]string{"up", "--data", data, "--mount", point}, settings...)
 	if data == admin.MachineData {
-		manager := systemd{}
-		if known, err := manager.properties(ctx); err == nil && known["LoadState"] == "loaded" {
+		manager := unitOf(false)
+		if known, err := manager.Properties(ctx); err == nil && known["LoadState"] == "loaded" {
 			up := upCommand()
 			if err := up.ParseFlags(args[1:]); err != nil {
 				return nil, fault.Because("mount", fault.Invalid, err)
@@ -233,8 +233,8 @@ func startMounted(ctx context.Context, data, point string, settings []string) (e
 			if runs(data) {
 				verb = "restart"
 			}
-			_, err := manager.ask(ctx, verb, "--no-block", unitName)
-			return nil, cli.Hint(err, "%s", manager.log())
+			_, err := manager.Ask(ctx, verb, "--no-block", unitName)
+			return nil, cli.Hint(err, "%s", manager.Log())
 		}
 	}
 	if runs(data) {

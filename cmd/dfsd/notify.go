@@ -3,12 +3,12 @@ package main
 import (
 	"cmp"
 	"context"
-	"net"
 	"os"
 	"strings"
 	"time"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/internal/systemd"
 )
 
 const (
@@ -28,16 +28,7 @@ func serviceManager() manager {
 	return m
 }
 
-// tell sends a state. If the manager cannot be reached, it finds out by itself what happens to this process.
-func (m manager) tell(state string) {
-	if m == "" {
-		return
-	}
-	if c, err := net.Dial("unixgram", string(m)); err == nil {
-		c.Write([]byte(state))
-		c.Close()
-	}
-}
+func (m manager) tell(state string) { systemd.Notify(string(m), state) }
 
 // report keeps the unit's status text up to date until ctx ends. It reports the start as complete when served is
 // closed, or at the latest after within. The machine's boot waits for that, and must end without a majority too.

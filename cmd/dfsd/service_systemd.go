@@ -32,10 +32,10 @@ func keepPrivate(data string) error { return os.Chmod(data, 0o700) }
 
 func installService(c *cobra.Command, token string) error {
 	if runtime.GOOS != "linux" {
-		return noSystemd("this is " + runtime.GOOS)
+		return here().Missing("this is " + runtime.GOOS)
 	}
 	manager := here()
-	known, err := manager.properties(c.Context())
+	known, err := manager.Properties(c.Context())
 	if err != nil {
 		return err
 	}
@@ -53,27 +53,27 @@ func installService(c *cobra.Command, token string) error {
 	began := time.Now()
 	st, err := manager.start(c.Context(), data, c.ErrOrStderr())
 	if err != nil {
-		why := manager.reason(c.Context(), began)
-		switch now, _ := manager.properties(c.Context()); {
+		why := manager.Reason(c.Context(), began)
+		switch now, _ := manager.Properties(c.Context()); {
 		case now["ActiveState"] == "activating":
 			fmt.Fprintln(c.ErrOrStderr(), "the service is installed and tries again until dfsd service remove")
 		case now["ActiveState"] != "failed":
 		case undo(): // systemd has given up, so the flags are wrong, or the token
-			_, _ = manager.ask(c.Context(), "restart", unitName) // the peer ran before
+			_, _ = manager.Ask(c.Context(), "restart", unitName) // the peer ran before
 		case !enabled(known) && !hasIdentity(data):
 			_ = manager.remove(c.Context()) // the first error says more
 		}
 		if why != nil {
 			return why
 		}
-		return cli.Hint(err, "%s", manager.log())
+		return cli.Hint(err, "%s", manager.Log())
 	}
 	fmt.Fprintf(c.OutOrStdout(), "%s runs as a service of cluster %s, with its data in %s\n",
 		st.Self.Name, st.Cluster.Name, data)
 	if st.Self.Mount != "" {
 		fmt.Fprintf(c.OutOrStdout(), "mounted  %s\n", st.Self.Mount)
 	}
-	if manager.user {
+	if manager.User {
 		fmt.Fprintln(c.OutOrStdout(), "It ends when you log out. To keep it running, type once: loginctl enable-linger")
 	}
 	return nil
@@ -81,9 +81,9 @@ func installService(c *cobra.Command, token string) error {
 
 // start enables and starts the service, and returns when its peer serves or its process has ended. systemd's start may
 // be complete before that; then start tells out what the peer waits for.
-func (s systemd) start(ctx context.Context, data string, out io.Writer) (admin.Status, error) {
+func (s peerUnit) start(ctx context.Context, data string, out io.Writer) (admin.Status, error) {
 	for _, args := range [][]string{{"daemon-reload"}, {"enable", unitName}, {"restart", unitName}} {
-		if _, err := s.ask(ctx, args...); err != nil {
+		if _, err := s.Ask(ctx, args...); err != nil {
 			return admin.Status{}, err
 		}
 	}
@@ -100,7 +100,7 @@ func (s systemd) start(ctx context.Context, data string, out io.Writer) (admin.S
 			fmt.Fprintf(out, "the service runs, and is %s\nwaiting until it serves; Ctrl-C leaves it running\n",
 				statusText(st.Self))
 		}
-		now, err := s.properties(ctx)
+		now, err := s.Properties(ctx)
 		if err != nil {
 			return st, err
 		}
@@ -116,13 +116,13 @@ func (s systemd) start(ctx context.Context, data string, out io.Writer) (admin.S
 }
 
 // serviceData returns the data directory of a service. The machine's own peer has a fixed one.
-func serviceData(c *cobra.Command, manager systemd) (string, error) {
+func serviceData(c *cobra.Command, manager peerUnit) (string, error) {
 	data, err := cli.ResolveData(c.Flags(), os.LookupEnv)
-	if err != nil && manager.user {
+	if err != nil && manager.User {
 		return "", err
 	}
 	own, _ := cli.DataDir()
-	if !manager.user && (err != nil || data == own && !cli.KnownPeer(own)) {
+	if !manager.User && (err != nil || data == own && !cli.KnownPeer(own)) {
 		return admin.MachineData, nil
 	}
 	return data, nil
@@ -132,16 +132,16 @@ func serviceData(c *cobra.Command, manager systemd) (string, error) {
 var packaged = []string{"/usr/lib/systemd", "/lib/systemd", "/usr/local/lib/systemd"}
 
 // place writes the units, unless a package has installed the same ones.
-func (s systemd) place(data string) error {
+func (s peerUnit) place(data string) error {
 	self, err := os.Executable()
 	if err != nil {
 		return fault.Because("service", fault.Other, err)
 	}
-	dir, err := s.dir()
+	dir, err := s.Dir()
 	if err != nil {
 		return err
 	}
-	for name, text := range units(self, data, s.user) {
+	for name, text := range units(self, data, s.User) {
 		if err := s.placeUnit(dir, name, text); err != nil {
 			return err
 		}
@@ -149,10 +149,10 @@ func (s systemd) place(data string) error {
 	return nil
 }
 
-func (s systemd) placeUnit(dir, name, text string) error {
+func (s peerUnit) placeUnit(dir, name, text string) error {
 	path := filepath.Join(dir, name)
 	for _, brought := range packaged {
-		if have, err := os.ReadFile(filepath.Join(brought, "system", name)); err == nil && !s.user &&
+		if have, err := os.ReadFile(filepath.Join(brought, "system", name)); err == nil && !s.User &&
 			string(have) == text {
 			return forgetUnit(path)
 		}
@@ -177,26 +177,26 @@ func forgetUnit(path string) error {
 }
 
 // remove stops the service, and undoes place and "systemctl enable".
-func (s systemd) remove(ctx context.Context) error {
-	if _, err := s.ask(ctx, "disable", "--now", unitName); err != nil {
-		return cli.Hint(err, "%s", s.log())
+func (s peerUnit) remove(ctx context.Context) error {
+	if _, err := s.Ask(ctx, "disable", "--now", unitName); err != nil {
+		return cli.Hint(err, "%s", s.Log())
 	}
-	dir, err := s.dir()
+	dir, err := s.Dir()
 	if err == nil {
 		err = errors.Join(forgetUnit(filepath.Join(dir, unitName)), forgetUnit(filepath.Join(dir, readyUnit)))
 	}
 	if err == nil {
-		_, err = s.ask(ctx, "daemon-reload")
+		_, err = s.Ask(ctx, "daemon-reload")
 	}
 	return err
 }
 
 func removeService(c *cobra.Command) error {
 	if runtime.GOOS != "linux" {
-		return noSystemd("this is " + runtime.GOOS)
+		return here().Missing("this is " + runtime.GOOS)
 	}
 	manager := here()
-	known, err := manager.properties(c.Context())
+	known, err := manager.Properties(c.Context())
 	if err != nil {
 		return err
 	}
@@ -219,11 +219,11 @@ func enabled(properties map[string]string) bool {
 
 func serviceStatus(c *cobra.Command, asJSON bool) error {
 	if runtime.GOOS != "linux" {
-		return noSystemd("this is " + runtime.GOOS)
+		return here().Missing("this is " + runtime.GOOS)
 	}
-	known, err := here().properties(c.Context())
-	if here().user && cli.MachineService() != "" && !enabled(known) && known["ActiveState"] != "active" {
-		known, err = systemd{}.properties(c.Context()) // the user has no service of their own
+	known, err := here().Properties(c.Context())
+	if here().User && cli.MachineService() != "" && !enabled(known) && known["ActiveState"] != "active" {
+		known, err = unitOf(false).Properties(c.Context()) // the user has no service of their own
 	}
 	if err != nil {
 		return err

@@ -4,6 +4,8 @@ import (
 	_ "embed"
 	"path"
 	"strings"
+
+	"dfs/cmd/internal/systemd"
 )
 
 const (
@@ -26,31 +28,11 @@ func units(program, data string, user bool) map[string]string {
 		text = strings.ReplaceAll(text, "Wants=network-online.target\nAfter=network-online.target\n", "")
 	}
 	fill := func(text, program string) string {
-		return strings.NewReplacer("@PROGRAM@", unitWord(program), "--data @DATA@", "--data "+unitWord(data),
-			"@DATA@", unitListed(data), "@TARGET@", target).Replace(text)
+		return strings.NewReplacer("@PROGRAM@", systemd.Word(program), "--data @DATA@", "--data "+systemd.Word(data),
+			"@DATA@", systemd.Listed(data), "@TARGET@", target).Replace(text)
 	}
 	return map[string]string{
 		unitName:  fill(text, program),
 		readyUnit: fill(readyText, path.Join(path.Dir(program), "dfsctl")),
 	}
-}
-
-// unitPath writes a path for systemd, where a percent sign begins a specifier.
-func unitPath(name string) string { return strings.ReplaceAll(name, "%", "%%") }
-
-// unitListed writes a path in a list of paths. Unlike in a command line, a dollar sign has no meaning there.
-func unitListed(name string) string {
-	if name = unitPath(name); !strings.ContainsAny(name, " \t\"'\\") {
-		return name
-	}
-	return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(name) + `"`
-}
-
-// unitWord writes one word of a command line in a unit.
-func unitWord(word string) string {
-	word = unitPath(word)
-	if !strings.ContainsAny(word, " \t\"'\\$;") {
-		return word
-	}
-	return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`, `$`, `$$`).Replace(word) + `"`
 }

@@ -1,0 +1,157 @@
+// Package systemd talks to the service manager of Linux, and writes words for its units.
+package systemd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"dfs/cluster/fault"
+	"dfs/cmd/internal/cli"
+)
+
+// MachineUnits is the directory of the administrator's units. It is a variable for tests.
+var MachineUnits = "/etc/systemd/system"
+
+// Service is a unit of the machine's manager, or of this user's.
+type Service struct {
+	Unit       string
+	User       bool
+	Program    string // the word with which the service's errors begin
+	Foreground string // the command that does the same without a service
+}
+
+// Ask runs systemctl and returns its output.
+func (s Service) Ask(ctx context.Context, args ...string) (string, error) {
+	verb := args[0]
+	if s.User {
+		args = append([]string{"--user"}, args...)
+	}
+	var said strings.Builder
+	cmd := exec.CommandContext(ctx, "systemctl", args...)
+	cmd.Stderr = &said
+	out, err := cmd.Output()
+	if errors.Is(err, exec.ErrNotFound) {
+		return "", s.Missing("there is no systemctl")
+	}
+	if err != nil && verb == "show" { // systemctl accepts every unit name if there is a manager
+		why, _, _ := strings.Cut(strings.TrimSpace(said.String()), "\n")
+		if s.User { // as after su, which starts no manager for the user
+			return "", cli.Hint(fault.New("service", fault.Unsupported, "this user has no systemd: %s", why),
+				"the same command with sudo, for a service of the machine; or %s, which stays in the foreground",
+				s.Foreground)
+		}
+		return "", s.Missing(strings.TrimSuffix(why, "."))
+	}
+	if err != nil {
+		return strings.TrimSpace(string(out)), fault.New("systemctl "+strings.Join(args, " "), fault.Other, "%s",
+			strings.TrimSpace(said.String()+" "+err.Error()))
+	}
+	return strings.TrimSpace(string(out)), nil
+}
+
+// Missing returns the error for a machine without systemd.
+func (s Service) Missing(why string) error {
+	return cli.Hint(fault.New("service", fault.Unsupported, "%s: services need systemd", why),
+		"%s, which stays in the foreground", s.Foreground)
+}
+
+// Dir returns the directory for units of the administrator or the user.
+func (s Service) Dir() (string, error) {
+	if !s.User {
+		return MachineUnits, nil
+	}
+	config, err := cli.ConfigDir()
+	return filepath.Join(filepath.Dir(config), "systemd", "user"), err
+}
+
+// Log returns the command that shows the service's output.
+func (s Service) Log() string {
+	name := strings.TrimSuffix(s.Unit, ".service")
+	if s.User {
+		return "journalctl --user -u " + name
+	}
+	return "journalctl -u " + name
+}
+
+// Reason returns the last error that the service has printed since then, with its next step, or nil.
+func (s Service) Reason(ctx context.Context, since time.Time) error {
+	args := []string{"--unit", s.Unit}
+	if s.User {
+		args = []string{"--user-unit", s.Unit}
+	}
+	args = append(args, "--output=cat", "--no-pager", "--lines=100", fmt.Sprintf("--since=@%d", since.Unix()))
+	out, err := exec.CommandContext(ctx, "journalctl", args...).Output()
+	if err != nil {
+		return nil // not everybody may read the journal
+	}
+	why, next := "", ""
+	for line := range strings.Lines(string(out)) {
+		if said, ok := strings.CutPrefix(line, s.Program+": "); ok {
+			why, next = strings.TrimSpace(said), ""
+		} else if said, ok := strings.CutPrefix(line, "next: "); ok {
+			next = strings.TrimSpace(said)
+		}
+	}
+	if why == "" || next == "" {
+		return nil
+	}
+	return cli.Hint(fault.Because("service", fault.Other, errors.New(why)), "%s", next)
+}
+
+// Properties returns what systemd knows of the service.
+func (s Service) Properties(ctx context.Context) (map[string]string, error) {
+	out, err := s.Ask(ctx, "show", s.Unit, "--property=LoadState,ActiveState,UnitFileState,MainPID,FragmentPath")
+	known := map[string]string{}
+	for line := range strings.Lines(out) {
+		name, value, _ := strings.Cut(strings.TrimSpace(line), "=")
+		known[name] = value
+	}
+	return known, err
+}
+
+// Notify sends a state to the manager's socket, the value of NOTIFY_SOCKET (sd_notify(3)); "": there is none. If the
+// manager cannot be reached, it finds out by itself what happens to this process.
+func Notify(socket, state string) {
+	if socket == "" {
+		return
+	}
+	if c, err := net.Dial("unixgram", socket); err == nil {
+		c.Write([]byte(state))
+		c.Close()
+	}
+}
+
+// Listed writes a path in a list of paths. Unlike in a command line, a dollar sign has no meaning there.
+func Listed(name string) string {
+	if name = noSpecifiers(name); !strings.ContainsAny(name, " \t\"'\\") {
+		return name
+	}
+	return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(name) + `"`
+}
+
+// Word writes one word of a command line in a unit. It may have any bytes.
+func Word(word string) string {
+	word = noSpecifiers(word)
+	printable := cli.Printable(word) == word
+	if printable && word != "" && !strings.ContainsAny(word, " \"'\\$;") {
+		return word
+	}
+	var b strings.Builder
+	for _, c := range []byte(strings.NewReplacer(`\`, `\\`, `"`, `\"`, `$`, `$$`).Replace(word)) {
+		if !printable && (c < ' ' || c > '~') {
+			fmt.Fprintf(&b, `\x%02x`, c)
+		} else {
+			b.WriteByte(c)
+		}
+	}
+	return `"` + b.String() + `"`
+}
+
+// noSpecifiers doubles percent signs, which begin specifiers.
+func noSpecifiers(text string) string { return strings.ReplaceAll(text, "%", "%%") }
