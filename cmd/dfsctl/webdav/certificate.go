@@ -1,0 +1,117 @@
+package webdav
+
+import (
+	"bytes"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"time"
+
+	"dfs/cluster/fault"
+	"dfs/cluster/identity"
+	"dfs/cmd/internal/certificate"
+)
+
+const (
+	ownLasts    = 820 * 24 * time.Hour // Apple's devices refuse more than 825 days
+	renewBefore = 14 * 24 * time.Hour
+)
+
+// Certificate is the server's certificate, which follows its files.
+type Certificate struct {
+	File, KeyFile string
+	// Hosts is set for the server's own certificate, which is made if it is missing or about to end.
+	Hosts func() []string
+	Now   func() time.Time
+	Log   *slog.Logger
+
+	current atomic.Pointer[tls.Certificate]
+	loading atomic.Bool // one handshake looks at the files, and the others go on
+	text    []byte      // of the files at the last look
+	failure string      // the last one that was logged
+}
+
+// Load reads the files, and returns the certificate's fingerprint. It must have succeeded before Config is used.
+func (c *Certificate) Load() (fingerprint string, err error) {
+	err = c.read()
+	ending := err == nil && c.current.Load().Leaf.NotAfter.Sub(c.Now()) < renewBefore
+	if c.Hosts != nil && (ending || errors.Is(err, fs.ErrNotExist)) {
+		if err = c.create(); err == nil {
+			err = c.read()
+		}
+	}
+	if err != nil {
+		return "", fault.Because("certificate", fault.Invalid, err)
+	}
+	return certificate.Fingerprint(c.current.Load()), nil
+}
+
+func (c *Certificate) read() error {
+	chain, err := os.ReadFile(c.File)
+	if err != nil {
+		return err
+	}
+	key, err := os.ReadFile(c.KeyFile)
+	if err != nil {
+		return err
+	}
+	text := append(chain[:len(chain):len(chain)], key...)
+	if c.text != nil && bytes.Equal(text, c.text) {
+		return nil
+	}
+	pair, err := tls.X509KeyPair(chain, key)
+	if err != nil {
+		return err
+	}
+	if c.text = text; c.current.Swap(&pair) != nil {
+		c.Log.Info("new certificate", "sha256", certificate.Fingerprint(&pair))
+	}
+	return nil
+}
+
+// create writes the key and the certificate into File, so that they change in one step, and the certificate alone into
+// a file beside it, for clients.
+func (c *Certificate) create() error {
+	made, err := certificate.New(c.Hosts(), c.Now(), c.Now().Add(ownLasts))
+	if err != nil {
+		return err
+	}
+	key, err := x509.MarshalPKCS8PrivateKey(made.PrivateKey)
+	if err != nil {
+		return err
+	}
+	public := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: made.Certificate[0]})
+	dir, name := filepath.Split(c.File)
+	if err := identity.WriteFile(dir, PublicFile, public); err != nil {
+		return err
+	}
+	private := pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})
+	return identity.WriteFile(dir, name, append(private, public...))
+}
+
+// PublicFile is the name of the file with the server's own certificate and without its key.
+const PublicFile = "certificate.crt"
+
+// Config returns the settings of TLS. Each new connection gets the newest valid pair of files. So a renewal that has
+// written only one of them does no harm.
+func (c *Certificate) Config() *tls.Config {
+	return &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{"http/1.1"},
+		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+			if c.loading.CompareAndSwap(false, true) {
+				defer c.loading.Store(false)
+				if _, err := c.Load(); err == nil {
+					c.failure = ""
+				} else if c.failure != err.Error() {
+					c.failure = err.Error()
+					c.Log.Warn("the earlier certificate stays in use", "error", err)
+				}
+			}
+			return c.current.Load(), nil
+		}}
+}

@@ -1,0 +1,188 @@
+package webdav
+
+import (
+	"fmt"
+	"io/fs"
+	"net/http"
+	"path"
+	"slices"
+	"strings"
+	"time"
+)
+
+// etag changes with the bytes of a file. The inode number tells uploads with the same size and time apart.
+func etag(info fs.FileInfo) string {
+	return fmt.Sprintf(`"%x-%x-%x"`, inode(info), info.Size(), uint64(info.ModTime().UnixNano()))
+}
+
+// ifList is one list of the header If. It holds if all its conditions hold.
+type ifList struct {
+	resource   string // a URL; "": that of the request
+	conditions []condition
+}
+
+// condition has either a lock token or an entity tag.
+type condition struct {
+	not         bool
+	token, etag string
+}
+
+// parseIf parses the header If (RFC 4918, 10.4).
+func parseIf(text string) (lists []ifList, err error) {
+	bad := badRequest("the header If is malformed")
+	var list ifList
+	open, not := false, false
+	enclosed := func(end string) (inner string, ok bool) {
+		inner, text, ok = strings.Cut(text[1:], end)
+		return inner, ok && inner != ""
+	}
+	for text = strings.TrimSpace(text); text != ""; text = strings.TrimSpace(text) {
+		ok := true
+		switch c := (condition{not: not}); {
+		case !open && text[0] == '<':
+			list.resource, ok = enclosed(">")
+			ok = ok && strings.HasPrefix(strings.TrimSpace(text), "(")
+		case !open && text[0] == '(':
+			open, text, list.conditions = true, text[1:], nil
+		case open && text[0] == ')' && !not && len(list.conditions) > 0:
+			open, text, lists = false, text[1:], append(lists, list)
+		case open && !not && len(text) >= 3 && strings.EqualFold(text[:3], "not"):
+			not, text = true, text[3:]
+		case open && text[0] == '<':
+			c.token, ok = enclosed(">")
+			not, list.conditions = false, append(list.conditions, c)
+		case open && text[0] == '[':
+			c.etag, ok = enclosed("]")
+			not, list.conditions = false, append(list.conditions, c)
+		default:
+			ok = false
+		}
+		if !ok {
+			return nil, bad
+		}
+	}
+	if open {
+		return nil, bad
+	}
+	return lists, nil
+}
+
+// tokens returns the lock tokens that the client has shown.
+func (q *request) tokens() (all []string) {
+	for _, list := range q.ifs {
+		for _, c := range list.conditions {
+			if c.token != "" && !c.not {
+				all = append(all, c.token)
+			}
+		}
+	}
+	return all
+}
+
+// look returns the file or folder with this name, or nil if there is none.
+func (q *request) look(name string) (fs.FileInfo, error) {
+	info, err := q.root.Stat(name)
+	switch {
+	case missing(err):
+		return nil, nil
+	case err == nil && !served(info):
+		return nil, errSpecial
+	}
+	return info, err
+}
+
+// served reports whether clients get to see such a file. Opening a pipe or a device could wait for ever.
+func served(info fs.FileInfo) bool { return info.IsDir() || info.Mode().IsRegular() }
+
+// conditions checks the conditional headers of a change against info, the file of the request or nil.
+func (q *request) conditions(info fs.FileInfo) error {
+	h := q.r.Header
+	if tags := h.Values("If-Match"); tags != nil {
+		if !matches(tags, info, false) {
+			return errCondition
+		}
+	} else if t, err := http.ParseTime(h.Get("If-Unmodified-Since")); err == nil && info != nil &&
+		info.ModTime().Truncate(time.Second).After(t) {
+		return errCondition
+	}
+	if matches(h.Values("If-None-Match"), info, true) {
+		return errCondition
+	}
+	for _, list := range q.ifs {
+		if holds, err := q.holds(list, info); holds || err != nil {
+			return err
+		}
+	}
+	if len(q.ifs) > 0 {
+		return errCondition
+	}
+	return nil
+}
+
+// matches reports whether one of the entity tags in the values of a header is that of info.
+func matches(values []string, info fs.FileInfo, weak bool) bool {
+	for tag := range strings.SplitSeq(strings.Join(values, ","), ",") {
+		if tag = strings.TrimSpace(tag); weak {
+			tag = strings.TrimPrefix(tag, "W/")
+		}
+		if info != nil && (tag == "*" || tag == etag(info)) {
+			return true
+		}
+	}
+	return false
+}
+
+// holds evaluates one list. info is the file of the request, or nil.
+func (q *request) holds(list ifList, info fs.FileInfo) (bool, error) {
+	names := []string{q.name}
+	if list.resource != "" {
+		name, err := q.nameOfURL(list.resource)
+		if err != nil {
+			return false, nil
+		}
+		if info, err = q.look(name); err != nil {
+			return false, err
+		}
+		names[0] = name
+	} else if to, err := q.nameOfURL(q.r.Header.Get("Destination")); err == nil {
+		names = append(names, to) // clients also send the destination's token without its URL
+	}
+	var locks []lock
+	for _, name := range names {
+		locks = slices.Concat(locks, q.locks.on(name, q.o.Now()), q.locks.on(path.Dir(name), q.o.Now()))
+	}
+	for _, c := range list.conditions {
+		found := c.token != "" && shown(locks, []string{c.token}) || info != nil && c.etag == etag(info)
+		if found == c.not {
+			return false, nil
+		}
+	}
+	return true, nil
+}
+
+// unlocked checks that the client has shown the tokens for a change of name. With entry, the name itself appears or
+// disappears, which also changes its folder and all below it.
+func (q *request) unlocked(name string, entry bool) error {
+	names := []string{name}
+	if entry {
+		names = append(q.locks.below(name), name, path.Dir(name))
+	}
+	for _, name := range names {
+		if locks := q.locks.on(name, q.o.Now()); len(locks) > 0 && !shown(locks, q.tokens()) {
+			return errLocked
+		}
+	}
+	return nil
+}
+
+// existing returns the file of the request, if it exists and the request's conditions hold.
+func (q *request) existing() (fs.FileInfo, error) {
+	info, err := q.look(q.name)
+	if err == nil {
+		err = q.conditions(info)
+	}
+	if err == nil && info == nil {
+		err = fs.ErrNotExist
+	}
+	return info, err
+}

@@ -1,0 +1,128 @@
+package webdav
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"syscall"
+)
+
+// copy builds the whole copy before it touches the destination.
+func (q *request) copy() error {
+	to, err := q.destination()
+	if err != nil {
+		return err
+	}
+	depth := q.depth()
+	if depth != "0" && depth != infinity {
+		return badRequest("a copy has the depth 0 or infinity")
+	}
+	t, err := q.mayTransfer(to)
+	if err != nil {
+		return err
+	}
+	var put func(replace bool) error
+	if t.source.IsDir() {
+		staged, end, err := q.stage(to)
+		if err != nil {
+			return err
+		}
+		defer end()
+		if err := q.copyDir(q.name, staged, depth == infinity); err != nil {
+			return err
+		}
+		put = func(replace bool) error { return q.rename(staged, to, replace) }
+	} else {
+		d, err := q.newDraft(to, t.source.Mode().Perm())
+		if err != nil {
+			return err
+		}
+		defer d.discard()
+		if err := q.fill(d.File, q.name); err != nil {
+			return err
+		}
+		put = func(replace bool) error { return q.publish(d, to, replace) }
+	}
+	release, err := q.turns.take(q.r.Context(), to)
+	if err != nil {
+		return err
+	}
+	defer release()
+	if t, err = q.mayTransfer(to); err != nil {
+		return err
+	}
+	return q.finish(t, put)
+}
+
+// fill gives a new file or folder the bytes and properties of another one, and syncs it. Within the drive, io.Copy lets
+// both files share their blocks.
+func (q *request) fill(to *os.File, from string) error {
+	f, info, err := q.open(from, os.O_RDONLY)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	properties, err := propertiesOf(f)
+	if err == nil && len(properties) > 0 {
+		if err = setProperties(to, properties); os.IsPermission(err) { // the copy is write-protected, like its source
+			err = nil
+		}
+	}
+	switch {
+	case err != nil:
+		return err
+	case info.IsDir():
+		return syncOpen(to)
+	}
+	if _, err := io.Copy(to, f); err != nil {
+		return err
+	}
+	return to.Sync()
+}
+
+// copyDir copies a folder, with deep also all below it. Links stay links, and pipes and devices are left out.
+func (q *request) copyDir(from, to string, deep bool) error {
+	if len(to) > pathMax {
+		return syscall.ENAMETOOLONG
+	}
+	info, err := q.root.Stat(from)
+	if err == nil {
+		err = needParent(q.root.Mkdir(to, info.Mode().Perm()|0o700))
+	}
+	if err == nil && deep {
+		err = q.each(from, func(e entry) error { return q.copyEntry(e, path.Join(to, path.Base(e.name))) })
+	}
+	if err != nil {
+		return err
+	}
+	dir, err := q.openDir(to)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	return q.fill(dir, from)
+}
+
+func (q *request) copyEntry(e entry, to string) error {
+	switch mode := e.info.Mode(); {
+	case q.r.Context().Err() != nil:
+		return q.r.Context().Err()
+	case mode.IsDir():
+		return q.copyDir(e.name, to, true)
+	case mode&fs.ModeSymlink != 0:
+		target, err := q.root.Readlink(e.name)
+		if err != nil {
+			return err
+		}
+		return q.root.Symlink(target, to)
+	case mode.IsRegular():
+		f, err := q.root.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode.Perm())
+		if err != nil {
+			return err
+		}
+		return errors.Join(q.fill(f, e.name), f.Close())
+	}
+	return nil
+}

@@ -1,0 +1,97 @@
+package webdav
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"net/http"
+	"os"
+	"syscall"
+)
+
+// refusal is an error with its own status.
+type refusal struct {
+	status int
+	text   string
+}
+
+func (r refusal) Error() string { return r.text }
+
+func badRequest(text string) error { return refusal{http.StatusBadRequest, text} }
+
+var (
+	errCondition = refusal{http.StatusPreconditionFailed, "the file is not as the request expects"}
+	errLocked    = refusal{http.StatusLocked, "another client has a lock"}
+	errSpecial   = refusal{http.StatusForbidden, "this is neither a file nor a folder"}
+	errIsDir     = refusal{http.StatusMethodNotAllowed, "a folder has this name"}
+	errTop       = refusal{http.StatusForbidden, "the served directory itself cannot be removed or replaced"}
+)
+
+// missing reports whether err says that a name does not exist.
+func missing(err error) bool {
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
+}
+
+// leadsOut reports whether err comes from a symbolic link that leads out of the root, or in a circle. Package os does
+// not export the first of these errors.
+func leadsOut(err error) bool {
+	return err != nil && (errors.Is(err, syscall.ELOOP) || cause(err) == "path escapes from parent")
+}
+
+// needParent turns the error of a missing name into that of a missing folder above it.
+func needParent(err error) error {
+	if missing(err) {
+		return refusal{http.StatusConflict, "the folder above does not exist"}
+	}
+	return err
+}
+
+// cause returns the text of err without the paths of this machine.
+func cause(err error) string {
+	if e, ok := errors.AsType[*fs.PathError](err); ok {
+		return cause(e.Err)
+	}
+	if e, ok := errors.AsType[*os.LinkError](err); ok {
+		return cause(e.Err)
+	}
+	return err.Error()
+}
+
+func statusOf(err error) int {
+	if r, ok := errors.AsType[refusal](err); ok {
+		return r.status
+	}
+	switch errno, _ := errors.AsType[syscall.Errno](err); {
+	case missing(err):
+		return http.StatusNotFound
+	case errors.Is(err, fs.ErrPermission), errno == syscall.EROFS, leadsOut(err):
+		return http.StatusForbidden
+	case errors.Is(err, fs.ErrExist), errno == syscall.EISDIR, errno == syscall.EBUSY, errno == syscall.EXDEV:
+		return http.StatusConflict
+	case errno == syscall.ENAMETOOLONG:
+		return http.StatusBadRequest
+	case errno == syscall.ENOSPC, errno == syscall.EDQUOT, errno == syscall.EFBIG, errno == syscall.E2BIG:
+		return http.StatusInsufficientStorage
+	case errno == syscall.ENOTCONN, errno == syscall.ECONNABORTED, errno == syscall.ESTALE:
+		return http.StatusServiceUnavailable
+	}
+	return http.StatusInternalServerError
+}
+
+// fail answers with err. If the answer has begun, it cuts the connection, so that no client takes a part for the whole.
+func (q *request) fail(err error) {
+	status := statusOf(err)
+	if status >= 500 && !q.w.broken && !errors.Is(err, context.Canceled) {
+		q.o.Log.Warn("request failed", "method", q.r.Method, "name", q.name, "error", err)
+	}
+	if q.w.begun {
+		panic(http.ErrAbortHandler)
+	}
+	switch status {
+	case http.StatusMethodNotAllowed:
+		q.w.Header().Set("Allow", q.allowed())
+	case http.StatusServiceUnavailable:
+		q.w.Header().Set("Retry-After", "5")
+	}
+	http.Error(q.w, cause(err), status)
+}

@@ -1,0 +1,125 @@
+package webdav
+
+import (
+	"crypto/sha256"
+	"crypto/subtle"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/netip"
+	"strconv"
+	"sync"
+	"time"
+)
+
+// An address may try five wrong passwords, and then one a minute. All addresses that have never given the right one
+// may together try a hundred, and then six a minute.
+var (
+	ofOne       = rate{burst: 5, every: time.Minute}
+	ofStrangers = rate{burst: 100, every: 10 * time.Second}
+)
+
+const sourcesMax = 4096
+
+// rate limits wrong passwords. Its state is the time at which all earlier ones are forgiven.
+type rate struct {
+	burst int
+	every time.Duration
+}
+
+func (r rate) wait(forgiven, now time.Time) time.Duration {
+	if !forgiven.After(now) {
+		return 0
+	}
+	return max(0, forgiven.Sub(now)-time.Duration(r.burst-1)*r.every)
+}
+
+func (r rate) charge(forgiven, now time.Time) time.Time {
+	if forgiven.Before(now) {
+		forgiven = now
+	}
+	return forgiven.Add(r.every)
+}
+
+// gate checks passwords, and slows guessing.
+type gate struct {
+	sum       [sha256.Size]byte
+	mu        sync.Mutex
+	sources   map[netip.Addr]source
+	strangers time.Time
+}
+
+type source struct {
+	forgiven time.Time
+	last     [sha256.Size]byte // of the last wrong password
+	known    bool              // has given the right password
+}
+
+func newGate(password string) *gate {
+	return &gate{sum: sha256.Sum256([]byte(password)), sources: map[netip.Addr]source{}}
+}
+
+// try checks a password. While the address has to wait, it does not look at the password, because any difference in
+// the answer would let the guessing go on. fresh reports a wrong password that was counted.
+func (g *gate) try(from netip.Addr, password string, now time.Time) (ok, fresh bool, wait time.Duration) {
+	sum := sha256.Sum256([]byte(password))
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	s, seen := g.sources[from]
+	if wait = ofOne.wait(s.forgiven, now); !s.known {
+		wait = max(wait, ofStrangers.wait(g.strangers, now))
+	}
+	switch {
+	case wait > 0:
+		return false, false, wait
+	case subtle.ConstantTimeCompare(sum[:], g.sum[:]) == 1:
+		ok, s.known = true, true
+	case sum == s.last: // a device that repeats an old password must not lock out its household
+		return false, false, 0
+	default:
+		s.last, s.forgiven = sum, ofOne.charge(s.forgiven, now)
+		if !s.known {
+			g.strangers = ofStrangers.charge(g.strangers, now)
+		}
+	}
+	if !seen && len(g.sources) >= sourcesMax {
+		maps.DeleteFunc(g.sources, func(_ netip.Addr, s source) bool { return !s.known && s.forgiven.Before(now) })
+		if len(g.sources) >= sourcesMax { // nearly all are known, because ofStrangers limits the others
+			clear(g.sources)
+		}
+	}
+	g.sources[from] = s
+	return ok, !ok, 0
+}
+
+// sourceOf returns the address by which a client is counted. For IPv6 that is its network, all of which it can use.
+func sourceOf(remote string) netip.Addr {
+	at, _ := netip.ParseAddrPort(remote)
+	ip := at.Addr().Unmap()
+	if ip.Is6() {
+		network, _ := ip.Prefix(64)
+		return network.Addr()
+	}
+	return ip
+}
+
+// authenticate accepts any user name with the right password.
+func (q *request) authenticate() error {
+	// Clients first ask without a password, or as a guest with an empty one.
+	if _, password, _ := q.r.BasicAuth(); password != "" {
+		ok, fresh, wait := q.gate.try(sourceOf(q.r.RemoteAddr), password, q.o.Now())
+		switch {
+		case ok:
+			return nil
+		case fresh:
+			q.o.Log.Warn("wrong password", "from", q.r.RemoteAddr)
+		case wait > 0:
+			seconds := int((wait + time.Second - 1) / time.Second)
+			q.w.Header().Set("Retry-After", strconv.Itoa(seconds))
+			return refusal{http.StatusTooManyRequests,
+				fmt.Sprintf("too many wrong passwords; try again in %d s", seconds)}
+		}
+	}
+	q.w.Header().Set("WWW-Authenticate", `Basic realm="dfs", charset="UTF-8"`)
+	return refusal{http.StatusUnauthorized, "the password is missing or wrong"}
+}

@@ -1,0 +1,103 @@
+package webdav
+
+import (
+	"crypto/tls"
+	"encoding/base64"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"dfs/cmd/internal/certificate"
+)
+
+func basic(password string) string {
+	return "Authorization: Basic " + base64.StdEncoding.EncodeToString([]byte("ann:"+password))
+}
+
+func TestGuessingIsSlowed(t *testing.T) {
+	f := newFixture(t)
+	for range 20 {
+		f.ask(401, "GET /", "", "Authorization: ")
+		f.ask(401, "OPTIONS /", "", basic(""))
+		f.ask(401, "PUT /a", "x", basic("guess of an old phone"))
+	}
+	for i := range ofOne.burst - 1 {
+		f.ask(200, "GET /", "") // does not forgive
+		f.ask(401, "GET /", "", basic(fmt.Sprint("guess ", i)))
+	}
+	if w := f.ask(429, "GET /", ""); w.Header().Get("Retry-After") != "60" {
+		t.Error(w.Header())
+	}
+	f.now = f.now.Add(time.Minute)
+	f.ask(200, "GET /", "")
+	f.ask(401, "GET /", "", basic("guess again"))
+	f.ask(429, "GET /", "", basic("guess once more"))
+	if log := f.log.String(); strings.Count(log, "wrong password") != 6 || strings.Contains(log, "guess") {
+		t.Error(log)
+	}
+	f.tree()
+}
+
+func TestManyAddressesGuessNoFaster(t *testing.T) {
+	g, now, phone := newGate(password), time.Unix(1e9, 0), sourceOf("192.0.2.1:1")
+	g.try(phone, password, now)
+	count := func(format string) (tried int) {
+		for i := range 2 * sourcesMax {
+			if _, fresh, _ := g.try(sourceOf(fmt.Sprintf(format, i)), fmt.Sprint(i), now); fresh {
+				tried++
+			}
+		}
+		return tried
+	}
+	one, many := count("[2001:db8::%x]:1"), count("[2001:db8:1:%x::1]:1")
+	if ok, _, _ := g.try(phone, password, now); !ok || one != ofOne.burst || one+many != ofStrangers.burst {
+		t.Errorf("one network tried %d, and many %d; the known phone gets in: %v", one, many, ok)
+	}
+}
+
+func TestCertificatesLastAndAreRenewed(t *testing.T) {
+	f := newFixture(t)
+	load := func(c *Certificate) *Certificate {
+		c.Now, c.Log = f.o.Now, f.o.Log
+		_, err := c.Load()
+		f.must(err)
+		return c
+	}
+	own := func(dir string) *Certificate {
+		file := filepath.Join(dir, "private.pem")
+		return load(&Certificate{File: file, KeyFile: file, Hosts: func() []string { return []string{"nas"} }})
+	}
+	shown := func(c *Certificate) string {
+		pair, err := c.Config().GetCertificate(&tls.ClientHelloInfo{})
+		f.must(err)
+		return certificate.Fingerprint(pair)
+	}
+	install := func(from, to string) {
+		text, err := os.ReadFile(f.path(from))
+		f.must(err)
+		f.write(to, string(text))
+	}
+	c := own(f.dir)
+	first := shown(c)
+	install(PublicFile, "given.crt")
+	install("private.pem", "given.key")
+	given := load(&Certificate{File: f.path("given.crt"), KeyFile: f.path("given.key")})
+	if f.now = f.now.Add(ownLasts - renewBefore); shown(own(f.dir)) != first {
+		t.Error("a restart has changed the certificate")
+	}
+	f.now = f.now.Add(time.Second)
+	second := shown(c)
+	if second == first || shown(own(f.dir)) != second {
+		t.Error("the certificate was not renewed once")
+	}
+	if install(PublicFile, "given.crt"); shown(given) != first || shown(given) != first ||
+		strings.Count(f.log.String(), "stays in use") != 1 {
+		t.Errorf("half a renewal: %s", &f.log)
+	}
+	if install("private.pem", "given.key"); shown(given) != second {
+		t.Error("the given certificate was not read again")
+	}
+}

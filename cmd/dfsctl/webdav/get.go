@@ -1,0 +1,47 @@
+package webdav
+
+import (
+	"io/fs"
+	"net/http"
+	"net/url"
+	"os"
+	"path"
+	"slices"
+	"strings"
+)
+
+// harmless lists the types that browsers may show, because they carry no scripts. All other files are downloads.
+var harmless = []string{"image/png", "image/jpeg", "image/gif", "image/webp", "image/avif", "image/heic", "video/mp4",
+	"video/webm", "video/quicktime", "audio/mpeg", "audio/mp4", "audio/ogg", "audio/wav", "audio/flac", "text/plain"}
+
+func (q *request) get() error {
+	switch info, err := q.look(q.name); {
+	case err != nil:
+		return err
+	case info == nil:
+		return fs.ErrNotExist
+	case info.IsDir():
+		return q.page()
+	}
+	f, info, err := q.open(q.name, os.O_RDONLY)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	kind, how := typeOf(q.name), "inline"
+	if !slices.Contains(harmless, kind) {
+		kind, how = "application/octet-stream", "attachment"
+	} else if kind == "text/plain" {
+		kind += "; charset=utf-8"
+	}
+	h := q.w.Header()
+	h.Set("Content-Type", kind)
+	h.Set("Content-Disposition",
+		how+"; filename*=UTF-8''"+strings.ReplaceAll(url.QueryEscape(path.Base(q.name)), "+", "%20"))
+	// A browser's player fetches the file again, from the same origin. The sandbox still allows no script.
+	h.Set("Content-Security-Policy", "sandbox allow-same-origin allow-downloads; default-src 'none'; img-src 'self'; "+
+		"media-src 'self'; style-src 'unsafe-inline'; frame-ancestors 'none'")
+	h.Set("ETag", etag(info))
+	http.ServeContent(q.w, q.r, "", info.ModTime(), f)
+	return q.w.failure
+}

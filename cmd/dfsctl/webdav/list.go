@@ -1,0 +1,81 @@
+package webdav
+
+import (
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"syscall"
+
+	"dfs/cluster"
+)
+
+// open opens a file or a folder. O_NONBLOCK keeps a pipe that has just taken the name from blocking the call.
+func (q *request) open(name string, flag int) (*os.File, fs.FileInfo, error) {
+	f, err := q.root.OpenFile(name, flag|syscall.O_NONBLOCK, 0)
+	if err != nil {
+		return nil, nil, err
+	}
+	info, err := f.Stat()
+	if err == nil && !served(info) {
+		err = errSpecial
+	}
+	if err != nil {
+		f.Close()
+		return nil, nil, err
+	}
+	return f, info, nil
+}
+
+// openDir opens a folder.
+func (q *request) openDir(name string) (*os.File, error) { return q.root.Open(name + "/.") }
+
+// entry is a file or folder that a client asks about.
+type entry struct {
+	name string
+	info fs.FileInfo
+	dir  *os.File // its open folder, unless the name is a link or that of the request
+}
+
+// each calls visit for the names in a folder, except unfinished files. It does not follow links.
+func (q *request) each(name string, visit func(entry) error) error {
+	dir, err := q.openDir(name)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	for q.r.Context().Err() == nil {
+		infos, err := dir.Readdir(256) // leaves out the names that are removed meanwhile
+		if err == io.EOF {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		for _, info := range infos {
+			if cluster.IsStaged(info.Name()) {
+				continue
+			}
+			if err := visit(entry{path.Join(name, info.Name()), info, dir}); err != nil {
+				return err
+			}
+		}
+	}
+	return q.r.Context().Err()
+}
+
+// list is each for the entries that clients see in the folder of the request. A link appears as its target.
+func (q *request) list(visit func(entry) error) error {
+	return q.each(q.name, func(e entry) (err error) {
+		if e.info.Mode()&fs.ModeSymlink != 0 {
+			e.dir = nil
+			if e.info, err = q.root.Stat(e.name); missing(err) || leadsOut(err) || os.IsPermission(err) {
+				return nil
+			}
+		}
+		if err != nil || !served(e.info) {
+			return err
+		}
+		return visit(e)
+	})
+}

@@ -1,0 +1,140 @@
+package webdav
+
+import (
+	"crypto/rand"
+	"fmt"
+	"net/http"
+	"os"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+const (
+	lockMax  = time.Hour // so long does the lock of a vanished client stay at most
+	ownerMax = 2 << 10
+)
+
+// lockTime returns how long a lock lasts for the header Timeout.
+func lockTime(header string) time.Duration {
+	first, _, _ := strings.Cut(strings.ToLower(header), ",")
+	seconds, err := strconv.ParseUint(strings.TrimPrefix(strings.TrimSpace(first), "second-"), 10, 32)
+	if err != nil || seconds == 0 {
+		return lockMax
+	}
+	return min(time.Duration(seconds)*time.Second, lockMax)
+}
+
+func newToken() string {
+	var b [16]byte
+	rand.Read(b[:])
+	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80 // a UUID of version 4
+	return fmt.Sprintf("opaquelocktoken:%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
+}
+
+func (q *request) lock() error {
+	asked, err := q.document("lockinfo")
+	if err != nil {
+		return err
+	}
+	if asked == nil {
+		return q.refresh()
+	}
+	depth := q.depth()
+	l := lock{token: newToken(), name: q.name, deep: depth == infinity, owner: asked.child("owner").content(),
+		shared: asked.child("lockscope").child("shared") != nil}
+	switch {
+	case depth != "0" && depth != infinity:
+		return badRequest("a lock has the depth 0 or infinity")
+	case asked.child("locktype").child("write") == nil || len(l.owner) > ownerMax:
+		return badRequest("this is no write lock, or its owner is too long")
+	}
+	release, err := q.turns.take(q.r.Context(), q.name)
+	if err != nil {
+		return err
+	}
+	defer release()
+	info, err := q.look(q.name)
+	if err == nil {
+		err = q.conditions(info)
+	}
+	if err == nil && info == nil {
+		err = q.unlocked(path.Dir(q.name), false)
+	}
+	if err != nil {
+		return err
+	}
+	now := q.o.Now()
+	l.ends = now.Add(lockTime(q.r.Header.Get("Timeout")))
+	if err := q.locks.add(l, now); err != nil {
+		return err
+	}
+	status := http.StatusOK
+	if info == nil {
+		status = http.StatusCreated
+		if err := q.createEmpty(); err != nil {
+			q.locks.remove(l)
+			return err
+		}
+	}
+	q.w.Header().Set("Lock-Token", "<"+l.token+">")
+	return q.answerLock(status, l, now)
+}
+
+func (q *request) createEmpty() error {
+	f, err := q.root.OpenFile(q.name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
+	if err != nil {
+		return needParent(err)
+	}
+	if err := f.Close(); err != nil {
+		return err
+	}
+	return q.syncDir(path.Dir(q.name))
+}
+
+func (q *request) refresh() error {
+	now := q.o.Now()
+	for _, l := range q.locks.on(q.name, now) {
+		if slices.Contains(q.tokens(), l.token) {
+			l.ends = now.Add(lockTime(q.r.Header.Get("Timeout")))
+			q.locks.renew(l)
+			return q.answerLock(http.StatusOK, l, now)
+		}
+	}
+	return refusal{http.StatusPreconditionFailed, "the lock has ended"}
+}
+
+func (q *request) unlock() error {
+	token := strings.Trim(q.r.Header.Get("Lock-Token"), "<> ") // Windows may leave the brackets out
+	if token == "" {
+		return badRequest("the header Lock-Token is missing")
+	}
+	for _, l := range q.locks.on(q.name, q.o.Now()) {
+		if l.token == token {
+			q.locks.remove(l)
+			q.w.WriteHeader(http.StatusNoContent)
+			return nil
+		}
+	}
+	return refusal{http.StatusConflict, "the file has no such lock"}
+}
+
+func (q *request) answerLock(status int, l lock, now time.Time) error {
+	return q.answerXML(status, `<D:prop xmlns:D="DAV:"><D:lockdiscovery>`+l.describe(now)+`</D:lockdiscovery></D:prop>`)
+}
+
+func (l lock) describe(now time.Time) string {
+	scope, depth := "exclusive", "0"
+	if l.shared {
+		scope = "shared"
+	}
+	if l.deep {
+		depth = infinity
+	}
+	return fmt.Sprintf("<D:activelock><D:locktype><D:write/></D:locktype><D:lockscope><D:%s/></D:lockscope>"+
+		"<D:depth>%s</D:depth><D:owner>%s</D:owner><D:timeout>Second-%d</D:timeout>"+
+		"<D:locktoken><D:href>%s</D:href></D:locktoken><D:lockroot><D:href>%s</D:href></D:lockroot></D:activelock>",
+		scope, depth, l.owner, l.ends.Sub(now)/time.Second, l.token, href(l.name, false))
+}

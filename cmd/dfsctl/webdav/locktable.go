@@ -1,0 +1,114 @@
+package webdav
+
+import (
+	"maps"
+	"net/http"
+	"path"
+	"slices"
+	"sync"
+	"time"
+)
+
+const locksMax = 4096
+
+// lock is a write lock of WebDAV. It binds only the clients of this server.
+type lock struct {
+	token, name  string
+	owner        string // XML
+	deep, shared bool
+	ends         time.Time
+}
+
+func (l lock) covers(name string) bool { return l.name == name || l.deep && within(l.name, name) }
+
+// shown reports whether one of the locks has one of the tokens.
+func shown(locks []lock, tokens []string) bool {
+	return slices.ContainsFunc(locks, func(l lock) bool { return slices.Contains(tokens, l.token) })
+}
+
+// lockTable has the locks by their names. Expired ones stay until the next add.
+type lockTable struct {
+	mu     sync.Mutex
+	byName map[string][]lock
+}
+
+// on returns the locks that cover a name.
+func (t *lockTable) on(name string, now time.Time) (locks []lock) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for at := name; ; at = path.Dir(at) {
+		for _, l := range t.byName[at] {
+			if l.covers(name) && l.ends.After(now) {
+				locks = append(locks, l)
+			}
+		}
+		if at == "." {
+			return locks
+		}
+	}
+}
+
+// below returns the names with locks in a tree.
+func (t *lockTable) below(dir string) (names []string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for name := range t.byName {
+		if within(dir, name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// add grants a lock, unless it conflicts with another one.
+func (t *lockTable) add(l lock, now time.Time) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	count := 0
+	for name := range t.byName {
+		t.deleteLocked(name, func(l lock) bool { return !l.ends.After(now) })
+		for _, other := range t.byName[name] {
+			if count++; (other.covers(l.name) || l.covers(name)) && !(l.shared && other.shared) {
+				return errLocked
+			}
+		}
+	}
+	if count >= locksMax {
+		return refusal{http.StatusInsufficientStorage, "there are too many locks"}
+	}
+	if t.byName == nil {
+		t.byName = map[string][]lock{}
+	}
+	t.byName[l.name] = append(t.byName[l.name], l)
+	return nil
+}
+
+// renew stores a new end of a lock.
+func (t *lockTable) renew(l lock) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if i := slices.IndexFunc(t.byName[l.name], func(o lock) bool { return o.token == l.token }); i >= 0 {
+		t.byName[l.name][i] = l
+	}
+}
+
+func (t *lockTable) remove(l lock) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.deleteLocked(l.name, func(o lock) bool { return o.token == l.token })
+}
+
+// forget removes the locks of a tree that is gone.
+func (t *lockTable) forget(dir string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	maps.DeleteFunc(t.byName, func(name string, _ []lock) bool { return within(dir, name) })
+}
+
+func (t *lockTable) deleteLocked(name string, gone func(lock) bool) {
+	if left := slices.DeleteFunc(t.byName[name], gone); len(left) > 0 {
+		t.byName[name] = left
+	} else {
+		delete(t.byName, name)
+	}
+}

@@ -1,0 +1,101 @@
+package webdav
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"os"
+	"path"
+	"slices"
+	"strings"
+	"sync"
+
+	"dfs/cluster"
+	"dfs/cluster/clock"
+)
+
+const pathMax = 4095
+
+// nameOf returns the name within the root for the decoded path of a URL.
+func nameOf(urlPath string) (string, error) {
+	if len(urlPath) > pathMax {
+		return "", refusal{http.StatusRequestURITooLong, "the path is too long"}
+	}
+	for part := range strings.SplitSeq(urlPath, "/") {
+		switch {
+		case part == ".." || strings.ContainsAny(part, "\x00"+string(os.PathSeparator)):
+			return "", badRequest("no file can have this name")
+		case cluster.IsStaged(part):
+			return "", refusal{http.StatusForbidden, "dfs uses this name for unfinished files"}
+		}
+	}
+	return path.Clean("./" + urlPath), nil
+}
+
+// nameOfURL is nameOf for a URL in a header, which must be on this server.
+func (q *request) nameOfURL(text string) (string, error) {
+	u, err := url.Parse(text)
+	if err != nil || u.Host == "" && !strings.HasPrefix(u.Path, "/") || strings.ContainsAny(text, "?#") {
+		return "", badRequest("a header lacks a valid URL") // an unescaped ? or # would cut the name short
+	}
+	if u.Host != "" && !strings.EqualFold(u.Hostname(), (&url.URL{Host: q.r.Host}).Hostname()) {
+		return "", refusal{http.StatusBadGateway, "the destination is on another server"}
+	}
+	return nameOf(u.Path)
+}
+
+// syntax escapes the characters that are legal in a path, but that XML or some clients take for syntax.
+var syntax = strings.NewReplacer("&", "%26", ";", "%3B", "+", "%2B")
+
+// href returns the path of a name in URLs. It has no character with a meaning in XML.
+func href(name string, dir bool) string {
+	if name == "." {
+		return "/"
+	}
+	text := syntax.Replace((&url.URL{Path: "/" + name}).EscapedPath())
+	if dir {
+		text += "/"
+	}
+	return text
+}
+
+// within reports whether name is dir or lies below it.
+func within(dir, name string) bool {
+	rest, ok := strings.CutPrefix(name, dir)
+	return dir == "." || ok && (rest == "" || rest[0] == '/')
+}
+
+// turns lets changes take turns if their names are the same, or lie below each other.
+type turns struct {
+	mu    sync.Mutex
+	held  []string // at most two for each connection
+	freed clock.Signal
+}
+
+// take waits until the names are free, and holds them until release is called.
+func (t *turns) take(ctx context.Context, names ...string) (release func(), err error) {
+	related := func(held string) bool {
+		return slices.ContainsFunc(names, func(name string) bool { return within(held, name) || within(name, held) })
+	}
+	for {
+		t.mu.Lock()
+		freed := t.freed.C()
+		busy := slices.ContainsFunc(t.held, related)
+		if !busy {
+			t.held = append(t.held, names...)
+		}
+		t.mu.Unlock()
+		if !busy {
+			break
+		}
+		if !clock.Await(ctx, freed) {
+			return nil, ctx.Err()
+		}
+	}
+	return func() {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		t.held = slices.DeleteFunc(t.held, func(held string) bool { return slices.Contains(names, held) })
+		t.freed.Send()
+	}, nil
+}

@@ -1,0 +1,225 @@
+package webdav
+
+import (
+	"bufio"
+	"cmp"
+	"encoding/xml"
+	"io/fs"
+	"mime"
+	"net/http"
+	"os"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+const infinity = "infinity"
+
+func (q *request) depth() string { return strings.ToLower(cmp.Or(q.r.Header.Get("Depth"), infinity)) }
+
+// usual lists the computed properties that a client gets without naming them.
+var usual = []string{"resourcetype", "displayname", "getcontentlength", "getcontenttype", "getlastmodified", "getetag",
+	"supportedlock", "lockdiscovery"}
+
+const lockKinds = "<D:lockentry><D:lockscope><D:exclusive/></D:lockscope><D:locktype><D:write/></D:locktype>" +
+	"</D:lockentry><D:lockentry><D:lockscope><D:shared/></D:lockscope><D:locktype><D:write/></D:locktype></D:lockentry>"
+
+// query is what a PROPFIND asks for.
+type query struct {
+	all, namesOnly bool
+	names          []xml.Name // besides all
+}
+
+func queryOf(asked *element) (query, error) {
+	f := query{all: asked == nil || asked.child("allprop") != nil, namesOnly: asked.child("propname") != nil}
+	if f.all = f.all || f.namesOnly; !f.all && asked.child("prop") == nil {
+		return f, badRequest("the propfind asks for nothing")
+	}
+	for _, e := range cmp.Or(asked.child("prop"), asked.child("include")).elements() {
+		f.names = append(f.names, e.name)
+	}
+	return f, nil
+}
+
+func (q *request) propfind() error {
+	asked, err := q.document("propfind")
+	if err != nil {
+		return err
+	}
+	f, err := queryOf(asked)
+	if err != nil {
+		return err
+	}
+	info, err := q.look(q.name)
+	depth := q.depth()
+	switch {
+	case err != nil:
+		return err
+	case info == nil:
+		return fs.ErrNotExist
+	case depth == infinity && info.IsDir():
+		return q.answerXML(http.StatusForbidden, `<D:error xmlns:D="DAV:"><D:propfind-finite-depth/></D:error>`)
+	case depth != "0" && depth != "1" && depth != infinity:
+		return badRequest("the depth must be 0 or 1")
+	}
+	out := bufio.NewWriterSize(multistatus{q.w}, 64<<10) // an early error still gets its own status
+	out.WriteString(xmlHead + `<D:multistatus xmlns:D="DAV:">`)
+	describe := func(e entry) error {
+		text, err := q.describe(e, f)
+		if err == nil {
+			_, err = out.WriteString(text)
+		}
+		return err
+	}
+	if err = describe(entry{name: q.name, info: info}); err == nil && depth == "1" && info.IsDir() {
+		err = q.list(describe)
+	}
+	if err != nil {
+		return err
+	}
+	out.WriteString("</D:multistatus>\n")
+	return out.Flush()
+}
+
+// multistatus sends its status with the first bytes.
+type multistatus struct{ w *response }
+
+func (m multistatus) Write(p []byte) (int, error) {
+	if !m.w.begun {
+		m.w.Header().Set("Content-Type", xmlType)
+		m.w.WriteHeader(http.StatusMultiStatus)
+	}
+	return m.w.Write(p)
+}
+
+// describe returns the part of the answer for one entry.
+func (q *request) describe(e entry, f query) (string, error) {
+	var stored []property
+	if f.all || slices.ContainsFunc(f.names, func(n xml.Name) bool { return n.Space != dav }) {
+		var err error
+		if stored, err = q.storedOf(e); err != nil {
+			return "", err
+		}
+	}
+	var names []xml.Name
+	if f.all {
+		for _, local := range usual {
+			names = append(names, xml.Name{Space: dav, Local: local})
+		}
+		for _, p := range stored {
+			names = append(names, p.name)
+		}
+	}
+	unasked := len(names)
+	for _, name := range f.names {
+		if !slices.Contains(names[:unasked], name) {
+			names = append(names, name)
+		}
+	}
+	var found, absent strings.Builder
+	for i, name := range names {
+		text, ok := "", false
+		if name.Space == dav {
+			text, ok = q.computed(name.Local, e)
+			text = tag(name, "", text)
+		} else if at := indexOf(stored, name); at >= 0 {
+			text, ok = stored[at].xml, true
+		}
+		switch {
+		case ok && f.namesOnly:
+			found.WriteString(tag(name, "", ""))
+		case ok:
+			found.WriteString(text)
+		case i >= unasked:
+			absent.WriteString(tag(name, "", ""))
+		}
+	}
+	stats := propstat(http.StatusOK, found.String()) + propstat(http.StatusNotFound, absent.String())
+	return "<D:response><D:href>" + href(e.name, e.info.IsDir()) + "</D:href>" +
+		cmp.Or(stats, propstat(http.StatusOK, " ")) + "</D:response>\n", nil
+}
+
+// storedOf returns the stored properties of an entry. It has none if this user may not read it, or if it has just gone.
+func (q *request) storedOf(e entry) (stored []property, err error) {
+	var text []byte
+	if e.dir != nil {
+		text, err = propertiesAt(e.dir, path.Base(e.name))
+	} else {
+		var f *os.File
+		if f, _, err = q.open(e.name, os.O_RDONLY); err == nil {
+			defer f.Close()
+			text, err = propertiesOf(f)
+		}
+	}
+	if missing(err) || os.IsPermission(err) {
+		return nil, nil
+	}
+	return decodeProperties(text), err
+}
+
+// computed returns the content of a property in DAV's namespace.
+func (q *request) computed(local string, e entry) (text string, ok bool) {
+	dir := e.info.IsDir()
+	switch local {
+	case "resourcetype":
+		if dir {
+			text = "<D:collection/>"
+		}
+	case "displayname":
+		if text = path.Base(e.name); e.name == "." {
+			text = q.o.Title
+		}
+		text = escape(text)
+	case "getcontentlength":
+		return strconv.FormatInt(e.info.Size(), 10), !dir
+	case "getcontenttype":
+		return escape(typeOf(e.name)), !dir
+	case "getlastmodified":
+		text = e.info.ModTime().UTC().Format(http.TimeFormat)
+	case "getetag": // none for folders: clients would take an unchanged tag for an unchanged tree
+		return etag(e.info), !dir
+	case "supportedlock":
+		if !q.o.ReadOnly {
+			text = lockKinds
+		}
+	case "lockdiscovery":
+		now := q.o.Now()
+		for _, l := range q.locks.on(e.name, now) {
+			text += l.describe(now)
+		}
+	case "quota-available-bytes", "quota-used-bytes":
+		return q.space(e, local == "quota-used-bytes")
+	default:
+		return "", false
+	}
+	return text, true
+}
+
+// space returns the bytes that df shows for the folder of the request. Finder and Explorer ask before they copy.
+func (q *request) space(e entry, wantUsed bool) (text string, ok bool) {
+	if e.name != q.name {
+		return "", false
+	}
+	dir, err := q.openDir(e.name)
+	if err != nil {
+		return "", false
+	}
+	defer dir.Close()
+	bytes, used, err := spaceOf(dir)
+	if wantUsed {
+		bytes = used
+	}
+	return strconv.FormatUint(bytes, 10), err == nil
+}
+
+// commonTypes has the types that not every machine knows.
+var commonTypes = map[string]string{".txt": "text/plain", ".md": "text/plain", ".log": "text/plain",
+	".heic": "image/heic", ".mp4": "video/mp4", ".mov": "video/quicktime", ".mp3": "audio/mpeg", ".m4a": "audio/mp4"}
+
+// typeOf returns the media type for a name.
+func typeOf(name string) string {
+	extension := strings.ToLower(path.Ext(name))
+	kind, _, _ := strings.Cut(mime.TypeByExtension(extension), ";")
+	return cmp.Or(commonTypes[extension], kind, "application/octet-stream")
+}

@@ -1,0 +1,155 @@
+package webdav
+
+import (
+	"cmp"
+	"encoding/xml"
+	"errors"
+	"net/http"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// propertiesAttr is the extended attribute with the properties that clients have set. So they follow the file.
+const (
+	propertiesAttr = "user.webdav.properties"
+	propertiesMax  = 64 << 10
+)
+
+// property is a property that a client has set.
+type property struct {
+	name xml.Name
+	xml  string
+}
+
+func indexOf(all []property, name xml.Name) int {
+	return slices.IndexFunc(all, func(p property) bool { return p.name == name })
+}
+
+// decodeProperties parses the attribute anew, because every user of the drive can write it. It ignores invalid text.
+func decodeProperties(text []byte) (all []property) {
+	if len(text) == 0 {
+		return nil
+	}
+	top, _ := parseXML(text)
+	for _, e := range top.elements() {
+		if e.name.Space != dav {
+			all = append(all, property{e.name, e.String()})
+		}
+	}
+	return all
+}
+
+func encodeProperties(all []property) []byte {
+	text := []byte(`<D:prop xmlns:D="DAV:">`)
+	for _, p := range all {
+		text = append(text, p.xml...)
+	}
+	return append(text, "</D:prop>"...)
+}
+
+// timeProperties are the properties with which Explorer and other clients set the time of a file.
+var timeProperties = []xml.Name{{Space: "urn:schemas-microsoft-com:", Local: "Win32LastModifiedTime"},
+	{Space: dav, Local: "getlastmodified"}, {Space: dav, Local: "lastmodified"}}
+
+// parseTime accepts a date as in HTTP, or seconds since 1970.
+func parseTime(text string) (time.Time, bool) {
+	text = strings.TrimSpace(text)
+	if t, err := http.ParseTime(text); err == nil {
+		return t, true
+	}
+	whole, _, _ := strings.Cut(text, ".")
+	seconds, err := strconv.ParseInt(whole, 10, 34)
+	return time.Unix(seconds, 0), err == nil
+}
+
+// patch is the outcome of a propertyupdate.
+type patch struct {
+	stored            []property
+	modified          *time.Time
+	accepted, refused string // the names, as XML
+}
+
+// apply applies a propertyupdate in its order.
+func (p *patch) apply(update *element) {
+	for _, step := range update.elements() {
+		set := step.name == xml.Name{Space: dav, Local: "set"}
+		if !set && step.name != (xml.Name{Space: dav, Local: "remove"}) {
+			continue
+		}
+		for _, e := range step.child("prop").elements() {
+			t, isTime := parseTime(e.content())
+			switch {
+			case set && isTime && slices.Contains(timeProperties, e.name):
+				p.modified = &t
+			case e.name.Space == dav:
+				p.refused += tag(e.name, "", "")
+				continue
+			default:
+				p.stored = slices.DeleteFunc(p.stored, func(o property) bool { return o.name == e.name })
+				if set {
+					p.stored = append(p.stored, property{e.name, e.String()})
+				}
+			}
+			p.accepted += tag(e.name, "", "")
+		}
+	}
+}
+
+func (q *request) proppatch() error {
+	update, err := q.document("propertyupdate")
+	if err != nil {
+		return err
+	}
+	release, err := q.turns.take(q.r.Context(), q.name)
+	if err != nil {
+		return err
+	}
+	defer release()
+	if _, err := q.existing(); err != nil {
+		return err
+	}
+	if err := q.unlocked(q.name, false); err != nil {
+		return err
+	}
+	f, info, err := q.open(q.name, os.O_RDONLY)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	before, err := propertiesOf(f)
+	if err != nil {
+		return err
+	}
+	p := patch{stored: decodeProperties(before)}
+	p.apply(update)
+	stats := propstat(http.StatusOK, p.accepted)
+	if p.refused != "" { // all or nothing
+		stats = propstat(http.StatusForbidden, p.refused) + propstat(http.StatusFailedDependency, p.accepted)
+	} else if p.accepted == "" {
+		return badRequest("the propertyupdate changes nothing")
+	} else if err := q.store(f, p, len(before) > 0); err != nil {
+		return err
+	}
+	return q.answerXML(http.StatusMultiStatus, `<D:multistatus xmlns:D="DAV:"><D:response><D:href>`+
+		href(q.name, info.IsDir())+"</D:href>"+stats+"</D:response></D:multistatus>")
+}
+
+func (q *request) store(f *os.File, p patch, had bool) error {
+	if text := encodeProperties(p.stored); had || len(p.stored) > 0 {
+		if len(text) > propertiesMax || len(decodeProperties(text)) != len(p.stored) {
+			return refusal{http.StatusInsufficientStorage, "the file has too many properties"}
+		}
+		// Explorer takes a refusal for a failed upload, so a system without attributes drops the properties.
+		if err := setProperties(f, text); err != nil && !errors.Is(err, errors.ErrUnsupported) {
+			return err
+		}
+	}
+	var err error
+	if p.modified != nil {
+		err = q.root.Chtimes(q.name, time.Time{}, *p.modified)
+	}
+	return cmp.Or(err, syncOpen(f))
+}

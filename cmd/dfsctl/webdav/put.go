@@ -1,0 +1,193 @@
+package webdav
+
+import (
+	"errors"
+	"io/fs"
+	"net/http"
+	"os"
+	"path"
+	"strconv"
+	"time"
+)
+
+// draft is a file that is being written. If possible it has no name, so that it vanishes with this process.
+type draft struct {
+	*os.File
+	staged string // its name, or ""
+	end    func() // removes that name
+}
+
+// newDraft creates a draft in the folder of name, so that it gets that folder's layout, quota, group and ACL.
+func (q *request) newDraft(name string, perm fs.FileMode) (*draft, error) {
+	dir, err := q.openDir(path.Dir(name))
+	if err != nil {
+		return nil, needParent(err)
+	}
+	defer dir.Close()
+	d := &draft{}
+	if d.File, err = createUnnamed(dir, perm); !errors.Is(err, errors.ErrUnsupported) {
+		return d, err
+	}
+	if d.staged, d.end, err = q.stage(name); err != nil {
+		return nil, err
+	}
+	if d.File, err = q.root.OpenFile(d.staged, os.O_WRONLY|os.O_CREATE|os.O_EXCL, perm); err != nil {
+		d.end()
+	}
+	return d, err
+}
+
+// discard closes the draft. It is gone unless it was published.
+func (d *draft) discard() {
+	d.Close() // Sync has reported the errors of a published draft
+	if d.end != nil {
+		d.end()
+	}
+}
+
+// publish gives a synced draft its name, and syncs that. Without replace, it fails with fs.ErrExist if the name is
+// taken.
+func (q *request) publish(d *draft, name string, replace bool) error {
+	if d.staged != "" {
+		if err := d.Close(); err != nil { // Windows renames no open files
+			return err
+		}
+		return q.rename(d.staged, name, replace)
+	}
+	dir, err := q.openDir(path.Dir(name))
+	if err != nil {
+		return needParent(err)
+	}
+	defer dir.Close()
+	if !replace {
+		if err := link(d.File, dir, path.Base(name)); err != nil {
+			return err
+		}
+		return syncOpen(dir)
+	}
+	if d.staged, d.end, err = q.stage(name); err != nil { // a link cannot replace a name
+		return err
+	}
+	if err := link(d.File, dir, path.Base(d.staged)); err != nil {
+		return err
+	}
+	return q.rename(d.staged, name, true)
+}
+
+// mayPut checks all conditions of an upload, and returns the file that it replaces, or nil.
+func (q *request) mayPut() (fs.FileInfo, error) {
+	info, err := q.look(q.name)
+	if err == nil {
+		err = q.conditions(info)
+	}
+	if err == nil && info != nil && info.IsDir() {
+		err = errIsDir
+	}
+	if err == nil {
+		err = q.unlocked(q.name, info == nil)
+	}
+	return info, err
+}
+
+func (q *request) put() error {
+	h := q.r.Header
+	switch encoding := h.Get("Content-Encoding"); {
+	case h.Get("Content-Range") != "":
+		return badRequest("a part of a file cannot be uploaded") // it would replace the whole file
+	case encoding != "" && encoding != "identity":
+		return refusal{http.StatusUnsupportedMediaType, "an upload cannot be compressed"}
+	}
+	if _, err := q.mayPut(); err != nil { // before the client sends its bytes
+		return err
+	}
+	d, err := q.newDraft(q.name, 0o666)
+	if err != nil {
+		return err
+	}
+	defer d.discard()
+	size, err := pump(d, q.r.Body)
+	if err != nil {
+		return err
+	}
+	// Finder sends chunks, and their sum in this header.
+	if want, err := strconv.ParseInt(h.Get("X-Expected-Entity-Length"), 10, 64); err == nil && size != want {
+		return badRequest("the upload is not as long as announced")
+	}
+	modified, dated := parseTime(h.Get("X-OC-Mtime")) // of ownCloud, which rclone and phone apps speak
+	if dated {
+		if err := q.setTime(d, modified); err != nil {
+			return err
+		}
+	}
+	info, replaced, err := q.commit(d)
+	if errors.Is(err, fs.ErrExist) { // another program has just created the name
+		info, replaced, err = q.commit(d)
+	}
+	if err != nil {
+		return err
+	}
+	if dated {
+		q.w.Header().Set("X-OC-Mtime", "accepted")
+	}
+	q.w.Header().Set("ETag", etag(info))
+	q.answerMade(replaced)
+	return nil
+}
+
+func (q *request) setTime(d *draft, t time.Time) error {
+	if d.staged != "" {
+		return q.root.Chtimes(d.staged, time.Time{}, t)
+	}
+	return os.Chtimes(pathOf(d.File), time.Time{}, t)
+}
+
+// commit checks the conditions again, and lets a complete upload take the place of the old file.
+func (q *request) commit(d *draft) (info fs.FileInfo, replaced bool, err error) {
+	release, err := q.turns.take(q.r.Context(), q.name)
+	if err != nil {
+		return nil, false, err
+	}
+	defer release()
+	before, err := q.mayPut()
+	if err != nil {
+		return nil, false, err
+	}
+	if replaced = before != nil; replaced {
+		old, oldInfo, err := q.open(q.name, os.O_WRONLY) // a rename alone would also replace a write-protected file
+		if err != nil {
+			return nil, false, err
+		}
+		defer old.Close()
+		if q.r.Header.Get("If-Match") != "" { // against other servers, and other names of the file
+			if err := exclude(old); err != nil {
+				return nil, false, err
+			}
+		}
+		if err := inherit(d.File, old, oldInfo); err != nil {
+			return nil, false, err
+		}
+		if !renamesOpenFiles {
+			old.Close()
+		}
+	}
+	if err := d.Sync(); err != nil {
+		return nil, false, err
+	}
+	if info, err = d.Stat(); err != nil {
+		return nil, false, err
+	}
+	if replaced { // the sync may have taken long, and programs on the mount do not take turns
+		if _, err := q.mayPut(); err != nil {
+			return nil, false, err
+		}
+	}
+	return info, replaced, q.publish(d, q.name, replaced)
+}
+
+func (q *request) answerMade(replaced bool) {
+	if replaced {
+		q.w.WriteHeader(http.StatusNoContent)
+	} else {
+		q.w.WriteHeader(http.StatusCreated)
+	}
+}

@@ -1,0 +1,122 @@
+package webdav
+
+import (
+	"io/fs"
+	"os"
+	"path"
+	"strings"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/cmd/internal/cli"
+)
+
+const renamesOpenFiles = true
+
+func inode(info fs.FileInfo) uint64 { return info.Sys().(*syscall.Stat_t).Ino }
+
+// pathOf returns a path that leads to an open file, even if that has no name.
+func pathOf(f *os.File) string { return cli.PathOfOpen(f) }
+
+// createUnnamed creates a file without a name. Its error may be errors.ErrUnsupported.
+func createUnnamed(dir *os.File, perm fs.FileMode) (*os.File, error) {
+	fd, err := unix.Openat(int(dir.Fd()), ".", unix.O_TMPFILE|unix.O_WRONLY|unix.O_CLOEXEC, uint32(perm))
+	if err != nil {
+		return nil, err
+	}
+	return os.NewFile(uintptr(fd), "upload"), nil
+}
+
+// link gives such a file a name in dir.
+func link(f, dir *os.File, base string) error {
+	return unix.Linkat(unix.AT_FDCWD, pathOf(f), int(dir.Fd()), base, unix.AT_SYMLINK_FOLLOW)
+}
+
+// renameAt renames a name in the open folder source to one in target.
+func renameAt(_ *os.Root, source *os.File, from string, target *os.File, to string, replace bool) error {
+	flags := uint(unix.RENAME_NOREPLACE)
+	if replace {
+		flags = 0
+	}
+	return unix.Renameat2(int(source.Fd()), path.Base(from), int(target.Fd()), path.Base(to), flags)
+}
+
+// syncOpen syncs a folder, or a file that is open for reading.
+func syncOpen(f *os.File) error { return f.Sync() }
+
+// exclude locks a file on all machines until it is closed.
+func exclude(f *os.File) error {
+	err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
+	if err == unix.EWOULDBLOCK {
+		return errLocked
+	}
+	return err
+}
+
+func spaceOf(dir *os.File) (available, used uint64, err error) {
+	var st unix.Statfs_t
+	err = unix.Fstatfs(int(dir.Fd()), &st)
+	return st.Bavail * uint64(st.Frsize), (st.Blocks - st.Bfree) * uint64(st.Frsize), err
+}
+
+// attribute returns the bytes that a call like getxattr(2) gets, or none if there is no such attribute.
+func attribute(get func([]byte) (int, error)) ([]byte, error) {
+	value := make([]byte, 512)
+	n, err := get(value)
+	if err == unix.ERANGE {
+		value = make([]byte, propertiesMax)
+		n, err = get(value)
+	}
+	if err == unix.ENODATA || err == unix.EOPNOTSUPP {
+		return nil, nil
+	}
+	return value[:max(n, 0)], err
+}
+
+func propertiesOf(f *os.File) ([]byte, error) {
+	return attribute(func(b []byte) (int, error) { return unix.Fgetxattr(int(f.Fd()), propertiesAttr, b) })
+}
+
+// propertiesAt is propertiesOf without the cost of opening the file. It does not follow a link.
+func propertiesAt(dir *os.File, base string) ([]byte, error) {
+	return attribute(func(b []byte) (int, error) { return unix.Lgetxattr(pathOf(dir)+"/"+base, propertiesAttr, b) })
+}
+
+func setProperties(f *os.File, text []byte) error {
+	return unix.Fsetxattr(int(f.Fd()), propertiesAttr, text, 0)
+}
+
+const accessACL = "system.posix_acl_access"
+
+// inherit gives a new file the users' attributes, the ACL and the mode of the one that it replaces, and its owner and
+// group as far as this user may.
+func inherit(f, old *os.File, info fs.FileInfo) error {
+	fd, oldFD := int(f.Fd()), int(old.Fd())
+	names, err := attribute(func(b []byte) (int, error) { return unix.Flistxattr(oldFD, b) })
+	if err != nil {
+		return err
+	}
+	if !strings.Contains(string(names), accessACL) { // the folder may have given the new file one
+		if err := unix.Fremovexattr(fd, accessACL); err != nil && err != unix.ENODATA && err != unix.EOPNOTSUPP {
+			return err
+		}
+	}
+	for name := range strings.SplitSeq(string(names), "\x00") {
+		if !strings.HasPrefix(name, "user.") && name != accessACL {
+			continue
+		}
+		value, err := attribute(func(b []byte) (int, error) { return unix.Fgetxattr(oldFD, name, b) })
+		if err == nil {
+			err = unix.Fsetxattr(fd, name, value, 0)
+		}
+		if err != nil && !os.IsPermission(err) {
+			return err
+		}
+	}
+	st, perm := info.Sys().(*syscall.Stat_t), info.Mode().Perm()
+	if f.Chown(int(st.Uid), int(st.Gid)) != nil && f.Chown(-1, int(st.Gid)) != nil {
+		perm &= 0o707 | perm<<3 // the new group gets no more than everybody
+	}
+	return f.Chmod(perm)
+}

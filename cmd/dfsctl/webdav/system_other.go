@@ -1,0 +1,41 @@
+//go:build !linux
+
+package webdav
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+)
+
+const renamesOpenFiles = false
+
+func inode(fs.FileInfo) uint64 { return 0 }
+
+func pathOf(f *os.File) string { return f.Name() }
+
+func createUnnamed(*os.File, fs.FileMode) (*os.File, error) { return nil, errors.ErrUnsupported }
+
+func link(_, _ *os.File, _ string) error { return errors.ErrUnsupported }
+
+func renameAt(root *os.Root, _ *os.File, from string, _ *os.File, to string, replace bool) error {
+	if _, err := root.Lstat(to); err == nil && !replace {
+		return fs.ErrExist
+	}
+	return root.Rename(from, to)
+}
+
+// syncOpen does nothing, because Windows syncs only files that are open for writing.
+func syncOpen(*os.File) error { return nil }
+
+func exclude(*os.File) error { return nil }
+
+func spaceOf(*os.File) (available, used uint64, err error) { return 0, 0, errors.ErrUnsupported }
+
+func propertiesOf(*os.File) ([]byte, error) { return nil, nil }
+
+func propertiesAt(*os.File, string) ([]byte, error) { return nil, nil }
+
+func setProperties(*os.File, []byte) error { return errors.ErrUnsupported }
+
+func inherit(f, _ *os.File, info fs.FileInfo) error { return f.Chmod(info.Mode().Perm()) }

@@ -1,0 +1,96 @@
+package webdav
+
+import (
+	"io"
+	"net/http"
+	"sync"
+	"time"
+
+	"dfs/net/localrpc"
+)
+
+const (
+	stallMax = 2 * time.Minute // a transfer ends if the client neither sends nor takes bytes for so long
+	chunk    = 256 << 10       // bytes of one call to the drive
+)
+
+var chunks = sync.Pool{New: func() any { return new([chunk]byte) }}
+
+// pump copies in whole chunks, because each call to the drive costs a trip to the daemon.
+func pump(to io.Writer, from io.Reader) (total int64, err error) {
+	buffer := chunks.Get().(*[chunk]byte)
+	defer chunks.Put(buffer)
+	for err == nil {
+		filled := 0
+		for n := 0; filled < chunk && err == nil; filled += n { // io.ReadFull would hide a body that was cut off
+			n, err = from.Read(buffer[filled:])
+		}
+		if filled > 0 {
+			if _, err := to.Write(buffer[:filled]); err != nil {
+				return total, err
+			}
+			total += int64(filled)
+		}
+	}
+	if err == io.EOF {
+		err = nil
+	}
+	return total, err
+}
+
+// body is the body of a request, with a time limit for each read. Its errors are the client's fault.
+type body struct {
+	io.ReadCloser
+	control *http.ResponseController
+	ended   bool
+}
+
+// limitBody returns r with such a body. The short first limit applies to bodies that no handler reads.
+func limitBody(w http.ResponseWriter, r *http.Request) *http.Request {
+	if r.ContentLength == 0 {
+		return r
+	}
+	b := &body{ReadCloser: r.Body, control: http.NewResponseController(w)}
+	_ = b.control.SetReadDeadline(time.Now().Add(localrpc.AskWithin)) // fails only without deadlines
+	limited := *r
+	limited.Body = b
+	return &limited
+}
+
+func (b *body) Read(p []byte) (int, error) {
+	if b.ended { // net/http now watches the connection, and a deadline would cancel the request
+		return 0, io.EOF
+	}
+	_ = b.control.SetReadDeadline(time.Now().Add(stallMax))
+	n, err := b.ReadCloser.Read(p)
+	if b.ended = err == io.EOF; err != nil && !b.ended {
+		err = badRequest("the request was cut off")
+	}
+	return n, err
+}
+
+// response is an answer with a time limit for each write.
+type response struct {
+	http.ResponseWriter
+	begun   bool
+	broken  bool  // the client has gone
+	failure error // of ReadFrom, which http.ServeContent does not return
+}
+
+func (w *response) extend() {
+	_ = http.NewResponseController(w.ResponseWriter).SetWriteDeadline(time.Now().Add(stallMax))
+}
+
+func (w *response) Write(p []byte) (int, error) {
+	w.begun = true
+	w.extend()
+	n, err := w.ResponseWriter.Write(p)
+	w.broken = err != nil
+	return n, err
+}
+
+func (w *response) ReadFrom(from io.Reader) (n int64, _ error) {
+	w.begun = true
+	n, w.failure = pump(w, from)
+	return n, w.failure
+}

@@ -1,0 +1,232 @@
+package webdav
+
+import (
+	"errors"
+	"io/fs"
+	"net/http"
+	"os"
+	"path"
+	"strings"
+)
+
+// syncDir makes the changes of names in a folder durable.
+func (q *request) syncDir(name string) error {
+	dir, err := q.openDir(name)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	return syncOpen(dir)
+}
+
+// rename moves a name durably. Without replace, it fails with fs.ErrExist if the new name is taken.
+func (q *request) rename(from, to string, replace bool) error {
+	source, err := q.openDir(path.Dir(from))
+	if err != nil {
+		return err
+	}
+	defer source.Close()
+	target, err := q.openDir(path.Dir(to))
+	if err != nil {
+		return needParent(err)
+	}
+	defer target.Close()
+	if err := renameAt(q.root, source, from, target, to, replace); err != nil {
+		return err
+	}
+	if path.Dir(from) != path.Dir(to) {
+		if err := syncOpen(source); err != nil {
+			return err
+		}
+	}
+	return syncOpen(target)
+}
+
+func (q *request) mkcol() error {
+	if n, _ := q.r.Body.Read(make([]byte, 1)); n > 0 {
+		return refusal{http.StatusUnsupportedMediaType, "MKCOL takes no body"}
+	}
+	release, err := q.turns.take(q.r.Context(), q.name)
+	if err != nil {
+		return err
+	}
+	defer release()
+	exists := refusal{http.StatusMethodNotAllowed, "the name is taken"}
+	info, err := q.look(q.name)
+	switch {
+	case err != nil:
+		return err
+	case info != nil:
+		return exists
+	}
+	if err := q.conditions(nil); err != nil {
+		return err
+	}
+	if err := q.unlocked(q.name, true); err != nil {
+		return err
+	}
+	if err := q.root.Mkdir(q.name, 0o777); errors.Is(err, fs.ErrExist) {
+		return exists
+	} else if err != nil {
+		return needParent(err)
+	}
+	if err := q.syncDir(path.Dir(q.name)); err != nil {
+		return err
+	}
+	q.w.WriteHeader(http.StatusCreated)
+	return nil
+}
+
+func (q *request) delete() error {
+	if q.name == "." {
+		return errTop
+	}
+	release, err := q.turns.take(q.r.Context(), q.name)
+	if err != nil {
+		return err
+	}
+	defer release()
+	info, err := q.existing()
+	if err != nil {
+		return err
+	}
+	if info.IsDir() && q.depth() != infinity {
+		return badRequest("a folder can only be deleted with all that is in it")
+	}
+	if err := q.unlocked(q.name, true); err != nil {
+		return err
+	}
+	if err := q.root.RemoveAll(q.name); err != nil {
+		return err
+	}
+	q.locks.forget(q.name)
+	if err := q.syncDir(path.Dir(q.name)); err != nil {
+		return err
+	}
+	q.w.WriteHeader(http.StatusNoContent)
+	return nil
+}
+
+// transfer is a checked COPY or MOVE.
+type transfer struct {
+	to             string
+	source, target fs.FileInfo // target is nil if the name is free
+}
+
+// removesTarget reports whether the target must go first. Only a file can replace another one in one step.
+func (t transfer) removesTarget() bool {
+	return t.target != nil && (t.source.IsDir() || t.target.IsDir())
+}
+
+// destination returns the name in the header Destination.
+func (q *request) destination() (string, error) {
+	to, err := q.nameOfURL(q.r.Header.Get("Destination"))
+	if err == nil && to == "." {
+		err = errTop
+	}
+	return to, err
+}
+
+// mayTransfer checks all conditions of a COPY or MOVE, except the locks of the source.
+func (q *request) mayTransfer(to string) (t transfer, err error) {
+	t.to = to
+	if t.source, err = q.existing(); err != nil {
+		return t, err
+	}
+	if t.target, err = q.look(to); err != nil {
+		return t, err
+	}
+	into, err := q.liesIn(to, t.source)
+	if err != nil {
+		return t, needParent(err)
+	}
+	over := false
+	if t.target != nil {
+		if over, err = q.liesIn(q.name, t.target); err != nil {
+			return t, err
+		}
+	}
+	switch overwrite := strings.ToUpper(q.r.Header.Get("Overwrite")); {
+	case into || over || t.target != nil && os.SameFile(t.source, t.target):
+		return t, refusal{http.StatusForbidden, "source and destination are the same, or one contains the other"}
+	case overwrite != "" && overwrite != "T" && overwrite != "F":
+		return t, badRequest("the header Overwrite must be T or F")
+	case overwrite == "F" && t.target != nil:
+		return t, refusal{http.StatusPreconditionFailed, "the destination exists"}
+	}
+	return t, q.unlocked(to, t.target == nil || t.target.IsDir())
+}
+
+// liesIn reports whether dir is a folder above name. Names alone do not tell, because links can be on the way.
+func (q *request) liesIn(name string, dir fs.FileInfo) (bool, error) {
+	top, err := q.root.Stat(".")
+	for at := path.Dir(name); err == nil && dir.IsDir(); at += "/.." {
+		var info fs.FileInfo
+		if info, err = q.root.Stat(at); err == nil && (os.SameFile(info, dir) || os.SameFile(info, top)) {
+			return os.SameFile(info, dir), nil
+		}
+	}
+	return false, err
+}
+
+// finish puts the source in its place with put, and answers.
+func (q *request) finish(t transfer, put func(replace bool) error) error {
+	replace := t.target != nil
+	if t.removesTarget() {
+		if err := q.root.RemoveAll(t.to); err != nil {
+			return err
+		}
+		q.locks.forget(t.to)
+		replace = false
+	}
+	if err := put(replace); errors.Is(err, fs.ErrExist) {
+		return refusal{http.StatusPreconditionFailed, "the destination exists"}
+	} else if err != nil {
+		return err
+	}
+	q.answerMade(t.target != nil)
+	return nil
+}
+
+func (q *request) move() error {
+	to, err := q.destination()
+	if err != nil {
+		return err
+	}
+	release, err := q.turns.take(q.r.Context(), q.name, to)
+	if err != nil {
+		return err
+	}
+	defer release()
+	t, err := q.mayTransfer(to)
+	if err != nil {
+		return err
+	}
+	if t.source.IsDir() && q.depth() != infinity {
+		return badRequest("a folder can only be moved with all that is in it")
+	}
+	if err := q.unlocked(q.name, true); err != nil {
+		return err
+	}
+	if t.removesTarget() { // a source that cannot move, as in a snapshot, must not cost the destination
+		if err := q.mayRemove(q.name); err != nil {
+			return err
+		}
+	}
+	return q.finish(t, func(replace bool) error {
+		err := q.rename(q.name, to, replace)
+		if err == nil {
+			q.locks.forget(q.name)
+		}
+		return err
+	})
+}
+
+// mayRemove checks that the folder of name can be changed, by creating a file there that never gets a name.
+func (q *request) mayRemove(name string) error {
+	d, err := q.newDraft(name, 0o600)
+	if err == nil {
+		d.discard()
+	}
+	return err
+}

@@ -1,0 +1,471 @@
+package webdav
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/iotest"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/cluster"
+)
+
+const password = "correct horse"
+
+// fixture is a server for a directory, beside which lies the file "secret".
+type fixture struct {
+	*testing.T
+	*Server
+	dir string
+	now time.Time
+	log bytes.Buffer
+}
+
+func newFixture(t *testing.T) *fixture {
+	f := &fixture{T: t, dir: filepath.Join(t.TempDir(), "served"), now: time.Unix(1e9, 0)}
+	f.must(os.Mkdir(f.dir, 0o755))
+	f.write("../secret", "secret bytes")
+	f.Server = New(Options{Open: func() (*os.Root, error) { return os.OpenRoot(f.dir) }, Title: "served",
+		Password: password, Pending: t.TempDir(), Log: slog.New(slog.NewTextHandler(&f.log, nil)),
+		Now: func() time.Time { return f.now }})
+	return f
+}
+
+func (f *fixture) must(err error) {
+	f.Helper()
+	if err != nil {
+		f.Fatal(err)
+	}
+}
+
+func (f *fixture) path(name string) string { return filepath.Join(f.dir, name) }
+
+func (f *fixture) write(name, text string) {
+	f.Helper()
+	f.must(os.MkdirAll(filepath.Dir(f.path(name)), 0o755))
+	f.must(os.WriteFile(f.path(name), []byte(text), 0o644))
+}
+
+func (f *fixture) has(name, want string) {
+	f.Helper()
+	if got, err := os.ReadFile(f.path(name)); string(got) != want || err != nil {
+		f.Errorf("%s has %q (%v), want %q", name, got, err, want)
+	}
+}
+
+// tree checks all names in the directory, and that no record of a staged name is left.
+func (f *fixture) tree(want ...string) {
+	f.Helper()
+	var got []string
+	f.must(fs.WalkDir(os.DirFS(f.dir), ".", func(name string, _ fs.DirEntry, err error) error {
+		got = append(got, name)
+		return err
+	}))
+	if records, _ := os.ReadDir(f.o.Pending); !slices.Equal(got[1:], want) || len(records) > 0 {
+		f.Errorf("the directory has %q, want %q; records: %v", got[1:], want, records)
+	}
+}
+
+// send sends "METHOD PATH" with headers "Name: value", and checks the status.
+func (f *fixture) send(want int, line string, body io.Reader, headers ...string) *httptest.ResponseRecorder {
+	f.Helper()
+	method, target, _ := strings.Cut(line, " ")
+	r, w := httptest.NewRequest(method, target, body), httptest.NewRecorder()
+	r.SetBasicAuth("anybody", password)
+	for _, h := range headers {
+		name, value, _ := strings.Cut(h, ": ")
+		r.Header.Set(name, value)
+	}
+	if f.ServeHTTP(w, r); w.Code != want {
+		f.Errorf("%s %q: %d %s, want %d", line, headers, w.Code, w.Body, want)
+	}
+	return w
+}
+
+func (f *fixture) ask(want int, line, body string, headers ...string) *httptest.ResponseRecorder {
+	f.Helper()
+	return f.send(want, line, strings.NewReader(body), headers...)
+}
+
+// says checks that an answer has the texts, and lacks those that begin with "!".
+func (f *fixture) says(w *httptest.ResponseRecorder, texts ...string) {
+	f.Helper()
+	for _, text := range texts {
+		if part, not := strings.CutPrefix(text, "!"); strings.Contains(w.Body.String(), part) == not {
+			f.Errorf("want %q in %s", text, w.Body)
+		}
+	}
+	if w.Header().Get("Content-Type") == xmlType {
+		if _, err := parseXML(w.Body.Bytes()); err != nil {
+			f.Errorf("%v: %s", err, w.Body)
+		}
+	}
+}
+
+// during is a body that calls a function in the middle.
+func during(text string, act func()) io.Reader {
+	return io.MultiReader(strings.NewReader(text), readerFunc(func([]byte) (int, error) { act(); return 0, io.EOF }))
+}
+
+type readerFunc func([]byte) (int, error)
+
+func (r readerFunc) Read(p []byte) (int, error) { return r(p) }
+
+func TestAnUnfinishedUploadKeepsTheOldFile(t *testing.T) {
+	f := newFixture(t)
+	f.ask(201, "PUT /a", "old")
+	long := strings.Repeat("x", 2*chunk+1)
+	f.send(400, "PUT /a", io.MultiReader(during(long, func() { f.has("a", "old"); f.tree("a") }),
+		iotest.ErrReader(io.ErrUnexpectedEOF)))
+	f.send(400, "PUT /b", iotest.ErrReader(io.ErrUnexpectedEOF))
+	f.ask(400, "PUT /a", "short", "X-Expected-Entity-Length: 6")
+	f.ask(400, "PUT /a", "x", "Content-Range: bytes 1-1/3")
+	f.ask(415, "PUT /a", "x", "Content-Encoding: gzip")
+	f.ask(409, "PUT /none/a", "x")
+	f.ask(409, "PUT /a/b", "x")
+	f.ask(405, "PUT /", "x")
+	f.has("a", "old")
+	f.ask(204, "PUT /a", long)
+	f.has("a", long)
+	f.tree("a")
+}
+
+func TestConditionsHoldAtTheEndOfAnUpload(t *testing.T) {
+	f := newFixture(t)
+	first := f.ask(201, "PUT /a", "one", "If-None-Match: *", "X-OC-Mtime: 5").Header().Get("ETag")
+	f.ask(412, "PUT /a", "two", "If-None-Match: *")
+	f.ask(412, "PUT /b", "two", "If-Match: *")
+	f.ask(412, "PUT /a", "two", "If-Match: W/"+first)
+	f.ask(412, "PUT /a", "two", "If-Unmodified-Since: Thu, 01 Jan 1970 00:00:04 GMT")
+	f.ask(304, "GET /a", "", "If-None-Match: "+first)
+	f.send(412, "PUT /a", during("six", func() { f.ask(204, "PUT /a", "two", "If-Match: "+first, "X-OC-Mtime: 5") }),
+		"If-Match: "+first)
+	for _, method := range []string{"DELETE", "MOVE", "COPY"} {
+		f.ask(412, method+" /a", "", "If-Match: "+first, "Destination: /b")
+	}
+	f.has("a", "two")
+	second := f.ask(200, "HEAD /a", "").Header().Get("ETag")
+
+	other, err := os.Open(f.path("a")) // as another server, in the midst of its replacement
+	f.must(err)
+	f.must(exclude(other))
+	f.ask(423, "PUT /a", "six", "If-Match: "+second)
+	other.Close()
+
+	f.send(412, "PUT /a", during("six", func() { f.write("a", "on the mount") }), `If-Match: "x", `+second)
+	f.send(412, "PUT /b", during("six", func() { f.write("b", "on the mount") }), "If-None-Match: *")
+	f.has("a", "on the mount")
+	f.has("b", "on the mount")
+	f.tree("a", "b")
+}
+
+func TestAReplacedFileKeepsItsAttributes(t *testing.T) {
+	f := newFixture(t)
+	f.write("a", "old")
+	if os.Geteuid() == 0 {
+		f.must(os.Chown(f.path("a"), 12, 34))
+	}
+	f.must(os.Chmod(f.path("a"), 0o640|fs.ModeSetuid))
+	f.must(unix.Setxattr(f.path("a"), "user.colour", []byte("red"), 0))
+	var before, after unix.Stat_t
+	f.must(unix.Stat(f.path("a"), &before))
+	f.ask(204, "PUT /a", "new", "X-OC-Mtime: 1234567890")
+	f.must(unix.Stat(f.path("a"), &after))
+	if _, err := unix.Getxattr(f.path("a"), "user.colour", nil); err != nil || after.Mode&0o7777 != 0o640 ||
+		after.Uid != before.Uid || after.Gid != before.Gid || after.Mtim.Sec != 1234567890 {
+		t.Errorf("%+v, %v", after, err)
+	}
+}
+
+func TestSweepRemovesOnlyRecordedNames(t *testing.T) {
+	f := newFixture(t)
+	foreign := cluster.UploadPrefix + strings.Repeat("a", 26)
+	f.write(foreign, "of the dashboard")
+	root, err := f.o.Open()
+	f.must(err)
+	defer root.Close()
+	staged, _, err := (&request{Server: f.Server, root: root}).stage("dir/a")
+	f.must(err)
+	f.write(staged+"/part", "of a copy")
+	f.sweep()
+	f.has(staged+"/part", "of a copy") // still in use
+	f.says(f.ask(207, "PROPFIND /", "", "Depth: 1"), "!"+cluster.UploadPrefix)
+	f.ask(403, "GET /"+foreign, "")
+
+	away := f.o
+	away.Open = func() (*os.Root, error) { return nil, syscall.ENOTCONN }
+	New(away).sweep()
+	New(f.o).sweep()
+	f.tree(foreign, "dir")
+}
+
+func TestNothingLeadsOut(t *testing.T) {
+	f := newFixture(t)
+	f.write("dir/a", "inner")
+	for name, target := range map[string]string{"up": "..", "out": "../secret", "absolute": f.path("../secret"),
+		"loop": "loop", "new": "../made", "good": "dir/a", "dir/back": "../../secret"} {
+		f.must(os.Symlink(target, f.path(name)))
+	}
+	f.must(unix.Mkfifo(f.path("pipe"), 0o644))
+	for status, targets := range map[int][]string{
+		400: {"/../secret", "/%2e%2e/secret", "/dir/..%2f..%2fsecret", "/a%00"},
+		403: {"/up/secret", "/up/made", "/out", "/absolute", "/loop", "/new", "/pipe", "/dir/back"},
+	} {
+		for _, target := range targets {
+			for _, method := range []string{"GET", "PROPFIND", "PUT", "MKCOL", "DELETE", "COPY", "MOVE"} {
+				f.says(f.ask(status, method+" "+target, "", "Destination: /got"), "!secret bytes", "!"+f.dir)
+			}
+			f.ask(status, "LOCK "+target, lockBody("exclusive"))
+			f.ask(status, "PROPPATCH "+target, patchBody(`<x xmlns="y">z</x>`))
+			f.ask(status, "COPY /dir/a", "", "Destination: "+target)
+			f.ask(status, "MOVE /dir/a", "", "Destination: "+target)
+		}
+	}
+	f.ask(502, "MOVE /dir/a", "", "Destination: https://other.invalid/b")
+	f.says(f.ask(200, "GET /good", ""), "inner")
+	f.says(f.ask(207, "PROPFIND /", "", "Depth: 1"), "/good<", "/dir/<", "!/up", "!/out", "!/absolute", "!/loop",
+		"!/new", "!/pipe")
+	f.ask(201, "COPY /dir", "", "Destination: /copy")
+	f.ask(403, "GET /copy/back", "")
+	f.ask(204, "DELETE /copy", "")
+	f.has("../secret", "secret bytes")
+	if beside, _ := os.ReadDir(f.path("..")); len(beside) != 2 {
+		t.Errorf("beside the directory: %v", beside)
+	}
+}
+
+func TestCopyAndMoveDestroyNothingByMistake(t *testing.T) {
+	f := newFixture(t)
+	f.write("a/b/c", "deep")
+	f.write("file", "text")
+	f.must(os.Symlink("a/b", f.path("link")))
+	for _, method := range []string{"COPY", "MOVE"} {
+		for _, pair := range [][2]string{{"/a/b", "/a"}, {"/link/c", "/a"}, {"/a", "/a/b"}, {"/a", "/link/d"},
+			{"/file", "/file"}, {"/link/c", "/a/b/c"}, {"/file", "/"}, {"/", "/all"}} {
+			f.ask(403, method+" "+pair[0], "", "Destination: "+pair[1])
+		}
+		f.ask(404, method+" /none", "", "Destination: /file")
+		f.ask(409, method+" /file", "", "Destination: /none/file")
+		f.ask(412, method+" /file", "", "Destination: /a", "Overwrite: F")
+		f.ask(400, method+" /file", "", "Destination: /a#1")
+		f.ask(400, method+" /file", "")
+	}
+	f.ask(403, "DELETE /", "")
+	f.ask(204, "DELETE /link", "")
+	f.tree("a", "a/b", "a/b/c", "file")
+	f.ask(201, "COPY /a/", "", "Destination: https://EXAMPLE.com:443/x%20y/")
+	f.ask(201, "COPY /a/", "", "Destination: /empty", "Depth: 0")
+	f.ask(204, "COPY /file", "", "Destination: /x%20y/b/c")
+	f.ask(204, "MOVE /x%20y", "", "Destination: /a")
+	f.has("a/b/c", "text")
+	f.tree("a", "a/b", "a/b/c", "empty", "file")
+}
+
+func lockBody(scope string) string {
+	return `<lockinfo xmlns="DAV:"><lockscope><` + scope + `/></lockscope><locktype><write/></locktype>` +
+		`<owner><href>ann &amp; co</href></owner></lockinfo>`
+}
+
+func patchBody(properties string) string {
+	return `<D:propertyupdate xmlns:D="DAV:" xmlns:Z="urn:schemas-microsoft-com:"><D:set><D:prop>` + properties +
+		`</D:prop></D:set></D:propertyupdate>`
+}
+
+// The requests with which Explorer and Finder store a file.
+func TestExplorerAndFinder(t *testing.T) {
+	f := newFixture(t)
+	if h := f.ask(200, "OPTIONS /", "").Header(); h["DAV"][0] != "1, 2" || h["MS-Author-Via"][0] != "DAV" {
+		t.Error(h)
+	}
+	f.says(f.ask(207, "PROPFIND /", `<propfind xmlns="DAV:"><prop><quota-available-bytes/><quota/></prop></propfind>`,
+		"Depth: 0"), "</D:quota-available-bytes>", "<D:quota/></D:prop><D:status>HTTP/1.1 404")
+	f.ask(403, "PROPFIND /", "")
+	f.ask(404, "PROPFIND /._a", "", "Depth: 0")
+	f.ask(201, "PUT /a", "")
+	token := f.ask(200, "LOCK /a", lockBody("exclusive"), "Timeout: Infinite, Second-4100000000").
+		Header().Get("Lock-Token")
+	f.send(204, "PUT /a", iotest.OneByteReader(strings.NewReader("text")), "If: ("+token+")",
+		"X-Expected-Entity-Length: 4")
+	const date = "Wed, 20 Feb 2019 10:00:00 GMT"
+	f.says(f.ask(207, "PROPPATCH /a", patchBody("<Z:Win32LastModifiedTime>"+date+"</Z:Win32LastModifiedTime>"+
+		"<Z:Win32FileAttributes>00000020</Z:Win32FileAttributes>"), "If: <https://example.com/a> ("+token+")"),
+		"200 OK", "!40")
+	f.says(f.ask(207, "PROPFIND /", "", "Depth: 1"), date, ">00000020<", "ann &amp; co", "Second-3600")
+	f.ask(204, "UNLOCK /a", "", "Lock-Token: "+strings.Trim(token, "<>"))
+	f.says(f.ask(207, "PROPPATCH /a", patchBody("<D:getetag>x</D:getetag><Z:New>1</Z:New>")), "403", "424")
+	f.ask(201, "COPY /a", "", "Destination: /b")
+	f.says(f.ask(207, "PROPFIND /b", ""), ">00000020<", "!New")
+	if w := f.ask(206, "GET /a", "", "Range: bytes=1-2"); w.Body.String() != "ex" {
+		t.Error(w.Body)
+	}
+}
+
+func TestLocks(t *testing.T) {
+	f := newFixture(t)
+	f.write("dir/other", "")
+	token := "If: (" + f.ask(201, "LOCK /dir/a", lockBody("exclusive"), "Timeout: Second-60").Header().
+		Get("Lock-Token") + ")"
+	f.ask(423, "PUT /dir/a", "x")
+	f.ask(423, "DELETE /dir", "")
+	f.ask(423, "MOVE /dir/other", "", "Destination: /dir/a")
+	f.ask(423, "LOCK /", lockBody("shared"))
+	f.ask(412, "PUT /dir/a", "x", "If: (<opaquelocktoken:x>)")
+	f.ask(400, "PUT /dir/a", "x", "If: (")
+	f.now = f.now.Add(59 * time.Second)
+	f.ask(200, "LOCK /dir/a", "", token, "Timeout: Second-60")
+	f.now = f.now.Add(59 * time.Second)
+	f.ask(204, "MOVE /dir/other", "", "Destination: /dir/a", token)
+	f.ask(423, "PUT /dir/a", "x")
+	f.now = f.now.Add(time.Second)
+	f.ask(412, "LOCK /dir/a", "", token)
+	f.send(423, "PUT /dir/a", during("x", func() { f.ask(200, "LOCK /dir", lockBody("shared")) }))
+	shared := f.ask(200, "LOCK /dir", lockBody("shared")).Header().Get("Lock-Token")
+	f.ask(423, "MKCOL /dir/new", "")
+	f.ask(204, "DELETE /dir", "", "If: ("+shared+")")
+	f.ask(201, "MKCOL /dir", "")
+}
+
+func TestUsersFilesNeverRunAsScript(t *testing.T) {
+	f := newFixture(t)
+	const hostile = `<img src=x onerror="alert(1)">&'` + "\n\xff"
+	for _, name := range []string{"a.html", "a.svg", "a.js", "a.xml", "a.pdf", "a"} {
+		f.write(hostile+"/"+name, "<script>alert(1)</script>")
+		h := f.ask(200, "GET "+href(hostile+"/"+name, false), "").Header()
+		if h.Get("Content-Type") != "application/octet-stream" || h.Get("X-Content-Type-Options") != "nosniff" ||
+			!strings.HasPrefix(h.Get("Content-Disposition"), "attachment") ||
+			!strings.HasPrefix(h.Get("Content-Security-Policy"), "sandbox") {
+			t.Errorf("%s: %v", name, h)
+		}
+	}
+	f.must(unix.Setxattr(f.path(hostile), propertiesAttr, []byte("</D:prop><img"), 0))
+	for _, target := range []string{"/", href(hostile, true)} {
+		f.says(f.ask(200, "GET "+target, ""), "&lt;img", "!<img", pageJS, pageCSS)
+		f.says(f.ask(207, "PROPFIND "+target, "", "Depth: 1"), "%0A%FF/", "!<img")
+	}
+	f.ask(403, "PUT /b", "x", "Sec-Fetch-Site: cross-site")
+	f.ask(405, "POST /b", "x")
+}
+
+func TestThePageShowsEveryNameOnce(t *testing.T) {
+	f := newFixture(t)
+	f.write("zoo/a", "")
+	for i := range 2*onePage + 1 {
+		f.must(os.Link(f.path("zoo/a"), f.path(fmt.Sprintf("File%04d", i))))
+	}
+	var all string
+	for next, more := "", true; more; {
+		page := f.ask(200, "GET /"+next, "").Body.String()
+		all += page
+		_, next, more = strings.Cut(page, `id="next" href="`)
+		next, _, _ = strings.Cut(next, `"`)
+	}
+	if n := strings.Count(all, ">File"); n != 2*onePage+1 || strings.Index(all, "zoo") > strings.Index(all, "File") {
+		t.Errorf("%d files, or the folder is not first", n)
+	}
+}
+
+func TestReadOnlyAndMissingDrive(t *testing.T) {
+	f := newFixture(t)
+	f.write("a", "text")
+	f.o.ReadOnly = true
+	for _, method := range []string{"PUT", "MKCOL", "DELETE", "COPY", "MOVE", "PROPPATCH", "LOCK"} {
+		f.ask(403, method+" /a", "", "Destination: /b")
+	}
+	f.says(f.ask(200, "GET /", ""), ">a<", "!<button")
+	f.tree("a")
+	f.must(os.Rename(f.dir, f.dir+".away"))
+	f.says(f.ask(503, "PROPFIND /", "", "Depth: 1"), "!"+f.dir)
+}
+
+func TestAFailedAnswerIsCutOff(t *testing.T) {
+	f := newFixture(t)
+	q := &request{Server: f.Server, w: &response{ResponseWriter: httptest.NewRecorder()},
+		r: httptest.NewRequest("GET", "/", nil)}
+	defer func() {
+		if v := recover(); v != http.ErrAbortHandler || !strings.Contains(f.log.String(), "input/output error") {
+			t.Errorf("%v, log: %s", v, &f.log)
+		}
+	}()
+	_, err := q.w.ReadFrom(io.MultiReader(strings.NewReader("part"), iotest.ErrReader(syscall.EIO)))
+	q.fail(err)
+}
+
+// A client that closes its connection early, with a length or with chunks.
+func TestCutConnections(t *testing.T) {
+	f := newFixture(t)
+	f.write("a", "old")
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	f.must(err)
+	ctx, stop := context.WithCancel(t.Context())
+	ended := make(chan error)
+	go func() { ended <- f.Serve(ctx, l) }()
+	for _, rest := range []string{"Content-Length: 9\r\n\r\nnew", "Transfer-Encoding: chunked\r\n\r\n3\r\nnew\r\n"} {
+		c, err := net.Dial("tcp", l.Addr().String())
+		f.must(err)
+		fmt.Fprintf(c, "PUT /a HTTP/1.1\r\nHost: x\r\n%s\r\n%s", basic(password), rest)
+		f.must(c.(*net.TCPConn).CloseWrite())
+		answer, err := io.ReadAll(c)
+		if c.Close(); !bytes.HasPrefix(answer, []byte("HTTP/1.1 400")) {
+			t.Errorf("%q: %s, %v", rest, answer, err)
+		}
+	}
+	stop()
+	f.must(<-ended)
+	f.has("a", "old")
+	f.tree("a")
+}
+
+func TestTurns(t *testing.T) {
+	var all turns
+	release, _ := all.take(t.Context(), "a/b")
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	for name, waits := range map[string]bool{".": true, "a": true, "a/b": true, "a/b/c": true, "a/bc": false} {
+		if _, err := all.take(ended, name); errors.Is(err, context.Canceled) != waits {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	go release()
+	if _, err := all.take(t.Context(), "a/b/c"); err != nil {
+		t.Error(err)
+	}
+}
+
+func FuzzRequest(f *testing.F) {
+	f.Add(`<https://h/a> (<x:y> Not ["z"]) (["a"])`)
+	f.Add("/a/./b//%2e%2e/\xff")
+	f.Add(lockBody("shared"))
+	f.Add(patchBody(`<a xmlns="" xml:lang="en" Z:b="&quot;">&#65536;<Z:c/></a>`))
+	f.Fuzz(func(t *testing.T, text string) {
+		_, _ = parseIf(text)
+		_, _ = parseTime(text)
+		if d := lockTime(text); d <= 0 || d > lockMax {
+			t.Errorf("a lock of %v", d)
+		}
+		if name, err := nameOf(text); err == nil && (!filepath.IsLocal(name) ||
+			strings.ContainsAny(href(name, false), `<>&"`)) {
+			t.Errorf("the name %q", name)
+		}
+		if top, _ := parseXML([]byte(text)); top != nil && len(text) < elementsMax {
+			again, err := parseXML(encodeProperties([]property{{xml: top.String()}}))
+			if err != nil || again.content() != top.String() {
+				t.Errorf("%s becomes %s, %v", top, again.content(), err)
+			}
+		}
+	})
+}

@@ -1,0 +1,198 @@
+package webdav
+
+import (
+	"bytes"
+	"encoding/xml"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+)
+
+const (
+	dav      = "DAV:"
+	xmlSpace = "http://www.w3.org/XML/1998/namespace"
+	xmlType  = "application/xml; charset=utf-8"
+	xmlHead  = `<?xml version="1.0" encoding="utf-8"?>` + "\n"
+
+	documentMax = 128 << 10
+	elementsMax = 1024
+	spaceMax    = 512 // bytes in a namespace, which answers repeat for each element
+)
+
+// element is an element of a request's XML, or a piece of text if it has no name.
+type element struct {
+	name     xml.Name
+	attrs    []xml.Attr // without declarations of namespaces
+	text     string
+	children []*element
+}
+
+// parseXML returns the top element of a document, or nil if there is none.
+func parseXML(text []byte) (*element, error) {
+	bad := badRequest("the body is no valid XML")
+	d := xml.NewDecoder(bytes.NewReader(text))
+	open, count := []*element{{}}, 0
+	for {
+		token, err := d.Token()
+		if err == io.EOF {
+			break
+		}
+		if err != nil {
+			return nil, bad
+		}
+		parent := open[len(open)-1]
+		switch t := token.(type) {
+		case xml.StartElement:
+			e, ok := newElement(t)
+			if count++; !ok || count > elementsMax {
+				return nil, bad
+			}
+			parent.children, open = append(parent.children, e), append(open, e)
+		case xml.EndElement:
+			open = open[:len(open)-1]
+		case xml.CharData:
+			if len(open) > 1 {
+				parent.children = append(parent.children, &element{text: string(t)})
+			} else if len(bytes.Trim(t, " \t\r\n\uFEFF")) > 0 {
+				return nil, bad
+			}
+		}
+	}
+	switch tops := open[0].children; len(tops) {
+	case 0:
+		return nil, nil
+	case 1:
+		return tops[0], nil
+	}
+	return nil, bad
+}
+
+// newElement refuses the names that encoding/xml accepts although other parsers would refuse them in an answer.
+func newElement(t xml.StartElement) (*element, bool) {
+	valid := func(n xml.Name) bool {
+		_, err := xml.NewDecoder(strings.NewReader("<" + n.Local + "/>")).Token()
+		return err == nil && !strings.Contains(n.Local, ":") && len(n.Space) <= spaceMax &&
+			n.Space != "xmlns" && n.Space != "http://www.w3.org/2000/xmlns/"
+	}
+	e := &element{name: t.Name}
+	for _, a := range t.Attr {
+		switch {
+		case a.Name.Space == "xmlns" && a.Value == "":
+			return nil, false
+		case a.Name.Space == "xmlns", a.Name == xml.Name{Local: "xmlns"}:
+		case !valid(a.Name), slices.ContainsFunc(e.attrs, func(b xml.Attr) bool { return b.Name == a.Name }),
+			len(e.attrs) == 32:
+			return nil, false
+		default:
+			e.attrs = append(e.attrs, a)
+		}
+	}
+	return e, valid(t.Name) && t.Name.Space != xmlSpace
+}
+
+// child returns the first child with this name in DAV's namespace, or nil. Like the other methods, it accepts nil.
+func (e *element) child(local string) *element {
+	for _, c := range e.elements() {
+		if c.name == (xml.Name{Space: dav, Local: local}) {
+			return c
+		}
+	}
+	return nil
+}
+
+// elements returns the children without the text between them.
+func (e *element) elements() []*element {
+	if e == nil {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(e.children), func(c *element) bool { return c.name.Local == "" })
+}
+
+// content returns the XML inside e, for a document that declares the prefix D and no default namespace.
+func (e *element) content() string {
+	if e == nil {
+		return ""
+	}
+	var b strings.Builder
+	for _, c := range e.children {
+		b.WriteString(c.String())
+	}
+	return b.String()
+}
+
+// String returns the XML of e, for the same kind of document.
+func (e *element) String() string {
+	if e.name.Local == "" {
+		return escape(e.text)
+	}
+	attrs := ""
+	for i, a := range e.attrs {
+		switch a.Name.Space {
+		case "":
+			attrs += " "
+		case xmlSpace:
+			attrs += " xml:"
+		default:
+			attrs += fmt.Sprintf(` xmlns:a%d="%s" a%[1]d:`, i, escape(a.Name.Space))
+		}
+		attrs += a.Name.Local + `="` + escape(a.Value) + `"`
+	}
+	return tag(e.name, attrs, e.content())
+}
+
+// tag returns an element with this content. It uses prefixes, because Windows does not understand default namespaces.
+func tag(name xml.Name, attrs, content string) string {
+	full := name.Local
+	switch name.Space {
+	case "":
+	case dav:
+		full = "D:" + full
+	default:
+		full, attrs = "x:"+full, ` xmlns:x="`+escape(name.Space)+`"`+attrs
+	}
+	if content == "" {
+		return "<" + full + attrs + "/>"
+	}
+	return "<" + full + attrs + ">" + content + "</" + full + ">"
+}
+
+// escape returns text for XML. Bytes that XML cannot carry become U+FFFD.
+func escape(text string) string {
+	var b strings.Builder
+	_ = xml.EscapeText(&b, []byte(text)) // a Builder does not fail
+	return b.String()
+}
+
+// document returns the top element of the request's body, which must have this name. It is nil for an empty body.
+func (q *request) document(local string) (*element, error) {
+	text, err := io.ReadAll(io.LimitReader(q.r.Body, documentMax+1))
+	if err != nil {
+		return nil, err
+	}
+	if len(text) > documentMax {
+		return nil, refusal{http.StatusRequestEntityTooLarge, "the XML is too long"}
+	}
+	top, err := parseXML(text)
+	if top != nil && top.name != (xml.Name{Space: dav, Local: local}) {
+		return nil, badRequest("the body must be a " + local)
+	}
+	return top, err
+}
+
+func (q *request) answerXML(status int, text string) error {
+	q.w.Header().Set("Content-Type", xmlType)
+	q.w.WriteHeader(status)
+	_, err := io.WriteString(q.w, xmlHead+text)
+	return err
+}
+
+// propstat returns properties with their status, or nothing if there are none.
+func propstat(status int, properties string) string {
+	if properties == "" {
+		return ""
+	}
+	return fmt.Sprintf("<D:propstat><D:prop>%s</D:prop><D:status>HTTP/1.1 %d %s</D:status></D:propstat>", properties,
+		status, http.StatusText(status))
+}
