@@ -17,10 +17,21 @@ func Serve(t peer.Transport, s blockstore.Store) {
 	t.Serve(wire.KindBlock, wire.KindRecall-1, Handler(s))
 }
 
+// Loser is implemented by stores that can lose unsynced extents without a restart, because one of their disks fails.
+type Loser interface {
+	// Losses returns a number that changes before a Sync succeeds without such extents. To other peers, a change looks
+	// like a restart.
+	Losses() uint64
+}
+
 // Handler answers one request from s; it checks every request before s sees it. Make a new one each time s is opened:
 // its answers carry a random number that changes with it, by which other peers notice that s was restarted.
 func Handler(s blockstore.Store) peer.Handler {
-	start := rand.Uint64()
+	opening := rand.Uint64()
+	start := func() uint64 { return opening }
+	if l, can := s.(Loser); can {
+		start = func() uint64 { return opening + l.Losses() }
+	}
 	return func(ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.Body) (wire.Message, error) {
 		switch kind {
 		case kindPut, kindHard:
@@ -29,10 +40,11 @@ func Handler(s blockstore.Store) peer.Handler {
 			if err := body.Into(&m); err != nil {
 				return nil, err
 			}
+			before := &stored{start()}
 			if m.hard {
-				return &stored{start}, blockstore.PutSynced(ctx, s, m.extents...)
+				return before, blockstore.PutSynced(ctx, s, m.extents...)
 			}
-			return &stored{start}, s.Put(ctx, m.extents...)
+			return before, s.Put(ctx, m.extents...)
 		case kindGet:
 			var m get
 			if err := body.Into(&m); err != nil {
@@ -50,7 +62,8 @@ func Handler(s blockstore.Store) peer.Handler {
 			if err := body.Into(&m); err != nil {
 				return nil, err
 			}
-			return &stored{start}, s.Sync(ctx)
+			err := s.Sync(ctx)
+			return &stored{start()}, err
 		case kindList:
 			var m list
 			if err := body.Into(&m); err != nil {

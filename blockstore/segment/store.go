@@ -128,8 +128,13 @@ type Options struct {
 	// must not block, nor call the store.
 	OnIndex func(error)
 
+	// Index is the directory of the index; default: the folder index beside the segments. If it is on another disk,
+	// IndexFree replaces Free for it.
+	Index     string
+	IndexFree func() (int64, error)
+
 	Disk disk.Disk // default: the files in the directory
-	KV   kv.Store  // the index; default: badger in the directory's index folder
+	KV   kv.Store  // the index; default: badger in Index
 
 	Log   *slog.Logger                         // default: discard
 	Rand  io.Reader                            // for the id of a new store; default crypto/rand
@@ -270,15 +275,16 @@ func (s *Store) open(dir string) (err error) {
 	if s.id, err = identify(s.disk, s.o); err != nil {
 		return err
 	}
+	index := cmp.Or(s.o.Index, filepath.Join(dir, "index"))
 	if s.index = s.o.KV; s.index == nil {
-		if s.index, err = openIndex(filepath.Join(dir, "index"), s.o); err != nil {
+		if s.index, err = openIndex(index, s.o); err != nil {
 			return err
 		}
 	}
 	if err := s.recover(); err != nil || s.o.KV != nil {
 		return err
 	}
-	if err := disk.DropAsides(filepath.Join(dir, "index")); err != nil {
+	if err := disk.DropAsides(index); err != nil {
 		s.o.Log.Warn("segment: cannot remove the damaged index that was replaced", "err", err)
 	}
 	return nil
@@ -289,6 +295,9 @@ func (s *Store) open(dir string) (err error) {
 func openIndex(dir string, so Options) (kv.Store, error) {
 	log := so.Log
 	o := badger.Options{Log: log, MemtableBytes: indexMemtable, Free: so.Free, Spare: so.Spare}
+	if so.IndexFree != nil {
+		o.Free = so.IndexFree
+	}
 	index, err := badger.Open(dir, o)
 	if errors.Is(err, fault.Corrupt) {
 		log.Warn("segment: the index is damaged and will be rebuilt", "err", err)

@@ -1,0 +1,264 @@
+package disks
+
+import (
+	"crypto/rand"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"dfs/blockstore/disk"
+	"dfs/blockstore/segment"
+	"dfs/cluster/clock"
+	"dfs/cluster/fault"
+)
+
+const opAdd = "disk"
+
+// examine returns the identity of the store in a directory that is to become a disk, or zero if it has none. It refuses
+// a directory that cannot be a disk of the peer whose first store is own.
+func (o *Options) examine(path string, own segment.Identity) (id segment.Identity, err error) {
+	if !filepath.IsAbs(path) || !utf8.ValidString(path) || strings.ContainsFunc(path, unicode.IsControl) {
+		return id, fault.New(opAdd, fault.Invalid, "%q: the path must be absolute, and printable UTF-8", path)
+	}
+	if err := o.Allow(path); err != nil {
+		return id, err
+	}
+	switch info, err := os.Stat(path); {
+	case errors.Is(err, fs.ErrNotExist):
+		return id, fault.Advise(fault.New(opAdd, fault.NotExist, "there is no directory %s", path),
+			"mount the disk, and create the directory on it")
+	case err != nil:
+		return id, unusable(path, err)
+	case !info.IsDir():
+		return id, fault.Advise(fault.New(opAdd, fault.Invalid, "%s is not a directory", path),
+			"mount the disk, and name a directory on it")
+	}
+	switch id, err = identify(path); {
+	case errors.Is(err, fs.ErrNotExist):
+		return segment.Identity{}, nil
+	case errors.Is(err, fault.Conflict):
+		if used, uerr := segment.Used(filepath.Join(path, Folder)); uerr == nil && !used {
+			return segment.Identity{}, nil // its creation was interrupted
+		}
+		return id, unusable(path, err)
+	case err != nil:
+		return id, unusable(path, err)
+	case id.Owner != own.Owner || id.Cluster != own.Cluster:
+		return id, fault.Advise(fault.New(opAdd, fault.Conflict, "%s has the data of another peer (%.7s)", path,
+			id.Owner), "choose another directory; or, if that data is not needed: rm -r %s", filepath.Join(path, Folder))
+	case id.Store == own.Store:
+		return id, isCopy(path, o.Data)
+	}
+	return id, nil
+}
+
+func unusable(path string, err error) error {
+	if errors.Is(err, fs.ErrPermission) {
+		return fault.Advise(fault.New(opAdd, fault.Permission, "the peer may not use %s", path),
+			"give that directory to the user who runs dfsd")
+	}
+	return fault.Advise(fault.New(opAdd, fault.Refused, "%s cannot be used: %s", path, cause(err)),
+		"check the disk, and that it is mounted for writing")
+}
+
+func isCopy(path, of string) error {
+	return fault.Advise(fault.New(opAdd, fault.Conflict, "%s is a copy of the disk %s, which is in use", path, of),
+		"to use it as a new disk: rm -r %s", filepath.Join(path, Folder))
+}
+
+// checkShared refuses a disk on the file system of one of the others, because it is probably not mounted. A limit that
+// fits shows that the user means it.
+func (o *Options) checkShared(at Setting, others []string) error {
+	own := fileSystemOf(at.Path)
+	i := slices.IndexFunc(others, func(p string) bool { return fileSystemOf(p) == own })
+	if i < 0 {
+		return nil
+	}
+	if free, err := o.Free(at.Path); at.Limit > 0 && (err != nil || at.Limit <= free) {
+		return nil
+	}
+	return fault.Advise(fault.New(opAdd, fault.Refused, "%s is on the same file system as %s, so it adds no space",
+		at.Path, others[i]), "mount the disk there; to use that directory anyway, give a size that is free: %s:SIZE",
+		at.Path)
+}
+
+// Check returns an error if Apply would refuse a new disk. It changes nothing, and needs no peer in o.Data.
+func Check(o Options, settings []Setting) error {
+	o = o.filled()
+	l, err := readList(o.Data)
+	if err != nil {
+		return err
+	}
+	settings = slices.DeleteFunc(slices.Clone(settings), func(at Setting) bool {
+		return slices.Contains(l.Given, at) || slices.ContainsFunc(l.Disks, func(e entry) bool { return e.Path == at.Path })
+	})
+	if len(settings) == 0 {
+		return nil
+	}
+	own, _ := segment.ReadIdentity(disk.ReadOnly(filepath.Join(o.Data, "blocks"))) // a new peer owns nothing
+	others := []string{o.Data}
+	for _, e := range l.Disks {
+		if IDAt(e.Path) == e.Store.String() {
+			others = append(others, e.Path)
+		}
+	}
+	for _, at := range settings {
+		id, err := o.examine(at.Path, own)
+		if err == nil && id == (segment.Identity{}) {
+			err = o.checkShared(at, others)
+		}
+		if err != nil {
+			return err
+		}
+		others = append(others, at.Path)
+	}
+	return nil
+}
+
+// Apply adds the disks of a start's settings. It skips a setting that the last start had too, so that a flag in a
+// script does not undo what Add and Remove have done since. No disk is removed because its setting is gone.
+func (s *Store) Apply(settings []Setting) error {
+	s.admin.Lock()
+	defer s.admin.Unlock()
+	var applied []Setting
+	var errs []error
+	for _, at := range settings {
+		var err error
+		switch m, known := s.at(at.Path), slices.Contains(s.given, at); {
+		case known && m == nil:
+			s.log.Warn("a disk in the settings was removed or moved, and is ignored; dfsctl disk add uses it again",
+				"dir", at.Path)
+		case known:
+		case m != nil && m != s.first: // it may be away
+			err = s.update(m, func(e *entry) { e.Limit = at.Limit })
+		default:
+			err = s.add(at)
+		}
+		if errs = append(errs, err); err == nil {
+			applied = append(applied, at)
+		}
+	}
+	if !slices.Equal(applied, s.given) {
+		s.given = applied
+		errs = append(errs, s.save(nil))
+	}
+	return errors.Join(errs...)
+}
+
+// at returns the disk with a path, or nil.
+func (s *Store) at(path string) *member {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, m := range s.members {
+		if m.Path == path {
+			return m
+		}
+	}
+	return nil
+}
+
+// Add makes a directory a disk. If it has a disk of this peer, Add sets its limit and its path, ends its removal, and
+// tries it again if it has failed. It returns the ID of the disk.
+func (s *Store) Add(at Setting) (string, error) {
+	s.admin.Lock()
+	defer s.admin.Unlock()
+	if err := s.add(at); err != nil {
+		return "", err
+	}
+	return IDAt(at.Path), nil
+}
+
+func (s *Store) add(at Setting) error {
+	if s.at(at.Path) == s.first {
+		return fault.Advise(fault.New(opAdd, fault.Invalid, "%s is the data directory, which stores data already",
+			at.Path), "its size is set with dfsd up --capacity")
+	}
+	id, err := s.o.examine(at.Path, s.Identity())
+	if err != nil {
+		return err
+	}
+	members := s.all()
+	if i := slices.IndexFunc(members, func(m *member) bool { return m.id == id.Store }); i >= 0 {
+		return s.addAgain(members[i], at)
+	}
+	if s.at(at.Path) != nil {
+		return fault.Advise(fault.New(opAdd, fault.Conflict, "%s does not have the data of the disk that was there",
+			at.Path), "mount that disk; if it is gone for good: dfsctl disk remove %s, then add the new one", at.Path)
+	}
+	if len(members) > disksMax {
+		return fault.New(opAdd, fault.Refused, "a peer can have %d further disks", disksMax)
+	}
+	create := id == segment.Identity{}
+	if create {
+		var others []string
+		for _, i := range s.Disks() {
+			if i.State == OK || i.State == Removing {
+				others = append(others, i.Path)
+			}
+		}
+		if err := s.o.checkShared(at, others); err != nil {
+			return err
+		}
+		rand.Read(id.Store[:])
+	}
+	return s.addNew(s.newMember(entry{Store: id.Store, Setting: at}), create)
+}
+
+// addNew opens a disk that is not in the list, and enters it. It gets data only once the list is saved.
+func (s *Store) addNew(m *member, create bool) error {
+	d, err := s.openAt(m, m.Setting, create)
+	if err != nil {
+		_ = os.RemoveAll(s.home(m.id)) // it has only an index
+		return unusable(m.Path, err)
+	}
+	if err := s.save(func(all []entry) []entry { return append(all, m.entry) }); err != nil {
+		return errors.Join(err, d.Store.Close())
+	}
+	path := m.Path
+	s.mu.Lock()
+	m.open, m.state = d, OK
+	s.members = append(s.members, m)
+	s.publishLocked()
+	if !create {
+		s.o.OnChange(s.losses.Load())
+	}
+	s.mu.Unlock()
+	clock.Wake(s.kick)
+	s.log.Info("a disk was added", "dir", path)
+	s.o.Tell("disk "+path+" was added", path)
+	return nil
+}
+
+// addAgain is add for a directory that has the store of m.
+func (s *Store) addAgain(m *member, at Setting) error {
+	s.mu.Lock()
+	d, usable, path := m.open, m.state == OK, m.Path
+	s.mu.Unlock()
+	if usable && d != nil {
+		if info, err := os.Stat(filepath.Join(at.Path, Folder, stampFile)); err != nil ||
+			!os.SameFile(info, d.stampFile) {
+			return isCopy(at.Path, path)
+		}
+		at.Path = path // the other one is a link or a bind mount
+	}
+	s.mu.Lock()
+	s.placeLocked(m, at.Path)
+	m.reopen = !usable
+	s.mu.Unlock()
+	if err := s.update(m, func(e *entry) { e.Limit, e.Removal = at.Limit, nil }); err != nil {
+		return err
+	}
+	s.look(m)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if m.state != OK {
+		return unusable(at.Path, errors.New(m.problem))
+	}
+	m.problem = ""
+	return nil
+}

@@ -1,0 +1,345 @@
+// Package disks joins the disks of one peer into one block store.
+//
+// Each disk has a segment.Store. The first one is in the data directory, and the others are in directories that the
+// user has named. An extent lies on one of them. The maps of files name only the peer, so a look-up asks the index of
+// each disk. All indexes are in the data directory:
+//
+//	DATA/disks.json        the further disks (list.go)
+//	DATA/disks/ID/index    the index of one disk
+//	DATA/disks/ID/stamp    ties that index to one copy of the disk (open.go)
+//	DATA/disks/ID/freed    deletes that the disk has missed (missed.go)
+//	DIR/dfs-blocks/        its segments, its identity and its stamp
+//
+// A disk that fails or disappears is lost. To the rest of the cluster that looks like a power cut that has taken some
+// extents: Losses changes, and the store goes on without them. A peer without further disks uses its first store
+// directly.
+//
+// # Locks
+//
+//	admin          one change of the list at a time
+//	  member.busy  one opening, check or closing of a disk at a time
+//	    missed.mu
+//	    mu         everything in memory; never held during disk calls
+package disks
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"dfs/blockstore/disk"
+	"dfs/blockstore/segment"
+	"dfs/cluster/fault"
+)
+
+// Options configure a Store. Data and Free are required.
+type Options struct {
+	Data string // the data directory; the first store is in its folder blocks
+
+	// First configures the first store. The others get its owner, callbacks and log. If its Capacity is 0, it follows
+	// the free space.
+	First segment.Options
+
+	Free  func(dir string) (int64, error) // bytes left on the file system of dir
+	Allow func(dir string) error          // may refuse a directory as a new disk; nil: none is refused
+
+	// Grace is how long a missing disk is awaited before its copies are made again.
+	Grace time.Duration
+	// Sound reports whether all data of the cluster has its copies. Only then does a disk that has come back delete
+	// anything. nil: always.
+	Sound func() bool
+
+	// OnChange is called when the store may have lost or regained extents. A loss is reported before and after the
+	// store's calls show it. It gets the new result of Losses. It must not block, nor call the store.
+	OnChange func(losses uint64)
+	Tell     func(text, path string) // reports an event about a disk
+
+	Now func() time.Time // default time.Now
+}
+
+func (o Options) filled() Options {
+	o.First.Log = cmp.Or(o.First.Log, slog.New(slog.DiscardHandler))
+	if o.Allow == nil {
+		o.Allow = func(string) error { return nil }
+	}
+	if o.Sound == nil {
+		o.Sound = func() bool { return true }
+	}
+	if o.OnChange == nil {
+		o.OnChange = func(uint64) {}
+	}
+	if o.Tell == nil {
+		o.Tell = func(string, string) {}
+	}
+	if o.Now == nil {
+		o.Now = time.Now
+	}
+	return o
+}
+
+// State is the condition of a disk.
+type State string
+
+// The states of a disk.
+const (
+	OK       State = "ok"
+	Removing State = "removing" // its data moves to the other disks
+	Missing  State = "missing"  // it is not in its directory, or does not answer
+	Failed   State = "failed"   // it has returned errors
+)
+
+// Store is a blockstore.Store on all disks of a peer. Run must run for background work.
+type Store struct {
+	o     Options
+	log   *slog.Logger
+	first *member
+
+	now    atomic.Pointer[layout]
+	losses atomic.Uint64
+	moves  atomic.Uint64 // rises before extents that have moved are deleted from their old disk
+	kick   chan struct{} // wakes Run
+	chores chan struct{} // wakes the mover
+
+	admin sync.Mutex
+	given []Setting // the settings of the last start; guarded by admin
+
+	mu      sync.Mutex
+	members []*member // the first disk, then the others in the order of the list
+}
+
+// member is a disk of this peer, whether or not it is there.
+type member struct {
+	id     [16]byte
+	missed *missed
+	wake   chan struct{} // makes its watcher look at once
+	busy   sync.Mutex
+
+	// Guarded by Store.mu.
+	entry
+	open    *opened // nil: its store is closed
+	state   State   // OK, Missing or Failed; "" before the first look
+	problem string
+	since   time.Time // when it was lost
+	retry   time.Time // the next attempt to open it
+	reopen  bool      // a person has asked for another attempt
+	dropped bool      // it is not in the list any more
+}
+
+// opened is a disk from the opening of its store to the closing.
+type opened struct {
+	*segment.Store
+	*member
+	watched    *disk.Watched // nil for the first disk
+	dir        string        // of the segments
+	fileSystem string
+	stamp      string
+	stampFile  fs.FileInfo
+
+	lost     chan struct{} // closed when it is not used for writes any more
+	doubted  atomic.Bool   // a call has failed, and the disk needs a probe
+	looking  atomic.Int64  // counts beginnings and ends of looks, so it is odd during one
+	measured atomic.Pointer[space]
+	stop     func() // ends the store's Run; nil: it does not run. Guarded by busy
+
+	writers int  // puts and mends in progress; guarded by Store.mu
+	sealed  bool // it is empty and about to be closed; guarded by Store.mu
+}
+
+// layout says which disks are used for what. It never changes.
+type layout struct {
+	only   *segment.Store // not nil if this peer has a single disk
+	usable []*opened
+	failed []*opened // their synced extents may still be readable
+	out    []*member // all that are not usable
+}
+
+// openWithin is how long Open waits for further disks. A slower one counts as missing until it is open.
+const openWithin = 20 * time.Second
+
+// Open opens the first store and the further disks of the list. Only the first store must succeed.
+func Open(o Options) (*Store, error) {
+	o = o.filled()
+	s := &Store{o: o, log: o.First.Log, kick: make(chan struct{}, 1), chores: make(chan struct{}, 1)}
+	l, err := readList(o.Data)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.openFirst(); err != nil {
+		return nil, err
+	}
+	s.given, s.members = l.Given, []*member{s.first}
+	for _, e := range l.Disks {
+		m := s.newMember(e)
+		m.state, m.problem, m.since = "", "it is being opened", o.Now()
+		s.members = append(s.members, m)
+	}
+	s.publishLocked()
+	var all sync.WaitGroup
+	for _, m := range s.members[1:] {
+		all.Go(func() { s.look(m) }) // Close waits for a late one
+	}
+	done := make(chan struct{})
+	go func() { all.Wait(); close(done) }()
+	select {
+	case <-done:
+	case <-time.After(openWithin):
+	}
+	return s, nil
+}
+
+func (s *Store) openFirst() error {
+	dir := filepath.Join(s.o.Data, "blocks")
+	o := s.o.First
+	o.Capacity = s.initialCapacity(Setting{s.o.Data, o.Capacity})
+	store, err := segment.Open(dir, o)
+	if err != nil {
+		return err
+	}
+	s.first = s.newMember(entry{Store: storeID(store.Identity().Store), Setting: Setting{s.o.Data, s.o.First.Capacity}})
+	d := &opened{Store: store, member: s.first, dir: dir, fileSystem: fileSystemOf(dir), lost: make(chan struct{})}
+	if err := d.missed.load(store); err != nil {
+		return errors.Join(err, store.Close())
+	}
+	s.first.open, s.first.state = d, OK
+	s.measure(d)
+	return nil
+}
+
+func (s *Store) newMember(e entry) *member {
+	return &member{id: e.Store, entry: e, wake: make(chan struct{}, 1), missed: &missed{dir: s.home(e.Store)}}
+}
+
+// home returns the directory in which the data directory keeps what it knows of a disk.
+func (s *Store) home(id storeID) string { return filepath.Join(s.o.Data, "disks", id.String()) }
+
+// publishLocked makes calls use the members as they are now.
+func (s *Store) publishLocked() {
+	l := &layout{}
+	for _, m := range s.members {
+		switch {
+		case m.state == OK && m.open == nil: // its removal is ending
+		case m.state == OK:
+			l.usable = append(l.usable, m.open)
+		case m.state == Failed && m.open != nil:
+			l.failed = append(l.failed, m.open)
+			fallthrough
+		default:
+			l.out = append(l.out, m)
+		}
+	}
+	if len(s.members) == 1 && len(l.usable) == 1 {
+		l.only = l.usable[0].Store
+	}
+	s.now.Store(l)
+}
+
+// all returns the members.
+func (s *Store) all() []*member {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return append([]*member(nil), s.members...)
+}
+
+// Identity returns the identity of the first store.
+func (s *Store) Identity() segment.Identity { return s.first.open.Identity() }
+
+// Losses counts the disks that were lost since Open. If it has changed between a put and the end of a Sync, the extent
+// may be gone although both calls have succeeded.
+func (s *Store) Losses() uint64 { return s.losses.Load() }
+
+// Whole reports whether all disks are in use.
+func (s *Store) Whole() bool { return len(s.now.Load().out) == 0 }
+
+// Awaits reports whether a disk is missing, and its grace time is not over.
+func (s *Store) Awaits() bool {
+	if s.Whole() {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, m := range s.members {
+		if !s.repairAtLocked(m).IsZero() {
+			return true
+		}
+	}
+	return false
+}
+
+// repairAtLocked returns the end of a disk's grace time, or zero if it has none now.
+func (s *Store) repairAtLocked(m *member) time.Time {
+	end := m.since.Add(s.o.Grace)
+	if m.state == OK || m.state == Failed || !s.o.Now().Before(end) {
+		return time.Time{}
+	}
+	return end
+}
+
+// Failed returns an error if no disk takes changes any more.
+func (s *Store) Failed() error {
+	l := s.now.Load()
+	switch {
+	case l.only != nil:
+		return l.only.Failed()
+	case len(l.usable) == 0:
+		return fault.Because("disks", fault.ReadOnly, errors.New("no disk works"))
+	}
+	return nil
+}
+
+// Close syncs and closes all stores. Run must have returned.
+func (s *Store) Close() error {
+	var closing sync.WaitGroup
+	members := s.all()
+	errs := make([]error, len(members))
+	for i, m := range members[1:] {
+		closing.Go(func() {
+			errs[i+1] = s.unlessHung(m, func() error {
+				m.busy.Lock()
+				defer m.busy.Unlock()
+				s.mu.Lock()
+				d, usable := m.open, m.state == OK
+				m.dropped = true
+				s.mu.Unlock()
+				if d == nil {
+					return nil
+				}
+				if err := d.close(); usable {
+					return err
+				}
+				return nil // its failure was reported
+			})
+		})
+	}
+	closing.Wait()
+	s.now.Store(&layout{only: s.first.open.Store})
+	errs[0] = s.first.open.Store.Close()
+	return errors.Join(errs...)
+}
+
+// hungAfter is how long the end of the store waits for a disk that is not usable.
+const hungAfter = 2 * time.Second
+
+// unlessHung returns the result of fn. It abandons fn if m is not usable and fn takes long, because a call to a dead
+// disk may never return.
+func (s *Store) unlessHung(m *member, fn func() error) error {
+	done := make(chan error, 1)
+	go func() { done <- fn() }()
+	for {
+		select {
+		case err := <-done:
+			return err
+		case <-time.After(hungAfter):
+		}
+		s.mu.Lock()
+		usable := m.state == OK
+		s.mu.Unlock()
+		if !usable {
+			return nil
+		}
+	}
+}

@@ -1,0 +1,25 @@
+package disks
+
+import (
+	"fmt"
+
+	"golang.org/x/sys/windows"
+)
+
+// fileSystemOf returns a name that all directories of one file system share. If dir cannot be examined, the name is
+// its own.
+func fileSystemOf(dir string) string {
+	path, err := windows.UTF16PtrFromString(dir)
+	root := make([]uint16, windows.MAX_LONG_PATH)
+	if err == nil {
+		err = windows.GetVolumePathName(path, &root[0], uint32(len(root)))
+	}
+	var serial uint32
+	if err == nil {
+		err = windows.GetVolumeInformation(&root[0], nil, 0, &serial, nil, nil, nil, 0)
+	}
+	if err != nil {
+		return dir
+	}
+	return fmt.Sprint(serial)
+}

@@ -1,0 +1,161 @@
+package disks
+
+import (
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"dfs/blockstore/disk"
+	"dfs/cluster/fault"
+)
+
+const (
+	ListFile = "disks.json" // in the data directory
+	Folder   = "dfs-blocks" // in the directory of a further disk: its store
+
+	disksMax = 64 // further disks of a peer
+)
+
+// Setting names a further disk.
+type Setting struct {
+	Path  string `json:"path"`            // absolute
+	Limit int64  `json:"limit,omitempty"` // bytes that it may take; 0: it follows the free space
+}
+
+// list is the content of ListFile.
+type list struct {
+	Schema int       `json:"schema"`
+	Disks  []entry   `json:"disks"`
+	Given  []Setting `json:"given,omitempty"` // the settings that were applied; see Apply
+}
+
+// entry is a further disk in the list.
+type entry struct {
+	Store storeID `json:"store"`
+	Setting
+	Removal *removal `json:"removal,omitempty"`
+}
+
+// removal is the order to empty a disk. It never changes.
+type removal struct {
+	Bytes int64 `json:"bytes"`           // on the disk when the removal began
+	Force bool  `json:"force,omitempty"` // give up blocks that cannot be read
+}
+
+// storeID is segment.Identity.Store.
+type storeID [16]byte
+
+func (id storeID) String() string               { return hex.EncodeToString(id[:]) }
+func (id storeID) MarshalText() ([]byte, error) { return []byte(id.String()), nil }
+
+func (id *storeID) UnmarshalText(b []byte) error {
+	if len(b) != hex.EncodedLen(len(id)) {
+		return fault.New("store", fault.Invalid, "%q", b)
+	}
+	_, err := hex.Decode(id[:], b)
+	return err
+}
+
+func readList(data string) (l list, err error) {
+	path := filepath.Join(data, ListFile)
+	text, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return l, nil
+	}
+	if err != nil {
+		return l, fault.Wrap("disks", err)
+	}
+	switch err := json.Unmarshal(text, &l); {
+	case l.Schema > 1:
+		return l, fault.New("disks", fault.Unsupported, "%s was written by a newer version", path)
+	case err != nil || l.Schema != 1:
+		return l, fault.Advise(fault.New("disks", fault.Conflict, "%s is damaged", path),
+			"remove that file, and name each disk again with --disk; their data is kept")
+	}
+	return l, nil
+}
+
+// Listed returns the further disks of a peer that does not run. Each is OK if it is in its directory, or else Missing.
+func Listed(data string) ([]Info, error) {
+	l, err := readList(data)
+	var all []Info
+	for _, e := range l.Disks {
+		i := Info{ID: e.Store.String(), Setting: e.Setting, State: OK}
+		if !slices.ContainsFunc(l.Disks, func(at entry) bool { return IDAt(at.Path) == i.ID }) {
+			i.State, i.Problem = Missing, notThere
+		}
+		all = append(all, i)
+	}
+	return all, err
+}
+
+// IDAt returns the ID of the disk in a directory, or "".
+func IDAt(path string) string {
+	id, err := identify(path)
+	if err != nil {
+		return ""
+	}
+	return storeID(id.Store).String()
+}
+
+// save writes the list as edit changes it, and leaves the members as they are. admin is held.
+func (s *Store) save(edit func([]entry) []entry) error {
+	l := list{Schema: 1, Given: s.given, Disks: []entry{}}
+	s.mu.Lock()
+	for _, m := range s.members[1:] {
+		l.Disks = append(l.Disks, m.entry)
+	}
+	s.mu.Unlock()
+	if edit != nil {
+		l.Disks = edit(l.Disks)
+	}
+	text, err := json.MarshalIndent(l, "", "  ")
+	if err == nil {
+		err = replace(s.o.Data, ListFile, append(text, '\n'))
+	}
+	return disk.Error("save the list of disks", err)
+}
+
+// update changes the entry of m, first on disk. admin is held.
+func (s *Store) update(m *member, change func(*entry)) error {
+	err := s.save(func(all []entry) []entry {
+		for i := range all {
+			if all[i].Store == m.id {
+				change(&all[i])
+			}
+		}
+		return all
+	})
+	if err == nil {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		change(&m.entry)
+	}
+	return err
+}
+
+// replace replaces a file. A power cut leaves the old or the new one.
+func replace(dir, name string, content []byte) error {
+	path := filepath.Join(dir, name)
+	if err := writeSynced(path+".new", os.O_TRUNC, content); err != nil {
+		return err
+	}
+	if err := os.Rename(path+".new", path); err != nil {
+		return err
+	}
+	return disk.Dir(dir).Sync()
+}
+
+// writeSynced writes to a file that is opened with further flags, and created if it is missing.
+func writeSynced(path string, flags int, content []byte) error {
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|flags, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(content)
+	return errors.Join(err, f.Sync(), f.Close())
+}

@@ -1,0 +1,232 @@
+package disks
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"hash/crc32"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"dfs/blockstore"
+	"dfs/blockstore/blockset"
+	"dfs/blockstore/disk"
+	"dfs/blockstore/segment"
+)
+
+const (
+	freedFile = "freed" // spans that were deleted while the disk was away
+	keptFile  = "kept"  // extents among them that were stored again since
+
+	spanBytes = 28       // extent, first, count, sum
+	freedMax  = 64 << 20 // bytes in freedFile; further deletes are left to the sweep
+)
+
+// missed remembers the deletes that a disk has missed, so that it can catch up when it is back. Losing a delete only
+// wastes space, so freedFile is not synced. Losing an entry of keptFile would destroy a copy.
+type missed struct {
+	dir  string
+	away atomic.Bool // the disk was lost since the last load
+	due  atomic.Bool // the disk is back, and has not caught up
+
+	mu     sync.Mutex
+	loaded bool
+	spans  []blockstore.Span // those that the disk has, sorted by extent; Count is 0 for kept ones
+}
+
+func appendSpan(b []byte, s blockstore.Span) []byte {
+	at := len(b)
+	b = binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint32(append(b, s.Extent[:]...), s.First), s.Count)
+	return binary.LittleEndian.AppendUint32(b, crc32.ChecksumIEEE(b[at:]))
+}
+
+// decodeSpans returns the intact spans in b, and whether there is nothing else.
+func decodeSpans(b []byte) (spans []blockstore.Span, intact bool) {
+	le := binary.LittleEndian
+	for intact = true; len(b) >= spanBytes; {
+		if crc32.ChecksumIEEE(b[:24]) != le.Uint32(b[24:]) {
+			b, intact = b[1:], false // an append was cut short
+			continue
+		}
+		spans = append(spans, blockstore.Span{Extent: blockstore.ID(b), First: le.Uint32(b[16:]),
+			Count: le.Uint32(b[20:])})
+		b = b[spanBytes:]
+	}
+	return spans, intact && len(b) == 0
+}
+
+// add records deletes, unless the disk has come back meanwhile.
+func (m *missed) add(spans []blockstore.Span) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.loaded && !m.away.Load() {
+		return nil
+	}
+	if err := os.MkdirAll(m.dir, 0o700); err != nil {
+		return err
+	}
+	f, err := os.OpenFile(filepath.Join(m.dir, freedFile), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
+	if err != nil {
+		return err
+	}
+	var b []byte
+	for _, s := range spans {
+		b = appendSpan(b, s)
+	}
+	info, err := f.Stat()
+	if err == nil && info.Size() < freedMax {
+		_, err = f.Write(b)
+	}
+	return errors.Join(err, f.Close())
+}
+
+// load reads the deletes when the disk is opened. It keeps those of extents that the store has now: another extent
+// that is put there later must not be hit.
+func (m *missed) load(store *segment.Store) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	freed, err := os.ReadFile(filepath.Join(m.dir, freedFile))
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		m.spans = nil
+		m.due.Store(m.away.Load())
+	case err != nil:
+		return err
+	default:
+		if err := m.filter(store, freed); err != nil {
+			return err
+		}
+		m.due.Store(true)
+	}
+	m.loaded = true
+	m.away.Store(false)
+	return nil
+}
+
+// filter sets spans from the content of freedFile, and replaces both files by the result.
+func (m *missed) filter(store *segment.Store, freed []byte) error {
+	b, err := os.ReadFile(filepath.Join(m.dir, keptFile))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	kept, intact := decodeSpans(b)
+	slices.SortFunc(kept, byExtent)
+	var all []blockstore.Span
+	if intact {
+		all, _ = decodeSpans(freed)
+	}
+	m.spans, b = nil, nil
+	for _, s := range all {
+		live, err := store.Live(context.Background(), s.Extent)
+		if err != nil {
+			return err
+		}
+		if len(live.And(blockset.Of(s.First, s.Count))) > 0 && len(spansOf(kept, s.Extent)) == 0 {
+			m.spans, b = append(m.spans, s), appendSpan(b, s)
+		}
+	}
+	slices.SortFunc(m.spans, byExtent)
+	if err := replace(m.dir, freedFile, b); err != nil {
+		return err
+	}
+	return remove(m.dir, keptFile)
+}
+
+func byExtent(a, b blockstore.Span) int { return bytes.Compare(a.Extent[:], b.Extent[:]) }
+
+// spansOf returns the part of a sorted list that is about an extent.
+func spansOf(sorted []blockstore.Span, id blockstore.ID) []blockstore.Span {
+	first, _ := slices.BinarySearchFunc(sorted, blockstore.Span{Extent: id}, byExtent)
+	end := first
+	for end < len(sorted) && sorted[end].Extent == id {
+		end++
+	}
+	return sorted[first:end]
+}
+
+func remove(dir, name string) error {
+	switch err := os.Remove(filepath.Join(dir, name)); {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	case err != nil:
+		return err
+	}
+	return disk.Dir(dir).Sync()
+}
+
+// keep cancels the deletes of an extent, which is about to be stored on the disk again. If there are any, it first
+// passes them to before, unless that is nil.
+func (m *missed) keep(id blockstore.ID, before func([]blockstore.Span) error) error {
+	if !m.due.Load() {
+		return nil
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	spans := spansOf(m.spans, id)
+	if len(spans) == 0 || spans[0].Count == 0 {
+		return nil
+	}
+	if before != nil {
+		if err := before(spans); err != nil {
+			return err
+		}
+	}
+	err := writeSynced(filepath.Join(m.dir, keptFile), os.O_APPEND, appendSpan(nil, blockstore.Span{Extent: id}))
+	if err == nil {
+		err = disk.Dir(m.dir).Sync()
+	}
+	if err != nil {
+		return disk.Error("disks put", err)
+	}
+	for i := range spans {
+		spans[i].Count = 0
+	}
+	return nil
+}
+
+// cancel forgets all deletes so far.
+func (m *missed) cancel() error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.spans = nil
+	return remove(m.dir, freedFile)
+}
+
+// catchUp carries out the deletes, and forgets them. It stops early, and reports false, when may does.
+func (m *missed) catchUp(ctx context.Context, store *segment.Store, may func() bool) (done bool, err error) {
+	const step = 1024
+	for at := 0; ; at += step {
+		if !may() {
+			return false, nil
+		}
+		m.mu.Lock()
+		part := m.spans[min(at, len(m.spans)):min(at+step, len(m.spans))]
+		err := store.Delete(ctx, part...)
+		m.mu.Unlock()
+		if err != nil {
+			return false, err
+		}
+		if len(part) == 0 {
+			break
+		}
+	}
+	if err := store.Sync(ctx); err != nil {
+		return false, err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.away.Load() { // the file may have new deletes
+		return false, nil
+	}
+	if err := remove(m.dir, freedFile); err != nil {
+		return false, err
+	}
+	m.spans = nil
+	m.due.Store(false)
+	return true, remove(m.dir, keptFile)
+}

@@ -1,0 +1,140 @@
+package disks
+
+import (
+	"bytes"
+	"crypto/rand"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"dfs/blockstore/disk"
+	"dfs/blockstore/segment"
+	"dfs/cluster/fault"
+)
+
+// ownReserve stays free on a file system without the log and the state. Compaction needs it.
+const ownReserve = 32 << 20
+
+const stampFile = "stamp"
+
+// identify returns the identity of the store in a disk's directory. It returns fs.ErrNotExist if there is none, and
+// changes nothing.
+func identify(path string) (segment.Identity, error) {
+	return segment.ReadIdentity(disk.ReadOnly(filepath.Join(path, Folder)))
+}
+
+// openAt opens the store of m, which is in path, or creates it there.
+func (s *Store) openAt(m *member, at Setting, create bool) (*opened, error) {
+	dir, home := filepath.Join(at.Path, Folder), s.home(m.id)
+	d := &opened{member: m, dir: dir, watched: &disk.Watched{Dir: disk.Dir(dir)}, fileSystem: fileSystemOf(at.Path),
+		lost: make(chan struct{})}
+	o := s.o.First
+	o.Disk, o.Index, o.IndexFree = d.watched, filepath.Join(home, "index"), s.o.First.Free
+	o.Free = func() (int64, error) { return s.o.Free(at.Path) }
+	o.Log = s.log.With("disk", at.Path)
+	if o.Capacity = s.initialCapacity(at); d.fileSystem != s.first.open.fileSystem {
+		o.Reserve = ownReserve
+	}
+	if err := os.MkdirAll(home, 0o700); err != nil {
+		return nil, err
+	}
+	if o.Store = m.id; create {
+		o.Store, o.Rand = storeID{}, bytes.NewReader(m.id[:])
+		if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+			return nil, err
+		}
+		if err := disk.Dir(at.Path).Sync(); err != nil {
+			return nil, err
+		}
+	}
+	err := d.restamp(home, o.Index)
+	if err != nil {
+		return nil, err
+	}
+	if d.Store, err = segment.Open(dir, o); err != nil {
+		return nil, err
+	}
+	if err := m.missed.load(d.Store); err != nil {
+		return nil, errors.Join(err, d.Store.Close())
+	}
+	s.measure(d)
+	return d, nil
+}
+
+// restamp writes a new random stamp to the disk and beside its index. If the old stamps differ, the index was last used
+// with a clone of the disk, and is removed: the store then rebuilds it.
+func (d *opened) restamp(home, index string) error {
+	path := filepath.Join(d.dir, stampFile)
+	old, err := os.ReadFile(path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	known, err := os.ReadFile(filepath.Join(home, stampFile))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	d.stamp = rand.Text()
+	meanwhile := string(old) + " " + d.stamp // a crash leaves one of the two on the disk
+	if !slices.Contains(strings.Fields(string(known)), string(old)) {
+		if err := os.RemoveAll(index); err != nil {
+			return err
+		}
+		meanwhile = d.stamp
+	}
+	if err := replace(home, stampFile, []byte(meanwhile)); err != nil {
+		return err
+	}
+	flags := 0 // overwrite it in place, which also works on a full disk
+	if len(old) > len(d.stamp) {
+		flags = os.O_TRUNC
+	}
+	if err := writeSynced(path, flags, []byte(d.stamp)); err != nil {
+		return err
+	}
+	if d.stampFile, err = os.Stat(path); err != nil {
+		return err
+	}
+	return replace(home, stampFile, []byte(d.stamp))
+}
+
+// inPlace returns fault.NotExist if the disk's directory has lost the open store. The page cache answers it, so a
+// sleeping disk does not wake up.
+func (d *opened) inPlace() error {
+	path := filepath.Join(d.dir, stampFile)
+	info, err := os.Stat(path)
+	var stamp []byte
+	if err == nil {
+		stamp, err = os.ReadFile(path)
+	}
+	if errors.Is(err, fs.ErrNotExist) || err == nil && (!os.SameFile(info, d.stampFile) || string(stamp) != d.stamp) {
+		return fault.NotExist
+	}
+	return err
+}
+
+// probe writes a sector to the disk and syncs it.
+func (d *opened) probe() error {
+	w := &disk.Watched{Dir: d.watched.Dir}
+	if err := w.OpenProbe(); err != nil {
+		return err
+	}
+	defer w.CloseProbe()
+	return w.Probe()
+}
+
+// close ends the store's background work and closes it. busy is held.
+func (d *opened) close() error {
+	d.halt()
+	return d.Store.Close()
+}
+
+// halt ends the store's background work. busy is held.
+func (d *opened) halt() {
+	if d.stop != nil {
+		d.stop()
+		d.stop = nil
+	}
+}

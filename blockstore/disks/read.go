@@ -1,0 +1,195 @@
+package disks
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"slices"
+
+	"dfs/blockstore"
+	"dfs/blockstore/blockset"
+	"dfs/blockstore/segment"
+	"dfs/cluster/fault"
+)
+
+var (
+	_ blockstore.Raw        = (*Store)(nil)
+	_ blockstore.Lender     = (*Store)(nil)
+	_ blockstore.Lister     = (*Store)(nil)
+	_ blockstore.NoteReader = (*Store)(nil)
+)
+
+// Get implements blockstore.Store.
+func (s *Store) Get(ctx context.Context, span blockstore.Span, p []byte) error {
+	return s.read(ctx, span.Extent, func(d *segment.Store) error { return d.Get(ctx, span, p) })
+}
+
+// GetRaw implements blockstore.Raw.
+func (s *Store) GetRaw(ctx context.Context, span blockstore.Span, p []byte, sums []blockstore.Sum) error {
+	return s.read(ctx, span.Extent, func(d *segment.Store) error { return d.GetRaw(ctx, span, p, sums) })
+}
+
+// Lend implements blockstore.Lender.
+func (s *Store) Lend(
+	ctx context.Context, span blockstore.Span, p []byte, use func([]byte, []blockstore.Sum) error,
+) error {
+	return s.read(ctx, span.Extent, func(d *segment.Store) error { return d.Lend(ctx, span, p, use) })
+}
+
+// NoteOf implements blockstore.NoteReader.
+func (s *Store) NoteOf(ctx context.Context, id blockstore.ID) (n blockstore.Note, blocks uint32, err error) {
+	err = s.read(ctx, id, func(d *segment.Store) (err error) {
+		n, blocks, err = d.NoteOf(ctx, id)
+		return err
+	})
+	return n, blocks, err
+}
+
+// read calls fn for each disk until it succeeds. A failed disk is asked last, and only for a synced extent: a writer
+// reads its extents back to find out whether a lost disk has taken them.
+func (s *Store) read(ctx context.Context, id blockstore.ID, fn func(*segment.Store) error) error {
+	for {
+		moves, l := s.moves.Load(), s.now.Load()
+		if l.only != nil {
+			return fn(l.only)
+		}
+		var worst error
+		for _, d := range l.usable {
+			switch err := fn(d.Store); {
+			case err == nil:
+				return nil
+			case !errors.Is(err, fault.NotExist) && !errors.Is(err, fault.Closed):
+				s.blame(d, err)
+				worst = err
+			}
+		}
+		for _, d := range l.failed {
+			if safe, _ := d.Safe(ctx, id); len(safe) > 0 && fn(d.Store) == nil {
+				return nil
+			}
+		}
+		if worst != nil {
+			return worst
+		}
+		if s.moves.Load() == moves {
+			return fault.New("disks get", fault.NotExist, "%v", id)
+		}
+	}
+}
+
+// each calls fn for all usable disks. It calls reset and begins again if an extent may have moved meanwhile.
+func (s *Store) each(reset func(), fn func(*opened) error) error {
+	for {
+		moves, l := s.moves.Load(), s.now.Load()
+		for _, d := range l.usable {
+			if err := fn(d); err != nil && !errors.Is(err, fault.Closed) {
+				return err
+			}
+		}
+		if s.moves.Load() == moves {
+			return nil
+		}
+		reset()
+	}
+}
+
+// Live returns the blocks of an extent that the usable disks have, according to their indexes.
+func (s *Store) Live(ctx context.Context, id blockstore.ID) (blockset.Set, error) {
+	return s.union(ctx, id, (*segment.Store).Live)
+}
+
+// Safe returns the live blocks that survive a crash of the machine.
+func (s *Store) Safe(ctx context.Context, id blockstore.ID) (blockset.Set, error) {
+	return s.union(ctx, id, (*segment.Store).Safe)
+}
+
+func (s *Store) union(
+	ctx context.Context, id blockstore.ID,
+	ask func(*segment.Store, context.Context, blockstore.ID) (blockset.Set, error),
+) (all blockset.Set, err error) {
+	if only := s.now.Load().only; only != nil {
+		return ask(only, ctx, id)
+	}
+	err = s.each(func() { all = nil }, func(d *opened) error {
+		set, err := ask(d.Store, ctx, id)
+		all = all.Union(set)
+		return err
+	})
+	return all, err
+}
+
+// Examine implements blockstore.Mender. If several disks have the extent, a block is bad if one of them has let it rot,
+// because a reader may get that one.
+func (s *Store) Examine(ctx context.Context, id blockstore.ID) (all blockstore.Condition, err error) {
+	if only := s.now.Load().only; only != nil {
+		return only.Examine(ctx, id)
+	}
+	err = s.each(func() { all = blockstore.Condition{} }, func(d *opened) error {
+		c, err := d.Examine(ctx, id)
+		if len(c.Bad) > 0 {
+			d.doubted.Store(true)
+		}
+		if c.Noted && !all.Noted {
+			all.Note, all.Noted, all.Key = c.Note, true, c.Key
+		}
+		all.Blocks, all.Live, all.Bad = max(all.Blocks, c.Blocks), all.Live.Union(c.Live), all.Bad.Union(c.Bad)
+		return err
+	})
+	return all, err
+}
+
+// listed is an extent with its number of live blocks.
+type listed struct {
+	id     blockstore.ID
+	blocks uint32
+}
+
+// listStep is the number of extents that are listed at once.
+const listStep = 1024
+
+// page returns the next extents of a store, at most listStep.
+func page(ctx context.Context, store *segment.Store, after blockstore.ID) (list []listed, err error) {
+	err = store.List(ctx, after, func(id blockstore.ID, blocks uint32) bool {
+		list = append(list, listed{id, blocks})
+		return len(list) < listStep
+	})
+	return list, err
+}
+
+// List implements blockstore.Lister.
+func (s *Store) List(ctx context.Context, after blockstore.ID, fn func(blockstore.ID, uint32) bool) error {
+	if only := s.now.Load().only; only != nil {
+		return only.List(ctx, after, fn)
+	}
+	for {
+		var all []listed
+		err := s.each(func() { all = nil }, func(d *opened) error {
+			list, err := page(ctx, d.Store, after)
+			all = append(all, list...)
+			return err
+		})
+		if err != nil || len(all) == 0 {
+			return err
+		}
+		slices.SortFunc(all, func(a, b listed) int { return bytes.Compare(a.id[:], b.id[:]) })
+		all = slices.CompactFunc(all, func(a, b listed) bool { return a.id == b.id })
+		for _, x := range all[:min(len(all), listStep)] { // beyond that, a disk may have more
+			if after = x.id; !fn(x.id, x.blocks) {
+				return nil
+			}
+		}
+	}
+}
+
+// Unread returns the number of pages that the disks could not read when they were opened.
+func (s *Store) Unread() (pages int) {
+	for _, d := range s.now.Load().usable {
+		pages += d.Unread()
+	}
+	return pages
+}
+
+// VerifyIndex reads all indexes from the disk and checks their sums; see segment.Store.VerifyIndex.
+func (s *Store) VerifyIndex() error {
+	return s.each(func() {}, func(d *opened) error { return d.VerifyIndex() })
+}

@@ -1,0 +1,361 @@
+package disks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/blockstore/blockset"
+	"dfs/cluster"
+	"dfs/cluster/clock"
+	"dfs/cluster/fault"
+)
+
+const (
+	opRemove  = "disk remove"
+	moveBytes = 64 << 20        // moved between two syncs
+	moveAgain = 5 * time.Second // pause before work that could not be finished is tried again
+)
+
+// Find returns the disk with a path, or with an ID that begins with at least four given characters.
+func (s *Store) Find(name string) (Info, error) {
+	all := s.Disks()
+	i := slices.IndexFunc(all, func(i Info) bool { return i.Path == name })
+	if i < 0 {
+		i = slices.IndexFunc(all, func(i Info) bool { return len(name) >= 4 && strings.HasPrefix(i.ID, name) })
+	}
+	if i < 0 {
+		return Info{}, fault.Advise(fault.New("disk", fault.NotExist, "this peer has no disk %q", name),
+			"dfsctl disk list, on the machine that has the disk")
+	}
+	return all[i], nil
+}
+
+// Remove begins to move the data of the disk with an ID to the other disks; Run goes on with that, also after a
+// restart, and then drops the disk. A disk that is out of use is dropped at once, and its files are left as they are.
+// With force, blocks that cannot be read are given up.
+func (s *Store) Remove(id string, force bool) error {
+	s.admin.Lock()
+	defer s.admin.Unlock()
+	members := s.all()
+	i := slices.IndexFunc(members, func(m *member) bool { return storeID(m.id).String() == id })
+	switch {
+	case i < 0:
+		return nil
+	case i == 0:
+		return fault.Advise(fault.New(opRemove, fault.Refused, "%s is the data directory, which the peer needs",
+			s.o.Data), "to keep little data there: dfsd up --capacity SIZE")
+	}
+	m := members[i]
+	s.mu.Lock()
+	d, usable, path, begun := m.open, m.state == OK, m.Path, m.Removal
+	s.mu.Unlock()
+	if !usable {
+		for _, other := range members { // their outdated copies may be the last ones of what this disk had
+			if err := other.missed.cancel(); err != nil {
+				return fault.Wrap(opRemove, err)
+			}
+		}
+		return s.drop(m, "was given up")
+	}
+	s.measure(s.first.open)
+	order := &removal{Bytes: d.Usage().Live, Force: force}
+	if begun != nil {
+		order.Bytes, order.Force = begun.Bytes, force || begun.Force
+	} else if room := s.total(d).room; room < order.Bytes {
+		return fault.Advise(fault.New(opRemove, fault.NoSpace, "%s has %s, and this peer's other disks have room for %s",
+			path, cluster.Bytes(order.Bytes), cluster.Bytes(room)),
+			"dfsctl disk add another disk; or move the data to other peers first, with dfsctl peer drain")
+	}
+	if err := s.update(m, func(e *entry) { e.Removal = order }); err != nil {
+		return err
+	}
+	clock.Wake(s.chores)
+	return nil
+}
+
+// drop takes a disk out of the list. Its watcher closes it if it is still open. admin is held.
+func (s *Store) drop(m *member, how string) error {
+	if err := s.save(func(all []entry) []entry {
+		return slices.DeleteFunc(all, func(e entry) bool { return e.Store == m.id })
+	}); err != nil {
+		return err
+	}
+	s.mu.Lock()
+	m.dropped = true
+	s.members = slices.DeleteFunc(slices.Clone(s.members), func(o *member) bool { return o == m })
+	d, path := m.open, m.Path
+	if d != nil && !clock.Closed(d.lost) { // it has come back just now
+		s.o.OnChange(s.losses.Add(1))
+		close(d.lost)
+	}
+	s.publishLocked()
+	s.mu.Unlock()
+	_ = s.unlessHung(m, func() error {
+		s.look(m)
+		return os.RemoveAll(s.home(m.id))
+	})
+	s.log.Info("a disk "+how, "dir", path)
+	s.o.Tell("disk "+path+" "+how, path)
+	return nil
+}
+
+// moveLoop empties the disks that are being removed, and tidies those that have come back. It is the only goroutine
+// that deletes an extent because another disk has it, so two disks never rely on each other.
+func (s *Store) moveLoop(ctx context.Context) {
+	for {
+		var again <-chan time.Time
+		if !s.doChores(ctx) {
+			again = time.After(moveAgain)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-s.chores:
+		case <-again:
+		}
+	}
+}
+
+// doChores makes one attempt at all work between disks, and reports whether none is left.
+func (s *Store) doChores(ctx context.Context) (done bool) {
+	done = true
+	for _, d := range s.now.Load().usable {
+		if d.missed.due.Load() {
+			if err := s.tidy(ctx, d); err != nil && ctx.Err() == nil {
+				s.log.Warn("cannot delete the outdated copies on a disk", "dir", d.dir, "err", err)
+			}
+			done = done && !d.missed.due.Load()
+		}
+		if s.removalOf(d) == nil {
+			continue
+		}
+		err := s.empty(ctx, d)
+		if err == nil {
+			err = s.finish(ctx, d)
+		}
+		s.mu.Lock()
+		if done = done && d.dropped; d.state == OK && ctx.Err() == nil {
+			if d.problem = ""; err != nil && d.Removal != nil {
+				d.problem = cause(err)
+			}
+		}
+		s.mu.Unlock()
+	}
+	return done
+}
+
+// tidy deletes the extents on a returned disk that were freed, or made again on another disk, while it was away. They
+// may be the last copies of something as long as the cluster lacks any, so it waits until then.
+func (s *Store) tidy(ctx context.Context, d *opened) error {
+	may := func() bool { return s.Whole() && !clock.Closed(d.lost) && s.o.Sound() }
+	if !may() {
+		return nil
+	}
+	defer func() { s.o.OnChange(s.losses.Load()) }()
+	if done, err := d.missed.catchUp(ctx, d.Store, may); !done {
+		return err
+	}
+	_, err := s.moveAll(ctx, d, func() bool { return true }, func(id blockstore.ID) (*opened, error) {
+		return s.twin(ctx, d, id)
+	})
+	return err
+}
+
+// empty moves all extents off a disk, as long as its removal is wanted.
+func (s *Store) empty(ctx context.Context, d *opened) error {
+	left, err := s.moveAll(ctx, d, func() bool { return s.removalOf(d) != nil }, func(id blockstore.ID) (*opened, error) {
+		if to, err := s.twin(ctx, d, id); to != nil || err != nil {
+			return to, err
+		}
+		order := s.removalOf(d)
+		return s.copy(ctx, d, id, order != nil && order.Force)
+	})
+	switch {
+	case errors.Is(err, fault.NoSpace):
+		return errors.New("the other disks are full")
+	case err == nil && left > 0:
+		return fmt.Errorf("%d extents cannot be read, and no other peer has supplied them yet", left)
+	}
+	return err
+}
+
+// moveAll deletes the extents from d for which move returns another disk, after that disk has synced them. It returns
+// the number of the others. If move returns d itself, the extent is given up. It stops when wanted returns false.
+func (s *Store) moveAll(
+	ctx context.Context, d *opened, wanted func() bool, move func(blockstore.ID) (*opened, error),
+) (left int, err error) {
+	var after blockstore.ID
+	for wanted() && !clock.Closed(d.lost) {
+		list, err := page(ctx, d.Store, after)
+		if err != nil || len(list) == 0 {
+			return left, err
+		}
+		moved, bytes := map[*opened][]blockstore.ID{}, 0
+		for _, x := range list {
+			var to *opened
+			if to, err = move(x.id); err != nil {
+				break
+			}
+			if after = x.id; to == nil {
+				left++
+				continue
+			}
+			moved[to] = append(moved[to], x.id)
+			if bytes += int(x.blocks) * blockstore.Size; bytes >= moveBytes {
+				break
+			}
+		}
+		for to, ids := range moved {
+			if err := s.handOver(ctx, d, to, ids); err != nil {
+				return left, err
+			}
+		}
+		if err != nil {
+			return left, err
+		}
+	}
+	return 0, nil
+}
+
+// twin returns another disk that has a good copy of all blocks that d has of an extent, or nil.
+func (s *Store) twin(ctx context.Context, d *opened, id blockstore.ID) (*opened, error) {
+	holders, err := s.holders(ctx, id)
+	for _, other := range holders {
+		if other == d || s.removalOf(other) != nil {
+			continue
+		}
+		if err := other.missed.keep(id, nil); err != nil {
+			return nil, err
+		}
+		live, err := d.Live(ctx, id)
+		if err != nil {
+			return nil, err
+		}
+		if c, err := other.Examine(ctx, id); err == nil && len(live.Minus(c.Live.Minus(c.Bad))) == 0 {
+			return other, nil
+		}
+	}
+	return nil, err
+}
+
+// copy copies an extent from d to another disk, which it returns. If some blocks are bad, it reports them and returns
+// nil. With force it copies the good blocks all the same, and returns d if there are none.
+func (s *Store) copy(ctx context.Context, d *opened, id blockstore.ID, force bool) (*opened, error) {
+	p, c, err := d.Export(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	if len(c.Bad) > 0 {
+		if s.o.First.OnBad != nil {
+			s.o.First.OnBad(id)
+		}
+		if d.doubted.Store(true); !force {
+			return nil, nil
+		}
+	}
+	if len(p.Set) == 0 {
+		return d, nil
+	}
+	return s.place(id, []*opened{d}, func(to *opened) error {
+		before, err := to.Live(ctx, id)
+		if err == nil {
+			err = to.mend(ctx, p)
+		}
+		if err != nil {
+			return err
+		}
+		live, err := d.Live(ctx, id) // blocks may have been deleted meanwhile, and a patch has whole runs
+		if err != nil {
+			return err
+		}
+		if err := to.Delete(ctx, spans(id, p.Set.Minus(live).Minus(before))...); err != nil {
+			return err
+		}
+		// Mend does not revive blocks that this disk has deleted from an earlier copy.
+		if now, err := to.Live(ctx, id); err != nil || len(p.Set.And(live).Minus(now)) > 0 {
+			return errors.Join(fault.New("disks move", fault.Conflict, "another disk has an older part of %v", id), err)
+		}
+		return nil
+	})
+}
+
+func spans(id blockstore.ID, set blockset.Set) (all []blockstore.Span) {
+	for _, r := range set {
+		all = append(all, blockstore.Span{Extent: id, First: r.First, Count: r.End - r.First})
+	}
+	return all
+}
+
+// handOver syncs the disk that has got some extents, and then deletes them from their old one.
+func (s *Store) handOver(ctx context.Context, from, to *opened, ids []blockstore.ID) error {
+	if err := s.write(to, func() error { return to.Sync(ctx) }); err != nil {
+		return err
+	}
+	var all []blockstore.Span
+	for _, id := range ids {
+		all = append(all, blockstore.Span{Extent: id, Count: blockstore.MaxBlocks})
+	}
+	s.moves.Add(1)
+	return s.write(from, func() error { return from.Delete(ctx, all...) })
+}
+
+// finish closes and drops a disk if it is empty and its removal is still wanted. It deletes the disk's folder.
+func (s *Store) finish(ctx context.Context, d *opened) error {
+	s.admin.Lock()
+	defer s.admin.Unlock()
+	s.mu.Lock()
+	d.sealed = d.Removal != nil && d.writers == 0 && d.Usage().Live == 0 && !clock.Closed(d.lost)
+	sealed := d.sealed
+	s.mu.Unlock()
+	if !sealed {
+		return nil
+	}
+	rest, err := page(ctx, d.Store, blockstore.ID{})
+	d.busy.Lock()
+	s.mu.Lock()
+	if d.sealed = err == nil && len(rest) == 0 && !clock.Closed(d.lost); !d.sealed {
+		s.mu.Unlock()
+		d.busy.Unlock()
+		return err
+	}
+	d.open, d.dropped = nil, true
+	s.publishLocked()
+	close(d.lost)
+	s.mu.Unlock()
+	err = d.close()
+	d.busy.Unlock()
+	ours := err == nil && d.inPlace() == nil
+	if err := s.drop(d.member, "was removed"); err != nil {
+		return err // the next start finds the empty disk, and tries again
+	}
+	if ours {
+		return os.RemoveAll(d.dir)
+	}
+	return nil
+}
+
+// Rescue copies an extent from a failed disk to a usable one, as far as it can still be read. It does nothing if a
+// usable disk has the extent.
+func (s *Store) Rescue(ctx context.Context, id blockstore.ID) error {
+	for _, d := range s.now.Load().failed {
+		safe, err := d.Safe(ctx, id)
+		if err != nil || len(safe) == 0 {
+			continue
+		}
+		if live, err := s.Live(ctx, id); err != nil || len(safe.Minus(live)) == 0 {
+			return err
+		}
+		to, err := s.copy(ctx, d, id, true)
+		if err != nil || to == d {
+			return err
+		}
+		return s.write(to, func() error { return to.Sync(ctx) })
+	}
+	return nil
+}

@@ -1,0 +1,158 @@
+package disks
+
+import (
+	"time"
+
+	"dfs/blockstore"
+)
+
+var _ blockstore.Sizer = (*Store)(nil)
+
+// space is how much a disk can store, in bytes.
+type space struct {
+	capacity int64 // its limit, or less if other files have filled its file system
+	room     int64 // for more blocks
+	live     int64 // of blocks
+	left     int64 // of its file system, for all stores on it
+}
+
+// DefaultOffer returns the capacity of a disk that was given none, from the free bytes of its file system and the
+// bytes that its store takes.
+func DefaultOffer(free, held int64) int64 { return max(1, (free+held)/10*9) }
+
+// initialCapacity returns the capacity with which a store is opened. It sets the least size of its segments.
+func (s *Store) initialCapacity(at Setting) int64 {
+	if at.Limit > 0 {
+		return at.Limit
+	}
+	free, _ := s.o.Free(at.Path) // measure tries again
+	return DefaultOffer(free, 0)
+}
+
+// measure renews d.measured. A default capacity is adjusted to the file system first.
+func (s *Store) measure(d *opened) {
+	s.mu.Lock()
+	limit := d.Limit
+	s.mu.Unlock()
+	if limit > 0 {
+		d.SetCapacity(limit)
+	} else if free, err := s.o.Free(d.dir); err == nil {
+		d.SetCapacity(DefaultOffer(free, d.Usage().Disk))
+	}
+	u := d.Usage()
+	now := space{capacity: u.Capacity, live: u.Live}
+	if left, err := d.Left(); err == nil {
+		now.left = min(max(0, left), 1<<61)
+		now.capacity = min(now.capacity, u.Disk+now.left)
+	}
+	var err error
+	if now.room, err = d.Room(); err != nil || d.Failed() != nil {
+		now.capacity, now.room = u.Live, 0
+	}
+	d.measured.Store(&now)
+}
+
+// space returns the last measurement, corrected by the blocks that were stored since. It does not use the disk.
+func (d *opened) space() space {
+	now, live := *d.measured.Load(), d.Usage().Live
+	now.room, now.live, now.capacity = max(0, now.room-max(0, live-now.live)), live, max(now.capacity, live)
+	return now
+}
+
+// total adds up the disks that take new data, without one that may be nil. Disks on one file system share its free
+// space, and the data of disks that are being removed needs room on the others.
+func (s *Store) total(without *opened) (sum space) {
+	type share struct{ room, most int64 }
+	shares := map[string]share{}
+	var moving int64
+	for _, d := range s.now.Load().usable {
+		if d == without {
+			continue
+		}
+		one := d.space()
+		if sum.live += one.live; s.removalOf(d) != nil {
+			moving += one.live
+			continue
+		}
+		sh := shares[d.fileSystem]
+		shares[d.fileSystem] = share{sh.room + one.room, max(sh.most, one.room, one.left-one.left/64)}
+		sum.capacity += one.capacity
+	}
+	for _, sh := range shares {
+		sum.room += min(sh.room, sh.most)
+		sum.capacity -= sh.room - min(sh.room, sh.most)
+	}
+	sum.room = max(0, sum.room-moving)
+	return sum
+}
+
+func (s *Store) removalOf(d *opened) *removal {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return d.Removal
+}
+
+// Measure returns how many bytes the store has, how many it offers, and how many of these can never hold blocks. It
+// offers less than its limits if other files have filled its disks, and nothing of a disk that is out of use. It never
+// waits for a further disk.
+func (s *Store) Measure() (stored, capacity, reserve int64) {
+	s.measure(s.first.open)
+	sum := s.total(nil)
+	capacity = max(sum.capacity, sum.live, 1) // other peers take 0 for unknown
+	return sum.live, capacity, max(0, capacity-sum.live-sum.room)
+}
+
+// Usage implements blockstore.Sizer for the usable disks.
+func (s *Store) Usage() (sum blockstore.Usage) {
+	for _, d := range s.now.Load().usable {
+		u := d.Usage()
+		sum.Live, sum.Disk, sum.Capacity = sum.Live+u.Live, sum.Disk+u.Disk, sum.Capacity+u.Capacity
+	}
+	return sum
+}
+
+// Info describes a disk. Sizes are in bytes, and 0 if the disk is out of use.
+type Info struct {
+	ID string
+	Setting
+	First   bool // it is the data directory
+	State   State
+	Problem string // why it is out of use, or why its removal does not go on
+	Shares  string // the path of an earlier disk on the same file system, or ""
+
+	Stored, Capacity int64
+	Removed          int64     // moved off it so far
+	Since            time.Time // when it was lost
+	RepairAt         time.Time // when its copies are made again; zero unless it is awaited
+}
+
+// Disks describes all disks, the data directory first. It uses none of them.
+func (s *Store) Disks() []Info {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var all []Info
+	fileSystems := map[string]string{}
+	for _, m := range s.members {
+		i := Info{ID: m.Store.String(), Setting: m.Setting, First: m == s.first, State: m.state, Problem: m.problem}
+		switch d := m.open; {
+		case m.state != OK:
+			if i.Since, i.RepairAt = m.since, s.repairAtLocked(m); m.state == "" {
+				i.State = Missing
+			}
+		case d == nil:
+			i.State = Removing
+		case d.Failed() != nil:
+			i.State, i.Problem = Failed, cause(d.Failed())
+		default:
+			now := d.space()
+			if i.Stored, i.Capacity, i.Shares = now.live, now.capacity, fileSystems[d.fileSystem]; i.Shares == "" {
+				fileSystems[d.fileSystem] = m.Path
+			}
+			if m.Removal != nil {
+				i.State, i.Removed = Removing, max(0, m.Removal.Bytes-i.Stored)
+			}
+		}
+		all = append(all, i)
+	}
+	return all
+}

@@ -1,0 +1,323 @@
+package disks
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"dfs/blockstore/disk"
+	"dfs/cluster/clock"
+	"dfs/cluster/fault"
+)
+
+const (
+	lookEvery = time.Second
+	hangLooks = 60          // a disk that does not answer for so many looks is lost; waking up takes far less
+	retryIn   = time.Minute // after an opening has failed
+)
+
+const notThere = "its data is not there; it may not be mounted"
+
+// Run runs the stores, watches the disks and moves data between them, until ctx ends.
+func (s *Store) Run(ctx context.Context) error {
+	var parts sync.WaitGroup
+	defer parts.Wait()
+	parts.Go(func() { _ = s.first.open.Run(ctx) }) // it returns no error
+	parts.Go(func() { s.moveLoop(ctx) })
+	watched, hangs := map[*member]bool{}, map[*opened]hang{}
+	for {
+		var again <-chan time.Time
+		now := map[*member]bool{}
+		if s.now.Load().only == nil {
+			again = time.After(lookEvery)
+			for _, m := range s.all() {
+				if now[m] = true; !watched[m] {
+					parts.Go(func() { s.watch(ctx, m) })
+				}
+			}
+			watched, hangs = now, s.loseHung(hangs)
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-s.kick:
+		case <-again:
+		}
+	}
+}
+
+// hang says for how long a disk has not answered.
+type hang struct {
+	looking int64 // opened.looking at the last count
+	looks   int
+}
+
+// loseHung counts another look, and loses the disks that have not answered for hangLooks. It counts instead of reading
+// the clock, because this process may have been stopped meanwhile.
+func (s *Store) loseHung(before map[*opened]hang) map[*opened]hang {
+	after := map[*opened]hang{}
+	for _, d := range s.now.Load().usable {
+		if d.watched == nil { // package stall watches the data directory
+			continue
+		}
+		h := hang{looking: d.looking.Load()}
+		if d.watched.Waiting() >= lookEvery || h.looking%2 == 1 && h.looking == before[d].looking {
+			h.looks = before[d].looks + 1
+		}
+		if after[d] = h; h.looks >= hangLooks {
+			s.lose(d, Missing, "it does not answer")
+		}
+	}
+	return after
+}
+
+// watch looks at a disk regularly, and runs its store, until ctx ends or the disk is dropped.
+func (s *Store) watch(ctx context.Context, m *member) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		for s.look(m) {
+			s.keepRunning(ctx, m)
+			select {
+			case <-ctx.Done():
+				m.busy.Lock()
+				defer m.busy.Unlock()
+				if d := s.openOf(m); d != nil {
+					d.halt()
+				}
+				return
+			case <-m.wake:
+			case <-time.After(lookEvery):
+			}
+		}
+	}()
+	if !clock.Await(ctx, done) {
+		_ = s.unlessHung(m, func() error { <-done; return nil })
+	}
+}
+
+func (s *Store) openOf(m *member) *opened {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return m.open
+}
+
+// keepRunning starts the background work of a usable further disk, and ends that of a lost one.
+func (s *Store) keepRunning(ctx context.Context, m *member) {
+	m.busy.Lock()
+	defer m.busy.Unlock()
+	switch d := s.openOf(m); {
+	case d == nil || m == s.first:
+	case clock.Closed(d.lost):
+		d.halt()
+	case d.stop == nil:
+		ctx, cancel := context.WithCancel(ctx)
+		var running sync.WaitGroup
+		running.Go(func() { _ = d.Run(ctx) }) // it returns no error
+		d.stop = func() { cancel(); running.Wait() }
+	}
+}
+
+// look checks a disk once. It closes a disk that is gone, and opens one that is back. It returns false once the disk is
+// not in the list.
+func (s *Store) look(m *member) bool {
+	m.busy.Lock()
+	defer m.busy.Unlock()
+	if d := s.openOf(m); d != nil && !s.check(d) {
+		s.mu.Lock()
+		m.open = nil
+		s.publishLocked()
+		s.mu.Unlock()
+		if err := d.close(); err != nil {
+			s.log.Debug("a lost disk was not closed cleanly", "dir", d.dir, "err", err)
+		}
+	}
+	s.mu.Lock()
+	closed, dropped := m.open == nil, m.dropped
+	s.mu.Unlock()
+	if closed && !dropped {
+		s.takeUp(m)
+	}
+	return !dropped
+}
+
+// check examines an open disk, and reports whether it stays open. A failed disk stays open while it can be read.
+func (s *Store) check(d *opened) bool {
+	d.looking.Add(1)
+	defer d.looking.Add(1)
+	if d.member == s.first {
+		s.blame(d, d.Failed())
+		return true
+	}
+	switch err := d.inPlace(); {
+	case errors.Is(err, fault.NotExist):
+		s.lose(d, Missing, "it was unmounted or removed")
+		return false
+	case err != nil && !scarce(err):
+		s.lose(d, Failed, cause(err))
+		return false
+	}
+	if s.blame(d, d.Failed()); d.doubted.Swap(false) && !clock.Closed(d.lost) {
+		if err := d.probe(); err != nil && !scarce(err) {
+			s.lose(d, Failed, cause(err))
+		}
+	}
+	s.measure(d)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return !d.dropped && (d.state == OK || d.state == Failed && !d.reopen)
+}
+
+// scarce reports whether err comes from a lack of space, memory or file descriptors, and so says nothing about a disk.
+func scarce(err error) bool {
+	return errors.Is(disk.Error("", err), fault.NoSpace) || errors.Is(err, syscall.EMFILE) ||
+		errors.Is(err, syscall.ENFILE) || errors.Is(err, syscall.ENOMEM)
+}
+
+// cause returns the text of the innermost error.
+func cause(err error) string {
+	for errors.Unwrap(err) != nil {
+		err = errors.Unwrap(err)
+	}
+	var f *fault.Error
+	if errors.As(err, &f) && f.Detail != "" {
+		return f.Detail
+	}
+	return err.Error()
+}
+
+// blame takes the error of a call to a disk. The disk is lost if its store has stopped, and probed if it may be the
+// cause.
+func (s *Store) blame(d *opened, err error) {
+	switch kind := fault.KindOf(err); {
+	case err == nil:
+	case d.Failed() != nil:
+		s.lose(d, Failed, cause(d.Failed()))
+	case kind == fault.Other || kind == fault.Corrupt:
+		d.doubted.Store(true)
+	}
+}
+
+// lose stops using a disk.
+func (s *Store) lose(d *opened, state State, problem string) {
+	s.mu.Lock()
+	if clock.Closed(d.lost) || s.now.Load().only != nil {
+		s.mu.Unlock()
+		return
+	}
+	d.state, d.problem, d.since, d.retry = state, problem, s.o.Now(), time.Time{}
+	s.o.OnChange(s.losses.Add(1))
+	d.missed.away.Store(true)
+	s.publishLocked()
+	close(d.lost)
+	s.o.OnChange(s.losses.Load())
+	path := d.Path
+	s.mu.Unlock()
+	clock.Wake(d.wake)
+	s.tellLost(path, state, problem)
+}
+
+func (s *Store) tellLost(path string, state State, problem string) {
+	text := Describe(path, state) + ": " + problem
+	s.log.Error("a disk is out of use", "what", text)
+	s.o.Tell(text, path)
+}
+
+// Describe returns a sentence about a missing or failed disk.
+func Describe(path string, state State) string {
+	if state == Failed {
+		return "disk " + path + " has failed"
+	}
+	return "disk " + path + " is missing"
+}
+
+// takeUp opens a disk if it is there. busy is held.
+func (s *Store) takeUp(m *member) {
+	path, state, problem := s.find(m)
+	s.mu.Lock()
+	at, was := m.Setting, m.state
+	due := m.reopen || !s.o.Now().Before(m.retry)
+	m.reopen = false
+	s.mu.Unlock()
+	if path != "" && !due {
+		return
+	}
+	var d *opened
+	var retry time.Time
+	if at.Path = path; path != "" {
+		var err error
+		if d, err = s.openAt(m, at, false); err != nil {
+			state, problem, retry = Failed, cause(err), s.o.Now().Add(retryIn)
+		}
+	}
+	s.mu.Lock()
+	if m.retry = retry; d == nil {
+		if was != Failed || state == Failed { // unmounting a failed disk gives it no grace time
+			m.state, m.problem = state, problem
+		}
+		at.Path, state = m.Path, m.state
+		s.publishLocked()
+		s.mu.Unlock()
+		if state != was {
+			s.tellLost(at.Path, state, problem)
+		}
+		return
+	}
+	s.placeLocked(m, path)
+	m.open, m.state, m.problem = d, OK, ""
+	s.publishLocked()
+	s.o.OnChange(s.losses.Load())
+	s.mu.Unlock()
+	clock.Wake(s.chores)
+	if was != "" {
+		s.log.Info("a disk is in use again", "dir", path)
+		s.o.Tell("disk "+path+" is in use again", path)
+	}
+}
+
+// placeLocked records where a disk was found. A disk that was expected there gets the old place in exchange.
+func (s *Store) placeLocked(m *member, path string) {
+	for _, other := range s.members[1:] {
+		if other != m && other.Path == path {
+			other.Path = m.Path
+		}
+	}
+	m.Path = path
+}
+
+// find returns the directory that has a disk, or "" and the reason. Disks may have swapped their mount points, so it
+// also looks into the directories of the others.
+func (s *Store) find(m *member) (path string, state State, problem string) {
+	s.mu.Lock()
+	own := m.Path
+	var others []string
+	for _, o := range s.members[1:] {
+		if o.state != OK {
+			others = append(others, o.Path)
+		}
+	}
+	s.mu.Unlock()
+	id, err := identify(own)
+	if err == nil && id.Store == m.id {
+		return own, OK, ""
+	}
+	if i := slices.IndexFunc(others, func(p string) bool {
+		id, err := identify(p)
+		return err == nil && id.Store == m.id
+	}); i >= 0 {
+		return others[i], OK, ""
+	}
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return "", Missing, notThere
+	case err != nil:
+		return "", Failed, cause(err)
+	case id.Owner != s.o.First.Owner:
+		return "", Missing, "the disk of another peer is in its place"
+	}
+	return "", Missing, "another disk is in its place"
+}

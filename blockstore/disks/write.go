@@ -1,0 +1,317 @@
+package disks
+
+import (
+	"context"
+	"errors"
+	"hash/crc32"
+	"slices"
+
+	"dfs/blockstore"
+	"dfs/blockstore/blockset"
+	"dfs/blockstore/segment"
+	"dfs/cluster/clock"
+	"dfs/cluster/fault"
+)
+
+var (
+	_ blockstore.Store      = (*Store)(nil)
+	_ blockstore.SyncPutter = (*Store)(nil)
+	_ blockstore.Mender     = (*Store)(nil)
+)
+
+// errLost is the result of a write to a disk that is not in use any more.
+var errLost = fault.New("disks", fault.ReadOnly, "the disk is not in use any more")
+
+// putter is segment.Store.Put or PutSynced.
+type putter func(*segment.Store, context.Context, ...blockstore.Extent) error
+
+// Put implements blockstore.Store.
+func (s *Store) Put(ctx context.Context, extents ...blockstore.Extent) error {
+	return s.put(ctx, extents, (*segment.Store).Put)
+}
+
+// PutSynced implements blockstore.SyncPutter. It syncs only the disks that get the extents.
+func (s *Store) PutSynced(ctx context.Context, extents ...blockstore.Extent) error {
+	return s.put(ctx, extents, (*segment.Store).PutSynced)
+}
+
+func (s *Store) put(ctx context.Context, extents []blockstore.Extent, put putter) error {
+	if only := s.now.Load().only; only != nil {
+		return put(only, ctx, extents...)
+	}
+	var fresh []blockstore.Extent
+	for _, b := range extents {
+		known, err := s.putAgain(ctx, b, put)
+		if err != nil {
+			return err
+		}
+		if !known {
+			fresh = append(fresh, b)
+		}
+	}
+	return s.putFresh(ctx, fresh, put)
+}
+
+// putAgain puts an extent on the disk that has it already, and reports whether there is one.
+func (s *Store) putAgain(ctx context.Context, b blockstore.Extent, put putter) (known bool, err error) {
+	holders, err := s.holders(ctx, b.ID)
+	if err != nil {
+		return false, err
+	}
+	for _, d := range holders {
+		err := s.write(d, func() error {
+			if err := d.missed.keep(b.ID, d.dropUnlessWhole(ctx, b)); err != nil {
+				return err
+			}
+			return put(d.Store, ctx, b)
+		})
+		if !errors.Is(err, errLost) {
+			return true, err
+		}
+	}
+	return false, nil
+}
+
+// dropUnlessWhole returns a function that carries out missed deletes of b, unless the disk has exactly b. The store
+// would take a part of an old copy for the new one.
+func (d *opened) dropUnlessWhole(ctx context.Context, b blockstore.Extent) func([]blockstore.Span) error {
+	return func(missed []blockstore.Span) error {
+		c, err := d.Examine(ctx, b.ID)
+		if err != nil || int(c.Blocks) == len(b.Sums) && c.Live.Minus(c.Bad).Len() == c.Blocks {
+			return err
+		}
+		return d.Delete(ctx, missed...)
+	}
+}
+
+// putFresh puts extents that no disk has. They stay together if one disk has room for all.
+func (s *Store) putFresh(ctx context.Context, extents []blockstore.Extent, put putter) error {
+	if len(extents) == 0 {
+		return fault.Because("disks put", fault.Canceled, ctx.Err())
+	}
+	_, err := s.place(extents[0].ID, nil, func(d *opened) error {
+		for _, b := range extents {
+			if err := d.missed.keep(b.ID, nil); err != nil {
+				return err
+			}
+		}
+		return put(d.Store, ctx, extents...)
+	})
+	if !errors.Is(err, fault.NoSpace) || len(extents) == 1 {
+		return err
+	}
+	for i := range extents {
+		if err := s.put(ctx, extents[i:i+1], put); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// holders returns the usable disks that have blocks of an extent.
+func (s *Store) holders(ctx context.Context, id blockstore.ID) (all []*opened, err error) {
+	err = s.each(func() { all = nil }, func(d *opened) error {
+		live, err := d.Live(ctx, id)
+		if len(live) > 0 {
+			all = append(all, d)
+		}
+		return err
+	})
+	return all, err
+}
+
+// write calls fn, which changes d. It returns errLost if d is lost before or meanwhile, whatever fn has returned.
+func (s *Store) write(d *opened, fn func() error) error {
+	s.mu.Lock()
+	if d.sealed || clock.Closed(d.lost) {
+		s.mu.Unlock()
+		return errLost
+	}
+	d.writers++
+	s.mu.Unlock()
+	err := fn()
+	s.blame(d, err)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if d.writers--; clock.Closed(d.lost) {
+		return errLost
+	}
+	return err
+}
+
+// place calls store with one disk after the other, until one takes an extent, and returns that disk. It does not try
+// the disks in avoid.
+func (s *Store) place(id blockstore.ID, avoid []*opened, store func(*opened) error) (*opened, error) {
+	var full, other error
+	for {
+		d := s.choose(id, avoid)
+		if d == nil {
+			break
+		}
+		err := s.write(d, func() error { return store(d) })
+		switch fault.KindOf(err) {
+		case fault.Invalid, fault.Corrupt, fault.Exist, fault.Canceled:
+			return nil, err
+		case fault.NoSpace:
+			full = err
+		default:
+			if other = err; err == nil {
+				return d, nil
+			}
+		}
+		avoid = append(slices.Clip(avoid), d)
+	}
+	for _, err := range []error{full, s.Failed(), other} {
+		if err != nil {
+			return nil, err
+		}
+	}
+	return nil, fault.New("disks put", fault.NoSpace, "no disk takes new data")
+}
+
+// choose returns the disk for a new extent, or nil. A disk's chance is proportional to its room, so that all become
+// full at the same time. The extent's ID is the random number. Disks whose writes hang come last.
+func (s *Store) choose(id blockstore.ID, avoid []*opened) *opened {
+	var candidates []*opened
+	var upTo []float64 // sum of the weights
+	total := 0.0
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, d := range s.now.Load().usable {
+		if d.Removal != nil || slices.Contains(avoid, d) {
+			continue
+		}
+		if total++; d.watched == nil || d.watched.Waiting() < 2*lookEvery {
+			total += float64(d.measured.Load().room)
+		}
+		candidates, upTo = append(candidates, d), append(upTo, total)
+	}
+	if len(candidates) == 0 {
+		return nil
+	}
+	i, _ := slices.BinarySearch(upTo, float64(crc32.ChecksumIEEE(id[:]))/(1<<32)*total)
+	return candidates[min(i, len(candidates)-1)]
+}
+
+// Mend implements blockstore.Mender. It mends the extent on each disk that has it, or else makes it on any disk.
+func (s *Store) Mend(ctx context.Context, p blockstore.Patch) error {
+	if only := s.now.Load().only; only != nil {
+		return only.Mend(ctx, p)
+	}
+	holders, err := s.holders(ctx, p.ID)
+	if err != nil {
+		return err
+	}
+	for _, d := range holders {
+		err := s.write(d, func() error { return d.mend(ctx, p) })
+		if errors.Is(err, errLost) { // the patch may be only a part of what is missing now
+			return fault.New("disks mend", fault.Conflict, "the disk of extent %v was lost", p.ID)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if len(holders) == 0 {
+		_, err = s.place(p.ID, nil, func(d *opened) error { return d.mend(ctx, p) })
+	}
+	return err
+}
+
+func (d *opened) mend(ctx context.Context, p blockstore.Patch) error {
+	if err := d.missed.keep(p.ID, nil); err != nil {
+		return err
+	}
+	return d.Mend(ctx, p)
+}
+
+// Delete implements blockstore.Store. A disk that is away deletes the blocks after its return.
+func (s *Store) Delete(ctx context.Context, spans ...blockstore.Span) error {
+	if only := s.now.Load().only; only != nil {
+		return only.Delete(ctx, spans...)
+	}
+	for again := true; again; { // an extent that is being moved may reach another disk meanwhile
+		again = false
+		err := s.each(func() {}, func(d *opened) error {
+			own, err := d.has(ctx, spans)
+			if err != nil || len(own) == 0 {
+				return err
+			}
+			again = true
+			return s.unlessLost(d, func() error { return d.Delete(ctx, own...) })()
+		})
+		if err != nil {
+			return err
+		}
+	}
+	for _, m := range s.now.Load().out {
+		if err := m.missed.add(spans); err != nil {
+			s.log.Warn("cannot note deleted blocks for a disk that is away; the sweep will find them", "err", err)
+		}
+	}
+	return fault.Because("disks delete", fault.Canceled, ctx.Err())
+}
+
+// has returns the spans of which the disk has live blocks. It reads only the index.
+func (d *opened) has(ctx context.Context, spans []blockstore.Span) (own []blockstore.Span, err error) {
+	for _, span := range spans {
+		live, err := d.Live(ctx, span.Extent)
+		if err != nil {
+			return nil, err
+		}
+		end := uint32(min(uint64(span.First)+uint64(span.Count), blockstore.MaxBlocks))
+		if span.First < end && live.Meets(blockset.Run{First: span.First, End: end}) {
+			own = append(own, span)
+		}
+	}
+	return own, nil
+}
+
+// unlessLost starts fn, a call to d, and returns a function that waits for its result. That result is nil once d is
+// lost, and then fn may never return.
+func (s *Store) unlessLost(d *opened, fn func() error) (wait func() error) {
+	done := make(chan error, 1)
+	go func() { done <- s.write(d, fn) }()
+	return func() error {
+		select {
+		case err := <-done:
+			if !errors.Is(err, errLost) {
+				return err
+			}
+		case <-d.lost:
+		}
+		return nil
+	}
+}
+
+// Sync implements blockstore.Store for the disks that are in use when it returns: see Losses.
+func (s *Store) Sync(ctx context.Context) error {
+	l := s.now.Load()
+	if l.only != nil {
+		return l.only.Sync(ctx)
+	}
+	var waits []func() error
+	for _, d := range l.usable {
+		if d.Mark() > d.SyncedThrough() {
+			waits = append(waits, s.unlessLost(d, func() error { return d.Sync(ctx) }))
+		}
+	}
+	for _, wait := range waits {
+		if err := wait(); err != nil {
+			return err
+		}
+	}
+	if err := ctx.Err(); err != nil {
+		return fault.Because("disks sync", fault.Canceled, err)
+	}
+	return s.Failed()
+}
+
+// Purge is segment.Store.Purge. A disk that is away counts as one segment with plain extents.
+func (s *Store) Purge(ctx context.Context) (left int, err error) {
+	err = s.each(func() { left++ }, func(d *opened) error {
+		n, err := d.Purge(ctx)
+		left += n
+		return err
+	})
+	return left + len(s.now.Load().out), err
+}
