@@ -132,6 +132,8 @@ type SelfStatus struct {
 	ReadBytes    uint64 `json:"read_bytes"` // by programs on this peer, since the daemon started
 	WrittenBytes uint64 `json:"written_bytes"`
 
+	Disks []Disk `json:"disks,omitempty"` // the data directory first
+
 	// finished share of a catch-up; absent while this peer lacks few entries
 	CatchUpPercent *int `json:"catch_up_percent,omitempty"`
 }
@@ -157,6 +159,8 @@ type PeerStatus struct {
 	// now
 	Link  string `json:"link"`
 	Relay string `json:"relay,omitempty"` // the peer that relays
+
+	DiskTrouble string `json:"disk_trouble,omitempty"` // for people: a disk that it goes on without
 
 	AwaySince        *time.Time `json:"away_since,omitempty"`
 	RepairAt         *time.Time `json:"repair_at,omitempty"`   // when its data is copied to others, if it stays away

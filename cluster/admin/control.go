@@ -33,7 +33,7 @@ type question struct {
 	From    int64         `json:"from,omitempty"` // for where: an offset
 	Token   *TokenAsk     `json:"token,omitempty"`
 	Trash   *TrashAsk     `json:"trash,omitempty"`
-	Quick   bool          `json:"quick,omitempty"` // for fsck
+	Quick   bool          `json:"quick,omitempty"` // for fsck and disks
 	Top     int           `json:"top,omitempty"`   // for du
 	Watch   *WatchAsk     `json:"watch,omitempty"`
 	After   uint64        `json:"after,omitempty"` // for events
@@ -48,6 +48,7 @@ type question struct {
 	Act     *Act          `json:"act,omitempty"`
 	Timeout time.Duration `json:"timeout_ns,omitempty"` // for wait; 0: for ever
 
+	Disk     DiskAsk     `json:"disk,omitzero"`
 	Snapshot snapshotAsk `json:"snapshot,omitzero"`
 }
 
@@ -124,6 +125,8 @@ func (c *control) verbs() map[string]func(context.Context, question) (any, error
 		"trash-list":    trashVerb(n, Trasher.ListTrash),
 		"trash-restore": trashVerb(n, Trasher.RestoreTrash),
 		"trash-empty":   trashVerb(n, Trasher.EmptyTrash),
+
+		"disks": c.disks, "disk-add": diskVerb(n, DiskKeeper.AddDisk), "disk-remove": diskVerb(n, DiskKeeper.RemoveDisk),
 
 		"tokens":  func(ctx context.Context, _ question) (any, error) { return n.Tokens(ctx) },
 		"revoke":  func(ctx context.Context, q question) (any, error) { return nil, n.RevokeToken(ctx, q.Text) },

@@ -38,7 +38,7 @@ func PublicSocket(data string) string {
 
 // What every user may ask on a public socket.
 var (
-	openVerbs = []string{"status", "peer", "nearby", "wait", "activity"}
+	openVerbs = []string{"status", "peer", "disks", "nearby", "wait", "activity"}
 	// for files that belong to the user
 	fileVerbs = []string{"where", "stat", "layout", "quotas", "locks", "users", "durable", "wait"}
 	// the node checks the rights of the Caller itself

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"dfs/blockstore/disks"
 	"dfs/cluster/fault"
 )
 
@@ -82,7 +83,7 @@ func (d *Dir) Offer() (int64, error) {
 			"%d MiB are free at %s; a new peer needs %d MiB, for its log, its state and data: choose another --data",
 			have>>20, d.Path, 2*DiskReserve>>20)
 	}
-	return DefaultOffer(free, held), err
+	return disks.DefaultOffer(free, held), err
 }
 
 // CheckRoom returns fault.NoSpace if the disk of a data directory is too full for its peer to start.
@@ -92,7 +93,3 @@ func CheckRoom(data string) error {
 	}
 	return nil
 }
-
-// DefaultOffer returns the capacity of a peer that was given none, from the free bytes of its disk and the bytes that
-// its block store takes.
-func DefaultOffer(free, held int64) int64 { return max(1, (free+held)/10*9) }

@@ -183,7 +183,7 @@ func (g *Gossip) SetReport(r Report) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if old := g.report; r.NoLeader != old.NoLeader || r.Stalled != old.Stalled || r.Surveying != old.Surveying ||
-		(r.Bad > 0) != (old.Bad > 0) {
+		(r.Bad > 0) != (old.Bad > 0) || r.DiskTrouble != old.DiskTrouble {
 		clock.Wake(g.urgent)
 	}
 	if r != g.report && !(r.near(g.report) && time.Since(g.reported) < driftRounds*g.o.Refresh) {

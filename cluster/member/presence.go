@@ -95,6 +95,8 @@ func (p *Presence) publish() {
 
 		Surveying:  own.Surveying,
 		Unreadable: uint64(own.Unreadable),
+
+		DiskTrouble: own.DiskTrouble,
 	}
 	if self, _ := p.Roster.Member(p.ID); own.Trouble == "" && !self.NoStore {
 		p.tellFull(own.Capacity-own.Reserve-own.Stored, own.Capacity)
@@ -201,8 +203,8 @@ func (p *Presence) hint(own roster.Hints) {
 			NoLeader: h.Report.NoLeader, Misses: h.Report.Misses, Work: h.Report.Work, Level: roster.LevelOf(h),
 			Stalled: h.Report.Stalled && h.Seen != cluster.Dead, Secrecy: h.Report.Secrecy, Reserve: h.Report.Reserve,
 			Version:    h.Report.Version,
-			Unreadable: int64(h.Report.Unreadable),
-			Surveying:  h.Report.Surveying || h.Report == gossip.Report{}} // the first one of a start is empty
+			Unreadable: int64(h.Report.Unreadable), DiskTrouble: h.Report.DiskTrouble,
+			Surveying: h.Report.Surveying || h.Report == gossip.Report{}} // the first one of a start is empty
 	}
 	all[p.ID] = own
 	p.Roster.SetHints(all)

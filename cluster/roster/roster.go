@@ -40,6 +40,8 @@ type Hints struct {
 
 	Surveying  bool  // its store may lack replicas that it has not missed yet
 	Unreadable int64 // its share of the bytes in bad replicas that no peer can supply
+
+	DiskTrouble string // names a disk that is missing or has failed, while the peer goes on with its others
 }
 
 // Roster lists the members with the newest hints about each. The transport looks up addresses in it, and every

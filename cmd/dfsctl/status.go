@@ -111,6 +111,7 @@ func statusText(w io.Writer, st admin.Status) {
 	for _, p := range st.Peers {
 		absenceText(w, p, time.Now())
 	}
+	ownDisksText(w, st.Self.Disks, time.Now())
 	fmt.Fprintf(w, "\ncopies %d", st.Cluster.Copies)
 	if st.Repair.ExtentsBelowTarget > 0 {
 		fmt.Fprintf(w, "; below their layout: %d extents, %s", st.Repair.ExtentsBelowTarget,

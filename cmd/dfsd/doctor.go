@@ -11,6 +11,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -142,6 +143,7 @@ func printFindings(out io.Writer, found []finding, problems int) {
 func examine(ctx context.Context, cfg cli.Config) []finding {
 	running := cli.Holder(filepath.Join(cfg.Data, serveLock)) != 0
 	found := []finding{checkData(cfg.Data), checkDisk(cfg.Data), checkMemory(), checkFiles(), checkClock()}
+	found = append(found, checkDisks(ctx, cfg, running)...)
 	if !cfg.NoMount {
 		found = append(found, checkFUSE(), checkMounts(), checkRestic(ctx, cfg.Data))
 	}
@@ -187,6 +189,8 @@ func checkPeer(ctx context.Context, data string) finding {
 	case !st.Self.Ready:
 		return bad("peer", cmp.Or(st.Self.Next, "start the machines that it waits for; it serves once they answer"),
 			"it does not serve: %s", st.Self.Reason)
+	case slices.ContainsFunc(st.Peers, func(p admin.PeerStatus) bool { return p.DiskTrouble != "" }):
+		return bad("peer", "dfsctl disk list", "the cluster is %s: %s", st.Cluster.Health, st.Cluster.Reason)
 	case st.Cluster.Health != admin.Healthy:
 		return bad("peer", "start the machines that are missing, or dfsctl peer remove those that are gone for good",
 			"the cluster is %s: %s", st.Cluster.Health, st.Cluster.Reason)

@@ -24,6 +24,7 @@ func salvageCommand() *cobra.Command {
 		Short: "copy the files out of the data directories of a cluster that does not start",
 		Long: `salvage copies every file that can still be had from the data directories of stopped peers into DIR. Name
 all the directories that you have, damaged ones too: each fills the gaps of the others. It writes nothing to them.
+It finds the further disks of a peer by itself; name a disk too if it is mounted elsewhere now.
 
 A file with lost bytes is saved as NAME.partial, with zeros in their place. salvage lists what is missing, and saves
 that list in DIR. The exit code is then 6.`,

@@ -97,6 +97,9 @@ func up(c *cobra.Command, token string) error {
 	if err := cli.CheckMount(data, cfg.Mount, !fresh); err != nil {
 		return err
 	}
+	if err := checkNewDisks(cfg); err != nil {
+		return err
+	}
 	lock, err := lockDataDir(c, data)
 	if err != nil {
 		return err
@@ -106,7 +109,9 @@ func up(c *cobra.Command, token string) error {
 	if err != nil {
 		return err
 	}
-	if !fresh {
+	if fresh {
+		tellOfDisks(c.ErrOrStderr(), cfg)
+	} else {
 		s.addrs = addrs
 	}
 	return runAndRememberFlags(c.Context(), s, data)

@@ -40,6 +40,9 @@ type Claims struct {
 	// Elsewhere reports whether another peer has an extent now. If none has, the extent counts as Damaged, and this
 	// peer stays in its location: the disk may get it back. It is called concurrently. nil trusts the location.
 	Elsewhere func(context.Context, extent.Extent) bool
+	// Wait reports whether missing extents may soon be back, on a disk that is away. Until it ends, this peer stays in
+	// their locations and the survey counts as unfinished. It may be nil.
+	Wait func() bool
 
 	// Only Look uses these fields.
 	walking bool       // all extents that this peer should hold are being checked
@@ -51,6 +54,7 @@ type Claims struct {
 	many bool            // news overflowed, or entries were skipped: all extents must be checked
 	// A survey was requested, and has not begun; it has not ended.
 	survey, surveying bool
+	spared            bool // because of Wait, the maps name this peer for extents that it lacks
 }
 
 // Applied takes the changes of an entry after its state can be read. It returns quickly.
@@ -88,8 +92,17 @@ func (c *Claims) Survey() {
 func (c *Claims) Surveying() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	return c.surveying || c.spared
+}
+
+// Walking reports whether a survey may still find extents that no other peer has.
+func (c *Claims) Walking() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	return c.surveying
 }
+
+func (c *Claims) waits() bool { return c.Wait != nil && c.Wait() }
 
 // Look checks the waiting extents, and the next part of a survey. It removes this peer from the locations of extents
 // that are missing here, so that they are copied again. It returns their number. done says that all extents applied
@@ -113,8 +126,12 @@ func (c *Claims) Look(ctx context.Context) (lost int, done bool, err error) {
 
 // take returns the waiting extents, and begins a walk if one is due.
 func (c *Claims) take() (list []meta.MapEntry) {
+	waits := c.waits()
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.spared && !waits {
+		c.spared, c.survey, c.surveying = false, true, true
+	}
 	if c.many || c.survey {
 		c.urgent = c.many || c.walking && c.urgent
 		c.many, c.survey, c.walking, c.at = false, false, true, meta.Place{}
@@ -179,10 +196,16 @@ func (c *Claims) findMissing(ctx context.Context, list []meta.MapEntry) (missing
 func (c *Claims) giveUp(ctx context.Context, missing []meta.MapEntry) (int, error) {
 	var lost atomic.Int64
 	errs, sole := make([]error, len(missing)), make([]bool, len(missing))
+	waits := len(missing) > 0 && c.waits()
+	if waits {
+		c.mu.Lock()
+		c.spared = true
+		c.mu.Unlock()
+	}
 	EachCopy(len(missing), func(int) int64 { return 0 }, func(i int) {
 		p := missing[i]
 		sole[i] = len(p.Extent.Holders()) == 1 || c.Elsewhere != nil && !c.Elsewhere(ctx, p.Extent)
-		if sole[i] {
+		if sole[i] || waits {
 			return
 		}
 		c.add(p) // check it again: the map may have changed before the op, and may still name this peer

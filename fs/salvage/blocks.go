@@ -42,8 +42,9 @@ func (r *run) openBlocks(ctx context.Context, m *metadata, d *drive) (*blocks, e
 		remains.OnExtent = d.sawExtent
 	}
 	progress := Progress{Step: Blocks}
-	for _, s := range r.peers {
-		names, _ := disk.ReadOnly(s.at("blocks")).Names() // Add reports the error
+	stores := r.stores()
+	for _, dir := range stores {
+		names, _ := disk.ReadOnly(dir).Names() // Add reports the error
 		for _, name := range names {
 			if filepath.Ext(name) == ".seg" {
 				progress.Total++
@@ -51,10 +52,10 @@ func (r *run) openBlocks(ctx context.Context, m *metadata, d *drive) (*blocks, e
 		}
 	}
 	r.o.Progress(progress)
-	for _, s := range r.peers {
-		err := remains.Add(ctx, disk.ReadOnly(s.at("blocks")), func(name string, skipped error) {
+	for _, dir := range stores {
+		err := remains.Add(ctx, disk.ReadOnly(dir), func(name string, skipped error) {
 			if skipped != nil && !errors.Is(skipped, fs.ErrNotExist) {
-				r.report.note("%s cannot be read whole: %v", s.at("blocks", name), skipped)
+				r.report.note("%s cannot be read whole: %v", filepath.Join(dir, name), skipped)
 			}
 			progress.Done = min(progress.Done+1, progress.Total)
 			r.o.Progress(progress)

@@ -70,6 +70,7 @@ type run struct {
 	o       Options
 	report  Report
 	peers   []*source
+	disks   []string           // directories of further disks that the user has named
 	cluster identity.ClusterID // zero: unknown
 	to      *target
 }

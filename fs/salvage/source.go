@@ -66,6 +66,12 @@ func (r *run) findSources() error {
 	var id identity.ClusterID
 	mixed := false
 	for _, path := range r.o.Data {
+		if isDisk(path) {
+			if err := r.addDisk(path); err != nil {
+				return err
+			}
+			continue
+		}
 		s, err := newSource(path)
 		if err != nil {
 			return err
@@ -82,6 +88,10 @@ func (r *run) findSources() error {
 			id = s.cluster
 			clusters = append(clusters, fmt.Sprintf("%s is of %s (%.8s)", path, id.Name(), id))
 		}
+	}
+	if len(r.peers) == 0 && len(r.disks) > 0 {
+		return fault.Advise(fault.New(op, fault.NotExist, "%s is a further disk, which has no names of files",
+			r.disks[0]), "also name a directory that a peer had as --data")
 	}
 	if mixed {
 		return fault.Advise(fault.New(op, fault.Conflict, "the directories belong to different clusters: %s",

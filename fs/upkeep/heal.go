@@ -46,7 +46,7 @@ func (u *Upkeep) ServeSuspect(_ context.Context, _ cluster.PeerID, _ wire.Kind, 
 func (u *Upkeep) newHealer() *repair.Healer {
 	return &repair.Healer{
 		Self:  u.ID.ID(),
-		Store: u.Blocks,
+		Store: rescuing{u.Blocks, u},
 		Read:  u.Pool.ReadStored,
 		Latest: func(ctx context.Context) (*meta.Image, error) {
 			if !u.Started.Load() {

@@ -8,14 +8,15 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
+	"dfs/blockstore/disks"
 	"dfs/blockstore/kv/badger"
 	"dfs/blockstore/pool"
-	"dfs/blockstore/segment"
 	"dfs/cluster"
 	"dfs/cluster/checkpoint"
 	"dfs/cluster/clock"
@@ -54,7 +55,7 @@ type Upkeep struct {
 	Mount       *drive.Mount
 	TasksMark   string // name of the file among the tasks' data which says that they are encrypted
 
-	Blocks   *segment.Store
+	Blocks   *disks.Store
 	Pool     *pool.Pool
 	Claims   *repair.Claims
 	Healer   *repair.Healer
@@ -68,6 +69,9 @@ type Upkeep struct {
 	OnlyHere  atomic.Bool   // the block store has stopped, and no other peer has some of its unsynced extents
 	Encrypted atomic.Bool   // the disk has no plain data of users
 	looked    bool          // used only by run: a stopped block store is being read completely
+
+	changed    atomic.Bool // a disk was lost or has come back, and run has not reacted yet
+	disksAdded sync.Once
 }
 
 // Init begins to collect the claims of commits on the block store.
@@ -79,6 +83,7 @@ func (u *Upkeep) Init() {
 		Live:    func(ctx context.Context, id blockstore.ID) (blockset.Set, error) { return u.Blocks.Live(ctx, id) },
 		Propose: u.Store.Apply,
 		Damaged: u.damaged,
+		Wait:    func() bool { return u.Blocks.Awaits() },
 		Elsewhere: func(ctx context.Context, e extent.Extent) bool {
 			return elsewhere(u.Roster.View(), u.Holds)(ctx, e)
 		},
@@ -115,6 +120,10 @@ func (u *Upkeep) run(ctx context.Context) error {
 		u.Claims.Reset()
 	}
 	for range clock.Ticks(ctx, stage.CheckEvery) {
+		if u.changed.Swap(false) {
+			verified = false
+			u.Healer.Retry()
+		}
 		if !verified {
 			verified = u.verify(ctx)
 		}
@@ -148,6 +157,9 @@ func (u *Upkeep) verify(ctx context.Context) bool {
 	}
 	v := repair.Verifier{Self: u.ID.ID(), View: u.Store.NewestImage, Store: u.Blocks, Propose: u.Store.Apply,
 		Damaged: u.damaged}
+	if !u.Blocks.Whole() { // the disk may come back with the last copy
+		v.Elsewhere = elsewhere(u.Roster.View(), u.Holds)
+	}
 	lost, damaged, err := v.Run(ctx)
 	if lost+damaged > 0 {
 		u.Log.Warn("extents that were not synced are gone", "copied again from others", lost, "damaged", damaged)
@@ -205,12 +217,14 @@ func (u *Upkeep) syncOwn(ctx context.Context, at uint64) bool {
 	if err := u.Blocks.Sync(ctx); err != nil && (u.Blocks.Failed() == nil || !u.dropUnsyncedReplicas(ctx)) {
 		return false // or until this peer ends, which does not change the disk
 	}
-	u.Synced.Store(at)
+	if !u.changed.Load() { // a lost disk may have had unsynced extents
+		u.Synced.Store(at)
+	}
 	return true
 }
 
 // onDisk is a stopped store without its unsynced extents, which must not be relied on.
-type onDisk struct{ *segment.Store }
+type onDisk struct{ *disks.Store }
 
 // Live returns the blocks that are on disk, or none if the index can no longer be read.
 func (s onDisk) Live(ctx context.Context, id blockstore.ID) (blockset.Set, error) {

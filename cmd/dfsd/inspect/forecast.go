@@ -36,6 +36,8 @@ func exposureOf(s *drive.Store, members cluster.View, hints map[cluster.PeerID]r
 		e.unreadable += hints[p.ID].Unreadable
 		if hints[p.ID].Bad > 0 {
 			e.doubt = p.Name + " has rotten or missing copies"
+		} else if h := hints[p.ID]; h.Surveying && h.DiskTrouble != "" {
+			e.doubt = p.Name + " is without one of its disks"
 		}
 	}
 	if names := Surveying(members, hints); e.doubt == "" && len(names) > 0 {

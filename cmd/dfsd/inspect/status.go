@@ -96,6 +96,7 @@ func (o *Observer) Status(context.Context) (admin.Status, error) {
 			Listen: o.Net.Addr(),
 			Plane:  o.Plane.Worker.Address(),
 
+			Disks:          o.disksHere(),
 			CatchUpPercent: member.CatchUpPercent(g.CatchUp),
 		},
 		Repair: admin.RepairStatus{
@@ -195,6 +196,7 @@ func (o *Observer) peerStatus(p cluster.Peer) admin.PeerStatus {
 		CapacityBytes: p.Capacity,
 		LatencyNS:     int64(o.Pool.Stats(p.ID).Put),
 		Trouble:       p.Trouble,
+		DiskTrouble:   o.diskTrouble(p),
 		FormatLevel:   p.Level,
 		PrivateKey:    privateKeyText(p.Secrecy),
 	}
@@ -295,6 +297,11 @@ func health(v cluster.View, s admin.Status, strangers map[cluster.PeerID]string)
 			away = append(away, p.Name+" is leaving")
 		default:
 			away = append(away, p.Name+" is "+st.String())
+		}
+	}
+	for _, p := range s.Peers {
+		if p.DiskTrouble != "" {
+			away = append(away, p.Name+": "+p.DiskTrouble)
 		}
 	}
 	switch _, standIns := voters.Target(v.Peers); {

@@ -3,7 +3,7 @@
 //
 //	mount/fuse, winfsp ── vfs ──┬── delegate.Manager ──┬── coherence.Driver ── views of the local replica
 //	                            │                      └── log: raft.Group ── state.Machine ── meta.Part ── kv/badger
-//	                            └── data: pool ──┬── segment (here)
+//	                            └── data: pool ──┬── disks ── segment (here)
 //	                                             └── remote (other peers)
 //	gossip: hints of liveness and load
 //
@@ -31,6 +31,7 @@ import (
 	"time"
 
 	"dfs/blockstore/crypt"
+	"dfs/blockstore/disks"
 	"dfs/blockstore/pool"
 	"dfs/cluster/absence"
 	"dfs/cluster/datadir"
@@ -64,7 +65,8 @@ type Config struct {
 	NoBeacon  bool        // neither send beacons nor listen for them
 	// Bytes offered to the cluster; 0: 90 % of the disk's free bytes and those that the peer already uses.
 	Capacity   int64
-	NoStore    bool // hold no replicas
+	NoStore    bool            // hold no replicas
+	Disks      []disks.Setting // further disks to add
 	Zone       string
 	Copies     int       // copies in the root's layout of a new cluster; 0: auto
 	Trash      meta.Keep // how long a new cluster keeps removed files; 0: it has no trash
@@ -96,6 +98,7 @@ type Config struct {
 // Node is one peer. Open creates it and Run runs it. The admin methods may be called after Open.
 type Node struct {
 	cfg     Config
+	given   int64 // cfg.Capacity before its default was filled in
 	log     *slog.Logger
 	data    *datadir.Dir
 	id      *identity.Identity

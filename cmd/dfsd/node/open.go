@@ -52,7 +52,7 @@ func (n *Node) open(ctx context.Context) error {
 		return err
 	}
 	var err error
-	if n.mounted.Volume.Given = n.cfg.Capacity; n.cfg.Capacity == 0 {
+	if n.given = n.cfg.Capacity; n.cfg.Capacity == 0 {
 		if n.cfg.Capacity, err = n.data.Offer(); err != nil {
 			return err
 		}
@@ -135,6 +135,7 @@ func (n *Node) serveOthers() {
 	n.net.Serve(inspect.KindScrub, inspect.KindScrub, roster.Only(may.Admin, n.ServeScrub))
 	n.net.Serve(upkeep.KindPull, upkeep.KindPull, roster.Only(may.Admin, n.upkeep.ServePull))
 	n.net.Serve(member.KindSettle, member.KindSettle, roster.Only(may.Admin, n.Membership.ServeSettle))
+	n.net.Serve(inspect.KindDisks, inspect.KindDisks, n.ServeDisks)
 	n.net.Serve(inspect.KindUsers, inspect.KindUsers, n.ServeUsers)
 	n.net.Serve(planehost.KindLocalDo, planehost.KindLocalDo, roster.Only(may.Changes, n.plane.ServeLocal))
 	n.net.Serve(planehost.KindLocalAsk, planehost.KindLocalAsk, n.plane.ServeLocal)

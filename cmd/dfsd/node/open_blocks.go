@@ -1,13 +1,17 @@
 package node
 
 import (
+	"cmp"
 	"sync"
+	"sync/atomic"
 
 	"dfs/blockstore"
+	"dfs/blockstore/disks"
 	"dfs/blockstore/pool"
 	"dfs/blockstore/remote"
 	"dfs/blockstore/segment"
 	"dfs/cluster"
+	"dfs/cluster/absence"
 	"dfs/cluster/datadir"
 	"dfs/cluster/roster"
 	"dfs/net/peer"
@@ -16,11 +20,21 @@ import (
 
 // openBlocks opens this peer's block store, and the pool of all peers' stores.
 func (n *Node) openBlocks() (err error) {
-	n.upkeep.Blocks, err = segment.Open(n.data.At("blocks"), segment.Options{
+	o := datadir.DiskOptions(n.data.Path, n.cfg.Mount)
+	o.Grace, o.Sound = cmp.Or(n.cfg.Grace.Vanished, absence.Default.Vanished), n.upkeep.Sound
+	o.Tell = func(text, path string) { n.events.Add("disk", text, "disk", path) }
+	var own atomic.Pointer[pool.Pool] // nil while the store is being opened
+	o.OnChange = func(losses uint64) {
+		if p := own.Load(); p != nil {
+			p.Started(n.id.ID(), losses)
+		}
+		n.upkeep.DisksChanged()
+	}
+	o.First = segment.Options{
 		Disk:     n.data.Stalls.Blocks,
 		Cluster:  n.id.Cluster,
 		Owner:    n.id.ID().String(),
-		Capacity: n.cfg.Capacity,
+		Capacity: n.given,
 		Free:     func() (int64, error) { return n.data.Free("blocks") },
 		Reserve:  datadir.DiskReserve,
 		Spare:    datadir.StateReserve,
@@ -28,8 +42,8 @@ func (n *Node) openBlocks() (err error) {
 		OnBad:   func(id blockstore.ID) { n.upkeep.Healer.Suspect(id, 0) },
 		OnIndex: func(err error) { n.upkeep.Distrust("the block index", err) },
 		Log:     n.log,
-	})
-	if err != nil {
+	}
+	if n.upkeep.Blocks, err = disks.Open(o); err != nil {
 		return err
 	}
 	may := roster.Roles{Roster: n.roster}
@@ -51,14 +65,15 @@ func (n *Node) openBlocks() (err error) {
 		Log:     n.log,
 	})
 	all.pool, n.upkeep.Pool = n.pool, n.pool
-	v := n.mounted.Volume
-	v.Data, v.Blocks, v.Store = n.data, n.upkeep.Blocks, n.store
+	n.pool.Started(n.id.ID(), n.upkeep.Blocks.Losses())
+	own.Store(n.pool)
+	n.mounted.Volume.Store = n.store
 	return nil
 }
 
 // stores finds the block store of each peer.
 type stores struct {
-	own    *segment.Store
+	own    *disks.Store
 	net    *peer.Net
 	roster *roster.Roster
 	pool   *pool.Pool

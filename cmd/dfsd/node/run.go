@@ -99,6 +99,11 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 		return err
 	}
 	defer n.resign()
+	n.upkeep.AddDisks(ctx, n.cfg.Disks, false)
+	chores.Run("new disks", func(ctx context.Context) error {
+		n.upkeep.AddDisks(ctx, n.cfg.Disks, true)
+		return nil
+	})
 	n.session.Begun.Store(true)
 	defer n.session.Begun.Store(false)
 	sidecar := stage.New(fail) // needs the log

@@ -42,6 +42,7 @@ type Config struct {
 	NoBeacon    bool          // neither send beacons nor listen for them
 	Capacity    int64         // bytes offered; 0: the free space of Data's disk, less a reserve
 	NoStore     bool          // hold no replicas, whatever the capacity
+	Disks       string        // further disks, one DIR:BYTES a line; see DiskList
 	Zone        string        // "" is a zone like any other
 	Copies      int           // of the root's layout; 0 is auto. Only the peer that creates the cluster is asked
 	Trash       meta.Keep     // how long removed files are kept; likewise
@@ -92,6 +93,7 @@ var settings = []setting{
 	{name: "capacity",
 		usage: "bytes this peer offers, such as 200G (default, or 0: what is free; for none use --no-store)",
 		set:   toSize(func(c *Config) *int64 { return &c.Capacity })},
+	{name: "disk", usage: "DIR or DIR:SIZE on a further disk that stores data; may be repeated", set: setDisks},
 	{name: "no-store", flag: true, usage: "hold no copies, so that this machine may come and go, like a laptop",
 		set: toBool(func(c *Config) *bool { return &c.NoStore })},
 	{name: "zone", usage: "failure zone of this peer, such as a room or a site",
@@ -251,6 +253,8 @@ func Flags(f *pflag.FlagSet) {
 	for _, s := range settings {
 		if s.flag {
 			f.Bool(s.name, false, s.usage)
+		} else if s.name == "disk" {
+			f.StringArray(s.name, nil, s.usage)
 		} else {
 			f.String(s.name, s.text, s.usage)
 		}
@@ -319,6 +323,11 @@ func Resolve(data string, f *pflag.FlagSet, env Env) (Config, map[string]string,
 	if m := given["mount"]; m != "" {
 		if given["mount"], err = absMount(m); err != nil {
 			return c, nil, fault.Because("mount", fault.Invalid, err)
+		}
+	}
+	if text, ok := given["disk"]; ok {
+		if given["disk"], err = givenDisks(f, text); err != nil {
+			return c, nil, err
 		}
 	}
 	if f := given["unlock-file"]; f != "" {
@@ -474,6 +483,11 @@ func readTOML(path string) (map[string]string, error) {
 	for name, v := range raw {
 		if name != "data" && !slices.ContainsFunc(settings, func(s setting) bool { return s.name == name }) {
 			return nil, fault.New("settings", fault.Invalid, "%s: there is no setting %q", path, name)
+		}
+		if array, is := v.([]any); is && name == "disk" {
+			if lines, ok := listedDisks(array); ok {
+				v = lines
+			}
 		}
 		switch v := v.(type) {
 		case string:

@@ -1,0 +1,112 @@
+package admin
+
+import (
+	"context"
+	"time"
+
+	"dfs/cluster/fault"
+)
+
+// DiskKeeper is implemented by nodes that can have several disks.
+type DiskKeeper interface {
+	// Disks asks all members for their disks, or only this one.
+	Disks(ctx context.Context, here bool) (Disks, error)
+	// AddDisk gives this peer a further disk, or changes the size of one.
+	AddDisk(ctx context.Context, ask DiskAsk) (Disk, error)
+	// RemoveDisk begins to empty and remove a disk of this peer. It returns fault.NoSpace if the others lack the room.
+	RemoveDisk(ctx context.Context, ask DiskAsk) (Disk, error)
+}
+
+// DiskAsk names a disk of this peer.
+type DiskAsk struct {
+	Path      string `json:"path"`            // absolute; to remove a disk, also the beginning of its id
+	Bytes     int64  `json:"bytes,omitempty"` // the most that it may take; 0: what is free
+	ForceLost bool   `json:"force_lost,omitempty"`
+}
+
+// States of a Disk.
+const (
+	DiskOK       = "ok"
+	DiskRemoving = "removing"
+	DiskMissing  = "missing"
+	DiskFailed   = "failed"
+	DiskRemoved  = "removed" // only in the answer to a removal
+)
+
+// Disks is the output of `dfsctl disk list`.
+type Disks struct {
+	Schema int         `json:"schema"`
+	Peers  []PeerDisks `json:"peers"` // sorted by name
+}
+
+// PeerDisks lists the disks of a member, its data directory first.
+type PeerDisks struct {
+	Peer    string `json:"peer"`
+	Name    string `json:"name"`
+	Disks   []Disk `json:"disks"`
+	Unknown string `json:"unknown,omitempty"` // for people: why its disks are not known
+}
+
+// Disk is a directory in which a peer stores data.
+type Disk struct {
+	Schema  int    `json:"schema,omitempty"`
+	ID      string `json:"id"`
+	Path    string `json:"path"`
+	Data    bool   `json:"data"` // it is the data directory
+	State   string `json:"state"`
+	Problem string `json:"problem,omitempty"` // for people: why it is out of use, or its removal does not go on
+	Shares  string `json:"shares,omitempty"`  // another disk of the peer on the same file system
+
+	StoredBytes   int64 `json:"stored_bytes"` // this and the capacity are 0 while it is missing or has failed
+	CapacityBytes int64 `json:"capacity_bytes"`
+	LimitBytes    int64 `json:"limit_bytes"`           // the size that it was given; 0: what is free
+	MovedBytes    int64 `json:"moved_bytes,omitempty"` // by its removal so far
+
+	Since    time.Time `json:"since,omitzero"`     // when it went out of use
+	RepairAt time.Time `json:"repair_at,omitzero"` // when its copies are made again, if it stays missing
+}
+
+// Out reports whether the disk is missing or has failed.
+func (d Disk) Out() bool { return d.State == DiskMissing || d.State == DiskFailed }
+
+// Advice returns the next step for a disk that is out of use.
+func (d Disk) Advice() string {
+	switch {
+	case d.Data:
+		return "look for errors of the disk (dmesg), then start the peer again"
+	case d.State == DiskMissing:
+		return "mount it; if it is gone for good: dfsctl disk remove " + d.Path
+	}
+	return "check it and mount it again, or give it up: dfsctl disk remove " + d.Path
+}
+
+func (c *control) disks(ctx context.Context, q question) (any, error) {
+	return withSchema(optional(c.node, func(k DiskKeeper) (Disks, error) { return k.Disks(ctx, q.Quick) }))
+}
+
+// diskVerb returns the handler of a verb that changes a disk.
+func diskVerb(
+	n Node, do func(DiskKeeper, context.Context, DiskAsk) (Disk, error),
+) func(context.Context, question) (any, error) {
+	return func(ctx context.Context, q question) (any, error) {
+		if q.Disk.Path == "" || q.Disk.Bytes < 0 {
+			return nil, fault.New("disk", fault.Invalid, "a path is needed, and a size is not negative")
+		}
+		return withSchema(optional(n, func(k DiskKeeper) (Disk, error) { return do(k, ctx, q.Disk) }))
+	}
+}
+
+// Disks is DiskKeeper.Disks.
+func (c *Client) Disks(ctx context.Context, here bool) (d Disks, err error) {
+	return d, c.ask(ctx, "disks", question{Quick: here}, &d)
+}
+
+// AddDisk is DiskKeeper.AddDisk.
+func (c *Client) AddDisk(ctx context.Context, ask DiskAsk) (d Disk, err error) {
+	return d, c.ask(ctx, "disk-add", question{Disk: ask}, &d)
+}
+
+// RemoveDisk is DiskKeeper.RemoveDisk.
+func (c *Client) RemoveDisk(ctx context.Context, ask DiskAsk) (d Disk, err error) {
+	return d, c.ask(ctx, "disk-remove", question{Disk: ask}, &d)
+}

@@ -1,0 +1,66 @@
+package datadir
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"dfs/blockstore/disks"
+	"dfs/cluster/fault"
+	"dfs/cluster/mountinfo"
+)
+
+// DiskOptions returns the options of the disks of a peer that do not depend on its cluster. mount is its mount point.
+func DiskOptions(data, mount string) disks.Options {
+	return disks.Options{Data: data, Free: FreeSpace, Allow: func(dir string) error {
+		mounts, _ := mountinfo.Read(mountinfo.Self) // only Linux has these tables
+		table, _ := os.ReadFile("/etc/fstab")
+		if mount != "" {
+			mounts = append(mounts, mountinfo.Mount{Point: mount, Type: driveType})
+		}
+		if err := allowDisk(dir, mounts, string(table)); err != nil { // before a look into the drive
+			return err
+		}
+		if real, err := filepath.EvalSymlinks(dir); err == nil {
+			dir = real
+		}
+		return allowDisk(dir, mounts, string(table))
+	}}
+}
+
+// driveType is the type of a mounted drive.
+const driveType = "fuse.dfs"
+
+// allowDisk refuses a directory in a drive, and one below a mount point of fstab on which nothing is mounted.
+func allowDisk(dir string, mounts []mountinfo.Mount, fstab string) error {
+	below := func(point string) bool {
+		sep := string(filepath.Separator)
+		return strings.HasPrefix(dir+sep, strings.TrimSuffix(point, sep)+sep)
+	}
+	for _, m := range mounts {
+		if m.Type == driveType && below(m.Point) {
+			return fault.Advise(fault.New("disk", fault.Refused,
+				"%s lies in the drive that is mounted at %s: a drive cannot store itself", dir, m.Point),
+				"choose a directory on a disk of this machine")
+		}
+	}
+	for line := range strings.Lines(fstab) {
+		f := strings.Fields(line)
+		if len(f) < 3 || strings.HasPrefix(f[0], "#") || !strings.HasPrefix(f[1], "/") {
+			continue
+		}
+		point := filepath.Clean(strings.ReplaceAll(f[1], `\040`, " "))
+		if point == "/" || !below(point) {
+			continue
+		}
+		if real, err := filepath.EvalSymlinks(point); err == nil {
+			point = real
+		}
+		if !slices.ContainsFunc(mounts, func(m mountinfo.Mount) bool { return m.Point == point }) {
+			return fault.Advise(fault.New("disk", fault.Refused,
+				"%s is a mount point in /etc/fstab, and nothing is mounted there", point), "mount %s", point)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,225 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster"
+	"dfs/cluster/admin"
+	"dfs/cluster/clock"
+	"dfs/cluster/fault"
+	"dfs/cmd/internal/cli"
+)
+
+const (
+	diskPoll     = 200 * time.Millisecond
+	diskProgress = 2 * time.Second // time between two lines of progress
+)
+
+func (x *ctl) disk() *cobra.Command {
+	return cli.Group(&cobra.Command{Use: "disk", Short: "list, add and remove the disks of a peer"},
+		x.diskList(), x.diskAdd(), x.diskRemove())
+}
+
+func (x *ctl) diskList() *cobra.Command {
+	c := &cobra.Command{Use: "list", Short: "the disks of all peers", Args: cobra.NoArgs}
+	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
+		doc, err := client.Disks(c.Context(), false)
+		if err != nil {
+			return notRunning(client, err)
+		}
+		return x.answer(c, doc, func(w io.Writer) { disksText(w, doc, time.Now()) })
+	})
+	return c
+}
+
+func disksText(w io.Writer, doc admin.Disks, now time.Time) {
+	fmt.Fprintln(w, "PEER\tDISK\tID\tSTATE\tSTORED\tCAPACITY")
+	var notes []string
+	for _, p := range doc.Peers {
+		if p.Unknown != "" {
+			fmt.Fprintf(w, "%s\t-\t-\tunknown\t-\t-\n", p.Name)
+			notes = append(notes, p.Name+": "+p.Unknown)
+		}
+		for _, d := range p.Disks {
+			stored, capacity := cluster.Bytes(d.StoredBytes), cluster.Bytes(d.CapacityBytes)
+			if d.Out() {
+				stored, capacity = "-", "-"
+			}
+			fmt.Fprintf(w, "%s\t%s\t%.7s\t%s\t%s\t%s\n", p.Name, d.Path, d.ID, d.State, stored, capacity)
+			if note := diskNote(d, now); note != "" {
+				notes = append(notes, p.Name+": "+note)
+			}
+		}
+	}
+	if len(notes) > 0 {
+		fmt.Fprintf(w, "\n%s\n", strings.Join(notes, "\n"))
+	}
+}
+
+// diskNote returns what people should know about a disk besides its figures, or "".
+func diskNote(d admin.Disk, now time.Time) string {
+	switch {
+	case d.Out():
+		text := fmt.Sprintf("disk %s is out of use: %s", d.Path, d.Problem)
+		if d.RepairAt.After(now) {
+			text += fmt.Sprintf("; its copies are made again in %s", d.RepairAt.Sub(now).Round(time.Second))
+		}
+		return text + "\n  next: " + d.Advice()
+	case d.State == admin.DiskRemoving:
+		return "disk " + d.Path + " is being removed: " + movedText(d)
+	case d.Shares != "":
+		return fmt.Sprintf("%s is on the same file system as %s; they share its space, and fail together", d.Path,
+			d.Shares)
+	}
+	return ""
+}
+
+func movedText(d admin.Disk) string {
+	text := fmt.Sprintf("%s of %s moved", cluster.Bytes(d.MovedBytes), cluster.Bytes(d.MovedBytes+d.StoredBytes))
+	if d.Problem != "" {
+		text += "; " + d.Problem
+	}
+	return text
+}
+
+// ownDisksText prints the lines of the status about this peer's disks, if it has several.
+func ownDisksText(w io.Writer, all []admin.Disk, now time.Time) {
+	for _, d := range all {
+		if len(all) > 1 && d.State != admin.DiskOK {
+			fmt.Fprintln(w, diskNote(d, now))
+		}
+	}
+}
+
+func (x *ctl) diskAdd() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "add DIR[:SIZE]",
+		Short: "store data on a further disk of this machine",
+		Long: `add lets this peer store data in DIR, a directory on a mounted disk, now and after later starts. It takes
+at most SIZE, or else 90 % of what is free. The data lies in DIR/dfs-blocks, and other files in DIR are left alone.
+
+For a disk that the peer has already, add sets the size, ends a removal, or tells where the disk is mounted now.`,
+		Example: "  dfsctl disk add /mnt/disk-b\n  dfsctl disk add /mnt/disk-c:2T",
+		Args:    cobra.ExactArgs(1),
+	}
+	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
+		ask, err := cli.ParseDisk(args[0], "")
+		if err != nil {
+			return err
+		}
+		d, err := client.AddDisk(c.Context(), ask)
+		if err != nil {
+			return notRunning(client, err)
+		}
+		return x.answer(c, d, func(w io.Writer) {
+			fmt.Fprintf(w, "disk %s is in use, and offers %s\n", d.Path, cluster.Bytes(d.CapacityBytes))
+			if note := diskNote(d, time.Now()); note != "" {
+				fmt.Fprintf(w, "note: %s\n", note)
+			}
+		})
+	})
+	return c
+}
+
+func (x *ctl) diskRemove() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "remove DIR|ID",
+		Short: "move the data off a disk of this machine, and stop using it",
+		Long: `remove moves the data of a disk to the other disks of this peer, and refuses if they lack the room. It
+prints the progress, and returns when the disk can be unmounted. The peer goes on by itself after Ctrl-C or a restart;
+"disk add" ends the removal.
+
+A disk that is missing or has failed is given up at once, and its copies are made again from those of other peers.
+remove refuses that if some data has no other copy. Nothing on such a disk is deleted.`,
+		Example: "  dfsctl disk remove /mnt/disk-b",
+		Args:    cobra.ExactArgs(1),
+	}
+	force := c.Flags().Bool("force-lost", false, "give up data that has no other copy and cannot be read from the disk")
+	noWait := c.Flags().Bool("no-wait", false, "return once the removal has begun")
+	timeout := c.Flags().String("timeout", "0", "how long to wait; 0 for ever")
+	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
+		patience, err := cli.ParseDuration(*timeout)
+		if err != nil {
+			return err
+		}
+		ctx := c.Context()
+		if patience > 0 {
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithTimeout(ctx, patience)
+			defer cancel()
+		}
+		ask, err := cli.ParseDisk(args[0], "")
+		if err != nil {
+			return err
+		}
+		ask.ForceLost = *force
+		d, err := client.RemoveDisk(ctx, ask)
+		if fault.KindOf(err) == fault.NotExist && strings.Trim(args[0], "0123456789abcdefABCDEF") == "" {
+			ask.Path = strings.ToLower(args[0])
+			d, err = client.RemoveDisk(ctx, ask)
+		}
+		if err == nil && !*noWait {
+			d, err = followDiskRemoval(ctx, client, d, c.ErrOrStderr())
+		}
+		if err != nil {
+			return notRunning(client, err)
+		}
+		return x.answer(c, d, func(w io.Writer) {
+			switch {
+			case d.State != admin.DiskRemoved:
+				fmt.Fprintln(w, diskNote(d, time.Now()))
+			case d.Problem != "":
+				fmt.Fprintf(w, "disk %s is given up; dfsctl status shows the repair of its copies\n", d.Path)
+			default:
+				fmt.Fprintf(w, "disk %s is removed, and can be unmounted\n", d.Path)
+			}
+		})
+	})
+	return c
+}
+
+// followDiskRemoval waits until a disk is removed, and prints the progress.
+func followDiskRemoval(ctx context.Context, client *admin.Client, d admin.Disk, w io.Writer) (admin.Disk, error) {
+	const op = "disk remove"
+	began, told, first := time.Now(), time.Now(), d.MovedBytes
+	for d.State == admin.DiskRemoving {
+		clock.Sleep(ctx, diskPoll)
+		doc, err := client.Disks(ctx, true)
+		if ctx.Err() != nil {
+			return d, cli.Hint(fault.New(op, fault.EndOf(ctx), "%s", movedText(d)),
+				"the removal goes on; dfsctl disk list shows it")
+		}
+		if err != nil {
+			return d, err
+		}
+		own := doc.Peers[0].Disks
+		i := slices.IndexFunc(own, func(now admin.Disk) bool { return now.ID == d.ID })
+		if i < 0 {
+			return admin.Disk{Schema: d.Schema, ID: d.ID, Path: d.Path, State: admin.DiskRemoved,
+				MovedBytes: d.MovedBytes + d.StoredBytes}, nil
+		}
+		own[i].Schema = d.Schema
+		if d = own[i]; time.Since(told) >= diskProgress {
+			told = time.Now()
+			var left *float64
+			if moved := d.MovedBytes - first; moved > 0 && d.Problem == "" {
+				left = new(time.Since(began).Seconds() * float64(d.StoredBytes) / float64(moved))
+			}
+			fmt.Fprintln(w, movedText(d)+timeLeft(left))
+		}
+	}
+	switch {
+	case d.Out():
+		return d, cli.Hint(fault.New(op, fault.Conflict, "disk %s is out of use: %s", d.Path, d.Problem), "%s", d.Advice())
+	case d.State == admin.DiskOK:
+		return d, fault.New(op, fault.Conflict, "disk %s was added again, which has ended its removal", d.Path)
+	}
+	return d, nil
+}

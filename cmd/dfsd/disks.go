@@ -1,0 +1,76 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"dfs/blockstore/disks"
+	"dfs/cluster"
+	"dfs/cluster/admin"
+	"dfs/cluster/datadir"
+	"dfs/cluster/fault"
+	"dfs/cmd/dfsd/inspect"
+	"dfs/cmd/internal/cli"
+)
+
+// diskSettings returns the further disks of a configuration.
+func diskSettings(cfg cli.Config) (all []disks.Setting) {
+	for _, d := range cfg.DiskList() {
+		all = append(all, disks.Setting{Path: d.Path, Limit: d.Bytes})
+	}
+	return all
+}
+
+// checkNewDisks refuses the settings of disks that the peer does not have yet, and cannot use.
+func checkNewDisks(cfg cli.Config) error {
+	o := datadir.DiskOptions(cfg.Data, cfg.Mount)
+	if _, err := disks.Listed(cfg.Data); err == nil && cli.Existing(cfg.Data) != cfg.Data {
+		o.Data = cli.Existing(cfg.Data) // the data directory will be on its file system
+	}
+	return disks.Check(o, diskSettings(cfg))
+}
+
+// tellOfDisks tells a user who creates a second peer on this machine that one peer can have several disks.
+func tellOfDisks(out io.Writer, cfg cli.Config) {
+	mounts, _ := cli.Mounts()
+	others := slices.DeleteFunc(cli.Daemons(mounts), func(data string) bool { return data == cfg.Data })
+	if len(others) == 1 && !cfg.NoStore { // somebody who runs several knows why
+		fmt.Fprintf(out, "note: a peer runs on this machine already. A further disk needs no second peer, only "+
+			"dfsd up --disk DIR, or now: dfsctl disk add DIR --data %s\n", others[0])
+	}
+}
+
+// checkDisks returns the doctor's findings about the further disks. It asks the peer if that runs.
+func checkDisks(ctx context.Context, cfg cli.Config, running bool) (found []finding) {
+	if err := checkNewDisks(cfg); err != nil {
+		found = append(found, bad("disk", fault.NextStep(err), "%v", fault.Plain(err)))
+	}
+	var all []admin.Disk
+	if running {
+		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+		defer cancel()
+		st, _ := admin.NewClient(cfg.Data).Status(ctx) // checkPeer reports the error
+		all = st.Self.Disks
+	} else {
+		listed, _ := disks.Listed(cfg.Data) // checkNewDisks has reported the error
+		for _, i := range listed {
+			all = append(all, inspect.DiskOf(i))
+		}
+	}
+	for _, d := range all {
+		switch {
+		case d.Out():
+			found = append(found, bad("disk", d.Advice(), "%s is out of use: %s", d.Path, d.Problem))
+		case d.Data:
+		case running:
+			found = append(found, good("disk", "%s of %s used at %s", cluster.Bytes(d.StoredBytes),
+				cluster.Bytes(d.CapacityBytes), d.Path))
+		default:
+			found = append(found, good("disk", "%s is there", d.Path))
+		}
+	}
+	return found
+}

@@ -1,0 +1,165 @@
+package inspect
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"dfs/blockstore/disks"
+	"dfs/cluster"
+	"dfs/cluster/admin"
+	"dfs/cluster/fault"
+	"dfs/cluster/level"
+	"dfs/net/wire"
+)
+
+const (
+	KindDisks   = wire.KindAdmin + 35 // asks a peer for its disks; needs level.Safety
+	disksWithin = 2 * time.Second     // time limit for a peer's answer
+	disksMax    = 1 << 20             // maximal size of an answer
+)
+
+var _ admin.DiskKeeper = (*Observer)(nil)
+
+// disksMessage is the question, which is empty, and the answer: a list of admin.Disk in JSON.
+type disksMessage struct{ Doc []byte }
+
+func (*disksMessage) Kind() wire.Kind          { return KindDisks }
+func (m *disksMessage) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (m *disksMessage) Decode(b []byte) error  { return wire.ReadKnownFields(b, m.fields) }
+func (m *disksMessage) fields(f *wire.Fields)  { wire.OwnBytes(f, &m.Doc, disksMax) }
+
+// ServeDisks answers KindDisks.
+func (o *Observer) ServeDisks(_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message, error) {
+	if err := body.Into(&disksMessage{}); err != nil {
+		return nil, err
+	}
+	doc, err := json.Marshal(o.disksHere())
+	return &disksMessage{doc}, err
+}
+
+// DiskOf returns a disk in the form of package admin.
+func DiskOf(i disks.Info) admin.Disk {
+	return admin.Disk{ID: i.ID, Path: i.Path, Data: i.First, State: string(i.State), Problem: i.Problem,
+		Shares: i.Shares, StoredBytes: i.Stored, CapacityBytes: i.Capacity, LimitBytes: i.Limit,
+		MovedBytes: i.Removed, Since: i.Since.UTC(), RepairAt: i.RepairAt.UTC()}
+}
+
+func (o *Observer) disksHere() (all []admin.Disk) {
+	for _, i := range o.Upkeep.Blocks.Disks() {
+		all = append(all, DiskOf(i))
+	}
+	return all
+}
+
+// diskTrouble names a disk that a member goes on without, or returns "".
+func (o *Observer) diskTrouble(p cluster.Peer) string {
+	switch {
+	case p.ID == o.ID.ID():
+		return o.Upkeep.DiskTrouble()
+	case p.Seen == cluster.Dead:
+		return ""
+	}
+	return admin.Plain(o.Roster.AllHints()[p.ID].DiskTrouble)
+}
+
+// Disks implements admin.DiskKeeper.
+func (o *Observer) Disks(ctx context.Context, here bool) (admin.Disks, error) {
+	peers := slices.DeleteFunc(o.Roster.View().Peers, func(p cluster.Peer) bool { return here || p.ID == o.ID.ID() })
+	all := make([]admin.PeerDisks, len(peers))
+	var asking sync.WaitGroup
+	for i, p := range peers {
+		asking.Go(func() { all[i] = o.disksThere(ctx, p) })
+	}
+	asking.Wait()
+	self, _ := o.Roster.Member(o.ID.ID())
+	all = append(all, admin.PeerDisks{Peer: o.ID.ID().String(), Name: cmp.Or(self.Name, o.Name), Disks: o.disksHere()})
+	slices.SortFunc(all, func(a, b admin.PeerDisks) int {
+		return cmp.Or(strings.Compare(a.Name, b.Name), strings.Compare(a.Peer, b.Peer))
+	})
+	return admin.Disks{Peers: all}, nil
+}
+
+func (o *Observer) disksThere(ctx context.Context, p cluster.Peer) admin.PeerDisks {
+	doc := admin.PeerDisks{Peer: p.ID.String(), Name: p.Name, Disks: []admin.Disk{}}
+	if o.Store.Machine.Level() < level.Safety {
+		doc.Unknown = "not all peers are updated"
+		return doc
+	}
+	ctx, cancel := context.WithTimeout(ctx, o.Net.Stretch(disksWithin))
+	defer cancel()
+	var said disksMessage
+	var list []admin.Disk
+	if p.Seen == cluster.Dead || o.Net.Call(ctx, p.ID, &disksMessage{}, &said) != nil ||
+		json.Unmarshal(said.Doc, &list) != nil {
+		doc.Unknown = "it does not answer"
+		return doc
+	}
+	for _, d := range list {
+		for _, text := range []*string{&d.ID, &d.Path, &d.State, &d.Problem, &d.Shares} {
+			*text = admin.Plain(*text)
+		}
+		doc.Disks = append(doc.Disks, d)
+	}
+	return doc
+}
+
+// AddDisk implements admin.DiskKeeper.
+func (o *Observer) AddDisk(_ context.Context, ask admin.DiskAsk) (admin.Disk, error) {
+	if o.Store.Machine.Level() < level.Safety {
+		return admin.Disk{}, fault.Advise(fault.New("disk add", fault.Refused, "all peers must be updated first: %s",
+			cmp.Or(o.Levels.HeldBack(), "the leader has not noticed that yet")), "install the newest dfs on every peer")
+	}
+	if self, _ := o.Roster.Member(o.ID.ID()); self.NoStore {
+		return admin.Disk{}, fault.Advise(fault.New("disk add", fault.Refused, "this peer stores nothing"),
+			"start it with --no-store=false")
+	}
+	id, err := o.Upkeep.Blocks.Add(disks.Setting{Path: ask.Path, Limit: ask.Bytes})
+	if err != nil {
+		return admin.Disk{}, err
+	}
+	i, err := o.Upkeep.Blocks.Find(id)
+	return DiskOf(i), err
+}
+
+// RemoveDisk implements admin.DiskKeeper.
+func (o *Observer) RemoveDisk(ctx context.Context, ask admin.DiskAsk) (admin.Disk, error) {
+	i, err := o.Upkeep.Blocks.Find(ask.Path)
+	if err == nil {
+		err = o.Upkeep.RemoveDisk(ctx, i, ask.ForceLost)
+	}
+	if err != nil {
+		return admin.Disk{}, err
+	}
+	if now, err := o.Upkeep.Blocks.Find(i.ID); err == nil {
+		return DiskOf(now), nil
+	}
+	return admin.Disk{ID: i.ID, Path: i.Path, State: admin.DiskRemoved, Problem: i.Problem}, nil
+}
+
+// diskMetrics returns the metrics of this peer's disks.
+func (o *Observer) diskMetrics() (all []admin.Metric) {
+	seen := map[string]bool{}
+	for _, d := range o.disksHere() {
+		if seen[d.Path] { // a series must be unique
+			continue
+		}
+		seen[d.Path] = true
+		label, up := []admin.Label{{Name: "disk", Value: d.Path}}, 1.0
+		if d.Out() {
+			up = 0
+		}
+		all = append(all,
+			admin.Metric{Name: "dfs_disk_up", Help: "1 if this peer uses the disk, 0 if it is missing or has failed.",
+				Labels: label, Value: up},
+			admin.Metric{Name: "dfs_disk_stored_bytes", Help: "Bytes of live blocks on the disk.", Labels: label,
+				Value: float64(d.StoredBytes)},
+			admin.Metric{Name: "dfs_disk_capacity_bytes", Help: "Bytes that the disk offers.", Labels: label,
+				Value: float64(d.CapacityBytes)})
+	}
+	return all
+}

@@ -1,0 +1,68 @@
+package salvage
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"dfs/blockstore/dirlock"
+	"dfs/blockstore/disks"
+	"dfs/cluster/fault"
+)
+
+// isDisk reports whether path is the directory of a further disk, and no data directory.
+func isDisk(path string) bool {
+	has := func(name string) bool {
+		_, err := os.Stat(filepath.Join(path, name))
+		return err == nil
+	}
+	return has(disks.Folder) && !slices.ContainsFunc(parts, has)
+}
+
+// addDisk takes the directory of a further disk that the user has named.
+func (r *run) addDisk(path string) error {
+	l, err := dirlock.Share(filepath.Join(path, disks.Folder, "LOCK"))
+	if errors.Is(err, fault.Busy) {
+		return fault.Advise(fault.New(op, fault.Busy, "a peer still uses the disk %s", path), "dfsd stop")
+	}
+	r.disks = append(r.disks, path)
+	return l.Release()
+}
+
+// stores returns the directories with segments: those of the data directories, of the disks in their lists, and of the
+// disks that the user has named. It notes the listed disks that it does not find.
+func (r *run) stores() (dirs []string) {
+	var seen []fs.FileInfo
+	found := map[string]bool{}
+	add := func(path string) {
+		dir := filepath.Join(path, disks.Folder)
+		info, err := os.Stat(dir)
+		if err == nil && !slices.ContainsFunc(seen, func(o fs.FileInfo) bool { return os.SameFile(o, info) }) {
+			seen, dirs = append(seen, info), append(dirs, dir)
+			found[disks.IDAt(path)] = true
+		}
+	}
+	var listed []disks.Info
+	for _, s := range r.peers {
+		dirs = append(dirs, s.at("blocks"))
+		own, err := disks.Listed(s.path)
+		if err != nil {
+			r.report.note("the list of disks in %s cannot be read; name each disk as an argument", s.path)
+		}
+		listed = append(listed, own...)
+	}
+	for _, path := range r.disks {
+		add(path)
+	}
+	for _, d := range listed {
+		add(d.Path)
+	}
+	for _, d := range listed {
+		if !found[d.ID] {
+			r.report.note("the disk that was at %s is not there; if it is elsewhere, name it as an argument", d.Path)
+		}
+	}
+	return dirs
+}
