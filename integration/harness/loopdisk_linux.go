@@ -101,6 +101,12 @@ func (d *LoopDisk) Freeze(t testing.TB) (thaw func()) {
 func (d *LoopDisk) Replug(t testing.TB) {
 	t.Helper()
 	d.Unplug(t)
+	d.Plug(t)
+}
+
+// Plug mounts the disk again after Unplug.
+func (d *LoopDisk) Plug(t testing.TB) {
+	t.Helper()
 	d.letGo(t)
 	run(t, "mount", "-o", "loop", d.image, d.Dir)
 }

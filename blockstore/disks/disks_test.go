@@ -1,0 +1,444 @@
+package disks
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/blockstore/segment"
+	"dfs/blockstore/storetest"
+	"dfs/cluster/fault"
+)
+
+const limit = 256 << 20
+
+// rig is a peer's store with two further disks, b and c. Nothing runs in the background: tests call look and doChores.
+type rig struct {
+	*Store
+	t       *testing.T
+	o       Options
+	b, c    string
+	unsound atomic.Bool
+	bad     atomic.Int64 // calls of OnBad
+	later   atomic.Int64 // added to the time
+	all     []blockstore.Extent
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func newRig(t *testing.T) *rig {
+	r := &rig{t: t, b: t.TempDir(), c: t.TempDir()}
+	r.o = Options{Data: t.TempDir(), Grace: time.Hour, Sound: func() bool { return !r.unsound.Load() },
+		First: segment.Options{Owner: "me", Capacity: limit, OnBad: func(blockstore.ID) { r.bad.Add(1) }},
+		Free:  func(string) (int64, error) { return 1 << 40, nil },
+		Now:   func() time.Time { return time.Now().Add(time.Duration(r.later.Load())) }}
+	r.reopen()
+	t.Cleanup(func() { must(t, r.Close()) })
+	must(t, r.Apply([]Setting{{r.b, limit}, {r.c, limit}}))
+	return r
+}
+
+func (r *rig) reopen() {
+	r.t.Helper()
+	if r.Store != nil {
+		must(r.t, r.Close())
+	}
+	var err error
+	r.Store, err = Open(r.o)
+	must(r.t, err)
+}
+
+// fill puts 60 more extents, plain and sealed, and syncs them.
+func (r *rig) fill() {
+	r.t.Helper()
+	for range 60 {
+		n := uint64(len(r.all) + 1)
+		b := storetest.Extent(n, 20)
+		if n%2 == 0 {
+			b = storetest.Sealed(n, 20)
+		}
+		must(r.t, r.Put(r.t.Context(), b))
+		r.all = append(r.all, b)
+	}
+	must(r.t, r.Sync(r.t.Context()))
+}
+
+func whole(b blockstore.Extent) blockstore.Span {
+	return blockstore.Span{Extent: b.ID, Count: uint32(len(b.Sums))}
+}
+
+// lacking returns the extents that cannot be read.
+func (r *rig) lacking() (list []blockstore.Extent) {
+	r.t.Helper()
+	for _, b := range r.all {
+		p := make([]byte, len(b.Data))
+		switch err := r.Get(r.t.Context(), whole(b), p); {
+		case errors.Is(err, fault.NotExist):
+			list = append(list, b)
+		case err != nil || !bytes.Equal(p, b.Data):
+			r.t.Errorf("extent %v has other bytes: %v", b.ID, err)
+		}
+	}
+	return list
+}
+
+func (r *rig) lacks(n int) {
+	r.t.Helper()
+	if got := len(r.lacking()); got != n {
+		r.t.Fatalf("%d extents are missing, want %d: %+v", got, n, r.Disks())
+	}
+}
+
+func (r *rig) info(path string) Info {
+	r.t.Helper()
+	i, err := r.Find(path)
+	must(r.t, err)
+	return i
+}
+
+// count returns the number of whole extents on a disk.
+func (r *rig) count(path string) int { return int(r.info(path).Stored / (20 * blockstore.Size)) }
+
+func (r *rig) lookAtAll() {
+	for range 2 {
+		for _, m := range r.Store.all() {
+			r.look(m)
+		}
+	}
+}
+
+// unmount leaves an empty directory at path. It returns where the store is now.
+func (r *rig) unmount(path string) string {
+	away := r.t.TempDir()
+	r.move(path, away)
+	return away
+}
+
+func (r *rig) move(from, to string) {
+	must(r.t, os.Rename(filepath.Join(from, Folder), filepath.Join(to, Folder)))
+}
+
+func TestContract(t *testing.T) {
+	storetest.Run(t, func(t *testing.T) blockstore.Store { return newRig(t).Store })
+}
+
+func TestMissingDiskCostsOnlyItsShare(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.fill()
+	share := r.count(r.b)
+	if share < 10 || share > 30 {
+		t.Fatalf("%d of 60 extents are on one of three equal disks", share)
+	}
+	_, before, _ := r.Measure()
+	away := r.unmount(r.b)
+	r.lookAtAll()
+	r.lacks(share)
+	if _, now, _ := r.Measure(); now != before-limit || r.Losses() != 1 || r.info(r.b).State != Missing || !r.Awaits() {
+		t.Errorf("capacity %d of %d, %d losses, %+v", now, before, r.Losses(), r.info(r.b))
+	}
+	r.fill()
+	r.reopen()
+	r.fill()
+	if _, err := r.Add(Setting{r.b, limit}); !errors.Is(err, fault.Conflict) {
+		t.Errorf("adding the empty mount point: %v", err)
+	}
+	if left, _ := os.ReadDir(r.b); len(left) > 0 {
+		t.Errorf("the empty mount point has got %v", left)
+	}
+	if r.later.Store(int64(time.Hour)); r.Awaits() {
+		t.Error("the disk is awaited after its grace time")
+	}
+	if left, err := r.Purge(t.Context()); err != nil || left == 0 {
+		t.Errorf("nothing is left to purge while a disk is away: %v", err)
+	}
+	r.move(away, r.b)
+	r.lookAtAll()
+	r.lacks(0)
+}
+
+func TestReturnedDiskCatchesUp(t *testing.T) {
+	t.Parallel()
+	r, ctx := newRig(t), t.Context()
+	r.fill()
+	away := r.unmount(r.b)
+	r.lookAtAll()
+	gone := r.lacking()
+	freed, again, elsewhere, twice := gone[0], gone[1], gone[2], gone[3]
+	must(t, r.Delete(ctx, whole(freed), whole(again), whole(elsewhere)))
+	must(t, r.Put(ctx, elsewhere, twice))
+	r.unsound.Store(true)
+	r.move(away, r.b)
+	r.lookAtAll()
+	r.doChores(ctx)
+	r.lacks(0) // it may be the last copy
+	must(t, r.Put(ctx, again))
+	if r.count(r.b) != len(gone) {
+		t.Fatalf("the disk has %d of its %d extents", r.count(r.b), len(gone))
+	}
+	r.reopen()
+	r.unsound.Store(false)
+	if !r.doChores(ctx) {
+		t.Error("work is left")
+	}
+	if left := r.lacking(); len(left) != 1 || left[0].ID != freed.ID {
+		t.Errorf("%d extents are missing, want the freed one", len(left))
+	}
+	if live := r.Usage().Live; live != 59*20*blockstore.Size {
+		t.Errorf("%d bytes are stored: some extent is there twice", live)
+	}
+}
+
+func TestSwappedClonedAndForeignDisks(t *testing.T) {
+	t.Parallel()
+	r, other := newRig(t), t.TempDir()
+	r.fill()
+	b := r.info(r.b)
+	away := r.unmount(r.b)
+	r.move(r.c, r.b)
+	r.move(away, r.c)
+	r.lookAtAll()
+	r.lacks(0)
+	if now := r.info(b.ID); now.Path != r.c {
+		t.Fatalf("after the swap: %+v", now)
+	}
+
+	clone := t.TempDir()
+	must(t, os.CopyFS(clone, os.DirFS(r.b)))
+	if _, err := r.Add(Setting{clone, limit}); !errors.Is(err, fault.Conflict) {
+		t.Errorf("adding a clone: %v", err)
+	}
+	// The clone and the original each get extents that the other lacks. The original's stream is the longer one.
+	before := r.count(r.b)
+	r.fill()
+	r.fill()
+	onlyOriginal := r.count(r.b) - before
+	original := r.unmount(r.b)
+	r.move(clone, r.b)
+	r.lookAtAll()
+	r.lacks(onlyOriginal)
+	r.fill()
+	onlyClone := r.count(r.b) - before
+	r.unmount(r.b)
+	r.move(original, r.b)
+	r.lookAtAll()
+	r.lacks(onlyClone)
+
+	foreign, err := segment.Open(filepath.Join(other, Folder), segment.Options{Owner: "you"})
+	must(t, err)
+	must(t, foreign.Close())
+	if _, err := r.Add(Setting{other, limit}); !errors.Is(err, fault.Conflict) {
+		t.Errorf("adding another peer's disk: %v", err)
+	}
+	r.unmount(r.b)
+	r.move(other, r.b)
+	r.lookAtAll()
+	if i := r.info(r.b); i.State != Missing || !strings.Contains(i.Problem, "another peer") {
+		t.Errorf("%+v", i)
+	}
+}
+
+func TestRefusedDirectories(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	file := filepath.Join(r.b, "file")
+	must(t, os.WriteFile(file, nil, 0o600))
+	for at, want := range map[Setting]fault.Kind{
+		{t.TempDir(), 0}:                 fault.Refused, // the same file system
+		{t.TempDir(), 1 << 50}:           fault.Refused,
+		{filepath.Join(r.b, "x"), limit}: fault.NotExist,
+		{file, limit}:                    fault.Invalid,
+		{"relative", limit}:              fault.Invalid,
+		{r.b + "\x1b[2J", limit}:         fault.Invalid,
+	} {
+		_, err := r.Add(at)
+		if checked := Check(r.o, []Setting{at}); !errors.Is(err, want) || !errors.Is(checked, want) {
+			t.Errorf("%+v: %v and %v, want %v", at, err, checked, want)
+		}
+	}
+	if err := r.Remove(r.Disks()[0].ID, true); !errors.Is(err, fault.Refused) {
+		t.Errorf("removing the data directory: %v", err)
+	}
+}
+
+func TestDisksOnOneFileSystemShareItsSpace(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.o.Free = func(string) (int64, error) { return limit, nil }
+	r.o.First.Free = func() (int64, error) { return limit, nil }
+	r.reopen()
+	if _, capacity, reserve := r.Measure(); capacity-reserve > limit || capacity-reserve < limit/2 {
+		t.Errorf("capacity %d, reserve %d, and %d are free", capacity, reserve, limit)
+	}
+}
+
+// A failed disk returns its synced extents. A writer must notice that the others are gone.
+func TestFailedDisk(t *testing.T) {
+	t.Parallel()
+	r, ctx := newRig(t), t.Context()
+	r.fill()
+	synced := r.count(r.b)
+	for n := uint64(100); r.count(r.b) == synced; n++ {
+		r.all = append(r.all, storetest.Extent(n, 20))
+		must(t, r.Put(ctx, r.all[len(r.all)-1]))
+	}
+	r.lose(r.openOf(r.at(r.b)), Failed, syscall.EIO.Error())
+	must(t, r.Sync(ctx))
+	r.lookAtAll()
+	r.lacks(1)
+	if r.Losses() != 1 || r.Awaits() || r.Failed() != nil || r.Usage().Live > int64(len(r.all)-synced)*20*blockstore.Size {
+		t.Errorf("%d losses, %v: %+v", r.Losses(), r.Failed(), r.Disks())
+	}
+	for _, b := range r.all {
+		must(t, r.Rescue(ctx, b.ID))
+	}
+	must(t, r.Remove(r.info(r.b).ID, false))
+	r.lacks(1)
+	if used, err := segment.Used(filepath.Join(r.b, Folder)); err != nil || !used {
+		t.Errorf("the files of a disk that was given up are gone: %v", err)
+	}
+	_, err := r.Add(Setting{r.b, limit})
+	must(t, err)
+	r.lacks(0)
+}
+
+func TestHungDiskIsLost(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	d := r.openOf(r.at(r.b))
+	release := make(chan struct{})
+	defer close(release)
+	wait := r.unlessLost(d, func() error { <-release; return nil })
+	d.looking.Add(1)
+	var hangs map[*opened]hang
+	for range hangLooks + 1 {
+		if !r.Whole() {
+			t.Fatal("it was lost too early")
+		}
+		hangs = r.loseHung(hangs)
+	}
+	if i := r.info(r.b); i.State != Missing || r.info(r.c).State != OK {
+		t.Fatalf("%+v", r.Disks())
+	}
+	must(t, wait())
+}
+
+func TestRemoval(t *testing.T) {
+	t.Parallel()
+	r, ctx := newRig(t), t.Context()
+	r.fill()
+	var partly []blockstore.Span
+	for n := range uint64(12) {
+		b := storetest.Sealed(1000+n, 20)
+		must(t, r.Put(ctx, b))
+		partly = append(partly, blockstore.Span{Extent: b.ID, First: 3, Count: 14})
+	}
+	must(t, r.Delete(ctx, partly...))
+	live := r.Usage().Live
+	must(t, r.Remove(r.info(r.b).ID, false))
+	d := r.openOf(r.at(r.b))
+	list, err := page(ctx, d.Store, blockstore.ID{})
+	must(t, err)
+	_, err = r.copy(ctx, d, list[0].id, false) // the process ends before the old copy is deleted
+	must(t, err)
+	r.reopen()
+	if !r.doChores(ctx) || r.Usage().Live != live {
+		t.Fatalf("%d of %d bytes: %+v", r.Usage().Live, live, r.Disks())
+	}
+	r.reopen()
+	must(t, r.Apply([]Setting{{r.b, limit}, {r.c, limit}}))
+	r.lacks(0)
+	if left, _ := os.ReadDir(r.b); len(left) > 0 || len(r.Disks()) != 2 {
+		t.Errorf("%v is left: %+v", left, r.Disks())
+	}
+	if note, blocks, err := r.NoteOf(ctx, list[0].id); err != nil || blocks != 20 || note.Session != 3 {
+		t.Errorf("the note of a moved extent: %+v, %d blocks, %v", note, blocks, err)
+	}
+	r.o.First.Capacity = r.info(r.o.Data).Stored + 1<<17
+	r.reopen()
+	if err := r.Remove(r.info(r.c).ID, false); !errors.Is(err, fault.NoSpace) || r.info(r.c).State != OK {
+		t.Errorf("without room: %v", err)
+	}
+}
+
+func TestRemovalWaitsForRottenExtent(t *testing.T) {
+	t.Parallel()
+	r, ctx := newRig(t), t.Context()
+	r.fill()
+	files, _ := filepath.Glob(filepath.Join(r.b, Folder, "*.seg"))
+	f, err := os.OpenFile(files[0], os.O_WRONLY, 0)
+	must(t, err)
+	_, err = f.WriteAt([]byte("rot"), 2000)
+	must(t, errors.Join(err, f.Close()))
+	id := r.info(r.b).ID
+	must(t, r.Remove(id, false))
+	if r.doChores(ctx) || r.count(r.b) != 1 || r.bad.Load() == 0 || r.info(r.b).Problem == "" {
+		t.Fatalf("%+v", r.Disks())
+	}
+	must(t, r.Remove(id, true))
+	if !r.doChores(ctx) || r.Usage().Live < (60*20-blockstore.RunBlocks)*blockstore.Size {
+		t.Errorf("%+v", r.Disks())
+	}
+}
+
+// While data moves, no read misses an extent, and no delete is undone.
+func TestRemovalUnderLoad(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.fill()
+	var doomed []blockstore.Span
+	for n := range uint64(200) {
+		b := storetest.Extent(1000+n, 4)
+		must(t, r.Put(t.Context(), b))
+		doomed = append(doomed, whole(b))
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	var running, deleting sync.WaitGroup
+	running.Go(func() { _ = r.Run(ctx) })
+	defer running.Wait()
+	defer cancel()
+	must(t, r.Remove(r.info(r.b).ID, false))
+	must(t, r.Remove(r.info(r.c).ID, false))
+	deleting.Go(func() {
+		for _, s := range doomed {
+			if err := r.Delete(ctx, s); err != nil {
+				t.Error(err)
+			}
+		}
+	})
+	for len(r.Disks()) > 1 {
+		r.lacks(0)
+		time.Sleep(time.Millisecond) // leaves the processor to the mover
+	}
+	deleting.Wait()
+	if live := r.Usage().Live; live != 60*20*blockstore.Size {
+		t.Errorf("%d bytes are stored", live)
+	}
+}
+
+func TestDamagedDeletesAreSkipped(t *testing.T) {
+	var b []byte
+	for i := range uint32(3) {
+		b = appendSpan(b, blockstore.Span{Extent: blockstore.ID{1}, First: i, Count: 1})
+	}
+	for cut := 1; cut < spanBytes; cut++ {
+		got, intact := decodeSpans(append(bytes.Clone(b[:spanBytes+cut]), b[2*spanBytes:]...))
+		if intact || len(got) != 2 || got[1].First != 2 {
+			t.Errorf("cut at %d: %v, %t", cut, got, intact)
+		}
+	}
+}
