@@ -43,7 +43,7 @@ func ResultOf(err error) string {
 	if err == nil {
 		return Done
 	}
-	text, e := fault.Plain(err).Error(), (*fault.Error)(nil)
+	text, e := fault.Text(err), (*fault.Error)(nil)
 	if errors.As(err, &e) {
 		text = strings.TrimPrefix(text, e.Op+": ") // the act says what was asked for
 	}

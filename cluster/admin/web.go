@@ -2,12 +2,14 @@ package admin
 
 import (
 	"crypto/subtle"
-	"dfs/cluster"
 	_ "embed"
 	"encoding/json"
 	"html/template"
 	"net/http"
 	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/fault"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
@@ -37,7 +39,7 @@ func (s *Server) webHandler() http.Handler {
 func (s *Server) page(w http.ResponseWriter, r *http.Request) {
 	st, err := s.status(r.Context())
 	if err != nil {
-		http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		http.Error(w, fault.Text(err), http.StatusServiceUnavailable)
 		return
 	}
 	h := w.Header()

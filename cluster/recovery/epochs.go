@@ -67,7 +67,7 @@ func (e *Epochs) Finish() error {
 	p := Peer{Data: e.Data.Path, Lock: e.Data.Lock, Parts: e.Parts, Log: e.Log, State: open,
 		Begun: e.Data.Recovered,
 		Dropped: func(why error) {
-			e.Events.Add("recovery dropped", why.Error()+"; if it is still needed, ask again: "+adviceRecover)
+			e.Events.Add("recovery dropped", fault.Text(why)+"; if it is still needed, ask again: "+adviceRecover)
 		}}
 	if _, err := p.Finish(); err != nil {
 		return err

@@ -226,7 +226,7 @@ func TestQuotaCommands(t *testing.T) {
 	s.want(0, "ACCOUNT", "quota", "set", account, "keys=1,bytes=1K,tasks=1/1h")
 	s.want(0, "", "kv", "set", "a", "1")
 	s.want(cli.Refused,
-		"dfsctl: quota "+account+" keys: at most 1, and this would make 2: over quota\n"+
+		"dfsctl: quota "+account+" keys: at most 1, and this would make 2\n"+
 			"next: dfsctl quota set "+account+" keys=NUMBER\n", "kv", "set", "b", "1")
 	program := script(t, "x = 1\n")
 	s.want(0, "", "run", program)

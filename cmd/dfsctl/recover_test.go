@@ -12,7 +12,7 @@ import (
 func TestClusterRecover(t *testing.T) {
 	b := serve(t)
 	code, out, errs := b.ctl(t, "cluster", "recover", "--yes", "--data", b.data)
-	if code != 4 || !strings.Contains(errs, "the cluster has a leader: refused\nnext: dfsctl status\n") ||
+	if code != 4 || !strings.Contains(errs, "the cluster has a leader\nnext: dfsctl status\n") ||
 		strings.Contains(out, "--yes") {
 		t.Errorf("%d %q %q", code, out, errs)
 	}

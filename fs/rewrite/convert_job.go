@@ -144,7 +144,7 @@ func (j *Jobs) convertNow(ctx context.Context, r *request) {
 		r.Left, r.Note = done.Left+done.Lacking, ""
 		switch {
 		case err != nil:
-			r.Note = err.Error()
+			r.Note = fault.Text(err)
 		case done.Lacking > 0:
 			r.Note = "more copies are still being made"
 		case more && hopeless:

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"dfs/cluster"
+	"dfs/cluster/fault"
 	"dfs/cluster/job"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
@@ -78,7 +79,7 @@ func (j *Jobs) encrypt(ctx context.Context) (job.Result, error) {
 		report()
 	}})
 	if run.Note, err = "", errors.Join(err, done.Err); err != nil {
-		run.Note = err.Error()
+		run.Note = fault.Text(err)
 	}
 	return job.Retry, cmp.Or(err, note())
 }

@@ -11,7 +11,7 @@ import (
 func refusal(m map[string]any, err error) map[string]any {
 	f := fields{m: m}
 	a := map[string]any{
-		"type": "ERROR", "error": fault.Plain(err).Error(), "kind": fault.KindOf(err).String(),
+		"type": "ERROR", "error": fault.Text(err), "kind": fault.KindOf(err).String(),
 		"next": cmp.Or(asMessage(fault.NextStep(err)), nextStep(f.kind(), fault.KindOf(err))),
 	}
 	if kind, there := m["type"]; there {

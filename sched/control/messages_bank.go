@@ -55,7 +55,7 @@ func (b bankMessages) request(ctx context.Context, f *fields) (map[string]any, e
 		"outcome": doc.Outcome,
 	}
 	if fault.KindOf(err) == fault.Refused {
-		answer["outcome"], answer["reason"] = "denied", fault.Plain(err).Error()
+		answer["outcome"], answer["reason"] = "denied", fault.Text(err)
 		err = nil
 	}
 	return answer, err

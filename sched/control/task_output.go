@@ -186,7 +186,7 @@ func (o *outputs) fetch(ctx context.Context, t plane.Task, a OutputAsk) (doc Out
 		}
 	case ctx.Err() != nil:
 	case t.State.Ended():
-		doc.Missing = err.Error()
+		doc.Missing = fault.Text(err)
 		ended()
 	case errors.Is(err, fault.NotExist): // usually the peer has taken the task, but not started its program yet
 		retryIn = retrySoon

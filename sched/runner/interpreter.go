@@ -27,7 +27,7 @@ func (r *Runner) inWorker(p *Process, runtime string) workerOutcome {
 	j := &p.job
 	w, err := r.pool.take(key{j.User, j.As.String(), j.Limits.Memory, fmt.Sprint(j.Binds)})
 	if err != nil {
-		return workerOutcome{Outcome: Outcome{Cause: Refused, ExitCode: 1, Err: err.Error(), Runtime: runtime}}
+		return workerOutcome{Outcome: Outcome{Cause: Refused, ExitCode: 1, Err: fault.Text(err), Runtime: runtime}}
 	}
 	w.begin(p)
 	order := j.runMessage()

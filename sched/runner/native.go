@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"dfs/cluster/fault"
 	"dfs/sched/runner/jail"
 	"dfs/sched/runner/protocol"
 )
@@ -71,12 +72,12 @@ func (r *Runner) native(p *Process) Outcome {
 	defer s.close()
 	pipes, conn, err := s.open(spec.Talk)
 	if err != nil {
-		return refused(err.Error())
+		return refused(fault.Text(err))
 	}
 	box, err := jail.Start(r.o.Binary, spec, pipes)
 	s.started()
 	if err != nil {
-		return refused(err.Error())
+		return refused(fault.Text(err))
 	}
 	p.attach(sandbox{box})
 	var done *protocol.Done

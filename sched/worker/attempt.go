@@ -172,7 +172,7 @@ func (w *Worker) run(ctx context.Context, a *attempt) *plane.Finish {
 		op.Error = w.o.Daemon.Self() + ": " + op.Error
 	}
 	if err := j.Output.Lost(); err != nil && op.Error == "" {
-		op.Error = "some of its output was not stored: " + err.Error()
+		op.Error = "some of its output was not stored: " + fault.Text(err)
 	}
 	op.Ran = int64(w.clock() - began)
 	if !a.Terminal {
@@ -212,7 +212,7 @@ const refusedCause = "refused" // the value of Ending.Cause for an attempt whose
 // refused fills op with the result of an attempt whose program could not start.
 func refused(op *plane.Finish, err error) *plane.Finish {
 	op.NoRetry = true
-	op.Ending = plane.Ending{Cause: refusedCause, ExitCode: 126, Error: truncate(err.Error(), plane.ErrorMax)}
+	op.Ending = plane.Ending{Cause: refusedCause, ExitCode: 126, Error: truncate(fault.Text(err), plane.ErrorMax)}
 	return op
 }
 

@@ -341,7 +341,7 @@ func (r *run) finish(ctx context.Context, err error) error {
 	case err != nil && (!r.recorded.Load() || causeOf(err) == ""):
 		return err
 	case err != nil:
-		report.Cause, report.Detail = causeOf(err), err.Error()
+		report.Cause, report.Detail = causeOf(err), fault.Text(err)
 	}
 	switch unheard := r.report(ctx, report); {
 	case unheard == nil:
@@ -349,7 +349,7 @@ func (r *run) finish(ctx context.Context, err error) error {
 	case err == nil:
 		return fault.Wrap("the backup is complete, but the cluster has not recorded it", unheard)
 	default:
-		r.Note("the cluster has not recorded this failure: " + unheard.Error())
+		r.Note("the cluster has not recorded this failure: " + fault.Text(unheard))
 		return err
 	}
 }

@@ -36,7 +36,8 @@ func (r *run) checkDir() error {
 	case errors.Is(err, fs.ErrNotExist):
 		return cli.Hint(fault.New("backup", fault.NotExist, "%s", cli.Printable(r.Dir)), "check the name")
 	case errors.Is(err, syscall.ENOTDIR):
-		return cli.Hint(fault.New("backup", fault.NotDir, "%s", cli.Printable(r.Dir)), "give a directory")
+		return cli.Hint(fault.New("backup", fault.NotDir, "%s is not a directory", cli.Printable(r.Dir)),
+			"give a directory")
 	case err != nil:
 		return fault.Because("backup", fault.Other, err)
 	}
@@ -61,7 +62,7 @@ func (r *run) takeSnapshot(ctx context.Context) (s snapshot, err error) {
 	}
 	// Another directory may have had this path at the last run.
 	if err := deleteSnapshots(ctx, r.Client, name, taken.ID); err != nil {
-		r.Note("an older snapshot of this backup is left: " + err.Error())
+		r.Note("an older snapshot of this backup is left: " + fault.Text(err))
 	}
 	shelf := path.Join(r.Dir, meta.SnapshotsName)
 	dir, ino, err := cli.OpenInDrive(r.status.Self.Mount, path.Join(shelf, name), false)

@@ -99,7 +99,7 @@ func PrintError(w io.Writer, program string, err error) {
 		return
 	}
 	fmt.Fprintf(w, "%s: %s\n", program,
-		strings.TrimPrefix(err.Error(), program+": ")) // errors of the program itself begin with this word
+		strings.TrimPrefix(fault.Text(err), program+": ")) // errors of the program itself begin with this word
 	next := fault.NextStep(err)
 	if next == "" {
 		next = nextStep(program, err)

@@ -7,6 +7,7 @@ import (
 	llsyscall "github.com/landlock-lsm/go-landlock/landlock/syscall"
 	"golang.org/x/sys/unix"
 
+	"dfs/cluster/fault"
 	"dfs/sched/runner/prereq"
 )
 
@@ -34,7 +35,7 @@ func (here) Landlock() prereq.Landlock {
 func SandboxMissing(binary string, weaker bool) prereq.Lack {
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
 	if err != nil {
-		return prereq.Lack{Problem: err.Error()}
+		return prereq.Lack{Problem: fault.Text(err)}
 	}
 	defer null.Close()
 	s := Spec{Argv: []string{"true"},
@@ -45,7 +46,7 @@ func SandboxMissing(binary string, weaker bool) prereq.Lack {
 	}
 	refused := ""
 	if b, err := Start(binary, s, Pipes{Stdin: null, Stdout: null, Stderr: null}); err != nil {
-		refused = err.Error()
+		refused = fault.Text(err)
 	} else {
 		refused = b.Wait().Refused
 	}

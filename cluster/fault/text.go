@@ -1,0 +1,59 @@
+package fault
+
+import (
+	"errors"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// Text returns the message of err for people. Error ends with the word for the kind, which a bare subject needs ("kv
+// get: a: does not exist") and a sentence does not ("no daemon runs on /d: does not exist"). Text keeps the word only
+// where it says something.
+//
+// Error itself cannot do that: results in the replicated state contain its text. And Text must judge by the words,
+// because errors from that state and from older peers bring nothing else. In doubt it keeps the kind.
+func Text(err error) string {
+	text := err.Error()
+	for at := err; at != nil; at = errors.Unwrap(at) {
+		if e, ok := at.(*Error); ok && e.Err != nil && slices.Contains(vague, e.Kind) {
+			cause := ": " + e.Err.Error()
+			text = strings.Replace(text, ": "+e.Kind.String()+cause, cause, 1)
+		}
+	}
+	for k := Other; k < kinds; k++ {
+		if rest, ok := strings.CutSuffix(text, ": "+k.String()); ok && needless(k, rest) {
+			return Text(errors.New(rest)) // a cause that was formatted into the detail ends with its own kind
+		}
+	}
+	return text
+}
+
+// vague has the kinds whose word adds nothing to any explanation.
+var vague = []Kind{Other, Invalid, Refused, Unsupported, Conflict, Busy, Stale, Canceled, NotEmpty}
+
+// outcomes has the kinds whose word tells what became of the operation, which the detail leaves out.
+var outcomes = []Kind{Timeout, NoSpace, ReadOnly, Corrupt, Damaged}
+
+var (
+	quotation = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
+	// statement finds the words that make a clause a statement or a question, and not the name of a thing.
+	statement = regexp.MustCompile(`(?:^| )(?:is|are|was|were|has|have|does|no|not|none|never|cannot|may|must|would|` +
+		`only|already|at most|belongs|needs|leads|exceed|which|wrong)(?:[ ,]|$)`)
+)
+
+// needless reports whether the word for k adds nothing to the text before it.
+func needless(k Kind, before string) bool {
+	if strings.HasSuffix(before, ": "+k.String()) { // an error of the system has the same words
+		return true
+	}
+	clauses := strings.Split(quotation.ReplaceAllString(before, `""`), ": ")
+	last := clauses[len(clauses)-1]
+	switch {
+	case len(clauses) == 1, slices.Contains(outcomes, k): // a single clause is the operation
+		return false
+	case slices.Contains(vague, k) && len(strings.Fields(strings.Join(clauses[1:], " "))) >= 3:
+		return true
+	}
+	return statement.MatchString(last)
+}

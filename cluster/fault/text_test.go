@@ -1,0 +1,41 @@
+package fault
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"testing"
+)
+
+func TestTextHasNoStrayKind(t *testing.T) {
+	size := New("size", Invalid, "%q: write 512 or 64K", "x")
+	denied := &fs.PathError{Op: "mkdir", Path: "/m", Err: fs.ErrPermission}
+	for want, err := range map[string]error{
+		// The detail says it all.
+		`size: "x": write 512 or 64K`:                size,
+		`flag: size: "x": write 512 or 64K`:          fmt.Errorf("flag: %v", size),
+		`line 2: size: "x": write 512 or 64K`:        New("line 2", Refused, "%v", size),
+		`dfsctl: unknown command "x"`:                Advise(New("dfsctl", Invalid, "unknown command %q", "x"), "help"),
+		"watch: which path?":                         New("watch", Invalid, "which path?"),
+		"socket: no daemon runs on /d":               New("socket", NotExist, "no daemon runs on /d"),
+		"stop: it belongs to another user":           Wrap("stop", errors.New("it belongs to another user")),
+		"stop: the peer belongs to another user":     New("stop", Permission, "the peer belongs to another user"),
+		"open: /f is not a directory":                New("open", NotDir, "/f is not a directory"),
+		"path: too long":                             Because("path", Invalid, errors.New("too long")),
+		"up: is bad: mkdir /m: permission denied":    New("up", Permission, "is bad: %v", denied),
+		"up: /m is no use: stat: /m: is a directory": New("up", Refused, "/m is no use: %v", New("stat", IsDir, "/m")),
+
+		// The kind says something.
+		"kv get: a: does not exist":               New("kv get", NotExist, "a"),
+		"kv get: busy: does not exist":            New("kv get", NotExist, "busy"),
+		"run: my three films.py: does not exist":  New("run", NotExist, "my three films.py"),
+		`path: "/it is \" no: x": does not exist`: New("path", NotExist, "%q", `/it is " no: x`),
+		`name: "": invalid`:                       New("name", Invalid, "%q", ""),
+		"no such op: unsupported":                 New("no such op", Unsupported, ""),
+		"wait healthy: b is dead: timed out":      New("wait healthy", Timeout, "b is dead"),
+	} {
+		if got := Text(err); got != want {
+			t.Errorf("%v:\n got %s\nwant %s", err, got, want)
+		}
+	}
+}
