@@ -138,6 +138,16 @@ func TestAlertsAndBoard(t *testing.T) {
 			}
 		}
 	}
+	for line := range strings.Lines(string(served)) {
+		if strings.Contains(line, `peer="`) && !strings.Contains(line, `peer_id="`) {
+			t.Errorf("this series cannot be joined: %s", line)
+		}
+	}
+	for _, label := range []string{"peer_id", "peer_name"} {
+		if n, problem := query(t, at, "dfs_peer_rtt_seconds * on ("+label+") dfs_peer_alive"); n != 2 {
+			t.Errorf("%d peers join by %s %s", n, label, problem)
+		}
+	}
 	if n, problem := query(t, at, "ALERTS"); n != 0 || problem != "" {
 		t.Errorf("%d alerts on a healthy cluster %s", n, problem)
 	}

@@ -58,7 +58,7 @@ func statusMetrics(st Status) []Metric {
 		{Name: "dfs_pending_bytes", Help: "Dirty bytes on this peer, not yet placed.", Value: float64(st.PendingBytes)},
 	}
 	for _, p := range st.Peers {
-		labels := []Label{{"peer", p.ID}, {"name", p.Name}}
+		labels := PeerLabels(p.ID, p.Name, Label{"peer", p.ID}, Label{"name", p.Name})
 		if p.Optional() { // alerts on the usual series must not fire for it
 			ms = append(ms, Metric{Name: "dfs_no_store_peer_alive", Labels: labels, Value: one(p.State == "alive"),
 				Help: "dfs_peer_alive for a peer that neither stores nor votes."})
@@ -75,6 +75,12 @@ func statusMetrics(st Status) []Metric {
 				Value: float64(p.LatencyNS) / 1e9})
 	}
 	return append(ms, backupMetrics(st.Backups)...)
+}
+
+// PeerLabels returns the labels of a series about a peer: its own, and two by which all such series join. The label
+// "peer" cannot serve for that, because some released series have an id in it, and others a name.
+func PeerLabels(id, name string, own ...Label) []Label {
+	return append(own, Label{"peer_id", id}, Label{"peer_name", name})
 }
 
 func one(b bool) float64 {

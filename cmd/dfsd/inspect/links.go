@@ -66,7 +66,7 @@ func relayMetrics(net *peer.Net, members *roster.Roster) (all []admin.Metric) {
 // linkMetrics returns the metrics of the traffic between this peer and the others.
 func linkMetrics(net *peer.Net, members *roster.Roster) (all []admin.Metric) {
 	for _, f := range net.Figures() {
-		label := []admin.Label{{Name: "peer", Value: members.NameOf(f.Peer)}}
+		label := peerLabels(f.Peer, members.NameOf(f.Peer))
 		count := func(name, help string, n uint64) {
 			all = append(all, admin.Metric{Name: name, Help: help, Counter: true, Labels: label, Value: float64(n)})
 		}

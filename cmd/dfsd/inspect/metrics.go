@@ -6,6 +6,7 @@ import (
 	"syscall"
 
 	"dfs/blockstore"
+	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/fs/mount"
 	"dfs/net/latency"
@@ -52,7 +53,7 @@ func (o *Observer) Metrics() []admin.Metric {
 	}
 	for _, p := range o.Roster.View().Peers {
 		s := o.Pool.Stats(p.ID)
-		label := []admin.Label{{Name: "peer", Value: p.Name}}
+		label := peerLabels(p.ID, p.Name)
 		out = append(out,
 			admin.Metric{Name: "dfs_peer_put_seconds", Help: "EWMA of an acknowledged block write, disk included.",
 				Labels: label, Value: s.Put.Seconds()},
@@ -60,6 +61,11 @@ func (o *Observer) Metrics() []admin.Metric {
 				Value: o.Net.RTT(p.ID).Seconds()})
 	}
 	return slices.Concat(out, linkMetrics(o.Net, o.Roster), relayMetrics(o.Net, o.Roster))
+}
+
+// peerLabels returns the labels of a series that has the name of a peer in "peer".
+func peerLabels(id cluster.PeerID, name string) []admin.Label {
+	return admin.PeerLabels(id.String(), name, admin.Label{Name: "peer", Value: name})
 }
 
 // mountMetrics returns the metrics of the requests that programs have made.
