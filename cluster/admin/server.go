@@ -17,7 +17,7 @@ import (
 type Options struct {
 	Data   string // directory of the control socket
 	Public string // a second control socket, on which every user may ask; "": none
-	HTTP   string // HOST:PORT of dashboard and metrics; port 0 chooses one; "" and "off" for none
+	HTTP   string // HOST:PORT of status page and metrics; port 0 chooses one; "" and "off" for none
 	Key    string // password for clients that do not connect over loopback; "": refuse them
 	Stop   func() // ends the daemon like SIGTERM; called more than once
 	Log    *slog.Logger
@@ -60,7 +60,7 @@ func NewServer(o Options) (*Server, error) {
 	return s, nil
 }
 
-// HTTP returns the HOST:PORT of the dashboard, or "".
+// HTTP returns the HOST:PORT of the status page, or "".
 func (s *Server) HTTP() string {
 	if s.web == nil {
 		return ""

@@ -61,20 +61,29 @@ func (s peerCandidates) list() string {
 	return strings.Join(all, ", ")
 }
 
-// choose sets --data if the user has named no peer. If several peers fit, choose does not fail, because a path argument
-// may still select a peer. cli.Chosen returns the error to commands that need a peer.
-func (x *ctl) choose(c *cobra.Command) error {
-	said := c.Flags().Lookup("data")
-	if said == nil || said.Changed || os.Getenv("DFS_DATA") != "" {
-		return nil
+// fitting returns the data directories among which pick could not decide.
+func (s peerCandidates) fitting() []string {
+	if s.known {
+		return append([]string{s.home}, s.daemons...)
 	}
+	return s.daemons
+}
+
+// choose arranges for a peer to be selected if the user has named none. That happens only when the command asks for its
+// peer, because a path argument may select one first.
+func (x *ctl) choose(c *cobra.Command, args []string) {
+	cli.Choose(c, func() (string, error) { return x.findPeer(c, args) })
+}
+
+// findPeer returns the data directory of the peer to ask for c, if neither the user nor a path has selected one.
+func (x *ctl) findPeer(c *cobra.Command, args []string) (string, error) {
 	home, err := cli.ResolveData(c.Flags(), os.LookupEnv)
 	if err != nil {
-		return nil // a command that needs the peer reports the error
+		return "", err
 	}
 	s := peerCandidates{home: home, known: cli.KnownPeer(home)}
 	if s.mounts, err = x.mounts(); err != nil {
-		return nil
+		return home, nil
 	}
 	for _, m := range s.mounts {
 		s.daemons = append(s.daemons, m.Data)
@@ -84,18 +93,18 @@ func (x *ctl) choose(c *cobra.Command) error {
 	}
 	s.dir, _ = syscall.Getwd() // os.Getwd calls stat in the mount, and would wait for a daemon that hangs
 	data, err := s.pick()
-	if err != nil {
-		if len(s.daemons) > 0 {
-			err = cli.Hint(err, "%s --data %s, or the same command from within a mount", c.CommandPath(), s.daemons[0])
+	switch {
+	case err == nil || len(s.daemons) == 0:
+		return data, err
+	case aboutCluster(c, args) && cli.OneCluster(s.fitting()...):
+		subject := ""
+		if c.Parent().Name() == "peer" && len(args) > 0 {
+			subject = args[0]
 		}
-		cli.FailChoice(c, err)
-		return nil
+		return fittest(c.Context(), s.daemons, subject), nil
 	}
-	if data == home {
-		return nil
-	}
-	said.Changed, x.guessed = true, true
-	return said.Value.Set(data)
+	return "", cli.Hint(err, "%s, or the same command from within a mount",
+		cli.Retyped(c, c.CommandPath()+" --data "+cli.Quoted(s.daemons[0]), cli.Arguments(c)...))
 }
 
 // client returns the client for the selected peer.
@@ -151,10 +160,9 @@ func (x *ctl) forPath(c *cobra.Command, path string) (*admin.Client, string, err
 		}
 	}
 	client, err := x.client(c)
-	named := c.Flags().Changed("data") && !x.guessed || os.Getenv("DFS_DATA") != ""
 	hidden := err == nil && !noDaemon(client) &&
 		!slices.ContainsFunc(mounts, func(m cli.Mount) bool { return m.Data == client.Data() })
-	if strings.HasPrefix(path, "/") && err == nil && (named || hidden) {
+	if strings.HasPrefix(path, "/") && err == nil && (cli.Named(c) || hidden) {
 		return client, filepath.ToSlash(filepath.Clean(path)), nil
 	}
 	err = fault.New(c.Name(), fault.NotExist, "%s lies in no drive that is mounted here", cli.Printable(path))

@@ -36,7 +36,6 @@ type ctl struct {
 	json    bool
 	mounts  func() ([]cli.Mount, error)
 	daemons func([]cli.Mount) []string // data directories of the peers that run here; nil: those with mounts
-	guessed bool                       // the user has named no peer, and choose has selected one
 	mounted bool                       // the path argument lies in a mount
 	through string                     // the program that runs the command, if it is not dfsctl itself
 }
@@ -45,7 +44,15 @@ func root(x *ctl) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "dfsctl",
 		Short: "show and change a dfs cluster",
-		Long: `dfsctl works with a peer that runs on this machine. It uses the first of these:
+		Long: `dfsctl shows and changes a dfs cluster. For example:
+
+  dfsctl status                            is the drive healthy, and how full are the peers?
+  dfsctl token create                      let another machine join
+  dfsctl trash restore ~/dfs/letter.txt    get a removed file back
+  dfsctl snapshot create ~/dfs/photos      keep a directory as it is now
+  dfsctl dashboard                         see everything in a browser
+
+It works with a peer that runs on this machine, and uses the first of these:
 
   the peer whose mount contains the path argument
   the peer of --data DIR, or of the variable DFS_DATA
@@ -53,18 +60,20 @@ func root(x *ctl) *cobra.Command {
   the peer in the user's data directory
   the only peer that runs on this machine
 
-If several fit, dfsctl lists them and does nothing.
+If several fit and all belong to one cluster, a command about the whole cluster asks one of them. Otherwise dfsctl
+lists them and does nothing.
 
 Exit codes: 0 ok, 1 failed, 2 usage, 3 not found, 4 refused, 5 timed out, 6 degraded, 7 conflict.`,
 	}
-	c.PersistentPreRunE = func(c *cobra.Command, _ []string) error { return x.choose(c) }
+	c.PersistentPreRun = x.choose
 	c.PersistentFlags().String("data", "", "data directory of the peer to ask (default: the user's)")
 	c.PersistentFlags().BoolVar(&x.json, "json", false, "print JSON")
 	cli.Section(c, "Files", x.where(), x.stat(), x.du(), x.watch(), x.layout(), x.lock(), x.lsof(), x.fsck(),
 		x.trash(), x.snapshot(), x.quota())
 	cli.Section(c, "Cluster", x.status(), x.wait(), x.events(), x.explain(), x.peer(), x.disk(), x.token(),
 		x.session(), x.repair(),
-		x.rebalance(), x.scrub(), x.backup(), x.cluster(), x.dashboard(), x.top(), x.activity(), x.bundle())
+		x.rebalance(), x.scrub(), x.backup(), x.cluster(), x.dashboard(), x.top(), x.activity(), x.bundle(),
+		cli.VersionCommand())
 	plane := planecmd.Commands{Mounts: x.mounts, PeerNames: x.peerNames}
 	cli.Section(c, "Programs", plane.Programs()...)
 	cli.Section(c, "Shared objects", plane.Objects()...)

@@ -139,14 +139,14 @@ func (s *supervisor) joined(ctx context.Context, client *admin.Client, st admin.
 	}
 }
 
-// place tells where the drive is mounted and where the dashboard is.
+// place tells where the drive is mounted and where the status page is.
 func (s *supervisor) place(st admin.Status) {
 	var parts []string
 	if st.Self.Mount != "" {
 		parts = append(parts, "mounted  "+st.Self.Mount)
 	}
 	if st.Self.HTTP != "" {
-		parts = append(parts, "dashboard http://"+st.Self.HTTP+"/")
+		parts = append(parts, "status page http://"+st.Self.HTTP+"/")
 	}
 	if len(parts) > 0 {
 		fmt.Fprintln(s.out, strings.Join(parts, "      "))

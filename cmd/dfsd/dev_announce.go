@@ -14,6 +14,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/clock"
+	"dfs/cmd/internal/cli"
 )
 
 func (d *dev) announce(ctx context.Context, n int, started time.Time) {
@@ -50,9 +51,10 @@ func (d *dev) announce(ctx context.Context, n int, started time.Time) {
 		if at := d.plane(sidecars, i); at != "" {
 			json = "   JSON protocol " + at
 		}
-		fmt.Fprintf(d.out, "  peer %d   %s   dashboard http://%s/%s\n", i, mnt, st.Self.HTTP, json)
+		fmt.Fprintf(d.out, "  peer %d   %s   status page http://%s/%s\n", i, mnt, st.Self.HTTP, json)
 	}
 	fmt.Fprintf(d.out, "Ask it with: %s status --data %s\n", d.typed("dfsctl"), d.shownData(one))
+	fmt.Fprintf(d.out, "See it in a browser: %s dashboard --data %s\n", d.typed("dfsctl"), d.shownData(one))
 	fmt.Fprintf(d.out, "Ctrl-C unmounts and stops everything. A killed peer starts again with: %s up --data %s\n",
 		d.typed("dfsd"), d.shownData(min(2, n)))
 }
@@ -88,16 +90,10 @@ func (d *dev) typed(program string) string {
 			beside = "." + string(filepath.Separator) + near
 		}
 	}
-	return quoted(beside)
+	return cli.Quoted(beside)
 }
 
 // shownData returns the data directory of peer i for a command line.
-func (d *dev) shownData(i int) string { return quoted(filepath.Join(d.shown, strconv.Itoa(i), "data")) }
-
-// quoted quotes a path for a shell if it needs that.
-func quoted(path string) string {
-	if strings.ContainsFunc(path, func(r rune) bool { return strings.ContainsRune(" \t\n'\"$&;()<>|*?[]#~`!{}", r) }) {
-		return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
-	}
-	return path
+func (d *dev) shownData(i int) string {
+	return cli.Quoted(filepath.Join(d.shown, strconv.Itoa(i), "data"))
 }

@@ -42,7 +42,7 @@ func TestDev(t *testing.T) {
 	r := start(t, programs, "", devArgs...)
 	eventually(t, "the last line", func() bool { return strings.Contains(r.stdout(), "Ctrl-C") })
 	if out := r.stdout(); !strings.HasPrefix(out, "cluster amber-otter: ") ||
-		strings.Count(out, "dashboard http://127.0.0.1:") != 3 {
+		strings.Count(out, "status page http://127.0.0.1:") != 3 {
 		t.Errorf("it printed %q", out)
 	}
 	second := start(t, programs, "", devArgs...)
@@ -80,7 +80,7 @@ func TestDev(t *testing.T) {
 	}
 	r = start(t, programs, "", devArgs...)
 	eventually(t, "the same cluster again", func() bool { return strings.Contains(r.stdout(), "Ctrl-C") })
-	if out := r.stdout(); !strings.Contains(out, "peer 1 is locked") || strings.Count(out, "dashboard http") != 2 ||
+	if out := r.stdout(); !strings.Contains(out, "peer 1 is locked") || strings.Count(out, "status page http") != 2 ||
 		holder(1, upLock) != 0 || holder(3, upLock) == 0 {
 		t.Errorf("with a locked peer it printed %q", out)
 	}

@@ -183,7 +183,7 @@ func TestPassphraseIsNotShown(t *testing.T) {
 
 	// The next passphrase may be typed while the present one is still checked.
 	first := start(t, dir, "first\n", append(args("up", data), "--unlock")...)
-	eventually(t, "it serves", func() bool { return strings.Contains(first.stdout(), "dashboard") })
+	eventually(t, "it serves", func() bool { return strings.Contains(first.stdout(), "status page") })
 	first.cmd.Process.Signal(syscall.SIGTERM)
 	first.end(t)
 	lock := converse(t, dir, "lock", "--data", data)

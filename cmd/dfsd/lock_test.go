@@ -29,7 +29,7 @@ func TestLock(t *testing.T) {
 	serves := func(stdin string, args ...string) {
 		t.Helper()
 		r := start(t, dir, stdin, args...)
-		eventually(t, "it serves", func() bool { return strings.Contains(r.stdout(), "dashboard") })
+		eventually(t, "it serves", func() bool { return strings.Contains(r.stdout(), "status page") })
 		run(stdin+"words\n", busy, "", "lock", "--data", data, "--remove")
 		r.cmd.Process.Signal(syscall.SIGTERM)
 		if code := r.end(t); code != 0 {

@@ -5,7 +5,7 @@
 // the other two does not affect it.
 //
 // Its files in the data directory are flags.json (the settings of `up`), up.lock and serve.lock (locked by the two
-// processes, with their process ids), and http.key (only if other machines can reach the dashboard).
+// processes, with their process ids), and http.key (only if other machines can reach the status page).
 package main
 
 import (
@@ -49,6 +49,6 @@ in the data directory, the flags of the last start. Use dfsctl to work with a ru
 	c.CompletionOptions.DisableDefaultCmd = true
 	cli.Section(c, "This machine's peer", upCommand(), joinCommand(), lockCommand(), leaveCommand(), stopCommand(),
 		serviceCommand())
-	cli.Section(c, "Help", devCommand(), doctorCommand(), salvageCommand(), versionCommand())
+	cli.Section(c, "Help", devCommand(), doctorCommand(), salvageCommand(), cli.VersionCommand())
 	return cli.Group(c, serveCommand(), guardCommand(), backupCommand())
 }

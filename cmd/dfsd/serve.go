@@ -211,7 +211,7 @@ func clearMount(cfg cli.Config, log *slog.Logger) error {
 	return nil
 }
 
-// httpKey returns the dashboard's password for other machines, and creates it when it is first needed. It returns "" if
+// httpKey returns the status page's password for other machines, and creates it when first needed. It returns "" if
 // only this machine can connect.
 func httpKey(cfg cli.Config) (string, error) {
 	host, _, err := net.SplitHostPort(cfg.HTTP)

@@ -40,7 +40,7 @@ restart)
   stop
   : >"$dir/log"
   $(sed -n 's/^ExecStart=//p' "$unit") >"$dir/log" 2>&1 & echo $! >"$dir/runs"
-  until grep -q dashboard "$dir/log"; do kill -0 $! || { rm "$dir/runs"; exit 1; }; done;;
+  until grep -q 'status page' "$dir/log"; do kill -0 $! || { rm "$dir/runs"; exit 1; }; done;;
 esac
 `
 

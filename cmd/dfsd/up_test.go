@@ -28,7 +28,7 @@ func TestUpCreatesAndStartsAgain(t *testing.T) {
 	eventually(t, "the join line", func() bool { return strings.Contains(r.stdout(), "join from another machine") })
 	lines := strings.Split(r.stdout(), "\n")
 	if lines[0] != "created cluster amber-otter (1 peer, copies 1 until a second peer joins)" ||
-		!strings.HasPrefix(lines[1], "dashboard http://127.0.0.1:") ||
+		!strings.HasPrefix(lines[1], "status page http://127.0.0.1:") ||
 		lines[2] != "join from another machine:   dfsd join dfs1secret1 --mount ~/dfs      (valid 24 h; new one: "+
 			"dfsctl token create)" {
 		t.Errorf("it printed %q", lines)
@@ -68,7 +68,7 @@ func TestFlagsOfAFailedStartAreForgotten(t *testing.T) {
 	serves := func(args ...string) {
 		t.Helper()
 		r := start(t, dir, "", args...)
-		eventually(t, "it serves", func() bool { return strings.Contains(r.stdout(), "dashboard") })
+		eventually(t, "it serves", func() bool { return strings.Contains(r.stdout(), "status page") })
 		r.cmd.Process.Signal(syscall.SIGTERM)
 		if code := r.end(t); code != 0 {
 			t.Errorf("exit code %d", code)
@@ -289,7 +289,7 @@ func TestErrorsAtTheStart(t *testing.T) {
 	}
 	r := start(t, dir, "", args("up", data, "--plane", "off")...)
 	eventually(t, "a start without the sidecar", func() bool { return r.stdout() != "" })
-	// The dashboard's port is taken.
+	// The status page's port is taken.
 	st, err := admin.NewClient(data).Status(t.Context())
 	if err != nil {
 		t.Fatal(err)

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -49,6 +50,7 @@ begins with / is a path on the drive.`,
 		if err != nil {
 			return err
 		}
+		x.chooseByFile(c, args[0])
 		return planeDo(c, "task/batch", b, func(w io.Writer, d control.Submitted) {
 			for _, id := range d.IDs {
 				fmt.Fprintln(w, id)
@@ -99,6 +101,9 @@ func (x *Commands) readBatch(c *cobra.Command, in io.Reader) (b control.Batch, e
 		b.Tasks = append(b.Tasks, t)
 		return nil
 	})
+	for _, file := range slices.Sorted(maps.Keys(b.Programs)) {
+		x.chooseByFile(c, file)
+	}
 	return b, err
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"dfs/cluster/clock"
 	"dfs/cmd/internal/cli"
@@ -45,7 +46,8 @@ Other exit codes:
 
 PROGRAM is a script or a WebAssembly module on this machine; run sends it to the peer that runs
 the task. COMMAND is a program of the system on that peer, or one on the drive. If the current directory is on
-the drive, the task works in the same directory.
+the drive, the task works in the same directory. Without --data, the first of these that lies in a
+mount chooses the peer to ask: the current directory, --input, --out, the program.
 
 With --json the output of the task goes to standard error. When the task has ended, its
 document, as "dfsctl task info" prints it, goes to standard output; with --array it is one
@@ -60,6 +62,13 @@ document with a list of them, "tasks".`,
 		}
 		return nil
 	}
+	c.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
+		_, foreign := errors.AsType[*pflag.NotExistError](err)
+		if err = c.Root().FlagErrorFunc()(c, err); foreign && len(c.Flags().Args()) > 0 {
+			return cli.Hint(err, "flags of the program come after --: dfsctl run -- ls -l, or dfsctl run x.py -- -v")
+		}
+		return err
+	})
 	f := &taskFlags{}
 	f.add(c)
 	detach := c.Flags().Bool("detach", false, "print the task's id and end")

@@ -7,7 +7,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/fault"
-	"dfs/cluster/identity"
 	"dfs/cmd/internal/cli"
 	"dfs/sched/control"
 )
@@ -37,23 +36,24 @@ func (x *Commands) setWorkDir(c *cobra.Command, ask *control.TaskAsk) error {
 }
 
 // isTaskCluster reports whether mount m belongs to the cluster that will run the task. A machine may have mounts of
-// several clusters. If no peer has been selected for the command yet, isTaskCluster selects the peer that serves m.
+// several clusters. The first mount that a task uses selects the peer, unless the user has named one.
 func isTaskCluster(c *cobra.Command, m cli.Mount) (bool, error) {
-	if said := c.Flags().Lookup("data"); !said.Changed && os.Getenv("DFS_DATA") == "" {
-		if err := said.Value.Set(m.Data); err != nil {
-			return false, fault.Because("run", fault.Invalid, err)
-		}
-		said.Changed = true
-	}
+	cli.ChooseMount(c, m)
 	data, err := cli.Chosen(c)
-	return err == nil && (m.Data == data || sameCluster(m.Data, data)), err
+	return err == nil && (m.Data == data || cli.OneCluster(m.Data, data)), err
 }
 
-// sameCluster reports whether two peers of this machine are members of one cluster.
-func sameCluster(a, b string) bool {
-	its, _, err := identity.Dir{Path: filepath.Join(a, "identity")}.Cluster()
-	other, _, unread := identity.Dir{Path: filepath.Join(b, "identity")}.Cluster()
-	return err == nil && unread == nil && its == other
+// chooseByFile lets a file that lies in a mount select the peer. The file is read here, or may be a program of every
+// peer, so it comes after the paths that the task must find on its drive.
+func (x *Commands) chooseByFile(c *cobra.Command, name string) {
+	mounts, err := x.Mounts()
+	abs, aerr := filepath.Abs(name)
+	if err != nil || aerr != nil {
+		return
+	}
+	if m, ok := cli.Through(mounts, abs); ok {
+		cli.ChooseMount(c, m)
+	}
 }
 
 // drivePath returns the path of a file relative to the root of the drive. It also stores this machine's mount point in

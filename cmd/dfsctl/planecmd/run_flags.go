@@ -109,11 +109,12 @@ func into[T any](to *T, parse func(string) (T, error)) func(string) error {
 // program file, followed by its arguments.
 func (f *taskFlags) request(x *Commands, c *cobra.Command, args []string,
 	command bool) (ask control.TaskAsk, err error) {
+	file := args[0]
 	if !command {
-		if f.ask.Program, err = program(args[0]); err != nil {
-			return f.ask, err
+		if f.ask.Program, err = program(file); err != nil {
+			return f.ask, asCommand(c, err, args)
 		}
-		f.ask.Name, args = filepath.Base(args[0]), args[1:]
+		f.ask.Name, args = filepath.Base(file), args[1:]
 	}
 	for _, parse := range f.parse {
 		if err := parse(); err != nil {
@@ -127,7 +128,17 @@ func (f *taskFlags) request(x *Commands, c *cobra.Command, args []string,
 		ask.Cached = &f.cached
 	}
 	err = f.setPaths(x, c, &ask)
+	x.chooseByFile(c, file)
 	return ask, err
+}
+
+// asCommand advises to run args as a command line, if args[0] is a bare name and no file: the user may have meant a
+// program such as ls.
+func asCommand(c *cobra.Command, err error, args []string) error {
+	if !errors.Is(err, fault.NotExist) || filepath.Base(args[0]) != args[0] {
+		return err
+	}
+	return cli.Hint(err, "%s", cli.Retyped(c, c.CommandPath(), append([]string{"--"}, args...)...))
 }
 
 // liftDefaultLimits makes wall time and CPU time unlimited, unless the user has set a limit. Without this, the task
@@ -164,11 +175,7 @@ func program(path string) ([]byte, error) {
 	b, err := os.ReadFile(path)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
-		err := fault.New("run", fault.NotExist, "%s", path)
-		if filepath.Base(path) == path { // a bare name: the user may have meant a command, such as ls
-			return nil, cli.Hint(err, "dfsctl run -- %s", cli.Printable(path))
-		}
-		return nil, err
+		return nil, fault.New("run", fault.NotExist, "%s does not exist", cli.Printable(path))
 	case err != nil:
 		return nil, fault.Because("run", fault.Other, err)
 	case len(b) == 0:

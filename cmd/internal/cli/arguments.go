@@ -57,40 +57,6 @@ func wrongArguments(use string, args []string) string {
 	return "unexpected argument " + Printable(args[len(words)])
 }
 
-// unknown returns the error for a word that is none of c's commands. It suggests a similar one.
-func unknown(c *cobra.Command, word string) error {
-	err := fault.New(c.Name(), fault.Invalid, "unknown command %q", word)
-	if program := programOf(word); !c.HasParent() && program != "" && program != c.Name() {
-		return Hint(err, "%s %s", program, word)
-	}
-	c.SuggestionsMinimumDistance = 2
-	if similar := c.SuggestionsFor(word); word != "" && len(similar) > 0 {
-		best := slices.MinFunc(similar, func(a, b string) int { return typoDistance(word, a) - typoDistance(word, b) })
-		return Hint(err, "%s %s", c.CommandPath(), best)
-	}
-	return Hint(err, "%s --help", c.CommandPath())
-}
-
-// typoDistance ranks the commands that are similar to a mistyped word; the lowest is the best. It counts the letters
-// that only one of the two has, so swapped letters cost nothing. People rarely mistype the first letter, so that costs
-// more.
-func typoDistance(word, command string) (n int) {
-	surplus := map[rune]int{}
-	for _, r := range strings.ToLower(word) {
-		surplus[r]++
-	}
-	for _, r := range command {
-		surplus[r]--
-	}
-	for _, count := range surplus {
-		n += max(count, -count)
-	}
-	if !strings.EqualFold(word[:1], command[:1]) {
-		n += len(word) + len(command)
-	}
-	return n
-}
-
 // commands lists the first words of the two programs that people type, because they mix them up.
 var commands = map[string][]string{
 	"dfsd": {"up", "join", "lock", "leave", "salvage", "stop", "service", "dev", "doctor"},

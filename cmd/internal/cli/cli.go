@@ -142,6 +142,9 @@ func Main(ctx context.Context, root *cobra.Command, stderr io.Writer) int {
 	root.Version = Version // cobra adds --version
 	root.SetVersionTemplate(versionLine(root.Name()))
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
+		if args := c.Flags().Args(); len(args) > 0 && c.HasAvailableSubCommands() { // the flag is that command's
+			return unknown(c, args[0])
+		}
 		return Hint(usage(err), "%s --help", c.CommandPath())
 	})
 	root.AddCommand(manualCommand())
@@ -217,7 +220,7 @@ func Group(c *cobra.Command, subs ...*cobra.Command) *cobra.Command {
 			err := fault.New(c.Name(), fault.Invalid, "a command is missing: %s", verbs(c))
 			return Hint(err, "%s --help", c.CommandPath())
 		}
-		return unknown(c, args[0])
+		return unknown(c, args[0], args[1:]...)
 	}
 	c.Args = cobra.ArbitraryArgs
 	c.AddCommand(subs...)

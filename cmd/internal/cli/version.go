@@ -1,12 +1,15 @@
 package cli
 
 import (
+	"encoding/json"
 	"fmt"
 	"runtime"
 	"runtime/debug"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/spf13/cobra"
 )
 
 // release is the newest release. It stands in for the last tag if a program knows none.
@@ -48,6 +51,21 @@ func version(commit string, build func() (*debug.BuildInfo, bool)) string {
 		}
 	}
 	return fmt.Sprintf("%s+%s.%s", base, when.UTC().Format("20060102150405"), id[:min(7, len(id))])
+}
+
+// VersionCommand returns the command that prints a program's version.
+func VersionCommand() *cobra.Command {
+	c := &cobra.Command{Use: "version", Short: "print the version", Args: cobra.NoArgs}
+	asJSON := c.Flags().Bool("json", false, "as JSON")
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		if *asJSON {
+			return json.NewEncoder(c.OutOrStdout()).Encode(map[string]any{"schema": 1, "version": Version,
+				"go": runtime.Version(), "os": runtime.GOOS, "arch": runtime.GOARCH})
+		}
+		_, err := fmt.Fprint(c.OutOrStdout(), versionLine(c.Root().Name()))
+		return err
+	}
+	return c
 }
 
 // versionLine is the output of --version.

@@ -1,0 +1,70 @@
+package main
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster"
+	"dfs/cluster/admin"
+)
+
+// clusterCommands has the commands that every peer of a cluster answers alike, with all commands below them. The others
+// show or change the peer that is asked, so dfsctl never picks one of several for them.
+var clusterCommands = []string{
+	"status", "top", "events", "explain", "dashboard", "wait", "peer", "token", "session", "repair", "rebalance",
+	"scrub", "cluster encrypt", "backup list", "backup remove",
+	"where", "stat", "du", "watch", "layout", "lock", "lsof", "fsck", "trash", "snapshot", "quota",
+	"run", "task", "sched", "plane", "kv", "queue", "sem", "bank", "deadlock", "proc", "mem",
+}
+
+// aboutCluster reports whether any peer of a cluster may be asked for c.
+func aboutCluster(c *cobra.Command, args []string) bool {
+	if own, _ := c.Flags().GetBool("confidential"); own { // such a task runs on the peer that is asked
+		return false
+	}
+	_, path, _ := strings.Cut(c.CommandPath(), " ")
+	if path == "wait" && slices.Contains(args, admin.WaitReady) {
+		return false
+	}
+	return slices.ContainsFunc(clusterCommands, func(s string) bool { return strings.HasPrefix(path+" ", s+" ") })
+}
+
+// probePatience is how long fittest waits for each peer.
+const probePatience = time.Second
+
+// fittest returns the peer to ask among those of one cluster: the first that serves and is an admin, or else the one
+// that comes nearest. It avoids the peer with the name or id subject, because a peer cannot remove itself.
+func fittest(ctx context.Context, daemons []string, subject string) string {
+	best, most := daemons[0], 0
+	for _, data := range daemons {
+		ctx, cancel := context.WithTimeout(ctx, probePatience)
+		st, err := admin.NewClient(data).Status(ctx)
+		cancel()
+		if err != nil {
+			continue
+		}
+		restricted := slices.ContainsFunc(st.Peers, func(p admin.PeerStatus) bool {
+			return p.ID == st.Self.ID && p.Role != "" && p.Role != cluster.Admin.String()
+		})
+		meant := subject != "" && (st.Self.Name == subject || strings.HasPrefix(st.Self.ID, subject))
+		fitness := 0
+		switch {
+		case !st.Self.Ready:
+			fitness = 1
+		case restricted:
+			fitness = 2
+		case meant:
+			fitness = 3
+		default:
+			return data
+		}
+		if fitness > most {
+			best, most = data, fitness
+		}
+	}
+	return best
+}

@@ -1,0 +1,140 @@
+package main
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/identity"
+	"dfs/cmd/internal/cli"
+)
+
+// several is a machine with fake peers. Each has its index in its cluster's name, so that the status shows who
+// answered.
+type several []bench
+
+// serveSeveral starts a peer for each of clusters. Equal letters are one cluster.
+func serveSeveral(t *testing.T, clusters string) (all several) {
+	t.Helper()
+	for i, letter := range []byte(clusters) {
+		b := serve(t)
+		b.fake.Change(func(s *admin.Status) { s.Cluster.Name = "via-" + string(rune('0'+i)) })
+		dir := filepath.Join(b.data, "identity")
+		member := fmt.Sprintf(`{"schema": 1, "id": %q}`, identity.ClusterID{letter})
+		if err := errors.Join(os.Mkdir(dir, 0o700),
+			os.WriteFile(filepath.Join(dir, "cluster.json"), []byte(member), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		all = append(all, b)
+	}
+	return all
+}
+
+func (all several) ctl(t *testing.T, args ...string) (code int, output string) {
+	t.Helper()
+	var mounts []cli.Mount
+	for _, b := range all {
+		mounts = append(mounts, cli.Mount{Point: b.mnt, Data: b.data})
+	}
+	c := root(&ctl{mounts: func() ([]cli.Mount, error) { return mounts, nil }})
+	var both bytes.Buffer
+	c.SetOut(&both)
+	c.SetErr(&both)
+	c.SetArgs(args)
+	code = cli.Main(t.Context(), c, &both)
+	return code, both.String()
+}
+
+func (all several) want(t *testing.T, text string, args ...string) {
+	t.Helper()
+	if _, out := all.ctl(t, args...); !strings.Contains(out, text) {
+		t.Errorf("%q: want %q: %s", args, text, out)
+	}
+}
+
+func TestOneOfSeveralPeersIsAsked(t *testing.T) {
+	all := serveSeveral(t, "aaa")
+	all.want(t, "via-0 is healthy", "status")
+	all.want(t, "healthy\n", "wait", "healthy")
+	all[0].fake.Change(func(s *admin.Status) { s.Self.Ready = false })
+	all.want(t, "via-1 is healthy", "status")
+	all[1].fake.Change(func(s *admin.Status) { s.Peers = []admin.PeerStatus{{ID: s.Self.ID, Role: "reader"}} })
+	all.want(t, "via-2 is healthy", "status")
+	all.want(t, "via-0 is healthy", "status", "--data", all[0].data)
+
+	// These commands are about the peer that is asked.
+	for _, args := range []string{"wait ready", "bundle", "cluster recover", "run --confidential -- true"} {
+		all.want(t, "several peers run here", strings.Fields(args)...)
+	}
+	all.want(t, "next: dfsctl run --data "+all[0].data+" --confidential -- echo 'a b', or",
+		"run", "--confidential", "--", "echo", "a b")
+}
+
+// The fake peers have no control plane, so the error tells which one was asked.
+func TestPathOfATaskChoosesThePeer(t *testing.T) {
+	all := serveSeveral(t, "ab")
+	inside, outside := filepath.Join(all[1].mnt, "x.py"), filepath.Join(t.TempDir(), "x.py")
+	for _, file := range []string{inside, outside} {
+		if err := os.WriteFile(file, []byte(`{"program": "print(1)"}`), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	all.want(t, "several peers run here", "status")
+	all.want(t, "several peers run here", "run", outside)
+	for _, args := range [][]string{{"run", inside}, {"run", "--", inside}, {"run", "--input", inside, outside},
+		{"run", "--out", inside, outside}, {"task", "batch", inside}} {
+		all.want(t, "no control plane runs on "+all[1].data, args...)
+	}
+	all.want(t, "no control plane runs on "+all[0].data, "run", "--data", all[0].data, inside)
+	t.Chdir(all[0].mnt)
+	all.want(t, "no control plane runs on "+all[0].data, "run", inside)
+}
+
+func TestClusterCommandsExist(t *testing.T) {
+	for _, path := range clusterCommands {
+		if c, _, err := root(&ctl{}).Find(strings.Fields(path)); err != nil || c.CommandPath() != "dfsctl "+path {
+			t.Errorf("there is no dfsctl %s", path)
+		}
+	}
+}
+
+func TestSuggestions(t *testing.T) {
+	all := several{serve(t)}
+	for args, next := range map[string]string{
+		"df":      "dfsctl status for the space",
+		"logs":    "dfsctl events;",
+		"logs -f": "dfsctl events;",
+		"start":   "dfsd up\n",
+		"nodes":   "dfsctl peer list\n",
+
+		"drain host-b":        "dfsctl peer drain host-b\n",
+		"restore":             "dfsctl snapshot restore, or dfsctl trash restore\n",
+		"peer ls --json":      "dfsctl peer list --json\n",
+		"snapshot rm a b":     "dfsctl snapshot delete a b\n",
+		"token delete t1":     "dfsctl token revoke t1\n",
+		"task kill 5":         "dfsctl task cancel 5\n",
+		"Status":              "dfsctl status\n",
+		"peers list":          "dfsctl peer list\n",
+		"wehre it's":          `dfsctl where 'it'\''s'` + "\n",
+		"wehre \x1b[2J":       `dfsctl where $'\x1b[2J'` + "\n",
+		"run echo hi":         "dfsctl run -- echo hi\n",
+		"run -i --cpu 5s cat": "dfsctl run --cpu 5s --stdin -- cat\n",
+		"run ls -- -l":        "dfsctl run -- ls -l\n",
+		"run ls -l":           "flags of the program come after --",
+
+		// These only look like commands.
+		"list": "dfsctl --help\n", "dd": "dfsctl --help\n", "pop": "dfsctl --help\n",
+		"lesson": "dfsctl --help\n", "link": "dfsctl --help\n", "tag": "dfsctl --help\n",
+	} {
+		all.want(t, "\nnext: "+next, strings.Fields(args)...)
+	}
+	if code, out := all.ctl(t, "version"); code != 0 || !strings.HasPrefix(out, "dfsctl "+cli.Version+" ") {
+		t.Errorf("version: %d %s", code, out)
+	}
+	all.want(t, `"version":"`, "--json", "version")
+}

@@ -1,0 +1,56 @@
+package cli
+
+import (
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// Retyped returns a line for the shell that corrects the user's: command, the flags that the user gave to c, and args.
+func Retyped(c *cobra.Command, command string, args ...string) string {
+	line := []string{command}
+	c.Flags().Visit(func(f *pflag.Flag) {
+		values := []string{f.Value.String()}
+		if many, ok := f.Value.(pflag.SliceValue); ok {
+			values = many.GetSlice()
+		}
+		for _, v := range values {
+			switch f.NoOptDefVal {
+			case "":
+				line = append(line, "--"+f.Name, Quoted(v))
+			case v:
+				line = append(line, "--"+f.Name)
+			default:
+				line = append(line, "--"+f.Name+"="+Quoted(v))
+			}
+		}
+	})
+	for _, arg := range args {
+		line = append(line, Quoted(arg))
+	}
+	return strings.Join(line, " ")
+}
+
+// Arguments returns the arguments of c as the user typed them, with their "--".
+func Arguments(c *cobra.Command) []string {
+	args := slices.Clone(c.Flags().Args())
+	if at := c.ArgsLenAtDash(); at >= 0 {
+		return slices.Insert(args, at, "--")
+	}
+	return args
+}
+
+// Quoted quotes a word for a shell if it needs that. The result is safe to print.
+func Quoted(word string) string {
+	if escaped := Printable(word); escaped != word {
+		return "$'" + strings.ReplaceAll(escaped[1:len(escaped)-1], "'", `\'`) + "'"
+	}
+	backslash := os.PathSeparator != '\\' && strings.Contains(word, `\`)
+	if word == "" || backslash || strings.ContainsAny(word, " '\"$&;()<>|*?[]#~`!{}") {
+		return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+	}
+	return word
+}

@@ -1,0 +1,162 @@
+package cli
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/fault"
+)
+
+// unknown returns the error for a word that is none of c's commands. Its next step is the command that the user has
+// probably meant, or else the help: a wrong guess is worse than none. args are the arguments after the word.
+func unknown(c *cobra.Command, word string, args ...string) error {
+	err := fault.New(c.Name(), fault.Invalid, "unknown command %q", word)
+	word = strings.ToLower(word)
+	meant := func(sub *cobra.Command) error { return Hint(err, "%s", Retyped(c, sub.CommandPath(), args...)) }
+	if sub := child(c, word); sub != nil {
+		return meant(sub)
+	}
+	if !c.HasParent() {
+		if program := programOf(word); program != "" && program != c.Name() {
+			return Hint(err, "%s %s", program, word)
+		}
+		if next := habitOf(word); next != "" {
+			return Hint(err, "%s", next)
+		}
+	}
+	if sub := synonym(c, word); sub != nil {
+		return meant(sub)
+	}
+	switch owners := withoutNoun(c, word); {
+	case len(owners) == 1:
+		return meant(owners[0])
+	case len(owners) == 2:
+		return Hint(err, "%s, or %s", owners[0].CommandPath(), owners[1].CommandPath())
+	case len(owners) == 0:
+		if sub := mistyped(c, word); sub != nil {
+			return meant(sub)
+		}
+	}
+	return Hint(err, "%s --help", c.CommandPath())
+}
+
+// child returns the visible command of c with a name, or nil.
+func child(c *cobra.Command, name string) *cobra.Command {
+	for _, sub := range c.Commands() {
+		if sub.Name() == name && sub.IsAvailableCommand() {
+			return sub
+		}
+	}
+	return nil
+}
+
+// habits has first words that people know from other tools, and the way to do that with dfs.
+var habits = []struct{ words, next string }{
+	{"df free space usage capacity", "dfsctl status for the space of the peers, or df -h DIR for that of a directory"},
+	{"log logs journal", "dfsctl events; dfsctl task logs ID for a task; journalctl -u dfsd for the service"},
+	{"start init create new mount daemon", "dfsd up"},
+	{"down shutdown halt quit umount unmount", "dfsd stop"},
+	{"restart reload", "dfsd stop, then dfsd up; for the service: sudo systemctl restart dfsd"},
+	{"enable setup install", "dfsd service install"},
+	{"disable uninstall", "dfsd service remove"},
+	{"config configure settings", "dfsd up --help lists the settings"},
+	{"info health state show", "dfsctl status"},
+	{"node nodes member members machine machines host hosts ping", "dfsctl peer list"},
+	{"invite", "dfsctl token create"},
+	{"ps job jobs", "dfsctl task list"},
+	{"exec submit", "dfsctl run -- COMMAND"},
+	{"kill", "dfsctl task cancel ID"},
+	{"ui gui web", "dfsctl dashboard"},
+	{"check verify", "dfsctl fsck for the files, or dfsd doctor for this machine"},
+	{"sync flush", "dfsctl wait durable PATH"},
+	{"undelete undo", "dfsctl trash list"},
+	{"ls cp mv rm mkdir cat put upload download copy", "use ls, cp and the like on the mount: it is a directory"},
+}
+
+// habitOf returns the next step for a word of habits, or "".
+func habitOf(word string) string {
+	for _, h := range habits {
+		if slices.Contains(strings.Fields(h.words), word) {
+			return h.next
+		}
+	}
+	return ""
+}
+
+// synonyms has verbs that mean the same. The earlier ones are preferred.
+var synonyms = []string{
+	"list ls", "info show status get state list describe inspect", "create add new make mk take",
+	"remove delete revoke rm del destroy drop", "set put", "send push put publish", "receive pop recv",
+	"cancel stop terminate pause kill abort", "start run", "logs log output tail", "restore undelete undo rollback",
+	"empty clear purge",
+}
+
+// synonym returns the command of a noun that means the same as word, or nil.
+func synonym(noun *cobra.Command, word string) *cobra.Command {
+	for _, same := range synonyms {
+		verbs := strings.Fields(same)
+		if !noun.HasParent() || !slices.Contains(verbs, word) {
+			continue
+		}
+		for _, verb := range verbs {
+			if sub := child(noun, verb); sub != nil {
+				return sub
+			}
+		}
+	}
+	return nil
+}
+
+// withoutNoun returns the commands that word names if the noun before it was left out.
+func withoutNoun(c *cobra.Command, word string) (all []*cobra.Command) {
+	for _, noun := range c.Commands() {
+		if sub := child(noun, word); sub != nil && noun.IsAvailableCommand() {
+			all = append(all, sub)
+		}
+	}
+	return all
+}
+
+// mistyped returns the command of c that word is a slip or the beginning of, or nil. A word of one or two letters is
+// too near to everything. Two slips are accepted only in a long word with the right first letter.
+func mistyped(c *cobra.Command, word string) (best *cobra.Command) {
+	if len(word) < 3 || len(word) > 40 {
+		return nil
+	}
+	least := 0
+	for _, sub := range c.Commands() {
+		name := sub.Name()
+		n, sameFirst := slips(word, name), word[0] == name[0]
+		near := n == 1 && (sameFirst || len(word) > 4) || n == 2 && sameFirst && len(word) > 5
+		if !sub.IsAvailableCommand() || !near && !strings.HasPrefix(name, word) {
+			continue
+		}
+		if best == nil || n < least {
+			best, least = sub, n
+		}
+	}
+	return best
+}
+
+// slips counts the letters that must be added, removed, replaced or swapped with their neighbour to turn a into b.
+func slips(a, b string) int {
+	d := make([][]int, len(a)+1)
+	for i := range d {
+		d[i] = make([]int, len(b)+1)
+		for j := range d[i] {
+			if i == 0 || j == 0 {
+				d[i][j] = i + j
+				continue
+			}
+			d[i][j] = min(d[i-1][j], d[i][j-1], d[i-1][j-1]) + 1
+			if a[i-1] == b[j-1] {
+				d[i][j] = d[i-1][j-1]
+			} else if i > 1 && j > 1 && a[i-1] == b[j-2] && a[i-2] == b[j-1] {
+				d[i][j] = min(d[i][j], d[i-2][j-2]+1)
+			}
+		}
+	}
+	return d[len(a)][len(b)]
+}
