@@ -339,7 +339,7 @@ func (d *dev) detach() {
 	for _, m := range mounts {
 		if strings.HasPrefix(m.Data, d.dir+string(filepath.Separator)) {
 			if err := cli.Detach(m.Point); err != nil {
-				fmt.Fprintln(d.out, err)
+				fmt.Fprintln(d.out, fault.Text(err))
 			}
 		}
 	}
@@ -349,7 +349,7 @@ func (d *dev) detach() {
 func stopPeer(data string) error {
 	for _, lock := range []string{upLock, serveLock} {
 		path := filepath.Join(data, lock)
-		pid := cli.Holder(path)
+		pid := cli.HolderToSignal(path)
 		if pid == 0 {
 			continue
 		}

@@ -71,6 +71,14 @@ func Holder(path string) int {
 	return holder(path)
 }
 
+// HolderToSignal is Holder for callers that send the process a signal. It also finds a holder in a container.
+func HolderToSignal(path string) int {
+	if pid := Holder(path); pid != 0 {
+		return seenFromHere(path, pid)
+	}
+	return 0
+}
+
 func holder(path string) int {
 	text, err := os.ReadFile(path)
 	if err != nil {
