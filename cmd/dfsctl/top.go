@@ -16,6 +16,7 @@ import (
 	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/cluster/clock"
+	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
 	"dfs/sched/control"
 )
@@ -87,7 +88,7 @@ func topOf(c *cobra.Command, client *admin.Client) (doc topDoc, err error) {
 	}
 	var tasks control.Tasks
 	if doc.Work, tasks, err = workOf(c); err != nil { // the drive works without a control plane
-		doc.NoWork = err.Error()
+		doc.NoWork = fault.Text(err)
 	}
 	for _, t := range tasks.Tasks {
 		if t.State == "running" {

@@ -42,12 +42,15 @@ type finding struct {
 }
 
 func good(name, format string, args ...any) finding {
-	return finding{Name: name, OK: true, Note: fmt.Sprintf(format, args...)}
+	return finding{Name: name, OK: true, Note: forPeople(format, args)}
 }
 
 func bad(name, fix, format string, args ...any) finding {
-	return finding{Name: name, Problem: fmt.Sprintf(format, args...), Fix: fix}
+	return finding{Name: name, Problem: forPeople(format, args), Fix: fix}
 }
+
+// forPeople formats a text that may end with an error.
+func forPeople(format string, args []any) string { return fault.Text(fmt.Errorf(format, args...)) }
 
 func doctorCommand() *cobra.Command {
 	c := &cobra.Command{

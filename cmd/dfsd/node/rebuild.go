@@ -49,7 +49,7 @@ func (n *Node) newKeeper() *checkpoint.Keeper {
 		},
 		Parts:     []string{n.data.At("state"), n.data.At("log")},
 		OnChunk:   func() { n.mounted.Driver.CatchingUp() },
-		OnProblem: func(err error) { n.events.Add("no checkpoint", err.Error()) },
+		OnProblem: func(err error) { n.events.Add("no checkpoint", fault.Text(err)) },
 	})
 }
 
