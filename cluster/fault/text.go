@@ -37,9 +37,11 @@ var outcomes = []Kind{Timeout, NoSpace, ReadOnly, Corrupt, Damaged}
 
 var (
 	quotation = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
-	// statement finds the words that make a clause a statement or a question, and not the name of a thing.
-	statement = regexp.MustCompile(`(?:^| )(?:is|are|was|were|has|have|does|no|not|none|never|cannot|may|must|would|` +
-		`only|already|at most|belongs|needs|leads|exceed|which|wrong)(?:[ ,]|$)`)
+	// These find the words that make a clause a statement, and not the name of a thing. A name usually comes last, so
+	// the last word does not count.
+	negation  = regexp.MustCompile(`(?:^| )(?:no|not|none|neither|never|cannot)[ ,]`)
+	statement = regexp.MustCompile(`(?:^| )(?:is|are|was|were|has|have|may|must|would|only|at most|belongs|needs|` +
+		`exceed|exists|which|wrong) `)
 )
 
 // needless reports whether the word for k adds nothing to the text before it.
@@ -55,5 +57,5 @@ func needless(k Kind, before string) bool {
 	case slices.Contains(vague, k) && len(strings.Fields(strings.Join(clauses[1:], " "))) >= 3:
 		return true
 	}
-	return statement.MatchString(last)
+	return negation.MatchString(last) || k != NotExist && statement.MatchString(last)
 }

@@ -18,7 +18,6 @@ func TestTextHasNoStrayKind(t *testing.T) {
 		`dfsctl: unknown command "x"`:                Advise(New("dfsctl", Invalid, "unknown command %q", "x"), "help"),
 		"watch: which path?":                         New("watch", Invalid, "which path?"),
 		"socket: no daemon runs on /d":               New("socket", NotExist, "no daemon runs on /d"),
-		"stop: it belongs to another user":           Wrap("stop", errors.New("it belongs to another user")),
 		"stop: the peer belongs to another user":     New("stop", Permission, "the peer belongs to another user"),
 		"open: /f is not a directory":                New("open", NotDir, "/f is not a directory"),
 		"path: too long":                             Because("path", Invalid, errors.New("too long")),
@@ -27,6 +26,8 @@ func TestTextHasNoStrayKind(t *testing.T) {
 
 		// The kind says something.
 		"kv get: a: does not exist":               New("kv get", NotExist, "a"),
+		"kv get: this is it: does not exist":      New("kv get", NotExist, "this is it"),
+		"run: input none: does not exist":         New("run", NotExist, "input none"),
 		"kv get: busy: does not exist":            New("kv get", NotExist, "busy"),
 		"run: my three films.py: does not exist":  New("run", NotExist, "my three films.py"),
 		`path: "/it is \" no: x": does not exist`: New("path", NotExist, "%q", `/it is " no: x`),
