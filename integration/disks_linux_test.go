@@ -115,8 +115,8 @@ func TestOneOfThreeDisksFails(t *testing.T) {
 	s.await(s.b, admin.DiskFailed)
 	s.awaitStored()
 	copied := int64(metricSum(t, s.Peer(2), sent) - before)
-	if t.Logf("the disk had %d of %d MiB; %.1f MiB were sent", share>>20, len(s.files), float64(copied)/(1<<20)); share == 0 ||
-		copied > share+share/10 || s.nas.Daemon() != daemon {
+	t.Logf("the disk had %d of %d MiB; %.1f MiB were sent", share>>20, len(s.files), float64(copied)/(1<<20))
+	if share == 0 || copied > share+share/10 || s.nas.Daemon() != daemon {
 		t.Errorf("too much was copied, or the daemon has ended")
 	}
 	s.write(10)
@@ -213,7 +213,8 @@ func TestDisksOfASinglePeer(t *testing.T) {
 	s.c.Unplug(t)
 	s.nas.Terminate()
 	saved := filepath.Join(t.TempDir(), "saved")
-	t.Log(harness.Shell(t, "/", `"$0" salvage "$1" --to "$2" || test $? = 6`, harness.Program("dfsd"), s.nas.Data, saved))
+	t.Log(harness.Shell(t, "/", `"$0" salvage "$1" --to "$2" || test $? = 6`,
+		harness.Program("dfsd"), s.nas.Data, saved))
 	s.check(saved)
 }
 

@@ -49,8 +49,9 @@ func (o *Options) examine(path string, own segment.Identity) (id segment.Identit
 	case err != nil:
 		return id, unusable(path, err)
 	case id.Owner != own.Owner || id.Cluster != own.Cluster:
-		return id, fault.Advise(fault.New(opAdd, fault.Conflict, "%s has the data of another peer (%.7s)", path,
-			id.Owner), "choose another directory; or, if that data is not needed: rm -r %s", filepath.Join(path, Folder))
+		err = fault.New(opAdd, fault.Conflict, "%s has the data of another peer (%.7s)", path, id.Owner)
+		return id, fault.Advise(err, "choose another directory; or, if that data is not needed: rm -r %s",
+			filepath.Join(path, Folder))
 	case id.Store == own.Store:
 		return id, isCopy(path, o.Data)
 	}
@@ -95,7 +96,8 @@ func Check(o Options, settings []Setting) error {
 		return err
 	}
 	settings = slices.DeleteFunc(slices.Clone(settings), func(at Setting) bool {
-		return slices.Contains(l.Given, at) || slices.ContainsFunc(l.Disks, func(e entry) bool { return e.Path == at.Path })
+		return slices.Contains(l.Given, at) ||
+			slices.ContainsFunc(l.Disks, func(e entry) bool { return e.Path == at.Path })
 	})
 	if len(settings) == 0 {
 		return nil
@@ -216,7 +218,13 @@ func (s *Store) addNew(m *member, create bool) error {
 		_ = os.RemoveAll(s.home(m.id)) // it has only an index
 		return unusable(m.Path, err)
 	}
-	if err := s.save(func(all []entry) []entry { return append(all, m.entry) }); err != nil {
+	if s.o.BeforeAdd != nil {
+		err = s.o.BeforeAdd()
+	}
+	if err == nil {
+		err = s.save(func(all []entry) []entry { return append(all, m.entry) })
+	}
+	if err != nil {
 		return errors.Join(err, d.Store.Close())
 	}
 	path := m.Path

@@ -47,6 +47,8 @@ type Options struct {
 
 	Free  func(dir string) (int64, error) // bytes left on the file system of dir
 	Allow func(dir string) error          // may refuse a directory as a new disk; nil: none is refused
+	// BeforeAdd is called before a disk enters the list, and may prevent that. It may be nil.
+	BeforeAdd func() error
 
 	// Grace is how long a missing disk is awaited before its copies are made again.
 	Grace time.Duration

@@ -300,7 +300,8 @@ func TestFailedDisk(t *testing.T) {
 	must(t, r.Sync(ctx))
 	r.lookAtAll()
 	r.lacks(1)
-	if r.Losses() != 1 || r.Awaits() || r.Failed() != nil || r.Usage().Live > int64(len(r.all)-synced)*20*blockstore.Size {
+	if r.Losses() != 1 || r.Awaits() || r.Failed() != nil ||
+		r.Usage().Live > int64(len(r.all)-synced)*20*blockstore.Size {
 		t.Errorf("%d losses, %v: %+v", r.Losses(), r.Failed(), r.Disks())
 	}
 	for _, b := range r.all {

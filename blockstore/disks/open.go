@@ -67,6 +67,11 @@ func (s *Store) openAt(m *member, at Setting, create bool) (*opened, error) {
 // restamp writes a new random stamp to the disk and beside its index. If the old stamps differ, the index was last used
 // with a clone of the disk, and is removed: the store then rebuilds it.
 func (d *opened) restamp(home, index string) error {
+	lock, err := d.watched.Lock() // a copy of the data directory must not disturb the peer that runs
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
 	path := filepath.Join(d.dir, stampFile)
 	old, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -61,15 +61,19 @@ func (s *Store) Remove(id string, force bool) error {
 				return fault.Wrap(opRemove, err)
 			}
 		}
-		return s.drop(m, "was given up")
+		if err := s.unlist(m); err != nil {
+			return err
+		}
+		s.drop(m, "was given up")
+		return nil
 	}
 	s.measure(s.first.open)
 	order := &removal{Bytes: d.Usage().Live, Force: force}
 	if begun != nil {
 		order.Bytes, order.Force = begun.Bytes, force || begun.Force
 	} else if room := s.total(d).room; room < order.Bytes {
-		return fault.Advise(fault.New(opRemove, fault.NoSpace, "%s has %s, and this peer's other disks have room for %s",
-			path, cluster.Bytes(order.Bytes), cluster.Bytes(room)),
+		return fault.Advise(fault.New(opRemove, fault.NoSpace,
+			"%s has %s, and this peer's other disks have room for %s", path, cluster.Bytes(order.Bytes), cluster.Bytes(room)),
 			"dfsctl disk add another disk; or move the data to other peers first, with dfsctl peer drain")
 	}
 	if err := s.update(m, func(e *entry) { e.Removal = order }); err != nil {
@@ -79,13 +83,15 @@ func (s *Store) Remove(id string, force bool) error {
 	return nil
 }
 
-// drop takes a disk out of the list. Its watcher closes it if it is still open. admin is held.
-func (s *Store) drop(m *member, how string) error {
-	if err := s.save(func(all []entry) []entry {
+// unlist saves the list without a disk. admin is held.
+func (s *Store) unlist(m *member) error {
+	return s.save(func(all []entry) []entry {
 		return slices.DeleteFunc(all, func(e entry) bool { return e.Store == m.id })
-	}); err != nil {
-		return err
-	}
+	})
+}
+
+// drop forgets an unlisted disk, and closes it if it is still open. admin is held.
+func (s *Store) drop(m *member, how string) {
 	s.mu.Lock()
 	m.dropped = true
 	s.members = slices.DeleteFunc(slices.Clone(s.members), func(o *member) bool { return o == m })
@@ -102,7 +108,6 @@ func (s *Store) drop(m *member, how string) error {
 	})
 	s.log.Info("a disk "+how, "dir", path)
 	s.o.Tell("disk "+path+" "+how, path)
-	return nil
 }
 
 // moveLoop empties the disks that are being removed, and tidies those that have come back. It is the only goroutine
@@ -169,7 +174,8 @@ func (s *Store) tidy(ctx context.Context, d *opened) error {
 
 // empty moves all extents off a disk, as long as its removal is wanted.
 func (s *Store) empty(ctx context.Context, d *opened) error {
-	left, err := s.moveAll(ctx, d, func() bool { return s.removalOf(d) != nil }, func(id blockstore.ID) (*opened, error) {
+	wanted := func() bool { return s.removalOf(d) != nil }
+	left, err := s.moveAll(ctx, d, wanted, func(id blockstore.ID) (*opened, error) {
 		if to, err := s.twin(ctx, d, id); to != nil || err != nil {
 			return to, err
 		}
@@ -317,27 +323,38 @@ func (s *Store) finish(ctx context.Context, d *opened) error {
 		return nil
 	}
 	rest, err := page(ctx, d.Store, blockstore.ID{})
-	d.busy.Lock()
-	s.mu.Lock()
-	if d.sealed = err == nil && len(rest) == 0 && !clock.Closed(d.lost); !d.sealed {
-		s.mu.Unlock()
-		d.busy.Unlock()
+	if err == nil && len(rest) == 0 {
+		err = s.unlist(d.member)
+	}
+	if err != nil || len(rest) > 0 {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		d.sealed = false
 		return err
+	}
+	if s.retire(d) && d.inPlace() == nil {
+		if err := os.RemoveAll(d.dir); err != nil {
+			s.log.Warn("cannot delete the empty store of a removed disk", "dir", d.dir, "err", err)
+		}
+	}
+	s.drop(d.member, "was removed")
+	return nil
+}
+
+// retire closes an empty disk without counting it as lost. It reports whether that has succeeded.
+func (s *Store) retire(d *opened) bool {
+	d.busy.Lock()
+	defer d.busy.Unlock()
+	s.mu.Lock()
+	if clock.Closed(d.lost) {
+		s.mu.Unlock()
+		return false
 	}
 	d.open, d.dropped = nil, true
 	s.publishLocked()
 	close(d.lost)
 	s.mu.Unlock()
-	err = d.close()
-	d.busy.Unlock()
-	ours := err == nil && d.inPlace() == nil
-	if err := s.drop(d.member, "was removed"); err != nil {
-		return err // the next start finds the empty disk, and tries again
-	}
-	if ours {
-		return os.RemoveAll(d.dir)
-	}
-	return nil
+	return d.close() == nil
 }
 
 // Rescue copies an extent from a failed disk to a usable one, as far as it can still be read. It does nothing if a

@@ -6,6 +6,7 @@
 //	state/        badger: the replicated state; a start replays the log entries that it lacks
 //	checkpoint/   a second copy of the state
 //	blocks/       segments and their index
+//	disks/        the indexes of further disks, which disks.json lists
 //	journal/      changes made in delegated directories and not logged yet
 //	members.json  the members and their last addresses
 //	parts.json    the peer to which the directories above belong

@@ -24,6 +24,7 @@ import (
 	"crypto/ed25519"
 	"crypto/tls"
 	"crypto/x509"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -40,6 +41,8 @@ type Identity struct {
 	// Encrypts means that this peer encrypts its log, state, journal and tasks with LocalKey. It never ends. It must be
 	// saved before anything is encrypted, because versions that cannot decrypt refuse such an identity.
 	Encrypts atomic.Bool
+	hasDisks atomic.Bool // see Dir.MarkDisks
+	saving   sync.Mutex  // held while clusterFile is written
 
 	key  ed25519.PrivateKey
 	ca   *x509.Certificate

@@ -39,7 +39,7 @@ const (
 )
 
 type clusterJSON struct {
-	Schema int       `json:"schema"` // 2 if the peer encrypts what it stores for itself, else 1
+	Schema int       `json:"schema"` // 2 if the peer encrypts what it stores for itself, else 1; plus 2 after MarkDisks
 	ID     ClusterID `json:"id"`
 	Name   string    `json:"name"`
 }
@@ -77,14 +77,6 @@ func (d Dir) Save(i *Identity) error {
 	if err := d.saveKey(i.key); err != nil {
 		return err
 	}
-	schema := 1
-	if i.Encrypts.Load() {
-		schema = 2
-	}
-	c, err := json.Marshal(clusterJSON{Schema: schema, ID: i.Cluster, Name: i.Name})
-	if err != nil {
-		return fault.Because("save identity", fault.Other, err)
-	}
 	if err := SaveEpoch(d.Path, i.Epoch); err != nil {
 		return err
 	}
@@ -97,13 +89,36 @@ func (d Dir) Save(i *Identity) error {
 	}{
 		{caFile, pemOf(pemCert, i.ca.Raw)},
 		{certFile, pemOf(pemCert, i.cert.Load().Certificate[0])},
-		{clusterFile, append(c, '\n')},
 	} {
 		if err := WriteFile(d.Path, f.name, f.data); err != nil {
 			return err
 		}
 	}
-	return nil
+	return d.saveCluster(i)
+}
+
+func (d Dir) saveCluster(i *Identity) error {
+	i.saving.Lock()
+	defer i.saving.Unlock()
+	schema := 1
+	if i.Encrypts.Load() {
+		schema++
+	}
+	if i.hasDisks.Load() {
+		schema += 2
+	}
+	c, err := json.Marshal(clusterJSON{Schema: schema, ID: i.Cluster, Name: i.Name})
+	if err != nil {
+		return fault.Because("save identity", fault.Other, err)
+	}
+	return WriteFile(d.Path, clusterFile, append(c, '\n'))
+}
+
+// MarkDisks records for good that the peer has further disks. Versions that would not find their data then refuse the
+// saved identity.
+func (d Dir) MarkDisks(i *Identity) error {
+	i.hasDisks.Store(true)
+	return d.saveCluster(i)
 }
 
 // Missing returns the name of the one file that the identity lacks, and "" if it lacks none or several.
@@ -163,7 +178,8 @@ func (d Dir) Load(now func() time.Time) (*Identity, error) {
 		return nil, fault.Because("load identity from "+dir, fault.Corrupt, err)
 	}
 	i.Epoch = epoch
-	i.Encrypts.Store(c.Schema == 2)
+	i.Encrypts.Store(c.Schema%2 == 0)
+	i.hasDisks.Store(c.Schema > 2)
 	return i, nil
 }
 
@@ -186,7 +202,7 @@ func (d Dir) loadCluster() (c clusterJSON, err error) {
 	if err := j.Decode(&c); err != nil {
 		return c, corrupt(d.Path, clusterFile, err)
 	}
-	if c.Schema != 1 && c.Schema != 2 {
+	if c.Schema < 1 || c.Schema > 4 {
 		return c, fault.New("load identity", fault.Unsupported, "%s was written by a newer version", clusterFile)
 	}
 	return c, nil

@@ -217,7 +217,8 @@ func followDiskRemoval(ctx context.Context, client *admin.Client, d admin.Disk, 
 	}
 	switch {
 	case d.Out():
-		return d, cli.Hint(fault.New(op, fault.Conflict, "disk %s is out of use: %s", d.Path, d.Problem), "%s", d.Advice())
+		return d, cli.Hint(fault.New(op, fault.Conflict, "disk %s is out of use: %s", d.Path, d.Problem),
+			"%s", d.Advice())
 	case d.State == admin.DiskOK:
 		return d, fault.New(op, fault.Conflict, "disk %s was added again, which has ended its removal", d.Path)
 	}

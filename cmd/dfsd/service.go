@@ -110,6 +110,9 @@ func prepare(c *cobra.Command, data, token, main string) (undo func() bool, err 
 			return nil, err
 		}
 	}
+	if err := checkNewDisks(cfg); err != nil {
+		return nil, err
+	}
 	if err = os.MkdirAll(data, 0o700); err == nil {
 		err = keepPrivate(data)
 	}

@@ -104,3 +104,22 @@ func TestSurveyFindsLostReplicas(t *testing.T) {
 	r.setAway(true, r.ids[0])
 	r.same(ino, data)
 }
+
+// While a disk may come back, its peer stays in the maps, and nobody relies on that.
+func TestSurveyWaitsForADisk(t *testing.T) {
+	r := newRig(t, 2)
+	ino := r.file("f", placement.Layout{})
+	r.mustWrite(ino, 0, blocks(5, 1))
+	r.quiet()
+	r.stores[1].Lose(r.extents(ino)[0].Span.Extent)
+	c, waits := r.claims[1], true
+	c.Wait = func() bool { return waits }
+	c.Survey()
+	if lost := r.claimed(1); lost != 0 || r.below() != 0 || !c.Surveying() || c.Walking() {
+		t.Fatalf("while it waits: %d lost, %d below", lost, r.below())
+	}
+	waits = false
+	if lost := r.claimed(1); lost != 1 || r.below() != 1 || c.Surveying() {
+		t.Fatalf("afterwards: %d lost, %d below", lost, r.below())
+	}
+}

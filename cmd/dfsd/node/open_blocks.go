@@ -23,6 +23,7 @@ func (n *Node) openBlocks() (err error) {
 	o := datadir.DiskOptions(n.data.Path, n.cfg.Mount)
 	o.Grace, o.Sound = cmp.Or(n.cfg.Grace.Vanished, absence.Default.Vanished), n.upkeep.Sound
 	o.Tell = func(text, path string) { n.events.Add("disk", text, "disk", path) }
+	o.BeforeAdd = func() error { return n.data.Identity().MarkDisks(n.id) }
 	var own atomic.Pointer[pool.Pool] // nil while the store is being opened
 	o.OnChange = func(losses uint64) {
 		if p := own.Load(); p != nil {

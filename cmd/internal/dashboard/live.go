@@ -20,6 +20,7 @@ import (
 // shown lists the documents that a view can watch, with the command that prints each.
 var shown = map[string][]string{
 	"status":   {"status"},
+	"disks":    {"disk", "list"},
 	"hour":     {"activity"},
 	"day":      {"activity", "--day"},
 	"tasks":    {"task", "list", "--limit", "1000"},

@@ -1,5 +1,6 @@
 import { h, bytes, count, table, dash } from './dom.js'
 import { act, line, repeat, run, said, same, shell } from './ask.js'
+import { disksOf } from './disks.js'
 import { byName, machine } from './home.js'
 
 let chosen = ''
@@ -117,6 +118,7 @@ const one = p =>
 
 export default {
   title: 'Peers',
+  docs: () => ['disks'],
   open({ rest }, redraw) {
     if (rest[0] !== chosen) about = undefined
     chosen = rest[0] ?? ''
@@ -130,7 +132,7 @@ export default {
       }
     )
   },
-  show({ status: s, trouble }, redraw) {
+  show({ status: s, disks, trouble }, redraw) {
     if (!s) return !trouble && h('p', { class: 'faint' }, 'One moment …')
     const p = s.peers.find(p => p.id === chosen || p.name === chosen)
     const versions = versionsOf(s.peers)
@@ -141,9 +143,10 @@ export default {
       h(
         'div',
         { class: 'cards' },
-        byName(s.peers).map(p => machine(p, s.cluster.leader, version(p, versions.at(-1))))
+        byName(s.peers).map(p => machine(p, s.cluster.leader, version(p, versions.at(-1)), disksOf(p, disks)))
       ),
-      joining(redraw)
+      joining(redraw),
+      same('disk list')
     ]
   }
 }
