@@ -18,7 +18,7 @@ type answer struct {
 }
 
 // notHere lists the commands that a page cannot run: they need a terminal, never end, or would start another page.
-var notHere = []string{"dashboard", "lab", "completion", "top"}
+var notHere = []string{"dashboard", "lab", "completion", "top", "serve"}
 
 // run runs a command of dfsctl for the page, with the rights of the user who started the server.
 func (s *Server) run(w http.ResponseWriter, r *http.Request) {

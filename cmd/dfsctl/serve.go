@@ -1,0 +1,143 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/fault"
+	"dfs/cmd/internal/cli"
+)
+
+func (x *ctl) serve() *cobra.Command {
+	return cli.Group(&cobra.Command{Use: "serve", Short: "give a directory to phones, Macs and Windows"},
+		x.serveWebdav(), x.serveSamba())
+}
+
+// servedDir is a directory of the drive that other devices get.
+type servedDir struct {
+	path          string // without symbolic links
+	point, inside string // the mount point, and the path within the drive
+	mounts        func() ([]cli.Mount, error)
+	checked       atomic.Pointer[os.FileInfo] // the directory, when it was last found in the drive
+}
+
+// findServed returns the directory that a user means. Links that lead into the drive are followed. Links within it are
+// not, because other users could point them anywhere.
+func (x *ctl) findServed(arg string) (*servedDir, error) {
+	abs, err := filepath.Abs(arg)
+	if err != nil {
+		return nil, fault.Because("serve", fault.Invalid, err)
+	}
+	mounts, err := x.mounts()
+	if err != nil {
+		return nil, err
+	}
+	d := &servedDir{path: abs, mounts: x.mounts}
+	for at := abs; ; at = filepath.Dir(at) { // the shortest beginning that lies in a drive counts
+		if real, err := filepath.EvalSymlinks(at); err == nil {
+			if _, _, ok := cli.Containing(mounts, real); ok {
+				d.path = filepath.Join(real, abs[len(at):])
+			}
+		}
+		if at == filepath.Dir(at) {
+			break
+		}
+	}
+	m, inside, ok := cli.Containing(mounts, d.path)
+	if !ok {
+		err := fault.New("serve", fault.NotExist, "%s lies in no drive that is mounted here", cli.Printable(arg))
+		if len(mounts) == 0 {
+			return d, cli.Hint(err, "dfsd up mounts one")
+		}
+		return d, cli.Hint(err, "give a path below %s", mounts[0].Point)
+	}
+	d.point, d.inside = m.Point, inside
+	root, err := d.open()
+	switch {
+	case err == nil:
+		return d, root.Close()
+	case os.IsPermission(err):
+		return d, cli.Hint(fault.Because("serve", fault.Permission, err), "run it as a user who may read the directory")
+	case os.IsNotExist(err):
+		return d, fault.Because("serve", fault.NotExist, err)
+	}
+	if info, lerr := os.Stat(d.path); lerr == nil {
+		if real, _ := filepath.EvalSymlinks(d.path); info.IsDir() && real != d.path {
+			return d, cli.Hint(fault.New("serve", fault.Invalid, "the way to %s has a symbolic link in the drive",
+				cli.Printable(arg)), "give the path that it leads to: %s", cli.Printable(real))
+		} else if !info.IsDir() {
+			return d, fault.New("serve", fault.NotDir, "%s", cli.Printable(arg))
+		}
+	}
+	return d, cli.Hint(fault.Because("serve", fault.Other, err), "dfsctl status")
+}
+
+// title returns the directory's own name.
+func (d *servedDir) title() string {
+	if base := strings.Trim(filepath.Base(d.path), `/\`); base != "" {
+		return base
+	}
+	return "dfs"
+}
+
+// open opens the directory. It fails while the drive is not mounted, and never returns the local directory beneath.
+func (d *servedDir) open() (*os.Root, error) {
+	if last := d.checked.Load(); last != nil { // reading the table of mounts would take longer than most requests
+		root, info, err := d.openAny()
+		if err == nil && os.SameFile(*last, info) {
+			return root, nil
+		}
+		if err == nil {
+			root.Close()
+		}
+	}
+	before := d.mount()
+	if before == nil {
+		return nil, errNotMounted
+	}
+	root, info, err := d.openAny()
+	if err != nil {
+		return nil, err
+	}
+	if after := d.mount(); after == nil || *after != *before {
+		root.Close()
+		return nil, errNotMounted
+	}
+	d.checked.Store(&info)
+	return root, nil
+}
+
+var errNotMounted = fault.New("serve", fault.Other, "the drive is not mounted")
+
+// mount returns the drive's present mount, or nil.
+func (d *servedDir) mount() *cli.Mount {
+	mounts, _ := d.mounts() // without the table, no mount is known
+	for _, m := range slices.Backward(mounts) {
+		if m.Point == d.point {
+			return &m
+		}
+	}
+	return nil
+}
+
+func (d *servedDir) openAny() (*os.Root, os.FileInfo, error) {
+	dir, _, err := cli.OpenInDrive(d.point, d.inside, false)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer dir.Close()
+	info, err := dir.Stat()
+	if err != nil {
+		return nil, nil, err
+	}
+	root, err := os.OpenRoot(cli.PathOfOpen(dir))
+	if e, ok := err.(*os.PathError); ok {
+		e.Path = cli.Printable(d.path)
+	}
+	return root, info, err
+}

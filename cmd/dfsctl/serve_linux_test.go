@@ -1,0 +1,135 @@
+package main
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/systemd"
+)
+
+// expect runs a command, and checks its exit code and a part of its output.
+func (b bench) expect(t *testing.T, code int, says string, args ...string) string {
+	t.Helper()
+	got, out, errs := b.ctl(t, args...)
+	if got != code || !strings.Contains(out+errs, says) {
+		t.Errorf("%q: exit code %d, want %d and %q:\n%s%s", args, got, code, says, out, errs)
+	}
+	return out + errs
+}
+
+func succeed(t *testing.T, errs ...error) {
+	t.Helper()
+	for _, err := range errs {
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestListenAddresses(t *testing.T) {
+	for text, want := range map[string]string{"8443": ":8443", ":8443": ":8443", "nas": "nas:7422", "::1": "[::1]:7422",
+		"[::]:0": "[::]:0", "https://nas:443/": "nas:443", "": "", "nas:x": "", "99999": "", "http://nas": ""} {
+		if got, err := listenAddress(text); got != want || (err != nil) != (want == "") {
+			t.Errorf("%q: %q, %v", text, got, err)
+		}
+	}
+}
+
+func TestServeRefusesBadInput(t *testing.T) {
+	b, home := serve(t), t.TempDir()
+	t.Setenv("XDG_CONFIG_HOME", home)
+	in := func(name string) string { return filepath.Join(b.mnt, name) }
+	short := filepath.Join(home, "short")
+	succeed(t, os.Mkdir(in("dir"), 0o755), os.Symlink("dir", in("link")), os.WriteFile(in("file"), nil, 0o644),
+		os.WriteFile(short, []byte("abc\n"), 0o600), os.Symlink(in("dir"), filepath.Join(home, "into")))
+	dav := func(code int, says string, args ...string) string {
+		t.Helper()
+		return b.expect(t, code, says, append([]string{"serve", "webdav", "--listen", "127.0.0.1:0"}, args...)...)
+	}
+	dav(cli.NotFound, "lies in no drive", home)
+	dav(cli.NotFound, "no such file", in("none"))
+	dav(cli.Usage, "not a directory", in("file"))
+	dav(cli.Usage, "leads to: "+in("dir"), in("link"))
+	dav(cli.Usage, "--listen is missing", b.mnt, "--listen", "")
+	dav(cli.Usage, "over the network", b.mnt, "--no-tls", "--listen", "0")
+	dav(cli.Usage, "8 to 1024", b.mnt, "--password-file", short)
+	dav(cli.Usage, "check the files of --cert", b.mnt, "--cert", short)
+	dav(cli.Refused, "lies in the drive", b.mnt, "--state", filepath.Join(home, "into", "state"))
+	if out := dav(cli.Usage, "password file", b.mnt, "--password-file", "hunter22"); strings.Contains(out, "hunter22") {
+		t.Error(out)
+	}
+	b.expect(t, cli.OK, "path = "+in("dir")+"\n", "serve", "samba", filepath.Join(home, "into")+"/", "--print")
+}
+
+func TestSharesStayText(t *testing.T) {
+	good := share{name: "a b", path: "/dfs/a", users: []string{"ann", "@staff"}}
+	for _, text := range []string{"a\n[b]", "a\rb", "%U", `a\`, "a  b", "a ", "\x1b[0m", "\xff", "a\u0085"} {
+		for _, s := range []share{{name: text, path: good.path}, {name: good.name, path: "/dfs/" + text},
+			{name: good.name, path: good.path, users: []string{text}}} {
+			if printed, err := s.text(); err == nil {
+				t.Errorf("%+v: %s", s, printed)
+			}
+		}
+	}
+	for _, name := range []string{"Glo bal", "homes", "a]b", ""} {
+		if _, err := (share{name: name, path: good.path}).text(); err == nil {
+			t.Errorf("a share is called %q", name)
+		}
+	}
+	good.path, good.top = `/a'; echo $(echo b) "c`, true
+	text, err := good.text()
+	_, rest, _ := strings.Cut(text, "preexec = mountpoint -q ")
+	word, _, _ := strings.Cut(rest, "\n")
+	if out, _ := exec.Command("sh", "-c", "printf %s "+word).Output(); string(out) != good.path || err != nil {
+		t.Errorf("the shell reads %q, %v", out, err)
+	}
+}
+
+func TestWebDAVService(t *testing.T) {
+	b, tools := serve(t), t.TempDir()
+	units, machine := filepath.Join(tools, "systemd", "user"), systemd.MachineUnits
+	systemd.MachineUnits = units
+	t.Cleanup(func() { systemd.MachineUnits = machine })
+	t.Setenv("XDG_CONFIG_HOME", tools)
+	t.Setenv("PATH", tools+":"+os.Getenv("PATH"))
+	dir := filepath.Join(b.mnt, "a 100% $x\nUser=b")
+	succeed(t, os.Mkdir(dir, 0o755), os.WriteFile(filepath.Join(tools, "systemctl"), []byte(`#!/bin/sh
+		case "$*" in *restart*) ! grep -q 127.0.0.1:1 "$XDG_CONFIG_HOME"/systemd/user/*;; esac`), 0o755),
+		os.WriteFile(filepath.Join(tools, "journalctl"), []byte("#!/bin/sh\necho 'dfsctl: in use\nnext: x'"), 0o755))
+	run := func(code int, says string, flags ...string) (unit, out string) {
+		t.Helper()
+		out = b.expect(t, code, says, append([]string{"serve", "webdav", dir}, flags...)...)
+		files, _ := filepath.Glob(filepath.Join(units, "*"))
+		for _, file := range files {
+			text, _ := os.ReadFile(file)
+			unit += string(text)
+		}
+		return unit, out
+	}
+	run(cli.NotFound, "has none", "--uninstall")
+	run(cli.Usage, "fixed port", "--install", "--listen", "127.0.0.1:0")
+	if unit, _ := run(cli.Failed, "in use", "--install", "--listen", "127.0.0.1:1"); unit != "" {
+		t.Errorf("a failed service stays: %s", unit)
+	}
+	unit, out := run(cli.OK, "https://127.0.0.1:7422/", "--install", "--listen", "127.0.0.1", "--read-only")
+	files, _ := filepath.Glob(filepath.Join(tools, "dfs", "webdav", "*", "password"))
+	if len(files) != 1 {
+		t.Fatal(files)
+	}
+	password, err := readPassword(files[0])
+	if err != nil || strings.Contains(unit+out, password) || !strings.Contains(unit, " --read-only\n") ||
+		!strings.Contains(unit, `/a 100%% $$x\x0aUser=b" --listen 127.0.0.1:7422 --state /`) {
+		t.Errorf("%v\n%s%s", err, unit, out)
+	}
+	if after, _ := run(cli.Failed, "in use", "--install", "--listen", "127.0.0.1:1"); after != unit {
+		t.Errorf("the earlier service is not back: %s", after)
+	}
+	succeed(t, os.Remove(dir))
+	if unit, _ := run(cli.OK, "no longer served", "--uninstall"); unit != "" {
+		t.Errorf("the service stays: %s", unit)
+	}
+}

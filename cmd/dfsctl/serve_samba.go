@@ -1,0 +1,155 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"os"
+	"os/user"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/fault"
+	"dfs/cluster/mountinfo"
+	"dfs/cmd/internal/cli"
+)
+
+func (x *ctl) serveSamba() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "samba DIR --print",
+		Short: "print a share for Samba, with snapshots as Previous Versions",
+		Long: `samba prints a section for /etc/samba/smb.conf, and changes nothing. Windows shows the snapshots with
+default names as Previous Versions. Each user needs a password for Samba, which "sudo smbpasswd -a USER" sets.`,
+		Example: "  dfsctl serve samba /dfs/photos --print | sudo tee -a /etc/samba/smb.conf",
+		Args:    cobra.ExactArgs(1),
+	}
+	printed := c.Flags().Bool("print", false, "print the share")
+	name := c.Flags().String("name", "", "name of the share (default: that of DIR)")
+	users := c.Flags().StringSlice("user", nil, "a user or @group that may connect; can be repeated (default: you)")
+	readOnly := c.Flags().Bool("read-only", false, "refuse all changes")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if !*printed {
+			return cli.Hint(fault.New("serve", fault.Invalid, "dfsctl does not run Samba, but prints a share for it"),
+				"add --print, and append the output to /etc/samba/smb.conf")
+		}
+		dir, err := x.findServed(args[0])
+		if err != nil {
+			return err
+		}
+		s := share{name: cmp.Or(*name, dir.title()), path: dir.path, users: *users, readOnly: *readOnly,
+			top: dir.inside == "/"}
+		if len(s.users) == 0 {
+			s.users = []string{ownName()}
+		}
+		text, err := s.text()
+		if err != nil {
+			return err
+		}
+		if closedToOthers(dir.point) {
+			fmt.Fprintln(c.ErrOrStderr(), "note: Samba cannot enter this mount until its peer runs with --allow-other")
+		}
+		return x.answer(c, map[string]any{"schema": 1, "name": s.name, "path": s.path, "config": text},
+			func(w io.Writer) { io.WriteString(w, text) })
+	}
+	return c
+}
+
+// ownName returns the name of the user, also under sudo, or "".
+func ownName() string {
+	if name := os.Getenv("SUDO_USER"); name != "" && os.Geteuid() == 0 {
+		return name
+	}
+	if u, err := user.Current(); err == nil {
+		return u.Username
+	}
+	return ""
+}
+
+// closedToOthers reports whether the kernel lets only the daemon's user into a mount.
+func closedToOthers(point string) bool {
+	mounts, _ := mountinfo.Read(mountinfo.Self) // only for a note
+	for _, m := range slices.Backward(mounts) {
+		if m.Point == point {
+			return !slices.Contains(strings.Split(m.FSOptions, ","), "allow_other")
+		}
+	}
+	return false
+}
+
+// share is a section of smb.conf.
+type share struct {
+	name, path    string
+	users         []string
+	readOnly, top bool // top: path is the mount point
+}
+
+// plainValue reports whether Samba reads text as it is. smb.conf has no escapes: it replaces what follows a percent
+// sign, joins lines at a backslash, and drops repeated spaces.
+func plainValue(text string) bool {
+	return text != "" && cli.Printable(text) == text && !strings.ContainsAny(text, `%\`) &&
+		!strings.Contains(text, "  ") && strings.TrimSpace(text) == text
+}
+
+var sambaUser = regexp.MustCompile(`^@?[\pL\pN_][\pL\pN_.@-]*$`)
+
+func (s share) check() error {
+	special := []string{"global", "globals", "homes", "printers", "ipc$", "print$"} // Samba ignores case and spaces
+	switch {
+	case !plainValue(s.path):
+		return cli.Hint(fault.New("serve", fault.Invalid, "Samba would misread the path %s", cli.Printable(s.path)),
+			"rename the directory, without percent signs, backslashes, control characters and extra spaces")
+	case !plainValue(s.name) || strings.ContainsAny(s.name, `[]<>*?|/+=;:",`) || utf8.RuneCountInString(s.name) > 80 ||
+		slices.Contains(special, strings.ToLower(strings.ReplaceAll(s.name, " ", ""))):
+		return cli.Hint(fault.New("serve", fault.Invalid, "a share cannot be called %s", cli.Printable(s.name)),
+			"give it another name with --name")
+	}
+	for _, name := range s.users {
+		if !sambaUser.MatchString(name) {
+			return cli.Hint(fault.New("serve", fault.Invalid, "%q is no name of a user", name),
+				"give --user NAME, or --user @GROUP")
+		}
+	}
+	return nil
+}
+
+const shareText = `
+# Printed by dfsctl serve samba.
+[%s]
+   path = %s
+   valid users = %s
+   read only = %s
+   wide links = no
+   # Other machines change the files too, so clients must not cache them.
+   oplocks = no
+   level2 oplocks = no
+   strict sync = yes
+   # Macs and iPhones need streams. Snapshots with default names are Previous Versions.
+   vfs objects = fruit streams_xattr shadow_copy2
+   shadow:snapdir = .snapshots
+   shadow:snapdirseverywhere = yes
+   shadow:format = %%Y-%%m-%%dT%%H-%%M-%%SZ
+`
+
+const onlyMounted = `   # Without the drive, clients would write into the local directory beneath it.
+   preexec = mountpoint -q '%s'
+   preexec close = yes
+`
+
+func (s share) text() (string, error) {
+	if err := s.check(); err != nil {
+		return "", err
+	}
+	readOnly := "no"
+	if s.readOnly {
+		readOnly = "yes"
+	}
+	text := fmt.Sprintf(shareText, s.name, s.path, strings.Join(s.users, " "), readOnly)
+	if s.top {
+		text += fmt.Sprintf(onlyMounted, strings.ReplaceAll(s.path, "'", `'\''`))
+	}
+	return text, nil
+}

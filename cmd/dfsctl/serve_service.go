@@ -1,0 +1,160 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/fault"
+	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/systemd"
+)
+
+// webdavUnit does not depend on the peer's service: the server outlives the daemon's restarts.
+const webdavUnit = `# Written by dfsctl serve webdav --install.
+[Unit]
+Description=WebDAV server for a directory of dfs (%s)
+Documentation=man:dfsctl(1)
+After=dfsd.service
+# The drive and the address may come late.
+StartLimitIntervalSec=0
+
+[Service]
+Type=notify
+ExecStart=%s
+Restart=on-failure
+RestartSec=5
+NoNewPrivileges=yes
+
+[Install]
+WantedBy=%s
+`
+
+func (s *webdavSetup) service() systemd.Service {
+	return systemd.Service{Unit: "dfs-webdav-" + s.id() + ".service", User: os.Geteuid() != 0, Program: "dfsctl",
+		Foreground: "the same command without --install"}
+}
+
+// unit returns the text of a unit that runs program with these settings.
+func (s *webdavSetup) unit(program string, user bool) string {
+	words := []string{program, "serve", "webdav", s.dir.path}
+	for _, flag := range [][2]string{{"--listen", s.listen}, {"--state", s.state}, {"--password-file", s.passwordFile},
+		{"--cert", s.cert}, {"--key", s.key}} {
+		if flag[1] != "" {
+			words = append(words, flag[:]...)
+		}
+	}
+	if s.noTLS {
+		words = append(words, "--no-tls")
+	}
+	if s.readOnly {
+		words = append(words, "--read-only")
+	}
+	for i := range words {
+		words[i] = systemd.Word(words[i])
+	}
+	target := "multi-user.target"
+	if user {
+		target = "default.target"
+	}
+	return fmt.Sprintf(webdavUnit, s.id(), strings.Join(words, " "), target)
+}
+
+// install starts the service. If that fails, the earlier service comes back, or none stays.
+func (s *webdavSetup) install(c *cobra.Command) error {
+	ctx, service := c.Context(), s.service()
+	_, port, _ := net.SplitHostPort(s.listen)
+	if port == "0" {
+		return fault.New("serve", fault.Invalid, "a service needs a fixed port")
+	}
+	known, err := service.Properties(ctx)
+	if err != nil {
+		return err
+	}
+	if pid := cli.Holder(s.lockFile()); pid != 0 && strconv.Itoa(pid) != known["MainPID"] {
+		return s.busy()
+	}
+	if err := s.loadSecrets(); err != nil {
+		return err
+	}
+	program, err := os.Executable()
+	if err != nil {
+		return fault.Because("service", fault.Other, err)
+	}
+	dir, err := service.Dir()
+	if err != nil {
+		return err
+	}
+	file := filepath.Join(dir, service.Unit)
+	earlier, err := os.ReadFile(file)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fault.Because("service", fault.Permission, err)
+	}
+	began := time.Now()
+	if err := startUnit(ctx, service, file, s.unit(program, service.User)); err != nil {
+		why := cmp.Or(service.Reason(ctx, began), cli.Hint(err, "%s", service.Log()))
+		if earlier != nil { // the first error says more
+			_ = startUnit(ctx, service, file, string(earlier))
+		} else {
+			_ = removeUnit(ctx, service, file)
+		}
+		return why
+	}
+	return s.announce(c, port, service.Unit)
+}
+
+// startUnit writes a unit, and returns when its server listens.
+func startUnit(ctx context.Context, service systemd.Service, file, text string) error {
+	err := os.MkdirAll(filepath.Dir(file), 0o755)
+	if err == nil {
+		err = os.WriteFile(file, []byte(text), 0o644)
+	}
+	err = fault.Because("service", fault.Permission, err)
+	for _, args := range [][]string{{"daemon-reload"}, {"enable", service.Unit}, {"restart", service.Unit}} {
+		if err == nil {
+			_, err = service.Ask(ctx, args...)
+		}
+	}
+	return err
+}
+
+func removeUnit(ctx context.Context, service systemd.Service, file string) error {
+	if _, err := service.Ask(ctx, "disable", "--now", service.Unit); err != nil {
+		return cli.Hint(err, "%s", service.Log())
+	}
+	if err := os.Remove(file); err != nil {
+		return fault.Because("service", fault.Permission, err)
+	}
+	_, err := service.Ask(ctx, "daemon-reload")
+	return err
+}
+
+func (s *webdavSetup) uninstall(c *cobra.Command) error {
+	service := s.service()
+	dir, err := service.Dir()
+	if err != nil {
+		return err
+	}
+	file := filepath.Join(dir, service.Unit)
+	if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
+		return cli.Hint(fault.New("service", fault.NotExist, "this user has none for %s", cli.Printable(s.dir.path)),
+			"grep ExecStart %s", filepath.Join(dir, "dfs-webdav-*"))
+	}
+	if err := removeUnit(c.Context(), service, file); err != nil {
+		return err
+	}
+	return cli.Answer(c, map[string]any{"schema": 1, "path": s.dir.path, "service": service.Unit}, func(w io.Writer) {
+		fmt.Fprintf(w, "%s is no longer served; the password and the certificate stay\n", cli.Printable(s.dir.path))
+	})
+}

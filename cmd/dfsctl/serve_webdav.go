@@ -1,0 +1,310 @@
+package main
+
+import (
+	"crypto/rand"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log/slog"
+	"net"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"dfs/cluster/fault"
+	"dfs/cluster/identity"
+	"dfs/cmd/dfsctl/webdav"
+	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/systemd"
+	"dfs/net/addr"
+)
+
+const (
+	webdavPort  = "7422" // if --listen names none
+	passwordMin = 8
+)
+
+// webdavSetup has the settings of one server.
+type webdavSetup struct {
+	dir                                    *servedDir
+	listen, state, passwordFile, cert, key string
+	noTLS, readOnly                        bool
+
+	password    string
+	ownPassword bool
+	certificate *webdav.Certificate // nil with noTLS
+	fingerprint string
+	log         *slog.Logger
+}
+
+func (x *ctl) serveWebdav() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "webdav DIR",
+		Short: "serve a directory by WebDAV, and as a page for browsers",
+		Long: `webdav serves DIR until Ctrl-C, with the rights of the user who runs it. Clients give any user name and
+the password. An upload replaces a file only when it is complete, and is on the peers' disks when it is answered.
+
+The first start makes a password and a certificate, and keeps both in the state directory. The password is printed only
+on a terminal. The files of --cert and --key may be renewed while the server runs.
+
+With --install, systemd runs the server with the same flags, now and whenever the machine starts.`,
+		Example: `  dfsctl serve webdav ~/dfs/photos --listen :7422
+  dfsctl serve webdav ~/dfs/photos --listen :7422 --install`,
+		Args: cobra.ExactArgs(1),
+	}
+	f := c.Flags()
+	listen := f.String("listen", "", "HOST:PORT of the server; :"+webdavPort+" listens on all addresses")
+	passwordFile := cli.Path(f, "password-file", "", "file with the password (default: one is made)")
+	cert := cli.Path(f, "cert", "", "file with the chain of certificates, in PEM (default: one is made)")
+	key := cli.Path(f, "key", "", "file with the key of --cert, unless that file has it")
+	state := cli.Path(f, "state", "", "state directory (default: one for each DIR in ~/.config/dfs/webdav)")
+	noTLS := f.Bool("no-tls", false, "plain HTTP for a proxy on this machine; needs an address on loopback")
+	readOnly := f.Bool("read-only", false, "refuse all changes")
+	install := f.Bool("install", false, "run the server as a service")
+	uninstall := f.Bool("uninstall", false, "stop and remove the service of DIR; its password and certificate stay")
+	c.RunE = func(c *cobra.Command, args []string) (err error) {
+		s := &webdavSetup{listen: *listen, state: *state, passwordFile: *passwordFile, cert: *cert, key: *key,
+			noTLS: *noTLS, readOnly: *readOnly, log: slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil))}
+		if *install && *uninstall {
+			return fault.New("serve", fault.Invalid, "--install and --uninstall exclude each other")
+		}
+		if s.dir, err = x.findServed(args[0]); *uninstall && s.dir != nil { // also if the directory is gone
+			return s.uninstall(c)
+		}
+		if err == nil {
+			err = s.check()
+		}
+		switch {
+		case err != nil:
+			return err
+		case *install:
+			return s.install(c)
+		}
+		return s.run(c)
+	}
+	return c
+}
+
+var notPlain = regexp.MustCompile(`[^a-zA-Z0-9]+`)
+
+// id names the state directory and the service of the served directory.
+func (s *webdavSetup) id() string {
+	plain := strings.Trim(notPlain.ReplaceAllString(s.dir.title(), "-"), "-")
+	return strings.TrimPrefix(fmt.Sprintf("%.40s-%.4x", plain, sha256.Sum256([]byte(s.dir.path))), "-")
+}
+
+// listenAddress completes an address as people write it: a port, a host, both, or a URL.
+func listenAddress(text string) (string, error) {
+	address := strings.TrimSuffix(strings.TrimPrefix(strings.TrimSpace(text), "https://"), "/")
+	if address == "" {
+		return "", cli.Hint(fault.New("serve", fault.Invalid, "--listen is missing"),
+			"add --listen :%s to serve on all addresses of this machine", webdavPort)
+	}
+	host, port, err := net.SplitHostPort(address)
+	if strings.Trim(address, "0123456789") == "" {
+		host, port = "", address
+	} else if err != nil {
+		host, port = strings.Trim(address, "[]"), webdavPort
+	}
+	number, err := strconv.ParseUint(port, 10, 16)
+	if err != nil || strings.ContainsAny(host, "/ ") {
+		return "", fault.New("serve", fault.Invalid, "--listen %s is not HOST:PORT", cli.Printable(text))
+	}
+	return net.JoinHostPort(host, strconv.FormatUint(number, 10)), nil
+}
+
+// check completes and checks the flags.
+func (s *webdavSetup) check() (err error) {
+	if s.listen, err = listenAddress(s.listen); err != nil {
+		return err
+	}
+	host, _, _ := net.SplitHostPort(s.listen)
+	switch {
+	case s.noTLS && host != "localhost" && !net.ParseIP(host).IsLoopback():
+		return cli.Hint(fault.New("serve", fault.Invalid, "--no-tls would send the password over the network"),
+			"add --listen 127.0.0.1:%s, or leave --no-tls out", webdavPort)
+	case s.noTLS && s.cert != "":
+		return fault.New("serve", fault.Invalid, "--no-tls and --cert exclude each other")
+	case s.key != "" && s.cert == "":
+		return fault.New("serve", fault.Invalid, "--key needs --cert")
+	case s.state == "":
+		config, err := cli.ConfigDir()
+		if err != nil {
+			return cli.Hint(err, "say where: --state DIR")
+		}
+		s.state = filepath.Join(config, "webdav", s.id())
+	}
+	for _, file := range []*string{&s.state, &s.passwordFile, &s.cert, &s.key} {
+		if *file == "" {
+			continue
+		}
+		if *file, err = filepath.Abs(*file); err != nil {
+			return fault.Because("serve", fault.Invalid, err)
+		}
+		if _, in := cli.Through([]cli.Mount{{Point: s.dir.point}}, *file); in {
+			return cli.Hint(fault.New("serve", fault.Refused, "%s lies in the drive, where clients might read it",
+				cli.Printable(*file)), "keep the state, the password and the certificate on a disk of this machine")
+		}
+	}
+	err = os.MkdirAll(filepath.Join(s.state, "pending"), 0o700)
+	return cli.Hint(fault.Because("state directory", fault.Permission, err), "choose another --state")
+}
+
+func (s *webdavSetup) lockFile() string { return filepath.Join(s.state, "lock") }
+
+func (s *webdavSetup) busy() error {
+	return cli.Hint(fault.New("serve", fault.Busy, "process %d serves %s already", cli.Holder(s.lockFile()),
+		cli.Printable(s.dir.path)), "end that process, or give a second server its own --state DIR")
+}
+
+// loadSecrets reads the password and the certificate, or makes them.
+func (s *webdavSetup) loadSecrets() (err error) {
+	if s.ownPassword = s.passwordFile == ""; s.ownPassword {
+		s.passwordFile = filepath.Join(s.state, "password")
+		if _, err := os.Stat(s.passwordFile); errors.Is(err, fs.ErrNotExist) {
+			made := strings.ToLower(rand.Text()[:16]) // 80 bits, which can be typed on a phone
+			if err := identity.WriteFile(s.state, "password", []byte(made+"\n")); err != nil {
+				return err
+			}
+		}
+	}
+	if s.password, err = readPassword(s.passwordFile); err != nil || s.noTLS {
+		return err
+	}
+	s.certificate = &webdav.Certificate{File: s.cert, KeyFile: s.key, Now: time.Now, Log: s.log}
+	next := "check the files of --cert and --key"
+	if s.cert == "" {
+		s.certificate.File, s.certificate.Hosts = filepath.Join(s.state, "private.pem"), s.hosts
+		next = "remove " + cli.Printable(s.certificate.File) + " to get a new one"
+	}
+	if s.key == "" {
+		s.certificate.KeyFile = s.certificate.File
+	}
+	s.fingerprint, err = s.certificate.Load()
+	return cli.Hint(err, "%s", next)
+}
+
+func readPassword(file string) (string, error) {
+	const most = 1024
+	var text []byte
+	f, err := os.Open(file)
+	if err == nil {
+		defer f.Close()
+		text, err = io.ReadAll(io.LimitReader(f, most+1))
+	}
+	if err != nil { // without the file's name, which may be the password by mistake
+		return "", cli.Hint(fault.Because("password file", fault.Invalid, errors.Unwrap(err)),
+			"give the path of a file after --password-file")
+	}
+	password := strings.TrimSpace(strings.TrimPrefix(string(text), "\uFEFF"))
+	if len(password) < passwordMin || len(text) > most || strings.ContainsFunc(password, unicode.IsControl) {
+		return "", cli.Hint(fault.New("password", fault.Invalid, "it must be one line of %d to %d characters",
+			passwordMin, most), "write another one into %s", cli.Printable(file))
+	}
+	return password, nil
+}
+
+var hostName = regexp.MustCompile(`^[a-zA-Z0-9.:-]+$`)
+
+// hosts returns the names and addresses for a new certificate.
+func (s *webdavSetup) hosts() (all []string) {
+	name, _ := os.Hostname()
+	short, _, _ := strings.Cut(name, ".")
+	given, _, _ := net.SplitHostPort(s.listen)
+	hosts := []string{name, short + ".local", given, "localhost", "127.0.0.1", "::1"}
+	for _, ip := range addr.Own() {
+		hosts = append(hosts, ip.String())
+	}
+	for _, host := range hosts {
+		if hostName.MatchString(host) && host[0] != '.' && !net.ParseIP(host).IsUnspecified() &&
+			!slices.Contains(all, host) {
+			all = append(all, host)
+		}
+	}
+	return all
+}
+
+func (s *webdavSetup) run(c *cobra.Command) error {
+	lock, err := cli.Take(s.lockFile())
+	if errors.Is(err, fault.Busy) {
+		return s.busy()
+	}
+	if err != nil {
+		return err
+	}
+	defer lock.Release()
+	if err := s.loadSecrets(); err != nil {
+		return err
+	}
+	l, err := net.Listen("tcp", s.listen)
+	if err != nil {
+		return cli.Hint(fault.Because("serve", fault.Other, err), "choose another --listen HOST:PORT")
+	}
+	defer l.Close()
+	o := webdav.Options{Open: s.dir.open, Title: s.dir.title(), Password: s.password, ReadOnly: s.readOnly,
+		Pending: filepath.Join(s.state, "pending"), Log: s.log, Now: time.Now}
+	if s.certificate != nil {
+		o.TLS = s.certificate.Config()
+	}
+	if err := s.announce(c, strconv.Itoa(l.Addr().(*net.TCPAddr).Port), ""); err != nil {
+		return err
+	}
+	ctx, stop := cli.UntilSignal(c.Context())
+	defer stop()
+	systemd.Notify(os.Getenv("NOTIFY_SOCKET"), "READY=1")
+	return webdav.New(o).Serve(ctx, l)
+}
+
+// announce prints what clients need. service is the name of the unit that runs the server, or "".
+func (s *webdavSetup) announce(c *cobra.Command, port, service string) error {
+	doc := struct {
+		Schema          int      `json:"schema"`
+		Path            string   `json:"path"`
+		URLs            []string `json:"urls"`
+		PasswordFile    string   `json:"password_file"`
+		CertificateFile string   `json:"certificate_file,omitempty"`
+		Fingerprint     string   `json:"sha256,omitempty"`
+		Service         string   `json:"service,omitempty"`
+	}{1, s.dir.path, nil, s.passwordFile, s.cert, s.fingerprint, service}
+	scheme := "https://"
+	if s.noTLS {
+		scheme = "http://"
+	} else if s.cert == "" {
+		doc.CertificateFile = filepath.Join(s.state, webdav.PublicFile)
+	}
+	host, _, _ := net.SplitHostPort(s.listen)
+	for _, at := range addr.Of(net.JoinHostPort(host, port), addr.Own()) {
+		doc.URLs = append(doc.URLs, scheme+at+"/")
+	}
+	return cli.Answer(c, doc, func(w io.Writer) {
+		fmt.Fprintf(w, "serving %s at %s\n", cli.Printable(s.dir.path), strings.Join(doc.URLs, " and "))
+		fmt.Fprintln(w, "user name\tany")
+		if out, ok := c.OutOrStdout().(*os.File); ok && s.ownPassword && term.IsTerminal(int(out.Fd())) {
+			fmt.Fprintf(w, "password\t%s (in %s)\n", s.password, cli.Printable(s.passwordFile))
+		} else {
+			fmt.Fprintf(w, "password\tin %s\n", cli.Printable(s.passwordFile))
+		}
+		if !s.noTLS {
+			fmt.Fprintf(w, "certificate\t%s\nits SHA-256\t%s\n", cli.Printable(doc.CertificateFile), s.fingerprint)
+		}
+		if service != "" {
+			fmt.Fprintf(w, "service\t%s\n", service)
+		}
+		switch uid := os.Geteuid(); {
+		case uid == 0:
+			fmt.Fprintln(w, "note: clients have the rights of root in this directory, and new files belong to root")
+		case service != "":
+			fmt.Fprintln(w, "It ends when you log out. To keep it running, type once: loginctl enable-linger")
+		}
+	})
+}
