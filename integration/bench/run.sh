@@ -5,6 +5,7 @@
 #   make bench [ONLY=seq,meta] [BENCH_DIR=/var/tmp] [CAP=6]
 #   make bench PEER=moosefs [...]      MooseFS, too, see moosefs.sh
 #   make bench ONLY=yesterday [FILES=5000 MIB=16 ROUNDS=1]    trash, snapshots and so on, see yesterday.sh
+#   make bench ONLY=webdav [ROUNDS=5 MIB=256 FILES=200]       beside rclone's server, see webdav.sh
 #   make bench RTT=10ms [ONLY=tree]    round trips between machines that are so far apart, see far.sh
 #
 # Needs root, fio, jq, git, go and /dev/fuse. Everything is in one directory below BENCH_DIR and removed at the end.
@@ -12,7 +13,7 @@ set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 top=$(cd "$here/../.." && pwd)
 [ -z "${RTT:-}" ] || exec "$here/far.sh" ${ONLY:+"$ONLY"}
-only=${ONLY:-idle,seq,rand,small,meta,tree,tasks,stripes,encryption,user,yesterday} cap=${CAP:-6}
+only=${ONLY:-idle,seq,rand,small,meta,tree,tasks,stripes,encryption,user,webdav,yesterday} cap=${CAP:-6}
 yesterday=trash,restore,backup,history,du,snapshot
 only=${only/yesterday/$yesterday}
 for tool in fio jq git go; do
@@ -45,7 +46,11 @@ until_mounted() { # DIR PID
 }
 measure() { "$here/bench.sh" --only "$only" --cap "$cap" "$@" >> "$work/figures"; }
 
-# The sections of yesterday.sh have clusters of their own.
+# webdav.sh and the sections of yesterday.sh have clusters of their own.
+case ",$only," in *,webdav,*)
+  "$here/webdav.sh" "$top/bin" "$work" > "$work/webdav" || echo "webdav: failed" >> "$work/webdav"
+  [ "$only" != webdav ] || { cat "$work/webdav"; exit; };;
+esac
 if tr , '\n' <<<"$only" | grep -qxE "${yesterday//,/|}"; then
   "$here/yesterday.sh" "$top/bin" "$work" "$only" > "$work/yesterday" || echo "yesterday: failed" >> "$work/yesterday"
   tr , '\n' <<<"$only" | grep -qvxE "${yesterday//,/|}" || { cat "$work/yesterday"; exit; }
@@ -143,4 +148,5 @@ jq -r '[.label, .name, .value, .unit] | @tsv' "$work/figures" | awk -F '\t' -v f
 [ ! -e "$work/stripes" ] || cat "$work/stripes"
 [ ! -e "$work/encryption" ] || cat "$work/encryption"
 [ ! -e "$work/user" ] || cat "$work/user"
+[ ! -e "$work/webdav" ] || cat "$work/webdav"
 [ ! -e "$work/yesterday" ] || cat "$work/yesterday"
