@@ -1,0 +1,166 @@
+package integration
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+
+	"dfs/integration/harness"
+)
+
+// startSamba serves shares to the user nobody, and returns a function that runs commands of smbclient in dir. As under
+// inetd, each connection gets its own smbd, so that the kernel can choose the port.
+func startSamba(t *testing.T, dir, shares string) (client func(share, commands string) (string, error)) {
+	smbd := harness.Need(t, "smbd", "samba samba-vfs-modules")
+	smbclient := harness.Need(t, "smbclient", "smbclient")
+	config := filepath.Join(dir, "smb.conf")
+	global := "[global]\nlog file = " + dir + "/log\nload printers = no\ndisable spoolss = yes\n" +
+		"interfaces = 127.0.0.1\nbind interfaces only = yes\n"
+	for _, kind := range []string{"private dir", "lock directory", "state directory", "cache directory",
+		"pid directory", "ncalrpc dir"} {
+		place := filepath.Join(dir, strings.Fields(kind)[0])
+		must(t, os.Mkdir(place, 0o755))
+		global += kind + " = " + place + "\n"
+	}
+	must(t, os.WriteFile(config, []byte(global+shares), 0o644))
+	harness.Shell(t, dir, `printf 'secret\nsecret\n' | smbpasswd -c "$0" -s -a nobody`, config)
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	var all sync.WaitGroup
+	all.Go(func() {
+		for c, err := l.Accept(); err == nil; c, err = l.Accept() {
+			socket, err := c.(*net.TCPConn).File()
+			if c.Close(); err != nil {
+				t.Error(err)
+				continue
+			}
+			cmd := exec.Command(smbd, "--configfile", config, "--log-basename", dir, "--no-process-group")
+			cmd.Stdin, cmd.SysProcAttr = socket, &syscall.SysProcAttr{Setpgid: true}
+			err = cmd.Start()
+			if socket.Close(); err != nil {
+				t.Error(err)
+				continue
+			}
+			all.Go(func() {
+				<-t.Context().Done()
+				syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // also its helpers
+				cmd.Wait()
+			})
+		}
+	})
+	t.Cleanup(func() {
+		l.Close()
+		all.Wait()
+		if log, _ := os.ReadFile(filepath.Join(dir, "log")); t.Failed() {
+			t.Logf("smbd: %s", log)
+		}
+	})
+	return func(share, commands string) (string, error) {
+		cmd := exec.Command(smbclient, "//127.0.0.1/"+share, "--configfile", config, "--user", "nobody%secret",
+			"--port", fmt.Sprint(l.Addr().(*net.TCPAddr).Port), "--command", commands)
+		cmd.Dir = dir
+		out, err := cmd.CombinedOutput()
+		return string(out), err
+	}
+}
+
+func TestSambaShare(t *testing.T) {
+	needSoak(t)
+	if os.Geteuid() != 0 {
+		t.Skip("smbd needs root")
+	}
+	c, dir := harness.Start(t, 2, harness.Options{}), t.TempDir()
+	p, other := c.Peer(1), c.Peer(2)
+	must(t, os.Chmod(filepath.Dir(dir), 0o755)) // also above the mounts
+	const odd = `Ann's $(x) "photos" #1; a=b [é]`
+	ctl := func(args ...string) string {
+		t.Helper()
+		out, code := p.Ctl(args...)
+		if code != 0 {
+			t.Fatalf("%v: %s", args, out)
+		}
+		return out
+	}
+	must(t, os.Mkdir(p.Path(odd), 0o755))
+	must(t, os.Chown(p.Path(odd), 65534, 65534))
+	must(t, os.Symlink(filepath.Join(dir, "smb.conf"), p.Path(odd, "out")))
+	printed := func(dir string, flags ...string) string {
+		return ctl(append([]string{"serve", "samba", dir, "--print"}, flags...)...)
+	}
+	smb := startSamba(t, dir, printed(p.Path(odd), "--user", "nobody", "--name", "photos")+
+		printed(p.Mount, "--user", "nobody", "--name", "all", "--read-only")+
+		printed(p.Path(odd), "--user", "root", "--name", "closed"))
+	works := func(share, commands string) string {
+		t.Helper()
+		out, err := smb(share, commands)
+		if err != nil || strings.Contains(out, "NT_STATUS") {
+			t.Fatalf("%s: %v\n%s", commands, err, out)
+		}
+		return out
+	}
+	fails := func(share, commands, status string) {
+		t.Helper()
+		if out, _ := smb(share, commands); !strings.Contains(out, "NT_STATUS_"+status) {
+			t.Errorf("%s on %s: %s", commands, share, out)
+		}
+	}
+	has := func(file, want string) {
+		t.Helper()
+		if got, err := os.ReadFile(file); string(got) != want {
+			t.Errorf("%s has %.20q (%v), want %.20q", file, got, err, want)
+		}
+	}
+	first := string(content(1, 3<<20))
+	must(t, os.WriteFile(filepath.Join(dir, "first"), []byte(first), 0o644))
+	must(t, os.WriteFile(filepath.Join(dir, "note"), []byte("a stream"), 0o644))
+	works("photos", `mkdir sub; put first new; put note new:note; rename new sub\letter; put note gone`)
+	has(other.Path(odd, "sub", "letter"), first)
+	works("photos", `get sub\letter:note stream`)
+	has(filepath.Join(dir, "stream"), "a stream")
+
+	previous := func(want int) (versions []string) {
+		t.Helper()
+		for line := range strings.Lines(works("photos", `allinfo sub\letter`)) {
+			if strings.HasPrefix(line, "@GMT-") {
+				versions = append(versions, strings.TrimSpace(line))
+			}
+		}
+		if len(versions) != want {
+			t.Fatalf("Previous Versions: %q, want %d", versions, want)
+		}
+		return versions
+	}
+	ctl("snapshot", "create", p.Mount) // counts until a nearer directory has snapshots
+	works("photos", "get "+previous(1)[0]+`\sub\letter above`)
+	has(filepath.Join(dir, "above"), first)
+	ctl("snapshot", "create", p.Path(odd))
+	must(t, os.WriteFile(other.Path(odd, "sub", "letter"), []byte("second"), 0o644))
+	works("photos", "del gone")
+	ctl("snapshot", "create", p.Path(odd), "2001-02-03T04-05-06Z") // a default name could be that of the same second
+	ctl("snapshot", "create", p.Path(odd), "named")
+	must(t, os.WriteFile(other.Path(odd, "sub", "letter"), []byte("third"), 0o644))
+	versions := previous(2)
+	works("photos", fmt.Sprintf(`get %s\sub\letter 1; get %s\sub\letter 2; get sub\letter 3; get %[1]s\gone 4`,
+		versions[0], versions[1]))
+	for i, want := range []string{first, "second", "third", "a stream"} {
+		has(filepath.Join(dir, fmt.Sprint(i+1)), want)
+	}
+	fails("photos", "put note "+versions[0]+`\sub\letter`, "")
+	fails("photos", "get out leaked", "")
+	fails("closed", "ls", "ACCESS_DENIED")
+	fails("all", "put note note", "ACCESS_DENIED")
+	works("all", "ls")
+
+	p.Terminate()
+	fails("all", "ls", "")
+	fails("photos", "ls", "")
+	p.Restart()
+	works("photos", `get sub\letter again`)
+	has(filepath.Join(dir, "again"), "third")
+}

@@ -1,0 +1,343 @@
+package integration
+
+import (
+	"bytes"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+
+	"dfs/integration/browser"
+	"dfs/integration/harness"
+)
+
+// davServer is a running `dfsctl serve webdav`.
+type davServer struct {
+	t                          *testing.T
+	cmd                        *exec.Cmd
+	url, password, certificate string
+	fingerprint                string
+	client                     *http.Client
+}
+
+func startWebDAV(t *testing.T, dir, state string, flags ...string) *davServer {
+	t.Helper()
+	s := &davServer{t: t, cmd: exec.Command(harness.Program("dfsctl"),
+		append([]string{"serve", "webdav", dir, "--listen", "127.0.0.1:0", "--state", state, "--json"}, flags...)...)}
+	var log bytes.Buffer
+	s.cmd.Stderr = &log
+	out, err := s.cmd.StdoutPipe()
+	must(t, err)
+	must(t, s.cmd.Start())
+	t.Cleanup(func() {
+		if s.kill(); t.Failed() || strings.Contains(log.String(), s.password) {
+			t.Errorf("the server's log: %s", &log)
+		}
+	})
+	var doc struct {
+		URLs        []string
+		Password    string `json:"password_file"`
+		Certificate string `json:"certificate_file"`
+		SHA256      string
+	}
+	must(t, json.NewDecoder(out).Decode(&doc))
+	password, err := os.ReadFile(doc.Password)
+	must(t, err)
+	trusted := x509.NewCertPool()
+	if doc.Certificate != "" {
+		text, err := os.ReadFile(doc.Certificate)
+		must(t, err)
+		trusted.AppendCertsFromPEM(text)
+	}
+	s.url, s.password = doc.URLs[0], strings.TrimSpace(string(password))
+	s.certificate, s.fingerprint = doc.Certificate, doc.SHA256
+	s.client = &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: trusted}}}
+	return s
+}
+
+func (s *davServer) kill() {
+	s.cmd.Process.Kill()
+	s.cmd.Wait()
+}
+
+// send returns the answer to a request. Without an answer, the status is 0.
+func (s *davServer) send(method, name string, body io.Reader, headers ...string) (int, http.Header, []byte) {
+	r, err := http.NewRequest(method, s.url+name, body)
+	if err != nil {
+		return 0, nil, []byte(err.Error())
+	}
+	r.SetBasicAuth("ann", s.password)
+	for _, h := range headers {
+		key, value, _ := strings.Cut(h, ": ")
+		r.Header.Set(key, value)
+	}
+	answer, err := s.client.Do(r)
+	if err != nil {
+		return 0, nil, []byte(err.Error())
+	}
+	defer answer.Body.Close()
+	text, err := io.ReadAll(answer.Body)
+	if err != nil {
+		return 0, nil, []byte(err.Error())
+	}
+	return answer.StatusCode, answer.Header, text
+}
+
+func (s *davServer) ask(want int, method, name string, body []byte, headers ...string) []byte {
+	s.t.Helper()
+	status, _, text := s.send(method, name, bytes.NewReader(body), headers...)
+	if status != want {
+		s.t.Fatalf("%s /%s: %d %.300s, want %d", method, name, status, text, want)
+	}
+	return text
+}
+
+// halfUpload returns when the server has written bytes of an upload. finish sends the rest, and returns the status.
+func (s *davServer) halfUpload(name string) (finish func() int) {
+	from, to := io.Pipe()
+	status := make(chan int, 1)
+	go func() {
+		code, _, _ := s.send("PUT", name, from)
+		status <- code
+	}()
+	_, err := to.Write(content(9, 1<<20))
+	must(s.t, err)
+	until(s.t, "the server has written a part", func() bool {
+		open, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", s.cmd.Process.Pid))
+		for _, fd := range open {
+			if info, err := os.Stat(fd); err == nil && info.Size() > 0 && info.Sys().(*syscall.Stat_t).Nlink == 0 {
+				return true
+			}
+		}
+		return false
+	})
+	return func() int {
+		to.Close()
+		return <-status
+	}
+}
+
+// The server and the daemon die during uploads, and come back.
+func TestWebDAVSurvives(t *testing.T) {
+	harness.Together(t)
+	p, state := harness.Start(t, 1, harness.Options{Trash: true}).Peer(1), t.TempDir()
+	s, old := startWebDAV(t, p.Mount, state), content(1, 700_000)
+	intact := func() {
+		t.Helper()
+		names, err := os.ReadDir(p.Mount)
+		if got := s.ask(200, "GET", "a", nil); !bytes.Equal(got, old) || len(names) != 1 {
+			t.Fatalf("the file has %d bytes; the directory has %v, %v", len(got), names, err)
+		}
+	}
+	s.ask(201, "PUT", "a", []byte("first"))
+	s.ask(204, "PUT", "a", old)
+	if out, _ := p.Ctl("trash", "list", p.Mount); !strings.Contains(out, p.Path("a")+"\n") {
+		t.Errorf("the replaced file is not in the trash: %s", out)
+	}
+
+	finish, first := s.halfUpload("a"), s
+	s.kill()
+	finish()
+	if s = startWebDAV(t, p.Mount, state); s.password != first.password || s.fingerprint != first.fingerprint {
+		t.Error("the password or the certificate has changed")
+	}
+	intact()
+
+	finish = s.halfUpload("a")
+	p.Kill()
+	if status := finish(); status/100 == 2 {
+		t.Errorf("an upload without a daemon: %d", status)
+	}
+	p.Restart()
+	intact()
+
+	if code, _ := p.Terminate(); code != 0 {
+		t.Errorf("the peer ends with %d", code)
+	}
+	s.ask(503, "PROPFIND", "", nil, "Depth: 1")
+	s.ask(503, "MKCOL", "beneath", nil)
+	p.Restart()
+	intact()
+	must(t, s.cmd.Process.Signal(syscall.SIGTERM))
+	must(t, s.cmd.Wait())
+}
+
+func needSoak(t *testing.T) {
+	if !harness.Soak() {
+		t.Skip("runs with DFS_SOAK")
+	}
+	harness.Together(t)
+}
+
+// All peers lose power right after an answer.
+func TestWebDAVAnswersAreDurable(t *testing.T) {
+	needSoak(t)
+	harness.NeedFUSE(t)
+	d := harness.NewLoopDisk(t, "ext4", 4<<30)
+	c := harness.Start(t, 3, harness.Options{Data: filepath.Join(d.Dir, "peers")})
+	s := startWebDAV(t, c.Peer(2).Mount, t.TempDir())
+	for cut, last := range []string{"new", "replaced", "copied", "moved"} {
+		dir, data := last+"/", content(uint64(cut), 300_000)
+		s.ask(201, "MKCOL", dir, nil) // a new directory is delegated, so its changes do not wait by themselves
+		s.ask(201, "PUT", dir+"old", data)
+		switch last {
+		case "new":
+			s.ask(201, "PUT", dir+"a", data)
+		case "replaced":
+			s.ask(201, "PUT", dir+"a", []byte("earlier"))
+			s.ask(204, "PUT", dir+"a", data)
+		case "copied":
+			s.ask(201, "COPY", dir, nil, "Destination: /tree")
+			s.ask(201, "COPY", "tree/old", nil, "Destination: /"+dir+"a")
+		case "moved":
+			s.ask(201, "MOVE", dir+"old", nil, "Destination: /"+dir+"a")
+		}
+		d.Cut(t)
+		c.KillAll()
+		d.Replug(t)
+		c.RestartAll()
+		if got := s.ask(200, "GET", dir+"a", nil); !bytes.Equal(got, data) {
+			t.Errorf("the %s file has %d of %d bytes", last, len(got), len(data))
+		}
+	}
+}
+
+func TestWebDAVClients(t *testing.T) {
+	needSoak(t)
+	c := harness.Start(t, 3, harness.Options{Trash: true})
+	p := c.Peer(1)
+	serve := func(t *testing.T, name string, flags ...string) *davServer {
+		must(t, os.MkdirAll(p.Path(name), 0o755))
+		return startWebDAV(t, p.Path(name), t.TempDir(), flags...)
+	}
+	t.Run("litmus", func(t *testing.T) {
+		litmus := harness.Need(t, "litmus", "litmus")
+		for _, flags := range [][]string{nil, {"--no-tls"}} { // it leaves out a test with TLS
+			s := serve(t, "litmus", flags...)
+			out := harness.Shell(t, t.TempDir(), `"$0" "$@"`, litmus, s.url, "ann", s.password)
+			if strings.Count(out, " 0 failed. 100.0%") != 5 || strings.Contains(out, "WARNING") ||
+				flags != nil && strings.Contains(out, "SKIPPED") {
+				t.Error(out)
+			}
+		}
+	})
+	t.Run("rclone", func(t *testing.T) { webdavWithRclone(t, serve(t, "rclone"), c.Peer(3).Path("rclone")) })
+	t.Run("browser", func(t *testing.T) { webdavInBrowser(t, serve(t, "page"), p.Path("page")) })
+	t.Run("quota", func(t *testing.T) {
+		s := serve(t, "quota")
+		if out, code := p.Ctl("quota", "set", p.Path("quota"), "bytes=1M"); code != 0 {
+			t.Fatal(out)
+		}
+		s.ask(201, "PUT", "a", []byte("old"))
+		s.ask(507, "PUT", "a", content(1, 1200_000))
+		if got := s.ask(200, "GET", "a", nil); string(got) != "old" {
+			t.Errorf("%d bytes", len(got))
+		}
+	})
+	t.Run("one of two servers wins", func(t *testing.T) {
+		servers := []*davServer{serve(t, "race"), startWebDAV(t, c.Peer(2).Path("race"), t.TempDir())}
+		servers[0].ask(201, "PUT", "a", nil)
+		for round := range 8 {
+			_, h, _ := servers[0].send("HEAD", "a", nil)
+			var all sync.WaitGroup
+			won := make(chan string, 4)
+			for i := range cap(won) {
+				all.Go(func() {
+					text := fmt.Sprint(round, i)
+					switch status, _, why := servers[i%2].send("PUT", "a", strings.NewReader(text),
+						"If-Match: "+h.Get("ETag")); status {
+					case 204:
+						won <- text
+					case 412, 423:
+					default:
+						t.Errorf("%d %s", status, why)
+					}
+				})
+			}
+			if all.Wait(); len(won) != 1 || string(servers[1].ask(200, "GET", "a", nil)) != <-won {
+				t.Fatalf("round %d has no single winner", round)
+			}
+		}
+	})
+}
+
+// webdavWithRclone copies a tree in and out. mounted is the served directory on another peer.
+func webdavWithRclone(t *testing.T, s *davServer, mounted string) {
+	harness.Need(t, "rclone", "rclone")
+	dir := t.TempDir()
+	must(t, os.MkdirAll(filepath.Join(dir, "in", "sub dir", "empty"), 0o755))
+	for i, name := range []string{"empty", "a+b;c&d=e", "100% #1?", "sub dir/Grüße 写真", `<"'>`, "large"} {
+		must(t, os.WriteFile(filepath.Join(dir, "in", name), content(uint64(i), i*i*i*i*20_000), 0o644))
+	}
+	harness.Shell(t, dir, `
+		export RCLONE_CONFIG=/dev/null RCLONE_WEBDAV_URL=$0 RCLONE_CA_CERT=$1 RCLONE_WEBDAV_USER=ann RCLONE_RETRIES=1
+		export RCLONE_LOW_LEVEL_RETRIES=1 RCLONE_WEBDAV_PASS=$(echo "$2" | rclone obscure -)
+		touch -d 2001-02-03 in/large
+		for vendor in other owncloud; do
+			export RCLONE_WEBDAV_VENDOR=$vendor
+			rclone sync --create-empty-src-dirs in :webdav:$vendor
+			rclone check --download in :webdav:$vendor
+			rclone copy :webdav:$vendor :webdav:copy
+			rclone moveto :webdav:copy :webdav:moved
+			rclone copy --create-empty-src-dirs :webdav:$vendor out-$vendor
+			diff -r in out-$vendor
+			diff -r in "$3/$vendor"
+			cmp in/large "$3/moved/large"
+			rclone purge :webdav:moved
+			rclone about :webdav: | grep Free
+		done
+		test "$(date -r "$3/owncloud/large" +%F)" = 2001-02-03
+		test "$(ls -A "$3" | xargs)" = "other owncloud"`, s.url, s.certificate, s.password, mounted)
+}
+
+func webdavInBrowser(t *testing.T, s *davServer, dir string) {
+	const script = `<script>localStorage.owned = 1</script>`
+	must(t, os.Mkdir(filepath.Join(dir, hostile), 0o755))
+	for _, name := range []string{"page.html", "notes.txt"} {
+		must(t, os.WriteFile(filepath.Join(dir, hostile, name), []byte(script), 0o644))
+	}
+	b, downloads := browser.Open(t), t.TempDir()
+	b.Ask("", "Security.setIgnoreCertificateErrors", map[string]any{"ignore": true}, nil)
+	b.Ask("", "Browser.setDownloadBehavior", map[string]any{"behavior": "allow", "downloadPath": downloads}, nil)
+	link := func(text string) string {
+		return fmt.Sprintf("[...document.querySelectorAll('td a')].find(a => a.textContent === %q)", text)
+	}
+	click := func(text string) {
+		b.Wait(text, "document.readyState === 'complete' && "+link(text))
+		b.Eval(link(text)+".click()", nil)
+	}
+	upload := func(text string) {
+		b.Wait("the page", "document.readyState === 'complete' && !window.used")
+		b.Eval(fmt.Sprintf(`{ window.used = true; window.confirm = () => true; const chosen = new DataTransfer();
+			chosen.items.add(new File([%q], '50%% #1.jpg')); const input = document.getElementById('files');
+			input.files = chosen.files; input.dispatchEvent(new Event('change')) }`, text), nil)
+		b.Wait("the upload", "!window.used && "+link("50% #1.jpg"))
+		if got, err := os.ReadFile(filepath.Join(dir, hostile, "50% #1.jpg")); string(got) != text {
+			t.Errorf("uploaded %q, %v", got, err)
+		}
+	}
+	b.Go(strings.Replace(s.url, "//", "//ann:"+s.password+"@", 1))
+	click(hostile + "/")
+	click("page.html")
+	until(t, "the download is there", func() bool {
+		got, _ := os.ReadFile(filepath.Join(downloads, "page.html"))
+		return string(got) == script
+	})
+	upload("first")
+	upload("second")
+	b.Wait("the page", "document.readyState === 'complete'")
+	b.Eval("window.prompt = () => 'Holiday'; document.getElementById('folder').click()", nil)
+	b.Wait("the folder", link("Holiday/")+" && document.title !== 'owned'")
+	pictures(b, "webdav")
+	click("notes.txt")
+	b.Wait("plain text", fmt.Sprintf("document.body.innerText === %q && !localStorage.owned", script))
+}
