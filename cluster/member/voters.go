@@ -30,8 +30,8 @@ func (l *Leader) setVoters(ctx context.Context) error {
 			return p.ID != st.Self && wellAndStaying(p, hints[p.ID]) && !roster.NotDirect(l.Net, p.ID)
 		},
 	})
-	if len(vote) == 0 {
-		return nil // nobody can take over yet
+	if len(vote) == 0 { // nobody can take over yet, and a new member never could without the log
+		vote, learn = st.Voters, without(learn, st.Voters)
 	}
 	if voters.Same(vote, st.Voters) && voters.Same(learn, st.Learners) {
 		return nil
