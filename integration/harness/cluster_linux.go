@@ -114,6 +114,14 @@ func (c *Cluster) Add() *Peer {
 	return c.AddWith(token)
 }
 
+// AddWithFlags is Add with further flags for this peer.
+func (c *Cluster) AddWithFlags(flags ...string) *Peer {
+	c.t.Helper()
+	defer func(args []string) { c.o.Args = args }(c.o.Args)
+	c.o.Args = slices.Concat(c.o.Args, flags)
+	return c.Add()
+}
+
 // AddWith is Add with the given token. Without a token the peer creates the cluster.
 func (c *Cluster) AddWith(token string) *Peer {
 	c.t.Helper()

@@ -1,0 +1,18 @@
+package member
+
+import (
+	"testing"
+
+	"dfs/cluster"
+	"dfs/cluster/state"
+)
+
+// The hook is called for "peer returned", but not for "peer back".
+func TestTheReturnOfAPeerThatStoresNothingIsOrdinary(t *testing.T) {
+	var w memberWatch
+	laptop := cluster.Peer{Member: cluster.Member{ID: cluster.PeerID{1}, State: cluster.Dead, NoStore: true}}
+	w.look([]cluster.Peer{laptop}, map[cluster.PeerID]state.Absence{laptop.ID: {Since: 1}})
+	if news := w.look([]cluster.Peer{laptop}, nil); len(news) != 1 || news[0].kind != "peer back" {
+		t.Errorf("%+v", news)
+	}
+}

@@ -1,0 +1,50 @@
+package voters
+
+import (
+	"slices"
+	"testing"
+
+	"dfs/cluster"
+	"dfs/cluster/raft"
+)
+
+func TestMembersThatStoreNothing(t *testing.T) {
+	for _, c := range []struct {
+		name        string
+		members     string // s stores, u stores and is a user, n stores nothing; capitals are away
+		votes, want []byte // the first voter leads
+		target      int
+		standIns    int
+	}{
+		{"a server and two laptops", "snn", []byte{1}, []byte{1}, 1, 0},
+		{"two servers do not become three voters", "ssnnn", []byte{1}, []byte{1}, 1, 0},
+		{"three servers do not become five", "nnsss", []byte{3}, []byte{3, 4, 5}, 3, 0},
+		{"two voters switch", "snn", []byte{2, 1, 3}, []byte{1}, 1, 2},
+		{"a server takes the vote", "snss", []byte{1, 2, 3}, []byte{1, 3, 4}, 3, 1},
+		{"the vote of an absent server does not go to a laptop", "ssSn", []byte{1, 2, 3}, []byte{1, 2, 3}, 3, 0},
+		{"the votes do not go to an absent server", "Snn", []byte{2, 1, 3}, []byte{1, 2, 3}, 1, 2},
+		{"the only voter waits for the server", "nS", []byte{1}, nil, 1, 1},
+		{"no admin stores", "nnnu", []byte{2, 1, 3}, []byte{2}, 1, 0},
+		{"the last storing admin becomes a user", "unn", []byte{1}, []byte{2}, 1, 0},
+	} {
+		st := raft.Status{Self: pid(c.votes[0]), Voters: pids(c.votes...), Match: map[cluster.PeerID]raft.MemberLog{}}
+		var peers []cluster.Peer
+		var absent []cluster.PeerID
+		for i, kind := range c.members {
+			p := cluster.Peer{Member: cluster.Member{ID: pid(byte(i + 1)), Joined: uint64(i), NoStore: kind == 'n'}}
+			switch p.Voter = slices.Contains(st.Voters, p.ID); kind {
+			case 'u':
+				p.Role = cluster.User
+			case 'S':
+				p.Seen, absent = cluster.Dead, append(absent, p.ID)
+			}
+			peers, st.Match[p.ID] = append(peers, p), raft.MemberLog{Recent: p.Seen == cluster.Alive}
+		}
+		if voters, _ := plan(peers, st, absent, nil); !Same(voters, pids(c.want...)) {
+			t.Errorf("%s: %v vote", c.name, voters)
+		}
+		if target, standIns := Target(peers); target != c.target || len(standIns) != c.standIns {
+			t.Errorf("%s: the target is %d, with %d stand-ins", c.name, target, len(standIns))
+		}
+	}
+}

@@ -1,0 +1,106 @@
+package integration
+
+import (
+	"bytes"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/level"
+	"dfs/integration/harness"
+)
+
+func wantContent(t *testing.T, path string, seed uint64) {
+	t.Helper()
+	if got, err := os.ReadFile(path); err != nil || !bytes.Equal(got, content(seed, 100_000)) {
+		t.Errorf("%s: %d bytes, %v", path, len(got), err)
+	}
+}
+
+// Two laptops behind routers store nothing. The server's network gets new addresses while one of them runs and the
+// other is stopped.
+func TestLaptopsAfterTheNetworkWasRenumbered(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 1, harness.Options{Net: true, Args: []string{"--listen", ":9001", "--plane", "off"},
+		Behind: map[int]harness.Barrier{2: harness.NAT, 3: harness.NAT}})
+	server, running, stopped := c.Peer(1), c.AddWithFlags("--no-store"), c.AddWithFlags("--no-store")
+	must(t, os.WriteFile(running.Path("before"), content(1, 100_000), 0o644))
+	if out, code := running.Ctl("wait", "durable", running.Path("before"), "--timeout", "2m"); code != 0 {
+		t.Fatalf("exit code %d: %s", code, out)
+	}
+	ids := []string{running.Status().Self.ID, stopped.Status().Self.ID}
+	stopped.Terminate()
+	c.Renumber(1)
+
+	until(t, "the laptop names the remedy", func() bool { return running.Status().Self.Advice != "" })
+	if out, _ := running.Dfsd("doctor"); !strings.Contains(out, "dfsd join TOKEN") {
+		t.Errorf("doctor does not name it: %s", out)
+	}
+	until(t, "the server misses both", func() bool {
+		return !slices.ContainsFunc(server.Status().Peers, func(p admin.PeerStatus) bool {
+			return p.NoStore && p.State == "alive"
+		})
+	})
+	must(t, os.WriteFile(server.Path("alone"), content(2, 100_000), 0o644))
+	if out, code := server.Ctl("status"); code != 0 {
+		t.Errorf("without the laptops: exit code %d: %s", code, out)
+	}
+
+	token := server.Token() // for one machine, but members do not use it up
+	if out, code := running.Dfsd("join", token); code != 0 || !strings.Contains(out, "found peer-1 at 10.9.1.1:9001") {
+		t.Fatalf("exit code %d: %s", code, out)
+	}
+	stopped.JoinAgain(token)
+	for i, p := range []*harness.Peer{running, stopped} {
+		p.WaitReady()
+		wantContent(t, p.Path("before"), 1)
+		wantContent(t, p.Path("alone"), 2)
+		if st := p.Status(); st.Self.ID != ids[i] || len(st.Peers) != 3 || st.Cluster.Voters != 1 {
+			t.Errorf("%s has another place in the cluster: %+v", p.Name(), st)
+		}
+	}
+	if harness.Soak() { // the addresses are stored
+		stopped.Terminate()
+		stopped.Restart()
+	}
+}
+
+func TestNoStoreWaitsForAllPeersToBeUpdated(t *testing.T) {
+	if !harness.Soak() {
+		t.Skip("takes half a minute: DFS_SOAK=1 runs it")
+	}
+	harness.EachRelease(t, func(t *testing.T, r *harness.Release) {
+		c := harness.Start(t, 2, harness.Options{From: r.Programs(t)})
+		server, laptop := c.Peer(1), c.Peer(2)
+		update := func(p *harness.Peer, flags ...string) {
+			p.Terminate()
+			p.From = ""
+			p.Up(flags...)
+		}
+		const text = "--no-store works only after all peers are updated"
+		joinIsRefused := func(by *harness.Peer) {
+			t.Helper()
+			out, code := laptop.Dfsd("join", by.Token(), "--data", t.TempDir(), "--no-store", "--no-mount", "--listen",
+				"127.0.0.1:0", "--http", "off", "--plane", "off")
+			if code != 4 || !strings.Contains(out, text) || len(by.Status().Peers) != 2 {
+				t.Errorf("a join by %s: exit code %d: %s", by.Name(), code, out)
+			}
+		}
+		update(laptop, "--no-store")
+		if code := laptop.WaitEnd(); code != 4 || laptop.Logged(text+": peer-1 runs an older dfs") == 0 {
+			t.Errorf("a start beside an older peer: exit code %d", code)
+		}
+		laptop.Restart() // the refused flag is not remembered
+		joinIsRefused(server)
+		joinIsRefused(laptop)
+
+		update(server, "--no-store") // the last one to be updated may switch at once
+		server.WaitReady()
+		c.WaitHealthy()
+		if st := server.Status().Cluster; st.FormatLevel != level.Newest || st.Copies != 1 {
+			t.Errorf("%+v", st)
+		}
+	})
+}
