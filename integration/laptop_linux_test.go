@@ -39,12 +39,11 @@ func TestLaptopsAfterTheNetworkWasRenumbered(t *testing.T) {
 		t.Errorf("doctor does not name it: %s", out)
 	}
 	until(t, "the server misses both", func() bool {
-		return !slices.ContainsFunc(server.Status().Peers, func(p admin.PeerStatus) bool {
-			return p.NoStore && p.State == "alive"
-		})
+		there := func(p admin.PeerStatus) bool { return !p.NoStore || p.State == "alive" }
+		return len(slices.DeleteFunc(server.Status().Peers, there)) == 2
 	})
 	must(t, os.WriteFile(server.Path("alone"), content(2, 100_000), 0o644))
-	if out, code := server.Ctl("status"); code != 0 {
+	if out, code := server.Ctl("status"); code != 0 || strings.Count(out, " no-store ") != 2 {
 		t.Errorf("without the laptops: exit code %d: %s", code, out)
 	}
 

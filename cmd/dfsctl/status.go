@@ -193,7 +193,6 @@ func absenceText(w io.Writer, p admin.PeerStatus, now time.Time) {
 	switch {
 	case p.AwaySince != nil && p.RepairDone:
 		fmt.Fprintf(w, "%s has been away for %s; nothing is left to copy\n", p.Name, in(p.AwaySince))
-	case p.NoStore:
 	case p.AwaySince != nil && p.RepairAt.After(now):
 		fmt.Fprintf(w, "%s has been away for %s; its copies are made elsewhere in %s\n", p.Name, in(p.AwaySince),
 			in(p.RepairAt))

@@ -93,6 +93,14 @@ func fullPeers(v cluster.View) string {
 	return "; no room is left on " + strings.Join(names, ", ")
 }
 
+// fewStoring says how many members store data if not all do, as a clause of a sentence, or returns "".
+func fewStoring(v *cluster.View) string {
+	if n := storing(v); n < len(v.Peers) {
+		return fmt.Sprintf("; data is stored on only %d of the %d peers", n, len(v.Peers))
+	}
+	return ""
+}
+
 // Surveying returns the names of the members that are still checking their stores after a start.
 func Surveying(members cluster.View, hints map[cluster.PeerID]roster.Hints) (names []string) {
 	for _, p := range members.Peers {

@@ -194,6 +194,7 @@ func (o *Observer) peerStatus(p cluster.Peer) admin.PeerStatus {
 		Version:       o.Roster.AllHints()[p.ID].Version,
 		StoredBytes:   o.storedOn(p),
 		CapacityBytes: p.Capacity,
+		NoStore:       p.NoStore,
 		LatencyNS:     int64(o.Pool.Stats(p.ID).Put),
 		Trouble:       p.Trouble,
 		DiskTrouble:   o.diskTrouble(p),
@@ -307,7 +308,7 @@ func health(v cluster.View, s admin.Status, strangers map[cluster.PeerID]string)
 	switch _, standIns := voters.Target(v.Peers); {
 	case len(away) > 0:
 		return admin.Degraded, strings.Join(away, ", ")
-	case len(v.Peers) > 0 && !slices.ContainsFunc(v.Peers, func(p cluster.Peer) bool { return !p.NoStore }):
+	case len(v.Peers) > 0 && storing(&v) == 0:
 		return admin.Degraded, "all peers run with --no-store, so no data can be written"
 	case len(standIns) > 0:
 		return admin.Degraded, standIns[0] + " runs with --no-store, and has not handed its vote over yet"
@@ -318,7 +319,7 @@ func health(v cluster.View, s admin.Status, strangers map[cluster.PeerID]string)
 			cluster.Bytes(s.Repair.CrowdedBytes) + " lack a copy on another machine or in another zone" + fullPeers(v)
 	case s.Repair.ExtentsBelowTarget > 0:
 		return admin.Degraded, fmt.Sprintf("%d extents are below their copies%s", s.Repair.ExtentsBelowTarget,
-			fullPeers(v))
+			fullPeers(v)+fewStoring(&v))
 	case s.Repair.DamagedReplicas > 0:
 		return admin.Degraded, fmt.Sprintf(
 			"%d replicas are damaged and no peer has what they lack: dfsctl fsck names the files",
