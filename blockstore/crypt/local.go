@@ -28,6 +28,9 @@ const LocalExtra = chacha20poly1305.NonceSizeX + chacha20poly1305.Overhead
 // (identity.Identity.LocalKey).
 func DatabaseKey(peer Key) Key { return derived(peer, "database") }
 
+// CacheKey returns the key for the cache of other peers' blocks. peer is the peer's key for local data.
+func CacheKey(peer Key) Key { return derived(peer, "cache") }
+
 func derived(peer Key, use string) Key {
 	b, err := hkdf.Expand(sha256.New, peer[:], "dfs "+use, len(peer))
 	if err != nil {

@@ -1,0 +1,231 @@
+// Package cache keeps blocks of other peers on the local disk, for the reads of one mount.
+//
+// Extents never change, so cached blocks are never stale. The cache is no blockstore.Store, and no map names it: other
+// peers, repair, scrub and fsck cannot reach it. Any of its files may be lost at any time.
+//
+// Each file is a piece: one span, encrypted and authenticated with a key of this peer. The names of the files are the
+// only index on the disk. If room is needed, the extent that was read least recently goes, unless a pin holds it.
+//
+// Cache.mu guards the index in memory. It is never held during a disk call.
+package cache
+
+import (
+	"cmp"
+	"container/list"
+	"context"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"math"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/blockstore/crypt"
+	"dfs/blockstore/disk"
+	"dfs/cluster/clock"
+)
+
+// Options configure a Cache.
+type Options struct {
+	Dir  string // created with the first piece
+	Size int64  // limit on the bytes of all pieces
+	Key  crypt.Key
+	// Spare returns how many more bytes the cache may take on its disk; less than 0 if it should give some back.
+	// nil: no limit.
+	Spare func() int64
+	Log   *slog.Logger // default: discard
+}
+
+// Cache is safe for concurrent use.
+type Cache struct {
+	o         Options
+	piecesMax int
+	doubted   chan struct{} // one slot
+	syncing   chan struct{} // one slot, taken during Sync
+
+	hit, missed, evicted, damaged, failed atomic.Int64
+	logged                                atomic.Int64 // clock.Boot at the last warning
+
+	mu       sync.Mutex
+	extents  map[blockstore.ID]*entry
+	idle     list.List // of *entry: those without holds, the most recently used first
+	bytes    int64     // of all pieces
+	held     int64     // of the pieces of entries with holds
+	pieces   int
+	serial   uint64 // of the newest piece
+	evicting bool   // see BeginEvicting
+	unsynced bool   // a piece has become sound since the last Sync
+}
+
+// entry is one extent that has pieces or holds.
+type entry struct {
+	id     blockstore.ID
+	pieces []*piece // disjoint, in order
+	bytes  int64
+	holds  int
+	place  *list.Element // in Cache.idle; nil with holds
+}
+
+// smallPieces is the number of pieces that a cache may have besides one for each MiB of its size. It limits the memory.
+const smallPieces = 1 << 20
+
+// Open finds the pieces in the directory, without reading them. A directory that cannot be read counts as empty.
+func Open(o Options) *Cache {
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
+	if o.Spare == nil {
+		o.Spare = func() int64 { return math.MaxInt64 }
+	}
+	c := &Cache{o: o, piecesMax: smallPieces + int(min(o.Size>>20, 1<<24)), extents: map[blockstore.ID]*entry{},
+		doubted: make(chan struct{}, 1), syncing: make(chan struct{}, 1)}
+	names, err := disk.Dir(o.Dir).Names()
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		c.warn("cannot list the cache", err)
+	}
+	var twice []*piece
+	for _, name := range names { // sorted, so the oldest comes first
+		p, ok := parseName(name)
+		if !ok {
+			continue
+		}
+		c.serial = max(c.serial, p.serial)
+		if len(c.overlapLocked(p.span)) > 0 {
+			twice = append(twice, p)
+		} else {
+			c.insertLocked(p)
+		}
+	}
+	c.remove(twice)
+	return c
+}
+
+const (
+	trimEvery  = 10 * time.Second
+	doubtEvery = 7 * 24 * time.Hour
+)
+
+// Run gives room back when other files fill the disk, and has the held pieces read once a week.
+func (c *Cache) Run(ctx context.Context) error {
+	if c.o.Size == 0 {
+		return nil
+	}
+	doubt := clock.Boot() + doubtEvery
+	for range clock.Ticks(ctx, trimEvery) {
+		c.trim()
+		if now := clock.Boot(); now >= doubt {
+			doubt = now + doubtEvery
+			c.Doubt()
+		}
+	}
+	return nil
+}
+
+// Read fills dst with the blocks of s, and reports whether the cache had all of them undamaged. Otherwise the content
+// of dst is undefined.
+func (c *Cache) Read(s blockstore.Span, dst []byte) bool {
+	var few [2]*piece
+	c.mu.Lock()
+	pieces := append(few[:0], c.overlapLocked(s)...)
+	present, _ := coverage(pieces, s)
+	if e := c.extents[s.Extent]; e != nil && e.place != nil {
+		c.idle.MoveToFront(e.place)
+	}
+	c.mu.Unlock()
+	if present < s.Count || int64(len(dst)) != s.Bytes() {
+		return false
+	}
+	for _, p := range pieces {
+		part := common(p.span, s)
+		if err := c.read(p, part, within(dst, s, part)); err != nil {
+			c.distrust(p, err)
+			return false
+		}
+	}
+	c.hit.Add(s.Bytes())
+	return true
+}
+
+// Add stores blocks that were missed and then read from other peers, if there is room. It does not sync them.
+func (c *Cache) Add(s blockstore.Span, data []byte) {
+	c.missed.Add(s.Bytes())
+	fresh, _ := c.claim(s)
+	for _, p := range fresh {
+		c.finish(p, 0, c.write(p, within(data, s, p.span)))
+	}
+}
+
+// Usage describes a cache, in bytes unless a field says otherwise. The counts begin at Open.
+type Usage struct {
+	Size, Used, Held     int64
+	Hit, Missed, Evicted int64
+	Damaged, Failed      int64 // pieces that could not be read, and written
+}
+
+// Usage returns the present figures.
+func (c *Cache) Usage() Usage {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return Usage{Size: c.o.Size, Used: c.bytes, Held: c.held, Hit: c.hit.Load(), Missed: c.missed.Load(),
+		Evicted: c.evicted.Load(), Damaged: c.damaged.Load(), Failed: c.failed.Load()}
+}
+
+// overlapLocked returns the pieces that have blocks of s, as a part of the index.
+func (c *Cache) overlapLocked(s blockstore.Span) []*piece {
+	e := c.extents[s.Extent]
+	if e == nil {
+		return nil
+	}
+	from := e.after(s.First)
+	to := from
+	for to < len(e.pieces) && e.pieces[to].span.First < end(s) {
+		to++
+	}
+	return e.pieces[from:to]
+}
+
+// after returns the position of the first piece that ends after the beginning of a block.
+func (e *entry) after(block uint32) int {
+	i, _ := slices.BinarySearchFunc(e.pieces, block, func(p *piece, b uint32) int {
+		return cmp.Compare(end(p.span)-1, b)
+	})
+	return i
+}
+
+// coverage returns how many blocks of s the pieces have, and how many of these are sound. The caller holds Cache.mu.
+func coverage(pieces []*piece, s blockstore.Span) (present, sound uint32) {
+	for _, p := range pieces {
+		n := common(p.span, s).Count
+		if p.writing == nil {
+			present += n
+		}
+		if p.checked != 0 {
+			sound += n
+		}
+	}
+	return present, sound
+}
+
+func end(s blockstore.Span) uint32 { return s.First + s.Count }
+
+// common returns the blocks that two overlapping spans share.
+func common(a, b blockstore.Span) blockstore.Span {
+	first := max(a.First, b.First)
+	return blockstore.Span{Extent: a.Extent, First: first, Count: min(end(a), end(b)) - first}
+}
+
+// within returns the bytes of part in data, which has those of whole.
+func within(data []byte, whole, part blockstore.Span) []byte {
+	return data[int(part.First-whole.First)*blockstore.Size:][:part.Bytes()]
+}
+
+// warnEvery is the shortest time between two warnings, because a bad disk fails for many pieces.
+const warnEvery = 10 * time.Second
+
+func (c *Cache) warn(what string, err error) {
+	now, last := int64(clock.Boot()), c.logged.Load()
+	if (last == 0 || time.Duration(now-last) >= warnEvery) && c.logged.CompareAndSwap(last, now) {
+		c.o.Log.Warn(what, "dir", c.o.Dir, "err", err)
+	}
+}

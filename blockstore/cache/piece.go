@@ -1,0 +1,150 @@
+package cache
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/hex"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"dfs/blockstore"
+	"dfs/blockstore/crypt"
+	"dfs/blockstore/disk"
+	"dfs/net/bufpool"
+)
+
+// piece is one file of the cache. The file has the blocks of span, sealed like an extent of their own. Its key depends
+// on its whole name, so a file cannot pass for another one.
+type piece struct {
+	serial uint64 // tells the order in which pieces were added, and makes their names unique
+	span   blockstore.Span
+	cipher crypt.Number
+
+	// Guarded by Cache.mu.
+	writing chan struct{} // not nil until the file is written; then it is closed
+	gone    bool          // it has left the index
+	// A piece is sound if this process has synced it, and has written or read all of it. checked is then the
+	// modification time of its file, and otherwise 0.
+	checked int64
+}
+
+// ownCipher is the cipher of new pieces.
+var ownCipher = crypt.NumberOf(1)
+
+const (
+	nameBytes = 8 + len(blockstore.ID{}) + 2 + 2 + 1
+	pageBytes = 4096 // files take whole pages of the disk
+	coldBytes = 256 << 10
+)
+
+// name returns the serial number, the extent, the first block, the number of blocks and the cipher, in hex.
+func (p *piece) name() string {
+	b := binary.BigEndian.AppendUint64(make([]byte, 0, nameBytes), p.serial)
+	b = append(b, p.span.Extent[:]...)
+	b = binary.BigEndian.AppendUint16(b, uint16(p.span.First))
+	b = binary.BigEndian.AppendUint16(b, uint16(p.span.Count))
+	return hex.EncodeToString(append(b, byte(p.cipher)))
+}
+
+// parseName returns the piece with a name. Other files are left alone.
+func parseName(name string) (p *piece, ok bool) {
+	b, err := hex.DecodeString(name)
+	if err != nil || len(b) != nameBytes {
+		return nil, false
+	}
+	p = &piece{serial: binary.BigEndian.Uint64(b), cipher: crypt.Number(b[28]), span: blockstore.Span{
+		Extent: blockstore.ID(b[8:24]), First: uint32(binary.BigEndian.Uint16(b[24:])),
+		Count: uint32(binary.BigEndian.Uint16(b[26:]))}}
+	return p, p.span.Count > 0 && end(p.span) <= blockstore.MaxBlocks && p.serial < 1<<63 && p.name() == name
+}
+
+// room returns the bytes that p takes on the disk.
+func (p *piece) room() int64 {
+	return (blockstore.SealedBytes(p.span.Count) + pageBytes - 1) / pageBytes * pageBytes
+}
+
+func (c *Cache) cipherOf(p *piece, name string) (*crypt.Extent, error) {
+	sum := sha256.Sum256([]byte(name))
+	return c.o.Key.Extent(p.cipher, blockstore.ID(sum[:16]))
+}
+
+func (c *Cache) pathOf(p *piece) string { return filepath.Join(c.o.Dir, p.name()) }
+
+// read decrypts a part of p into dst.
+func (c *Cache) read(p *piece, part blockstore.Span, dst []byte) error {
+	name := p.name()
+	x, err := c.cipherOf(p, name)
+	if err != nil {
+		return err
+	}
+	f, err := disk.Dir(c.o.Dir).Open(name, false)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	part.First -= p.span.First
+	runs := part.Runs(p.span.Count)
+	off, n := blockstore.SealedBytes(runs.First), int(blockstore.SealedBytes(runs.Count))
+	b := bufpool.Get(n + disk.Slack)
+	defer bufpool.Put(b)
+	if cold, can := f.(disk.Bypasser); can && n >= coldBytes { // the kernel caches the decrypted bytes
+		if sealed, ok := cold.ReadCold(b, off, n); ok {
+			return x.Open(dst, part, sealed)
+		}
+	}
+	if _, err := f.ReadAt(b[:n], off); err != nil {
+		return err
+	}
+	return x.Open(dst, part, b[:n])
+}
+
+// write creates the file of p.
+func (c *Cache) write(p *piece, data []byte) error {
+	x, err := c.cipherOf(p, p.name())
+	if err != nil {
+		return err
+	}
+	sealed := bufpool.Get(int(blockstore.SealedBytes(p.span.Count)))
+	defer bufpool.Put(sealed)
+	x.Seal(sealed, data)
+	err = os.WriteFile(c.pathOf(p), sealed, 0o600)
+	if errors.Is(err, fs.ErrNotExist) {
+		if err = os.Mkdir(c.o.Dir, 0o700); err == nil || errors.Is(err, fs.ErrExist) {
+			err = errors.Join(disk.Dir(filepath.Dir(c.o.Dir)).Sync(), os.WriteFile(c.pathOf(p), sealed, 0o600))
+		}
+	}
+	if err != nil {
+		c.failed.Add(1)
+		c.warn("cannot write to the cache; reads use the other peers", err)
+	}
+	return disk.Error("cache", err)
+}
+
+// sync makes the file of p durable. It drops the file's pages, because nobody has asked for them.
+func (c *Cache) sync(p *piece) error {
+	f, err := disk.Dir(c.o.Dir).Open(p.name(), false)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Refresh(), f.Close())
+}
+
+// modified returns the modification time of the file of p, which is never 0.
+func (c *Cache) modified(p *piece) (int64, error) {
+	info, err := os.Stat(c.pathOf(p))
+	if err != nil {
+		return 0, err
+	}
+	return info.ModTime().UnixNano() | 1, nil
+}
+
+// remove deletes the files of pieces that are not in the index. The next Open finds a file that stays.
+func (c *Cache) remove(pieces []*piece) {
+	for _, p := range pieces {
+		if err := os.Remove(c.pathOf(p)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			c.warn("cannot remove a file of the cache", err)
+		}
+	}
+}
