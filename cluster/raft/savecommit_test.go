@@ -1,0 +1,31 @@
+package raft_test
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+)
+
+// A replica whose machine has lost everything applies the newest entry again, although it hears from no leader.
+func TestSavedCommitIsAppliedWithoutLeader(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c := newPeers(t, 2)
+		c.members(1)
+		voter, learner := c.all[0], c.all[1]
+		before := learner.machine.clone()
+		voter.mustPropose("last")
+		c.agree()
+		if err := learner.SaveCommit(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		learner.kill(rand.New(rand.NewPCG(1, 1)))
+		voter.kill(nil)
+		learner.machine = before
+		learner.start()
+		time.Sleep(time.Second)
+		if ops := learner.machine.list(); !slices.Contains(ops, "last") {
+			t.Errorf("applied: %q", ops)
+		}
+	})
+}
