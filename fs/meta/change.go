@@ -24,6 +24,7 @@ type Change struct {
 	Ended     []Ino      // inodes whose delegation ended
 	Freed     []Freed    // blocks that no map names any more
 	Added     []MapEntry // new records of maps, and records with changed peers
+	Remapped  []Ino      // files whose maps got records, also by rewriting that programs do not see
 	Locked    []Ino      // inodes with changed locks or waiting requests
 	Woken     []Woken    // waiting requests for locks that were granted
 	Members   bool       // the list of members, or the data about a member, changed
@@ -104,6 +105,7 @@ func (c *Change) add(o *Change) {
 	c.Ended = append(c.Ended, o.Ended...)
 	c.Freed = append(c.Freed, o.Freed...)
 	c.Added = append(c.Added, o.Added...)
+	c.Remapped = append(c.Remapped, o.Remapped...)
 	c.Locked = append(c.Locked, o.Locked...)
 	c.Woken = append(c.Woken, o.Woken...)
 	c.Retreed = append(c.Retreed, o.Retreed...)

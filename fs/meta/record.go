@@ -92,6 +92,9 @@ func scanRecords(r reader, n *Inode, off int64, fn func(record) bool) error {
 
 // addRecord adds rec to n's map. Its place must be empty.
 func (a *apply) addRecord(n *node, rec record) error {
+	if all := a.ch.Remapped; len(all) == 0 || all[len(all)-1] != n.Ino {
+		a.ch.Remapped = append(all, n.Ino)
+	}
 	if rec.Inline != "" {
 		n.setInline(rec)
 		return a.putRecord(n, rec, 1, nil)

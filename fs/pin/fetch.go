@@ -1,0 +1,170 @@
+package pin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"dfs/blockstore"
+	"dfs/cluster/clock"
+	"dfs/cluster/fault"
+	"dfs/fs/extent"
+	"dfs/fs/meta"
+)
+
+const (
+	fetchers   = 6   // extents that are fetched at once; each takes up to 12 MiB of memory
+	batchFiles = 256 // of one tree; then the other trees have their turn
+
+	retryFirst   = time.Second
+	retryMost    = 8 * time.Second
+	retryPerFile = 200 * time.Microsecond // more for each failed file, so that many tries keep no processor busy
+)
+
+// try is one attempt to get all blocks of a file.
+type try struct {
+	tree *tree
+	ino  meta.Ino
+	err  error
+}
+
+// fetchAll fetches the wanted files, and repeats failed tries.
+func (k *Keeper) fetchAll(ctx context.Context) {
+	var again <-chan time.Time // nil if no try has failed since the last repetition
+	pause, failed, told := retryFirst, 0, false
+	for ctx.Err() == nil {
+		tries := k.nextTries(ctx)
+		k.fetch(ctx, tries)
+		n, err := k.record(ctx, tries)
+		if failed += n; err != nil && !told && ctx.Err() == nil {
+			k.o.Log.Warn("pinned files cannot be fetched yet; see dfsctl pin list", "err", err)
+			told = true
+		}
+		if len(tries) == 0 {
+			_ = k.o.Cache.Sync(ctx) // after a failure the cache doubts its pieces
+		} else {
+			clock.Wake(k.wanted)
+		}
+		switch {
+		case again != nil:
+		case failed > 0:
+			again = time.After(pause + time.Duration(failed)*retryPerFile)
+			pause, failed = min(2*pause, retryMost), 0
+		case len(tries) == 0:
+			pause, told = retryFirst, false
+		}
+		select {
+		case <-k.wanted:
+		case <-again:
+			again = nil
+			_ = k.inTurn(ctx, func() error { k.retry(false); return nil })
+		case <-k.o.Cache.Doubted():
+			_ = k.inTurn(ctx, func() error { k.retry(true); return nil })
+		case <-ctx.Done():
+		}
+	}
+}
+
+// retry queues the files that are known to lack blocks, or looks at all files.
+func (k *Keeper) retry(all bool) {
+	for _, t := range k.trees {
+		if all {
+			for ino := range t.nodes {
+				t.want(ino)
+			}
+			continue
+		}
+		for ino := range t.lacking {
+			t.want(ino)
+		}
+	}
+}
+
+// forgetFailures makes the files that lack blocks count as untried.
+func (k *Keeper) forgetFailures() {
+	for _, t := range k.trees {
+		for ino := range t.lacking {
+			t.lacking[ino] = nil
+		}
+	}
+	k.retry(false)
+}
+
+// nextTries takes some wanted files of each tree. It takes none before the cache may evict, because room could be
+// missing only for that reason.
+func (k *Keeper) nextTries(ctx context.Context) (tries []*try) {
+	_ = k.inTurn(ctx, func() error {
+		for _, t := range k.trees {
+			for i := 0; k.known && i < batchFiles && len(t.wanted) > 0; i++ {
+				if n := t.nodes[t.wanted[0]]; n != nil {
+					n.wanted = false
+					tries = append(tries, &try{tree: t, ino: t.wanted[0]})
+				}
+				t.wanted = t.wanted[1:]
+			}
+		}
+		return nil
+	})
+	return tries
+}
+
+// fetch carries the tries out. It reads the maps again, because replicas move without a change of the spans.
+func (k *Keeper) fetch(ctx context.Context, tries []*try) {
+	var all errgroup.Group
+	all.SetLimit(fetchers)
+	var mu sync.Mutex // guards the errors of the tries
+	for _, t := range tries {
+		fail := func(err error) {
+			mu.Lock()
+			defer mu.Unlock()
+			t.err = cmp.Or(t.err, err)
+		}
+		for from := int64(0); from >= 0 && ctx.Err() == nil; {
+			m, next, err := k.extents(t.ino, from)
+			if from = next; !errors.Is(err, fault.NotExist) {
+				fail(err)
+			}
+			for _, e := range m {
+				all.Go(func() error {
+					fail(k.o.Cache.Keep(ctx, e.Span, func(ctx context.Context, s blockstore.Span, dst []byte) error {
+						return k.o.Fetch(ctx, s, e.Location, dst)
+					}))
+					return nil
+				})
+			}
+		}
+	}
+	all.Wait()
+}
+
+func (k *Keeper) extents(ino meta.Ino, from int64) (m extent.Map, next int64, err error) {
+	v, err := k.o.View()
+	if err != nil {
+		return nil, -1, err
+	}
+	defer v.Close()
+	return storedExtents(v, ino, from)
+}
+
+// record notes the results of tries. It returns the number of files that still lack blocks, and one of their errors.
+func (k *Keeper) record(ctx context.Context, tries []*try) (failed int, why error) {
+	_ = k.inTurn(ctx, func() error {
+		for _, t := range tries {
+			switch n := t.tree.nodes[t.ino]; {
+			case n == nil:
+			case t.tree.whole(n):
+				delete(t.tree.lacking, t.ino)
+			case !n.wanted: // otherwise its map has changed, and the error may concern the old one
+				t.tree.lacking[t.ino] = t.err
+				k.noRoom = k.noRoom || errors.Is(t.err, fault.NoSpace)
+				failed, why = failed+1, cmp.Or(why, t.err)
+			}
+		}
+		return nil
+	})
+	return failed, why
+}

@@ -1,0 +1,56 @@
+package pin
+
+import (
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"dfs/blockstore/crypt"
+	"dfs/cluster/fault"
+	"dfs/cluster/identity"
+)
+
+// The list of pins is encrypted JSON, because it has names of files.
+
+// stored is a Pin in the list. Its path need not be UTF-8.
+type stored struct {
+	Path   []byte   `json:"path"`
+	UID    uint32   `json:"uid"`
+	Groups []uint32 `json:"groups"`
+}
+
+const place = "pins 1" // see crypt.Local.Seal
+
+// load returns fault.Corrupt for a damaged list.
+func load(file string, cipher *crypt.Local) (pins []Pin, err error) {
+	what := "list of pins " + file
+	sealed, err := os.ReadFile(file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	} else if err != nil {
+		return nil, fault.Wrap(what, err)
+	}
+	var list []stored
+	text, err := cipher.Open(nil, sealed, []byte(place))
+	if err != nil || json.Unmarshal(text, &list) != nil {
+		return nil, fault.New(what, fault.Corrupt, "the file is damaged")
+	}
+	for _, s := range list {
+		pins = append(pins, Pin{Path: string(s.Path), UID: s.UID, Groups: s.Groups})
+	}
+	return pins, nil
+}
+
+func store(file string, cipher *crypt.Local, pins []Pin) error {
+	list := []stored{}
+	for _, p := range pins {
+		list = append(list, stored{Path: []byte(p.Path), UID: p.UID, Groups: p.Groups})
+	}
+	text, err := json.Marshal(list)
+	if err != nil {
+		return err
+	}
+	return identity.WriteFile(filepath.Dir(file), filepath.Base(file), cipher.Seal(nil, text, []byte(place)))
+}

@@ -1,0 +1,336 @@
+package pin
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/blockstore/cache"
+	"dfs/blockstore/crypt"
+	"dfs/blockstore/kv/mem"
+	"dfs/blockstore/placement"
+	"dfs/cluster/fault"
+	"dfs/cluster/level"
+	"dfs/cluster/state"
+	"dfs/cluster/testenv"
+	"dfs/fs/extent"
+	"dfs/fs/meta"
+	"dfs/fs/meta/metatest"
+	"dfs/fs/watch"
+)
+
+// rig is a drive with a Keeper.
+type rig struct {
+	*metatest.Local
+	*Keeper
+	t       *testing.T
+	dir     string
+	touched watch.Touched
+	stop    func()
+	extents uint16
+	offline atomic.Bool
+	saved   atomic.Uint64 // the index at the last SaveState
+}
+
+func newRig(t *testing.T, size int64) *rig {
+	l, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 3})
+	must(t, err)
+	_, err = l.Propose(state.Encode(state.SetLevel{Level: level.Newest}))
+	must(t, err)
+	r := &rig{Local: l, t: t, dir: t.TempDir(), stop: func() {}}
+	l.Machine().Subscribe(&r.touched)
+	t.Cleanup(func() { r.stop() })
+	r.restart(size)
+	return r
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (r *rig) view() (*meta.Image, error) { return meta.NewView(r.Machine().At(0)), nil }
+
+func (r *rig) restart(size int64) {
+	r.stop()
+	k := Open(Options{File: filepath.Join(r.dir, "pins"), Cipher: crypt.NewLocal(crypt.Key{1}), Touched: &r.touched,
+		Cache: cache.Open(cache.Options{Dir: filepath.Join(r.dir, "cache"), Size: size}), View: r.view,
+		RightsOf: func(Pin) Rights { return others{} }, Log: slog.New(slog.DiscardHandler),
+		SaveState: func(context.Context) error { r.saved.Store(r.Machine().Applied()); return nil },
+		Fetch: func(_ context.Context, _ blockstore.Span, _ placement.Location, dst []byte) error {
+			if clear(dst); r.offline.Load() {
+				return fault.Unreachable
+			}
+			return nil
+		}})
+	ctx, cancel := context.WithCancel(context.Background())
+	done := make(chan error, 1)
+	go func() { done <- k.Run(ctx) }()
+	r.Keeper, r.stop = k, func() { cancel(); <-done }
+}
+
+// others has the rights of a user who owns nothing.
+type others struct{}
+
+func (others) Find(v *meta.Image, path string) (n meta.Inode, err error) {
+	n, err = v.Stat(meta.Root)
+	for _, name := range strings.FieldsFunc(path, func(r rune) bool { return r == '/' }) {
+		if err == nil {
+			n, err = v.Lookup(n.Ino, name)
+		}
+	}
+	return n, err
+}
+
+func (others) MayRead(_ *meta.Image, n meta.Inode) (bool, error) { return n.Mode&4 != 0, nil }
+
+func (r *rig) do(op meta.Op) meta.Ino {
+	r.t.Helper()
+	res, err := r.Apply(r.t.Context(), op)
+	must(r.t, err)
+	return res.Inode.Ino
+}
+
+func (r *rig) mkdir(dir meta.Ino, name string) meta.Ino {
+	return r.do(meta.Create{Dir: dir, Name: name, Type: meta.Dir, Mode: 0o755})
+}
+
+const page = 4096 // room for one extent of these tests
+
+func (r *rig) extent(off int64) extent.Extent {
+	r.extents++
+	return extent.Extent{Off: off, Location: placement.Location{Data: 1, Peers: r.Peers()[:2]},
+		Span: blockstore.Span{Extent: blockstore.ID{1, byte(r.extents), byte(r.extents >> 8)}, Count: 2}}
+}
+
+func (r *rig) write(ino meta.Ino, off int64) meta.Op {
+	return meta.Commit{Ino: ino, Extents: []extent.Extent{r.extent(off)}, End: off + 1024, Synced: true}
+}
+
+func (r *rig) file(dir meta.Ino, name string) meta.Ino {
+	ino := r.do(meta.Create{Dir: dir, Name: name, Type: meta.File, Mode: 0o644})
+	r.do(r.write(ino, 0))
+	return ino
+}
+
+func all(Pin) bool { return true }
+
+// settled returns the first pin once no work is left for it. If it counts as whole, it checks that.
+func (r *rig) settled() Status {
+	r.t.Helper()
+	tick := time.NewTicker(time.Millisecond)
+	defer tick.Stop()
+	for end := time.Now().Add(time.Minute); time.Now().Before(end); <-tick.C {
+		list, err := r.List(r.t.Context(), all)
+		must(r.t, err)
+		if s := list[0]; s.Whole() || s.State == Incomplete || s.State == Missing {
+			if s.Whole() {
+				r.checkWhole(s)
+			}
+			return s
+		}
+	}
+	r.t.Fatal("the pin does not settle")
+	return Status{}
+}
+
+// checkWhole compares a pin with a plain walk.
+func (r *rig) checkWhole(s Status) {
+	r.t.Helper()
+	v, _ := r.view()
+	defer v.Close()
+	top, err := others{}.Find(v, s.Path)
+	must(r.t, err)
+	var files, denied int64
+	seen := map[meta.Ino]bool{}
+	for todo := []meta.Inode{top}; len(todo) > 0; todo = todo[1:] {
+		n := todo[0]
+		switch {
+		case seen[n.Ino]:
+		case n.Mode&4 == 0:
+			denied++
+		case n.Type == meta.Dir:
+			list, err := v.List(n.Ino, 0, 1<<20)
+			must(r.t, err)
+			for _, e := range list {
+				todo = append(todo, e.Inode)
+			}
+		default:
+			files++
+			m, err := v.Extents(n.Ino, 0, meta.SizeMax)
+			must(r.t, err)
+			for _, e := range m {
+				if !r.o.Cache.Read(e.Span, make([]byte, e.Span.Bytes())) {
+					r.t.Fatalf("%s, but %v of inode %d is missing", s.State, e.Span, n.Ino)
+				}
+			}
+		}
+		seen[n.Ino] = true
+	}
+	if s.Files != files || s.FilesHere != files || s.Denied != denied || (s.State == Partial) != (denied > 0) {
+		r.t.Fatalf("%+v, and the tree has %d files, and %d that are denied", s, files, denied)
+	}
+	if r.saved.Load() != v.Index() {
+		r.t.Fatalf("%s, but a crash could lose the entries after %d", s.State, r.saved.Load())
+	}
+}
+
+func (r *rig) expect(what string, want State) Status {
+	r.t.Helper()
+	s := r.settled()
+	if s.State != want {
+		r.t.Fatalf("%s: %+v, want %s", what, s, want)
+	}
+	return s
+}
+
+func TestPinFollowsRandomChanges(t *testing.T) {
+	r, rnd := newRig(t, 1<<30), rand.New(rand.NewPCG(testenv.Seed(t), 0))
+	dirs, files := []meta.Ino{meta.Root, r.mkdir(meta.Root, "top")}, []meta.Ino{r.file(meta.Root, "a")}
+	must(t, r.Add(t.Context(), Pin{Path: "/top"}))
+	dir := func() meta.Ino { return dirs[rnd.IntN(len(dirs))] }
+	file := func() meta.Ino { return files[rnd.IntN(len(files))] }
+	name := func() string { return string(rune('a' + rnd.IntN(3))) }
+	for range 60 {
+		for range 1 + rnd.IntN(30) {
+			ops := []meta.Op{
+				meta.Create{Dir: dir(), Name: name(), Type: meta.File, Mode: 0o644},
+				meta.Create{Dir: dirs[rnd.IntN(min(4, len(dirs)))], Name: name() + "d", Type: meta.Dir, Mode: 0o755},
+				meta.Link{Ino: file(), Dir: dir(), Name: name()},
+				meta.Unlink{Dir: dir(), Name: name()},
+				meta.Rename{OldDir: dir(), OldName: name(), NewDir: dir(), NewName: name(), Flags: rnd.Uint32N(3)},
+				meta.Rename{OldDir: dir(), OldName: name() + "d", NewDir: dir(), NewName: name() + "d"},
+				meta.SetAttr{Ino: file(), Mask: meta.SetMode, Mode: []uint32{0o644, 0o644, 0o600}[rnd.IntN(3)]},
+				r.write(file(), 512*rnd.Int64N(4)),
+			}
+			op := ops[rnd.IntN(len(ops))]
+			res, err := r.Apply(t.Context(), op)
+			if c, ok := op.(meta.Create); ok && err == nil && c.Type == meta.Dir {
+				dirs = append(dirs, res.Inode.Ino)
+			} else if ok && err == nil {
+				files = append(files, res.Inode.Ino)
+			}
+		}
+		if s := r.settled(); !s.Whole() {
+			t.Fatalf("%+v", s)
+		}
+	}
+	r.do(meta.Rename{OldDir: meta.Root, OldName: "top", NewDir: meta.Root, NewName: "gone"})
+	if r.expect("a renamed root", Missing); r.o.Cache.Usage().Held != 0 || r.inodes != 0 {
+		t.Errorf("%d bytes and %d inodes are left", r.o.Cache.Usage().Held, r.inodes)
+	}
+	r.do(meta.Rename{OldDir: meta.Root, OldName: "gone", NewDir: meta.Root, NewName: "top"})
+	r.offline.Store(true)
+	if s := r.settled(); !s.Whole() {
+		t.Fatalf("a root that is back: %+v", s)
+	}
+}
+
+func TestPinFollowsRewrittenData(t *testing.T) {
+	r := newRig(t, 1<<20)
+	ino := r.file(meta.Root, "a")
+	must(t, r.Add(t.Context(), Pin{Path: "/a"}))
+	r.expect("at first", Complete)
+	old := func() extent.Extent {
+		v, _ := r.view()
+		defer v.Close()
+		m, err := v.Extents(ino, 0, 1024)
+		must(t, err)
+		return m[0]
+	}
+	r.do(meta.Replace{Ino: ino, Old: []extent.Extent{old()}, New: []extent.Extent{r.extent(0)}})
+	r.expect("defragmented", Complete)
+	pack := r.extent(0)
+	r.do(meta.PackSmall{Span: pack.Span, Location: pack.Location, Pieces: []meta.Packed{{Ino: ino, Span: old().Span}}})
+	r.expect("packed", Complete)
+	r.do(meta.MakeStripe{Stripe: meta.Stripe{ID: blockstore.ID{0xee}, Data: 2, Parity: 1, Blocks: 1, Peers: r.Peers()},
+		Pieces: []meta.Packed{{Ino: ino, Span: old().Span}}})
+	if r.expect("striped", Complete); r.o.Cache.Usage().Held != 2*page {
+		t.Errorf("%+v", r.o.Cache.Usage())
+	}
+}
+
+func TestPinTellsWhatIsLacking(t *testing.T) {
+	r := newRig(t, 3*page)
+	top := r.mkdir(meta.Root, "top")
+	for i := range 4 {
+		r.file(top, fmt.Sprint(i))
+	}
+	must(t, r.Add(t.Context(), Pin{Path: "/top"}))
+	if s := r.expect("too small", Incomplete); s.Problem != cache.ErrFull || s.FilesHere != 3 || s.BytesHere != 3072 {
+		t.Errorf("%+v", s)
+	}
+	r.do(meta.Unlink{Dir: top, Name: "0"})
+	r.expect("one file fewer", Complete)
+
+	r.offline.Store(true)
+	r.restart(3 * page)
+	r.expect("a start without peers", Complete)
+	pieces, _ := filepath.Glob(filepath.Join(r.dir, "cache", "*"))
+	must(t, os.Truncate(pieces[0], 100))
+	r.restart(3 * page)
+	if s := r.expect("damaged", Incomplete); !errors.Is(s.Problem, fault.Unreachable) || s.FilesHere != 2 {
+		t.Errorf("%+v", s)
+	}
+	r.offline.Store(false)
+	for r.settled().State != Complete { // until the try is repeated
+		time.Sleep(10 * time.Millisecond)
+	}
+	r.restart(0)
+	r.expect("no cache", Incomplete)
+}
+
+func TestPinReadsAllAgainAfterMissedChanges(t *testing.T) {
+	r := newRig(t, 1<<20)
+	top := r.mkdir(meta.Root, "top")
+	for i := range stepInodes + 10 {
+		r.do(meta.Create{Dir: top, Name: fmt.Sprint(i), Type: meta.File, Mode: 0o644})
+	}
+	must(t, r.Add(t.Context(), Pin{Path: "/top"}))
+	r.expect("at first", Complete)
+	r.touched.Follow(nil)
+	r.file(r.mkdir(top, "new"), "a")
+	r.touched.Follow(r.changed)
+	r.touched.Reset(0)
+	r.expect("after a snapshot of the state", Complete)
+}
+
+func TestListOfPins(t *testing.T) {
+	r := newRig(t, 1<<20)
+	pins := []Pin{{Path: "/secret\n\xff", UID: 5, Groups: []uint32{7}}, {Path: "/secret\n\xff", UID: 6}, {Path: "/x"}}
+	for _, p := range slices.Concat(pins, pins) {
+		must(t, r.Add(t.Context(), p))
+	}
+	if n, err := r.Remove(t.Context(), func(p Pin) bool { return p.UID == 6 }); n != 1 || err != nil {
+		t.Errorf("%d removed, %v", n, err)
+	}
+	r.restart(1 << 20)
+	list, err := r.List(t.Context(), all)
+	if err != nil || len(list) != 2 || fmt.Sprint(list[0].Pin) != fmt.Sprint(pins[0]) {
+		t.Errorf("%+v, %v", list, err)
+	}
+	file, err := os.ReadFile(r.o.File)
+	if err != nil || bytes.Contains(file, []byte("uid")) {
+		t.Errorf("the list is plain: %q, %v", file, err)
+	}
+	must(t, os.WriteFile(r.o.File, file[1:], 0o600))
+	r.restart(1 << 20)
+	if _, err := r.List(t.Context(), all); !errors.Is(err, fault.Corrupt) {
+		t.Errorf("a damaged list: %v", err)
+	}
+	must(t, r.Add(t.Context(), Pin{Path: "/"}))
+	r.expect("added again", Complete)
+}

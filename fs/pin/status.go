@@ -1,0 +1,111 @@
+package pin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"dfs/blockstore"
+	"dfs/cluster/fault"
+)
+
+// State says how much of a pin is in the cache.
+type State string
+
+const (
+	Scanning   State = "scanning"   // its files are not all known yet
+	Fetching   State = "fetching"   // blocks are missing, and are being fetched
+	Checking   State = "checking"   // all blocks are present, and some must still be read to find damage
+	Complete   State = "complete"   // all files can be read without other peers, also after a power cut
+	Partial    State = "partial"    // likewise, except for those that the user may not read
+	Incomplete State = "incomplete" // blocks are missing, and the last try for each of their files has failed
+	Missing    State = "missing"    // the path leads to nothing that the user may pin
+)
+
+// Status describes a pin. The figures are those of the files that are known and that the user may read.
+type Status struct {
+	Pin
+	State            State
+	Problem          error
+	Files, FilesHere int64
+	Bytes, BytesHere int64
+	Denied           int64 // files and directories that the user may not read
+}
+
+// Whole reports whether all that the user may read is in the cache.
+func (s *Status) Whole() bool { return s.State == Complete || s.State == Partial }
+
+var errCrowded = fault.New("pin", fault.TooBig, "the pins of this machine have more than %d files", inodesMax)
+
+// List describes the pins for which match is true, as of the changes that this peer has applied. It takes time for each
+// of their files.
+func (k *Keeper) List(ctx context.Context, match func(Pin) bool) (list []Status, err error) {
+	err = k.inTurn(ctx, func() error {
+		_, problem := k.step()
+		for _, t := range k.trees {
+			if match(t.Pin) {
+				list = append(list, t.status(problem))
+			}
+		}
+		if errors.Is(k.unread, fault.Corrupt) {
+			return fault.Advise(k.unread, "add the pins again with dfsctl pin add")
+		}
+		return k.unread
+	})
+	for _, s := range list {
+		if err == nil && s.Whole() {
+			return list, cmp.Or(k.o.Cache.Sync(ctx), k.o.SaveState(ctx))
+		}
+	}
+	return list, err
+}
+
+// status counts the blocks of t in the cache. problem is the error of the last step.
+func (t *tree) status(problem error) Status {
+	s := Status{Pin: t.Pin, Problem: problem}
+	var untried, absent, unsound bool
+	for ino, n := range t.nodes {
+		if n.denied {
+			s.Denied++
+		}
+		if n.crowded {
+			s.Problem = errCrowded
+		}
+		if !n.file {
+			continue
+		}
+		var lacking int64
+		for _, span := range n.spans {
+			present, sound := t.k.o.Cache.Has(span)
+			lacking += int64(span.Count-sound) * blockstore.Size
+			absent = absent || present < span.Count
+		}
+		s.Files, s.Bytes, s.BytesHere = s.Files+1, s.Bytes+n.size, s.BytesHere+max(0, n.size-lacking)
+		if lacking == 0 {
+			s.FilesHere++
+			continue
+		}
+		err := t.lacking[ino]
+		unsound, untried = true, untried || err == nil
+		if s.Problem == nil || errors.Is(err, fault.NoSpace) {
+			s.Problem = err
+		}
+	}
+	switch {
+	case problem != nil || len(t.stale) > 0:
+		s.State = Scanning
+	case t.root == 0:
+		s.State, s.Problem = Missing, t.lost
+	case untried && absent:
+		s.State = Fetching
+	case untried:
+		s.State = Checking
+	case unsound || s.Problem != nil:
+		s.State = Incomplete
+	case s.Denied > 0:
+		s.State = Partial
+	default:
+		s.State = Complete
+	}
+	return s
+}

@@ -1,0 +1,271 @@
+package pin
+
+import (
+	"errors"
+	"slices"
+
+	"dfs/blockstore"
+	"dfs/cluster/clock"
+	"dfs/cluster/fault"
+	"dfs/fs/extent"
+	"dfs/fs/meta"
+)
+
+// inodesMax limits the inodes in all trees, and so the memory.
+const inodesMax = 1 << 21
+
+// tree is the files and directories of one pin. An inode belongs to it while the pin's path or a directory of the tree
+// names it. So renames and hard links need no paths: it is enough to list each touched directory again.
+type tree struct {
+	Pin
+	k      *Keeper
+	rights Rights
+	root   meta.Ino // 0: there is none
+	lost   error    // why there is no root
+	nodes  map[meta.Ino]*node
+
+	stale   []meta.Ino         // inodes to read again
+	lacking map[meta.Ino]error // files that may lack blocks, with the error of the last try
+	wanted  []meta.Ino         // those of them that wait for a try
+}
+
+// node is an inode as it was read last.
+type node struct {
+	names    int               // that the tree has for it
+	children []meta.Ino        // sorted, once for each name
+	spans    []blockstore.Span // each has a hold in the cache
+	size     int64
+	file     bool
+	denied   bool // the user may not read it
+	crowded  bool // its entries are left out because of inodesMax
+	stale    bool // it is in tree.stale
+	wanted   bool // it is in tree.wanted
+}
+
+func (k *Keeper) newTree(p Pin) *tree {
+	return &tree{Pin: p, k: k, rights: k.o.RightsOf(p), nodes: map[meta.Ino]*node{}, lacking: map[meta.Ino]error{}}
+}
+
+// touch notes that some inodes must be read again, or all.
+func (t *tree) touch(inos map[meta.Ino]struct{}, all bool) {
+	for ino := range inos {
+		t.touchOne(ino)
+	}
+	if all {
+		for ino := range t.nodes {
+			t.touchOne(ino)
+		}
+	}
+}
+
+func (t *tree) touchOne(ino meta.Ino) {
+	if n := t.nodes[ino]; n != nil && !n.stale {
+		n.stale = true
+		t.stale = append(t.stale, ino)
+	}
+}
+
+// update looks the path up, and reads up to limit stale inodes. Lost names count only at the end, so that an inode
+// which has moved within the tree stays.
+func (t *tree) update(v *meta.Image, limit int) error {
+	var unnamed []meta.Ino
+	defer func() { t.unname(unnamed) }()
+	root, err := t.find(v)
+	if err != nil {
+		return err
+	}
+	if root != t.root {
+		unnamed, t.root = append(unnamed, t.root), root
+		t.name(root)
+		t.k.dirty = true
+	}
+	for ; limit > 0 && len(t.stale) > 0; limit-- {
+		ino := t.stale[0]
+		if n := t.nodes[ino]; n != nil && n.stale {
+			now, err := t.read(v, ino, len(n.children))
+			if err != nil {
+				return err
+			}
+			unnamed = t.replace(ino, n, now, unnamed)
+		}
+		t.stale = t.stale[1:]
+	}
+	return nil
+}
+
+// find returns the inode at the pin's path, or 0.
+func (t *tree) find(v *meta.Image) (meta.Ino, error) {
+	n, err := Root(v, t.rights, t.Path)
+	switch fault.KindOf(err) {
+	case fault.NotExist, fault.NotDir, fault.Permission, fault.Loop, fault.NameTooLong, fault.Invalid:
+		t.lost = err
+		return 0, nil
+	}
+	t.lost = nil
+	return n.Ino, err
+}
+
+// Root returns the inode at a path, if a user may pin it.
+func Root(v *meta.Image, r Rights, path string) (meta.Inode, error) {
+	n, err := r.Find(v, path)
+	switch {
+	case err != nil:
+		return n, err
+	case n.Ino.InSnapshot():
+		return n, fault.Advise(fault.New("pin", fault.Invalid, "%q is in a snapshot", path),
+			"copy the files out of the snapshot, and pin the copy")
+	case n.Type != meta.Dir && n.Type != meta.File:
+		return n, fault.New("pin", fault.Invalid, "%q is neither a file nor a directory", path)
+	}
+	may, err := r.MayRead(v, n)
+	if err == nil && !may {
+		err = fault.Advise(fault.New("pin", fault.Permission, "you may not read %q", path),
+			"ask its owner for the right")
+	}
+	return n, err
+}
+
+// read returns an inode as v has it. had is the number of its children so far.
+func (t *tree) read(v *meta.Image, ino meta.Ino, had int) (n node, err error) {
+	st, err := v.Stat(ino)
+	if errors.Is(err, fault.NotExist) { // its directory is touched too
+		return n, nil
+	} else if err != nil {
+		return n, err
+	}
+	if may, err := t.rights.MayRead(v, st); err != nil || !may {
+		return node{denied: true}, err
+	}
+	if st.Type == meta.File {
+		n.file, n.size = true, st.Size
+		for from := int64(0); from >= 0 && err == nil; {
+			var m extent.Map
+			m, from, err = storedExtents(v, ino, from)
+			for _, e := range m {
+				n.spans = append(n.spans, e.Span)
+			}
+		}
+		return n, err
+	}
+	if n.crowded = st.Size-int64(had) > int64(inodesMax-t.k.inodes); n.crowded {
+		return n, nil
+	}
+	list, err := v.Entries(ino, 0, inodesMax)
+	for _, e := range list {
+		if e.Inode.Type == meta.Dir || e.Inode.Type == meta.File { // the state has all that there is of the others
+			n.children = append(n.children, e.Inode.Ino)
+		}
+	}
+	slices.Sort(n.children)
+	return n, err
+}
+
+const pageExtents = 1024
+
+// storedExtents returns some of the extents that peers store of a file, from an offset on. next is the offset at which
+// to continue, or -1.
+func storedExtents(v *meta.Image, ino meta.Ino, from int64) (m extent.Map, next int64, err error) {
+	next = -1
+	if m, err = v.ExtentsFrom(ino, from, pageExtents); len(m) == pageExtents {
+		next = m[len(m)-1].End()
+	}
+	return slices.DeleteFunc(m, func(e extent.Extent) bool { return e.Inline != "" }), next, err
+}
+
+// replace makes n equal to now, and adds the inodes that have lost a name to unnamed.
+func (t *tree) replace(ino meta.Ino, n *node, now node, unnamed []meta.Ino) []meta.Ino {
+	was := n.children
+	for _, child := range now.children {
+		for len(was) > 0 && was[0] < child {
+			unnamed, was = append(unnamed, was[0]), was[1:]
+		}
+		if len(was) > 0 && was[0] == child {
+			was = was[1:]
+		} else {
+			t.name(child)
+		}
+	}
+	old := n.spans
+	now.names, now.wanted = n.names, n.wanted
+	*n = now
+	if !slices.Equal(old, n.spans) {
+		for _, s := range n.spans {
+			t.k.o.Cache.Hold(s.Extent)
+		}
+		t.release(old)
+		delete(t.lacking, ino)
+		t.want(ino)
+	}
+	t.k.dirty = true
+	return append(unnamed, was...)
+}
+
+// name counts a name of an inode.
+func (t *tree) name(ino meta.Ino) {
+	if ino == 0 {
+		return
+	}
+	if t.nodes[ino] == nil {
+		t.nodes[ino] = &node{}
+		t.k.inodes++
+		t.touchOne(ino)
+	}
+	t.nodes[ino].names++
+}
+
+// unname takes one name from each of the inodes, and drops those that have none left.
+func (t *tree) unname(inos []meta.Ino) {
+	for ; len(inos) > 0; inos = inos[1:] {
+		n := t.nodes[inos[0]]
+		if n == nil {
+			continue
+		}
+		if n.names--; n.names == 0 {
+			t.release(n.spans)
+			delete(t.nodes, inos[0])
+			delete(t.lacking, inos[0])
+			t.k.inodes--
+			inos = append(inos, n.children...)
+		}
+	}
+}
+
+// clear drops all inodes.
+func (t *tree) clear() {
+	for _, n := range t.nodes {
+		t.release(n.spans)
+	}
+	t.k.inodes -= len(t.nodes)
+	t.nodes, t.lacking = nil, nil
+}
+
+func (t *tree) release(spans []blockstore.Span) {
+	for _, s := range spans {
+		t.k.o.Cache.Release(s.Extent)
+		t.k.freed = true
+	}
+}
+
+// want queues a file for a try, unless all its blocks are sound.
+func (t *tree) want(ino meta.Ino) {
+	n := t.nodes[ino]
+	if t.whole(n) {
+		delete(t.lacking, ino)
+		return
+	}
+	if _, ok := t.lacking[ino]; !ok {
+		t.lacking[ino] = nil
+	}
+	if !n.wanted {
+		n.wanted = true
+		t.wanted = append(t.wanted, ino)
+	}
+	clock.Wake(t.k.wanted)
+}
+
+func (t *tree) whole(n *node) bool {
+	return !slices.ContainsFunc(n.spans, func(s blockstore.Span) bool {
+		_, sound := t.k.o.Cache.Has(s)
+		return sound < s.Count
+	})
+}

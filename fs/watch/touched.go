@@ -1,0 +1,82 @@
+package watch
+
+import (
+	"sync"
+
+	"dfs/cluster/clock"
+	"dfs/cluster/state"
+	"dfs/fs/meta"
+)
+
+// Touched collects the inodes whose entries, attributes or maps have changed, for one follower that reads them again.
+// Unlike a Ring it also has the changes that programs do not see, such as data that was rewritten into stripes. It is
+// safe for concurrent use. The zero value collects nothing until Follow.
+type Touched struct {
+	mu    sync.Mutex
+	wake  chan<- struct{} // nil: nobody follows
+	inos  map[meta.Ino]struct{}
+	whole bool // any inode may have changed
+}
+
+var _ state.Subscriber = (*Touched)(nil)
+
+// Follow begins to collect, and wakes the channel after each change. nil ends that.
+func (t *Touched) Follow(wake chan<- struct{}) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.wake = wake
+}
+
+// Applied implements state.Subscriber.
+func (t *Touched) Applied(a state.Applied) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.wake == nil {
+		return
+	}
+	for _, c := range a.Changes {
+		what, ok := c.What.(*meta.Change)
+		if !ok {
+			continue
+		}
+		t.addLocked(what.Attrs...)
+		t.addLocked(what.Remapped...)
+		for _, d := range what.Data {
+			t.addLocked(d.Ino)
+		}
+		for _, n := range what.Names {
+			t.addLocked(n.Dir)
+		}
+		clock.Wake(t.wake)
+	}
+}
+
+func (t *Touched) addLocked(inos ...meta.Ino) {
+	if t.whole = t.whole || len(t.inos) >= Kept; t.whole {
+		return
+	}
+	if t.inos == nil {
+		t.inos = map[meta.Ino]struct{}{}
+	}
+	for _, ino := range inos {
+		t.inos[ino] = struct{}{}
+	}
+}
+
+// Reset implements state.Subscriber.
+func (t *Touched) Reset(uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.whole = true
+	clock.Wake(t.wake)
+}
+
+// Take returns the inodes that were touched since the last call. If they were more than Kept, or are not known, all is
+// true. A view that is opened after the call has their changes.
+func (t *Touched) Take() (inos map[meta.Ino]struct{}, all bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	inos, all = t.inos, t.whole
+	t.inos, t.whole = nil, false
+	return inos, all
+}
