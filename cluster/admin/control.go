@@ -36,6 +36,7 @@ type question struct {
 	Quick   bool          `json:"quick,omitempty"` // for fsck and disks
 	Top     int           `json:"top,omitempty"`   // for du
 	Watch   *WatchAsk     `json:"watch,omitempty"`
+	Pin     *PinAsk       `json:"pin,omitempty"`
 	After   uint64        `json:"after,omitempty"` // for events
 	Addrs   []string      `json:"addrs,omitempty"` // for find
 	Remove  *RemoveAsk    `json:"remove,omitempty"`
@@ -121,7 +122,7 @@ func (c *control) verbs() map[string]func(context.Context, question) (any, error
 			}
 			return withSchema(n.CreateToken(ctx, *q.Token))
 		},
-		"quotas": c.quotas, "setquota": c.setQuota,
+		"quotas": c.quotas, "setquota": c.setQuota, "pin": c.pin,
 		"trash-list":    trashVerb(n, Trasher.ListTrash),
 		"trash-restore": trashVerb(n, Trasher.RestoreTrash),
 		"trash-empty":   trashVerb(n, Trasher.EmptyTrash),

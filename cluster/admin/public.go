@@ -43,7 +43,7 @@ var (
 	fileVerbs = []string{"where", "stat", "layout", "quotas", "locks", "users", "durable", "wait"}
 	// the node checks the rights of the Caller itself
 	checkedVerbs = []string{"snapshots", "findinsnapshot", "diffsnapshots", "du", "watch",
-		"trash-list", "trash-restore", "trash-empty"}
+		"pin", "trash-list", "trash-restore", "trash-empty"}
 )
 
 // staleAfter is the age from which a public socket that nobody serves is removed. Killed daemons leave them.

@@ -21,9 +21,6 @@ import (
 	"dfs/cmd/internal/cli"
 )
 
-// progressLineEvery is the time between two lines of progress if they go to no terminal.
-const progressLineEvery = 10 * time.Second
-
 func (x *ctl) backupRun() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "run DIR",
@@ -62,8 +59,9 @@ from the terminal. The keys for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_AC
 		job.Access = func(ctx context.Context, stored *admin.BackupAccess, unchecked bool) (admin.BackupAccess, error) {
 			return backupAccess(ctx, c, *file, stored, unchecked)
 		}
-		view := &backupView{w: c.ErrOrStderr(), terminal: terminalOf(c.ErrOrStderr()) != nil, last: time.Now()}
-		job.Progress, job.Note = view.progress, view.note
+		view := newProgressLine(c.ErrOrStderr())
+		job.Progress = func(p admin.BackupProgress) { view.show(backupProgressText(p)) }
+		job.Note = view.note
 		doc, err := backup.Run(c.Context(), job)
 		if view.clear(); err != nil && fault.NextStep(err) == "" {
 			return notRunning(job.Client, err)
@@ -157,36 +155,6 @@ func askPassword(ctx context.Context, c *cobra.Command, twice bool) ([]byte, err
 		return nil, cli.Hint(fault.New("backup", fault.Invalid, "the two passwords differ"), "try again")
 	}
 	return password, nil
-}
-
-// backupView shows the progress of a run: on a terminal in one line, and elsewhere in a new line now and then.
-type backupView struct {
-	w        io.Writer
-	terminal bool
-	last     time.Time // of the last line
-	open     bool      // the cursor is in the line of progress
-}
-
-func (v *backupView) progress(p admin.BackupProgress) {
-	if v.terminal {
-		fmt.Fprintf(v.w, "\r%s\x1b[K", backupProgressText(p))
-		v.open = true
-	} else if time.Since(v.last) >= progressLineEvery {
-		fmt.Fprintln(v.w, backupProgressText(p))
-		v.last = time.Now()
-	}
-}
-
-func (v *backupView) note(text string) {
-	v.clear()
-	fmt.Fprintln(v.w, text)
-}
-
-func (v *backupView) clear() {
-	if v.open {
-		fmt.Fprint(v.w, "\r\x1b[K")
-		v.open = false
-	}
 }
 
 func backupProgressText(p admin.BackupProgress) string {

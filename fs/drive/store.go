@@ -21,7 +21,8 @@ type Store struct {
 	*statelog.Client
 	Leaving func() error
 	Log     *slog.Logger
-	Recent  watch.Ring // the latest events of files
+	Recent  watch.Ring    // the latest events of files
+	Touched watch.Touched // for the pins
 }
 
 var (

@@ -5,6 +5,7 @@
 //	Balancer   plans, starts and stops balancing
 //	Encrypter  begins the encryption, and reports its progress
 //	Snapshotter  takes, lists, compares and deletes snapshots
+//	Pinner     adds, lists and removes pins
 //	Auditor    records administrative acts
 //
 // It is not below fs, because it speaks the types of cluster/admin. Requests about members go to cluster/member.

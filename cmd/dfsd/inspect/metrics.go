@@ -36,6 +36,7 @@ func (o *Observer) Metrics() []admin.Metric {
 	out = append(out, scrubs{o.Upkeep}.replicaMetrics()...)
 	out = append(out, o.diskMetrics()...)
 	out = append(out, o.trashMetrics()...)
+	out = append(out, o.Pinner.metrics()...)
 	out = append(out, o.Plane.Metrics()...)
 	out = append(out, snapshotMetrics(o.Snapshotter.SnapshotStatus())...)
 	out = append(out, mountMetrics(o.Mounted.Figures())...)

@@ -56,6 +56,7 @@ type Observer struct {
 	Started   *atomic.Bool // set when this peer serves
 
 	Snapshotter *Snapshotter
+	Pinner      *Pinner
 
 	activity activity
 }

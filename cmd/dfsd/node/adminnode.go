@@ -23,6 +23,7 @@ type adminNode struct {
 	admin.Recovering
 	*inspect.Encrypter
 	*inspect.Snapshotter
+	*inspect.Pinner
 }
 
 var (
@@ -36,6 +37,7 @@ var (
 	_ admin.Balancer    = (*Node)(nil)
 	_ admin.Maintainer  = (*Node)(nil)
 	_ admin.Neighbour   = (*Node)(nil)
+	_ admin.Pinner      = (*Node)(nil)
 	_ admin.Pager       = (*Node)(nil)
 	_ admin.Trasher     = (*Node)(nil)
 	_ admin.Striper     = (*Node)(nil)

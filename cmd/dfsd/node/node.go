@@ -15,6 +15,7 @@
 //	cluster/member      admission, presence, voters, removal
 //	cluster/recovery    a lost log or a lost majority
 //	fs/drive            the mount, its session and its store
+//	fs/pin              trees that are kept in the cache
 //	fs/upkeep           this peer's block store: sync, delete, scrub, heal
 //	fs/repair           the leader's jobs for missing copies
 //	fs/rewrite          the leader's jobs that rewrite sound data
@@ -67,6 +68,7 @@ type Config struct {
 	Capacity   int64
 	NoStore    bool            // hold no replicas
 	Disks      []disks.Setting // further disks to add
+	Cache      int64           // limit of the cache for other peers' blocks; 0: there is none
 	Zone       string
 	Copies     int       // copies in the root's layout of a new cluster; 0: auto
 	Trash      meta.Keep // how long a new cluster keeps removed files; 0: it has no trash

@@ -98,10 +98,11 @@ func (n *Node) open(ctx context.Context) error {
 	n.upkeep.Open()
 	n.openJobs()
 	n.openSnapshots()
-	if err := n.openFiles(); err != nil {
+	if err := n.openFiles(n.openCache()); err != nil {
 		return err
 	}
 	n.Inspector = n.newInspector()
+	n.Pinner.Files = n.Inspector
 	n.Admissions = &member.Admissions{ID: n.id, State: n.store.Client, Roster: n.roster, Members: n.Membership,
 		Levels: n.levels, Net: n.net, Addresses: at}
 	n.Observer = &inspect.Observer{
@@ -110,7 +111,7 @@ func (n *Node) open(ctx context.Context) error {
 		Volume: n.mounted.Volume, Upkeep: n.upkeep, Mounted: n.mounted, Plane: n.plane,
 		Rewrites: n.rewrites, Balancer: n.Balancer, Holdings: n.Membership.Holdings, Absences: n.absences,
 		Repairs: n.repairs, Keeper: n.Keeper, Encrypter: n.Encrypter, Epochs: n.epochs, Started: &n.started,
-		Snapshotter: n.Snapshotter,
+		Snapshotter: n.Snapshotter, Pinner: n.Pinner,
 	}
 	n.serveOthers()
 	if n.ca == nil { // a cluster that is being created has no members yet
@@ -143,7 +144,7 @@ func (n *Node) serveOthers() {
 }
 
 // openFiles creates the file system, if it is mounted here.
-func (n *Node) openFiles() (err error) {
+func (n *Node) openFiles(blocks vfs.Blocks) (err error) {
 	if n.cfg.Mount == "" {
 		return nil
 	}
@@ -192,7 +193,6 @@ func (n *Node) openFiles() (err error) {
 		o.FlushTimeout = drive.Forever
 	}
 	o.ShownSpace = func(w placement.Layout) placement.Space { return n.store.SpaceWithoutTrash(n.pool.View(), w) }
-	blocks := drive.Blocks{Pool: n.pool, Store: n.store}
 	n.mounted.FS = vfs.New(n.mounted.Delegations, blocks, n.mounted.Delegations, o)
 	n.Membership.Flush = func(ctx context.Context) { n.mounted.FS.FlushAll(ctx) }
 	return nil

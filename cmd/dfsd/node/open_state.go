@@ -133,6 +133,7 @@ func (n *Node) openMachine() (_ *drive.Subscriber, err error) {
 	machine.Subscribe(f)
 	n.store.Recent.Reset(machine.Applied())
 	machine.Subscribe(&n.store.Recent)
+	machine.Subscribe(&n.store.Touched)
 	n.plane, err = planehost.New(planehost.Parts{ID: n.id, Data: n.data, Log: n.log, State: facts, Roster: n.roster,
 		Net: n.net, Leading: &n.lead.leading,
 		At: func(ctx context.Context, path string, fn func(*meta.Image, meta.Inode) error) error {

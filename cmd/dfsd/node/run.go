@@ -89,6 +89,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 	chores.Run("suspensions", n.absences.WatchSleep)
 	chores.Run("stalled disks", n.data.Stalls.Run)
 	n.upkeep.Start(chores)
+	n.runCache(chores)
 
 	mount, err := n.mounted.BeginEarly(ctx, fail)
 	if err != nil {

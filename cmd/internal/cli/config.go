@@ -43,6 +43,7 @@ type Config struct {
 	Capacity    int64         // bytes offered; 0: the free space of Data's disk, less a reserve
 	NoStore     bool          // hold no replicas, whatever the capacity
 	Disks       string        // further disks, one DIR:BYTES a line; see DiskList
+	Cache       int64         // bytes of other peers' data that are kept here; 0: none
 	Zone        string        // "" is a zone like any other
 	Copies      int           // of the root's layout; 0 is auto. Only the peer that creates the cluster is asked
 	Trash       meta.Keep     // how long removed files are kept; likewise
@@ -96,6 +97,8 @@ var settings = []setting{
 	{name: "disk", usage: "DIR or DIR:SIZE on a further disk that stores data; may be repeated", set: setDisks},
 	{name: "no-store", flag: true, usage: "hold no copies, so that this machine may come and go, like a laptop",
 		set: toBool(func(c *Config) *bool { return &c.NoStore })},
+	{name: "cache", text: "0", usage: "bytes of this disk for recently read and pinned files, such as 20G; 0: none",
+		set: setCache},
 	{name: "zone", usage: "failure zone of this peer, such as a room or a site",
 		set: func(c *Config, s string) error { c.Zone = s; return nil }},
 	{name: "copies", text: "0", usage: "copies of each file (0: as many as peers, at most 2)", set: setCopies},

@@ -1,0 +1,82 @@
+package admin
+
+import (
+	"context"
+
+	"dfs/cluster/fault"
+)
+
+// Pinner is implemented by nodes that keep trees in a cache on their own disk. It checks the rights of the Caller.
+type Pinner interface {
+	// Pin carries a request out, and returns the caller's pins of the path, or all of them if there is no path. Root
+	// and the daemon's user get those of all users. Errors: fault.NotExist, Permission; Refused without a cache.
+	Pin(ctx context.Context, ask PinAsk) (Pins, error)
+}
+
+// Requests about pins.
+const (
+	PinList   = "list"
+	PinAdd    = "add"
+	PinRemove = "remove"
+	PinCheck  = "check" // begins to read all pinned data again
+)
+
+// PinAsk is a request about pins.
+type PinAsk struct {
+	Do   string `json:"do"`
+	Path Path   `json:"path,omitempty"`
+}
+
+// Pins is the output of `dfsctl pin`.
+type Pins struct {
+	Schema     int        `json:"schema"`
+	Pins       []Pin      `json:"pins"`
+	Cache      CacheUsage `json:"cache"`
+	WhenCutOff string     `json:"when_cut_off"`
+	Note       string     `json:"note,omitempty"` // why the newest changes of the drive may be unknown here
+}
+
+// CacheUsage describes the cache of a peer.
+type CacheUsage struct {
+	SizeBytes   int64 `json:"size_bytes"` // 0: there is none
+	UsedBytes   int64 `json:"used_bytes"`
+	PinnedBytes int64 `json:"pinned_bytes"` // a part of UsedBytes
+}
+
+// States of a pin; docs/offline.md explains them.
+const (
+	PinScanning   = "scanning"
+	PinFetching   = "fetching"
+	PinChecking   = "checking"
+	PinComplete   = "complete"
+	PinPartial    = "partial"
+	PinIncomplete = "incomplete"
+	PinMissing    = "missing"
+)
+
+// Pin is one pinned path. The figures are those of the files that its user may read.
+type Pin struct {
+	Path       Path   `json:"path"`
+	UID        uint32 `json:"uid"`
+	State      string `json:"state"`
+	Problem    string `json:"problem,omitempty"`
+	Next       string `json:"next,omitempty"` // what to do about the problem
+	NoRoom     bool   `json:"no_room"`        // the problem is a full cache or disk
+	Files      int64  `json:"files"`
+	FilesHere  int64  `json:"files_here"`
+	Bytes      int64  `json:"bytes"`
+	BytesHere  int64  `json:"bytes_here"`
+	Unreadable int64  `json:"unreadable"` // files and directories that are left out for lack of rights
+}
+
+func (c *control) pin(ctx context.Context, q question) (any, error) {
+	if q.Pin == nil {
+		return nil, fault.New("pin", fault.Invalid, "list, add or remove?")
+	}
+	return withSchema(optional(c.node, func(p Pinner) (Pins, error) { return p.Pin(ctx, *q.Pin) }))
+}
+
+// Pin is Pinner.Pin.
+func (c *Client) Pin(ctx context.Context, ask PinAsk) (p Pins, err error) {
+	return p, c.ask(ctx, "pin", question{Pin: &ask}, &p)
+}

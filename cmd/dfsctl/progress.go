@@ -1,0 +1,44 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"time"
+)
+
+// progressLineEvery is the time between two lines of progress if they go to no terminal.
+const progressLineEvery = 10 * time.Second
+
+// progressLine shows the progress of long work: on a terminal in one line, and elsewhere in a new line now and then.
+type progressLine struct {
+	w        io.Writer
+	terminal bool
+	last     time.Time // of the last line
+	open     bool      // the cursor is in the line of progress
+}
+
+func newProgressLine(w io.Writer) *progressLine {
+	return &progressLine{w: w, terminal: terminalOf(w) != nil, last: time.Now()}
+}
+
+func (v *progressLine) show(text string) {
+	if v.terminal {
+		fmt.Fprintf(v.w, "\r%s\x1b[K", text)
+		v.open = true
+	} else if time.Since(v.last) >= progressLineEvery {
+		fmt.Fprintln(v.w, text)
+		v.last = time.Now()
+	}
+}
+
+func (v *progressLine) note(text string) {
+	v.clear()
+	fmt.Fprintln(v.w, text)
+}
+
+func (v *progressLine) clear() {
+	if v.open {
+		fmt.Fprint(v.w, "\r\x1b[K")
+		v.open = false
+	}
+}

@@ -1,0 +1,193 @@
+package inspect
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"os"
+	"path"
+	"slices"
+	"time"
+
+	"dfs/blockstore/cache"
+	"dfs/cluster/admin"
+	"dfs/cluster/fault"
+	"dfs/fs/acl"
+	"dfs/fs/drive"
+	"dfs/fs/meta"
+	"dfs/fs/pin"
+)
+
+// Pinner answers the requests about the cache and its pins.
+type Pinner struct {
+	Files   *Inspector
+	Mounted *drive.Mount
+	Cache   *cache.Cache
+	Pins    *pin.Keeper
+}
+
+var _ admin.Pinner = (*Pinner)(nil)
+
+// RightsOf returns the rights of a pin's user.
+func (p *Pinner) RightsOf(of pin.Pin) pin.Rights {
+	return pinRights{func() caller {
+		return newCaller(admin.Caller{UID: of.UID, Groups: of.Groups}, p.Files.Roster.Role())
+	}}
+}
+
+// pinRights asks for the user each time, because the role of this peer may change.
+type pinRights struct{ who func() caller }
+
+func (r pinRights) Find(v *meta.Image, at string) (meta.Inode, error) { return follow(v, r.who(), at) }
+
+func (r pinRights) MayRead(v *meta.Image, n meta.Inode) (bool, error) {
+	if n.Type == meta.Dir {
+		return r.who().may(v, n, mayList)
+	}
+	return r.who().may(v, n, acl.MayRead)
+}
+
+// Pin implements admin.Pinner.
+func (p *Pinner) Pin(ctx context.Context, ask admin.PinAsk) (admin.Pins, error) {
+	who, at := admin.CallerOf(ctx), path.Join("/", string(ask.Path))
+	owner := who.UID == 0 || int(who.UID) == os.Geteuid()
+	match := func(q pin.Pin) bool {
+		return (ask.Path == "" || q.Path == at) && (q.UID == who.UID || owner && ask.Do != admin.PinAdd)
+	}
+	var err error
+	switch {
+	case ask.Do == admin.PinList:
+	case ask.Do == admin.PinCheck && owner:
+		p.Cache.Doubt()
+	case ask.Do == admin.PinCheck:
+		err = fault.Advise(fault.New("pin", fault.Permission, "a check reads the pins of all users"),
+			"the same command with sudo")
+	case ask.Do == admin.PinAdd && ask.Path != "":
+		err = p.add(ctx, pin.Pin{Path: at, UID: who.UID, Groups: who.Groups})
+	case ask.Do == admin.PinRemove && ask.Path != "":
+		var removed int
+		if removed, err = p.Pins.Remove(ctx, match); err == nil && removed == 0 {
+			err = fault.Advise(fault.New("pin", fault.NotExist, "you have no pin of %q", at), "dfsctl pin list")
+		}
+	default:
+		err = fault.New("pin", fault.Invalid, "%q: list, or add or remove a path", ask.Do)
+	}
+	if err != nil {
+		return admin.Pins{}, err
+	}
+	return p.describe(ctx, match)
+}
+
+func (p *Pinner) add(ctx context.Context, q pin.Pin) error {
+	switch {
+	case p.Mounted.FS == nil:
+		return fault.Advise(fault.New("pin", fault.Refused, "this peer has no mount that could read the files"),
+			"restart it with --mount DIR")
+	case p.Cache.Usage().Size == 0:
+		return fault.Advise(fault.New("pin", fault.Refused, "this peer has no cache"),
+			"restart it with a size for the cache, such as: dfsd up --cache 20G --when-cut-off read")
+	}
+	p.catchUp(ctx)
+	v, err := p.Files.Store.NewestImage()
+	if err != nil {
+		return err
+	}
+	_, err = pin.Root(v, p.RightsOf(q), q.Path)
+	if v.Close(); err != nil {
+		return err
+	}
+	return p.Pins.Add(ctx, q)
+}
+
+// pinCatchUp limits the wait for the other peers. Pins must be listed also if the network has just gone.
+const pinCatchUp = 10 * time.Second
+
+// catchUp waits until this peer has the changes that any mount has made so far. It returns a note if it may lack some.
+func (p *Pinner) catchUp(ctx context.Context) (note string) {
+	ctx, cancel := context.WithTimeout(ctx, pinCatchUp)
+	defer cancel()
+	if _, leased := p.Mounted.Driver.LeaseUntil(); leased {
+		if note, err := p.Files.settle(ctx); err == nil {
+			return note
+		}
+	}
+	return "the cluster does not answer, so this is about the drive as this peer knew it last"
+}
+
+// describe lists pins. Before it calls one whole, it asks for the newest changes, and looks at the files of the cache.
+func (p *Pinner) describe(ctx context.Context, match func(pin.Pin) bool) (admin.Pins, error) {
+	doc := admin.Pins{Pins: []admin.Pin{}, WhenCutOff: cmp.Or(p.Mounted.Config.WhenCutOff, "fail")}
+	list, err := p.Pins.List(ctx, match)
+	if err == nil && slices.ContainsFunc(list, func(s pin.Status) bool { return s.Whole() }) {
+		doc.Note = p.catchUp(ctx)
+		if err = p.Cache.DoubtChanged(ctx); err == nil {
+			list, err = p.Pins.List(ctx, match)
+		}
+	} else if err == nil && len(list) > 0 && p.cutOff() {
+		doc.Note = p.catchUp(ctx)
+	}
+	u := p.Cache.Usage()
+	doc.Cache = admin.CacheUsage{SizeBytes: u.Size, UsedBytes: u.Used, PinnedBytes: u.Held}
+	for _, s := range list {
+		one := admin.Pin{Path: admin.Path(s.Path), UID: s.UID, State: string(s.State), Files: s.Files,
+			FilesHere: s.FilesHere, Bytes: s.Bytes, BytesHere: s.BytesHere, Unreadable: s.Denied,
+			NoRoom: errors.Is(s.Problem, fault.NoSpace)}
+		one.Problem, one.Next = pinProblem(s, u.Size)
+		doc.Pins = append(doc.Pins, one)
+	}
+	return doc, err
+}
+
+func (p *Pinner) cutOff() bool {
+	_, cut := p.Mounted.Driver.CutOff()
+	return cut
+}
+
+// pinProblem returns the problem of a pin for people, and the next step. size is that of the cache.
+func pinProblem(s pin.Status, size int64) (text, next string) {
+	switch err := s.Problem; {
+	case err == nil:
+		return "", ""
+	case s.State == pin.Missing:
+		return err.Error(), "dfsctl pin remove, unless it comes back"
+	case size == 0:
+		return "this peer has no cache", "restart it with --cache SIZE"
+	case err == cache.ErrFull:
+		return "the cache is too small for the pins", "restart the peer with a larger --cache, or remove a pin"
+	case errors.Is(err, fault.NoSpace):
+		return "the disk of the cache is nearly full", "make room on the disk of the data directory"
+	case errors.Is(err, fault.CutOff), errors.Is(err, fault.Unreachable):
+		return "no peer that has the missing data answers", "dfsctl status"
+	case errors.Is(err, fault.Damaged):
+		return "no peer has a good copy of some data", "dfsctl fsck"
+	default:
+		return err.Error(), ""
+	}
+}
+
+// metrics returns none for a peer without a cache and without pins.
+func (p *Pinner) metrics() []admin.Metric {
+	u := p.Cache.Usage()
+	pins, pending := p.Pins.Counts()
+	if u.Size == 0 && pins == 0 {
+		return nil
+	}
+	gauge := func(name, help string, n int64) admin.Metric {
+		return admin.Metric{Name: name, Help: help, Value: float64(n)}
+	}
+	counter := func(name, help string, n int64) admin.Metric {
+		return admin.Metric{Name: name, Help: help, Value: float64(n), Counter: true}
+	}
+	return []admin.Metric{
+		gauge("dfs_cache_size_bytes", "Limit of the cache.", u.Size),
+		gauge("dfs_cache_used_bytes", "Bytes that the files of the cache take.", u.Used),
+		gauge("dfs_cache_pinned_bytes", "Those of them that pins hold.", u.Held),
+		counter("dfs_cache_hit_bytes_total", "Bytes read from the cache.", u.Hit),
+		counter("dfs_cache_missed_bytes_total", "Bytes that the mount had to read from other peers.", u.Missed),
+		counter("dfs_cache_evicted_bytes_total", "Bytes dropped to make room.", u.Evicted),
+		counter("dfs_cache_read_errors_total", "Files of the cache that were damaged or unreadable.", u.Damaged),
+		counter("dfs_cache_write_errors_total", "Files of the cache that could not be written.", u.Failed),
+		gauge("dfs_pins", "Pins on this peer.", pins),
+		gauge("dfs_pin_pending_files", "Pinned files that must still be examined, checked or fetched.", pending),
+	}
+}

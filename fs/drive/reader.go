@@ -1,0 +1,53 @@
+package drive
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"dfs/blockstore"
+	"dfs/blockstore/cache"
+	"dfs/blockstore/placement"
+	"dfs/cluster"
+	"dfs/cluster/fault"
+	"dfs/fs/vfs"
+)
+
+// MountBlocks is Blocks for the mount, whose reads use the cache and do not wait for peers while it is cut off. Repair
+// and all other checks of replicas must use Blocks or the pool.
+type MountBlocks struct {
+	Blocks
+	Self   cluster.PeerID
+	Cache  *cache.Cache // nil: there is none
+	CutOff func() bool
+	Silent func(cluster.PeerID) bool
+}
+
+var _ vfs.Blocks = (*MountBlocks)(nil)
+
+// Read implements vfs.Blocks.
+func (b *MountBlocks) Read(ctx context.Context, s blockstore.Span, l placement.Location, p []byte) error {
+	if b.Cache != nil && b.Cache.Read(s, p) {
+		return nil
+	}
+	err := b.Fetch(ctx, s, l, p)
+	if err == nil && b.Cache != nil && !slices.Contains(l.Holders(s.Extent), b.Self) {
+		b.Cache.Add(s, p)
+	}
+	return err
+}
+
+var errNotHere = fault.New("read", fault.CutOff, "the bytes are not on this machine, and no peer that has them answers")
+
+// Fetch is Read without the cache.
+func (b *MountBlocks) Fetch(ctx context.Context, s blockstore.Span, l placement.Location, p []byte) error {
+	mayAnswer := func(id cluster.PeerID) bool { return !id.IsZero() && !b.Silent(id) }
+	if !slices.Contains(l.Peers, b.Self) && b.CutOff() && !slices.ContainsFunc(l.Peers, mayAnswer) {
+		return errNotHere
+	}
+	err := b.Blocks.Read(ctx, s, l, p)
+	if errors.Is(err, fault.Unreachable) && b.CutOff() { // the file system would wait for a newer map
+		return errNotHere
+	}
+	return err
+}
