@@ -6,6 +6,7 @@
 #   make bench PEER=moosefs [...]      MooseFS, too, see moosefs.sh
 #   make bench ONLY=yesterday [FILES=5000 MIB=16 ROUNDS=1]    trash, snapshots and so on, see yesterday.sh
 #   make bench ONLY=webdav [ROUNDS=5 MIB=256 FILES=200]       beside rclone's server, see webdav.sh
+#   make bench ONLY=cache [ROUNDS=5 MIB=256 FILES=2000]       pinned files and local copies, see cache.sh
 #   make bench RTT=10ms [ONLY=tree]    round trips between machines that are so far apart, see far.sh
 #
 # Needs root, fio, jq, git, go and /dev/fuse. Everything is in one directory below BENCH_DIR and removed at the end.
@@ -13,7 +14,7 @@ set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 top=$(cd "$here/../.." && pwd)
 [ -z "${RTT:-}" ] || exec "$here/far.sh" ${ONLY:+"$ONLY"}
-only=${ONLY:-idle,seq,rand,small,meta,tree,tasks,stripes,encryption,user,webdav,yesterday} cap=${CAP:-6}
+only=${ONLY:-idle,seq,rand,small,meta,tree,tasks,stripes,encryption,user,webdav,cache,yesterday} cap=${CAP:-6}
 yesterday=trash,restore,backup,history,du,snapshot
 only=${only/yesterday/$yesterday}
 for tool in fio jq git go; do
@@ -55,6 +56,11 @@ if tr , '\n' <<<"$only" | grep -qxE "${yesterday//,/|}"; then
   "$here/yesterday.sh" "$top/bin" "$work" "$only" > "$work/yesterday" || echo "yesterday: failed" >> "$work/yesterday"
   tr , '\n' <<<"$only" | grep -qvxE "${yesterday//,/|}" || { cat "$work/yesterday"; exit; }
 fi
+
+case ",$only," in *,cache,*)
+  "$here/cache.sh" "$top/bin" "$work" > "$work/cache" || echo "cache: failed" >> "$work/cache"
+  [ "$only" != cache ] || { cat "$work/cache"; exit; };;
+esac
 
 mkdir "$work/plain" "$work/behind" "$work/loopback"
 fs=$(stat -f -c %T "$work")
@@ -149,4 +155,5 @@ jq -r '[.label, .name, .value, .unit] | @tsv' "$work/figures" | awk -F '\t' -v f
 [ ! -e "$work/encryption" ] || cat "$work/encryption"
 [ ! -e "$work/user" ] || cat "$work/user"
 [ ! -e "$work/webdav" ] || cat "$work/webdav"
+[ ! -e "$work/cache" ] || cat "$work/cache"
 [ ! -e "$work/yesterday" ] || cat "$work/yesterday"
