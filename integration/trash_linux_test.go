@@ -158,7 +158,7 @@ func (b bin) salvageReadsTheTrash() {
 // All that df offers can be written, although a part of it is in the trash.
 func TestTrashGivesWayToWrites(t *testing.T) {
 	if !harness.Soak() {
-		t.Skip("fills a drive")
+		t.Skip("fills a drive: DFS_SOAK=1 runs it")
 	}
 	b := bin{harness.Start(t, 2, harness.Options{Trash: true, Args: []string{"--capacity", "300M"}}), t}
 	p := b.Peer(1)
@@ -182,7 +182,7 @@ func TestTrashGivesWayToWrites(t *testing.T) {
 
 func TestTrashSpeed(t *testing.T) {
 	if !harness.Soak() {
-		t.Skip("measures")
+		t.Skip("measures: DFS_SOAK=1 runs it")
 	}
 	const dirs, files = 30, 1000
 	b := bin{harness.Start(t, 3, harness.Options{Trash: true}), t}

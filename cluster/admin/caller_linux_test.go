@@ -38,8 +38,10 @@ func TestCallerHasAllGroups(t *testing.T) {
 		}
 		dialed <- err
 	}()
-	if err := <-dialed; err != nil {
-		t.Skip(err)
+	if err := <-dialed; err == unix.EPERM || err == unix.EINVAL { // of Setgroups: Dial wraps its errors
+		t.Skipf("root cannot choose these groups here, as in a user namespace: %v", err)
+	} else if err != nil {
+		t.Fatal(err)
 	}
 	c, err := l.Accept()
 	if err != nil {
