@@ -217,6 +217,26 @@ func TestBackupsThatAreNotGood(t *testing.T) {
 	backUp(t, env, dir, "--to", repository)
 	backupFails(t, []string{"RESTIC_PASSWORD=other"}, 4, "password does not open", dir, "--to", repository)
 
+	// A run dies with its peer.
+	hanging := t.TempDir()
+	must(t, os.WriteFile(filepath.Join(hanging, "restic"), []byte("#!/bin/sh\n: >$0.began\nexec sleep 600\n"), 0o755))
+	backUp(t, env, dir, "--to", repository)
+	run := exec.CommandContext(t.Context(), harness.Program("dfsctl"), "backup", "run", dir, "--to", repository)
+	run.Env = []string{backupPassword, "HOME=" + t.TempDir(), "PATH=" + hanging + ":" + os.Getenv("PATH")}
+	must(t, run.Start())
+	until(t, "restic has begun", func() bool {
+		_, err := os.Stat(filepath.Join(hanging, "restic.began"))
+		return err == nil
+	})
+	p.Kill()
+	must(t, run.Process.Kill())
+	_ = run.Wait()
+	p.Restart()
+	awaitBackup(t, other, "has died", func(b admin.BackupStatus) bool {
+		return b.State == admin.BackupFailed && strings.Contains(b.Cause, "with its peer")
+	})
+	c.WaitHealthy()
+
 	// A user's own directory of that name is not taken for the snapshot.
 	mine := p.Path("mine")
 	fake := backups.ID(p.Status().Self.ID, "/mine", repository)

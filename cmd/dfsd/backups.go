@@ -70,6 +70,7 @@ func (s *backupStarter) run(ctx context.Context) {
 	defer s.runs.Wait()
 	turns := make(chan struct{}, backupsAtOnce)
 	for clock.Sleep(ctx, backupsEvery) {
+		s.reportUnfinished(ctx)
 		for _, b := range s.due(ctx) {
 			if _, busy := s.busy.LoadOrStore(b.ID, true); busy {
 				continue
@@ -85,6 +86,12 @@ func (s *backupStarter) run(ctx context.Context) {
 			})
 		}
 	}
+}
+
+func (s *backupStarter) reportUnfinished(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, backupAskWithin)
+	defer cancel()
+	backup.ReportUnfinished(ctx, s.client)
 }
 
 // due returns the backups that should begin now. Without a schedule it does not disturb the daemon.

@@ -40,6 +40,7 @@ const (
 	causeOpen       = "the repository cannot be opened"
 	causeSnapshot   = "no snapshot of the directory can be read"
 	causeIncomplete = "some files could not be read"
+	causeUnfinished = "the run was killed, or has ended with its peer"
 	causeOther      = "restic has failed"
 )
 
@@ -108,7 +109,7 @@ var ErrRunning = fault.New("backup", fault.Busy, "another run is in progress")
 var errRemoved = fault.Advise(fault.New("backup", fault.Canceled, "it was removed meanwhile"), "dfsctl backup list")
 
 // Run makes one backup. The cluster learns of a new backup only once its repository is open, so a mistyped command
-// leaves no failure in the status. An interrupted run is not recorded either.
+// leaves no failure in the status. An interrupted run is not recorded either, but a killed one is.
 func Run(ctx context.Context, j Job) (_ Result, err error) {
 	r := &run{Job: j}
 	if r.Note == nil {
@@ -130,6 +131,7 @@ func Run(ctx context.Context, j Job) (_ Result, err error) {
 		return r.result, err
 	}
 	defer unlock()
+	_ = reportUnfinished(ctx, j.Client, r.result.ID) // a trouble with the peer also stops this run, which explains it
 	all, err := j.Client.Backups(ctx)
 	if err != nil {
 		return r.result, err
@@ -178,7 +180,7 @@ func (r *run) lock(ctx context.Context) (unlock func(), err error) {
 	if err := os.MkdirAll(r.folder(), 0o700); err != nil {
 		return nil, fault.Because("backup", fault.Other, err)
 	}
-	path := filepath.Join(r.folder(), r.result.ID+".lock")
+	path := filepath.Join(r.folder(), r.result.ID+lockSuffix)
 	l, err := cli.Take(path)
 	if errors.Is(err, fault.Busy) && !r.IfDue {
 		r.Note("waiting for another run of this backup")
@@ -194,7 +196,7 @@ func (r *run) lock(ctx context.Context) (unlock func(), err error) {
 	return l.Release, nil
 }
 
-func (r *run) folder() string { return filepath.Join(r.Client.Data(), backups.Folder) }
+func (r *run) folder() string { return folderOf(r.Client) }
 
 // whileReporting runs fn, and meanwhile tells the daemon its progress. It cancels fn if the backup is removed.
 func (r *run) whileReporting(ctx context.Context, fn func(context.Context) error) error {
@@ -252,6 +254,7 @@ func (r *run) backUp(ctx context.Context, used bool) error {
 		r.recorded.Store(true)
 		r.result.EverySeconds = b.EverySeconds
 	}
+	r.mark()
 	snap, err := r.takeSnapshot(ctx)
 	if err != nil {
 		return failed(causeSnapshot, err)
@@ -328,6 +331,9 @@ func causeOf(err error) string {
 func (r *run) finish(ctx context.Context, err error) error {
 	report := admin.BackupReport{ID: r.result.ID, Taken: r.result.Taken, Files: r.result.Files, Bytes: r.result.Bytes,
 		Missed: r.result.Missed}
+	if err == nil || err == errRemoved || ctx.Err() != nil {
+		unmark(r.Client, r.result.ID)
+	}
 	switch {
 	case err == errRemoved:
 		_ = DeleteSnapshots(ctx, r.Client, r.result.ID) // one that this run took after the removal
@@ -345,6 +351,7 @@ func (r *run) finish(ctx context.Context, err error) error {
 	}
 	switch unheard := r.report(ctx, report); {
 	case unheard == nil:
+		unmark(r.Client, r.result.ID)
 		return err
 	case err == nil:
 		return fault.Wrap("the backup is complete, but the cluster has not recorded it", unheard)
