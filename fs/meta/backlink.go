@@ -2,6 +2,8 @@ package meta
 
 import (
 	"encoding/binary"
+	"math"
+	"slices"
 
 	"dfs/cluster/level"
 	"dfs/net/wire"
@@ -23,18 +25,68 @@ func backlinkKey(i Ino, l backlink) []byte {
 	return be(be(backlinksOf(i), uint64(l.dir)), uint64(l.at))
 }
 
-// append appends the form of l in an inode. The last byte of a cursor is nearly always 0, and then left out.
-func (l backlink) append(b []byte) []byte {
-	whole := uint64(min(l.at&0xff, 1))
-	b = be(wire.AppendUint(b, uint64(l.dir)<<1|whole), uint64(l.at))
-	return b[:len(b)-1+int(whole)]
+// A file with one name stores only the first 16 bits of its cursor, because the others would be the largest field of
+// its inode. Such a backlink is rough: it leads to a short range of dentries, and has roughMark in place of the other
+// bits. No real cursor has that mark, because the bit is beyond their range.
+const (
+	roughShift        = 46
+	roughMark  Cursor = 1 << 63
+)
+
+func (l backlink) rough() bool { return l.at&roughMark != 0 }
+
+// roughly returns the rough form of l, or l if its cursor does not fit.
+func (l backlink) roughly() backlink {
+	if l.at>>roughShift <= math.MaxUint16 {
+		l.at = l.at>>roughShift<<roughShift | roughMark
+	}
+	return l
 }
 
-func readBacklink(d *wire.Reader) backlink {
-	var at [8]byte
+// appendDir and appendCursor append the two parts of l in an inode.
+func (l backlink) appendDir(b []byte) []byte {
+	return wire.AppendUint(b, uint64(l.dir)<<1|uint64(l.at>>63))
+}
+
+func (l backlink) appendCursor(b []byte) []byte {
+	if l.rough() {
+		return binary.BigEndian.AppendUint16(b, uint16(l.at>>roughShift))
+	}
+	return be(b, uint64(l.at))
+}
+
+func (l *backlink) readDir(d *wire.Reader) {
 	head := d.Uint()
-	copy(at[:], d.Fixed(7+int(head&1)))
-	return backlink{Ino(head >> 1), Cursor(binary.BigEndian.Uint64(at[:]))}
+	l.dir, l.at = Ino(head>>1), Cursor(head)<<63
+}
+
+func (l *backlink) readCursor(d *wire.Reader) {
+	if l.rough() {
+		l.at |= Cursor(binary.BigEndian.Uint16(d.Fixed(2))) << roughShift
+	} else {
+		l.at = Cursor(binary.BigEndian.Uint64(d.Fixed(8))) &^ roughMark
+	}
+}
+
+// follow returns the dentry of ino to which l leads, or one without an inode. all has the backlinks of ino, because
+// further names may be in the range of a rough one.
+func (l backlink) follow(r reader, ino Ino, all []backlink) (found dent, err error) {
+	key := dentKey(l.dir, l.at&^roughMark)
+	if !l.rough() {
+		b, _, err := r.Get(key)
+		if err == nil {
+			found, err = decodeDent(l.at, b)
+		}
+		return found, err
+	}
+	err = scan(r, key[:12:12], key, func(k, b []byte) (more bool, err error) {
+		e, err := decodeDent(Cursor(number(k, 10)), b)
+		if e.ino == ino && !slices.Contains(all, backlink{Live(l.dir), e.at}) {
+			found = e
+		}
+		return found.ino == 0, err
+	})
+	return found, err
 }
 
 // nameCount returns the number of directory entries that refer to n.
@@ -71,18 +123,25 @@ func (a *apply) addBacklink(n *node, l backlink) error {
 	if n.back != (backlink{}) {
 		return a.tx.Set(backlinkKey(n.Ino, l), nil)
 	}
+	if n.Type != Dir && n.Nlink == 1 { // so each other name will have a key, and cannot be taken for this one
+		l = l.roughly()
+	}
 	n.back, n.dirty = l, true
 	return nil
 }
 
-// dropBacklink removes the backlink of a name of n, if it has one.
+// dropBacklink removes the backlink of a name of n, if it has one. n.Nlink must still count that name.
 func (a *apply) dropBacklink(n *node, l backlink) error {
-	if n.back == l {
-		n.back, n.dirty = backlink{}, true
-		return nil
+	if n.back != l && !(n.back.rough() && n.Nlink == 1) {
+		switch _, there, err := a.tx.Get(backlinkKey(n.Ino, l)); {
+		case err != nil:
+			return err
+		case there:
+			return a.tx.Delete(backlinkKey(n.Ino, l))
+		case n.back != l.roughly():
+			return nil
+		}
 	}
-	if _, there, err := a.tx.Get(backlinkKey(n.Ino, l)); err != nil || !there {
-		return err
-	}
-	return a.tx.Delete(backlinkKey(n.Ino, l))
+	n.back, n.dirty = backlink{}, true
+	return nil
 }

@@ -116,3 +116,28 @@ func TestBacklinksOfNamesWithOneHash(t *testing.T) {
 		t.Fatal(paths, err)
 	}
 }
+
+// All names of a file may lie in the range of its rough backlink, among those of other files.
+func TestHardLinksInTheRangeOfARoughBacklink(t *testing.T) {
+	names := []string{"abc", "Abc", "aBc", "ABC"} // they differ only in case, so they are adjacent
+	for first := range names {
+		d := newDrive(t, 1)
+		d.fact(state.SetLevel{Level: level.Safety})
+		d.file("abC")
+		ino, left := d.file(names[first]), slices.Clone(names)
+		for _, name := range slices.Delete(slices.Clone(names), first, first+1) {
+			d.do(Link{Ino: ino, Dir: Root, Name: name})
+		}
+		for ; len(left) > 0; left = left[1:] {
+			v := d.view()
+			got, complete, err := v.Names(ino)
+			v.Close()
+			if err != nil || !complete || slices.ContainsFunc(left, func(name string) bool {
+				return !slices.Contains(got, Entry{Root, name})
+			}) {
+				t.Fatalf("the names are %v (complete: %v, %v), want %v", got, complete, err, left)
+			}
+			d.do(Unlink{Dir: Root, Name: left[0]})
+		}
+	}
+}

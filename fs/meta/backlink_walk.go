@@ -67,7 +67,7 @@ func (a *apply) addBacklinks(AddBacklinks) (Result, error) {
 			return Result{}, err
 		}
 		l := backlink{Ino(number(k, 2)), Cursor(number(k, 10))}
-		if n == nil || n.back == l {
+		if n == nil || n.back == l || n.back == l.roughly() {
 			continue
 		}
 		_, there, err := a.tx.Get(backlinkKey(n.Ino, l))

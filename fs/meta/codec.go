@@ -44,7 +44,7 @@ func appendInode(b []byte, n Inode) []byte {
 		b = wire.AppendUint(appendInline(append(b, fieldInline), n.salt, n.inline), n.older)
 	}
 	if n.back != (backlink{}) {
-		b = n.back.append(append(b, fieldBacklink))
+		b = n.back.appendCursor(n.back.appendDir(append(b, fieldBacklink)))
 	}
 	if n.Tree != 0 {
 		b = wire.AppendUint(append(b, fieldTree), uint64(n.Tree))
@@ -92,7 +92,8 @@ func (n *Inode) readFields(d *wire.Reader) error {
 			n.salt, n.inline = readInline(d)
 			n.older = d.Uint()
 		case f == fieldBacklink:
-			n.back = readBacklink(d)
+			n.back.readDir(d)
+			n.back.readCursor(d)
 		case f == fieldTree:
 			n.Tree = Ino(d.Uint())
 		case f == fieldTrash:

@@ -7,6 +7,7 @@ import (
 	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
+	"dfs/fs/extent"
 	"dfs/net/wire"
 )
 
@@ -15,8 +16,10 @@ import (
 // follow, in this order. Times are differences, and the number of the inode is in its key.
 const shortFormat = 2
 
-// backlinkFormat is shortFormat with a backlink after the time of the creation. Nearly every inode has one, and a bit
-// for it would make the set two or three bytes longer.
+// backlinkFormat is shortFormat for inodes with a backlink, so since level.Safety. Nearly every inode has one, and a
+// bit for it would make the set two or three bytes longer. The directory, the owner and the writer come before the time
+// of the creation: neighbours share them, and one long repetition is compressed better than several. The inline bytes
+// come last, so they need no length.
 const backlinkFormat = 3
 
 // The bits of the set. The ones that small files have come first, because the set is a varint.
@@ -64,7 +67,7 @@ func (n *Inode) usual() (nlink uint32, blocks uint64) {
 // encodeShort returns the stored form of n.
 func encodeShort(n Inode) []byte {
 	set := uint64(0)
-	b := make([]byte, 0, 64+len(n.inline)+len(n.Target)) // the fields
+	b := make([]byte, 0, 80+len(n.inline)+len(n.Target)) // the fields
 	has := func(bit uint64, differs bool) bool {
 		if differs {
 			set |= bit
@@ -81,13 +84,26 @@ func encodeShort(n Inode) []byte {
 			b = wire.AppendInt(b, int64(t-usual))
 		}
 	}
-	number(hasUID, uint64(n.UID), 0)
-	if has(hasInline, n.inline != "") {
-		b = appendInline(b, n.salt, n.inline)
-	}
-	since(hasMtime, n.Mtime, n.Btime)
-	if has(hasWritten, n.DataGen != 0 || n.Writer != 0) {
-		b = wire.AppendUint(wire.AppendInt(b, int64(n.Changed-n.DataGen)), n.Writer)
+	format := byte(shortFormat)
+	inline, written := has(hasInline, n.inline != ""), has(hasWritten, n.DataGen != 0 || n.Writer != 0)
+	if n.back != (backlink{}) {
+		format, b = backlinkFormat, n.back.appendDir(b)
+		number(hasUID, uint64(n.UID), 0)
+		if written {
+			b = be(wire.AppendInt(b, int64(n.Changed-n.DataGen)), n.Writer)
+		}
+		b = n.back.appendCursor(be(b, uint64(n.Btime)))
+		since(hasMtime, n.Mtime, n.Btime)
+	} else {
+		b = be(b, uint64(n.Btime))
+		number(hasUID, uint64(n.UID), 0)
+		if inline {
+			b = appendInline(b, n.salt, n.inline)
+		}
+		since(hasMtime, n.Mtime, n.Btime)
+		if written {
+			b = wire.AppendUint(wire.AppendInt(b, int64(n.Changed-n.DataGen)), n.Writer)
+		}
 	}
 	number(hasSize, uint64(n.Size), uint64(len(n.inline)))
 	nlink, blocks := n.usual()
@@ -121,13 +137,11 @@ func encodeShort(n Inode) []byte {
 	if has(hasTrash, n.trash != trashMarks{}) {
 		b = n.trash.append(b)
 	}
-	head := make([]byte, 0, 40+len(b))
-	head = appendUints(append(head, shortFormat), uint64(n.Mode)<<3|uint64(n.Type), n.Changed, set)
-	head = binary.BigEndian.AppendUint64(head, uint64(n.Btime))
-	if n.back != (backlink{}) {
-		head[0] = backlinkFormat
-		head = n.back.append(head)
+	if inline && format == backlinkFormat {
+		b = append(binary.BigEndian.AppendUint32(b, n.salt), n.inline...)
 	}
+	head := make([]byte, 0, 24+len(b))
+	head = appendUints(append(head, format), uint64(n.Mode)<<3|uint64(n.Type), n.Changed, set)
 	return append(head, b...)
 }
 
@@ -140,10 +154,7 @@ func readShort(ino Ino, d *wire.Reader) (n Inode, err error) {
 	if set > allFields {
 		return n, fault.New("decode inode", fault.Invalid, "fields %x", set)
 	}
-	n.Btime = Time(binary.BigEndian.Uint64(d.Fixed(8)))
-	if format == backlinkFormat {
-		n.back = readBacklink(d)
-	}
+	fixed := func() uint64 { return binary.BigEndian.Uint64(d.Fixed(8)) }
 	number := func(bit, usual uint64) uint64 {
 		if set&bit != 0 {
 			return d.Uint()
@@ -156,17 +167,28 @@ func readShort(ino Ino, d *wire.Reader) (n Inode, err error) {
 		}
 		return usual
 	}
-	n.UID = uint32(number(hasUID, 0))
-	if set&hasInline != 0 {
-		n.salt, n.inline = readInline(d)
+	if format == backlinkFormat {
+		n.back.readDir(d)
+		n.UID = uint32(number(hasUID, 0))
+		if set&hasWritten != 0 {
+			n.DataGen, n.Writer = n.Changed-uint64(d.Int()), fixed()
+		}
+		n.Btime = Time(fixed())
+		n.back.readCursor(d)
+		n.Mtime = since(hasMtime, n.Btime)
+	} else {
+		n.Btime = Time(fixed())
+		n.UID = uint32(number(hasUID, 0))
+		if set&hasInline != 0 {
+			n.salt, n.inline = readInline(d)
+		}
+		n.Mtime = since(hasMtime, n.Btime)
+		if set&hasWritten != 0 {
+			n.DataGen, n.Writer = n.Changed-uint64(d.Int()), d.Uint()
+		}
 	}
-	n.Mtime = since(hasMtime, n.Btime)
-	if set&hasWritten != 0 {
-		n.DataGen, n.Writer = n.Changed-uint64(d.Int()), d.Uint()
-	}
-	n.Size = int64(number(hasSize, uint64(len(n.inline))))
-	nlink, blocks := n.usual()
-	n.Blocks = number(hasBlocks, blocks)
+	n.Size, n.Blocks = int64(number(hasSize, 0)), number(hasBlocks, 0) // their usual values are known at the end
+	nlink, _ := n.usual()
 	n.GID = uint32(number(hasGID, uint64(n.UID)))
 	n.Ctime = since(hasCtime, n.Mtime)
 	n.Atime = since(hasAtime, n.Btime)
@@ -197,6 +219,18 @@ func readShort(ino Ino, d *wire.Reader) (n Inode, err error) {
 	n.Tree = Ino(number(hasTree, 0))
 	if set&hasTrash != 0 {
 		n.trash = readTrashMarks(d)
+	}
+	if set&hasInline != 0 && format == backlinkFormat {
+		n.salt, n.inline = binary.BigEndian.Uint32(d.Fixed(4)), string(d.Rest())
+		if d.Err() == nil && (n.inline == "" || len(n.inline) > extent.InlineMax) {
+			return n, fault.New("decode inode", fault.Invalid, "%d inline bytes", len(n.inline))
+		}
+	}
+	if set&hasSize == 0 {
+		n.Size = int64(len(n.inline))
+	}
+	if set&hasBlocks == 0 {
+		_, n.Blocks = n.usual()
 	}
 	return n, d.Err()
 }

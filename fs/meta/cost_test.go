@@ -56,7 +56,8 @@ func TestTinyFileCost(t *testing.T) {
 		name  string
 		level uint32
 		most  float64
-	}{{"on peers", level.Sealed, 130}, {"in the inode", level.Inline, 185}} {
+	}{{"on peers", level.Sealed, 130}, {"in the inode", level.Inline, 185},
+		{"with backlink", level.Safety, 173}} {
 		const files = 10_000
 		dir := t.TempDir()
 		s, err := badger.Open(dir, badger.Options{Key: &[32]byte{1}, Encrypt: func() bool { return true }})

@@ -222,8 +222,10 @@ func TestInodesReadBack(t *testing.T) {
 	if _, err := decodeInode(1, append(b, b[len(b)-8:]...)); !errors.Is(err, fault.Corrupt) {
 		t.Fatalf("a field twice: %v", err)
 	}
-	if got, err := decodeInode(1, encodeShort(n)); err != nil || got != n {
-		t.Fatalf("%+v %v", got, err)
+	for _, n.back = range []backlink{{}, n.back, n.back.roughly()} {
+		if got, err := decodeInode(1, encodeShort(n)); err != nil || got != n {
+			t.Fatalf("%+v %v", got, err)
+		}
 	}
 	r, err := ResultOf(state.EncodeResult(appendResult(nil, Result{Index: 4, Inode: n, More: true}), nil))
 	if err != nil || r != (Result{4, n, true}) {
@@ -234,14 +236,16 @@ func TestInodesReadBack(t *testing.T) {
 	}
 }
 
-// FuzzInode reads any bytes as an inode in the short form. What it accepts is stored and read back.
+// FuzzInode reads any bytes as an inode in a short form. What it accepts is stored and read back.
 func FuzzInode(f *testing.F) {
 	f.Add(encodeShort(Inode{Type: File, Mode: 0o644, UID: 1000, GID: 1000, Nlink: 1, Size: 3, Blocks: 1, Btime: 1 << 60,
-		Mtime: 1<<60 + 5, inline: "abc", salt: 5, Changed: 7, DataGen: 7, Writer: 9})[1:])
-	f.Add(encodeShort(Inode{Type: Dir, Mode: 0o755, Nlink: 2, folded: true, Parent: 1})[1:])
+		Mtime: 1<<60 + 5, inline: "abc", salt: 5, Changed: 7, DataGen: 7, Writer: 9}))
+	f.Add(encodeShort(Inode{Type: Dir, Mode: 0o755, Nlink: 2, folded: true, Parent: 1}))
+	f.Add(encodeShort(Inode{Type: File, Nlink: 1, Size: 3, Blocks: 1, inline: "abc", Changed: 7, DataGen: 7, Writer: 9,
+		back: backlink{1, 1 << 60}.roughly()}))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		n, err := decodeInode(5, append([]byte{shortFormat}, b...))
-		if err != nil {
+		n, err := decodeInode(5, b)
+		if err != nil || b[0] == inodeFormat {
 			return
 		}
 		if got, err := decodeInode(5, encodeShort(n)); err != nil || got != n {

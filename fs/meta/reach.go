@@ -90,16 +90,12 @@ func (r *reach) nameIn(s Snapshot, n *Inode) (name Entry, complete bool, err err
 	links, complete, err := backlinks(then, n)
 	for _, l := range links {
 		var in bool
-		var b []byte
 		var e dent
 		if err == nil {
 			in, err = r.containsDir(s, l.dir)
 		}
 		if err == nil && in {
-			b, _, err = then.Get(dentKey(l.dir, l.at))
-		}
-		if err == nil {
-			e, err = decodeDent(l.at, b)
+			e, err = l.follow(then, n.Ino, links)
 		}
 		if err == nil && e.ino == n.Ino {
 			return Entry{l.dir, e.name}, complete, nil

@@ -23,7 +23,7 @@ func (v *Image) Names(ino Ino) (names []Entry, complete bool, err error) {
 	}
 	for _, l := range list {
 		l.dir = ino.slot().of(l.dir)
-		name, err := v.nameAt(ino, l)
+		name, err := v.nameAt(ino, l, list)
 		if err != nil {
 			return nil, false, err
 		}
@@ -32,13 +32,9 @@ func (v *Image) Names(ino Ino) (names []Entry, complete bool, err error) {
 	return names, complete, nil
 }
 
-// nameAt returns the name to which a backlink of ino leads.
-func (v *Image) nameAt(ino Ino, l backlink) (string, error) {
-	b, _, err := v.r.Get(dentKey(l.dir, l.at))
-	if err != nil {
-		return "", err
-	}
-	e, err := decodeDent(l.at, b)
+// nameAt returns the name to which l, one of all the backlinks of ino, leads.
+func (v *Image) nameAt(ino Ino, l backlink, all []backlink) (string, error) {
+	e, err := l.follow(v.r, ino, all)
 	if err == nil && e.ino != ino {
 		err = fault.New("names", fault.Corrupt, "inode %d is not where it says in directory %d", ino, l.dir)
 	}
@@ -61,7 +57,7 @@ func (v *Image) Path(ino Ino) (string, error) {
 		if err != nil || len(list) == 0 {
 			return "", err
 		}
-		name, err := v.nameAt(ino, list[0])
+		name, err := v.nameAt(ino, list[0], list)
 		if err != nil {
 			return "", err
 		}
