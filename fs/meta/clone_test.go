@@ -37,8 +37,7 @@ func (w *world) clone(i Ino) {
 		w.refuse(fault.Conflict, op)
 	case from == 0 && to != 0 && w.inlined(i):
 		w.refuse(fault.Unsupported, op)
-	default:
-		w.do(op)
+	case w.allowed(op):
 		bytes := slices.Clone(src.data[from : from+n])
 		dst.data = resize(dst.data, max(len(dst.data), to+n))
 		copy(dst.data[to:], bytes)
@@ -106,6 +105,7 @@ func (w *world) replace() {
 		next = w.extent(old.Off/512, old.Span.Count, 1+w.r.IntN(3))
 		next.Tail = old.Tail
 		w.blocks[next.Span.Extent] = slices.Clone(w.blocks[old.Span.Extent][old.Span.First*512:][:old.Span.Bytes()])
+		w.notes[next.Span.Extent] = blockstore.Note{Ino: uint64(i), Off: next.Off}
 	}
 	_, err := w.Apply(context.Background(), Replace{Ino: i, Old: []extent.Extent{old}, New: []extent.Extent{next}})
 	if err == nil {

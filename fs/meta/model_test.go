@@ -1,6 +1,9 @@
 package meta
 
 import (
+	"slices"
+	"time"
+
 	"dfs/cluster/fault"
 )
 
@@ -8,6 +11,15 @@ import (
 type model struct {
 	files map[Ino]*mfile
 	next  Ino
+	trash []removal // the oldest first
+}
+
+// removal is an entry of the model's trash.
+type removal struct {
+	Entry
+	ino  Ino
+	keep Keep
+	time Time
 }
 
 type mfile struct {
@@ -18,6 +30,10 @@ type mfile struct {
 	parent Ino
 	gen    uint64
 	xattrs map[string]string
+
+	born    Time
+	rule    *Keep // of a directory, for the trash; nil: that of its parent
+	longest Keep  // of the names that were removed from a directory
 }
 
 func newModel() *model {
@@ -60,7 +76,7 @@ func (m *model) apply(op Op) fault.Kind {
 			return fault.Exist
 		}
 		d.names[op.Name] = m.next
-		m.files[m.next] = &mfile{typ: op.Type, names: map[string]Ino{}, links: 1, parent: op.Dir}
+		m.files[m.next] = &mfile{typ: op.Type, names: map[string]Ino{}, links: 1, parent: op.Dir, born: op.Time}
 		m.next++
 	case Link:
 		f := m.files[op.Ino]
@@ -80,9 +96,9 @@ func (m *model) apply(op Op) fault.Kind {
 		d.names[op.Name] = op.Ino
 		f.links++
 	case Unlink:
-		return m.remove(op.Dir, op.Name, false)
+		return m.remove(op.Dir, op.Name, false, op.Time)
 	case Rmdir:
-		return m.remove(op.Dir, op.Name, true)
+		return m.remove(op.Dir, op.Name, true, op.Time)
 	case Rename:
 		return m.rename(op)
 	case SetAttr:
@@ -130,9 +146,17 @@ func (m *model) apply(op Op) fault.Kind {
 		delete(f.xattrs, op.Name)
 	case Reap:
 		for _, i := range op.Inos {
-			if f := m.files[i]; f != nil && i != Root && f.links == 0 {
+			if f := m.files[i]; f != nil && m.orphan(i) {
 				delete(m.files, i)
 			}
+		}
+	case SetTrash:
+		d, k := m.dir(op.Dir)
+		if k != 0 {
+			return k
+		}
+		if d.rule = &op.Keep; op.Inherit {
+			d.rule = nil
 		}
 	}
 	return 0
@@ -145,7 +169,7 @@ func resize(b []byte, n int) []byte {
 	return append(b, make([]byte, n-len(b))...)
 }
 
-func (m *model) remove(dir Ino, name string, rmdir bool) fault.Kind {
+func (m *model) remove(dir Ino, name string, rmdir bool, at Time) fault.Kind {
 	d, k := m.dir(dir)
 	if k != 0 {
 		return k
@@ -163,10 +187,52 @@ func (m *model) remove(dir Ino, name string, rmdir bool) fault.Kind {
 	case !rmdir && f.typ == Dir:
 		return fault.IsDir
 	}
-	delete(d.names, name)
-	f.links--
+	m.unname(Entry{dir, name}, at)
 	return 0
 }
+
+// unname removes a name, and puts it into the trash if a rule asks for that.
+func (m *model) unname(e Entry, at Time) {
+	d := m.files[e.Dir]
+	ino := d.names[e.Name]
+	f := m.files[ino]
+	delete(d.names, e.Name)
+	f.links--
+	ruling, keep := d, Keep(0)
+	for ruling.rule == nil && ruling != m.files[Root] {
+		ruling = m.files[ruling.parent]
+	}
+	if ruling.rule != nil {
+		keep = *ruling.rule
+	}
+	if at-f.born < Time(time.Minute) {
+		keep = min(keep, 600)
+	}
+	if keep = max(keep, f.longest); keep > 0 {
+		d.longest = max(d.longest, keep)
+		m.trash = append(m.trash, removal{e, ino, keep, at})
+	}
+}
+
+// restore gives the inode of the trash's entry i a name, if the directory is in the tree and the name is free.
+func (m *model) restore(i int, to Entry) (done bool) {
+	d, k := m.dir(to.Dir)
+	if k != 0 || d.names[to.Name] != 0 {
+		return false
+	}
+	ino := m.trash[i].ino
+	d.names[to.Name], m.files[ino].parent = ino, to.Dir
+	m.files[ino].links++
+	m.trash = slices.Delete(m.trash, i, i+1)
+	return true
+}
+
+// inTrash reports whether only the trash keeps an inode.
+func (m *model) inTrash(i Ino) bool {
+	return slices.ContainsFunc(m.trash, func(e removal) bool { return e.ino == i }) && m.files[i].links == 0
+}
+
+func (m *model) orphan(i Ino) bool { return i != Root && m.files[i].links == 0 && !m.inTrash(i) }
 
 func (m *model) rename(op Rename) fault.Kind {
 	od, k := m.dir(op.OldDir)
@@ -216,7 +282,7 @@ func (m *model) rename(op Rename) fault.Kind {
 			f.parent = op.OldDir
 			return k
 		}
-		t.links--
+		m.unname(Entry{op.NewDir, op.NewName}, op.Time)
 	}
 	delete(od.names, op.OldName)
 	nd.names[op.NewName] = i

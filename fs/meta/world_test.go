@@ -2,6 +2,7 @@ package meta
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -26,6 +27,22 @@ type world struct {
 	blocks map[blockstore.ID][]byte
 	held   map[held]bool // blocks that peers ever received
 	freed  map[held]bool // blocks that peers were told to delete
+
+	notes   map[blockstore.ID]blockstore.Note // of the extents that were written for one file
+	swept   map[blockstore.ID]bool            // extents that a sweep has deleted
+	limited map[Ino]bool                      // directories with a quota; nil: there never was one
+}
+
+func newWorld(t *testing.T, seed, run uint64) *world {
+	return &world{drive: newDrive(t, 4), m: newModel(), r: rand.New(rand.NewPCG(seed, run)),
+		blocks: map[blockstore.ID][]byte{}, held: map[held]bool{}, freed: map[held]bool{},
+		notes: map[blockstore.ID]blockstore.Note{}, swept: map[blockstore.ID]bool{}}
+}
+
+// store gives the peers of a new extent its bytes.
+func (w *world) store(ino Ino, e extent.Extent, data []byte) {
+	w.blocks[e.Span.Extent], w.notes[e.Span.Extent] = slices.Clone(data), blockstore.Note{Ino: uint64(ino), Off: e.Off}
+	each(e.Span, e.Location.Peers, func(h held) { w.held[h] = true })
 }
 
 // held is one block on one peer.
@@ -50,8 +67,7 @@ func TestTheMachineIsATree(t *testing.T) {
 	s := testenv.Seed(t)
 	for i := range uint64(6) {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
-			w := &world{drive: newDrive(t, 4), m: newModel(), r: rand.New(rand.NewPCG(s, i)),
-				blocks: map[blockstore.ID][]byte{}, held: map[held]bool{}, freed: map[held]bool{}}
+			w := newWorld(t, s, i)
 			if i%2 == 0 {
 				w.fact(state.SetLevel{Level: level.Newest})
 			}
@@ -172,13 +188,28 @@ func (w *world) both(op Op) {
 	var err error
 	if TraitsOf(op).Effect.OfNames() && w.r.IntN(4) == 0 {
 		err = w.batched(op)
-	} else {
-		_, err = w.Apply(context.Background(), op)
+	} else if _, err = w.Apply(context.Background(), op); w.byQuota(err) {
+		return
 	}
 	want := w.m.apply(op)
 	if got := fault.KindOf(err); (err != nil) != (want != 0) || err != nil && got != want {
 		w.t.Fatalf("%T%+v: %v, want %v", op, op, err, want)
 	}
+}
+
+// byQuota reports whether a quota has refused an op. The model does not foresee that, but checks that nothing changed.
+func (w *world) byQuota(err error) bool {
+	return w.limited != nil && (errors.Is(err, fault.Quota) || errors.Is(err, fault.Cross))
+}
+
+// allowed applies an op that only a quota may refuse.
+func (w *world) allowed(op Op) bool {
+	w.t.Helper()
+	_, err := w.Apply(context.Background(), op)
+	if err != nil && !w.byQuota(err) {
+		w.t.Fatalf("%T%+v: %v", op, op, err)
+	}
+	return err == nil
 }
 
 // batched applies op in a Batch, and returns its error.
@@ -232,8 +263,7 @@ func (w *world) write() {
 	for at := first; at < end; {
 		c := min(int64(1+w.r.IntN(4)), (end-at)/512)
 		e := w.extent(at/512, uint32(c), 1+w.r.IntN(3))
-		w.blocks[e.Span.Extent] = slices.Clone(buf[at-first:][:c*512])
-		each(e.Span, e.Location.Peers, func(h held) { w.held[h] = true })
+		w.store(i, e, buf[at-first:][:c*512])
 		list = append(list, e)
 		at = e.End()
 	}
@@ -277,7 +307,7 @@ func (w *world) read(i Ino, off, n int64) []byte {
 			clear(data[len(data)-512+int(e.Tail):])
 		}
 		each(e.Span, e.Holders(), func(h held) {
-			if w.freed[h] || !w.held[h] {
+			if w.freed[h] || w.swept[h.id] || !w.held[h] {
 				w.t.Fatalf("%+v is named by inode %d, and was freed or never there", h, i)
 			}
 		})
@@ -310,6 +340,7 @@ func (w *world) compare() {
 	v := w.view()
 	defer v.Close()
 	w.compareNames(v)
+	w.compareTrash(v)
 	var blocks, extents uint64
 	for i, f := range w.m.files {
 		n, err := v.Stat(i)
@@ -349,6 +380,10 @@ func (w *world) compare() {
 		}
 		blocks += n.Blocks
 		extents += uint64(len(m))
+	}
+	for _, i := range must(v.AllShadows(0, 1<<20)) {
+		m := w.extents(i)
+		blocks, extents = blocks+uint64(m.Bytes()/512), extents+uint64(len(m))
 	}
 	u, err := v.Usage()
 	if err != nil || u.Inodes != uint64(len(w.m.files)) || u.Blocks != blocks || u.Extents != extents {

@@ -2,7 +2,9 @@
 package statetest
 
 import (
+	"bytes"
 	"crypto/ed25519"
+	"fmt"
 	"sync"
 	"time"
 
@@ -21,11 +23,20 @@ type Log struct {
 // shared is the part that the sessions of one machine share.
 type shared struct {
 	machine *state.Machine
+	parts   map[byte]state.Part
 	peers   []cluster.PeerID
 	now     func() time.Time
 
 	mu    sync.Mutex
 	index uint64
+	kept  []entry // nil until Record
+}
+
+// entry is an entry of the log, and its result.
+type entry struct {
+	index    uint64
+	proposal raft.Proposal
+	result   []byte
 }
 
 // New begins a cluster of invented members on an empty store. The session belongs to the first member.
@@ -34,7 +45,7 @@ func New(kvs kv.Store, parts map[byte]state.Part, members int, session uint64, n
 	if err != nil {
 		return nil, err
 	}
-	l := &Log{shared: &shared{machine: m, now: now}, session: session}
+	l := &Log{shared: &shared{machine: m, parts: parts, now: now}, session: session}
 	token := state.Token{ID: state.TokenID{1}, Uses: uint32(members)}
 	facts := []state.Fact{state.OpenSession{Peer: Member(0).ID}, state.Genesis{First: Member(0)},
 		state.TokenCreate{Token: token}}
@@ -83,7 +94,40 @@ func (l *Log) Propose(body []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	if l.kept != nil {
+		l.kept = append(l.kept, entry{l.index, p, results[0]})
+	}
 	return results[0], nil
+}
+
+// Record keeps all further entries for Replay.
+func (l *Log) Record() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.kept = []entry{}
+}
+
+// Replay goes on with a new machine on kvs, as after a crash. kvs has an earlier state, from after Record. The later
+// entries are applied again, and must have the same results.
+func (l *Log) Replay(kvs kv.Store) (err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.machine, err = state.New(kvs, state.Options{Parts: l.parts}); err != nil {
+		return err
+	}
+	for _, e := range l.kept {
+		if e.index <= l.machine.Applied() {
+			continue
+		}
+		results, err := l.machine.Apply(e.index, []raft.Proposal{e.proposal})
+		if err != nil {
+			return err
+		}
+		if !bytes.Equal(results[0], e.result) {
+			return fmt.Errorf("entry %d has the result %x, and had %x", e.index, results[0], e.result)
+		}
+	}
+	return nil
 }
 
 // Machine returns the underlying machine. Add subscribers before the ops that they must see.

@@ -5,11 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"os"
 	"path"
 	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"dfs/blockstore"
 	"dfs/cluster/fault"
@@ -19,12 +20,14 @@ import (
 	"dfs/fs/extent"
 )
 
-// timeline is a world with snapshots. The model of a snapshot is a whole copy of its tree.
+// timeline is a world with snapshots, a trash and quotas. The model of a snapshot is a whole copy of its tree.
 type timeline struct {
 	*world
 	copies []copied
 	pruner Pruner
 	stale  Prune // found a while ago, and not applied yet
+
+	reopened uint64 // the oldest log index to which a crash can take the store back
 }
 
 type copied struct {
@@ -32,44 +35,42 @@ type copied struct {
 	files map[Ino]*mfile
 }
 
-// TestSnapshotsKeepTheirTrees applies random histories with snapshots, restores, rewrites and pruning. Every snapshot
-// must stay equal to its copy. No block that it needs may be freed, and all others must be freed in the end.
-func TestSnapshotsKeepTheirTrees(t *testing.T) {
-	seed, runs := testenv.Seed(t), uint64(4)
+// TestSnapshotsAndTrashKeepTheirFiles applies random histories with snapshots, the trash, quotas, restores, rewrites,
+// pruning, sweeps and crashes. The tree and the trash must equal the model, and every snapshot its copy. No block that
+// they need may be freed or swept, and all others must be freed in the end.
+func TestSnapshotsAndTrashKeepTheirFiles(t *testing.T) {
+	seed, runs := testenv.Seed(t), uint64(3)
 	if os.Getenv("DFS_SOAK") != "" {
 		runs = 300
 	}
 	for i := range runs {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
-			w := &timeline{world: &world{drive: newDrive(t, 4), m: newModel(), r: rand.New(rand.NewPCG(seed, i)),
-				blocks: map[blockstore.ID][]byte{}, held: map[held]bool{}, freed: map[held]bool{}}}
+			w := &timeline{world: newWorld(t, seed, i)}
+			w.Record()
+			w.reopened = w.Index()
 			for range 200 * (i % 2) { // these files have no backlinks at first
 				w.step()
 			}
 			w.fact(state.SetLevel{Level: level.Newest})
+			w.both(SetTrash{Dir: Root, Keep: 7 * 24 * 3600})
 			for n := range 1500 {
 				if n == 50 {
 					for w.do(AddBacklinks{}).More {
 					}
+					w.limited = map[Ino]bool{}
 				}
 				w.travel()
 				if n%50 == 49 {
+					w.sweep()
+					w.compare()
 					w.compareSnapshots()
+					w.compareQuotas()
 				}
 				if n%500 == 499 {
 					w.checkNothingIsKept()
 				}
 			}
-			for len(w.copies) > 0 {
-				w.drop()
-			}
-			w.pruneAll()
-			for k := range w.dump() {
-				if k[1] == 'H' || k[1] == 'Y' || k[1] == 'S' && len(k) > 2 || slotOfKey([]byte(k)) != live {
-					t.Fatalf("%q is left", k)
-				}
-			}
-			w.settle()
+			w.end()
 		})
 	}
 }
@@ -78,23 +79,81 @@ func (w *timeline) travel() {
 	r := w.kv.At(w.kv.Newest())
 	w.m.next = must(readCounters(r)).next // shadows take numbers, too
 	r.Close()
-	switch n := w.r.IntN(100); {
-	case n < 3:
+	w.clock += w.r.Int64N(int64(3 * time.Second))
+	switch n := w.r.IntN(200); {
+	case n < 5:
 		w.take()
-	case n < 5 && len(w.copies) > 2:
+	case n < 8 && len(w.copies) > 2:
 		w.drop()
-	case n < 9:
+	case n < 14:
 		w.pruneStep()
-	case n < 12:
+	case n < 19:
 		w.restore()
-	case n < 20:
+	case n < 31:
 		w.rewrite()
 	case n < 35:
+		w.packSmall()
+	case n < 60:
 		w.write()
+	case n < 90:
+		w.trashStep()
+	case n < 95 && w.limited != nil:
+		w.quotaStep()
+	case n == 95:
+		w.crash()
 	default:
 		w.step()
 	}
 	w.track()
+}
+
+// end deletes the snapshots, the trash and the quotas, in a random order. Nothing of them may be left.
+func (w *timeline) end() {
+	for len(w.copies)+len(w.m.trash) > 0 {
+		if w.r.IntN(len(w.copies)+len(w.m.trash)) < len(w.copies) {
+			w.drop()
+		} else {
+			w.dropTrash(0)
+		}
+	}
+	for _, q := range w.quotas() {
+		w.do(SetQuota{Dir: q.Dir, MaxBytes: NoLimit, MaxFiles: NoLimit})
+	}
+	w.endWalks()
+	w.pruneAll()
+	w.settle()
+	for k := range w.dump() {
+		if strings.IndexByte("HYTQy", k[1]) >= 0 || k[1] == 'S' && len(k) > 2 || slotOfKey([]byte(k)) != live ||
+			k[1] == 'R' && w.m.files[Ino(number([]byte(k), 2))] == nil {
+			w.t.Fatalf("%q is left", k)
+		}
+	}
+}
+
+func (w *timeline) quotaStep() {
+	dir := w.pick(func(f *mfile) bool { return f.typ == Dir && f.links > 0 })
+	switch w.r.IntN(3) {
+	case 0:
+		w.do(WalkTrees{Dirs: w.uncounted()})
+	case 1:
+		w.do(SetQuota{Dir: dir, MaxBytes: 512 * w.r.Int64N(400), MaxFiles: w.r.Int64N(40)})
+		w.limited[dir] = true
+	default:
+		dir = max(Root, w.stat(dir).Tree)
+		if _, k := w.m.dir(dir); k == 0 { // during a walk, the number may be that of a removed directory
+			w.do(SetQuota{Dir: dir, MaxBytes: NoLimit, MaxFiles: NoLimit})
+			delete(w.limited, dir)
+		}
+	}
+}
+
+func (w *timeline) compareQuotas() {
+	if w.r.IntN(2) == 0 {
+		w.endWalks()
+	}
+	if len(w.uncounted()) == 0 {
+		w.recount(w.limited)
+	}
 }
 
 // must returns a result whose error would be a fault of the test.
@@ -175,8 +234,9 @@ func (w *timeline) restore() {
 	src := inos[w.r.IntN(len(inos))]
 	if data := c.files[src].data; len(data) > 0 {
 		w.both(SetAttr{Ino: dst, Mask: SetSize})
-		w.do(Clone{Src: c.slot.of(src), Dst: dst, N: int64(len(data))})
-		w.m.files[dst].data = slices.Clone(data)
+		if w.allowed(Clone{Src: c.slot.of(src), Dst: dst, N: int64(len(data))}) {
+			w.m.files[dst].data = slices.Clone(data)
+		}
 	}
 }
 
@@ -213,8 +273,7 @@ func (w *timeline) rewrite() {
 	next.Tail = m[len(m)-1].Tail
 	if w.r.IntN(3) > 0 {
 		w.do(Replace{Ino: ino, Old: m, New: []extent.Extent{next}})
-		w.blocks[next.Span.Extent] = data
-		each(next.Span, next.Location.Peers, func(h held) { w.held[h] = true })
+		w.store(ino, next, data)
 		return
 	}
 	s := Stripe{ID: blockstore.ID{0xee, byte(w.ids >> 8), byte(w.ids)}, Data: 2, Parity: 1,
@@ -229,6 +288,33 @@ func (w *timeline) rewrite() {
 		e := s.Shard(i)
 		w.blocks[e.Span.Extent] = data[i%2*int(s.Blocks)*512:][:s.Blocks*512]
 		each(e.Span, e.Holders(), func(h held) { w.held[h] = true })
+	}
+}
+
+// packSmall puts pieces of random files and shadows into a pack. The op leaves those that are on other peers.
+func (w *timeline) packSmall() {
+	all, copies := w.maps(), 1+w.r.IntN(3)
+	w.r.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+	var data []byte
+	var pieces []Packed
+	for _, ino := range all[:min(len(all), 5)] {
+		m := w.extents(ino)
+		if len(m) == 0 { // all its records are doomed
+			continue
+		}
+		if e := m[w.r.IntN(len(m))]; e.Inline == "" {
+			pieces = append(pieces, Packed{ino, e.Off, e.Span, e.Tail, uint32(len(data) / 512)})
+			data = append(data, w.blocks[e.Span.Extent][e.Span.First*512:][:e.Span.Bytes()]...)
+		}
+	}
+	if len(pieces) == 0 {
+		return
+	}
+	pack := w.extent(0, uint32(len(data)/512), copies)
+	if _, err := w.Apply(context.Background(), PackSmall{pack.Span, pack.Location, pieces}); err == nil {
+		w.store(InPack, pack, data)
+	} else if !errors.Is(err, fault.Conflict) {
+		w.t.Fatal(err)
 	}
 }
 

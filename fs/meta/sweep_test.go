@@ -1,0 +1,18 @@
+package meta_test
+
+import (
+	"dfs/blockstore"
+	"dfs/blockstore/pool"
+	"dfs/fs/meta"
+	"dfs/fs/repair"
+)
+
+func init() {
+	meta.SweepKeeps = func(v *meta.Image, s blockstore.Span, n blockstore.Note) bool {
+		named, err := repair.Names(v, []pool.Stray{{Span: s, Note: n}})
+		if err != nil {
+			panic(err)
+		}
+		return named[0]
+	}
+}

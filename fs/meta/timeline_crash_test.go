@@ -1,0 +1,46 @@
+package meta
+
+import (
+	"maps"
+
+	"dfs/blockstore"
+)
+
+// SweepKeeps is the verdict of the real sweep on an extent whose writer is gone. The file sweep_test.go sets it,
+// because the tests inside this package cannot import fs/repair.
+var SweepKeeps func(*Image, blockstore.Span, blockstore.Note) bool
+
+// crash takes the store back to an earlier index, opens it again and replays the log. The state must be the same.
+// The daemon then has a new session, and the leader has forgotten its pruning.
+func (w *timeline) crash() {
+	w.track()
+	before := w.dump()
+	w.reopened = w.Index() - w.r.Uint64N(1+min(w.Index()-w.reopened, 100))
+	w.kv = w.kv.CloneAt(w.reopened)
+	if err := w.Replay(w.kv); err != nil {
+		w.t.Fatal(err)
+	}
+	if !maps.Equal(w.dump(), before) {
+		w.t.Fatalf("a replay from index %d has made another state", w.reopened)
+	}
+	w.machine = w.Machine()
+	w.machine.Subscribe(w.drive)
+	w.Local = must(w.Join(w.Session()+1, 0))
+	w.pruner, w.stale = Pruner{}, Prune{}
+}
+
+// sweep deletes all extents that the real sweep would delete. That includes one that was never committed.
+func (w *timeline) sweep() {
+	v := w.view()
+	defer v.Close()
+	if SweepKeeps(v, w.extent(0, 1, 1).Span, blockstore.Note{Ino: uint64(w.aFile())}) {
+		w.t.Fatal("the sweep keeps an orphaned extent")
+	}
+	for id, data := range w.blocks {
+		note, known := w.notes[id]
+		if !known {
+			note.Ino = uint64(InPack) // a shard belongs to no file either
+		}
+		w.swept[id] = w.swept[id] || !SweepKeeps(v, blockstore.Span{Extent: id, Count: uint32(len(data) / 512)}, note)
+	}
+}
