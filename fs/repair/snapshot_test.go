@@ -15,9 +15,10 @@ import (
 	"dfs/cluster/state"
 	"dfs/cluster/testenv"
 	"dfs/fs/meta"
+	"dfs/fs/rewrite"
 )
 
-// yesterday is a rig with snapshots, and the bytes that each file in them and in the live drive must have.
+// yesterday is a rig with snapshots, and the bytes that each file in them, in the trash and in the live drive has.
 type yesterday struct {
 	*rig
 	files map[string]meta.Ino
@@ -44,8 +45,39 @@ func (y *yesterday) set(name string, w placement.Layout, block int, data []byte)
 
 func (y *yesterday) unlink(name string) {
 	y.do(meta.Unlink{Dir: meta.Root, Name: name})
-	delete(y.want, y.files[name])
+	if st := y.stat(y.files[name]); !st.InTrash() {
+		delete(y.want, st.Ino)
+	}
 	delete(y.files, name)
+}
+
+func (y *yesterday) emptyTrash() {
+	for _, e := range y.trashed() {
+		delete(y.want, e.Ino)
+	}
+	y.rig.emptyTrash()
+}
+
+// undelete restores the oldest entry of the trash whose name is free.
+func (y *yesterday) undelete() {
+	for _, e := range y.trashed() {
+		if y.files[e.Name] == 0 {
+			y.do(meta.Restore{Names: []meta.Restored{{Key: e.Key, To: e.Entry}}})
+			y.files[e.Name] = e.Ino
+			return
+		}
+	}
+}
+
+// pack is the leader's walk, which makes stripes and packs.
+func (y *yesterday) pack() {
+	y.t.Helper()
+	y.quiet()
+	time.Sleep(2 * time.Millisecond) // IDs have a resolution of milliseconds
+	done, err := y.Convert(ctx, rewrite.Conversion{Before: time.Now(), Rate: 1 << 40, Pack: true})
+	if err != nil || done.Left > 0 {
+		y.t.Fatalf("%+v %v", done, err)
+	}
 }
 
 // take takes a snapshot, and returns the inodes of its files.
@@ -120,9 +152,10 @@ func (y *yesterday) check() {
 	y.exact(slices.Collect(maps.Keys(y.want))...)
 }
 
-// Random histories with real stores: each kind of background work meets data that only snapshots hold.
-func TestBackgroundWorkKeepsSnapshots(t *testing.T) {
+// Random histories with real stores: each kind of background work meets data that only snapshots or the trash hold.
+func TestBackgroundWorkKeepsSnapshotsAndTrash(t *testing.T) {
 	y, rng := newYesterday(newRig(t, 5)), testenv.Rand(t)
+	y.startTrash()
 	snapshots := map[string][]meta.Ino{}
 	for step := range 300 {
 		i := rng.IntN(6)
@@ -136,6 +169,10 @@ func TestBackgroundWorkKeepsSnapshots(t *testing.T) {
 			y.loseAndHeal(rng.IntN(5))
 		case n < 12 && len(snapshots[name]) > 1:
 			y.clone(snapshots[name][0], fmt.Sprint("f", rng.IntN(6)))
+		case n == 12:
+			y.emptyTrash()
+		case n < 16:
+			y.undelete()
 		case n < 60:
 			y.set(name, []placement.Layout{two, two, twoAndOne}[i%3], rng.IntN(40), blocks(1+rng.IntN(20), byte(step)))
 		case n < 66 && y.files[name] != 0:
@@ -150,8 +187,7 @@ func TestBackgroundWorkKeepsSnapshots(t *testing.T) {
 			y.drop(name, snapshots[name])
 			delete(snapshots, name)
 		case n < 92:
-			y.quiet()
-			y.convert()
+			y.pack()
 		case n < 95: // a peer is replaced, and repair restores its replicas and shards
 			y.quiet()
 			y.join()
@@ -167,6 +203,8 @@ func TestBackgroundWorkKeepsSnapshots(t *testing.T) {
 		y.drop(name, inos)
 		y.check()
 	}
+	y.emptyTrash()
+	y.check()
 }
 
 func TestTheSweepSparesTruncatedBytesOfASnapshot(t *testing.T) {
