@@ -48,28 +48,19 @@ type durability struct {
 }
 
 // below reports whether a file, or everything below a directory, is durable.
-func (d *durability) below(ctx context.Context, i meta.Inode) (bool, error) {
-	if err := ctx.Err(); err != nil {
-		return false, fault.Because("durable", fault.Timeout, err)
-	}
-	if i.DelegatedTo != 0 && !d.ours(i) {
-		return false, d.ask(ctx, i)
-	}
-	if i.Type != meta.Dir {
-		return d.file(ctx, i)
-	}
-	for after := meta.Cursor(0); ; {
-		list, err := d.v.List(i.Ino, after, 256)
-		if err != nil || len(list) == 0 {
-			return err == nil, err
+func (d *durability) below(ctx context.Context, top meta.Inode) (bool, error) {
+	walk := descent{list: d.v.List}
+	return walk.run(meta.Dentry{Inode: top}, func(e meta.Dentry) (bool, error) {
+		switch i := e.Inode; {
+		case ctx.Err() != nil:
+			return false, fault.Because("durable", fault.Timeout, ctx.Err())
+		case i.DelegatedTo != 0 && !d.ours(i):
+			return false, d.ask(ctx, i)
+		case i.Type != meta.Dir:
+			return d.file(ctx, i)
 		}
-		for _, e := range list {
-			if ok, err := d.below(ctx, e.Inode); err != nil || !ok {
-				return false, err
-			}
-		}
-		after = list[len(list)-1].Cursor
-	}
+		return true, nil
+	})
 }
 
 func (d *durability) file(ctx context.Context, i meta.Inode) (bool, error) {

@@ -2,7 +2,6 @@ package inspect
 
 import (
 	"context"
-	"path"
 	"slices"
 
 	"dfs/blockstore"
@@ -63,7 +62,7 @@ func (f *fsck) trash(ctx context.Context, dir meta.Inode) error {
 		v.Close()
 		before := len(f.out.Damaged)
 		if err = ignoreNotExist(gone); gone == nil {
-			err = f.file(ctx, paths[i], st)
+			err = f.file(ctx, func() string { return paths[i] }, st)
 		}
 		if len(f.out.Damaged) > before {
 			f.out.Damaged[before].InTrash = true
@@ -73,31 +72,24 @@ func (f *fsck) trash(ctx context.Context, dir meta.Inode) error {
 }
 
 // walk checks all files below a name. No view is open while stores are asked.
-func (f *fsck) walk(ctx context.Context, name string, i meta.Inode) error {
-	switch i.Type {
-	case meta.File:
-		return f.file(ctx, name, i)
-	case meta.Dir:
-	default:
-		return nil
-	}
-	for after := meta.Cursor(0); ; {
+func (f *fsck) walk(ctx context.Context, name string, top meta.Inode) error {
+	walk := descent{list: func(dir meta.Ino, after meta.Cursor, limit int) ([]meta.Dentry, error) {
 		v := f.in.Store.Image(0)
-		list, err := v.List(i.Ino, after, 256)
-		v.Close()
-		if err != nil || len(list) == 0 {
-			return ignoreNotExist(err)
+		defer v.Close()
+		list, err := v.List(dir, after, limit)
+		return list, ignoreNotExist(err)
+	}}
+	_, err := walk.run(meta.Dentry{Name: name, Inode: top}, func(e meta.Dentry) (bool, error) {
+		if e.Inode.Type != meta.File {
+			return true, ctx.Err()
 		}
-		for _, d := range list {
-			if err := f.walk(ctx, path.Join(name, d.Name), d.Inode); err != nil {
-				return err
-			}
-		}
-		after = list[len(list)-1].Cursor
-	}
+		return true, f.file(ctx, func() string { return walk.path(e.Name) }, e.Inode)
+	})
+	return err
 }
 
-func (f *fsck) file(ctx context.Context, name string, i meta.Inode) error {
+// file checks one file. It asks for the path only if the file is damaged.
+func (f *fsck) file(ctx context.Context, path func() string, i meta.Inode) error {
 	f.out.Files++
 	v := f.in.Store.Image(0)
 	m, err := v.Extents(i.Ino, 0, meta.SizeMax)
@@ -130,7 +122,7 @@ func (f *fsck) file(ctx context.Context, name string, i meta.Inode) error {
 		f.out.More = true
 		return nil
 	}
-	f.out.Damaged = append(f.out.Damaged, admin.DamagedFile{Path: name, Ino: uint64(i.Ino), Ranges: bad})
+	f.out.Damaged = append(f.out.Damaged, admin.DamagedFile{Path: path(), Ino: uint64(i.Ino), Ranges: bad})
 	return nil
 }
 

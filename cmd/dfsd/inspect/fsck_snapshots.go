@@ -16,7 +16,7 @@ func (f *fsck) shadows(ctx context.Context, dir meta.Inode) error {
 	for after := meta.Ino(0); ; {
 		files, paths, last, err := f.nextShadows(dir.Ino, after)
 		for i := 0; i < len(files) && err == nil; i++ {
-			err = f.file(ctx, paths[i], files[i])
+			err = f.file(ctx, func() string { return paths[i] }, files[i])
 		}
 		if err != nil || last == after {
 			return err
