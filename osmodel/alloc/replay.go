@@ -20,9 +20,14 @@ type Op struct {
 // form is the table in which requests are saved. A request such as "free A" has no digit.
 var form = trace.Form{
 	Columns: []trace.Column{
-		{Names: []string{"op", "operation", "request", "action", "verb"}},
-		{Names: []string{"name", "process", "block", "id"}},
-		{Names: []string{"size", "units", "bytes"}, Optional: true},
+		{Names: []string{"op", "operation", "request", "action", "verb"}, Default: "allocate",
+			Also: []string{"command", "cmd", "call", "event", "request type", "type", "kind"}},
+		{Names: []string{"name", "process", "block", "id"},
+			Also: []string{"pid", "job", "process id", "process name", "block id", "block name", "job id", "task",
+				"proc", "object", "variable", "pointer", "label"}},
+		{Names: []string{"size", "units", "bytes"}, Optional: true,
+			Also: []string{"memory", "length", "process size", "request size", "job size", "memory size", "block size",
+				"memory required", "amount", "mem", "kb", "mb"}},
 	},
 	Data: func(words []string) bool { return trace.Like(words[0], "allocate", "free", "compact") },
 }
@@ -33,12 +38,14 @@ var form = trace.Form{
 //	free NAME
 //	compact
 //
-// Mistakes in the trace are errors of type *trace.Error. Requests that cannot be met are results instead.
+// Below a header without a column for the verb, every row allocates. Mistakes in the trace are errors of type
+// *trace.Error. Requests that cannot be met are results instead.
 func ReadTrace(r io.Reader) ([]Op, error) {
-	lines, err := form.Read(r)
+	t, err := form.ReadTable(r)
 	if err != nil {
 		return nil, err
 	}
+	lines, headed := t.Lines, t.Header.Words != nil
 	if len(lines) == 0 {
 		return nil, trace.Errorf("no request in it: a line is allocate NAME SIZE or free NAME")
 	}
@@ -46,6 +53,12 @@ func ReadTrace(r io.Reader) ([]Op, error) {
 	for _, l := range lines {
 		op := Op{Verb: strings.ToLower(l.Words[0])}
 		want := map[string]int{"allocate": 3, "free": 2, "compact": 1}[op.Verb]
+		if headed && want == 3 && t.Header.Word(2) == "" {
+			return nil, t.Header.Missing(form.Columns[2])
+		}
+		if headed && want > 0 { // a table may repeat the size of a block that is freed
+			l.Words = []string{op.Verb, l.Word(1), l.Word(2)}[:want]
+		}
 		if want == 0 || len(l.Words) != want {
 			return nil, l.Errorf("want allocate NAME SIZE, free NAME or compact")
 		}

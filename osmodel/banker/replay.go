@@ -32,14 +32,33 @@ type Op struct {
 //	release ID R1 ... Rm
 //	exit ID
 //
-// The total comes first and once. Mistakes in the trace are errors of type *trace.Error. Operations that the bank
-// refuses are results instead.
+// The total comes first and once. The processes may also be a table with a header, as in the textbooks: Process,
+// Allocation, Max or Need, and Available or Total. Mistakes in the trace are errors of type *trace.Error. Operations
+// that the bank refuses are results instead.
 func ReadTrace(r io.Reader) (Problem, error) {
-	lines, err := trace.Form{}.Read(r) // a title has no digit, each other line has
+	text, err := trace.Text(r)
 	if err != nil {
 		return Problem{}, err
 	}
-	var p Problem
+	lines, err := trace.Form{}.Read(strings.NewReader(text)) // a title has no digit, each other line has
+	if err != nil {
+		return Problem{}, err
+	}
+	p, wrong := problemOf(lines)
+	if wrong == nil {
+		return p, nil
+	}
+	lines, err = tableLines(text)
+	if err != nil {
+		return Problem{}, err
+	}
+	if lines == nil {
+		return Problem{}, wrong
+	}
+	return problemOf(lines)
+}
+
+func problemOf(lines []trace.Line) (p Problem, err error) {
 	for _, l := range lines {
 		verb, rest := strings.ToLower(l.Words[0]), lists(l.Words[1:])
 		if (verb == "total") != (p.Total == nil) {

@@ -10,10 +10,20 @@ import (
 
 // form is a table of processes, with the names that textbooks give its columns.
 var form = trace.Form{Columns: []trace.Column{
-	{Names: []string{"id", "pid", "process", "process id", "name", "job", "task"}},
-	{Names: []string{"arrival", "arrival time", "arrives", "at"}},
-	{Names: []string{"burst", "burst time", "cpu burst", "cpu time", "service time", "length"}},
-	{Names: []string{"priority", "prio", "nice", "tickets"}, Optional: true},
+	{Names: []string{"id", "pid", "process", "process id", "name", "job", "task"},
+		Also: []string{"process name", "job id", "job name", "task id", "task name", "proc", "processes", "jobs",
+			"tasks", "thread", "tid", "program", "prozess", "proceso", "processus", "processo", "p", "no", "s no",
+			"number"}},
+	{Names: []string{"arrival", "arrival time", "arrives", "at"}, Default: "0",
+		Also: []string{"arrive", "arrived", "arrivals", "arriving", "arr", "submit", "submitted", "submission",
+			"release", "ready", "entry", "ankunft", "ankunftszeit", "llegada", "arrivée", "chegada", "start"}},
+	{Names: []string{"burst", "burst time", "cpu burst", "cpu time", "service time", "length"},
+		Also: []string{"bt", "duration", "bursts", "cpu bursts", "burst length", "burst duration", "execution", "exec",
+			"et", "run", "running", "processing", "job length", "job size", "required", "cpu required", "work",
+			"dauer", "rechenzeit", "laufzeit", "duración", "ráfaga", "durée", "duração", "time", "ticks"}},
+	{Names: []string{"priority", "prio", "nice", "tickets"}, Optional: true,
+		Also: []string{"pri", "pr", "priority level", "priorities", "niceness", "importance", "priorität", "prioridad",
+			"priorité", "prioridade"}},
 }}
 
 // ReadTrace reads processes, one a line, with or without a header:
@@ -21,12 +31,29 @@ var form = trace.Form{Columns: []trace.Column{
 //	ID ARRIVAL BURST [PRIORITY]
 //
 // BURST is the number of ticks that the process needs the CPU. A process with I/O has several numbers, joined by
-// commas: CPU, I/O, CPU and so on, as in 3,10,2. Mistakes in the trace are errors of type *trace.Error.
+// commas: CPU, I/O, CPU and so on, as in 3,10,2. Below a header without ARRIVAL, all arrive at 0. Mistakes in the trace
+// are errors of type *trace.Error.
 func ReadTrace(r io.Reader) ([]Process, error) {
-	lines, err := form.Read(r)
+	processes, _, err := ReadTraceNotes(r)
+	return processes, err
+}
+
+// ReadTraceNotes is like ReadTrace, and also returns the guesses about a header that the user should know of.
+func ReadTraceNotes(r io.Reader) (processes []Process, notes []string, err error) {
+	t, err := form.ReadTable(r)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
+	for i, l := range t.Lines {
+		if t.Header.Words != nil && len(l.Words) < 3 { // the error then names the empty cell
+			t.Lines[i].Words = []string{l.Word(0), l.Word(1), ""}
+		}
+	}
+	processes, err = processesOf(t.Lines)
+	return processes, t.Notes, err
+}
+
+func processesOf(lines []trace.Line) ([]Process, error) {
 	if len(lines) == 0 {
 		return nil, trace.Errorf("no process in it: a line is ID ARRIVAL BURST [PRIORITY]")
 	}

@@ -14,7 +14,7 @@ var shapes = map[string]string{
 	SystemVObject: "WHO send TEXT TYPE, WHO receive [TYPE [BUFFER [truncate]]] or WHO remove",
 }
 
-// ReadTrace reads calls of an object, one a line. For a monitor:
+// ReadTrace reads calls of an object, one a line, with or without a header. For a monitor:
 //
 //	WHO enter | WHO leave | WHO wait CONDITION | WHO signal CONDITION | WHO broadcast CONDITION
 //
@@ -33,8 +33,7 @@ func ReadTrace(r io.Reader, object string) ([]Call, error) {
 	if want == "" {
 		return nil, ErrInvalid
 	}
-	lines, err := trace.Facts(r, "enter", "leave", "wait", "signal", "broadcast", "send", "receive", "notify", "expire",
-		"remove", "try-send", "try-receive")
+	lines, err := readLines(r, object)
 	if err != nil {
 		return nil, err
 	}

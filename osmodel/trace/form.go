@@ -10,8 +10,9 @@ import (
 
 // Form describes the lines of a trace, so that titles and headers can be told from data.
 //
-// A header names the columns. They may have any order and case, and there may be other columns. Lines above a header
-// are titles. Without a header, the first lines are titles if they have no digit and cannot be data.
+// A header names the columns. They may have any order, case and spelling ("Arrival Time (ms)", "arrival_time"), and
+// there may be other columns. A header without a required column is an error. Lines above a header are titles. Without
+// a header, the first lines are titles if they have no digit and cannot be data.
 type Form struct {
 	Columns []Column                  // in the order in which Read returns the words; none: there is no header
 	Data    func(words []string) bool // reports whether words without a digit can be data; nil: they never can
@@ -29,6 +30,24 @@ func Like(word string, verbs ...string) bool {
 type Column struct {
 	Names    []string // names that a header may use, in lower case
 	Optional bool
+	Also     []string // further names, the best first; they count if the header has none of Names
+	Default  string   // if not empty, a header may lack the column, and every row has this word then
+	Vector   bool     // the column may span several cells, as in "Max A, Max B"; spaces join them to one word
+}
+
+// Table is a trace with its header.
+type Table struct {
+	Header Line     // the header's name for each column of the Form, "" if it has none; no Words: there is no header
+	Lines  []Line   // below a header with a word for each column, but without empty words at the end
+	Notes  []string // guesses that the user should know of
+}
+
+// Word returns word i, or "" if the line is shorter.
+func (l Line) Word(i int) string {
+	if i < len(l.Words) {
+		return l.Words[i]
+	}
+	return ""
 }
 
 // Lines reads a trace without titles and headers. It returns an error of r unchanged.
@@ -38,24 +57,49 @@ func Lines(r io.Reader) ([]Line, error) {
 
 // Read reads all of r. It returns an error of r unchanged.
 func (f Form) Read(r io.Reader) ([]Line, error) {
+	t, err := f.ReadTable(r)
+	return t.Lines, err
+}
+
+// ReadTable is like Read, and also returns the header.
+func (f Form) ReadTable(r io.Reader) (t Table, err error) {
 	text, err := Text(r)
 	if err != nil {
-		return nil, err
+		return t, err
 	}
 	rows, sep, err := rowsOf(text)
 	if err != nil {
-		return nil, err
+		return t, err
 	}
-	titles := f.titles(rows, sep)
-	for i, row := range rows[:min(len(rows), headerWithin)] {
-		if h, ok := f.header(row, sep); ok && h.words > 1 {
-			return f.table(rows[:i], h, rows[i+1:])
-		} else if ok { // over a list: its lines may have any number of words
-			titles = i + 1
-			break
+	switch h, i := f.findHeader(rows, sep); {
+	case i < 0:
+		rows = rows[f.titles(rows, sep):]
+	case h.missing >= 0:
+		return Table{Header: f.headerLine(h, rows[i])}, Line{Number: rows[i].number}.Missing(f.Columns[h.missing])
+	case len(h.cells) > 1:
+		t.Notes = f.guess(h, rows[i].number, rows[i+1:])
+		t.Header = f.headerLine(h, rows[i])
+		t.Lines, err = f.table(rows[:i], h, rows[i+1:])
+		return t, err
+	default: // over a list: its lines may have any number of words
+		rows = rows[i+1:]
+	}
+	t.Lines, err = f.list(rows, sep)
+	return t, err
+}
+
+func (f Form) headerLine(h header, r row) Line {
+	l := Line{r.number, make([]string, len(f.Columns))}
+	for k, at := range h.at {
+		if at != nil {
+			l.Words[k] = h.cells[at[0]]
 		}
 	}
-	rows = rows[titles:]
+	return l
+}
+
+// list returns the words of rows without a header.
+func (f Form) list(rows []row, sep rune) ([]Line, error) {
 	if len(rows) > 1 && !slices.ContainsFunc(rows, func(r row) bool { return !Decimal(r.text) }) {
 		return nil, Line{Number: rows[0].number}.Errorf("%s can be one number or two: write it without a comma",
 			rows[0].text)
@@ -77,29 +121,34 @@ func (f Form) Read(r io.Reader) ([]Line, error) {
 	return lines, nil
 }
 
-// headerWithin is how many lines are searched for a header.
-const headerWithin = 20
-
 // row is a line without its comment.
 type row struct {
 	number int
 	text   string
+	indent int  // tabs before the text
 	last   bool // an empty line follows
 }
 
 // rowsOf returns the lines that are not empty. The separator is that of a first line like "sep=;", which spreadsheets
-// write, or 0. Fences of code in Markdown are skipped.
+// write, or 0. Fences of code in Markdown are skipped, and its tables are read.
 func rowsOf(text string) (rows []row, sep rune, err error) {
 	number := 0
 	for line := range strings.SplitSeq(text, "\n") {
 		number++
+		if len(rows) < headerWithin {
+			line = numberSign.ReplaceAllString(line, "$1$2")
+		}
 		data, comment, commented := strings.Cut(line, "#")
 		data = strings.TrimSpace(data)
 		if e := cellError.FindString(comment); e != "" {
 			return nil, 0, Line{Number: number}.Errorf("#%s is an error in a cell of the spreadsheet", e)
 		}
+		piped := len(data) > 1 && data[0] == '|' && data[len(data)-1] == '|'
+		if piped {
+			data = strings.TrimSpace(strings.ReplaceAll(data[1:len(data)-1], "|", ";"))
+		}
 		switch {
-		case data == "" && commented, strings.HasPrefix(data, "```"):
+		case data == "" && commented, strings.HasPrefix(data, "```"), piped && strings.Trim(data, "-:; ") == "":
 		case strings.Trim(data, "\",; \t") == "":
 			if len(rows) > 0 {
 				rows[len(rows)-1].last = true
@@ -107,11 +156,14 @@ func rowsOf(text string) (rows []row, sep rune, err error) {
 		case len(rows) == 0 && len(data) == 5 && strings.EqualFold(data[:4], "sep="):
 			sep = rune(data[4])
 		default:
-			rows = append(rows, row{number: number, text: data})
+			rows = append(rows, row{number: number, text: data, indent: len(line) - len(strings.TrimLeft(line, "\t"))})
 		}
 	}
 	return rows, sep, nil
 }
+
+// numberSign matches a '#' that ends a name in a header, as in "Process #,Burst". It starts no comment.
+var numberSign = regexp.MustCompile(`^([^#\d]*\pL) ?#("?[,;]"?\pL)`)
 
 // cellError is the text after '#' that a spreadsheet writes for a failed formula.
 var cellError = regexp.MustCompile(`^(N/A|REF!|VALUE!|DIV/0!|NAME\?|NUM!|NULL!)`)
@@ -119,87 +171,19 @@ var cellError = regexp.MustCompile(`^(N/A|REF!|VALUE!|DIV/0!|NAME\?|NUM!|NULL!)`
 // titles returns how many of the first rows are titles. If data can have no digits, an empty line ends the titles.
 func (f Form) titles(rows []row, sep rune) int {
 	for i, r := range rows {
-		switch {
+		switch words := split(r.text, sep); {
 		case strings.ContainsFunc(r.text, unicode.IsDigit):
 			if f.Data == nil {
 				return i
 			}
 			return 0
-		case f.Data != nil && f.Data(split(r.text, sep)):
+		case f.Data != nil && len(words) > 0 && f.Data(words):
 			return 0
 		case f.Data != nil && r.last && i+1 < len(rows):
 			return i + 1
 		}
 	}
 	return 0
-}
-
-// header describes the positions of a Form's columns in a table.
-type header struct {
-	sep   rune
-	at    []int // for each column the index of its word; -1: the column is missing
-	words int
-}
-
-// header returns r as a header.
-func (f Form) header(r row, sep rune) (header, bool) {
-	if len(f.Columns) == 0 || strings.ContainsFunc(r.text, unicode.IsDigit) {
-		return header{}, false
-	}
-	for _, s := range []rune{sep, ';', ',', '\t', space} {
-		if s == 0 || s != space && !strings.ContainsRune(r.text, s) {
-			continue
-		}
-		words := split(strings.ToLower(r.text), s)
-		if s == space {
-			words = f.join(words)
-		}
-		if s == '\t' && slices.Contains(words, "") { // aligned by hand, with tabs as white space
-			continue
-		}
-		if h := (header{s, f.find(words), len(words)}); h.at != nil {
-			return h, true
-		}
-	}
-	return header{}, false
-}
-
-// join joins neighbouring words that form the name of a column, such as "arrival time".
-func (f Form) join(words []string) (joined []string) {
-	for i := 0; i < len(words); i++ {
-		w := words[i]
-		if i+1 < len(words) && f.column(w+" "+words[i+1]) >= 0 {
-			i++
-			w += " " + words[i]
-		}
-		joined = append(joined, w)
-	}
-	return joined
-}
-
-// column returns the index of the column with this name, or -1.
-func (f Form) column(name string) int {
-	name = strings.Join(strings.Fields(strings.NewReplacer("_", " ", "-", " ").Replace(name)), " ")
-	return slices.IndexFunc(f.Columns, func(c Column) bool { return slices.Contains(c.Names, name) })
-}
-
-// find returns the index of each column among the words of a header, or nil if a required column is missing.
-func (f Form) find(words []string) []int {
-	at := make([]int, len(f.Columns))
-	for k := range at {
-		at[k] = -1
-	}
-	for i, w := range words {
-		if k := f.column(w); k >= 0 && at[k] < 0 {
-			at[k] = i
-		}
-	}
-	for k, c := range f.Columns {
-		if at[k] < 0 && !c.Optional {
-			return nil
-		}
-	}
-	return at
 }
 
 // sums returns an error if l is a row of sums, which people add below a table.
@@ -219,27 +203,34 @@ func (f Form) table(above []row, h header, below []row) (lines []Line, err error
 		}
 	}
 	for _, r := range below {
-		cells := split(r.text, h.sep)
+		cells := h.cellsOf(r)
 		l := Line{Number: r.number}
-		if len(cells) > h.words {
-			return nil, l.Errorf("%d words, and the header has %d", len(cells), h.words)
+		if len(cells) > len(h.cells) {
+			return nil, l.Errorf("%d words, and the header has %d", len(cells), len(h.cells))
 		}
-		if err := (Line{r.number, cells}).sums(); err != nil {
+		all := Line{r.number, cells}
+		if err := all.sums(); err != nil && (f.Data == nil || !f.Data(cells)) {
 			return nil, err
 		}
 		for _, at := range h.at {
-			if at >= 0 && at < len(cells) {
-				l.Words = append(l.Words, cells[at])
-			} else {
-				l.Words = append(l.Words, "")
+			var parts []string
+			for _, i := range at {
+				parts = append(parts, all.Word(i))
+			}
+			l.Words = append(l.Words, strings.TrimSpace(strings.Join(parts, " ")))
+		}
+		if !slices.ContainsFunc(l.Words, func(w string) bool { return w != "" }) {
+			continue
+		}
+		for k, c := range f.Columns {
+			if h.at[k] == nil {
+				l.Words[k] = c.Default
 			}
 		}
-		for len(l.Words) > 0 && l.Words[len(l.Words)-1] == "" {
+		for l.Words[len(l.Words)-1] == "" {
 			l.Words = l.Words[:len(l.Words)-1]
 		}
-		if len(l.Words) > 0 {
-			lines = append(lines, l)
-		}
+		lines = append(lines, l)
 	}
 	return lines, nil
 }

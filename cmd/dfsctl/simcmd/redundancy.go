@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -193,7 +192,7 @@ func readSteps(c *cobra.Command, f *pflag.FlagSet) (steps []redundancy.Step, err
 	if err != nil {
 		return nil, err
 	}
-	lines, err := trace.Lines(strings.NewReader(problem))
+	lines, err := eventLines(problem)
 	if err != nil {
 		return nil, err
 	}

@@ -1,0 +1,72 @@
+package simcmd
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+	"strings"
+
+	"dfs/osmodel/trace"
+)
+
+// eventForm is a table of the events of sim redundancy. Its last column may have peers and sizes alike.
+var eventForm = trace.Form{
+	Columns: []trace.Column{
+		{Names: []string{"time", "at", "when"}, Also: []string{"after", "day", "days", "hour", "hours", "t"}},
+		{Names: []string{"event", "verb", "action"}, Also: []string{"op", "operation", "what", "command", "type"}},
+		{Names: []string{"peer", "node"}, Optional: true,
+			Also: []string{"machine", "server", "host", "peer id", "node id", "disk", "who", "id"}},
+		{Names: []string{"size", "capacity"}, Optional: true, Also: []string{"bytes", "amount"}},
+		{Names: []string{"argument", "peer or size", "peer/size"}, Optional: true,
+			Also: []string{"arg", "value", "target"}},
+	},
+	Data: func(words []string) bool {
+		return len(words) > 1 && plainNumber.MatchString(words[0][:min(1, len(words[0]))])
+	},
+}
+
+var (
+	plainNumber = regexp.MustCompile(`^[\d.]+$`)
+	unitInName  = regexp.MustCompile(`(?i)[(\[_ ]([kmgt]i?b|days?|hours?|[dh])[)\]]?$|^(days?|hours?)$`)
+)
+
+// eventLines returns the events of a trace as TIME VERB [PEER or SIZE].
+func eventLines(text string) ([]trace.Line, error) {
+	const at, verb, peer, size, either = 0, 1, 2, 3, 4
+	t, err := eventForm.ReadTable(strings.NewReader(text))
+	if err != nil {
+		return nil, err
+	}
+	if t.Header.Words == nil {
+		return trace.Lines(strings.NewReader(text))
+	}
+	for i, l := range t.Lines {
+		// cell gives a plain number the unit of its column, as in "Size (GB)".
+		cell := func(column int) string {
+			unit := unitInName.FindStringSubmatch(t.Header.Word(column))
+			if unit == nil || !plainNumber.MatchString(l.Word(column)) {
+				return l.Word(column)
+			}
+			if column == at {
+				return l.Word(column) + strings.ToLower((unit[1] + unit[2])[:1])
+			}
+			return l.Word(column) + unit[1]
+		}
+		column, event := peer, strings.ToLower(l.Word(verb))
+		if slices.Contains([]string{"join", "write", "delete"}, event) {
+			column = size
+		}
+		argument := cmp.Or(cell(column), l.Word(either))
+		if column == size && t.Header.Word(size) == "" && !plainNumber.MatchString(l.Word(peer)) {
+			argument = cmp.Or(argument, l.Word(peer))
+		}
+		if argument == "" && event != "join" && t.Header.Word(column)+t.Header.Word(either) == "" {
+			return nil, t.Header.Missing(eventForm.Columns[column])
+		}
+		t.Lines[i].Words = []string{cell(at), event}
+		if argument != "" {
+			t.Lines[i].Words = append(t.Lines[i].Words, argument)
+		}
+	}
+	return t.Lines, nil
+}

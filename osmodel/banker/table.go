@@ -1,0 +1,237 @@
+package banker
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+
+	"dfs/osmodel/trace"
+)
+
+// The columns of a table. Without verbColumn each row is a process.
+const (
+	verbColumn = iota
+	idColumn
+	maxColumn
+	allocatedColumn
+	needColumn
+	amountColumn
+	availableColumn
+	totalColumn
+)
+
+var form = trace.Form{
+	Columns: []trace.Column{
+		verbColumn: {Names: []string{"op", "operation", "action", "verb"}, Optional: true,
+			Also: []string{"command", "event"}},
+		idColumn: {Names: []string{"process", "id", "pid"},
+			Also: []string{"name", "process id", "process name", "processes", "thread", "task", "job", "customer"}},
+		maxColumn: {Names: []string{"max", "maximum", "claim"}, Optional: true, Vector: true,
+			Also: []string{"max need", "maximum need", "maximum needs", "max claim", "max demand", "maximum demand"}},
+		allocatedColumn: {Names: []string{"allocation", "allocated", "alloc"}, Optional: true, Vector: true,
+			Also: []string{"held", "has", "holds", "current allocation", "currently allocated"}},
+		needColumn: {Names: []string{"need", "needs"}, Optional: true, Vector: true,
+			Also: []string{"remaining need"}},
+		amountColumn:    {Names: []string{"amount", "request", "resources"}, Optional: true, Vector: true},
+		availableColumn: {Names: []string{"available", "avail", "free"}, Optional: true, Vector: true},
+		totalColumn:     {Names: []string{"total", "existing"}, Optional: true, Vector: true},
+	},
+	Data: func(words []string) bool { return isVerb(words[0]) },
+}
+
+func isVerb(word string) bool {
+	return slices.Contains([]string{"total", "available", "request", "release", "exit"}, verbOf(word))
+}
+
+func verbOf(word string) string { return strings.TrimRight(strings.ToLower(word), ":") }
+
+// elements returns the numbers in a cell, such as "7 5 3" or "(7, 5, 3)".
+func elements(cell string) []string {
+	return strings.FieldsFunc(cell, func(r rune) bool { return strings.ContainsRune(" \t,()[]", r) })
+}
+
+// tableLines returns the lines of the trace that a table stands for, or nil if text has no header. Lines that begin
+// with a verb may stand above and below a table of processes.
+func tableLines(text string) ([]trace.Line, error) {
+	t, err := form.ReadTable(strings.NewReader(text))
+	var beside []trace.Line
+	if t.Header.Word(verbColumn) == "" {
+		if text, beside, err = separate(text); err != nil {
+			return nil, err
+		}
+		t, err = form.ReadTable(strings.NewReader(text))
+	}
+	switch h := t.Header; {
+	case err != nil || h.Words == nil:
+		return nil, err
+	case h.Word(allocatedColumn) == "":
+		return nil, h.Missing(form.Columns[allocatedColumn])
+	case h.Word(maxColumn)+h.Word(needColumn) == "":
+		return nil, h.Missing(form.Columns[maxColumn])
+	}
+	rows := t.Lines
+	if len(rows) > 0 && t.Header.Word(verbColumn) == "" && !hasNumber(rows[0]) {
+		rows = rows[1:] // the second line of the header, with the names of the resources
+	}
+	var s sheet
+	for _, l := range rows {
+		if err := s.row(l); err != nil {
+			return nil, err
+		}
+	}
+	s.lines = append(s.lines, s.requests...)
+	for _, l := range beside {
+		s.add(l, verbOf(l.Words[0]), strings.Join(l.Words[1:], " "))
+	}
+	total, err := s.totalLine(t.Header)
+	return append([]trace.Line{total}, s.lines...), err
+}
+
+func hasNumber(l trace.Line) bool {
+	return slices.ContainsFunc(elements(strings.Join(l.Words[min(maxColumn, len(l.Words)):], " ")),
+		func(w string) bool { return w[0] >= '0' && w[0] <= '9' })
+}
+
+// separate takes the lines that begin with a verb out of text. The other lines keep their numbers.
+func separate(text string) (rest string, taken []trace.Line, err error) {
+	lines, err := trace.Lines(strings.NewReader(text))
+	texts := strings.Split(text, "\n")
+	for _, l := range lines {
+		// A header may begin with such a word too, but it ends with a name.
+		last := l.Words[len(l.Words)-1]
+		if verbOf(l.Words[0]) == "exit" || isVerb(l.Words[0]) && !strings.ContainsFunc(last, unicode.IsLetter) {
+			taken, texts[l.Number-1] = append(taken, l), ""
+		}
+	}
+	return strings.Join(texts, "\n"), taken, err
+}
+
+// packed matches a vector without spaces, such as 010 for 0 1 0.
+var packed = regexp.MustCompile(`^0\d+$`)
+
+// sheet collects the lines of a table.
+type sheet struct {
+	lines, requests  []trace.Line
+	total, available trace.Line // with numbers only
+	allocated        []int64    // by all processes
+	again            error      // about a second total
+}
+
+// add adds a line that is not a process.
+func (s *sheet) add(l trace.Line, verb, rest string) {
+	words := elements(rest)
+	to := map[string]*trace.Line{"total": &s.total, "available": &s.available}[verb]
+	switch {
+	case to == nil:
+		s.lines = append(s.lines, trace.Line{Number: l.Number, Words: append([]string{verb}, words...)})
+	case len(words) == 0:
+	case to.Words == nil:
+		*to = trace.Line{Number: l.Number, Words: words}
+	case !slices.Equal(to.Words, words):
+		s.again = cmp.Or(s.again, l.Errorf("%s differs from line %d: give it once", verb, to.Number))
+	}
+}
+
+// row adds a row of the table.
+func (s *sheet) row(l trace.Line) error {
+	s.add(l, "total", l.Word(totalColumn))
+	s.add(l, "available", l.Word(availableColumn))
+	id, amount := l.Word(idColumn), elements(l.Word(amountColumn))
+	switch verb := verbOf(l.Word(verbColumn)); verb {
+	case "total", "available":
+		s.add(l, verb, cmp.Or(l.Word(amountColumn), l.Word(maxColumn), l.Word(allocatedColumn)))
+		return nil
+	case "", "process":
+	default:
+		s.lines = append(s.lines, trace.Line{Number: l.Number, Words: append([]string{verb, id}, amount...)})
+		return nil
+	}
+	if id+l.Word(maxColumn)+l.Word(allocatedColumn) == "" {
+		return nil // the row has only the total or what is available
+	}
+	allocated, err := cell(l, allocatedColumn, nil)
+	if err != nil {
+		return err
+	}
+	claim, err := claimOf(l, allocated)
+	if err != nil {
+		return err
+	}
+	if s.allocated == nil {
+		s.allocated = make([]int64, len(allocated))
+	}
+	if len(allocated) != len(s.allocated) {
+		return l.Errorf("allocation has %d numbers, want %d", len(allocated), len(s.allocated))
+	}
+	for k, n := range allocated {
+		s.allocated[k] = min(s.allocated[k]+n, trace.MaxNumber+1) // too large for a total, and no overflow
+	}
+	s.lines = append(s.lines, trace.Line{Number: l.Number, Words: slices.Concat([]string{"process", id, "max"},
+		wordsOf(claim), []string{"allocated"}, wordsOf(allocated))})
+	if len(amount) > 0 {
+		s.requests = append(s.requests, trace.Line{Number: l.Number, Words: append([]string{"request", id}, amount...)})
+	}
+	return nil
+}
+
+// claimOf returns Max, or else Allocation + Need.
+func claimOf(l trace.Line, allocated []int64) ([]int64, error) {
+	if l.Word(maxColumn) != "" || l.Word(needColumn) == "" {
+		return cell(l, maxColumn, allocated)
+	}
+	need, err := cell(l, needColumn, allocated)
+	if err != nil {
+		return nil, err
+	}
+	return plus(need, allocated), nil
+}
+
+// cell returns the vector in a column. It must be as long as like, unless like is nil.
+func cell(l trace.Line, column int, like []int64) ([]int64, error) {
+	words, name := elements(l.Word(column)), form.Columns[column].Names[0]
+	switch {
+	case len(words) == 0:
+		return nil, l.Errorf("%s is missing", name)
+	case like != nil && len(words) != len(like):
+		return nil, l.Errorf("%s has %d numbers, want %d", name, len(words), len(like))
+	case slices.ContainsFunc(words, packed.MatchString):
+		return nil, l.Errorf("%s %s can be one number or several: put spaces between them", name, l.Word(column))
+	}
+	return numbers(l, words, len(words))
+}
+
+// totalLine returns the first line of the trace. The total is given, or is what is available and allocated.
+func (s *sheet) totalLine(header trace.Line) (trace.Line, error) {
+	total := s.total
+	switch {
+	case s.again != nil:
+		return total, s.again
+	case s.available.Words == nil && total.Words == nil:
+		return total, header.Missing(trace.Column{Names: []string{"available", "total"}})
+	case s.available.Words != nil:
+		if s.allocated == nil {
+			s.allocated = make([]int64, len(s.available.Words))
+		}
+		available, err := numbers(s.available, s.available.Words, len(s.allocated))
+		if err != nil {
+			return total, err
+		}
+		sum := plus(available, s.allocated)
+		if given, _ := numbers(total, total.Words, len(sum)); total.Words != nil && !slices.Equal(given, sum) {
+			return total, total.Errorf("the total is not available plus allocated, %v: delete one of the two", sum)
+		}
+		total = trace.Line{Number: s.available.Number, Words: wordsOf(sum)}
+	}
+	total.Words = append([]string{"total"}, total.Words...)
+	return total, nil
+}
+
+func wordsOf(v []int64) (words []string) {
+	for _, n := range v {
+		words = append(words, strconv.FormatInt(n, 10))
+	}
+	return words
+}

@@ -1,0 +1,292 @@
+package trace
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+)
+
+// Limits of the search for a header: the lines that are looked at, and the bytes of one.
+const (
+	headerWithin = 20
+	headerBytes  = 64 << 10
+)
+
+// header describes the positions of a Form's columns in a table.
+type header struct {
+	sep    rune
+	cells  []string
+	at     [][]int // for each column the indices of its cells: none if it is missing, several only for a Vector
+	indent int     // tabs before the header that are white space
+	width  int     // cells in the widest of the next rows
+
+	named   int  // cells that name a column
+	ignored int  // cells with a usual name of another column
+	missing int  // the first required column that is missing, or -1
+	literal bool // all columns that are not Optional have one of their Names, and there is no digit
+}
+
+// grade says how sure it is that a row is the header.
+func (h header) grade() int {
+	switch {
+	case h.literal:
+		return 2
+	case h.missing < 0:
+		return 1
+	}
+	return 0
+}
+
+// inPlace reports whether all named columns stand where they stand without a header.
+func (h header) inPlace() bool {
+	for k, at := range h.at {
+		if len(at) > 0 && at[0] != k {
+			return false
+		}
+	}
+	return true
+}
+
+// cellsOf returns the cells of a row. Tabs at its start are empty cells, if there is room for them.
+func (h header) cellsOf(r row) []string {
+	cells := split(r.text, h.sep)
+	if empty := r.indent - h.indent; h.sep == '\t' && empty > 0 && empty+len(cells) <= len(h.cells) {
+		return append(make([]string, empty), cells...)
+	}
+	return cells
+}
+
+// findHeader returns the header and its index among rows, or -1.
+func (f Form) findHeader(rows []row, sep rune) (best header, index int) {
+	index = -1
+	if len(f.Columns) == 0 {
+		return best, index
+	}
+	n := namesOf(f.Columns)
+	for i, r := range rows[:min(len(rows), headerWithin)] {
+		h, ok := n.header(r, rows[i+1:], sep)
+		if ok && !f.isTitleOrData(h) && (index < 0 || h.grade() > best.grade()) {
+			best, index = h, i
+		}
+	}
+	return best, index
+}
+
+// header returns the best way to read top as a header of the rows below it.
+func (n names) header(top row, below []row, sep rune) (best header, ok bool) {
+	text := top.text
+	if len(text) > headerBytes {
+		return best, false
+	}
+	fit := func(h header) int { return -max(h.width-len(h.cells), len(h.cells)-h.width) }
+	for _, s := range []rune{sep, ';', ',', '\t', space} {
+		if s == 0 || s != space && !strings.ContainsRune(text, s) {
+			continue
+		}
+		cells := split(text, s)
+		if slices.ContainsFunc(cells, numeric.MatchString) {
+			continue
+		}
+		ways := [][]string{cells}
+		if s == space {
+			ways = [][]string{join(cells, func(name string) bool { return n.literal(name) >= 0 }), join(cells, n.known)}
+		}
+		for _, cells := range ways {
+			h := n.locate(cells)
+			if h.named+h.ignored == 0 {
+				continue
+			}
+			for _, r := range below[:min(len(below), headerWithin)] {
+				h.width = max(h.width, len(split(r.text, s)))
+			}
+			if s == '\t' && slices.Contains(cells, "") && alignedByHand(h, below) {
+				continue
+			}
+			indent, width := top.indent, h.width
+			if s == '\t' && indent > 0 && width == indent+len(cells) { // the first columns have no name
+				h, indent = n.locate(append(make([]string, indent), cells...)), 0
+				h.width = width
+			}
+			h = n.widen(h, s)
+			h.sep, h.indent, h.literal = s, indent, h.literal && !strings.ContainsFunc(text, unicode.IsDigit)
+			if !ok || cmp.Or(min(h.grade(), 1)-min(best.grade(), 1), h.columns()-best.columns(),
+				fit(h)-fit(best)) > 0 {
+				best, ok = h, true
+			}
+		}
+	}
+	return best, ok
+}
+
+// alignedByHand reports whether the tabs of a header with empty cells are white space. In a saved sheet, the column
+// below an empty cell has values, such as the numbers of the rows, in rows as wide as the header.
+func alignedByHand(h header, below []row) bool {
+	if slices.ContainsFunc(h.at, func(at []int) bool { return len(at) > 1 }) {
+		return false
+	}
+	return len(below) == 0 || h.width != len(h.cells) || slices.Contains(split(below[0].text, '\t'), "")
+}
+
+// columns returns how many columns the header has found.
+func (h header) columns() (n int) {
+	for _, at := range h.at {
+		n += min(1, len(at))
+	}
+	return n
+}
+
+// locate finds the columns among the cells of a header.
+func (n names) locate(cells []string) header {
+	h := header{cells: cells, at: make([][]int, len(n.columns)), missing: -1, literal: true}
+	ranks, elements := make([]int, len(n.columns)), make([]string, len(cells))
+	vector := -1 // the Vector column of the cell before
+	for i, cell := range cells {
+		m, ok := n.find(cell)
+		if cell == "" && vector >= 0 { // merged cells are saved as empty ones
+			m, ok = match{column: vector}, true
+		}
+		vector = -1
+		if !ok {
+			if n.known(cell) {
+				h.ignored++
+			}
+			continue
+		}
+		h.named++
+		switch k := m.column; {
+		case n.columns[k].Vector:
+			h.at[k], elements[i], vector = append(h.at[k], i), m.element, k
+		case h.at[k] == nil || m.rank < ranks[k]:
+			h.at[k], ranks[k] = []int{i}, m.rank
+		}
+	}
+	for k, c := range n.columns {
+		inOrder(h.at[k], elements)
+		if !c.Optional && (h.at[k] == nil || ranks[k] > 0) {
+			h.literal = false
+		}
+		if !c.Optional && c.Default == "" && h.at[k] == nil && h.missing < 0 {
+			h.missing = k
+		}
+	}
+	return h
+}
+
+// counted matches elements with an order of their own: A, B, C or R1, R2.
+var counted = regexp.MustCompile(`^(\pL|(\pL+ )?\d+)$`)
+
+// inOrder sorts the cells of a Vector, so that all vectors have their elements in one order: the counted one, or else
+// that of the first mention.
+func inOrder(at []int, elements []string) {
+	own := !slices.ContainsFunc(at, func(i int) bool { return !counted.MatchString(elements[i]) })
+	slices.SortStableFunc(at, func(i, j int) int {
+		a, b := elements[i], elements[j]
+		if own {
+			return cmp.Or(len(a)-len(b), strings.Compare(a, b))
+		}
+		return slices.Index(elements, a) - slices.Index(elements, b)
+	})
+}
+
+// widen lets Vector columns span the cells by which the rows are wider than the header. Between spaces, all vectors
+// share them evenly. Otherwise they belong to the last column, whose empty cells were dropped.
+func (n names) widen(h header, sep rune) header {
+	isVector := func(cell string) bool { m, ok := n.find(cell); return ok && n.columns[m.column].Vector }
+	vectors := 0
+	for _, cell := range h.cells {
+		if isVector(cell) {
+			vectors++
+		}
+	}
+	more := h.width - len(h.cells)
+	if vectors == 0 || more <= 0 || more > headerBytes {
+		return h
+	}
+	var cells []string
+	for i, cell := range h.cells {
+		cells = append(cells, cell)
+		switch {
+		case !isVector(cell):
+		case sep == space && more%vectors == 0:
+			cells = append(cells, make([]string, more/vectors)...)
+		case sep != space && i == len(h.cells)-1:
+			cells = append(cells, make([]string, more)...)
+		}
+	}
+	wide := n.locate(cells)
+	wide.width = h.width
+	return wide
+}
+
+// isTitleOrData reports whether a row with names of columns is no header after all.
+func (f Form) isTitleOrData(h header) bool {
+	prose := h.sep == space && slices.ContainsFunc(nameWords(strings.Join(h.cells, " ")), func(w string) bool {
+		return slices.Contains(titleWords, w)
+	})
+	narrow, onlyColumns := len(h.cells) < h.width, h.named == len(h.cells)
+	unknown := h.named+h.ignored < len(h.cells)
+	switch {
+	case h.literal:
+		return prose && narrow
+	case prose, narrow && onlyColumns && h.inPlace(), h.sep == space && unknown && len(h.cells) != h.width:
+		return true
+	case h.missing < 0:
+		return false
+	case f.Data != nil && f.Data(h.cells) && !onlyColumns: // such as "thread holds lock"
+		return true
+	case h.sep == space:
+		return len(h.cells) != h.width || unknown && h.named < 2
+	case narrow:
+		return !onlyColumns
+	}
+	// A header in another language may share one name, as in "PID;Ankunft;Dauer". Its columns count by position.
+	return h.named == 1 && h.ignored == 0 && h.inPlace() && len(h.cells) >= f.required()
+}
+
+// required returns the number of words that a line has at least if there is no header.
+func (f Form) required() (n int) {
+	for _, c := range f.Columns {
+		if !c.Optional {
+			n++
+		}
+	}
+	return n
+}
+
+// guess gives a missing column whose Default is a number the cell at its place, if all other columns are at theirs and
+// that cell has an unknown name above numbers. The column would otherwise be lost without a word. It returns a note
+// for each guess.
+func (f Form) guess(h header, line int, below []row) (notes []string) {
+	if !h.inPlace() || len(h.cells) > len(f.Columns) {
+		return nil
+	}
+	n := namesOf(f.Columns)
+	for k, c := range f.Columns[:len(h.cells)] {
+		if h.at[k] != nil || !numeric.MatchString(c.Default) || n.known(h.cells[k]) && key(h.cells[k]) != "time" {
+			continue
+		}
+		if slices.ContainsFunc(below, func(r row) bool {
+			cells := h.cellsOf(r)
+			return k >= len(cells) || !numeric.MatchString(cells[k])
+		}) {
+			continue
+		}
+		h.at[k] = []int{k}
+		notes = append(notes, fmt.Sprintf("line %d: column %q is read as %s because of its place; to ignore it, add a "+
+			"column %[3]s", line, h.cells[k], c.Names[0]))
+	}
+	return notes
+}
+
+// Missing returns the error for a header that lacks column c.
+func (l Line) Missing(c Column) error {
+	all := slices.Concat(c.Names[:min(len(c.Names), 3)], c.Also[:min(len(c.Also), 2)])
+	list := all[0]
+	if last := len(all) - 1; last > 0 {
+		list = strings.Join(all[:last], ", ") + " or " + all[last]
+	}
+	return l.Errorf("the column %s is missing in the header: name it %s", c.Names[0], list)
+}
