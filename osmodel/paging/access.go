@@ -34,6 +34,12 @@ func Pages(addresses []Ref, pageBytes int64) ([]Ref, error) {
 // Translate returns the result of each access, and the Space at the end.
 func (r Result) Translate(addresses []Ref, pageBytes int64, levelBits []int, tlbSize int) ([]Translated, *Space,
 	error) {
+	return r.WatchTranslation(addresses, pageBytes, levelBits, tlbSize, func(*Space) {})
+}
+
+// WatchTranslation is like Translate. It also calls see after each access.
+func (r Result) WatchTranslation(addresses []Ref, pageBytes int64, levelBits []int, tlbSize int,
+	see func(*Space)) ([]Translated, *Space, error) {
 	s, err := NewSpace(bits.Len64(uint64(pageBytes))-1, levelBits, tlbSize)
 	if err != nil {
 		return nil, nil, err
@@ -58,6 +64,7 @@ func (r Result) Translate(addresses []Ref, pageBytes int64, levelBits []int, tlb
 		}
 		all[i] = Translated{Step: step, Logical: logical, Physical: w.Address, Offset: w.Offset,
 			Indices: s.indices(w.Page), TLBHit: w.TLBHit, Accesses: w.Accesses}
+		see(s)
 	}
 	return all, s, nil
 }

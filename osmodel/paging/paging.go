@@ -14,6 +14,7 @@ package paging
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"dfs/osmodel/trace"
@@ -52,6 +53,7 @@ type policy interface {
 	hit(i, frame int)              // reference i found its page in frame
 	fill(i, frame int, page int64) // reference i brought page into frame, which was free or the last victim
 	victim(i int) int              // all frames are in use: returns the one that reference i takes
+	describe(m *Memory)            // adds what the policy remembers
 }
 
 // Step is the result of a reference.
@@ -81,7 +83,10 @@ func (r Result) HitRatio() float64 {
 }
 
 // Simulate sends refs through frames under a policy.
-func Simulate(refs []Ref, frames int, n Name) (Result, error) {
+func Simulate(refs []Ref, frames int, n Name) (Result, error) { return Watch(refs, frames, n, nil) }
+
+// Watch is like Simulate. It also calls see after each reference, until see returns false.
+func Watch(refs []Ref, frames int, n Name, see func(Step, Memory) bool) (Result, error) {
 	if frames < 1 || frames > MaxFrames {
 		return Result{}, fmt.Errorf("paging: %d frames, want 1 to %d", frames, MaxFrames)
 	}
@@ -124,6 +129,9 @@ func Simulate(refs []Ref, frames int, n Name) (Result, error) {
 		dirty[f] = dirty[f] || ref.Write
 		s.Frame = f
 		r.Steps[i] = s
+		if see != nil && !see(s, memoryOf(p, inFrame, dirty)) {
+			see = nil
+		}
 	}
 	return r, nil
 }
@@ -151,21 +159,39 @@ func FaultCurve(refs []Ref, frames int, n Name) ([]int, error) {
 	return curve, nil
 }
 
-// form is the column that references are saved as.
+// form is the table that references are saved as. Either of its last two columns may mark the writes.
 var form = trace.Form{Columns: []trace.Column{
 	{Names: []string{"page", "pages", "page number", "reference", "references", "reference string", "address",
-		"addresses"}},
+		"addresses"},
+		Also: []string{"vpn", "ref", "refs", "page id", "page reference", "page references", "page reference string",
+			"ref string", "virtual page", "logical page", "page request", "virtual address", "logical address", "addr",
+			"va", "pg", "request"}},
+	{Names: []string{"access"}, Optional: true,
+		Also: []string{"r/w", "read/write", "op", "operation", "mode", "access type", "action", "type", "kind"}},
+	{Names: []string{"write"}, Optional: true, Also: []string{"is write", "writes", "w", "dirty", "modified"}},
 }}
 
+// reference returns a row of a table as the word of a list.
+func reference(l trace.Line) string {
+	among := func(word, list string) bool { return slices.Contains(strings.Fields(list), strings.ToLower(word)) }
+	if among(l.Word(1), "w write store") || among(l.Word(2), "w write 1 x y yes true") {
+		return strings.TrimRight(l.Words[0], "wW") + "w"
+	}
+	return l.Words[0]
+}
+
 // ReadTrace reads page numbers, separated by spaces, commas or line ends. A w after a number, as in 7w, makes the
-// access a write. Mistakes in the trace are errors of type *trace.Error.
+// access a write. So does a W in a column "access" of a table. Mistakes in the trace are errors of type *trace.Error.
 func ReadTrace(r io.Reader) ([]Ref, error) {
-	lines, err := form.Read(r)
+	t, err := form.ReadTable(r)
 	if err != nil {
 		return nil, err
 	}
 	var refs []Ref
-	for _, l := range lines {
+	for _, l := range t.Lines {
+		if t.Header.Words != nil {
+			l.Words = []string{reference(l)}
+		}
 		for _, word := range l.Words {
 			number, write := strings.CutSuffix(strings.ToLower(word), "w")
 			page, err := l.Number64(number, "page", 0)
