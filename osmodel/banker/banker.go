@@ -242,23 +242,41 @@ func (b *Bank) wake() (granted []Request) {
 
 // Safe returns a safe sequence and true, or nil and false if the state is unsafe.
 func (b *Bank) Safe() ([]string, bool) {
+	order := []string{}
+	if !b.Check(func(id string, _ []int64) { order = append(order, id) }) {
+		return nil, false
+	}
+	return order, true
+}
+
+// Check runs the safety algorithm and reports whether the state is safe. It calls finish for each process that can
+// finish, in order, with the units that are free after that. work is valid during the call only.
+func (b *Bank) Check(finish func(id string, work []int64)) bool {
 	work := slices.Clone(b.available)
 	done := make([]bool, len(b.processes))
-	order := []string{}
 	for progress := true; progress; {
 		progress = false
 		for i, p := range b.processes {
 			if !done[i] && fits(p, work) {
 				add(work, p.Allocated)
 				done[i], progress = true, true
-				order = append(order, p.ID)
+				finish(p.ID, work)
 			}
 		}
 	}
-	if len(order) < len(b.processes) {
-		return nil, false
+	return !slices.Contains(done, false)
+}
+
+// Pretend returns a copy of the bank in which a process has got want, safe or not: the state that Request checks. It
+// returns nil if the process is unknown, or if want exceeds its need or the available units.
+func (b *Bank) Pretend(id string, want []int64) *Bank {
+	i := b.find(id)
+	if i < 0 || !b.shaped(want) || !atMost(want, b.processes[i].Need()) || !atMost(want, b.available) {
+		return nil
 	}
-	return order, true
+	c := b.Clone()
+	c.available, c.processes[i].Allocated = minus(c.available, want), plus(c.processes[i].Allocated, want)
+	return c
 }
 
 // Verify returns an error unless order is a safe sequence: it has every process once, and each can get all it needs

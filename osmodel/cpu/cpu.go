@@ -100,7 +100,9 @@ const (
 var ErrTooLong = errors.New("cpu: the schedule has too many slices, take a longer quantum")
 
 // Simulate runs processes to completion. Equal arguments give equal results.
-func Simulate(processes []Process, o Options) (Result, error) {
+func Simulate(processes []Process, o Options) (Result, error) { return schedule(processes, o, nil) }
+
+func schedule(processes []Process, o Options, see func(Moment) bool) (Result, error) {
 	if err := Validate(processes, o); err != nil {
 		return Result{}, err
 	}
@@ -109,6 +111,7 @@ func Simulate(processes []Process, o Options) (Result, error) {
 		return Result{}, err
 	}
 	m := newMachine(processes, o, q)
+	m.see = see
 	for m.left > 0 {
 		if m.decisions++; m.decisions > MaxDecisions {
 			return Result{}, ErrTooLong

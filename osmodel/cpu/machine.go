@@ -20,7 +20,8 @@ type machine struct {
 
 	cores []core
 
-	r Result
+	r   Result
+	see func(Moment) bool // of Watch
 }
 
 // core is one CPU.
@@ -39,6 +40,7 @@ type task struct {
 	burst   int   // index in Bursts of the current or next burst
 	rest    int64 // ticks left of that burst
 	started bool
+	done    bool
 	tau     float64 // prediction for the next CPU burst
 	ready   bool    // it was pushed at least once
 }
@@ -140,6 +142,7 @@ func (m *machine) giveUp(c *core) {
 			p.Waiting -= b
 		}
 		m.left--
+		t.done = true
 		m.note("%s is done", t.ID)
 	case t.rest == 0:
 		c.running = -1
@@ -263,13 +266,13 @@ func (m *machine) span(c *core, k Kind, id string, ticks int64) {
 }
 
 func (m *machine) note(format string, args ...any) {
-	if m.o.Trace {
+	if m.o.Trace || m.see != nil {
 		m.record(fmt.Sprintf(format, args...), m.cores[0].running)
 	}
 }
 
 func (m *machine) noteRun(i int) {
-	if m.o.Trace {
+	if m.o.Trace || m.see != nil {
 		m.record(m.all[i].ID+" runs", i)
 	}
 }
@@ -282,7 +285,12 @@ func (m *machine) record(event string, running int) {
 	for _, it := range m.q.Waiting() {
 		s.Ready = append(s.Ready, it.ID)
 	}
-	m.r.Steps = append(m.r.Steps, s)
+	if m.o.Trace {
+		m.r.Steps = append(m.r.Steps, s)
+	}
+	if m.see != nil && !m.see(m.moment(s)) {
+		m.see = nil
+	}
 }
 
 func (m *machine) result() Result {

@@ -233,6 +233,12 @@ func (g *Graph) Wants(process, resource string) {
 // Processes returns the processes in the order of their first mention.
 func (g *Graph) Processes() []string { return slices.Clone(g.processes) }
 
+// Held returns the resources that a process holds.
+func (g *Graph) Held(process string) []string { return slices.Clone(g.holds[process]) }
+
+// Wanted returns the resources that a process wants.
+func (g *Graph) Wanted(process string) []string { return slices.Clone(g.wants[process]) }
+
 // Edges returns the waits.
 func (g *Graph) Edges() (edges []Edge) {
 	for _, p := range g.processes {

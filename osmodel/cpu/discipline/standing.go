@@ -1,0 +1,43 @@
+package discipline
+
+// Standing is the number by which a discipline orders an item.
+type Standing struct {
+	Measure string // such as "pass"; "" if the discipline has no such number
+	Value   float64
+}
+
+// Standings returns the standing of all items, by their IDs.
+func (q *Queue) Standings(now int64) map[string]Standing {
+	all := map[string]Standing{}
+	for e := range q.everyone {
+		all[e.ID] = q.standing(now, e)
+	}
+	return all
+}
+
+func (q *Queue) standing(now int64, e *entity) Standing {
+	switch r := q.rule.(type) {
+	case shortest:
+		return Standing{"burst", float64(e.Burst)}
+	case important:
+		var raised int64
+		if q.running[e.ID] != nil {
+			raised = int64(e.raised)
+		} else if r.aging > 0 && q.away[e.ID] == nil {
+			raised = (now - e.since) / r.aging
+		}
+		if r.lowerFirst {
+			raised = -raised
+		}
+		return Standing{"priority", float64(int64(e.Priority) + raised)}
+	case feedback:
+		return Standing{"level", float64(e.level)}
+	case draw:
+		return Standing{"tickets", float64(tickets(e))}
+	case *strides:
+		return Standing{"pass", float64(e.pass) / float64(r.quantum)}
+	case fair, eligible:
+		return Standing{"vruntime", float64(e.vruntime) / vUnit}
+	}
+	return Standing{}
+}

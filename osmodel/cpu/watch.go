@@ -1,0 +1,64 @@
+package cpu
+
+import (
+	"errors"
+
+	"dfs/osmodel/cpu/discipline"
+)
+
+// Moment is a Step with the state of every process.
+type Moment struct {
+	Step
+	Processes []Progress // in the order of the trace
+}
+
+// Progress is the state of a process at a Moment.
+type Progress struct {
+	State State
+	Left  int64 // ticks of CPU that its current or next burst still needs
+	discipline.Standing
+}
+
+// State says where a process is.
+type State string
+
+// The states of a process.
+const (
+	Coming  State = "not arrived"
+	Ready   State = "ready"
+	Running State = "running"
+	InIO    State = "I/O"
+	Done    State = "done"
+)
+
+// Watch is like Simulate on one CPU. It also calls see at each Step, until see returns false.
+func Watch(processes []Process, o Options, see func(Moment) bool) (Result, error) {
+	if o.CPUs > 1 {
+		return Result{}, errors.New("cpu: only one CPU can be watched")
+	}
+	return schedule(processes, o, see)
+}
+
+func (m *machine) moment(s Step) Moment {
+	standings := m.q.Standings(m.now)
+	ready := map[string]bool{}
+	for _, id := range s.Ready {
+		ready[id] = true
+	}
+	all := make([]Progress, len(m.all))
+	for i, t := range m.all {
+		p := Progress{State: InIO, Left: t.rest, Standing: standings[t.ID]}
+		switch {
+		case t.done:
+			p.State = Done
+		case t.ID == s.Running:
+			p.State = Running
+		case ready[t.ID]:
+			p.State = Ready
+		case t.burst == 0:
+			p.State = Coming
+		}
+		all[i] = p
+	}
+	return Moment{s, all}
+}
