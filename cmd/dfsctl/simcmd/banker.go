@@ -105,6 +105,8 @@ func solveBanker(_ *pflag.FlagSet, text string) (*solution, error) {
 		text:    func(w io.Writer) { bankerText(w, doc) },
 		chart:   func(w io.Writer) { bankerTable(w, b) },
 		picture: func() *draw.Picture { return bankerPicture(b, doc) },
+		sheet:   func() *sheet { return bankerSheet(p) },
+		scenes:  func(f *film) { bankerScenes(f, p) },
 		steps:   len(p.Ops),
 		step: func(w io.Writer, i int) {
 			b, err := banker.New(p.Total)

@@ -63,6 +63,7 @@ selects the scripts that can deadlock; they do so in some orders only.`,
 	f.Bool("step", false, "walk through the steps: Enter, b (back), a number, q (quit)")
 	f.Bool("quiz", false, "ask whether all actors finish")
 	f.String("answer", "", "check this answer to the question of --quiz: done, or who waits for ever")
+	scenesFlag(f)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		i := slices.IndexFunc(classics, func(p classic) bool { return p.name == args[0] })
 		if i < 0 {
@@ -119,7 +120,8 @@ func (p classic) play(wrong bool, random *rand.Rand) *solution {
 				classicLine(w, i, m)
 			}
 		},
-		steps: len(doc.Moves),
+		scenes: func(f *film) { classicScenes(f, p.problem(wrong), doc) },
+		steps:  len(doc.Moves),
 		step: func(w io.Writer, i int) {
 			classicLine(w, i, doc.Moves[i])
 			if waiting := classicWaiting(doc.Moves[:i+1]); len(waiting) > 0 {
@@ -153,14 +155,18 @@ func classicEnd(d classicDoc) string {
 }
 
 func classicLine(w io.Writer, i int, m classicMove) {
-	fmt.Fprintf(w, "%d\t%s\t%s", i+1, m.Who, m.What)
+	fmt.Fprintf(w, "%d\t%s\t%s%s\n", i+1, m.Who, m.What, m.effect())
+}
+
+// effect says whether the move made its actor wait, and whom it woke.
+func (m classicMove) effect() (text string) {
 	if m.Blocked {
-		fmt.Fprint(w, " and waits")
+		text = " and waits"
 	}
 	if len(m.Woke) > 0 {
-		fmt.Fprintf(w, ", which wakes %s", strings.Join(m.Woke, ", "))
+		text += ", which wakes " + strings.Join(m.Woke, ", ")
 	}
-	fmt.Fprintln(w)
+	return text
 }
 
 // classicWaiting returns the actors that wait after moves.

@@ -138,6 +138,8 @@ func solveDeadlock(f *pflag.FlagSet, text string) (*solution, error) {
 		bare:    dot,
 		chart:   func(w io.Writer) { deadlockEdges(w, doc) },
 		picture: func() *draw.Picture { return g.SVG("wait-for graph") },
+		sheet:   func() *sheet { return deadlockSheet(lines) },
+		scenes:  func(f *film) { deadlockScenes(f, lines, g, doc) },
 		steps:   len(lines),
 		step: func(w io.Writer, i int) {
 			var part strings.Builder
@@ -188,10 +190,12 @@ func chase(g *waitfor.Graph, initiator string) (*deadlockChase, error) {
 	return d, nil
 }
 
+// rules are the values of --prevent.
+var rules = map[string]func(a, b waitfor.Stamp) waitfor.Verdict{"wait-die": waitfor.WaitDie,
+	"wound-wait": waitfor.WoundWait}
+
 // prevent carries out the requests of g under a rule.
 func prevent(g *waitfor.Graph, rule string) (*deadlockRule, error) {
-	rules := map[string]func(a, b waitfor.Stamp) waitfor.Verdict{"wait-die": waitfor.WaitDie,
-		"wound-wait": waitfor.WoundWait}
 	if rules[rule] == nil {
 		return nil, fmt.Errorf("--prevent %s: wait-die or wound-wait", rule)
 	}
@@ -257,20 +261,23 @@ func preventText(w io.Writer, d *deadlockRule) {
 	}
 	fmt.Fprintf(w, "%s:\n", d.Rule)
 	for _, m := range d.Meetings {
-		switch m.Outcome {
-		case string(waitfor.Wait):
-			fmt.Fprintf(w, "%s waits for %s, which %s holds\n", m.Process, m.Resource, *m.Holder)
-		case string(waitfor.Die):
-			fmt.Fprintf(w, "%s wants %s, which the older %s holds: %s is rolled back\n", m.Process, m.Resource,
-				*m.Holder, m.Process)
-		case string(waitfor.Wound):
-			fmt.Fprintf(w, "%s wants %s, which the younger %s holds: %s is rolled back\n", m.Process, m.Resource,
-				*m.Holder, *m.Holder)
-		default:
-			fmt.Fprintf(w, "%s takes %s\n", m.Process, m.Resource)
-		}
+		fmt.Fprintln(w, m)
 	}
 	if len(d.RolledBack) == 0 {
 		fmt.Fprintln(w, "nobody is rolled back")
 	}
+}
+
+func (m deadlockMeeting) String() string {
+	switch waitfor.Verdict(m.Outcome) {
+	case waitfor.Wait:
+		return fmt.Sprintf("%s waits for %s, which %s holds", m.Process, m.Resource, *m.Holder)
+	case waitfor.Die:
+		return fmt.Sprintf("%s wants %s, which the older %s holds: %[1]s is rolled back", m.Process, m.Resource,
+			*m.Holder)
+	case waitfor.Wound:
+		return fmt.Sprintf("%s wants %s, which the younger %s holds: %[3]s is rolled back", m.Process, m.Resource,
+			*m.Holder)
+	}
+	return fmt.Sprintf("%s takes %s", m.Process, m.Resource)
 }

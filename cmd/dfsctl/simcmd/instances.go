@@ -11,6 +11,7 @@ import (
 
 	"dfs/osmodel/banker"
 	"dfs/osmodel/draw"
+	"dfs/osmodel/trace"
 	"dfs/osmodel/waitfor"
 )
 
@@ -36,16 +37,12 @@ func solveInstances(f *pflag.FlagSet, text string) (*solution, error) {
 		text:    func(w io.Writer) { instancesText(w, doc, finish) },
 		chart:   func(w io.Writer) { instancesTable(w, s) },
 		picture: func() *draw.Picture { return instancesPicture(s, doc, finish) },
+		sheet:   func() *sheet { return deadlockSheet(lines) },
+		scenes:  func(f *film) { instancesScenes(f, lines, s) },
 		steps:   len(lines),
 		step: func(w io.Writer, i int) {
-			var part strings.Builder
-			for k, l := range lines {
-				if k <= i || l.Words[1] == "has" { // totals are known from the start
-					fmt.Fprintln(&part, l)
-				}
-			}
 			fmt.Fprintln(w, lines[i])
-			if s, err := banker.ReadSnapshot(strings.NewReader(part.String())); err == nil {
+			if s, err := snapshotAfter(lines, i); err == nil {
 				doc, finish := newInstancesDoc(s)
 				instancesTable(w, s)
 				instancesText(w, doc, finish)
@@ -55,6 +52,17 @@ func solveInstances(f *pflag.FlagSet, text string) (*solution, error) {
 		expected: cmp.Or(strings.Join(doc.Deadlocked, ","), "none"),
 		check:    names(doc.Deadlocked),
 	}, nil
+}
+
+// snapshotAfter returns the state after line i. Totals are known from the start. It fails while there is no process.
+func snapshotAfter(lines []trace.Line, i int) (banker.Snapshot, error) {
+	var part strings.Builder
+	for k, l := range lines {
+		if k <= i || l.Words[1] == "has" {
+			fmt.Fprintln(&part, l)
+		}
+	}
+	return banker.ReadSnapshot(strings.NewReader(part.String()))
 }
 
 // newInstancesDoc analyses s. It also returns the order in which processes can finish.

@@ -249,6 +249,8 @@ func solveIPC(f *pflag.FlagSet, text string) (*solution, error) {
 		text:    func(w io.Writer) { ipcText(w, title, doc) },
 		chart:   func(w io.Writer) { columns(w, append([][]string{{"CALL", "RESULT", "STATE"}}, rows(len(calls))...)) },
 		picture: func() *draw.Picture { return ipcPicture(title, doc, rows(100)) },
+		sheet:   func() *sheet { return ipcSheet(o.Object, calls) },
+		scenes:  func(f *film) { ipcScenes(f, o, calls, title) },
 		steps:   len(calls),
 		step: func(w io.Writer, i int) {
 			part, _ := play(i+1, nil) // it had no error above

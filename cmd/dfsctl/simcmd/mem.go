@@ -188,6 +188,8 @@ func solveMem(f *pflag.FlagSet, text string) (*solution, error) {
 		text:    func(w io.Writer) { memText(w, title, doc, fragmented) },
 		chart:   func(w io.Writer) { memChart(w, alloc.NewReplay(fresh()), ops) },
 		picture: func() *draw.Picture { return alloc.SVG(alloc.NewReplay(fresh()), ops, title) },
+		sheet:   func() *sheet { return memSheet(ops) },
+		scenes:  func(f *film) { memScenes(f, fresh(), ops, title) },
 		steps:   len(ops),
 		step: func(w io.Writer, i int) {
 			r := alloc.NewReplay(fresh())

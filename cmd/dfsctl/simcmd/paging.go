@@ -87,7 +87,7 @@ func solvePaging(f *pflag.FlagSet, text string) (*solution, error) {
 		return nil, err
 	}
 	if policy == "working-set" {
-		return solveWorkingSet(f, refs)
+		return solveWorkingSet(f, addresses, refs)
 	}
 	if f.Changed("window") {
 		return nil, fmt.Errorf("--window does not apply to %s", policy)
@@ -121,8 +121,13 @@ func solvePaging(f *pflag.FlagSet, text string) (*solution, error) {
 	}
 	title := fmt.Sprintf("%s, %s", policy, cli.Count(frames, "frame"))
 	chart := func(w io.Writer) { _ = r.WriteTable(w, chartWidth) }
+	var tlbs [][]paging.Mapping // after each of the first accesses
 	if f.Changed("page-bytes") {
-		all, err := translate(f, r, addresses, &doc)
+		all, err := translate(f, r, addresses, &doc, func(s *paging.Space) {
+			if f.Changed("scenes") && f.Changed("tlb") && len(tlbs) < mostScenes {
+				tlbs = append(tlbs, s.TLB())
+			}
+		})
 		if err != nil {
 			return nil, err
 		}
@@ -134,6 +139,8 @@ func solvePaging(f *pflag.FlagSet, text string) (*solution, error) {
 		text:    func(w io.Writer) { pagingText(w, title, doc) },
 		chart:   chart,
 		picture: func() *draw.Picture { return r.SVG(title) },
+		sheet:   func() *sheet { return pagingSheet(f, addresses) },
+		scenes:  func(f *film) { pagingScenes(f, refs, doc, tlbs, title) },
 		steps:   len(r.Steps),
 		step: func(w io.Writer, i int) {
 			part := r
@@ -162,14 +169,15 @@ func pagesOf(f *pflag.FlagSet, addresses []paging.Ref) ([]paging.Ref, error) {
 }
 
 // translate sends the addresses through TLB and tables, and adds the results to doc.
-func translate(f *pflag.FlagSet, r paging.Result, addresses []paging.Ref, doc *pagingDoc) ([]paging.Translated, error) {
+func translate(f *pflag.FlagSet, r paging.Result, addresses []paging.Ref, doc *pagingDoc,
+	see func(*paging.Space)) ([]paging.Translated, error) {
 	size, _ := f.GetInt64("page-bytes")
 	tlb, _ := f.GetInt("tlb")
 	levels, err := levelBits(f, r)
 	if err != nil {
 		return nil, err
 	}
-	all, space, err := r.Translate(addresses, size, levels, tlb)
+	all, space, err := r.WatchTranslation(addresses, size, levels, tlb, see)
 	if err != nil {
 		return nil, err
 	}
@@ -284,7 +292,7 @@ func pagingText(w io.Writer, title string, d pagingDoc) {
 	}
 }
 
-func solveWorkingSet(f *pflag.FlagSet, refs []paging.Ref) (*solution, error) {
+func solveWorkingSet(f *pflag.FlagSet, addresses, refs []paging.Ref) (*solution, error) {
 	window, _ := f.GetInt("window")
 	for _, foreign := range []string{"frames", "curve", "levels", "tlb"} {
 		if f.Changed(foreign) {
@@ -318,6 +326,8 @@ func solveWorkingSet(f *pflag.FlagSet, refs []paging.Ref) (*solution, error) {
 		text:    func(w io.Writer) { pagingText(w, title, doc) },
 		chart:   func(w io.Writer) { workingSetTable(w, refs, window, len(refs)) },
 		picture: func() *draw.Picture { return workingSetPicture(title, doc) },
+		sheet:   func() *sheet { return pagingSheet(f, addresses) },
+		scenes:  func(f *film) { workingSetScenes(f, steps, doc, window) },
 		steps:   len(steps),
 		step: func(w io.Writer, i int) {
 			pagingLine(w, doc.Steps[i])

@@ -1,7 +1,6 @@
 package simcmd
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -29,7 +28,9 @@ func showQuiz(c *cobra.Command, text string, s *solution) error {
 		doc.Answer, doc.Correct, doc.Expected = &answer, &right, &s.expected
 	}
 	if cli.JSON(c) {
-		return json.NewEncoder(c.OutOrStdout()).Encode(doc)
+		more := map[string]any{}
+		addLab(more, c.Flags(), text, &solution{sheet: s.sheet}) // the steps would show the answer
+		return simDocument(c.OutOrStdout(), doc, more)
 	}
 	out := c.OutOrStdout()
 	switch {

@@ -37,7 +37,8 @@ func simSched() simulator {
 
 Times are in ticks. A BURST with I/O is CPU,I/O,CPU as in 3,10,2. The process with the highest
 PRIORITY runs first, or with --lower-first the one with the lowest. For lottery and stride
-PRIORITY is the number of tickets, for cfs and eevdf the nice value.
+PRIORITY is the number of tickets, for cfs and eevdf the nice value. A header such as
+"PID,BT,AT" may name the columns; without a column for ARRIVAL, all processes arrive at 0.
 
 Ties go to the earlier arrival, then to the earlier line of the trace. A process that arrives at
 the moment of a preemption enters the ready queue before the preempted one. The discipline
@@ -161,13 +162,24 @@ func solveSched(f *pflag.FlagSet, text string) (*solution, error) {
 	if err != nil {
 		return nil, err
 	}
-	processes, err := cpu.ReadTrace(strings.NewReader(text))
+	processes, notes, err := cpu.ReadTraceNotes(strings.NewReader(text))
 	if err != nil {
 		return nil, err
 	}
+	solve := schedule
 	if compare, _ := f.GetBool("compare"); compare {
-		return compareSched(processes, o)
+		solve = compareSched
 	}
+	s, err := solve(processes, o)
+	if err != nil {
+		return nil, err
+	}
+	s.notes, s.sheet = notes, func() *sheet { return schedSheet(processes) }
+	return s, nil
+}
+
+// schedule runs one discipline.
+func schedule(processes []cpu.Process, o cpu.Options) (*solution, error) {
 	r, err := cpu.Simulate(processes, o)
 	if err != nil {
 		return nil, err
@@ -184,6 +196,7 @@ func solveSched(f *pflag.FlagSet, text string) (*solution, error) {
 		picture: func() *draw.Picture { return r.SVG(title) },
 		steps:   len(r.Steps),
 		step:    func(w io.Writer, i int) { schedStep(w, r, i) },
+		scenes:  func(f *film) { schedScenes(f, processes, o, r) },
 		question: fmt.Sprintf("Discipline %s. How long does each process wait, in the order of the trace "+
 			"(or: what is the mean)?\n"+
 			"Answer with numbers, separated by commas.", title),

@@ -43,6 +43,10 @@ type solution struct {
 	question string // --quiz
 	expected string
 	check    func(answer string) bool
+	notes    []string // guesses about the trace
+
+	sheet  func() *sheet // --scenes: the problem as a table; nil: it has none
+	scenes func(*film)   // --scenes: draws the steps; nil: there are none
 }
 
 // simChoices has the values of flags with a fixed list, for completion in the shell.
@@ -73,8 +77,8 @@ back. --quiz prints the problem and a question; with --answer it says whether th
 right.
 
 A trace is lines of words, separated by spaces, commas or semicolons; # starts a comment. It may
-be a file as a spreadsheet or an editor saves it, with a title and a header: columns are found
-by their names.`,
+be a file as a spreadsheet or an editor saves it, with a title and a header. The header names
+the columns, in any order and with the usual names; other columns are ignored.`,
 	}
 	var subs []*cobra.Command
 	for _, s := range []simulator{simSched(), simMem(), simPaging(), simBanker(), simDeadlock(), simIPC()} {
@@ -96,6 +100,7 @@ func simulate(s simulator) *cobra.Command {
 	cli.Path(f, "svg", "", "draw the result as a picture into this file; - is standard output")
 	f.Bool("quiz", false, "print the problem and a question")
 	f.String("answer", "", "check this answer to the question of --quiz")
+	scenesFlag(f)
 	for name, values := range simChoices {
 		if f.Lookup(name) != nil {
 			_ = c.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp))
@@ -120,6 +125,9 @@ func simulate(s simulator) *cobra.Command {
 		sol, err := s.solve(f, text)
 		if err != nil {
 			return simFault(c, err)
+		}
+		for _, note := range sol.notes {
+			fmt.Fprintf(c.ErrOrStderr(), "note: %s\n", note)
 		}
 		return showProblem(c, text, sol)
 	}
@@ -264,6 +272,7 @@ func showProblem(c *cobra.Command, text string, s *solution) error {
 		if step {
 			more["step_texts"] = stepTexts(s)
 		}
+		addLab(more, f, text, s)
 		return simDocument(out, s.doc, more)
 	}
 	if made && !s.bare {

@@ -1,0 +1,170 @@
+package simcmd
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+
+	"dfs/osmodel/banker"
+)
+
+func bankerSheet(p banker.Problem) *sheet {
+	s := &sheet{
+		Columns: []sheetColumn{
+			{Name: "op", Choices: []string{"total", "process", "request", "release", "exit"}},
+			{Name: "process", For: []string{"process", "request", "release", "exit"}, Unique: true},
+			{Name: "allocation", For: []string{"process"}}, {Name: "max", For: []string{"process"}},
+			{Name: "amount", For: []string{"total", "request", "release"}},
+		},
+		Rows: [][]string{{"total", "", "", "", vector(p.Total)}},
+	}
+	for _, op := range p.Ops {
+		s.Rows = append(s.Rows, []string{op.Verb, op.ID, vector(op.Allocated), vector(op.Max), vector(op.Amount)})
+	}
+	return s
+}
+
+// bankerScenes draws the first state and each operation. The first state, and the state that a request would make, go
+// through the safety algorithm one process at a time.
+func bankerScenes(f *film, p banker.Problem) {
+	b, err := banker.New(p.Total)
+	if err != nil || f.tooMany(len(p.Total), "types of resources") {
+		return
+	}
+	first := 0
+	for first < len(p.Ops) && p.Ops[first].Verb == "process" && b.Do(p.Ops[first]).Err == nil {
+		if first++; f.tooMany(first, "processes") {
+			return
+		}
+	}
+	verdict := safetyScenes(f, b, "the state at the start: is it safe?", 0)
+	f.add(verdict)
+	for i := first; i < len(p.Ops) && !f.full && !f.tooMany(len(b.Processes()), "processes"); i++ {
+		op, row := p.Ops[i], i+2
+		tried := b.Pretend(op.ID, op.Amount)
+		step := b.Do(op)
+		if op.Verb == "request" && (step.Outcome == banker.Granted || step.Outcome == banker.Denied) {
+			text := fmt.Sprintf("%s requests %s: pretend to grant it, and check the state", op.ID, vector(op.Amount))
+			if verdict := safetyScenes(f, tried, text, row); step.Outcome == banker.Denied {
+				f.add(verdict)
+			}
+		}
+		s := bankScene(f, b, nil)
+		s.Text, s.Row = sentence(func(w io.Writer) { bankerLine(w, newBankerStep(step)) }), row
+		s.Tone = cmp.Or(toneIf(step.Outcome == banker.Granted, good), toneIf(step.Outcome == banker.Waits, warn), bad)
+		f.add(s)
+	}
+}
+
+// turn is a process that can finish, and the free units after it.
+type turn struct {
+	id   string
+	work []int64
+}
+
+// safetyScenes adds a scene with text, and one for each process that can finish. It returns the scene of the verdict.
+// row is that of the request which is checked, or 0.
+func safetyScenes(f *film, b *banker.Bank, text string, row int) scene {
+	turns := []turn{}
+	now := func(text string) scene {
+		s := bankScene(f, b, turns)
+		if s.Text, s.Row = text, row; row > 0 {
+			s.Figures = "This is the state as if the request were granted."
+		}
+		return s
+	}
+	add := func(text string) { f.add(now(text)) }
+	add(text)
+	processes, work := b.Processes(), b.Available()
+	var order []string
+	safe := b.Check(func(id string, after []int64) {
+		p := processes[slices.IndexFunc(processes, func(p banker.Process) bool { return p.ID == id })]
+		turns, order = append(turns, turn{id, slices.Clone(after)}), append(order, id)
+		add(fmt.Sprintf("%s can finish: its need %s fits into work %s, and it gives back %s", id, vector(p.Need()),
+			vector(work), vector(p.Allocated)))
+		work = slices.Clone(after)
+	})
+	s := now("safe: all can finish, in the order " + commas(order))
+	s.Tone = good
+	switch {
+	case len(processes) == 0:
+		s.Text = "safe: nobody is registered"
+	case !safe:
+		s.Text, s.Tone = "unsafe: no other need fits into work "+vector(work), bad
+		for i, p := range processes {
+			s.Grid.Rows[i][3].Tone = toneIf(!slices.Contains(order, p.ID), bad)
+		}
+	}
+	return s
+}
+
+// bankScene draws the matrices, and who has the units of each type. turns is nil outside of the safety algorithm.
+func bankScene(f *film, b *banker.Bank, turns []turn) scene {
+	s := scene{Grid: &grid{Heads: []string{"process", "allocation", "max", "need", "work after it"}, Rows: [][]mark{}}}
+	var ids []string
+	var held [][]int64
+	for _, p := range b.Processes() {
+		ids, held = append(ids, p.ID), append(held, p.Allocated)
+		s.Grid.Rows = append(s.Grid.Rows, []mark{f.named(p.ID), {Text: vector(p.Allocated)}, {Text: vector(p.Max)},
+			{Text: vector(p.Need())}, turnMark(turns, p.ID)})
+	}
+	var types []string
+	for k := range b.Total() {
+		types = append(types, fmt.Sprintf("R%d", k+1))
+	}
+	s.Lanes = unitLanes(f, types, b.Total(), ids, held, turns)
+	waiting := f.queue("waiting")
+	for _, r := range b.Waiting() {
+		m := f.named(r.ID)
+		m.Note = "for " + vector(r.Want)
+		waiting.Items = append(waiting.Items, m)
+	}
+	s.Queues = append(workQueues(f, b.Available(), turns), waiting)
+	return s
+}
+
+// turnMark returns the work after the turn of a process, if it has had one.
+func turnMark(turns []turn, id string) mark {
+	i := slices.IndexFunc(turns, func(t turn) bool { return t.id == id })
+	switch {
+	case i < 0:
+		return mark{}
+	case i == len(turns)-1:
+		return mark{Text: vector(turns[i].work), Tone: changed}
+	}
+	return mark{Text: vector(turns[i].work), Tone: good}
+}
+
+// workQueues shows what is available, and the processes that have had their turn.
+func workQueues(f *film, available []int64, turns []turn) []queue {
+	work, finished := f.queue("work"), f.queue("can finish")
+	if turns != nil {
+		work.Items = []mark{{Text: vector(available)}}
+	}
+	for _, t := range turns {
+		work.Items[0] = mark{Text: vector(t.work), Tone: changed}
+		finished.Items = append(finished.Items, f.named(t.id))
+	}
+	return []queue{{"available", []mark{{Text: vector(available)}}}, work, finished}
+}
+
+// unitLanes draws the units of each type of resource. Those of a process that has had its turn are faint.
+func unitLanes(f *film, types []string, total []int64, ids []string, held [][]int64, turns []turn) (lanes []lane) {
+	for k, name := range types {
+		l := lane{Name: name, Pieces: []piece{}}
+		var at int64
+		for i, id := range ids {
+			if n := held[i][k]; n > 0 {
+				m := f.named(id)
+				m.Note, m.Tone = fmt.Sprint(n), toneIf(turnMark(turns, id).Text != "", faint)
+				l.Pieces, at = append(l.Pieces, piece{m, at, at + n}), at+n
+			}
+		}
+		if at < total[k] {
+			l.Pieces = append(l.Pieces, piece{mark{"free", fmt.Sprint(total[k] - at), faint, 0}, at, total[k]})
+		}
+		lanes = append(lanes, l)
+	}
+	return lanes
+}

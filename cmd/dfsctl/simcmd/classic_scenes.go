@@ -1,0 +1,47 @@
+package simcmd
+
+import (
+	"slices"
+	"strings"
+)
+
+// classicScenes draws the last move of each actor, and the queue of everything that an actor ever waits for.
+func classicScenes(f *film, problem string, d classicDoc) {
+	var actors, wanted []string
+	for _, m := range d.Moves[:min(len(d.Moves), mostScenes)] {
+		actors = union(actors, m.Who)
+		if m.Blocked {
+			wanted = union(wanted, m.What)
+		}
+	}
+	if f.tooMany(len(actors), "actors") {
+		return
+	}
+	slices.Sort(wanted)
+	last := map[string]string{}
+	for i, m := range d.Moves {
+		last[m.Who] = m.What
+		waiting := classicWaiting(d.Moves[:i+1])
+		s := scene{Text: m.Who + " " + m.What + m.effect(), Tone: toneIf(m.Blocked, warn), Figures: problem,
+			Grid: &grid{Heads: []string{"actor", "last move"}}}
+		for _, who := range actors {
+			move := mark{Text: last[who], Tone: toneIf(who == m.Who, changed)}
+			if slices.Contains(waiting, who) {
+				move.Note, move.Tone = "waits", warn
+			}
+			s.Grid.Rows = append(s.Grid.Rows, []mark{f.named(who), move})
+		}
+		for _, what := range wanted {
+			s.Queues = append(s.Queues, f.queue("queue: "+strings.TrimPrefix(what, "wants "),
+				slices.DeleteFunc(slices.Clone(waiting), func(who string) bool { return last[who] != what })...))
+		}
+		if i == len(d.Moves)-1 {
+			if s.Text, s.Tone = s.Text+"; "+classicEnd(d), good; len(d.Deadlocked) > 0 {
+				s.Tone = bad
+			}
+		}
+		if !f.add(s) {
+			return
+		}
+	}
+}

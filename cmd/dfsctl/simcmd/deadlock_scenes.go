@@ -1,0 +1,224 @@
+package simcmd
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"dfs/osmodel/trace"
+	"dfs/osmodel/waitfor"
+)
+
+func deadlockSheet(lines []trace.Line) *sheet {
+	facts := []string{"holds", "wants"}
+	s := &sheet{Columns: []sheetColumn{{Name: "process", For: facts},
+		{Name: "relation", Choices: []string{"holds", "wants", "has"}}, {Name: "resource"}, {Name: "instances"}}}
+	for _, l := range lines {
+		row := []string{l.Word(0), l.Word(1), l.Word(2), l.Word(3)}
+		if l.Word(1) == "has" {
+			row = []string{"", "has", l.Word(0), l.Word(2)}
+		}
+		s.Rows = append(s.Rows, row)
+	}
+	return s
+}
+
+// vertex is a process or a resource. The two may have the same name.
+type vertex struct {
+	name     string
+	resource bool
+}
+
+// layout has the places of the vertices, which stay the same in all scenes.
+type layout []vertex
+
+// layoutOf follows the edges of the last graph depth first, so that the members of a cycle are neighbours. It stops
+// when there are too many vertices to draw.
+func layoutOf(lines []trace.Line) (order layout) {
+	next := map[vertex][]vertex{}
+	var all []vertex
+	for _, l := range lines {
+		from, to := vertex{l.Words[0], false}, vertex{l.Words[2], true}
+		switch l.Words[1] {
+		case "has":
+			all = append(all, vertex{l.Words[0], true})
+			continue
+		case "holds":
+			from, to = to, from
+		}
+		next[from], all = append(next[from], to), append(all, from, to)
+	}
+	var visit func(v vertex)
+	visit = func(v vertex) {
+		if len(order) > mostDrawn || slices.Contains(order, v) {
+			return
+		}
+		order = append(order, v)
+		for _, w := range next[v] {
+			visit(w)
+		}
+	}
+	for _, v := range all {
+		visit(v)
+	}
+	return order
+}
+
+func (l layout) processes() layout {
+	return slices.DeleteFunc(slices.Clone(l), func(v vertex) bool { return v.resource })
+}
+
+// graph returns the vertices without edges. Those that are not known yet are faint.
+func (l layout) graph(name string, known func(vertex) bool, d deadlockDoc) graph {
+	g := graph{Name: name, Edges: []edge{}}
+	for _, v := range l {
+		n := node{mark{Text: v.name, Tone: toneIf(!known(v), faint)}, v.resource}
+		if !v.resource {
+			n.Tone = cmp.Or(toneIf(slices.Contains(d.Deadlocked, v.name), bad),
+				toneIf(slices.Contains(d.BlockedBehind, v.name), warn), n.Tone)
+		}
+		g.Nodes = append(g.Nodes, n)
+	}
+	return g
+}
+
+// fact returns the edge of the allocation graph for "process verb resource".
+func (l layout) fact(process, verb, resource string, m mark) edge {
+	p, r := slices.Index(l, vertex{process, false}), slices.Index(l, vertex{resource, true})
+	if verb == "holds" {
+		return edge{m, r, p, false}
+	}
+	return edge{m, p, r, true}
+}
+
+// deadlockScenes draws the graph as it grows by each line, and then the probes of --chase. With --prevent it draws the
+// requests under that rule instead.
+func deadlockScenes(f *film, lines []trace.Line, last *waitfor.Graph, d deadlockDoc) {
+	places := layoutOf(lines)
+	if f.tooMany(len(places), "processes and resources") {
+		return
+	}
+	if d.Prevention != nil {
+		preventionScenes(f, places, lines, last, d.Prevention)
+		return
+	}
+	g := waitfor.NewGraph()
+	for i, l := range lines {
+		if l.Words[1] == "wants" {
+			g.Wants(l.Words[0], l.Words[2])
+		} else {
+			_ = g.Holds(l.Words[0], l.Words[2]) // it had no error for last
+		}
+		s := graphScene(places, g, l.Words[0], l.Words[2])
+		s.Text, s.Row = strings.Join(l.Words, " "), i+1
+		if !f.add(s) {
+			return
+		}
+	}
+	if d.Chase != nil {
+		chaseScenes(f, places, g, d.Chase)
+	}
+}
+
+// graphScene draws the resource allocation graph and the wait-for graph. The edges between process and resource are
+// changed, and those on a cycle are bad.
+func graphScene(places layout, g *waitfor.Graph, process, resource string) scene {
+	d := newDeadlockDoc(g)
+	known := map[vertex]bool{}
+	waits := map[[2]string]tone{} // by either process and the resource
+	circle := places.processes()
+	var edges, facts []edge
+	for _, e := range g.Edges() {
+		t := toneIf(e.Over == resource && (e.From == process || e.To == process), changed)
+		if slices.Contains(d.Deadlocked, e.From) && reaches(g.Edges(), e.To, e.From) {
+			t = bad
+			waits[[2]string{e.From, e.Over}], waits[[2]string{e.To, e.Over}] = bad, bad
+		}
+		edges = append(edges, edge{mark{Text: e.Over, Tone: t}, slices.Index(circle, vertex{e.From, false}),
+			slices.Index(circle, vertex{e.To, false}), false})
+	}
+	for _, p := range g.Processes() {
+		known[vertex{p, false}] = true
+		for k, resources := range [][]string{g.Held(p), g.Wanted(p)} {
+			for _, r := range resources {
+				known[vertex{r, true}] = true
+				t := cmp.Or(waits[[2]string{p, r}], toneIf(p == process && r == resource, changed))
+				facts = append(facts, places.fact(p, []string{"holds", "wants"}[k], r, mark{Tone: t}))
+			}
+		}
+	}
+	isKnown := func(v vertex) bool { return known[v] }
+	s := scene{Tone: toneIf(len(d.Deadlocked) > 0, bad), Figures: sentence(func(w io.Writer) { deadlockText(w, d) }),
+		Graphs: []graph{places.graph("resource allocation graph", isKnown, d),
+			circle.graph("wait-for graph", isKnown, d)}}
+	s.Graphs[0].Edges = append(s.Graphs[0].Edges, facts...)
+	s.Graphs[1].Edges = append(s.Graphs[1].Edges, edges...)
+	return s
+}
+
+// reaches reports whether edges lead from one process to another, or whether the two are the same.
+func reaches(edges []waitfor.Edge, from, to string) bool {
+	seen := []string{from}
+	for i := 0; i < len(seen); i++ {
+		for _, e := range edges {
+			if e.From == seen[i] {
+				seen = union(seen, e.To)
+			}
+		}
+	}
+	return slices.Contains(seen, to)
+}
+
+func chaseScenes(f *film, places layout, g *waitfor.Graph, c *deadlockChase) {
+	circle := places.processes()
+	sent := f.queue("probes")
+	for _, p := range c.Probes {
+		s := graphScene(places, g, "", "")
+		text := fmt.Sprintf("(%s, %s, %s)", p.Initiator, p.From, p.To)
+		s.Text, s.Tone = fmt.Sprintf("%s sends the probe %s to %s", p.From, text, p.To), ""
+		for i, e := range s.Graphs[1].Edges {
+			s.Graphs[1].Edges[i].Tone = toneIf(circle[e.From].name == p.From && circle[e.To].name == p.To, changed)
+		}
+		s.Queues = []queue{{sent.Name, append(slices.Clone(sent.Items), mark{Text: text, Tone: changed})}}
+		sent.Items = append(sent.Items, mark{Text: text})
+		if !f.add(s) {
+			return
+		}
+	}
+	s := graphScene(places, g, "", "")
+	s.Text = sentence(func(w io.Writer) { chaseText(w, &deadlockChase{Initiator: c.Initiator, Declared: c.Declared}) })
+	s.Tone, s.Queues = toneIf(c.Declared, bad), []queue{sent}
+	f.add(s)
+}
+
+func preventionScenes(f *film, places layout, lines []trace.Line, last *waitfor.Graph, d *deadlockRule) {
+	start := waitfor.NewGraph()
+	for _, p := range last.Processes() {
+		for _, r := range last.Held(p) {
+			_ = start.Holds(p, r) // it had no error for last
+		}
+	}
+	age, rolledBack := f.queue("oldest first"), f.queue("rolled back")
+	for _, p := range last.Processes() {
+		age.Items = append(age.Items, mark{Text: p})
+	}
+	s := graphScene(places, start, "", "")
+	s.Text, s.Queues = d.Rule+": nobody has made a request yet", []queue{age, rolledBack}
+	f.add(s)
+	i := 0
+	last.WatchPrevention(rules[d.Rule], func(m waitfor.Meeting, g *waitfor.Graph) bool {
+		s := graphScene(places, g, m.Process, m.Resource)
+		victim := map[waitfor.Verdict]string{waitfor.Die: m.Process, waitfor.Wound: m.Holder}[m.Verdict]
+		if victim != "" {
+			rolledBack.Items, s.Tone = append(rolledBack.Items, mark{Text: victim, Tone: warn}), warn
+		}
+		s.Text, s.Queues = d.Meetings[i].String(), []queue{age, rolledBack}
+		s.Row = 1 + slices.IndexFunc(lines, func(l trace.Line) bool {
+			return slices.Equal(l.Words, []string{m.Process, "wants", m.Resource})
+		})
+		i++
+		return f.add(s)
+	})
+}

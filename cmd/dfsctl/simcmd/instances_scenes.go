@@ -1,0 +1,90 @@
+package simcmd
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"dfs/osmodel/banker"
+	"dfs/osmodel/trace"
+)
+
+// instancesScenes draws the graph and the matrices as they grow by each line. Then the detection algorithm lets one
+// process finish at a time.
+func instancesScenes(f *film, lines []trace.Line, last banker.Snapshot) {
+	places := layoutOf(lines)
+	if f.tooMany(len(places), "processes and resources") {
+		return
+	}
+	for i, l := range lines {
+		now, err := snapshotAfter(lines, i)
+		if err != nil || l.Words[1] == "has" {
+			continue
+		}
+		s := snapshotScene(f, places, now, deadlockDoc{}, nil, l)
+		s.Text, s.Row = strings.Join(l.Words, " "), i+1
+		if !f.add(s) {
+			return
+		}
+	}
+	d, finish := newInstancesDoc(last)
+	turns, work := []turn{}, last.Available
+	for _, id := range finish {
+		h := last.Holders[slices.IndexFunc(last.Holders, func(h banker.Holder) bool { return h.ID == id })]
+		after := slices.Clone(work)
+		for k, n := range h.Allocated {
+			after[k] += n
+		}
+		turns = append(turns, turn{id, after})
+		s := snapshotScene(f, places, last, deadlockDoc{}, turns, trace.Line{})
+		s.Text = fmt.Sprintf("%s can finish: its request %s fits into work %s, and it gives back %s", id,
+			vector(h.Request), vector(work), vector(h.Allocated))
+		f.add(s)
+		work = after
+	}
+	s := snapshotScene(f, places, last, d, turns, trace.Line{})
+	s.Text, s.Tone = sentence(func(w io.Writer) { instancesText(w, d, finish) }), good
+	if len(d.Deadlocked) > 0 {
+		s.Tone = bad
+	}
+	f.add(s)
+}
+
+// snapshotScene draws a state. A process that has had its turn loses its edges, as in the reduction of a graph.
+func snapshotScene(f *film, places layout, now banker.Snapshot, d deadlockDoc, turns []turn, line trace.Line) scene {
+	g := places.graph("resource allocation graph", func(v vertex) bool {
+		if v.resource {
+			return slices.Contains(now.Resources, v.name)
+		}
+		return slices.ContainsFunc(now.Holders, func(h banker.Holder) bool { return h.ID == v.name })
+	}, d)
+	for k, r := range now.Resources {
+		g.Nodes[slices.Index(places, vertex{r, true})].Note = fmt.Sprint(now.Total[k])
+	}
+	types := " (" + strings.Join(now.Resources, " ") + ")"
+	matrices := &grid{Heads: []string{"process", "allocation" + types, "request" + types, "work after it"}}
+	for _, h := range now.Holders {
+		row := []mark{f.named(h.ID), {Text: vector(h.Allocated)},
+			{Text: vector(h.Request), Tone: toneIf(slices.Contains(d.Deadlocked, h.ID), bad)}, turnMark(turns, h.ID)}
+		matrices.Rows = append(matrices.Rows, row)
+		if row[3].Text != "" {
+			g.Nodes[slices.Index(places, vertex{h.ID, false})].Tone = good
+			continue
+		}
+		for v, units := range [][]int64{h.Allocated, h.Request} {
+			verb := []string{"holds", "wants"}[v]
+			mine := h.ID == line.Word(0) && verb == line.Word(1)
+			if mine {
+				row[1+v].Tone = changed
+			}
+			for k, n := range units {
+				if r := now.Resources[k]; n > 0 {
+					m := mark{Text: fmt.Sprint(n), Tone: toneIf(mine && r == line.Word(2), changed)}
+					g.Edges = append(g.Edges, places.fact(h.ID, verb, r, m))
+				}
+			}
+		}
+	}
+	return scene{Graphs: []graph{g}, Grid: matrices, Queues: workQueues(f, now.Available, turns)}
+}

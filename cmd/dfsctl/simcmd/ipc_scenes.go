@@ -1,0 +1,111 @@
+package simcmd
+
+import (
+	"fmt"
+	"slices"
+
+	"dfs/osmodel/ipc"
+)
+
+func ipcSheet(object string, calls []ipc.Call) *sheet {
+	sends, receives := []string{"send", "try-send"}, []string{"receive", "try-receive"}
+	both := slices.Concat(sends, receives)
+	s := &sheet{Columns: []sheetColumn{{Name: "process"}}}
+	switch object {
+	case ipc.MonitorObject:
+		conditions := []string{"wait", "signal", "broadcast"}
+		s.Columns = append(s.Columns,
+			sheetColumn{Name: "call", Choices: append([]string{"enter", "leave"}, conditions...)},
+			sheetColumn{Name: "condition", For: conditions})
+	case ipc.POSIXObject:
+		s.Columns = append(s.Columns, sheetColumn{Name: "call", Choices: append(both, "notify", "expire")},
+			sheetColumn{Name: "text", For: sends}, sheetColumn{Name: "priority", For: sends},
+			sheetColumn{Name: "buffer", For: receives})
+	default:
+		s.Columns = append(s.Columns, sheetColumn{Name: "call", Choices: append(both, "remove")},
+			sheetColumn{Name: "text", For: sends}, sheetColumn{Name: "type", For: both},
+			sheetColumn{Name: "buffer", For: receives}, sheetColumn{Name: "truncate", For: receives})
+	}
+	for _, c := range calls {
+		row := []string{c.Who, c.Verb, c.Text, "", "", ""}
+		if c.Try {
+			row[1] = "try-" + c.Verb
+		}
+		if c.Verb == "send" || c.Verb == "receive" && object == ipc.SystemVObject {
+			row[3] = fmt.Sprint(c.Number)
+		}
+		if c.Buffer >= 0 {
+			row[4] = fmt.Sprint(c.Buffer)
+		}
+		if c.Truncate {
+			row[5] = "yes"
+		}
+		s.Rows = append(s.Rows, row[:len(s.Columns)])
+	}
+	return s
+}
+
+// ipcScenes draws the queues of the object before the first call and after each one.
+func ipcScenes(f *film, o ipc.Options, calls []ipc.Call, title string) {
+	object, err := ipc.NewObject(o)
+	if err != nil {
+		return
+	}
+	var processes, conditions []string
+	for _, c := range calls[:min(len(calls), mostScenes)] {
+		processes = union(processes, c.Who)
+		if o.Object == ipc.MonitorObject && c.Text != "" {
+			conditions = union(conditions, c.Text)
+		}
+	}
+	if f.tooMany(max(len(processes), len(conditions)), "processes or conditions") {
+		return
+	}
+	for _, who := range processes {
+		f.named(who)
+	}
+	received := f.queue("received")
+	queues := func() []queue {
+		state := object.State()
+		if o.Object == ipc.MonitorObject {
+			all := []queue{f.queue("entry queue", state.Entry...), f.queue("inside", state.Inside)}
+			if o.Signal == ipc.Hoare {
+				all = append(all, f.queue("signallers", state.Urgent...))
+			}
+			for _, name := range conditions {
+				all = append(all, f.queue("condition "+name, state.Conditions[name]...))
+			}
+			return all
+		}
+		messages := f.queue("messages")
+		for _, m := range state.Messages {
+			messages.Items = append(messages.Items, newIPCMessage(o.Object, m).mark())
+		}
+		return []queue{f.queue("wait to send", state.Senders...), messages,
+			f.queue("wait to receive", state.Receivers...), received}
+	}
+	receive := func(who string, m *ipcMessage) {
+		if m != nil {
+			received.Items = append(received.Items, mark{Text: m.Text, Note: "by " + who, Hue: f.named(who).Hue})
+		}
+	}
+	f.add(scene{Text: title + ": before the first call", Queues: queues()})
+	for i, c := range calls {
+		step := newIPCStep(o.Object, object.Do(c))
+		receive(step.Who, step.Message)
+		for _, w := range step.Woken {
+			receive(w.Who, w.Message)
+		}
+		if !f.add(scene{Text: step.call + ": " + step.result(), Row: i + 1, Queues: queues(),
+			Tone: map[string]tone{"waits": warn, "error": bad}[step.Outcome]}) {
+			return
+		}
+	}
+}
+
+func (m *ipcMessage) mark() mark {
+	if m.Priority != nil {
+		return mark{Text: m.Text, Note: fmt.Sprintf("priority %d", *m.Priority)}
+	}
+	return mark{Text: m.Text, Note: fmt.Sprintf("type %d", *m.Type)}
+}

@@ -1,0 +1,165 @@
+package simcmd
+
+import (
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/spf13/pflag"
+
+	"dfs/cmd/internal/cli"
+	"dfs/osmodel/paging"
+)
+
+func referenceText(page int64, write bool) string {
+	if write {
+		return fmt.Sprintf("%dw", page)
+	}
+	return fmt.Sprint(page)
+}
+
+func pagingSheet(f *pflag.FlagSet, refs []paging.Ref) *sheet {
+	s := &sheet{Columns: []sheetColumn{{Name: "pages"}}}
+	if f.Changed("page-bytes") {
+		s.Columns[0].Name = "addresses"
+	}
+	for _, r := range refs[:min(len(refs), mostRows+1)] {
+		s.Rows = append(s.Rows, []string{referenceText(r.Page, r.Write)})
+	}
+	return s
+}
+
+// referenceScene returns the scene of reference i, with cells between the page and the mark of a fault. It counts the
+// faults.
+func referenceScene(d pagingDoc, i int, cells []mark, faults *int) scene {
+	step := d.Steps[i]
+	s := scene{Text: sentence(func(w io.Writer) { pagingLine(w, step) }), Tone: good, Row: i + 1}
+	foot := mark{}
+	if step.Fault {
+		*faults++
+		s.Tone, foot = bad, mark{Text: "F"}
+	}
+	s.Column = slices.Concat([]mark{{Text: referenceText(step.Page, step.Write)}}, cells, []mark{foot})
+	s.Figures = fmt.Sprintf("so far %s, %s", cli.Count(*faults, "fault"), cli.Count(i+1-*faults, "hit"))
+	return s
+}
+
+// pagingLegends explain the notes in the frames.
+var pagingLegends = map[paging.Name]string{
+	paging.Clock:        "; small: the reference bit; ▸ is the hand",
+	paging.SecondChance: "; small: the reference bit",
+	paging.LFU:          "; small: the uses since the page was loaded",
+}
+
+// pagingScenes draws the frames after each reference. tlbs has the TLB after each one, if there is a TLB.
+func pagingScenes(f *film, refs []paging.Ref, d pagingDoc, tlbs [][]paging.Mapping, title string) {
+	if f.tooMany(d.Frames, "frames") {
+		return
+	}
+	f.Rows = []string{"page"}
+	for frame := range d.Frames {
+		f.Rows = append(f.Rows, fmt.Sprintf("frame %d", frame))
+	}
+	f.Rows = append(f.Rows, "fault")
+	policy := paging.Name(d.Policy)
+	i, faults := 0, 0
+	_, _ = paging.Watch(refs, d.Frames, policy, func(step paging.Step, m paging.Memory) bool { // it had no error for d
+		cells := frameCells(policy, m, d.Frames)
+		if cells[step.Frame].Tone = good; step.Fault {
+			cells[step.Frame].Tone = bad
+		}
+		s := referenceScene(d, i, cells, &faults)
+		s.Figures = title + ": " + s.Figures + pagingLegends[policy]
+		s.Queues = policyQueues(policy, m, i)
+		if t := d.Steps[i]; t.Logical != nil {
+			s.Text = fmt.Sprintf("address %d is on %s; physical address %d", *t.Logical, s.Text, *t.Physical)
+			if i < len(tlbs) {
+				s.Text += map[bool]string{false: "; TLB miss", true: "; TLB hit"}[*t.TLBHit]
+				s.Queues = append(s.Queues, tlbQueue(tlbs[i], step.Page))
+			}
+		}
+		i++
+		return f.add(s)
+	})
+}
+
+func frameCells(policy paging.Name, m paging.Memory, frames int) []mark {
+	cells := make([]mark, frames)
+	for k, frame := range m.Frames {
+		cells[k].Text = referenceText(frame.Page, frame.Dirty)
+		switch policy {
+		case paging.Clock, paging.SecondChance:
+			cells[k].Note = map[bool]string{false: "0", true: "1"}[frame.Referenced]
+		case paging.LFU:
+			cells[k].Note = fmt.Sprint(frame.Uses)
+		}
+	}
+	if policy == paging.Clock {
+		cells[m.Hand].Text = "▸" + cells[m.Hand].Text
+	}
+	return cells
+}
+
+// policyQueues shows how the policy will choose its next victim after reference i.
+func policyQueues(policy paging.Name, m paging.Memory, i int) []queue {
+	q := queue{Name: "oldest first"}
+	if policy == paging.LRU {
+		q.Name = "least recent first"
+	}
+	for _, k := range m.Queue {
+		q.Items = append(q.Items, mark{Text: fmt.Sprint(m.Frames[k].Page)})
+	}
+	if policy == paging.OPT {
+		q.Name = "next use"
+		for _, frame := range m.Frames {
+			next := "never"
+			if frame.Next >= 0 {
+				next = "in " + cli.Count(frame.Next-i, "step")
+			}
+			q.Items = append(q.Items, mark{Text: fmt.Sprint(frame.Page), Note: next})
+		}
+	}
+	if q.Items == nil {
+		return nil
+	}
+	return []queue{q}
+}
+
+func tlbQueue(entries []paging.Mapping, page int64) queue {
+	q := queue{"TLB", []mark{}}
+	for _, e := range entries {
+		q.Items = append(q.Items, mark{Text: fmt.Sprintf("page %d", e.Page), Note: fmt.Sprintf("frame %d", e.Frame),
+			Tone: toneIf(e.Page == page, changed)})
+	}
+	return q
+}
+
+// workingSetScenes draws the set after each reference, in the order in which its pages came.
+func workingSetScenes(f *film, steps []paging.WorkingSetStep, d pagingDoc, window int) {
+	if f.tooMany(d.Frames, "frames") {
+		return
+	}
+	f.Rows = slices.Concat([]string{"page", "set"}, make([]string, d.Frames-1), []string{"fault"})
+	var set []int64
+	faults := 0
+	for i, step := range steps {
+		set = slices.DeleteFunc(set, func(page int64) bool { return slices.Contains(step.Dropped, page) })
+		mine := good
+		if step.Fault {
+			set, mine = append(set, step.Page), bad
+		}
+		cells := make([]mark, d.Frames)
+		for k, page := range set {
+			cells[k] = mark{Text: fmt.Sprint(page), Tone: toneIf(page == step.Page, mine)}
+		}
+		s := referenceScene(d, i, cells, &faults)
+		s.Figures += "; the set has " + cli.Count(step.Size, "page")
+		s.Queues = []queue{f.queue("window")}
+		for _, before := range steps[max(0, i+1-window) : i+1] {
+			s.Queues[0].Items = append(s.Queues[0].Items, mark{Text: fmt.Sprint(before.Page)})
+		}
+		if !f.add(s) {
+			return
+		}
+	}
+}

@@ -1,0 +1,228 @@
+package simcmd
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/pflag"
+)
+
+// The lab in the browser draws the scenes of this file, and knows no rule of any simulator. The page and this program
+// are built together, so the format is not released and its flag is hidden.
+func scenesFlag(f *pflag.FlagSet) {
+	f.Bool("scenes", false, "with --json: add the problem's table and a scene for each step, for dfsctl lab")
+	_ = f.MarkHidden("scenes")
+}
+
+// Limits of a film: its scenes and their bytes, and the processes, frames or blocks in one scene.
+const (
+	mostScenes    = 1000
+	mostFilmBytes = 4 << 20
+	mostDrawn     = 64
+)
+
+// film is the steps of a solution, as the lab draws them.
+type film struct {
+	Scenes []json.RawMessage `json:"scenes"`
+	Cut    string            `json:"cut,omitempty"`   // says what is not drawn
+	Chart  []lane            `json:"chart,omitempty"` // a scene shows it up to its Time
+	Rows   []string          `json:"rows,omitempty"`  // the names of the rows of the scenes' columns
+
+	bytes int
+	full  bool
+	hues  map[string]int
+}
+
+// scene is the state after one step.
+type scene struct {
+	Text string `json:"text"` // what has happened
+	Tone tone   `json:"tone,omitempty"`
+	Row  int    `json:"row,omitempty"` // of the sheet, from 1: the row that the step is about
+
+	Time    *int64  `json:"time,omitempty"`
+	Column  []mark  `json:"column,omitempty"` // it is drawn behind the columns of the scenes before
+	Memory  *lane   `json:"memory,omitempty"` // it is drawn below the memories of the scenes before
+	Lanes   []lane  `json:"lanes,omitempty"`
+	Graphs  []graph `json:"graphs,omitempty"`
+	Queues  []queue `json:"queues,omitempty"`
+	Grid    *grid   `json:"grid,omitempty"`
+	Figures string  `json:"figures,omitempty"`
+}
+
+// tone is the meaning of a colour.
+type tone string
+
+const (
+	good    tone = "good"
+	warn    tone = "warn"
+	bad     tone = "bad"
+	changed tone = "changed" // by this step
+	faint   tone = "faint"
+)
+
+// mark is a word in a picture.
+type mark struct {
+	Text string `json:"text"`
+	Note string `json:"note,omitempty"`
+	Tone tone   `json:"tone,omitempty"`
+	Hue  int    `json:"hue,omitempty"` // from 1: the colour of a process or block
+}
+
+// lane is a row of pieces along an axis of time, addresses or units.
+type lane struct {
+	Name   string  `json:"name"`
+	Pieces []piece `json:"pieces"`
+}
+
+type piece struct {
+	mark
+	Start int64 `json:"start"`
+	End   int64 `json:"end"`
+}
+
+type queue struct {
+	Name  string `json:"name"`
+	Items []mark `json:"items"`
+}
+
+type grid struct {
+	Heads []string `json:"heads"`
+	Rows  [][]mark `json:"rows"`
+}
+
+// graph has its nodes on a circle, in this order.
+type graph struct {
+	Name  string `json:"name"`
+	Nodes []node `json:"nodes"`
+	Edges []edge `json:"edges"`
+}
+
+type node struct {
+	mark
+	Box bool `json:"box,omitempty"` // a resource
+}
+
+type edge struct {
+	mark
+	From   int  `json:"from"`
+	To     int  `json:"to"`
+	Dashed bool `json:"dashed,omitempty"` // a request
+}
+
+// add appends a scene. It returns false if the film is full.
+func (f *film) add(s scene) bool {
+	b, _ := json.Marshal(s) // it has only strings and whole numbers
+	if f.bytes += len(b); len(f.Scenes) == mostScenes || f.bytes > mostFilmBytes {
+		f.full = true
+		f.Cut = fmt.Sprintf("Only the first %d steps are drawn. The result is that of all steps.", len(f.Scenes))
+		return false
+	}
+	f.Scenes = append(f.Scenes, b)
+	return true
+}
+
+// tooMany reports whether a scene would have too many things of a kind, and says so in the film.
+func (f *film) tooMany(n int, what string) bool {
+	if n > mostDrawn {
+		f.Cut = fmt.Sprintf("Steps are drawn for up to %d %s, and this problem has more.", mostDrawn, what)
+	}
+	return n > mostDrawn
+}
+
+// named returns a mark in the colour of a name. Each name keeps its colour.
+func (f *film) named(name string) mark {
+	if f.hues[name] == 0 {
+		f.hues[name] = len(f.hues) + 1
+	}
+	return mark{Text: name, Hue: f.hues[name]}
+}
+
+// queue returns a queue of processes.
+func (f *film) queue(name string, who ...string) queue {
+	q := queue{name, []mark{}}
+	for _, w := range who {
+		if w != "" {
+			q.Items = append(q.Items, f.named(w))
+		}
+	}
+	return q
+}
+
+// sheet is a problem as a table. With its column names as a header, it is a trace again.
+type sheet struct {
+	Columns []sheetColumn `json:"columns"`
+	Rows    [][]string    `json:"rows"`
+}
+
+type sheetColumn struct {
+	Name    string   `json:"name"`
+	Choices []string `json:"choices,omitempty"` // of the column with the verb
+	For     []string `json:"for,omitempty"`     // the verbs whose rows have this cell; none: all
+	Unique  bool     `json:"unique,omitempty"`  // a copy of a row needs another value
+}
+
+// mostRows is the length of the longest sheet. Longer problems are edited as text.
+const mostRows = 200
+
+// addLab adds the field "lab" to a document, if --scenes asks for it.
+func addLab(more map[string]any, flags *pflag.FlagSet, text string, s *solution) {
+	if on, _ := flags.GetBool("scenes"); !on {
+		return
+	}
+	lab := struct {
+		*film
+		Sheet    *sheet            `json:"sheet,omitempty"`
+		Text     string            `json:"text,omitempty"` // of a problem that the page has not sent
+		Settings map[string]string `json:"settings"`       // with those of an exercise
+	}{film: &film{Scenes: []json.RawMessage{}, hues: map[string]int{}}, Settings: map[string]string{}}
+	flags.Visit(func(g *pflag.Flag) { lab.Settings[g.Name] = g.Value.String() })
+	if !flags.Changed("trace") {
+		lab.Text = withoutHints(text)
+	}
+	if s.sheet != nil {
+		if lab.Sheet = s.sheet(); len(lab.Sheet.Rows) > mostRows {
+			lab.Sheet = nil
+		}
+	}
+	if s.scenes != nil {
+		s.scenes(lab.film)
+	}
+	more["lab"] = lab
+}
+
+// sentence returns the lines of the text output as one line.
+func sentence(write func(io.Writer)) string {
+	var b strings.Builder
+	write(&b)
+	return strings.NewReplacer("\t", ": ", "\n", "; ").Replace(strings.TrimSpace(b.String()))
+}
+
+// toneIf returns t, or no tone.
+func toneIf(yes bool, t tone) tone {
+	if yes {
+		return t
+	}
+	return ""
+}
+
+// union appends the words that list does not have yet.
+func union(list []string, words ...string) []string {
+	for _, w := range words {
+		if !slices.Contains(list, w) {
+			list = append(list, w)
+		}
+	}
+	return list
+}
+
+// commas writes a list.
+func commas[T any](list []T) string {
+	words := make([]string, len(list))
+	for i, v := range list {
+		words[i] = fmt.Sprint(v)
+	}
+	return strings.Join(words, ", ")
+}

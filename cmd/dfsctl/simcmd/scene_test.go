@@ -1,0 +1,152 @@
+package simcmd
+
+import (
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"dfs/osmodel/exercises"
+)
+
+// labDoc is the field "lab" of a document.
+type labDoc struct {
+	Scenes   []scene
+	Cut      string
+	Chart    []lane
+	Sheet    *sheet
+	Settings map[string]string
+}
+
+func labOf(t *testing.T, input string, args ...string) labDoc {
+	t.Helper()
+	code, out, errs := sim(t, input, append(args, "--json", "--scenes")...)
+	var doc struct{ Lab labDoc }
+	if err := json.Unmarshal([]byte(out), &doc); code != 0 || err != nil || errs != "" {
+		t.Fatalf("%v: exit code %d, %v, %s", args, code, err, errs)
+	}
+	return doc.Lab
+}
+
+func marksText(marks []mark) string {
+	var words []string
+	for _, m := range marks {
+		words = append(words, strings.TrimSuffix(m.Text+"/"+m.Note, "/"))
+	}
+	return strings.Join(words, " ")
+}
+
+// facts returns what a scene shows, a line for each part.
+func facts(s scene) []string {
+	lines := []string{s.Text, "column " + marksText(s.Column)}
+	for _, q := range s.Queues {
+		lines = append(lines, strings.TrimSpace(q.Name+": "+marksText(q.Items)))
+	}
+	if s.Grid != nil {
+		for _, row := range s.Grid.Rows {
+			lines = append(lines, strings.TrimSpace(marksText(row)))
+		}
+	}
+	for _, g := range s.Graphs {
+		var edges []string
+		for _, e := range g.Edges {
+			edges = append(edges, g.Nodes[e.From].Text+">"+g.Nodes[e.To].Text+map[tone]string{bad: "!"}[e.Tone])
+		}
+		lines = append(lines, strings.TrimSpace(g.Name+": "+strings.Join(edges, " ")))
+	}
+	return lines
+}
+
+// The states between the steps are those of the textbooks.
+func TestScenesOfTextbookProblems(t *testing.T) {
+	for _, c := range []struct {
+		args string
+		step int // from 1
+		want []string
+	}{
+		{"sched-rr", 6, []string{"t = 4: P2 runs", "running: P2/3 left", "ready: P3/3 left P1/20 left"}},
+		{"sched-rr", 7, []string{"t = 7: P2 is done", "P2 done 0 7 7 4 4", "P1 ready 20"}},
+		{"sched-srtf", 4, []string{"t = 1: P1 is preempted", "ready: P2/4 left P1/7 left", "P3 not arrived 9"}},
+		{"sched-stride", 7, []string{"t = 2: the slice of B is over", "ready: C/pass 0 A/pass 100 B/pass 200"}},
+		{"sched-mlfq", 5, []string{"t = 20: inter runs", "running: inter/1 left", "level 2: long/100 left"}},
+		{"mem-holes", 4, []string{"holes: 100/at 0 176/at 425 200/at 602 300/at 803 183/at 1521"}},
+		{"paging-classic", 6, []string{"column 3 2 3 1 F", "oldest first: 1 2 3"}},
+		{"paging-classic --policy lru", 8, []string{"column 4 4 0 3 F", "least recent first: 3 0 4"}},
+		{"paging-classic --policy opt", 3, []string{"next use: 7/in 15 steps 0/in 2 steps 1/in 11 steps"}},
+		{"paging-classic --policy clock", 4, []string{"column 2 2/1 ▸0/0 1/0 F"}},
+		{"paging-classic --policy working-set", 5, []string{"column 0 0 1 2  ", "window: 0 1 2 0"}},
+		{"paging-tlb", 5, []string{"TLB: page 2/frame 1 page 255/frame 2"}},
+		{"banker-classic", 1, []string{"P0 0 1 0 7 5 3 7 4 3", "available: 3 3 2"}},
+		{"banker-classic", 3, []string{"work: 7 4 3", "can finish: P1 P3", "P1 2 0 0 3 2 2 1 2 2 5 3 2"}},
+		{"banker-classic", 8, []string{"available: 2 3 0", "P1 3 0 2 3 2 2 0 2 0"}},
+		{"banker-classic", 17, []string{"unsafe: no other need fits into work 2 1 0", "P0 0 3 0 7 5 3 7 2 3"}},
+		{"banker-classic", 18, []string{"available: 2 3 0", "P0 0 1 0 7 5 3 7 4 3", "waiting: P4/for 3 3 0"}},
+		{"deadlock-seven", 12, []string{"wait-for graph: B>E D>E E>G"}},
+		{"deadlock-seven", 13, []string{"wait-for graph: B>E D>E! E>G! G>D!"}},
+		{"deadlock-seven --chase D", 16, []string{"probes: (D, D, E) (D, E, G) (D, G, D)"}},
+		{"deadlock-philosophers --prevent wait-die", 6,
+			[]string{"wait-for graph: P1>P2 P2>P3 P3>P4", "rolled back: P5"}},
+		{"deadlock-matrix", 14, []string{"work: 0 1 0", "can finish: P0", "P2 3 0 3 0 0 1"}},
+		{"ipc-signal", 6, []string{"entry queue: rival consumer", "inside: producer", "condition full:"}},
+		{"ipc-signal --signal hoare", 6, []string{"entry queue: rival", "inside: consumer", "signallers: producer"}},
+		{"ipc-priorities", 9, []string{"messages: a/priority 1 d/priority 0", "received: b/by R c/by R"}},
+	} {
+		kind, _, _ := strings.Cut(c.args, "-")
+		got := facts(labOf(t, "", strings.Fields(kind+" --exercise "+c.args)...).Scenes[c.step-1])
+		for _, want := range c.want {
+			if !slices.Contains(got, want) {
+				t.Errorf("%s, step %d: no %q in %q", c.args, c.step, want, got)
+			}
+		}
+	}
+}
+
+// A problem's table, written with its header, is the same problem. So an edit changes only the edited cell.
+func TestSheetsAreTheirProblems(t *testing.T) {
+	all, err := exercises.All()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, e := range all {
+		want := labOf(t, "", e.Kind, "--exercise", e.Name)
+		var head []string
+		for _, c := range want.Sheet.Columns {
+			head = append(head, c.Name)
+		}
+		text := strings.Join(head, ";")
+		for _, row := range want.Sheet.Rows {
+			text += "\n" + strings.Join(row, ";")
+		}
+		got := labOf(t, text, append([]string{e.Kind, "--trace", "-"}, e.Flags...)...)
+		got.Settings, want.Settings = nil, nil
+		if len(want.Scenes) < 2 || want.Cut != "" || !reflect.DeepEqual(got, want) {
+			t.Errorf("%s: %+v\nwant %+v", e.Name, got, want)
+		}
+	}
+}
+
+func TestAQuizHasNoScenes(t *testing.T) {
+	if doc := labOf(t, "", "sched", "--exercise", "sched-rr", "--quiz"); len(doc.Scenes) > 0 || doc.Sheet == nil {
+		t.Errorf("%+v", doc)
+	}
+}
+
+func TestScenesOfLargeProblemsAreBounded(t *testing.T) {
+	var many strings.Builder
+	for i := range 2 * mostDrawn {
+		fmt.Fprintf(&many, "P%d 0 1\n", i)
+	}
+	for args, problem := range map[string]string{
+		"sched --discipline rr": "A 0 5000\nB 0 5000",
+		"sched":                 many.String(),
+		"paging":                strings.Repeat("1 2 3 4 ", mostScenes),
+	} {
+		doc := labOf(t, problem, append(strings.Fields(args), "--trace", "-")...)
+		if doc.Cut == "" || len(doc.Scenes) > mostScenes ||
+			len(doc.Chart) > 0 && len(doc.Chart[0].Pieces) > mostScenes {
+			t.Errorf("%s: %d scenes, %q", args, len(doc.Scenes), doc.Cut)
+		}
+	}
+}

@@ -1,0 +1,150 @@
+package simcmd
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"dfs/osmodel/cpu"
+	"dfs/osmodel/cpu/discipline"
+)
+
+func schedSheet(processes []cpu.Process) *sheet {
+	s := &sheet{Columns: []sheetColumn{{Name: "process", Unique: true}, {Name: "arrival"}, {Name: "burst"},
+		{Name: "priority"}}}
+	for _, p := range processes {
+		s.Rows = append(s.Rows, []string{p.ID, fmt.Sprint(p.Arrival), strings.ReplaceAll(vector(p.Bursts), " ", ","),
+			strconv.Itoa(p.Priority)})
+	}
+	return s
+}
+
+// schedScenes draws each decision of the scheduler. r is the result of the same processes and options.
+func schedScenes(f *film, processes []cpu.Process, o cpu.Options, r cpu.Result) {
+	if f.tooMany(len(processes), "processes") {
+		return
+	}
+	index := map[string]int{}
+	for i, p := range processes {
+		index[p.ID] = i
+		f.named(p.ID)
+	}
+
+	var last int64
+	_, _ = cpu.Watch(processes, o, func(m cpu.Moment) bool { // it had no error for r
+		s := scene{Text: fmt.Sprintf("t = %d: %s", m.Time, m.Event), Time: &m.Time,
+			Queues: schedQueues(f, processes, index, o, m), Grid: schedGrid(f, r, m)}
+		subject := strings.TrimPrefix(m.Event, "the slice of ")
+		for i, p := range processes { // the longest name wins: "A 2" before "A"
+			if strings.HasPrefix(subject, p.ID+" ") && (s.Row == 0 || len(p.ID) > len(processes[s.Row-1].ID)) {
+				s.Row = i + 1
+			}
+		}
+		last = m.Time
+		return f.add(s)
+	})
+	f.Chart = schedChart(f, processes, r, last)
+}
+
+// schedMeasure reports whether the standing of a process tells more than the rest of its burst.
+func schedMeasure(o cpu.Options) bool {
+	return o.Predict || o.Name != discipline.SJF && o.Name != discipline.SRTF
+}
+
+func standingText(s discipline.Standing) string {
+	return strconv.FormatFloat(math.Round(100*s.Value)/100, 'f', -1, 64)
+}
+
+// schedQueues returns the CPU, the ready queue or one for each level, and the processes that wait for I/O.
+func schedQueues(f *film, processes []cpu.Process, index map[string]int, o cpu.Options, m cpu.Moment) []queue {
+	item := func(id string) mark {
+		it, p := f.named(id), m.Processes[index[id]]
+		it.Note = fmt.Sprintf("%d left", p.Left)
+		if p.Measure != "" && p.Measure != "level" && schedMeasure(o) {
+			it.Note = p.Measure + " " + standingText(p.Standing)
+		}
+		return it
+	}
+	onCPU := f.queue("running")
+	if m.Running != "" {
+		onCPU.Items = []mark{item(m.Running)}
+	}
+	ready := []queue{f.queue("ready")}
+	if o.Name == discipline.MLFQ {
+		ready = nil
+		for level := range min(o.Levels, 8) {
+			ready = append(ready, f.queue(fmt.Sprintf("level %d", level)))
+		}
+	}
+	for _, id := range m.Ready {
+		level := 0
+		if o.Name == discipline.MLFQ {
+			level = int(m.Processes[index[id]].Value)
+		}
+		for len(ready) <= level {
+			ready = append(ready, f.queue(fmt.Sprintf("level %d", len(ready))))
+		}
+		ready[level].Items = append(ready[level].Items, item(id))
+	}
+	queues := append([]queue{onCPU}, ready...)
+	if slices.ContainsFunc(processes, func(p cpu.Process) bool { return len(p.Bursts) > 1 }) {
+		away := f.queue("I/O")
+		for i, p := range m.Processes {
+			if p.State == cpu.InIO {
+				away.Items = append(away.Items, f.named(processes[i].ID))
+			}
+		}
+		queues = append(queues, away)
+	}
+	return queues
+}
+
+// schedGrid lists the processes. The times of a process appear when it is done.
+func schedGrid(f *film, r cpu.Result, m cpu.Moment) *grid {
+	g := &grid{Heads: []string{"process", "state", "left", "completion", "turnaround", "waiting", "response"}}
+	for i, p := range m.Processes {
+		t := r.Processes[i]
+		state := mark{Text: string(p.State), Tone: map[cpu.State]tone{cpu.Coming: faint, cpu.Running: changed,
+			cpu.InIO: warn, cpu.Done: good}[p.State]}
+		if p.Measure == "level" {
+			state.Note = "level " + standingText(p.Standing)
+		}
+		row := []mark{f.named(t.ID), state, {Text: fmt.Sprint(p.Left)}}
+		for _, n := range []int64{t.Completion, t.Turnaround, t.Waiting, t.Response} {
+			row = append(row, mark{})
+			if p.State == cpu.Done {
+				row[len(row)-1].Text = fmt.Sprint(n)
+			}
+		}
+		g.Rows = append(g.Rows, row)
+	}
+	return g
+}
+
+var pauses = map[cpu.Kind]mark{cpu.Idle: {Text: "idle", Tone: faint}, cpu.Switch: {Text: "switch", Tone: warn}}
+
+// schedChart returns the Gantt chart until the time end, and a lane for the I/O of each process that has any.
+func schedChart(f *film, processes []cpu.Process, r cpu.Result, end int64) []lane {
+	pieces := func(spans []cpu.Span, only string) (all []piece) {
+		for _, s := range spans {
+			if s.Start >= end || only != "" && s.ID != only {
+				continue
+			}
+			m := pauses[s.Kind]
+			if s.ID != "" {
+				m = f.named(s.ID)
+			}
+			all = append(all, piece{m, s.Start, min(s.End, end)})
+		}
+		return all
+	}
+	chart := []lane{{"CPU", append([]piece{}, pieces(r.Gantt, "")...)}}
+	for _, p := range processes {
+		if away := pieces(r.Away, p.ID); away != nil {
+			chart = append(chart, lane{"I/O of " + p.ID, away})
+		}
+	}
+	return chart
+}
