@@ -236,6 +236,8 @@ func TestLabInTheBrowser(t *testing.T) {
 	}`, nil)
 	b.Wait("a file that was opened", "document.querySelector('textarea').value === 'id;arrival;burst\\nB;0;7\\n'")
 	b.Wait("its answer", says("turnaround 7.00"))
+	everyStepIsDrawn(t, b)
+	theTableIsEdited(b)
 	lateAnswers(t, b)
 	typingGoesOn(t, b)
 	for _, e := range b.Errors() {

@@ -71,8 +71,8 @@ func (x *ctl) lab() *cobra.Command {
 		Use:   "lab",
 		Short: "the simulators of dfsctl sim in a browser; needs no cluster",
 		Long: `lab serves a page with the textbook simulators: schedulers, allocators, paging, the banker's
-algorithm, deadlock and communication. A slider goes through the steps. It needs no cluster, and shows nothing of
-one. Ctrl-C ends it.
+algorithm, deadlock and communication. A slider goes through the steps, and the problem's table can be
+edited. It needs no cluster, and shows nothing of one. Ctrl-C ends it.
 
 A link to a problem or a quiz works on every machine on which lab runs.`,
 		Args: cobra.NoArgs,

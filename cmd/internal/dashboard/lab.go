@@ -16,7 +16,7 @@ import (
 
 // problem is a question to a simulator.
 type problem struct {
-	Kind     string            `json:"kind"`     // sched, mem, paging, banker, deadlock, ipc; or list
+	Kind     string            `json:"kind"`     // sched, mem, paging, banker, deadlock, ipc, classic; or list
 	Exercise string            `json:"exercise"` // one of these three names the problem
 	Trace    *string           `json:"trace"`
 	Seed     *uint64           `json:"seed"`
@@ -25,25 +25,27 @@ type problem struct {
 	Answer   *string           `json:"answer"`
 }
 
-// solved is the simulator's answer: its document with a text for each step, and a picture.
+// solved is the simulator's answer: its document with the problem's table and a scene for each step.
 type solved struct {
-	Code    int             `json:"code"`
-	Err     string          `json:"err"`
-	Result  json.RawMessage `json:"result"`
-	Picture string          `json:"picture"`
-	Line    []string        `json:"line"` // the command that does the same
+	Code   int             `json:"code"`
+	Err    string          `json:"err"`
+	Result json.RawMessage `json:"result"`
+	Line   []string        `json:"line"` // the command that does the same
 }
 
-var labKinds = []string{"sched", "mem", "paging", "banker", "deadlock", "ipc"}
+var labKinds = []string{"sched", "mem", "paging", "banker", "deadlock", "ipc", "classic"}
 
 // labFlags are the flags that change a problem and nothing else. Those that read or write files are not among them:
 // the lab may be open to all users of the machine.
 var labFlags = []string{"discipline", "quantum", "lower-first", "preemptive", "aging", "levels", "allotment", "boost",
 	"latency", "granularity", "predict", "switch-cost", "compare", "fit", "size", "holes", "align", "header", "object",
 	"per-slab", "policy", "frames", "window", "curve", "page-bytes", "tlb", "signal", "messages", "bytes", "chase",
-	"prevent"}
+	"prevent", "wrong", "actors"}
 
-var labValue = regexp.MustCompile(`^[\w ,.-]{0,100}$`)
+var (
+	labValue    = regexp.MustCompile(`^[\w ,.-]{0,100}$`)
+	classicName = regexp.MustCompile(`^[a-z][a-z-]*$`) // an argument, so it must not look like a flag
+)
 
 // args returns the arguments of the command, or an error text.
 func (p *problem) args() (args []string, wrong string) {
@@ -55,6 +57,11 @@ func (p *problem) args() (args []string, wrong string) {
 	}
 	args = []string{"sim", p.Kind}
 	switch {
+	case p.Kind == "classic":
+		if !classicName.MatchString(p.Exercise) {
+			return nil, "no classic problem " + p.Exercise
+		}
+		args = append(args, p.Exercise)
 	case p.Exercise != "":
 		args = append(args, "--exercise="+p.Exercise)
 	case p.Trace != nil:
@@ -109,22 +116,19 @@ func (s *Server) lab(w http.ResponseWriter, r *http.Request) {
 	}
 	a := solved{Line: append([]string{"dfsctl"}, args...)}
 	more := []string{"--json"}
-	switch {
-	case p.Quiz || p.Answer != nil:
+	if p.Kind != "list" {
+		more = append(more, "--scenes")
+	}
+	if p.Quiz || p.Answer != nil {
 		more = append(more, "--quiz")
-		if p.Answer != nil {
-			more = append(more, "--answer="+*p.Answer)
-		}
-	case p.Kind != "list" && p.Flags["compare"] == "":
-		more = append(more, "--step")
+	}
+	if p.Answer != nil {
+		more = append(more, "--answer="+*p.Answer)
 	}
 	got := s.do(ctx, append(slices.Clone(args), more...), problem)
 	a.Code, a.Err = got.Code, got.Err
 	if got.Code == 0 && json.Valid([]byte(got.Out)) {
 		a.Result = json.RawMessage(got.Out)
-	}
-	if got.Code == 0 && p.Kind != "list" && !p.Quiz && p.Answer == nil {
-		a.Picture = s.do(ctx, append(args, "--svg=-"), problem).Out
 	}
 	write(w, a)
 }

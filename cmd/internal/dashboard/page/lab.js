@@ -1,38 +1,14 @@
 // The lab. Every number and every drawing comes from the simulators of dfsctl sim.
 
-import { h, count, lanes, seconds, table } from './dom.js'
+import { h, count } from './dom.js'
 import { lab, line, shell, run } from './ask.js'
+import { compared, rivals, times } from './lab-compare.js'
+import { fields, kinds, valid } from './lab-settings.js'
+import { editor, isList, traceOf } from './lab-sheet.js'
+import { picture } from './lab-stage.js'
 
-const kinds = {
-  sched: [
-    'Scheduling',
-    {
-      discipline: 'fcfs sjf srtf priority rr mlfq lottery stride cfs eevdf',
-      quantum: 0,
-      'switch-cost': 0,
-      preemptive: false,
-      'lower-first': false
-    }
-  ],
-  mem: ['Memory', { fit: 'first best worst next buddy tlsf slab', size: 0, holes: '' }],
-  paging: [
-    'Paging',
-    { policy: 'fifo lru clock opt lfu second-chance working-set', frames: 0, 'page-bytes': 0, tlb: 0 }
-  ],
-  banker: ['Banker', {}],
-  deadlock: ['Deadlock', { prevent: 'wait-die wound-wait', chase: '' }],
-  ipc: ['Communication', { object: 'monitor posix sysv', signal: 'mesa hoare' }]
-}
 const beside = { mem: 'fit', paging: 'policy' } // what is compared, where the simulator has no --compare
 const spans = { '1h': 'hour', '24h': 'day', '168h': 'week' } // of the replay
-const templates = {
-  sched: '# ID ARRIVAL BURST [PRIORITY]\nA 0 5 2\nB 1 3 1\nC 2 1 3\n',
-  mem: 'allocate A 100\nallocate B 300\nfree A\nallocate C 50\n',
-  paging: '7 0 1 2 0 3 0 4 2 3 0 3 2\n',
-  banker: 'total 10\nprocess A max 8 allocated 3\nprocess B max 4 allocated 2\nrequest A 1\nrequest B 2\n',
-  deadlock: 'A holds printer\nA wants disk\nB holds disk\nB wants printer\n',
-  ipc: 'A enter\nB enter\nA leave\nB leave\n'
-}
 
 let refresh = () => {}
 let exercises = []
@@ -49,6 +25,13 @@ let trace
 // work holds the answers to one problem and the user's step in them. Every problem gets a new object, so the page never
 // shows the answer to an earlier problem, and a late answer changes nothing that is shown.
 let work = {}
+let carried = 0 // the step that the next answer opens at: an edit keeps the user's place
+
+// known has the table, the text and the settings of the last problem. They stay while a simulator works on other
+// settings, or refuses them.
+let known = {}
+const source = () => JSON.stringify([kind, exercise || '', seed, trace])
+const latest = () => (known.source === source() ? known : undefined)
 
 const longest = 20000 // characters of a problem that a link can have
 const kept = new Map() // longer ones, by number
@@ -81,21 +64,30 @@ const problem = () => ({
   flags: { ...flags }
 })
 
+const problems = () =>
+  kind === 'classic'
+    ? Object.entries(kinds.classic.problems).map(([name, title]) => ({ name, title }))
+    : exercises.filter(e => e.kind === kind)
+
 const withFlags = (p, more) => ({ ...p, flags: { ...p.flags, ...more } })
 
 // solve asks the simulators about the problem in the address.
 async function solve() {
-  const mine = (work = { address: location.hash, step: 0 })
+  const mine = (work = { address: location.hash, step: carried })
+  carried = 0
   refresh()
   try {
     if (!exercises.length) exercises = (await lab({ kind: 'list' })).result?.exercises ?? []
     if (mine !== work) return
-    if (!exercise && seed === undefined && trace === undefined) {
-      exercise = exercises.find(e => e.kind === kind)?.name ?? ''
+    if (!exercise && (kind === 'classic' || (seed === undefined && trace === undefined))) {
+      exercise = problems()[0]?.name ?? ''
     }
     mine.problem = problem()
     refresh()
+    const asked = source()
     mine.result = await answerTo(mine.problem)
+    const film = mine.result.result?.lab
+    if (mine === work && film) known = { source: asked, sheet: film.sheet, text: film.text, settings: film.settings }
   } catch (err) {
     mine.result = { code: 1, err: err.message }
   }
@@ -108,9 +100,9 @@ async function answerTo(p) {
   if (!compare) return lab(p)
   if (kind === 'sched') return lab(withFlags(p, { discipline: undefined, compare: 'true' }))
   const flag = beside[kind]
-  const values = flag ? kinds[kind][1][flag].split(' ') : []
-  const [own, ...all] = await Promise.all([lab(p), ...values.map(v => lab(withFlags(p, { [flag]: v })))])
-  return { ...own, others: flag && values.map((v, i) => [v, all[i].result]).filter(([, r]) => r) }
+  const each = flag ? kinds[kind].settings[flag].values.split(' ') : []
+  const [chosen, ...all] = await Promise.all([lab(p), ...each.map(v => lab(withFlags(p, { [flag]: v })))])
+  return { ...chosen, others: flag && each.map((v, i) => [v, all[i].result]).filter(([, r]) => r) }
 }
 
 // check asks whether the user's answer to the quiz is right.
@@ -142,7 +134,8 @@ async function opened(input) {
     const text = await r.text()
     if (!r.ok) throw new Error(text.trim())
     if (mine !== work || !location.hash.startsWith('#/lab')) return
-    trace = text
+    own(text)
+    carried = 0
     go()
   } catch (err) {
     if (mine === work) work = { result: { code: 1, err: err.message } }
@@ -150,137 +143,47 @@ async function opened(input) {
   }
 }
 
-const choice = (name, of) => {
-  if (typeof of === 'string' && of.includes(' ')) {
-    const values = of.split(' ')
-    return h(
-      'label',
-      { 'data-key': kind + name },
-      name,
-      h(
-        'select',
-        { onchange: (_, e) => set(name, e.value) },
-        h('option', { value: '', selected: !flags[name] }, 'as given'),
-        values.map(v => h('option', { value: v, selected: flags[name] === v }, v))
-      )
-    )
-  }
-  if (of === false) {
-    return h(
-      'label',
-      { 'data-key': kind + name },
-      h('input', {
-        type: 'checkbox',
-        checked: flags[name] === 'true',
-        onchange: (_, e) => set(name, e.checked ? 'true' : '')
-      }),
-      name
-    )
-  }
-  return h(
-    'label',
-    { 'data-key': kind + name },
-    name,
-    h('input', {
-      size: of === 0 ? 4 : 10,
-      inputmode: of === 0 && 'numeric',
-      value: flags[name] ?? '',
-      onchange: (_, e) => set(name, e.value.trim())
-    })
-  )
-}
+// values returns the settings of the shown problem, with those of its exercise.
+const values = () => ({ ...latest()?.settings, ...flags, compare: compare && kind === 'sched' })
 
 function set(name, value) {
+  const before = values()
+  flags = { ...flags, [name]: value }
   if (value === '') delete flags[name]
-  else flags[name] = value
+  if (name === 'holes' || name === 'size') delete flags[name === 'size' ? 'holes' : 'size'] // they exclude each other
+  flags = valid(kind, flags, { ...before, [name]: value || undefined })
+  carried = work.step
   go()
 }
 
-const mostSlices = 1000 // of one discipline
-
-// time writes ticks. In the replay of a cluster's tasks they are milliseconds.
-const time = (ticks, digits) => (real ? seconds(ticks / 1000) : ticks.toFixed(digits))
-
-// timeline draws what runs when, a row for each discipline. Wide slices have the name of their process.
-function timeline(list, cpus) {
-  const drawn = list.filter(d => d.gantt.length <= mostSlices)
-  const left = list.filter(d => !drawn.includes(d)).map(d => d.discipline)
-  const end = Math.max(0, ...drawn.flatMap(d => d.gantt.map(g => g.end)))
-  const ids = new Map(list[0].processes.map((p, i) => [p.id, i]))
-  const slice = g => ({
-    ...g,
-    level: g.cpu,
-    label: g.id,
-    fill: ids.has(g.id) ? `hsl(${(ids.get(g.id) * 67) % 360} 55% 68%)` : 'var(--edge)',
-    title: `${g.id}: ${time(g.start, 0)} to ${time(g.end, 0)}`
-  })
-  const rows = drawn.map(d => ({ name: d.discipline, slices: d.gantt.map(slice) }))
-  return [
-    end > 0 && lanes('what runs when under each discipline', rows, end, { levels: cpus, scale: time(end, 0) }),
-    left.length > 0 && h('p', { class: 'small faint' }, `Too many slices to draw: ${left.join(', ')}.`)
-  ]
+// own makes text the user's own problem. It keeps the settings of the exercise that it began as.
+function own(text) {
+  if (trace === undefined) flags = valid(kind, values(), values())
+  exercise = ''
+  seed = undefined
+  trace = text
+  carried = work.step
 }
 
-const times = ['waiting', 'turnaround', 'response']
+// edit changes the rows of the problem's table. The table stays as typed if the simulator refuses it.
+function edit(change) {
+  const { sheet, settings } = latest()
+  const next = { ...sheet, rows: change(sheet) }
+  own(traceOf(next))
+  known = { source: source(), sheet: next, settings, edited: true }
+  go()
+}
 
-function compared(list, cpus) {
-  const waits = list.map(d => d.mean.waiting)
-  const best = Math.max(...waits) > Math.min(...waits) && Math.min(...waits) // if it matters
-  return [
-    table(
-      ['Discipline', '#Waiting', '#Turnaround', '#Response', '#Switches'],
-      list.map(d =>
-        h(
-          'tr',
-          { class: d.mean.waiting === best && 'here' },
-          h('td', null, d.discipline),
-          times.map(k => h('td', { class: 'n' }, time(d.mean[k], 2))),
-          h('td', { class: 'n' }, d.switches)
-        )
-      )
-    ),
-    h('p', { class: 'small faint' }, 'The times are means. The least waiting is marked.'),
-    timeline(list, cpus ?? 1)
-  ]
+// another makes a problem by chance. A classic problem gets another order of its actors.
+function another() {
+  if (kind !== 'classic') exercise = ''
+  trace = undefined
+  seed = Math.floor(Math.random() * 1e6)
+  go()
 }
 
 // command shows the command line that does the same. It reads a problem of the user's own from a file.
 const command = args => line(shell(args.slice(1).map(a => (a === '--trace=-' ? '--trace=FILE' : a))))
-
-const rivals = rows =>
-  h(
-    'section',
-    { class: 'card' },
-    h('h2', null, 'Side by side'),
-    kind === 'mem'
-      ? table(
-          ['Fit', '#Failed', '#Holes', '#Largest hole', '#External'],
-          rows.map(([v, r]) =>
-            h(
-              'tr',
-              null,
-              h('td', null, v),
-              h('td', { class: 'n' }, r.failed),
-              h('td', { class: 'n' }, r.fragmentation.holes),
-              h('td', { class: 'n' }, r.fragmentation.largest_hole),
-              h('td', { class: 'n' }, (100 * r.fragmentation.external).toFixed(1) + ' %')
-            )
-          )
-        )
-      : table(
-          ['Policy', '#Faults', '#Hits', '#Frames'],
-          rows.map(([v, r]) =>
-            h(
-              'tr',
-              null,
-              h('td', null, v),
-              h('td', { class: 'n' }, r.faults),
-              h('td', { class: 'n' }, r.hits),
-              h('td', { class: 'n' }, r.frames)
-            )
-          )
-        )
-  )
 
 function asking(mine) {
   const { answer, wrong } = mine
@@ -289,7 +192,7 @@ function asking(mine) {
     'section',
     { class: 'card', 'data-key': 'quiz' },
     h('h2', null, 'Question'),
-    h('pre', { class: 'wrap' }, r.problem),
+    kind === 'classic' && h('p', null, r.problem),
     h('p', null, r.question),
     h(
       'form',
@@ -319,55 +222,48 @@ function asking(mine) {
           'Show how'
         ),
         ' ',
-        h(
-          'button',
-          {
-            onclick: () => {
-              seed = random()
-              exercise = ''
-              trace = undefined
-              go()
-            }
-          },
-          'Another one'
-        )
+        h('button', { onclick: another }, 'Another one')
       )
   )
 }
 
-const random = () => Math.floor(Math.random() * 1e6)
+// The step of a work is Infinity at the end, so that it stays there when an edit changes the number of steps.
+const scenesOf = mine => mine.result?.result?.lab?.scenes ?? []
+const stepOf = mine => Math.min(mine.step, scenesOf(mine).length - 1)
 
-function steps(mine) {
-  const frames = mine.result.result.step_texts ?? []
-  if (!frames.length) return
-  const { step } = mine
+function stage(mine, film) {
+  const last = film.scenes.length - 1
+  const step = stepOf(mine)
   const to = n => {
-    mine.step = Math.max(0, Math.min(frames.length - 1, n))
+    mine.step = n >= last ? Infinity : Math.max(0, n)
     refresh()
   }
+  const button = (text, about, by, disabled) =>
+    h('button', { onclick: () => to(stepOf(mine) + by), disabled, 'aria-label': about }, text)
+  const result = summary(mine.result.result)
   return h(
     'section',
     { class: 'card', 'data-key': 'steps' },
-    h(
-      'div',
-      { class: 'row' },
-      h('button', { onclick: () => to(mine.step - 1), disabled: step === 0, 'aria-label': 'step back' }, '◀'),
-      h('input', {
-        type: 'range',
-        min: 0,
-        max: frames.length - 1,
-        value: step,
-        'aria-label': 'step',
-        oninput: (_, e) => to(Number(e.value))
-      }),
+    last >= 0 && [
       h(
-        'button',
-        { onclick: () => to(mine.step + 1), disabled: step === frames.length - 1, 'aria-label': 'step forward' },
-        '▶'
+        'div',
+        { class: 'row slider' },
+        button('◀', 'step back', -1, step === 0),
+        h('input', {
+          type: 'range',
+          min: 0,
+          max: last,
+          value: step,
+          'aria-label': 'step',
+          oninput: (_, e) => to(Number(e.value))
+        }),
+        button('▶', 'step forward', 1, step === last),
+        h('span', { class: 'faint tight' }, `step ${step + 1} of ${last + 1}`)
       ),
-      h('span', { class: 'faint tight' }, `step ${step + 1} of ${frames.length}`)
-    ),
-    h('pre', { 'aria-live': 'polite' }, frames[step])
+      picture(film, step, kind !== 'classic')
+    ],
+    film.cut && h('p', { class: 'small warn' }, film.cut),
+    result && h('p', { class: 'result', role: 'status' }, h('span', { class: 'faint' }, 'In the end: '), result)
   )
 }
 
@@ -377,47 +273,146 @@ function summary(r) {
   if (r.faults !== undefined) return `${count(r.faults, 'fault')}, ${count(r.hits, 'hit')}`
   if (r.fragmentation) return `${count(r.failed, 'request')} failed, ${count(r.fragmentation.holes, 'hole')} left`
   if (r.safe !== undefined) return r.safe ? `the state is safe: ${r.safe_sequence.join(', ')}` : 'the state is not safe'
+  if (r.prevention) return 'rolled back: ' + (r.prevention.rolled_back.join(', ') || 'nobody')
   if (r.deadlocked) return r.deadlocked.length ? `deadlocked: ${r.deadlocked.join(', ')}` : 'no deadlock'
   return ''
 }
 
-// enlarge switches between a picture that fits a narrow screen and one of its own size.
-function enlarge() {
-  work.large = !work.large
-  refresh()
+// refusal returns the message of a simulator without the words for a terminal. For a table that was edited, it names
+// the row instead of the line.
+function refusal() {
+  if (!work.result?.code) return {}
+  const text = work.result.err.replace(/^((dfsctl|invalid|trace|(dfsctl )?sim \w+): )+|\nnext: .* --help$/g, '')
+  const at = latest()?.edited && text.match(/^line (\d+): /)
+  if (!at) return { text }
+  const row = !isList(latest().sheet) && at[1] - 1
+  return { row, text: (row ? `row ${row}: ` : '') + text.slice(at[0].length) }
 }
 
 function shown() {
   const { result } = work
   if (!result) return h('p', { class: 'faint' }, 'One moment …')
-  if (result.code) return h('section', { class: 'card' }, h('pre', { class: 'wrap bad', role: 'alert' }, result.err))
+  if (result.code) {
+    return h('section', { class: 'card' }, h('pre', { class: 'wrap bad', role: 'alert' }, refusal().text))
+  }
   const r = result.result
   if (!r) return
-  if (quiz && r.question) return asking(work)
+  const note = result.err && h('p', { class: 'warn', role: 'alert' }, result.err)
+  if (quiz && r.question) return [note, asking(work)]
   if (r.disciplines) {
-    return h(
-      'section',
-      { class: 'card' },
-      h('h2', null, 'Side by side'),
-      compared(r.disciplines, r.cpus),
-      command(result.line)
-    )
+    const all = compared(r.disciplines, r.cpus, real)
+    return [note, h('section', { class: 'card' }, h('h2', null, 'Side by side'), all, command(result.line))]
   }
-  return [
-    summary(r) && h('p', { class: 'lead', role: 'status' }, summary(r)),
-    result.others && rivals(result.others),
-    steps(work),
-    result.picture &&
+  return [note, result.others && rivals(kind, result.others), stage(work, r.lab), command(result.line)]
+}
+
+// textForm is where a problem is typed or opened. It is folded while the table can be edited.
+const textForm = sheet =>
+  h(
+    'details',
+    { 'data-key': 'own', open: !sheet && !!work.result },
+    h('summary', null, 'As text, or from a file'),
+    h(
+      'form',
+      {
+        onsubmit: (_, f) => {
+          own(f.elements.trace.value)
+          go()
+        }
+      },
+      h(
+        'textarea',
+        {
+          name: 'trace',
+          rows: 8,
+          spellcheck: 'false',
+          onchange: (_, e) => {
+            own(e.value)
+            go()
+          },
+          'aria-label': 'the problem, one line for each process or request'
+        },
+        trace ?? latest()?.text
+      ),
       h(
         'div',
-        { class: 'picture card' + (work.large ? ' large' : ''), onclick: enlarge },
-        h('img', {
-          src: 'data:image/svg+xml;charset=utf-8,' + encodeURIComponent(result.picture),
-          alt: 'the whole run'
-        })
+        { class: 'row' },
+        h('button', { class: 'main' }, 'Run it'),
+        h('button', { type: 'button', onclick: (_, e) => e.nextSibling.click() }, 'Open a file'),
+        h('input', { type: 'file', hidden: true, onchange: (_, e) => opened(e) }),
+        h('span', { class: 'small faint' }, 'text or CSV, as an editor or a spreadsheet saved it')
+      )
+    )
+  )
+
+function problemCard() {
+  const sheet = latest()?.sheet
+  const current = scenesOf(work)[stepOf(work)]?.row
+  return h(
+    'section',
+    { class: 'card', 'data-key': 'sheet' + kind },
+    h('h2', null, 'The problem'),
+    sheet && editor(sheet, { edit, current, wrong: refusal().row }),
+    textForm(sheet)
+  )
+}
+
+const toggle = (label, checked, change) =>
+  h(
+    'label',
+    { 'data-key': label },
+    h('input', {
+      type: 'checkbox',
+      checked,
+      onchange: (_, e) => {
+        change(e.checked)
+        flags = valid(kind, flags, values())
+        go()
+      }
+    }),
+    label
+  )
+
+function choose(value) {
+  exercise = seed = trace = undefined
+  flags = {}
+  if (value === '+seed') return another()
+  if (value === '+own') trace = kinds[kind].template
+  else exercise = value
+  go()
+}
+
+function settingsCard() {
+  const all = problems()
+  const about = all.find(e => e.name === exercise)
+  const classic = kind === 'classic'
+  return h(
+    'section',
+    { class: 'card', 'data-key': 'problem' + kind },
+    h(
+      'div',
+      { class: 'row settings' },
+      h(
+        'label',
+        null,
+        'Problem',
+        h(
+          'select',
+          { onchange: (_, e) => choose(e.value) },
+          all.map(e => h('option', { value: e.name, selected: trace === undefined && e.name === exercise }, e.title)),
+          !classic && [
+            h('option', { value: '+seed', selected: seed !== undefined }, 'a new one, by chance'),
+            h('option', { value: '+own', selected: trace !== undefined }, 'my own')
+          ]
+        )
       ),
-    command(result.line)
-  ]
+      (classic || seed !== undefined) && h('button', { onclick: another }, classic ? 'Another order' : 'Another one'),
+      fields(kind, values(), set),
+      (kind === 'sched' || beside[kind]) && toggle('side by side', compare, on => (compare = on)),
+      toggle('quiz', quiz, on => (quiz = on))
+    ),
+    about?.source && h('p', { class: 'small faint' }, 'Source: ' + about.source)
+  )
 }
 
 export default {
@@ -429,7 +424,8 @@ export default {
     real = rest[0] === 'cluster'
     exercise = query.get('exercise') ?? ''
     seed = query.has('seed') ? Number(query.get('seed')) : undefined
-    trace = query.get('trace') ?? (query.has('kept') ? (kept.get(query.get('kept')) ?? templates[kind]) : undefined)
+    trace = query.get('trace') ?? undefined
+    if (query.has('kept')) trace ??= kept.get(query.get('kept')) ?? kinds[kind].template
     since = query.get('since') ?? '1h'
     quiz = query.has('quiz')
     compare = query.has('compare')
@@ -437,14 +433,13 @@ export default {
     solve()
   },
   show(seen) {
-    const mine = exercises.filter(e => e.kind === kind)
-    const about = mine.find(e => e.name === exercise)
+    const editable = !real && kind !== 'classic'
     return [
       h('h1', null, 'Operating system lab'),
       h(
         'div',
         { class: 'tabs' },
-        Object.entries(kinds).map(([k, [title]]) =>
+        Object.entries(kinds).map(([k, { title }]) =>
           h('a', { href: '#/lab/' + k, 'aria-current': !real && k === kind && 'true' }, title)
         ),
         seen.status && h('a', { href: '#/lab/cluster', 'aria-current': real && 'true' }, 'This cluster’s tasks')
@@ -469,111 +464,13 @@ export default {
           ),
           h('span', { class: 'faint' }, 'as each discipline would have ordered them')
         ),
-      !real &&
-        h(
-          'section',
-          { class: 'card', 'data-key': 'problem' + kind },
-          h(
-            'div',
-            { class: 'row settings' },
-            h(
-              'label',
-              null,
-              'Problem',
-              h(
-                'select',
-                {
-                  onchange: (_, e) => {
-                    exercise = seed = trace = undefined
-                    if (e.value === '+seed') seed = random()
-                    else if (e.value === '+own') trace = templates[kind]
-                    else exercise = e.value
-                    flags = {}
-                    go()
-                  }
-                },
-                mine.map(e =>
-                  h('option', { value: e.name, selected: trace === undefined && e.name === exercise }, e.title)
-                ),
-                h('option', { value: '+seed', selected: seed !== undefined }, 'a new one, by chance'),
-                h('option', { value: '+own', selected: trace !== undefined }, 'my own')
-              )
-            ),
-            seed !== undefined &&
-              h(
-                'button',
-                {
-                  onclick: () => {
-                    seed = random()
-                    go()
-                  }
-                },
-                'Another one'
-              ),
-            Object.entries(kinds[kind][1]).map(([name, of]) => choice(name, of)),
-            (kind === 'sched' || beside[kind]) &&
-              h(
-                'label',
-                null,
-                h('input', {
-                  type: 'checkbox',
-                  checked: compare,
-                  onchange: (_, e) => {
-                    compare = e.checked
-                    go()
-                  }
-                }),
-                'side by side'
-              ),
-            h(
-              'label',
-              null,
-              h('input', {
-                type: 'checkbox',
-                checked: quiz,
-                onchange: (_, e) => {
-                  quiz = e.checked
-                  go()
-                }
-              }),
-              'quiz'
-            )
-          ),
-          about && h('p', { class: 'small faint' }, 'Source: ' + about.source),
-          trace !== undefined &&
-            h(
-              'form',
-              {
-                'data-key': 'own',
-                onsubmit: (_, f) => {
-                  trace = f.elements.trace.value
-                  go()
-                }
-              },
-              h(
-                'textarea',
-                {
-                  name: 'trace',
-                  rows: 8,
-                  spellcheck: 'false',
-                  onchange: (_, e) => {
-                    trace = e.value // a setting that is changed next applies to this text
-                  },
-                  'aria-label': 'the problem, one line for each process or request'
-                },
-                trace
-              ),
-              h(
-                'div',
-                { class: 'row' },
-                h('button', { class: 'main' }, 'Run it'),
-                h('button', { type: 'button', onclick: (_, e) => e.nextSibling.click() }, 'Open a file'),
-                h('input', { type: 'file', hidden: true, onchange: (_, e) => opened(e) }),
-                h('span', { class: 'small faint' }, 'text or CSV, as an editor or a spreadsheet saved it')
-              )
-            )
-        ),
-      shown(),
+      !real && settingsCard(),
+      h(
+        'div',
+        { class: editable ? 'lab beside' : 'lab' },
+        editable && problemCard(),
+        h('div', null, shown())
+      ),
       !real &&
         !(trace?.length > longest) &&
         h('p', { class: 'same' }, 'The address of this page leads to the same problem on every machine with dfs.')

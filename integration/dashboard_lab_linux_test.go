@@ -1,0 +1,88 @@
+package integration
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"dfs/integration/browser"
+)
+
+// texts is the text of all elements of the lab that fit a selector, with | between them.
+func texts(selector string) string {
+	return fmt.Sprintf(`[...document.querySelectorAll('.lab %s')].map(e => e.textContent).join('|')`, selector)
+}
+
+// slide moves the lab's slider to a step, counted from 1.
+func slide(b *browser.Browser, step int) {
+	b.Eval(fmt.Sprintf(`{
+		const slider = document.querySelector('input[type=range]')
+		slider.value = %d
+		slider.dispatchEvent(new Event('input', { bubbles: true }))
+	}`, step-1), nil)
+	b.Wait(fmt.Sprint("step ", step), says(fmt.Sprintf("step %d of", step)))
+}
+
+// openProblem shows a problem of the lab, and waits for its first step.
+func openProblem(b *browser.Browser, at string) {
+	b.Eval(fmt.Sprintf(`new Promise(done => {
+		addEventListener('hashchange', () => done(), { once: true })
+		location.hash = %q
+	})`, "#/lab/"+at), nil)
+	b.Frame()
+	b.Wait(at, says("step 1 of"))
+}
+
+// everyStepIsDrawn checks that the picture of each simulator follows the slider.
+func everyStepIsDrawn(t *testing.T, b *browser.Browser) {
+	for _, c := range []struct {
+		at, selector string
+		step         int
+		first, then  string
+	}{
+		{"sched?exercise=sched-rr", ".tick", 7, "0", "0|4|7"},
+		{"mem?exercise=mem-compaction", ".queues .chip", 7, "100at 0", "20at 0|20at 50"},
+		{"paging?exercise=paging-classic", "td.current", 6, "7|7|||F", "3|2|3|1|F"},
+		{"banker?exercise=banker-classic", ".matrix td:last-child", 3, "||||", "|5 3 2||7 4 3|"},
+		{"deadlock?exercise=deadlock-seven", "figure:last-child .edge", 13, "", "T|T|V|U"},
+		{"ipc?exercise=ipc-signal", ".queues dd", 5, "–|–|–", "rival|producer|consumer"},
+		{"classic?exercise=philosophers&-wrong=true&-actors=2", ".queues dd", 4, "–|–", "P2|P1"},
+	} {
+		openProblem(b, c.at)
+		var first, then string
+		b.Eval(texts(c.selector), &first)
+		slide(b, c.step)
+		if b.Eval(texts(c.selector), &then); first != c.first || then != c.then {
+			t.Errorf("%s: %q and then %q, want %q and %q", c.at, first, then, c.first, c.then)
+		}
+		if os.Getenv("DFS_PICTURES") != "" {
+			name, _, _ := strings.Cut(c.at, "?")
+			pictures(b, "lab-step-"+name)
+		}
+	}
+}
+
+// theTableIsEdited changes an exercise. Its settings and the step stay, and so does a table with a mistake.
+func theTableIsEdited(b *browser.Browser) {
+	enter := func(cell, value string) {
+		b.Eval(fmt.Sprintf(`{
+			const cell = document.querySelector('[aria-label=%q]')
+			cell.value = %q
+			cell.dispatchEvent(new Event('change', { bubbles: true }))
+		}`, cell, value), nil)
+	}
+	chart := func(want string) { b.Wait("the chart "+want, fmt.Sprintf("%s === %q", texts(".tick"), want)) }
+	openProblem(b, "sched?exercise=sched-rr")
+	slide(b, 11)
+	enter("burst, row 1", "6")
+	chart("0|4|7|10|12")
+	enter("burst, row 2", "many")
+	b.Wait("the mistake", says(`row 2: BURST "many" is not a whole number`)+` && document.querySelector('tr.wrong')`)
+	enter("burst, row 2", "1")
+	chart("0|4|5|8|10")
+	b.Eval(`document.querySelector('[aria-label="add a row after row 3"]').click()`, nil)
+	chart("0|4|5|8|11|13")
+	b.Eval(`document.querySelector('[aria-label="delete row 1"]').click()`, nil)
+	chart("0|1|4|7")
+}
