@@ -150,6 +150,7 @@ func TestDashboardPage(t *testing.T) {
 	press(b, "Show more")
 	b.Wait("more of it", "document.querySelectorAll('main tbody tr').length === 1000")
 	restoreInPage(t, b, p)
+	changeInPage(t, b, p)
 
 	b.Eval("location.hash = '#/jobs'", nil)
 	b.Wait("jobs", "document.querySelector('input[name=command]')")
@@ -168,20 +169,25 @@ func TestDashboardPage(t *testing.T) {
 	b.Wait("the output of the second attempt",
 		says("attempt 2")+" && ![undefined, window.output].includes(document.getElementById('output')?.textContent)")
 
+	runningInPage(t, b, p)
+
 	b.Eval("location.hash = '#/shared'", nil)
 	b.Wait("shared objects", says("onerror")+" && "+says("mail"))
 	pictures(b, "shared")
 	b.Eval("location.hash = '#/machines/peer-2'", nil)
-	b.Wait("what is known of a machine", says("only there"))
+	b.Wait("what is known of a machine", says("only there")+" && "+says("All run dfs "))
 	press(b, "Make the command")
 	b.Wait("the command to join", says("dfsd join dfs1"))
 	pictures(b, "machines")
 
 	b.Eval("location.hash = '#/'", nil)
 	b.Wait("health again", says("is healthy"))
+	b.Wait("the space for files", "/ free/.test(document.querySelector('#space .number')?.textContent)")
+	b.Wait("graphs", "document.querySelector('.graph .curve')?.getAttribute('d')")
 	c.Peer(3).Kill()
 	b.Wait("a death", "document.querySelector('main .dot.dead, main .dot.suspect')")
 	b.Wait("what it means", says("is degraded"))
+	b.Wait("its bytes", "/out of reach/.test(document.getElementById('space').textContent)")
 	pictures(b, "degraded")
 	b.Eval("location.hash = '#/events'", nil)
 	b.Wait("events", says("peer-3")+" && "+says("Who came and went"))

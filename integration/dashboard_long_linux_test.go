@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -26,6 +27,17 @@ func large(streams *atomic.Int64) http.Handler {
 	}
 	name := func(kind string, i int) string { return fmt.Sprintf("%s-%d", kind, i) }
 	gone := time.Now().Add(-time.Minute)
+	activity := func(n int, step time.Duration) doc { // with one gap
+		from := gone.Truncate(step).Add(-time.Duration(n) * step)
+		steps := list(n, func(i int) doc {
+			return doc{"start": from.Add(time.Duration(i) * step), "read_bytes_per_second": i * i % 37 * 1e5,
+				"written_bytes_per_second": i / 9 % 3 * 4e6, "sent_bytes_per_second": i / 9 % 3 * 5e6,
+				"received_bytes_per_second": i * i % 37 * 5e4, "operations_per_second": i * i % 37 * 20,
+				"used_bytes": 9e12 + i*1e10, "free_bytes": 37e12}
+		})
+		return doc{"from": from, "to": gone.Truncate(step), "step_seconds": step.Seconds(),
+			"steps": slices.Delete(steps, n/3, n/2)}
+	}
 	docs := map[string]doc{
 		"status": {"cluster": doc{"name": "amber-otter", "health": "degraded", "reason": "peer-7 is dead", "copies": 2},
 			"self": doc{"name": "peer-0", "ready": true, "mount": "/mnt", "read_bytes": 1, "written_bytes": 1},
@@ -37,7 +49,10 @@ func large(streams *atomic.Int64) http.Handler {
 				}
 				return p
 			}),
+			"space":  doc{"used_bytes": 12e12, "free_bytes": 37e12},
 			"repair": doc{"extents_below_target": 0}},
+		"hour":  activity(120, 30*time.Second),
+		"day":   activity(288, 5*time.Minute),
 		"queue": {"discipline": "fcfs", "running": 4, "pending": 20_000},
 		"tasks": {"more": true, "tasks": list(1000, func(i int) doc {
 			state := "pending"
@@ -92,7 +107,7 @@ func large(streams *atomic.Int64) http.Handler {
 		w.Header().Set("Content-Type", "text/event-stream")
 	})
 	mux.HandleFunc("/list/", func(w http.ResponseWriter, _ *http.Request) {
-		_ = json.NewEncoder(w).Encode(doc{"full": "/mnt", "total": 0, "more": "from=499",
+		_ = json.NewEncoder(w).Encode(doc{"full": "/mnt", "total": 1_000_000, "more": "after=f",
 			"entries": list(500, func(i int) doc {
 				return doc{"name": name("f", i), "path": name("f", i), "kind": "file", "size": i, "time": gone}
 			})})
@@ -119,7 +134,7 @@ func TestDashboardOnALargeCluster(t *testing.T) {
 		most       int // elements in the page
 	}{
 		{"", "peer-99", 1500},
-		{"files/", "500 until now", 5500},
+		{"files/", "500 of 1,000,000", 5500},
 		{"jobs", "19,984 more", 3000},
 		{"shared", "980 more", 3000},
 		{"machines", "peer-99", 1500},
@@ -133,6 +148,11 @@ func TestDashboardOnALargeCluster(t *testing.T) {
 			t.Errorf("%q has %d elements, more than %d", c.view, elements, c.most)
 		}
 	}
+	b.Eval("location.hash = '#/?last=day'", nil)
+	b.Wait("a gap that no curve crosses", `document.querySelector('#graphs [aria-current]')?.text === 'Last day' &&
+		document.querySelectorAll('.graph .gap').length === 4 &&
+		[...document.querySelectorAll('.graph .curve')].every(c => c.getAttribute('d').split('M').length === 3)`)
+	pictures(b, "large-day")
 	// The status is sent once here. Views that watch nothing else must still have it.
 	b.Eval("location.hash = '#/events'", nil)
 	b.Wait("events", says("Who came and went"))

@@ -1,25 +1,22 @@
 import { h, bytes, clock, count, dash, lanes, moment, table } from './dom.js'
-import { does, quoted, repeat, run, same, said } from './ask.js'
+import { quoted, repeat, run, same, said } from './ask.js'
+import { move, remove, rename, replaces } from './changes.js'
 import { askTrash, askVersions, linkOf, trash, versions } from './earlier.js'
 import { byName } from './home.js'
+import { layouts } from './layouts.js'
+import { get, joined, last, lastBytes, link, parent, readable } from './paths.js'
 
 let dir = '' // of the shown directory, written for a link
 let chosen = '' // of the shown file
 let list, wrong, where, layout, locks, open
+let shown // the entry of the chosen file; null: there is none
+let status
 let find = ''
+let deep = true // find also looks into subfolders
+let marked = new Set() // paths
 let extended = false // the user has asked for more than the first page of names
 let sending = []
 let refresh = () => {}
-
-const link = path => '#/files/' + path
-const parent = path => path.split('/').slice(0, -1).join('/')
-const readable = path => {
-  try {
-    return decodeURIComponent(path)
-  } catch {
-    return path
-  }
-}
 
 // costly keeps the answer to a question that may take the peer seconds. It asks again when the answer is old, and the
 // longer that has taken, the less often.
@@ -57,12 +54,7 @@ function outdate(byUser) {
   if (byUser) load()
 }
 
-// lastBytes returns the last name of a link in one form, however it is escaped.
-const lastBytes = path =>
-  path
-    .split('/')
-    .pop()
-    .replace(/%(..)/g, (_, hex) => String.fromCharCode(parseInt(hex, 16)))
+const searching = () => deep && find.trim() !== ''
 
 // load asks for names in the directory: the first ones, or those that the more of an earlier answer asks for. A later
 // question ends an earlier one.
@@ -71,19 +63,17 @@ async function load(further = '') {
   loading?.abort()
   const mine = (loading = new AbortController())
   const began = Date.now()
+  if (searching()) refresh()
   try {
-    const r = await fetch(`list/${dir}?` + new URLSearchParams({ find }) + (further && '&' + further), {
-      signal: mine.signal
-    })
-    const text = r.ok ? '' : (await r.text()).trim()
-    const more = r.ok && (await r.json())
+    const address = `${searching() ? 'search' : 'list'}/${dir}?${new URLSearchParams({ find })}&${further}`
+    const more = await get(address, { signal: mine.signal })
     if (mine.signal.aborted) return
-    wrong = text
+    wrong = ''
     extended = !!further
-    if (further && more) Object.assign(more, { entries: [...list.entries, ...more.entries], total: list.total })
-    list = more || undefined
+    list = further ? { ...more, entries: [...list.entries, ...more.entries] } : more
   } catch (err) {
     if (mine.signal.aborted) return
+    list = undefined
     wrong = err.message
   }
   loading = undefined
@@ -98,9 +88,10 @@ function later() {
   typing = setTimeout(load, 200)
 }
 
-// update loads the first page of names again, unless that would take away something that the user has asked for.
+// update loads the first page of names again, unless that would take away something that the user has asked for, or
+// repeat a search.
 const update = async () => {
-  if (!loading && !extended) await load()
+  if (!loading && !extended && !searching()) await load()
 }
 
 // again updates the names because somebody has changed them: the longer that takes, the less often.
@@ -113,42 +104,72 @@ function again() {
   }, 5 * took)
 }
 
-// look keeps asking how the directory or the chosen file is stored, and who holds the file. It returns functions that
-// end this.
+// look keeps asking how the directory or the chosen file is stored, and who holds the file. It returns a function that
+// ends this.
 function look() {
-  where = layout = locks = open = undefined
+  where = layout = locks = open = shown = undefined
   const file = chosen || dir
-  const ask = (args, take) =>
-    repeat(
-      3000,
-      () => run([...args, '{}', '--json'], { file }),
-      a => {
-        take(a.doc, a.err)
+  const stops = []
+  const poll = (ask, take) =>
+    stops.push(
+      repeat(3000, ask, a => {
+        take(a)
         refresh()
+      })
+    )
+  const ask = (args, take) => poll(() => run([...args, '{}', '--json'], { file }), take)
+  const stored = () => ask(['layout', 'get'], a => (layout = a))
+  if (!chosen) stored()
+  else {
+    poll(
+      () => get('entry/' + file),
+      a => {
+        shown = a.entries?.[0] ?? null
+        if (shown?.kind !== 'file' || stops.length > 1) return
+        stored()
+        ask(['where'], a => (where = a.doc?.extents ? a.doc : { wrong: a.err }))
+        ask(['lock', 'list'], a => (locks = a.doc))
+        ask(['lsof'], a => (open = a.doc))
       }
     )
-  const stored = ask(['layout', 'get'], d => (layout = d))
-  if (!chosen) return [stored]
-  return [
-    stored,
-    ask(['where'], (d, err) => (where = d?.extents ? d : { wrong: err })),
-    ask(['lock', 'list'], d => (locks = d)),
-    ask(['lsof'], d => (open = d))
-  ]
+  }
+  return () => stops.forEach(stop => stop())
 }
+
+// place is what the functions that change names must know.
+const place = () => ({
+  dir,
+  top: status?.self.mount ?? '',
+  limit: status?.trash?.limit_bytes,
+  sizeOf: e => (e.kind === 'dir' ? treeOf(e)?.bytes : e.size),
+  then(changed) {
+    for (const path of changed.keys()) marked.delete(path)
+    if (changed.has(shown?.path)) {
+      const to = changed.get(shown.path)
+      location.replace(to ? link(to) + '?file' : link(dir))
+    }
+    outdate(true)
+  }
+})
+
+const actions = entries => [
+  h('button', { disabled: entries.length !== 1, onclick: () => rename(entries, place()) }, 'Rename'),
+  h('button', { disabled: !entries.length, onclick: () => move(entries, place()) }, 'Move'),
+  h('button', { disabled: !entries.length, class: 'danger', onclick: () => remove(entries, place()) }, 'Delete')
+]
 
 // send uploads files into the directory that is shown now, also if the user goes on to another one meanwhile.
 async function send(files) {
-  const into = dir ? dir + '/' : ''
+  const into = dir
   const command = quoted(['cp', '--', ...files.map(f => f.name), (list?.full ?? readable(dir)) + '/'])
   const errors = []
   said(command)
   for (const file of files) {
-    const at = into + encodeURIComponent(file.name)
+    const at = joined(into, encodeURIComponent(file.name))
     const job = { name: file.name, size: file.size, done: 0 }
     sending.push(job)
     let code = await put(at, file, job)
-    if (code === 409 && confirm(`${file.name} is there already. Replace it?`)) {
+    if (code === 409 && (await replaces(at, place()))) {
       code = await put(at + '?replace', file, job)
     }
     sending = sending.filter(j => j !== job)
@@ -180,9 +201,12 @@ const put = (path, file, job) =>
   })
 
 const sum = s => bytes(s.bytes) + (s.unlisted ? ' or more' : '')
+const depth = path => (path ? path.split('/').length : 0)
+const isHere = e => depth(e.path) === depth(dir) + 1
+const treeOf = e => (isHere(e) ? sizes.answer?.byName?.get(lastBytes(e.path)) : undefined)
 function size(e) {
-  if (e.kind !== 'dir') return bytes(e.size)
-  const s = sizes.answer?.byName?.get(lastBytes(e.path))
+  if (e.kind !== 'dir') return e.kind === 'file' && bytes(e.size)
+  const s = treeOf(e)
   return s && h('span', { title: count(s.files, 'file') }, sum(s))
 }
 
@@ -242,29 +266,52 @@ function holders(names) {
   ]
 }
 
+const deadEnd = 'It leads to no file here. This page follows only relative links within the drive.'
+
+// about says what the chosen entry is.
+function about(e) {
+  if (!e) return h('p', { class: 'faint' }, e === null ? 'Nothing has this name any more.' : 'One moment …')
+  if (e.kind === 'file') return h('p', { class: 'small faint' }, `${bytes(e.size)}, written ${clock(e.time)}`)
+  if (e.kind === 'dir') return h('p', null, h('a', { href: link(e.path) }, 'A folder'))
+  if (e.kind !== 'link') return h('p', { class: 'faint' }, 'A pipe, a socket or a device. It has no bytes to download.')
+  return [
+    h('p', null, 'A symbolic link to ', h('code', null, e.target)),
+    !e.file && !e.dir && h('p', { class: 'small faint' }, deadEnd)
+  ]
+}
+
 function details(names) {
-  const e = list?.entries.find(e => e.path === chosen)
-  const name = readable(chosen.split('/').pop())
+  const name = readable(last(chosen))
   return h(
     'section',
     { class: 'card first', 'data-key': 'details', id: 'chosen' },
     h(
       'div',
       { class: 'row apart' },
-      h('h2', null, e?.name ?? name),
+      h('h2', null, shown?.name ?? name),
       h('a', { href: link(dir), 'aria-label': 'close the details' }, 'close')
     ),
-    e && h('p', { class: 'small faint' }, `${bytes(e.size)}, written ${clock(e.time)}`),
+    about(shown),
     h(
       'div',
       { class: 'row' },
-      h('a', { class: 'button', href: 'file/' + chosen, download: name }, 'Download'),
-      h('a', { class: 'button', href: 'file/' + chosen + '?show', target: '_blank', rel: 'noopener' }, 'Open')
+      shown?.file && [
+        h('a', { class: 'button', href: 'file/' + chosen, download: name }, 'Download'),
+        h('a', { class: 'button', href: 'file/' + chosen + '?show', target: '_blank', rel: 'noopener' }, 'Open')
+      ],
+      shown && actions([shown])
     ),
+    shown?.kind === 'file' && storage(name, names)
+  )
+}
+
+// storage shows the versions, copies and users of the chosen file.
+function storage(name, names) {
+  return [
     versions(earlier.answer, name, { file: chosen, full: list && `${list.full}/${name}`, then: outdate }, refresh),
     h('h3', null, 'Who holds it'),
     holders(names),
-    layout && h('p', { class: 'small' }, 'Layout: ', h('code', null, layout.text)),
+    layout?.doc?.text && h('p', { class: 'small' }, 'Layout: ', h('code', null, layout.doc.text)),
     locks?.files
       ?.filter(f => f.held.length + f.waiting.length > 0)
       .map(f =>
@@ -278,42 +325,25 @@ function details(names) {
       ),
     open?.open?.length > 0 && h('p', { class: 'small' }, 'Open in ', open.open.map(o => holder(o, names)).join(', ')),
     same('snapshot list FILE', 'where FILE', 'layout get FILE', 'lock list FILE', 'lsof FILE')
-  )
+  ]
 }
 
 function settings() {
   const all = sizes.answer?.doc
-  return h(
-    'section',
-    { class: 'card', 'data-key': 'layout' },
-    h('h2', null, 'How this directory is stored'),
-    all && h('p', null, `${sum(all)} in ${count(all.files, 'file')}`),
-    layout
-      ? h('p', null, h('code', null, layout.text), layout.note && h('span', { class: 'warn' }, ' ' + layout.note))
-      : h('p', { class: 'faint' }, '…'),
-    h(
-      'form',
-      {
-        class: 'row',
-        onsubmit: (_, f) =>
-          does(['layout', 'set', '{}', f.elements.text.value.trim()], { file: dir, full: list?.full })
-      },
-      h('input', {
-        name: 'text',
-        class: 'wide',
-        placeholder: 'copies=3 or ec=4+2',
-        'aria-label': 'new layout',
-        required: true
-      }),
-      h('button', null, 'Set')
-    ),
-    same('du DIR', 'layout set DIR copies=3', 'layout plan DIR ec=4+2')
-  )
+  const about = all && `${sum(all)} in ${count(all.files, 'file')}`
+  const then = async () => {
+    const file = dir
+    const a = await run(['layout', 'get', '{}', '--json'], { file })
+    if (file === dir && !chosen) layout = a
+    outdate(true)
+  }
+  const peers = status?.peers ?? []
+  return layouts(layout, { dir, full: list?.full, about, used: all?.used_bytes, peers, then }, refresh)
 }
 
 const nothing = () => {
   if (!find) return 'Nothing is here yet. Drop files, or use Upload.'
-  return list.more ? 'None of the names read until now has this in it.' : 'Nothing has this in its name.'
+  return list.stopped ? 'None of the names that were read has this in it.' : 'Nothing has this in its name.'
 }
 
 async function makeFolder() {
@@ -321,7 +351,7 @@ async function makeFolder() {
   if (!name) return
   const command = quoted(['mkdir', `${list?.full ?? readable(dir)}/${name}`])
   try {
-    const r = await fetch('folder/' + (dir ? dir + '/' : '') + encodeURIComponent(name), { method: 'POST' })
+    const r = await fetch('folder/' + joined(dir, encodeURIComponent(name)), { method: 'POST' })
     said(command, { code: r.ok ? 0 : 1, err: await r.text() })
   } catch (err) {
     said(command, { code: 1, err: err.message })
@@ -329,14 +359,69 @@ async function makeFolder() {
   load()
 }
 
+function mark(entries, on) {
+  for (const e of entries) marked[on ? 'add' : 'delete'](e.path)
+  refresh()
+}
+
+const box = (entries, label) =>
+  h('input', {
+    type: 'checkbox',
+    checked: entries.every(e => marked.has(e.path)),
+    'aria-label': label,
+    onchange: (_, at) => mark(entries, at.checked)
+  })
+
 const entry = e =>
   h(
     'tr',
-    { 'data-key': e.path, class: e.path === chosen && 'here' },
-    h('td', { class: 'long name' }, sign(e.kind), h('a', { href: link(e.path) + (e.dir ? '' : '?file') }, e.name)),
+    { 'data-key': e.path, class: (e.path === shown?.path || marked.has(e.path)) && 'here' },
+    h('td', null, box([e], 'choose ' + e.name)),
+    h(
+      'td',
+      { class: 'long name' },
+      sign(e.kind),
+      h('a', { href: link(e.path) + (e.dir ? '' : '?file') }, e.name),
+      !isHere(e) &&
+        h(
+          'a',
+          { class: 'small within', href: link(parent(e.path)) },
+          'in ' + parent(e.path).split('/').slice(depth(dir)).map(readable).join('/')
+        )
+    ),
     h('td', { class: 'n' }, size(e)),
     h('td', { class: 'when' }, moment(e.time))
   )
+
+// entries shows the list. Its buttons act only on marked entries that are in it.
+function entries() {
+  const some = list.entries.filter(e => marked.has(e.path))
+  return [
+    h(
+      'div',
+      { class: 'row tools' },
+      h(
+        'label',
+        null,
+        box(list.entries, 'choose all that are shown'),
+        some.length ? `${some.length.toLocaleString()} chosen` : 'All'
+      ),
+      actions(some)
+    ),
+    h('div', { class: 'names' }, table(['', 'Name', '#Size', 'Written'], list.entries.map(entry)))
+  ]
+}
+
+// limits says what a search has left out.
+const limits = ({ stopped, unread }) => [
+  stopped && h('p', { class: 'small warn' }, 'The search ended early. Type more, or search in a subfolder.'),
+  unread > 0 && h('p', { class: 'small warn' }, `${count(unread, 'folder')} could not be read.`)
+]
+
+const sameInShell = () =>
+  searching()
+    ? ['find', list.full, ...find.trim().split(/\s+/).flatMap(w => ['-iname', /[*?]/.test(w) ? w : `*${w}*`])]
+    : ['ls', '-lv', '--group-directories-first', list.full]
 
 let changed // when the names changed last
 export default {
@@ -350,11 +435,12 @@ export default {
     if (to !== dir) {
       list = wrong = changed = undefined
       find = ''
+      marked = new Set()
       dir = to
       load()
     }
     // Sizes change while the names stay.
-    const stops = [repeat(5000, update, () => {}), repeat(500, updateCostly, () => {}), ...look()]
+    const stops = [repeat(5000, update, () => {}), repeat(500, updateCostly, () => {}), look()]
     return () => {
       stops.forEach(stop => stop())
       clearTimeout(typing)
@@ -362,7 +448,8 @@ export default {
       pending = undefined
     }
   },
-  show({ names = {}, directory }) {
+  show({ names = {}, directory, status: now }) {
+    status = now
     if (directory && changed && directory !== changed) {
       again()
       outdate(false)
@@ -383,18 +470,31 @@ export default {
       wrong && h('p', { class: 'bad', role: 'alert' }, wrong),
       h(
         'div',
-        { class: 'row lead' },
+        { class: 'row lead seek' },
         h('input', {
           type: 'search',
           class: 'find',
-          placeholder: 'find here',
+          placeholder: 'Search',
           value: find,
-          'aria-label': 'find in this directory',
+          'aria-label': 'search for names',
           oninput: (_, e) => {
             find = e.value
             later()
           }
         }),
+        h(
+          'label',
+          null,
+          h('input', {
+            type: 'checkbox',
+            checked: deep,
+            onchange: (_, e) => {
+              deep = e.checked
+              if (find) load()
+            }
+          }),
+          'in subfolders'
+        ),
         pick,
         h('button', { class: 'main', onclick: () => document.getElementById('pick').click() }, 'Upload'),
         h('button', { onclick: makeFolder }, 'New folder')
@@ -420,23 +520,16 @@ export default {
             }
           },
           !list && !wrong && h('p', { class: 'empty' }, 'One moment …'),
-          list &&
-            (list.entries.length
-              ? table(['Name', '#Size', 'Written'], list.entries.map(entry))
-              : h('p', { class: 'empty' }, nothing())),
+          list && loading && searching() && h('p', { class: 'small faint', role: 'status' }, 'Searching …'),
+          list && [limits(list), list.entries.length ? entries() : h('p', { class: 'empty' }, nothing())],
           list?.more &&
             h(
               'p',
               null,
               h('button', { onclick: () => load(list.more) }, 'Show more'),
-              h(
-                'span',
-                { class: 'faint' },
-                ` ${list.entries.length.toLocaleString()} `,
-                list.total ? 'of ' + list.total.toLocaleString() : 'until now'
-              )
+              h('span', { class: 'faint' }, ` ${list.entries.length.toLocaleString()} of `, list.total.toLocaleString())
             ),
-          list && h('p', { class: 'same' }, 'On the command line: ', h('code', null, quoted(['ls', '-l', list.full])))
+          list && h('p', { class: 'same' }, 'On the command line: ', h('code', null, quoted(sameInShell())))
         ),
         chosen ? details(names) : h('div', null, trash(removed.answer, list?.full, outdate, refresh), settings())
       )

@@ -1,5 +1,6 @@
 import { h, bytes, seconds, bar, count, clock } from './dom.js'
 import { same } from './ask.js'
+import { graphs, speed } from './graphs.js'
 
 const colour = { healthy: 'good', degraded: 'warn', unavailable: 'bad' }
 const capital = s => s.charAt(0).toUpperCase() + s.slice(1)
@@ -106,7 +107,6 @@ const balancing = b =>
 
 // traffic compares the bytes that programs here have read and written with those of some seconds ago.
 const lookBack = 2500
-const speed = n => bytes(n).replace(' ', '\u00a0') + '/s'
 let last, rate
 function traffic(self) {
   const now = { at: Date.now(), read: self.read_bytes, wrote: self.written_bytes }
@@ -122,20 +122,46 @@ function traffic(self) {
   )
 }
 
+// space leads with the room for files. The bytes on the disks include copies, and those on peers that are away.
+function space({ space, peers, trash }) {
+  const stored = some => bytes(some.reduce((n, p) => n + p.stored_bytes, 0))
+  const missing = peers.filter(p => gone(p) && p.stored_bytes > 0)
+  return h(
+    'section',
+    { class: 'card', id: 'space' },
+    h('h2', null, 'Space for files'),
+    space && [
+      h('div', { class: 'number' }, bytes(space.free_bytes), ' free'),
+      bar(space.used_bytes, space.used_bytes + space.free_bytes),
+      h(
+        'div',
+        { class: 'small' },
+        `${bytes(space.used_bytes)} used`,
+        trash?.bytes > 0 && `, ${bytes(trash.bytes)} in the trash`
+      )
+    ],
+    h(
+      'div',
+      { class: 'small faint' },
+      `${stored(peers)} on the disks, with copies`,
+      missing.length > 0 && `; ${stored(missing)} of it out of reach`
+    )
+  )
+}
+
+let span = 'hour' // of the graphs
+
 export default {
   title: 'Home',
-  docs: () => ['queue'],
-  open(_, redraw) {
+  docs: () => ['queue', span],
+  open({ query }, redraw) {
+    span = query.get('last') === 'day' ? 'day' : 'hour'
     last = rate = undefined
     const timer = setInterval(redraw, 1000) // times go on, also without news
     return () => clearInterval(timer)
   },
-  show({ status: s, queue, queueTrouble, trouble }) {
+  show({ status: s, queue, queueTrouble, trouble, ...seen }, redraw) {
     if (!s) return !trouble && h('p', { class: 'faint' }, 'One moment …')
-    const there = s.peers.filter(p => !gone(p))
-    const stored = there.reduce((n, p) => n + p.stored_bytes, 0)
-    const room = there.reduce((n, p) => n + p.capacity_bytes, 0)
-    const free = Math.max(0, room - stored)
     const reason = s.cluster.reason || `${count(s.peers.length, 'peer')}, ${copies(s.cluster.copies)}`
     const own = s.self.reason && s.self.reason !== reason ? ': ' + s.self.reason : ''
     const fine = s.cluster.health === 'healthy'
@@ -153,16 +179,7 @@ export default {
       h(
         'div',
         { class: 'cards four' },
-        h(
-          'section',
-          { class: 'card' },
-          h('h2', null, 'Space'),
-          h('div', { class: 'number' }, bytes(free), ' free'),
-          bar(stored, room),
-          h('div', { class: 'small faint' }, `${bytes(stored)} stored, with copies`),
-          s.cluster.copies > 1 &&
-            h('div', { class: 'small faint' }, `up to ${bytes(free / s.cluster.copies)} of files fit`)
-        ),
+        space(s),
         h('section', { class: 'card' }, h('h2', null, 'Safety'), repair(s.repair, s.peers, fine), balancing(s.rebalance)),
         h(
           'section',
@@ -185,6 +202,7 @@ export default {
           s.pending_bytes > 0 && h('p', { class: 'small' }, `${bytes(s.pending_bytes)} wait to be placed.`)
         )
       ),
+      graphs(span, seen[span], seen[span + 'Trouble'], s.self.name, redraw),
       h('h2', null, 'Peers'),
       h(
         'div',
@@ -193,7 +211,7 @@ export default {
           .toSorted((a, b) => well(a) - well(b))
           .map(p => machine(p, s.cluster.leader))
       ),
-      same('status', 'status --watch')
+      same('status', 'status --watch', 'activity')
     ]
   }
 }

@@ -58,17 +58,41 @@ const list = (name, tasks, redraw, rest) =>
     )
   )
 
+// beginning returns the time from which the chart is drawn. It leaves out what ran before a long pause, if the tasks
+// that run now would otherwise be too thin to see.
+function beginning(tasks, end) {
+  const oldest = Math.min(...tasks.filter(t => t.running).map(t => t.start))
+  if (oldest === Infinity) return 0
+  let from = 0,
+    busy = 0
+  for (const t of tasks.toSorted((a, b) => a.start - b.start)) {
+    if (t.start > oldest) break
+    if (t.start - busy > Math.max(60000, 10 * (end - t.start))) from = t.start
+    busy = Math.max(busy, t.end)
+  }
+  return from
+}
+
 // chart draws which task ran when, one row for each slot of a machine.
 function chart(slots) {
-  const end = Math.max(1, ...slots.flatMap(l => l.tasks.map(t => t.end)))
+  const tasks = slots.flatMap(l => l.tasks)
+  const end = Math.max(1, ...tasks.map(t => t.end))
+  const from = beginning(tasks, end)
   const slice = t => ({
-    ...t,
+    start: t.start - from,
+    end: t.end - from,
+    running: t.running,
     label: t.id,
     fill: `hsl(${(Number(t.id) * 47) % 360} 55% 68%)`,
-    title: `${t.id} ${t.name}: ${seconds((t.end - t.start) / 1000)}`
+    title: `${t.id} ${t.name}: ${t.running ? 'running for ' : ''}${seconds((t.end - t.start) / 1000)}`
   })
-  const list = slots.map(l => ({ name: l.peer, slices: l.tasks.map(slice) }))
-  return lanes('tasks over time', list, end, { scale: seconds(end / 1000) })
+  const list = slots.map(l => ({ name: l.peer, slices: l.tasks.filter(t => t.start >= from).map(slice) }))
+  const live = tasks.some(t => t.running)
+  const scale = seconds((end - from) / 1000) + (live ? ', now' : '')
+  return [
+    h('div', { class: 'scroll' }, lanes('tasks over time', list.filter(l => l.slices.length), end - from, { scale })),
+    live && h('p', { class: 'small faint' }, 'Tasks with a dashed edge are running.')
+  ]
 }
 
 function details() {
@@ -118,7 +142,7 @@ function details() {
     ),
     h('h3', null, lives(task) ? 'Output, live' : 'Output'),
     output
-      ? h('pre', { class: 'wrap', tabindex: 0, id: 'output' }, output)
+      ? h('pre', { class: 'wrap', tabindex: 0, id: 'output', 'data-key': task.id, 'data-from-end': true }, output)
       : h('p', { class: 'faint' }, ended?.err || (ended ? 'It has printed nothing.' : 'Nothing yet.')),
     same('task logs -f ' + task.id, 'task why ' + task.id)
   )
@@ -217,8 +241,8 @@ export default {
         h(
           'section',
           { class: 'card', 'data-key': 'chart' },
-          h('h2', null, 'What ran where'),
-          h('div', { class: 'scroll' }, chart(gantt.lanes))
+          h('h2', null, 'What runs and ran where'),
+          chart(gantt.lanes)
         ),
       h(
         'section',
@@ -228,7 +252,7 @@ export default {
           ? list('past', history.tasks.toReversed(), redraw)
           : !tasksTrouble && none(history, 'No task has ended yet.')
       ),
-      same('task list', 'task history', 'sched gantt')
+      same('task list', 'task history', 'sched gantt --running')
     ]
   }
 }

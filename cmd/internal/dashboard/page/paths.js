@@ -1,0 +1,24 @@
+// Paths in the drive, written as in a link: names that are not UTF-8 survive that.
+
+export const link = path => '#/files/' + path
+export const parent = path => path.split('/').slice(0, -1).join('/')
+export const last = path => path.split('/').pop()
+export const joined = (dir, name) => (dir ? dir + '/' : '') + name
+
+export function readable(path) {
+  try {
+    return decodeURIComponent(path)
+  } catch {
+    return path
+  }
+}
+
+// lastBytes returns the last name of a link in one form, however it is escaped.
+export const lastBytes = path => last(path).replace(/%(..)/g, (_, hex) => String.fromCharCode(parseInt(hex, 16)))
+
+// get returns a document of the server, or fails with the server's words.
+export async function get(address, options) {
+  const r = await fetch(address, options)
+  if (!r.ok) throw new Error((await r.text()).trim())
+  return r.json()
+}

@@ -1,0 +1,144 @@
+package integration
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"strings"
+	"testing"
+
+	"dfs/integration/browser"
+	"dfs/integration/harness"
+)
+
+// changeInPage renames, moves, finds and deletes files, and sets a layout.
+func changeInPage(t *testing.T, b *browser.Browser, p *harness.Peer) {
+	t.Helper()
+	must(t, os.MkdirAll(p.Path("album", "trip", "build"), 0o755))
+	for _, name := range []string{"IMG_10.jpg", "IMG_2.jpg", "notes"} { // too long to be part of the metadata
+		must(t, os.WriteFile(p.Path("album", name), []byte(strings.Repeat(name, 100)), 0o644))
+	}
+	must(t, os.Symlink("/etc/hostname", p.Path("album", "way out")))
+	for dir, rule := range map[string]string{"album": "trash=7d", "album/trip/build": "trash=off"} {
+		if out, code := p.Ctl("layout", "set", p.Path(dir), rule); code != 0 {
+			t.Fatal(out)
+		}
+	}
+	has := func(text string, path ...string) {
+		t.Helper()
+		if got, err := os.ReadFile(p.Path(path...)); err != nil || !strings.HasPrefix(string(got), text) {
+			t.Errorf("%q has %.20q (%v), want %q", path, got, err, text)
+		}
+	}
+	listed := func(names string) {
+		t.Helper()
+		b.Wait(names, fmt.Sprintf(
+			"[...document.querySelectorAll('.names .name a')].map(a => a.text).join(', ') === %q", names))
+	}
+	click := func(within, label string) {
+		t.Helper()
+		button := fmt.Sprintf(
+			"[...document.querySelectorAll('%s button')].find(x => x.textContent === %q && !x.disabled)", within, label)
+		b.Wait(label+" in "+within, "(x => x && !x.click())("+button+")")
+	}
+	mark := func(name string) {
+		b.Eval(fmt.Sprintf(`document.querySelector('[aria-label="choose %s"]').click()`, name), nil)
+		b.Frame()
+	}
+	asks := func(text string) {
+		t.Helper()
+		b.Wait(text, fmt.Sprintf("document.querySelector('dialog')?.textContent.includes(%q)", text))
+	}
+	rename := func(to string) {
+		click(".tools", "Rename")
+		b.Eval(fmt.Sprintf("document.querySelector('dialog input').value = %q", to), nil)
+		pictures(b, "rename")
+		click("dialog", "Rename")
+	}
+	search := func(text string) {
+		b.Eval(fmt.Sprintf(`Object.assign(document.querySelector('.find'), { value: %q })
+			.dispatchEvent(new Event('input'))`, text), nil)
+	}
+
+	b.Eval("window.confirm = text => !(window.asked = text); location.hash = '#/files/album/way%20out?file'", nil)
+	listed("trip, IMG_2.jpg, IMG_10.jpg, notes, way out")
+	b.Wait("a link without a download", says("A symbolic link to /etc/hostname")+
+		" && !document.querySelector('#chosen [download]')")
+	pictures(b, "link")
+	b.Eval("location.hash = '#/files/album'", nil)
+
+	for _, e := range b.Errors() {
+		t.Error(e)
+	}
+	mark("notes")
+	rename("IMG_2.jpg")
+	b.Wait("a refused replacement", `window.asked?.includes('The trash keeps it for 7 days') &&
+		document.querySelector('#console .bad')`)
+	has("IMG_2.jpg", "album", "IMG_2.jpg")
+	for _, e := range b.Errors() {
+		if !strings.Contains(e, "409 (Conflict)") {
+			t.Error(e)
+		}
+	}
+	rename("a+b & c")
+	listed("trip, a+b & c, IMG_2.jpg, IMG_10.jpg, way out")
+
+	mark("a+b & c")
+	mark("IMG_10.jpg")
+	click(".tools", "Move")
+	click("dialog", "trip")
+	asks("build")
+	pictures(b, "move")
+	click("dialog", "Move here")
+	listed("trip, IMG_2.jpg, way out")
+	has("notes", "album", "trip", "a+b & c")
+
+	search("*.JPG")
+	listed("IMG_2.jpg, IMG_10.jpg, in trip")
+	pictures(b, "search")
+	mark("IMG_10.jpg")
+	click(".tools", "Delete")
+	asks("The trash keeps it for 7 days")
+	pictures(b, "delete")
+	click("dialog", "Delete")
+	listed("IMG_2.jpg")
+	search("")
+	listed("trip, IMG_2.jpg, way out")
+	mark("trip")
+	click(".tools", "Delete")
+	asks("The trash does not keep all of this")
+	pictures(b, "delete-for-good")
+	click("dialog", "Delete for good")
+	listed("IMG_2.jpg, way out")
+	if _, err := os.Lstat(p.Path("album", "trip")); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("the deleted folder: %v", err)
+	}
+
+	b.Wait("a layout that needs more peers", `document.querySelector('[value="ec=4+2"]')?.disabled`)
+	b.Eval(`document.querySelector('[value="copies=3"]').click()`, nil)
+	b.Wait("its cost", says("on the disks instead of")+" && "+says(", and 2 peers may fail"))
+	pictures(b, "layout")
+	click("#layout", "Set")
+	b.Wait("the new layout", "document.querySelector('#layout code').textContent.startsWith('copies=3')")
+	must(t, os.WriteFile(p.Path("album", "on every peer"), make([]byte, 1000), 0o644))
+	if out, code := p.Ctl("wait", "durable", p.Path("album", "on every peer")); code != 0 {
+		t.Fatal(out)
+	}
+}
+
+// runningInPage looks at a task that has printed much and still runs.
+func runningInPage(t *testing.T, b *browser.Browser, p *harness.Peer) {
+	t.Helper()
+	out, code := p.Ctl("run", "--detach", "--", "sh", "-c", "seq 500; exec sleep 600")
+	if code != 0 {
+		t.Fatal(out)
+	}
+	b.Eval(fmt.Sprintf("location.hash = '#/jobs/%s'", strings.TrimSpace(out)), nil)
+	b.Wait("the end of its output", `(e => e?.textContent.endsWith('500\n') && e.scrollTop > 0 &&
+		e.scrollTop + e.clientHeight >= e.scrollHeight - 4)(document.getElementById('output'))`)
+	b.Wait("its bar in the chart", "document.querySelector('.lanes .running')")
+	pictures(b, "running")
+	press(b, "Cancel")
+	b.Wait("its cancellation", "document.querySelector('#console .good')")
+}
