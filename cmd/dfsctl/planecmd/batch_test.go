@@ -98,6 +98,7 @@ func TestBatchFilesOnTheDrive(t *testing.T) {
 	t.Chdir(drive)
 	x := &Commands{Mounts: func() ([]cli.Mount, error) { return []cli.Mount{{Point: drive, Data: data}}, nil }}
 	c := &cobra.Command{}
+	c.SetContext(t.Context())
 	c.Flags().String("data", "", "")
 	b, err := x.readBatch(c, strings.NewReader(`{"command": ["a"], "input": "in", "out": "made"}
 		{"command": ["a"], "inputs": ["/in"], "out": "/made"}`))
