@@ -61,8 +61,7 @@ func wrongArguments(use string, args []string) string {
 var commands = map[string][]string{
 	"dfsd": {"up", "join", "lock", "leave", "salvage", "stop", "service", "dev", "doctor"},
 	"dfsctl": {"where", "stat", "layout", "lock", "lsof", "fsck", "du", "watch", "status", "wait", "events", "explain",
-		"peer", "token",
-		"snapshot", "trash",
+		"peer", "disk", "token", "snapshot", "trash", "pin", "serve", "activity",
 		"session", "repair", "rebalance", "scrub", "cluster", "dashboard", "top", "bundle", "run", "task", "sched",
 		"quota", "plane", "kv", "queue", "sem", "bank", "deadlock", "proc", "mem", "sim", "lab", "backup"},
 }
