@@ -93,9 +93,7 @@ export async function fate(entries, { limit, sizeOf }) {
     return { text: `It is not known whether the trash keeps ${it}: ${err.message}` }
   }
   if (keeps.at(-1) === 'off') return { text: `The trash is off here, and does not keep ${it}.` }
-  if (keeps[0] === 'off') {
-    return { text: `The trash does not keep all of this: it is off in a folder ${above ? 'here' : 'among these'}.` }
-  }
+  if (keeps[0] === 'off') return { text: 'The trash does not keep all of this: it is off in some folders.' }
   if (entries.reduce((n, e) => n + (sizeOf(e) ?? 0), 0) > limit) {
     return { text: `The trash does not keep all of this: it has room for ${bytes(limit)}.` }
   }
@@ -197,8 +195,8 @@ export async function remove(chosen, place) {
         'p',
         { class: 'faint long' },
         entries.length > 1 && names + (entries.length > 5 ? ', … ' : '. '),
-        folders > 0 && `Everything in ${folders === 1 ? 'the folder' : 'the folders'} goes, too. `,
-        !sizes.includes(undefined) && bytes(sizes.reduce((a, b) => a + b)) + ' in all.'
+        !sizes.includes(undefined) && bytes(sizes.reduce((a, b) => a + b)) + '. ',
+        folders > 0 && `Everything in ${folders === 1 ? 'the folder' : 'the folders'} goes, too.`
       ),
       h('p', { class: end ? !end.safe && 'bad' : 'faint', role: 'status' }, end?.text ?? 'Asking the trash …'),
       end?.safe && h('p', { class: 'small faint' }, unless),

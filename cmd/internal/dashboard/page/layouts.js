@@ -15,6 +15,7 @@ function costOf(text, peers) {
   return { name, needs: copies, space: copies, parity: copies - 1 }
 }
 
+const spreadOf = text => text.match(/\b(ec|copies)\s*=[^,]*/i)?.[0]
 const survives = n => (n ? `${count(n, 'peer')} may fail` : 'no peer may fail')
 const stores = p => p.capacity_bytes > 0 && !p.no_store && !p.repair_done && !['lost', 'draining'].includes(p.state)
 const textOf = () => [edited.spread, edited.trash, edited.other?.trim()].filter(Boolean).join(',')
@@ -48,7 +49,7 @@ function effect(plan, room) {
     ),
     p.then - p.now > room && h('p', { class: 'bad' }, `That does not fit: the disks have ${bytes(room)} left.`),
     p.layout.note && h('p', { class: 'warn' }, p.layout.note),
-    edited.spread && p.files > 0 && h('p', { class: 'faint' }, 'They follow within an hour.')
+    spreadOf(textOf()) && p.files > 0 && h('p', { class: 'faint' }, 'They follow within an hour.')
   ]
 }
 
@@ -68,7 +69,7 @@ function trashField(layout, top, redraw) {
 function form(layout, { dir, full, used, peers, then }, redraw) {
   const storing = peers.filter(stores)
   const room = storing.reduce((n, p) => n + Math.max(0, p.capacity_bytes - p.stored_bytes), 0)
-  const now = layout.text.match(/\bec=[\d+]+/)?.[0] ?? layout.text.match(/copies=\w+/)?.[0] ?? 'copies=auto'
+  const now = spreadOf(layout.text)
   const usual = ['copies=auto', 'copies=1', 'copies=2', 'copies=3', 'ec=2+1', 'ec=4+2']
   const choice = text => {
     const c = costOf(text, storing.length)
@@ -99,7 +100,7 @@ function form(layout, { dir, full, used, peers, then }, redraw) {
     )
   }
   const onsubmit = async () => {
-    const [was, next] = [now, edited.spread ?? now].map(text => costOf(text, storing.length).parity)
+    const [was, next] = [now, spreadOf(textOf()) ?? now].map(text => costOf(text, storing.length).parity)
     const sure = next < was && `These files become less safe: ${survives(next)}, instead of ${was}.`
     const done = await does(['layout', 'set', '{}', textOf()], { file: dir, full, sure })
     if (!done || done.code) return
@@ -122,7 +123,7 @@ function form(layout, { dir, full, used, peers, then }, redraw) {
         name: 'text',
         class: 'wide',
         value: edited.other ?? '',
-        placeholder: 'more: zones=2',
+        placeholder: 'other settings, such as zones=2',
         'aria-label': 'further settings',
         oninput: (_, e) => edit('other', e.value, redraw)
       })
