@@ -43,7 +43,11 @@ func large(streams *atomic.Int64) http.Handler {
 			"self": doc{"name": "peer-0", "ready": true, "mount": "/mnt", "read_bytes": 1, "written_bytes": 1},
 			"peers": list(100, func(i int) doc {
 				p := doc{"id": name("id", i), "name": name("peer", i), "state": "alive", "stored_bytes": 5e9 * i,
-					"capacity_bytes": 1e12, "latency_ns": 1e6, "voter": i < 5}
+					"capacity_bytes": 1e12, "latency_ns": 1e6, "voter": i < 5, "version": "0.10.0"}
+				if i == 8 {
+					p["state"], p["away_since"], p["repair_at"], p["repair_done"] = "dead", gone, gone, true
+					p["version"] = "0.9.1"
+				}
 				if i == 7 {
 					p["state"], p["away_since"], p["repair_at"] = "dead", gone, gone.Add(10*time.Minute)
 				}
@@ -148,7 +152,10 @@ func TestDashboardOnALargeCluster(t *testing.T) {
 			t.Errorf("%q has %d elements, more than %d", c.view, elements, c.most)
 		}
 	}
+	b.Wait("an older version", "document.querySelector('[data-key=id-8] .version.warn')")
 	b.Eval("location.hash = '#/?last=day'", nil)
+	b.Wait("a repair that has ended", says("The copies on peer-7 are out of reach")+
+		" && document.querySelector('[data-key=id-8]').textContent.includes('nothing is left to copy')")
 	b.Wait("a gap that no curve crosses", `document.querySelector('#graphs [aria-current]')?.text === 'Last day' &&
 		document.querySelectorAll('.graph .gap').length === 4 &&
 		[...document.querySelectorAll('.graph .curve')].every(c => c.getAttribute('d').split('M').length === 3)`)
