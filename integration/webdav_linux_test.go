@@ -246,6 +246,12 @@ func TestWebDAVClients(t *testing.T) {
 	t.Run("one of two servers wins", func(t *testing.T) {
 		servers := []*davServer{serve(t, "race"), startWebDAV(t, c.Peer(2).Path("race"), t.TempDir())}
 		servers[0].ask(201, "PUT", "a", nil)
+		servers[1].ask(207, "PROPFIND", "", nil, "Depth: 1") // remembers that the file has no properties
+		servers[0].ask(207, "PROPPATCH", "a", []byte(
+			`<propertyupdate xmlns="DAV:"><set><prop><colour xmlns="x">red</colour></prop></set></propertyupdate>`))
+		if got := servers[1].ask(207, "PROPFIND", "", nil, "Depth: 1"); !bytes.Contains(got, []byte(">red<")) {
+			t.Errorf("stale properties: %s", got)
+		}
 		for round := range 8 {
 			_, h, _ := servers[0].send("HEAD", "a", nil)
 			var all sync.WaitGroup

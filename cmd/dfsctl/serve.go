@@ -62,9 +62,10 @@ func (x *ctl) findServed(arg string) (*servedDir, error) {
 	case err == nil:
 		return d, root.Close()
 	case os.IsPermission(err):
-		return d, cli.Hint(fault.Because("serve", fault.Permission, err), "run it as a user who may read the directory")
+		return d, cli.Hint(fault.New("serve", fault.Permission, "%s", cli.Printable(d.path)),
+			"run it as a user who may read the directory")
 	case os.IsNotExist(err):
-		return d, fault.Because("serve", fault.NotExist, err)
+		return d, fault.New("serve", fault.NotExist, "%s", cli.Printable(d.path))
 	}
 	if info, lerr := os.Stat(d.path); lerr == nil {
 		if real, _ := filepath.EvalSymlinks(d.path); info.IsDir() && real != d.path {

@@ -51,7 +51,7 @@ func TestServeRefusesBadInput(t *testing.T) {
 		return b.expect(t, code, says, append([]string{"serve", "webdav", "--listen", "127.0.0.1:0"}, args...)...)
 	}
 	dav(cli.NotFound, "lies in no drive", home)
-	dav(cli.NotFound, "no such file", in("none"))
+	dav(cli.NotFound, "does not exist", in("none"))
 	dav(cli.Usage, "not a directory", in("file"))
 	dav(cli.Usage, "leads to: "+in("dir"), in("link"))
 	dav(cli.Usage, "--listen is missing", b.mnt, "--listen", "")

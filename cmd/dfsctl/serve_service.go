@@ -49,8 +49,11 @@ func (s *webdavSetup) service() systemd.Service {
 // unit returns the text of a unit that runs program with these settings.
 func (s *webdavSetup) unit(program string, user bool) string {
 	words := []string{program, "serve", "webdav", s.dir.path}
-	for _, flag := range [][2]string{{"--listen", s.listen}, {"--state", s.state}, {"--password-file", s.passwordFile},
-		{"--cert", s.cert}, {"--key", s.key}} {
+	if !s.ownPassword {
+		words = append(words, "--password-file", s.passwordFile)
+	}
+	for _, flag := range [][2]string{{"--listen", s.listen}, {"--state", s.state}, {"--cert", s.cert},
+		{"--key", s.key}} {
 		if flag[1] != "" {
 			words = append(words, flag[:]...)
 		}

@@ -259,7 +259,7 @@ func (s *webdavSetup) run(c *cobra.Command) error {
 	if err := s.announce(c, strconv.Itoa(l.Addr().(*net.TCPAddr).Port), ""); err != nil {
 		return err
 	}
-	ctx, stop := cli.UntilSignal(c.Context())
+	ctx, stop := cli.UntilSignal(c.Context()) // a closed log must not end the server
 	defer stop()
 	systemd.Notify(os.Getenv("NOTIFY_SOCKET"), "READY=1")
 	return webdav.New(o).Serve(ctx, l)

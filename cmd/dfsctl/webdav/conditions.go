@@ -12,7 +12,7 @@ import (
 
 // etag changes with the bytes of a file. The inode number tells uploads with the same size and time apart.
 func etag(info fs.FileInfo) string {
-	return fmt.Sprintf(`"%x-%x-%x"`, inode(info), info.Size(), uint64(info.ModTime().UnixNano()))
+	return fmt.Sprintf(`"%x-%x-%x"`, versionOf(info).inode, info.Size(), uint64(info.ModTime().UnixNano()))
 }
 
 // ifList is one list of the header If. It holds if all its conditions hold.

@@ -64,7 +64,7 @@ func statusOf(err error) int {
 	switch errno, _ := errors.AsType[syscall.Errno](err); {
 	case missing(err):
 		return http.StatusNotFound
-	case errors.Is(err, fs.ErrPermission), errno == syscall.EROFS, leadsOut(err):
+	case errors.Is(err, fs.ErrPermission), errno == syscall.EROFS, errno == syscall.ENXIO, leadsOut(err):
 		return http.StatusForbidden
 	case errors.Is(err, fs.ErrExist), errno == syscall.EISDIR, errno == syscall.EBUSY, errno == syscall.EXDEV:
 		return http.StatusConflict

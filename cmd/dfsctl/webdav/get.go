@@ -1,7 +1,6 @@
 package webdav
 
 import (
-	"io/fs"
 	"net/http"
 	"net/url"
 	"os"
@@ -15,19 +14,14 @@ var harmless = []string{"image/png", "image/jpeg", "image/gif", "image/webp", "i
 	"video/webm", "video/quicktime", "audio/mpeg", "audio/mp4", "audio/ogg", "audio/wav", "audio/flac", "text/plain"}
 
 func (q *request) get() error {
-	switch info, err := q.look(q.name); {
-	case err != nil:
-		return err
-	case info == nil:
-		return fs.ErrNotExist
-	case info.IsDir():
-		return q.page()
-	}
 	f, info, err := q.open(q.name, os.O_RDONLY)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
+	if info.IsDir() {
+		return q.page()
+	}
 	kind, how := typeOf(q.name), "inline"
 	if !slices.Contains(harmless, kind) {
 		kind, how = "application/octet-stream", "attachment"

@@ -10,7 +10,7 @@ import (
 	"dfs/cluster"
 )
 
-// open opens a file or a folder. O_NONBLOCK keeps a pipe that has just taken the name from blocking the call.
+// open opens a file or a folder. O_NONBLOCK keeps a pipe from blocking the call.
 func (q *request) open(name string, flag int) (*os.File, fs.FileInfo, error) {
 	f, err := q.root.OpenFile(name, flag|syscall.O_NONBLOCK, 0)
 	if err != nil {

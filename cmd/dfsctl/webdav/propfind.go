@@ -142,6 +142,10 @@ func (q *request) describe(e entry, f query) (string, error) {
 
 // storedOf returns the stored properties of an entry. It has none if this user may not read it, or if it has just gone.
 func (q *request) storedOf(e entry) (stored []property, err error) {
+	now := q.o.Now()
+	if e.name != q.name && q.bare.has(e.info, now) {
+		return nil, nil
+	}
 	var text []byte
 	if e.dir != nil {
 		text, err = propertiesAt(e.dir, path.Base(e.name))
@@ -154,6 +158,9 @@ func (q *request) storedOf(e entry) (stored []property, err error) {
 	}
 	if missing(err) || os.IsPermission(err) {
 		return nil, nil
+	}
+	if err == nil && len(text) == 0 {
+		q.bare.add(e.info, now)
 	}
 	return decodeProperties(text), err
 }

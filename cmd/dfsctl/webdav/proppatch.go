@@ -123,6 +123,7 @@ func (q *request) proppatch() error {
 	if err != nil {
 		return err
 	}
+	defer q.bare.remove(info)
 	p := patch{stored: decodeProperties(before)}
 	p.apply(update)
 	stats := propstat(http.StatusOK, p.accepted)

@@ -14,7 +14,10 @@ import (
 
 const renamesOpenFiles = true
 
-func inode(info fs.FileInfo) uint64 { return info.Sys().(*syscall.Stat_t).Ino }
+func versionOf(info fs.FileInfo) version {
+	st := info.Sys().(*syscall.Stat_t)
+	return version{uint64(st.Dev), st.Ino, st.Ctim.Nano()}
+}
 
 // pathOf returns a path that leads to an open file, even if that has no name.
 func pathOf(f *os.File) string { return cli.PathOfOpen(f) }

@@ -10,7 +10,7 @@ import (
 
 const renamesOpenFiles = false
 
-func inode(fs.FileInfo) uint64 { return 0 }
+func versionOf(fs.FileInfo) version { return version{} }
 
 func pathOf(f *os.File) string { return f.Name() }
 

@@ -1,6 +1,7 @@
 package webdav
 
 import (
+	"cmp"
 	"io"
 	"net/http"
 	"sync"
@@ -72,6 +73,7 @@ func (b *body) Read(p []byte) (int, error) {
 // response is an answer with a time limit for each write.
 type response struct {
 	http.ResponseWriter
+	conn    *batchConn // nil without TLS
 	begun   bool
 	broken  bool  // the client has gone
 	failure error // of ReadFrom, which http.ServeContent does not return
@@ -84,7 +86,12 @@ func (w *response) extend() {
 func (w *response) Write(p []byte) (int, error) {
 	w.begun = true
 	w.extend()
+	send := func() error { return nil }
+	if w.conn != nil {
+		send = w.conn.together()
+	}
 	n, err := w.ResponseWriter.Write(p)
+	err = cmp.Or(err, send())
 	w.broken = err != nil
 	return n, err
 }

@@ -4,7 +4,7 @@
 // as an os.Root. So no name or link leads out of it, and a restart of the daemon costs only the requests under way.
 //
 // A change is answered when it is on disk. It holds its names (turns) while it checks its conditions and takes effect.
-// No mutex is held together with another one.
+// No mutex of this package is held together with another one.
 package webdav
 
 import (
@@ -35,10 +35,10 @@ type Options struct {
 	Title    string                   // the directory's name on the page
 	Password string
 	ReadOnly bool
-	Pending  string           // a local directory for this server alone, see pending
-	TLS      *tls.Config      // nil: plain HTTP
-	Log      *slog.Logger     // gets no passwords
-	Now      func() time.Time // for locks and wrong passwords
+	Pending  string       // a local directory for this server alone, see pending
+	TLS      *tls.Config  // nil: plain HTTP
+	Log      *slog.Logger // gets no passwords
+	Now      func() time.Time
 }
 
 // Server answers the requests for one directory.
@@ -48,6 +48,7 @@ type Server struct {
 	locks   lockTable
 	turns   turns
 	pending pending
+	bare    bareFiles
 }
 
 var _ http.Handler = (*Server)(nil)
@@ -63,7 +64,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	server := &http.Server{Handler: s, ErrorLog: slog.NewLogLogger(s.o.Log.Handler(), slog.LevelDebug)}
 	localrpc.BoundTo(server, connsMax)
 	if s.o.TLS != nil {
-		l = tls.NewListener(l, s.o.TLS)
+		l, server.ConnContext = tls.NewListener(batchListener{l}, s.o.TLS), withBatchConn
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	var ending sync.WaitGroup
@@ -125,6 +126,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.Set("Referrer-Policy", "same-origin")
 	h.Set("Cache-Control", "private, no-cache")
 	q := &request{Server: s, w: &response{ResponseWriter: w}, r: limitBody(w, r)}
+	q.w.conn, _ = r.Context().Value(batchKey{}).(*batchConn)
 	defer q.w.extend() // for the bytes that net/http still buffers
 	if err := q.serve(); err != nil {
 		q.fail(err)

@@ -301,6 +301,7 @@ func TestExplorerAndFinder(t *testing.T) {
 		Header().Get("Lock-Token")
 	f.send(204, "PUT /a", iotest.OneByteReader(strings.NewReader("text")), "If: ("+token+")",
 		"X-Expected-Entity-Length: 4")
+	f.says(f.ask(207, "PROPFIND /", "", "Depth: 1"), "!Win32")
 	const date = "Wed, 20 Feb 2019 10:00:00 GMT"
 	f.says(f.ask(207, "PROPPATCH /a", patchBody("<Z:Win32LastModifiedTime>"+date+"</Z:Win32LastModifiedTime>"+
 		"<Z:Win32FileAttributes>00000020</Z:Win32FileAttributes>"), "If: <https://example.com/a> ("+token+")"),
@@ -312,6 +313,22 @@ func TestExplorerAndFinder(t *testing.T) {
 	f.says(f.ask(207, "PROPFIND /b", ""), ">00000020<", "!New")
 	if w := f.ask(206, "GET /a", "", "Range: bytes=1-2"); w.Body.String() != "ex" {
 		t.Error(w.Body)
+	}
+}
+
+func TestNewFilesAreAskedForPropertiesAgain(t *testing.T) {
+	info, err := os.Stat(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	var bare bareFiles
+	changed := time.Unix(0, versionOf(info).changed)
+	later := changed.Add(time.Hour)
+	if bare.add(info, changed); !bare.has(info, changed) || bare.has(info, later) {
+		t.Error("the answer for a new file is not kept, or kept for ever")
+	}
+	if bare.add(info, later); !bare.has(info, later) {
+		t.Error("the answer for an old file is not kept")
 	}
 }
 

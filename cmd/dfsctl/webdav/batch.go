@@ -1,0 +1,64 @@
+package webdav
+
+import (
+	"bufio"
+	"context"
+	"crypto/tls"
+	"net"
+	"sync"
+)
+
+// batchListener accepts batchConns.
+type batchListener struct{ net.Listener }
+
+func (l batchListener) Accept() (net.Conn, error) {
+	c, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	return &batchConn{Conn: c}, nil
+}
+
+// batchConn lies beneath TLS, and sends many records with one system call. TLS alone makes a call for each 16 KiB.
+type batchConn struct {
+	net.Conn
+	mu    sync.Mutex    // orders the writes, as the mutex of tls.Conn does
+	batch *bufio.Writer // nil outside together
+}
+
+var batches = sync.Pool{New: func() any { return bufio.NewWriterSize(nil, chunk+chunk/16) }}
+
+func (c *batchConn) Write(p []byte) (int, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.batch != nil {
+		return c.batch.Write(p)
+	}
+	return c.Conn.Write(p)
+}
+
+// together collects the writes until send is called.
+func (c *batchConn) together() (send func() error) {
+	batch := batches.Get().(*bufio.Writer)
+	batch.Reset(c.Conn)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.batch = batch
+	return func() error {
+		defer batches.Put(batch)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.batch = nil
+		return batch.Flush()
+	}
+}
+
+type batchKey struct{}
+
+// withBatchConn lets requests find their batchConn.
+func withBatchConn(ctx context.Context, c net.Conn) context.Context {
+	if secure, ok := c.(*tls.Conn); ok {
+		return context.WithValue(ctx, batchKey{}, secure.NetConn())
+	}
+	return ctx
+}
