@@ -12,6 +12,7 @@ const copies = n => (n > 1 ? `each file on ${n} of them` : 'one copy of each fil
 
 export const byName = peers => peers.toSorted((a, b) => a.name.localeCompare(b.name, undefined, { numeric: true }))
 const gone = p => ['dead', 'lost'].includes(p.state)
+const stateOf = p => (p.no_store && !p.voter && p.state === 'dead' ? 'away' : p.state)
 
 // away says what happens to the copies of a machine that is not there.
 function away(p) {
@@ -23,7 +24,7 @@ function away(p) {
   return `away for ${since}; its copies are ${left > 0 ? 'made elsewhere in ' + seconds(left) : 'to be made elsewhere'}`
 }
 
-const well = p => (p.state === 'alive' && !p.trouble ? 1 : 0)
+const well = p => ((p.state === 'alive' && !p.trouble) || stateOf(p) === 'away' ? 1 : 0)
 const role = (p, leader) => (gone(p) ? '' : p.id === leader ? ', leads' : p.voter ? ', votes' : '')
 
 // machine is the card of a peer. More are further lines for its end.
@@ -34,14 +35,14 @@ export const machine = (p, leader, ...more) =>
     h(
       'div',
       { class: 'row apart' },
-      h('b', null, h('i', { class: 'dot ' + p.state }), h('a', { href: '#/machines/' + p.id }, p.name)),
-      h('span', { class: 'faint small' }, p.state, role(p, leader))
+      h('b', null, h('i', { class: 'dot ' + stateOf(p) }), h('a', { href: '#/machines/' + p.id }, p.name)),
+      h('span', { class: 'faint small' }, stateOf(p), role(p, leader))
     ),
-    bar(p.stored_bytes, p.capacity_bytes),
+    !p.no_store && bar(p.stored_bytes, p.capacity_bytes),
     h(
       'div',
       { class: 'small faint' },
-      `${bytes(p.stored_bytes)} of ${bytes(p.capacity_bytes)}`,
+      p.no_store ? 'offers no space (--no-store)' : `${bytes(p.stored_bytes)} of ${bytes(p.capacity_bytes)}`,
       p.zone && ` · zone ${p.zone}`,
       p.link && !['direct', '-'].includes(p.link) && ` · ${p.link}`,
       p.latency_ns > 0 && !gone(p) && ` · writes in ${seconds(p.latency_ns / 1e9)}`
@@ -52,7 +53,7 @@ export const machine = (p, leader, ...more) =>
   )
 
 function repair(r, peers, healthy) {
-  const missing = peers.filter(p => gone(p) && !p.repair_done).map(p => p.name)
+  const missing = peers.filter(p => gone(p) && !p.repair_done && !p.no_store).map(p => p.name)
   if (!r.extents_below_target && !r.bad_replicas && !r.unreadable_bytes) {
     return h(
       'p',
@@ -174,6 +175,7 @@ export default {
         s.cluster.next_failure && h('p', { class: fine ? 'faint' : 'warn' }, sentence(s.cluster.next_failure, s.peers)),
         s.cluster.note && h('p', { class: 'faint' }, sentence(s.cluster.note, s.peers)),
         !s.self.ready && h('p', { class: 'bad' }, `This peer does not serve the drive now${own}.`),
+        s.self.advice && h('p', null, sentence('no other machine answers; ' + s.self.advice, s.peers)),
         s.self.next && h('p', null, 'Next: ', h('code', null, s.self.next))
       ),
       h(
