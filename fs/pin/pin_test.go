@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -20,6 +21,7 @@ import (
 	"dfs/blockstore/crypt"
 	"dfs/blockstore/kv/mem"
 	"dfs/blockstore/placement"
+	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
@@ -40,6 +42,7 @@ type rig struct {
 	stop    func()
 	extents uint16
 	offline atomic.Bool
+	saving  sync.Mutex
 	saved   atomic.Uint64 // the index at the last SaveState
 }
 
@@ -64,12 +67,19 @@ func must(t *testing.T, err error) {
 
 func (r *rig) view() (*meta.Image, error) { return meta.NewView(r.Machine().At(0)), nil }
 
+func (r *rig) saveState(context.Context) error {
+	r.saving.Lock()
+	defer r.saving.Unlock()
+	r.saved.Store(r.Machine().Applied())
+	return nil
+}
+
 func (r *rig) restart(size int64) {
 	r.stop()
 	k := Open(Options{File: filepath.Join(r.dir, "pins"), Cipher: crypt.NewLocal(crypt.Key{1}), Touched: &r.touched,
 		Cache: cache.Open(cache.Options{Dir: filepath.Join(r.dir, "cache"), Size: size}), View: r.view,
 		RightsOf: func(Pin) Rights { return others{} }, Log: slog.New(slog.DiscardHandler),
-		SaveState: func(context.Context) error { r.saved.Store(r.Machine().Applied()); return nil },
+		SaveState: r.saveState,
 		Fetch: func(_ context.Context, _ blockstore.Span, _ placement.Location, dst []byte) error {
 			if clear(dst); r.offline.Load() {
 				return fault.Unreachable
@@ -286,8 +296,10 @@ func TestPinTellsWhatIsLacking(t *testing.T) {
 		t.Errorf("%+v", s)
 	}
 	r.offline.Store(false)
-	for r.settled().State != Complete { // until the try is repeated
-		time.Sleep(10 * time.Millisecond)
+	for range clock.Ticks(t.Context(), 10*time.Millisecond) { // until the try is repeated
+		if r.settled().State == Complete {
+			break
+		}
 	}
 	r.restart(0)
 	r.expect("no cache", Incomplete)

@@ -1,0 +1,129 @@
+package integration
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"dfs/cluster/admin"
+	"dfs/integration/harness"
+)
+
+// awaitPinned returns when the only pin of p is complete, and has so many files.
+func awaitPinned(t *testing.T, p *harness.Peer, files int64) {
+	t.Helper()
+	var doc admin.Pins
+	code := p.CtlJSON(&doc, "pin", "list", "--wait", "--timeout", "2m")
+	if code != 0 || len(doc.Pins) != 1 || doc.Pins[0].State != admin.PinComplete || doc.Pins[0].FilesHere != files {
+		t.Fatalf("exit code %d, %+v, want %d files", code, doc, files)
+	}
+}
+
+func cacheFiles(t *testing.T, p *harness.Peer) []string {
+	t.Helper()
+	files, err := filepath.Glob(filepath.Join(p.Data, "cache", "*"))
+	if err != nil || len(files) == 0 {
+		t.Fatalf("no files in the cache: %v", err)
+	}
+	return files
+}
+
+// A laptop that stores nothing pins a tree, which both machines then change. Its cache is damaged and mended. Then both
+// are killed, and the laptop starts alone.
+func TestPinnedFilesOnTheTrain(t *testing.T) {
+	harness.NeedFUSE(t)
+	harness.Together(t)
+	c := harness.Start(t, 1, harness.Options{})
+	server := c.Peer(1)
+	laptop := c.AddWithFlags("--no-store", "--cache", "64 MiB")
+	for _, dir := range []string{"top/sub", "top/leaves", "comes"} {
+		must(t, os.MkdirAll(server.Path(dir), 0o755))
+	}
+	for name, size := range map[string]int{"top/large": 5<<20 + 7, "top/sub/a\n\xff": 3000, "top/tiny": 9,
+		"top/leaves/f": 5000, "comes/f": 70_000, "seen": 600_000, "unseen": 20_000} {
+		must(t, os.WriteFile(server.Path(name), content(uint64(size), size), 0o644))
+	}
+	if out, code := server.Ctl("pin", "add", server.Path("top")); code != 4 || !strings.Contains(out, "--cache") {
+		t.Errorf("a pin without a cache: exit code %d, %s", code, out)
+	}
+	out, code := laptop.Ctl("pin", "add", laptop.Path("top")+"/", "--timeout", "2m")
+	if code != 0 || !strings.Contains(out, "complete") || !strings.Contains(out, "--when-cut-off read") {
+		t.Fatalf("pin add: exit code %d, %s", code, out)
+	}
+	t.Run("a user", func(t *testing.T) { pinsOfAUser(t, laptop) })
+
+	for _, file := range cacheFiles(t, laptop) {
+		must(t, os.WriteFile(file, bytes.Repeat([]byte{1}, 5000), 0o600))
+	}
+	harness.Same(t, "a damaged cache", harness.ReadTree(t, laptop.Path("top")), harness.ReadTree(t, server.Path("top")))
+	awaitPinned(t, laptop, 4)
+	must(t, os.Remove(slices.Max(cacheFiles(t, laptop)))) // the newest: a damaged one may be going
+	awaitPinned(t, laptop, 4)
+	seen, err := os.ReadFile(laptop.Path("seen"))
+	must(t, err)
+	if laptop.Metric("dfs_cache_read_errors_total") == 0 || laptop.Metric("dfs_cache_pinned_bytes") < 5<<20 {
+		t.Error("the metrics lack the damage or the pin")
+	}
+
+	must(t, os.Rename(server.Path("comes"), server.Path("top", "came")))
+	must(t, os.Rename(server.Path("top", "leaves"), server.Path("left")))
+	must(t, os.WriteFile(laptop.Path("top", "own"), content(2, 300_000), 0o644))
+	must(t, os.WriteFile(server.Path("top", "sub", "last"), content(3, 9000), 0o644))
+	want := harness.ReadTree(t, server.Path("top"))
+	awaitPinned(t, laptop, 6)
+
+	c.KillAll()
+	laptop.Up("--when-cut-off", "read", "--cut-off-after", "1s")
+	until(t, "the laptop shows its last state", func() bool {
+		_, err := os.Stat(laptop.Path("top", "sub", "last"))
+		return err == nil
+	})
+	harness.Same(t, "without the server", harness.ReadTree(t, laptop.Path("top")), want)
+	if got, err := os.ReadFile(laptop.Path("seen")); err != nil || !bytes.Equal(got, seen) {
+		t.Errorf("a file that was read before: %d bytes, %v", len(got), err)
+	}
+	if _, err := os.ReadFile(laptop.Path("unseen")); !errors.Is(err, syscall.EIO) {
+		t.Errorf("a file that is not here: %v", err)
+	}
+	until(t, "the log says why", func() bool { return laptop.Logged("the bytes are not on this machine") > 0 })
+	awaitPinned(t, laptop, 6)
+	if out, code := laptop.Ctl("pin", "remove", laptop.Path("top")); code != 0 {
+		t.Errorf("pin remove: exit code %d, %s", code, out)
+	}
+}
+
+// pinsOfAUser checks that a user pins only readable files, and neither sees nor removes root's pin of /top.
+func pinsOfAUser(t *testing.T, p *harness.Peer) {
+	if os.Geteuid() != 0 {
+		t.Skip("needs root, to become another user")
+	}
+	program := filepath.Join(filepath.Dir(p.Mount), "dfsctl") // the user cannot reach the harness's
+	harness.Shell(t, p.Mount, `cp "$0" "$1"; chmod 755 ../../..; mkdir -p home/closed; echo 1 > home/f
+		echo 2 > home/secret; chmod 700 home/closed home/secret`, harness.Program("dfsctl"), program)
+	for _, try := range []struct {
+		args string
+		code int
+		want string
+	}{
+		{"add home/secret", 4, "may not read"},
+		{"add home/closed", 4, "may not read"},
+		{"remove top", 3, "no pin"},
+		{"list", 0, "no pins"},
+		{"add home", 0, "partial"},
+		{"remove home", 0, "not pinned"},
+	} {
+		cmd := exec.Command(program, append([]string{"pin"}, strings.Fields(try.args)...)...)
+		cmd.Dir, cmd.Env = p.Mount, []string{"HOME=/nonexistent"}
+		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
+		out, _ := cmd.CombinedOutput()
+		if cmd.ProcessState.ExitCode() != try.code || !bytes.Contains(out, []byte(try.want)) {
+			t.Errorf("a user's pin %s: exit code %d, %s", try.args, cmd.ProcessState.ExitCode(), out)
+		}
+	}
+}
