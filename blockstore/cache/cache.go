@@ -45,15 +45,17 @@ type Cache struct {
 	piecesMax int
 	doubted   chan struct{} // one slot
 	syncing   chan struct{} // one slot, taken during Sync
+	hot       chan *piece   // to be read ahead
 
 	hit, missed, evicted, damaged, failed atomic.Int64
 	logged                                atomic.Int64 // clock.Boot at the last warning
 
 	mu       sync.Mutex
 	extents  map[blockstore.ID]*entry
-	idle     list.List // of *entry: those without holds, the most recently used first
-	bytes    int64     // of all pieces
-	held     int64     // of the pieces of entries with holds
+	reads    map[*piece]int // see countLocked
+	idle     list.List      // of *entry: those without holds, the most recently used first
+	bytes    int64          // of all pieces
+	held     int64          // of the pieces of entries with holds
 	pieces   int
 	serial   uint64 // of the newest piece
 	evicting bool   // see BeginEvicting
@@ -79,7 +81,8 @@ func Open(o Options) *Cache {
 		o.Spare = func() int64 { return math.MaxInt64 }
 	}
 	c := &Cache{o: o, piecesMax: smallPieces + int(min(o.Size>>20, 1<<24)), extents: map[blockstore.ID]*entry{},
-		doubted: make(chan struct{}, 1), syncing: make(chan struct{}, 1)}
+		doubted: make(chan struct{}, 1), syncing: make(chan struct{}, 1), hot: make(chan *piece, hotQueue),
+		reads: map[*piece]int{}}
 	names, err := disk.Dir(o.Dir).Names()
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		c.warn("cannot list the cache", err)
@@ -106,11 +109,14 @@ const (
 	doubtEvery = 7 * 24 * time.Hour
 )
 
-// Run gives room back when other files fill the disk, and has the held pieces read once a week.
+// Run reads ahead, gives room back when other files fill the disk, and has the held pieces read once a week.
 func (c *Cache) Run(ctx context.Context) error {
 	if c.o.Size == 0 {
 		return nil
 	}
+	var warming sync.WaitGroup
+	defer warming.Wait()
+	warming.Go(func() { c.warm(ctx) })
 	doubt := clock.Boot() + doubtEvery
 	for range clock.Ticks(ctx, trimEvery) {
 		c.trim()
@@ -129,6 +135,9 @@ func (c *Cache) Read(s blockstore.Span, dst []byte) bool {
 	c.mu.Lock()
 	pieces := append(few[:0], c.overlapLocked(s)...)
 	present, _ := coverage(pieces, s)
+	if present == s.Count && present > 0 && s.Bytes() < coldBytes {
+		c.countLocked(pieces[0])
+	}
 	if e := c.extents[s.Extent]; e != nil && e.place != nil {
 		c.idle.MoveToFront(e.place)
 	}

@@ -237,6 +237,16 @@ func TestKeepFetchesOnlyMissingBlocks(t *testing.T) {
 	}
 }
 
+func TestSmallReadsOfOnePieceStartReadAhead(t *testing.T) {
+	r := newRig(t, 1<<20)
+	r.add(span(1, 0, 1024), span(2, 0, 8))
+	for i := range uint32(hotReads + hotAgain) {
+		if !r.has(span(1, i, 1)) || !r.has(span(2, 0, 1)) || len(r.hot) != int(i+1+hotAgain-hotReads)/hotAgain {
+			t.Fatalf("%d pieces are queued after read %d", len(r.hot), i)
+		}
+	}
+}
+
 func TestUnwritableCacheOnlyMisses(t *testing.T) {
 	r := newRig(t, 1<<20)
 	must(t, os.WriteFile(r.o.Dir, nil, 0o600))

@@ -35,8 +35,8 @@ var ownCipher = crypt.NumberOf(1)
 
 const (
 	nameBytes = 8 + len(blockstore.ID{}) + 2 + 2 + 1
-	pageBytes = 4096 // files take whole pages of the disk
-	coldBytes = 256 << 10
+	pageBytes = 4096      // files take whole pages of the disk
+	coldBytes = 256 << 10 // from this size on, a read bypasses the page cache, and a piece may be read ahead
 )
 
 // name returns the serial number, the extent, the first block, the number of blocks and the cipher, in hex.
