@@ -258,6 +258,7 @@ func TestReadTrace(t *testing.T) {
 }
 
 func FuzzReadTrace(f *testing.F) {
+	f.Add("Process,Allocation,,Max,,Available,\n,A,B,A,B,A,B\nP0,1,1,5,3,3,3\nrequest P0 1 0")
 	f.Add("total 10 5 7\n" +
 		"process P0 max 7 5 3 allocated 0 1 0\nrequest P0 0 2 0\nrelease P0 0 1 0\nexit P0")
 	f.Fuzz(func(t *testing.T, text string) {

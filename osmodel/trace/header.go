@@ -53,6 +53,9 @@ func (h header) inPlace() bool {
 // cellsOf returns the cells of a row. Tabs at its start are empty cells, if there is room for them.
 func (h header) cellsOf(r row) []string {
 	cells := split(r.text, h.sep)
+	if len(cells) == 1 && len(h.cells) > 1 && h.named == len(h.cells) { // the rows may have another separator
+		return split(r.text, 0)
+	}
 	if empty := r.indent - h.indent; h.sep == '\t' && empty > 0 && empty+len(cells) <= len(h.cells) {
 		return append(make([]string, empty), cells...)
 	}
@@ -68,7 +71,7 @@ func (f Form) findHeader(rows []row, sep rune) (best header, index int) {
 	n := namesOf(f.Columns)
 	for i, r := range rows[:min(len(rows), headerWithin)] {
 		h, ok := n.header(r, rows[i+1:], sep)
-		if ok && !f.isTitleOrData(h) && (index < 0 || h.grade() > best.grade()) {
+		if ok && !f.isTitleOrData(h) && !f.standsApart(h, rows[i:], sep) && (index < 0 || h.grade() > best.grade()) {
 			best, index = h, i
 		}
 	}
@@ -99,8 +102,9 @@ func (n names) header(top row, below []row, sep rune) (best header, ok bool) {
 			if h.named+h.ignored == 0 {
 				continue
 			}
+			h.sep = s
 			for _, r := range below[:min(len(below), headerWithin)] {
-				h.width = max(h.width, len(split(r.text, s)))
+				h.width = max(h.width, len(h.cellsOf(row{text: r.text})))
 			}
 			if s == '\t' && slices.Contains(cells, "") && alignedByHand(h, below) {
 				continue
@@ -237,6 +241,8 @@ func (f Form) isTitleOrData(h header) bool {
 		return false
 	case f.Data != nil && f.Data(h.cells) && !onlyColumns: // such as "thread holds lock"
 		return true
+	case len(h.cells) == 1 && f.required() == 1: // any word over a list
+		return true
 	case h.sep == space:
 		return len(h.cells) != h.width || unknown && h.named < 2
 	case narrow:
@@ -244,6 +250,16 @@ func (f Form) isTitleOrData(h header) bool {
 	}
 	// A header in another language may share one name, as in "PID;Ankunft;Dauer". Its columns count by position.
 	return h.named == 1 && h.ignored == 0 && h.inPlace() && len(h.cells) >= f.required()
+}
+
+// standsApart reports whether the first of rows, with header h that does not fit, is a title: an empty line and a plain
+// line of data follow it.
+func (f Form) standsApart(h header, rows []row, sep rune) bool {
+	if f.Data == nil || h.literal || !rows[0].last || len(rows) == 1 || h.missing < 0 && len(h.cells) >= h.width {
+		return false
+	}
+	words := split(rows[1].text, sep)
+	return len(words) > 0 && f.Data(words)
 }
 
 // required returns the number of words that a line has at least if there is no header.

@@ -18,8 +18,8 @@ var (
 		user waiting weight wt year`)
 
 	// titleWords tell a title, such as "Process burst times", from a header whose names are separated by spaces.
-	titleWords = strings.Fields(`and assignment data example exercise for homework list problem replacement scheduling
-		table times trace with`)
+	titleWords = strings.Fields(`and assignment data example exercise for graph homework list order problem replacement
+		scheduling sequence table times trace with`)
 
 	brackets = regexp.MustCompile(`\(.*?\)|\[.*?\]`)
 	wordOf   = regexp.MustCompile(`\p{Lu}+\p{Ll}*|[\p{Ll}\p{Lo}\p{M}]+|\d+`)

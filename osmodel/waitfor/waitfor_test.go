@@ -374,6 +374,7 @@ func TestDOT(t *testing.T) {
 
 func FuzzReadTrace(f *testing.F) {
 	f.Add(mos)
+	f.Add("Process,Holds,Wants\nA,R,S T\nB,S,-")
 	f.Fuzz(func(t *testing.T, text string) {
 		g, err := ReadTrace(strings.NewReader(text))
 		if err != nil {

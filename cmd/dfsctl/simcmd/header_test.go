@@ -37,16 +37,18 @@ func TestHeadersNameTheColumns(t *testing.T) {
 			"PID;Saapuminen;Kesto\nP1;2;10\nP2;0;1",
 			"Process,Arrival,Time\nP1,2,10\nP2,0,1",
 			"Name,Ann\n\nP1,2,10\nP2,0,1",
+			"PID AT BT\nP1,2,10\nP2,0,1",
 			"PID AT BT\nP1 2 10 0\nP2 0 1 0",
 		}},
 		{"mem", "allocate A 300\nallocate B 20", []string{
+			"Process memory\n\nallocate A 300\nallocate B 20",
 			"Process,Size (KB)\nA,300\nB,20", "Memory;Note;PID;Command\n300;x;A;allocate\n20;;B;allocate",
 		}},
 		{"mem", "allocate A 300\nfree A\ncompact", []string{"size,op,job\n300,allocate,A\n300,free,A\n,compact,"}},
 		{"paging --frames 1", "7 0w 1", []string{
 			"Time,Page No.,R/W\n1,7,R\n2,0,W\n3,1,R", "write;vpn\n0;7\n1;0\n0;1", "Page replacement\n7 0w 1",
 			"page,type\n7,code\n0w,data\n1,code", "Step\tPage No\tAccess\n1\t7\tR\n2\t0\tW\n3\t1\tR",
-			"Step, Page No, Access\n1, 7, R\n2, 0, W\n3, 1, R",
+			"Step, Page No, Access\n1, 7, R\n2, 0, W\n3, 1, R", "Access\n7\n0w\n1", "Request sequence\n7 0w\n1",
 		}},
 		{"banker", bank, []string{
 			"Process,Allocation,Max,Available\nP0,1 1,5 3,3 3\nP1,2 0,3 2,",
@@ -63,6 +65,7 @@ func TestHeadersNameTheColumns(t *testing.T) {
 		}},
 		{"deadlock", "A holds R\nA wants S\nB holds S\nB wants R", []string{
 			"Lock,Thread,Action\nR,A,holds\nS,A,wants\nS,B,holds\nR,B,wants",
+			"Process resource states\n\nA holds R\nA wants S\nB holds S\nB wants R",
 			"Process,Holds,Waits for\nA,R,S\nB,S,R",
 		}},
 		{"deadlock", "thread holds lock\nprocess wants lock",
