@@ -433,6 +433,7 @@ export default {
     solve()
   },
   show(seen) {
+    const wide = kind === 'sched' && compare && !quiz // the charts of all disciplines need the whole width
     const editable = !real && kind !== 'classic'
     return [
       h('h1', null, 'Operating system lab'),
@@ -467,7 +468,7 @@ export default {
       !real && settingsCard(),
       h(
         'div',
-        { class: editable ? 'lab beside' : 'lab' },
+        { class: editable && !wide ? 'lab beside' : 'lab' },
         editable && problemCard(),
         h('div', null, shown())
       ),
