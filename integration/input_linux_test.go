@@ -117,6 +117,8 @@ func TestBadInput(t *testing.T) {
 	parsed.Secret[5] ^= 1
 	forged := parsed.Text()
 	parsed.Secret[5] ^= 1
+	parsed.Addrs = []string{other.Peer(1).Status().Self.Listen}
+	reused := parsed.Text() // the address belongs to a peer of another cluster now
 	parsed.Addrs = []string{porttest.Reserve(t)}
 	nobody := parsed.Text()
 
@@ -156,6 +158,8 @@ func TestBadInput(t *testing.T) {
 			"belongs to a member of cluster " + a.Status().Cluster.Name, "dfsd up --data " + b.Data},
 		{"token with useless addresses on a joined peer", "", join(nobody, in(b)...), 1,
 			"no member was found at the token's addresses: " + parsed.Addrs[0], "check that this machine reaches"},
+		{"token with a reused address on a joined peer", "", join(reused, in(b)...), 1,
+			"it is no member that this peer knows", "check that this machine reaches"},
 		{"empty token", "", []string{"dfsd", "join", "", "--data", "DIR/data", "--no-mount"}, 2, "the token is empty",
 			"dfsctl token create"},
 
