@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"dfs/cluster/admin"
 	"dfs/integration/harness"
@@ -181,12 +182,21 @@ func TestDisksOfASinglePeer(t *testing.T) {
 
 	// An fsync must not succeed for bytes that a disk has lost.
 	var open []*os.File
-	for i := range 20 {
+	var closers []func() error
+	for i := range 12 {
 		f, err := os.Create(s.nas.Path(fmt.Sprint("unsynced", i)))
 		must(t, err)
 		defer f.Close()
-		must(t, put(f.Name(), content(uint64(i), 1<<16)))
-		open = append(open, f)
+		open, closers = append(open, f), append(closers, f.Close)
+	}
+	const window = 4 << 20 // is flushed as soon as it is full
+	before := s.disk(s.c).StoredBytes
+	for i, f := range open {
+		_, err := f.Write(content(uint64(i), window))
+		if must(t, err); s.disk(s.c).StoredBytes > before {
+			open = open[:i+1]
+			break
+		}
 	}
 	s.c.Cut(t)
 	var synced []int
@@ -196,14 +206,14 @@ func TestDisksOfASinglePeer(t *testing.T) {
 		}
 	}
 	t.Logf("%d of %d files were synced", len(synced), len(open))
-	for _, f := range open {
-		f.Close()
+	for _, closeFile := range closers {
+		closeFile() // the daemon is killed later
 	}
 	s.await(s.c, admin.DiskFailed)
 	s.c.Replug(t)
 	s.await(s.c, admin.DiskOK)
 	for _, i := range synced {
-		s.files[fmt.Sprint("unsynced", i)] = content(uint64(i), 1<<16)
+		s.files[fmt.Sprint("unsynced", i)] = content(uint64(i), window)
 	}
 	s.nas.Kill()
 	s.nas.Restart()
@@ -216,6 +226,24 @@ func TestDisksOfASinglePeer(t *testing.T) {
 	t.Log(harness.Shell(t, "/", `"$0" salvage "$1" --to "$2" || test $? = 6`,
 		harness.Program("dfsd"), s.nas.Data, saved))
 	s.check(saved)
+}
+
+// Writes go on when a disk hangs, and the disk is used again once it answers.
+func TestFurtherDiskHangs(t *testing.T) {
+	s := newShelf(t, 2)
+	s.write(10)
+	thaw := s.b.Freeze(t)
+	for s.disk(s.b).State == admin.DiskOK {
+		s.write(1)
+		time.Sleep(time.Second) // limits the data that is written during the minute
+	}
+	s.write(10)
+	s.ctl(6, "status")
+	s.check(s.Peer(2).Mount)
+	thaw()
+	s.await(s.b, admin.DiskOK)
+	s.WaitHealthy()
+	s.ctl(0, "fsck")
 }
 
 // metricSum adds up all series of a metric.

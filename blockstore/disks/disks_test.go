@@ -133,7 +133,15 @@ func (r *rig) move(from, to string) {
 }
 
 func TestContract(t *testing.T) {
-	storetest.Run(t, func(t *testing.T) blockstore.Store { return newRig(t).Store })
+	t.Parallel()
+	storetest.Run(t, func(t *testing.T) blockstore.Store {
+		s, err := Open(Options{Data: t.TempDir(), First: segment.Options{Capacity: limit},
+			Free: func(string) (int64, error) { return 1 << 40, nil }})
+		must(t, err)
+		t.Cleanup(func() { must(t, s.Close()) })
+		must(t, s.Apply([]Setting{{t.TempDir(), limit}}))
+		return s
+	})
 }
 
 func TestMissingDiskCostsOnlyItsShare(t *testing.T) {

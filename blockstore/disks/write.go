@@ -11,6 +11,7 @@ import (
 	"dfs/blockstore/segment"
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
+	"dfs/net/bufpool"
 )
 
 var (
@@ -63,7 +64,7 @@ func (s *Store) putAgain(ctx context.Context, b blockstore.Extent, put putter) (
 			if err := d.missed.keep(b.ID, d.dropUnlessWhole(ctx, b)); err != nil {
 				return err
 			}
-			return put(d.Store, ctx, b)
+			return d.put(ctx, put, b)
 		})
 		if !errors.Is(err, errLost) {
 			return true, err
@@ -95,7 +96,7 @@ func (s *Store) putFresh(ctx context.Context, extents []blockstore.Extent, put p
 				return err
 			}
 		}
-		return put(d.Store, ctx, extents...)
+		return d.put(ctx, put, extents...)
 	})
 	if !errors.Is(err, fault.NoSpace) || len(extents) == 1 {
 		return err
@@ -106,6 +107,35 @@ func (s *Store) putFresh(ctx context.Context, extents []blockstore.Extent, put p
 		}
 	}
 	return nil
+}
+
+// put returns errLost once a further disk is lost, even if the write hangs. The write gets its own copy of the bytes,
+// because the caller may then reuse them.
+func (d *opened) put(ctx context.Context, put putter, extents ...blockstore.Extent) error {
+	if d.watched == nil {
+		return put(d.Store, ctx, extents...)
+	}
+	own := slices.Clone(extents)
+	for i, b := range extents {
+		if err := b.CheckShape(); err != nil {
+			return err
+		}
+		own[i].Data, own[i].Sums = bufpool.Get(len(b.Data)), slices.Clone(b.Sums)
+		copy(own[i].Data, b.Data)
+	}
+	done := make(chan error, 1)
+	go func() {
+		done <- put(d.Store, ctx, own...)
+		for _, b := range own {
+			bufpool.Put(b.Data)
+		}
+	}()
+	select {
+	case err := <-done:
+		return err
+	case <-d.lost:
+		return errLost
+	}
 }
 
 // holders returns the usable disks that have blocks of an extent.

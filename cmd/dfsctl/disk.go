@@ -69,7 +69,7 @@ func diskNote(d admin.Disk, now time.Time) string {
 	case d.Out():
 		text := fmt.Sprintf("disk %s is out of use: %s", d.Path, d.Problem)
 		if d.RepairAt.After(now) {
-			text += fmt.Sprintf("; its copies are made again in %s", d.RepairAt.Sub(now).Round(time.Second))
+			text += fmt.Sprintf("; repair begins in %s", d.RepairAt.Sub(now).Round(time.Second))
 		}
 		return text + "\n  next: " + d.Advice()
 	case d.State == admin.DiskRemoving:

@@ -5,7 +5,7 @@ const out = d => ['missing', 'failed'].includes(d.state)
 function note(d) {
   if (out(d)) {
     const left = (new Date(d.repair_at) - Date.now()) / 1000
-    return h('div', { class: 'bad' }, d.problem, left > 0 && `; its copies are made again in ${seconds(left)}`)
+    return h('div', { class: 'bad' }, d.problem, left > 0 && `; repair begins in ${seconds(left)}`)
   }
   if (d.state === 'removing') {
     const moved = d.moved_bytes ?? 0
