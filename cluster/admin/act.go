@@ -43,6 +43,12 @@ func actOf(verb string, q question) (a act, ok bool) {
 		a = act{what: "session evict", on: q.Text}
 	case "leave":
 		a = act{what: "leave", own: true, last: true}
+	case "disk-add":
+		a = act{what: "disk add", on: q.Disk.Path, own: true}
+	case "disk-remove":
+		if a = (act{what: "disk remove", on: q.Disk.Path, own: true}); q.Disk.ForceLost {
+			a.what += " --force-lost"
+		}
 	case "entered":
 		a = act{what: "dashboard login", on: q.Text, own: true}
 	case "maintenance":

@@ -1,4 +1,5 @@
 import { h, bytes, seconds, bar, count, clock } from './dom.js'
+import { disksOf } from './disks.js'
 import { same } from './ask.js'
 import { graphs, speed } from './graphs.js'
 
@@ -24,7 +25,7 @@ function away(p) {
   return `away for ${since}; its copies are ${left > 0 ? 'made elsewhere in ' + seconds(left) : 'to be made elsewhere'}`
 }
 
-const well = p => ((p.state === 'alive' && !p.trouble) || stateOf(p) === 'away' ? 1 : 0)
+const well = p => ((p.state === 'alive' && !p.trouble && !p.disk_trouble) || stateOf(p) === 'away' ? 1 : 0)
 const role = (p, leader) => (gone(p) ? '' : p.id === leader ? ', leads' : p.voter ? ', votes' : '')
 
 // machine is the card of a peer. More are further lines for its end.
@@ -62,9 +63,11 @@ function repair(r, peers, healthy) {
         ? `The copies on ${missing.join(', ')} are out of reach; no others are made yet.`
         : healthy
           ? 'Every file has all its copies.'
-          : peers.some(p => p.repair_done)
-            ? 'The repair has ended: nothing is left to copy.'
-            : 'No copy is known to be missing.'
+          : peers.some(p => p.disk_trouble)
+            ? 'A disk is out of use. The copies on it may not be made again yet.'
+            : peers.some(p => p.repair_done)
+              ? 'The repair has ended: nothing is left to copy.'
+              : 'No copy is known to be missing.'
     )
   }
   const whole = r.done_bytes + r.bytes_below_target
@@ -211,7 +214,7 @@ export default {
         { class: 'cards' },
         byName(s.peers)
           .toSorted((a, b) => well(a) - well(b))
-          .map(p => machine(p, s.cluster.leader))
+          .map(p => machine(p, s.cluster.leader, disksOf(p)))
       ),
       same('status', 'status --watch', 'activity')
     ]
