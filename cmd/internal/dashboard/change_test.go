@@ -51,7 +51,8 @@ func (p page) listed(address string) (l listing, paths []string) {
 
 func TestOrderOfNames(t *testing.T) {
 	want := []string{"a/", "Z/", "0", "00", "9", "10", "99999999999999999999", "100000000000000000000", "a", "B", "b",
-		"IMG_02.jpg", "IMG_2.jpg", "img_3.jpg", "IMG_10.jpg", "IMG_10a.jpg", "v1.9", "v1.10", "ä1", "Ä2", "\xfe", "\xff"}
+		"IMG_02.jpg", "IMG_2.jpg", "img_3.jpg", "IMG_10.jpg", "IMG_10a.jpg", "v1.9", "v1.10",
+		"ä1", "Ä2", "\xfe", "\xff"}
 	var last rank
 	for _, text := range want {
 		name, dir := strings.CutSuffix(text, "/")
