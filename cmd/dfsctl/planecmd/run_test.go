@@ -66,6 +66,7 @@ func TestDirectoryOfABatch(t *testing.T) {
 	t.Chdir(drive)
 	x := &Commands{Mounts: func() ([]cli.Mount, error) { return []cli.Mount{{Point: drive, Data: data}}, nil }}
 	c := &cobra.Command{}
+	c.SetContext(t.Context())
 	c.Flags().String("data", "", "")
 	b, err := x.readBatch(c, strings.NewReader(`{"command": ["true"]}`+"\n"+`{"command": ["true"], "cached": true}`))
 	if err != nil || len(b.Tasks) != 2 || b.Tasks[0].Dir != "/" || b.Tasks[1].Dir != "" {
