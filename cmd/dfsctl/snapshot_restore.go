@@ -138,6 +138,7 @@ func restoreError(err error, from string) error {
 		kind, next = fault.NotExist, "ls -d "+cli.Printable(from)+", and check the directory of the target"
 	}
 	text := strings.TrimPrefix(strings.ReplaceAll(err.Error(), "\n", "; "), "restore ")
+	text = strings.TrimSuffix(text, ": "+fs.ErrExist.Error()) // the kind says that
 	return cli.Hint(fault.New("snapshot restore", kind, "%s", admin.Plain(text)), "%s", next)
 }
 
