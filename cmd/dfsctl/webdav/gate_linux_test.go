@@ -93,8 +93,9 @@ func TestCertificatesLastAndAreRenewed(t *testing.T) {
 	if second == first || shown(own(f.dir)) != second {
 		t.Error("the certificate was not renewed once")
 	}
-	if install(PublicFile, "given.crt"); shown(given) != first || shown(given) != first ||
-		strings.Count(f.log.String(), "stays in use") != 1 {
+	install(PublicFile, "given.crt")
+	shown(given) // the failure is logged once
+	if shown(given) != first || strings.Count(f.log.String(), "stays in use") != 1 {
 		t.Errorf("half a renewal: %s", &f.log)
 	}
 	if install("private.pem", "given.key"); shown(given) != second {

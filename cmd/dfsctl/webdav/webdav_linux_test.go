@@ -289,7 +289,8 @@ func patchBody(properties string) string {
 // The requests with which Explorer and Finder store a file.
 func TestExplorerAndFinder(t *testing.T) {
 	f := newFixture(t)
-	if h := f.ask(200, "OPTIONS /", "").Header(); h["DAV"][0] != "1, 2" || h["MS-Author-Via"][0] != "DAV" {
+	h := map[string][]string(f.ask(200, "OPTIONS /", "").Header()) // the names in their exact case
+	if h["DAV"][0] != "1, 2" || h["MS-Author-Via"][0] != "DAV" {
 		t.Error(h)
 	}
 	f.says(f.ask(207, "PROPFIND /", `<propfind xmlns="DAV:"><prop><quota-available-bytes/><quota/></prop></propfind>`,
