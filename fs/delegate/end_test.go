@@ -168,9 +168,10 @@ func TestDelegationsMakeRoom(t *testing.T) {
 				t.Fatalf("%d delegations", n)
 			}
 		}
-		if !m.Delegated(inoOf(t, tree, ".")) || !m.Delegated(inoOf(t, tree, "199")) ||
-			m.Delegated(inoOf(t, tree, "0")) {
-			t.Error("the wrong delegations have ended")
+		for name, want := range map[string]bool{".": true, "199": true, "0": false} {
+			if got := m.Delegated(inoOf(t, tree, name)); got != want {
+				t.Errorf("%q is delegated: %t", name, got)
+			}
 		}
 	})
 }

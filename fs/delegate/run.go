@@ -35,6 +35,10 @@ func (m *Manager) Run(ctx context.Context) error {
 	var awaited uint64 // nobody waits for a later op
 	told := false      // the log has refused the last batch too
 	for {
+		if len(m.nearLimit) > 0 { // first, because new files get no delegation while select happens to prefer work
+			<-m.nearLimit
+			m.makeRoom(sending)
+		}
 		select {
 		case <-m.work:
 			every := batchEvery
