@@ -73,7 +73,8 @@ func (s *Store) Remove(id string, force bool) error {
 		order.Bytes, order.Force = begun.Bytes, force || begun.Force
 	} else if room := s.total(d).room; room < order.Bytes {
 		return fault.Advise(fault.New(opRemove, fault.NoSpace,
-			"%s has %s, and this peer's other disks have room for %s", path, cluster.Bytes(order.Bytes), cluster.Bytes(room)),
+			"%s has %s, and this peer's other disks have room for %s", path, cluster.Bytes(order.Bytes),
+			cluster.Bytes(room)),
 			"dfsctl disk add another disk; or move the data to other peers first, with dfsctl peer drain")
 	}
 	if err := s.update(m, func(e *entry) { e.Removal = order }); err != nil {
