@@ -143,6 +143,7 @@ func TestWebDAVSurvives(t *testing.T) {
 	if out, _ := p.Ctl("trash", "list", p.Mount); !strings.Contains(out, p.Path("a")+"\n") {
 		t.Errorf("the replaced file is not in the trash: %s", out)
 	}
+	aRefusedMoveKeepsItsTarget(t, s, p)
 
 	finish, first := s.halfUpload("a"), s
 	s.kill()
@@ -169,6 +170,20 @@ func TestWebDAVSurvives(t *testing.T) {
 	intact()
 	must(t, s.cmd.Process.Signal(syscall.SIGTERM))
 	must(t, s.cmd.Wait())
+}
+
+func aRefusedMoveKeepsItsTarget(t *testing.T, s *davServer, p *harness.Peer) {
+	for _, dir := range []string{"d", "d/album", "d/quota", "d/quota/album"} {
+		s.ask(201, "MKCOL", dir, nil)
+	}
+	s.ask(201, "PUT", "d/quota/album/kept", nil)
+	if out, code := p.Ctl("quota", "set", p.Path("d/quota"), "bytes=1M"); code != 0 {
+		t.Fatal(out)
+	}
+	s.ask(409, "MOVE", "d/album", nil, "Destination: /d/quota/album")
+	s.ask(200, "GET", "d/quota/album/kept", nil)
+	s.ask(204, "DELETE", "d/album", nil)
+	s.ask(204, "DELETE", "d", nil)
 }
 
 func needSoak(t *testing.T) {

@@ -25,6 +25,7 @@ var (
 	errSpecial   = refusal{http.StatusForbidden, "this is neither a file nor a folder"}
 	errIsDir     = refusal{http.StatusMethodNotAllowed, "a folder has this name"}
 	errTop       = refusal{http.StatusForbidden, "the served directory itself cannot be removed or replaced"}
+	errBorder    = refusal{http.StatusConflict, "it would enter or leave a quota: copy it, and then delete it"}
 )
 
 // missing reports whether err says that a name does not exist.

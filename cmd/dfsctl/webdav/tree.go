@@ -1,12 +1,14 @@
 package webdav
 
 import (
+	"crypto/rand"
 	"errors"
 	"io/fs"
 	"net/http"
 	"os"
 	"path"
 	"strings"
+	"syscall"
 )
 
 // syncDir makes the changes of names in a folder durable.
@@ -31,7 +33,9 @@ func (q *request) rename(from, to string, replace bool) error {
 		return needParent(err)
 	}
 	defer target.Close()
-	if err := renameAt(q.root, source, from, target, to, replace); err != nil {
+	if err := renameAt(q.root, source, from, target, to, replace); errors.Is(err, syscall.EXDEV) {
+		return errBorder
+	} else if err != nil {
 		return err
 	}
 	if path.Dir(from) != path.Dir(to) {
@@ -142,7 +146,11 @@ func (q *request) mayTransfer(to string) (t transfer, err error) {
 	}
 	over := false
 	if t.target != nil {
-		if over, err = q.liesIn(q.name, t.target); err != nil {
+		over, err = q.liesIn(q.name, t.target)
+		if err == nil && !over && t.source.IsDir() { // the source may be a link to a folder in the target
+			over, err = q.liesIn(q.name+"/.", t.target)
+		}
+		if err != nil {
 			return t, err
 		}
 	}
@@ -208,25 +216,28 @@ func (q *request) move() error {
 	if err := q.unlocked(q.name, true); err != nil {
 		return err
 	}
-	if t.removesTarget() { // a source that cannot move, as in a snapshot, must not cost the destination
-		if err := q.mayRemove(q.name); err != nil {
+	from := q.name
+	if t.removesTarget() { // only a rename tells whether the source can move, and a refusal must not cost the target
+		from = path.Join(path.Dir(to), movingPrefix+rand.Text())
+		if err := q.rename(q.name, from, false); err != nil {
 			return err
 		}
 	}
-	return q.finish(t, func(replace bool) error {
-		err := q.rename(q.name, to, replace)
+	err = q.finish(t, func(replace bool) error {
+		err := q.rename(from, to, replace)
 		if err == nil {
 			q.locks.forget(q.name)
 		}
 		return err
 	})
-}
-
-// mayRemove checks that the folder of name can be changed, by creating a file there that never gets a name.
-func (q *request) mayRemove(name string) error {
-	d, err := q.newDraft(name, 0o600)
-	if err == nil {
-		d.discard()
+	if err != nil && from != q.name {
+		if back := q.rename(from, q.name, false); back != nil {
+			q.o.Log.Warn("cannot give a source its name back", "name", q.name, "now", from, "error", back)
+		}
 	}
 	return err
 }
+
+// movingPrefix begins the name of a source while its target is removed. It is no staged name, because the source is
+// the user's only copy: after a crash clients must see it, and no sweep may remove it.
+const movingPrefix = "moving-"

@@ -256,7 +256,7 @@ func TestCopyAndMoveDestroyNothingByMistake(t *testing.T) {
 	f.must(os.Symlink("a/b", f.path("link")))
 	for _, method := range []string{"COPY", "MOVE"} {
 		for _, pair := range [][2]string{{"/a/b", "/a"}, {"/link/c", "/a"}, {"/a", "/a/b"}, {"/a", "/link/d"},
-			{"/file", "/file"}, {"/link/c", "/a/b/c"}, {"/file", "/"}, {"/", "/all"}} {
+			{"/file", "/file"}, {"/link/c", "/a/b/c"}, {"/file", "/"}, {"/", "/all"}, {"/link", "/a"}} {
 			f.ask(403, method+" "+pair[0], "", "Destination: "+pair[1])
 		}
 		f.ask(404, method+" /none", "", "Destination: /file")
