@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"net/http"
 	"os"
+	"path/filepath"
 	"strings"
 	"syscall"
 )
@@ -52,6 +53,9 @@ func (s *Server) move(w http.ResponseWriter, r *http.Request) {
 			if isDir(root, from) || isDir(root, to) {
 				return refusal("the name is taken, and folders are neither replaced nor merged")
 			}
+			if leadsTo(root, from, to) {
+				return refusal("both names are the same file")
+			}
 			if q.Has("replace") {
 				err = root.Rename(from, to)
 			}
@@ -66,6 +70,14 @@ func (s *Server) move(w http.ResponseWriter, r *http.Request) {
 func isDir(root *os.Root, name string) bool {
 	info, err := root.Lstat(name)
 	return err == nil && info.IsDir()
+}
+
+// leadsTo reports whether from is another name of the file to, or a symbolic link to it. Such a link would take the
+// place of the only name that has the bytes.
+func leadsTo(root *os.Root, from, to string) bool {
+	source, err := os.Stat(filepath.Join(root.Name(), filepath.FromSlash(from))) // a root follows no absolute link
+	target, terr := root.Lstat(to)
+	return err == nil && terr == nil && os.SameFile(source, target)
 }
 
 // remove deletes a name. Only with ?all does it delete a directory that is not empty. It follows no links.

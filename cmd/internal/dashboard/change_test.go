@@ -131,6 +131,8 @@ func TestMoveAndDelete(t *testing.T) {
 	outside.create("kept")
 	p.link(outside.drive, "out")
 	p.link(outside.drive, "dir/out")
+	p.link(filepath.Join("..", "a"), "dir/relative")
+	p.link(filepath.Join(p.drive, "a"), "dir/absolute")
 	const post, del = http.MethodPost, http.MethodDelete
 	for _, c := range []struct {
 		method, address string
@@ -145,6 +147,8 @@ func TestMoveAndDelete(t *testing.T) {
 		{post, "/move/dir?to=dir/x", http.StatusBadRequest},
 		{post, "/move/dir?to=empty&replace", http.StatusBadRequest},
 		{post, "/move/a?to=empty&replace", http.StatusBadRequest},
+		{post, "/move/dir/relative?to=a&replace", http.StatusBadRequest},
+		{post, "/move/dir/absolute?to=a&replace", http.StatusBadRequest},
 		{post, "/move/a?to=out/a", http.StatusInternalServerError},
 		{post, "/move/out/kept?to=x", http.StatusInternalServerError},
 		{del, "/file/out/kept?all", http.StatusInternalServerError},

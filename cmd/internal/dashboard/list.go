@@ -62,6 +62,9 @@ func describe(root, here *os.Root, name string) (e entry, ok bool) {
 	return e, true
 }
 
+// openDir opens a directory. The dot refuses all other files at once: opening a pipe would wait.
+func openDir(root *os.Root, name string) (*os.Root, error) { return root.OpenRoot(name + "/.") }
+
 // inDirectory opens a directory of the drive, and answers with the document that fn makes of it.
 func (s *Server) inDirectory(w http.ResponseWriter, dir string, fn func(root, here *os.Root, l *listing) error) {
 	root, point, err := s.drive()
@@ -70,7 +73,7 @@ func (s *Server) inDirectory(w http.ResponseWriter, dir string, fn func(root, he
 		return
 	}
 	defer root.Close()
-	here, err := root.OpenRoot(dir)
+	here, err := openDir(root, dir)
 	if err != nil {
 		refuse(w, err)
 		return

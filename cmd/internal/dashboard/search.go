@@ -77,7 +77,7 @@ func (f *finder) stops(ctx context.Context) bool {
 
 // read adds the matches in one directory, and notes its subdirectories.
 func (f *finder) read(ctx context.Context, dir string) error {
-	here, err := f.root.OpenRoot(dir)
+	here, err := openDir(f.root, dir)
 	if err != nil {
 		return err
 	}

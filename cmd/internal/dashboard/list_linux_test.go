@@ -1,0 +1,20 @@
+package dashboard
+
+import (
+	"net/http"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+func TestAPipeIsNotOpenedAsAFolder(t *testing.T) {
+	p := serve(t, Options{})
+	if err := syscall.Mkfifo(p.drive+"/pipe", 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, address := range []string{"/list/pipe", "/search/pipe?find=a", "/entry/pipe/a"} {
+		if _, text := p.ask(http.MethodGet, address, ""); !strings.Contains(text, "not a directory") {
+			t.Errorf("%s: %s", address, text)
+		}
+	}
+}
