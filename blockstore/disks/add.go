@@ -38,6 +38,9 @@ func (o *Options) examine(path string, own segment.Identity) (id segment.Identit
 		return id, fault.Advise(fault.New(opAdd, fault.Invalid, "%s is not a directory", path),
 			"mount the disk, and name a directory on it")
 	}
+	if err := o.checkOutside(path); err != nil {
+		return id, err
+	}
 	switch id, err = identify(path); {
 	case errors.Is(err, fs.ErrNotExist):
 		return segment.Identity{}, nil
@@ -56,6 +59,30 @@ func (o *Options) examine(path string, own segment.Identity) (id segment.Identit
 		return id, isCopy(path, o.Data)
 	}
 	return id, nil
+}
+
+// checkOutside refuses a directory in a folder that a peer may delete or put aside as a whole.
+func (o *Options) checkOutside(path string) error {
+	dir, err := filepath.EvalSymlinks(path)
+	if err != nil {
+		return unusable(path, err)
+	}
+	for ; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		switch parent := filepath.Dir(dir); filepath.Base(dir) {
+		case Folder:
+			if IDAt(parent) != "" {
+				return fault.Advise(fault.New(opAdd, fault.Invalid, "%s is a part of the disk %s", path, parent),
+					"name %s instead", parent)
+			}
+		case "blocks", "checkpoint", "disks", "log", "state":
+			a, aerr := os.Stat(parent)
+			if b, berr := os.Stat(o.Data); aerr == nil && berr == nil && os.SameFile(a, b) {
+				return fault.Advise(fault.New(opAdd, fault.Invalid, "%s is a part of the data directory", path),
+					"choose a directory outside it")
+			}
+		}
+	}
+	return nil
 }
 
 func unusable(path string, err error) error {
@@ -233,6 +260,8 @@ func (s *Store) addNew(m *member, create bool) error {
 	s.members = append(s.members, m)
 	s.publishLocked()
 	if !create {
+		m.missed.due.Store(true) // other disks may have got its extents meanwhile
+		clock.Wake(s.chores)
 		s.o.OnChange(s.losses.Load())
 	}
 	s.mu.Unlock()

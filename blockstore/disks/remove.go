@@ -11,6 +11,7 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
+	"dfs/blockstore/disk"
 	"dfs/cluster"
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
@@ -334,12 +335,21 @@ func (s *Store) finish(ctx context.Context, d *opened) error {
 		return err
 	}
 	if s.retire(d) && d.inPlace() == nil {
-		if err := os.RemoveAll(d.dir); err != nil {
+		if err := removeStore(d.dir); err != nil {
 			s.log.Warn("cannot delete the empty store of a removed disk", "dir", d.dir, "err", err)
 		}
 	}
 	s.drop(d.member, "was removed")
 	return nil
+}
+
+// removeStore deletes the folder of an empty store. A store has no folders, so it keeps any that it finds.
+func removeStore(dir string) error {
+	names, err := disk.Dir(dir).Names()
+	for _, name := range names {
+		err = errors.Join(err, disk.Dir(dir).Remove(name))
+	}
+	return errors.Join(err, os.Remove(dir))
 }
 
 // retire closes an empty disk without counting it as lost. It reports whether that has succeeded.

@@ -37,7 +37,7 @@ func (s *Store) PutSynced(ctx context.Context, extents ...blockstore.Extent) err
 }
 
 func (s *Store) put(ctx context.Context, extents []blockstore.Extent, put putter) error {
-	if only := s.now.Load().only; only != nil {
+	if only := s.now.Load().only; only != nil && !s.first.missed.due.Load() {
 		return put(only, ctx, extents...)
 	}
 	var fresh []blockstore.Extent
@@ -225,7 +225,7 @@ func (s *Store) choose(id blockstore.ID, avoid []*opened) *opened {
 
 // Mend implements blockstore.Mender. It mends the extent on each disk that has it, or else makes it on any disk.
 func (s *Store) Mend(ctx context.Context, p blockstore.Patch) error {
-	if only := s.now.Load().only; only != nil {
+	if only := s.now.Load().only; only != nil && !s.first.missed.due.Load() {
 		return only.Mend(ctx, p)
 	}
 	holders, err := s.holders(ctx, p.ID)
@@ -252,6 +252,14 @@ func (d *opened) mend(ctx context.Context, p blockstore.Patch) error {
 		return err
 	}
 	return d.Mend(ctx, p)
+}
+
+// Keep cancels the deletes of an extent that returned disks have not carried out yet, and syncs the store.
+func (s *Store) Keep(ctx context.Context, id blockstore.ID) error {
+	if err := s.each(func() {}, func(d *opened) error { return d.missed.keep(id, nil) }); err != nil {
+		return err
+	}
+	return s.Sync(ctx)
 }
 
 // Delete implements blockstore.Store. A disk that is away deletes the blocks after its return.

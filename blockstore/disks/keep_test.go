@@ -1,0 +1,74 @@
+package disks
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"dfs/cluster/fault"
+)
+
+// The removal of a disk must not take another one with it.
+func TestNoDiskInsideAnother(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	inner := filepath.Join(r.b, Folder, "inner")
+	must(t, os.Mkdir(inner, 0o700))
+	for _, path := range []string{filepath.Dir(inner), inner, filepath.Join(r.o.Data, "disks")} {
+		if _, err := r.Add(Setting{path, limit}); !errors.Is(err, fault.Invalid) {
+			t.Errorf("adding %s: %v", path, err)
+		}
+	}
+	must(t, r.Remove(r.info(r.b).ID, false))
+	if !r.doChores(t.Context()) {
+		t.Fatalf("%+v", r.Disks())
+	}
+	if left, _ := os.ReadDir(filepath.Dir(inner)); len(left) != 1 || !left[0].IsDir() {
+		t.Errorf("%v is left, want the folder that was not the store's", left)
+	}
+}
+
+// A returned disk does not delete an extent that is needed again, also if it is the only disk by then.
+func TestMissedDeletesAreCanceled(t *testing.T) {
+	t.Parallel()
+	r, ctx := newRig(t), t.Context()
+	r.fill()
+	r.lose(r.first.open, Failed, "a test")
+	for _, b := range r.all {
+		must(t, r.Delete(ctx, whole(b)))
+	}
+	r.unsound.Store(true)
+	r.reopen()
+	must(t, r.Remove(r.info(r.b).ID, false))
+	must(t, r.Remove(r.info(r.c).ID, false))
+	r.doChores(ctx)
+	list, err := page(ctx, r.first.open.Store, [16]byte{})
+	if must(t, err); len(list) < 3 || len(r.Disks()) != 1 {
+		t.Fatalf("%d extents: %+v", len(list), r.Disks())
+	}
+	must(t, r.Keep(ctx, list[0].id))
+	for _, b := range r.all {
+		if b.ID == list[1].id {
+			must(t, r.Put(ctx, b))
+		}
+	}
+	r.unsound.Store(false)
+	r.doChores(ctx)
+	r.lacks(len(r.all) - 2)
+}
+
+func TestDiskThatWasGivenUpDropsItsDuplicates(t *testing.T) {
+	t.Parallel()
+	r, ctx := newRig(t), t.Context()
+	r.fill()
+	live, away := r.Usage().Live, r.unmount(r.b)
+	r.lookAtAll()
+	must(t, r.Remove(r.info(r.b).ID, true))
+	must(t, r.Put(ctx, r.lacking()...))
+	_, err := r.Add(Setting{away, limit})
+	if must(t, err); !r.doChores(ctx) || r.Usage().Live != live {
+		t.Errorf("%d bytes are stored, want %d", r.Usage().Live, live)
+	}
+	r.lacks(0)
+}
