@@ -37,7 +37,7 @@ func (mb *Membership) RemovePeer(ctx context.Context, ask admin.RemoveAsk) (r ad
 	}
 	r.HeldExtents, r.HeldBytes = all.Held.Extents, int64(all.Held.Blocks)*blockstore.Size
 	r.LostExtents, r.LostBytes = there.Only.Extents, int64(there.Only.Blocks)*blockstore.Size
-	live := p.Seen != cluster.Dead
+	live, lacking := p.Seen != cluster.Dead, lackingDisk(mb.Roster.View(), mb.Roster.AllHints(), p.ID, all)
 	if !live && there.Only.Extents > 0 {
 		if r.Files, err = mb.Holdings.FilesLostWith(p.ID, LossPaths); err != nil {
 			return r, err
@@ -59,6 +59,10 @@ func (mb *Membership) RemovePeer(ctx context.Context, ask admin.RemoveAsk) (r ad
 		err = mb.retire(ctx, p.ID, 0)
 	case there.Only.Extents > 0 && !ask.ForceLost:
 		return r, mb.refuseLoss(p, all, there, r)
+	case lacking != "" && !ask.ForceLost:
+		return r, fault.Advise(fault.New(op, fault.Refused, "%s may have the last copies of some data (%s)", p.Name,
+			lacking), "bring the disk or %s back; or risk that data: dfsctl peer remove %s --force-lost",
+			p.Name, p.Name)
 	default:
 		mb.Log.Warn("a member is removed", "peer", p.ID.Short(), "name", p.Name, "lost extents", there.Only.Extents)
 		_, err = mb.State.Propose(ctx, state.RemoveMember{ID: p.ID})
@@ -68,6 +72,19 @@ func (mb *Membership) RemovePeer(ctx context.Context, ask admin.RemoveAsk) (r ad
 	}
 	r.Removed = err == nil
 	return r, err
+}
+
+// lackingDisk names another member's disk that is out of use while the maps still count its copies, or returns "". The
+// maps then do not show which data would be lost with the member id, so it must stay if it holds any.
+func lackingDisk(v cluster.View, hints map[cluster.PeerID]roster.Hints, id cluster.PeerID, all RemovalEffect) string {
+	for _, p := range v.Peers {
+		h := hints[p.ID]
+		if all.Held.Extents > 0 && p.ID != id && p.Seen != cluster.Dead && h.DiskTrouble != "" &&
+			(h.Surveying || h.Bad > 0) {
+			return p.Name + ": " + admin.Plain(h.DiskTrouble)
+		}
+	}
+	return ""
 }
 
 // refuseLoss lists the data that would be lost with p.
@@ -184,6 +201,10 @@ func (mb *Membership) retire(ctx context.Context, id cluster.PeerID, patience ti
 		if derr := mb.Declare(back, id, cluster.Alive); derr != nil {
 			return errors.Join(err, derr)
 		}
+		if lacking := lackingDisk(mb.Roster.View(), mb.Roster.AllHints(), id, all); lacking != "" {
+			return fault.Advise(fault.New("leave", fault.Refused, "%s may have the last copies of some data (%s)",
+				m.Name, lacking), "bring that disk back, or give it up with dfsctl disk remove; then try again")
+		}
 		if all.Less.Extents > 0 {
 			return fault.Advise(fault.New("leave", fault.Refused, "%d extents could not be copied to others in time",
 				all.Less.Extents),
@@ -286,7 +307,8 @@ func (l *Leader) RemoveLeavers(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if !released(all, there, l.leavesFor(p.ID, time.Now())) {
+		if !released(all, there, l.leavesFor(p.ID, time.Now())) ||
+			lackingDisk(l.Roster.View(), l.Roster.AllHints(), p.ID, all) != "" {
 			continue
 		}
 		l.Log.Info("a member leaves", "peer", p.ID.Short(), "name", p.Name)

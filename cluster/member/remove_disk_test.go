@@ -1,0 +1,34 @@
+package member
+
+import (
+	"testing"
+
+	"dfs/cluster"
+	"dfs/cluster/roster"
+)
+
+// While the maps count the copies on a missing disk, a member that seems to have only second copies must stay.
+func TestNoRemovalWhileADiskIsAwaited(t *testing.T) {
+	const trouble = "disk /b is missing"
+	nas, other := cluster.PeerID{1}, cluster.PeerID{2}
+	v := cluster.NewView(nas, 1, []cluster.Peer{
+		{Member: cluster.Member{ID: nas, Name: "nas"}}, {Member: cluster.Member{ID: other}}})
+	for _, c := range []struct {
+		hints roster.Hints
+		goes  cluster.PeerID
+		held  uint64
+		stays bool
+	}{
+		{roster.Hints{DiskTrouble: trouble, Surveying: true}, other, 1, true},
+		{roster.Hints{DiskTrouble: trouble, Bad: 1}, other, 1, true},
+		{roster.Hints{DiskTrouble: trouble}, other, 1, false}, // the maps are right again
+		{roster.Hints{DiskTrouble: trouble, Surveying: true}, other, 0, false},
+		{roster.Hints{DiskTrouble: trouble, Surveying: true}, nas, 1, false},
+	} {
+		got := lackingDisk(v, map[cluster.PeerID]roster.Hints{nas: c.hints}, c.goes,
+			RemovalEffect{Held: Amount{Extents: c.held}})
+		if (got != "") != c.stays {
+			t.Errorf("%+v: %q", c, got)
+		}
+	}
+}
