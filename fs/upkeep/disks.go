@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"dfs/blockstore"
 	"dfs/blockstore/disks"
@@ -12,12 +13,15 @@ import (
 	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/cluster/stage"
+	"dfs/fs/meta"
+	"dfs/fs/repair"
 )
 
 // DisksChanged is the store's OnChange: a disk was lost or has come back, so the store is surveyed again.
 func (u *Upkeep) DisksChanged() {
 	u.Claims.Survey()
 	u.changed.Store(true)
+	u.changes.Add(1)
 }
 
 // Sound is the store's Sound: all peers with copies are there, and no copy is missing or in doubt.
@@ -30,6 +34,44 @@ func (u *Upkeep) Sound() bool {
 		h := hints[p.ID]
 		return p.Counts() && (p.Seen != cluster.Alive || h.Bad > 0 || h.Surveying || h.DiskTrouble != "")
 	}) && u.Store.Safety().Below.Extents == 0
+}
+
+// reclaimEvery is the time between two looks for data that no present peer is known to have.
+const reclaimEvery = 5 * time.Second
+
+// reclaim runs the Reclaimer on a peer with further disks, whenever the unreadable data or the disks have changed.
+func (u *Upkeep) reclaim(ctx context.Context) error {
+	type situation struct {
+		unreadable meta.Amount
+		changes    uint64
+	}
+	var last situation // of the last complete pass
+	r := repair.Reclaimer{Self: u.ID.ID(), View: u.Store.NewestImage, Store: u.Blocks, Propose: u.Store.Apply}
+	for range clock.Ticks(ctx, reclaimEvery) {
+		if !u.Started.Load() || len(u.Blocks.Disks()) == 1 {
+			continue
+		}
+		members, now := u.Roster.View(), situation{changes: u.changes.Load()}
+		v, err := u.Store.NewestImage()
+		if err != nil {
+			continue // the state is being fetched
+		}
+		now.unreadable, err = v.Unreadable(repair.NotDead(members))
+		if v.Close(); err != nil || now == last {
+			continue
+		}
+		var reclaimed, later int
+		if now.unreadable.Blocks > 0 {
+			reclaimed, later, err = r.Pass(ctx, members)
+		}
+		if reclaimed > 0 || err != nil && ctx.Err() == nil {
+			u.Log.Warn("a returned disk may have the last copies of some data", "used again", reclaimed, "err", err)
+		}
+		if err == nil && later == 0 {
+			last = now
+		}
+	}
+	return nil
 }
 
 // AddDisks applies the disks in the settings of this start, once the cluster's level permits them. It returns then, or

@@ -70,7 +70,8 @@ type Upkeep struct {
 	Encrypted atomic.Bool   // the disk has no plain data of users
 	looked    bool          // used only by run: a stopped block store is being read completely
 
-	changed    atomic.Bool // a disk was lost or has come back, and run has not reacted yet
+	changed    atomic.Bool   // a disk was lost or has come back, and run has not reacted yet
+	changes    atomic.Uint64 // counts the calls of DisksChanged
 	disksAdded sync.Once
 }
 
@@ -103,6 +104,7 @@ func (u *Upkeep) Open() {
 func (u *Upkeep) Start(s *stage.Stage) {
 	s.Run("own replicas", u.run)
 	s.Run("sweep", u.sweep)
+	s.Run("last copies", u.reclaim)
 	s.Run("plain remains", (&purger{Upkeep: u}).run)
 	s.Run("checkpoints", u.Checkpoints.Run)
 	s.Run("healer", u.Healer.Run)
