@@ -87,6 +87,18 @@ func lackingDisk(v cluster.View, hints map[cluster.PeerID]roster.Hints, id clust
 	return ""
 }
 
+// refuseWithoutDisk returns an error if a living member must stay because of lackingDisk.
+func (mb *Membership) refuseWithoutDisk(id cluster.PeerID) error {
+	all, _, _ := mb.Holdings.Without(id) // the leader checks again
+	lacking := lackingDisk(mb.Roster.View(), mb.Roster.AllHints(), id, all)
+	if lacking == "" {
+		return nil
+	}
+	m, _ := mb.Roster.Member(id)
+	return fault.Advise(fault.New("leave", fault.Refused, "%s may have the last copies of some data (%s)", m.Name,
+		lacking), "bring that disk back, or give it up with dfsctl disk remove; then try again")
+}
+
 // refuseLoss lists the data that would be lost with p.
 func (mb *Membership) refuseLoss(p cluster.Peer, all, there RemovalEffect, r admin.Removal) error {
 	where := "only there"
@@ -168,6 +180,9 @@ func (s *standstill) over(now time.Time, left uint64, patience time.Duration) bo
 // retire declares a member Lost and returns when the leader has removed it. If ctx ends before that, or nothing was
 // copied for patience (0: no limit), the member stays.
 func (mb *Membership) retire(ctx context.Context, id cluster.PeerID, patience time.Duration) error {
+	if err := mb.refuseWithoutDisk(id); err != nil {
+		return err
+	}
 	if err := mb.Declare(ctx, id, cluster.Lost); err != nil {
 		return err
 	}
@@ -201,9 +216,8 @@ func (mb *Membership) retire(ctx context.Context, id cluster.PeerID, patience ti
 		if derr := mb.Declare(back, id, cluster.Alive); derr != nil {
 			return errors.Join(err, derr)
 		}
-		if lacking := lackingDisk(mb.Roster.View(), mb.Roster.AllHints(), id, all); lacking != "" {
-			return fault.Advise(fault.New("leave", fault.Refused, "%s may have the last copies of some data (%s)",
-				m.Name, lacking), "bring that disk back, or give it up with dfsctl disk remove; then try again")
+		if err := mb.refuseWithoutDisk(id); err != nil {
+			return err
 		}
 		if all.Less.Extents > 0 {
 			return fault.Advise(fault.New("leave", fault.Refused, "%d extents could not be copied to others in time",
