@@ -159,11 +159,11 @@ var typeText = map[meta.Type]string{
 	meta.Socket: "socket", meta.CharDev: "character device", meta.BlockDev: "block device",
 }
 
-// layoutOf describes a requested layout, and what it means with the present number of members.
+// layoutOf describes a requested layout, and what it means with the present number of members that store.
 func (in *Inspector) layoutOf(w placement.Layout) admin.Layout {
 	return admin.Layout{
 		Note:       in.unfulfilled(w),
-		Copies:     placement.Target(w, len(in.Roster.IDs())),
+		Copies:     placement.Target(w, len(in.Roster.Storing())),
 		UnitBlocks: int(w.Unit()),
 		Policy:     string(w.PolicyName()),
 		Zones:      int(w.Zones),

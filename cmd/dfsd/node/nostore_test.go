@@ -70,6 +70,9 @@ func TestAPeerThatStoresNothing(t *testing.T) {
 		strings.Contains(s.NextFailure, " too") {
 		t.Errorf("while it is away: %+v", s)
 	}
+	if l, err := server.Layout(t.Context(), "/"); err != nil || l.Copies != 1 {
+		t.Errorf("the layout counts it: %+v, %v", l, err)
+	}
 	if scrub, err := server.Scrub(t.Context(), admin.ScrubStatus); err != nil || len(scrub.Peers) != 1 {
 		t.Errorf("a scrub waits for it: %+v, %v", scrub, err)
 	}
@@ -84,4 +87,20 @@ func TestAPeerThatStoresNothing(t *testing.T) {
 		laptop.until("it stores "+name+" again", func() bool { return laptop.holds(name, content(7)) })
 	}
 	server.until("it wants two copies", func() bool { return server.healthy() && server.status().Cluster.Copies == 2 })
+}
+
+// Three admins usually have three votes. With two laptops the server has the only one, so nobody could admit it again.
+func TestAServerWithTwoLaptopsReplacesItsDamagedLog(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	server := up(t, filepath.Join(dir, "server"))
+	for _, name := range []string{"a", "b"} {
+		up(t, filepath.Join(dir, name), server.token(), noStore).stop()
+	}
+	server.write("f", content(1))
+	server.stop()
+	flip(t, server.data, "log/*.log")
+	if !up(t, server.data).holds("/f", content(1)) {
+		t.Error("the file is lost")
+	}
 }
