@@ -352,8 +352,7 @@ func TestTwoPeers(t *testing.T) {
 	if _, err := s.write(2, "orphaned", []byte("x")); !errors.Is(err, syscall.EIO) {
 		t.Errorf("the learner without the voter: %v", err)
 	}
-	const words = "peer-1 has the only vote and does not answer: until it is back this peer can neither change nor " +
-		"show anything; " +
+	const words = "peer-1 has the only vote and does not answer: until it is back this peer can change nothing; " +
 		"a third peer would remove this limit; operations fail"
 	out, code := s.Peer(2).Ctl("status")
 	if code != 6 || !strings.Contains(out, " is unavailable: "+words+"\n") {

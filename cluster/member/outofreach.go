@@ -113,8 +113,7 @@ func OutOfReach(v cluster.View) string {
 	case all-len(missing) >= need:
 		return noLeader
 	case all == 1:
-		text := missing[0] + " has the only vote and does not answer: until it is back this peer can neither " +
-			"change nor show anything"
+		text := missing[0] + " has the only vote and does not answer: until it is back this peer can change nothing"
 		if storing == 2 {
 			text += "; a third peer would remove this limit"
 		}

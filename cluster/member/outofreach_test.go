@@ -19,10 +19,10 @@ func TestMessagesWithoutAMajority(t *testing.T) {
 	}{
 		{[]cluster.Peer{peer("a", false, alive)}, "no voter is known yet"},
 		{[]cluster.Peer{peer("a", false, alive), peer("b", true, dead)},
-			"b has the only vote and does not answer: until it is back this peer can neither change nor show " +
-				"anything; a third peer would remove this limit"},
+			"b has the only vote and does not answer: until it is back this peer can change nothing; " +
+				"a third peer would remove this limit"},
 		{[]cluster.Peer{peer("a", false, alive), peer("b", true, dead), peer("c", false, dead)},
-			"b has the only vote and does not answer: until it is back this peer can neither change nor show anything"},
+			"b has the only vote and does not answer: until it is back this peer can change nothing"},
 		{[]cluster.Peer{peer("a", true, alive), peer("b", true, suspect), peer("c", true, dead)},
 			"b and c do not answer, and 2 of the 3 voters are needed"},
 		{[]cluster.Peer{peer("a", false, alive), peer("b", true, dead), peer("c", true, dead), peer("d", true, dead)},
