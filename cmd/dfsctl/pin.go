@@ -119,7 +119,8 @@ func (x *ctl) askPin(c *cobra.Command, do, arg string) (*admin.Client, admin.Pin
 	}
 	doc, err := client.Pin(c.Context(), admin.PinAsk{Do: do, Path: admin.Path(path)})
 	if err == nil && len(doc.Pins) == 0 && do != admin.PinRemove {
-		err = cli.Hint(fault.New("pin", fault.NotExist, "you have no pin of %s", cli.Printable(arg)), "dfsctl pin list")
+		err = cli.Hint(fault.New("pin", fault.NotExist, "you have no pin of %s", cli.Printable(arg)),
+			"dfsctl pin list without a path")
 	}
 	if err != nil {
 		err = x.pathHint(c, client, arg, err)
