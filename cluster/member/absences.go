@@ -190,9 +190,7 @@ func (a *Absences) Describe(peers []admin.PeerStatus) {
 			if m, _ := a.Roster.Member(id); m.State == cluster.Dead && due.After(time.Now()) {
 				due = time.Now().UTC() // maintenance was announced too late, or the leader's grace time is shorter
 			}
-			if peers[i].AwaySince = &since; !peers[i].NoStore {
-				peers[i].RepairAt = &due
-			}
+			peers[i].AwaySince, peers[i].RepairAt = &since, &due
 		}
 		if k.Until > time.Now().UnixNano() {
 			until := time.Unix(0, k.Until).UTC()
