@@ -35,6 +35,8 @@ type balancer struct {
 	moved  bool      // the last walk has moved data
 	walked time.Time // end of the last walk
 	shared Shared
+	before cluster.View             // the peers before the last walk
+	gained map[cluster.PeerID]int64 // bytes in that walk; negative if a peer has given data away
 }
 
 // balanceJob moves data from full peers to emptier ones. Package balance makes the decisions.
@@ -159,7 +161,7 @@ func (b *balancer) begin(ctx context.Context) error {
 
 // goOn does the next walk of a run, or ends the run.
 func (b *balancer) goOn(ctx context.Context, run state.Balancing) error {
-	if b.walks > 0 && time.Since(b.walked) < min(balanceSettle, b.calm) {
+	if since := time.Since(b.walked); b.walks > 0 && since < balanceSettle && (since < b.calm || !b.reported()) {
 		return nil
 	}
 	plan, err := b.BalancePlan()
@@ -185,15 +187,17 @@ func (b *balancer) goOn(ctx context.Context, run state.Balancing) error {
 	case b.walks >= balanceWalks:
 		return b.end(ctx, run, apart, "programs write faster than data can move")
 	}
-	b.moved = false
+	b.moved, b.before, b.gained = false, b.Peers(), map[cluster.PeerID]int64{}
 	left := plan.Left() + run.Moved
 	note := func() error {
 		run.Left = max(0, left-run.Moved)
 		return b.note(ctx, run)
 	}
 	report := job.Reporter(balanceReport, note)
-	walk.Moved = func(_, _ cluster.PeerID, bytes int64) {
+	walk.Moved = func(from, to cluster.PeerID, bytes int64) {
 		b.moved = true
+		b.gained[from] -= bytes
+		b.gained[to] += bytes
 		run.Moved += bytes
 		report()
 	}
@@ -203,6 +207,21 @@ func (b *balancer) goOn(ctx context.Context, run state.Balancing) error {
 		return err
 	}
 	return note()
+}
+
+// reported reports whether the amounts of all peers include the last walk. A plan from older ones would move too much.
+func (b *balancer) reported() bool {
+	now := b.Peers()
+	for id, gained := range b.gained {
+		was, is := b.before.Find(id), now.Find(id)
+		if was == nil || is == nil {
+			continue
+		}
+		if seen := is.Stored - was.Stored; gained > 0 && seen < gained || gained < 0 && seen > gained {
+			return false
+		}
+	}
+	return true
 }
 
 // mayGoOn returns when nothing needs repair. It returns an error if a user has stopped balancing.
