@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
@@ -261,6 +262,9 @@ func (s *webdavSetup) run(c *cobra.Command) error {
 	}
 	ctx, stop := cli.UntilSignal(c.Context()) // a closed log must not end the server
 	defer stop()
+	if os.Getenv("GOGC") == "" { // the heap is a few MiB, so listings would spend a fifth of their time collecting it
+		debug.SetGCPercent(400)
+	}
 	systemd.Notify(os.Getenv("NOTIFY_SOCKET"), "READY=1")
 	return webdav.New(o).Serve(ctx, l)
 }
