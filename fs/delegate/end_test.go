@@ -53,6 +53,7 @@ func look(t *testing.T, r *rig, dir meta.Ino) (recalls int) {
 			}
 			recalls++
 			must(t, r.fs.AnswerRecall(t.Context(), ino))
+			synctest.Wait() // the answer's way back; else the count depends on which goroutine gets a processor
 		}
 	}
 	stat(dir)
