@@ -220,7 +220,10 @@ func test(ctx context.Context, t *totals, o options, packages []string, env ...s
 		args = append(args, "-p", strconv.Itoa(2*runtime.NumCPU()))
 	}
 	if o.parallel == 0 {
-		o.parallel = testsPerCPU(o.race, slices.Contains(packages, heavy)) * runtime.NumCPU()
+		o.parallel = 2 * runtime.NumCPU()                // tests that allow it have clusters, which mostly wait
+		if o.race && !slices.Contains(packages, heavy) { // but not if the race detector slows their peers down
+			o.parallel = runtime.NumCPU()
+		}
 	}
 	args = append(args, "-parallel", strconv.Itoa(o.parallel))
 	if o.run != "" {
@@ -246,19 +249,6 @@ func test(ctx context.Context, t *totals, o options, packages []string, env ...s
 	} else if err != nil && t.failed == failed {
 		t.fail("go test", err.Error()+"\n") // the run failed, and no event gave a reason
 	}
-}
-
-// testsPerCPU returns how many tests of a package share a processor. Tests that allow it have clusters, which mostly
-// wait, unless the race detector slows their peers down.
-func testsPerCPU(race, alone bool) int {
-	n := 2
-	if alone { // no other package runs, and the race detector does not watch the daemons
-		n++
-	}
-	if race {
-		n--
-	}
-	return n
 }
 
 // command returns a command. Its cancellation sends an interrupt, so that tests can clean up, and kills it 15 seconds

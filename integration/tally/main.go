@@ -44,7 +44,7 @@ func main() {
 	flag.DurationVar(&o.timeout, "timeout", 45*time.Minute, "after which the tests of one package count as hung")
 	flag.DurationVar(&o.slow, "slow", 0, "print at once which tests passed after more than this")
 	flag.IntVar(&o.parallel, "parallel", 0,
-		"how many tests of one package that allow it run at once; 0: two or three for each processor")
+		"how many tests of one package that allow it run at once; 0: two for each processor")
 	flag.Parse()
 	o.ci = os.Getenv("CI") == "true"
 	o.packages = flag.Args()
