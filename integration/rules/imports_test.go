@@ -46,6 +46,7 @@ func layerOf(dir string) int {
 var only = map[string][]string{
 	"github.com/hanwen/go-fuse":        {"fs/mount/fuse"},
 	"github.com/winfsp/cgofuse":        {"fs/mount/winfsp"},
+	"github.com/Microsoft/go-winio":    {"net/localrpc"},
 	"github.com/dgraph-io/badger":      {"blockstore/kv/badger"},
 	"go.etcd.io/raft":                  {"cluster/raft"},
 	"github.com/hashicorp":             {"cluster/gossip"},

@@ -2,45 +2,23 @@
 // mostly with JSON bodies. It is the common part of control.sock (cluster/admin), plane.sock (sched/control) and
 // machine.sock (sched/plane/link).
 //
+// On Windows each socket is a named pipe, and its file in the data directory says which one (pipe_windows.go).
+//
 // An answer with a status other than 200 is a refusal. It brings the kind, the text and the next step of an error to
 // the client.
 package localrpc
 
 import (
-	"context"
 	"errors"
 	"io/fs"
 	"net"
 	"os"
-	"path/filepath"
 	"time"
 
 	"dfs/cluster/fault"
 )
 
-// Listen opens a unix socket called name in dir with mode 0600. The path of dir may have any length.
-func Listen(dir, name string) (net.Listener, error) {
-	path := filepath.Join(dir, name)
-	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fault.Because("control socket", fault.Permission, err)
-	}
-	short, done, err := shorten(dir, name)
-	if err != nil {
-		return nil, err
-	}
-	defer done()
-	l, err := net.Listen("unix", short)
-	if err != nil {
-		return nil, fault.Because("control socket", fault.Other, err)
-	}
-	// The directory has mode 0700. The socket's mode is set before a connection is accepted.
-	if err := os.Chmod(path, 0o600); err != nil {
-		l.Close()
-		return nil, fault.Because("control socket", fault.Permission, err)
-	}
-	l.(*net.UnixListener).SetUnlinkOnClose(false) // its short name may refer to another file by then
-	return &socket{Listener: l, path: path}, nil
-}
+const dialWithin = 5 * time.Second
 
 // socket removes its file when it is closed.
 type socket struct {
@@ -53,23 +31,17 @@ func (s *socket) Close() error {
 	return s.Listener.Close()
 }
 
-// Dial connects to the unix socket called name in dir. It returns fault.NotExist when there is no socket,
-// fault.Unreachable when no process serves it, and fault.Permission.
-func Dial(ctx context.Context, dir, name string) (net.Conn, error) {
-	short, done, err := shorten(dir, name)
-	if err != nil {
-		return nil, err
-	}
-	defer done()
-	d := net.Dialer{Timeout: 5 * time.Second}
-	c, err := d.DialContext(ctx, "unix", short)
+// dialError explains why a socket in dir could not be opened.
+func dialError(dir string, err error) error {
 	switch {
-	case err == nil:
-		return c, nil
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, fault.New("control socket", fault.NotExist, "no daemon runs on %s", dir)
+		return fault.New("control socket", fault.NotExist, "no daemon runs on %s", dir)
 	case errors.Is(err, fs.ErrPermission):
-		return nil, fault.New("control socket", fault.Permission, "%s belongs to another user", dir)
+		return fault.New("control socket", fault.Permission, "%s belongs to another user", dir)
 	}
-	return nil, fault.New("control socket", fault.Unreachable, "no daemon answers on %s", dir)
+	return noAnswer(dir)
+}
+
+func noAnswer(dir string) error {
+	return fault.New("control socket", fault.Unreachable, "no daemon answers on %s", dir)
 }
