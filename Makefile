@@ -22,7 +22,7 @@ COMPILE  = CGO_ENABLED=0 $(GO) build -trimpath -buildvcs=false -ldflags "-X 'dfs
 tally:
 	@$(GO) build -o $(TALLY) ./integration/tally
 
-.PHONY: help build install uninstall package run docs test test-guest check race fuzz bench soak sim windows clean
+.PHONY: help build install uninstall package run docs test test-guest test-wine check race fuzz bench soak sim windows clean
 
 help: ## print the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -72,6 +72,9 @@ soak: tally ## every test that has a long version, in that, with new seeds; make
 
 test-guest: ## the package and the mount in an emulated Debian 12 (root); KERNEL=6.1 or 6.12, ONLY=regexp
 	DFS_GUEST=1 $(GO) test -count=1 -v -timeout 6h -run '/$(if $(KERNEL),^$(KERNEL)$$)/($(ONLY))' ./integration/guest
+
+test-wine: ## the Windows programs, and tests built for Windows, under Wine; ONLY=regexp
+	DFS_WINE=1 $(GO) test -count=1 -v -timeout 3h $(if $(ONLY),-run '$(ONLY)') ./integration/wine/...
 
 sim: ## the simulators of coherence and of written bytes on thousands of seeds; make sim SEED=n replays one
 ifdef SEED

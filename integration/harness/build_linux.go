@@ -19,13 +19,16 @@ const forksMax = 4
 
 // Main builds the programs, runs the tests and deletes the programs. Call it from TestMain. On a machine without Go,
 // the variable DFS_PROGRAMS names a directory with programs that were built elsewhere.
-func Main(m *testing.M) {
+func Main(m *testing.M) { os.Exit(Run(m)) }
+
+// Run is Main for callers that clean up afterwards. It returns the exit code.
+func Run(m *testing.M) int {
 	code, err := buildAndRun(m)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		code = 1
 	}
-	os.Exit(code)
+	return code
 }
 
 func buildAndRun(m *testing.M) (int, error) {
