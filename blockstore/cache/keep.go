@@ -13,6 +13,7 @@ import (
 	"dfs/blockstore/disk"
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
+	"dfs/cluster/fault/oserr"
 	"dfs/net/bufpool"
 )
 
@@ -120,7 +121,7 @@ func (c *Cache) markLocked(p *piece, checked int64) {
 // proves damage: the process may only lack file descriptors.
 func (c *Cache) distrust(p *piece, err error) (gone bool) {
 	damage := errors.Is(err, fault.Corrupt) || errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.EOF) ||
-		errors.Is(err, syscall.EIO)
+		oserr.Is(err, syscall.EIO)
 	c.mu.Lock()
 	evicted, wasSound := p.gone, p.checked != 0
 	if p.checked = 0; damage {

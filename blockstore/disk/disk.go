@@ -16,11 +16,11 @@
 package disk
 
 import (
-	"errors"
 	"io"
 	"syscall"
 
 	"dfs/cluster/fault"
+	"dfs/cluster/fault/oserr"
 )
 
 // Disk is a flat directory. Safe for concurrent use.
@@ -79,8 +79,7 @@ const sector = 4096
 
 // Error gives a system error its fault kind, above all fault.NoSpace. Error of nil is nil.
 func Error(op string, err error) error {
-	switch {
-	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
+	if oserr.Is(err, syscall.ENOSPC, syscall.EDQUOT) {
 		return fault.Because(op, fault.NoSpace, err)
 	}
 	return fault.Wrap(op, err)

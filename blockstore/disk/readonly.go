@@ -1,12 +1,13 @@
 package disk
 
 import (
-	"errors"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"syscall"
+
+	"dfs/cluster/fault/oserr"
 )
 
 // ReadOnly is a directory of the operating system that is never changed. Calls that would change it fail with EROFS.
@@ -67,12 +68,12 @@ func (d ReadOnly) ReadFile(name string, limit int64) ([]byte, error) {
 // ReadAround fills b from off, which is the start of a page. Pages for which the disk reports EIO become zeros, so the
 // caller must verify the bytes.
 func ReadAround(f io.ReaderAt, b []byte, off int64) error {
-	if _, err := f.ReadAt(b, off); !errors.Is(err, syscall.EIO) {
+	if _, err := f.ReadAt(b, off); !oserr.Is(err, syscall.EIO) {
 		return err
 	}
 	for at := 0; at < len(b); at += sector {
 		page := b[at:min(at+sector, len(b))]
-		if _, err := f.ReadAt(page, off+int64(at)); errors.Is(err, syscall.EIO) {
+		if _, err := f.ReadAt(page, off+int64(at)); oserr.Is(err, syscall.EIO) {
 			clear(page)
 		} else if err != nil {
 			return err
@@ -89,7 +90,7 @@ func (readOnlyFile) Refresh() error { return nil }
 
 func openUntouched(path string) (*os.File, error) {
 	f, err := os.OpenFile(path, os.O_RDONLY|keepAccessTime, 0)
-	if errors.Is(err, syscall.EPERM) { // only the owner may use the flag
+	if oserr.Is(err, syscall.EPERM) { // only the owner may use the flag
 		return os.Open(path)
 	}
 	return f, err

@@ -12,6 +12,7 @@ import (
 	"dfs/blockstore/disk"
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
+	"dfs/cluster/fault/oserr"
 )
 
 const (
@@ -172,10 +173,11 @@ func (s *Store) check(d *opened) bool {
 	return !d.dropped && (d.state == OK || d.state == Failed && !d.reopen)
 }
 
-// scarce reports whether err comes from a lack of space, memory or file descriptors, and so says nothing about a disk.
+// scarce reports whether err comes from a lack of space, memory or file descriptors, or from another program that has
+// the file open. Such an error says nothing about a disk.
 func scarce(err error) bool {
-	return errors.Is(disk.Error("", err), fault.NoSpace) || errors.Is(err, syscall.EMFILE) ||
-		errors.Is(err, syscall.ENFILE) || errors.Is(err, syscall.ENOMEM)
+	return errors.Is(disk.Error("", err), fault.NoSpace) ||
+		oserr.Is(err, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM, syscall.EBUSY)
 }
 
 // cause returns the text of the innermost error.

@@ -11,6 +11,7 @@ import (
 	"dfs/blockstore/blockset"
 	"dfs/blockstore/disk"
 	"dfs/cluster/fault"
+	"dfs/cluster/fault/oserr"
 )
 
 // recover opens the segments and updates the index to the end of the stream. It rebuilds an index that is not valid.
@@ -237,7 +238,7 @@ func (s *Store) scan(
 		if unread++; how.past && unread <= unreadMax {
 			return nil
 		}
-		if how.opening && unread <= unreadMax && errors.Is(err, syscall.EIO) {
+		if how.opening && unread <= unreadMax && oserr.Is(err, syscall.EIO) {
 			s.unread++
 			return nil
 		}

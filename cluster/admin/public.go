@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"errors"
 	"io"
 	"net"
 	"net/http"
@@ -17,6 +16,7 @@ import (
 	"time"
 
 	"dfs/cluster/fault"
+	"dfs/cluster/fault/oserr"
 	"dfs/net/localrpc"
 )
 
@@ -63,7 +63,7 @@ func sweepSockets(dir string) {
 		c, err := net.DialTimeout("unix", path, time.Second)
 		if err == nil {
 			c.Close()
-		} else if errors.Is(err, syscall.ECONNREFUSED) {
+		} else if oserr.Is(err, syscall.ECONNREFUSED) {
 			os.Remove(path)
 		}
 	}

@@ -5,10 +5,11 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"strings"
+	"runtime"
 	"syscall"
 
 	"dfs/cluster/fault"
+	"dfs/cluster/fault/oserr"
 )
 
 // BeyondRepair is the error of a peer whose metadata no start can restore.
@@ -25,7 +26,8 @@ func (d *Dir) Unreadable(part string, err error) error {
 	if err == nil || fault.NextStep(err) != "" {
 		return err
 	}
-	is := func(e error) bool { return errors.Is(err, e) || strings.Contains(err.Error(), e.Error()) }
+	is := func(no syscall.Errno) bool { return oserr.Is(err, no) || oserr.InText(err.Error(), no) }
+	denied := errors.Is(err, fs.ErrPermission) || is(syscall.EACCES)
 	switch at := d.At(part); {
 	case is(syscall.EIO) && part == "state":
 		return fault.Advise(err, "look for errors of the disk (dmesg); if only a sector is bad: mv %s %s.bad, and "+
@@ -33,7 +35,12 @@ func (d *Dir) Unreadable(part string, err error) error {
 	case is(syscall.EIO):
 		return fault.Advise(err, "look for errors of the disk (dmesg); if only a sector is bad: replace the file "+
 			"with a copy made by ddrescue, then dfsd up")
-	case is(fs.ErrPermission):
+	case is(syscall.EBUSY):
+		return fault.Advise(err, "another program has the file open: exclude %s from virus scans and backups, then "+
+			"dfsd up", d.Path)
+	case denied && runtime.GOOS == "windows":
+		return fault.Advise(err, "give the daemon's account full control of %s (icacls), then dfsd up", d.Path)
+	case denied:
 		return fault.Advise(err, "give all of %s to the daemon's user (chown -R; this is user %d), then dfsd up",
 			d.Path, os.Getuid())
 	}
@@ -59,11 +66,8 @@ func Cause(err error) string {
 // DiskFailed adds the kind ReadOnly to an error that ends this peer because of a failed disk. A restart does not help
 // then.
 func (d *Dir) DiskFailed(err error) error {
-	for _, errno := range []error{syscall.EIO, syscall.EROFS, syscall.ENXIO} {
-		if errors.Is(err, errno) && !errors.Is(err, fault.ReadOnly) {
-			return &fault.Error{Op: "disk", Kind: fault.ReadOnly, Detail: "the disk of " + d.Path + " has failed",
-				Err: err}
-		}
+	if oserr.Is(err, syscall.EIO, syscall.EROFS, syscall.ENXIO) && !errors.Is(err, fault.ReadOnly) {
+		return &fault.Error{Op: "disk", Kind: fault.ReadOnly, Detail: "the disk of " + d.Path + " has failed", Err: err}
 	}
 	return err
 }

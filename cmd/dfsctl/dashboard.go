@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -19,6 +18,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/fault"
+	"dfs/cluster/fault/oserr"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/dashboard"
 	"dfs/net/addr"
@@ -164,7 +164,7 @@ func listenForPage(c *cobra.Command, address string) (net.Listener, error) {
 		address = defaultDashboardAddr
 	}
 	l, err := net.Listen("tcp", address)
-	if usual && errors.Is(err, syscall.EADDRINUSE) {
+	if usual && oserr.Is(err, syscall.EADDRINUSE, syscall.EACCES) { // Windows denies ports that are reserved
 		l, err = net.Listen("tcp", "127.0.0.1:0")
 	}
 	if err != nil {

@@ -19,6 +19,7 @@ import (
 	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/cluster/fault"
+	"dfs/cluster/fault/oserr"
 	"dfs/cmd/dfsctl/restore"
 	"dfs/cmd/internal/cli"
 )
@@ -128,13 +129,13 @@ func restoreError(err error, from string) error {
 		kind, next = fault.Exist, "give --to a path that does not exist"
 	case errors.Is(err, fs.ErrPermission):
 		kind, next = fault.Permission, "the same command with sudo, or with --to and a place where you may write"
-	case errors.Is(err, syscall.EROFS):
+	case oserr.Is(err, syscall.EROFS):
 		kind, next = fault.ReadOnly, "give --to a place where you may write"
-	case errors.Is(err, syscall.EDQUOT):
+	case oserr.Is(err, syscall.EDQUOT):
 		kind, next = fault.Quota, "both versions must fit: make room, or raise the limit (dfsctl quota list)"
-	case errors.Is(err, syscall.ENOSPC):
+	case oserr.Is(err, syscall.ENOSPC):
 		kind, next = fault.NoSpace, "free some space, or give --to a place on another disk"
-	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
+	case errors.Is(err, fs.ErrNotExist), oserr.Is(err, syscall.ENOTDIR):
 		kind, next = fault.NotExist, "ls -d "+cli.Printable(from)+", and check the directory of the target"
 	}
 	text := strings.TrimPrefix(strings.ReplaceAll(err.Error(), "\n", "; "), "restore ")

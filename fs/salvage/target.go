@@ -15,6 +15,7 @@ import (
 
 	"dfs/blockstore/kv/badger"
 	"dfs/cluster/fault"
+	"dfs/cluster/fault/oserr"
 	"dfs/fs/meta"
 )
 
@@ -75,7 +76,7 @@ func newTarget(path string, sources []string) (*target, error) {
 
 func unusable(err error) error {
 	kind := fault.Invalid
-	if errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS) {
+	if errors.Is(err, fs.ErrPermission) || oserr.Is(err, syscall.EROFS) {
 		kind = fault.Permission
 	}
 	return fault.Advise(fault.Because(op+": --to", kind, err),
@@ -288,10 +289,10 @@ func (t *target) close() error {
 }
 
 func isFull(err error) bool {
-	return errors.Is(err, fault.NoSpace) || errors.Is(err, errDiskFull) || errors.Is(err, syscall.EDQUOT)
+	return errors.Is(err, fault.NoSpace) || oserr.Is(err, syscall.ENOSPC, syscall.EDQUOT)
 }
 
 // isFatal reports whether an error of the target concerns all further files too.
 func isFatal(err error) bool {
-	return isFull(err) || errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EROFS) || errors.Is(err, fs.ErrNotExist)
+	return isFull(err) || oserr.Is(err, syscall.EIO, syscall.EROFS) || errors.Is(err, fs.ErrNotExist)
 }

@@ -8,8 +8,6 @@ import (
 	"dfs/fs/meta"
 )
 
-const errDiskFull = unix.ENOSPC
-
 // free returns the bytes that this user may still write to the file system of dir.
 func free(dir string) (int64, error) {
 	var st unix.Statfs_t

@@ -6,19 +6,10 @@ import (
 	"errors"
 	"io/fs"
 	"os"
-	"runtime"
-	"syscall"
 	"time"
 
 	"dfs/fs/meta"
 )
-
-var errDiskFull = func() error {
-	if runtime.GOOS == "windows" {
-		return syscall.Errno(112) // ERROR_DISK_FULL
-	}
-	return syscall.ENOSPC
-}()
 
 func free(string) (int64, error)        { return 0, errors.ErrUnsupported }
 func makeNode(string, meta.Inode) error { return errors.ErrUnsupported }

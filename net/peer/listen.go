@@ -6,6 +6,7 @@ import (
 	"syscall"
 
 	"dfs/cluster/fault"
+	"dfs/cluster/fault/oserr"
 )
 
 // ListenError explains why the process cannot listen on addr, the value of the setting flag, and advises a next step.
@@ -18,10 +19,10 @@ func ListenError(flag, addr string, err error) error {
 	host, _, _ := net.SplitHostPort(addr)
 	var dns *net.DNSError
 	switch {
-	case errors.Is(err, syscall.EADDRNOTAVAIL), errors.As(err, &dns):
+	case oserr.Is(err, syscall.EADDRNOTAVAIL), errors.As(err, &dns):
 		return fault.Advise(fault.New("listen", fault.Invalid, "%s %s is no address of this machine", flag, addr),
 			"%s :PORT for all of its addresses, or one that `ip address` shows", flag)
-	case errors.Is(err, syscall.EACCES):
+	case oserr.Is(err, syscall.EACCES):
 		return fault.Advise(fault.New("listen", fault.Permission, "%s %s: this user may not listen there", flag, addr),
 			"choose another %s, with a port above 1023", flag)
 	}

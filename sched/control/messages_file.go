@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"dfs/cluster/fault"
+	"dfs/cluster/fault/oserr"
 )
 
 // fileMessages reads and writes files of the drive.
@@ -49,13 +50,13 @@ func fileError(name string, err error) error {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return fault.New("plane file", fault.NotExist, "%s", name)
-	case errors.Is(err, fs.ErrPermission), err == syscall.EROFS:
+	case errors.Is(err, fs.ErrPermission), oserr.Is(err, syscall.EROFS):
 		err = fault.New("plane file", fault.Permission, "%s: %v", name, err)
 		return fault.Advise(err, "use a path for which the daemon's user has the right")
-	case err == syscall.ENOSPC, err == syscall.EDQUOT:
+	case oserr.Is(err, syscall.ENOSPC, syscall.EDQUOT):
 		err = fault.New("plane file", fault.Quota, "%s: %v", name, err)
 		return fault.Advise(err, "delete files, or see dfsctl status")
-	case err == syscall.EIO, err == syscall.ENOTCONN, err == syscall.ETIMEDOUT, err == syscall.EHOSTUNREACH:
+	case oserr.Is(err, syscall.EIO, syscall.ENOTCONN, syscall.ETIMEDOUT, syscall.EHOSTUNREACH):
 		return fault.New("plane file", fault.Unreachable, "%s: %v", name, err)
 	}
 	return fault.New("plane file", fault.Invalid, "%s: %v", name, err)

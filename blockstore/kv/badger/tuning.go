@@ -14,6 +14,7 @@ import (
 	"github.com/dgraph-io/badger/v4/options"
 
 	"dfs/cluster/fault"
+	"dfs/cluster/fault/oserr"
 )
 
 // tuned returns badger's options for an index of small values that is never synced.
@@ -110,7 +111,7 @@ func (l *logger) flushError() error {
 		return errLoss
 	case text == nil:
 		return nil
-	case strings.Contains(*text, syscall.ENOSPC.Error()), strings.Contains(*text, syscall.EDQUOT.Error()):
+	case oserr.InText(*text, syscall.ENOSPC, syscall.EDQUOT):
 		return fault.New("kv flush", fault.NoSpace, "%s", *text)
 	}
 	return fault.New("kv flush", fault.ReadOnly, "%s", *text)
@@ -129,7 +130,7 @@ func kindOf(err error) fault.Kind {
 		syscall.ENOSPC: fault.NoSpace, syscall.EDQUOT: fault.NoSpace, syscall.EROFS: fault.ReadOnly,
 		syscall.EIO: fault.ReadOnly, syscall.EACCES: fault.Permission, syscall.EPERM: fault.Permission,
 	} {
-		if errors.Is(err, errno) || strings.Contains(err.Error(), errno.Error()) {
+		if oserr.Is(err, errno) || oserr.InText(err.Error(), errno) {
 			return kind
 		}
 	}

@@ -2,7 +2,6 @@ package planecmd
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"os/signal"
@@ -14,6 +13,7 @@ import (
 
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
+	"dfs/cluster/fault/oserr"
 	"dfs/cmd/internal/cli"
 	"dfs/sched/control"
 	"dfs/sched/worker"
@@ -41,7 +41,7 @@ func showTasks(c *cobra.Command, ids []string, printResults bool,
 		err = cli.Answer(c, endedDoc(ended), nil)
 	}
 	switch {
-	case errors.Is(err, syscall.EPIPE): // the reader of the output has exited, as in "dfsctl run ... | head"
+	case oserr.Is(err, syscall.EPIPE): // the reader of the output has exited, as in "dfsctl run ... | head"
 		return cli.Code(runCancelled)
 	case err != nil:
 		return runError(err)

@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"time"
+
+	"dfs/cluster/fault/oserr"
 )
 
 // copyStep limits the bytes between two looks at the context.
@@ -179,7 +181,7 @@ func seek(f *os.File, to int64) error {
 // set gives e the attributes, as far as this user and the file system allow.
 func (c *copier) set(e entry, a attributes) (fatal error) {
 	try := func(what string, err error) bool {
-		if errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EROFS) || errors.Is(err, fs.ErrNotExist) {
+		if oserr.Is(err, syscall.EIO, syscall.EROFS) || errors.Is(err, fs.ErrNotExist) {
 			fatal = e.failed(err)
 		}
 		return c.try(what, err)

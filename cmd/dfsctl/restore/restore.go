@@ -19,6 +19,7 @@ import (
 	"syscall"
 
 	"dfs/cluster"
+	"dfs/cluster/fault/oserr"
 	"dfs/cmd/internal/cli"
 )
 
@@ -125,7 +126,7 @@ func openParent(to string, o Options) (*dir, error) {
 		return openPath(parent)
 	}
 	f, _, err := cli.OpenInDrive(o.Mount, filepath.ToSlash(below), o.InPlace)
-	if errors.Is(err, syscall.ENOTDIR) {
+	if oserr.Is(err, syscall.ENOTDIR) {
 		return nil, fmt.Errorf("%w; restore follows no symbolic link in the drive", err)
 	} else if err != nil {
 		return nil, err

@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"os"
 	"syscall"
+
+	"dfs/cluster/fault/oserr"
 )
 
 // refusal is an error with its own status.
@@ -30,13 +32,13 @@ var (
 
 // missing reports whether err says that a name does not exist.
 func missing(err error) bool {
-	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
+	return errors.Is(err, fs.ErrNotExist) || oserr.Is(err, syscall.ENOTDIR)
 }
 
 // leadsOut reports whether err comes from a symbolic link that leads out of the root, or in a circle. Package os does
 // not export the first of these errors.
 func leadsOut(err error) bool {
-	return err != nil && (errors.Is(err, syscall.ELOOP) || cause(err) == "path escapes from parent")
+	return err != nil && (oserr.Is(err, syscall.ELOOP) || cause(err) == "path escapes from parent")
 }
 
 // needParent turns the error of a missing name into that of a missing folder above it.
@@ -62,18 +64,18 @@ func statusOf(err error) int {
 	if r, ok := errors.AsType[refusal](err); ok {
 		return r.status
 	}
-	switch errno, _ := errors.AsType[syscall.Errno](err); {
+	switch {
 	case missing(err):
 		return http.StatusNotFound
-	case errors.Is(err, fs.ErrPermission), errno == syscall.EROFS, errno == syscall.ENXIO, leadsOut(err):
+	case errors.Is(err, fs.ErrPermission), oserr.Is(err, syscall.EROFS, syscall.ENXIO), leadsOut(err):
 		return http.StatusForbidden
-	case errors.Is(err, fs.ErrExist), errno == syscall.EISDIR, errno == syscall.EBUSY, errno == syscall.EXDEV:
+	case errors.Is(err, fs.ErrExist), oserr.Is(err, syscall.EISDIR, syscall.EBUSY, syscall.EXDEV):
 		return http.StatusConflict
-	case errno == syscall.ENAMETOOLONG:
+	case oserr.Is(err, syscall.ENAMETOOLONG):
 		return http.StatusBadRequest
-	case errno == syscall.ENOSPC, errno == syscall.EDQUOT, errno == syscall.EFBIG, errno == syscall.E2BIG:
+	case oserr.Is(err, syscall.ENOSPC, syscall.EDQUOT, syscall.EFBIG, syscall.E2BIG):
 		return http.StatusInsufficientStorage
-	case errno == syscall.ENOTCONN, errno == syscall.ECONNABORTED, errno == syscall.ESTALE:
+	case oserr.Is(err, syscall.ENOTCONN, syscall.ECONNABORTED, syscall.ESTALE):
 		return http.StatusServiceUnavailable
 	}
 	return http.StatusInternalServerError

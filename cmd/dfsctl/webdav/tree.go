@@ -9,6 +9,8 @@ import (
 	"path"
 	"strings"
 	"syscall"
+
+	"dfs/cluster/fault/oserr"
 )
 
 // syncDir makes the changes of names in a folder durable.
@@ -33,7 +35,7 @@ func (q *request) rename(from, to string, replace bool) error {
 		return needParent(err)
 	}
 	defer target.Close()
-	if err := renameAt(q.root, source, from, target, to, replace); errors.Is(err, syscall.EXDEV) {
+	if err := renameAt(q.root, source, from, target, to, replace); oserr.Is(err, syscall.EXDEV) {
 		return errBorder
 	} else if err != nil {
 		return err

@@ -12,6 +12,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/fault"
+	"dfs/cluster/fault/oserr"
 	"dfs/cmd/internal/cli"
 	"dfs/fs/meta"
 )
@@ -35,7 +36,7 @@ func (r *run) checkDir() error {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return cli.Hint(fault.New("backup", fault.NotExist, "%s", cli.Printable(r.Dir)), "check the name")
-	case errors.Is(err, syscall.ENOTDIR):
+	case oserr.Is(err, syscall.ENOTDIR):
 		return cli.Hint(fault.New("backup", fault.NotDir, "%s is not a directory", cli.Printable(r.Dir)),
 			"give a directory")
 	case err != nil:
@@ -71,7 +72,7 @@ func (r *run) takeSnapshot(ctx context.Context) (s snapshot, err error) {
 	}
 	if err == nil {
 		dir.Close()
-	} else if !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ENOTDIR) {
+	} else if !errors.Is(err, fs.ErrNotExist) && !oserr.Is(err, syscall.ENOTDIR) {
 		return s, fault.Because("backup", fault.Other, err)
 	}
 	return s, cli.Hint(fault.New("backup", fault.Conflict, "a real entry %s hides the snapshots", cli.Printable(shelf)),

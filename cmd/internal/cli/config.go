@@ -24,6 +24,7 @@ import (
 
 	"dfs/blockstore/disk"
 	"dfs/cluster/fault"
+	"dfs/cluster/fault/oserr"
 	"dfs/fs/meta"
 	"dfs/fs/mount"
 	"dfs/fs/trash"
@@ -510,7 +511,7 @@ func readTOML(path string) (map[string]string, error) {
 // missing reports whether err means that there is no such file, also because the data directory is a file: CheckData
 // reports that.
 func missing(err error) bool {
-	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
+	return errors.Is(err, fs.ErrNotExist) || oserr.Is(err, syscall.ENOTDIR)
 }
 
 // flagsFile remembers the settings of `dfsd up`, so that `dfsd up --data DIR` alone starts the peer again.

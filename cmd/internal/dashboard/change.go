@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"syscall"
+
+	"dfs/cluster/fault/oserr"
 )
 
 // refusal is a request that cannot be right. Its text is for the user.
@@ -60,7 +62,7 @@ func (s *Server) move(w http.ResponseWriter, r *http.Request) {
 				err = root.Rename(from, to)
 			}
 		}
-		if errors.Is(err, syscall.EXDEV) {
+		if oserr.Is(err, syscall.EXDEV) {
 			return refusal("it would enter or leave a quota or a snapshot, so it must be copied: use mv")
 		}
 		return err

@@ -18,6 +18,7 @@ import (
 
 	"dfs/cluster"
 	"dfs/cluster/fault"
+	"dfs/cluster/fault/oserr"
 )
 
 // drive opens the mounted drive. No name leads out of it, also not by way of links.
@@ -73,7 +74,7 @@ func refuse(w http.ResponseWriter, err error) {
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, fault.NotExist):
 		code = http.StatusNotFound
-	case errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.EROFS):
+	case errors.Is(err, fs.ErrPermission), oserr.Is(err, syscall.EROFS):
 		code = http.StatusForbidden
 	case errors.Is(err, fs.ErrExist):
 		code = http.StatusConflict

@@ -38,6 +38,7 @@ import (
 	"dfs/blockstore/crypt"
 	"dfs/blockstore/disk"
 	"dfs/cluster/fault"
+	"dfs/cluster/fault/oserr"
 )
 
 const (
@@ -335,7 +336,7 @@ func (j *Journal) encode(kind byte, parts [][]byte) []byte {
 }
 
 func kindOf(err error) fault.Kind {
-	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+	if oserr.Is(err, syscall.ENOSPC, syscall.EDQUOT) {
 		return fault.NoSpace
 	}
 	return fault.KindOf(err)

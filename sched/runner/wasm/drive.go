@@ -12,6 +12,7 @@ import (
 	"github.com/tetratelabs/wazero/experimental/sysfs"
 	"github.com/tetratelabs/wazero/sys"
 
+	"dfs/cluster/fault/oserr"
 	"dfs/sched/runner/files"
 )
 
@@ -45,7 +46,7 @@ func errno(err error) esys.Errno {
 	if errors.As(err, &e) {
 		return e
 	}
-	if e = esys.UnwrapOSError(err); e == esys.EIO && !errors.Is(err, syscall.EIO) {
+	if e = esys.UnwrapOSError(err); e == esys.EIO && !oserr.Is(err, syscall.EIO) {
 		e = esys.EPERM
 	}
 	return e

@@ -1,0 +1,34 @@
+package oserr
+
+import (
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+
+	"golang.org/x/sys/windows"
+)
+
+func TestSharingViolation(t *testing.T) {
+	f, err := os.Create(filepath.Join(t.TempDir(), "file"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	recognized(t, os.Remove(f.Name()), syscall.EBUSY)
+}
+
+func TestNumbersHaveOneMeaning(t *testing.T) {
+	seen := map[syscall.Errno]bool{}
+	for _, numbers := range native {
+		for _, no := range numbers {
+			if seen[no] || os.IsNotExist(no) {
+				t.Errorf("error %d has two meanings", no)
+			}
+			seen[no] = true
+		}
+	}
+	if !Is(&os.PathError{Op: "write", Err: windows.ERROR_DISK_FULL}, syscall.ENOSPC) {
+		t.Error("a full disk is not recognized")
+	}
+}
