@@ -79,7 +79,7 @@ func moveAside(dir, prefix string, names []string) (string, error) {
 		return "", Error(op, err)
 	}
 	for _, name := range names {
-		err := os.Rename(filepath.Join(dir, name), filepath.Join(to, name))
+		err := Rename(filepath.Join(dir, name), filepath.Join(to, name))
 		if err == nil {
 			err = errors.Join(Dir(to).Sync(), Dir(dir).Sync())
 		}
@@ -98,7 +98,7 @@ func DropAsides(dir string) error {
 // KeepAsides protects the files that PutAside has moved so far from DropAsides.
 func KeepAsides(dir string) error {
 	return eachDamaged(dir, func(a aside) error {
-		return os.Rename(a.path, filepath.Join(dir, keptPrefix+strconv.Itoa(a.number)))
+		return Rename(a.path, filepath.Join(dir, keptPrefix+strconv.Itoa(a.number)))
 	})
 }
 

@@ -19,6 +19,7 @@ func (b Boot) Lasted(was Boot) bool { return b != UnknownBoot && b == was }
 // and find their files on the mount with its id, use the same mount. The zero value proves nothing.
 type Pin struct {
 	Mount uint64 // the kernel's id
+	Dir   string `json:",omitempty"` // on other systems than Linux: see pinByLock
 	Token string // random, and so different for each call of PinMount
 }
 

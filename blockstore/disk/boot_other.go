@@ -2,8 +2,9 @@
 
 package disk
 
-// BootOf returns UnknownBoot: these systems have no reliable id of a boot.
-func BootOf(string) Boot { return UnknownBoot }
+// BootOf returns the current Boot of the file system that contains dir. These systems have no reliable id of a mount,
+// so it is UnknownBoot unless dir is on the file system of a trusted Pin.
+func BootOf(dir string) Boot { return bootByLock(dir, trusted.Load()) }
 
-// PinMount returns the zero Pin.
-func PinMount(string) (p Pin, release func()) { return Pin{}, func() {} }
+// PinMount marks the mount that contains dir until release is called. It returns the zero Pin if it cannot write there.
+func PinMount(dir string) (p Pin, release func()) { return pinByLock(dir) }

@@ -1,11 +1,9 @@
 package disk
 
 import (
-	"errors"
 	"io"
 	"os"
 	"path/filepath"
-	"runtime"
 
 	"dfs/blockstore/dirlock"
 )
@@ -55,26 +53,18 @@ func (d Dir) Open(name string, create bool) (File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return file{f}, nil
+	opened, err := newFile(f)
+	if err != nil {
+		return nil, err
+	}
+	return opened, nil
 }
 
 // Remove implements Disk.
-func (d Dir) Remove(name string) error { return os.Remove(d.path(name)) }
+func (d Dir) Remove(name string) error { return remove(d.path(name)) }
 
-// Sync implements Disk: it makes the names in d durable. On Windows it does nothing, because NTFS journals a name with
-// its file.
-func (d Dir) Sync() error {
-	if runtime.GOOS == "windows" {
-		return nil
-	}
-	f, err := os.Open(string(d))
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
-}
-
-type file struct{ *os.File }
+// Sync implements Disk: it makes the names in d durable.
+func (d Dir) Sync() error { return syncDir(string(d)) }
 
 func (f file) Size() (int64, error) {
 	i, err := f.Stat()

@@ -47,7 +47,11 @@ func (d ReadOnly) Open(name string, _ bool) (File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return readOnlyFile{file{f}}, nil
+	opened, err := newFile(f)
+	if err != nil {
+		return nil, err
+	}
+	return readOnlyFile{opened}, nil
 }
 
 // ReadFile returns at most limit bytes from the start of a file. Pages that the disk cannot read are zeros.

@@ -102,8 +102,8 @@ func isCopy(path, of string) error {
 // checkShared refuses a disk on the file system of one of the others, because it is probably not mounted. A limit that
 // fits shows that the user means it.
 func (o *Options) checkShared(at Setting, others []string) error {
-	own := fileSystemOf(at.Path)
-	i := slices.IndexFunc(others, func(p string) bool { return fileSystemOf(p) == own })
+	own := disk.FileSystemOf(at.Path)
+	i := slices.IndexFunc(others, func(p string) bool { return disk.FileSystemOf(p) == own })
 	if i < 0 {
 		return nil
 	}

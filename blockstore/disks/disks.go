@@ -203,7 +203,7 @@ func (s *Store) openFirst() error {
 		return err
 	}
 	s.first = s.newMember(entry{Store: storeID(store.Identity().Store), Setting: Setting{s.o.Data, s.o.First.Capacity}})
-	d := &opened{Store: store, member: s.first, dir: dir, fileSystem: fileSystemOf(dir), lost: make(chan struct{})}
+	d := &opened{Store: store, member: s.first, dir: dir, fileSystem: disk.FileSystemOf(dir), lost: make(chan struct{})}
 	if err := d.missed.load(store); err != nil {
 		return errors.Join(err, store.Close())
 	}

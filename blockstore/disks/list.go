@@ -144,7 +144,7 @@ func replace(dir, name string, content []byte) error {
 	if err := writeSynced(path+".new", os.O_TRUNC, content); err != nil {
 		return err
 	}
-	if err := os.Rename(path+".new", path); err != nil {
+	if err := disk.Rename(path+".new", path); err != nil {
 		return err
 	}
 	return disk.Dir(dir).Sync()

@@ -29,8 +29,8 @@ func identify(path string) (segment.Identity, error) {
 // openAt opens the store of m, which is in path, or creates it there.
 func (s *Store) openAt(m *member, at Setting, create bool) (*opened, error) {
 	dir, home := filepath.Join(at.Path, Folder), s.home(m.id)
-	d := &opened{member: m, dir: dir, watched: &disk.Watched{Dir: disk.Dir(dir)}, fileSystem: fileSystemOf(at.Path),
-		lost: make(chan struct{})}
+	d := &opened{member: m, dir: dir, watched: &disk.Watched{Dir: disk.Dir(dir)},
+		fileSystem: disk.FileSystemOf(at.Path), lost: make(chan struct{})}
 	o := s.o.First
 	o.Disk, o.Index, o.IndexFree = d.watched, filepath.Join(home, "index"), s.o.First.Free
 	o.Free = func() (int64, error) { return s.o.Free(at.Path) }

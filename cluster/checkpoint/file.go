@@ -248,7 +248,7 @@ func (w *writer) frame(payload []byte) error {
 
 // promote makes the fresh file the checkpoint.
 func promote(dir string) error {
-	if err := os.Rename(filepath.Join(dir, freshName), Path(dir)); err != nil {
+	if err := disk.Rename(filepath.Join(dir, freshName), Path(dir)); err != nil {
 		return disk.Error("checkpoint", err)
 	}
 	return disk.Error("checkpoint", errors.Join(disk.Dir(dir).Sync(), disk.Dir(filepath.Dir(dir)).Sync()))

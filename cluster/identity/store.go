@@ -312,7 +312,7 @@ func WriteFile(dir, name string, data []byte) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := os.Rename(f.Name(), filepath.Join(dir, name)); err != nil {
+	if err := disk.Rename(f.Name(), filepath.Join(dir, name)); err != nil {
 		return err
 	}
 	return disk.Dir(dir).Sync()

@@ -117,7 +117,7 @@ func (r *Rejoiner) putAside(aside string, id *identity.Identity) error {
 		if _, err := os.Lstat(to); err == nil {
 			continue // an earlier start moved it
 		}
-		if err := os.Rename(from, to); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := disk.Rename(from, to); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fault.Because("rejoin", fault.Permission, err)
 		}
 	}

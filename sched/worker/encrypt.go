@@ -114,7 +114,7 @@ func (o *outputs) encrypt(name string, cipher *crypt.Local) (running bool, err e
 	if err := os.Chtimes(fresh, info.ModTime(), info.ModTime()); err != nil { // the oldest files are pruned first
 		return false, err
 	}
-	return false, os.Rename(fresh, path)
+	return false, disk.Rename(fresh, path)
 }
 
 // firstByte returns 0 for an empty file.

@@ -68,5 +68,5 @@ func writeSynced(name string, data []byte) error {
 	if err != nil {
 		return err
 	}
-	return os.Rename(name+".new", name)
+	return disk.Rename(name+".new", name)
 }

@@ -163,7 +163,7 @@ func (s *Store) encrypted(old *generation, floor uint64) (string, error) {
 		err = s.copyTo(fresh, old, floor)
 	}
 	if err == nil {
-		err = errors.Join(disk.Dir(fresh).Sync(), os.Rename(fresh, next), disk.Dir(s.dir).Sync())
+		err = errors.Join(disk.Dir(fresh).Sync(), disk.Rename(fresh, next), disk.Dir(s.dir).Sync())
 	}
 	if err != nil {
 		return "", errors.Join(fault.Wrap("kv encrypt", err), os.RemoveAll(fresh))

@@ -11,6 +11,8 @@ import (
 	"os"
 	"slices"
 
+	"dfs/blockstore/disk"
+
 	"github.com/dgraph-io/badger/v4/fb"
 	"github.com/dgraph-io/badger/v4/options"
 	"github.com/dgraph-io/badger/v4/y"
@@ -23,7 +25,7 @@ var errSum = corrupt("a checksum does not match")
 // verifyTable checks the sums of a table's index and of all its blocks. A plain table has no key. Badger's own check
 // panics at some damage, and takes blocks and indexes from the caches.
 func verifyTable(name string, key []byte, c options.CompressionType) error {
-	f, err := os.Open(name)
+	f, err := disk.OpenShared(name) // a compaction may remove the table meanwhile
 	if errors.Is(err, fs.ErrNotExist) {
 		return corrupt("the table is missing")
 	}

@@ -548,7 +548,7 @@ func Remember(data string, values map[string]string) error {
 	if err := writeSynced(path+".new", text); err != nil {
 		return fault.Because("remember flags", fault.Permission, err)
 	}
-	if err := os.Rename(path+".new", path); err != nil {
+	if err := disk.Rename(path+".new", path); err != nil {
 		return fault.Because("remember flags", fault.Other, err)
 	}
 	return fault.Because("remember flags", fault.Other, disk.Dir(data).Sync())

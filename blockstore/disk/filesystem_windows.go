@@ -1,4 +1,4 @@
-package disks
+package disk
 
 import (
 	"fmt"
@@ -6,9 +6,9 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// fileSystemOf returns a name that all directories of one file system share. If dir cannot be examined, the name is
+// FileSystemOf returns a name that all directories of one file system share. If dir cannot be examined, the name is
 // its own.
-func fileSystemOf(dir string) string {
+func FileSystemOf(dir string) string {
 	path, err := windows.UTF16PtrFromString(dir)
 	root := make([]uint16, windows.MAX_LONG_PATH)
 	if err == nil {

@@ -1,6 +1,6 @@
 //go:build unix
 
-package disks
+package disk
 
 import (
 	"fmt"
@@ -8,9 +8,9 @@ import (
 	"syscall"
 )
 
-// fileSystemOf returns a name that all directories of one file system share. If dir cannot be examined, the name is
+// FileSystemOf returns a name that all directories of one file system share. If dir cannot be examined, the name is
 // its own.
-func fileSystemOf(dir string) string {
+func FileSystemOf(dir string) string {
 	info, err := os.Stat(dir)
 	if err != nil {
 		return dir

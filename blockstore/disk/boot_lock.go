@@ -1,0 +1,53 @@
+package disk
+
+import (
+	"crypto/rand"
+	"errors"
+	"os"
+	"path/filepath"
+
+	"dfs/blockstore/dirlock"
+	"dfs/cluster/fault"
+)
+
+// A lock on a file lives in the memory of one mount. If a disk is unplugged and comes back, its files are not locked,
+// although the process that has locked them still runs. So a lock that is still held proves that the mount has lasted.
+// The token beside the lock tells its holder from a later one.
+
+const (
+	pinDir   = "boot"
+	pinToken = "token"
+)
+
+// pinByLock is PinMount for systems without ids of mounts.
+func pinByLock(dir string) (p Pin, release func()) {
+	p = Pin{Dir: filepath.Join(dir, pinDir), Token: rand.Text()}
+	lock, err := Dir(p.Dir).Lock()
+	if err != nil {
+		return Pin{}, func() {}
+	}
+	release = func() {
+		lock.Close()
+		os.RemoveAll(p.Dir)
+	}
+	if os.WriteFile(filepath.Join(p.Dir, pinToken), []byte(p.Token), 0o600) != nil {
+		return Pin{}, release
+	}
+	return p, release
+}
+
+// bootByLock is BootOf for a Pin of pinByLock.
+func bootByLock(dir string, p *Pin) Boot {
+	if p == nil || p.Dir == "" || FileSystemOf(dir) != FileSystemOf(p.Dir) {
+		return UnknownBoot
+	}
+	lock, err := dirlock.Share(filepath.Join(p.Dir, "LOCK"))
+	lock.Release()
+	if !errors.Is(err, fault.Busy) {
+		return UnknownBoot
+	}
+	if token, err := os.ReadFile(filepath.Join(p.Dir, pinToken)); err != nil || string(token) != p.Token {
+		return UnknownBoot
+	}
+	return Boot("pin " + p.Token)
+}

@@ -1,0 +1,52 @@
+package disk
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+func TestBootLastsWhileTheLockIsHeld(t *testing.T) {
+	dir := t.TempDir()
+	pin, release := pinByLock(dir)
+	was := bootByLock(dir, &pin)
+	if !bootByLock(dir, &pin).Lasted(was) {
+		t.Fatalf("the boot %q has not lasted", was)
+	}
+	if bootByLock(dir, nil) != UnknownBoot || bootByLock(filepath.Join(dir, "missing"), &pin) != UnknownBoot {
+		t.Error("a boot is known without a pin, or outside its file system")
+	}
+	files := t.TempDir() // the files as a disk has them that comes back
+	for name, text := range map[string]string{"LOCK": "", pinToken: pin.Token} {
+		if err := os.WriteFile(filepath.Join(files, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got := bootByLock(dir, &Pin{Dir: files, Token: pin.Token}); got != UnknownBoot {
+		t.Errorf("boot %q without the lock", got)
+	}
+	release()
+	if left, _ := os.ReadDir(dir); len(left) > 0 {
+		t.Errorf("%v is left", left)
+	}
+	next, release := pinByLock(dir)
+	defer release()
+	if bootByLock(dir, &pin).Lasted(was) || bootByLock(dir, &next).Lasted(was) {
+		t.Error("the boot has lasted under another holder of the lock")
+	}
+}
+
+// The supervisor pins the mount, and its daemons trust the pin.
+func TestBootIsKnownWithAPin(t *testing.T) {
+	dir := t.TempDir()
+	pin, release := PinMount(dir)
+	defer release()
+	if pin == (Pin{}) {
+		t.Skip("Linux before 5.8 does not tell the id of a mount")
+	}
+	defer trusted.Store(trusted.Load())
+	Trust(pin)
+	if was := BootOf(dir); !BootOf(dir).Lasted(was) {
+		t.Errorf("the boot %q has not lasted", was)
+	}
+}

@@ -1,0 +1,9 @@
+//go:build !windows
+
+package disk
+
+import "os"
+
+type file struct{ *os.File }
+
+func newFile(f *os.File) (file, error) { return file{f}, nil }
