@@ -41,15 +41,14 @@ type Leader struct {
 
 	mu          sync.Mutex
 	peerReports map[cluster.PeerID]repair.PeerReport // reports of the peers in this term
-	reportedAt  map[uint64]time.Time                 // time of each session's last report
-	ledSince    time.Time
+	reportedAt  map[uint64]time.Time                 // see lastReport
 }
 
 // NewTerm forgets all reports. It is called when this peer becomes the leader or stops leading.
 func (l *Leader) NewTerm() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.peerReports, l.reportedAt, l.ledSince = map[cluster.PeerID]repair.PeerReport{}, map[uint64]time.Time{}, time.Now()
+	l.peerReports, l.reportedAt = map[cluster.PeerID]repair.PeerReport{}, map[uint64]time.Time{}
 }
 
 // Reported processes a peer's report on the leader.
@@ -103,7 +102,7 @@ func (l *Leader) Unseen() map[cluster.PeerID]uint64 {
 func (l *Leader) HearAnew() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.reportedAt, l.ledSince = map[uint64]time.Time{}, time.Now()
+	clear(l.reportedAt)
 }
 
 // EndDelegations ends the delegations of mounts without a lease.
@@ -212,15 +211,15 @@ func (l *Leader) waitedFor(session uint64, over []uint64) (bool, error) {
 	return slices.ContainsFunc(waiters, func(w uint64) bool { return !slices.Contains(over, w) }), err
 }
 
-// lastReport returns the time of a session's last report. For a session that never reported, it is the time at which
-// this peer became the leader.
+// lastReport returns the time of a session's last report. The silence of a session that has not reported counts from
+// the first call, because a new session can take locks before its first report.
 func (l *Leader) lastReport(session uint64) time.Time {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if at, ok := l.reportedAt[session]; ok {
-		return at
+	if _, ok := l.reportedAt[session]; !ok {
+		l.reportedAt[session] = time.Now()
 	}
-	return l.ledSince
+	return l.reportedAt[session]
 }
 
 // ReportsOnOpenFiles is AllReports for the deletion of files without a name. The last report of a member that stores

@@ -2,8 +2,11 @@ package drive
 
 import (
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"dfs/cluster"
+	"dfs/fs/drive/message"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
 )
@@ -21,4 +24,28 @@ func TestRemovedFilesDoNotWaitForAnAbsentPeerThatStoresNothing(t *testing.T) {
 			t.Errorf("no store %v, away %v, for long %v: %+v", noStore, away, long, got)
 		}
 	}
+}
+
+// A restarted daemon's session can reach the log, and take a lock, before its first report reaches the leader.
+func TestSilenceOfANewSessionDoesNotCountFromTheElection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var l Leader
+		l.NewTerm()
+		const session = 7
+		silent := func(want time.Duration) {
+			t.Helper()
+			if got := time.Since(l.lastReport(session)); got != want {
+				t.Fatalf("silent for %v, want %v", got, want)
+			}
+		}
+		time.Sleep(time.Hour)
+		silent(0)
+		time.Sleep(lockExpiry)
+		silent(lockExpiry)
+		l.Reported(cluster.PeerID{1}, message.Note{Session: session})
+		silent(0)
+		time.Sleep(time.Second)
+		l.HearAnew()
+		silent(0)
+	})
 }
