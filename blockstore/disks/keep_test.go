@@ -6,6 +6,9 @@ import (
 	"path/filepath"
 	"testing"
 
+	"dfs/blockstore"
+	"dfs/blockstore/blockset"
+	"dfs/blockstore/storetest"
 	"dfs/cluster/fault"
 )
 
@@ -69,6 +72,27 @@ func TestDiskThatWasGivenUpDropsItsDuplicates(t *testing.T) {
 	_, err := r.Add(Setting{away, limit})
 	if must(t, err); !r.doChores(ctx) || r.Usage().Live != live {
 		t.Errorf("%d bytes are stored, want %d", r.Usage().Live, live)
+	}
+	r.lacks(0)
+}
+
+func TestBlocksThatAreHealedDuringAMoveAreKept(t *testing.T) {
+	t.Parallel()
+	r, ctx := newRig(t), t.Context()
+	b, from := storetest.Extent(1, 20), r.Store.all()[1].open
+	r.all = append(r.all, b)
+	heal := func(first, end uint32) error {
+		return from.Mend(ctx, blockstore.Patch{ID: b.ID, Blocks: 20, Set: blockset.Of(first, end-first), Note: b.Note,
+			Data: b.Data[first*blockstore.Size : end*blockstore.Size], Sums: b.Sums[first:end]})
+	}
+	must(t, heal(0, 10))
+	must(t, r.Remove(r.info(r.b).ID, false))
+	_, err := r.moveAll(ctx, from, func() bool { return true }, func(id blockstore.ID) (*opened, error) {
+		to, err := r.copy(ctx, from, id, false)
+		return to, errors.Join(err, heal(10, 20))
+	})
+	if must(t, err); !r.doChores(ctx) || len(r.Disks()) != 2 {
+		t.Fatalf("%+v", r.Disks())
 	}
 	r.lacks(0)
 }

@@ -204,9 +204,13 @@ func (s *Store) moveAll(
 		if err != nil || len(list) == 0 {
 			return left, err
 		}
-		moved, bytes := map[*opened][]blockstore.ID{}, 0
+		moved, bytes := map[*opened][]blockstore.Span{}, 0
 		for _, x := range list {
 			var to *opened
+			var live blockset.Set // blocks that are healed from now on may miss the move, and stay for the next one
+			if live, err = d.Live(ctx, x.id); err != nil {
+				break
+			}
 			if to, err = move(x.id); err != nil {
 				break
 			}
@@ -214,13 +218,13 @@ func (s *Store) moveAll(
 				left++
 				continue
 			}
-			moved[to] = append(moved[to], x.id)
+			moved[to] = append(moved[to], spans(x.id, live)...)
 			if bytes += int(x.blocks) * blockstore.Size; bytes >= moveBytes {
 				break
 			}
 		}
-		for to, ids := range moved {
-			if err := s.handOver(ctx, d, to, ids); err != nil {
+		for to, blocks := range moved {
+			if err := s.handOver(ctx, d, to, blocks); err != nil {
 				return left, err
 			}
 		}
@@ -300,17 +304,13 @@ func spans(id blockstore.ID, set blockset.Set) (all []blockstore.Span) {
 	return all
 }
 
-// handOver syncs the disk that has got some extents, and then deletes them from their old one.
-func (s *Store) handOver(ctx context.Context, from, to *opened, ids []blockstore.ID) error {
+// handOver syncs the disk that has got some blocks, and then deletes them from their old one.
+func (s *Store) handOver(ctx context.Context, from, to *opened, blocks []blockstore.Span) error {
 	if err := s.write(to, func() error { return to.Sync(ctx) }); err != nil {
 		return err
 	}
-	var all []blockstore.Span
-	for _, id := range ids {
-		all = append(all, blockstore.Span{Extent: id, Count: blockstore.MaxBlocks})
-	}
 	s.moves.Add(1)
-	return s.write(from, func() error { return from.Delete(ctx, all...) })
+	return s.write(from, func() error { return from.Delete(ctx, blocks...) })
 }
 
 // finish closes and drops a disk if it is empty and its removal is still wanted. It deletes the disk's folder.
