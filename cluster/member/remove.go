@@ -87,6 +87,14 @@ func lackingDisk(v cluster.View, hints map[cluster.PeerID]roster.Hints, id clust
 	return ""
 }
 
+// awaitsSurvey reports whether the member id holds data while another one still checks its store. That one may have lost
+// copies that the maps still count.
+func awaitsSurvey(v cluster.View, hints map[cluster.PeerID]roster.Hints, id cluster.PeerID, all RemovalEffect) bool {
+	return all.Held.Extents > 0 && slices.ContainsFunc(v.Peers, func(p cluster.Peer) bool {
+		return p.ID != id && p.Counts() && p.Seen != cluster.Dead && hints[p.ID].Surveying
+	})
+}
+
 // refuseWithoutDisk returns an error if a living member must stay because of lackingDisk.
 func (mb *Membership) refuseWithoutDisk(id cluster.PeerID) error {
 	all, _, _ := mb.Holdings.Without(id) // the leader checks again
@@ -219,6 +227,10 @@ func (mb *Membership) retire(ctx context.Context, id cluster.PeerID, patience ti
 		if err := mb.refuseWithoutDisk(id); err != nil {
 			return err
 		}
+		if awaitsSurvey(mb.Roster.View(), mb.Roster.AllHints(), id, all) {
+			return fault.Advise(fault.New("leave", fault.Refused, "another peer still checks its copies"),
+				"dfsctl wait healthy; then try again")
+		}
 		if all.Less.Extents > 0 {
 			return fault.Advise(fault.New("leave", fault.Refused, "%d extents could not be copied to others in time",
 				all.Less.Extents),
@@ -321,8 +333,9 @@ func (l *Leader) RemoveLeavers(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if !released(all, there, l.leavesFor(p.ID, time.Now())) ||
-			lackingDisk(l.Roster.View(), l.Roster.AllHints(), p.ID, all) != "" {
+		v, hints := l.Roster.View(), l.Roster.AllHints()
+		if !released(all, there, l.leavesFor(p.ID, time.Now())) || lackingDisk(v, hints, p.ID, all) != "" ||
+			awaitsSurvey(v, hints, p.ID, all) {
 			continue
 		}
 		l.Log.Info("a member leaves", "peer", p.ID.Short(), "name", p.Name)

@@ -32,3 +32,24 @@ func TestNoRemovalWhileADiskIsAwaited(t *testing.T) {
 		}
 	}
 }
+
+// A peer that started without its block files is named in the maps until its survey has found that.
+func TestNoRemovalDuringASurvey(t *testing.T) {
+	started, other := cluster.PeerID{1}, cluster.PeerID{2}
+	v := cluster.NewView(started, 1, []cluster.Peer{
+		{Member: cluster.Member{ID: started}}, {Member: cluster.Member{ID: other}}})
+	for bits := range 8 {
+		surveying, holds, itself := bits&1 != 0, bits&2 != 0, bits&4 != 0
+		goes, all := other, RemovalEffect{}
+		if itself {
+			goes = started
+		}
+		if holds {
+			all.Held.Extents = 1
+		}
+		got := awaitsSurvey(v, map[cluster.PeerID]roster.Hints{started: {Surveying: surveying}}, goes, all)
+		if got != (surveying && holds && !itself) {
+			t.Errorf("surveying %v, holds %v, itself %v: %v", surveying, holds, itself, got)
+		}
+	}
+}
