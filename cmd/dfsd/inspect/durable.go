@@ -28,6 +28,9 @@ func (in *Inspector) Durable(ctx context.Context, path string) (ok bool, err err
 		if ok, err = d.below(ctx, i); err != nil || !ok {
 			return err
 		}
+		if ok, err = d.shadows(ctx, i); err != nil || !ok {
+			return err
+		}
 		return filesInTrash(ctx, v, i, func(_ string, st meta.Inode) (err error) {
 			if ok {
 				ok, err = d.below(ctx, st)
@@ -61,6 +64,26 @@ func (d *durability) below(ctx context.Context, top meta.Inode) (bool, error) {
 		}
 		return true, nil
 	})
+}
+
+// shadows reports whether the bytes that only snapshots hold are durable, of the files that were below a directory.
+func (d *durability) shadows(ctx context.Context, dir meta.Inode) (bool, error) {
+	if dir.Type != meta.Dir || dir.Ino.InSnapshot() {
+		return true, nil
+	}
+	for after := meta.Ino(0); ctx.Err() == nil; {
+		files, _, last, err := nextShadows(d.v, dir.Ino, after)
+		if err != nil || last == after {
+			return err == nil, err
+		}
+		for _, i := range files {
+			if ok, err := d.file(ctx, i); err != nil || !ok {
+				return false, err
+			}
+		}
+		after = last
+	}
+	return false, fault.Because("durable", fault.Timeout, ctx.Err())
 }
 
 func (d *durability) file(ctx context.Context, i meta.Inode) (bool, error) {

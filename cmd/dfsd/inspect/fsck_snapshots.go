@@ -14,7 +14,9 @@ func (f *fsck) shadows(ctx context.Context, dir meta.Inode) error {
 		return nil
 	}
 	for after := meta.Ino(0); ; {
-		files, paths, last, err := f.nextShadows(dir.Ino, after)
+		v := f.in.Store.Image(0)
+		files, paths, last, err := nextShadows(v, dir.Ino, after)
+		v.Close()
 		for i := 0; i < len(files) && err == nil; i++ {
 			err = f.file(ctx, func() string { return paths[i] }, files[i])
 		}
@@ -26,9 +28,7 @@ func (f *fsck) shadows(ctx context.Context, dir meta.Inode) error {
 }
 
 // nextShadows returns some shadows of the files below dir, and the last one that it has looked at.
-func (f *fsck) nextShadows(dir, after meta.Ino) (files []meta.Inode, paths []string, last meta.Ino, err error) {
-	v := f.in.Store.Image(0)
-	defer v.Close()
+func nextShadows(v *meta.Image, dir, after meta.Ino) (files []meta.Inode, paths []string, last meta.Ino, err error) {
 	top, err := v.Path(dir)
 	if err != nil {
 		return nil, nil, after, err

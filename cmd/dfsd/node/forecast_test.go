@@ -6,6 +6,8 @@ import (
 
 	"dfs/cluster"
 	"dfs/cluster/admin"
+	"dfs/cluster/level"
+	"dfs/fs/meta"
 )
 
 func TestACopyOnASilentPeerIsUnreachable(t *testing.T) {
@@ -55,6 +57,33 @@ func TestACopyOnASilentPeerIsUnreachable(t *testing.T) {
 			!strings.Contains(s.Cluster.NextFailure, "the drive stops") ||
 			!strings.Contains(s.Cluster.NextFailure, "no other copy that is there") {
 			t.Errorf("%s: %q, %v", s.Cluster.Health, s.Cluster.NextFailure, err)
+		}
+	}
+}
+
+func TestDurableCoversBytesThatOnlySnapshotsHold(t *testing.T) {
+	t.Parallel()
+	a, _, c := three(t)
+	a.until("snapshots are possible", func() bool { return a.store.Machine.Level() >= level.Safety })
+	c.writeAlone("alone")
+	_, err := c.store.Apply(t.Context(), meta.TakeSnapshot{Dir: meta.Root, Name: "s", Path: "/"})
+	must(t, err)
+	a.until("all is on disk", a.durable)
+	must(t, a.At(t.Context(), "/alone", func(_ *meta.Image, i meta.Inode) error {
+		_, err := a.store.Apply(t.Context(), meta.SetAttr{Ino: i.Ino, Mask: meta.SetSize})
+		return err
+	}))
+	a.until("only the snapshot has the bytes", func() bool {
+		v := a.store.Image(0)
+		defer v.Close()
+		shadows, _ := v.AllShadows(0, 1)
+		return len(shadows) > 0 && a.durable()
+	})
+	c.stop()
+	a.until("it is seen as dead", a.sees(c, cluster.Dead))
+	for path, want := range map[string]bool{"/alone": true, "/": false} {
+		if got, err := a.Durable(t.Context(), path); err != nil || got != want {
+			t.Errorf("%s: durable is %v: %v", path, got, err)
 		}
 	}
 }
