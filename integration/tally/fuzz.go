@@ -15,8 +15,6 @@ import (
 type fuzzed struct {
 	pkg, dir string
 	targets  []string
-	program  string // the tests of the package
-	built    result
 	results  chan result // one for each target, in their order
 }
 
@@ -25,35 +23,33 @@ type result struct {
 	err error
 }
 
-// buildFuzzed builds the tests of all packages with fuzz targets as programs in dir.
-func buildFuzzed(ctx, tests context.Context, patterns []string, dir string) ([]*fuzzed, error) {
-	packages, err := fuzzTargets(ctx, patterns)
-	for i, p := range packages {
-		p.program = filepath.Join(dir, fmt.Sprint(i))
-		p.built = beside(ctx, tests, nil, "go", "test", "-c", "-vet=off", "-fuzz", ".",
-			"-ldflags=-w", "-o", p.program, p.pkg) // links faster without data for debuggers
+// startFuzzing starts to run every fuzz target for o.fuzz, from programs that it builds in dir. Each target uses one
+// processor, so several packages run at the same time. countFuzzed waits for the results.
+func startFuzzing(ctx context.Context, shown *progress, o options, dir string) ([]*fuzzed, error) {
+	packages, err := fuzzTargets(ctx, o.packages)
+	if err != nil {
+		return nil, err
 	}
-	return packages, err
-}
-
-// fuzz runs every fuzz target for o.fuzz. Each uses one processor, so several packages run at the same time.
-func fuzz(ctx context.Context, t *totals, o options, packages []*fuzzed) {
 	cache, err := command(ctx, "go", "env", "GOCACHE").Output()
 	if err != nil {
-		t.fail("go env", err.Error()+"\n")
-		return
+		return nil, fmt.Errorf("go env: %w", err)
 	}
 	slots := make(chan struct{}, runtime.NumCPU())
-	for _, p := range packages {
+	for i, p := range packages {
 		go func() {
 			slots <- struct{}{}
 			defer func() { <-slots }()
 			name := "fuzz " + p.pkg
-			t.progress.begin(name)
-			defer t.progress.end(name)
-			p.run(ctx, o, strings.TrimSpace(string(cache)))
+			shown.begin(name)
+			defer shown.end(name)
+			p.run(ctx, o, filepath.Join(dir, fmt.Sprint(i)), strings.TrimSpace(string(cache)))
 		}()
 	}
+	return packages, nil
+}
+
+// countFuzzed waits for all targets, and counts each as a test.
+func countFuzzed(t *totals, o options, packages []*fuzzed) {
 	for _, p := range packages {
 		for _, name := range p.targets {
 			k := key{p.pkg, name}
@@ -67,14 +63,17 @@ func fuzz(ctx context.Context, t *totals, o options, packages []*fuzzed) {
 	}
 }
 
-// run runs the package's targets one after the other.
-func (p *fuzzed) run(ctx context.Context, o options, cache string) {
+// run builds the package's tests as program, and runs its targets one after the other.
+func (p *fuzzed) run(ctx context.Context, o options, program, cache string) {
+	var built result
+	built.out, built.err = command(ctx, "go", "test", "-c", "-vet=off", "-fuzz", ".",
+		"-ldflags=-w", "-o", program, p.pkg).CombinedOutput() // links faster without data for debuggers
 	for _, name := range p.targets {
-		if p.built.err != nil {
-			p.results <- p.built
+		if built.err != nil {
+			p.results <- built
 			continue
 		}
-		cmd := command(ctx, p.program, "-test.run", "^$", "-test.fuzz", "^"+name+"$",
+		cmd := command(ctx, program, "-test.run", "^$", "-test.fuzz", "^"+name+"$",
 			"-test.fuzztime", o.fuzz.String(), "-test.parallel", "1", "-test.timeout", "10m",
 			"-test.fuzzcachedir", filepath.Join(cache, "fuzz", p.pkg)) // as `go test` has it
 		cmd.Dir = p.dir

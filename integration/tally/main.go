@@ -3,9 +3,9 @@
 //
 //	N passed, N failed, N skipped
 //
-// With -check the static checks run beside the last tests, and with -fuzz each fuzz target then runs for the given
-// time. Each of them counts as a test. The exit code is 1 if anything failed. With CI=true, a test that was skipped
-// because of missing /dev/fuse or libfuse counts as failed.
+// With -check the static checks run beside the last tests, and with -fuzz so does each fuzz target, for the given time.
+// Each of them counts as a test. The exit code is 1 if anything failed. With CI=true, a test that was skipped because
+// of missing /dev/fuse or libfuse counts as failed.
 package main
 
 import (
@@ -40,7 +40,7 @@ func main() {
 	flag.BoolVar(&o.check, "check", false, "also run gofmt, vet (Linux and Windows) and staticcheck")
 	flag.BoolVar(&o.race, "race", false, "with the race detector")
 	flag.StringVar(&o.run, "run", "", "only tests that match")
-	flag.DurationVar(&o.fuzz, "fuzz", 0, "then run every fuzz target for this long")
+	flag.DurationVar(&o.fuzz, "fuzz", 0, "also run every fuzz target for this long")
 	flag.DurationVar(&o.timeout, "timeout", 45*time.Minute, "after which the tests of one package count as hung")
 	flag.DurationVar(&o.slow, "slow", 0, "print at once which tests passed after more than this")
 	flag.IntVar(&o.parallel, "parallel", 0,
@@ -82,16 +82,14 @@ func runAll(ctx context.Context, t *totals, o options) {
 	var meanwhile sync.WaitGroup
 	tests, endTests := context.WithCancel(ctx)
 	startChecks := sync.OnceFunc(func() {
-		meanwhile.Go(func() {
-			if o.check {
-				checks = check(ctx, tests)
-			}
-			if o.fuzz > 0 {
-				targets, err = buildFuzzed(ctx, tests, o.packages, programs)
-			}
-		})
+		if o.check {
+			meanwhile.Go(func() { checks = check(ctx, tests) })
+		}
+		if o.fuzz > 0 {
+			meanwhile.Go(func() { targets, err = startFuzzing(ctx, t.progress, o, programs) })
+		}
 	})
-	t.ended = func(k key) { // the tests of whole clusters leave a third of the processor time unused
+	t.ended = func(k key) { // the next tests run one at a time, and mostly wait
 		if k == needsIdleCPU {
 			startChecks()
 		}
@@ -104,16 +102,16 @@ func runAll(ctx context.Context, t *totals, o options) {
 	}
 	endTests()
 	startChecks()
-	t.progress.begin("static checks, fuzz builds")
+	t.progress.begin("static checks")
 	meanwhile.Wait()
-	t.progress.end("static checks, fuzz builds")
+	t.progress.end("static checks")
 	for _, c := range checks {
 		c.count(t)
 	}
 	if err != nil {
 		t.fail("fuzz targets", err.Error()+"\n")
 	}
-	fuzz(ctx, t, o, targets)
+	countFuzzed(t, o, targets)
 	if ctx.Err() != nil {
 		t.fail("interrupted", "")
 	}
