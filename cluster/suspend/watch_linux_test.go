@@ -27,8 +27,9 @@ func (l fakeLogind) Inhibit(what, _, _, mode string) (dbus.UnixFD, *dbus.Error) 
 	if err != nil {
 		return 0, dbus.MakeFailedError(err)
 	}
+	fd := dbus.UnixFD(theirs.Fd()) // before the test may close the file
 	l.held <- lock{ours, theirs}
-	return dbus.UnixFD(theirs.Fd()), nil
+	return fd, nil
 }
 
 // recorder goes on after each step has been read.
