@@ -35,7 +35,7 @@ const nobody = 65534
 // data directory. If the owner is root, it is the user "nobody".
 func protocolIdentity(data string) *plane.Identity {
 	id := ownerOf(data)
-	if id != nil && id.UID == 0 {
+	if id.UID == 0 {
 		id = &plane.Identity{UID: nobody, GID: nobody}
 	}
 	return id
