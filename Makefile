@@ -74,7 +74,7 @@ test-guest: ## the package and the mount in an emulated Debian 12 (root); KERNEL
 	DFS_GUEST=1 $(GO) test -count=1 -v -timeout 6h -run '/$(if $(KERNEL),^$(KERNEL)$$)/($(ONLY))' ./integration/guest
 
 test-wine: ## the Windows programs, and tests built for Windows, under Wine; ONLY=regexp
-	DFS_WINE=1 $(GO) test -count=1 -v -timeout 3h $(if $(ONLY),-run '$(ONLY)') ./integration/wine/...
+	DFS_WINE=1 $(GO) test -count=1 -p 1 -v -timeout 3h $(if $(ONLY),-run '$(ONLY)') ./integration/wine/...
 
 sim: ## the simulators of coherence and of written bytes on thousands of seeds; make sim SEED=n replays one
 ifdef SEED

@@ -120,12 +120,13 @@ func TestNoDaemon(t *testing.T) {
 	l.Close()
 
 	// A killed daemon leaves its socket file behind. No process answers there, and the next daemon replaces it.
-	dead, err := net.ListenUnix("unix", &net.UnixAddr{Name: filepath.Join(data, admin.SocketName), Net: "unix"})
-	if err != nil {
+	if l, err = admin.ListenSocket(data); err != nil {
 		t.Fatal(err)
 	}
-	dead.SetUnlinkOnClose(false)
-	dead.Close()
+	path, aside := filepath.Join(data, admin.SocketName), filepath.Join(data, "aside")
+	if err := errors.Join(os.Rename(path, aside), l.Close(), os.Rename(aside, path)); err != nil {
+		t.Fatal(err)
+	}
 	if _, err := c.Status(t.Context()); !errors.Is(err, fault.Unreachable) {
 		t.Errorf("dead socket: %v", err)
 	}
