@@ -222,6 +222,9 @@ func openWith(dir string, o Options, encrypted bool, tune func(*bdg.Options)) (g
 	}
 	tune(&tuning)
 	files, err := verifyClosed(tuning)
+	if err == nil {
+		err = syncLastRecord(dir)
+	}
 	if err != nil {
 		return nil, fault.Because("kv open "+dir, kindOf(err), err)
 	}

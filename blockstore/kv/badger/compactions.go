@@ -152,8 +152,8 @@ func (c *compactions) readLocked() error {
 	}
 	for len(b) >= recordHeader && int64(binary.BigEndian.Uint32(b)) <= int64(len(b)-recordHeader) {
 		n := recordHeader + int(binary.BigEndian.Uint32(b))
-		if created, deleted := countChanges(b[recordHeader:n]); deleted > 0 {
-			c.recorded = append(c.recorded, created)
+		if created, deleted := changesOf(b[recordHeader:n]); deleted > 0 {
+			c.recorded = append(c.recorded, len(created))
 		}
 		b, offset = b[n:], offset+int64(n)
 	}
@@ -167,16 +167,16 @@ func (c *compactions) readLocked() error {
 	return nil
 }
 
-// countChanges counts the tables in a pb.ManifestChangeSet. Each change is a short message of numbers, which begins
-// with the table's number. The operation follows, unless it is a creation.
-func countChanges(b []byte) (created, deleted int) {
+// changesOf returns the tables that a pb.ManifestChangeSet creates, and how many it deletes. Each change is a short
+// message of numbers, which begins with the table's number. The operation follows, unless it is a creation.
+func changesOf(b []byte) (created []uint64, deleted int) {
 	const deletion = "\x10\x01"
 	for len(b) >= 3 && b[1] > 0 && 2+int(b[1]) <= len(b) {
 		change := b[2 : 2+int(b[1])]
-		if _, n := binary.Uvarint(change[1:]); n > 0 && strings.HasPrefix(string(change[1+n:]), deletion) {
+		if id, n := binary.Uvarint(change[1:]); n > 0 && strings.HasPrefix(string(change[1+n:]), deletion) {
 			deleted++
 		} else {
-			created++
+			created = append(created, id)
 		}
 		b = b[2+len(change):]
 	}

@@ -1,0 +1,77 @@
+package badger
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/dgraph-io/badger/v4/table"
+)
+
+// tableSyncs makes the store sync tables as on Windows, and calls before ahead of each sync.
+func tableSyncs(t *testing.T, before func(name string) error) {
+	manifest, real := syncManifest, syncTable
+	t.Cleanup(func() { syncManifest, syncTable = manifest, real })
+	if runtime.GOOS != "windows" {
+		syncManifest = syncTablesFirst
+	}
+	syncTable = func(name string) error {
+		if err := before(name); err != nil || real == nil {
+			return err
+		}
+		return real(name)
+	}
+}
+
+// This test also fails if a new version of badger stops calling syncManifest.
+func TestTablesAreSyncedBeforeTheyCount(t *testing.T) {
+	var mu sync.Mutex
+	var synced []uint64
+	compacted := make(chan struct{})
+	tableSyncs(t, func(name string) error {
+		mu.Lock()
+		defer mu.Unlock()
+		id, _ := table.ParseFileID(name)
+		if id == 3 && !slices.Contains(synced, id) { // the first two tables come from flushes
+			for _, input := range []uint64{1, 2} {
+				if _, err := os.Stat(table.NewFilename(input, filepath.Dir(name))); err != nil {
+					t.Errorf("an input is gone before the compaction's output is synced: %v", err)
+				}
+			}
+			close(compacted)
+		}
+		synced = append(synced, id)
+		return nil
+	})
+	dir, o := t.TempDir(), Options{MemtableBytes: 1 << 20}
+	s := open(t, dir, o)
+	for v := uint64(1); v <= 2; v++ {
+		x := s.Begin(v)
+		err := errors.Join(x.Set(fmt.Append(nil, v), nil), x.Commit(), s.Flush(t.Context()))
+		mu.Lock()
+		ok := slices.Contains(synced, v)
+		mu.Unlock()
+		if err != nil || !ok || s.Durable() != v {
+			t.Fatalf("version %d: %v; durable is %d, and its table is synced: %v", v, err, s.Durable(), ok)
+		}
+	}
+	select {
+	case <-compacted:
+	case <-time.After(time.Minute):
+		t.Fatal("no output of a compaction was synced")
+	}
+	if err := errors.Join(s.Verify(), s.Close()); err != nil {
+		t.Fatal(err)
+	}
+	tableSyncs(t, func(string) error { return errors.New("the disk has failed") })
+	if s, err := Open(dir, o); err == nil {
+		s.Close()
+		t.Error("an opening has not synced the last table, as it must after a kill")
+	}
+}
