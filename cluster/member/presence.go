@@ -17,6 +17,7 @@ import (
 	"dfs/cluster/events"
 	"dfs/cluster/gossip"
 	"dfs/cluster/level"
+	"dfs/cluster/machine"
 	"dfs/cluster/roster"
 	"dfs/cluster/stage"
 	"dfs/cluster/stall"
@@ -111,7 +112,7 @@ func (p *Presence) publish() {
 func (p *Presence) own() roster.Hints {
 	h := p.Measure()
 	h.Version = p.Version
-	h.Seen, h.Load, h.Free = cluster.Alive, load(), p.Data.RoomOfState()
+	h.Seen, h.Load, h.Free = cluster.Alive, machine.Load(), p.Data.RoomOfState()
 	h.Trouble, h.Stalled = p.trouble(h.Free), p.Data.Stalls.Stalled(p.ID)
 	return h
 }

@@ -8,6 +8,7 @@ import (
 
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
+	"dfs/cluster/machine"
 	"dfs/sched/assign"
 	"dfs/sched/plane"
 )
@@ -98,7 +99,7 @@ func (w *Worker) reportCapacity(ctx context.Context) {
 	}
 	_ = w.o.Daemon.ReportCapacity(bound, plane.Report{ // no retry: the next report follows in a second
 		Slots: uint64(w.o.Slots), Capacity: w.capacity(), OtherLoad: w.meter.otherLoad(w.cpuTime()),
-		Memory: memoryFree(), Runtimes: runtimes, Gate: w.o.Gate(),
+		Memory: machine.MemoryFree(), Runtimes: runtimes, Gate: w.o.Gate(),
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"dfs/cluster/clock"
+	"dfs/cluster/machine"
 )
 
 // meter measures the CPU load that does not come from tasks.
@@ -17,7 +18,7 @@ const coarse = 50 // thousandths of a CPU: smaller changes are not reported
 // CPU time that the running tasks have used so far.
 func (m *meter) otherLoad(own time.Duration) uint64 {
 	last := *m
-	*m = meter{at: clock.Boot(), busy: busyTime(), own: own}
+	*m = meter{at: clock.Boot(), busy: machine.BusyTime(), own: own}
 	if last.at == 0 || m.at <= last.at {
 		return 0
 	}

@@ -26,6 +26,7 @@ import (
 
 	"dfs/blockstore/crypt"
 	"dfs/cluster/clock"
+	"dfs/cluster/machine"
 	"dfs/sched/plane"
 	"dfs/sched/plane/link"
 )
@@ -161,7 +162,7 @@ func New(o Options) *Worker {
 		o.Deadline = func(time.Duration) {}
 	}
 	if o.Slots <= 0 {
-		o.Slots = cpus()
+		o.Slots = machine.CPUs()
 	}
 	if o.Cipher == nil {
 		o.Cipher = func(context.Context) (*crypt.Local, error) { return nil, nil }

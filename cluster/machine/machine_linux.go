@@ -1,4 +1,4 @@
-package worker
+package machine
 
 import (
 	"bytes"
@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// cpus returns the number of CPUs that this process may use.
-func cpus() int { return max(len(usableCPUs()), 1) }
+// CPUs returns the number of CPUs that this process may use.
+func CPUs() int { return max(len(usableCPUs()), 1) }
 
 // usableCPUs returns the CPUs that this process may use, by number.
 func usableCPUs() map[int]bool {
@@ -30,9 +30,9 @@ func usableCPUs() map[int]bool {
 
 const tick = 10 * time.Millisecond // of the counts of the kernel: USER_HZ
 
-// busyTime returns how long the CPUs that this process may use have worked since the machine started, 0 if that is
+// BusyTime returns how long the CPUs that this process may use have worked since the machine started, 0 if that is
 // unknown.
-func busyTime() (sum time.Duration) {
+func BusyTime() (sum time.Duration) {
 	stat, err := os.ReadFile("/proc/stat")
 	if err != nil {
 		return 0
@@ -55,10 +55,8 @@ func busyTime() (sum time.Duration) {
 	return sum
 }
 
-const coarseMemory = 64 << 20
-
-// memoryFree returns the bytes that programs can use without swapping.
-func memoryFree() uint64 {
+// MemoryFree returns the bytes that programs can use without swapping.
+func MemoryFree() uint64 {
 	info, err := os.ReadFile("/proc/meminfo")
 	if err != nil {
 		return 0
@@ -70,4 +68,15 @@ func memoryFree() uint64 {
 	}
 	kib, _ := strconv.ParseUint(f[0], 10, 64)
 	return kib << 10 / coarseMemory * coarseMemory
+}
+
+// Load returns the machine's load average of the last minute.
+func Load() float64 {
+	b, err := os.ReadFile("/proc/loadavg")
+	if err != nil {
+		return 0
+	}
+	one, _, _ := strings.Cut(string(b), " ")
+	f, _ := strconv.ParseFloat(one, 64)
+	return f
 }

@@ -1,5 +1,0 @@
-//go:build !linux
-
-package member
-
-func load() float64 { return 0 }

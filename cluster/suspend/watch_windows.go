@@ -1,0 +1,76 @@
+package suspend
+
+import (
+	"context"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"time"
+	"unsafe"
+
+	"golang.org/x/sys/windows"
+
+	"dfs/cluster/fault"
+)
+
+var (
+	powrprof   = windows.NewLazySystemDLL("powrprof.dll")
+	register   = powrprof.NewProc("PowerRegisterSuspendResumeNotification")
+	unregister = powrprof.NewProc("PowerUnregisterSuspendResumeNotification")
+)
+
+const (
+	byCallback  = 2    // DEVICE_NOTIFY_CALLBACK
+	fallsAsleep = 0x4  // PBT_APMSUSPEND
+	hasWoken    = 0x12 // PBT_APMRESUMEAUTOMATIC, which comes after every suspension
+
+	sleepWithin = 2 * time.Second // Windows waits that long for a program
+)
+
+var (
+	watchers    sync.Map // the function of each running Watch, by its number
+	lastWatcher atomic.Uintptr
+)
+
+// callback is called by a thread of Windows. There is only one, because Go never frees a callback.
+var callback = windows.NewCallback(func(watcher, event, _ uintptr) uintptr {
+	if tell, ok := watchers.Load(watcher); ok {
+		tell.(func(uint32))(uint32(event))
+	}
+	return 0
+})
+
+// Watch tells s of suspensions until ctx ends.
+func Watch(ctx context.Context, s Sleeper) error {
+	if err := register.Find(); err != nil {
+		return fault.Because("power notices", fault.Unsupported, err)
+	}
+	var mu sync.Mutex // held while s is told
+	tell := func(event uint32) {
+		mu.Lock()
+		defer mu.Unlock()
+		switch {
+		case ctx.Err() != nil:
+		case event == fallsAsleep:
+			ctx, cancel := context.WithTimeout(ctx, sleepWithin)
+			defer cancel()
+			s.Sleep(ctx)
+		case event == hasWoken:
+			s.Wake()
+		}
+	}
+	recipient := &struct{ callback, watcher uintptr }{callback, lastWatcher.Add(1)}
+	watchers.Store(recipient.watcher, tell)
+	defer watchers.Delete(recipient.watcher)
+	var handle uintptr
+	code, _, _ := register.Call(byCallback, uintptr(unsafe.Pointer(recipient)), uintptr(unsafe.Pointer(&handle)))
+	if code != 0 {
+		return fault.Because("power notices", fault.Unsupported, windows.Errno(code))
+	}
+	<-ctx.Done()
+	unregister.Call(handle)
+	runtime.KeepAlive(recipient)
+	mu.Lock() // waits for a notice that is being handled
+	defer mu.Unlock()
+	return nil
+}

@@ -1,0 +1,39 @@
+package suspend
+
+import (
+	"context"
+	"slices"
+	"syscall"
+	"testing"
+	"time"
+)
+
+type diary []string
+
+func (d *diary) Sleep(context.Context) { *d = append(*d, "sleep") }
+func (d *diary) Wake()                 { *d = append(*d, "wake") }
+
+// The test calls the callback as Windows does, because it cannot suspend the machine.
+func TestSleepIsNoticedOnWindows(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	var told diary
+	ended, number := make(chan error), lastWatcher.Load()+1
+	go func() { ended <- Watch(ctx, &told) }()
+	for _, ok := watchers.Load(number); !ok; _, ok = watchers.Load(number) {
+		select {
+		case err := <-ended:
+			t.Fatal(err)
+		case <-time.After(time.Millisecond):
+		}
+	}
+	const userIsBack = 0x7 // PBT_APMRESUMESUSPEND
+	for _, event := range []uintptr{fallsAsleep, hasWoken, userIsBack} {
+		syscall.SyscallN(callback, number, event, 0)
+	}
+	cancel()
+	err := <-ended
+	syscall.SyscallN(callback, number, fallsAsleep, 0)
+	if err != nil || !slices.Equal(told, diary{"sleep", "wake"}) {
+		t.Errorf("told %v, then %v", told, err)
+	}
+}
