@@ -143,7 +143,7 @@ func run(ctx context.Context, c settings) error {
 			"runtimes": tasks.Abilities()})
 	})
 	service := control.New(link.CombineOps(link.Dial(data)), logger)
-	mount := (&mountCache{data: data}).mount
+	mount := mountFinder(data)
 	door := &gate{listen: c.listen, log: logger}
 	if door.Gate, err = service.NewGate(data, c.open, mount); err != nil {
 		return err

@@ -1,11 +1,51 @@
 package main
 
 import (
+	"context"
+	"path/filepath"
+	"runtime"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
 )
+
+// mountFinder returns a function that tells where the drive of a data directory is mounted, "" nowhere.
+func mountFinder(data string) func() string {
+	if runtime.GOOS == "windows" {
+		return askDaemon(admin.NewClient(data).Status)
+	}
+	return (&mountCache{data: data}).mount
+}
+
+// statusWithin limits the wait for the daemon's answer.
+const statusWithin = 2 * time.Second
+
+// askDaemon is mountFinder without a table of mounts. Once the daemon has been ready, its answer holds: the mount point
+// changes only with a new `dfsd up`, which starts a new sidecar.
+func askDaemon(status func(context.Context) (admin.Status, error)) func() string {
+	var known atomic.Pointer[string]
+	return func() string {
+		if point := known.Load(); point != nil {
+			return *point
+		}
+		ctx, cancel := context.WithTimeout(context.Background(), statusWithin)
+		defer cancel()
+		st, err := status(ctx)
+		if err != nil || !st.Self.Ready {
+			return ""
+		}
+		point := st.Self.Mount
+		if strings.HasSuffix(point, ":") { // X: alone means the current directory of that drive
+			point += string(filepath.Separator)
+		}
+		known.Store(&point)
+		return point
+	}
+}
 
 // mountCachedFor is how long a mount point is remembered: every task needs it, and the table of mounts may be long.
 const mountCachedFor = time.Second

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"path"
 	"slices"
 	"strings"
 	"unicode"
@@ -101,10 +100,9 @@ func (s *submitter) spec(ctx context.Context, a TaskAsk) (plane.Spec, error) {
 		return x, err
 	}
 	if x.Mount == "" && s.mount != nil {
-		if x.Mount = s.mount(); !path.IsAbs(x.Mount) { // a Windows mount point is useless to a program on Linux
-			x.Mount = ""
-		}
+		x.Mount = s.mount()
 	}
+	x.Mount = plane.SeenAs(x.Mount)
 	x.Near, x.Input = plane.Nearest(inputs)
 	x.Reads = readDirs(a, inputs)
 	if x.Same, err = cacheKey(a, inputs); err != nil {

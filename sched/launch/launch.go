@@ -8,7 +8,6 @@ import (
 	"context"
 	"math"
 	"path"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -85,10 +84,11 @@ func (s *Launcher) Start(ctx context.Context, j worker.Job) (worker.Process, err
 func view(j worker.Job, env []string, as *plane.Identity) runner.View {
 	t := j.Task
 	v := runner.View{Env: env, As: (*runner.Identity)(as)}
+	// The program sees the drive under the same path as the submitter does. If the submitter has not mounted the drive,
+	// the path is this peer's mount point.
+	root := cmp.Or(t.Mount, plane.SeenAs(j.Mount))
 	if j.Mount != "" {
-		// The program sees the drive under the same path as the submitter does. If the submitter has not mounted the
-		// drive, the path is this peer's mount point.
-		drive := runner.Bind{Host: j.Mount, Inside: cmp.Or(t.Mount, filepath.ToSlash(j.Mount)), Writable: true}
+		drive := runner.Bind{Host: j.Mount, Inside: root, Writable: true}
 		if t.OnDrive() {
 			v.Binds = []runner.Bind{drive}
 		} else if !t.TrustCache {
@@ -101,14 +101,14 @@ func view(j worker.Job, env []string, as *plane.Identity) runner.View {
 	// its first input. If it has no inputs either, it starts in the directory for its output files.
 	switch {
 	case t.Dir != "":
-		v.Dir = bytetext.Text(path.Join(t.Mount, t.Dir))
+		v.Dir = bytetext.Text(path.Join(root, t.Dir))
 	case len(t.Reads) > 0:
-		v.Dir = bytetext.Text(path.Join(t.Mount, t.Reads[0]))
+		v.Dir = bytetext.Text(path.Join(root, t.Reads[0]))
 	case j.Out != "":
-		v.Dir = bytetext.Text(path.Join(t.Mount, j.Out))
+		v.Dir = bytetext.Text(path.Join(root, j.Out))
 	}
 	if j.Out != "" {
-		v.Env = append(slices.Clip(v.Env), "DFS_OUT="+path.Join(t.Mount, j.Out))
+		v.Env = append(slices.Clip(v.Env), "DFS_OUT="+path.Join(root, j.Out))
 	}
 	return v
 }

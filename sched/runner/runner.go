@@ -71,7 +71,9 @@ func New(o Options) (*Runner, error) {
 	r := &Runner{o: o, pool: newPool(o), running: map[string]*Process{}}
 	worker, sandbox := jail.WorkerMissing(), jail.SandboxMissing(o.Binary, o.Weaker)
 	python := Ability{Runtime: Python}
-	if r.python = findPython(); r.python == "" {
+	if runtime.GOOS != "linux" {
+		python.Missing, python.Fix = "python3 programs need Linux", "run it on a peer with Linux"
+	} else if r.python = findPython(); r.python == "" {
 		python.Missing, python.Fix = "there is no python3 in /usr/bin", "install the package python3"
 	}
 	r.abilities = []Ability{

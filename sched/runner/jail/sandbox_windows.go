@@ -89,6 +89,11 @@ func (b *Sandbox) start(s Spec, p Pipes) error {
 	b.cmd.Env = []string{"TEMP=" + b.dir, "TMP=" + b.dir, "SystemRoot=" + os.Getenv("SystemRoot"),
 		"PATH=" + os.Getenv("PATH")}
 	for _, e := range s.Env {
+		if out, ok := strings.CutPrefix(e, "DFS_OUT="); ok {
+			if out, err := outside(s.Binds, out); err == nil {
+				e = "DFS_OUT=" + out
+			}
+		}
 		if !strings.HasPrefix(e, "PATH=") && !strings.HasPrefix(e, "TMPDIR=") && !strings.HasPrefix(e, "HOME=") {
 			b.cmd.Env = append(b.cmd.Env, e)
 		}

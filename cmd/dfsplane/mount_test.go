@@ -1,0 +1,36 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+	"testing"
+
+	"dfs/cluster/admin"
+)
+
+func TestDaemonTellsWhereTheDriveIs(t *testing.T) {
+	var self admin.SelfStatus
+	var failure error
+	status := func(context.Context) (admin.Status, error) { return admin.Status{Self: self}, failure }
+	mount := askDaemon(status)
+	root := "X:" + string(filepath.Separator)
+	for i, c := range []struct {
+		self admin.SelfStatus
+		err  error
+		want string
+	}{
+		{admin.SelfStatus{}, errors.New("no daemon yet"), ""},
+		{admin.SelfStatus{Mount: "X:"}, nil, ""},
+		{admin.SelfStatus{Mount: "X:", Ready: true}, nil, root},
+		{admin.SelfStatus{Mount: "X:"}, nil, root}, // without a lease the drive is still there
+	} {
+		if self, failure = c.self, c.err; mount() != c.want {
+			t.Errorf("step %d: the drive is at %q, want %q", i, mount(), c.want)
+		}
+	}
+	self = admin.SelfStatus{Ready: true}
+	if got := askDaemon(status)(); got != "" {
+		t.Errorf("a peer without a mount has the drive at %q", got)
+	}
+}
