@@ -22,13 +22,13 @@ import (
 	"dfs/cmd/internal/cli"
 )
 
-// serviceName is the name of the service, and of the rule of the firewall.
+// serviceName is the name of the service, and of the rules of the firewall.
 const serviceName = "dfsd"
 
 const (
-	serviceLog    = "service.log" // in the data directory; a service has no terminal
-	serviceLogMax = 10 << 20      // bytes after which it begins anew; the one before is kept
-	serviceStarts = time.Minute   // how long a start may take
+	serviceLog    = cli.ServiceLog // a service has no terminal
+	serviceLogMax = 10 << 20       // bytes after which it begins anew; the one before is kept
+	serviceStarts = time.Minute    // how long a start may take
 	serviceStops  = 30 * time.Second
 )
 
@@ -162,12 +162,14 @@ func installService(c *cobra.Command, token string) error {
 				return fault.Because("service", fault.Other, err)
 			}
 		}
-		_ = firewall("delete") // the rule of an earlier install, if there is one
+		_ = firewall("delete") // the rules of an earlier install, if there are any
 		again := []mgr.RecoveryAction{{Type: mgr.ServiceRestart, Delay: 5 * time.Second}}
 		if err := errors.Join(
 			s.SetRecoveryActions(again, 3600),
 			s.SetRecoveryActionsOnNonCrashFailures(true), // otherwise an exit code is no reason for a restart
 			firewall("add", "dir=in", "action=allow", "program="+self, "profile=private,domain"),
+			// Windows 11 calls every new network public, also that of a home.
+			firewall("add", "dir=in", "action=allow", "program="+self, "profile=public", "remoteip=localsubnet"),
 			s.Start(),
 		); err != nil {
 			return cli.Hint(fault.Because("service", fault.Other, err), "look into %s", filepath.Join(data, serviceLog))
@@ -222,7 +224,7 @@ func awaitService(c *cobra.Command, data string) error {
 	}
 }
 
-// firewall changes the rule that lets other machines reach dfsd.
+// firewall changes the rules that let other machines reach dfsd.
 func firewall(verb string, rule ...string) error {
 	args := append([]string{"advfirewall", "firewall", verb, "rule", "name=" + serviceName}, rule...)
 	out, err := exec.Command("netsh", args...).CombinedOutput()

@@ -77,6 +77,7 @@ func CheckFresh(data, mount string) error {
 		case name == UpLock:
 			return nil
 		case slices.Contains([]string{"dfsd.toml", "lost+found", flagsFile, TokenFile}, name):
+		case name == ServiceLog, name == ServiceLog+".old":
 		case strings.HasPrefix(mount+string(filepath.Separator), filepath.Join(data, name)+string(filepath.Separator)):
 		case foreign == "":
 			foreign = name
@@ -92,6 +93,9 @@ func CheckFresh(data, mount string) error {
 
 // TokenFile is a file in the data directory. It has the token with which the first `dfsd up` there joins a cluster.
 const TokenFile = "join.token"
+
+// ServiceLog is the log of a service on Windows, in the data directory. It is there before the first `dfsd up`.
+const ServiceLog = "service.log"
 
 // UpLock is the lock file of `dfsd up` in the data directory. It is never deleted.
 const UpLock = "up.lock"
