@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"bytes"
 	"go/build"
 	"path"
 	"path/filepath"
@@ -22,7 +23,7 @@ func TestPortableCodeComparesNoErrno(t *testing.T) {
 	windows.GOOS = "windows"
 	ask := regexp.MustCompile(`oserr\.\w+\([^()]*\)`)
 	for _, f := range tree(t) {
-		if f.Test {
+		if f.Test || !bytes.Contains(f.Source, []byte("syscall.E")) {
 			continue
 		}
 		found := errnoComparison.Find(ask.ReplaceAll(f.Source, nil))

@@ -2,8 +2,20 @@
 
 package localrpc
 
-import "path/filepath"
+import (
+	"path/filepath"
 
+	"dfs/cluster/fault"
+)
+
+// pathMax is the length of the longest path of a socket on macOS and the BSDs.
+const pathMax = 103
+
+// shorten refuses long paths, because these systems have no short name for an open directory.
 func shorten(dir, name string) (short string, done func(), err error) {
-	return filepath.Join(dir, name), func() {}, nil
+	if short = filepath.Join(dir, name); len(short) > pathMax {
+		err := fault.New("control socket", fault.NameTooLong, "%s has more than %d bytes", short, pathMax)
+		return "", nil, fault.Advise(err, "choose a shorter --data")
+	}
+	return short, func() {}, nil
 }

@@ -1,0 +1,17 @@
+//go:build darwin || freebsd || dragonfly
+
+package datadir
+
+import (
+	"golang.org/x/sys/unix"
+
+	"dfs/cluster/fault"
+)
+
+// FreeSpace returns the free bytes of the file system of dir.
+func FreeSpace(dir string) (int64, error) {
+	var st unix.Statfs_t
+	err := unix.Statfs(dir, &st)
+	blocks := max(0, int64(st.Bavail)) // negative while the reserve of root is in use
+	return blocks * int64(st.Bsize), fault.Because("free space of "+dir, fault.Other, err)
+}

@@ -1,0 +1,15 @@
+package datadir
+
+import (
+	"golang.org/x/sys/unix"
+
+	"dfs/cluster/fault"
+)
+
+// FreeSpace returns the free bytes of the file system of dir.
+func FreeSpace(dir string) (int64, error) {
+	var st unix.Statvfs_t
+	err := unix.Statvfs(dir, &st)
+	blocks := max(0, int64(st.Bavail)) // negative while the reserve of root is in use
+	return blocks * int64(st.Frsize), fault.Because("free space of "+dir, fault.Other, err)
+}

@@ -1,0 +1,15 @@
+package datadir
+
+import (
+	"golang.org/x/sys/unix"
+
+	"dfs/cluster/fault"
+)
+
+// FreeSpace returns the free bytes of the file system of dir.
+func FreeSpace(dir string) (int64, error) {
+	var st unix.Statfs_t
+	err := unix.Statfs(dir, &st)
+	blocks := max(0, int64(st.F_bavail)) // negative while the reserve of root is in use
+	return blocks * int64(st.F_bsize), fault.Because("free space of "+dir, fault.Other, err)
+}
