@@ -3,6 +3,7 @@ package disk
 import (
 	"os"
 	"path/filepath"
+	"runtime"
 	"testing"
 )
 
@@ -13,8 +14,11 @@ func TestBootLastsWhileTheLockIsHeld(t *testing.T) {
 	if !bootByLock(dir, &pin).Lasted(was) {
 		t.Fatalf("the boot %q has not lasted", was)
 	}
-	if bootByLock(dir, nil) != UnknownBoot || bootByLock(filepath.Join(dir, "missing"), &pin) != UnknownBoot {
-		t.Error("a boot is known without a pin, or outside its file system")
+	if bootByLock(dir, nil) != UnknownBoot {
+		t.Error("a boot is known without a pin")
+	}
+	if runtime.GOOS == "linux" && bootByLock("/proc", &pin) != UnknownBoot {
+		t.Error("a boot is known outside the pin's file system")
 	}
 	files := t.TempDir() // the files as a disk has them that comes back
 	for name, text := range map[string]string{"LOCK": "", pinToken: pin.Token} {
