@@ -40,7 +40,7 @@ install: build ## programs, manual pages, completions and units below DESTDIR= a
 uninstall: ## remove what make install put there; what peers store stays
 	$(INSTALL) remove
 
-package: build ## deb, rpm and tar.gz for ARCHES="amd64 arm64" into dist/
+package: build ## deb, rpm, tar.gz and a zip for Windows, for ARCHES="amd64 arm64" into dist/
 	@ARCHES="$(ARCHES)" TOOLS="$(abspath $(BIN))" BUILD='$(subst ','\'',$(COMPILE))' NFPM="$(NFPM)" GO="$(GO)" \
 		.package/package
 
@@ -53,7 +53,7 @@ docs: ## docs/commands.md anew, from the programs
 test: tally ## everything CI checks: check, all tests, every fuzz target for FUZZ=3s; DFS_SEED=new varies seeds
 	@$(TALLY) -check -fuzz $(FUZZ) ./...
 
-check: tally ## gofmt, vet for Linux and Windows, staticcheck, the rules of the tree
+check: tally ## gofmt, vet for Linux and Windows, types for macOS and the BSDs, staticcheck, the rules of the tree
 	@$(TALLY) -check ./integration/rules/...
 
 race: tally ## all tests but the simulators under the race detector
