@@ -175,7 +175,7 @@ func TestRemovalsSurviveACrash(t *testing.T) {
 		must(t, tree.Remove(fmt.Sprint("old/", i)))
 		time.Sleep(10 * time.Millisecond)
 	}
-	r.log.hold(true)
+	r.log.freeze()
 	names, err := tree.List("old")
 	must(t, err)
 	for _, n := range names {

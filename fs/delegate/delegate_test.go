@@ -39,6 +39,7 @@ type log struct {
 	refuse     func(meta.Op) bool // refuses a batch with such an op
 	most       int                // refuses a batch with more ops; 0: none
 	carried    func()             // called after each batch
+	frozenAt   time.Time          // see freeze
 }
 
 func (l *log) ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, error) {
@@ -115,6 +116,23 @@ func (l *log) Wait(ctx context.Context, done <-chan struct{}) error {
 	}
 }
 
+// freeze is hold(true) for tests in real time. It also stops the Manager's clock until hold(false): ops wait behind a
+// queue that is a second old, and on a busy machine they would wait for ever.
+func (l *log) freeze() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.closed, l.frozenAt = true, time.Now()
+}
+
+func (l *log) now() time.Time {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.closed && !l.frozenAt.IsZero() {
+		return l.frozenAt
+	}
+	return time.Now()
+}
+
 func (l *log) hold(closed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -185,7 +203,8 @@ func newRigOn(t testing.TB, l *log, b *fstest.Blocks, dir string) *rig {
 	}
 	var flushClosed func()
 	r.m = delegate.New(l, leased{coherencetest.SingleMount{Store: l}},
-		delegate.Options{Session: l.Session(), Peer: l.Peers()[0], Journal: r.j, FlushClosed: func() { flushClosed() }})
+		delegate.Options{Session: l.Session(), Peer: l.Peers()[0], Journal: r.j, FlushClosed: func() { flushClosed() },
+			Now: l.now})
 	l.Machine().Subscribe(follow{r.m})
 	o := options(r.m, l.Session(), r.j)
 	o.Applied = l.Machine().Applied
@@ -348,7 +367,7 @@ func TestDelegatedOpsTravelInBatches(t *testing.T) {
 	r.log.mu.Lock()
 	throughLog, batches := r.log.throughLog, r.log.batches
 	r.log.mu.Unlock()
-	r.log.hold(true)
+	r.log.freeze()
 	work(t, tree)
 	here := snap(t, tree, "a")
 	r.log.hold(false)

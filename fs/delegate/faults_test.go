@@ -92,7 +92,7 @@ func TestClosedLogLeavesTheJournal(t *testing.T) {
 	dir := t.TempDir()
 	r := newRig(t, dir)
 	tree := r.begun(t)
-	r.log.hold(true)
+	r.log.freeze()
 	if err := tree.Mkdir("acknowledged"); err != nil {
 		t.Fatal(err)
 	}
@@ -236,7 +236,7 @@ func TestDelegatedFilesAreNotDefragmented(t *testing.T) {
 	write(t, tree, "f", "0123456789")
 	r.fs.FlushAll(t.Context())
 	i := inoOf(t, tree, "f")
-	r.log.hold(true)
+	r.log.freeze()
 	overwrite(t, tree, "f", "WRITTEN", 3)
 	v, _ := r.log.At(0)
 	old, err := v.Extents(i, 0, 512)
@@ -462,7 +462,7 @@ func TestOnlyTheLogConfirmsADelegation(t *testing.T) {
 		t.Fatal(err)
 	}
 	d := inoOf(t, tree, ".")
-	r.log.hold(true)
+	r.log.freeze()
 	if err := tree.Mkdir("sub"); err != nil {
 		t.Fatal(err)
 	}
@@ -540,7 +540,7 @@ func TestEachRefusalIsReported(t *testing.T) {
 	write(t, tree, "a", "")
 	write(t, tree, "b", "")
 	fs.FlushAll(t.Context())
-	l.hold(true)
+	l.freeze()
 	if err := tree.Rename("a", "x"); err != nil {
 		t.Fatal(err)
 	}

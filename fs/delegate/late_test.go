@@ -16,7 +16,7 @@ func TestLateBatchReplacesNoChanges(t *testing.T) {
 	write(t, tree, "tmp", "old")
 	write(t, tree, "data", "old bytes")
 	r.fs.FlushAll(t.Context())
-	r.log.hold(true)
+	r.log.freeze()
 	if err := tree.Rename("tmp", "x"); err != nil {
 		t.Fatal(err)
 	}
@@ -57,7 +57,7 @@ func TestLateBatchUndoesNoChanges(t *testing.T) {
 		write(t, tree, name, "old")
 	}
 	r.fs.FlushAll(t.Context())
-	r.log.hold(true)
+	r.log.freeze()
 	for _, err := range []error{
 		tree.Remove("removed"), tree.Rename("new", "replaced"), tree.Chmod("secret", 0o644), tree.Chmod("plain", 0o640),
 	} {

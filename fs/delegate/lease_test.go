@@ -95,7 +95,7 @@ func TestCloseWithoutALeaseCommits(t *testing.T) {
 		t.Fatal(err)
 	}
 	lost.Store(true)
-	l.hold(true)
+	l.freeze()
 	closed := f.Close()
 	v, _ := l.At(0)
 	defer v.Close()

@@ -80,7 +80,7 @@ func TestRedoSplitsLargeBatches(t *testing.T) {
 		write(t, tree, strconv.Itoa(i), strings.Repeat("old.", 1000*256))
 	}
 	r.fs.FlushAll(t.Context())
-	r.log.hold(true)
+	r.log.freeze()
 	for i := range files {
 		scatter(t, tree, strconv.Itoa(i))
 	}
@@ -98,7 +98,7 @@ func TestRedoLeavesOutInvalidOps(t *testing.T) {
 	dir := t.TempDir()
 	r := newRig(t, dir)
 	tree := r.begun(t)
-	r.log.hold(true)
+	r.log.freeze()
 	mkdir(t, tree, "before")
 	mkdir(t, tree, "never")
 	mkdir(t, tree, "after")
@@ -130,7 +130,7 @@ func TestRedoContinuesAfterAnInterruptedOne(t *testing.T) {
 	if err := r.m.WaitLogged(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	r.log.hold(true)
+	r.log.freeze()
 	const large = 600 << 10 // a file of this size is flushed by its close
 	overwrite(t, tree, "f", strings.Repeat("a", large), 0)
 	overwrite(t, tree, "g", "CD", 0)
@@ -291,7 +291,7 @@ func TestRedoKeepsTheOrder(t *testing.T) {
 	dir := t.TempDir()
 	r := newRig(t, dir)
 	tree := r.begun(t)
-	r.log.hold(true)
+	r.log.freeze()
 	write(t, tree, "f", "0123456789")
 	r.fs.FlushAll(expired(t)) // the commit is queued
 	overwrite(t, tree, "f", "ABCDEFGHIJ", 0)
@@ -345,7 +345,7 @@ func TestRedoResetsNoAttributes(t *testing.T) {
 		write(t, tree, name, "old")
 	}
 	r.fs.FlushAll(t.Context())
-	r.log.hold(true)
+	r.log.freeze()
 	for _, name := range names {
 		if err := tree.Chmod(name, 0o640); err != nil {
 			t.Fatal(err)

@@ -44,7 +44,7 @@ func TestUnsentRecordsAreCounted(t *testing.T) {
 	if u := r.unsent(dir, "this"); u != (delegate.Unsent{}) {
 		t.Errorf("everything was sent: %+v", u)
 	}
-	r.log.hold(true)
+	r.log.freeze()
 	full := r.full()
 	defer func() { // the end need not wait until it gives up
 		full.Store(false)

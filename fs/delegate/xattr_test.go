@@ -55,7 +55,7 @@ func TestXattrsAreSetHere(t *testing.T) {
 	r.log.mu.Lock()
 	throughLog := r.log.throughLog
 	r.log.mu.Unlock()
-	r.log.hold(true)
+	r.log.freeze()
 	set := func(ino meta.Ino, name string, value []byte) {
 		t.Helper()
 		must(r.fs.Setxattr(ctx, vfs.Caller{}, ino, meta.SetXattr{Name: name, Value: value}))
@@ -122,7 +122,7 @@ func TestQueueIsBoundedInBytes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.log.hold(true)
+	r.log.freeze()
 	defer r.log.hold(false)
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
