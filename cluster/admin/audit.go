@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"dfs/cluster/fault"
+	"dfs/net/localrpc"
 )
 
 // Act is an administrative act, also one that was refused. Its texts are printable.
@@ -61,7 +62,7 @@ func (c *control) record(r *http.Request, a act, err error) {
 const through = "Dfs-Through"
 
 func requester(r *http.Request) string {
-	who := "unknown"
+	who := localrpc.Account(r.Context())
 	if id, ok := r.Context().Value(userKey{}).(int); ok && id >= 0 {
 		who = UserName(id)
 	}

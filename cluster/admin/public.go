@@ -91,6 +91,7 @@ func listenPublic(path string) (net.Listener, error) {
 type userKey struct{}
 
 func withUser(ctx context.Context, c net.Conn) context.Context {
+	ctx = localrpc.WithAccount(ctx, c)
 	user, groups := userOf(c)
 	return context.WithValue(context.WithValue(ctx, userKey{}, user), groupsKey{}, groups)
 }

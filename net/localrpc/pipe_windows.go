@@ -88,7 +88,8 @@ func pipeName(note *os.File, random string) (string, error) {
 	if err := windows.GetFileInformationByHandle(windows.Handle(note.Fd()), &id); err != nil {
 		return "", err
 	}
-	return fmt.Sprintf(`\\.\pipe\dfs-%s-%x-%x-%x`, random, id.VolumeSerialNumber, id.FileIndexHigh, id.FileIndexLow), nil
+	return fmt.Sprintf(`\\.\pipe\dfs-%s-%x-%x-%x`, random,
+		id.VolumeSerialNumber, id.FileIndexHigh, id.FileIndexLow), nil
 }
 
 // readNote returns the pipe that the note at path leads to, and the SID of its rightful owner.

@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"os/user"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -95,7 +96,15 @@ func TestPipeIsOpenToItsUserAndAdministrators(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	defer (<-accepted).Close()
+	served := <-accepted
+	defer served.Close()
+	me, err := user.Current()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := Account(WithAccount(t.Context(), served)); got != me.Username {
+		t.Errorf("the client is %q, want %q", got, me.Username)
+	}
 	sd, err := windows.GetSecurityInfo(windows.Handle(c.(interface{ Fd() uintptr }).Fd()), windows.SE_KERNEL_OBJECT,
 		windows.DACL_SECURITY_INFORMATION)
 	if err != nil {
@@ -113,7 +122,7 @@ func TestPipeIsOpenToItsUserAndAdministrators(t *testing.T) {
 		}
 		got = append(got, (*windows.SID)(unsafe.Pointer(&entry.SidStart)).String())
 	}
-	if want := []string{ownerOf(c), "S-1-5-32-544", "S-1-5-18"}; !slices.Equal(got, want) {
+	if want := []string{me.Uid, "S-1-5-32-544", "S-1-5-18"}; !slices.Equal(got, want) {
 		t.Errorf("open to %v, want %v", got, want)
 	}
 }

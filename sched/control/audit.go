@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
+	"dfs/net/localrpc"
 )
 
 // audit records the acts that only machines with the role admin may carry out.
@@ -28,7 +29,7 @@ func (a *audit) record(ctx context.Context, what, on string, result error) {
 	if a.acts == nil {
 		return
 	}
-	who := "unknown"
+	who := localrpc.Account(ctx)
 	if id := identityOf(ctx); id != nil {
 		who = admin.UserName(int(id.UID))
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 
+	"dfs/net/localrpc"
 	"dfs/sched/plane"
 )
 
@@ -26,7 +27,7 @@ func Caller(ctx context.Context, conn net.Conn) context.Context {
 	if id := callerOf(conn); id != nil {
 		return as(ctx, id)
 	}
-	return ctx
+	return localrpc.WithAccount(ctx, conn)
 }
 
 const nobody = 65534

@@ -1,0 +1,7 @@
+//go:build !windows
+
+package localrpc
+
+import "net"
+
+func clientOf(net.Conn) string { return "" }
