@@ -27,7 +27,8 @@ func TestCompactionThatLosesATableIsNoticed(t *testing.T) {
 		}
 		for v := uint64(1); v <= 2; v++ {
 			x := s.Begin(v)
-			if err := errors.Join(x.Set(fmt.Append(nil, v), nil), x.Commit(), s.Flush(t.Context())); err != nil {
+			err := errors.Join(x.Set(fmt.Append(nil, v), nil), x.Commit(), s.Flush(t.Context()))
+			if early := blocked && v == 2 && errors.Is(err, errLoss); err != nil && !early { // before Flush has looked
 				t.Fatal(err)
 			}
 		}
@@ -41,6 +42,11 @@ func TestCompactionThatLosesATableIsNoticed(t *testing.T) {
 			}
 		}
 		verified := s.Verify()
+		if blocked {
+			if err := s.awaitDurable(t.Context(), s.gen, 3); !errors.Is(err, errLoss) {
+				t.Errorf("a flush that waits while the table is lost: %v", err)
+			}
+		}
 		r := s.At(2)
 		_, found, read := r.Get([]byte("1"))
 		r.Close()

@@ -96,6 +96,9 @@ func (s *Store) awaitDurable(ctx context.Context, gen *generation, version uint6
 		if durable || !current { // a wiped or closed store needs no flush
 			return nil
 		}
+		if gen.log.compactions.lost.Load() { // the version may have been in the lost table
+			return errLoss
+		}
 		select {
 		case <-tick.C:
 		case <-gen.log.flushFailed:
