@@ -33,6 +33,8 @@ type process struct {
 	stdin func() []byte // returns its standard input; nil: none
 	out   io.Writer     // its standard output and error
 
+	noConsole bool // see leaveConsole
+
 	late context.Context // the process is killed when this context ends; may be nil
 
 	// checkRoom returns an error if its disk is full, which then explains a SIGBUS; may be nil.
@@ -94,6 +96,9 @@ func (p process) once(ctx context.Context) (code int, err error) {
 		}
 		cmd.WaitDelay = killAfter
 		cmd.SysProcAttr = dieWithParent()
+		if p.noConsole {
+			leaveConsole(cmd)
+		}
 		if p.checkRoom != nil {
 			ended := watchCrashes(cmd, p.checkRoom)
 			defer func() { diskFull = ended() }()

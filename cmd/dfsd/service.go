@@ -13,6 +13,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
+	"dfs/fs/mount"
 )
 
 func serviceCommand() *cobra.Command {
@@ -112,6 +113,12 @@ func prepare(c *cobra.Command, data, token, main string) (undo func() bool, err 
 	}
 	if err := checkNewDisks(cfg); err != nil {
 		return nil, err
+	}
+	// On Windows the service runs as the system, and the drive is for the person who installs it.
+	if sid, err := mount.Account(cfg.MountUser); err != nil {
+		return nil, err
+	} else if sid != "" {
+		keep["mount-user"] = sid
 	}
 	if err = os.MkdirAll(data, 0o700); err == nil {
 		err = keepPrivate(data)

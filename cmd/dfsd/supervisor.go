@@ -165,6 +165,7 @@ func (s *supervisor) daemon(pin disk.Pin) process {
 			}
 			return append(line, '\n')
 		},
+		noConsole: true,
 		final:     s.final,
 		checkRoom: func() error { return datadir.CheckRoom(s.cfg.Data) },
 	}

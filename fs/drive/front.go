@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"dfs/fs/coherence"
+	"dfs/fs/meta"
 	driver "dfs/fs/mount"
 )
 
@@ -17,6 +18,23 @@ type front interface {
 	Overlaid() bool                // an overlay file system may have its upper directory here
 	Guard() coherence.Guard        // nil: there is none
 	Figures() driver.Figures       // what programs have asked
+}
+
+// notifier is a front that tells programs about the changes of other mounts.
+type notifier interface {
+	Changed(*meta.Change) // must not block
+}
+
+// notify passes on the changes of an applied log entry.
+func (d *Mount) notify(cs []meta.Change) {
+	d.mu.Lock()
+	n, ok := d.server.(notifier)
+	d.mu.Unlock()
+	for i := range cs {
+		if ok && cs[i].Session != d.Session.ID.Load() {
+			n.Changed(&cs[i])
+		}
+	}
 }
 
 // mount lets d.fs answer the drive's mount.

@@ -2,17 +2,34 @@ package drive
 
 import (
 	"context"
+	"hash/crc32"
+	"slices"
 
+	"dfs/cluster"
+	"dfs/fs/mount"
 	"dfs/fs/mount/winfsp"
 )
 
-// Appear does nothing: WinFsp makes a drive appear when it can be answered.
+var _ notifier = (*winfsp.Server)(nil)
+
+// Appear does nothing: cgofuse cannot mount before there is a file system.
 func (d *Mount) Appear(context.Context) error { return nil }
 
 // answer makes the drive appear.
 func (d *Mount) answer(ctx context.Context) (front, error) {
-	s, err := winfsp.Mount(ctx, d.Config.Mount, d.FS, winfsp.Options{Source: d.Config.Data, Label: d.ID.Name,
-		Log: d.Log})
+	var users []string
+	for _, name := range []string{d.Config.MountUser, ""} { // tasks and backups run as this process's user
+		sid, err := mount.Account(name)
+		if err != nil {
+			return nil, err
+		}
+		users = append(users, sid)
+	}
+	s, err := winfsp.Mount(ctx, d.Config.Mount, d.FS, winfsp.Options{
+		Source: d.Config.Data, Label: d.ID.Name, Serial: crc32.ChecksumIEEE(d.ID.Cluster[:]),
+		Users: slices.Compact(users), AllowOther: d.Config.AllowOther, Log: d.Log,
+		Squash: func() bool { return d.Roster.Role() != cluster.Admin },
+	})
 	if err != nil {
 		return nil, err
 	}

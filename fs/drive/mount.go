@@ -86,6 +86,7 @@ type Config struct {
 	Data       string // data directory, which the table of mounts shows as the source
 	Mount      string // mount point; "" none
 	AllowOther bool
+	MountUser  string        // on Windows, the account that may use the drive; see mount.Account
 	WhenCutOff string        // wait, fail or read; "" fail
 	CutOff     time.Duration // how long operations wait for the cluster; 0: the default
 	KeepMount  bool          // after a failure the dead mount stays in place, because another daemon replaces it

@@ -14,6 +14,9 @@ func CanMount(c Config) error {
 	if err := mount.Ready(); err != nil {
 		return err
 	}
+	if _, err := mount.Account(c.MountUser); err != nil {
+		return err
+	}
 	at, err := mount.At(c.Mount)
 	if err != nil {
 		return err

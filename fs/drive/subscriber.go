@@ -89,6 +89,7 @@ func (f *Subscriber) OnApplied(index uint64) {
 	f.Mounted.Driver.Applied(cs...)
 	if f.Mounted.FS != nil {
 		f.Mounted.FS.Applied(cs...)
+		f.Mounted.notify(cs)
 	}
 	f.Reached.Grow(index)
 }

@@ -13,12 +13,15 @@ import (
 // libraries are the names of WinFsp's library by architecture.
 var libraries = map[string]string{"amd64": "winfsp-x64.dll", "arm64": "winfsp-a64.dll", "386": "winfsp-x86.dll"}
 
+// Library returns the name of WinFsp's library.
+func Library() string { return libraries[runtime.GOARCH] }
+
 // Ready returns nil if this process can mount a drive. It checks that WinFsp is where cgofuse looks for it, because
 // cgofuse panics otherwise. The error is fault.Unsupported, with a next step.
 func Ready() error {
 	const op = "mount"
 	const install = "winget install WinFsp.WinFsp (or https://winfsp.dev), or --no-mount"
-	name := libraries[runtime.GOARCH]
+	name := Library()
 	if loads(name) == nil {
 		return nil
 	}

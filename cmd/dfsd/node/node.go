@@ -74,6 +74,7 @@ type Config struct {
 	Trash      meta.Keep // how long a new cluster keeps removed files; 0: it has no trash
 	Token      string    // join with this token; "": start or create
 	AllowOther bool
+	MountUser  string
 	WhenCutOff string // wait, fail or read; "" fail
 	CutOff     time.Duration
 	// After a failure the dead mount stays in place, because another daemon follows and replaces it.
@@ -166,6 +167,6 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 
 // mount returns the part of c that concerns the mount.
 func (c *Config) mount() drive.Config {
-	return drive.Config{Data: c.Data, Mount: c.Mount, AllowOther: c.AllowOther, WhenCutOff: c.WhenCutOff,
-		CutOff: c.CutOff, KeepMount: c.KeepMount, Guard: c.Guard, OldKernel: c.OldKernel}
+	return drive.Config{Data: c.Data, Mount: c.Mount, AllowOther: c.AllowOther, MountUser: c.MountUser,
+		WhenCutOff: c.WhenCutOff, CutOff: c.CutOff, KeepMount: c.KeepMount, Guard: c.Guard, OldKernel: c.OldKernel}
 }

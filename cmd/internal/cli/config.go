@@ -53,6 +53,7 @@ type Config struct {
 	PlaneOpen   bool          // clients of the sidecar's port need no token
 	Weaker      bool          // commands run also if a layer of their sandbox is missing
 	AllowOther  bool          // other users see the mount, with the kernel's permission checks
+	MountUser   string        // on Windows, the account or group that may use the drive; "": the daemon's user
 	WhenCutOff  string        // wait, fail, read
 	CutOffAfter time.Duration // how long an operation waits for the cluster before WhenCutOff applies
 	RepairAfter time.Duration // a member that vanished is repaired around after so long
@@ -117,6 +118,9 @@ var settings = []setting{
 		set:   toBool(func(c *Config) *bool { return &c.Weaker })},
 	{name: "allow-other", flag: true, usage: "let other users use the mount (the default for root)",
 		set: toBool(func(c *Config) *bool { return &c.AllowOther })},
+	{name: "mount-user", usage: "on Windows, the account or group that may use the drive beside administrators " +
+		"(default: who starts or installs dfsd)",
+		set: func(c *Config, s string) error { c.MountUser = s; return nil }},
 	{name: "when-cut-off", text: "fail",
 		usage: "what file operations do while the cluster cannot be reached: wait, fail or read", set: setWhenCutOff},
 	{name: "cut-off-after", text: "15s",

@@ -1,9 +1,8 @@
-//go:build windows || (linux && cgo && fuse3)
-
 package winfsp
 
 import (
 	"cmp"
+	"fmt"
 	"log/slog"
 	"os"
 	"runtime"
@@ -33,6 +32,10 @@ func label(s string) string {
 	return s[:min(len(s), labelMax)]
 }
 
+// threads is the number of requests that WinFsp passes on at once. Its default, 4 to 16, would let a few reads that
+// wait for other peers stop all programs.
+const threads = 64
+
 // arguments returns the command line for cgofuse.
 func (o *Options) arguments(windows bool) []string {
 	if !windows {
@@ -44,9 +47,12 @@ func (o *Options) arguments(windows bool) []string {
 		return args
 	}
 	return []string{
-		"-o", "uid=-1,gid=-1", // every file shows the mounting user as its owner
+		"-o", "uid=-1,gid=-1", // the drive's numbers mean nothing to Windows
+		"-o", "FileSecurity=" + o.descriptor(),
 		"-o", "volname=" + o.Label,
-		"-o", "FileSystemName=dfs",
+		"-o", fmt.Sprintf("VolumeSerialNumber=%x", o.Serial),
+		"-o", "ExactFileSystemName=NTFS", // with another name, no program can be started as administrator
+		"-o", fmt.Sprint("ThreadCount=", threads),
 		"-o", "FileInfoTimeout=0", // the kernel caches nothing, not even bytes
 		"-o", "FlushOnCleanup=1", // CloseHandle waits for the flush; WinFsp before 2.2 ignores this option
 	}

@@ -4,7 +4,7 @@
 //
 // WinFsp speaks FUSE 2.8: every request names a path, and open files have a number. Each request resolves its path
 // anew, name by name, through look-ups that are answered on this machine and are never stale. Between requests the
-// package only remembers open files. A path of five names costs five look-ups of a few microseconds.
+// package only remembers open files. A path of five names costs five look-ups.
 //
 // Windows ignores case. If a name does not exist as asked, the package looks for another spelling of it
 // (vfs.FS.Spelling, one more look-up). A new file keeps the spelling that the program gave. Other systems can create

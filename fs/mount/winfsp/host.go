@@ -4,6 +4,7 @@ package winfsp
 
 import (
 	"runtime"
+	"sync/atomic"
 	"time"
 
 	"github.com/winfsp/cgofuse/fuse"
@@ -19,6 +20,8 @@ type host struct {
 	*tree
 	up   func() // called before the first request
 	down func() // called after the last request
+
+	asked atomic.Bool // a program's request has arrived
 }
 
 var (
@@ -44,14 +47,31 @@ func caller() vfs.Caller {
 }
 
 // killPriv reports whether the current request must remove the setuid and setgid bits of the file it changes.
-func (h *host) killPriv() bool { return !h.windows && caller().UID != 0 }
+func (h *host) killPriv() bool { return h.windows || caller().UID != 0 }
 
 func (h *host) Init()    { h.up() }
 func (h *host) Destroy() { h.down() }
 
+// probing reports whether the current call is one of the questions that WinFsp asks before it creates the volume. Their
+// answers must not wait for the cluster: the peer reaches it only after the mount, and perhaps much later.
+func (h *host) probing() bool {
+	if runtime.GOOS != "windows" || h.asked.Load() {
+		return false
+	}
+	if currentRequest().kind == noRequest {
+		return true
+	}
+	h.asked.Store(true)
+	return false
+}
+
 const blockBytes = 4096 // unit of the numbers in Statfs
 
 func (h *host) Statfs(_ string, out *fuse.Statfs_t) int {
+	if h.probing() {
+		*out = fuse.Statfs_t{Bsize: blockBytes, Frsize: blockBytes, Namemax: meta.NameMax}
+		return 0
+	}
 	s, err := h.fs.Statfs(h.ctx, meta.Root)
 	if err != nil {
 		return errc(err)
@@ -66,16 +86,23 @@ func (h *host) Statfs(_ string, out *fuse.Statfs_t) int {
 }
 
 func (h *host) Getattr(path string, out *fuse.Stat_t, fh uint64) int {
+	if h.probing() {
+		if path != "/" { // "/.": WinFsp must follow symbolic links itself
+			return -fuse.ENOENT
+		}
+		*out = fuse.Stat_t{Mode: fuse.S_IFDIR | 0o755}
+		return 0
+	}
 	st, err := h.stat(path, fh)
 	if err == nil {
-		fill(out, &st)
+		h.fill(out, &st)
 	}
 	return errc(err)
 }
 
-func (h *host) Getpath(path string, _ uint64) (int, string) {
-	real, err := h.realPath(path)
-	return errc(err), real
+func (h *host) Getpath(path string, fh uint64) (int, string) {
+	spelled, err := h.normalized(path, fh != noHandle)
+	return errc(err), spelled
 }
 
 func (h *host) Mknod(path string, mode uint32, dev uint64) int {
@@ -95,6 +122,9 @@ func (h *host) Link(old, path string) int          { return errc(h.link(old, pat
 func (h *host) Symlink(target, path string) int { return errc(h.symlink(caller(), target, path)) }
 
 func (h *host) Readlink(path string) (int, string) {
+	if h.probing() {
+		return -fuse.EINVAL, "" // this file system has symbolic links, and the root is none
+	}
 	target, err := h.readlink(path)
 	return errc(err), target
 }
@@ -105,22 +135,29 @@ func (h *host) Rename3(from, to string, flags uint32) int {
 	if flags&^(meta.RenameNoReplace|meta.RenameExchange) != 0 {
 		return errc(fault.Invalid) // there are no whiteouts
 	}
+	if currentRequest().keepsTarget(caller().UID) {
+		flags |= meta.RenameNoReplace
+	}
 	return errc(h.rename(from, to, flags))
 }
 
 func (h *host) Chmod(path string, mode uint32) int { return h.Chmod3(path, mode, noHandle) }
 
+// Chmod3 does nothing on Windows. WinFsp calls it when a program sets an access list, as many do when they save, with a
+// mode that it derives from that list. An error would make such programs fail.
 func (h *host) Chmod3(path string, mode uint32, fh uint64) int {
+	if h.windows {
+		return 0
+	}
 	return errc(h.set(path, fh, meta.SetAttr{Mask: meta.SetMode, Mode: mode & 0o7777}))
 }
 
 func (h *host) Chown(path string, uid, gid uint32) int { return h.Chown3(path, uid, gid, noHandle) }
 
-// Chown3 does nothing on Windows, because its owners mean nothing on other systems. WinFsp ignores the error where the
-// change only follows from another request.
+// Chown3 does nothing on Windows, like Chmod3.
 func (h *host) Chown3(path string, uid, gid uint32, fh uint64) int {
 	if h.windows {
-		return errc(fault.Unsupported)
+		return 0
 	}
 	var s meta.SetAttr
 	if uid != ^uint32(0) {
@@ -168,13 +205,13 @@ func (h *host) Setchgtime(path string, t fuse.Timespec) int {
 }
 
 func (h *host) Chflags(path string, flags uint32) int {
-	s := meta.SetAttr{Mask: meta.SetFlags}
+	var set meta.Flags
 	for _, f := range dosFlags {
 		if flags&f.bit != 0 {
-			s.Flags |= f.flag
+			set |= f.flag
 		}
 	}
-	return errc(h.set(path, noHandle, s))
+	return errc(h.setFlags(path, set))
 }
 
 // On Windows, Access is called to ask whether a file may be deleted. The deletion itself reports its failure to nobody.
@@ -182,7 +219,7 @@ func (h *host) Access(path string, mask uint32) int {
 	if mask&fuse.DELETE_OK == 0 {
 		return -fuse.ENOSYS
 	}
-	return errc(h.fs.Writable())
+	return errc(h.deletable(path))
 }
 
 func (h *host) Create(path string, flags int, mode uint32) (int, uint64) {
@@ -249,7 +286,7 @@ func (h *host) Readdir(path string, add func(string, *fuse.Stat_t, int64) bool, 
 			return add(name, nil, next)
 		}
 		var out fuse.Stat_t
-		fill(&out, st)
+		h.fill(&out, st)
 		return add(name, &out, next)
 	}))
 }
@@ -277,7 +314,7 @@ var dosFlags = []struct {
 
 const ioSize = 1 << 20 // the recommended size of reads and writes
 
-func fill(out *fuse.Stat_t, st *meta.Inode) {
+func (h *host) fill(out *fuse.Stat_t, st *meta.Inode) {
 	*out = fuse.Stat_t{
 		Ino: st.Shown(), Mode: formats[st.Type] | st.Mode&0o7777, Nlink: st.Nlink,
 		Uid: st.UID, Gid: st.GID, Rdev: uint64(st.Rdev),
@@ -285,7 +322,7 @@ func fill(out *fuse.Stat_t, st *meta.Inode) {
 		Atim: split(st.Atime), Mtim: split(st.Mtime), Ctim: split(st.Ctime), Birthtim: split(st.Btime),
 	}
 	for _, f := range dosFlags {
-		if st.Flags&f.flag != 0 {
+		if h.flags(st)&f.flag != 0 {
 			out.Flags |= f.bit
 		}
 	}
@@ -304,7 +341,7 @@ func join(t fuse.Timespec) meta.Time { return meta.TimeAt(t.Sec, t.Nsec) }
 // modeOf converts the flags of an open to a vfs.Mode.
 func (h *host) modeOf(flags int) vfs.Mode {
 	acc := flags & fuse.O_ACCMODE
-	return vfs.Mode{
+	return currentRequest().refine(vfs.Mode{
 		Read:   acc != fuse.O_WRONLY,
 		Write:  acc != fuse.O_RDONLY,
 		Append: flags&fuse.O_APPEND != 0 && acc != fuse.O_RDONLY,
@@ -312,5 +349,5 @@ func (h *host) modeOf(flags int) vfs.Mode {
 		Excl:   flags&fuse.O_EXCL != 0,
 
 		KillPriv: flags&fuse.O_TRUNC != 0 && h.killPriv(),
-	}
+	})
 }

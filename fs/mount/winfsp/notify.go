@@ -20,9 +20,33 @@ const seenMax = 4096
 type seen struct {
 	mu       sync.Mutex
 	new, old map[meta.Ino]string // when new is full, it replaces old
+	pins     map[meta.Ino]pin    // open files and directories, which a program may watch for days
 }
 
-func newSeen() *seen { return &seen{new: map[meta.Ino]string{}} }
+type pin struct {
+	path  string
+	opens int
+}
+
+func newSeen() *seen { return &seen{new: map[meta.Ino]string{}, pins: map[meta.Ino]pin{}} }
+
+// pin remembers a path until unpin has been called as often.
+func (s *seen) pin(ino meta.Ino, path string) {
+	s.add(ino, path)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.pins[ino] = pin{path, s.pins[ino].opens + 1}
+}
+
+func (s *seen) unpin(ino meta.Ino) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if p := s.pins[ino]; p.opens > 1 {
+		s.pins[ino] = pin{p.path, p.opens - 1}
+	} else {
+		delete(s.pins, ino)
+	}
+}
 
 func (s *seen) add(ino meta.Ino, path string) {
 	s.mu.Lock()
@@ -39,6 +63,9 @@ func (s *seen) path(ino meta.Ino) (string, bool) {
 	p, ok := s.new[ino]
 	if !ok {
 		p, ok = s.old[ino]
+	}
+	if pinned, open := s.pins[ino]; !ok && open {
+		return pinned.path, true
 	}
 	return p, ok
 }
@@ -86,8 +113,21 @@ func newNotifier(t *tree, tell func(string, eventKind)) *notifier {
 	return &notifier{tree: t, events: make(chan event, eventsMax), tell: tell}
 }
 
-// enqueue queues an event, or drops it if the queue is full. It never blocks.
+// changed queues the events of a change.
+func (t *notifier) changed(c *meta.Change) {
+	for _, n := range c.Names {
+		t.enqueue(event{ino: n.Dir, name: n.Name})
+	}
+	for _, ino := range c.Attrs {
+		t.enqueue(event{ino: ino})
+	}
+}
+
+// enqueue queues an event, or drops it if its path is unknown or the queue is full. It never blocks.
 func (t *notifier) enqueue(e event) {
+	if _, known := t.tree.seen.path(e.ino); !known {
+		return
+	}
 	select {
 	case t.events <- e:
 	default:

@@ -3,6 +3,7 @@
 package winfsp
 
 import (
+	"cmp"
 	"context"
 	"runtime"
 	"sync"
@@ -31,14 +32,14 @@ type Server struct {
 	err   error         // set before ended is closed
 
 	mu   sync.RWMutex // held during calls of cgofuse, so that the mount does not end meanwhile
-	live bool
+	live bool         // between Init and the beginning of the unmount
 }
 
 var _ coherence.Kernel = (*Server)(nil)
 
 // Mount mounts fs at point, which must pass mount.Check, and answers requests from then on; cgofuse cannot separate the
-// two. Run must follow, because only Run ends the mount. If WinFsp is missing, the error is fault.Unsupported with a
-// next step.
+// two. It returns when the drive exists, and does not need the cluster for that. Run must follow, because only Run ends
+// the mount. If WinFsp is missing, the error is fault.Unsupported with a next step.
 func Mount(ctx context.Context, point string, fs *vfs.FS, o Options) (*Server, error) {
 	o.setDefaults()
 	if err := mount.Ready(); err != nil { // cgofuse would panic
@@ -49,6 +50,7 @@ func Mount(ctx context.Context, point string, fs *vfs.FS, o Options) (*Server, e
 	}
 	requests, giveUp := context.WithCancel(context.Background())
 	s := &Server{point: point, o: o, tree: newTree(requests, fs, o.Windows), giveUp: giveUp, ended: make(chan struct{})}
+	s.tree.squash = o.Squash
 	s.notifier = newNotifier(s.tree, s.tell)
 	up := make(chan struct{})
 	s.host = &metered{meter: mount.Meter{Names: requestNames}, host: &host{
@@ -67,22 +69,35 @@ func Mount(ctx context.Context, point string, fs *vfs.FS, o Options) (*Server, e
 	s.fuse.SetUseIno(true)
 	go s.serve() // Run waits for its end
 	select {
-	case <-up:
-		return s, nil
-	case <-s.ended:
-	case <-ctx.Done():
-		select {
-		case <-up: // before that there is nothing to unmount
-			_ = s.Unmount()
-			<-s.ended
-		case <-s.ended:
+	case <-up: // before that there is nothing to unmount
+		if s.awaitVolume(ctx) {
+			return s, nil
 		}
+		s.leave()
+	case <-s.ended:
 	}
 	giveUp()
-	if s.err == nil {
-		s.err = fault.Because("mount "+point, fault.Canceled, ctx.Err())
+	return nil, cmp.Or(s.err, fault.Because("mount "+point, fault.Canceled, ctx.Err()),
+		fault.New("mount "+point, fault.Other, "the driver removed the drive at once"))
+}
+
+const volumePoll = 10 * time.Millisecond
+
+// awaitVolume returns true when the drive exists, and false if the mount or ctx ends first. WinFsp creates the volume
+// some time after Init, and tells nobody. A notification without a volume crashes the process.
+func (s *Server) awaitVolume(ctx context.Context) bool {
+	tick := time.NewTicker(volumePoll)
+	defer tick.Stop()
+	for !appeared(s.point) {
+		select {
+		case <-tick.C:
+		case <-s.ended:
+			return false
+		case <-ctx.Done():
+			return false
+		}
 	}
-	return nil, s.err
+	return true
 }
 
 // serve mounts the file system, answers requests, and returns when it is unmounted.
@@ -138,13 +153,15 @@ func (s *Server) leave() {
 	}
 }
 
-// Unmount removes the mount and ends Run. It is no error if the mount is gone already.
+// Unmount removes the mount and ends Run. It is no error if the mount is gone already. Notifications end first, because
+// WinFsp deletes the volume before it calls Destroy.
 func (s *Server) Unmount() error {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	if s.live && !s.fuse.Unmount() {
 		return fault.New("unmount "+s.point, fault.Busy, "the driver refused")
 	}
+	s.live = false
 	return nil
 }
 
@@ -166,26 +183,20 @@ func (s *Server) Guard() coherence.Guard { return nil }
 // Inodes returns the number of inodes with a known path.
 func (s *Server) Inodes() int { return s.tree.seen.len() }
 
-// Has implements coherence.Kernel. It reports whether a notification about the inode is possible.
-func (s *Server) Has(ino meta.Ino) bool {
-	_, ok := s.tree.seen.path(ino)
-	return ok
-}
+// Changed queues notifications about a change that another mount has made. It never blocks.
+func (s *Server) Changed(c *meta.Change) { s.notifier.changed(c) }
 
-// InvalAttrNow implements coherence.Kernel. There is nothing to invalidate, and nobody waits for notifications.
-func (s *Server) InvalAttrNow(ino meta.Ino) bool {
-	s.notifier.enqueue(event{ino: ino})
-	return true
-}
+// Has implements coherence.Kernel. The kernel caches no inodes, so there is never anything to invalidate.
+func (s *Server) Has(meta.Ino) bool { return false }
 
-// InvalInode implements coherence.Kernel. Bytes never change without attributes, so there is nothing to report.
+// InvalAttrNow implements coherence.Kernel.
+func (s *Server) InvalAttrNow(meta.Ino) bool { return true }
+
+// InvalInode implements coherence.Kernel.
 func (s *Server) InvalInode(meta.Ino, int64, int64) error { return nil }
 
 // InvalEntry implements coherence.Kernel.
-func (s *Server) InvalEntry(dir meta.Ino, name string) error {
-	s.notifier.enqueue(event{ino: dir, name: name})
-	return nil
-}
+func (s *Server) InvalEntry(meta.Ino, string) error { return nil }
 
 // ExpireNames implements coherence.Kernel.
 func (s *Server) ExpireNames() error { return nil }

@@ -19,17 +19,20 @@ type tree struct {
 	fs      *vfs.FS
 	ctx     context.Context // context of every request; it ends when the mount is given up
 	windows bool
+	squash  func() bool // see Options.Squash
 	seen    *seen
 
-	mu    sync.Mutex
-	opens map[uint64]meta.Ino // by handle
+	mu     sync.Mutex           // taken before seen.mu
+	opens  map[uint64]*openFile // by handle
+	byPath map[string][]*openFile
 }
 
 // noHandle is the handle that cgofuse passes if a request has none.
 const noHandle = ^uint64(0)
 
 func newTree(ctx context.Context, fs *vfs.FS, windows bool) *tree {
-	return &tree{fs: fs, ctx: ctx, windows: windows, seen: newSeen(), opens: map[uint64]meta.Ino{}}
+	return &tree{fs: fs, ctx: ctx, windows: windows, seen: newSeen(), opens: map[uint64]*openFile{},
+		byPath: map[string][]*openFile{}}
 }
 
 // place is the result of resolving a path.
@@ -72,10 +75,13 @@ func (t *tree) step(p place, name string) (place, error) {
 	case p.node.Ino == 0:
 		return place{}, fault.New("walk", fault.NotExist, "%s", p.shown)
 	case p.node.Type != meta.Dir && t.windows:
-		// WinFsp resolves symbolic links on a path only after it was told that the path does not exist.
+		// After any other error WinFsp does not look for symbolic links on the path.
 		return place{}, fault.New("walk", fault.NotExist, "%s is no directory", p.shown)
 	case p.node.Type != meta.Dir:
 		return place{}, fault.New("walk", fault.NotDir, "%s", p.shown)
+	}
+	if err := t.permit(&p.node, mayEnter); err != nil {
+		return place{}, err
 	}
 	next := place{dir: p.node, name: name, asked: name}
 	if t.windows {
@@ -144,45 +150,6 @@ func (t *tree) vacant(path string) (place, error) {
 	return p, err
 }
 
-// inode returns the inode of the request's handle, or without a handle that of its path.
-func (t *tree) inode(path string, fh uint64) (meta.Ino, error) {
-	if fh != noHandle {
-		t.mu.Lock()
-		ino := t.opens[fh]
-		t.mu.Unlock()
-		if ino != 0 {
-			return ino, nil
-		}
-	}
-	p, err := t.existing(path)
-	return p.node.Ino, err
-}
-
-// owner returns the owner of a new file. Windows owners mean nothing to other systems, so there a new file belongs to
-// the owner of its directory.
-func (t *tree) owner(c vfs.Caller, p place) vfs.Caller {
-	if t.windows {
-		return vfs.Caller{UID: p.dir.UID, GID: p.dir.GID}
-	}
-	return c
-}
-
-// permissions returns the permissions of a new file. On Windows they are always usual, because WinFsp derives mode from
-// access control lists that other systems do not know.
-func (t *tree) permissions(mode, usual uint32) uint32 {
-	if t.windows {
-		return usual
-	}
-	return mode & 0o7777
-}
-
-func (t *tree) opened(h vfs.Handle, ino meta.Ino) uint64 {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.opens[uint64(h)] = ino
-	return uint64(h)
-}
-
 // stat returns a file's attributes.
 func (t *tree) stat(path string, fh uint64) (meta.Inode, error) {
 	if fh == noHandle {
@@ -197,16 +164,10 @@ func (t *tree) stat(path string, fh uint64) (meta.Inode, error) {
 	return a.Inode, err
 }
 
-// realPath returns path in the spelling of the drive.
-func (t *tree) realPath(path string) (string, error) {
-	p, err := t.existing(path)
-	return p.shown, err
-}
-
 func (t *tree) mknod(c vfs.Caller, path string, typ meta.Type, mode, rdev uint32) error {
 	p, err := t.vacant(path)
 	if err == nil {
-		_, err = t.fs.Mknod(t.ctx, t.owner(c, p), p.dir.Ino, p.name, typ, t.permissions(mode, 0o644), rdev, nil)
+		_, err = t.fs.Mknod(t.ctx, t.owner(c, p), p.dir.Ino, p.name, typ, t.permissions(p, mode, 0o644), rdev, nil)
 	}
 	return err
 }
@@ -214,13 +175,13 @@ func (t *tree) mknod(c vfs.Caller, path string, typ meta.Type, mode, rdev uint32
 func (t *tree) mkdir(c vfs.Caller, path string, mode uint32) error {
 	p, err := t.vacant(path)
 	if err == nil {
-		_, err = t.fs.Mkdir(t.ctx, t.owner(c, p), p.dir.Ino, p.name, t.permissions(mode, 0o755), nil)
+		_, err = t.fs.Mkdir(t.ctx, t.owner(c, p), p.dir.Ino, p.name, t.permissions(p, mode, 0o755), nil)
 	}
 	return err
 }
 
 func (t *tree) unlink(path string) error {
-	p, err := t.existing(path)
+	p, err := t.named(path)
 	if err == nil && p.dir.Ino == 0 {
 		err = fault.New("unlink", fault.IsDir, "the root")
 	}
@@ -231,7 +192,7 @@ func (t *tree) unlink(path string) error {
 }
 
 func (t *tree) rmdir(path string) error {
-	p, err := t.existing(path)
+	p, err := t.named(path)
 	if err == nil && p.dir.Ino == 0 {
 		err = fault.New("rmdir", fault.Busy, "the root")
 	}
@@ -244,7 +205,7 @@ func (t *tree) rmdir(path string) error {
 // rename renames a file, by the rules and flags of meta.Rename. If the target exists in another spelling, that spelling
 // stays. If a file is renamed to another spelling of its own name, it gets that spelling.
 func (t *tree) rename(from, to string, flags uint32) error {
-	a, err := t.existing(from)
+	a, err := t.named(from)
 	if err != nil {
 		return err
 	}
@@ -258,9 +219,14 @@ func (t *tree) rename(from, to string, flags uint32) error {
 		return fault.New("rename", fault.Busy, "the root")
 	}
 	if a.dir.Ino == b.dir.Ino && a.name == b.name {
-		b.name = b.asked
+		if b.name = b.asked; t.windows && a.name == b.name {
+			return nil
+		}
 	}
-	return t.fs.Rename(t.ctx, a.dir.Ino, a.name, b.dir.Ino, b.name, flags)
+	if err = t.fs.Rename(t.ctx, a.dir.Ino, a.name, b.dir.Ino, b.name, flags); err == nil {
+		t.renamed(from, a.node.Ino, b)
+	}
+	return err
 }
 
 func (t *tree) link(old, path string) error {
@@ -372,17 +338,24 @@ func (t *tree) create(c vfs.Caller, path string, mode uint32, m vfs.Mode) (uint6
 	case p.dir.Ino == 0:
 		return noHandle, vfs.Opened{}, fault.New("create", fault.IsDir, "the root")
 	}
-	e, o, err := t.fs.Create(t.ctx, t.owner(c, p), p.dir.Ino, p.name, t.permissions(mode, 0o644), m, nil)
+	e, o, err := t.fs.Create(t.ctx, t.owner(c, p), p.dir.Ino, p.name, t.permissions(p, mode, 0o644), m, nil)
 	if err != nil {
 		return noHandle, vfs.Opened{}, err
 	}
-	return t.opened(o.Handle, e.Inode.Ino), o, nil
+	p.node = e.Inode
+	return t.opened(o.Handle, path, p), o, nil
 }
 
 func (t *tree) open(path string, m vfs.Mode) (uint64, vfs.Opened, error) {
 	p, err := t.existing(path)
 	if err == nil && p.node.Type == meta.Dir && m.Write {
 		err = fault.New("open", fault.IsDir, "%s", path)
+	}
+	if err == nil && m.Read {
+		err = t.permit(&p.node, mayRead)
+	}
+	if err == nil && m.Write {
+		err = t.permit(&p.node, mayWrite)
 	}
 	if err != nil {
 		return noHandle, vfs.Opened{}, err
@@ -391,11 +364,14 @@ func (t *tree) open(path string, m vfs.Mode) (uint64, vfs.Opened, error) {
 	if err != nil {
 		return noHandle, vfs.Opened{}, err
 	}
-	return t.opened(o.Handle, p.node.Ino), o, nil
+	return t.opened(o.Handle, path, p), o, nil
 }
 
 func (t *tree) opendir(path string) (uint64, error) {
 	p, err := t.existing(path)
+	if err == nil {
+		err = t.permit(&p.node, mayRead)
+	}
 	if err != nil {
 		return noHandle, err
 	}
@@ -403,15 +379,7 @@ func (t *tree) opendir(path string) (uint64, error) {
 	if err != nil {
 		return noHandle, err
 	}
-	return t.opened(h, p.node.Ino), nil
-}
-
-// release closes a handle of a file or directory.
-func (t *tree) release(fh uint64) {
-	t.mu.Lock()
-	delete(t.opens, fh)
-	t.mu.Unlock()
-	t.fs.Release(vfs.Handle(fh))
+	return t.opened(h, path, p), nil
 }
 
 // Offsets in a listing: 0 is the start, 1 is after ".", 2 is after "..". Every larger value is a cursor; a cursor is
@@ -425,12 +393,12 @@ const (
 // list calls fill for the entries from at on until fill reports that there is no more room. st is nil if the attributes
 // are unknown; on Linux it then has at least number and type.
 func (t *tree) list(path string, fh uint64, at int64, fill func(name string, st *meta.Inode, next int64) bool) error {
-	ino, err := t.inode(path, fh)
-	if err != nil {
-		return err
+	dir := t.file(fh)
+	if dir == nil {
+		return fault.New("list", fault.Invalid, "%s is not open", path)
 	}
 	if at < afterDotDot {
-		self, above := t.dots(ino)
+		self, above := t.dots(dir.ino)
 		if at < afterDot && !fill(".", self, afterDot) || !fill("..", above, afterDotDot) {
 			return nil
 		}
@@ -450,9 +418,11 @@ func (t *tree) list(path string, fh uint64, at int64, fill func(name string, st 
 			if !l.Full && t.windows {
 				st = nil
 			}
-			if !fill(t.shown(l.Name), st, int64(l.Cursor)) {
+			name := t.shown(l.Name)
+			if !fill(name, st, int64(l.Cursor)) {
 				return nil
 			}
+			t.seen.add(l.Inode.Ino, strings.TrimSuffix(dir.shown, "/")+"/"+name) // Explorer shows its size and time
 			after = l.Cursor
 		}
 		if len(ls) < listStep {

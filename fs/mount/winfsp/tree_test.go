@@ -81,8 +81,8 @@ func (f forest) names(path string) (names []string) {
 
 func (f forest) real(path, want string) {
 	f.t.Helper()
-	if got, err := f.realPath(path); err != nil || got != want {
-		f.t.Fatalf("%s is %q, %v; want %q", path, got, err, want)
+	if got, err := f.existing(path); err != nil || got.shown != want {
+		f.t.Fatalf("%s is %q, %v; want %q", path, got.shown, err, want)
 	}
 }
 
@@ -193,7 +193,7 @@ func TestSymlinks(t *testing.T) {
 	}
 	_, err := f.readlink("/dir")
 	f.want("readlink of a directory", err, fault.Invalid)
-	// WinFsp resolves links on the path after it was told that the path does not exist.
+	// After any other error WinFsp would not look for links on the path.
 	_, err = f.stat("/link/x", noHandle)
 	f.want("below a link", err, fault.NotExist)
 	_, err = other.stat("/link/x", noHandle)

@@ -1,0 +1,131 @@
+package winfsp
+
+import (
+	"dfs/cluster/fault"
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+)
+
+// Accounts of Windows have no user ids on the drive. So one access list applies to all files, and an account on it acts
+// as the owner of each. DESIGN.md gives the reasons.
+
+// descriptor returns the security descriptor of every file, in SDDL. Full access includes the right to start programs.
+func (o *Options) descriptor() string {
+	const system, administrators, loggedIn = "SY", "BA", "AU"
+	owner := administrators
+	if len(o.Users) > 0 {
+		owner = o.Users[0]
+	}
+	allowed := append([]string{system, administrators}, o.Users...)
+	if o.AllowOther {
+		allowed = append(allowed, loggedIn)
+	}
+	text := "O:" + owner + "G:" + administrators + "D:P"
+	for _, sid := range allowed {
+		text += "(A;;FA;;;" + sid + ")"
+	}
+	return text
+}
+
+// Bits of a mode.
+const (
+	mayRead, mayWrite, mayEnter = 4, 2, 1
+
+	ownerWrites = 0o200
+	othersWrite = 0o022
+	sticky      = 0o1000
+)
+
+// nobody is the user and the group that root becomes.
+const nobody = 65534
+
+func (t *tree) squashed() bool { return t.windows && t.squash != nil && t.squash() }
+
+// permit refuses the use of root's files, as far as their modes say, if this peer's role lacks the rights of root.
+func (t *tree) permit(st *meta.Inode, need uint32) error {
+	have := st.Mode
+	if st.GID != 0 {
+		have |= st.Mode >> 3
+	}
+	if st.UID != 0 || have&need == need || !t.squashed() {
+		return nil
+	}
+	return fault.New("access", fault.Permission, "the file belongs to root, and this peer is no admin")
+}
+
+// deletable returns why a file cannot be deleted now, or nil.
+func (t *tree) deletable(path string) error {
+	if err := t.fs.Writable(); err != nil || !t.squashed() {
+		return err
+	}
+	p, err := t.existing(path)
+	if err != nil {
+		return err
+	}
+	return t.permit(&p.dir, mayWrite)
+}
+
+// owner returns the owner of a new file. On Windows that is the owner of its directory.
+func (t *tree) owner(c vfs.Caller, p place) vfs.Caller {
+	if !t.windows {
+		return c
+	}
+	c = vfs.Caller{UID: p.dir.UID, GID: p.dir.GID}
+	if t.squashed() {
+		if c.UID == 0 {
+			c.UID = nobody
+		}
+		if c.GID == 0 {
+			c.GID = nobody
+		}
+	}
+	return c
+}
+
+// permissions returns the permissions of a new file. On Windows they are usual, because WinFsp derives mode from access
+// lists that other systems do not know. Users who could replace the file in its directory may write it, too: a program
+// that saves by renaming must not lock them out of a shared document.
+func (t *tree) permissions(p place, mode, usual uint32) uint32 {
+	switch {
+	case !t.windows:
+		return mode & 0o7777
+	case p.dir.Mode&sticky != 0:
+		return usual
+	}
+	return usual | p.dir.Mode&othersWrite
+}
+
+// protected reports whether a file's mode lets nobody write it.
+func protected(st *meta.Inode) bool {
+	return st.Type == meta.File && st.Mode&(ownerWrites|othersWrite) == 0
+}
+
+// flags returns the attributes of a file. On Windows a protected file is read-only.
+func (t *tree) flags(st *meta.Inode) meta.Flags {
+	if t.windows && protected(st) {
+		return st.Flags | meta.ReadOnly
+	}
+	return st.Flags
+}
+
+// setFlags is the inverse of flags: the owner may write a file again that loses the attribute read-only.
+func (t *tree) setFlags(path string, flags meta.Flags) error {
+	ino, err := t.inode(path, noHandle)
+	if err != nil {
+		return err
+	}
+	a, err := t.fs.Getattr(t.ctx, ino)
+	if err != nil {
+		return err
+	}
+	s := meta.SetAttr{Mask: meta.SetFlags, Flags: flags, Time: now()}
+	if st := &a.Inode; t.windows && protected(st) {
+		if flags&meta.ReadOnly == 0 {
+			s.Mask, s.Mode = s.Mask|meta.SetMode, st.Mode|ownerWrites
+		} else if st.Flags&meta.ReadOnly == 0 {
+			s.Flags &^= meta.ReadOnly // the mode says so already, and a chmod elsewhere must end it
+		}
+	}
+	_, err = t.fs.Setattr(t.ctx, ino, s)
+	return err
+}

@@ -1,0 +1,122 @@
+package winfsp
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"dfs/cluster/fault"
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+)
+
+// integration/wine tries these options with a stand-in for WinFsp.
+func TestArgumentsOnWindows(t *testing.T) {
+	const list = "D:P(A;;FA;;;SY)(A;;FA;;;BA)"
+	for want, o := range map[string]Options{
+		"FileSecurity=O:BAG:BA" + list:                                  {},
+		"FileSecurity=O:S-1-5-21-7G:BA" + list + "(A;;FA;;;S-1-5-21-7)": {Users: []string{"S-1-5-21-7"}},
+		"FileSecurity=O:BAG:BA" + list + "(A;;FA;;;AU)":                 {AllowOther: true},
+		"VolumeSerialNumber=abc":                                        {Serial: 0xabc},
+		"volname=a b":                                                   {Label: "a, b"},
+		"ThreadCount=64":                                                {},
+	} {
+		o.setDefaults()
+		if args := o.arguments(true); !slices.Contains(args, want) {
+			t.Errorf("no %s in %q", want, args)
+		}
+	}
+}
+
+func (f forest) chmod(path string, mode uint32) {
+	f.t.Helper()
+	f.ok("chmod", f.set(path, noHandle, meta.SetAttr{Mask: meta.SetMode, Mode: mode}))
+}
+
+func (f forest) attrs(path string) *meta.Inode {
+	f.t.Helper()
+	st, err := f.stat(path, noHandle)
+	f.ok("stat "+path, err)
+	return &st
+}
+
+func TestNewFilesInSharedDirectories(t *testing.T) {
+	f := newForest(t, true)
+	for dir, want := range map[uint32]uint32{0o755: 0o644, 0o770: 0o664, 0o777: 0o666, 0o1777: 0o644} {
+		f.chmod("/", dir)
+		f.write("/f", "")
+		if got := f.attrs("/f").Mode; got != want {
+			t.Errorf("in a directory with mode %o: %o, want %o", dir, got, want)
+		}
+		f.ok("unlink", f.unlink("/f"))
+	}
+}
+
+func TestProtectedFilesAreReadOnly(t *testing.T) {
+	f := newForest(t, true)
+	f.write("/f", "")
+	f.chmod("/f", 0o444)
+	f.ok("hide", f.setFlags("/f", f.flags(f.attrs("/f"))|meta.Hidden))
+	if st := f.attrs("/f"); f.flags(st) != meta.ReadOnly|meta.Hidden || st.Flags != meta.Hidden || st.Mode != 0o444 {
+		t.Errorf("hidden: %+v", st)
+	}
+	f.ok("clear", f.setFlags("/f", 0))
+	if st := f.attrs("/f"); f.flags(st) != 0 || st.Mode != 0o644 {
+		t.Errorf("cleared: %+v", st)
+	}
+}
+
+func TestOnlyAdminsHaveTheRightsOfRoot(t *testing.T) {
+	f := newForest(t, true)
+	other := forest{newTree(f.ctx, f.fs, false), t}
+	other.write("/secret", "x") // mode 600
+	other.ok("mkdir", other.mkdir(vfs.Caller{}, "/root", 0o700))
+	other.ok("mkdir", other.mkdir(vfs.Caller{}, "/tmp", 0o1777))
+	other.ok("mkdir", other.mkdir(vfs.Caller{UID: 1000, GID: 100}, "/home", 0o700))
+	f.write("/root/f", "x")
+	f.write("/public", "x")
+
+	f.squash = func() bool { return true }
+	for path, m := range map[string]vfs.Mode{
+		"/secret": {Read: true}, "/root/f": {Read: true}, "/public": {Write: true},
+	} {
+		_, _, err := f.open(path, m)
+		f.want("open "+path, err, fault.Permission)
+	}
+	_, err := f.opendir("/root")
+	f.want("opendir", err, fault.Permission)
+	f.want("delete", f.deletable("/public"), fault.Permission)
+	f.read("/public")
+	f.write("/home/f", "x")
+	f.ok("delete", f.deletable("/home/f"))
+	f.write("/tmp/f", "x")
+	if st := f.attrs("/tmp/f"); st.UID != nobody || st.GID != nobody {
+		t.Errorf("a new file belongs to %d:%d", st.UID, st.GID)
+	}
+}
+
+func TestDirectoriesAreInCapitals(t *testing.T) {
+	f := newForest(t, true)
+	other := forest{newTree(f.ctx, f.fs, false), t}
+	for _, dir := range []string{"/Über", "/Über/Sub", "/twin", "/TWIN"} {
+		other.ok("mkdir", other.mkdir(vfs.Caller{}, dir, 0o755))
+	}
+	other.write("/Über/Sub/File", "")
+	for _, c := range []struct {
+		path string
+		open bool
+		want string
+	}{
+		{"/", true, "/"}, {"/über/sub", true, "/ÜBER/SUB"}, {"/über/sub/FILE", true, "/ÜBER/SUB/File"},
+		{"/über/SUB", false, "/ÜBER/Sub"}, {"/twin", true, "/twin"},
+	} {
+		if got, err := f.normalized(c.path, c.open); got != c.want || err != nil {
+			t.Errorf("%+v: %q, %v", c, got, err)
+		}
+	}
+	_, err := f.normalized("/über/none", true)
+	f.want("a missing name", err, fault.NotExist)
+	if got := strings.Map(upper, "aß😀"); got != "Aß😀" {
+		t.Errorf("capitals: %q", got)
+	}
+}

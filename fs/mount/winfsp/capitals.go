@@ -1,0 +1,41 @@
+package winfsp
+
+import (
+	"cmp"
+	"strings"
+
+	"dfs/cluster/fault"
+	"dfs/fs/meta"
+)
+
+// normalized returns the spelling under which the Windows kernel is to know a path.
+//
+// WinFsp puts our notifications into capitals, and Windows compares them with the names of watched directories byte by
+// byte. So directories are in capitals here. Files keep their spelling. So does the last name if open is false, because
+// WinFsp then asks for the entry of a listing.
+func (t *tree) normalized(path string, open bool) (string, error) {
+	p, err := t.walk("/")
+	if err != nil {
+		return "", err
+	}
+	names := strings.FieldsFunc(path, func(r rune) bool { return r == '/' })
+	out := ""
+	for i, name := range names {
+		above := p
+		if p, err = t.step(above, name); err != nil {
+			return "", err
+		}
+		if p.node.Ino == 0 {
+			return "", fault.New("walk", fault.NotExist, "%s", path)
+		}
+		name = t.shown(p.name)
+		if big := strings.Map(upper, name); big != name && p.node.Type == meta.Dir && (open || i < len(names)-1) {
+			// Windows builds further paths from this one, so it must not lead to another spelling's directory.
+			if twin, err := t.step(above, big); err == nil && twin.node.Ino == p.node.Ino {
+				name = big
+			}
+		}
+		out += "/" + name
+	}
+	return cmp.Or(out, "/"), nil
+}

@@ -1,0 +1,98 @@
+package winfsp
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"unsafe"
+
+	"dfs/cluster/fault"
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+)
+
+func TestRequestsByPathFollowTheOpenFile(t *testing.T) {
+	f := newForest(t, true)
+	other := forest{newTree(f.ctx, f.fs, false), t}
+	f.write("/a", "open")
+	fh, _, err := f.open("/a", vfs.Mode{Read: true})
+	f.ok("open", err)
+	f.ok("rename", f.rename("/a", "/b", meta.RenameNoReplace))
+	other.write("/a", "new")
+	f.ok("hide", f.setFlags("/a", meta.Hidden))
+	if other.attrs("/a").Flags != 0 || other.attrs("/b").Flags != meta.Hidden {
+		t.Error("the wrong file was hidden")
+	}
+	f.ok("rename again", f.rename("/a", "/c", meta.RenameNoReplace))
+	f.ok("rename to the same name", f.rename("/a", "/c", meta.RenameNoReplace))
+	f.ok("unlink", f.unlink("/a"))
+	if got := f.names("/"); !slices.Equal(got, []string{"a"}) {
+		t.Fatalf("listed %q", got)
+	}
+	other.write("/c", "new, too")
+	f.want("unlink of a replaced file", f.unlink("/a"), fault.Stale)
+	f.want("rename of a replaced file", f.rename("/a", "/d", 0), fault.Stale)
+
+	second, _, err := f.open("/a", vfs.Mode{Read: true})
+	f.ok("open", err)
+	f.ok("unlink of the file that has the name", f.unlink("/a"))
+	f.want("two files were opened under the path", f.setFlags("/a", 0), fault.Stale)
+	f.release(fh)
+	f.release(second)
+	if len(f.byPath)+len(f.seen.pins) != 0 {
+		t.Errorf("left behind: %v, %v", f.byPath, f.seen.pins)
+	}
+}
+
+func TestPathsOfWatchedDirectoriesAreKept(t *testing.T) {
+	f := newForest(t, true)
+	other := forest{newTree(f.ctx, f.fs, false), t}
+	other.ok("mkdir", other.mkdir(vfs.Caller{}, "/Dir", 0o755))
+	other.write("/Dir/File", "")
+	fh, err := f.opendir("/dir")
+	f.ok("opendir", err)
+	defer f.release(fh)
+	f.names("/dir")
+	if got, _ := f.seen.path(other.attrs("/Dir/File").Ino); got != "/Dir/File" {
+		t.Errorf("a listed file is at %q", got)
+	}
+	for i := range 2 * seenMax {
+		f.seen.add(meta.Ino(1<<40+i), fmt.Sprint(i))
+	}
+	if got, _ := f.seen.path(other.attrs("/Dir").Ino); got != "/Dir" {
+		t.Errorf("an open directory is at %q", got)
+	}
+}
+
+func TestChangesOfKnownPathsAreQueued(t *testing.T) {
+	f := newForest(t, true)
+	f.write("/f", "")
+	ino, n := f.attrs("/f").Ino, newNotifier(f.tree, nil)
+	n.changed(&meta.Change{Attrs: []meta.Ino{1 << 40, ino},
+		Names: []meta.Name{{Dir: 1 << 40}, {Dir: meta.Root, Name: "g"}}})
+	if len(n.events) != 2 || <-n.events != (event{meta.Root, "g"}) || <-n.events != (event{ino: ino}) {
+		t.Error("other events were queued")
+	}
+}
+
+func TestFlagsFromTheDriversRequest(t *testing.T) {
+	var r request
+	if got := [...]uintptr{unsafe.Offsetof(r.kind), unsafe.Offsetof(r.options), unsafe.Offsetof(r.access)}; got !=
+		[...]uintptr{4, 16, 48} {
+		t.Errorf("offsets %v differ from those in WinFsp's fsctl.h", got)
+	}
+	for r, want := range map[request]vfs.Mode{
+		{kind: openRequest, access: appendData}:                                    {Write: true, Append: true},
+		{kind: openRequest, access: appendData | readData}:                         {Write: true},
+		{kind: openRequest, access: appendData | writeData, options: writeThrough}: {Write: true, Sync: true},
+		{kind: setInfoRequest, access: appendData, options: writeThrough}:          {Write: true},
+	} {
+		if got := r.refine(vfs.Mode{Write: true}); got != want {
+			t.Errorf("%+v: %+v", r, got)
+		}
+	}
+	rename, anonymous := request{kind: setInfoRequest}, ^uint32(0)
+	if !rename.keepsTarget(anonymous) || rename.keepsTarget(18) || (request{}).keepsTarget(anonymous) {
+		t.Error("only a rename without an identity keeps its target")
+	}
+}

@@ -1,0 +1,46 @@
+package winfsp
+
+import "dfs/fs/vfs"
+
+// request is the beginning of the driver's request to WinFsp's library (FSP_FSCTL_TRANSACT_REQ), which is a public
+// interface. It says more than the FUSE calls that the library makes of it.
+type request struct {
+	_    uint32 // version and size
+	kind uint32
+	_    uint64 // hint
+
+	// Only in a request to open:
+	options uint32
+	_       [3]uint32 // attributes, descriptor, padding
+	_       [2]uint64 // allocation, token
+	access  uint32
+}
+
+// Kinds of requests.
+const (
+	noRequest      = 0 // the call does not come from a program
+	openRequest    = 1
+	setInfoRequest = 8 // also renames
+)
+
+// Options and rights of a request to open.
+const (
+	writeThrough = 0x2
+
+	readData, writeData, appendData = 0x1, 0x2, 0x4
+	anyAccess                       = 0x02000000 // MAXIMUM_ALLOWED
+)
+
+// refine adds the flags to m that WinFsp does not pass on.
+func (r request) refine(m vfs.Mode) vfs.Mode {
+	if r.kind == openRequest && m.Write {
+		m.Sync = r.options&writeThrough != 0
+		// A handle that can read can be mapped, and the kernel may then write other handles' pages through it.
+		m.Append = r.access&(readData|writeData|appendData|anyAccess) == appendData
+	}
+	return m
+}
+
+// keepsTarget reports whether a rename must not replace its target. The driver sends the caller's identity only with a
+// rename that may replace; uid is -1 otherwise.
+func (r request) keepsTarget(uid uint32) bool { return r.kind == setInfoRequest && uid == ^uint32(0) }

@@ -1,0 +1,12 @@
+//go:build linux && cgo && fuse3
+
+package winfsp
+
+// refused says where to look when libfuse refuses a mount.
+const refused = "see standard error for the reason from libfuse"
+
+// currentRequest returns no request: libfuse passes everything as arguments.
+func currentRequest() request { return request{} }
+
+// appeared returns true, because libfuse mounts before it calls Init.
+func appeared(string) bool { return true }

@@ -1,0 +1,68 @@
+package winfsp
+
+import (
+	"sync"
+	"syscall"
+	"unsafe"
+
+	"golang.org/x/sys/windows"
+
+	"dfs/fs/mount"
+)
+
+// refused says where to look when WinFsp refuses a mount.
+const refused = "see the reason from WinFsp above, or for a service in the event log (Windows Logs, Application, " +
+	"source WinFsp); then dfsd doctor"
+
+// operationContext is the address of the function that returns the current request. cgofuse has loaded its library.
+var operationContext = sync.OnceValue(func() uintptr {
+	var library windows.Handle
+	err := windows.GetModuleHandleEx(0, windows.StringToUTF16Ptr(mount.Library()), &library)
+	var address uintptr
+	if err == nil {
+		address, err = windows.GetProcAddress(library, "FspFileSystemGetOperationContext")
+	}
+	if err != nil {
+		panic(err) // every version of WinFsp has the function
+	}
+	return address
+})
+
+// currentRequest returns the request that the calling method of host answers. It must run on that method's goroutine.
+func currentRequest() request {
+	address, _, _ := syscall.SyscallN(operationContext())
+	context := *(***request)(unsafe.Pointer(&address)) // memory of WinFsp, which begins with a pointer to the request
+	if context == nil || *context == nil {
+		return request{}
+	}
+	return **context
+}
+
+// appeared reports whether WinFsp has created the mount point, which it does after the volume. It does not look into
+// the drive.
+func appeared(point string) bool {
+	if letter, ok := mount.Letter(point); ok {
+		drives, err := windows.GetLogicalDrives()
+		return err == nil && drives&(1<<(letter[0]-'A')) != 0
+	}
+	name, err := windows.UTF16PtrFromString(point)
+	if err != nil {
+		return false
+	}
+	attributes, err := windows.GetFileAttributes(name)
+	return err == nil && attributes&windows.FILE_ATTRIBUTE_REPARSE_POINT != 0
+}
+
+var upcase = windows.NewLazySystemDLL("ntdll.dll").NewProc("RtlUpcaseUnicodeChar")
+
+// upper returns the capital of r. The driver refuses to open a file if its own table has another one.
+func upper(r rune) rune {
+	switch {
+	case 'a' <= r && r <= 'z':
+		return r - 'a' + 'A'
+	case r < 0x80 || r > 0xffff:
+		return r
+	}
+	big, _, _ := upcase.Call(uintptr(r))
+	return rune(uint16(big))
+}
