@@ -87,8 +87,8 @@ func lackingDisk(v cluster.View, hints map[cluster.PeerID]roster.Hints, id clust
 	return ""
 }
 
-// awaitsSurvey reports whether the member id holds data while another one still checks its store. That one may have lost
-// copies that the maps still count.
+// awaitsSurvey reports whether the member id holds data while another one still checks its store. That one may have
+// lost copies that the maps still count.
 func awaitsSurvey(v cluster.View, hints map[cluster.PeerID]roster.Hints, id cluster.PeerID, all RemovalEffect) bool {
 	return all.Held.Extents > 0 && slices.ContainsFunc(v.Peers, func(p cluster.Peer) bool {
 		return p.ID != id && p.Counts() && p.Seen != cluster.Dead && hints[p.ID].Surveying
