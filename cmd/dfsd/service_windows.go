@@ -121,6 +121,9 @@ func withService(c *cobra.Command, do func(m *mgr.Mgr, s *mgr.Service) error) er
 }
 
 func needsAdministrator(c *cobra.Command, err error) error {
+	if !errors.Is(err, os.ErrPermission) {
+		return fault.Because("service", fault.Other, err)
+	}
 	return cli.Hint(fault.Because("service", fault.Permission, err),
 		"%s, in a terminal that was opened as administrator", c.CommandPath())
 }

@@ -53,12 +53,54 @@ static LONG WINAPI bridgedCreatePipe(HANDLE *pipe, ULONG access, OBJECT_ATTRIBUT
 	return result;
 }
 
+static __typeof__(ChangeServiceConfig2W) *wineChangeService;
+static __typeof__(QueryServiceConfig2W) *wineQueryService;
+
+// Wine's service manager knows neither a delayed start, nor a restart after an exit code, nor the SID of a service.
+static BOOL WINAPI bridgedChangeService(SC_HANDLE service, DWORD level, void *info) {
+	return level > SERVICE_CONFIG_FAILURE_ACTIONS || wineChangeService(service, level, info);
+}
+
+static BOOL WINAPI bridgedQueryService(SC_HANDLE service, DWORD level, BYTE *info, DWORD size, DWORD *needed) {
+	if (level <= SERVICE_CONFIG_FAILURE_ACTIONS)
+		return wineQueryService(service, level, info, size, needed);
+	memset(info, 0, size);
+	return TRUE;
+}
+
+static __typeof__(NtQuerySystemInformation) *wineQuerySystem;
+
+// Go knows a service by its parent: services.exe in session 0. Wine runs that program in the user's session.
+static NTSTATUS WINAPI bridgedQuerySystem(SYSTEM_INFORMATION_CLASS class, void *info, ULONG size, ULONG *needed) {
+	NTSTATUS result = wineQuerySystem(class, info, size, needed);
+	for (SYSTEM_PROCESS_INFORMATION *p = info; result == 0 && class == SystemProcessInformation;
+		p = (void *)((char *)p + p->NextEntryOffset)) {
+		if (p->ImageName.Buffer && !lstrcmpiW(p->ImageName.Buffer, L"services.exe"))
+			(&p->HandleCount)[1] = 0; // the session, which the header does not name
+		if (!p->NextEntryOffset)
+			break;
+	}
+	return result;
+}
+
 static void *WINAPI bridgedGetProcAddress(HMODULE module, const char *name) {
 	void *found = GetProcAddress(module, name);
 	if (!found || IS_INTRESOURCE(name))
 		return found;
 	if (!strcmp(name, "GetProcAddress"))
 		return bridgedGetProcAddress;
+	if (!strcmp(name, "ChangeServiceConfig2W")) {
+		wineChangeService = found;
+		return bridgedChangeService;
+	}
+	if (!strcmp(name, "QueryServiceConfig2W")) {
+		wineQueryService = found;
+		return bridgedQueryService;
+	}
+	if (!strcmp(name, "NtQuerySystemInformation")) {
+		wineQuerySystem = found;
+		return bridgedQuerySystem;
+	}
 	if (!strcmp(name, "WSAIoctl")) {
 		wineIoctl = found;
 		return bridgedIoctl;

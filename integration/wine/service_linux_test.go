@@ -1,0 +1,52 @@
+package wine
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"dfs/integration/harness"
+	"dfs/net/porttest"
+)
+
+// Wine has a real service manager. Its netsh accepts every rule and does nothing.
+func TestService(t *testing.T) {
+	Program(t, "dfsd") // build before the cluster runs
+	c := harness.Start(t, 1, harness.Options{})
+	w := NewPeer(t, "windows")
+	w.Log = filepath.Join(w.Data, "service.log")
+	service := func(code int, want string, args ...string) {
+		t.Helper()
+		cmd := w.Command("dfsd", append([]string{"service"}, args...)...)
+		out, _ := cmd.CombinedOutput()
+		if got := cmd.ProcessState.ExitCode(); got != code || !strings.Contains(string(out), want) {
+			t.Fatalf("dfsd.exe service %s: exit code %d, want %d and %q: %s", args[0], got, code, want, out)
+		}
+	}
+	t.Cleanup(func() { w.Command("dfsd", "service", "remove").Run() })
+
+	service(0, "runs as a service", "install", c.Peer(1).Token(), "--data", Path(w.Data), "--no-mount",
+		"--name", w.Name, "--listen", porttest.Reserve(t), "--http", "127.0.0.1:0", "--plane", "127.0.0.1:0")
+	w.Must("wait", "ready", "--timeout", Within.String())
+	first := w.Status()
+	if len(first.Peers) != 2 {
+		t.Fatalf("the service has not joined: %+v", first.Peers)
+	}
+	service(0, "active", "status")
+
+	service(0, "runs as a service", "install", "--data", Path(w.Data)) // again, as after an update
+	w.Must("wait", "ready", "--timeout", Within.String())
+	if id := w.Status().Self.ID; id != first.Self.ID {
+		t.Errorf("the peer was %s, and is %s", first.Self.ID, id)
+	}
+
+	service(0, "stopped", "remove")
+	service(3, "not installed", "status")
+	if _, err := os.Stat(filepath.Join(w.Data, "state", "BOOT")); !os.IsNotExist(err) {
+		t.Errorf("the state was not closed: %v", err)
+	}
+	if log, err := os.ReadFile(w.Log); err != nil || len(log) == 0 {
+		t.Errorf("the service has logged nothing: %v", err)
+	}
+}
