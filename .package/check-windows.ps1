@@ -31,6 +31,7 @@ function Must([bool]$Holds, [string]$Otherwise) {
 function Run([string]$Program, [string[]]$Arguments, [int[]]$Codes = @(0)) {
     $path = Join-Path $Programs "$Program.exe"
     if (-not (Test-Path $path)) { $path = $Program }
+    $ErrorActionPreference = 'Continue' # or Windows PowerShell takes a line on standard error for a failure
     $out = & $path @Arguments 2>&1 | Out-String
     Must ($Codes -contains $LASTEXITCODE) "exit code $LASTEXITCODE`: $($out.Trim())"
     return $out.Trim()
@@ -49,8 +50,10 @@ Check 'service' {
     Run 'dfsd' @('service', 'status')
 }
 Check 'firewall' {
-    $rule = Get-NetFirewallRule -DisplayName 'dfsd' | Select-Object -First 1
-    Must ("$($rule.Enabled)" -eq 'True' -and "$($rule.Action)" -eq 'Allow') 'the rule does not let others in'
+    $profiles = (Get-NetFirewallRule -DisplayName 'dfsd' |
+        Where-Object { "$($_.Enabled)" -eq 'True' -and "$($_.Action)" -eq 'Allow' } |
+        ForEach-Object { "$($_.Profile)" }) -join ', '
+    Must ($profiles -match 'Private' -and $profiles -match 'Public') "others get in only on these networks: $profiles"
 }
 Check 'private data' {
     $everybody = 'S-1-1-0', 'S-1-5-11', 'S-1-5-32-545'
@@ -115,6 +118,12 @@ Check 'append while it is open' {
     $stream = [IO.File]::Open($script:file, 'Append', 'Write', 'Read')
     try { $stream.WriteByte(33); $stream.Flush($true) } finally { $stream.Dispose() }
     Must ((Get-Item $script:file).Length -eq 6) 'the size is wrong'
+}
+Check 'start a program' {
+    Copy-Item (Join-Path $Programs 'dfsctl.exe') $lab
+    $out = & (Join-Path $lab 'dfsctl.exe') version
+    Must ($LASTEXITCODE -eq 0) "exit code $LASTEXITCODE"
+    $out
 }
 Check 'who holds it' { (Run 'dfsctl' @('where', $script:file)) -split "`r?`n" | Select-Object -First 1 }
 Check 'delete' {
