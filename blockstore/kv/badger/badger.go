@@ -22,6 +22,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strconv"
 	"sync"
@@ -368,6 +369,8 @@ func (s *Store) releaseLocked(gen *generation) error {
 	failed := s.brokenLocked(gen) != nil || !gen.wiped && s.options.tooFullToClose()
 	if !failed {
 		err = fault.Wrap("kv close", gen.close())
+	} else if runtime.GOOS == "windows" && gen.log.compactions.lost.Load() && !s.options.tooFullToClose() {
+		_ = gen.close() // it is damaged already, but Windows cannot move open files aside
 	}
 	if gen.wiped {
 		return errors.Join(err, fault.Wrap("kv wipe", os.RemoveAll(gen.dir)))

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"runtime"
 	"testing"
 
 	"dfs/blockstore/disk"
@@ -142,7 +143,7 @@ func copyDir(t *testing.T, from string) (string, bool) {
 	// the manifest first: the tables it names then exist, or copying fails
 	for _, path := range append(manifests, others...) {
 		rel, _ := filepath.Rel(from, path)
-		b, readErr := os.ReadFile(path)
+		b, readErr := readShared(path)
 		if err == nil && readErr == nil {
 			err = os.WriteFile(filepath.Join(to, rel), b, 0o600)
 		} else if err == nil {
@@ -156,6 +157,24 @@ func copyDir(t *testing.T, from string) (string, bool) {
 		t.Fatal(err)
 	}
 	return to, true
+}
+
+// readShared reads a file that badger may delete meanwhile. On Windows, os.ReadFile would make that fail.
+func readShared(path string) ([]byte, error) {
+	f, err := disk.OpenShared(path)
+	if runtime.GOOS == "windows" && errors.Is(err, os.ErrPermission) { // it is being deleted
+		return nil, os.ErrNotExist
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	var b bytes.Buffer
+	if info, err := f.Stat(); err == nil {
+		b.Grow(int(info.Size()) + bytes.MinRead)
+	}
+	_, err = b.ReadFrom(f)
+	return b.Bytes(), err
 }
 
 func mustCopy(t *testing.T, from string) string {
