@@ -5,6 +5,7 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -85,6 +86,9 @@ func TestSegmentsThatComeBack(t *testing.T) {
 
 // The bytes of a removed file can be read until the process ends. An idle store must not hide that they go then.
 func TestARemovedSegmentStopsTheStore(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("Windows lets nobody remove a segment that the store has open")
+	}
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
 		s := open(t, "", Options{Disk: disk.Dir(dir), KV: mem.New(), SegmentBytes: 1 << 16})

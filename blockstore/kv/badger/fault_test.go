@@ -39,7 +39,7 @@ func TestFlushFails(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer os.RemoveAll(dir) // badger may still write there
-	o := Options{MemtableBytes: 1 << 20}
+	o := Options{MemtableBytes: 1 << 20, Boot: onBoot("one")}
 	s := open(t, dir, o)
 	for i := range 100 { // block the names of badger's next tables
 		if err := os.Mkdir(filepath.Join(s.gen.dir, fmt.Sprintf("%06d.sst", i+1)), 0o700); err != nil {

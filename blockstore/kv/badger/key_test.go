@@ -12,7 +12,7 @@ import (
 	"dfs/cluster/fault"
 )
 
-var encrypting = Options{Key: &[32]byte{1}, Encrypt: func() bool { return true }}
+var encrypting = Options{Key: &[32]byte{1}, Encrypt: func() bool { return true }, Boot: onBoot("one")}
 
 // shows reports whether a text is in a file below dir.
 func shows(t *testing.T, dir, text string) (found bool) {
