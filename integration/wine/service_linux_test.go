@@ -34,6 +34,9 @@ func TestService(t *testing.T) {
 		t.Fatalf("the service has not joined: %+v", first.Peers)
 	}
 	service(0, "active", "status")
+	if flags, err := os.ReadFile(filepath.Join(w.Data, "flags.json")); !strings.Contains(string(flags), `"S-1-5-21-`) {
+		t.Errorf("the installing user is not stored as --mount-user: %s, %v", flags, err)
+	}
 
 	service(0, "runs as a service", "install", "--data", Path(w.Data)) // again, as after an update
 	w.Must("wait", "ready", "--timeout", Within.String())

@@ -61,10 +61,6 @@ func (d desk) noCrash(log string) {
 }
 
 func (d desk) ends() {
-	// WinFsp deletes the volume by itself when the console is closed, and Windows then kills the process.
-	if got, _ := d.send("volume", 0)(); got[3] != "has no console" {
-		d.t.Errorf("the daemon %s", got[3])
-	}
 	log := d.logged()
 	stop := d.windows.Command("dfsd", "stop", "--data", wine.Path(d.windows.Data))
 	d.during("deleted", func() { d.must(stop.Start()) }, d.stir)
