@@ -69,24 +69,40 @@ func (t *tree) renamed(path string, ino meta.Ino, p place) {
 // meant returns the file that a request without a handle is about. If path no longer leads to a file that was opened
 // under it, moved is true, and p has only the numbers and the last known name of the open file.
 func (t *tree) meant(path string) (p place, moved bool, err error) {
+	open := t.openedAs(path)
+	isOpen := func(p place) bool {
+		return slices.ContainsFunc(open, func(f openFile) bool { return f.ino == p.node.Ino })
+	}
+	present := t.driverPath()
+	if present != "" && len(open) > 0 {
+		if p, err = t.existing(present); err == nil && isOpen(p) || err != nil && !errors.Is(err, fault.NotExist) {
+			return p, false, err
+		}
+	}
 	p, err = t.existing(path)
 	switch {
-	case !t.windows, err != nil && !errors.Is(err, fault.NotExist):
+	case !t.windows, len(open) == 0, err != nil && !errors.Is(err, fault.NotExist):
 		return p, false, err
 	case err == nil && p.node.Type != meta.File && p.node.Type != meta.Dir: // WinFsp does not open these
 		return p, false, nil
-	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	open := t.byPath[path]
-	if len(open) == 0 || slices.ContainsFunc(open, func(f *openFile) bool { return f.ino == p.node.Ino }) {
-		return p, false, err
+	case present == "" && isOpen(p):
+		return p, false, nil
 	}
 	f := open[0]
-	if slices.ContainsFunc(open, func(g *openFile) bool { return g.ino != f.ino }) {
+	if slices.ContainsFunc(open, func(g openFile) bool { return g.ino != f.ino }) {
 		return place{}, false, fault.New("walk", fault.Stale, "several files were opened as %s", path)
 	}
 	return place{dir: meta.Inode{Ino: f.dir}, name: f.name, node: meta.Inode{Ino: f.ino}}, true, nil
+}
+
+// openedAs returns copies of the open files that were asked for as path.
+func (t *tree) openedAs(path string) (open []openFile) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, f := range t.byPath[path] {
+		open = append(open, *f)
+	}
+	return open
 }
 
 // inode returns the inode of the request's handle, or without a handle the one that its path means.

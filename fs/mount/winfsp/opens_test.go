@@ -81,6 +81,9 @@ func TestFlagsFromTheDriversRequest(t *testing.T) {
 		[...]uintptr{4, 16, 48} {
 		t.Errorf("offsets %v differ from those in WinFsp's fsctl.h", got)
 	}
+	if at, size := unsafe.Offsetof(r.nameAt), unsafe.Sizeof(r); at != 80 || size != 88 {
+		t.Errorf("the name at %d and the buffer at %d differ from WinFsp's fsctl.h", at, size)
+	}
 	for r, want := range map[request]vfs.Mode{
 		{kind: openRequest, access: appendData}:                                    {Write: true, Append: true},
 		{kind: openRequest, access: appendData | readData}:                         {Write: true},
@@ -95,4 +98,26 @@ func TestFlagsFromTheDriversRequest(t *testing.T) {
 	if !rename.keepsTarget(anonymous) || rename.keepsTarget(18) || (request{}).keepsTarget(anonymous) {
 		t.Error("only a rename without an identity keeps its target")
 	}
+}
+
+// A program renames a document, puts a new one in its place, and deletes the old one through its handle. Meanwhile a
+// virus scanner has opened the new one.
+func TestDeletionThroughARenamedHandleKeepsTheNewFile(t *testing.T) {
+	f := newForest(t, true)
+	other := forest{newTree(f.ctx, f.fs, false), t}
+	f.write("/doc", "old")
+	_, _, err := f.open("/doc", vfs.Mode{Read: true})
+	f.ok("open", err)
+	f.ok("rename", f.rename("/doc", "/backup", 0))
+	f.write("/doc", "new")
+	_, _, err = f.open("/doc", vfs.Mode{Read: true})
+	f.ok("open", err)
+
+	f.driverPath = func() string { return "/backup" }
+	f.ok("unlink", f.unlink("/doc"))
+	if got := f.names("/"); !slices.Equal(got, []string{"doc"}) {
+		t.Fatalf("listed %q", got)
+	}
+	other.write("/backup", "another")
+	f.want("unlink of a replaced file", f.unlink("/doc"), fault.Stale)
 }

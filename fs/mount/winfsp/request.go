@@ -1,6 +1,12 @@
 package winfsp
 
-import "dfs/fs/vfs"
+import (
+	"strings"
+	"unicode/utf16"
+	"unsafe"
+
+	"dfs/fs/vfs"
+)
 
 // request is the beginning of the driver's request to WinFsp's library (FSP_FSCTL_TRANSACT_REQ), which is a public
 // interface. It says more than the FUSE calls that the library makes of it.
@@ -14,12 +20,17 @@ type request struct {
 	_       [3]uint32 // attributes, descriptor, padding
 	_       [2]uint64 // allocation, token
 	access  uint32
+	_       [7]uint32
+
+	nameAt, nameBytes uint16 // of a path in the bytes after this structure, with its final zero
+	_                 uint32
 }
 
 // Kinds of requests.
 const (
 	noRequest      = 0 // the call does not come from a program
 	openRequest    = 1
+	cleanupRequest = 3 // also deletes
 	setInfoRequest = 8 // also renames
 )
 
@@ -44,3 +55,13 @@ func (r request) refine(m vfs.Mode) vfs.Mode {
 // keepsTarget reports whether a rename must not replace its target. The driver sends the caller's identity only with a
 // rename that may replace; uid is -1 otherwise.
 func (r request) keepsTarget(uid uint32) bool { return r.kind == setInfoRequest && uid == ^uint32(0) }
+
+// path returns the present path of the file that a request deletes or renames, and "" for other requests. The driver
+// follows this machine's renames. r must point to the original, because the path lies behind it.
+func (r *request) path() string {
+	if r.kind != cleanupRequest && r.kind != setInfoRequest || r.nameBytes <= 2 {
+		return ""
+	}
+	first := (*uint16)(unsafe.Add(unsafe.Pointer(r), unsafe.Sizeof(*r)+uintptr(r.nameAt)))
+	return strings.ReplaceAll(string(utf16.Decode(unsafe.Slice(first, r.nameBytes/2-1))), `\`, "/")
+}

@@ -29,13 +29,13 @@ var operationContext = sync.OnceValue(func() uintptr {
 })
 
 // currentRequest returns the request that the calling method of host answers. It must run on that method's goroutine.
-func currentRequest() request {
+func currentRequest() *request {
 	address, _, _ := syscall.SyscallN(operationContext())
 	context := *(***request)(unsafe.Pointer(&address)) // memory of WinFsp, which begins with a pointer to the request
 	if context == nil || *context == nil {
-		return request{}
+		return &request{}
 	}
-	return **context
+	return *context
 }
 
 // appeared reports whether WinFsp has created the mount point, which it does after the volume. It does not look into

@@ -22,6 +22,8 @@ type tree struct {
 	squash  func() bool // see Options.Squash
 	seen    *seen
 
+	driverPath func() string // see request.path
+
 	mu     sync.Mutex           // taken before seen.mu
 	opens  map[uint64]*openFile // by handle
 	byPath map[string][]*openFile
@@ -32,7 +34,7 @@ const noHandle = ^uint64(0)
 
 func newTree(ctx context.Context, fs *vfs.FS, windows bool) *tree {
 	return &tree{fs: fs, ctx: ctx, windows: windows, seen: newSeen(), opens: map[uint64]*openFile{},
-		byPath: map[string][]*openFile{}}
+		byPath: map[string][]*openFile{}, driverPath: func() string { return "" }}
 }
 
 // place is the result of resolving a path.

@@ -308,8 +308,10 @@ func (d desk) followsHandles() {
 	if got := d.has("Team/Moves/b", 0o644).ModTime(); !got.Equal(lastYear) {
 		d.t.Errorf("the renamed file was written at %v, want %v", got, lastYear)
 	}
+	scanner := d.open("/Team/Moves/a", genericRead)
 	h.do("delete")
 	h.close()
+	scanner.close()
 	d.lists("Team/Moves", "a")
 
 	h = d.createFile("/Team/Moves/a", "open", genericRead, deleteOnClose, 0)

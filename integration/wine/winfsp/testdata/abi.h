@@ -77,7 +77,9 @@ struct request {
 	uint64_t hint;
 	uint32_t options, attributes, descriptor;
 	uint64_t allocation, token;
-	uint32_t access;
+	uint32_t access, unused[7];
+	uint16_t name_at, name_size; // of the driver's name of a file that is deleted or renamed
+	_Alignas(8) uint16_t buffer[2048];
 };
 
 enum { OPEN = 1, CLEANUP = 3, READ = 5, WRITE = 6, SET_INFO = 8, FLUSH = 11, OTHER = 12 };

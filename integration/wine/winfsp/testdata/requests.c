@@ -117,11 +117,20 @@ static int open_file(struct handle *h, path file, const char *how, uint32_t attr
 	return err;
 }
 
+// name_in_request adds the driver's name of a file to the request.
+static void name_in_request(struct handle *h) {
+	int units = MultiByteToWideChar(CP_UTF8, 0, h->node, -1, request.buffer, sizeof(name));
+	for (int i = 0; i < units; i++)
+		request.buffer[i] = request.buffer[i] == '/' ? '\\' : request.buffer[i];
+	request.name_size = 2 * units;
+}
+
 // close_file is the cleanup and the close of a handle. Neither can return an error.
 static int close_file(struct handle *h) {
 	if (!h->directory && option.flush_on_cleanup)
 		fs.flush(h->opened, &h->info);
 	if (h->deletes) {
+		name_in_request(h);
 		(h->directory ? fs.rmdir : fs.unlink)(h->opened);
 		report("removed", h->node);
 	}
@@ -179,6 +188,7 @@ static int count_entry(void *count, const char *entry, const struct attrs *st, i
 
 static int mark_deleted(struct handle *h) {
 	struct attrs st;
+	name_in_request(h);
 	int children = 0, err = stat_of(h, &st);
 	if (!err && st.flags & FLAG_READONLY)
 		return CANNOT_DELETE;
@@ -194,6 +204,7 @@ static int mark_deleted(struct handle *h) {
 static int rename_file(struct handle *h, struct handle *dir, const char *last, int replaces) {
 	name to;
 	struct attrs st;
+	name_in_request(h);
 	snprintf(to, sizeof to, "%.1700s/%.255s", strcmp(dir->node, "/") ? dir->node : "", last);
 	int err = replaces ? check(to, DELETE) : 0;
 	if (err && err != -ENOENT && err != REPARSE)
@@ -254,6 +265,7 @@ static int begin(const char *verb, const char *wanted, uint32_t kind, int identi
 	if (strcmp(verb, wanted))
 		return 0;
 	request.kind = kind;
+	request.name_at = request.name_size = 0;
 	caller = mounter;
 	if (identified)
 		caller.uid = 197609, caller.gid = 197121, caller.pid = 4;
