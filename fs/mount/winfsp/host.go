@@ -257,7 +257,7 @@ func (h *host) Read(_ string, p []byte, off int64, fh uint64) int {
 }
 
 func (h *host) Write(_ string, p []byte, off int64, fh uint64) int {
-	n, err := h.fs.Write(h.ctx, vfs.Handle(fh), off, p, h.killPriv())
+	n, err := h.writeAt(fh, off, p, h.killPriv())
 	if err != nil && n == 0 {
 		return errc(err)
 	}

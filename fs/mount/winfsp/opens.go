@@ -18,13 +18,15 @@ type openFile struct {
 	path  string // as in the request that opened it
 	shown string
 
+	readOnly bool // a file that was opened without the right to write
+
 	dir  meta.Ino // with name, its place after this mount's renames; guarded by tree.mu
 	name string
 }
 
 // opened records the handle of the file at p, which was asked for as path.
-func (t *tree) opened(h vfs.Handle, path string, p place) uint64 {
-	f := &openFile{ino: p.node.Ino, path: path, shown: p.shown, dir: p.dir.Ino, name: p.name}
+func (t *tree) opened(h vfs.Handle, path string, p place, readOnly bool) uint64 {
+	f := &openFile{ino: p.node.Ino, path: path, shown: p.shown, readOnly: readOnly, dir: p.dir.Ino, name: p.name}
 	t.seen.pin(f.ino, f.shown)
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -121,3 +121,16 @@ func TestDeletionThroughARenamedHandleKeepsTheNewFile(t *testing.T) {
 	other.write("/backup", "another")
 	f.want("unlink of a replaced file", f.unlink("/doc"), fault.Stale)
 }
+
+func TestMappedPagesAreWrittenThroughAReadersHandle(t *testing.T) {
+	f := newForest(t, true)
+	f.write("/f", "old")
+	fh, _, err := f.open("/f", vfs.Mode{Read: true})
+	f.ok("open", err)
+	defer f.release(fh)
+	_, err = f.writeAt(fh, 0, []byte("new"), true)
+	f.ok("write", err)
+	if got := f.read("/f"); got != "new" {
+		t.Errorf("read %q", got)
+	}
+}

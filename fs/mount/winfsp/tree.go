@@ -345,7 +345,7 @@ func (t *tree) create(c vfs.Caller, path string, mode uint32, m vfs.Mode) (uint6
 		return noHandle, vfs.Opened{}, err
 	}
 	p.node = e.Inode
-	return t.opened(o.Handle, path, p), o, nil
+	return t.opened(o.Handle, path, p, !m.Write), o, nil
 }
 
 func (t *tree) open(path string, m vfs.Mode) (uint64, vfs.Opened, error) {
@@ -366,7 +366,22 @@ func (t *tree) open(path string, m vfs.Mode) (uint64, vfs.Opened, error) {
 	if err != nil {
 		return noHandle, vfs.Opened{}, err
 	}
-	return t.opened(o.Handle, path, p), o, nil
+	return t.opened(o.Handle, path, p, !m.Write), o, nil
+}
+
+// writeAt writes through a handle. Windows writes the changed pages of a file through the handle that mapped it first,
+// even if that handle can only read. It checks the rights of all other writes itself.
+func (t *tree) writeAt(fh uint64, off int64, p []byte, killPriv bool) (int, error) {
+	h := vfs.Handle(fh)
+	if f := t.file(fh); t.windows && f != nil && f.readOnly {
+		o, err := t.fs.Open(t.ctx, f.ino, vfs.Mode{Write: true})
+		if err != nil {
+			return 0, err
+		}
+		h = o.Handle
+		defer t.fs.Release(h) // flushes in the background
+	}
+	return t.fs.Write(t.ctx, h, off, p, killPriv)
 }
 
 func (t *tree) opendir(path string) (uint64, error) {
@@ -381,7 +396,7 @@ func (t *tree) opendir(path string) (uint64, error) {
 	if err != nil {
 		return noHandle, err
 	}
-	return t.opened(h, path, p), nil
+	return t.opened(h, path, p, false), nil
 }
 
 // Offsets in a listing: 0 is the start, 1 is after ".", 2 is after "..". Every larger value is a cursor; a cursor is

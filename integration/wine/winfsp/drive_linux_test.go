@@ -52,6 +52,7 @@ func TestWindowsDrive(t *testing.T) {
 		{"symbolic links", desk.links},
 		{"appending", desk.appends},
 		{"write-through", desk.writesThrough},
+		{"mapped pages", desk.writesPages},
 		{"rename keeps a new target", desk.keepsTarget},
 		{"open files that moved", desk.followsHandles},
 		{"the role user", desk.squashes},
@@ -280,6 +281,16 @@ func (d desk) writesThrough() {
 	defer h.close()
 	h.write(0, "new")
 	d.shows("Team/database", "new")
+}
+
+// writesPages plays the kernel, which writes a program's pages through the handle of a reader that mapped them first.
+func (d desk) writesPages() {
+	d.onLinux("Team/mapped", "old")
+	reader, writer := d.open("/Team/mapped", genericRead), d.open("/Team/mapped", genericRead|genericWrite)
+	defer reader.close()
+	reader.write(0, "new")
+	writer.close()
+	d.shows("Team/mapped", "new")
 }
 
 // keepsTarget lets Linux create the target after WinFsp has looked for it.
