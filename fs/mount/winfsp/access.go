@@ -1,6 +1,9 @@
 package winfsp
 
 import (
+	"cmp"
+	"errors"
+
 	"dfs/cluster/fault"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
@@ -50,17 +53,26 @@ func (t *tree) permit(st *meta.Inode, need uint32) error {
 	if st.UID != 0 || have&need == need || !t.squashed() {
 		return nil
 	}
-	return fault.New("access", fault.Permission, "the file belongs to root, and this peer is no admin")
+	return errRoots
 }
+
+var errRoots = fault.New("access", fault.Permission, "the file belongs to root, and this peer is no admin")
 
 // deletable returns why a file cannot be deleted now, or nil.
 func (t *tree) deletable(path string) error {
-	if err := t.fs.Writable(); err != nil || !t.squashed() {
+	if err := t.fs.Writable(); err != nil {
 		return err
 	}
-	p, err := t.existing(path)
-	if err != nil {
+	p, err := t.existing(cmp.Or(t.driverPath(), path))
+	switch {
+	case errors.Is(err, fault.NotExist): // another machine may have renamed a directory above the open file
+		return nil
+	case err != nil:
 		return err
+	case p.node.Ino.InSnapshot():
+		return fault.New("delete", fault.ReadOnly, "%s is in a snapshot", path)
+	case p.dir.UID == 0 && p.dir.Mode&sticky != 0 && p.node.UID == 0 && t.squashed():
+		return errRoots
 	}
 	return t.permit(&p.dir, mayWrite)
 }

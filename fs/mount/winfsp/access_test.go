@@ -75,6 +75,7 @@ func TestOnlyAdminsHaveTheRightsOfRoot(t *testing.T) {
 	other.ok("mkdir", other.mkdir(vfs.Caller{UID: 1000, GID: 100}, "/home", 0o700))
 	f.write("/root/f", "x")
 	f.write("/public", "x")
+	f.write("/tmp/root's", "x")
 
 	f.squash = func() bool { return true }
 	for path, m := range map[string]vfs.Mode{
@@ -86,6 +87,7 @@ func TestOnlyAdminsHaveTheRightsOfRoot(t *testing.T) {
 	_, err := f.opendir("/root")
 	f.want("opendir", err, fault.Permission)
 	f.want("delete", f.deletable("/public"), fault.Permission)
+	f.want("delete in a sticky directory", f.deletable("/tmp/root's"), fault.Permission)
 	f.read("/public")
 	f.write("/home/f", "x")
 	f.ok("delete", f.deletable("/home/f"))
@@ -119,4 +121,18 @@ func TestDirectoriesAreInCapitals(t *testing.T) {
 	if got := strings.Map(upper, "aß😀"); got != "Aß😀" {
 		t.Errorf("capitals: %q", got)
 	}
+}
+
+func TestLongPathsAreNotCutOff(t *testing.T) {
+	f := newForest(t, true)
+	path := ""
+	for len(path) < pathBytes {
+		path += "/" + strings.Repeat("文", 85)
+		f.ok("mkdir", f.mkdir(vfs.Caller{}, path, 0))
+	}
+	_, err := f.normalized(path, true)
+	f.want("the spelling", err, fault.NameTooLong)
+	f.ok("symlink", f.symlink(vfs.Caller{}, "."+path, "/link"))
+	_, err = f.readlink("/link")
+	f.want("the target", err, fault.NameTooLong)
 }

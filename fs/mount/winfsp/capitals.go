@@ -37,5 +37,16 @@ func (t *tree) normalized(path string, open bool) (string, error) {
 		}
 		out += "/" + name
 	}
-	return cmp.Or(out, "/"), nil
+	return cmp.Or(out, "/"), t.fits(out)
+}
+
+// pathBytes is the size of WinFsp's buffers for a path in UTF-8, with its final zero.
+const pathBytes = 1024
+
+// fits refuses a path for WinFsp that cgofuse would cut off. Without an answer of Getpath, WinFsp uses capitals.
+func (t *tree) fits(path string) error {
+	if t.windows && len(path) >= pathBytes {
+		return fault.New("path", fault.NameTooLong, "%d bytes are too many for WinFsp", len(path))
+	}
+	return nil
 }

@@ -278,7 +278,8 @@ func (t *tree) readlink(path string) (string, error) {
 			names[i] = toWindows(name)
 		}
 	}
-	return strings.Join(names, "/"), nil
+	target = strings.Join(names, "/")
+	return target, t.fits(target)
 }
 
 // set changes attributes. It sets s.Time itself.

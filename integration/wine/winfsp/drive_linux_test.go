@@ -55,6 +55,7 @@ func TestWindowsDrive(t *testing.T) {
 		{"mapped pages", desk.writesPages},
 		{"rename keeps a new target", desk.keepsTarget},
 		{"open files that moved", desk.followsHandles},
+		{"snapshots", desk.keepsSnapshots},
 		{"the role user", desk.squashes},
 		{"the end of the volume", desk.ends},
 		{"a refused mount", desk.refusedMount},
@@ -330,6 +331,14 @@ func (d desk) followsHandles() {
 	d.must(os.Rename(d.at("Team/Moves/c"), d.at("Team/Moves/a")))
 	h.close()
 	d.shows("Team/Moves/a", "the only copy")
+}
+
+func (d desk) keepsSnapshots() {
+	d.onLinux("Team/kept", "kept")
+	if out, code := d.linux[0].Ctl("snapshot", "create", d.at("Team"), "before"); code != 0 {
+		d.t.Fatalf("dfsctl snapshot create: exit code %d: %s", code, out)
+	}
+	d.deleteFile(writeProtected, "/Team/.snapshots/before/kept")
 }
 
 func (d desk) squashes() {

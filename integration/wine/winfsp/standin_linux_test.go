@@ -19,13 +19,14 @@ import (
 
 // Results of requests: numbers of Microsoft's C library, and those of testdata/access.c.
 const (
-	notFound     = -2
-	denied       = -13
-	collision    = -17
-	notEmpty     = -41
-	unreachable  = -110
-	reparse      = -1000
-	cannotDelete = -1002
+	notFound       = -2
+	denied         = -13
+	collision      = -17
+	writeProtected = -30
+	notEmpty       = -41
+	unreachable    = -110
+	reparse        = -1000
+	cannotDelete   = -1002
 )
 
 // Rights, options and attributes of CreateFile.
