@@ -41,17 +41,17 @@ func newMachines(t *testing.T) *machines {
 	return &machines{t: t, active: map[uint64]string{}, ran: map[string]int{}}
 }
 
-// machine is the machine of a peer.
-type machine struct {
+// fakeMachine is the machine of a peer.
+type fakeMachine struct {
 	all  *machines
 	peer string
 }
 
-func (m machine) Runtimes() []string { return []string{"auto"} }
+func (m fakeMachine) Runtimes() []string { return []string{"auto"} }
 
 var errImpossible = errors.New("this machine cannot run it")
 
-func (m machine) Start(ctx context.Context, j Job) (Process, error) {
+func (m fakeMachine) Start(ctx context.Context, j Job) (Process, error) {
 	if j.Task.Name == "impossible" || j.Task.OnDrive() && j.Mount == "" {
 		return nil, errImpossible
 	}
@@ -69,7 +69,7 @@ func (m machine) Start(ctx context.Context, j Job) (Process, error) {
 // sleeper uses the CPU time of its task's estimate. It succeeds unless its name is "fail". If its name is "linger" it
 // does not end before it is killed. If it is "picky" it runs on host-b only.
 type sleeper struct {
-	m    machine
+	m    fakeMachine
 	j    Job
 	ctx  context.Context
 	stop context.CancelFunc
@@ -170,7 +170,7 @@ func (p *sleeper) CPU() time.Duration {
 // host is a peer: its daemon and, while it runs, its worker.
 type host struct {
 	log    *linktest.Peer
-	m      machine
+	m      fakeMachine
 	dir    string
 	mount  string
 	worker *Worker
@@ -218,7 +218,7 @@ func newLab(t *testing.T, n int) *lab {
 	go func() { defer close(rung); l.c.Ring(ctx) }()
 	for i := range n {
 		name := fmt.Sprintf("host-%c", 'a'+i)
-		h := &host{log: l.c.Peer(name), m: machine{l.m, name}, dir: t.TempDir()}
+		h := &host{log: l.c.Peer(name), m: fakeMachine{l.m, name}, dir: t.TempDir()}
 		h.start()
 		l.hosts = append(l.hosts, h)
 	}
