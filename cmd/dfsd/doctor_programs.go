@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"runtime"
+	"strings"
 	"time"
 
 	"dfs/cmd/internal/cli"
@@ -45,10 +47,20 @@ func checkPrograms(ctx context.Context, cfg cli.Config, running bool) finding {
 		return bad("programs", "look into the log of dfsd up",
 			"the control plane does not say which it can run: %v", err)
 	}
-	return judgePrograms(doc.Runtimes)
+	return judgePrograms(doc.Runtimes, runtime.GOOS)
 }
 
-func judgePrograms(all []ability) finding {
+func judgePrograms(all []ability, system string) finding {
+	if system != "linux" { // the user cannot change what these systems lack
+		var works []string
+		for _, a := range all {
+			if a.Missing == "" {
+				works = append(works, a.Runtime)
+			}
+		}
+		return good("programs", "these run here: %s; a sandbox for commands and python3 needs Linux",
+			cmp.Or(strings.Join(works, ", "), "none"))
+	}
 	note := "commands and python3 run in a sandbox"
 	for _, a := range all {
 		switch {
