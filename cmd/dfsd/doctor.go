@@ -104,7 +104,7 @@ func diagnose(c *cobra.Command) ([]finding, error) {
 	if err != nil {
 		return nil, err
 	}
-	if data == cli.MachineService() && os.Geteuid() != 0 {
+	if data == cli.MachineService() && os.Geteuid() > 0 { // -1 on Windows
 		return examineService(c.Context(), data), nil
 	}
 	cfg, _, err := cli.Resolve(data, c.Flags(), os.LookupEnv)

@@ -120,11 +120,17 @@ func prepare(c *cobra.Command, data, token, main string) (undo func() bool, err 
 	} else if sid != "" {
 		keep["mount-user"] = sid
 	}
+	if err := checkOwners(data); err != nil {
+		return nil, err
+	}
 	if err = os.MkdirAll(data, 0o700); err == nil {
 		err = keepPrivate(data)
 	}
 	if err != nil {
 		return nil, cli.Hint(fault.Because("data directory", fault.Permission, err), "choose another --data")
+	}
+	if err := checkOwners(data); err != nil { // again, because others could add files until now
+		return nil, err
 	}
 	known := cli.KnownPeer(data)
 	before, err := cli.Remembered(data)

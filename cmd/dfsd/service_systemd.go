@@ -27,6 +27,12 @@ import (
 // asService does nothing: systemd runs "dfsd up" like anybody else.
 func asService(context.Context) (code int, is bool) { return 0, false }
 
+// makeData creates a missing data directory, closed to other users.
+func makeData(data string) error { return os.MkdirAll(data, 0o700) }
+
+// checkOwners does nothing: ordinary users cannot create the usual data directory of a service.
+func checkOwners(string) error { return nil }
+
 // keepPrivate closes the data directory to other users. It may have existed before, with another mode.
 func keepPrivate(data string) error { return os.Chmod(data, 0o700) }
 

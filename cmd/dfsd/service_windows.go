@@ -23,7 +23,7 @@ import (
 )
 
 // serviceName is the name of the service, and of the rules of the firewall.
-const serviceName = "dfsd"
+const serviceName = cli.ServiceName
 
 const (
 	serviceLog    = cli.ServiceLog // a service has no terminal
@@ -138,13 +138,24 @@ func installService(c *cobra.Command, token string) error {
 		return fault.Because("service", fault.Other, err)
 	}
 	return withService(c, func(m *mgr.Mgr, s *mgr.Service) error {
+		ran := false
 		if s != nil {
+			_, ended := exitOf(s)
+			ran = !ended
 			if err := stopService(s); err != nil {
 				return err
 			}
 		}
-		if _, err := prepare(c, data, token, ""); err != nil { // the manager tries again, whatever the reason
+		undo, err := prepare(c, data, token, "")
+		if err != nil {
+			if ran {
+				_ = s.Start() // as it was; the first error says more
+			}
 			return err
+		}
+		var logged int64
+		if info, err := os.Stat(filepath.Join(data, serviceLog)); err == nil {
+			logged = info.Size()
 		}
 		command := []string{self, "up", "--data", data}
 		cfg := mgr.Config{DisplayName: "dfs", StartType: mgr.StartAutomatic, DelayedAutoStart: true,
@@ -177,7 +188,17 @@ func installService(c *cobra.Command, token string) error {
 		); err != nil {
 			return cli.Hint(fault.Because("service", fault.Other, err), "look into %s", filepath.Join(data, serviceLog))
 		}
-		return awaitService(c, data)
+		refused, err := awaitService(c, s, data, logged)
+		switch {
+		case err == nil:
+		case refused && undo():
+			_ = s.Start() // with the earlier flags; fails if the manager was faster
+		case refused && !hasIdentity(data):
+			_ = errors.Join(s.Delete(), firewall("delete")) // the first error says more
+		default:
+			fmt.Fprintln(c.ErrOrStderr(), "the service is installed and tries again until dfsd service remove")
+		}
+		return err
 	})
 }
 
@@ -189,42 +210,37 @@ func serviceData(c *cobra.Command) (string, error) {
 	return cli.ResolveData(c.Flags(), os.LookupEnv)
 }
 
-// keepPrivate lets only the system, administrators and this user into the data directory. Windows ignores the mode of
-// a new directory, and every user may read what is created below ProgramData.
-func keepPrivate(data string) error {
-	user, err := windows.GetCurrentProcessToken().GetTokenUser()
-	if err != nil {
-		return err
-	}
-	rights, err := windows.SecurityDescriptorFromString(
-		"D:P(A;OICI;FA;;;SY)(A;OICI;FA;;;BA)(A;OICI;FA;;;" + user.User.Sid.String() + ")")
-	if err != nil {
-		return err
-	}
-	list, _, err := rights.DACL()
-	if err != nil {
-		return err
-	}
-	return windows.SetNamedSecurityInfo(data, windows.SE_FILE_OBJECT,
-		windows.DACL_SECURITY_INFORMATION|windows.PROTECTED_DACL_SECURITY_INFORMATION, nil, nil, list, nil)
-}
-
-// awaitService returns when the peer answers.
-func awaitService(c *cobra.Command, data string) error {
+// awaitService returns when the peer answers, or when the service has ended. The log of this start begins at offset.
+// refused means that the same flags and token would fail again.
+func awaitService(c *cobra.Command, s *mgr.Service, data string, offset int64) (refused bool, err error) {
 	ctx, cancel := context.WithTimeout(c.Context(), serviceStarts)
 	defer cancel()
-	client := admin.NewClient(data)
+	client, log := admin.NewClient(data), filepath.Join(data, serviceLog)
 	for {
 		st, err := client.Status(ctx)
 		if err == nil {
 			fmt.Fprintf(c.OutOrStdout(), "%s runs as a service of cluster %s, with its data in %s\n", st.Self.Name,
 				st.Cluster.Name, data)
-			return nil
+			return false, nil
 		}
-		if !clock.Sleep(ctx, 200*time.Millisecond) {
-			return cli.Hint(err, "look into %s", filepath.Join(data, serviceLog))
+		if code, ended := exitOf(s); ended || !clock.Sleep(ctx, 200*time.Millisecond) {
+			refused = code == cli.Usage || code == cli.Refused || code == cli.Conflict
+			text, _ := os.ReadFile(log)     // without it the reason is unknown
+			if offset <= int64(len(text)) { // otherwise the log has begun anew
+				text = text[offset:]
+			}
+			return refused, cmp.Or(cli.LastError("dfsd", string(text)), cli.Hint(err, "look into %s", log))
 		}
 	}
+}
+
+// exitOf returns the exit code of a service that has ended.
+func exitOf(s *mgr.Service) (code int, ended bool) {
+	st, err := s.Query()
+	if err != nil || st.State != svc.Stopped {
+		return 0, false
+	}
+	return int(st.ServiceSpecificExitCode), true
 }
 
 // firewall changes the rules that let other machines reach dfsd.

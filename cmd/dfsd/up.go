@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"strings"
 	"time"
@@ -128,7 +129,10 @@ func requireMountChoice(c *cobra.Command, cfg cli.Config, token string) error {
 	}
 	next := command + " --mount ~/dfs, or --no-mount"
 	if service := cli.MachineService(); service != "" && token != "" {
-		next += "; to give this machine's service new addresses: sudo " + command + " --data " + service
+		if runtime.GOOS != "windows" {
+			command = "sudo " + command
+		}
+		next += "; to give this machine's service new addresses: " + command + " --data " + service
 	}
 	return cli.Hint(fault.New(c.Name(), fault.Invalid, "no mount point was given"), "%s", next)
 }
@@ -160,7 +164,7 @@ func refuseSecondJoin(data string, cfg cli.Config, token string) error {
 
 // lockDataDir creates the data directory if it is missing, and locks it against a second `dfsd up`.
 func lockDataDir(c *cobra.Command, data string) (*cli.Lock, error) {
-	if err := os.MkdirAll(data, 0o700); err != nil {
+	if err := makeData(data); err != nil {
 		return nil, cli.Hint(fault.Because("data directory", fault.Permission, err), "choose another --data")
 	}
 	path := filepath.Join(data, upLock)

@@ -3,6 +3,7 @@ package cli
 import (
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 
@@ -16,10 +17,18 @@ func Daemons(mounts []Mount) []string {
 	for _, m := range mounts {
 		all = append(all, m.Data)
 	}
-	table, _ := os.ReadFile("/proc/net/unix") // only Linux has it
+	var table []byte
+	if runtime.GOOS == "linux" {
+		table, _ = os.ReadFile("/proc/net/unix") // without it, fewer peers are found
+	}
 	for _, path := range boundSockets(string(table)) {
 		if dir, name := filepath.Split(path); name == admin.SocketName && KnownPeer(dir) {
 			all = append(all, filepath.Clean(dir))
+		}
+	}
+	for _, data := range usualData() {
+		if _, err := os.Stat(filepath.Join(data, admin.SocketName)); !missing(err) {
+			all = append(all, data)
 		}
 	}
 	if _, err := os.Stat(admin.MachineSocket); err == nil {

@@ -2,26 +2,15 @@ package cli
 
 import (
 	"context"
-	"os"
-	"path/filepath"
-	"slices"
 	"time"
 
 	"dfs/cluster/admin"
 )
 
-// Drives lists our mounts on this machine. Windows has no table of them, so the daemons are asked: that of the user,
-// that of the service, and that of DFS_DATA.
+// Drives lists our mounts on this machine. Windows has no table of them, so the daemons are asked.
 func Drives() ([]Mount, error) {
 	var all []Mount
-	own, _ := DataDir()
-	dirs := []string{own, filepath.Join(os.Getenv("ProgramData"), "dfs")}
-	if named := os.Getenv("DFS_DATA"); named != "" {
-		if abs, err := filepath.Abs(named); err == nil && !slices.Contains(dirs, abs) {
-			dirs = append(dirs, abs)
-		}
-	}
-	for _, data := range dirs {
+	for _, data := range usualData() {
 		if !KnownPeer(data) {
 			continue
 		}

@@ -1,18 +1,15 @@
 package cli
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 
 	"github.com/spf13/pflag"
+
+	"dfs/cluster/fault"
 )
-
-// enabledUnit is the link that systemd creates if the machine's service starts at boot. It is a variable for tests.
-var enabledUnit = "/etc/systemd/system/multi-user.target.wants/dfsd.service"
-
-// MachineService returns the data directory of the peer that runs as the machine's service, or "" if there is none.
-func MachineService() string { return dataOfUnit(enabledUnit) }
 
 // ExistingData is ResolveData for commands that need an existing peer. If the user has named none and has none, it
 // returns the data directory of the machine's service, if there is one.
@@ -28,7 +25,7 @@ func ExistingData(f *pflag.FlagSet, env Env) (string, error) {
 // serviceStart returns the command that starts the service of the peer in data, or "" if the peer has none.
 func serviceStart(data string) string {
 	if data == MachineService() {
-		return "sudo systemctl start dfsd"
+		return startMachineService
 	}
 	config, err := ConfigDir()
 	if err == nil && data == dataOfUnit(filepath.Join(config, "../systemd/user/default.target.wants/dfsd.service")) {
@@ -50,4 +47,20 @@ func dataOfUnit(path string) string {
 		}
 	}
 	return ""
+}
+
+// LastError returns the last error that PrintError has written for program into the log of a service, or nil.
+func LastError(program, log string) error {
+	why, next := "", ""
+	for line := range strings.Lines(log) {
+		if said, ok := strings.CutPrefix(line, program+": "); ok {
+			why, next = strings.TrimSpace(said), ""
+		} else if said, ok := strings.CutPrefix(line, "next: "); ok {
+			next = strings.TrimSpace(said)
+		}
+	}
+	if why == "" || next == "" {
+		return nil
+	}
+	return Hint(fault.Because("service", fault.Other, errors.New(why)), "%s", next)
 }

@@ -90,18 +90,7 @@ func (s Service) Reason(ctx context.Context, since time.Time) error {
 	if err != nil {
 		return nil // not everybody may read the journal
 	}
-	why, next := "", ""
-	for line := range strings.Lines(string(out)) {
-		if said, ok := strings.CutPrefix(line, s.Program+": "); ok {
-			why, next = strings.TrimSpace(said), ""
-		} else if said, ok := strings.CutPrefix(line, "next: "); ok {
-			next = strings.TrimSpace(said)
-		}
-	}
-	if why == "" || next == "" {
-		return nil
-	}
-	return cli.Hint(fault.Because("service", fault.Other, errors.New(why)), "%s", next)
+	return cli.LastError(s.Program, string(out))
 }
 
 // Properties returns what systemd knows of the service.

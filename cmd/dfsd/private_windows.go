@@ -1,0 +1,75 @@
+package main
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/sys/windows"
+
+	"dfs/cluster/fault"
+	"dfs/cmd/internal/cli"
+)
+
+// makeData creates a missing data directory, closed to other users.
+func makeData(data string) error {
+	_, before := os.Stat(data)
+	err := os.MkdirAll(data, 0o700)
+	if err == nil && errors.Is(before, fs.ErrNotExist) {
+		_ = keepPrivate(data) // some file systems have no access lists
+	}
+	return err
+}
+
+// keepPrivate lets only the system, administrators and this user into the data directory. Windows ignores the mode of
+// a new directory, and every user may read what is created below ProgramData.
+func keepPrivate(data string) error {
+	user, err := windows.GetCurrentProcessToken().GetTokenUser()
+	if err != nil {
+		return err
+	}
+	rights, err := windows.SecurityDescriptorFromString(
+		"D:P(A;OICI;FA;;;SY)(A;OICI;FA;;;BA)(A;OICI;FA;;;" + user.User.Sid.String() + ")")
+	if err != nil {
+		return err
+	}
+	list, _, err := rights.DACL()
+	if err != nil {
+		return err
+	}
+	return windows.SetNamedSecurityInfo(data, windows.SE_FILE_OBJECT,
+		windows.DACL_SECURITY_INFORMATION|windows.PROTECTED_DACL_SECURITY_INFORMATION, nil, nil, list, nil)
+}
+
+// checkOwners refuses a service's data directory if it or one of its entries belongs to another user. Every user may
+// create ProgramData\dfs in advance. An owner can always open a file again, and the service runs the commands of
+// dfsd.toml as the system.
+func checkOwners(data string) error {
+	const op = "data directory"
+	user, err1 := windows.GetCurrentProcessToken().GetTokenUser()
+	entries, err2 := os.ReadDir(data)
+	if errors.Is(err2, fs.ErrNotExist) {
+		return nil
+	}
+	if err := errors.Join(err1, err2); err != nil {
+		return fault.Because(op, fault.Permission, err)
+	}
+	paths := []string{data}
+	for _, e := range entries {
+		paths = append(paths, filepath.Join(data, e.Name()))
+	}
+	for _, path := range paths {
+		var owner *windows.SID
+		sd, err := windows.GetNamedSecurityInfo(path, windows.SE_FILE_OBJECT, windows.OWNER_SECURITY_INFORMATION)
+		if err == nil {
+			owner, _, err = sd.Owner()
+		}
+		if err != nil || owner == nil || !owner.Equals(user.User.Sid) &&
+			!owner.IsWellKnown(windows.WinLocalSystemSid) && !owner.IsWellKnown(windows.WinBuiltinAdministratorsSid) {
+			return cli.Hint(fault.New(op, fault.Permission, "%s belongs to another user, who could control the service",
+				cli.Printable(path)), `choose another --data; or if you trust these files: takeown /A /R /F "%s"`, data)
+		}
+	}
+	return nil
+}
