@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"unicode/utf16"
 	"unsafe"
 
 	"dfs/cluster/fault"
@@ -132,5 +133,21 @@ func TestMappedPagesAreWrittenThroughAReadersHandle(t *testing.T) {
 	f.ok("write", err)
 	if got := f.read("/f"); got != "new" {
 		t.Errorf("read %q", got)
+	}
+}
+
+func TestPathOfARequest(t *testing.T) {
+	var sent struct {
+		request
+		behind [16]uint16
+	}
+	name := utf16.Encode([]rune(`\Büro\a.txt` + "\x00"))
+	copy(sent.behind[2:], name)
+	sent.nameAt, sent.nameBytes = 4, uint16(2*len(name))
+	for kind, want := range map[uint32]string{cleanupRequest: "/Büro/a.txt", setInfoRequest: "/Büro/a.txt",
+		openRequest: ""} {
+		if sent.kind = kind; sent.path() != want {
+			t.Errorf("request of kind %d: %q, want %q", kind, sent.path(), want)
+		}
 	}
 }
