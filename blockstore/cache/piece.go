@@ -143,7 +143,7 @@ func (c *Cache) modified(p *piece) (int64, error) {
 // remove deletes the files of pieces that are not in the index. The next Open finds a file that stays.
 func (c *Cache) remove(pieces []*piece) {
 	for _, p := range pieces {
-		if err := os.Remove(c.pathOf(p)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := disk.Dir(c.o.Dir).Remove(p.name()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			c.warn("cannot remove a file of the cache", err)
 		}
 	}
