@@ -77,7 +77,7 @@ func TestAPeerThatStoresNothing(t *testing.T) {
 		t.Errorf("a scrub waits for it: %+v, %v", scrub, err)
 	}
 	for _, e := range server.events.Since(0).Events {
-		if e.Kind == "peer away" {
+		if e.Kind == "peer away" && !strings.HasPrefix(e.Text, "server ") { // its start may outlast the grace time
 			t.Errorf("%+v", e)
 		}
 	}
