@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -22,7 +23,7 @@ const allAtOnce = 1 << 40 // bytes a second
 
 func (r *rig) defragment(calm time.Duration) (bytes int64, young bool) {
 	r.t.Helper()
-	bytes, young, err := r.Defragment(ctx, calm, allAtOnce)
+	bytes, young, err := r.Defragment(ctx, new(rewrite.Changes), calm, allAtOnce)
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -78,6 +79,34 @@ func TestFragmentedWindowIsRewritten(t *testing.T) {
 	if bytes, _ := r.defragment(0); bytes != 0 || r.proposed() != n {
 		t.Error("the window was rewritten twice")
 	}
+}
+
+func TestDefragmentationFollowsTheChanges(t *testing.T) {
+	r := newRig(t, 3)
+	var changes rewrite.Changes
+	unheard, a, b := r.file("unheard", two), r.file("a", two), r.file("b", two)
+	walk := func(calm time.Duration, whole ...meta.Ino) {
+		t.Helper()
+		if _, _, err := r.Defragment(ctx, &changes, calm, allAtOnce); err != nil {
+			t.Fatal(err)
+		}
+		for _, ino := range []meta.Ino{unheard, a, b} {
+			if n := len(r.extents(ino)); (n == 1) != slices.Contains(whole, ino) {
+				t.Fatalf("inode %d has %d pieces; only %v should have one", ino, n, whole)
+			}
+		}
+	}
+	walk(0)
+	r.scatter(unheard, 300, 100) // shows which walks cover the whole drive
+	r.machine.Subscribe(&changes)
+	walk(0)
+	r.scatter(a, 300, 100)
+	data := r.scatter(b, 300, 100)
+	walk(time.Hour)
+	walk(0, a, b) // without a further change
+	r.same(b, data)
+	changes.Reset(0)
+	walk(0, unheard, a, b)
 }
 
 // An open file may be delegated to its mount. Defragmentation requests it, together with the bytes that the mount has
@@ -233,7 +262,7 @@ func TestDefragmentationKeepsToItsRate(t *testing.T) {
 			r.faults[i].Set(faulty.Rule{Method: faulty.Sync, Err: fault.New("sync", fault.ReadOnly, "no")})
 		}
 		began := time.Now()
-		if bytes, _, err := r.Defragment(ctx, 0, int64(len(data)/10)); bytes != 0 || err != nil {
+		if bytes, _, err := r.Defragment(ctx, new(rewrite.Changes), 0, int64(len(data)/10)); bytes != 0 || err != nil {
 			t.Errorf("%d bytes rewritten, %v", bytes, err)
 		}
 		if took := time.Since(began); took < 10*time.Second {
@@ -265,7 +294,7 @@ func TestRewriteOfAnEndedSessionIsNotCommitted(t *testing.T) {
 			r.endSession()
 			r.sweepAll()
 		}
-		if _, _, err := r.Defragment(ctx, 0, allAtOnce); err != nil {
+		if _, _, err := r.Defragment(ctx, new(rewrite.Changes), 0, allAtOnce); err != nil {
 			t.Fatal(err)
 		}
 		r.same(ino, data)

@@ -36,17 +36,26 @@ const (
 // CrowdMax is how many extents a mount may commit to one window before it should call DefragmentWindow.
 const CrowdMax = crowdMax
 
-// Defragment walks over all extents once and rewrites windows with too many pieces: those that were quiet for calm, and
-// the worst ones at once. It returns the number of rewritten bytes, and whether it has seen windows that are still too
-// young. It rewrites at most rate bytes a second, including failed attempts.
+// Defragment walks once over the parts of the drive that have changes, and rewrites windows with too many pieces: those
+// that were quiet for calm, and the worst ones at once. It returns the number of rewritten bytes, and whether it has
+// seen windows that are still too young. It rewrites at most rate bytes a second, including failed attempts.
 func (rw *Rewriter) Defragment(
-	ctx context.Context, calm time.Duration, rate int64,
+	ctx context.Context, changes *Changes, calm time.Duration, rate int64,
 ) (bytes int64, young bool, err error) {
+	todo, everything := changes.take()
 	find := func(v *meta.Image, at meta.Place) ([]meta.FragmentedWindow, meta.Place, bool, error) {
+		if !everything {
+			passed, _ := slices.BinarySearchFunc(todo, fileWindow{at.Ino, at.End}, fileWindow.compare)
+			if todo = todo[passed:]; len(todo) == 0 {
+				return nil, at, true, nil
+			}
+			at = meta.Place{Ino: todo[0].ino, End: todo[0].off}
+		}
 		return v.FragmentedWindows(at, crowdLook, crowdMin)
 	}
 	err = walk(ctx, rw, find, func(list []meta.FragmentedWindow) error {
 		for _, c := range list {
+			changes.add(fileWindow{c.Ino, c.Off}) // it may stay fragmented
 			if c.Pieces <= crowdMax && time.Since(c.Newest) < calm {
 				young = true
 				continue
@@ -62,6 +71,9 @@ func (rw *Rewriter) Defragment(
 		}
 		return nil
 	})
+	if err != nil {
+		changes.forget()
+	}
 	return bytes, young, err
 }
 

@@ -15,12 +15,12 @@ const (
 	fragmentedQueue = 64          // windows that wait for fragmentedJob; the leader's walk finds any others
 )
 
-// defragJob walks over all extents now and then, and rewrites fragmented windows.
+// defragJob rewrites fragmented windows now and then. Only its first walk covers the whole drive.
 func (j *Jobs) defragJob() job.Job {
 	calm := cmp.Or(j.o.DefragAfter, defragAfter)
 	step := func(ctx context.Context) (job.Result, error) {
 		began := time.Now()
-		bytes, young, err := j.rw.Defragment(ctx, calm, defragRate)
+		bytes, young, err := j.rw.Defragment(ctx, &j.Changes, calm, defragRate)
 		if j.defragmented.Add(bytes); bytes > 0 {
 			j.log.Info("defragmented", "bytes", bytes, "took", time.Since(began).Round(time.Millisecond))
 		}
@@ -36,15 +36,10 @@ func (j *Jobs) defragJob() job.Job {
 // Defragmented returns the number of bytes that this peer has defragmented.
 func (j *Jobs) Defragmented() int64 { return j.defragmented.Load() }
 
-type fragmentedWindow struct {
-	ino meta.Ino
-	off int64
-}
-
 // Fragmented queues a window that this peer's mount has written in many pieces. It never blocks.
 func (j *Jobs) Fragmented(ino meta.Ino, off int64) {
 	select {
-	case j.fragmented <- fragmentedWindow{ino, off}:
+	case j.fragmented <- fileWindow{ino, off}:
 	default:
 	}
 }

@@ -30,11 +30,13 @@ type Options struct {
 
 // Jobs is the background work of a Rewriter.
 type Jobs struct {
+	Changes Changes // must be subscribed to the state
+
 	rw  *Rewriter
 	o   Options
 	log *slog.Logger
 
-	fragmented   chan fragmentedWindow
+	fragmented   chan fileWindow
 	defragmented atomic.Int64 // bytes
 
 	requested chan *request
@@ -44,7 +46,7 @@ type Jobs struct {
 
 // NewJobs returns the jobs of rw.
 func NewJobs(rw *Rewriter, o Options) *Jobs {
-	return &Jobs{rw: rw, o: o, log: rw.o.Log, fragmented: make(chan fragmentedWindow, fragmentedQueue),
+	return &Jobs{rw: rw, o: o, log: rw.o.Log, fragmented: make(chan fileWindow, fragmentedQueue),
 		requested: make(chan *request, requestQueue)}
 }
 

@@ -39,6 +39,7 @@ func (n *Node) openJobs() {
 		SurplusAfter: n.cfg.SurplusAfter, BalanceAfter: n.cfg.BalanceAfter,
 		DefragAfter: n.cfg.Calm, ConvertAfter: n.cfg.StripeAfter,
 	})
+	n.store.Machine.Subscribe(&n.rewrites.Changes)
 	n.Keeper = &backups.Keeper{Self: n.id.ID(), Levels: n.store.Machine, Facts: n.store.Facts, Propose: n.store.Propose,
 		Member: n.roster.Member, Serving: n.started.Load, Event: n.events.Add,
 		Secrets: backups.Secrets{Data: n.data.Path, Cipher: n.data.Cipher}}
