@@ -13,7 +13,7 @@ import (
 	"dfs/cluster/fault"
 )
 
-// Listen opens a unix socket called name in dir with mode 0600. The path of dir may have any length.
+// Listen opens a unix socket called name in dir with mode 0600. On Linux the path of dir may have any length.
 func Listen(dir, name string) (net.Listener, error) {
 	path := filepath.Join(dir, name)
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
