@@ -260,6 +260,9 @@ func (p *pipe) connect(ctx context.Context, done chan struct{}) {
 		}
 	}
 	cancel()
+	if p.lead == nil {
+		p.net.dialled(p.peer, err) // before the waiting calls return, whose callers may ask for it
+	}
 
 	p.mu.Lock()
 	if err == nil {
@@ -274,9 +277,6 @@ func (p *pipe) connect(ctx context.Context, done chan struct{}) {
 	p.dial = nil
 	p.mu.Unlock()
 	close(done)
-	if p.lead == nil {
-		p.net.dialled(p.peer, err)
-	}
 	if p.lead == nil && err == nil && c.way > Direct {
 		p.net.own(func() { p.improve(ctx, c) })
 	}
