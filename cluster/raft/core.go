@@ -108,6 +108,7 @@ type Core struct {
 	tokens   uint64
 
 	change         *change
+	bid            bid
 	balance        balance
 	active         map[uint64]time.Duration // the last time each follower pulled a part of a snapshot
 	heard          map[uint64]time.Duration // at the leader: the last answer of each follower
@@ -375,6 +376,9 @@ func (c *Core) step(from cluster.PeerID, m *pb.Message) error {
 	if leads(m) && !c.mayLead(from) {
 		return fault.New("raft message", fault.Permission, "%s may not lead", from.Short())
 	}
+	if c.winsTie(m) {
+		return nil
+	}
 	c.learn(from)
 	switch m.GetType() {
 	case pb.MsgHeartbeat:
@@ -476,6 +480,9 @@ func (c *Core) send(m *pb.Message) {
 	}
 	if m.GetType() == pb.MsgReadIndexResp {
 		m.Index = new(max(m.GetIndex(), c.shortcut.promised))
+	}
+	if m.GetType() == pb.MsgPreVote {
+		c.bid = bid{m, c.now}
 	}
 	if m.GetType() == pb.MsgSnap {
 		c.active[m.GetTo()] = c.now

@@ -1,0 +1,49 @@
+package raft
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"dfs/cluster"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+)
+
+func TestOnlyOneOfTwoEqualPreCandidatesIsAnswered(t *testing.T) {
+	lower, higher := cluster.PeerID{0, 1}, cluster.PeerID{2}
+	preVote := func(from, to, index uint64) *pb.Message {
+		return &pb.Message{Type: pb.MsgPreVote.Enum(), From: &from, To: &to, Term: new(uint64(1)), Index: &index}
+	}
+	for _, test := range []struct {
+		name     string
+		from     cluster.PeerID
+		index    uint64
+		after    time.Duration
+		answered bool
+	}{
+		{"a lower id", lower, 0, 0, false},
+		{"a higher id", higher, 0, 0, true},
+		{"a longer log", lower, 1, 0, true},
+		{"later", lower, 0, tieWithin, true},
+	} {
+		c := newLoneCore(t)
+		c.learn(test.from)
+		c.send(preVote(c.id, test.from.Raft(), 0))
+		c.now, c.out = test.after, Effects{}
+		if err := c.step(test.from, preVote(test.from.Raft(), c.id, test.index)); err != nil {
+			t.Fatal(err)
+		}
+		first := c.Next()
+		for _, w := range first.Write {
+			c.Persisted(c.now, w)
+		}
+		answered := slices.ContainsFunc(slices.Concat(first.Send, c.Next().Send), func(l Outgoing) bool {
+			m, ok := l.Message.(*message)
+			return ok && m.m.GetType() == pb.MsgPreVoteResp && !m.m.GetReject()
+		})
+		if answered != test.answered {
+			t.Errorf("%s: answered is %v", test.name, answered)
+		}
+	}
+}
