@@ -86,10 +86,13 @@ type sim struct {
 	counts simCounts
 }
 
-func newSim(t *testing.T, seed uint64) *sim {
+func newSim(t *testing.T, seed uint64) *sim { return newSimWith(t, seed, 3) }
+
+// newSimWith returns a simulation of least replicas, or up to two more.
+func newSimWith(t *testing.T, seed uint64, least int) *sim {
 	s := &sim{t: t, told: map[string]uint64{}}
 	s.Cluster = rafttest.New(rand.New(rand.NewPCG(seed, 99)), s.failf)
-	for n := range 3 + s.Rand.IntN(3) {
+	for n := range least + s.Rand.IntN(3) {
 		r := &simReplica{s: s, machine: newJournal(), kept: newJournal()}
 		r.Replica = s.Add(peerID(n), r)
 		s.all = append(s.all, r)
