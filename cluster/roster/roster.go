@@ -206,6 +206,12 @@ func (r *Roster) AllHints() map[cluster.PeerID]Hints {
 // Stalled reports whether a member says that its disk does not answer, while others do.
 func (r *Roster) Stalled(id cluster.PeerID) bool { return r.AllHints()[id].Stalled }
 
+// Doubted reports whether gossip does not see a member alive, or the member reports trouble with its links.
+func (r *Roster) Doubted(id cluster.PeerID) bool {
+	h, known := r.AllHints()[id]
+	return !known || h.Seen != cluster.Alive || h.NoLeader || h.Misses > 0
+}
+
 // AddrsOf is the transport's address book. It returns the addresses that a peer reported last, then those in the log:
 // either may be the older ones.
 func (r *Roster) AddrsOf(id cluster.PeerID) []string {

@@ -49,6 +49,9 @@ func (n *Net) Call(ctx context.Context, to cluster.PeerID, req, reply wire.Messa
 // ask sends a request on one of the connections and waits for the answer.
 func (l *link) ask(ctx context.Context, req wire.Message) (a answer) {
 	bulk, began := isBulk(req), time.Now()
+	l.used.Store(true)
+	l.asking.Add(1)
+	defer l.asking.Add(-1)
 	var c *conn
 	if bulk {
 		c = l.open(req)
@@ -74,7 +77,11 @@ func (n *Net) Send(to cluster.PeerID, ms ...wire.Message) {
 		}
 		return
 	}
-	c := n.link(to).control.peek()
+	l := n.link(to)
+	if len(ms) > 0 {
+		l.used.Store(true)
+	}
+	c := l.control.peek()
 	if c == nil {
 		return
 	}

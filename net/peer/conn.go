@@ -32,6 +32,7 @@ type conn struct {
 	number  uint64
 	way     Way
 	by      cluster.PeerID // the relay, if this side dialled
+	link    *link          // if this side dialled
 
 	ctx  context.Context // ends with the connection; its cause is the reason
 	end  context.CancelCauseFunc
@@ -40,6 +41,7 @@ type conn struct {
 
 	turn    sync.Mutex       // held while writing to tls; write holds it until its frames have been sent
 	waiting atomic.Int64     // frames in out, or with the writer
+	pings   atomic.Int64     // dialled: pings sent
 	pong    func(sent int64) // dialled: called with the time of a ping when its answer arrives
 
 	// Fields of the accepting side.
@@ -56,6 +58,7 @@ type conn struct {
 	writing  atomic.Int64 // start of the frame being sent
 	progress atomic.Int64 // when bytes of a large payload were last sent
 	pinged   atomic.Int64 // when the unanswered ping was sent
+	lastSent atomic.Int64 // when the last ping was sent
 	lastPing atomic.Int64 // how long the last answer to a ping took
 	delay    atomic.Int64 // Net.Delay of the peer at the last tick
 

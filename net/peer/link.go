@@ -27,6 +27,8 @@ type link struct {
 	least   atomic.Int64  // see Net.Distance
 	pings   latency.Delay
 	at      atomic.Value // string: the address that answered last
+	used    atomic.Bool  // since the last tick
+	asking  atomic.Int32 // calls in progress
 }
 
 // pipe keeps one connection to a peer. It dials when a call or notice needs the connection, and again after the
@@ -312,6 +314,7 @@ func (p *pipe) hear() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.after = 0
+	p.link.used.Store(true) // if the peer has restarted or moved, this side's connection is dead
 }
 
 // cut ends a bulk connection whose control connection has died.
@@ -336,7 +339,7 @@ func (p *pipe) handshake(ctx context.Context) (*conn, error) {
 		return nil, err
 	}
 	c := newConn(p.net, l.tls, l.wire, p.peer, p.lead != nil, true)
-	c.way, c.by = l.way, l.by
+	c.way, c.by, c.link = l.way, l.by, p.link
 	c.wire.relayed = c.way == Relayed
 	if !p.net.add(c) {
 		l.raw().Close()

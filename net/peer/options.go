@@ -39,6 +39,10 @@ type Options struct {
 	// it to dial them. Default: none.
 	Members func() []cluster.PeerID
 
+	// Doubted reports whether there are other signs that a peer has failed. Its link then does not rest. It must not
+	// block. Default: no peer is doubted.
+	Doubted func(cluster.PeerID) bool
+
 	Epoch cluster.Epoch // the cluster's epoch, as this peer knows it
 
 	Limits wire.Limits  // default wire.DefaultLimits
@@ -49,7 +53,7 @@ type Options struct {
 	Listen      string        // default "127.0.0.1:0"; see Net.Listen
 	CallTimeout time.Duration // for calls and handlers without a deadline; default 5 s
 	Handshake   time.Duration // from connect to the first answer; default 5 s
-	Ping        time.Duration // between pings of a control link; default 100 ms
+	Ping        time.Duration // between pings of a control link in use; default 100 ms
 	Quiet       time.Duration // a peer that does not answer a ping for so long is Silent; default 400 ms
 	Silence     time.Duration // a control link that does not answer a ping for so long is closed; default 1 s
 	FrameTime   time.Duration // a frame of which no byte moves for so long ends its connection; default 15 s
@@ -76,7 +80,7 @@ const (
 	copyMax       = 16 << 10  // larger parts of a payload are written without a copy
 	stepBytes     = 256 << 10 // of a payload, after which its progress is noted
 	bufferBytes   = 32 << 10  // size of the read buffer and of the write buffer of a connection
-	bulkPingEvery = 50        // one ping of a bulk link for so many pings of a control link
+	bulkPingEvery = 50        // one ping of a bulk link in use for so many pings of a control link
 	reclaimTime   = 200 * time.Millisecond
 	redialWait    = 250 * time.Millisecond // longest wait of a call for a dial that follows a failed one
 	soughtFor     = time.Minute            // see Net.maybeUndialable
@@ -96,6 +100,9 @@ func (o Options) withDefaults() Options {
 	o.Handlers = cmp.Or(o.Handlers, 256)
 	if o.Allowed == nil {
 		o.Allowed = func(cluster.PeerID) bool { return true }
+	}
+	if o.Doubted == nil {
+		o.Doubted = func(cluster.PeerID) bool { return false }
 	}
 	if o.Members == nil {
 		o.Members = func() []cluster.PeerID { return nil }

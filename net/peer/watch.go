@@ -21,12 +21,10 @@ func (n *Net) watch(ctx context.Context) {
 	defer tick.Stop()
 	var conns []*conn
 	last := n.clock()
-	for round := uint64(1); ; round++ {
-		if !clock.Await(ctx, tick.C) {
-			return
-		}
+	for lost := false; clock.Await(ctx, tick.C); {
 		n.mu.Lock()
 		conns = slices.AppendSeq(conns[:0], maps.Keys(n.conns))
+		links := len(n.links)
 		n.mu.Unlock()
 		now := n.clock()
 		// After this process itself was stopped, silence proves nothing about the other peers.
@@ -34,6 +32,8 @@ func (n *Net) watch(ctx context.Context) {
 		n.measureDelays(now, time.Duration(now-last)-n.o.Ping)
 		last = now
 		n.looked.Store(now)
+		all := stopped || lost // the cause may have broken resting connections, too
+		lost = false
 		for _, c := range conns {
 			c.delay.Store(int64(n.Delay(c.peer)))
 			if stopped {
@@ -45,7 +45,8 @@ func (n *Net) watch(ctx context.Context) {
 			if err := c.judge(now); err != nil {
 				n.o.Log.Info("link given up", "peer", c.peer.Short(), "bulk", c.bulk, "err", err)
 				c.close(err)
-			} else if c.dialled && (!c.bulk || round%bulkPingEvery == 0) {
+				lost = true
+			} else if c.dialled && (all || c.due(now, links)) {
 				c.ping()
 			}
 		}
@@ -73,7 +74,7 @@ func (n *Net) Closed() bool { return n.closed(n.clock()) }
 
 // Silent reports whether a peer has not answered a ping for longer than Options.Quiet, or cannot be reached at all. A
 // caller that can do without the peer need not wait for it. A wrong guess does no harm: the link is closed only after
-// Options.Silence. A peer that was never called is not silent.
+// Options.Silence. A peer that was never called is not silent, and one whose link rests may not be found silent yet.
 func (n *Net) Silent(id cluster.PeerID) bool {
 	l := n.known(id)
 	if l == nil || id == n.self {
@@ -105,9 +106,12 @@ func (n *Net) late(c *conn) bool {
 
 // ping sends a ping unless the last one is still unanswered.
 func (c *conn) ping() {
-	if !c.pinged.CompareAndSwap(0, c.net.clock()) {
+	now := c.net.clock()
+	if !c.pinged.CompareAndSwap(0, now) {
 		return
 	}
+	c.lastSent.Store(now)
+	c.pings.Add(1)
 	if o, err := c.net.encode(wire.Header{Type: wire.Request, Kind: kindPing}, nil); err == nil {
 		c.post(o) // a ping that does not fit into the queue counts as unanswered
 	}

@@ -103,6 +103,7 @@ func (n *Node) listen(ctx context.Context) (err error) {
 		Addrs:    func(id cluster.PeerID) []string { return n.roster.AddrsOf(id) },
 		Allowed:  func(id cluster.PeerID) bool { return n.roster.IsMember(id) },
 		Members:  func() []cluster.PeerID { return n.roster.Everyone() },
+		Doubted:  func(id cluster.PeerID) bool { return n.roster.Doubted(id) },
 		Epoch:    n.id.Epoch,
 		Log:      n.log,
 		Record:   n.cfg.Record,

@@ -1,0 +1,41 @@
+package peer
+
+import (
+	"time"
+
+	"dfs/net/latency"
+)
+
+// A link that carries nothing rests: it is pinged seldom. Otherwise the pings of an idle cluster would grow with the
+// square of its size. The first tick after a use pings the link, so a call finds a silent peer as early as on a link
+// that was pinged all the time.
+
+const (
+	newPings  = 30 // a new control link is pinged at so many ticks, which measures its round trip
+	restTicks = 5  // all resting control links of a peer together get one ping in so many ticks
+)
+
+// restFor returns the time between two pings of a resting connection, if this peer has so many links. The other side
+// closes a connection that is silent for Options.Idle.
+func (o *Options) restFor(bulk bool, links int) time.Duration {
+	longest := o.Idle * 2 / 3
+	if bulk {
+		return longest
+	}
+	return min(time.Duration(links)*restTicks*o.Ping, longest)
+}
+
+// due reports whether a connection that this side has dialled is pinged at this tick.
+func (c *conn) due(now int64, links int) bool {
+	n, l := c.net, c.link
+	rested := time.Duration(now - c.lastSent.Load())
+	if c.bulk {
+		return rested >= n.o.restFor(true, links) || rested >= bulkPingEvery*n.o.Ping && c.busy()
+	}
+	used := l.used.Swap(false) || l.asking.Load() > 0
+	slow := max(time.Duration(c.lastPing.Load()), l.pings.At(time.Duration(now))) > latency.Usual
+	// A peer that others cannot dial shows them by its pings that they may ask it to dial, see Net.caller.
+	needed := c.way != Direct || n.maybeUndialable(now)
+	return used || slow || needed || c.pings.Load() < newPings || rested >= n.o.restFor(false, links) ||
+		n.o.Doubted(c.peer)
+}

@@ -1,0 +1,94 @@
+package peer
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"dfs/cluster"
+	"dfs/net/wire"
+)
+
+func TestWhichLinksRest(t *testing.T) {
+	const now = int64(time.Hour)
+	for name, wake := range map[string]func(*conn){
+		"":                    func(*conn) {},
+		"used":                func(c *conn) { c.link.used.Store(true) },
+		"a call waits":        func(c *conn) { c.link.asking.Add(1) },
+		"new":                 func(c *conn) { c.pings.Store(newPings - 1) },
+		"slow":                func(c *conn) { c.lastPing.Store(int64(time.Second)) },
+		"relayed":             func(c *conn) { c.way = Relayed },
+		"nobody has dialled":  func(c *conn) { c.net.found.Store(false) },
+		"one could not dial":  func(c *conn) { c.net.sought.Store(now - 1) },
+		"doubted":             func(c *conn) { c.net.o.Doubted = func(cluster.PeerID) bool { return true } },
+		"its turn has come":   func(c *conn) { c.lastSent.Store(now - int64(5*time.Second)) },
+		"the peer has called": func(c *conn) { c.link.control.hear() },
+	} {
+		n := New(Options{Identity: newIdentity(t, "self", map[cluster.PeerID]bool{})})
+		n.found.Store(true)
+		c := &conn{net: n, link: n.link(cluster.PeerID{1}), way: Direct, dialled: true}
+		c.pings.Store(newPings)
+		c.lastSent.Store(now - int64(4*time.Second))
+		if wake(c); c.due(now, 10) != (name != "") {
+			t.Errorf("%q: pinged: %v", name, name == "")
+		}
+	}
+}
+
+func TestRestingLinksShareTheirPings(t *testing.T) {
+	o := Options{}.withDefaults()
+	for links := 1; links < 1000; links++ {
+		for _, bulk := range []bool{false, true} {
+			if rest := o.restFor(bulk, links); rest+o.Handshake >= o.Idle {
+				t.Fatalf("%d links rest for %v, and are closed after %v", links, rest, o.Idle)
+			}
+		}
+		if rate := float64(links) / o.restFor(false, links).Seconds(); links <= 40 && rate != 2 {
+			t.Errorf("%d links: %v pings a second", links, rate)
+		}
+	}
+}
+
+// A peer freezes while its link rests. Each of these events finds that out, without the link's own turn.
+func TestRestingLinkFindsAFrozenPeer(t *testing.T) {
+	for _, event := range []string{"call", "bulk call", "notice", "doubt"} {
+		t.Run(event, func(t *testing.T) {
+			t.Parallel()
+			var doubted atomic.Bool
+			nets := newGroup(t, 2, func(_ int, o *Options) {
+				o.Ping, o.Quiet, o.Idle = 10*time.Millisecond, 200*time.Millisecond, time.Hour
+				o.Doubted = func(cluster.PeerID) bool { return doubted.Load() }
+			})
+			a, b := nets[0], nets[1]
+			for i := range 1000 { // the turn of each link comes after 50 s
+				a.link(cluster.PeerID{byte(i), byte(i >> 8)})
+			}
+			a.Serve(wire.KindAdmin, wire.KindAdmin, empty)
+			b.Serve(wire.KindAdmin, wire.KindAdmin, empty)
+			r := newRelay(t, b.Addr())
+			a.o.Addrs = func(cluster.PeerID) []string { return []string{r.ln.Addr().String()} }
+			run(t, nets...)
+			mustCall(t, a, b)
+			mustCall(t, b, a)
+			c := a.link(b.self).control.peek()
+			eventually(t, "the link rests", func() bool {
+				return c.pinged.Load() == 0 && time.Duration(a.clock()-c.lastSent.Load()) > 10*a.o.Ping
+			})
+			close(r.frozen)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			switch event {
+			case "call":
+				go a.Call(ctx, b.self, kindAsk, nil)
+			case "bulk call":
+				go a.Call(ctx, b.self, ask(wire.KindBlock), nil)
+			case "notice":
+				a.Send(b.self, kindAsk)
+			case "doubt":
+				doubted.Store(true)
+			}
+			eventually(t, "the peer is silent", func() bool { return a.Silent(b.self) })
+		})
+	}
+}
