@@ -1,0 +1,83 @@
+package integration
+
+import (
+	"bytes"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/integration/harness"
+)
+
+// One machine creates five million files. Then two more join, all are killed, and the first one goes for good. Every
+// file is still counted, and a sample of them is read. DFS_FILES sets another number.
+func TestFiveMillionFiles(t *testing.T) {
+	if !harness.Soak() {
+		t.Skip("takes half an hour: DFS_SOAK=1 runs it")
+	}
+	const perDir, writers = 1000, 2
+	files := 5_000_000
+	if text := os.Getenv("DFS_FILES"); text != "" {
+		var err error
+		files, err = strconv.Atoi(text)
+		must(t, err)
+	}
+	dirs := files / perDir
+	name := func(i int) string { return fmt.Sprintf("d%d/d%d/file-%d", i/perDir%writers, i/perDir, i) }
+	data := func(i int) []byte {
+		if i%100 == 0 {
+			return content(uint64(i), 1000) // too large for the metadata
+		}
+		return content(uint64(i), 100)
+	}
+	c := harness.Start(t, 1, harness.Options{})
+	step := func(what string, do func()) {
+		began := time.Now()
+		if do(); t.Failed() {
+			t.FailNow()
+		}
+		t.Logf("%s: %v", what, time.Since(began).Round(time.Second))
+	}
+	check := func(p *harness.Peer) {
+		var got admin.Sizes
+		if code := p.CtlJSON(&got, "du", p.Path()); code != 0 || got.Files != int64(dirs*perDir) {
+			t.Fatalf("du ends with %d and counts %d files, want %d", code, got.Files, dirs*perDir)
+		}
+		rng := rand.New(rand.NewPCG(1, 2))
+		for range 20_000 {
+			i := rng.IntN(dirs * perDir)
+			if got, err := os.ReadFile(p.Path(name(i))); err != nil || !bytes.Equal(got, data(i)) {
+				t.Fatalf("%s has other bytes (%v)", name(i), err)
+			}
+		}
+	}
+
+	step("create", func() {
+		var wg sync.WaitGroup
+		for w := range writers {
+			wg.Go(func() {
+				var err error
+				for d := w; d < dirs && err == nil; d += writers {
+					err = os.MkdirAll(filepath.Dir(c.Peer(1).Path(name(d*perDir))), 0o755)
+					for i := d * perDir; i < (d+1)*perDir && err == nil; i++ {
+						err = os.WriteFile(c.Peer(1).Path(name(i)), data(i), 0o644)
+					}
+				}
+				if err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		wg.Wait()
+	})
+	step("two peers join", func() { c.Add(); c.Add(); c.WaitHealthy() })
+	step("check on a new peer", func() { check(c.Peer(3)) })
+	step("restart after kill -9", func() { c.KillAll(); c.RestartAll(); c.WaitHealthy() })
+	step("check without the first peer", func() { c.Peer(1).Kill(); check(c.Peer(2)) })
+}
