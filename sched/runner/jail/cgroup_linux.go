@@ -1,7 +1,6 @@
 package jail
 
 import (
-	"bufio"
 	"bytes"
 	"errors"
 	"fmt"
@@ -125,20 +124,20 @@ func (h hierarchy) make(memory int64, processes int) (*group, error) {
 	}
 	set := func(dir, file string, value int64) {
 		if dir != "" {
-			errs = append(errs, os.WriteFile(filepath.Join(dir, file), strconv.AppendInt(nil, value, 10), 0))
+			errs = append(errs, writeSetting(filepath.Join(dir, file), strconv.FormatInt(value, 10)))
 		}
 	}
 	g.unified = dir(h.unified)
 	if h.controllers {
 		set(g.unified, "memory.max", memory)
 		set(g.unified, "pids.max", int64(processes))
-		os.WriteFile(filepath.Join(g.unified, "memory.swap.max"), []byte("0"), 0) // missing on machines without swap
-		os.WriteFile(filepath.Join(g.unified, "memory.oom.group"), []byte("1"), 0)
+		writeSetting(filepath.Join(g.unified, "memory.swap.max"), "0") // missing on machines without swap
+		writeSetting(filepath.Join(g.unified, "memory.oom.group"), "1")
 	} else if g.bounded {
 		g.memory, g.pids = dir(h.memory), dir(h.pids)
 		set(g.memory, "memory.limit_in_bytes", memory)
 		set(g.pids, "pids.max", int64(processes))
-		os.WriteFile(filepath.Join(g.memory, "memory.memsw.limit_in_bytes"), strconv.AppendInt(nil, memory, 10), 0)
+		writeSetting(filepath.Join(g.memory, "memory.memsw.limit_in_bytes"), strconv.FormatInt(memory, 10))
 	}
 	if err := errors.Join(errs...); err != nil {
 		g.remove()
@@ -151,16 +150,40 @@ func (g *group) dirs() []string {
 	return slices.DeleteFunc([]string{g.unified, g.memory, g.pids}, func(d string) bool { return d == "" })
 }
 
-// add adds a process with all its threads.
-func (g *group) add(pid int) error {
+// open returns the descriptors by which a process begins in the group, or joins it: see request.
+func (g *group) open() (fds []int, err error) {
 	for _, dir := range g.dirs() {
-		if g.born && dir == g.unified {
-			continue
+		name, flags := dir+"/tasks", unix.O_WRONLY
+		if dir == g.unified {
+			name, flags = dir, unix.O_PATH
 		}
-		if err := os.WriteFile(filepath.Join(dir, "cgroup.procs"), strconv.AppendInt(nil, int64(pid), 10),
-			0); err != nil {
-			return fault.Because("jail group", fault.Unsupported, err)
+		fd, err := unix.Open(name, flags|unix.O_CLOEXEC, 0)
+		if err != nil {
+			return fds, &os.PathError{Op: "open", Path: name, Err: err}
 		}
+		fds = append(fds, fd)
+	}
+	return fds, nil
+}
+
+// add adds a process that could not begin in the group of version 2. That can take 10 ms, during which no process of
+// the machine can start a thread.
+func (g *group) add(pid int) error {
+	if g.unified == "" {
+		return nil
+	}
+	return writeSetting(g.unified+"/cgroup.procs", strconv.Itoa(pid))
+}
+
+// writeSetting writes to a file of the kernel. An os.File would take five more system calls.
+func writeSetting(file, value string) error {
+	fd, err := unix.Open(file, unix.O_WRONLY|unix.O_CLOEXEC, 0)
+	if err == nil {
+		_, err = unix.Write(fd, []byte(value))
+		unix.Close(fd)
+	}
+	if err != nil {
+		return &os.PathError{Op: "write", Path: file, Err: err}
 	}
 	return nil
 }
@@ -169,7 +192,7 @@ func (g *group) add(pid int) error {
 func (g *group) remove() {
 	for _, dir := range g.dirs() {
 		for range 100 {
-			if err := os.Remove(dir); !errors.Is(err, unix.EBUSY) {
+			if err := unix.Rmdir(dir); !errors.Is(err, unix.EBUSY) {
 				break
 			}
 			time.Sleep(time.Millisecond)
@@ -183,7 +206,7 @@ const freezeMax = time.Second
 
 // freeze returns when all processes of the group are frozen.
 func (g *group) freeze() error {
-	if err := os.WriteFile(filepath.Join(g.unified, "cgroup.freeze"), []byte("1"), 0); err != nil {
+	if err := writeSetting(filepath.Join(g.unified, "cgroup.freeze"), "1"); err != nil {
 		return err
 	}
 	for start := time.Now(); time.Since(start) < freezeMax; time.Sleep(50 * time.Microsecond) {
@@ -196,7 +219,7 @@ func (g *group) freeze() error {
 }
 
 func (g *group) thaw() error {
-	return os.WriteFile(filepath.Join(g.unified, "cgroup.freeze"), []byte("0"), 0)
+	return writeSetting(filepath.Join(g.unified, "cgroup.freeze"), "0")
 }
 
 func (g *group) cpu() time.Duration {
@@ -221,12 +244,15 @@ func (g *group) outOfMemory() bool {
 
 // field returns the number after name in a file of the kernel, or the only number in it; 0 if it is missing.
 func field(file, name string) int64 {
-	text, err := os.ReadFile(file)
+	fd, err := unix.Open(file, unix.O_CLOEXEC, 0)
 	if err != nil {
 		return 0
 	}
-	for s := bufio.NewScanner(bytes.NewReader(text)); s.Scan(); {
-		f := strings.Fields(s.Text())
+	defer unix.Close(fd)
+	var text [512]byte // the fields that we read come early
+	size, _ := unix.Read(fd, text[:])
+	for line := range strings.Lines(string(text[:max(size, 0)])) {
+		f := strings.Fields(line)
 		if len(f) > 0 && (name == "" || f[0] == name) {
 			n, _ := strconv.ParseInt(f[len(f)-1], 10, 64)
 			return n

@@ -90,8 +90,8 @@ func TestSandboxesBeginInTheirGroup(t *testing.T) {
 		t.Fatal(err)
 	}
 	in, err := os.ReadFile(filepath.Join(b.group.unified, "cgroup.procs"))
-	if !b.group.born || err != nil || strings.Fields(string(in))[0] != strconv.Itoa(b.cmd.Process.Pid) {
-		t.Errorf("born %v; the group has %q, want %d, %v", b.group.born, in, b.cmd.Process.Pid, err)
+	if !b.group.born || err != nil || strings.Fields(string(in))[0] != strconv.Itoa(b.first.Pid) {
+		t.Errorf("born %v; the group has %q, want %d, %v", b.group.born, in, b.first.Pid, err)
 	}
 	b.Kill()
 	if end := b.Wait(); end.Refused != "" {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/signal"
 	"path"
 	"strconv"
 	"strings"
@@ -15,9 +16,10 @@ import (
 
 // A program without access to the network may still use sockets among its own processes. But the name of a unix socket
 // is a file, so a service outside the sandbox could listen in a directory that the program sees. The kernel has no rule
-// that forbids connecting to such a socket. So the first process of the sandbox carries out every connect call for the
-// program. It gets the call from the seccomp filter, takes the socket and a copy of the address, and connects only to
-// sockets that were made inside the sandbox.
+// that forbids connecting to such a socket. So a process in the sandbox, the connector, carries out every connect call
+// for the program. It gets the call from the seccomp filter, takes the socket and a copy of the address, and connects
+// only to sockets that were made inside the sandbox. Like process 1, it keeps its capabilities and is outside the
+// program's Landlock domain, so the program can neither trace it nor open its files.
 
 // notification is struct seccomp_notif.
 type notification struct {
@@ -42,45 +44,44 @@ const connectsMax = 8 // at once; each needs a thread, and the others wait
 
 // connector carries out the connects of a sandbox.
 type connector struct {
-	listener int
-	tmp      uint64 // device of the scratch file system: every socket there was made inside
+	tmp uint64 // device of the scratch file system: every socket there was made inside
 }
 
-// serveConnects answers the filter at listener until the sandbox ends.
-func serveConnects(listener int) error {
+// serveConnects is the main function of the connector. It answers the filter until the sandbox ends.
+func serveConnects() int {
+	unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0)
+	signal.Ignore(unix.SIGINT, unix.SIGQUIT, unix.SIGHUP, unix.SIGTERM) // they are meant for the program
+	listener, err := awaitListener()
 	var s unix.Stat_t
-	if err := unix.Stat("/tmp", &s); err != nil {
-		return err
+	if err != nil || unix.Stat("/tmp", &s) != nil {
+		return 1
 	}
-	c := &connector{listener: listener, tmp: s.Dev}
+	c := &connector{tmp: s.Dev}
 	turns := make(chan struct{}, connectsMax)
-	go func() { // it ends with the process
-		for {
-			turns <- struct{}{}
-			var n notification
-			_, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(listener), unix.SECCOMP_IOCTL_NOTIF_RECV,
-				uintptr(unsafe.Pointer(&n)))
-			if errno != 0 { // the caller was killed before the call was read
-				<-turns
-				if errno == unix.EINTR || errno == unix.ENOENT {
-					continue
-				}
-				return
+	for {
+		turns <- struct{}{}
+		var n notification
+		_, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(listener), unix.SECCOMP_IOCTL_NOTIF_RECV,
+			uintptr(unsafe.Pointer(&n)))
+		if errno != 0 { // the caller was killed before the call was read
+			<-turns
+			if errno == unix.EINTR || errno == unix.ENOENT {
+				continue
 			}
-			go func() {
-				defer func() { <-turns }()
-				r := response{id: n.id}
-				if err := c.connect(&n); err != nil {
-					errno := unix.EACCES
-					errors.As(err, &errno)
-					r.errno = -int32(errno)
-				}
-				unix.Syscall(unix.SYS_IOCTL, uintptr(listener), unix.SECCOMP_IOCTL_NOTIF_SEND,
-					uintptr(unsafe.Pointer(&r))) // an error: the caller has gone
-			}()
+			return 1
 		}
-	}()
-	return nil
+		go func() {
+			defer func() { <-turns }()
+			r := response{id: n.id}
+			if err := c.connect(&n); err != nil {
+				errno := unix.EACCES
+				errors.As(err, &errno)
+				r.errno = -int32(errno)
+			}
+			unix.Syscall(unix.SYS_IOCTL, uintptr(listener), unix.SECCOMP_IOCTL_NOTIF_SEND,
+				uintptr(unsafe.Pointer(&r))) // an error: the caller has gone
+		}()
+	}
 }
 
 const addressMax = 128 // bytes of the longest address
@@ -231,16 +232,12 @@ func ourSocket(dev, ino uint64) bool {
 func kernelDevice(dev uint64) uint32 { return unix.Major(dev)<<20 | unix.Minor(dev) }
 
 // loopbackUp turns on the loopback interface of a new network namespace.
-func loopbackUp() error {
-	s, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
-	if err != nil {
-		return err
-	}
-	defer unix.Close(s)
-	r, err := unix.NewIfreq("lo")
-	if err != nil {
-		return err
-	}
-	r.SetUint16(unix.IFF_UP)
-	return unix.IoctlIfreq(s, unix.SIOCSIFFLAGS, r)
+func (s *script) loopbackUp() {
+	s.doing("turn on the loopback interface")
+	socket := s.call(unix.SYS_SOCKET, unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC).result()
+	var request [40]byte // struct ifreq
+	copy(request[:], "lo")
+	binary.NativeEndian.PutUint16(request[unix.IFNAMSIZ:], unix.IFF_UP)
+	s.call(unix.SYS_IOCTL, socket, unix.SIOCSIFFLAGS, s.put(request[:]))
+	s.call(unix.SYS_CLOSE, socket)
 }

@@ -1,8 +1,10 @@
 package jail
 
 import (
+	"fmt"
 	"runtime"
 	"slices"
+	"sync"
 	"unsafe"
 
 	"golang.org/x/net/bpf"
@@ -124,50 +126,64 @@ func program(arch uint32, calls []call) ([]bpf.RawInstruction, error) {
 	return bpf.Assemble(p)
 }
 
-// filter allows only these calls to this process and its children, for good.
-func filter(calls []call) error {
-	_, err := install(calls, unix.SECCOMP_FILTER_FLAG_TSYNC)
-	return err
-}
-
-// filterThread is filter for this thread and its children. If calls ask, it returns the descriptor that gets them.
-func filterThread(calls []call) (listener int, err error) {
-	if !slices.ContainsFunc(calls, func(c call) bool { return c.ask }) {
-		return install(calls, 0)
-	}
-	listener, err = install(calls, unix.SECCOMP_FILTER_FLAG_NEW_LISTENER|unix.SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV)
-	if err == unix.EINVAL { // before Linux 5.19 a signal to the caller could repeat the call
-		listener, err = install(calls, unix.SECCOMP_FILTER_FLAG_NEW_LISTENER)
-	}
-	return listener, err
-}
-
-func install(calls []call, flags uintptr) (listener int, err error) {
+// kernelProgram is program for this machine, in the kernel's form.
+func kernelProgram(calls []call) ([]unix.SockFilter, error) {
 	arch, ok := map[string]uint32{"amd64": unix.AUDIT_ARCH_X86_64, "arm64": unix.AUDIT_ARCH_AARCH64}[runtime.GOARCH]
 	if !ok {
-		return -1, fault.New("jail seccomp", fault.Unsupported, "no list of system calls for %s", runtime.GOARCH)
+		return nil, fault.New("jail seccomp", fault.Unsupported, "no list of system calls for %s", runtime.GOARCH)
 	}
 	raw, err := program(arch, calls)
-	if err != nil {
-		return -1, err
-	}
-	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
-		return -1, err
-	}
 	p := make([]unix.SockFilter, len(raw))
 	for i, in := range raw {
 		p[i] = unix.SockFilter{Code: in.Op, Jt: in.Jt, Jf: in.Jf, K: in.K}
 	}
+	return p, err
+}
+
+// filter allows only these calls to this process and its children, for good.
+func filter(calls []call) error {
+	p, err := kernelProgram(calls)
+	if err != nil {
+		return err
+	}
+	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
+		return err
+	}
 	fprog := unix.SockFprog{Len: uint16(len(p)), Filter: &p[0]}
-	result, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, flags,
+	thread, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, unix.SECCOMP_FILTER_FLAG_TSYNC,
 		uintptr(unsafe.Pointer(&fprog)))
 	switch {
 	case errno != 0:
-		return -1, errno
-	case flags&unix.SECCOMP_FILTER_FLAG_NEW_LISTENER != 0:
-		return int(result), nil
-	case result != 0:
-		return -1, fault.New("jail seccomp", fault.Busy, "thread %d has a filter of its own", result)
+		return errno
+	case thread != 0:
+		return fault.New("jail seccomp", fault.Busy, "thread %d has a filter of its own", thread)
 	}
-	return -1, nil
+	return nil
+}
+
+// sandboxFilters has the filters of programs, by Spec.Network.
+var sandboxFilters = map[bool]func() ([]unix.SockFilter, error){
+	false: sync.OnceValues(func() ([]unix.SockFilter, error) { return kernelProgram(sandboxCalls(false)) }),
+	true:  sync.OnceValues(func() ([]unix.SockFilter, error) { return kernelProgram(sandboxCalls(true)) }),
+}
+
+// filter restricts the calls of the program. Without the network, it opens the descriptor that gets the connect calls.
+func (s *script) filter(network bool) {
+	p, err := sandboxFilters[network]()
+	if err != nil {
+		s.explain = func(unix.Errno) error { return fmt.Errorf("filter system calls: %w", err) }
+		s.fail(unix.ENOSYS)
+		return
+	}
+	s.doing("filter system calls")
+	fprog := s.put(bytesOf(uint64(len(p)), 0)) // struct sock_fprog, on little-endian machines
+	s.point(fprog+8, uintptr(s.put(bytesOf(p...))))
+	install := func(flags int) added { return s.call(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, flags, fprog) }
+	if network {
+		install(0)
+		return
+	}
+	newer := install(unix.SECCOMP_FILTER_FLAG_NEW_LISTENER | unix.SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV)
+	install(unix.SECCOMP_FILTER_FLAG_NEW_LISTENER) // before Linux 5.19 a signal to the caller could repeat the call
+	newer.tolerate(unix.EINVAL).succeedsToHere()
 }

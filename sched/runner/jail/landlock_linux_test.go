@@ -4,22 +4,15 @@ import (
 	"testing"
 
 	"github.com/landlock-lsm/go-landlock/landlock"
-	"golang.org/x/sys/unix"
 )
 
-// An old kernel, such as that of Ubuntu 22.04, has the first version of Landlock, which is better than none.
-func TestTheFirstLandlockIsUsed(t *testing.T) {
-	if landlockABI() == 0 {
-		t.Skip("no Landlock in this kernel")
-	}
-	for abi, used := range map[int]bool{1: true, 2: false} { // version 1 cannot do what a rule for version 2 asks
-		spec := Spec{View: View{Binds: []Bind{{Inside: t.TempDir(), Writable: true}}}}
-		fd, _, err := landlock.V1.BestEffort().NewRulesetFD(spec.fileRules(abi)...)
-		if fd >= 0 != used || err == nil != used {
-			t.Errorf("with a rule for version %d: %d, %v", abi, fd, err)
-		}
-		if fd >= 0 {
-			unix.Close(fd)
+// An old kernel, such as that of Ubuntu 22.04, has the first version of Landlock, which is better than none. Each
+// version restricts all that it can, and is asked for no more.
+func TestEachLandlockIsUsed(t *testing.T) {
+	for i, c := range []landlock.Config{landlock.V1, landlock.V2, landlock.V3, landlock.V4, landlock.V5, landlock.V6} {
+		want := restrictions{files: uint64(c.HandledAccessFS), scoped: uint64(c.Scoped)}
+		if got := restricted(i + 1); got != want {
+			t.Errorf("version %d restricts %+v, want %+v", i+1, got, want)
 		}
 	}
 }

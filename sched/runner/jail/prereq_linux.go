@@ -44,6 +44,7 @@ func SandboxMissing(binary string, weaker bool) prereq.Lack {
 	if !weaker && !ours().bounds() {
 		return prereq.Groups(here{})
 	}
+	defer spawnerOf(binary).stop() // no task may ever come
 	refused := ""
 	if b, err := Start(binary, s, Pipes{Stdin: null, Stdout: null, Stderr: null}); err != nil {
 		refused = fault.Text(err)

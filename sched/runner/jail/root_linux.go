@@ -1,11 +1,9 @@
 package jail
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -35,273 +33,235 @@ var devices = []string{"null", "zero", "full", "random", "urandom", "tty"}
 var rootsOnly = []string{"kcore", "kmsg", "kpagecgroup", "kpagecount", "kpageflags", "slabinfo", "timer_list",
 	"vmallocinfo"}
 
-// Directories of the new root while it is built.
 const (
-	stage = "/new"
-	old   = "/old"
+	cwd       = unix.AT_FDCWD
+	cloneTree = unix.OPEN_TREE_CLONE | unix.OPEN_TREE_CLOEXEC | unix.AT_RECURSIVE | unix.AT_EMPTY_PATH
 )
 
-// buildRoot gives this process a root of its own: the system read-only, an empty /tmp in memory, the binds, and nothing
-// else of the machine. The process must be alone in its mount namespace.
-func buildRoot(s *Spec) error {
-	// Mounts of the sandbox stay inside. Mounts that the machine removes are removed here too.
-	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
-		return fmt.Errorf("keep mounts private: %w", err)
+// noLinks opens a directory only if its path has no symbolic link. The error is unix.ELOOP otherwise.
+var noLinks = unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC | unix.O_DIRECTORY, Resolve: unix.RESOLVE_NO_SYMLINKS}
+
+// buildRoot gives process 1 a root of its own: the system read-only, an empty /tmp in memory, the binds, and nothing
+// else of the machine. It adds the rules for these files.
+func (s *script) buildRoot(p *Spec, trees []int, rules ruleset) {
+	s.doing("keep mounts private") // mounts that the machine removes are removed here too
+	s.call(unix.SYS_CHDIR, "/")
+	s.call(unix.SYS_MOUNT, "", "/", "", unix.MS_REC|unix.MS_SLAVE)
+	binds := s.openBinds(p, trees)
+	// The new root is one small file system. It is built over /tmp, where relative paths lead.
+	s.doing("mount a scratch file system")
+	s.call(unix.SYS_MOUNT, "tmpfs", "/tmp", "tmpfs", unix.MS_NOSUID|unix.MS_NODEV,
+		fmt.Sprintf("mode=755,size=%d,nr_inodes=%d", p.Scratch, max(1024, p.Scratch>>12)))
+	s.call(unix.SYS_CHDIR, "/tmp")
+	s.showMachine()
+	s.fillDev()
+	s.fillProc(p.user())
+	s.fillProgram(p)
+	s.doing("make /tmp")
+	s.call(unix.SYS_MKDIRAT, cwd, "tmp", 0o777)
+	s.call(unix.SYS_MOUNT, "tmp", "tmp", "", unix.MS_BIND)
+	s.call(unix.SYS_FCHMODAT, cwd, "tmp", 0o1777)
+	s.doing("restrict files")
+	rules.allow(".", readRights)
+	rules.allow("tmp", writeRights)
+	rules.allow("dev", devRights)
+	for _, b := range binds {
+		s.bind(b, rules)
 	}
-	// Everything new is in one small file system, which is mounted over /tmp for a moment. The old root is below /old
-	// then.
-	size := fmt.Sprintf("mode=755,size=%d,nr_inodes=%d", s.Scratch, max(1024, s.Scratch>>12))
-	if err := unix.Mount("tmpfs", "/tmp", "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, size); err != nil {
-		return fmt.Errorf("mount a scratch file system: %w", err)
-	}
-	for _, dir := range []string{stage, old} {
-		if err := os.Mkdir("/tmp"+dir, 0o755); err != nil {
-			return err
-		}
-	}
-	if err := unix.PivotRoot("/tmp", "/tmp"+old); err != nil {
-		return fmt.Errorf("leave the machine's root: %w", err)
-	}
-	if err := os.Chdir("/"); err != nil {
-		return err
-	}
-	if err := unix.Mount(stage, stage, "", unix.MS_BIND, ""); err != nil {
-		return err
-	}
-	if err := fillRoot(s); err != nil {
-		return err
-	}
-	// The second pivot mounts the old root over the new one, so that it can be unmounted.
-	if err := os.Chdir(stage); err != nil {
-		return err
-	}
-	if err := unix.PivotRoot(".", "."); err != nil {
-		return fmt.Errorf("enter the new root: %w", err)
-	}
-	if err := unix.Unmount(".", unix.MNT_DETACH); err != nil {
-		return fmt.Errorf("let go of the machine's files: %w", err)
-	}
-	return os.Chdir("/")
+	s.doing("enter the new root")
+	s.setAttributes(cwd, ".", 0, unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY})
+	s.call(unix.SYS_PIVOT_ROOT, ".", ".") // mounts the old root over the new one, so that it can be unmounted
+	s.doing("let go of the machine's files")
+	s.call(unix.SYS_UMOUNT2, ".", unix.MNT_DETACH)
+	s.call(unix.SYS_CHDIR, "/")
 }
 
-func fillRoot(s *Spec) error {
-	if err := showMachine(); err != nil {
-		return err
-	}
-	if err := fillDev(); err != nil {
-		return err
-	}
-	if err := fillProc(); err != nil {
-		return err
-	}
-	if err := fillProgram(s); err != nil {
-		return err
-	}
-	tmp := stage + "/tmp"
-	if err := os.Mkdir(tmp, 0o777); err != nil {
-		return err
-	}
-	if err := unix.Mount(tmp, tmp, "", unix.MS_BIND, ""); err != nil {
-		return err
-	}
-	if err := unix.Chmod(tmp, 0o1777); err != nil {
-		return err
-	}
-	trees := map[string]int{}
-	for i, fd := range s.Trees {
-		if i < len(s.Binds) {
-			trees[s.Binds[i].Inside] = fd
-		} else {
-			trees[s.Drive.Inside] = fd
-		}
-	}
-	binds := slices.Clone(s.Binds)
-	// outer directories first
-	slices.SortStableFunc(binds, func(a, b Bind) int { return len(a.Inside) - len(b.Inside) })
-	for _, b := range binds {
-		if err := bind(b, trees[b.Inside]); err != nil {
-			return err
-		}
-	}
-	if d := s.Drive; d != nil {
-		switch err := bind(*d, trees[d.Inside]); {
-		case err == nil:
-			s.Binds = append(s.Binds, *d)
-		case !errors.Is(err, unix.EACCES) && !errors.Is(err, unix.ENOENT) && !errors.Is(err, unix.ENOTCONN):
-			return err
-		}
-	}
-	return unix.MountSetattr(-1, stage, 0, &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY})
+func (s *script) setAttributes(dir any, name string, flags int, a unix.MountAttr) added {
+	return s.call(unix.SYS_MOUNT_SETATTR, dir, name, flags, s.put(bytesOf(a)), unix.MOUNT_ATTR_SIZE_VER0)
 }
 
 // showMachine shows the system, the settings and the devices, all read-only. A device on a read-only mount can still be
 // written, but its owner cannot change its mode.
-func showMachine() error {
+func (s *script) showMachine() {
+	s.doing("make /etc and /dev")
+	s.call(unix.SYS_MKDIRAT, cwd, "etc", 0o755)
+	s.call(unix.SYS_MKDIRAT, cwd, "dev", 0o755)
 	for _, part := range []struct {
 		dir   string
 		names []string
 	}{{"/", system}, {"/etc/", settings}, {"/dev/", devices}} {
-		if err := os.MkdirAll(stage+part.dir, 0o755); err != nil {
-			return err
-		}
 		for _, name := range part.names {
-			if err := show(part.dir + name); err != nil {
-				return fmt.Errorf("show %s: %w", part.dir+name, err)
-			}
+			s.show(part.dir + name)
 		}
 	}
 	// One call for all mounts is much cheaper than one for each. The new root itself is not complete yet.
-	all := unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY | unix.MOUNT_ATTR_NOSUID}
-	if err := unix.MountSetattr(-1, stage, unix.AT_RECURSIVE, &all); err != nil {
-		return fmt.Errorf("make the system read-only: %w", err)
-	}
-	return unix.MountSetattr(-1, stage, 0, &unix.MountAttr{Attr_clr: unix.MOUNT_ATTR_RDONLY})
+	s.doing("make the system read-only")
+	s.setAttributes(cwd, ".", unix.AT_RECURSIVE,
+		unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY | unix.MOUNT_ATTR_NOSUID})
+	s.setAttributes(cwd, ".", 0, unix.MountAttr{Attr_clr: unix.MOUNT_ATTR_RDONLY})
 }
 
-func fillDev() error {
-	dev := stage + "/dev"
-	for link, to := range map[string]string{
-		"fd": "/proc/self/fd", "stdin": "/proc/self/fd/0", "stdout": "/proc/self/fd/1", "stderr": "/proc/self/fd/2",
-		"ptmx": "pts/ptmx", "shm": "/tmp",
-	} {
-		if err := os.Symlink(to, path.Join(dev, link)); err != nil {
-			return err
+// show shows a path of the machine at the same place of the new root. A path that is missing, or that the user cannot
+// reach, is left out; a symbolic link becomes the same link. Only root can change these paths, so they need not be held
+// open like a bind.
+func (s *script) show(name string) {
+	var info unix.Stat_t
+	if unix.Lstat(name, &info) != nil {
+		return
+	}
+	s.doing("show", name)
+	to := name[1:]
+	if strings.Count(to, "/") > 1 { // such as etc/ssl/certs
+		defer s.call(unix.SYS_FACCESSAT2, cwd, name, unix.F_OK, unix.AT_SYMLINK_NOFOLLOW).tolerate().failsToHere()
+		for i, c := range to {
+			if c == '/' {
+				s.call(unix.SYS_MKDIRAT, cwd, to[:i], 0o755).tolerate(unix.EEXIST)
+			}
 		}
 	}
-	if err := os.Mkdir(dev+"/pts", 0o755); err != nil {
-		return err
+	switch info.Mode & unix.S_IFMT {
+	case unix.S_IFLNK:
+		target, _ := os.Readlink(name) // without a target the step fails
+		s.call(unix.SYS_SYMLINKAT, target, cwd, to)
+		return
+	case unix.S_IFDIR:
+		s.call(unix.SYS_MKDIRAT, cwd, to, 0o755)
+	default:
+		s.call(unix.SYS_MKNODAT, cwd, to, unix.S_IFREG|0o644)
 	}
-	err := unix.Mount("devpts", dev+"/pts", "devpts", unix.MS_NOSUID|unix.MS_NOEXEC,
+	s.call(unix.SYS_MOUNT, name, to, "", unix.MS_BIND|unix.MS_REC)
+}
+
+func (s *script) fillDev() {
+	s.doing("mount terminals")
+	for _, link := range [][2]string{{"fd", "/proc/self/fd"}, {"stdin", "/proc/self/fd/0"},
+		{"stdout", "/proc/self/fd/1"}, {"stderr", "/proc/self/fd/2"}, {"ptmx", "pts/ptmx"}, {"shm", "/tmp"}} {
+		s.call(unix.SYS_SYMLINKAT, link[1], cwd, "dev/"+link[0])
+	}
+	s.call(unix.SYS_MKDIRAT, cwd, "dev/pts", 0o755)
+	s.call(unix.SYS_MOUNT, "devpts", "dev/pts", "devpts", unix.MS_NOSUID|unix.MS_NOEXEC,
 		"newinstance,ptmxmode=0666,mode=0620")
-	if err != nil {
-		return fmt.Errorf("mount terminals: %w", err)
-	}
-	return nil
 }
 
 // fillProc shows the processes of the sandbox. It is read-only, because some of its switches only check the user.
-func fillProc() error {
-	proc := stage + "/proc"
-	if err := os.Mkdir(proc, 0o555); err != nil {
-		return err
-	}
-	if unix.Mount("proc", proc, "proc", unix.MS_RDONLY|unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, "") != nil ||
-		os.Getuid() != 0 {
-		return nil // inside a container the kernel may refuse this: then /proc is empty
-	}
-	for _, name := range rootsOnly {
-		err := unix.Mount(stage+"/dev/null", path.Join(proc, name), "", unix.MS_BIND, "") // read-only, like its source
-		if err != nil && !errors.Is(err, unix.ENOENT) {
-			return fmt.Errorf("hide /proc/%s: %w", name, err)
+func (s *script) fillProc(who Identity) {
+	s.doing("make /proc")
+	s.call(unix.SYS_MKDIRAT, cwd, "proc", 0o555)
+	refused := s.call(unix.SYS_MOUNT, "proc", "proc", "proc",
+		unix.MS_RDONLY|unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC).tolerate() // in a container: /proc stays empty
+	if who.UID == 0 {
+		for _, name := range rootsOnly {
+			s.doing("hide", "/proc/"+name)
+			// read-only, like its source
+			s.call(unix.SYS_MOUNT, "dev/null", "proc/"+name, "", unix.MS_BIND).tolerate(unix.ENOENT)
 		}
 	}
-	return nil
+	refused.failsToHere()
 }
 
-func fillProgram(s *Spec) error {
-	dir := stage + programDir
-	if err := os.Mkdir(dir, 0o755); err != nil || s.Program == nil {
-		return err
+func (s *script) fillProgram(p *Spec) {
+	s.doing("store the program")
+	s.call(unix.SYS_MKDIRAT, cwd, programDir[1:], 0o755)
+	if p.Program == nil {
+		return
 	}
-	if err := os.WriteFile(path.Join(dir, s.Name), s.Program, 0o555); err != nil {
-		return fmt.Errorf("store the program: %w", err)
+	file := s.call(unix.SYS_OPENAT, cwd, ProgramPath(p.Name)[1:], unix.O_WRONLY|unix.O_CREAT|unix.O_CLOEXEC,
+		0o555).result()
+	if size := len(p.Program); size > 0 {
+		s.call(unix.SYS_FALLOCATE, file, 0, 0, size) // fails where the write would be short
+		s.call(unix.SYS_WRITE, file, s.put(p.Program), size)
 	}
-	return nil
+	s.call(unix.SYS_CLOSE, file)
 }
 
-// show shows a path of the old root at the same place of the new one. A missing path is left out; a symbolic link
-// becomes the same link. Only root can change these paths, so they need not be held open as in attach.
-func show(name string) error {
-	from, to := old+name, stage+name
-	info, err := os.Lstat(from)
-	if err != nil {
-		return nil
+// tree is a bind whose directory is open, and is mounted nowhere yet.
+type tree struct {
+	Bind
+	fd       cell // -1 if an optional one could not be opened
+	optional bool
+}
+
+// binds returns Binds, and then Drive if there is one.
+func (s *Spec) binds() []Bind {
+	if s.Drive == nil {
+		return s.Binds
 	}
-	if strings.Count(name, "/") > 2 { // such as /etc/ssl/certs
-		if err := os.MkdirAll(path.Dir(to), 0o755); err != nil {
-			return err
+	return append(slices.Clip(s.Binds), *s.Drive)
+}
+
+// unavailable are the errors after which an optional bind is left out.
+var unavailable = []unix.Errno{unix.EACCES, unix.ENOENT, unix.ENOTCONN}
+
+// openBinds opens the directories of the binds, unless the runner has passed their descriptors. It returns them in the
+// order in which they are mounted.
+func (s *script) openBinds(p *Spec, passed []int) (all []tree) {
+	for i, b := range p.binds() {
+		t := tree{Bind: b, optional: i == len(p.Binds)}
+		if passed != nil {
+			t.fd = s.cell(int32(passed[i]))
+		} else {
+			s.showing(b, "show")
+			open := s.openDir(cwd, b.Host)
+			source := open.result()
+			t.fd = s.call(unix.SYS_OPEN_TREE, source, "", cloneTree).result()
+			s.call(unix.SYS_CLOSE, source)
+			if t.optional {
+				open.tolerate(unavailable...).failsToHere()
+			}
 		}
+		all = append(all, t)
 	}
-	if info.Mode()&os.ModeSymlink != 0 {
-		target, err := os.Readlink(from)
-		if err != nil {
-			return err
+	// outer directories first
+	slices.SortStableFunc(all[:len(p.Binds)], func(a, b tree) int { return len(a.Inside) - len(b.Inside) })
+	return all
+}
+
+func (s *script) openDir(dir any, name string) added {
+	return s.call(unix.SYS_OPENAT2, dir, name, s.put(bytesOf(noLinks)), unix.SizeofOpenHow)
+}
+
+// showing is doing for the steps of a bind.
+func (s *script) showing(b Bind, purpose string) {
+	s.explain = func(errno unix.Errno) error {
+		if errno == unix.ELOOP {
+			return fmt.Errorf("show %s: a symbolic link leads to it", b.Inside)
 		}
-		return os.Symlink(target, to)
+		return fmt.Errorf("%s %s: %w", purpose, b.Inside, errno)
 	}
-	if info.IsDir() {
-		err = os.Mkdir(to, 0o755)
-	} else {
-		err = unix.Mknod(to, unix.S_IFREG|0o644, 0)
-	}
-	if err != nil {
-		return err
-	}
-	return unix.Mount(from, to, "", unix.MS_BIND|unix.MS_REC, "")
 }
 
 // bind mounts a directory of the task in the new root. The mount point may lie inside another bind, where a user could
-// have put symbolic links, so bind follows none out of the new root. tree is a descriptor of the directory; 0 means
-// that bind opens b.Host.
-func bind(b Bind, tree int) error {
+// have put symbolic links. So bind follows none, and holds each directory of the path open until the mount.
+func (s *script) bind(t tree, rules ruleset) {
 	attributes := uint64(unix.MOUNT_ATTR_NOSUID | unix.MOUNT_ATTR_NODEV)
-	if !b.Writable {
+	if !t.Writable {
 		attributes |= unix.MOUNT_ATTR_RDONLY
 	}
-	root, err := os.OpenRoot(stage)
-	if err != nil {
-		return err
+	s.showing(t.Bind, "show")
+	unopened := s.setAttributes(t.fd, "", unix.AT_RECURSIVE|unix.AT_EMPTY_PATH, unix.MountAttr{Attr_set: attributes})
+	s.showing(t.Bind, "no place for a directory at")
+	var opens []added
+	dir, held := any(cwd), []cell{t.fd}
+	for name := range strings.SplitSeq(path.Clean("/" + t.Inside)[1:], "/") {
+		if mkdir := s.call(unix.SYS_MKDIRAT, dir, name, 0o755).tolerate(unix.EEXIST); t.optional {
+			mkdir.tolerate(append(unavailable, unix.EEXIST)...)
+		}
+		open := s.openDir(dir, name)
+		fd := open.result()
+		dir, opens, held = fd, append(opens, open), append(held, fd)
 	}
-	defer root.Close()
-	if err := root.MkdirAll(strings.TrimPrefix(b.Inside, "/"), 0o755); err != nil {
-		return fmt.Errorf("no place for a directory at %s: %w", b.Inside, err)
+	s.showing(t.Bind, "show")
+	move := s.call(unix.SYS_MOVE_MOUNT, t.fd, "", dir, "", unix.MOVE_MOUNT_F_EMPTY_PATH|unix.MOVE_MOUNT_T_EMPTY_PATH)
+	if t.Writable {
+		rules.allowOpen(t.fd, writeRights)
 	}
-	if to := filepath.Join(stage, b.Inside); tree != 0 {
-		err = attachTree(tree, to, attributes)
-	} else {
-		err = attach(filepath.Join(old, b.Host), to, attributes)
+	if t.optional {
+		unopened.tolerate(unix.EBADF).failsToHere()
+		for _, step := range append(opens, move) {
+			step.tolerate(unavailable...).failsToHere()
+		}
 	}
-	switch {
-	case errors.Is(err, unix.ELOOP):
-		return fmt.Errorf("show %s: a symbolic link leads to it", b.Inside)
-	case err != nil:
-		return fmt.Errorf("show %s: %w", b.Inside, err)
+	for _, fd := range held {
+		s.call(unix.SYS_CLOSE, fd).tolerate(unix.EBADF)
 	}
-	return nil
-}
-
-// attach bind-mounts the first path at the second. The error is unix.ELOOP if either path contains a symbolic link.
-// Both paths are held open until the mount, so that a user cannot redirect them in between.
-func attach(from, to string, attributes uint64) error {
-	source, err := openPath(from)
-	if err != nil {
-		return err
-	}
-	defer unix.Close(source)
-	tree, err := unix.OpenTree(source, "",
-		unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC|unix.AT_RECURSIVE|unix.AT_EMPTY_PATH)
-	if err != nil {
-		return err
-	}
-	defer unix.Close(tree)
-	return attachTree(tree, to, attributes)
-}
-
-// attachTree mounts an open tree, which is mounted nowhere yet, at the given path.
-func attachTree(tree int, to string, attributes uint64) error {
-	target, err := openPath(to)
-	if err != nil {
-		return err
-	}
-	defer unix.Close(target)
-	if err := unix.MountSetattr(tree, "", unix.AT_RECURSIVE|unix.AT_EMPTY_PATH,
-		&unix.MountAttr{Attr_set: attributes}); err != nil {
-		return err
-	}
-	return unix.MoveMount(tree, "", target, "", unix.MOVE_MOUNT_F_EMPTY_PATH|unix.MOVE_MOUNT_T_EMPTY_PATH)
-}
-
-func openPath(name string) (int, error) {
-	return unix.Openat2(unix.AT_FDCWD, name, &unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC,
-		Resolve: unix.RESOLVE_NO_SYMLINKS})
 }

@@ -11,8 +11,7 @@ import (
 	"dfs/net/bytetext"
 )
 
-// Entry is the first argument of a binary that runs as the first process of a sandbox. Every binary with this package
-// can do that.
+// Entry is the first argument of a binary that starts sandboxes. Every binary with this package can do that.
 const Entry = "@sandbox"
 
 // Path is the search path for programs inside.
@@ -55,8 +54,7 @@ type Spec struct {
 	Processes int   // processes and threads
 	Weaker    bool  // allow the machine to lack control groups or Landlock
 
-	Trees      []int // set by Start: descriptors of Binds and Drive, if As may not open them by their paths
-	RlimitOnly bool  // set by Start: without control groups, each process has the limit of memory for itself
+	RlimitOnly bool // set by Start: without control groups, each process has the limit of memory for itself
 }
 
 // Pipes are the program's ends. The caller closes them after Start has returned.

@@ -1,19 +1,16 @@
 package jail
 
 import (
-	"encoding/json"
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -32,47 +29,40 @@ var ours = sync.OnceValue(func() hierarchy {
 	return h
 })
 
-// closeInheritedOnExec marks the descriptors that this process has inherited as close-on-exec, so that programs do not
-// get them.
-var closeInheritedOnExec = sync.OnceFunc(func() { unix.CloseRange(3, ^uint(0)>>1, unix.CLOSE_RANGE_CLOEXEC) })
-
 // Sandbox is an isolated program with all processes that it starts. Safe for concurrent use.
 type Sandbox struct {
-	cmd    *exec.Cmd
+	first  *os.Process // process 1
+	socket *os.File    // to process 1
 	group  *group
-	orders *json.Encoder
-	pipes  []*os.File // our ends
 
 	used atomic.Int64 // nanoseconds of CPU time at the last reading
 
-	ended  chan struct{}
-	report report // valid after the end, like the fields below
-	peak   int64
-	oom    bool
+	ended chan struct{}
+	end   End // valid once ended is closed
 }
 
-// initThreads is the number of threads that the first process of a sandbox may need.
-const initThreads = 12 + connectsMax
+// ownThreads is the number of threads that process 1 and the connector may need.
+const ownThreads = 12 + connectsMax
 
 // Start starts a sandbox by running binary, which must import this package. If this machine lacks a layer of the
 // isolation, the error is fault.Unsupported. Failures inside the sandbox are reported by Wait.
 func Start(binary string, s Spec, p Pipes) (*Sandbox, error) {
-	closeInheritedOnExec()
 	h := ours()
 	if !h.bounds() && !s.Weaker {
 		return nil, fault.New("sandbox", fault.Unsupported, "%v", prereq.Groups(here{}))
 	}
 	s.RlimitOnly = !h.bounds()
 	b, err := begin(h, binary, s, p)
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENODEV) {
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENODEV) || errors.Is(err, errNoSpawner) {
 		// A runner that cannot see this process, as in a container, may have removed the group while it was empty.
+		// Or the spawner has just ended.
 		b, err = begin(h, binary, s, p)
 	}
 	return b, err
 }
 
 func begin(h hierarchy, binary string, s Spec, p Pipes) (*Sandbox, error) {
-	g, err := h.make(s.Memory, s.Processes+initThreads)
+	g, err := h.make(s.Memory, s.Processes+ownThreads)
 	if err != nil {
 		return nil, err
 	}
@@ -85,42 +75,15 @@ func begin(h hierarchy, binary string, s Spec, p Pipes) (*Sandbox, error) {
 }
 
 func (b *Sandbox) close() {
-	for _, f := range b.pipes {
-		f.Close()
-	}
+	b.socket.Close()
 	b.group.remove()
 }
 
 func (b *Sandbox) start(binary string, s Spec, p Pipes) error {
-	inside, orders, err := os.Pipe()
-	if err != nil {
-		return err
-	}
-	defer inside.Close()
-	reports, outside, err := os.Pipe()
-	if err != nil {
-		orders.Close()
-		return err
-	}
-	defer outside.Close()
-	b.pipes = []*os.File{orders, reports}
-	b.orders = json.NewEncoder(orders)
-	files := []*os.File{inside, outside}
-	if s.Talk {
-		files = append(files, p.TalkIn, p.TalkOut)
-	}
 	trees, err := s.openTrees()
-	defer func() {
-		for _, f := range trees {
-			f.Close()
-		}
-	}()
+	defer closeAll(trees)
 	if err != nil {
 		return err
-	}
-	for _, f := range trees {
-		s.Trees = append(s.Trees, ordersFD+len(files))
-		files = append(files, f)
 	}
 	if s.As != nil { // the program may open /dev/stdout, so its user must own the pipes
 		for _, f := range []*os.File{p.Stdin, p.Stdout, p.Stderr} {
@@ -129,119 +92,160 @@ func (b *Sandbox) start(binary string, s Spec, p Pipes) error {
 			}
 		}
 	}
-	if err := b.spawn(func() *exec.Cmd {
-		c := exec.Command(binary)
-		c.Args, c.Env = []string{os.Args[0], Entry}, []string{"GOMAXPROCS=1"}
-		c.Stdin, c.Stdout, c.Stderr, c.ExtraFiles = p.Stdin, p.Stdout, p.Stderr, files
-		c.SysProcAttr = separate(s.Network, s.As)
-		return c
-	}); err != nil {
-		if lack := prereq.Find(here{}); lack.Problem != "" {
-			err = errors.New(lack.String())
-		}
-		return fault.Because("sandbox", fault.Unsupported, err)
-	}
-	inside.Close()
-	outside.Close()    // otherwise wait would never see the end of the pipe
-	go b.wait(reports) // it ends with the sandbox
-	err = b.group.add(b.cmd.Process.Pid)
+	h, err := b.spawn(binary, s.Network)
 	if err == nil {
-		err = b.orders.Encode(s)
+		err = mapUser(b.first.Pid, s.user())
 	}
-	if err != nil && !errors.Is(err, unix.EPIPE) { // it may have been killed already
-		b.Kill()
-		<-b.ended
-		return err
+	if err == nil && !h.born {
+		err = b.group.add(b.first.Pid)
 	}
-	return nil
+	var reasons []func(unix.Errno) error
+	if err == nil {
+		reasons, err = b.instruct(&s, p, trees, h.dynamic || connectorsEarly)
+	}
+	if err == nil || b.first != nil && errors.Is(err, unix.EPIPE) { // it may have been killed already
+		go b.wait(reasons) // it ends with the sandbox
+		return nil
+	}
+	if b.first != nil {
+		b.first.Kill()
+		b.first.Wait()
+	}
+	if lack := prereq.Find(here{}); lack.Problem != "" {
+		err = errors.New(lack.String())
+	}
+	return fault.Because("sandbox", fault.Unsupported, err)
 }
 
-// spawn starts the first process, directly in its control group if possible. Moving a process there later can take 10
-// ms, during which no process of the machine can start a thread. With cgroup version 1 the move is unavoidable. command
-// returns the command to start.
-func (b *Sandbox) spawn(command func() *exec.Cmd) error {
-	if b.group.memory == "" {
-		if dir, err := os.Open(b.group.unified); err == nil {
-			defer dir.Close()
-			b.cmd = command()
-			b.cmd.SysProcAttr.UseCgroupFD, b.cmd.SysProcAttr.CgroupFD = true, int(dir.Fd())
-			if b.group.born = b.cmd.Start() == nil; b.group.born {
-				return nil
-			}
+// connectorsEarly lets tests start connectors as in a dynamic binary.
+var connectorsEarly bool
+
+func closeAll(fds []int) {
+	for _, fd := range fds {
+		unix.Close(fd)
+	}
+}
+
+// spawn gets process 1 from the spawner, in new namespaces and, if possible, already in its control groups.
+func (b *Sandbox) spawn(binary string, network bool) (h hello, err error) {
+	r := request{unified: b.group.unified != "", namespaces: unix.CLONE_NEWUSER | unix.CLONE_NEWNS | unix.CLONE_NEWPID |
+		unix.CLONE_NEWIPC | unix.CLONE_NEWUTS | unix.CLONE_NEWCGROUP}
+	if !network {
+		r.namespaces |= unix.CLONE_NEWNET
+	}
+	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return h, err
+	}
+	b.socket = os.NewFile(uintptr(pair[0]), "sandbox")
+	groups, err := b.group.open()
+	fds := append([]int{pair[1]}, groups...)
+	if err == nil {
+		err = unix.SetsockoptInt(pair[0], unix.SOL_SOCKET, unix.SO_PASSCRED, 1) // tells the number of the process
+	}
+	if err == nil {
+		err = spawnerOf(binary).ask(r, fds)
+	}
+	if closeAll(fds); err != nil {
+		return h, err
+	}
+	answer, control := []hello{{}}, make([]byte, unix.CmsgSpace(unix.SizeofUcred))
+	n, size := 0, 0
+	for err = unix.EINTR; err == unix.EINTR; {
+		n, size, _, _, err = unix.Recvmsg(pair[0], bytesOf(answer...), control, 0)
+	}
+	messages, _ := unix.ParseSocketControlMessage(control[:size])
+	if n <= 0 || len(messages) != 1 {
+		return h, errNoSpawner
+	}
+	if h = answer[0]; h.started {
+		sender, err := unix.ParseUnixCredentials(&messages[0])
+		if err != nil {
+			return h, err
+		}
+		b.first, _ = os.FindProcess(int(sender.Pid)) // always succeeds on Linux
+	}
+	if b.group.born = h.born; h.errno != 0 {
+		return h, fmt.Errorf("start a process in new namespaces: %w", unix.Errno(h.errno))
+	}
+	return h, nil
+}
+
+// instruct sends process 1 its descriptors and its script, and returns the explanations of the steps.
+func (b *Sandbox) instruct(s *Spec, p Pipes, trees []int, early bool) ([]func(unix.Errno) error, error) {
+	in := int(p.Stdin.Fd())
+	fds := []int{in, int(p.Stdout.Fd()), int(p.Stderr.Fd()), in, in, in} // the copies reserve numbers up to listenerFD
+	if s.Talk {
+		fds[talkInFD], fds[talkOutFD] = int(p.TalkIn.Fd()), int(p.TalkOut.Fd())
+	}
+	pass := func(fd int) (inside int) {
+		fds = append(fds, fd)
+		return len(fds) // runnerFD is not among them
+	}
+	var inside []int
+	for _, fd := range trees {
+		inside = append(inside, pass(fd))
+	}
+	var c connectorStart
+	if early && !s.Network {
+		pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+		if err != nil {
+			return nil, err
+		}
+		defer closeAll(pair[:])
+		c = connectorStart{early: true, ours: pass(pair[0]), theirs: pass(pair[1])}
+	}
+	t := s.script(inside, c, landlockABI())
+	parts, control := t.encode(), unix.UnixRights(fds...)
+	for len(parts) > 0 {
+		n, err := unix.SendmsgBuffers(int(b.socket.Fd()), parts, control, nil, unix.MSG_NOSIGNAL)
+		if err == unix.EINTR {
+			continue
+		} else if err != nil {
+			return t.reasons, err
+		}
+		for control = nil; len(parts) > 0 && n >= len(parts[0]); parts = parts[1:] {
+			n -= len(parts[0])
+		}
+		if n > 0 {
+			parts[0] = parts[0][n:]
 		}
 	}
-	b.cmd = command()
-	return b.cmd.Start()
+	return t.reasons, nil
 }
 
 // openTrees opens the directories of a program that runs as another user. That user may have no right to the directory
 // of this machine in which the drive is mounted, such as the home of root.
-func (s *Spec) openTrees() (trees []*os.File, err error) {
+func (s *Spec) openTrees() (trees []int, err error) {
 	if s.As == nil {
 		return nil, nil
 	}
-	binds := slices.Clone(s.Binds)
-	if s.Drive != nil {
-		binds = append(binds, *s.Drive)
-	}
-	for _, b := range binds {
-		source, err := openPath(b.Host)
+	for _, b := range s.binds() {
+		source, err := unix.Openat2(cwd, b.Host, &noLinks)
 		if err != nil {
 			return trees, fmt.Errorf("show %s: %w", b.Inside, err)
 		}
-		tree, err := unix.OpenTree(source, "",
-			unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC|unix.AT_RECURSIVE|unix.AT_EMPTY_PATH)
+		tree, err := unix.OpenTree(source, "", cloneTree)
 		unix.Close(source)
 		if err != nil {
 			return trees, fmt.Errorf("show %s: %w", b.Inside, err)
 		}
-		trees = append(trees, os.NewFile(uintptr(tree), b.Inside))
+		trees = append(trees, tree)
 	}
 	return trees, nil
 }
 
-// separate returns the attributes that start a process in new namespaces. The process runs as the given user, or as
-// this process's user if none is given.
-func separate(network bool, who *Identity) *syscall.SysProcAttr {
-	uid, gid := os.Getuid(), os.Getgid()
-	var groups []uint32
-	if who != nil {
-		uid, gid, groups = int(who.UID), int(who.GID), who.Groups
+func (b *Sandbox) wait(reasons []func(unix.Errno) error) {
+	state, err := b.first.Wait()
+	b.end.Code = -1 // without a report it was killed
+	r := []report{{}}
+	if n, _, _ := unix.Recvfrom(int(b.socket.Fd()), bytesOf(r...), unix.MSG_DONTWAIT); n == len(bytesOf(r...)) {
+		b.end = r[0].end(reasons)
 	}
-	a := &syscall.SysProcAttr{
-		Cloneflags: unix.CLONE_NEWUSER | unix.CLONE_NEWNS | unix.CLONE_NEWPID |
-			unix.CLONE_NEWIPC | unix.CLONE_NEWUTS | unix.CLONE_NEWCGROUP,
-		Pdeathsig: unix.SIGKILL, Setpgid: true,
-		UidMappings: []syscall.SysProcIDMap{{ContainerID: uid, HostID: uid, Size: 1}},
-		GidMappings: []syscall.SysProcIDMap{{ContainerID: gid, HostID: gid, Size: 1}},
-		// The first process needs these capabilities to set up the isolation. A user other than 0 would lose them when
-		// it starts the binary.
-		AmbientCaps: []uintptr{unix.CAP_SYS_ADMIN, unix.CAP_SETPCAP, unix.CAP_NET_ADMIN, unix.CAP_SYS_PTRACE},
+	if b.CPU(); b.group.unified == "" && err == nil {
+		b.recordCPU(state.UserTime() + state.SystemTime())
 	}
-	for i, g := range groups {
-		if int(g) != gid && !slices.Contains(groups[:i], g) {
-			a.GidMappings = append(a.GidMappings, syscall.SysProcIDMap{ContainerID: int(g), HostID: int(g), Size: 1})
-		}
-	}
-	// Root can drop the groups with which it was started, unless it is only root of a user namespace.
-	if rule, _ := os.ReadFile("/proc/self/setgroups"); os.Getuid() == 0 && strings.TrimSpace(string(rule)) != "deny" {
-		a.GidMappingsEnableSetgroups = true
-		a.Credential = &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid), Groups: groups}
-	}
-	if !network {
-		a.Cloneflags |= unix.CLONE_NEWNET
-	}
-	return a
-}
-
-func (b *Sandbox) wait(reports *os.File) {
-	b.report.Code = -1
-	json.NewDecoder(reports).Decode(&b.report) // without a report it was killed
-	b.cmd.Wait()
-	if b.CPU(); b.group.unified == "" {
-		b.recordCPU(b.cmd.ProcessState.UserTime() + b.cmd.ProcessState.SystemTime())
-	}
-	b.peak, b.oom = b.group.memoryPeak(), b.group.outOfMemory()
+	b.end.Peak, b.end.OutOfMemory = b.group.memoryPeak(), b.group.outOfMemory()
 	b.close()
 	close(b.ended)
 }
@@ -249,7 +253,7 @@ func (b *Sandbox) wait(reports *os.File) {
 // Wait returns when no process of the sandbox is left.
 func (b *Sandbox) Wait() End {
 	<-b.ended
-	return End{Refused: b.report.Refused, Code: b.report.Code, OutOfMemory: b.oom, Peak: b.peak}
+	return b.end
 }
 
 // Kill ends every process of the sandbox. It does not wait.
@@ -257,11 +261,19 @@ func (b *Sandbox) Kill() {
 	if b.group.unified != "" {
 		os.WriteFile(filepath.Join(b.group.unified, "cgroup.kill"), []byte("1"), 0)
 	}
-	b.cmd.Process.Kill() // the other processes end with the first one of their namespace
+	b.first.Kill() // the other processes end with the first one of their namespace
 }
 
 // Signal sends a signal, such as TERM, to the program and its process group.
-func (b *Sandbox) Signal(name string) error { return b.orders.Encode(order{Signal: name}) }
+func (b *Sandbox) Signal(name string) error {
+	conn, err := b.socket.SyscallConn()
+	if err != nil {
+		return err
+	}
+	number := []byte{byte(unix.SignalNum("SIG" + name))}
+	closed := conn.Control(func(fd uintptr) { err = unix.Send(int(fd), number, unix.MSG_NOSIGNAL|unix.MSG_DONTWAIT) })
+	return cmp.Or(closed, err)
+}
 
 // Freeze returns when all processes are frozen.
 func (b *Sandbox) Freeze() error {
@@ -285,7 +297,7 @@ func (b *Sandbox) CPU() time.Duration {
 		return b.recordCPU(b.group.cpu())
 	}
 	var sum time.Duration
-	for _, pid := range family(b.cmd.Process.Pid) {
+	for _, pid := range family(b.first.Pid) {
 		sum += ticks(pid)
 	}
 	return b.recordCPU(sum)
@@ -308,7 +320,7 @@ func (b *Sandbox) recordCPU(d time.Duration) time.Duration {
 // signal sends a signal to every process, until no new ones appear.
 func (b *Sandbox) signal(s unix.Signal) error {
 	for seen := 0; ; {
-		all := family(b.cmd.Process.Pid)
+		all := family(b.first.Pid)
 		for _, pid := range all {
 			unix.Kill(pid, s)
 		}

@@ -24,12 +24,9 @@ func WorkerMissing() string { return "" }
 type Worker struct{ process *os.Process }
 
 // StartWorker starts cmd, which must call Confine before it runs a foreign program. It does not receive a Ctrl-C at our
-// terminal. It dies with the thread that started it; Go only ends locked threads, so in practice it dies with this
-// process.
+// terminal, and dies with this process.
 func StartWorker(cmd *exec.Cmd) (*Worker, error) {
-	closeInheritedOnExec()
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: unix.SIGKILL, Setpgid: true}
-	if err := cmd.Start(); err != nil {
+	if err := startChild(cmd); err != nil {
 		return nil, err
 	}
 	return &Worker{cmd.Process}, nil

@@ -1,0 +1,86 @@
+package jail
+
+import (
+	"errors"
+	"os"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	connectorEntry = "@connect" // first argument of this binary as the connector
+	connectorFD    = 3          // its listener, or a socket on which the listener will arrive
+)
+
+// connectorStart says how process 1 starts the connector.
+//
+// Most short programs never connect, so the connector is usually started by the first call. That is only safe for a
+// static binary. A dynamic linker would read the sandbox's files, which a task can replace by the place of its binds.
+// So a dynamic binary is started early, before the root changes.
+type connectorStart struct {
+	early        bool
+	ours, theirs int // process 1's descriptors of a pair of sockets, if early is set
+	binary       cell
+}
+
+// prepare adds the steps before the root changes.
+func (c *connectorStart) prepare(s *script) {
+	s.doing("start the connector")
+	c.binary = s.call(unix.SYS_OPENAT, cwd, "/proc/self/exe", unix.O_PATH|unix.O_CLOEXEC).result()
+	if c.early {
+		s.call(unix.SYS_CHDIR, "/")
+		c.start(s, c.theirs)
+		s.call(unix.SYS_CLOSE, c.theirs)
+		s.call(unix.SYS_READ, c.ours, s.put([]byte{0}), 1) // returns when it runs, or has ended
+	}
+}
+
+// finish adds the steps after the start of the program.
+func (c *connectorStart) finish(s *script) {
+	if !c.early {
+		s.call(stopStep)
+		s.connect = uint32(len(s.list))
+		c.start(s, listenerFD)
+		return
+	}
+	fds := unix.UnixRights(listenerFD)
+	iov := s.put(bytesOf[uint64](0, 1))
+	s.point(iov, s.text(""))
+	message := s.put(bytesOf[uint64](0, 0, 0, 1, 0, uint64(len(fds)), 0)) // struct msghdr
+	s.point(message+16, uintptr(iov))
+	s.point(message+32, uintptr(s.put(fds)))
+	s.call(unix.SYS_SENDMSG, c.ours, message, unix.MSG_NOSIGNAL).tolerate() // the program may not have started
+}
+
+// start adds steps that start the connector with the descriptor fd. No failure of them is reported.
+func (c *connectorStart) start(s *script, fd int) {
+	fork := s.call(unix.SYS_CLONE, int(unix.SIGCHLD)).tolerate()
+	fork.into(s.connector)
+	s.call(unix.SYS_CLOSE_RANGE, 0, talkOutFD).tolerate()
+	s.call(unix.SYS_DUP3, fd, connectorFD).tolerate()
+	s.call(unix.SYS_EXECVEAT, c.binary, "", s.texts(os.Args[0], connectorEntry), s.texts("GOMAXPROCS=1"),
+		unix.AT_EMPTY_PATH).tolerate()
+	s.call(unix.SYS_EXIT_GROUP, 1)
+	fork.succeedsToHere()
+	fork.failsToHere()
+}
+
+// awaitListener returns the connector's descriptor for the connect calls.
+func awaitListener() (int, error) {
+	if err := unix.Sendto(connectorFD, []byte{0}, 0, nil); err != nil {
+		return connectorFD, nil // it is no socket, so the connector was started late
+	}
+	control := make([]byte, unix.CmsgSpace(4))
+	for {
+		_, n, _, _, err := unix.Recvmsg(connectorFD, []byte{0}, control, 0)
+		if err == unix.EINTR {
+			continue
+		}
+		if messages, _ := unix.ParseSocketControlMessage(control[:n]); err == nil && len(messages) == 1 {
+			if fds, _ := unix.ParseUnixRights(&messages[0]); len(fds) == 1 {
+				return fds[0], nil
+			}
+		}
+		return -1, errors.New("no listener has arrived")
+	}
+}

@@ -1,0 +1,342 @@
+package jail
+
+import (
+	"syscall"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// This file is process 1 of a sandbox. That process is a fork of the spawner with a single thread, so the Go runtime
+// does not work in it. As between fork and exec in package syscall, its functions must not allocate, grow the stack,
+// store pointers in the heap, or call functions that may.
+
+// Descriptors of process 1, after the three standard ones. Further descriptors from the runner follow.
+const (
+	talkInFD   = 3 + iota // the program gets this one and the next
+	talkOutFD             //
+	runnerFD              // socket: hello and report go out; the script and then the numbers of signals come in
+	listenerFD            // gets the program's connect calls
+)
+
+// hello answers a request to the spawner. Its sender is process 1 if that was started, and otherwise the spawner.
+type hello struct {
+	errno   int32 // why there is no process 1, or why it ends
+	started bool
+	born    bool // it began in the control group of version 2
+	dynamic bool // the binary needs a dynamic linker
+}
+
+// report says how the program ended, or why it never started. Only the first report counts.
+type report struct {
+	step  uint32 // that has failed
+	errno int32  // 0: the program has run
+	code  int32
+	start [256]byte // of a file that could not be executed; the kernel reads no more of it
+}
+
+// rights is a control message with descriptors.
+type rights struct {
+	unix.Cmsghdr
+	fds [253]int32 // the kernel's limit
+}
+
+// first has the variables of process 1, for which its stack is too small.
+var first struct {
+	head
+	list, data uintptr // addresses of the script's parts
+
+	hello   hello
+	report  report
+	clone   [11]uint64 // struct clone_args
+	message struct{ name, nameLen, iov, iovLen, control, controlLen, flags uintptr }
+	iov     [2]uintptr
+	rights  rights
+	mask    uint64
+	action  [4]uint64 // struct sigaction with SIG_DFL
+	polled  [3]unix.PollFd
+	atOnce  unix.Timespec
+	status  uint32
+	signal  byte
+	info    unix.SignalfdSiginfo
+	asked   notification
+	refusal response
+}
+
+//go:nosplit
+//go:norace
+func raw(nr, a, b, c, d uintptr) (uintptr, unix.Errno) {
+	r, _, errno := syscall.RawSyscall6(nr, a, b, c, d, 0, 0)
+	return r, errno
+}
+
+// at turns an address outside the heap into a pointer.
+//
+//go:nosplit
+//go:norace
+//go:nocheckptr
+func at(address uintptr) unsafe.Pointer { return unsafe.Add(nil, address) }
+
+//go:nosplit
+//go:norace
+//go:nocheckptr
+func valueOf(c cell) *int32 { return (*int32)(at(first.data + uintptr(c))) }
+
+//go:nosplit
+//go:norace
+func exit(code uintptr) {
+	for {
+		raw(unix.SYS_EXIT_GROUP, code, 0, 0, 0)
+	}
+}
+
+// expect prepares first.message for a recvmsg call that reads bytes to an address, and descriptors to first.rights.
+//
+//go:nosplit
+//go:norace
+func expect(to, bytes uintptr) (message uintptr) {
+	m := &first.message
+	first.iov[0], first.iov[1], first.rights.Len = to, bytes, unix.SizeofCmsghdr
+	m.iov, m.iovLen = uintptr(unsafe.Pointer(&first.iov)), 1
+	m.control, m.controlLen = uintptr(unsafe.Pointer(&first.rights)), unsafe.Sizeof(first.rights)
+	return uintptr(unsafe.Pointer(m))
+}
+
+//go:nosplit
+//go:norace
+func greet(socket uintptr, errno unix.Errno) {
+	first.hello.errno = int32(errno)
+	raw(unix.SYS_SENDTO, socket, uintptr(unsafe.Pointer(&first.hello)), unsafe.Sizeof(first.hello), unix.MSG_NOSIGNAL)
+}
+
+// spawn starts process 1 of a sandbox as a child of the runner, and returns only in the spawner. fds are the
+// descriptors of the request.
+//
+//go:nosplit
+//go:norace
+func spawn(r *request, fds []int32) {
+	socket, blocked := uintptr(fds[0]), ^uint64(0)
+	raw(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, uintptr(unsafe.Pointer(&blocked)),
+		uintptr(unsafe.Pointer(&first.mask)), 8) // Go's handlers must not run in the child
+	pid, errno := uintptr(0), unix.ENOSYS
+	if fds = fds[1:]; r.unified {
+		first.clone[0], first.clone[10] = r.namespaces|unix.CLONE_PARENT|unix.CLONE_INTO_CGROUP, uint64(fds[0])
+		pid, errno = raw(unix.SYS_CLONE3, uintptr(unsafe.Pointer(&first.clone)), unsafe.Sizeof(first.clone), 0, 0)
+		fds = fds[1:]
+	}
+	if first.hello.born = errno == 0; errno != 0 {
+		pid, errno = raw(unix.SYS_CLONE, uintptr(r.namespaces|unix.CLONE_PARENT), 0, 0, 0)
+	}
+	if errno != 0 {
+		greet(socket, errno)
+	} else if pid == 0 {
+		arrive(socket, fds)
+		load()
+		run(0)
+		supervise()
+	}
+	raw(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, uintptr(unsafe.Pointer(&first.mask)), 0, 8)
+}
+
+// arrive joins the control groups of version 1, drops the descriptors and signal handlers of the spawner, and greets
+// the runner. A thread that moves itself does not take the kernel's global lock, which can cost 10 ms.
+//
+//go:nosplit
+//go:norace
+func arrive(socket uintptr, groups []int32) {
+	first.hello.started, first.signal = true, '0'
+	var errno unix.Errno
+	for i := 0; i < len(groups) && errno == 0; i++ {
+		_, errno = raw(unix.SYS_WRITE, uintptr(groups[i]), uintptr(unsafe.Pointer(&first.signal)), 1, 0)
+	}
+	if errno == 0 && socket != runnerFD {
+		if _, errno = raw(unix.SYS_DUP3, socket, runnerFD, 0, 0); errno == 0 {
+			socket = runnerFD
+		}
+	}
+	if errno == 0 {
+		raw(unix.SYS_FCNTL, runnerFD, unix.F_SETFD, unix.FD_CLOEXEC, 0)
+		_, errno = raw(unix.SYS_CLOSE_RANGE, 0, runnerFD-1, 0, 0)
+	}
+	if errno == 0 {
+		_, errno = raw(unix.SYS_CLOSE_RANGE, runnerFD+1, 1<<31, 0, 0)
+	}
+	if greet(socket, errno); errno != 0 {
+		exit(1)
+	}
+	// The kernel drops signals for a process 1 without handlers. And the program must not inherit ignored signals.
+	for signal := uintptr(1); signal <= 64; signal++ {
+		raw(unix.SYS_RT_SIGACTION, signal, uintptr(unsafe.Pointer(&first.action)), 0, 8) // fails for KILL and STOP
+	}
+	first.mask = 1 << (unix.SIGCHLD - 1)
+	raw(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, uintptr(unsafe.Pointer(&first.mask)), 0, 8)
+}
+
+// load reads the script. Its descriptors get the lowest free numbers, in the order in which they were sent.
+//
+//go:nosplit
+//go:norace
+//go:nocheckptr
+func load() {
+	message := expect(uintptr(unsafe.Pointer(&first.head)), unsafe.Sizeof(first.head))
+	n, errno := raw(unix.SYS_RECVMSG, runnerFD, message, unix.MSG_CMSG_CLOEXEC, 0)
+	if errno != 0 || n != unsafe.Sizeof(first.head) || first.message.flags&unix.MSG_CTRUNC != 0 {
+		exit(1)
+	}
+	pointers := uintptr(first.steps) * unsafe.Sizeof(step{})
+	data := pointers + 4*uintptr(first.pointers)
+	size := data + uintptr(first.bytes)
+	first.list, _, errno = syscall.RawSyscall6(unix.SYS_MMAP, 0, size, unix.PROT_READ|unix.PROT_WRITE,
+		unix.MAP_PRIVATE|unix.MAP_ANONYMOUS|unix.MAP_POPULATE, ^uintptr(0), 0)
+	for done := uintptr(0); done < size; done += n {
+		if errno == 0 {
+			n, errno = raw(unix.SYS_READ, runnerFD, first.list+done, size-done, 0)
+		}
+		if errno != 0 || n == 0 {
+			exit(1)
+		}
+	}
+	first.data = first.list + data
+	for ; pointers < data; pointers += 4 {
+		*(*uintptr)(at(first.data + uintptr(*(*address)(at(first.list + pointers))))) += first.data
+	}
+}
+
+// run makes the calls of the script, from step i to the next stop. A call that fails ends the process.
+//
+//go:nosplit
+//go:norace
+//go:nocheckptr
+func run(i uint32) {
+	for {
+		s := (*step)(at(first.list + uintptr(i)*unsafe.Sizeof(step{})))
+		if s.nr == stopStep {
+			return
+		}
+		a := s.args
+		for n := range a {
+			if s.addresses>>n&1 != 0 {
+				a[n] += first.data
+			} else if s.cells>>n&1 != 0 {
+				a[n] = uintptr(*valueOf(cell(a[n])))
+			}
+		}
+		result, errno := uintptr(0), unix.Errno(a[0])
+		if s.nr != failStep {
+			result, _, errno = syscall.RawSyscall6(uintptr(s.nr), a[0], a[1], a[2], a[3], a[4], a[5])
+		}
+		switch t, e := &s.tolerated, uint8(errno); {
+		case errno == 0 && s.nr == unix.SYS_CLONE && result == 0:
+			i++
+		case errno == 0:
+			if i = s.next; s.result != 0 {
+				*valueOf(s.result) = int32(result)
+			}
+		case t[0] == anyError || t[0] == e || t[1] == e || t[2] == e || t[3] == e:
+			i = s.otherwise
+		default:
+			if s.nr == unix.SYS_EXECVE {
+				file, _ := raw(unix.SYS_OPENAT, ^uintptr(-unix.AT_FDCWD-1), a[0], unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
+				raw(unix.SYS_READ, file, uintptr(unsafe.Pointer(&first.report.start)), uintptr(len(first.report.start)), 0)
+			}
+			first.report.step, first.report.errno = i, int32(errno)
+			tell()
+			exit(1)
+		}
+	}
+}
+
+//go:nosplit
+//go:norace
+func tell() {
+	raw(unix.SYS_SENDTO, runnerFD, uintptr(unsafe.Pointer(&first.report)), unsafe.Sizeof(first.report),
+		unix.MSG_NOSIGNAL)
+}
+
+// supervise reaps processes, delivers signals to the program's process group, and starts the connector when it is
+// needed. It ends the process when the program has ended, and the kernel then kills all others of the sandbox. After
+// TERM it also waits until the group is empty: a shell without a trap dies at once, but its command still needs time.
+//
+//go:nosplit
+//go:norace
+func supervise() {
+	group, connector := uintptr(-*valueOf(first.program)), valueOf(first.connector)
+	orders, children, connects := &first.polled[0], &first.polled[1], &first.polled[2]
+	orders.Fd, children.Fd = runnerFD, *valueOf(first.signals)
+	orders.Events, children.Events, connects.Events = unix.POLLIN, unix.POLLIN, unix.POLLIN
+	for ended, terminated, failed := false, false, false; ; {
+		if connects.Fd = first.listener; *connector > 0 {
+			connects.Fd = -1
+		}
+		timeout := uintptr(0)
+		if failed {
+			timeout = uintptr(unsafe.Pointer(&first.atOnce))
+		}
+		if _, errno := raw(unix.SYS_PPOLL, uintptr(unsafe.Pointer(&first.polled)), 3, timeout, 0); errno == unix.EINTR {
+			continue
+		} else if errno != 0 {
+			exit(1)
+		}
+		switch {
+		case connects.Revents == 0:
+			failed = false
+		case connects.Revents&unix.POLLIN == 0: // no process has the filter any more
+			first.listener = -1
+		case failed || first.connect == 0:
+			refuseConnect()
+			failed = false
+		default:
+			run(first.connect)
+			failed = *connector <= 0
+		}
+		if orders.Revents != 0 {
+			if n, _ := raw(unix.SYS_READ, runnerFD, uintptr(unsafe.Pointer(&first.signal)), 1, 0); n != 1 {
+				exit(1) // the runner has gone
+			}
+			terminated = terminated || first.signal == byte(unix.SIGTERM)
+			raw(unix.SYS_KILL, group, uintptr(first.signal), 0, 0)
+		}
+		if children.Revents == 0 {
+			continue
+		}
+		raw(unix.SYS_READ, uintptr(children.Fd), uintptr(unsafe.Pointer(&first.info)), unsafe.Sizeof(first.info), 0)
+		for pid := reap(); pid > 0; pid = reap() {
+			if pid == *connector {
+				*connector, failed = -1, true
+			} else if pid == *valueOf(first.program) && !ended {
+				if first.report.code = int32(first.status >> 8 & 0xff); first.status&0x7f != 0 {
+					first.report.code = 128 + int32(first.status&0x7f)
+				}
+				tell()
+				ended = true
+			}
+		}
+		if ended {
+			if _, errno := raw(unix.SYS_KILL, group, 0, 0, 0); errno != 0 || !terminated {
+				exit(0)
+			}
+		}
+	}
+}
+
+// reap returns a process that has ended, with its status in first.status. The result is not positive if none has.
+//
+//go:nosplit
+//go:norace
+func reap() int32 {
+	pid, _ := raw(unix.SYS_WAIT4, ^uintptr(0), uintptr(unsafe.Pointer(&first.status)), unix.WNOHANG, 0)
+	return int32(pid)
+}
+
+// refuseConnect fails a connect call for which no connector could be started, as at the task's limit of processes.
+//
+//go:nosplit
+//go:norace
+func refuseConnect() {
+	first.asked = notification{}
+	if _, errno := raw(unix.SYS_IOCTL, listenerFD, unix.SECCOMP_IOCTL_NOTIF_RECV,
+		uintptr(unsafe.Pointer(&first.asked)), 0); errno == 0 {
+		first.refusal.id, first.refusal.errno = first.asked.id, -int32(unix.EAGAIN)
+		raw(unix.SYS_IOCTL, listenerFD, unix.SECCOMP_IOCTL_NOTIF_SEND, uintptr(unsafe.Pointer(&first.refusal)), 0)
+	}
+}

@@ -1,0 +1,74 @@
+package jail
+
+import "golang.org/x/sys/unix"
+
+// Rights of Landlock. The rights of each version are the lowest bits.
+const (
+	readRights  = unix.LANDLOCK_ACCESS_FS_EXECUTE | unix.LANDLOCK_ACCESS_FS_READ_FILE | unix.LANDLOCK_ACCESS_FS_READ_DIR
+	firstRights = unix.LANDLOCK_ACCESS_FS_REFER - 1 // all of version 1
+	writeRights = firstRights | unix.LANDLOCK_ACCESS_FS_REFER | unix.LANDLOCK_ACCESS_FS_TRUNCATE
+	devRights   = firstRights | unix.LANDLOCK_ACCESS_FS_TRUNCATE | unix.LANDLOCK_ACCESS_FS_IOCTL_DEV
+)
+
+// restrictions is struct landlock_ruleset_attr.
+type restrictions struct{ files, network, scoped uint64 }
+
+// restricted returns all that a version of Landlock can restrict for a sandbox. The network namespace bounds the
+// network.
+func restricted(abi int) (r restrictions) {
+	for since, rights := range []uint64{1: firstRights, 2: unix.LANDLOCK_ACCESS_FS_REFER,
+		3: unix.LANDLOCK_ACCESS_FS_TRUNCATE, 5: unix.LANDLOCK_ACCESS_FS_IOCTL_DEV} {
+		if abi >= since {
+			r.files |= rights
+		}
+	}
+	if abi >= 6 {
+		r.scoped = unix.LANDLOCK_SCOPE_ABSTRACT_UNIX_SOCKET | unix.LANDLOCK_SCOPE_SIGNAL
+	}
+	return r
+}
+
+// ruleset is the program's rules of Landlock, in a script. Without Landlock its methods add no steps.
+type ruleset struct {
+	s      *script
+	fd     cell
+	rights uint64 // that the kernel knows
+}
+
+func (s *script) newRuleset(abi int) ruleset {
+	if abi == 0 {
+		return ruleset{}
+	}
+	s.doing("restrict files")
+	all := restricted(abi)
+	attr := bytesOf(all)
+	return ruleset{s, s.call(unix.SYS_LANDLOCK_CREATE_RULESET, s.put(attr), len(attr), 0).result(), all.files}
+}
+
+// allow grants rights below a path.
+func (r ruleset) allow(name string, rights uint64) {
+	r.add(rights, func() added { return r.s.call(unix.SYS_OPENAT, cwd, name, unix.O_PATH|unix.O_CLOEXEC) })
+}
+
+// allowOpen grants rights below an open directory.
+func (r ruleset) allowOpen(dir cell, rights uint64) {
+	r.add(rights, func() added { return r.s.call(unix.SYS_FCNTL, dir, unix.F_DUPFD_CLOEXEC, 0) })
+}
+
+func (r ruleset) add(rights uint64, open func() added) {
+	if r.s == nil {
+		return
+	}
+	rule := r.s.put(bytesOf(unix.LandlockPathBeneathAttr{Allowed_access: rights & r.rights}))
+	fd := open().into(cell(rule + 8)) // Parent_fd
+	r.s.call(unix.SYS_LANDLOCK_ADD_RULE, r.fd, unix.LANDLOCK_RULE_PATH_BENEATH, rule, 0)
+	r.s.call(unix.SYS_CLOSE, fd)
+}
+
+// enforce restricts the process that makes the call.
+func (r ruleset) enforce() {
+	if r.s != nil {
+		r.s.doing("restrict files")
+		r.s.call(unix.SYS_LANDLOCK_RESTRICT_SELF, r.fd, 0)
+	}
+}

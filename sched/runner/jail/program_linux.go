@@ -1,0 +1,189 @@
+package jail
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os/exec"
+	"path/filepath"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// script returns all steps of process 1: it sets up the isolation and starts the program. trees are its descriptors of
+// Binds and Drive, if it does not open them itself. abi is the version of Landlock.
+func (s *Spec) script(trees []int, c connectorStart, abi int) *script {
+	t := newScript()
+	t.program, t.connector, t.listener = t.cell(-1), t.cell(-1), -1
+	t.become(s.user())
+	t.doing("prepare process 1")
+	t.call(unix.SYS_SETPGID, 0, 0)
+	t.call(unix.SYS_SETHOSTNAME, "task", len("task")).tolerate()
+	t.signals = t.call(unix.SYS_SIGNALFD4, -1, t.put(bytesOf(uint64(1)<<(unix.SIGCHLD-1))), 8,
+		unix.SFD_CLOEXEC|unix.SFD_NONBLOCK).result()
+	if abi == 0 && !s.Weaker {
+		t.explain = func(unix.Errno) error { return errors.New("there is no Landlock in this kernel") }
+		t.fail(unix.ENOSYS)
+	}
+	if !s.Network {
+		t.listener = listenerFD
+		t.loopbackUp()
+		c.prepare(t)
+	}
+	rules := t.newRuleset(abi)
+	t.buildRoot(s, trees, rules)
+	t.doing("its working directory", string(s.Dir))
+	t.call(unix.SYS_CHDIR, string(s.Dir))
+
+	// The child shares the descriptors until it executes the program. So its listener gets the number that is freed
+	// here, and stays with process 1.
+	t.doing("start a process")
+	t.call(unix.SYS_CLOSE, listenerFD)
+	fork := t.call(unix.SYS_CLONE, unix.CLONE_FILES|unix.CLONE_VFORK|int(unix.SIGCHLD))
+	fork.into(t.program)
+	t.prepareProgram(s)
+	t.doing("give up new privileges")
+	t.call(unix.SYS_PRCTL, unix.PR_SET_NO_NEW_PRIVS, 1)
+	rules.enforce()
+	t.dropCapabilities()
+	t.filter(s.Network)
+	t.execute(s.Argv, environment(s.Env))
+	fork.succeedsToHere()
+	if !s.Network {
+		c.finish(t)
+	}
+	t.call(stopStep)
+	return t
+}
+
+// prepareProgram gives the program its limits, its descriptors and its session.
+func (s *script) prepareProgram(p *Spec) {
+	limit := func(resource int, soft, hard uint64) {
+		s.call(unix.SYS_PRLIMIT64, 0, resource, s.put(bytesOf(soft, hard))).tolerate() // ours may be lower
+	}
+	if p.RlimitOnly {
+		limit(unix.RLIMIT_DATA, uint64(p.Memory), uint64(p.Memory))
+		// This limit counts processes of this namespace only, and does not apply to user 0.
+		limit(unix.RLIMIT_NPROC, uint64(p.Processes+ownThreads), uint64(p.Processes+ownThreads))
+	}
+	limit(unix.RLIMIT_CORE, 0, 0)
+	limit(unix.RLIMIT_NOFILE, 1024, 4096)
+	for fd := 0; fd < talkInFD || p.Talk && fd <= talkOutFD; fd++ {
+		s.call(unix.SYS_FCNTL, fd, unix.F_SETFD, 0)
+	}
+	s.call(unix.SYS_SETSID)
+	if p.Terminal {
+		s.call(unix.SYS_IOCTL, 0, unix.TIOCSCTTY, 1)
+	}
+	s.call(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, s.put(bytesOf(uint64(0))), 0, 8)
+}
+
+// environment returns the valid variables of env, each with its last value.
+func environment(env []string) (all []string) {
+	places := map[string]int{}
+	for _, e := range env {
+		name, value, _ := strings.Cut(e, "=")
+		if name == "" || strings.Contains(e, "\x00") {
+			continue
+		}
+		if _, known := places[name]; !known {
+			places[name], all = len(all), append(all, "")
+		}
+		all[places[name]] = name + "=" + value
+	}
+	return all
+}
+
+// execute finds the program as exec.LookPath does, and executes it.
+func (s *script) execute(argv, env []string) {
+	name, args, vars := argv[0], s.texts(argv...), s.texts(env...)
+	because := func(cause error) {
+		s.explain = func(unix.Errno) error { return &startError{program: name, cause: cause} }
+	}
+	asSaid := func(errno unix.Errno) error { return &startError{program: name, cause: errno} }
+	if s.explain = asSaid; strings.Contains(name, "/") {
+		isDir := s.call(unix.SYS_FACCESSAT, unix.AT_FDCWD, name+"/", unix.F_OK).tolerate()
+		s.call(unix.SYS_EXECVE, name, args, vars)
+		isDir.succeedsToHere()
+		s.fail(unix.EISDIR)
+		return
+	}
+	var dirs []string
+	for _, e := range env {
+		if list, ok := strings.CutPrefix(e, "PATH="); ok {
+			dirs = filepath.SplitList(list)
+		}
+	}
+	for _, dir := range dirs {
+		file := filepath.Join(dir, name)
+		missing := s.call(unix.SYS_FACCESSAT, unix.AT_FDCWD, file, unix.X_OK).tolerate()
+		isDir := s.call(unix.SYS_FACCESSAT, unix.AT_FDCWD, file+"/", unix.F_OK).tolerate()
+		if s.explain = asSaid; filepath.IsAbs(file) {
+			s.call(unix.SYS_EXECVE, file, args, vars)
+		} else {
+			because(exec.ErrDot)
+			s.fail(unix.EACCES)
+		}
+		missing.failsToHere()
+		isDir.succeedsToHere()
+	}
+	because(exec.ErrNotFound)
+	s.fail(unix.ENOENT)
+}
+
+// end explains a report of process 1. reasons are those of its script.
+func (r *report) end(reasons []func(unix.Errno) error) End {
+	if r.errno == 0 {
+		return End{Code: int(r.code)}
+	}
+	err := reasons[r.step](unix.Errno(r.errno))
+	if e := (*startError)(nil); errors.As(err, &e) {
+		e.interpreter = interpreterOf(unix.ByteSliceToString(r.start[:]))
+	}
+	return End{Refused: err.Error(), Code: shellCode(err)}
+}
+
+// shellCode returns the exit code of a shell for a program that could not be started: 127 if there is none, else 126,
+// also if the sandbox failed.
+func shellCode(err error) int {
+	e := (*startError)(nil)
+	if errors.As(err, &e) && (errors.Is(e.cause, fs.ErrNotExist) || errors.Is(e.cause, exec.ErrNotFound)) {
+		return 127
+	}
+	return 126
+}
+
+// startError is the error of a program that cannot be started.
+type startError struct {
+	program     string
+	interpreter string // the script's interpreter, if there is one; "": the program itself is meant
+	cause       error
+}
+
+func (e *startError) Error() string {
+	if shellCode(e) == 127 && e.interpreter != "" {
+		return fmt.Sprintf("%s needs the interpreter %q, and there is none that tasks can see: "+
+			"correct its first line, or install the interpreter below /usr", e.program, e.interpreter)
+	}
+	if shellCode(e) == 127 {
+		return fmt.Sprintf("there is no program %s that tasks can see: install it below /usr, or put it on the drive",
+			e.program)
+	}
+	cause := e.cause
+	for errors.Unwrap(cause) != nil {
+		cause = errors.Unwrap(cause)
+	}
+	return fmt.Sprintf("cannot start %s: %v (chmod +x makes a program of a file that begins with #!)", e.program, cause)
+}
+
+// interpreterOf returns the interpreter that the start of a script names, "" if it names none.
+func interpreterOf(start string) string {
+	line, _, _ := strings.Cut(start, "\n")
+	line, script := strings.CutPrefix(line, "#!")
+	name, _, _ := strings.Cut(strings.Trim(line, " \t"), " ")
+	if !script {
+		return ""
+	}
+	return name
+}

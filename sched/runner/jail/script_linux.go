@@ -1,0 +1,182 @@
+package jail
+
+import (
+	"encoding/binary"
+	"fmt"
+	"strings"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// Process 1 of a sandbox has no Go runtime (first_linux.go), so it cannot build a path or an error message. The runner
+// does that for it: it writes a script of system calls, and process 1 only makes them. If a call fails, process 1
+// reports the number of the step, and the runner explains it.
+
+// step is a system call of a script, as process 1 reads it.
+type step struct {
+	args      [6]uintptr
+	nr        uint16
+	addresses uint8    // bit i: args[i] is an offset in the data, and the call gets the address
+	cells     uint8    // bit i: args[i] is the offset of a cell, and the call gets its value
+	tolerated [4]uint8 // errors that lead to the step otherwise; any other error ends the sandbox
+	result    cell     // gets the result of a successful call; 0: none
+	next      uint32   // step after a successful call
+	otherwise uint32
+}
+
+// Steps that are no system calls.
+const (
+	stopStep = 1<<16 - 1 - iota // ends a run of steps
+	failStep                    // fails with the error args[0]
+)
+
+const anyError = 255 // in step.tolerated
+
+// head precedes a script. The steps, the offsets of the pointers and the data follow in that order.
+type head struct {
+	steps, pointers, bytes uint32 // their numbers
+	program, connector     cell   // their processes; not positive if there is none
+	signals                cell   // descriptor that reports SIGCHLD
+	listener               int32  // descriptor that gets the program's connect calls; -1: there is none
+	connect                uint32 // first of the steps that start the connector; 0: it cannot be started late
+}
+
+// address is an offset in the data of a script. A cell is the offset of an int32 there, such as a descriptor.
+type (
+	address uint32
+	cell    uint32
+)
+
+// script is a list of system calls with their data.
+type script struct {
+	head
+	list     []step
+	data     []byte
+	pointers []address // words of the data that are offsets; process 1 turns them into addresses
+
+	explain func(unix.Errno) error   // for the steps that are added next
+	reasons []func(unix.Errno) error // by step
+}
+
+func newScript() *script {
+	const steps, bytes = 400, 8 << 10 // enough for most
+	return &script{list: make([]step, 0, steps), reasons: make([]func(unix.Errno) error, 0, steps),
+		data: make([]byte, 8, bytes)} // no cell has the offset 0
+}
+
+// doing names the purpose of the steps that are added next, for their errors.
+func (s *script) doing(purpose ...string) {
+	s.explain = func(errno unix.Errno) error { return fmt.Errorf("%s: %w", strings.Join(purpose, " "), errno) }
+}
+
+// put adds bytes to the data.
+func (s *script) put(b []byte) address {
+	s.data = append(s.data, make([]byte, -len(s.data)&7)...)
+	at := len(s.data)
+	s.data = append(s.data, b...)
+	return address(at)
+}
+
+// bytesOf returns the memory of values that contain no pointers.
+func bytesOf[T any](values ...T) []byte {
+	return unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(values))), len(values)*int(unsafe.Sizeof(values[0])))
+}
+
+// nowhere is the offset of a string that the kernel cannot take. No memory is there, so the call fails.
+const nowhere = 1 << 55
+
+// text adds a string to the data, and returns its offset.
+func (s *script) text(t string) uintptr {
+	if strings.IndexByte(t, 0) >= 0 {
+		return nowhere
+	}
+	at := len(s.data)
+	s.data = append(append(s.data, t...), 0)
+	return uintptr(at)
+}
+
+// texts adds a list of strings, as execve takes it.
+func (s *script) texts(all ...string) address {
+	list := s.put(make([]byte, 8*(len(all)+1)))
+	for i, t := range all {
+		s.point(list+address(8*i), s.text(t))
+	}
+	return list
+}
+
+// point makes the word at an offset a pointer to another offset.
+func (s *script) point(word address, to uintptr) {
+	binary.NativeEndian.PutUint64(s.data[word:], uint64(to))
+	s.pointers = append(s.pointers, word)
+}
+
+// cell adds a cell with a value.
+func (s *script) cell(value int32) cell { return cell(s.put(bytesOf(value))) }
+
+// added is a step that can still be changed.
+type added struct {
+	s *script
+	i int
+}
+
+// call adds a system call. Its arguments are ints, strings, addresses and cells.
+func (s *script) call(nr uint16, args ...any) added {
+	i := len(s.list)
+	c := step{nr: nr, next: uint32(i + 1), otherwise: uint32(i + 1)}
+	for n, arg := range args {
+		switch arg := arg.(type) {
+		case int:
+			c.args[n] = uintptr(arg)
+		case string:
+			c.args[n], c.addresses = s.text(arg), c.addresses|1<<n
+		case address:
+			c.args[n], c.addresses = uintptr(arg), c.addresses|1<<n
+		case cell:
+			c.args[n], c.cells = uintptr(arg), c.cells|1<<n
+		default:
+			panic("jail: a system call cannot take this type")
+		}
+	}
+	s.list, s.reasons = append(s.list, c), append(s.reasons, s.explain)
+	return added{s, i}
+}
+
+// fail adds a step that always fails.
+func (s *script) fail(errno unix.Errno) { s.call(failStep, int(errno)) }
+
+// into stores the result of the call in c, which it returns.
+func (a added) into(c cell) cell {
+	a.s.list[a.i].result = c
+	return c
+}
+
+// result returns a new cell for the result of the call. The cell has -1 until the call succeeds.
+func (a added) result() cell { return a.into(a.s.cell(-1)) }
+
+// tolerate lets the script continue after up to four errors of the call; without arguments, after any error.
+func (a added) tolerate(errors ...unix.Errno) added {
+	if len(errors) == 0 {
+		errors = []unix.Errno{anyError}
+	}
+	for i, e := range errors {
+		a.s.list[a.i].tolerated[i] = uint8(e)
+	}
+	return a
+}
+
+// failsToHere makes the script continue with the step that is added next, after a tolerated error of the call.
+func (a added) failsToHere() { a.s.list[a.i].otherwise = uint32(len(a.s.list)) }
+
+// succeedsToHere makes the script continue with the step that is added next, after the call has succeeded. The child
+// of a clone call continues with the step after the call.
+func (a added) succeedsToHere() { a.s.list[a.i].next = uint32(len(a.s.list)) }
+
+// encode returns the script as process 1 reads it.
+func (s *script) encode() [][]byte {
+	if len(s.pointers)%2 != 0 { // keeps the data aligned
+		s.point(s.put(make([]byte, 8)), 0)
+	}
+	s.head.steps, s.head.pointers, s.head.bytes = uint32(len(s.list)), uint32(len(s.pointers)), uint32(len(s.data))
+	return [][]byte{bytesOf(s.head), bytesOf(s.list...), bytesOf(s.pointers...), s.data}
+}

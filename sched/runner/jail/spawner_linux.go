@@ -1,0 +1,168 @@
+package jail
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"runtime"
+	"sync"
+	"syscall"
+	"time"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// The spawner is a process of this binary that forks process 1 of each sandbox, as a child of the runner. A fork costs
+// a tenth of a start of this binary. The spawner learns nothing about a task, so no fork of it can know of another
+// task. The runner starts it on demand, and ends it when it has not been used for spawnerIdle.
+
+const (
+	requestsFD  = 3 // of the spawner
+	spawnerIdle = time.Minute
+)
+
+// request asks the spawner for a process. It comes with descriptors: the socket of process 1, the directory of its
+// control group of version 2 if unified is set, and the files "tasks" of its control groups of version 1.
+type request struct {
+	namespaces uint64
+	unified    bool
+}
+
+// init turns this binary into a spawner or a connector, if it was started as one. That happens before main, so that
+// most of the binary's packages are not initialised. They would cost time, and memory that each fork must copy.
+func init() {
+	if len(os.Args) > 1 && os.Args[1] == Entry {
+		os.Exit(serveSpawns())
+	}
+	if len(os.Args) > 1 && os.Args[1] == connectorEntry {
+		os.Exit(serveConnects())
+	}
+}
+
+var requested request
+
+// serveSpawns is the main function of the spawner. It ends when the runner closes its socket.
+func serveSpawns() int {
+	runtime.LockOSThread()
+	const linker = 7 // AT_BASE
+	vector, err := unix.Auxv()
+	first.hello.dynamic = err != nil
+	for _, entry := range vector {
+		first.hello.dynamic = first.hello.dynamic || entry[0] == linker && entry[1] != 0
+	}
+	for {
+		n, _, errno := unix.Syscall(unix.SYS_RECVMSG, requestsFD,
+			expect(uintptr(unsafe.Pointer(&requested)), unsafe.Sizeof(requested)), 0)
+		if errno == unix.EINTR {
+			continue
+		}
+		if errno != 0 || n != unsafe.Sizeof(requested) || first.message.flags != 0 {
+			return 1
+		}
+		fds := first.rights.fds[:(first.rights.Len-unix.SizeofCmsghdr)/4]
+		spawn(&requested, fds)
+		for _, fd := range fds {
+			unix.Close(int(fd))
+		}
+	}
+}
+
+// spawner is the runner's side of the spawner of one binary. Safe for concurrent use.
+type spawner struct {
+	binary string
+
+	mu     sync.Mutex
+	cmd    *exec.Cmd // nil if none runs
+	socket int
+	idle   *time.Timer
+}
+
+var spawners sync.Map // by binary
+
+func spawnerOf(binary string) *spawner {
+	s, _ := spawners.LoadOrStore(binary, &spawner{binary: binary})
+	return s.(*spawner)
+}
+
+// errNoSpawner means that the spawner ended before it answered.
+var errNoSpawner = errors.New("the process that starts sandboxes has ended")
+
+// ask sends a request. The answer arrives on the socket that is the first of fds.
+func (s *spawner) ask(r request, fds []int) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	send := func() error {
+		s.idle.Reset(spawnerIdle)
+		return unix.Sendmsg(s.socket, bytesOf(r), unix.UnixRights(fds...), nil, unix.MSG_NOSIGNAL|unix.MSG_DONTWAIT)
+	}
+	if s.cmd != nil && send() == nil {
+		return nil
+	}
+	s.stopLocked()
+	if err := s.startLocked(); err != nil {
+		return err
+	}
+	return send()
+}
+
+func (s *spawner) startLocked() error {
+	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return err
+	}
+	theirs := os.NewFile(uintptr(pair[1]), "requests")
+	defer theirs.Close()
+	c := exec.Command(s.binary)
+	c.Args, c.Env, c.ExtraFiles = []string{os.Args[0], Entry}, []string{"GOMAXPROCS=1"}, []*os.File{theirs}
+	if err := startChild(c); err != nil {
+		unix.Close(pair[0])
+		return err
+	}
+	s.cmd, s.socket, s.idle = c, pair[0], time.AfterFunc(spawnerIdle, s.stop)
+	return nil
+}
+
+// stop ends the spawner. Its sandboxes go on.
+func (s *spawner) stop() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.stopLocked()
+}
+
+func (s *spawner) stopLocked() {
+	if s.cmd == nil {
+		return
+	}
+	s.idle.Stop()
+	unix.Close(s.socket)
+	s.cmd.Process.Kill()
+	s.cmd.Wait()
+	s.cmd = nil
+}
+
+// startChild starts a process that dies with this one, and does not receive a Ctrl-C at our terminal.
+func startChild(c *exec.Cmd) error {
+	closeInheritedOnExec()
+	c.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: unix.SIGKILL, Setpgid: true}
+	done := make(chan error)
+	parentThread() <- func() { done <- c.Start() }
+	return <-done
+}
+
+// parentThread runs functions on a thread that lasts as long as this process. Pdeathsig kills a child when the thread
+// that started it ends, and any other thread ends when a goroutine that has locked it does.
+var parentThread = sync.OnceValue(func() chan<- func() {
+	calls := make(chan func())
+	go func() {
+		runtime.LockOSThread()
+		for call := range calls {
+			call()
+		}
+	}()
+	return calls
+})
+
+// closeInheritedOnExec marks the descriptors that this process has inherited as close-on-exec, so that programs do not
+// get them.
+var closeInheritedOnExec = sync.OnceFunc(func() { unix.CloseRange(3, ^uint(0)>>1, unix.CLOSE_RANGE_CLOEXEC) })
