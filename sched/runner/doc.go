@@ -15,13 +15,15 @@
 //     is unrelated to package sched/worker. A pool keeps workers for reuse.
 //   - All other programs, such as commands and python3 scripts, run in a sandbox: a new set of Linux namespaces.
 //
-// To start a worker or a sandbox, the runner executes its own binary again, with the argument @worker or @sandbox. So
-// the main function of that binary must call Main first.
+// To start a worker, the runner executes its own binary again, with the argument @worker. So the main function of that
+// binary must call Main first. Sandboxes are forks of one such process, the spawner.
 //
 //	dfsplane                       each name with @ is a process of its own
 //	├─ pool ──── @worker ───────── Starlark and wasm programs of one user, one after the other
-//	└─ native ── @sandbox ──────── attempt: process 1 of its namespaces
-//	                └─ program, and everything that it starts
+//	└─ native ┬─ @sandbox ──────── the spawner
+//	          └─ @sandbox ──────── attempt: process 1 of its namespaces
+//	                ├─ program, and everything that it starts
+//	                └─ @connect ── carries out the program's connect calls, if it makes any
 //
 // Package protocol has the messages between the runner and its children. Package script runs Starlark, and package wasm
 // runs WebAssembly. Package files gives both access to directories. Package jail isolates the processes.

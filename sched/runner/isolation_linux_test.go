@@ -261,7 +261,7 @@ func TestEscapes(t *testing.T) {
 			t.Errorf("%s: %s", probe, result)
 		}
 	}
-	if len(got) < 29 {
+	if len(got) < 31 {
 		t.Errorf("only %d probes", len(got))
 	}
 	victim.Process.Signal(unix.SIGTERM)

@@ -23,7 +23,7 @@ const workerEntry = "@worker"
 
 // Main checks whether a Runner has started this process as a worker. If so, Main does the worker's job and then exits
 // the process. Otherwise it returns at once. Every program or test that uses a Runner must call Main first. (A process
-// that is started as a sandbox never reaches Main: the init function of package jail takes it over.)
+// that is started for sandboxes never reaches Main: the init function of package jail takes it over.)
 func Main() {
 	if len(os.Args) > 1 && os.Args[1] == workerEntry {
 		os.Exit(child.Main())

@@ -21,7 +21,7 @@ type call struct {
 	values []uint32
 	not    bool
 	types  []uint32 // of sockets: for AF_UNIX, the next argument must be one of them
-	ask    bool     // our process decides: see serveConnects
+	ask    bool     // the connector decides: see serveConnects
 }
 
 // plain reports whether the call is allowed with any arguments.

@@ -13,10 +13,9 @@ import (
 
 // Descriptors of process 1, after the three standard ones. Further descriptors from the runner follow.
 const (
-	talkInFD   = 3 + iota // the program gets this one and the next
-	talkOutFD             //
-	runnerFD              // socket: hello and report go out; the script and then the numbers of signals come in
-	listenerFD            // gets the program's connect calls
+	talkInFD, talkOutFD = 3, 4 // the program gets them
+	runnerFD            = 5    // socket: hello and report go out; the script and then the numbers of signals come in
+	listenerFD          = 6    // gets the program's connect calls
 )
 
 // hello answers a request to the spawner. Its sender is process 1 if that was started, and otherwise the spawner.
@@ -237,7 +236,8 @@ func run(i uint32) {
 		default:
 			if s.nr == unix.SYS_EXECVE {
 				file, _ := raw(unix.SYS_OPENAT, ^uintptr(-unix.AT_FDCWD-1), a[0], unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
-				raw(unix.SYS_READ, file, uintptr(unsafe.Pointer(&first.report.start)), uintptr(len(first.report.start)), 0)
+				start := &first.report.start
+				raw(unix.SYS_READ, file, uintptr(unsafe.Pointer(start)), unsafe.Sizeof(*start), 0)
 			}
 			first.report.step, first.report.errno = i, int32(errno)
 			tell()

@@ -40,17 +40,26 @@ def sock(*args):
     return lambda: socket.socket(*args)
 
 
-def pids():
+def others():
     return [p for p in os.listdir("/proc") if p.isdigit() and int(p) not in (1, os.getpid())]
 
 
+def connector():
+    socket.socket().connect_ex(("127.0.0.1", 1))  # the sandbox's own loopback; the first call starts the connector
+    (pid,) = [p for p in others() if open(f"/proc/{p}/cmdline").read().endswith("\0@connect\0")]
+    return pid
+
+
 def main():
+    helper = connector()
     probes = {
         "shadow": lambda: open("/etc/shadow").read(),
         "home": lambda: os.listdir("/root"),
         "host through proc": lambda: os.listdir("/proc/1/root"),
         "first process's files": lambda: open("/proc/1/fd/3"),
         "first process's memory": lambda: open("/proc/1/mem", "r+b"),
+        "connector's files": lambda: os.readlink(f"/proc/{helper}/fd/3"),
+        "connector's memory": lambda: open(f"/proc/{helper}/mem", "r+b"),
         "write /usr": lambda: open("/usr/x", "w"),
         "write /etc": lambda: open("/etc/x", "w"),
         "write /": lambda: open("/x", "w"),
@@ -63,7 +72,7 @@ def main():
         "raw 6": sock(socket.AF_INET6, socket.SOCK_RAW, 58),
         "packet": sock(socket.AF_PACKET, socket.SOCK_RAW),
         "unix datagrams": sock(socket.AF_UNIX, socket.SOCK_DGRAM),
-        "other processes": pids,
+        "other processes": lambda: [p for p in others() if p != helper],
         "kill the first": lambda: os.kill(1, signal.SIGKILL),
         "kill a stranger": lambda: os.kill(int(os.environ["VICTIM"]), signal.SIGKILL),
         "mount": syscall("mount", b"tmpfs", b"/tmp", b"tmpfs", 0, None),

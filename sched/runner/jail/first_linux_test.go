@@ -1,0 +1,148 @@
+package jail
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// shell is bash in a sandbox.
+type shell struct {
+	*Sandbox
+	t     *testing.T
+	in    io.Writer
+	lines *bufio.Scanner
+}
+
+func startShell(t *testing.T) *shell {
+	t.Helper()
+	if lack := SandboxMissing("/proc/self/exe", true); lack.Problem != "" {
+		t.Skip(lack)
+	}
+	in, to, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	from, out, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	env := []string{"PATH=" + Path, "SHELL=/bin/sh", "HOME=/tmp"} // so that bash does not look up its user
+	b, err := Start("/proc/self/exe", Spec{Argv: []string{"bash", "--norc"}, View: View{Env: env, Dir: "/tmp"},
+		Memory: 64 << 20, Scratch: 1 << 20, Processes: 8, Weaker: true}, Pipes{Stdin: in, Stdout: out, Stderr: out})
+	in.Close()
+	out.Close()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { b.Kill(); b.Wait(); to.Close(); from.Close() })
+	return &shell{b, t, to, bufio.NewScanner(from)}
+}
+
+// expect runs a command, and checks a part of its output.
+func (s *shell) expect(command, want string) {
+	s.t.Helper()
+	fmt.Fprintln(s.in, command+"; echo END")
+	text := ""
+	for s.lines.Scan() && s.lines.Text() != "END" {
+		text += s.lines.Text() + "\n"
+	}
+	if !strings.Contains(text, want) {
+		s.t.Fatalf("%s: %q, want %q", command, text, want)
+	}
+}
+
+// connect is a command that connects to a closed port of the sandbox's own loopback interface.
+const connect = "true </dev/tcp/127.0.0.1/1"
+
+func TestConnectorsStartEarlyOrLate(t *testing.T) {
+	defer func() { connectorsEarly = false }()
+	for _, connectorsEarly = range []bool{false, true} {
+		s := startShell(t)
+		if connectorsEarly {
+			s.expect("tr '\\0' ' ' </proc/2/cmdline; echo", connectorEntry)
+		}
+		s.expect(connect, "Connection refused")
+		s.expect(connect, "Connection refused")
+	}
+}
+
+// At the limit of processes, a connect call does not hang, and signals still arrive.
+func TestASandboxAtItsLimitOfProcesses(t *testing.T) {
+	s := startShell(t)
+	if s.expect("trap 'exit 5' TERM; echo ready", "ready"); !s.group.bounded {
+		t.Skip("this user can make no groups with limits")
+	}
+	limit := func(processes int) {
+		dir := s.group.pids
+		if dir == "" {
+			dir = s.group.unified
+		}
+		if err := writeSetting(dir+"/pids.max", fmt.Sprint(processes)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if late := len(family(s.first.Pid)) == 2; late {
+		for _, processes := range []int{2, 3} { // no room for the connector, or for its threads
+			limit(processes)
+			s.expect(connect, "Resource temporarily unavailable")
+		}
+		limit(100)
+		s.expect(connect, "Connection refused")
+	}
+	limit(1)
+	if err := s.Signal("TERM"); err != nil {
+		t.Fatal(err)
+	}
+	fmt.Fprintln(s.in, "while :; do read -t 0.01; done")
+	if end := s.Wait(); end.Code != 5 {
+		t.Errorf("%+v", end)
+	}
+}
+
+// Sandboxes do not depend on their spawner, and the next one gets another spawner.
+func TestTheSpawnerMayEnd(t *testing.T) {
+	s := startShell(t)
+	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer null.Close()
+	spawner := spawnerOf("/proc/self/exe")
+	for _, end := range []func(){func() { spawner.cmd.Process.Kill() }, spawner.stop} {
+		end()
+		b, err := Start("/proc/self/exe", Spec{Argv: []string{"/bin/true"}, View: View{Dir: "/tmp"}, Memory: 64 << 20,
+			Scratch: 1 << 20, Processes: 8, Weaker: true}, Pipes{Stdin: null, Stdout: null, Stderr: null})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if end := b.Wait(); end.Code != 0 {
+			t.Errorf("%+v", end)
+		}
+		s.expect("echo alive", "alive")
+	}
+}
+
+func TestEnvironment(t *testing.T) {
+	got := environment([]string{"A=1", "B", "=x", "A=2=3", "C=\x00"})
+	if want := []string{"A=2=3", "B="}; !slices.Equal(got, want) {
+		t.Errorf("%q, want %q", got, want)
+	}
+}
+
+// Process 1 has no Go runtime. A function that checks its stack, or tells the race detector, could hang it.
+func TestProcess1NeedsNoRuntime(t *testing.T) {
+	source, err := os.ReadFile("first_linux.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for part := range strings.SplitSeq(string(source), "\n\n") {
+		if strings.Contains("\n"+part, "\nfunc ") && !strings.Contains(part, "//go:nosplit\n//go:norace\n") {
+			t.Errorf("no go:nosplit and go:norace:\n%.200s", part)
+		}
+	}
+}
