@@ -3,10 +3,11 @@
 //
 // The daemon starts the process after mounting and before it answers requests. Whenever the process ends, the daemon
 // starts another one. Both share a page of memory, into which the daemon writes the end of its lease. So a renewal
-// costs one store, and the guard wakes twice a second. The guard has a descriptor of the mount's FUSE device, to expire
-// names, and one end of a socket, to notice the end of the daemon. When the daemon ends for any reason, the guard
-// expires the names a last time and ends at once. It must not stay, because the kernel keeps the dead mount's
-// connection while any process has its device open.
+// costs one store, and the guard wakes twice a second. Without a lease it wakes every two seconds, and the daemon wakes
+// it for the next lease. The guard has a descriptor of the mount's FUSE device, to expire names, and one end of a
+// socket, to notice the end of the daemon. When the daemon ends for any reason, the guard expires the names a last time
+// and ends at once. It must not stay, because the kernel keeps the dead mount's connection while any process has its
+// device open.
 //
 // A killed daemon may be unable to end. One of its threads waits in the kernel to invalidate a name, which needs the
 // directory's lock, and the holder of that lock waits for a reply of the daemon. The guard notices this, expires the

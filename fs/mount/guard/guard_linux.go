@@ -43,10 +43,11 @@ type Guard struct {
 	mount   Mount
 	program []string
 	log     *slog.Logger
-	shared  *os.File      // the memory behind the page; each process gets it
-	lease   *atomic.Int64 // in the page: the end of the lease, by CLOCK_BOOTTIME
-	pid     atomic.Uint32 // of the working process; 0 if there is none
-	process *process      // the newest one; nil if there is none
+	shared  *os.File                // the memory behind the page; each process gets it
+	lease   *atomic.Int64           // in the page: the end of the lease, by CLOCK_BOOTTIME
+	pid     atomic.Uint32           // of the working process; 0 if there is none
+	life    atomic.Pointer[os.File] // of the newest process, also while it starts
+	process *process                // the newest one; nil if there is none
 }
 
 var _ coherence.Guard = (*Guard)(nil)
@@ -97,7 +98,18 @@ func (g *Guard) Watch(lease time.Duration) {
 	if lease != 0 {
 		lease -= clock.Paused()
 	}
-	g.lease.Store(int64(lease))
+	before := time.Duration(g.lease.Swap(int64(lease)))
+	if now, err := boottime(); err != nil || before < now {
+		wake(g.life.Load()) // without a lease the process sleeps
+	}
+}
+
+// wake makes a process read the page. It does not block. It fails only if the process has ended, or has a wake-up
+// pending.
+func wake(life *os.File) {
+	if conn, err := life.SyscallConn(); err == nil {
+		_ = conn.Control(func(fd uintptr) { _ = unix.Send(int(fd), []byte{0}, unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL) })
+	}
 }
 
 // Working implements coherence.Guard.
@@ -162,6 +174,7 @@ func (g *Guard) launch(ctx context.Context) (*process, error) {
 	ours, theirs := os.NewFile(uintptr(pair[0]), "life"), os.NewFile(uintptr(pair[1]), "life")
 	defer theirs.Close()
 	p := &process{life: ours, began: time.Now(), gone: make(chan struct{})}
+	g.life.Store(ours)
 	if err := g.spawn(ctx, theirs); err != nil {
 		return nil, errors.Join(err, ours.Close())
 	}

@@ -35,6 +35,7 @@ const (
 	detached   = "--detached"           // argument of the second of the two processes that a start needs
 	name       = "dfs-guard"            // shown by ps
 	checkEvery = 500 * time.Millisecond // longest time between two checks of the daemon
+	restEvery  = 2 * time.Second        // the same while the mount has no lease
 )
 
 // ward is the description of the daemon and its mount, which the process reads from the page.
@@ -100,14 +101,20 @@ func guard() error {
 // also expires them before it ends a connection, and after the daemon has ended. The kernel would go on answering names
 // from its cache, and may refuse to expire them later.
 func watch(lease *atomic.Int64, w ward, life int, c connection) error {
-	for {
+	for resting := false; ; {
 		now, err := boottime()
 		if err != nil {
 			return err
 		}
 		expire, wait := false, checkEvery
 		if w.Names {
-			expire, wait = coherence.GuardDue(now, time.Duration(lease.Load()))
+			end := time.Duration(lease.Load())
+			expire, wait = coherence.GuardDue(now, end)
+			if wait = min(wait, checkEvery); !expire && now > end { // the daemon wakes this process for the next lease
+				if wait = checkEvery; resting {
+					wait = restEvery
+				}
+			}
 		}
 		stuck := dying(w.PID)
 		if w.Names && (expire || stuck) {
@@ -120,11 +127,11 @@ func watch(lease *atomic.Int64, w ward, life int, c connection) error {
 		if stuck {
 			_ = c.Abort() // if this is not permitted, the users of the mount must end the connection
 		}
-		ended, err := hungUp(life, min(wait, checkEvery))
+		woken, ended, err := await(life, wait)
 		if err != nil {
 			return err
 		}
-		if ended {
+		if resting = !woken; ended {
 			if w.Names {
 				_ = c.ExpireNames() // nobody is left to get an error
 			}
@@ -156,20 +163,23 @@ func boottime() (time.Duration, error) {
 	return time.Duration(ts.Nano()), err
 }
 
-// hungUp waits for at most d and reports whether the other end of a socket was closed. Every other result of poll(2) is
-// an error, because it says nothing about the other end.
-func hungUp(socket int, d time.Duration) (bool, error) {
+// await waits for at most d, until the other end of a socket sends a byte or is closed. Every other result of poll(2)
+// is an error, because it says nothing about the other end.
+func await(socket int, d time.Duration) (woken, ended bool, err error) {
 	ts := unix.NsecToTimespec(int64(d))
 	fds := []unix.PollFd{{Fd: int32(socket), Events: unix.POLLIN}}
-	_, err := unix.Ppoll(fds, &ts, nil)
+	_, err = unix.Ppoll(fds, &ts, nil)
 	switch got := fds[0].Revents; {
 	case err == unix.EINTR:
-		return false, nil
+		return false, false, nil
 	case err != nil:
-		return false, fmt.Errorf("wait for the end of the daemon: %w", err)
+		return false, false, fmt.Errorf("wait for the end of the daemon: %w", err)
+	case got == unix.POLLIN:
+		_, _, _ = unix.Recvfrom(socket, make([]byte, 256), unix.MSG_DONTWAIT) // the next poll reports any trouble
+		return true, false, nil
 	case got == 0 || got&unix.POLLHUP != 0:
-		return got != 0, nil
+		return false, got != 0, nil
 	default:
-		return false, fmt.Errorf("the socket to the daemon is broken: poll reports %#x", got)
+		return false, false, fmt.Errorf("the socket to the daemon is broken: poll reports %#x", got)
 	}
 }

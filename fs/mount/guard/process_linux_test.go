@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"dfs/cluster/clock"
 	"dfs/fs/mount"
 )
 
@@ -95,5 +96,23 @@ func TestGuardEndsWithTheConnection(t *testing.T) {
 	lease.Store(int64(now))
 	if err := watch(&lease, ward{os.Getpid(), Mount{Names: true}}, guard, &k); err != nil {
 		t.Error(err)
+	}
+}
+
+// A guard without a lease sleeps for longer than a lease lasts, so the daemon must wake it for the next one.
+func TestALeaseAfterAPauseWakesTheGuard(t *testing.T) {
+	daemon, guard := life(t)
+	g := &Guard{lease: new(atomic.Int64)}
+	g.life.Store(os.NewFile(uintptr(daemon), "life"))
+	defer g.life.Load().Close()
+	now := clock.Boot()
+	for i, c := range []struct {
+		lease time.Duration
+		wakes bool
+	}{{now + time.Hour, true}, {now + 2*time.Hour, false}, {0, false}, {now - 1, true}, {now + time.Hour, true}} {
+		g.Watch(c.lease)
+		if woken, ended, err := await(guard, 0); woken != c.wakes || ended || err != nil {
+			t.Errorf("lease %d: woken %v, ended %v, %v", i, woken, ended, err)
+		}
 	}
 }
