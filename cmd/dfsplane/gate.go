@@ -16,9 +16,10 @@ const listenAgain = 5 * time.Second
 // gate serves the JSON protocol on an address.
 type gate struct {
 	*control.Gate
-	listen string // HOST:PORT, or "off"
-	log    *slog.Logger
-	addr   atomic.Pointer[string] // as really bound
+	listen  string // HOST:PORT, or "off"
+	log     *slog.Logger
+	addr    atomic.Pointer[string] // as really bound
+	changed func()                 // is called when addr has changed
 }
 
 // Addr returns the address on which the protocol is served, or "" if it is not served.
@@ -36,8 +37,10 @@ func (g *gate) Run(ctx context.Context) error {
 		if err == nil {
 			addr := l.Addr().String()
 			g.addr.Store(&addr)
+			g.changed()
 			err = g.Serve(ctx, l)
 			g.addr.Store(nil)
+			g.changed()
 			told = false
 		}
 		if err != nil && !told {

@@ -156,8 +156,9 @@ func run(ctx context.Context, c settings) error {
 	work := worker.New(worker.Options{
 		Daemon: link.CombineOps(link.Dial(data)), Launcher: launch.New(tasks, service),
 		Dir: filepath.Join(data, "tasks"), Mount: mount, Gate: door.Addr, Logger: logger,
-		Cipher: link.Dial(data).Cipher().Local, Deadline: deadline,
+		Cipher: link.Dial(data).Cipher().Local, Deadline: deadline, Rest: link.Dial(data).Rest,
 	})
+	door.changed = work.Changed
 	service.Work(work)
 	service.UseDaemon(admin.NewClient(data))
 	service.Register(mux)
@@ -178,6 +179,7 @@ func run(ctx context.Context, c settings) error {
 	start(needed, service.Run)
 	start(needed, tasks.Run)
 	start(ctx, door.Run)
+	start(ctx, func(ctx context.Context) error { return watchMount(ctx, mount, work.Changed) })
 	start(ctx, func(ctx context.Context) error {
 		defer release()
 		return work.Run(ctx)

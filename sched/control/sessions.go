@@ -34,6 +34,7 @@ type Hold struct {
 type sessions struct {
 	log     planeLog
 	started func(pid int) string // the start time of a process
+	added   chan struct{}        // capacity 1: there is a new session to renew
 
 	mu    sync.Mutex
 	open  map[string]uint64   // session by the home of its process
@@ -41,7 +42,8 @@ type sessions struct {
 }
 
 func newSessions(log planeLog) *sessions {
-	return &sessions{log: log, started: started, open: map[string]uint64{}, extra: map[uint64]struct{}{}}
+	return &sessions{log: log, started: started, added: make(chan struct{}, 1),
+		open: map[string]uint64{}, extra: map[uint64]struct{}{}}
 }
 
 // startRenewing renews a session until stopRenewing is called for it.
@@ -49,6 +51,7 @@ func (s *sessions) startRenewing(id uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.extra[id] = struct{}{}
+	clock.Wake(s.added)
 }
 
 // stopRenewing undoes startRenewing. The session then expires after its TTL.
@@ -143,18 +146,30 @@ func (s *sessions) session(ctx context.Context, h Hold) (id uint64, renewed bool
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.open[home] = res.ID
+	clock.Wake(s.added)
 	return res.ID, true, nil
 }
 
-// run renews and closes sessions until ctx ends.
+// run renews and closes sessions until ctx ends. It sleeps while there are none.
 func (s *sessions) run(ctx context.Context) {
+	for s.runUntilNone(ctx, false); clock.Await(ctx, s.added); {
+		s.runUntilNone(ctx, true)
+	}
+}
+
+func (s *sessions) runUntilNone(ctx context.Context, adopted bool) {
 	look, renew := clock.NewTicker(lookEvery), time.NewTicker(renewEvery)
 	defer look.Stop()
 	defer renew.Stop()
-	adopted := false
 	for {
 		if !adopted {
 			adopted = s.adopt(ctx)
+		}
+		s.mu.Lock()
+		none := len(s.open)+len(s.extra) == 0
+		s.mu.Unlock()
+		if adopted && none {
+			return
 		}
 		select {
 		case <-ctx.Done():

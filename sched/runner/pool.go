@@ -27,19 +27,19 @@ type key struct {
 // pool has workers that wait for programs.
 type pool struct {
 	o    Options
-	wake chan struct{} // a new worker was taken
+	wake chan struct{} // a new worker was taken, or a used one must be watched
 
-	mu     sync.Mutex
-	closed bool
-	idle   []*interpreter // the longest idle one first
+	mu      sync.Mutex
+	closed  bool
+	watched bool           // run will look for workers that are idle for too long
+	idle    []*interpreter // the longest idle one first
 }
 
 func newPool(o Options) *pool { return &pool{o: o, wake: make(chan struct{}, 1)} }
 
 // run keeps new workers ready, and ends those that are idle for too long, until ctx ends.
 func (p *pool) run(ctx context.Context) {
-	look := time.NewTicker(idleTime / 4)
-	defer look.Stop()
+	var look <-chan time.Time // nil while no used worker is idle
 	for ctx.Err() == nil {
 		for p.fresh() < p.o.Warm && ctx.Err() == nil {
 			w, err := startInterpreter(p.o.Binary)
@@ -52,10 +52,22 @@ func (p *pool) run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 		case <-p.wake:
-		case <-look.C:
+		case <-look:
+			look = nil
 			p.expire(time.Now())
 		}
+		if look == nil && p.watchUsed() {
+			look = time.After(idleTime / 4)
+		}
 	}
+}
+
+// watchUsed reports whether a used worker is idle. If none is, give wakes run for the next one.
+func (p *pool) watchUsed() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.watched = slices.ContainsFunc(p.idle, func(w *interpreter) bool { return w.tasks > 0 })
+	return p.watched
 }
 
 func (p *pool) fresh() int {
@@ -119,7 +131,9 @@ func (p *pool) give(w *interpreter) {
 	w.since = time.Now()
 	p.mu.Lock()
 	var surplus *interpreter
-	p.idle = append(p.idle, w)
+	if p.idle = append(p.idle, w); w.tasks > 0 && !p.watched {
+		clock.Wake(p.wake)
+	}
 	switch used := slices.IndexFunc(p.idle, func(w *interpreter) bool { return w.tasks > 0 }); {
 	case p.closed:
 		surplus, p.idle = w, nil

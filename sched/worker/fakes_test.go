@@ -175,13 +175,19 @@ type host struct {
 	mount  string
 	worker *Worker
 	stop   func()
+
+	options func(*Options) // may be nil
 }
 
 func (h *host) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	begun := time.Now()
-	h.worker = New(Options{Daemon: h.log, Launcher: h.m, Dir: h.dir, Slots: 2,
-		Mount: func() string { return h.mount }})
+	o := Options{Daemon: h.log, Launcher: h.m, Dir: h.dir, Slots: 2, Rest: h.log.Rest,
+		Mount: func() string { return h.mount }}
+	if h.options != nil {
+		h.options(&o)
+	}
+	h.worker = New(o)
 	h.worker.clock = func() time.Duration { return time.Since(begun) + 1 }
 	ended := make(chan struct{})
 	go func() {

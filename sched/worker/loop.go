@@ -44,8 +44,7 @@ func (w *Worker) watchTasks(ctx context.Context) {
 	}
 }
 
-// work is the work loop. It calls w.step whenever the list of tasks changes, or requestStep asks for it. It also calls
-// w.step every second, because a change in the peers' loads can change which peer should take a task.
+// work is the work loop. It reports this peer's capacity every second, and rests while there are no tasks.
 func (w *Worker) work(ctx context.Context) {
 	for !w.closeOldSessions(ctx) {
 		if ctx.Err() != nil {
@@ -53,18 +52,38 @@ func (w *Worker) work(ctx context.Context) {
 		}
 		clock.Sleep(ctx, retryAfter)
 	}
+	w.reportCapacity(ctx)
+	for w.workUntilUnused(ctx); ctx.Err() == nil; w.workUntilUnused(ctx) {
+		w.rest(ctx)
+	}
+}
+
+// workUntilUnused calls w.step whenever the list of tasks changes, or requestStep asks for it. While there are tasks,
+// it also calls w.step every second, because a change in the peers' loads can change which peer should take a task.
+func (w *Worker) workUntilUnused(ctx context.Context) {
 	tick := clock.NewTicker(reportEvery)
 	defer tick.Stop()
-	w.reportCapacity(ctx)
-	for {
+	for quiet, began := 0, w.clock(); ; {
 		select {
 		case <-ctx.Done():
 			return
+		case <-w.changed:
+			quiet = 0
+			continue
 		case <-tick.C:
-			w.reportCapacity(ctx)
+			if quiet++; w.unused && quiet >= restAfter && w.o.Rest != nil {
+				return
+			}
+			if w.clock()-began > reportEvery/2 { // before that, the meter still has the load from before the rest
+				w.reportCapacity(ctx)
+			}
+			if w.unused {
+				continue
+			}
 		case <-w.wake:
 		case <-w.tasksChanged:
 		}
+		quiet = 0
 		if err := w.step(ctx, false); err != nil && ctx.Err() == nil && !errors.Is(err, fault.Unreachable) {
 			w.o.Logger.Warn("cannot read the list of tasks", "err", err)
 		}
@@ -93,14 +112,18 @@ func (w *Worker) awaitRoom(ctx context.Context) {
 func (w *Worker) reportCapacity(ctx context.Context) {
 	bound, cancel := context.WithTimeout(ctx, reportEvery)
 	defer cancel()
+	_ = w.o.Daemon.ReportCapacity(bound, w.report()) // no retry: the next report follows in a second
+}
+
+func (w *Worker) report() plane.Report {
 	runtimes := plane.RuntimesOf(w.o.Launcher.Runtimes()...)
 	if w.o.Mount() == "" {
 		runtimes |= plane.Unmounted
 	}
-	_ = w.o.Daemon.ReportCapacity(bound, plane.Report{ // no retry: the next report follows in a second
-		Slots: uint64(w.o.Slots), Capacity: w.capacity(), OtherLoad: w.meter.otherLoad(w.cpuTime()),
+	return plane.Report{
+		Slots: uint64(w.o.Slots), Capacity: w.capacity(), OtherLoad: w.meter.OtherLoad(w.cpuTime()),
 		Memory: machine.MemoryFree(), Runtimes: runtimes, Gate: w.o.Gate(),
-	})
+	}
 }
 
 // capacity returns how many tasks this peer accepts at one time. Normally that is one task for each slot. But after
@@ -129,7 +152,7 @@ func (w *Worker) recordDuration(d time.Duration) {
 // tasks that are assigned to this peer. If upToDate is true, step first catches up with the leader, which needs a
 // quorum. Otherwise it reads this peer's copy of the state as it is, although that copy may lag.
 func (w *Worker) step(ctx context.Context, upToDate bool) error {
-	w.full = false
+	w.full, w.unused = false, false
 	if w.stepTimer != nil {
 		w.stepTimer.Stop()
 		w.stepTimer = nil
@@ -148,6 +171,7 @@ func (w *Worker) step(ctx context.Context, upToDate bool) error {
 		// repeat the step with an up-to-date state before killing the attempt.
 		return w.step(ctx, true)
 	}
+	w.unused = len(r.Work) == 0 && w.isIdle()
 	self := w.o.Daemon.Self()
 	if w.endIfDrained(ctx, slices.ContainsFunc(r.Reports,
 		func(x plane.Report) bool { return x.Peer == self && x.Draining() })) {

@@ -56,17 +56,25 @@ func (w *Worker) ensureSession(ctx context.Context, self string) (uint64, error)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.session, w.renewed, w.extra = res.ID, began, ttl-sessionTTL
+	clock.Wake(w.opened)
 	return res.ID, nil
 }
 
 // keepSession renews the session every second. It closes the session when this peer has had no attempt for idleFor.
 func (w *Worker) keepSession(ctx context.Context) {
+	for clock.Await(ctx, w.opened) {
+		w.keepUntilClosed(ctx)
+	}
+}
+
+func (w *Worker) keepUntilClosed(ctx context.Context) {
 	for range clock.Ticks(ctx, renewEvery) {
 		w.mu.Lock()
 		id, idle := w.session, len(w.attempts) == 0 && w.clock()-w.lastActive > idleFor
 		w.mu.Unlock()
 		switch {
 		case id == 0:
+			return
 		case idle:
 			w.closeSession(ctx)
 		default:

@@ -10,6 +10,9 @@
 // that are no longer listed. Then it takes new tasks. Because each step begins with this comparison, failures need no
 // special code. If the answer to a Take op is lost, for example, the next step still finds the attempt in the state.
 //
+// While no task is ready and none runs here, the work loop sleeps, and the daemon keeps this peer's report up to date
+// (rest.go).
+//
 // All attempts of a worker belong to one session (plane.Session), which the worker renews every second (session.go).
 // After six seconds without a renewal the session expires, and other peers may take its tasks. A task should never run
 // on two peers at once. So a worker that cannot renew its session freezes its programs after three seconds, and kills
@@ -46,6 +49,9 @@ type Options struct {
 	// Deadline kills all programs after a time, without the help of this process. Each call replaces the last one, and
 	// 0 means never. It must not block, and may be nil.
 	Deadline func(time.Duration)
+	// Rest is link.Rester.Rest. If it is set, the worker sleeps while there are no tasks, and its owner must call
+	// Changed.
+	Rest func(context.Context, plane.Report) error
 }
 
 // Launcher starts attempts on this machine.
@@ -122,7 +128,9 @@ type Worker struct {
 	clock        func() time.Duration
 	wake         chan struct{} // capacity 1: asks the work loop for another step
 	tasksChanged chan struct{} // capacity 1: the list of tasks has changed
-	meter        meter
+	changed      chan struct{} // capacity 1: see Changed
+	opened       chan struct{} // capacity 1: a session was opened
+	meter        link.Meter
 	outputs      outputs
 	turns        *turns
 	ended        sync.WaitGroup // counts the goroutines that run attempts
@@ -138,6 +146,7 @@ type Worker struct {
 	feeds        map[uint64]*Feed    // by task id: the standard input of running tasks
 
 	// Only the work loop (Worker.work) uses the following fields, so they need no lock.
+	unused         bool                     // the last step found no ready task, and no attempt on this peer
 	full           bool                     // this peer has no room for more tasks
 	stepTimer      *time.Timer              // calls requestStep; nil if no step is scheduled
 	stepAt         time.Duration            // when stepTimer fires
@@ -168,7 +177,8 @@ func New(o Options) *Worker {
 		o.Cipher = func(context.Context) (*crypt.Local, error) { return nil, nil }
 	}
 	return &Worker{o: o, clock: clock.Boot, wake: make(chan struct{}, 1),
-		tasksChanged: make(chan struct{}, 1), turns: newTurns(),
+		tasksChanged: make(chan struct{}, 1), changed: make(chan struct{}, 1), opened: make(chan struct{}, 1),
+		turns: newTurns(),
 		outputs: outputs{dir: filepath.Join(o.Dir, "output"), cipher: o.Cipher,
 			empty: emptyOutputs{most: emptyOutputsMax}},
 		attempts: map[uint64]*attempt{}, feeds: map[uint64]*Feed{}, needDrive: needDrive{}}

@@ -52,6 +52,7 @@ type Host struct {
 	Parts
 	hub   link.Hub
 	local *plane.Local
+	armed chan struct{} // capacity 1: an alarm was added
 
 	Worker workerHint
 	near   *control.Client // this machine's sidecar
@@ -83,6 +84,7 @@ type alarm struct {
 var (
 	_ link.Daemon      = (*Host)(nil)
 	_ link.Holder      = (*Host)(nil)
+	_ link.Rester      = (*Host)(nil)
 	_ state.Subscriber = (*Host)(nil)
 )
 
@@ -90,7 +92,7 @@ var (
 // change of an alarm is missed.
 func New(parts Parts) (*Host, error) {
 	p := &Host{Parts: parts, local: plane.NewLocal(), near: control.NewClient(parts.Data.Path),
-		fresh: clock.Boot()}
+		armed: make(chan struct{}, 1), fresh: clock.Boot()}
 	return p, p.readAlarms()
 }
 
@@ -130,6 +132,7 @@ func (p *Host) Applied(a state.Applied) {
 		}
 		for _, x := range what.Armed {
 			p.alarms[x.ID] = alarm{x, clock.Boot()}
+			clock.Wake(p.armed)
 		}
 		p.mu.Unlock()
 		if len(what.Topics) > 0 {
@@ -156,13 +159,27 @@ func (p *Host) readAlarms() error {
 	p.alarms = map[uint64]alarm{}
 	for _, x := range all {
 		p.alarms[x.ID] = alarm{x, clock.Boot()}
+		clock.Wake(p.armed)
 	}
 	return err
 }
 
 // ringAll runs until ctx ends. While this peer is the leader, it proposes a Ring op for each alarm that has expired.
 func (p *Host) ringAll(ctx context.Context) {
+	for clock.Await(ctx, p.armed) {
+		p.ringWhileArmed(ctx)
+	}
+}
+
+// ringWhileArmed returns when no alarm is left.
+func (p *Host) ringWhileArmed(ctx context.Context) {
 	for range clock.Ticks(ctx, ringEvery) {
+		p.mu.Lock()
+		none := len(p.alarms) == 0
+		p.mu.Unlock()
+		if none {
+			return
+		}
 		if !p.Leading.Load() {
 			continue
 		}

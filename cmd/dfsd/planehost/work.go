@@ -6,11 +6,8 @@ import (
 	"encoding/json"
 	"slices"
 	"strings"
-	"sync"
-	"time"
 
 	"dfs/cluster"
-	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 	"dfs/cluster/gossip"
 	"dfs/cluster/roster"
@@ -23,40 +20,25 @@ import (
 const KindRelay = wire.KindPlane + 2
 
 // workerHint is the last report of this machine's sidecar.
-type workerHint struct {
-	mu   sync.Mutex
-	said gossip.Work
-	gate string        // address of the JSON protocol
-	at   time.Duration // by clock.Boot
-}
+type workerHint struct{ link.LastReport }
 
+// Work returns the part of the report that is gossiped.
 func (h *workerHint) Work() gossip.Work {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if clock.Boot()-h.at > link.ReportTTL {
-		return gossip.Work{}
-	}
-	return h.said
+	w := h.Get()
+	return gossip.Work{Slots: w.Slots, Room: w.Capacity, Busy: w.OtherLoad, Memory: w.Memory, Runtimes: w.Runtimes}
 }
 
-func (h *workerHint) Address() string {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if clock.Boot()-h.at > link.ReportTTL {
-		return ""
-	}
-	return h.gate
-}
+// Address returns the address of the JSON protocol.
+func (h *workerHint) Address() string { return h.Get().Gate }
 
 // ReportCapacity implements link.Daemon.
 func (p *Host) ReportCapacity(_ context.Context, w plane.Report) error {
-	p.Worker.mu.Lock()
-	defer p.Worker.mu.Unlock()
-	p.Worker.gate = w.Gate
-	p.Worker.said, p.Worker.at = gossip.Work{Slots: w.Slots, Room: w.Capacity, Busy: w.OtherLoad, Memory: w.Memory,
-		Runtimes: w.Runtimes}, clock.Boot()
+	p.Worker.Set(w)
 	return nil
 }
+
+// Rest implements link.Rester.
+func (p *Host) Rest(ctx context.Context, w plane.Report) error { return p.Worker.Rest(ctx, w, &p.hub) }
 
 // workers returns the last report of every member's sidecar, by name.
 func (p *Host) workers() (all []plane.Report) {

@@ -123,9 +123,8 @@ func (r *Remote) Self() string {
 
 // Follow implements Daemon.
 func (r *Remote) Follow(ctx context.Context, fn func([]string)) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	resp, err := r.rpc.Send(ctx, "plane", http.MethodGet, "/news", nil)
+	// The socket is local, so the kernel reports the end of the daemon, and heartbeats are not needed.
+	resp, err := r.rpc.Send(ctx, "plane", http.MethodGet, "/news?quiet", nil)
 	if err != nil {
 		return err
 	}
@@ -133,12 +132,9 @@ func (r *Remote) Follow(ctx context.Context, fn func([]string)) error {
 	if resp.StatusCode != http.StatusOK {
 		return localrpc.RefusalOf("plane news", resp)
 	}
-	silent := time.AfterFunc(3*beatEvery, cancel)
-	defer silent.Stop()
 	lines := bufio.NewScanner(resp.Body)
 	lines.Buffer(nil, lineMax)
 	for lines.Scan() {
-		silent.Reset(3 * beatEvery)
 		var i item
 		if err := json.Unmarshal(lines.Bytes(), &i); err != nil {
 			return fault.Because("plane news", fault.Invalid, err)

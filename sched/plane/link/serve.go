@@ -15,11 +15,11 @@ import (
 
 const (
 	bodyMax   = 2 << 20
-	beatEvery = time.Second // interval of heartbeats in the stream of changes, which reveal a broken connection
+	beatEvery = time.Second // interval of the heartbeats that earlier sidecars expect in the stream of changes
 	ageHeader = "Dfs-Age"   // age of an answer in nanoseconds
 )
 
-// Serve returns the handler for the requests of a Remote. If l is a Holder, the handler also serves the local key.
+// Serve returns the handler for the requests of a Remote. l may also be a Holder and a Rester.
 func Serve(l Daemon) http.Handler {
 	mux := http.NewServeMux()
 	handle := func(path string, answer func(w http.ResponseWriter, r *http.Request, body []byte) ([]byte, error)) {
@@ -66,6 +66,15 @@ func Serve(l Daemon) http.Handler {
 		}
 		return nil, l.ReportCapacity(r.Context(), w)
 	})
+	if rester, ok := l.(Rester); ok {
+		handle("/rest", func(_ http.ResponseWriter, r *http.Request, body []byte) ([]byte, error) {
+			w, err := plane.DecodeReport(body)
+			if err != nil {
+				return nil, err
+			}
+			return nil, rester.Rest(r.Context(), w)
+		})
+	}
 	handle("/relay", func(_ http.ResponseWriter, r *http.Request, body []byte) ([]byte, error) {
 		return l.Relay(r.Context(), r.URL.Query().Get("peer"), r.URL.Query().Get("verb"), body)
 	})
@@ -110,14 +119,18 @@ func news(w http.ResponseWriter, r *http.Request, l Daemon) {
 			}
 		})
 	}()
-	tick := clock.NewTicker(beatEvery)
-	defer tick.Stop()
+	var beats <-chan time.Time
+	if !r.URL.Query().Has("quiet") {
+		tick := clock.NewTicker(beatEvery)
+		defer tick.Stop()
+		beats = tick.C
+	}
 	out, flush := json.NewEncoder(w), http.NewResponseController(w)
 	for {
 		var i item
 		select {
 		case i = <-told:
-		case <-tick.C:
+		case <-beats:
 		case <-ended:
 			return
 		}

@@ -165,6 +165,7 @@ type Peer struct {
 	broken int
 	worker plane.Report
 	told   time.Time
+	rests  bool
 }
 
 var _ link.Daemon = (*Peer)(nil)
@@ -251,7 +252,7 @@ func (c *Cluster) workers() (all []plane.Report) {
 	for _, name := range slices.Sorted(maps.Keys(c.peers)) {
 		p := c.peers[name]
 		w := p.worker
-		w.Peer, w.Available = name, !p.cut && !p.told.IsZero() && time.Since(p.told) < link.ReportTTL
+		w.Peer, w.Available = name, !p.cut && (p.rests || !p.told.IsZero() && time.Since(p.told) < link.ReportTTL)
 		if p.drains {
 			w.Available, w.Capacity = false, 0
 		}
@@ -265,6 +266,19 @@ func (p *Peer) ReportCapacity(_ context.Context, w plane.Report) error {
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
 	p.worker, p.told = w, time.Now()
+	return nil
+}
+
+// Rest implements link.Rester. It returns only when ctx ends.
+func (p *Peer) Rest(ctx context.Context, w plane.Report) error {
+	set := func(rests bool) {
+		p.c.mu.Lock()
+		defer p.c.mu.Unlock()
+		p.worker, p.told, p.rests = w, time.Now(), rests
+	}
+	set(true)
+	<-ctx.Done()
+	set(false)
 	return nil
 }
 

@@ -1,0 +1,31 @@
+package main
+
+import (
+	"context"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/cluster/clock"
+	"dfs/cluster/mountinfo"
+)
+
+// watchMount calls changed whenever the drive may have been mounted or unmounted, until ctx ends.
+func watchMount(ctx context.Context, _ func() string, changed func()) error {
+	table, err := unix.Open(mountinfo.Self, unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return nil // without the table the drive is never found
+	}
+	defer unix.Close(table)
+	var end [2]int
+	if err := unix.Pipe2(end[:], unix.O_CLOEXEC); err != nil {
+		return err
+	}
+	defer unix.Close(end[0])
+	context.AfterFunc(ctx, func() { unix.Close(end[1]) })
+	for {
+		unix.Poll([]unix.PollFd{{Fd: int32(table), Events: unix.POLLPRI}, {Fd: int32(end[0])}}, -1)
+		if changed(); !clock.Sleep(ctx, mountCachedFor) {
+			return nil
+		}
+	}
+}

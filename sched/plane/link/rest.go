@@ -1,0 +1,79 @@
+package link
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"dfs/cluster/clock"
+	"dfs/cluster/machine"
+	"dfs/sched/plane"
+)
+
+// Rester is a Daemon that lets a sidecar without tasks sleep.
+type Rester interface {
+	// Rest is ReportCapacity for as long as the call lasts. Meanwhile the daemon measures the load and the free memory
+	// itself. Rest returns when ctx ends, the connection breaks, or tasks may have changed. The last makes the report
+	// of a hung sidecar expire as soon as it matters.
+	Rest(ctx context.Context, w plane.Report) error
+}
+
+var _ Rester = (*Remote)(nil)
+
+// Rest implements Rester. A daemon of an earlier version answers with an error at once.
+func (r *Remote) Rest(ctx context.Context, w plane.Report) error {
+	_, _, err := r.post(ctx, "/rest", plane.EncodeReport(w))
+	return err
+}
+
+// LastReport is the daemon's record of its sidecar's capacity. The zero value works. Safe for concurrent use.
+type LastReport struct {
+	mu      sync.Mutex
+	report  plane.Report
+	at      time.Duration // by clock.Boot
+	resting int           // calls of Rest
+	meter   Meter
+}
+
+// Set implements Daemon.ReportCapacity.
+func (l *LastReport) Set(w plane.Report) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.report, l.at = w, clock.Boot()
+}
+
+// Rest implements Rester.Rest for a daemon whose changes come from hub.
+func (l *LastReport) Rest(ctx context.Context, w plane.Report, hub *Hub) error {
+	l.mu.Lock()
+	l.report, l.resting = w, l.resting+1
+	l.meter.Restart()
+	l.mu.Unlock()
+	defer func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.at, l.resting = clock.Boot(), l.resting-1
+	}()
+	ctx, end := context.WithCancel(ctx)
+	defer end()
+	begun := false // the first call always gets nil
+	return hub.Follow(ctx, func(topics []string) {
+		if begun && (topics == nil || slices.Contains(topics, plane.TopicTasks)) {
+			end()
+		}
+		begun = true
+	})
+}
+
+// Get returns the report, or the zero value if it has expired.
+func (l *LastReport) Get() plane.Report {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch {
+	case l.resting > 0 && l.meter.due():
+		l.report.OtherLoad, l.report.Memory = l.meter.OtherLoad(0), machine.MemoryFree()
+	case l.resting == 0 && clock.Boot()-l.at > ReportTTL:
+		return plane.Report{}
+	}
+	return l.report
+}

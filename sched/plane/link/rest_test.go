@@ -1,0 +1,38 @@
+package link
+
+import (
+	"testing"
+	"testing/synctest"
+
+	"dfs/sched/plane"
+)
+
+// The report of a resting sidecar does not expire, and follows the machine. A change of tasks ends that, even if the
+// sidecar hangs.
+func TestAReportLastsUntilTasksChange(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var l LastReport
+		var hub Hub
+		age := func() {
+			synctest.Wait()
+			l.at, l.meter.at = l.at-2*ReportTTL, l.meter.at-2*ReportTTL
+		}
+		const impossible = 1 << 60
+		go l.Rest(t.Context(), plane.Report{Slots: 2, OtherLoad: impossible, Memory: impossible}, &hub)
+		synctest.Wait()
+		hub.Publish([]string{"another topic"})
+		age()
+		if r := l.Get(); r.Slots != 2 || r.OtherLoad == impossible || r.Memory == impossible {
+			t.Errorf("during the rest: %+v", r)
+		}
+		hub.Publish([]string{plane.TopicTasks})
+		synctest.Wait()
+		if r := l.Get(); r.Slots != 2 {
+			t.Errorf("just after the rest: %+v", r)
+		}
+		age()
+		if r := l.Get(); r.Slots != 0 {
+			t.Errorf("long after the rest: %+v", r)
+		}
+	})
+}

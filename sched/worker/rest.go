@@ -1,0 +1,36 @@
+package worker
+
+import (
+	"context"
+
+	"dfs/cluster/clock"
+)
+
+// restAfter is the number of reports without tasks after which the work loop sleeps. The last of them has the current
+// mount point, although Options.Mount may remember one for a second.
+const restAfter = 3
+
+// Changed tells the worker that the result of Options.Mount or Options.Gate may have changed.
+func (w *Worker) Changed() { clock.Wake(w.changed) }
+
+// rest sleeps until something has changed. Meanwhile the daemon keeps this peer's report valid.
+func (w *Worker) rest(ctx context.Context) {
+	ctx, cancel := context.WithCancel(ctx)
+	over := make(chan struct{})
+	report := w.report()
+	go func() {
+		defer close(over)
+		_ = w.o.Rest(ctx, report) // after an error the work loop reports every second again
+	}()
+	select {
+	case <-over:
+	case <-w.changed:
+	case <-w.wake:
+		w.requestStep()
+	case <-w.tasksChanged:
+		w.requestStep()
+	}
+	cancel()
+	<-over
+	w.meter.Restart() // the average of the whole rest says nothing about the present load
+}
