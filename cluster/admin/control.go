@@ -262,6 +262,7 @@ func (c *control) handler() http.Handler {
 		localrpc.Refuse(w, fault.New("control", fault.Unsupported, "this dfsd does not know %s %s", r.Method,
 			r.URL.Path))
 	})
+	mux.HandleFunc("POST /v1/serving", c.serving)
 	serveProfiles(mux)
 	return mux
 }

@@ -53,11 +53,11 @@ func (m manager) report(ctx context.Context, client *admin.Client, served <-chan
 			served, ready = nil, true
 		}
 		asking, cancel := context.WithTimeout(ctx, answerWithin)
-		st, err := client.Status(asking)
+		self, err := client.Serving(asking)
 		cancel()
 		text := told
 		if err == nil {
-			text, answered = statusText(st.Self), true
+			text, answered = statusText(self), true
 		} else if answered {
 			text = "the daemon does not answer"
 		}
