@@ -76,11 +76,12 @@ test-guest: ## the package and the mount in an emulated Debian 12 (root); KERNEL
 test-wine: ## the Windows programs, and tests built for Windows, under Wine; ONLY=regexp
 	DFS_WINE=1 $(GO) test -count=1 -p 1 -v -timeout 3h $(if $(ONLY),-run '$(ONLY)') ./integration/wine/...
 
-sim: ## the simulators of coherence and of written bytes on thousands of seeds; make sim SEED=n replays one
+sim: ## the simulators of coherence and of written bytes on thousands of seeds, and of 100 peers; make sim SEED=n replays one
 ifdef SEED
 	$(GO) test -count=1 -v -run '^TestSim$$' ./fs/coherence/sim ./fs/writeback/sim -sim.seed=$(SEED) -sim.runs=1
 else
 	DFS_SOAK=1 $(GO) test -count=1 -timeout 30m -v -run '^TestSim$$' ./fs/coherence/sim ./fs/writeback/sim
+	DFS_SOAK=1 $(GO) test -count=1 -timeout 30m -v -run 'OfACrowd$$' ./cluster/raft ./fs/coherence/sim
 endif
 
 windows: ## vet and build everything for Windows, amd64 and arm64

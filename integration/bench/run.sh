@@ -7,6 +7,7 @@
 #   make bench ONLY=yesterday [FILES=5000 MIB=16 ROUNDS=1]    trash, snapshots and so on, see yesterday.sh
 #   make bench ONLY=webdav [ROUNDS=5 MIB=256 FILES=200]       beside rclone's server, see webdav.sh
 #   make bench ONLY=cache [ROUNDS=5 MIB=256 FILES=2000]       pinned files and local copies, see cache.sh
+#   make bench ONLY=scale [PEERS="3 8" FILES=50000]           more peers and more files, see scale.sh
 #   make bench RTT=10ms [ONLY=tree]    round trips between machines that are so far apart, see far.sh
 #
 # Needs root, fio, jq, git, go and /dev/fuse. Everything is in one directory below BENCH_DIR and removed at the end.
@@ -46,6 +47,8 @@ until_mounted() { # DIR PID
   exit 1
 }
 measure() { "$here/bench.sh" --only "$only" --cap "$cap" "$@" >> "$work/figures"; }
+
+[ "$only" != scale ] || { "$here/scale.sh" "$top/bin" "$work"; exit; }
 
 # webdav.sh and the sections of yesterday.sh have clusters of their own.
 case ",$only," in *,webdav,*)
