@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -413,23 +414,8 @@ func (t *Table) commonAbove(sets []Seen) []uint64 {
 	if len(sets) == 0 {
 		return nil
 	}
-	var all []uint64
-	for _, s := range sets {
-		for _, i := range s.Above {
-			if i <= t.commit {
-				all = append(all, i)
-			}
-		}
-	}
-	least := minPrefix(sets, t.commit) // one set may cover an index by its Prefix, and another list it in its Above
-	for _, s := range sets {
-		for i := least + 1; i <= min(s.Prefix, t.commit) && i <= least+aboveMax; i++ {
-			all = append(all, i)
-		}
-	}
-	slices.Sort(all)
-	all = slices.Compact(all)
-	return slices.DeleteFunc(all, func(i uint64) bool {
-		return slices.ContainsFunc(sets, func(s Seen) bool { return !s.Has(i) })
+	slowest := slices.MinFunc(sets, func(a, b Seen) int { return cmp.Compare(a.Prefix, b.Prefix) })
+	return slices.DeleteFunc(slices.Clone(slowest.Above), func(i uint64) bool {
+		return i > t.commit || slices.ContainsFunc(sets, func(s Seen) bool { return !s.Has(i) })
 	})
 }
