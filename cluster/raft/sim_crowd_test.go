@@ -5,6 +5,7 @@ import (
 	"os"
 	"testing"
 	"testing/cryptotest"
+	"time"
 )
 
 // TestSimulationOfACrowd is TestSimulation with a hundred replicas, of which up to five vote.
@@ -17,6 +18,16 @@ func TestSimulationOfACrowd(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			cryptotest.SetGlobalRandom(t, seed)
 			s := newSimWith(t, seed, 100)
+			for at := 10 * time.Second; at < *simFor; at += 10 * time.Second { // chance would seldom hit the leader
+				s.After(at, func() {
+					for _, r := range s.all {
+						if r.Core != nil && r.Core.Status(r.Clock()).Leading {
+							r.Crash(true)
+							s.After(s.Between(0, 4*time.Second), r.Start)
+						}
+					}
+				})
+			}
 			s.run()
 			t.Logf("%+v, %d ops", s.Counts, len(s.told))
 		})

@@ -50,7 +50,8 @@ func (r *simReplica) propose() {
 	if s.Quiet {
 		return
 	}
-	r.After(s.Between(0, 200*time.Millisecond), r.propose)
+	crowd := time.Duration(max(1, len(s.all)/5)) // it proposes as much as five replicas
+	r.After(s.Between(0, crowd*200*time.Millisecond), r.propose)
 	s.counts.Proposed++
 	body := fmt.Sprintf("%d-%d", r.Session, s.counts.Proposed)
 	seq, err := r.Core.Propose(r.Clock(), int64(s.Now), []byte(body))
