@@ -14,9 +14,10 @@ const (
 	Joining State = iota // no caches yet; waiting for the first grant of this lease
 	Held                 // may answer until Until
 	Lost                 // the lease ran out or was refused: drop every cache, then Rejoin
+	Resting              // no caches and no lease, because the mount is unused; Rejoin when it is used
 )
 
-func (s State) String() string { return [...]string{"joining", "held", "lost"}[s] }
+func (s State) String() string { return [...]string{"joining", "held", "lost", "resting"}[s] }
 
 // Holder is one peer's side of a lease. A peer without a mount also has a Holder, which only sends reports. Not safe
 // for concurrent use.
@@ -38,9 +39,11 @@ type Holder struct {
 
 	lastRenewal, lastReport time.Duration
 	dirty                   bool // send a report before the next renewal
-	noteChanged             bool // the note differs from the one before
+	mustReport              bool // likewise, even without a mount: the note has changed, for example
 	renewEarly              bool // the next report renews, although Renew has not quite passed
 	abstains                bool // see Abstain
+	waking                  bool // this lease follows a rest
+	batches                 bool // see WantBatches
 }
 
 // NewHolder returns a Joining holder. Leases are numbered upwards. The first number is given, and must be above every
@@ -62,14 +65,14 @@ func (h *Holder) Acked(seen Seen, note []byte) {
 		h.dirty = true // not needed if Prepared has already announced these changes
 	}
 	if note != nil {
-		h.note, h.lastNote, h.noteChanged = note, note, h.noteChanged || !repeated
+		h.note, h.lastNote, h.mustReport = note, note, h.mustReport || !repeated
 	}
 }
 
 // Tick is called at each tick of the caller's clock. Ticks jitter, so a tick may come just before Renew has passed, and
 // the renewal would then wait for the next tick. To avoid that, Tick makes a renewal due once three quarters of Renew
 // have passed.
-func (h *Holder) Tick(now time.Duration) { h.renewEarly = now-h.lastRenewal >= Renew*3/4 }
+func (h *Holder) Tick(now time.Duration) { h.renewEarly = now-h.lastRenewal >= h.period()-Renew/4 }
 
 // Abstain(true) makes the holder ask for no lease and no renewal, because it cannot apply changes for now and every
 // change would wait for it. A present lease runs out. Abstain(false) ends that.
@@ -78,7 +81,7 @@ func (h *Holder) Abstain(on bool) { h.abstains = on }
 // LeaderChanged makes the next Report due at once: a new leader waits for a report from every member. Grants that
 // are still on their way no longer count, because the new leader relies on that report.
 func (h *Holder) LeaderChanged() {
-	h.lastRenewal, h.dirty, h.prepared = -Length, true, 0
+	h.lastRenewal, h.dirty, h.prepared = -RestReport, true, 0
 	clear(h.sent)
 }
 
@@ -101,17 +104,19 @@ func (h *Holder) Acknowledged(now time.Duration, lease, index uint64) bool {
 // while no leader is known.
 func (h *Holder) Report(now time.Duration) (Report, bool) {
 	h.check(now)
-	renew := h.renewEarly || now-h.lastRenewal >= Renew
+	// The first grant is refused to a mount that has not caught up. A request waits for it, so ask after each step.
+	renew := h.renewEarly || now-h.lastRenewal >= h.period() || h.Waking() && h.dirty
 	again := h.seen.Prefix > h.released.Prefix && now-h.lastReport >= Resend
-	// A peer without a mount delays no release, so it need not report its progress early.
-	news := h.noteChanged || h.mounted && (again || h.dirty)
+	// A peer without a mount, or one that rests, delays no release. So it need not report its progress early.
+	leases := h.mounted && h.state != Resting
+	news := h.mustReport || leases && (again || h.dirty)
 	if !renew && !news {
 		return Report{}, false
 	}
-	h.lastReport, h.dirty, h.noteChanged, h.renewEarly = now, false, false, false
-	r := Report{Seen: h.seen, Note: h.note}
+	h.lastReport, h.dirty, h.mustReport, h.renewEarly = now, false, false, false
+	r := Report{Seen: h.seen, Note: h.note, Batches: h.batches}
 	h.note = nil
-	if !h.mounted {
+	if !leases {
 		if renew {
 			h.lastRenewal = now
 		}
@@ -136,7 +141,7 @@ func (h *Holder) Report(now time.Duration) (Report, bool) {
 // Granted handles the leader's answer to a renewal.
 func (h *Holder) Granted(now time.Duration, g Grant) {
 	h.Release(Release{g.Released})
-	if g.Lease != h.lease || h.state == Lost {
+	if g.Lease != h.lease || h.state == Lost || h.state == Resting {
 		return
 	}
 	if g.Refused {
@@ -165,9 +170,9 @@ func (h *Holder) Release(r Release) { h.released = h.released.union(r.Released) 
 func (h *Holder) Released() Seen { return h.released }
 
 // Installed records that a snapshot at index replaced the state. Any object may have changed, so the holder loses its
-// lease. A mount that still waits for its first grant also becomes Lost.
+// lease. A mount that rests, or still waits for its first grant, also becomes Lost.
 func (h *Holder) Installed(index uint64) {
-	if h.state == Held || h.state == Joining && h.mounted {
+	if h.state == Held || h.state != Lost && h.mounted {
 		h.lose()
 	}
 	h.seen = NewSeen(index, nil)
@@ -191,19 +196,20 @@ func (h *Holder) State(now time.Duration) State {
 // Until returns the end of the lease. It is valid only while the state is Held.
 func (h *Holder) Until() time.Duration { return h.until }
 
-// Rejoin starts a new lease after Lost. Drop every cache first.
+// Rejoin starts a new lease after Lost or Resting. Drop every cache first.
 func (h *Holder) Rejoin() {
-	if h.state != Lost {
+	if h.state != Lost && h.state != Resting {
 		return
 	}
 	h.lease++
+	h.waking = h.state == Resting
 	h.state, h.until = Joining, 0
 	h.LeaderChanged()
 }
 
 // Resign gives up the lease for a clean stop: this peer must not answer any more.
 func (h *Holder) Resign() {
-	h.mounted = false
+	h.mounted, h.waking = false, false
 	h.state, h.until = Joining, 0
 	h.LeaderChanged()
 }

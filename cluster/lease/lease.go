@@ -31,6 +31,8 @@
 // must keep its kernel from caching the old state again. So it delays requests about the changed objects until the
 // change is released, or until a new leader replaces the entry.
 //
+// A mount that is not used drops its caches and gives up its lease (Holder.Rest). Its next request takes a new one.
+//
 // # Length of a lease
 //
 // A silent mount (its machine is frozen, or cut off) delays changes until its lease is over. That takes 0.83 s after
@@ -144,11 +146,12 @@ func readSeen(r *wire.Reader) Seen {
 
 // Report is a holder's message to the leader.
 type Report struct {
-	Lease   uint64 // number of the holder's lease; a new one starts each time the lease is lost. 0: no mount
+	Lease   uint64 // number of the holder's lease; a new one starts each time the lease is lost. 0: none needed
 	Seq     uint64 // number of a renewal; 0: no renewal
 	Holding bool   // the kernel may still answer from caches of this lease
 	Seen    Seen   // changes that its kernel has acknowledged
 	Note    []byte // extra data for the leader, which this package does not read; empty: no change
+	Batches bool   // the peer rests, and needs the log only in batches; only from level.Safety on
 }
 
 // Grant answers a renewal.
@@ -195,6 +198,9 @@ func (m *Report) fields(f *wire.Fields) {
 	wire.Bools(f, &m.Holding)
 	seenField(f, &m.Seen)
 	wire.Bytes(f, &m.Note, noteMax)
+	if f.More(m.Batches) {
+		wire.Bools(f, &m.Batches)
+	}
 }
 
 // Append implements wire.Message.

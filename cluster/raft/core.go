@@ -117,6 +117,8 @@ type Core struct {
 	snapSize       int64 // approximate size in bytes of the snapshot at snapFrom; 0: unknown
 	lag            lag
 	pace           pace
+	rest           rest
+	sleepers       sleepers
 	writing        []*Write      // handed out and not yet persisted, oldest first
 	hard           wal.HardState // the hard state in the newest write, or in the next one
 	unsaved        bool          // hard has a commit index that is in no write yet
@@ -149,6 +151,7 @@ type CoreOptions struct {
 
 	Stalls Stalls // nil: no stalled disk is known
 	Delays Delays // nil: no peer is slow
+	Rests  Rests  // nil: resting peers get the log like all others
 }
 
 type proposalKey struct{ session, seq uint64 }
@@ -209,6 +212,8 @@ func NewCore(o CoreOptions, log *wal.Log, now time.Duration) (*Core, error) {
 		hurried:        map[cluster.PeerID]bool{},
 
 		proposed: map[cluster.PeerID]uint64{},
+		rest:     rest{began: now, dozed: -1},
+		sleepers: sleepers{all: map[uint64]*sleeper{}},
 	}
 	c.learn(conf.peers...)
 	c.learn(o.Self)
@@ -349,6 +354,7 @@ func (c *Core) Receive(now time.Duration, from cluster.PeerID, kind wire.Kind, b
 		if err := body.Into(&m); err != nil {
 			return err
 		}
+		c.rouse(from)
 		c.enqueue(from, c.filter(from, m.ps))
 		return nil
 	case kindCopyTo:
@@ -383,7 +389,7 @@ func (c *Core) step(from cluster.PeerID, m *pb.Message) error {
 	switch m.GetType() {
 	case pb.MsgHeartbeat:
 		if from == c.leader {
-			c.heartbeatTick = c.ticks
+			c.heartbeatTick, c.rest.beaten = c.ticks, c.now
 		}
 	case pb.MsgReadIndex:
 		// Wait for an entry of this term. A single voter would otherwise answer with a commit index that may be too
@@ -411,6 +417,9 @@ func (c *Core) step(from cluster.PeerID, m *pb.Message) error {
 		c.lag.see(c.applied, m.GetCommit())
 	case pb.MsgAppResp, pb.MsgHeartbeatResp:
 		c.heard[m.GetFrom()] = c.now
+		if m.GetReject() {
+			c.rouse(from)
+		}
 		if c.leading {
 			c.view.from = c.balance.first(c.node, m, c.applied)
 		}
@@ -475,7 +484,7 @@ func (c *Core) respond(ms []*pb.Message) {
 
 func (c *Core) send(m *pb.Message) {
 	to, ok := c.names[m.GetTo()]
-	if !ok || c.balance.withholds(m) || c.redundantHeartbeat(m) {
+	if !ok || c.balance.withholds(m) || c.redundantHeartbeat(m) || c.repeatedHeartbeat(m) {
 		return
 	}
 	if m.GetType() == pb.MsgReadIndexResp {
@@ -488,7 +497,7 @@ func (c *Core) send(m *pb.Message) {
 		c.active[m.GetTo()] = c.now
 		setSnapshotSize(m, c.balance.state)
 	}
-	if c.delayIfNotUrgent(to, m) {
+	if c.sendToSleeper(to, m) || c.delayIfNotUrgent(to, m) {
 		return
 	}
 	c.post(to, m)

@@ -176,6 +176,7 @@ func (c *Core) leaderChanged(term uint64, leader cluster.PeerID, leading bool) {
 		clear(c.acksEarly)
 		clear(c.hurried)
 		clear(c.proposed)
+		c.sleepers = sleepers{all: map[uint64]*sleeper{}}
 	}
 	if changed {
 		c.delayed, c.acked, c.preparedSynced = nil, 0, false

@@ -18,7 +18,7 @@ import (
 //
 // Delayed messages travel with the next urgent message to the same peer. So a stream of ops costs one message each way
 // per op. A peer with a waiting caller asks for its delayed messages with Hurry. While a peer waits for the release of
-// its own proposal, its messages are delayed by only shortDelay.
+// its own proposal, its messages are delayed by only shortDelay. Messages for a resting peer wait longer (batches.go).
 const (
 	MaxDelay   = 20 * time.Millisecond
 	shortDelay = time.Millisecond
@@ -28,7 +28,8 @@ const (
 type delayed struct {
 	to      cluster.PeerID
 	due     time.Duration
-	app     *pb.Message // MsgApp without entries
+	app     *pb.Message // MsgApp without entries, or a batch for a resting learner
+	bytes   int         // of the entries in app
 	resp    *pb.Message // MsgAppResp that acknowledges nothing new
 	release *lease.Release
 }
@@ -38,9 +39,12 @@ func (c *Core) delayedFor(to cluster.PeerID) *delayed {
 	n := slices.IndexFunc(c.delayed, func(w *delayed) bool { return w.to == to })
 	if n < 0 {
 		n = len(c.delayed)
-		c.delayed = append(c.delayed, &delayed{to: to, due: c.now + MaxDelay})
+		c.delayed = append(c.delayed, &delayed{to: to, due: c.now + lease.RestReport})
 	}
 	w := c.delayed[n]
+	if !c.patient(to.Raft()) {
+		w.due = min(w.due, c.now+MaxDelay)
+	}
 	if len(c.awaitedBy[to]) > 0 {
 		w.due = min(w.due, c.now+shortDelay)
 	}
@@ -68,7 +72,7 @@ func (c *Core) takeDelayed(to cluster.PeerID, first *pb.Message) (letters []Outg
 		return first != nil && first.GetType() == t && first.GetTerm() == old.GetTerm() &&
 			first.GetCommit() >= old.GetCommit() && first.GetIndex() >= old.GetIndex() && !first.GetReject()
 	}
-	if m := w.app; m != nil && !covers(m, pb.MsgApp) {
+	if m := w.app; m != nil && (len(m.GetEntries()) > 0 || !covers(m, pb.MsgApp)) {
 		letters = append(letters, Outgoing{to, &message{m}})
 	}
 	if m := w.resp; m != nil && !covers(m, pb.MsgAppResp) {
@@ -110,7 +114,11 @@ func (c *Core) delayIfNotUrgent(to cluster.PeerID, m *pb.Message) bool {
 		if c.table.Lacks(to, m.GetCommit()) && !(c.acksEarly[to] && c.soloEntry == m.GetCommit()) {
 			return false
 		}
-		c.delayedFor(to).app = m
+		w := c.delayedFor(to)
+		if len(w.app.GetEntries()) > 0 { // the peer has just stopped getting batches
+			return false
+		}
+		w.app = m
 	case pb.MsgAppResp:
 		if m.GetReject() || m.GetIndex() > c.acked {
 			if !m.GetReject() {

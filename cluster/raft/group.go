@@ -62,6 +62,7 @@ type Options struct {
 
 	Stalls Stalls // nil: no stalled disk is known
 	Delays Delays // nil: no peer is slow
+	Rests  Rests  // nil: resting peers get the log like all others
 
 	// Hooks. All may be nil; OnPrepared and OnUnprepared go together.
 	//
@@ -121,6 +122,9 @@ type Group struct {
 	over      chan error  // one slot: ends the loop
 	encrypted atomic.Bool // see Encrypted
 
+	pause  atomic.Int64  // see Core.Pause
+	repace chan struct{} // one slot: pause has changed
+
 	// The following fields are only used in a turn. A turn passes the events in the inbox to the core. Only one turn
 	// runs at a time, on the goroutine that has posted an event.
 	core     *Core
@@ -165,6 +169,7 @@ func Open(o Options) (*Group, error) {
 		o: o, log: log, opened: o.Machine.Applied(),
 		slots:   make(chan struct{}, WindowMax),
 		over:    make(chan error, 1),
+		repace:  make(chan struct{}, 1),
 		writer:  newJobs[writeJob](),
 		applier: newJobs[applyJob](),
 		closed:  make(chan struct{}),
@@ -172,6 +177,7 @@ func Open(o Options) (*Group, error) {
 		reads:   map[uint64]chan uint64{},
 		changes: map[uint64]chan error{},
 	}
+	g.pause.Store(int64(Tick))
 	g.inbox = newInbox(g.turn)
 	if m, ok := o.Machine.(Flusher); ok {
 		g.flusher = newFlusher(m, g.measure, o.Log)
@@ -224,7 +230,7 @@ func (g *Group) begin() (err error) {
 	o := CoreOptions{
 		Self: g.o.Self, Session: g.o.Session, Applied: g.o.Machine.Applied(), Mounted: g.o.Mounted,
 		Lease: uint64(g.o.Wall().UnixNano()), Log: g.o.Log, Far: g.o.Far, Stalls: g.o.Stalls,
-		Delays: g.o.Delays,
+		Delays: g.o.Delays, Rests: g.o.Rests,
 	}
 	if m, ok := g.o.Machine.(Recognizer); ok {
 		o.Knows = m.Knows

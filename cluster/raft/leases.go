@@ -25,7 +25,7 @@ func (c *Core) Note(now time.Duration, note []byte) {
 	c.updateHolder()
 }
 
-// Rejoin asks for a new lease after the old one was lost and every cache was dropped.
+// Rejoin asks for a new lease after a rest, or after the old one was lost and every cache was dropped.
 func (c *Core) Rejoin(now time.Duration) {
 	c.now = now
 	c.holder.State(now)
@@ -35,6 +35,7 @@ func (c *Core) Rejoin(now time.Duration) {
 // Resign gives up the lease for good.
 func (c *Core) Resign(now time.Duration) {
 	c.now = now
+	c.rest.resigned = true
 	c.holder.Resign()
 }
 
@@ -82,6 +83,7 @@ func (c *Core) receiveLease(from cluster.PeerID, kind wire.Kind, body wire.Body)
 		if err := body.Into(&m); err != nil {
 			return err
 		}
+		c.rouse(from)
 		c.out.Send = append(c.out.Send, c.takeDelayed(from, nil)...)
 		if c.leading {
 			c.hurried[from] = true
@@ -92,6 +94,7 @@ func (c *Core) receiveLease(from cluster.PeerID, kind wire.Kind, body wire.Body)
 			return err
 		}
 		c.holder.Release(m)
+		c.rest.answered = c.now
 	default:
 		return fault.New("raft message", fault.Invalid, "kind %s", kind)
 	}
@@ -103,6 +106,7 @@ func (c *Core) reported(from cluster.PeerID, r lease.Report) {
 	if !c.leading || !slices.Contains(c.conf.peers, from) {
 		return
 	}
+	c.noteRest(from, r)
 	c.table.Reported(c.now, from, r)
 	if len(r.Note) > 0 {
 		c.out.Reports = append(c.out.Reports, PeerNote{from, r.Note})
@@ -144,6 +148,7 @@ func (c *Core) broadcast(seen lease.Seen) {
 // releases.
 func (c *Core) exchangeLeases() {
 	c.holder.State(c.now)
+	c.watchRest()
 	if !c.leader.IsZero() {
 		if r, due := c.holder.Report(c.now); due {
 			if c.leading {
@@ -179,7 +184,17 @@ const renewalWait = 10 * time.Millisecond
 // renewals of all mounts can share one round.
 func (c *Core) renewAll() {
 	gap := min(time.Duration(len(c.conf.peers))*time.Millisecond, Tick)
-	if c.termIndex == 0 || c.now-c.leaseRoundBegan < gap {
+	if c.termIndex == 0 {
+		return
+	}
+	waking := c.now < c.sleepers.waking && c.table.Urgent(c.now)
+	if waking {
+		gap = min(gap, wakeGap)
+	}
+	if c.now-c.leaseRoundBegan < gap {
+		if waking || c.nextLeaseRound != 0 {
+			c.nextLeaseRound = c.leaseRoundBegan + gap
+		}
 		return
 	}
 	if c.table.HasRenewals() && !c.table.HasAllRenewals() && !c.table.Urgent(c.now) {

@@ -98,8 +98,8 @@ func (g *Group) prepare(ctx context.Context) error {
 
 // loop drives the ticks until the replica ends.
 func (g *Group) loop(ctx, work context.Context) error {
-	tick := clock.NewTicker(Tick)
-	defer tick.Stop()
+	tick, every := clock.NewTicker(Tick), Tick
+	defer func() { tick.Stop() }()
 	ticks, last, resting := 0, time.Now(), false // used only in turns
 	stopping, patience := ctx.Done(), (<-chan time.Time)(nil)
 	g.alarm = time.AfterFunc(time.Hour, func() {
@@ -114,20 +114,30 @@ func (g *Group) loop(ctx, work context.Context) error {
 	g.looping.Store(true)
 	for {
 		select {
+		case <-g.repace:
+			tick.Stop()
+			every = time.Duration(g.pause.Load())
+			tick = clock.NewTicker(every)
 		case at := <-tick.C:
+			ticker, pause := tick, every
 			g.inbox.post(func() {
-				due := 1
-				if resting && at.Sub(last) > Tick*3/2 {
-					due = 2
-				}
-				for range due {
+				switch {
+				case pause != Tick:
+					g.core.Doze(g.now)
+					ticks += int(pause/Tick) - 1
+				case resting && at.Sub(last) > Tick*3/2:
 					g.core.Tick(g.now)
-					if ticks++; ticks%compactEvery == 0 {
-						g.compact()
-					}
+					ticks++
+					fallthrough
+				default:
+					g.core.Tick(g.now)
 				}
-				last, resting = at, g.core.Steady()
-				tick.Rest(resting)
+				if ticks++; ticks >= compactEvery {
+					ticks = 0
+					g.compact()
+				}
+				last, resting = at, pause == Tick && g.core.Steady()
+				ticker.Rest(resting)
 			})
 			g.served.expire(g.o.Now())
 		case <-stopping:
@@ -265,6 +275,9 @@ func (g *Group) carryOut(e Effects) {
 		g.o.OnLapse()
 	}
 	g.tellHooks()
+	if pause := int64(g.core.Pause()); g.pause.Swap(pause) != pause {
+		clock.Wake(g.repace)
+	}
 	g.watches = slices.DeleteFunc(g.watches, func(w *watch) bool {
 		if !w.gone && !w.met() {
 			return false

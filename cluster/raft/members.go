@@ -302,9 +302,11 @@ type Status struct {
 
 // MemberLog is the position of a replica's log, as known to the leader.
 type MemberLog struct {
-	Match  uint64
-	Recent bool   // it answered within the last election timeout
-	Unseen uint64 // see lease.Table.Unseen
+	Match   uint64
+	Recent  bool   // it answered within the last election timeout, or the last seconds if it rests
+	Unseen  uint64 // see lease.Table.Unseen
+	Rests   bool   // it reports regularly, but needs no lease
+	Batched bool   // it gets the log in batches
 }
 
 // Status returns the replica's state.
@@ -325,7 +327,8 @@ func (c *Core) Status(now time.Duration) Status {
 	s.Proposed = maps.Clone(c.proposed)
 	s.Match = map[cluster.PeerID]MemberLog{}
 	for id, pr := range c.progress() {
-		s.Match[c.names[id]] = MemberLog{pr.Match, pr.RecentActive, c.table.Unseen(c.names[id])}
+		peer := c.names[id]
+		s.Match[peer] = MemberLog{pr.Match, pr.RecentActive, c.table.Unseen(peer), c.rests(peer), c.batched(id)}
 	}
 	return s
 }

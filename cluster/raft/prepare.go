@@ -39,6 +39,7 @@ func (c *Core) recordProposers(es []*pb.Entry) {
 	if !c.leading {
 		return
 	}
+	c.noteUrgent(es)
 	if es[0].GetIndex() == c.commit+1 && len(es) == 1 {
 		c.soloEntry = c.commit + 1
 	}

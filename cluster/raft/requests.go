@@ -185,7 +185,7 @@ func (g *Group) Note(note []byte) {
 	g.inbox.offer(func() { g.core.Note(g.now, note) })
 }
 
-// Rejoin asks for a new lease after OnLease(0), once every cache has been dropped.
+// Rejoin asks for a new lease after Rest, or after OnLease(0) once every cache has been dropped.
 func (g *Group) Rejoin() {
 	g.inbox.post(func() {
 		g.core.Rejoin(g.now)

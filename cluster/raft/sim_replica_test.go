@@ -52,6 +52,9 @@ func (r *simReplica) propose() {
 	}
 	crowd := time.Duration(max(1, len(s.all)/5)) // it proposes as much as five replicas
 	r.After(s.Between(0, crowd*200*time.Millisecond), r.propose)
+	if r.state() == lease.Resting && s.Rand.IntN(20) != 0 { // background work still proposes
+		return
+	}
 	s.counts.Proposed++
 	body := fmt.Sprintf("%d-%d", r.Session, s.counts.Proposed)
 	seq, err := r.Core.Propose(r.Clock(), int64(s.Now), []byte(body))
@@ -132,6 +135,9 @@ func (r *simReplica) applied(index uint64) {
 		s.counts.Shortcuts++
 	}
 	if other := s.all[s.Rand.IntN(len(s.all))]; other.Core != nil && other.Epoch == r.Epoch {
+		if other.Core.Pause() != raft.Tick && (s.Quiet || s.Rand.IntN(10) != 0) { // each read ends a batch
+			return
+		}
 		other.After(0, func() { other.reads[other.Core.ReadIndex(other.Clock())] = index })
 	}
 }

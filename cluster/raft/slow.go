@@ -49,10 +49,15 @@ func (c *Core) stretch(limit time.Duration) time.Duration {
 	return latency.Stretch(limit, c.pace.delay)
 }
 
-// answers reports whether the leader has heard from a follower within that follower's election timeout.
+// answers reports whether the leader has heard from a follower within that follower's election timeout. A resting
+// learner is asked seldom, and has longer.
 func (c *Core) answers(id uint64) bool {
 	at, ok := c.heard[id]
-	return ok && c.now-at < latency.Stretch(electionTicks*Tick, c.delayOf(c.names[id]))
+	limit := electionTicks * Tick
+	if c.dormant(id) != nil {
+		limit = restSilence
+	}
+	return ok && c.now-at < latency.Stretch(limit, c.delayOf(c.names[id]))
 }
 
 // tickLibrary passes the time on to the consensus library. Its timeouts are fixed numbers of ticks, so on slow machines

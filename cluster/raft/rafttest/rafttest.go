@@ -18,6 +18,7 @@ import (
 	"dfs/blockstore/disk/disktest"
 	"dfs/cluster"
 	"dfs/cluster/clock/agenda"
+	"dfs/cluster/raft"
 	"dfs/net/simnet"
 )
 
@@ -29,7 +30,8 @@ type Cluster struct {
 	Replicas []*Replica
 	History  map[uint64]string // the Bodies of every entry that some replica has applied
 	Counts   Counts
-	Quiet    bool // Calm was called
+	Quiet    bool       // Calm was called
+	Rests    raft.Rests // for replicas that start from now on; may be nil
 
 	fail     func(format string, args ...any)
 	failed   bool

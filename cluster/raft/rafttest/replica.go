@@ -63,9 +63,10 @@ type Replica struct {
 	delays  map[cluster.PeerID]time.Duration // see SetDelay
 	skew    float64
 	offset  time.Duration
-	term    uint64 // the newest term that this replica led
-	resting bool   // the core was calm at its last tick
-	behind  bool   // a tick was put off
+	term    uint64        // the newest term that this replica led
+	resting bool          // the core was calm at its last tick
+	behind  bool          // a tick was put off
+	skipped time.Duration // time since the last tick of a resting core
 }
 
 // Clock returns the time on this replica's machine.
@@ -127,7 +128,7 @@ func (r *Replica) Start() {
 	}
 	r.Core, err = raft.NewCore(raft.CoreOptions{
 		Self: r.ID, Session: r.Session, Applied: r.machine.Applied(), Mounted: true, Lease: r.Session << 8,
-		SnapshotWeight: c.snapshot, Far: func(cluster.PeerID) bool { return c.far }, Delays: r,
+		SnapshotWeight: c.snapshot, Far: func(cluster.PeerID) bool { return c.far }, Delays: r, Rests: c.Rests,
 	}, log, r.Clock())
 	if !r.ok("start", err) {
 		return
@@ -197,6 +198,13 @@ func (r *Replica) flush() {
 
 func (r *Replica) tick() {
 	r.After(raft.Tick, r.tick)
+	if pause := r.Core.Pause(); pause != raft.Tick {
+		if r.skipped += raft.Tick; r.skipped >= pause {
+			r.resting, r.behind, r.skipped = false, false, 0
+			r.Core.Doze(r.Clock())
+		}
+		return
+	}
 	// Like raft.Group, a calm replica puts off every other tick.
 	if r.resting && !r.behind {
 		r.behind = true

@@ -1,0 +1,43 @@
+package lease
+
+import "time"
+
+// RestReport is the time between two reports of a peer that rests.
+const RestReport = time.Second
+
+// Rest gives up a held lease until Rejoin. The mount must have stopped its answers and dropped every cache. Its reports
+// are then those of a peer without a mount, so no change waits for it.
+func (h *Holder) Rest() {
+	if h.state != Held {
+		return
+	}
+	h.state, h.until, h.mustReport = Resting, 0, true
+	clear(h.sent)
+}
+
+// Disturb ends a rest like the loss of a lease. Call it when this peer could not get a lease at once.
+func (h *Holder) Disturb() {
+	if h.state == Resting {
+		h.lose()
+	}
+}
+
+// Waking reports whether a rest has ended, and the first grant has not arrived yet.
+func (h *Holder) Waking() bool { return h.waking && h.state == Joining }
+
+// WantBatches sets Report.Batches. A change is reported at once.
+func (h *Holder) WantBatches(on bool) {
+	h.mustReport = h.mustReport || on != h.batches
+	h.batches = on
+}
+
+// Unused reports whether no mount has a lease or asks for one.
+func (t *Table) Unused() bool { return t.ready && len(t.holders) == 0 && len(t.renewals) == 0 }
+
+// period returns the time between two regular reports.
+func (h *Holder) period() time.Duration {
+	if h.state == Resting || h.batches {
+		return RestReport
+	}
+	return Renew
+}

@@ -1,0 +1,160 @@
+package raft
+
+import (
+	"slices"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/lease"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+)
+
+// A learner that rests gets one heartbeat a second, and the log in batches: the leader joins its messages with entries
+// into one delayed message (delayed.go). The consensus library does not know of that. To it the learner is merely slow.
+
+const (
+	// A batch is small, because a mount that wakes must apply it before its first answer.
+	batchEntries = 64
+	batchBytes   = 256 << 10
+	// batchVoters is the least number of voters for batches. With fewer, the learners have the only other copies of
+	// the log.
+	batchVoters = 3
+	// wakeGap replaces the least time between two lease rounds while a mount wakes.
+	wakeGap = 2 * time.Millisecond
+)
+
+// sleepers is the leader's record of the peers without a lease, for one term.
+type sleepers struct {
+	all    map[uint64]*sleeper
+	urgent uint64        // the newest entry that no peer may learn late
+	waking time.Duration // until this time a mount may be waiting for its first grant after a rest
+}
+
+// sleeper is a peer whose last report asked for no lease.
+type sleeper struct {
+	reported time.Duration
+	batches  bool          // see lease.Report.Batches
+	prompt   time.Duration // until this time it waits for something, and its messages are not held
+	beaten   time.Duration // its last heartbeat
+	told     uint64        // it was sent the entries up to this index, and their commit
+	reads    uint64        // the index of its newest read
+}
+
+// noteRest records at the leader whether a peer rests.
+func (c *Core) noteRest(from cluster.PeerID, r lease.Report) {
+	id := from.Raft()
+	s := c.sleepers.all[id]
+	if s != nil && s.batches && !r.Batches {
+		c.heard[id] = c.now // its last heartbeat may be a second old
+		c.out.Send = append(c.out.Send, c.takeDelayed(from, nil)...)
+	}
+	switch {
+	case r.Lease != 0 && s == nil:
+		return
+	case r.Lease != 0:
+		delete(c.sleepers.all, id)
+		c.sleepers.waking = c.now + lease.Length
+		return
+	case s == nil:
+		s = &sleeper{}
+		c.sleepers.all[id] = s
+	}
+	s.reported, s.batches = c.now, r.Batches
+}
+
+// rouse makes the leader serve a resting peer like any other for a while, because that peer waits for something.
+func (c *Core) rouse(id cluster.PeerID) {
+	if s := c.sleepers.all[id.Raft()]; s != nil && s.batches {
+		s.prompt = c.now + lease.RestReport
+		c.out.Send = append(c.out.Send, c.takeDelayed(id, nil)...)
+	}
+}
+
+// dormant returns the record of a learner that needs few messages now, or nil. While the members change, the leader
+// must know at each moment which peers answer.
+func (c *Core) dormant(id uint64) *sleeper {
+	s := c.sleepers.all[id]
+	if s == nil || !s.batches || c.change != nil || c.now-s.reported >= restSilence || !c.learns(id) {
+		return nil
+	}
+	return s
+}
+
+// patient reports whether a peer's delayed messages may wait for its next heartbeat.
+func (c *Core) patient(id uint64) bool {
+	s := c.sleepers.all[id]
+	return s != nil && s.batches && c.now >= s.prompt
+}
+
+// batched reports whether a peer's entries are delayed, too.
+func (c *Core) batched(id uint64) bool {
+	return c.patient(id) && c.dormant(id) != nil && len(c.conf.state.GetVoters()) >= batchVoters
+}
+
+// noteUrgent finds the urgent ones among the leader's new entries.
+func (c *Core) noteUrgent(es []*pb.Entry) {
+	if len(c.sleepers.all) == 0 || c.o.Rests == nil {
+		return
+	}
+	urgent := func(p Proposal) bool { return c.o.Rests.Urgent(p.Body) }
+	for _, e := range es {
+		var ps []Proposal
+		if e.GetType() == pb.EntryNormal {
+			ps, _ = readProposals(e.GetData())
+		}
+		if len(ps) == 0 || slices.ContainsFunc(ps, urgent) {
+			c.sleepers.urgent = e.GetIndex()
+		}
+	}
+}
+
+// sendToSleeper sends, holds or drops m if its receiver asks for batches. It returns false if m takes the usual way.
+func (c *Core) sendToSleeper(to cluster.PeerID, m *pb.Message) (done bool) {
+	s := c.sleepers.all[m.GetTo()]
+	if s == nil || !s.batches {
+		return false
+	}
+	switch m.GetType() {
+	case pb.MsgHeartbeat:
+		if c.dormant(m.GetTo()) != nil && c.now >= s.prompt && c.now-s.beaten < lease.RestReport-Tick {
+			return true
+		}
+		s.beaten = c.now
+	case pb.MsgReadIndexResp:
+		s.reads = m.GetIndex()
+	case pb.MsgApp:
+		owed := s.told < max(c.sleepers.urgent, s.reads)
+		s.told = min(m.GetCommit(), m.GetIndex()+uint64(len(m.GetEntries())))
+		if owed {
+			c.post(to, m)
+			return true
+		}
+		if c.batched(m.GetTo()) {
+			c.addToBatch(to, m)
+			return true
+		}
+	}
+	return false
+}
+
+// addToBatch joins m to the delayed message for a peer, and sends the result when it is full.
+func (c *Core) addToBatch(to cluster.PeerID, m *pb.Message) {
+	w := c.delayedFor(to)
+	if w.app != nil && w.app.GetIndex()+uint64(len(w.app.GetEntries())) != m.GetIndex() { // the library repeats entries
+		c.post(to, m)
+		return
+	}
+	if w.app == nil {
+		w.app = m
+		m.Entries = slices.Clip(m.Entries) // the library may own the array
+	} else {
+		w.app.Entries, w.app.Commit = append(w.app.Entries, m.GetEntries()...), m.Commit
+	}
+	for _, e := range m.GetEntries() {
+		w.bytes += len(e.GetData())
+	}
+	if len(w.app.GetEntries()) >= batchEntries || w.bytes >= batchBytes {
+		c.out.Send = append(c.out.Send, c.takeDelayed(to, nil)...)
+	}
+}

@@ -1,0 +1,166 @@
+package raft
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/lease"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+)
+
+// This file has a peer's own side of a rest. batches.go has the leader's side, and DESIGN.md the reasons.
+
+const (
+	// restSilence is the longest time for which a resting peer and the leader rely on each other without a message.
+	restSilence = 4 * lease.RestReport
+	// dozeFor is the time between the ticks of a resting voter, and between heartbeats while no mount has a lease.
+	dozeFor = 5 * Tick
+)
+
+// Rests tells how peers may rest. Its methods are called in turns, so they must not block.
+type Rests interface {
+	// Batches reports whether all members understand lease.Report.Batches.
+	Batches() bool
+	// Urgent reports whether a resting peer must learn of a proposal at once.
+	Urgent(body []byte) bool
+	// Unmounted returns how long after its start a peer without a mount rests.
+	Unmounted() time.Duration
+}
+
+// rest is the part of a Core that lets this peer rest.
+type rest struct {
+	began    time.Duration // start of the Core
+	answered time.Duration // when the leader last sent its released entries
+	attended int           // callers that need every entry at once
+	resigned bool
+	batches  bool // this peer asks for the log in batches
+
+	beaten  time.Duration // when the leader's last heartbeat arrived
+	dozed   time.Duration // the last call of Doze
+	greeted []uint64      // followers that got a heartbeat of that call
+}
+
+// Rest gives up the lease until Rejoin. The mount must have stopped its answers and dropped every cache. If this peer
+// loses touch with the leader meanwhile, the lease counts as lost.
+func (c *Core) Rest(now time.Duration) {
+	c.now, c.rest.answered = now, now
+	c.holder.State(now)
+	c.holder.Rest()
+}
+
+// Attend adds n to the number of callers that need every entry at once. It reports whether this peer may lack changes
+// because it rests.
+func (c *Core) Attend(now time.Duration, n int) (rested bool) {
+	c.now = now
+	c.rest.attended += n
+	return c.resting() || c.holder.Waking()
+}
+
+// Pause returns the time between two ticks. If it is longer than Tick, the caller may call Doze at that pace instead of
+// Tick. The result can change with each Next.
+func (c *Core) Pause() time.Duration {
+	switch {
+	case !c.rest.batches || len(c.window) > 0:
+		return Tick
+	case c.learns(c.id):
+		return lease.RestReport
+	case c.stretch(Tick) != Tick:
+		return Tick
+	case c.leading && c.table.Unused() && c.change == nil && !c.Transferring():
+		return dozeFor
+	case !c.leading && c.now-c.rest.beaten < 2*dozeFor: // later it counts single ticks towards an election
+		return dozeFor
+	}
+	return Tick
+}
+
+// Doze is Tick after a longer Pause. A voter makes up for the skipped ticks, so that elections keep their timing.
+func (c *Core) Doze(now time.Duration) {
+	c.now = now
+	if !c.learns(c.id) {
+		for range min(now-max(c.rest.dozed, c.rest.beaten)+Tick/2, dozeFor)/Tick - 1 {
+			c.ticks++
+			c.tickLibrary()
+		}
+	}
+	c.rest.dozed, c.rest.greeted = now, c.rest.greeted[:0]
+	c.Tick(now)
+}
+
+// repeatedHeartbeat reports whether the ticks of one Doze have made an earlier heartbeat like m.
+func (c *Core) repeatedHeartbeat(m *pb.Message) bool {
+	if c.now != c.rest.dozed || m.GetType() != pb.MsgHeartbeat || len(m.GetContext()) > 0 {
+		return false
+	}
+	if slices.Contains(c.rest.greeted, m.GetTo()) {
+		return true
+	}
+	c.rest.greeted = append(c.rest.greeted, m.GetTo())
+	return false
+}
+
+func (c *Core) resting() bool {
+	if c.o.Mounted {
+		return c.holder.State(c.now) == lease.Resting
+	}
+	return c.o.Rests != nil && c.now-c.rest.began >= c.o.Rests.Unmounted() && !c.rest.resigned
+}
+
+// watchRest ends a rest when this peer could not get a lease at once. The mount then asks for one, and so notices that
+// it is cut off as early as a mount in use.
+func (c *Core) watchRest() {
+	resting := c.resting()
+	if resting && !c.inTouch() {
+		c.holder.Disturb()
+		resting = false
+	}
+	c.rest.batches = resting && c.rest.attended == 0 && c.o.Rests != nil && c.o.Rests.Batches()
+	c.holder.WantBatches(c.rest.batches)
+}
+
+// inTouch reports whether the leader answers this peer's reports, and this peer can follow its log.
+func (c *Core) inTouch() bool {
+	if c.leader.IsZero() || c.installing() || c.o.Stalls != nil && c.o.Stalls.LogStalled() {
+		return false
+	}
+	return c.leading || c.now-c.rest.answered < c.stretch(restSilence)
+}
+
+// learns reports whether a peer is a member without a vote.
+func (c *Core) learns(id uint64) bool { return slices.Contains(c.conf.state.GetLearners(), id) }
+
+// Rest gives up this peer's lease until Rejoin, see Core.Rest. After it has returned, OnLease reports no end of that
+// lease any more, but it may report a loss.
+func (g *Group) Rest() {
+	_ = g.ask(context.Background(), func() { g.core.Rest(g.now) }) // it fails only when the group has stopped
+}
+
+// Attend makes this peer get every entry at once, until end is called. If the peer has rested, Attend first calls
+// catchUp. If that fails, the rest ends.
+func (g *Group) Attend(catchUp func() error) (end func()) {
+	if !g.looping.Load() {
+		return func() {}
+	}
+	rested := make(chan bool, 1)
+	if g.ask(context.Background(), func() { rested <- g.core.Attend(g.now, 1) }) == nil && <-rested && catchUp() != nil {
+		w := &watch{met: func() bool { return true }, done: make(chan struct{})} // met after the hooks have run
+		g.inbox.post(func() {
+			g.core.holder.Disturb()
+			g.watches = append(g.watches, w)
+		})
+		select {
+		case <-w.done:
+		case <-g.closed:
+		}
+	}
+	return func() { g.inbox.post(func() { g.core.Attend(g.now, -1) }) }
+}
+
+// rests reports whether a peer has just told this leader that it needs no lease.
+func (c *Core) rests(id cluster.PeerID) bool {
+	s := c.sleepers.all[id.Raft()]
+	return s != nil && c.now-s.reported < c.stretch(restSilence)
+}

@@ -1,0 +1,200 @@
+package raft_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"testing/cryptotest"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/lease"
+	"dfs/cluster/raft"
+	"dfs/cluster/raft/rafttest"
+	"dfs/net/simnet"
+)
+
+// simRests makes proposals urgent whose bodies end with 00.
+type simRests struct{}
+
+func (simRests) Batches() bool            { return true }
+func (simRests) Urgent(body []byte) bool  { return strings.HasSuffix(string(body), "00") }
+func (simRests) Unmounted() time.Duration { return 0 }
+
+// newRestingSim returns a simulation of five replicas that may rest.
+func newRestingSim(t *testing.T, seed uint64) *sim {
+	cryptotest.SetGlobalRandom(t, seed)
+	s := &sim{t: t, told: map[string]uint64{}}
+	s.Cluster = rafttest.New(rand.New(rand.NewPCG(seed, 99)), s.failf)
+	s.Rests = simRests{}
+	for n := range 5 {
+		r := &simReplica{s: s, machine: newJournal(), kept: newJournal()}
+		r.Replica = s.Add(peerID(n), r)
+		s.all = append(s.all, r)
+		r.Start()
+	}
+	return s
+}
+
+// TestSimulationWithRests is TestSimulation with mounts that rest and wake.
+func TestSimulationWithRests(t *testing.T) {
+	batched := 0
+	for i := range max(*simRuns/12, 1) {
+		seed := *simSeed + uint64(i)
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			s := newRestingSim(t, seed)
+			var disturb func()
+			disturb = func() {
+				for _, r := range s.all {
+					switch {
+					case r.Core == nil:
+					case s.Quiet || s.Rand.IntN(15) == 0:
+						r.After(0, r.wake)
+					case s.Rand.IntN(3) == 0:
+						r.After(0, r.rest)
+					}
+					if r.Core != nil && r.Core.Pause() == lease.RestReport {
+						batched++
+					}
+				}
+				if !s.Quiet {
+					s.After(s.Between(0, 400*time.Millisecond), disturb)
+				}
+			}
+			s.After(0, disturb)
+			s.run()
+		})
+	}
+	if batched == 0 {
+		t.Error("no learner has rested")
+	}
+}
+
+func (r *simReplica) state() lease.State {
+	state, _ := r.Core.Lease(r.Clock())
+	return state
+}
+
+func (r *simReplica) rest() { r.Core.Rest(r.Clock()) }
+
+func (r *simReplica) wake() {
+	if r.state() == lease.Resting {
+		r.Core.Rejoin(r.Clock())
+	}
+}
+
+// restingLearner returns a quiet cluster of three voters and two learners, in which the last replica rests.
+func restingLearner(t *testing.T) (s *sim, leader, learner *simReplica) {
+	s = newRestingSim(t, 1)
+	s.Calm()
+	s.Net.SetConditions(simnet.Conditions{Min: 100 * time.Microsecond, Max: 500 * time.Microsecond})
+	var ids []cluster.PeerID
+	for _, r := range s.all {
+		ids = append(ids, r.ID)
+	}
+	s.Until(time.Second)
+	s.askLeaders(map[int][]cluster.PeerID{0: ids}, 3)
+	s.Until(5 * time.Second)
+	leader, learner = s.all[0], s.all[4]
+	learner.After(0, learner.rest)
+	s.Until(s.Now + 3*time.Second)
+	if m := leader.seenBy(learner); !m.Batched || !m.Rests || learner.Core.Pause() != lease.RestReport {
+		t.Fatalf("the leader knows %+v, and the learner is %v", m, learner.state())
+	}
+	return s, leader, learner
+}
+
+// seenBy returns what the leader r knows of another replica.
+func (r *simReplica) seenBy(other *simReplica) raft.MemberLog {
+	return r.Core.Status(r.Clock()).Match[other.ID]
+}
+
+// commit proposes body, and runs until it is released.
+func (r *simReplica) commit(body string) (index uint64) {
+	s := r.s
+	r.After(0, func() {
+		seq, _ := r.Core.Propose(r.Clock(), int64(s.Now), []byte(body))
+		r.bodies[seq] = body
+	})
+	for began := s.Now; s.told[body] == 0; s.Until(s.Now + time.Millisecond) {
+		if s.Now-began > lease.Length/2 {
+			s.failf("%q has waited for a lease to end", body)
+		}
+	}
+	return s.told[body]
+}
+
+func TestRestingLearnerGetsBatches(t *testing.T) {
+	s, leader, learner := restingLearner(t)
+	steps, index := 0, uint64(0)
+	for n, match := 0, leader.seenBy(learner).Match; n < 100; n++ {
+		index = leader.commit(fmt.Sprint(n, "x"))
+		m := leader.seenBy(learner)
+		if !m.Recent {
+			t.Fatal("the learner looks absent")
+		}
+		if m.Match != match {
+			steps, match = steps+1, m.Match
+		}
+	}
+	if steps == 0 || steps > 10 {
+		t.Errorf("it got 100 entries in %d steps", steps)
+	}
+	if s.Until(s.Now + lease.RestReport + 100*time.Millisecond); learner.Through != index {
+		t.Errorf("a second later it has applied %d of %d", learner.Through, index)
+	}
+	index = leader.commit("urgent00")
+	if s.Until(s.Now + 30*time.Millisecond); learner.Through != index {
+		t.Errorf("it has applied %d, and %d is urgent", learner.Through, index)
+	}
+}
+
+func TestRestingLearnerWakesAtOnce(t *testing.T) {
+	s, leader, learner := restingLearner(t)
+	for n := range 20 {
+		index := leader.commit(fmt.Sprint(n, "x"))
+		learner.After(0, learner.wake)
+		// Its simulated disk and kernel take up to 45 ms. A regular renewal would come after 100 ms.
+		if s.Until(s.Now + 70*time.Millisecond); learner.state() != lease.Held || learner.acked < index {
+			t.Fatalf("it is %v, and has acknowledged %d of %d", learner.state(), learner.acked, index)
+		}
+		learner.After(0, learner.rest)
+		s.Until(s.Now + s.Between(time.Second, 3*time.Second))
+	}
+}
+
+// While all mounts rest, the voters tick seldom. They keep their leader, and replace a dead one as fast as ever.
+func TestRestingVotersElect(t *testing.T) {
+	s, leader, _ := restingLearner(t)
+	for _, r := range s.all {
+		r.After(0, r.rest)
+	}
+	term := leader.Core.Status(leader.Clock()).Term
+	s.Until(s.Now + 20*time.Second)
+	for _, r := range s.all {
+		if st := r.Core.Status(r.Clock()); st.Term != term || st.Lease != lease.Resting || r.Core.Pause() == raft.Tick {
+			t.Fatalf("replica %d is %v, and pauses for %v: %v", r.N, st.Lease, r.Core.Pause(), st)
+		}
+	}
+	leader.Crash(false)
+	s.Until(s.Now + 2200*time.Millisecond)
+	if st := s.all[1].Core.Status(s.all[1].Clock()); st.Term == term {
+		t.Fatalf("no election has begun: %v", st)
+	}
+}
+
+// A resting mount that is cut off delays nothing. It notices, and asks for a lease.
+func TestRestingLearnerIsCutOff(t *testing.T) {
+	s, leader, learner := restingLearner(t)
+	s.Net.Cut(learner.ID, leader.ID) // it still hears the leader
+	leader.commit("x")
+	s.Until(s.Now + 7*time.Second)
+	if m := leader.seenBy(learner); learner.state() != lease.Joining || m.Recent || m.Rests {
+		t.Fatalf("the leader knows %+v, and the learner is %v", m, learner.state())
+	}
+	s.Net.Heal()
+	if s.Until(s.Now + time.Second); learner.state() != lease.Held {
+		t.Fatalf("the learner is %v", learner.state())
+	}
+}
