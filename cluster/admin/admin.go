@@ -128,6 +128,7 @@ type SelfStatus struct {
 	Advice string `json:"advice,omitempty"` // for people: what to try if no other member can be reached
 
 	Unmounted bool `json:"unmounted,omitempty"` // another program unmounted the drive; this peer only serves the others
+	Resting   bool `json:"resting,omitempty"`   // the mount is unused, and has given up its caches and its lease
 
 	ReadBytes    uint64 `json:"read_bytes"` // by programs on this peer, since the daemon started
 	WrittenBytes uint64 `json:"written_bytes"`

@@ -254,6 +254,7 @@ func (c *control) handler() http.Handler {
 				localrpc.Refuse(w, err)
 				return
 			}
+			defer c.attend(r.Context(), name)()
 			doc, err := c.carry(r, name, q, answer)
 			localrpc.Answer(w, doc, err)
 		})

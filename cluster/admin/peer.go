@@ -56,4 +56,5 @@ type PeerInfo struct {
 	HeldBytes   int64  `json:"held_bytes"`
 	OnlyExtents uint64 `json:"only_extents"` // of those: extents that no other member has
 	OnlyBytes   int64  `json:"only_bytes"`
+	Batched     bool   `json:"log_batched,omitempty"` // on the leader: it rests, and gets the log in batches
 }

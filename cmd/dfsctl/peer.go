@@ -106,7 +106,10 @@ func infoText(w io.Writer, i admin.PeerInfo) {
 	if i.LatencyNS > 0 {
 		fmt.Fprintf(w, "block write\t%s\n", time.Duration(i.LatencyNS).Round(time.Microsecond))
 	}
-	if i.Log > 0 { // only the leader knows
+	switch { // only the leader knows
+	case i.Batched:
+		fmt.Fprintf(w, "log\tindex %d, %d behind; it rests, and gets the log in batches\n", i.Log, i.Behind)
+	case i.Log > 0:
 		fmt.Fprintf(w, "log\tindex %d, %d behind\n", i.Log, i.Behind)
 	}
 }

@@ -38,6 +38,7 @@ type Config struct {
 	// For tests: shorter times and smaller sizes.
 	VoterGrace    time.Duration // DFS_VOTER_GRACE
 	SessionExpiry time.Duration // DFS_SESSION_EXPIRY
+	RestAfter     time.Duration // DFS_REST_AFTER
 	LogKeep       uint64        // DFS_LOG_KEEP
 	Calm          time.Duration // DFS_DEFRAG_AFTER
 	StripeAfter   time.Duration // DFS_STRIPE_AFTER
@@ -69,6 +70,11 @@ func (c *Config) readTuning(env cli.Env) (err error) {
 	if text, ok := env("DFS_SESSION_EXPIRY"); ok {
 		if c.SessionExpiry, err = cli.ParseDuration(text); err != nil {
 			return fault.Wrap("DFS_SESSION_EXPIRY", err)
+		}
+	}
+	if text, ok := env("DFS_REST_AFTER"); ok {
+		if c.RestAfter, err = cli.ParseDuration(text); err != nil {
+			return fault.Wrap("DFS_REST_AFTER", err)
 		}
 	}
 	if text, ok := env("DFS_LOG_KEEP"); ok {
@@ -113,6 +119,7 @@ var newDaemon = func(ctx context.Context, cfg Config, log *slog.Logger) (Daemon,
 		VoterGrace:    cfg.VoterGrace,
 		LogKeep:       cfg.LogKeep,
 		SessionExpiry: cfg.SessionExpiry,
+		RestAfter:     cfg.RestAfter,
 		Calm:          cfg.Calm,
 		StripeAfter:   cfg.StripeAfter,
 		Version:       cfg.Version,

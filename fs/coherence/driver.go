@@ -2,6 +2,7 @@ package coherence
 
 import (
 	"cmp"
+	"context"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -64,6 +65,13 @@ type Options struct {
 	Log           *slog.Logger
 
 	Stretch func(time.Duration) time.Duration // lengthens a wait on slow machines and links; may be nil
+
+	// Rest gives up the lease, see driver_rest.go; nil: the mount never rests. After Rest has returned, Driver.Leased
+	// must get no end of that lease any more.
+	Rest      func()
+	RestAfter time.Duration // time without requests before a rest, at least a second; default RestAfter
+	// Unused reports that no file is open or locked, and that the mount has no delegations. It is required with Rest.
+	Unused func(context.Context) bool
 }
 
 const (
@@ -95,6 +103,7 @@ type Driver struct {
 	guarded      bool   // the guard was working when Run last checked
 	core         *Core
 	pushes       pushes
+	rest         restState
 	early        bool          // Options.Early is set, and Serve has not been called yet
 	newest       time.Duration // end of the newest granted lease, even if it is still ignored; 0 none
 	until        time.Duration // end of the lease under which the mount answers; 0 none
@@ -119,6 +128,7 @@ type Driver struct {
 // change at once.
 func NewDriver(applied uint64, o Options) *Driver {
 	o.CutOffAfter = cmp.Or(o.CutOffAfter, cutOffAfter)
+	o.RestAfter = max(cmp.Or(o.RestAfter, RestAfter), deliveredAfter)
 	if o.Stretch == nil {
 		o.Stretch = latency.Unstretched
 	}
@@ -130,6 +140,7 @@ func NewDriver(applied uint64, o Options) *Driver {
 		early:  o.Early,
 		core:   NewCore(o.Session, applied, true),
 		pushes: pushes{},
+		rest:   restState{since: o.Now()},
 		lostAt: o.Now(),
 		work:   make(chan struct{}, 1),
 	}

@@ -49,6 +49,7 @@ func (d *Driver) leased(until time.Duration) {
 	d.newest = until
 	switch {
 	case until > 0 && d.early:
+	case until > 0 && (d.rest.phase == asleep || d.rest.phase == called): // a late grant of the lease before the rest
 	case until > 0 && d.stale && !d.drop:
 		// The kernel may have cached pages that were read without a lease. Drop them first, and ignore this grant. The
 		// next renewal sets the lease.
@@ -57,6 +58,9 @@ func (d *Driver) leased(until time.Duration) {
 		d.wakeRun()
 	case until > 0 && !d.drop:
 		d.until, d.held, d.lostAt = until, true, until
+		if d.rest.phase == waking {
+			d.rest.phase = awake
+		}
 		d.updateGuard()
 		d.core.Leased()
 		d.recheck()
@@ -69,6 +73,9 @@ func (d *Driver) leased(until time.Duration) {
 // lose stops all answers, and schedules the drop of the kernel's caches. The drop is delayed by DeliverySlack, so that
 // replies on their way arrive before it. On old kernels it is also delayed until the cached names have timed out.
 func (d *Driver) lose() {
+	if d.rest.phase >= asleep {
+		d.endRest(awake)
+	}
 	if d.held || !d.drop {
 		d.dropAt = d.o.Now()
 		if d.held {
@@ -239,6 +246,9 @@ func (d *Driver) Patience() time.Duration {
 // waitLeft returns how much longer operations wait for a lease. Time during which the process was stopped, or its
 // machine suspended, does not count: the mount could not try to get a lease.
 func (d *Driver) waitLeft(now time.Duration) time.Duration {
+	if d.rest.phase == asleep {
+		return d.Patience()
+	}
 	left := d.lostAt + d.Patience() - now
 	if d.lastTick > 0 && now-d.lastTick > stopped {
 		left = max(left, poll)

@@ -40,6 +40,7 @@ func (d *Driver) ReadDelegated(ctx context.Context, obj Object, fn func() error)
 	// The lease may have run out although d.held is true. That is checked only after fn, to save one reading of the
 	// clock.
 	held := d.held
+	d.use()
 	d.mu.Unlock()
 	for stale := false; ; held = false {
 		if !held {
@@ -92,6 +93,7 @@ func (d *Driver) Ready(ctx context.Context) error {
 func (d *Driver) lease(ctx context.Context) (stale bool, err error) {
 	for {
 		d.mu.Lock()
+		d.use()
 		now := d.o.Now()
 		if d.held && now < d.until {
 			d.mu.Unlock()
@@ -127,6 +129,7 @@ func (d *Driver) cutOff() error {
 func (d *Driver) view(ctx context.Context, q *Question) (v meta.View, cache, stale bool, err error) {
 	for {
 		d.mu.Lock()
+		d.use()
 		now := d.o.Now()
 		leased := d.held && now < d.until
 		if leased && !d.stalePages(q.about) {
@@ -202,6 +205,7 @@ func (d *Driver) validity(obj Object, cache bool) (time.Duration, bool) {
 // grantValidity returns how long the kernel may cache an answer about obj that is given now, under the lease. The
 // caller holds mu.
 func (d *Driver) grantValidity(obj Object, now time.Duration) time.Duration {
+	d.use()
 	valid := Validity(obj, now, d.until, d.guarded && d.canExpire)
 	if obj.kind == entry || obj.kind == list {
 		if !d.core.MayCacheNames(obj.ino) {

@@ -15,6 +15,7 @@ func (d *Driver) Hold(exclusive bool, dirs ...meta.Ino) (end func()) {
 		return func() {}
 	}
 	d.mu.Lock()
+	d.use()
 	work := d.core.Hold(dirs...)
 	d.mu.Unlock()
 	if work { // do not wake Run for every change of a name
@@ -33,8 +34,8 @@ func (d *Driver) Run(ctx context.Context) error {
 	var senders sync.WaitGroup
 	defer senders.Wait()
 	slots, quicks := make(chan struct{}, notifyMax), make(chan struct{}, notifyMax)
-	tick := clock.NewTicker(poll)
-	defer tick.Stop()
+	tick := &restTicker{Ticker: clock.NewTicker(poll)}
+	defer tick.pause(true)
 	// jobs holds at most the notifies of one lease, because it is emptied when the lease is lost.
 	var jobs []func()
 	var quick []Notify // these never wait for a lock, only for replies in flight
@@ -51,9 +52,11 @@ func (d *Driver) Run(ctx context.Context) error {
 			d.checkGuard()
 			d.revokeLong(&senders)
 			d.dropAgain()
+			d.watchUse(ctx, &senders)
 			tick.Rest(!worked && d.idle())
 			worked = false
 		}
+		tick.pause(d.followRest())
 		d.dropUrgently()
 		if d.dropCaches(&senders) {
 			jobs, quick = nil, nil

@@ -101,6 +101,7 @@ func (d *Driver) Push(ino meta.Ino, read func() (off int64, p []byte, err error)
 		d.mu.Unlock()
 		return nil
 	}
+	d.use()
 	p := d.pushes.begin(ino)
 	d.mu.Unlock()
 	defer func() {

@@ -31,9 +31,9 @@ type leaseProblem struct {
 	State string
 }
 
-// LeaseProblem returns the state of this mount; ok is true while it has its lease.
+// LeaseProblem returns the state of this mount; ok is true while it has its lease, or rests.
 func (d *Mount) LeaseProblem() (p leaseProblem, ok bool) {
-	if _, held := d.Driver.LeaseUntil(); held {
+	if d.Driver.Serves() {
 		return p, true
 	}
 	lost, cut := d.Driver.CutOff()

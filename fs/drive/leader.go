@@ -93,7 +93,9 @@ func (l *Leader) Round(ctx context.Context, keeper *repair.Keeper, warn func(wha
 func (l *Leader) Unseen() map[cluster.PeerID]uint64 {
 	unseen := map[cluster.PeerID]uint64{}
 	for id, m := range l.Store.Group.Status().Match {
-		unseen[id] = m.Unseen
+		if !m.Rests { // a resting mount reports like any other
+			unseen[id] = m.Unseen
+		}
 	}
 	return unseen
 }
@@ -130,8 +132,9 @@ func (l *Leader) overDelegations() ([]uint64, error) {
 	if err != nil {
 		return nil, err
 	}
-	over := l.lost(sessions)
 	holders, err := v.Holders()
+	// A resting mount may wake at any time, and keeps the delegations that it gets then.
+	over := slices.DeleteFunc(l.lost(sessions), func(id uint64) bool { return !slices.Contains(holders, id) })
 	for _, id := range holders {
 		if !slices.ContainsFunc(sessions, func(s state.Session) bool { return s.ID == id }) {
 			over = append(over, id)

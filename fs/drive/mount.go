@@ -61,6 +61,8 @@ type Mount struct {
 	checked front       // likewise: the server for which the table of mounts was read last
 	built   bool        // likewise: that table has a mount that builds on the drive
 
+	caughtUp uint64 // likewise: see watchWaking
+
 	mu     sync.Mutex
 	server front // nil before the mount answers requests
 }

@@ -106,7 +106,7 @@ const pinCatchUp = 10 * time.Second
 func (p *Pinner) catchUp(ctx context.Context) (note string) {
 	ctx, cancel := context.WithTimeout(ctx, pinCatchUp)
 	defer cancel()
-	if _, leased := p.Mounted.Driver.LeaseUntil(); leased {
+	if p.Mounted.Driver.Serves() {
 		if note, err := p.Files.settle(ctx); err == nil {
 			return note
 		}

@@ -138,7 +138,7 @@ func (o *Observer) Status(context.Context) (admin.Status, error) {
 	s.Snapshots = o.Snapshotter.SnapshotStatus()
 	s.FullQuotas = fullQuotas(o.Store)
 	s.Self.Ready, s.Self.Reason = o.Ready()
-	s.Self.Unmounted = o.Mounted.Unmounted.Load()
+	s.Self.Unmounted, s.Self.Resting = o.Mounted.Unmounted.Load(), o.Mounted.Driver.Resting()
 	if !s.Self.Ready {
 		s.Self.Next, s.Self.Advice = o.Epochs.Advice(), o.Members.AddressAdvice()
 	}
@@ -230,7 +230,7 @@ func (o *Observer) PeerInfo(_ context.Context, who string) (i admin.PeerInfo, er
 	}
 	i.Relayed, i.RelayedNow = relayedFor(o.Net, p.ID)
 	if m, ok := g.Match[p.ID]; ok {
-		i.Log, i.Behind = m.Match, max(g.Last, m.Match)-m.Match
+		i.Log, i.Behind, i.Batched = m.Match, max(g.Last, m.Match)-m.Match, m.Batched
 	}
 	return i, nil
 }

@@ -46,7 +46,13 @@ var (
 	_ admin.Encrypter   = (*Node)(nil)
 )
 
-var _ admin.BackupKeeper = (*Node)(nil)
+var (
+	_ admin.BackupKeeper = (*Node)(nil)
+	_ admin.Attender     = (*Node)(nil)
+)
+
+// Attend implements admin.Attender.
+func (n *Node) Attend(ctx context.Context) (end func()) { return n.mounted.Attend(ctx) }
 
 // Unmount implements admin.Node.
 func (n *Node) Unmount(ctx context.Context) error { return n.mounted.Unmount(ctx) }

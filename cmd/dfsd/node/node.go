@@ -88,6 +88,7 @@ type Config struct {
 	BalanceAfter  time.Duration // data moves once peers have been unevenly full for so long; default 10 min
 	VoterGrace    time.Duration // a voter that has been away for this time is replaced; default 5 min
 	SessionExpiry time.Duration // a daemon's session ends after this time of silence; default 10 min
+	RestAfter     time.Duration // a mount gives up its lease after this time without use; default 5 min
 	// Number of log entries kept for absent peers; 0: many. A peer that lacks more gets a snapshot (tests).
 	LogKeep     uint64
 	Calm        time.Duration // a window is defragmented after this time without writes; default 1 min

@@ -1,0 +1,187 @@
+package coherence
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"dfs/cluster/clock"
+	"dfs/cluster/lease"
+)
+
+// Every change waits for every mount that has a lease. So a mount that nobody uses rests: it gives up its lease.
+//
+// The mount first empties its kernel's cache, while it still has the lease and answers as usual. If a request arrives
+// meanwhile, the attempt ends, and that request has not waited. Otherwise the kernel has nothing left to answer from,
+// and the mount gives up the lease. The next request reaches the daemon, which takes a new lease before it answers.
+
+// RestAfter is the default of Options.RestAfter.
+const RestAfter = 5 * time.Minute
+
+// validityMax is the longest time for which a kernel uses a name after the daemon has answered it.
+const validityMax = max(GuardedValidity, lease.Longest) + deliveredAfter
+
+// restPhase is a step on a mount's way to a rest and back.
+type restPhase uint8
+
+const (
+	awake    restPhase = iota
+	emptying           // the kernel's cache is being emptied
+	emptied            // that is done; Run gives up the lease unless the mount was used meanwhile
+	asleep
+	called // a request waits; Run has not asked for a lease yet
+	waking // Run has asked for a lease
+)
+
+// restState is the part of a Driver that lets an unused mount rest. The driver's mu guards it.
+type restState struct {
+	phase restPhase
+	used  bool          // there was a request after the time "since"
+	since time.Duration // the mount has been unused since about then
+}
+
+// use notes a request. It ends a rest. The caller holds mu.
+func (d *Driver) use() {
+	d.rest.used = true
+	if d.rest.phase == asleep {
+		d.endRest(called)
+		d.lostAt += d.o.Stretch(lease.Length) // a mount in use would have had its lease for so long
+		d.wakeRun()
+	}
+}
+
+// endRest starts the wait for a lease, if the mount rests. The caller holds mu.
+func (d *Driver) endRest(next restPhase) {
+	if d.rest.phase == asleep {
+		d.lostAt = d.o.Now()
+		d.lastTick = d.lostAt
+	}
+	d.rest.phase = next
+}
+
+// Resting reports whether the mount rests.
+func (d *Driver) Resting() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.rest.phase == asleep
+}
+
+// Serves reports whether the mount has a lease, or lacks one only because it was not used until now.
+func (d *Driver) Serves() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	now := d.o.Now()
+	return d.held && now < d.until || d.rest.phase == asleep || d.rest.phase > asleep && now < d.lostAt
+}
+
+// Waking reports whether a request has ended a rest, and still waits for the lease.
+func (d *Driver) Waking() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.rest.phase > asleep
+}
+
+// watchUse begins to empty the kernel's cache when the mount has been unused for long.
+func (d *Driver) watchUse(ctx context.Context, senders *sync.WaitGroup) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	r, now := &d.rest, d.o.Now()
+	if r.phase != awake || d.o.Rest == nil {
+		return
+	}
+	if r.used || d.early {
+		r.used, r.since = false, now
+	}
+	if now-r.since < d.o.RestAfter || !d.mayRest(now) {
+		return
+	}
+	r.phase = emptying
+	k, expire := d.kernel, d.canExpire && now-r.since < validityMax
+	senders.Go(func() {
+		ok := d.o.Unused(ctx) && d.empty(ctx, k, expire)
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		if r.used = r.used || !ok; r.phase == emptying {
+			r.phase = emptied
+			d.wakeRun()
+		}
+	})
+}
+
+// mayRest reports whether the mount has a lease, and nothing is on its way to the kernel. If names cannot be expired,
+// they must have timed out. The caller holds mu.
+func (d *Driver) mayRest(now time.Duration) bool {
+	if d.kernel == nil || !d.held || now >= d.until || d.dropAgainAt > 0 || len(d.pushes) > 0 {
+		return false
+	}
+	for _, dir := range d.core.dirs {
+		if dir.held > 0 {
+			return false
+		}
+	}
+	return d.canExpire || d.core.namesUntil == 0
+}
+
+// empty makes the kernel drop all attributes and pages, and all names if expire is set. It stops at the first request,
+// and reports whether it has finished. Names are not expired without need, because that breaks some programs.
+func (d *Driver) empty(ctx context.Context, k Kernel, expire bool) (done bool) {
+	if expire && k.ExpireNames() != nil {
+		return false
+	}
+	for _, ino := range k.Remembered() {
+		d.mu.Lock()
+		used := d.rest.used
+		d.mu.Unlock()
+		if used || ctx.Err() != nil || d.forgetBytes(k, ino) != nil {
+			return false
+		}
+	}
+	return true
+}
+
+// followRest gives up the lease or asks for a new one, if that is due. Only Run calls it, so these calls keep their
+// order. It reports whether the mount rests now.
+func (d *Driver) followRest() (rests bool) {
+	d.mu.Lock()
+	r, was := &d.rest, d.rest.phase
+	switch {
+	case was == called:
+		r.phase = waking
+	case was == emptied && (r.used || !d.mayRest(d.o.Now())):
+		r.phase = awake
+	case was == emptied:
+		r.phase = asleep
+		d.leases.Add(1)
+		d.held, d.until, d.newest, d.validUntil, d.due = false, 0, 0, 0, nil
+		d.core.Dropped()
+		if d.guard != nil {
+			d.guard.Watch(0)
+		}
+	}
+	rests = r.phase == asleep
+	d.mu.Unlock()
+	switch {
+	case was == called:
+		d.o.Rejoin()
+		d.checkGuard()
+	case was == emptied && rests:
+		d.o.Rest()
+		d.o.Log.Debug("the mount is unused, and has given up its caches and its lease")
+	}
+	return rests
+}
+
+// restTicker is the ticker of Run. It stands still while the mount rests.
+type restTicker struct {
+	*clock.Ticker
+	stopped bool
+}
+
+func (t *restTicker) pause(on bool) {
+	if on {
+		t.Stop()
+	} else if t.stopped {
+		t.Ticker = clock.NewTicker(poll)
+	}
+	t.stopped = on
+}

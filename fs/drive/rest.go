@@ -1,0 +1,68 @@
+package drive
+
+import (
+	"context"
+	"time"
+
+	"dfs/cluster/level"
+	"dfs/cluster/raft"
+	"dfs/cluster/state"
+)
+
+const (
+	giveUpWithin = time.Minute     // time limit for ending all delegations before a rest
+	attendWithin = 2 * time.Second // a resting peer that cannot catch up in this time counts as without a lease
+)
+
+// Rests implements raft.Rests.
+type Rests struct {
+	Levels level.Source
+	After  time.Duration // see coherence.Options.RestAfter
+}
+
+var _ raft.Rests = Rests{}
+
+// Batches implements raft.Rests.
+func (r Rests) Batches() bool { return r.Levels.Level() >= level.Safety }
+
+// Urgent implements raft.Rests. Only changes of files can wait: members, roles, keys and tasks concern every peer.
+func (Rests) Urgent(body []byte) bool { return len(body) == 0 || body[0] != state.TagMeta }
+
+// Unmounted implements raft.Rests.
+func (r Rests) Unmounted() time.Duration { return r.After }
+
+// Unused implements coherence.Options.Unused. The mount ends its delegations itself. If the leader ended them, the
+// mount could wake just before that, and answer changes under a delegation that is about to end.
+func (d *Mount) Unused(ctx context.Context) bool {
+	if d.FS == nil || !d.Started.Load() || !d.FS.Unused() {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, giveUpWithin)
+	defer cancel()
+	d.FS.FlushAll(ctx)
+	return d.Delegations.GiveUpAll(ctx)
+}
+
+// Attend makes this peer's state as new as that of a mount in use, until end is called. It takes no lease.
+func (d *Mount) Attend(ctx context.Context) (end func()) {
+	return d.Store.Group.Attend(func() error {
+		short, cancel := context.WithTimeout(ctx, d.Store.Applied.Stretch(attendWithin))
+		defer cancel()
+		if err := d.Store.Applied.CatchUp(short); ctx.Err() == nil {
+			return err
+		}
+		return nil // the caller has gone, which says nothing about the cluster
+	})
+}
+
+// watchWaking keeps the requests of a waking mount from failing while it applies a long backlog. No change has waited
+// for the mount, so a slow machine may be far behind.
+func (d *Mount) watchWaking() {
+	if !d.Driver.Waking() {
+		return
+	}
+	if st := d.Store.Group.Status(); st.CatchUp.Active && st.Applied > d.caughtUp {
+		d.caughtUp = st.Applied
+		d.Driver.CatchingUp()
+	}
+}

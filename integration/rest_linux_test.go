@@ -1,0 +1,177 @@
+package integration
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"os/exec"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/integration/harness"
+)
+
+// startResting starts peers whose mounts rest after a second.
+func startResting(t *testing.T, n int, o harness.Options) *harness.Cluster {
+	if !harness.Soak() {
+		t.Skip("waits for many rests: DFS_SOAK=1 runs it")
+	}
+	harness.NeedFUSE(t)
+	o.Env = append(o.Env, "DFS_REST_AFTER=1s")
+	return harness.Start(t, n, o)
+}
+
+// leaderKnows returns what the leader knows of p.
+func leaderKnows(t *testing.T, c *harness.Cluster, p *harness.Peer) admin.PeerInfo {
+	t.Helper()
+	for _, q := range c.Peers() {
+		if st := q.Status(); st.Cluster.Leader == st.Self.ID {
+			info, err := q.Admin.PeerInfo(t.Context(), p.Name())
+			must(t, err)
+			return info
+		}
+	}
+	return admin.PeerInfo{Lease: true}
+}
+
+func awaitRest(t *testing.T, c *harness.Cluster, p *harness.Peer) {
+	t.Helper()
+	until(t, p.Name()+" rests", func() bool { return p.Status().Self.Resting && !leaderKnows(t, c, p).Lease })
+}
+
+// changeWhileResting lets the kernel of reader cache all that it can, and changes that while reader rests.
+func changeWhileResting(t *testing.T, c *harness.Cluster, writer, reader *harness.Peer, freeze bool) {
+	dir, then := "for-"+reader.Name(), time.Unix(1e9, 0)
+	write := func(text string) { // size and time stay the same, so only a drop of the pages shows the change
+		must(t, os.WriteFile(writer.Path(dir, "file"), []byte(strings.Repeat(text, 1000)), 0o644))
+		must(t, os.Chtimes(writer.Path(dir, "file"), then, then))
+	}
+	must(t, os.Mkdir(reader.Path(dir), 0o755)) // it is delegated to reader
+	must(t, os.WriteFile(reader.Path(dir, "gone"), nil, 0o644))
+	write("old")
+	must(t, os.Symlink("file", writer.Path(dir, "link")))
+	const look = `echo $(ls) $(head -c 3 file) $(readlink link) $(stat -c %a .) $(test -e new && echo found)`
+	shell := exec.Command("sh", "-c", "cd "+reader.Path(dir)+"; "+look+"; read go; "+look+"; /bin/pwd")
+	in, err := shell.StdinPipe()
+	must(t, err)
+	out, err := shell.StdoutPipe()
+	must(t, err)
+	must(t, shell.Start())
+	defer func() { _, _ = in.Close(), shell.Wait() }()
+	const before = "file gone link old file 755\n"
+	first := make([]byte, len(before))
+	if _, err := io.ReadFull(out, first); err != nil || string(first) != before {
+		t.Fatalf("%q, %v", first, err)
+	}
+
+	awaitRest(t, c, reader)
+	if freeze {
+		reader.Freeze()
+	}
+	write("new")
+	must(t, os.Rename(writer.Path(dir, "gone"), writer.Path(dir, "new")))
+	must(t, os.Remove(writer.Path(dir, "link")))
+	must(t, os.Symlink("new", writer.Path(dir, "link")))
+	must(t, os.Chmod(writer.Path(dir), 0o700))
+	must(t, in.Close())
+	if freeze {
+		reader.Thaw()
+	}
+	want := "file link new new new 700 found\n" + reader.Path(dir) + "\n"
+	if got, err := io.ReadAll(out); err != nil || string(got) != want {
+		t.Errorf("%s shows %q instead of %q: %v", reader.Name(), got, want, err)
+	}
+}
+
+// A leader, voters and a learner rest, each with a shell in one of its directories. They show every change afterwards.
+func TestRestingMountsShowNothingStale(t *testing.T) {
+	kernels(t, func(t *testing.T, o harness.Options) {
+		for _, freeze := range []bool{false, true} {
+			c := startResting(t, 4, o)
+			for i, reader := range c.Peers() {
+				changeWhileResting(t, c, c.Peers()[(i+1)%4], reader, freeze)
+			}
+		}
+	})
+}
+
+func TestMountRestsUnderOlderLeader(t *testing.T) {
+	if !harness.Soak() {
+		t.Skip("builds the releases: DFS_SOAK=1 runs it")
+	}
+	harness.EachRelease(t, func(t *testing.T, r *harness.Release) {
+		c := startResting(t, 2, harness.Options{From: r.Programs(t)})
+		p := c.Peer(2)
+		p.Terminate()
+		p.From = ""
+		p.Restart()
+		changeWhileResting(t, c, c.Peer(1), p, false)
+	})
+}
+
+func TestMountWithLockDoesNotRest(t *testing.T) {
+	c := startResting(t, 2, harness.Options{})
+	p, other := c.Peer(1), c.Peer(2)
+	f, err := os.Create(p.Path("locked"))
+	must(t, err)
+	defer f.Close()
+	must(t, syscall.Flock(int(f.Fd()), syscall.LOCK_EX))
+	for range 3 { // each rest of the other mount takes as long as one of p would
+		_, err := os.Stat(other.Path("locked"))
+		must(t, err)
+		if awaitRest(t, c, other); p.Status().Self.Resting {
+			t.Fatal("it rests with an open file")
+		}
+	}
+	must(t, f.Close())
+	awaitRest(t, c, p)
+}
+
+// A learner that gets the log in batches looks healthy, answers commands from the newest state, and does not keep
+// removed files from being deleted.
+func TestRestingLearner(t *testing.T) {
+	c := startResting(t, 4, harness.Options{})
+	c.WaitHealthy()
+	writer, p := c.Peer(1), c.Peer(4)
+	until(t, "it gets batches", func() bool { return leaderKnows(t, c, p).Batched })
+	if st := writer.Status(); st.Cluster.Health != admin.Healthy {
+		t.Errorf("%s: %s", st.Cluster.Health, st.Cluster.Reason)
+	}
+	var st admin.FileStat
+	for n := 1; n <= 5; n++ {
+		until(t, "it gets batches again", func() bool { return leaderKnows(t, c, p).Batched })
+		must(t, os.WriteFile(writer.Path("file"), content(1, n<<16), 0o644))
+		var err error
+		if st, err = p.Admin.Stat(t.Context(), "/file"); err != nil || st.Size != int64(n<<16) {
+			t.Fatalf("%+v, %v", st, err)
+		}
+	}
+	must(t, os.Remove(writer.Path("file")))
+	until(t, "the file is deleted", func() bool { return writer.Status().Space.UsedBytes == 0 })
+	awaitRest(t, c, p)
+	if _, err := os.Stat(p.Path("file")); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("the removed file: %v", err)
+	}
+}
+
+// A resting peer notices by itself that it is cut off, so its first request need not wait.
+func TestRestingMountNoticesCutOff(t *testing.T) {
+	c := startResting(t, 2, harness.Options{Args: []string{"--when-cut-off", "read", "--cut-off-after", "2s"}})
+	server, laptop := c.Peer(1), c.Peer(2)
+	must(t, os.WriteFile(server.Path("file"), []byte("known"), 0o644))
+	mustRead(t, laptop.Path("file"), []byte("known"))
+	awaitRest(t, c, laptop)
+	server.Freeze()
+	until(t, "it is cut off", func() bool { return laptop.Logged("cut off from the cluster") > 0 })
+	if st := laptop.Status(); st.Self.Ready || st.Self.Resting {
+		t.Errorf("%+v", st.Self)
+	}
+	mustRead(t, laptop.Path("file"), []byte("known"))
+	server.Thaw()
+	awaitRest(t, c, laptop)
+	until(t, "it is writable", func() bool { return os.WriteFile(laptop.Path("file"), nil, 0o644) == nil })
+}
