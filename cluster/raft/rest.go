@@ -145,7 +145,8 @@ func (g *Group) Attend(catchUp func() error) (end func()) {
 		return func() {}
 	}
 	rested := make(chan bool, 1)
-	if g.ask(context.Background(), func() { rested <- g.core.Attend(g.now, 1) }) == nil && <-rested && catchUp() != nil {
+	err := g.ask(context.Background(), func() { rested <- g.core.Attend(g.now, 1) })
+	if err == nil && <-rested && catchUp() != nil {
 		w := &watch{met: func() bool { return true }, done: make(chan struct{})} // met after the hooks have run
 		g.inbox.post(func() {
 			g.core.holder.Disturb()
