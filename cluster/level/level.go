@@ -77,6 +77,7 @@ const (
 	//   - Members can store nothing: NoStore in members, in SetMember and in join requests.
 	//   - A member that was declared dead may declare its return also if it is no admin.
 	//   - The op Lose of the control plane ends one attempt of a task.
+	//   - A resting peer asks for the log in batches (lease.Report.Batches).
 	//   - Slow mounts get longer leases (lease.Grant.Extra), and the log has a limit for them.
 	//   - The trash: the ops SetTrash, Restore, DropTrash and WantRoom, Unlink.Unflushed, and their keys and fields.
 	//   - Rename can leave a whiteout, and members of the role User may create whiteouts.
