@@ -16,7 +16,10 @@ import (
 const (
 	stepBlocks  = 2048      // an extent is read ahead in steps of 1 MiB
 	provenBytes = 256 << 10 // a reader that has read so much in sequence will go on
-	aheadMax    = 8 << 20   // limit on the distance to a sequential reader
+	steadyBytes = 1 << 20   // see steady; a kernel that may send large requests has done so after so many bytes
+	headerBytes = 1 << 20   // media servers and file managers read so much of a large file, and then stop or seek
+	headerAhead = 2 << 20   // nothing after this part of a sequence is read ahead for such a program
+	aheadMax    = 12 << 20  // limit on the distance to a sequential reader
 	aheadJobs   = 16        // steps that are read at once; further ones are left out
 	slackBytes  = 4 << 20   // reads this far apart still count as sequential: the kernel's arrive in any order
 	aheadWait   = 30 * time.Second
@@ -24,31 +27,37 @@ const (
 
 // sequence detects sequential reads through one handle.
 type sequence struct {
-	mu    sync.Mutex
-	start int64 // offset at which the sequence began
-	wide  bool  // it had a read of more than narrowBytes
-	next  int64 // largest end of a read so far
-	run   int64 // bytes read in sequence
-	asked int64 // bytes before this offset were read ahead already
+	mu      sync.Mutex
+	start   int64 // offset at which the sequence began
+	largest int64 // size of its largest read
+	next    int64 // largest end of a read so far
+	run     int64 // bytes read in sequence
+	asked   int64 // bytes before this offset were read ahead already
+	until   int64 // steps that begin before this offset may be read ahead
 }
 
 // ahead records a read and returns how many bytes after it should be read ahead: none until 256 KiB were read in
-// sequence, then twice what was read, up to aheadMax.
+// sequence, then twice what was read, up to aheadMax. The kernel asks for up to two reads more than its program, so
+// only reads beyond that show that the program wants more than a header.
 func (s *sequence) ahead(off int64, n int) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	end := off + int64(n)
 	if off > s.next+slackBytes || off < s.next-slackBytes || off < s.next && s.run == 0 {
-		s.start, s.next, s.run, s.asked, s.wide = off, end, 0, 0, false
+		s.start, s.next, s.run, s.asked, s.until, s.largest = off, end, 0, 0, 0, 0
 		return 0
 	}
-	s.wide = s.wide || n > narrowBytes
+	s.largest = max(s.largest, int64(n))
 	s.run += min(int64(n), max(0, end-s.next)) // skipped bytes do not count
 	s.next = max(s.next, end)
 	if s.run < provenBytes {
 		return 0
 	}
-	return min(2*s.run, aheadMax)
+	s.until = s.next + min(2*s.run, aheadMax)
+	if s.next-s.start <= headerBytes+2*s.largest {
+		s.until = min(s.until, s.start+headerAhead)
+	}
+	return max(0, s.until-end)
 }
 
 // proven reports whether the handle reads sequentially.
@@ -58,13 +67,21 @@ func (s *sequence) proven() bool {
 	return s.run >= provenBytes
 }
 
-// want reads ahead the part of e after the given file offset, unless this handle has requested it before. It returns
-// false if there are too many reads already. Then the extents after e must not be requested either.
-func (s *sequence) want(a *ahead, ino meta.Ino, e extent.Extent, from int64, then afterFetch) bool {
+// steady reports whether the handle reads most bytes of a long range, and whether it is narrow (narrow.go).
+func (s *sequence) steady() (steady, narrow bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if from = max(from, s.asked); from < e.End() {
-		s.asked = a.want(ino, e, from, then)
+	steady = s.run >= steadyBytes && s.run >= (s.next-s.start)/2
+	return steady, steady && s.largest <= narrowBytes
+}
+
+// want reads ahead the part of e that is due, unless this handle has requested it before. It returns false if a part is
+// left. Then the extents after e must not be requested either.
+func (s *sequence) want(a *ahead, ino meta.Ino, e extent.Extent, then afterFetch) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if from := max(e.Off, s.next, s.asked); from < e.End() {
+		s.asked = max(s.asked, a.want(ino, e, from, s.until, then))
 		return s.asked >= e.End()
 	}
 	return true
@@ -111,16 +128,17 @@ func newAhead(b Blocks, limit int64, t *tasks) *ahead {
 	return &ahead{blocks: b, limit: limit, tasks: t, steps: map[step]*list.Element{}, order: list.New()}
 }
 
-// want starts to read e from the given file offset, and returns how far it got: to the end of e, unless there are too
-// many reads already.
-func (a *ahead) want(ino meta.Ino, e extent.Extent, from int64, then afterFetch) int64 {
+// want starts to read the steps of e that begin between two file offsets. It returns how far it got, which is less if
+// there are too many reads already.
+func (a *ahead) want(ino meta.Ino, e extent.Extent, from, until int64, then afterFetch) int64 {
 	end := e.Span.First + e.Span.Count
 	for first := e.Span.First + uint32(max(0, from-e.Off)/blockstore.Size); first < end; {
 		k := first / stepBlocks
 		next := min((k+1)*stepBlocks, end)
 		span := blockstore.Span{Extent: e.Span.Extent, First: first, Count: next - first}
-		if !a.begin(ino, e, step{e.Span.Extent, k}, span, then) {
-			return e.Off + int64(first-e.Span.First)*blockstore.Size
+		off := e.Off + int64(first-e.Span.First)*blockstore.Size
+		if off >= until || !a.begin(ino, e, step{e.Span.Extent, k}, span, then) {
+			return off
 		}
 		first = next
 	}
@@ -192,8 +210,8 @@ func (x *fetched) leaveLocked() {
 	}
 }
 
-// read fills p from file offset off inside e if all of it is cached or being read; ok reports that.
-func (a *ahead) read(ctx context.Context, e extent.Extent, off int64, p []byte) (ok bool, err error) {
+// read fills p from file offset off inside e, as far as the bytes are cached or being read. It returns their number.
+func (a *ahead) read(ctx context.Context, e extent.Extent, off int64, p []byte) (got int, err error) {
 	pos := int64(e.Span.First)*blockstore.Size + off - e.Off // inside the extent
 	end := pos + int64(len(p))
 	var have []*fetched
@@ -212,32 +230,23 @@ func (a *ahead) read(ctx context.Context, e extent.Extent, off int64, p []byte) 
 		x.users++
 		have = append(have, x)
 		at = from + x.span.Bytes()
-		ok = at >= end
 	}
 	a.mu.Unlock()
 	defer a.leave(have)
-	if !ok {
-		return false, nil
-	}
 	for _, x := range have {
 		select {
 		case <-x.done:
 		case <-ctx.Done():
-			return true, fault.Because("vfs read", fault.Timeout, ctx.Err())
+			return got, fault.Because("vfs read", fault.Timeout, ctx.Err())
 		}
 		if x.err != nil {
-			return false, nil // the caller reads the extent itself, and gets the error
+			break // the caller reads the extent itself, and gets the error
 		}
-		from := int64(x.span.First) * blockstore.Size
-		var n int
-		if skip := pos - from; skip > 0 {
-			n = copy(p, x.data[skip:])
-		} else {
-			n = copy(p[-skip:], x.data)
-		}
+		n := copy(p[got:], x.data[pos+int64(got)-int64(x.span.First)*blockstore.Size:])
+		got += n
 		a.taken(x, n)
 	}
-	return true, nil
+	return got, nil
 }
 
 // leave ends a reader's use of steps.

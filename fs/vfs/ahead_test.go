@@ -146,3 +146,35 @@ func TestReadAheadIsBounded(t *testing.T) {
 		t.Errorf("%d bytes of a closed file are kept", l.f.ahead.bytes)
 	}
 }
+
+// A program that reads a film's first MiB and its end causes little more than the kernel's requests. One that goes on
+// gets the whole read-ahead.
+func TestHeaderOfAFilmCostsLittle(t *testing.T) {
+	for name, requests := range map[string][]int{ // in KiB, as Linux sends them
+		"root, reads of 4 KiB":  {16, 64, 128, 256, 512, 960, 960},
+		"root, reads of 64 KiB": {128, 256, 512, 960, 960},
+		"user":                  {128, 128, 128, 128, 128, 128, 128, 128, 128, 128},
+	} {
+		for _, holder := range []cluster.PeerID{{1}, {9}} {
+			l := newLab(t, 8, 64<<20)
+			for i := range l.m {
+				l.m[i].Location.Peers[0] = holder
+			}
+			at := int64(0)
+			readAll := func() {
+				for _, n := range requests {
+					l.read(t, at, n<<10)
+					at += int64(n) << 10
+				}
+			}
+			readAll()
+			if sent := l.total(); sent > 3<<20-64<<10 {
+				t.Errorf("%s, peer %d: %d bytes were read for a header", name, holder[0], sent)
+			}
+			readAll()
+			if sent := l.total(); sent < 5*at/2 {
+				t.Errorf("%s, peer %d: only %d bytes were read for a reader at %d", name, holder[0], sent, at)
+			}
+		}
+	}
+}

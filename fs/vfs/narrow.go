@@ -9,30 +9,21 @@ import (
 	"dfs/fs/meta"
 )
 
-// Only root can let the kernel read far ahead. In other mounts a sequential reader is narrow: it causes one request for
-// every 128 KiB, and the disk is idle between them. For such a reader the daemon does the kernel's part. It reads ahead
-// from its own disk, too, and pushes each step into the kernel's cache (push.go has the rules).
+// Only root can let the kernel read ahead in large requests. In other mounts a sequential reader is narrow: it causes
+// one request for every 128 KiB. For such a reader the daemon pushes each step that it has read ahead into the kernel's
+// cache (push.go has the rules).
 //
 // The first page of each step is left out. The kernel's request for that page tells how far the reader has come, and is
 // answered from the read-ahead cache.
 
-const (
-	narrowBytes = 256 << 10 // the largest request of a narrow reader: POSIX_FADV_SEQUENTIAL doubles the 128 KiB
-	narrowAfter = 1 << 20   // a kernel that may send larger requests has done so after so many bytes
-)
-
-// narrow reports whether the handle reads most bytes of a long range in small requests.
-func (s *sequence) narrow() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return !s.wide && s.run >= narrowAfter && s.run >= (s.next-s.start)/2
-}
+// narrowBytes is the largest request of a narrow reader: POSIX_FADV_SEQUENTIAL doubles the 128 KiB.
+const narrowBytes = 256 << 10
 
 // pushed counts bytes that the reader gets without a request.
 func (s *sequence) pushed(n int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.run >= narrowAfter { // otherwise another sequence has begun since
+	if s.run >= steadyBytes { // otherwise another sequence has begun since
 		s.run += n
 	}
 }

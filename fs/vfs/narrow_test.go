@@ -102,8 +102,9 @@ func TestNarrowReaderGetsItsPagesPushed(t *testing.T) {
 	stream(t, "narrow", func(s *streamed) {
 		requests, pushed := s.read(reading, narrow, narrow, len(s.data))
 		s.check(pushed)
-		// The first MiB, the first page of each further one, and the partial page at the end.
-		if want := 8 + 7 + 1; requests != want {
+		// The first MiB, the first page of each further one, the partial page at the end, and the read that shows that
+		// the reader wants more than a header.
+		if want := 8 + 7 + 1 + 1; requests != want {
 			s.t.Errorf("%d requests, want %d; pushed at %v", requests, want, slices.Sorted(maps.Keys(pushed)))
 		}
 	})
@@ -137,7 +138,7 @@ func TestNarrowReaderGetsItsPagesPushed(t *testing.T) {
 	} {
 		stream(t, name, func(s *streamed) {
 			s.k.begin = make(chan struct{})
-			s.read(reading, narrow, narrow, 1<<20)
+			s.read(reading, narrow, narrow, 3<<19)
 			o, err := s.writer.Open(bg, s.ino, vfs.Mode{Write: true})
 			must(s.t, err)
 			must(s.t, change(s, o.Handle))

@@ -156,15 +156,15 @@ func (f *FS) fill(ctx context.Context, h *handle, m extent.Map, off int64, p []b
 	end := off + int64(len(p))
 	var reads []func() error
 	at, full := off, false
-	narrow := h.seq.narrow()
+	steady, narrow := h.seq.steady()
 	var then afterFetch
 	if narrow && f.o.Pusher != nil && !h.mode.Uncached {
 		then = func(e extent.Extent, x *fetched) { f.pushStep(h, e, x) }
 	}
-	// This peer's own disk is read ahead by the kernel, unless the reader is narrow.
-	readAhead := func(e extent.Extent, from int64) {
-		if e.Inline == "" && (narrow || !slices.Contains(e.Holders(), f.o.Self)) {
-			full = !h.seq.want(f.ahead, h.n.ino, e, from, then)
+	// A read of this peer's own disk waits less, so reading it ahead must be more likely to pay.
+	readAhead := func(e extent.Extent) {
+		if e.Inline == "" && (steady || !slices.Contains(e.Holders(), f.o.Self)) {
+			full = !h.seq.want(f.ahead, h.n.ino, e, then)
 		}
 	}
 	for _, e := range m {
@@ -172,7 +172,7 @@ func (f *FS) fill(ctx context.Context, h *handle, m extent.Map, off int64, p []b
 			if full {
 				break
 			}
-			readAhead(e, e.Off)
+			readAhead(e)
 			continue
 		}
 		from, to := max(e.Off, off), min(e.End(), end)
@@ -186,7 +186,7 @@ func (f *FS) fill(ctx context.Context, h *handle, m extent.Map, off int64, p []b
 		dst := p[from-off : to-off]
 		reads = append(reads, func() error { return f.readExtent(ctx, h.n.ino, e, from, dst) })
 		if to < e.End() && h.seq.proven() {
-			readAhead(e, to)
+			readAhead(e)
 		}
 	}
 	clear(p[at-off:])
@@ -230,10 +230,12 @@ func (f *FS) readExtent(ctx context.Context, ino meta.Ino, e extent.Extent, off 
 		e.CopyInline(off, p)
 		return nil
 	}
-	if ok, err := f.ahead.read(ctx, e, off, p); ok {
-		hide(e, off, p)
+	got, err := f.ahead.read(ctx, e, off, p)
+	hide(e, off, p[:got])
+	if err != nil || got == len(p) {
 		return err
 	}
+	off, p = off+int64(got), p[got:]
 	f.missed(ino, e, off, len(p))
 	from, to := extent.Floor(off), extent.Ceil(off+int64(len(p)))
 	s := blockstore.Span{

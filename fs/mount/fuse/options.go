@@ -10,7 +10,7 @@ import (
 type Options struct {
 	Source     string   // the source in the table of mounts: the data directory; default "dfs"
 	AllowOther bool     // other users may use the mount, too; default for root
-	Readahead  int      // bytes that the kernel reads ahead, if this process is root; default 4 MiB
+	Readahead  int      // bytes that the kernel reads ahead, if this process is root; default readaheadBytes
 	Background int      // maximum asynchronous requests at once; default 64
 	NoExpiry   bool     // behave as on a kernel before 6.16
 	Guard      []string // command of the mount's guard (fs/mount/guard); empty: the mount has no guard
@@ -35,6 +35,9 @@ const (
 	Subtype = "dfs"
 	// requestBytes is the size of the largest READ and WRITE.
 	requestBytes = 1 << 20
+	// readaheadBytes is the kernel's window. The kernel reads up to two windows beyond a program, whose first MiB thus
+	// costs less than 3 MiB. Package vfs reads further ahead once the program has gone on.
+	readaheadBytes = 960 << 10
 	// expiryMinor is the first minor protocol version with FUSE_NOTIFY_INC_EPOCH.
 	expiryMinor = 44
 )
@@ -42,7 +45,7 @@ const (
 func (o *Options) setDefaults() {
 	o.Source = cmp.Or(o.Source, "dfs")
 	if o.Readahead == 0 {
-		o.Readahead = 4 << 20
+		o.Readahead = readaheadBytes
 	}
 	o.Background = cmp.Or(o.Background, 64)
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
