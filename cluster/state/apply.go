@@ -63,7 +63,7 @@ func (p *prepared) matches(index uint64, ps []raft.Proposal) bool {
 }
 
 func (p *prepared) applied() Applied {
-	return Applied{Index: p.e.index, Changes: p.e.changes, ShowsEarlier: p.e.showsEarlier}
+	return Applied{Index: p.e.index, Changes: p.e.changes, Keys: p.e.keys, ShowsEarlier: p.e.showsEarlier}
 }
 
 // applyUncommitted applies an entry in a new transaction and does not commit it.
@@ -119,6 +119,7 @@ type entry struct {
 	tx           kv.Txn
 	index        uint64
 	changes      []Change
+	keys         []string
 	showsEarlier bool
 	bytes        int // written so far
 	writes       int
@@ -170,6 +171,7 @@ func (e *entry) applyProposal(n uint32, p raft.Proposal) ([]byte, error) {
 	}
 	e.bytes += o.bytes
 	e.writes += len(o.writes)
+	e.keys = append(e.keys, o.sorted...)
 	for _, ch := range changes {
 		ch.Session, ch.Seq = p.Session, p.Seq
 		e.changes = append(e.changes, ch)

@@ -2,6 +2,7 @@ package state
 
 import (
 	"encoding/binary"
+	"strings"
 
 	"dfs/cluster"
 )
@@ -72,3 +73,6 @@ func numberAt(k []byte) uint64 {
 	}
 	return binary.BigEndian.Uint64(k[2:10])
 }
+
+// IsMemberKey reports whether a member is stored under a key.
+func IsMemberKey(k string) bool { return strings.HasPrefix(k, string(memberPrefix)) }

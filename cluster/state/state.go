@@ -113,6 +113,7 @@ type PrepareSubscriber interface{ Prepared(a Applied) }
 type Applied struct {
 	Index   uint64
 	Changes []Change
+	Keys    []string // that the entry has set or deleted, also if it lists no Change; some may be repeated
 	// ShowsEarlier is true if a proposal failed, was a repeat, or changed nothing. The result of such a proposal
 	// depends on earlier entries: for example, fault.Exist reveals that an earlier entry has created a name.
 	ShowsEarlier bool

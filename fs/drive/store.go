@@ -23,6 +23,8 @@ type Store struct {
 	Log     *slog.Logger
 	Recent  watch.Ring    // the latest events of files
 	Touched watch.Touched // for the pins
+	Census  meta.Census
+	History meta.HistoryChanges
 }
 
 var (
@@ -67,7 +69,7 @@ func (s *Store) Usage() meta.Usage {
 func (s *Store) Safety() meta.Safety {
 	v := s.Image(0)
 	defer v.Close()
-	sum, err := v.Safety()
+	sum, err := s.Census.Safety(v)
 	if err != nil {
 		s.Log.Warn("cannot tell whether all data is safe", "err", err)
 	}

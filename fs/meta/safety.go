@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"dfs/blockstore/placement"
+	"dfs/cluster"
 	"dfs/cluster/state"
 )
 
@@ -28,6 +29,8 @@ type Safety struct {
 	// are left out.
 	Spares []int
 	Moving bool // some moved files ask for more than their extents know yet, see MoveStage
+	// Leftover says that some data has more replicas than it wants, or has some on peers that do not count.
+	Leftover bool
 }
 
 // Safety judges all data. It reads the histogram, not the extents.
@@ -36,13 +39,13 @@ func (v *Image) Safety() (s Safety, err error) {
 	if err != nil {
 		return s, err
 	}
-	err = eachBucket(v.r, func(b bucket) { s.add(j.Verdict(b.goal, b.peers), Amount{b.extents, b.blocks}) })
+	err = eachBucket(v.r, func(b bucket) { s.add(j.Verdict(b.goal, b.peers), b.peers, Amount{b.extents, b.blocks}) })
 	if err != nil {
 		return s, err
 	}
 	err = eachStripes(v.r, func(b stripes) {
 		verdict := j.Verdict(placement.Goal{Data: b.data, Parity: b.parity}, b.peers)
-		s.add(verdict, b.lacking(verdict.Want-verdict.Have+verdict.Crowded))
+		s.add(verdict, b.peers, b.lacking(verdict.Want-verdict.Have+verdict.Crowded))
 	})
 	if err == nil {
 		s.Moving, err = v.Moving()
@@ -51,7 +54,12 @@ func (v *Image) Safety() (s Safety, err error) {
 	return s, err
 }
 
-func (s *Safety) add(v placement.Verdict, a Amount) {
+func leftover(v placement.Verdict, peers []cluster.PeerID) bool {
+	return len(peers) > min(v.Have, v.Want)
+}
+
+func (s *Safety) add(v placement.Verdict, peers []cluster.PeerID, a Amount) {
+	s.Leftover = s.Leftover || leftover(v, peers)
 	if v.Safe() {
 		return
 	}

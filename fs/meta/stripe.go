@@ -407,11 +407,8 @@ func stripesKey(s *Stripe) []byte {
 func eachStripes(r reader, fn func(stripes)) error {
 	return scan(r, prefix('j'), nil, func(k, v []byte) (more bool, err error) {
 		d := wire.NewReader(v)
-		b := stripes{data: k[2], parity: k[3], n: d.Uint(), blocks: d.Uint()}
-		for k = k[4:]; len(k) >= 20; k = k[20:] {
-			b.peers = append(b.peers, cluster.PeerID(k[:20]))
-		}
-		fn(b)
+		g, peers := splitBucketKey(k)
+		fn(stripes{data: g.Data, parity: g.Parity, peers: peers, n: d.Uint(), blocks: d.Uint()})
 		return true, corrupt("stripes", d.Done())
 	})
 }

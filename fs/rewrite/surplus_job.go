@@ -81,6 +81,9 @@ func (s *surplus) draining(members cluster.View) []cluster.PeerID {
 	if len(ids) == 0 {
 		return nil
 	}
+	if !s.o.Safety().Leftover { // none of them has replicas
+		return slices.DeleteFunc(ids, func(id cluster.PeerID) bool { return members.Find(id).NoStore })
+	}
 	v, err := s.rw.o.View()
 	if err != nil {
 		return nil
@@ -101,6 +104,9 @@ func (j *Jobs) hasSurplus(drained []cluster.PeerID) (bool, error) {
 		return false, err
 	}
 	defer v.Close()
+	if !j.o.Safety().Leftover {
+		return false, nil
+	}
 	sum, err := v.Surplus(drained)
 	return sum.Extents > 0, err
 }

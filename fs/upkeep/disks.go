@@ -56,7 +56,9 @@ func (u *Upkeep) reclaim(ctx context.Context) error {
 		if err != nil {
 			continue // the state is being fetched
 		}
-		now.unreadable, err = v.Unreadable(repair.NotDead(members))
+		if there := repair.NotDead(members); len(there) < len(members.Peers) || u.Store.Safety().Below.Extents > 0 {
+			now.unreadable, err = v.Unreadable(there)
+		}
 		if v.Close(); err != nil || now == last {
 			continue
 		}

@@ -45,17 +45,13 @@ func exposureOf(s *drive.Store, members cluster.View, hints map[cluster.PeerID]r
 	}
 	v := s.Image(0)
 	defer v.Close()
-	stranded, err := v.Unreadable(sure)
+	x, err := s.Census.Exposure(v, sure, maybe)
 	if err != nil {
 		return e, err
 	}
-	gone, err := v.Unreadable(maybe)
-	if err != nil {
-		return e, err
-	}
-	e.damaged, e.stranded, e.unreadable = e.unreadable > 0, stranded.Blocks > 0, e.unreadable+gone.Bytes()
-	e.sole, err = v.Sole(sure)
-	return e, err
+	e.damaged, e.stranded, e.unreadable = e.unreadable > 0, x.Stranded.Blocks > 0, e.unreadable+x.Gone.Bytes()
+	e.sole = x.Sole
+	return e, nil
 }
 
 // serves reports whether a peer can serve reads and vote now.

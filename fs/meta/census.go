@@ -1,0 +1,137 @@
+package meta
+
+import (
+	"maps"
+	"slices"
+	"sync"
+
+	"dfs/cluster"
+	"dfs/cluster/state"
+)
+
+// censusMax limits the changed buckets that a Census remembers. After more changes it reads the histogram again.
+const censusMax = 1 << 12
+
+// Census answers the questions that are asked all the time about the histogram, which has a bucket for each set of
+// peers. It gives the answers of the view, but reads the histogram again only if a change may have altered them. It
+// must be subscribed to the state to save anything. The zero value is ready, and safe for concurrent use.
+type Census struct {
+	asking sync.Mutex // held while a view is read; guards the next group; locked before mu
+
+	safety      Safety
+	judged      uint64 // index of the state that safety describes; 0: none
+	exposure    Exposure
+	exposed     uint64 // the same for exposure
+	sure, maybe []cluster.PeerID
+
+	mu      sync.Mutex
+	heard   uint64            // index of the last entry
+	counted uint64            // index of the last entry that has changed a bucket
+	upset   uint64            // the entries up to here may have changed anything
+	changed map[string]uint64 // by the key of a bucket, the index of its last change
+}
+
+var _ state.Subscriber = (*Census)(nil)
+
+// Applied implements state.Subscriber.
+func (c *Census) Applied(a state.Applied) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, k := range a.Keys {
+		if kind := kindOfKey(k); kind == 'h' || kind == 'j' {
+			if c.changed == nil {
+				c.changed = map[string]uint64{}
+			}
+			c.changed[k], c.counted = a.Index, a.Index
+		}
+	}
+	if c.heard == 0 || len(c.changed) > censusMax || slices.ContainsFunc(a.Keys, state.IsMemberKey) {
+		c.upset, c.changed = a.Index, nil
+	}
+	c.heard = a.Index
+}
+
+// Reset implements state.Subscriber.
+func (c *Census) Reset(index uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.heard, c.upset, c.changed = index, index, nil
+}
+
+// followsLocked reports whether c knows all changes from one state to another.
+func (c *Census) followsLocked(from, to uint64) bool {
+	return from != 0 && from <= to && c.upset <= from && to <= c.heard
+}
+
+// Safety is v.Safety.
+func (c *Census) Safety(v *Image) (s Safety, err error) {
+	c.asking.Lock()
+	defer c.asking.Unlock()
+	if v.index == 0 || v.index < c.judged { // another caller has overtaken this one
+		return v.Safety()
+	}
+	same, err := c.sameSafety(v)
+	if s = c.safety; err == nil && same {
+		s.Moving, err = v.Moving()
+	} else if err == nil {
+		s, err = v.Safety()
+	}
+	if err != nil {
+		return s, err
+	}
+	c.safety, c.judged = s, v.index
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	maps.DeleteFunc(c.changed, func(_ string, index uint64) bool { return index <= v.index })
+	s.Spares = slices.Clone(s.Spares)
+	return s, nil
+}
+
+// sameSafety reports whether only buckets that add nothing to a Safety have changed since it was judged.
+func (c *Census) sameSafety(v *Image) (bool, error) {
+	if v.index == c.judged {
+		return true, nil
+	}
+	c.mu.Lock()
+	follows, keys := c.followsLocked(c.judged, v.index), slices.Collect(maps.Keys(c.changed))
+	c.mu.Unlock()
+	if !follows || len(keys) == 0 {
+		return follows, nil
+	}
+	j, err := v.Judge()
+	return err == nil && !slices.ContainsFunc(keys, func(k string) bool {
+		goal, peers := splitBucketKey([]byte(k))
+		verdict := j.Verdict(goal, peers)
+		return !verdict.Safe() || leftover(verdict, peers)
+	}), err
+}
+
+// Exposure tells which data depends on the peers that serve now.
+type Exposure struct {
+	Stranded Amount                    // Unreadable from the peers that surely serve
+	Gone     Amount                    // Unreadable from those that may serve
+	Sole     map[cluster.PeerID]Amount // of those that surely serve; it must not be changed
+}
+
+// Exposure returns the Exposure in v.
+func (c *Census) Exposure(v *Image, sure, maybe []cluster.PeerID) (e Exposure, err error) {
+	c.asking.Lock()
+	defer c.asking.Unlock()
+	c.mu.Lock()
+	same := v.index != 0 && v.index == c.exposed || c.followsLocked(c.exposed, v.index) && c.counted <= c.exposed
+	c.mu.Unlock()
+	if same && slices.Equal(sure, c.sure) && slices.Equal(maybe, c.maybe) {
+		return c.exposure, nil
+	}
+	if e.Stranded, err = v.Unreadable(sure); err != nil {
+		return e, err
+	}
+	if e.Gone, err = v.Unreadable(maybe); err != nil {
+		return e, err
+	}
+	if e.Sole, err = v.Sole(sure); err != nil {
+		return e, err
+	}
+	c.exposure, c.exposed, c.sure, c.maybe = e, v.index, slices.Clone(sure), slices.Clone(maybe)
+	return e, nil
+}
