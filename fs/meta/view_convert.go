@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"slices"
 	"time"
 
 	"dfs/blockstore"
@@ -28,6 +29,8 @@ type Convertibles struct {
 
 	Small  []Small // pieces that fit, and are worth packing
 	Unripe bool    // Young for such pieces
+
+	Files []Ino // those with any of the above, except Plain, or with pieces that only their sharing keeps out
 }
 
 // ToConvert checks up to examine extents after a place, and returns those that were written before a time and do not
@@ -35,24 +38,49 @@ type Convertibles struct {
 // files name different parts, because each of them would get blocks of its own.
 func (v *Image) ToConvert(after Place, examine int, before time.Time) (found Convertibles, next Place, done bool,
 	err error) {
-	next, done = after, true
 	at := convertibles{v: v, before: before}
-	err = scan(v.r, prefix('x'), extentKey(after.Ino, after.End+1), func(k, b []byte) (more bool, err error) {
-		if examine--; examine < 0 {
+	next, done, err = at.scan(prefix('x'), after, &examine)
+	return at.found, next, done, err
+}
+
+// ToConvertIn is ToConvert for the given inodes, which are in order, and need not exist.
+func (v *Image) ToConvertIn(inos []Ino, after Place, examine int, before time.Time) (found Convertibles, next Place,
+	done bool, err error) {
+	at := convertibles{v: v, before: before}
+	first, _ := slices.BinarySearch(inos, after.Ino)
+	for _, ino := range inos[first:] {
+		if ino != after.Ino {
+			after = Place{Ino: ino}
+			if examine--; examine <= 0 {
+				return at.found, after, false, nil
+			}
+		}
+		if after, done, err = at.scan(extentsOf(ino), after, &examine); err != nil || !done {
+			return at.found, after, false, err
+		}
+	}
+	return at.found, after, true, nil
+}
+
+// scan looks at the extents after a place whose keys have a prefix, and subtracts their number from examine.
+func (u *convertibles) scan(prefix []byte, after Place, examine *int) (next Place, done bool, err error) {
+	next, done = after, true
+	err = scan(u.v.r, prefix, extentKey(after.Ino, after.End+1), func(k, b []byte) (more bool, err error) {
+		if *examine--; *examine < 0 {
 			done = false
 			return false, nil
 		}
 		next = Place{Ino: Ino(number(k, 2)), End: int64(number(k, 10))}
-		if err = at.enter(next.Ino); err != nil {
+		if err = u.enter(next.Ino); err != nil {
 			return false, err
 		}
 		rec, err := decodeRecord(next.End, b)
 		if err == nil {
-			err = at.look(rec)
+			err = u.look(rec)
 		}
 		return err == nil, err
 	})
-	return at.found, next, done, err
+	return next, done, err
 }
 
 // ToConvertOf is ToConvert for all of one file.
@@ -131,6 +159,7 @@ func (u *convertibles) look(rec record) error {
 
 // rewritable returns rec as a piece that may be written anew, or nil. young says that it may be later.
 func (u *convertibles) rewritable(rec record) (piece *Convertible, young bool, err error) {
+	u.noteFile()
 	if !u.known {
 		if u.busy, err = isUnsynced(u.v.r, u.file.Ino); err != nil {
 			return nil, false, err
@@ -169,8 +198,15 @@ func (u *convertibles) fits(rec record) (bool, error) {
 // recount notes that the file's extents from rec on are to be recounted. Recount looks at DropMax extents, so the next
 // ones that do not fit are found after it.
 func (u *convertibles) recount(rec record) {
+	u.noteFile()
 	if k := len(u.found.Recount) - 1; k < 0 || u.found.Recount[k].Ino != u.file.Ino {
 		u.found.Recount = append(u.found.Recount, FileOffset{Ino: u.file.Ino, Off: rec.Off})
+	}
+}
+
+func (u *convertibles) noteFile() {
+	if k := len(u.found.Files) - 1; k < 0 || u.found.Files[k] != u.file.Ino {
+		u.found.Files = append(u.found.Files, u.file.Ino)
 	}
 }
 

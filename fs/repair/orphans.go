@@ -58,11 +58,13 @@ func (k *Keeper) ReapOrphans(ctx context.Context, words []PeerReport, sessions [
 	}
 	v.Close()
 	v = newer
-	if len(k.orphans) == 0 {
+	if len(k.orphans) == 0 && k.round.begin(v.Index(), silent, words, k.lastOrphan == 0) {
 		if k.orphans, err = k.nextOrphans(v, mayBeOpen); err != nil {
+			k.round = round{}
 			return err
 		}
 		k.orphansAt = v.Index()
+		k.round.end(len(k.orphans) > 0, k.lastOrphan == 0)
 	}
 	pending, err := v.TrimPending(0, listMax)
 	for _, ino := range pending {
@@ -71,6 +73,40 @@ func (k *Keeper) ReapOrphans(ctx context.Context, words []PeerReport, sessions [
 		}
 	}
 	return err
+}
+
+// round notices when all orphans wait for absent mounts. They may be many, and are not read again until the state or
+// these mounts change.
+type round struct {
+	index  uint64
+	silent []silentMount
+	empty  bool // the steps since the first orphan have noted none
+	over   bool // and they have reached the last orphan
+}
+
+type silentMount struct {
+	Absent
+	acked uint64
+}
+
+// begin reports whether a step may find orphans to note. first says that it begins with the first orphan.
+func (r *round) begin(index uint64, absent []Absent, words []PeerReport, first bool) bool {
+	var silent []silentMount
+	for _, a := range absent {
+		w, _ := reportOf(words, a.Session)
+		silent = append(silent, silentMount{a, w.Acked})
+	}
+	if index != r.index || !slices.Equal(silent, r.silent) {
+		*r = round{index: index, silent: silent}
+	}
+	r.empty = r.empty || first
+	return !r.over
+}
+
+// end takes the result of a step. last says that it has reached the last orphan.
+func (r *round) end(noted, last bool) {
+	r.empty = r.empty && !noted
+	r.over = r.empty && last
 }
 
 // nextOrphans returns the next orphans to check, without those to skip. It continues after the last one and then starts

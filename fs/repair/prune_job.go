@@ -20,6 +20,8 @@ const (
 // pruning is the leader's work on the history of snapshots.
 type pruning struct {
 	k      *Keeper
+	judged uint64 // HistoryChanges before the last pass
+	index  uint64 // of the state when the pruner was new
 	pruner meta.Pruner
 	since  time.Time // when the pruner was new
 	next   time.Time // end of the pause
@@ -28,16 +30,32 @@ type pruning struct {
 // pruneJob drops the history that no snapshot needs, and so frees the space of deleted snapshots.
 func (j *Jobs) pruneJob() job.Job {
 	p := &pruning{k: j.k}
-	return job.Job{Name: "history", Level: level.Safety, Every: time.Second, OnChange: true, Begin: p.forget,
+	return job.Job{Name: "history", Level: level.Safety, Every: time.Second, Begin: p.forget,
 		Step: p.step, Pause: time.Second, PauseMax: time.Minute, Failure: "the history of snapshots is not pruned"}
 }
 
-func (p *pruning) forget() { *p = pruning{k: p.k, since: time.Now()} }
+func (p *pruning) forget() {
+	*p = pruning{k: p.k, since: time.Now(), index: p.now()}
+}
+
+// now returns the index of the newest state, or 0.
+func (p *pruning) now() uint64 {
+	v, err := p.k.o.View()
+	if err != nil {
+		return 0
+	}
+	defer v.Close()
+	return v.Index()
+}
 
 func (p *pruning) step(ctx context.Context) (job.Result, error) {
 	began := time.Now()
-	if began.Sub(p.since) > rejudgeEvery {
+	if began.Sub(p.since) > rejudgeEvery && p.now() != p.index {
 		p.forget()
+	}
+	changes := p.k.o.HistoryChanges()
+	if changes == p.judged {
+		return job.Done, nil
 	}
 	if began.Before(p.next) && !p.outdated() {
 		return job.More, nil
@@ -46,7 +64,7 @@ func (p *pruning) step(ctx context.Context) (job.Result, error) {
 		p.forget()
 		return job.Retry, err
 	}
-	p.next = time.Now().Add(pruneRest * time.Since(began))
+	p.judged, p.next = changes, time.Now().Add(pruneRest*time.Since(began))
 	return job.Done, nil
 }
 

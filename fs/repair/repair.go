@@ -47,6 +47,8 @@ type Options struct {
 	Session uint64                      // session of this peer, recorded with everything that it writes
 	View    func() (*meta.Image, error) // the newest state
 	Propose func(context.Context, meta.Op) (meta.Result, error)
+	// HistoryChanges is meta.HistoryChanges.Count. Only the jobs need it.
+	HistoryChanges func() uint64
 	// ProposeUnder is Propose of an op that names extents written in a session. If that session has ended, it returns
 	// fault.Conflict.
 	ProposeUnder func(ctx context.Context, session uint64, op meta.Op) (meta.Result, error)
@@ -69,6 +71,7 @@ type Keeper struct {
 	orphans    []meta.Ino // for ReapOrphans: orphans that were seen, and may still be open
 	orphansAt  uint64     // index of the state in which they were seen
 	lastOrphan meta.Ino
+	round      round
 	births     births
 }
 

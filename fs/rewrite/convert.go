@@ -39,6 +39,8 @@ type Conversion struct {
 	// Files, unless nil, lists the files to convert. They are converted completely, even if the last stripe is small.
 	Files []meta.Ino
 	Pack  bool // small files are packed, too (pack.go)
+	// Changes, unless nil, limits a walk without Files to the files that may have work left.
+	Changes *Changes
 }
 
 // Converted is the result of Convert.
@@ -82,9 +84,35 @@ type converting struct {
 }
 
 func (c *converting) all(ctx context.Context) error {
-	return walk(ctx, c.Rewriter, func(v *meta.Image, at meta.Place) (meta.Convertibles, meta.Place, bool, error) {
-		return v.ToConvert(at, stripeLook, c.o.Before)
-	}, func(found meta.Convertibles) error { return c.add(ctx, found) })
+	changes := cmp.Or(c.o.Changes, new(Changes))
+	v, err := c.Rewriter.o.View()
+	if err != nil {
+		return err
+	}
+	usage, err := v.Usage()
+	if v.Close(); err != nil {
+		return err
+	}
+	todo, everything := changes.takeFiles(usage.Extents)
+	err = walk(ctx, c.Rewriter, func(v *meta.Image, at meta.Place) (meta.Convertibles, meta.Place, bool, error) {
+		if everything {
+			return v.ToConvert(at, stripeLook, c.o.Before)
+		}
+		return v.ToConvertIn(todo, at, stripeLook, c.o.Before)
+	}, func(found meta.Convertibles) error {
+		for _, ino := range found.Files {
+			changes.files.add(ino) // until a walk finds nothing left in it
+		}
+		return c.add(ctx, found)
+	})
+	if err != nil && everything {
+		changes.files.forget()
+	} else if err != nil {
+		for _, ino := range todo {
+			changes.files.add(ino)
+		}
+	}
+	return err
 }
 
 func (c *converting) files(ctx context.Context) error {

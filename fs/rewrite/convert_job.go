@@ -31,7 +31,7 @@ const (
 func (j *Jobs) convertJob() job.Job {
 	calm := cmp.Or(j.o.ConvertAfter, striping.Calm)
 	return job.Job{
-		Name: "conversion", Every: min(max(calm/4, job.Often), striping.Every), Level: level.Stripes, OnChange: true,
+		Name: "conversion", Every: min(max(calm/4, job.Often), striping.Every), Level: level.Stripes,
 		Step:    func(ctx context.Context) (job.Result, error) { return j.convertAll(ctx, calm) },
 		Failure: "files are not stored as their layouts ask yet",
 	}
@@ -43,7 +43,8 @@ func (j *Jobs) convertAll(ctx context.Context, calm time.Duration) (job.Result, 
 		j.log.Info("files and directories got the new layouts of the directories above them", "directories", dirs,
 			"err", err)
 	}
-	done, err := j.rw.Convert(ctx, Conversion{Before: began.Add(-calm), Rate: convertRate, Pack: j.packs()})
+	done, err := j.rw.Convert(ctx,
+		Conversion{Before: began.Add(-calm), Rate: convertRate, Pack: j.packs(), Changes: &j.Changes})
 	if done.Plain {
 		j.FoundPlain(ctx)
 	}

@@ -42,7 +42,7 @@ const CrowdMax = crowdMax
 func (rw *Rewriter) Defragment(
 	ctx context.Context, changes *Changes, calm time.Duration, rate int64,
 ) (bytes int64, young bool, err error) {
-	todo, everything := changes.take()
+	todo, everything := changes.windows.take(fileWindow.compare)
 	find := func(v *meta.Image, at meta.Place) ([]meta.FragmentedWindow, meta.Place, bool, error) {
 		if !everything {
 			passed, _ := slices.BinarySearchFunc(todo, fileWindow{at.Ino, at.End}, fileWindow.compare)
@@ -55,12 +55,15 @@ func (rw *Rewriter) Defragment(
 	}
 	err = walk(ctx, rw, find, func(list []meta.FragmentedWindow) error {
 		for _, c := range list {
-			changes.add(fileWindow{c.Ino, c.Off}) // it may stay fragmented
 			if c.Pieces <= crowdMax && time.Since(c.Newest) < calm {
+				changes.windows.add(fileWindow{c.Ino, c.Off})
 				young = true
 				continue
 			}
 			n, tried, err := rw.gatherAll(ctx, c.Ino, c.Off)
+			if err != nil || tried > 0 || rw.mayGain(c.Ino, c.Off) {
+				changes.windows.add(fileWindow{c.Ino, c.Off})
+			}
 			if err != nil && ctx.Err() == nil {
 				rw.o.Log.Debug("window not defragmented", "ino", c.Ino, "off", c.Off, "err", err)
 			}
@@ -72,7 +75,7 @@ func (rw *Rewriter) Defragment(
 		return nil
 	})
 	if err != nil {
-		changes.forget()
+		changes.windows.forget()
 	}
 	return bytes, young, err
 }
@@ -144,6 +147,18 @@ func (rw *Rewriter) crowded(ino meta.Ino, off int64) (meta.Inode, []extent.Map, 
 		return err != nil || !mayReplace(members, file.Layout, run, picked)
 	})
 	return file, todo, nil
+}
+
+// mayGain reports whether a window would be rewritten if no snapshots or absent peers prevented that. A layout with a
+// small unit keeps its windows fragmented for ever.
+func (rw *Rewriter) mayGain(ino meta.Ino, off int64) bool {
+	v, err := rw.o.View()
+	if err != nil {
+		return true
+	}
+	defer v.Close()
+	file, m, err := window(v, ino, off)
+	return err != nil || len(stretches(m, file.Layout.Unit())) > 0
 }
 
 // window returns a file and its pieces that lie completely in the window at off.

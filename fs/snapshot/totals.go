@@ -25,10 +25,11 @@ type Totals struct {
 
 // Counter knows the Totals. Counting the bytes reads the whole history, so it does that in the background.
 type Counter struct {
-	View func() (*meta.Image, error)
+	View    func() (*meta.Image, error)
+	Changes func() uint64 // meta.HistoryChanges.Count
 
 	held    atomic.Pointer[int64]
-	counted uint64 // log index; used only by the job
+	counted uint64 // Changes before the last count; used only by the job
 }
 
 // Job returns the work of c for the runner.
@@ -38,21 +39,23 @@ func (c *Counter) Job() job.Job {
 }
 
 func (c *Counter) count(ctx context.Context) (job.Result, error) {
-	began := time.Now()
+	began, changes := time.Now(), c.Changes()
+	if changes == c.counted {
+		return job.Done, nil
+	}
 	defer func() { clock.Sleep(ctx, countRest*time.Since(began)) }()
 	v, err := c.View()
 	if err != nil {
 		return job.Done, nil // the state is being fetched
 	}
 	defer v.Close()
-	if v.Index() == c.counted {
-		return job.Done, nil
-	}
-	c.counted = v.Index()
 	var held int64
 	all, err := v.Snapshots()
 	if err == nil {
 		held, err = v.Held(all)
+	}
+	if err == nil {
+		c.counted = changes
 	}
 	if err != nil || len(all) == 0 {
 		c.held.Store(nil)

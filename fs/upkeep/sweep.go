@@ -18,6 +18,7 @@ import (
 const (
 	sweepFirst  = time.Minute // time after the start, when earlier sessions have ended
 	sweepEvery  = time.Hour
+	sweepSeldom = 24 * time.Hour  // while no session ends
 	namedWithin = 5 * time.Second // time limit for finding out which extents are named
 	// After each step the sweep rests for this multiple of the time that it has read the disk.
 	sweepShare = 4
@@ -25,11 +26,12 @@ const (
 	sweepPause = 30 * time.Second      // maximal rest, because the sweep of a slow disk must end within days
 )
 
-// sweep deletes extents that were written to this peer's store and never committed. It runs soon after the start and
-// then hourly, and deletes extents that two passes have found.
+// sweep deletes extents that were written to this peer's store and never committed. It looks soon after the start and
+// then hourly whether a pass is due, and deletes extents that two passes have found.
 func (u *Upkeep) sweep(ctx context.Context) error {
 	next := time.NewTimer(sweepFirst)
 	defer next.Stop()
+	var due sweepSchedule
 	for clock.Await(ctx, next.C) {
 		if err := u.VerifyMaps(ctx); err != nil {
 			next.Reset(sweepEvery) // after damage the daemon ends
@@ -43,7 +45,17 @@ func (u *Upkeep) sweep(ctx context.Context) error {
 			next.Reset(sweepEvery)
 			continue
 		}
+		if sessions, v, err := u.latest(ctx); err == nil {
+			index := v.Index()
+			if v.Close(); !due.look(sessions, index) {
+				next.Reset(sweepEvery)
+				continue
+			}
+		}
 		swept, err := u.sweeper.Pass(ctx)
+		if err == nil {
+			due.passed()
+		}
 		if swept > 0 || err != nil && ctx.Err() == nil {
 			u.Log.Info("swept extents that were never committed", "extents", swept, "err", err)
 		}
@@ -51,6 +63,29 @@ func (u *Upkeep) sweep(ctx context.Context) error {
 	}
 	return nil
 }
+
+// sweepSchedule decides when a pass is worth reading the header of every extent. Nearly all orphans are those of ended
+// sessions, so two passes follow each change of the sessions. A daily pass finds the others, such as stray copies.
+type sweepSchedule struct {
+	sessions []uint64 // at the last look
+	owed     int      // passes
+	idle     int      // looks since the last pass
+	index    uint64   // of the state when passes were last owed
+}
+
+// look takes the living sessions and the index of the state, once every sweepEvery. It reports whether a pass is due.
+func (s *sweepSchedule) look(sessions []uint64, index uint64) bool {
+	s.idle++
+	if s.index == 0 || !slices.Equal(sessions, s.sessions) {
+		s.owed, s.index = 2, index
+	} else if s.owed == 0 && s.idle >= int(sweepSeldom/sweepEvery) && index != s.index {
+		s.owed, s.index = 1, index
+	}
+	s.sessions = sessions
+	return s.owed > 0
+}
+
+func (s *sweepSchedule) passed() { s.owed, s.idle = max(0, s.owed-1), 0 }
 
 // latest returns the sessions whose writes may still be committed, and then a view. Both are at least as new as the
 // call. The sessions include an ended one if a member still has to replay its journal.

@@ -23,9 +23,13 @@ func (n *Node) openJobs() {
 		Pick:         n.pool.Policy,
 		Rate:         n.cfg.RepairRate,
 		Log:          n.log,
+
+		HistoryChanges: n.store.History.Count,
 	})
 	n.lead.keeper, n.upkeep.Healer.MoveShard = keeper, keeper.MoveShard
 	n.store.Machine.Subscribe(repair.NewFiles{Keeper: keeper, Leading: n.lead.leading.Load})
+	n.store.Machine.Subscribe(&n.store.Census)
+	n.store.Machine.Subscribe(&n.store.History)
 	c := repair.Cluster{Roster: n.roster.View, Safety: n.store.Safety, Event: n.events.Add,
 		Cramped:  n.store.Cramped.Load,
 		Sessions: n.store.Sessions, Reports: n.lead.mounts.ReportsOnOpenFiles, Unseen: n.lead.mounts.Unseen}

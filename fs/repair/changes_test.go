@@ -1,0 +1,166 @@
+package repair_test
+
+import (
+	"reflect"
+	"testing"
+	"time"
+
+	"dfs/blockstore/kv"
+	"dfs/blockstore/placement"
+	"dfs/cluster"
+	"dfs/fs/meta"
+	"dfs/fs/repair"
+	"dfs/fs/rewrite"
+)
+
+var everywhere = placement.Layout{Copies: 3}
+
+func TestConversionFollowsTheChanges(t *testing.T) {
+	withPool(t, 3, func(r *rig) {
+		s := withSmall(r, 0, two)
+		var changes rewrite.Changes
+		walk := func(calm time.Duration, want int) {
+			t.Helper()
+			s.settle()
+			time.Sleep(time.Second)
+			done, err := s.Convert(ctx,
+				rewrite.Conversion{Before: time.Now().Add(-calm), Rate: 1 << 40, Pack: true, Changes: &changes})
+			if err != nil || done.Packed != want {
+				t.Fatalf("%+v %v, want %d packed", done, err, want)
+			}
+		}
+		add := func(n int) (inos []meta.Ino) {
+			for range n {
+				inos = append(inos, s.create(everywhere))
+				s.put(inos[len(inos)-1], 0, blocks(8, 1))
+			}
+			return inos
+		}
+		walk(0, 0)
+		add(20) // unheard: they show which walks cover the whole drive
+		r.machine.Subscribe(&changes)
+		walk(0, 0)
+		add(10)
+		walk(0, 0) // too few for a pack
+		add(10)
+		walk(time.Hour, 0)
+		walk(0, 20) // without a further change
+		walk(0, 20) // shared blocks have changed
+		s.sameAll(s.want)
+	})
+}
+
+// scanCounter counts the scans of the keys of one kind.
+type scanCounter struct {
+	kv.Reader
+	kind  byte
+	scans *int
+}
+
+func (c scanCounter) Scan(prefix, from []byte, fn func(k, v []byte) bool) error {
+	if len(prefix) == 2 && prefix[1] == c.kind {
+		*c.scans++
+	}
+	return c.Reader.Scan(prefix, from, fn)
+}
+
+func (r *rig) counting(kind byte, scans *int) *meta.Image {
+	kvs, at := r.machine.At(0)
+	return meta.NewView(scanCounter{kvs, kind, scans}, at)
+}
+
+func TestCensusReadsOnlyAfterChangesThatMatter(t *testing.T) {
+	r := newRig(t, 3)
+	var c meta.Census
+	r.machine.Subscribe(&c)
+	there := r.ids
+	ask := func(what string, wantSafety, wantExposure bool) {
+		t.Helper()
+		var scans int
+		v := r.counting('h', &scans)
+		defer v.Close()
+		got, err := c.Safety(v)
+		bySafety := scans
+		e, eerr := c.Exposure(v, there, r.ids)
+		if bySafety > 0 != wantSafety || scans > bySafety != wantExposure {
+			t.Errorf("%s: %d scans for the safety, %d for the exposure", what, bySafety, scans-bySafety)
+		}
+		want, _ := v.Safety()
+		fresh, _ := new(meta.Census).Exposure(v, there, r.ids)
+		if err != nil || eerr != nil || !reflect.DeepEqual(got, want) || !reflect.DeepEqual(e, fresh) {
+			t.Errorf("%s: %+v, %+v, want %+v, %+v (%v, %v)", what, got, e, want, fresh, err, eerr)
+		}
+	}
+	ino := r.file("f", everywhere)
+	ask("first", true, true)
+	ask("again", false, false)
+	r.file("empty", two)
+	ask("a name", false, false)
+	r.mustWrite(ino, 0, blocks(4, 1))
+	ask("safe data", false, true)
+	there = []cluster.PeerID{r.ids[0]}
+	ask("silent peers", false, true)
+	r.setAway(true, r.ids[2])
+	r.mustWrite(ino, 1<<20, blocks(4, 2))
+	ask("a missing copy", true, true)
+	r.setAway(false, r.ids[2])
+	r.settle()
+	r.raise()
+	ask("repair", true, true)
+	r.drain(r.ids[2])
+	ask("a drained member", true, true)
+	c.Reset(r.now() + 1)
+	r.file("later", two)
+	ask("a snapshot", true, true)
+}
+
+func TestHistoryChangesOnlyWithSnapshots(t *testing.T) {
+	r := newYesterday(newRig(t, 3))
+	var h meta.HistoryChanges
+	r.machine.Subscribe(&h)
+	after := func(what string, want bool, do func()) {
+		t.Helper()
+		before := h.Count()
+		if do(); h.Count() > before != want {
+			t.Errorf("%s: counted %d", what, h.Count()-before)
+		}
+	}
+	old := r.file("old", two)
+	after("a write", false, func() { r.mustWrite(old, 0, blocks(8, 1)) })
+	after("a snapshot", true, func() { r.do(meta.TakeSnapshot{Dir: meta.Root, Name: "s"}) })
+	after("an overwrite", true, func() { r.mustWrite(old, 0, blocks(1, 2)) })
+	after("a longer shadow", true, func() { r.mustWrite(old, 1024, blocks(1, 2)) })
+	young := r.file("young", two)
+	after("a file that no snapshot has", false, func() { r.mustWrite(young, 0, blocks(1, 3)) })
+}
+
+func TestWaitingOrphansAreNotReadAgain(t *testing.T) {
+	r := newRig(t, 3)
+	ino := r.file("f", two)
+	unseen := r.now() + 1
+	r.do(meta.Unlink{Dir: meta.Root, Name: "f"})
+	var scans int
+	o := r.Options()
+	o.View = func() (*meta.Image, error) { return r.counting('o', &scans), nil }
+	k := repair.New(o)
+	passes := func(acked uint64, absent ...repair.Absent) {
+		for range 5 {
+			reports := []repair.PeerReport{{Session: 7, Acked: acked}}
+			if err := k.ReapOrphans(ctx, reports, []uint64{7}, absent...); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	passes(unseen-1, repair.Absent{Session: 7, Unseen: unseen})
+	scans = 0
+	passes(unseen-1, repair.Absent{Session: 7, Unseen: unseen})
+	if r.stat(ino); scans > 0 {
+		t.Errorf("%d scans", scans)
+	}
+	passes(r.now())
+	v := r.image()
+	defer v.Close()
+	if _, err := v.Stat(ino); err == nil {
+		t.Error("the orphan stays although the mount is back")
+	}
+}

@@ -1,0 +1,25 @@
+package upkeep
+
+import (
+	"slices"
+	"testing"
+)
+
+func TestSweepFollowsTheSessions(t *testing.T) {
+	var s sweepSchedule
+	var passes []int
+	for hour := range 100 {
+		session, index := uint64(1), uint64(1+min(hour, 20))
+		if hour >= 10 {
+			session = 2
+		}
+		if s.look([]uint64{session}, index) {
+			if passes = append(passes, hour); hour != 10 { // that pass fails
+				s.passed()
+			}
+		}
+	}
+	if want := []int{0, 1, 10, 11, 12, 36}; !slices.Equal(passes, want) {
+		t.Errorf("passes in the hours %v, want %v", passes, want)
+	}
+}
