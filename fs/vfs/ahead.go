@@ -20,6 +20,7 @@ const (
 	headerBytes = 1 << 20   // media servers and file managers read so much of a large file, and then stop or seek
 	headerAhead = 2 << 20   // nothing after this part of a sequence is read ahead for such a program
 	aheadMax    = 12 << 20  // limit on the distance to a sequential reader
+	lendMin     = 32 << 10  // smaller parts are copied, so a reply has far fewer than writev(2) takes
 	aheadJobs   = 16        // steps that are read at once; further ones are left out
 	slackBytes  = 4 << 20   // reads this far apart still count as sequential: the kernel's arrive in any order
 	aheadWait   = 30 * time.Second
@@ -211,7 +212,8 @@ func (x *fetched) leaveLocked() {
 }
 
 // read fills p from file offset off inside e, as far as the bytes are cached or being read. It returns their number.
-func (a *ahead) read(ctx context.Context, e extent.Extent, off int64, p []byte) (got int, err error) {
+// If loan is not nil, the bytes are added to it instead.
+func (a *ahead) read(ctx context.Context, e extent.Extent, off int64, p []byte, loan *Loan) (got int, err error) {
 	pos := int64(e.Span.First)*blockstore.Size + off - e.Off // inside the extent
 	end := pos + int64(len(p))
 	var have []*fetched
@@ -242,9 +244,15 @@ func (a *ahead) read(ctx context.Context, e extent.Extent, off int64, p []byte) 
 		if x.err != nil {
 			break // the caller reads the extent itself, and gets the error
 		}
-		n := copy(p[got:], x.data[pos+int64(got)-int64(x.span.First)*blockstore.Size:])
-		got += n
-		a.taken(x, n)
+		data := x.data[pos+int64(got)-int64(x.span.First)*blockstore.Size:]
+		data = data[:min(len(data), len(p)-got)]
+		if at := off + int64(got); loan != nil && len(data) >= lendMin && at+int64(len(data)) <= e.Shown() {
+			loan.add(a, x, at, data)
+		} else {
+			copy(p[got:], data)
+		}
+		got += len(data)
+		a.taken(x, len(data))
 	}
 	return got, nil
 }

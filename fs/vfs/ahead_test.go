@@ -78,10 +78,12 @@ func (l *lab) read(t *testing.T, off int64, n int) {
 		pos := off + int64(i)
 		want[i] = byteAt(blockstore.ID{byte(pos / labExtent)}, pos%labExtent)
 	}
-	if err := l.f.fill(context.Background(), l.h, m, off, got); err != nil {
+	var loan Loan
+	defer loan.Return()
+	if err := l.f.fill(context.Background(), l.h, m, off, got, &loan); err != nil {
 		t.Fatal(err)
 	}
-	if !bytes.Equal(got, want) {
+	if !bytes.Equal(bytes.Join(loan.Parts(off, got), nil), want) {
 		t.Fatalf("wrong bytes at %d", off)
 	}
 }

@@ -89,7 +89,7 @@ func (f *FS) push(s stretch) {
 	defer f.pushing.putBuffer(buf)
 	f.pushWith(s.ino, func(ctx context.Context, n *node) (int64, []byte, error) {
 		h := &handle{n: n, mode: Mode{Read: true, NoAtime: true}, seq: sequence{next: math.MinInt64 / 2}}
-		got, err := f.readUnder(ctx, h, s.n*pushBytes, buf)
+		got, err := f.readUnder(ctx, h, s.n*pushBytes, buf, nil)
 		return s.n * pushBytes, buf[:got-got%f.o.PageBytes], err
 	})
 }

@@ -21,6 +21,12 @@ const rereadsMax = 4
 // Read fills p with the file's bytes at off, with this mount's own writes, and returns their number. It is less than
 // len(p) only at the end of the file.
 func (f *FS) Read(ctx context.Context, id Handle, off int64, p []byte) (int, error) {
+	return f.ReadLending(ctx, id, off, p, nil)
+}
+
+// ReadLending is Read, but may add some of the bytes to loan instead of p. The caller must return the loan, also after
+// an error.
+func (f *FS) ReadLending(ctx context.Context, id Handle, off int64, p []byte, loan *Loan) (int, error) {
 	h, err := f.handle(id)
 	if err != nil {
 		return 0, err
@@ -42,7 +48,7 @@ func (f *FS) Read(ctx context.Context, id Handle, off int64, p []byte) (int, err
 		return len(p), err
 	}
 	f.noteScattered(h, off, len(p))
-	return f.readUnder(ctx, h, off, p)
+	return f.readUnder(ctx, h, off, p, loan)
 }
 
 // readDirty fills p from the buffer, if one unflushed run of bytes covers all of p. Appended bytes are committed first,
@@ -64,7 +70,7 @@ func (f *FS) readDirty(ctx context.Context, n *node, off int64, p []byte) (done 
 // readUnder fills p from the committed map and this mount's overlay, and returns the number of bytes. If an extent is
 // missing, a newer change may have replaced it, so readUnder reads the map again. If its peers do not answer, a change
 // that this mount does not show yet may have added a replica.
-func (f *FS) readUnder(ctx context.Context, h *handle, off int64, p []byte) (int, error) {
+func (f *FS) readUnder(ctx context.Context, h *handle, off int64, p []byte, loan *Loan) (int, error) {
 	n := h.n
 	far := h.seq.ahead(off, len(p))
 	var last extent.Map
@@ -100,7 +106,10 @@ func (f *FS) readUnder(ctx context.Context, h *handle, off int64, p []byte) (int
 			return 0, fault.Wrap("vfs read", unreachable)
 		}
 		got := int(max(0, min(max(st.Size, over.End)-off, int64(len(p)))))
-		if err = f.fill(ctx, h, m, off, p[:got]); err == nil {
+		if loan.Return(); !over.Empty() || st.Size < off+int64(got) {
+			loan = nil // some of the map's bytes are replaced below
+		}
+		if err = f.fill(ctx, h, m, off, p[:got], loan); err == nil {
 			if st.Size < off+int64(got) {
 				clear(p[max(0, st.Size-off):got]) // the last block may still have truncated bytes
 			}
@@ -152,7 +161,7 @@ func (f *FS) overlayOf(
 }
 
 // fill reads [off, off+len(p)) of m into p, several extents at once and holes as zeros. It also starts the read-ahead.
-func (f *FS) fill(ctx context.Context, h *handle, m extent.Map, off int64, p []byte) error {
+func (f *FS) fill(ctx context.Context, h *handle, m extent.Map, off int64, p []byte, loan *Loan) error {
 	end := off + int64(len(p))
 	var reads []func() error
 	at, full := off, false
@@ -184,7 +193,7 @@ func (f *FS) fill(ctx context.Context, h *handle, m extent.Map, off int64, p []b
 		}
 		at = to
 		dst := p[from-off : to-off]
-		reads = append(reads, func() error { return f.readExtent(ctx, h.n.ino, e, from, dst) })
+		reads = append(reads, func() error { return f.lendExtent(ctx, h.n.ino, e, from, dst, loan) })
 		if to < e.End() && h.seq.proven() {
 			readAhead(e)
 		}
@@ -226,11 +235,16 @@ func hide(e extent.Extent, off int64, p []byte) {
 
 // readExtent reads e from file offset off into p.
 func (f *FS) readExtent(ctx context.Context, ino meta.Ino, e extent.Extent, off int64, p []byte) error {
+	return f.lendExtent(ctx, ino, e, off, p, nil)
+}
+
+// lendExtent is readExtent with a loan, which may be nil.
+func (f *FS) lendExtent(ctx context.Context, ino meta.Ino, e extent.Extent, off int64, p []byte, loan *Loan) error {
 	if e.Inline != "" {
 		e.CopyInline(off, p)
 		return nil
 	}
-	got, err := f.ahead.read(ctx, e, off, p)
+	got, err := f.ahead.read(ctx, e, off, p, loan)
 	hide(e, off, p[:got])
 	if err != nil || got == len(p) {
 		return err

@@ -123,6 +123,9 @@ type Piece struct {
 	Extent extent.Extent
 }
 
+// Empty reports whether l has no bytes in the range.
+func (l Overlay) Empty() bool { return len(l.Committed)+len(l.uncommitted) == 0 }
+
 // Copy copies the uncommitted bytes of l over p, which begins at off.
 func (l Overlay) Copy(off int64, p []byte) {
 	for _, r := range l.uncommitted {

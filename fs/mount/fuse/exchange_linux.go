@@ -136,10 +136,20 @@ func (x *exchange) answer(device int, protocol *fuse.ProtocolServer) (err error)
 		*h = fuse.OutHeader{Length: uint32(unsafe.Sizeof(*h)), Status: -int32(st), Unique: as[fuse.InHeader](x).Unique}
 		n = int(h.Length)
 	}
+	var lent *loan
+	if as[fuse.InHeader](x).Opcode == opRead {
+		lent = takeLoan(out)
+	}
 	if x.large != nil {
 		largeBuffers.Put(x.large)
 	}
 	x.request, x.large = nil, nil
+	if lent != nil {
+		defer lent.Return()
+		if n > outHeaderBytes {
+			return lent.write(device, out[:n])
+		}
+	}
 	if n == 0 {
 		return nil
 	}

@@ -77,7 +77,11 @@ func (r *raw) fillOpen(out *fuse.OpenOut, o vfs.Opened, m vfs.Mode, flags uint32
 func (r *raw) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadResult, fuse.Status) {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
-	n, err := r.fs.Read(ctx, vfs.Handle(in.Fh), int64(in.Offset), buf[:min(len(buf), int(in.Size))])
+	l := &loan{off: int64(in.Offset)}
+	n, err := r.fs.ReadLending(ctx, vfs.Handle(in.Fh), l.off, buf[:min(len(buf), int(in.Size))], &l.Loan)
+	if !l.Empty() {
+		loans.Store(&buf[0], l)
+	}
 	if err != nil {
 		return nil, r.status(err)
 	}

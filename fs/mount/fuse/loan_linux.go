@@ -1,0 +1,42 @@
+package fuse
+
+import (
+	"sync"
+	"unsafe"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/unix"
+
+	"dfs/fs/vfs"
+)
+
+// go-fuse copies every reply into one buffer. That would add a tenth to the cost of a sequential read, whose bytes are
+// in the read-ahead cache. So raw.Read leaves them out of the buffer, and the exchange sends them from where they are.
+
+// loans has a *loan for each READ that is between raw.Read and its reply. The key is the address of its buffer.
+var loans sync.Map
+
+// loan has the bytes that are missing in the buffer of a READ.
+type loan struct {
+	vfs.Loan
+	off int64
+}
+
+const outHeaderBytes = int(unsafe.Sizeof(fuse.OutHeader{}))
+
+// takeLoan returns the loan of the READ that was answered into out, or nil. The caller must return it.
+func takeLoan(out []byte) *loan {
+	if l, ok := loans.LoadAndDelete(&out[outHeaderBytes]); ok {
+		return l.(*loan)
+	}
+	return nil
+}
+
+// write writes a successful reply together with its lent bytes.
+func (l *loan) write(device int, reply []byte) (err error) {
+	parts := append([][]byte{reply[:outHeaderBytes]}, l.Parts(l.off, reply[outHeaderBytes:])...)
+	for err = unix.EINTR; err == unix.EINTR; {
+		_, err = unix.Writev(device, parts)
+	}
+	return err
+}
