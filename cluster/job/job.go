@@ -4,7 +4,7 @@
 //   - Leadership: steps run on the leader, one at a time for each job. A step's context ends with the leader's term.
 //   - Format level: no step runs before all members know the ops that it proposes.
 //   - Pace: the Result of a step sets the pause before the next one. Within a step, Rest limits the share of the
-//     processor, and a Rate the bytes per second.
+//     processor, a Rate the bytes per second, and a Courtesy lets programs go first.
 //   - Resumption: a step finds its work in the replicated state, so it may be interrupted at any time. Each term begins
 //     without memory of earlier ones, and a new leader goes on where the state says.
 //   - Progress: a Meter estimates the time that is left. A job whose progress all peers show records it in the log, as

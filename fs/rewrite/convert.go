@@ -270,6 +270,7 @@ func (c *converting) rest(ctx context.Context) error {
 
 // makeStripe makes a stripe. It returns an error only if the conversion cannot continue.
 func (c *converting) makeStripe(ctx context.Context, load striping.Load[meta.Convertible]) error {
+	began := time.Now()
 	packed, err := c.Rewriter.makeStripe(ctx, load)
 	if ctx.Err() != nil {
 		return ctx.Err()
@@ -287,11 +288,15 @@ func (c *converting) makeStripe(ctx context.Context, load striping.Load[meta.Con
 			c.done.Err = err
 		}
 	}
-	return c.pace(ctx, load.Blocks)
+	return c.pace(ctx, began, load.Blocks)
 }
 
-// pace waits for the time that reading so many blocks may take.
-func (c *converting) pace(ctx context.Context, blocks uint32) error {
+// pace waits for the time that reading so many blocks may take. Before that, a walk yields to programs for the work
+// that began at the given time. Listed files are awaited by somebody, or lack parity.
+func (c *converting) pace(ctx context.Context, began time.Time, blocks uint32) error {
+	if c.o.Files == nil {
+		_ = c.courtesy.Yield(ctx, began)
+	}
 	clock.Sleep(ctx, time.Duration(float64(blocks)*blockstore.Size/float64(c.o.Rate)*float64(time.Second)))
 	return ctx.Err()
 }

@@ -88,8 +88,10 @@ func (rw *Rewriter) DefragmentWindow(ctx context.Context, ino meta.Ino, off int6
 	return bytes, err
 }
 
-// gatherAll is DefragmentWindow. It also returns the number of bytes that it tried to rewrite.
+// gatherAll is DefragmentWindow. It also returns the number of bytes that it tried to rewrite. It yields to programs
+// only at the end, because they may overwrite the pieces that it has listed.
 func (rw *Rewriter) gatherAll(ctx context.Context, ino meta.Ino, off int64) (bytes, tried int64, err error) {
+	began := time.Now()
 	file, todo, err := rw.crowded(ino, off)
 	if err == nil && len(todo) > 0 && file.DelegatedTo != 0 {
 		if err = rw.keeper.Recall(ctx, file); err == nil {
@@ -116,7 +118,7 @@ func (rw *Rewriter) gatherAll(ctx context.Context, ino meta.Ino, off int64) (byt
 			err = e
 		}
 	}
-	return bytes, tried, errors.Join(err, ctx.Err())
+	return bytes, tried, errors.Join(err, rw.courtesy.Yield(ctx, began))
 }
 
 // crowded returns a file and the stretches of its window at off that are worth rewriting. It leaves out stretches for

@@ -20,7 +20,8 @@ type Options struct {
 	Levels   level.Source
 	Facts    func(func(state.View) error) error // calls its argument with the newest facts
 	Propose  func(context.Context, state.Fact) ([]byte, error)
-	Doubtful func() bool // the maps may name replicas that do not exist
+	Doubtful func() bool   // the maps may name replicas that do not exist
+	Requests func() uint64 // see job.Courtesy
 
 	SurplusAfter time.Duration // everything must have been well for so long before surplus copies are deleted
 	BalanceAfter time.Duration // data moves once peers have been unevenly full for so long
@@ -46,6 +47,7 @@ type Jobs struct {
 
 // NewJobs returns the jobs of rw.
 func NewJobs(rw *Rewriter, o Options) *Jobs {
+	rw.courtesy.Requests = o.Requests
 	return &Jobs{rw: rw, o: o, log: rw.o.Log, fragmented: make(chan fileWindow, fragmentedQueue),
 		requested: make(chan *request, requestQueue)}
 }

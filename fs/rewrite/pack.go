@@ -106,13 +106,14 @@ func (c *converting) packSmall(ctx context.Context, l *load) error {
 	if !l.sparse && (l.places < 2 || l.places < packLeast && c.o.Files == nil) {
 		return nil
 	}
+	began := time.Now()
 	packed, err := c.Rewriter.packSmall(ctx, l)
 	c.done.Packed += packed
 	c.done.Unripe = c.done.Unripe || packed < len(l.pieces)
 	if err != nil && ctx.Err() == nil {
 		c.Rewriter.o.Log.Debug("small files are not packed yet", "pieces", len(l.pieces), "err", err)
 	}
-	return c.pace(ctx, l.blocks)
+	return c.pace(ctx, began, l.blocks)
 }
 
 // packSmall makes one pack, and returns the number of pieces that are in it now.

@@ -29,8 +29,9 @@ import (
 type Rewriter struct {
 	keeper     *repair.Keeper
 	o          repair.Options
-	moving     job.Rate // of Balance, Align and Thin
-	encryption job.Rate // of Encrypt
+	moving     job.Rate     // of Balance, Align and Thin
+	encryption job.Rate     // of Encrypt
+	courtesy   job.Courtesy // of Defragment and Convert
 }
 
 // New returns a Rewriter with the options and the session of k.

@@ -6,6 +6,7 @@ import (
 
 	"dfs/cluster/backups"
 	"dfs/cmd/dfsd/inspect"
+	"dfs/fs/drive"
 	"dfs/fs/repair"
 	"dfs/fs/rewrite"
 )
@@ -34,6 +35,8 @@ func (n *Node) openJobs() {
 		Cramped:  n.store.Cramped.Load,
 		Sessions: n.store.Sessions, Reports: n.lead.mounts.ReportsOnOpenFiles, Unseen: n.lead.mounts.Unseen}
 	n.repairs = repair.NewJobs(keeper, c)
+	demand := &drive.Demand{Mount: n.mounted}
+	n.store.Machine.Subscribe(demand)
 	n.rewrites = rewrite.NewJobs(rewrite.New(keeper), rewrite.Options{
 		Cluster: c, Repair: n.repairs, Levels: n.store.Machine, Facts: n.store.Facts, Propose: n.store.Propose,
 		Doubtful: func() bool {
@@ -41,7 +44,7 @@ func (n *Node) openJobs() {
 			return bad > 0 || len(inspect.Surveying(n.roster.View(), n.roster.AllHints())) > 0
 		},
 		SurplusAfter: n.cfg.SurplusAfter, BalanceAfter: n.cfg.BalanceAfter,
-		DefragAfter: n.cfg.Calm, ConvertAfter: n.cfg.StripeAfter,
+		DefragAfter: n.cfg.Calm, ConvertAfter: n.cfg.StripeAfter, Requests: demand.Requests,
 	})
 	n.store.Machine.Subscribe(&n.rewrites.Changes)
 	n.Keeper = &backups.Keeper{Self: n.id.ID(), Levels: n.store.Machine, Facts: n.store.Facts, Propose: n.store.Propose,

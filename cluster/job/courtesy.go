@@ -1,0 +1,50 @@
+package job
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"dfs/cluster/clock"
+)
+
+const (
+	busyRate   = 100                    // requests a second from which programs count as busy
+	busyLook   = 100 * time.Millisecond // shortest time over which that rate is measured
+	yieldShare = 19                     // work waits for busy programs for this multiple of its own time
+	yieldMax   = 10 * time.Second       // limits that wait, because work on slow links mostly waits itself
+)
+
+// Courtesy lets work that is not urgent yield to programs. The work keeps a twentieth of the time, so it also ends
+// under a load that never does. It is safe for concurrent use.
+type Courtesy struct {
+	Requests func() uint64 // counts the requests of programs; nil: there are none
+
+	mu     sync.Mutex
+	looked time.Time
+	count  uint64 // of requests at that time
+	busy   bool
+}
+
+// Yield pauses after a piece of work that began at the given time, while programs are busy. It returns the error of
+// ctx.
+func (c *Courtesy) Yield(ctx context.Context, began time.Time) error {
+	until := time.Now().Add(min(yieldShare*time.Since(began), yieldMax))
+	for c.Requests != nil && c.isBusy() && time.Now().Before(until) {
+		if !clock.Sleep(ctx, min(busyLook, time.Until(until))) {
+			break
+		}
+	}
+	return ctx.Err()
+}
+
+func (c *Courtesy) isBusy() bool {
+	count := c.Requests()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if since := time.Since(c.looked); since >= busyLook {
+		c.busy = count > c.count && float64(count-c.count) >= busyRate*since.Seconds()
+		c.looked, c.count = time.Now(), count
+	}
+	return c.busy
+}

@@ -1,0 +1,40 @@
+package drive
+
+import (
+	"sync/atomic"
+
+	"dfs/cluster/state"
+	"dfs/fs/meta"
+)
+
+// Demand counts the work of programs, for job.Courtesy: the requests to this peer's mount, and the changes that all
+// mounts make. It does not see the reads of other mounts.
+type Demand struct {
+	Mount *Mount
+
+	changes atomic.Uint64
+}
+
+var _ state.Subscriber = (*Demand)(nil)
+
+// Applied implements state.Subscriber.
+func (d *Demand) Applied(e state.Applied) {
+	for _, c := range e.Changes {
+		// Background work changes neither names nor bytes.
+		if what, ok := c.What.(*meta.Change); ok && len(what.Names)+len(what.Data) > 0 {
+			d.changes.Add(uint64(len(what.Names) + max(len(what.Data), len(what.Added))))
+		}
+	}
+}
+
+// Reset implements state.Subscriber.
+func (*Demand) Reset(uint64) {}
+
+// Requests returns the count.
+func (d *Demand) Requests() uint64 {
+	n := d.changes.Load()
+	for _, kind := range d.Mount.Figures().Kinds {
+		n += kind.Count()
+	}
+	return n
+}
