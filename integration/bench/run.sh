@@ -15,7 +15,7 @@ set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 top=$(cd "$here/../.." && pwd)
 [ -z "${RTT:-}" ] || exec "$here/far.sh" ${ONLY:+"$ONLY"}
-only=${ONLY:-idle,seq,rand,small,meta,tree,tasks,stripes,encryption,user,webdav,cache,yesterday} cap=${CAP:-6}
+only=${ONLY:-idle,seq,rand,small,busy,meta,tree,tasks,stripes,encryption,user,webdav,cache,yesterday} cap=${CAP:-6}
 yesterday=trash,restore,backup,history,du,snapshot
 only=${only/yesterday/$yesterday}
 for tool in fio jq git go; do
