@@ -20,6 +20,7 @@ type node struct {
 	refs int           // number of handles, requests and flushes that use the node; guarded by FS.mu
 
 	quotas atomic.Pointer[knownQuotas]
+	fsyncs fsyncs
 
 	mu        sync.Mutex
 	file      writeback.File // uncommitted writes; lock with FS.lockNode to change them
@@ -90,6 +91,7 @@ func (f *FS) pin(ino meta.Ino) *node {
 	n := f.nodes[ino]
 	if n == nil {
 		n = &node{ino: ino, turn: make(chan struct{}, 1), file: writeback.File{Ino: ino}}
+		n.fsyncs.turn = make(chan struct{}, 1)
 		f.nodes[ino] = n
 	}
 	n.refs++

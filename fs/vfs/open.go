@@ -189,10 +189,7 @@ func (f *FS) Fsync(ctx context.Context, id Handle) error {
 	if f.delegations != nil {
 		defer f.delegations.Syncing()()
 	}
-	err = f.flushNode(ctx, h.n, flushOptions{sync: true})
-	if err == nil {
-		err = f.syncAll(ctx, h.n)
-	}
+	err = f.syncNode(ctx, h.n)
 	if err == nil && f.delegations != nil {
 		err = f.delegations.WaitLogged(ctx)
 	}

@@ -5,9 +5,11 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
+	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
@@ -18,6 +20,38 @@ import (
 // answer the sync without an error. So this mount remembers when it stored the oldest unsynced bytes of a file. If all
 // peers that answered the sync of an extent have restarted since then, fsync reads the extent to check that it still
 // exists.
+
+// fsyncs lets concurrent fsyncs of one file share their work. One runs at a time, and covers all that were called
+// before it began.
+type fsyncs struct {
+	turn  chan struct{} // a lock
+	begun atomic.Uint64 // number of the newest run
+	done  uint64        // number of the newest run that has succeeded; guarded by turn
+}
+
+// syncNode flushes n, and syncs all its bytes.
+func (f *FS) syncNode(ctx context.Context, n *node) error {
+	s := &n.fsyncs
+	before := s.begun.Load()
+	select {
+	case s.turn <- struct{}{}:
+	case <-ctx.Done():
+		return fault.Because("wait for an fsync", fault.EndOf(ctx), ctx.Err())
+	}
+	defer func() { <-s.turn }()
+	if s.done > before {
+		return nil
+	}
+	run := s.begun.Add(1)
+	err := f.flushNode(ctx, n, flushOptions{sync: true})
+	if err == nil {
+		err = f.syncAll(ctx, n)
+	}
+	if err == nil {
+		s.done = run
+	}
+	return err
+}
 
 // sync syncs the extents at the given locations. The parameter "since" is a timestamp (Syncer.Moment) from before the
 // extents were stored. The result lists the peers that did not sync, and those that have restarted after that
@@ -109,12 +143,12 @@ func (f *FS) checkLostAt(ctx context.Context, ino meta.Ino, e extent.Extent, o w
 // the sync, it reports fault.Damaged to every open handle of the file.
 func (f *FS) syncAll(ctx context.Context, n *node) error {
 	since, here, commits := f.unsyncedSince(n)
-	st, at, err := f.unsynced(ctx, n, here != 0)
+	st, peers, err := f.unsynced(ctx, n, here.At)
 	if err != nil {
 		return err
 	}
-	if len(at) > 0 {
-		o, err := f.sync(ctx, at, cmp.Or(since, f.blocks.Moment()))
+	if len(peers) > 0 {
+		o, err := f.syncPeers(ctx, n.ino, peers, cmp.Or(since, f.blocks.Moment()))
 		if err == nil {
 			err = f.checkLost(ctx, n.ino, o)
 		}
@@ -134,15 +168,12 @@ func (f *FS) syncAll(ctx context.Context, n *node) error {
 	return nil
 }
 
-// unsynced returns the locations that an fsync of n must sync. That is normally every location of the file. The result
-// is empty in two cases:
-//
-//   - This mount has synced the file since the file's last change.
-//   - The replicated state says that the peers have synced the file, and the parameter "wrote" is false.
-//
-// "wrote" means that this mount has written bytes and has not synced them. A peer may have lost these bytes in a power
-// cut, which the replicated state does not show. The writer must learn of that loss, so its fsync asks the peers.
-func (f *FS) unsynced(ctx context.Context, n *node, wrote bool) (st meta.Inode, at []placement.Location, err error) {
+// unsynced returns the peers that an fsync of n must sync: those that the replicated state names for the file's
+// unsynced commits, and those at which this mount has left unsynced bytes. The state may call the latter stable
+// although a peer has lost them in a power cut, and the writer must learn of that loss.
+func (f *FS) unsynced(
+	ctx context.Context, n *node, left []placement.Location,
+) (st meta.Inode, peers []cluster.PeerID, err error) {
 	err = f.awaitNewest(ctx, func(v meta.View) (err error) {
 		if st, err = v.Stat(n.ino); err != nil {
 			return err
@@ -153,23 +184,64 @@ func (f *FS) unsynced(ctx context.Context, n *node, wrote bool) (st meta.Inode, 
 		if known || st.Size == 0 {
 			return nil
 		}
-		if !wrote {
-			if on, err := v.Unsynced(n.ino); err != nil || len(on) == 0 {
-				return err // nil if no peer has unsynced extents of the file
-			}
+		peers, err = v.Unsynced(n.ino)
+		for _, l := range left {
+			peers = append(peers, l.Peers...)
 		}
-		for off := int64(0); off < st.Size; {
-			m, next, err := mapFrom(v, n.ino, off, st.Size)
-			if err != nil {
-				return err
-			}
-			at = writeback.Locations(at, m...)
-			off = next
-		}
-		return nil
+		return err
 	})
 	if errors.Is(err, fault.NotExist) {
 		return meta.Inode{}, nil, nil
 	}
-	return st, at, err
+	slices.SortFunc(peers, cluster.PeerID.Compare)
+	return st, slices.Compact(peers), err
+}
+
+// syncPeers is like FS.sync, for the given peers of a file. It reads the file's map only if some of them fail, to
+// check that each extent has another peer.
+func (f *FS) syncPeers(
+	ctx context.Context, ino meta.Ino, peers []cluster.PeerID, since uint64,
+) (writeback.Outcome, error) {
+	o, failure := f.sync(ctx, []placement.Location{{Data: 1, Peers: peers}}, since)
+	if failure != nil {
+		o.Failed = peers
+	}
+	if len(o.Failed) == 0 {
+		return o, nil
+	}
+	at, err := f.locationsWithin(ctx, ino, o.Failed)
+	if err != nil || len(at) == 0 {
+		return o, err
+	}
+	if failure != nil {
+		return o, failure
+	}
+	again, err := f.sync(ctx, at, since) // now it waits for slow peers, because extents depend on them
+	o.Failed = slices.DeleteFunc(o.Failed, func(p cluster.PeerID) bool {
+		return slices.ContainsFunc(at, func(l placement.Location) bool { return slices.Contains(l.Peers, p) })
+	})
+	return writeback.Outcome{
+		Failed: append(o.Failed, again.Failed...), Restarted: append(o.Restarted, again.Restarted...),
+	}, err
+}
+
+// locationsWithin returns the locations of the file that have only the given peers.
+func (f *FS) locationsWithin(
+	ctx context.Context, ino meta.Ino, peers []cluster.PeerID,
+) (at []placement.Location, err error) {
+	err = f.awaitNewest(ctx, func(v meta.View) error {
+		st, err := v.Stat(ino)
+		for off := int64(0); off < st.Size && err == nil; {
+			var m extent.Map
+			m, off, err = mapFrom(v, ino, off, st.Size)
+			at = writeback.Locations(at, m...)
+		}
+		return err
+	})
+	if errors.Is(err, fault.NotExist) {
+		return nil, nil
+	}
+	return slices.DeleteFunc(at, func(l placement.Location) bool {
+		return slices.ContainsFunc(l.Peers, func(p cluster.PeerID) bool { return !slices.Contains(peers, p) })
+	}), err
 }

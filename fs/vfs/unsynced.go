@@ -93,19 +93,19 @@ func (f *FS) markUnsynced(n *node, at []placement.Location, since uint64) {
 		return
 	}
 	n.mu.Lock()
-	n.file.LeaveUnsynced(since)
+	n.file.LeaveUnsynced(writeback.Unsynced{At: at, Since: since})
 	n.mu.Unlock()
 	f.recent.note(n.ino, at, since, f.o.Now()) // after LeaveUnsynced: see syncAll
 }
 
 // unsyncedSince returns the moment since which peers may have unsynced bytes of n, or 0. It also consults f.recent,
-// because the file may have been closed and opened again. here and commits are the results of n.file.UnsyncedSince.
-func (f *FS) unsyncedSince(n *node) (since, here, commits uint64) {
+// because the file may have been closed and opened again. here and commits are the results of n.file.Unsynced.
+func (f *FS) unsyncedSince(n *node) (since uint64, here writeback.Unsynced, commits uint64) {
 	_, since = f.recent.of(n.ino, f.o.Now())
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	here, commits = n.file.UnsyncedSince()
-	return writeback.Earlier(since, here), here, commits
+	here, commits = n.file.Unsynced()
+	return writeback.Earlier(since, here.Since), here, commits
 }
 
 // syncRecent syncs what this mount has written to ino lately.

@@ -44,8 +44,8 @@
 //	    node.mu           one file's state
 //	      ahead.mu, endings.mu, locks.mu, pushing.mu
 //
-// sequence.mu (of a handle) is taken before ahead.mu, delayed.mu before node.mu, and accessed.mu last. charges.turn is
-// taken before node.turn, and charges.mu alone.
+// sequence.mu (of a handle) is taken before ahead.mu, delayed.mu before node.mu, and accessed.mu last. charges.turn and
+// fsyncs.turn are taken before node.turn, and charges.mu alone.
 package vfs
 
 import (

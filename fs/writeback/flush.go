@@ -273,7 +273,7 @@ func (f *File) end(fl *Flush, err error, gone bool) End {
 	end := End{Discard: fl.unused(err)}
 	if at := fl.locations(); len(at) > 0 && !fl.synced && (err == nil || fl.unknown != nil) {
 		end.Unsynced = Unsynced{at, fl.since()}
-		f.LeaveUnsynced(end.Unsynced.Since)
+		f.LeaveUnsynced(end.Unsynced)
 	}
 	if gone {
 		err = nil // the file is deleted, so losing its bytes is no error

@@ -9,7 +9,7 @@ import (
 
 // unsyncedState says whether peers have bytes of the file that they have not synced.
 type unsyncedState struct {
-	since   uint64 // timestamp (vfs.Syncer.Moment) from before the oldest of them were stored; 0: none
+	Unsynced
 	commits uint64 // number of commits that left unsynced bytes
 }
 
@@ -21,31 +21,31 @@ func Earlier(a, b uint64) uint64 {
 	return min(a, b)
 }
 
-// LeaveUnsynced records a commit whose bytes the peers have not synced yet. The argument is a timestamp
-// (vfs.Syncer.Moment) from before the bytes were stored.
-func (f *File) LeaveUnsynced(since uint64) {
-	f.unsynced.since = Earlier(f.unsynced.since, since)
+// LeaveUnsynced records a commit whose bytes the peers have not synced yet.
+func (f *File) LeaveUnsynced(left Unsynced) {
+	f.unsynced.Unsynced = Unsynced{Union(f.unsynced.At, left.At), Earlier(f.unsynced.Since, left.Since)}
 	f.unsynced.commits++
 }
 
-// UnsyncedSince returns the timestamp since which peers may have unsynced bytes of the file; 0 if they have none. It
-// also returns the number of commits that have left unsynced bytes. A caller that syncs the file passes this number to
-// File.Synced afterwards.
-func (f *File) UnsyncedSince() (since, commits uint64) { return f.unsynced.since, f.unsynced.commits }
+// Unsynced returns where this mount has left unsynced bytes of the file. It also returns the number of commits that
+// have left such bytes. A caller that syncs the file passes this number to File.Synced afterwards.
+func (f *File) Unsynced() (left Unsynced, commits uint64) {
+	return f.unsynced.Unsynced, f.unsynced.commits
+}
 
 // IsSynced reports whether this mount has synced the whole file since its last change. dataGen is the file's
 // Inode.DataGen.
 func (f *File) IsSynced(dataGen uint64) bool { return f.synced == dataGen && dataGen != 0 }
 
 // Synced records a finished sync of the whole file. Both arguments are from before the sync: the file's Inode.DataGen,
-// and the number of commits that UnsyncedSince returned. Synced returns false if another commit has left unsynced bytes
+// and the number of commits that File.Unsynced returned. Synced returns false if another commit has left unsynced bytes
 // meanwhile.
 func (f *File) Synced(dataGen, commits uint64) bool {
 	f.synced = max(f.synced, dataGen)
 	if f.unsynced.commits != commits {
 		return false
 	}
-	f.unsynced.since = 0
+	f.unsynced.Unsynced = Unsynced{}
 	return true
 }
 
