@@ -1,0 +1,131 @@
+package vfs_test
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+
+	"dfs/blockstore/placement"
+	"dfs/cluster"
+	"dfs/cluster/fault"
+	"dfs/fs/coherence/coherencetest"
+	"dfs/fs/extent"
+	"dfs/fs/fstest"
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+)
+
+// mapReads counts the reads of maps in a store.
+type mapReads struct {
+	meta.Store
+	n *atomic.Int64
+}
+
+type countingView struct {
+	meta.View
+	n *atomic.Int64
+}
+
+func (s mapReads) At(index uint64) (meta.View, error) {
+	v, err := s.Store.At(index)
+	return countingView{v, s.n}, err
+}
+
+func (v countingView) Extents(ino meta.Ino, off, n int64) (extent.Map, error) {
+	v.n.Add(1)
+	return v.View.Extents(ino, off, n)
+}
+
+func (v countingView) ExtentsFrom(ino meta.Ino, off int64, limit int) (extent.Map, error) {
+	v.n.Add(1)
+	return v.View.ExtentsFrom(ino, off, limit)
+}
+
+// downPeers is a data plane in which some peers do not sync.
+type downPeers struct {
+	*fstest.Blocks
+	down []cluster.PeerID
+}
+
+func (b *downPeers) Sync(ctx context.Context, at []placement.Location) (failed []cluster.PeerID, err error) {
+	for _, l := range at {
+		if !slices.ContainsFunc(l.Peers, func(p cluster.PeerID) bool { return !slices.Contains(b.down, p) }) {
+			return b.down, fault.Unreachable
+		}
+	}
+	_, err = b.Blocks.Sync(ctx, at)
+	return b.down, err
+}
+
+// An fsync reads the file's map only if a peer fails. It then fails if an extent has no other peer.
+func TestFsyncReadsTheMapOnlyAfterAFailure(t *testing.T) {
+	d := fstest.NewDrive(t, vfs.Options{})
+	store, blocks := mapReads{d.Meta, new(atomic.Int64)}, &downPeers{Blocks: d.Blocks}
+	fs := vfs.New(store, blocks, coherencetest.SingleMount{Store: store}, vfs.Options{Session: d.Meta.Session()})
+	ino, h := create(t, fs, "f")
+	put(t, fs, h, 0, "bytes")
+	must(t, fs.Flush(bg, h))
+	store.n.Store(0)
+	must(t, fs.Fsync(bg, h))
+	if n := store.n.Load(); n != 0 {
+		t.Errorf("%d reads of the map", n)
+	}
+	if d.Blocks.Cut(); content(t, fs, ino) != "bytes" {
+		t.Error("the bytes were not synced")
+	}
+
+	other := cluster.PeerID{9}
+	blocks.down = []cluster.PeerID{other}
+	v, err := d.Meta.At(0)
+	must(t, err)
+	defer v.Close()
+	m, err := v.Extents(ino, 0, 1)
+	must(t, err)
+	e := m[0]
+	e.Location.Peers = []cluster.PeerID{d.Blocks.Peer, other}
+	_, err = d.Meta.Apply(bg, meta.Commit{Ino: ino, Extents: extent.Map{e}})
+	must(t, err)
+	must(t, fs.Fsync(bg, h))
+
+	d.Blocks.Peer, blocks.down = d.Meta.Peers()[0], []cluster.PeerID{d.Blocks.Peer}
+	put(t, fs, h, 4096, "only on the peer that is down")
+	must(t, fs.Flush(bg, h))
+	if err := fs.Fsync(bg, h); !errors.Is(err, fault.Unreachable) {
+		t.Errorf("fsync without the only peer of an extent: %v", err)
+	}
+}
+
+// All fsyncs that arrive during another one share the next, and each covers its own bytes.
+func TestConcurrentFsyncsShareOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := fstest.NewDrive(t, vfs.Options{})
+		ino, h := create(t, d.FS, "f")
+		goOn := make(chan struct{})
+		d.Blocks.OnWrite = func([]byte) error { <-goOn; return nil }
+		var all sync.WaitGroup
+		for i := range int64(8) {
+			put(t, d.FS, h, i*4096, "x")
+			all.Go(func() {
+				if err := d.FS.Fsync(bg, h); err != nil {
+					t.Error(err)
+				}
+			})
+			synctest.Wait()
+		}
+		close(goOn)
+		all.Wait()
+		if n := d.Blocks.Hard(); n != 2 {
+			t.Errorf("%d syncs, want 2", n)
+		}
+		d.Blocks.Cut()
+		for i, c := range content(t, d.FS, ino) {
+			if (c == 'x') != (i%4096 == 0) {
+				t.Fatalf("%q at %d", c, i)
+			}
+		}
+	})
+}
