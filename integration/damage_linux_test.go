@@ -83,7 +83,9 @@ type patient struct {
 
 func newPatient(t *testing.T, peers int, from string) *patient {
 	c := harness.Start(t, peers, harness.Options{Env: []string{"DFS_LOG_KEEP=20"}, From: from})
-	return &patient{Cluster: c, t: t, want: files(t, c.Peer(1), "d", 8, 20_000)}
+	want := files(t, c.Peer(1), "d", 8, 20_000)
+	ctlOK(t, c.Peer(1), "wait", "durable", c.Peer(1).Path("d")) // small files reach the stores after their fsync
+	return &patient{Cluster: c, t: t, want: want}
 }
 
 // cutLogs makes the logs lose their beginning.

@@ -166,6 +166,7 @@ func TestFlippedBlocksAreRepaired(t *testing.T) {
 	p := c.Peer(1)
 	want := files(t, p, "d", 24, 200_000)
 	c.WaitHealthy()
+	ctlOK(t, p, "wait", "durable", p.Path("d")) // small files reach the stores after their fsync
 	encrypted(t, c, want)
 	flips := 0
 	for name := range want {
@@ -236,6 +237,7 @@ func TestScrubRepairsFlippedBits(t *testing.T) {
 	p := c.Peer(2)
 	want := files(t, p, "d", 40, 300_000)
 	c.WaitHealthy()
+	ctlOK(t, p, "wait", "durable", p.Path("d"))
 	flips := 300
 	if harness.Soak() {
 		flips = 5000
@@ -348,6 +350,7 @@ func TestPeerSurvivesRotInAnyFile(t *testing.T) {
 	c := harness.Start(t, 3, harness.Options{Copies: 2})
 	want := files(t, c.Peer(1), "d", 24, 200_000)
 	c.WaitHealthy()
+	ctlOK(t, c.Peer(1), "wait", "durable", c.Peer(1).Path("d"))
 	rng := rand.New(rand.NewPCG(3, 4))
 	cases := []struct {
 		name, folder, pattern string
@@ -407,6 +410,7 @@ func TestRottenIndexIsRebuilt(t *testing.T) {
 	c := harness.Start(t, 3, harness.Options{Copies: 2})
 	want := files(t, c.Peer(1), "d", 24, 200_000)
 	c.WaitHealthy()
+	ctlOK(t, c.Peer(1), "wait", "durable", c.Peer(1).Path("d"))
 	rng := rand.New(rand.NewPCG(5, 6))
 	for i, x := range []struct{ what, folder, pattern string }{
 		{"the replicated state", "state", "*.sst"}, {"the block index", "blocks/index", "*.sst"},

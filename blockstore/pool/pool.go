@@ -71,7 +71,8 @@ type Options struct {
 	// Pool.Pull. nil: all copies pass through this peer.
 	Ask func(ctx context.Context, to cluster.PeerID, o Order) error
 
-	Keys Keys // nil: extents are not encrypted
+	Keys   Keys   // nil: extents are not encrypted
+	Logged Logged // nil: no extent is logged
 
 	// PutTimeout is the basic time limit of a put, which is one request that stores extents on one peer. The pool adds
 	// the time that the bytes queued for that peer need at 16 MiB/s. If the peer is slow, or no other peer could take

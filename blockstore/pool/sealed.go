@@ -94,6 +94,9 @@ func (p *Pool) readSealed(ctx context.Context, s blockstore.Span, l placement.Lo
 	whole := l.Stored(s)
 	sealed, release := buffer(blockstore.SealedBytes(whole.Count))
 	defer release()
+	if p.readLogged(whole, l, sealed) && x.Open(dst, s, sealed) == nil {
+		return nil
+	}
 	o := opener{x: x, span: s, dst: dst}
 	if err := p.readStored(ctx, whole, l, sealed, o.get); o.done {
 		return nil
@@ -105,7 +108,7 @@ func (p *Pool) readSealed(ctx context.Context, s blockstore.Span, l placement.Lo
 	}
 	// The blocks match their sums but not their tags. So somebody has changed this replica, and another may be good.
 	for _, peer := range l.Peers {
-		if p.ReadStored(ctx, whole, l.At(peer), sealed) == nil && x.Open(dst, s, sealed) == nil {
+		if p.readReplicas(ctx, whole, l.At(peer), sealed) == nil && x.Open(dst, s, sealed) == nil {
 			return nil
 		}
 	}
@@ -151,6 +154,14 @@ func changed(err error) error { return fault.Because("pool read", fault.Damaged,
 // ReadStored is Read, but returns the blocks as the stores have them. Of a sealed extent these are whole runs,
 // encrypted and with their tags; it needs no key.
 func (p *Pool) ReadStored(ctx context.Context, s blockstore.Span, l placement.Location, dst []byte) error {
+	if p.readLogged(s, l, dst) {
+		return nil
+	}
+	return p.readReplicas(ctx, s, l, dst)
+}
+
+// readReplicas is ReadStored without a look for a logged extent.
+func (p *Pool) readReplicas(ctx context.Context, s blockstore.Span, l placement.Location, dst []byte) error {
 	return p.readStored(ctx, s, l, dst, blockstore.Store.Get)
 }
 
@@ -184,8 +195,8 @@ func (p *Pool) readStored(ctx context.Context, s blockstore.Span, l placement.Lo
 	left.Count = (s.Count/2 + unit - 1) / unit * unit
 	right.First, right.Count = s.First+left.Count, s.Count-left.Count
 	at := blockstore.BytesOf(left.Count, l.Sealed())
-	if err = p.ReadStored(ctx, left, l, dst[:at:at]); err == nil {
-		err = p.ReadStored(ctx, right, l, dst[at:])
+	if err = p.readReplicas(ctx, left, l, dst[:at:at]); err == nil {
+		err = p.readReplicas(ctx, right, l, dst[at:])
 	}
 	return err
 }
@@ -215,10 +226,13 @@ func (p *Pool) assemble(ctx context.Context, s blockstore.Span, peers []cluster.
 	return missing == 0
 }
 
-// Verify reads blocks from one peer and checks them, without a key.
+// Verify reads blocks from one peer and checks them, without a key. A logged extent that waits for the peer passes.
 func (p *Pool) Verify(ctx context.Context, s blockstore.Span, l placement.Location, peer cluster.PeerID) error {
+	if p.Awaits(s.Extent, peer) {
+		return nil
+	}
 	s = l.Stored(s)
 	b, release := buffer(blockstore.BytesOf(s.Count, l.Sealed()))
 	defer release()
-	return fault.Wrap(fmt.Sprintf("verify at %s", peer.Short()), p.ReadStored(ctx, s, l.At(peer), b))
+	return fault.Wrap(fmt.Sprintf("verify at %s", peer.Short()), p.readReplicas(ctx, s, l.At(peer), b))
 }

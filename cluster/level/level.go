@@ -86,6 +86,7 @@ const (
 	//   - Replace refuses a peer that has, or had, another part of the extent.
 	//   - The op Schedule makes the leader take snapshots, and mounts flush on request (message.Flush).
 	//   - Directories can have quotas: the ops SetQuota and WalkTrees, and tree numbers in inodes.
+	//   - A commit can carry the bytes of a small extent, which the state keeps until the op Stored of its peers.
 	//   - A peer can have several disks, and tells others of them on request (inspect.KindDisks).
 	Safety uint32 = 18
 

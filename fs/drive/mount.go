@@ -2,6 +2,7 @@
 //
 //	Store       the metadata: views of the local state, and ops through the log
 //	Blocks      the data: the pool of all block stores
+//	Carrier     decides which synced writes travel in the log
 //	Mount       the mount from its early beginning to its end, with its session and journal
 //	Subscriber  passes each log entry to the mount and the roster
 //	Recalls     asks other mounts to end their delegations

@@ -26,6 +26,9 @@ func (a *apply) commit(op Commit) error {
 	if err := a.checkBase(n, cs, op); err != nil {
 		return err
 	}
+	if err := a.keepLogged(op); err != nil {
+		return err
+	}
 	replaced, err := a.insert(n, cs, op.Extents)
 	if err != nil {
 		return err

@@ -183,7 +183,11 @@ func (a *apply) peersThatFree() ([]cluster.PeerID, error) {
 	if err != nil {
 		return nil, err
 	}
-	b, some, err := a.tx.Get(deadKey)
+	return withDead(a.tx, members)
+}
+
+func withDead(r reader, members []cluster.PeerID) ([]cluster.PeerID, error) {
+	b, some, err := r.Get(deadKey)
 	if err != nil || !some {
 		return members, err
 	}

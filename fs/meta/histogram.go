@@ -21,6 +21,7 @@ type counters struct {
 	extents uint64
 	blocks  uint64
 	shared  blockstore.ID // the youngest extent that was ever shared; zero if there is none
+	logged  uint64        // see Image.LoggedBlocks
 }
 
 func readCounters(r reader) (c counters, err error) {
@@ -33,13 +34,19 @@ func readCounters(r reader) (c counters, err error) {
 	if d.Err() == nil && d.Len() > 0 {
 		c.shared = blockstore.ID(d.Fixed(len(c.shared)))
 	}
+	if d.Err() == nil && d.Len() > 0 {
+		c.logged = d.Uint()
+	}
 	return c, corrupt("counters", d.Done())
 }
 
 func (c counters) encode() []byte {
 	b := appendUints(nil, uint64(c.next), c.inodes, c.extents, c.blocks)
-	if c.shared != (blockstore.ID{}) {
+	if c.shared != (blockstore.ID{}) || c.logged > 0 {
 		b = append(b, c.shared[:]...)
+	}
+	if c.logged > 0 {
+		b = wire.AppendUint(b, c.logged)
 	}
 	return b
 }

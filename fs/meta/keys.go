@@ -32,6 +32,8 @@ import (
 //	'v' index op n               unsynced commit (n 0), and the pieces that it replaced (all n)
 //	'w' ino index op             the same commit by inode: its peers
 //	'u' peer ino                 commits to the file became stable without the peer: the index that it must sync
+//	'L' extent                   a logged extent: its key's number, note, sums and encrypted bytes
+//	'W' extent                   the same without bytes, and the peers that have yet to store it
 //	'f' peer index op n          freed spans that the peer has not confirmed
 //	'k' ino                      locks and waiting requests
 //	'l' session                  how many of them a session has

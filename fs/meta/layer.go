@@ -56,7 +56,7 @@ func Private(key []byte) bool {
 		return false
 	}
 	switch key[1] {
-	case 'i', 'd', 'b', 'x', 't', 'w', 'a':
+	case 'i', 'd', 'b', 'x', 't', 'w', 'a', 'L', 'W':
 		return true
 	}
 	return false

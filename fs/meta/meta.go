@@ -174,6 +174,10 @@ type View interface {
 	Shortened(st Inode) (bool, error)
 	// Unsynced returns the peers with extents of the file that may not be synced.
 	Unsynced(ino Ino) ([]cluster.PeerID, error)
+	// Logged returns the bytes of an extent while the state has them, or else nil. Awaits reports whether a peer has
+	// yet to store them.
+	Logged(id blockstore.ID) (*blockstore.Extent, error)
+	Awaits(id blockstore.ID, p cluster.PeerID) (bool, error)
 	// Locks returns the locks of the file and the waiting requests.
 	Locks(ino Ino) (lock.Table, error)
 	// QuotasOf returns the quotas that limit st, the innermost first.
@@ -448,6 +452,9 @@ type Commit struct {
 	EndDelegation bool
 	Synced        bool
 	Time          Time
+	// Logged, if set, has the bytes of an extent that Extents names and that no block store has yet (logged.go).
+	// Such a commit has no inline extent.
+	Logged *blockstore.Extent
 }
 
 // Appends reports whether c requires that the file ends at AppendAt.

@@ -44,6 +44,7 @@ func every() []Op {
 			Extents: es, End: 3, Append: true, AppendAt: 4, Attrs: set,
 			Mtime: 5, EndDelegation: true, Synced: true, Time: 6},
 		Commit{},
+		Stored{Peer: q, Extents: []blockstore.ID{{6}, {7}}},
 		EndDelegation{Session: 5, Inos: []Ino{1, 2, 3}},
 		Reap{Inos: []Ino{7}},
 		Trim{Ino: 9},
@@ -164,7 +165,7 @@ func TestOpsReadBack(t *testing.T) {
 			}
 		}
 	}
-	if len(seen) != 24 {
+	if len(seen) != 25 {
 		t.Errorf("%d kinds of ops", len(seen))
 	}
 }
@@ -192,6 +193,7 @@ func TestLateFieldsReadBack(t *testing.T) {
 		Create{Dir: 1, Name: "n", Type: File, Ino: 7},
 		Create{Dir: 1, Name: "n", Type: File, Umask: 0o22},
 		Create{Dir: 1, Name: "n", Type: File, Ino: 7, Umask: 0o77},
+		loggedCommit(),
 		Commit{Ino: 1, Extents: []extent.Extent{extent.InInode(7, "tiny")}, End: 4, Time: 5},
 		Commit{Ino: 1, Extents: []extent.Extent{extent.InInode(7, strings.Repeat("x", extent.InlineMax))},
 			Attrs: SetAttr{Ino: 1, Mask: SetMode}},
@@ -257,6 +259,7 @@ func FuzzInode(f *testing.F) {
 // A decoded op encodes to bytes that decode to the same op.
 func FuzzOp(f *testing.F) {
 	f.Add([]byte("hourly=24, daily = 7"))
+	f.Add(Encode(loggedCommit())[1:])
 	for _, op := range every() {
 		f.Add(Encode(op)[1:])
 	}

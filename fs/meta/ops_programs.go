@@ -3,6 +3,7 @@ package meta
 import (
 	"slices"
 
+	"dfs/blockstore"
 	"dfs/blockstore/placement"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
@@ -173,7 +174,7 @@ func (Commit) kind() *kind { return commitOp }
 
 var commitOp = describe(spec[Commit]{
 	number: 7, name: "write", Traits: Traits{Contents, FitsAlways, Batched},
-	level: level.First, levelOf: func(o Commit) uint32 { return max(levelOfAttrs(o.Attrs), levelOfExtents(o.Extents)) },
+	level: level.First, levelOf: levelOfCommit,
 	sender: users, userMay: (*apply).mayCommit,
 	touches: func(o Commit) Touched {
 		t := setsAttrs(o.Ino, o.Attrs.Mask != 0 && len(o.Extents) == 0 && o.End == 0, o.Attrs.Time)
@@ -185,6 +186,13 @@ var commitOp = describe(spec[Commit]{
 	fields: commitFields,
 	apply:  plain((*apply).commit),
 })
+
+func levelOfCommit(o Commit) uint32 {
+	if o.Logged != nil {
+		return level.Safety
+	}
+	return max(levelOfAttrs(o.Attrs), levelOfExtents(o.Extents))
+}
 
 func commitFields(f *wire.Fields, o *Commit) {
 	wire.Uints(f, &o.Ino)
@@ -202,9 +210,18 @@ func commitFields(f *wire.Fields, o *Commit) {
 	if attrs {
 		setAttrFields(f, &o.Attrs)
 	}
+	if o.Logged != nil { // the field of the inline extent comes first, and needs a placeholder
+		inline = new(extent.InInode(0, "-"))
+	}
 	if f.More(inline != nil) { // since level.Inline
 		wire.Field(f, &inline, func(b []byte, e *extent.Extent) []byte { return appendInline(b, e.Salt(), e.Inline) },
 			func(d *wire.Reader) *extent.Extent { return new(extent.InInode(readInline(d))) })
+	}
+	if f.More(o.Logged != nil) { // since level.Safety
+		if f.Reading() {
+			inline, o.Logged = nil, &blockstore.Extent{}
+		}
+		loggedFields(f, o.Logged)
 	}
 	if !f.Reading() {
 		return

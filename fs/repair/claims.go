@@ -43,6 +43,9 @@ type Claims struct {
 	// Wait reports whether missing extents may soon be back, on a disk that is away. Until it ends, this peer stays in
 	// their locations and the survey counts as unfinished. It may be nil.
 	Wait func() bool
+	// Refused reports whether the store refuses logged extents. They count as missing then, so that other peers get
+	// copies. It may be nil.
+	Refused func() bool
 
 	// Only Look uses these fields.
 	walking bool       // all extents that this peer should hold are being checked
@@ -174,6 +177,12 @@ func (c *Claims) findMissing(ctx context.Context, list []meta.MapEntry) (missing
 			return nil, err
 		}
 		if len(blocksOf(k.Extent).Minus(live)) == 0 {
+			continue
+		}
+		if waits, err := v.Awaits(id, c.Self); err != nil {
+			return nil, err
+		} else if waits && (c.Refused == nil || !c.Refused() || len(k.Extent.Holders()) == 1) {
+			c.add(k) // the Storer will put it
 			continue
 		}
 		pieces, err := v.Pieces(id, k.Ino, k.Extent.Off, k.Extent.Span.Bytes())

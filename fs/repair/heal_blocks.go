@@ -26,6 +26,11 @@ func (h *Healer) heal(ctx context.Context, v *meta.Image, s *suspect, c blocksto
 	if err := h.preferLiveFile(v, s); err != nil {
 		return again, err
 	}
+	if waits, err := h.awaits(v, s); err != nil {
+		return again, err
+	} else if waits && len(c.Bad) == 0 {
+		return dismissed, nil // the Storer will put it
+	}
 	pieces, own, err := h.pieces(v, s, c)
 	if err != nil {
 		return again, err
@@ -81,6 +86,12 @@ func (h *Healer) heal(ctx context.Context, v *meta.Image, s *suspect, c blocksto
 	}
 	h.tell(s, Healed, pieces, bad)
 	return mended, nil
+}
+
+func (h *Healer) awaits(v *meta.Image, s *suspect) (bool, error) {
+	h.reading.Lock()
+	defer h.reading.Unlock()
+	return v.Awaits(s.id, h.Self)
 }
 
 // preferLiveFile replaces a shadow as the suspect's file by its live file, if that places the rest of the extent here.

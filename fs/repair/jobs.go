@@ -48,6 +48,7 @@ func (j *Jobs) Jobs() []job.Job {
 		j.backlinksJob(),
 		j.quotasJob(),
 		j.copiesJob(),
+		j.loggedJob(),
 		j.orphansJob(),
 		j.pruneJob(),
 		j.trashJob(),

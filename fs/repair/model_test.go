@@ -62,6 +62,9 @@ func play(t *testing.T, seed uint64) {
 	if n := h.below(); n != 0 {
 		t.Errorf("%d extents are below their copies", n)
 	}
+	if n := len(h.logged()); n != 0 {
+		t.Errorf("%d extents are still logged", n)
+	}
 	var inos []meta.Ino
 	for ino, want := range h.files {
 		inos = append(inos, ino)
@@ -226,7 +229,11 @@ func (h *history) overwrite() {
 	off, n := h.rng.IntN(24), 1+h.rng.IntN(12)
 	data := blocks(n, byte(h.rng.Uint32()))
 	at := int64(off) * blockstore.Size
-	if _, err := h.write(ino, at, data); err != nil {
+	write := h.write
+	if (off+n)%2 == 0 {
+		write = h.writeLogged
+	}
+	if _, err := write(ino, at, data); err != nil {
 		return // no file to write to
 	}
 	f := h.files[ino]

@@ -43,6 +43,7 @@ type rig struct {
 	members []cluster.Member
 	stores  []*blockmem.Store
 	faults  []*faulty.Store
+	storers []*repair.Storer
 	drops   []*repair.Dropper
 	claims  []*repair.Claims
 	damaged []meta.MapEntry // reported by Claims
@@ -72,7 +73,7 @@ func newRigWith(t *testing.T, peers int, keys pool.Keys) *rig {
 	}
 	r.machine = m
 	m.Subscribe(subscriber{r})
-	r.pool = pool.New(pool.Options{View: r.view, Store: r.store, Keys: keys, Random: testenv.Rand(t)})
+	r.pool = pool.New(pool.Options{View: r.view, Store: r.store, Keys: keys, Logged: r, Random: testenv.Rand(t)})
 	r.elect()
 	for range peers {
 		r.join()
@@ -122,12 +123,10 @@ func (r *rig) join() cluster.PeerID {
 	r.ids, r.members, r.stores = append(r.ids, m.ID), append(r.members, m), append(r.stores, s)
 	r.faults = append(r.faults, faulty.New(s))
 	r.drops = append(r.drops, &repair.Dropper{Self: m.ID, View: r.newest, Store: s})
+	storer := &repair.Storer{Self: m.ID, View: r.newest, Store: indexed{Store: s}, Propose: r.propose}
+	r.storers = append(r.storers, storer)
 	r.claims = append(r.claims, &repair.Claims{
-		Self: m.ID, View: r.newest, Propose: r.propose,
-		Live: func(ctx context.Context, id blockstore.ID) (blockset.Set, error) {
-			c, err := s.Examine(ctx, id)
-			return c.Live, err
-		},
+		Self: m.ID, View: r.newest, Propose: r.propose, Live: indexed{Store: s}.Live, Refused: storer.Refused,
 		Damaged: func(k meta.MapEntry) { r.damaged = append(r.damaged, k) },
 	})
 	return m.ID
@@ -153,6 +152,7 @@ func (r *rig) remove(id cluster.PeerID) {
 	r.ids, r.members = slices.Delete(r.ids, i, i+1), slices.Delete(r.members, i, i+1)
 	r.stores, r.faults = slices.Delete(r.stores, i, i+1), slices.Delete(r.faults, i, i+1)
 	r.drops, r.claims = slices.Delete(r.drops, i, i+1), slices.Delete(r.claims, i, i+1)
+	r.storers = slices.Delete(r.storers, i, i+1)
 }
 
 // subscriber passes the changes of entries on to the Claims of every member. The caller holds the rig's mu.
@@ -419,12 +419,16 @@ func (r *rig) words() (words []repair.PeerReport, absent []cluster.PeerID) {
 			absent = append(absent, id)
 			continue
 		}
+		deletable, err := r.storers[i].Pass(ctx)
+		if err != nil {
+			r.t.Fatal(err)
+		}
 		at := r.now()
 		r.claimed(i)
 		if err := r.stores[i].Sync(ctx); err != nil {
 			r.t.Fatal(err)
 		}
-		dropped, err := r.drops[i].Pass(ctx, at)
+		dropped, err := r.drops[i].Pass(ctx, min(at, deletable))
 		if err != nil {
 			r.t.Fatal(err)
 		}

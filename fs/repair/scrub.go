@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
 	"dfs/blockstore"
+	"dfs/blockstore/pool"
 	"dfs/cluster"
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
@@ -229,6 +231,13 @@ func (s *Scrubber) step(ctx context.Context) (done bool, err error) {
 		return false, err
 	}
 	list, next, done, err := v.Replicas(s.Self, s.State().At, scrubView)
+	list = slices.DeleteFunc(list, func(k meta.MapEntry) bool {
+		if !pool.MayBeLogged(k.Extent.Span.Extent) {
+			return false
+		}
+		waits, _ := v.Awaits(k.Extent.Span.Extent, s.Self) // after an error the store is asked
+		return waits
+	})
 	v.Close()
 	if err != nil {
 		return false, err

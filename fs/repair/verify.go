@@ -120,6 +120,9 @@ func (r *Verifier) look(ctx context.Context, after meta.Ino) (missing []meta.Map
 		}
 		for _, e := range m {
 			has, err := r.has(ctx, e)
+			if err == nil && !has {
+				has, err = v.Awaits(e.Span.Extent, r.Self) // the state has the bytes
+			}
 			if err != nil {
 				return nil, after, err
 			}

@@ -71,6 +71,7 @@ func (r *run) openBlocks(ctx context.Context, m *metadata, d *drive) (*blocks, e
 			View:       func() cluster.View { return cluster.View{} },
 			Store:      func(cluster.PeerID) blockstore.Store { return remains },
 			Keys:       crypt.NewRing(func() (map[uint32]crypt.Key, error) { return keys, nil }),
+			Logged:     d.view,
 			GetTimeout: 24 * time.Hour, // a failing disk is slow, and there is no other
 		})}, nil
 }

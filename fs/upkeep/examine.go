@@ -8,6 +8,7 @@ import (
 	"dfs/blockstore/blockset"
 	"dfs/cluster"
 	"dfs/cluster/fault"
+	"dfs/fs/meta"
 	"dfs/net/wire"
 )
 
@@ -70,7 +71,17 @@ func (u *Upkeep) examineHere(ctx context.Context, m Examine) (*Examined, error) 
 }
 
 // Holds asks a member which blocks of an extent it has. It returns fault.Unreachable if the member does not answer.
+// A logged extent that waits for the member counts as whole.
 func (u *Upkeep) Holds(ctx context.Context, p cluster.PeerID, m Examine) (*Examined, error) {
+	waits := u.Pool.Awaits(m.Extent, p)
+	has, err := u.askStore(ctx, p, m)
+	if _, member := u.Roster.Member(p); err == nil && waits && member && len(has.Live) == 0 {
+		has.Live = blockset.Of(0, meta.LoggedBlocks)
+	}
+	return has, err
+}
+
+func (u *Upkeep) askStore(ctx context.Context, p cluster.PeerID, m Examine) (*Examined, error) {
 	if p == u.ID.ID() {
 		return u.examineHere(ctx, m)
 	}

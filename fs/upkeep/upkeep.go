@@ -1,6 +1,6 @@
-// Package upkeep maintains a peer's own block store. It syncs new data, deletes freed blocks and plain remains, scrubs,
-// heals bad replicas, and tells other peers what the store has. Package repair has the passes; this package runs them
-// and connects them with the other peers.
+// Package upkeep maintains a peer's own block store. It stores logged extents, syncs new data, deletes freed blocks and
+// plain remains, scrubs, heals bad replicas, and tells other peers what the store has. Package repair has the passes;
+// this package runs them and connects them with the other peers.
 package upkeep
 
 import (
@@ -60,6 +60,7 @@ type Upkeep struct {
 	Claims   *repair.Claims
 	Healer   *repair.Healer
 	Scrubber *repair.Scrubber
+	storer   repair.Storer
 	dropper  repair.Dropper
 	sweeper  repair.Sweeper
 	tellers  *badReplicaReports
@@ -85,6 +86,7 @@ func (u *Upkeep) Init() {
 		Propose: u.Store.Apply,
 		Damaged: u.damaged,
 		Wait:    func() bool { return u.Blocks.Awaits() },
+		Refused: u.storer.Refused,
 		Elsewhere: func(ctx context.Context, e extent.Extent) bool {
 			return elsewhere(u.Roster.View(), u.Holds)(ctx, e)
 		},
@@ -96,6 +98,8 @@ func (u *Upkeep) Init() {
 func (u *Upkeep) Open() {
 	u.Healer = u.newHealer()
 	u.Scrubber = u.newScrubber() // uses the healer
+	u.storer.Self, u.storer.View = u.ID.ID(), u.Store.NewestImage
+	u.storer.Store, u.storer.Propose = u.Blocks, u.confirmLogged
 	u.dropper = repair.Dropper{Self: u.ID.ID(), View: u.Store.NewestImage, Store: u.Blocks}
 	u.sweeper = repair.Sweeper{Store: u.Blocks, Latest: u.latest, Released: u.Store.Released, Rest: rest}
 }
@@ -134,6 +138,7 @@ func (u *Upkeep) run(ctx context.Context) error {
 			u.Healer.Retry()
 		}
 		present = len(there)
+		deletable := u.storeLogged(ctx)
 		at := u.Store.Applied.Index()
 		if verified && u.lookAtClaims(ctx) {
 			u.Checked(ctx)
@@ -143,7 +148,7 @@ func (u *Upkeep) run(ctx context.Context) error {
 		}
 		if u.Blocks.Failed() != nil {
 			u.scrubStoppedStore()
-		} else if done, err := u.dropper.Pass(ctx, u.Store.Releases.Prefix()); err == nil {
+		} else if done, err := u.dropper.Pass(ctx, min(deletable, u.Store.Releases.Prefix())); err == nil {
 			u.Dropped.Store(done)
 		} else if !errors.Is(err, statelog.ErrFetching) {
 			u.Log.Warn("cannot delete freed blocks", "err", err)

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"dfs/blockstore/placement"
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 	"dfs/fs/delegate/journal"
@@ -20,6 +21,7 @@ type node struct {
 	refs int           // number of handles, requests and flushes that use the node; guarded by FS.mu
 
 	quotas atomic.Pointer[knownQuotas]
+	logged atomic.Pointer[placement.Layout] // under which the last extent was logged; nil: none was
 	fsyncs fsyncs
 
 	mu        sync.Mutex

@@ -193,6 +193,9 @@ func (f *FS) Fsync(ctx context.Context, id Handle) error {
 	if err == nil && f.delegations != nil {
 		err = f.delegations.WaitLogged(ctx)
 	}
+	if err == nil {
+		err = f.secureLogged(ctx, h.n)
+	}
 	return h.report(err)
 }
 

@@ -259,6 +259,8 @@ type Options struct {
 
 	// Inline reports whether the bytes of tiny files may be stored in their inodes instead of in extents. nil: never.
 	Inline func() bool
+	// Carrier lets small synced writes travel in the log. nil: they are stored at peers first, like all others.
+	Carrier Carrier
 
 	// Applied returns the log index of the newest state. nil: each write reads the quotas of its file again.
 	Applied func() uint64

@@ -55,6 +55,10 @@ func (fl *Flush) op(at EventContext, ino meta.Ino, some []chunk, all, last bool)
 		op.Extents = append(op.Extents, c.extents...)
 		op.Edges = append(op.Edges, c.edges...)
 	}
+	if x := fl.logged; x != nil &&
+		slices.ContainsFunc(op.Extents, func(e extent.Extent) bool { return e.Span.Extent == x.ID }) {
+		op.Logged = x
+	}
 	if len(op.Extents) == 1 && op.Extents[0].Inline != "" && !fl.syncAsked {
 		// The op carries the bytes itself. In a delegated directory, an op with Synced set would wait for the log. No
 		// program has asked for a sync, so avoid that wait.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"dfs/blockstore"
 	"dfs/cluster/fault"
 	"dfs/fs/meta"
 )
@@ -41,6 +42,8 @@ type Flush struct {
 	parts  []*part
 	stored []Stored // all extents that were stored for it
 	synced bool     // all peers of its extents have synced them
+
+	logged *blockstore.Extent // every op that names this extent carries it; may be nil
 
 	try try
 

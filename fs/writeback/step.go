@@ -42,6 +42,7 @@ type (
 		Session  uint64 // the session that owns the extents until they are committed
 		Size     int64  // size of the file after the flush; a tiny file may be stored in its inode
 		Promised bool   // a close has reported success for some of the bytes, so fewer copies are better than none
+		MayLog   bool   // there is one small payload, and it may travel in the commit instead; see Placed.Logged
 	}
 
 	// Sync: sync the extents at these locations, which were stored after the timestamp Since. Answer with Synced.
@@ -110,6 +111,8 @@ type (
 		Notes    []blockstore.Note // for each payload, the note that was stored with its extents
 		Since    uint64            // vfs.Syncer.Moment from before the extents were stored
 		Err      error
+		// Logged is set if no peer was asked. The commit must carry this extent, which counts as synced then.
+		Logged *blockstore.Extent
 	}
 
 	// Synced answers Sync.
@@ -207,7 +210,8 @@ func (f *File) next(at EventContext, fl *Flush) Action {
 	}
 	if ls := payloads(fl.parts); len(ls) > 0 {
 		size := max(t.base.inode.Size+int64(len(fl.tail)), fl.end)
-		return Place{ls, t.base.inode.Layout, fl.sync && len(ls) == 1, t.base.session, size, fl.promised}
+		mayLog := fl.syncAsked && len(ls[0].parts) == len(fl.parts) && ls[0].size <= meta.LoggedBlocks*blockstore.Size
+		return Place{ls, t.base.inode.Layout, fl.sync && len(ls) == 1, t.base.session, size, fl.promised, mayLog}
 	}
 	if fl.sync && !t.syncDone {
 		if at := fl.locations(); len(at) > 0 {
@@ -315,13 +319,16 @@ func (fl *Flush) place(p Placed) error {
 	for _, x := range fl.parts {
 		again = again || x.extents != nil
 	}
+	if p.Logged != nil {
+		fl.logged = p.Logged
+	}
 	ls := payloads(fl.parts)
 	for i, es := range p.Payloads {
 		if es == nil {
 			continue
 		}
 		for _, e := range es {
-			if e.Inline != "" {
+			if e.Inline != "" || p.Logged != nil {
 				continue
 			}
 			note := p.Notes[i]

@@ -127,6 +127,9 @@ func (d *durability) file(ctx context.Context, i meta.Inode) (bool, error) {
 // bad replicas, or that have not checked their stores since they started.
 func (d *durability) confirms(ctx context.Context, e extent.Extent, k int) bool {
 	id, span := e.Location.Peers[k], e.Span
+	if d.Upkeep.Pool.Awaits(span.Extent, id) {
+		return false
+	}
 	h := d.hints[id]
 	if h.Bad == 0 && !h.Surveying {
 		return true

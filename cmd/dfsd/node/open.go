@@ -180,6 +180,7 @@ func (n *Node) openFiles(blocks vfs.Blocks) (err error) {
 		Fragmented:   n.rewrites.Fragmented,
 		FragmentsMax: rewrite.CrowdMax,
 		Inline:       member.Inlines(n.store.Machine, n.keys, n.state.Disk.Encrypted),
+		Carrier:      drive.Carrier{Pool: n.pool, Store: n.store},
 		Log:          n.log,
 		Journal:      n.mounted.Journal,
 

@@ -54,6 +54,7 @@ func (n *Node) openBlocks() (err error) {
 	n.pool = pool.New(pool.Options{
 		Self:    n.id.ID(),
 		Keys:    n.keys,
+		Logged:  n.mounted,
 		View:    n.roster.View,
 		Store:   all.of,
 		Named:   n.upkeep.Named,

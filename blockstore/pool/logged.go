@@ -1,0 +1,86 @@
+package pool
+
+import (
+	"slices"
+
+	"dfs/blockstore"
+	"dfs/blockstore/placement"
+	"dfs/cluster"
+)
+
+// A logged extent reaches its peers through the log, and they put it into their stores a moment later. Until all of
+// them have done so, the replicated state has its bytes, and the pool reads them there.
+
+// Logged finds logged extents in a state that is at least as new as the map from which the caller knows them.
+type Logged interface {
+	// Logged returns the verified extent, or nil if the state does not have its bytes.
+	Logged(blockstore.ID) (*blockstore.Extent, error)
+	// Awaits reports whether a peer has yet to store the extent.
+	Awaits(blockstore.ID, cluster.PeerID) (bool, error)
+}
+
+// The first random byte of a logged extent's ID is fixed, so that reads of other extents seldom ask the state.
+const loggedAt, loggedMark = 6, 0xfe
+
+// MayBeLogged is false for an extent that was never logged.
+func MayBeLogged(id blockstore.ID) bool { return id[loggedAt] == loggedMark }
+
+// loggedRoom is the room that a peer must have reported to be chosen for a logged extent. It is twice the limit for all
+// logged extents.
+const loggedRoom = 64 << 20
+
+// Seal encrypts data as one extent for the log, and chooses the peers that are to hold it. It sends nothing. The result
+// is nil unless the cluster encrypts, and healthy peers with ample room meet the layout w. In all other cases only a
+// put can tell what becomes of the bytes.
+func (p *Pool) Seal(data []byte, note blockstore.Note, w placement.Layout) (*blockstore.Extent, Piece) {
+	sealer, err := p.sealer()
+	if err != nil || sealer.number == 0 || len(data) > int(w.Unit())*blockstore.Size || w.Unit() == 1 {
+		return nil, Piece{}
+	}
+	defer sealer.close()
+	v := p.View()
+	peers, _, err := p.Policy(w, nil).Pick(v, target(w, &v), uint32(len(data)/blockstore.Size), nil)
+	if err != nil || !placement.JudgeOf(v).Verdict(w.Goal(), peers).Safe() ||
+		slices.ContainsFunc(peers, func(id cluster.PeerID) bool {
+			peer := v.Find(id)
+			return !peer.Available() || peer.Trouble != "" || placement.Lacks(peer, loggedRoom)
+		}) {
+		return nil, Piece{}
+	}
+	d := &draft{extent: blockstore.Extent{Data: data, Note: note}}
+	x := &d.extent
+	if x.ID, err = p.newID(); err != nil {
+		return nil, Piece{}
+	}
+	x.ID[loggedAt] = loggedMark
+	if sealer.fill(x) != nil {
+		return nil, Piece{}
+	}
+	x.Data = slices.Clone(x.Data) // the sealer takes its memory back
+	return x, Piece{Span: span(d), Location: locationOf(x, peers)}
+}
+
+// readLogged fills dst with whole runs of a logged extent, and reports whether the state had them. If the state cannot
+// be read, the peers may still have the extent.
+func (p *Pool) readLogged(s blockstore.Span, l placement.Location, dst []byte) bool {
+	if p.o.Logged == nil || !MayBeLogged(s.Extent) || !l.Sealed() || l.Striped() {
+		return false
+	}
+	x, err := p.o.Logged.Logged(s.Extent)
+	if err != nil {
+		p.o.Log.Warn("cannot read a logged extent; asking its peers", "extent", s.Extent, "err", err)
+	}
+	if x == nil || s.First+s.Count > uint32(len(x.Sums)) || s.CheckRead(dst, uint32(len(x.Sums)), true) != nil {
+		return false
+	}
+	return copy(dst, x.Data[blockstore.SealedBytes(s.First):]) == len(dst)
+}
+
+// Awaits reports whether a peer has yet to store a logged extent. The state keeps the bytes until it has.
+func (p *Pool) Awaits(id blockstore.ID, peer cluster.PeerID) bool {
+	if p.o.Logged == nil || !MayBeLogged(id) {
+		return false
+	}
+	waits, _ := p.o.Logged.Awaits(id, peer) // after an error the caller asks the peer's store
+	return waits
+}

@@ -1,0 +1,139 @@
+package drive
+
+import (
+	"context"
+	"math/bits"
+	"slices"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/blockstore/placement"
+	"dfs/blockstore/pool"
+	"dfs/cluster"
+	"dfs/cluster/clock"
+	"dfs/cluster/fault"
+	"dfs/cluster/level"
+	"dfs/fs/extent"
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+)
+
+const (
+	secureWithin = 10 * time.Second // the pool waits as long for a sync
+	securePoll   = 20 * time.Millisecond
+)
+
+// Carrier decides which synced writes travel in the log.
+type Carrier struct {
+	Pool  *pool.Pool
+	Store *Store
+}
+
+var _ vfs.Carrier = Carrier{}
+
+// Seal implements vfs.Carrier.
+func (c Carrier) Seal(data []byte, note blockstore.Note, w placement.Layout) (*blockstore.Extent, extent.Extent) {
+	if c.Store.Machine.Level() < level.Safety || c.Store.Cramped.Load() {
+		return nil, extent.Extent{}
+	}
+	if n, err := c.logged(); err != nil || n >= meta.LoggedMax || !c.logMeets(w) {
+		return nil, extent.Extent{}
+	}
+	x, piece := c.Pool.Seal(data, note, w)
+	return x, extent.Extent{Span: piece.Span, Location: piece.Location}
+}
+
+func (c Carrier) logged() (blocks uint64, err error) {
+	v := c.Store.Image(0)
+	defer v.Close()
+	return v.LoggedBlocks()
+}
+
+// logMeets reports whether an entry that this peer has applied is certainly on enough disks for the layout w.
+func (c Carrier) logMeets(w placement.Layout) bool {
+	s := c.Store.Group.Status()
+	return !s.Joint && majoritiesMeet(placement.JudgeOf(c.Pool.View()), w.Goal(), s.Self, s.Voters)
+}
+
+// majoritiesMeet reports whether every majority of the voters, together with self, meets a goal.
+func majoritiesMeet(j *placement.Judge, g placement.Goal, self cluster.PeerID, voters []cluster.PeerID) bool {
+	if len(voters) == 0 || len(voters) > 8 { // more than five exist only while voters are exchanged
+		return false
+	}
+	for set := range uint(1) << len(voters) {
+		if bits.OnesCount(set) != len(voters)/2+1 {
+			continue
+		}
+		have := []cluster.PeerID{self}
+		for i, p := range voters {
+			if set>>i&1 == 1 && p != self {
+				have = append(have, p)
+			}
+		}
+		if !j.Verdict(g, have).Safe() {
+			return false
+		}
+	}
+	return true
+}
+
+// Secure implements vfs.Carrier. Like any fsync, it does without peers that are away or do not sync in time: this
+// peer's own log has the bytes.
+func (c Carrier) Secure(ctx context.Context, ino meta.Ino, w placement.Layout) error {
+	if c.logMeets(w) {
+		return nil
+	}
+	for end := time.Now().Add(secureWithin); time.Now().Before(end); {
+		if waits, err := c.awaited(ino); err != nil || !waits {
+			return err
+		}
+		if !clock.Sleep(ctx, securePoll) {
+			return fault.Because("wait for logged extents", fault.EndOf(ctx), ctx.Err())
+		}
+	}
+	return nil
+}
+
+// awaited reports whether a peer that is present has yet to store a logged extent of a file.
+func (c Carrier) awaited(ino meta.Ino) (bool, error) {
+	v := c.Store.Image(0)
+	defer v.Close()
+	list, err := v.AllLogged()
+	members := c.Pool.View()
+	return slices.ContainsFunc(list, func(w meta.Awaited) bool {
+		return w.Note.Ino == uint64(ino) && slices.ContainsFunc(w.Waiting, func(id cluster.PeerID) bool {
+			p := members.Find(id)
+			return p != nil && p.Available() && p.Trouble == ""
+		})
+	}), err
+}
+
+// newest returns the newest state, with the changes that this mount has not sent yet.
+func (d *Mount) newest() (meta.View, error) {
+	if d.Delegations == nil {
+		return d.Store.At(0)
+	}
+	return d.Delegations.At(0)
+}
+
+var _ pool.Logged = (*Mount)(nil)
+
+// Logged implements pool.Logged.
+func (d *Mount) Logged(id blockstore.ID) (*blockstore.Extent, error) {
+	v, err := d.newest()
+	if err != nil {
+		return nil, err
+	}
+	defer v.Close()
+	return v.Logged(id)
+}
+
+// Awaits implements pool.Logged.
+func (d *Mount) Awaits(id blockstore.ID, p cluster.PeerID) (bool, error) {
+	v, err := d.newest()
+	if err != nil {
+		return false, err
+	}
+	defer v.Close()
+	return v.Awaits(id, p)
+}

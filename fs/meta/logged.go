@@ -1,0 +1,208 @@
+package meta
+
+import (
+	"slices"
+
+	"dfs/blockstore"
+	"dfs/cluster"
+	"dfs/cluster/fault"
+	"dfs/cluster/level"
+	"dfs/cluster/state"
+	"dfs/fs/extent"
+	"dfs/net/wire"
+)
+
+// A commit may carry the encrypted bytes of one small extent, which no block store has yet: a logged extent. The map
+// names it like any other, with the peers that are to hold it. The state keeps its bytes until each of these peers has
+// synced them to its store, and has said so with the op Stored.
+
+const (
+	// LoggedBlocks is the size of the largest logged extent: 32 KiB. It is part of the format.
+	LoggedBlocks = 64
+	// LoggedMax is the value of Image.LoggedBlocks from which mounts log no further extents: 32 MiB.
+	LoggedMax = 1 << 16
+	// StoredMax is the most extents in one Stored op.
+	StoredMax = 256
+)
+
+// Awaited describes a logged extent without its bytes.
+type Awaited struct {
+	Span    blockstore.Span // the whole extent
+	Note    blockstore.Note
+	Waiting []cluster.PeerID // the peers that have not stored it yet
+	Stored  bool             // another peer has
+}
+
+// weight returns the blocks that w counts for LoggedMax. Its minimum limits the number of logged extents.
+func (w *Awaited) weight() uint64 { return uint64(max(w.Span.Count, blockstore.RunBlocks)) }
+
+// Stored says that a peer has synced logged extents to its store. The leader also proposes it for a former member that
+// need not be waited for.
+type Stored struct {
+	Peer    cluster.PeerID
+	Extents []blockstore.ID
+}
+
+func (Stored) kind() *kind { return storedOp }
+
+var storedOp = describe(spec[Stored]{
+	number: 90, name: "confirm logged extents", level: level.Safety, Traits: upkeep,
+	sender: admins, readerMay: func(o Stored, c state.Context) bool { return o.Peer == c.Peer },
+	fields: func(f *wire.Fields, o *Stored) {
+		wire.Fixed(f, o.Peer[:])
+		wire.List(f, &o.Extents, StoredMax, func(id *blockstore.ID) { wire.Fixed(f, id[:]) })
+	},
+	apply: plain((*apply).stored),
+})
+
+func loggedFields(f *wire.Fields, x *blockstore.Extent) {
+	wire.Fixed(f, x.ID[:])
+	wire.Uint32s(f, &x.Key)
+	noteFields(f, &x.Note)
+	wire.List(f, &x.Sums, LoggedBlocks, func(s *blockstore.Sum) { wire.Uint32s(f, s) })
+	wire.OwnBytes(f, &x.Data, int(blockstore.SealedBytes(LoggedBlocks)))
+}
+
+func noteFields(f *wire.Fields, n *blockstore.Note) {
+	wire.Uints(f, &n.Ino, &n.Session)
+	wire.Ints(f, &n.Off, &n.Time)
+}
+
+func (w *Awaited) fields(f *wire.Fields) {
+	wire.Uint32s(f, &w.Span.Count)
+	noteFields(f, &w.Note)
+	wire.List(f, &w.Waiting, peersMax, func(p *cluster.PeerID) { wire.Fixed(f, p[:]) })
+	wire.Bools(f, &w.Stored)
+}
+
+func loggedKey(id blockstore.ID) []byte  { return append(prefix('L'), id[:]...) }
+func awaitedKey(id blockstore.ID) []byte { return append(prefix('W'), id[:]...) }
+
+func decodeAwaited(id blockstore.ID, b []byte) (Awaited, error) {
+	w := Awaited{Span: blockstore.Span{Extent: id}}
+	err := wire.ReadFields(b, w.fields)
+	return w, corrupt("logged extent", err)
+}
+
+func getAwaited(r reader, id blockstore.ID) (w Awaited, found bool, err error) {
+	b, found, err := r.Get(awaitedKey(id))
+	if err != nil || !found {
+		return w, false, err
+	}
+	w, err = decodeAwaited(id, b)
+	return w, err == nil, err
+}
+
+// keepLogged saves the bytes of a commit's logged extent.
+func (a *apply) keepLogged(op Commit) error {
+	x := op.Logged
+	if x == nil {
+		return nil
+	}
+	if err := x.Check(); err != nil {
+		return fault.Because("commit", fault.Invalid, err)
+	}
+	i := slices.IndexFunc(op.Extents, func(e extent.Extent) bool { return e.Span.Extent == x.ID })
+	if i < 0 {
+		return fault.New("commit", fault.Invalid, "no piece names the logged extent %v", x.ID)
+	}
+	at := op.Extents[i].Location
+	if !at.Sealed() || at.Key != x.Key || int(at.Blocks) != len(x.Sums) {
+		return fault.New("commit", fault.Invalid, "the logged extent %v does not fit its location", x.ID)
+	}
+	// A flush that is committed in several ops sends the extent with each.
+	if _, known, err := getAwaited(a.tx, x.ID); err != nil || known {
+		return err
+	}
+	w := Awaited{Span: blockstore.Span{Extent: x.ID, Count: at.Blocks}, Note: x.Note, Waiting: at.Peers}
+	c, err := a.counters()
+	if err != nil {
+		return err
+	}
+	c.logged += w.weight()
+	if err := a.tx.Set(awaitedKey(x.ID), wire.AppendFields(nil, w.fields)); err != nil {
+		return err
+	}
+	return a.tx.Set(loggedKey(x.ID), wire.AppendFields(nil, func(f *wire.Fields) { loggedFields(f, x) }))
+}
+
+func (a *apply) stored(op Stored) error {
+	for _, id := range op.Extents {
+		w, _, err := getAwaited(a.tx, id)
+		if err != nil {
+			return err
+		}
+		i := slices.Index(w.Waiting, op.Peer)
+		if i < 0 {
+			continue
+		}
+		if w.Waiting, w.Stored = slices.Delete(w.Waiting, i, i+1), true; len(w.Waiting) > 0 {
+			err = a.tx.Set(awaitedKey(id), wire.AppendFields(nil, w.fields))
+		} else {
+			err = a.dropLogged(w)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (a *apply) dropLogged(w Awaited) error {
+	c, err := a.counters()
+	if err != nil {
+		return err
+	}
+	c.logged -= w.weight()
+	return a.deleteAll([][]byte{awaitedKey(w.Span.Extent), loggedKey(w.Span.Extent)}, nil)
+}
+
+// Logged returns an extent if the state has its bytes, or else nil.
+func (v *Image) Logged(id blockstore.ID) (*blockstore.Extent, error) {
+	b, found, err := v.r.Get(loggedKey(id))
+	if err != nil || !found {
+		return nil, err
+	}
+	x := &blockstore.Extent{}
+	if err = wire.ReadFields(b, func(f *wire.Fields) { loggedFields(f, x) }); err == nil {
+		err = x.Check()
+	}
+	if err != nil {
+		return nil, corrupt("logged extent", err)
+	}
+	return x, nil
+}
+
+// Awaits reports whether an extent is logged, and a peer has yet to store it.
+func (v *Image) Awaits(id blockstore.ID, p cluster.PeerID) (bool, error) {
+	w, _, err := getAwaited(v.r, id)
+	return slices.Contains(w.Waiting, p), err
+}
+
+// LoggedBlocks returns the size of all logged extents. Each counts as at least 4 KiB.
+func (v *Image) LoggedBlocks() (uint64, error) {
+	c, err := readCounters(v.r)
+	return c.logged, err
+}
+
+// PeersThatFree returns the members that still follow the log for their stores: all but the lost ones.
+func (v *Image) PeersThatFree() ([]cluster.PeerID, error) {
+	members, err := readMembers(v.r)
+	if err != nil {
+		return nil, err
+	}
+	return withDead(v.r, members)
+}
+
+// AllLogged returns the logged extents, oldest first.
+func (v *Image) AllLogged() (list []Awaited, err error) {
+	if n, err := v.LoggedBlocks(); err != nil || n == 0 {
+		return nil, err
+	}
+	err = scan(v.r, prefix('W'), nil, func(k, b []byte) (more bool, err error) {
+		w, err := decodeAwaited(blockstore.ID(k[2:]), b)
+		list = append(list, w)
+		return true, err
+	})
+	return list, err
+}

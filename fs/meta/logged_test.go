@@ -1,0 +1,86 @@
+package meta
+
+import (
+	"bytes"
+	"testing"
+
+	"dfs/blockstore"
+	"dfs/blockstore/placement"
+	"dfs/cluster"
+	"dfs/cluster/fault"
+	"dfs/cluster/level"
+	"dfs/fs/extent"
+)
+
+// carrying returns a commit of e that carries the extent.
+func carrying(ino Ino, e extent.Extent) Commit {
+	n := e.Span.Count
+	data := bytes.Repeat([]byte{7}, int(blockstore.SealedBytes(n)))
+	e.Location.Key, e.Location.Blocks = 1, n
+	return Commit{Ino: ino, Extents: []extent.Extent{e}, End: e.End(), Synced: true, Logged: &blockstore.Extent{
+		ID: e.Span.Extent, Data: data, Sums: blockstore.SumsOf(data, n, true), Key: 1,
+		Note: blockstore.Note{Ino: uint64(ino), Off: e.Off, Session: 1, Time: -5},
+	}}
+}
+
+func loggedCommit() Commit {
+	return carrying(4, extent.Extent{Span: blockstore.Span{Extent: blockstore.ID{6}, Count: 1},
+		Location: placement.Location{Data: 1, Peers: []cluster.PeerID{{1, 2}}}})
+}
+
+// The state keeps a logged extent until its last peer has stored it, and nothing of it remains.
+func TestLoggedExtentWaitsForAllItsPeers(t *testing.T) {
+	d := newDriveForSnapshots(t)
+	op := carrying(d.file("f"), d.extent(0, 3, 2))
+	id, peers := op.Logged.ID, op.Extents[0].Location.Peers
+	expect := func(blocks uint64, waiting ...bool) {
+		t.Helper()
+		v := d.view()
+		defer v.Close()
+		x, err := v.Logged(id)
+		if err != nil || (x != nil) != (blocks > 0) || x != nil && !bytes.Equal(x.Data, op.Logged.Data) {
+			t.Fatalf("the state has %v, %v", x, err)
+		}
+		if n, err := v.LoggedBlocks(); err != nil || n != blocks {
+			t.Fatalf("%d blocks are logged, want %d; %v", n, blocks, err)
+		}
+		for i, want := range waiting {
+			if got, err := v.Awaits(id, peers[i]); err != nil || got != want {
+				t.Fatalf("it waits for peer %d: %v, %v", i, got, err)
+			}
+		}
+	}
+	d.do(op)
+	d.do(op) // a repeat counts once
+	expect(blockstore.RunBlocks, true, true)
+	for range 2 {
+		d.do(Stored{Peer: peers[0], Extents: []blockstore.ID{id, {1}}})
+		expect(blockstore.RunBlocks, false, true)
+	}
+	d.do(Stored{Peer: peers[1], Extents: []blockstore.ID{id}})
+	expect(0, false, false)
+	if n := d.keysUnder('L') + d.keysUnder('W') + d.keysUnder('v'); n != 0 {
+		t.Errorf("%d keys remain", n)
+	}
+	if got := levelOf(Batch{Ops: []Op{op}}); got != level.Safety {
+		t.Errorf("the op needs level %d", got)
+	}
+}
+
+func TestLoggedExtentsAreChecked(t *testing.T) {
+	d := newDriveForSnapshots(t)
+	ino := d.file("f")
+	for name, spoil := range map[string]func(*Commit){
+		"a flipped bit":  func(c *Commit) { c.Logged.Data[9] ^= 1 },
+		"too few bytes":  func(c *Commit) { c.Logged.Data = c.Logged.Data[:100] },
+		"another extent": func(c *Commit) { c.Logged.ID[0] ^= 1 },
+		"another key":    func(c *Commit) { c.Logged.Key++ },
+		"another length": func(c *Commit) { c.Extents[0].Location.Blocks++ },
+		"too large":      func(c *Commit) { *c = carrying(ino, d.extent(0, LoggedBlocks+1, 2)) },
+	} {
+		op := carrying(ino, d.extent(0, 3, 2))
+		spoil(&op)
+		t.Log(name)
+		d.refuse(fault.Invalid, op)
+	}
+}

@@ -1,0 +1,174 @@
+package repair
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/blockstore/pool"
+	"dfs/cluster"
+	"dfs/cluster/fault"
+	"dfs/cluster/job"
+	"dfs/cluster/level"
+	"dfs/fs/meta"
+)
+
+// Storer puts logged extents into a peer's own store, and confirms them. The state keeps their bytes until then.
+type Storer struct {
+	Self  cluster.PeerID
+	View  func() (*meta.Image, error)
+	Store interface {
+		blockstore.Store
+		Indexed
+	}
+	Propose func(context.Context, meta.Op) (meta.Result, error)
+
+	done    uint64 // no extent of an entry up to this index waits for this peer
+	refused atomic.Bool
+}
+
+// Refused reports whether the store has refused an extent in the last pass.
+func (s *Storer) Refused() bool { return s.refused.Load() }
+
+// Pass stores the logged extents that wait for this peer. It returns the index up to which freed blocks may be deleted:
+// a block that is deleted before its extent is put would stay in the store. A store that refuses extents may need room,
+// so it does not hold deletions back. Two passes must not overlap.
+func (s *Storer) Pass(ctx context.Context) (deletable uint64, err error) {
+	v, err := s.View()
+	if err != nil {
+		return s.done, err
+	}
+	index := v.Index()
+	var ids []blockstore.ID
+	if index != s.done {
+		ids, err = s.put(ctx, v)
+	}
+	v.Close()
+	if len(ids) > 0 {
+		var syncErr error
+		ids, syncErr = s.sync(ctx, ids)
+		err = errors.Join(err, syncErr)
+	}
+	s.refused.Store(err != nil && ctx.Err() == nil)
+	if unconfirmed := confirm(ctx, s.Propose, s.Self, ids); unconfirmed != nil {
+		return s.done, unconfirmed
+	}
+	if err == nil {
+		s.done = index
+	}
+	return index, err
+}
+
+// put returns the extents that the store has accepted, also after an error.
+func (s *Storer) put(ctx context.Context, v *meta.Image) (ids []blockstore.ID, failure error) {
+	list, err := v.AllLogged()
+	if err != nil {
+		return nil, err
+	}
+	for _, w := range list {
+		if !slices.Contains(w.Waiting, s.Self) {
+			continue
+		}
+		x, err := v.Logged(w.Span.Extent)
+		if err == nil && x == nil {
+			err = fault.New("store logged extent", fault.Corrupt, "the state lacks the bytes of %v", w.Span.Extent)
+		}
+		if err == nil {
+			err = s.Store.Put(ctx, *x)
+		}
+		switch {
+		case err == nil:
+			ids = append(ids, x.ID)
+		case errors.Is(err, fault.Corrupt), errors.Is(err, fault.Exist): // only this extent is affected
+			failure = err
+		default:
+			return ids, err
+		}
+	}
+	return ids, failure
+}
+
+// sync returns those of the extents that are on disk. A sync also succeeds if a disk was lost since the put.
+func (s *Storer) sync(ctx context.Context, ids []blockstore.ID) (safe []blockstore.ID, err error) {
+	if err := s.Store.Sync(ctx); err != nil {
+		return nil, err
+	}
+	for _, id := range ids {
+		live, err := s.Store.Live(ctx, id)
+		if err != nil {
+			return safe, err
+		}
+		if len(live) == 0 {
+			return safe, fault.New("store logged extent", fault.NotExist, "%v is gone after its put", id)
+		}
+		safe = append(safe, id)
+	}
+	return safe, nil
+}
+
+// confirm proposes that the extents no longer wait for a peer.
+func confirm(
+	ctx context.Context, propose func(context.Context, meta.Op) (meta.Result, error), p cluster.PeerID,
+	ids []blockstore.ID,
+) error {
+	for some := range slices.Chunk(ids, meta.StoredMax) {
+		if _, err := propose(ctx, meta.Stored{Peer: p, Extents: some}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// loggedJob drops logged extents that wait for former members.
+func (j *Jobs) loggedJob() job.Job {
+	return job.Job{Name: "logged extents", Level: level.Safety, Every: 10 * time.Second,
+		Failure: "logged extents still wait for former members",
+		Step:    func(ctx context.Context) (job.Result, error) { return job.Done, j.k.ExcuseFormer(ctx) }}
+}
+
+// ExcuseFormer stops waiting for removed and lost peers to store logged extents. But if no peer has stored an extent,
+// the state may have its only copy, and keeps it for as long as a file uses it.
+func (k *Keeper) ExcuseFormer(ctx context.Context) error {
+	excused, err := k.excused()
+	for p, ids := range excused {
+		err = errors.Join(err, confirm(ctx, k.o.Propose, p, ids))
+	}
+	return err
+}
+
+func (k *Keeper) excused() (map[cluster.PeerID][]blockstore.ID, error) {
+	v, err := k.o.View()
+	if err != nil {
+		return nil, err
+	}
+	defer v.Close()
+	list, err := v.AllLogged()
+	if err != nil || len(list) == 0 {
+		return nil, err
+	}
+	members, err := v.PeersThatFree()
+	if err != nil {
+		return nil, err
+	}
+	list = slices.DeleteFunc(list, func(w meta.Awaited) bool { return len(Without(w.Waiting, members)) == 0 })
+	strays := make([]pool.Stray, len(list))
+	for i, w := range list {
+		strays[i] = pool.Stray{Span: w.Span, Note: w.Note}
+	}
+	named, err := Names(v, strays)
+	if err != nil {
+		return nil, err
+	}
+	excused := map[cluster.PeerID][]blockstore.ID{}
+	for i, w := range list {
+		for _, p := range Without(w.Waiting, members) {
+			if w.Stored || !named[i] {
+				excused[p] = append(excused[p], w.Span.Extent)
+			}
+		}
+	}
+	return excused, nil
+}

@@ -1,0 +1,38 @@
+package upkeep
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"dfs/cluster/statelog"
+	"dfs/fs/meta"
+)
+
+// confirmWithin limits the wait for the log, so that a peer that is cut off goes on with its other upkeep.
+const confirmWithin = 5 * time.Second
+
+// storeLogged stores the logged extents that wait for this peer. It returns the index up to which freed blocks may be
+// deleted.
+func (u *Upkeep) storeLogged(ctx context.Context) (deletable uint64) {
+	if !u.Started.Load() { // an old state lists extents that were stored and deleted long ago
+		v := u.Store.Image(0)
+		defer v.Close()
+		if n, err := v.LoggedBlocks(); err != nil || n > 0 {
+			return 0
+		}
+		return v.Index()
+	}
+	known := u.storer.Refused()
+	deletable, err := u.storer.Pass(ctx)
+	if u.storer.Refused() && !known && !errors.Is(err, statelog.ErrFetching) {
+		u.Log.Warn("cannot store small synced writes; the metadata keeps their bytes", "err", err)
+	}
+	return deletable
+}
+
+func (u *Upkeep) confirmLogged(ctx context.Context, op meta.Op) (meta.Result, error) {
+	ctx, cancel := context.WithTimeout(ctx, u.Net.Stretch(confirmWithin))
+	defer cancel()
+	return u.Store.ApplyUnreleased(ctx, op)
+}

@@ -1,0 +1,46 @@
+package vfs
+
+import (
+	"context"
+
+	"dfs/blockstore"
+	"dfs/blockstore/placement"
+	"dfs/fs/extent"
+	"dfs/fs/meta"
+	"dfs/fs/writeback"
+)
+
+// Carrier lets small synced writes travel in the log, so that an fsync waits for no block store. See
+// meta.Commit.Logged.
+type Carrier interface {
+	// Seal returns data as an extent for the log, and as a piece at offset 0. The extent is nil if the bytes must be
+	// stored at peers first.
+	Seal(data []byte, note blockstore.Note, w placement.Layout) (*blockstore.Extent, extent.Extent)
+	// Secure returns when the committed logged extents of a file are on as many disks as the layout w asks for. That is
+	// at once, unless the members have changed since Seal.
+	Secure(ctx context.Context, ino meta.Ino, w placement.Layout) error
+}
+
+// carry carries out the action Place without a request to a peer, if the commit can carry the bytes.
+func (f *FS) carry(n *node, a writeback.Place) (p writeback.Placed, ok bool) {
+	if !a.MayLog || f.o.Carrier == nil {
+		return p, false
+	}
+	note := f.note(n.ino, a.Payloads[0], a.Session)
+	x, e := f.o.Carrier.Seal(a.Payloads[0].Bytes(), note, a.Layout)
+	if x == nil {
+		return p, false
+	}
+	n.logged.Store(&a.Layout)
+	return writeback.Placed{
+		Payloads: [][]extent.Extent{{e}}, Notes: []blockstore.Note{note}, Since: f.blocks.Moment(), Logged: x,
+	}, true
+}
+
+// secureLogged is the last step of an fsync.
+func (f *FS) secureLogged(ctx context.Context, n *node) error {
+	if w := n.logged.Load(); w != nil {
+		return f.o.Carrier.Secure(ctx, n.ino, *w)
+	}
+	return nil
+}
