@@ -50,6 +50,7 @@ type stack struct {
 type holder struct {
 	cluster.Member
 	blocks          *segment.Store
+	storer          repair.Storer
 	dropper         repair.Dropper
 	synced, dropped uint64
 }
@@ -102,6 +103,7 @@ func openStack(ctx context.Context, dir string, layout placement.Layout, log *sl
 		if err != nil {
 			return nil, fmt.Errorf("blocks: %w", err)
 		}
+		h.storer = repair.Storer{Self: h.ID, View: s.view, Store: h.blocks, Propose: s.Apply}
 		h.dropper = repair.Dropper{Self: h.ID, View: s.view, Store: h.blocks}
 		stores[h.ID], members = h.blocks, append(members, cluster.Peer{Member: h.Member})
 	}
@@ -109,6 +111,9 @@ func openStack(ctx context.Context, dir string, layout placement.Layout, log *sl
 		Self:  s.self.ID,
 		View:  func() cluster.View { return cluster.NewView(s.self.ID, 1, members) },
 		Store: func(id cluster.PeerID) blockstore.Store { return stores[id] },
+		Keys:  crypt.NewRing(func() (map[uint32]crypt.Key, error) { return map[uint32]crypt.Key{1: key}, nil }),
+
+		Logged: s,
 	})
 	s.keeper = repair.New(repair.Options{
 		Session: s.session, View: s.view, Propose: s.Apply, Members: p.View, Pool: p, Pick: p.Policy, Log: log,
@@ -116,7 +121,7 @@ func openStack(ctx context.Context, dir string, layout placement.Layout, log *sl
 		Recall:       func(ctx context.Context, _ uint64, ino meta.Ino) error { return s.fs.AnswerRecall(ctx, ino) },
 	})
 	s.fs = vfs.New(s, data{p}, coherencetest.SingleMount{Store: s},
-		vfs.Options{Session: s.session, Self: s.self.ID, Idle: 50 * time.Millisecond, Log: log})
+		vfs.Options{Session: s.session, Self: s.self.ID, Idle: 50 * time.Millisecond, Carrier: data{p}, Log: log})
 	runs := []func(context.Context) error{port.Run, s.group.Run, p.Run, s.fs.Run}
 	for _, h := range s.peers {
 		runs = append(runs, h.blocks.Run)
@@ -148,6 +153,19 @@ func (s *stack) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 		return meta.Result{}, err
 	}
 	return meta.ResultOf(raw)
+}
+
+// Logged and Awaits implement pool.Logged.
+func (s *stack) Logged(id blockstore.ID) (*blockstore.Extent, error) {
+	v := meta.NewView(s.machine.At(0))
+	defer v.Close()
+	return v.Logged(id)
+}
+
+func (s *stack) Awaits(id blockstore.ID, p cluster.PeerID) (bool, error) {
+	v := meta.NewView(s.machine.At(0))
+	defer v.Close()
+	return v.Awaits(id, p)
 }
 
 func (s *stack) fact(ctx context.Context, f state.Fact) error {
@@ -221,7 +239,8 @@ func (s *stack) chores(ctx context.Context, l *lines) {
 		_ = s.keeper.Settle(ctx, words, nil)
 		_ = s.keeper.ReapOrphans(ctx, words, []uint64{s.session})
 		for _, h := range s.peers {
-			if d, err := h.dropper.Pass(ctx, at); err == nil {
+			deletable, _ := h.storer.Pass(ctx)
+			if d, err := h.dropper.Pass(ctx, min(at, deletable)); err == nil {
 				h.dropped = d
 			}
 		}
@@ -298,6 +317,17 @@ func (d data) Read(ctx context.Context, s blockstore.Span, l placement.Location,
 func (d data) Sync(ctx context.Context, at []placement.Location) ([]cluster.PeerID, error) {
 	return d.SyncLocations(ctx, at)
 }
+
+// Seal implements vfs.Carrier. Every second size is stored at the peers first, so that the cuts meet both ways.
+func (d data) Seal(p []byte, n blockstore.Note, w placement.Layout) (*blockstore.Extent, extent.Extent) {
+	if len(p)/blockstore.Size%2 == 1 {
+		return nil, extent.Extent{}
+	}
+	x, piece := d.Pool.Seal(p, n, w)
+	return x, extent.Extent{Span: piece.Span, Location: piece.Location}
+}
+
+func (data) Secure(context.Context, meta.Ino, placement.Layout) error { return nil }
 
 // lines reports the steps of the working process. Each line is written before the next step begins.
 type lines struct {

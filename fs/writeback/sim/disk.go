@@ -28,10 +28,27 @@ type stored struct {
 
 func newDisk() *disk { return &disk{extents: map[blockstore.ID]*stored{}} }
 
-func (d *disk) put(data []byte, session uint64, hard bool) []extent.Extent {
+func (d *disk) newID() (id blockstore.ID) {
 	d.ids++
-	var id blockstore.ID
 	binary.BigEndian.PutUint64(id[:], d.ids)
+	return id
+}
+
+// seal returns data as a logged extent, which the disk does not have. Zeros at its end stand for the tags.
+func (d *disk) seal(data []byte) (*blockstore.Extent, extent.Extent) {
+	n := uint32(len(data) / blockstore.Size)
+	x := &blockstore.Extent{ID: d.newID(), Data: make([]byte, blockstore.SealedBytes(n)), Key: 1}
+	copy(x.Data, data)
+	x.Sums = blockstore.SumsOf(x.Data, n, true)
+	at := placement.Location{Data: 1, Peers: onlyPeer, Key: x.Key, Blocks: n}
+	return x, extent.Extent{Span: blockstore.Span{Extent: x.ID, Count: n}, Location: at}
+}
+
+// store adds an extent that a commit has carried. The log keeps it through a power cut.
+func (d *disk) store(x *blockstore.Extent) { d.extents[x.ID] = &stored{data: x.Data, synced: true} }
+
+func (d *disk) put(data []byte, session uint64, hard bool) []extent.Extent {
+	id := d.newID()
 	d.extents[id] = &stored{data: slices.Clone(data), session: session, synced: hard}
 	span := blockstore.Span{Extent: id, Count: uint32(len(data) / blockstore.Size)}
 	return []extent.Extent{{Span: span, Location: placement.Location{Data: 1, Peers: onlyPeer}}}

@@ -200,6 +200,12 @@ func (m *mount) place(a writeback.Place) writeback.Answer {
 		m.report.Inline++
 		return p
 	}
+	if m.o.Logs && a.MayLog && !m.chance(4) {
+		var e extent.Extent
+		p.Logged, e = m.disk.seal(a.Payloads[0].Bytes())
+		p.Payloads, p.Notes = [][]extent.Extent{{e}}, make([]blockstore.Note, 1)
+		return p
+	}
 	for _, l := range a.Payloads {
 		p.Notes = append(p.Notes, blockstore.Note{Off: l.Off()})
 		if m.unlucky(8) {
@@ -253,6 +259,10 @@ func (m *mount) apply(op meta.Commit) (meta.Result, error) {
 // committed records that the log has applied op.
 func (s *sim) committed(op meta.Commit) {
 	s.report.Commits++
+	if op.Logged != nil {
+		s.report.Logged++
+		s.disk.store(op.Logged)
+	}
 	s.disk.note(op, func(x *stored) { x.named = true })
 }
 

@@ -75,6 +75,7 @@ type Options struct {
 	Raft  bool
 	Long  bool // with Raft: the lengths of leases vary
 	Tiny  bool // the file is often so small that it lives in its inode
+	Logs  bool // small synced writes often travel in their commits
 	Break Break
 	Steps int          // default 400; with Raft 6000
 	Trace func(string) // receives every event
@@ -88,6 +89,7 @@ type Report struct {
 	Reads   int // states compared with the model
 	Crashes int
 	Inline  int // times that the bytes went to the inode
+	Logged  int // commits that carried an extent
 
 	// With Options.Raft:
 	Raft     rafttest.Counts

@@ -27,6 +27,8 @@ var kinds = []struct {
 	{"Everything", Options{Cuts: true, Crashes: true, Ends: true, Faults: true}},
 	{"Tiny", Options{Tiny: true, Faults: true}},
 	{"TinyAndCrashes", Options{Tiny: true, Crashes: true, Ends: true, Faults: true, Cuts: true}},
+	{"Logged", Options{Logs: true, Cuts: true, Crashes: true, Ends: true, Faults: true}},
+	{"LoggedAppends", Options{Logs: true, Cuts: true, Appends: true, Faults: true}},
 	{"Shared", Options{Shared: true}},
 	{"SharedAndFaults", Options{Shared: true, Faults: true}},
 	{"Appends", Options{Appends: true}},
@@ -34,6 +36,7 @@ var kinds = []struct {
 	{"Raft", Options{Raft: true, Faults: true}},
 	{"RaftShared", Options{Raft: true, Shared: true, Crashes: true}},
 	{"RaftEverything", Options{Raft: true, Shared: true, Crashes: true, Faults: true, Ends: true, Cuts: true}},
+	{"RaftLogged", Options{Raft: true, Logs: true, Shared: true, Crashes: true, Faults: true, Cuts: true}},
 	// Without Ends: an append may be repeated if its session ends while a snapshot hides its outcome.
 	{"RaftLongLeases", Options{Raft: true, Long: true, Shared: true, Crashes: true}},
 	{"RaftCrashes", Options{Raft: true, Crashes: true, Faults: true, Cuts: true}},
@@ -86,6 +89,7 @@ func TestSim(t *testing.T) {
 				sum.Commits, sum.Reads, sum.Crashes = sum.Commits+r.Commits, sum.Reads+r.Reads, sum.Crashes+r.Crashes
 				sum.Inline, sum.Cached = sum.Inline+r.Inline, sum.Cached+r.Cached
 				sum.Prepared, sum.Unknown = sum.Prepared+r.Prepared, sum.Unknown+r.Unknown
+				sum.Logged += r.Logged
 				sum.Raft.Add(r.Raft)
 				if r.Fault != "" {
 					t.Errorf("seed %d: %s\n\tgo test ./fs/writeback/sim -run TestSim/%s$ -sim.seed=%d -sim.runs=1 -v",
@@ -100,6 +104,9 @@ func TestSim(t *testing.T) {
 			}
 			if k.o.Tiny && sum.Inline < n {
 				t.Errorf("the file was in its inode only %d times", sum.Inline)
+			}
+			if k.o.Logs && sum.Logged < n {
+				t.Errorf("only %d commits carried an extent", sum.Logged)
 			}
 			t.Logf("%d histories: %d commits, %d states compared, %d crashes", n, sum.Commits, sum.Reads, sum.Crashes)
 			if k.o.Raft {
