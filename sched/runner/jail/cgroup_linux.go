@@ -111,6 +111,9 @@ var groups atomic.Int64
 
 // make makes a group with a limit of memory in bytes and of processes.
 func (h hierarchy) make(memory int64, processes int) (*group, error) {
+	// This is enough for process 1 to greet the runner, but not for a program. The runner can neither reap a process
+	// that dies before its greeting, nor tell why it died.
+	memory = max(memory, 128<<10)
 	name := fmt.Sprintf("%s%d.%d", groupPrefix, os.Getpid(), groups.Add(1))
 	g := &group{bounded: h.bounds()}
 	var errs []error

@@ -51,29 +51,33 @@ type connector struct {
 func serveConnects() int {
 	unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0)
 	signal.Ignore(unix.SIGINT, unix.SIGQUIT, unix.SIGHUP, unix.SIGTERM) // they are meant for the program
+	calls := takenCalls()
 	listener, err := awaitListener()
 	var s unix.Stat_t
 	if err != nil || unix.Stat("/tmp", &s) != nil {
 		return 1
 	}
 	c := &connector{tmp: s.Dev}
-	turns := make(chan struct{}, connectsMax)
+	free := make(chan *notification, connectsMax)
+	for i := range calls {
+		free <- &calls[i]
+	}
 	for {
-		turns <- struct{}{}
-		var n notification
+		n := <-free
+		*n = notification{}
 		_, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(listener), unix.SECCOMP_IOCTL_NOTIF_RECV,
-			uintptr(unsafe.Pointer(&n)))
+			uintptr(unsafe.Pointer(n)))
 		if errno != 0 { // the caller was killed before the call was read
-			<-turns
+			free <- n
 			if errno == unix.EINTR || errno == unix.ENOENT {
 				continue
 			}
 			return 1
 		}
 		go func() {
-			defer func() { <-turns }()
+			defer func() { free <- n }()
 			r := response{id: n.id}
-			if err := c.connect(&n); err != nil {
+			if err := c.connect(n); err != nil {
 				errno := unix.EACCES
 				errors.As(err, &errno)
 				r.errno = -int32(errno)

@@ -3,6 +3,7 @@ package jail
 import (
 	"errors"
 	"os"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -10,6 +11,7 @@ import (
 const (
 	connectorEntry = "@connect" // first argument of this binary as the connector
 	connectorFD    = 3          // its listener, or a socket on which the listener will arrive
+	callsFD        = 4          // its memory for the calls that it has taken: see takenCalls
 )
 
 // connectorStart says how process 1 starts the connector.
@@ -21,12 +23,14 @@ type connectorStart struct {
 	early        bool
 	ours, theirs int // process 1's descriptors of a pair of sockets, if early is set
 	binary       cell
+	calls        cell // becomes callsFD
 }
 
 // prepare adds the steps before the root changes.
 func (c *connectorStart) prepare(s *script) {
 	s.doing("start the connector")
 	c.binary = s.call(unix.SYS_OPENAT, cwd, "/proc/self/exe", unix.O_PATH|unix.O_CLOEXEC).result()
+	c.calls = s.call(unix.SYS_MEMFD_CREATE, "calls", unix.MFD_CLOEXEC).tolerate().result()
 	if c.early {
 		s.call(unix.SYS_CHDIR, "/")
 		c.start(s, c.theirs)
@@ -37,12 +41,23 @@ func (c *connectorStart) prepare(s *script) {
 
 // finish adds the steps after the start of the program.
 func (c *connectorStart) finish(s *script) {
-	if !c.early {
+	if c.early {
+		c.sendListener(s)
+	} else {
 		s.call(stopStep)
 		s.connect = uint32(len(s.list))
 		c.start(s, listenerFD)
-		return
 	}
+	s.call(stopStep)
+	s.abandon = uint32(len(s.list))
+	refusal := s.put(bytesOf(response{errno: -int32(unix.EAGAIN)}))
+	for i := range connectsMax { // both structs begin with the id; the kernel rejects an id that was answered
+		s.call(unix.SYS_PREAD64, c.calls, refusal, 8, i*int(unsafe.Sizeof(notification{}))).tolerate()
+		s.call(unix.SYS_IOCTL, listenerFD, unix.SECCOMP_IOCTL_NOTIF_SEND, refusal).tolerate()
+	}
+}
+
+func (c *connectorStart) sendListener(s *script) {
 	fds := unix.UnixRights(listenerFD)
 	iov := s.put(bytesOf[uint64](0, 1))
 	s.point(iov, s.text(""))
@@ -58,11 +73,24 @@ func (c *connectorStart) start(s *script, fd int) {
 	fork.into(s.connector)
 	s.call(unix.SYS_CLOSE_RANGE, 0, talkOutFD).tolerate()
 	s.call(unix.SYS_DUP3, fd, connectorFD).tolerate()
+	s.call(unix.SYS_DUP3, c.calls, callsFD).tolerate()
 	s.call(unix.SYS_EXECVEAT, c.binary, "", s.texts(os.Args[0], connectorEntry), s.texts("GOMAXPROCS=1"),
 		unix.AT_EMPTY_PATH).tolerate()
 	s.call(unix.SYS_EXIT_GROUP, 1)
 	fork.succeedsToHere()
 	fork.failsToHere()
+}
+
+// takenCalls returns the connector's memory for the calls in progress. Process 1 can read it, and fails these calls if
+// the connector dies, as at the task's limit of processes. Otherwise their callers would wait for ever.
+func takenCalls() *[connectsMax]notification {
+	const size = connectsMax * int(unsafe.Sizeof(notification{}))
+	if unix.Ftruncate(callsFD, int64(size)) == nil {
+		if m, err := unix.Mmap(callsFD, 0, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED); err == nil {
+			return (*[connectsMax]notification)(unsafe.Pointer(&m[0]))
+		}
+	}
+	return new([connectsMax]notification) // the machine may forbid memfd_create
 }
 
 // awaitListener returns the connector's descriptor for the connect calls.

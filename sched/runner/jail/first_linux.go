@@ -231,6 +231,7 @@ func run(i uint32) {
 			if i = s.next; s.result != 0 {
 				*valueOf(s.result) = int32(result)
 			}
+		case errno == unix.EINTR: // the sandbox was frozen during the call, so repeat it
 		case t[0] == anyError || t[0] == e || t[1] == e || t[2] == e || t[3] == e:
 			i = s.otherwise
 		default:
@@ -303,6 +304,7 @@ func supervise() {
 		for pid := reap(); pid > 0; pid = reap() {
 			if pid == *connector {
 				*connector, failed = -1, true
+				run(first.abandon)
 			} else if pid == *valueOf(first.program) && !ended {
 				if first.report.code = int32(first.status >> 8 & 0xff); first.status&0x7f != 0 {
 					first.report.code = 128 + int32(first.status&0x7f)

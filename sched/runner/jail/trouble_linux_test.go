@@ -1,0 +1,98 @@
+package jail
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// A connect call fails if the connector dies while it carries out the call.
+func TestTheConnectorMayDieDuringACall(t *testing.T) {
+	if _, err := os.Stat("/usr/bin/python3"); err != nil || os.Getuid() != 0 {
+		t.Skip("needs /usr/bin/python3, and root to see the system calls of the connector")
+	}
+	defer func() { connectorsEarly = false }()
+	for _, connectorsEarly = range []bool{false, true} {
+		s := startShell(t)
+		// The first connection fills the queue, so the second one waits.
+		s.expect(`/usr/bin/python3 -I -S -u -c 'from _socket import *
+l, a, b = (socket(AF_UNIX) for _ in "lab")
+l.bind("/tmp/s"); l.listen(0); a.connect("/tmp/s")
+print("full\nEND"); print("errno", b.connect_ex("/tmp/s"))'`, "full")
+		for began := time.Now(); ; time.Sleep(time.Millisecond) {
+			all := family(s.first.Pid)
+			if i := slices.IndexFunc(all, connectsForAProgram); i >= 0 {
+				unix.Kill(all[i], unix.SIGKILL)
+				break
+			}
+			if time.Since(began) > 2*time.Minute {
+				t.Fatal("the connector has not taken the call")
+			}
+		}
+		s.expect("true", fmt.Sprint("errno ", int(unix.EAGAIN)))
+	}
+}
+
+// connectsForAProgram reports whether a process is a connector that waits in a connect call.
+func connectsForAProgram(pid int) bool {
+	command, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
+	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/syscall", pid))
+	return strings.Contains(string(command), connectorEntry) && slices.ContainsFunc(threads, func(file string) bool {
+		call, _ := os.ReadFile(file)
+		return strings.HasPrefix(string(call), fmt.Sprint(unix.SYS_CONNECT, " "))
+	})
+}
+
+// With a tiny limit of memory, the sandbox starts and is killed. The machine and the spawner are not to blame.
+func TestATinyLimitOfMemory(t *testing.T) {
+	if lack := SandboxMissing("/proc/self/exe", false); lack.Problem != "" {
+		t.Skip(lack)
+	}
+	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer null.Close()
+	b, err := Start("/proc/self/exe", Spec{Argv: []string{"/bin/true"}, View: View{Dir: "/tmp"}, Memory: 512,
+		Scratch: 256, Processes: 8}, Pipes{Stdin: null, Stdout: null, Stderr: null})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if end := b.Wait(); end.Code == 0 {
+		t.Errorf("%+v", end)
+	}
+}
+
+// A freeze interrupts some calls, such as fallocate on older kernels. Here a pending signal does that.
+func TestAnInterruptedStepIsRepeated(t *testing.T) {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	s := newScript()
+	urgent, none := s.put(bytesOf(uint64(1)<<(unix.SIGURG-1))), s.put(bytesOf(uint64(0)))
+	s.call(unix.SYS_RT_SIGPROCMASK, unix.SIG_BLOCK, urgent, 0, 8)
+	s.call(unix.SYS_TGKILL, os.Getpid(), unix.Gettid(), int(unix.SIGURG))
+	ready := s.call(unix.SYS_PPOLL, 0, 0, s.put(bytesOf(unix.Timespec{})), none, 8).tolerate().result()
+	s.call(unix.SYS_RT_SIGPROCMASK, unix.SIG_UNBLOCK, urgent, 0, 8)
+	s.call(stopStep)
+	steps := bytesOf(s.list...)
+	memory, err := unix.Mmap(-1, 0, len(steps)+len(s.data), unix.PROT_READ|unix.PROT_WRITE,
+		unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer unix.Munmap(memory)
+	copy(memory, slices.Concat(steps, s.data))
+	first.list = uintptr(unsafe.Pointer(&memory[0]))
+	first.data = first.list + uintptr(len(steps))
+	if run(0); *valueOf(ready) != 0 {
+		t.Error("the interrupted call was not repeated")
+	}
+}
