@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -143,8 +144,9 @@ func (b *Sandbox) spawn(binary string, network bool) (h hello, err error) {
 	if err == nil {
 		err = unix.SetsockoptInt(pair[0], unix.SOL_SOCKET, unix.SO_PASSCRED, 1) // tells the number of the process
 	}
+	var asked *exec.Cmd
 	if err == nil {
-		err = spawnerOf(binary).ask(r, fds)
+		asked, err = spawnerOf(binary).ask(r, fds)
 	}
 	if closeAll(fds); err != nil {
 		return h, err
@@ -156,6 +158,7 @@ func (b *Sandbox) spawn(binary string, network bool) (h hello, err error) {
 	}
 	messages, _ := unix.ParseSocketControlMessage(control[:size])
 	if n <= 0 || len(messages) != 1 {
+		spawnerOf(binary).discard(asked)
 		return h, errNoSpawner
 	}
 	if h = answer[0]; h.started {

@@ -88,22 +88,26 @@ func spawnerOf(binary string) *spawner {
 // errNoSpawner means that the spawner ended before it answered.
 var errNoSpawner = errors.New("the process that starts sandboxes has ended")
 
-// ask sends a request. The answer arrives on the socket that is the first of fds.
-func (s *spawner) ask(r request, fds []int) error {
+// ask sends a request. The answer arrives on the socket that is the first of fds. If that socket is closed instead, the
+// caller must pass the returned process to discard.
+func (s *spawner) ask(r request, fds []int) (*exec.Cmd, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	send := func() error {
 		s.idle.Reset(spawnerIdle)
 		return unix.Sendmsg(s.socket, bytesOf(r), unix.UnixRights(fds...), nil, unix.MSG_NOSIGNAL|unix.MSG_DONTWAIT)
 	}
-	if s.cmd != nil && send() == nil {
-		return nil
+	if s.cmd != nil {
+		if send() == nil {
+			return s.cmd, nil
+		}
+		s.cmd.Process.Kill()
+		s.stopLocked()
 	}
-	s.stopLocked()
 	if err := s.startLocked(); err != nil {
-		return err
+		return nil, err
 	}
-	return send()
+	return s.cmd, send()
 }
 
 func (s *spawner) startLocked() error {
@@ -119,11 +123,20 @@ func (s *spawner) startLocked() error {
 		unix.Close(pair[0])
 		return err
 	}
-	s.cmd, s.socket, s.idle = c, pair[0], time.AfterFunc(spawnerIdle, s.stop)
+	s.cmd, s.socket, s.idle = c, pair[0], time.AfterFunc(spawnerIdle, func() { s.discard(c) })
 	return nil
 }
 
-// stop ends the spawner. Its sandboxes go on.
+// discard kills a process of the spawner, even one that hangs. Its sandboxes go on.
+func (s *spawner) discard(c *exec.Cmd) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if c.Process.Kill(); s.cmd == c {
+		s.stopLocked()
+	}
+}
+
+// stop lets the spawner end after the requests that it has got.
 func (s *spawner) stop() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -136,8 +149,7 @@ func (s *spawner) stopLocked() {
 	}
 	s.idle.Stop()
 	unix.Close(s.socket)
-	s.cmd.Process.Kill()
-	s.cmd.Wait()
+	go s.cmd.Wait() // it ends with the process
 	s.cmd = nil
 }
 
