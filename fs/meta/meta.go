@@ -156,6 +156,9 @@ type View interface {
 	// must it read all names.
 	LookupFold(dir Ino, name string) (Inode, string, error)
 	List(dir Ino, after Cursor, max int) ([]Dentry, error) // fewer than max entries mean the end; without "." and ".."
+	// ListBare is List, but of each inode it may return no more than Inode.Bare. That saves a read for each entry.
+	ListBare(dir Ino, after Cursor, max int) ([]Dentry, error)
+	StatEach(inos []Ino, fn func(i int, n Inode)) error // see Image.StatEach
 	// Extents returns the pieces of the file's map that overlap [off, off+n), without clipping them to that range. If a
 	// truncation has cut through the last block of a piece, the piece's field Tail says how many bytes of that block
 	// are valid. No piece is beyond the file's last block. In that block, the bytes beyond the file's size read as

@@ -96,6 +96,16 @@ func (v *Image) List(dir Ino, after Cursor, limit int) ([]Dentry, error) {
 	return list, err
 }
 
+func (v *Image) ListBare(dir Ino, after Cursor, limit int) ([]Dentry, error) {
+	if dir.InSnapshot() { // Inode.Shown needs the inodes
+		return v.List(dir, after, limit)
+	}
+	if _, err := v.directory(dir); err != nil {
+		return nil, err
+	}
+	return v.Entries(dir, after, limit)
+}
+
 // Entries is List without reading any inode. Of each Dentry.Inode it sets only the number and the type.
 func (v *Image) Entries(dir Ino, after Cursor, limit int) (list []Dentry, err error) {
 	err = scan(v.r, dirPrefix(dir), dentKey(dir, after+1), func(k, b []byte) (more bool, err error) {
