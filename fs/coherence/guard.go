@@ -69,5 +69,10 @@ func Validity(obj Object, now, leaseEnd time.Duration, guarded bool) time.Durati
 	if guarded && left > GuardMargin && (obj.kind == entry || obj.kind == attr && obj.ino != meta.Root) {
 		return GuardedValidity
 	}
+	// An expiry does not cover the names in a listing that is on its way, so the reply must arrive before the first
+	// one.
+	if guarded && left > GuardMargin+DeliverySlack && obj.kind == list {
+		return GuardedValidity
+	}
 	return max(0, left-DeliverySlack)
 }

@@ -89,14 +89,18 @@ func TestValidityOutlastsTheLeaseUnderAGuard(t *testing.T) {
 		for obj, want := range map[Object]time.Duration{
 			Attr(fileF):      GuardedValidity,
 			Entry(dirD, "a"): GuardedValidity,
-			List(dirD):       time.Second - DeliverySlack,
+			List(dirD):       GuardedValidity,
 			Attr(meta.Root):  time.Second - DeliverySlack,
 		} {
 			if a := b.got(b.ask(obj, 0)); a.valid != want {
 				t.Errorf("%v is valid for %v", obj, a.valid)
 			}
 		}
-		time.Sleep(time.Second - GuardMargin)
+		time.Sleep(time.Second - GuardMargin - DeliverySlack)
+		if a := b.got(b.ask(List(dirD), 0)); a.valid != GuardMargin {
+			t.Errorf("a listing that may arrive after the guard has acted is valid for %v", a.valid)
+		}
+		time.Sleep(DeliverySlack)
 		if a := b.got(b.ask(Attr(fileF), 0)); a.valid != GuardMargin-DeliverySlack {
 			t.Errorf("valid for %v within the guard's margin", a.valid)
 		}

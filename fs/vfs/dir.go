@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"dfs/cluster/fault"
@@ -22,14 +23,35 @@ type Listed struct {
 
 // Opendir opens a directory. It may fail with fault.NotDir or Stale.
 func (f *FS) Opendir(ctx context.Context, ino meta.Ino) (Handle, error) {
+	d, err := f.OpendirCached(ctx, ino, nil)
+	return d.Handle, err
+}
+
+// OpenedDir is the result of OpendirCached.
+type OpenedDir struct {
+	Handle    Handle
+	UseCache  bool // the handle may read and fill the kernel's cache of the listing
+	KeepCache bool // the kernel may keep the listing that it has
+}
+
+// OpendirCached is Opendir for a kernel that can cache listings. If claim is nil, the handle does not use that cache.
+func (f *FS) OpendirCached(ctx context.Context, ino meta.Ino, claim *coherence.Listing) (d OpenedDir, err error) {
+	lease := f.coh.Lease()
 	a, err := f.Getattr(ctx, ino)
 	if err != nil {
-		return 0, err
+		return d, err
 	}
-	if a.Inode.Type != meta.Dir {
-		return 0, fault.New("vfs opendir", fault.NotDir, "inode %d", ino)
+	st := &a.Inode
+	if st.Type != meta.Dir {
+		return d, fault.New("vfs opendir", fault.NotDir, "inode %d", ino)
 	}
-	return f.newHandle(&handle{dir: ino}), nil
+	d.Handle = f.newHandle(&handle{dir: ino})
+	if claim != nil && !ino.InSnapshot() { // snapshots come and go without a notify for each of their directories
+		d.UseCache, d.KeepCache = claim.Open(coherence.DirState{
+			Mtime: st.Mtime, Ctime: st.Ctime, Entries: st.Size, Parent: st.Parent, Lease: lease,
+		}, f.o.Boot(), a.Until)
+	}
+	return d, nil
 }
 
 // Readdir returns up to max entries of an open directory after the given one, without "." and "..". At the end it
@@ -58,7 +80,7 @@ func (f *FS) Readdir(
 		if st, err = v.Stat(ino); err != nil {
 			return err
 		}
-		ds, err = v.List(ino, after, max)
+		ds, err = v.ListBare(ino, after, max)
 		return err
 	})
 	if err != nil {
@@ -70,57 +92,97 @@ func (f *FS) Readdir(
 	for i, d := range ds {
 		out[i] = Listed{Name: d.Name, Cursor: d.Cursor, Entry: Entry{Inode: d.Inode}}
 	}
-	if attributes {
-		f.addAttributes(ino, out, until, lease, refs)
+	if attributes && len(out) > 0 {
+		f.addAttributes(&st, out, until, lease, refs)
 	}
 	return out, nil
 }
 
-// addAttributes adds attributes to the entries where possible, and then sets Full.
+// addAttributes adds attributes to the entries where possible, and then sets Full. dir is the directory as it was
+// listed.
 //
-// The listing may come from an old state. So the attributes are read again from the newest state, after the inodes are
+// The listing may come from an old state. So the attributes are read from the newest state, after the inodes are
 // counted in refs. Once an inode is counted, the kernel will be told of its later changes.
 //
 // The newest state may have changes that are not released yet, and must not be shown. So an inode's attributes are used
 // only if it has no such change, both before and after the read. The first check is needed for a change that this mount
 // acknowledged while the kernel did not know the inode, and applied only afterwards. Finally, the lease must still be
 // the one under which the names were read.
-func (f *FS) addAttributes(dir meta.Ino, ls []Listed, until time.Duration, lease uint64, refs Refs) {
-	clean := func(l *Listed) bool {
-		return f.coh.Clean(coherence.Attr(l.Inode.Ino)) && f.coh.Clean(coherence.Entry(dir, l.Name))
-	}
+func (f *FS) addAttributes(dir *meta.Inode, ls []Listed, until time.Duration, lease uint64, refs Refs) {
+	clean := func(l *Listed) bool { return f.coh.Clean(coherence.Attr(l.Inode.Ino)) }
 	before, mergeCount := make([]bool, len(ls)), make([]uint64, len(ls))
 	for i := range ls {
 		add(refs, ls[i].Inode.Ino)
 		before[i], mergeCount[i] = clean(&ls[i]), f.merged.of(ls[i].Inode.Ino)
 	}
+	names := coherence.List(dir.Ino)
+	ok := f.coh.Clean(names)
 	err := f.newest(func(v meta.View) error {
-		for i := range ls {
-			st, err := v.Lookup(dir, ls[i].Name)
-			if err != nil && !errors.Is(err, fault.NotExist) {
-				return err
-			}
-			if err != nil || st.Ino != ls[i].Inode.Ino {
-				continue
-			}
+		return statListed(v, dir, ls, func(l *Listed, st meta.Inode) (err error) {
 			if st.Blocks, err = f.blocksOf(v, st); err != nil {
 				return err
 			}
 			a, known := f.tryOverlay(Attr{st, until}, v.Index())
-			ls[i].Full = !f.delegatedElsewhere(st) && known
-			ls[i].Entry = Entry{Inode: a.Inode, EntryUntil: until, AttrUntil: a.Until}
-		}
-		return nil
+			l.Full = !f.delegatedElsewhere(st) && known
+			l.Entry = Entry{Inode: a.Inode, AttrUntil: a.Until}
+			return nil
+		})
 	})
-	ok := err == nil && f.coh.Clean(coherence.List(dir)) && f.coh.Lease() == lease
 	for i := range ls {
 		l := &ls[i]
-		l.Full = l.Full && ok && before[i] && clean(l) && mergeCount[i] == f.merged.of(l.Inode.Ino)
-		if !l.Full {
+		l.Full = l.Full && before[i] && clean(l) && mergeCount[i] == f.merged.of(l.Inode.Ino)
+	}
+	// Ask for the validity again, as late as possible. The daemon may have been frozen meanwhile, and an expiry of all
+	// names does not cover a listing that is on its way.
+	ok = ok && err == nil && f.coh.Clean(names)
+	if ok && until > 0 {
+		again, _ := f.read(noWait, names, func(meta.View) error { return nil })
+		until = min(until, again)
+	}
+	ok = ok && f.coh.Lease() == lease
+	for i := range ls {
+		l := &ls[i]
+		l.EntryUntil, l.AttrUntil = until, min(l.AttrUntil, until)
+		if l.Full = l.Full && ok; !l.Full {
 			drop(refs, l.Inode.Ino)
 			l.Entry = Entry{Inode: l.Inode.Bare()}
 		}
 	}
+}
+
+// statListed calls fn with the inode of each entry whose name still has this inode in v.
+func statListed(v meta.View, dir *meta.Inode, ls []Listed, fn func(*Listed, meta.Inode) error) error {
+	now, err := v.Stat(dir.Ino)
+	if err != nil {
+		return err
+	}
+	if now.Changed == dir.Changed && !dir.Ino.InSnapshot() {
+		return statAll(v, ls, fn)
+	}
+	for i := range ls {
+		st, err := v.Lookup(dir.Ino, ls[i].Name)
+		if err == nil && st.Ino == ls[i].Inode.Ino {
+			err = fn(&ls[i], st)
+		}
+		if err != nil && !errors.Is(err, fault.NotExist) {
+			return err
+		}
+	}
+	return nil
+}
+
+// statAll calls fn with the inode of each entry, in the order of their numbers, in which they are stored.
+func statAll(v meta.View, ls []Listed, fn func(*Listed, meta.Inode) error) (failed error) {
+	sorted, inos := make([]*Listed, len(ls)), make([]meta.Ino, len(ls))
+	for i := range ls {
+		sorted[i] = &ls[i]
+	}
+	slices.SortFunc(sorted, func(a, b *Listed) int { return cmp.Compare(a.Inode.Ino, b.Inode.Ino) })
+	for i, l := range sorted {
+		inos[i] = l.Inode.Ino
+	}
+	err := v.StatEach(inos, func(i int, st meta.Inode) { failed = cmp.Or(failed, fn(sorted[i], st)) })
+	return cmp.Or(err, failed)
 }
 
 // Parent returns the parent of the directory ino, or ino for the root.

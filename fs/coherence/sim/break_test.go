@@ -11,6 +11,9 @@ var breaks = []struct {
 	first uint64 // seed; 0: 1
 }{
 	{ReadApplied, Options{}, 50, 0},
+	{KeepListings, Options{Listings: true}, 20, 0},
+	{KeepSpoiled, Options{Listings: true}, 20, 0},
+	{ClaimLate, Options{Listings: true}, 50, 0},
 	{CacheOld, Options{}, 20, 0},
 	{NoWait, Options{}, 20, 0},
 	{NoRetry, Options{}, 100, 0},

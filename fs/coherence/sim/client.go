@@ -110,6 +110,9 @@ func (c *client) one() {
 	if c.o.Guard && c.n == 0 {
 		what = 7 // it only reads objects that its kernel may have cached, so it continues while the daemon is frozen
 	}
+	if c.o.Listings && c.chance(6) {
+		what = 9
+	}
 	switch what {
 	case 0, 1:
 		c.create(at)
@@ -173,6 +176,10 @@ func (c *client) statDir(dir meta.Ino) {
 }
 
 func (c *client) list(dir meta.Ino) {
+	if c.o.Listings && !c.chance(4) {
+		c.listOpen(dir)
+		return
+	}
 	l := c.begin("list %d", dir)
 	l.saw = append(l.saw, sight{coherence.List(dir), c.k.list(dir), nil})
 	c.end(l, nil)

@@ -20,6 +20,8 @@ type kernel struct {
 	inodes  map[meta.Ino]*inode
 	dirs    map[meta.Ino]*lock
 	renames lock
+
+	listings coherence.Listings // belongs to the daemon
 }
 
 type place struct {
@@ -46,6 +48,7 @@ type inode struct {
 	page    *page // nil if it is not cached
 	folio   lock
 	used    int // number of calls on an open file
+	list    listCache
 }
 
 type page [blocks]version
@@ -346,6 +349,7 @@ func (k *kernel) invalInode(ino meta.Ino, pages bool) bool {
 	}
 	k.version++
 	n.taken, n.invalid = k.version, true
+	k.invalListing(ino, pages)
 	if pages {
 		k.dropPages(n)
 	}

@@ -78,6 +78,9 @@ const (
 	OutlastLease      Break = "an answer is cached although its lease ended while it waited"
 	CacheContended    Break = "an old kernel caches names in a contended directory"
 	BlindAppend       Break = "the offset of an append is fixed before its commit applies"
+	KeepListings      Break = "a notify does not drop the listing of an open directory"
+	KeepSpoiled       Break = "a listing that was read during a change stays in the cache"
+	ClaimLate         Break = "a directory counts as open after its attributes were read"
 )
 
 // Options are the options of a run. The zero value is a history without faults from seed 0.
@@ -91,6 +94,7 @@ type Options struct {
 	Machine   bool          // the mounts follow the real machine, which also recognises repeats
 	Appends   bool          // all mounts append to one file
 	Prepare   bool          // changes are prepared before they are committed, and some are never committed
+	Listings  bool          // the kernel caches listings
 	Long      bool          // the lengths of leases vary
 	Break     Break         // a rule that is switched off
 	Length    time.Duration // virtual; default 3 s, 9 s if rough
@@ -103,6 +107,7 @@ type Report struct {
 	Hash    uint64   // of the history
 	Calls   int
 	Shown   int           // number of checked versions
+	Cached  int           // parts of listings that came from a kernel's cache
 	Commits int           // length of the log
 	Losses  int           // leases lost
 	Terms   uint64        // leaders elected
@@ -131,14 +136,15 @@ type sim struct {
 	lag        time.Duration // longest time for a request, reply or notify
 	commitSlow time.Duration
 
-	clients  []*client
-	habits   []int // frequencies of the calls
-	memory   int   // average number of calls between evictions of an inode
-	stopping bool
-	busy     int // number of current calls
-	calls    int
-	orders   uint64
-	longest  time.Duration
+	clients   []*client
+	habits    []int // frequencies of the calls
+	memory    int   // average number of calls between evictions of an inode
+	stopping  bool
+	busy      int // number of current calls
+	calls     int
+	fromCache int
+	orders    uint64
+	longest   time.Duration
 }
 
 func (s *sim) find(id cluster.PeerID) *peer { return s.peers[int(id[0])-1] }
@@ -207,7 +213,7 @@ func Run(o Options) Report {
 	s.end()
 	r := Report{
 		Faults: s.floors.faults, Hash: s.hash, Calls: s.calls, Shown: s.floors.shown,
-		Commits: len(s.world.log), Terms: s.term, Longest: s.longest,
+		Commits: len(s.world.log), Terms: s.term, Longest: s.longest, Cached: s.fromCache,
 	}
 	for _, p := range s.peers {
 		r.Losses += p.losses

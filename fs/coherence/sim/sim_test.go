@@ -28,11 +28,11 @@ var weathers = []struct {
 	{"RoughEarly", Options{Prepare: true, Rough: true}},
 	{"CalmEarlyOldKernel", Options{Prepare: true, OldKernel: true}},
 	{"RoughEarlyMachine", Options{Prepare: true, Machine: true, Rough: true}},
-	{"CalmGuarded", Options{Guard: true}},
+	{"CalmGuarded", Options{Guard: true, Listings: true}},
 	{"RoughGuarded", Options{Guard: true, Rough: true}},
 	{"RoughGuardedEarlyMachine", Options{Guard: true, Prepare: true, Machine: true, Rough: true}},
-	{"RoughLongGuardedEarly", Options{Long: true, Guard: true, Prepare: true, Rough: true}},
-	{"RoughLongOldKernel", Options{Long: true, OldKernel: true, Rough: true}},
+	{"RoughLongGuardedEarly", Options{Long: true, Guard: true, Prepare: true, Rough: true, Listings: true}},
+	{"RoughLongOldKernel", Options{Long: true, OldKernel: true, Rough: true, Listings: true}},
 	{"RoughOldKernel", Options{Rough: true, OldKernel: true}},
 }
 
@@ -48,7 +48,7 @@ func TestSim(t *testing.T) {
 	for _, w := range weathers {
 		t.Run(w.name, func(t *testing.T) {
 			t.Parallel()
-			calls, shown, losses, failed := 0, 0, 0, 0
+			calls, shown, losses, cached, failed := 0, 0, 0, 0, 0
 			for i := range n {
 				o := w.o
 				o.Seed = *seed + uint64(i)
@@ -57,6 +57,7 @@ func TestSim(t *testing.T) {
 				}
 				r := Run(o)
 				calls, shown, losses = calls+r.Calls, shown+r.Shown, losses+r.Losses
+				cached += r.Cached
 				if len(r.Faults) > 0 {
 					t.Errorf("seed %d: %v\n\tgo test ./fs/coherence/sim -run TestSim/%s$ -sim.seed=%d -sim.runs=1 -v",
 						o.Seed, r.Faults[0], w.name, o.Seed)
@@ -69,6 +70,9 @@ func TestSim(t *testing.T) {
 						t.Fatalf("seed %d: two runs of the same seed differ", o.Seed)
 					}
 				}
+			}
+			if w.o.Listings && cached == 0 {
+				t.Error("no listing came from a cache")
 			}
 			t.Logf("%d histories: %d calls, %d versions judged, %d leases lost", n, calls, shown, losses)
 		})

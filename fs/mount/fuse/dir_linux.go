@@ -15,19 +15,15 @@ const (
 )
 
 const (
-	entryBytes = 128 + 32 // approximate size of an entry in a READDIRPLUS reply
-	nameBytes  = 24 + 16  // the same in a READDIR reply
+	direntBytes = 24                    // an entry without its name
+	entryBytes  = 128 + direntBytes + 8 // least size of an entry in a READDIRPLUS reply
+	nameBytes   = direntBytes + 16      // approximate size of an entry in a READDIR reply
 )
 
-func (r *raw) OpenDir(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
-	ctx := r.call(&in.InHeader)
-	defer ctx.end()
-	h, err := r.fs.Opendir(ctx, meta.Ino(in.NodeId))
-	out.Fh = uint64(h)
-	return r.status(err)
+func (r *raw) ReleaseDir(in *fuse.ReleaseIn) {
+	r.closeListing(in.Fh)
+	r.fs.Release(vfs.Handle(in.Fh))
 }
-
-func (r *raw) ReleaseDir(in *fuse.ReleaseIn) { r.fs.Release(vfs.Handle(in.Fh)) }
 
 // FsyncDir returns when the changes of names are in the synced log.
 func (r *raw) FsyncDir(_ <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
@@ -60,8 +56,32 @@ func (r *raw) ReadDirPlus(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEntry
 	})
 }
 
-// list adds entries from in.Offset on until one does not fit. each is the approximate size of an entry.
+// list is fill for a handle that may use the kernel's cache.
 func (r *raw) list(
+	ctx *call, in *fuse.ReadIn, each int, plus bool, dot func(fuse.DirEntry) bool,
+	add func(fuse.DirEntry, *vfs.Listed) bool,
+) fuse.Status {
+	l := r.listingOf(in)
+	if l == nil {
+		return r.fill(ctx, in, each, plus, dot, add)
+	}
+	sent := func(e fuse.DirEntry, fits bool) bool {
+		if fits {
+			l.sent(e)
+		}
+		return fits
+	}
+	st := r.fill(ctx, in, each, plus,
+		func(e fuse.DirEntry) bool { return sent(e, dot(e)) },
+		func(e fuse.DirEntry, x *vfs.Listed) bool { return sent(e, add(e, x)) })
+	if st.Ok() && l.next == in.Offset {
+		return r.status(r.endListing(l, meta.Ino(in.NodeId)))
+	}
+	return st
+}
+
+// fill adds entries from in.Offset on until one does not fit. each is the approximate size of an entry.
+func (r *raw) fill(
 	ctx *call, in *fuse.ReadIn, each int, plus bool, dot func(fuse.DirEntry) bool,
 	add func(fuse.DirEntry, *vfs.Listed) bool,
 ) fuse.Status {

@@ -15,9 +15,9 @@
 // answering from its cache for programs that are still inside the mount.
 //
 // vfs decides what the kernel may cache. Names and attributes are cached for a time, their validity. Pages are cached
-// until they are invalidated or the file is opened again. Replies to LINK and SETATTR always have validity 0. An
-// invalidation can overtake a reply, and the kernel would cache the outdated attributes in these two replies
-// nevertheless.
+// until they are invalidated or the file is opened again. Listings have their own rules (listing_linux.go). Replies to
+// LINK and SETATTR always have validity 0. An invalidation can overtake a reply, and the kernel would cache the
+// outdated attributes in these two replies nevertheless.
 //
 // If an invalidation overtakes the reply to any other request, the kernel ignores the attributes in the reply, and
 // keeps using the file's old size. If another mount has made the file longer, reads would then end too early. So this

@@ -10,6 +10,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"dfs/cluster/fault"
+	"dfs/fs/coherence"
 	"dfs/fs/meta"
 	"dfs/fs/mount"
 	"dfs/fs/vfs"
@@ -26,14 +27,17 @@ type raw struct {
 	overlays           overlays
 	calls              calls
 	meter              *mount.Meter
+	listings           coherence.Listings
+	cachedDirs         sync.Map      // the *listing of each handle that uses the kernel's cache
 	direct             sync.Map      // handles whose pages the kernel does not cache
 	mapsDirect         bool          // the kernel allows mmap through such handles
 	setxattrExt        bool          // SETXATTR requests have the extended format, with more flags
 	ending             atomic.Bool   // the mount is ending, so no reply may be cached
 	disconnected       chan struct{} // closed when the connection has ended
 
-	forgetName func(dir meta.Ino, name string) error
-	forgetting sync.WaitGroup
+	forgetName  func(dir meta.Ino, name string) error
+	forgetPages func(ino meta.Ino) error
+	forgetting  sync.WaitGroup
 }
 
 var _ fuse.RawFileSystem = (*raw)(nil)

@@ -73,6 +73,7 @@ func Mount(ctx context.Context, point string, fs *vfs.FS, o Options) (*Server, e
 	}
 	s := &Server{point: point, o: o, raw: newRaw(fs)}
 	s.raw.forgetName = s.InvalEntry
+	s.raw.forgetPages = func(ino meta.Ino) error { return s.invalInode(ino, 0, 0) }
 	if s.dup, err = unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 0); err == nil {
 		err = s.connect(fd)
 	}
@@ -163,6 +164,8 @@ func (s *Server) options() *fuse.MountOptions {
 		DisableSplice:     true, // bytes come from memory, so a pipe would only add cost
 		EnableLocks:       true,
 		ExtraCapabilities: extraCaps,
+		// The target of a link never changes, and its inode number is never reused.
+		EnableSymlinkCaching: true,
 		// Passthrough is never used, and would take one of the kernel's two levels of stacked file systems.
 		DisabledCapabilities: fuse.CAP_PASSTHROUGH,
 		Debug:                s.o.Debug,
@@ -334,15 +337,16 @@ func (s *Server) Has(ino meta.Ino) bool { return s.raw.refs.has(ino) }
 
 // InvalAttrNow implements coherence.Kernel.
 func (s *Server) InvalAttrNow(ino meta.Ino) bool {
+	listed := s.raw.listings.Changed(ino) != nil // dropping the listing may wait, so only InvalInode does that
 	if s.raw.refs.skipNotify(ino) {
-		return true
+		return !listed
 	}
 	counted := s.raw.refs.has(ino)
 	switch st := s.fuse.InodeNotify(uint64(ino), -1, 0); st {
 	case fuse.ENOENT:
 		return !counted
 	default:
-		return s.notified("invalidate inode", st) == nil
+		return s.notified("invalidate inode", st) == nil && !listed
 	}
 }
 
@@ -352,6 +356,9 @@ const installMax = 500 * time.Millisecond
 
 // InvalInode implements coherence.Kernel.
 func (s *Server) InvalInode(ino meta.Ino, off, n int64) error {
+	if l := s.raw.listings.Changed(ino); l != nil {
+		return s.dropListing(l, ino)
+	}
 	if off < 0 {
 		if s.raw.refs.skipNotify(ino) {
 			return nil

@@ -1,0 +1,130 @@
+package coherence
+
+import (
+	"sync"
+	"time"
+
+	"dfs/fs/meta"
+)
+
+// The kernel can cache the listing of a directory in the directory's pages. It appends the entries of each reply, and
+// uses the pages once an empty reply has ended the listing. If the first page is missing, it starts again.
+//
+// The kernel's own check, a comparison of mtimes, is too weak: programs set mtimes back, and the kernel ignores
+// attributes that a notify has overtaken. Two handles can also fill the pages from different states. So Listings
+// decides, by these rules:
+//
+//   - At most one open handle of a directory uses the pages. The others ask the daemon.
+//   - An open keeps the pages only if the directory is in the state in which they were filled.
+//   - Every change of a listing also changes the directory's attributes. So while the handle is open, a notify about
+//     these attributes drops the pages, too.
+//   - After such a notify the handle may still fill the pages from an old state. So they are dropped again before each
+//     reply that ends its listing.
+//
+// A listing from the pages brings no attributes. Once those of the last real listing have expired, `ls -l` would need a
+// look-up for each name. So the pages are kept only for as long as attributes are valid.
+
+// DirState identifies the listing of a directory. Unlike meta.Inode.Changed, it stays the same when a listing updates
+// the access time.
+type DirState struct {
+	Mtime, Ctime meta.Time
+	Entries      int64
+	Parent       meta.Ino
+	Lease        uint64 // without a lease, the log may refuse changes that this mount has shown
+}
+
+// Listings decides when the kernel may use its cached listings. The zero value works. It is safe for concurrent use.
+type Listings struct {
+	mu          sync.Mutex
+	open        map[meta.Ino]*Listing
+	now, before map[meta.Ino]filling // begun in the current and in the previous period
+	rotated     time.Duration
+}
+
+// filling describes the pages of a directory.
+type filling struct {
+	state DirState
+	until time.Duration
+}
+
+// Listing is the handle that may use the pages of a directory.
+type Listing struct {
+	all     *Listings
+	dir     meta.Ino
+	whole   bool // the kernel may answer from the pages
+	spoiled bool // a notify has come since Claim
+}
+
+// Claim returns the Listing for a new handle of dir, or nil if another handle has it. Call it before the directory's
+// attributes are read, so that a notify in between is noticed.
+func (l *Listings) Claim(dir meta.Ino) *Listing {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.open[dir] != nil {
+		return nil
+	}
+	if l.open == nil {
+		l.open = map[meta.Ino]*Listing{}
+	}
+	l.open[dir] = &Listing{all: l, dir: dir}
+	return l.open[dir]
+}
+
+// Open decides whether the handle uses the pages, and whether the kernel keeps those that it has. The directory is in
+// the given state, and its attributes are valid until the given time. If use is false, the caller must call Close.
+func (h *Listing) Open(state DirState, now, until time.Duration) (use, keep bool) {
+	l := h.all
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if h.spoiled || until <= now {
+		return false, false
+	}
+	if l.now == nil || now-l.rotated > GuardedValidity {
+		l.now, l.before, l.rotated = map[meta.Ino]filling{}, l.now, now
+	}
+	f, there := l.now[h.dir]
+	if !there {
+		f = l.before[h.dir]
+	}
+	if h.whole = f.state == state && now < f.until; !h.whole {
+		l.now[h.dir] = filling{state, until}
+	}
+	return true, h.whole
+}
+
+// End must precede each reply that ends the listing. If it returns true, the pages must be dropped before that reply.
+func (h *Listing) End() (drop bool) {
+	h.all.mu.Lock()
+	defer h.all.mu.Unlock()
+	h.whole = h.whole || !h.spoiled
+	return h.spoiled
+}
+
+// Close lets another handle use the pages.
+func (h *Listing) Close() {
+	h.all.mu.Lock()
+	defer h.all.mu.Unlock()
+	delete(h.all.open, h.dir)
+}
+
+// Changed must precede each notify about the attributes of an inode. If the result is not nil, the notify must drop the
+// pages, too, and Dropped should follow.
+func (l *Listings) Changed(ino meta.Ino) *Listing {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	h := l.open[ino]
+	if h == nil {
+		return nil
+	}
+	if h.spoiled = true; !h.whole {
+		return nil
+	}
+	return h
+}
+
+// Dropped reports that the pages were dropped after Changed. Further notifies need not drop them.
+func (h *Listing) Dropped() {
+	h.all.mu.Lock()
+	defer h.all.mu.Unlock()
+	h.whole = false
+}

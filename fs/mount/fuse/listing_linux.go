@@ -1,0 +1,107 @@
+package fuse
+
+import (
+	"os"
+	"time"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+
+	"dfs/cluster/fault"
+	"dfs/fs/coherence"
+	"dfs/fs/meta"
+)
+
+// This file lets the kernel cache listings. coherence.Listings has the rules.
+
+// listing is an open directory that uses the kernel's cache. The kernel sends its requests one after the other.
+//
+// It also computes the size of the cache, because the kernel has a fault: a handle that seeks to a removed entry gets
+// no further entries if the cached listing ends exactly at the end of a page.
+type listing struct {
+	*coherence.Listing
+	next  uint64 // offset after the last entry that was sent
+	bytes int    // size of the cache up to there; negative if the handle has sought
+}
+
+// OpenDir opens a directory, and tells the kernel whether it may use and keep its cached listing.
+func (r *raw) OpenDir(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
+	ctx := r.call(&in.InHeader)
+	defer ctx.end()
+	claim := r.listings.Claim(meta.Ino(in.NodeId))
+	if claim != nil && r.ending.Load() {
+		claim.Close()
+		claim = nil
+	}
+	d, err := r.fs.OpendirCached(ctx, meta.Ino(in.NodeId), claim)
+	out.Fh = uint64(d.Handle)
+	if d.UseCache {
+		out.OpenFlags |= fuse.FOPEN_CACHE_DIR
+		r.cachedDirs.Store(out.Fh, &listing{Listing: claim})
+	} else if claim != nil {
+		claim.Close()
+	}
+	if d.KeepCache || !d.UseCache { // the pages may belong to another handle
+		out.OpenFlags |= fuse.FOPEN_KEEP_CACHE
+	}
+	return r.status(err)
+}
+
+// closeListing lets another handle of the directory use the cache.
+func (r *raw) closeListing(handle uint64) {
+	if l, ok := r.cachedDirs.LoadAndDelete(handle); ok {
+		l.(*listing).Close()
+	}
+}
+
+// listingOf returns the listing that a request continues, or nil if its handle does not use the cache.
+func (r *raw) listingOf(in *fuse.ReadIn) *listing {
+	v, _ := r.cachedDirs.Load(in.Fh)
+	l, _ := v.(*listing)
+	switch {
+	case l == nil:
+	case in.Offset == 0:
+		l.next, l.bytes = 0, 0
+	case in.Offset != l.next:
+		l.next, l.bytes = in.Offset, -1
+	}
+	return l
+}
+
+// sent notes an entry of a reply. The kernel divides no entry between two pages.
+func (l *listing) sent(e fuse.DirEntry) {
+	if l.next = e.Off; l.bytes < 0 {
+		return
+	}
+	page, size := os.Getpagesize(), (direntBytes+len(e.Name)+7)&^7
+	if left := page - l.bytes%page; size > left {
+		l.bytes += left
+	}
+	l.bytes += size
+}
+
+// endListing must precede an empty reply, after which the kernel uses its cache. Only this handle locks the cached
+// pages, so the notify cannot block.
+func (r *raw) endListing(l *listing, dir meta.Ino) error {
+	if l.End() || l.bytes < 0 || l.bytes%os.Getpagesize() == 0 {
+		return r.forgetPages(dir)
+	}
+	return nil
+}
+
+// dropListing drops the attributes and the cached listing of an open directory. A program keeps a page locked while the
+// entries are copied to its memory, which may be swapped out or mapped from this mount. So the wait has a limit.
+func (s *Server) dropListing(l *coherence.Listing, dir meta.Ino) error {
+	done := make(chan error, 1)
+	go func() { done <- s.invalInode(dir, 0, 0) }()
+	limit := time.NewTimer(installMax)
+	defer limit.Stop()
+	select {
+	case err := <-done:
+		if err == nil {
+			l.Dropped()
+		}
+		return err
+	case <-limit.C:
+		return fault.New("invalidate listing", fault.Timeout, "a program is still reading directory %d", dir)
+	}
+}

@@ -1,0 +1,191 @@
+//go:build linux
+
+package fuse
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+)
+
+// listed is a directory on a mount whose kernel caches all replies.
+type listed struct {
+	*testing.T
+	s     *Server
+	other *vfs.FS
+	dir   meta.Ino
+}
+
+func newListed(t *testing.T) *listed {
+	s, other := cached(t, Options{})
+	e, err := other.Mkdir(context.Background(), vfs.Caller{}, meta.Root, "d", 0o755, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &listed{t, s, other, e.Inode.Ino}
+}
+
+// change adds and removes a name, unless it is empty, and sets the directory's mtime back. The kernel gets no notify.
+func (l *listed) change(add, remove string) {
+	l.Helper()
+	ctx := context.Background()
+	var errs [3]error
+	if add != "" {
+		_, errs[0] = l.other.Symlink(ctx, vfs.Caller{}, l.dir, add, "target", nil)
+	}
+	if remove != "" {
+		errs[1] = l.other.Unlink(ctx, l.dir, remove)
+	}
+	_, errs[2] = l.other.Setattr(ctx, l.dir, meta.SetAttr{Mask: meta.SetMtime, Mtime: 1e9})
+	if err := errors.Join(errs[:]...); err != nil {
+		l.Fatal(err)
+	}
+}
+
+// notify does what coherence.Driver does after a change of the directory.
+func (l *listed) notify() {
+	l.Helper()
+	if !l.s.InvalAttrNow(l.dir) {
+		if err := l.s.InvalInode(l.dir, -1, 0); err != nil {
+			l.Fatal(err)
+		}
+	}
+}
+
+func (l *listed) open() *os.File {
+	l.Helper()
+	f, err := os.Open(filepath.Join(l.s.Point(), "d"))
+	if err != nil {
+		l.Fatal(err)
+	}
+	l.Cleanup(func() { f.Close() })
+	return f
+}
+
+// close returns when the daemon knows of the close, which the kernel reports in the background.
+func (l *listed) close(f *os.File) {
+	l.Helper()
+	f.Close()
+	for end := time.Now().Add(time.Minute); ; time.Sleep(time.Millisecond) {
+		if claim := l.s.raw.listings.Claim(l.dir); claim != nil {
+			claim.Close()
+			return
+		}
+		if time.Now().After(end) {
+			l.Fatal("the directory stays open")
+		}
+	}
+}
+
+func (l *listed) requests(kind string) (n uint64) {
+	for _, k := range l.s.Figures().Kinds {
+		if k.Name == kind {
+			n += k.Count()
+		}
+	}
+	return n
+}
+
+// expect lists f from its start.
+func (l *listed) expect(f *os.File, fromCache bool, want ...string) {
+	l.Helper()
+	before := l.requests("readdirplus")
+	_, err := f.Seek(0, io.SeekStart)
+	got, err2 := f.Readdirnames(0)
+	if slices.Sort(got); !slices.Equal(got, want) || err != nil || err2 != nil {
+		l.Fatalf("the listing is %q, want %q: %v, %v", got, want, err, err2)
+	}
+	if asked := l.requests("readdirplus") - before; fromCache != (asked == 0) {
+		l.Fatalf("the listing %q took %d requests", want, asked)
+	}
+}
+
+func TestOpenKeepsOnlyTheCurrentListing(t *testing.T) {
+	l := newListed(t)
+	l.change("a", "")
+	for _, fromCache := range []bool{false, true, true} {
+		f := l.open()
+		l.expect(f, fromCache, "a")
+		l.close(f)
+	}
+	l.change("b", "a")
+	l.notify()
+	f := l.open()
+	l.expect(f, false, "b")
+	second := l.open()
+	l.expect(second, false, "b")
+	l.expect(f, true, "b")
+}
+
+func TestNotifyDropsTheListingOfAnOpenDirectory(t *testing.T) {
+	l := newListed(t)
+	l.change("a", "")
+	f := l.open()
+	l.expect(f, false, "a")
+	l.change("b", "a")
+	l.expect(f, true, "a")
+	l.notify()
+	l.expect(f, false, "b")
+	l.change("c", "b") // as if the last listing had come from the state before the notified change
+	l.expect(f, false, "c")
+}
+
+// As for NFS, a listing continues through another handle, after its last entry was removed. With 126 short names the
+// cached listing fills exactly one page of 4 KiB.
+func TestListingContinuesAfterARemovedEntry(t *testing.T) {
+	l := newListed(t)
+	for i := range 127 {
+		l.change(fmt.Sprint(i), "")
+	}
+	const dirent = 24 // the size of each entry in the buffer
+	buf := make([]byte, 8192)
+	f := l.open()
+	if n, err := unix.Getdents(int(f.Fd()), buf); n < 3*dirent {
+		t.Fatal(n, err)
+	}
+	if _, err := f.Readdirnames(0); err != nil {
+		t.Fatal(err)
+	}
+	third := buf[2*dirent:]
+	next := int64(binary.NativeEndian.Uint64(third[8:]))
+	l.change("", unix.ByteSliceToString(third[19:]))
+	l.notify()
+	l.close(f)
+	f = l.open()
+	if all, err := f.Readdirnames(0); len(all) != 126 {
+		t.Fatal(len(all), err)
+	}
+	l.close(f)
+	f = l.open()
+	if _, err := unix.Seek(int(f.Fd()), next, io.SeekStart); err != nil {
+		t.Fatal(err)
+	}
+	if rest, err := f.Readdirnames(0); len(rest) != 126 {
+		t.Fatalf("%d names follow the removed one: %v", len(rest), err)
+	}
+}
+
+func TestKernelCachesLinks(t *testing.T) {
+	l := newListed(t)
+	l.change("a", "")
+	for range 3 {
+		if to, err := os.Readlink(filepath.Join(l.s.Point(), "d", "a")); to != "target" {
+			t.Fatal(to, err)
+		}
+	}
+	if n := l.requests("readlink"); n != 1 {
+		t.Errorf("%d requests", n)
+	}
+}

@@ -1,0 +1,77 @@
+package integration
+
+import (
+	"io"
+	"os"
+	"slices"
+	"testing"
+	"time"
+
+	"dfs/integration/harness"
+)
+
+// The kernels cache listings and links. After each kind of change, both mounts show the new state, also through a
+// directory that stays open. The directory's mtime is always set back, so that the kernels cannot notice by themselves.
+func TestCachedListingsAreFresh(t *testing.T) {
+	harness.Together(t)
+	b := bin{harness.Start(t, 2, harness.Options{Trash: true}), t}
+	p, q := b.Peer(1), b.Peer(2)
+	old := time.Unix(1e9, 0)
+	link := func(m *harness.Peer, name, to string) error { return os.Symlink(to, m.Path("d", name)) }
+	remove := func(m *harness.Peer, name string) error { return os.Remove(m.Path("d", name)) }
+	// step makes a change while the watcher has cached the listing. Each link must point to its name and the suffix.
+	step := func(watcher *harness.Peer, change func(), suffix string, want ...string) {
+		t.Helper()
+		list := func(f *os.File) []string {
+			_, err := f.Seek(0, io.SeekStart)
+			names, err2 := f.Readdirnames(0)
+			b.must(err, err2)
+			return slices.Sorted(slices.Values(names))
+		}
+		b.must(os.Chtimes(watcher.Path("d"), time.Now().Add(time.Minute), old)) // no listing changes this atime
+		held, err := os.Open(watcher.Path("d"))
+		b.must(err)
+		defer held.Close()
+		list(held)
+		change()
+		b.must(os.Chtimes(p.Path("d"), time.Time{}, old))
+		if got := list(held); !slices.Equal(got, want) {
+			t.Fatalf("the open directory of %s has %q, want %q", watcher.Name(), got, want)
+		}
+		for _, m := range []*harness.Peer{p, q, p, q} {
+			f, err := os.Open(m.Path("d"))
+			b.must(err)
+			got := list(f)
+			if f.Close(); !slices.Equal(got, want) {
+				t.Fatalf("%s lists %q, want %q", m.Name(), got, want)
+			}
+			for _, name := range want {
+				if to, err := os.Readlink(m.Path("d", name)); to != name+suffix {
+					t.Fatalf("on %s, %s points to %q: %v", m.Name(), name, to, err)
+				}
+			}
+		}
+	}
+
+	b.must(os.Mkdir(p.Path("d"), 0o755), link(p, "a", "a")) // delegated to p, until q looks
+	step(p, func() { b.must(remove(p, "a"), link(p, "b", "b")) }, "", "b")
+	step(q, func() { b.must(remove(p, "b"), link(p, "b", "b2")) }, "2", "b")
+	step(q, func() { b.must(remove(p, "b"), link(p, "c", "c")) }, "", "c")
+	step(p, func() { b.must(remove(q, "c"), link(q, "e", "e")) }, "", "e")
+	step(p, func() { b.ctl(1, 0, "", "trash", "restore", p.Path("d", "c")) }, "", "c", "e")
+	step(q, func() { // q loses its lease, and gets no notify
+		q.FreezeDaemon()
+		defer q.Thaw()
+		b.must(remove(p, "c"), link(p, "f", "f"), os.Chtimes(p.Path("d"), time.Time{}, old))
+	}, "", "e", "f")
+
+	for _, want := range [][]string{{"one"}, {"one", "two"}} {
+		b.ctl(1, 0, "", "snapshot", "create", p.Path("d"), want[len(want)-1])
+		f, err := os.Open(q.Path("d", ".snapshots"))
+		b.must(err)
+		got, err := f.Readdirnames(0)
+		if f.Close(); !slices.Equal(slices.Sorted(slices.Values(got)), want) {
+			t.Fatalf("the snapshots are %q, want %q: %v", got, want, err)
+		}
+	}
+}
