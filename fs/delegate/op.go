@@ -9,6 +9,7 @@ import (
 	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
+	"dfs/fs/coherence"
 	"dfs/fs/meta"
 	"dfs/net/wire"
 )
@@ -87,9 +88,7 @@ func (m *Manager) do(ctx context.Context, op meta.Op, below apply) (meta.Result,
 			w = m.waitLocked(n, n)
 		}
 		m.mu.Unlock()
-		for _, ino := range stale {
-			m.coh.InvalidateAttrs(ino)
-		}
+		m.invalidate(ctx, op, stale, w == nil)
 		switch err {
 		case nil:
 			if w != nil {
@@ -114,6 +113,18 @@ func (m *Manager) do(ctx context.Context, op meta.Op, below apply) (meta.Result,
 			return m.throughLog(ctx, op, t, err, below)
 		}
 		return r, err
+	}
+}
+
+// invalidate makes the kernel drop the attributes that a local op has changed. certain says that the op's request will
+// succeed. The reply to such a change of a name may do that for the parent directory.
+func (m *Manager) invalidate(ctx context.Context, op meta.Op, inos []meta.Ino, certain bool) {
+	request, ok := ctx.(coherence.NameChange)
+	ok = ok && certain && meta.TraitsOf(op).Effect.OfNames()
+	for _, ino := range inos {
+		if !ok || !request.ReplyInvalidates(ino) {
+			m.coh.InvalidateAttrs(ino)
+		}
 	}
 }
 
@@ -324,7 +335,9 @@ func (m *Manager) enqueue(q queued, writes meta.Writes, ch *meta.Change, fills b
 		m.nextIno = o.Ino + 1
 		if len(ch.Delegated) > 0 {
 			old := o.Type != meta.Dir && m.delegations[o.Dir].oldDir
-			m.addDelegation(o.Ino, &delegation{newDir: !old, oldDir: old, lastUsed: now, createdBy: q.n, dir: o.Dir})
+			m.addDelegation(o.Ino, &delegation{
+				typ: o.Type, newDir: !old, oldDir: old, lastUsed: now, createdBy: q.n, dir: o.Dir,
+			})
 		}
 	case meta.Rename:
 		if h := m.delegations[o.Ino]; h != nil {
@@ -340,7 +353,7 @@ func (m *Manager) enqueue(q queued, writes meta.Writes, ch *meta.Change, fills b
 		if h := m.delegations[ino]; h != nil {
 			h.lastUsed = now
 			if h.cached && (h.typ == meta.Dir || !knownToKernel(q.op)) {
-				h.cached = false
+				h.cached = h.typ == meta.Dir // the kernel may keep a part of them, see invalidate
 				stale = append(stale, ino)
 			}
 		}

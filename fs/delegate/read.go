@@ -63,7 +63,7 @@ func (m *Manager) Read(ctx context.Context, obj coherence.Object, fn func(meta.V
 				return errEnded
 			}
 			v := m.view()
-			keep = !obj.IsAttr() || m.cacheable(v, obj.Ino())
+			keep = !obj.IsAttr() || m.cacheable(obj.Ino())
 			m.mu.Unlock()
 			defer v.Close()
 			return fn(v)
@@ -109,12 +109,7 @@ func (m *Manager) Clean(obj coherence.Object) bool {
 	defer m.mu.Unlock()
 	switch {
 	case m.delegated(obj.Ino()):
-		if !obj.IsAttr() {
-			return true
-		}
-		v := m.view()
-		defer v.Close()
-		return m.cacheable(v, obj.Ino())
+		return !obj.IsAttr() || m.cacheable(obj.Ino())
 	case m.touched[obj.Ino()] != 0:
 		return false
 	}
@@ -125,12 +120,14 @@ func (m *Manager) Clean(obj coherence.Object) bool {
 // cached if the queue has no op on the file, or only the op that created it. A directory's attributes may always be
 // cached, because every path look-up needs them. A true result is remembered, so that a later local op can invalidate
 // the cached attributes. The caller holds mu.
-func (m *Manager) cacheable(v *meta.Image, ino meta.Ino) bool {
+func (m *Manager) cacheable(ino meta.Ino) bool {
 	h := m.delegations[ino]
 	if h.typ == 0 {
+		v := m.view()
 		if st, err := v.Stat(ino); err == nil {
 			h.typ = st.Type
 		}
+		v.Close()
 	}
 	if last := m.touched[ino]; h.typ == 0 || h.typ != meta.Dir && last != 0 && last != h.createdBy {
 		return false

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/cluster/clock"
-	"dfs/fs/mount"
+	"dfs/fs/meta"
 )
 
 // A request may wait for minutes while this peer is cut off, and even a killed program waits for the reply. So the
@@ -32,9 +32,9 @@ const dyingEvery = 200 * time.Millisecond
 // caller waits for Done.
 type call struct {
 	requester
-	calls *calls
-	meter *mount.Meter
-	kind  uint32
+	raw  *raw
+	kind uint32
+	node meta.Ino // the inode or directory that the request names
 
 	mu   sync.Mutex
 	ctx  context.Context // nil until a caller waits for Done
@@ -52,12 +52,12 @@ type calls struct {
 // call returns the context of a new request. The caller must end it, and must not read h.NodeId before.
 func (r *raw) call(h *fuse.InHeader) *call {
 	unaliasRoot(h)
-	return &call{requester: requester{h.Pid, time.Now()}, calls: &r.calls, meter: r.meter, kind: h.Opcode}
+	return &call{requester: requester{h.Pid, time.Now()}, raw: r, kind: h.Opcode, node: meta.Ino(h.NodeId)}
 }
 
 // end marks the request as answered.
 func (c *call) end() {
-	c.meter.Took(c.kind, time.Since(c.began))
+	c.raw.meter.Took(c.kind, time.Since(c.began))
 	c.release()
 }
 
@@ -70,9 +70,9 @@ func (c *call) release() {
 		return
 	}
 	stop()
-	c.calls.mu.Lock()
-	delete(c.calls.wait, c)
-	c.calls.mu.Unlock()
+	c.raw.calls.mu.Lock()
+	delete(c.raw.calls.wait, c)
+	c.raw.calls.mu.Unlock()
 }
 
 // Done implements context.Context.
@@ -81,12 +81,12 @@ func (c *call) Done() <-chan struct{} {
 	defer c.mu.Unlock()
 	if c.ctx == nil {
 		c.ctx, c.stop = context.WithCancel(background)
-		c.calls.mu.Lock()
-		if c.calls.wait == nil {
-			c.calls.wait = map[*call]struct{}{}
+		c.raw.calls.mu.Lock()
+		if c.raw.calls.wait == nil {
+			c.raw.calls.wait = map[*call]struct{}{}
 		}
-		c.calls.wait[c] = struct{}{}
-		c.calls.mu.Unlock()
+		c.raw.calls.wait[c] = struct{}{}
+		c.raw.calls.mu.Unlock()
 	}
 	return c.ctx.Done()
 }

@@ -21,6 +21,7 @@ type refs [refShards]struct {
 type ref struct {
 	n      uint64
 	change *change // nil until another mount changes the file's bytes
+	parent *parent // nil unless the inode is a directory
 }
 
 // change is the state of an inode whose bytes another mount has changed.

@@ -104,6 +104,13 @@ func (r *refs) settle(ino meta.Ino) { r.resized(ino, func(z *resize) { z.phase =
 // attrsLeft is like left, for the attributes in a reply. It returns 0 while the file is unsettled.
 func (r *raw) attrsLeft(to requester, st *meta.Inode, until time.Duration) time.Duration {
 	left := r.remaining(until)
+	if st.Type == meta.Dir {
+		r.refs.parentOf(st.Ino, func(p *parent) {
+			if !p.reply(to, time.Now()) {
+				left = 0
+			}
+		})
+	}
 	if left == 0 { // the size may be about to change
 		return 0
 	}

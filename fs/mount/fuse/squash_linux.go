@@ -53,7 +53,7 @@ func (s *squash) check(h *fuse.InHeader) *request {
 	if !s.on() {
 		return nil
 	}
-	r := &request{fs: s.fs, ctx: &call{calls: &s.calls, requester: requester{thread: h.Pid}}}
+	r := &request{fs: s.fs, ctx: &call{raw: s.raw, requester: requester{thread: h.Pid}}}
 	if h.Uid == 0 {
 		h.Uid, h.Gid, r.read = nobody, nobody, true // root could have chosen any group
 	}

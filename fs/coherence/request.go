@@ -1,0 +1,10 @@
+package coherence
+
+import "dfs/fs/meta"
+
+// NameChange may be implemented by the context of a request that changes a name.
+type NameChange interface {
+	// ReplyInvalidates reports whether a successful reply is enough to make the kernel drop the changed attributes of
+	// dir. If it is not, the caller must invalidate them before that reply. Call it once new reads see the change.
+	ReplyInvalidates(dir meta.Ino) bool
+}
