@@ -171,7 +171,7 @@ func (e *entry) applyProposal(n uint32, p raft.Proposal) ([]byte, error) {
 	}
 	e.bytes += o.bytes
 	e.writes += len(o.writes)
-	e.keys = append(e.keys, o.sorted...)
+	e.keys = append(e.keys, o.sorted()...)
 	for _, ch := range changes {
 		ch.Session, ch.Seq = p.Session, p.Seq
 		e.changes = append(e.changes, ch)

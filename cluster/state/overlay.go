@@ -13,7 +13,8 @@ import (
 type overlay struct {
 	below     Tx
 	writes    map[string][]byte // nil: deleted
-	sorted    []string          // keys of writes
+	keys      []string          // of writes
+	ordered   int               // so many of the first keys are sorted
 	bytes     int
 	unlimited bool // do not apply OpBytes and OpWrites, for the machine's own writes
 	storeErr  error
@@ -47,19 +48,35 @@ func (o *overlay) Set(key, value []byte) error {
 func (o *overlay) Delete(key []byte) error { return o.put(key, nil) }
 
 func (o *overlay) put(key, value []byte) error {
-	if old, ok := o.writes[string(key)]; ok {
+	k := string(key)
+	if old, ok := o.writes[k]; ok {
 		o.bytes -= len(key) + len(old)
 	} else {
-		i, _ := slices.BinarySearch(o.sorted, string(key))
-		o.sorted = slices.Insert(o.sorted, i, string(key)) // most keys come in order, so the insertion is near the end
+		o.keys = append(o.keys, k)
 	}
 	o.bytes += len(key) + len(value)
-	o.writes[string(key)] = value
+	o.writes[k] = value
 	if !o.unlimited && (o.bytes > OpBytes || len(o.writes) > OpWrites) {
 		return fault.New("state write", fault.TooBig, "one proposal writes more than %d keys or %d bytes", OpWrites,
 			OpBytes)
 	}
 	return nil
+}
+
+// sorted returns the keys of the writes in order. Many proposals never scan, so their keys are sorted only once.
+func (o *overlay) sorted() []string {
+	const fewKeys = 32 // inserting them costs less than sorting all
+	if len(o.keys)-o.ordered > fewKeys {
+		slices.Sort(o.keys)
+		o.ordered = len(o.keys)
+	}
+	for ; o.ordered < len(o.keys); o.ordered++ {
+		k := o.keys[o.ordered]
+		i, _ := slices.BinarySearch(o.keys[:o.ordered], k)
+		copy(o.keys[i+1:], o.keys[i:o.ordered])
+		o.keys[i] = k
+	}
+	return o.keys
 }
 
 // Scan merges the writes with the pairs below, in order.
@@ -68,8 +85,8 @@ func (o *overlay) Scan(prefix, from []byte, fn func(key, value []byte) bool) err
 		return o.fail(o.below.Scan(prefix, from, fn))
 	}
 	begin := string(prefix)
-	i, _ := slices.BinarySearch(o.sorted, max(begin, string(from)))
-	mine := o.sorted[i:]
+	i, _ := slices.BinarySearch(o.sorted(), max(begin, string(from)))
+	mine := o.keys[i:]
 	left := func() bool { return len(mine) > 0 && strings.HasPrefix(mine[0], begin) }
 	going := true
 	emit := func() { // passes on the first key of mine
@@ -99,7 +116,7 @@ func (o *overlay) Scan(prefix, from []byte, fn func(key, value []byte) bool) err
 
 // flush copies the writes into the entry's transaction.
 func (o *overlay) flush() error {
-	for _, k := range o.sorted {
+	for _, k := range o.sorted() {
 		var err error
 		if v := o.writes[k]; v != nil {
 			err = o.below.Set([]byte(k), v)

@@ -12,17 +12,35 @@ import (
 // No Reap ends the delegation of an inode in the trash. It would use up the room for delegations, and a restore would
 // have to recall it. So this mount ends such delegations by itself, many in one op.
 
-// trashedEvery is the time for which removed inodes are collected.
-const trashedEvery = 250 * time.Millisecond
+// That op costs each peer half as much as the removals. So it waits until they pause, or until there are many.
+const (
+	trashedEvery = 250 * time.Millisecond // the length of such a pause
+	trashedMax   = delegatedMax / 8
+	trashedWait  = 10 * time.Second // the longest wait
+)
+
+// awaitTrashed returns the inodes whose delegations must end next. It returns none when ctx ends.
+func (m *Manager) awaitTrashed(ctx context.Context) []meta.Ino {
+	for waited, before := trashedEvery, 0; clock.Sleep(ctx, trashedEvery); waited += trashedEvery {
+		m.lock()
+		inos := m.ends.trashed
+		due := len(inos) == before || len(inos) >= trashedMax || waited >= trashedWait
+		if before = len(inos); due {
+			m.ends.trashed = nil
+		}
+		m.mu.Unlock()
+		if due {
+			slices.Sort(inos) // neighbours are read faster
+			return inos
+		}
+	}
+	return nil
+}
 
 // endTrashed ends the delegations of inodes that have gone into the trash, until ctx ends.
 func (m *Manager) endTrashed(ctx context.Context) {
-	for clock.Await(ctx, m.ends.anyTrashed) && clock.Sleep(ctx, trashedEvery) {
-		m.lock()
-		inos := m.ends.trashed
-		m.ends.trashed = nil
-		m.mu.Unlock()
-		for part := range slices.Chunk(inos, meta.ListMax-1) {
+	for clock.Await(ctx, m.ends.anyTrashed) {
+		for part := range slices.Chunk(m.awaitTrashed(ctx), meta.ListMax-1) {
 			if claimed := m.markEnding(part, false); len(claimed) > 0 {
 				_ = m.endAll(ctx, claimed) // after an error they end when they are recalled
 			}

@@ -122,7 +122,10 @@ func applyBatch(tx state.Tx, c state.Context, b Batch) ([]byte, any, error) {
 	first := b.Upto - uint64(len(b.Ops))
 	sum := Change{Index: c.Index, Session: c.Session, Local: true}
 	var failed []Failure
-	stored := &form{}
+	if tx, err = aheadOfInodes(tx, b.subjects()); err != nil {
+		return nil, nil, err
+	}
+	a, l := newApply(tx, c), &opWrites{below: tx}
 	snapshots, err := readEra(tx) // no op of a batch changes it
 	if err != nil {
 		return nil, nil, err
@@ -136,12 +139,12 @@ func applyBatch(tx state.Tx, c state.Context, b Batch) ([]byte, any, error) {
 		// format.
 		one := c
 		one.Op = 1<<31 | c.Op<<12 | uint32(i)
-		l := &Layer{below: tx}
+		l.reset()
 		var ch *Change
 		err := fence(l, op, b.For, c.Session)
 		if err == nil {
-			a := newApply(l, one)
-			a.late, a.form = true, stored
+			a.begin(l, one)
+			a.late = true
 			a.history.era, a.history.known = snapshots, true
 			_, ch, err = applyOne(a, op)
 		}
@@ -150,16 +153,7 @@ func applyBatch(tx state.Tx, c state.Context, b Batch) ([]byte, any, error) {
 			sum.ShowsEarlier = true
 			continue
 		}
-		l.Writes().Each(func(k, v []byte, set bool) {
-			switch {
-			case err != nil:
-			case set:
-				err = tx.Set(k, v)
-			default:
-				err = tx.Delete(k)
-			}
-		})
-		if err != nil {
+		if err := l.flush(); err != nil {
 			return nil, nil, err
 		}
 		sum.Local = sum.Local && ch.Local

@@ -44,6 +44,11 @@ func (Part) Apply(tx state.Tx, c state.Context, body []byte) ([]byte, any, error
 	if b, ok := op.(Batch); ok {
 		return applyBatch(tx, c, b)
 	}
+	if e, ok := op.(EndDelegation); ok {
+		if tx, err = aheadOfInodes(tx, e.Inos); err != nil {
+			return nil, nil, err
+		}
+	}
 	r, ch, err := applyOne(newApply(tx, c), op)
 	if err != nil {
 		return nil, nil, err
@@ -139,10 +144,20 @@ type node struct {
 }
 
 func newApply(tx state.Tx, c state.Context) *apply {
-	a := &apply{history: recorder{Tx: tx, index: c.Index}, c: c, ch: Change{Index: c.Index, Session: c.Session},
-		form: &form{}}
-	a.tx = &a.history
+	a := &apply{form: &form{}}
+	a.begin(tx, c)
 	return a
+}
+
+// begin prepares a for the next op of the same log entry. The result of the previous op must no longer be used.
+func (a *apply) begin(tx state.Tx, c state.Context) {
+	*a = apply{
+		history: recorder{Tx: tx, index: c.Index}, c: c, form: a.form, nodes: a.nodes[:0],
+		ch: Change{
+			Index: c.Index, Session: c.Session, Attrs: a.ch.Attrs[:0], Names: a.ch.Names[:0], Events: a.ch.Events[:0],
+		},
+	}
+	a.tx = &a.history
 }
 
 // finish writes the collected changes: inodes, counters and freed spans.

@@ -32,6 +32,50 @@ func (a *apply) readAhead(prefix []byte, keys [][]byte) error {
 		a.history.Tx = r
 	}
 	slices.SortFunc(keys, bytes.Compare)
+	return r.load(prefix, keys)
+}
+
+// aheadOfInodes returns tx, in which reads of the inodes are cheap if they have similar numbers. Files that were
+// created together have such numbers.
+func aheadOfInodes(tx state.Tx, inos []Ino) (state.Tx, error) {
+	if len(inos) < aheadMin {
+		return tx, nil
+	}
+	inos = slices.Compact(slices.Sorted(slices.Values(inos)))
+	r := &readAhead{tx, make(map[string][]byte, len(inos))}
+	var run [][]byte
+	for i, ino := range inos {
+		if run = append(run, inodeKey(ino)); i+1 < len(inos) && inos[i+1]-ino <= nearInodes {
+			continue
+		}
+		if len(run) >= nearInodes {
+			if err := r.load(prefix('i'), run); err != nil {
+				return nil, err
+			}
+		}
+		run = run[:0]
+	}
+	return r, nil
+}
+
+// subjects returns the inodes that a batch creates or removes.
+func (b Batch) subjects() []Ino {
+	inos := make([]Ino, 0, len(b.Ops))
+	for _, op := range b.Ops {
+		switch o := op.(type) {
+		case Create:
+			inos = append(inos, o.Ino)
+		case Unlink:
+			inos = append(inos, o.Ino)
+		case Rmdir:
+			inos = append(inos, o.Ino)
+		}
+	}
+	return inos
+}
+
+// load reads the keys, which are sorted and have the prefix. It gives up if they are too far apart.
+func (r *readAhead) load(prefix []byte, keys [][]byte) error {
 	credit, stopped := aheadMin, false
 	err := r.Tx.Scan(prefix, keys[0], func(k, v []byte) bool {
 		for ; len(keys) > 0 && bytes.Compare(keys[0], k) <= 0; keys = keys[1:] {

@@ -47,6 +47,7 @@ func (l *loop) run() {
 
 // work is one worker. It reads and answers requests until the connection ends, or enough other workers read.
 func (l *loop) work() {
+	growStack()
 	x := newExchange()
 	defer x.release()
 	for next := stepRead; next != stepEnd; {
@@ -65,6 +66,15 @@ func (l *loop) work() {
 		}
 		next = l.readers.answered(from, began, time.Now())
 	}
+}
+
+// growStack gives a new worker the stack that requests need. The runtime would otherwise copy it several times in the
+// middle of the first request, which costs more than the request.
+//
+//go:noinline
+func growStack() {
+	var frame [20 << 10]byte
+	runtime.KeepAlive(&frame)
 }
 
 // refused logs a reply that the kernel has refused, once for each kind of request. Such a reply is a bug.
