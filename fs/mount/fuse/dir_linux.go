@@ -20,6 +20,9 @@ const (
 	nameBytes   = direntBytes + 16      // approximate size of an entry in a READDIR reply
 )
 
+// listBytes limits a reply, so that its inodes are still in the caches when a program asks for more about them.
+const listBytes = 128 << 10
+
 func (r *raw) ReleaseDir(in *fuse.ReleaseIn) {
 	r.closeListing(in.Fh)
 	r.fs.Release(vfs.Handle(in.Fh))
@@ -105,7 +108,7 @@ func (r *raw) fill(
 	if at <= afterDotDot {
 		at = 0
 	}
-	room := int(in.Size)
+	room := min(int(in.Size), listBytes)
 	for room > 0 {
 		want := room/each + 1
 		ls, err := r.fs.Readdir(ctx, vfs.Handle(in.Fh), meta.Cursor(at), want, plus, &r.refs)
