@@ -54,12 +54,16 @@ func Start(binary string, s Spec, p Pipes) (*Sandbox, error) {
 	}
 	s.RlimitOnly = !h.bounds()
 	b, err := begin(h, binary, s, p)
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENODEV) || errors.Is(err, errNoSpawner) {
-		// A runner that cannot see this process, as in a container, may have removed the group while it was empty.
-		// Or the spawner has just ended.
+	if passing(err) {
 		b, err = begin(h, binary, s, p)
 	}
 	return b, err
+}
+
+// passing reports whether a second start may succeed. A runner that cannot see this process, as in a container, may
+// have removed the group while it was empty. Or the spawner has just ended.
+func passing(err error) bool {
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENODEV) || errors.Is(err, errNoSpawner)
 }
 
 func begin(h hierarchy, binary string, s Spec, p Pipes) (*Sandbox, error) {
@@ -112,7 +116,7 @@ func (b *Sandbox) start(binary string, s Spec, p Pipes) error {
 		b.first.Kill()
 		b.first.Wait()
 	}
-	if lack := prereq.Find(here{}); lack.Problem != "" {
+	if lack := prereq.Find(here{}); lack.Problem != "" && !passing(err) {
 		err = errors.New(lack.String())
 	}
 	return fault.Because("sandbox", fault.Unsupported, err)
