@@ -36,6 +36,7 @@ func (l *call) String() string {
 // run makes calls until the simulation is to stop.
 func (c *client) run() {
 	for !c.stopping {
+		c.awaitTurn()
 		c.busy++
 		c.one()
 		c.busy--

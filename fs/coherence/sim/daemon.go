@@ -65,6 +65,7 @@ func (p *peer) see(obj coherence.Object, fn func(at uint64)) (until time.Duratio
 
 func (p *peer) view(obj coherence.Object, q *coherence.Question) (at uint64, cache bool) {
 	for {
+		p.use()
 		if p.held && p.clock() < p.until || p.s.o.Break == IgnoreLease {
 			switch d := p.mount.Answer(q); {
 			case p.s.o.Break == ReadApplied:
@@ -85,6 +86,7 @@ func (p *peer) view(obj coherence.Object, q *coherence.Question) (at uint64, cac
 }
 
 func (p *peer) validity(obj coherence.Object, cache bool) (until time.Duration, ok bool) {
+	p.use()
 	now := p.clock()
 	if p.s.o.Break == IgnoreLease {
 		return now + 10*time.Second, true
@@ -295,6 +297,7 @@ func (p *peer) hold(dirs ...meta.Ino) (end func()) {
 	if p.s.o.Break == NoHold {
 		return func() {}
 	}
+	p.use()
 	dirs = slices.Compact(slices.Sorted(slices.Values(dirs)))
 	p.mount.Hold(dirs...)
 	p.s.open(&p.work)

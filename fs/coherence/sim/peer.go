@@ -51,6 +51,7 @@ type peer struct {
 	calls    map[uint64]*outcome // current proposals with their outcome; nil if it is unknown
 	seq      uint64
 	tail     tail
+	rests    resting
 	// moved is until when an inode counts as just renamed by others; the entry 0 is for any inode.
 	moved    map[meta.Ino]time.Duration
 	lastFake meta.Ino                    // the last fake inode number that was given to a rename
@@ -323,6 +324,7 @@ func (p *peer) run() {
 			}
 			p.mount.Sweep(now)
 			p.dropCaches()
+			p.watchUse()
 			for _, n := range p.mount.Notifies() {
 				if n.Kind == coherence.Moved {
 					p.mount.Begun(n.ID)

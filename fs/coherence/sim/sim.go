@@ -77,6 +77,9 @@ const (
 	HideMoves         Break = "a rename gets no fake number for a renamed inode"
 	OutlastLease      Break = "an answer is cached although its lease ended while it waited"
 	CacheContended    Break = "an old kernel caches names in a contended directory"
+	RestWithNames     Break = "a resting mount keeps its names"
+	RestWithPages     Break = "a resting mount keeps its pages"
+	RestDespiteUse    Break = "a mount rests although it answered while its cache was emptied"
 	BlindAppend       Break = "the offset of an append is fixed before its commit applies"
 	KeepListings      Break = "a notify does not drop the listing of an open directory"
 	KeepSpoiled       Break = "a listing that was read during a change stays in the cache"
@@ -96,6 +99,7 @@ type Options struct {
 	Prepare   bool          // changes are prepared before they are committed, and some are never committed
 	Listings  bool          // the kernel caches listings
 	Long      bool          // the lengths of leases vary
+	Rests     bool          // unused mounts give up their leases
 	Break     Break         // a rule that is switched off
 	Length    time.Duration // virtual; default 3 s, 9 s if rough
 	Trace     func(string)  // gets every event
@@ -110,6 +114,7 @@ type Report struct {
 	Cached  int           // parts of listings that came from a kernel's cache
 	Commits int           // length of the log
 	Losses  int           // leases lost
+	Rests   int           // leases given up
 	Terms   uint64        // leaders elected
 	Longest time.Duration // the longest call
 }
@@ -191,6 +196,9 @@ func Run(o Options) Report {
 	for _, p := range s.peers {
 		s.start(p.follow)
 		s.start(p.run)
+		if o.Rests && p.mount != nil {
+			s.start(p.pauses)
+		}
 		if o.Guard && p.mount != nil && o.Break != NoGuard {
 			s.start(p.guard)
 		}
@@ -217,6 +225,7 @@ func Run(o Options) Report {
 	}
 	for _, p := range s.peers {
 		r.Losses += p.losses
+		r.Rests += p.rests.count
 	}
 	if !o.Rough {
 		if r.Losses > 0 {

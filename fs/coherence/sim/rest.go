@@ -1,0 +1,118 @@
+package sim
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"dfs/cluster/lease"
+	"dfs/fs/coherence"
+)
+
+// With Options.Rests the programs of a mount pause together, and the mount then rests as in the driver's
+// driver_rest.go. It does so after the shortest time that is safe, so that calls often arrive in the middle of it.
+
+// restAfter lets replies arrive, and the names of an old kernel time out.
+const restAfter = coherence.DeliverySlack + coherence.OldKernelValidity
+
+// resting is the part of a peer that lets its mount rest.
+type resting struct {
+	pause    time.Duration // the programs begin no call before this time
+	used     bool          // there was a request after the time "since"
+	since    time.Duration
+	looked   time.Duration // last call of watchUse
+	emptying bool
+	count    int // number of rests
+}
+
+// pauses makes the programs of the mount pause from time to time.
+func (p *peer) pauses() {
+	for s := p.s; !s.stopping; {
+		s.sleep(s.between(50*time.Millisecond, 400*time.Millisecond))
+		d := restAfter + s.between(0, 150*time.Millisecond)
+		if s.chance(3) {
+			d += s.between(0, time.Second)
+		}
+		p.rests.pause = s.now + d
+		s.sleep(d)
+	}
+}
+
+// awaitTurn waits while the programs of the mount pause.
+func (c *client) awaitTurn() {
+	if until := c.k.p.rests.pause; until > c.now {
+		c.sleep(until - c.now)
+	}
+}
+
+// use notes a request, which ends a rest.
+func (p *peer) use() {
+	p.rests.used = true
+	if p.s.o.Rests && p.holder.State(p.clock()) == lease.Resting {
+		p.s.note("mount %d wakes", p.n)
+		p.holder.Rejoin()
+		p.s.open(&p.work)
+	}
+}
+
+// hasOpenFile reports whether a program reads or writes a file, or lists a directory.
+func (p *peer) hasOpenFile() bool {
+	return len(p.files) > 0 || slices.ContainsFunc(p.s.clients, func(c *client) bool {
+		if c.k.p != p || c.doing == nil {
+			return false
+		}
+		verb, _, _ := strings.Cut(c.doing.what, " ")
+		return verb == "read" || verb == "write" || verb == "append" || verb == "list"
+	})
+}
+
+// watchUse begins a rest when the mount has been unused for long, and ends it when there is no leader.
+func (p *peer) watchUse() {
+	if !p.s.o.Rests {
+		return
+	}
+	r, now := &p.rests, p.clock()
+	if p.leader < 0 {
+		p.holder.Disturb()
+	}
+	// The real time before a rest is longer than any freeze that a lease survives.
+	frozen := now-r.looked > coherence.DeliverySlack
+	if r.looked = now; r.emptying {
+		return
+	}
+	if r.used || frozen || len(p.calls) > 0 || p.hasOpenFile() {
+		r.used, r.since = false, now
+	}
+	if now-r.since >= restAfter && p.held && !p.dropping {
+		r.emptying = true
+		p.s.start(p.beginRest)
+	}
+}
+
+// beginRest empties the kernel's cache, and then gives up the lease unless the mount was used meanwhile.
+func (p *peer) beginRest() {
+	r, broken := &p.rests, p.s.o.Break
+	defer func() { r.emptying = false }()
+	if !p.s.o.OldKernel && broken != RestWithNames {
+		p.kernel.epoch++
+	}
+	inos := slices.Concat(directories, slices.Collect(maps.Keys(p.count)))
+	slices.Sort(inos)
+	for _, ino := range slices.Compact(inos) {
+		p.rest(p.s.between(0, 10*time.Millisecond))
+		p.kernel.invalInode(ino, broken != RestWithPages)
+	}
+	p.step()
+	if r.used && broken != RestDespiteUse || !p.held || p.clock() >= p.until {
+		return
+	}
+	p.s.note("mount %d rests", p.n)
+	r.count++
+	p.leases++
+	p.held, p.until, p.watched = false, 0, 0
+	p.mount.Dropped()
+	p.holder.State(p.clock())
+	p.holder.Rest()
+	p.s.open(&p.work)
+}

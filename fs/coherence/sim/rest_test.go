@@ -1,0 +1,41 @@
+package sim
+
+import (
+	"os"
+	"testing"
+)
+
+// TestSimWithRests runs histories in which mounts rest and wake. No promise may be broken.
+func TestSimWithRests(t *testing.T) {
+	n := *runs
+	if n == 0 {
+		if n = 2; os.Getenv("DFS_SOAK") != "" {
+			n = 1000
+		}
+	}
+	for name, o := range map[string]Options{
+		"CalmExplicit":          {Explicit: true},
+		"CalmGuardedEarly":      {Guard: true, Prepare: true, Listings: true},
+		"RoughGuardedEarly":     {Guard: true, Prepare: true, Rough: true, Listings: true},
+		"RoughLongOldKernel":    {Long: true, OldKernel: true, Rough: true},
+		"RoughMachineAndAppend": {Machine: true, Appends: true, Rough: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			rests := 0
+			for i := range n {
+				o.Rests, o.Seed = true, *seed+uint64(i)
+				if *runs == 1 {
+					o.Trace = func(line string) { t.Log(line) }
+				}
+				r := Run(o)
+				if rests += r.Rests; len(r.Faults) > 0 {
+					t.Fatalf("seed %d: %v", o.Seed, r.Faults[0])
+				}
+			}
+			if t.Logf("%d histories, %d rests", n, rests); rests == 0 && n > 1 {
+				t.Error("no mount has rested")
+			}
+		})
+	}
+}
