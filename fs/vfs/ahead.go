@@ -21,6 +21,7 @@ const (
 	headerAhead = 2 << 20   // nothing after this part of a sequence is read ahead for such a program
 	aheadMax    = 12 << 20  // limit on the distance to a sequential reader
 	lendMin     = 32 << 10  // smaller parts are copied, so a reply has far fewer than writev(2) takes
+	nearMax     = 2 << 20   // the same for this peer's disk; bytes that wait longer leave the processor's caches
 	aheadJobs   = 16        // steps that are read at once; further ones are left out
 	slackBytes  = 4 << 20   // reads this far apart still count as sequential: the kernel's arrive in any order
 	aheadWait   = 30 * time.Second
@@ -34,6 +35,7 @@ type sequence struct {
 	next    int64 // largest end of a read so far
 	run     int64 // bytes read in sequence
 	asked   int64 // bytes before this offset were read ahead already
+	near    int64 // the same for the extents that are read ahead only by nearMax
 	until   int64 // steps that begin before this offset may be read ahead
 }
 
@@ -45,7 +47,7 @@ func (s *sequence) ahead(off int64, n int) int64 {
 	defer s.mu.Unlock()
 	end := off + int64(n)
 	if off > s.next+slackBytes || off < s.next-slackBytes || off < s.next && s.run == 0 {
-		s.start, s.next, s.run, s.asked, s.until, s.largest = off, end, 0, 0, 0, 0
+		s.start, s.next, s.run, s.asked, s.near, s.until, s.largest = off, end, 0, 0, 0, 0, 0
 		return 0
 	}
 	s.largest = max(s.largest, int64(n))
@@ -76,11 +78,17 @@ func (s *sequence) steady() (steady, narrow bool) {
 	return steady, steady && s.largest <= narrowBytes
 }
 
-// want reads ahead the part of e that is due, unless this handle has requested it before. It returns false if a part is
-// left. Then the extents after e must not be requested either.
-func (s *sequence) want(a *ahead, ino meta.Ino, e extent.Extent, then afterFetch) bool {
+// want reads ahead the part of e that is due, unless this handle has requested it before. It returns false if the
+// extents after e must not be requested, because a part is left. near limits the distance to nearMax.
+func (s *sequence) want(a *ahead, ino meta.Ino, e extent.Extent, near bool, then afterFetch) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if from := max(e.Off, s.next, s.near); near {
+		if until := min(s.until, s.next+nearMax); from < min(e.End(), until) {
+			s.near = a.want(ino, e, from, until, then)
+		}
+		return true
+	}
 	if from := max(e.Off, s.next, s.asked); from < e.End() {
 		s.asked = max(s.asked, a.want(ino, e, from, s.until, then))
 		return s.asked >= e.End()

@@ -174,7 +174,11 @@ func TestHeaderOfAFilmCostsLittle(t *testing.T) {
 				t.Errorf("%s, peer %d: %d bytes were read for a header", name, holder[0], sent)
 			}
 			readAll()
-			if sent := l.total(); sent < 5*at/2 {
+			far := int64(nearMax)
+			if holder != l.f.o.Self {
+				far = 3 * at / 2
+			}
+			if sent := l.total(); sent < at+far {
 				t.Errorf("%s, peer %d: only %d bytes were read for a reader at %d", name, holder[0], sent, at)
 			}
 		}

@@ -172,8 +172,8 @@ func (f *FS) fill(ctx context.Context, h *handle, m extent.Map, off int64, p []b
 	}
 	// A read of this peer's own disk waits less, so reading it ahead must be more likely to pay.
 	readAhead := func(e extent.Extent) {
-		if e.Inline == "" && (steady || !slices.Contains(e.Holders(), f.o.Self)) {
-			full = !h.seq.want(f.ahead, h.n.ino, e, then)
+		if local := slices.Contains(e.Holders(), f.o.Self); e.Inline == "" && (steady || !local) {
+			full = !h.seq.want(f.ahead, h.n.ino, e, local && !narrow, then)
 		}
 	}
 	for _, e := range m {
