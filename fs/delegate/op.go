@@ -65,7 +65,8 @@ func (m *Manager) do(ctx context.Context, op meta.Op, below apply) (meta.Result,
 		if err != nil || !t.local {
 			return m.throughLog(ctx, op, t, err, below) // unlocks
 		}
-		if c, commit := op.(meta.Commit); commit && c.Synced && m.applied == m.last {
+		c, commit := op.(meta.Commit)
+		if commit && (c.Synced || len(c.Extents) >= directExtents) && m.applied == m.last {
 			return m.commitDirectly(ctx, c, t, below) // unlocks
 		}
 		if !admitted || !m.leased() || m.full() || m.nextIno == m.endIno {
@@ -418,8 +419,11 @@ func (m *Manager) throughLog(ctx context.Context, op meta.Op, t touches, err err
 	return below(ctx, op)
 }
 
-// commitDirectly proposes the commit of an fsync without a batch. An fsync waits for the log anyway, so a local try
-// would only add cost. The queue must be empty, or the commit would overtake earlier ops. If the inode is still
+// directExtents is the number of extents from which a commit fills much of a batch by itself.
+const directExtents = 256
+
+// commitDirectly proposes a commit without a batch, where a local try would only add cost: an fsync waits for the log
+// anyway, and the try of thousands of scattered writes takes longer than their way through the log. The queue must be empty, or the commit would overtake earlier ops. If the inode is still
 // delegated afterwards, no other kernel has cached it. Result.Index is then 0, so that the caller does not wait for a
 // release. The caller holds mu, which commitDirectly unlocks.
 func (m *Manager) commitDirectly(ctx context.Context, op meta.Commit, t touches, below apply) (meta.Result, error) {
