@@ -6,8 +6,8 @@ import (
 	"dfs/fs/meta"
 )
 
-// GiveUpAll exports endAll for tests.
-func (m *Manager) GiveUpAll(ctx context.Context, inos []meta.Ino) error { return m.endAll(ctx, inos) }
+// EndAll exports endAll for tests.
+func (m *Manager) EndAll(ctx context.Context, inos []meta.Ino) error { return m.endAll(ctx, inos) }
 
 // ForgetLooks lets the mount take directories that others have just recalled.
 func (m *Manager) ForgetLooks() {

@@ -509,7 +509,7 @@ func TestManyLargeInodesEndInSeveralOps(t *testing.T) {
 	for _, e := range es {
 		inos = append(inos, e.Inode.Ino)
 	}
-	if err := r.m.GiveUpAll(t.Context(), inos); err != nil || len(inos) != 1000 {
+	if err := r.m.EndAll(t.Context(), inos); err != nil || len(inos) != 1000 {
 		t.Fatal(len(inos), err)
 	}
 	if r.m.Delegated(inos[0]) || r.m.Delegated(inos[999]) {
