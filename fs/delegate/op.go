@@ -423,9 +423,10 @@ func (m *Manager) throughLog(ctx context.Context, op meta.Op, t touches, err err
 const directExtents = 256
 
 // commitDirectly proposes a commit without a batch, where a local try would only add cost: an fsync waits for the log
-// anyway, and the try of thousands of scattered writes takes longer than their way through the log. The queue must be empty, or the commit would overtake earlier ops. If the inode is still
-// delegated afterwards, no other kernel has cached it. Result.Index is then 0, so that the caller does not wait for a
-// release. The caller holds mu, which commitDirectly unlocks.
+// anyway, and the try of thousands of scattered writes takes longer than their way through the log. The queue must be
+// empty, or the commit would overtake earlier ops. If the inode is still delegated afterwards, no other kernel has
+// cached it. Result.Index is then 0, so that the caller does not wait for a release. The caller holds mu, which
+// commitDirectly unlocks.
 func (m *Manager) commitDirectly(ctx context.Context, op meta.Commit, t touches, below apply) (meta.Result, error) {
 	r, err := m.throughLog(ctx, op, t, nil, below)
 	m.lock() // this also updates m.delegations, in case the delegation has ended meanwhile
