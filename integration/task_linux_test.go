@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -198,6 +199,8 @@ func testBatch(t *testing.T, c *harness.Cluster) {
 	eventually(t, "all have ended", func() error {
 		var ended struct{ Tasks []task }
 		c.Peer(3).CtlJSON(&ended, "task", "history", "--limit", fmt.Sprint(tasks), "--name", "sq.py")
+		// Until the last task has ended, the list holds earlier runs of the program.
+		ended.Tasks = slices.DeleteFunc(ended.Tasks, func(x task) bool { return !slices.Contains(ids, x.ID) })
 		if len(ended.Tasks) < tasks {
 			return fmt.Errorf("%d of %d", len(ended.Tasks), tasks)
 		}
