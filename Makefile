@@ -66,7 +66,7 @@ bench: build ## ext4, a plain FUSE loopback and a three-peer dfs in one run (roo
 	@integration/bench/run.sh
 
 # Every package in which DFS_SOAK makes something longer.
-LONG := ./integration/... ./cmd/internal/dashboard ./sched/plane ./sched/worker ./blockstore/segment ./blockstore/kv/badger ./fs/coherence/sim ./fs/writeback/sim ./fs/meta ./fs/delegate ./fs/fstest ./fs/mount/...
+LONG := ./integration/... ./cluster/raft ./cmd/internal/dashboard ./sched/plane ./sched/worker ./blockstore/segment ./blockstore/kv/badger ./fs/coherence/sim ./fs/writeback/sim ./fs/meta ./fs/delegate ./fs/fstest ./fs/mount/...
 soak: tally ## every test that has a long version, in that, with new seeds; make soak ONLY=regexp runs some
 	DFS_SOAK=1 DFS_SEED=$(or $(DFS_SEED),new) $(TALLY) -timeout 3h -slow 5s -parallel 3 $(if $(ONLY),-run '$(ONLY)') $(LONG)
 

@@ -79,8 +79,8 @@ func (t *tickets) void(k ticket) bool {
 	return open
 }
 
-// caller returns the control connection that a peer has dialled, or nil. A peer that knows that it is hard to dial
-// pings all the time, so a connection without bytes is dead or not needed.
+// caller returns the control connection that a peer has dialled, or nil. A peer that knows that it is hard to
+// dial pings all the time, so a connection without bytes is dead or not needed.
 func (n *Net) caller(id cluster.PeerID) *conn {
 	n.mu.Lock()
 	c := n.control[id]

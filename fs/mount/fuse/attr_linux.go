@@ -47,8 +47,8 @@ func fillAttr(a *fuse.Attr, st *meta.Inode) {
 	a.Blksize = ioSize
 	switch st.Type {
 	case meta.Dir:
-		// The C library reads a directory in steps of its block size, and the kernel allocates as much for each
-		// request.
+		// The C library reads a directory in steps of its block size, and the kernel allocates as much for
+		// each request.
 		a.Size, a.Blksize = 4096, 4096
 	case meta.Symlink:
 		a.Size = uint64(len(st.Target))

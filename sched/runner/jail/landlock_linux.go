@@ -11,7 +11,7 @@ const (
 )
 
 // restrictions is struct landlock_ruleset_attr.
-type restrictions struct{ files, network, scoped uint64 }
+type restrictions struct{ files, _, scoped uint64 }
 
 // restricted returns all that a version of Landlock can restrict for a sandbox. The network namespace bounds the
 // network.
