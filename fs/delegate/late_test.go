@@ -2,6 +2,7 @@ package delegate_test
 
 import (
 	"testing"
+	"time"
 
 	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
@@ -92,5 +93,49 @@ func TestLateBatchUndoesNoChanges(t *testing.T) {
 		if st, err := other.Stat(name); err != nil || st.Perm != want {
 			t.Errorf("%s has mode %o, want %o (%v)", name, st.Perm, want, err)
 		}
+	}
+}
+
+// A caller that still waits for the log has been promised nothing. Its change happens after those of the other mount.
+func TestAwaitedChangesFollowOtherMounts(t *testing.T) {
+	r := newRig(t, "")
+	tree := r.own()
+	for _, name := range []string{"source", "swapped", "written"} {
+		write(t, tree, name, name)
+	}
+	r.fs.FlushAll(t.Context())
+	must(t, r.m.WaitLogged(t.Context()))
+	r.log.freeze()
+	defer r.m.WriteThrough()()
+	changes := []func() error{
+		func() error { return tree.Rename("source", "target") },
+		func() error { return tree.Remove("swapped") },
+		func() error { return tree.Remove("written") },
+	}
+	results := make(chan error)
+	for i, change := range changes {
+		go func() { results <- change() }()
+		for r.m.Status().Queue <= i {
+			time.Sleep(time.Millisecond)
+		}
+	}
+	_, err := r.log.Local.Apply(t.Context(), meta.EndDelegation{Session: r.log.Session()})
+	must(t, err)
+	two, err := r.log.Local.Join(77, 1)
+	must(t, err)
+	other := below{fstest.Paths(vfs.New(two, r.blocks, coherencetest.SingleMount{Store: two},
+		vfs.Options{Session: 77})), "own"}
+	write(t, other, "target", "theirs")
+	must(t, other.Remove("swapped"))
+	write(t, other, "swapped", "theirs")
+	overwrite(t, other, "written", "theirs", 0)
+	r.log.hold(false)
+	for range changes {
+		if err := <-results; err != nil {
+			t.Error(err)
+		}
+	}
+	if names, err := tree.List(""); err != nil || len(names) != 1 || text(t, other, "target") != "source" {
+		t.Errorf("%v, %v", names, err)
 	}
 }

@@ -100,6 +100,9 @@ func (m *Manager) do(ctx context.Context, op meta.Op, below apply) (meta.Result,
 			if errors.Is(err, fault.Delegated) && m.o.Recall != nil && m.recallFor(ctx, &ask, op) == nil {
 				continue
 			}
+			if overtaken(op, err) {
+				return m.proposeAsItIs(ctx, op, below)
+			}
 		case errNoNumbers, errFull:
 			continue
 		case errNotJournaled, errNearQuota:
@@ -108,13 +111,25 @@ func (m *Manager) do(ctx context.Context, op meta.Op, below apply) (meta.Result,
 					return meta.Result{}, err
 				}
 			}
-			m.lock()
-			t, err := m.inspect(op)
-			t.local = false
-			return m.throughLog(ctx, op, t, err, below)
+			return m.proposeAsItIs(ctx, op, below)
 		}
 		return r, err
 	}
+}
+
+// overtaken reports whether the log has refused a local op only because another mount changed its inodes after the
+// try. The caller still waits, so the op may happen after that change. The writer of a commit decides that by itself.
+func overtaken(op meta.Op, err error) bool {
+	_, commit := op.(meta.Commit)
+	return !commit && (errors.Is(err, fault.Conflict) || errors.Is(err, fault.NotExist))
+}
+
+// proposeAsItIs sends op through the log, even if all its inodes are delegated.
+func (m *Manager) proposeAsItIs(ctx context.Context, op meta.Op, below apply) (meta.Result, error) {
+	m.lock()
+	t, err := m.inspect(op)
+	t.local = false
+	return m.throughLog(ctx, op, t, err, below)
 }
 
 // invalidate makes the kernel drop the attributes that a local op has changed. certain says that the op's request will
