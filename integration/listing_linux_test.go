@@ -75,3 +75,45 @@ func TestCachedListingsAreFresh(t *testing.T) {
 		}
 	}
 }
+
+// A directory is open, and the kernel has cached its listing. No new listing shows the old names while the daemon is
+// frozen, or after it was killed.
+func TestOpenDirectoryOfASilentDaemonShowsNoOldNames(t *testing.T) {
+	if !harness.Soak() {
+		t.Skip("needs a guard that wakes in time: DFS_SOAK=1 runs it")
+	}
+	b := bin{harness.Start(t, 2, harness.Options{}), t}
+	p, q := b.Peer(1), b.Peer(2)
+	for _, how := range []string{"frozen", "killed"} {
+		b.must(os.MkdirAll(p.Path(how, "old"), 0o755))
+		_, err := os.ReadDir(q.Path(how)) // ends the delegation
+		b.must(err, os.Chtimes(p.Path(how), time.Now().Add(time.Minute), time.Time{}))
+		held, err := os.Open(q.Path(how))
+		b.must(err)
+		defer held.Close()
+		list := func() []string {
+			_, _ = held.Seek(0, io.SeekStart)
+			names, _ := held.Readdirnames(0)
+			return names
+		}
+		list()
+		list()
+		want := []string{"new"}
+		if how == "frozen" {
+			q.FreezeDaemon()
+		} else {
+			q.Kill()
+			want = nil
+		}
+		b.must(os.Rename(p.Path(how, "old"), p.Path(how, "new")))
+		got := make(chan []string)
+		go func() { got <- list() }()
+		if how == "frozen" {
+			after(time.Second) // the listing waits meanwhile
+			q.Thaw()
+		}
+		if names := <-got; !slices.Equal(names, want) {
+			t.Errorf("%s: the listing is %q, want %q", how, names, want)
+		}
+	}
+}

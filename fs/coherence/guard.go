@@ -17,7 +17,8 @@ import (
 // Expiring names does not help for inodes that programs reach without a look-up. These are the root, open files,
 // working directories and bind mounts. The root's attributes are therefore never cached beyond the lease. For the other
 // three kinds, the daemon itself drops the attributes just before the lease ends. A frozen daemon cannot do that, so
-// their attributes can then be stale (docs/limits.md).
+// their attributes can then be stale (docs/limits.md). The guard drops the attributes of the open directories that use
+// a cached listing (Listings), so a new listing waits for the daemon.
 
 const (
 	// GuardedValidity is how long a kernel may cache names and attributes under a guard. A program that returns to a

@@ -1,7 +1,9 @@
 package fuse
 
 import (
+	"errors"
 	"os"
+	"sync/atomic"
 	"time"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -9,6 +11,7 @@ import (
 	"dfs/cluster/fault"
 	"dfs/fs/coherence"
 	"dfs/fs/meta"
+	"dfs/fs/mount"
 )
 
 // This file lets the kernel cache listings. coherence.Listings has the rules.
@@ -19,26 +22,27 @@ import (
 // no further entries if the cached listing ends exactly at the end of a page.
 type listing struct {
 	*coherence.Listing
-	next  uint64 // offset after the last entry that was sent
-	bytes int    // size of the cache up to there; negative if the handle has sought
+	listed *atomic.Uint64 // its element of raw.listed
+	next   uint64         // offset after the last entry that was sent
+	bytes  int            // size of the cache up to there; negative if the handle has sought
 }
 
 // OpenDir opens a directory, and tells the kernel whether it may use and keep its cached listing.
 func (r *raw) OpenDir(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
-	claim := r.listings.Claim(meta.Ino(in.NodeId))
-	if claim != nil && r.ending.Load() {
-		claim.Close()
-		claim = nil
+	l := r.claimListing(meta.Ino(in.NodeId))
+	var claim *coherence.Listing
+	if l != nil {
+		claim = l.Listing
 	}
 	d, err := r.fs.OpendirCached(ctx, meta.Ino(in.NodeId), claim)
 	out.Fh = uint64(d.Handle)
 	if d.UseCache {
 		out.OpenFlags |= fuse.FOPEN_CACHE_DIR
-		r.cachedDirs.Store(out.Fh, &listing{Listing: claim})
-	} else if claim != nil {
-		claim.Close()
+		r.cachedDirs.Store(out.Fh, l)
+	} else if l != nil {
+		l.close()
 	}
 	if d.KeepCache || !d.UseCache { // the pages may belong to another handle
 		out.OpenFlags |= fuse.FOPEN_KEEP_CACHE
@@ -46,10 +50,32 @@ func (r *raw) OpenDir(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fus
 	return r.status(err)
 }
 
+// claimListing returns the listing for a new handle, or nil if that handle must not use the cache. It adds the
+// directory to r.listed before the lease is checked, so that the guard knows it when that lease ends.
+func (r *raw) claimListing(dir meta.Ino) *listing {
+	claim := r.listings.Claim(dir)
+	if claim == nil {
+		return nil
+	}
+	l := &listing{Listing: claim, listed: r.listed.Add(uint64(dir))}
+	if l.listed == nil || r.ending.Load() {
+		l.close()
+		return nil
+	}
+	return l
+}
+
+func (l *listing) close() {
+	if l.listed != nil {
+		l.listed.Store(0)
+	}
+	l.Close()
+}
+
 // closeListing lets another handle of the directory use the cache.
 func (r *raw) closeListing(handle uint64) {
 	if l, ok := r.cachedDirs.LoadAndDelete(handle); ok {
-		l.(*listing).Close()
+		l.(*listing).close()
 	}
 }
 
@@ -84,6 +110,19 @@ func (l *listing) sent(e fuse.DirEntry) {
 func (r *raw) endListing(l *listing, dir meta.Ino) error {
 	if l.End() || l.bytes < 0 || l.bytes%os.Getpagesize() == 0 {
 		return r.forgetPages(dir)
+	}
+	return nil
+}
+
+// expireListings makes each listing of an open directory ask the daemon first. A connection that has ended is no error.
+func (s *Server) expireListings() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.dup < 0 {
+		return nil
+	}
+	if err := mount.Device(s.dup).ExpireListings(s.raw.listed); err != nil && !errors.Is(err, mount.ErrEnded) {
+		return fault.Because("expire listings", fault.Other, err)
 	}
 	return nil
 }

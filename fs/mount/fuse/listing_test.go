@@ -177,6 +177,37 @@ func TestListingContinuesAfterARemovedEntry(t *testing.T) {
 	}
 }
 
+// The kernel would list an open directory from its cache even after the connection has ended.
+func TestListingsExpireAtTheEnd(t *testing.T) {
+	l := newListed(t)
+	l.change("a", "")
+	f := l.open()
+	l.expect(f, false, "a")
+	l.expect(f, true, "a")
+	_, err := f.Seek(0, io.SeekStart)
+	if err = errors.Join(err, l.s.Unmount()); err != nil {
+		t.Fatal(err)
+	}
+	if names, err := f.Readdirnames(0); err == nil {
+		t.Errorf("%q after the end of the connection", names)
+	}
+}
+
+// The guard could not expire a listing that it does not know.
+func TestDirectoryWithoutRoomInTheGuardIsNotCached(t *testing.T) {
+	l := newListed(t)
+	l.change("a", "")
+	l.close(l.open())
+	for i := range l.s.raw.listed {
+		if !l.s.raw.listed[i].CompareAndSwap(0, 1<<39) {
+			t.Fatal("a closed directory is still in the set")
+		}
+	}
+	f := l.open()
+	l.expect(f, false, "a")
+	l.expect(f, false, "a")
+}
+
 func TestKernelCachesLinks(t *testing.T) {
 	l := newListed(t)
 	l.change("a", "")

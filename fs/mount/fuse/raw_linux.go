@@ -28,6 +28,7 @@ type raw struct {
 	calls              calls
 	meter              *mount.Meter
 	listings           coherence.Listings
+	listed             *mount.Listed // the directories of cachedDirs; the guard reads it
 	cachedDirs         sync.Map      // the *listing of each handle that uses the kernel's cache
 	direct             sync.Map      // handles whose pages the kernel does not cache
 	mapsDirect         bool          // the kernel allows mmap through such handles
@@ -45,7 +46,7 @@ var _ fuse.RawFileSystem = (*raw)(nil)
 func newRaw(fs *vfs.FS) *raw {
 	return &raw{
 		RawFileSystem: fuse.NewDefaultRawFileSystem(), fs: fs, meter: &mount.Meter{Names: requestNames},
-		disconnected: make(chan struct{}),
+		disconnected: make(chan struct{}), listed: new(mount.Listed),
 	}
 }
 

@@ -149,7 +149,7 @@ func (s *Server) beginGuard(ctx context.Context) {
 	if err := g.Begin(ctx); err != nil {
 		s.o.Log.Warn("the mount has no guard yet; trying again", "mount", s.point, "err", err)
 	}
-	s.guard = g
+	s.guard, s.raw.listed = g, g.Listed()
 }
 
 // Use sets the file system that answers requests.
@@ -293,12 +293,13 @@ func (s *Server) prepareEnd() {
 	s.forgetNames()
 }
 
-// forgetNames expires the kernel's names at the end of a mount, if the kernel supports that.
+// forgetNames expires the kernel's listings at the end of a mount, and its names if the kernel supports that.
 func (s *Server) forgetNames() {
-	if !s.canExpire {
-		return
+	err := s.expireListings()
+	if s.canExpire {
+		err = errors.Join(err, s.ExpireNames())
 	}
-	if err := s.ExpireNames(); err != nil {
+	if err != nil {
 		s.o.Log.Warn("the kernel may answer names of the mount for some seconds after its end",
 			"mount", s.point, "err", err)
 	}

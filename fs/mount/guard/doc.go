@@ -9,6 +9,9 @@
 // and ends at once. It must not stay, because the kernel keeps the dead mount's connection while any process has its
 // device open.
 //
+// The page also has the open directories that the kernel may list from its cache. The guard expires their listings
+// together with the names.
+//
 // A killed daemon may be unable to end. One of its threads waits in the kernel to invalidate a name, which needs the
 // directory's lock, and the holder of that lock waits for a reply of the daemon. The guard notices this, expires the
 // names and aborts the connection, which frees both. Kernels before 6.16 cannot expire names; there this abort is the

@@ -45,6 +45,7 @@ type Guard struct {
 	log     *slog.Logger
 	shared  *os.File                // the memory behind the page; each process gets it
 	lease   *atomic.Int64           // in the page: the end of the lease, by CLOCK_BOOTTIME
+	listed  *mount.Listed           // in the page
 	pid     atomic.Uint32           // of the working process; 0 if there is none
 	life    atomic.Pointer[os.File] // of the newest process, also while it starts
 	process *process                // the newest one; nil if there is none
@@ -77,7 +78,9 @@ func New(m Mount, log *slog.Logger, program ...string) (*Guard, error) {
 		return nil, fault.Wrap("prepare guard", errors.Join(err, shared.Close()))
 	}
 	copy(page[wardAt:], about)
-	return &Guard{mount: m, program: program, log: log, shared: shared, lease: leaseIn(page)}, nil
+	return &Guard{
+		mount: m, program: program, log: log, shared: shared, lease: leaseIn(page), listed: listedIn(page),
+	}, nil
 }
 
 // pageOf maps the page. The page stays mapped until this process ends, because Watch may be called late.
@@ -92,6 +95,11 @@ func leaseIn(page []byte) *atomic.Int64 {
 	// A mapping begins at a page boundary, so the value is aligned.
 	return (*atomic.Int64)(unsafe.Pointer(unsafe.SliceData(page)))
 }
+
+func listedIn(page []byte) *mount.Listed { return (*mount.Listed)(unsafe.Pointer(&page[listedAt])) }
+
+// Listed returns the set of open directories whose listings the guard expires.
+func (g *Guard) Listed() *mount.Listed { return g.listed }
 
 // Watch implements coherence.Guard.
 func (g *Guard) Watch(lease time.Duration) {

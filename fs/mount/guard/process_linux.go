@@ -30,12 +30,13 @@ const (
 )
 
 const (
-	pageBytes  = 8192                   // room for the end of the lease and a path of at most 4096 bytes
-	wardAt     = 8                      // offset of the ward in the page: JSON, followed by zeros
-	detached   = "--detached"           // argument of the second of the two processes that a start needs
-	name       = "dfs-guard"            // shown by ps
-	checkEvery = 500 * time.Millisecond // longest time between two checks of the daemon
-	restEvery  = 2 * time.Second        // the same while the mount has no lease
+	pageBytes  = wardAt + 8184                // room for a ward with a path of at most 4096 bytes
+	listedAt   = 8                            // offset of the mount.Listed in the page, after the end of the lease
+	wardAt     = listedAt + 8*mount.ListedMax // offset of the ward: JSON, followed by zeros
+	detached   = "--detached"                 // argument of the second of the two processes that a start needs
+	name       = "dfs-guard"                  // shown by ps
+	checkEvery = 500 * time.Millisecond       // longest time between two checks of the daemon
+	restEvery  = 2 * time.Second              // the same while the mount has no lease
 )
 
 // ward is the description of the daemon and its mount, which the process reads from the page.
@@ -54,6 +55,15 @@ type connection interface {
 type device struct {
 	mount.Device
 	Mount
+	listed *mount.Listed
+}
+
+// ExpireNames also expires the names in the cached listings of open directories.
+func (d device) ExpireNames() error {
+	if err := d.Device.ExpireNames(); err != nil {
+		return err
+	}
+	return d.Device.ExpireListings(d.listed)
 }
 
 func (d device) Abort() error { return mount.Abort(d.Point, d.Number) }
@@ -94,7 +104,7 @@ func guard() error {
 	if _, err := unix.Write(lifeFD, binary.NativeEndian.AppendUint32(nil, uint32(os.Getpid()))); err != nil {
 		return fmt.Errorf("report to the daemon: %w", err)
 	}
-	return watch(leaseIn(page), w, lifeFD, device{deviceFD, w.Mount})
+	return watch(leaseIn(page), w, lifeFD, device{deviceFD, w.Mount, listedIn(page)})
 }
 
 // watch expires the mount's names whenever a lease is about to end, until the daemon or the connection has ended. It

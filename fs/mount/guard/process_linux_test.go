@@ -1,6 +1,7 @@
 package guard
 
 import (
+	"encoding/binary"
 	"os"
 	"os/exec"
 	"slices"
@@ -114,5 +115,35 @@ func TestALeaseAfterAPauseWakesTheGuard(t *testing.T) {
 		if woken, ended, err := await(guard, 0); woken != c.wakes || ended || err != nil {
 			t.Errorf("lease %d: woken %v, ended %v, %v", i, woken, ended, err)
 		}
+	}
+}
+
+// The process finds the open directories in the daemon's page, and drops their attributes but not their pages.
+func TestGuardExpiresTheListingsOfOpenDirectories(t *testing.T) {
+	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer unix.Close(pair[0])
+	kernel := os.NewFile(uintptr(pair[1]), "kernel")
+	defer kernel.Close()
+	g, stop := start(t, Mount{Device: pair[0], Names: true})
+	const open = mount.ListedMax - 1
+	closed := g.Listed().Add(open + mount.ListedMax)
+	g.Listed().Add(open)
+	closed.Store(0)
+	stop()
+	if err := kernel.SetReadDeadline(time.Now().Add(time.Minute)); err != nil {
+		t.Fatal(err)
+	}
+	var msg [64]byte
+	for _, want := range []int{16, 40} { // the names, then the listing
+		if n, err := kernel.Read(msg[:]); n != want {
+			t.Fatalf("the guard wrote %v, %v", msg[:n], err)
+		}
+	}
+	ino, off := binary.NativeEndian.Uint64(msg[16:]), int64(binary.NativeEndian.Uint64(msg[24:]))
+	if ino != open || off >= 0 {
+		t.Errorf("inode %d from offset %d", ino, off)
 	}
 }

@@ -1,0 +1,52 @@
+package mount
+
+import (
+	"encoding/binary"
+	"sync/atomic"
+
+	"golang.org/x/sys/unix"
+)
+
+// Listed is the set of open directories that the kernel may list from its cache. Each element is an inode number, or 0.
+// It needs no lock, so the guard can read it in the memory of a frozen daemon.
+type Listed [ListedMax]atomic.Uint64
+
+const (
+	// ListedMax is the size of a Listed. Further open directories must not use the kernel's cache.
+	ListedMax    = 1024
+	listedProbes = 32 // limits the search for a free element
+)
+
+// Add adds a directory and returns its element, or nil if there is no room. Storing 0 in the element removes it.
+func (l *Listed) Add(ino uint64) *atomic.Uint64 {
+	for i := range uint64(listedProbes) {
+		if e := &l[(ino+i)%ListedMax]; e.CompareAndSwap(0, ino) {
+			return e
+		}
+	}
+	return nil
+}
+
+// ExpireListings makes the kernel drop the attributes of the directories in l (FUSE_NOTIFY_INVAL_INODE). The kernel
+// needs them at the start of each listing, so it asks the daemon first. No pages are dropped, so this does not wait.
+func (d Device) ExpireListings(l *Listed) error {
+	const notifyInvalInode = 2
+	var msg [40]byte // length, code, no request number; inode, offset, no length
+	binary.NativeEndian.PutUint32(msg[0:], uint32(len(msg)))
+	binary.NativeEndian.PutUint32(msg[4:], notifyInvalInode)
+	binary.NativeEndian.PutUint64(msg[24:], 1<<64-1) // a negative offset means no pages
+	for i := range l {
+		ino := l[i].Load()
+		if ino == 0 {
+			continue
+		}
+		binary.NativeEndian.PutUint64(msg[16:], ino)
+		if _, err := unix.Write(int(d), msg[:]); err != nil && err != unix.ENOENT { // ENOENT: closed and evicted
+			if d.Ended() {
+				return ErrEnded
+			}
+			return err
+		}
+	}
+	return nil
+}
