@@ -27,6 +27,10 @@ type listing struct {
 	bytes  int            // size of the cache up to there; negative if the handle has sought
 }
 
+// dropsAtOpen reports whether a kernel with this minor protocol version drops a cached listing when an open tells it
+// to. Linux 6.9 to 6.12 may keep it. The fix did not change the version, so 6.13 counts as one of them.
+func dropsAtOpen(minor uint32) bool { return minor != 40 && minor != 41 }
+
 // OpenDir opens a directory, and tells the kernel whether it may use and keep its cached listing.
 func (r *raw) OpenDir(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
 	ctx := r.call(&in.InHeader)
@@ -53,6 +57,9 @@ func (r *raw) OpenDir(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fus
 // claimListing returns the listing for a new handle, or nil if that handle must not use the cache. It adds the
 // directory to r.listed before the lease is checked, so that the guard knows it when that lease ends.
 func (r *raw) claimListing(dir meta.Ino) *listing {
+	if !r.cachesListings {
+		return nil
+	}
 	claim := r.listings.Claim(dir)
 	if claim == nil {
 		return nil

@@ -30,6 +30,9 @@ type listed struct {
 
 func newListed(t *testing.T) *listed {
 	s, other := cached(t, Options{})
+	if !s.raw.cachesListings {
+		t.Skip("Linux 6.9 to 6.13 cache no listings")
+	}
 	e, err := other.Mkdir(context.Background(), vfs.Caller{}, meta.Root, "d", 0o755, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -206,6 +209,17 @@ func TestDirectoryWithoutRoomInTheGuardIsNotCached(t *testing.T) {
 	f := l.open()
 	l.expect(f, false, "a")
 	l.expect(f, false, "a")
+}
+
+// A kernel that keeps a listing although an open tells it not to is never allowed to cache one.
+func TestFaultyKernelsCacheNoListings(t *testing.T) {
+	for minor, want := range map[uint32]bool{39: true, 40: false, 41: false, 42: true} {
+		r := newRaw(nil)
+		r.cachesListings = dropsAtOpen(minor)
+		if got := r.claimListing(meta.Root) != nil; got != want {
+			t.Errorf("protocol 7.%d: cached is %v", minor, got)
+		}
+	}
 }
 
 func TestKernelCachesLinks(t *testing.T) {

@@ -32,6 +32,7 @@ type raw struct {
 	cachedDirs         sync.Map      // the *listing of each handle that uses the kernel's cache
 	direct             sync.Map      // handles whose pages the kernel does not cache
 	mapsDirect         bool          // the kernel allows mmap through such handles
+	cachesListings     bool          // see dropsAtOpen
 	setxattrExt        bool          // SETXATTR requests have the extended format, with more flags
 	ending             atomic.Bool   // the mount is ending, so no reply may be cached
 	disconnected       chan struct{} // closed when the connection has ended

@@ -88,6 +88,7 @@ func Mount(ctx context.Context, point string, fs *vfs.FS, o Options) (*Server, e
 	}
 	s.raw.setxattrExt = s.fuse.KernelSettings().Flags64()&fuse.CAP_SETXATTR_EXT != 0
 	s.raw.mapsDirect = s.fuse.KernelSettings().Flags64()&fuse.CAP_DIRECT_IO_ALLOW_MMAP != 0
+	s.raw.cachesListings = dropsAtOpen(s.fuse.KernelSettings().Minor)
 	s.canExpire = !o.NoExpiry && s.fuse.KernelSettings().Minor >= expiryMinor
 	if at, err := mount.At(point); err == nil && at != nil {
 		s.device = at.Device
