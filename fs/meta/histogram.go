@@ -82,17 +82,27 @@ func bucketKey(g placement.Goal, peers []cluster.PeerID) []byte {
 	return b
 }
 
+// splitBucketKey is the inverse of bucketKey and of stripesKey.
+func splitBucketKey(k []byte) (g placement.Goal, peers []cluster.PeerID) {
+	if k[1] == 'j' {
+		g, k = placement.Goal{Data: k[2], Parity: k[3]}, k[4:]
+	} else {
+		g, k = placement.Goal{Copies: k[2]}, k[3:]
+	}
+	for ; len(k) >= 20; k = k[20:] {
+		peers = append(peers, cluster.PeerID(k[:20]))
+	}
+	if len(k) > 0 {
+		g.Zones = k[0]
+	}
+	return g, peers
+}
+
 func eachBucket(r reader, fn func(bucket)) error {
 	return scan(r, prefix('h'), nil, func(k, v []byte) (more bool, err error) {
 		d := wire.NewReader(v)
-		b := bucket{goal: placement.Goal{Copies: k[2]}, extents: d.Uint(), blocks: d.Uint()}
-		for k = k[3:]; len(k) >= 20; k = k[20:] {
-			b.peers = append(b.peers, cluster.PeerID(k[:20]))
-		}
-		if len(k) > 0 {
-			b.goal.Zones = k[0]
-		}
-		fn(b)
+		goal, peers := splitBucketKey(k)
+		fn(bucket{goal: goal, peers: peers, extents: d.Uint(), blocks: d.Uint()})
 		return true, corrupt("histogram", d.Done())
 	})
 }

@@ -3,8 +3,6 @@ package meta
 import (
 	"sync/atomic"
 
-	"dfs/blockstore/placement"
-	"dfs/cluster"
 	"dfs/cluster/state"
 )
 
@@ -17,22 +15,6 @@ func kindOfKey(k string) byte {
 		return 0
 	}
 	return k[1]
-}
-
-// splitBucketKey is the inverse of bucketKey and of stripesKey.
-func splitBucketKey(k []byte) (g placement.Goal, peers []cluster.PeerID) {
-	if k[1] == 'j' {
-		g, k = placement.Goal{Data: k[2], Parity: k[3]}, k[4:]
-	} else {
-		g, k = placement.Goal{Copies: k[2]}, k[3:]
-	}
-	for ; len(k) >= 20; k = k[20:] {
-		peers = append(peers, cluster.PeerID(k[:20]))
-	}
-	if len(k) > 0 {
-		g.Zones = k[0]
-	}
-	return g, peers
 }
 
 // InodeOfKey returns the inode that is stored under a key, if it is such a key. An inode is also written when its map
