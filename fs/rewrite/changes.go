@@ -88,6 +88,7 @@ type places[P comparable] struct {
 	mu    sync.Mutex
 	set   map[P]struct{} // nil: everything
 	whole time.Time      // beginning of the last walk over everything
+	moved bool           // places have changed since then
 }
 
 func (s *places[P]) add(p P) {
@@ -112,8 +113,9 @@ func (s *places[P]) take(compare func(a, b P) int) (list []P, everything bool) {
 	s.mu.Lock()
 	taken := s.set
 	s.set = map[P]struct{}{}
-	if everything = taken == nil || len(taken) > 0 && time.Since(s.whole) >= everythingAfter; everything {
-		s.whole, taken = time.Now(), nil
+	s.moved = s.moved || len(taken) > 0
+	if everything = taken == nil || s.moved && time.Since(s.whole) >= everythingAfter; everything {
+		s.whole, s.moved, taken = time.Now(), false, nil
 	}
 	s.mu.Unlock()
 	return slices.SortedFunc(maps.Keys(taken), compare), everything

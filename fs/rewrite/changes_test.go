@@ -1,0 +1,27 @@
+package rewrite
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// The removal of a few files can leave a pack sparse. The daily walk must find it, also if nothing else happens.
+func TestOneChangeIsFollowedByOneWholeWalk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var c Changes
+		walk := func(when string, want bool) {
+			t.Helper()
+			if _, everything := c.takeFiles(1 << 20); everything != want {
+				t.Errorf("%s: the walk covers everything: %v", when, everything)
+			}
+		}
+		walk("at first", true)
+		c.files.add(7)
+		walk("after the change", false)
+		time.Sleep(everythingAfter)
+		walk("a day later", true)
+		time.Sleep(everythingAfter)
+		walk("after a day without changes", false)
+	})
+}
