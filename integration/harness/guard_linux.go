@@ -24,7 +24,7 @@ func (p *Peer) Guard() int {
 			continue
 		}
 		var about struct{ PID int }
-		if json.Unmarshal(bytes.TrimRight(page[8:], "\x00"), &about) == nil && about.PID == daemon && daemon != 0 {
+		if json.NewDecoder(bytes.NewReader(page[8:])).Decode(&about) == nil && about.PID == daemon && daemon != 0 {
 			return pid
 		}
 	}

@@ -77,7 +77,7 @@ func New(m Mount, log *slog.Logger, program ...string) (*Guard, error) {
 	if err != nil {
 		return nil, fault.Wrap("prepare guard", errors.Join(err, shared.Close()))
 	}
-	copy(page[wardAt:], about)
+	copy(page[wardAt:listedAt], about)
 	return &Guard{
 		mount: m, program: program, log: log, shared: shared, lease: leaseIn(page), listed: listedIn(page),
 	}, nil

@@ -30,13 +30,13 @@ const (
 )
 
 const (
-	pageBytes  = wardAt + 8184                // room for a ward with a path of at most 4096 bytes
-	listedAt   = 8                            // offset of the mount.Listed in the page, after the end of the lease
-	wardAt     = listedAt + 8*mount.ListedMax // offset of the ward: JSON, followed by zeros
-	detached   = "--detached"                 // argument of the second of the two processes that a start needs
-	name       = "dfs-guard"                  // shown by ps
-	checkEvery = 500 * time.Millisecond       // longest time between two checks of the daemon
-	restEvery  = 2 * time.Second              // the same while the mount has no lease
+	wardAt     = 8    // offset of the ward in the page: JSON, followed by zeros
+	listedAt   = 8192 // offset of the mount.Listed; the ward's path has at most 4096 bytes
+	pageBytes  = listedAt + 8*mount.ListedMax
+	detached   = "--detached"           // argument of the second of the two processes that a start needs
+	name       = "dfs-guard"            // shown by ps
+	checkEvery = 500 * time.Millisecond // longest time between two checks of the daemon
+	restEvery  = 2 * time.Second        // the same while the mount has no lease
 )
 
 // ward is the description of the daemon and its mount, which the process reads from the page.
@@ -95,7 +95,7 @@ func guard() error {
 		return fmt.Errorf("map the shared page: %w", err)
 	}
 	var w ward
-	if err := json.Unmarshal(bytes.TrimRight(page[wardAt:], "\x00"), &w); err != nil {
+	if err := json.Unmarshal(bytes.TrimRight(page[wardAt:listedAt], "\x00"), &w); err != nil {
 		return fmt.Errorf("read the shared page: %w", err)
 	}
 	_ = os.WriteFile("/proc/self/comm", []byte(name), 0) // only for people who read ps
