@@ -98,6 +98,8 @@ func TestOpenDirectoryOfASilentDaemonShowsNoOldNames(t *testing.T) {
 		}
 		list()
 		list()
+		before, err := held.Stat()
+		b.must(err)
 		want := []string{"new"}
 		if how == "frozen" {
 			q.FreezeDaemon()
@@ -108,12 +110,21 @@ func TestOpenDirectoryOfASilentDaemonShowsNoOldNames(t *testing.T) {
 		b.must(os.Rename(p.Path(how, "old"), p.Path(how, "new")))
 		got := make(chan []string)
 		go func() { got <- list() }()
+		// New kernels drop a listing when the names expire. Older ones wait only because they need the attributes.
+		stale := make(chan bool)
+		go func() {
+			now, err := held.Stat()
+			stale <- err == nil && now.ModTime().Equal(before.ModTime())
+		}()
 		if how == "frozen" {
 			after(time.Second) // the listing waits meanwhile
 			q.Thaw()
 		}
 		if names := <-got; !slices.Equal(names, want) {
 			t.Errorf("%s: the listing is %q, want %q", how, names, want)
+		}
+		if <-stale {
+			t.Errorf("%s: the directory has its old attributes", how)
 		}
 	}
 }

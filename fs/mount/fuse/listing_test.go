@@ -29,7 +29,7 @@ type listed struct {
 }
 
 func newListed(t *testing.T) *listed {
-	s, other := cached(t, Options{})
+	s, other := cached(t, Options{NoExpiry: true}) // on new kernels, an expiry of names would also drop the listings
 	if !s.raw.cachesListings {
 		t.Skip("Linux 6.9 to 6.13 cache no listings")
 	}
