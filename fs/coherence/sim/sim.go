@@ -90,6 +90,7 @@ const (
 type Options struct {
 	Seed      uint64
 	Mounts    int           // 0: random, 2 or 3; there are always three peers
+	Crowd     int           // further peers, with mounts that no program uses
 	Rough     bool          // with faults
 	OldKernel bool          // names cannot be expired without a lock
 	Guard     bool          // validities outlast leases, and a guard ends them
@@ -190,8 +191,8 @@ func Run(o Options) Report {
 	if mounts == 0 {
 		mounts = 2 + s.rng.IntN(2)
 	}
-	for n := range 3 {
-		s.peers = append(s.peers, newPeer(s, n, n < mounts))
+	for n := range mountsMax + o.Crowd {
+		s.peers = append(s.peers, newPeer(s, n, n < mounts || n >= mountsMax))
 	}
 	for _, p := range s.peers {
 		s.start(p.follow)

@@ -1,0 +1,28 @@
+package sim
+
+import (
+	"os"
+	"testing"
+)
+
+// TestSimOfACrowd runs histories in which a hundred mounts have leases, or rest.
+func TestSimOfACrowd(t *testing.T) {
+	if os.Getenv("DFS_SOAK") == "" {
+		t.Skip("takes minutes: make sim runs it")
+	}
+	n := *runs
+	if n == 0 {
+		n = 10
+	}
+	for i := range uint64(n) {
+		for _, o := range []Options{{}, {Rough: true, Guard: true, Prepare: true}, {Rough: true, Rests: true}} {
+			o.Seed, o.Crowd = *seed+i, 97
+			r := Run(o)
+			if len(r.Faults) > 0 || r.Commits == 0 {
+				t.Fatalf("%+v: %d changes, %v", o, r.Commits, r.Faults)
+			}
+			t.Logf("seed %d: %d calls, %d changes, %d leaders, %d leases lost", o.Seed, r.Calls, r.Commits, r.Terms,
+				r.Losses)
+		}
+	}
+}
