@@ -63,6 +63,7 @@ type txn struct {
 	edit   tree.Edit // starts as buffered, and takes the transaction's writes
 	store  *Store
 	after  uint64 // newest version when it began
+	drops  uint64 // Store.drops when it began
 	number uint64
 	writes []pair
 	bytes  int
@@ -107,7 +108,7 @@ func (t *txn) put(key, value []byte) {
 
 // Commit implements kv.Txn.
 func (t *txn) Commit() error {
-	err := t.store.commit(t.after, change{t.number, t.writes, t.edit.Tree(), t.bytes})
+	err := t.store.commit(t.after, t.drops, change{t.number, t.writes, t.edit.Tree(), t.bytes})
 	if err == nil {
 		t.Close()
 	}

@@ -45,6 +45,7 @@ type Store struct {
 	floor    uint64
 	buffered []change   // transactions not yet written below, ascending
 	bytes    int        // of buffered
+	drops    uint64     // how often transactions have left buffered
 	cache    *readCache // values of the store below
 	closed   bool
 	failed   bool // the last write below failed; guarded by writing, like the next field
@@ -105,7 +106,7 @@ func (s *Store) Begin(version uint64) kv.Txn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r := s.readerLocked(s.newest)
-	return &txn{reader: *r, edit: r.buffered.Edit(), store: s, after: s.newest, number: version}
+	return &txn{reader: *r, edit: r.buffered.Edit(), store: s, after: s.newest, drops: s.drops, number: version}
 }
 
 // Newest implements kv.Store.
@@ -185,8 +186,9 @@ func (s *Store) Close() error {
 	return err
 }
 
-// commit buffers c, or writes it below if it is large, and writes older transactions below when that is due.
-func (s *Store) commit(base uint64, c change) error {
+// commit buffers c, or writes it below if it is large, and writes older transactions below when that is due. base and
+// drops are Store.newest and Store.drops at the beginning of c.
+func (s *Store) commit(base, drops uint64, c change) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	failed := s.failed
@@ -214,6 +216,9 @@ func (s *Store) commit(base uint64, c change) error {
 	s.mu.Lock()
 	s.newest = c.version
 	if !large {
+		if drops != s.drops { // c.cumulative has writes that are below by now, and would pass them on for ever
+			c.cumulative = withWrites(s.cumulativeLocked(), c.writes)
+		}
 		s.buffered = append(s.buffered, c)
 		s.bytes += c.bytes
 	}
@@ -222,6 +227,14 @@ func (s *Store) commit(base uint64, c change) error {
 		s.failed = true // c is buffered all the same; the next commit tries again before it changes anything
 	}
 	return nil
+}
+
+// cumulativeLocked returns the writes of all buffered transactions.
+func (s *Store) cumulativeLocked() tree.Tree {
+	if len(s.buffered) == 0 {
+		return tree.Tree{}
+	}
+	return s.buffered[len(s.buffered)-1].cumulative
 }
 
 // withWrites returns the given tree with the pairs written to it.
@@ -344,4 +357,5 @@ func (s *Store) drop(n int) {
 		rest[i].cumulative = all
 	}
 	s.buffered = rest
+	s.drops++
 }

@@ -240,3 +240,23 @@ func BenchmarkCommit(b *testing.B) {
 		})
 	}
 }
+
+// A drain may come while a transaction is open, and again during the next one. What it has written stays written: the
+// merged transactions do not grow until the store below refuses them.
+func TestDrainsDuringTransactions(t *testing.T) {
+	s := open(t, t.TempDir(), Options{})
+	const versions = 100 // 3 MiB together
+	value := make([]byte, 32<<10)
+	for v := uint64(1); v <= versions; v++ {
+		s.SetFloor(v - 1)
+		x := s.Begin(v)
+		if err := errors.Join(x.Set(fmt.Append(nil, v), value), s.Drain(), x.Commit()); err != nil {
+			t.Fatalf("version %d: %v", v, err)
+		}
+	}
+	r := s.At(versions)
+	defer r.Close()
+	if n := len(contents(t, r)); n != versions {
+		t.Errorf("%d keys, want %d", n, versions)
+	}
+}
