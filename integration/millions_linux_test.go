@@ -19,7 +19,7 @@ import (
 // file is still counted, and a sample of them is read. DFS_FILES sets another number.
 func TestFiveMillionFiles(t *testing.T) {
 	if !harness.Soak() {
-		t.Skip("takes half an hour: DFS_SOAK=1 runs it")
+		t.Skip("takes an hour: DFS_SOAK=1 runs it")
 	}
 	const perDir, writers = 1000, 2
 	files := 5_000_000
