@@ -26,9 +26,17 @@ import (
 
 // Timeouts of the harness. They are generous, because the machine may be busy, and no test measures them.
 const (
-	readyWithin = 60 * time.Second
-	endWithin   = 20 * time.Second
+	exitWithin = 60 * time.Second // for a peer that ends by itself
+	endWithin  = 20 * time.Second
 )
+
+// readyWithin is longer in long runs: a new peer may have to fetch the metadata of five million files.
+func readyWithin() time.Duration {
+	if Soak() {
+		return 15 * time.Minute
+	}
+	return time.Minute
+}
 
 // healthyWithin is longer in long runs: half a million blocks may need new copies while two other clusters run.
 func healthyWithin() time.Duration {
@@ -228,7 +236,7 @@ func (p *Peer) Path(elem ...string) string {
 // WaitReady waits until the peer serves.
 func (p *Peer) WaitReady() {
 	p.c.t.Helper()
-	out, code := p.Ctl("wait", "ready", "--timeout", readyWithin.String())
+	out, code := p.Ctl("wait", "ready", "--timeout", readyWithin().String())
 	if code != 0 {
 		p.c.t.Fatalf("peer %d does not serve: %s", p.n, out)
 	}
@@ -380,7 +388,7 @@ func (p *Peer) Ended() (code int, took time.Duration) {
 	select {
 	case <-ended:
 		return cmd.ProcessState.ExitCode(), time.Since(started)
-	case <-time.After(readyWithin):
+	case <-time.After(exitWithin):
 		p.c.t.Fatalf("peer %d does not end", p.n)
 		return -1, 0
 	}

@@ -85,7 +85,7 @@ func (p *Peer) WaitEnd() int {
 	p.mu.Unlock()
 	select {
 	case <-ended:
-	case <-time.After(readyWithin):
+	case <-time.After(exitWithin):
 		p.c.t.Fatalf("peer %d does not end", p.n)
 	}
 	return cmd.ProcessState.ExitCode()
