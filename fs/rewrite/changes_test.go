@@ -4,6 +4,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"dfs/cluster/job"
 )
 
 // The removal of a few files can leave a pack sparse. The daily walk must find it, also if nothing else happens.
@@ -17,11 +19,11 @@ func TestOneChangeIsFollowedByOneWholeWalk(t *testing.T) {
 			}
 		}
 		walk("at first", true)
-		c.files.add(7)
+		c.files.Add(7)
 		walk("after the change", false)
-		time.Sleep(everythingAfter)
+		time.Sleep(job.WholeWalkAfter)
 		walk("a day later", true)
-		time.Sleep(everythingAfter)
+		time.Sleep(job.WholeWalkAfter)
 		walk("after a day without changes", false)
 	})
 }

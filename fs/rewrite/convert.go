@@ -101,15 +101,15 @@ func (c *converting) all(ctx context.Context) error {
 		return v.ToConvertIn(todo, at, stripeLook, c.o.Before)
 	}, func(found meta.Convertibles) error {
 		for _, ino := range found.Files {
-			changes.files.add(ino) // until a walk finds nothing left in it
+			changes.files.Add(ino) // until a walk finds nothing left in it
 		}
 		return c.add(ctx, found)
 	})
 	if err != nil && everything {
-		changes.files.forget()
+		changes.files.Forget()
 	} else if err != nil {
 		for _, ino := range todo {
-			changes.files.add(ino)
+			changes.files.Add(ino)
 		}
 	}
 	return err

@@ -42,7 +42,7 @@ const CrowdMax = crowdMax
 func (rw *Rewriter) Defragment(
 	ctx context.Context, changes *Changes, calm time.Duration, rate int64,
 ) (bytes int64, young bool, err error) {
-	todo, everything := changes.windows.take(fileWindow.compare)
+	todo, everything := changes.windows.Take(fileWindow.compare)
 	find := func(v *meta.Image, at meta.Place) ([]meta.FragmentedWindow, meta.Place, bool, error) {
 		if !everything {
 			passed, _ := slices.BinarySearchFunc(todo, fileWindow{at.Ino, at.End}, fileWindow.compare)
@@ -56,13 +56,13 @@ func (rw *Rewriter) Defragment(
 	err = walk(ctx, rw, find, func(list []meta.FragmentedWindow) error {
 		for _, c := range list {
 			if c.Pieces <= crowdMax && time.Since(c.Newest) < calm {
-				changes.windows.add(fileWindow{c.Ino, c.Off})
+				changes.windows.Add(fileWindow{c.Ino, c.Off})
 				young = true
 				continue
 			}
 			n, tried, err := rw.gatherAll(ctx, c.Ino, c.Off)
 			if err != nil || tried > 0 || rw.mayGain(c.Ino, c.Off) {
-				changes.windows.add(fileWindow{c.Ino, c.Off})
+				changes.windows.Add(fileWindow{c.Ino, c.Off})
 			}
 			if err != nil && ctx.Err() == nil {
 				rw.o.Log.Debug("window not defragmented", "ino", c.Ino, "off", c.Off, "err", err)
@@ -75,7 +75,7 @@ func (rw *Rewriter) Defragment(
 		return nil
 	})
 	if err != nil {
-		changes.windows.forget()
+		changes.windows.Forget()
 	}
 	return bytes, young, err
 }
