@@ -10,6 +10,7 @@ import (
 	"dfs/cluster/job"
 	"dfs/cluster/state"
 	"dfs/fs/meta"
+	"dfs/fs/trash"
 )
 
 // Cluster tells the jobs of this package and of package rewrite about the cluster.
@@ -29,6 +30,7 @@ type Jobs struct {
 	// Progress measures the bytes that lack copies. Every peer sees them in its own state, so each can report the
 	// progress of the repair, whoever leads.
 	Progress job.Meter
+	Trash    trash.Changes // must be subscribed to the state
 
 	k       *Keeper
 	c       Cluster

@@ -36,6 +36,7 @@ type Keeper struct {
 	Event   func(kind, text string, pairs ...any)
 	Now     func() time.Time
 	Running func() time.Duration // a clock that cannot be set
+	Changes *Changes             // must be subscribed to the state
 
 	memory
 }
@@ -48,6 +49,7 @@ type memory struct {
 	limit    int64     // the last known Limit; 0: none
 	excess   int64     // bytes over the limit that the oldest entries must still make up for
 	searched time.Time // for intruders
+	suspects suspects
 	expired  time.Time
 	wantedAt meta.Time // of the last WantRoom
 	wanted   time.Time // when that was first seen
@@ -155,7 +157,7 @@ func expired(v *meta.Image, now time.Time, uptime time.Duration) (due []meta.Tra
 // blocks of a file count with its last entry.
 func oldest(ctx context.Context, v *meta.Image, bytes int64) (due []meta.Trashed, freed int64, err error) {
 	seen := map[meta.Ino]uint32{}
-	err = oldestFirst(ctx, v, func(e meta.Trashed) (bool, error) {
+	err = oldestFirst(ctx, v, 0, func(e meta.Trashed) (bool, error) {
 		st, err := v.Stat(e.Ino)
 		if err != nil {
 			return false, err

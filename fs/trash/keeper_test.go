@@ -1,14 +1,20 @@
 package trash
 
 import (
+	"errors"
+	"fmt"
+	"path"
+	"reflect"
 	"testing"
 	"time"
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
 	"dfs/cluster"
+	"dfs/cluster/testenv"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/fs/meta/metatest"
 )
 
 const mib = 1 << 20
@@ -21,6 +27,7 @@ type kept struct {
 	running time.Duration
 	cramped bool
 	events  int
+	reads   int // keys that the Keeper has read
 }
 
 func newKept(t *testing.T) *kept {
@@ -29,11 +36,13 @@ func newKept(t *testing.T) *kept {
 		r.members.Peers = append(r.members.Peers, cluster.Peer{Seen: cluster.Alive,
 			Member: cluster.Member{ID: id, State: cluster.Alive, Capacity: 400 * mib}})
 	}
-	r.k = &Keeper{View: func() (*meta.Image, error) { return meta.NewView(r.Machine().At(0)), nil }, Propose: r.Apply,
+	r.k = &Keeper{View: func() (*meta.Image, error) { return metatest.Counting(r.Machine(), &r.reads), nil },
+		Propose: r.Apply, Changes: &Changes{},
 		Members: func() cluster.View { return r.members }, Now: func() time.Time { return r.now },
 		Stuck: func() bool { return false }, Cramped: func() bool { return r.cramped },
 		Running: func() time.Duration { return r.running },
 		Event:   func(string, string, ...any) { r.events++ }}
+	r.Machine().Subscribe(r.k.Changes)
 	return r
 }
 
@@ -152,11 +161,8 @@ func TestGrowingRemovedFileGoesFirst(t *testing.T) {
 	r.make(0, 0o600, "/scratch")
 	ino := r.stat("/scratch").Ino
 	r.remove("/scratch") // still open
-	for i := range int64(70) {
-		r.extents++
-		r.do(meta.Commit{Ino: ino, End: (i + 1) << 20, Synced: true, Extents: []extent.Extent{{Off: i << 20,
-			Span:     blockstore.Span{Extent: blockstore.ID{r.extents}, Count: 2048},
-			Location: placement.Location{Data: 1, Peers: r.Peers()[:2]}}}})
+	for range 70 {
+		r.grow(ino, 1)
 		_, err := r.k.Step(t.Context())
 		r.must(err)
 	}
@@ -171,6 +177,101 @@ func TestHugeFileGoesAloneBehindHardLinks(t *testing.T) {
 	r.fill("/huge", 70)
 	r.remove("/thesis", "/a", "/b", "/huge")
 	r.after(0, "/a /b /thesis")
+}
+
+// grow appends so many MiB to a file.
+func (r *kept) grow(ino meta.Ino, mibs int) {
+	r.t.Helper()
+	for range mibs {
+		st, err := r.view().Stat(ino)
+		r.must(err)
+		id := blockstore.ID{}
+		copy(id[:], fmt.Sprint(r.Index()))
+		r.do(meta.Commit{Ino: ino, End: st.Size + mib, Synced: true, Extents: []extent.Extent{{Off: st.Size,
+			Span:     blockstore.Span{Extent: id, Count: 2048},
+			Location: placement.Location{Data: 1, Peers: r.Peers()[:2]}}}})
+	}
+}
+
+func TestFullTrashIsNotReadAgain(t *testing.T) {
+	const entries = 1000
+	r := newKept(t)
+	add := func(mibs int) {
+		r.make(0, 0o644, "/f")
+		r.grow(r.stat("/f").Ino, mibs)
+		r.remove("/f")
+	}
+	for range 60 {
+		add(1)
+	}
+	for range entries {
+		add(0)
+	}
+	for i := range 5 {
+		add(1)
+		r.reads, r.now = 0, r.now.Add(time.Second)
+		dropped, err := r.k.Step(t.Context())
+		if err != nil || !dropped || i > 0 && r.reads > 2*page {
+			t.Errorf("step %d has read %d keys, dropped: %v, %v", i, r.reads, dropped, err)
+		}
+	}
+}
+
+// After random changes of files, names and the limit, a Keeper knows the same intruders as a new one.
+func TestSearchesFindAllIntruders(t *testing.T) {
+	r, rng := newKept(t), testenv.Rand(t)
+	r.make(0, 0o755, "/short/")
+	r.do(meta.SetTrash{Dir: r.stat("/short").Ino, Keep: 60})
+	for range 100 { // so that the trash has more entries than changes
+		r.make(0, 0o644, "/empty")
+		r.remove("/empty")
+	}
+	names := map[meta.Ino][]string{}
+	files := []meta.Ino{}
+	r.k.limit = 4 * mib
+	for i := range 1000 {
+		name := fmt.Sprint([]string{"/", "/short/"}[rng.IntN(2)], i)
+		if i%20 == 0 {
+			r.make(0, 0o644, name)
+			files, names[r.stat(name).Ino] = append(files, r.stat(name).Ino), []string{name}
+			continue
+		}
+		ino := files[max(0, len(files)-1-rng.IntN(6))]
+		var entry *meta.Trashed
+		r.must(oldestFirst(t.Context(), r.view(), 0, func(e meta.Trashed) (bool, error) {
+			if e.Ino == ino && entry == nil {
+				entry = &e
+			}
+			return true, nil
+		}))
+		switch n := rng.IntN(16); {
+		case n < 3:
+			r.grow(ino, 1)
+		case n < 6 && len(names[ino]) > 0:
+			r.do(meta.Link{Ino: ino, Dir: r.stat(path.Dir(name)).Ino, Name: path.Base(name)})
+			names[ino] = append(names[ino], name)
+		case n < 12 && len(names[ino]) > 0:
+			r.remove(names[ino][0])
+			names[ino] = names[ino][1:]
+		case n == 12 && entry != nil:
+			to := meta.Entry{Dir: meta.Root, Name: fmt.Sprint(i)}
+			r.do(meta.Restore{Names: []meta.Restored{{Key: entry.Key, To: to}}})
+			names[ino] = append(names[ino], "/"+to.Name)
+		case n == 13 && entry != nil:
+			r.do(meta.DropTrash{Keys: []meta.TrashKey{entry.Key}})
+		case n == 14:
+			r.k.limit = (2 + rng.Int64N(5)) * mib
+		}
+		if rng.IntN(3) > 0 {
+			continue
+		}
+		fresh := Keeper{View: r.k.View, Changes: &Changes{}, memory: memory{limit: r.k.limit}}
+		r.must(errors.Join(r.k.search(t.Context(), 100), fresh.search(t.Context(), 100)))
+		got, want := r.k.suspects.intruders(1<<40, r.k.limit), fresh.suspects.intruders(1<<40, r.k.limit)
+		if !reflect.DeepEqual(got, want) {
+			t.Fatalf("step %d: the intruders are %v, want %v", i, got, want)
+		}
+	}
 }
 
 func TestHardLinksCountOnce(t *testing.T) {

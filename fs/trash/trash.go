@@ -11,6 +11,7 @@ package trash
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -67,7 +68,7 @@ func ParseID(id string) (meta.TrashKey, error) {
 // Open reads the trash of v. The user with the UID 0 has all rights.
 func Open(ctx context.Context, v *meta.Image, who acl.Subject) (*Bin, error) {
 	b := &Bin{v: v, who: who, removed: map[meta.Ino]meta.Trashed{}, dirs: map[meta.Ino]*directory{}}
-	return b, oldestFirst(ctx, v, func(e meta.Trashed) (bool, error) {
+	return b, oldestFirst(ctx, v, 0, func(e meta.Trashed) (bool, error) {
 		if e.Type == meta.Dir {
 			b.removed[e.Ino] = e
 		}
@@ -75,8 +76,9 @@ func Open(ctx context.Context, v *meta.Image, who acl.Subject) (*Bin, error) {
 	})
 }
 
-// oldestFirst calls fn for the entries of the trash in the order of their removal, until it returns false.
-func oldestFirst(ctx context.Context, v *meta.Image, fn func(meta.Trashed) (more bool, err error)) error {
+// oldestFirst calls fn for the entries of the trash from a log index on, in the order of their removal, until it
+// returns false.
+func oldestFirst(ctx context.Context, v *meta.Image, from uint64, fn func(meta.Trashed) (more bool, err error)) error {
 	keeps, err := v.TrashKeeps()
 	var queues [][]meta.Trashed // for each Keep its next entries
 	read := func(after meta.TrashKey) {
@@ -89,7 +91,7 @@ func oldestFirst(ctx context.Context, v *meta.Image, fn func(meta.Trashed) (more
 		}
 	}
 	for i := 0; i < len(keeps) && err == nil; i++ {
-		read(meta.TrashKey{Keep: keeps[i]})
+		read(meta.TrashKey{Keep: keeps[i], Index: max(from, 1) - 1, Op: math.MaxUint32})
 	}
 	for err == nil && len(queues) > 0 {
 		first := 0
@@ -125,7 +127,7 @@ func (b *Bin) Each(ctx context.Context, path string, fn func(Item) error) error 
 // all is Each with the entries that the user may not see.
 func (b *Bin) all(ctx context.Context, path string, fn func(it Item, visible bool) error) error {
 	path = strings.TrimSuffix(path, "/")
-	return oldestFirst(ctx, b.v, func(e meta.Trashed) (bool, error) {
+	return oldestFirst(ctx, b.v, 0, func(e meta.Trashed) (bool, error) {
 		it, err := b.item(e)
 		if rest, below := strings.CutPrefix(it.Path, path); err != nil || !below || rest != "" && rest[0] != '/' {
 			return true, err

@@ -35,6 +35,7 @@ func (n *Node) openJobs() {
 		Cramped:  n.store.Cramped.Load,
 		Sessions: n.store.Sessions, Reports: n.lead.mounts.ReportsOnOpenFiles, Unseen: n.lead.mounts.Unseen}
 	n.repairs = repair.NewJobs(keeper, c)
+	n.store.Machine.Subscribe(&n.repairs.Trash)
 	demand := &drive.Demand{Mount: n.mounted}
 	n.store.Machine.Subscribe(demand)
 	n.rewrites = rewrite.NewJobs(rewrite.New(keeper), rewrite.Options{
