@@ -13,6 +13,12 @@ func (v *Image) Orphans(after Ino, limit int) ([]Ino, error) {
 	return v.inos(prefix('o'), orphanKey(after+1), 2, limit)
 }
 
+// IsOrphan reports whether Orphans lists an inode.
+func (v *Image) IsOrphan(ino Ino) (bool, error) {
+	_, is, err := v.r.Get(orphanKey(ino))
+	return is, err
+}
+
 // TrimPending returns, in order, up to limit inodes after the given one with records left by a truncation.
 func (v *Image) TrimPending(after Ino, limit int) (list []Ino, err error) {
 	last := Ino(0)

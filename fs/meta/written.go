@@ -26,6 +26,14 @@ func InodeOfKey(k string) (ino Ino, is bool) {
 	return Ino(number([]byte(k), 2)), true
 }
 
+// OrphanOfKey returns the inode that a key marks as an orphan, if it is such a key.
+func OrphanOfKey(k string) (ino Ino, is bool) {
+	if kindOfKey(k) != 'o' {
+		return 0, false
+	}
+	return Ino(number([]byte(k), 2)), true
+}
+
 // IsShareKey reports whether a key counts the names of the blocks of a pack, a stripe or a clone.
 func IsShareKey(k string) bool { return kindOfKey(k) == 's' }
 

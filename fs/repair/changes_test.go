@@ -1,6 +1,10 @@
 package repair_test
 
 import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
 	"reflect"
 	"testing"
 	"time"
@@ -9,6 +13,7 @@ import (
 	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/fs/meta"
+	"dfs/fs/meta/metatest"
 	"dfs/fs/repair"
 	"dfs/fs/rewrite"
 )
@@ -135,32 +140,59 @@ func TestHistoryChangesOnlyWithSnapshots(t *testing.T) {
 }
 
 func TestWaitingOrphansAreNotReadAgain(t *testing.T) {
+	const waiting = 1000
 	r := newRig(t, 3)
-	ino := r.file("f", two)
+	for i := range waiting {
+		r.file(fmt.Sprint(i), two)
+	}
 	unseen := r.now() + 1
-	r.do(meta.Unlink{Dir: meta.Root, Name: "f"})
-	var scans int
+	for i := range waiting {
+		r.do(meta.Unlink{Dir: meta.Root, Name: fmt.Sprint(i)})
+	}
+	var reads int
 	o := r.Options()
-	o.View = func() (*meta.Image, error) { return r.counting('o', &scans), nil }
+	o.View = func() (*meta.Image, error) { return metatest.Counting(r.machine, &reads), nil }
+	var failure error
+	o.Propose = func(ctx context.Context, op meta.Op) (meta.Result, error) {
+		if failure != nil {
+			return meta.Result{}, failure
+		}
+		return r.propose(ctx, op)
+	}
 	k := repair.New(o)
-	passes := func(acked uint64, absent ...repair.Absent) {
-		for range 5 {
-			reports := []repair.PeerReport{{Session: 7, Acked: acked}}
-			if err := k.ReapOrphans(ctx, reports, []uint64{7}, absent...); err != nil {
+	r.machine.Subscribe(repair.NewFiles{Keeper: k, Leading: func() bool { return true }})
+	absent := []repair.Absent{{Session: 7, Unseen: unseen}}
+	away := repair.PeerReport{Session: 7, Acked: unseen - 1}
+	passes := func(what string, left int, held ...meta.Ino) {
+		t.Helper()
+		for range 3 {
+			reports := []repair.PeerReport{{Session: 1, Acked: r.now(), Held: held}, away}
+			if err := k.ReapOrphans(ctx, reports, []uint64{1, 7}, absent...); err != nil && failure == nil {
 				t.Fatal(err)
 			}
 		}
+		if n := len(r.orphans()); n != left {
+			t.Fatalf("%s: %d orphans are left, want %d", what, n, left)
+		}
 	}
-	passes(unseen-1, repair.Absent{Session: 7, Unseen: unseen})
-	scans = 0
-	passes(unseen-1, repair.Absent{Session: 7, Unseen: unseen})
-	if r.stat(ino); scans > 0 {
-		t.Errorf("%d scans", scans)
+	young := func() meta.Ino { // the absent mount cannot know it
+		ino := r.file("young", two)
+		k.Applied(&meta.Change{Index: r.now(), Session: 1, Delegated: []meta.Ino{ino}})
+		r.do(meta.Unlink{Dir: meta.Root, Name: "young"})
+		return ino
 	}
-	passes(r.now())
-	v := r.image()
-	defer v.Close()
-	if _, err := v.Stat(ino); err == nil {
-		t.Error("the orphan stays although the mount is back")
+	passes("at first", waiting)
+	reads = 0
+	young()
+	passes("a closed file", waiting)
+	passes("an open file", waiting+1, young())
+	failure = errors.New("no quorum")
+	passes("the Reap fails", waiting+1)
+	failure = nil
+	passes("it is closed", waiting)
+	if reads > waiting/10 {
+		t.Errorf("%d keys were read", reads)
 	}
+	absent, away.Acked = nil, math.MaxUint64
+	passes("the mount is back", 0)
 }

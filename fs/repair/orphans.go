@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"slices"
@@ -11,7 +12,7 @@ import (
 
 const (
 	listMax    = 512     // inodes in one op
-	orphansMax = 1 << 14 // orphans that one pass notes; rm -rf makes fewer between two passes
+	orphansMax = 1 << 14 // orphans that one pass reads of all; rm -rf makes fewer between two passes
 	birthsMax  = 1 << 19 // inodes whose creation the leader remembers; the others wait for absent mounts
 )
 
@@ -28,8 +29,10 @@ type Absent struct{ Session, Unseen uint64 }
 func (k *Keeper) ReapOrphans(ctx context.Context, words []PeerReport, sessions []uint64, absent ...Absent) error {
 	absent = slices.DeleteFunc(slices.Clone(absent), func(a Absent) bool { return !hasMount(words, a.Session) })
 	sessions = slices.DeleteFunc(slices.Clone(sessions), func(s uint64) bool { return !hasMount(words, s) })
-	k.births.keep(seenByAll(words, sessions, absent), len(absent) > 0)
+	seen := seenByAll(words, sessions, absent)
+	k.births.keep(seen, len(absent) > 0)
 	silent, ready := unreported(words, sessions, absent, k.orphansAt)
+	k.waitFor(silent, words)
 	v, err := k.o.View()
 	if err != nil {
 		return err
@@ -44,7 +47,10 @@ func (k *Keeper) ReapOrphans(ctx context.Context, words []PeerReport, sessions [
 	}
 	if ready {
 		held := heldIn(words, sessions)
-		free := slices.DeleteFunc(k.orphans, func(ino meta.Ino) bool { return held[ino] || mayBeOpen(ino) })
+		free := slices.DeleteFunc(k.orphans, func(ino meta.Ino) bool {
+			k.unjudged.Add(ino) // it may be open, or its Reap may fail
+			return held[ino] || mayBeOpen(ino)
+		})
 		k.orphans = nil
 		for some := range slices.Chunk(free, listMax) {
 			if err := k.repeat(ctx, meta.Reap{Inos: some}); err != nil {
@@ -52,19 +58,25 @@ func (k *Keeper) ReapOrphans(ctx context.Context, words []PeerReport, sessions [
 			}
 		}
 	}
+	var listed []meta.Ino
+	all := true
+	if len(k.orphans) == 0 && k.lastOrphan == 0 {
+		listed, all = k.unjudged.Take(cmp.Compare[meta.Ino])
+		k.births.keep(seen, len(absent) > 0) // of the files that were created during this pass
+	}
 	newer, err := k.o.View()
 	if err != nil {
+		k.unjudged.Forget()
 		return err
 	}
 	v.Close()
 	v = newer
-	if len(k.orphans) == 0 && k.round.begin(v.Index(), silent, words, k.lastOrphan == 0) {
-		if k.orphans, err = k.nextOrphans(v, mayBeOpen); err != nil {
-			k.round = round{}
+	if len(k.orphans) == 0 {
+		if k.orphans, err = k.nextOrphans(v, listed, all, mayBeOpen); err != nil {
+			k.unjudged.Forget()
 			return err
 		}
 		k.orphansAt = v.Index()
-		k.round.end(len(k.orphans) > 0, k.lastOrphan == 0)
 	}
 	pending, err := v.TrimPending(0, listMax)
 	for _, ino := range pending {
@@ -75,49 +87,38 @@ func (k *Keeper) ReapOrphans(ctx context.Context, words []PeerReport, sessions [
 	return err
 }
 
-// round notices when all orphans wait for absent mounts. They may be many, and are not read again until the state or
-// these mounts change.
-type round struct {
-	index  uint64
-	silent []silentMount
-	empty  bool // the steps since the first orphan have noted none
-	over   bool // and they have reached the last orphan
-}
-
+// silentMount is an absent mount for which orphans may wait.
 type silentMount struct {
 	Absent
 	acked uint64
 }
 
-// begin reports whether a step may find orphans to note. first says that it begins with the first orphan.
-func (r *round) begin(index uint64, absent []Absent, words []PeerReport, first bool) bool {
+// waitFor notes the mounts for which orphans wait. These orphans may be many, and are not read again until the mounts
+// change. Without such mounts each pass reads all orphans.
+func (k *Keeper) waitFor(absent []Absent, words []PeerReport) {
 	var silent []silentMount
 	for _, a := range absent {
 		w, _ := reportOf(words, a.Session)
 		silent = append(silent, silentMount{a, w.Acked})
 	}
-	if index != r.index || !slices.Equal(silent, r.silent) {
-		*r = round{index: index, silent: silent}
+	if len(silent) == 0 || !slices.Equal(silent, k.silent) {
+		k.unjudged.Forget()
 	}
-	r.empty = r.empty || first
-	return !r.over
+	k.silent = silent
 }
 
-// end takes the result of a step. last says that it has reached the last orphan.
-func (r *round) end(noted, last bool) {
-	r.empty = r.empty && !noted
-	r.over = r.empty && last
-}
-
-// nextOrphans returns the next orphans to check, without those to skip. It continues after the last one and then starts
-// again, so that open orphans do not block the others.
-func (k *Keeper) nextOrphans(v *meta.Image, skip func(meta.Ino) bool) ([]meta.Ino, error) {
-	list, err := v.Orphans(k.lastOrphan, orphansMax)
-	if k.lastOrphan = 0; err != nil {
+// nextOrphans returns the next orphans to check, without those to skip. They are among the listed inodes, unless it
+// must read all.
+func (k *Keeper) nextOrphans(
+	v *meta.Image, listed []meta.Ino, all bool, skip func(meta.Ino) bool,
+) (list []meta.Ino, err error) {
+	if all {
+		list, err = k.followingOrphans(v)
+	} else {
+		list, err = listedOrphans(v, listed)
+	}
+	if err != nil {
 		return nil, err
-	}
-	if len(list) == orphansMax {
-		k.lastOrphan = list[len(list)-1]
 	}
 	// The mount that has just created a nameless file reports whether it has the file open only after the end of its
 	// delegation. Earlier reports do not count.
@@ -126,8 +127,33 @@ func (k *Keeper) nextOrphans(v *meta.Image, skip func(meta.Ino) bool) ([]meta.In
 			return true
 		}
 		st, err := v.Stat(ino)
-		return err == nil && st.NewNameless()
+		if err == nil && st.NewNameless() {
+			k.unjudged.Add(ino)
+			return true
+		}
+		return false
 	}), nil
+}
+
+// followingOrphans continues after the last orphan and then starts again, so that open orphans do not block the others.
+func (k *Keeper) followingOrphans(v *meta.Image) ([]meta.Ino, error) {
+	list, err := v.Orphans(k.lastOrphan, orphansMax)
+	if k.lastOrphan = 0; err == nil && len(list) == orphansMax {
+		k.lastOrphan = list[len(list)-1]
+	}
+	return list, err
+}
+
+// listedOrphans returns those of the inodes that are orphans.
+func listedOrphans(v *meta.Image, inos []meta.Ino) (list []meta.Ino, err error) {
+	for _, ino := range inos {
+		if is, err := v.IsOrphan(ino); err != nil {
+			return nil, err
+		} else if is {
+			list = append(list, ino)
+		}
+	}
+	return list, nil
 }
 
 // reportOf returns the report of a session, or the zero report.

@@ -35,7 +35,8 @@ func (j *Jobs) reap(ctx context.Context) (job.Result, error) {
 	return job.More, j.k.ReapOrphans(ctx, reports, ids, absent...)
 }
 
-// NewFiles tells the leader's Keeper of each change, so that it learns which files an absent mount cannot know.
+// NewFiles tells the Keeper of each change, so that it learns of new orphans, and which files an absent mount cannot
+// know.
 type NewFiles struct {
 	Keeper  *Keeper
 	Leading func() bool
@@ -45,15 +46,17 @@ var _ state.Subscriber = NewFiles{}
 
 // Applied implements state.Subscriber.
 func (f NewFiles) Applied(e state.Applied) {
-	if !f.Leading() {
-		return
-	}
 	for _, c := range e.Changes {
-		if what, ok := c.What.(*meta.Change); ok {
+		if what, ok := c.What.(*meta.Change); ok && f.Leading() {
 			f.Keeper.Applied(what)
+		}
+	}
+	for _, k := range e.Keys {
+		if ino, is := meta.OrphanOfKey(k); is {
+			f.Keeper.unjudged.Add(ino)
 		}
 	}
 }
 
 // Reset implements state.Subscriber.
-func (NewFiles) Reset(uint64) {}
+func (f NewFiles) Reset(uint64) { f.Keeper.unjudged.Forget() }

@@ -71,7 +71,8 @@ type Keeper struct {
 	orphans    []meta.Ino // for ReapOrphans: orphans that were seen, and may still be open
 	orphansAt  uint64     // index of the state in which they were seen
 	lastOrphan meta.Ino
-	round      round
+	silent     []silentMount        // in the last pass
+	unjudged   job.Places[meta.Ino] // orphans that are not known to wait for these mounts
 	births     births
 }
 
