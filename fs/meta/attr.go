@@ -28,6 +28,7 @@ func (a *apply) attrs(n *node, op SetAttr) error {
 	was := n.Layout.Redundancy()
 	op.on(&n.Inode, a.newer(n.Ctime, op.Time)) // a change that waited for a commit may be older than a rename
 	a.touch(n)
+	a.ch.NewLayout = a.ch.NewLayout || op.Mask&SetLayout != 0
 	if n.Type == Dir && n.Layout.Redundancy() != was {
 		if err := a.spread(n.Ino, was); err != nil {
 			return err

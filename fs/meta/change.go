@@ -28,6 +28,7 @@ type Change struct {
 	Locked    []Ino      // inodes with changed locks or waiting requests
 	Woken     []Woken    // waiting requests for locks that were granted
 	Members   bool       // the list of members, or the data about a member, changed
+	NewLayout bool       // an inode may have got another layout
 	Local     bool       // a Batch that touched only inodes delegated to Session
 	// ShowsEarlier is set if an op of the entry failed, was repeated or changed nothing. The reply to such an op may
 	// reveal any earlier change. For example, fault.Exist reveals that a name was created.
@@ -110,6 +111,7 @@ func (c *Change) add(o *Change) {
 	c.Woken = append(c.Woken, o.Woken...)
 	c.Retreed = append(c.Retreed, o.Retreed...)
 	c.Members = c.Members || o.Members
+	c.NewLayout = c.NewLayout || o.NewLayout
 }
 
 // orNil returns the change for subscribers: nil if nothing changed.

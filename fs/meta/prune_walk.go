@@ -2,6 +2,7 @@ package meta
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 
 	"dfs/blockstore"
@@ -12,11 +13,25 @@ import (
 // these are the parts outside of the snapshots' trees, and those of deleted snapshots. The zero value is ready.
 //
 // A verdict holds until a snapshot is deleted. So a pass only judges the history that is newer than the previous pass,
-// or that a deleted snapshot has needed.
+// or that a deleted snapshot has needed. Only for the latter must it read all history; see Follow.
 type Pruner struct {
 	judged pass   // the last complete pass
 	now    pass   // the one in progress
 	from   []byte // where it goes on; nil before its first step
+
+	listed bool     // the pass needs only these keys:
+	todo   []string // the history that is newer than the previous pass
+	upto   uint64   // the list is complete up to this log index
+}
+
+// Follow lets the next pass read only the history that has changed, if no snapshot has been deleted. Call it before
+// each pass or before none, and open the view for the first step afterwards.
+func (p *Pruner) Follow(h *HistoryChanges) {
+	p.upto = h.index.Load()
+	todo, everything := h.keys.Take(func(a, b string) int { // shadows first
+		return cmp.Or(cmp.Compare(b[1], a[1]), cmp.Compare(a, b))
+	})
+	p.todo, p.listed = todo, !everything && p.judged.index > 0
 }
 
 // pass is the state in which a pass began.
@@ -48,13 +63,17 @@ func (p *Pruner) Next(v *Image) (op Prune, done bool, err error) {
 		needed := func(n uint64) bool { return after < n && n <= upto }
 		return index > p.judged.index || slices.ContainsFunc(gone, needed)
 	}
-	if p.from[1] == 'Y' {
-		op.Shadows, err = p.shadows(newReach(v.r, all), stale)
-	} else {
-		op.Versions, err = p.versions(newReach(v.r, all), stale)
+	switch r := newReach(v.r, all); {
+	case p.listed && len(gone) == 0:
+		p.now.index = max(p.judged.index, p.upto)
+		op, err = p.changes(r)
+	case p.from[1] == 'Y':
+		op.Shadows, err = p.shadows(r, stale)
+	default:
+		op.Versions, err = p.versions(r, stale)
 	}
 	if done = err == nil && p.from == nil; done {
-		p.judged = p.now
+		*p = Pruner{judged: p.now}
 	}
 	return op, done, err
 }
@@ -69,6 +88,50 @@ func (p *Pruner) Outdated(v *Image) (bool, error) {
 // staleness reports whether a part of the history must be judged. It was saved at a log index, for the snapshots with
 // numbers in (after, upto].
 type staleness func(index, after, upto uint64) bool
+
+// changes judges the next of the listed keys.
+func (p *Pruner) changes(r *reach) (op Prune, err error) {
+	for n := 0; len(p.todo) > 0 && n < pruneLook && err == nil; n++ {
+		if len(op.Versions) == pruneVersions || len(op.Shadows) == pruneShadows {
+			break
+		}
+		err = r.judge([]byte(p.todo[0]), &op)
+		p.todo = p.todo[1:]
+	}
+	if len(p.todo) == 0 {
+		p.from = nil
+	}
+	return op, err
+}
+
+// judge adds the version or shadow under a key to op, if it is still there and needs an op.
+func (r *reach) judge(k []byte, op *Prune) error {
+	b, there, err := r.r.Get(k)
+	if err != nil || !there || bytes.HasPrefix(k, restKey(prefix('H'))) {
+		return err
+	}
+	if k[1] == 'Y' {
+		s, err := decodeShadow(k, b)
+		if err != nil {
+			return err
+		}
+		m, needed, err := r.merge(s)
+		if needed {
+			op.Shadows = append(op.Shadows, m)
+		}
+		return err
+	}
+	of, n := splitVersionKey(k)
+	after, err := r.changedBefore(slices.Concat([]byte{tag}, of), n)
+	if err != nil {
+		return err
+	}
+	needed, err := r.newest(Ino(number(k, 3)), after, n)
+	if needed == 0 {
+		op.Versions = append(op.Versions, k[2:])
+	}
+	return err
+}
 
 // shadows judges the next shadows.
 func (p *Pruner) shadows(r *reach, stale staleness) (list []Merge, err error) {

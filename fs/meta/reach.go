@@ -43,7 +43,7 @@ func (r *reach) newest(ino Ino, after, upto uint64) (uint64, error) {
 		var err error
 		if s.Number <= since {
 			if n, there, err = getInode(past{r.r, s.Number}, ino); err == nil {
-				since, err = r.changedBefore(ino, s.Number)
+				since, err = r.changedBefore(inodeKey(ino), s.Number)
 			}
 		}
 		in := false
@@ -57,9 +57,9 @@ func (r *reach) newest(ino Ino, after, upto uint64) (uint64, error) {
 	return 0, nil
 }
 
-// changedBefore returns the number of the last version of an inode before a snapshot, or 0.
-func (r *reach) changedBefore(ino Ino, snapshot uint64) (last uint64, err error) {
-	err = r.r.Scan(versionsOf(inodeKey(ino)), nil, func(k, _ []byte) bool {
+// changedBefore returns the number of the last version of a key before a snapshot, or 0.
+func (r *reach) changedBefore(key []byte, snapshot uint64) (last uint64, err error) {
+	err = r.r.Scan(versionsOf(key), nil, func(k, _ []byte) bool {
 		_, n := splitVersionKey(k)
 		if n < snapshot {
 			last = n

@@ -53,6 +53,21 @@ func (v *Image) AllShadows(after Ino, limit int) ([]Ino, error) {
 	return slices.DeleteFunc(list, func(i Ino) bool { return !i.IsShadow() }), err
 }
 
+// EachShadow calls fn for the shadows with numbers in [from, to), in order.
+func (v *Image) EachShadow(from, to Ino, fn func(Inode)) error {
+	return scan(v.r, prefix('i'), inodeKey(max(from, shadows.of(0))), func(k, b []byte) (more bool, err error) {
+		ino := Ino(number(k, 2))
+		if ino >= to || !ino.IsShadow() {
+			return false, nil
+		}
+		n, err := decodeInode(ino, b)
+		if err == nil {
+			fn(n)
+		}
+		return true, err
+	})
+}
+
 // shadow returns the shadow of a file for the snapshot with the number n, or nil if there is none.
 func (a *apply) shadow(file Ino, n uint64) (*node, error) {
 	k := shadowKey(file, n)

@@ -27,6 +27,7 @@ func (w *timeline) crash() {
 	w.machine.Subscribe(w.drive)
 	w.Local = must(w.Join(w.Session()+1, 0))
 	w.pruner, w.stale = Pruner{}, Prune{}
+	w.followHistory()
 }
 
 // sweep deletes all extents that the real sweep would delete. That includes one that was never committed.

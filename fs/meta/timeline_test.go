@@ -23,9 +23,10 @@ import (
 // timeline is a world with snapshots, a trash and quotas. The model of a snapshot is a whole copy of its tree.
 type timeline struct {
 	*world
-	copies []copied
-	pruner Pruner
-	stale  Prune // found a while ago, and not applied yet
+	copies  []copied
+	pruner  Pruner
+	history *HistoryChanges
+	stale   Prune // found a while ago, and not applied yet
 
 	reopened uint64 // the oldest log index to which a crash can take the store back
 }
@@ -47,6 +48,7 @@ func TestSnapshotsAndTrashKeepTheirFiles(t *testing.T) {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			w := &timeline{world: newWorld(t, seed, i)}
 			w.Record()
+			w.followHistory()
 			w.reopened = w.Index()
 			for range 200 * (i % 2) { // these files have no backlinks at first
 				w.step()
@@ -202,9 +204,17 @@ func (w *timeline) drop() {
 	w.copies = slices.Delete(w.copies, i, i+1)
 }
 
+func (w *timeline) followHistory() {
+	w.history = &HistoryChanges{}
+	w.Machine().Subscribe(w.history)
+}
+
 // pruneStep applies the op of the last step, and finds the next one.
 func (w *timeline) pruneStep() (done bool) {
 	for w.do(w.stale).More {
+	}
+	if w.pruner.from == nil {
+		w.pruner.Follow(w.history)
 	}
 	v := w.view()
 	defer v.Close()

@@ -3,6 +3,7 @@ package meta
 import (
 	"sync/atomic"
 
+	"dfs/cluster/job"
 	"dfs/cluster/state"
 )
 
@@ -37,8 +38,15 @@ func OrphanOfKey(k string) (ino Ino, is bool) {
 // IsShareKey reports whether a key counts the names of the blocks of a pack, a stripe or a clone.
 func IsShareKey(k string) bool { return kindOfKey(k) == 's' }
 
-// HistoryChanges counts the changes of the snapshots and their history. It is safe for concurrent use.
-type HistoryChanges struct{ n atomic.Uint64 }
+// HistoryChanges follows the changes of the snapshots and their history. It is safe for concurrent use.
+type HistoryChanges struct {
+	Shadows job.Places[Ino] // whose inodes were written
+
+	n       atomic.Uint64
+	layouts atomic.Uint64
+	keys    job.Places[string] // of versions, and of the index of shadows
+	index   atomic.Uint64      // of the last entry whose keys were added
+}
 
 var _ state.Subscriber = (*HistoryChanges)(nil)
 
@@ -46,16 +54,42 @@ var _ state.Subscriber = (*HistoryChanges)(nil)
 // counted changes.
 func (h *HistoryChanges) Count() uint64 { return 1 + h.n.Load() }
 
+// Layouts returns a number that grows when a file or directory gets another layout, which shadows must follow.
+func (h *HistoryChanges) Layouts() uint64 { return h.layouts.Load() }
+
 // Applied implements state.Subscriber.
 func (h *HistoryChanges) Applied(a state.Applied) {
+	changed := false
 	for _, k := range a.Keys {
-		ino, _ := InodeOfKey(k)
-		if kind := kindOfKey(k); kind == 'S' || kind == 'H' || kind == 'Y' || ino.IsShadow() {
-			h.n.Add(1)
-			return
+		switch kind := kindOfKey(k); kind {
+		case 'S':
+			changed = true
+		case 'H', 'Y':
+			changed = true
+			h.keys.Add(k)
+		case 'p': // a Relayout lists no Change
+			h.layouts.Add(1)
+		case 'i':
+			if ino, _ := InodeOfKey(k); ino.IsShadow() {
+				changed = true
+				h.Shadows.Add(ino)
+			}
 		}
+	}
+	for _, c := range a.Changes {
+		if what, ok := c.What.(*Change); ok && what.NewLayout {
+			h.layouts.Add(1)
+		}
+	}
+	if h.index.Store(a.Index); changed {
+		h.n.Add(1)
 	}
 }
 
 // Reset implements state.Subscriber.
-func (h *HistoryChanges) Reset(uint64) { h.n.Add(1) }
+func (h *HistoryChanges) Reset(uint64) {
+	h.keys.Forget()
+	h.Shadows.Forget()
+	h.layouts.Add(1)
+	h.n.Add(1)
+}

@@ -139,6 +139,26 @@ func TestHistoryChangesOnlyWithSnapshots(t *testing.T) {
 	after("a file that no snapshot has", false, func() { r.mustWrite(young, 0, blocks(1, 3)) })
 }
 
+func TestHistoryCountsNewLayouts(t *testing.T) {
+	r := newYesterday(newRig(t, 3))
+	var h meta.HistoryChanges
+	r.machine.Subscribe(&h)
+	after := func(what string, want bool, op meta.Op) {
+		t.Helper()
+		before := h.Layouts()
+		if r.do(op); h.Layouts() > before != want {
+			t.Errorf("%s: counted %d", what, h.Layouts()-before)
+		}
+	}
+	ino := r.file("f", two)
+	dir := r.do(meta.Create{Dir: meta.Root, Name: "d", Type: meta.Dir}).Inode.Ino
+	after("a mode", false, meta.SetAttr{Ino: ino, Mask: meta.SetMode})
+	after("a file", true, meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: placement.Layout{Copies: 1}})
+	after("a directory", true, meta.SetAttr{Ino: dir, Mask: meta.SetLayout, Layout: everywhere})
+	after("its entries", true, meta.Relayout{Dir: dir})
+	after("a further name in it", true, meta.Link{Ino: ino, Dir: dir, Name: "f"})
+}
+
 func TestWaitingOrphansAreNotReadAgain(t *testing.T) {
 	const waiting = 1000
 	r := newRig(t, 3)

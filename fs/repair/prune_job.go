@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// rejudgeEvery is the time after which a pass judges all history again. Such a pass also lets the data that only
-	// snapshots hold follow changed layouts.
+	// rejudgeEvery is the time after which a pass judges all history again if a layout has changed, so that the data
+	// that only snapshots hold follows it. After other changes that happens daily.
 	rejudgeEvery = time.Hour
 	// pruneRest is the pause after a pass, as a multiple of its duration. A deleted snapshot ends the pause.
 	pruneRest = 5
@@ -19,12 +19,13 @@ const (
 
 // pruning is the leader's work on the history of snapshots.
 type pruning struct {
-	k      *Keeper
-	judged uint64 // HistoryChanges before the last pass
-	index  uint64 // of the state when the pruner was new
-	pruner meta.Pruner
-	since  time.Time // when the pruner was new
-	next   time.Time // end of the pause
+	k       *Keeper
+	judged  uint64 // count of the history's changes before the last pass
+	index   uint64 // of the state when the pruner was new
+	layouts uint64 // count of changed layouts at that time
+	pruner  meta.Pruner
+	since   time.Time // when the pruner was new
+	next    time.Time // end of the pause
 }
 
 // pruneJob drops the history that no snapshot needs, and so frees the space of deleted snapshots.
@@ -35,7 +36,7 @@ func (j *Jobs) pruneJob() job.Job {
 }
 
 func (p *pruning) forget() {
-	*p = pruning{k: p.k, since: time.Now(), index: p.now()}
+	*p = pruning{k: p.k, since: time.Now(), index: p.now(), layouts: p.k.o.History.Layouts()}
 }
 
 // now returns the index of the newest state, or 0.
@@ -49,17 +50,19 @@ func (p *pruning) now() uint64 {
 }
 
 func (p *pruning) step(ctx context.Context) (job.Result, error) {
-	began := time.Now()
-	if began.Sub(p.since) > rejudgeEvery && p.now() != p.index {
+	began, history := time.Now(), p.k.o.History
+	if age := began.Sub(p.since); age > rejudgeEvery && history.Layouts() != p.layouts ||
+		age > job.WholeWalkAfter && p.now() != p.index {
 		p.forget()
 	}
-	changes := p.k.o.HistoryChanges()
+	changes := history.Count()
 	if changes == p.judged {
 		return job.Done, nil
 	}
 	if began.Before(p.next) && !p.outdated() {
 		return job.More, nil
 	}
+	p.pruner.Follow(history)
 	if err := p.k.Prune(ctx, &p.pruner); err != nil {
 		p.forget()
 		return job.Retry, err

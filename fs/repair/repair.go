@@ -47,8 +47,7 @@ type Options struct {
 	Session uint64                      // session of this peer, recorded with everything that it writes
 	View    func() (*meta.Image, error) // the newest state
 	Propose func(context.Context, meta.Op) (meta.Result, error)
-	// HistoryChanges is meta.HistoryChanges.Count. Only the jobs need it.
-	HistoryChanges func() uint64
+	History *meta.HistoryChanges // subscribed to the state; only the jobs need it
 	// ProposeUnder is Propose of an op that names extents written in a session. If that session has ended, it returns
 	// fault.Conflict.
 	ProposeUnder func(ctx context.Context, session uint64, op meta.Op) (meta.Result, error)

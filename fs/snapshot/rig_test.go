@@ -24,7 +24,7 @@ type rig struct {
 	now     time.Time
 	free    int64 // of the peer's GiB
 	events  []string
-	extents byte
+	extents int
 }
 
 // noMounts is a cluster that has nothing to flush.
@@ -79,7 +79,8 @@ func (r *rig) create(dir meta.Ino, name string, t meta.Type) meta.Ino {
 func (r *rig) write(file meta.Ino) {
 	r.Helper()
 	r.extents++
-	e := extent.Extent{Span: blockstore.Span{Extent: blockstore.ID{r.extents}, Count: 4 << 20 / blockstore.Size},
+	id := blockstore.ID{byte(r.extents), byte(r.extents >> 8)}
+	e := extent.Extent{Span: blockstore.Span{Extent: id, Count: 4 << 20 / blockstore.Size},
 		Location: placement.Location{Data: 1, Peers: r.log.Peers()}}
 	r.do(meta.Commit{Ino: file, Extents: []extent.Extent{e}, End: 4 << 20, Synced: true})
 }

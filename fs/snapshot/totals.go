@@ -1,10 +1,14 @@
 package snapshot
 
 import (
+	"cmp"
 	"context"
+	"math"
+	"slices"
 	"sync/atomic"
 	"time"
 
+	"dfs/blockstore"
 	"dfs/cluster/clock"
 	"dfs/cluster/job"
 	"dfs/cluster/level"
@@ -14,6 +18,8 @@ import (
 const (
 	countEvery = time.Second
 	countRest  = 50 // the pause after a count, as a multiple of its duration
+	// groupSize is the range of inode numbers whose shadows are counted together. It saves memory.
+	groupSize = 256
 )
 
 // Totals describe all snapshots and schedules of a drive.
@@ -23,13 +29,18 @@ type Totals struct {
 	Schedules, Resting, Overdue int    // a schedule rests while its directory is gone
 }
 
-// Counter knows the Totals. Counting the bytes reads the whole history, so it does that in the background.
+// Counter knows the Totals. It counts the bytes in the background: those of all shadows at first, and then those of
+// the groups in which one has changed.
 type Counter struct {
 	View    func() (*meta.Image, error)
-	Changes func() uint64 // meta.HistoryChanges.Count
+	Changes *meta.HistoryChanges // subscribed to the state
 
-	held    atomic.Pointer[int64]
-	counted uint64 // Changes before the last count; used only by the job
+	held atomic.Pointer[int64]
+
+	// used only by the job
+	counted uint64             // count of the changes before the last step
+	groups  map[meta.Ino]int64 // bytes of the shadows by their numbers divided by groupSize
+	sum     int64
 }
 
 // Job returns the work of c for the runner.
@@ -39,30 +50,55 @@ func (c *Counter) Job() job.Job {
 }
 
 func (c *Counter) count(ctx context.Context) (job.Result, error) {
-	began, changes := time.Now(), c.Changes()
+	began, changes := time.Now(), c.Changes.Count()
 	if changes == c.counted {
 		return job.Done, nil
 	}
 	defer func() { clock.Sleep(ctx, countRest*time.Since(began)) }()
+	changed, everything := c.Changes.Shadows.Take(cmp.Compare[meta.Ino])
 	v, err := c.View()
 	if err != nil {
+		c.Changes.Shadows.Forget()
 		return job.Done, nil // the state is being fetched
 	}
 	defer v.Close()
-	var held int64
 	all, err := v.Snapshots()
 	if err == nil {
-		held, err = v.Held(all)
+		err = c.recount(v, changed, everything)
 	}
 	if err == nil {
 		c.counted = changes
+	} else {
+		c.Changes.Shadows.Forget()
 	}
 	if err != nil || len(all) == 0 {
 		c.held.Store(nil)
 	} else {
-		c.held.Store(&held)
+		c.held.Store(new(c.sum))
 	}
 	return job.Done, err
+}
+
+// recount counts the groups of the changed shadows, which are in order, or else all.
+func (c *Counter) recount(v *meta.Image, changed []meta.Ino, everything bool) error {
+	add := func(n meta.Inode) {
+		bytes := int64(n.Blocks) * blockstore.Size
+		c.groups[n.Ino/groupSize] += bytes
+		c.sum += bytes
+	}
+	if everything {
+		c.groups, c.sum = map[meta.Ino]int64{}, 0
+		return v.EachShadow(0, math.MaxUint64, add)
+	}
+	for _, ino := range slices.CompactFunc(changed, func(a, b meta.Ino) bool { return a/groupSize == b/groupSize }) {
+		group := ino / groupSize
+		c.sum -= c.groups[group]
+		delete(c.groups, group)
+		if err := v.EachShadow(group*groupSize, (group+1)*groupSize, add); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Totals returns the present numbers, and the bytes of the last count.

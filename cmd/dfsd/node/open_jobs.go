@@ -24,8 +24,7 @@ func (n *Node) openJobs() {
 		Pick:         n.pool.Policy,
 		Rate:         n.cfg.RepairRate,
 		Log:          n.log,
-
-		HistoryChanges: n.store.History.Count,
+		History:      &n.store.History,
 	})
 	n.lead.keeper, n.upkeep.Healer.MoveShard = keeper, keeper.MoveShard
 	n.store.Machine.Subscribe(repair.NewFiles{Keeper: keeper, Leading: n.lead.leading.Load})

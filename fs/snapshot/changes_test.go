@@ -1,0 +1,86 @@
+package snapshot
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+
+	"dfs/fs/meta"
+	"dfs/fs/meta/metatest"
+)
+
+// withHistory returns a drive with a snapshot of so many files, and a function that overwrites one of them.
+func withHistory(t *testing.T, files int) (_ *rig, _ *meta.HistoryChanges, overwrite func()) {
+	r, h := newRig(t), &meta.HistoryChanges{}
+	r.log.Machine().Subscribe(h)
+	r.do(meta.AddBacklinks{})
+	var inos []meta.Ino
+	for i := range files {
+		inos = append(inos, r.create(meta.Root, fmt.Sprint(i), meta.File))
+		r.write(inos[i])
+	}
+	r.do(meta.TakeSnapshot{Dir: meta.Root, Name: "s"})
+	return r, h, func() {
+		r.write(inos[0])
+		inos = inos[1:]
+	}
+}
+
+func TestPruningReadsOnlyNewHistory(t *testing.T) {
+	const files = 1000
+	r, h, overwrite := withHistory(t, files)
+	var p meta.Pruner
+	pass := func() (reads int) {
+		p.Follow(h)
+		for done := false; !done; {
+			v := metatest.Counting(r.log.Machine(), &reads)
+			op, last, err := p.Next(v)
+			v.Close()
+			r.must(err)
+			r.do(op)
+			done = last
+		}
+		return reads
+	}
+	for range files - 1 {
+		overwrite()
+	}
+	pass()
+	overwrite()
+	if reads := pass(); reads > files/10 {
+		t.Errorf("%d keys were read", reads)
+	}
+	r.do(meta.DropSnapshot{Dir: meta.Root, Name: "s"})
+	pass()
+	r.must(r.Taker.read(func(v *meta.Image) error {
+		return v.EachShadow(0, 1<<63, func(n meta.Inode) { t.Errorf("shadow %d is left", n.Ino) })
+	}))
+}
+
+func TestCounterReadsOnlyChangedShadows(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const files = 1000
+		r, h, overwrite := withHistory(t, files)
+		var reads int
+		c := &Counter{Changes: h,
+			View: func() (*meta.Image, error) { return metatest.Counting(r.log.Machine(), &reads), nil }}
+		count := func(shadows int64) {
+			t.Helper()
+			reads = 0
+			_, err := c.count(t.Context())
+			if r.must(err); *c.held.Load() != shadows*4<<20 {
+				t.Errorf("%d bytes in %d shadows", *c.held.Load(), shadows)
+			}
+		}
+		for range files - 1 {
+			overwrite()
+		}
+		count(files - 1)
+		overwrite()
+		if count(files); reads > groupSize+10 {
+			t.Errorf("%d keys were read", reads)
+		}
+		r.do(meta.Prune{Shadows: []meta.Merge{{File: meta.Root + 1, Number: 1}}})
+		count(files - 1)
+	})
+}
