@@ -23,7 +23,7 @@ type Report struct {
 	Load     float64       // runnable work per core, in thousandths
 	Errors   float64       // share of failed requests to its own store, 0 to 1, in thousandths
 	Latency  time.Duration // moving average of writes to its own store
-	Synced   uint64        // its store is synced through this log index
+	Synced   uint64        // unused; it keeps its place in the encoding
 	Bad      uint64        // rotten or missing replicas in its store that are not repaired yet
 	Damaged  uint64        // those of Bad with a block of which no good replica is left anywhere
 	Free     int64         // bytes free on the disk of its log and state; 0: unknown

@@ -212,7 +212,7 @@ func (n *Node) openGossip() (err error) {
 	n.presence = &member.Presence{
 		ID: n.id.ID(), Version: n.cfg.Version, Log: n.log, Events: &n.events, Data: n.data, State: n.store.Client,
 		Roster: n.roster, Location: n.location, Net: n.net, Pool: n.pool, Started: &n.started,
-		Measure: n.measure, Failed: n.upkeep.Blocks.Failed, Synced: n.upkeep.Synced.Load, Round: n.round,
+		Measure: n.measure, Failed: n.upkeep.Blocks.Failed, Round: n.round,
 	}
 	n.presence.Gossip, err = gossip.New(gossip.Options{
 		Self:     n.id.ID(),
