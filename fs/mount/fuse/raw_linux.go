@@ -26,6 +26,7 @@ type raw struct {
 	moves              moves
 	overlays           overlays
 	calls              calls
+	walks              walks
 	meter              *mount.Meter
 	listings           coherence.Listings
 	listed             *mount.Listed // the directories of cachedDirs; the guard reads it
@@ -105,6 +106,7 @@ func (r *raw) Lookup(_ <-chan struct{}, h *fuse.InHeader, name string, out *fuse
 	if err != nil {
 		return r.status(err)
 	}
+	r.walks.asked(e.Inode.Type)
 	faked := r.fakeInode(&e, h.Pid, ctx.began)
 	r.fillEntry(ctx.requester, out, &e)
 	if faked {
@@ -145,6 +147,7 @@ func (r *raw) GetAttr(_ <-chan struct{}, in *fuse.GetAttrIn, out *fuse.AttrOut) 
 	if err != nil {
 		return r.status(err)
 	}
+	r.walks.asked(a.Inode.Type)
 	r.fillAttrOut(ctx.requester, out, &a)
 	return fuse.OK
 }
