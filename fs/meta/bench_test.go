@@ -11,6 +11,7 @@ import (
 	"dfs/blockstore/kv"
 	"dfs/blockstore/kv/badger"
 	"dfs/blockstore/kv/mem"
+	"dfs/blockstore/kv/writebuffer"
 	"dfs/blockstore/placement"
 	"dfs/fs/extent"
 )
@@ -86,10 +87,11 @@ func BenchmarkScattered(b *testing.B) {
 		window = blockstore.MaxBlocks * blockstore.Size
 		pieces = 1000
 	)
-	s, err := badger.Open(b.TempDir(), badger.Options{})
+	disk, err := badger.Open(b.TempDir(), badger.Options{Key: &[32]byte{1}, Encrypt: func() bool { return true }})
 	if err != nil {
 		b.Fatal(err)
 	}
+	s := writebuffer.New(disk, writebuffer.Options{})
 	defer s.Close()
 	l, err := NewLocal(s, LocalOptions{Peers: 2})
 	if err != nil {

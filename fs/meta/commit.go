@@ -1,7 +1,6 @@
 package meta
 
 import (
-	"math"
 	"slices"
 
 	"dfs/blockstore"
@@ -115,21 +114,36 @@ func (a *apply) checkBase(n *node, cs cuts, op Commit) error {
 // Trim) has not removed yet. cs tells which records are doomed. If a new extent overlaps a doomed record, insert
 // removes the record and frees its blocks at once, instead of returning it.
 func (a *apply) insert(n *node, cs cuts, list []extent.Extent) (replaced []Freed, err error) {
+	old, err := recordsUnder(a.tx, &n.Inode, list)
+	if err != nil {
+		return nil, err
+	}
 	for len(list) > 0 {
 		run := 1
 		for run < len(list) && list[run].Off == list[run-1].End() {
 			run++
 		}
 		from, to := list[0].Off, list[run-1].End()
-		under, _, err := a.firstOverlapping(n, from, to, math.MaxInt)
-		if err != nil {
-			return nil, err
+		for len(old) > 0 && old[0].End() <= from {
+			old = old[1:]
 		}
-		gone, err := a.carve(n, cs, under, from, to)
+		under := 0
+		for under < len(old) && old[under].Off < to {
+			under++
+		}
+		gone, err := a.carve(n, cs, old[:under], from, to)
 		if err != nil {
 			return nil, err
 		}
 		replaced = append(replaced, gone...)
+		if under > 0 && !cs.doomed(old[under-1]) {
+			last := &old[under-1]
+			if rest, ok := last.Clip(to, last.End()); ok { // it is still in the map, perhaps under the next run
+				last.Extent = rest
+				under--
+			}
+		}
+		old = old[under:]
 		rec, err := a.newRecord(n)
 		if err != nil {
 			return nil, err
@@ -142,6 +156,38 @@ func (a *apply) insert(n *node, cs cuts, list []extent.Extent) (replaced []Freed
 		list = list[run:]
 	}
 	return replaced, nil
+}
+
+// passMax is the number of records that cost as much to pass as a new scan costs to begin.
+const passMax = 12
+
+// recordsUnder returns the records of n's map that overlap the sorted extents, doomed ones included. One scan serves
+// many extents. It ends where the next extent seems to be more than passMax records away.
+func recordsUnder(r reader, n *Inode, list []extent.Extent) (under []record, err error) {
+	var seen, size int64 // records, and their bytes
+	skipTo := func(off int64) {
+		for len(list) > 0 && list[0].End() <= off {
+			list = list[1:]
+		}
+	}
+	under = make([]record, 0, len(list))
+	for far := len(list) > 0; far && err == nil; {
+		far = false
+		passed := 0
+		err = scanRecords(r, n, list[0].Off, func(rec record) bool {
+			seen, size, passed = seen+1, size+rec.Span.Bytes(), passed+1
+			if skipTo(rec.Off); len(list) > 0 && list[0].Off < rec.End() {
+				under, passed = append(under, rec), 0
+			}
+			if skipTo(rec.End()); len(list) == 0 {
+				return false
+			}
+			gap := list[0].Off - rec.End()
+			far = gap > 0 && (passed > 2*passMax || gap > passMax*(size/seen))
+			return !far
+		})
+	}
+	return under, err
 }
 
 // carve removes the byte range [from, to) from the given records of the file's map. It returns the removed pieces,

@@ -1,0 +1,82 @@
+package meta
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"dfs/blockstore"
+	"dfs/cluster/state"
+	"dfs/fs/extent"
+)
+
+// countedScans counts scans, and the keys that they visit.
+type countedScans struct {
+	state.Tx
+	scans, keys int
+}
+
+func (c *countedScans) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
+	c.scans++
+	return c.Tx.Scan(prefix, from, func(k, v []byte) bool {
+		c.keys++
+		return fn(k, v)
+	})
+}
+
+// Pieces that are near each other share a scan, and no scan walks from one distant piece to the next.
+func TestScatteredCommitReadsLittle(t *testing.T) {
+	d := newDrive(t, 2)
+	ino := d.file("f")
+	d.fill(ino, 4000)
+	for _, c := range []struct{ step, scans, keys int }{{4, 1, 160}, {100, 40, 40}} {
+		op := Commit{Ino: ino, Synced: true}
+		for i := range 40 {
+			op.Extents = append(op.Extents, d.extent(int64(i*c.step), 1, 1))
+		}
+		v := d.view()
+		tx := &countedScans{Tx: &Layer{below: v.r}}
+		_, _, err := applyOne(newApply(tx, state.Context{Index: 1 << 40}), op)
+		v.Close()
+		if err != nil || tx.scans > c.scans || tx.keys > c.keys {
+			t.Errorf("%+v: %d scans of %d keys (%v)", c, tx.scans, tx.keys, err)
+		}
+	}
+}
+
+// Scattered commits give the right map, also where a truncation has left doomed records.
+func TestScatteredCommitsFollowAModel(t *testing.T) {
+	const blocks = 4 * DropMax
+	d := newDrive(t, 2)
+	ino := d.file("f")
+	rng := rand.New(rand.NewPCG(1, 2))
+	blocksOf := func(into []blockstore.Span, es []extent.Extent) []blockstore.Span {
+		for _, e := range es {
+			for off := e.Off; off < e.End(); off += blockstore.Size {
+				into[off/blockstore.Size] = e.Block(off)
+			}
+		}
+		return into
+	}
+	want := make([]blockstore.Span, blocks)
+	for round := range 60 {
+		if round%10 == 9 {
+			d.fill(ino, blocks)
+			blocksOf(want, d.extents(ino))
+			end := rng.IntN(DropMax)
+			d.do(SetAttr{Ino: ino, Mask: SetSize, Size: int64(end) * blockstore.Size})
+			clear(want[end:])
+		}
+		var es []extent.Extent
+		gap, size := 1<<rng.IntN(9), 1<<rng.IntN(7)
+		for at := rng.IntN(gap); at+size <= blocks && len(es) < 500; {
+			n := 1 + rng.IntN(size)
+			es = append(es, d.extent(int64(at), uint32(n), 2))
+			at += n + rng.IntN(gap)
+		}
+		d.write(ino, es...)
+		if !slices.Equal(blocksOf(make([]blockstore.Span, blocks), d.extents(ino)), blocksOf(want, es)) {
+			t.Fatalf("round %d: the map differs", round)
+		}
+	}
+}
