@@ -82,6 +82,8 @@ var _ kv.Store = (*Store)(nil)
 // generation is one badger database, from an opening or Wipe to the next. It is closed once neither the store nor a
 // reader uses it. The store's mu guards its fields.
 type generation struct {
+	payload payload // guarded by Store.writing
+
 	db      *bdg.DB
 	log     *logger
 	dir     string

@@ -75,6 +75,38 @@ func (gen *generation) fill(ctx context.Context, version uint64) error {
 	}
 }
 
+// To write a table, badger keeps each block in plain, compressed and encrypted form, in buffers that double. From about
+// 9 MiB of keys and values on they take 60 MiB instead of 28. Only a memtable with large values holds that much.
+const (
+	payloadMax  = 6 << 20
+	payloadStep = 512 << 10 // between two checks, each of which lists a directory
+)
+
+// payload estimates the bytes of keys and values in a memtable.
+type payload struct {
+	memtable        string
+	checked, recent int // written before and after the last check
+}
+
+// limitPayload makes badger start a new memtable if the present one holds payloadMax. version is committed.
+func (gen *generation) limitPayload(version uint64) error {
+	p := &gen.payload
+	if p.recent < payloadStep {
+		return nil
+	}
+	now, err := gen.memtable()
+	if err != nil {
+		return nil // the limit only saves memory
+	}
+	if now != p.memtable {
+		p.memtable, p.checked = now, 0
+	}
+	if p.checked, p.recent = p.checked+p.recent, 0; p.checked < payloadMax {
+		return nil
+	}
+	return gen.fill(context.Background(), version)
+}
+
 // memtable returns the file name of the memtable that badger writes to.
 func (gen *generation) memtable() (newest string, err error) {
 	names, err := filesOf(gen.dir, ".mem")

@@ -129,3 +129,27 @@ func TestVerifyWhileTablesAreWritten(t *testing.T) {
 		}
 	}
 }
+
+// Large values become a table before they fill the memtable, and no commit is lost by that.
+func TestLargeValuesAreFlushedEarly(t *testing.T) {
+	const valueBytes = 32 << 10
+	const versions = (payloadMax + 2*payloadStep) / valueBytes
+	s := open(t, t.TempDir(), Options{})
+	first, err := s.gen.memtable()
+	value := func(v uint64) string { return fmt.Sprintf("%0*d", valueBytes, v) }
+	for v := uint64(1); v <= versions && err == nil; v++ {
+		txn := s.Begin(v)
+		err = errors.Join(txn.Set(fmt.Append(nil, v), []byte(value(v))), txn.Commit())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if last, err := s.gen.memtable(); err != nil || last == first {
+		t.Errorf("the memtable is still %s: %v", last, err)
+	}
+	for v := uint64(1); v <= versions; v++ {
+		if got, _ := get(t, s, versions, fmt.Sprint(v)); got != value(v) {
+			t.Fatalf("key %d has another value", v)
+		}
+	}
+}

@@ -74,7 +74,7 @@ func (t *txn) Commit() error {
 	if err := s.checkSpace(); err != nil {
 		return err
 	}
-	if err := t.write(gen); err != nil {
+	if err := t.write(gen, newest); err != nil {
 		if k := fault.KindOf(err); k == fault.Other {
 			err = fault.Because("kv commit", kindOf(err), err)
 		}
@@ -127,13 +127,17 @@ func (o *Options) checkSpace(more int64) error {
 }
 
 // write commits through badger, which puts all entries of a transaction into one memtable or none.
-func (t *txn) write(gen *generation) (err error) {
+func (t *txn) write(gen *generation, newest uint64) (err error) {
+	if err := gen.limitPayload(newest); err != nil {
+		return err
+	}
 	b := gen.db.NewTransactionAt(t.number, true)
 	defer b.Discard()
 	if err := b.Set(markKey, nil); err != nil {
 		return err
 	}
 	t.writes.Tree().Ascend(nil, func(k, v []byte) bool {
+		gen.payload.recent += len(k) + len(v)
 		if v == nil {
 			err = b.Delete(storedKey(k))
 		} else {
