@@ -1,8 +1,6 @@
 package fuse
 
 import (
-	"time"
-
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"dfs/fs/meta"
@@ -49,8 +47,7 @@ func (r *raw) ReadDirPlus(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEntry
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
 	dot := func(e fuse.DirEntry) bool { return out.AddDirLookupEntry(e) != nil }
-	attributes := in.Offset != 0 || r.walks.begin(time.Now())
-	return r.list(ctx, in, entryBytes, attributes, dot, func(e fuse.DirEntry, l *vfs.Listed) bool {
+	return r.list(ctx, in, entryBytes, true, dot, func(e fuse.DirEntry, l *vfs.Listed) bool {
 		x := out.AddDirLookupEntry(e)
 		if x == nil {
 			return false

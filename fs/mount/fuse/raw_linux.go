@@ -26,7 +26,6 @@ type raw struct {
 	moves              moves
 	overlays           overlays
 	calls              calls
-	walks              walks
 	meter              *mount.Meter
 	listings           coherence.Listings
 	listed             *mount.Listed // the directories of cachedDirs; the guard reads it
@@ -106,7 +105,6 @@ func (r *raw) Lookup(_ <-chan struct{}, h *fuse.InHeader, name string, out *fuse
 	if err != nil {
 		return r.status(err)
 	}
-	r.walks.asked(e.Inode.Type)
 	faked := r.fakeInode(&e, h.Pid, ctx.began)
 	r.fillEntry(ctx.requester, out, &e)
 	if faked {
@@ -147,7 +145,6 @@ func (r *raw) GetAttr(_ <-chan struct{}, in *fuse.GetAttrIn, out *fuse.AttrOut) 
 	if err != nil {
 		return r.status(err)
 	}
-	r.walks.asked(a.Inode.Type)
 	r.fillAttrOut(ctx.requester, out, &a)
 	return fuse.OK
 }
