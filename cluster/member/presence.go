@@ -44,8 +44,6 @@ type Presence struct {
 	Failed  func() error                // why the block store has stopped, or nil
 	Round   func(context.Context) error // called before each regular report; an error ends the daemon
 
-	measured atomic.Pointer[roster.Hints] // the last result of own
-
 	troubled string // used only by Run: the last reported problem
 	full     bool   // used only by Run: the last report said that no more data fits
 }
@@ -114,7 +112,6 @@ func (p *Presence) own() roster.Hints {
 	h.Version = p.Version
 	h.Seen, h.Load, h.Free = cluster.Alive, machine.Load(), p.Data.RoomOfState()
 	h.Trouble, h.Stalled = p.trouble(h.Free), p.Data.Stalls.Stalled(p.ID)
-	p.measured.Store(&h)
 	return h
 }
 
@@ -180,17 +177,8 @@ func (p *Presence) trouble(free int64) string {
 	return ""
 }
 
-// Refresh measures this peer's condition, and updates the roster.
-func (p *Presence) Refresh() { p.hint(p.own()) }
-
-// Heard updates the roster from the newest reports. It does not measure again, because every peer sends reports.
-func (p *Presence) Heard() {
-	if own := p.measured.Load(); own != nil {
-		p.hint(*own)
-		return
-	}
-	p.Refresh()
-}
+// Heard updates the roster from the newest reports.
+func (p *Presence) Heard() { p.hint(p.own()) }
 
 // hint updates the roster from the newest reports, and from this peer's own condition.
 func (p *Presence) hint(own roster.Hints) {

@@ -127,7 +127,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 		}
 	}
 	n.upkeep.SurveyBriefly(ctx)
-	n.presence.Refresh()
+	n.presence.Heard()
 	n.started.Store(true)
 	n.log.Info("serving", "peer", n.id.ID().Short(), "listen", n.net.Addr(), "mount", n.cfg.Mount)
 	<-ctx.Done()
