@@ -179,6 +179,27 @@ func TestHugeFileGoesAloneBehindHardLinks(t *testing.T) {
 	r.after(0, "/a /b /thesis")
 }
 
+// A search has a newer view than its step. An intruder that leaves in between takes its excess with it.
+func TestIntruderRestoredDuringAStepCostsNoEntries(t *testing.T) {
+	r := newKept(t)
+	r.fill("/thesis", 1)
+	r.fill("/huge", 100)
+	r.remove("/thesis", "/huge")
+	var newest meta.TrashKey
+	r.must(oldestFirst(t.Context(), r.view(), 0, func(e meta.Trashed) (bool, error) {
+		newest = e.Key
+		return true, nil
+	}))
+	view := r.k.View
+	r.k.View = func() (*meta.Image, error) {
+		v, err := view()
+		r.k.View = view
+		r.do(meta.Restore{Names: []meta.Restored{{Key: newest, To: meta.Entry{Dir: meta.Root, Name: "huge"}}}})
+		return v, err
+	}
+	r.after(0, "/thesis")
+}
+
 // grow appends so many MiB to a file.
 func (r *kept) grow(ino meta.Ino, mibs int) {
 	r.t.Helper()

@@ -46,7 +46,7 @@ func (c *Changes) Reset(uint64) { c.files.Forget() }
 // overLimit returns the entries to drop if the trash has too many bytes. The oldest go only for an excess that a search
 // has found no intruder for.
 func (k *Keeper) overLimit(ctx context.Context, v *meta.Image, t meta.Trash, now time.Time) ([]meta.Trashed, error) {
-	excess := t.Bytes() + int64(t.Entries)*entryBytes - k.limit
+	excess := sizeOf(t) - k.limit
 	if k.limit == 0 || excess <= 0 {
 		k.excess = 0
 		return nil, nil
@@ -60,6 +60,9 @@ func (k *Keeper) overLimit(ctx context.Context, v *meta.Image, t meta.Trash, now
 			k.suspects.files = nil
 			return nil, err
 		}
+		if excess = min(excess, k.suspects.total-k.limit); excess <= 0 { // an intruder may have left since v
+			return nil, nil
+		}
 		if due := k.suspects.intruders(excess, k.limit); len(due) > 0 {
 			return due, nil
 		}
@@ -70,6 +73,9 @@ func (k *Keeper) overLimit(ctx context.Context, v *meta.Image, t meta.Trash, now
 	return due, err
 }
 
+// sizeOf returns the bytes that count for the limit.
+func sizeOf(t meta.Trash) int64 { return t.Bytes() + int64(t.Entries)*entryBytes }
+
 // suspects are the files of the trash that are intruders, or would be if the limit fell by half. An intruder must not
 // push older files out of the trash: it alone is larger than the limit, or it was written after its last name was
 // removed, and so may go on growing.
@@ -77,6 +83,7 @@ type suspects struct {
 	files map[meta.Ino]suspect // nil: unknown
 	large int64                // all files with more bytes are suspects
 	index uint64               // of the state in which they were searched
+	total int64                // size of the trash in that state
 	reads int                  // of that search
 }
 
@@ -94,6 +101,10 @@ func (k *Keeper) search(ctx context.Context, entries uint64) error {
 		return err
 	}
 	defer v.Close()
+	t, err := v.Trash()
+	if err != nil {
+		return err
+	}
 	s := &k.suspects
 	if s.reads = 0; everything || s.files == nil || k.limit-entryBytes < s.large || uint64(len(changed)) > entries {
 		s.files, s.large = map[meta.Ino]suspect{}, k.limit/2
@@ -101,7 +112,7 @@ func (k *Keeper) search(ctx context.Context, entries uint64) error {
 	} else {
 		err = s.readChanged(ctx, v, changed)
 	}
-	s.index = v.Index()
+	s.index, s.total = v.Index(), sizeOf(t)
 	return err
 }
 
