@@ -12,7 +12,7 @@ import (
 
 const (
 	listMax    = 512     // inodes in one op
-	orphansMax = 1 << 14 // orphans that one pass reads of all; rm -rf makes fewer between two passes
+	orphansMax = 1 << 14 // limits a pass over all orphans; rm -rf makes fewer between two passes
 	birthsMax  = 1 << 19 // inodes whose creation the leader remembers; the others wait for absent mounts
 )
 

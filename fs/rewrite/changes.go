@@ -65,7 +65,7 @@ func (c *Changes) Reset(uint64) {
 	c.files.Forget()
 }
 
-// takeFiles begins a walk of Convert over a drive with so many extents. Its results are those of take.
+// takeFiles begins a walk of Convert over a drive with so many extents. Its results are those of Take.
 func (c *Changes) takeFiles(extents uint64) (files []meta.Ino, everything bool) {
 	if n := c.shares.Load(); n > 0 && n*extentsPerShare >= extents {
 		c.files.Forget()
