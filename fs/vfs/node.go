@@ -130,6 +130,20 @@ func (f *FS) unpin(n *node) {
 	}
 }
 
+// forgetIfUnused reports whether only the caller's pin and a delegation keep n, whose file has no name. It then
+// forgets the delegation, which would otherwise last as long as that of the directory.
+func (f *FS) forgetIfUnused(n *node) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	unused := n.refs == 1 && n.file.Idle()
+	if unused {
+		n.file.EndDelegation()
+	}
+	return unused
+}
+
 // pinAll returns all nodes, pinned.
 func (f *FS) pinAll() []*node {
 	f.mu.Lock()

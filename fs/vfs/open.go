@@ -267,7 +267,7 @@ func (f *FS) OpenOrphans() []meta.Ino {
 	nodes := f.pinAll()
 	err := f.newest(func(v meta.View) error {
 		for _, n := range nodes {
-			if st, err := v.Stat(n.ino); err == nil && st.Nlink == 0 {
+			if st, err := v.Stat(n.ino); err == nil && st.Nlink == 0 && !f.forgetIfUnused(n) {
 				out = append(out, n.ino)
 			}
 		}

@@ -10,6 +10,7 @@ import (
 	"dfs/cluster/fault"
 	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
+	"dfs/fs/meta"
 	"dfs/fs/vfs"
 )
 
@@ -62,5 +63,27 @@ func TestAFlushThatFindsNoRoomLeavesNothingBehind(t *testing.T) {
 	must(t, d.FS.Flush(bg, h))
 	if d.Blocks.Held() != 2 {
 		t.Errorf("%d extents", d.Blocks.Held())
+	}
+}
+
+// acquired is the Delegations of a mount that holds an existing directory.
+type acquired struct{ delegated }
+
+func (acquired) InNewDir(meta.Ino) bool { return false }
+func (acquired) InOldDir(meta.Ino) bool { return true }
+
+// A closed file stays delegated in such a directory. That does not protect it once it is removed.
+func TestADelegationDoesNotHoldARemovedFile(t *testing.T) {
+	d := fstest.NewDrive(t, vfs.Options{Delegations: acquired{}})
+	ino, h := create(t, d.FS, "f")
+	put(t, d.FS, h, 0, strings.Repeat("a", blockstore.Size))
+	must(t, d.FS.Flush(bg, h))
+	must(t, d.FS.Unlink(bg, meta.Root, "f"))
+	if held := d.FS.OpenOrphans(); len(held) != 1 || held[0] != ino {
+		t.Fatalf("while the file is open, the mount holds %v", held)
+	}
+	d.FS.Release(h)
+	if held := d.FS.OpenOrphans(); len(held) != 0 {
+		t.Errorf("after the close, the mount holds %v", held)
 	}
 }
