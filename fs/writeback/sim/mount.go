@@ -166,6 +166,7 @@ func (m *mount) act(x *flight) writeback.Answer {
 		}
 		return writeback.Fetched{Missed: missed}
 	case writeback.Place:
+		a.Hard = a.Hard || m.o.Cuts && !x.sync // the flush before a truncation asks for no sync
 		return m.place(a)
 	case writeback.Sync:
 		var o writeback.Outcome
