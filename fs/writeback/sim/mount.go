@@ -337,6 +337,12 @@ func (m *mount) kill() {
 	m.finish()
 }
 
+// intends reports whether only an intent record could tell the next daemon that a commit has happened. The record
+// names an extent, so it fails if that is moved meanwhile. docs/limits.md states the result.
+func (m *mount) intends() bool {
+	return m.file.Recorded() && len(m.journal) > 0 && m.journal[len(m.journal)-1].kind == writeback.KindIntent
+}
+
 // has reports whether the log has the commit that an intent record names.
 func (m *mount) has(body []byte) bool {
 	p, err := writeback.ReadIntent(body)

@@ -35,6 +35,7 @@ import (
 	"fmt"
 	"hash/fnv"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"time"
 
@@ -241,7 +242,7 @@ func (s *sim) defragment() {
 		return
 	}
 	old := list[s.r.IntN(len(list))]
-	if old.Inline != "" {
+	if old.Inline != "" || slices.ContainsFunc(s.mounts, (*mount).intends) {
 		return
 	}
 	now := s.disk.put(s.disk.bytesOf(old), 0, true)[0]
