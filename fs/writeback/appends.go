@@ -69,7 +69,7 @@ func (c *change) divide() (first change) {
 	if first.bytes.empty() {
 		return change{}
 	}
-	first.attrs = c.takeKillPriv()
+	first.lead(c)
 	return first
 }
 

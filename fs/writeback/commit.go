@@ -79,14 +79,12 @@ func (fl *Flush) op(at EventContext, ino meta.Ino, some []chunk, all, last bool)
 		// So for an empty file, set Append to force the check.
 		op.Append = op.AppendAt == 0
 	}
-	if !last && fl.attrs.Mask&meta.KillPriv != 0 { // clear setuid with the first op, before any mount sees new bytes
-		op.Attrs = meta.SetAttr{Ino: ino, Mask: meta.KillPriv, Time: max(fl.attrs.Time, fl.mtime)}
-	}
+	op.Attrs = fl.leading // change.lead says why
 	if last {
 		op.Mtime, op.Attrs, op.EndDelegation = fl.mtime, fl.attrs, fl.endDelegation
-		if op.Attrs.Mask != 0 {
-			op.Attrs.Ino, op.Attrs.Time = ino, max(op.Attrs.Time, fl.mtime)
-		}
+	}
+	if op.Attrs.Mask != 0 {
+		op.Attrs.Ino, op.Attrs.Time = ino, max(op.Attrs.Time, fl.mtime)
 	}
 	return op, from
 }

@@ -60,6 +60,7 @@ type change struct {
 	extend   int64          // size to which truncate or fallocate has extended the file; 0: none
 	mtime    meta.Time      // time of the last write; 0: none
 	attrs    meta.SetAttr   // attributes that programs on this mount have set
+	leading  meta.SetAttr   // the value of "attrs" at the last write; see change.lead
 	replaces bool           // written after a truncation, so synced before the commit; see File.Replaces
 	promised bool           // a close has reported success for some of it
 	handover *handover      // set by HandOver; otherwise nil
@@ -246,6 +247,7 @@ func (f *File) KillPriv(at EventContext) {
 func (f *File) touch(at EventContext) {
 	f.buffered.mtime = max(at.time(), f.buffered.mtime+1)
 	f.buffered.attrs.Mask &^= meta.SetMtime // this write is newer than an mtime that was set before
+	f.buffered.leading = f.buffered.attrs
 	f.changed(at)
 }
 
@@ -284,9 +286,9 @@ func then(a, b meta.SetAttr) meta.SetAttr {
 // AttrsCommitted records that an op has set the attributes s, which an earlier call of File.Attrs returned.
 func (f *File) AttrsCommitted(at EventContext, s meta.SetAttr) {
 	if f.Attrs() == s {
-		f.buffered.attrs = meta.SetAttr{}
+		f.buffered.attrs, f.buffered.leading = meta.SetAttr{}, meta.SetAttr{}
 		for i := range f.retries {
-			f.retries[i].attrs = meta.SetAttr{}
+			f.retries[i].attrs, f.retries[i].leading = meta.SetAttr{}, meta.SetAttr{}
 		}
 	}
 	f.renewRecord(at)

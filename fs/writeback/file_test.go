@@ -351,27 +351,6 @@ func TestLostLocksBesideAFailedFlush(t *testing.T) {
 	}
 }
 
-// If a flush becomes a series of ops, the first one removes setuid.
-func TestTheFirstOpOfASeriesRemovesSetuid(t *testing.T) {
-	l := newLab(t)
-	l.f.KillPriv(l.now())
-	l.write(0, strings.Repeat("a", gatherBelow))
-	l.write(1<<20, strings.Repeat("b", gatherBelow))
-	l.answer = func(a Answer) Answer {
-		if _, ok := a.(Proposed); !ok {
-			return a
-		}
-		l.answer, l.ops = nil, nil
-		return Proposed{Err: fault.TooBig}
-	}
-	if err := l.flush(How{}); err != nil {
-		t.Fatal(err)
-	}
-	if len(l.ops) != 2 || l.ops[0].Attrs.Mask&meta.KillPriv == 0 {
-		t.Errorf("%+v", l.ops)
-	}
-}
-
 // One extent may replace more pieces than an op can keep for a snapshot.
 func TestAnExtentThatIsTooBigForOneOpIsHalved(t *testing.T) {
 	l := newLab(t)

@@ -150,9 +150,9 @@ func (f *File) Take(h How) *Flush {
 	fl := &Flush{sync: h.Sync || c.replaces, syncAsked: h.Sync}
 	if len(c.tail) > 0 && (!c.bytes.empty() || c.extend > 0) {
 		fl.change = change{
-			tail: c.tail, unknown: c.unknown, mtime: c.mtime, attrs: c.takeKillPriv(), handover: c.handover,
-			promised: c.promised,
+			tail: c.tail, unknown: c.unknown, mtime: c.mtime, handover: c.handover, promised: c.promised,
 		}
+		fl.lead(c)
 		c.tail, c.unknown = nil, nil
 		return f.start(fl)
 	}
@@ -197,21 +197,23 @@ func (f *File) takeWindow(w int64) *Flush {
 	from, to := w*WindowBytes, (w+1)*WindowBytes
 	fl.change = change{bytes: c.bytes.take(w), appends: clipped(c.appends, from, to), mtime: c.mtime}
 	c.appends = append(clipped(c.appends, 0, from), clipped(c.appends, to, infinity)...)
-	fl.attrs, fl.promised = c.takeKillPriv(), c.promised
+	fl.promised = c.promised
+	fl.lead(c)
 	if c.bytes.empty() {
 		c.mtime, c.replaces, c.promised, f.first = 0, false, false, time.Time{}
 	}
 	return f.start(fl)
 }
 
-// takeKillPriv is called when c is split into several commits. If the attributes of c clear the setuid and setgid bits,
-// it removes them from c and returns them. The caller puts them into the first commit, so that no mount sees new bytes
-// while these bits are still set.
-func (c *change) takeKillPriv() (s meta.SetAttr) {
-	if c.attrs.Mask&meta.KillPriv != 0 {
-		s, c.attrs = c.attrs, meta.SetAttr{}
+// lead makes c the first of several commits into which a change is split. "rest" is what remains of that change. The
+// attributes that were set before its last write move to c. So the log never has new bytes under an older mode or
+// owner, or while setuid is still set. If attributes were also set after that write, the rest sets them all again.
+func (c *change) lead(rest *change) {
+	c.attrs, c.leading = rest.leading, rest.leading
+	if rest.attrs == rest.leading {
+		rest.attrs = meta.SetAttr{}
 	}
-	return s
+	rest.leading = meta.SetAttr{}
 }
 
 func (f *File) start(fl *Flush) *Flush {
@@ -367,9 +369,25 @@ func (f *File) add(c change, from int64) {
 	if o.unknown == nil { // keep the oldest unanswered commit
 		o.unknown = c.unknown
 	}
-	o.mtime, o.extend = max(o.mtime, c.mtime), max(o.extend, c.extend)
+	o.extend = max(o.extend, c.extend)
 	o.replaces, o.promised = o.replaces || c.replaces, o.promised || c.promised
-	o.attrs = then(o.attrs, c.attrs)
+	o.addAttrs(&c)
+}
+
+// addAttrs merges the attributes and the mtime of a newer change into c.
+func (c *change) addAttrs(newer *change) {
+	if newer.mtime != 0 || newer.cost() > 0 {
+		c.leading = then(c.attrs, newer.leading)
+		c.leading.Mask &^= meta.SetMtime
+	}
+	switch {
+	case newer.attrs.Mask&meta.SetMtime != 0:
+		c.mtime = 0
+	case newer.mtime != 0:
+		c.mtime = max(c.mtime, newer.mtime)
+		c.attrs.Mask &^= meta.SetMtime
+	}
+	c.attrs = then(c.attrs, newer.attrs)
 }
 
 // handleOutcome handles the answer to the action Ask, which tells whether an earlier, unanswered commit was applied. If

@@ -207,6 +207,7 @@ func (r Replay) WithoutAttrs() Replay {
 func (f *File) Replay(at EventContext, r Replay) bool {
 	f.touch(at)
 	r.change.promised = true
+	r.change.leading = r.change.attrs // the record does not say whether they were set before the bytes
 	f.add(r.change, 0)
 	f.buffered.mtime = r.change.mtime
 	f.recorded = time.Time{}

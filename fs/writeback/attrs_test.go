@@ -1,0 +1,138 @@
+package writeback
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"dfs/cluster/fault"
+	"dfs/fs/meta"
+)
+
+func (l *lab) set(s meta.SetAttr) {
+	l.Helper()
+	at := l.now()
+	s.Ino, s.Time = l.f.Ino, at.time()
+	if !l.f.SetAttrs(at, s) {
+		l.Fatal("the file is not delegated")
+	}
+}
+
+// refuse answers the next op with err, and does not apply it.
+func (l *lab) refuse(err error) {
+	size := l.size
+	l.answer = func(a Answer) Answer {
+		if _, ok := a.(Proposed); !ok {
+			return a
+		}
+		l.answer, l.ops, l.size = nil, nil, size
+		return Proposed{Err: err}
+	}
+}
+
+// failFlush makes a flush fail after it has called meanwhile.
+func (l *lab) failFlush(meanwhile func()) {
+	l.Helper()
+	fl := l.f.Take(How{})
+	meanwhile()
+	l.refuse(fault.Timeout)
+	if l.carry(fl) == nil {
+		l.Fatal("the flush has succeeded")
+	}
+}
+
+func (l *lab) flushAll() {
+	l.Helper()
+	for l.f.Pending() {
+		if err := l.flush(How{}); err != nil {
+			l.Fatal(err)
+		}
+	}
+}
+
+// splits has the ways in which writes come to need two commits. Each calls "after" when it has written all bytes.
+var splits = map[string]func(l *lab, after func()){
+	"an op is too big": func(l *lab, after func()) {
+		l.write(0, strings.Repeat("a", gatherBelow))
+		l.write(1<<20, strings.Repeat("b", gatherBelow))
+		after()
+		l.refuse(fault.TooBig)
+	},
+	"a window is full": func(l *lab, after func()) {
+		l.write(0, strings.Repeat("a", WindowBytes+1))
+		after()
+		if err := l.carry(l.f.TakeFull(1 << 30)); err != nil {
+			l.Fatal(err)
+		}
+	},
+	"the delegation ends after an append": func(l *lab, after func()) {
+		l.write(0, "a")
+		l.f.Append(l.now(), []byte("b"))
+		after()
+		l.f.EndDelegation()
+	},
+	"the delegation ends during a flush that fails": func(l *lab, after func()) {
+		l.write(0, "a")
+		l.f.Append(l.now(), []byte("b"))
+		after()
+		l.failFlush(l.f.EndDelegation)
+	},
+}
+
+// A daemon may die between two commits. The bytes of the first one must then have the mode under which they were
+// written.
+func TestTheModeOfEachCommit(t *testing.T) {
+	chmod := func(mode uint32) func(*lab) {
+		return func(l *lab) { l.set(meta.SetAttr{Mask: meta.SetMode, Mode: mode}) }
+	}
+	nothing := func(*lab) {}
+	for _, c := range []struct {
+		name          string
+		before, after func(*lab)
+		want          []uint32
+	}{
+		{"chmod before", chmod(0o600), nothing, []uint32{0o600, 0o600}},
+		{"chmod after", nothing, chmod(0o644), []uint32{0o4755, 0o644}},
+		{"chmod before and after", chmod(0o600), chmod(0o644), []uint32{0o600, 0o644}},
+		{"setuid is cleared", func(l *lab) { l.f.KillPriv(l.now()) }, nothing, []uint32{0o755, 0o755}},
+		{"setuid is cleared and set", func(l *lab) { l.f.KillPriv(l.now()) }, chmod(0o4755), []uint32{0o755, 0o4755}},
+	} {
+		for name, split := range splits {
+			t.Run(c.name+"/"+name, func(t *testing.T) {
+				l := newLab(t)
+				l.f.Delegate(0)
+				c.before(l)
+				split(l, func() { c.after(l) })
+				l.flushAll()
+				st := meta.Inode{Mode: 0o4755}
+				var got []uint32
+				for _, op := range l.ops {
+					op.Attrs.On(&st)
+					got = append(got, st.Mode)
+				}
+				if !slices.Equal(got, c.want) {
+					t.Errorf("modes %o, want %o", got, c.want)
+				}
+			})
+		}
+	}
+}
+
+// After a failed flush, the later one of a write and a call of utimes still decides the mtime.
+func TestTheMtimeAfterAFailedFlush(t *testing.T) {
+	write := func(l *lab) { l.write(0, "a") }
+	utimes := func(l *lab) { l.set(meta.SetAttr{Mask: meta.SetMtime, Mtime: 5}) }
+	for _, c := range []struct {
+		first, second func(*lab)
+		set           bool
+	}{{write, utimes, true}, {utimes, write, false}} {
+		l := newLab(t)
+		l.f.Delegate(0)
+		c.first(l)
+		l.failFlush(func() { c.second(l) })
+		l.flushAll()
+		if op := l.ops[0]; (op.Attrs.Mask&meta.SetMtime != 0) != c.set || (op.Mtime == 0) != c.set {
+			t.Errorf("utimes is last: %v; the op is %+v", c.set, op)
+		}
+	}
+}
