@@ -33,6 +33,9 @@ func ParseSize(s string) (int64, error) {
 	if err != nil || !ok || strings.Trim(number, "0123456789.") != "" || n*unit >= math.MaxInt64 {
 		return 0, fault.New("size", fault.Invalid, "%q: write 512, 64K, 4MiB or 1.5GB", s)
 	}
+	if 0 < n*unit && n*unit < 1 { // it would become 0, which often means "no limit"
+		return 0, fault.New("size", fault.Invalid, "%q is less than one byte; add a unit, as in 0.5G", s)
+	}
 	return int64(n * unit), nil
 }
 

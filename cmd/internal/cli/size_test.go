@@ -17,7 +17,7 @@ func TestSizes(t *testing.T) {
 			t.Errorf("%q: %d, %v; want %d", s, got, err, want)
 		}
 	}
-	for _, s := range []string{"", "K", "-1", "1X", "1.2.3", "1e3", "9999999P", "NaN", "0x10", "1 2"} {
+	for _, s := range []string{"", "K", "-1", "1X", "1.2.3", "1e3", "9999999P", "NaN", "0x10", "1 2", "0.1"} {
 		if n, err := ParseSize(s); !errors.Is(err, fault.Invalid) {
 			t.Errorf("%q: %d, %v", s, n, err)
 		}
