@@ -130,8 +130,8 @@ func (f *FS) unpin(n *node) {
 	}
 }
 
-// forgetIfUnused reports whether only the caller's pin and a delegation keep n, whose file has no name. It then
-// forgets the delegation, which would otherwise last as long as that of the directory.
+// forgetIfUnused forgets the delegation of n, whose file has no name, if nothing else but the caller's pin keeps n. It
+// reports whether it did. The delegation would otherwise last as long as that of the directory.
 func (f *FS) forgetIfUnused(n *node) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
