@@ -274,7 +274,7 @@ func readOp(rec journal.Record) (n uint64, op meta.Op, err error) {
 }
 
 // newestRecords returns, for each file, the index of the last record with all of its uncommitted bytes: a commit or a
-// record of Files. In a series of commits that is the last one, which sets the attributes.
+// record of Files. While a file has a record, only the last commit of a series sets the mtime or attributes.
 func newestRecords(left journal.Leftover, files Files) map[meta.Ino]int {
 	last := map[meta.Ino]int{}
 	for at, rec := range left.Records {

@@ -301,8 +301,8 @@ func (f *FS) truncate(ctx context.Context, n *node, h *handle, s *meta.SetAttr, 
 		n.file.NotTruncated()
 		return 0, err
 	}
+	n.file.Truncated(at, *s, st.Size, cutTail)
 	s.Mask = 0
-	n.file.Truncated(at, st.Size, res.Inode.Size, cutTail)
 	return res.Index, nil
 }
 

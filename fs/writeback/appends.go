@@ -69,7 +69,7 @@ func (c *change) divide() (first change) {
 	if first.bytes.empty() {
 		return change{}
 	}
-	first.lead(c)
+	first.takeLeadingAttrs(c)
 	return first
 }
 

@@ -30,7 +30,7 @@ func (l *lab) refuse(err error) {
 	}
 }
 
-// failFlush makes a flush fail after it has called meanwhile.
+// failFlush starts a flush, calls the function "meanwhile", and then lets the flush fail.
 func (l *lab) failFlush(meanwhile func()) {
 	l.Helper()
 	fl := l.f.Take(How{})
@@ -50,7 +50,7 @@ func (l *lab) flushAll() {
 	}
 }
 
-// splits has the ways in which writes come to need two commits. Each calls "after" when it has written all bytes.
+// splits has the cases in which writes need two commits. Each calls "after" when it has written all bytes.
 var splits = map[string]func(l *lab, after func()){
 	"an op is too big": func(l *lab, after func()) {
 		l.write(0, strings.Repeat("a", gatherBelow))
@@ -134,5 +134,25 @@ func TestTheMtimeAfterAFailedFlush(t *testing.T) {
 		if op := l.ops[0]; (op.Attrs.Mask&meta.SetMtime != 0) != c.set || (op.Mtime == 0) != c.set {
 			t.Errorf("utimes is last: %v; the op is %+v", c.set, op)
 		}
+	}
+}
+
+// A truncation through the log is newer than the attributes that wait for a flush.
+func TestATruncationOvertakesPendingAttributes(t *testing.T) {
+	l := newLab(t)
+	l.size = 5000
+	l.f.Delegate(l.size)
+	l.set(meta.SetAttr{Mask: meta.SetMode | meta.SetMtime, Mode: 0o4755, Mtime: 5})
+	at := l.now()
+	if l.f.Truncate(at, 10) {
+		t.Fatal("committed bytes were cut off without an op")
+	}
+	op := meta.SetAttr{Ino: l.f.Ino, Mask: meta.SetSize | meta.KillPriv, Size: 10, Time: at.time()}
+	l.f.Truncated(at, op, l.size, 0)
+	l.size = 10
+	l.flushAll()
+	st, set := meta.Inode{Mode: 0o644, Mtime: at.time()}, l.ops[0].Attrs
+	if set.On(&st); st.Mode != 0o755 || st.Mtime != at.time() || set.Mask&meta.SetSize != 0 {
+		t.Errorf("mode %o and mtime %d after %+v", st.Mode, st.Mtime, set)
 	}
 }

@@ -30,7 +30,7 @@ func (f *File) propose(at EventContext, fl *Flush) Action {
 	}
 	all := p.chunks == len(t.chunks)
 	p.last = all && len(fl.moved) == 0
-	p.op, p.from = fl.op(at, f.Ino, t.chunks[:p.chunks], all, p.last)
+	p.op, p.from = f.op(at, fl, t.chunks[:p.chunks], all, p.last)
 	if k := len(p.op.Extents); p.last && fl.record > 0 && k > 0 {
 		f.journal = append(f.journal, intentRecord(f.Ino, fl.record, p.op.Extents[k-1]))
 	}
@@ -43,8 +43,8 @@ func (f *File) propose(at EventContext, fl *Flush) Action {
 // that op. The parameter "all" says that these are all remaining chunks. The parameter "last" says that this is the
 // flush's last op. The two differ if appended bytes need a new offset (fl.moved), because these bytes get an op of
 // their own.
-func (fl *Flush) op(at EventContext, ino meta.Ino, some []chunk, all, last bool) (op *meta.Commit, from int64) {
-	t := &fl.try
+func (f *File) op(at EventContext, fl *Flush, some []chunk, all, last bool) (op *meta.Commit, from int64) {
+	t, ino := &fl.try, f.Ino
 	op = &meta.Commit{Ino: ino, TruncGen: t.base.inode.TruncGen, Synced: fl.synced, Time: fl.mtime, End: fl.end}
 	if op.Time == 0 { // The program has set the mtime after its last write. Use the time of that call.
 		if op.Time = fl.attrs.Time; op.Time == 0 {
@@ -79,9 +79,11 @@ func (fl *Flush) op(at EventContext, ino meta.Ino, some []chunk, all, last bool)
 		// So for an empty file, set Append to force the check.
 		op.Append = op.AppendAt == 0
 	}
-	op.Attrs = fl.leading // change.lead says why
-	if last {
+	switch {
+	case last:
 		op.Mtime, op.Attrs, op.EndDelegation = fl.mtime, fl.attrs, fl.endDelegation
+	case !f.Recorded(): // in the journal, a commit with attributes revokes the record, so it must be the last one
+		op.Attrs = fl.leading
 	}
 	if op.Attrs.Mask != 0 {
 		op.Attrs.Ino, op.Attrs.Time = ino, max(op.Attrs.Time, fl.mtime)

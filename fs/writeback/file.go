@@ -60,7 +60,7 @@ type change struct {
 	extend   int64          // size to which truncate or fallocate has extended the file; 0: none
 	mtime    meta.Time      // time of the last write; 0: none
 	attrs    meta.SetAttr   // attributes that programs on this mount have set
-	leading  meta.SetAttr   // the value of "attrs" at the last write; see change.lead
+	leading  meta.SetAttr   // the value of "attrs" at the last write; see takeLeadingAttrs
 	replaces bool           // written after a truncation, so synced before the commit; see File.Replaces
 	promised bool           // a close has reported success for some of it
 	handover *handover      // set by HandOver; otherwise nil
@@ -75,7 +75,7 @@ type unknownCommit struct {
 	over    uint64 // views up to this index do not contain the op
 	session uint64 // in which it was proposed
 	from    int64  // the op commits the flush's bytes before this offset
-	last    bool   // it was the flush's last op, which also sets the attributes
+	last    bool   // it was the flush's last op, which sets the mtime and all attributes
 	tail    bool   // the op commits only appended bytes that had no offset before
 	meta.UnknownOutcome
 }
@@ -180,14 +180,21 @@ func (f *File) uncommittedEnd() int64 {
 }
 
 // Write copies p into the buffer at off. If the buffer has appended bytes that have no offset yet, p might overlap
-// them. Write then does nothing and returns false; the caller must flush the file and try again.
+// them. Write then does nothing and returns false; the caller must flush the file and try again. The same holds if
+// recordedWithNewAccess is true.
 func (f *File) Write(at EventContext, off int64, p []byte) bool {
-	if len(f.buffered.tail) > 0 {
+	if len(f.buffered.tail) > 0 || f.recordedWithNewAccess() {
 		return false
 	}
 	f.buffered.bytes.write(off, p)
 	f.touch(at)
 	return true
+}
+
+// recordedWithNewAccess reports whether the journal has a record of the file, and a new mode or owner waits for a
+// flush. New bytes must then wait for that flush. Otherwise the replay of the record could put an older mode on them.
+func (f *File) recordedWithNewAccess() bool {
+	return f.Recorded() && f.buffered.attrs.Mask&(meta.SetMode|meta.SetUID|meta.SetGID|meta.KillPriv) != 0
 }
 
 // Append writes p at the end of the file. While the file is delegated, its end is known, and the bytes get their offset
@@ -198,6 +205,8 @@ func (f *File) Write(at EventContext, off int64, p []byte) bool {
 func (f *File) Append(at EventContext, p []byte) bool {
 	c := &f.buffered
 	switch {
+	case f.recordedWithNewAccess():
+		return false
 	case f.delegated && !f.ending():
 		place := max(f.committedSize, f.uncommittedEnd())
 		c.appended(place, place+int64(len(p)))
@@ -347,19 +356,33 @@ func (f *File) Truncate(at EventContext, size int64) bool {
 	return true
 }
 
-// Truncated records that an op has changed the file's size from oldSize to size. cutTail is the number of appended
-// bytes without an offset that the op has made obsolete, as TailCutBy returned it before the op. Bytes that were
-// appended during the op stay.
-func (f *File) Truncated(at EventContext, oldSize, size int64, cutTail int) {
+// Truncated records that op has changed the file's size, which was oldSize. cutTail is the number of appended bytes
+// without an offset that op has made obsolete, as TailCutBy returned it before op. Bytes that were appended during op
+// stay.
+func (f *File) Truncated(at EventContext, op meta.SetAttr, oldSize int64, cutTail int) {
+	size := op.Size
 	cutTail = min(cutTail, len(f.buffered.tail)) // the tail is dropped if the mount loses its locks meanwhile
 	f.buffered.tail = f.buffered.tail[cutTail:]
-	f.buffered.attrs = f.Attrs()
+	f.buffered.attrs = afterTruncation(f.Attrs(), op)
 	f.retries = nil // these changes were truncated away, or flushed by BeforeTruncate
 	f.cut(size)
 	f.resizing, f.buffered.appends = false, nil // remaining appended bytes now count as ordinary writes
 	f.buffered.replaces = f.buffered.replaces || size < oldSize
 	f.committedSize, f.maxLogSize = size, size
 	f.renewRecord(at)
+}
+
+// afterTruncation returns what the next commit must set instead of the attributes "pending", which are older than the
+// truncation op. Otherwise the commit would undo what op has done to the mtime and the mode.
+func afterTruncation(pending, op meta.SetAttr) meta.SetAttr {
+	if pending.Mask == 0 {
+		return pending
+	}
+	if pending.Mask&meta.SetMtime != 0 {
+		pending.Mtime = op.Time
+	}
+	op.Mask &^= meta.SetSize
+	return pending.Then(op)
 }
 
 // NotTruncated records that the op that should set the size has failed.

@@ -152,7 +152,7 @@ func (f *File) Take(h How) *Flush {
 		fl.change = change{
 			tail: c.tail, unknown: c.unknown, mtime: c.mtime, handover: c.handover, promised: c.promised,
 		}
-		fl.lead(c)
+		fl.takeLeadingAttrs(c)
 		c.tail, c.unknown = nil, nil
 		return f.start(fl)
 	}
@@ -198,17 +198,17 @@ func (f *File) takeWindow(w int64) *Flush {
 	fl.change = change{bytes: c.bytes.take(w), appends: clipped(c.appends, from, to), mtime: c.mtime}
 	c.appends = append(clipped(c.appends, 0, from), clipped(c.appends, to, infinity)...)
 	fl.promised = c.promised
-	fl.lead(c)
+	fl.takeLeadingAttrs(c)
 	if c.bytes.empty() {
 		c.mtime, c.replaces, c.promised, f.first = 0, false, false, time.Time{}
 	}
 	return f.start(fl)
 }
 
-// lead makes c the first of several commits into which a change is split. "rest" is what remains of that change. The
-// attributes that were set before its last write move to c. So the log never has new bytes under an older mode or
-// owner, or while setuid is still set. If attributes were also set after that write, the rest sets them all again.
-func (c *change) lead(rest *change) {
+// takeLeadingAttrs is called when c was split off from "rest", and is committed first. It moves the attributes that
+// were set before the last write to c. So the log never has new bytes under an older mode or owner, or while setuid is
+// still set. If attributes were also set after that write, "rest" keeps all, and sets them again.
+func (c *change) takeLeadingAttrs(rest *change) {
 	c.attrs, c.leading = rest.leading, rest.leading
 	if rest.attrs == rest.leading {
 		rest.attrs = meta.SetAttr{}

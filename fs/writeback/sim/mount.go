@@ -337,9 +337,9 @@ func (m *mount) kill() {
 	m.finish()
 }
 
-// intends reports whether only an intent record could tell the next daemon that a commit has happened. The record
-// names an extent, so it fails if that is moved meanwhile. docs/limits.md states the result.
-func (m *mount) intends() bool {
+// reliesOnIntent reports whether only an intent record could tell the next daemon that a commit has happened. The
+// record names an extent, so it fails if that is moved meanwhile. docs/limits.md states the result.
+func (m *mount) reliesOnIntent() bool {
 	return m.file.Recorded() && len(m.journal) > 0 && m.journal[len(m.journal)-1].kind == writeback.KindIntent
 }
 

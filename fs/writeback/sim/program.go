@@ -164,7 +164,8 @@ func (m *mount) truncate(size, off int64) call {
 			return true
 		}
 		cutTail := m.file.TailCutBy(size)
-		was, err := m.setattr(meta.SetAttr{Ino: m.ino, Mask: meta.SetSize, Size: size, Time: 1})
+		op := meta.SetAttr{Ino: m.ino, Mask: meta.SetSize, Size: size, Time: 1}
+		was, err := m.setattr(op)
 		if errors.Is(err, errKilled) {
 			m.model.mayCommit(fn)
 			return false
@@ -172,7 +173,7 @@ func (m *mount) truncate(size, off int64) call {
 		if err != nil {
 			m.fail("truncate: %v", err)
 		}
-		m.file.Truncated(m.moment(m), was.Size, size, cutTail)
+		m.file.Truncated(m.moment(m), op, was.Size, cutTail)
 		m.writeJournal()
 		m.model.commit(fn)
 		m.note("mount %d: truncated: %v", m.n, m.model.newest())

@@ -242,7 +242,7 @@ func (s *sim) defragment() {
 		return
 	}
 	old := list[s.r.IntN(len(list))]
-	if old.Inline != "" || slices.ContainsFunc(s.mounts, (*mount).intends) {
+	if old.Inline != "" || slices.ContainsFunc(s.mounts, (*mount).reliesOnIntent) {
 		return
 	}
 	now := s.disk.put(s.disk.bytesOf(old), 0, true)[0]
