@@ -74,7 +74,7 @@ func TestBombs(t *testing.T) {
 		if out.Cause != c.want || out.ExitCode != c.code {
 			t.Errorf("%s: %+v", c.name, out)
 		}
-		if out.MemoryPeak > memory {
+		if out.MemoryPeak > memory+1<<20 { // a cgroup's usage may exceed its limit for a moment; see memory.max
 			t.Errorf("%s: all together had %d bytes", c.name, out.MemoryPeak)
 		}
 	}
