@@ -177,7 +177,12 @@ func TestTrashGivesWayToWrites(t *testing.T) {
 	for i := range int(offered/mib-2) / 2 {
 		b.save(p.Path(fmt.Sprint("new-", i)), content(uint64(i), 2*mib))
 	}
-	b.ctl(1, 0, "space was short", "status")
+	eventually(t, "the trash to give way", func() error { // fast writes end before the peers report their room
+		if out, _ := p.Ctl("status"); !strings.Contains(out, "space was short") {
+			return errors.New(out)
+		}
+		return nil
+	})
 }
 
 func TestTrashSpeed(t *testing.T) {
