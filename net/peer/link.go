@@ -331,6 +331,9 @@ func (p *pipe) cut(err error) {
 func (p *pipe) handshake(ctx context.Context) (*conn, error) {
 	proto, worst := protoControl, Relayed
 	if p.lead != nil {
+		var cancel context.CancelFunc
+		ctx, cancel = p.lead.untilSilent(ctx)
+		defer cancel()
 		way, _ := p.net.Way(p.peer)
 		proto, worst = protoBulk, max(way, Inbound)
 	}
@@ -346,6 +349,24 @@ func (p *pipe) handshake(ctx context.Context) (*conn, error) {
 		return nil, fault.New("dial", fault.Closed, "transport stopped")
 	}
 	return c, nil
+}
+
+// untilSilent returns a context for a bulk dial, which ends when the connection of the control pipe p falls silent.
+// The dial would hang, and hold up the calls that the next control connection could serve by another way.
+func (p *pipe) untilSilent(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	p.mu.Lock()
+	c := p.conn
+	p.mu.Unlock()
+	if c == nil {
+		return ctx, cancel
+	}
+	stop := context.AfterFunc(c.ctx, func() {
+		if silent(context.Cause(c.ctx)) {
+			cancel()
+		}
+	})
+	return ctx, func() { stop(); cancel() }
 }
 
 // measure returns a function to call for each answer to a ping, with the clock time at which the ping was sent. That

@@ -180,6 +180,25 @@ func TestRestartedPeerIsReachable(t *testing.T) {
 	mustCall(t, nets[0], again)
 }
 
+// A bulk dial tries no worse way than that of its control link. When that link falls silent, the dial must end, too.
+// Otherwise calls would wait for it although a relay could serve them.
+func TestBulkDialEndsWithItsSilentLink(t *testing.T) {
+	nets := newGroup(t, 2, func(_ int, o *Options) {
+		o.Ping, o.Silence, o.Handshake = 10*time.Millisecond, 600*time.Millisecond, time.Hour
+	})
+	nets[1].Serve(wire.KindAdmin, wire.KindAdmin, empty)
+	r := newRelay(t, nets[1].Addr())
+	nets[0].o.Addrs = func(cluster.PeerID) []string { return []string{r.ln.Addr().String()} }
+	run(t, nets...)
+	mustCall(t, nets[0], nets[1])
+	close(r.frozen)
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	defer cancel()
+	if err := nets[0].Call(ctx, nets[1].self, ask(wire.KindBlock), nil); !errors.Is(err, fault.Unreachable) {
+		t.Errorf("%v, want Unreachable", err)
+	}
+}
+
 // A peer whose machine does not answer a dial counts as silent long before the dial is given up.
 func TestHangingDialCountsAsSilence(t *testing.T) {
 	nets := newGroup(t, 2, func(i int, o *Options) { o.Handshake, o.Quiet = time.Minute, 50*time.Millisecond })
