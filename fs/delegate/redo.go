@@ -274,7 +274,8 @@ func readOp(rec journal.Record) (n uint64, op meta.Op, err error) {
 }
 
 // newestRecords returns, for each file, the index of the last record with all of its uncommitted bytes: a commit or a
-// record of Files. While a file has a record, only the last commit of a series sets the mtime or attributes.
+// record of Files. While a file has a record, only the last commit of a series sets the mtime or an attribute.
+// Earlier ones may clear setuid.
 func newestRecords(left journal.Leftover, files Files) map[meta.Ino]int {
 	last := map[meta.Ino]int{}
 	for at, rec := range left.Records {
@@ -282,7 +283,7 @@ func newestRecords(left journal.Leftover, files Files) map[meta.Ino]int {
 			last[ino] = at
 		} else if rec.Kind == KindOp {
 			if _, op, err := readOp(rec); err == nil {
-				if c, ok := op.(meta.Commit); ok && (c.Mtime != 0 || c.Attrs.Mask != 0) {
+				if c, ok := op.(meta.Commit); ok && (c.Mtime != 0 || c.Attrs.Mask&^meta.KillPriv != 0) {
 					last[c.Ino] = at
 				}
 			}

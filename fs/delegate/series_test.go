@@ -13,7 +13,7 @@ import (
 )
 
 // A closed file is opened again and gets so many scattered writes that its flush needs two commits. The daemon dies
-// between them. The closed bytes must stay, and the new bytes must have the mode under which they were written.
+// between them. The closed bytes must stay, and so must a mode that was set before the close.
 func TestCrashInASeriesOfCommits(t *testing.T) {
 	chmod := func(mode uint32) meta.SetAttr { return meta.SetAttr{Mask: meta.SetMode, Mode: mode} }
 	atime := meta.SetAttr{Mask: meta.SetAtime, Atime: 5}
@@ -23,7 +23,7 @@ func TestCrashInASeriesOfCommits(t *testing.T) {
 	}{
 		"only times":             {atime, atime, 0o644},
 		"chmod before the close": {chmod(0o600), atime, 0o600},
-		"chmod after the open":   {chmod(0o664), chmod(0o600), 0o600},
+		"setuid is cleared":      {atime, meta.SetAttr{Mask: meta.KillPriv}, 0o644},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir, ctx := t.TempDir(), t.Context()

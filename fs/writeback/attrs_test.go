@@ -156,3 +156,25 @@ func TestATruncationOvertakesPendingAttributes(t *testing.T) {
 		t.Errorf("mode %o and mtime %d after %+v", st.Mode, st.Mtime, set)
 	}
 }
+
+// A truncation clears setuid for the first commit of a series, too. It adds no attribute to the next commit.
+func TestATruncationBeforeASeries(t *testing.T) {
+	l := newLab(t)
+	l.size = 8 << 20
+	l.f.Delegate(l.size)
+	l.set(meta.SetAttr{Mask: meta.SetMode, Mode: 0o4755})
+	splits["an op is too big"](l, func() {
+		l.size = 4 << 20
+		op := meta.SetAttr{Ino: l.f.Ino, Mask: meta.SetSize | meta.SetMtime | meta.SetUID, Size: l.size, Mtime: 5}
+		l.f.Truncated(l.now(), op, 8<<20, 0)
+	})
+	l.flushAll()
+	if len(l.ops) != 2 {
+		t.Fatalf("%d ops", len(l.ops))
+	}
+	for _, op := range l.ops {
+		if op.Attrs.Mask != meta.SetMode|meta.KillPriv || op.Attrs.Mode != 0o755 {
+			t.Errorf("a commit sets %+v", op.Attrs)
+		}
+	}
+}

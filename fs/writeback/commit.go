@@ -79,11 +79,11 @@ func (f *File) op(at EventContext, fl *Flush, some []chunk, all, last bool) (op 
 		// So for an empty file, set Append to force the check.
 		op.Append = op.AppendAt == 0
 	}
-	switch {
-	case last:
+	if last {
 		op.Mtime, op.Attrs, op.EndDelegation = fl.mtime, fl.attrs, fl.endDelegation
-	case !f.Recorded(): // in the journal, a commit with attributes revokes the record, so it must be the last one
-		op.Attrs = fl.leading
+	} else if op.Attrs = fl.leading; f.Recorded() {
+		// The replay takes a commit with any other attribute for the last one, and would skip the file's record.
+		op.Attrs.Mask &= meta.KillPriv
 	}
 	if op.Attrs.Mask != 0 {
 		op.Attrs.Ino, op.Attrs.Time = ino, max(op.Attrs.Time, fl.mtime)

@@ -180,21 +180,14 @@ func (f *File) uncommittedEnd() int64 {
 }
 
 // Write copies p into the buffer at off. If the buffer has appended bytes that have no offset yet, p might overlap
-// them. Write then does nothing and returns false; the caller must flush the file and try again. The same holds if
-// recordedWithNewAccess is true.
+// them. Write then does nothing and returns false; the caller must flush the file and try again.
 func (f *File) Write(at EventContext, off int64, p []byte) bool {
-	if len(f.buffered.tail) > 0 || f.recordedWithNewAccess() {
+	if len(f.buffered.tail) > 0 {
 		return false
 	}
 	f.buffered.bytes.write(off, p)
 	f.touch(at)
 	return true
-}
-
-// recordedWithNewAccess reports whether the journal has a record of the file, and a new mode or owner waits for a
-// flush. New bytes must then wait for that flush. Otherwise the replay of the record could put an older mode on them.
-func (f *File) recordedWithNewAccess() bool {
-	return f.Recorded() && f.buffered.attrs.Mask&(meta.SetMode|meta.SetUID|meta.SetGID|meta.KillPriv) != 0
 }
 
 // Append writes p at the end of the file. While the file is delegated, its end is known, and the bytes get their offset
@@ -205,8 +198,6 @@ func (f *File) recordedWithNewAccess() bool {
 func (f *File) Append(at EventContext, p []byte) bool {
 	c := &f.buffered
 	switch {
-	case f.recordedWithNewAccess():
-		return false
 	case f.delegated && !f.ending():
 		place := max(f.committedSize, f.uncommittedEnd())
 		c.appended(place, place+int64(len(p)))
@@ -364,6 +355,7 @@ func (f *File) Truncated(at EventContext, op meta.SetAttr, oldSize int64, cutTai
 	cutTail = min(cutTail, len(f.buffered.tail)) // the tail is dropped if the mount loses its locks meanwhile
 	f.buffered.tail = f.buffered.tail[cutTail:]
 	f.buffered.attrs = afterTruncation(f.Attrs(), op)
+	f.buffered.leading = afterTruncation(f.buffered.leading, op)
 	f.retries = nil // these changes were truncated away, or flushed by BeforeTruncate
 	f.cut(size)
 	f.resizing, f.buffered.appends = false, nil // remaining appended bytes now count as ordinary writes
@@ -372,8 +364,8 @@ func (f *File) Truncated(at EventContext, op meta.SetAttr, oldSize int64, cutTai
 	f.renewRecord(at)
 }
 
-// afterTruncation returns what the next commit must set instead of the attributes "pending", which are older than the
-// truncation op. Otherwise the commit would undo what op has done to the mtime and the mode.
+// afterTruncation updates attributes that wait for a commit, and are older than the truncation op. Otherwise the commit
+// would bring back an older mtime or a setuid bit.
 func afterTruncation(pending, op meta.SetAttr) meta.SetAttr {
 	if pending.Mask == 0 {
 		return pending
@@ -381,7 +373,10 @@ func afterTruncation(pending, op meta.SetAttr) meta.SetAttr {
 	if pending.Mask&meta.SetMtime != 0 {
 		pending.Mtime = op.Time
 	}
-	op.Mask &^= meta.SetSize
+	if op.Mask&(meta.SetUID|meta.SetGID) != 0 {
+		op.Mask |= meta.KillPriv
+	}
+	op.Mask &= pending.Mask | meta.KillPriv // another mount may change the other attributes before the commit
 	return pending.Then(op)
 }
 
