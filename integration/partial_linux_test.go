@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -20,6 +21,7 @@ type cut struct {
 	a, b, bridge int
 	drop         func(c *split, a, b int)
 	led          bool // a is the leader
+	relayed      bool // when it began, some link still used the relay of the previous cut
 }
 
 // reachStall is how long a read takes if its data cannot be reached: one recall through the third peer, and the timeout
@@ -70,6 +72,7 @@ func TestPartialPartitions(t *testing.T) {
 		l.tag, l.pace = fmt.Sprintf("%d-", n), 50*time.Millisecond
 		end := l.start(s.Peers()...)
 		after(500 * time.Millisecond)
+		c.relayed = s.anyRelayed()
 		c.drop(s, c.a, c.b)
 		s.across(c)
 		s.behind(c)
@@ -118,8 +121,19 @@ func TestPartialPartitions(t *testing.T) {
 	s.outOfReach(rest[0], rest[1])
 }
 
+func (s *split) anyRelayed() bool {
+	for _, p := range s.Peers() {
+		for _, q := range p.Status().Peers {
+			if strings.HasPrefix(q.Link, "relayed") {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // across checks that data from one side of the cut can be read on the other, and that the third peer has the second
-// copy.
+// copy. If the cut also hits a relayed link to the third peer, the copy may go to either peer.
 func (s *split) across(c cut) {
 	s.t.Helper()
 	for k, from := range []int{c.a, c.b} {
@@ -148,14 +162,14 @@ func (s *split) across(c cut) {
 				len(data), from, err)
 		}
 		for _, who := range s.replicas(name, c.bridge) {
-			if strings.Contains(strings.Join(who, " "), s.id(to)) || len(who) != 2 {
+			if !c.relayed && slices.Contains(who, s.id(to)) || len(who) != 2 {
 				s.t.Errorf("%s: written on mount %d, its copies are with %v", c.name, from, who)
 			}
 		}
 	}
 }
 
-// logUncontended creates a directory whose files have a single copy, on the writer's peer.
+// alone creates a directory whose files have a single copy, on the writer's peer.
 func (s *split) alone() {
 	dir := s.Peer(1).Path("alone")
 	if err := os.Mkdir(dir, 0o755); err != nil {

@@ -27,7 +27,7 @@ type stream struct {
 func (n *Net) DialGossip(ctx context.Context, to cluster.PeerID) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, n.Stretch(n.o.Handshake))
 	defer cancel()
-	l, err := n.open(ctx, to, protoGossip, Relayed)
+	l, err := n.open(ctx, to, protoGossip, Direct, Relayed)
 	if err != nil {
 		return nil, fault.Because("dial gossip", fault.Unreachable, err)
 	}

@@ -329,15 +329,18 @@ func (p *pipe) cut(err error) {
 
 // handshake dials the peer and verifies its certificate.
 func (p *pipe) handshake(ctx context.Context) (*conn, error) {
-	proto, worst := protoControl, Relayed
+	proto, best, worst := protoControl, Direct, Relayed
 	if p.lead != nil {
 		var cancel context.CancelFunc
 		ctx, cancel = p.lead.untilSilent(ctx)
 		defer cancel()
 		way, _ := p.net.Way(p.peer)
 		proto, worst = protoBulk, max(way, Inbound)
+		if way == Relayed { // pings through a relay would not notice the death of a direct connection
+			best = Relayed
+		}
 	}
-	l, err := p.net.open(ctx, p.peer, proto, worst)
+	l, err := p.net.open(ctx, p.peer, proto, best, worst)
 	if err != nil {
 		return nil, err
 	}

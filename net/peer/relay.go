@@ -139,7 +139,7 @@ func (n *Net) relaysTo(ctx context.Context, to cluster.PeerID) []cluster.PeerID 
 
 // pass returns a TCP connection that by serves itself, or passes on to another member. It reaches by without a relay.
 func (n *Net) pass(ctx context.Context, by, to cluster.PeerID, worst Way) (net.Conn, error) {
-	l, err := n.open(ctx, by, protoPass, worst)
+	l, err := n.open(ctx, by, protoPass, Direct, worst)
 	if err != nil {
 		return nil, err
 	}

@@ -82,6 +82,7 @@ func (l line) raw() net.Conn { return l.wire.Conn }
 type opening struct {
 	net    *Net
 	to     cluster.PeerID
+	best   Way // none above this one is tried
 	worst  Way // none below this one is tried
 	config *tls.Config
 	found  chan struct{} // an address of the peer accepts connections
@@ -98,9 +99,9 @@ type outcome struct {
 	err error
 }
 
-// open opens a connection to a peer for one protocol, by the first way that leads there, up to the worst one allowed.
-func (n *Net) open(ctx context.Context, to cluster.PeerID, proto string, worst Way) (line, error) {
-	o := &opening{net: n, to: to, worst: worst, found: make(chan struct{}, 1), ended: make(chan outcome)}
+// open opens a connection to a peer for one protocol, by the first of the ways from best to worst that leads there.
+func (n *Net) open(ctx context.Context, to cluster.PeerID, proto string, best, worst Way) (line, error) {
+	o := &opening{net: n, to: to, best: best, worst: worst, found: make(chan struct{}, 1), ended: make(chan outcome)}
 	o.config = once(n.clientTLS(inEpoch(proto, n.o.Epoch), to))
 	defer o.trying.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -126,7 +127,7 @@ func (o *opening) run(ctx context.Context) (line, error) {
 	defer back.Stop()
 	defer relay.Stop()
 	called := o.net.calls()
-	o.begin(ctx, Direct)
+	o.begin(ctx, o.best)
 	for {
 		select {
 		case <-ctx.Done():
@@ -165,7 +166,7 @@ func (o *opening) run(ctx context.Context) (line, error) {
 
 // next begins the next way if every better one has failed. It returns false when all have failed.
 func (o *opening) next(ctx context.Context) bool {
-	for w := Direct; w <= o.worst; w++ {
+	for w := o.best; w <= o.worst; w++ {
 		if o.running[w] {
 			return true
 		}
@@ -179,7 +180,7 @@ func (o *opening) next(ctx context.Context) bool {
 
 // begin tries one way, unless it is being tried or not allowed.
 func (o *opening) begin(ctx context.Context, w Way) {
-	if o.running[w] || w > o.worst {
+	if o.running[w] || w < o.best || w > o.worst {
 		return
 	}
 	o.running[w] = true

@@ -140,6 +140,27 @@ func TestNoticesKeepTheirOrderWhenTheWayChanges(t *testing.T) {
 	}
 }
 
+// The pings of a relayed control connection say nothing about a direct one. So its bulk connections are relayed, too.
+func TestBulkConnectionsOfARelayedLinkAreRelayed(t *testing.T) {
+	var all []*Net
+	var opened atomic.Bool
+	closed := closedOff(&all, func(from, to int) bool { return to == 0 || from == 2 && to == 1 && opened.Load() })
+	all = newGroup(t, 3, func(i int, o *Options) {
+		closed(i, o)
+		o.Ping = 100 * time.Millisecond // the link looks for a better way only after many pings
+	})
+	run(t, all...)
+	awaitLink(t, all[2], all[1])
+	opened.Store(true)
+	c, err := all[2].link(all[1].self).pipe(true).get(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if control := all[2].wayTo(all[1]); control == Relayed && c.way != Relayed {
+		t.Errorf("the control connection is %v, the bulk connection %v", control, c.way)
+	}
+}
+
 // A link gets better as soon as there is a better way, without an error for anybody.
 func TestLinksGetBetter(t *testing.T) {
 	var all []*Net
