@@ -79,6 +79,7 @@ type op struct {
 	open         int        // number of notifies that must be done before the op is acknowledged
 	bytes        []meta.Ino // files whose pages the kernel must drop
 	showsEarlier bool       // the op's reply may reveal any earlier change, so it is acknowledged after all of them
+	acquires     bool       // it delegates existing inodes to a mount
 	acked        bool
 	prepared     bool // it is prepared, and perhaps will never be applied
 }
@@ -229,7 +230,7 @@ func (m *Core) begin(o *op, cs []meta.Change) {
 func (m *Core) add(o *op, c meta.Change) {
 	o.showsEarlier = o.showsEarlier || c.ShowsEarlier
 	own := c.Session == m.session
-	if c.Local {
+	if c.Local && !m.beingAcquired(c.Attrs) {
 		if own {
 			m.addLocal(o, c)
 		}

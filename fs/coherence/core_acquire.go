@@ -23,6 +23,7 @@ func names(dir meta.Ino) Object { return Object{kind: every, ino: dir} }
 // addAcquired records that a mount has got the delegation of existing inodes (meta.Acquire). It marks the inodes as
 // changed, so that the delegation is released only after all earlier changes of them.
 func (m *Core) addAcquired(o *op, acquired []meta.Acquired, own bool) {
+	o.acquires = true
 	for _, t := range acquired {
 		o.objects = append(o.objects, Attr(t.Ino))
 		if t.Dir {
@@ -41,6 +42,19 @@ func (m *Core) addAcquired(o *op, acquired []meta.Acquired, own bool) {
 			m.notify(o, Notify{Kind: Moved, Ino: t.Ino}) // the holder's renames of the file will cause no notifies
 		}
 	}
+}
+
+// beingAcquired reports whether the acquisition of one of the inodes is not released yet. Some kernel may then still
+// have the inode cached, so the holder's changes of it need notifies like any others.
+func (m *Core) beingAcquired(inos []meta.Ino) bool {
+	for _, ino := range inos {
+		for _, i := range m.objects[Attr(ino)] {
+			if m.ops[i].acquires {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // recentDirs is the set of directories whose names the kernel may still have cached.

@@ -57,6 +57,34 @@ func TestAcquiredDirectoryLosesItsNames(t *testing.T) {
 	}
 }
 
+// The holder's change may follow its acquisition in the log before other kernels have dropped the directory's names.
+// Then it is an ordinary change: it is neither acknowledged nor shown before they have.
+func TestChangeBeforeTheReleaseOfItsAcquisition(t *testing.T) {
+	m := leased(me, 0, true)
+	m.Named(dirD, GuardedValidity)
+	change := func(index uint64) {
+		m.Apply(meta.Change{
+			Index: index, Session: other, Local: true,
+			Attrs: []meta.Ino{dirD}, Names: []meta.Name{{Dir: dirD, Name: "a"}},
+		})
+	}
+	m.Apply(acquire(1, other))
+	change(2)
+	if d := m.Read(Entry(dirD, "a")); m.Acked().Has(2) || d.At >= 2 {
+		t.Fatalf("acknowledged: %v; the answer: %+v", m.Acked(), d)
+	}
+	for len(step(m)) > 0 {
+	}
+	if d := m.Read(Entry(dirD, "a")); !m.Acked().Has(2) || !d.Wait {
+		t.Fatalf("acknowledged: %v; the answer: %+v", m.Acked(), d)
+	}
+	m.Release(lease.NewSeen(2, nil))
+	change(3)
+	if ns := m.Notifies(); !m.Acked().Has(3) || len(ns) > 0 {
+		t.Errorf("after the release, a change causes %v; acknowledged: %v", ns, m.Acked())
+	}
+}
+
 // Nobody has looked into the directory for a while. Then the names of others stay.
 func TestQuietDirectoryIsAcquiredWithoutAnEpoch(t *testing.T) {
 	m := leased(me, 0, true)

@@ -621,9 +621,6 @@ func TestAcquiredDirectoriesAreLinearizable(t *testing.T) {
 	acquires := 0
 	for seed := range uint64(seeds()) {
 		synctest.Test(t, func(t *testing.T) { acquires += playTown(t, seed) })
-		if t.Failed() {
-			t.Fatalf("seed %d", seed)
-		}
 	}
 	if acquires < 2*seeds() {
 		t.Errorf("only %d acquisitions", acquires)
@@ -655,7 +652,7 @@ func playTown(t *testing.T, seed uint64) int {
 	close(over)
 	looks.Wait()
 	if stuck := explain(programs); stuck != "" {
-		t.Errorf("no order explains all answers: %s", stuck)
+		t.Errorf("seed %d: no order explains all answers: %s", seed, stuck)
 	}
 	return w.acquires
 }

@@ -29,7 +29,7 @@ type Change struct {
 	Woken     []Woken    // waiting requests for locks that were granted
 	Members   bool       // the list of members, or the data about a member, changed
 	NewLayout bool       // an inode may have got another layout
-	Local     bool       // a Batch that touched only inodes delegated to Session
+	Local     bool       // it touched only inodes delegated to Session
 	// ShowsEarlier is set if an op of the entry failed, was repeated or changed nothing. The reply to such an op may
 	// reveal any earlier change. For example, fault.Exist reveals that a name was created.
 	ShowsEarlier bool
