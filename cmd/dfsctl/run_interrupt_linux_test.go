@@ -92,7 +92,8 @@ func TestTaskEndsWithItsTerminal(t *testing.T) {
 		t.Fatal(err)
 	}
 	sat.Close()
-	if line, err := bufio.NewReader(keyboard).ReadString('\n'); err != nil || line != "begun\r\n" {
+	// The first line may arrive before the local terminal is in raw mode. That terminal then adds a carriage return.
+	if line, err := bufio.NewReader(keyboard).ReadString('\n'); err != nil || strings.TrimSpace(line) != "begun" {
 		t.Errorf("%q %v", line, err)
 	}
 	keyboard.Close()
