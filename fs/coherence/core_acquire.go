@@ -44,8 +44,8 @@ func (m *Core) addAcquired(o *op, acquired []meta.Acquired, own bool) {
 	}
 }
 
-// beingAcquired reports whether the acquisition of one of the inodes is not released yet. Some kernel may then still
-// have the inode cached, so the holder's changes of it need notifies like any others.
+// beingAcquired reports whether the log entry that acquired one of the inodes is not released yet. Some kernel may then
+// still have the inode cached, so the holder's changes of it need notifies like any others.
 func (m *Core) beingAcquired(inos []meta.Ino) bool {
 	for _, ino := range inos {
 		for _, i := range m.objects[Attr(ino)] {

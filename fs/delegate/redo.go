@@ -274,8 +274,8 @@ func readOp(rec journal.Record) (n uint64, op meta.Op, err error) {
 }
 
 // newestRecords returns, for each file, the index of the last record with all of its uncommitted bytes: a commit or a
-// record of Files. While a file has a record, only the last commit of a series sets the mtime or an attribute.
-// Earlier ones may clear setuid.
+// record of Files. While a file has a record, the earlier commits of a series set no mtime, and change no
+// attribute except that they may clear setuid.
 func newestRecords(left journal.Leftover, files Files) map[meta.Ino]int {
 	last := map[meta.Ino]int{}
 	for at, rec := range left.Records {

@@ -82,8 +82,8 @@ func (l line) raw() net.Conn { return l.wire.Conn }
 type opening struct {
 	net    *Net
 	to     cluster.PeerID
-	best   Way // none above this one is tried
-	worst  Way // none below this one is tried
+	best   Way // no better way is tried
+	worst  Way // no worse way is tried
 	config *tls.Config
 	found  chan struct{} // an address of the peer accepts connections
 	ended  chan outcome
@@ -154,7 +154,7 @@ func (o *opening) run(ctx context.Context) (line, error) {
 				return e.line, nil
 			}
 			o.running[e.way], o.errs[e.way] = false, e.err
-			if !o.next(ctx) {
+			if !o.next(ctx) && o.best != Relayed { // with only this way, a relay is known to exist: search again
 				return line{}, o.failure()
 			}
 			if e.way == Relayed {
