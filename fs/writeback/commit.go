@@ -81,9 +81,11 @@ func (f *File) op(at EventContext, fl *Flush, some []chunk, all, last bool) (op 
 	}
 	if last {
 		op.Mtime, op.Attrs, op.EndDelegation = fl.mtime, fl.attrs, fl.endDelegation
-	} else if op.Attrs = fl.leading; f.Recorded() {
-		// The replay takes a commit with any other attribute for the last one, and would skip the file's record.
-		op.Attrs.Mask &= meta.KillPriv
+	} else {
+		op.Attrs = fl.leading
+		if f.Recorded() { // the replay would take a commit with other attributes for the last one, and skip the record
+			op.Attrs.Mask &= meta.KillPriv
+		}
 	}
 	if op.Attrs.Mask != 0 {
 		op.Attrs.Ino, op.Attrs.Time = ino, max(op.Attrs.Time, fl.mtime)

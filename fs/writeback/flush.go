@@ -206,8 +206,8 @@ func (f *File) takeWindow(w int64) *Flush {
 }
 
 // takeLeadingAttrs is called when c was split off from "rest", and is committed first. It moves the attributes that
-// were set before the last write to c. So the log never has new bytes under an older mode or owner, or while setuid is
-// still set. If attributes were also set after that write, "rest" keeps all, and sets them again.
+// were set before the last write to c. So the first commit sets the new mode and owner, and clears setuid; File.op has
+// one exception. If attributes were also set after that write, "rest" keeps all, and sets them again.
 func (c *change) takeLeadingAttrs(rest *change) {
 	c.attrs, c.leading = rest.leading, rest.leading
 	if rest.attrs == rest.leading {
