@@ -76,7 +76,7 @@ func (r *rig) saveState(context.Context) error {
 
 func (r *rig) restart(size int64) {
 	r.stop()
-	k := Open(Options{File: filepath.Join(r.dir, "pins"), Cipher: crypt.NewLocal(crypt.Key{1}), Touched: &r.touched,
+	r.Keeper = Open(Options{File: filepath.Join(r.dir, "pins"), Cipher: crypt.NewLocal(crypt.Key{1}), Touched: &r.touched,
 		Cache: cache.Open(cache.Options{Dir: filepath.Join(r.dir, "cache"), Size: size}), View: r.view,
 		RightsOf: func(Pin) Rights { return others{} }, Log: slog.New(slog.DiscardHandler),
 		SaveState: r.saveState,
@@ -86,10 +86,14 @@ func (r *rig) restart(size int64) {
 			}
 			return nil
 		}})
+	r.start()
+}
+
+func (r *rig) start() {
 	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	go func() { done <- k.Run(ctx) }()
-	r.Keeper, r.stop = k, func() { cancel(); <-done }
+	var running sync.WaitGroup
+	running.Go(func() { r.Run(ctx) })
+	r.stop = func() { cancel(); running.Wait() }
 }
 
 // others has the rights of a user who owns nothing.
@@ -239,9 +243,12 @@ func TestPinFollowsRandomChanges(t *testing.T) {
 		}
 	}
 	r.do(meta.Rename{OldDir: meta.Root, OldName: "top", NewDir: meta.Root, NewName: "gone"})
-	if r.expect("a renamed root", Missing); r.o.Cache.Usage().Held != 0 || r.inodes != 0 {
-		t.Errorf("%d bytes and %d inodes are left", r.o.Cache.Usage().Held, r.inodes)
+	r.expect("a renamed root", Missing)
+	r.stop() // a fetch holds its extent until it ends, even if no file has that extent any more
+	if held := r.o.Cache.Usage().Held; held != 0 || r.inodes != 0 {
+		t.Errorf("%d bytes and %d inodes are left", held, r.inodes)
 	}
+	r.start()
 	r.do(meta.Rename{OldDir: meta.Root, OldName: "gone", NewDir: meta.Root, NewName: "top"})
 	r.offline.Store(true)
 	if s := r.settled(); !s.Whole() {
