@@ -76,10 +76,10 @@ func (r *rig) saveState(context.Context) error {
 
 func (r *rig) restart(size int64) {
 	r.stop()
-	r.Keeper = Open(Options{File: filepath.Join(r.dir, "pins"), Cipher: crypt.NewLocal(crypt.Key{1}), Touched: &r.touched,
+	r.Keeper = Open(Options{File: filepath.Join(r.dir, "pins"), Cipher: crypt.NewLocal(crypt.Key{1}),
 		Cache: cache.Open(cache.Options{Dir: filepath.Join(r.dir, "cache"), Size: size}), View: r.view,
 		RightsOf: func(Pin) Rights { return others{} }, Log: slog.New(slog.DiscardHandler),
-		SaveState: r.saveState,
+		Touched: &r.touched, SaveState: r.saveState,
 		Fetch: func(_ context.Context, _ blockstore.Span, _ placement.Location, dst []byte) error {
 			if clear(dst); r.offline.Load() {
 				return fault.Unreachable
