@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -105,6 +106,9 @@ func parseDirLimits(text string) (l admin.QuotaLimits, err error) {
 		n := int64(admin.NoLimit)
 		if value = strings.TrimSpace(value); value != "none" {
 			n, err = parse(value)
+		}
+		if errors.Is(err, cli.ErrFraction) && limit != nil {
+			return l, err
 		}
 		if err != nil || limit == nil || *limit != nil {
 			return l, fault.New("quota", fault.Invalid,

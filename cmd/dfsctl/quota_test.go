@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"dfs/cluster/fault"
+	"dfs/cmd/internal/cli"
 )
 
 func TestLimitsOfDirectories(t *testing.T) {
@@ -21,5 +22,12 @@ func TestLimitsOfDirectories(t *testing.T) {
 		if want == "" && !errors.Is(err, fault.Invalid) || want != "" && (err != nil || l.String() != want) {
 			t.Errorf("%q: %v (%v), want %q", text, l, err, want)
 		}
+	}
+}
+
+func TestLimitBelowOneByteNamesItsCause(t *testing.T) {
+	if _, err := parseDirLimits("files=5,bytes=0.1"); !errors.Is(err, cli.ErrFraction) ||
+		!errors.Is(err, fault.Invalid) {
+		t.Error(err)
 	}
 }

@@ -1,6 +1,7 @@
 package planecmd
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"strconv"
@@ -74,6 +75,9 @@ func parseLimits(text string) (map[string]*control.QuotaLimit, error) {
 		l := &control.QuotaLimit{}
 		number, within, timed := strings.Cut(value, "/")
 		n, err := cli.ParseSize(number)
+		if errors.Is(err, cli.ErrFraction) {
+			return nil, err
+		}
 		if err == nil && timed {
 			l.Within, err = cli.ParseDuration(within)
 		}

@@ -2,6 +2,7 @@ package planecmd
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -109,6 +110,9 @@ func amounts(args []string) (map[string]int64, error) {
 	for _, a := range args {
 		name, number, ok := strings.Cut(a, "=")
 		n, err := cli.ParseSize(number)
+		if errors.Is(err, cli.ErrFraction) {
+			return nil, err
+		}
 		if _, twice := m[name]; !ok || name == "" || err != nil || twice {
 			return nil, fault.New("resources", fault.Invalid,
 				"%q: write NAME=NUMBER, each name once, such as cpu=2 memory=4G", a)

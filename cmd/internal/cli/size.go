@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"errors"
 	"math"
 	"strconv"
 	"strings"
@@ -19,6 +20,9 @@ var sizeUnits = map[string]float64{
 	"p": 1 << 50, "pi": 1 << 50, "pib": 1 << 50, "pb": 1e15,
 }
 
+// ErrFraction is the cause for refusing a size between 0 and 1. It would become 0, which often means "no limit".
+var ErrFraction = errors.New("it is less than one; write a whole number, or add a unit, as in 0.5G")
+
 // ParseSize reads a number of bytes: "512", "64K", "4MiB", "1.5 GB". K, M, G, T, P and KiB ... are powers of 1024,
 // kB ... powers of 1000. It may fail with fault.Invalid.
 func ParseSize(s string) (int64, error) {
@@ -33,8 +37,8 @@ func ParseSize(s string) (int64, error) {
 	if err != nil || !ok || strings.Trim(number, "0123456789.") != "" || n*unit >= math.MaxInt64 {
 		return 0, fault.New("size", fault.Invalid, "%q: write 512, 64K, 4MiB or 1.5GB", s)
 	}
-	if 0 < n*unit && n*unit < 1 { // it would become 0, which often means "no limit"
-		return 0, fault.New("size", fault.Invalid, "%q is less than one byte; add a unit, as in 0.5G", s)
+	if 0 < n*unit && n*unit < 1 {
+		return 0, &fault.Error{Op: "size", Kind: fault.Invalid, Detail: strconv.Quote(s), Err: ErrFraction}
 	}
 	return int64(n * unit), nil
 }
