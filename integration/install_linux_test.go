@@ -34,12 +34,12 @@ func TestBuildsAreIdentical(t *testing.T) {
 	var made []string
 	for _, archive := range []bool{false, true} {
 		src, to := source(t, commit, archive), t.TempDir()
-		harness.Shell(t, src, `make install DESTDIR="$0"`, to)
+		harness.Shell(t, src, `make install PREFIX=/usr/local DESTDIR="$0"`, to)
 		made = append(made, harness.Shell(t, to, sums))
 		if v := harness.Shell(t, to, "usr/local/bin/dfsctl --version"); !strings.Contains(v, "."+commit[:7]+" ") {
 			t.Errorf("the version of %s is %s", commit, v)
 		}
-		harness.Shell(t, src, `make uninstall DESTDIR="$0"`, to)
+		harness.Shell(t, src, `make uninstall PREFIX=/usr/local DESTDIR="$0"`, to)
 		if left := harness.Shell(t, to, "find . ! -type d"); left != "" {
 			t.Errorf("make uninstall leaves %s", left)
 		}
