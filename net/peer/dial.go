@@ -29,10 +29,15 @@ func (n *Net) addrs(to cluster.PeerID) []string {
 		return addrs
 	}
 	last, _ := l.at.Load().(string)
-	if i := slices.Index(addrs, last); i > 0 {
-		addrs = slices.Insert(slices.Delete(slices.Clone(addrs), i, i+1), 0, last)
+	return toFront(addrs, last)
+}
+
+// toFront returns the list with first at its start, if it is in the list. It does not change its argument.
+func toFront[T comparable](list []T, first T) []T {
+	if i := slices.Index(list, first); i > 0 {
+		return slices.Concat(list[i:i+1], list[:i], list[i+1:])
 	}
-	return addrs
+	return list
 }
 
 // dial opens a connection to a peer, at the first of addrs where the peer proves its identity. The zero id accepts any

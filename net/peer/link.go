@@ -40,12 +40,13 @@ type pipe struct {
 	lead *pipe // the control pipe of a bulk pipe, whose pings cover both; nil for the control pipe
 
 	mu     sync.Mutex
-	conn   *conn         // the latest one; may have ended
-	dial   chan struct{} // closed when the dial in progress ends; nil if there is none
-	began  int64         // start of that dial; clock
-	fails  int           // failed dials, or silent links, in a row
-	after  int64         // no dial before this time; clock
-	failed error         // the last failure
+	conn   *conn          // the latest one; may have ended
+	dial   chan struct{}  // closed when the dial in progress ends; nil if there is none
+	began  int64          // start of that dial; clock
+	under  cluster.PeerID // the relay of the lead at that time; zero: none
+	fails  int            // failed dials, or silent links, in a row
+	after  int64          // no dial before this time; clock
+	failed error          // the last failure
 }
 
 // link returns the link to a peer. It makes one if there is none.
@@ -102,7 +103,11 @@ func (n *Net) Way(to cluster.PeerID) (w Way, by cluster.PeerID) {
 	if l == nil {
 		return 0, by
 	}
-	p := &l.control
+	return l.control.way()
+}
+
+// way is Net.Way for the connection of one pipe.
+func (p *pipe) way() (w Way, by cluster.PeerID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.conn == nil || p.conn.ctx.Err() != nil {
@@ -204,16 +209,24 @@ func (p *pipe) get(ctx context.Context) (*conn, error) {
 }
 
 // look returns the live connection, or the dial to wait for and whether the previous dial failed, or an error. It
-// starts a dial if there is none.
+// starts a dial if there is none. A bulk connection is replaced when the pings of the control connection have changed
+// their path, because it could die unnoticed. One that could not get that path stays, or each call would dial.
 func (p *pipe) look() (c *conn, dial <-chan struct{}, again bool, err error) {
 	ctx, err := p.net.running()
 	if err != nil {
 		return nil, nil, false, err
 	}
+	var pinged Way
+	var by cluster.PeerID
+	if p.lead != nil {
+		pinged, by = p.lead.way()
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.conn != nil && p.conn.ctx.Err() == nil {
-		return p.conn, nil, false, nil
+	old := p.conn
+	live := old != nil && old.ctx.Err() == nil
+	if live && (pinged == 0 || by == old.by || by == p.under && p.dial == nil) {
+		return old, nil, false, nil
 	}
 	if p.dial == nil {
 		if p.net.clock() < p.after {
@@ -223,7 +236,10 @@ func (p *pipe) look() (c *conn, dial <-chan struct{}, again bool, err error) {
 		if !p.net.own(func() { p.connect(ctx, done) }) {
 			return nil, nil, false, fault.New("transport", fault.Closed, "stopped")
 		}
-		p.dial, p.began = done, p.net.clock()
+		p.dial, p.began, p.under = done, p.net.clock(), by
+		if live {
+			p.net.own(func() { old.leave(errBetter) })
+		}
 	}
 	return nil, p.dial, p.fails > 0, nil
 }
@@ -334,7 +350,7 @@ func (p *pipe) handshake(ctx context.Context) (*conn, error) {
 		var cancel context.CancelFunc
 		ctx, cancel = p.lead.untilSilent(ctx)
 		defer cancel()
-		way, _ := p.net.Way(p.peer)
+		way, _ := p.lead.way()
 		proto, worst = protoBulk, max(way, Inbound)
 		if way == Relayed { // pings through a relay would not notice the death of a direct connection
 			best = Relayed

@@ -80,11 +80,19 @@ func (n *Net) near(id cluster.PeerID) *conn {
 	return c
 }
 
-// through returns a TCP connection to a peer by way of a third one, which has a link with it.
+// through returns a TCP connection to a peer by way of a third one, which has a link with it. It prefers the relay of
+// the control connection, because that one is pinged.
 func (n *Net) through(ctx context.Context, to cluster.PeerID) (net.Conn, cluster.PeerID, error) {
 	err := fault.New("relay", fault.Unreachable, "no member has links with both")
-	for _, by := range n.relaysTo(ctx, to) {
-		raw, e := n.pass(ctx, by, to, Inbound)
+	relays := n.relaysTo(ctx, to)
+	_, pinged := n.Way(to)
+	for i, by := range toFront(relays, pinged) {
+		turn, end := ctx, func() {}
+		if i < len(relays)-1 { // one that hangs must leave time for the next
+			turn, end = context.WithTimeout(ctx, n.Stretch(answerTime))
+		}
+		raw, e := n.pass(turn, by, to, Inbound)
+		end()
 		if e == nil {
 			return raw, by, nil
 		}

@@ -161,6 +161,79 @@ func TestBulkConnectionsOfARelayedLinkAreRelayed(t *testing.T) {
 	}
 }
 
+// A bulk connection takes the relay of the control connection, also if another one is faster, and follows it.
+func TestBulkConnectionsFollowTheirControlConnection(t *testing.T) {
+	var all []*Net
+	closed := closedOff(&all, func(_, to int) bool { return to < 2 })
+	all = newGroup(t, 4, func(i int, o *Options) {
+		closed(i, o)
+		o.Ping = 100 * time.Millisecond // each ping corrects the round-trip time a little
+	})
+	run(t, all...)
+	from, to := all[2], all[3]
+	for _, relay := range all[:2] {
+		awaitLink(t, from, relay)
+		awaitLink(t, to, relay)
+	}
+	awaitLink(t, from, to)
+	l := from.link(to.self)
+	// settled returns the bulk connection once it has the relay of the control connection.
+	settled := func() (c *conn) {
+		t.Helper()
+		eventually(t, "both connections have one relay", func() bool {
+			_, by := l.control.way()
+			c, _ = l.bulk[0].get(t.Context())
+			return c != nil && c.by == by
+		})
+		return c
+	}
+	_, first := l.control.way()
+	from.link(first).rtt.Store(int64(1000 * time.Hour))
+	old := settled()
+	if old.by != first {
+		t.Fatal("the control connection has changed its relay")
+	}
+	eventually(t, "the control connection takes the faster relay", func() bool {
+		c, err := l.control.get(t.Context())
+		if err == nil && c.by == first {
+			c.close(errBetter)
+		}
+		return err == nil && c.by != first
+	})
+	settled()
+	eventually(t, "the old bulk connection ends", func() bool { return old.ctx.Err() != nil })
+}
+
+// If the relay of the control connection takes no new connection, the bulk connection keeps the one that it got.
+func TestBulkConnectionByAnotherRelayIsKept(t *testing.T) {
+	var all []*Net
+	var full [2]atomic.Bool
+	all = newGroup(t, 4, closedOff(&all, func(_, to int) bool { return to < 2 && !full[to].Load() }))
+	run(t, all...)
+	from, to := all[2], all[3]
+	for _, relay := range all[:2] {
+		awaitLink(t, from, relay)
+		awaitLink(t, to, relay)
+	}
+	awaitLink(t, from, to)
+	_, pinged := from.Way(to.self)
+	relay := slices.IndexFunc(all, func(n *Net) bool { return n.self == pinged })
+	awaitLink(t, all[relay], from) // now it is also asked to dial back, and that request gets no answer
+	full[relay].Store(true)
+	bulk := &from.link(to.self).bulk[0]
+	var first *conn
+	eventually(t, "a bulk connection opens", func() bool {
+		first, _ = bulk.get(t.Context())
+		return first != nil
+	})
+	if first.by == pinged {
+		t.Fatal("the closed relay took a connection")
+	}
+	if again, err := bulk.get(t.Context()); again != first {
+		t.Fatalf("the next call dialled anew: %v", err)
+	}
+}
+
 // A link gets better as soon as there is a better way, without an error for anybody.
 func TestLinksGetBetter(t *testing.T) {
 	var all []*Net
