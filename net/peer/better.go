@@ -15,10 +15,14 @@ const (
 	betterFirst = 50              // pings of a control link until the first look; twice as many until the next
 	betterLast  = 1200            // no more than these
 	leaveTime   = 5 * time.Second // for the calls on a connection that is to be replaced
+	finishTime  = time.Minute     // the same for a connection that gets no new calls
 	leaveCheck  = 20 * time.Millisecond
 )
 
-var errBetter = fault.New("link", fault.Closed, "a better way was found")
+var (
+	errBetter   = fault.New("link", fault.Closed, "a better way was found")
+	errReplaced = fault.New("link", fault.Closed, "the link has changed its relay")
+)
 
 // improve replaces the connections of a link once there is a better way than that of c, the control connection.
 func (p *pipe) improve(ctx context.Context, c *conn) {
@@ -47,7 +51,7 @@ func (p *pipe) improve(ctx context.Context, c *conn) {
 		old := q.conn
 		q.mu.Unlock()
 		if old != nil && old.way >= c.way {
-			old.leave(errBetter)
+			old.leave(errBetter, leaveTime)
 		}
 	}
 	p.peek()
@@ -72,11 +76,11 @@ func (l *link) bulks() (all []*pipe) {
 	return all
 }
 
-// leave closes the connection when no call waits for an answer, or after leaveTime.
-func (c *conn) leave(why error) {
+// leave closes the connection when no call waits for an answer, or after the limit.
+func (c *conn) leave(why error, limit time.Duration) {
 	tick := time.NewTicker(leaveCheck)
 	defer tick.Stop()
-	for end := time.Now().Add(leaveTime); time.Now().Before(end) && c.busy(); {
+	for end := time.Now().Add(limit); time.Now().Before(end) && c.busy(); {
 		if !clock.Await(c.ctx, tick.C) {
 			return
 		}

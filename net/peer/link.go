@@ -43,7 +43,7 @@ type pipe struct {
 	conn   *conn          // the latest one; may have ended
 	dial   chan struct{}  // closed when the dial in progress ends; nil if there is none
 	began  int64          // start of that dial; clock
-	under  cluster.PeerID // the relay of the lead at that time; zero: none
+	wanted cluster.PeerID // the relay of the control connection at the start of the latest dial; zero: none
 	fails  int            // failed dials, or silent links, in a row
 	after  int64          // no dial before this time; clock
 	failed error          // the last failure
@@ -174,19 +174,19 @@ func (l *link) open(req wire.Message) *conn {
 }
 
 // get returns a live connection. If necessary it waits for a dial, but only for a short time if the previous dial
-// failed. During a back-off it fails at once.
+// failed or the old connection still lives. During a back-off it fails at once.
 func (p *pipe) get(ctx context.Context) (*conn, error) {
 	if p.lead != nil {
 		if _, err := p.lead.get(ctx); err != nil {
 			return nil, err
 		}
 	}
-	c, dial, again, err := p.look()
+	c, dial, briefly, err := p.look()
 	if c != nil || err != nil {
 		return c, err
 	}
 	var limit <-chan time.Time
-	if again {
+	if briefly {
 		timer := time.NewTimer(latency.Stretch(redialWait, p.link.delay()))
 		defer timer.Stop()
 		limit = timer.C
@@ -208,10 +208,10 @@ func (p *pipe) get(ctx context.Context) (*conn, error) {
 	return nil, unreachable(p.peer, context.Cause(p.conn.ctx))
 }
 
-// look returns the live connection, or the dial to wait for and whether the previous dial failed, or an error. It
-// starts a dial if there is none. A bulk connection is replaced when the pings of the control connection have changed
-// their path, because it could die unnoticed. One that could not get that path stays, or each call would dial.
-func (p *pipe) look() (c *conn, dial <-chan struct{}, again bool, err error) {
+// look returns the live connection, or the dial to wait for and whether to wait only briefly, or an error. It
+// starts a dial if there is none. It also dials for a live bulk connection if the control connection has changed its
+// relay, because the old relay could die unnoticed. It does so once for each change, or every call might dial.
+func (p *pipe) look() (c *conn, dial <-chan struct{}, briefly bool, err error) {
 	ctx, err := p.net.running()
 	if err != nil {
 		return nil, nil, false, err
@@ -223,10 +223,9 @@ func (p *pipe) look() (c *conn, dial <-chan struct{}, again bool, err error) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	old := p.conn
-	live := old != nil && old.ctx.Err() == nil
-	if live && (pinged == 0 || by == old.by || by == p.under && p.dial == nil) {
-		return old, nil, false, nil
+	live := p.conn != nil && p.conn.ctx.Err() == nil
+	if live && p.dial == nil && (pinged == 0 || by == p.conn.by || by == p.wanted || p.net.clock() < p.after) {
+		return p.conn, nil, false, nil
 	}
 	if p.dial == nil {
 		if p.net.clock() < p.after {
@@ -236,12 +235,9 @@ func (p *pipe) look() (c *conn, dial <-chan struct{}, again bool, err error) {
 		if !p.net.own(func() { p.connect(ctx, done) }) {
 			return nil, nil, false, fault.New("transport", fault.Closed, "stopped")
 		}
-		p.dial, p.began, p.under = done, p.net.clock(), by
-		if live {
-			p.net.own(func() { old.leave(errBetter) })
-		}
+		p.dial, p.began, p.wanted = done, p.net.clock(), by
 	}
-	return nil, p.dial, p.fails > 0, nil
+	return nil, p.dial, p.fails > 0 || live, nil
 }
 
 // peek returns the live connection or nil. Like get, it starts a dial if necessary.
@@ -283,18 +279,25 @@ func (p *pipe) connect(ctx context.Context, done chan struct{}) {
 	}
 
 	p.mu.Lock()
+	old := p.conn
+	live := old != nil && old.ctx.Err() == nil // see look: it stays unless the dial has succeeded
 	if err == nil {
 		p.conn, p.fails, p.failed = c, 0, nil
 		if p.lead == nil {
 			p.net.tallies.of(p.peer).opened.Add(1)
 		}
 	} else {
-		p.conn = nil
+		if !live {
+			p.conn = nil
+		}
 		p.backOff(err)
 	}
 	p.dial = nil
 	p.mu.Unlock()
 	close(done)
+	if live && err == nil {
+		p.net.own(func() { old.leave(errReplaced, finishTime) })
+	}
 	if p.lead == nil && err == nil && c.way > Direct {
 		p.net.own(func() { p.improve(ctx, c) })
 	}

@@ -88,7 +88,7 @@ func (n *Net) through(ctx context.Context, to cluster.PeerID) (net.Conn, cluster
 	_, pinged := n.Way(to)
 	for i, by := range toFront(relays, pinged) {
 		turn, end := ctx, func() {}
-		if i < len(relays)-1 { // one that hangs must leave time for the next
+		if i == 0 && len(relays) > 1 { // a relay that hangs must leave time for the next
 			turn, end = context.WithTimeout(ctx, n.Stretch(answerTime))
 		}
 		raw, e := n.pass(turn, by, to, Inbound)

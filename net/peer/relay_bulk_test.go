@@ -1,0 +1,165 @@
+package peer
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"dfs/cluster"
+	"dfs/net/wire"
+)
+
+// twoRelays is a link between two peers that nobody can dial, and two members that can relay it.
+type twoRelays struct {
+	*testing.T
+	all      []*Net // the relays, from, to
+	from, to *Net
+	link     *link
+	full     [2]atomic.Bool     // this relay takes no new connection
+	held     chan chan struct{} // a request that finds a channel here waits until that is closed
+}
+
+type blockRequest struct{}
+
+func (*blockRequest) Kind() wire.Kind        { return wire.KindBlock + 1 }
+func (*blockRequest) Append(b []byte) []byte { return b }
+func (*blockRequest) Decode([]byte) error    { return nil }
+
+func newTwoRelays(t *testing.T) *twoRelays {
+	r := &twoRelays{T: t, held: make(chan chan struct{}, 1)}
+	closed := closedOff(&r.all, func(_, to int) bool { return to < 2 && !r.full[to].Load() })
+	r.all = newGroup(t, 4, func(i int, o *Options) {
+		closed(i, o)
+		o.Ping = 100 * time.Millisecond // each ping corrects the round-trip time a little
+	})
+	r.from, r.to = r.all[2], r.all[3]
+	r.to.Serve(wire.KindBlock, wire.KindBlock+100, func(ctx context.Context, _ cluster.PeerID, _ wire.Kind,
+		_ wire.Body) (wire.Message, error) {
+		select {
+		case release := <-r.held:
+			select {
+			case <-release:
+			case <-ctx.Done():
+			}
+		default:
+		}
+		return nil, nil
+	})
+	run(t, r.all...)
+	for _, relay := range r.all[:2] {
+		awaitLink(t, r.from, relay)
+		awaitLink(t, r.to, relay)
+	}
+	awaitLink(t, r.from, r.to)
+	r.link = r.from.link(r.to.self)
+	return r
+}
+
+// pinged returns the relay of the control connection.
+func (r *twoRelays) pinged() cluster.PeerID {
+	_, by := r.link.control.way()
+	return by
+}
+
+// slowDown makes the relay of the control connection seem slower than the other, and returns it.
+func (r *twoRelays) slowDown() cluster.PeerID {
+	by := r.pinged()
+	r.from.link(by).rtt.Store(int64(1000 * time.Hour))
+	return by
+}
+
+// changeRelay ends the control connection until it has another relay.
+func (r *twoRelays) changeRelay() {
+	r.Helper()
+	first := r.slowDown()
+	eventually(r.T, "the control connection takes the faster relay", func() bool {
+		c, err := r.link.control.get(r.Context())
+		if err == nil && c.by == first {
+			c.close(errBetter)
+		}
+		return err == nil && c.by != first
+	})
+}
+
+// settled returns all bulk connections, once they have the relay of the control connection.
+func (r *twoRelays) settled() (all []*conn) {
+	r.Helper()
+	for _, p := range r.link.bulks() {
+		var c *conn
+		eventually(r.T, "both connections have one relay", func() bool {
+			c, _ = p.get(r.Context())
+			return c != nil && c.by == r.pinged()
+		})
+		all = append(all, c)
+	}
+	return all
+}
+
+// A bulk connection takes the relay of the control connection, also if another one is faster, and follows it. The old
+// connection finishes its calls.
+func TestBulkConnectionsFollowTheirControlConnection(t *testing.T) {
+	r := newTwoRelays(t)
+	first := r.slowDown()
+	old := r.settled()
+	if old[0].by != first {
+		t.Fatal("the control connection has changed its relay")
+	}
+	release, answer := make(chan struct{}), make(chan error, 1)
+	r.held <- release
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	go func() { answer <- r.from.Call(ctx, r.to.self, &blockRequest{}, nil) }()
+	eventually(t, "the request arrives", func() bool { return len(r.held) == 0 })
+
+	r.changeRelay()
+	r.settled()
+	time.Sleep(5 * leaveCheck)
+	close(release)
+	if err := <-answer; err != nil {
+		t.Errorf("the call on the old connection: %v", err)
+	}
+	for _, c := range old {
+		eventually(t, "the old bulk connection ends", func() bool { return c.ctx.Err() != nil })
+	}
+}
+
+// If the relay of the control connection takes no new connection, the bulk connection keeps the one that it got.
+func TestBulkConnectionByAnotherRelayIsKept(t *testing.T) {
+	r := newTwoRelays(t)
+	pinged := r.pinged()
+	relay := slices.IndexFunc(r.all, func(n *Net) bool { return n.self == pinged })
+	awaitLink(t, r.all[relay], r.from) // now it is also asked to dial back, and that request gets no answer
+	r.full[relay].Store(true)
+	bulk := &r.link.bulk[0]
+	var first *conn
+	eventually(t, "a bulk connection opens", func() bool {
+		first, _ = bulk.get(t.Context())
+		return first != nil
+	})
+	if first.by == pinged {
+		t.Fatal("the closed relay took a connection")
+	}
+	if again, err := bulk.get(t.Context()); again != first {
+		t.Fatalf("the next call dialled anew: %v", err)
+	}
+}
+
+func TestBulkConnectionStaysIfNoneCanReplaceIt(t *testing.T) {
+	r := newTwoRelays(t)
+	old := r.settled()[0]
+	r.changeRelay()
+	r.full[0].Store(true)
+	r.full[1].Store(true)
+	bulk := &r.link.bulk[0]
+	eventually(t, "the dial fails", func() bool {
+		if c, err := bulk.get(t.Context()); c != old {
+			t.Fatalf("the working connection was given up: %v", err)
+		}
+		return bulk.peek() == old
+	})
+	if err := r.from.Call(t.Context(), r.to.self, &blockRequest{}, nil); err != nil {
+		t.Fatal(err)
+	}
+}
