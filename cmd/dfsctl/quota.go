@@ -108,7 +108,7 @@ func parseDirLimits(text string) (l admin.QuotaLimits, err error) {
 			n, err = parse(value)
 		}
 		if errors.Is(err, cli.ErrFraction) && limit != nil {
-			return l, err
+			return l, cli.Fraction("quota", part)
 		}
 		if err != nil || limit == nil || *limit != nil {
 			return l, fault.New("quota", fault.Invalid,

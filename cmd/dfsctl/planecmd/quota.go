@@ -76,7 +76,7 @@ func parseLimits(text string) (map[string]*control.QuotaLimit, error) {
 		number, within, timed := strings.Cut(value, "/")
 		n, err := cli.ParseSize(number)
 		if errors.Is(err, cli.ErrFraction) {
-			return nil, err
+			return nil, cli.Fraction("quota", part)
 		}
 		if err == nil && timed {
 			l.Within, err = cli.ParseDuration(within)

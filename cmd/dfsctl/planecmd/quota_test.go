@@ -2,16 +2,19 @@ package planecmd
 
 import (
 	"errors"
+	"strings"
 	"testing"
 
 	"dfs/cmd/internal/cli"
 )
 
-func TestAmountsBelowOneNameTheirCause(t *testing.T) {
-	if _, err := parseLimits("keys=5,bytes=0.1"); !errors.Is(err, cli.ErrFraction) {
+func TestFractionsAreRefusedWithTheirName(t *testing.T) {
+	_, err := parseLimits("keys=5,bytes=0.1")
+	if !errors.Is(err, cli.ErrFraction) || !strings.Contains(err.Error(), `"bytes=0.1"`) {
 		t.Errorf("a limit: %v", err)
 	}
-	if _, err := amounts([]string{"memory=4G", "cpu=0.5"}); !errors.Is(err, cli.ErrFraction) {
+	_, err = amounts([]string{"memory=1.5G", "cpu=1.5"})
+	if !errors.Is(err, cli.ErrFraction) || !strings.Contains(err.Error(), `"cpu=1.5"`) {
 		t.Errorf("a resource: %v", err)
 	}
 }

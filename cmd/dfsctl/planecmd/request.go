@@ -111,7 +111,7 @@ func amounts(args []string) (map[string]int64, error) {
 		name, number, ok := strings.Cut(a, "=")
 		n, err := cli.ParseSize(number)
 		if errors.Is(err, cli.ErrFraction) {
-			return nil, err
+			return nil, cli.Fraction("resources", a)
 		}
 		if _, twice := m[name]; !ok || name == "" || err != nil || twice {
 			return nil, fault.New("resources", fault.Invalid,

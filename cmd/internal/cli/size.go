@@ -20,8 +20,14 @@ var sizeUnits = map[string]float64{
 	"p": 1 << 50, "pi": 1 << 50, "pib": 1 << 50, "pb": 1e15,
 }
 
-// ErrFraction is the cause for refusing a size between 0 and 1. It would become 0, which often means "no limit".
-var ErrFraction = errors.New("it is less than one; write a whole number, or add a unit, as in 0.5G")
+// ErrFraction is the cause for refusing an amount such as 1.5 or 0.0001K. Rounding would hide the mistake, and 0 often
+// means "no limit".
+var ErrFraction = errors.New("not a whole number")
+
+// Fraction returns the error for an argument, such as keys=1.5, whose amount ParseSize refused with ErrFraction.
+func Fraction(op, argument string) error {
+	return &fault.Error{Op: op, Kind: fault.Invalid, Detail: strconv.Quote(argument), Err: ErrFraction}
+}
 
 // ParseSize reads a number of bytes: "512", "64K", "4MiB", "1.5 GB". K, M, G, T, P and KiB ... are powers of 1024,
 // kB ... powers of 1000. It may fail with fault.Invalid.
@@ -37,8 +43,8 @@ func ParseSize(s string) (int64, error) {
 	if err != nil || !ok || strings.Trim(number, "0123456789.") != "" || n*unit >= math.MaxInt64 {
 		return 0, fault.New("size", fault.Invalid, "%q: write 512, 64K, 4MiB or 1.5GB", s)
 	}
-	if 0 < n*unit && n*unit < 1 {
-		return 0, &fault.Error{Op: "size", Kind: fault.Invalid, Detail: strconv.Quote(s), Err: ErrFraction}
+	if 0 < n*unit && n*unit < 1 || unit == 1 && n != math.Trunc(n) {
+		return 0, Fraction("size", s)
 	}
 	return int64(n * unit), nil
 }

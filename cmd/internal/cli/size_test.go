@@ -17,7 +17,8 @@ func TestSizes(t *testing.T) {
 			t.Errorf("%q: %d, %v; want %d", s, got, err, want)
 		}
 	}
-	for _, s := range []string{"", "K", "-1", "1X", "1.2.3", "1e3", "9999999P", "NaN", "0x10", "1 2", "0.1"} {
+	for _, s := range []string{"", "K", "-1", "1X", "1.2.3", "1e3", "9999999P", "NaN", "0x10", "1 2", "0.1",
+		"1.5", "1.5B", "0.0001K"} {
 		if n, err := ParseSize(s); !errors.Is(err, fault.Invalid) {
 			t.Errorf("%q: %d, %v", s, n, err)
 		}
