@@ -20,6 +20,9 @@ var sizeUnits = map[string]float64{
 	"p": 1 << 50, "pi": 1 << 50, "pib": 1 << 50, "pb": 1e15,
 }
 
+// roundedFrom is the smallest amount whose fraction is dropped. Scripts compute sizes such as 966367641.6.
+const roundedFrom = 1024
+
 // ErrFraction is the cause for refusing an amount such as 1.5 or 0.0001K. Rounding would hide the mistake, and 0 often
 // means "no limit".
 var ErrFraction = errors.New("not a whole number")
@@ -43,7 +46,7 @@ func ParseSize(s string) (int64, error) {
 	if err != nil || !ok || strings.Trim(number, "0123456789.") != "" || n*unit >= math.MaxInt64 {
 		return 0, fault.New("size", fault.Invalid, "%q: write 512, 64K, 4MiB or 1.5GB", s)
 	}
-	if 0 < n*unit && n*unit < 1 || unit == 1 && n != math.Trunc(n) {
+	if 0 < n*unit && n*unit < 1 || unit == 1 && n < roundedFrom && n != math.Trunc(n) {
 		return 0, Fraction("size", s)
 	}
 	return int64(n * unit), nil

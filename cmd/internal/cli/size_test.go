@@ -11,14 +11,14 @@ import (
 func TestSizes(t *testing.T) {
 	for s, want := range map[string]int64{
 		"0": 0, "512": 512, "512B": 512, "64K": 64 << 10, "64k": 64 << 10, "4MiB": 4 << 20, "1.5GB": 15e8,
-		" 2 TiB ": 2 << 40, "1kB": 1000, "1P": 1 << 50,
+		" 2 TiB ": 2 << 40, "1kB": 1000, "1P": 1 << 50, "0.1K": 102, "1024.5": 1024, "966367641.6": 966367641,
 	} {
 		if got, err := ParseSize(s); err != nil || got != want {
 			t.Errorf("%q: %d, %v; want %d", s, got, err, want)
 		}
 	}
 	for _, s := range []string{"", "K", "-1", "1X", "1.2.3", "1e3", "9999999P", "NaN", "0x10", "1 2", "0.1",
-		"1.5", "1.5B", "0.0001K"} {
+		"1.5", "1023.5", "1.5B", "0.0001K"} {
 		if n, err := ParseSize(s); !errors.Is(err, fault.Invalid) {
 			t.Errorf("%q: %d, %v", s, n, err)
 		}
