@@ -90,7 +90,10 @@ const (
 	//   - A peer can have several disks, and tells others of them on request (inspect.KindDisks).
 	Safety uint32 = 18
 
-	Newest = Safety // the highest level that this program understands
+	// Homes adds rules that keep data safe on few machines, slow links and disks that come and go.
+	Homes uint32 = 19
+
+	Newest = Homes // the highest level that this program understands
 )
 
 // Source returns the level of the cluster as known to this peer. The level never goes down. state.Machine is a

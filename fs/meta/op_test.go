@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -70,8 +71,12 @@ func every() []Op {
 	}
 }
 
-// The highest number of an op in the last release, and the level of that release.
-const releasedOps, releasedLevel = 32, level.Packs
+// releasedLevel is the level of the last release.
+const releasedLevel = level.Safety
+
+// releasedOps has the numbers of the ops in the last release.
+var releasedOps = []byte{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26,
+	27, 28, 29, 30, 31, 32, 60, 61, 62, 63, 65, 70, 71, 72, 75, 80, 81, 90}
 
 // A field that is missing in an op's codec would be lost on the way to the log.
 func TestOpsEncodeEveryField(t *testing.T) {
@@ -141,7 +146,7 @@ func TestOpsAreComplete(t *testing.T) {
 				t.Errorf("%v lacks %s", s.Type(), name)
 			}
 		}
-		if k.number > releasedOps && uint32(s.FieldByName("level").Uint()) <= releasedLevel {
+		if !slices.Contains(releasedOps, k.number) && uint32(s.FieldByName("level").Uint()) <= releasedLevel {
 			t.Errorf("%v is new, and released versions do not know it: it needs a later level", s.Type())
 		}
 		if !s.FieldByName("fields").IsNil() && k.read(wire.NewReader(nil)).kind() != k {

@@ -28,6 +28,7 @@ type Release struct {
 var Releases = []*Release{
 	{Version: "0.1.0", Commit: "eaff0cf", Level: level.First},
 	{Version: "0.2.0", Commit: "a364db3", Level: level.Packs},
+	{Version: "0.3.0", Commit: "b0aa4cbd", Level: level.Safety},
 }
 
 // EachRelease runs test as a subtest for each release.
