@@ -28,7 +28,7 @@ func (x *ctl) clusterRecover() *cobra.Command {
 		Short: "restart the cluster from this peer, after most voters were lost for good",
 		Long: `recover makes a drive usable again that has stopped because most of its voters are lost for good.
 
-Run it on a surviving peer. Without --yes it changes nothing. It shows the latest state that this peer has, and
+Run it on a surviving peer. Without --yes it changes nothing. It shows since when this peer lacks changes, and
 the data that would be lost. With --yes this peer becomes the only voter and serves the drive in that state. The
 command refuses while a reachable peer has a leader or a newer log.
 
@@ -121,6 +121,9 @@ func recoveryText(w io.Writer, r admin.Recovery) {
 	for _, s := range r.Survivors {
 		fmt.Fprintf(w, "%s answers, and knows it up to entry %d\n", s.Peer, s.Index)
 	}
+	if r.Refused == "" {
+		missingText(w, r)
+	}
 	if r.LostExtents > 0 {
 		fmt.Fprintf(w, "%d extents, %s, exist only on unreachable peers: reading them would fail\n",
 			r.LostExtents, cluster.Bytes(r.LostBytes))
@@ -128,7 +131,7 @@ func recoveryText(w io.Writer, r admin.Recovery) {
 			fmt.Fprintf(w, "  %s\n", f)
 		}
 	} else if r.Refused == "" && !r.Unread {
-		fmt.Fprintln(w, "all data has a copy here or on a peer that answers")
+		fmt.Fprintln(w, "the files that this peer knows have all their data here or on a peer that answers")
 	}
 	if r.Refused == "" {
 		if r.Rival != "" {
@@ -137,6 +140,16 @@ func recoveryText(w io.Writer, r admin.Recovery) {
 		fmt.Fprintln(w, "warning: if the others still run, there will be two drives, and they can never be merged")
 		fmt.Fprintln(w, "to continue with this peer alone: dfsctl cluster recover --yes")
 	}
+}
+
+// missingText says since when this peer lacks changes. It cannot know whether there were any: it may have been off
+// while the others worked.
+func missingText(w io.Writer, r admin.Recovery) {
+	since := fmt.Sprintf("entry %d, whose time is unknown,", r.Index)
+	if r.Written != nil {
+		since = fmt.Sprintf("%s (%s ago)", r.Written.Local().Format(time.DateTime), age(*r.Written))
+	}
+	fmt.Fprintf(w, "all changes that other peers made since %s are missing here, and would be lost\n", since)
 }
 
 // age returns the time since t in readable form.

@@ -1,0 +1,24 @@
+package main
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"dfs/cluster/admin"
+)
+
+func TestRecoveryPreviewSaysSinceWhenChangesAreMissing(t *testing.T) {
+	written := time.Now().Add(-73 * time.Hour)
+	for since, at := range map[string]*time.Time{
+		written.Format(time.DateTime) + " (3 days ago)": &written,
+		"entry 7, whose time is unknown,":               nil,
+	} {
+		var b strings.Builder
+		recoveryText(&b, admin.Recovery{Peer: "host-b", Index: 7, Written: at, Unreachable: []string{"host-a"}})
+		out := b.String()
+		if !strings.Contains(out, "since "+since+" are missing") || strings.Contains(out, "all data") {
+			t.Errorf("since %s:\n%s", since, out)
+		}
+	}
+}
