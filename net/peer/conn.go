@@ -34,6 +34,8 @@ type conn struct {
 	by      cluster.PeerID // the relay, if this side dialled
 	link    *link          // if this side dialled
 
+	approved atomic.Bool // by the Greeter
+
 	ctx  context.Context // ends with the connection; its cause is the reason
 	end  context.CancelCauseFunc
 	out  chan *outgoing

@@ -366,6 +366,7 @@ func (p *pipe) handshake(ctx context.Context) (*conn, error) {
 	c := newConn(p.net, l.tls, l.wire, p.peer, p.lead != nil, true)
 	c.way, c.by, c.link = l.way, l.by, p.link
 	c.wire.relayed = c.way == Relayed
+	c.greet() // before watch can ping
 	if !p.net.add(c) {
 		l.raw().Close()
 		return nil, fault.New("dial", fault.Closed, "transport stopped")

@@ -48,6 +48,7 @@ type Net struct {
 	onJoin   func(context.Context, *tls.Conn)
 	onGossip func(net.Conn, cluster.PeerID)
 	onPacket func(cluster.PeerID, []byte)
+	greeter  Greeter
 
 	apart   otherEpochPeers
 	paths   paths

@@ -98,6 +98,8 @@ func (c *conn) readNotice(frames *wire.FrameReader, h wire.Header) error {
 		}
 	case h.Kind == kindOtherEpoch && c.dialled:
 		return c.net.handleOtherEpoch(c.peer, body)
+	case h.Kind == kindGreeting && c.net.greeter != nil:
+		return c.greeted(body.Fields)
 	case h.Kind == kindDialMe && c.dialled:
 		var m dialMe
 		if err := body.Into(&m); err != nil {

@@ -1,0 +1,79 @@
+package peer
+
+import (
+	"io"
+	"maps"
+	"slices"
+	"time"
+
+	"dfs/cluster"
+	"dfs/net/wire"
+)
+
+const kindGreeting = wire.KindLink + 12 // notice: a greeting, or its answer. Older versions skip it
+
+// Greeter decides whether two members may work together. The side that dials sends a greeting before its first ping,
+// and the other side answers the greeting before that ping. So both have decided before a connection carries anything
+// else. Older versions neither greet nor answer, and are accepted.
+type Greeter interface {
+	Greeting() []byte
+	// Greeted takes a peer's greeting, or its answer to this peer's. An error ends all connections with that peer.
+	// The result is sent as the answer to a greeting, also after an error.
+	Greeted(from cluster.PeerID, greeting []byte) (answer []byte, err error)
+}
+
+// greeting is the content of the notice kindGreeting.
+type greeting []byte
+
+func (greeting) Kind() wire.Kind          { return kindGreeting }
+func (g greeting) Append(b []byte) []byte { return append(b, g...) }
+func (g *greeting) Decode(b []byte) error { *g = b; return nil }
+
+// OnGreeting lets g greet on all connections. Call it before Run.
+func (n *Net) OnGreeting(g Greeter) { n.greeter = g }
+
+// Greet greets a peer again, or dials it. It does not wait.
+func (n *Net) Greet(to cluster.PeerID) {
+	if c := n.link(to).control.peek(); c != nil {
+		c.greet()
+	}
+}
+
+func (c *conn) greet() {
+	if c.net.greeter != nil {
+		c.postGreeting(c.net.greeter.Greeting())
+	}
+}
+
+func (c *conn) postGreeting(g greeting) {
+	o, err := c.net.encode(wire.Header{Type: wire.Notice, Kind: kindGreeting}, &g)
+	if err != nil {
+		c.close(err)
+		return
+	}
+	c.post(o) // a new connection has room for it
+}
+
+// greeted handles the notice kindGreeting. An error ends the connection.
+func (c *conn) greeted(g greeting) error {
+	answer, err := c.net.greeter.Greeted(c.peer, g)
+	if !c.dialled {
+		c.postGreeting(answer)
+	}
+	if c.approved.Store(err == nil); err == nil {
+		return nil
+	}
+	c.net.mu.Lock()
+	all := slices.Collect(maps.Keys(c.net.conns))
+	c.net.mu.Unlock()
+	for _, other := range all {
+		if other.peer == c.peer && other != c && other.approved.Load() { // the others get their own answers
+			other.close(err)
+		}
+	}
+	if !c.dialled { // unread bytes of the caller would make the system discard the answer
+		c.tls.SetReadDeadline(time.Now().Add(otherEpochLinger))
+		io.Copy(io.Discard, c.tls)
+	}
+	return err
+}

@@ -1,0 +1,70 @@
+package peer
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+
+	"dfs/cluster"
+	"dfs/cluster/fault"
+	"dfs/net/wire"
+)
+
+// doorman is a Greeter that refuses everybody on request.
+type doorman struct {
+	refuses atomic.Bool
+	answers atomic.Int32 // received
+}
+
+func (*doorman) Greeting() []byte { return []byte("greeting") }
+
+func (d *doorman) Greeted(_ cluster.PeerID, g []byte) (answer []byte, err error) {
+	if string(g) == "answer" {
+		d.answers.Add(1)
+	}
+	if d.refuses.Load() {
+		err = fault.Refused
+	}
+	return []byte("answer"), err
+}
+
+// Either side can refuse before the first request, and the caller gets its answer all the same. A later refusal ends
+// the connections that are open.
+func TestGreetings(t *testing.T) {
+	for refuser, name := range []string{"the caller refuses", "the server refuses"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			nets := newGroup(t, 3, func(int, *Options) {})
+			var doormen [2]doorman
+			var handled atomic.Int32
+			caller, server, older := nets[0], nets[1], nets[2]
+			caller.OnGreeting(&doormen[0])
+			server.OnGreeting(&doormen[1])
+			for _, n := range nets {
+				n.Serve(wire.KindAdmin, wire.KindAdmin,
+					func(context.Context, cluster.PeerID, wire.Kind, wire.Body) (wire.Message, error) {
+						handled.Add(1)
+						return nil, nil
+					})
+			}
+			doormen[refuser].refuses.Store(true)
+			run(t, nets...)
+			err := caller.Call(t.Context(), server.self, kindAsk, nil)
+			if !errors.Is(err, fault.Unreachable) || handled.Load() > 0 || doormen[0].answers.Load() == 0 {
+				t.Fatalf("%v, after %d requests and %d answers", err, handled.Load(), doormen[0].answers.Load())
+			}
+			mustCall(t, nets[refuser], older)
+			mustCall(t, older, nets[refuser])
+
+			doormen[refuser].refuses.Store(false)
+			mustCall(t, caller, server)
+			mustCall(t, server, caller)
+			doormen[refuser].refuses.Store(true)
+			caller.Greet(server.self)
+			eventually(t, "the connection in the other direction ends", func() bool {
+				return server.Call(t.Context(), caller.self, kindAsk, nil) != nil
+			})
+		})
+	}
+}
