@@ -147,7 +147,8 @@ type CoreOptions struct {
 	// reports whether a peer without a vote may become the leader, see Owner; nil: every peer may
 	MayLead func(peer cluster.PeerID) bool
 	// reports whether a proposer is so far away that it gets shortcuts, see shortcut.go; nil: none is
-	Far func(peer cluster.PeerID) bool
+	Far   func(peer cluster.PeerID) bool
+	Ahead func(peer cluster.PeerID) bool // see Options
 
 	Stalls Stalls // nil: no stalled disk is known
 	Delays Delays // nil: no peer is slow
@@ -342,6 +343,9 @@ func (c *Core) forgetLeader() {
 // notice.
 func (c *Core) Receive(now time.Duration, from cluster.PeerID, kind wire.Kind, body wire.Body) error {
 	c.now = now
+	if kind != kindRaft && c.shuns(from) {
+		return nil
+	}
 	switch kind {
 	case kindRaft:
 		var m message
@@ -382,7 +386,7 @@ func (c *Core) step(from cluster.PeerID, m *pb.Message) error {
 	if leads(m) && !c.mayLead(from) {
 		return fault.New("raft message", fault.Permission, "%s may not lead", from.Short())
 	}
-	if c.winsTie(m) {
+	if c.winsTie(m) || m.GetTerm() <= c.term && c.shuns(from) {
 		return nil
 	}
 	c.learn(from)

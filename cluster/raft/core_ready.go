@@ -33,6 +33,7 @@ func (c *Core) Next() Effects {
 		c.view.want, c.out.Snapshot = false, true
 	}
 	out := c.out
+	out.Send = c.withoutShunned(out.Send)
 	c.out = Effects{}
 	return out
 }

@@ -59,6 +59,8 @@ type Options struct {
 	// Far reports whether a peer gets shortcuts (shortcut.go). It must be false until all members understand them. nil:
 	// never.
 	Far func(cluster.PeerID) bool
+	// Ahead reports whether a peer has applied an entry that this log lacks. It must not block. nil: none has.
+	Ahead func(cluster.PeerID) bool
 
 	Stalls Stalls // nil: no stalled disk is known
 	Delays Delays // nil: no peer is slow
@@ -230,7 +232,7 @@ func (g *Group) begin() (err error) {
 	o := CoreOptions{
 		Self: g.o.Self, Session: g.o.Session, Applied: g.o.Machine.Applied(), Mounted: g.o.Mounted,
 		Lease: uint64(g.o.Wall().UnixNano()), Log: g.o.Log, Far: g.o.Far, Stalls: g.o.Stalls,
-		Delays: g.o.Delays, Rests: g.o.Rests,
+		Delays: g.o.Delays, Rests: g.o.Rests, Ahead: g.o.Ahead,
 	}
 	if m, ok := g.o.Machine.(Recognizer); ok {
 		o.Knows = m.Knows

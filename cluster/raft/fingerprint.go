@@ -1,0 +1,63 @@
+package raft
+
+import (
+	"encoding/binary"
+	"hash/fnv"
+	"slices"
+
+	"dfs/cluster"
+)
+
+// Fingerprint tells apart two entries with the same term and index, which exist if a majority of the voters was
+// restored from backups. The proposals' random sessions and their times do that without the bodies.
+func Fingerprint(ps []Proposal) uint64 {
+	h := fnv.New64a()
+	var b [8]byte
+	for _, p := range ps {
+		for _, n := range [...]uint64{p.Session, p.Seq, uint64(p.Time)} {
+			binary.BigEndian.PutUint64(b[:], n)
+			h.Write(b[:])
+		}
+	}
+	return h.Sum64()
+}
+
+// Print identifies one entry of a log. The zero value is no entry.
+type Print struct{ Index, Term, Fingerprint uint64 }
+
+// PrintAt returns the Print of an entry, which need not be committed, or zero if the log cannot supply the entry. It
+// may be called at any time.
+func (g *Group) PrintAt(index uint64) Print {
+	es, err := g.log.Entries(index, index+1, 0)
+	if err != nil {
+		return Print{}
+	}
+	e, err := decodeWAL(es[0])
+	if err != nil {
+		return Print{}
+	}
+	return Print{index, es[0].Term, Fingerprint(e.Proposals)}
+}
+
+// Unapplied calls fn for the committed entries with proposals that Run will replay. Call it before Run.
+func (g *Group) Unapplied(fn func(index uint64, ps []Proposal)) error {
+	if g.core == nil { // the state will be fetched
+		return nil
+	}
+	return each(g.log, g.o.Machine.Applied(), func(e *Entry) error {
+		if len(e.Proposals) > 0 && e.Index <= g.core.commit {
+			fn(e.Index, e.Proposals)
+		}
+		return nil
+	})
+}
+
+// shuns reports whether this peer leads, and lacks entries that another peer has applied. Then it is either deposed,
+// or was restored from a backup, and the other peer would take new entries for the continuation of its own. So the
+// leader sends that peer nothing, and accepts only the news of a later term from it.
+func (c *Core) shuns(id cluster.PeerID) bool { return c.leading && c.o.Ahead != nil && c.o.Ahead(id) }
+
+// withoutShunned removes the messages to shunned peers.
+func (c *Core) withoutShunned(all []Outgoing) []Outgoing {
+	return slices.DeleteFunc(all, func(o Outgoing) bool { return c.shuns(o.To) })
+}
