@@ -79,6 +79,9 @@ func (m *Machine) applyUncommitted(index uint64, ps []raft.Proposal) (_ *prepare
 			return nil, fault.Wrap("state apply", err)
 		}
 	}
+	if err := p.e.extendHistory(ps); err != nil {
+		return nil, fault.Wrap("state apply", err)
+	}
 	if err := p.e.tx.Set(appliedKey, wire.AppendUint(nil, index)); err != nil {
 		return nil, fault.Wrap("state apply", err)
 	}

@@ -29,6 +29,8 @@ import (
 //	01 'N'                  number of the last event
 //	01 'u' seq              administrative act
 //	01 'U'                  number of the last one
+//	01 'C'                  the newest chapter of the history
+//	01 'c' index            the earlier chapter that begins at index
 //	01 'e' index session    session that ended at index: it is never opened again
 var (
 	appliedKey    = []byte{TagFacts, 'a'}
@@ -50,7 +52,12 @@ var (
 	wrappingKey   = []byte{TagFacts, 'W'}
 	keyCopyPrefix = []byte{TagFacts, 'h'}
 	encryptionKey = []byte{TagFacts, 'E'}
+	tipKey        = []byte{TagFacts, 'C'}
 )
+
+func chapterKey(first uint64) []byte {
+	return binary.BigEndian.AppendUint64([]byte{TagFacts, 'c'}, first)
+}
 
 func memberKey(id cluster.PeerID) []byte { return append([]byte{TagFacts, 'm'}, id[:]...) }
 

@@ -1,0 +1,110 @@
+package state
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"slices"
+	"time"
+
+	"dfs/cluster/level"
+	"dfs/cluster/raft"
+	"dfs/net/wire"
+)
+
+// chapterTime is the time after which an entry begins a new chapter. It is part of the format. A cluster that is never
+// idle stores 3 MB of chapters a year.
+const chapterTime = 10 * time.Minute
+
+// Chapter is a run of entries with proposals. The state keeps all chapters, by which two peers can tell whether they
+// have applied the same entries, long after their logs were cut. Terms and indexes cannot tell that, because a voter
+// that was restored from a backup uses them again.
+//
+// The first chapter begins with the entry that sets level.Homes. A new one begins with each OpenSession or SetLevel,
+// and after chapterTime. The newest chapter, the tip, identifies the whole history. The zero Chapter is the tip of a
+// state without chapters.
+type Chapter struct {
+	First, Last       uint64 // indexes
+	FirstSum, LastSum uint64 // of all entries from the first chapter up to these two
+	LastPrint         uint64 // raft.Fingerprint of the last entry
+	Began, Ended      int64  // when the two entries were proposed, by their proposers' clocks
+}
+
+// Fields lists the fields for package wire.
+func (c *Chapter) Fields(f *wire.Fields) {
+	wire.Uints(f, &c.First, &c.Last, &c.FirstSum, &c.LastSum, &c.LastPrint)
+	wire.Ints(f, &c.Began, &c.Ended)
+}
+
+// Next returns the tip after the next entry with proposals.
+func (c Chapter) Next(index uint64, ps []raft.Proposal) Chapter {
+	if c.First == 0 && !slices.ContainsFunc(ps, beginsChapters) {
+		return c
+	}
+	c.Last, c.LastPrint, c.Ended = index, raft.Fingerprint(ps), ps[0].Time
+	b := make([]byte, 0, 24)
+	for _, n := range [...]uint64{c.LastSum, c.Last, c.LastPrint} {
+		b = binary.BigEndian.AppendUint64(b, n)
+	}
+	sum := sha256.Sum256(b)
+	c.LastSum = binary.BigEndian.Uint64(sum[:])
+	opens := func(p raft.Proposal) bool { return isOpenSession(p.Body) || isSetLevel(p.Body) }
+	if c.Ended-c.Began >= int64(chapterTime) || slices.ContainsFunc(ps, opens) {
+		c.First, c.FirstSum, c.Began = c.Last, c.LastSum, c.Ended
+	}
+	return c
+}
+
+func beginsChapters(p raft.Proposal) bool {
+	if !isSetLevel(p.Body) {
+		return false
+	}
+	f, err := Decode(p.Body)
+	return err == nil && f.(SetLevel).Level >= level.Homes
+}
+
+// Continues reports whether c is the chapter tip, perhaps with further entries. If tip ends inside c, only the
+// beginnings can be compared.
+func (c Chapter) Continues(tip Chapter) bool {
+	return c == tip || c.First == tip.First && c.FirstSum == tip.FirstSum && c.Last > tip.Last
+}
+
+// Tip returns the newest chapter.
+func (v View) Tip() (Chapter, error) { return v.chapterAt(tipKey) }
+
+// Contains reports whether this state has the history that ends with another state's tip. If neither of two states
+// contains the tip of the other, they have different histories. Every state contains the zero Chapter.
+func (v View) Contains(tip Chapter) (bool, error) {
+	c, err := v.Tip()
+	if err == nil && c.First != tip.First {
+		c, err = v.chapterAt(chapterKey(tip.First))
+	}
+	return err == nil && c.Continues(tip), err
+}
+
+// chapterAt returns the chapter under a key, or the zero Chapter.
+func (v View) chapterAt(key []byte) (c Chapter, err error) {
+	b, ok, err := v.r.Get(key)
+	if err != nil || !ok {
+		return c, err
+	}
+	err = wire.ReadFields(b, c.Fields)
+	return c, corrupt("chapter", err)
+}
+
+// extendHistory adds the entry to the chapters.
+func (e *entry) extendHistory(ps []raft.Proposal) error {
+	old, err := NewView(e.tx).Tip()
+	if err != nil || len(ps) == 0 {
+		return err
+	}
+	tip := old.Next(e.index, ps)
+	if tip.First == 0 {
+		return nil
+	}
+	if old.First != 0 && old.First != tip.First {
+		if err := e.tx.Set(chapterKey(old.First), wire.AppendFields(nil, old.Fields)); err != nil {
+			return err
+		}
+	}
+	return e.tx.Set(tipKey, wire.AppendFields(nil, tip.Fields))
+}
