@@ -52,6 +52,13 @@ func (d *Dir) StartOver() string {
 	return fmt.Sprintf("rm -r %s, then dfsd join TOKEN --data %s", d.Path, d.Path)
 }
 
+// StartOverKeeping is StartOver for a peer that only suspects its removal. The others may have been restored from
+// backups that are older than this peer, which then has the newest files.
+func (d *Dir) StartOverKeeping() string {
+	return fmt.Sprintf("mv %[1]s %[1]s.old, then dfsd join TOKEN --data %[1]s; if the drive lacks files: "+
+		"dfsd salvage %[1]s.old --to DIR", d.Path)
+}
+
 // Cause returns the text of the innermost error.
 func Cause(err error) string {
 	for {

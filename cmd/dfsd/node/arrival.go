@@ -104,7 +104,7 @@ func (a *arrival) proposeUntilLogged(ctx context.Context, f state.Fact) error {
 		if who := a.membership.Refusers(); len(who) > 0 {
 			return fault.Advise(fault.New("start", fault.Refused, "%s", member.RefusedText(who, a.id.Name, time.Now())),
 				"compare date -u here and there, set what is wrong and start again; if they agree: %s",
-				a.data.StartOver())
+				a.data.StartOverKeeping())
 		}
 		log := a.log
 		if next := a.membership.AddressAdvice(); next != "" {
