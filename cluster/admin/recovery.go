@@ -35,6 +35,8 @@ type Recovery struct {
 	Refused string `json:"refused,omitempty"`
 	Next    string `json:"next,omitempty"` // the command to run instead
 	Begun   bool   `json:"begun"`          // the daemon ends now, and restarts the cluster
+
+	Different []string `json:"different,omitempty"` // names of the members with a different history
 }
 
 // Survivor is another member that answers.
@@ -54,6 +56,8 @@ type Rejoin struct {
 	Missed  bool       `json:"missed,omitempty"` // it missed several recoveries, so the number of changes is unknown
 	More    bool       `json:"more,omitempty"`   // there were more such changes, which its log no longer has
 	Since   *time.Time `json:"since,omitempty"`  // time of the first of these changes
+
+	Different bool `json:"different,omitempty"` // this peer and the others have different histories
 
 	UnsentChanges uint64 `json:"unsent_changes,omitempty"` // changes that are only in this peer's journal
 	UnsentFiles   uint64 `json:"unsent_files,omitempty"`   // files closed here whose bytes are only in the journal

@@ -49,6 +49,8 @@ type Epochs struct {
 	OwnLog  *OwnLog
 	Unsent  func(*admin.Rejoin) // adds the changes of the mount that were never logged
 
+	Histories *Histories // see OpenHistories
+
 	mu sync.Mutex
 	// Names of the peers that refused this one before it served; it serves nothing until a person has decided.
 	held []peer.OtherEpochPeer
@@ -65,14 +67,15 @@ var _ admin.Recovering = (*Epochs)(nil)
 func (e *Epochs) Finish() error {
 	open := func(id *identity.Identity) (kv.Store, error) { return e.Data.OpenState(id) }
 	p := Peer{Data: e.Data.Path, Lock: e.Data.Lock, Parts: e.Parts, Log: e.Log, State: open,
-		Begun: e.Data.Recovered,
+		Begun: func() error { return errors.Join(e.Data.Recovered(), e.forgetStop()) },
 		Dropped: func(why error) {
 			e.Events.Add("recovery dropped", fault.Text(why)+"; if it is still needed, ask again: "+adviceRecover)
 		}}
 	if _, err := p.Finish(); err != nil {
 		return err
 	}
-	r := Rejoiner{Data: e.Data.Path, Lock: e.Data.Lock, Lost: e.Data.NoteRejoin, Log: e.Log}
+	r := Rejoiner{Data: e.Data.Path, Lock: e.Data.Lock, Log: e.Log,
+		Lost: func(why error) error { return errors.Join(e.Data.NoteRejoin(why), e.forgetStop()) }}
 	_, err := r.Finish()
 	return err
 }
@@ -109,7 +112,7 @@ func (e *Epochs) Recover(ctx context.Context, yes bool) (r admin.Recovery, err e
 			gone = append(gone, o.id)
 		}
 	}
-	r.Rival = e.HeldBack()
+	r.Rival, r.Different = e.recoveredWithout(), e.Histories.names(e.Histories.different())
 	if err := e.loss(&r, gone, stay); err != nil {
 		return r, err
 	}
@@ -201,12 +204,15 @@ func (e *Epochs) apart() []peer.OtherEpochPeer {
 	})
 }
 
-// OtherEpochProblems describes the problem of each member of another epoch, and the next step. A peer that is held back
-// already has a message.
+// OtherEpochProblems describes the problem of each member of another epoch or history, and the next step. A peer that
+// is held back already has a message.
 func (e *Epochs) OtherEpochProblems() map[cluster.PeerID]string {
 	own, words := e.ID.Epoch, map[cluster.PeerID]string{}
 	if e.HeldBack() != "" {
 		return nil
+	}
+	for _, id := range e.Histories.different() {
+		words[id] = fmt.Sprintf("%s is refused: it has a different history; `%s` there", e.nameOf(id), adviceRejoin)
 	}
 	for _, a := range e.apart() {
 		name := e.nameOf(a.Peer)
@@ -234,7 +240,7 @@ func (e *Epochs) tell() {
 	e.mu.Unlock()
 	for id, text := range words {
 		if old[id] != text {
-			e.Log.Warn("a member belongs to another epoch", "peer", id.Short(), "what", text)
+			e.Log.Warn("a member belongs to another epoch or history", "peer", id.Short(), "what", text)
 			e.Events.Add("other epoch", text, "peer", id)
 		}
 	}

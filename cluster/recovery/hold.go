@@ -1,14 +1,18 @@
 package recovery
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/cluster/clock"
+	"dfs/cluster/fault"
 	"dfs/cluster/statelog"
 	"dfs/net/peer"
 )
@@ -22,11 +26,7 @@ const (
 // Rejoin implements admin.Recovering.
 func (e *Epochs) Rejoin(ctx context.Context, epoch string, yes bool) (r admin.Rejoin, err error) {
 	r = admin.Rejoin{Peer: e.nameOf(e.ID.ID()), Epoch: e.ID.Epoch.String(), By: []string{}}
-	asked := time.Now()
-	e.callOtherEpochs(ctx, asked)
-	others := otherDrives{own: e.ID.Epoch, apart: e.apart(), holders: e.holders(), asked: asked, name: e.nameOf,
-		startOver: e.Data.StartOver()}
-	to, by, err := others.choose(epoch)
+	to, by, err := e.driveToRejoin(ctx, epoch)
 	if err != nil {
 		return r, err
 	}
@@ -38,6 +38,9 @@ func (e *Epochs) Rejoin(ctx context.Context, epoch string, yes bool) (r admin.Re
 	}
 	if e.OwnLog.Lost.Load() { // its state may still have changes that the other drive lacks
 		r.More = e.State.Machine.Applied() > to.Index
+	}
+	if r.Different = len(e.Histories.different()) > 0; r.Different { // terms and indexes say nothing then
+		r.Entries, r.More, since = 0, true, time.Time{}
 	}
 	e.Unsent(&r)
 	if !since.IsZero() {
@@ -54,6 +57,25 @@ func (e *Epochs) Rejoin(ctx context.Context, epoch string, yes bool) (r admin.Re
 	return r, err
 }
 
+// driveToRejoin returns the epoch of the others, which must begin with prefix, and their names. It is this peer's own
+// epoch if they have gone on with a different history.
+func (e *Epochs) driveToRejoin(ctx context.Context, prefix string) (to cluster.Epoch, by []string, err error) {
+	asked := time.Now()
+	e.callOtherEpochs(ctx, asked)
+	if why, _ := e.Histories.problem(); why != "" && len(e.apart()) == 0 {
+		if by = e.Histories.serving(); len(by) == 0 {
+			return to, nil, fault.Advise(fault.New("rejoin", fault.Refused, "no peer serves the other history now"),
+				"start the other peers, run %s on one of them, and try again", adviceRecover)
+		}
+		if strings.HasPrefix(e.ID.Epoch.String(), prefix) {
+			return e.ID.Epoch, by, nil
+		}
+	}
+	others := otherDrives{own: e.ID.Epoch, apart: e.apart(), holders: e.holders(), asked: asked, name: e.nameOf,
+		startOver: e.Data.StartOver()}
+	return others.choose(prefix)
+}
+
 // holders returns the names of the members that keep this peer from serving.
 func (e *Epochs) holders() (names []string) {
 	e.mu.Lock()
@@ -65,13 +87,22 @@ func (e *Epochs) holders() (names []string) {
 	return names
 }
 
-// callOtherEpochs calls the members of other epochs. It waits until all of them were heard since asked, for a few
-// seconds at most.
+// callOtherEpochs calls the members of other epochs or histories. It waits until all of them were heard since asked,
+// for a few seconds at most.
 func (e *Epochs) callOtherEpochs(ctx context.Context, asked time.Time) {
 	ctx, cancel := context.WithTimeout(ctx, surveyWithin)
 	defer cancel()
-	silent := func(a peer.OtherEpochPeer) bool { return a.Heard.Before(asked) }
-	for slices.ContainsFunc(e.apart(), silent) {
+	silent := func() bool {
+		heard := map[cluster.PeerID]bool{}
+		for id, c := range e.Histories.with(different) {
+			heard[id] = !c.heard.Before(asked)
+		}
+		for _, a := range e.apart() {
+			heard[a.Peer] = !a.Heard.Before(asked) && a.Answered
+		}
+		return slices.Contains(slices.Collect(maps.Values(heard)), false)
+	}
+	for silent() {
 		e.Members.CallAll()
 		if !clock.Sleep(ctx, heldLook) {
 			return
@@ -103,6 +134,7 @@ func (e *Epochs) later() []peer.OtherEpochPeer {
 
 // Hold returns when this peer may open its log. If the cluster was recovered without this peer, it would serve a second
 // drive with its old data. So it first calls the others. If they refuse it, it waits until a person has decided.
+// So does a peer that a different history has stopped.
 func (e *Epochs) Hold(ctx context.Context) {
 	e.askFirst(ctx)
 	for said := false; ; said = true {
@@ -118,15 +150,18 @@ func (e *Epochs) Hold(ctx context.Context) {
 				e.held = slices.DeleteFunc(e.held, func(h peer.OtherEpochPeer) bool { return h.Peer == l.Peer })
 			}
 		}
-		held := len(e.held) > 0
+		held := len(e.held) > 0 || e.Histories.Stopped()
 		e.mu.Unlock()
 		if !held || ctx.Err() != nil {
 			return
 		}
 		if !said {
-			why := e.HeldBack()
+			why, event := e.HeldBack(), "recovered apart"
+			if len(by) == 0 {
+				event = "different history"
+			}
 			e.Log.Error("this peer serves nothing and deletes nothing", "why", why)
-			e.Events.Add("recovered apart", why)
+			e.Events.Add(event, why)
 		}
 		clock.Sleep(ctx, heldEvery)
 		e.Members.CallAll()
@@ -154,6 +189,12 @@ func (e *Epochs) askFirst(ctx context.Context) {
 
 // HeldBack returns the reason why this peer does not serve although it could; otherwise "".
 func (e *Epochs) HeldBack() string {
+	why, _ := e.Histories.problem()
+	return cmp.Or(e.recoveredWithout(), why)
+}
+
+// recoveredWithout describes the recovery that holds this peer back, or returns "".
+func (e *Epochs) recoveredWithout() string {
 	e.mu.Lock()
 	held := slices.Clone(e.held)
 	e.mu.Unlock()

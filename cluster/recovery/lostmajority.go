@@ -72,11 +72,14 @@ const (
 
 // Advice returns the command that makes this peer serve again, if a person must run one; otherwise "".
 func (e *Epochs) Advice() string {
+	_, next := e.Histories.problem()
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	switch {
 	case len(e.held) > 0:
 		return adviceRejoin
+	case next != "":
+		return next
 	case e.majorityLongAway:
 		return adviceRecover
 	}

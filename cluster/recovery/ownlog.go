@@ -151,19 +151,15 @@ func (o *OwnLog) Run(ctx context.Context) error {
 	if !errors.As(err, &back) {
 		return err
 	}
-	o.Log.Error("the log lacks entries that this peer had acknowledged", "err", err)
-	why := fault.Advise(fault.New("data directory", fault.Corrupt,
-		"%s was set back to an earlier state, by a backup or a snapshot of this machine: the others must send "+
-			"what it lacks", o.Data.Path),
-		"dfsd up --data %s", o.Data.Path)
-	o.Quit(why) // at once, because other parts now end as a consequence
+	o.Log.Error("this peer was set back, as by a backup: it restarts, and the others send what it lacks", "err", err)
+	o.Quit(ErrAgain) // at once, because other parts now end as a consequence
 	asking, cancel := context.WithTimeout(context.WithoutCancel(ctx), readmitWithin)
 	defer cancel()
 	if _, asked := o.Ask(asking); asked != nil {
 		o.Log.Warn("no leader readmits this peer; the next start tries the log again", "err", asked)
-		return why
+		return ErrAgain
 	}
-	return errors.Join(why, o.Data.NoteLost(err))
+	return errors.Join(ErrAgain, o.Data.NoteLost(err))
 }
 
 // Readmitted is called when the new log is on disk.

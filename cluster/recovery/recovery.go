@@ -17,6 +17,7 @@
 //
 // In a running daemon, Epochs says when a recovery would help, stores the request, and holds back a peer whose cluster
 // was recovered without it. OwnLog replaces the log of one peer if it is corrupt, or was restored from a backup.
+// Histories notices peers that have committed different entries, because the voters were restored from backups.
 package recovery
 
 import (

@@ -36,13 +36,14 @@ var asideParts = []string{"log", "state", "checkpoint", "journal"}
 type rejoinRequest struct {
 	Schema int           `json:"schema"`
 	To     cluster.Epoch `json:"to"`
-	Aside  string        `json:"aside"` // directory below aside/
+	Aside  string        `json:"aside"`          // directory below aside/
+	Same   bool          `json:"same,omitempty"` // the epoch stays, and only the history differs
 }
 
 // AskToRejoin makes the next start of the peer in data move its log aside, and join the cluster in the epoch to. It
 // returns the directory to which the log will be moved.
 func AskToRejoin(data string, from, to cluster.Epoch) (aside string, err error) {
-	c := rejoinRequest{Schema: 1, To: to,
+	c := rejoinRequest{Schema: 1, To: to, Same: from.Same(to),
 		Aside: "epoch-" + from.String() + "-" + time.Now().UTC().Format("20060102T150405")}
 	text, err := json.Marshal(c)
 	if err != nil {
@@ -88,12 +89,12 @@ func (r *Rejoiner) Finish() (done bool, err error) {
 		return false, err
 	}
 	aside := filepath.Join(r.Data, asideDir, c.Aside)
-	if !id.Epoch.Same(c.To) {
+	if c.Same || !id.Epoch.Same(c.To) {
 		if err := r.putAside(aside, id); err != nil {
 			return false, err
 		}
 	}
-	why := fault.New("log", fault.Other, "the cluster was recovered without this peer; what it had is in %s", aside)
+	why := fault.New("log", fault.Other, "the cluster has gone on without this peer; its old history is in %s", aside)
 	if err := r.Lost(why); err != nil {
 		return false, err
 	}

@@ -24,7 +24,7 @@ type logSummary struct {
 	leader    string // name of the leader that it knows, or ""
 	logless   bool   // its log was deleted
 	stateless bool   // it has no state
-	held      bool   // it opens no log, because the cluster was recovered without it
+	held      bool   // it opens no log, because of a recovery without it or a different history
 }
 
 // newerThan reports whether w has changes that other lacks. A peer without a log knows only the index of its state.
@@ -62,7 +62,8 @@ func (e *Epochs) own() logSummary {
 		// the recovery checks this again, and refuses.
 		e.Log.Warn("cannot tell whether this peer has a state", "err", err)
 	}
-	w := logSummary{tail: e.State.Group.Tail(), logless: e.OwnLog.Lost.Load(), held: e.HeldBack() != ""}
+	w := logSummary{tail: e.State.Group.Tail(), logless: e.OwnLog.Lost.Load(),
+		held: e.recoveredWithout() != "" || e.Histories.Stopped()}
 	if w.logless { // its state has all that it knows
 		w.tail = raft.Tail{Last: e.State.Machine.Applied()}
 	}

@@ -26,7 +26,8 @@ func (x *ctl) clusterRecover() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "recover",
 		Short: "restart the cluster from this peer, after most voters were lost for good",
-		Long: `recover makes a drive usable again that has stopped because most of its voters are lost for good.
+		Long: `recover makes a drive usable again that has stopped because most of its voters are lost for good. It also
+chooses this peer's side if the peers have different histories, as after the restore of a machine from a backup.
 
 Run it on a surviving peer. Without --yes it changes nothing. It shows since when this peer lacks changes, and
 the data that would be lost. With --yes this peer becomes the only voter and serves the drive in that state. The
@@ -54,7 +55,8 @@ The lost peers remain members until "dfsctl peer remove". If one comes back, it 
 			return notRunning(client, err)
 		}
 		if r.Begun {
-			if r.Epoch, err = awaitEpoch(c.Context(), client, r.Epoch, d); err != nil {
+			later := func(epoch string) bool { return epoch != r.Epoch }
+			if r.Epoch, err = awaitEpoch(c.Context(), client, later, d); err != nil {
 				return err
 			}
 		}
@@ -69,8 +71,10 @@ The lost peers remain members until "dfsctl peer remove". If one comes back, it 
 	return c
 }
 
-// awaitEpoch waits until the restarted daemon serves in another epoch than old.
-func awaitEpoch(ctx context.Context, client *admin.Client, old string, timeout time.Duration) (now string, err error) {
+// awaitEpoch waits until the restarted daemon serves in a wanted epoch, and returns that epoch.
+func awaitEpoch(ctx context.Context, client *admin.Client, wanted func(string) bool, timeout time.Duration) (
+	string, error,
+) {
 	ctx, cancel := within(ctx, timeout)
 	defer cancel()
 	tick := time.NewTicker(100 * time.Millisecond)
@@ -78,13 +82,13 @@ func awaitEpoch(ctx context.Context, client *admin.Client, old string, timeout t
 	why := "the daemon has not come back yet"
 	for {
 		if st, err := client.Status(ctx); err == nil {
-			if st.Cluster.Epoch != old && st.Self.Ready && counts(st) {
+			if wanted(st.Cluster.Epoch) && st.Self.Ready && counts(st) {
 				return st.Cluster.Epoch, nil
 			}
 			why = "the drive is not served yet: " + st.Self.Reason
 		}
 		if !clock.Await(ctx, tick.C) {
-			return old, cli.Hint(fault.New("cluster", fault.Timeout, "%s", why),
+			return "", cli.Hint(fault.New("cluster", fault.Timeout, "%s", why),
 				"dfsctl wait ready; if no daemon runs here: %s", cli.StartCommand(client.Data()))
 		}
 	}
@@ -98,6 +102,9 @@ func counts(st admin.Status) bool {
 }
 
 func recoveryText(w io.Writer, r admin.Recovery) {
+	different := strings.Join(r.Different, ", ")
+	r.Unreachable = slices.DeleteFunc(slices.Clone(r.Unreachable),
+		func(name string) bool { return slices.Contains(r.Different, name) })
 	if r.Begun {
 		fmt.Fprintf(w, "%s serves the drive again, as it was at entry %d (epoch %s)\n", r.Peer, r.Index, r.Epoch)
 		if len(r.Unreachable) > 0 {
@@ -107,6 +114,9 @@ func recoveryText(w io.Writer, r admin.Recovery) {
 		for _, s := range r.Survivors {
 			fmt.Fprintf(w, "%s survived too, and is still in the old epoch: run dfsctl cluster rejoin --yes on %s\n",
 				s.Peer, s.Peer)
+		}
+		if different != "" {
+			fmt.Fprintf(w, "next: dfsctl cluster rejoin, on %s\n", different)
 		}
 		return
 	}
@@ -121,7 +131,10 @@ func recoveryText(w io.Writer, r admin.Recovery) {
 	for _, s := range r.Survivors {
 		fmt.Fprintf(w, "%s answers, and knows it up to entry %d\n", s.Peer, s.Index)
 	}
-	if r.Refused == "" {
+	if different != "" {
+		fmt.Fprintf(w, "the history of %s differs: its changes will not be in the drive, and dfsd salvage there "+
+			"copies its files\n", different)
+	} else if r.Refused == "" {
 		missingText(w, r)
 	}
 	if r.LostExtents > 0 {
@@ -137,7 +150,9 @@ func recoveryText(w io.Writer, r admin.Recovery) {
 		if r.Rival != "" {
 			fmt.Fprintf(w, "%s\n", r.Rival)
 		}
-		fmt.Fprintln(w, "warning: if the others still run, there will be two drives, and they can never be merged")
+		if different == "" || len(r.Unreachable) > 0 {
+			fmt.Fprintln(w, "warning: if the others still run, there will be two drives, and they can never be merged")
+		}
 		fmt.Fprintln(w, "to continue with this peer alone: dfsctl cluster recover --yes")
 	}
 }
@@ -169,7 +184,8 @@ func (x *ctl) clusterRejoin() *cobra.Command {
 		Use:   "rejoin",
 		Short: "return this peer to a cluster that was recovered without it",
 		Long: `rejoin is for a peer that comes back after its cluster was recovered without it. Such a peer
-neither serves nor deletes data. To undo a mistaken recovery, run rejoin on the peer that was recovered.
+neither serves nor deletes data. To undo a mistaken recovery, run rejoin on the peer that was recovered. It is also
+for a peer whose history differs from that of the peers that serve the drive.
 
 Without --yes it changes nothing. It shows the changes that only this peer has. With --yes it moves these changes to
 a separate directory in the data directory, and makes the peer a member of the others' cluster again. The peer's
@@ -194,7 +210,8 @@ copies of files are used again. None of them is deleted as long as that director
 			return notRunning(client, err)
 		}
 		if r.Begun {
-			if _, err = awaitEpoch(c.Context(), client, r.Epoch, d); err != nil {
+			theirs := func(epoch string) bool { return epoch == r.To }
+			if _, err = awaitEpoch(c.Context(), client, theirs, d); err != nil {
 				return err
 			}
 		}
@@ -212,8 +229,13 @@ func rejoinText(w io.Writer, r admin.Rejoin) {
 		return
 	}
 	by := strings.Join(r.By, " and ")
-	fmt.Fprintf(w, "the drive of %s is that of epoch %s, the one here that of epoch %s\n", by, r.To, r.Epoch)
+	if r.To != r.Epoch {
+		fmt.Fprintf(w, "the drive of %s is that of epoch %s, the one here that of epoch %s\n", by, r.To, r.Epoch)
+	}
 	switch {
+	case r.Different:
+		fmt.Fprintf(w, "this peer's history differs from that of %s, and is put aside\n", by)
+		fmt.Fprintln(w, "to keep its files, first run dfsd stop and dfsd salvage here")
 	case r.Missed:
 		fmt.Fprintln(w, "this peer missed more than one recovery: whatever the other drive lacks is put aside")
 	case r.Entries == 0 && r.More:

@@ -60,6 +60,9 @@ func (n *Node) openState() error {
 	if err != nil {
 		return err
 	}
+	if err := n.epochs.OpenHistories(); err != nil {
+		return err
+	}
 	last := n.store.Group.Tail().Last
 	if n.ownLog.Lost.Load() {
 		last = math.MaxUint64
@@ -217,6 +220,7 @@ func (n *Node) openGroup(f *drive.Subscriber) error {
 		Log:            n.log,
 		DiskNearlyFull: n.data.Scarce,
 		Far:            n.far,
+		Ahead:          func(id cluster.PeerID) bool { return n.epochs.Histories.Ahead(id) },
 		Delays:         delays{n.net, n.store.Machine},
 		Rests:          drive.Rests{Levels: n.store.Machine, After: cmp.Or(n.cfg.RestAfter, coherence.RestAfter)},
 		Lost:           n.ownLog.Lost.Load(),

@@ -8,11 +8,11 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/cluster/recovery"
 	"dfs/fs/meta"
 )
 
-// A peer whose machine was restored from a backup has forgotten its promises. It reports that, and its next start is
+// A peer whose machine was restored from a backup has forgotten its promises. It restarts, and its next start is
 // that of a peer that lost its log.
 func TestPeerThatWasSetBackIsReadmitted(t *testing.T) {
 	t.Parallel()
@@ -38,8 +38,8 @@ func TestPeerThatWasSetBackIsReadmitted(t *testing.T) {
 	must(t, err)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	if err := n.Run(ctx); !errors.Is(err, fault.Corrupt) || fault.NextStep(err) == "" {
-		t.Fatalf("it ended with %v, next %q", err, fault.NextStep(err))
+	if err := n.Run(ctx); !errors.Is(err, recovery.ErrAgain) {
+		t.Fatalf("it ended with %v", err)
 	}
 	c = up(t, c.data)
 	c.until("it has what is new again", func() bool {

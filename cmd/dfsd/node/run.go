@@ -66,6 +66,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 		defer n.store.CutOff.Close()
 		return n.ownLog.Run(ctx)
 	})
+	log.Run("histories", n.epochs.Histories.Run)
 	log.Run("cache", n.mounted.Driver.Run)
 	log.Run("newcomers", n.introductions.Run)
 

@@ -1,0 +1,109 @@
+package recovery
+
+import (
+	"slices"
+
+	"dfs/cluster/raft"
+	"dfs/cluster/state"
+	"dfs/net/wire"
+)
+
+// greeting describes a peer's history. Peers exchange it on each new connection.
+type greeting struct {
+	tip     state.Chapter // of the committed entries
+	end     raft.Print    // the last entry of the log
+	serves  bool          // the peer has a leader
+	answer  bool          // it answers another greeting
+	differs bool          // that greeting provably belongs to another history
+}
+
+func (g *greeting) fields(f *wire.Fields) {
+	g.tip.Fields(f)
+	wire.Uints(f, &g.end.Index, &g.end.Term, &g.end.Fingerprint)
+	wire.Bools(f, &g.serves, &g.answer, &g.differs)
+}
+
+// standing is the relation of another peer's history to that of this peer.
+type standing uint8
+
+const (
+	contained standing = iota // it is equal or behind
+	ahead                     // it is longer, so only the other peer can compare the two
+	different
+)
+
+// ownHistory is the history of this peer. It is safe for concurrent use once replay is complete.
+type ownHistory struct {
+	machine *state.Machine
+	printAt func(index uint64) raft.Print
+	// The chapters of committed entries that the state lacked at the start. After a power cut they may hold the whole
+	// difference, and other peers call before they are applied.
+	replay []state.Chapter
+}
+
+// expect adds the entries that unapplied lists to replay.
+func (h *ownHistory) expect(unapplied func(func(uint64, []raft.Proposal)) error) error {
+	tip, err := h.tip()
+	if err != nil {
+		return err
+	}
+	return unapplied(func(index uint64, ps []raft.Proposal) {
+		tip = tip.Next(index, ps)
+		if n := len(h.replay); n > 0 && h.replay[n-1].First == tip.First {
+			h.replay = h.replay[:n-1]
+		}
+		h.replay = append(h.replay, tip)
+	})
+}
+
+// tip returns the newest chapter of the committed entries.
+func (h *ownHistory) tip() (state.Chapter, error) {
+	r, _ := h.machine.At(0)
+	defer r.Close()
+	return h.tipOf(state.NewView(r))
+}
+
+func (h *ownHistory) tipOf(v state.View) (state.Chapter, error) {
+	tip, err := v.Tip()
+	if n := len(h.replay); n > 0 && h.replay[n-1].Last > tip.Last {
+		tip = h.replay[n-1]
+	}
+	return tip, err
+}
+
+// logged reports whether the log has the last entry of a chapter.
+func (h *ownHistory) logged(c state.Chapter) bool {
+	p := h.printAt(c.Last)
+	return p.Index != 0 && p.Fingerprint == c.LastPrint
+}
+
+// compare returns the standing of the peer that sent g. It calls a history different only with proof.
+func (h *ownHistory) compare(g greeting) (standing, error) {
+	if p := h.printAt(g.end.Index); g.differs || p.Index != 0 && p.Term == g.end.Term && p != g.end {
+		return different, nil // Raft replaces an uncommitted entry only if its term differs
+	}
+	r, applied := h.machine.At(0)
+	defer r.Close()
+	v := state.NewView(r)
+	own, err := h.tipOf(v)
+	if err != nil || g.tip.Last > max(own.Last, applied) {
+		return ahead, err
+	}
+	has, err := v.Contains(g.tip)
+	switch {
+	case err != nil:
+		return ahead, err
+	case has || slices.ContainsFunc(h.replay, func(c state.Chapter) bool { return c.Continues(g.tip) }):
+	case applied == 0 && h.printAt(1).Index == 0: // a snapshot is being installed, so chapters are missing
+		return ahead, nil
+	default:
+		return different, nil
+	}
+	// Only the log knows the inside of a chapter. It has no stale entry before one that is committed.
+	if h.logged(own) {
+		if p := h.printAt(g.tip.Last); p.Index != 0 && p.Fingerprint != g.tip.LastPrint {
+			return different, nil
+		}
+	}
+	return contained, nil
+}

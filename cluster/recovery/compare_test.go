@@ -1,0 +1,108 @@
+package recovery
+
+import (
+	"strings"
+	"testing"
+	"unicode"
+
+	"dfs/blockstore/kv/mem"
+	"dfs/cluster"
+	"dfs/cluster/level"
+	"dfs/cluster/raft"
+	"dfs/cluster/state"
+)
+
+// historyOf returns a peer's history and its greeting. text has a letter for each entry: "applied/committed/logged".
+// The letter l begins a chapter. Capitals are entries of a later term. With cut, the log lacks the applied entries.
+func historyOf(t *testing.T, text string, cut bool) (*ownHistory, greeting) {
+	m, err := state.New(mem.New(), state.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	log, index := map[uint64]raft.Print{}, uint64(0)
+	var committed [][]raft.Proposal
+	for part, letters := range strings.Split(text, "/") {
+		for _, c := range letters {
+			index++
+			ps, term := []raft.Proposal{{Session: 1, Seq: index, Time: int64(c)}}, uint64(1)
+			if c == 'l' {
+				ps[0].Body = state.Encode(state.SetLevel{Level: level.Homes})
+			} else if unicode.IsUpper(c) {
+				term++
+			}
+			if part > 0 || !cut {
+				log[index] = raft.Print{Index: index, Term: term, Fingerprint: raft.Fingerprint(ps)}
+			}
+			if part == 1 {
+				committed = append(committed, ps)
+			} else if part == 0 {
+				if _, err := m.Apply(index, ps); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+	}
+	h := &ownHistory{machine: m, printAt: func(i uint64) raft.Print { return log[i] }}
+	if err := h.expect(func(each func(uint64, []raft.Proposal)) error {
+		for i, ps := range committed {
+			each(m.Applied()+uint64(i)+1, ps)
+		}
+		return nil
+	}); err != nil {
+		t.Fatal(err)
+	}
+	tip, err := h.tip()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return h, greeting{tip: tip, end: log[index]}
+}
+
+func TestCompareHistories(t *testing.T) {
+	for _, c := range []struct {
+		name, own, other string
+		cut              bool
+		want             standing
+	}{
+		{"equal", "lab", "lab", false, contained},
+		{"behind", "lablcd", "la", false, contained},
+		{"behind the log", "lablcd", "la", true, contained},
+		{"new", "lab", "", false, contained},
+		{"ahead", "la", "lablcd", false, ahead},
+		{"behind entries that are not replayed yet", "la/blcld", "lablc", true, contained},
+		{"behind a state that is rebuilt from the log", "/lablc", "la", false, contained},
+		{"uncommitted entries of a deposed leader there", "laBC", "la//xy", false, contained},
+		{"uncommitted entries of a deposed leader here", "la//xy", "laB", false, ahead},
+		{"a restarted voter", "lalxyz", "lab", true, different},
+		{"the difference is not replayed there", "lalxyz", "la/b", true, different},
+		{"the difference is not replayed here", "la/bcD", "lalX", true, different},
+		{"a difference inside a chapter", "laxyz", "laB", false, different},
+		{"a term was used twice", "laxy", "la//b", false, different},
+	} {
+		own, _ := historyOf(t, c.own, c.cut)
+		_, g := historyOf(t, c.other, c.cut)
+		if got, err := own.compare(g); err != nil || got != c.want {
+			t.Errorf("%s: standing %d, %v; want %d", c.name, got, err, c.want)
+		}
+	}
+}
+
+func TestWhoStops(t *testing.T) {
+	ids := func(names string) (all []cluster.PeerID) {
+		for _, c := range []byte(names) {
+			all = append(all, cluster.PeerID{c})
+		}
+		return all
+	}
+	for _, c := range []struct {
+		voters, different string
+		want              bool
+	}{
+		{"a", "", false}, {"a", "b", true}, {"a", "a", true}, {"", "a", false},
+		{"abc", "c", false}, {"abc", "cde", false}, {"abc", "bc", true}, {"abcde", "de", false}, {"abcde", "cde", true},
+	} {
+		if got := mustStop(ids(c.voters), ids(c.different)); got != c.want {
+			t.Errorf("voters %q, different %q: %v", c.voters, c.different, got)
+		}
+	}
+}

@@ -1,0 +1,302 @@
+package recovery
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/clock"
+	"dfs/cluster/fault"
+	"dfs/cluster/identity"
+	"dfs/cluster/level"
+	"dfs/cluster/state"
+	"dfs/net/peer"
+	"dfs/net/wire"
+)
+
+const (
+	stopFile     = "diverged.json"
+	compareEvery = 250 * time.Millisecond // while some peer is ahead or different
+	markWithin   = 2 * time.Second
+)
+
+var errDifferent = fault.New("link", fault.Refused, "the two peers have different histories")
+
+// stopNote is the content of stopFile. It keeps a peer stopped while the other side is off.
+type stopNote struct {
+	Schema int              `json:"schema"`
+	Peers  []cluster.PeerID `json:"peers"` // with a different history
+}
+
+// Histories keeps apart the peers of one epoch that have committed different entries. That happens when a majority of
+// the voters, usually the only one, starts from a backup. Such peers refuse each other's connections. A peer also stops
+// unless it can belong to a majority: it restarts, and does not open its log until a person has chosen one side.
+type Histories struct {
+	e       *Epochs
+	own     ownHistory
+	stopped bool // since the start
+	wake    chan struct{}
+
+	mu     sync.Mutex
+	others map[cluster.PeerID]compared
+}
+
+// compared is the last greeting of a peer, and the result.
+type compared struct {
+	greeting
+	standing standing
+	heard    time.Time
+}
+
+var _ peer.Greeter = (*Histories)(nil)
+
+// OpenHistories sets e.Histories. Call it when the log is open, before the log and the transport run.
+func (e *Epochs) OpenHistories() error {
+	h := &Histories{e: e, own: ownHistory{machine: e.State.Machine, printAt: e.State.Group.PrintAt},
+		wake: make(chan struct{}, 1), others: map[cluster.PeerID]compared{}}
+	if err := h.own.expect(e.State.Group.Unapplied); err != nil {
+		return e.Data.Unreadable("log", err)
+	}
+	text, err := os.ReadFile(e.Data.At(stopFile))
+	if h.stopped = err == nil; h.stopped {
+		var note stopNote
+		if json.Unmarshal(text, &note) != nil { // then every member must agree
+			note.Peers = e.Roster.IDs()
+		}
+		for _, id := range note.Peers {
+			h.others[id] = compared{standing: different}
+		}
+		delete(h.others, e.ID.ID())
+	} else if !errors.Is(err, fs.ErrNotExist) {
+		return fault.Because("data directory", fault.Permission, err)
+	}
+	e.Histories = h
+	e.Net.OnGreeting(h)
+	return nil
+}
+
+// forgetStop lets the next start open its log.
+func (e *Epochs) forgetStop() error {
+	if err := os.Remove(e.Data.At(stopFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fault.Because("data directory", fault.Permission, err)
+	}
+	return nil
+}
+
+// Greeting implements peer.Greeter.
+func (h *Histories) Greeting() []byte { return h.describe(greeting{}) }
+
+// describe completes and encodes g. If the state cannot be read, it returns nothing, which the other side refuses.
+func (h *Histories) describe(g greeting) []byte {
+	var err error
+	if g.tip, err = h.own.tip(); err != nil {
+		return nil
+	}
+	st := h.e.State.Group.Status()
+	g.end, g.serves = h.own.printAt(st.Last), !st.Leader.IsZero()
+	return wire.AppendFields(nil, g.fields)
+}
+
+// Greeted implements peer.Greeter.
+func (h *Histories) Greeted(from cluster.PeerID, b []byte) (answer []byte, err error) {
+	c := compared{heard: time.Now()}
+	if err := wire.ReadKnownFields(b, c.fields); err != nil {
+		return nil, err
+	}
+	if c.standing, err = h.own.compare(c.greeting); err != nil {
+		return nil, err
+	}
+	h.mu.Lock()
+	// Often only one side has the proof. So only an answer, for which both have compared, ends a difference.
+	if c.answer || h.others[from].standing != different {
+		h.others[from] = c
+	}
+	h.mu.Unlock()
+	if c.standing != contained {
+		clock.Wake(h.wake)
+	}
+	if c.standing == different {
+		err = errDifferent
+	}
+	if !c.answer {
+		answer = h.describe(greeting{answer: true, differs: err != nil})
+	}
+	return answer, err
+}
+
+// Ahead implements raft.Options.Ahead.
+func (h *Histories) Ahead(id cluster.PeerID) bool {
+	h.mu.Lock()
+	c := h.others[id]
+	h.mu.Unlock()
+	return c.standing == different || c.standing == ahead && !h.own.logged(c.tip)
+}
+
+// with returns the members of one standing.
+func (h *Histories) with(s standing) map[cluster.PeerID]compared {
+	h.mu.Lock()
+	all := maps.Clone(h.others)
+	h.mu.Unlock()
+	maps.DeleteFunc(all, func(id cluster.PeerID, c compared) bool {
+		return c.standing != s || !h.stopped && !h.e.Roster.IsMember(id)
+	})
+	return all
+}
+
+func (h *Histories) different() []cluster.PeerID { return slices.Collect(maps.Keys(h.with(different))) }
+
+// Run compares again with the peers that are ahead or different, and stops or releases this peer.
+func (h *Histories) Run(ctx context.Context) error {
+	marked := false
+	for {
+		longer := h.compareAgain()
+		others := h.different()
+		for _, id := range slices.Concat(longer, others) {
+			h.e.Net.Greet(id)
+		}
+		st := h.e.State.Group.Status()
+		switch {
+		case h.stopped && len(h.admins(others)) == 0:
+			h.e.Log.Info("the other peers have this peer's history again")
+			return h.e.again(h.e.forgetStop)
+		case !h.stopped && st.Applied >= st.Commit && mustStop(st.Voters, h.admins(others)):
+			return h.e.again(func() error { return h.noteStop(others) })
+		}
+		marked = st.Leading && slices.ContainsFunc(longer, h.Ahead) && (marked || h.mark(ctx))
+		if len(longer)+len(others) == 0 {
+			clock.Await(ctx, h.wake)
+		} else {
+			clock.Sleep(ctx, compareEvery)
+		}
+		if ctx.Err() != nil {
+			return nil
+		}
+	}
+}
+
+// compareAgain judges the peers that were ahead, because this one may have caught up. It returns those that still are.
+func (h *Histories) compareAgain() (longer []cluster.PeerID) {
+	for id, old := range h.with(ahead) {
+		c := old
+		if c.standing, _ = h.own.compare(c.greeting); c.standing == ahead { // also after an error
+			longer = append(longer, id)
+		}
+		h.mu.Lock()
+		if h.others[id] == old {
+			h.others[id] = c
+		}
+		h.mu.Unlock()
+	}
+	return longer
+}
+
+// mark begins a new chapter, and changes nothing else. A leader that was set back while it ran only seems to be behind.
+// The chapter gives the others their proof. A leader that was merely deposed cannot commit it.
+func (h *Histories) mark(ctx context.Context) bool {
+	if h.e.State.Machine.Level() < level.Homes {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, markWithin)
+	defer cancel()
+	_, err := h.e.State.Propose(ctx, state.SetLevel{Level: level.Homes})
+	return err == nil
+}
+
+func (h *Histories) admins(ids []cluster.PeerID) []cluster.PeerID {
+	return slices.DeleteFunc(slices.Clone(ids), func(id cluster.PeerID) bool {
+		m, ok := h.e.Roster.Member(id)
+		return ok && m.Role != cluster.Admin || !ok && !h.stopped // a stopped peer has not replayed its log
+	})
+}
+
+// mustStop reports whether a peer with these voters stops because some admins have a different history. Of three or
+// more voters, those that agree go on if they are a majority.
+func mustStop(voters, admins []cluster.PeerID) bool {
+	if len(voters) == 0 || len(admins) == 0 {
+		return false
+	}
+	differs := func(id cluster.PeerID) bool { return slices.Contains(admins, id) }
+	agree := slices.DeleteFunc(slices.Clone(voters), differs)
+	return len(voters) < 3 || 2*len(agree) <= len(voters)
+}
+
+func (h *Histories) noteStop(others []cluster.PeerID) error {
+	h.e.Log.Error("stopping: other peers have a different history", "peers", strings.Join(h.names(others), ", "))
+	text, err := json.Marshal(stopNote{Schema: 1, Peers: h.admins(others)})
+	if err != nil {
+		return err
+	}
+	return identity.WriteFile(h.e.Data.Path, stopFile, append(text, '\n'))
+}
+
+func (h *Histories) names(ids []cluster.PeerID) (names []string) {
+	for _, id := range ids {
+		names = append(names, h.e.nameOf(id))
+	}
+	slices.Sort(names)
+	return names
+}
+
+// Stopped reports whether this daemon does not open its log because of a different history.
+func (h *Histories) Stopped() bool { return h.stopped }
+
+// GossipKey returns the key of this daemon's gossip. A stopped peer gets a key of its own, so that the others do not
+// count on it or its copies.
+func (h *Histories) GossipKey() []byte {
+	epoch := h.e.ID.Epoch
+	if h.stopped {
+		epoch = epoch.Next(0, 0, time.Time{})
+	}
+	return identity.GossipKey(h.e.ID.Secret, epoch)
+}
+
+// Confirmed reports whether no storing peer can have a different history unnoticed. Until then an extent that the state
+// does not name may belong to files that were written after this peer's backup.
+func (h *Histories) Confirmed() bool {
+	if h.e.State.Machine.Level() < level.Homes || len(h.e.State.Group.Status().Voters) >= 3 {
+		return true
+	}
+	agree := h.with(contained)
+	return !slices.ContainsFunc(h.e.Roster.View().Peers, func(p cluster.Peer) bool {
+		_, ok := agree[p.ID]
+		return !ok && !p.NoStore && p.ID != h.e.ID.ID()
+	})
+}
+
+// serving returns the names of the admins that have just reported a different history and a leader.
+func (h *Histories) serving() []string {
+	others := h.with(different)
+	maps.DeleteFunc(others, func(_ cluster.PeerID, c compared) bool {
+		return !c.serves || time.Since(c.heard) > surveyWithin
+	})
+	return h.names(h.admins(slices.Collect(maps.Keys(others))))
+}
+
+// problem explains why a different history keeps this peer from serving, and returns the command that helps. Both are
+// "" if there is no such problem.
+func (h *Histories) problem() (why, next string) {
+	others := h.admins(h.different())
+	if len(others) == 0 || !h.stopped && !h.e.State.Group.Status().Leader.IsZero() {
+		return "", ""
+	}
+	why = fmt.Sprintf("this peer and %s have different histories, as after the restore of a machine from a backup",
+		strings.Join(h.names(others), ", "))
+	if len(h.serving()) > 0 {
+		return why + ": the others go on, and `" + adviceRejoin + "` puts this peer's history aside", adviceRejoin
+	}
+	why += ": both are kept; "
+	if !h.stopped {
+		why += "start the other voters, or "
+	}
+	return why + "run `" + adviceRecover + "` on the machine whose files are to stay, then `" + adviceRejoin +
+		"` on the others", adviceRecover
+}

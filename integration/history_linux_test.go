@@ -1,0 +1,205 @@
+package integration
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"dfs/integration/harness"
+)
+
+// backUpPeers stops a cluster, copies the data directories of some peers, and starts it again. The result stops the
+// cluster with stop and puts the copies back.
+func backUpPeers(t *testing.T, c *harness.Cluster, peers ...*harness.Peer) (restore func(stop func(*harness.Peer))) {
+	dir := t.TempDir()
+	for _, p := range slices.Backward(c.Peers()) { // the voter stops last
+		p.Terminate()
+	}
+	for _, p := range peers {
+		harness.Shell(t, dir, fmt.Sprintf("cp -a %q %s", p.Data, p.Name()))
+	}
+	c.RestartAll()
+	c.WaitHealthy()
+	return func(stop func(*harness.Peer)) {
+		for _, p := range slices.Backward(c.Peers()) {
+			stop(p)
+		}
+		for _, p := range peers {
+			harness.Shell(t, dir, fmt.Sprintf("mv %[1]q %[1]q.newer && mv %s %[1]q", p.Data, p.Name()))
+		}
+	}
+}
+
+func stopPeer(p *harness.Peer) { p.Terminate() }
+
+// series is a number of files whose names and contents follow from a word.
+type series struct {
+	word  string
+	files int
+}
+
+func (s series) file(i int) (name string, data []byte) {
+	name = fmt.Sprint(s.word, i)
+	return name, bytes.Repeat([]byte(name), 10_000)
+}
+
+func (s series) write(t *testing.T, p *harness.Peer) {
+	t.Helper()
+	for i := range s.files {
+		name, data := s.file(i)
+		must(t, os.WriteFile(p.Path(name), data, 0o644))
+	}
+}
+
+// aloneIn checks that dir has these files and no others.
+func (s series) aloneIn(t *testing.T, dir string) {
+	t.Helper()
+	if all, err := os.ReadDir(dir); err != nil || len(all) != s.files {
+		t.Fatalf("%s has %v, %v; want %v", dir, all, err, s)
+	}
+	for i := range s.files {
+		name, want := s.file(i)
+		if got, err := os.ReadFile(filepath.Join(dir, name)); err != nil || !bytes.Equal(got, want) {
+			t.Fatalf("%s in %s: %d bytes, %v", name, dir, len(got), err)
+		}
+	}
+}
+
+// awaitDifference waits until a peer has stopped because of a different history, and advises a command.
+func awaitDifference(t *testing.T, p *harness.Peer, command string) {
+	t.Helper()
+	until(t, p.Name()+" reports the different history", func() bool {
+		st, err := p.Admin.Status(t.Context())
+		return err == nil && st.Cluster.Term == 0 && !st.Self.Ready && st.Self.Next == "dfsctl cluster "+command &&
+			strings.Contains(st.Cluster.Reason, "different histories")
+	})
+}
+
+func clusterCommand(t *testing.T, p *harness.Peer, verb string) {
+	t.Helper()
+	if out, code := p.Ctl("cluster", verb); code != 0 || !strings.Contains(out, "salvage") {
+		t.Fatalf("preview of %s on %s: %d %s", verb, p.Name(), code, out)
+	}
+	if out, code := p.Ctl("cluster", verb, "--yes"); code != 0 {
+		t.Fatalf("%s on %s: %d %s", verb, p.Name(), code, out)
+	}
+}
+
+// The only voter starts from yesterday's copy while the other peer is off, and takes new files. When the two meet, both
+// stop and keep their files. A person can then choose either side.
+func TestRestoredVoterHasADifferentHistory(t *testing.T) {
+	harness.Together(t)
+	for _, x := range []struct {
+		name   string
+		sides  [2]series // of the voter and of the other
+		stop   func(*harness.Peer)
+		chosen int
+	}{
+		{"the voter has more entries", [2]series{{"photo", 30}, {"tax", 10}}, (*harness.Peer).Kill, 1},
+		{"the voter has fewer entries", [2]series{{"photo", 3}, {"tax", 30}}, stopPeer, 0},
+	} {
+		t.Run(x.name, func(t *testing.T) {
+			harness.Together(t)
+			c := harness.Start(t, 2, harness.Options{Trash: true})
+			voter, other := c.Peer(1), c.Peer(2)
+			restore := backUpPeers(t, c, voter)
+			x.sides[1].write(t, other)
+			restore(x.stop)
+			voter.Restart()
+			x.sides[0].write(t, voter)
+			other.Up()
+			for _, p := range c.Peers() {
+				awaitDifference(t, p, "recover")
+				if err := os.WriteFile(p.Path("photo1"), []byte("changed"), 0o644); err == nil {
+					t.Errorf("%s accepts a change", p.Name())
+				}
+			}
+			if out, code := other.Ctl("cluster", "rejoin", "--yes"); code != 4 || !strings.Contains(out, "recover") {
+				t.Errorf("rejoin before a side is chosen: %d %s", code, out)
+			}
+			for i, p := range c.Peers() {
+				p.Terminate()
+				saved := t.TempDir()
+				harness.Shell(t, saved, fmt.Sprintf("%q salvage %q --to .", harness.Program("dfsd"), p.Data))
+				x.sides[i].aloneIn(t, saved)
+			}
+			for _, p := range c.Peers() { // the voter remembers the difference while the other is off
+				p.Up()
+				awaitDifference(t, p, "recover")
+			}
+			clusterCommand(t, c.Peers()[x.chosen], "recover")
+			clusterCommand(t, c.Peers()[1-x.chosen], "rejoin")
+			c.WaitHealthy()
+			for _, p := range c.Peers() {
+				x.sides[x.chosen].aloneIn(t, p.Mount)
+			}
+		})
+	}
+}
+
+// The other peer runs when the restored voter starts, which at first only seems to be behind. With its newer data
+// directory back in place, the drive goes on by itself.
+func TestRestoreOfTheVoterIsUndone(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 2, harness.Options{Trash: true})
+	voter, other, tax := c.Peer(1), c.Peer(2), series{"tax", 10}
+	restore := backUpPeers(t, c, voter)
+	tax.write(t, other)
+	restore(func(p *harness.Peer) {
+		if p == voter {
+			p.Terminate()
+		}
+	})
+	voter.Up()
+	awaitDifference(t, voter, "recover")
+	awaitDifference(t, other, "recover")
+	voter.Terminate()
+	must(t, os.RemoveAll(voter.Data))
+	must(t, os.Rename(voter.Data+".newer", voter.Data))
+	voter.Restart()
+	other.WaitReady()
+	c.WaitHealthy()
+	tax.aloneIn(t, other.Mount)
+}
+
+// A minority of three voters, or a peer that is no admin, stops only itself. It rejoins without a recovery.
+func TestDifferentHistoryOfAMinority(t *testing.T) {
+	harness.Together(t)
+	for name, peers := range map[string]int{"one of three voters": 3, "no admin": 2} {
+		t.Run(name, func(t *testing.T) {
+			harness.Together(t)
+			c := harness.Start(t, peers, harness.Options{Trash: true})
+			first, restored, last := c.Peer(1), c.Peers()[:peers-1], c.Peer(peers)
+			if peers == 2 {
+				if out, code := first.Ctl("peer", "role", last.Name(), "user"); code != 0 {
+					t.Fatal(out)
+				}
+			}
+			restore := backUpPeers(t, c, restored...)
+			series{"tax", 10}.write(t, first)
+			restore(stopPeer)
+			for _, p := range restored {
+				p.Up()
+			}
+			first.WaitReady()
+			daemon := first.Daemon()
+			last.Up()
+			awaitDifference(t, last, "rejoin")
+			photos := series{"photo", 5}
+			photos.write(t, first)
+			until(t, "the others name the way out", func() bool {
+				return strings.Contains(first.Status().Cluster.Reason, "different history; `dfsctl cluster rejoin`")
+			})
+			clusterCommand(t, last, "rejoin")
+			c.WaitHealthy()
+			photos.aloneIn(t, last.Mount)
+			if first.Daemon() != daemon {
+				t.Error("the majority has restarted")
+			}
+		})
+	}
+}
