@@ -88,6 +88,10 @@ func TestNoStoreWaitsForAllPeersToBeUpdated(t *testing.T) {
 			}
 		}
 		update(laptop, "--no-store")
+		if r.Level >= level.Safety { // this release has the flag
+			laptop.WaitReady()
+			return
+		}
 		if code := laptop.WaitEnd(); code != 4 || laptop.Logged(text+": peer-1 runs an older dfs") == 0 {
 			t.Errorf("a start beside an older peer: exit code %d", code)
 		}

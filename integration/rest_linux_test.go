@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
+	"dfs/cluster/level"
 	"dfs/integration/harness"
 )
 
@@ -109,7 +110,7 @@ func TestMountRestsUnderOlderLeader(t *testing.T) {
 		p.Terminate()
 		p.From = ""
 		p.Restart()
-		changeWhileResting(t, c, c.Peer(1), p, false)
+		changeWhileResting(t, c, c.Peer(1), p, r.Level >= level.Safety)
 	})
 }
 

@@ -27,6 +27,10 @@ func upgradeOnePeerAtATime(t *testing.T, r *harness.Release) {
 	harness.Together(t)
 	c := harness.Start(t, 3, harness.Options{From: r.Programs(t), Trash: true})
 	l := newLoad(t)
+	hasTrash, wantKeep := r.Level >= level.Safety, "off" // snapshots and quotas came with the trash
+	if hasTrash {
+		wantKeep = "7d"
+	}
 	busy := func(what string, during func(), peers ...*harness.Peer) {
 		t.Helper()
 		end, endTasks := l.start(peers...), tasks(t, peers)
@@ -57,14 +61,17 @@ func upgradeOnePeerAtATime(t *testing.T, r *harness.Release) {
 				t.Errorf("%s: format level %d", q.Name(), n)
 			}
 			for _, args := range [][]string{
-				{"trash", "list"}, {"layout", "set", q.Mount, "trash=7d"}, {"quota", "set", q.Mount, "files=1"},
+				{"trash", "list"}, {"layout", "set", q.Mount, "trash=7d"},
+				{"quota", "set", q.Mount, "files=10000000"},
 			} {
-				if out, code := q.Ctl(args...); code == 0 || !strings.Contains(out, "all peers must be updated") {
+				out, code := q.Ctl(args...)
+				refused := code != 0 && strings.Contains(out, "all peers must be updated")
+				if hasTrash && code != 0 || !hasTrash && !refused {
 					t.Errorf("dfsctl %q: exit code %d: %s", args, code, out)
 				}
 			}
 		}
-		if i == 1 {
+		if i == 1 && !hasTrash {
 			snapshotsAreRefused(t, p)
 		}
 	}
@@ -73,7 +80,7 @@ func upgradeOnePeerAtATime(t *testing.T, r *harness.Release) {
 		if why := p.Status().Cluster.FormatReason; why != "" {
 			t.Errorf("%s is held back by %s", p.Name(), why)
 		}
-		if keep := p.Status().Trash.Keep; keep != "off" {
+		if keep := p.Status().Trash.Keep; keep != wantKeep {
 			t.Errorf("the update has set the trash to %s", keep)
 		}
 	}
