@@ -19,6 +19,8 @@ type Judge struct {
 	// The same with the members that were declared dead. A layout that names a number of zones waits for them.
 	awaited      []*cluster.Member
 	awaitedZones int
+
+	size int // the members from which a layout without a number of copies takes it
 }
 
 // NewJudge returns the judge of a cluster with these members.
@@ -42,7 +44,7 @@ func NewJudge(members []cluster.Member) *Judge {
 		}
 	}
 	j.hosts, j.zones = slices.AppendSeq(j.hosts, maps.Values(hosts)), slices.Collect(maps.Values(zones))
-	j.awaitedZones = len(awaited)
+	j.awaitedZones, j.size = len(awaited), len(j.all)
 	return j
 }
 
@@ -53,6 +55,29 @@ func JudgeOf(v cluster.View) *Judge {
 		members[i] = v.Peers[i].Member
 	}
 	return NewJudge(members)
+}
+
+// WithAbsent returns the judge for promises to the user. It asks for as many copies as if the members that were
+// declared dead were back. So one copy is not enough while one of two peers is off, although repair can do no more.
+func (j *Judge) WithAbsent() *Judge {
+	all := *j
+	all.size = len(j.awaited)
+	return &all
+}
+
+// Target returns the number of replicas that a layout asks for.
+func (j *Judge) Target(l Layout) int { return Target(l, j.size) }
+
+// NamesSafe reports whether the names and maps of files with a layout are safe in the logs of the given peers. If the
+// bytes are to survive the loss of a peer, two storing members must have them.
+func (j *Judge) NamesSafe(l Layout, logs []cluster.PeerID) bool {
+	have := 0
+	for _, m := range j.awaited {
+		if slices.Contains(logs, m.ID) {
+			have++
+		}
+	}
+	return have >= 2 || j.Target(l) < 2
 }
 
 // Members returns the number of members whose replicas count.
@@ -85,7 +110,7 @@ func (v Verdict) Spare() int { return v.Have - v.Need }
 // Verdict judges data with a goal, whose pieces are on the given peers.
 func (j *Judge) Verdict(g Goal, peers []cluster.PeerID) Verdict {
 	holders := j.find(peers)
-	v := Verdict{Have: len(holders), Want: Target(Layout{Copies: g.Copies}, len(j.all)), Need: 1}
+	v := Verdict{Have: len(holders), Want: j.Target(Layout{Copies: g.Copies}), Need: 1}
 	if g.Parity > 0 {
 		v.Want, v.Need = int(g.Data)+int(g.Parity), int(g.Data)
 	}

@@ -22,7 +22,8 @@ func (x *ctl) wait() *cobra.Command {
 
   ready         this mount serves reads and writes
   healthy       all members are alive, the number of voters is right, and all data is where its layout wants it
-  durable PATH  all data of PATH is synced on the peers, machines and zones that its layout asks for
+  durable PATH  all data of PATH is synced on the peers, machines and zones that its layout asks for, and
+                unless that is one copy, its names are on two peers; a peer that is away does not lower the demand
 
 ready also waits for a daemon that is just starting.`,
 		Args: cobra.RangeArgs(1, 2),

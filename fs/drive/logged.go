@@ -57,6 +57,11 @@ func (c Carrier) logMeets(w placement.Layout) bool {
 
 // majoritiesMeet reports whether every majority of the voters, together with self, meets a goal.
 func majoritiesMeet(j *placement.Judge, g placement.Goal, self cluster.PeerID, voters []cluster.PeerID) bool {
+	return everyMajority(self, voters, func(have []cluster.PeerID) bool { return j.Verdict(g, have).Safe() })
+}
+
+// everyMajority reports whether every majority of the voters, together with self, is enough.
+func everyMajority(self cluster.PeerID, voters []cluster.PeerID, enough func([]cluster.PeerID) bool) bool {
 	if len(voters) == 0 || len(voters) > 8 { // more than five exist only while voters are exchanged
 		return false
 	}
@@ -70,7 +75,7 @@ func majoritiesMeet(j *placement.Judge, g placement.Goal, self cluster.PeerID, v
 				have = append(have, p)
 			}
 		}
-		if !j.Verdict(g, have).Safe() {
+		if !enough(have) {
 			return false
 		}
 	}

@@ -3,6 +3,7 @@
 //	Store       the metadata: views of the local state, and ops through the log
 //	Blocks      the data: the pool of all block stores
 //	Carrier     decides which synced writes travel in the log
+//	LogCopies   waits until synced changes are in the log of a second peer
 //	Mount       the mount from its early beginning to its end, with its session and journal
 //	Subscriber  passes each log entry to the mount and the roster
 //	Recalls     asks other mounts to end their delegations

@@ -210,13 +210,16 @@ func (f *FS) Shown(ctx context.Context, ino meta.Ino) uint64 {
 // Fsyncdir returns when all earlier changes are in the synced log. If changes of the directory were refused since the
 // last Fsyncdir, it returns an error once.
 func (f *FS) Fsyncdir(ctx context.Context, id Handle) error {
-	if f.delegations == nil {
-		return nil // every operation waited for the log
+	var err error
+	if f.delegations != nil { // otherwise every operation has waited for the log
+		err = f.delegations.WaitLogged(ctx)
 	}
-	err := f.delegations.WaitLogged(ctx)
 	h, bad := f.handle(id)
 	if bad != nil {
 		return bad
+	}
+	if err == nil {
+		err = f.secureNames(ctx, h.dir)
 	}
 	return cmp.Or(f.refusals.take(h.dir), err)
 }

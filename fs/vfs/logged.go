@@ -37,7 +37,7 @@ func (f *FS) carry(n *node, a writeback.Place) (p writeback.Placed, ok bool) {
 	}, true
 }
 
-// secureLogged is the last step of an fsync.
+// secureLogged waits for the copies of the bytes that have travelled in the log.
 func (f *FS) secureLogged(ctx context.Context, n *node) error {
 	if w := n.logged.Load(); w != nil {
 		return f.o.Carrier.Secure(ctx, n.ino, *w)

@@ -196,6 +196,9 @@ func (f *FS) Fsync(ctx context.Context, id Handle) error {
 	if err == nil {
 		err = f.secureLogged(ctx, h.n)
 	}
+	if err == nil {
+		err = f.secureNames(ctx, h.n.ino)
+	}
 	return h.report(err)
 }
 

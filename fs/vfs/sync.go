@@ -53,6 +53,22 @@ func (f *FS) syncNode(ctx context.Context, n *node) error {
 	return err
 }
 
+// secureNames is the last step of an fsync. The changes of the file or directory must be in the log.
+func (f *FS) secureNames(ctx context.Context, ino meta.Ino) error {
+	if f.o.SecureNames == nil {
+		return nil
+	}
+	var st meta.Inode
+	err := f.awaitNewest(ctx, func(v meta.View) (err error) {
+		st, err = v.Stat(ino)
+		return err
+	})
+	if err != nil && !errors.Is(err, fault.NotExist) { // its removal is secured like a file with the default layout
+		return err
+	}
+	return f.o.SecureNames(ctx, f.o.Applied(), st.Layout)
+}
+
 // sync syncs the extents at the given locations. The parameter "since" is a timestamp (Syncer.Moment) from before the
 // extents were stored. The result lists the peers that did not sync, and those that have restarted after that
 // timestamp.

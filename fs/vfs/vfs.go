@@ -261,6 +261,9 @@ type Options struct {
 	Inline func() bool
 	// Carrier lets small synced writes travel in the log. nil: they are stored at peers first, like all others.
 	Carrier Carrier
+	// SecureNames returns when the log up to index is on as many peers as an fsync needs for a layout. nil: a commit is
+	// enough. It needs Applied.
+	SecureNames func(ctx context.Context, index uint64, w placement.Layout) error
 
 	// Applied returns the log index of the newest state. nil: each write reads the quotas of its file again.
 	Applied func() uint64

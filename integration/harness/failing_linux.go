@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"os"
 	"runtime"
+	"sync"
 	"sync/atomic"
 	"syscall"
+	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -26,6 +28,7 @@ var failingCalls = map[syscall.Errno][]uint32{
 type Failing struct {
 	errno syscall.Errno
 	match func(path string) bool
+	delay time.Duration // not 0: the calls do not fail, but begin so much later
 	skip  atomic.Int64
 	hits  atomic.Int64
 }
@@ -40,11 +43,24 @@ func (p *Peer) UpFailing(errno syscall.Errno, skip int, match func(path string) 
 	p.c.t.Helper()
 	f := &Failing{errno: errno, match: match}
 	f.skip.Store(int64(skip))
+	p.upWith(f)
+	return f
+}
+
+// UpDelaying is Up on a machine where each write or sync of a path that matches begins only after a delay. A kill
+// meanwhile loses that write.
+func (p *Peer) UpDelaying(delay time.Duration, match func(path string) bool) {
+	p.c.t.Helper()
+	p.upWith(&Failing{errno: syscall.ENOSPC, match: match, delay: delay})
+}
+
+func (p *Peer) upWith(f *Failing) {
+	p.c.t.Helper()
 	done := make(chan error, 1)
 	go func() {
 		defer close(done)
 		runtime.LockOSThread() // never unlocked, so the thread and its filter end with the goroutine
-		listener, err := notifyOf(failingCalls[errno])
+		listener, err := notifyOf(failingCalls[f.errno])
 		if err != nil {
 			done <- err
 			return
@@ -55,7 +71,6 @@ func (p *Peer) UpFailing(errno syscall.Errno, skip int, match func(path string) 
 	if err := <-done; err != nil {
 		Lacks(p.c.t, "seccomp cannot pass system calls to the test: "+err.Error())
 	}
-	return f
 }
 
 // notifyOf installs a filter on this thread, and returns the descriptor that receives the given calls.
@@ -103,6 +118,8 @@ type verdict struct {
 // answer answers calls until no process has the filter any more.
 func (f *Failing) answer(listener int) {
 	defer unix.Close(listener)
+	var delayed sync.WaitGroup
+	defer delayed.Wait()
 	for {
 		ready := []unix.PollFd{{Fd: int32(listener), Events: unix.POLLIN}}
 		if _, err := unix.Poll(ready, -1); err != nil {
@@ -121,11 +138,21 @@ func (f *Failing) answer(listener int) {
 			continue // a signal has interrupted the call
 		}
 		v := verdict{id: n.id, flags: unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE}
+		send := func() {
+			unix.Syscall(unix.SYS_IOCTL, uintptr(listener), unix.SECCOMP_IOCTL_NOTIF_SEND, uintptr(unsafe.Pointer(&v)))
+		}
 		if f.match(n.path()) && f.skip.Add(-1) < 0 {
+			if f.delay > 0 {
+				delayed.Go(func() {
+					<-time.After(f.delay)
+					send()
+				})
+				continue
+			}
 			v.errno, v.flags = -int32(f.errno), 0
 			f.hits.Add(1)
 		}
-		unix.Syscall(unix.SYS_IOCTL, uintptr(listener), unix.SECCOMP_IOCTL_NOTIF_SEND, uintptr(unsafe.Pointer(&v)))
+		send()
 	}
 }
 

@@ -22,9 +22,7 @@ func (in *Inspector) Durable(ctx context.Context, path string) (ok bool, err err
 		if dirs, err := v.Moved(meta.MovedDirs, 0, 1); err != nil || len(dirs) > 0 {
 			return err // the files in a moved directory do not have its new layout yet
 		}
-		members := in.Roster.View()
-		d := durability{Inspector: in, v: v, members: members, judge: placement.JudgeOf(members),
-			hints: in.Roster.AllHints()}
+		d := in.durability(v)
 		if ok, err = d.below(ctx, i); err != nil || !ok {
 			return err
 		}
@@ -48,6 +46,40 @@ type durability struct {
 	members cluster.View
 	judge   *placement.Judge
 	hints   map[cluster.PeerID]roster.Hints
+
+	named   bool                    // two storing members are known to have the log up to v
+	inlined map[placement.Goal]bool // goals that the peers with that log are known to meet
+}
+
+func (in *Inspector) durability(v *meta.Image) *durability {
+	members := in.Roster.View()
+	return &durability{Inspector: in, v: v, members: members, judge: placement.JudgeOf(members).WithAbsent(),
+		hints: in.Roster.AllHints(), inlined: map[placement.Goal]bool{}}
+}
+
+// logged reports whether enough peers have the log up to d.v. It waits for those that are present. If that wait fails,
+// the answer is no, and the caller may ask again.
+func (d *durability) logged(ctx context.Context, enough func([]cluster.PeerID) bool) bool {
+	ok, _ := d.Logs.Await(ctx, d.v.Index(), enough)
+	return ok
+}
+
+// namesSafe reports whether the names and maps of files with a layout are on enough peers.
+func (d *durability) namesSafe(ctx context.Context, w placement.Layout) bool {
+	if d.named || d.judge.NamesSafe(w, nil) {
+		return true
+	}
+	d.named = d.logged(ctx, func(logs []cluster.PeerID) bool { return d.judge.NamesSafe(w, logs) })
+	return d.named
+}
+
+// inlineSafe reports whether bytes in the metadata are as safe as a layout asks. Each log is a copy of them.
+func (d *durability) inlineSafe(ctx context.Context, w placement.Layout) bool {
+	g := w.Goal()
+	if !d.inlined[g] {
+		d.inlined[g] = d.logged(ctx, func(logs []cluster.PeerID) bool { return d.judge.Verdict(g, logs).Safe() })
+	}
+	return d.inlined[g]
 }
 
 // below reports whether a file, or everything below a directory, is durable.
@@ -62,7 +94,7 @@ func (d *durability) below(ctx context.Context, top meta.Inode) (bool, error) {
 		case i.Type != meta.Dir:
 			return d.file(ctx, i)
 		}
-		return true, nil
+		return d.namesSafe(ctx, e.Inode.Layout), nil
 	})
 }
 
@@ -87,7 +119,7 @@ func (d *durability) shadows(ctx context.Context, dir meta.Inode) (bool, error) 
 }
 
 func (d *durability) file(ctx context.Context, i meta.Inode) (bool, error) {
-	if d.FS != nil && d.FS.Unflushed(i.Ino) {
+	if d.FS != nil && d.FS.Unflushed(i.Ino) || !d.namesSafe(ctx, i.Layout) {
 		return false, nil
 	}
 	unsynced, err := d.v.Unsynced(i.Ino)
@@ -109,6 +141,9 @@ func (d *durability) file(ctx context.Context, i meta.Inode) (bool, error) {
 		}
 	}
 	for _, e := range m {
+		if e.Inline != "" && !d.inlineSafe(ctx, i.Layout) {
+			return false, nil
+		}
 		has := func(k int) bool { // shards are on disk before a file names them
 			return (e.Location.Striped() || !slices.Contains(away, e.Location.Peers[k])) && d.confirms(ctx, e, k)
 		}
@@ -145,14 +180,19 @@ func (d *durability) confirms(ctx context.Context, e extent.Extent, k int) bool 
 }
 
 // judgeExtents says which extents of w are safe. m has the same extents.
-func judgeExtents(w *admin.Where, j *placement.Judge, layout placement.Layout, m extent.Map) {
+func (d *durability) judgeExtents(ctx context.Context, w *admin.Where, layout placement.Layout, m extent.Map) {
+	ctx, cancel := context.WithTimeout(ctx, d.Net.Stretch(whereLogs))
+	defer cancel()
 	for n, e := range m {
 		x := &w.Extents[n]
-		why := unsafeBecause(j, layout, e, func(k int) bool {
+		why := unsafeBecause(d.judge, layout, e, func(k int) bool {
 			return x.Replicas[k].State == "ok" || x.Replicas[k].State == "unreachable"
 		})
 		if why == "" && stranded(e, func(k int) bool { return x.Replicas[k].State == "ok" }) {
 			why = "depends on peers that do not answer"
+		}
+		if e.Inline != "" && !d.inlineSafe(ctx, layout) {
+			why = "is in the metadata, and too few peers confirm that they have it"
 		}
 		if x.Safe = why == ""; !x.Safe && w.Unsafe == "" {
 			w.Unsafe = fmt.Sprintf("the extent at %d %s", e.Off, why)
@@ -178,7 +218,7 @@ func stranded(e extent.Extent, answers func(k int) bool) bool {
 // unsafeBecause says why an extent is not as safe as its file's layout asks, or returns "". has reports whether the
 // peer at a place of its location has the replica or shard.
 func unsafeBecause(j *placement.Judge, w placement.Layout, e extent.Extent, has func(k int) bool) string {
-	if e.Inline != "" { // every peer has it with the log
+	if e.Inline != "" { // see inlineSafe
 		return ""
 	}
 	var holders []cluster.PeerID
@@ -196,7 +236,7 @@ func unsafeBecause(j *placement.Judge, w placement.Layout, e extent.Extent, has 
 		return fmt.Sprintf("has %d of %d %s", v.Have, v.Want, pieces)
 	case !v.Safe():
 		return fmt.Sprintf("has its %s in too few machines or zones", pieces)
-	case v.Spare() < placement.Target(w, j.Members())-1:
+	case v.Spare() < j.Target(w)-1:
 		return "is in a stripe with less parity than the layout asks for"
 	}
 	return ""

@@ -39,6 +39,7 @@ type Inspector struct {
 	Rewrites *rewrite.Jobs
 	Session  *statelog.Session
 	Flushes  *drive.Flushes
+	Logs     *drive.LogCopies
 
 	FS          *vfs.FS           // nil without a mount
 	Delegations *delegate.Manager // likewise

@@ -266,6 +266,7 @@ const (
 	whereAsked = 16                     // replicas read at once
 	whereTries = 5                      // time limit for reading one
 	whereAgain = 200 * time.Millisecond // pause between them, because a broken link is being restored
+	whereLogs  = 5 * time.Second        // time limit for the logs of other peers, which have the bytes of tiny files
 )
 
 // WhereFrom implements admin.Pager.
@@ -311,7 +312,7 @@ func (in *Inspector) WhereFrom(ctx context.Context, path string, from int64) (w 
 		if err := asked.Wait(); err != nil {
 			return err
 		}
-		judgeExtents(&w, placement.JudgeOf(members), i.Layout, m)
+		in.durability(v).judgeExtents(ctx, &w, i.Layout, m)
 		return nil
 	})
 	return w, err

@@ -125,6 +125,7 @@ type Node struct {
 	ownLog *recovery.OwnLog
 	state  *datadir.State
 	store  *drive.Store
+	logs   *drive.LogCopies
 	plane  *planehost.Host
 	lead   *leadership
 

@@ -98,6 +98,8 @@ func (n *Node) open(ctx context.Context) error {
 	n.upkeep.Open()
 	n.openJobs()
 	n.openSnapshots()
+	n.logs = &drive.LogCopies{Log: n.store.Group, Members: n.roster.View, TailOf: n.epochs.TailOf,
+		Silent: n.net.Silent, CutOff: n.store.CutOff.Err, Stretch: n.net.Stretch}
 	if err := n.openFiles(n.openCache()); err != nil {
 		return err
 	}
@@ -181,6 +183,7 @@ func (n *Node) openFiles(blocks vfs.Blocks) (err error) {
 		FragmentsMax: rewrite.CrowdMax,
 		Inline:       member.Inlines(n.store.Machine, n.keys, n.state.Disk.Encrypted),
 		Carrier:      drive.Carrier{Pool: n.pool, Store: n.store},
+		SecureNames:  n.logs.SecureNames,
 		Log:          n.log,
 		Journal:      n.mounted.Journal,
 
@@ -204,6 +207,7 @@ func (n *Node) newInspector() *inspect.Inspector {
 		ID: n.id, Store: n.store, Machine: n.store.Machine, Roster: n.roster, Net: n.net, Upkeep: n.upkeep,
 		Session:  &n.session,
 		Flushes:  n.Snapshotter.Flushes,
+		Logs:     n.logs,
 		Rewrites: n.rewrites, FS: n.mounted.FS, Delegations: n.mounted.Delegations, Recall: n.recalls.Recall,
 	}
 }

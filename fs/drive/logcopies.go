@@ -1,0 +1,173 @@
+package drive
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"dfs/blockstore/placement"
+	"dfs/cluster"
+	"dfs/cluster/clock"
+	"dfs/cluster/fault"
+	"dfs/cluster/raft"
+)
+
+const (
+	logStuckAfter = 30 * time.Second       // a log that lacks entries and does not grow for so long has stalled
+	logLook       = 100 * time.Millisecond // longest pause between two looks at a peer that is awaited
+	logAskWithin  = time.Second / 2        // time limit of the first question to a peer; it doubles when it passes
+)
+
+// ReplicatedLog is the part of raft.Group that LogCopies needs.
+type ReplicatedLog interface {
+	Status() raft.Status
+	AwaitMatch(ctx context.Context, peer cluster.PeerID, index uint64) (uint64, error)
+}
+
+var _ ReplicatedLog = (*raft.Group)(nil)
+
+// LogCopies waits until entries of the log are on the disks of enough peers. A commit does not promise that: with one
+// voter it needs one disk. All fields are required. It is safe for concurrent use.
+type LogCopies struct {
+	Log     ReplicatedLog
+	Members func() cluster.View
+	TailOf  func(context.Context, cluster.PeerID) (raft.Tail, error) // asks a peer for the synced end of its log
+	Silent  func(cluster.PeerID) bool
+	CutOff  func() error
+	Stretch func(time.Duration) time.Duration
+
+	mu      sync.Mutex
+	lagging map[cluster.PeerID]logLag
+}
+
+// logLag says since when a peer has been awaited while its log ended with the same entry.
+type logLag struct {
+	last  uint64
+	since time.Time
+}
+
+// SecureNames is the last step of an fsync. It returns when the entries up to index are in as many logs as the layout w
+// needs. Like the sync of the bytes, it does without peers that are away or stalled.
+func (l *LogCopies) SecureNames(ctx context.Context, index uint64, w placement.Layout) error {
+	j := placement.JudgeOf(l.Members()).WithAbsent()
+	_, err := l.Await(ctx, index, func(logs []cluster.PeerID) bool { return j.NamesSafe(w, logs) })
+	return err
+}
+
+// Await waits until enough accepts the peers that have synced an entry which is applied here. It returns false if only
+// storing peers that are away or stalled could change that.
+func (l *LogCopies) Await(ctx context.Context, index uint64, enough func([]cluster.PeerID) bool) (bool, error) {
+	s := l.Log.Status()
+	have := []cluster.PeerID{s.Self}
+	if len(s.Voters) == 1 && s.Voters[0] != s.Self {
+		have = append(have, s.Voters[0])
+	}
+	if enough(have) || !s.Joint && len(s.Voters)%2 == 1 && everyMajority(s.Self, s.Voters, enough) {
+		return true, nil
+	}
+	type answer struct {
+		peer cluster.PeerID
+		has  bool
+		err  error
+	}
+	peers, asked := l.Members().Peers, 0
+	answers := make(chan answer, len(peers))
+	var all sync.WaitGroup
+	defer all.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	for _, p := range peers {
+		if p.Awaited() && !slices.Contains(have, p.ID) {
+			asked++
+			all.Go(func() {
+				has, err := l.follow(ctx, p.ID, index, s)
+				answers <- answer{p.ID, has, err}
+			})
+		}
+	}
+	var err error
+	for range asked {
+		a := <-answers
+		if err = cmp.Or(err, a.err); !a.has {
+			continue
+		}
+		if have = append(have, a.peer); enough(have) {
+			return true, nil
+		}
+	}
+	return false, err
+}
+
+// follow waits until a peer has synced the entry at index, or is away or stalled. s is from after that entry's commit.
+func (l *LogCopies) follow(ctx context.Context, id cluster.PeerID, index uint64, s raft.Status) (has bool, err error) {
+	term, within := s.Term, l.Stretch(logAskWithin)
+	for pause := time.Millisecond; !l.away(id); pause = min(2*pause, logLook) {
+		var last uint64
+		if s.Leading {
+			short, cancel := context.WithTimeout(ctx, pause)
+			last, err = l.Log.AwaitMatch(short, id, index)
+			cancel()
+			has = last >= index
+		} else {
+			var tail raft.Tail
+			short, cancel := context.WithTimeout(ctx, within)
+			if tail, err = l.TailOf(short, id); short.Err() != nil {
+				within = min(2*within, l.Stretch(logStuckAfter))
+			}
+			cancel()
+			// A log that ends in an older term may have another entry at this index.
+			last, has = tail.Last, tail.Last >= index && tail.Term >= term
+		}
+		if has || errors.Is(err, fault.Unsupported) {
+			break
+		}
+		if cut := l.CutOff(); cut != nil {
+			return false, cut
+		}
+		if s.Leader.IsZero() { // that is not the peer's fault
+			l.forget(id)
+		} else if l.stuck(id, last) {
+			return false, nil
+		}
+		if !s.Leading || err != nil {
+			clock.Sleep(ctx, pause)
+		}
+		if ctx.Err() != nil {
+			return false, fault.Because("wait for the log of another peer", fault.EndOf(ctx), ctx.Err())
+		}
+		s = l.Log.Status()
+	}
+	l.forget(id)
+	return has, nil
+}
+
+func (l *LogCopies) away(id cluster.PeerID) bool {
+	members := l.Members()
+	p := members.Find(id)
+	return p == nil || p.Seen == cluster.Dead || p.Stalled || l.Silent(id)
+}
+
+// stuck records the last entry of a log that lacks some, or 0 if that is unknown. It reports whether the log has
+// stalled. The record outlasts the call, so that only the first fsync waits for such a log.
+func (l *LogCopies) stuck(id cluster.PeerID, last uint64) bool {
+	limit := l.Stretch(logStuckAfter)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if lag, ok := l.lagging[id]; ok && (last == 0 || last == lag.last) {
+		return time.Since(lag.since) >= limit
+	}
+	if l.lagging == nil {
+		l.lagging = map[cluster.PeerID]logLag{}
+	}
+	l.lagging[id] = logLag{last, time.Now()}
+	return false
+}
+
+func (l *LogCopies) forget(id cluster.PeerID) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.lagging, id)
+}

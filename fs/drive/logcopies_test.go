@@ -1,0 +1,74 @@
+package drive
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/blockstore/placement"
+	"dfs/cluster"
+	"dfs/cluster/fault"
+	"dfs/cluster/raft"
+	"dfs/net/latency"
+)
+
+// laptopLog is the log as a third peer sees it, which does not lead.
+type laptopLog struct {
+	ReplicatedLog
+	status raft.Status
+}
+
+func (l laptopLog) Status() raft.Status { return l.status }
+
+// An fsync on a laptop awaits entry 10 of term 2 on the second server.
+func TestHowLongFsyncAwaitsTheSecondLog(t *testing.T) {
+	voter, second, laptop := cluster.PeerID{1}, cluster.PeerID{2}, cluster.PeerID{3}
+	const never = time.Hour
+	for name, c := range map[string]struct {
+		perEntry, silent, cutOff time.Duration
+		term                     uint64
+		copies                   uint8
+		leaderless               bool
+		want                     time.Duration
+		err                      error
+	}{
+		"slow is awaited":      {perEntry: 20 * time.Second, term: 2, want: 200 * time.Second},
+		"one copy":             {perEntry: never, term: 2, copies: 1},
+		"goes away":            {perEntry: never, term: 2, silent: 5 * time.Second, want: 5 * time.Second},
+		"stands still":         {perEntry: never, term: 2, want: logStuckAfter},
+		"entries of old terms": {perEntry: time.Second, term: 1, want: 10*time.Second + logStuckAfter},
+		"the voter has died": {perEntry: never, term: 2, leaderless: true, cutOff: time.Minute, want: time.Minute,
+			err: fault.CutOff},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			after := func(d time.Duration) bool { return d > 0 && time.Since(began) >= d }
+			s := raft.Status{Self: laptop, Term: 2, Voters: []cluster.PeerID{voter}}
+			if !c.leaderless {
+				s.Leader = voter
+			}
+			members := cluster.NewView(laptop, 1, []cluster.Peer{{Member: cluster.Member{ID: voter}},
+				{Member: cluster.Member{ID: second}}, {Member: cluster.Member{ID: laptop, NoStore: true}}})
+			l := &LogCopies{Log: laptopLog{status: s}, Stretch: latency.Unstretched,
+				Members: func() cluster.View { return members },
+				Silent:  func(cluster.PeerID) bool { return after(c.silent) },
+				TailOf: func(context.Context, cluster.PeerID) (raft.Tail, error) {
+					return raft.Tail{Last: min(10, uint64(time.Since(began)/c.perEntry)), Term: c.term}, nil
+				},
+				CutOff: func() error {
+					if after(c.cutOff) {
+						return fault.CutOff
+					}
+					return nil
+				}}
+			for range 2 { // the second fsync does not wait again
+				err := l.SecureNames(t.Context(), 10, placement.Layout{Copies: c.copies})
+				if took := time.Since(began).Truncate(time.Second); took != c.want || !errors.Is(err, c.err) {
+					t.Errorf("%s: %v after %v", name, err, took)
+				}
+			}
+		})
+	}
+}

@@ -1,0 +1,95 @@
+package integration
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"dfs/integration/harness"
+)
+
+// While one of two peers is off, fsync succeeds, but nothing new is durable unless its layout asks for one copy.
+func TestDurableAwaitsTheAbsentPeer(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 2, harness.Options{Trash: true,
+		Args: []string{"--plane", "off", "--repair-after", "1s", "--repair-after-stop", "1s"}})
+	p, off := c.Peer(1), c.Peer(2)
+	must(t, os.Mkdir(p.Path("single"), 0o755))
+	ctlOK(t, p, "layout", "set", p.Path("single"), "copies=1")
+	must(t, writeSynced(p.Path("old"), content(1, 100_000)))
+	ctlOK(t, p, "wait", "durable", p.Mount)
+	stop(t, off)
+	must(t, errors.Join(os.Rename(p.Path("old"), p.Path("renamed")), os.Mkdir(p.Path("dir"), 0o755)))
+	for name, size := range map[string]int{"empty": 0, "tiny": 20, "large": 100_000} {
+		must(t, writeSynced(p.Path(name), content(2, size)))
+		must(t, writeSynced(p.Path("single", name), content(2, size)))
+	}
+	check := func(when string) {
+		ctlOK(t, p, "wait", "durable", p.Path("single"))
+		for _, name := range []string{"empty", "tiny", "large", "renamed", "dir"} {
+			if ok, err := p.Admin.Durable(t.Context(), "/"+name); ok || err != nil {
+				t.Errorf("%s: %s is durable: %v, %v", when, name, ok, err)
+			}
+		}
+		for _, name := range []string{"/tiny", "/large"} {
+			if w, err := p.Admin.Where(t.Context(), name); w.Unsafe == "" || err != nil {
+				t.Errorf("%s: where calls %s safe: %v", when, name, err)
+			}
+		}
+	}
+	check("at once")
+	until(t, "the grace time is over", func() bool { return p.Logged("has been away for long") > 0 })
+	check("after the grace time")
+	off.Restart()
+	ctlOK(t, p, "wait", "durable", p.Mount, "--timeout", "3m")
+}
+
+// The second server rests, and its log is slow. The voter is destroyed as soon as a call has promised safety.
+func TestSyncedNamesSurviveTheOnlyVoter(t *testing.T) {
+	harness.Together(t)
+	tiny := content(1, 20)
+	syncFile := func(t *testing.T, p *harness.Peer) { must(t, writeSynced(p.Path("new"), tiny)) }
+	for name, promise := range map[string]func(*testing.T, *harness.Peer){
+		"fsync":             syncFile,
+		"fsync on a laptop": syncFile,
+		"fsync of a directory": func(t *testing.T, p *harness.Peer) {
+			must(t, os.Rename(p.Path("old"), p.Path("new")))
+			dir, err := os.Open(p.Mount)
+			must(t, err)
+			must(t, errors.Join(dir.Sync(), dir.Close()))
+		},
+		"wait durable on a laptop": func(t *testing.T, p *harness.Peer) {
+			must(t, os.Rename(p.Path("old"), p.Path("new")))
+			ctlOK(t, p, "wait", "durable", p.Path("new"))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := harness.Start(t, 2, harness.Options{Trash: true, Env: []string{"DFS_REST_AFTER=1s"},
+				Args: []string{"--plane", "off"}})
+			writer, second := c.Peer(1), c.Peer(2)
+			if strings.HasSuffix(name, "laptop") {
+				writer = c.AddWithFlags("--no-store")
+			}
+			must(t, writeSynced(writer.Path("old"), tiny))
+			stop(t, second)
+			var slow atomic.Bool
+			second.UpDelaying(time.Second/2, func(path string) bool {
+				return slow.Load() && filepath.Dir(path) == filepath.Join(second.Data, "log") &&
+					filepath.Ext(path) == ".log"
+			})
+			second.WaitReady()
+			c.WaitHealthy()
+			awaitRest(t, c, second)
+			slow.Store(true)
+			promise(t, writer)
+			c.KillAll()
+			second.Up()
+			recoverAlone(t, second)
+			allReadable(t, second, map[string][]byte{"new": tiny}, "after the recovery")
+		})
+	}
+}
