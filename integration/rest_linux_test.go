@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/level"
 	"dfs/integration/harness"
 )
 
@@ -110,7 +109,7 @@ func TestMountRestsUnderOlderLeader(t *testing.T) {
 		p.Terminate()
 		p.From = ""
 		p.Restart()
-		changeWhileResting(t, c, c.Peer(1), p, r.Level >= level.Safety)
+		changeWhileResting(t, c, c.Peer(1), p, false)
 	})
 }
 
