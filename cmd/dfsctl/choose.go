@@ -53,8 +53,8 @@ func (s peerCandidates) list() string {
 	var all []string
 	for _, data := range s.daemons {
 		name := data
-		if i := slices.IndexFunc(s.mounts, func(m cli.Mount) bool { return m.Data == data }); i >= 0 {
-			name = s.mounts[i].Point
+		if m, ok := cli.WholeDrive(s.mounts, data); ok {
+			name = m.Point
 		}
 		all = append(all, name)
 	}
@@ -154,9 +154,8 @@ func (x *ctl) forPath(c *cobra.Command, path string) (*admin.Client, string, err
 		return nil, "", fault.Because("path", fault.Invalid, err)
 	}
 	for _, p := range []string{cli.Resolved(abs), abs} {
-		if m, inside, ok := cli.Containing(mounts, p); ok {
-			x.mounted = true
-			return admin.NewClient(m.Data).Through(x.through), inside, nil
+		if m, below, ok := cli.Containing(mounts, p); ok {
+			return x.inMount(m, below)
 		}
 	}
 	client, err := x.client(c)
@@ -170,6 +169,13 @@ func (x *ctl) forPath(c *cobra.Command, path string) (*admin.Client, string, err
 		return nil, "", cli.Hint(err, "dfsd up mounts one")
 	}
 	return nil, "", cli.Hint(err, "give a path below %s, or --data DIR and a path that begins with /", mounts[0].Point)
+}
+
+// inMount is forPath for a path below the mount point of m.
+func (x *ctl) inMount(m cli.Mount, below string) (*admin.Client, string, error) {
+	x.mounted = true
+	inside, err := m.Locate(below)
+	return admin.NewClient(m.Data).Through(x.through), inside, err
 }
 
 // noDaemon reports whether the peer has no control socket.

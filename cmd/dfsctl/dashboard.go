@@ -48,10 +48,8 @@ fingerprint is printed.`,
 		}
 		mount := func() (string, error) {
 			mounts, err := x.mounts()
-			for _, m := range mounts {
-				if m.Data == client.Data() {
-					return m.Point, nil
-				}
+			if m, ok := cli.WholeDrive(mounts, client.Data()); ok {
+				return m.Point, nil
 			}
 			if err == nil {
 				err = fault.New("dashboard", fault.NotExist, "the drive is not mounted on this machine")

@@ -21,7 +21,7 @@ func (x *ctl) serve() *cobra.Command {
 // servedDir is a directory of the drive that other devices get.
 type servedDir struct {
 	path          string // without symbolic links
-	point, inside string // the mount point, and the path within the drive
+	point, inside string // the mount point, and the path below it
 	mounts        func() ([]cli.Mount, error)
 	checked       atomic.Pointer[os.FileInfo] // the directory, when it was last found in the drive
 }
@@ -124,6 +124,19 @@ func (d *servedDir) mount() *cli.Mount {
 		}
 	}
 	return nil
+}
+
+// places returns all mounts through which the files of the drive can be reached.
+func (d *servedDir) places() []cli.Mount {
+	places := []cli.Mount{{Point: d.point}}
+	mounts, _ := d.mounts()
+	own := d.mount()
+	for _, m := range mounts {
+		if own != nil && m.Data == own.Data {
+			places = append(places, m)
+		}
+	}
+	return places
 }
 
 func (d *servedDir) openAny() (*os.Root, os.FileInfo, error) {

@@ -152,7 +152,7 @@ func (s *webdavSetup) check() (err error) {
 		if *file, err = filepath.Abs(*file); err != nil {
 			return fault.Because("serve", fault.Invalid, err)
 		}
-		if _, in := cli.Through([]cli.Mount{{Point: s.dir.point}}, *file); in {
+		if _, in := cli.Through(s.dir.places(), *file); in {
 			return cli.Hint(fault.New("serve", fault.Refused, "%s lies in the drive, where clients might read it",
 				cli.Printable(*file)), "keep the state, the password and the certificate on a disk of this machine")
 		}

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -29,7 +28,7 @@ DIR/.snapshots/NAME, which ls does not list. It takes space only for what change
 type drivePath struct {
 	client *admin.Client
 	path   string // within the drive
-	point  string // where the drive is mounted here; "": nowhere
+	point  string // where the whole drive is mounted here; "": nowhere
 }
 
 // local returns the path that a path of the drive has on this machine, or itself without a mount.
@@ -60,11 +59,10 @@ func (x *ctl) drivePathOf(c *cobra.Command, arg string, directory bool) (p drive
 		return p, err
 	}
 	mounts, err := x.mounts()
-	if i := slices.IndexFunc(mounts, func(m cli.Mount) bool { return m.Data == p.client.Data() }); i >= 0 {
-		p.point = mounts[i].Point
-	}
+	whole, _ := cli.WholeDrive(mounts, p.client.Data())
+	p.point = whole.Point
 	abs, _ := filepath.Abs(arg)
-	if m, inside, _ := cli.Containing(mounts, abs); inside == p.path && m.Data == p.client.Data() {
+	if m, below, _ := cli.Containing(mounts, abs); m.Root == "" && below == p.path && m.Data == p.client.Data() {
 		p.point = m.Point // a drive may be mounted at several places
 	}
 	return p, err

@@ -36,9 +36,9 @@ func (x *ctl) inTrash(c *cobra.Command, args []string) (*admin.Client, admin.Pat
 	if err != nil {
 		return nil, "", err
 	}
-	if m, inside, ok := nameInMount(mounts, args[0]); ok {
-		x.mounted = true
-		return admin.NewClient(m.Data).Through(x.through), admin.Path(inside), nil
+	if m, below, ok := nameInMount(mounts, args[0]); ok {
+		client, path, err := x.inMount(m, below)
+		return client, admin.Path(path), err
 	}
 	client, path, err := x.forPath(c, throughLinks(args[0]))
 	return client, admin.Path(path), err
@@ -46,7 +46,7 @@ func (x *ctl) inTrash(c *cobra.Command, args []string) (*admin.Client, admin.Pat
 
 // nameInMount finds a path whose last name lies in a mount. It does not follow that name if it is a symbolic link,
 // because the trash has entries for names.
-func nameInMount(mounts []cli.Mount, path string) (m cli.Mount, inside string, ok bool) {
+func nameInMount(mounts []cli.Mount, path string) (m cli.Mount, below string, ok bool) {
 	abs, err := filepath.Abs(path)
 	if name := filepath.Base(path); err != nil || name == "." || name == ".." {
 		return m, "", false
@@ -71,19 +71,13 @@ func throughLinks(path string) string {
 
 // shownIn returns a function that turns a path of the drive into one that the user can give to a command.
 func (x *ctl) shownIn(client *admin.Client) func(path string, bytes []byte) string {
-	point := ""
 	mounts, _ := x.mounts() // without them, paths begin at the top of the drive
-	for _, m := range mounts {
-		if m.Data == client.Data() {
-			point = m.Point
-			break
-		}
-	}
+	whole, _ := cli.WholeDrive(mounts, client.Data())
 	return func(path string, bytes []byte) string {
 		if bytes != nil {
 			path = string(bytes)
 		}
-		return cli.Printable(filepath.Join(point, path))
+		return cli.Printable(filepath.Join(whole.Point, path))
 	}
 }
 

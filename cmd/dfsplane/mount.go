@@ -75,10 +75,6 @@ func mountOf(data string) string {
 	if err != nil {
 		return ""
 	}
-	for _, m := range mounts {
-		if m.Data == data {
-			return m.Point
-		}
-	}
-	return ""
+	m, _ := cli.WholeDrive(mounts, data)
+	return m.Point
 }

@@ -185,6 +185,7 @@ type View interface {
 	Locks(ino Ino) (lock.Table, error)
 	// QuotasOf returns the quotas that limit st, the innermost first.
 	QuotasOf(st Inode) ([]Quota, error)
+	Paths(inos ...Ino) ([]string, error) // see Image.Paths
 	Usage() (Usage, error)
 	Close()
 }

@@ -14,6 +14,8 @@ const (
 	Capability = "security.capability"
 	// ReservedXattrs is the prefix of names that users must not give to their attributes.
 	ReservedXattrs = "user.dfs."
+	// PathXattr can only be read, and is not listed. It has the path of a file or directory within the drive.
+	PathXattr = ReservedXattrs + "path"
 )
 
 // Special is the set of extended attributes with a meaning that an inode has.

@@ -26,6 +26,9 @@ func (f *FS) Getxattr(ctx context.Context, ino meta.Ino, name string) ([]byte, e
 	if err := meta.CheckXattr(name); err != nil {
 		return nil, err
 	}
+	if name == meta.PathXattr {
+		return f.pathOf(ctx, ino)
+	}
 	var value []byte
 	var missing error
 	a, err := f.stat(ctx, ino, nil, func(v meta.View) { value, missing = v.Xattr(ino, name) })
@@ -46,6 +49,20 @@ func (f *FS) Getxattr(ctx context.Context, ino meta.Ino, name string) ([]byte, e
 		return nil, err
 	}
 	return list.Chmod(a.Inode.Mode).Append(nil), nil // with the uncommitted mode
+}
+
+// pathOf returns the value of meta.PathXattr. fault.Stale: the inode has no name.
+func (f *FS) pathOf(ctx context.Context, ino meta.Ino) ([]byte, error) {
+	var paths []string
+	var failed error
+	_, err := f.stat(ctx, ino, nil, func(v meta.View) { paths, failed = v.Paths(ino) })
+	if err = cmp.Or(err, failed); err != nil {
+		return nil, err
+	}
+	if paths[0] == "" {
+		return nil, fault.New("path", fault.Stale, "inode %d has no name", ino)
+	}
+	return []byte(paths[0]), nil
 }
 
 // Listxattr returns the names of an inode's extended attributes that c may see. It may fail with fault.Stale.

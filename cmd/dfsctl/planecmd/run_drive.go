@@ -22,17 +22,33 @@ func (x *Commands) setWorkDir(c *cobra.Command, ask *control.TaskAsk) error {
 	if err != nil {
 		return err
 	}
-	m, inside, ok := cli.Containing(mounts, here)
+	m, below, ok := cli.Containing(mounts, here)
 	if !ok {
 		return nil
 	}
 	if ok, err = isTaskCluster(c, m); !ok {
 		return err
 	}
-	if ask.Mount = m.Point; ask.Cached == nil || !*ask.Cached {
+	inside, err := placeDrive(ask, mounts, m, below)
+	if ask.Cached == nil || !*ask.Cached {
 		ask.Dir = inside
 	}
-	return nil
+	return err
+}
+
+// placeDrive sets where the task finds the drive, and returns the path within the drive for one below the mount m. A
+// task gets the whole drive, so it cannot get it at the place of a bound directory.
+func placeDrive(ask *control.TaskAsk, mounts []cli.Mount, m cli.Mount, below string) (string, error) {
+	whole, ok := m, true
+	if m.Root != "" {
+		whole, ok = cli.WholeDrive(mounts, m.Data)
+	}
+	if !ok {
+		return "", cli.Hint(fault.New("run", fault.Invalid, "%s shows only a part of the drive", m.Point),
+			"the same command where the whole drive is mounted")
+	}
+	ask.Mount = whole.Point
+	return m.Locate(below)
 }
 
 // isTaskCluster reports whether mount m belongs to the cluster that will run the task. A machine may have mounts of
@@ -67,7 +83,7 @@ func (x *Commands) drivePath(c *cobra.Command, ask *control.TaskAsk, name string
 	if err != nil {
 		return "", err
 	}
-	m, inside, ok := cli.Containing(mounts, cli.Resolved(abs))
+	m, below, ok := cli.Containing(mounts, cli.Resolved(abs))
 	if !ok {
 		return "", fault.New("run", fault.Invalid, "%s is not on a drive that is mounted here", name)
 	}
@@ -78,6 +94,5 @@ func (x *Commands) drivePath(c *cobra.Command, ask *control.TaskAsk, name string
 		return "", fault.New("run", fault.Invalid,
 			"%s is on the drive of another cluster than the one that runs the task", name)
 	}
-	ask.Mount = m.Point
-	return inside, nil
+	return placeDrive(ask, mounts, m, below)
 }

@@ -12,6 +12,8 @@ import (
 
 	"dfs/cluster/fault"
 	"dfs/cluster/mountinfo"
+	"dfs/fs/meta"
+	"dfs/fs/mount"
 )
 
 // Mounts lists our mounts on this machine, in this process's mount namespace.
@@ -21,6 +23,37 @@ func Mounts() ([]Mount, error) {
 		return nil, fault.Because("mounts", fault.Other, err)
 	}
 	return ParseMounts(table), nil
+}
+
+// Dead reports whether the topmost mount at point is a drive that no daemon serves any more.
+func Dead(point string) bool {
+	dead, err := mount.Dead(point, strings.TrimPrefix(FSType, "fuse."))
+	return dead && err == nil
+}
+
+// boundPath returns the present path within the drive of the directory or file that a bind mount shows.
+func boundPath(m Mount) (string, error) {
+	path := make([]byte, 64<<10)
+	n, err := unix.Getxattr(m.Point, meta.PathXattr, path)
+	for err == unix.EINTR {
+		n, err = unix.Getxattr(m.Point, meta.PathXattr, path)
+	}
+	op, next := "bind mount "+Printable(m.Point), "give the path below the drive's own mount point"
+	switch err {
+	case nil:
+		return string(path[:n]), nil
+	case unix.ENOTCONN, unix.ECONNABORTED:
+		return "", Hint(fault.New(op, fault.Stale, "its daemon has ended"), "%s", Rebind(m.Point))
+	case unix.ESTALE, unix.ENOENT:
+		err = fault.New(op, fault.Stale, "its source was removed from the drive")
+	case unix.ENODATA:
+		err = fault.New(op, fault.Unsupported, "the daemon is too old to tell its place in the drive")
+	case unix.EACCES:
+		err = fault.Because(op, fault.Permission, err)
+	default:
+		err = fault.Because(op, fault.Other, err)
+	}
+	return "", Hint(err, "%s", next)
 }
 
 // Detach removes a mount from the tree at once, even if programs use it or its daemon hangs. It returns
