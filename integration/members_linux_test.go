@@ -149,9 +149,7 @@ func TestDataDirectoryRemovedOrSwapped(t *testing.T) {
 	if victim.Logged("removed under") == 0 {
 		t.Error("it does not say why")
 	}
-	if left := harness.Mounts(victim.Mount); len(left) > 0 {
-		t.Errorf("still mounted: %v", left)
-	}
+	mustBeDead(t, "without the data directory", victim.Mount)
 	write(first, "meanwhile", 100)
 	check(first, c.Peer(2))
 	os.RemoveAll(victim.Data) // the lock files

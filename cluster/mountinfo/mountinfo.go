@@ -15,6 +15,7 @@ const Self = "/proc/self/mountinfo"
 // Mount is one line of the table.
 type Mount struct {
 	ID        string
+	Parent    string // ID of the mount that contains Point
 	Device    string // "major:minor"
 	Root      string // the directory of the file system that appears at Point
 	Point     string
@@ -45,8 +46,8 @@ func Parse(table string) (mounts []Mount, err error) {
 			err = fault.New("mount table", fault.Invalid, "line %q", line)
 			continue
 		}
-		mounts = append(mounts, Mount{ID: l[0], Device: l[2], Root: unescape(l[3]), Point: unescape(l[4]),
-			Options: l[5], Type: r[0], Source: unescape(r[1]), FSOptions: r[2]})
+		mounts = append(mounts, Mount{ID: l[0], Parent: l[1], Device: l[2], Root: unescape(l[3]),
+			Point: unescape(l[4]), Options: l[5], Type: r[0], Source: unescape(r[1]), FSOptions: r[2]})
 	}
 	return mounts, err
 }

@@ -15,11 +15,11 @@ const sample = `22 27 0:21 / /proc rw,nosuid shared:5 - proc proc rw
 
 func TestParse(t *testing.T) {
 	want := []Mount{
-		{"22", "0:21", "/", "/proc", "rw,nosuid", "proc", "proc", "rw"},
-		{"44", "0:39", "/a dir", "/mnt/my drive", "rw,nosuid,nodev,relatime", "fuse.dfs", `/var/lib/a\b`,
+		{"22", "27", "0:21", "/", "/proc", "rw,nosuid", "proc", "proc", "rw"},
+		{"44", "27", "0:39", "/a dir", "/mnt/my drive", "rw,nosuid,nodev,relatime", "fuse.dfs", `/var/lib/a\b`,
 			"rw,user_id=0"},
-		{"45", "0:40", "/", "/bare", "rw", "tmpfs", "", ""},
-		{"46", "0:41", "/", "/wide\u3000space", "rw", "tmpfs", "", "rw,size=4k"},
+		{"45", "27", "0:40", "/", "/bare", "rw", "tmpfs", "", ""},
+		{"46", "27", "0:41", "/", "/wide\u3000space", "rw", "tmpfs", "", "rw,size=4k"},
 	}
 	if got, err := Parse(sample); err != nil || !slices.Equal(got, want) {
 		t.Errorf("%+v, %v", got, err)

@@ -333,11 +333,11 @@ func (d *dev) found(n int) []int {
 	return all
 }
 
-// detach detaches all remaining mounts of this directory's peers.
+// detach detaches the remaining mounts that this directory's peers have made.
 func (d *dev) detach() {
 	mounts, _ := cli.Mounts()
 	for _, m := range mounts {
-		if strings.HasPrefix(m.Data, d.dir+string(filepath.Separator)) {
+		if strings.HasPrefix(m.Data, d.dir+string(filepath.Separator)) && m.Point == usualPoint(m.Data) {
 			if err := cli.Detach(m.Point); err != nil {
 				fmt.Fprintln(d.out, fault.Text(err))
 			}

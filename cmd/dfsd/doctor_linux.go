@@ -92,6 +92,10 @@ func checkMounts() finding {
 		return bad("mounts", "mount proc on /proc", "%v", err)
 	}
 	for _, m := range mounts {
+		whole, _ := cli.WholeDrive(mounts, m.Data)
+		if m.Device != whole.Device && cli.Dead(m.Point) {
+			return bad("mounts", cli.Rebind(m.Point), "the bind mount %s belongs to a daemon that has ended", m.Point)
+		}
 		if leftBehind(m) {
 			return bad("mounts", "fusermount3 -uz "+m.Point, "%s was left behind by a peer that has ended", m.Point)
 		}
@@ -102,7 +106,7 @@ func checkMounts() finding {
 // leftBehind reports whether the daemon of a mount has ended. The locks of other users' peers cannot be read, so the
 // mount itself is tried, too.
 func leftBehind(m cli.Mount) bool {
-	return cli.Holder(filepath.Join(m.Data, serveLock)) == 0 && isDead(m.Point)
+	return cli.Holder(filepath.Join(m.Data, serveLock)) == 0 && cli.Dead(m.Point)
 }
 
 func checkMemory() finding {

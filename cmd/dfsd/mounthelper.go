@@ -194,7 +194,7 @@ func awaitMount(ctx context.Context, data string) string {
 // servedAt is mountedAt without dead mounts. Before Linux 6.5 the mount of a crashed daemon stays beneath the next one,
 // and umount uncovers it.
 func servedAt(data string) string {
-	if at := mountedAt(data); at != "" && !isDead(at) {
+	if at := mountedAt(data); at != "" && !cli.Dead(at) {
 		return at
 	}
 	return ""
@@ -202,12 +202,8 @@ func servedAt(data string) string {
 
 func mountedAt(data string) string {
 	mounts, _ := cli.Mounts()
-	for _, m := range mounts {
-		if m.Data == data {
-			return m.Point
-		}
-	}
-	return ""
+	m, _ := cli.WholeDrive(mounts, data)
+	return m.Point
 }
 
 // startMounted starts the peer. If the peer runs without its mount, because somebody has unmounted it, it is stopped

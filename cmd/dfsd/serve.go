@@ -22,7 +22,6 @@ import (
 	"dfs/cluster/identity"
 	"dfs/cluster/recovery"
 	"dfs/cmd/internal/cli"
-	"dfs/fs/mount"
 )
 
 const (
@@ -97,7 +96,7 @@ func serve(ctx context.Context, stop func(), cfg Config, log *slog.Logger) error
 		return cli.Hint(err, "dfsctl status --data %s", cfg.Data)
 	}
 	defer lock.Release()
-	if err := clearMount(cfg.Config, log); err != nil {
+	if err := prepareMountPoint(cfg.Config, log); err != nil {
 		return err
 	}
 	key, err := httpKey(cfg.Config)
@@ -117,14 +116,15 @@ func serve(ctx context.Context, stop func(), cfg Config, log *slog.Logger) error
 		server.Close()
 		return err
 	}
-	ctx, end := context.WithCancel(ctx)
-	defer end()
+	ctx, end := context.WithCancelCause(ctx)
+	defer end(nil)
 	// The socket answers until the peer has ended, so that programs can watch its end.
 	serverCtx, endServer := context.WithCancel(context.WithoutCancel(ctx))
 	serverEnded := make(chan error, 1)
 	go func() {
-		serverEnded <- server.Run(serverCtx, d)
-		end()
+		err := server.Run(serverCtx, d)
+		serverEnded <- err
+		end(err) // a failure is no request to unmount
 	}()
 	peerEnded := make(chan error, 1)
 	go func() { peerEnded <- d.Run(ctx) }()
@@ -141,7 +141,7 @@ func serve(ctx context.Context, stop func(), cfg Config, log *slog.Logger) error
 	return err
 }
 
-// awaitEnd returns the peer's result. If a peer does not end in time, awaitEnd abandons it and detaches its mount.
+// awaitEnd returns the peer's result. If a peer does not end in time, awaitEnd abandons it.
 func awaitEnd(ctx context.Context, ended <-chan error, cfg Config, log *slog.Logger) error {
 	select {
 	case err := <-ended:
@@ -155,60 +155,11 @@ func awaitEnd(ctx context.Context, ended <-chan error, cfg Config, log *slog.Log
 		return err
 	case <-late.C:
 		log.Error("the peer did not end in time; unflushed bytes are lost", "after", endWithin)
-		if cfg.Mount != "" {
-			detach(cfg.Mount, log)
+		if !cfg.KeepMount {
+			detachOwn(cfg.Data, cfg.Mount, log)
 		}
 		return nil
 	}
-}
-
-// detach removes the mount of a daemon that could not unmount it.
-func detach(point string, log *slog.Logger) {
-	if err := cli.Detach(point); err != nil {
-		log.Warn("a dead mount may be left; the next start replaces it", "mount", point, "err", err)
-	}
-}
-
-// clearMount removes mounts that a crashed daemon of this data directory left in other places, and creates the mount
-// point if it is missing. A dead mount at the mount point itself stays until the drive is mounted there again. Until
-// then programs get an error, and do not write into the directory below. The caller has the lock, so no daemon serves
-// those mounts.
-func clearMount(cfg cli.Config, log *slog.Logger) error {
-	mounts, err := cli.Mounts()
-	if err != nil {
-		return err
-	}
-	there := false
-	for _, m := range mounts {
-		if m.Data != cfg.Data {
-			continue
-		}
-		if m.Point == cfg.Mount {
-			there = true
-			continue
-		}
-		log.Warn("a crashed daemon left its mount behind: detached", "mount", m.Point)
-		if err := cli.Detach(m.Point); err != nil {
-			return cli.Hint(err, "fusermount3 -uz %s", m.Point)
-		}
-	}
-	if cfg.Mount == "" || there {
-		return nil
-	}
-	for _, m := range mounts {
-		if m.Point == cfg.Mount && m.Data != cfg.Data {
-			return cli.Hint(fault.New("mount", fault.Busy, "%s is the mount of the peer in %s", m.Point, m.Data),
-				"choose another --mount")
-		}
-	}
-	if _, err := os.Lstat(cfg.Mount); err == nil {
-		return nil // the peer reports errors when it checks the mount point again
-	}
-	if err := mount.Make(cfg.Mount); err != nil {
-		return cli.Hint(fault.New("mount point", fault.Permission, "%s cannot be made: %v", cfg.Mount, err),
-			"choose another --mount")
-	}
-	return nil
 }
 
 // httpKey returns the status page's password for other machines, and creates it when first needed. It returns "" if

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 
@@ -30,7 +31,12 @@ drive is unmounted. The peer remains a member of its cluster. "dfsd up" starts i
 		if err := mayStop(data); err != nil {
 			return err
 		}
+		point := usualPoint(data)
 		if !runs(data) {
+			if ownMounts(data, point) > 0 && cli.Dead(point) {
+				fmt.Fprintf(c.OutOrStdout(), "unmounting %s, which a failed peer has left\n", point)
+				detachOwn(data, point, newLog(slog.LevelWarn))
+			}
 			return cli.Hint(fault.New("stop", fault.NotExist, "no peer runs in %s", data),
 				"dfsctl status, which also finds peers with other data directories")
 		}
@@ -38,9 +44,9 @@ drive is unmounted. The peer remains a member of its cluster. "dfsd up" starts i
 			return err
 		}
 		fmt.Fprintf(c.OutOrStdout(), "stopped the peer in %s\n", data)
-		if at := mountedAt(data); at != "" {
-			return cli.Hint(fault.New("stop", fault.Busy, "%s is still mounted, but no longer works", at),
-				"findmnt %s shows the mounts there, and umount removes the top one", at)
+		if ownMounts(data, point) > 0 {
+			return cli.Hint(fault.New("stop", fault.Busy, "%s is still mounted, but no longer works", point),
+				"findmnt %s shows the mounts there, and umount removes the top one", point)
 		}
 		return nil
 	}

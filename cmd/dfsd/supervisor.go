@@ -130,6 +130,7 @@ func (s *supervisor) run(ctx context.Context) error {
 	defer unpin()
 	daemon := s.daemon(pin)
 	daemon.late = late
+	inherited := s.cfg.Mount != "" && cli.Dead(s.cfg.Mount)
 	code, err := daemon.run(serving, s.log)
 	switch {
 	case err != nil || code == 0:
@@ -143,7 +144,7 @@ func (s *supervisor) run(ctx context.Context) error {
 	for range parts {
 		<-ended
 	}
-	s.clear()
+	s.endMount(err != nil && (inherited || s.ready.Load()))
 	return err
 }
 
@@ -204,16 +205,6 @@ func (s *supervisor) sidecar() process {
 	return process{
 		name: "control plane", path: s.plane, args: args, stdin: in, out: os.Stderr,
 		final: func(int) bool { return false }, // a usage error has the same exit code as a panic, so no code is final
-	}
-}
-
-// clear unmounts the drive, in case the daemon was killed before it could.
-func (s *supervisor) clear() {
-	mounts, _ := cli.Mounts()
-	for _, m := range mounts {
-		if m.Data == s.cfg.Data {
-			detach(m.Point, s.log)
-		}
 	}
 }
 

@@ -219,6 +219,10 @@ func runAndRememberFlags(ctx context.Context, s *supervisor, data string) error 
 	if err != nil {
 		return err
 	}
+	if old := usualPoint(data); old != s.cfg.Mount && ownMounts(data, old) > 0 && cli.Dead(old) {
+		s.log.Warn("a crashed daemon left its mount behind: detached", "mount", old)
+		detachOwn(data, old, s.log)
+	}
 	if s.token == "" { // store the flags now, because the daemon may be killed as soon as it serves
 		s.remember()
 	}

@@ -32,6 +32,7 @@ type Notify struct {
 	ID   uint64
 	Kind NotifyKind
 	Ino  meta.Ino // for InvalEntry, the directory
+	Own  bool     // for InvalEntry: this mount has made the change
 	Name string
 }
 
@@ -121,6 +122,10 @@ func NewCore(session, applied uint64, canExpire bool) *Core {
 func (m *Core) CanExpire(ok bool, namesUntil time.Duration) {
 	if m.canExpire && !ok {
 		m.namesUntil = namesUntil
+		m.expiry = 0 // a queued expiry will not be sent, so its notifies wait until the names have timed out
+		for _, n := range m.waiting {
+			n.expiring = false
+		}
 	}
 	m.canExpire = ok
 }
@@ -262,7 +267,7 @@ func (m *Core) add(o *op, c meta.Change) {
 		if own && m.dirOf(n.Dir).held > 0 {
 			continue // this mount made the change, and the kernel learns of it from the reply
 		}
-		m.notify(o, Notify{Kind: InvalEntry, Ino: n.Dir, Name: n.Name})
+		m.notify(o, Notify{Kind: InvalEntry, Ino: n.Dir, Name: n.Name, Own: own})
 	}
 	// Two names mean a rename. If it is an exchange, two inodes have moved.
 	if n := c.Names; !own && len(n) == 2 {

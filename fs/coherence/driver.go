@@ -120,6 +120,8 @@ type Driver struct {
 	noStaleUntil time.Duration // no answers without a lease before this time, because a lease is expected
 	urgent       bool          // names and attributes must be dropped at once, before dropAt
 	validUntil   time.Duration // latest end of any validity given to the kernel under a guard
+	namesUntil   time.Duration // end of the validity of names that were cached under a guard, and cannot be expired
+	shorten      bool          // the attributes that were cached under a guard must be dropped
 	revoked      time.Duration // end of the last lease that nearly ran out, so that all names were expired
 	dropAgainAt  time.Duration // when to drop the caches once more, because of replies that were in flight; 0 never
 }
@@ -154,18 +156,6 @@ func (d *Driver) Attach(k Kernel, canExpire bool, g Guard) {
 	d.kernel, d.canExpire, d.guard, d.guarded = k, canExpire, g, g != nil && g.Working()
 	d.core.CanExpire(canExpire, d.o.Now())
 	d.updateGuard()
-}
-
-// CanExpire sets whether the kernel can expire all names without a lock. Names must not be expired while another file
-// system is mounted inside the drive, because the kernel would detach that file system.
-func (d *Driver) CanExpire(ok bool) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.canExpire != ok {
-		d.canExpire = ok
-		d.core.CanExpire(ok, max(d.until, d.validUntil, d.o.Now()))
-		d.updateGuard()
-	}
 }
 
 // Renew sets the session that this mount's own changes carry from now on.

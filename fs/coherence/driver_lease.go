@@ -10,7 +10,7 @@ import (
 
 // updateGuard tells the guard when the lease ends. It must run before any reply under that lease. While another file
 // system is mounted inside the drive, names must not be expired, because the kernel would detach that mount. So the
-// guard is then switched off, as soon as all long validities have passed. The caller holds mu.
+// guard is then switched off, see relieveGuard. The caller holds mu.
 func (d *Driver) updateGuard() {
 	switch {
 	case d.guard == nil || !d.held:
@@ -97,11 +97,11 @@ func (d *Driver) lose() {
 // and use it until dropCaches runs.
 func (d *Driver) dropUrgently() {
 	d.mu.Lock()
-	k, epoch, urgent := d.kernel, d.canExpire, d.urgent
+	k, urgent := d.kernel, d.urgent
 	d.urgent = false
 	d.mu.Unlock()
 	if k != nil && urgent {
-		d.forget(k, epoch)
+		d.forget(k, d.mayExpire())
 	}
 	if urgent && d.o.Lost != nil {
 		d.o.Lost()
@@ -110,13 +110,7 @@ func (d *Driver) dropUrgently() {
 
 // forget makes the kernel forget all attributes, and returns the inodes that the kernel knew. If epoch is true, it also
 // expires all names.
-//
-// If names may still be cached beyond the lease (see guard.go), it expires them even if epoch is false. That can detach
-// a file system that is mounted inside the drive, which is better than a stale answer.
 func (d *Driver) forget(k Kernel, epoch bool) []meta.Ino {
-	d.mu.Lock()
-	epoch = epoch || d.o.Now() < d.validUntil
-	d.mu.Unlock()
 	if epoch {
 		d.expire(k)
 	}
@@ -155,7 +149,9 @@ func (d *Driver) revokeLong(senders *sync.WaitGroup) {
 	if !due {
 		return
 	}
-	d.expire(k)
+	if d.mayExpire() {
+		d.expire(k)
+	}
 	told := map[meta.Ino]bool{}
 	tell := func(inos []meta.Ino) {
 		for _, ino := range inos {
@@ -190,15 +186,20 @@ func (d *Driver) checkGuard() {
 	}
 	d.mu.Unlock()
 	if !guarded {
-		d.forget(k, true)
+		d.forget(k, d.mayExpire())
 	}
 }
 
 // ForgetAll makes the kernel forget all names and attributes during a lease. It is used when earlier replies have
 // turned out to be wrong.
 func (d *Driver) ForgetAll() {
+	epoch := d.mayExpire()
 	d.mu.Lock()
-	k, epoch := d.kernel, d.canExpire
+	k := d.kernel
+	if d.o.Now() < d.namesUntil { // only the end of the lease puts these names out of reach
+		d.lose()
+		d.wakeRun()
+	}
 	d.dropAgainAt = d.o.Now() + deliveredAfter
 	d.mu.Unlock()
 	if k != nil {
@@ -280,9 +281,13 @@ func (d *Driver) checkLease() {
 // read first fetches the expired attributes, and the kernel then drops the pages of a changed file.
 func (d *Driver) dropCaches(senders *sync.WaitGroup) bool {
 	d.mu.Lock()
-	k, epoch, drop := d.kernel, d.canExpire, d.drop && (d.kernel == nil || d.o.Now() >= d.dropAt)
+	k, drop := d.kernel, d.drop && (d.kernel == nil || d.o.Now() >= d.dropAt)
 	d.mu.Unlock()
 	if !drop {
+		return false
+	}
+	epoch := d.mayExpire()
+	if !epoch && d.awaitsNames() {
 		return false
 	}
 	if k != nil {
@@ -313,13 +318,13 @@ func (d *Driver) dropCaches(senders *sync.WaitGroup) bool {
 // took longer than DeliverySlack to reach the kernel.
 func (d *Driver) dropAgain() {
 	d.mu.Lock()
-	k, epoch := d.kernel, d.canExpire
+	k := d.kernel
 	due := d.dropAgainAt > 0 && d.o.Now() >= d.dropAgainAt
 	if due {
 		d.dropAgainAt = 0
 	}
 	d.mu.Unlock()
 	if due && k != nil {
-		d.forget(k, epoch)
+		d.forget(k, d.mayExpire())
 	}
 }

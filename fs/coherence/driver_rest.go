@@ -125,7 +125,7 @@ func (d *Driver) mayRest(now time.Duration) bool {
 // empty makes the kernel drop all attributes and pages, and all names if expire is set. It stops at the first request,
 // and reports whether it has finished. Names are not expired without need, because that breaks some programs.
 func (d *Driver) empty(ctx context.Context, k Kernel, expire bool) (done bool) {
-	if expire && k.ExpireNames() != nil {
+	if expire && (!d.mayExpire() || k.ExpireNames() != nil) {
 		return false
 	}
 	for _, ino := range k.Remembered() {

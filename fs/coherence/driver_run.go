@@ -58,13 +58,16 @@ func (d *Driver) Run(ctx context.Context) error {
 		}
 		tick.pause(d.followRest())
 		d.dropUrgently()
+		d.relieveGuard(&senders)
 		if d.dropCaches(&senders) {
 			jobs, quick = nil, nil
 		}
 		for _, n := range d.notifies() {
 			switch n.Kind {
 			case ExpireNames:
-				d.send(n)
+				if d.mayExpire() {
+					d.send(n)
+				}
 			case InvalAttr:
 				quick = append(quick, n)
 			default:
@@ -145,6 +148,9 @@ func (d *Driver) notify(k Kernel, n Notify) error {
 	case InvalBytes:
 		return d.forgetBytes(k, n.Ino)
 	case InvalEntry:
+		if nester, ok := k.(Nester); ok && n.Own {
+			return nester.InvalOwnEntry(n.Ino, n.Name)
+		}
 		return k.InvalEntry(n.Ino, n.Name)
 	case InvalNames:
 		return k.InvalEntry(n.Ino, meta.Nameless)

@@ -225,17 +225,13 @@ func TestNoLongValidityWithoutAGuard(t *testing.T) {
 func TestMountInsideEndsTheGuardsWork(t *testing.T) {
 	guarded(t, func(b *bench, g *guard) {
 		b.lease(time.Second)
-		end := b.now() + time.Second
 		b.CanExpire(false)
 		if a := b.got(b.ask(Entry(dirD, "a"), 0)); a.valid != OldKernelValidity {
 			t.Fatalf("valid for %v", a.valid)
 		}
-		for b.now() < end+GuardedValidity {
-			b.lease(time.Second)
-			if g.lease() == 0 {
-				t.Fatalf("the guard stopped %v too early", end+GuardedValidity-b.now())
-			}
-			time.Sleep(time.Second / 2)
+		synctest.Wait()
+		if told := b.k.heard(); !slices.Equal(told, []string{"attr 11"}) {
+			t.Fatalf("notifies: %q", told)
 		}
 		b.lease(time.Second)
 		if g.lease() != 0 {
@@ -244,6 +240,26 @@ func TestMountInsideEndsTheGuardsWork(t *testing.T) {
 		b.CanExpire(true)
 		if a := b.got(b.ask(Entry(dirD, "a"), 0)); a.valid != GuardedValidity || g.lease() != b.until {
 			t.Fatalf("valid for %v, and the guard watches %v of %v", a.valid, g.lease(), b.until)
+		}
+	})
+}
+
+// Names that can no longer be expired must have timed out before the next lease.
+func TestMountInsideDelaysTheNextLease(t *testing.T) {
+	guarded(t, func(b *bench, _ *guard) {
+		b.lease(time.Second)
+		b.CanExpire(false)
+		for _, c := range []struct {
+			pause  time.Duration
+			serves bool
+		}{{GuardedValidity, false}, {time.Second, true}} {
+			time.Sleep(c.pause)
+			if b.lease(time.Second); b.Serves() != c.serves {
+				t.Fatalf("serves at %v: %v", b.now(), !c.serves)
+			}
+		}
+		if told := b.k.heard(); slices.Contains(told, "expire") {
+			t.Fatalf("notifies: %q", told)
 		}
 	})
 }

@@ -116,7 +116,7 @@ func (d *Mount) End(ctx context.Context, p *place, err error) {
 	if s, ok := p.server.(severable); ok && p.keep && failed(ctx, err) {
 		d.Unmounted.Store(true) // by this peer
 		if err := s.Disconnect(); err != nil {
-			d.Log.Warn("the mount point is a plain directory until the next start", "err", err)
+			d.Log.Warn("the mount answers until this daemon has ended", "err", err)
 		}
 	}
 	p.Stage.End()

@@ -15,7 +15,7 @@ type front interface {
 	Run(ctx context.Context) error // until ctx ends or somebody unmounts it
 	Unmount() error                // ends Run
 	CanExpire() bool               // ExpireNames works
-	Overlaid() bool                // an overlay file system may have its upper directory here
+	NestedLately() bool            // another file system builds on the drive, see coherence.Nester
 	Guard() coherence.Guard        // nil: there is none
 	Figures() driver.Figures       // what programs have asked
 }

@@ -59,10 +59,6 @@ type Mount struct {
 	labelled   atomic.Bool // the mount is marked read-only
 	toldCutOff bool        // used only by Watch: the loss of the cluster was reported
 
-	mounts  mount.Watch // used only by Watch
-	checked front       // likewise: the server for which the table of mounts was read last
-	built   bool        // likewise: that table has a mount that builds on the drive
-
 	caughtUp uint64 // likewise: see watchWaking
 
 	mu     sync.Mutex
@@ -104,14 +100,9 @@ func (d *Mount) watchMounts() {
 	d.mu.Lock()
 	s := d.server
 	d.mu.Unlock()
-	if s == nil || !s.CanExpire() {
-		return
+	if s != nil && s.CanExpire() && !d.Driver.Resting() {
+		d.Driver.CanExpire(!s.NestedLately())
 	}
-	if changed := d.mounts.Changed(); changed || d.checked != s {
-		below, err := mount.Below(d.Config.Mount)
-		d.checked, d.built = s, below || err != nil
-	}
-	d.Driver.CanExpire(!d.built && !s.Overlaid())
 }
 
 // owes reports whether this mount has changes that are not in the log yet.

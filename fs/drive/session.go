@@ -94,6 +94,3 @@ func (d *Mount) Watch() {
 	d.watchWaking()
 	d.watchCutOff()
 }
-
-// EndWatch is called after the last call of watch.
-func (d *Mount) EndWatch() { d.mounts.Close() }

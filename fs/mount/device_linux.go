@@ -150,8 +150,7 @@ func Abort(point, device string) error {
 	if at, err := At(point); err != nil || at == nil || at.Device != device {
 		return err
 	}
-	_, minor, _ := strings.Cut(device, ":")
-	err := os.WriteFile("/sys/fs/fuse/connections/"+minor+"/abort", []byte("1"), 0)
+	err := os.WriteFile(abortFile(device), []byte("1"), 0)
 	if err == nil || os.Geteuid() != 0 {
 		return fault.Because("abort "+point, fault.Unsupported, err)
 	}
@@ -165,6 +164,28 @@ func Abort(point, device string) error {
 		return fault.Because("abort "+point, fault.Other, err)
 	}
 	return nil
+}
+
+func abortFile(device string) string {
+	_, minor, _ := strings.Cut(device, ":")
+	return "/sys/fs/fuse/connections/" + minor + "/abort"
+}
+
+// AbortCopies is Abort for a connection that only bind mounts and other namespaces keep alive. It does nothing if it
+// lacks the means. ended reports whether the connection has ended, after which device may belong to another one.
+func AbortCopies(device string, ended func() bool) {
+	if f, err := os.OpenFile(abortFile(device), os.O_WRONLY, 0); err == nil {
+		defer f.Close()
+		if !ended() {
+			_, _ = f.WriteString("1")
+		}
+	}
+	all, _ := Table()
+	for _, m := range all {
+		if m.Device == device && !ended() {
+			_ = Abort(m.Point, device)
+		}
+	}
 }
 
 // Readahead sets the kernel's read-ahead on device to bytes; only root may do that. The default of 128 KiB means one

@@ -50,6 +50,23 @@ func inMemory(b []byte) []byte {
 	return page[:n]
 }
 
+// ExpireName makes the kernel look up one name again before its next use (FUSE_NOTIFY_INVAL_ENTRY with
+// FUSE_EXPIRE_ONLY). Mounts there stay if the answer is the same inode. Before Linux 6.2 the kernel ignores the flag
+// and drops the name. It waits for the lock of dir.
+func (d Device) ExpireName(dir uint64, name string) error {
+	const notifyInvalEntry, expireOnly = 3, 1
+	msg := append(make([]byte, 32), name+"\x00"...) // length, code, no request number; directory, length, flags
+	binary.NativeEndian.PutUint32(msg[0:], uint32(len(msg)))
+	binary.NativeEndian.PutUint32(msg[4:], notifyInvalEntry)
+	binary.NativeEndian.PutUint64(msg[16:], dir)
+	binary.NativeEndian.PutUint32(msg[24:], uint32(len(name)))
+	binary.NativeEndian.PutUint32(msg[28:], expireOnly)
+	if _, err := unix.Write(int(d), msg); err != nil && err != unix.ENOENT && !d.Ended() {
+		return err
+	}
+	return nil
+}
+
 // Ended reports whether the mount's connection has ended, so that nobody can serve it any more.
 func (d Device) Ended() bool {
 	fds := []unix.PollFd{{Fd: int32(d)}}

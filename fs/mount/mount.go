@@ -7,7 +7,6 @@ package mount
 
 import (
 	"path/filepath"
-	"strings"
 
 	"dfs/cluster/fault"
 	"dfs/cluster/mountinfo"
@@ -38,23 +37,4 @@ func At(point string) (*mountinfo.Mount, error) {
 		}
 	}
 	return at, nil
-}
-
-// Below reports whether a file system is mounted inside point, or is an overlay with a layer there.
-func Below(point string) (bool, error) {
-	all, err := Table()
-	if err != nil {
-		return false, err
-	}
-	prefix := filepath.Clean(point) + string(filepath.Separator)
-	for _, i := range all {
-		if len(i.Point) > len(prefix) && i.Point[:len(prefix)] == prefix {
-			return true, nil
-		}
-		layer := strings.Contains(i.FSOptions, "="+prefix) || strings.Contains(i.FSOptions, ":"+prefix)
-		if layer && i.Type == "overlay" {
-			return true, nil
-		}
-	}
-	return false, nil
 }

@@ -72,10 +72,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 
 	chores := stage.New(fail) // needs the log
 	defer chores.End()
-	chores.Run("presence", func(ctx context.Context) error {
-		defer n.mounted.EndWatch()
-		return n.presence.Run(ctx)
-	})
+	chores.Run("presence", n.presence.Run)
 	chores.Run("records", n.records().Run)
 	chores.Run("leader's chores", n.lead.run)
 	chores.Run("jobs", n.runJobs)

@@ -3,13 +3,9 @@ package fuse
 import "dfs/fs/mount"
 
 // Disconnect ends the connection and Run, but leaves the mount in place. Programs get errors there until another daemon
-// replaces it.
+// replaces it. After an error the connection ends with this process.
 func (s *Server) Disconnect() error {
 	s.disconnected.Store(true) // before the abort: the context of Run may end while requests are still open
 	s.prepareEnd()
-	err := mount.Abort(s.point, s.device)
-	if err != nil {
-		s.disconnected.Store(false)
-	}
-	return err
+	return mount.Abort(s.point, s.device)
 }

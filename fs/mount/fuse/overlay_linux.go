@@ -14,7 +14,7 @@ import (
 // After an expiry of all names these entries are invalid for good, and programs in the overlay get ESTALE. If the
 // overlay is mounted inside the drive, it is detached. So names must not be expired while the drive is a layer.
 //
-// The overlay of a container is not in the daemon's table of mounts. But each overlay with an upper directory on the
+// A table of mounts may name the layers of an overlay by any path. But each overlay with an upper directory on the
 // drive begins by trying RENAME_WHITEOUT in its work directory, and keeps a reference to that directory until it ends.
 
 // overlays has the directories in which a rename has left a whiteout.

@@ -25,6 +25,7 @@ type raw struct {
 	refs               refs
 	moves              moves
 	overlays           overlays
+	inner              *mount.Inner
 	calls              calls
 	meter              *mount.Meter
 	listings           coherence.Listings
@@ -103,7 +104,7 @@ func (r *raw) Lookup(_ <-chan struct{}, h *fuse.InHeader, name string, out *fuse
 	}
 	e, err := r.fs.Lookup(ctx, dir, name, &r.refs)
 	if err != nil {
-		return r.status(err)
+		return r.lookupStatus(name, err)
 	}
 	faked := r.fakeInode(&e, h.Pid, ctx.began)
 	r.fillEntry(ctx.requester, out, &e)

@@ -93,6 +93,7 @@ func Mount(ctx context.Context, point string, fs *vfs.FS, o Options) (*Server, e
 	if at, err := mount.At(point); err == nil && at != nil {
 		s.device = at.Device
 	}
+	s.raw.inner = mount.NewInner(point, s.device)
 	s.beginGuard(ctx)
 	if root && s.device != "" {
 		if err := mount.Readahead(s.device, o.Readahead); err != nil {
@@ -261,6 +262,10 @@ func (s *Server) leave(served <-chan struct{}) error {
 			return err
 		}
 		break
+	}
+	if !s.ended() { // a bind mount must not accept writes after the last flush
+		s.prepareEnd()
+		mount.AbortCopies(s.device, s.ended)
 	}
 	return s.await(served)
 }

@@ -49,6 +49,7 @@ type ward struct {
 type connection interface {
 	ExpireNames() error // mount.ErrEnded if the connection has ended
 	Abort() error
+	Nested() bool // another file system builds on the drive
 }
 
 // device is the connection of a real mount.
@@ -67,6 +68,18 @@ func (d device) ExpireNames() error {
 }
 
 func (d device) Abort() error { return mount.Abort(d.Point, d.Number) }
+
+// Nested answers false if the search takes so long that the names would expire too late.
+func (d device) Nested() bool {
+	found := make(chan bool, 1)
+	go func() { found <- mount.NewInner(d.Point, d.Number).Now().Any }() // ends with the search
+	select {
+	case nested := <-found:
+		return nested
+	case <-time.After(coherence.GuardMargin / 3):
+		return false
+	}
+}
 
 // Main runs the guard process. args are the arguments after the program's name. It returns when the daemon or the
 // mount's connection has ended.
@@ -111,6 +124,7 @@ func guard() error {
 // also expires them before it ends a connection, and after the daemon has ended. The kernel would go on answering names
 // from its cache, and may refuse to expire them later.
 func watch(lease *atomic.Int64, w ward, life int, c connection) error {
+	searched, nested := time.Duration(0), false // a lease, and the result of Nested at its end
 	for resting := false; ; {
 		now, err := boottime()
 		if err != nil {
@@ -125,6 +139,10 @@ func watch(lease *atomic.Int64, w ward, life int, c connection) error {
 					wait = restEvery
 				}
 			}
+			if expire && searched != end { // the daemon may not have noticed a new mount inside the drive
+				searched, nested = end, c.Nested()
+			}
+			expire = expire && !nested
 		}
 		stuck := dying(w.PID)
 		if w.Names && (expire || stuck) {

@@ -29,6 +29,8 @@ func (s *strict) ExpireNames() error {
 	return nil
 }
 
+func (*strict) Nested() bool { return false }
+
 func (s *strict) Abort() error {
 	if !s.ended {
 		s.did = append(s.did, "abort")

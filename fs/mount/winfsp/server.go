@@ -175,8 +175,8 @@ func (s *Server) Point() string { return s.point }
 // CanExpire returns true: the Windows kernel caches no names, so all of them are always expired.
 func (s *Server) CanExpire() bool { return true }
 
-// Overlaid returns false: Windows has no overlay file system.
-func (s *Server) Overlaid() bool { return false }
+// NestedLately returns false: on Windows no file system depends on cached names.
+func (s *Server) NestedLately() bool { return false }
 
 // Guard returns nil. The kernel caches nothing that could outlast a lease.
 func (s *Server) Guard() coherence.Guard { return nil }

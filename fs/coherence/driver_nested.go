@@ -1,0 +1,85 @@
+package coherence
+
+import (
+	"sync"
+
+	"dfs/fs/meta"
+)
+
+// An expiry of all names detaches every file system that is mounted inside the drive, and its programs then write into
+// the drive. So while there is one, the mount behaves as on kernels that cannot expire names.
+//
+// The names that were cached before stay valid for GuardedValidity. But the kernel checks the mode of a directory
+// before it uses a name in it. So once the attributes last no longer than the lease, these names are out of reach
+// without a lease. If the lease is lost, the mount takes no new one until they have timed out.
+
+// Nester is a Kernel on whose names other file systems can depend.
+type Nester interface {
+	// Nested reports whether a file system is mounted inside the drive, or has a layer there. It may take milliseconds.
+	Nested() bool
+	// InvalOwnEntry is InvalEntry after a change by this mount. Under a delegation the change may be long done, so a
+	// file system that was mounted on the name since must stay.
+	InvalOwnEntry(dir meta.Ino, name string) error
+}
+
+// CanExpire sets whether all names may be expired. It must not be set on kernels that cannot do so.
+func (d *Driver) CanExpire(ok bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.canExpire == ok {
+		return
+	}
+	now := d.o.Now()
+	d.canExpire, d.shorten, d.namesUntil = ok, !ok && d.validUntil > 0, 0
+	if d.shorten {
+		d.namesUntil = now + GuardedValidity + DeliverySlack
+		d.wakeRun()
+	}
+	d.core.CanExpire(ok, max(d.until, d.namesUntil, now))
+	d.updateGuard()
+}
+
+// mayExpire reports whether all names may be expired now. Call it before each expiry.
+func (d *Driver) mayExpire() bool {
+	d.mu.Lock()
+	k, ok := d.kernel, d.canExpire
+	d.mu.Unlock()
+	if n, is := k.(Nester); is && ok && n.Nested() {
+		d.CanExpire(false)
+		return false
+	}
+	return ok
+}
+
+// relieveGuard drops the attributes that were cached under the guard, once names may no longer be expired. The guard
+// has no work after that.
+func (d *Driver) relieveGuard(senders *sync.WaitGroup) {
+	d.mu.Lock()
+	k, due, until := d.kernel, d.shorten, d.namesUntil
+	d.shorten = false
+	d.mu.Unlock()
+	if !due {
+		return
+	}
+	senders.Go(func() {
+		d.forget(k, false)
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		if d.namesUntil == until {
+			d.validUntil, d.dropAgainAt = 0, d.o.Now()+deliveredAfter
+			d.guard.Watch(0)
+		}
+	})
+}
+
+// awaitsNames reports whether a new lease must wait for names to time out. The mount is not cut off meanwhile.
+func (d *Driver) awaitsNames() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	now := d.o.Now()
+	if now >= d.namesUntil {
+		return false
+	}
+	d.lostAt = max(d.lostAt, now)
+	return true
+}

@@ -1,0 +1,47 @@
+package fuse
+
+import (
+	"github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/unix"
+
+	"dfs/cluster/fault"
+	"dfs/fs/coherence"
+	"dfs/fs/meta"
+	"dfs/fs/mount"
+)
+
+var _ coherence.Nester = (*Server)(nil)
+
+// Nested implements coherence.Nester.
+func (s *Server) Nested() bool { return s.Overlaid() || s.raw.inner.Now().Any }
+
+// NestedLately is Nested for regular checks. It may be some seconds behind.
+func (s *Server) NestedLately() bool { return s.Overlaid() || s.raw.inner.Lately().Any }
+
+// InvalOwnEntry implements coherence.Nester.
+func (s *Server) InvalOwnEntry(dir meta.Ino, name string) error {
+	if !s.raw.inner.Now().Names[name] {
+		return s.InvalEntry(dir, name)
+	}
+	s.mu.Lock() // the notify may wait, so it gets a descriptor of its own
+	fd, err := unix.FcntlInt(uintptr(s.dup), unix.F_DUPFD_CLOEXEC, 0)
+	s.mu.Unlock()
+	if err != nil {
+		return s.InvalEntry(dir, name)
+	}
+	defer unix.Close(fd)
+	return fault.Because("expire name", fault.Other, mount.Device(fd).ExpireName(uint64(dir), name))
+}
+
+// lookupStatus returns the status of a LOOKUP that has failed. After any error but EINTR and ENOMEM, the kernel takes a
+// cached name for gone, and detaches the mounts below it. A program that tries again on a mount that is cut off gets
+// EIO from the directory.
+func (r *raw) lookupStatus(name string, err error) fuse.Status {
+	switch fault.KindOf(err) {
+	case fault.CutOff, fault.Timeout, fault.Unreachable, fault.NotLeader:
+		if r.inner.Now().Names[name] {
+			return fuse.EINTR
+		}
+	}
+	return r.status(err)
+}

@@ -1,0 +1,100 @@
+package mount
+
+import (
+	"io"
+	"os"
+	"strings"
+	"sync"
+	"time"
+
+	"dfs/cluster/mountinfo"
+)
+
+// Inner finds the file systems that are mounted inside a drive, in the mount namespaces of all processes that it can
+// see. The kernel detaches such a file system when it drops a name on the way to it. Inner is safe for concurrent use.
+type Inner struct {
+	point, device string
+
+	mu    sync.Mutex
+	found Nesting
+	at    time.Time     // end of the last search
+	took  time.Duration // about the shortest of the recent searches; longer ones have waited for a processor
+}
+
+// Nesting is the result of a search.
+type Nesting struct {
+	Any   bool            // a file system is mounted inside the drive, or is an overlay with a layer there
+	Names map[string]bool // the elements of the paths within the drive at which one is mounted
+}
+
+// NewInner returns an Inner for the drive with this mount point and device.
+func NewInner(point, device string) *Inner { return &Inner{point: point, device: device} }
+
+// Now searches, unless calls are so frequent that searches would take more than a twentieth of the time.
+func (in *Inner) Now() Nesting { return in.result(20, 0, 250*time.Millisecond) }
+
+// Lately is Now for regular checks. Its result may be a second old, and up to ten on a machine with many processes.
+func (in *Inner) Lately() Nesting { return in.result(500, time.Second, 10*time.Second) }
+
+func (in *Inner) result(searches, least, most time.Duration) Nesting {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if began := time.Now(); began.Sub(in.at) >= min(max(searches*in.took, least), most) {
+		in.found = in.search()
+		in.at = time.Now()
+		in.took = min(in.at.Sub(began), in.took+in.took/4+100*time.Microsecond)
+	}
+	return in.found
+}
+
+func (in *Inner) search() Nesting {
+	processes, err := os.ReadDir("/proc")
+	found := Nesting{Any: err != nil, Names: map[string]bool{}}
+	seen := map[string]bool{}
+	for _, p := range processes {
+		if pid := p.Name(); '0' <= pid[0] && pid[0] <= '9' {
+			in.collect(&found, unseenTable(pid, seen))
+		}
+	}
+	return found
+}
+
+// unseenTable returns the mounts of a process, unless it has ended or an earlier process had the same ones. The ID of
+// the first mount tells tables apart, because only root may ask for the namespaces of other users' processes.
+func unseenTable(pid string, seen map[string]bool) []mountinfo.Mount {
+	f, err := os.Open("/proc/" + pid + "/mountinfo")
+	if err != nil {
+		return nil
+	}
+	defer f.Close()
+	start := make([]byte, 32) // the kernel formats only the lines that are read
+	if _, err := io.ReadFull(f, start); err != nil || seen[string(start)] {
+		return nil
+	}
+	rest, err := io.ReadAll(f)
+	seen[string(start)] = err == nil
+	table, _ := mountinfo.Parse(string(start) + string(rest))
+	return table
+}
+
+// collect adds the mounts of one table that build on the drive.
+func (in *Inner) collect(found *Nesting, table []mountinfo.Mount) {
+	drives := map[string]mountinfo.Mount{}
+	for _, m := range table {
+		if m.Device == in.device {
+			drives[m.ID] = m
+		}
+	}
+	for _, m := range table {
+		if drive, ok := drives[m.Parent]; ok {
+			path := drive.Root + "/" + strings.TrimPrefix(m.Point, drive.Point)
+			for name := range strings.FieldsFuncSeq(path, func(r rune) bool { return r == '/' }) {
+				found.Any, found.Names[name] = true, true
+			}
+		}
+		if m.Type == "overlay" &&
+			(strings.Contains(m.FSOptions, "="+in.point+"/") || strings.Contains(m.FSOptions, ":"+in.point+"/")) {
+			found.Any = true
+		}
+	}
+}
