@@ -24,6 +24,7 @@ package disks
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"io/fs"
 	"log/slog"
@@ -32,6 +33,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"dfs/blockstore"
+	"dfs/blockstore/blockset"
 	"dfs/blockstore/disk"
 	"dfs/blockstore/segment"
 	"dfs/cluster/fault"
@@ -52,9 +55,12 @@ type Options struct {
 
 	// Grace is how long a missing disk is awaited before its copies are made again.
 	Grace time.Duration
-	// Sound reports whether all data of the cluster has its copies. Only then does a disk that has come back delete
-	// anything. nil: always.
-	Sound func() bool
+	// Outdated gets the spans that were deleted while a disk was away, and that it still has. They may be the last
+	// copies of something by now. It calls drop for those that can go, and is asked again later until it is done; the
+	// rest then stays. nil drops all.
+	Outdated func(ctx context.Context, spans []blockstore.Span, drop func([]blockstore.Span) error) (bool, error)
+	// Lost returns the blocks of an extent that no peer can heal. They do not delay a removal. It may be nil.
+	Lost func(blockstore.ID) blockset.Set
 
 	// OnChange is called when the store may have lost or regained extents. A loss is reported before and after the
 	// store's calls show it. It gets the new result of Losses. It must not block, nor call the store.
@@ -69,8 +75,10 @@ func (o Options) filled() Options {
 	if o.Allow == nil {
 		o.Allow = func(string) error { return nil }
 	}
-	if o.Sound == nil {
-		o.Sound = func() bool { return true }
+	if o.Outdated == nil {
+		o.Outdated = func(_ context.Context, all []blockstore.Span, drop func([]blockstore.Span) error) (bool, error) {
+			return true, drop(all)
+		}
 	}
 	if o.OnChange == nil {
 		o.OnChange = func(uint64) {}
@@ -147,6 +155,8 @@ type opened struct {
 	looking  atomic.Int64  // counts beginnings and ends of looks, so it is odd during one
 	measured atomic.Pointer[space]
 	stop     func() // ends the store's Run; nil: it does not run. Guarded by busy
+
+	tidyAt time.Time // the earliest time of the next tidy; zero before the first. Used only by the mover
 
 	writers int  // puts and mends in progress; guarded by Store.mu
 	sealed  bool // it is empty and about to be closed; guarded by Store.mu

@@ -42,7 +42,7 @@ func must(t *testing.T, err error) {
 
 func newRig(t *testing.T) *rig {
 	r := &rig{t: t, b: t.TempDir(), c: t.TempDir()}
-	r.o = Options{Data: t.TempDir(), Grace: time.Hour, Sound: func() bool { return !r.unsound.Load() },
+	r.o = Options{Data: t.TempDir(), Grace: time.Hour, Outdated: r.outdated,
 		First: segment.Options{Owner: "me", Capacity: limit, OnBad: func(blockstore.ID) { r.bad.Add(1) }},
 		Free:  func(string) (int64, error) { return 1 << 40, nil },
 		Now:   func() time.Time { return time.Now().Add(time.Duration(r.later.Load())) }}
@@ -50,6 +50,13 @@ func newRig(t *testing.T) *rig {
 	t.Cleanup(func() { must(t, r.Close()) })
 	must(t, r.Apply([]Setting{{r.b, limit}, {r.c, limit}}))
 	return r
+}
+
+func (r *rig) outdated(_ context.Context, all []blockstore.Span, drop func([]blockstore.Span) error) (bool, error) {
+	if r.unsound.Load() {
+		return false, nil
+	}
+	return true, drop(all)
 }
 
 func (r *rig) reopen() {
@@ -195,7 +202,7 @@ func TestReturnedDiskCatchesUp(t *testing.T) {
 	r.doChores(ctx)
 	r.lacks(0) // it may be the last copy
 	must(t, r.Put(ctx, again))
-	if r.count(r.b) != len(gone) {
+	if r.count(r.b) != len(gone)-2 { // another disk has two of them
 		t.Fatalf("the disk has %d of its %d extents", r.count(r.b), len(gone))
 	}
 	r.reopen()

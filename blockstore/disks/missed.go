@@ -189,44 +189,54 @@ func (m *missed) keep(id blockstore.ID, before func([]blockstore.Span) error) er
 	return nil
 }
 
-// cancel forgets all deletes so far.
-func (m *missed) cancel() error {
+// pending returns the parts of the deletes that the store has not carried out yet.
+func (m *missed) pending(ctx context.Context, store *segment.Store) (left []blockstore.Span, err error) {
 	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.spans = nil
-	return remove(m.dir, freedFile)
+	all := slices.Clone(m.spans)
+	m.mu.Unlock()
+	for _, s := range all {
+		live, err := store.Live(ctx, s.Extent)
+		if err != nil {
+			return nil, err
+		}
+		left = append(left, spans(s.Extent, live.And(blockset.Of(s.First, s.Count)))...)
+	}
+	return left, nil
 }
 
-// catchUp carries out the deletes, and forgets them. It stops early, and reports false, when may does.
-func (m *missed) catchUp(ctx context.Context, store *segment.Store, may func() bool) (done bool, err error) {
-	const step = 1024
-	for at := 0; ; at += step {
-		if !may() {
-			return false, nil
-		}
+// carryOut deletes the given spans, as far as they are among the deletes, and were not kept meanwhile.
+func (m *missed) carryOut(ctx context.Context, store *segment.Store, list []blockstore.Span) error {
+	for part := range slices.Chunk(list, listStep) {
+		var due []blockstore.Span
 		m.mu.Lock()
-		part := m.spans[min(at, len(m.spans)):min(at+step, len(m.spans))]
-		err := store.Delete(ctx, part...)
+		for _, s := range part {
+			for _, x := range spansOf(m.spans, s.Extent) {
+				due = append(due, spans(s.Extent, blockset.Of(s.First, s.Count).And(blockset.Of(x.First, x.Count)))...)
+			}
+		}
+		err := store.Delete(ctx, due...)
 		m.mu.Unlock()
 		if err != nil {
-			return false, err
-		}
-		if len(part) == 0 {
-			break
+			return err
 		}
 	}
+	return nil
+}
+
+// forget syncs the deletes that were carried out, and forgets all.
+func (m *missed) forget(ctx context.Context, store *segment.Store) error {
 	if err := store.Sync(ctx); err != nil {
-		return false, err
+		return err
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.away.Load() { // the file may have new deletes
-		return false, nil
+		return nil
 	}
 	if err := remove(m.dir, freedFile); err != nil {
-		return false, err
+		return err
 	}
 	m.spans = nil
 	m.due.Store(false)
-	return true, remove(m.dir, keptFile)
+	return remove(m.dir, keptFile)
 }

@@ -21,6 +21,7 @@ const (
 	opRemove  = "disk remove"
 	moveBytes = 64 << 20        // moved between two syncs
 	moveAgain = 5 * time.Second // pause before work that could not be finished is tried again
+	tidyRest  = 10              // after a fruitless tidy, the next one waits for this multiple of its time
 )
 
 // Find returns the disk with a path, or with an ID that begins with at least four given characters.
@@ -57,11 +58,6 @@ func (s *Store) Remove(id string, force bool) error {
 	d, usable, path, begun := m.open, m.state == OK, m.Path, m.Removal
 	s.mu.Unlock()
 	if !usable {
-		for _, other := range members { // their outdated copies may be the last ones of what this disk had
-			if err := other.missed.cancel(); err != nil {
-				return fault.Wrap(opRemove, err)
-			}
-		}
 		if err := s.unlist(m); err != nil {
 			return err
 		}
@@ -134,7 +130,7 @@ func (s *Store) doChores(ctx context.Context) (done bool) {
 	done = true
 	for _, d := range s.now.Load().usable {
 		if d.missed.due.Load() {
-			if err := s.tidy(ctx, d); err != nil && ctx.Err() == nil {
+			if err := s.tidy(ctx, d); err != nil && ctx.Err() == nil && !errors.Is(err, fault.Busy) {
 				s.log.Warn("cannot delete the outdated copies on a disk", "dir", d.dir, "err", err)
 			}
 			done = done && !d.missed.due.Load()
@@ -157,21 +153,38 @@ func (s *Store) doChores(ctx context.Context) (done bool) {
 	return done
 }
 
-// tidy deletes the extents on a returned disk that were freed, or made again on another disk, while it was away. They
-// may be the last copies of something as long as the cluster lacks any, so it waits until then.
+// tidy deletes the extents on a returned disk that were made again on another disk while it was away, and those that
+// were freed, as far as Options.Outdated permits.
 func (s *Store) tidy(ctx context.Context, d *opened) error {
-	may := func() bool { return s.Whole() && !clock.Closed(d.lost) && s.o.Sound() }
-	if !may() {
+	if time.Now().Before(d.tidyAt) {
+		return nil
+	}
+	first, began, dropped := d.tidyAt.IsZero(), time.Now(), false
+	pending, err := d.missed.pending(ctx, d.Store)
+	if err != nil {
+		return err
+	}
+	done, err := s.o.Outdated(ctx, pending, func(list []blockstore.Span) error {
+		dropped = dropped || len(list) > 0
+		return s.write(d, func() error { return d.missed.carryOut(ctx, d.Store, list) })
+	})
+	if err != nil {
+		return err
+	}
+	if d.tidyAt = time.Now(); !dropped { // each attempt walks over all maps
+		d.tidyAt = d.tidyAt.Add(tidyRest*time.Since(began) - moveAgain)
+	}
+	if !first && !done {
 		return nil
 	}
 	defer func() { s.o.OnChange(s.losses.Load()) }()
-	if done, err := d.missed.catchUp(ctx, d.Store, may); !done {
-		return err
-	}
-	_, err := s.moveAll(ctx, d, func() bool { return true }, func(id blockstore.ID) (*opened, error) {
+	_, err = s.moveAll(ctx, d, func() bool { return true }, func(id blockstore.ID) (*opened, error) {
 		return s.twin(ctx, d, id)
 	})
-	return err
+	if err != nil || !done {
+		return err
+	}
+	return d.missed.forget(ctx, d.Store)
 }
 
 // empty moves all extents off a disk, as long as its removal is wanted.
@@ -257,7 +270,7 @@ func (s *Store) twin(ctx context.Context, d *opened, id blockstore.ID) (*opened,
 }
 
 // copy copies an extent from d to another disk, which it returns. If some blocks are bad, it reports them and returns
-// nil. With force it copies the good blocks all the same, and returns d if there are none.
+// nil. With force, or if they are bad everywhere, it copies the good blocks, and returns d if there are none.
 func (s *Store) copy(ctx context.Context, d *opened, id blockstore.ID, force bool) (*opened, error) {
 	p, c, err := d.Export(ctx, id)
 	if err != nil {
@@ -267,7 +280,8 @@ func (s *Store) copy(ctx context.Context, d *opened, id blockstore.ID, force boo
 		if s.o.First.OnBad != nil {
 			s.o.First.OnBad(id)
 		}
-		if d.doubted.Store(true); !force {
+		lost := s.o.Lost != nil && len(c.Bad.And(c.Live).Minus(s.o.Lost(id))) == 0
+		if d.doubted.Store(true); !force && !lost {
 			return nil, nil
 		}
 	}
@@ -304,10 +318,23 @@ func spans(id blockstore.ID, set blockset.Set) (all []blockstore.Span) {
 	return all
 }
 
-// handOver syncs the disk that has got some blocks, and then deletes them from their old one.
+// handOver syncs the disk that has got some blocks, reads them back, and then deletes them from their old one.
 func (s *Store) handOver(ctx context.Context, from, to *opened, blocks []blockstore.Span) error {
 	if err := s.write(to, func() error { return to.Sync(ctx) }); err != nil {
 		return err
+	}
+	for i, b := range blocks {
+		if to == from || i > 0 && blocks[i-1].Extent == b.Extent {
+			continue
+		}
+		if c, err := to.Examine(ctx, b.Extent); err != nil {
+			return err
+		} else if slices.ContainsFunc(spansOf(blocks, b.Extent), func(x blockstore.Span) bool {
+			return c.Bad.Meets(blockset.Run{First: x.First, End: x.First + x.Count})
+		}) {
+			to.doubted.Store(true)
+			return fault.New("disks move", fault.Corrupt, "the new copy of %v in %s is bad", b.Extent, to.dir)
+		}
 	}
 	s.moves.Add(1)
 	return s.write(from, func() error { return from.Delete(ctx, blocks...) })

@@ -28,6 +28,8 @@ type Drain struct {
 	HeldBytes   int64  `json:"held_bytes"`
 	CopyBytes   int64  `json:"copy_bytes"` // part of it that still has too few copies elsewhere
 
+	Verification *Verification `json:"verification,omitempty"` // of a member that leaves, once its data is copied
+
 	SecondsLeft *float64 `json:"seconds_left,omitempty"` // at the speed of the last half minute; absent: unknown
 }
 

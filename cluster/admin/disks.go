@@ -62,6 +62,8 @@ type Disk struct {
 	LimitBytes    int64 `json:"limit_bytes"`           // the size that it was given; 0: what is free
 	MovedBytes    int64 `json:"moved_bytes,omitempty"` // by its removal so far
 
+	Verification *Verification `json:"verification,omitempty"` // while it is out of use, and about to be given up
+
 	Since    time.Time `json:"since,omitzero"`     // when it went out of use
 	RepairAt time.Time `json:"repair_at,omitzero"` // when its copies are made again, if it stays missing
 }

@@ -22,6 +22,7 @@ type Leader struct {
 	Roster     *roster.Roster
 	Net        *peer.Net
 	Holdings   Holdings
+	Verifier   Verifier
 	Levels     *roster.Levels
 	VoterGrace time.Duration // a voter that has been away for this time is replaced
 

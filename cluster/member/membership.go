@@ -37,6 +37,7 @@ type Membership struct {
 	Roster   *roster.Roster
 	Location *roster.Location
 	Holdings Holdings
+	Verifier Verifier
 	Net      *peer.Net
 	Group    *raft.Group
 

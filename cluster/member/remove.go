@@ -31,13 +31,22 @@ func (mb *Membership) RemovePeer(ctx context.Context, ask admin.RemoveAsk) (r ad
 		return r, err
 	}
 	r.ID, r.Name, r.State = p.ID.String(), p.Name, roster.StateOf(p).String()
+	live, lacking := p.Seen != cluster.Dead, ""
+	if !live && !ask.ForceLost && !ask.DryRun && !ask.Cancel {
+		if lacking, err = mb.awaitSurveys(ctx, p.ID); err != nil {
+			return r, err
+		}
+		if p, err = mb.Roster.Find(op, r.ID); err != nil { // it may be back
+			return r, err
+		}
+		live = p.Seen != cluster.Dead
+	}
 	all, there, err := mb.Holdings.Without(p.ID)
 	if err != nil {
 		return r, err
 	}
 	r.HeldExtents, r.HeldBytes = all.Held.Extents, int64(all.Held.Blocks)*blockstore.Size
 	r.LostExtents, r.LostBytes = there.Only.Extents, int64(there.Only.Blocks)*blockstore.Size
-	live, lacking := p.Seen != cluster.Dead, lackingDisk(mb.Roster.View(), mb.Roster.AllHints(), p.ID, all)
 	if !live && there.Only.Extents > 0 {
 		if r.Files, err = mb.Holdings.FilesLostWith(p.ID, LossPaths); err != nil {
 			return r, err
@@ -59,9 +68,9 @@ func (mb *Membership) RemovePeer(ctx context.Context, ask admin.RemoveAsk) (r ad
 		err = mb.retire(ctx, p.ID, 0)
 	case there.Only.Extents > 0 && !ask.ForceLost:
 		return r, mb.refuseLoss(p, all, there, r)
-	case lacking != "" && !ask.ForceLost:
+	case lacking != "":
 		return r, fault.Advise(fault.New(op, fault.Refused, "%s may have the last copies of some data (%s)", p.Name,
-			lacking), "bring the disk or %s back; or risk that data: dfsctl peer remove %s --force-lost",
+			lacking), "bring %s or a missing disk back; or risk that data: dfsctl peer remove %s --force-lost",
 			p.Name, p.Name)
 	default:
 		mb.Log.Warn("a member is removed", "peer", p.ID.Short(), "name", p.Name, "lost extents", there.Only.Extents)
@@ -168,7 +177,7 @@ func (mb *Membership) LeavingErr() error {
 var errLeaving = fault.New("change", fault.ReadOnly,
 	"this peer is leaving the drive, which is read-only here until then")
 
-// leaveStall is how long a leaving peer waits while nothing is copied.
+// leaveStall is how long a leaving peer waits while nothing is copied, verified or healed.
 const leaveStall = time.Minute
 
 // standstill detects work that makes no progress. Its zero value is ready to use.
@@ -212,8 +221,11 @@ func (mb *Membership) retire(ctx context.Context, id cluster.PeerID, patience ti
 		}
 		select {
 		case <-tick.C:
+			if patience > 0 && mb.verifying(ctx, id) {
+				slow = standstill{}
+			}
 			if left, _, err := mb.Holdings.Without(id); err != nil ||
-				!slow.over(time.Now(), left.Less.Extents, patience) {
+				!slow.over(time.Now(), left.Less.Extents, patience) || left.Less.Extents > 0 && mb.copying(ctx) {
 				continue
 			}
 		case <-ctx.Done():
@@ -221,6 +233,9 @@ func (mb *Membership) retire(ctx context.Context, id cluster.PeerID, patience ti
 		back, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 		defer cancel()
 		all, _, err := mb.Holdings.Without(id)
+		ask, asked := context.WithTimeout(back, time.Second) // a silent member must not use up the time
+		verified := mb.verification(ask, id)
+		asked()
 		if derr := mb.Declare(back, id, cluster.Alive); derr != nil {
 			return errors.Join(err, derr)
 		}
@@ -235,6 +250,10 @@ func (mb *Membership) retire(ctx context.Context, id cluster.PeerID, patience ti
 			return fault.Advise(fault.New("leave", fault.Refused, "%d extents could not be copied to others in time",
 				all.Less.Extents),
 				"add a peer or space, then try again")
+		}
+		if verified != nil && !verified.Done {
+			return fault.Advise(fault.New("leave", fault.Refused, "stopped while %s", verified.Text()),
+				"dfsctl wait healthy; then try again")
 		}
 		return fault.Advise(fault.New("leave", fault.Refused,
 			"no other peer could take over its vote, or what was written there, in time"),
@@ -279,7 +298,7 @@ type leavingMember struct {
 }
 
 // over reports whether a live member has finished. By its own report it knows that it must leave, so that it refuses
-// new changes, and has no pending ones.
+// new changes, and has no pending ones. Its report also covers Membership.Unverified.
 func (f leavingMember) over(now time.Time, acked uint64, owes bool) bool {
 	return now.Sub(f.since) >= leaveAfter && acked >= f.index && !owes
 }
@@ -335,7 +354,7 @@ func (l *Leader) RemoveLeavers(ctx context.Context) error {
 		}
 		v, hints := l.Roster.View(), l.Roster.AllHints()
 		if !released(all, there, l.leavesFor(p.ID, time.Now())) || lackingDisk(v, hints, p.ID, all) != "" ||
-			awaitsSurvey(v, hints, p.ID, all) {
+			awaitsSurvey(v, hints, p.ID, all) || !VerifiesItself(&p) && !l.Verifier.Verified(p.ID) {
 			continue
 		}
 		l.Log.Info("a member leaves", "peer", p.ID.Short(), "name", p.Name)

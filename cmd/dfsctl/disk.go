@@ -136,8 +136,8 @@ func (x *ctl) diskRemove() *cobra.Command {
 prints the progress, and returns when the disk can be unmounted. The peer goes on by itself after Ctrl-C or a restart;
 "disk add" ends the removal.
 
-A disk that is missing or has failed is given up at once, and its copies are made again from those of other peers.
-remove refuses that if some data has no other copy. Nothing on such a disk is deleted.`,
+A disk that is missing or has failed is given up once the other peers have verified their copies of its data.
+remove refuses that if some data has no other good copy. Nothing on such a disk is deleted.`,
 		Example: "  dfsctl disk remove /mnt/disk-b",
 		Args:    cobra.ExactArgs(1),
 	}
@@ -160,10 +160,10 @@ remove refuses that if some data has no other copy. Nothing on such a disk is de
 			return err
 		}
 		ask.ForceLost = *force
-		d, err := client.RemoveDisk(ctx, ask)
+		d, err := beginDiskRemoval(ctx, client, ask, c.ErrOrStderr())
 		if fault.KindOf(err) == fault.NotExist && strings.Trim(args[0], "0123456789abcdefABCDEF") == "" {
 			ask.Path = strings.ToLower(args[0])
-			d, err = client.RemoveDisk(ctx, ask)
+			d, err = beginDiskRemoval(ctx, client, ask, c.ErrOrStderr())
 		}
 		if err == nil && !*noWait {
 			d, err = followDiskRemoval(ctx, client, d, c.ErrOrStderr())
@@ -171,6 +171,7 @@ remove refuses that if some data has no other copy. Nothing on such a disk is de
 		if err != nil {
 			return notRunning(client, err)
 		}
+		cli.WarnOfDamage(ctx, c.ErrOrStderr(), client)
 		return x.answer(c, d, func(w io.Writer) {
 			switch {
 			case d.State != admin.DiskRemoved:
@@ -183,6 +184,27 @@ remove refuses that if some data has no other copy. Nothing on such a disk is de
 		})
 	})
 	return c
+}
+
+// beginDiskRemoval asks for the removal, and prints the progress of the verification that a lost disk needs first.
+func beginDiskRemoval(
+	ctx context.Context, client *admin.Client, ask admin.DiskAsk, w io.Writer,
+) (d admin.Disk, err error) {
+	line := func(ctx context.Context) string {
+		if doc, err := client.Disks(ctx, true); err == nil {
+			for _, own := range doc.Peers[0].Disks {
+				if own.Verification != nil {
+					return own.Verification.Text()
+				}
+			}
+		}
+		return ""
+	}
+	err = cli.WithProgress(ctx, w, line, func() (err error) {
+		d, err = client.RemoveDisk(ctx, ask)
+		return err
+	})
+	return d, err
 }
 
 // followDiskRemoval waits until a disk is removed, and prints the progress.

@@ -25,7 +25,7 @@ func (x *ctl) peerDrain() *cobra.Command {
 		Use:   "drain PEER",
 		Short: "move all data of a peer to the others",
 		Long: `drain empties a peer, for example before it is removed or gets another disk. The peer gets no new
-data. Its data is copied to other peers and then deleted on this one. Meanwhile all files can be read, and the
+data. Its data is copied to other peers, verified there and then deleted. Meanwhile all files can be read, and the
 peer's mount works as before. It gets no new tasks, and its programs get SIGTERM and run
 on other peers. The command returns at once. Run it again to see how much is left, or use --wait to
 wait for the end. "peer undrain PEER" stops the draining.`,
@@ -50,6 +50,7 @@ wait for the end. "peer undrain PEER" stops the draining.`,
 			if d, err = followDrain(c.Context(), client, d, patience, c.ErrOrStderr()); err != nil {
 				return err
 			}
+			cli.WarnOfDamage(c.Context(), c.ErrOrStderr(), client)
 		}
 		return x.answer(c, d, func(w io.Writer) { drainText(w, d) })
 	}
@@ -86,7 +87,8 @@ func followDrain(
 		}
 		if time.Since(told) >= 5*time.Second {
 			told = time.Now()
-			fmt.Fprintf(w, "%s to be copied from %s%s\n", cluster.Bytes(d.CopyBytes), d.Peer, timeLeft(d.SecondsLeft))
+			fmt.Fprintf(w, "%s to be copied from %s%s; %s to be verified\n", cluster.Bytes(d.CopyBytes), d.Peer,
+				timeLeft(d.SecondsLeft), cluster.Bytes(d.HeldBytes))
 		}
 	}
 	return d, nil

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"slices"
@@ -159,12 +160,13 @@ func (x *ctl) peerRemove() *cobra.Command {
 		Long: `remove ends the membership of a peer, with its name, its sessions and its vote. New copies of its data
 are made from the other peers' replicas.
 
-A dead member is removed at once. The command refuses if some data exists only on that member. With --force-lost it
-removes the member, and the data is lost.
+A dead member is removed without reading any data. The command only waits for peers that still check their stores after
+a start. It refuses if some data may exist only on that member. With --force-lost it neither waits nor refuses, and
+that data is lost.
 
-For a living member --yes is needed. It leaves as with "dfsd leave": first all its data is copied and another member
-gets its vote. Meanwhile the drive is read-only on its mount. Ctrl-C and --timeout cancel the removal. --cancel does
-that for a removal that was interrupted.
+For a living member --yes is needed. It leaves as with "dfsd leave": first all its data is copied and verified, and
+another member gets its vote. Meanwhile the drive is read-only on its mount. Ctrl-C and --timeout cancel the removal.
+--cancel does that for a removal that was interrupted.
 
 A removed peer that comes back learns that it was removed. It can join again as a new peer.`,
 		Args:              cobra.ExactArgs(1),
@@ -185,10 +187,17 @@ A removed peer that comes back learns that it was removed. It can join again as 
 		ctx, cancel := within(c.Context(), d)
 		defer cancel()
 		ask.Peer = args[0]
-		r, err := client.RemovePeer(ctx, ask)
+		var r admin.Removal
+		err = cli.WithProgress(ctx, c.ErrOrStderr(),
+			func(ctx context.Context) string { return cli.LeavingLine(ctx, client, ask.Peer) },
+			func() (err error) {
+				r, err = client.RemovePeer(ctx, ask)
+				return err
+			})
 		if err != nil {
 			return notRunning(client, err)
 		}
+		cli.WarnOfDamage(ctx, c.ErrOrStderr(), client)
 		return x.answer(c, r, func(w io.Writer) { removalText(w, ask, r) })
 	})
 	return c

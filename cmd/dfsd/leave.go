@@ -3,18 +3,14 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
-	"dfs/cluster"
 	"dfs/cluster/admin"
-	"dfs/cluster/clock"
 	"dfs/cluster/datadir"
 	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
@@ -25,8 +21,8 @@ func leaveCommand() *cobra.Command {
 		Use:   "leave",
 		Short: "remove this peer from its cluster, and stop it",
 		Long: `leave removes the running peer from its cluster and stops it. First, the data of this peer is copied
-to other peers. During that time the drive is read-only on this machine. The command shows how much is left to copy, and
-returns when the peer has stopped.
+to other peers, and they read all their copies of it and heal bad ones. During that time the drive is read-only on this
+machine. The command shows the progress, and returns when the peer has stopped.
 
 The peer stays a member, and the drive becomes writable again, if leaving would lose data or if nothing could be copied
 for a minute. The data directory is not deleted. Delete it before you let this machine join a cluster again.
@@ -51,19 +47,14 @@ If other peers reach each other only through this one, leave refuses. With --yes
 				return err
 			}
 		}
-		telling, told := context.WithCancel(c.Context())
-		ended := make(chan struct{})
-		go func() {
-			tellLeaving(telling, c.ErrOrStderr(), client)
-			close(ended)
-		}()
-		err = client.Leave(c.Context())
-		told()
-		<-ended
+		err = cli.WithProgress(c.Context(), c.ErrOrStderr(),
+			func(ctx context.Context) string { return cli.LeavingLine(ctx, client, st.Self.ID) },
+			func() error { return client.Leave(c.Context()) })
 		if err != nil {
 			return err
 		}
 		fmt.Fprintf(c.OutOrStdout(), "%s has left %s\n", st.Self.Name, st.Cluster.Name)
+		cli.WarnOfDamage(c.Context(), c.ErrOrStderr(), client)
 		if err := client.Stop(c.Context()); err != nil {
 			return err
 		}
@@ -100,36 +91,6 @@ func mayLeave(ctx context.Context, client *admin.Client, st admin.Status) error 
 		"%s reach each other through this machine, and may be cut off from each other without it",
 		strings.Join(through, ", ")),
 		"let a machine join that all of them can reach; or dfsd leave --yes")
-}
-
-const leaveProgressEvery = 3 * time.Second // time between two lines about the progress
-
-// tellLeaving regularly reports what a leaving peer waits for, until ctx ends.
-func tellLeaving(ctx context.Context, w io.Writer, client *admin.Client) {
-	tick := time.NewTicker(leaveProgressEvery)
-	defer tick.Stop()
-	for clock.Await(ctx, tick.C) {
-		if st, err := client.Status(ctx); err == nil {
-			fmt.Fprintln(w, leavingLine(st))
-		}
-	}
-}
-
-func leavingLine(st admin.Status) string {
-	left := st.Repair.BytesBelowTarget
-	if left == 0 {
-		return "everything is copied; waiting for the other peers to take over"
-	}
-	line := "copying to other peers: " + cluster.Bytes(left) + " left"
-	if s := st.Repair.SecondsLeft; s != nil {
-		line += ", " + time.Duration(*s*float64(time.Second)).Round(time.Second).String()
-	}
-	for _, p := range st.Peers {
-		if p.State == "dead" && !p.Optional() {
-			line += "; " + p.Name + " cannot be reached"
-		}
-	}
-	return line
 }
 
 // awaitStop returns when the daemon of a data directory and its supervisor have ended.

@@ -146,8 +146,14 @@ func (k *Keeper) RaiseSome(ctx context.Context, plans []Plan) (raised int) {
 	width := int64(min(max(len(k.o.Members().Peers)/peersPerCopyBytes, 1), widest))
 	size := func(i int) int64 { return plans[i].Extent.Span.Bytes() / width }
 	var taken chosen
-	EachCopy(len(plans), size, func(i int) { plans[i].Err = k.copy(ctx, &plans[i], &taken) })
+	EachCopy(len(plans), size, func(i int) {
+		p := &plans[i]
+		if p.Err = k.copy(ctx, p, &taken); metDamage(p.Err) && !p.Extent.Location.Striped() {
+			p.Err = k.raiseRemains(ctx, p)
+		}
+	})
 	synced := k.Sync(ctx, plans, since)
+	k.checkReplacements(ctx, plans)
 	EachCopy(len(plans), func(int) int64 { return 0 }, func(i int) {
 		if p := &plans[i]; p.Err == nil {
 			p.Err = k.Commit(ctx, p, synced)
@@ -163,6 +169,17 @@ func (k *Keeper) RaiseSome(ctx context.Context, plans []Plan) (raised int) {
 		}
 	}
 	return raised
+}
+
+// checkReplacements asks the Gate about the plans whose commits free copies: shards that move, and pieces that were
+// written anew.
+func (k *Keeper) checkReplacements(ctx context.Context, plans []Plan) {
+	k.Check(ctx, len(plans), func(i int) (p *Plan, list []*Release) {
+		if p = &plans[i]; p.Ino == meta.Striped {
+			list = append(list, ReleaseOf(p.Extent, p.New...))
+		}
+		return p, list
+	})
 }
 
 // copy makes the missing replicas of p on peers that the file's layout selects. One new replica counts as a success.
@@ -227,11 +244,16 @@ func (k *Keeper) copy(ctx context.Context, p *Plan, taken *chosen) error {
 		}
 		return err
 	}
-	members := k.o.Members()
-	e.Location.Peers = slices.DeleteFunc(slices.Concat(have, p.New),
+	k.nameNew(p)
+	return nil
+}
+
+// nameNew sets p.Next to the old extent with its new replicas.
+func (k *Keeper) nameNew(p *Plan) {
+	e, members := p.Extent, k.o.Members()
+	e.Location.Peers = slices.DeleteFunc(slices.Concat(e.Location.Peers, p.New),
 		func(id cluster.PeerID) bool { return members.Find(id) == nil })
 	p.Next = []extent.Extent{e}
-	return nil
 }
 
 // sharers returns peers that already hold the whole extent for another file. Their replicas only need to be added to

@@ -3,6 +3,7 @@ package repair
 import (
 	"context"
 	"log/slog"
+	"slices"
 
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
@@ -76,7 +77,9 @@ func (h *Healer) reportDamage(s *suspect, pieces []meta.MapEntry, gone blockset.
 	}
 	h.mu.Lock()
 	first := len(s.damaged) == 0
-	s.damaged = list
+	if s.damaged, s.goneAt = list, h.now(); !slices.Equal(s.gone, gone) {
+		s.gone, s.goneSince = gone, s.goneAt
+	}
 	h.mu.Unlock()
 	if first {
 		h.tell(s, Damaged, pieces, gone)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"dfs/blockstore"
+	"dfs/blockstore/blockset"
 	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/clock"
@@ -67,14 +68,16 @@ type Healer struct {
 
 // suspect is an extent that may be bad in this store.
 type suspect struct {
-	id      blockstore.ID
-	ino     meta.Ino // 0 if it is unknown
-	sought  bool     // a walk over all maps has found ino
-	due     time.Time
-	tries   int
-	missing bool         // the store is known to lack it, even before the first check
-	found   FindingState // "" before the first finding
-	damaged []Finding
+	id                blockstore.ID
+	ino               meta.Ino // 0 if it is unknown
+	sought            bool     // a walk over all maps has found ino
+	due               time.Time
+	tries             int
+	missing           bool         // the store is known to lack it, even before the first check
+	found             FindingState // "" before the first finding
+	damaged           []Finding
+	gone              blockset.Set // the blocks of damaged
+	goneAt, goneSince time.Time    // the last and the first try that found exactly these
 	// Its bytes that no peer could supply at the last try. Peers that all lack the same bytes share them.
 	unreadable int64
 }
@@ -97,6 +100,23 @@ func (h *Healer) Suspect(id blockstore.ID, ino meta.Ino) { h.add(&suspect{id: id
 // Missing is Suspect for a piece that the store's index lacks. Health counts it at once.
 func (h *Healer) Missing(k meta.MapEntry) {
 	h.add(&suspect{id: k.Extent.Span.Extent, ino: k.Ino, missing: true})
+}
+
+// Suspects reports whether an extent waits for a check or for healing.
+func (h *Healer) Suspects(id blockstore.ID) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.suspects[id] != nil
+}
+
+// Lost returns the blocks of an extent that were bad everywhere at two tries, at least so far apart.
+func (h *Healer) Lost(id blockstore.ID, apart time.Duration) blockset.Set {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if s := h.suspects[id]; s != nil && s.goneAt.Sub(s.goneSince) >= apart {
+		return s.gone
+	}
+	return nil
 }
 
 // HasRoom reports whether the findings of another Claims.Look would be remembered.

@@ -309,7 +309,7 @@ func (h *Healer) gather(
 				gone = gone.Add(r)
 				continue
 			}
-			g2, e := h.gatherRun(ctx, k.Extent.Span.Extent, l, k.Extent.Location, r, &g)
+			g2, e := gatherRun(ctx, h.Read, k.Extent.Span.Extent, l, k.Extent.Location, r, &g)
 			gone = gone.Union(g2)
 			if e != nil {
 				err = e
@@ -338,17 +338,18 @@ func (h *Healer) others(l placement.Location) placement.Location {
 // each half of the run separately. A sealed extent cannot be divided below blockstore.RunBlocks blocks. If the other
 // replicas together lack some block of such a unit, the unit is read from all replicas including this peer's, whose
 // copy of that block may be good.
-func (h *Healer) gatherRun(
-	ctx context.Context, id blockstore.ID, l, all placement.Location, r blockset.Run, g *fetchedBlocks,
+func gatherRun(
+	ctx context.Context, read func(context.Context, blockstore.Span, placement.Location, []byte) error,
+	id blockstore.ID, l, all placement.Location, r blockset.Run, g *fetchedBlocks,
 ) (gone blockset.Set, err error) {
 	s := blockstore.Span{Extent: id, First: r.First, Count: r.End - r.First}
 	b := make([]byte, blockstore.BytesOf(s.Count, l.Sealed()))
-	err = h.Read(ctx, s, l, b)
+	err = read(ctx, s, l, b)
 	unit := uint32(1)
 	if l.Sealed() {
 		unit = blockstore.RunBlocks
 		if s.Count <= unit && errors.Is(err, fault.Corrupt) {
-			err = h.Read(ctx, s, all, b)
+			err = read(ctx, s, all, b)
 		}
 	}
 	switch {
@@ -361,8 +362,8 @@ func (h *Healer) gatherRun(
 		return blockset.Of(s.First, s.Count), nil
 	}
 	middle := r.First + (s.Count/2+unit-1)/unit*unit
-	left, err := h.gatherRun(ctx, id, l, all, blockset.Run{First: r.First, End: middle}, g)
-	right, rerr := h.gatherRun(ctx, id, l, all, blockset.Run{First: middle, End: r.End}, g)
+	left, err := gatherRun(ctx, read, id, l, all, blockset.Run{First: r.First, End: middle}, g)
+	right, rerr := gatherRun(ctx, read, id, l, all, blockset.Run{First: middle, End: r.End}, g)
 	if err == nil {
 		err = rerr
 	}

@@ -150,6 +150,37 @@ func (k *Keeper) Sync(ctx context.Context, plans []Plan, since uint64) map[clust
 	return synced
 }
 
+// Check takes n plans through the Gate, except those that have failed. nth returns a plan and its releases. Extents
+// that were written for a plan are verified, too. A plan that is refused gets its Err, and is discarded.
+func (k *Keeper) Check(ctx context.Context, n int, nth func(int) (*Plan, []*Release)) {
+	var all []*Release
+	var owners []*Plan
+	for i := range n {
+		p, list := nth(i)
+		if p.Err != nil {
+			continue
+		}
+		if p.Session != 0 {
+			for _, e := range p.Next {
+				list = append(list, ReleaseOf(e, e.Location.Peers...))
+			}
+		}
+		for _, r := range list {
+			all, owners = append(all, r), append(owners, p)
+		}
+	}
+	if len(all) == 0 {
+		return
+	}
+	k.o.Gate.Check(ctx, all...)
+	for i, p := range owners {
+		if p.Err == nil && all[i].Err != nil {
+			p.Err = all[i].Err
+			k.Discard(p)
+		}
+	}
+}
+
 // Commit replaces the old record by the new ones if all new replicas are on disk.
 func (k *Keeper) Commit(ctx context.Context, p *Plan, synced map[cluster.PeerID]bool) error {
 	for _, id := range p.New {

@@ -9,6 +9,8 @@
 // Keeper does this for the whole drive, on the leader, and Jobs says when. The other types handle the peer's own store,
 // and package upkeep runs them. Verifier and Claims find extents that a power cut has removed, Dropper deletes freed
 // blocks, Sweeper deletes extents that were never committed, Scrubber finds rot, and Healer repairs it.
+//
+// Whoever gives up a copy of data that is still needed asks the Gate first.
 package repair
 
 import (
@@ -30,6 +32,7 @@ import (
 type Pool interface {
 	Copy(ctx context.Context, s blockstore.Span, note blockstore.Note, from placement.Location, to cluster.PeerID) error
 	Read(ctx context.Context, s blockstore.Span, l placement.Location, p []byte) error
+	ReadStored(ctx context.Context, s blockstore.Span, l placement.Location, p []byte) error
 	Verify(ctx context.Context, s blockstore.Span, l placement.Location, at cluster.PeerID) error
 	Write(ctx context.Context, data []byte, note blockstore.Note, w placement.Layout) ([]pool.Piece, error)
 	WriteKeepingFree(ctx context.Context, data []byte, note blockstore.Note, w placement.Layout) ([]pool.Piece, error)
@@ -55,6 +58,7 @@ type Options struct {
 	Recall  func(ctx context.Context, session uint64, ino meta.Ino) error
 	Members func() cluster.View
 	Pool    Pool
+	Gate    *Gate
 	Pick    func(w placement.Layout, have []cluster.PeerID) placement.Policy // selects the peers for further replicas
 	// maximum bytes a second that Raise copies, and that balancing and encryption each write; 0: no limit
 	Rate int64

@@ -98,7 +98,7 @@ func keys(t *testing.T) pool.Keys {
 func (r *rig) elect() {
 	r.Keeper = repair.New(repair.Options{
 		Session: 1, View: r.newest, Propose: r.propose, ProposeUnder: r.proposeUnder, Recall: r.recall,
-		Members: r.pool.View, Pool: r.pool, Pick: r.pool.Policy,
+		Members: r.pool.View, Pool: r.pool, Pick: r.pool.Policy, Gate: r.gate(),
 	})
 	r.Rewriter = rewrite.New(r.Keeper)
 }

@@ -81,20 +81,18 @@ func (k *Keeper) copyShard(ctx context.Context, p *Plan, taken *chosen) error {
 	}
 	// Without a session, so that the sweep deletes an uncommitted copy as soon as its stripe is gone.
 	note := blockstore.Note{Ino: uint64(meta.Striped), Time: time.Now().UnixNano()}
-	if err := k.o.Pool.Copy(ctx, e.Span, note, e.Location, to); err != nil {
+	if err = k.o.Pool.Copy(ctx, e.Span, note, e.Location, to); metDamage(err) {
+		err = k.copyRemains(ctx, p, to)
+	}
+	if err != nil {
 		return err
 	}
 	p.New = []cluster.PeerID{to}
 	return nil
 }
 
-// commitShard records the new peer of a shard. That frees a crowded shard, so its copy is read back first.
+// commitShard records the new peer of a shard. That frees the old copy.
 func (k *Keeper) commitShard(ctx context.Context, p *Plan) error {
-	if p.Crowded > 0 {
-		if err := k.o.Pool.Verify(ctx, p.Extent.Span, p.Extent.Location, p.New[0]); err != nil {
-			return err
-		}
-	}
 	_, err := k.o.Propose(ctx, meta.MoveShard{Shard: p.Extent.Span.Extent, From: p.Extent.Holders()[0], To: p.New[0]})
 	return err
 }

@@ -2,7 +2,6 @@ package rewrite
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -10,7 +9,6 @@ import (
 	"dfs/blockstore/blockset"
 	"dfs/blockstore/placement"
 	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/job"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
@@ -44,7 +42,7 @@ func (rw *Rewriter) Align(ctx context.Context, may func() error) (aligned, left 
 				return err
 			}
 			n := repair.BatchOf(plans)
-			ok := rw.alignSome(ctx, plans[:n])
+			ok := rw.switchHolders(ctx, plans[:n], "files name different replicas of an extent")
 			aligned, left, plans = aligned+ok, left+n-ok, plans[n:]
 			err = ctx.Err()
 		}
@@ -176,38 +174,4 @@ func (rw *Rewriter) alignments(
 		plans = append(plans, p)
 	}
 	return plans, nil
-}
-
-// alignSome verifies the replicas that plans are to name, and commits the plans for which all of them are good.
-func (rw *Rewriter) alignSome(ctx context.Context, plans []repair.Plan) (aligned int) {
-	since := rw.o.Pool.Moment()
-	synced := rw.keeper.Sync(ctx, plans, since)
-	repair.EachCopy(len(plans), func(i int) int64 { return plans[i].Extent.Span.Bytes() }, func(i int) {
-		p := &plans[i]
-		for _, id := range p.New {
-			if p.Err == nil {
-				p.Err = rw.readBack(ctx, p.Extent, id)
-			}
-		}
-		if p.Err == nil {
-			p.Err = rw.keeper.Commit(ctx, p, synced)
-		}
-	})
-	for _, p := range plans {
-		switch {
-		case p.Err == nil:
-			aligned++
-		case !errors.Is(p.Err, fault.Conflict) && ctx.Err() == nil:
-			rw.o.Log.Debug("files name different replicas of an extent", "extent", p.Extent.Span.Extent, "err", p.Err)
-		}
-	}
-	return aligned
-}
-
-// readBack verifies the replica of a peer by reading it.
-func (rw *Rewriter) readBack(ctx context.Context, e extent.Extent, id cluster.PeerID) error {
-	if err := rw.moving.Wait(ctx, e.Span.Bytes()); err != nil {
-		return err
-	}
-	return rw.o.Pool.Verify(ctx, e.Span, e.Location, id)
 }

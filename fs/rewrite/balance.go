@@ -101,8 +101,8 @@ func (m *move) peers() []cluster.PeerID {
 	return peers
 }
 
-// Balance walks over all extents once and moves what o.Plan says. A replica or shard is copied, synced and read back
-// from its new peer. Then an op replaces the old peer with the new one in the map, and the old peer deletes its copy.
+// Balance walks over all extents once and moves what o.Plan says. A replica or shard is copied, and then passes
+// the gate. Then an op replaces the old peer with the new one in the map, and the old peer deletes its copy.
 // So the number of copies never drops during a move.
 func (rw *Rewriter) Balance(ctx context.Context, o Balancing) error {
 	var at meta.Place
@@ -265,30 +265,24 @@ func (rw *Rewriter) noteDropping(v *meta.Image, moves []*move) error {
 
 // moveSome carries out moves. An extent whose move fails stays where it is.
 func (rw *Rewriter) moveSome(ctx context.Context, o Balancing, moves []*move) {
-	since := rw.o.Pool.Moment()
 	size := func(i int) int64 { return moves[i].item.Bytes }
 	repair.EachCopy(len(moves), size, func(i int) {
 		if !moves[i].follows {
 			moves[i].Err = rw.copyOver(ctx, moves[i])
 		}
 	})
-	var peers []cluster.PeerID
-	for _, m := range moves {
-		if m.Err == nil && !m.follows && !slices.Contains(peers, m.to) {
-			peers = append(peers, m.to)
-		}
-	}
-	synced := map[cluster.PeerID]bool{}
-	for i, err := range rw.o.Pool.SyncEach(ctx, peers) {
-		synced[peers[i]] = err == nil && !rw.o.Pool.StartedSince(peers[i], since)
-	}
-	repair.EachCopy(len(moves), size, func(i int) {
+	members := rw.o.Members()
+	rw.keeper.Check(ctx, len(moves), func(i int) (*repair.Plan, []*repair.Release) {
 		m := moves[i]
-		if m.Err == nil && !m.follows && !synced[m.to] {
-			m.Err = fault.New("balance", fault.Unreachable, "%s could not sync its copy", m.to.Short())
-			rw.keeper.Discard(&m.Plan)
+		if m.packed {
+			return &m.Plan, nil
 		}
-		if m.Err == nil {
+		going := []cluster.PeerID{m.from}
+		stay := append(repair.Present(members, repair.Without(m.Extent.Holders(), going)), m.to)
+		return &m.Plan, []*repair.Release{{Extent: m.Extent, Going: going, Stay: stay}}
+	})
+	repair.EachCopy(len(moves), size, func(i int) {
+		if m := moves[i]; m.Err == nil {
 			m.Err = rw.handOver(ctx, m)
 		}
 	})
@@ -326,16 +320,11 @@ func (rw *Rewriter) copyOver(ctx context.Context, m *move) error {
 	return rw.o.Pool.Copy(ctx, m.Extent.Span, note, m.Extent.Location, m.to)
 }
 
-// handOver reads the synced copy back, which verifies it, and names its peer instead of the old one.
+// handOver names the new peer instead of the old one.
 func (rw *Rewriter) handOver(ctx context.Context, m *move) error {
 	e := m.Extent
 	if m.packed {
 		return rw.keeper.Replace(ctx, &m.Plan, meta.Replace{Ino: m.Ino, Old: []extent.Extent{e}, New: m.Next})
-	}
-	if !m.follows {
-		if err := rw.o.Pool.Verify(ctx, e.Span, e.Location, m.to); err != nil {
-			return err
-		}
 	}
 	if m.Ino == meta.Striped {
 		_, err := rw.o.Propose(ctx, meta.MoveShard{Shard: e.Span.Extent, From: m.from, To: m.to})

@@ -153,9 +153,11 @@ func (c *converting) thinFile(ctx context.Context, ino meta.Ino) error {
 	}
 	c.done.Lacking += lacking
 	members := c.Rewriter.o.Members()
-	repair.EachCopy(len(surplus), func(i int) int64 { return surplus[i].Extent.Span.Bytes() }, func(i int) {
-		_ = c.thin(ctx, members, surplus[i], file) // otherwise the leader does it, once all peers are well
-	})
+	var plans []repair.Plan
+	for _, s := range surplus {
+		plans = append(plans, c.thinning(members, s, file))
+	}
+	c.switchHolders(ctx, plans, "surplus copies are left to the leader")
 	return cmp.Or(err, ctx.Err())
 }
 

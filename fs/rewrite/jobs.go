@@ -20,7 +20,6 @@ type Options struct {
 	Levels   level.Source
 	Facts    func(func(state.View) error) error // calls its argument with the newest facts
 	Propose  func(context.Context, state.Fact) ([]byte, error)
-	Doubtful func() bool   // the maps may name replicas that do not exist
 	Requests func() uint64 // see job.Courtesy
 
 	SurplusAfter time.Duration // everything must have been well for so long before surplus copies are deleted

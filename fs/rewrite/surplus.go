@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync/atomic"
+	"strings"
 
 	"dfs/blockstore/placement"
 	"dfs/cluster"
@@ -16,8 +16,8 @@ import (
 
 // Thin walks over all extents once and drops surplus replicas. They arise when copies were made during a member's
 // absence and the member then returns, or when a draining member's extents have been copied. As many replicas remain as
-// the layout asks for, all on members that are present, and one of them was just read back. It returns how many extents
-// it thinned.
+// the layout asks for, all on members that are present, and have just verified them. It returns how many extents it
+// thinned.
 func (rw *Rewriter) Thin(ctx context.Context) (thinned int, err error) {
 	return rw.thinAll(ctx, rw.o.Members, func(*cluster.View, meta.Short, meta.Inode) bool { return true })
 }
@@ -29,7 +29,7 @@ func (rw *Rewriter) Empty(ctx context.Context) (thinned int, err error) {
 		v := rw.o.Members()
 		v.Peers = slices.Clone(v.Peers)
 		for i := range v.Peers {
-			if v.Peers[i].Trouble != "" {
+			if ails(&v.Peers[i]) {
 				v.Peers[i].Seen = cluster.Suspect
 			}
 		}
@@ -70,20 +70,13 @@ func (rw *Rewriter) thinAll(
 		if err != nil {
 			return thinned, err
 		}
-		var n atomic.Int64
-		repair.EachCopy(len(list), func(i int) int64 { return list[i].Extent.Span.Bytes() }, func(i int) {
-			if !may(&members, list[i], files[i]) {
-				return
+		var plans []repair.Plan
+		for i, s := range list {
+			if may(&members, s, files[i]) {
+				plans = append(plans, rw.thinning(members, s, files[i]))
 			}
-			switch err := rw.thin(ctx, members, list[i], files[i]); {
-			case err == nil:
-				n.Add(1)
-			case !errors.Is(err, fault.Conflict) && ctx.Err() == nil:
-				rw.o.Log.Debug("an extent keeps more copies than it needs",
-					"extent", list[i].Extent.Span.Extent, "err", err)
-			}
-		})
-		thinned += int(n.Load())
+		}
+		thinned += rw.switchHolders(ctx, plans, "an extent keeps more copies than it needs")
 		if ctx.Err() != nil {
 			return thinned, ctx.Err()
 		}
@@ -91,32 +84,44 @@ func (rw *Rewriter) thinAll(
 	return thinned, nil
 }
 
-func (rw *Rewriter) thin(ctx context.Context, members cluster.View, s meta.Short, file meta.Inode) error {
-	keep, err := placement.Keep(rw.o.Pick(file.Layout, nil), members, s.Extent.Location.Peers, s.Want)
-	if err != nil {
-		return err
-	}
-	if keep, err = stayApart(members, s.Goal, s.Extent.Location.Peers, keep); err != nil {
-		return err
-	}
-	if err := rw.oneIsGood(ctx, s.Extent, keep); err != nil {
-		return err
-	}
+// thinning returns the plan that drops the surplus replicas of s.
+func (rw *Rewriter) thinning(members cluster.View, s meta.Short, file meta.Inode) repair.Plan {
 	next := s.Extent
-	next.Location.Peers = keep
-	_, err = rw.o.Propose(ctx, meta.Replace{Ino: s.Ino, Old: []extent.Extent{s.Extent}, New: []extent.Extent{next}})
-	return err
+	keep, err := placement.Keep(rw.o.Pick(file.Layout, nil), members, next.Location.Peers, s.Want)
+	if err == nil {
+		next.Location.Peers, err = stayApart(members, s.Goal, next.Location.Peers, keep)
+	}
+	return repair.Plan{Short: s, Next: []extent.Extent{next}, Err: err}
 }
 
-// oneIsGood reads the replicas on the given peers until one is whole. Rot is unknown until it is read, so a surplus
-// replica may be the last good one. The pool reports bad replicas, and their peers heal them before a later try.
-func (rw *Rewriter) oneIsGood(ctx context.Context, e extent.Extent, peers []cluster.PeerID) (err error) {
-	for _, id := range peers {
-		if err = rw.readBack(ctx, e, id); err == nil {
-			break
+// switchHolders commits plans that only change which of the existing replicas a record names, as far as the gate lets
+// them pass. It returns their number, and logs the others with the given text.
+func (rw *Rewriter) switchHolders(ctx context.Context, plans []repair.Plan, failure string) (switched int) {
+	for len(plans) > 0 && ctx.Err() == nil {
+		batch := plans[:repair.BatchOf(plans)]
+		plans = plans[len(batch):]
+		rw.keeper.Check(ctx, len(batch), func(i int) (*repair.Plan, []*repair.Release) {
+			p := &batch[i]
+			if p.Err == nil {
+				p.Err = rw.moving.Wait(ctx, p.Extent.Span.Bytes())
+			}
+			return p, []*repair.Release{repair.ReleaseOf(p.Extent, p.Next[0].Location.Peers...)}
+		})
+		repair.EachCopy(len(batch), func(int) int64 { return 0 }, func(i int) {
+			if p := &batch[i]; p.Err == nil {
+				p.Err = rw.keeper.Replace(ctx, p, meta.Replace{Ino: p.Ino, Old: []extent.Extent{p.Extent}, New: p.Next})
+			}
+		})
+		for _, p := range batch {
+			switch {
+			case p.Err == nil:
+				switched++
+			case !errors.Is(p.Err, fault.Conflict) && ctx.Err() == nil:
+				rw.o.Log.Debug(failure, "extent", p.Extent.Span.Extent, "err", p.Err)
+			}
 		}
 	}
-	return err
+	return switched
 }
 
 // stayApart returns the holders that keep their replicas. These are the chosen ones, unless they are more crowded than
@@ -131,4 +136,9 @@ func stayApart(members cluster.View, g placement.Goal, holders, chosen []cluster
 		return nil, fault.New("thin", fault.Unreachable, "the replica in another machine or zone is not there")
 	}
 	return best, nil
+}
+
+// ails reports whether a peer has a problem other than a lack of room, which thinning relieves.
+func ails(p *cluster.Peer) bool {
+	return p.Trouble != "" && !strings.HasPrefix(p.Trouble, placement.NearlyFull)
 }

@@ -65,8 +65,12 @@ func (s *surplus) step(ctx context.Context) job.Result {
 	case err != nil:
 	case any:
 		s.names.reset() // the files of a shared extent may keep different copies
-		if n, err := s.rw.Thin(ctx); n > 0 || err != nil && ctx.Err() == nil {
+		n, err := s.rw.Thin(ctx)
+		if n > 0 || err != nil && ctx.Err() == nil {
 			s.log.Info("deleted surplus copies", "extents", n, "err", err)
+		}
+		if n == 0 {
+			return job.Fruitless
 		}
 	case calm:
 		s.names.pass(ctx, time.Now())
@@ -114,7 +118,7 @@ func (j *Jobs) hasSurplus(drained []cluster.PeerID) (bool, error) {
 // empty deletes the replicas of drained members while not all is well. Otherwise a dead member would hold up the
 // drain for ever, and so would the full or failing disk that is the reason for it.
 func (s *surplus) empty(ctx context.Context, drained []cluster.PeerID) job.Result {
-	if len(drained) == 0 || s.o.Doubtful() {
+	if len(drained) == 0 {
 		return job.More
 	}
 	v, err := s.rw.o.View()
@@ -136,13 +140,13 @@ func (s *surplus) empty(ctx context.Context, drained []cluster.PeerID) job.Resul
 	return job.More
 }
 
-// well reports whether all named copies are reliable.
+// well reports whether all members are there, and repair has nothing to do that it can do.
 func (s *surplus) well(v cluster.View) bool {
-	if s.o.Doubtful() || slices.ContainsFunc(v.Peers, func(p cluster.Peer) bool {
-		return !p.NoStore && (p.Seen != cluster.Alive || p.State == cluster.Dead || p.Trouble != "")
+	if slices.ContainsFunc(v.Peers, func(p cluster.Peer) bool {
+		return !p.NoStore && (p.Seen != cluster.Alive || p.State == cluster.Dead || ails(&p))
 	}) {
 		return false
 	}
 	sum := s.o.Safety()
-	return sum.Below == sum.Crowded // crowded data may wait for the room that surplus copies take
+	return sum.Below == sum.Crowded || !s.o.Repair.Due() // the rest may wait for the room that surplus copies take
 }

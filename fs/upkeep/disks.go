@@ -1,14 +1,15 @@
 package upkeep
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"time"
 
 	"dfs/blockstore"
+	"dfs/blockstore/blockset"
 	"dfs/blockstore/disks"
-	"dfs/cluster"
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 	"dfs/cluster/level"
@@ -24,16 +25,41 @@ func (u *Upkeep) DisksChanged() {
 	u.changes.Add(1)
 }
 
-// Sound is the store's Sound: all peers with copies are there, and no copy is missing or in doubt.
-func (u *Upkeep) Sound() bool {
-	if !u.Started.Load() || u.Claims.Surveying() || u.Healer.Health().Waiting > 0 {
-		return false
+// workingRoom is the share of its capacity, one part in so many, that a peer makes free for repair by deleting outdated
+// copies. It is more than placement.KeepFree leaves unused.
+const workingRoom = 8
+
+// Outdated is the store's Outdated.
+func (u *Upkeep) Outdated(
+	ctx context.Context, spans []blockstore.Span, drop func([]blockstore.Span) error,
+) (done bool, err error) {
+	if !u.Started.Load() {
+		return false, nil
 	}
-	hints := u.Roster.AllHints()
-	return !slices.ContainsFunc(u.Roster.View().Peers, func(p cluster.Peer) bool {
-		h := hints[p.ID]
-		return p.Counts() && (p.Seen != cluster.Alive || h.Bad > 0 || h.Surveying || h.DiskTrouble != "")
-	}) && u.Store.Safety().Below.Extents == 0
+	stored, capacity, reserve := u.Blocks.Measure()
+	o := repair.Outdated{Reclaimer: u.reclaimer(), Gate: u.Gate, Latest: u.settled}
+	return o.Pass(ctx, spans, capacity/workingRoom-(capacity-reserve-stored), drop)
+}
+
+// settled returns a view that is at least as new as the call, once nobody reads an older one.
+func (u *Upkeep) settled(ctx context.Context) (*meta.Image, error) {
+	ctx, cancel := context.WithTimeout(ctx, u.Net.Stretch(namedWithin))
+	defer cancel()
+	_, v, err := u.latest(ctx)
+	if err == nil {
+		if err = u.Store.Released(ctx, v.Index()); err == nil {
+			return v, nil
+		}
+		v.Close()
+	}
+	return nil, fault.Because("read the newest state", fault.Busy, err)
+}
+
+// Lost is the store's Lost.
+func (u *Upkeep) Lost(id blockstore.ID) blockset.Set { return u.Healer.Lost(id, confirmLoss) }
+
+func (u *Upkeep) reclaimer() repair.Reclaimer {
+	return repair.Reclaimer{Self: u.ID.ID(), View: u.Store.NewestImage, Store: u.Blocks, Propose: u.Store.Apply}
 }
 
 // reclaimEvery is the time between two looks for data that no present peer is known to have.
@@ -46,7 +72,7 @@ func (u *Upkeep) reclaim(ctx context.Context) error {
 		changes    uint64
 	}
 	var last situation // of the last complete pass
-	r := repair.Reclaimer{Self: u.ID.ID(), View: u.Store.NewestImage, Store: u.Blocks, Propose: u.Store.Apply}
+	r := u.reclaimer()
 	for range clock.Ticks(ctx, reclaimEvery) {
 		if !u.Started.Load() || len(u.Blocks.Disks()) == 1 {
 			continue
@@ -100,18 +126,44 @@ func (u *Upkeep) AddDisks(ctx context.Context, settings []disks.Setting, wait bo
 // the only copy of something.
 func (u *Upkeep) RemoveDisk(ctx context.Context, d disks.Info, force bool) error {
 	if !force && !d.First && (d.State == disks.Missing || d.State == disks.Failed) {
-		for (u.Claims.Walking() || u.Healer.Pending() > 0) && u.Healer.Health().Damaged == 0 {
-			if !clock.Sleep(ctx, stage.CheckEvery) {
-				return fault.New("disk remove", fault.EndOf(ctx), "this peer is still checking its copies")
-			}
+		a := &repair.Audit{Gate: u.Gate, View: u.Store.NewestImage, Tries: auditTries}
+		a.Find = func(v *meta.Image, at meta.Place) ([]*repair.Release, meta.Place, bool, error) {
+			return u.perhapsOnLostDisk(ctx, v, at)
 		}
-		if u.Healer.Health().Waiting > 0 {
+		u.audits.Store(d.ID, a)
+		defer u.audits.CompareAndDelete(d.ID, a)
+		if err := a.Run(ctx); ctx.Err() != nil {
+			return fault.New("disk remove", fault.EndOf(ctx), "the other copies are not verified yet; the disk stays")
+		} else if err != nil {
 			return fault.Advise(fault.New("disk remove", fault.Refused,
 				"%s, and may have the only copy of some data", disks.Describe(d.Path, d.State)),
 				"dfsctl fsck lists the files; bring the disk back, or give them up with --force-lost")
 		}
 	}
 	return u.Blocks.Remove(d.ID, force)
+}
+
+// auditTries gives the other peers some chances to heal each other, before the removal of a lost disk is refused.
+const auditTries = 4
+
+// perhapsOnLostDisk is repair.Audit.Find for a disk that is out of use. It finds the pieces that this peer lacks, if
+// the maps still place them here, or if they wait for repair because it has given them up.
+func (u *Upkeep) perhapsOnLostDisk(
+	ctx context.Context, v *meta.Image, at meta.Place,
+) ([]*repair.Release, meta.Place, bool, error) {
+	held, next, done, err := v.Replicas(u.ID.ID(), at, repair.WalkStep)
+	below, _, _, belowErr := v.Repairs(at, repair.WalkStep)
+	for _, s := range below {
+		if l := s.Extent.Location; s.Have < s.Want && !l.Striped() && !slices.Contains(l.Peers, u.ID.ID()) {
+			held = append(held, meta.MapEntry{Ino: s.Ino, Extent: s.Extent})
+		}
+	}
+	held = slices.DeleteFunc(held, func(k meta.MapEntry) bool {
+		s := k.Extent.Span
+		has, err := u.Holds(ctx, u.ID.ID(), Examine{Extent: s.Extent, Quick: true})
+		return err == nil && has.Live.Covers(blockset.Run{First: s.First, End: s.First + s.Count})
+	})
+	return u.releases(u.ID.ID(), held), next, done, cmp.Or(err, belowErr)
 }
 
 // troubleMax is the length of a report's text that gossip carries.

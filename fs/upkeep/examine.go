@@ -7,20 +7,22 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
 	"dfs/cluster"
+	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 	"dfs/fs/meta"
 	"dfs/net/wire"
 )
 
 const (
-	KindExamine   = wire.KindAdmin + 9 // of Examine
-	examineWithin = 10 * time.Second   // enough for 4 MiB from a slow disk
+	KindExamine = wire.KindAdmin + 9 // of Examine
+	examineLook = 10 * time.Second   // time between two looks whether a peer that has not answered still works
+	examineMax  = time.Hour          // without a deadline, the transport would apply its own, of a few seconds
 )
 
 // Examine asks a peer which blocks of an extent its store has.
 type Examine struct {
 	Extent blockstore.ID
-	Quick  bool // do not read the blocks
+	Quick  bool // do not read the blocks, unless the peer suspects them
 }
 
 // Examined is its answer.
@@ -59,7 +61,7 @@ func (u *Upkeep) ServeExamine(ctx context.Context, _ cluster.PeerID, _ wire.Kind
 }
 
 func (u *Upkeep) examineHere(ctx context.Context, m Examine) (*Examined, error) {
-	if m.Quick {
+	if m.Quick && !u.Healer.Suspects(m.Extent) {
 		live, err := u.Blocks.Live(ctx, m.Extent)
 		return &Examined{Live: live}, err
 	}
@@ -88,11 +90,24 @@ func (u *Upkeep) askStore(ctx context.Context, p cluster.PeerID, m Examine) (*Ex
 	if _, ok := u.Roster.Member(p); !ok {
 		return &Examined{}, nil // the replicas of a former member are gone
 	}
-	ctx, cancel := context.WithTimeout(ctx, examineWithin)
-	defer cancel()
 	var reply Examined
-	if err := u.Net.Call(ctx, p, &m, &reply); err != nil {
+	if err := u.callPatiently(ctx, p, &m, &reply); err != nil {
 		return nil, fault.Because("examine", fault.Unreachable, err)
 	}
 	return &reply, nil
+}
+
+// callPatiently waits for an answer that needs a peer's disk, however slow that is. It gives up when the peer is
+// silent, or reports a disk that may never answer.
+func (u *Upkeep) callPatiently(ctx context.Context, p cluster.PeerID, req, reply wire.Message) error {
+	ctx, cancel := context.WithTimeout(ctx, examineMax)
+	defer cancel()
+	watch := time.AfterFunc(examineLook, func() {
+		for ctx.Err() == nil && !u.Net.Silent(p) && !u.Roster.Stalled(p) && u.Roster.AllHints()[p].DiskTrouble == "" {
+			clock.Sleep(ctx, examineLook)
+		}
+		cancel()
+	})
+	defer watch.Stop()
+	return u.Net.Call(ctx, p, req, reply)
 }

@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
 	"dfs/blockstore"
+	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/fs/meta"
@@ -47,7 +49,7 @@ func (u *Upkeep) newHealer() *repair.Healer {
 	return &repair.Healer{
 		Self:  u.ID.ID(),
 		Store: rescuing{u.Blocks, u},
-		Read:  u.Pool.ReadStored,
+		Read:  u.readFromMembers,
 		Latest: func(ctx context.Context) (*meta.Image, error) {
 			if !u.Started.Load() {
 				return nil, fault.New("heal", fault.Busy, "starting")
@@ -61,6 +63,22 @@ func (u *Upkeep) newHealer() *repair.Healer {
 		Log:     u.Log,
 		Told:    u.toldOfReplica,
 	}
+}
+
+// readFromMembers reads without the holders that were removed. They never answer, so no damage would be certain.
+func (u *Upkeep) readFromMembers(ctx context.Context, s blockstore.Span, l placement.Location, p []byte) error {
+	l.Peers = slices.Clone(l.Peers)
+	for i, id := range l.Peers {
+		if _, is := u.Roster.Member(id); !is {
+			l.Peers[i] = cluster.PeerID{}
+		}
+	}
+	if !l.Striped() {
+		if l.Peers = slices.DeleteFunc(l.Peers, cluster.PeerID.IsZero); len(l.Peers) == 0 {
+			return fault.New("heal", fault.Damaged, "no other member has %v", s.Extent)
+		}
+	}
+	return u.Pool.ReadStored(ctx, s, l, p)
 }
 
 // toldOfReplica records an event about one of this peer's replicas.

@@ -58,6 +58,9 @@ type Upkeep struct {
 	Blocks   *disks.Store
 	Pool     *pool.Pool
 	Claims   *repair.Claims
+	Gate     *repair.Gate
+	Leading  func() bool // set before Start
+	Copying  func() bool // likewise: this peer is making missing copies
 	Healer   *repair.Healer
 	Scrubber *repair.Scrubber
 	storer   repair.Storer
@@ -75,6 +78,7 @@ type Upkeep struct {
 	changed    atomic.Bool   // a disk was lost or has come back, and run has not reacted yet
 	changes    atomic.Uint64 // counts the calls of DisksChanged
 	disksAdded sync.Once
+	audits     sync.Map // the *repair.Audit of each member or disk that is about to go, by its ID as text
 }
 
 // Init begins to collect the claims of commits on the block store.
@@ -97,6 +101,7 @@ func (u *Upkeep) Init() {
 
 // Open creates the parts that need Blocks and Pool.
 func (u *Upkeep) Open() {
+	u.Gate = &repair.Gate{Holders: u, Pool: u.Pool, Members: u.Roster.View, Confirm: confirmLoss}
 	u.Healer = u.newHealer()
 	u.Scrubber = u.newScrubber() // uses the healer
 	u.storer.Self, u.storer.View = u.ID.ID(), u.Store.NewestImage
@@ -109,6 +114,7 @@ func (u *Upkeep) Open() {
 func (u *Upkeep) Start(s *stage.Stage) {
 	s.Run("own replicas", u.run)
 	s.Run("sweep", u.sweep)
+	s.Run("data of leaving members", u.auditLeavers)
 	s.Run("last copies", u.reclaim)
 	s.Run("plain remains", (&purger{Upkeep: u}).run)
 	s.Run("checkpoints", u.Checkpoints.Run)
@@ -272,7 +278,8 @@ func elsewhere(view cluster.View,
 			}
 			has, err := ask(ctx, id, Examine{Extent: e.Span.Extent, Quick: true})
 			there[id] = err == nil
-			return err == nil && has.Live.Covers(blockset.Run{First: e.Span.First, End: e.Span.First + e.Span.Count})
+			return err == nil &&
+				has.Live.Minus(has.Bad).Covers(blockset.Run{First: e.Span.First, End: e.Span.First + e.Span.Count})
 		})
 	}
 }

@@ -51,7 +51,9 @@ func DiskOf(i disks.Info) admin.Disk {
 
 func (o *Observer) disksHere() (all []admin.Disk) {
 	for _, i := range o.Upkeep.Blocks.Disks() {
-		all = append(all, DiskOf(i))
+		d := DiskOf(i)
+		d.Verification = o.Upkeep.Verification(i.ID)
+		all = append(all, d)
 	}
 	return all
 }
@@ -102,6 +104,9 @@ func (o *Observer) disksThere(ctx context.Context, p cluster.Peer) admin.PeerDis
 	for _, d := range list {
 		for _, text := range []*string{&d.ID, &d.Path, &d.State, &d.Problem, &d.Shares} {
 			*text = admin.Plain(*text)
+		}
+		if v := d.Verification; v != nil {
+			v.Problem = admin.Plain(v.Problem)
 		}
 		doc.Disks = append(doc.Disks, d)
 	}

@@ -132,6 +132,8 @@ func (n *Node) serveOthers() {
 	n.net.Serve(stall.Kind, stall.Kind, n.data.Stalls.Serve)
 	n.net.Serve(upkeep.KindSuspect, upkeep.KindSuspect, n.upkeep.ServeSuspect)
 	n.net.Serve(upkeep.KindExamine, upkeep.KindExamine, n.upkeep.ServeExamine)
+	n.net.Serve(upkeep.KindStanding, upkeep.KindStanding, n.upkeep.ServeStanding)
+	n.net.Serve(upkeep.KindAdopt, upkeep.KindAdopt, roster.Only(may.Admin, n.upkeep.ServeAdopt))
 	n.net.Serve(member.KindReadmit, member.KindReadmit, n.lead.members.ServeReadmit)
 	n.net.Serve(recovery.KindLogSummary, recovery.KindLogSummary, n.epochs.ServeLogSummary)
 	n.net.Serve(roster.KindNewcomers, roster.KindNewcomers, n.introductions.Serve)

@@ -21,7 +21,8 @@ import (
 // openBlocks opens this peer's block store, and the pool of all peers' stores.
 func (n *Node) openBlocks() (err error) {
 	o := datadir.DiskOptions(n.data.Path, n.cfg.Mount)
-	o.Grace, o.Sound = cmp.Or(n.cfg.Grace.Vanished, absence.Default.Vanished), n.upkeep.Sound
+	o.Grace = cmp.Or(n.cfg.Grace.Vanished, absence.Default.Vanished)
+	o.Outdated, o.Lost = n.upkeep.Outdated, n.upkeep.Lost
 	o.Tell = func(text, path string) { n.events.Add("disk", text, "disk", path) }
 	o.BeforeAdd = func() error { return n.data.Identity().MarkDisks(n.id) }
 	var own atomic.Pointer[pool.Pool] // nil while the store is being opened

@@ -21,6 +21,7 @@ func (n *Node) openJobs() {
 		Recall:       n.recalls.Recall,
 		Members:      n.pool.View,
 		Pool:         n.pool,
+		Gate:         n.upkeep.Gate,
 		Pick:         n.pool.Policy,
 		Rate:         n.cfg.RepairRate,
 		Log:          n.log,
@@ -34,15 +35,13 @@ func (n *Node) openJobs() {
 		Cramped:  n.store.Cramped.Load,
 		Sessions: n.store.Sessions, Reports: n.lead.mounts.ReportsOnOpenFiles, Unseen: n.lead.mounts.Unseen}
 	n.repairs = repair.NewJobs(keeper, c)
+	n.upkeep.Leading, n.upkeep.Copying = n.lead.leading.Load, n.repairs.Copying
+	n.Membership.Verifier, n.lead.members.Verifier = n.upkeep, n.upkeep
 	n.store.Machine.Subscribe(&n.repairs.Trash)
 	demand := &drive.Demand{Mount: n.mounted}
 	n.store.Machine.Subscribe(demand)
 	n.rewrites = rewrite.NewJobs(rewrite.New(keeper), rewrite.Options{
 		Cluster: c, Repair: n.repairs, Levels: n.store.Machine, Facts: n.store.Facts, Propose: n.store.Propose,
-		Doubtful: func() bool {
-			bad, _ := n.roster.Replicas()
-			return bad > 0 || len(inspect.Surveying(n.roster.View(), n.roster.AllHints())) > 0
-		},
 		SurplusAfter: n.cfg.SurplusAfter, BalanceAfter: n.cfg.BalanceAfter,
 		DefragAfter: n.cfg.Calm, ConvertAfter: n.cfg.StripeAfter, Requests: demand.Requests,
 	})

@@ -1,0 +1,126 @@
+package member
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"sync"
+
+	"dfs/cluster"
+	"dfs/cluster/admin"
+	"dfs/cluster/clock"
+	"dfs/cluster/fault"
+	"dfs/cluster/level"
+	"dfs/cluster/roster"
+	"dfs/cluster/stage"
+)
+
+// Verifier knows whether the copies that the maps name really exist.
+type Verifier interface {
+	// Verified reports whether this peer has had all data of a leaving member verified on the remaining ones.
+	Verified(id cluster.PeerID) bool
+	// Standing asks a member. It returns fault.Unsupported until all peers are updated.
+	Standing(ctx context.Context, id cluster.PeerID) (Standing, error)
+}
+
+// Standing is a member's answer about its store. Its hints say some of the same, but may be out of date.
+type Standing struct {
+	Surveying   bool   `json:"surveying"`
+	Bad         uint64 `json:"bad"`
+	Damaged     uint64 `json:"damaged"`
+	DiskTrouble string `json:"disk_trouble"`
+
+	Copying bool                `json:"copying"`           // it leads, and is making missing copies
+	Leaving *admin.Verification `json:"leaving,omitempty"` // of its own data on the other members
+}
+
+// VerifiesItself reports whether a leaving member has its data verified before it tells the leader that it has
+// finished.
+func VerifiesItself(p *cluster.Peer) bool { return p.Seen != cluster.Dead && p.Level >= level.Homes }
+
+// Unverified reports whether this peer is to leave, and the other members have not verified all its data yet.
+func (mb *Membership) Unverified() bool {
+	return mb.Declared.Load() && !mb.Verifier.Verified(mb.ID.ID())
+}
+
+// Copied reports whether a member's data has as many other copies as all members, or the present ones, can hold.
+func Copied(all, there RemovalEffect) bool { return released(all, there, waitForSilent) }
+
+// verification returns how far the data of a leaving member is verified, or nil if that is unknown or has not begun.
+func (mb *Membership) verification(ctx context.Context, id cluster.PeerID) *admin.Verification {
+	s, err := mb.Verifier.Standing(ctx, id)
+	if err != nil || s.Leaving == nil {
+		return nil
+	}
+	s.Leaving.Problem = admin.Plain(s.Leaving.Problem)
+	return s.Leaving
+}
+
+// verifying reports whether the data of a leaving member is being verified or healed.
+func (mb *Membership) verifying(ctx context.Context, id cluster.PeerID) bool {
+	v := mb.verification(ctx, id)
+	return v != nil && !v.Done && (v.Problem == "" || v.Healing)
+}
+
+// copying reports whether the leader may be in the middle of a batch of copies, which takes long on a slow link.
+func (mb *Membership) copying(ctx context.Context) bool {
+	leader := mb.Group.Status().Leader
+	if leader.IsZero() {
+		return false
+	}
+	s, err := mb.Verifier.Standing(ctx, leader)
+	return s.Copying || errors.Is(err, fault.Unsupported)
+}
+
+// freshHints returns the members' hints, corrected by the answers of those that store data and can be asked.
+func (mb *Membership) freshHints(ctx context.Context) map[cluster.PeerID]roster.Hints {
+	hints := maps.Clone(mb.Roster.AllHints())
+	var mu sync.Mutex // guards hints
+	var asking sync.WaitGroup
+	for _, p := range mb.Roster.View().Peers {
+		if p.NoStore || p.Seen == cluster.Dead {
+			continue
+		}
+		asking.Go(func() {
+			if s, err := mb.Verifier.Standing(ctx, p.ID); err == nil {
+				mu.Lock()
+				defer mu.Unlock()
+				h := hints[p.ID]
+				h.Surveying, h.Bad, h.Damaged, h.DiskTrouble = s.Surveying, s.Bad, s.Damaged, s.DiskTrouble
+				hints[p.ID] = h
+			}
+		})
+	}
+	asking.Wait()
+	return hints
+}
+
+// awaitSurveys waits until the other members know which copies they lack. It reads no blocks, because a dead member
+// may be stolen. It returns why that member may have the last copies of something although the maps deny it, or "".
+func (mb *Membership) awaitSurveys(ctx context.Context, id cluster.PeerID) (doubt string, err error) {
+	all, _, err := mb.Holdings.Without(id)
+	if err != nil || all.Held.Extents == 0 {
+		return "", err
+	}
+	for {
+		v, hints := mb.Roster.View(), mb.freshHints(ctx)
+		if doubt = lackingDisk(v, hints, id, all); doubt != "" || !awaitsSurvey(v, hints, id, all) {
+			return cmp.Or(doubt, unhealed(v, hints)), mb.Applied.CatchUp(ctx)
+		}
+		if !clock.Sleep(ctx, stage.CheckEvery) {
+			return "", fault.Advise(fault.New("peer remove", fault.EndOf(ctx), "another peer still checks its copies"),
+				"try again; or do not wait, with --force-lost")
+		}
+	}
+}
+
+// unhealed names a living member with bad copies that an absent one might heal, or returns "".
+func unhealed(v cluster.View, hints map[cluster.PeerID]roster.Hints) string {
+	for _, p := range v.Peers {
+		if h := hints[p.ID]; p.Seen != cluster.Dead && h.Bad > h.Damaged {
+			return p.Name + " has bad copies that are not healed yet"
+		}
+	}
+	return ""
+}

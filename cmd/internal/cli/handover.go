@@ -1,0 +1,67 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"sync"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/admin"
+	"dfs/cluster/clock"
+)
+
+const progressEvery = 3 * time.Second // time between two lines of WithProgress
+
+// WithProgress runs work. Meanwhile it regularly prints the result of line, unless that is empty.
+func WithProgress(ctx context.Context, w io.Writer, line func(context.Context) string, work func() error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	var telling sync.WaitGroup
+	defer telling.Wait()
+	defer cancel()
+	telling.Go(func() {
+		for clock.Sleep(ctx, progressEvery) {
+			if text := line(ctx); text != "" && ctx.Err() == nil {
+				fmt.Fprintln(w, text)
+			}
+		}
+	})
+	return work()
+}
+
+// LeavingLine says what the removal of a peer waits for, or returns "" if that is unknown.
+func LeavingLine(ctx context.Context, client *admin.Client, peer string) string {
+	st, err := client.Status(ctx)
+	if err != nil {
+		return ""
+	}
+	d, err := client.DrainPeer(ctx, admin.Drain{Peer: peer, Look: true})
+	switch {
+	case err != nil:
+		return ""
+	case d.State != cluster.Lost.String():
+		return "waiting for the other peers"
+	case d.Verification != nil && !d.Verification.Done:
+		return d.Verification.Text()
+	case d.CopyBytes == 0:
+		return "everything is copied; waiting for the other peers to take over"
+	}
+	line := "copying to other peers: " + cluster.Bytes(d.CopyBytes) + " left"
+	if s := st.Repair.SecondsLeft; s != nil {
+		line += ", " + time.Duration(*s*float64(time.Second)).Round(time.Second).String()
+	}
+	for _, p := range st.Peers {
+		if p.State == "dead" && !p.Optional() {
+			line += "; " + p.Name + " cannot be reached"
+		}
+	}
+	return line
+}
+
+// WarnOfDamage prints a warning if some blocks are known to be bad in all copies. They do not prevent a removal.
+func WarnOfDamage(ctx context.Context, w io.Writer, client *admin.Client) {
+	if st, err := client.Status(ctx); err == nil && st.Repair.DamagedReplicas+st.Repair.Here.Damaged > 0 {
+		fmt.Fprintln(w, "warning: some blocks are bad in all their copies; dfsctl fsck, on a member, lists the files")
+	}
+}

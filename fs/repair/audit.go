@@ -1,0 +1,123 @@
+package repair
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"dfs/cluster/clock"
+	"dfs/fs/meta"
+)
+
+const auditAgain = 500 * time.Millisecond // least pause before copies that were refused are checked again
+
+// Audit takes all copies of a peer or a disk through the Gate, before they are given up at once.
+type Audit struct {
+	Gate *Gate
+	View func() (*meta.Image, error)
+	// Find returns the releases after a place of the walk over all extents, as meta.Image.Replicas does.
+	Find func(*meta.Image, meta.Place) (list []*Release, next meta.Place, done bool, err error)
+	// Tries is how often a release may be refused before Run fails. 0 means no limit.
+	Tries int
+
+	mu       sync.Mutex
+	progress AuditProgress
+}
+
+// AuditProgress says how far an Audit is.
+type AuditProgress struct {
+	Bytes, Total int64
+	Waits        error // the last refusal, until it is overcome
+	Done         bool
+}
+
+// Progress is safe for concurrent use.
+func (a *Audit) Progress() AuditProgress {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.progress
+}
+
+func (a *Audit) note(change func(*AuditProgress)) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	change(&a.progress)
+	a.progress.Total = max(a.progress.Total, a.progress.Bytes)
+}
+
+// Run returns nil once all releases have passed.
+func (a *Audit) Run(ctx context.Context) error {
+	err := a.walk(ctx, func(list []*Release) error {
+		a.note(func(p *AuditProgress) {
+			for _, r := range list {
+				p.Total += r.Extent.Span.Bytes()
+			}
+		})
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	passed := map[string]bool{} // in the present part of the walk
+	err = a.walk(ctx, func(list []*Release) error { return a.check(ctx, list, passed) })
+	a.note(func(p *AuditProgress) { p.Done = err == nil })
+	return err
+}
+
+// walk passes the releases to work, part by part. After an error it finds the same part again in a new view, because
+// its files may have been deleted or repaired.
+func (a *Audit) walk(ctx context.Context, work func([]*Release) error) error {
+	var at meta.Place
+	for tries := 1; ctx.Err() == nil; tries++ {
+		began := time.Now()
+		list, next, done, err := a.find(at)
+		if err == nil {
+			err = work(list)
+		}
+		a.note(func(p *AuditProgress) { p.Waits = err })
+		switch {
+		case err == nil && !done:
+			at, tries = next, 0
+		case err == nil || tries == a.Tries:
+			return err
+		case tries == 1:
+			clock.Sleep(ctx, auditAgain)
+		default:
+			clock.Sleep(ctx, max(auditAgain, time.Since(began))) // leaves the disks time for healing
+		}
+	}
+	return ctx.Err()
+}
+
+func (a *Audit) find(at meta.Place) ([]*Release, meta.Place, bool, error) {
+	v, err := a.View()
+	if err != nil {
+		return nil, at, false, err
+	}
+	defer v.Close()
+	return a.Find(v, at)
+}
+
+// check checks the releases that have not passed yet, and returns a refusal. If there is none, it clears passed.
+func (a *Audit) check(ctx context.Context, list []*Release, passed map[string]bool) (refusal error) {
+	key := func(r *Release) string { return fmt.Sprint(r.Extent.Span, r.Stay) }
+	list = slices.DeleteFunc(list, func(r *Release) bool { return passed[key(r)] })
+	for len(list) > 0 && ctx.Err() == nil {
+		n := releaseBatch(list)
+		a.Gate.Check(ctx, list[:n]...)
+		for _, r := range list[:n] {
+			if refusal = cmp.Or(refusal, r.Err); r.Err == nil {
+				passed[key(r)] = true
+				a.note(func(p *AuditProgress) { p.Bytes, p.Waits = p.Bytes+r.Extent.Span.Bytes(), nil })
+			}
+		}
+		list = list[n:]
+	}
+	if refusal == nil {
+		clear(passed)
+	}
+	return cmp.Or(ctx.Err(), refusal)
+}

@@ -1,0 +1,234 @@
+package repair
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/blockstore/blockset"
+	"dfs/blockstore/placement"
+	"dfs/cluster"
+	"dfs/cluster/fault"
+	"dfs/fs/extent"
+	"dfs/fs/meta"
+)
+
+// Holders are the peers' stores, as a Gate uses them.
+type Holders interface {
+	// Intact makes a peer read an extent from its disk, and returns the good blocks.
+	Intact(ctx context.Context, p cluster.PeerID, id blockstore.ID) (blockset.Set, error)
+	// SuspectAt asks a peer to heal its copy.
+	SuspectAt(p cluster.PeerID, id blockstore.ID)
+	// AllDisks returns an error unless all disks of a peer work. Otherwise its missing blocks may come back.
+	AllDisks(ctx context.Context, p cluster.PeerID) error
+	// Adopt makes a peer run Healer.Adopt.
+	Adopt(ctx context.Context, p cluster.PeerID, k meta.MapEntry) error
+}
+
+// Gate decides whether copies may be given up. The maps cannot tell that, because rot is unknown until it is read. It
+// is safe for concurrent use.
+type Gate struct {
+	Holders Holders
+	Pool    Pool
+	Members func() cluster.View
+	// Confirm is the least time between two findings that a block is bad everywhere, before they are believed. A disk
+	// that has just been unplugged seems rotten until its peer has noticed the failure.
+	Confirm time.Duration
+
+	mu      sync.Mutex
+	doubted map[blockstore.Span]doubt
+}
+
+// doubt is the finding that some blocks of a span are bad everywhere.
+type doubt struct {
+	blocks uint32
+	since  time.Time
+}
+
+// Release is the wish to give up some copies of a piece or a shard.
+type Release struct {
+	Extent extent.Extent
+	Going  []cluster.PeerID
+	Stay   []cluster.PeerID // of a shard: a peer with the same shard, or else peers with other shards of its stripe
+	Err    error            // why the copies must be kept; fault.Busy if a remaining copy is bad, and can be healed
+}
+
+// ReleaseOf returns the release of all holders of e but those that stay.
+func ReleaseOf(e extent.Extent, stay ...cluster.PeerID) *Release {
+	return &Release{Extent: e, Going: Without(e.Holders(), stay), Stay: stay}
+}
+
+// Present returns those of the peers that can be asked now, and do not leave.
+func Present(members cluster.View, ids []cluster.PeerID) []cluster.PeerID {
+	return slices.DeleteFunc(slices.Clone(ids), func(id cluster.PeerID) bool {
+		p := members.Find(id)
+		return p == nil || !p.Available()
+	})
+}
+
+// at returns what a peer holds for r: the extent itself, or another shard of its stripe.
+func (r *Release) at(p cluster.PeerID) extent.Extent {
+	e := r.Extent
+	if i := slices.Index(e.Location.Peers, p); i >= 0 && e.Location.Striped() {
+		e.Span.Extent = placement.ShardOf(e.Span.Extent, i)
+	}
+	return e
+}
+
+// suffices reports whether the data can be read from the peers that stay, if their copies are good.
+func (r *Release) suffices() bool {
+	same := func(p cluster.PeerID) bool { return r.at(p).Span == r.Extent.Span }
+	return slices.ContainsFunc(r.Stay, same) || len(r.Stay) >= max(1, int(r.Extent.Location.Data))
+}
+
+// Check makes the holders that stay verify and sync their copies, and sets Err of each release. It is nil if each of
+// them has all blocks, apart from those that are bad everywhere. Bad copies are reported to their peers, which heal
+// them from the copies that are to go, or report the damage.
+func (g *Gate) Check(ctx context.Context, list ...*Release) {
+	since := g.Pool.Moment()
+	c := checking{Gate: g}
+	size := func(i int) int64 { // a peer reads the whole extent
+		return int64(max(list[i].Extent.Span.Count, list[i].Extent.Location.Blocks)) * blockstore.Size
+	}
+	EachCopy(len(list), size, func(i int) { list[i].Err = c.check(ctx, list[i]) })
+	var peers []cluster.PeerID
+	for _, r := range list {
+		if r.Err == nil {
+			peers = append(peers, Without(r.Stay, peers)...)
+		}
+	}
+	for i, err := range g.Pool.SyncEach(ctx, peers) {
+		if err == nil && !g.Pool.StartedSince(peers[i], since) {
+			continue
+		}
+		err = fault.New("verify", fault.Unreachable, "%s could not sync its copies", g.name(peers[i]))
+		for _, r := range list {
+			if r.Err == nil && slices.Contains(r.Stay, peers[i]) {
+				r.Err = err
+			}
+		}
+	}
+}
+
+func (g *Gate) name(id cluster.PeerID) string {
+	members := g.Members()
+	if p := members.Find(id); p != nil && p.Name != "" {
+		return p.Name
+	}
+	return id.Short()
+}
+
+// checking is one call of Check.
+type checking struct {
+	*Gate
+	answers sync.Map // by peer and extent: many pieces may be in one extent, which is read once
+	silent  sync.Map // the errors of peers that are not asked again
+}
+
+// lacking returns the blocks of e that a peer cannot read, and reports them to it.
+func (c *checking) lacking(ctx context.Context, p cluster.PeerID, e extent.Extent) (blockset.Set, error) {
+	if err, is := c.silent.Load(p); is {
+		return nil, err.(error)
+	}
+	id := e.Span.Extent
+	ask, _ := c.answers.LoadOrStore([2]any{p, id},
+		sync.OnceValues(func() (blockset.Set, error) { return c.Holders.Intact(ctx, p, id) }))
+	good, err := ask.(func() (blockset.Set, error))()
+	if err != nil {
+		err = fault.New("verify", fault.Unreachable, "%s cannot verify its copies: %v", c.name(p), fault.Text(err))
+		c.silent.Store(p, err)
+		return nil, err
+	}
+	bad := blocksOf(e).Minus(good)
+	if len(bad) > 0 {
+		c.Holders.SuspectAt(p, id)
+	}
+	return bad, nil
+}
+
+func (c *checking) check(ctx context.Context, r *Release) error {
+	if !r.suffices() {
+		return fault.New("verify", fault.Unreachable, "some data is on no other peer that is present")
+	}
+	var bad blockset.Set // in some remaining copy
+	var unhealed error
+	for _, p := range r.Stay {
+		lacks, err := c.lacking(ctx, p, r.at(p))
+		if err != nil {
+			return err
+		}
+		if len(lacks) > 0 {
+			bad, unhealed = bad.Union(lacks), fault.New("verify", fault.Busy, "%s has a bad copy", c.name(p))
+		}
+	}
+	if unhealed == nil || len(r.Going) == 0 { // new extents replace others that could be read
+		return unhealed
+	}
+	lost, err := c.badEverywhere(ctx, r, bad)
+	if c.confirmed(r.Extent.Span, bad, lost) {
+		return nil
+	}
+	return cmp.Or(err, unhealed)
+}
+
+// badEverywhere reports whether the copies of r, even together, yield none of the given blocks.
+func (c *checking) badEverywhere(ctx context.Context, r *Release, bad blockset.Set) (bool, error) {
+	e, members := r.Extent, c.Members()
+	peers := slices.DeleteFunc(slices.Concat(r.Going, r.Stay),
+		func(p cluster.PeerID) bool { return members.Find(p) == nil })
+	for _, p := range peers {
+		if lacks, err := c.lacking(ctx, p, r.at(p)); err != nil || len(bad.Minus(lacks)) > 0 {
+			return false, err
+		}
+	}
+	if !e.Location.Striped() {
+		e.Location.Peers = peers
+	}
+	// A shard may be rebuilt, and a sealed run may be put together from copies that have different bad blocks.
+	for _, run := range within(bad, e) {
+		var got fetchedBlocks
+		_, err := gatherRun(ctx, c.Pool.ReadStored, e.Span.Extent, e.Location, e.Location, run, &got)
+		if err != nil || len(got.set) > 0 {
+			return false, err
+		}
+	}
+	err := c.allDisks(ctx, peers)
+	return err == nil, err
+}
+
+func (g *Gate) allDisks(ctx context.Context, peers []cluster.PeerID) error {
+	for _, p := range peers {
+		if err := g.Holders.AllDisks(ctx, p); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// confirmed records whether the bad blocks of a span seem lost, and reports whether they have seemed so for Confirm.
+func (g *Gate) confirmed(s blockstore.Span, bad blockset.Set, lost bool) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if !lost {
+		delete(g.doubted, s)
+		return false
+	}
+	if g.doubted[s].blocks != bad.Len() {
+		if g.doubted == nil || len(g.doubted) >= suspectsMax {
+			g.doubted = map[blockstore.Span]doubt{}
+		}
+		g.doubted[s] = doubt{bad.Len(), time.Now()}
+	}
+	return time.Since(g.doubted[s].since) >= g.Confirm
+}
+
+// releaseBatch returns the number of releases for the next call of Check.
+func releaseBatch(list []*Release) (n int) {
+	for bytes := int64(0); n < min(Batch, len(list)) && bytes < BatchBytes; n++ {
+		bytes += list[n].Extent.Span.Bytes()
+	}
+	return n
+}

@@ -1,0 +1,144 @@
+package repair_test
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/blockstore/blockset"
+	"dfs/blockstore/crypt"
+	blockmem "dfs/blockstore/mem"
+	"dfs/blockstore/placement"
+	"dfs/cluster"
+	"dfs/cluster/fault"
+	"dfs/fs/extent"
+	"dfs/fs/meta"
+	"dfs/fs/repair"
+)
+
+func (r *rig) gate() *repair.Gate {
+	return &repair.Gate{Holders: holders{r}, Pool: r.pool, Members: r.view}
+}
+
+// holders are the stores of a rig. Nobody heals them.
+type holders struct{ *rig }
+
+func (h holders) own(p cluster.PeerID) repair.HealedStore {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.stores[slices.Index(h.ids, p)]
+}
+
+func (h holders) Intact(ctx context.Context, p cluster.PeerID, id blockstore.ID) (blockset.Set, error) {
+	if err := h.AllDisks(ctx, p); err != nil {
+		return nil, err
+	}
+	if h.pool.Awaits(id, p) {
+		return blockset.Of(0, meta.LoggedBlocks), nil
+	}
+	c, err := h.own(p).Examine(ctx, id)
+	good := c.Live.Minus(c.Bad)
+	if len(good) > 0 { // one read, to which the store's faults apply
+		l := placement.Location{Data: 1, Key: c.Key, Blocks: c.Blocks}
+		err = h.pool.Verify(ctx, blockstore.Span{Extent: id, First: good[0].First, Count: 1}, l, p)
+	}
+	return good, err
+}
+
+func (holders) SuspectAt(cluster.PeerID, blockstore.ID) {}
+
+func (h holders) AllDisks(_ context.Context, p cluster.PeerID) error {
+	if h.store(p) == nil {
+		return fault.New("ask", fault.Unreachable, "%s is away", p.Short())
+	}
+	return nil
+}
+
+func (h holders) Adopt(ctx context.Context, p cluster.PeerID, k meta.MapEntry) error {
+	if err := h.AllDisks(ctx, p); err != nil {
+		return err
+	}
+	return (&repair.Healer{Self: p, Store: h.own(p), Read: h.pool.ReadStored}).Adopt(ctx, k)
+}
+
+// diskAway are holders that lack a disk.
+type diskAway struct{ holders }
+
+func (diskAway) AllDisks(context.Context, cluster.PeerID) error {
+	return fault.New("ask", fault.Unreachable, "a disk is missing")
+}
+
+func TestOnlyCertainDamagePassesTheGate(t *testing.T) {
+	sealed := crypt.NewRing(func() (map[uint32]crypt.Key, error) { return map[uint32]crypt.Key{1: {1}}, nil })
+	for name, c := range map[string]struct {
+		rotten uint32 // in the copy that is to go; the other has block 2 rotten
+		change func(*rig, *repair.Gate)
+		passes bool
+	}{
+		"the same block":          {2, func(*rig, *repair.Gate) {}, true},
+		"another in the same run": {3, func(*rig, *repair.Gate) {}, false},
+		"found only once":         {2, func(_ *rig, g *repair.Gate) { g.Confirm = time.Hour }, false},
+		"a disk is away":          {2, func(r *rig, g *repair.Gate) { g.Holders = diskAway{holders{r}} }, false},
+		"the holder is away":      {2, func(r *rig, _ *repair.Gate) { r.setAway(true, r.ids[1]) }, false},
+	} {
+		r := newRigWith(t, 2, sealed)
+		ino := r.file("f", two)
+		r.mustWrite(ino, 0, blocks(100, 1))
+		e, g := r.extents(ino)[0], r.gate()
+		r.stores[0].Rot(e.Span.Extent, 2)
+		r.stores[1].Rot(e.Span.Extent, c.rotten)
+		c.change(r, g)
+		release := repair.ReleaseOf(e, r.ids[0])
+		if g.Check(ctx, release); (release.Err == nil) != c.passes {
+			t.Errorf("%s: %v", name, release.Err)
+		}
+	}
+}
+
+// returned is a store with copies that its peer has given up.
+type returned struct {
+	indexed
+	blockstore.Mender
+}
+
+func (returned) Keep(context.Context, blockstore.ID) error { return nil }
+
+func TestOutdatedCopiesGoOnlyIfRepairNeedsTheirRoom(t *testing.T) {
+	for _, c := range []struct {
+		needed         int64
+		rot, away      bool // the other copy
+		drops, holders int
+	}{
+		{needed: 0, holders: 1},
+		{needed: 1, drops: 1, holders: 1},
+		{needed: 1, away: true, holders: 1},
+		{needed: 1, rot: true, holders: 2},
+	} {
+		r := newRig(t, 2)
+		ino := r.file("f", two)
+		r.mustWrite(ino, 0, blocks(100, 1))
+		e := r.extents(ino)[0]
+		next := e
+		next.Location.Peers = r.ids[:1]
+		r.do(meta.Replace{Ino: ino, Old: []extent.Extent{e}, New: []extent.Extent{next}})
+		r.drops[1].Store = blockmem.New() // the disk misses the delete
+		r.settle()
+		r.settle()
+		if r.setAway(c.away, r.ids[0]); c.rot {
+			r.stores[0].Rot(e.Span.Extent, 2)
+		}
+		o := repair.Outdated{Gate: r.gate(), Latest: func(context.Context) (*meta.Image, error) { return r.newest() },
+			Reclaimer: repair.Reclaimer{Self: r.ids[1], Propose: r.propose,
+				Store: returned{indexed{Store: r.stores[1]}, r.stores[1]}}}
+		drops := 0
+		_, err := o.Pass(ctx, []blockstore.Span{e.Span}, c.needed, func(list []blockstore.Span) error {
+			drops += len(list)
+			return nil
+		})
+		if holders := len(r.extents(ino)[0].Holders()); err != nil || drops != c.drops || holders != c.holders {
+			t.Errorf("%+v: %d spans dropped, %d holders, %v", c, drops, holders, err)
+		}
+	}
+}

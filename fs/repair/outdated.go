@@ -1,0 +1,174 @@
+package repair
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"dfs/blockstore"
+	"dfs/blockstore/blockset"
+	"dfs/blockstore/placement"
+	"dfs/cluster"
+	"dfs/cluster/fault"
+	"dfs/fs/meta"
+)
+
+// Outdated decides about the copies on a returned disk that its peer gave up or freed while the disk was away. Some of
+// them may be the last good ones by now, but repair may also need their room.
+type Outdated struct {
+	Reclaimer
+	Gate *Gate
+	// Latest returns a view that is at least as new as the call, once nobody reads an older one.
+	Latest func(context.Context) (*meta.Image, error)
+}
+
+// Pass calls drop with those of the spans that can go, and reports whether the maps place all others on this peer.
+// Blocks that no map names go at once, and the others through the Gate. Data that still lacks copies stays, apart from
+// so many bytes as repair needs for its work.
+func (o *Outdated) Pass(
+	ctx context.Context, spans []blockstore.Span, needed int64, drop func([]blockstore.Span) error,
+) (done bool, err error) {
+	v, err := o.Latest(ctx)
+	if err != nil {
+		return false, err
+	}
+	unnamed, named, err := Unnamed(ctx, v, spans)
+	var plans []*Plan
+	if err == nil {
+		plans, err = o.judge(v, named)
+	}
+	if v.Close(); err != nil {
+		return false, err
+	}
+	if err := drop(unnamed); err != nil {
+		return false, err
+	}
+	for _, s := range unnamed {
+		needed -= s.Bytes()
+	}
+	done = true
+	for len(plans) > 0 && ctx.Err() == nil {
+		var batch []*Plan
+		for size := int64(0); len(plans) > 0 && len(batch) < Batch && size < BatchBytes; {
+			n := 1 // clones may name the same blocks, so all pieces of an extent are decided together
+			for n < len(plans) && plans[n].Extent.Span.Extent == plans[0].Extent.Span.Extent {
+				n++
+			}
+			if size >= needed && slices.ContainsFunc(plans[:n], func(p *Plan) bool { return p.Have < p.Want }) {
+				done = false
+			} else {
+				for _, p := range plans[:n] {
+					batch, size = append(batch, p), size+p.Extent.Span.Bytes()
+				}
+			}
+			plans = plans[n:]
+		}
+		free, all := o.release(ctx, batch)
+		if err := drop(free); err != nil {
+			return false, err
+		}
+		for _, s := range free {
+			needed -= s.Bytes()
+		}
+		done = done && all
+	}
+	return done && ctx.Err() == nil, ctx.Err()
+}
+
+// judge returns the pieces with their verdicts, ordered by extent.
+func (o *Outdated) judge(v *meta.Image, named []meta.MapEntry) (plans []*Plan, err error) {
+	judge, byID := placement.JudgeOf(o.Gate.Members()), map[blockstore.ID][]*Plan{}
+	for _, k := range named {
+		p := &Plan{Short: meta.Short{Ino: k.Ino, Extent: k.Extent}}
+		if k.Ino != meta.Striped && !slices.Contains(k.Extent.Holders(), o.Self) {
+			file, err := v.Stat(k.Ino)
+			if err != nil {
+				return nil, err
+			}
+			p.Verdict = judge.Verdict(file.Layout.Goal(), k.Extent.Location.Peers)
+		}
+		byID[k.Extent.Span.Extent] = append(byID[k.Extent.Span.Extent], p)
+	}
+	for _, pieces := range byID {
+		plans = append(plans, pieces...)
+	}
+	return plans, FindDropping(v, o.Self, byID)
+}
+
+// release returns the blocks of plans that this peer may delete, and whether the maps place all others on it. If
+// another holder has a bad copy, this peer becomes a holder again, so that the other one can heal it.
+func (o *Outdated) release(ctx context.Context, plans []*Plan) (free []blockstore.Span, all bool) {
+	members, kept := o.Gate.Members(), blocksByExtent{}
+	var asked []*Plan
+	var list []*Release
+	for _, p := range plans {
+		if holders := p.Extent.Holders(); slices.Contains(holders, o.Self) {
+			kept.add(p.Extent.Span)
+		} else {
+			asked = append(asked, p)
+			list = append(list,
+				&Release{Extent: p.Extent, Going: []cluster.PeerID{o.Self}, Stay: Present(members, holders)})
+		}
+	}
+	o.Gate.Check(ctx, list...)
+	passed := blocksByExtent{}
+	all = true
+	for i, p := range asked {
+		if list[i].Err == nil {
+			passed.add(p.Extent.Span)
+			continue
+		}
+		kept.add(p.Extent.Span)
+		if all = false; errors.Is(list[i].Err, fault.Busy) && p.Ino != meta.Striped && len(p.Dropping) == 0 {
+			_, _ = o.reclaim(ctx, p, members) // the copy stays in any case
+		}
+	}
+	return passed.without(kept), all
+}
+
+// blocksByExtent is a set of blocks of many extents.
+type blocksByExtent map[blockstore.ID]blockset.Set
+
+func (b blocksByExtent) add(s blockstore.Span) {
+	b[s.Extent] = b[s.Extent].Union(blockset.Of(s.First, s.Count))
+}
+
+func (b blocksByExtent) without(other blocksByExtent) (spans []blockstore.Span) {
+	for id, set := range b {
+		for _, r := range set.Minus(other[id]) {
+			spans = append(spans, blockstore.Span{Extent: id, First: r.First, Count: r.End - r.First})
+		}
+	}
+	return spans
+}
+
+// Unnamed walks over all maps. It returns the parts of the spans that none of them names, and the pieces that name the
+// rest. Blocks that were committed once and are unnamed now can never be named again. It returns fault.Busy while a
+// truncation hides records that a snapshot may still get.
+func Unnamed(
+	ctx context.Context, v *meta.Image, spans []blockstore.Span,
+) (unnamed []blockstore.Span, named []meta.MapEntry, err error) {
+	if pending, err := v.TrimPending(0, 1); err != nil || len(pending) > 0 {
+		return nil, nil, cmp.Or[error](err, fault.New("find unnamed blocks", fault.Busy, "a file is being truncated"))
+	}
+	asked, found := blocksByExtent{}, blocksByExtent{}
+	for _, s := range spans {
+		asked.add(s)
+	}
+	var at meta.Place
+	for done := len(spans) == 0; !done; {
+		var list []meta.MapEntry
+		list, at, done, err = v.Replicas(cluster.PeerID{}, at, WalkStep)
+		if err = cmp.Or(err, ctx.Err()); err != nil {
+			return nil, nil, err
+		}
+		for _, k := range list {
+			if s := k.Extent.Span; asked[s.Extent].Meets(blockset.Run{First: s.First, End: s.First + s.Count}) {
+				named = append(named, k)
+				found.add(s)
+			}
+		}
+	}
+	return asked.without(found), named, nil
+}
