@@ -5,6 +5,7 @@ BIN     := bin
 PEERS   ?= 3
 RUN     ?= run
 FUZZ    ?= 3s
+IN      ?= ./...
 TALLY   := $(BIN)/tally
 PREFIX  ?= /usr/local
 DESTDIR ?=
@@ -18,11 +19,12 @@ COMPILE  = CGO_ENABLED=0 $(GO) build -trimpath -buildvcs=false -ldflags "-X 'dfs
 
 .DEFAULT_GOAL := help
 # tally is built, not `go run`, so that its count stays the last line also when tests fail.
+# It has the flags that it gives to the tests, so that the standard library is compiled once.
 .PHONY: tally
 tally:
-	@$(GO) build -o $(TALLY) ./integration/tally
+	@CGO_ENABLED=0 GOGC=400 $(GO) build -trimpath -gcflags=all=-dwarf=false -o $(TALLY) ./integration/tally
 
-.PHONY: help build install uninstall package run docs test test-guest test-wine check race fuzz bench soak sim windows clean
+.PHONY: help build install uninstall package run docs test test-all test-guest test-wine check race fuzz bench soak sim windows clean
 
 help: ## print the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -50,14 +52,19 @@ run: build ## a cluster of PEERS=3 real peers in RUN=run; Ctrl-C ends it
 docs: ## docs/commands.md anew, from the programs
 	$(GO) test -count=1 -run TestCommandsPage ./integration/manual -update
 
-test: tally ## everything CI checks: check, all tests, every fuzz target for FUZZ=3s; DFS_SEED=new varies seeds
-	@$(TALLY) -check -fuzz $(FUZZ) ./...
+test: tally ## a few minutes: every package with few seeds, and ten tests with real daemons and mounts
+	@$(TALLY) ./...
+
+test-all: tally ## everything CI checks: check, all tests, every fuzz target for FUZZ=3s; DFS_SEED=new varies seeds
+	@DFS_ALL=1 $(TALLY) -timeout 70m -check -fuzz $(FUZZ) ./...
 
 check: tally ## gofmt, vet for Linux and Windows, types for macOS and the BSDs, staticcheck, the rules of the tree
-	@$(TALLY) -check ./integration/rules/...
+	@DFS_ALL=1 $(TALLY) -check ./integration/rules/...
 
-race: tally ## all tests but the simulators under the race detector
-	CGO_ENABLED=1 $(TALLY) -race ./...
+# race and soak note in bin/ what has passed, and run it again only after its sources have changed.
+LONG = DFS_SEED=$(or $(DFS_SEED),new) $(TALLY) -resume $(BIN)/$@.passed $(if $(ONLY),-run '$(ONLY)')
+race: tally ## all tests but the simulators under the race detector, with new seeds; resumes; IN=./fs/... ONLY=regexp
+	DFS_ALL=1 CGO_ENABLED=1 $(LONG) -timeout 3h -race $(IN)
 
 fuzz: tally ## every fuzz target for FUZZ=3s (make fuzz FUZZ=1m)
 	@$(TALLY) -run '^$$' -fuzz $(FUZZ) ./...
@@ -65,10 +72,8 @@ fuzz: tally ## every fuzz target for FUZZ=3s (make fuzz FUZZ=1m)
 bench: build ## ext4, a plain FUSE loopback and a three-peer dfs in one run (root); or RTT=10ms: trips between machines
 	@integration/bench/run.sh
 
-# Every package in which DFS_SOAK makes something longer.
-LONG := ./integration/... ./cluster/raft ./cmd/internal/dashboard ./sched/plane ./sched/worker ./blockstore/segment ./blockstore/kv/badger ./fs/coherence/sim ./fs/writeback/sim ./fs/meta ./fs/delegate ./fs/fstest ./fs/mount/...
-soak: tally ## every test that has a long version, in that, with new seeds; make soak ONLY=regexp runs some
-	DFS_SOAK=1 DFS_SEED=$(or $(DFS_SEED),new) $(TALLY) -timeout 3h -slow 5s -parallel 3 $(if $(ONLY),-run '$(ONLY)') $(LONG)
+soak: tally ## all tests in their long forms, with new seeds; resumes; IN=./fs/... ONLY=regexp
+	DFS_SOAK=1 $(LONG) -timeout 6h -slow 5s -parallel 3 $(IN)
 
 test-guest: ## the package and the mount in an emulated Debian 12 (root); KERNEL=6.1 or 6.12, ONLY=regexp
 	DFS_GUEST=1 $(GO) test -count=1 -v -timeout 6h -run '/$(if $(KERNEL),^$(KERNEL)$$)/($(ONLY))' ./integration/guest

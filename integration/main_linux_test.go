@@ -16,6 +16,9 @@ func TestMain(m *testing.M) {
 	fstest.Child()
 	linear.Child()
 	fstest.Apart()
+	harness.ShortTier(TestTreeIsTheSameOnEveryMount, TestAllDataSurvivesTheDeathOfAllPeers, TestJoiningRaisesCopies,
+		TestCopiesReachEveryZone, TestCrashedDaemonComesBack, TestFlippedBlocksAreRepaired, TestTrash,
+		TestCachedListingsAreFresh, TestDelegatedChangesAreSeenByOtherMounts, TestMountPointIsCreated)
 	harness.Main(m)
 }
 

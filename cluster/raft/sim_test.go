@@ -12,10 +12,11 @@ import (
 	"dfs/cluster"
 	"dfs/cluster/lease"
 	"dfs/cluster/raft/rafttest"
+	"dfs/cluster/testenv"
 )
 
 var (
-	simSeed = flag.Uint64("sim.seed", 1, "first seed of the simulation")
+	simSeed = flag.Uint64("sim.seed", testenv.FirstSeed(), "first seed of the simulation")
 	simRuns = flag.Int("sim.runs", 12, "seeds to run")
 	simFor  = flag.Duration("sim.for", 40*time.Second, "virtual time with faults of each run")
 )

@@ -1,9 +1,12 @@
-// Package testenv makes tests independent of chance, and of the signal settings that their run inherits.
+// Package testenv makes tests independent of chance, and of the signal settings that their run inherits. It also
+// tells them their tier: short by default, all that CI checks with DFS_ALL=1, and long with DFS_SOAK=1.
 package testenv
 
 import (
+	"cmp"
 	"encoding/binary"
 	"hash/fnv"
+	"iter"
 	"math/rand/v2"
 	"os"
 	"strconv"
@@ -12,27 +15,46 @@ import (
 )
 
 // Seed returns a seed for the test, and logs how to get it again. It follows from the test's name and from DFS_SEED,
-// which is a number, or "new" for another one each time. Without DFS_SEED every run has the same seeds.
+// which is a number, or "new" for another one each time. Without DFS_SEED only long runs have new seeds.
 func Seed(t testing.TB) uint64 {
 	t.Helper()
-	run, err := runSeed(os.Getenv("DFS_SEED"))
-	if err != nil {
-		t.Fatalf("DFS_SEED must be a number or \"new\": %v", err)
-	}
-	t.Logf("DFS_SEED=%d repeats the random choices of this test", run)
+	run := loggedSeed(t)
 	name := fnv.New64a()
 	name.Write([]byte(t.Name()))
 	return rand.NewPCG(run, name.Sum64()).Uint64()
 }
 
-func runSeed(text string) (uint64, error) {
-	switch text {
-	case "":
-		return 1, nil
-	case "new":
-		return rand.Uint64(), nil
+// Seeds returns n consecutive seeds. They begin at 0 unless DFS_SEED or a long run asks for others.
+func Seeds(t testing.TB, n int) iter.Seq[uint64] {
+	t.Helper()
+	first := loggedSeed(t) - 1
+	return func(yield func(uint64) bool) {
+		for i := range uint64(n) {
+			if !yield(first + i) {
+				return
+			}
+		}
 	}
-	return strconv.ParseUint(text, 10, 64)
+}
+
+func loggedSeed(t testing.TB) uint64 {
+	t.Helper()
+	run := FirstSeed()
+	t.Logf("DFS_SEED=%d repeats the random choices of this test", run)
+	return run
+}
+
+// FirstSeed returns the number that DFS_SEED stands for. It is for simulators that print their seeds themselves.
+func FirstSeed() uint64 {
+	text := cmp.Or(os.Getenv("DFS_SEED"), ByTier("1", "1", "new"))
+	if text == "new" {
+		return 1 + rand.Uint64N(1<<40) // leaves room to count on
+	}
+	run, err := strconv.ParseUint(text, 10, 64)
+	if err != nil {
+		panic(`DFS_SEED must be a number or "new", not ` + text)
+	}
+	return run
 }
 
 // Rand returns random numbers from Seed. Goroutines may share them. A test calls it once: a second call would give the

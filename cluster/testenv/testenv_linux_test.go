@@ -9,6 +9,7 @@ import (
 )
 
 func TestSeedsRepeat(t *testing.T) {
+	t.Setenv("DFS_SOAK", "")
 	draw := func(seed string) uint64 {
 		t.Setenv("DFS_SEED", seed)
 		return Rand(t).Uint64()

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/exp/apidiff"
 
+	"dfs/cluster/testenv"
 	"dfs/integration/harness"
 )
 
@@ -37,6 +38,7 @@ func widened(name string) string {
 }
 
 func TestReleasedAPIStays(t *testing.T) {
+	testenv.NeedAll(t, "needs the releases")
 	today := load(t, os.DirFS("../.."))
 	harness.EachRelease(t, func(t *testing.T, r *harness.Release) {
 		changes := breaks(load(t, untar(t, r.Source(t))), today)

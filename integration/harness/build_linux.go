@@ -1,11 +1,14 @@
 package harness
 
 import (
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"reflect"
 	"runtime"
+	"strings"
 	"testing"
 
 	"dfs/cluster/testenv"
@@ -21,6 +24,17 @@ const forksMax = 4
 // the variable DFS_PROGRAMS names a directory with programs that were built elsewhere.
 func Main(m *testing.M) { os.Exit(Run(m)) }
 
+// ShortTier names the only tests of a package that the short tier runs, unless -run selects others. Call it before
+// Main.
+func ShortTier(tests ...func(*testing.T)) {
+	for _, test := range tests {
+		name := runtime.FuncForPC(reflect.ValueOf(test).Pointer()).Name()
+		shortTier = append(shortTier, name[strings.LastIndexByte(name, '.')+1:])
+	}
+}
+
+var shortTier []string
+
 // Run is Main for callers that clean up afterwards. It returns the exit code.
 func Run(m *testing.M) int {
 	code, err := buildAndRun(m)
@@ -32,6 +46,14 @@ func Run(m *testing.M) int {
 }
 
 func buildAndRun(m *testing.M) (int, error) {
+	flag.Parse()
+	quick := testenv.OnlyQuick()
+	if quick && len(shortTier) > 0 {
+		fmt.Printf("only %d tests of this package run; DFS_ALL=1 or -run selects the others\n", len(shortTier))
+		if err := flag.Set("test.run", "^("+strings.Join(shortTier, "|")+")$"); err != nil {
+			return 1, err
+		}
+	}
 	if dir := os.Getenv("DFS_PROGRAMS"); dir != "" {
 		return runWith(m, dir), nil
 	}
@@ -40,11 +62,14 @@ func buildAndRun(m *testing.M) (int, error) {
 		return 1, err
 	}
 	defer os.RemoveAll(dir)
-	// With -trimpath, most of what is compiled here serves the builds of other trees too, from the build cache.
 	// Without data for debuggers, linking takes half the time.
-	build := exec.Command("go", "build", "-trimpath", "-ldflags=-w", "-o", dir+"/",
-		"dfs/cmd/dfsd", "dfs/cmd/dfsplane", "dfs/cmd/dfsctl")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
+	build := exec.Command("go", "build", "-ldflags=-w", "-o", dir+"/")
+	// The short tier keeps the settings of go test, so that nothing is compiled twice. Other tests need static
+	// programs, and with -trimpath the build cache serves the builds of releases too.
+	if !quick {
+		build.Args, build.Env = append(build.Args, "-trimpath"), append(os.Environ(), "CGO_ENABLED=0")
+	}
+	build.Args = append(build.Args, "dfs/cmd/dfsd", "dfs/cmd/dfsplane", "dfs/cmd/dfsctl")
 	if out, err := build.CombinedOutput(); err != nil {
 		return 1, fmt.Errorf("build: %w\n%s", err, out)
 	}
@@ -74,7 +99,7 @@ func NeedFUSE(t testing.TB) {
 }
 
 // Soak reports whether long tests are requested (make soak).
-func Soak() bool { return os.Getenv("DFS_SOAK") != "" }
+func Soak() bool { return testenv.Soak() }
 
 // Together runs a test in parallel with others that call it. Tests that measure times do not call it, and run before.
 // Clusters mostly wait, so two of them can share a machine.

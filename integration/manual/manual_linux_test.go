@@ -20,6 +20,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"dfs/cluster/testenv"
 	"dfs/integration/harness"
 	"dfs/integration/rules"
 )
@@ -220,6 +221,7 @@ func anchors(p page) (all []string) {
 
 // The examples work on a real cluster as the pages show them.
 func TestExamples(t *testing.T) {
+	testenv.NeedAll(t, "runs the whole manual")
 	harness.Need(t, "python3", "python3")
 	// Convert files after a second instead of a minute.
 	c := harness.Start(t, 3, harness.Options{Trash: true, Env: []string{"DFS_STRIPE_AFTER=2s"}})

@@ -72,6 +72,7 @@ func TestPowerCutsWithStripes(t *testing.T) {
 }
 
 func powerCuts(t *testing.T, fs string, cuts int, layout string) *account {
+	testenv.NeedAll(t, "cuts the power of disk images")
 	d := harness.NewLoopDisk(t, fs, 2<<30)
 	seed := testenv.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 1))

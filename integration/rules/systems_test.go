@@ -15,12 +15,15 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"dfs/cluster/testenv"
 )
 
 // A build for another system compiles the standard library and every module again, which takes minutes. This test
 // checks types instead, and of other people's packages only the declarations. For macOS it checks all our packages. For
 // the BSDs it checks those that have other files or use package unix, and takes their other imports from macOS.
 func TestProgramsBuildForUntestedSystems(t *testing.T) {
+	testenv.NeedAll(t, "checks four other systems")
 	defer debug.SetGCPercent(debug.SetGCPercent(400)) // the collector would take half of the time
 	const unix = "golang.org/x/sys/unix"
 	s := &system{token.NewFileSet(), nil, map[string]*types.Package{"unsafe": types.Unsafe}}

@@ -151,26 +151,3 @@ func TestGoldenCasesHaveTests(t *testing.T) {
 		}
 	}
 }
-
-// `make soak` must run every test that has a long version.
-func TestSoakRunsEveryLongVersion(t *testing.T) {
-	root, err := Root(".")
-	if err != nil {
-		t.Fatal(err)
-	}
-	text, err := os.ReadFile(path.Join(root, "Makefile"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, after, _ := strings.Cut(string(text), "\nLONG := ")
-	long, _, _ := strings.Cut(after, "\n")
-	for _, f := range tree(t) {
-		if bytes.Contains(f.Source, []byte(`Getenv("DFS_SOAK")`)) &&
-			!slices.ContainsFunc(strings.Fields(long), func(pattern string) bool {
-				dir, below := strings.CutSuffix(strings.TrimPrefix(pattern, "./"), "/...")
-				return f.Dir == dir || below && Within(f.Dir, dir)
-			}) {
-			t.Errorf("%s has a long version, and its package is not among LONG in the Makefile", f.Path)
-		}
-	}
-}

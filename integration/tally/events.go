@@ -14,6 +14,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"dfs/cluster/testenv"
 )
 
 // event is one line of `go test -json`.
@@ -100,6 +102,12 @@ func (c *collector) end(k key, e event) {
 		c.endPackage(k, e, out)
 		return
 	}
+	if parentOf(k).test == "" {
+		c.t.costs.tests = append(c.t.costs.tests, cost{k.String(), e.took()})
+		if e.Action == "pass" {
+			c.t.succeeded(k.test)
+		}
+	}
 	switch {
 	case e.Action == "fail" && !c.broken[k]:
 		c.t.fail(k.String(), out)
@@ -110,7 +118,7 @@ func (c *collector) end(k key, e event) {
 			}
 		}
 	case e.Action == "fail":
-	case c.parent[k]:
+	case c.parent[k] && e.Action == "pass":
 		c.t.took(k.String(), e.took())
 	case e.Action == "skip":
 		c.t.skip(k.String(), out)
@@ -155,36 +163,20 @@ func buffer[K comparable](m map[K]*bytes.Buffer, k K) *bytes.Buffer {
 	return b
 }
 
-// needsFUSE reports whether a test was skipped because something is missing that CI must have.
-func needsFUSE(output string) bool {
-	return strings.Contains(output, "/dev/fuse") || strings.Contains(output, "libfuse3-dev")
-}
-
-// reason returns the message of a skipped test as " (why)".
-func reason(output string) string {
-	for line := range strings.Lines(output) {
-		line = strings.TrimSpace(line)
-		if line == "" || strings.HasPrefix(line, "===") || strings.HasPrefix(line, "---") {
-			continue
-		}
-		if _, why, ok := strings.Cut(line, ".go:"); ok {
-			if _, text, ok := strings.Cut(why, ": "); ok {
-				line = text
-			}
-		}
-		return " (" + line + ")"
-	}
-	return ""
-}
-
 // heavy is the package that tests whole clusters. It runs alone, because it would slow down other tests.
 const heavy = "dfs/integration"
+
+// buildsPrograms reports whether the tests of a package may depend on sources that they do not import.
+func buildsPrograms(pkg string) bool { return strings.HasPrefix(pkg, heavy) }
 
 // needsIdleCPU is a test that is skipped if anything runs beside it, also with a low priority.
 var needsIdleCPU = key{heavy, "TestTasksAvoidBusyPeers"}
 
 // oneThread lists simulators that run one process at a time. The race detector would take minutes and find nothing.
 var oneThread = []string{"dfs/fs/coherence/sim", "dfs/fs/writeback/sim"}
+
+// cached reports whether Go may repeat the results of unchanged packages from its cache.
+func cached(o options) bool { return !testenv.All() && !o.ci && os.Getenv("DFS_SEED") == "" }
 
 // split returns the packages that match the patterns, in groups that run one after the other.
 func split(ctx context.Context, o options) [][]string {
@@ -195,7 +187,7 @@ func split(ctx context.Context, o options) [][]string {
 	light, last := []string{}, []string{}
 	for _, p := range strings.Fields(string(out)) {
 		switch {
-		case p == heavy:
+		case p == heavy, cached(o) && buildsPrograms(p):
 			last = append(last, p)
 		case !o.race || !slices.Contains(oneThread, p):
 			light = append(light, p)
@@ -212,8 +204,13 @@ func split(ctx context.Context, o options) [][]string {
 
 // test runs the tests of some packages with additional environment variables.
 func test(ctx context.Context, t *totals, o options, packages []string, env ...string) {
-	// Go's cache of results does not know the sources of the programs that tests build.
-	args := []string{"test", "-json", "-vet=off", "-count=1", "-timeout", o.timeout.String()}
+	args := []string{"test", "-json", "-vet=off", "-timeout", o.timeout.String()}
+	if !cached(o) || slices.ContainsFunc(packages, buildsPrograms) {
+		args = append(args, "-count=1")
+	}
+	if len(o.omit) > 0 {
+		args = append(args, "-skip", "^("+strings.Join(o.omit, "|")+")$")
+	}
 	if o.race {
 		args = append(args, "-race")
 	} else { // the tests of many packages mostly wait; the race detector would need too much memory for this
@@ -244,6 +241,11 @@ func test(ctx context.Context, t *totals, o options, packages []string, env ...s
 	failed := t.failed
 	readErr := c.read(out)
 	err = cmd.Wait()
+	stage := "tests of packages"
+	if slices.Contains(packages, heavy) {
+		stage = "tests of whole clusters"
+	}
+	t.costs.spend(stage, processorTime(cmd))
 	if readErr != nil {
 		t.fail("go test", readErr.Error()+"\n")
 	} else if err != nil && t.failed == failed {

@@ -9,23 +9,26 @@ import (
 	"regexp"
 	"runtime"
 	"strings"
+	"time"
 )
 
 // fuzzed is a package with fuzz targets.
 type fuzzed struct {
-	pkg, dir string
-	targets  []string
-	results  chan result // one for each target, in their order
+	pkg, dir        string
+	targets         []string
+	program, corpus string
+	built           result
+	results         chan result // one for each target, in their order
 }
 
 type result struct {
-	out []byte
-	err error
+	out   []byte
+	err   error
+	spent time.Duration // processor time
 }
 
-// startFuzzing starts to run every fuzz target for o.fuzz, from programs that it builds in dir. Each target uses one
-// processor, so several packages run at the same time. countFuzzed waits for the results.
-func startFuzzing(ctx context.Context, shown *progress, o options, dir string) ([]*fuzzed, error) {
+// buildFuzzers builds a program in dir for each package with fuzz targets, beside the tests.
+func buildFuzzers(ctx, tests context.Context, o options, dir string) ([]*fuzzed, error) {
 	packages, err := fuzzTargets(ctx, o.packages)
 	if err != nil {
 		return nil, err
@@ -34,26 +37,36 @@ func startFuzzing(ctx context.Context, shown *progress, o options, dir string) (
 	if err != nil {
 		return nil, fmt.Errorf("go env: %w", err)
 	}
-	slots := make(chan struct{}, runtime.NumCPU())
 	for i, p := range packages {
-		go func() {
-			slots <- struct{}{}
-			defer func() { <-slots }()
-			name := "fuzz " + p.pkg
-			shown.begin(name)
-			defer shown.end(name)
-			p.run(ctx, o, filepath.Join(dir, fmt.Sprint(i)), strings.TrimSpace(string(cache)))
-		}()
+		p.program = filepath.Join(dir, fmt.Sprint(i))
+		p.corpus = filepath.Join(strings.TrimSpace(string(cache)), "fuzz", p.pkg) // as `go test` has it
+		p.built = beside(ctx, tests, []string{"GOGC=400"},
+			"go", "test", "-c", "-vet=off", "-fuzz", ".", "-ldflags=-w", "-o", p.program, p.pkg)
 	}
 	return packages, nil
 }
 
-// countFuzzed waits for all targets, and counts each as a test.
-func countFuzzed(t *totals, o options, packages []*fuzzed) {
+// fuzz runs every target for o.fuzz, and counts each as a test. A target uses one processor, so several packages run at
+// the same time. Tests that measure times must have ended.
+func fuzz(ctx context.Context, t *totals, o options, packages []*fuzzed) {
+	slots := make(chan struct{}, runtime.NumCPU())
 	for _, p := range packages {
+		go func() {
+			slots <- struct{}{}
+			defer func() { <-slots }()
+			name := "fuzz " + p.pkg
+			t.progress.begin(name)
+			defer t.progress.end(name)
+			p.run(ctx, o)
+		}()
+	}
+	for _, p := range packages {
+		t.costs.spend("fuzzing", p.built.spent)
 		for _, name := range p.targets {
 			k := key{p.pkg, name}
-			if r := <-p.results; r.err != nil && !onlyTimeIsUp(r.out) {
+			r := <-p.results
+			t.costs.spend("fuzzing", r.spent)
+			if r.err != nil && !onlyTimeIsUp(r.out) {
 				t.fail("fuzz "+k.String(), string(r.out)+r.err.Error()+"\n")
 				continue
 			}
@@ -63,22 +76,19 @@ func countFuzzed(t *totals, o options, packages []*fuzzed) {
 	}
 }
 
-// run builds the package's tests as program, and runs its targets one after the other.
-func (p *fuzzed) run(ctx context.Context, o options, program, cache string) {
-	var built result
-	built.out, built.err = command(ctx, "go", "test", "-c", "-vet=off", "-fuzz", ".",
-		"-ldflags=-w", "-o", program, p.pkg).CombinedOutput() // links faster without data for debuggers
+// run runs the package's targets one after the other.
+func (p *fuzzed) run(ctx context.Context, o options) {
 	for _, name := range p.targets {
-		if built.err != nil {
-			p.results <- built
+		if p.built.err != nil {
+			p.results <- result{out: p.built.out, err: p.built.err}
 			continue
 		}
-		cmd := command(ctx, program, "-test.run", "^$", "-test.fuzz", "^"+name+"$",
+		cmd := command(ctx, p.program, "-test.run", "^$", "-test.fuzz", "^"+name+"$",
 			"-test.fuzztime", o.fuzz.String(), "-test.parallel", "1", "-test.timeout", "10m",
-			"-test.fuzzcachedir", filepath.Join(cache, "fuzz", p.pkg)) // as `go test` has it
+			"-test.fuzzcachedir", p.corpus)
 		cmd.Dir = p.dir
 		out, err := cmd.CombinedOutput()
-		p.results <- result{out, err}
+		p.results <- result{out, err, processorTime(cmd)}
 	}
 }
 

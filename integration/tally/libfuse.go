@@ -5,6 +5,8 @@ import (
 	"os"
 	"os/exec"
 	"slices"
+
+	"dfs/cluster/testenv"
 )
 
 // The Windows mount is tested on Linux in a separate build with cgo and libfuse 3.
@@ -29,6 +31,10 @@ func wantLibfuse() string {
 // testLibfuse runs the tests of that build, if the patterns include the package and no test was selected by name.
 func testLibfuse(ctx context.Context, t *totals, o options, packages []string) {
 	if o.run != "" || !slices.Contains(packages, windowsFront) {
+		return
+	}
+	if !testenv.All() {
+		t.skip(windowsFront+" through libfuse", "needs a second build: "+testenv.ForAll)
 		return
 	}
 	if missing := wantLibfuse(); missing != "" {

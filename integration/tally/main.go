@@ -1,11 +1,11 @@
 // Command tally runs the tests of the tree and counts single tests, not packages. It shows its progress, and prints
-// failures in full and skipped tests by name. The last line is
+// failures in full, the reasons of skips, and where the time went. The last line is
 //
 //	N passed, N failed, N skipped
 //
-// With -check the static checks run beside the last tests, and with -fuzz so does each fuzz target, for the given time.
-// Each of them counts as a test. The exit code is 1 if anything failed. With CI=true, a test that was skipped because
-// of missing /dev/fuse or libfuse counts as failed.
+// With -check the static checks run beside the last tests, and with -fuzz each fuzz target runs after them. Each of
+// them counts as a test. The exit code is 1 if anything failed. With CI=true, a skipped test counts as failed unless
+// skips.txt lists it. The environment chooses the tier: see package testenv.
 package main
 
 import (
@@ -20,6 +20,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"dfs/cluster/testenv"
 )
 
 // options are the flags of the command line.
@@ -27,6 +29,8 @@ type options struct {
 	check    bool
 	race     bool
 	run      string
+	resume   string
+	omit     []string // tests that need not run again
 	fuzz     time.Duration
 	timeout  time.Duration
 	slow     time.Duration
@@ -40,6 +44,7 @@ func main() {
 	flag.BoolVar(&o.check, "check", false, "also run gofmt, vet (Linux and Windows) and staticcheck")
 	flag.BoolVar(&o.race, "race", false, "with the race detector")
 	flag.StringVar(&o.run, "run", "", "only tests that match")
+	flag.StringVar(&o.resume, "resume", "", "go package by package, and keep in this file what need not run again")
 	flag.DurationVar(&o.fuzz, "fuzz", 0, "also run every fuzz target for this long")
 	flag.DurationVar(&o.timeout, "timeout", 45*time.Minute, "after which the tests of one package count as hung")
 	flag.DurationVar(&o.slow, "slow", 0, "print at once which tests passed after more than this")
@@ -60,13 +65,14 @@ func main() {
 func run(ctx context.Context, o options) int {
 	p := newProgress(os.Stdout, isTerminal(os.Stdout) && !o.ci)
 	t := newTotals(p, o.ci)
-	t.slow, t.progress = o.slow, p
+	t.slow, t.progress, t.short = o.slow, p, !testenv.All() && o.run == ""
 	var showing sync.WaitGroup
 	during, stop := context.WithCancel(ctx)
 	showing.Go(func() { p.run(during) })
 	runAll(ctx, t, o)
 	stop()
 	showing.Wait()
+	t.costs.print(p)
 	return t.print()
 }
 
@@ -86,7 +92,7 @@ func runAll(ctx context.Context, t *totals, o options) {
 			meanwhile.Go(func() { checks = check(ctx, tests) })
 		}
 		if o.fuzz > 0 {
-			meanwhile.Go(func() { targets, err = startFuzzing(ctx, t.progress, o, programs) })
+			meanwhile.Go(func() { targets, err = buildFuzzers(ctx, tests, o, programs) })
 		}
 	})
 	t.ended = func(k key) { // the next tests run one at a time, and mostly wait
@@ -96,9 +102,12 @@ func runAll(ctx context.Context, t *totals, o options) {
 	}
 	groups := split(ctx, o)
 	t.progress.expect(len(slices.Concat(groups...)))
-	for _, packages := range groups {
-		test(ctx, t, o, packages, lessCollection(o, packages)...)
-		testLibfuse(ctx, t, o, packages)
+	if o.resume == "" || o.run != "" {
+		for _, packages := range groups {
+			testGroup(ctx, t, o, packages)
+		}
+	} else if err := resume(ctx, t, o, slices.Concat(groups...)); err != nil {
+		t.fail("resume", err.Error()+"\n")
 	}
 	endTests()
 	startChecks()
@@ -111,16 +120,21 @@ func runAll(ctx context.Context, t *totals, o options) {
 	if err != nil {
 		t.fail("fuzz targets", err.Error()+"\n")
 	}
-	countFuzzed(t, o, targets)
+	fuzz(ctx, t, o, targets)
 	if ctx.Err() != nil {
 		t.fail("interrupted", "")
 	}
 }
 
+func testGroup(ctx context.Context, t *totals, o options, packages []string) {
+	test(ctx, t, o, packages, lessCollection(o, packages)...)
+	testLibfuse(ctx, t, o, packages)
+}
+
 // buildAlike makes tests and checks compile packages as the programs are compiled, which the tests of whole clusters
-// build. Then the build cache serves all of them from one compilation.
+// build. Then the build cache serves all of them from one compilation, which is faster without data for debuggers.
 func buildAlike(o options) {
-	os.Setenv("GOFLAGS", strings.TrimSpace(os.Getenv("GOFLAGS")+" -trimpath"))
+	os.Setenv("GOFLAGS", strings.TrimSpace(os.Getenv("GOFLAGS")+" -trimpath -gcflags=all=-dwarf=false"))
 	if !o.race { // the race detector needs cgo
 		os.Setenv("CGO_ENABLED", "0")
 	}
@@ -130,7 +144,7 @@ func buildAlike(o options) {
 // then take a quarter less processor time. Daemons of whole clusters keep their own settings, and the race detector and
 // long tests need their memory.
 func lessCollection(o options, packages []string) []string {
-	if o.race || slices.Contains(packages, heavy) || os.Getenv("DFS_SOAK") != "" || os.Getenv("GOGC") != "" {
+	if o.race || slices.Contains(packages, heavy) || testenv.Soak() || os.Getenv("GOGC") != "" {
 		return nil
 	}
 	return []string{"GOGC=400"}
@@ -138,16 +152,23 @@ func lessCollection(o options, packages []string) []string {
 
 // totals counts results, and prints those that people must see at once.
 type totals struct {
-	out             io.Writer
-	progress        *progress // nil: none is shown
-	ci              bool
-	slow            time.Duration // a test that passed after a longer time is printed at once; 0: none
-	ended           func(key)     // is told of each test that has ended
-	passed, failed  int
-	skips, failures []string
+	out            io.Writer
+	progress       *progress // nil: none is shown
+	ci             bool
+	slow           time.Duration // a test that passed after a longer time is printed at once; 0: none
+	ended          func(key)     // is told of each test that has ended
+	succeeded      func(string)  // is told of each test that has passed with all its subtests
+	short          bool          // this is the short tier
+	passed, failed int
+	failures       []string
+	skips          []skipped
+	costs          costs
 }
 
-func newTotals(out io.Writer, ci bool) *totals { return &totals{out: out, ci: ci, ended: func(key) {}} }
+func newTotals(out io.Writer, ci bool) *totals {
+	return &totals{out: out, ci: ci, ended: func(key) {}, succeeded: func(string) {},
+		costs: costs{began: time.Now(), busy: machineBusy()}}
+}
 
 func (t *totals) pass() {
 	t.passed++
@@ -168,20 +189,9 @@ func (t *totals) fail(name, output string) {
 	fmt.Fprintf(t.out, "FAIL %s\n%s", name, output)
 }
 
-func (t *totals) skip(name, output string) {
-	if t.ci && needsFUSE(output) {
-		t.fail(name+": skipped for want of FUSE, which CI must have", output)
-		return
-	}
-	t.skips = append(t.skips, name+reason(output))
-}
-
 // print prints the final counts and returns the exit code.
 func (t *totals) print() int {
-	slices.Sort(t.skips)
-	for _, s := range t.skips {
-		fmt.Fprintf(t.out, "skipped %s\n", s)
-	}
+	t.printSkips()
 	for _, f := range t.failures {
 		fmt.Fprintf(t.out, "failed  %s\n", f)
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"time"
 )
 
 // step is one static check. It passes if the command succeeds and, with silent, prints nothing.
@@ -51,6 +52,7 @@ func check(ctx, tests context.Context) (all []checked) {
 }
 
 func (c checked) count(t *totals) {
+	t.costs.spend(c.name, c.spent)
 	switch {
 	case c.missing != "":
 		t.skip(c.name, c.missing)
@@ -66,6 +68,7 @@ func (c checked) count(t *totals) {
 // ended by then, it starts again with the usual priority: on a busy machine it would never end, and only root could
 // raise its priority. Go's build cache keeps the work that was done.
 func beside(ctx, tests context.Context, env []string, args ...string) result {
+	var spent time.Duration
 	run := func(ctx context.Context, start func(*exec.Cmd) error) result {
 		var out bytes.Buffer
 		cmd := command(ctx, args[0], args[1:]...)
@@ -74,7 +77,8 @@ func beside(ctx, tests context.Context, env []string, args ...string) result {
 		if err == nil {
 			err = cmd.Wait()
 		}
-		return result{out.Bytes(), err}
+		spent += processorTime(cmd)
+		return result{out.Bytes(), err, spent}
 	}
 	if r := run(tests, startLast); r.err == nil || tests.Err() == nil {
 		return r

@@ -1,12 +1,15 @@
 package main
 
 import (
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"dfs/cluster/testenv"
 )
 
 func collect(t *testing.T, ci bool, stream string) (*totals, string) {
@@ -43,7 +46,7 @@ func TestLeavesAreCounted(t *testing.T) {
 {"Action":"skip","Package":"p","Test":"TestC"}
 {"Action":"fail","Package":"p"}
 `)
-	if n.passed != 2 || n.failed != 1 || !slices.Equal(n.skips, []string{"p.TestC (no disk)"}) {
+	if n.passed != 2 || n.failed != 1 || !slices.Equal(n.skips, []skipped{{"p.TestC", "no disk"}}) {
 		t.Errorf("passed %d, failed %d, skips %q", n.passed, n.failed, n.skips)
 	}
 	if !strings.Contains(text, "FAIL p.TestA/y\nthe reason\n") {
@@ -121,10 +124,41 @@ func TestSkipForLibfuseFailsInCI(t *testing.T) {
 		if ci != (n.failed == 1) || ci == (len(n.skips) == 1) {
 			t.Errorf("CI %v: %d failed, skips %q", ci, n.failed, n.skips)
 		}
-		if !ci && !strings.Contains(n.skips[0], "apt-get install libfuse3-dev") {
+		if !ci && !strings.Contains(n.skips[0].why, "apt-get install libfuse3-dev") {
 			t.Errorf("%q does not say how to mend it", n.skips[0])
 		}
 		out.Close()
+	}
+}
+
+func TestCIAcceptsOnlyListedSkips(t *testing.T) {
+	t.Setenv("DFS_ALL", "1")
+	for s, failed := range map[skipped]int{
+		{"dfs/integration/guest.TestMount", "takes an hour: make test-guest runs it"}: 0,
+		{"dfs/integration/guest.TestMount", "no disk"}:                                1,
+		{"dfs/fs/meta.TestMount", "takes an hour: make test-guest runs it"}:           1,
+		{"dfs/fs/meta.TestMount", "slow: " + testenv.ForAll}:                          1,
+	} {
+		n := newTotals(io.Discard, true)
+		if n.skip(s.name, "    a_test.go:1: a seed\n    a_test.go:2: "+s.why+"\n--- SKIP\n"); n.failed != failed {
+			t.Errorf("%v: %d failed", s, n.failed)
+		}
+	}
+}
+
+func TestCostsArePrinted(t *testing.T) {
+	n, _ := collect(t, false, `
+{"Action":"pass","Package":"p","Test":"TestA","Elapsed":2}
+{"Action":"pass","Package":"p","Test":"TestB","Elapsed":7}
+`)
+	n.costs.spend("vet", time.Second)
+	n.costs.spend("vet", 3*time.Second)
+	var out strings.Builder
+	n.costs.print(&out)
+	for _, want := range []string{"7 s  p.TestB\n      2 s  p.TestA\n", "4 s  vet\n"} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("no %q in %q", want, &out)
+		}
 	}
 }
 

@@ -4,10 +4,12 @@ import (
 	"flag"
 	"os"
 	"testing"
+
+	"dfs/cluster/testenv"
 )
 
 var (
-	seed = flag.Uint64("sim.seed", 1, "first seed")
+	seed = flag.Uint64("sim.seed", testenv.FirstSeed(), "first seed")
 	runs = flag.Int("sim.runs", 0, "histories of each kind; 0: some hundred, ten times as many with DFS_SOAK")
 )
 

@@ -5,10 +5,12 @@ import (
 	"os"
 	"testing"
 	"testing/cryptotest"
+
+	"dfs/cluster/testenv"
 )
 
 var (
-	seed = flag.Uint64("sim.seed", 1, "first seed")
+	seed = flag.Uint64("sim.seed", testenv.FirstSeed(), "first seed")
 	runs = flag.Int("sim.runs", 0, "histories of each kind; 0: a few, many more with DFS_SOAK")
 )
 

@@ -1,0 +1,24 @@
+package testenv
+
+import (
+	"slices"
+	"testing"
+)
+
+func TestTiersAndTheirSeeds(t *testing.T) {
+	for _, c := range []struct{ all, soak, want string }{{"", "", "short"}, {"1", "", "all"}, {"", "1", "soak"}} {
+		t.Setenv("DFS_SEED", "")
+		t.Setenv("DFS_ALL", c.all)
+		t.Setenv("DFS_SOAK", c.soak)
+		if got := ByTier("short", "all", "soak"); got != c.want {
+			t.Errorf("%+v: the tier is %s", c, got)
+		}
+		if got := slices.Collect(Seeds(t, 2)); slices.Equal(got, []uint64{0, 1}) == (c.want == "soak") {
+			t.Errorf("%+v: the seeds are %v", c, got)
+		}
+		t.Setenv("DFS_SEED", "8")
+		if got := slices.Collect(Seeds(t, 2)); !slices.Equal(got, []uint64{7, 8}) {
+			t.Errorf("%+v: DFS_SEED=8 gives %v", c, got)
+		}
+	}
+}

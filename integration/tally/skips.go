@@ -1,0 +1,72 @@
+package main
+
+import (
+	_ "embed"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"dfs/cluster/testenv"
+)
+
+//go:embed skips.txt
+var acceptedSkips string
+
+// skipped is a test that did not run to its end.
+type skipped struct{ name, why string }
+
+// accepted reports whether CI accepts the skip.
+func (s skipped) accepted() bool {
+	if !testenv.All() && strings.HasSuffix(s.why, testenv.ForAll) {
+		return true
+	}
+	for line := range strings.Lines(acceptedSkips) {
+		name, why, ok := strings.Cut(strings.TrimSpace(line), " ")
+		if ok && strings.HasPrefix(s.name, "dfs/"+name) && strings.Contains(s.why, why) {
+			return true
+		}
+	}
+	return false
+}
+
+var logged = regexp.MustCompile(`(?m)^\s+\S+\.go:\d+: (.*)$`)
+
+// reason returns the message of a skip, which is the last that the test has logged.
+func reason(output string) string {
+	if all := logged.FindAllStringSubmatch(output, -1); all != nil {
+		return all[len(all)-1][1]
+	}
+	return strings.TrimSpace(output)
+}
+
+func (t *totals) skip(name, output string) {
+	s := skipped{name, reason(output)}
+	if t.ci && !s.accepted() {
+		t.fail(name+": skipped for a reason that integration/tally/skips.txt does not list", output)
+		return
+	}
+	t.skips = append(t.skips, s)
+}
+
+// printSkips prints one line for each reason, because a machine without FUSE skips hundreds of tests.
+func (t *totals) printSkips() {
+	const named = 3
+	byReason := map[string][]string{}
+	for _, s := range t.skips {
+		byReason[s.why] = append(byReason[s.why], strings.TrimPrefix(s.name, "dfs/"))
+	}
+	for _, why := range slices.Sorted(maps.Keys(byReason)) {
+		names, more := byReason[why], ""
+		slices.Sort(names)
+		if len(names) > named {
+			names, more = names[:named], fmt.Sprintf(" and %d more", len(names)-named)
+		}
+		fmt.Fprintf(t.out, "skipped (%s) %s%s\n", why, strings.Join(names, ", "), more)
+	}
+	if t.short {
+		fmt.Fprintln(t.out, "left out to save time: most seeds, most tests of ./integration, vet, staticcheck and "+
+			"fuzzing; make test-all runs them")
+	}
+}
