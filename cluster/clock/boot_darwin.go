@@ -6,9 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Boot reads a clock that goes on while the machine is suspended, as the leases of other peers do. Go's monotonic clock
-// stops.
-func Boot() time.Duration {
+// systemBoot reads a clock that goes on while the machine is suspended. Go's monotonic clock stops.
+func systemBoot(time.Time) time.Duration {
 	var ts unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_MONOTONIC_RAW, &ts); err != nil {
 		panic("CLOCK_MONOTONIC_RAW: " + err.Error()) // macOS has it since 10.12

@@ -26,10 +26,10 @@ var (
 	latest   atomic.Int64 // the largest result of sinceBoot
 )
 
-// Boot returns CLOCK_BOOTTIME, to within 20 us, and never goes back. It goes on while the machine is suspended, as the
-// leases of other peers do; Go's monotonic clock stops. Pauses of a virtual machine are added, see CountResumes.
-func Boot() time.Duration {
-	now := int64(sinceBoot())
+// systemBoot returns CLOCK_BOOTTIME at the present time, to within 20 us. Pauses of a virtual machine are added, see
+// CountResumes.
+func systemBoot(present time.Time) time.Duration {
+	now := int64(sinceBoot(present))
 	for {
 		last := latest.Load()
 		if now <= last || latest.CompareAndSwap(last, now) {
@@ -38,8 +38,7 @@ func Boot() time.Duration {
 	}
 }
 
-func sinceBoot() time.Duration {
-	now := time.Now()
+func sinceBoot(now time.Time) time.Duration {
 	if a := anchored.Load(); a != nil {
 		if boot, ok := a.after(now.Sub(a.at), time.Duration(now.UnixNano()-a.at.UnixNano())); ok {
 			return boot
@@ -57,9 +56,6 @@ func sinceBoot() time.Duration {
 	}
 	return boot
 }
-
-// monotonic reports whether t has a reading of the monotonic clock. Fake clocks have none.
-func monotonic(t time.Time) bool { return t != t.Round(0) }
 
 // after returns CLOCK_BOOTTIME when the monotonic clock and the wall clock have advanced by so much. It returns false
 // if they disagree, or if the anchor is older than a second.

@@ -6,8 +6,8 @@ import "time"
 
 var start = time.Now()
 
-// Boot reads the process's monotonic clock. On Windows it goes on while the machine is suspended.
-func Boot() time.Duration { return time.Since(start) }
+// systemBoot reads the process's monotonic clock. On Windows it goes on while the machine is suspended.
+func systemBoot(now time.Time) time.Duration { return now.Sub(start) }
 
 // CountResumes returns false: only Linux reports that a virtual machine was stopped.
 func CountResumes() bool { return false }
