@@ -57,9 +57,9 @@ func (a *Absences) Sleep(ctx context.Context) {
 // Wake implements suspend.Sleeper.
 func (a *Absences) Wake() { a.asleep.Store(0) }
 
-// WatchSleep notes suspensions until ctx ends.
-func (a *Absences) WatchSleep(ctx context.Context) error {
-	if err := suspend.Watch(ctx, a); err != nil {
+// WatchSleep notes suspensions until ctx ends. watch works like suspend.Watch.
+func (a *Absences) WatchSleep(ctx context.Context, watch func(context.Context, suspend.Sleeper) error) error {
+	if err := watch(ctx, a); err != nil {
 		a.Log.Info("the others will not be told when this machine is suspended", "err", err)
 	}
 	return nil

@@ -49,10 +49,10 @@ func (l *Location) Towards(local net.Addr) string {
 	return all[0]
 }
 
-// Run notices when this machine's addresses change, until ctx ends.
-func (l *Location) Run(ctx context.Context) error {
+// Run notices when this machine's addresses change, until ctx ends. follow works like addr.Follow.
+func (l *Location) Run(ctx context.Context, follow func(context.Context, func([]netip.Addr))) error {
 	was := l.Addrs()
-	addr.Follow(ctx, func(own []netip.Addr) {
+	follow(ctx, func(own []netip.Addr) {
 		l.own.Store(&own)
 		if now := l.Addrs(); !slices.Equal(now, was) {
 			l.Log.Info("this machine's addresses have changed", "now", strings.Join(now, " "),

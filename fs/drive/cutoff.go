@@ -106,7 +106,7 @@ func (d *Mount) MarkedBriefly() bool { return d.labelled.Load() && d.Roster.Role
 // writing or this process is not root, only writes return the error.
 func (d *Mount) label(readOnly bool) {
 	readOnly = readOnly || d.Roster.Role() == cluster.Reader
-	if readOnly == d.labelled.Load() {
+	if readOnly == d.labelled.Load() || d.Config.Kernel != nil {
 		return
 	}
 	err := mount.SetReadOnly(d.Config.Mount, readOnly)

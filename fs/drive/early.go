@@ -19,7 +19,7 @@ type Early struct {
 	policy coherence.CutOff
 	cut    func() bool // operations no longer wait for the cluster
 	phase  atomic.Int32
-	server front // from the mount until Run; nil: there is no early mount
+	server Front // from the mount until Run; nil: there is no early mount
 }
 
 // Phases of an early mount.
@@ -72,7 +72,7 @@ func (e *Early) RemoveMount(keep bool) error {
 // place is the drive's mount, from its early beginning until the unmount.
 type place struct {
 	*stage.Stage
-	server front // nil: this peer has no mount
+	server Front // nil: this peer has no mount
 	keep   bool  // see Config.KeepMount
 	ended  bool
 }

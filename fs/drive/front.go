@@ -6,11 +6,17 @@ import (
 	"dfs/fs/coherence"
 	"dfs/fs/meta"
 	driver "dfs/fs/mount"
+	"dfs/fs/vfs"
 )
 
-// front is a mount of this peer's operating system. appear and answer create it; they are in front_windows.go and
+// Kernel mounts a file system in place of the operating system. Tests on a fake clock have one.
+type Kernel interface {
+	Mount(*vfs.FS) Front
+}
+
+// Front is a mount of this peer's operating system. appear and answer create it; they are in front_windows.go and
 // front_other.go.
-type front interface {
+type Front interface {
 	coherence.Kernel
 	Run(ctx context.Context) error // until ctx ends or somebody unmounts it
 	Unmount() error                // ends Run
@@ -20,7 +26,7 @@ type front interface {
 	Figures() driver.Figures       // what programs have asked
 }
 
-// notifier is a front that tells programs about the changes of other mounts.
+// notifier is a Front that tells programs about the changes of other mounts.
 type notifier interface {
 	Changed(*meta.Change) // must not block
 }
@@ -38,9 +44,10 @@ func (d *Mount) notify(cs []meta.Change) {
 }
 
 // mount lets d.fs answer the drive's mount.
-func (d *Mount) mount(ctx context.Context) (front, error) {
-	s, err := d.answer(ctx)
-	if err != nil {
+func (d *Mount) mount(ctx context.Context) (s Front, err error) {
+	if k := d.Config.Kernel; k != nil {
+		s = k.Mount(d.FS)
+	} else if s, err = d.answer(ctx); err != nil {
 		return nil, err
 	}
 	d.Driver.Attach(s, s.CanExpire(), s.Guard())

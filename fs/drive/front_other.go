@@ -12,7 +12,7 @@ import (
 
 // Appear makes the drive appear before there is a file system to answer with: requests wait.
 func (d *Mount) Appear(ctx context.Context) error {
-	if d.Config.Mount == "" {
+	if d.Config.Mount == "" || d.Config.Kernel != nil {
 		return nil
 	}
 	patience := d.patience()
@@ -32,7 +32,7 @@ func (d *Mount) Appear(ctx context.Context) error {
 }
 
 // answer gives the mount its file system.
-func (d *Mount) answer(context.Context) (front, error) {
+func (d *Mount) answer(context.Context) (Front, error) {
 	s := d.Early.server.(*fuse.Server)
 	s.Use(d.FS)
 	return s, nil

@@ -16,7 +16,7 @@ var _ notifier = (*winfsp.Server)(nil)
 func (d *Mount) Appear(context.Context) error { return nil }
 
 // answer makes the drive appear.
-func (d *Mount) answer(ctx context.Context) (front, error) {
+func (d *Mount) answer(ctx context.Context) (Front, error) {
 	var users []string
 	for _, name := range []string{d.Config.MountUser, ""} { // tasks and backups run as this process's user
 		sid, err := mount.Account(name)

@@ -62,7 +62,7 @@ type Mount struct {
 	caughtUp uint64 // likewise: see watchWaking
 
 	mu     sync.Mutex
-	server front // nil before the mount answers requests
+	server Front // nil before the mount answers requests
 }
 
 // Unmount flushes the drive and unmounts it.
@@ -92,6 +92,7 @@ type Config struct {
 	KeepMount  bool          // after a failure the dead mount stays in place, because another daemon replaces it
 	Guard      []string      // command of the mount's guard; empty: there is none
 	OldKernel  bool          // behave as on kernels before 6.16 (tests)
+	Kernel     Kernel        // nil: that of the operating system
 }
 
 // watchMounts checks whether another file system is mounted inside the drive, or has it as a layer. Expiring the names

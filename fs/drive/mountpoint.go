@@ -8,7 +8,7 @@ import (
 // CanMount refuses a mount point that cannot be used, before a cluster is created or a token is used. It accepts a dead
 // mount of an earlier daemon, which mounting the drive removes.
 func CanMount(c Config) error {
-	if c.Mount == "" {
+	if c.Mount == "" || c.Kernel != nil {
 		return nil
 	}
 	if err := mount.Ready(); err != nil {

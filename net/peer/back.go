@@ -169,7 +169,7 @@ func (n *Net) lend(c *conn, m dialMe) {
 func (n *Net) dialBack(ctx context.Context, s *unidentifiedConn, addr string, k ticket) error {
 	ctx, cancel := context.WithTimeout(ctx, n.Stretch(n.o.Handshake))
 	defer cancel()
-	raw, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+	raw, err := n.o.Network.Dial(ctx, addr)
 	if err != nil {
 		return err
 	}

@@ -3,7 +3,6 @@ package peer
 import (
 	"context"
 	"crypto/tls"
-	"net"
 	"slices"
 
 	"dfs/cluster"
@@ -50,7 +49,7 @@ func (n *Net) dial(ctx context.Context, addrs []string, config *tls.Config, want
 		return nil, nil, fault.New("dial", fault.Unreachable, "no address is known")
 	}
 	c, at, errs := addr.First(ctx, addrs, func(ctx context.Context, at string) (c secured, err error) {
-		raw, err := new(net.Dialer).DialContext(ctx, "tcp", at)
+		raw, err := n.o.Network.Dial(ctx, at)
 		if err != nil {
 			return c, err
 		}

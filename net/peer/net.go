@@ -142,7 +142,7 @@ func (n *Net) OnGossip(f func(c net.Conn, from cluster.PeerID)) { n.onGossip = f
 // Listen opens the port. It is optional: Run does the same, but a caller of Listen learns the number of a port 0
 // early. It returns Addr.
 func (n *Net) Listen(addr string) (string, error) {
-	ln, err := net.Listen("tcp", addr)
+	ln, err := n.o.Network.Listen(addr)
 	if err != nil {
 		return "", ListenError("--listen", addr, err)
 	}

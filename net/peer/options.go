@@ -26,6 +26,7 @@ type Identity interface {
 // limits are those for healthy machines and links, see Net.Delay.
 type Options struct {
 	Identity Identity
+	Network  Network // default System
 
 	// Addrs returns the addresses, HOST:PORT, at which a peer may listen, the most promising first; none if it is
 	// unknown. It is called at every dial.
@@ -98,6 +99,9 @@ func (o Options) withDefaults() Options {
 	o.BackoffMax = cmp.Or(o.BackoffMax, time.Second)
 	o.JoinTime = cmp.Or(o.JoinTime, 15*time.Second)
 	o.Handlers = cmp.Or(o.Handlers, 256)
+	if o.Network == nil {
+		o.Network = System{}
+	}
 	if o.Allowed == nil {
 		o.Allowed = func(cluster.PeerID) bool { return true }
 	}

@@ -15,14 +15,14 @@ type Port struct {
 const portTries = 16
 
 // OpenPort listens on addr with TCP and UDP. For port 0 it chooses a port that is free for both.
-func OpenPort(addr string) (*Port, error) {
+func OpenPort(on Network, addr string) (*Port, error) {
 	_, number, _ := net.SplitHostPort(addr)
 	for try := 1; ; try++ {
-		streams, err := net.Listen("tcp", addr)
+		streams, err := on.Listen(addr)
 		if err != nil {
 			return nil, ListenError("--listen", addr, err)
 		}
-		packets, err := net.ListenPacket("udp", streams.Addr().String())
+		packets, err := on.ListenPacket(streams.Addr().String())
 		if err == nil {
 			return &Port{streams, packets}, nil
 		}

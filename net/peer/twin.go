@@ -3,7 +3,6 @@ package peer
 import (
 	"context"
 	"crypto/tls"
-	"net"
 	"time"
 
 	"dfs/cluster/fault"
@@ -27,9 +26,11 @@ func (n *Net) Twin(ctx context.Context, addrs []string) string {
 		}
 		return err
 	}
-	dialer := net.Dialer{Deadline: time.Now().Add(twinWithin)}
+	deadline := time.Now().Add(twinWithin)
 	_, at, _ := addr.First(ctx, addrs, func(ctx context.Context, at string) (none struct{}, err error) {
-		raw, err := dialer.DialContext(ctx, "tcp", at)
+		short, cancel := context.WithDeadline(ctx, deadline)
+		defer cancel()
+		raw, err := n.o.Network.Dial(short, at)
 		if err != nil {
 			return none, err
 		}

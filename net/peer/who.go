@@ -3,7 +3,6 @@ package peer
 import (
 	"context"
 	"crypto/tls"
-	"net"
 
 	"dfs/cluster"
 	"dfs/cluster/fault"
@@ -15,7 +14,7 @@ func (n *Net) WhoIsAt(ctx context.Context, at string) (cluster.PeerID, error) {
 	const op = "connect"
 	ctx, cancel := context.WithTimeout(ctx, n.o.Handshake)
 	defer cancel()
-	raw, err := new(net.Dialer).DialContext(ctx, "tcp", at)
+	raw, err := n.o.Network.Dial(ctx, at)
 	if err != nil {
 		return cluster.PeerID{}, fault.New(op, fault.Unreachable, "nothing answers")
 	}

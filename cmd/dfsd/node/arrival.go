@@ -62,8 +62,8 @@ func (a *arrival) begin(ctx context.Context) error {
 		}
 	}
 	addrs := a.location.Addrs()
-	set := state.SetMember{ID: m.ID, Addr: addrs[0], Capacity: a.cfg.Capacity, Zone: a.cfg.Zone, Host: hostID(),
-		Name: a.cfg.Name, NoStore: a.cfg.NoStore}
+	set := state.SetMember{ID: m.ID, Addr: addrs[0], Capacity: a.cfg.Capacity, Zone: a.cfg.Zone,
+		Host: a.cfg.Machine.ID, Name: a.cfg.Name, NoStore: a.cfg.NoStore}
 	if a.store.Machine.Level() >= level.Addresses {
 		set.Others = addrs[1:]
 	}
@@ -126,7 +126,7 @@ func (a *arrival) create(ctx context.Context) error {
 	}
 	genesis.First.ID, genesis.First.Key = a.id.ID(), a.id.PublicKey()
 	genesis.First.Name, genesis.First.Addr = a.cfg.name(), a.location.First()
-	genesis.First.Zone, genesis.First.Host, genesis.First.Capacity = a.cfg.Zone, hostID(), a.cfg.Capacity
+	genesis.First.Zone, genesis.First.Host, genesis.First.Capacity = a.cfg.Zone, a.cfg.Machine.ID, a.cfg.Capacity
 	if err := a.proposeUntilLogged(ctx, genesis); err != nil {
 		return err
 	}

@@ -58,8 +58,9 @@ func (n *Node) identify(ctx context.Context) ([]cluster.Member, error) {
 	}
 	var reply identity.JoinReply
 	n.id, reply, err = identity.Join(ctx, token, key, identity.JoinRequest{
-		Name: n.cfg.name(), Zone: n.cfg.Zone, Host: hostID(), Capacity: n.cfg.Capacity, NoStore: n.cfg.NoStore,
-	}, identity.JoinOptions{Addr: roster.NewLocation(n.cfg.Advertise, n.cfg.Listen, n.log).Towards})
+		Name: n.cfg.name(), Zone: n.cfg.Zone, Host: n.cfg.Machine.ID, Capacity: n.cfg.Capacity, NoStore: n.cfg.NoStore,
+	}, identity.JoinOptions{Dial: n.cfg.Machine.Network.Dial,
+		Addr: roster.NewLocation(n.cfg.Advertise, n.cfg.Listen, n.log).Towards})
 	if err != nil {
 		return nil, err
 	}
@@ -100,6 +101,7 @@ func (n *Node) listen(ctx context.Context) (err error) {
 	n.data.BelongTo(n.id)
 	transport := peer.New(peer.Options{
 		Identity: n.id,
+		Network:  n.cfg.Machine.Network,
 		Addrs:    func(id cluster.PeerID) []string { return n.roster.AddrsOf(id) },
 		Allowed:  func(id cluster.PeerID) bool { return n.roster.IsMember(id) },
 		Members:  func() []cluster.PeerID { return n.roster.Everyone() },
@@ -124,7 +126,7 @@ func (n *Node) listen(ctx context.Context) (err error) {
 
 // openPort takes this peer's port, and holds it until the peer ends.
 func (n *Node) openPort() (err error) {
-	if n.port, err = peer.OpenPort(n.cfg.Listen); err == nil {
+	if n.port, err = peer.OpenPort(n.cfg.Machine.Network, n.cfg.Listen); err == nil {
 		n.cfg.Listen = n.port.Addr()
 	}
 	return err
@@ -139,13 +141,4 @@ func (c *Config) name() string {
 		return h
 	}
 	return "peer"
-}
-
-// hostID identifies the machine, because replicas prefer different machines.
-func hostID() string {
-	if b, err := os.ReadFile("/etc/machine-id"); err == nil && len(b) > 8 {
-		return string(b[:min(len(b)-1, 32)])
-	}
-	h, _ := os.Hostname()
-	return h
 }

@@ -95,6 +95,7 @@ type Config struct {
 	StripeAfter time.Duration // data is erasure-coded after this time without writes; default 1 h
 	Existing    bool          // a peer has lived in Data before: do not create a new one there
 	Record      io.Writer     // receives everything that other members send, decrypted (tests)
+	Machine     *Machine      // nil: the one on which this process runs
 	Version     string
 	Log         *slog.Logger
 }
@@ -151,6 +152,9 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
+	if cfg.Machine == nil {
+		cfg.Machine = thisMachine()
+	}
 	n := &Node{cfg: cfg, log: cfg.Log, data: datadir.New(cfg.Data, cfg.Lock, cfg.Existing, cfg.Log),
 		upkeep: &upkeep.Upkeep{}, lead: &leadership{}}
 	n.sharer = events.NewSharer()
@@ -170,5 +174,6 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 // mount returns the part of c that concerns the mount.
 func (c *Config) mount() drive.Config {
 	return drive.Config{Data: c.Data, Mount: c.Mount, AllowOther: c.AllowOther, MountUser: c.MountUser,
-		WhenCutOff: c.WhenCutOff, CutOff: c.CutOff, KeepMount: c.KeepMount, Guard: c.Guard, OldKernel: c.OldKernel}
+		WhenCutOff: c.WhenCutOff, CutOff: c.CutOff, KeepMount: c.KeepMount, Guard: c.Guard, OldKernel: c.OldKernel,
+		Kernel: c.Machine.Kernel}
 }

@@ -174,6 +174,7 @@ func (n *Node) openFiles(blocks vfs.Blocks) (err error) {
 	o := vfs.Options{
 		Session:      n.session.ID.Load(),
 		Self:         n.id.ID(),
+		Now:          n.cfg.Machine.Now,
 		Recall:       n.recalls.Recall,
 		Space:        func(w placement.Layout) placement.Space { return placement.SpaceOf(n.pool.View(), w) },
 		CutOff:       func() error { return cmp.Or(n.mounted.Early.CutOff(), n.store.CutOff.Err()) },

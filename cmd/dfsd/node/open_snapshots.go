@@ -1,8 +1,6 @@
 package node
 
 import (
-	"time"
-
 	"dfs/cluster/job"
 	"dfs/cmd/dfsd/inspect"
 	"dfs/fs/drive"
@@ -19,6 +17,7 @@ func (n *Node) openSnapshots() {
 }
 
 func (n *Node) snapshotJobs() []job.Job {
-	s := &snapshot.Scheduler{Taker: n.Snapshotter.Taker, Members: n.roster.View, Event: n.events.Add, Now: time.Now}
+	s := &snapshot.Scheduler{Taker: n.Snapshotter.Taker, Members: n.roster.View, Event: n.events.Add,
+		Now: n.cfg.Machine.Now}
 	return []job.Job{s.Job(), n.Snapshotter.Counter.Job()}
 }

@@ -211,7 +211,7 @@ func (n *Node) openGroup(f *drive.Subscriber) error {
 		Mounted:   n.cfg.Mount != "",
 		Bootstrap: n.ca != nil,
 		Now:       clock.Boot,
-		Wall:      time.Now,
+		Wall:      n.cfg.Machine.Now,
 		Keep:      n.cfg.LogKeep,
 
 		SegmentBytes: files.SegmentBytes,

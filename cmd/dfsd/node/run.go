@@ -54,7 +54,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 	links := stage.New(fail) // needs nothing
 	defer links.End()
 	links.Run("transport", n.net.Run)
-	links.Run("addresses", n.location.Run)
+	links.Run("addresses", func(ctx context.Context) error { return n.location.Run(ctx, n.cfg.Machine.FollowAddrs) })
 	links.Run("beacons", n.Beacons.Run)
 	links.Run("gossip", n.presence.Gossip.Run)
 	links.Run("block store", n.upkeep.Blocks.Run)
@@ -84,7 +84,9 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 	chores.Run("activity", n.Observer.RecordActivity)
 	chores.Run("events for all", n.sharer.Run)
 	chores.Run("absences", n.absences.Run)
-	chores.Run("suspensions", n.absences.WatchSleep)
+	chores.Run("suspensions", func(ctx context.Context) error {
+		return n.absences.WatchSleep(ctx, n.cfg.Machine.WatchSleep)
+	})
 	chores.Run("stalled disks", n.data.Stalls.Run)
 	n.upkeep.Start(chores)
 	n.runCache(chores)
@@ -107,7 +109,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 	defer n.session.Begun.Store(false)
 	sidecar := stage.New(fail) // needs the log
 	defer sidecar.End()
-	sidecar.Run("control plane", n.plane.Run)
+	sidecar.Run("control plane", func(ctx context.Context) error { return n.plane.Run(ctx, n.cfg.Machine.ListenLocal) })
 	if n.mounted.FS != nil {
 		own := stage.New(fail) // needs the log
 		defer func() {

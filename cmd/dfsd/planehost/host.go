@@ -7,6 +7,7 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
+	"net"
 	"net/http"
 	"slices"
 	"sync"
@@ -101,9 +102,9 @@ func (p *Host) LocalKey() (key [32]byte, encrypts bool) {
 	return p.ID.LocalKey(), p.Data.Cipher.On()
 }
 
-// Run serves the sidecar and handles expired alarms, until ctx ends.
-func (p *Host) Run(ctx context.Context) error {
-	l, err := localrpc.Listen(p.Data.Path, link.SocketName)
+// Run serves the sidecar and handles expired alarms, until ctx ends. listen works like localrpc.Listen.
+func (p *Host) Run(ctx context.Context, listen func(dir, name string) (net.Listener, error)) error {
+	l, err := listen(p.Data.Path, link.SocketName)
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,42 @@
+package node
+
+import (
+	"context"
+	"net"
+	"net/netip"
+	"os"
+	"time"
+
+	"dfs/cluster/suspend"
+	"dfs/fs/drive"
+	"dfs/net/addr"
+	"dfs/net/localrpc"
+	"dfs/net/peer"
+)
+
+// Machine is the network, the clock and the kernel of a peer. Besides these, a peer uses only files, timers and
+// beacons. So with Config.NoBeacon and a Machine in memory, it runs on the fake clock of testing/synctest.
+type Machine struct {
+	ID      string // replicas prefer different machines
+	Network peer.Network
+	Now     func() time.Time // the wall clock that stamps files, log entries and scheduled snapshots
+	Kernel  drive.Kernel     // nil: the operating system mounts the drive
+
+	FollowAddrs func(context.Context, func([]netip.Addr))    // see addr.Follow
+	WatchSleep  func(context.Context, suspend.Sleeper) error // see suspend.Watch
+	ListenLocal func(dir, name string) (net.Listener, error) // see localrpc.Listen
+}
+
+// thisMachine returns the machine on which this process runs.
+func thisMachine() *Machine {
+	return &Machine{ID: hostID(), Network: peer.System{}, Now: time.Now,
+		FollowAddrs: addr.Follow, WatchSleep: suspend.Watch, ListenLocal: localrpc.Listen}
+}
+
+func hostID() string {
+	if b, err := os.ReadFile("/etc/machine-id"); err == nil && len(b) > 8 {
+		return string(b[:min(len(b)-1, 32)])
+	}
+	h, _ := os.Hostname()
+	return h
+}

@@ -1,0 +1,29 @@
+package peer
+
+import (
+	"context"
+	"net"
+)
+
+// Network opens the sockets of one machine. Addresses are HOST:PORT. Tests on a fake clock use net/memnet.
+type Network interface {
+	Dial(ctx context.Context, addr string) (net.Conn, error)
+	Listen(addr string) (net.Listener, error)
+	ListenPacket(addr string) (net.PacketConn, error)
+}
+
+// System is the Network of the operating system: TCP and UDP.
+type System struct{}
+
+var _ Network = System{}
+
+// Dial implements Network.
+func (System) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	return new(net.Dialer).DialContext(ctx, "tcp", addr)
+}
+
+// Listen implements Network.
+func (System) Listen(addr string) (net.Listener, error) { return net.Listen("tcp", addr) }
+
+// ListenPacket implements Network.
+func (System) ListenPacket(addr string) (net.PacketConn, error) { return net.ListenPacket("udp", addr) }
